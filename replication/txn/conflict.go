@@ -29,7 +29,7 @@ const manyUndeclared = 16
 // its second conflict on, such a script also locks RetrySlot. That is the first slot that it waits for, so these
 // scripts queue there without any lock, and run one at a time.
 func (sm *StateMachine) conflict(r *coordinator) {
-	running := r.batch != nil
+	running := r.started()
 	if running && r.tries > 0 && len(r.slots) >= r.declared+manyUndeclared && r.slots[0] > sm.opt.RetrySlot {
 		r.slots = slices.Insert(r.slots, 0, sm.opt.RetrySlot)
 	}

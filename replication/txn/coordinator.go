@@ -10,9 +10,6 @@ import (
 
 // A transaction's coordinator is the primary of its first slot. It locks the slots, runs the commands and requests the
 // prepare records. The slots decide the outcome (decide.go), so nothing depends on the coordinator's memory.
-//
-// The first attempt try-locks all slots at once, and releases them on a conflict. Later attempts wait only for slots
-// higher than all that they hold, which prevents deadlock.
 
 // Work supplies the commands and the reply of a transaction.
 type Work interface {
@@ -52,7 +49,6 @@ type coordinator struct {
 	term       uint64   // term of coordSlot
 	slots      []uint16 // ascending
 	locks      smallMap[uint16, SlotLock]
-	highest    int                        // highest locked slot, or -1
 	requested  smallMap[uint16, struct{}] // slots whose lock was requested
 	cursor     int                        // slots before this index are locked or requested
 	tries      int
@@ -71,6 +67,7 @@ type coordinator struct {
 	resendAt      time.Duration
 	window        lockWindow
 	yield         yieldState
+	clock         attemptClock
 	lastKeepalive time.Duration
 	startedAt     time.Duration // when this attempt's work started
 	alive         time.Duration // when its own script, or one that it waits for, last made progress; 0 if never
@@ -106,7 +103,7 @@ func (sm *StateMachine) Begin(request writeid.ID, work Work) bool {
 		return true
 	}
 	r := &coordinator{request: request, work: work, coordSlot: coordSlot, term: sm.m.Slots[coordSlot].Epoch}
-	r.slots = append(r.inline.slots[:0], work.Slots()...)
+	r.slots, r.yield.arrival = append(r.inline.slots[:0], work.Slots()...), sm.last
 	slices.Sort(r.slots)
 	r.slots = slices.Compact(r.slots)
 	if r.declared = len(r.slots); sm.expectsConflict(r) {
@@ -181,7 +178,7 @@ func (sm *StateMachine) begin(r *coordinator) {
 	r.requested.clear()
 	r.lastStep.clear()
 	r.unvalidated = nil
-	r.highest, r.cursor, r.window, r.yield.stalls, r.lastKeepalive = -1, 0, lockWindow{}, 0, sm.now
+	r.cursor, r.window, r.yield.stalls, r.lastKeepalive = 0, lockWindow{}, 0, sm.now
 	r.first, r.batch, r.results, r.left, r.suspended, r.writes, r.preparing, r.backingOff = 1, nil, nil, 0, false, false, false, false
 	sm.add(r)
 	if r.shortcuts = (shortcuts{}); r.tries == 0 && sm.opt.oneRound() {
@@ -232,7 +229,8 @@ func (sm *StateMachine) advance(r *coordinator) {
 			return
 		}
 		if r.batch == nil {
-			r.startedAt = sm.now
+			r.startedAt, r.yield.reserves = sm.now, false
+			sm.freezeTime(r)
 		} else if sm.holder(r) != NoScript {
 			r.alive = sm.now
 		}
@@ -277,7 +275,7 @@ func (sm *StateMachine) advance(r *coordinator) {
 func (c *coordinator) runMessage(i int) Message {
 	step := &c.batch[i]
 	return Message{
-		Kind: MsgRun, ID: c.id, Slot: step.Slots[0], Slots: step.Slots, Step: c.first + i, Command: step.Command,
+		Kind: MsgRun, ID: c.id, Slot: step.Slots[0], Slots: step.Slots, Step: c.first + i, Command: step.Command, Time: c.clock.time,
 		Wait: slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !c.has(slot) }),
 	}
 }
@@ -288,58 +286,10 @@ func (c *coordinator) hasAsked(slot uint16) bool { return c.has(slot) || c.reque
 
 func (c *coordinator) addLock(lock SlotLock) {
 	c.locks.put(lock.Slot, lock)
-	c.highest, c.yield.stalls = max(c.highest, int(lock.Slot)), 0
+	c.yield.stalls = 0
 }
 
 func (c *coordinator) has(slot uint16) bool { return c.locks.has(slot) }
-
-// lockAll requests missing locks, and reports whether all slots are locked.
-func (sm *StateMachine) lockAll(r *coordinator) bool {
-	if r.yield.waits {
-		if !r.requested.has(r.yield.slot) {
-			sm.requestLock(r, r.yield.slot, true)
-		}
-		return false
-	}
-	if r.usesWindow() {
-		return sm.lockNextWindow(r)
-	}
-	for r.cursor < len(r.slots) {
-		slot := r.slots[r.cursor]
-		r.cursor++
-		if r.hasAsked(slot) {
-			continue
-		}
-		single := r.tries > 0 && len(r.slots)-r.locks.len() <= fewSlots
-		if sm.requestLock(r, slot, single && int(slot) > r.highest); single {
-			break // lock one slot at a time
-		}
-	}
-	return r.locks.len() == len(r.slots)
-}
-
-// lockNew sorts in the slots that steps have appended after the first known ones, and requests their locks.
-func (sm *StateMachine) lockNew(r *coordinator, known int) {
-	switch {
-	case len(r.slots) == known:
-	case len(r.slots) == known+1 && r.locks.len() == known: // avoid sorting: scripts add thousands singly
-		slot := r.slots[known]
-		at, _ := slices.BinarySearch(r.slots[:known], slot)
-		r.slots, r.cursor = slices.Insert(r.slots[:known], at, slot), known+1
-		if !r.hasAsked(slot) {
-			sm.requestLock(r, slot, r.tries > 0 && int(slot) > r.highest)
-		}
-	default:
-		slices.Sort(r.slots)
-		r.slots, r.cursor = slices.Compact(r.slots), 0
-	}
-	sm.lockAll(r)
-}
-
-func (sm *StateMachine) requestLock(r *coordinator, slot uint16, wait bool) {
-	r.requested.put(slot, struct{}{})
-	sm.send(Message{Kind: MsgLock, ID: r.id, Slot: slot, Source: r.source(), Request: r.request, Wait: wait})
-}
 
 // maxReplies limits a reply's size times the slot count, in bytes, since a node compares the reply once per slot. A
 // larger reply is not retained for retries. A group commit's reply list always is, because it names the requests.
@@ -349,6 +299,7 @@ const maxReplies = 256 << 20
 // data it read is replicated.
 func (sm *StateMachine) finish(r *coordinator) {
 	reply, undo := r.work.Reply()
+	sm.reportUndeclared(r)
 	switch {
 	case r.shortcuts.txn != nil && (undo || slices.ContainsFunc(r.shortcuts.txn.Locks, func(l SlotLock) bool { return l != r.lockOf(l.Slot) })):
 		sm.retry(r, false) // the next attempt gets its locks only once the early prepare records are rolled back
@@ -405,6 +356,9 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 		return
 	case m.Kind == MsgNotLocked && r.unvalidated != nil && !r.unvalidated.has(m.Slot):
 		return // validation has unlocked the slot; this answers a duplicate or a late keepalive
+	case sm.lockedTooLate(r, m.Time):
+		sm.retry(r, false)
+		return
 	case m.Kind == MsgConflict && holderOf(m) != NoScript:
 		sm.blockedByScript(r, holderOf(m))
 		return

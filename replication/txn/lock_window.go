@@ -1,8 +1,14 @@
 package txn
 
-// After a conflict, a transaction may wait only for a slot higher than all that it holds. Locking thousands one by one
-// would take seconds, so it try-locks a window of slots at once. If one of them conflicts, it releases the higher ones
-// and waits for that one.
+import "slices"
+
+// One rule prevents deadlock: an attempt queues for a slot only before its work starts, and only while it holds no
+// higher slot. All other lock requests are try-locks, whose failure restarts the transaction with all slots known by
+// then. A first attempt starts its work at once, so it never queues. Running work may therefore wait for something that
+// only other running work holds, such as a script permit.
+//
+// Locking thousands of slots one by one would take seconds, so a later attempt try-locks a window of slots at once. If
+// one of them conflicts, it releases the higher ones and queues for that one.
 
 // lockWindow is the range of slots that a transaction has requested last.
 type lockWindow struct {
@@ -18,7 +24,60 @@ const (
 
 // usesWindow reports whether the transaction locks by windows, which it does only before its first command.
 func (c *coordinator) usesWindow() bool {
-	return c.tries > 0 && c.batch == nil && len(c.slots) > fewSlots
+	return c.mayQueue() && len(c.slots) > fewSlots
+}
+
+// started reports whether the current attempt has called Work.Next.
+func (c *coordinator) started() bool { return c.batch != nil }
+
+func (c *coordinator) mayQueue() bool { return c.tries > 0 && !c.started() }
+
+// lockAll requests missing locks, and reports whether all slots are locked.
+func (sm *StateMachine) lockAll(r *coordinator) bool {
+	switch {
+	case r.yield.postponed:
+		return false
+	case r.yield.waits:
+		if !r.requested.has(r.yield.slot) {
+			sm.requestLock(r, r.yield.slot, true)
+		}
+		return false
+	case r.usesWindow():
+		return sm.lockNextWindow(r)
+	}
+	for ; r.cursor < len(r.slots); r.cursor++ {
+		slot := r.slots[r.cursor]
+		if !r.hasAsked(slot) {
+			sm.requestLock(r, slot, r.mayQueue())
+		}
+		if r.mayQueue() && !r.has(slot) {
+			break
+		}
+	}
+	return r.locks.len() == len(r.slots)
+}
+
+// lockNew sorts in the slots that steps have appended after the first known ones, and requests their locks.
+func (sm *StateMachine) lockNew(r *coordinator, known int) {
+	switch {
+	case len(r.slots) == known:
+	case len(r.slots) == known+1 && r.locks.len() == known: // avoid sorting: scripts add thousands singly
+		slot := r.slots[known]
+		at, _ := slices.BinarySearch(r.slots[:known], slot)
+		r.slots, r.cursor = slices.Insert(r.slots[:known], at, slot), known+1
+		if !r.hasAsked(slot) {
+			sm.requestLock(r, slot, false)
+		}
+	default:
+		slices.Sort(r.slots)
+		r.slots, r.cursor = slices.Compact(r.slots), 0
+	}
+	sm.lockAll(r)
+}
+
+func (sm *StateMachine) requestLock(r *coordinator, slot uint16, wait bool) {
+	r.requested.put(slot, struct{}{})
+	sm.send(Message{Kind: MsgLock, ID: r.id, Slot: slot, Source: r.source(), Request: r.request, Wait: wait})
 }
 
 // lockNextWindow requests a new window once the current one is answered. It reports whether all slots are locked.

@@ -148,6 +148,7 @@ func (sm *StateMachine) handleLock(s *slot, m *Message) {
 		response.Kind, response.Reply = MsgDuplicate, reply
 	case s.lockedBy != nil && s.lockedBy.id == m.ID:
 		response.Kind, response.Lock, s.lockedBy.lastContact = MsgGranted, s.lockedBy.lock, sm.now
+		response.Time = sm.horizon(s.number)
 	case s.lockedBy != nil && s.lockedBy.holder.IsBusy():
 		response.Kind, response.Step = MsgConflict, int(s.lockedBy.holder)
 	case at >= 0:
@@ -163,6 +164,7 @@ func (sm *StateMachine) handleLock(s *slot, m *Message) {
 	case len(s.queue) < maxQueue && (m.Wait || s.lockedBy == nil && len(s.queue) == 0):
 		s.queue = append(s.queue, queued{*m, sm.now})
 		sm.markDirty(s.number)
+		sm.handleLock(s, m) // as for a resend: tell the coordinator if it waits for a script
 		return
 	default:
 		response.Kind = MsgConflict
@@ -193,7 +195,8 @@ func (sm *StateMachine) lock(s *slot, id ID, coord SlotLock, grant uint64) SlotL
 }
 
 func (sm *StateMachine) grant(s *slot, m *Message, waited bool) {
-	sm.send(Message{Kind: MsgGranted, To: m.From, ID: m.ID, Slot: s.number, Lock: sm.lock(s, m.ID, m.Source, sm.nextNumber()), Wait: waited})
+	lock := sm.lock(s, m.ID, m.Source, sm.nextNumber())
+	sm.send(Message{Kind: MsgGranted, To: m.From, ID: m.ID, Slot: s.number, Lock: lock, Wait: waited, Time: sm.horizon(s.number)})
 }
 
 // grantNext gives a free slot to the head of its queue.
@@ -241,7 +244,7 @@ func (sm *StateMachine) handleRun(m *Message) {
 	}
 	switch {
 	case fresh == len(m.Slots):
-		sm.running = runningStep{m.ID, m.From, first.lock, m.Step, m.Sequence}
+		sm.running = runningStep{m.ID, m.From, first.lock, m.Step, m.Sequence, m.Time, m.Age}
 		result, status := sm.opt.Store.Run(m.Slots, m.Command)
 		sm.running = runningStep{}
 		if status == Deferred {
@@ -261,6 +264,9 @@ func (sm *StateMachine) handleRun(m *Message) {
 		return // a late duplicate: a later step has already run
 	}
 	result := Message{Kind: MsgResult, To: m.From, ID: m.ID, Slot: m.Slots[0], Lock: first.lock, Step: m.Step, Sequence: m.Sequence, Result: first.result}
+	if m.Sequence != 0 {
+		result.Time = sm.horizon(m.Slots...)
+	}
 	if first.txn != nil {
 		result.Status = Prepared
 	}
@@ -282,11 +288,12 @@ func (sm *StateMachine) RunDeferred() {
 
 // runningStep identifies the step that Store.Run is executing.
 type runningStep struct {
-	id       ID
-	from     ring.NodeID
-	lock     SlotLock
-	step     int
-	sequence uint64
+	id        ID
+	from      ring.NodeID
+	lock      SlotLock
+	step      int
+	sequence  uint64
+	time, age int64
 }
 
 // Running returns the transaction whose step Store.Run is executing.

@@ -1,6 +1,8 @@
 package txn
 
 import (
+	"iter"
+
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
@@ -32,12 +34,15 @@ type Scripts interface {
 	BusyAfter() (ms int64)                         // busy-reply-threshold; 0 or less disables it
 	SetHolder(slot uint16, h Holder)               // records a local slot's lock holder
 	BusyReply(request writeid.ID, h Holder) []byte // the BUSY error, or nil to have the request retried
+	// Undeclared is called when a work that has locked more than its declared slots finishes. used yields the slots of
+	// its steps, in the order of their first use.
+	Undeclared(declared []uint16, used iter.Seq[uint16])
 }
 
 // holder classifies a transaction for its keepalives.
 func (sm *StateMachine) holder(r *coordinator) Holder {
 	w, ok := r.work.(Scripted)
-	if !ok || sm.opt.Scripts == nil || r.batch == nil {
+	if !ok || sm.opt.Scripts == nil || !r.started() {
 		return NoScript
 	}
 	after := sm.opt.Scripts.BusyAfter()
@@ -63,10 +68,26 @@ func (sm *StateMachine) setHolder(s *slot, h Holder) {
 func (sm *StateMachine) blockedByScript(r *coordinator, h Holder) {
 	r.alive = sm.now
 	if !h.IsBusy() || sm.opt.Scripts == nil {
+		if r.holdsMany() {
+			sm.reserve(r)
+		}
 		sm.tryYield(r)
 		return
 	}
 	sm.release(r)
 	reply := sm.opt.Scripts.BusyReply(r.request, h)
 	sm.opt.Store.Reply(r.request, reply, reply != nil)
+}
+
+func (sm *StateMachine) reportUndeclared(r *coordinator) {
+	if len(r.slots) == r.declared || sm.opt.Scripts == nil {
+		return
+	}
+	sm.opt.Scripts.Undeclared(r.work.Slots(), func(yield func(uint16) bool) {
+		for _, step := range r.lastStep.list {
+			if !yield(step.key) {
+				return
+			}
+		}
+	})
 }

@@ -185,7 +185,7 @@ func (s *sim) start(n *simNode) {
 		n.slots[slot] = newSimSlot()
 	}
 	origin := uint64(slices.Index(s.nodes, n)+1)<<32 | n.incarnation
-	opt := Options{Self: n.id, Origin: origin, NodeTimeout: simTimeout, Store: n, RetrySlot: s.slots[0]}
+	opt := Options{Self: n.id, Origin: origin, NodeTimeout: simTimeout, Store: n, Clock: n, Scripts: n, RetrySlot: s.slots[0]}
 	// most forget idle slots, as a server does
 	if n.resetTerm = map[uint16]uint64{}; (origin>>32+n.incarnation)%4 != 0 {
 		opt.Idle = func(slot uint16) (resetTerm uint64, ok bool) {

@@ -13,6 +13,7 @@ import (
 
 // simNode is a simulated server. It implements Store.
 type simNode struct {
+	clock       simClock
 	s           *sim
 	id          ring.NodeID
 	incarnation uint64
@@ -147,6 +148,7 @@ func (n *simNode) Commit(slot uint16, mark uint64, t *Txn) {
 
 // Run defers some steps, and reports some as failed, as a server may.
 func (n *simNode) Run(slots []uint16, command []byte) ([]byte, RunStatus) {
+	n.clock.times = append(n.clock.times, n.n.StepTime())
 	switch {
 	case n.s.quiet || n.s.r.IntN(8) > 0:
 		return n.execute(slots, command), Succeeded
@@ -258,7 +260,10 @@ func (n *simNode) GiveTurn(slot uint16) bool {
 	return true
 }
 
-func (n *simNode) Send(m Message) { n.s.net = append(n.s.net, m) }
+func (n *simNode) Send(m Message) {
+	n.checkSent(&m)
+	n.s.net = append(n.s.net, m)
+}
 
 // single runs a command on one slot, outside of transactions.
 func (n *simNode) single(request writeid.ID, slot uint16, command string) {

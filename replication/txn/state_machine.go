@@ -61,6 +61,7 @@ type Options struct {
 	Store       Store
 	RetrySlot   uint16  // the lowest slot; scripts that keep conflicting lock it to run one at a time
 	Scripts     Scripts // if nil, scripts are treated like other transactions
+	Clock       Clock   // if nil, attempts have no time
 	// BatchKeepalives, if set, reports whether all nodes accept several slots in one MsgKeepalive. It also runs on the
 	// goroutine that calls StateMachine.Keepalives.
 	BatchKeepalives func() bool
@@ -86,7 +87,8 @@ type StateMachine struct {
 	m            *ring.Map
 	self         ring.Index // this node in m
 	sequences    sequences
-	deferred     []Message // steps for which Store.Run has returned Deferred
+	reservations map[ID]reservation // by requestKey
+	deferred     []Message          // steps for which Store.Run has returned Deferred
 	now          time.Duration
 	coordinators map[ID]*coordinator
 	requests     map[ID]*coordinator // by requestKey
@@ -105,7 +107,7 @@ type StateMachine struct {
 
 // New returns a state machine without slots.
 func New(opt Options) *StateMachine {
-	return &StateMachine{opt: opt, m: ring.NewMap(), self: ring.None, sequences: sequences{}, coordinators: map[ID]*coordinator{}, requests: map[ID]*coordinator{}, votes: map[ID]*votes{}}
+	return &StateMachine{opt: opt, m: ring.NewMap(), self: ring.None, sequences: sequences{}, reservations: map[ID]reservation{}, coordinators: map[ID]*coordinator{}, requests: map[ID]*coordinator{}, votes: map[ID]*votes{}}
 }
 
 func (sm *StateMachine) resendInterval() time.Duration { return sm.opt.NodeTimeout / resendDivisor }
@@ -152,7 +154,9 @@ func (sm *StateMachine) dropIfIdle(s *slot) {
 }
 
 // Busy reports whether the state machine needs ticks.
-func (sm *StateMachine) Busy() bool { return len(sm.coordinators)+sm.slots.Len()+len(sm.unused) > 0 }
+func (sm *StateMachine) Busy() bool {
+	return len(sm.coordinators)+sm.slots.Len()+len(sm.unused)+len(sm.reservations) > 0
+}
 
 func (sm *StateMachine) nextNumber() uint64 {
 	sm.last++
@@ -170,6 +174,7 @@ func (sm *StateMachine) send(m Message) {
 	case sm.opt.Self:
 		sm.inbox = append(sm.inbox, m)
 	default:
+		sm.stamp(&m)
 		sm.opt.Store.Send(m)
 	}
 }
@@ -225,6 +230,9 @@ func (sm *StateMachine) dispatch(m *Message) {
 	case MsgKeepalive:
 		sm.handleKeepalive(m)
 		return
+	case MsgReserve:
+		sm.handleReserve(m)
+		return
 	case MsgRun:
 		if m.Sequence != 0 && !sm.lockForRun(m) {
 			m.Sequence = 0
@@ -273,7 +281,9 @@ func (sm *StateMachine) Tick(now time.Duration) {
 	if sm.now = now; sm.slots.Len() == 0 {
 		sm.unused = nil
 	}
-	for _, id := range sm.sortedIDs() {
+	ids := sm.sortedIDs()
+	sm.tickReservations(ids)
+	for _, id := range ids {
 		if r := sm.coordinators[id]; r != nil && r.cancelled && !r.preparing {
 			sm.abandon(r)
 		} else if r != nil && now >= r.resendAt {

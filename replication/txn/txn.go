@@ -108,6 +108,7 @@ const (
 	MsgPrepare                      // to participant: replicate the prepare record
 	MsgQuery                        // between participants: asks for the status of Txn, and carries the sender's
 	MsgStatus                       // answers MsgQuery; also the vote after MsgPrepare
+	MsgReserve                      // to participant: Request waits for Slot and Slots; see reservation.go
 )
 
 // Message is a protocol message. It may be lost, delayed or duplicated.
@@ -131,8 +132,11 @@ type Message struct {
 	// Sequence, if not 0, makes a MsgRun lock its Slots first. It rises with each such message of a process. In
 	// MsgResult it says that all these locks are implicit grants.
 	Sequence uint64
-	Command  []byte
-	Result   []byte
+	// Time, in Unix milliseconds, is the attempt's time in MsgRun, and the expiry horizon of newly locked slots in
+	// MsgGranted and MsgResult. Age is how long before sending a MsgRun the coordinator picked that time.
+	Time, Age int64
+	Command   []byte
+	Result    []byte
 }
 
 func (m *Message) valid() bool {

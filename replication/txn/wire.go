@@ -19,6 +19,8 @@ const (
 	wireTxn      // a Txn follows
 	wireSameTxn  // the Txn is the last one sent on this connection
 	wireSequence // a Sequence follows the flags and the status
+
+	wireTime = 0x80 // Time and Age precede the epoch
 )
 
 // AppendMessage encodes m without From and To, which the connection implies. lastTxn, which may be nil, is the last
@@ -31,6 +33,9 @@ func AppendMessage(dst []byte, m *Message, lastTxn *Txn) []byte {
 	if m.Sequence != 0 {
 		flags |= wireSequence
 	}
+	if m.Time != 0 || m.Age != 0 {
+		flags |= wireTime
+	}
 	known := m.Txn != nil && lastTxn != nil && m.Txn.ID == lastTxn.ID
 	switch {
 	case known:
@@ -41,6 +46,9 @@ func AppendMessage(dst []byte, m *Message, lastTxn *Txn) []byte {
 	dst = append(dst, byte(m.Kind), flags, byte(m.Status))
 	if m.Sequence != 0 {
 		dst = appendNumbers(dst, m.Sequence)
+	}
+	if flags&wireTime != 0 {
+		dst = appendNumbers(dst, uint64(m.Time), uint64(m.Age))
 	}
 	dst = appendNumbers(dst, m.Epoch, m.ID.Origin, m.ID.Number, uint64(m.Slot), uint64(m.Step))
 	dst = appendLock(appendLock(dst, m.Source), m.Lock)
@@ -191,11 +199,14 @@ func ParseMessage(p []byte, lastTxn *Txn) (Message, error) {
 	m := Message{Kind: MessageKind(w.byte())}
 	flags := w.byte()
 	m.Wait, m.Status = flags&wireWait != 0, Status(w.byte())
-	if m.Kind > MsgStatus || m.Status > AllSettled || flags&^(wireWait|wireTxn|wireSameTxn|wireSequence) != 0 {
+	if m.Kind > MsgReserve || m.Status > AllSettled || flags&^(wireWait|wireTxn|wireSameTxn|wireSequence|wireTime) != 0 {
 		w.fail("kind %d, flags %#x, state %d", m.Kind, flags, m.Status)
 	}
 	if flags&wireSequence != 0 {
 		m.Sequence = w.number()
+	}
+	if flags&wireTime != 0 {
+		m.Time, m.Age = int64(w.number()), int64(w.number())
 	}
 	m.Epoch, m.ID, m.Slot, m.Step = w.number(), ID{w.number(), w.number()}, w.slot(), int(w.number()&(1<<31-1))
 	m.Source, m.Lock, m.Request = w.lock(), w.lock(), w.request()

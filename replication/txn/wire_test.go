@@ -21,13 +21,14 @@ func someMessages() (list []Message) {
 		m.Slots, m.Command, m.Result, m.Reply, m.Status = []uint16{3, 9}, []byte("INCR k"), []byte(":1"), []byte("*0"), Status(kind%4)
 		if kind == MsgRun {
 			m.Sequence, m.ID, m.Txn = 77, someTxn.ID, someTxn
+			m.Time, m.Age = 1<<41, 300
 		}
 		if kind >= MsgPrepare {
 			m.Txn = someTxn
 		}
 		list = append(list, m)
 	}
-	return append(list, Message{Kind: MsgUnlock})
+	return append(list, Message{Kind: MsgUnlock}, Message{Kind: MsgReserve, Slot: 3, Slots: []uint16{4}})
 }
 
 func TestMessagesOnTheWire(t *testing.T) {

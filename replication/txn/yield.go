@@ -9,6 +9,8 @@ type yieldState struct {
 	slot   uint16
 	times  int // yields so far
 	stalls int // resend intervals since the last lock was granted
+
+	precedence
 }
 
 const (

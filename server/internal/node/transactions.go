@@ -27,6 +27,7 @@ func (s *Server) newTransactionDriver() *driver.Driver {
 		Keyspace: s.opt.Keyspace, Table: s.opt.Table, Commands: (*node)(s), Watcher: s.replicator, Stats: s.stats.Commands.NewLoop(), Log: s.replicator.Log(),
 		Leased: s.leased, Newest: s.opt.Cluster.Map, Level: s.level, Hold: func() time.Duration { return s.settings.Load().Hold }, Dial: dial, WakeAll: s.ownership.WakeAll,
 		Healthy:   s.primariesReachable,
+		CoAccess:  s.stats.NewUndeclaredSampler(),
 		BusyAfter: func() int64 { return s.settings.Load().BusyAfter },
 		Waiters:   func() *command.Waiters { return s.executor.Waiters },
 		Scripts:   func() *registry.Registry { return s.executor.Scripts }, RemoteEviction: s.memory.RemoteMayFree, CatchUp: s.catchUp,

@@ -142,7 +142,7 @@ func (rt *Router) RetryHeld() {
 	list := rt.held.drain()
 	moveRequeuedToFront(list)
 	rt.heldBytes = [2]int{}
-	rt.retry.begin()
+	rt.retrying = true
 	clear(rt.heldSlots) // each request waits only behind earlier ones
 	for _, t := range rt.exclusive {
 		rt.holdSlots(t.slots, t.hops)
@@ -190,7 +190,7 @@ func (rt *Router) RetryHeld() {
 	rt.spareHeld = list[:0]
 	missed := rt.missed
 	rt.held.refill(append(keep, rt.held.drain()...))
-	rt.retry.active, rt.missed = false, nil
+	rt.retrying, rt.missed = false, nil
 	for _, c := range missed {
 		rt.Cancel(c.id, c.why)
 	}
@@ -278,7 +278,7 @@ func (rt *Router) Cancel(id request.ID, why request.CancelReason) bool {
 func (rt *Router) cancelHeld(id request.ID, why request.CancelReason) bool {
 	h := rt.held.find(id)
 	if h == nil {
-		if rt.retry.active { // it may be among those that RetryHeld has taken out
+		if rt.retrying { // it may be among those that RetryHeld has taken out
 			rt.missed = append(rt.missed, missedCancel{id, why})
 		}
 		return false

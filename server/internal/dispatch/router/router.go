@@ -88,7 +88,7 @@ type Router struct {
 	heldBytes [2]int                             // size of the held requests, per proxy.SizeClass
 	heldSlots map[request.OrderKey]int           // number of held and exclusive requests
 	extended  map[request.OrderKey]time.Duration // extended deadlines that later requests inherit; rebuilt each tick
-	retry     retryState
+	retrying  bool                               // RetryHeld is running
 	missed    []missedCancel
 	exclusive exclusiveSet
 	downSince time.Duration // start of the outage that stopped the last request; 0 = now

@@ -67,9 +67,6 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	case r.ID.Retry && rt.lacksReplicas(r):
 		work = rt.decline([]byte("-" + resp.ErrNoReplicas + "\r\n"))
 	case rt.req.CallsScripts(r):
-		if !rt.acquireScriptPermit(r) {
-			return request.LinkFull
-		}
 		script := rt.shared.LongScripts.New(r.Row, cloneArgs(r.Args), rt.stepCaller(r), slices.Clone(rt.slots))
 		script.HasReplicas = rt.exec.MinReplicasCheck() // a retry that already ran still gets its recorded reply
 		work = script

@@ -89,11 +89,11 @@ func TestVirtualWaitForPermitOutlastsHold(t *testing.T) {
 		nodes := startWithShortHold(t, 2)
 		a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
 		for range registry.MaxLongScripts {
-			nodes[0].Executor.Scripts.AcquirePermit()
+			nodes[0].Executor.Scripts.WaitPermit(nil)
 		}
 		script, behind := nodes[1].Client(t), nodes[1].Client(t)
-		script.Send(nodetest.Eval("return redis.call('incr', KEYS[1])", a, b))
-		nodetest.WaitForHeld(t, nodes[0], 1, 0)
+		script.Send(nodetest.Eval(slowIncr, a, b))
+		nodetest.WaitFor(t, "the slot to be locked", nodes[0].Keyspace.AnyTxnLocked)
 		behind.Send(nodetest.Cmd("INCR " + a))
 		waitOut(t, func() {}, script, behind)
 		nodes[0].Executor.Scripts.ReleasePermit()

@@ -1,35 +1,35 @@
 package transactions
 
 import (
-	"strconv"
+	"fmt"
 	"testing"
 
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 )
 
-// TestLocalClientsGetPermits checks that forwarded scripts do not starve a local client of script permits.
-func TestLocalClientsGetPermits(t *testing.T) {
-	const others, count = 8, "return redis.call('incr', KEYS[1])"
-	nodes := nodetest.Start(t, 2, 1)
-	coordinator, call := nodes[0], nodetest.Eval(count, nodetest.KeyOn(0, 2, "turn"), nodetest.KeyOn(1, 2, "far"))
-	for range registry.MaxLongScripts {
-		coordinator.Executor.Scripts.AcquirePermit()
+// slowIncr runs too long for an event loop, so it needs a permit.
+const slowIncr = "for i = 1, 2e6 do end return redis.call('incr', KEYS[1])"
+
+func TestScriptsWaitForLocksWithoutPermit(t *testing.T) {
+	nodes := startPatient(t, 2)
+	nd, hot := nodes[0], nodetest.KeyOn(0, 2, "hot")
+	for range registry.MaxLongScripts - 2 {
+		nd.Executor.Scripts.WaitPermit(nil)
 	}
-	var far []*nodetest.Client
-	for range others {
-		c := nodes[1].Client(t)
-		c.Send(call)
-		far = append(far, c)
+	long := nd.Client(t)
+	long.Send(nodetest.Eval("while true do redis.call('get', KEYS[1]) end", hot))
+	nodetest.WaitFor(t, "the script to have its slot", nd.Keyspace.AnyTxnLocked)
+	waiters := []*nodetest.Client{nd.Client(t), nd.Client(t)}
+	for i, c := range waiters {
+		c.SendAndWaitForRead(t, nd, nodetest.Eval(slowIncr, hot, nodetest.KeyOn(1, 2, fmt.Sprint("far", i))))
 	}
-	own := coordinator.Client(t)
-	own.Send(call)
-	nodetest.WaitForHeld(t, coordinator, others, 1)
-	coordinator.Executor.Scripts.ReleasePermit()
-	if got := own.Reply(); got == ":"+strconv.Itoa(others+1)+"|" {
-		t.Errorf("the node's own client was served last: %q", got)
-	}
-	for _, c := range far {
-		c.Reply()
+	other := nd.Client(t)
+	other.Send(nodetest.Eval(slowIncr, nodetest.KeyOn(0, 2, "other"), nodetest.KeyOn(1, 2, "other")))
+	other.WantReply(":1|")
+	nodetest.WaitFor(t, "the script to be killed", func() bool { return nd.Executor.Scripts.KillLocal(registry.KindScript) == nil })
+	long.Reply()
+	if got := waiters[0].Reply() + waiters[1].Reply(); got != ":1|:2|" && got != ":2|:1|" {
+		t.Errorf("the waiting scripts got %q", got)
 	}
 }

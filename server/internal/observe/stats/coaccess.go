@@ -1,6 +1,7 @@
 package stats
 
 import (
+	"iter"
 	"math"
 	"slices"
 	"sync"
@@ -91,5 +92,39 @@ func (n *Totals) CoAccesses() []ring.Meeting {
 func (u *Counters) SampleCoAccess(slots []uint16) {
 	if u.multiSlotRuns++; u.multiSlotRuns%coAccessEvery == 0 && len(slots) <= coAccessMaxSlots {
 		u.node.RecordCoAccess(slots)
+	}
+}
+
+// UndeclaredSampler samples the slots of the keys that scripts build themselves. It is not safe for concurrent use.
+type UndeclaredSampler struct {
+	node *Totals
+	runs uint32
+}
+
+// NewUndeclaredSampler returns a sampler that records into n.
+func (n *Totals) NewUndeclaredSampler() *UndeclaredSampler { return &UndeclaredSampler{node: n} }
+
+// Sample counts a script that has used undeclared slots. Pairs of declared slots are left to SampleCoAccess.
+func (s *UndeclaredSampler) Sample(declared []uint16, used iter.Seq[uint16]) {
+	if s.runs++; s.runs%coAccessEvery == 0 {
+		s.node.recordUndeclared(declared, used)
+	}
+}
+
+func (n *Totals) recordUndeclared(declared []uint16, used iter.Seq[uint16]) {
+	list, usesDeclared := slices.Clone(declared[:min(1, len(declared))]), false
+	for slot := range used {
+		if slices.Contains(declared, slot) {
+			usesDeclared = true
+		} else {
+			list = append(list, slot)
+		}
+		if len(declared)+len(list) > coAccessMaxSlots+1 {
+			return
+		}
+	}
+	n.RecordCoAccess(list)
+	if len(declared) == 1 && !usesDeclared { // a script without keys gets an arbitrary slot, which links nothing
+		n.RecordCoAccess(list[1:])
 	}
 }

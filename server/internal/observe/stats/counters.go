@@ -69,6 +69,7 @@ type Counters struct {
 	node          *Totals
 	resets        uint32 // last value of node.resets that was applied
 	multiSlotRuns uint32 // drives the sampling in SampleCoAccess
+	scriptRuns    uint32 // likewise, for scripts with undeclared keys
 
 	published [numMetrics]atomic.Int64 // Count as of the end of the last batch
 }
@@ -139,6 +140,11 @@ func (u *Counters) RecordCommand(c *command.Ctx, row *command.Row, in, out, nano
 		return
 	}
 	touched := c.LatchedSlots()
+	if more := c.UndeclaredSlots(); more != nil {
+		if u.scriptRuns++; u.scriptRuns%coAccessEvery == 0 {
+			u.node.recordUndeclared(touched, more.All())
+		}
+	}
 	if len(touched) == 0 {
 		return
 	}

@@ -52,7 +52,7 @@ type Registry struct {
 	inline     *engine.Engine // runs scripts on the event loops
 	background *engine.Engine // runs long-running scripts, and loads libraries
 	quota      *lua.Quota     // memory of all long-running scripts; nil on a large machine
-	permits    atomic.Int32   // permits in use; one per long-running script
+	permits    chan struct{}  // semaphore for long-running scripts
 	running    running
 	sources    sources
 	lookups    lookups
@@ -88,7 +88,7 @@ func New(opt Options) *Registry {
 		opt.Wake = func() {}
 	}
 	each, quota := memoryLimits(opt.Memory)
-	reg := &Registry{opt: opt, quota: quota, checks: make(chan struct{}, loadStates-1)}
+	reg := &Registry{opt: opt, quota: quota, permits: make(chan struct{}, MaxLongScripts), checks: make(chan struct{}, loadStates-1)}
 	reg.inline = engine.New(engine.Options{States: max(1, opt.Loops), Memory: inlineMemory, Log: reg.log})
 	reg.background = engine.New(engine.Options{States: MaxLongScripts + loadStates, Memory: each, Pooled: each / 2, Log: reg.log})
 	if opt.Cluster == nil {

@@ -15,14 +15,13 @@ type Running struct {
 	since    time.Time
 	end      *time.Timer // kills the script at maxRunTime
 
-	// left and resumed need no lock: only the transaction driver uses them.
-	left    time.Duration // remaining run time as of the last pause
-	resumed time.Time     // when the script started or last resumed; zero while paused
-
 	mu struct {
 		sync.Mutex
 		stopper *engine.Stopper // interrupts the current attempt
 		killed  error           // why the script was killed
+		used    time.Duration   // run time as of the last pause
+		resumed time.Time       // when the script started or last resumed; zero while paused
+		ended   bool
 	}
 }
 
@@ -36,24 +35,25 @@ const maxRunTime = time.Minute
 
 var errTimeLimit = errors.New("the script timed out after one minute and was rolled back")
 
-// AcquirePermit reserves one of the [MaxLongScripts] permits, and reports whether one was free.
-func (reg *Registry) AcquirePermit() bool {
-	if reg.permits.Add(1) > MaxLongScripts {
-		reg.permits.Add(-1)
-		return false
+// WaitPermit takes one of the [MaxLongScripts] permits, in FIFO order. It returns false if cancelled is closed first.
+// The caller may hold slot locks, so a script with a permit must never queue for one.
+func (reg *Registry) WaitPermit(cancelled <-chan struct{}) bool {
+	select {
+	case reg.permits <- struct{}{}:
+		return true
+	case <-cancelled:
+	case <-reg.opt.Context.Done():
 	}
-	return true
+	return false
 }
 
-// ReleasePermit returns a permit, and wakes the requests that wait for one.
-func (reg *Registry) ReleasePermit() {
-	reg.permits.Add(-1)
-	reg.opt.Wake()
-}
+// ReleasePermit returns a permit.
+func (reg *Registry) ReleasePermit() { <-reg.permits }
 
 // Begin registers a long-running script and starts its time limit. args is the invoking command.
 func (reg *Registry) Begin(function bool, args [][]byte) *Running {
-	r := &Running{function: function, args: args, since: time.Now(), left: maxRunTime, resumed: time.Now()}
+	r := &Running{function: function, args: args, since: time.Now()}
+	r.mu.resumed = r.since
 	r.end = time.AfterFunc(maxRunTime, func() { r.kill(errTimeLimit) })
 	reg.running.Lock()
 	defer reg.running.Unlock()
@@ -65,7 +65,7 @@ func (reg *Registry) Begin(function bool, args [][]byte) *Running {
 func (reg *Registry) End(r *Running) {
 	reg.running.Lock()
 	defer reg.running.Unlock()
-	r.end.Stop()
+	r.stopTimer()
 	delete(reg.running.list, r)
 }
 
@@ -75,24 +75,49 @@ func (reg *Registry) Close() {
 	reg.running.Lock()
 	defer reg.running.Unlock()
 	for r := range reg.running.list {
-		r.end.Stop()
+		r.stopTimer()
 	}
 }
 
-// Pause stops the clock of the time limit, while the script waits for its slot locks.
+// Pause stops the clock of the time limit, while the script waits for its slot locks or a permit.
 func (r *Running) Pause() {
-	if !r.resumed.IsZero() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.mu.resumed.IsZero() {
 		r.end.Stop()
-		r.left, r.resumed = r.left-time.Since(r.resumed), time.Time{}
+		r.mu.used, r.mu.resumed = r.mu.used+time.Since(r.mu.resumed), time.Time{}
 	}
 }
 
 // Resume ends a pause, if there is one.
 func (r *Running) Resume() {
-	if r.resumed.IsZero() {
-		r.resumed = time.Now()
-		r.end.Reset(r.left)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.resumed.IsZero() && !r.mu.ended {
+		r.mu.resumed = time.Now()
+		r.end.Reset(maxRunTime - r.mu.used)
 	}
+}
+
+func (r *Running) stopTimer() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.ended = true
+	r.end.Stop()
+}
+
+func (r *Running) paused() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.resumed.IsZero()
+}
+
+// precedes orders scripts for killing: those that run before those that wait, and then the oldest first.
+func (r *Running) precedes(other *Running) bool {
+	if waits := r.paused(); waits != other.paused() {
+		return !waits
+	}
+	return r.since.Before(other.since)
 }
 
 // Attempt sets the stopper of the current attempt, and triggers it if the script has already been killed.
@@ -152,7 +177,7 @@ func (reg *Registry) killOldest(kind Kind) (killed bool, other bool) {
 	for r := range reg.running.list {
 		if r.kind() != kind {
 			other = true
-		} else if r.Killed() == nil && (oldest == nil || r.since.Before(oldest.since)) {
+		} else if r.Killed() == nil && (oldest == nil || r.precedes(oldest)) {
 			oldest = r
 		}
 	}

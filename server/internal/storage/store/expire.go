@@ -182,6 +182,7 @@ var delName = []byte("DEL")
 // expire deletes an expired item, and emits its event and effect. The caller must hold the latch.
 func (ks *Keyspace) expire(slot uint16, db int, hash uint64, it Item) {
 	it.sh.mu.expired++
+	ks.raiseHorizon(slot, it.ExpireAt())
 	ks.event(EventExpired, "expired", slot, db, it)
 	ks.deleteWithEffect(slot, db, hash, it)
 }

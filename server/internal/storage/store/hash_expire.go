@@ -49,6 +49,7 @@ func (h *Hash) ExpireFields() {
 
 // expireFields removes up to fieldExpireStep expired fields of t, and reports whether it deleted the key.
 func (ks *Keyspace) expireFields(slot uint16, db int, hash uint64, it Item, t *hashTable, now int64) (gone bool) {
+	ks.raiseHorizon(slot, min(t.latest, now-1))
 	if t.due.n == t.Len() && t.latest < now {
 		ks.expireHash(slot, db, hash, it, t)
 		return true

@@ -63,6 +63,7 @@ func (h *Hash) ExpireField(field []byte) {
 	}
 	hash := h.ks.hash(field)
 	if it := h.t.Find(hash, field); it.r != 0 && h.isExpired(it) {
+		h.ks.raiseHorizon(h.r.Slot, it.ExpireAt())
 		h.ks.emitFieldsExpired(h.r.Slot, h.r.DB, h.it, it)
 		h.t.unset(hash, it)
 		h.afterChange()

@@ -59,6 +59,7 @@ type Keyspace struct {
 	nonEmpty     bitmap              // slots that hold a key in any database
 	due          [Slots]atomic.Int64 // time of the slot's next expiry pass, unix ms; 0 = nothing expires
 	first        [Slots]atomic.Int64 // lower bound of the slot's expiries, unix ms; 0 = nothing expires
+	horizon      [Slots]atomic.Int64 // see ExpiryHorizon
 	dueSlots     bitmap              // slots whose due is not 0: those with a key that expires
 	maxExpiryLag atomic.Int64        // copy of expirer.maxLag, in ms
 

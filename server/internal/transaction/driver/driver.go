@@ -33,7 +33,8 @@ type Options struct {
 	Table          *command.Table
 	Commands       command.Node
 	Watcher        command.Watcher
-	Stats          *stats.CommandStats // used only by the driver
+	Stats          *stats.CommandStats      // used only by the driver
+	CoAccess       *stats.UndeclaredSampler // used only by the driver
 	Log            Log
 	Leased         func() bool          // whether the node holds a lease
 	Healthy        func() bool          // whether every slot has a reachable, serving primary

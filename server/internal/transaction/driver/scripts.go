@@ -1,6 +1,8 @@
 package driver
 
 import (
+	"iter"
+
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -15,6 +17,11 @@ func (sh *scriptHooks) BusyAfter() (ms int64) { return sh.opt.BusyAfter() }
 // SetHolder records in the keyspace whether a script holds the slot's lock, so that event loops can reply BUSY.
 func (sh *scriptHooks) SetHolder(slot uint16, h txn.Holder) {
 	sh.store.withLatch(slot, func() { sh.opt.Keyspace.SetHolder(slot, uint8(h)) })
+}
+
+// Undeclared counts the keys that a script has built for colocation.
+func (sh *scriptHooks) Undeclared(declared []uint16, used iter.Seq[uint16]) {
+	sh.opt.CoAccess.Sample(declared, used)
 }
 
 // BusyReply returns nil for a group commit. Its members are retried singly, because some may not need the slot.

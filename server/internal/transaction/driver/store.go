@@ -171,7 +171,7 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 		}
 	}()
 	now := c.Now
-	c.Now = s.times.time(s.driver.txn.Running(), slots[0], now)
+	c.Now = s.times.time(s.driver.txn, slots[0])
 	s.driver.withHeartbeat(func() { c.Execute(row) })
 	c.Now = now
 	done = true

@@ -1,8 +1,18 @@
 package driver
 
-import "github.com/ringcache/ringcache/replication/txn"
+import (
+	"time"
 
-// frozenTimes fixes each transaction's time at its first local command, so that no key expires between its commands.
+	"github.com/ringcache/ringcache/replication/txn"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// wallClock implements txn.Clock.
+type wallClock struct{ *store.Keyspace }
+
+func (wallClock) Now() int64 { return time.Now().UnixMilli() }
+
+// frozenTimes keeps the time of each attempt's first local step, as [txn.StateMachine.StepTime] requires.
 type frozenTimes map[txn.ID]frozenTime
 
 type frozenTime struct {
@@ -10,15 +20,14 @@ type frozenTime struct {
 	slot uint16 // any slot that the transaction has locked
 }
 
-// time returns a transaction's time, freezing it at now on the first call.
-func (s frozenTimes) time(id txn.ID, slot uint16, now int64) int64 {
-	if at, ok := s[id]; ok {
-		return at.now
+// time returns the time for the running step, which uses the given slot.
+func (s frozenTimes) time(n *txn.StateMachine, slot uint16) int64 {
+	at, ok := s[n.Running()]
+	if !ok {
+		at = frozenTime{n.StepTime(), slot}
+		s[n.Running()] = at
 	}
-	if id != (txn.ID{}) {
-		s[id] = frozenTime{now, slot}
-	}
-	return now
+	return at.now
 }
 
 // prune removes the transactions that have ended.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"sync"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
@@ -45,8 +44,7 @@ type Work struct {
 	running *registry.Running
 }
 
-// New returns the work for a request, and retains args. The caller must hold a script permit from the registry, which
-// End releases. slots are those of the declared keys, or else any local slot.
+// New returns the work for a request, and retains args. slots are those of the declared keys, or else any local slot.
 func (r *Runner) New(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) *Work {
 	w := &Work{runner: r, row: row, slots: slots, exec: row.IsTransaction(), caller: caller}
 	if w.exec {
@@ -79,10 +77,12 @@ func (w *Work) Begin() {
 	if w.running == nil {
 		w.running = w.runner.Scripts.Begin(w.firstScript())
 	}
-	w.running.Pause() // waiting for locks does not count as run time; Next resumes
+	w.running.Pause() // waiting for locks and a permit does not count as run time
 	w.running.Attempt(&r.stopper)
-	w.runner.Go(r.run)
 }
+
+// SetTime implements txn.Timed.
+func (w *Work) SetTime(unixMillis int64) { w.attempt.now = unixMillis }
 
 // End implements driver.Ender.
 func (w *Work) End() {
@@ -93,12 +93,14 @@ func (w *Work) End() {
 	if w.running != nil {
 		w.runner.Scripts.End(w.running)
 	}
-	w.runner.Scripts.ReleasePermit()
 }
 
 // Next implements txn.Work.
 func (w *Work) Next(results [][]byte) []txn.Step {
-	w.running.Resume()
+	if a := w.attempt; !a.started {
+		a.started = true
+		w.runner.Go(a.run)
+	}
 	return w.attempt.next(results)
 }
 
@@ -123,6 +125,8 @@ func (w *Work) firstScript() (function bool, args [][]byte) {
 // attempt is one execution of a Work, on its own goroutine.
 type attempt struct {
 	w            *Work
+	started      bool  // the goroutine has been started; driver only
+	now          int64 // the attempt's time, unix ms
 	stopper      engine.Stopper
 	pinned       *registry.Snapshot // the scripts pinned for this attempt; script goroutine only
 	replies      chan []byte        // replies to the script's commands
@@ -215,7 +219,12 @@ func (a *attempt) abort(reply []byte) []txn.Step {
 // run is the attempt's goroutine.
 func (a *attempt) run() {
 	w := a.w
-	reply, undo := a.runAll()
+	reply, undo := errorReply("ERR "+errInterrupted.Error()), true
+	if w.runner.Scripts.WaitPermit(a.cancelled) {
+		w.running.Resume()
+		reply, undo = a.runAll()
+		w.runner.Scripts.ReleasePermit()
+	}
 	select {
 	case <-a.cancelled: // the script may be incomplete, yet its transaction could continue once the lease returns
 		reply, undo = errorReply("ERR "+errInterrupted.Error()), true
@@ -284,7 +293,7 @@ func (a *attempt) runCommand(p *command.Planned) []byte {
 		HasMinReplicas: a.w.HasReplicas, NoBlock: true,
 	})
 	ctx.Load(p.Caller(a.w.caller), nil, p.Args, 0, nil)
-	ctx.Row, ctx.Now = p.Row, time.Now().UnixMilli()
+	ctx.Row, ctx.Now = p.Row, a.now
 	if _, err := p.Row.KeyPositions(p.Args, nil); err != nil {
 		return errorReply(err.Error())
 	}

@@ -38,6 +38,7 @@ func TestCancelledTransactionStops(t *testing.T) {
 		w.Next([][]byte{[]byte("*1\r\n:1\r\n")})
 	}
 	w.Begin()
+	w.Next(nil)
 	defer m.Scripts.End(w.running)
 	if _, undo := w.Reply(); !undo {
 		t.Error("the transaction is not rolled back")
@@ -55,23 +56,32 @@ func TestScriptEndsWithItsNode(t *testing.T) {
 	w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
 	closeNode()
 	w.Begin()
+	w.Next(nil)
 	defer m.Scripts.End(w.running)
 	if reply, undo := w.Reply(); !undo {
 		t.Errorf("the script is not rolled back, and answers %q", reply)
 	}
 }
 
-// TestLockWaitIsNotRunTime: the time limit of a script counts what all attempts have run, but not their wait for locks.
+// TestLockWaitIsNotRunTime: the time limit of a script counts all attempts, but not their waits for locks or permits.
 func TestLockWaitIsNotRunTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := command.NewTable(admin.Rows())
-		m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: registry.New(registry.Options{}), Go: func(func()) {}}
+		m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: registry.New(registry.Options{}), Go: func(do func()) { go do() }}
+		m.Resume = func(writeid.ID) {}
 		args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
 		w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
 		for attempt, killed := range []bool{false, true} {
 			w.Begin()
 			<-time.After(time.Hour)
+			for range registry.MaxLongScripts {
+				m.Scripts.WaitPermit(nil)
+			}
 			w.Next(nil)
+			<-time.After(time.Hour)
+			for range registry.MaxLongScripts {
+				m.Scripts.ReleasePermit()
+			}
 			<-time.After(40 * time.Second)
 			if err := w.running.Killed(); (err != nil) != killed {
 				t.Errorf("attempt %d: %v", attempt+1, err)
@@ -95,6 +105,7 @@ func TestKillAtCompletionRollsBack(t *testing.T) {
 		do()
 	}
 	w.Begin()
+	w.Next(nil)
 	defer m.Scripts.End(w.running)
 	if reply, undo := w.Reply(); !undo || reply[0] != '-' {
 		t.Errorf("got %q, and undo is %v", reply, undo)

@@ -1,0 +1,97 @@
+package txn
+
+import (
+	"iter"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/writeid"
+)
+
+func (*simNode) BusyAfter() int64                      { return 0 }
+func (*simNode) SetHolder(uint16, Holder)              {}
+func (*simNode) BusyReply(writeid.ID, Holder) []byte   { return nil }
+func (*simNode) Undeclared([]uint16, iter.Seq[uint16]) {}
+
+func (w *simWork) Script() (function, ok bool) { return false, w.r.undeclared }
+
+// checkSent fails if a message breaks the rule of lock_window.go, or is one that an old node cannot parse.
+func (n *simNode) checkSent(m *Message) {
+	if !n.n.opt.oneRound() && (m.Kind == MsgReserve || m.Time != 0 || m.Age != 0) {
+		n.s.t.Fatalf("an old node may get %+v", m)
+	}
+	if r := n.n.coordinators[m.ID]; m.Kind == MsgLock && m.Wait &&
+		(r.started() || slices.ContainsFunc(r.slots, func(slot uint16) bool { return slot > m.Slot && r.has(slot) })) {
+		n.s.t.Fatalf("queueing for slot %d may deadlock", m.Slot)
+	}
+}
+
+// tenant runs one script after the other on its slot, each for a fixed time.
+type tenant struct {
+	g        *scenario
+	slot     uint16
+	takes    time.Duration
+	ends     time.Duration // 0 until the attempt has started
+	finished uint64
+}
+
+func (w *tenant) Slots() []uint16           { return []uint16{w.slot} }
+func (w *tenant) Begin()                    { w.ends = 0 }
+func (*tenant) Script() (function, ok bool) { return false, true }
+
+func (w *tenant) Next([][]byte) []Step {
+	if w.ends == 0 {
+		w.ends = w.g.now + w.takes
+	}
+	if w.g.now < w.ends {
+		return Later
+	}
+	return nil
+}
+
+func (w *tenant) Reply() ([]byte, bool) {
+	w.finished++
+	return nil, true
+}
+
+func (w *tenant) poll() {
+	id := func() writeid.ID { return writeid.ID{Origin: 3, Number: uint64(w.slot)<<32 + w.finished} }
+	n := w.g.nodes[w.slot%3].n
+	n.Resume(id())
+	n.Begin(id(), w)
+}
+
+// Each slot's script ends just before that of the slot below, which is the worst case for locking in order.
+func TestWideTransactionWaitsForScriptsOnce(t *testing.T) {
+	const slots, long, step = 20, 2 * simTimeout, simTimeout / 20
+	g, work := manySlots(t, slots, writes)
+	g.oneRound = true
+	short := &tenant{g: g, slot: slots - 1, takes: step}
+	tenants := []*tenant{short}
+	pass := func(d time.Duration) {
+		for ; d > 0; d -= step {
+			for _, w := range tenants {
+				w.poll()
+			}
+			g.wait(step)
+		}
+	}
+	for slot := uint16(slots - 2); slot > 8; slot-- {
+		tenants = append(tenants, &tenant{g: g, slot: slot, takes: long})
+		pass(step)
+	}
+	wide, before := g.submit(0, false, work...), short.finished
+	if pass(long / 2); short.finished-before < uint64(long/4/step) || !g.nodes[0].n.Free(0) {
+		t.Errorf("the waiting transaction blocks others: %d short scripts have run", short.finished-before)
+	}
+	if pass(long); !g.ended(wide) {
+		t.Fatal("the transaction still waits")
+	}
+	pass(2 * long)
+	for _, w := range tenants {
+		if w.finished < 2 {
+			t.Errorf("slot %d: the postponed script has not run", w.slot)
+		}
+	}
+}

@@ -47,7 +47,7 @@ func blockingListRows() []*Row {
 			Block: Block{TimeoutAt: lastArg, NonBlocking: "RPOP"}, Fn: func(c *Ctx) { popList(c, false) },
 		},
 		{
-			Name: "blmove", Arity: 6, Flags: Write | DenyOOM | Blocking, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
+			Name: "blmove", Arity: 6, Flags: Write | DenyOOM | Blocking | Pushes, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
 			Group: "list", Since: "6.2.0", Complexity: "O(1)",
 			Summary: "Moves an element from either end of one list to either end of another. Blocks while the source is empty.",
 			Specs:   sourceAndTarget, Params: []Param{
@@ -56,7 +56,7 @@ func blockingListRows() []*Row {
 			Block: Block{TimeoutAt: lastArg, NonBlocking: "LMOVE"}, Fn: listBlmove,
 		},
 		{
-			Name: "brpoplpush", Arity: 4, Flags: Write | DenyOOM | Blocking, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
+			Name: "brpoplpush", Arity: 4, Flags: Write | DenyOOM | Blocking | Pushes, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
 			Group: "list", Since: "2.2.0", Complexity: "O(1)",
 			Summary: "Moves the tail of one list to the head of another. Blocks while the source is empty.",
 			Specs:   sourceAndTarget, Params: []Param{KeyParam("source", 0), KeyParam("destination", 1), timeoutParam}, History: floatTimeout,

@@ -3,7 +3,7 @@ package command
 func listRows() []*Row {
 	return []*Row{
 		{
-			Name: "lpush", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "lpush", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "1.0.0",
 			Complexity: "O(N) for N new elements",
@@ -19,7 +19,7 @@ func listRows() []*Row {
 			Effect: Effect{Edit: editPushHead, addsAt: 1}, Fn: listLpush,
 		},
 		{
-			Name: "rpush", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "rpush", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "1.0.0",
 			Complexity: "O(N) for N new elements",
@@ -35,7 +35,7 @@ func listRows() []*Row {
 			Effect: Effect{Edit: editPushTail, addsAt: 1}, Fn: listRpush,
 		},
 		{
-			Name: "lpushx", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "lpushx", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "2.2.0",
 			Complexity: "O(N) for N new elements",
@@ -51,7 +51,7 @@ func listRows() []*Row {
 			Effect: Effect{Edit: editPushHead}, Fn: listLpushx,
 		},
 		{
-			Name: "rpushx", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "rpushx", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "2.2.0",
 			Complexity: "O(N) for N new elements",
@@ -152,7 +152,7 @@ func listRows() []*Row {
 			Fn: listLrange,
 		},
 		{
-			Name: "linsert", Arity: 5, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "linsert", Arity: 5, Flags: Write | DenyOOM | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "2.2.0",
 			Complexity: "O(N) for N elements before the pivot",
@@ -213,7 +213,7 @@ func listRows() []*Row {
 			Fn: listLpos,
 		},
 		{
-			Name: "lmove", Arity: 5, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 2, KeyStep: 1,
+			Name: "lmove", Arity: 5, Flags: Write | DenyOOM | Pushes, FirstKey: 1, LastKey: 2, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "6.2.0",
 			Complexity: "O(1)",
@@ -235,7 +235,7 @@ func listRows() []*Row {
 			Effect: Effect{addsAt: 2}, Fn: listLmove,
 		},
 		{
-			Name: "rpoplpush", Arity: 3, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 2, KeyStep: 1,
+			Name: "rpoplpush", Arity: 3, Flags: Write | DenyOOM | Pushes, FirstKey: 1, LastKey: 2, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "1.2.0",
 			Complexity: "O(1)",

@@ -89,6 +89,9 @@ func (q *Queue) SetKeyspaceWide(readsOwned bool) { q.keyspaceWide, q.readsOwned 
 // Writes reports whether any command may change keys or publish. Both need deduplication and atomicity.
 func (q *Queue) Writes() bool { return q.flags&Write != 0 || q.Publishes() }
 
+// Pushes reports whether a command has the flag [Pushes].
+func (q *Queue) Pushes() bool { return q.flags&Pushes != 0 }
+
 // Publishes reports whether a command is PUBLISH or SPUBLISH.
 func (q *Queue) Publishes() bool { return q.flags&PubSub != 0 }
 

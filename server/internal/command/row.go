@@ -56,6 +56,9 @@ const (
 	// MovesValue marks StoresResult commands that copy or rename a key. Nodes below protocol level 6 do not make the
 	// client's next command wait for them.
 	MovesValue
+	// Pushes marks commands that add elements to a list, sorted set or stream. Queues announce work with them, so they
+	// never overtake the earlier writes of their pipeline.
+	Pushes
 	// NoQueue commands run immediately inside MULTI. The session itself runs those of the group "transactions".
 	NoQueue
 	// PauseExempt commands, like NoAuth commands, are not delayed by CLIENT PAUSE.

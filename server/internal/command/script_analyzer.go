@@ -12,7 +12,7 @@ import (
 // ScriptAnalyzer checks statically whether scripts use only their declared keys: every call must have a constant name
 // and take its keys from KEYS. It caches the results. The zero value is ready to use, by one goroutine.
 type ScriptAnalyzer struct {
-	bySource, bySHA map[string]bool
+	bySource, bySHA map[string]Flag
 	bytes           int
 	due             time.Time // rate limiter: each analysis moves this time ahead by its estimated cost
 }
@@ -31,59 +31,68 @@ const (
 	analyzerBurst       = 16 * time.Millisecond
 )
 
-// UsesOnlyDeclaredKeys reports whether the scripts of a command or transaction provably use only declared keys. It is
-// always false for functions, which can be replaced.
-func (a *ScriptAnalyzer) UsesOnlyDeclaredKeys(t *Table, reg *registry.Registry, row *Row, args [][]byte) bool {
+// Analyze returns what the scripts of a command or transaction may do. The result has TouchesArbitraryKeys unless they
+// provably use only declared keys, and so always for functions, which can be replaced. Otherwise it has Pushes if they
+// may push or publish.
+func (a *ScriptAnalyzer) Analyze(t *Table, reg *registry.Registry, row *Row, args [][]byte) (flags Flag) {
 	switch {
 	case row.IsTransaction():
-		for p := readPlan(args); p.next(); {
-			if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(scripted) && !a.UsesOnlyDeclaredKeys(t, reg, row, p.args) {
-				return false
+		for p := readPlan(args); flags&TouchesArbitraryKeys == 0 && p.next(); {
+			if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(scripted) {
+				flags |= a.Analyze(t, reg, row, p.args)
 			}
 		}
-		return true
+		return flags
 	case row.CallsFunction() || reg == nil:
-		return false
 	case row.Has(bySHA):
-		if declared, known := a.bySHA[string(args[1])]; known {
-			return declared
+		if flags, known := a.bySHA[string(args[1])]; known {
+			return flags
 		}
-		source, known := reg.Source(args[1])
-		return known && len(source) <= maxAnalyzedSource && a.analyzeRateLimited(t, source)
-	case len(args[1]) > maxAnalyzedSource:
-		return false
+		if source, known := reg.Source(args[1]); known && len(source) <= maxAnalyzedSource {
+			return a.analyzeRateLimited(t, source)
+		}
+	case len(args[1]) <= maxAnalyzedSource:
+		if flags, known := a.bySource[string(args[1])]; known {
+			return flags
+		}
+		return a.analyzeRateLimited(t, string(args[1]))
 	}
-	if declared, known := a.bySource[string(args[1])]; known {
-		return declared
-	}
-	return a.analyzeRateLimited(t, string(args[1]))
+	return TouchesArbitraryKeys
 }
 
 // analyzeRateLimited returns the cached result, or analyzes source if the rate limit allows.
-func (a *ScriptAnalyzer) analyzeRateLimited(t *Table, source string) bool {
-	if declared, known := a.bySource[source]; known {
-		return declared
+func (a *ScriptAnalyzer) analyzeRateLimited(t *Table, source string) Flag {
+	if flags, known := a.bySource[source]; known {
+		return flags
 	}
 	now := time.Now()
 	if a.due.Sub(now) > analyzerBurst {
-		return false
+		return TouchesArbitraryKeys
 	}
 	a.due = now.Add(max(a.due.Sub(now), 0) + time.Duration(len(source))*analyzerCostPerByte)
 	return a.analyze(t, source)
 }
 
-func (a *ScriptAnalyzer) analyze(t *Table, source string) bool {
+func (a *ScriptAnalyzer) analyze(t *Table, source string) Flag {
 	if a.bySource == nil || a.bytes > analyzerCacheBytes {
-		a.bySource, a.bySHA, a.bytes = map[string]bool{}, map[string]bool{}, 0
+		a.bySource, a.bySHA, a.bytes = map[string]Flag{}, map[string]Flag{}, 0
 	}
-	calls, declared := engine.Calls(source)
+	var flags Flag
+	calls, ok := engine.Calls(source)
+	if !ok {
+		flags = TouchesArbitraryKeys
+	}
 	for _, call := range calls {
-		declared = declared && t.hasDeclaredKeys(call)
+		if !t.hasDeclaredKeys(call) {
+			flags |= TouchesArbitraryKeys
+		} else if row := t.Lookup([][]byte{[]byte(call[0].Text)}); row != nil && row.Flags&(Pushes|publishes) != 0 {
+			flags |= Pushes
+		}
 	}
 	sum := sha1.Sum([]byte(source))
-	a.bySource[source], a.bySHA[hex.EncodeToString(sum[:])] = declared, declared
+	a.bySource[source], a.bySHA[hex.EncodeToString(sum[:])] = flags, flags
 	a.bytes += len(source) + analyzerEntryBytes
-	return declared
+	return flags
 }
 
 // hasDeclaredKeys reports whether all keys of a call are elements of KEYS.

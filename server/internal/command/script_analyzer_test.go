@@ -67,7 +67,7 @@ func TestScriptAnalyzer(t *testing.T) {
 	table, n := testTable, registry.New(registry.Options{})
 	is := func(k *ScriptAnalyzer, name, what string) bool {
 		args := [][]byte{[]byte(name), []byte(what), []byte("0")}
-		return k.UsesOnlyDeclaredKeys(table, n, table.Lookup(args), args)
+		return k.Analyze(table, n, table.Lookup(args), args)&TouchesArbitraryKeys == 0
 	}
 	var k ScriptAnalyzer
 	for source, want := range analyzerCases {
@@ -93,7 +93,7 @@ func TestScriptAnalyzerRateLimit(t *testing.T) {
 	var k ScriptAnalyzer
 	is := func(i int) bool {
 		args := [][]byte{[]byte("EVAL"), fmt.Appendf(nil, "return %4000d", i), []byte("0")}
-		return k.UsesOnlyDeclaredKeys(table, n, table.Lookup(args), args)
+		return k.Analyze(table, n, table.Lookup(args), args)&TouchesArbitraryKeys == 0
 	}
 	began, read := time.Now(), 0
 	for i := range 200 {
@@ -125,7 +125,7 @@ func FuzzConfined(f *testing.F) {
 		}
 		var k ScriptAnalyzer
 		k.analyze(table, source)
-		if k.analyze(table, "redis.call('get', 'x');\n"+source) {
+		if k.analyze(table, "redis.call('get', 'x');\n"+source)&TouchesArbitraryKeys == 0 {
 			t.Fatal("a script with an undeclared key passed the analysis")
 		}
 	})

@@ -36,7 +36,7 @@ func readSpec(from int) []KeySpec {
 func streamRows() []*Row {
 	rows := []*Row{
 		{
-			Name: "xadd", Arity: -5, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
+			Name: "xadd", Arity: -5, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(1), or O(N) when trimming N entries",
 			Summary:    "Appends an entry to a stream, and optionally trims the stream.", Tips: []string{"nondeterministic_output"},

@@ -7,7 +7,7 @@ func zsetRows() []*Row { return slices.Concat(zsetMemberRows(), zsetRangeRows(),
 func zsetMemberRows() []*Row {
 	return []*Row{
 		{
-			Name: "zadd", Arity: -4, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
+			Name: "zadd", Arity: -4, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.2.0",
 			Complexity: "O(log(N)) per member added to a sorted set of N members",
 			Summary:    "Adds members to a sorted set, or changes their scores.",
@@ -28,7 +28,7 @@ func zsetMemberRows() []*Row {
 			Effect: Effect{Edit: editMembers, addsAt: 1}, Fn: zsetAdd,
 		},
 		{
-			Name: "zincrby", Arity: 4, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
+			Name: "zincrby", Arity: 4, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.2.0",
 			Complexity: "O(log(N)) for N members",
 			Summary:    "Increments a member's score. A missing member counts as 0.",

@@ -18,7 +18,7 @@ func (mgr *Manager) usesUndeclaredKeys(row *command.Row, args [][]byte) bool {
 		return false
 	}
 	t := mgr.shared.Table
-	return t.CallsScripts(row, args) && !mgr.scriptAnalyzer.UsesOnlyDeclaredKeys(t, mgr.exec.Ctx.Scripts, row, args) || t.NeedsUndeclaredKeys(row, args, ring.SlotOf)
+	return t.CallsScripts(row, args) && mgr.scriptAnalyzer.Analyze(t, mgr.exec.Ctx.Scripts, row, args)&command.TouchesArbitraryKeys != 0 || t.NeedsUndeclaredKeys(row, args, ring.SlotOf)
 }
 
 // afterUndeclared orders later commands after r, which may use undeclared keys and was just dispatched.

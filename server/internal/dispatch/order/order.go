@@ -1,0 +1,79 @@
+// Package order decides which requests of one client may be in flight together. It is pure.
+//
+// Requests for one slot normally take one path, which is FIFO, so a session sends them without waiting. A request must
+// wait only if it could overtake an earlier one that it has to follow. [Conflict] decides that from their footprints.
+package order
+
+import "slices"
+
+// Kind says which path a request takes, and what it must follow.
+type Kind uint8
+
+// The kinds. The zero value is the most restrictive.
+const (
+	Alone      Kind = iota // overlaps with nothing: cluster-wide and slow commands, WAIT, MONITOR, UNSUBSCRIBE
+	Local                  // has run on the client's node by the time the next command is read
+	Read                   // goes directly to the primaries of its slots
+	Write                  // like Read, but may change keys
+	Push                   // a Write that may announce earlier writes to another client
+	Txn                    // a distributed transaction, which reaches its slots through a coordinator
+	Undeclared             // may use keys that it does not name: a script, or SORT with a pattern
+	Publish                // goes to the primary of its channel's slot, but ignores slot locks
+	Subscribe              // goes to all nodes
+	kinds
+)
+
+// Footprint is what ordering needs to know of a request.
+type Footprint struct {
+	Kind Kind
+	// Slots is empty if the request may use any slot, or if its parts take effect separately.
+	Slots []uint16
+}
+
+// kindSet has one bit for each Kind.
+type kindSet uint16
+
+func (s kindSet) has(k Kind) bool { return s&(1<<k) != 0 }
+
+const (
+	all     kindSet = 1<<kinds - 1
+	writes  kindSet = 1<<Write | 1<<Push
+	barrier kindSet = 1<<Alone | 1<<Undeclared | 1<<Subscribe
+)
+
+// table lists, for each kind of request, the kinds of earlier requests that it waits for.
+var table = [kinds]struct {
+	always       kindSet
+	ifShared     kindSet // if the two may share a slot
+	unlessBehind kindSet // unless it queues behind the earlier one anyway, on the path to that one's first slot
+}{
+	Alone:      {always: all},
+	Local:      {always: barrier},
+	Read:       {always: barrier, ifShared: 1 << Txn},
+	Write:      {always: barrier, ifShared: 1 << Txn},
+	Push:       {always: barrier | 1<<Txn, unlessBehind: writes},
+	Txn:        {always: all &^ (1<<Local | 1<<Txn), ifShared: 1 << Txn},
+	Undeclared: {always: all &^ (1 << Local)},
+	Publish:    {always: all &^ (1 << Publish), unlessBehind: 1 << Publish},
+	Subscribe:  {always: all &^ (1 << Subscribe)},
+}
+
+// Conflict reports whether later must wait until earlier, a request of the same client, is answered.
+func Conflict(earlier, later Footprint) bool {
+	switch rule := &table[later.Kind]; {
+	case rule.ifShared.has(earlier.Kind):
+		return mayShare(earlier.Slots, later.Slots)
+	case rule.unlessBehind.has(earlier.Kind):
+		return len(earlier.Slots) == 0 || !slices.Contains(later.Slots, earlier.Slots[0])
+	default:
+		return rule.always.has(earlier.Kind)
+	}
+}
+
+// maxCompared limits the slots of a footprint that are compared pairwise. A larger one overlaps with everything.
+const maxCompared = 64
+
+func mayShare(a, b []uint16) bool {
+	return min(len(a), len(b)) == 0 || max(len(a), len(b)) > maxCompared ||
+		slices.ContainsFunc(a, func(slot uint16) bool { return slices.Contains(b, slot) })
+}

@@ -2,6 +2,7 @@ package session
 
 import (
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -78,11 +79,15 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if undeclared && !s.out.allRun() || len(s.out.txns) > 0 && s.out.overtakesTxn(row, args) {
 		return parkDrain
 	}
+	kind := mgr.kindOf(row, args)
+	if s.out.mayWait(kind) && s.out.mustWait(kind, mgr.slotsOf(row, args)...) {
+		return parkDrain
+	}
 	if s.flags&flagReadOnly != 0 && s.txn.multi == nil && !s.subs.tracks() && isReplicaRead(row, args) && s.tryReplicaRead(row, args) {
 		return notParked
 	}
 	if row.OneKey() && row.Route == command.ByKey && (!s.subs.tracks() || !s.subs.state.needsPendingReply(args[row.FirstKey], raw)) {
-		return s.tryOneKey(row, args, raw)
+		return s.tryOneKey(row, args, raw, kind)
 	}
 	alone := row.Route != command.ByKey && row.SlotArg == nil || row.Split == command.SplitGet && len(args) > row.FirstKey+1 || row.IsSlow(args)
 	if alone && !s.out.empty() {
@@ -92,14 +97,12 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		s.detectClusterCLI(before, args)
 		s.actions().begin(row, args)
 	}
-	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply(), HeldAt: s.parked.heldSince(), MayGroup: true}
+	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, HeldAt: s.parked.heldSince()}
 	s.serial = alone
-	stores := row.Has(command.StoresResult) && !row.IsReadOnly(args)
-	if why := s.parkReasonFor(mgr.router.Dispatch(&r)); why != notParked {
+	if why := s.dispatch(&r, kind); why != notParked {
 		s.actions().take() // the retry begins it again
 		return why
 	}
-	s.serial = (s.serial || r.Serial) && !s.out.empty() || r.Sent && stores // the primary may offload such a write
 	if undeclared {
 		s.afterUndeclared(&r)
 	}
@@ -131,7 +134,7 @@ func (s *Session) hasBlockedCommand() bool {
 }
 
 // tryOneKey is the fast path for single-key commands. It calls the executor or the link directly.
-func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkReason {
+func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind order.Kind) parkReason {
 	mgr := s.mgr
 	slot := mgr.exec.SlotOf(args[row.FirstKey])
 	if row.Has(command.Write) {
@@ -164,6 +167,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 				return parkHold
 			}
 			mgr.exec.FinishOffloaded(s, s.ReserveReply(), nil)
+			s.out.record(kind, slot)
 			return notParked
 		}
 		if mgr.view.Replicated(slot) && mgr.exec.NeedsAcks(slot) {
@@ -187,6 +191,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 	if len(raw) > proxy.ChunkBytes {
 		r.OwnsRaw = s.rd.Give(raw)
 	}
+	s.out.record(kind, slot)
 	k.Send(&r, slot)
 	s.serial = mgr.exec.MayPreSend(row, len(raw)) // later commands would overtake a pre-sent value on the primary
 	return notParked

@@ -33,6 +33,7 @@ func (o *output) trackTxn(r *request.Request) {
 }
 
 func (o *output) untrackTxn(pos uint32) {
+	o.inFlight.EndTxn(pos)
 	o.txns = slices.DeleteFunc(o.txns, func(a inflightTxn) bool { return a.pos == pos })
 }
 

@@ -56,7 +56,7 @@ type Manager struct {
 	stalled   []*Peer      // peers paused because of their reply backlog
 	partSlots ring.SlotSet // scratch: the slots of a peer's cluster-wide request
 	pos       []int        // scratch: key positions
-	slots     []uint16     // scratch: the local slots of a replica read
+	slots     []uint16     // scratch: slots of the current command
 }
 
 // sweep is an incremental scan of the sessions. Visiting 10,000 in one tick would stall the loop for milliseconds.

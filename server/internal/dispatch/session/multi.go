@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/resp"
@@ -282,8 +283,14 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 	if undeclared && !s.out.allRun() || len(s.out.txns) > 0 && s.out.overtakesTxn(r.Row, r.Args) {
 		return parkDrain
 	}
-	r.Sink, r.Tag, r.MayGroup = s, s.ReserveReply(), true
-	why := s.parkReasonFor(s.mgr.router.Dispatch(&r))
+	kind := s.mgr.kindOf(r.Row, r.Args)
+	if kind == order.Write && m.queue.Pushes() {
+		kind = order.Push
+	}
+	if s.out.mayWait(kind) && s.out.mustWait(kind, s.mgr.slotsOf(r.Row, r.Args)...) {
+		return parkDrain
+	}
+	why := s.dispatch(&r, kind)
 	if why == notParked {
 		if undeclared {
 			s.afterUndeclared(&r)

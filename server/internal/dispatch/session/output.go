@@ -6,6 +6,7 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
@@ -18,6 +19,7 @@ type output struct {
 	s *Session
 	replyRing
 
+	inFlight    order.Pipeline    // footprints of the pending replies; stale while the ring is empty
 	txns        []inflightTxn     // distributed transactions that have no reply yet
 	routedEpoch uint64            // epoch of the map that the outstanding requests were routed by
 	barrier     *executor.Barrier // replication barrier of the current batch, if it holds this output
@@ -41,6 +43,7 @@ func (o *output) begin() []byte {
 	pos := o.push()
 	p := o.at(pos)
 	p.done, p.buf = true, s.mgr.req.Buffers.Get()
+	o.record(order.Local)
 	return p.buf
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/resp"
@@ -100,7 +101,7 @@ func (sc *groupScanner) end() {
 }
 
 // call parses the next command and counts it in f. The row is nil if the command is incomplete, invalid or
-// forbidden.
+// forbidden, or must wait for a request before the group.
 func (sc *groupScanner) call(f *follower) (*command.Row, resp.Command) {
 	cmd, ok, _ := sc.rd.Next() // the session's own reader reports any error later
 	if !ok {
@@ -108,6 +109,9 @@ func (sc *groupScanner) call(f *follower) (*command.Row, resp.Command) {
 	}
 	row := sc.s.mgr.shared.Table.Lookup(cmd.Args)
 	if row == nil || !row.ArityOK(len(cmd.Args)) || !sc.s.permits(row, cmd.Args) {
+		return nil, cmd
+	}
+	if row.Has(command.Pushes) && sc.s.out.mustWait(order.Push, sc.slots...) {
 		return nil, cmd
 	}
 	switch f.calls++; {

@@ -3,6 +3,7 @@ package session
 import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 )
 
 // MaxPending limits the pending replies of a session. A deeper pipeline resumes when half of them are sent.
@@ -25,9 +26,10 @@ type pendingReply struct {
 	buf      []byte
 	barrier  *executor.Barrier // set while buf is complete but waits for replicas; never dereferenced
 	done     bool              // buf is complete and may be sent
-	isTxn    bool              // the request is an inflightTxn
-	ran      bool              // this command and all earlier ones have run; see undeclared.go
-	mute     bool              // CLIENT REPLY OFF or SKIP: the reply is dropped when it comes
+	kind     order.Kind
+	isTxn    bool // the request is an inflightTxn
+	ran      bool // this command and all earlier ones have run; see undeclared.go
+	mute     bool // CLIENT REPLY OFF or SKIP: the reply is dropped when it comes
 
 	writes uint8  // writesSlot or writesMany for a remote write, otherwise 0
 	slots  uint32 // the written slot (writesSlot), or a slot mask (writesMany)

@@ -225,6 +225,7 @@ func (s *Session) resume() {
 // ReserveReply appends a pending reply, and returns its position for use as the request's tag.
 func (s *Session) ReserveReply() uint32 {
 	if s.out.empty() {
+		s.out.inFlight.Reset(s.mgr.view.Map.Epoch)
 		s.out.routedEpoch = s.mgr.view.Map.Epoch
 	}
 	pos := s.out.push()

@@ -6,6 +6,7 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/internal/push/pubsub"
@@ -182,6 +183,7 @@ func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) pa
 	why := s.parkReasonFor(s.mgr.router.Dispatch(&r))
 	if why == notParked && !s.out.empty() {
 		sb.ensureState().series = series{path, s.out.tail}
+		s.out.record(order.Publish)
 	}
 	return why
 }
@@ -192,6 +194,7 @@ func (sb *subscriptions) subscribe(row *command.Row, names [][]byte) parkReason 
 	}
 	tag := sb.s.out.reserveConfirmation()
 	sb.ensureState().series = series{pathSubscribe, sb.s.out.tail}
+	sb.s.out.record(order.Subscribe)
 	if len(names) >= broker.StepsPerBatch {
 		sb.s.serial = true
 	}

@@ -1,0 +1,89 @@
+package session
+
+import (
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+)
+
+// This file derives the footprints of requests. Package order decides which of them conflict.
+
+// kindOf classifies a request before it is routed. Only the router can tell that it is a distributed transaction.
+func (mgr *Manager) kindOf(row *command.Row, args [][]byte) order.Kind {
+	flags := row.Flags
+	if t := mgr.shared.Table; row.Has(command.MovableKeys) {
+		if t.CallsScripts(row, args) {
+			flags |= mgr.scriptAnalyzer.Analyze(t, mgr.exec.Ctx.Scripts, row, args)
+		}
+		if flags&command.TouchesArbitraryKeys != 0 || t.NeedsUndeclaredKeys(row, args, ring.SlotOf) {
+			return order.Undeclared
+		}
+	}
+	switch {
+	case flags&command.Pushes != 0:
+		return order.Push
+	case flags&command.Write != 0:
+		return order.Write
+	}
+	return order.Read
+}
+
+// mustWait reports whether the next request conflicts with an unanswered one. No slots means any slot.
+func (o *output) mustWait(kind order.Kind, slots ...uint16) bool {
+	return !o.empty() && o.inFlight.Delays(order.Footprint{Kind: kind, Slots: slots}, o.s.mgr.view.Map.Epoch)
+}
+
+// mayWait is a cheap precondition of mustWait, which spares most commands the call of slotsOf.
+func (o *output) mayWait(kind order.Kind) bool {
+	return !o.empty() && o.inFlight.MayDelay(kind, o.s.mgr.view.Map.Epoch)
+}
+
+// slotsOf returns the slots of a request's keys in scratch space, or nil if they are unknown.
+func (mgr *Manager) slotsOf(row *command.Row, args [][]byte) []uint16 {
+	pos, err := row.KeyPositions(args, mgr.pos[:0])
+	if mgr.pos, mgr.slots = pos, mgr.slots[:0]; err != nil || row.Route != command.ByKey {
+		return nil
+	}
+	for _, i := range pos {
+		mgr.slots = append(mgr.slots, ring.SlotOf(args[i]))
+	}
+	return mgr.slots
+}
+
+// record adds the footprint of the latest request, unless it is answered already. Every pending reply needs one,
+// except while Session.serial stops all later commands.
+func (o *output) record(kind order.Kind, slots ...uint16) {
+	if !o.empty() {
+		o.at(o.tail - 1).kind = kind
+		o.inFlight.Add(o.tail-1, order.Footprint{Kind: kind, Slots: slots})
+	}
+}
+
+// dispatch hands r to the router, and records the path that it took.
+func (s *Session) dispatch(r *request.Request, kind order.Kind) parkReason {
+	r.Sink, r.Tag, r.MayGroup = s, s.ReserveReply(), true
+	row := r.Row
+	stores := row.Has(command.StoresResult) && !row.IsReadOnly(r.Args) // the primary may offload such a write
+	if why := s.parkReasonFor(s.mgr.router.Dispatch(r)); why != notParked {
+		return why
+	}
+	compound := row.Has(command.Write) && (row.RunsScript() || row.IsTransaction())
+	if compound && kind == order.Undeclared {
+		s.WroteAny() // the written slots are unknown, so WAIT must check all
+	}
+	switch {
+	case s.out.empty():
+	case s.out.at(r.Tag).done, !r.Sent && (compound || kind == order.Undeclared): // at most the reply still waits
+		s.out.record(order.Local)
+	case kind == order.Undeclared, r.Sent && stores, r.Row.IsPipelineGroup(), r.Serial && !row.IsTransaction():
+		s.serial = true
+	case r.Serial:
+		s.out.record(order.Txn, r.Slots...)
+	case row.Split != command.NoSplit && len(r.Slots) > 1:
+		s.out.record(kind)
+	default:
+		s.out.record(kind, r.Slots...)
+	}
+	return notParked
+}

@@ -1,0 +1,65 @@
+package routing
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestPushFollowsEarlierWrites delays a write with a slot lock, and checks that a push to any node waits for it.
+func TestPushFollowsEarlierWrites(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	c, data := nodes[0].Client(t), nodetest.KeyOn(1, 3, "data")
+	for at := range nodes {
+		keys := strings.NewReplacer("$data", data, "$queue", nodetest.KeyOn(at, 3, "queue"))
+		for _, pipeline := range []string{
+			"SET $data 1; LPUSH $queue a",
+			"RPUSH $data 1; RPUSH $queue a",
+			"SET $data 1; DEL $queue; ZADD $queue 1 a",
+			"MSET {$queue}x 1 $data 1; XADD $queue * a b",
+			"RPUSH {$queue}x a; SET $data 1; LMOVE {$queue}x $queue LEFT LEFT",
+			"SET $data 1; MULTI; LPUSH $queue a; EXEC",
+			"MULTI; SET $data 1; EXEC; LPUSH $queue a",
+			"SET $data 1; EVAL redis.call('lpush',KEYS[1],1) 1 $queue",
+			"SET $data 1; MULTI; EVAL redis.call('lpush',KEYS[1],1) 1 $queue; EXEC",
+			"EVAL redis.call('incr',KEYS[1]) 1 $data; LPUSH $queue a",
+		} {
+			t.Log(at, pipeline)
+			nodetest.SetSlotLocked(nodes[1], data, true)
+			lines := strings.Split(keys.Replace(pipeline), "; ")
+			for _, line := range lines {
+				c.Send(nodetest.Cmd(line))
+			}
+			nodetest.WaitForHeld(t, nodes[0], 0, 1)
+			nodes[at].Client(t).Want(keys.Replace("EXISTS $queue"), ":0|")
+			nodetest.SetSlotLocked(nodes[1], data, false)
+			nodes[1].OnLoops(func(l *node.LoopComponents) { l.Router.RetryHeld() })
+			for range lines {
+				c.Reply()
+			}
+			c.Want(keys.Replace("DEL $queue $data"), ":2|")
+			c.Do(keys.Replace("DEL {$queue}x"))
+		}
+	}
+}
+
+// TestPushesToOneSlotArePipelined checks that they are all forwarded before the first is answered.
+func TestPushesToOneSlotArePipelined(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	c, queue := nodes[0].Client(t), nodetest.KeyOn(1, 2, "queue")
+	var p nodetest.Pipeline
+	p.Add(":0|", "DEL", queue)
+	p.Add(":1|", "LPUSH", queue, "a")
+	p.Add("+OK|", "SET", "{"+queue+"}data", "a")
+	p.AddMulti("*1|:2|", []string{"LPUSH", queue, "a"})
+	p.Add(":3|", "EVAL", "return redis.call('LPUSH', KEYS[1], 1)", "1", queue)
+	nodes[1].SetLease(0)
+	c.Send(p.Commands...)
+	nodetest.WaitForHeld(t, nodes[1], 5, 0)
+	nodes[1].SetLease(1 << 62)
+	for _, reply := range p.Replies {
+		c.WantReply(reply)
+	}
+}

@@ -72,9 +72,6 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		s.runHere(row, args)
 		return notParked
 	}
-	if !s.out.empty() && s.out.routedEpoch != mgr.view.Map.Epoch {
-		return parkDrain // the pending requests were routed by an older cluster map
-	}
 	undeclared := mgr.usesUndeclaredKeys(row, args)
 	if undeclared && !s.out.allRun() || len(s.out.txns) > 0 && s.out.overtakesTxn(row, args) {
 		return parkDrain

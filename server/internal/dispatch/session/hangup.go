@@ -98,7 +98,7 @@ func (h *hangup) noteEnd() {
 	}
 	h.endAt, h.endEpoch, h.endOffset = s.mgr.loop.Mono(), s.mgr.view.Map.Epoch, s.c.Written()
 	if !s.out.empty() {
-		h.endEpoch = s.out.routedEpoch
+		h.endEpoch = s.out.inFlight.Epoch
 	}
 }
 

@@ -90,7 +90,7 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 		s.afterCommand(mode)
 		return
 	}
-	mustWait := !s.out.empty() && s.out.routedEpoch != s.mgr.view.Map.Epoch || len(s.out.txns) > 0 && s.out.overtakesTxn(row, args)
+	mustWait := s.out.mustWait(s.mgr.kindOf(row, args), ring.SlotOf(args[row.FirstKey])) || len(s.out.txns) > 0 && s.out.overtakesTxn(row, args)
 	if !row.ArityOK(len(args)) || mustWait || s.subs.forbidden(row) != "" || s.mgr.pause != command.NoPause || !in.start(long, row, args, raw) {
 		raw = long.Assemble(args)
 		if args, ok := s.mgr.req.Parse(raw); ok {

@@ -271,7 +271,7 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 		tx.endMulti()
 		s.replyCounted(row, emptyReply)
 		return notParked
-	case !s.out.empty() && (s.out.routedEpoch != s.mgr.view.Map.Epoch || mixed || m.queue.Publishes()):
+	case !s.out.empty() && (mixed || m.queue.Publishes()):
 		return parkDrain
 	case m.subscribes && s.mgr.router.AwaitsUsers():
 		return parkHold

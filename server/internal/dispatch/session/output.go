@@ -19,12 +19,11 @@ type output struct {
 	s *Session
 	replyRing
 
-	inFlight    order.Pipeline    // footprints of the pending replies; stale while the ring is empty
-	txns        []inflightTxn     // distributed transactions that have no reply yet
-	routedEpoch uint64            // epoch of the map that the outstanding requests were routed by
-	barrier     *executor.Barrier // replication barrier of the current batch, if it holds this output
-	barriers    int32             // number of barriers that hold this output
-	softSince   int64             // unix ms: when the output exceeded the soft limit; 0 = within it
+	inFlight  order.Pipeline    // footprints of the pending replies; stale while the ring is empty
+	txns      []inflightTxn     // distributed transactions that have no reply yet
+	barrier   *executor.Barrier // replication barrier of the current batch, if it holds this output
+	barriers  int32             // number of barriers that hold this output
+	softSince int64             // unix ms: when the output exceeded the soft limit; 0 = within it
 }
 
 // minReplyCapacity is the buffer space ensured before a reply is written, in bytes. Most replies fit.

@@ -226,7 +226,6 @@ func (s *Session) resume() {
 func (s *Session) ReserveReply() uint32 {
 	if s.out.empty() {
 		s.out.inFlight.Reset(s.mgr.view.Map.Epoch)
-		s.out.routedEpoch = s.mgr.view.Map.Epoch
 	}
 	pos := s.out.push()
 	s.out.at(pos).mute = s.mode != command.ReplyOn

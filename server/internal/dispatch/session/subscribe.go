@@ -58,7 +58,7 @@ const (
 
 // mayFollow reports whether a command on path can run without overtaking a pending one.
 func (sb *subscriptions) mayFollow(path int) bool {
-	return sb.s.out.empty() || sb.ensureState().series == series{path, sb.s.out.tail} && sb.s.out.routedEpoch == sb.s.mgr.view.Map.Epoch
+	return sb.s.out.empty() || sb.ensureState().series == series{path, sb.s.out.tail} && sb.s.out.inFlight.Epoch == sb.s.mgr.view.Map.Epoch
 }
 
 // subscribed reports whether the client has a subscription.

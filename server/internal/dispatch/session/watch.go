@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -21,7 +22,7 @@ const watchedBytes = 128
 // watch implements WATCH. It registers the keys on their primaries, and the next command waits for that.
 func (tx *multiState) watch(args [][]byte) parkReason {
 	s := tx.s
-	if !s.out.empty() && s.out.routedEpoch != s.mgr.view.Map.Epoch {
+	if s.out.mustWait(order.Read) {
 		return parkDrain
 	}
 	w := &watchSink{s: s, db: uint8(s.caller.DB)}

@@ -73,7 +73,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		return notParked
 	}
 	undeclared := mgr.usesUndeclaredKeys(row, args)
-	if undeclared && !s.out.allRun() || len(s.out.txns) > 0 && s.out.overtakesTxn(row, args) {
+	if undeclared && !s.out.allRun() {
 		return parkDrain
 	}
 	kind := mgr.kindOf(row, args)

@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
@@ -90,7 +91,7 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 		s.afterCommand(mode)
 		return
 	}
-	mustWait := s.out.mustWait(s.mgr.kindOf(row, args), ring.SlotOf(args[row.FirstKey])) || len(s.out.txns) > 0 && s.out.overtakesTxn(row, args)
+	mustWait := s.out.mustWait(s.mgr.kindOf(row, args), ring.SlotOf(args[row.FirstKey]))
 	if !row.ArityOK(len(args)) || mustWait || s.subs.forbidden(row) != "" || s.mgr.pause != command.NoPause || !in.start(long, row, args, raw) {
 		raw = long.Assemble(args)
 		if args, ok := s.mgr.req.Parse(raw); ok {
@@ -167,8 +168,8 @@ func (s *Session) CompleteZeroCopy(pos uint32, reply *longcopy.Borrowed) {
 		return
 	}
 	p, size, before := s.out.at(pos), reply.Len(), s.out.halfFull()
-	if p.isTxn {
-		s.out.untrackTxn(pos)
+	if p.kind == order.Txn {
+		s.out.inFlight.EndTxn(pos)
 	}
 	s.mgr.counters.Count[stats.BytesOut] += int64(size)
 	s.out.adjustWindow(size, s.flow.unreadLimit()/2, before && pos == s.out.head)

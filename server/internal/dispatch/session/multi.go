@@ -213,9 +213,6 @@ func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason,
 			s.fail(row, resp.ErrWatchInMulti)
 			return notParked, true
 		}
-		if len(s.out.txns) > 0 && !s.out.empty() {
-			return parkDrain, true
-		}
 		return tx.watch(args), true
 	case command.OpExec:
 		if tx.multi != nil {
@@ -280,7 +277,7 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 	}
 	r := tx.transactionRequest(m)
 	undeclared := s.mgr.usesUndeclaredKeys(r.Row, r.Args)
-	if undeclared && !s.out.allRun() || len(s.out.txns) > 0 && s.out.overtakesTxn(r.Row, r.Args) {
+	if undeclared && !s.out.allRun() {
 		return parkDrain
 	}
 	kind := s.mgr.kindOf(r.Row, r.Args)
@@ -294,8 +291,6 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 	if why == notParked {
 		if undeclared {
 			s.afterUndeclared(&r)
-		} else if r.Serial {
-			s.out.trackTxn(&r)
 		}
 		tx.endMulti()
 	}

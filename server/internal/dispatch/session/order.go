@@ -87,3 +87,18 @@ func (s *Session) dispatch(r *request.Request, kind order.Kind) parkReason {
 	}
 	return notParked
 }
+
+// MayBeginTxn reports whether the request with that tag can start as a distributed transaction on slots. It may be a
+// retry from the middle of the pipeline, so the merged footprints, which include later requests, do not apply.
+func (s *Session) MayBeginTxn(tag uint32, slots []uint16) bool {
+	for pos := s.out.head; pos != tag; pos++ {
+		p := s.out.at(pos)
+		if !p.done && p.barrier == nil && p.kind != order.Txn && order.Conflict(order.Footprint{Kind: p.kind}, order.Footprint{Kind: order.Txn}) {
+			return false
+		}
+	}
+	return !s.out.inFlight.TxnsDelay(tag, slots)
+}
+
+// WakeAtReply makes the event loop retry held requests at the session's next reply, which a transaction may wait for.
+func (s *Session) WakeAtReply() { s.flags |= flagWakes }

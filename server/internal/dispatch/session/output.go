@@ -20,7 +20,6 @@ type output struct {
 	replyRing
 
 	inFlight  order.Pipeline    // footprints of the pending replies; stale while the ring is empty
-	txns      []inflightTxn     // distributed transactions that have no reply yet
 	barrier   *executor.Barrier // replication barrier of the current batch, if it holds this output
 	barriers  int32             // number of barriers that hold this output
 	softSince int64             // unix ms: when the output exceeded the soft limit; 0 = within it
@@ -88,8 +87,8 @@ func (o *output) complete(pos uint32, reply []byte, own bool) {
 		return
 	}
 	p := o.at(pos)
-	if p.isTxn {
-		o.untrackTxn(pos)
+	if p.kind == order.Txn {
+		o.inFlight.EndTxn(pos)
 	}
 	if s.flags&(flagWakes|flagAction|flagRevoked) != 0 {
 		s.mgr.req.Wake = s.mgr.req.Wake || s.flags&flagWakes != 0

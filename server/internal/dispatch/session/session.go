@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -317,7 +318,7 @@ func (s *Session) Close(_ *netloop.Conn, err error) {
 			p.zeroCopy.Release()
 		}
 	}
-	s.out.replyRing, s.out.txns = replyRing{}, nil
+	s.out.replyRing, s.out.inFlight = replyRing{}, order.Pipeline{}
 	if s.parked.leavePause(); s.parked.why != notParked {
 		s.mgr.req.Wake = true // so that Unpark removes the session from its list
 	}

@@ -72,10 +72,6 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		s.runHere(row, args)
 		return notParked
 	}
-	undeclared := mgr.usesUndeclaredKeys(row, args)
-	if undeclared && !s.out.allRun() {
-		return parkDrain
-	}
 	kind := mgr.kindOf(row, args)
 	if s.out.mayWait(kind) && s.out.mustWait(kind, mgr.slotsOf(row, args)...) {
 		return parkDrain
@@ -99,9 +95,6 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if why := s.dispatch(&r, kind); why != notParked {
 		s.actions().take() // the retry begins it again
 		return why
-	}
-	if undeclared {
-		s.afterUndeclared(&r)
 	}
 	if row.Has(command.Blocking) {
 		s.waitFor(r.Tag)

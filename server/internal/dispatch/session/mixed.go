@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
@@ -132,7 +133,7 @@ func (x *mixedExec) request() request.Request {
 	s := x.s
 	r := s.txn.transactionRequest(s.txn.multi)
 	r.Sink, r.Tag = x, tagKeyed
-	if s.txn.multi.queue.Writes() && (r.Row.AllSlots() || s.mgr.usesUndeclaredKeys(r.Row, r.Args)) {
+	if s.txn.multi.queue.Writes() && (r.Row.AllSlots() || s.mgr.kindOf(r.Row, r.Args) == order.Undeclared) {
 		s.WroteAny()
 	} else if r.Row.Has(command.Write) {
 		pos, _ := r.Row.KeyPositions(r.Args, s.mgr.pos[:0])

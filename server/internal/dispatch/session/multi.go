@@ -276,10 +276,6 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 		return tx.executeMixed()
 	}
 	r := tx.transactionRequest(m)
-	undeclared := s.mgr.usesUndeclaredKeys(r.Row, r.Args)
-	if undeclared && !s.out.allRun() {
-		return parkDrain
-	}
 	kind := s.mgr.kindOf(r.Row, r.Args)
 	if kind == order.Write && m.queue.Pushes() {
 		kind = order.Push
@@ -289,9 +285,6 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 	}
 	why := s.dispatch(&r, kind)
 	if why == notParked {
-		if undeclared {
-			s.afterUndeclared(&r)
-		}
 		tx.endMulti()
 	}
 	return why

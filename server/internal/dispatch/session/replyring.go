@@ -27,7 +27,6 @@ type pendingReply struct {
 	barrier  *executor.Barrier // set while buf is complete but waits for replicas; never dereferenced
 	done     bool              // buf is complete and may be sent
 	kind     order.Kind
-	ran      bool // this command and all earlier ones have run; see undeclared.go
 	mute     bool // CLIENT REPLY OFF or SKIP: the reply is dropped when it comes
 
 	writes uint8  // writesSlot or writesMany for a remote write, otherwise 0

@@ -241,9 +241,7 @@ func (s *Session) CompleteOwned(pos uint32, reply []byte) { s.out.complete(pos, 
 
 // drained is called when no reply is pending any more.
 func (s *Session) drained() {
-	if s.out.shrink(); s.subs.state != nil {
-		s.subs.state.series = series{}
-	}
+	s.out.shrink()
 	switch {
 	case s.closing:
 		s.c.CloseAfterFlush()

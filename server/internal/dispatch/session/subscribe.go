@@ -31,7 +31,6 @@ type subscriptions struct {
 // pushState is the lazily allocated state of a client that uses Pub/Sub, MONITOR or CLIENT TRACKING.
 type pushState struct {
 	subscriber *pubsub.Subscriber // nil until the client subscribes
-	series     series
 	fences     ownFences
 	tracker
 }
@@ -43,23 +42,9 @@ func (sb *subscriptions) ensureState() *pushState {
 	return sb.state
 }
 
-// series records that all pending replies belong to commands that take the same path, and so stay in order.
-type series struct {
-	path int    // pathSubscribe, pathLocal or pathRemoteSlot+slot; 0 = none
-	tail uint32 // replyRing.tail after the last of these commands
-}
-
-// Values of series.path.
-const (
-	pathSubscribe  = iota + 1
-	pathLocal      // PUBLISH to any local slot
-	pathRemoteSlot // PUBLISH to a remote slot; add the slot number, as slots fail over individually
-)
-
-// mayFollow reports whether a command on path can run without overtaking a pending one.
-func (sb *subscriptions) mayFollow(path int) bool {
-	return sb.s.out.empty() || sb.ensureState().series == series{path, sb.s.out.tail} && sb.s.out.inFlight.Epoch == sb.s.mgr.view.Map.Epoch
-}
+// localChannels stands for all local slots in the footprint of PUBLISH, as their messages take one path. Remote slots
+// fail over individually.
+const localChannels = ring.Slots
 
 // subscribed reports whether the client has a subscription.
 func (sb *subscriptions) subscribed() bool { return sb.state != nil && sb.state.subscriber.Any() }
@@ -76,7 +61,7 @@ func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) 
 		sb.s.c.Watch(kind != 0 && !sb.ensureState().fences.flood) // a SUBSCRIBE must not be overtaken; see fence.go
 	}
 	switch {
-	case kind == 0 && sb.state != nil && sb.state.series.path == pathSubscribe:
+	case kind == 0 && sb.s.out.mustWait(order.Local):
 		// Wait until the subscription is confirmed: this command may cause a message that the client must get.
 		return parkDrain, true
 	case endsSubscriptions(row):
@@ -172,28 +157,26 @@ func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) pa
 		s.fail(row, command.ErrLongMessage)
 		return notParked
 	}
-	path := pathLocal
-	if slot := ring.SlotOf(args[1]); s.mgr.view.Map.Slots[slot].Primary != s.mgr.view.Self {
-		path = pathRemoteSlot + int(slot)
+	slot := ring.SlotOf(args[1])
+	if s.mgr.view.Map.Slots[slot].Primary == s.mgr.view.Self {
+		slot = localChannels
 	}
-	if !sb.mayFollow(path) {
+	if s.out.mustWait(order.Publish, slot) {
 		return parkDrain
 	}
 	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply(), HeldAt: s.parked.heldSince()}
 	why := s.parkReasonFor(s.mgr.router.Dispatch(&r))
-	if why == notParked && !s.out.empty() {
-		sb.ensureState().series = series{path, s.out.tail}
-		s.out.record(order.Publish)
+	if why == notParked {
+		s.out.record(order.Publish, slot)
 	}
 	return why
 }
 
 func (sb *subscriptions) subscribe(row *command.Row, names [][]byte) parkReason {
-	if sb.raiseFence(); !sb.mayFollow(pathSubscribe) {
+	if sb.raiseFence(); sb.s.out.mustWait(order.Subscribe) {
 		return parkDrain
 	}
 	tag := sb.s.out.reserveConfirmation()
-	sb.ensureState().series = series{pathSubscribe, sb.s.out.tail}
 	sb.s.out.record(order.Subscribe)
 	if len(names) >= broker.StepsPerBatch {
 		sb.s.serial = true

@@ -58,7 +58,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		return notParked
 	}
 	if !request.SeesKeys(row) && !row.IsSlow(args) {
-		if row.Has(command.WaitsForReplicas) && !s.out.empty() {
+		if row.Has(command.WaitsForReplicas) && s.out.mustWait(order.Alone) {
 			return parkDrain
 		}
 		if row.Has(command.NoQueue) {
@@ -83,7 +83,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		return s.tryOneKey(row, args, raw, kind)
 	}
 	alone := row.Route != command.ByKey && row.SlotArg == nil || row.Split == command.SplitGet && len(args) > row.FirstKey+1 || row.IsSlow(args)
-	if alone && !s.out.empty() {
+	if alone && s.out.mustWait(order.Alone) {
 		return parkDrain
 	}
 	if alone {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/resp"
@@ -49,7 +50,7 @@ func (mon *monitorState) start(row *command.Row) parkReason {
 		return s.subs.rejectUnsupported(row, errMonitorOld)
 	case s.mgr.router.AwaitsUsers():
 		return parkHold
-	case !s.out.empty():
+	case s.out.mustWait(order.Alone):
 		return parkDrain
 	}
 	s.subs.ensureState() // so that subscriptions.intercept sees its commands

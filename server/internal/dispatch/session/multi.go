@@ -268,7 +268,7 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 		tx.endMulti()
 		s.replyCounted(row, emptyReply)
 		return notParked
-	case !s.out.empty() && (mixed || m.queue.Publishes()):
+	case (mixed || m.queue.Publishes()) && s.out.mustWait(order.Alone):
 		return parkDrain
 	case m.subscribes && s.mgr.router.AwaitsUsers():
 		return parkHold

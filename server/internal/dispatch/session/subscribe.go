@@ -189,7 +189,7 @@ func (sb *subscriptions) unsubscribe(row *command.Row, names [][]byte) parkReaso
 	if sb.ensureState(); sb.s.rd.Buffered() > 0 { // a SUBSCRIBE may follow
 		sb.raiseFence()
 	}
-	if !sb.s.out.empty() {
+	if sb.s.out.mustWait(order.Alone) {
 		return parkDrain
 	}
 	tag := sb.s.out.reserveConfirmation()

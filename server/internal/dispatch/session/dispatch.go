@@ -156,6 +156,9 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind or
 				mgr.router.ResetDownSince()
 				return parkHold
 			}
+			if outcome == command.NeedsTransaction {
+				return s.dispatch(&request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, HeldAt: s.parked.heldSince()}, kind)
+			}
 			mgr.exec.FinishOffloaded(s, s.ReserveReply(), nil)
 			s.out.record(kind, slot)
 			return notParked

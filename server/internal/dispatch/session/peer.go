@@ -198,7 +198,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 	return nil
 }
 
-// runLocal is the fast path: it writes the reply directly into the output. It returns false if the slot is locked.
+// runLocal is the fast path: it writes the reply directly into the output. It returns false if nothing ran.
 func (pr *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Header, id command.RequestID, payload []byte) bool {
 	if pr.ownsPayload && pr.mgr.exec.MayPreSend(row, len(payload)) {
 		r := request.Request{
@@ -226,7 +226,7 @@ func (pr *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.He
 	if outcome != command.Done {
 		pr.c.Out = c.Out.B[:start]
 		pr.sendLookups()
-		if outcome == command.Locked {
+		if outcome != command.Offload {
 			return false
 		}
 		pr.mgr.exec.FinishOffloaded(pr, h.ID, nil)

@@ -94,7 +94,7 @@ type round struct {
 // Begin starts a transaction with this node as coordinator. Retries of a request must have the same ID, and are ignored
 // while it runs. Begin returns false until Enable has been called.
 func (sm *StateMachine) Begin(request writeid.ID, work Work) bool {
-	if sm.inProgress(request) || !sm.enabled {
+	if sm.InProgress(request) || !sm.enabled {
 		return sm.enabled
 	}
 	coordSlot := work.Slots()[0]
@@ -118,7 +118,8 @@ func (sm *StateMachine) Begin(request writeid.ID, work Work) bool {
 // requestKey identifies a request. It omits Low, which may differ in a retry.
 func requestKey(request writeid.ID) ID { return ID{request.Origin, request.Number} }
 
-func (sm *StateMachine) inProgress(request writeid.ID) bool {
+// InProgress reports whether this node coordinates a transaction for the request.
+func (sm *StateMachine) InProgress(request writeid.ID) bool {
 	return request.Origin != 0 && sm.requests[requestKey(request)] != nil
 }
 

@@ -40,18 +40,20 @@ func TestFaultAtEveryStep(t *testing.T) {
 		for _, fault := range []string{"lost", "late", "duplicated", "crash0", "crash1", "crash2", "crash3"} {
 			for step, reached := 0, true; reached; step++ {
 				reached = false
-				t.Run(fmt.Sprint(shape, "/", fault, "/", step), func(t *testing.T) { reached = faultAt(t, work, fault, step) })
+				t.Run(fmt.Sprint(shape, "/", fault, "/", step), func(t *testing.T) {
+					reached = faultAt(t, fault, step, func(g *scenario) { g.submit(0, false, work...) })
+				})
 			}
 		}
 	}
 }
 
 // faultAt injects a fault at a transaction's message with that index, and reports whether there is such a message.
-func faultAt(t *testing.T, work []any, fault string, step int) bool {
+func faultAt(t *testing.T, fault string, step int, submit func(*scenario)) bool {
 	g := newOneRound(t, threePrimaries)
 	g.submit(0, false, 3, []string{"log", "push"})
 	g.hold = func(Message) bool { step--; return step < 0 }
-	g.submit(0, false, work...)
+	submit(g)
 	if len(g.net) == 0 {
 		return false
 	}

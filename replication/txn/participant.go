@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -45,6 +46,7 @@ type branch struct {
 	step        int    // number of the last step that used the slot
 	result      []byte // result of the last step that listed this slot first, kept for resends
 	holder      Holder
+	group       *groupProgress // set while a group's step is deferred
 
 	voted     bool // Prepared was sent to the coordinator's slot
 	querying  bool // the coordinator may be gone, so query the other slots
@@ -244,8 +246,8 @@ func (sm *StateMachine) handleRun(m *Message) {
 	}
 	switch {
 	case fresh == len(m.Slots):
-		sm.running = runningStep{m.ID, m.From, first.lock, m.Step, m.Sequence, m.Time, m.Age}
-		result, status := sm.opt.Store.Run(m.Slots, m.Command)
+		sm.running = runningStep{m.ID, m.From, first.lock, m.Step, m.Sequence, m.Time, m.Age, writeid.ID{}}
+		result, status := sm.runStep(m)
 		sm.running = runningStep{}
 		if status == Deferred {
 			sm.deferred = append(sm.deferred, *m)
@@ -294,6 +296,7 @@ type runningStep struct {
 	step      int
 	sequence  uint64
 	time, age int64
+	member    writeid.ID // in a group's step, the request whose part runs
 }
 
 // Running returns the transaction whose step Store.Run is executing.
@@ -310,6 +313,9 @@ func (sm *StateMachine) HoldsLock(id ID, slot uint16) bool {
 func (sm *StateMachine) Fail(result []byte) (request writeid.ID, here bool) {
 	m := sm.running
 	if m.from != sm.opt.Self {
+		if m.member.Origin != 0 {
+			result = m.member.Append([]byte{groupCrashed})
+		}
 		if m.from != "" {
 			sm.send(Message{Kind: MsgResult, To: m.from, ID: m.id, Slot: m.lock.Slot, Lock: m.lock, Step: m.step, Sequence: m.sequence, Result: result})
 		}
@@ -319,7 +325,7 @@ func (sm *StateMachine) Fail(result []byte) (request writeid.ID, here bool) {
 	if r == nil {
 		return request, false
 	}
-	return r.request, true
+	return cmp.Or(m.member, r.request), true
 }
 
 // isHeld reports whether the slot is unprepared, and has the lock and the last step that the coordinator expects.

@@ -35,9 +35,10 @@ type sim struct {
 	net         []Message
 	cuts        map[[2]*simNode]bool
 	clients     []*client
+	groups      []*Group       // by the number of their write ID, from 1
 	lost        map[uint16]int // step at which each slot last lost its data
 	pace        struct{ net, streams, leader, maps, clock int }
-	count       struct{ undone, syncs, handoffs, failovers, lost, crashes int }
+	count       struct{ undone, syncs, handoffs, failovers, lost, crashes, grouped int }
 }
 
 // newSim assigns primaries and replicas round-robin.

@@ -26,6 +26,7 @@ type request struct {
 	blocking   bool // waits for an element to pop
 	undo       bool // rolls back at the end, as if a watched key had changed
 	undeclared bool // reveals its slots one by one, like a script
+	grouped    bool // has been a member of a group
 	began      int
 	ended      int
 	reply      string
@@ -100,6 +101,9 @@ func (c *client) send() {
 		if _, done := n.LookupReply(coordSlot, r.id); done || !r.blocking || s.steps > r.began+blockSteps || len(n.slots[coordSlot].list) > 0 {
 			n.single(r.id, coordSlot, r.commands[0])
 		}
+		return
+	}
+	if s.oneRound && !s.oldNodes && !s.quiet && s.r.IntN(2) == 0 && n.beginGroup() {
 		return
 	}
 	if !n.n.Begin(r.id, &simWork{r: r}) {

@@ -107,7 +107,7 @@ func (k *keys) apply(data []byte) {
 	}
 }
 
-func (k *keys) answer(request writeid.ID, reply []byte) {
+func (k *keys) answer(request writeid.ID, _ uint16, reply []byte) {
 	if request.Origin != 0 {
 		k.done[request.Origin] = simDone{request.Number, string(reply)}
 	}
@@ -138,10 +138,10 @@ func (n *simNode) Commit(slot uint16, mark uint64, t *Txn) {
 	if len(c.marks) == 0 {
 		c.journal = nil
 	}
-	c.answer(t.Request, t.Reply)
+	t.Replies(slot, c.answer)
 	for at, m := range c.marks { // the dedup record must survive later rollbacks
 		m.keys.done = maps.Clone(m.keys.done)
-		m.keys.answer(t.Request, t.Reply)
+		t.Replies(slot, m.keys.answer)
 		c.marks[at] = m
 	}
 }
@@ -246,7 +246,9 @@ func (n *simNode) LookupReply(slot uint16, request writeid.ID) ([]byte, bool) {
 }
 
 func (n *simNode) Reply(request writeid.ID, reply []byte, ok bool) {
-	if ok {
+	if ok && request.Origin == groupOrigin {
+		n.s.groupEnded(n.s.groups[request.Number-1])
+	} else if ok {
 		n.s.replied(request, string(reply))
 	}
 }

@@ -162,7 +162,7 @@ func (l *stream) deliver() {
 		err := c.txn.Receive(f.entry, func(data []byte, t *Txn) {
 			c.apply(data)
 			if t != nil {
-				c.answer(t.Request, t.Reply)
+				t.Replies(f.slot, c.answer)
 			}
 		})
 		if ok = err == nil; !ok {

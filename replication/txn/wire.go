@@ -54,10 +54,7 @@ func AppendMessage(dst []byte, m *Message, lastTxn *Txn) []byte {
 	dst = appendLock(appendLock(dst, m.Source), m.Lock)
 	dst = m.Request.Append(dst)
 	dst = appendBytes(appendBytes(appendBytes(dst, m.Reply), m.Command), m.Result)
-	dst = appendNumbers(dst, uint64(len(m.Slots)))
-	for _, slot := range m.Slots {
-		dst = appendNumbers(dst, uint64(slot))
-	}
+	dst = appendSlots(dst, m.Slots)
 	if m.Txn != nil && !known {
 		dst = AppendTxn(dst, m.Txn)
 	}
@@ -76,6 +73,14 @@ func AppendTxn(dst []byte, t *Txn) []byte {
 func appendNumbers(dst []byte, numbers ...uint64) []byte {
 	for _, n := range numbers {
 		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}
+
+func appendSlots(dst []byte, slots []uint16) []byte {
+	dst = appendNumbers(dst, uint64(len(slots)))
+	for _, slot := range slots {
+		dst = appendNumbers(dst, uint64(slot))
 	}
 	return dst
 }
@@ -129,6 +134,16 @@ func (d *decoder) slot() uint16 {
 		return 0
 	}
 	return uint16(n)
+}
+
+func (d *decoder) slots() (list []uint16) {
+	if n := d.count(1); n > 0 {
+		list = make([]uint16, n)
+	}
+	for i := range list {
+		list[i] = d.slot()
+	}
+	return list
 }
 
 // count reads an item count, and checks that the input can hold that many items of at least size bytes.
@@ -211,12 +226,7 @@ func ParseMessage(p []byte, lastTxn *Txn) (Message, error) {
 	m.Epoch, m.ID, m.Slot, m.Step = w.number(), ID{w.number(), w.number()}, w.slot(), int(w.number()&(1<<31-1))
 	m.Source, m.Lock, m.Request = w.lock(), w.lock(), w.request()
 	m.Reply, m.Command, m.Result = w.bytes(), w.bytes(), w.bytes()
-	if n := w.count(1); n > 0 {
-		m.Slots = make([]uint16, n)
-	}
-	for i := range m.Slots {
-		m.Slots[i] = w.slot()
-	}
+	m.Slots = w.slots()
 	switch known := flags&wireSameTxn != 0; {
 	case flags&wireTxn != 0 && !known:
 		m.Txn = w.txn()

@@ -77,8 +77,11 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 			return request.Finished
 		}
 	}
-	rt.prepareForDriver(r)
-	rt.txns.Begin(r, work)
+	if rt.prepareForDriver(r); rt.mayShareTransaction(r) {
+		rt.txns.BeginShared(r, work)
+	} else {
+		rt.txns.Begin(r, work)
+	}
 	return request.Finished
 }
 
@@ -118,9 +121,19 @@ func (rt *Router) prepareForDriver(r *request.Request) {
 	}
 }
 
+// fitsGroup reports whether r is a first attempt, and small enough for a group commit.
+func (rt *Router) fitsGroup(r *request.Request) bool {
+	return !r.ID.Retry && len(r.Raw) <= driver.MaxGroupRequest && len(rt.slots) <= driver.MaxGroupSlots
+}
+
+// mayShareTransaction reports whether r may join a cross-node group commit.
+func (rt *Router) mayShareTransaction(r *request.Request) bool {
+	return r.ID.Origin != 0 && rt.fitsGroup(r) && rt.exec.Level() >= feature.OneRound && rt.shared.Table.CanJoinPipelineGroup(r.Row, r.Args)
+}
+
 // mayGroupCommit reports whether r may share a transaction with others: it is a small multi-slot write, all local.
 func (rt *Router) mayGroupCommit(r *request.Request) bool {
-	return !r.ID.Retry && len(r.Raw) <= driver.MaxGroupRequest && len(rt.slots) <= driver.MaxGroupSlots &&
+	return rt.fitsGroup(r) &&
 		!slices.ContainsFunc(rt.slots, func(slot uint16) bool { return !rt.view.Local(slot) }) && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots) &&
 		!rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) && (!r.Row.IsTransaction() || !rt.shared.Table.HasScripts(r.Args))
 }

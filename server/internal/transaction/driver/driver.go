@@ -72,7 +72,7 @@ type Driver struct {
 type driver struct {
 	txn             *txn.StateMachine
 	store           txnStore
-	groups          groupQueue
+	groups, cross   groupQueue // of writes with only local slots, and of the others
 	progress        progress
 	m               *ring.Map
 	own             ring.SlotSet                 // slots that this node is primary of
@@ -167,6 +167,7 @@ func (d *Driver) runRound(w *round) {
 		d.failTimedOut(now)
 		d.sendBackEarly()
 		d.expireGroups(now, true)
+		d.expireCross(now)
 		d.store.times.prune(d.txn)
 	}
 	if w.acked || d.tick {
@@ -182,7 +183,8 @@ func (d *Driver) runRound(w *round) {
 	for _, b := range w.requests {
 		d.start(b, now)
 	}
-	d.startGroups(now)
+	d.startGroups(&d.groups, now)
+	d.startGroups(&d.cross, now)
 	for _, id := range w.resumed {
 		d.txn.Resume(id)
 	}
@@ -199,7 +201,7 @@ func (d *Driver) runRound(w *round) {
 		}
 		d.deferredTurns, d.deferredResumes = nil, nil
 	}
-	if d.groups.due() { // a group has ended; start the next in a new round, for fairness
+	if d.groups.due() || d.cross.due() { // a group has ended; start the next in a new round, for fairness
 		d.queue.pending.Store(true)
 	}
 	d.publishProgress()

@@ -20,6 +20,7 @@ type groupCommit struct {
 	members []*pendingRequest
 	slots   []uint16      // ascending once started
 	since   time.Duration // start time; 0 while members are being collected
+	cross   *txn.Group    // the work of several cross-node members, which do not use the fields below
 
 	issued bool   // Next has returned the group's only step in this attempt
 	ran    int    // members processed in this attempt

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -9,10 +10,10 @@ import (
 )
 
 // groupQueue forms group commits. A transaction holds its locks for a round trip to the replicas, so requests for the
-// same local slots queue here meanwhile, and then run as one group. In any unusual case, a request returns to its event
-// loop and is retried as its own transaction.
+// same slots queue here meanwhile, and then run as one group. In any unusual case, a request gets its own transaction.
 type groupQueue struct {
 	waiting []*pendingRequest // in arrival order
+	alone   []*pendingRequest // cross-node requests that are about to get their own transactions
 	seen    int               // waiting[:seen] are known to be blocked until a group ends
 	wanted  slots.Set         // slots of waiting[:seen]
 	bySlot  slots.Table[*groupCommit]
@@ -28,11 +29,15 @@ const (
 )
 
 // due reports whether a group may be able to start.
-func (q *groupQueue) due() bool { return q.seen < len(q.waiting) }
+func (q *groupQueue) due() bool { return q.seen < len(q.waiting) || len(q.alone) > 0 }
 
 // startGroups groups and starts the waiting requests whose slots are free.
-func (d *Driver) startGroups(now time.Duration) {
-	l := &d.groups
+func (d *Driver) startGroups(l *groupQueue, now time.Duration) {
+	alone := l.alone
+	l.alone = nil
+	for _, m := range alone {
+		d.begin(m.id, m.work)
+	}
 	if !l.due() {
 		return
 	}
@@ -65,8 +70,10 @@ func (d *Driver) startGroups(now time.Duration) {
 		slices.Sort(b.slots)
 		b.id, b.since = d.newLocalID(), now
 		l.running[b.id.Number] = b
-		if !d.txn.Begin(b.id, b) {
-			d.endGroup(b, false)
+		if l == &d.cross {
+			d.beginCross(b)
+		} else {
+			d.begin(b.id, b)
 		}
 	}
 }
@@ -108,10 +115,9 @@ func (q *groupQueue) add(b *groupCommit, slots []uint16, members ...*pendingRequ
 
 // endGroup completes the requests that ran, and requeues the others. If ok is false, the event loops retry them all.
 func (d *Driver) endGroup(b *groupCommit, ok bool) {
-	l := &d.groups
-	delete(l.running, b.id.Number)
-	for _, slot := range b.slots {
-		l.bySlot.Delete(slot)
+	if b.cross != nil {
+		d.endCross(b, ok)
+		return
 	}
 	var again []*pendingRequest
 	for i, m := range b.members {
@@ -121,14 +127,23 @@ func (d *Driver) endGroup(b *groupCommit, ok bool) {
 		}
 		m.l.out = append(m.l.out, m)
 	}
-	l.waiting, l.seen = slices.Insert(l.waiting, 0, again...), 0
+	d.groups.end(b, again)
+}
+
+// end frees a group's slots, and puts the members in again at the head of the queue.
+func (q *groupQueue) end(b *groupCommit, again []*pendingRequest) {
+	delete(q.running, b.id.Number)
+	for _, slot := range b.slots {
+		q.bySlot.Delete(slot)
+	}
+	q.waiting, q.seen = slices.Insert(q.waiting, 0, again...), 0
 }
 
 func (d *Driver) groupByID(id writeid.ID) *groupCommit {
 	if id.Origin != d.origin {
 		return nil
 	}
-	return d.groups.running[id.Number]
+	return cmp.Or(d.groups.running[id.Number], d.cross.running[id.Number])
 }
 
 // expireGroups sends back requests that have waited too long. A preparing group continues, unless the lease is lost.
@@ -143,11 +158,16 @@ func (d *Driver) expireGroups(now time.Duration, leased bool) {
 			b.members = nil
 		}
 	}
-	l.waiting = slices.DeleteFunc(l.waiting, func(m *pendingRequest) bool {
-		late := now-m.since > timeout
-		if late {
-			m.l.out, l.seen = append(m.l.out, m), 0
+	d.sendBack(l.takeOlder(now - timeout))
+}
+
+// takeOlder removes and returns the waiting requests that arrived before a time.
+func (q *groupQueue) takeOlder(than time.Duration) (late []*pendingRequest) {
+	q.waiting = slices.DeleteFunc(q.waiting, func(m *pendingRequest) bool {
+		if m.since < than {
+			late, q.seen = append(late, m), 0
 		}
-		return late
+		return m.since < than
 	})
+	return late
 }

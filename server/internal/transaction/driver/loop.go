@@ -58,7 +58,7 @@ func (d *Driver) AddLoop(l *Loop, opt LoopOptions) {
 type pendingRequest struct {
 	l           *Loop
 	r           request.Request
-	work        txn.Work   // nil for a member of a group commit
+	work        txn.Work   // nil for a member of a local group commit
 	id          writeid.ID // the ID passed to the state machine
 	since       time.Duration
 	submittedAt clock.Ticks
@@ -66,7 +66,8 @@ type pendingRequest struct {
 	done        bool // if false, the request must be retried
 
 	// The remaining fields are for members of group commits.
-	slots         []uint16          // sorted and unique
+	slots         []uint16          // sorted and unique, unless work is set
+	group         *groupCommit      // the cross-node group of which this is the only member
 	lacksReplicas bool              // a slot has too few replicas for writes
 	unbounded     bool              // see command.Row.HasUnboundedWork
 	alone         bool              // the request needs its own transaction
@@ -78,6 +79,12 @@ func (l *Loop) Full() bool { return l.inFlight >= MaxInFlight/len(l.driver.loops
 
 // Begin runs work with this node as coordinator, and completes r with the reply. It copies what it needs of r.
 func (l *Loop) Begin(r *request.Request, work txn.Work) { l.submit(r, &pendingRequest{work: work}) }
+
+// BeginShared is like Begin, but work may share a transaction with others. r must be a write with an ID, be no retry,
+// depend only on its keys, and fit the group limits.
+func (l *Loop) BeginShared(r *request.Request, work txn.Work) {
+	l.submit(r, &pendingRequest{work: work, slots: work.Slots()})
+}
 
 // Join submits a write for group commit. The write must have an ID, be no retry, have only local slots, and fit the
 // group limits. If it cannot run in a group, it is held for a retry. lacksReplicas forbids scripts to write.

@@ -1,10 +1,12 @@
 package driver
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -25,9 +27,20 @@ func (d *Driver) start(b *pendingRequest, now time.Duration) {
 	if w, ok := b.work.(IDSetter); ok {
 		w.SetID(b.id)
 	}
-	d.requests[b.id.Number] = append(d.requests[b.id.Number], b)
-	if !d.txn.Begin(b.id, b.work) {
-		d.complete(b.id, nil, false) // not all nodes support transactions
+	others := d.requests[b.id.Number]
+	d.requests[b.id.Number] = append(others, b)
+	switch {
+	case slices.ContainsFunc(others, func(o *pendingRequest) bool { return o.id.Origin == b.id.Origin }):
+	case b.slots != nil && !d.txn.InProgress(b.id): // a cancelled duplicate may still complete the request
+		d.cross.waiting = append(d.cross.waiting, b)
+	default:
+		d.begin(b.id, b.work)
+	}
+}
+
+func (d *Driver) begin(id writeid.ID, work txn.Work) {
+	if !d.txn.Begin(id, work) {
+		d.complete(id, nil, false) // not all nodes support transactions
 	}
 }
 
@@ -51,6 +64,9 @@ func (d *Driver) complete(id writeid.ID, reply []byte, ok bool) {
 			continue
 		}
 		b.reply, b.done = reply, ok
+		if b.group != nil {
+			d.cross.end(b.group, nil)
+		}
 		if w, ok := b.work.(Ender); ok {
 			w.End()
 		}
@@ -122,6 +138,7 @@ func (d *Driver) panicked() {
 // cancelTimedOut returns timed-out requests to their event loops, which fail them, while the node has no lease.
 func (d *Driver) cancelTimedOut(now time.Duration) {
 	hold := d.opt.Hold()
+	d.cancelCross(now, hold)
 	for _, list := range d.requests {
 		for _, b := range list {
 			if now-b.since > hold {

@@ -2,8 +2,11 @@ package planner
 
 import (
 	"bytes"
+	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -44,22 +47,41 @@ func moveElement(w *work, c *call) stage {
 	if len(c.Args) > 4 { // LMOVE and BLMOVE name the ends
 		from, to = strings.ToUpper(string(c.Args[3])), strings.ToUpper(string(c.Args[4]))
 	}
-	end := "0"
-	if from == "RIGHT" {
-		end = "-1"
+	index := c.moves
+	if c.moves++; from == "RIGHT" {
+		index = -c.moves
 	}
-	return stage{ops: []op{c.readOp(1, "LINDEX", []byte(end)), c.readOp(2, "TYPE")}, then: func(replies [][]byte) stage {
+	reads := []op{c.readOp(1, "LINDEX", strconv.AppendInt(nil, int64(index), 10)), c.readOp(2, "TYPE")}
+	if c.moves > 1 { // the earlier moves pop nothing if the destination has the wrong type
+		reads = append(reads, c.readOp(1, "TYPE"))
+	}
+	return stage{ops: reads, then: func(replies [][]byte) stage {
 		elem, ok := resp.ParseBulk(replies[0])
 		switch {
 		case !ok:
 			return finished(replies[0])
+		case isOther(replies[1], "list") && (elem != nil || len(replies) > 2 && !missing(replies[2])):
+			return finished(wrongType)
 		case elem == nil:
 			return finished(none)
-		case isOther(replies[1], "list"):
-			return finished(wrongType)
 		}
 		return finalWrites(replies[0], c.writeOp(1, from[:1]+"POP"), c.writeOp(2, to[:1]+"PUSH", elem))
 	}}
+}
+
+// Follow implements txn.Follower. In a run of identical list moves, each reads the element after that of the previous
+// one, so the whole run takes two rounds.
+func (w *work) Follow(previous txn.Work) bool {
+	p, ok := previous.(*work)
+	if !ok || w.exec || p.exec {
+		return false
+	}
+	c, before := &w.calls[0], &p.calls[0]
+	if before.moves == 0 || c.DB != before.DB || !slices.EqualFunc(c.Args, before.Args, bytes.Equal) {
+		return false
+	}
+	c.moves = before.moves
+	return true
 }
 
 var wrongType = []byte("-" + resp.ErrWrongType + "\r\n")

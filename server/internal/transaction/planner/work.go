@@ -83,6 +83,7 @@ type call struct {
 	sent      int      // ops of the stage already sent
 	left      int      // ops of the stage without a reply
 	replies   [][]byte // one per op
+	moves     int      // for LMOVE, its position from 1 in a run of identical moves; see Follow
 }
 
 // stage is a set of ops that a command issues together, and the continuation for their replies.

@@ -1,0 +1,78 @@
+package driver
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ringcache/ringcache/replication/txn"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Cross-node writes have their own groupQueue. Its members are also in Driver.requests, so a retry shares the fate of
+// the original. A group of one runs as a plain transaction, which can commit in one round.
+
+// beginCross starts a group of cross-node requests.
+func (d *Driver) beginCross(g *groupCommit) {
+	if m := g.members[0]; len(g.members) == 1 {
+		m.group = g
+		d.begin(m.id, m.work)
+		return
+	}
+	g.cross = txn.NewGroup(d.Primary)
+	for _, m := range g.members {
+		g.cross.Add(m.id, m.work)
+	}
+	d.begin(g.id, g.cross)
+}
+
+// endCross completes the members that ran, and requeues the others. If ok is false, the event loops retry them all.
+func (d *Driver) endCross(g *groupCommit, ok bool) {
+	var again []*pendingRequest
+	for i, m := range g.members {
+		switch reply, ran := g.cross.ReplyOf(i); {
+		case g.cross.Crashed(i):
+			w := resp.Writer{}
+			w.Error(m.r.Row.Refusal(d.opt.ErrPanicked))
+			d.complete(m.id, w.B, true)
+		case ran || !ok:
+			d.complete(m.id, reply, ok)
+		case g.cross.Failed():
+			d.cross.alone = append(d.cross.alone, m)
+		default:
+			again = append(again, m)
+		}
+	}
+	d.cross.end(g, again)
+}
+
+// expireCross gives the requests that have waited too long their own transactions. A preparing group continues.
+func (d *Driver) expireCross(now time.Duration) {
+	q, timeout := &d.cross, min(d.opt.NodeTimeout, d.opt.Hold())/groupWaitDivisor
+	for _, g := range q.running {
+		switch {
+		case now-g.since <= timeout:
+		case g.cross == nil: // the transaction continues, but no longer makes others queue
+			g.members[0].group = nil
+			q.end(g, nil)
+		case d.txn.Withdraw(g.id):
+			q.alone = append(q.alone, g.members...)
+			q.end(g, nil)
+		}
+	}
+	q.alone = append(q.alone, q.takeOlder(now-timeout)...)
+}
+
+// cancelCross returns the waiting requests and timed-out groups to their event loops, while the node has no lease.
+func (d *Driver) cancelCross(now, hold time.Duration) {
+	q := &d.cross
+	for _, g := range q.running {
+		if g.cross != nil && slices.ContainsFunc(g.members, func(m *pendingRequest) bool { return now-m.since > hold }) {
+			d.txn.Cancel(g.id)
+			d.endCross(g, false)
+		}
+	}
+	for _, m := range slices.Concat(q.alone, q.waiting) {
+		d.complete(m.id, nil, false)
+	}
+	q.alone, q.waiting, q.seen = nil, nil, 0
+}

@@ -50,6 +50,7 @@ const usage = `Usage: bench [SUBCOMMAND] [flags]
   large     time and memory for large values, and their effect on clients
   pubsub    message throughput and CPU time
   idle      CPU time of idle nodes
+  ratios    CPU time of cross-node transactions and scripts, against their targets
 
 Run bench SUBCOMMAND -h for its flags. Without a subcommand, bench compares throughput and memory:
 
@@ -84,6 +85,8 @@ func mainErr(ctx context.Context, args []string) error {
 			return subcommand(ctx, args[1:], parseMemory, runMemory)
 		case "idle":
 			return subcommand(ctx, args[1:], parseIdle, runIdle)
+		case "ratios":
+			return subcommand(ctx, args[1:], parseRatios, runRatios)
 		case "pubsub":
 			return subcommand(ctx, args[1:], parsePubSub, runPubSub)
 		case "large":

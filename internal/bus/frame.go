@@ -69,6 +69,7 @@ const (
 	FlagRetry    uint8 = 1 << 5 // with FlagWriteID: the write may have run already, here or on a former primary
 	FlagSlots    uint8 = 1 << 6 // with FlagPart: a 2048-byte slot bitmap precedes the payload
 	FlagNoTouch  uint8 = 1 << 7 // request: the client has set CLIENT NO-TOUCH; older nodes ignore it
+	FlagAtomic   uint8 = 1 << 2 // request: do not split a command such as MSET; requires feature.AtomicMultiKey
 
 	// FlagWakeup marks an interim reply to a passive waiter, which stays blocked. The one-byte payload says whether its
 	// key is ready.

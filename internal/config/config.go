@@ -91,6 +91,7 @@ type Config struct {
 	AutoColocate    YesNo    `name:"auto-colocate" group:"cluster" default:"yes" conf:"immutable" placeholder:"yes|no" help:"Speed up transactions by moving slots that they often use together to one primary. The leader's value applies."`
 	ReplicaBuffer   Size     `name:"replica-buffer" group:"cluster" default:"256mb" range:"1mb 64gb" conf:"immutable" help:"Maximum replication lag, in bytes. A replica that falls further behind needs a full sync."`
 	MinReplicas     int      `name:"min-replicas-to-write" older:"min-slaves-to-write" group:"cluster" default:"0" range:"0 2147483647" conf:"clusterwide" help:"Reject writes to a slot that has fewer in-sync replicas than this."`
+	AtomicMultiKey  YesNo    `name:"atomic-multikey" group:"cluster" default:"no" conf:"clusterwide" placeholder:"yes|no" help:"Make MSET, MGET, DEL, UNLINK and EXISTS atomic across slots and nodes, at the cost of a transaction. Takes effect once all nodes run 0.3.0 or later."`
 	Weight          int      `name:"weight" group:"cluster" default:"1" range:"0 100" conf:"immutable" help:"Relative share of the slots, as a whole number. For a ratio of 1.5 to 1, use weights 3 and 2. With 0, the node holds only replicas."`
 	Zone            string   `name:"zone" group:"cluster" default:"" conf:"immutable" placeholder:"NAME" help:"Failure domain, such as a rack or an availability zone. A slot's primary and replicas are placed in different zones where possible."`
 

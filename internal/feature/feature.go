@@ -71,4 +71,6 @@ const (
 
 	// OneRound: one message can lock, run and prepare a participant's share of a transaction.
 	OneRound = 14
+	// AtomicMultiKey: a forwarded command such as MSET can ask to run as a transaction.
+	AtomicMultiKey = 14
 )

@@ -37,14 +37,16 @@ func blockingListRows() []*Row {
 			Group: "list", Since: "2.0.0", Complexity: "O(N) for N keys",
 			Summary: "Pops the head of the first non-empty list. Blocks while all are empty.",
 			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Block: Block{TimeoutAt: lastArg, NonBlocking: "LPOP"}, Fn: func(c *Ctx) { popList(c, true) },
+			Fanout: Fanout{Strategy: PopFirst},
+			Block:  Block{TimeoutAt: lastArg, NonBlocking: "LPOP"}, Fn: func(c *Ctx) { popList(c, true) },
 		},
 		{
 			Name: "brpop", Arity: -3, Flags: Write | Blocking, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"list"},
 			Group: "list", Since: "2.0.0", Complexity: "O(N) for N keys",
 			Summary: "Pops the tail of the first non-empty list. Blocks while all are empty.",
 			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Block: Block{TimeoutAt: lastArg, NonBlocking: "RPOP"}, Fn: func(c *Ctx) { popList(c, false) },
+			Fanout: Fanout{Strategy: PopFirst},
+			Block:  Block{TimeoutAt: lastArg, NonBlocking: "RPOP"}, Fn: func(c *Ctx) { popList(c, false) },
 		},
 		{
 			Name: "blmove", Arity: 6, Flags: Write | DenyOOM | Blocking | Pushes, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
@@ -53,7 +55,8 @@ func blockingListRows() []*Row {
 			Specs:   sourceAndTarget, Params: []Param{
 				KeyParam("source", 0), KeyParam("destination", 1), leftRight("wherefrom"), leftRight("whereto"), timeoutParam,
 			},
-			Block: Block{TimeoutAt: lastArg, NonBlocking: "LMOVE"}, Fn: listBlmove,
+			Fanout: Fanout{Strategy: MoveElement},
+			Block:  Block{TimeoutAt: lastArg, NonBlocking: "LMOVE"}, Fn: listBlmove,
 		},
 		{
 			Name: "brpoplpush", Arity: 4, Flags: Write | DenyOOM | Blocking | Pushes, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
@@ -61,6 +64,7 @@ func blockingListRows() []*Row {
 			Summary: "Moves the tail of one list to the head of another. Blocks while the source is empty.",
 			Specs:   sourceAndTarget, Params: []Param{KeyParam("source", 0), KeyParam("destination", 1), timeoutParam}, History: floatTimeout,
 			Deprecated: Deprecation{Since: "6.2.0", By: "`BLMOVE` with `RIGHT` and `LEFT`"},
+			Fanout:     Fanout{Strategy: MoveElement},
 			Block:      Block{TimeoutAt: lastArg, NonBlocking: "RPOPLPUSH"}, Fn: func(c *Ctx) { moveList(c, false, true) },
 		},
 		{
@@ -68,6 +72,7 @@ func blockingListRows() []*Row {
 			Group: "list", Since: "7.0.0",
 			Complexity: "O(N+M) for N keys and M elements returned",
 			Summary:    "Pops elements from the first non-empty list. Blocks while all are empty.",
+			Fanout:     Fanout{Strategy: PopFirst},
 			Specs:      mpopSpecs, Params: mpopParams(leftRight("where")), Block: Block{TimeoutAt: firstArg, NonBlocking: "LMPOP"}, Fn: listBlmpop,
 		},
 	}
@@ -80,14 +85,16 @@ func blockingZsetRows() []*Row {
 			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) for N members",
 			Summary: "Pops the lowest-scoring member of the first non-empty sorted set. Blocks while all are empty.",
 			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Block: Block{TimeoutAt: lastArg, NonBlocking: "ZPOPMIN"}, Fn: func(c *Ctx) { popZset(c, false) },
+			Fanout: Fanout{Strategy: PopFirst},
+			Block:  Block{TimeoutAt: lastArg, NonBlocking: "ZPOPMIN"}, Fn: func(c *Ctx) { popZset(c, false) },
 		},
 		{
 			Name: "bzpopmax", Arity: -3, Flags: Write | Blocking | Fast, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) for N members",
 			Summary: "Pops the highest-scoring member of the first non-empty sorted set. Blocks while all are empty.",
 			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Block: Block{TimeoutAt: lastArg, NonBlocking: "ZPOPMAX"}, Fn: func(c *Ctx) { popZset(c, true) },
+			Fanout: Fanout{Strategy: PopFirst},
+			Block:  Block{TimeoutAt: lastArg, NonBlocking: "ZPOPMAX"}, Fn: func(c *Ctx) { popZset(c, true) },
 		},
 		{
 			Name: "bzmpop", Arity: -5, Flags: Write | Blocking | MovableKeys, Keys: keysAfterCount(2), ACL: []string{"sortedset"},
@@ -95,7 +102,8 @@ func blockingZsetRows() []*Row {
 			Complexity: "O(K)+O(M*log(N)) for K keys, popping M of N members",
 			Summary:    "Pops the lowest- or highest-scoring members of the first non-empty sorted set. Blocks while all are empty.",
 			Specs:      mpopSpecs, Params: mpopParams(OneOf("where", TokenParam("min", "MIN"), TokenParam("max", "MAX"))),
-			Block: Block{TimeoutAt: firstArg, NonBlocking: "ZMPOP"}, Fn: zsetBzmpop,
+			Fanout: Fanout{Strategy: PopFirst},
+			Block:  Block{TimeoutAt: firstArg, NonBlocking: "ZMPOP"}, Fn: zsetBzmpop,
 		},
 	}
 }

@@ -15,6 +15,7 @@ type Caller struct {
 	DB      int   // selected database, 0..15
 	Proto   uint8 // RESP version of the reply, 2 or 3
 	NoTouch bool  // CLIENT NO-TOUCH: lookups do not update the LRU or LFU data of keys
+	Atomic  bool  // the request runs as its [Row.AtomicVariant]; set by the router, and not needed in steps
 }
 
 // stepNoTouch is the flag for Caller.NoTouch in the trailer of a plan.

@@ -31,7 +31,7 @@ and cluster-aware clients are directed to its shard port (see [concepts](../conc
 |---|---|
 | key | The primary of the key or slot. The connected node forwards the command if necessary. |
 | atomic | The primaries of all the keys. The command is atomic, even across nodes (see [guarantees](../guarantees.md)). |
-| split | Each primary handles its own keys, and the replies are merged. Outside transactions and scripts, it is not atomic across nodes. |
+| split | Each primary handles its own keys, and the replies are merged. Outside transactions and scripts, it is not atomic across slots, unless [atomic-multikey](../guarantees.md#atomicity-and-isolation) covers it. |
 | fetch | The connected node reads each value from its primary and computes the reply. The reads are not a snapshot across nodes. |
 | blocking | The primaries of all the keys. When the command may block, keys on different nodes are checked one at a time. |
 | local | Only the connected node, or only your connection. |

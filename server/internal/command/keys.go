@@ -13,7 +13,7 @@ func keyRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
-			Fanout: Fanout{Split: SplitKeys, Join: JoinSum}, Effect: Effect{Edit: editDeleteKeys}, Fn: keyDel,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Effect: Effect{Edit: editDeleteKeys}, Fn: keyDel,
 		},
 		{
 			Name: "unlink", Arity: -2, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -25,7 +25,7 @@ func keyRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
-			Fanout: Fanout{Split: SplitKeys, Join: JoinSum}, Effect: Effect{Edit: editDeleteKeys}, Fn: keyDel,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Effect: Effect{Edit: editDeleteKeys}, Fn: keyDel,
 		},
 		{
 			Name: "exists", Arity: -2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -39,7 +39,7 @@ func keyRows() []*Row {
 			History: [][2]string{
 				{"3.0.3", "Accepts multiple keys."},
 			},
-			Fanout: Fanout{Split: SplitKeys, Join: JoinSum}, Fn: keyExists,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Fn: keyExists,
 		},
 		{
 			Name: "type", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -108,6 +108,7 @@ func keyRows() []*Row {
 				KeyParam("key", 0),
 				KeyParam("newkey", 1),
 			},
+			Fanout: Fanout{Strategy: MoveKey},
 			Effect: Effect{Edit: EditRename, ExtraBytes: renameCost}, Fn: keyRename,
 		},
 		{
@@ -122,6 +123,7 @@ func keyRows() []*Row {
 			History: [][2]string{
 				{"3.2.0", "Renaming a key to itself is not an error."},
 			},
+			Fanout: Fanout{Strategy: MoveKey},
 			Effect: Effect{Edit: EditRenameNX, ExtraBytes: renameCost}, Fn: keyRenamenx,
 		},
 		{
@@ -136,6 +138,7 @@ func keyRows() []*Row {
 				IntParam("destination-db").WithToken("DB").Opt(),
 				TokenParam("replace", "REPLACE").Opt(),
 			},
+			Fanout: Fanout{Strategy: MoveKey},
 			Effect: Effect{Edit: EditCopy, ExtraBytes: unpreparedCopyCost}, Fn: keyCopy,
 		},
 		{

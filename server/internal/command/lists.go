@@ -232,6 +232,7 @@ func listRows() []*Row {
 					TokenParam("left", "LEFT"),
 					TokenParam("right", "RIGHT")),
 			},
+			Fanout: Fanout{Strategy: MoveElement},
 			Effect: Effect{addsAt: 2}, Fn: listLmove,
 		},
 		{
@@ -249,6 +250,7 @@ func listRows() []*Row {
 				KeyParam("destination", 1),
 			},
 			Deprecated: Deprecation{Since: "6.2.0", By: "`LMOVE` with `RIGHT` and `LEFT`"},
+			Fanout:     Fanout{Strategy: MoveElement},
 			Effect:     Effect{addsAt: 2}, Fn: listRpoplpush,
 		},
 		{
@@ -266,7 +268,8 @@ func listRows() []*Row {
 					TokenParam("right", "RIGHT")),
 				IntParam("count").WithToken("COUNT").Opt(),
 			},
-			Fn: listLmpop,
+			Fanout: Fanout{Strategy: PopFirst},
+			Fn:     listLmpop,
 		},
 	}
 }

@@ -54,7 +54,7 @@ func (t *Table) CanJoinPipelineGroup(row *Row, args [][]byte) bool {
 		return false
 	}
 	if !row.IsTransaction() {
-		return row.AllowedInPipelineGroup() && row.Split == NoSplit && !row.IsReadOnly(args) && !row.IsSlow(args)
+		return row.AllowedInPipelineGroup() && row.Strategy != InParts && !row.IsReadOnly(args) && !row.IsSlow(args)
 	}
 	p := readPlan(args)
 	for p.next() {

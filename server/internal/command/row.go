@@ -118,6 +118,21 @@ const (
 	SplitGet                // the receiving node fetches each key by GET and runs Row.Gather on the raw replies
 )
 
+// Strategy says how a transaction runs a command whose keys span several primaries. Package planner implements it.
+type Strategy uint8
+
+// The strategies.
+const (
+	OnImages        Strategy = iota // fetch the values, run the command on the copies, and send its effects back
+	InParts                         // send each primary the command for its keys; implied by SplitKeys and SplitPairs
+	InPartsIfAbsent                 // set the keys in parts, after checking that none exists
+	MoveKey                         // transfer the value of the first key to the second
+	MoveMember                      // remove a member from the first set, and add it to the second
+	MoveElement                     // pop from the first list, and push to the second
+	PopFirst                        // run the command on its first existing key
+	PerStream                       // read each stream separately
+)
+
 // Join says how the replies of a split command are merged. An error in any part becomes the reply.
 type Join uint8
 
@@ -180,6 +195,7 @@ type entry struct {
 	rights   *rowRights
 	fullName string // includes the container's name, as in "client|list"
 	parent   *Row
+	atomic   *Row
 	subs     index // finds the rows of Row.Sub by name
 }
 
@@ -188,8 +204,11 @@ type Deprecation struct{ Since, By string }
 
 // Fanout says how a command that involves several primaries is split, and how their replies are joined.
 type Fanout struct {
-	Split  Split
-	Join   Join
+	Split       Split
+	Join        Join
+	Strategy    Strategy
+	MayBeAtomic bool // --atomic-multikey applies; see [Row.AtomicVariant]
+
 	PartFn Func                         // runs an AllPrimaries command on this node's slots; takes its own latches
 	JoinFn func(c *Ctx, parts [][]byte) // JoinCustom: merges the raw replies; c.Args is the original command
 	// ApplyFn applies an AllPrimaries write as an effect on c.Slot alone, under its latch.
@@ -244,6 +263,10 @@ func (r *Row) FullName() string { return r.fullName }
 
 // Parent is the container of a subcommand, or nil.
 func (r *Row) Parent() *Row { return r.parent }
+
+// AtomicVariant returns a row that differs only in that it cannot be split, so that it is routed like MSETNX. It
+// returns nil unless r is MayBeAtomic.
+func (r *Row) AtomicVariant() *Row { return r.atomic }
 
 // Index returns the row's dense, zero-based number in its table, for arrays of counters.
 func (r *Row) Index() int { return r.number }

@@ -121,7 +121,8 @@ func setRows() []*Row {
 				KeyParam("destination", 1),
 				StrParam("member"),
 			},
-			Fn: setMove,
+			Fanout: Fanout{Strategy: MoveMember},
+			Fn:     setMove,
 		},
 		{
 			Name: "sinter", Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},

@@ -91,6 +91,7 @@ func streamRows() []*Row {
 			Name: "xread", Arity: -4, Flags: ReadOnly | Blocking | MovableKeys | notifiesMiss | TimeoutMillis, Keys: readKeys, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
 			Summary: "Reads the entries after the given IDs. With `BLOCK`, waits for new entries.",
+			Fanout:  Fanout{Strategy: PerStream},
 			Specs:   readSpec(1), Params: []Param{streamCountParam, blockParam, streamsParam}, Block: Block{TimeoutAt: blockAt}, Fn: streamRead,
 		},
 		{
@@ -103,8 +104,9 @@ func streamRows() []*Row {
 				BlockParam("group-block", StrParam("group"), StrParam("consumer")).WithToken("GROUP"), streamCountParam, blockParam,
 				TokenParam("noack", "NOACK").Opt(), streamsParam,
 			},
-			Note:  "Delivery times and counts survive a failover.",
-			Block: Block{TimeoutAt: blockAt}, Effect: Effect{ExtraBytes: readGroupCost}, Fn: streamReadgroup,
+			Note:   "Delivery times and counts survive a failover.",
+			Fanout: Fanout{Strategy: PerStream},
+			Block:  Block{TimeoutAt: blockAt}, Effect: Effect{ExtraBytes: readGroupCost}, Fn: streamReadgroup,
 		},
 		{
 			Name: "xsetid", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},

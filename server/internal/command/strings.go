@@ -186,7 +186,7 @@ func stringRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
-			Fanout: Fanout{Split: SplitKeys, Join: JoinKeys}, Fn: stringMget,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinKeys, MayBeAtomic: true}, Fn: stringMget,
 		},
 		{
 			Name: "mset", Arity: -3, Flags: Write | DenyOOM, FirstKey: 1, LastKey: -1, KeyStep: 2, ACL: []string{"string"},
@@ -197,8 +197,8 @@ func stringRows() []*Row {
 			Params: []Param{
 				BlockParam("data", KeyParam("key", 0), StrParam("value")).Repeated(),
 			},
-			Note:   "Wrap it in `MULTI` to make it atomic across nodes.",
-			Fanout: Fanout{Split: SplitPairs, Join: JoinOK}, Fn: stringMset,
+			Note:   "Wrap it in `MULTI`, or set `--atomic-multikey yes`, to make it atomic across nodes.",
+			Fanout: Fanout{Split: SplitPairs, Join: JoinOK, MayBeAtomic: true}, Fn: stringMset,
 		},
 		{
 			Name: "msetnx", Arity: -3, Flags: Write | DenyOOM, FirstKey: 1, LastKey: -1, KeyStep: 2, ACL: []string{"string"},
@@ -208,7 +208,8 @@ func stringRows() []*Row {
 			Params: []Param{
 				BlockParam("data", KeyParam("key", 0), StrParam("value")).Repeated(),
 			},
-			Fn: stringMsetnx,
+			Fanout: Fanout{Strategy: InPartsIfAbsent},
+			Fn:     stringMsetnx,
 		},
 		{
 			Name: "incr", Arity: 2, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},

@@ -55,6 +55,13 @@ func newTable(rows []*Row) *Table {
 		t.add(r, nil)
 	}
 	t.index, t.acl = newIndex(t.rows), indexRights(t.all)
+	for _, r := range t.rows {
+		if r.MayBeAtomic {
+			r.atomic = new(Row)
+			*r.atomic = *r
+			r.atomic.Split = NoSplit
+		}
+	}
 	t.internal = t.index
 	if t.index.find([]byte("exec")) != nil { // tables in tests may lack EXEC
 		t.internal = newIndex(append(append(t.internalRows(), t.passiveWaitRow(), t.trackRow(), t.pipelineGroupRow()), t.rows...))
@@ -85,6 +92,9 @@ func (t *Table) add(r, parent *Row) {
 	}
 	if r.KeyStep == 2 && r.LastKey == -1 {
 		r.Flags |= pairedArgs
+	}
+	if r.Split == SplitKeys || r.Split == SplitPairs {
+		r.Strategy = InParts
 	}
 	r.number = len(t.all)
 	t.all = append(t.all, r)

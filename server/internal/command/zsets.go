@@ -180,7 +180,8 @@ func zsetMemberRows() []*Row {
 				OneOf("where", TokenParam("min", "MIN"), TokenParam("max", "MAX")),
 				IntParam("count").WithToken("COUNT").Opt(),
 			},
-			Fn: zsetMPop,
+			Fanout: Fanout{Strategy: PopFirst},
+			Fn:     zsetMPop,
 		},
 		{
 			Name: "zrandmember", Arity: -2, Flags: ReadOnly | Superlinear, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},

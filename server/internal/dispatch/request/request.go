@@ -126,7 +126,7 @@ type Request struct {
 
 // CallerOf decodes the caller of a forwarded request, except for its user, which is in the payload.
 func CallerOf(h *bus.Header) command.Caller {
-	c := command.Caller{DB: int(h.DB), Proto: 2, NoTouch: h.Flags&bus.FlagNoTouch != 0}
+	c := command.Caller{DB: int(h.DB), Proto: 2, NoTouch: h.Flags&bus.FlagNoTouch != 0, Atomic: h.Flags&bus.FlagAtomic != 0}
 	if h.Flags&bus.FlagProto3 != 0 {
 		c.Proto = 3
 	}
@@ -138,6 +138,9 @@ func (r *Request) Header() bus.Header {
 	h := bus.Header{Type: bus.FrameRequest, DB: uint8(r.DB), Hops: r.Hops + 1}
 	if r.Proto == 3 {
 		h.Flags |= bus.FlagProto3
+	}
+	if r.Atomic {
+		h.Flags |= bus.FlagAtomic
 	}
 	if r.NoTouch {
 		h.Flags |= bus.FlagNoTouch

@@ -25,7 +25,7 @@ func needsCurrentUsers(r *request.Request) bool {
 // did. A split write that may be partly applied is completed instead.
 func (rt *Router) rejectRevoked(r *request.Request) bool {
 	sink, ok := r.Sink.(request.Rechecker)
-	if !ok || r.Row == nil || r.ID.Retry && r.Row.Split != command.NoSplit {
+	if !ok || r.Row == nil || r.ID.Retry && r.Row.Split != command.NoSplit && !r.Atomic {
 		return false
 	}
 	text := sink.Recheck(r.Caller, r.Raw)

@@ -107,6 +107,26 @@ func (rt *Router) newGather(r *request.Request, parts int) *gather {
 	}
 }
 
+// chooseAtomic gives r its atomic row if --atomic-multikey applies to it. It returns false if that is not known yet.
+//
+// Only the client's node reads the setting, and only before a write is first sent. The two variants are ordered and
+// deduplicated differently, so all nodes and all retries must use the same one.
+func (rt *Router) chooseAtomic(r *request.Request) bool {
+	if rt.view.Settings.AtomicMultiKey && r.ID.Origin == 0 {
+		if _, local := r.Sink.(client); local {
+			r.Atomic = rt.exec.Level() >= feature.AtomicMultiKey
+			if !r.Atomic && !rt.view.Leased { // a starting node learns the protocol level with its lease
+				rt.downSince = rt.view.LeaseLostAt
+				return false
+			}
+		}
+	}
+	if r.Atomic {
+		r.Row = r.Row.AtomicVariant()
+	}
+	return true
+}
+
 // split dispatches a request whose keys have several primaries or need a transaction. It uses rt.pos and rt.slots.
 func (rt *Router) split(r *request.Request) request.Verdict {
 	if rt.isMultiWait(r) {

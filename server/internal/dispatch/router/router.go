@@ -159,6 +159,8 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 		return request.Finished
 	case !rt.view.Leased && needsCurrentUsers(r) && rt.AwaitsUsers():
 		return request.MustHold
+	case r.Row.AtomicVariant() != nil && !rt.chooseAtomic(r):
+		return request.MustHold
 	case r.Part:
 		return rt.runPart(r)
 	case r.Row.Route == command.AllPrimaries:

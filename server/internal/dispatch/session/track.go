@@ -293,7 +293,8 @@ func (t *tracker) mayOvertakeMarks(row *command.Row) bool {
 	if t.s.txn.inMulti() && (t.s.txn.multi.queue.KeyspaceWide() || slices.ContainsFunc(t.s.txn.multi.watched, func(w watchedKey) bool { return elsewhere(ring.SlotOf(w.key)) })) {
 		return true
 	}
-	return row.Split == command.NoSplit && slices.ContainsFunc(slots, elsewhere)
+	atomic := row.Split == command.NoSplit || row.MayBeAtomic && t.s.mgr.view.Settings.AtomicMultiKey
+	return atomic && slices.ContainsFunc(slots, elsewhere)
 }
 
 // sentKeys updates the tracking state after the command was dispatched.

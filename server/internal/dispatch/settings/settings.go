@@ -33,6 +33,8 @@ type Set struct {
 	Policy        string // maxmemory-policy, for display only; the keyspace has its own copy
 	Debug         string // who may run DEBUG: "yes", "no", or "local" (the default)
 
+	AtomicMultiKey bool // commands such as MSET run as transactions instead of being split
+
 	// These limits are in bytes, and no flag sets them. Zero selects the default; tests use smaller values.
 	MaxFrame           int // largest request or reply between nodes; see request.MaxFrame
 	MaxHeld            int // total size of an event loop's held requests, per size class

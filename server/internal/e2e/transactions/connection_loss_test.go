@@ -234,7 +234,7 @@ func TestCutBetweenFrames(t *testing.T) {
 			for _, cut := range cuts {
 				for _, via := range []int{0, 2} {
 					if turn++; turn%every == 0 {
-						t.Run(fmt.Sprintf("%s/%s/%v through %d", l.name, w.name, cut, via), func(t *testing.T) { cutWrite(t, l, &w, cut, via) })
+						t.Run(fmt.Sprintf("%s/%s/%v through %d", l.name, w.name, cut, via), func(t *testing.T) { cutWrite(t, l, &w, cut, via, false) })
 					}
 				}
 			}
@@ -301,9 +301,10 @@ func killFirst(nodes []*nodetest.Node, proxies [2]*streamProxy, l layout, keys [
 	})
 }
 
-func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
+func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int, atomicMultiKey bool) {
 	keys := [2]string{"from", "to"}
 	nodes, proxies := startProxied(t, l, keys, nodetest.ShortNodeTimeout)
+	setAtomic(nodes[via], atomicMultiKey)
 	c, other := nodes[via].Client(t), nodes[2].Client(t)
 	for _, line := range w.before {
 		other.Do(line)

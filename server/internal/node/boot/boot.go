@@ -371,7 +371,8 @@ func clientSettings(c *config.Config) node.Settings {
 		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),
 		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.MaxMemoryPolicy, MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),
 		TrackedKeys: c.TrackedKeys, Standalone: c.ClientMode == config.ClientModeStandalone, Hostname: c.Hostname, EndpointType: c.EndpointType,
-		Subscribers: node.Limit{Hard: int(subscribers.Hard), Soft: int(subscribers.Soft), SoftFor: time.Duration(subscribers.SoftSeconds) * time.Second},
+		AtomicMultiKey: c.AtomicMultiKey == config.Yes,
+		Subscribers:    node.Limit{Hard: int(subscribers.Hard), Soft: int(subscribers.Soft), SoftFor: time.Duration(subscribers.SoftSeconds) * time.Second},
 	}
 }
 

@@ -9,24 +9,20 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// Every multi-key command needs a strategy.
+// A multi-key command must name its strategy, unless it computes its reply or result from entire values.
 func TestTable(t *testing.T) {
 	var look func(rows []*command.Row)
 	look = func(rows []*command.Row) {
 		for _, row := range rows {
 			look(row.Sub)
+			computes := !row.Has(command.Blocking) && !row.Has(command.MovesValue) && row.Flags&(command.ReadOnly|command.StoresResult|command.AlwaysNotifies) != 0
 			// publishing uses only one channel
-			if row.Route == command.ByKey && row.Keyed() && !row.OneKey() && !row.Publishes() && row.Group != "scripting" && !Supports(row) {
-				t.Errorf("%s: several primaries are not possible", row.FullName())
+			if row.Route == command.ByKey && row.Keyed() && !row.OneKey() && !row.Publishes() && row.Group != "scripting" && row.Strategy == command.OnImages && !computes {
+				t.Errorf("%s needs a strategy", row.FullName())
 			}
 		}
 	}
 	look(table.Rows())
-	for name := range strategies {
-		if table.LookupName(name) == nil {
-			t.Errorf("there is no command %q", name)
-		}
-	}
 }
 
 // Keys with three different primaries.

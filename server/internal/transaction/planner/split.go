@@ -53,10 +53,7 @@ func (c *call) part(g group, name []byte, width, each int) op {
 
 // planSplit plans a command with [command.SplitKeys] or [command.SplitPairs].
 func planSplit(w *work, c *call) stage {
-	width := 1
-	if c.Row.Split == command.SplitPairs {
-		width = 2
-	}
+	width := c.Row.KeyStep
 	groups, order := w.byPrimary(c)
 	s := stage{last: true, atomic: c.Row.Has(command.Write)}
 	for _, g := range groups {

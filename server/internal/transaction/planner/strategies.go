@@ -5,31 +5,16 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// strategies maps a command to the function that plans it when its keys have several primaries.
-var strategies = map[string]func(w *work, c *call) stage{
-	"msetnx": msetnx,
-
-	"rename": moveKey, "renamenx": moveKey, "copy": moveKey,
-	"smove": moveMember,
-	"lmove": moveElement, "rpoplpush": moveElement, "blmove": moveElement, "brpoplpush": moveElement,
-
-	"lmpop": popFromFirst, "blmpop": popFromFirst, "blpop": popFromFirst, "brpop": popFromFirst,
-	"zmpop": popFromFirst, "bzmpop": popFromFirst, "bzpopmin": popFromFirst, "bzpopmax": popFromFirst,
-
-	"xread": readStreams, "xreadgroup": readGroups,
-
-	"sdiff": planOnImages, "sinter": planOnImages, "sunion": planOnImages, "sintercard": planOnImages,
-	"sdiffstore": planOnImages, "sinterstore": planOnImages, "sunionstore": planOnImages,
-	"zdiff": planOnImages, "zinter": planOnImages, "zunion": planOnImages, "zintercard": planOnImages,
-	"zdiffstore": planOnImages, "zinterstore": planOnImages, "zunionstore": planOnImages, "zrangestore": planOnImages,
-	"geosearchstore": planOnImages, "georadius": planOnImages, "georadiusbymember": planOnImages,
-	"bitop": planOnImages, "lcs": planOnImages, "pfcount": planOnImages, "pfmerge": planOnImages,
-	"sort": planOnImages, "sort_ro": planOnImages,
-}
-
-// Supports reports whether a command can run with keys on several primaries.
-func Supports(row *command.Row) bool {
-	return strategies[row.FullName()] != nil || row.Split == command.SplitKeys || row.Split == command.SplitPairs
+// strategies has the functions that plan a command whose keys have several primaries.
+var strategies = [...]func(w *work, c *call) stage{
+	command.OnImages:        planOnImages,
+	command.InParts:         planSplit,
+	command.InPartsIfAbsent: msetnx,
+	command.MoveKey:         moveKey,
+	command.MoveMember:      moveMember,
+	command.MoveElement:     moveElement,
+	command.PopFirst:        popFromFirst,
+	command.PerStream:       readStreams,
 }
 
 // start returns the first stage of a call.
@@ -38,7 +23,7 @@ func (w *work) start(c *call) stage {
 	for _, slot := range c.slots {
 		several = several || w.primary(slot) != w.primary(c.slots[0])
 	}
-	switch strategy := strategies[c.Row.FullName()]; {
+	switch {
 	case c.isKeyspaceWide():
 		c.composed = true
 		return planKeyspaceWide(w, c)
@@ -46,16 +31,9 @@ func (w *work) start(c *call) stage {
 		return finished(w.dryRun(c))
 	case !several:
 		return planSingle(w, c)
-	case c.Row.Split == command.SplitKeys || c.Row.Split == command.SplitPairs:
-		return planSplit(w, c)
-	case strategy != nil:
-		c.composed = true
-		return strategy(w, c)
 	}
-	return finished(crossSlot)
+	c.composed = c.Row.Strategy != command.InParts
+	return strategies[c.Row.Strategy](w, c)
 }
 
-var (
-	crossSlot = []byte("-" + resp.ErrCrossSlot + "\r\n")
-	oomReply  = []byte("-" + resp.ErrOOM + "\r\n")
-)
+var oomReply = []byte("-" + resp.ErrOOM + "\r\n")

@@ -12,7 +12,10 @@ type streamRead struct {
 }
 
 // readStreams plans XREAD. It changes nothing, so the first error can simply be the reply.
-func readStreams(_ *work, c *call) stage {
+func readStreams(w *work, c *call) stage {
+	if c.Row.Has(command.Write) {
+		return readGroups(w, c)
+	}
 	r := newStreamRead(c)
 	return r.readAll()
 }

@@ -3,6 +3,7 @@ package ring
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 )
@@ -159,6 +160,25 @@ func (c UpdateSection) apply(m *Map) error {
 	maps.Copy(next.entries, c.put)
 	m.Catalog[c.kind] = next
 	return checkEntries(c.kind, next.entries)
+}
+
+// ReplayCatalog returns m with the updates from a Raft log that continue its sections. It skips all other changes, so
+// the resulting versions differ from those of the log.
+func (m *Map) ReplayCatalog(log iter.Seq[Change]) *Map {
+	from, begun := m.Catalog.Versions(), [kinds]bool{}
+	for change := range log {
+		// Of several updates of one version, only the first has succeeded.
+		u, ok := change.(UpdateSection)
+		if !ok || !begun[u.kind] && u.from != from[u.kind] || begun[u.kind] && u.from <= from[u.kind] {
+			continue
+		}
+		logged := u.from
+		u.from = m.Catalog[u.kind].Version()
+		if next, err := m.Apply(u); err == nil {
+			m, from[u.kind], begun[u.kind] = next, logged, true
+		}
+	}
+	return m
 }
 
 func (c Catalog) validate(epoch uint64) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -75,4 +76,19 @@ func FuzzCatalog(f *testing.F) {
 			t.Error("the catalogue has changed")
 		}
 	})
+}
+
+func TestReplayCatalog(t *testing.T) {
+	put := func(from uint64, name string) Change {
+		return UpdateSection{kind: KindUser, from: from, put: map[string]string{name: ""}}
+	}
+	m := NewMap()
+	m.Epoch, m.Catalog[KindUser] = 100, &Section{version: 5, entries: map[string]string{}}
+	got := m.ReplayCatalog(slices.Values([]Change{put(2, "old"), put(5, "a"), put(5, "conflict"), RemoveNode{}, put(9, "b")}))
+	if entries := got.Catalog[KindUser].Entries(); !maps.Equal(entries, map[string]string{"a": "", "b": ""}) {
+		t.Errorf("got %q", entries)
+	}
+	if m.ReplayCatalog(slices.Values([]Change{put(2, "old"), put(9, "after a gap")})) != m {
+		t.Error("an update of another version was applied")
+	}
 }

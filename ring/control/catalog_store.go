@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ringcache/ringcache/ring"
 )
 
 const (
@@ -56,6 +59,28 @@ func (c *consensus) compact(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// loggedChanges yields the changes in the log since its last gap, committed or not.
+func (c *consensus) loggedChanges(yield func(ring.Change) bool) {
+	var batches [][]byte
+	for i := c.LastIndex(); i > 0; i-- {
+		var entry raft.Log
+		if c.disk.GetLog(i, &entry) != nil {
+			break
+		}
+		if entry.Type == raft.LogCommand {
+			batches = append(batches, entry.Data)
+		}
+	}
+	for _, batch := range slices.Backward(batches) {
+		changes, _ := ring.DecodeChanges(batch) // the state machine skips an invalid batch too
+		for _, change := range changes {
+			if !yield(change) {
+				return
+			}
+		}
+	}
 }
 
 func (c *consensus) setTrailing(entries uint64) {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -177,6 +179,31 @@ func TestLargeCatalogSurvives(t *testing.T) {
 			if x.get(ring.KindUser) != users || x.get(ring.KindFunction) != library {
 				t.Error("the recovery has lost the catalogue")
 			}
+		}
+	})
+}
+
+// TestRecoveryFindsUpdatesInTheLog: the survivor has confirmed updates, and crashed before its next snapshot.
+func TestRecoveryFindsUpdatesInTheLog(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
+		first, second := formPair(t)
+		snapshots, saved := filepath.Join(second.node.dir.path, snapDir, "snapshots"), t.TempDir()
+		second.put(ring.KindUser, "old")
+		pause(t.Context(), testTimeout)
+		copied := os.CopyFS(saved, os.DirFS(snapshots))
+		second.put(ring.KindUser, "newer")
+		second.put(ring.KindFunction, "library")
+		second.put(ring.KindUser, "newest")
+		wait(t, "the whole log", func() bool { return second.node.cons.Load().LastIndex() == first.node.cons.Load().LastIndex() })
+		second.kill()
+		first.kill()
+		if err := errors.Join(copied, os.RemoveAll(snapshots), os.CopyFS(snapshots, os.DirFS(saved))); err != nil {
+			t.Fatal(err)
+		}
+		mustRecover(t, second.mustStart())
+		if users, library := second.get(ring.KindUser), second.get(ring.KindFunction); users != "newest" || library != "library" {
+			t.Errorf("recovered %q and %q", users, library)
 		}
 	})
 }

@@ -301,6 +301,8 @@ func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 		return Recovery{}, errPlanChanged
 	}
 	r := &bootstrapRequest{oldCluster: p.oldCluster, cluster: newClusterID(), abandoned: p.abandoned, deadline: Mono() + promiseFor/2, done: make(chan error, 1)}
+	// After a crash, this node's last confirmed updates may be only in its log.
+	p.next = p.next.ReplayCatalog(pl.cons.Load().loggedChanges)
 	if r.first, err = p.next.Apply(ring.Form{ClusterID: r.cluster, HashKey: p.next.HashKey}); err != nil {
 		return Recovery{}, err
 	}

@@ -168,7 +168,7 @@ func (c *Conn) login(ctx context.Context, o Options) error {
 func (c *Conn) needsNoLogin(ctx context.Context, user string) bool {
 	current, err := c.Do(ctx, "ACL", "WHOAMI")
 	if refused := (*ServerError)(nil); errors.As(err, &refused) {
-		return strings.HasPrefix(refused.Text, "ERR unknown command")
+		return strings.HasPrefix(refused.Text, "ERR unknown command") || strings.HasPrefix(refused.Text, "NOPERM User "+user+" has ")
 	}
 	if current.Str != "default" {
 		return current.Str == user

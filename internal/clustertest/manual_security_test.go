@@ -26,7 +26,9 @@ $ cannot 'cli app' 'CONFIG SET timeout 0' 'PUBLISH other x' 'ACL LIST'
 $ cannot 'ctl app' 'drain 7002' 'failover 7002' 'remove 7002' rebalance hotkeys logs
 $ cli app PUBLISH app:events x
 (integer) 0
-$ can monitor ping status nodes
+$ can monitor ping status nodes '--user monitor status'
+$ ctl monitor --user admin status >/dev/null || echo refused
+refused
 $ cannot 'ctl monitor' logs hotkeys 'key app:greeting' 'drain 7002'
 $ cannot 'cli operator' 'GET app:greeting' 'ACL SETUSER x' 'CONFIG SET timeout 0' MONITOR
 $ cannot 'ctl operator' 'key app:greeting' logs hotkeys

@@ -30,10 +30,13 @@ func TestTLSClientPrograms(t *testing.T) {
 		}
 	}
 	port := strconv.Itoa(first)
-	seed := (&Node{t: t, host: name, Port: first, TLS: certs}).Client()
-	Eventually(t, readyTimeout, "all TLS ports", func() bool {
-		return strings.Count(seed.Do(ctx, "cluster", "status").String(), "tls_shard_addr") == len(c.Nodes)
-	})
+	for i := range c.Nodes { // cluster clients ask any node, and ports and names spread separately
+		cl := (&Node{t: t, host: name, Port: first + i, TLS: certs}).Client()
+		Eventually(t, readyTimeout, "all TLS ports and host names", func() bool {
+			return strings.Count(cl.Do(ctx, "cluster", "status").String(), "tls_shard_addr") == len(c.Nodes) &&
+				strings.Count(cl.ClusterNodes(ctx).Val(), ","+name) == len(c.Nodes)
+		})
+	}
 	verifiesName := func(t *testing.T, mode string, list func(host string) (keyListing, error)) {
 		t.Helper()
 		findsOnce(t, mode, keys, func() (keyListing, error) { return list(name) })

@@ -92,10 +92,9 @@ func TestUsersAreClusterWide(t *testing.T) {
 		}
 		expectAs(n, "app:app-pw", "EXISTS other", "NOPERM")
 	}
-	expectAs(a, "", "ACL LOG", "count:3")
+	awaitAs(a, "", "ACL LOG", "count:3")                     // the merged log omits a node that answers late
 	expectAs(a, "", "INFO stats", "acl_access_denied_key:1") // counts this node only
-	expectAs(b, "", "ACL LOG RESET", "OK")
-	expectAs(a, "", "ACL LOG", "[]")
+	Eventually(t, readyTimeout, "an empty log", func() bool { return runAs(b, "", "ACL LOG RESET")+runAs(a, "", "ACL LOG") == "OK[]" })
 
 	// requirepass is local until ACL changes the default user.
 	expectAs(a, "", "CONFIG SET requirepass first", "OK")
@@ -171,19 +170,23 @@ func TestDeleteUserDuringPartition(t *testing.T) {
 	t.Parallel()
 	c, network := StartInNamespaces(t, Options{Args: []string{"--node-timeout", FailoverTimeout, "--hold", "200ms"}})
 	awaitAs(c.Nodes[0], "", "ACL SETUSER app on >app-pw ~* &* +@all", "OK")
-	var leader, behind *Node
+	var leader, behind, third *Node
 	c.WaitStatus(c.Nodes[0], "a leader", func(st *Status) bool {
 		for _, s := range st.Nodes {
 			for i, n := range c.Nodes {
 				if s.Leader && n.IsAt(s.Addr) {
-					leader, behind = n, c.Nodes[(i+1)%3]
+					leader, behind, third = n, c.Nodes[(i+1)%3], c.Nodes[(i+2)%3]
 				}
 			}
 		}
 		return leader != nil
 	})
 	network.Cut(leader, behind)
-	expectAs(leader, "", "ACL DELUSER app", "1")
+	// The third node reaches any leader, but a stall can outlast the short hold. A repeat also waits for all leases.
+	Eventually(t, readyTimeout, "the user to be deleted", func() bool {
+		got := runAs(third, "", "ACL DELUSER app")
+		return got == "1" || got == "0"
+	})
 	var wg sync.WaitGroup
 	for i := range 20 { // keys of all primaries
 		wg.Go(func() {

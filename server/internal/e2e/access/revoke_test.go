@@ -57,7 +57,7 @@ func TestRevokedWhileBlocked(t *testing.T) {
 }
 
 func TestRevokedWhileSubscribed(t *testing.T) {
-	nodes := nodetest.Start(t, 3, 2)
+	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 2))
 	throughEach(t, nodes, func(t *testing.T, nd *nodetest.Node, admin *nodetest.Client) {
 		var losers []*nodetest.Client
 		for _, line := range []string{"SUBSCRIBE ok-lost", "SSUBSCRIBE ok-lost", "PSUBSCRIBE ok*"} {

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// Authorization says what a call needs beyond the rights to its own command, keys and channels. Each field may be nil.
+// Authorization says what a call needs beyond the rights to its command, keys and channels. All fields are optional.
 type Authorization struct {
 	// RevealsKeys reports whether a call needs the right to read all keys.
 	RevealsKeys func(args [][]byte) bool
@@ -16,7 +16,12 @@ type Authorization struct {
 	AlsoNeeds func(args [][]byte) string
 	// NeedsLease reports whether a Slow call is held, like a command on keys, while the node's users may be stale.
 	NeedsLease func(args [][]byte) bool
+	// ChangesUsers makes a call wait for a lease even if the node knows no users, as it may have missed the first.
+	ChangesUsers bool
 }
+
+// EveryCall is a condition of [Authorization] that always holds.
+func EveryCall([][]byte) bool { return true }
 
 // Authorize returns why user may not make a call, or zero. A nil user has no rights. args must have at least the
 // row's minimum number of arguments.

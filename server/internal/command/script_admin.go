@@ -31,7 +31,7 @@ func scriptRow() *Row {
 		},
 		{
 			Name: "flush", Arity: -2, Flags: NoScript | Slow | ClusterWide, Since: "2.6.0", Complexity: "O(N) for N scripts", Tips: nodes,
-			Logging: Logging{Action: LoggedAs("script-flush", 2)},
+			Logging: Logging{Action: LoggedAs("script-flush", 2)}, Authorization: Authorization{NeedsLease: EveryCall},
 			Summary: "Empties the script cache.", History: [][2]string{{"6.2.0", "Accepts `ASYNC` and `SYNC`."}}, Params: modes,
 			Fn: func(c *Ctx) {
 				if len(c.Args) > 3 || len(c.Args) == 3 && !is(c.Args[2], "sync") && !is(c.Args[2], "async") {

@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 )
@@ -16,7 +17,7 @@ func aclRow() *command.Row {
 		perRule  = "O(N) for N rules"
 		channels = "Rules can restrict channels."
 	)
-	changesUsers := command.Authorization{NeedsLease: everyCall} // or a deleted user could recreate itself
+	changesUsers := command.Authorization{ChangesUsers: true} // or a deleted user could recreate itself
 	username := command.StrParam("username")
 	everyNode := []string{"request_policy:all_nodes", "response_policy:all_succeeded"}
 	return command.HelpSince(command.Container(&command.Row{
@@ -59,6 +60,7 @@ func aclRow() *command.Row {
 			Summary: "Returns the newest `count` denied commands and logins, 10 by default, or clears them.",
 			Params:  []command.Param{command.OneOf("operation", command.IntParam("count"), command.TokenParam("reset", "RESET")).Opt()},
 			History: [][2]string{{"7.2.0", "Entries have an ID and timestamps."}}, Logging: command.Logging{Action: aclLogAction},
+			Authorization: leaseFor(aclLogAction),
 		},
 		{
 			Name: "save", Arity: 2, Flags: admin, Since: "6.0.0", Complexity: perUser, Tips: everyNode, Fn: withStore(aclSave),
@@ -81,11 +83,24 @@ func aclRow() *command.Row {
 	}), "6.0.0")
 }
 
-func everyCall([][]byte) bool { return true }
+// leaseFor makes the calls that are operator actions wait for a lease, so that a deleted user cannot use a node with
+// outdated users to change the cluster.
+func leaseFor(action func([][]byte) command.Action) command.Authorization {
+	return command.Authorization{NeedsLease: func(args [][]byte) bool { return action(args).Name != "" }}
+}
 
-// setsRequirePass reports whether a CONFIG SET may change the default user.
-func setsRequirePass(args [][]byte) bool {
-	return slices.ContainsFunc(args, func(arg []byte) bool { return is(arg, "requirepass") })
+// configSetNeedsLease exempts only the local settings that an operator may need to reconnect a node, or keep it alive.
+func configSetNeedsLease(args [][]byte) bool {
+	for pair := range slices.Chunk(args[2:], 2) {
+		switch name := strings.ToLower(command.Preview(pair[0])); name {
+		case "cluster-secret-file", "loglevel", "maxclients", "maxmemory":
+		default:
+			if !strings.HasPrefix(name, "tls-") {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // secretFrom marks the arguments from position first on as secret.

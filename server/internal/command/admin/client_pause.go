@@ -15,7 +15,7 @@ const maxPause = 100 * 365 * 24 * time.Hour
 func pauseRow(flags command.Flag) *command.Row {
 	return &command.Row{
 		Name: "pause", Arity: -3, Flags: flags | command.Slow | command.AllNodes, Op: command.OpClientPause, Since: "3.0.0", Complexity: "O(N) for N nodes",
-		Logging: command.Logging{Action: command.LoggedAs("client-pause", 2)},
+		Logging: command.Logging{Action: command.LoggedAs("client-pause", 2)}, Authorization: command.Authorization{NeedsLease: command.EveryCall},
 		Summary: "Delays all client commands, or only writes, for `timeout` milliseconds.",
 		History: [][2]string{{"6.2.0", "Accepts `WRITE` and `ALL`."}},
 		Params: []command.Param{

@@ -66,7 +66,7 @@ func slotStatsRow() *command.Row {
 func hotKeysRow() *command.Row {
 	return &command.Row{
 		Name: "hotkeys", Arity: -2, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.Extension,
-		Authorization: command.Authorization{RevealsKeys: everyCall},
+		Authorization: command.Authorization{RevealsKeys: command.EveryCall},
 		Since:         "0.1.0",
 		Complexity:    "O(N*log(N)) for N sampled keys, typically a few hundred",
 		Tips:          []string{"nondeterministic_output"}, Summary: "Lists the most frequently accessed keys on this node.",

@@ -116,7 +116,7 @@ func configRow() *command.Row {
 		{
 			Name: "set", Arity: -4, Flags: admin | command.Slow | command.AllNodes, Since: "2.0.0", Summary: "Changes settings at run time.",
 			Logging:       command.Logging{Action: command.LoggedAs("config-set", 2), Secret: settingSecret},
-			Authorization: command.Authorization{NeedsLease: setsRequirePass},
+			Authorization: command.Authorization{NeedsLease: configSetNeedsLease},
 			Complexity:    "O(N) for N settings",
 			Tips:          []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 			History:       [][2]string{{"7.0.0", "Accepts multiple settings."}},

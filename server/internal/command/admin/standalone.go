@@ -69,9 +69,12 @@ func clusterOnly(cluster *command.Row) *command.Row {
 func clusterAdminRow() *command.Row {
 	return &command.Row{
 		Name: "admin", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
-		Authorization: command.Authorization{AlsoNeeds: func(args [][]byte) string { return "cluster|" + strings.ToLower(command.Preview(args[2])) }},
-		Logging:       command.Logging{Action: clusterAdminAction},
-		Since:         "0.3.0", Complexity: "Depends on the subcommand",
+		Authorization: command.Authorization{
+			NeedsLease: leaseFor(clusterAdminAction).NeedsLease,
+			AlsoNeeds:  func(args [][]byte) string { return "cluster|" + strings.ToLower(command.Preview(args[2])) },
+		},
+		Logging: command.Logging{Action: clusterAdminAction},
+		Since:   "0.3.0", Complexity: "Depends on the subcommand",
 		Tips: []string{"nondeterministic_output"}, Summary: "Runs a `CLUSTER` subcommand that `--client-mode standalone` disables.",
 		Params: []command.Param{command.StrParam("subcommand"), command.StrParam("arg").Opt().Repeated()},
 		Note: "Used by `cachectl` and the Go client, as in `CLUSTER ADMIN SLOTS`. The scope is that of the subcommand. For " +

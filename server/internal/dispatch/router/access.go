@@ -15,10 +15,14 @@ func (rt *Router) AwaitsUsers() bool {
 	return true
 }
 
-// needsCurrentUsers reports whether r must not even begin while AwaitsUsers holds. Once it is split, or waits for the
+// waitsForUsers reports whether r must not even begin on a node without a lease. Once it is split, or waits for the
 // leader on a worker, nothing checks its rights again.
-func needsCurrentUsers(r *request.Request) bool {
-	return r.Hops == 0 && (r.Row.Has(command.Write) || r.Row.NeedsLease != nil && r.Row.NeedsLease(r.Args))
+func (rt *Router) waitsForUsers(r *request.Request) bool {
+	if r.Row.ChangesUsers {
+		rt.downSince = rt.view.LeaseLostAt
+		return true
+	}
+	return r.Hops == 0 && (r.Row.Has(command.Write) || r.Row.NeedsLease != nil && r.Row.NeedsLease(r.Args)) && rt.AwaitsUsers()
 }
 
 // rejectRevoked fails a local client's held request if its user has lost a right that it needs, and reports whether it

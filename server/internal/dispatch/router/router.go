@@ -157,7 +157,7 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 	case r.Row == nil || !r.Row.ArityOK(len(r.Args)):
 		request.Fail(r.Sink, r.Tag, rt.shared.Table.CheckError(r.Args))
 		return request.Finished
-	case !rt.view.Leased && needsCurrentUsers(r) && rt.AwaitsUsers():
+	case !rt.view.Leased && rt.waitsForUsers(r):
 		return request.MustHold
 	case r.Row.AtomicVariant() != nil && !rt.chooseAtomic(r):
 		return request.MustHold

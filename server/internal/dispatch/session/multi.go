@@ -270,7 +270,7 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 		return notParked
 	case (mixed || m.queue.Publishes()) && s.out.mustWait(order.Alone):
 		return parkDrain
-	case m.subscribes && s.mgr.router.AwaitsUsers():
+	case len(m.local) > 0 && s.mgr.router.AwaitsUsers(): // once begun, they would outlive a revoked login
 		return parkHold
 	case mixed:
 		return tx.executeMixed()

@@ -24,6 +24,9 @@ func (h *Handler) requireUser(commands func(*http.Request) [][]string, next user
 		if !access.Known() {
 			return nil, httpd.ErrUsersUnknown
 		}
+		if (r.Method == http.MethodPost || r.PathValue("name") == "key") && !h.opt.AwaitUsers(r.Context()) {
+			return nil, httpErrorf(http.StatusServiceUnavailable, "this node has no lease, so its users may be outdated: use another node, or restore the quorum")
+		}
 		var c caller
 		if c.Identity, c.loggedIn = h.sessions.use(h.secretsOf(r), time.Now()); !c.loggedIn {
 			c.Identity = httpd.Anonymous()

@@ -51,6 +51,8 @@ type Options struct {
 	Log     *slog.Logger
 	// ClientAddrs lists the host:port addresses at which the node would accept the sender of r as a Redis client.
 	ClientAddrs func(r *http.Request) []string
+	// AwaitUsers briefly waits until the node's users are known to be up to date, and reports whether they are.
+	AwaitUsers func(context.Context) bool
 }
 
 // Handler serves the dashboard. It is safe for concurrent use.

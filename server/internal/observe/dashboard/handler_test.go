@@ -25,6 +25,7 @@ import (
 // fake implements Node, Views and httpd.Access, and records the calls it gets.
 type fake struct {
 	password  string
+	stale     bool          // the node has no lease
 	forbidden string        // prefix of the commands that nobody may run
 	err       error         // returned by every action and view
 	hangs     chan struct{} // actions and views wait for it to be closed, unless it is nil
@@ -85,7 +86,10 @@ func (f *fake) View(ctx context.Context, name string, query []byte) ([]byte, err
 }
 
 func newTestHandler(f *fake) *Handler {
-	return New(Options{Node: f, Views: f, Access: f, Hosts: httpd.ParseHosts("Cache.example:8000"), Limiter: new(httpd.LoginLimiter), Log: slog.New(slog.DiscardHandler)})
+	return New(Options{
+		AwaitUsers: func(context.Context) bool { return !f.stale },
+		Node:       f, Views: f, Access: f, Hosts: httpd.ParseHosts("Cache.example:8000"), Limiter: new(httpd.LoginLimiter), Log: slog.New(slog.DiscardHandler),
+	})
 }
 
 // request builds a request like those of the dashboard's scripts: a POST if it has a body, else a GET.
@@ -266,6 +270,22 @@ func TestCachedResponsesAreAuthorized(t *testing.T) {
 		if after := serve(p, request("/api/"+path, "")).Code; before != http.StatusOK || after != http.StatusForbidden {
 			t.Errorf("%s: status %d, and %d without the right to %s", path, before, after, command)
 		}
+	}
+}
+
+func TestOutdatedUsers(t *testing.T) {
+	f := &fake{stale: true}
+	p, requests := newTestHandler(f), []*http.Request{request("/api/key?key=k", "")}
+	for action := range actionSubcommands {
+		requests = append(requests, request("/api/"+action, `{"node":"a1"}`))
+	}
+	for _, r := range requests {
+		if got := serve(p, r); got.Code != http.StatusServiceUnavailable || len(f.asked()) > 0 {
+			t.Errorf("%s: status %d, calls %q", r.URL, got.Code, f.asked())
+		}
+	}
+	if got := serve(p, request("/api/status", "")); got.Code != http.StatusOK {
+		t.Errorf("the status is unavailable: %s", got.Body)
 	}
 }
 

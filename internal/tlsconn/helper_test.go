@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+	"golang.org/x/crypto/chacha20poly1305"
 
 	"github.com/ringcache/ringcache/internal/testenv"
 )
@@ -83,6 +84,7 @@ const keyUpdateRequest = "\x18\x00\x00\x01\x01"
 
 // recordWriter makes the TLS 1.3 client records that crypto/tls has no API for (RFC 8446, sections 5.2 and 7).
 type recordWriter struct {
+	suite  uint16
 	secret []byte
 	seq    uint64
 }
@@ -93,11 +95,8 @@ func scriptedSession(t testing.TB) (server, client *Codec, w *recordWriter) {
 	sc, cc := testenv.TLSConfigs()
 	cc.KeyLogWriter = &keys
 	server, client = codecs(t, sc, cc)
-	if server.tls.ConnectionState().CipherSuite != tls.TLS_AES_128_GCM_SHA256 {
-		t.Skip("this CPU has no AES instructions")
-	}
 	_, line, _ := strings.Cut(keys.String(), "CLIENT_TRAFFIC_SECRET_0")
-	return server, client, &recordWriter{secret: must(hex.DecodeString(strings.Fields(line)[1]))}
+	return server, client, &recordWriter{suite: server.tls.ConnectionState().CipherSuite, secret: must(hex.DecodeString(strings.Fields(line)[1]))}
 }
 
 func (w *recordWriter) expand(label string, size byte) []byte {
@@ -105,8 +104,15 @@ func (w *recordWriter) expand(label string, size byte) []byte {
 	return must(hkdf.Expand(sha256.New, w.secret, string([]byte{0, size, byte(len(label))})+label+"\x00", int(size)))
 }
 
+func (w *recordWriter) aead() cipher.AEAD {
+	if w.suite == tls.TLS_CHACHA20_POLY1305_SHA256 { // Go's choice on a CPU without AES instructions
+		return must(chacha20poly1305.New(w.expand("key", chacha20poly1305.KeySize)))
+	}
+	return must(cipher.NewGCM(must(aes.NewCipher(w.expand("key", 16)))))
+}
+
 func (w *recordWriter) record(contentType byte, content string) []byte {
-	aead, nonce := must(cipher.NewGCM(must(aes.NewCipher(w.expand("key", 16))))), w.expand("iv", 12)
+	aead, nonce := w.aead(), w.expand("iv", 12)
 	binary.BigEndian.PutUint64(nonce[4:], binary.BigEndian.Uint64(nonce[4:])^w.seq)
 	w.seq++
 	if contentType == typeHandshake && content == keyUpdateRequest {

@@ -47,6 +47,7 @@ func serveHTTP(ctx context.Context, w runningNode) (stop func(), err error) {
 		Metrics:   metrics.Handler(w.server.Table(), func() *metrics.Snapshot { return metricsSnapshot(ctx, w) }),
 		Dashboard: newDashboard(w, hosts, guesses), Ready: checker, Access: w.users, Hosts: hosts, Limiter: guesses,
 	}), w.log)
+	handshakes := newHTTPSAcceptor(w.log)
 	for _, addr := range addrs {
 		var l net.Listener
 		if err := ports.Listen(ctx, w.log, addr, func() (err error) {
@@ -56,7 +57,7 @@ func serveHTTP(ctx context.Context, w runningNode) (stop func(), err error) {
 			s.Close()
 			return nil, fmt.Errorf("--http-port %d: %w", cfg.HTTPPort, err)
 		}
-		s.Serve(httpsListener{l, w.settings, w.server.Certificates()})
+		s.Serve(httpsListener{l, w.settings, w.server.Certificates(), handshakes})
 		w.log.Info("serving HTTP", "addr", l.Addr().String())
 	}
 	return s.Close, nil

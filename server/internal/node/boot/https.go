@@ -1,19 +1,30 @@
 package boot
 
 import (
-	"crypto/tls"
+	"log/slog"
 	"net"
 	"net/http"
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/tlsconf"
+	"github.com/ringcache/ringcache/internal/tlsconn"
+	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 )
 
 // httpsListener adds TLS to the connections that it accepts while http-tls is set.
 type httpsListener struct {
 	net.Listener
-	settings *config.Store
-	certs    *tlsconf.Source
+	settings   *config.Store
+	certs      *tlsconf.Source
+	handshakes *tlsconn.Acceptor
+}
+
+// newHTTPSAcceptor returns the limits for all HTTP listeners. It needs no Close: the HTTP server closes its sockets.
+func newHTTPSAcceptor(log *slog.Logger) *tlsconn.Acceptor {
+	return tlsconn.NewAcceptor(tlsconn.AcceptorOptions{
+		MaxPending: func() int { return httpd.MaxConns }, Logger: log,
+		NotTLSReply: "HTTP/1.0 400 Bad Request\r\n\r\nthis port requires TLS: use https\n",
+	})
 }
 
 func (l httpsListener) Accept() (net.Conn, error) {
@@ -21,7 +32,7 @@ func (l httpsListener) Accept() (net.Conn, error) {
 	if err != nil || l.settings.Load().HTTPTLS != config.Yes {
 		return nc, err
 	}
-	return tls.Server(nc, l.certs.HTTP()), nil
+	return l.handshakes.ForHTTP(nc, l.certs.HTTP()), nil
 }
 
 // requireTLS enforces http-tls and tls-auth-clients for each request, because a connection may be older than these

@@ -6,7 +6,6 @@ package httpd
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -15,8 +14,10 @@ import (
 	"time"
 )
 
+// MaxConns limits the open connections, over all listeners.
+const MaxConns = 64
+
 const (
-	maxConns       = 64       // most open connections, over all listeners
 	maxHeaderBytes = 32 << 10 // generous, as browsers also send other programs' cookies for this host
 	maxBodyBytes   = 64 << 10
 	readTimeout    = 10 * time.Second
@@ -52,7 +53,8 @@ func New(h http.Handler, log *slog.Logger) *Server {
 	return s
 }
 
-// Serve accepts connections on l in the background until Close, which also closes l.
+// Serve accepts connections on l in the background until Close, which also closes l. Closing one of
+// these connections must not block, which rules out tls.Conn.
 func (s *Server) Serve(l net.Listener) {
 	s.wg.Go(func() {
 		if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -72,12 +74,9 @@ func (s *Server) Close() {
 	s.wg.Wait()
 }
 
-// track enforces maxConns. For a new connection it runs on the accept goroutine, which thus waits for the eviction.
+// track enforces MaxConns. For a new connection it runs on the accept goroutine, which thus waits for the eviction.
 func (s *Server) track(c net.Conn, state http.ConnState) {
 	if idlest := s.updateConn(c, state); idlest != nil {
-		if secured, ok := idlest.(*tls.Conn); ok {
-			idlest = secured.NetConn() // sending the TLS close alert could block
-		}
 		idlest.Close()
 	}
 }
@@ -94,7 +93,7 @@ func (s *Server) updateConn(c net.Conn, state http.ConnState) (idlest net.Conn) 
 	case known:
 		since[c] = time.Now()
 	case state == http.StateNew:
-		if len(since) >= maxConns {
+		if len(since) >= MaxConns {
 			for other, t := range since {
 				if idlest == nil || t.Before(since[idlest]) {
 					idlest = other

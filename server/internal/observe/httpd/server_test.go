@@ -154,7 +154,7 @@ func ask(t *testing.T, c net.Conn, header string) int {
 func TestIdlestConnectionIsEvicted(t *testing.T) {
 	s, dial := serve(t, routes(""))
 	busy, first := dial(), dial()
-	for range 3 * maxConns {
+	for range 3 * MaxConns {
 		if ask(t, dial(), "A: b") != http.StatusOK || ask(t, busy, "A: b") != http.StatusOK {
 			t.Fatal("a request has failed")
 		}
@@ -164,7 +164,7 @@ func TestIdlestConnectionIsEvicted(t *testing.T) {
 	}
 	s.conns.Lock()
 	defer s.conns.Unlock()
-	if n := len(s.conns.since); n > maxConns {
+	if n := len(s.conns.since); n > MaxConns {
 		t.Errorf("%d connections", n)
 	}
 }

@@ -1,40 +1,47 @@
 package command
 
-import "github.com/ringcache/ringcache/server/resp"
+import (
+	"slices"
 
-// Join merges the raw replies of a split command into c.Out. parts may be empty, and the first error among them wins.
-// For JoinKeys, order[i] is the part that has the i-th key, and each part lists its keys in command order.
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Join is [Row.JoinReplies] into c.Out, and also supports JoinCustom.
 func (c *Ctx) Join(row *Row, parts [][]byte, order []int) {
-	c.Row = row
-	for _, part := range parts {
-		if resp.IsError(part) {
-			c.Out.Raw(part)
-			return
-		}
-	}
-	start := len(c.Out.B)
-	ok := true
-	switch row.Join {
-	case JoinSum:
-		ok = joinSum(c, parts)
-	case JoinOK:
-		c.Out.OK()
-	case JoinKeys:
-		ok = joinKeys(c, parts, order)
-	case JoinConcat:
-		ok = joinConcat(c, parts)
-	case JoinCustom:
+	if c.Row = row; row.Join == JoinCustom && !slices.ContainsFunc(parts, resp.IsError) {
 		row.JoinFn(c, parts)
+		return
+	}
+	row.JoinReplies(&c.Out, parts, order)
+}
+
+// JoinReplies merges the raw replies of a split command. parts may be empty, and the first error among them wins.
+// For JoinKeys, order[i] is the part that has the i-th key, and each part lists its keys in command order.
+func (r *Row) JoinReplies(out *resp.Writer, parts [][]byte, order []int) {
+	if i := slices.IndexFunc(parts, resp.IsError); i >= 0 {
+		out.Raw(parts[i])
+		return
+	}
+	start, ok := len(out.B), true
+	switch r.Join {
+	case JoinSum:
+		ok = joinSum(out, parts)
+	case JoinOK:
+		out.OK()
+	case JoinKeys:
+		ok = joinKeys(out, parts, order)
+	case JoinConcat:
+		ok = joinConcat(out, parts)
 	default:
 		ok = false
 	}
 	if !ok {
-		c.Out.B = c.Out.B[:start]
-		c.Out.Error(resp.ErrInternal)
+		out.B = out.B[:start]
+		out.Error(resp.ErrInternal)
 	}
 }
 
-func joinSum(c *Ctx, parts [][]byte) bool {
+func joinSum(out *resp.Writer, parts [][]byte) bool {
 	var sum int64
 	for _, part := range parts {
 		n, ok := resp.ParseInt(part)
@@ -43,11 +50,11 @@ func joinSum(c *Ctx, parts [][]byte) bool {
 		}
 		sum += n
 	}
-	c.Out.Int(sum)
+	out.Int(sum)
 	return true
 }
 
-func joinConcat(c *Ctx, parts [][]byte) bool {
+func joinConcat(out *resp.Writer, parts [][]byte) bool {
 	total := 0
 	for _, part := range parts {
 		n, _, ok := resp.ParseArray(part)
@@ -56,30 +63,30 @@ func joinConcat(c *Ctx, parts [][]byte) bool {
 		}
 		total += n
 	}
-	c.Out.Array(total)
+	out.Array(total)
 	for _, part := range parts {
 		_, body, _ := resp.ParseArray(part)
-		c.Out.Raw(body)
+		out.Raw(body)
 	}
 	return true
 }
 
-func joinKeys(c *Ctx, parts [][]byte, order []int) bool {
-	rest := make([][]byte, len(parts))
-	for i, part := range parts {
+func joinKeys(out *resp.Writer, parts [][]byte, order []int) bool {
+	rest := make([][]byte, 0, 8)
+	for _, part := range parts {
 		_, body, ok := resp.ParseArray(part)
 		if !ok {
 			return false
 		}
-		rest[i] = body
+		rest = append(rest, body)
 	}
-	c.Out.Array(len(order))
+	out.Array(len(order))
 	for _, part := range order {
 		n, ok, err := resp.ReplyLen(rest[part])
 		if !ok || err != nil {
 			return false
 		}
-		c.Out.Raw(rest[part][:n])
+		out.Raw(rest[part][:n])
 		rest[part] = rest[part][n:]
 	}
 	return true

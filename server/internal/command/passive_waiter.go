@@ -48,17 +48,6 @@ func passiveWait(c *Ctx) {
 	}
 }
 
-// AppendOneStream appends, as RESP, a call of XREAD or XREADGROUP for the stream at position i alone.
-func AppendOneStream(dst []byte, args [][]byte, i int) []byte {
-	at := streamsAt(args)
-	w := resp.Writer{B: dst}
-	w.Array(at + 2)
-	appendBulks(&w, args[:at])
-	w.Bulk(args[i])
-	w.Bulk(args[i+(len(args)-at)/2])
-	return w.B
-}
-
 // AppendNoOpWrite appends, as RESP, a write that changes nothing. Sent with the ID of an earlier request, it fetches
 // that request's reply, if the request was executed.
 func AppendNoOpWrite(dst, key []byte, t store.Type) []byte {

@@ -73,12 +73,12 @@ func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, generated bo
 		info |= planGenerated
 	}
 	q.add(info, len(args))
-	w := resp.Writer{B: q.buf}
 	for _, arg := range args {
 		q.grow(len(arg))
+		w := resp.Writer{B: q.buf}
 		w.Bulk(arg)
+		q.buf = w.B
 	}
-	q.buf = w.B
 	q.n++
 	q.flags |= flags
 }

@@ -5,6 +5,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/transaction/planner"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -23,10 +24,10 @@ type share struct {
 // sharesOf groups the slots of cover (nil = all) by primary. It returns false if a slot has none.
 func (rt *Router) sharesOf(cover *ring.SlotSet) ([]share, bool) {
 	if cover != nil {
-		return groupByPrimary(rt.view.Map, cover)
+		return rt.groupByPrimary(cover)
 	}
 	if rt.sharesMap != rt.view.Map {
-		rt.shares, rt.allAssigned = groupByPrimary(rt.view.Map, ring.EverySlot())
+		rt.shares, rt.allAssigned = rt.groupByPrimary(ring.EverySlot())
 		rt.sharesMap = rt.view.Map
 	}
 	return rt.shares, rt.allAssigned
@@ -37,18 +38,16 @@ func (rt *Router) servesAll() bool {
 	return all && len(shares) == 1 && shares[0].node == rt.view.Self && rt.view.Leased && rt.view.Settled()
 }
 
-func groupByPrimary(m *ring.Map, cover *ring.SlotSet) (shares []share, ok bool) {
-	byNode := make([]*ring.SlotSet, len(m.Nodes))
-	for slot := range cover.All() {
-		i := m.Slots[slot].Primary
-		if i == ring.None {
+func (rt *Router) groupByPrimary(cover *ring.SlotSet) (shares []share, ok bool) {
+	for _, slots := range planner.Shares(cover.All(), rt.primary) {
+		sh := share{rt.view.Map.Slots[slots[0]].Primary, new(ring.SlotSet)}
+		if sh.node == ring.None {
 			return nil, false
 		}
-		if byNode[i] == nil {
-			byNode[i] = new(ring.SlotSet)
-			shares = append(shares, share{i, byNode[i]})
+		for _, slot := range slots {
+			sh.cover.Add(slot)
 		}
-		byNode[i].Add(slot)
+		shares = append(shares, sh)
 	}
 	return shares, true
 }
@@ -193,9 +192,7 @@ func (rt *Router) runPart(r *request.Request) request.Verdict {
 func (g *gather) cutSkipped(answer []byte) (reply []byte) {
 	reply, left, by, ok := executor.CutSkipped(answer)
 	if !ok {
-		w := resp.Writer{}
-		w.Error(resp.ErrInternal)
-		return w.B
+		return request.ErrorReply(resp.ErrInternal)
 	}
 	if left != nil {
 		if g.skipped == nil {
@@ -205,16 +202,6 @@ func (g *gather) cutSkipped(answer []byte) (reply []byte) {
 		g.skippedEpoch = max(g.skippedEpoch, by)
 	}
 	return reply
-}
-
-// failed reports whether any part replied with an error.
-func (g *gather) failed() bool {
-	for _, p := range g.parts {
-		if resp.IsError(p) {
-			return true
-		}
-	}
-	return false
 }
 
 // isShardScoped reports whether a cluster-wide command covers only this node's slots, as on the shard port.

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/transaction/planner"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -24,7 +25,7 @@ type gather struct {
 
 	parts     [][]byte // raw replies by part
 	remaining int      // parts without a reply
-	order     []int    // the part index of each key
+	order     []int    // the part index of each key, for command.JoinKeys
 
 	id           command.RequestID // write ID shared by all parts of a cluster-wide write
 	skipped      *ring.SlotSet     // slots that the parts have skipped, or nil
@@ -51,8 +52,14 @@ func (g *gather) Complete(part uint32, reply []byte) {
 	if g.remaining--; g.remaining > 0 {
 		return
 	}
-	if g.skipped != nil && !g.failed() {
+	if g.skipped != nil && !slices.ContainsFunc(g.parts, resp.IsError) {
 		g.retrySkipped()
+		return
+	}
+	if g.row.Split != command.SplitGet && g.row.Join != command.JoinCustom { // the arguments are not needed
+		w := resp.Writer{B: g.router.req.Buffers.Get(), Proto: int(g.Proto)}
+		g.row.JoinReplies(&w, g.parts, g.order)
+		g.finish(w.B)
 		return
 	}
 	if g.row.Split == command.SplitGet && g.row.Has(command.Slow) {
@@ -145,9 +152,6 @@ func (rt *Router) split(r *request.Request) request.Verdict {
 	if r.Row.IsInternal() && rt.exec.Level() < feature.ForwardedMulti {
 		return rt.rejectUnsupported(r, errOldNodes)
 	}
-	if r.Row.Split == command.SplitPairs && len(r.Args)%2 == 0 {
-		return rt.run(r, rt.slots[0]) // the handler only replies with the arity error
-	}
 	if rt.needsNewerMap(r) {
 		rt.downSince = 0
 		return request.MustHold
@@ -155,60 +159,11 @@ func (rt *Router) split(r *request.Request) request.Verdict {
 	if rt.rejectNoReplicas(r, slices.Values(rt.slots)) {
 		return request.Finished
 	}
-	if r.Row.Split == command.SplitGet {
-		rt.dedupKeys(r.Args)
+	v := rt.allReachable(r)
+	if v == request.Finished {
+		rt.scatter(r, r.ID.Origin != 0)
 	}
-	// Assign the keys to parts: one part per primary, or one per key for SplitGet.
-	order := make([]int, len(rt.slots))
-	primaries := rt.primaries[:0]
-	for n, slot := range rt.slots {
-		primary := rt.view.Map.Slots[slot].Primary
-		if primary == ring.None || primary == rt.view.Self && !rt.view.Local(slot) {
-			rt.LinkTo(slot)
-			return request.MustHold
-		}
-		if v := rt.reachable(r, primary); v != request.Finished {
-			return v
-		}
-		part := -1
-		if r.Row.Split != command.SplitGet {
-			for i, o := range primaries {
-				if o == primary {
-					part = i
-				}
-			}
-		}
-		if part < 0 {
-			part = len(primaries)
-			primaries = append(primaries, primary)
-		}
-		order[n] = part
-	}
-	if dedupsPerSlot(r) {
-		primaries = rt.splitLocalPart(order, primaries)
-	}
-	rt.primaries = primaries
-	g := rt.newGather(r, len(primaries))
-	g.order = order
-	if r.ID.Origin != 0 {
-		rt.shareID(r, g)
-	}
-	rt.sendParts(r, g)
-	return request.Finished
-}
-
-// dedupKeys removes duplicate keys from rt.pos and rt.slots, or a short request could exhaust memory by fetching one
-// large value many times. PFCOUNT ignores duplicates, and a split LCS has none.
-func (rt *Router) dedupKeys(args [][]byte) {
-	seen, kept := map[string]bool{}, 0
-	for n, at := range rt.pos {
-		if !seen[string(args[at])] {
-			seen[string(args[at])] = true
-			rt.pos[kept], rt.slots[kept] = at, rt.slots[n]
-			kept++
-		}
-	}
-	rt.pos, rt.slots = rt.pos[:kept], rt.slots[:kept]
+	return v
 }
 
 // allReachable returns Finished if the primaries of all rt.slots can take r now, and otherwise the reason to wait.
@@ -233,16 +188,7 @@ func dedupsPerSlot(r *request.Request) bool {
 }
 
 // runPerSlot runs r, whose keys are all local, as one part per slot.
-func (rt *Router) runPerSlot(r *request.Request) {
-	order := make([]int, len(rt.slots))
-	rt.primaries = rt.splitLocalPart(order, append(rt.primaries[:0], rt.view.Self))
-	g := rt.newGather(r, len(rt.primaries))
-	g.order = order
-	if request.PeerOf(r.Sink) == nil {
-		rt.shareID(r, g)
-	}
-	rt.sendParts(r, g)
-}
+func (rt *Router) runPerSlot(r *request.Request) { rt.scatter(r, request.PeerOf(r.Sink) == nil) }
 
 // isSlotPart reports whether r is a sub-request of a split command whose keys (rt.slots) are all in one slot.
 func (rt *Router) isSlotPart(r *request.Request) bool {
@@ -250,131 +196,79 @@ func (rt *Router) isSlotPart(r *request.Request) bool {
 	return part && !slices.ContainsFunc(rt.slots, func(slot uint16) bool { return slot != rt.slots[0] })
 }
 
-// shareID keeps the write ID of r allocated until all its parts are answered.
-func (rt *Router) shareID(r *request.Request, g *gather) {
-	r.Sent = true
-	if !request.SharesID(r.Sink) {
-		g.sink = &sharedIDSink{rt, r.Sink, r.ID}
-	}
+// splitScratch is reused for each split command.
+type splitScratch struct {
+	cut  planner.Cut
+	src  [][]byte // the command's arguments after its name
+	args [][]byte // one part
+	raw  []byte   // args, encoded
 }
 
-// splitLocalPart splits this node's part into one per slot. order maps keys to parts, and primaries parts to nodes.
-func (rt *Router) splitLocalPart(order []int, primaries []ring.Index) []ring.Index {
-	own := slices.Index(primaries, rt.view.Self)
-	if own < 0 {
-		return primaries
-	}
-	parts := map[uint16]int{}
-	for n, slot := range rt.slots {
-		if order[n] != own {
-			continue
-		}
-		part, known := parts[slot]
-		if !known {
-			part = own
-			if len(parts) > 0 {
-				part = len(primaries)
-				primaries = append(primaries, rt.view.Self)
-			}
-			parts[slot] = part
-		}
-		order[n] = part
-	}
-	return primaries
-}
-
-// sendParts dispatches the parts of r to rt.primaries.
-func (rt *Router) sendParts(r *request.Request, g *gather) {
-	rt.byPart.sort(g.order, rt.slots, len(rt.primaries))
-	rt.splitArgs = append(rt.splitArgs[:0], r.Args...) // r.Args may alias the parser, which holding a part reuses
-	for part, primary := range rt.primaries {
-		rt.sendPart(r, g, part, primary)
-	}
-	clear(rt.splitArgs)
-	if cap(rt.partRaw) > maxKeptPart {
-		rt.partRaw = nil
-		rt.parts.Release()
-	}
-}
-
-// maxKeptPart is the largest Router.partRaw that is kept for reuse, in bytes.
+// maxKeptPart is the largest encoded part, in bytes, after which the splitScratch is kept.
 const maxKeptPart = 1 << 20
-
-// partKeys groups key indexes by part in linear time, since there may be a hundred thousand keys and parts.
-type partKeys struct {
-	keys   []int
-	slots  []uint16 // parallel to keys
-	starts []int    // each part's offset in keys
-}
-
-// sort fills k by counting sort, given the part and the slot of each key.
-func (k *partKeys) sort(order []int, slots []uint16, parts int) {
-	k.starts = append(k.starts[:0], make([]int, parts+1)...)
-	for _, part := range order {
-		k.starts[part]++
-	}
-	end := 0
-	for part, n := range k.starts {
-		end += n
-		k.starts[part] = end
-	}
-	k.keys, k.slots = append(k.keys[:0], order...), append(k.slots[:0], slots...)
-	for n := len(order) - 1; n >= 0; n-- {
-		k.starts[order[n]]--
-		at := k.starts[order[n]]
-		k.keys[at], k.slots[at] = n, slots[n]
-	}
-}
-
-// of returns the keys of a part, and their slots.
-func (k *partKeys) of(part int) (keys []int, slots []uint16) {
-	from, to := k.starts[part], k.starts[part+1]
-	return k.keys[from:to], k.slots[from:to:to]
-}
 
 var nameGet = []byte("GET")
 
-// sendPart builds one part and runs it on its primary. A part lists only its own slots, because the replication barrier
-// and the link visit each slot, and there may be as many parts as keys.
-func (rt *Router) sendPart(r *request.Request, g *gather, part int, primary ring.Index) {
-	w := resp.Writer{B: rt.partRaw[:0]}
-	name, row, width := rt.splitArgs[0], r.Row, 1
-	switch r.Row.Split {
-	case command.SplitPairs:
-		width = 2
-	case command.SplitGet:
-		name = nameGet
-		row = rt.shared.get
+func (rt *Router) primary(slot uint16) int { return int(rt.view.Map.Slots[slot].Primary) }
+
+// scatter cuts r into parts, and runs each on its primary. keepID keeps its write ID allocated until all are answered.
+func (rt *Router) scatter(r *request.Request, keepID bool) {
+	s, row, name := &rt.parts, r.Row, r.Args[0]
+	s.src = append(s.src[:0], r.Args[1:]...) // r.Args may alias the parser, which holding a part reuses
+	switch {
+	case row.Split == command.SplitGet:
+		row, name = rt.shared.get, nameGet
+		s.cut.ByKey(distinctKeys(s.src, rt.slots), rt.primary)
+	case dedupsPerSlot(r):
+		s.cut.ByNode(rt.slots, rt.primary, int(rt.view.Self))
+	default:
+		s.cut.ByNode(rt.slots, rt.primary, planner.NoNode)
 	}
-	keys, slots := rt.byPart.of(part)
-	slot := slots[0]
-	w.Array(1 + len(keys)*width)
-	w.Bulk(name)
-	for _, n := range keys {
-		for i := range width {
-			w.Bulk(rt.splitArgs[rt.pos[n]+i])
+	g := rt.newGather(r, len(s.cut.Nodes))
+	if row.Join == command.JoinKeys {
+		g.order = slices.Clone(s.cut.Order)
+	}
+	if r.Sent = r.Sent || keepID; keepID && !request.SharesID(r.Sink) {
+		g.sink = &sharedIDSink{rt, r.Sink, r.ID}
+	}
+	for part, node := range s.cut.Nodes {
+		sub := request.Request{Row: row, Caller: r.Caller, Hops: r.Hops, Epoch: r.Epoch, Sink: g, Tag: uint32(part), ID: r.ID, Deadline: r.Deadline}
+		// A part lists only its own slots, because the replication barrier and the link visit each of them.
+		s.args, sub.Slots = s.cut.Part(append(s.args[:0], name), part, s.src, row.KeyStep, row.KeyStep)
+		s.raw = appendCommand(s.raw[:0], s.args)
+		if sub.Args, sub.Raw = s.args, s.raw; ring.Index(node) != rt.view.Self {
+			rt.proxy.At(ring.Index(node)).Send(&sub, sub.Slots[0])
+		} else if rt.run(&sub, sub.Slots[0]) != request.Finished {
+			rt.Hold(&sub, rt.view.HoldDeadline(rt.loop.Mono(), 0))
+		}
+		clear(s.args)
+	}
+	if clear(s.src); cap(s.raw) > maxKeptPart {
+		*s = splitScratch{}
+	}
+}
+
+// distinctKeys moves the distinct keys to the front, and returns their slots. Otherwise a short request could exhaust
+// memory by fetching one large value many times. PFCOUNT ignores duplicates, and a split LCS has none.
+func distinctKeys(keys [][]byte, slots []uint16) (kept []uint16) {
+	seen := map[string]bool{}
+	for n, slot := range slots {
+		if !seen[string(keys[n])] {
+			seen[string(keys[n])] = true
+			keys[len(kept)] = keys[n]
+			kept = append(kept, slot)
 		}
 	}
-	rt.partRaw = w.B
-	sub := request.Request{
-		Row: row, Raw: w.B, Caller: r.Caller, Hops: r.Hops, Epoch: r.Epoch, Sink: g, Tag: uint32(part), ID: r.ID,
-		Deadline: r.Deadline, Slots: slots,
+	return kept
+}
+
+func appendCommand(dst []byte, args [][]byte) []byte {
+	w := resp.Writer{B: dst}
+	w.Array(len(args))
+	for _, arg := range args {
+		w.Bulk(arg)
 	}
-	if primary != rt.view.Self {
-		rt.proxy.At(primary).Send(&sub, slot)
-		return
-	}
-	rt.parts.Feed(w.B)
-	cmd, ok, err := rt.parts.Next()
-	if err != nil || !ok {
-		rt.parts.Release()
-		request.Fail(g, uint32(part), resp.ErrInternal)
-		return
-	}
-	sub.Args = cmd.Args
-	if rt.run(&sub, slot) != request.Finished {
-		rt.Hold(&sub, rt.view.HoldDeadline(rt.loop.Mono(), 0))
-	}
+	return w.B
 }
 
 // joinOffloaded runs join on a worker, for a command whose merge is expensive.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/transaction/planner"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -16,7 +17,7 @@ import (
 type multiRead struct {
 	wait      *multiWait
 	keys      []int    // indexes of the stream keys in the arguments
-	replies   [][]byte // per key; nil = pending, empty = no entries
+	replies   [][]byte // per key; nil = pending
 	remaining int      // keys without a reply
 	found     bool     // some stream returned entries or an error
 	busy      bool     // requests are being sent or cancelled
@@ -32,8 +33,8 @@ func (m *multiRead) tags() int { return len(m.keys) }
 
 func (m *multiRead) begin() {
 	m.busy = true
-	for i, at := range m.keys {
-		m.wait.send(command.AppendOneStream(nil, m.wait.args, at), uint32(i), command.RequestID{})
+	for i := range m.keys {
+		m.wait.send(appendCommand(nil, planner.OneStream(m.wait.args, m.keys, i)), uint32(i), command.RequestID{})
 	}
 	m.busy = false
 	m.next()
@@ -45,12 +46,7 @@ func (m *multiRead) complete(tag uint32, reply []byte) {
 	}
 	m.remaining--
 	n, _, isArray := resp.ParseArray(reply)
-	if isArray && n <= 0 {
-		m.replies[tag] = []byte{}
-	} else {
-		m.replies[tag] = bytes.Clone(reply)
-		m.found = true
-	}
+	m.replies[tag], m.found = bytes.Clone(reply), m.found || !isArray || n > 0
 	m.next()
 }
 
@@ -64,7 +60,11 @@ func (m *multiRead) next() {
 		return
 	}
 	if m.remaining == 0 {
-		m.wait.end(m.join())
+		reply, found := planner.JoinStreams(m.wait.row, m.wait.Proto, m.replies)
+		if !found && m.wait.cancelled != nil {
+			reply = m.wait.cancelled.Reply(m.wait.Proto)
+		}
+		m.wait.end(reply)
 	}
 }
 
@@ -83,41 +83,4 @@ func (m *multiRead) cancel() {
 	if m.remaining == 0 {
 		m.next()
 	}
-}
-
-const maxHeaderSize = 16
-
-// join merges the replies. An error wins, unless a consumer group has delivered entries: the client must get those, and
-// sees the error on its next call.
-func (m *multiRead) join() []byte {
-	w := resp.Writer{Proto: int(m.wait.Proto)}
-	streams := 0
-	var errReply []byte
-	for _, reply := range m.replies {
-		switch n, body, isArray := resp.ParseArray(reply); {
-		case isArray:
-			streams += n
-			w.Raw(body)
-		case len(reply) > 0 && errReply == nil:
-			errReply = reply
-		}
-	}
-	switch {
-	case errReply != nil && (streams == 0 || m.wait.row.Has(command.ReadOnly)):
-		return errReply
-	case streams > 0:
-		body := w.B
-		w.B = make([]byte, 0, len(body)+maxHeaderSize)
-		if w.Proto == 3 {
-			w.Map(streams / 2) // ParseArray counts a map's keys and values separately
-		} else {
-			w.Array(streams)
-		}
-		w.Raw(body)
-		return w.B
-	case m.wait.cancelled != nil:
-		return m.wait.cancelled.Reply(m.wait.Proto)
-	}
-	w.NullArray()
-	return w.B
 }

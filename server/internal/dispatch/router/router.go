@@ -69,7 +69,6 @@ func (sh *Shared) AddLoop(rt *Router, deps Deps) {
 	rt.shared, rt.loop, rt.counters, rt.req, rt.view, rt.proxy, rt.exec = sh, deps.Loop, deps.Counters, deps.Request, deps.View, deps.Proxy, deps.Executor
 	rt.txns = deps.Driver
 	rt.heldSlots, rt.exclusive = map[request.OrderKey]int{}, exclusiveSet{}
-	rt.parts.SetLimits(request.BusLimits)
 }
 
 // Router routes the requests of one event loop, and holds those that cannot be served yet.
@@ -98,13 +97,9 @@ type Router struct {
 	allAssigned bool      // every slot has a primary in sharesMap
 	sharesMap   *ring.Map // the map that shares was computed from, or nil
 
-	parts     resp.Reader  // parses this node's own part of a split command
-	slots     []uint16     // scratch: the slots of the current request's keys
-	pos       []int        // scratch: the indexes of the current request's keys in Args
-	primaries []ring.Index // scratch: the node of each sub-request of a split command
-	splitArgs [][]byte     // scratch: the arguments of a split command
-	partRaw   []byte       // scratch: one encoded sub-request of a split command
-	byPart    partKeys     // scratch: the keys of a split command, grouped by sub-request
+	parts splitScratch
+	slots []uint16 // scratch: the slots of the current request's keys
+	pos   []int    // scratch: the indexes of the current request's keys in Args
 }
 
 // LinkTo returns the link to the primary of slot. If it is unusable or there is no remote primary, it returns nil and

@@ -1,34 +1,11 @@
 package router
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
 )
-
-// TestKeysOfParts sorts keys and their slots by the part that they belong to.
-func TestKeysOfParts(t *testing.T) {
-	order, slots := make([]int, 1000), make([]uint16, 1000)
-	for i := range order {
-		order[i], slots[i] = i*7%10, uint16(3*i)
-	}
-	var k partKeys
-	k.sort(order, slots, 11)
-	for part := range 11 {
-		var want []int
-		var wantSlots []uint16
-		for i, p := range order {
-			if p == part {
-				want, wantSlots = append(want, i), append(wantSlots, slots[i])
-			}
-		}
-		if keys, slots := k.of(part); !slices.Equal(keys, want) || !slices.Equal(slots, wantSlots) {
-			t.Errorf("part %d has the keys %v in the slots %v, want %v in %v", part, keys, slots, want, wantSlots)
-		}
-	}
-}
 
 // TestOwnShare checks ownShare for nodes with and without slots, also while a slot has no primary.
 func TestOwnShare(t *testing.T) {

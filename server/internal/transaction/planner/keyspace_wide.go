@@ -25,10 +25,10 @@ func planKeyspaceWide(w *work, c *call) stage {
 		return finished(reply)
 	}
 	if w.seen.shares == nil {
-		w.seen.shares = w.shares()
+		w.seen.shares = Shares(ring.EverySlot().All(), w.primary)
 	}
 	shares, locked := w.seen.shares, w.allLocked || w.listedAll
-	join := func(replies [][]byte) stage { return finished(w.join(c, replies, nil)) }
+	join := func(replies [][]byte) stage { return finished(w.join(c, replies)) }
 	if !c.Row.IsSlow(c.Args) || w.weight(c) <= chunkKeys {
 		s := stage{atomic: c.Row.Has(command.Write), then: join}
 		for _, slots := range shares {
@@ -91,23 +91,6 @@ func (w *work) sendLight(from int) bool {
 }
 
 var dbsize = [][]byte{[]byte("DBSIZE")}
-
-// shares returns all slots, grouped by primary.
-func (w *work) shares() (shares [][]uint16) {
-	var at []int // at[primary+1]-1 is the primary's index in shares
-	for slot := range uint16(ring.Slots) {
-		primary := w.primary(slot) + 1
-		for len(at) <= primary {
-			at = append(at, 0)
-		}
-		if at[primary] == 0 {
-			shares = append(shares, nil)
-			at[primary] = len(shares)
-		}
-		shares[at[primary]-1] = append(shares[at[primary]-1], slot)
-	}
-	return shares
-}
 
 // asOp returns the call's command as an op without slots.
 func (c *call) asOp() op {

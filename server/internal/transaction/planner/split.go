@@ -17,70 +17,43 @@ func last(p op) stage {
 	return stage{ops: []op{p}, last: true, then: func(replies [][]byte) stage { return finished(replies[0]) }}
 }
 
-// group holds the keys of a call that share a primary.
-type group struct {
-	primary int
-	keys    []int // indexes among the call's keys
-}
-
-// byPrimary groups the keys of a call. order has each key's group index.
-func (w *work) byPrimary(c *call) (groups []group, order []int) {
-	order = make([]int, len(c.slots))
-	at := map[int]int{}
-	for n, slot := range c.slots {
-		primary := w.primary(slot)
-		i, known := at[primary]
-		if !known {
-			i = len(groups)
-			at[primary] = i
-			groups = append(groups, group{primary: primary})
-		}
-		groups[i].keys = append(groups[i].keys, n)
-		order[n] = i
+// parts returns an op for each part of a cut. width is the number of arguments that the op takes per key.
+func (c *call) parts(cut *Cut, flags command.Flag, name []byte, width int) []op {
+	ops := make([]op, len(cut.Nodes))
+	all := make([][]byte, 0, len(ops)+len(c.slots)*width)
+	for i := range ops {
+		args, slots := cut.Part(append(all, name), i, c.Args[1:], c.Row.KeyStep, width)
+		ops[i], all = op{slots: slots, flags: flags, args: args, db: c.DB, proto: c.Proto}, args[len(args):]
 	}
-	return groups, order
+	return ops
 }
 
-// part returns an op for a group's keys. width is the number of arguments per key in the call, and each that in the op.
-func (c *call) part(g group, name []byte, width, each int) op {
-	p := op{flags: c.Row.Flags, args: [][]byte{name}, db: c.DB, proto: c.Proto}
-	for _, n := range g.keys {
-		p.slots = append(p.slots, c.slots[n])
-		p.args = append(p.args, c.Args[1+n*width:][:each]...)
-	}
-	return p
-}
-
-// planSplit plans a command with [command.SplitKeys] or [command.SplitPairs].
+// planSplit plans a command such as MSET.
 func planSplit(w *work, c *call) stage {
-	width := c.Row.KeyStep
-	groups, order := w.byPrimary(c)
-	s := stage{last: true, atomic: c.Row.Has(command.Write)}
-	for _, g := range groups {
-		s.ops = append(s.ops, c.part(g, c.Args[0], width, width))
-	}
-	s.then = func(replies [][]byte) stage { return finished(w.join(c, replies, order)) }
-	return s
+	var cut Cut
+	cut.ByNode(c.slots, w.primary, NoNode)
+	order := cut.Order
+	return stage{ops: c.parts(&cut, c.Row.Flags, c.Args[0], c.Row.KeyStep), last: true, atomic: c.Row.Has(command.Write), then: func(replies [][]byte) stage {
+		out := resp.Writer{Proto: int(c.Proto)}
+		c.Row.JoinReplies(&out, replies, order)
+		return finished(out.B)
+	}}
 }
 
-// join merges the primaries' replies to a command that was split among them.
-func (w *work) join(c *call, replies [][]byte, order []int) []byte {
+// join merges the primaries' replies to a keyspace-wide command.
+func (w *work) join(c *call, replies [][]byte) []byte {
 	d := w.planner.getScratch()
 	defer w.planner.putScratch(d)
 	d.ctx.Args, d.ctx.DB, d.ctx.Out = c.Args, int(c.DB), resp.Writer{Proto: int(c.Proto)}
-	d.ctx.Join(c.Row, replies, order)
+	d.ctx.Join(c.Row, replies, nil)
 	return d.ctx.Out.B
 }
 
 // msetnx sets keys if none of them exists.
 func msetnx(w *work, c *call) stage {
-	groups, _ := w.byPrimary(c)
-	var s stage
-	for _, g := range groups {
-		p := c.part(g, []byte("EXISTS"), 2, 1)
-		p.flags = command.ReadOnly
-		s.ops = append(s.ops, p)
-	}
+	var cut Cut
+	cut.ByNode(c.slots, w.primary, NoNode)
+	s := stage{ops: c.parts(&cut, command.ReadOnly, []byte("EXISTS"), 1)}
 	s.then = func(replies [][]byte) stage {
 		for _, reply := range replies {
 			if n, ok := resp.ParseInt(reply); !ok {
@@ -89,11 +62,7 @@ func msetnx(w *work, c *call) stage {
 				return finished(intReply(0))
 			}
 		}
-		s := stage{last: true, atomic: true, then: func([][]byte) stage { return finished(intReply(1)) }}
-		for _, g := range groups {
-			s.ops = append(s.ops, c.part(g, []byte("MSET"), 2, 2))
-		}
-		return s
+		return finalWrites(intReply(1), c.parts(&cut, c.Row.Flags, []byte("MSET"), 2)...)
 	}
 	return s
 }

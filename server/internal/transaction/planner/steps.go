@@ -18,7 +18,7 @@ const (
 func (w *work) Next(results [][]byte) []txn.Step {
 	w.dirty = true
 	inFlight := w.steps
-	w.steps = nil
+	w.steps, w.round = nil, nil
 	for i := range inFlight {
 		if i >= len(results) || !w.handleResult(&inFlight[i], results[i]) {
 			return nil
@@ -41,14 +41,15 @@ func (w *work) Next(results [][]byte) []txn.Step {
 	if !w.begun && len(w.steps) == 0 && len(w.known) > 0 {
 		w.stepAt(w.primary(w.known[0])).slots = w.known[:1:1] // a transaction needs at least one step
 	}
-	w.begun = true
-	final := w.isFinal()
-	list := make([]txn.Step, len(w.steps))
+	if w.begun = true; len(w.steps) == 0 {
+		return nil
+	}
+	final, list := w.isFinal(), w.round.list[:0]
 	for i := range w.steps {
 		s := &w.steps[i]
 		slices.Sort(s.slots)
 		s.queue.SetCaller(w.caller)
-		list[i] = txn.Step{Slots: slices.Compact(s.slots), Command: s.queue.Request(), Reads: !s.queue.Writes(), Final: final}
+		list = append(list, txn.Step{Slots: slices.Compact(s.slots), Command: s.queue.Request(), Reads: !s.queue.Writes(), Final: final})
 	}
 	return list
 }
@@ -97,6 +98,9 @@ func (w *work) gather() (computing bool) {
 			addAll(&busy, c.slots)
 			continue
 		}
+		if !c.begun && w.sendWhole(i, c) {
+			continue
+		}
 		if w.advance(c); c.done() {
 			replied += len(c.stage.reply)
 			continue
@@ -121,6 +125,24 @@ func addAll(set *slots.Set, list []uint16) {
 	}
 }
 
+// sendWhole adds a call to a step unchanged if its keys have one primary, and reports whether it did.
+func (w *work) sendWhole(at int, c *call) bool {
+	if len(c.slots) == 0 || w.spansPrimaries(c) {
+		return false
+	}
+	s := w.stepAt(w.primary(c.slots[0]))
+	if s.queue.Args() > maxStepArgs {
+		return false
+	}
+	s.queue.AddArgs(c.Row.Flags, c.Args, c.DB, c.Proto, false)
+	s.slots, s.ops, c.begun = append(s.slots, c.slots...), append(s.ops, opRef{int32(at), wholeCall}), true
+	return true
+}
+
+func (w *work) spansPrimaries(c *call) bool {
+	return c.wide || slices.ContainsFunc(c.slots, func(slot uint16) bool { return slot != c.slots[0] && w.primary(slot) != w.primary(c.slots[0]) })
+}
+
 // send adds a call's ops to the steps, and reports whether all of them fit.
 func (w *work) send(at int, c *call) bool {
 	for c.sent < len(c.stage.ops) {
@@ -141,7 +163,7 @@ func (s *step) add(at int, c *call) {
 	}
 	s.queue.AddArgs(p.flags, p.args, p.db, p.proto, p.composed)
 	s.slots = append(s.slots, p.slots...)
-	s.ops = append(s.ops, opRef{at, c.sent})
+	s.ops = append(s.ops, opRef{int32(at), int32(c.sent)})
 	c.sent++
 }
 
@@ -152,9 +174,14 @@ func (w *work) stepAt(primary int) *step {
 			return &w.steps[i]
 		}
 	}
-	if w.steps == nil {
-		w.steps = make([]step, 0, 2)
+	n := len(w.steps)
+	if n == 0 {
+		w.round = new(round)
+		w.steps = w.round.steps[:0]
 	}
 	w.steps = append(w.steps, step{primary: primary})
-	return &w.steps[len(w.steps)-1]
+	if n < len(w.round.steps) {
+		w.steps[n].slots, w.steps[n].ops = w.round.slots[n][:0], w.round.ops[n][:0]
+	}
+	return &w.steps[n]
 }

@@ -19,17 +19,13 @@ var strategies = [...]func(w *work, c *call) stage{
 
 // start returns the first stage of a call.
 func (w *work) start(c *call) stage {
-	several := c.wide
-	for _, slot := range c.slots {
-		several = several || w.primary(slot) != w.primary(c.slots[0])
-	}
 	switch {
 	case c.isKeyspaceWide():
 		c.composed = true
 		return planKeyspaceWide(w, c)
 	case len(c.slots) == 0: // the arguments are malformed; running on an empty keyspace yields the error
 		return finished(w.dryRun(c))
-	case !several:
+	case !w.spansPrimaries(c):
 		return planSingle(w, c)
 	}
 	c.composed = c.Row.Strategy != command.InParts

@@ -11,7 +11,7 @@ type streamRead struct {
 	pos []int // argument indexes of the keys
 }
 
-// readStreams plans XREAD. It changes nothing, so the first error can simply be the reply.
+// readStreams plans XREAD and XREADGROUP. XREAD changes nothing, so the first error can simply be the reply.
 func readStreams(w *work, c *call) stage {
 	if c.Row.Has(command.Write) {
 		return readGroups(w, c)
@@ -27,11 +27,7 @@ func newStreamRead(c *call) *streamRead {
 
 // one returns the op that reads the n-th stream.
 func (r *streamRead) one(n int) op {
-	args := append([][]byte{}, r.c.Args[:r.pos[0]]...)
-	at := r.pos[n]
-	return op{
-		slots: r.c.slots[n : n+1], flags: r.c.Row.Flags, args: append(args, r.c.Args[at], r.c.Args[at+len(r.pos)]), db: r.c.DB, proto: r.c.Proto,
-	}
+	return op{slots: r.c.slots[n : n+1], flags: r.c.Row.Flags, args: OneStream(r.c.Args, r.pos, n), db: r.c.DB, proto: r.c.Proto}
 }
 
 func (r *streamRead) readAll() stage {
@@ -42,35 +38,9 @@ func (r *streamRead) readAll() stage {
 	return s
 }
 
-// join merges the non-empty replies.
 func (r *streamRead) join(replies [][]byte) stage {
-	out, n := resp.Writer{Proto: int(r.c.Proto)}, 0
-	for _, reply := range replies {
-		if resp.IsError(reply) {
-			return finished(reply)
-		}
-		switch count, body, ok := resp.ParseArray(reply); {
-		case ok && count == 0:
-		case ok && count == max(1, out.Proto-1): // a RESP3 map has two elements per stream
-			n++
-			out.Raw(body)
-		default:
-			return finished(internal)
-		}
-	}
-	if n == 0 {
-		out.NullArray()
-		return finished(out.B)
-	}
-	body := out.B
-	out.B = make([]byte, 0, len(body)+16)
-	if out.Proto == 3 {
-		out.Map(n)
-	} else {
-		out.Array(n)
-	}
-	out.Raw(body)
-	return finished(out.B)
+	reply, _ := JoinStreams(r.c.Row, r.c.Proto, replies)
+	return finished(reply)
 }
 
 // readGroups plans XREADGROUP. Reading changes the consumer groups, so it first validates all groups and IDs.

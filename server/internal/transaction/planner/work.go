@@ -50,6 +50,7 @@ type work struct {
 	begun     bool
 	listedAll bool   // a keyspace-wide call of this attempt has locked all slots
 	steps     []step // steps whose results are outstanding
+	round     *round // the memory of steps
 	aborted   bool
 	reply     []byte // the reply if aborted
 
@@ -113,7 +114,19 @@ type step struct {
 	ops     []opRef
 }
 
-type opRef struct{ call, op int }
+// opRef names an op of a call's stage.
+type opRef struct{ call, op int32 }
+
+// wholeCall is the opRef.op of a call that was sent unchanged. It has no stages.
+const wholeCall = -1
+
+// round holds the memory of a typical round in one allocation. It cannot be reused, because package txn retains steps.
+type round struct {
+	steps [2]step
+	ops   [2][4]opRef
+	slots [2][4]uint16
+	list  [2]txn.Step
+}
 
 // finished returns a stage that ends a command with a reply.
 func finished(reply []byte) stage { return stage{reply: reply} }
@@ -252,8 +265,12 @@ func (w *work) handleResult(s *step, result []byte) bool {
 			w.refuse(rest[:size])
 			return false
 		}
-		c.replies[at.op] = rest[:size:size]
-		c.left--
+		if at.op == wholeCall {
+			c.stage.reply = rest[:size:size]
+		} else {
+			c.replies[at.op] = rest[:size:size]
+			c.left--
+		}
 		w.listedAll = w.listedAll || c.left == 0 && c.isKeyspaceWide()
 		rest = rest[size:]
 	}
@@ -290,4 +307,5 @@ func (c *call) enter(s stage) {
 	}
 }
 
+// done reports whether the call needs no further round. A wholeCall gets its reply at the end of the current one.
 func (c *call) done() bool { return c.begun && c.offloaded == nil && c.stage.then == nil }

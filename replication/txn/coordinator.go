@@ -38,6 +38,11 @@ type Step struct {
 // Later is returned by [Work.Next] while the next steps are not known yet.
 var Later = []Step{{}}
 
+// Restart is returned by [Work.Next] to have the attempt rolled back, and a new one started.
+var Restart = []Step{{}, {}}
+
+func isRestart(steps []Step) bool { return len(steps) > 0 && &steps[0] == &Restart[0] }
+
 func isLater(steps []Step) bool { return len(steps) == 1 && len(steps[0].Slots) == 0 }
 
 // coordinator is the coordinator's state of one transaction.
@@ -236,7 +241,10 @@ func (sm *StateMachine) advance(r *coordinator) {
 			r.alive = sm.now
 		}
 		r.first += len(r.batch)
-		r.batch = r.work.Next(r.results)
+		if r.batch = r.work.Next(r.results); isRestart(r.batch) {
+			sm.retry(r, false)
+			return
+		}
 		if r.suspended = isLater(r.batch); r.suspended || len(r.batch) == 0 {
 			r.batch, r.results, r.shortcuts.localOnly = []Step{}, nil, false
 			if sm.lockAll(r) && !r.suspended {

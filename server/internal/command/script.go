@@ -59,13 +59,21 @@ func findScript(reg *registry.Registry, row *Row, args [][]byte, lookup func([]b
 	return nil, errNoScript
 }
 
+// slowToCompile reports whether findScript would take too long for an event loop.
+func slowToCompile(reg *registry.Registry, row *Row, args [][]byte) bool {
+	if row.HasSHA() {
+		return reg.SlowDigest(args[1])
+	}
+	return reg.SlowSource(args[1])
+}
+
 // eval implements EVAL, EVALSHA and their _RO variants.
 func eval(c *Ctx) {
 	if c.Scripts == nil {
 		c.Out.Error(errTooLong)
 		return
 	}
-	if c.Row.Has(bySHA) && c.Scripts.SlowDigest(c.Args[1]) || !c.Row.Has(bySHA) && c.Scripts.SlowSource(c.Args[1]) {
+	if slowToCompile(c.Scripts, c.Row, c.Args) {
 		restartAsLongScript(c)
 		return
 	}
@@ -191,8 +199,10 @@ func endScript(c *Ctx, r *scriptRun, outer *savedCall, reply []byte) (long bool)
 	start := len(outer.out.B)
 	exitScriptMode(c, outer)
 	c.Out.B = reply
-	if long = r.request.OverBudget; !long && r.remoteCall == nil {
-		r.publishToMonitor()
+	if long = r.request.OverBudget; !long {
+		if r.remoteCall == nil {
+			r.publishToMonitor()
+		}
 		r.logDenials()
 	}
 	if r.ownsUndoLog {

@@ -34,7 +34,7 @@ func (r *scriptRun) authorize(row *Row) string {
 	if !d.Denied() {
 		return SortRefusal(user, row, args)
 	}
-	if r.access.denials = append(r.access.denials, d); r.remoteCall != nil {
+	if r.access.denials = append(r.access.denials, d); r.request.Budget == 0 {
 		r.logDenials()
 	}
 	return d.ScriptError(user.Name())

@@ -102,6 +102,7 @@ func (r *scriptRun) run(row *Row) {
 		parseReadArgs(c, row.Has(Write)) // replies with the error for BLOCK, or for an earlier argument
 	case r.remoteCall != nil && (row.Route == AllPrimaries || hasKeys(row, c.Args)):
 		c.Out.B = append(c.Out.B, r.remoteCall(row, c.Args, c.DB, c.Out.Proto)...)
+		r.request.OverBudget = len(c.Out.B) == 0
 	case r.remoteCall != nil: // the call has no valid keys, so it runs here
 		c.runQueued(row)
 	case !r.tryLatchKeys(row):
@@ -124,7 +125,7 @@ func (r *scriptRun) runLocal(row *Row) {
 		c.Out.Int(0)
 	case row.SlotArg != nil:
 		c.Out.Error(errScriptDenied)
-	case row.IsSlow(c.Args) && r.remoteCall == nil:
+	case r.request.Budget > 0 && (row.IsSlow(c.Args) || r.remoteCall != nil && !row.Has(Fast)):
 		r.request.OverBudget = true
 	default:
 		c.runQueued(row)

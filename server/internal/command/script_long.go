@@ -12,7 +12,7 @@ import (
 
 // Long-running scripts.
 //
-// A script that is too slow for an event loop, or whose keys span several primaries, runs on its own goroutine without
+// A script that is too slow for an event loop, or whose keys span several primaries, runs as a transaction, without
 // latches. Its commands go to the primaries, which hold slot locks until it ends (see package longscript).
 
 // CallFunc runs commands with keys for a script, and returns the raw reply.
@@ -29,41 +29,86 @@ func PinScripts(reg *registry.Registry, list []Planned) *registry.Snapshot {
 	return reg.Snapshot(digests)
 }
 
-// RunLongScript runs the script call in c.Row and c.Args on this goroutine. slots, those of its keys, are checked
-// against min-replicas-to-write. While MONITOR is active, the script's calls are added to monitor.
-func (c *Ctx) RunLongScript(pinned *registry.Snapshot, stopper *engine.Stopper, slots []uint16, monitor *MonitorLines, call CallFunc) {
-	c.latchedSlots = slots
-	var flags engine.Flags
-	var run func(dst []byte, r *engine.Request) []byte
-	switch {
-	case c.Row.CallsFunction():
-		fn := pinned.Find(c.Args[1])
-		if fn == nil {
-			c.Out.Error(errNoFunction)
-			return
-		}
-		flags = fn.Flags
-		run = func(dst []byte, r *engine.Request) []byte { return c.Scripts.CallLong(dst, fn, r) }
-	default:
-		s, err := findScript(c.Scripts, c.Row, c.Args, pinned.Script)
-		if err != nil {
-			c.Out.Error(OneLine(err.Error()))
-			return
-		}
-		flags = s.Flags
-		run = func(dst []byte, r *engine.Request) []byte { return c.Scripts.RunLong(dst, s, r) }
+// ReplayableScript returns the script of a call if it is at hand and suits [LongScript.Inline], or nil.
+func ReplayableScript(reg *registry.Registry, row *Row, args [][]byte) *engine.Script {
+	if row.CallsFunction() || slowToCompile(reg, row, args) {
+		return nil
 	}
-	r := beginScript(c, flags)
+	if s, err := findScript(reg, row, args, reg.Script); err == nil && s.Replayable {
+		return s
+	}
+	return nil
+}
+
+// LongScript holds what outlasts one run of a long-running script.
+type LongScript struct {
+	Script  *engine.Script // if nil, the script or function is looked up in Pinned
+	Pinned  *registry.Snapshot
+	Stopper *engine.Stopper
+	Slots   []uint16 // those of its keys, which are checked against min-replicas-to-write
+	// Inline gives the run the budget of an event loop. It is stopped beyond that, before it would have any effect but
+	// through its CallFunc, and when that returns nil.
+	Inline  bool
+	Monitor MonitorLines // receives the calls while MONITOR is active
+	Micros  int64        // the result of TIME, once there is one
+}
+
+// RunLongScript runs the script call in c.Row and c.Args. It returns the reply, or nil if an inline run was stopped.
+func (c *Ctx) RunLongScript(l *LongScript, call CallFunc) []byte {
+	c.runLongScript(l, call)
+	reply := c.Out.B
+	if c.Args, c.Out.B = nil, nil; len(reply) == 0 {
+		return nil
+	}
+	return reply
+}
+
+func (c *Ctx) runLongScript(l *LongScript, call CallFunc) {
+	var err error
+	var fn *engine.Function
+	s := l.Script
+	switch c.pos, err = c.Row.KeyPositions(c.Args, c.pos[:0]); {
+	case err != nil || s != nil:
+	case c.Row.CallsFunction():
+		fn = l.Pinned.Find(c.Args[1])
+	default:
+		s, err = findScript(c.Scripts, c.Row, c.Args, l.Pinned.Script)
+	}
+	var r *scriptRun
+	switch c.latchedSlots = l.Slots; {
+	case err != nil:
+		c.Out.Error(OneLine(err.Error()))
+	case s != nil:
+		r = beginScript(c, s.Flags)
+	case fn != nil:
+		r = beginScript(c, fn.Flags)
+	default:
+		c.Out.Error(errNoFunction)
+	}
 	if r == nil {
 		return
 	}
-	r.remoteCall, r.request.Stopper, r.request.Budget, r.request.Memory = call, stopper, 0, 0
+	r.remoteCall, r.request.Stopper, r.monitor, r.micros = call, l.Stopper, l.Monitor, l.Micros
 	r.oomKnown = true // the primaries check their own memory
-	r.monitor = *monitor
+	if !l.Inline {
+		r.request.Budget, r.request.Memory = 0, 0
+	}
 	outer := enterScriptMode(c)
-	endScript(c, r, &outer, run(outer.out.B, &r.request))
-	*monitor = r.monitor
+	var reply []byte
+	switch {
+	case l.Inline:
+		reply = c.Scripts.Run(nil, s, &r.request)
+	case s != nil:
+		reply = c.Scripts.RunLong(nil, s, &r.request)
+	default:
+		reply = c.Scripts.CallLong(nil, fn, &r.request)
+	}
+	endScript(c, r, &outer, reply)
+	l.Monitor, l.Micros, r.remoteCall = r.monitor, r.micros, nil
 }
+
+// ReplyUnused reports whether the script that runs ignores the reply to its current call, unless that is an error.
+func (c *Ctx) ReplyUnused() bool { return c.script.request.ReplyUnused }
 
 // PropagatesError reports whether a script's reply is the error of a command that it called.
 func PropagatesError(reply, called []byte) bool {

@@ -32,9 +32,10 @@ const (
 	execImage      // returns effects that recreate a key; only inside a transaction
 	execResult     // returns effects that store a command's result; only inside a transaction
 	execEvents     // emits a key's keyspace events; only inside a transaction
+	execPeek       // copies keys for a script; only inside a transaction
 )
 
-var internalNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execAllocates: "exec-fills", execAllSlots: "exec-all", execReadsOwned: "exec-own", watchStart: "watch-marks", watchEnd: "watch-ends", execImage: "exec-image", execResult: "exec-result", execEvents: "exec-events"}
+var internalNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execAllocates: "exec-fills", execAllSlots: "exec-all", execReadsOwned: "exec-own", watchStart: "watch-marks", watchEnd: "watch-ends", execImage: "exec-image", execResult: "exec-result", execEvents: "exec-events", execPeek: "exec-peek"}
 
 // The bits of a plan entry's info byte.
 const (
@@ -72,10 +73,11 @@ func (t *Table) internalRows() []*Row {
 		execImage:      {Arity: -2, Flags: ReadOnly | notifiesMiss, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: replyImage},
 		execResult:     {Arity: -3, Flags: ReadOnly | MovableKeys, Keys: resultKeys, Fn: replyResultImage},
 		execEvents:     {Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: emitRequestedEvents},
+		execPeek:       {Arity: -3, Flags: ReadOnly, FirstKey: 2, LastKey: -1, KeyStep: 1, Fn: replyPeek},
 	}
 	for kind, r := range rows {
 		same := t.index.find([]byte([...]string{
-			execReads: "exec", execWrites: "exec", execAllocates: "exec", execAllSlots: "exec", execReadsOwned: "exec", watchStart: "watch", watchEnd: "unwatch", execImage: "dump", execResult: "dump", execEvents: "dump",
+			execReads: "exec", execWrites: "exec", execAllocates: "exec", execAllSlots: "exec", execReadsOwned: "exec", watchStart: "watch", watchEnd: "unwatch", execImage: "dump", execResult: "dump", execEvents: "dump", execPeek: "dump",
 		}[kind]))
 		r.Name, r.fullName, r.number, r.Group, r.keyed = internalNames[kind], same.fullName, same.number, same.Group, keyMany
 	}
@@ -129,7 +131,7 @@ func (p *planReader) watched() bool { return p.info&planWatched != 0 }
 func (p *planReader) generated() bool { return p.info&planGenerated != 0 }
 
 func (t *Table) plannedRow(p *planReader) *Row {
-	if name := string(p.args[0]); p.generated() && (name == internalNames[execImage] || name == internalNames[execResult] || name == internalNames[execEvents]) {
+	if name := string(p.args[0]); p.generated() && (name == internalNames[execImage] || name == internalNames[execResult] || name == internalNames[execEvents] || name == internalNames[execPeek]) {
 		return t.internal.find(p.args[0])
 	}
 	return t.Lookup(p.args)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/internal/cgroup"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
@@ -76,5 +77,8 @@ func (s *Server) newScriptRegistry() *registry.Registry {
 }
 
 func (s *Server) newLongScripts() *longscript.Runner {
-	return &longscript.Runner{Scripts: s.executor.Scripts, Node: (*node)(s), Resume: s.driver.Resume, Primary: s.driver.Primary, Go: s.wg.Go, Closed: s.ctx.Done()}
+	return &longscript.Runner{
+		Scripts: s.executor.Scripts, Node: (*node)(s), Resume: s.driver.Resume, Primary: s.driver.Primary, Go: s.wg.Go, Closed: s.ctx.Done(),
+		CanPeek: func() bool { return s.level() >= feature.OneRound },
+	}
 }

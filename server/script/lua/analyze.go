@@ -23,6 +23,19 @@ func Calls(source string) (calls [][]Argument, ok bool) {
 	return f.calls, !f.unsure
 }
 
+// MaxCalls returns the most calls of redis.call and redis.pcall that a run of source can make, or -1 if unknown.
+func MaxCalls(source string) int {
+	fn, err := parse(source, &chunk{}, func() {})
+	if err != nil {
+		return -1
+	}
+	f := callFinder{locals: map[*variable]valueClass{}}
+	if f.block(fn.body); f.unsure || f.repeats {
+		return -1
+	}
+	return len(f.calls)
+}
+
 // safeGlobals give a script no access to redis or KEYS.
 var safeGlobals = []string{
 	"ARGV", "assert", "bit", "cjson", "cmsgpack", "error", "ipairs", "math", "next", "pairs", "pcall", "select", "string", "struct", "table", "tonumber", "tostring", "type",
@@ -40,9 +53,10 @@ const (
 
 // callFinder walks the syntax tree for Calls.
 type callFinder struct {
-	locals map[*variable]valueClass // class of each local's initializer
-	calls  [][]Argument
-	unsure bool
+	locals  map[*variable]valueClass // class of each local's initializer
+	calls   [][]Argument
+	unsure  bool
+	repeats bool // the source has a loop or a function
 }
 
 func (e *expr) isGlobal(name string) bool { return e.kind == exprGlobal && e.v.text().s == name }
@@ -71,6 +85,7 @@ func (f *callFinder) classify(e *expr) valueClass {
 
 func (f *callFinder) block(list []*stat) {
 	for _, s := range list {
+		f.repeats = f.repeats || s.kind == statWhile || s.kind == statRepeat || s.kind == statFor || s.kind == statForIn
 		for _, e := range s.targets {
 			f.unsure = f.unsure || e.kind == exprGlobal || f.classify(e) != anyValue
 			f.expr(e)
@@ -115,6 +130,7 @@ func (f *callFinder) expr(e *expr) {
 		f.calls = append(f.calls, args)
 		f.exprs(e.list)
 	case e.kind == exprFunction:
+		f.repeats = true
 		f.block(e.fn.body)
 	case e.kind == exprConcat: // e.list holds all operands
 		f.exprs(e.list)

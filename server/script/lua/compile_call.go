@@ -75,8 +75,28 @@ func callSite(e *expr) *site {
 	return &at
 }
 
-func (k *compiler) call(e *expr) evalFunc {
+// resultUse says what a call site does with the results.
+type resultUse uint8
+
+const (
+	resultsUsed     resultUse = iota
+	resultsUnused             // the call is a statement
+	resultsReturned           // the call is a tail call
+)
+
+// ResultsUnused reports whether the script is certain to ignore what this call of a library function returns.
+func (c *Call) ResultsUnused() bool {
+	for c.site != nil && c.site.use == resultsReturned {
+		c = c.parent
+	}
+	return c.site != nil && c.site.use == resultsUnused
+}
+
+func (k *compiler) call(e *expr) evalFunc { return k.callFor(e, resultsUsed) }
+
+func (k *compiler) callFor(e *expr, use resultUse) evalFunc {
 	prepare, at := k.prepare(e), callSite(e)
+	at.use = use
 	return func(c *Call) Value {
 		st := c.st
 		callee := st.pushFrame()
@@ -90,6 +110,7 @@ func (k *compiler) call(e *expr) evalFunc {
 // tailCall compiles "return f(...)". A Lua callee reuses the frame, so tail calls need no stack.
 func (k *compiler) tailCall(e *expr) execFunc {
 	prepare, at := k.prepare(e), callSite(e)
+	at.use = resultsReturned
 	return func(c *Call) control {
 		st := c.st
 		callee := st.pushFrame()

@@ -33,7 +33,7 @@ func (k *compiler) stat(s *stat) execFunc {
 	k.check()
 	switch s.kind {
 	case statCall:
-		call := k.call(s.exprs[0])
+		call := k.callFor(s.exprs[0], resultsUnused)
 		return func(c *Call) control {
 			call(c)
 			return ctlNext

@@ -93,6 +93,7 @@ type Function struct {
 
 // site is a source position and variable name, for error messages.
 type site struct {
+	use        resultUse
 	line       int
 	what, name string // such as "global" and "print"; may be empty
 	nameless   *site  // the same line without a name, precomputed so that bare does not allocate
@@ -165,6 +166,7 @@ const (
 	bytesPerClockCheck = 256 << 10
 	// stepsPerYield paces Gosched in runs without a budget. Go's own preemption would stall event loops for 10 ms.
 	stepsPerYield = 4096
+	stepsPerLook  = 16 // what Look counts in such a run
 	stepBytes     = 256
 )
 
@@ -251,8 +253,15 @@ func (st *State) Over() {
 // Check aborts the run if it was stopped or is over budget. Long-running library functions must call it.
 func (c *Call) Check() { c.st.check() }
 
-// Look is like Check, but reads the clock immediately instead of counting a step.
-func (c *Call) Look() { c.st.checkSlow() }
+// Look is like Check, but in a run with a time budget it reads the clock immediately.
+func (c *Call) Look() {
+	if c.st.budget == 0 {
+		c.st.steps -= stepsPerLook
+		c.st.check()
+		return
+	}
+	c.st.checkSlow()
+}
 
 // State returns the State that runs the call.
 func (c *Call) State() *State { return c.st }

@@ -147,11 +147,12 @@ func (st *state) trim() {
 }
 
 // do calls a command, and returns its reply as a value.
-func (st *state) do(c *lua.Call) (v lua.Value, failed bool) {
+func (st *state) do(c *lua.Call, unused bool) (v lua.Value, failed bool) {
 	if errMsg := st.buildCommand(c); errMsg != "" {
 		return st.errorValue(c, errMsg), true
 	}
 	c.Check()
+	st.request.ReplyUnused = unused
 	reply := st.request.Caller.Call(st.argv, st.proto)
 	st.trim()
 	if st.request.OverBudget {
@@ -168,7 +169,7 @@ func (st *state) do(c *lua.Call) (v lua.Value, failed bool) {
 }
 
 func redisCall(c *lua.Call) lua.Value {
-	v, failed := stateOf(c).do(c)
+	v, failed := stateOf(c).do(c, c.ResultsUnused())
 	if failed {
 		c.Throw(v)
 	}
@@ -176,7 +177,7 @@ func redisCall(c *lua.Call) lua.Value {
 }
 
 func redisPcall(c *lua.Call) lua.Value {
-	v, _ := stateOf(c).do(c)
+	v, _ := stateOf(c).do(c, false)
 	return v
 }
 

@@ -35,6 +35,8 @@ type Request struct {
 	Budget     time.Duration
 	Memory     int
 	OverBudget bool
+	// ReplyUnused tells Caller that the script ignores the reply to the current call, unless that is an error.
+	ReplyUnused bool
 	// Quota, if not nil, limits the values of all runs that share it. Memory must then be 0.
 	Quota *lua.Quota
 }
@@ -160,7 +162,9 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 		var e *lua.Error
 		interrupted = errors.As(err, &e) && e.Stopped
 		r.OverBudget = interrupted && e.Over
-		w.Error(errorText(name, err))
+		if !r.OverBudget {
+			w.Error(errorText(name, err))
+		}
 		reply = w.B
 	}
 	if st.held != nil {

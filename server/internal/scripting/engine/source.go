@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/ringcache/ringcache/server/script/lua"
@@ -45,7 +46,15 @@ type Script struct {
 	LastUse atomic.Uint64
 	code    *lua.Code
 	SlowHint
+
+	// Replayable says that the script will probably make the same calls again, given the same replies.
+	Replayable bool
+	Replays    SlowHint   // marked if replaying the script has taken too long
+	MaxCalls   func() int // the most commands that a run can call, or -1 if unknown
 }
+
+// maxCountedSource is the longest source whose calls are counted, in bytes.
+const maxCountedSource = 2 << 10
 
 // SlowHint remembers that a script or function has recently been too slow for an event loop.
 type SlowHint struct{ left atomic.Int32 }
@@ -70,7 +79,15 @@ func Compile(source string) (*Script, error) {
 		return nil, errors.New("ERR Error compiling script (new function): " + err.Error())
 	}
 	sum := sha1.Sum([]byte(source))
-	return &Script{SHA: hex.EncodeToString(sum[:]), Source: source, Flags: flags, code: code}, nil
+	s := &Script{SHA: hex.EncodeToString(sum[:]), Source: source, Flags: flags, code: code}
+	s.Replayable = !strings.Contains(body, "random") && !strings.Contains(body, "clock")
+	s.MaxCalls = sync.OnceValue(func() int {
+		if len(body) > maxCountedSource {
+			return -1
+		}
+		return lua.MaxCalls(body)
+	})
+	return s, nil
 }
 
 // readHeader parses a shebang such as "#!lua flags=no-writes". body keeps its newline, to preserve line numbers.

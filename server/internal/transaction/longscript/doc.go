@@ -1,6 +1,9 @@
-// Package longscript runs scripts outside the event loops, if they take long or their keys have several primaries.
+// Package longscript runs scripts as transactions, if they take long or their keys have several primaries.
 //
-// Such a script is a distributed transaction with its own goroutine, which must never hold a shard latch. Package
-// planner turns each command that it calls into steps for the primaries. Their slots stay locked until the script ends,
-// and a killed script is rolled back. While the script computes, its [Work] returns txn.Later.
+// The primaries run the commands that such a script calls. Their slots stay locked until the script ends, and a killed
+// script is rolled back. A short script runs in the driver's rounds (inline.go). Any other has its own goroutine, which
+// must never hold a shard latch, and its [Work] returns txn.Later while it computes.
+//
+// A script waits for a call only if it needs the reply (calls.go) and cannot predict it (predict.go). Other calls are
+// sent in batches, and their replies checked then (batch.go).
 package longscript

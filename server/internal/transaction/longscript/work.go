@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -16,7 +15,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Runner creates the [Work] of scripts. A node has one. All fields are required.
+// Runner creates the [Work] of scripts. A node has one.
 type Runner struct {
 	Planner *planner.Planner
 	Scripts *registry.Registry
@@ -25,6 +24,9 @@ type Runner struct {
 	Primary func(slot uint16) int // node index of a slot's primary in the newest map
 	Go      func(func())
 	Closed  <-chan struct{} // closed at shutdown, after which scripts get no replies
+	CanPeek func() bool     // whether all nodes support command.PeekRequest; if nil, scripts wait for each call
+
+	inlineCtx *command.Ctx // driver only
 }
 
 // Work is the txn.Work of a long-running script, or of a MULTI that calls scripts.
@@ -42,15 +44,19 @@ type Work struct {
 	id      writeid.ID
 	attempt *attempt // the current attempt
 	running *registry.Running
+	script  *engine.Script // set if attempts start inline
+	plain   bool           // the script runs on a goroutine, and waits for each call
+	heavy   bool
 }
 
 // New returns the work for a request, and retains args. slots are those of the declared keys, or else any local slot.
 func (r *Runner) New(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) *Work {
-	w := &Work{runner: r, row: row, slots: slots, exec: row.IsTransaction(), caller: caller}
+	w := &Work{runner: r, row: row, slots: slots, exec: row.IsTransaction(), caller: caller, plain: r.CanPeek == nil || !r.CanPeek()}
 	if w.exec {
 		w.list, _ = r.Planner.Table.Plan(nil, args)
 	} else {
 		w.list = []command.Planned{{Row: row, Args: args, DB: uint8(caller.DB), Proto: caller.Proto}}
+		w.script = command.ReplayableScript(r.Scripts, row, args)
 	}
 	return w
 }
@@ -72,7 +78,8 @@ func (w *Work) Begin() {
 	if w.attempt != nil {
 		w.attempt.cancel(errRestarted)
 	}
-	r := &attempt{w: w, replies: make(chan []byte, 1), cancelled: make(chan struct{})}
+	r := &attempt{w: w, plain: w.plain, inline: !w.plain && w.script != nil && !w.script.Replays.IsLong()}
+	r.script = command.LongScript{Script: w.script, Stopper: &r.stopper, Slots: w.slots}
 	w.attempt = r
 	if w.running == nil {
 		w.running = w.runner.Scripts.Begin(w.firstScript())
@@ -96,13 +103,10 @@ func (w *Work) End() {
 }
 
 // Next implements txn.Work.
-func (w *Work) Next(results [][]byte) []txn.Step {
-	if a := w.attempt; !a.started {
-		a.started = true
-		w.runner.Go(a.run)
-	}
-	return w.attempt.next(results)
-}
+func (w *Work) Next(results [][]byte) []txn.Step { return w.attempt.next(results) }
+
+// Heavy implements txn.Weighed.
+func (w *Work) Heavy() bool { return w.heavy }
 
 // Reply implements txn.Work.
 func (w *Work) Reply() (reply []byte, undo bool) { return w.attempt.reply, w.attempt.undo }
@@ -122,35 +126,41 @@ func (w *Work) firstScript() (function bool, args [][]byte) {
 	return false, nil
 }
 
-// attempt is one execution of a Work, on its own goroutine.
+// attempt is one execution of a Work. Its script runs inline, on its own goroutine, or first one and then the other.
 type attempt struct {
-	w            *Work
-	started      bool  // the goroutine has been started; driver only
-	now          int64 // the attempt's time, unix ms
-	stopper      engine.Stopper
-	pinned       *registry.Snapshot // the scripts pinned for this attempt; script goroutine only
-	replies      chan []byte        // replies to the script's commands
-	cancelled    chan struct{}      // closed by cancel
-	once         sync.Once
-	allLocked    bool                 // all slots are locked; script goroutine only
-	monitorLines command.MonitorLines // MONITOR output; script goroutine only until done
-	errors       [][]byte             // script errors that no primary has counted; script goroutine only until done
+	w         *Work
+	now       int64 // the attempt's time, unix ms
+	plain     bool  // see Work.plain
+	inline    bool  // the script runs in the driver's rounds
+	stopper   engine.Stopper
+	replies   chan []byte   // replies to the script's commands; nil without a goroutine
+	cancelled chan struct{} // closed by cancel; nil without a goroutine
+	once      sync.Once
 
-	sync.Mutex          // guards the fields below
-	call       txn.Work // the command that the script waits for
-	begun      bool
-	steps      int // steps issued for call
+	// These fields belong to the script until it is done.
+	script    command.LongScript
+	replay    replayLog
+	predictor *predictor // nil inline, and in a plain attempt
+	batch     batch      // but see pending.flushes
+	allLocked bool       // all slots are locked
+	errors    [][]byte   // script errors that no primary has counted
+
+	sync.Mutex // guards the fields below
+	pending    pending
 	writes     writes
 	ended      bool
-	done       bool // the script goroutine has finished
+	done       bool // the script has finished
 	reply      []byte
 	undo       bool // the attempt must be rolled back
+	wrong      bool // the script has gone on with a wrong assumption, and must restart
 }
 
 // cancel stops the attempt because its transaction has ended or restarts.
 func (a *attempt) cancel(why error) {
 	a.once.Do(func() {
-		close(a.cancelled)
+		if a.cancelled != nil {
+			close(a.cancelled)
+		}
 		a.stopper.Stop(why)
 	})
 }
@@ -162,58 +172,12 @@ func (a *attempt) report() {
 	if !a.done {
 		return
 	}
-	a.monitorLines.Publish(a.w.runner.Node.Broker())
+	a.script.Monitor.Publish(a.w.runner.Node.Broker())
 	if stats := a.w.runner.Planner.Stats; stats != nil && !a.undo {
 		for _, reply := range a.errors {
 			stats.Reject(nil, reply)
 		}
 	}
-}
-
-var noMemory = errorReply(resp.ErrOOM)
-
-// next returns the next steps of the script's current command.
-func (a *attempt) next(results [][]byte) []txn.Step {
-	a.Lock()
-	defer a.Unlock()
-	switch {
-	case a.ended:
-		return nil
-	case a.call == nil:
-		return txn.Later
-	case !a.begun:
-		a.begun, a.steps, results = true, 0, nil
-		a.call.Begin()
-	}
-	steps := a.call.Next(results)
-	if a.steps += len(steps); len(steps) > 0 {
-		if a.writes.admit(steps, a.w.runner.Primary) {
-			return steps
-		}
-		a.call = nil
-		return a.abort(errorReply(a.w.row.Refusal(errWritten)))
-	}
-	reply, undo := a.call.Reply()
-	a.call = nil
-	// Redis checks maxmemory only before a transaction or a script's first write. Here a primary may refuse a later
-	// write, so roll back rather than leave a partial result.
-	full := undo && bytes.Equal(reply, noMemory) && (a.writes.any() || a.w.exec)
-	if full {
-		reply = errorReply(a.w.row.Refusal(resp.ErrOOM))
-	}
-	if full || undo && a.steps > 1 { // the command may be partly applied
-		return a.abort(reply)
-	}
-	a.writes.endCall(!undo)
-	a.replies <- reply // never blocks: the script waits for this one reply
-	return txn.Later
-}
-
-// abort ends the attempt with a rollback.
-func (a *attempt) abort(reply []byte) []txn.Step {
-	a.ended, a.undo, a.reply = true, true, reply
-	a.stopper.Stop(errInterrupted)
-	return nil
 }
 
 // run is the attempt's goroutine.
@@ -233,14 +197,24 @@ func (a *attempt) run() {
 	default:
 	}
 	a.Lock()
-	if a.done = true; !a.ended {
-		a.ended, a.reply, a.undo = true, reply, undo
-		if why := w.running.Killed(); why != nil {
-			a.reply, a.undo = w.killed(reply, why), true
-		}
-	}
+	a.end(reply, undo)
 	a.Unlock()
 	w.runner.Resume(w.id)
+}
+
+// end records the script's result, and passes its last batch to the driver. The caller must hold the mutex.
+func (a *attempt) end(reply []byte, undo bool) {
+	if a.done = true; a.ended {
+		return
+	}
+	a.ended, a.reply, a.undo = true, reply, undo
+	if why := a.w.running.Killed(); why != nil {
+		a.reply, a.undo = a.w.killed(reply, why), true
+	}
+	if !a.undo {
+		a.wrong = a.replay.at < len(a.replay.log)
+		a.pending = pending{flushes: !a.batch.empty(), final: !a.batch.predicts}
+	}
 }
 
 // killed returns the reply to a killed request. Its results are rolled back, so only the kill error may be shown.
@@ -253,9 +227,13 @@ func (w *Work) killed(reply []byte, why error) []byte {
 
 func (a *attempt) runAll() (reply []byte, undo bool) {
 	w := a.w
-	a.pinned = command.PinScripts(w.runner.Scripts, w.list)
+	a.script.Pinned = command.PinScripts(w.runner.Scripts, w.list)
+	if !a.plain {
+		a.predictor = &predictor{copies: map[string]*keyCopy{}}
+		defer a.predictor.discard()
+	}
 	if !w.exec {
-		return a.runCommand(&w.list[0]), false
+		return a.runScript(w.runner.newCtx(), &w.list[0]), false
 	}
 	if marks := command.WatchCheckRequest(w.list); marks != nil {
 		// Any reply but an empty array means that a watched key has changed, or that the check failed.
@@ -283,38 +261,50 @@ func (a *attempt) runAll() (reply []byte, undo bool) {
 	return out.B, false
 }
 
+// runCommand runs a command of a MULTI.
 func (a *attempt) runCommand(p *command.Planned) []byte {
 	if !p.Row.RunsScript() {
-		return a.execute(p.Row, p.Args, int(p.DB), int(p.Proto), byTransaction)
+		return a.execute(&call{Planned: *p})
 	}
-	m := a.w.runner
-	ctx := command.NewCtx(command.Env{
-		KS: m.Planner.Keyspace, SlotOf: ring.SlotOf, Table: m.Planner.Table, Node: m.Node, Scripts: m.Scripts,
-		HasMinReplicas: a.w.HasReplicas, NoBlock: true,
-	})
-	ctx.Load(p.Caller(a.w.caller), nil, p.Args, 0, nil)
-	ctx.Row, ctx.Now = p.Row, a.now
-	if _, err := p.Row.KeyPositions(p.Args, nil); err != nil {
-		return errorReply(err.Error())
-	}
-	var last []byte // the last reply from a primary
-	ctx.RunLongScript(a.pinned, &a.stopper, a.w.slots, &a.monitorLines, func(row *command.Row, args [][]byte, db, proto int) []byte {
-		by := byScript
-		if ctx.AllowsOOM() {
-			by = byScriptWithOOM
-		} else if ctx.HasFlags() {
-			by = byScriptWithFlags
-		}
-		last = a.execute(row, row.ArgsFromScript(args), db, proto, by)
-		return last
-	})
-	if resp.IsError(ctx.Out.B) && !command.PropagatesError(ctx.Out.B, last) {
-		a.errors = append(a.errors, ctx.Out.B)
-	}
+	a.script.Micros = 0
+	reply := a.runScript(a.w.runner.newCtx(), p)
+	a.flush()
 	a.Lock()
 	a.writes.endScript()
 	a.Unlock()
-	return ctx.Out.B
+	return reply
+}
+
+func (r *Runner) newCtx() *command.Ctx {
+	ctx := command.NewCtx(command.Env{KS: r.Planner.Keyspace, SlotOf: ring.SlotOf, Table: r.Planner.Table, Node: r.Node, Scripts: r.Scripts, NoBlock: true})
+	return &ctx
+}
+
+// runScript runs a script once, and returns its reply, or nil if an inline run was stopped.
+func (a *attempt) runScript(ctx *command.Ctx, p *command.Planned) []byte {
+	ctx.Load(p.Caller(a.w.caller), nil, p.Args, 0, nil)
+	ctx.Row, ctx.Now, ctx.HasMinReplicas = p.Row, a.now, a.w.HasReplicas
+	if a.predictor != nil {
+		a.predictor.ahead.follow(&nameList{names: p.Args[3:]})
+	}
+	// An error in a skipped reply restarts the script, which the variables of a function's library would show.
+	maySkip := !a.plain && !p.Row.CallsFunction()
+	var last []byte // the last reply from a primary
+	a.script.Inline = a.inline
+	reply := ctx.RunLongScript(&a.script, func(row *command.Row, args [][]byte, db, proto int) []byte {
+		c := call{Planned: command.Planned{Row: row, Args: row.ArgsFromScript(args), DB: uint8(db), Proto: uint8(proto)}, by: byScript, unused: maySkip && ctx.ReplyUnused()}
+		if ctx.AllowsOOM() {
+			c.by = byScriptWithOOM
+		} else if ctx.HasFlags() {
+			c.by = byScriptWithFlags
+		}
+		last = a.execute(&c)
+		return last
+	})
+	if resp.IsError(reply) && !command.PropagatesError(reply, last) {
+		a.errors = append(a.errors, reply)
+	}
+	return reply
 }
 
 // checkWatched asks the primaries whether watched keys have changed.
@@ -325,59 +315,5 @@ func (a *attempt) checkWatched(marks []byte) []byte {
 	if !ok || err != nil {
 		return errorReply(resp.ErrInternal)
 	}
-	return a.execute(a.w.runner.Planner.Table.LookupInternal(cmd.Args), cmd.Args, 0, int(a.w.caller.Proto), byTransaction)
-}
-
-// execute passes one command to the driver, and waits for its reply.
-func (a *attempt) execute(row *command.Row, args [][]byte, db, proto int, by caller) []byte {
-	select {
-	case <-a.cancelled: // submit nothing more: the driver would block on a reply that nobody receives
-		return errorReply(errInterrupted.Error())
-	default:
-	}
-	m := a.w.runner
-	client := a.w.caller
-	client.DB, client.Proto = db, uint8(proto)
-	call, err := m.Planner.New(row, clone(args), client, m.Primary)
-	if err != nil {
-		return errorReply(err.Error())
-	}
-	if a.allLocked {
-		planner.SetAllLocked(call)
-	}
-	a.Lock()
-	a.call, a.begun = call, false
-	a.writes.beginCall(row, by)
-	a.Unlock()
-	m.Resume(a.w.id)
-	select {
-	case reply := <-a.replies:
-		a.allLocked = a.allLocked || row.Route == command.AllPrimaries && !resp.IsError(reply)
-		return reply
-	case <-a.cancelled:
-		return errorReply(errInterrupted.Error()) // the script has been stopped
-	case <-m.Closed:
-		a.cancel(errInterrupted)
-		return errorReply(errInterrupted.Error())
-	}
-}
-
-func errorReply(text string) []byte {
-	w := resp.Writer{}
-	w.Error(text)
-	return w.B
-}
-
-func clone(args [][]byte) [][]byte {
-	size := 0
-	for _, arg := range args {
-		size += len(arg)
-	}
-	all, own := longcopy.Alloc(size), make([][]byte, len(args))
-	for i, arg := range args {
-		at := len(all)
-		all = longcopy.Append(all, arg)
-		own[i] = all[at:len(all):len(all)]
-	}
-	return own
+	return a.execute(&call{Planned: command.Planned{Row: a.w.runner.Planner.Table.LookupInternal(cmd.Args), Args: cmd.Args, Proto: a.w.caller.Proto}})
 }

@@ -59,19 +59,28 @@ func (w *writes) admit(steps []txn.Step, primaryOf func(slot uint16) int) bool {
 		if len(s.Slots) == 0 || s.Reads {
 			continue
 		}
-		primary := primaryOf(s.Slots[0])
-		if w.by != byTransaction {
-			if len(w.targets) == 0 && w.bytes > maxWritten {
-				return false
-			}
-			w.charge(len(s.Command))
-			if w.exempt && len(s.Command) < maxExempt && w.skipsOOMCheck(primary) {
-				s.Command = command.WithoutDenyOOM(s.Command)
-			}
+		exempt, ok := w.admitWrite(primaryOf(s.Slots[0]), len(s.Command))
+		if !ok {
+			return false
 		}
-		w.targets = appendUnique(w.targets, primary)
+		if exempt {
+			s.Command = command.WithoutDenyOOM(s.Command)
+		}
 	}
 	return true
+}
+
+// admitWrite is admit for the part of the current command that one primary gets.
+func (w *writes) admitWrite(primary, bytes int) (exempt, ok bool) {
+	if w.by != byTransaction {
+		if len(w.targets) == 0 && w.bytes > maxWritten {
+			return false, false
+		}
+		w.charge(bytes)
+		exempt = w.exempt && bytes < maxExempt && w.skipsOOMCheck(primary)
+	}
+	w.targets = appendUnique(w.targets, primary)
+	return exempt, true
 }
 
 // skipsOOMCheck reports whether Redis, in this primary's position, would skip the maxmemory check.

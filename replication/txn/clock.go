@@ -30,34 +30,33 @@ type attemptClock struct {
 	restarts int
 }
 
-// freezeTime picks the time of an attempt.
-func (sm *StateMachine) freezeTime(r *coordinator) {
-	if sm.opt.Clock == nil {
+// freeze picks the time of an attempt.
+func (c *attemptClock) freeze(clock Clock, work Work) {
+	if clock == nil {
 		return
 	}
-	r.clock.time = max(sm.opt.Clock.Now(), r.clock.horizon)
-	if w, ok := r.work.(Timed); ok {
-		w.SetTime(r.clock.time)
+	c.time = max(clock.Now(), c.horizon)
+	if w, ok := work.(Timed); ok {
+		w.SetTime(c.time)
 	}
 }
 
 // horizon returns the latest expiry horizon of local slots.
-func (sm *StateMachine) horizon(slots ...uint16) (latest int64) {
-	if sm.opt.Clock != nil {
+func (o *Options) horizon(slots ...uint16) (latest int64) {
+	if o.Clock != nil {
 		for _, slot := range slots {
-			latest = max(latest, sm.opt.Clock.ExpiryHorizon(slot))
+			latest = max(latest, o.Clock.ExpiryHorizon(slot))
 		}
 	}
 	return latest
 }
 
 // lockedTooLate records the horizon of a grant, and reports whether the attempt must restart with a later time.
-func (sm *StateMachine) lockedTooLate(r *coordinator, horizon int64) bool {
-	c := &r.clock
-	if horizon <= max(c.time, c.horizon) || sm.opt.Clock == nil || horizon > sm.opt.Clock.Now()+maxSkewMillis {
+func (c *attemptClock) lockedTooLate(clock Clock, horizon int64, started bool) bool {
+	if horizon <= max(c.time, c.horizon) || clock == nil || horizon > clock.Now()+maxSkewMillis {
 		return false
 	}
-	if c.horizon = horizon; !r.started() || c.restarts == maxClockRestarts {
+	if c.horizon = horizon; !started || c.restarts == maxClockRestarts {
 		return false
 	}
 	c.restarts++
@@ -65,13 +64,13 @@ func (sm *StateMachine) lockedTooLate(r *coordinator, horizon int64) bool {
 }
 
 // stamp completes the times of a message to another node.
-func (sm *StateMachine) stamp(m *Message) {
+func (o *Options) stamp(m *Message) {
 	switch {
 	case m.Time == 0:
-	case !sm.opt.oneRound():
+	case !o.oneRound():
 		m.Time = 0
 	case m.Kind == MsgRun:
-		m.Age = max(0, sm.opt.Clock.Now()-m.Time)
+		m.Age = max(0, o.Clock.Now()-m.Time)
 	}
 }
 

@@ -7,11 +7,11 @@ const largeSlots = 128
 
 // expectsConflict reports whether a new transaction should skip the optimistic first attempt, because it is large and
 // this node coordinates another large one. A burst of such futile attempts would overflow the queues between nodes.
-func (sm *StateMachine) expectsConflict(r *coordinator) bool {
-	if len(r.slots) < largeSlots {
+func (c *coordinator) expectsConflict(others map[ID]*coordinator) bool {
+	if len(c.slots) < largeSlots {
 		return false
 	}
-	for _, other := range sm.coordinators {
+	for _, other := range others {
 		if len(other.slots) >= largeSlots {
 			return true
 		}

@@ -111,7 +111,7 @@ func (sm *StateMachine) Begin(request writeid.ID, work Work) bool {
 	r.slots, r.yield.arrival = append(r.inline.slots[:0], work.Slots()...), sm.last
 	slices.Sort(r.slots)
 	r.slots = slices.Compact(r.slots)
-	if r.declared = len(r.slots); sm.expectsConflict(r) {
+	if r.declared = len(r.slots); r.expectsConflict(sm.coordinators) {
 		r.tries = 1
 	}
 	r.locks.list, r.requested.list, r.lastStep.list, r.sent = r.inline.locks[:0], r.inline.requested[:0], r.inline.lastStep[:0], r.inline.sent[:0]
@@ -236,8 +236,8 @@ func (sm *StateMachine) advance(r *coordinator) {
 		}
 		if r.batch == nil {
 			r.startedAt, r.yield.reserves = sm.now, false
-			sm.freezeTime(r)
-		} else if sm.holder(r) != NoScript {
+			r.clock.freeze(sm.opt.Clock, r.work)
+		} else if r.holder(sm.opt.Scripts, sm.now) != NoScript {
 			r.alive = sm.now
 		}
 		r.first += len(r.batch)
@@ -308,7 +308,7 @@ const maxReplies = 256 << 20
 // data it read is replicated.
 func (sm *StateMachine) finish(r *coordinator) {
 	reply, undo := r.work.Reply()
-	sm.reportUndeclared(r)
+	r.reportUndeclared(sm.opt.Scripts)
 	switch {
 	case r.shortcuts.txn != nil && (undo || slices.ContainsFunc(r.shortcuts.txn.Locks, func(l SlotLock) bool { return l != r.lockOf(l.Slot) })):
 		sm.retry(r, false) // the next attempt gets its locks only once the early prepare records are rolled back
@@ -365,7 +365,7 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 		return
 	case m.Kind == MsgNotLocked && r.unvalidated != nil && !r.unvalidated.has(m.Slot):
 		return // validation has unlocked the slot; this answers a duplicate or a late keepalive
-	case sm.lockedTooLate(r, m.Time):
+	case r.clock.lockedTooLate(sm.opt.Clock, m.Time, r.started()):
 		sm.retry(r, false)
 		return
 	case m.Kind == MsgConflict && holderOf(m) != NoScript:

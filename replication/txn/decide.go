@@ -143,7 +143,7 @@ func (sm *StateMachine) retain(s *slot, t *Txn, committed bool, at uint64) *reta
 	*k = retained{txn: t, committed: committed, index: at, votes: v, next: sm.now}
 	isCoordinator := t.coordLock().Slot == s.number
 	if committed && !isCoordinator {
-		k.next += sm.linger()
+		k.next += sm.opt.linger()
 	}
 	s.retained.put(t.ID, k)
 	s.due = append(s.due, k)
@@ -158,7 +158,7 @@ func (sm *StateMachine) retain(s *slot, t *Txn, committed bool, at uint64) *reta
 // again after the next acknowledgement from the replicas.
 func (sm *StateMachine) propagate(s *slot, k *retained) (done bool) {
 	if sm.now >= k.next {
-		k.next = sm.now + sm.linger() // cleanup is not urgent
+		k.next = sm.now + sm.opt.linger() // cleanup is not urgent
 		sm.announce(s, k.votes, k.status())
 	}
 	if k.votes.unsettled > 0 {

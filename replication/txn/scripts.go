@@ -2,6 +2,7 @@ package txn
 
 import (
 	"iter"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 )
@@ -40,16 +41,16 @@ type Scripts interface {
 }
 
 // holder classifies a transaction for its keepalives.
-func (sm *StateMachine) holder(r *coordinator) Holder {
-	w, ok := r.work.(Scripted)
-	if !ok || sm.opt.Scripts == nil || !r.started() {
+func (c *coordinator) holder(scripts Scripts, now time.Duration) Holder {
+	w, ok := c.work.(Scripted)
+	if !ok || scripts == nil || !c.started() {
 		return NoScript
 	}
-	after := sm.opt.Scripts.BusyAfter()
+	after := scripts.BusyAfter()
 	switch function, ok := w.Script(); {
 	case !ok:
 		return NoScript
-	case after <= 0 || (sm.now-r.startedAt).Milliseconds() < after:
+	case after <= 0 || (now-c.startedAt).Milliseconds() < after:
 		return Script
 	case function:
 		return BusyFunction
@@ -57,10 +58,10 @@ func (sm *StateMachine) holder(r *coordinator) Holder {
 	return BusyScript
 }
 
-func (sm *StateMachine) setHolder(s *slot, h Holder) {
-	if s.lockedBy.holder != h && sm.opt.Scripts != nil && (s.lockedBy.txn == nil || h == NoScript) {
+func (s *slot) setHolder(scripts Scripts, h Holder) {
+	if s.lockedBy.holder != h && scripts != nil && (s.lockedBy.txn == nil || h == NoScript) {
 		s.lockedBy.holder = h
-		sm.opt.Scripts.SetHolder(s.number, h)
+		scripts.SetHolder(s.number, h)
 	}
 }
 
@@ -69,7 +70,7 @@ func (sm *StateMachine) blockedByScript(r *coordinator, h Holder) {
 	r.alive = sm.now
 	if !h.IsBusy() || sm.opt.Scripts == nil {
 		if r.holdsMany() {
-			sm.reserve(r)
+			r.reserve(sm)
 		}
 		sm.tryYield(r)
 		return
@@ -79,12 +80,12 @@ func (sm *StateMachine) blockedByScript(r *coordinator, h Holder) {
 	sm.opt.Store.Reply(r.request, reply, reply != nil)
 }
 
-func (sm *StateMachine) reportUndeclared(r *coordinator) {
-	if len(r.slots) == r.declared || sm.opt.Scripts == nil {
+func (c *coordinator) reportUndeclared(scripts Scripts) {
+	if len(c.slots) == c.declared || scripts == nil {
 		return
 	}
-	sm.opt.Scripts.Undeclared(r.work.Slots(), func(yield func(uint16) bool) {
-		for _, step := range r.lastStep.list {
+	scripts.Undeclared(c.work.Slots(), func(yield func(uint16) bool) {
+		for _, step := range c.lastStep.list {
 			if !yield(step.key) {
 				return
 			}

@@ -87,8 +87,8 @@ type StateMachine struct {
 	m            *ring.Map
 	self         ring.Index // this node in m
 	sequences    sequences
-	reservations map[ID]reservation // by requestKey
-	deferred     []Message          // steps for which Store.Run has returned Deferred
+	reservations reservations
+	deferred     []Message // steps for which Store.Run has returned Deferred
 	now          time.Duration
 	coordinators map[ID]*coordinator
 	requests     map[ID]*coordinator // by requestKey
@@ -107,11 +107,11 @@ type StateMachine struct {
 
 // New returns a state machine without slots.
 func New(opt Options) *StateMachine {
-	return &StateMachine{opt: opt, m: ring.NewMap(), self: ring.None, sequences: sequences{}, reservations: map[ID]reservation{}, coordinators: map[ID]*coordinator{}, requests: map[ID]*coordinator{}, votes: map[ID]*votes{}}
+	return &StateMachine{opt: opt, m: ring.NewMap(), self: ring.None, sequences: sequences{}, reservations: reservations{}, coordinators: map[ID]*coordinator{}, requests: map[ID]*coordinator{}, votes: map[ID]*votes{}}
 }
 
 func (sm *StateMachine) resendInterval() time.Duration { return sm.opt.NodeTimeout / resendDivisor }
-func (sm *StateMachine) linger() time.Duration         { return sm.opt.NodeTimeout / lingerDivisor }
+func (o *Options) linger() time.Duration               { return o.NodeTimeout / lingerDivisor }
 
 // slot returns the state of a slot, or nil if this node is not its primary.
 func (sm *StateMachine) slot(number uint16) *slot {
@@ -174,7 +174,7 @@ func (sm *StateMachine) send(m Message) {
 	case sm.opt.Self:
 		sm.inbox = append(sm.inbox, m)
 	default:
-		sm.stamp(&m)
+		sm.opt.stamp(&m)
 		sm.opt.Store.Send(m)
 	}
 }
@@ -231,7 +231,7 @@ func (sm *StateMachine) dispatch(m *Message) {
 		sm.handleKeepalive(m)
 		return
 	case MsgReserve:
-		sm.handleReserve(m)
+		sm.reservations.renew(m, sm.nextNumber(), sm.now+reservationIntervals*sm.resendInterval())
 		return
 	case MsgRun:
 		if m.Sequence != 0 && !sm.lockForRun(m) {
@@ -282,7 +282,7 @@ func (sm *StateMachine) Tick(now time.Duration) {
 		sm.unused = nil
 	}
 	ids := sm.sortedIDs()
-	sm.tickReservations(ids)
+	sm.reservations.tick(sm, ids)
 	for _, id := range ids {
 		if r := sm.coordinators[id]; r != nil && r.cancelled && !r.preparing {
 			sm.abandon(r)

@@ -45,21 +45,31 @@ func (d *Driver) endCross(g *groupCommit, ok bool) {
 	d.cross.end(g, again)
 }
 
-// expireCross gives the requests that have waited too long their own transactions. A preparing group continues.
+// expireCross stops slow groups from delaying requests that may not need the slot that they wait for.
+//
+// Members with identical slots stay together until half of --hold has passed. Apart they would only lengthen the lock
+// queue, so that the next group is slow too, and a busy slot would never return to group commit.
 func (d *Driver) expireCross(now time.Duration) {
-	q, timeout := &d.cross, min(d.opt.NodeTimeout, d.opt.Hold())/groupWaitDivisor
+	q, hold := &d.cross, d.opt.Hold()
+	timeout := min(d.opt.NodeTimeout, hold) / groupWaitDivisor
 	for _, g := range q.running {
-		switch {
-		case now-g.since <= timeout:
-		case g.cross == nil: // the transaction continues, but no longer makes others queue
-			g.members[0].group = nil
-			q.end(g, nil)
-		case d.txn.Withdraw(g.id):
+		switch age := now - g.since; {
+		case age <= timeout:
+		case g.cross != nil && (age > hold/2 || !g.uniform()) && d.txn.Withdraw(g.id):
 			q.alone = append(q.alone, g.members...)
 			q.end(g, nil)
+		default:
+			q.unblock(g)
 		}
 	}
-	q.alone = append(q.alone, q.takeOlder(now-timeout)...)
+	q.alone = append(q.alone, q.takeOlder(now-2*timeout)...)
+}
+
+// uniform reports whether each member uses all slots of the group.
+func (g *groupCommit) uniform() bool {
+	return !slices.ContainsFunc(g.members, func(m *pendingRequest) bool {
+		return slices.ContainsFunc(g.slots, func(slot uint16) bool { return !slices.Contains(m.slots, slot) })
+	})
 }
 
 // cancelCross returns the waiting requests and timed-out groups to their event loops, while the node has no lease.

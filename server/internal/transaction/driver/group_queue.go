@@ -133,10 +133,18 @@ func (d *Driver) endGroup(b *groupCommit, ok bool) {
 // end frees a group's slots, and puts the members in again at the head of the queue.
 func (q *groupQueue) end(b *groupCommit, again []*pendingRequest) {
 	delete(q.running, b.id.Number)
+	q.unblock(b)
+	q.waiting = slices.Insert(q.waiting, 0, again...)
+}
+
+// unblock lets further groups start on the slots of b.
+func (q *groupQueue) unblock(b *groupCommit) {
 	for _, slot := range b.slots {
-		q.bySlot.Delete(slot)
+		if q.bySlot.Get(slot) == b {
+			q.bySlot.Delete(slot)
+		}
 	}
-	q.waiting, q.seen = slices.Insert(q.waiting, 0, again...), 0
+	q.seen = 0
 }
 
 func (d *Driver) groupByID(id writeid.ID) *groupCommit {

@@ -79,3 +79,11 @@ func transfer(call, fd uintptr, p []byte, flags uintptr) (n int, errno syscall.E
 		}
 	}
 }
+
+// rawSend writes as much of p as the socket accepts, unless p is too long for a raw call.
+func rawSend(fd uintptr, p []byte) (n int, tried bool) {
+	if tried = len(p) <= maxRawTransfer; tried {
+		n, _ = transfer(unix.SYS_SENDTO, fd, p, unix.MSG_NOSIGNAL)
+	}
+	return n, tried
+}

@@ -9,7 +9,10 @@ func rawTryWriter(c syscall.RawConn) func([]byte) int {
 	var out []byte
 	var n int
 	write := func(fd uintptr) bool {
-		n, _ = syscall.Write(int(fd), out)
+		var tried bool
+		if n, tried = rawSend(fd, out); !tried {
+			n, _ = syscall.Write(int(fd), out)
+		}
 		return true // do not wait until the socket is writable
 	}
 	return func(p []byte) int {

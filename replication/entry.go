@@ -242,6 +242,9 @@ func (r *Receiver) applyEntry(slot uint16, f *replicaSlot, e txn.Entry) error {
 		r.invalidate(slot, f, refusal)
 	}
 	for _, d := range due {
+		if q, ok := r.opt.Target.(RecordQueuer); ok && d.Txn != nil && f.state == followLive && q.QueueRecord(slot, d.Data) {
+			d.Data = nil
+		}
 		if err := r.applyEffects(d.Data, f, applyLate); err != nil || f.state == followDiverged {
 			return err
 		}

@@ -46,6 +46,12 @@ type Target interface {
 	Reserve(slot uint16, keys int)
 }
 
+// RecordQueuer is a [Target] that can apply a long prepare record in the background.
+type RecordQueuer interface {
+	// QueueRecord is ApplyLate for all effects of a record (see [EachEffect]). It may decline by returning false.
+	QueueRecord(slot uint16, effects []byte) bool
+}
+
 // ReceiverOptions configure a Receiver.
 type ReceiverOptions struct {
 	Self, Peer  ring.NodeID

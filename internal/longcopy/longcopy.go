@@ -70,3 +70,11 @@ func doubled[T any](s []T) []T {
 
 //go:noinline
 func copyElements[T any](dst, src []T) { copy(dst, src) }
+
+// GrowAhead doubles a large buffer that is nearly full, so that the next appends need not copy it.
+func GrowAhead(b []byte) []byte {
+	if len(b) <= chunkSize || cap(b)-len(b) > cap(b)/8 {
+		return b
+	}
+	return Append(Alloc(2*cap(b)), b)
+}

@@ -1,9 +1,6 @@
 package command
 
 import (
-	"math"
-	"strconv"
-
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -186,11 +183,7 @@ func popZset(c *Ctx, highest bool) {
 	}
 	c.Out.Array(3)
 	c.Out.Bulk(r.Key)
-	takeScores(c, r, it, highest, 1, func(member []byte, score float64) {
-		c.Out.Bulk(member)
-		c.Out.Double(score)
-	})
-	c.ReplicateAs(r.Slot, r.DB, zsetPopName(highest), r.Key)
+	popScores(c, r, it, highest, 1, c.scored)
 }
 
 func listBlmove(c *Ctx) {
@@ -235,12 +228,7 @@ func listBlmpop(c *Ctx) {
 		return
 	}
 	l := c.KS.List(r, it, c.Now)
-	n := int(min(count, int64(l.Len())))
-	c.Out.Array(2)
-	c.Out.Bulk(r.Key)
-	replyFromListEnd(c, &l, left, n)
-	listCut(c, r, &l, left, n)
-	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key, strconv.AppendInt(nil, int64(n), 10))
+	mpopList(c, r, &l, left, count)
 }
 
 func zsetBzmpop(c *Ctx) {
@@ -256,14 +244,5 @@ func zsetBzmpop(c *Ctx) {
 	if !ok {
 		return
 	}
-	c.Out.Array(2)
-	c.Out.Bulk(r.Key)
-	at := len(c.Out.B)
-	n := takeScores(c, r, it, fromMax, int(min(count, math.MaxInt)), func(member []byte, score float64) {
-		c.Out.Array(2)
-		c.Out.Bulk(member)
-		c.Out.Double(score)
-	})
-	c.Out.InsertArray(at, n)
-	c.ReplicateAs(r.Slot, r.DB, zsetPopName(fromMax), r.Key, strconv.AppendInt(nil, int64(n), 10))
+	mpopFrom(c, r, it, fromMax, count)
 }

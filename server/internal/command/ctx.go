@@ -36,6 +36,8 @@ type Env struct {
 	// ReserveOffload reserves a worker and bytes of the memory budget. If it is nil or returns false, the handler does
 	// all its work inline.
 	ReserveOffload func(bytes int64) bool
+	MayRestart     func() bool // reports whether a long write may restart as a transaction: see sliced.go
+	Pause          func() bool // called between slices, without latches; false means that a rollback follows
 
 	// Blocking commands.
 	Waiters       *Waiters      // the node's blocked commands; if nil, no command blocks

@@ -20,8 +20,8 @@ const (
 	Locked
 	// Offload means that the remaining work is too long for an event loop. The caller takes it from [Ctx.TakeJob].
 	Offload
-	// NeedsTransaction means that a script ran too long, or needed a key that it could not lock at once. Its
-	// changes are rolled back, and the caller restarts the request as a distributed transaction.
+	// NeedsTransaction means that a script or a write takes too long, or a script could not lock a key at once.
+	// Nothing has changed, and the caller restarts the request as a distributed transaction.
 	NeedsTransaction
 )
 

@@ -67,7 +67,7 @@ func listRows() []*Row {
 			Effect: Effect{Edit: editPushTail}, Fn: listRpushx,
 		},
 		{
-			Name: "lpop", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "lpop", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "1.0.0",
 			Complexity: "O(N) for N elements returned",
@@ -83,7 +83,7 @@ func listRows() []*Row {
 			Effect: Effect{Edit: editPopHead}, Fn: listLpop,
 		},
 		{
-			Name: "rpop", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "rpop", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "1.0.0",
 			Complexity: "O(N) for N elements returned",
@@ -254,7 +254,7 @@ func listRows() []*Row {
 			Effect:     Effect{addsAt: 2}, Fn: listRpoplpush,
 		},
 		{
-			Name: "lmpop", Arity: -4, Flags: Write | MovableKeys, Keys: numKeys,
+			Name: "lmpop", Arity: -4, Flags: Write | sliced | MovableKeys, Keys: numKeys,
 			ACL:   []string{"list"},
 			Group: "list", Since: "7.0.0",
 			Complexity: "O(N+M) for N keys and M elements returned",

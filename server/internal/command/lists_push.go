@@ -124,8 +124,10 @@ func popElements(c *Ctx, left bool) {
 		listCut(c, r, &l, left, 1)
 	} else {
 		n := int(min(count, int64(l.Len())))
-		replyFromListEnd(c, &l, left, n)
-		listCut(c, r, &l, left, n)
+		if restartSliced(c, n) {
+			return
+		}
+		popListEnd(c, r, l.Item(), left, n)
 	}
 	markChanged(c)
 }
@@ -139,17 +141,25 @@ func replyListEnd(c *Ctx, l *store.List, left bool) {
 	c.element(e)
 }
 
-// replyFromListEnd replies with the n elements at one end, outermost first.
-func replyFromListEnd(c *Ctx, l *store.List, left bool, n int) {
+// popListEnd removes the n elements at one end, and replies with them, outermost first. Only the reply takes long.
+func popListEnd(c *Ctx, r store.Ref, it store.Item, left bool, n int) {
 	c.Out.Array(n)
-	if left {
-		replyElements(c, l, 0, n)
-		return
-	}
-	l.ScanBack(l.Len()-1, n, func(e store.Element) bool {
-		c.element(e)
-		return true
+	seen := 0
+	it = inSlices(c, r, it, n, func(it store.Item, n int) {
+		switch l := store.ListOf(it); {
+		case c.Applying(): // a replica discards the reply
+		case left:
+			replyElements(c, &l, seen, n)
+		default:
+			l.ScanBack(l.Len()-1-seen, n, func(e store.Element) bool {
+				c.element(e)
+				return true
+			})
+		}
+		seen += n
 	})
+	l := c.KS.List(r, it, c.Now)
+	listCut(c, r, &l, left, n)
 }
 
 func listLinsert(c *Ctx) {

@@ -186,13 +186,20 @@ func listMpop(c *Ctx, i, keys int, left bool, count int64) bool {
 		if !l.Item().Exists() {
 			continue
 		}
-		n := int(min(count, int64(l.Len())))
-		c.Out.Array(2)
-		c.Out.Bulk(r.Key)
-		replyFromListEnd(c, &l, left, n)
-		listCut(c, r, &l, left, n)
-		c.emit(r.Slot, r.DB, popName(left), r.Key, strconv.AppendInt(c.eff.num[:0], int64(n), 10))
+		mpopList(c, r, &l, left, count)
 		return true
 	}
 	return false
+}
+
+// mpopList pops from an existing list, and replies with its key and the elements.
+func mpopList(c *Ctx, r store.Ref, l *store.List, left bool, count int64) {
+	n := int(min(count, int64(l.Len())))
+	if restartSliced(c, n) {
+		return
+	}
+	c.Out.Array(2)
+	c.Out.Bulk(r.Key)
+	popListEnd(c, r, l.Item(), left, n)
+	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key, strconv.AppendInt(c.eff.num[:0], int64(n), 10))
 }

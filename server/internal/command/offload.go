@@ -12,8 +12,7 @@ import (
 // handler copies its input under the latches, which gives it a consistent snapshot, and a worker does the rest. Small
 // inputs are processed inline, without a copy.
 //
-// Some commands always run inline, however large their input: MOVE, XREADGROUP, XAUTOCLAIM, SPOP, LPOP, ZPOPMIN, MGET,
-// and every command of a single-node transaction.
+// A write that changes a large key in place has no such snapshot: see sliced.go.
 
 // offloadThreshold is the element count from which work is offloaded. It equals a few milliseconds of CPU time.
 const offloadThreshold = 1 << 14

@@ -36,7 +36,7 @@ func (c *Ctx) tryOffloadWrite(elements, first, end int) bool {
 
 // shouldUnlatch reports whether the work is large enough to release the latches, and slot locks make that safe.
 func shouldUnlatch(c *Ctx, elements int) bool {
-	return elements >= offloadThreshold && c.OwnsSlotLocks && len(c.latchedSlots) > 0 && c.mode != modeScript && c.Dedup == nil && c.latches != allLatches &&
+	return elements >= offloadThreshold && c.OwnsSlotLocks && len(c.latchedSlots) > 0 && c.mode <= modeTransaction && c.Dedup == nil && c.latches != allLatches &&
 		!slices.ContainsFunc(c.latchedSlots, func(slot uint16) bool { return !c.KS.IsTxnLocked(slot) })
 }
 
@@ -49,7 +49,7 @@ func offloadWrite(c *Ctx, build func(c *Ctx) any) {
 // offloadWriteFrom is offloadWrite for a result that depends on the key versions that from returns.
 func offloadWriteFrom(c *Ctx, from func() keyVersions, build func(c *Ctx) any) {
 	if c.job == nil {
-		prepareUnlatched(c, build)
+		prepareUnlatched(c, c.latches, build, func() { c.invoke(c.Row) })
 		return
 	}
 	p := &Prepared{versions: from(), tries: 1}
@@ -63,14 +63,14 @@ func offloadWriteFrom(c *Ctx, from func() keyVersions, build func(c *Ctx) any) {
 	})
 }
 
-// prepareUnlatched runs build without the latches, then reruns the handler. shouldUnlatch must have returned true.
-func prepareUnlatched(c *Ctx, build func(c *Ctx) any) {
+// prepareUnlatched runs build without the latches of set, and then finish under them, with c.Prepared set.
+func prepareUnlatched(c *Ctx, set store.LockSet, build func(c *Ctx) any, finish func()) {
 	p := &Prepared{tries: maxPrepareTries}
 	worker := c.Fork(nil)
 	worker.Prepared = p
-	c.KS.Unlocked(c.latches, func() { p.value = build(&worker) })
+	c.KS.Unlocked(set, func() { p.value = build(&worker) })
 	c.Prepared = p
-	c.invoke(c.Row)
+	finish()
 	c.Prepared = nil
 	if b, ok := p.value.(*builtValue); ok {
 		b.builder.Discard()

@@ -2,6 +2,7 @@ package command
 
 import (
 	"math"
+	"runtime"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -88,11 +89,19 @@ func longPayload(args [][]byte) []byte {
 	return args[3]
 }
 
-// IsSlowEffect reports whether an effect should go through [Ctx.PrepareEffect] before it is applied.
+// IsSlowEffect reports whether an effect builds a large collection.
 func IsSlowEffect(args [][]byte) bool { return longPayload(args) != nil }
 
-// PrepareEffect decodes and builds the value of a large RESTORE effect. The caller must hold no latch, set the result
-// as Prepared on the Ctx that applies the effect, and call [Ctx.Discard] afterwards.
-func (c *Ctx) PrepareEffect(slot uint16, args [][]byte) *Prepared {
-	return &Prepared{value: buildPayload(c, slot, longPayload(args), math.MaxInt), tries: maxPrepareTries}
+// PrepareEffect calls apply, which may apply the effect args. If that is much work, it first releases the slot's latch,
+// which the caller holds, and builds the effect's value, if any.
+func (c *Ctx) PrepareEffect(slot uint16, args [][]byte, apply func()) {
+	set := c.KS.SetOf(slot)
+	if payload := longPayload(args); payload != nil {
+		prepareUnlatched(c, set, func(c *Ctx) any { return buildPayload(c, slot, payload, math.MaxInt) }, apply)
+		return
+	}
+	if IsBulkEffect(args) {
+		c.KS.Unlocked(set, runtime.Gosched)
+	}
+	apply()
 }

@@ -91,6 +91,7 @@ const (
 	pipelineGroup      // the internal request that carries a pipelined group
 	amplifies          // a short call can allocate any amount of memory
 	Superlinear        // the work can far exceed the size of the keys and arguments
+	sliced             // may remove many elements in slices
 	reclaims           // expiry and eviction are replicated as this command
 	overwritesFirstKey // replaces its first key, although its key spec, as in Redis, says that it also reads it
 	imageEffect        // recreates a key for a cross-node command, and then emits no keyspace event

@@ -79,7 +79,7 @@ func setRows() []*Row {
 			Fn: setCard,
 		},
 		{
-			Name: "spop", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
+			Name: "spop", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
 			Complexity: "O(N) for a `count` of N",
 			Summary:    "Pops random members from a set.",

@@ -189,6 +189,9 @@ func setPop(c *Ctx) {
 	}
 	s, r, ok := setToChange(c, 1)
 	size := s.Len()
+	if restartSliced(c, int(min(count, int64(size)))) {
+		return
+	}
 	if size > 0 && count > 0 {
 		notifyRemoval(c, store.EventSet, "spop", r, count >= int64(size))
 	}
@@ -205,13 +208,33 @@ func setPop(c *Ctx) {
 	case count == 0 || size == 0:
 		c.Out.Set(0)
 	case count >= int64(size):
-		replySet(c, &s.Members)
 		c.replicateByValue()
-		c.del(r, s.Item())
+		c.del(r, replySetInSlices(c, r, &s))
 	default:
 		c.Out.Set(int(count))
-		popMany(c, r, &s, int(count))
+		inSlices(c, r, s.Item(), int(count), func(it store.Item, n int) {
+			s := c.KS.OpenSet(r, it, c.Now)
+			popMany(c, r, &s, n)
+		})
 	}
+}
+
+// replySetInSlices replies with all members, and returns the set's current item.
+func replySetInSlices(c *Ctx, r store.Ref, s *store.Set) store.Item {
+	left := s.Len()
+	if left < offloadThreshold {
+		replySet(c, &s.Members)
+		return s.Item()
+	}
+	c.Out.Set(left)
+	from, done := uint64(0), false
+	return inSlices(c, r, s.Item(), left, func(it store.Item, n int) {
+		m := store.MembersOf(it)
+		left -= n
+		for more := true; more && !done; more = left == 0 { // Scan's count is approximate
+			from, done = m.Scan(from, n, c.element)
+		}
+	})
 }
 
 // popMany pops count members, which must be fewer than the set has.

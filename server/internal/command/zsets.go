@@ -145,7 +145,7 @@ func zsetMemberRows() []*Row {
 			Fn:      zsetRevRank,
 		},
 		{
-			Name: "zpopmin", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
+			Name: "zpopmin", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "5.0.0",
 			Complexity: "O(M*log(N)) to pop M of N members",
 			Summary:    "Pops the lowest-scoring members.",
@@ -157,7 +157,7 @@ func zsetMemberRows() []*Row {
 			Fn: zsetPopMin,
 		},
 		{
-			Name: "zpopmax", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
+			Name: "zpopmax", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "5.0.0",
 			Complexity: "O(M*log(N)) to pop M of N members",
 			Summary:    "Pops the highest-scoring members.",
@@ -169,7 +169,7 @@ func zsetMemberRows() []*Row {
 			Fn: zsetPopMax,
 		},
 		{
-			Name: "zmpop", Arity: -4, Flags: Write | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
+			Name: "zmpop", Arity: -4, Flags: Write | sliced | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "7.0.0",
 			Complexity: "O(K)+O(M*log(N)) for K keys, popping M of N members",
 			Summary:    "Pops the lowest- or highest-scoring members of the first non-empty sorted set.",

@@ -8,62 +8,55 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// popScores pops up to n lowest (or highest) members of a non-empty sorted set, and calls fn for each before removing
-// it. Multi-key commands replicate as ZPOPMIN or ZPOPMAX.
+// popScores pops the n lowest (or highest) members of a sorted set, which must exist, and calls fn for each first.
+// Multi-key commands replicate as ZPOPMIN or ZPOPMAX.
 func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn func(e store.Element, score float64)) {
-	z := c.KS.OpenZset(r, it, c.Now)
-	size := z.Len()
-	n = min(n, size)
-	rank := 0
-	if fromMax {
-		rank = size - n
-	}
-	members := z.Range(rank, n, fromMax)
-	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
-		fn(e, f)
-	}
-	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.eff.byValue {
-		name := zpopminName
-		if fromMax {
-			name = zpopmaxName
+	seen := 0
+	it = inSlices(c, r, it, n, func(it store.Item, n int) {
+		s, rank := store.ScoresOf(it), seen
+		if seen += n; fromMax {
+			rank = s.Len() - seen
 		}
-		c.emit(r.Slot, r.DB, name, r.Key, strconv.AppendInt(c.eff.num[:0], int64(n), 10))
+		members := s.Range(rank, n, fromMax)
+		for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
+			fn(e, f)
+		}
+	})
+	z, rank := c.KS.OpenZset(r, it, c.Now), 0
+	if fromMax {
+		rank = z.Len() - n
+	}
+	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.eff.byValue && n < offloadThreshold {
+		c.emit(r.Slot, r.DB, zsetPopName(fromMax), r.Key, strconv.AppendInt(c.eff.num[:0], int64(n), 10))
 	}
 }
 
-// cutScores removes n members from rank upwards, deletes an emptied key, and emits the keyspace event. A command that
-// replicates by value must emit its own effect.
+var zremrangebyrankName = []byte("ZREMRANGEBYRANK")
+
+// cutScores removes n members from rank upwards, deletes an emptied key, and emits the keyspace event. If n is below
+// offloadThreshold, a command that replicates by value must emit its own effect.
 func cutScores(c *Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
 	if n == 0 {
 		return
 	}
 	notifyRemoval(c, store.EventZset, event, r, n == z.Len())
-	if n == z.Len() {
-		c.KS.Delete(r, z.Item())
-	} else {
-		z.RemoveRange(rank, n)
-	}
-	if !c.eff.byValue {
-		markChanged(c)
-	}
-}
-
-// takeScores is like popScores, but emits no effect, and returns the number of members popped.
-func takeScores(c *Ctx, r store.Ref, it store.Item, highest bool, count int, each func(member []byte, score float64)) int {
-	z := c.KS.OpenZset(r, it, c.Now)
-	n, rank := min(count, z.Len()), 0
-	if highest {
-		rank = z.Len() - n
-	}
-	members := z.Range(rank, n, highest)
-	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
-		if e.IsInt {
-			e.Str = e.Append(nil)
+	cut := func(it store.Item, some int) {
+		if z := c.KS.OpenZset(r, it, c.Now); some == z.Len() {
+			c.KS.Delete(r, it)
+		} else {
+			z.RemoveRange(rank, some)
 		}
-		each(e.Str, f)
+		if n >= offloadThreshold {
+			c.ReplicateAs(r.Slot, r.DB, zremrangebyrankName, r.Key, []byte(strconv.Itoa(rank)), []byte(strconv.Itoa(rank+some-1)))
+		} else if !c.eff.byValue {
+			markChanged(c)
+		}
 	}
-	cutScores(c, &z, r, rank, n, zpopEvent(highest))
-	return n
+	if n == z.Len() {
+		cut(z.Item(), n) // frees the members lazily
+	} else {
+		inSlices(c, r, z.Item(), n, cut)
+	}
 }
 
 // scored writes a member and its score as two elements.
@@ -116,6 +109,7 @@ func popEnd(c *Ctx, fromMax bool) {
 	s := store.ScoresOf(it)
 	n := int(min(count, int64(s.Len())))
 	switch {
+	case restartSliced(c, n):
 	case n == 0:
 		c.Out.Array(0)
 	case len(c.Args) == 3:
@@ -150,6 +144,9 @@ func zsetMPop(c *Ctx) {
 func mpopFrom(c *Ctx, r store.Ref, it store.Item, fromMax bool, count int64) {
 	s := store.ScoresOf(it)
 	n := int(min(count, int64(s.Len())))
+	if restartSliced(c, n) {
+		return
+	}
 	c.Out.Array(2)
 	c.Out.Bulk(r.Key)
 	c.Out.Array(n)

@@ -354,7 +354,10 @@ func removeRange(c *Ctx, kind rangeKind) {
 		return
 	}
 	rank, n := span.resolve(&z.Scores)
-	if kind == rangeLex && z.Mixed() {
+	if n < z.Len() && restartSliced(c, n) {
+		return
+	}
+	if kind == rangeLex && n < offloadThreshold && z.Mixed() {
 		emitRangeRemoval(c, &z.Scores, r, rank, n)
 	}
 	cutScores(c, &z, r, rank, n, c.Row.Name)

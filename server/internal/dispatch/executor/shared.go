@@ -17,6 +17,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
@@ -88,6 +89,7 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 
 	env.Dedup, env.Owned = e.dedup, e.view.Owned
 	env.ReserveOffload, env.StampOf, env.Scripts, env.Serves = e.tryOffload, sh.Ownership.Replicator.StampOf, sh.Scripts, e.scriptMayAccess
+	env.MayRestart = func() bool { return sh.Level() >= feature.Scripts }
 	e.Ctx = command.NewCtx(env)
 }
 

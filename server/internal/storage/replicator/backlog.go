@@ -2,17 +2,19 @@ package replicator
 
 import (
 	"errors"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Building a collection of ten million members takes seconds, and would stall a replica's event loop and all its
+// Adding or removing ten million members takes seconds, and would stall a replica's event loop and all its
 // streams. So the replica queues such an effect in the slot's backlog and acknowledges it. A worker applies it, and the
 // slot's later effects. Meanwhile the position is current but the keys are not, so the slot serves no reads. If the
 // node is promoted, the slot stays locked until the backlog is applied (see [Log.Unready]).
@@ -27,14 +29,14 @@ type backlogs struct {
 // backlog holds a slot's acknowledged but unapplied effects. The slot's latch guards it.
 type backlog struct {
 	effects []queuedEffect
-	failed  bool // an effect could not be applied
 }
 
 type queuedEffect struct {
-	db    int
-	args  [][]byte
-	bytes int
-	long  bool // the effect builds a large collection
+	db      int
+	args    [][]byte
+	encoded []byte // if not nil, any number of encoded effects, instead of db and args
+	bytes   int
+	long    bool // the effect builds a large collection, or is a whole prepare record
 }
 
 const (
@@ -45,6 +47,10 @@ const (
 	argOverhead = 48
 	// backlogStep is how many effects a worker applies before it releases the slot's latch.
 	backlogStep = 32
+	// maxBulkEffects is how many bulk effects of one write an event loop applies. It queues the rest.
+	maxBulkEffects = 8
+	// longRecord is the size in bytes from which a prepare record of many effects is queued without being decoded.
+	longRecord = 256 << 10
 )
 
 var errBacklogs = errors.New("the backlog of unapplied writes is full")
@@ -97,15 +103,37 @@ func (bl *backlogs) drop(slot uint16) {
 	}
 }
 
-// enqueue adds an effect to a slot's backlog, starting a worker if needed. retain must return its argument in immutable
-// memory. The caller must hold the slot's latch.
+// enqueue adds an effect to a slot's backlog. retain must return its argument in immutable memory.
 func (t *target) enqueue(slot uint16, db int, args [][]byte, retain func([]byte) []byte) {
-	c, l := t.rep, &t.rep.backlogs
-	e := queuedEffect{db: db, args: slices.Clone(args), bytes: queuedSize(args), long: command.IsSlowEffect(args)}
-	l.count(&e, 1)
-	for i, arg := range args {
-		e.args[i] = retain(arg)
+	e := queuedEffect{db: db, bytes: queuedSize(args), long: command.IsSlowEffect(args)}
+	if command.IsBulkEffect(args) { // one allocation, instead of one per argument
+		e.encoded = replication.AppendEffect(nil, slot, db, args, writeid.ID{}, nil)
+		e.bytes = len(e.encoded) + argOverhead
+	} else {
+		e.args = slices.Clone(args)
+		for i, arg := range args {
+			e.args[i] = retain(arg)
+		}
 	}
+	t.push(slot, e)
+}
+
+// QueueRecord implements replication.RecordQueuer.
+func (t *target) QueueRecord(slot uint16, effects []byte) bool {
+	n := 0
+	for rest := effects; len(effects) >= longRecord && len(rest) > 0; rest = rest[replication.FrameSize(rest):] {
+		if n++; n > backlogStep {
+			t.push(slot, queuedEffect{encoded: effects, bytes: len(effects), long: true})
+			return true
+		}
+	}
+	return false
+}
+
+// push appends e to a slot's backlog, starting a worker if needed. The caller must hold the slot's latch.
+func (t *target) push(slot uint16, e queuedEffect) {
+	c, l := t.rep, &t.rep.backlogs
+	l.count(&e, 1)
 	b := l.at(slot)
 	if b == nil {
 		b = new(backlog)
@@ -122,55 +150,48 @@ func (t *target) enqueue(slot uint16, db int, args [][]byte, retain func([]byte)
 	b.effects = append(b.effects, e)
 }
 
-// drainBacklog applies a backlog until it is empty or dropped.
+// drainBacklog applies a backlog until it is empty or dropped. It may be dropped whenever the latch is released.
 func (rep *Replicator) drainBacklog(t *target, slot uint16, b *backlog) {
-	for more := true; more; {
-		t.Lock(slot)
-		long, err := rep.applySome(t, slot, b)
-		more = rep.backlogs.at(slot) == b
-		t.Unlock(slot)
-		if p := t.ctx.Prepared; p != nil {
-			t.ctx.Prepared = nil
-			t.ctx.Discard(p)
+	var failure error
+	applied, dropped := 0, func() bool { return rep.backlogs.at(slot) != b }
+	apply := func(db int, args [][]byte, _ writeid.ID, _ []byte) error {
+		if applied++; applied%backlogStep == 0 {
+			t.ctx.KS.Unlocked(t.ctx.KS.SetOf(slot), runtime.Gosched)
 		}
-		if long != nil {
-			t.ctx.Prepared = t.ctx.PrepareEffect(slot, long)
-		}
-		if err != nil {
-			rep.host.Logger.Error("replica could not apply a write and needs a full sync", "slot", slot, "err", err)
-		}
+		t.ctx.PrepareEffect(slot, args, func() {
+			if dropped() {
+				return
+			}
+			t.ctx.Now = time.Now().UnixMilli()
+			// After a failure, apply the rest anyway: it is acknowledged, and this may become the last replica.
+			if err := t.applyNow(slot, db, args, false); err != nil && failure == nil {
+				failure = err
+				rep.markDiverged(slot)
+			}
+		})
+		return nil
 	}
-}
-
-// applySome applies the next queued effects. It stops at one that must first be built outside the latch, and returns
-// its arguments. The caller must hold the slot's latch.
-func (rep *Replicator) applySome(t *target, slot uint16, b *backlog) (long [][]byte, err error) {
-	if rep.backlogs.at(slot) != b {
-		return nil, nil
-	}
-	t.ctx.Now = time.Now().UnixMilli()
-	for n := 0; n < backlogStep && len(b.effects) > 0; n++ {
+	t.Lock(slot)
+	for !dropped() {
 		e := b.effects[0]
-		if t.ctx.Prepared == nil && e.long {
-			return e.args, err
+		if e.encoded != nil {
+			_ = replication.EachEffect(e.encoded, apply) // they were checked on arrival
+		} else {
+			_ = apply(e.db, e.args, writeid.ID{}, nil)
 		}
-		b.effects[0], b.effects = queuedEffect{}, b.effects[1:]
-		refusal := t.applyNow(slot, e.db, e.args, false)
+		if dropped() {
+			break
+		}
 		rep.backlogs.count(&e, -1) // subtract only now, or IsEmpty could see neither the effect nor its key
-		// After a failure, apply the rest anyway: it is acknowledged, and this may become the last replica.
-		if refusal != nil && !b.failed {
-			b.failed, err = true, refusal
-			rep.markDiverged(slot)
-		}
-		if t.ctx.Prepared != nil {
-			break // the prebuilt value was only for this effect
+		if b.effects[0], b.effects = (queuedEffect{}), b.effects[1:]; len(b.effects) == 0 {
+			rep.backlogs.drop(slot)
+			rep.resumeSyncs(slot)
 		}
 	}
-	if len(b.effects) == 0 {
-		rep.backlogs.drop(slot)
-		rep.resumeSyncs(slot)
+	t.Unlock(slot)
+	if failure != nil {
+		rep.host.Logger.Error("replica could not apply a write and needs a full sync", "slot", slot, "err", failure)
 	}
-	return nil, err
 }
 
 // markDiverged forces a full sync of a slot whose keys do not match its position: from its primary or, if this node has

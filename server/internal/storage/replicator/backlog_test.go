@@ -297,3 +297,27 @@ func TestEmptyPrepareRecordPinsNoBuffer(t *testing.T) {
 	}
 	runtime.KeepAlive(w)
 }
+
+// A replica acknowledges a long removal at once, and leaves most of it to a worker.
+func TestLongRemovalIsQueued(t *testing.T) {
+	var pairs strings.Builder
+	for i := range 20_000 {
+		fmt.Fprint(&pairs, " ", i, " m", i)
+	}
+	for fill, remove := range map[string]string{"SADD": "SPOP k 17000", "ZADD": "ZREMRANGEBYSCORE k 5 17000"} {
+		var work []func()
+		w := newSyncPair(t)
+		w.to.host.Go = func(fn func()) { work = append(work, fn) }
+		w.finish()
+		w.ctx.Dedup = w.from.NewDedup(nil) // groups the effects of a command
+		w.mustRun("%s k%s", fill, &pairs)
+		w.mustRun("%s", remove)
+		w.exchange()
+		if sender := w.stream.sender; sender.Acked() < sender.End() || len(work) != 1 {
+			t.Fatalf("%s: %d of %d bytes are acknowledged, and %d workers have begun", remove, sender.Acked(), sender.End(), len(work))
+		}
+		if work[0](); !maps.Equal(w.contents(w.from), w.contents(w.to)) || w.to.backlogs.bytes.Load() != 0 {
+			t.Errorf("%s: the replica differs, or %d bytes are left", remove, w.to.backlogs.bytes.Load())
+		}
+	}
+}

@@ -124,6 +124,7 @@ type target struct {
 	rep       *Replicator
 	ctx       command.Ctx
 	ahead     store.Lookahead
+	bulk      int          // bulk effects since Lock
 	immutable []byte       // the input being processed, if Retain may point into it instead of copying
 	diverged  []divergence // slots in which an effect failed; logged once no lock is held
 }
@@ -137,7 +138,21 @@ func newTarget(c *Replicator) *target {
 	return &target{rep: c, ctx: command.NewCtx(command.Env{KS: c.host.Keyspace, SlotOf: ring.SlotOf, Table: c.host.Table})}
 }
 
-func (t *target) Lock(slot uint16) { t.ctx.KS.LockSlot(slot) }
+func (t *target) Lock(slot uint16) {
+	t.ctx.KS.LockSlot(slot)
+	t.bulk = 0
+}
+
+// needsWorker counts an effect, and reports whether it is too much work for the event loop.
+func (t *target) needsWorker(args [][]byte) bool {
+	if len(args) < 4 {
+		return false
+	}
+	if command.IsBulkEffect(args) {
+		t.bulk++
+	}
+	return t.bulk > maxBulkEffects || command.IsSlowEffect(args)
+}
 
 func (t *target) Unlock(slot uint16) { t.ctx.KS.UnlockSlot(slot) }
 
@@ -149,7 +164,7 @@ func (t *target) Check(slot uint16, args [][]byte) error {
 }
 
 func (t *target) Apply(slot uint16, db int, args [][]byte, filling bool) error {
-	if t.rep.backlogs.at(slot) == nil && (filling || !command.IsSlowEffect(args)) {
+	if t.rep.backlogs.at(slot) == nil && (filling || !t.needsWorker(args)) {
 		return t.applyNow(slot, db, args, filling)
 	}
 	err := t.Check(slot, args) // a failure must be reported before the acknowledgement
@@ -176,7 +191,7 @@ func retainLate(arg []byte) []byte {
 }
 
 func (t *target) ApplyLate(slot uint16, db int, args [][]byte) error {
-	if t.rep.backlogs.at(slot) == nil && !command.IsSlowEffect(args) {
+	if t.rep.backlogs.at(slot) == nil && !t.needsWorker(args) {
 		return t.applyNow(slot, db, args, false)
 	}
 	t.enqueue(slot, db, args, retainLate)

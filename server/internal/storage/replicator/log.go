@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/replication/txn"
@@ -129,6 +130,18 @@ func (l *Log) Withheld(slot uint16) []byte {
 	return nil
 }
 
+// GrowAhead enlarges the buffer of a slot's withheld effects early. The caller must not hold the latch.
+func (l *Log) GrowAhead(slot uint16) {
+	ks := l.rep.host.Keyspace
+	ks.LockSlot(slot)
+	defer ks.UnlockSlot(slot)
+	if s := l.rep.logAt(slot); s != nil {
+		effects := s.effects // only the caller changes them
+		ks.Unlocked(ks.SetOf(slot), func() { effects = longcopy.GrowAhead(effects) })
+		s.effects = effects
+	}
+}
+
 // Discard ends Withhold after a rollback.
 func (l *Log) Discard(slot uint16) {
 	l.rep.rolledBack(slot)
@@ -205,18 +218,18 @@ func (l *Log) Flush() {
 }
 
 // Redo applies an entry's effects as a replica does. If a transaction has locked the slot, Redo releases the latch
-// while it builds a large collection.
+// before each long effect.
 func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
 	ks := l.rep.host.Keyspace
 	return replication.EachEffect(data, func(db int, args [][]byte, id writeid.ID, reply []byte) error {
-		if command.IsSlowEffect(args) && ks.IsTxnLocked(slot) {
-			var p *command.Prepared
-			ks.Unlocked(ks.SetOf(slot), func() { p = ctx.PrepareEffect(slot, args) })
-			ctx.Prepared = p
-			defer ks.Unlocked(ks.SetOf(slot), func() { ctx.Prepared = nil; ctx.Discard(p) })
+		applied := false
+		apply := func() { applied = ctx.ApplyLocked(slot, db, args) }
+		if ctx.Out.B = ctx.Out.B[:0]; ks.IsTxnLocked(slot) {
+			ctx.PrepareEffect(slot, args, apply)
+		} else {
+			apply()
 		}
-		ctx.Out.B = ctx.Out.B[:0]
-		if !ctx.ApplyLocked(slot, db, args) {
+		if !applied {
 			return command.ErrUnknownEffect
 		}
 		l.rep.RecordReply(id, slot, reply)

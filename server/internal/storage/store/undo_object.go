@@ -14,6 +14,7 @@ type objectUndo struct {
 	members []memberChange
 	lists   []listChange
 	streams []streamChange
+	older   *objectUndo // earlier members, with their text
 
 	small  bool  // a hash's original hashTable.small
 	latest int64 // a hash's original hashTable.latest
@@ -27,6 +28,9 @@ type memberChange struct {
 	at        int   // offset of the name in objectUndo.text; the value follows
 	name, val int   // lengths in bytes
 }
+
+// maxMemberChanges limits objectUndo.members, because growing a longer slice would hold the latch for long.
+const maxMemberChanges = 1 << 13
 
 const memberChangeSize = int(unsafe.Sizeof(memberChange{}))
 
@@ -121,6 +125,10 @@ func discardObjectUndo(o Object) {
 
 // recordMember saves a member's state before a change. The item must come from Find.
 func (u *objectUndo) recordMember(it Item, name []byte) {
+	if len(u.members) == maxMemberChanges {
+		u.older = &objectUndo{text: u.text, members: u.members, older: u.older}
+		u.text, u.members = nil, make([]memberChange, 0, maxMemberChanges)
+	}
 	c := memberChange{at: len(u.text), name: len(name)}
 	u.text = append(u.text, name...)
 	if it.r != 0 {
@@ -158,6 +166,9 @@ func (u *objectUndo) undoMembers(o Object) {
 				o.unset(hash, it)
 			}
 		}
+	}
+	if u.older != nil {
+		u.older.undoMembers(o)
 	}
 	if t, ok := o.(*hashTable); ok {
 		t.small, t.latest = u.small, u.latest

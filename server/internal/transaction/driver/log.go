@@ -10,6 +10,7 @@ import (
 // Log is the replicated log of each slot. replicator.Log implements it, and documents the methods and their locking.
 type Log interface {
 	Withhold(slot uint16)
+	GrowAhead(slot uint16)
 	Withheld(slot uint16) []byte
 	Discard(slot uint16)
 	Append(slot uint16, e txn.Entry)

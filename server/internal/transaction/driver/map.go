@@ -44,6 +44,7 @@ func (d *Driver) dropLostSlots(m *ring.Map) {
 }
 
 func (d *Driver) lose(slot uint16) {
+	d.store.abandonStep(slot)
 	d.own.Remove(slot)
 	d.promoting.Remove(slot)
 	delete(d.resetTerms, slot)

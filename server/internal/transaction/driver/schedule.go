@@ -148,7 +148,7 @@ func (d *Driver) takeAndRun(l *netloop.Loop) bool {
 // needsGoroutine reports whether a round with that input may take long, or must first advance the clock of an idle
 // driver. Long steps are found later: see isShort.
 func (d *Driver) needsGoroutine(w *round) bool {
-	return !d.runner.armed || d.txn.HasHeavyWork() ||
+	return !d.runner.armed || d.txn.HasHeavyWork() || len(d.store.paused) > 0 ||
 		w.long || len(w.calls)+len(w.resumed)+len(d.deferredResumes) > 0 || d.adopted != d.m || d.anyPromoting || d.txn.HasDeferred() ||
 		w.bytes+d.store.undoLog.Bytes() > shortRoundBytes || d.store.locked.Len()+len(w.messages) > 2*shortRoundSlots
 }
@@ -160,6 +160,7 @@ const tickDivisor = 16
 func (d *Driver) drive() {
 	timer := time.NewTimer(d.opt.NodeTimeout / tickDivisor)
 	defer timer.Stop()
+	defer d.abandonSteps()
 	for r, armed := &d.runner, true; ; {
 		select {
 		case <-d.opt.Context.Done():

@@ -23,12 +23,13 @@ type txnStore struct {
 	pos        []int  // scratch for key positions
 	savepoints uint64 // last savepoint number
 	times      frozenTimes
-	locked     slots.Table[bool]   // slots locked in the keyspace; true while effects are withheld
-	eventsOf   slots.Table[txn.ID] // slots with unpublished events, and their transaction
-	ended      []uint16            // slots that may have become free in this round
-	urgent     bool                // flush the logs after this round, instead of at the next tick
-	lazy       bool                // no client waits for the last entry; applies to the next LastIndex
-	waits      atomic.Bool         // acknowledgements must wake the driver
+	locked     slots.Table[bool]      // slots locked in the keyspace; true while effects are withheld
+	eventsOf   slots.Table[txn.ID]    // slots with unpublished events, and their transaction
+	paused     map[uint16]*slicedStep // unfinished steps, by slot
+	ended      []uint16               // slots that may have become free in this round
+	urgent     bool                   // flush the logs after this round, instead of at the next tick
+	lazy       bool                   // no client waits for the last entry; applies to the next LastIndex
+	waits      atomic.Bool            // acknowledgements must wake the driver
 }
 
 var _ txn.Store = (*txnStore)(nil)
@@ -36,6 +37,7 @@ var _ txn.Store = (*txnStore)(nil)
 func (s *txnStore) init(n *Driver) {
 	o := &n.opt
 	s.driver, s.times = n, frozenTimes{}
+	s.paused = map[uint16]*slicedStep{}
 	s.rd.SetLimits(request.BusLimits)
 	s.ctx = command.NewCtx(command.Env{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
@@ -84,6 +86,7 @@ func (s *txnStore) lock(slot uint16) {
 }
 
 func (s *txnStore) Rollback(slot uint16, _ uint64) {
+	s.abandonStep(slot)
 	s.ended = append(s.ended, slot)
 	s.eventsOf.Delete(slot)
 	s.withLatch(slot, func() {
@@ -172,11 +175,14 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	}()
 	now := c.Now
 	c.Now = s.times.time(s.driver.txn, slots[0])
-	s.driver.withHeartbeat(func() { c.Execute(row) })
+	finished := s.execute(row, slots)
 	c.Now = now
 	done = true
 	reply := c.Out.B
 	c.Out.B, c.Args = nil, nil
+	if !finished {
+		return nil, txn.Deferred
+	}
 	return reply, statusOf(reply)
 }
 

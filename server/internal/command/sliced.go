@@ -1,0 +1,78 @@
+package command
+
+import (
+	"bytes"
+	"runtime"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// Sliced writes.
+//
+// Removing a million members changes a key in place, so a worker cannot do it on a snapshot. Instead the command
+// restarts as a transaction, whose slot lock hides the intermediate states, and works in slices. Each slice emits its
+// own effect before the latches are released, so to a full sync or a replica it looks like one short command.
+
+const (
+	// sliceElements is the number of elements per slice, which takes under a millisecond.
+	sliceElements = 1 << 10
+	// lastSliceElements is large enough that SPOP re-encodes a small remainder, as it does in one piece.
+	lastSliceElements = 4 * sliceElements
+)
+
+// restartSliced sets the outcome NeedsTransaction if a write of n elements should leave the event loop. The handler
+// must then return, having changed nothing and written no reply.
+func restartSliced(c *Ctx, n int) bool {
+	if n < offloadThreshold || c.mode != modeNormal || !c.Row.Has(sliced) || c.MayRestart == nil || !c.MayRestart() {
+		return false
+	}
+	c.needsTxn = true
+	return true
+}
+
+// inSlices divides work on total elements of the key r among calls of do, which gets the key's current item. If slot
+// locks protect the key, others may take the latches between two calls. inSlices returns the current item, which is
+// stale if the last call has replaced it. If the transaction is being rolled back, it skips the remaining calls.
+func inSlices(c *Ctx, r store.Ref, it store.Item, total int, do func(it store.Item, n int)) store.Item {
+	left := total
+	for ; total >= offloadThreshold && left > lastSliceElements; left -= sliceElements {
+		do(it, sliceElements)
+		goOn := !shouldUnlatch(c, total) || pauseUnlatched(c)
+		if it = c.KS.Lookup(r, c.Now, store.Expired); !goOn {
+			return it
+		}
+	}
+	do(it, left)
+	return it
+}
+
+// pauseUnlatched lets others run, and returns the result of Env.Pause.
+func pauseUnlatched(c *Ctx) (goOn bool) {
+	c.KS.Unlocked(c.latches, func() {
+		c.Out.B = longcopy.GrowAhead(c.Out.B)
+		runtime.Gosched() // a goroutine that waits for a latch gets it now
+		goOn = c.Pause == nil || c.Pause()
+	})
+	return goOn
+}
+
+// MayPause reports whether a transaction has a command that may call Env.Pause.
+func (t *Table) MayPause(args [][]byte) bool {
+	for p := readPlan(args); p.next(); {
+		if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(sliced) && len(p.args) > 2 {
+			return true
+		}
+	}
+	return false
+}
+
+// IsBulkEffect reports whether an effect is about as much work as a slice, or more.
+func IsBulkEffect(args [][]byte) bool {
+	if len(args) != 4 || !bytes.Equal(args[0], zremrangebyrankName) {
+		return len(args) > maxMembersPerEffect
+	}
+	first, _ := store.ParseInt(args[2])
+	last, _ := store.ParseInt(args[3])
+	return last-first >= maxMembersPerEffect
+}

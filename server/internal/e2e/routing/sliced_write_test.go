@@ -1,0 +1,66 @@
+package routing
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// Long removals, local and forwarded, keep their position in a pipeline, and survive a failover.
+func TestSlicedWrites(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	const size, part = 72000, 17000
+	key := nodetest.KeyOn(0, 2, "k")
+	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	nodes, tag := []*nodetest.Node{primary, replica}, "{"+key+"}"
+	var members, pairs strings.Builder
+	for i := range size {
+		fmt.Fprint(&members, " a-long-member-", i)
+		fmt.Fprint(&pairs, " ", i, " m", i)
+	}
+	c := primary.Client(t)
+	c.Do("SADD " + tag + "s" + members.String())
+	c.Do("RPUSH " + tag + "l" + members.String())
+	c.Do("ZADD " + tag + "z" + pairs.String())
+	for i, nd := range nodes {
+		c := nd.Client(t)
+		run := func(line, count string, left int) string {
+			t.Helper()
+			c.Send(nodetest.Cmd(count), nodetest.Cmd(line), nodetest.Cmd(count))
+			c.WantReply(fmt.Sprint(":", left+part, "|"))
+			defer c.WantReply(fmt.Sprint(":", left, "|"))
+			return c.Reply()
+		}
+		if got := run("SPOP "+tag+"s 17000", "SCARD "+tag+"s", size-(i+1)*part); strings.Count(got, "member") != part {
+			t.Errorf("SPOP: %.80s", got)
+		}
+		if want := c.Do("LRANGE " + tag + "l 0 16999"); run("LPOP "+tag+"l 17000", "LLEN "+tag+"l", size-(i+1)*part) != want {
+			t.Error("LPOP differs from LRANGE")
+		}
+		if want := c.Do("ZREVRANGE " + tag + "z 0 16999 WITHSCORES"); run("ZPOPMAX "+tag+"z 17000", "ZCARD "+tag+"z", size-(2*i+1)*part) != want {
+			t.Error("ZPOPMAX differs from ZREVRANGE")
+		}
+		run(fmt.Sprint("ZREMRANGEBYSCORE ", tag, "z 1 ", (i+1)*part), "ZCARD "+tag+"z", size-(2*i+2)*part)
+	}
+	c = replica.Client(t)
+	c.Want("ZRANGE "+tag+"z 0 1", "*2|$2|m0|$6|m34001|")
+	c.Multi("SPOP " + tag + "s 17000") // runs in one piece on the primary
+	state := func() string {
+		return c.Do("SORT_RO "+tag+"s ALPHA") + c.Do("LRANGE "+tag+"l 0 -1") + c.Do("ZRANGE "+tag+"z 0 -1")
+	}
+	before := state()
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		nodetest.SetReplica(m, nodetest.SlotOf(key), 1, 0)
+		m.Slots[nodetest.SlotOf(key)].Epoch = m.Epoch
+	})
+	if state() != before {
+		t.Error("the promoted replica differs")
+	}
+	if got := c.Do("SPOP " + tag + "s 99999"); strings.Count(got, "member") != size-3*part {
+		t.Errorf("SPOP of all members: %.80s", got)
+	}
+	c.Want("EXISTS "+tag+"s", ":0|")
+}

@@ -1,0 +1,70 @@
+package driver
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+// slicedStep is a step that pauses after each slice of a long write, so that other transactions go on. It is a
+// coroutine of the driver's goroutine. Only a step on one slot may pause: the state machine assumes that a deferred
+// step has changed nothing, and might repeat it after rolling back only some of its slots.
+type slicedStep struct {
+	ctx  command.Ctx
+	next func() (_ struct{}, paused bool)
+	stop func()
+}
+
+// execute runs the step that is loaded in s.ctx, or its next slice. It returns false if the step is unfinished.
+func (s *txnStore) execute(row *command.Row, slots []uint16) (finished bool) {
+	d, slot := s.driver, slots[0]
+	if d.runner.loop != nil || len(slots) > 1 || row.AllSlots() || !s.ctx.Table.MayPause(s.ctx.Args) {
+		d.withHeartbeat(func() { s.ctx.Execute(row) })
+		return true
+	}
+	step, paused := s.paused[slot], false
+	if step == nil {
+		step = s.newSlicedStep(row, slot)
+	}
+	if d.withHeartbeat(func() { _, paused = step.next() }); !paused {
+		delete(s.paused, slot)
+		s.ctx.Out = step.ctx.Out
+		return true
+	}
+	s.paused[slot] = step
+	d.opt.Log.GrowAhead(slot)
+	d.long.lastSlowWork.Store(int64(clock.Mono()))
+	d.queue.wakeGoroutine()
+	return false
+}
+
+func (s *txnStore) newSlicedStep(row *command.Row, slot uint16) *slicedStep {
+	step := &slicedStep{ctx: command.NewCtx(s.ctx.Env)}
+	c := &step.ctx
+	c.Call, c.Out = s.ctx.Call, s.ctx.Out
+	c.Args, c.Slot = slices.Clone(c.Args), slot // the next step reuses the parser
+	step.next, step.stop = iter.Pull(func(yield func(struct{}) bool) {
+		c.Pause = func() bool { return yield(struct{}{}) }
+		c.Execute(row)
+	})
+	return step
+}
+
+// abandonStep ends a slot's paused step, if any. The caller must hold no latch, and roll the slot back.
+func (s *txnStore) abandonStep(slot uint16) {
+	if step := s.paused[slot]; step != nil {
+		delete(s.paused, slot)
+		step.stop()
+	}
+}
+
+// abandonSteps ends the coroutines when the node closes. Their entries stay, so that no event loop runs a round.
+func (d *Driver) abandonSteps() {
+	d.runner.Lock()
+	defer d.runner.Unlock()
+	for _, step := range d.store.paused {
+		step.stop()
+	}
+}

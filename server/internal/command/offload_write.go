@@ -23,12 +23,14 @@ type Prepared struct {
 	tries    int
 }
 
-const maxPrepareTries = 2
+// MaxJobAttempts is how often a request may lose the work of a [Job], to a changed key or a slot lock, before it runs
+// inline. On a busy key it would otherwise restart forever.
+const MaxJobAttempts = 2
 
 // tryOffloadWrite reports whether a write over that many elements of the keys c.Args[first:end] may compute its result
 // without the latches, and reserves a worker if it needs one. If so, the caller must call offloadWrite.
 func (c *Ctx) tryOffloadWrite(elements, first, end int) bool {
-	if c.Prepared != nil && c.Prepared.tries >= maxPrepareTries {
+	if c.Prepared != nil && c.Prepared.tries >= MaxJobAttempts {
 		return false
 	}
 	return shouldUnlatch(c, elements) || c.StampOf != nil && reserveOffload(c, elements, first, end)
@@ -65,7 +67,7 @@ func offloadWriteFrom(c *Ctx, from func() keyVersions, build func(c *Ctx) any) {
 
 // prepareUnlatched runs build without the latches of set, and then finish under them, with c.Prepared set.
 func prepareUnlatched(c *Ctx, set store.LockSet, build func(c *Ctx) any, finish func()) {
-	p := &Prepared{tries: maxPrepareTries}
+	p := &Prepared{tries: MaxJobAttempts}
 	worker := c.Fork(nil)
 	worker.Prepared = p
 	c.KS.Unlocked(set, func() { p.value = build(&worker) })

@@ -117,7 +117,7 @@ func TestOffloadedWrites(t *testing.T) {
 		got, offloads = run(tc.line, tc.change)
 		same("disturbed once", got, offloads, 2)
 		got, offloads = run(tc.line, "SET {s}x 1", "SET {s}x 2")
-		same("disturbed always", got, offloads, maxPrepareTries)
+		same("disturbed always", got, offloads, MaxJobAttempts)
 	}
 	if reply, offloads := run("SORT {s}s STORE {s}out"); reply != "-"+errSortScores+"\r\n" {
 		t.Errorf("SORT of what has no scores: %q after %d times", reply, offloads)

@@ -219,8 +219,7 @@ func (e *Executor) Running() (c *command.Ctx, by request.ID) {
 	case w != nil:
 		return &e.blocked.ctx, w.LoopData.(*Waiter).ID
 	case e.reads.current != nil:
-		rd := e.reads.current
-		return &rd.ctx, request.ID{Sink: rd.retry.Sink, Tag: rd.retry.Tag}
+		return &e.reads.current.ctx, e.reads.current.id()
 	case e.running == nil:
 		return nil, by
 	}

@@ -21,10 +21,8 @@ import (
 // seen: the reply is then rebuilt in one go.
 
 type incrementalRead struct {
-	ctx       command.Ctx
-	job       *command.Job
-	retry     request.Request // dispatched again if the read must restart
-	took      time.Duration
+	*job
+	steps     *command.Job
 	ready     bool   // the reply is complete
 	discarded bool   // the partial reply was dropped, so no further step may run
 	atBarrier bool   // the reply has been handed to a barrier
@@ -53,26 +51,21 @@ func (r *incrementalReads) bytes() (n int) {
 	return n - longest
 }
 
-// startIncremental continues the current command as an incremental read that replies to sink.
-func (e *Executor) startIncremental(sink request.ReplySink, tag uint32, rest *command.Job) {
-	c := &e.Ctx
-	rd := &incrementalRead{job: rest, took: e.timing.unfinished, ctx: c.Fork(e.shared.WorkBudget)}
-	rd.ctx.Owned = c.Owned
+// startIncremental continues the current command as an incremental read.
+func (e *Executor) startIncremental(j *job, rest *command.Job) {
+	c, rd := &e.Ctx, &incrementalRead{job: j, steps: rest}
+	rd.ctx.Owned, rd.ctx.Args = c.Owned, nil
 	raw := resp.Writer{}
 	raw.Array(len(c.Args))
 	for _, arg := range c.Args {
 		raw.Bulk(arg)
 		rd.ctx.Args = append(rd.ctx.Args, slices.Clone(arg))
 	}
-	rd.retry = request.Request{Caller: c.Caller, Row: c.Row, Args: rd.ctx.Args, Raw: raw.B, Sink: sink, Tag: tag}
-	if c.Conn == nil {
-		rd.retry.Hops, rd.retry.WastedOffloads = e.requester.hops, e.requester.wastedOffloads
+	if rd.r.Raw = raw.B; c.Conn == nil {
+		rd.r.Hops, rd.r.WastedOffloads = e.requester.hops, e.requester.wastedOffloads
 	}
 	e.noteRead(rd)
 	rest.TransferBudget(&rd.ctx)
-	if c, ok := sink.(localClient); ok {
-		c.Serialize()
-	}
 	if e.reads.empty() {
 		e.reads.since = time.Now()
 	}
@@ -113,7 +106,7 @@ func (e *Executor) readStep() {
 	r := &e.reads
 	rd := r.list[0]
 	r.list = slices.Delete(r.list, 0, 1) // Delete zeroes the tail, so the slice does not retain the reply
-	if !rd.ready && !rd.retry.Sink.Gone() {
+	if !rd.ready && !rd.r.Sink.Gone() {
 		done, ok := e.step(rd)
 		switch {
 		case !ok && !e.finish(rd):
@@ -135,13 +128,13 @@ func (e *Executor) readStep() {
 
 // isLast reports whether rd is a local client's latest request, so that all later writes come from other clients.
 func (rd *incrementalRead) isLast() bool {
-	c, ok := rd.retry.Sink.(localClient)
-	return ok && c.IsLast(rd.retry.Tag)
+	c, ok := rd.r.Sink.(localClient)
+	return ok && c.IsLast(rd.r.Tag)
 }
 
 // deliverRead delivers a complete reply, subject to the same replication barrier as an ordinary one.
 func (e *Executor) deliverRead(rd *incrementalRead) {
-	sink, tag, slot := rd.retry.Sink, rd.retry.Tag, rd.ctx.Slot
+	sink, tag, slot := rd.r.Sink, rd.r.Tag, rd.ctx.Slot
 	owning, ok := sink.(request.OwningSink)
 	switch {
 	case !ok || !rd.ctx.Row.OneKey() || !e.view.Local(slot):
@@ -159,7 +152,7 @@ func (e *Executor) step(rd *incrementalRead) (done, ok bool) {
 	}
 	began := time.Now()
 	e.reads.current = rd
-	done, ok = rd.job.Step(&rd.ctx)
+	done, ok = rd.steps.Step(&rd.ctx)
 	e.reads.current = nil
 	rd.took += time.Since(began)
 	return done, ok
@@ -196,7 +189,7 @@ func (e *Executor) finishEarly(rd *incrementalRead) bool {
 	if rd.unacked && !rd.isLast() {
 		rd.unacked = false
 		if slot := rd.ctx.Slot; e.view.Replicated(slot) && e.NeedsAcks(slot) {
-			e.Barrier.holdReply(rd.retry.Sink, rd.retry.Tag, rd.ctx.Out.B)
+			e.Barrier.holdReply(rd.r.Sink, rd.r.Tag, rd.ctx.Out.B)
 			rd.ctx.Out.B, rd.atBarrier = nil, true
 		}
 	}
@@ -205,19 +198,15 @@ func (e *Executor) finishEarly(rd *incrementalRead) bool {
 
 // endRead releases the memory budget and the permit of rd, and records its duration.
 func (e *Executor) endRead(rd *incrementalRead) {
-	rd.job.Close(&rd.ctx)
-	rd.ctx.ReleaseBudget()
-	e.shared.Tasks.end(rd.ctx.Row)
-	e.RecordDuration(rd.ctx.Row, rd.ctx.Args, rd.took, request.ID{Sink: rd.retry.Sink, Tag: rd.retry.Tag})
-	e.req.Wake = true // a request may be waiting for the permit
+	rd.steps.Close(&rd.ctx)
+	rd.end()
+	e.RecordDuration(rd.ctx.Row, rd.ctx.Args, rd.took, rd.id())
 }
 
 func (e *Executor) retryRead(rd *incrementalRead) {
 	e.endRead(rd)
-	rd.retry.WastedOffloads++
-	if r := &rd.retry; e.router.Dispatch(r) != request.Finished {
-		e.router.Hold(r, e.view.HoldDeadline(e.loop.Mono(), 0))
-	}
+	rd.r.WastedOffloads++
+	e.dispatchAgain(&rd.r, nil)
 }
 
 // precedes reports whether rd must finish before a command on the same slot: a write, or a read that may be from the
@@ -226,7 +215,7 @@ func (rd *incrementalRead) precedes(row *command.Row, args [][]byte, sink reques
 	if row.OneKey() && !bytes.Equal(args[row.FirstKey], rd.ctx.Args[1]) {
 		return false
 	}
-	return !row.Has(command.ReadOnly) || rd.retry.Sink == sink
+	return !row.Has(command.ReadOnly) || rd.r.Sink == sink
 }
 
 // FollowsIncremental reports whether a command is ordered after an incremental read. It must then go through the

@@ -12,7 +12,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // The memory budget of offloaded work is a fraction of maxmemory, but always enough for a few large commands.
@@ -94,17 +93,13 @@ func (e *Executor) mayFinishAsync(reads bool) bool {
 	return e.shared.Level() >= feature.OrderedOffload && (reads && e.requester.hops == 1 || !reads && row.Has(command.StoresResult))
 }
 
-// maxWastedOffloads is how many offloaded attempts a request may lose to slot locks before it runs inline. Between
-// back-to-back transactions a slot is free for only one batch, so the request would otherwise restart forever.
-const maxWastedOffloads = 2
-
 // tryOffload acquires a task permit and size bytes of the work budget for the current command, or returns false. It
 // refuses a read that may have seen an unacknowledged write, which a failover could lose before the reply is sent.
 // Offloaded writes and incremental reads are safe, because they check ownership again at the end.
 func (e *Executor) tryOffload(size int64) bool {
 	n, row := e.shared, e.Ctx.Row
 	reads := row.IsReadOnly(e.Ctx.Args)
-	if !e.mayFinishAsync(reads) || e.Ctx.Conn == nil && e.requester.wastedOffloads >= maxWastedOffloads {
+	if !e.mayFinishAsync(reads) || e.Ctx.Conn == nil && e.requester.wastedOffloads >= command.MaxJobAttempts {
 		return false
 	}
 	if incremental := row.OneKey() && e.Ctx.WantsIncremental(); reads && !incremental && !e.view.NoReplicas && !e.view.Settings.AcksPrimary {
@@ -116,11 +111,11 @@ func (e *Executor) tryOffload(size int64) bool {
 			return false
 		}
 	}
-	if !n.Tasks.begin(row) {
+	if !n.Tasks.begin(SlowData) {
 		return false
 	}
 	if !n.WorkBudget.TryAcquire(size) {
-		n.Tasks.end(row)
+		n.Tasks[SlowData].Add(-1)
 		return false
 	}
 	return true
@@ -129,80 +124,47 @@ func (e *Executor) tryOffload(size int64) bool {
 // FinishOffloaded finishes the current command after the outcome Offload, and sends its reply to sink. For a write, r
 // is dispatched again to store the worker's result.
 func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *request.Request) {
-	n, row, rest := e.shared, e.Ctx.Row, e.Ctx.TakeJob()
+	row, rest := e.Ctx.Row, e.Ctx.TakeJob()
 	if reply := rest.ZeroCopyReply(); reply != nil {
 		e.RecordDuration(row, e.Ctx.Args, e.timing.unfinished, request.ID{Sink: sink, Tag: tag})
 		e.deliverZeroCopy(sink, tag, reply)
 		return
 	}
-	if rest.IsIncremental() {
-		e.startIncremental(sink, tag, rest)
-		return
+	if !rest.Writes() {
+		r = &request.Request{Caller: e.Ctx.Caller, Row: row, Sink: sink, Tag: tag}
 	}
-	var retry request.Request
-	if rest.Writes() {
-		retry = *r
-		if retry.Args, retry.Sent = nil, false; !r.OwnsRaw {
-			retry.Raw = bytes.Clone(r.Raw)
-		}
-		r.Sent = true // the second dispatch releases the write ID
-		if c, ok := sink.(localClient); ok {
-			c.Serialize() // the client's next command must see this write
-		}
+	j := e.newJob(SlowData, r)
+	j.took = e.timing.unfinished
+	if c, ok := sink.(localClient); ok && (rest.Writes() || rest.IsIncremental()) {
+		c.Serialize() // the job accesses the keys again, which the client's next command must not overtake
 	}
-	ctx := e.Ctx.Fork(n.WorkBudget)
-	ctx.Args = [][]byte{[]byte(row.FullName())}
-	shown, before := e.counters.Commands.SlowLogArgs(row, e.Ctx.Args), e.timing.unfinished
-	n.Go(func() {
-		began, done := time.Now(), false
-		defer func() {
-			if !done {
-				n.Panicked(&ctx, request.ID{Sink: sink, Tag: tag})
-			}
-		}()
-		ctx.RunJob(rest)
-		done = true
-		n.Tasks.end(row)
-		took := before + time.Since(began)
-		e.loop.PostWait(n.Context, func() {
-			if rest.Writes() {
-				e.runAgain(&retry, ctx.Prepared, took)
-			} else {
-				e.counters.Commands.RecordWithLogArgs(row, shown, took)
-				e.identifySlowClient(request.ID{Sink: sink, Tag: tag})
-				e.deliver(sink, tag, ctx.Out.B)
-			}
-			e.req.Wake = true
+	switch work := func(c *command.Ctx) { c.RunJob(rest) }; {
+	case rest.IsIncremental():
+		e.startIncremental(j, rest)
+	case rest.Writes():
+		if r.Sent = true; !r.OwnsRaw { // the second dispatch releases the write ID
+			j.r.Raw = bytes.Clone(r.Raw)
+		}
+		j.onWorker(work, func() {
+			e.counters.Commands.UndoBegin(row) // both runs count as one call
+			e.timing.before = j.took
+			e.RunPrepared(&j.r, j.ctx.Prepared)
+			e.timing.before = 0
 		})
-	})
+	default:
+		shown := e.counters.Commands.SlowLogArgs(row, e.Ctx.Args)
+		j.onWorker(work, func() {
+			e.counters.Commands.RecordWithLogArgs(row, shown, j.took)
+			e.identifySlowClient(j.id())
+			e.deliver(sink, tag, j.ctx.Out.B)
+		})
+	}
 }
 
-// runAgain calls RunPrepared, and counts both runs of the write as one call. took is the time spent so far.
-func (e *Executor) runAgain(r *request.Request, p *command.Prepared, took time.Duration) {
-	e.counters.Commands.UndoBegin(r.Row)
-	e.timing.before = took
-	e.RunPrepared(r, p)
-	e.timing.before = 0
-}
-
-// RunPrepared dispatches a write again after a worker has computed its result p.
+// RunPrepared dispatches a write again after a worker has computed its result p, and frees p unless it was stored.
 func (e *Executor) RunPrepared(r *request.Request, p *command.Prepared) {
-	defer e.Ctx.Discard(p) // frees the result unless it was stored
-	if request.PeerOf(r.Sink) != nil && r.Sink.Gone() {
-		return // the peer retries the request
-	}
-	args, ok := e.req.Parse(r.Raw)
-	if !ok {
-		e.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(resp.ErrInternal))
-		return
-	}
-	r.Args, e.Ctx.Prepared = args, p
-	v := e.router.Dispatch(r)
-	e.Ctx.Prepared = nil // the request may not have run on this node
-	if v != request.Finished {
-		r.WastedOffloads++
-		e.router.Hold(r, e.view.HoldDeadline(e.loop.Mono(), 0)) // the retry recomputes the result
-	}
+	e.dispatchAgain(r, p)
+	e.Ctx.Discard(p)
 }
 
 // peerConnOf returns the deduplication handle of the peer connection behind sink, or nil for a local request.

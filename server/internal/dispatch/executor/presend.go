@@ -29,15 +29,13 @@ func (e *Executor) MayPreSend(row *command.Row, bytes int) bool {
 
 // PreSend is a write whose large argument is being copied to the keyspace and the replicas.
 type PreSend struct {
-	exec     *Executor
-	r        request.Request
+	*job
 	slot     uint16
 	pending  atomic.Int32 // unfinished steps: the local copy, and the transfer to the replicas
 	transfer *replicator.PreSend
 	staged   *store.StagedValue // the argument in keyspace memory; nil if it is not stored verbatim
 	received int                // bytes of draft filled so far
 	argIndex int                // index of the argument if it was streamed and is missing from r; otherwise 0
-	kind     int                // index of the Tasks counter in which this write holds a permit
 }
 
 // PreSend ships the large argument of r in the background, and then runs r, which must own its bytes. It returns false,
@@ -52,14 +50,13 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 			arg = a
 		}
 	}
-	if len(arg) < replicator.ZeroCopyMin || !e.shared.Tasks.beginKind(SlowData) {
+	if len(arg) < replicator.ZeroCopyMin || !e.shared.Tasks.begin(SlowData) {
 		return false
 	}
-	ps := &PreSend{exec: e, r: *r, slot: slot, kind: SlowData}
-	ps.r.Args = nil
+	ps := &PreSend{job: e.newJob(SlowData, r), slot: slot}
 	ps.pending.Store(2)
 	keeps := r.Row.ValueAt() > 0
-	e.shared.Go(func() {
+	ps.spawn(func() {
 		if keeps {
 			ps.staged = e.shared.Keyspace.StageCopy(arg)
 		}
@@ -72,10 +69,10 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 // Receive allocates keyspace memory for a value that is still arriving. It returns nil if the caller should buffer the
 // request instead. Otherwise the caller must call Add, and then Run, Assemble or Discard.
 func (e *Executor) Receive(row *command.Row, slot uint16, size int) *PreSend {
-	if !e.MayPreSend(row, size) || !e.shared.Tasks.beginKind(slowUploads) {
+	if !e.MayPreSend(row, size) || !e.shared.Tasks.begin(slowUploads) {
 		return nil
 	}
-	ps := &PreSend{exec: e, slot: slot, argIndex: row.ValueAt(), kind: slowUploads, staged: e.shared.Keyspace.NewStagedValue(size)}
+	ps := &PreSend{job: e.newJob(slowUploads, &request.Request{}), slot: slot, argIndex: row.ValueAt(), staged: e.shared.Keyspace.NewStagedValue(size)}
 	ps.staged.SetWritten(0)
 	ps.pending.Store(2)
 	ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, ps.staged.Bytes(), 0, ps.stepDone)
@@ -132,18 +129,17 @@ const bulkOverhead = 32
 
 // Discard releases the permit and the value, whether or not the write has run.
 func (ps *PreSend) Discard() {
-	ps.exec.shared.Tasks[ps.kind].Add(-1)
+	ps.end()
 	ps.transfer.End()
 	if ps.staged != nil {
 		ps.staged.Discard()
 	}
-	ps.exec.req.Wake = true
 }
 
 // stepDone schedules the write after the last pending step. It may be called from any goroutine.
 func (ps *PreSend) stepDone() {
 	if ps.pending.Add(-1) == 0 && !ps.exec.loop.Post(ps.run) {
-		ps.exec.shared.Go(func() { ps.exec.loop.PostWait(ps.exec.shared.Context, ps.run) })
+		ps.spawn(func() { ps.post(ps.run) })
 	}
 }
 
@@ -154,26 +150,17 @@ func (ps *PreSend) run() {
 	if request.PeerOf(r.Sink) != nil && r.Sink.Gone() {
 		return // the peer retries the request
 	}
-	args, ok := e.req.Parse(r.Raw)
-	if ok && ps.argIndex > 0 {
+	if args, ok := e.req.Parse(r.Raw); ok && ps.argIndex > 0 {
 		if ps.runInPlace(args) {
 			return
 		}
 		args, _ = e.req.Parse(r.Raw)
 		r.Raw = ps.assemble(args)
-		args, ok = e.req.Parse(r.Raw)
 	}
-	if !ok {
-		e.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(resp.ErrInternal))
-		return
-	}
-	r.Args, r.OwnsRaw = args, true
+	r.OwnsRaw = true
 	e.repl.ShareRequest(r.Raw)
-	v := e.router.Dispatch(r)
+	e.dispatchAgain(r, nil)
 	e.repl.ShareRequest(nil)
-	if v != request.Finished {
-		e.router.Hold(r, e.view.HoldDeadline(e.loop.Mono(), 0))
-	}
 }
 
 // runInPlace runs the write without copying the value. It returns false if this node cannot run it now.

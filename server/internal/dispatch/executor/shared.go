@@ -6,10 +6,11 @@
 //
 //	barrier.go      the reply waits for replicas
 //	blocking.go     the command waits for a key, as BLPOP does
-//	incremental.go  a large reply is built between other requests
-//	offload.go      a worker does the expensive part of the command
-//	slow.go         a worker runs the whole command
-//	presend.go      a large argument is sent to the replicas first
+//	job.go          the command takes long, and
+//	incremental.go    a large reply is built between other requests
+//	offload.go        a worker does the expensive part
+//	slow.go           a worker runs all of it
+//	presend.go        a large argument is sent to the replicas first
 //	multislot.go    a multi-slot write must run as a transaction
 package executor
 

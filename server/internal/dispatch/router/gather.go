@@ -276,7 +276,7 @@ func (g *gather) joinOffloaded() {
 	var reply []byte
 	var args [][]byte
 	var took time.Duration
-	g.router.exec.Offload(func(ctx *command.Ctx) {
+	g.router.exec.Offload(request.ID{Sink: g.sink, Tag: g.tag}, func(ctx *command.Ctx) {
 		var rd resp.Reader
 		rd.SetLimits(request.BusLimits)
 		rd.Feed(g.raw)

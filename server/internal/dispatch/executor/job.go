@@ -1,0 +1,99 @@
+package executor
+
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// job is a request whose work is too long for one turn of the event loop. It has four phases:
+//
+//	snapshot  on the loop, it copies its input or records the versions of its keys
+//	work      on a worker (onWorker), or in slices between other requests (incremental.go)
+//	validate  on the loop, it checks that the snapshot still holds, or else is dispatched again
+//	finish    it replies, or stores its result
+//
+// A job holds a permit of [Tasks] and a share of the work budget. After command.MaxJobAttempts, a request runs inline.
+type job struct {
+	exec *Executor
+	ctx  command.Ctx
+	r    request.Request // without Args and Slots; the creator makes Raw private if the job needs it
+	kind int             // of its permit
+	took time.Duration   // time worked so far
+
+	locked bool // the work hit a slot lock, so retrying held requests now would spin
+}
+
+// newJob returns a job for r. The caller has acquired a permit of that kind.
+func (e *Executor) newJob(kind int, r *request.Request) *job {
+	j := &job{exec: e, ctx: e.Ctx.Fork(e.shared.WorkBudget), r: *r, kind: kind}
+	j.r.Args, j.r.Slots, j.r.Sent = nil, nil, false
+	if j.ctx.Now = e.loop.Now(); r.Row != nil {
+		j.ctx.Row, j.ctx.Args = r.Row, [][]byte{[]byte(r.Row.FullName())}
+	}
+	return j
+}
+
+func (j *job) id() request.ID { return request.ID{Sink: j.r.Sink, Tag: j.r.Tag} }
+
+// spawn runs work on a goroutine. If that panics, the client gets an error, so that no retry crashes another node.
+func (j *job) spawn(work func()) {
+	j.exec.shared.Go(func() {
+		done := false
+		defer func() {
+			if !done {
+				j.exec.shared.Panicked(&j.ctx, j.id())
+			}
+		}()
+		work()
+		done = true
+	})
+}
+
+// onWorker runs work on a worker. Then, on the event loop, it ends the job and calls finish.
+func (j *job) onWorker(work func(c *command.Ctx), finish func()) {
+	j.spawn(func() {
+		began := time.Now()
+		work(&j.ctx)
+		j.took += time.Since(began)
+		j.ctx.ReleaseBudget() // other workers may wait for it, even if the loop has stopped
+		j.post(func() {
+			j.end()
+			finish()
+		})
+	})
+}
+
+func (j *job) post(fn func()) { j.exec.loop.PostWait(j.exec.shared.Context, fn) }
+
+// end releases the job's permit and budget, and wakes the requests that wait for them.
+func (j *job) end() {
+	j.ctx.ReleaseBudget()
+	j.exec.shared.Tasks[j.kind].Add(-1)
+	j.exec.req.Wake = j.exec.req.Wake || !j.locked
+}
+
+// dispatchAgain routes the request of a job anew, with the result p of its work, if any.
+func (e *Executor) dispatchAgain(r *request.Request, p *command.Prepared) {
+	if request.PeerOf(r.Sink) != nil && r.Sink.Gone() {
+		return // the peer retries the request
+	}
+	var ok bool
+	if r.Args, ok = e.req.Parse(r.Raw); !ok {
+		e.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(resp.ErrInternal))
+		return
+	}
+	outer := e.Ctx.Prepared // dispatching a write may first restart a read
+	e.Ctx.Prepared = p
+	v := e.router.Dispatch(r)
+	if e.Ctx.Prepared = outer; v != request.Finished {
+		if p != nil {
+			r.WastedOffloads++ // the retry recomputes the result
+		}
+		e.hold(r)
+	}
+}
+
+func (e *Executor) hold(r *request.Request) { e.router.Hold(r, e.view.HoldDeadline(e.loop.Mono(), 0)) }

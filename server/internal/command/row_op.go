@@ -21,6 +21,7 @@ const (
 	OpMonitor
 	OpInfo
 	OpScan
+	OpMget
 	OpClient
 	OpClientCaching
 	OpClientPause

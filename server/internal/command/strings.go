@@ -178,7 +178,7 @@ func stringRows() []*Row {
 			Effect: Effect{valueAt: 3}, Fn: stringPsetex,
 		},
 		{
-			Name: "mget", Arity: -2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"string"},
+			Name: "mget", Op: OpMget, Arity: -2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(N) for N keys",
 			Summary: "Returns the values of multiple keys.",
 			Tips:    []string{"request_policy:multi_shard"},

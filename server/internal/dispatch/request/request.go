@@ -69,6 +69,15 @@ func CompleteZeroCopy(sink ReplySink, tag uint32, reply *longcopy.Borrowed) {
 	sink.Complete(tag, reply.AppendTo(nil))
 }
 
+// CompleteImmutable delivers a reply whose bytes never change, so that a long one need not be copied.
+func CompleteImmutable(sink ReplySink, tag uint32, reply []byte) {
+	if len(reply) < bus.LongFrame {
+		sink.Complete(tag, reply)
+		return
+	}
+	CompleteZeroCopy(sink, tag, &longcopy.Borrowed{Parts: [][]byte{reply}, Release: func() {}})
+}
+
 // WakeupSink is a ReplySink for passive waiters.
 type WakeupSink interface {
 	ReplySink

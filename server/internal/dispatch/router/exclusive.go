@@ -68,7 +68,9 @@ func (rt *Router) EndExclusive(id request.ID) bool {
 // FinishTransaction finishes a request with the reply of the transaction driver.
 func (rt *Router) FinishTransaction(r *request.Request, reply []byte) {
 	rt.EndExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
-	rt.proxy.Finish(r.Sink, r.Tag, r.ID, reply)
+	if rt.proxy.Finish(r.Sink, r.Tag, r.ID, nil); reply != nil {
+		request.CompleteImmutable(r.Sink, r.Tag, reply)
+	}
 }
 
 // Requeue holds a request that the driver could not run. An exclusive one stays ahead of those that waited for it.

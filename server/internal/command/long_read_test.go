@@ -1,0 +1,33 @@
+package command
+
+import "testing"
+
+// A LongRead replies with the values as of its validation, and gives up if a slot is locked or lost by then.
+func TestLongReadValidates(t *testing.T) {
+	cl := newCluster(1)
+	cl.text("MSET a 1 b 2")
+	cl.text("SADD set m")
+	stamps, a := map[uint16]Stamp{}, testSlot([]byte("a"))
+	c := NewCtx(cl.nodes[0].Env)
+	c.StampOf, c.Owned = func(slot uint16) Stamp { return stamps[slot] }, func(uint16) bool { return true }
+	c.Load(Caller{Proto: 2}, nil, words("MGET a b set none a"), 0, nil)
+	c.Row = testTable.Lookup(c.Args)
+	l := new(LongRead)
+	if !l.Work(&c) {
+		t.Fatal("the work failed")
+	}
+	cl.text("MSET a new b unnoticed") // b's slot keeps its stamp, which shows that it is not read again
+	stamps[a] = Stamp{Seq: 1}
+	if c.KS.TxnLock(a); l.Validate(&c) {
+		t.Error("a locked slot is valid")
+	}
+	if c.KS.TxnUnlock(a); !l.Validate(&c) {
+		t.Fatal("the validation failed")
+	}
+	if l.Finish(&c); string(c.Out.B) != "*5\r\n$3\r\nnew\r\n$1\r\n2\r\n$-1\r\n$-1\r\n$3\r\nnew\r\n" {
+		t.Errorf("reply %q", c.Out.B)
+	}
+	if c.Owned = func(slot uint16) bool { return slot != a }; l.Validate(&c) {
+		t.Error("a lost slot is valid")
+	}
+}

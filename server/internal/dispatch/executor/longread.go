@@ -1,0 +1,64 @@
+package executor
+
+import (
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// longRead is the job of a command.LongRead. As a reply sink, it waits at the replication barrier in place of the
+// reply, which a worker assembles afterwards.
+type longRead struct {
+	*job
+	request.ReplySink
+	read command.LongRead
+}
+
+// RunLongRead runs an MGET off the event loop. r must own its bytes, and needs no Args.
+func (e *Executor) RunLongRead(r *request.Request) {
+	if !e.shared.Tasks.begin(SlowData) {
+		e.RunInline(r)
+		return
+	}
+	l := &longRead{job: e.newJob(SlowData, r), ReplySink: r.Sink}
+	m, served, ok := e.view.Map, *ring.EverySlot(), false
+	e.view.RemoveUnserved(&served)
+	l.ctx.Load(r.Caller, nil, nil, 0, nil)
+	l.onWorker(func(c *command.Ctx) {
+		rd := request.NewReader(c.Table)
+		c.Owned = served.Has
+		c.Args, ok = rd.Parse(l.r.Raw)
+		ok = ok && l.read.Work(c)
+	}, func() {
+		e.view.RecheckLease()
+		if l.ctx.Owned = e.view.Local; ok && e.view.Map == m && l.read.Validate(&l.ctx) {
+			e.deliver(l, l.r.Tag, []byte("+OK\r\n"))
+		} else {
+			e.RunInline(&l.r)
+		}
+	})
+}
+
+// RunInline dispatches a request whose job has failed, so that it starts no other.
+func (e *Executor) RunInline(r *request.Request) {
+	r.WastedOffloads = command.MaxJobAttempts
+	e.dispatchAgain(r, nil)
+}
+
+func (l *longRead) Complete(tag uint32, status []byte) {
+	e, c := l.exec, &l.ctx
+	if resp.IsError(status) { // the slots have a new primary
+		e.hold(&l.r)
+		e.req.Wake = true
+		return
+	}
+	e.shared.Tasks[SlowData].Add(1)
+	l.onWorker(l.read.Finish, func() {
+		e.counters.Count[stats.Executed]++
+		e.record(c.Row, c.Args, c.Out.B, l.took, l.id())
+		e.counters.RecordOffloaded(c, c.Row, len(l.r.Raw), len(c.Out.B), l.took)
+		request.CompleteImmutable(l.ReplySink, tag, c.Out.B)
+	})
+}

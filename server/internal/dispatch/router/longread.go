@@ -1,0 +1,108 @@
+package router
+
+import (
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// longRead scatters and gathers an MGET with so many keys that even hashing them would stall the event loop. Workers
+// cut the request and join the replies. It runs alone in its pipeline, so it need not wait behind held requests.
+type longRead struct {
+	router    *Router
+	r         request.Request
+	order     []int // the part of each key
+	parts     []longPart
+	remaining int // parts without a reply
+}
+
+type longPart struct {
+	slot  uint16 // of its first key
+	keys  int
+	raw   resp.Writer
+	reply *longcopy.Borrowed
+}
+
+// startLongRead reports whether it takes over r. An older node would not make its client wait for the reply.
+func (rt *Router) startLongRead(r *request.Request) bool {
+	if r.WastedOffloads > 0 || r.Hops > 1 || r.Deadline != 0 || rt.exec.Level() < feature.OneRound {
+		return false
+	}
+	l, m := &longRead{router: rt, r: *r}, rt.view.Map
+	l.r.Args, l.r.Raw = nil, longcopy.Append(nil, r.Raw)
+	if r.Hops > 0 || len(m.Nodes) == 1 {
+		rt.exec.RunLongRead(&l.r)
+	} else {
+		rt.exec.Offload(l.Requester(0), func(c *command.Ctx) { l.cut(c.Table, m) }, l.send)
+	}
+	return true
+}
+
+func (l *longRead) cut(table *command.Table, m *ring.Map) {
+	rd, partOf := request.NewReader(table), map[ring.Index]int{}
+	args, _ := rd.Parse(l.r.Raw) // it was parsed before
+	l.order = make([]int, len(args)-1)
+	for i, key := range args[1:] {
+		slot := ring.SlotOf(key)
+		part, ok := partOf[m.Slots[slot].Primary]
+		if !ok {
+			part, l.parts = len(l.parts), append(l.parts, longPart{slot: slot})
+			partOf[m.Slots[slot].Primary] = part
+		}
+		l.order[i] = part
+		l.parts[part].keys++
+	}
+	for i, part := range l.order {
+		p := &l.parts[part]
+		if p.raw.B = longcopy.GrowAhead(p.raw.B); p.raw.B == nil {
+			p.raw.Array(1 + p.keys)
+			p.raw.Bulk(args[0])
+		}
+		p.raw.Bulk(args[1+i])
+	}
+}
+
+// send dispatches the parts. If slots have moved since the cut, a part is split again where it arrives.
+func (l *longRead) send() {
+	rt := l.router
+	l.remaining = len(l.parts)
+	for i, p := range l.parts {
+		sub := request.Request{Row: l.r.Row, Raw: p.raw.B, OwnsRaw: true, Caller: l.r.Caller, Sink: l, Tag: uint32(i)}
+		if rt.view.Local(p.slot) {
+			rt.exec.RunLongRead(&sub)
+		} else if k := rt.LinkTo(p.slot); k != nil && !k.Full(len(sub.Raw)) {
+			k.Send(&sub, p.slot)
+		} else {
+			rt.exec.RunInline(&sub)
+		}
+	}
+}
+
+func (l *longRead) Gone() bool { return l.r.Sink.Gone() }
+
+func (l *longRead) Requester(uint32) request.ID { return l.r.Sink.Requester(l.r.Tag) }
+
+func (l *longRead) Complete(part uint32, reply []byte) {
+	l.CompleteZeroCopy(part, &longcopy.Borrowed{Parts: [][]byte{longcopy.Append(nil, reply)}, Release: func() {}})
+}
+
+func (l *longRead) CompleteZeroCopy(part uint32, reply *longcopy.Borrowed) {
+	l.parts[part].reply = reply
+	if l.remaining--; l.remaining > 0 {
+		return
+	}
+	var joined []byte
+	l.router.exec.Offload(l.Requester(0), func(c *command.Ctx) {
+		replies, size := make([][]byte, len(l.parts)), 0
+		for i, p := range l.parts {
+			replies[i] = p.reply.AppendTo(nil)
+			size += len(replies[i])
+		}
+		c.Load(l.r.Caller, nil, nil, 0, longcopy.Alloc(size))
+		c.Join(l.r.Row, replies, l.order)
+		joined = c.Out.B
+	}, func() { request.CompleteImmutable(l.r.Sink, l.r.Tag, joined) })
+}

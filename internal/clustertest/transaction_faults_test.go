@@ -11,7 +11,7 @@ import (
 
 // TestAtomicityUnderFaults checks the atomicity of cross-slot transactions, scripts and commands under random faults,
 // some during a rebalance. Every node acts as coordinator, participant and replica. RINGCACHE_FAULTS_FOR sets the
-// duration.
+// duration, and the seed also selects the node options.
 func TestAtomicityUnderFaults(t *testing.T) {
 	if testenv.Duration(t, 0) == 0 {
 		longRunOnly(t, "nodes die under the same workloads in TestSpreadTransfers")
@@ -27,9 +27,21 @@ func TestAtomicityUnderFaults(t *testing.T) {
 	if seed%3 == 0 { // gives a dead node's slots several possible successors
 		opt.Args = []string{"--replicas", "2"}
 	}
+	workloads := append(transactionWorkloads(), announceWorkload)
+	if seed%2 == 0 { // contended keys stay on different primaries
+		opt.Args = append(opt.Args, "--auto-colocate", "no")
+	}
+	if seed%4 < 2 {
+		opt.Args, workloads = append(opt.Args, "--atomic-multikey", "yes"), append(workloads, multiKeyWorkload)
+	}
 	f := startHarnessWith(t, opt, partitions, seed)
-	f.busy, f.workloads = true, []workload{bankWorkload, movesWorkload, historyWorkload, spreadWorkload, pairsWorkload}
+	f.busy, f.workloads = true, workloads
 	f.schedule(faults, seed, randomDuration)
+}
+
+// transactionWorkloads returns the cross-slot workloads whose invariants hold since 0.2.0. The first is spreadWorkload.
+func transactionWorkloads() []workload {
+	return []workload{spreadWorkload, bankWorkload, movesWorkload, historyWorkload, pairsWorkload, contendedWorkload, pipelinesWorkload}
 }
 
 // duringRebalance wraps a fault so that it strikes while another node drains. That node gets its slots back afterwards.
@@ -54,11 +66,16 @@ func duringRebalance(what *fault, rng *rand.Rand) *fault {
 		end: func(f *faultHarness, n *Node) {
 			what.end(f, n)
 			order(f, "UNDRAIN")
-			Eventually(f.t, readyTimeout, "a rebalance", func() bool {
-				// it is refused until the node is back, and while another one runs
-				_, err := cachectl(f.t, drained, "rebalance", "--wait")
-				return err == nil
-			})
+			rebalanceEventually(f.t, drained)
 		},
 	}
+}
+
+// rebalanceEventually retries a rebalance, which is refused while a node is down or another rebalance runs.
+func rebalanceEventually(t *testing.T, n *Node) {
+	t.Helper()
+	Eventually(t, readyTimeout, "a rebalance", func() bool {
+		_, err := cachectl(t, n, "rebalance", "--wait")
+		return err == nil
+	})
 }

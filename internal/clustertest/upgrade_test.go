@@ -3,6 +3,7 @@ package clustertest
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -67,19 +68,21 @@ func TestUpgrade(t *testing.T) {
 		t.Run(commit[:8], func(t *testing.T) {
 			former := buildRelease(t, commit)
 			t.Run("load", func(t *testing.T) { upgradeFrom(t, former) })
-			if commit == releases[1] { // 0.2.0 has functions, but no catalogue
+			if commit == releases[1] { // 0.2.0 has functions and cross-node transactions, but no catalogue
 				t.Run("functions", func(t *testing.T) { upgradeFunctionsFrom(t, former) })
+				t.Run("transactions", func(t *testing.T) { upgradeTransactionsFrom(t, former) })
 				t.Run("downgrade", func(t *testing.T) { downgradeTo(t, former) })
 			}
 		})
 	}
 }
 
-func upgradeFrom(t *testing.T, former string) {
+// startRelease starts three nodes of an earlier release.
+func startRelease(t *testing.T, former string, flags ...string) *faultHarness {
 	f := newHarness(t, 1)
 	f.c = &Cluster{t: t}
 	for range 3 {
-		args := faultOptions(Options{}).Args
+		args := faultOptions(Options{Args: flags}).Args
 		if len(f.c.Nodes) > 0 {
 			args = append(args, "--join", f.c.Nodes[0].Addr())
 		}
@@ -89,6 +92,48 @@ func upgradeFrom(t *testing.T, former string) {
 		n.Start()
 	}
 	f.c.WaitReady()
+	return f
+}
+
+// upgradeTransactionsFrom upgrades while every node, old or new, coordinates cross-node transactions. None may be lost,
+// duplicated or partly applied. Long runs also crash an old and a new node of each mixed cluster.
+func upgradeTransactionsFrom(t *testing.T, former string) {
+	f := startRelease(t, former, "--auto-colocate", "no")
+	f.c.WaitHealthy()
+	for _, d := range transactionWorkloads() {
+		w := startWorkload(f, d)
+		defer w.finish()
+		f.runs = append(f.runs, w)
+	}
+	bounce := func(n *Node, end func(), program string) {
+		other := f.others(n)[0].Client()
+		f.runs[0].awaitTransfers(other)
+		end()
+		f.runs[0].awaitTransfers(other)
+		n.program = program
+		n.Start()
+		if out, err := cachectl(t, n, "wait", "--nodes", "3", "--timeout", "2m"); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		// A node that was down for long stays idle, but it must be a participant again.
+		if slices.ContainsFunc(f.status().Nodes, func(m NodeStatus) bool { return m.PrimarySlots < 2000 }) {
+			rebalanceEventually(t, n)
+		}
+		f.c.WaitHealthy()
+		f.runs[0].awaitTransfers(n.Client())
+	}
+	last := f.c.Nodes[len(f.c.Nodes)-1]
+	for _, n := range f.c.Nodes {
+		bounce(n, n.Stop, "")
+		if measured() && n != last {
+			bounce(n, n.Kill, "")
+			bounce(last, last.Kill, former)
+		}
+	}
+}
+
+func upgradeFrom(t *testing.T, former string) {
+	f := startRelease(t, former)
 	fill := filler{upgradeKeys}
 	fill.fill(t, f.c.Nodes[0])
 	f.startLoad()

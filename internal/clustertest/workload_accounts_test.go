@@ -22,12 +22,12 @@ const (
 // attempts counts acknowledged operations and those of unknown outcome.
 type attempts struct{ done, unknown atomic.Int64 }
 
-// record counts an attempt, and reports whether its outcome is known.
+// record counts an attempt, and reports whether it got a regular reply.
 func (a *attempts) record(err error) bool {
 	switch {
 	case err == nil:
 		a.done.Add(1)
-	case !errors.Is(err, redis.TxFailedErr): // TxFailedErr guarantees that nothing was applied
+	case !errors.Is(err, redis.TxFailedErr) && !notSent(err): // both guarantee that nothing was applied
 		a.unknown.Add(1)
 	}
 	return err == nil || errors.Is(err, redis.TxFailedErr)
@@ -140,7 +140,7 @@ func TestTransfers(t *testing.T) {
 // TestSpreadTransfers kills nodes during the cross-slot transaction workloads.
 func TestSpreadTransfers(t *testing.T) {
 	checkOnly(t)
-	transfer(t, spreadWorkload, bankWorkload, movesWorkload, historyWorkload, pairsWorkload)
+	transfer(t, spreadWorkload, transactionWorkloads()[1:]...)
 }
 
 func transfer(t *testing.T, d workload, others ...workload) {

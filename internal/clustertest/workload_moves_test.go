@@ -21,7 +21,7 @@ var movesWorkload = workload{name: "moves", spread: true, start: func(w *workloa
 	ctx, first := w.freshClient()
 	list := func(i int) string { return w.key + "list" + strconv.Itoa(i) }
 	set := func(i int) string { return w.key + "set" + strconv.Itoa(i) }
-	if _, err := first.Pipelined(ctx, func(p redis.Pipeliner) error {
+	if _, err := first.TxPipelined(ctx, func(p redis.Pipeliner) error {
 		for i := range movesElements {
 			p.RPush(ctx, list(i%movesKeys), i)
 			p.SAdd(ctx, set(i%movesKeys), i)

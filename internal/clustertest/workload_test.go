@@ -2,8 +2,10 @@ package clustertest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -99,6 +101,12 @@ func (w *workloadRun) client(id int, step func(rng *rand.Rand, cl *redis.Client)
 			}
 		}
 	})
+}
+
+// notSent reports whether a request failed to connect, and so had no effect.
+func notSent(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "dial"
 }
 
 // freshClient returns a new client for the final check. The old ones may still return cached dial errors.

@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,6 +30,28 @@ type Txn struct {
 func (x *Txn) String() string {
 	return fmt.Sprintf("%10.4f .. %.4f client %d: reads %v, writes %v: %s", x.Call.Seconds(), x.Return.Seconds(), x.Client, x.Reads, x.Writes,
 		[...]string{Done: "done", Failed: "failed", Unknown: "unknown"}[x.Outcome])
+}
+
+// RequireKeyOrder makes [CheckTxns] require that the acknowledged transactions of a pipeline take effect in order if they
+// share a key. It adds accesses to imaginary keys: transaction i writes the unique value to key spare+i, and those that
+// must follow it read that. No other client may use these keys.
+func RequireKeyOrder(pipeline []Txn, spare int, unique int64) {
+	keys := make([]uint64, len(pipeline)) // bit sets
+	for i := range pipeline {
+		x := &pipeline[i]
+		if x.Outcome != Done {
+			continue
+		}
+		for _, a := range slices.Concat(x.Reads, x.Writes) {
+			keys[i] |= 1 << a.Key
+		}
+		for j := range i {
+			if keys[i]&keys[j] != 0 {
+				x.Reads = append(x.Reads, Access{spare + j, unique})
+			}
+		}
+		x.Writes = append(x.Writes, Access{spare + i, unique})
+	}
 }
 
 // CheckTxns returns nil if the transactions are strictly serializable. A transaction of unknown outcome counts as

@@ -31,3 +31,24 @@ func TestCheckTxns(t *testing.T) {
 		}
 	}
 }
+
+func TestRequireKeyOrder(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		first Txn // precedes a write of 2 to key 0
+		seen  []Access
+		legal bool
+	}{
+		{"in order", Txn{Writes: []Access{{0, 1}, {1, 3}}}, []Access{{0, 2}, {1, 3}}, true},
+		{"overtaken write", Txn{Writes: []Access{{0, 1}, {1, 3}}}, []Access{{0, 2}, {1, 0}}, false},
+		{"overtaken read", Txn{Reads: []Access{{0, 2}}}, nil, false},
+		{"no common key", Txn{Writes: []Access{{1, 3}}}, []Access{{0, 2}, {1, 0}}, true},
+		{"unknown outcome", Txn{Writes: []Access{{0, 1}, {1, 3}}, Outcome: Unknown}, []Access{{0, 2}, {1, 0}}, true},
+	} {
+		txns := []Txn{c.first, {Writes: []Access{{0, 2}}}, {Client: 1, Reads: c.seen}} // all concurrent
+		RequireKeyOrder(txns[:2], 2, 100)
+		if v := CheckTxns(txns, time.Minute); (v == nil) != c.legal {
+			t.Errorf("%s: got %v", c.name, v)
+		}
+	}
+}

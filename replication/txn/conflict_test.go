@@ -52,3 +52,18 @@ func TestUndeclaredSlotsQueue(t *testing.T) {
 	}
 	g.end()
 }
+
+// A resent try-lock is refused twice. The second answer must not cost the transaction its locks.
+func TestDuplicateConflictKeepsLocks(t *testing.T) {
+	const slot = 7
+	g, work := manySlots(t, 10, writes)
+	coord, participant, other := g.nodes[0].n, g.nodes[slot%3], ID{Origin: 1 << 40, Number: 1}
+	participant.n.Receive(&Message{Kind: MsgLock, From: g.nodes[3].id, ID: other, Slot: slot, Source: SlotLock{Slot: slot, Term: g.m.Slots[slot].Epoch}})
+	r := g.submit(0, false, work...)
+	coord.Receive(&Message{Kind: MsgConflict, From: participant.id, ID: coord.sortedIDs()[0], Slot: slot})
+	participant.n.Receive(&Message{Kind: MsgUnlock, ID: other, Slot: slot})
+	if g.run(); !g.ended(r) {
+		t.Error("the transaction has backed off")
+	}
+	g.end()
+}

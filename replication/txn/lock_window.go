@@ -99,7 +99,7 @@ func (sm *StateMachine) lockNextWindow(r *coordinator) bool {
 		}
 		size := windowGrowth * (next - a.from)
 		if a.waits = next < a.to || next == 0; a.waits {
-			size = 1
+			size, r.yield.reserves = 1, r.yield.reserves || r.holdsMany()
 		}
 		a.from, a.to, a.pending = next, min(next+size, len(r.slots)), map[uint16]bool{}
 		for _, slot := range r.slots[a.from:a.to] {
@@ -125,8 +125,8 @@ func (sm *StateMachine) handleWindowResponse(r *coordinator, m *Message) bool {
 		return false
 	case !a.pending[m.Slot]: // a response to an earlier window, or a duplicate
 		return true
-	case m.Kind == MsgConflict && a.waits: // the slot's queue is full
-		return false
+	case m.Kind == MsgConflict && a.waits: // a duplicate answer to the try-lock, or a full queue: the resend asks again
+		return true
 	}
 	delete(a.pending, m.Slot)
 	if m.Kind == MsgConflict {

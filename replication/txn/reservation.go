@@ -6,7 +6,7 @@ import (
 )
 
 // A transaction with many slots locks them in order, so it could wait for one long script after another, while new
-// ones keep starting. So once a script has blocked it, it reserves all its slots. A reservation is no lock: commands,
+// ones keep starting. So once it has to queue for one, it reserves all its slots. A reservation is no lock: commands,
 // transactions and short scripts ignore it. But a script that arrives later, and runs for a resend interval, is rolled
 // back and postponed until the reservation ends. The transaction thus waits only for the scripts that preceded it.
 //
@@ -39,7 +39,7 @@ type precedence struct {
 // reserve makes or renews a transaction's reservation.
 func (c *coordinator) reserve(sm *StateMachine) {
 	p := &c.yield.precedence
-	if p.reserves = true; sm.now < p.renewAt || !sm.opt.oneRound() {
+	if sm.now < p.renewAt || !sm.opt.oneRound() {
 		return
 	}
 	p.renewAt = sm.now + sm.resendInterval()

@@ -69,9 +69,6 @@ func (s *slot) setHolder(scripts Scripts, h Holder) {
 func (sm *StateMachine) blockedByScript(r *coordinator, h Holder) {
 	r.alive = sm.now
 	if !h.IsBusy() || sm.opt.Scripts == nil {
-		if r.holdsMany() {
-			r.reserve(sm)
-		}
 		sm.tryYield(r)
 		return
 	}

@@ -115,7 +115,9 @@ func (rt *Router) prepareForDriver(r *request.Request) {
 		r.ID = rt.proxy.NewID(false)
 	}
 	r.Serial = true
-	rt.counters.SampleCoAccess(rt.slots)
+	if !r.Atomic { // colocating the keys of frequent MGETs would gather a cache's hot slots on one node
+		rt.counters.SampleCoAccess(rt.slots)
+	}
 	if rt.mayBeOvertaken(r) {
 		rt.beginExclusive(r)
 	}

@@ -126,3 +126,16 @@ func TestAtomicMultiKeyEvents(t *testing.T) {
 	sub.WantReply(nodetest.Push("*", "message", channel, "set"))
 	sub.WantReply(nodetest.Push("*", "message", channel, "del"))
 }
+
+// The setting must not make --auto-colocate move slots.
+func TestAtomicMultiKeyDoesNotColocate(t *testing.T) {
+	nd := nodetest.Start(t, 2, 1)[0]
+	setAtomic(nd, true)
+	c := nd.Client(t)
+	for i := range 64 {
+		c.Want("EXISTS "+nodetest.KeyOn(0, 2, "a")+" "+nodetest.KeyOn(i%2, 2, "b"), ":0|")
+	}
+	if pairs := nd.CoAccesses(); len(pairs) > 0 {
+		t.Errorf("the node reports %v", pairs)
+	}
+}

@@ -155,7 +155,7 @@ func (u *Counters) RecordCommand(c *command.Ctx, row *command.Row, in, out, nano
 		u.slots.record(e)
 	})
 	u.hot.access(row, c.Args, c.DB, len(touched))
-	if row.Split == command.NoSplit && len(touched) > 1 {
+	if row.Split == command.NoSplit && !row.MayBeAtomic && len(touched) > 1 {
 		u.SampleCoAccess(touched)
 	}
 }

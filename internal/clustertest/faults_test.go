@@ -280,6 +280,9 @@ func hasProcess(st *Status, n *Node) bool {
 // checkLoad stops the load and checks its history and errors, and records its pauses.
 func (f *faultHarness) checkLoad() {
 	f.t.Helper()
+	for _, w := range f.runs {
+		w.stopClients() // they would slow the final reads
+	}
 	res := f.load.Result(f.c.Nodes...)
 	f.logf("the load has ended")
 	for _, w := range f.runs {

@@ -358,3 +358,14 @@ func TestBudget(t *testing.T) {
 		t.Fatalf("found %v", found)
 	}
 }
+
+// Pipelines make many INCRs concurrent, and a crash leaves several of them without a reply.
+func TestManyConcurrentIncrements(t *testing.T) {
+	var ops []Op
+	for i := range int64(40) {
+		ops = append(ops, Op{Kind: Incr, Outcome: Unknown}, Op{Kind: Incr, N: i + 1, Call: 1, Return: 2})
+	}
+	if found := Check(ops, time.Minute); len(found) > 0 {
+		t.Error(found)
+	}
+}

@@ -12,7 +12,7 @@ import (
 func checkCounter(ops []*Op) (search, *Violation) {
 	var acked, unknown int64
 	answers := map[int64]*Op{}
-	s := search{model: counterModel}
+	s := search{model: counterModel(answers)}
 	for _, o := range ops {
 		switch {
 		case o.Kind == Incr && o.Outcome == Unknown:
@@ -63,18 +63,22 @@ type counterState struct {
 	unknown int // number of applied INCRs of unknown outcome
 }
 
-var counterModel = porcupine.Model{
-	Init: func() any { return counterState{} },
-	Step: func(state, in, _ any) (bool, any) {
-		c, o := state.(counterState), in.(input)
-		switch {
-		case o.Kind == Get:
-			n, err := counterValue(o.Op)
-			return err == nil && n == c.n, c
-		case o.unknown >= 0:
-			return o.unknown == c.unknown, counterState{c.n + 1, c.unknown + 1}
-		default:
-			return o.N == c.n+1, counterState{c.n + 1, c.unknown}
-		}
-	},
+// counterModel never lets an INCR of unknown outcome produce a value that an acknowledged one returned. That cannot
+// succeed, but with many concurrent INCRs the search would need exponential time to find out.
+func counterModel(answers map[int64]*Op) porcupine.Model {
+	return porcupine.Model{
+		Init: func() any { return counterState{} },
+		Step: func(state, in, _ any) (bool, any) {
+			c, o := state.(counterState), in.(input)
+			switch {
+			case o.Kind == Get:
+				n, err := counterValue(o.Op)
+				return err == nil && n == c.n, c
+			case o.unknown >= 0:
+				return o.unknown == c.unknown && answers[c.n+1] == nil, counterState{c.n + 1, c.unknown + 1}
+			default:
+				return o.N == c.n+1, counterState{c.n + 1, c.unknown}
+			}
+		},
+	}
 }

@@ -48,8 +48,8 @@ const (
 	ratioBase    = "base" // like ratioCluster, with the build of -base
 )
 
-// cpuRatios lists all ratios. Those against -base come first, while both clusters have done the same work. They have the
-// tightest target, and so the most rounds.
+// cpuRatios lists all ratios. Those against -base come first, while both clusters have done the same work. They have
+// the tightest target, and so the most rounds.
 func cpuRatios() (list []*cpuRatio) {
 	add := func(name string, depth, rounds int, target float64, a, b ratioSide) {
 		list = append(list, &cpuRatio{name: name, sides: [2]ratioSide{a, b}, depth: depth, rounds: rounds, target: target})
@@ -142,8 +142,8 @@ func (l launcher) buildRevision(ctx context.Context, dir, revision string) (stri
 	return filepath.Join(source, "cached"), nil
 }
 
-// runTrial adds one value to each ratio. It starts new servers, because memory layout makes a process consistently faster
-// or slower.
+// runTrial adds one value to each ratio. It starts new servers, because memory layout makes a process consistently
+// faster or slower.
 func (o *ratioOptions) runTrial(ctx context.Context, dir string, stderr io.Writer) {
 	servers := ratioServers{options: o, dir: dir, running: map[string]*ratioServer{}}
 	defer servers.stop()

@@ -11,8 +11,8 @@ type ratioWorkload struct {
 	script  string
 	replies int // for each request; 0 means 1
 	prepare func(ctx context.Context, s *ratioServer, requests int) error
-	// request appends a request whose keys follow from the random number r. It is nil for a bulk script, which runs once,
-	// gets the number of keys as its argument, and returns how many it has found.
+	// request appends a request whose keys follow from the random number r. It is nil for a bulk script, which runs
+	// once, gets the number of keys as its argument, and returns how many it has found.
 	request func(s *ratioServer, b []byte, r uint64) []byte
 }
 
@@ -65,8 +65,8 @@ var moveWork = ratioWorkload{
 
 const multiCommand, execCommand = "*1\r\n$5\r\nMULTI\r\n", "*1\r\n$4\r\nEXEC\r\n"
 
-// multiWork is a transaction with SET and GET on one primary, and INCR on another. multiFloor sends the same commands as
-// two single-slot transactions, so it has the cost of forwarding and replication, but no commit protocol.
+// multiWork is a transaction with SET and GET on one primary, and INCR on another. multiFloor sends the same commands
+// as two single-slot transactions, so it has the cost of forwarding and replication, but no commit protocol.
 var (
 	multiWork  = ratioWorkload{replies: transactionReplies, request: twoPrimaries("")}
 	multiFloor = ratioWorkload{replies: transactionReplies + 2, request: twoPrimaries(execCommand + multiCommand)}

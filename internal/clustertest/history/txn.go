@@ -32,9 +32,9 @@ func (x *Txn) String() string {
 		[...]string{Done: "done", Failed: "failed", Unknown: "unknown"}[x.Outcome])
 }
 
-// RequireKeyOrder makes [CheckTxns] require that the acknowledged transactions of a pipeline take effect in order if they
-// share a key. It adds accesses to imaginary keys: transaction i writes the unique value to key spare+i, and those that
-// must follow it read that. No other client may use these keys.
+// RequireKeyOrder makes [CheckTxns] require that the acknowledged transactions of a pipeline take effect in order if
+// they share a key. It adds accesses to imaginary keys: transaction i writes the unique value to key spare+i, and those
+// that must follow it read that. No other client may use these keys.
 func RequireKeyOrder(pipeline []Txn, spare int, unique int64) {
 	keys := make([]uint64, len(pipeline)) // bit sets
 	for i := range pipeline {

@@ -10,8 +10,8 @@ import (
 
 const loopKeys = 60
 
-// loopScript adds ARGV[3] to ARGV[2] counters whose names it builds, and returns their new values. It ignores the replies
-// of its writes, and reads in loops, so its calls can be batched.
+// loopScript adds ARGV[3] to ARGV[2] counters whose names it builds, and returns their new values. It ignores the
+// replies of its writes, and reads in loops, so its calls can be batched.
 const loopScript = `
 local got = {}
 for i = 1, tonumber(ARGV[2]) do redis.call('SET', ARGV[1] .. i, (redis.call('GET', ARGV[1] .. i) or 0) + ARGV[3]) end

@@ -202,7 +202,7 @@ func (r *Receiver) handleEntry(h header, body []byte, f *replicaSlot, at uint64,
 		return out, err
 	}
 	// Check first: the replica must not acknowledge effects that it cannot apply.
-	if err = r.applyEffects(e.Data, f, onlyCheck); err == nil && f.state != followDiverged {
+	if err = r.checkRecord(e.Data, f); err == nil && f.state != followDiverged {
 		r.opt.Positions.applied(h.slot, f.term)
 		if len(e.Data) > 0 {
 			e.Data = r.opt.Target.Retain(e.Data)
@@ -215,6 +215,25 @@ func (r *Receiver) handleEntry(h header, body []byte, f *replicaSlot, at uint64,
 		out = r.diverge(h.slot, f, at, out)
 	}
 	return out, err
+}
+
+// checkRecord checks the effects of a prepare record. Decoding millions of arguments would stall the stream, so in a
+// long record it skips an effect that has the same command, key and large number of arguments as the one before.
+func (r *Receiver) checkRecord(p []byte, f *replicaSlot) (err error) {
+	const longRecord, manyArgs = 1 << 20, 256
+	if len(p) < longRecord {
+		return r.applyEffects(p, f, onlyCheck)
+	}
+	for last := []byte(nil); len(p) > 0 && err == nil; p = p[FrameSize(p):] {
+		frame := p[:FrameSize(p)]
+		n, rest, _ := varint(frame[headerSize:])
+		_, rest, _ = field(rest)
+		_, rest, _ = field(rest)
+		if head := frame[4 : len(frame)-len(rest)]; n < manyArgs || !bytes.Equal(head, last) { // 4 skips the length
+			last, err = head, r.applyEffects(frame, f, onlyCheck)
+		}
+	}
+	return err
 }
 
 // checkEffects verifies that p consists of complete effects on the slot.

@@ -169,7 +169,7 @@ func listRows() []*Row {
 			Fn: listLinsert,
 		},
 		{
-			Name: "lrem", Arity: 4, Flags: Write, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "lrem", Arity: 4, Flags: Write | sliced, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "1.0.0",
 			Complexity: "O(N+M) to remove M of N elements",

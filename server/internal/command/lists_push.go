@@ -210,28 +210,6 @@ func listLset(c *Ctx) {
 	c.Out.OK()
 }
 
-func listLrem(c *Ctx) {
-	count, ok := IntArg(c, 2)
-	if !ok {
-		return
-	}
-	r, l, ok := listToChange(c, 1)
-	if !ok {
-		return
-	}
-	removed := l.Remove(int(count), c.Args[3])
-	if removed > 0 {
-		markChanged(c)
-		notifyRemoval(c, store.EventList, "lrem", r, l.Len() == 0)
-		if l.Len() == 0 {
-			c.KS.Delete(r, l.Item())
-		} else {
-			l.Shrink()
-		}
-	}
-	c.Out.Int(int64(removed))
-}
-
 func listLtrim(c *Ctx) {
 	start, end, ok := listBounds(c, 2)
 	if !ok {

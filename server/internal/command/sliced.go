@@ -69,6 +69,9 @@ func (t *Table) MayPause(args [][]byte) bool {
 
 // IsBulkEffect reports whether an effect is about as much work as a slice, or more.
 func IsBulkEffect(args [][]byte) bool {
+	if len(args) == 4 && bytes.Equal(args[0], lremName) {
+		return bytes.Contains(args[2], skipMark)
+	}
 	if len(args) != 4 || !bytes.Equal(args[0], zremrangebyrankName) {
 		return len(args) > maxMembersPerEffect
 	}

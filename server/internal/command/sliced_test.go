@@ -20,6 +20,8 @@ func TestSlicedWrites(t *testing.T) {
 	cl.text("SADD {s}s" + members.String())
 	cl.text("RPUSH {s}l" + members.String())
 	cl.text("ZADD {s}z" + pairs.String())
+	cl.text("RPUSH {s}l" + strings.Repeat(" x a b c d e", longScan/4))
+	c.SkipHints = func() bool { return true }
 	state := func() string {
 		return cl.text("SORT_RO {s}s ALPHA") + cl.text("LRANGE {s}l 0 -1") + cl.text("ZRANGE {s}z 0 -1 WITHSCORES")
 	}
@@ -27,7 +29,7 @@ func TestSlicedWrites(t *testing.T) {
 	for _, line := range []string{
 		"SPOP {s}s 17000", "SPOP {s}s 99999", "LPOP {s}l 17000", "RPOP {s}l 99999", "LMPOP 1 {s}l RIGHT COUNT 17000",
 		"ZPOPMIN {s}z 17000", "ZPOPMAX {s}z 99999", "ZMPOP 1 {s}z MAX COUNT 17000",
-		"ZREMRANGEBYSCORE {s}z 5 17000", "ZREMRANGEBYRANK {s}z 5 -5",
+		"ZREMRANGEBYSCORE {s}z 5 17000", "ZREMRANGEBYRANK {s}z 5 -5", "LREM {s}l 0 x", "LREM {s}l -9000 x",
 	} {
 		args, loop := words(line), NewCtx(c.Env)
 		row := testTable.Lookup(args)

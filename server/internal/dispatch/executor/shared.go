@@ -91,6 +91,7 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 	env.Dedup, env.Owned = e.dedup, e.view.Owned
 	env.ReserveOffload, env.StampOf, env.Scripts, env.Serves = e.tryOffload, sh.Ownership.Replicator.StampOf, sh.Scripts, e.scriptMayAccess
 	env.MayRestart = func() bool { return sh.Level() >= feature.Scripts }
+	env.SkipHints = func() bool { return sh.Level() >= feature.OneRound }
 	e.Ctx = command.NewCtx(env)
 }
 

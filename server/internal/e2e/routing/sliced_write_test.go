@@ -18,7 +18,7 @@ func TestSlicedWrites(t *testing.T) {
 	nodes, tag := []*nodetest.Node{primary, replica}, "{"+key+"}"
 	var members, pairs strings.Builder
 	for i := range size {
-		fmt.Fprint(&members, " a-long-member-", i)
+		fmt.Fprint(&members, " member", strings.Repeat("-", 56), i)
 		fmt.Fprint(&pairs, " ", i, " m", i)
 	}
 	c := primary.Client(t)
@@ -47,6 +47,12 @@ func TestSlicedWrites(t *testing.T) {
 	}
 	c = replica.Client(t)
 	c.Want("ZRANGE "+tag+"z 0 1", "*2|$2|m0|$6|m34001|")
+	c.Do("RPUSH " + tag + "l" + strings.Repeat(" x 1 y", 20000))
+	c.Want("LREM "+tag+"l 0 1", ":20000|")
+	c.Want("LREM "+tag+"l -19999 x", ":19999|")
+	if list := c.Do("LRANGE " + tag + "l -20001 -1"); list != "*20001|$1|x|"+strings.Repeat("$1|y|", 20000) {
+		t.Errorf("after LREM: %.80s", list)
+	}
 	c.Multi("SPOP " + tag + "s 17000") // runs in one piece on the primary
 	state := func() string {
 		return c.Do("SORT_RO "+tag+"s ALPHA") + c.Do("LRANGE "+tag+"l 0 -1") + c.Do("ZRANGE "+tag+"z 0 -1")
@@ -63,4 +69,21 @@ func TestSlicedWrites(t *testing.T) {
 		t.Errorf("SPOP of all members: %.80s", got)
 	}
 	c.Want("EXISTS "+tag+"s", ":0|")
+}
+
+// The driver interleaves the slices of two removals, so the shorter one ends first.
+func TestSlicedWriteYieldsDriver(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c, l, replies := nd.Client(t), nd.Loops[0], nodetest.NewReplyCollector()
+	c.Do("RPUSH long" + strings.Repeat(" abcd", 300_000))
+	c.Do("RPUSH short" + strings.Repeat(" abcd", 70_000))
+	nodetest.OnLoop(t, l, func() {
+		l.Router.Dispatch(replies.NewRequest(l, "LREM long 0 abcd"))
+		nd.Keyspace.LockSlot(nodetest.SlotOf("long")) // gives it no head start
+		l.Router.Dispatch(replies.NewRequest(l, "LREM short 0 abcd"))
+		nd.Keyspace.UnlockSlot(nodetest.SlotOf("long"))
+	})
+	replies.Want(t, ":70000\r\n")
+	replies.Want(t, ":300000\r\n")
+	c.Want("EXISTS long short", ":0|")
 }

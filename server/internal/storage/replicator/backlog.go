@@ -154,19 +154,20 @@ func (t *target) push(slot uint16, e queuedEffect) {
 func (rep *Replicator) drainBacklog(t *target, slot uint16, b *backlog) {
 	var failure error
 	applied, dropped := 0, func() bool { return rep.backlogs.at(slot) != b }
+	// After a failure, the rest is applied anyway: it is acknowledged, and this may become the last replica.
+	check := func(err error) {
+		if err != nil && failure == nil && !dropped() {
+			failure = err
+			rep.markDiverged(slot)
+		}
+	}
 	apply := func(db int, args [][]byte, _ writeid.ID, _ []byte) error {
 		if applied++; applied%backlogStep == 0 {
 			t.ctx.KS.Unlocked(t.ctx.KS.SetOf(slot), runtime.Gosched)
 		}
 		t.ctx.PrepareEffect(slot, args, func() {
-			if dropped() {
-				return
-			}
-			t.ctx.Now = time.Now().UnixMilli()
-			// After a failure, apply the rest anyway: it is acknowledged, and this may become the last replica.
-			if err := t.applyNow(slot, db, args, false); err != nil && failure == nil {
-				failure = err
-				rep.markDiverged(slot)
+			if t.ctx.Now = time.Now().UnixMilli(); !dropped() {
+				check(t.applyNow(slot, db, args, false))
 			}
 		})
 		return nil
@@ -175,9 +176,9 @@ func (rep *Replicator) drainBacklog(t *target, slot uint16, b *backlog) {
 	for !dropped() {
 		e := b.effects[0]
 		if e.encoded != nil {
-			_ = replication.EachEffect(e.encoded, apply) // they were checked on arrival
+			check(replication.EachEffect(e.encoded, apply))
 		} else {
-			_ = apply(e.db, e.args, writeid.ID{}, nil)
+			check(apply(e.db, e.args, writeid.ID{}, nil))
 		}
 		if dropped() {
 			break

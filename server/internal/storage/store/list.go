@@ -318,7 +318,10 @@ func (l *List) find(elem []byte) (at chunkPos, pos Pos, ok bool) {
 }
 
 // Remove removes up to |count| occurrences of elem (0 = all), from the tail if count is negative. It returns how many.
-func (l *List) Remove(count int, elem []byte) (removed int) {
+func (l *List) Remove(count int, elem []byte) (removed int) { return l.RemoveAfter(0, count, elem) }
+
+// RemoveAfter is Remove for a caller that knows that the first skip elements of the search do not match.
+func (l *List) RemoveAfter(skip, count int, elem []byte) (removed int) {
 	if l.it.r == 0 {
 		return 0
 	}
@@ -328,9 +331,9 @@ func (l *List) Remove(count int, elem []byte) (removed int) {
 	}
 	if l.q != nil {
 		if l.q.log != nil {
-			l.recordRemove(back, most, elem)
+			l.recordRemove(back, skip, most, elem)
 		}
-		removed = l.q.remove(back, most, elem, l.ks.listLimit())
+		removed = l.q.remove(back, skip, most, elem, l.ks.listLimit())
 		l.q.syncUsage(l.r)
 		return removed
 	}

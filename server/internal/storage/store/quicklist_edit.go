@@ -265,9 +265,9 @@ func (q *quicklist) merge(at chunkPos, limit listLimit) bool {
 }
 
 // remove removes the first (with back, the last) most occurrences of elem from the list, and returns how many.
-func (q *quicklist) remove(back bool, most int, elem []byte, limit listLimit) (removed int) {
-	at, more := q.end(!back), true
-	for more && removed < most {
+func (q *quicklist) remove(back bool, skip, most int, elem []byte, limit listLimit) (removed int) {
+	at, _ := q.searchStart(back, skip)
+	for more := true; more && removed < most; {
 		n := q.removeFrom(at, back, most-removed, elem)
 		removed += n
 		gone := false // the chunk was removed, so at refers to the next one
@@ -292,4 +292,17 @@ func (q *quicklist) remove(back bool, most int, elem []byte, limit listLimit) (r
 		}
 	}
 	return removed
+}
+
+// searchStart returns the chunk that is skip elements from an end, and the list index of its edge towards that end.
+func (q *quicklist) searchStart(back bool, skip int) (at chunkPos, edge int) {
+	index := max(0, min(skip, q.n-1))
+	if back {
+		index = q.n - 1 - index
+	}
+	at, rest := q.seek(index)
+	if edge = index - rest; back {
+		edge += int(q.chunk(at).count)
+	}
+	return at, edge
 }

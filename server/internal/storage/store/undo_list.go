@@ -29,7 +29,7 @@ const (
 )
 
 func (u *objectUndo) recordList(c listChange) {
-	u.lists = append(u.lists, c)
+	u.lists, u.hasGroups = append(u.lists, c), u.hasGroups || c.gone != nil
 	u.addBytes(listChangeSize + c.size)
 }
 
@@ -92,6 +92,9 @@ func (u *objectUndo) undoList(q *quicklist) {
 		case undoRemove:
 			q.insertAt(c.n, packText(text), limit)
 		}
+	}
+	if u.older != nil {
+		u.older.undoList(q)
 	}
 }
 
@@ -179,16 +182,12 @@ func (q *quicklist) insertAt(i int, e packedElement, limit listLimit) {
 }
 
 // matches returns the indexes of the elements that Remove would remove, in ascending order.
-func (q *quicklist) matches(back bool, most int, elem []byte) (all []int) {
+func (q *quicklist) matches(back bool, skip, most int, elem []byte) (all []int) {
 	if q.n == 0 {
 		return nil
 	}
-	at, more := q.end(!back), true
-	first := 0 // list index of the chunk's first element
-	if back {
-		first = q.n
-	}
-	for more && len(all) < most {
+	at, first := q.searchStart(back, skip)
+	for more := true; more && len(all) < most; {
 		p, count := q.packed(at), int(q.chunk(at).count)
 		if back {
 			first -= count
@@ -224,8 +223,9 @@ func (q *quicklist) matches(back bool, most int, elem []byte) (all []int) {
 const copyRatio = 64
 
 // recordRemove saves the elements that Remove will remove. If there are many, it retains the list and edits a copy.
-func (l *List) recordRemove(back bool, most int, elem []byte) {
-	all := l.q.matches(back, most, elem)
+func (l *List) recordRemove(back bool, skip, most int, elem []byte) {
+	l.q.log.rotate()
+	all := l.q.matches(back, skip, most, elem)
 	if len(all) > copyRatio && len(all)*copyRatio > l.q.n {
 		if o, ok := l.ks.CopyObject(l.it, l.r.Slot); ok {
 			l.it = l.ks.SetObject(l.r, l.it, o, l.it.ExpireAt(), l.now)

@@ -5,16 +5,17 @@ import "unsafe"
 // objectUndo lists, oldest first, how to undo each change to a large collection since its key entered the undo log. Its
 // cost is proportional to the changes, not to the size of the collection.
 type objectUndo struct {
-	log      *UndoLog
-	retained bool // no key holds the collection; it is kept only for rollback
-	size     int  // the collection's size in bytes when it was retained
-	bytes    int  // approximate size of the records
+	log       *UndoLog
+	retained  bool // no key holds the collection; it is kept only for rollback
+	hasGroups bool // some listChange retains chunk groups
+	size      int  // the collection's size in bytes when it was retained
+	bytes     int  // approximate size of the records
 
 	text    []byte // the saved bytes, which records refer to by offset
 	members []memberChange
 	lists   []listChange
 	streams []streamChange
-	older   *objectUndo // earlier members, with their text
+	older   *objectUndo // earlier records: see rotate
 
 	small  bool  // a hash's original hashTable.small
 	latest int64 // a hash's original hashTable.latest
@@ -29,8 +30,13 @@ type memberChange struct {
 	name, val int   // lengths in bytes
 }
 
-// maxMemberChanges limits objectUndo.members, because growing a longer slice would hold the latch for long.
-const maxMemberChanges = 1 << 13
+// rotate starts new slices after some thousand records, because growing long ones would hold the latch for long.
+func (u *objectUndo) rotate() {
+	if len(u.members)+len(u.lists) >= 1<<13 {
+		u.older = &objectUndo{text: u.text, members: u.members, lists: u.lists, older: u.older}
+		u.text, u.members, u.lists = nil, make([]memberChange, 0, len(u.members)), make([]listChange, 0, len(u.lists))
+	}
+}
 
 const memberChangeSize = int(unsafe.Sizeof(memberChange{}))
 
@@ -112,9 +118,11 @@ func rollBackObject(o Object) bool {
 // discardObjectUndo drops a collection's undo records, and frees the collection if it was kept only for rollback.
 func discardObjectUndo(o Object) {
 	l, p := endObjectUndo(o), allocatorOf(o)
-	for i := range l.lists {
-		if gone := l.lists[i].gone; gone != nil {
-			p.sh.freeLazily(gone)
+	for part := l; part != nil; part = part.older {
+		for i := 0; l.hasGroups && i < len(part.lists); i++ {
+			if gone := part.lists[i].gone; gone != nil {
+				p.sh.freeLazily(gone)
+			}
 		}
 	}
 	l.releaseNodes(p)
@@ -125,10 +133,7 @@ func discardObjectUndo(o Object) {
 
 // recordMember saves a member's state before a change. The item must come from Find.
 func (u *objectUndo) recordMember(it Item, name []byte) {
-	if len(u.members) == maxMemberChanges {
-		u.older = &objectUndo{text: u.text, members: u.members, older: u.older}
-		u.text, u.members = nil, make([]memberChange, 0, maxMemberChanges)
-	}
+	u.rotate()
 	c := memberChange{at: len(u.text), name: len(name)}
 	u.text = append(u.text, name...)
 	if it.r != 0 {

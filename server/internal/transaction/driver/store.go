@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
@@ -42,7 +43,7 @@ func (s *txnStore) init(n *Driver) {
 	s.ctx = command.NewCtx(command.Env{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
 		Owned: func(slot uint16) bool { return n.own.Has(slot) }, OwnsSlotLocks: true, NoBlock: true, RemoteEviction: o.RemoteEviction,
-		UndoLog: &s.undoLog,
+		UndoLog: &s.undoLog, SkipHints: func() bool { return o.Level() >= feature.OneRound },
 	})
 	o.Stats.SuppressSlowLog(true)
 }

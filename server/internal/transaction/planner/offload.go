@@ -1,7 +1,7 @@
 package planner
 
 import (
-	"sync"
+	"sync/atomic"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 )
@@ -10,11 +10,7 @@ import (
 const offloadMin = 256 << 10
 
 // offloadedStage is the result of a background computation.
-type offloadedStage struct {
-	sync.Mutex
-	done bool
-	next stage
-}
+type offloadedStage = atomic.Pointer[stage]
 
 // SetID sets the ID for [Planner.Resume].
 func (w *work) SetID(id writeid.ID) { w.id = id }
@@ -34,9 +30,7 @@ func (w *work) offload(c *call) bool {
 		m.long.Lock() // one at a time, to limit CPU use
 		next := then(got)
 		m.long.Unlock()
-		t.Lock()
-		t.next, t.done = next, true
-		t.Unlock()
+		t.Store(&next)
 		m.Resume(id)
 	})
 	return true
@@ -44,16 +38,9 @@ func (w *work) offload(c *call) bool {
 
 // pollOffloaded reports whether the next stage is still being computed, and enters it once it is ready.
 func (c *call) pollOffloaded() bool {
-	t := c.offloaded
-	if t == nil {
-		return false
+	if t := c.offloaded; t != nil && t.Load() != nil {
+		c.offloaded = nil
+		c.enter(*t.Load())
 	}
-	t.Lock()
-	defer t.Unlock()
-	if !t.done {
-		return true
-	}
-	c.offloaded = nil
-	c.enter(t.next)
-	return false
+	return c.offloaded != nil
 }

@@ -31,7 +31,7 @@ func (w stalledWork) Next([][]byte) []txn.Step {
 
 type stalledScript struct{ stalledWork }
 
-func (stalledScript) Script() (function, ok bool) { return false, true }
+func (stalledScript) Heavy() bool { return true }
 
 func newEchoDriver(t *testing.T) *Driver {
 	self := ring.NodeID(strings.Repeat("1", 40))

@@ -60,7 +60,7 @@ type coordinator struct {
 	bytes      int                   // size of the commands and results of all attempts
 	declared   int                   // number of slots known in advance
 	backingOff bool                  // the transaction restarts at the next resend
-	cancelled  bool                  // the request must not restart; set by Cancel
+	cancelled  bool                  // the work must not continue or restart; set by Cancel
 	lastStep   smallMap[uint16, int] // by slot: number of the last step that uses it
 	round
 	shortcuts     shortcuts
@@ -145,7 +145,7 @@ func (sm *StateMachine) Withdraw(request writeid.ID) bool {
 	return true
 }
 
-// Cancel prevents a request from restarting, and rolls it back at the next tick unless it is already preparing. It
+// Cancel ends all calls of a request's work, and rolls it back by the next tick unless it is already preparing. It
 // sends nothing, so it may be called without a lease.
 func (sm *StateMachine) Cancel(request writeid.ID) {
 	if r := sm.requests[requestKey(request)]; r != nil {
@@ -228,6 +228,10 @@ func (sm *StateMachine) abandon(r *coordinator) {
 
 // advance requests missing locks and sends the next steps. Steps are pipelined behind their lock requests.
 func (sm *StateMachine) advance(r *coordinator) {
+	if r.cancelled { // its script may have been interrupted between two writes
+		sm.abandon(r)
+		return
+	}
 	r.resendAt = sm.now + sm.resendInterval()
 	all := r.shortcuts.localOnly || sm.lockAll(r)
 	if r.left == 0 {

@@ -132,3 +132,18 @@ func TestKeepaliveAfterEarlyPrepare(t *testing.T) {
 	}
 	g.end()
 }
+
+// The store has ended the work of a cancelled request, and a message may arrive before the next tick.
+func TestCancelledWorkDoesNotContinue(t *testing.T) {
+	for _, script := range []bool{false, true} {
+		g := newOneRound(t, threePrimaries)
+		g.hold = func(m Message) bool { return m.Kind == MsgResult }
+		r := g.submit(0, script, 3, writes, 4, writes)
+		g.nodes[0].n.Cancel(r.id)
+		g.hold = func(Message) bool { return false }
+		if g.run(); g.ended(r) || g.has(0, 3, r) || g.has(1, 4, r) {
+			t.Errorf("script=%v: the request was not rolled back", script)
+		}
+		g.end()
+	}
+}

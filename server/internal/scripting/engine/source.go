@@ -57,13 +57,23 @@ type Script struct {
 const maxCountedSource = 2 << 10
 
 // SlowHint remembers that a script or function has recently been too slow for an event loop.
-type SlowHint struct{ left atomic.Int32 }
+type SlowHint struct {
+	left   atomic.Int32
+	failed atomic.Bool // the last run passed to Record was too slow
+}
 
 // longRuns is how many runs avoid the event loop before it is tried again.
 const longRuns = 32
 
 // MarkLong records that a run was too slow for an event loop.
 func (h *SlowHint) MarkLong() { h.left.Store(longRuns) }
+
+// Record is MarkLong for the second slow run in a row, since a single one may merely have been preempted.
+func (h *SlowHint) Record(short bool) {
+	if h.failed.Swap(!short) && !short {
+		h.MarkLong()
+	}
+}
 
 // IsLong reports whether the next run should avoid the event loop. Each call counts as one of the longRuns.
 func (h *SlowHint) IsLong() bool { return h.left.Load() > 0 && h.left.Add(-1) >= 0 }

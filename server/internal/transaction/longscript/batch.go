@@ -14,6 +14,7 @@ import (
 const (
 	maxBatchCalls = 2048
 	maxBatchBytes = 256 << 10 // of arguments and replies
+	maxBatchSlow  = 16        // calls whose time may grow with the size of a large key
 )
 
 // batch is one round trip to the primaries: the queued calls, and then the keys to copy. The script
@@ -22,6 +23,7 @@ type batch struct {
 	calls      []call
 	args       [][]byte // backs the arguments of calls
 	data       []byte   // backs args and the replies of calls
+	slow       int      // see maxBatchSlow
 	awaitsLast bool     // the script waits for the reply to the last call
 	predicts   bool     // a call has a predicted reply
 
@@ -46,7 +48,7 @@ type share struct {
 func (b *batch) empty() bool { return len(b.calls)+len(b.peeks) == 0 }
 
 func (b *batch) full() bool {
-	return len(b.calls) >= maxBatchCalls || len(b.data)+len(b.args) >= maxBatchBytes
+	return len(b.calls) >= maxBatchCalls || b.slow >= maxBatchSlow || len(b.data)+len(b.args) >= maxBatchBytes
 }
 
 func (b *batch) reset() { *b = batch{calls: b.calls[:0], args: b.args[:0], data: b.data[:0]} }
@@ -62,6 +64,9 @@ func (b *batch) add(c *call, reply []byte) []byte {
 	}
 	own.Args, own.reply = b.args[from:], b.keep(reply)
 	b.calls, b.predicts = append(b.calls, own), b.predicts || reply != nil
+	if reply == nil && !c.Row.Has(command.Fast) && c.Row.Group != "string" && c.Row.Group != "generic" {
+		b.slow++
+	}
 	return own.reply
 }
 

@@ -16,7 +16,7 @@ import (
 //
 // A run counts only if it repeats the logged calls exactly. So correctness does not depend on a deterministic script.
 
-// Limits of all inline runs of an attempt together. They also keep its batch from filling up.
+// Limits of all inline runs of an attempt together.
 const (
 	maxInlineRuns  = 24
 	maxInlineCalls = 128
@@ -47,6 +47,7 @@ func (a *attempt) runInline() {
 		}
 		began := time.Now()
 		if reply := a.runScript(m.inlineCtx, &a.w.list[0]); reply != nil {
+			a.w.script.Replays.Record(true)
 			a.end(reply, false)
 			return
 		}
@@ -54,7 +55,7 @@ func (a *attempt) runInline() {
 	}
 	r.at, a.script.Monitor = 0, command.MonitorLines{}
 	if !a.pending.waits {
-		a.w.script.Replays.MarkLong()
+		a.w.script.Replays.Record(false)
 		a.inline, a.pending.flushes = false, !a.batch.empty()
 	}
 }
@@ -62,7 +63,7 @@ func (a *attempt) runInline() {
 // record logs a new call. It returns false if the call needs a goroutine.
 func (a *attempt) record(c *call) bool {
 	r := &a.replay
-	if r.bytes += sizeOf(c.Args); r.bytes > maxInlineBytes || len(r.log) == maxInlineCalls || !isSimple(c.Row) {
+	if r.bytes += sizeOf(c.Args); r.bytes > maxInlineBytes || len(r.log) == maxInlineCalls || a.batch.full() || !isSimple(c.Row) {
 		return false
 	}
 	own := *c

@@ -86,6 +86,9 @@ func (a *attempt) predict(c *call) []byte {
 	if c.Row.Has(command.DenyOOM) {
 		p.bytes += size
 	}
+	if k.size > maxBatchBytes && !k.omitted && !c.Row.Has(command.Fast) {
+		a.batch.slow++
+	}
 	return a.batch.add(c, reply)
 }
 

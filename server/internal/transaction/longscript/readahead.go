@@ -13,6 +13,7 @@ import (
 type readahead struct {
 	current *nameList    // the longest list that has matched and has elements left
 	recent  [4]*nameList // the newest first
+	misses  int          // searches in a row without a match
 	credit  int          // keys that may be guessed
 }
 
@@ -29,6 +30,7 @@ const (
 	maxGuesses    = maxBatchCalls - 1
 	maxGuessedKey = 512            // bytes
 	searchSpan    = 2 * maxGuesses // elements after the last match that are compared with a key
+	shortSpan     = 64
 	// Guesses earned by each copy that a script uses. A wrong guess locks a slot needlessly, unless all are locked.
 	guessesPerUse, guessesPerUseLocked = 2, 16
 )
@@ -74,6 +76,10 @@ func (r *readahead) guess(key []byte, seen, wanted func(name []byte) bool) [][]b
 }
 
 func (r *readahead) guessFromLists(key []byte, count int, add func(name []byte)) {
+	span := searchSpan
+	if r.misses++; r.misses&(r.misses-1) != 0 { // back off: a full search costs more than a round trip
+		span = shortSpan
+	}
 	var best *nameList
 	index, from, size := 0, 0, 0 // the longest match
 	for _, l := range append([]*nameList{r.current}, r.recent[:]...) {
@@ -81,7 +87,7 @@ func (r *readahead) guessFromLists(key []byte, count int, add func(name []byte))
 			continue
 		}
 		l.parse()
-		for n := 0; n < min(len(l.names), searchSpan) && size < len(key); n++ {
+		for n := 0; n < min(len(l.names), span) && size < len(key); n++ {
 			i := (l.at + n) % len(l.names)
 			if name := l.names[i]; len(name) > size {
 				if at := bytes.LastIndex(key, name); at >= 0 && !splitsNumber(key, at) && !splitsNumber(key, at+len(name)) {
@@ -93,7 +99,7 @@ func (r *readahead) guessFromLists(key []byte, count int, add func(name []byte))
 	if best == nil {
 		return
 	}
-	if best.at = index; r.current == nil || len(best.names)-index > len(r.current.names)-r.current.at {
+	if best.at, r.misses = index, 0; r.current == nil || len(best.names)-index > len(r.current.names)-r.current.at {
 		r.current = best
 	}
 	for _, name := range best.names[index+1 : min(index+1+count, len(best.names))] {

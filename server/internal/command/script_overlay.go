@@ -83,30 +83,37 @@ func (r *Row) DependsOn(args [][]byte) Dependency {
 }
 
 // Overlay is a private keyspace for copies of keys. It has a single slot and database, and is for one goroutine.
-type Overlay struct{ c Ctx }
+type Overlay struct {
+	c  Ctx
+	rd resp.Reader
+}
 
 // NewOverlay returns an empty overlay that encodes values as another keyspace does. The caller must close it.
 func NewOverlay(t *Table, like *store.Keyspace) *Overlay {
 	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return like.Ref(0, 0, key).Hash }})
 	ks.SetThresholds(*like.Thresholds())
-	return &Overlay{NewCtx(Env{KS: ks, SlotOf: func([]byte) uint16 { return 0 }, Table: t, NoBlock: true})}
+	return &Overlay{c: NewCtx(Env{KS: ks, SlotOf: func([]byte) uint16 { return 0 }, Table: t, NoBlock: true})}
 }
 
 // Close frees the overlay's memory.
 func (o *Overlay) Close() { o.c.KS.Close() }
 
-// Load replaces a key with its element of the reply to a [PeekRequest], and reports whether it succeeded.
+// Load replaces a key with its image from the reply to a [PeekRequest], and reports whether it succeeded.
 func (o *Overlay) Load(key, image []byte, now int64) bool {
 	c := &o.c
-	_, effects, ok := parseEffects(image)
-	if !ok || c.KS.MapArenas(c.KS.SetOf(0)) != nil {
+	if c.KS.MapArenas(c.KS.SetOf(0)) != nil {
 		return false
 	}
-	if len(effects) == 0 {
-		effects = [][][]byte{{delName, key}}
+	if c.Now, c.Out.B = now, c.Out.B[:0]; len(image) == 0 {
+		return c.Apply(0, 0, [][]byte{delName, key})
 	}
-	c.Now, c.Out.B = now, c.Out.B[:0]
-	return !slices.ContainsFunc(effects, func(args [][]byte) bool { return !c.Apply(0, 0, args) })
+	for o.rd.Feed(image); o.rd.Buffered() > 0; {
+		if effect, ok, err := o.rd.Next(); !ok || err != nil || !c.Apply(0, 0, effect.Args) {
+			o.rd = resp.Reader{}
+			return false
+		}
+	}
+	return true
 }
 
 // Run executes a call on a loaded key. The reply is valid until the next use of the overlay. It is nil for a read whose

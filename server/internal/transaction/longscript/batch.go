@@ -183,7 +183,7 @@ func (b *batch) acceptCopies(s *share, reply []byte) bool {
 		var image []byte
 		var omitted int64
 		image, rest = cutReply(rest)
-		omitted, _, ok = cutHead(image)
+		omitted, image, ok = cutHead(image)
 		b.copies[s.peeks[n]] = keyCopy{image: image, now: now, size: max(int(omitted), len(image)), db: b.db, valid: true, omitted: omitted > 0}
 	}
 	return ok

@@ -71,7 +71,7 @@ func (a *attempt) send(c *call) []byte {
 		return errorReply(err.Error())
 	}
 	if a.allLocked {
-		planner.SetAllLocked(plan)
+		planner.SetAllLocked(plan, &a.shares)
 	}
 	reply := a.await(plan, c)
 	a.allLocked = a.allLocked || c.Row.Route == command.AllPrimaries && !resp.IsError(reply)

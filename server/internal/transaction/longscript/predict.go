@@ -23,7 +23,7 @@ const (
 	// each further batch could conflict and restart it.
 	escalateSlots = ring.Slots / 4
 	widenAfter    = 128 // SCAN calls that keep their COUNT
-	wideScan      = 500 // the most that COUNT is raised to
+	wideScan      = 500 // the least COUNT of later ones
 )
 
 // keyCopy is the state of a fetched key.
@@ -137,7 +137,7 @@ func (a *attempt) fetch(key []byte, old *keyCopy, db uint8, need command.Depende
 func (p *predictor) widenScan(c *call) {
 	if c.Row.Name == "scan" && c.by != byTransaction {
 		if p.scans++; p.scans > widenAfter {
-			c.Args = command.WithMinScanCount(c.Args, min(p.scans, wideScan))
+			c.Args = command.WithMinScanCount(c.Args, wideScan)
 		}
 	}
 }

@@ -148,6 +148,7 @@ type attempt struct {
 	sync.Mutex // guards the fields below
 	pending    pending
 	writes     writes
+	shares     [][]uint16 // see planner.SetAllLocked
 	ended      bool
 	done       bool // the script has finished
 	reply      []byte

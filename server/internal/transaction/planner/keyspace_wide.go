@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/ringcache/ringcache/replication/txn"
@@ -15,8 +16,11 @@ const chunkKeys, chunkSlots = 16 << 10, 256
 
 func (c *call) isKeyspaceWide() bool { return c.Row.Route == command.AllPrimaries }
 
-// SetAllLocked tells a result of [Planner.New] that its transaction has already locked all slots.
-func SetAllLocked(w txn.Work) { w.(*work).allLocked = true }
+// SetAllLocked tells a result of [Planner.New] that its transaction has already locked all slots. Locked slots do not
+// move, so all works of an attempt use the same shares, which the first one to need them computes.
+func SetAllLocked(w txn.Work, shares *[][]uint16) {
+	w.(*work).allLocked, w.(*work).shares = true, shares
+}
 
 // planKeyspaceWide runs a command on each primary and merges the replies. Such an op covers the slots of its step, so
 // it shares the step only with other keyspace-wide ops.
@@ -24,10 +28,11 @@ func planKeyspaceWide(w *work, c *call) stage {
 	if reply := w.dryPart(c); resp.IsError(reply) { // an argument error does not abort the transaction
 		return finished(reply)
 	}
-	if w.seen.shares == nil {
-		w.seen.shares = Shares(ring.EverySlot().All(), w.primary)
+	cached := cmp.Or(w.shares, &w.seen.shares)
+	if *cached == nil {
+		*cached = Shares(ring.EverySlot().All(), w.primary)
 	}
-	shares, locked := w.seen.shares, w.allLocked || w.listedAll
+	shares, locked := *cached, w.allLocked || w.listedAll
 	join := func(replies [][]byte) stage { return finished(w.join(c, replies)) }
 	if !c.Row.IsSlow(c.Args) || w.weight(c) <= chunkKeys {
 		s := stage{atomic: c.Row.Has(command.Write), then: join}

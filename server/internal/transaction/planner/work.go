@@ -36,8 +36,9 @@ type Planner struct {
 type work struct {
 	planner   *Planner
 	primary   func(slot uint16) int
-	exec      bool // the request is an EXEC, so its reply is an array
-	allLocked bool // the transaction had locked all slots before this work began
+	exec      bool        // the request is an EXEC, so its reply is an array
+	allLocked bool        // the transaction had locked all slots before this work began
+	shares    *[][]uint16 // see SetAllLocked
 	caller    command.Caller
 	known     []uint16 // the slots of all keys, in their order
 	watched   []watchedKey

@@ -13,7 +13,8 @@ import (
 
 // TestKeysExpireBetweenTransactions checks that expiry and eviction run in a slot that is locked back to back.
 func TestKeysExpireBetweenTransactions(t *testing.T) {
-	const keys, untilThere = 100, "while redis.call('exists', KEYS[1]) == 0 do end return 1"
+	// The test creates the key despite the slot lock, so the script needs a call whose reply is never predicted.
+	const keys, untilThere = 100, "while not redis.call('dump', KEYS[1]) do end return 1"
 	for _, why := range []string{"expiry", "eviction"} {
 		t.Run(why, func(t *testing.T) {
 			settings, expireAt := nodetest.DefaultSettings(), int64(1)

@@ -92,7 +92,7 @@ func TestVirtualWaitForPermitOutlastsHold(t *testing.T) {
 			nodes[0].Executor.Scripts.WaitPermit(nil)
 		}
 		script, behind := nodes[1].Client(t), nodes[1].Client(t)
-		script.Send(nodetest.Eval(slowIncr, a, b))
+		script.Send(nodetest.Eval("math.random() "+slowIncr, a, b)) // it cannot be replayed, so it needs a permit
 		nodetest.WaitFor(t, "the slot to be locked", nodes[0].Keyspace.AnyTxnLocked)
 		behind.Send(nodetest.Cmd("INCR " + a))
 		waitOut(t, func() {}, script, behind)

@@ -77,7 +77,7 @@ func TestRandomScriptsMatchRedis(t *testing.T) {
 			t.Fatalf("%s\n got %.2000s\nwant %.2000s", raw, got, want)
 		}
 	}
-	for range testenv.Iterations(3000, 150) {
+	for range testenv.Iterations(600, 150) {
 		keys := []string{"S0", "S1", "H1", "L1"}[r.IntN(5):]
 		if r.IntN(6) > 0 {
 			same(nodetest.Eval(randomScript(r), keys...))

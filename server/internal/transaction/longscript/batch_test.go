@@ -32,6 +32,7 @@ func newTracer(t *testing.T, edit *strings.Replacer) func(source string) trace {
 	table, crc := command.NewTable(admin.Rows()), crc64.MakeTable(crc64.ECMA)
 	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return crc64.Checksum(key, crc) }})
 	t.Cleanup(ks.Close)
+	table.Limits.LongReply = 1 << 20
 	c := command.NewCtx(command.Env{KS: ks, SlotOf: ring.SlotOf, Table: table, NoBlock: true})
 	run := func(s txn.Step) []byte {
 		var rd resp.Reader
@@ -109,6 +110,23 @@ func TestLoopsShareRoundTrips(t *testing.T) {
 		} {
 			if got := run("local n = 0 " + loop + " return n"); got.reply != ":5000" || got.rounds > 200 {
 				t.Errorf("%s: got %+v", loop, got)
+			}
+		}
+	})
+}
+
+// Ignored replies must not add up: the primary would hold all of them in memory, and refuse the read that follows.
+func TestIgnoredValuesDoNotAccumulate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const setup = `local v = ('x'):rep(200000) redis.call('set', '{k}s', v) redis.call('hset', '{k}h', 'f', v)
+			redis.call('xadd', '{k}x', 1, 'f', v) redis.call('xgroup', 'create', '{k}x', 'g', 0)
+			for i = 1, 8 do redis.call('rpush', '{k}l', v) end `
+		for _, call := range []string{
+			"'getex', '{k}s'", "'set', '{k}s', 1, 'nx', 'GET'", "'lpop', '{k}l'", "'hgetex', '{k}h', 'fields', 1, 'f'", "'xclaim', '{k}x', 'g', 'c', 0, 1, 'force'",
+		} {
+			source := setup + "for i = 1, 8 do redis.call(" + call + ") end return redis.call('strlen', '{k}s')"
+			if got := newTracer(t, strings.NewReplacer())(source); got.reply != ":200000" {
+				t.Errorf("%s: got %+v", call, got)
 			}
 		}
 	})

@@ -1,6 +1,9 @@
 package longscript
 
 import (
+	"bytes"
+	"slices"
+
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -85,7 +88,20 @@ func (c *call) batchable() bool {
 
 // deferrable reports whether the script may go on without the reply.
 func (c *call) deferrable() bool {
-	return c.unused && c.Row.Has(command.Write) && (c.Row.OneKey() || c.Row.Split == command.SplitKeys) && c.batchable()
+	return c.unused && c.Row.Has(command.Write) && (c.Row.OneKey() || c.Row.Split == command.SplitKeys) && c.batchable() && !c.returnsData()
+}
+
+// returnsData reports whether the reply to a write may hold stored values. A batch cannot limit the size of those.
+func (c *call) returnsData() bool {
+	switch c.Row.Name {
+	case "incr", "incrby", "incrbyfloat", "decr", "decrby", "hincrby", "hincrbyfloat", "zincrby":
+		return false
+	case "set":
+		return slices.ContainsFunc(c.Args[3:], func(option []byte) bool { return len(option) >= 3 && bytes.EqualFold(option[:3], []byte("get")) })
+	case "xclaim", "xautoclaim": // their key specs do not say so
+		return true
+	}
+	return slices.ContainsFunc(c.Row.Specs, func(s command.KeySpec) bool { return s.Flags&command.KeyAccess != 0 })
 }
 
 // flush waits until the primaries have run the batch. It returns false if the attempt has ended.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 )
 
 // Loop is the request state that the components of one event loop share.
@@ -11,7 +12,8 @@ type Loop struct {
 	Reader
 	Buffers Buffers
 	Waits   Waits
-	Wake    bool // set to retry the held and parked requests
+	Queue   wait.Queue // held requests, parked sessions and throttled connections
+	Wake    bool       // set to retry the held and parked requests
 }
 
 // Holder queues requests for a retry after the cluster map, a link or the lease has changed.

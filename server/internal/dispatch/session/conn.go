@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
@@ -144,7 +145,7 @@ func (s *Session) flagLetters() string {
 	if s.txn.inMulti() {
 		f += "x"
 	}
-	if s.parked.why != notParked || s.hasBlockedCommand() {
+	if s.parked.Why != wait.None || s.hasBlockedCommand() {
 		f += "b"
 	}
 	if t := s.Tracker(); t != nil {

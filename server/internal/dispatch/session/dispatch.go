@@ -5,18 +5,19 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
-// try checks one command, and runs or dispatches it. It returns why the command must wait, or notParked once its reply
+// try checks one command, and runs or dispatches it. It returns why the command must wait, or wait.None once its reply
 // is written or pending.
-func (s *Session) try(args [][]byte, raw []byte) parkReason {
+func (s *Session) try(args [][]byte, raw []byte) wait.Reason {
 	mgr := s.mgr
 	row, before := mgr.shared.Table.Lookup(args), s.row
 	valid := row != nil && row.ArityOK(len(args))
 	if !s.unrestricted && valid && !s.admit(row, args) {
-		return notParked
+		return wait.None
 	}
 	if mgr.monitored() && valid {
 		s.monitor.show(row, args)
@@ -26,13 +27,13 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	}
 	if s.row = row; !valid {
 		s.rejectUnknown(row, args)
-		return notParked
+		return wait.None
 	}
 	if s.subs.fence != 0 && s.subs.fenced(row) {
-		return parkWait
+		return wait.Busy
 	}
 	if mgr.pause != command.NoPause {
-		if why := s.parked.pauseReason(row, args); why != notParked {
+		if why := s.parked.pauseReason(row, args); why != wait.None {
 			return why
 		}
 	}
@@ -43,10 +44,10 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		mgr.counters.Count[stats.Writes]++
 	case row.Has(command.Protected) && !s.mayDebug():
 		s.reject(row, ErrDebug)
-		return notParked
+		return wait.None
 	case row.Has(command.ClusterOnly) && s.Standalone():
 		s.refuseCluster(row)
-		return notParked
+		return wait.None
 	}
 	if s.subs.state != nil || row.Has(command.PubSub) {
 		if why, done := s.subs.intercept(row, args, raw); done {
@@ -55,11 +56,11 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	}
 	if s.txn.inMulti() && !row.Has(command.NoQueue) {
 		s.txn.enqueue(row, args, raw)
-		return notParked
+		return wait.None
 	}
 	if !request.SeesKeys(row) && !row.IsSlow(args) {
 		if row.Has(command.WaitsForReplicas) && s.out.mustWait(order.Alone) {
-			return parkDrain
+			return wait.Order
 		}
 		if row.Has(command.NoQueue) {
 			if why, done := s.txn.transact(row, args); done {
@@ -70,21 +71,21 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 			return s.subs.runTracking(row, args)
 		}
 		s.runHere(row, args)
-		return notParked
+		return wait.None
 	}
 	kind := mgr.kindOf(row, args)
 	if s.out.mayWait(kind) && s.out.mustWait(kind, mgr.slotsOf(row, args)...) {
-		return parkDrain
+		return wait.Order
 	}
 	if s.flags&flagReadOnly != 0 && s.txn.multi == nil && !s.subs.tracks() && isReplicaRead(row, args) && s.tryReplicaRead(row, args) {
-		return notParked
+		return wait.None
 	}
 	if row.OneKey() && row.Route == command.ByKey && (!s.subs.tracks() || !s.subs.state.needsPendingReply(args[row.FirstKey], raw)) {
 		return s.tryOneKey(row, args, raw, kind)
 	}
 	alone := row.Route != command.ByKey && row.SlotArg == nil || row.Split == command.SplitGet && len(args) > row.FirstKey+1 || row.IsSlow(args) || row.IsLongRead(args)
 	if alone && s.out.mustWait(order.Alone) {
-		return parkDrain
+		return wait.Order
 	}
 	if alone {
 		s.detectClusterCLI(before, args)
@@ -92,7 +93,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	}
 	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, HeldAt: s.parked.heldSince()}
 	s.serial = alone
-	if why := s.dispatch(&r, kind); why != notParked {
+	if why := s.dispatch(&r, kind); why != wait.None {
 		s.actions().take() // the retry begins it again
 		return why
 	}
@@ -100,7 +101,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		s.waitFor(r.Tag)
 		s.access().noteBlocking(r.Tag, raw)
 	}
-	return notParked
+	return wait.None
 }
 
 // maxInputWhileBlocked is how many bytes a session reads during a blocked command, in order to notice a disconnect.
@@ -124,22 +125,22 @@ func (s *Session) hasBlockedCommand() bool {
 }
 
 // tryOneKey is the fast path for single-key commands. It calls the executor or the link directly.
-func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind order.Kind) parkReason {
+func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind order.Kind) wait.Reason {
 	mgr := s.mgr
 	slot := mgr.exec.SlotOf(args[row.FirstKey])
 	if row.Has(command.Write) {
 		s.wrote.add(slot)
 	}
 	if mgr.router.HeldBefore(slot, 0) {
-		return parkHold
+		return wait.Unavailable
 	}
 	if mgr.view.Local(slot) {
 		if mgr.router.WaitsForMemory(row, len(raw)) {
-			return parkHold
+			return wait.Unavailable
 		}
 		zeroCopy := len(raw) >= replicator.ZeroCopyMin && row.Has(command.Write) && s.rd.Give(raw)
 		if zeroCopy && s.preSend(row, args, raw, slot) {
-			return notParked
+			return wait.None
 		}
 		b := s.out.begin()
 		c := &mgr.exec.Ctx
@@ -154,28 +155,28 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind or
 			s.out.end(c.Out.B, len(b))
 			if outcome == command.Locked {
 				mgr.router.ResetDownSince()
-				return parkHold
+				return wait.Unavailable
 			}
 			if outcome == command.NeedsTransaction {
 				return s.dispatch(&request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, HeldAt: s.parked.heldSince()}, kind)
 			}
 			mgr.exec.FinishOffloaded(s, s.ReserveReply(), nil)
 			s.out.record(kind, slot)
-			return notParked
+			return wait.None
 		}
 		if mgr.view.Replicated(slot) && mgr.exec.NeedsAcks(slot) {
 			s.out.endHeld(c.Out.B, len(b))
 		} else {
 			s.out.end(c.Out.B, len(b))
 		}
-		return notParked
+		return wait.None
 	}
 	k := mgr.router.LinkTo(slot)
 	if k == nil {
-		return parkHold
+		return wait.Unavailable
 	}
 	if k.Full(len(raw)) {
-		return parkWait
+		return wait.Busy
 	}
 	r := request.Request{Row: row, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply()}
 	if row.Has(command.Write) {
@@ -187,7 +188,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind or
 	s.out.record(kind, slot)
 	k.Send(&r, slot)
 	s.serial = mgr.exec.MayPreSend(row, len(raw)) // later commands would overtake a pre-sent value on the primary
-	return notParked
+	return wait.None
 }
 
 // preSend ships a large argument to the replicas before the write runs, while the session waits. It returns false if

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
@@ -169,7 +170,7 @@ func (sb *subscriptions) changing() bool {
 	if sb.state == nil {
 		return false
 	}
-	return sb.state.fences.names > 0 || sb.s.parked.why == parkDrain && sb.s.row != nil && sb.s.row.ChangesSubscriptions()
+	return sb.state.fences.names > 0 || sb.s.parked.Why == wait.Order && sb.s.row != nil && sb.s.row.ChangesSubscriptions()
 }
 
 // raiseFence makes sure that a fence covers all input so far.

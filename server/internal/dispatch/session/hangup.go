@@ -2,12 +2,12 @@ package session
 
 import (
 	"bytes"
-	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
@@ -105,7 +105,7 @@ func (h *hangup) noteEnd() {
 // closeIfDone closes the connection after EOF, once every command is answered.
 func (h *hangup) closeIfDone() {
 	s := h.s
-	if h.eof && !h.resuming && s.parked.why == notParked && !s.serial && !s.flow.throttled && !s.queued && s.out.empty() {
+	if h.eof && !h.resuming && s.parked.Why == wait.None && !s.serial && !s.flow.throttled && !s.queued && s.out.empty() {
 		s.c.CloseAfterFlush()
 	}
 }
@@ -123,10 +123,9 @@ func (s *Session) finish() {
 // connection closes once it has its outstanding replies, among them an element that was popped for it a moment ago.
 func (mgr *Manager) EndSessions() {
 	mgr.shuttingDown = true
-	for _, s := range slices.Concat(mgr.parked, mgr.paused) {
+	for _, s := range mgr.waiting(wait.Unavailable, wait.Order, wait.Paused) {
 		s.parked.unpark()
 	}
-	mgr.parked, mgr.paused = nil, nil
 	mgr.eachSession(func(s *Session) {
 		s.finish()
 		if s.hangup.withdrawBlocked(); s.serial && s.lastIsKeyless() {

@@ -169,7 +169,7 @@ func (s *Session) CompleteZeroCopy(pos uint32, reply *longcopy.Borrowed) {
 	}
 	p, size, before := s.out.at(pos), reply.Len(), s.out.halfFull()
 	if p.kind == order.Txn {
-		s.out.inFlight.EndTxn(pos)
+		s.out.endTxn(pos)
 	}
 	s.mgr.counters.Count[stats.BytesOut] += int64(size)
 	s.out.adjustWindow(size, s.flow.unreadLimit()/2, before && pos == s.out.head)

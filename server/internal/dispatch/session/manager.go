@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
@@ -37,10 +38,9 @@ type Manager struct {
 	tracking *tracking.Clients
 	shared   *Shared
 
-	parked    []*Session // sessions whose next command cannot run yet
-	ready     []*Session // sessions to resume at the end of the batch
-	throttled []*Session // sessions that were throttled at or since the last tick
-	pauseState
+	ready        []*Session // sessions to resume at the end of the batch
+	throttled    []*Session // sessions that were throttled at or since the last tick
+	pause        command.Pause
 	unauth       unauthThrottle
 	shuttingDown bool // see EndSessions
 	sweep        sweep
@@ -86,7 +86,7 @@ func (mgr *Manager) CheckSessions() {
 		w.buffered += int64(in + out + s.txn.multi.bytes())
 		idle := now - s.flow.idleSince(now)
 		switch {
-		case idleAfter > 0 && idle > idleAfter && s.parked.why == notParked && s.out.empty() && s.out.barriers == 0 && !s.subs.subscribed() && !s.monitor.active():
+		case idleAfter > 0 && idle > idleAfter && s.parked.Why == wait.None && s.out.empty() && s.out.barriers == 0 && !s.subs.subscribed() && !s.monitor.active():
 			s.logLimited(&mgr.shared.logIdle, slog.LevelInfo, "closing an idle client", slog.Int64("idle_sec", idle/1000))
 			c.Close(errIdle)
 		case s.unauth != nil && now-s.unauth.since > AuthTimeout.Milliseconds() && !isOpen(mgr.users().Default()):
@@ -130,7 +130,7 @@ func (mgr *Manager) ScheduleWakeup() {
 }
 
 // Parked returns the number of sessions whose next command cannot run yet.
-func (mgr *Manager) Parked() int { return len(mgr.parked) }
+func (mgr *Manager) Parked() int { return mgr.req.Queue.Len(wait.Unavailable, wait.Busy, wait.Order) }
 
 // HasReady reports whether RunReady has sessions to resume.
 func (mgr *Manager) HasReady() bool { return len(mgr.ready) > 0 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
 	"github.com/ringcache/ringcache/server/resp"
@@ -101,7 +102,7 @@ const (
 )
 
 // executeMixed runs an EXEC that has local or cluster-wide commands, or is monitored. The next command waits for it.
-func (tx *multiState) executeMixed() parkReason {
+func (tx *multiState) executeMixed() wait.Reason {
 	s := tx.s
 	m := tx.multi
 	x := &mixedExec{s: s, tag: s.ReserveReply(), local: m.local, count: m.queue.Len(), mute: s.mode != command.ReplyOn}
@@ -120,12 +121,12 @@ func (tx *multiState) executeMixed() parkReason {
 		x.subscribeFirst()
 	default:
 		r := x.request()
-		if why := s.parkReasonFor(s.mgr.router.Dispatch(&r)); why != notParked {
+		if why := s.parkReasonFor(s.mgr.router.Dispatch(&r)); why != wait.None {
 			return why
 		}
 	}
 	s.serial, x.async = !s.out.empty(), true
-	return notParked
+	return wait.None
 }
 
 // request returns the request for the keyed commands.

@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -37,21 +38,21 @@ func (mon *monitorState) active() bool { return mon.list != nil }
 func (mgr *Manager) monitored() bool { return mgr.broker.Broker().HasSubscribers(broker.Monitor) }
 
 // start implements the MONITOR command.
-func (mon *monitorState) start(row *command.Row) parkReason {
+func (mon *monitorState) start(row *command.Row) wait.Reason {
 	s := mon.s
 	switch {
 	case s.txn.inMulti():
 		s.txn.multi.queueReply([]byte(errMonitorInMulti))
 		s.txn.replyQueued()
-		return notParked
+		return wait.None
 	case mon.active(): // as in Redis, a repeated MONITOR gets no reply
-		return notParked
+		return wait.None
 	case !s.mgr.broker.Broker().Supported():
 		return s.subs.rejectUnsupported(row, errMonitorOld)
 	case s.mgr.router.AwaitsUsers():
-		return parkHold
+		return wait.Unavailable
 	case s.out.mustWait(order.Alone):
-		return parkDrain
+		return wait.Order
 	}
 	s.subs.ensureState() // so that subscriptions.intercept sees its commands
 	all := &s.mgr.monitors
@@ -66,7 +67,7 @@ func (mon *monitorState) start(row *command.Row) parkReason {
 			all.sessions = append(all.sessions, s)
 		}
 	})
-	return notParked
+	return wait.None
 }
 
 func (mon *monitorState) endMonitor() {
@@ -137,7 +138,7 @@ func (mon *monitorState) show(row *command.Row, args [][]byte) {
 	s := mon.s
 	switch {
 	case mon.shown:
-	case s.mgr.pause != command.NoPause && s.parked.pauseReason(row, args) != notParked:
+	case s.mgr.pause != command.NoPause && s.parked.pauseReason(row, args) != wait.None:
 	case s.subs.forbidden(row) != "":
 	case s.txn.inMulti() && (!row.Has(command.NoQueue) || row.Op == command.OpUnwatch):
 	case s.txn.inMulti() && row.Op == command.OpExec && s.txn.multi.hasWork(): // EXEC is shown after its commands

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -174,28 +175,28 @@ var unwatchCall = []byte("*1\r\n$7\r\nunwatch\r\n")
 var queuedReply, okReply, emptyReply = []byte("+QUEUED\r\n"), []byte("+OK\r\n"), []byte("*0\r\n")
 
 // transact handles the commands that MULTI does not queue. If done is false, the caller must still run the command.
-func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason, done bool) {
+func (tx *multiState) transact(row *command.Row, args [][]byte) (why wait.Reason, done bool) {
 	s := tx.s
 	switch row.Op {
 	case command.OpQuit:
-		return notParked, false
+		return wait.None, false
 	case command.OpReset: // done here because unwatch dispatches commands, which cannot nest inside RESET
 		tx.unwatch()
 		tx.endMulti()
-		return notParked, false
+		return wait.None, false
 	case command.OpMonitor:
 		return s.monitor.start(row), true
 	case command.OpMulti:
 		if tx.inMulti() {
 			s.fail(row, resp.ErrNestedMulti)
-			return notParked, true
+			return wait.None, true
 		}
 		tx.transaction().begin(s.caller)
 		s.replyCounted(row, okReply)
 	case command.OpDiscard:
 		if !tx.inMulti() {
 			s.fail(row, resp.ErrDiscardMulti)
-			return notParked, true
+			return wait.None, true
 		}
 		tx.unwatch()
 		tx.endMulti()
@@ -204,14 +205,14 @@ func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason,
 		if tx.inMulti() { // a no-op, since EXEC unwatches all keys first
 			tx.multi.queueReply(okReply).raw = unwatchCall
 			tx.replyQueued()
-			return notParked, true
+			return wait.None, true
 		}
 		tx.unwatch()
 		s.replyCounted(row, okReply)
 	case command.OpWatch:
 		if tx.inMulti() {
 			s.fail(row, resp.ErrWatchInMulti)
-			return notParked, true
+			return wait.None, true
 		}
 		return tx.watch(args), true
 	case command.OpExec:
@@ -220,7 +221,7 @@ func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason,
 		}
 		return tx.execute(row), true
 	}
-	return notParked, true
+	return wait.None, true
 }
 
 // replyCounted counts and answers a command that the session handles itself.
@@ -248,7 +249,7 @@ func (s *Session) fail(row *command.Row, text string) {
 }
 
 // execute implements EXEC.
-func (tx *multiState) execute(row *command.Row) parkReason {
+func (tx *multiState) execute(row *command.Row) wait.Reason {
 	s := tx.s
 	m := tx.multi
 	if !s.unrestricted && tx.inMulti() && m.hasWork() && m.admitted != s.caller.User {
@@ -258,20 +259,20 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 	switch {
 	case !tx.inMulti():
 		s.fail(row, resp.ErrExecNoMulti)
-		return notParked
+		return wait.None
 	case m.aborted:
 		tx.unwatch()
 		tx.endMulti()
 		s.fail(row, resp.ErrExecAbort)
-		return notParked
+		return wait.None
 	case !m.hasWork():
 		tx.endMulti()
 		s.replyCounted(row, emptyReply)
-		return notParked
+		return wait.None
 	case (mixed || m.queue.Publishes()) && s.out.mustWait(order.Alone):
-		return parkDrain
+		return wait.Order
 	case len(m.local) > 0 && s.mgr.router.AwaitsUsers(): // once begun, they would outlive a revoked login
-		return parkHold
+		return wait.Unavailable
 	case mixed:
 		return tx.executeMixed()
 	}
@@ -281,10 +282,10 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 		kind = order.Push
 	}
 	if s.out.mayWait(kind) && s.out.mustWait(kind, s.mgr.slotsOf(r.Row, r.Args)...) {
-		return parkDrain
+		return wait.Order
 	}
 	why := s.dispatch(&r, kind)
-	if why == notParked {
+	if why == wait.None {
 		tx.endMulti()
 	}
 	return why
@@ -306,17 +307,17 @@ func (tx *multiState) effectiveRequest(raw []byte) []byte {
 }
 
 // parkReasonFor converts the verdict on the latest request. If the request must wait, its pending reply is cancelled.
-func (s *Session) parkReasonFor(v request.Verdict) parkReason {
+func (s *Session) parkReasonFor(v request.Verdict) wait.Reason {
 	switch v {
 	case request.MustHold:
 		s.out.cancelPending()
-		return parkHold
+		return wait.Unavailable
 	case request.LinkFull:
 		s.out.cancelPending()
-		return parkWait
+		return wait.Busy
 	case request.MustDrain:
 		s.out.cancelPending()
-		return parkDrain
+		return wait.Order
 	}
-	return notParked
+	return wait.None
 }

@@ -5,6 +5,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 )
 
 // This file derives the footprints of requests. Package order decides which of them conflict.
@@ -61,11 +62,11 @@ func (o *output) record(kind order.Kind, slots ...uint16) {
 }
 
 // dispatch hands r to the router, and records the path that it took.
-func (s *Session) dispatch(r *request.Request, kind order.Kind) parkReason {
+func (s *Session) dispatch(r *request.Request, kind order.Kind) wait.Reason {
 	r.Sink, r.Tag, r.MayGroup = s, s.ReserveReply(), true
 	row := r.Row
 	stores := row.Has(command.StoresResult) && !row.IsReadOnly(r.Args) // the primary may offload such a write
-	if why := s.parkReasonFor(s.mgr.router.Dispatch(r)); why != notParked {
+	if why := s.parkReasonFor(s.mgr.router.Dispatch(r)); why != wait.None {
 		return why
 	}
 	compound := row.Has(command.Write) && (row.RunsScript() || row.IsTransaction())
@@ -85,7 +86,14 @@ func (s *Session) dispatch(r *request.Request, kind order.Kind) parkReason {
 	default:
 		s.out.record(kind, r.Slots...)
 	}
-	return notParked
+	return wait.None
+}
+
+// endTxn forgets an answered transaction, and retries a command that may have waited only for it.
+func (o *output) endTxn(tag uint32) {
+	if o.inFlight.EndTxn(tag); o.s.parked.Why == wait.Order {
+		o.s.mgr.enqueue(o.s)
+	}
 }
 
 // MayBeginTxn reports whether the request with that tag can start as a distributed transaction on slots. It may be a

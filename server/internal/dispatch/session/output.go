@@ -88,7 +88,7 @@ func (o *output) complete(pos uint32, reply []byte, own bool) {
 	}
 	p := o.at(pos)
 	if p.kind == order.Txn {
-		o.inFlight.EndTxn(pos)
+		o.endTxn(pos)
 	}
 	if s.flags&(flagWakes|flagAction|flagRevoked) != 0 {
 		s.mgr.req.Wake = s.mgr.req.Wake || s.flags&flagWakes != 0

@@ -8,106 +8,86 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 )
 
 // parkedCommand keeps the next command of a session while it cannot run, and retries it.
 type parkedCommand struct {
-	s      *Session
-	why    parkReason
-	until  time.Duration // monotonic hold deadline; 0 = not held so far
-	heldAt time.Duration // monotonic: when it was first held; valid if until is set
-	raw    []byte        // a copy of the encoded command
+	wait.Entry
+	s   *Session
+	raw []byte // a copy of the encoded command
 }
 
-// parkReason says what a session's next command waits for.
-type parkReason uint8
-
-const (
-	notParked parkReason = iota
-	parkHold             // waits for a change of the cluster map, a link or the lease
-	parkWait             // waits for capacity, such as on a link, or for a subscription fence
-	parkDrain            // waits for the session's pending replies
-	parkPause            // waits for the end of CLIENT PAUSE
-)
-
 // park saves a command for a retry. The session runs nothing else meanwhile.
-func (pc *parkedCommand) park(raw []byte, why parkReason) {
+func (pc *parkedCommand) park(raw []byte, why wait.Reason) {
 	s := pc.s
-	first := pc.why == notParked
-	if pc.why = why; first || why == parkPause {
-		pc.until = 0
+	first := pc.Why == wait.None
+	if s.mgr.req.Queue.Put(&pc.Entry, s, why); first || why == wait.Paused {
+		pc.Deadline = 0
 	}
 	if first {
 		pc.raw = longcopy.Append(s.mgr.req.Buffers.Get(), raw)
-		s.mgr.parked = s.mgr.appendParked(s.mgr.parked, s)
 	}
-	if why == parkHold && pc.until == 0 {
-		pc.heldAt = s.mgr.loop.Mono()
-		pc.until = s.mgr.router.HoldUntil(pc.heldAt)
+	if why == wait.Unavailable && pc.Deadline == 0 {
+		pc.Since = s.mgr.loop.Mono()
+		pc.Deadline = s.mgr.router.HoldUntil(pc.Since)
+	}
+	if s.hangup.seen() {
+		pc.leavePause()
 	}
 }
 
 // heldSince returns when the current command was first held, or 0.
 func (pc *parkedCommand) heldSince() time.Duration {
-	if pc.why == notParked || pc.until == 0 {
+	if pc.Why == wait.None || pc.Deadline == 0 {
 		return 0
 	}
-	return pc.heldAt
+	return pc.Since
 }
 
-// appendParked appends s to parked, or to mgr.paused if CLIENT PAUSE is what stops it.
-func (mgr *Manager) appendParked(parked []*Session, s *Session) []*Session {
-	if s.parked.isPaused() {
-		mgr.paused = append(mgr.paused, s)
-		return parked
-	}
-	return append(parked, s)
-}
-
-// retry tries the parked command again, and reports whether the session is no longer parked.
-func (pc *parkedCommand) retry() bool {
+// retry tries the parked command again.
+func (pc *parkedCommand) retry() {
 	s := pc.s
-	if s.closed {
-		return true
-	}
-	if pc.why == parkPause && !pc.isPaused() {
-		pc.unpark()
-		s.finish()
-		return true
+	if s.closed || pc.Why == wait.None {
+		s.mgr.req.Queue.Remove(&pc.Entry)
+		return
 	}
 	args, ok := s.mgr.req.Parse(pc.raw)
 	if !ok { // unreachable: the command was parsed before
 		s.c.Close(errors.New("a parked command does not parse"))
-		return true
+		return
 	}
-	if (s.hangup.late() || pc.until != 0 && s.hangup.seen()) && s.hangup.mustWithdraw(args) {
+	if (s.hangup.late() || pc.Deadline != 0 && s.hangup.seen()) && s.hangup.mustWithdraw(args) {
 		switch s.hangup.presence() {
 		case router.Absent:
 			pc.unpark()
 			s.finish()
-			return true
+			return
 		case router.Unknown:
-			return false
+			if pc.Why != wait.Unavailable {
+				pc.park(nil, wait.Busy) // no reply announces a TCP acknowledgement, so poll
+			}
+			return
 		}
 	}
 	raw := pc.raw
-	if row := s.mgr.req.Lookup(args); row != nil && row.Has(command.Blocking) && pc.until != 0 {
-		args, raw = s.mgr.router.WithTimeLeft(row, args, raw, pc.heldAt)
+	if row := s.mgr.req.Lookup(args); row != nil && row.Has(command.Blocking) && pc.Deadline != 0 {
+		args, raw = s.mgr.router.WithTimeLeft(row, args, raw, pc.Since)
 	}
 	mode := s.mode
-	if why := s.try(args, raw); why != notParked {
+	if why := s.try(args, raw); why != wait.None {
 		pc.park(nil, why)
-		return false
+		return
 	}
 	s.afterCommand(mode)
 	pc.unpark()
-	return true
 }
 
 // unpark discards the parked command, and schedules the session to resume.
 func (pc *parkedCommand) unpark() {
 	pc.s.mgr.req.Buffers.Put(pc.raw)
-	pc.raw, pc.why = nil, notParked
+	pc.s.mgr.req.Queue.Remove(&pc.Entry)
+	pc.raw = nil
 	pc.s.mgr.enqueue(pc.s)
 }
 
@@ -124,43 +104,35 @@ func (mgr *Manager) RunReady() {
 	n := len(mgr.ready)
 	for i := range n {
 		s := mgr.ready[i]
+		if s.parked.Why == wait.Order {
+			s.parked.retry()
+		}
 		s.queued = false
 		s.resume()
 	}
 	mgr.ready = append(mgr.ready[:0], mgr.ready[n:]...)
 }
 
-// Unpark retries the parked sessions in FIFO order.
+// Unpark retries, in FIFO order, the sessions that wait for a wake-up.
 func (mgr *Manager) Unpark() {
-	parked := mgr.parked
-	mgr.parked = nil
-	keep := parked[:0]
-	for _, s := range parked {
-		if !s.parked.retry() {
-			keep = mgr.appendParked(keep, s)
-		}
+	for _, s := range mgr.waiting(wait.Unavailable) {
+		s.parked.retry()
 	}
-	clear(parked[len(keep):])
-	mgr.parked = append(keep, mgr.parked...)
+}
+
+func (mgr *Manager) waiting(why ...wait.Reason) []*Session {
+	return wait.Owners[*Session](&mgr.req.Queue, why...)
 }
 
 // ExpireParked fails the parked commands that have timed out.
 func (mgr *Manager) ExpireParked(now time.Duration) {
-	keep := mgr.parked[:0]
-	for _, s := range mgr.parked {
-		if s.closed {
-			continue
+	for _, s := range mgr.waiting(wait.Unavailable) {
+		if s.parked.Why == wait.Unavailable && mgr.router.Overdue(s.txn.effectiveRequest(s.parked.raw), &s.parked.Deadline, now) {
+			s.parked.refuse(s.parked.raw)
+			s.afterCommand(s.mode)
+			s.parked.unpark()
 		}
-		if s.parked.why != parkHold || !mgr.router.Overdue(s.txn.effectiveRequest(s.parked.raw), &s.parked.until, now) {
-			keep = append(keep, s)
-			continue
-		}
-		s.parked.refuse(s.parked.raw)
-		s.afterCommand(s.mode)
-		s.parked.unpark()
 	}
-	clear(mgr.parked[len(keep):])
-	mgr.parked = keep
 }
 
 // refuse replies with an error to a command that cannot be served. For EXEC, it also discards the transaction.

@@ -5,18 +5,14 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // CLIENT PAUSE.
 //
 // Each node pauses its own clients' commands before routing. Leases, failovers, replication and requests already in
-// flight continue. Paused sessions are parked on a separate list, without a deadline, until the pause changes.
-
-type pauseState struct {
-	pause  command.Pause
-	paused []*Session // in arrival order
-}
+// flight continue. Paused sessions are parked without a deadline until the pause changes.
 
 // SetPause sets which commands are paused, and retries the paused sessions.
 func (mgr *Manager) SetPause(what command.Pause) {
@@ -24,74 +20,68 @@ func (mgr *Manager) SetPause(what command.Pause) {
 		return
 	}
 	mgr.pause = what
-	mgr.parked, mgr.paused = append(mgr.parked, mgr.paused...), nil
-	mgr.req.Wake = true
+	for _, s := range mgr.waiting(wait.Paused) {
+		s.parked.retry()
+	}
 }
 
 // Paused returns the number of paused sessions.
-func (mgr *Manager) Paused() int { return len(mgr.paused) }
+func (mgr *Manager) Paused() int { return mgr.req.Queue.Len(wait.Paused) }
 
-// pauseReason returns why a command must wait during a pause, or notParked.
-func (pc *parkedCommand) pauseReason(row *command.Row, args [][]byte) parkReason {
+// pauseReason returns why a command must wait during a pause, or wait.None.
+func (pc *parkedCommand) pauseReason(row *command.Row, args [][]byte) wait.Reason {
 	s := pc.s
 	switch {
 	case row.Flags&(command.NoAuth|command.PauseExempt) != 0:
-		return notParked
+		return wait.None
 	case s.mgr.pause == command.PauseAll:
-		return parkPause
+		return wait.Paused
 	case s.txn.inMulti() && row.Op == command.OpExec:
 		return s.txn.execPauseReason()
 	case !row.MayWrite():
-		return notParked
+		return wait.None
 	}
 	switch reads, known := row.DeclaresNoWrites(s.mgr.exec.Ctx.Scripts, args, s.mgr.view.LeaseLostAt); {
 	case !known:
-		return parkWait
+		return wait.Busy
 	case reads:
-		return notParked
+		return wait.None
 	}
-	return parkPause
+	return wait.Paused
 }
 
 // execPauseReason is pauseReason for EXEC while writes are paused.
-func (tx *multiState) execPauseReason() parkReason {
+func (tx *multiState) execPauseReason() wait.Reason {
 	switch {
 	case tx.multi.mayWrite:
-		return parkPause
+		return wait.Paused
 	case tx.multi.queue.Empty():
-		return notParked
+		return wait.None
 	}
 	var rd resp.Reader // the loop's parser may hold the arguments of EXEC
 	rd.SetLimits(request.BusLimits)
 	rd.Feed(tx.multi.queue.Request())
 	cmd, ok, err := rd.Next()
 	if !ok || err != nil {
-		return parkPause
+		return wait.Paused
 	}
 	list, _ := tx.s.mgr.shared.Table.Plan(nil, cmd.Args)
 	for _, p := range list {
 		if p.Row == nil {
 			continue // the entry is a watched key, not a command
 		}
-		if why := tx.s.parked.pauseReason(p.Row, p.Args); why != notParked {
+		if why := tx.s.parked.pauseReason(p.Row, p.Args); why != wait.None {
 			return why
 		}
 	}
-	return notParked
+	return wait.None
 }
 
-// isPaused reports whether a parked session belongs in Manager.paused.
-func (pc *parkedCommand) isPaused() bool { return pc.why == parkPause && !pc.s.hangup.seen() }
-
-// leavePause schedules a paused session to end after its client hung up. As in Redis, the command does not run.
+// leavePause ends a paused session after its client hung up. As in Redis, the command does not run.
 func (pc *parkedCommand) leavePause() {
-	s := pc.s
-	if pc.why != parkPause {
-		return
-	}
-	if i := slices.Index(s.mgr.paused, s); i >= 0 {
-		s.mgr.parked, s.mgr.paused = append(s.mgr.parked, s), slices.Delete(s.mgr.paused, i, i+1)
-		s.mgr.req.Wake = true
+	if pc.Why == wait.Paused {
+		pc.unpark()
+		pc.s.finish()
 	}
 }
 

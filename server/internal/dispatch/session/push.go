@@ -3,6 +3,7 @@ package session
 import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
@@ -66,7 +67,7 @@ func (q *pushQueue) push(p, long []byte) bool {
 	}
 	behind := s.out.tail
 	// Overtake a blocked last command. If the session is parked, s.row is a command without a pending reply.
-	if !s.out.empty() && s.serial && s.parked.why == notParked && s.row != nil && pushesOvertake(s.row) {
+	if !s.out.empty() && s.serial && s.parked.Why == wait.None && s.row != nil && pushesOvertake(s.row) {
 		behind--
 	}
 	if behind == s.out.head {

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/resp"
@@ -134,7 +135,7 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 
 // blocked reports whether the next command has to wait for something.
 func (s *Session) blocked() bool {
-	return s.parked.why != notParked || s.serial || s.closing || s.flow.throttled || s.closed || s.c.Closed() || s.out.full()
+	return s.parked.Why != wait.None || s.serial || s.closing || s.flow.throttled || s.closed || s.c.Closed() || s.out.full()
 }
 
 // run runs the buffered commands until one must wait or none is left.
@@ -159,7 +160,7 @@ func (s *Session) run() {
 				s.finish()
 				return
 			case router.Unknown:
-				s.parked.park(cmd.Raw, parkDrain)
+				s.parked.park(cmd.Raw, wait.Busy)
 				return
 			case router.Present:
 				late = false
@@ -187,9 +188,9 @@ func (s *Session) run() {
 // exec runs one command, or parks the session with it.
 func (s *Session) exec(args [][]byte, raw []byte) {
 	mode := s.mode
-	if why := s.try(args, raw); why == parkHold && (s.mgr.router.HoldExpired() || s.mgr.router.Busy(s.txn.effectiveRequest(raw))) {
+	if why := s.try(args, raw); why == wait.Unavailable && (s.mgr.router.HoldExpired() || s.mgr.router.Busy(s.txn.effectiveRequest(raw))) {
 		s.parked.refuse(raw)
-	} else if why != notParked {
+	} else if why != wait.None {
 		s.parked.park(raw, why)
 		return
 	}
@@ -208,7 +209,7 @@ func (s *Session) afterCommand(mode command.ReplyMode) {
 // resume runs the buffered commands, and reads the socket again only when they are done. Otherwise each waiting command
 // of a pipeline would admit another read, and the buffer would grow without bound.
 func (s *Session) resume() {
-	if s.closed || s.parked.why != notParked || s.serial || s.out.halfFull() {
+	if s.closed || s.parked.Why != wait.None || s.serial || s.out.halfFull() {
 		s.subs.settleFences() // do not delay other clients, or this one, while the session cannot run
 		return
 	}
@@ -249,8 +250,8 @@ func (s *Session) drained() {
 		s.serial = false
 		s.access().endBlocking()
 		s.mgr.enqueue(s)
-	case s.parked.why == parkDrain:
-		s.mgr.req.Wake = true
+	case s.parked.Why == wait.Order:
+		s.mgr.enqueue(s)
 	default:
 		s.hangup.closeIfDone()
 	}
@@ -317,7 +318,5 @@ func (s *Session) Close(_ *netloop.Conn, err error) {
 		}
 	}
 	s.out.replyRing, s.out.inFlight = replyRing{}, order.Pipeline{}
-	if s.parked.leavePause(); s.parked.why != notParked {
-		s.mgr.req.Wake = true // so that Unpark removes the session from its list
-	}
+	s.mgr.req.Queue.Remove(&s.parked.Entry)
 }

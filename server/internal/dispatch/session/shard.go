@@ -1,6 +1,9 @@
 package session
 
-import "github.com/ringcache/ringcache/server/internal/command"
+import (
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
+)
 
 // AtShardPort reports whether the client connected to the shard port. Unlike ShardScoped, it never changes.
 func (q *pushQueue) AtShardPort() bool { return q.s.c.Secondary() }
@@ -10,7 +13,7 @@ func (q *pushQueue) AtShardPort() bool { return q.s.c.Secondary() }
 // so another program with the same opening, which is rare, still sees one cache afterwards. last is the previous
 // command, or nil.
 func (s *Session) detectClusterCLI(last *command.Row, args [][]byte) {
-	if s.parked.why == parkHold || s.parked.why == parkWait {
+	if s.parked.Why == wait.Unavailable || s.parked.Why == wait.Busy {
 		return // a retry: the command was examined before it was parked
 	}
 	after := command.OpNone

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/internal/push/pubsub"
 	"github.com/ringcache/ringcache/server/resp"
@@ -51,10 +52,10 @@ func (sb *subscriptions) subscribed() bool { return sb.state != nil && sb.state.
 
 // intercept handles Pub/Sub commands, and rejects those forbidden to a subscriber or monitor. If done is false, the
 // caller runs the command as usual.
-func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) (why parkReason, done bool) {
+func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) (why wait.Reason, done bool) {
 	if text := sb.forbidden(row); text != "" {
 		sb.forbid(row, text)
-		return notParked, true
+		return wait.None, true
 	}
 	kind, ends := row.Subscription()
 	if kind != 0 || request.SeesKeys(row) {
@@ -63,36 +64,36 @@ func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) 
 	switch {
 	case kind == 0 && sb.s.out.mustWait(order.Local):
 		// Wait until the subscription is confirmed: this command may cause a message that the client must get.
-		return parkDrain, true
+		return wait.Order, true
 	case endsSubscriptions(row):
 		sb.leave()
-		return notParked, false
+		return wait.None, false
 	case sb.restricted() && row.Op == command.OpPing && len(args) <= 2:
 		sb.pong(row, args)
-		return notParked, true
+		return wait.None, true
 	case kind == 0 && !row.Publishes():
-		return notParked, false
+		return wait.None, false
 	case !ends && !sb.s.mgr.broker.Broker().Supported():
 		return sb.rejectUnsupported(row, command.ErrOldNodes), true
 	case sb.s.txn.inMulti():
-		return notParked, false
+		return wait.None, false
 	case kind == 0:
 		return sb.publish(row, args, raw), true
 	case ends:
 		return sb.unsubscribe(row, args[1:]), true
 	case sb.s.mgr.router.AwaitsUsers():
-		return parkHold, true
+		return wait.Unavailable, true
 	}
 	return sb.subscribe(row, args[1:]), true
 }
 
 // rejectUnsupported rejects a command that older nodes do not support.
-func (sb *subscriptions) rejectUnsupported(row *command.Row, text string) parkReason {
+func (sb *subscriptions) rejectUnsupported(row *command.Row, text string) wait.Reason {
 	if !sb.s.mgr.view.Leased { // the cluster's protocol level may still be unknown
-		return parkHold
+		return wait.Unavailable
 	}
 	sb.s.reject(row, text)
-	return notParked
+	return wait.None
 }
 
 // restricted reports whether the client is a RESP2 subscriber, which cannot distinguish most replies from messages.
@@ -151,30 +152,30 @@ func (sb *subscriptions) leave() {
 	})
 }
 
-func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) parkReason {
+func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) wait.Reason {
 	s := sb.s
 	if len(args[1])+len(args[2]) > broker.MaxEventBytes {
 		s.fail(row, command.ErrLongMessage)
-		return notParked
+		return wait.None
 	}
 	slot := ring.SlotOf(args[1])
 	if s.mgr.view.Map.Slots[slot].Primary == s.mgr.view.Self {
 		slot = localChannels
 	}
 	if s.out.mustWait(order.Publish, slot) {
-		return parkDrain
+		return wait.Order
 	}
 	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply(), HeldAt: s.parked.heldSince()}
 	why := s.parkReasonFor(s.mgr.router.Dispatch(&r))
-	if why == notParked {
+	if why == wait.None {
 		s.out.record(order.Publish, slot)
 	}
 	return why
 }
 
-func (sb *subscriptions) subscribe(row *command.Row, names [][]byte) parkReason {
+func (sb *subscriptions) subscribe(row *command.Row, names [][]byte) wait.Reason {
 	if sb.raiseFence(); sb.s.out.mustWait(order.Subscribe) {
-		return parkDrain
+		return wait.Order
 	}
 	tag := sb.s.out.reserveConfirmation()
 	sb.s.out.record(order.Subscribe)
@@ -182,20 +183,20 @@ func (sb *subscriptions) subscribe(row *command.Row, names [][]byte) parkReason 
 		sb.s.serial = true
 	}
 	sb.runChange(row, names, tag)
-	return notParked
+	return wait.None
 }
 
-func (sb *subscriptions) unsubscribe(row *command.Row, names [][]byte) parkReason {
+func (sb *subscriptions) unsubscribe(row *command.Row, names [][]byte) wait.Reason {
 	if sb.ensureState(); sb.s.rd.Buffered() > 0 { // a SUBSCRIBE may follow
 		sb.raiseFence()
 	}
 	if sb.s.out.mustWait(order.Alone) {
-		return parkDrain
+		return wait.Order
 	}
 	tag := sb.s.out.reserveConfirmation()
 	sb.s.serial = true // so that the last messages come before the confirmation
 	sb.runChange(row, names, tag)
-	return notParked
+	return wait.None
 }
 
 // runChange subscribes or unsubscribes, and completes the pending reply tag when all nodes know of it.

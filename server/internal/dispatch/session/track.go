@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/push/tracking"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
@@ -99,17 +100,17 @@ func (w *workerConn) Track(m *tracking.Mode) error {
 func (w *workerConn) Tracker() *tracking.Client { return nil }
 
 // runTracking runs CLIENT TRACKING. Its reply and the next command wait until all nodes know of the change.
-func (sb *subscriptions) runTracking(row *command.Row, args [][]byte) parkReason {
+func (sb *subscriptions) runTracking(row *command.Row, args [][]byte) wait.Reason {
 	s := sb.s
 	if !s.mgr.broker.Broker().Supported() && !s.mgr.view.Leased { // the cluster's protocol level may still be unknown
 		s.mgr.router.ResetDownSince()
-		return parkHold
+		return wait.Unavailable
 	}
 	tag := s.ReserveReply()
 	s.runHere(row, args)
 	s.mgr.tracking.AfterSync(func() { s.Complete(tag, nil) })
 	s.serial = !s.pushes.RepliedUpTo(tag+1) && !s.out.at(tag).done
-	return notParked
+	return wait.None
 }
 
 func (sb *subscriptions) stopTracking() {
@@ -158,7 +159,7 @@ func (t *tracker) needsPendingReply(key, raw []byte) bool {
 
 func (q *pushQueue) PendingEnd(waiting bool) uint32 {
 	s := q.s
-	if !waiting && !s.out.empty() && s.serial && s.parked.why == notParked && s.row != nil && s.row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 {
+	if !waiting && !s.out.empty() && s.serial && s.parked.Why == wait.None && s.row != nil && s.row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 {
 		return s.out.tail - 1
 	}
 	return s.out.tail
@@ -172,22 +173,22 @@ func (q *pushQueue) RepliedUpTo(end uint32) bool {
 }
 
 // tryTracked wraps Session.try for a client with tracking on.
-func (t *tracker) tryTracked(args [][]byte, raw []byte) parkReason {
+func (t *tracker) tryTracked(args [][]byte, raw []byte) wait.Reason {
 	s := t.s
 	row := s.mgr.shared.Table.Lookup(args)
 	if row != nil && !row.ArityOK(len(args)) {
 		row = nil
 	}
-	if s.parked.why == notParked {
+	if s.parked.Why == wait.None {
 		t.noteKeys(row, args)
 	}
 	runs := row != nil && (!s.txn.inMulti() || row.Op == command.OpExec)
 	if runs && len(t.reads) > 0 {
-		if why := t.markKeys(row); why != notParked {
+		if why := t.markKeys(row); why != wait.None {
 			s.row = row
 			return why
 		}
-		if s.parked.why != notParked { // sending marks may have reused the parser that args alias
+		if s.parked.Why != wait.None { // sending marks may have reused the parser that args alias
 			args, _ = s.mgr.req.Parse(raw)
 		}
 	}
@@ -200,7 +201,7 @@ func (t *tracker) tryTracked(args [][]byte, raw []byte) parkReason {
 	t.trying = true
 	why := s.try(args, raw)
 	t.trying, s.mgr.exec.Ctx.Request = false, command.RequestID{}
-	if !runs || why != notParked || t.client == nil {
+	if !runs || why != wait.None || t.client == nil {
 		return why
 	}
 	if tagWrites {
@@ -253,8 +254,8 @@ func (t *tracker) forgetKeys() {
 	t.reads, t.writes, t.slots, t.marks, t.marked = t.reads[:0], t.writes[:0], t.slots[:0], t.marks[:0], 0
 }
 
-// markKeys asks the primaries to track the keys that the command reads. It returns why it must wait, or notParked.
-func (t *tracker) markKeys(row *command.Row) parkReason {
+// markKeys asks the primaries to track the keys that the command reads. It returns why it must wait, or wait.None.
+func (t *tracker) markKeys(row *command.Row) wait.Reason {
 	mgr := t.s.mgr
 	for ; t.marked < len(t.reads); t.marked++ {
 		key := t.reads[t.marked]
@@ -270,9 +271,9 @@ func (t *tracker) markKeys(row *command.Row) parkReason {
 			case request.Finished:
 				k.MarkSent(t.client)
 			case request.LinkFull:
-				return parkWait
+				return wait.Busy
 			default:
-				return parkHold
+				return wait.Unavailable
 			}
 		}
 		if !k.Marked() {
@@ -281,9 +282,9 @@ func (t *tracker) markKeys(row *command.Row) parkReason {
 	}
 	if t.marks = slices.DeleteFunc(t.marks, (*tracking.Key).Marked); len(t.marks) > 0 && t.mayOvertakeMarks(row) {
 		mgr.awaitsMarks = true
-		return parkDrain
+		return wait.Busy
 	}
-	return notParked
+	return wait.None
 }
 
 // mayOvertakeMarks reports whether a command could reach a primary before the requests to track its keys do.

@@ -6,6 +6,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -20,10 +21,10 @@ type watchedKey struct {
 const watchedBytes = 128
 
 // watch implements WATCH. It registers the keys on their primaries, and the next command waits for that.
-func (tx *multiState) watch(args [][]byte) parkReason {
+func (tx *multiState) watch(args [][]byte) wait.Reason {
 	s := tx.s
 	if s.out.mustWait(order.Read) {
-		return parkDrain
+		return wait.Order
 	}
 	w := &watchSink{s: s, db: uint8(s.caller.DB)}
 	for _, key := range args[1:] {
@@ -33,17 +34,17 @@ func (tx *multiState) watch(args [][]byte) parkReason {
 	}
 	if len(w.keys) == 0 {
 		s.out.reply(okReply)
-		return notParked
+		return wait.None
 	}
 	if tx.watchedKeys()+len(w.keys) > maxWatched {
 		s.fail(s.row, errWatchMany)
-		return notParked
+		return wait.None
 	}
 	raw := command.WatchRequest(nil, w.keys, false)
 	parsed, _ := s.mgr.req.Parse(raw)
 	r := request.Request{Row: s.mgr.req.Lookup(parsed), Args: parsed, Raw: raw, Caller: command.Caller{DB: s.caller.DB, Proto: 2}, Sink: w, Tag: s.ReserveReply()}
 	why := s.parkReasonFor(s.mgr.router.Dispatch(&r))
-	s.serial = why == notParked && !s.out.empty()
+	s.serial = why == wait.None && !s.out.empty()
 	return why
 }
 

@@ -84,21 +84,17 @@ func (rt *Router) ExpireHeld(now time.Duration) {
 	for _, t := range rt.exclusive { // the driver or the coordinator times these out
 		rt.extend(t.slots, t.hops, now+scriptGrace)
 	}
-	var over []heldRequest
-	list := rt.held.drain()
-	keep := list[:0]
-	for _, h := range list {
-		if h.drains && now >= h.since+rt.view.Settings.Hold || rt.overdue(h.raw, h.cover, h.hops, &h.deadline, now) {
-			rt.untrack(&h)
+	var over []*heldRequest
+	for _, h := range rt.held() {
+		if h.drains && now >= h.Since+rt.view.Settings.Hold || rt.overdue(h.raw, h.cover, h.hops, &h.Deadline, now) {
+			rt.dequeue(h)
 			over = append(over, h)
 			continue
 		}
-		if keep = append(keep, h); now >= h.since+rt.view.Settings.Hold {
-			rt.extend(h.slots, h.hops, max(h.deadline, now+1))
+		if now >= h.Since+rt.view.Settings.Hold {
+			rt.extend(h.slots, h.hops, max(h.Deadline, now+1))
 		}
 	}
-	clear(list[len(keep):])
-	rt.held.refill(keep)
 	for _, h := range over { // done last, because a sink may cancel or add held requests
 		rt.proxy.Finish(h.sink, h.tag, h.id, request.ErrorReply(rt.holdError(h.id, h.raw, h.cover)))
 	}

@@ -78,20 +78,3 @@ func (rt *Router) Requeue(r *request.Request) {
 	r.Exclusive = rt.EndExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
 	rt.Hold(r, rt.view.HoldDeadline(rt.loop.Mono(), 0))
 }
-
-func moveRequeuedToFront(list []heldRequest) {
-	if !slices.ContainsFunc(list, func(h heldRequest) bool { return h.front }) {
-		return
-	}
-	var rest []heldRequest
-	front := list[:0]
-	for _, h := range list {
-		if h.front {
-			h.front = false
-			front = append(front, h)
-		} else {
-			rest = append(rest, h)
-		}
-	}
-	copy(list[len(front):], rest)
-}

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 	"github.com/ringcache/ringcache/server/resp"
@@ -30,22 +31,20 @@ const heldLimit = 4 * MaxHeldBytes
 
 // heldRequest is a request that waits for the cluster map, a link or the lease to change. It owns its bytes.
 type heldRequest struct {
+	wait.Entry
 	command.Caller
 
 	raw            []byte
 	hops           uint8
 	wastedOffloads uint8
 	part           bool
-	front          bool // an Exclusive request, to be retried before those that waited for it
 	drains         bool // at the last try, it had to wait for earlier requests of its client
 	cover          *ring.SlotSet
 	epoch          uint64
 	sink           request.ReplySink
 	tag            uint32
 	id             command.RequestID
-	slots          []uint16      // the keys' slots; later requests for these slots wait behind this one
-	deadline       time.Duration // monotonic: when it fails with CLUSTERDOWN
-	since          time.Duration // monotonic: when it was first held
+	slots          []uint16 // the keys' slots; later requests for these slots wait behind this one
 }
 
 // HoldExpired reports whether the outage that stopped the last request is older than --hold, so that it fails at once.
@@ -67,22 +66,38 @@ func (rt *Router) Hold(r *request.Request, deadline time.Duration) {
 		return
 	}
 	rt.counters.Count[stats.Held]++
-	h := heldRequest{
+	h := &heldRequest{
+		Entry: wait.Entry{Since: rt.loop.Mono(), Deadline: deadline},
+
 		raw: longcopy.Append(nil, r.Raw), Caller: r.Caller, hops: r.Hops, part: r.Part, cover: r.Cover,
-		epoch: r.Epoch, sink: r.Sink, tag: r.Tag, id: r.ID, deadline: deadline, since: rt.loop.Mono(), front: r.Exclusive, wastedOffloads: r.WastedOffloads,
+		epoch: r.Epoch, sink: r.Sink, tag: r.Tag, id: r.ID, wastedOffloads: r.WastedOffloads,
 	}
 	h.slots = rt.req.Slots(h.raw)
-	rt.track(&h)
-	rt.held.push(h)
+	if r.Exclusive {
+		rt.enqueue(h, wait.Resent)
+	} else {
+		rt.enqueue(h, wait.Held)
+	}
 }
 
-// track adds h to the byte and slot counts of held requests.
-func (rt *Router) track(h *heldRequest) {
+// held returns the held requests in the order in which they are retried.
+func (rt *Router) held() []*heldRequest {
+	return wait.Owners[*heldRequest](&rt.req.Queue, wait.Resent, wait.Held)
+}
+
+// enqueue puts h into the wait queue, and makes later requests for its slots wait behind it.
+func (rt *Router) enqueue(h *heldRequest, why wait.Reason) {
+	rt.req.Queue.Put(&h.Entry, h, why)
+	rt.heldByID[request.ID{Sink: h.sink, Tag: h.tag}] = h
 	rt.heldBytes[proxy.SizeClass(len(h.raw))] += len(h.raw)
 	rt.holdSlots(h.slots, h.hops)
 }
 
-func (rt *Router) untrack(h *heldRequest) {
+func (rt *Router) dequeue(h *heldRequest) {
+	rt.req.Queue.Remove(&h.Entry)
+	if id := (request.ID{Sink: h.sink, Tag: h.tag}); rt.heldByID[id] == h { // a peer may reuse a tag
+		delete(rt.heldByID, id)
+	}
 	rt.heldBytes[proxy.SizeClass(len(h.raw))] -= len(h.raw)
 	rt.releaseSlots(h.slots, h.hops)
 }
@@ -121,16 +136,15 @@ type HoldStats struct {
 
 // HoldStats returns a summary of the held requests.
 func (rt *Router) HoldStats() HoldStats {
-	h := HoldStats{Requests: rt.held.len(), Bytes: rt.heldBytes[0] + rt.heldBytes[1], Slots: len(rt.heldSlots)}
-	for first := range rt.held.all() {
-		h.Until = first.deadline
-		break
+	h := HoldStats{Requests: rt.Held(), Bytes: rt.heldBytes[0] + rt.heldBytes[1], Slots: len(rt.heldSlots)}
+	if h.Requests > 0 {
+		h.Until = rt.held()[0].Deadline
 	}
 	return h
 }
 
 // Held returns how many requests are held.
-func (rt *Router) Held() int { return rt.held.len() }
+func (rt *Router) Held() int { return rt.req.Queue.Len(wait.Resent, wait.Held) }
 
 // HoldUntil returns the deadline for the request that just failed to dispatch, if it is held at the time from.
 func (rt *Router) HoldUntil(from time.Duration) time.Duration {
@@ -139,18 +153,12 @@ func (rt *Router) HoldUntil(from time.Duration) time.Duration {
 
 // RetryHeld retries the held requests in arrival order. If one is split, its held parts inherit its position.
 func (rt *Router) RetryHeld() {
-	list := rt.held.drain()
-	moveRequeuedToFront(list)
-	rt.heldBytes = [2]int{}
-	rt.retrying = true
-	clear(rt.heldSlots) // each request waits only behind earlier ones
-	for _, t := range rt.exclusive {
-		rt.holdSlots(t.slots, t.hops)
+	list := rt.held()
+	for _, h := range list {
+		rt.dequeue(h) // each request waits only behind earlier ones
 	}
-	keep := rt.spareHeld
-	for i := range list {
-		keep = append(keep, rt.held.drain()...) // held parts of the previous request
-		h := &list[i]
+	rt.retrying = true
+	for _, h := range list {
 		if h.sink = rt.req.RetrySink(h.sink, h.id, h.raw); h.sink.Gone() {
 			rt.proxy.Finish(h.sink, h.tag, h.id, nil)
 			continue
@@ -162,10 +170,10 @@ func (rt *Router) RetryHeld() {
 		}
 		r := request.Request{
 			Row: rt.req.Lookup(args), Args: args, Raw: h.raw, Caller: h.Caller, Hops: h.hops, Part: h.part,
-			Cover: h.cover, Epoch: h.epoch, Sink: h.sink, Tag: h.tag, ID: h.id, HeldAt: h.since, Deadline: h.deadline, WastedOffloads: h.wastedOffloads,
+			Cover: h.cover, Epoch: h.epoch, Sink: h.sink, Tag: h.tag, ID: h.id, HeldAt: h.Since, Deadline: h.Deadline, WastedOffloads: h.wastedOffloads,
 		}
 		if r.Row != nil && r.Row.Has(command.Blocking) {
-			r.Args, r.Raw = rt.WithTimeLeft(r.Row, args, h.raw, h.since)
+			r.Args, r.Raw = rt.WithTimeLeft(r.Row, args, h.raw, h.Since)
 		}
 		presence := Present
 		if c, ok := h.sink.(client); ok {
@@ -182,14 +190,10 @@ func (rt *Router) RetryHeld() {
 			rt.proxy.Finish(h.sink, h.tag, h.id, nil)
 			h.sink.(client).Withdrawn(h.tag)
 		case presence == Unknown || !rt.dispatchHeld(&r, h):
-			rt.track(h)
-			keep = append(append(keep, rt.held.drain()...), *h) // an incremental read held just now precedes h
+			rt.enqueue(h, wait.Held)
 		}
 	}
-	clear(list)
-	rt.spareHeld = list[:0]
 	missed := rt.missed
-	rt.held.refill(append(keep, rt.held.drain()...))
 	rt.retrying, rt.missed = false, nil
 	for _, c := range missed {
 		rt.Cancel(c.id, c.why)
@@ -210,7 +214,7 @@ func (rt *Router) dispatchHeld(r *request.Request, h *heldRequest) bool {
 	}
 	v := rt.Dispatch(r)
 	if v == request.LinkFull {
-		h.deadline = max(h.deadline, rt.loop.Mono()+max(rt.view.Settings.Hold, scriptGrace))
+		h.Deadline = max(h.Deadline, rt.loop.Mono()+max(rt.view.Settings.Hold, scriptGrace))
 	}
 	h.drains = v == request.MustDrain
 	if c, ok := r.Sink.(client); ok && h.drains {
@@ -276,7 +280,7 @@ func (rt *Router) Cancel(id request.ID, why request.CancelReason) bool {
 
 // cancelHeld cancels a request that is still waiting for its slot to be served.
 func (rt *Router) cancelHeld(id request.ID, why request.CancelReason) bool {
-	h := rt.held.find(id)
+	h := rt.heldByID[id]
 	if h == nil {
 		if rt.retrying { // it may be among those that RetryHeld has taken out
 			rt.missed = append(rt.missed, missedCancel{id, why})
@@ -286,26 +290,25 @@ func (rt *Router) cancelHeld(id request.ID, why request.CancelReason) bool {
 	if rt.req.RetrySink(h.sink, h.id, h.raw) != h.sink {
 		return false // the client is gone, but the write may be partly applied
 	}
-	rt.untrack(h)
 	if why == request.Superseded && rt.hasPrimary(h.slots) || request.NeedsOutcome(h.sink, h.id) {
+		rt.heldBytes[proxy.SizeClass(len(h.raw))] -= len(h.raw)
 		h.raw = rt.req.WithMinTimeout(h.raw)
-		rt.track(h)
+		rt.heldBytes[proxy.SizeClass(len(h.raw))] += len(h.raw)
 		return true
 	}
-	was := rt.held.remove(h)
-	rt.proxy.Finish(was.sink, was.tag, was.id, why.ReplyInTransit(was.sink, was.Proto, was.id))
+	rt.dequeue(h)
+	rt.proxy.Finish(h.sink, h.tag, h.id, why.ReplyInTransit(h.sink, h.Proto, h.id))
 	return true
 }
 
 // withdraw removes a held request, unless it is a retry and may already have run.
 func (rt *Router) withdraw(id request.ID) bool {
-	h := rt.held.find(id)
+	h := rt.heldByID[id]
 	if h == nil || h.id.Retry {
 		return false
 	}
-	rt.untrack(h)
+	rt.dequeue(h)
 	rt.proxy.Finish(h.sink, h.tag, h.id, nil)
-	rt.held.remove(h)
 	return true
 }
 
@@ -326,7 +329,7 @@ func (rt *Router) SendBack(id ring.NodeID) {
 			}
 		}
 	}
-	for h := range rt.held.all() {
+	for _, h := range rt.held() {
 		peer := from(h.sink)
 		if peer == nil {
 			continue

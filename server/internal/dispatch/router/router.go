@@ -68,7 +68,7 @@ func (sh *Shared) AddLoop(rt *Router, deps Deps) {
 	}
 	rt.shared, rt.loop, rt.counters, rt.req, rt.view, rt.proxy, rt.exec = sh, deps.Loop, deps.Counters, deps.Request, deps.View, deps.Proxy, deps.Executor
 	rt.txns = deps.Driver
-	rt.heldSlots, rt.exclusive = map[request.OrderKey]int{}, exclusiveSet{}
+	rt.heldByID, rt.heldSlots, rt.exclusive = map[request.ID]*heldRequest{}, map[request.OrderKey]int{}, exclusiveSet{}
 }
 
 // Router routes the requests of one event loop, and holds those that cannot be served yet.
@@ -82,8 +82,7 @@ type Router struct {
 	exec     *executor.Executor
 	txns     *driver.Loop
 
-	held      heldQueue
-	spareHeld []heldRequest                      // scratch for RetryHeld
+	heldByID  map[request.ID]*heldRequest        // for cancels: a handoff can hold a request for each key of many waiters
 	heldBytes [2]int                             // size of the held requests, per proxy.SizeClass
 	heldSlots map[request.OrderKey]int           // number of held and exclusive requests
 	extended  map[request.OrderKey]time.Duration // extended deadlines that later requests inherit; rebuilt each tick

@@ -3,6 +3,7 @@ package session
 import (
 	"time"
 
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
@@ -19,8 +20,7 @@ import (
 type flowControl struct {
 	s *Session
 
-	throttled   bool          // the next command waits for the client to read
-	listed      bool          // in Manager.throttled
+	waiting     wait.Entry    // queued while the next command waits for the client to read
 	raisedLimit int           // replaces MaxUnread for a stalled client; 0 = not raised
 	unread      int           // unread bytes at progressAt
 	progressAt  time.Duration // monotonic: when throttling began, or the client last read
@@ -44,6 +44,8 @@ const (
 	maxOutputPerRun = 4 << 20
 )
 
+func (fc *flowControl) throttled() bool { return fc.waiting.Why != wait.None }
+
 // unreadLimit returns the unread output that throttles the session. Unless raised, it is well below the output limits.
 func (fc *flowControl) unreadLimit() int {
 	if fc.raisedLimit > 0 {
@@ -62,11 +64,8 @@ func (fc *flowControl) unreadLimit() int {
 func (fc *flowControl) pace(start int64) bool {
 	s := fc.s
 	if n := s.c.Backlog(); n > fc.unreadLimit() {
-		fc.throttled, fc.unread, fc.progressAt = true, n, s.mgr.loop.Mono()
-		if !fc.listed {
-			fc.listed = true
-			s.mgr.throttled = append(s.mgr.throttled, s)
-		}
+		fc.unread, fc.progressAt = n, s.mgr.loop.Mono()
+		s.mgr.req.Queue.Put(&fc.waiting, s, wait.SlowClient)
 		if s.rd.Buffered() < maxInputWhileThrottled {
 			s.c.Resume()
 		}
@@ -83,7 +82,7 @@ func (fc *flowControl) pace(start int64) bool {
 // check resumes a throttled session whose client has caught up or is stuck sending.
 func (fc *flowControl) check() {
 	s := fc.s
-	if !fc.throttled {
+	if !fc.throttled() {
 		return
 	}
 	n := s.c.Backlog()
@@ -103,7 +102,7 @@ func (fc *flowControl) check() {
 	default:
 		fc.raisedLimit = n + min(max(n, MaxUnread), maxLimitStep)
 	}
-	fc.throttled = false
+	s.mgr.req.Queue.Remove(&fc.waiting)
 	s.mgr.enqueue(s)
 }
 
@@ -116,17 +115,14 @@ func (fc *flowControl) idleSince(now int64) int64 {
 	return max(fc.active, fc.writtenAt)
 }
 
-// CheckThrottled resumes the throttled sessions that may continue.
+// CheckThrottled resumes the throttled sessions and peers that may continue.
 func (mgr *Manager) CheckThrottled() {
-	list := mgr.throttled
-	mgr.throttled = mgr.throttled[:0]
-	for _, s := range list {
+	for _, s := range mgr.waiting(wait.SlowClient) {
 		s.flow.check()
-		if s.flow.listed = s.flow.throttled && !s.closed; s.flow.listed {
-			mgr.throttled = append(mgr.throttled, s)
-		}
 	}
-	clear(list[len(mgr.throttled):])
+	for _, pr := range wait.Owners[*Peer](&mgr.req.Queue, wait.SlowPeer) {
+		pr.maybeResume()
+	}
 }
 
 // Drained implements netloop.Handler.

@@ -105,7 +105,7 @@ func (h *hangup) noteEnd() {
 // closeIfDone closes the connection after EOF, once every command is answered.
 func (h *hangup) closeIfDone() {
 	s := h.s
-	if h.eof && !h.resuming && s.parked.Why == wait.None && !s.serial && !s.flow.throttled && !s.queued && s.out.empty() {
+	if h.eof && !h.resuming && s.parked.Why == wait.None && !s.serial && !s.flow.throttled() && !s.queued && s.out.empty() {
 		s.c.CloseAfterFlush()
 	}
 }

@@ -39,7 +39,6 @@ type Manager struct {
 	shared   *Shared
 
 	ready        []*Session // sessions to resume at the end of the batch
-	throttled    []*Session // sessions that were throttled at or since the last tick
 	pause        command.Pause
 	unauth       unauthThrottle
 	shuttingDown bool // see EndSessions
@@ -53,7 +52,6 @@ type Manager struct {
 	spareMulti     []*multi               // finished transactions, kept for reuse
 	scriptAnalyzer command.ScriptAnalyzer // which scripts use only the keys that they declare
 
-	stalled   []*Peer      // peers paused because of their reply backlog
 	partSlots ring.SlotSet // scratch: the slots of a peer's cluster-wide request
 	pos       []int        // scratch: key positions
 	slots     []uint16     // scratch: slots of the current command
@@ -99,14 +97,6 @@ func (mgr *Manager) CheckSessions() {
 		n[stats.MaxInput], n[stats.MaxOutput], n[stats.ClientBytes] = w.input, w.output, w.buffered
 		*w = sweep{}
 	}
-	stalled := mgr.stalled
-	mgr.stalled = mgr.stalled[:0]
-	for _, b := range stalled {
-		if b.maybeResume(); b.paused && !b.closed {
-			mgr.stalled = append(mgr.stalled, b)
-		}
-	}
-	clear(stalled[len(mgr.stalled):])
 }
 
 // ApplyLimits applies the current request size limits to existing sessions.
@@ -137,8 +127,8 @@ func (mgr *Manager) HasReady() bool { return len(mgr.ready) > 0 }
 
 // Stalled returns the number of peers that are paused because they do not read their replies, and the unread bytes.
 func (mgr *Manager) Stalled() (peers, bytes int) {
-	for _, b := range mgr.stalled {
+	for _, b := range wait.Owners[*Peer](&mgr.req.Queue, wait.SlowPeer) {
 		bytes += b.c.Backlog()
 	}
-	return len(mgr.stalled), bytes
+	return mgr.req.Queue.Len(wait.SlowPeer), bytes
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
@@ -33,7 +34,7 @@ type Peer struct {
 	pieces      bus.Reassembler // reassembles large requests
 	ownsPayload bool            // the current request was reassembled, so its buffer is private
 	lanes       bus.SendQueue   // large replies being sent in pieces
-	paused      bool
+	waiting     wait.Entry      // queued while reading is paused because of the backlog
 	closed      bool
 
 	dedupConn replicator.PeerConn
@@ -71,14 +72,13 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 	}
 	pr.in = bus.KeepRest(pr.in, rest)
 	pr.c.ReadLong(pr.pieces.HasPartial())
-	if !pr.paused && pr.backlog() > MaxPeerBacklog {
-		pr.paused = true
-		if !slices.Contains(pr.mgr.stalled, pr) {
-			pr.mgr.stalled = append(pr.mgr.stalled, pr)
-		}
+	if !pr.paused() && pr.backlog() > MaxPeerBacklog {
+		pr.mgr.req.Queue.Put(&pr.waiting, pr, wait.SlowPeer)
 		c.Pause()
 	}
 }
+
+func (pr *Peer) paused() bool { return pr.waiting.Why != wait.None }
 
 // backlog returns the size of the unsent and held replies, except the largest, which does not delay the others.
 func (pr *Peer) backlog() int {
@@ -313,18 +313,18 @@ func (pr *Peer) Drained(*netloop.Conn) {
 // maybeResume resumes reading once the backlog has halved. The tick calls it too, because Drained does not fire if one
 // write sends everything, and because Post can fail.
 func (pr *Peer) maybeResume() {
-	if pr.paused && pr.backlog() <= MaxPeerBacklog/2 {
+	if pr.paused() && pr.backlog() <= MaxPeerBacklog/2 {
 		pr.mgr.loop.Post(pr.resume)
 	}
 }
 
 // resume runs the buffered requests, and reads again unless they refill the backlog.
 func (pr *Peer) resume() {
-	if !pr.paused || pr.closed || pr.c.Closed() {
+	if !pr.paused() || pr.closed || pr.c.Closed() {
 		return
 	}
-	pr.paused = false
-	if pr.Data(pr.c, nil); !pr.paused && !pr.c.Closed() {
+	pr.mgr.req.Queue.Remove(&pr.waiting)
+	if pr.Data(pr.c, nil); !pr.paused() && !pr.c.Closed() {
 		pr.c.Resume()
 	}
 }
@@ -384,6 +384,7 @@ func (pr *Peer) signal(id uint32, flag uint8, payload []byte) {
 // Close implements netloop.Handler.
 func (pr *Peer) Close(*netloop.Conn, error) {
 	pr.closed = true
+	pr.mgr.req.Queue.Remove(&pr.waiting)
 	pr.lookups.drop()
 	pr.pieces.Drop()
 	pr.lanes.Drop()

@@ -118,7 +118,7 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	s.rd.Feed(p)
 	s.subs.noteInput(len(p))
 	if s.blocked() {
-		if n := s.rd.Buffered(); n >= maxInputWhileThrottled || !s.flow.throttled && (n >= maxInputWhileBlocked || !s.hasBlockedCommand() && !s.subs.changing()) {
+		if n := s.rd.Buffered(); n >= maxInputWhileThrottled || !s.flow.throttled() && (n >= maxInputWhileBlocked || !s.hasBlockedCommand() && !s.subs.changing()) {
 			s.c.Pause()
 		} // further input stays in the kernel until the session resumes
 	} else {
@@ -135,7 +135,7 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 
 // blocked reports whether the next command has to wait for something.
 func (s *Session) blocked() bool {
-	return s.parked.Why != wait.None || s.serial || s.closing || s.flow.throttled || s.closed || s.c.Closed() || s.out.full()
+	return s.parked.Why != wait.None || s.serial || s.closing || s.flow.throttled() || s.closed || s.c.Closed() || s.out.full()
 }
 
 // run runs the buffered commands until one must wait or none is left.
@@ -319,4 +319,5 @@ func (s *Session) Close(_ *netloop.Conn, err error) {
 	}
 	s.out.replyRing, s.out.inFlight = replyRing{}, order.Pipeline{}
 	s.mgr.req.Queue.Remove(&s.parked.Entry)
+	s.mgr.req.Queue.Remove(&s.flow.waiting)
 }

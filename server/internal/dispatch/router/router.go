@@ -82,7 +82,7 @@ type Router struct {
 	exec     *executor.Executor
 	txns     *driver.Loop
 
-	heldByID  map[request.ID]*heldRequest        // for cancels: a handoff can hold a request for each key of many waiters
+	heldByID  map[request.ID]*heldRequest        // lets a cancel find its request in constant time
 	heldBytes [2]int                             // size of the held requests, per proxy.SizeClass
 	heldSlots map[request.OrderKey]int           // number of held and exclusive requests
 	extended  map[request.OrderKey]time.Duration // extended deadlines that later requests inherit; rebuilt each tick

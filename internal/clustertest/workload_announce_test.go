@@ -19,10 +19,19 @@ var announceWorkload = workload{name: "announce", spread: true, start: func(w *w
 	ctx, queue := context.Background(), w.key+"queue"
 	var written, missing, popped sync.Map
 	var jobs, pops atomic.Int64
+	// Transactions keep locking the slots of the data. That delays the writes, so that a push has time to overtake them.
+	data := func(job string, i int) string { return fmt.Sprintf("{%s%d}%s", w.key, i, job) }
+	w.client(3, func(rng *rand.Rand, cl *redis.Client) bool {
+		tx := cl.TxPipeline()
+		tx.Incr(ctx, data("lock", rng.IntN(announceKeys)))
+		tx.Incr(ctx, fmt.Sprint(w.key, "other", rng.IntN(100)))
+		_, err := tx.Exec(ctx)
+		return err == nil
+	})
 	w.client(0, func(rng *rand.Rand, cl *redis.Client) bool {
 		job, pipe := fmt.Sprint(w.key, jobs.Add(1), "-"), cl.Pipeline()
 		for i := range announceKeys {
-			pipe.Do(ctx, "SET", fmt.Sprint(job, i), make([]byte, 1<<rng.IntN(15)))
+			pipe.Do(ctx, "SET", data(job, i), make([]byte, 1<<rng.IntN(19)))
 		}
 		pipe.LPush(ctx, queue, job)
 		replies, _ := pipe.Exec(ctx)
@@ -45,7 +54,7 @@ var announceWorkload = workload{name: "announce", spread: true, start: func(w *w
 			}
 			pipe := cl.Pipeline()
 			for i := range announceKeys {
-				pipe.GetDel(ctx, fmt.Sprint(got[1], i))
+				pipe.GetDel(ctx, data(got[1], i))
 			}
 			replies, err := pipe.Exec(ctx)
 			for _, r := range replies {

@@ -117,6 +117,7 @@ func (l *loop) batchEnd() {
 func (l *loop) publishStats() {
 	n := &l.stats.Count
 	n[stats.Parked], n[stats.Holding], n[stats.InFlight] = int64(l.sessions.Parked()), int64(l.router.Held()), int64(l.proxy.InFlight())
+	n[stats.Ordering] = int64(l.sessions.Ordering())
 	blocked, timed := l.req.Waits.Clients()
 	n[stats.Blocked], n[stats.BlockedTimed] = int64(blocked+l.sessions.Paused()), int64(timed)
 	l.stats.Publish()

@@ -309,7 +309,7 @@ func (n *node) Stats() stats.Snapshot {
 		TCPPort: s.opt.Info.Port, PID: process.PID, Loops: len(s.loops), StartMilli: s.started.UnixMilli(),
 		Clients: int(s.sessions.Clients()), PeerLinks: int(sum(stats.Links)), MaxClients: int(s.sessions.MaxClients(len(s.opt.Cluster.Map().Nodes))),
 		MaxInput: int(sum(stats.MaxInput)), MaxOutput: int(sum(stats.MaxOutput)),
-		BlockedClients: int(sum(stats.Blocked)), TimedClients: int(sum(stats.BlockedTimed)), HeldRequests: int(sum(stats.Parked) + sum(stats.Holding)),
+		BlockedClients: int(sum(stats.Blocked)), TimedClients: int(sum(stats.BlockedTimed)), HeldRequests: int(sum(stats.Parked) - sum(stats.Ordering) + sum(stats.Holding)),
 		Memory: memory, MemoryUsed: memory.Used, MemoryPeak: s.stats.Peak(), MemoryRSS: process.Resident, MemorySystem: machine.Memory,
 		GoHeapInUse: process.HeapUsed, GoHeapSys: process.HeapSize, ClientBuffers: counts[stats.ClientBytes], LinkBuffers: counts[stats.LinkBytes],
 		MaxMemory: set.MaxMemory, EvictionPolicy: set.Policy,

@@ -38,6 +38,7 @@ func (s *Session) try(args [][]byte, raw []byte) wait.Reason {
 		}
 	}
 	switch {
+	case s.parked.Why == wait.Order && row.Has(command.Write): // counted at the first attempt
 	case row.Has(command.ReadOnly):
 		mgr.counters.Count[stats.Reads]++
 	case row.Has(command.Write):

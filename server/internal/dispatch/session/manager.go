@@ -122,6 +122,9 @@ func (mgr *Manager) ScheduleWakeup() {
 // Parked returns the number of sessions whose next command cannot run yet.
 func (mgr *Manager) Parked() int { return mgr.req.Queue.Len(wait.Unavailable, wait.Busy, wait.Order) }
 
+// Ordering returns how many of the parked sessions only wait for their own earlier commands.
+func (mgr *Manager) Ordering() int { return mgr.req.Queue.Len(wait.Order) }
+
 // HasReady reports whether RunReady has sessions to resume.
 func (mgr *Manager) HasReady() bool { return len(mgr.ready) > 0 }
 

@@ -33,6 +33,9 @@ func TestPushFollowsEarlierWrites(t *testing.T) {
 				c.Send(nodetest.Cmd(line))
 			}
 			nodetest.WaitForHeld(t, nodes[0], 0, 1)
+			nodetest.WaitFor(t, "the push not to count as held", func() bool {
+				return strings.Contains(nodes[0].Client(t).Do("INFO clients"), "held_requests:0")
+			})
 			nodes[at].Client(t).Want(keys.Replace("EXISTS $queue"), ":0|")
 			nodetest.SetSlotLocked(nodes[1], data, false)
 			nodes[1].OnLoops(func(l *node.LoopComponents) { l.Router.RetryHeld() })

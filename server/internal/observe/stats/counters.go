@@ -37,6 +37,7 @@ const (
 // Gauges. A node reports the sum over its event loops.
 const (
 	Parked       Metric = firstGauge + iota // sessions whose next command cannot run yet
+	Ordering                                // those of Parked that only wait for their own earlier commands
 	Holding                                 // requests now waiting for their slot to be served
 	InFlight                                // requests sent to other nodes that have no reply yet
 	Blocked                                 // sessions that wait in a blocking command

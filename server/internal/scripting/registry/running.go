@@ -79,21 +79,11 @@ func (reg *Registry) Close() {
 	}
 }
 
-// Pause stops the clock of the time limit, while the script waits for its slot locks or a permit.
-func (r *Running) Pause() {
+// Resume starts the clock of the time limit, unless the attempt with that stopper has been replaced.
+func (r *Running) Resume(s *engine.Stopper) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.mu.resumed.IsZero() {
-		r.end.Stop()
-		r.mu.used, r.mu.resumed = r.mu.used+time.Since(r.mu.resumed), time.Time{}
-	}
-}
-
-// Resume ends a pause, if there is one.
-func (r *Running) Resume() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.mu.resumed.IsZero() && !r.mu.ended {
+	if r.mu.resumed.IsZero() && !r.mu.ended && r.mu.stopper == s {
 		r.mu.resumed = time.Now()
 		r.end.Reset(maxRunTime - r.mu.used)
 	}
@@ -121,9 +111,14 @@ func (r *Running) precedes(other *Running) bool {
 }
 
 // Attempt sets the stopper of the current attempt, and triggers it if the script has already been killed.
+// The time limit pauses until Resume, while the attempt waits for its slot locks and a permit.
 func (r *Running) Attempt(s *engine.Stopper) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if !r.mu.resumed.IsZero() {
+		r.end.Stop()
+		r.mu.used, r.mu.resumed = r.mu.used+time.Since(r.mu.resumed), time.Time{}
+	}
 	if r.mu.stopper = s; r.mu.killed != nil {
 		s.Stop(r.mu.killed)
 	}

@@ -3,6 +3,8 @@ package registry
 import (
 	"testing"
 	"testing/synctest"
+
+	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
 
 // No script starves, whichever client or node it comes from.
@@ -35,7 +37,10 @@ func TestKillPrefersRunningScript(t *testing.T) {
 	reg := New(Options{})
 	defer reg.Close()
 	waiting, running := reg.Begin(false, nil), reg.Begin(false, nil)
-	waiting.Pause()
+	first := new(engine.Stopper)
+	waiting.Attempt(first)
+	waiting.Attempt(new(engine.Stopper))
+	waiting.Resume(first) // the first attempt's goroutine has started late
 	if err := reg.KillLocal(KindScript); err != nil || waiting.Killed() != nil || running.Killed() == nil {
 		t.Errorf("%v; the waiting script: %v; the running one: %v", err, waiting.Killed(), running.Killed())
 	}

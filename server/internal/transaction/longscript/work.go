@@ -84,7 +84,6 @@ func (w *Work) Begin() {
 	if w.running == nil {
 		w.running = w.runner.Scripts.Begin(w.firstScript())
 	}
-	w.running.Pause() // waiting for locks and a permit does not count as run time
 	w.running.Attempt(&r.stopper)
 }
 
@@ -186,7 +185,7 @@ func (a *attempt) run() {
 	w := a.w
 	reply, undo := errorReply("ERR "+errInterrupted.Error()), true
 	if w.runner.Scripts.WaitPermit(a.cancelled) {
-		w.running.Resume()
+		w.running.Resume(&a.stopper)
 		reply, undo = a.runAll()
 		w.runner.Scripts.ReleasePermit()
 	}

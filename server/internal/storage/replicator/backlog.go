@@ -23,7 +23,7 @@ type backlogs struct {
 	byShard [store.Shards]map[uint16]*backlog // by shard, guarded by its latch; nil if empty
 	slots   [ring.Slots / 64]atomic.Uint64    // bitmap of the slots with a backlog
 	bytes   atomic.Int64                      // total size of the queued effects
-	short   atomic.Int64                      // like bytes, without large collections; limited by Options.Buffer
+	short   atomic.Int64                      // like bytes, without long effects; limited by Options.Buffer
 }
 
 // backlog holds a slot's acknowledged but unapplied effects. The slot's latch guards it.
@@ -36,7 +36,7 @@ type queuedEffect struct {
 	args    [][]byte
 	encoded []byte // if not nil, any number of encoded effects, instead of db and args
 	bytes   int
-	long    bool // the effect builds a large collection, or is a whole prepare record
+	long    bool // a whole prepare record, or see target.isLong
 }
 
 const (
@@ -70,7 +70,7 @@ func queuedSize(args [][]byte) (n int) {
 	return n
 }
 
-// fits reports whether another effect may be queued. Those that build no large collection must also fit shortLimit.
+// fits reports whether another effect may be queued. Unless it is long, it must also fit shortLimit.
 func (bl *backlogs) fits(args [][]byte, long bool, shortLimit int) bool {
 	n := int64(queuedSize(args))
 	return bl.bytes.Load()+n <= maxBacklogs && (long || bl.short.Load()+n <= int64(shortLimit))
@@ -105,7 +105,7 @@ func (bl *backlogs) drop(slot uint16) {
 
 // enqueue adds an effect to a slot's backlog. retain must return its argument in immutable memory.
 func (t *target) enqueue(slot uint16, db int, args [][]byte, retain func([]byte) []byte) {
-	e := queuedEffect{db: db, bytes: queuedSize(args), long: command.IsSlowEffect(args)}
+	e := queuedEffect{db: db, bytes: queuedSize(args), long: t.isLong(args)}
 	if command.IsBulkEffect(args) { // one allocation, instead of one per argument
 		e.encoded = replication.AppendEffect(nil, slot, db, args, writeid.ID{}, nil)
 		e.bytes = len(e.encoded) + argOverhead

@@ -321,3 +321,21 @@ func TestLongRemovalIsQueued(t *testing.T) {
 		}
 	}
 }
+
+// The write that starts a backlog may exceed the replica buffer, as it may on the primary.
+func TestLongRemovalExceedsBuffer(t *testing.T) {
+	var members strings.Builder
+	for i := range 20_000 {
+		fmt.Fprint(&members, " m", i)
+	}
+	w := newSyncPair(t)
+	w.to.host.Go, w.to.opt.Buffer = func(func()) {}, 1000
+	w.finish()
+	w.ctx.Dedup = w.from.NewDedup(nil) // groups the effects of a command
+	w.mustRun("SADD k%s", &members)
+	w.mustRun("SPOP k 17000")
+	w.mustRun("SET later v")
+	if w.exchange(); !w.stream.sender.Live(w.slot) {
+		t.Error("the replica needs a full sync")
+	}
+}

@@ -151,13 +151,19 @@ func (t *target) needsWorker(args [][]byte) bool {
 	if command.IsBulkEffect(args) {
 		t.bulk++
 	}
+	return t.isLong(args)
+}
+
+// isLong reports whether an effect builds a large collection, or belongs to a write whose bulk effects have started the
+// backlog. Such a write is exempt from Options.Buffer, as it is on the primary.
+func (t *target) isLong(args [][]byte) bool {
 	return t.bulk > maxBulkEffects || command.IsSlowEffect(args)
 }
 
 func (t *target) Unlock(slot uint16) { t.ctx.KS.UnlockSlot(slot) }
 
 func (t *target) Check(slot uint16, args [][]byte) error {
-	if long := command.IsSlowEffect(args); (long || t.rep.backlogs.has(slot)) && !t.rep.backlogs.fits(args, long, t.rep.opt.Buffer) {
+	if long := t.isLong(args); (long || t.rep.backlogs.has(slot)) && !t.rep.backlogs.fits(args, long, t.rep.opt.Buffer) {
 		return errBacklogs
 	}
 	return t.ctx.CheckEffect(slot, args)

@@ -167,6 +167,10 @@ func (s *Session) CompleteZeroCopy(pos uint32, reply *longcopy.Borrowed) {
 		s.Complete(pos, nil)
 		return
 	}
+	if s.flags&(flagWakes|flagAction) != 0 { // rare, so only the copying path handles them
+		s.CompleteOwned(pos, reply.AppendTo(nil))
+		return
+	}
 	p, size, before := s.out.at(pos), reply.Len(), s.out.halfFull()
 	if p.kind == order.Txn {
 		s.out.endTxn(pos)

@@ -136,3 +136,18 @@ func FuzzGroupStep(f *testing.F) {
 		new(Group).distribute(data, []*[]byte{new([]byte), new([]byte)})
 	})
 }
+
+// Resends of a deferred step do not pile up.
+func TestDeferredStepIsQueuedOnce(t *testing.T) {
+	g := newOneRound(t, map[uint16][]int{3: {0, 3}, 4: {1, 0}})
+	g.queue(0, 3, writes, 4, writes)
+	g.queue(1, 3, writes, 4, writes)
+	n := g.nodes[1]
+	n.n.opt.Store = hookedStore{n, func([]uint16, []byte) ([]byte, RunStatus) { return nil, Deferred }}
+	g.nodes[0].beginGroup()
+	g.run()
+	resend := n.n.deferred[0]
+	if n.n.handleRun(&resend); len(n.n.deferred) != 1 {
+		t.Errorf("%d steps are deferred", len(n.n.deferred))
+	}
+}

@@ -47,6 +47,7 @@ type branch struct {
 	result      []byte // result of the last step that listed this slot first, kept for resends
 	holder      Holder
 	group       *groupProgress // set while a group's step is deferred
+	deferred    int            // number of the last deferred step; saves a search at its first deferral
 
 	voted     bool // Prepared was sent to the coordinator's slot
 	querying  bool // the coordinator may be gone, so query the other slots
@@ -250,7 +251,9 @@ func (sm *StateMachine) handleRun(m *Message) {
 		result, status := sm.runStep(m)
 		sm.running = runningStep{}
 		if status == Deferred {
-			sm.deferred = append(sm.deferred, *m)
+			if first.deferred != m.Step || !sm.isDeferred(m) {
+				sm.deferred, first.deferred = append(sm.deferred, *m), m.Step
+			}
 			return
 		}
 		for _, slot := range m.Slots {
@@ -273,6 +276,11 @@ func (sm *StateMachine) handleRun(m *Message) {
 		result.Status = Prepared
 	}
 	sm.send(result)
+}
+
+// isDeferred reports whether m is a resend of a step that waits for RunDeferred.
+func (sm *StateMachine) isDeferred(m *Message) bool {
+	return slices.ContainsFunc(sm.deferred, func(d Message) bool { return d.ID == m.ID && d.Step == m.Step })
 }
 
 // HasDeferred reports whether a step waits for RunDeferred.

@@ -33,7 +33,7 @@ const (
 // longWork tracks slow commands and messages. Times are from clock.Mono, except the field now.
 type longWork struct {
 	lastLongRead atomic.Int64 // when bytes of a long message last arrived
-	lastSlowWork atomic.Int64 // when a step paused, or a message in transit for over a heartbeat interval grew
+	lastSlowRead atomic.Int64 // like lastLongRead, for a message in transit for over a heartbeat interval
 	lastActivity atomic.Int64 // see [Driver.LastActivity]
 
 	// While runs is set, the driver is blocked in a command, and whoever holds mu may use the driver's state.
@@ -132,7 +132,7 @@ func (d *Driver) sendKeepalives(now time.Duration) bool {
 func (d *Driver) recordLongRead(began, now time.Duration) {
 	d.long.lastLongRead.Store(int64(now))
 	if now-began >= d.opt.NodeTimeout/heartbeatDivisor {
-		d.long.lastSlowWork.Store(int64(now))
+		d.long.lastSlowRead.Store(int64(now))
 	}
 }
 
@@ -142,7 +142,7 @@ func (d *Driver) protocolTime(now time.Duration) time.Duration {
 	passed := min(now-w.real, d.opt.NodeTimeout/maxStepDivisor)
 	lately := func(at int64) bool { return at != 0 && now-time.Duration(at) < 2*every }
 	switch {
-	case lately(w.lastSlowWork.Load()):
+	case lately(w.lastSlowRead.Load()):
 		if passed = 0; now-w.lastKeepalive >= every {
 			d.sendHeartbeat(now)
 		}

@@ -25,7 +25,7 @@ func TestLongWorkCausesNoTimeout(t *testing.T) {
 	if got := pass(time.Minute); got >= time.Second/2 {
 		t.Errorf("a long command counts as %v", got)
 	}
-	n.long.lastSlowWork.Store(int64(now))
+	n.long.lastSlowRead.Store(int64(now))
 	if got := pass(time.Second / heartbeatDivisor); got != 0 || n.LastActivity() != now {
 		t.Errorf("%v pass while a long message arrives", got)
 	}
@@ -67,10 +67,10 @@ func TestLongMessagesDoNotStopTheClock(t *testing.T) {
 // A message counts as slow only by its own transfer time.
 func TestSlowMessagesStopTheClock(t *testing.T) {
 	n := &Driver{opt: Options{NodeTimeout: time.Second}}
-	if n.recordLongRead(time.Hour, time.Hour+time.Millisecond); n.long.lastSlowWork.Load() != 0 {
+	if n.recordLongRead(time.Hour, time.Hour+time.Millisecond); n.long.lastSlowRead.Load() != 0 {
 		t.Error("a message is slow that has just begun")
 	}
-	if n.recordLongRead(time.Hour, time.Hour+time.Second); n.long.lastSlowWork.Load() == 0 {
+	if n.recordLongRead(time.Hour, time.Hour+time.Second); n.long.lastSlowRead.Load() == 0 {
 		t.Error("a message is not slow that has been arriving for a node timeout")
 	}
 }

@@ -3,6 +3,7 @@ package driver
 import (
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -15,6 +16,8 @@ type slicedStep struct {
 	ctx  command.Ctx
 	next func() (_ struct{}, paused bool)
 	stop func()
+
+	heartbeatAt time.Duration // clock.Mono time of the start, or of the last heartbeat
 }
 
 // execute runs the step that is loaded in s.ctx, or its next slice. It returns false if the step is unfinished.
@@ -24,10 +27,16 @@ func (s *txnStore) execute(row *command.Row, slots []uint16) (finished bool) {
 		d.withHeartbeat(func() { s.ctx.Execute(row) })
 		return true
 	}
-	step, paused := s.paused[slot], false
+	step := s.paused[slot]
 	if step == nil {
 		step = s.newSlicedStep(row, slot)
 	}
+	return s.runSlice(step, slot)
+}
+
+// runSlice runs a step until it pauses or finishes.
+func (s *txnStore) runSlice(step *slicedStep, slot uint16) (finished bool) {
+	d, paused := s.driver, false
 	if d.withHeartbeat(func() { _, paused = step.next() }); !paused {
 		delete(s.paused, slot)
 		s.ctx.Out = step.ctx.Out
@@ -35,13 +44,16 @@ func (s *txnStore) execute(row *command.Row, slots []uint16) (finished bool) {
 	}
 	s.paused[slot] = step
 	d.opt.Log.GrowAhead(slot)
-	d.long.lastSlowWork.Store(int64(clock.Mono()))
+	if now := clock.Mono(); now-step.heartbeatAt >= d.opt.NodeTimeout/heartbeatDivisor {
+		step.heartbeatAt = now
+		d.sendHeartbeat(now)
+	}
 	d.queue.wakeGoroutine()
 	return false
 }
 
 func (s *txnStore) newSlicedStep(row *command.Row, slot uint16) *slicedStep {
-	step := &slicedStep{ctx: command.NewCtx(s.ctx.Env)}
+	step := &slicedStep{ctx: command.NewCtx(s.ctx.Env), heartbeatAt: clock.Mono()}
 	c := &step.ctx
 	c.Call, c.Out = s.ctx.Call, s.ctx.Out
 	c.Args, c.Slot = slices.Clone(c.Args), slot // the next step reuses the parser

@@ -19,7 +19,7 @@ var announceWorkload = workload{name: "announce", spread: true, start: func(w *w
 	ctx, queue := context.Background(), w.key+"queue"
 	var written, missing, popped sync.Map
 	var jobs, pops atomic.Int64
-	// Transactions keep locking the slots of the data. That delays the writes, so that a push has time to overtake them.
+	// Transactions keep locking the slots of the data. That delays the writes, so that a push could overtake them.
 	data := func(job string, i int) string { return fmt.Sprintf("{%s%d}%s", w.key, i, job) }
 	w.client(3, func(rng *rand.Rand, cl *redis.Client) bool {
 		tx := cl.TxPipeline()

@@ -29,10 +29,10 @@ type Conn struct {
 	sent       int            // bytes at the front of Out that are written already
 	base       int64          // offset of Out's first byte in all output
 	heldFrom   int64          // if held, the offset from which output waits for Release
-	deadline   time.Duration  // Loop.Mono time at which CloseAfterFlush gives up without progress
-	unacked    int            // unacknowledged bytes when deadline was set
 	slot       int32          // index in Loop.conns; unrelated to hash slots
 	generation uint32         // distinguishes connections that reuse a slot
+
+	flushProgress
 
 	sizeHint      sizeHint
 	isUnix        bool
@@ -40,6 +40,7 @@ type Conn struct {
 	coalescing    bool // in Loop.coalescer
 	blocked       bool // waiting for the socket to become writable
 	held          bool // some output waits for Release
+	corked        bool // see Cork
 	paused        bool
 	closing       bool // CloseAfterFlush was called
 	eof           bool // the peer will send no more
@@ -48,6 +49,12 @@ type Conn struct {
 	short         bool // ReadShort is on
 	long          bool // ReadLong is on
 	notifyDrained bool // a Drained call was requested by NotifyDrained
+}
+
+// flushProgress times out a closing connection whose peer has stopped reading.
+type flushProgress struct {
+	deadline time.Duration // Loop.Mono time at which CloseAfterFlush gives up without progress
+	unacked  int           // unacknowledged bytes when deadline was set
 }
 
 // zeroCopyQueue is output in borrowed memory. See [Conn.WriteZeroCopy].
@@ -151,6 +158,14 @@ func (c *Conn) Release(upTo int64) {
 	}
 	c.held, c.heldFrom = upTo < c.Produced(), upTo
 	c.Dirty()
+}
+
+// Cork suspends the write at the end of each batch. Unlike Hold, it lets large or final output through.
+func (c *Conn) Cork(on bool) {
+	if c.corked && !on {
+		c.Dirty()
+	}
+	c.corked = on
 }
 
 // writableLen returns the length of the prefix of Out that is not held.

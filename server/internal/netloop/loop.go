@@ -362,10 +362,13 @@ func (l *Loop) settle() {
 func (l *Loop) flushDirty() {
 	list := l.dirty
 	l.dirty = l.dirtySpare[:0]
+	due := list[:0]
 	for _, c := range list {
-		c.dirty = false
+		if c.dirty = false; !c.corked || c.closing || l.stopping {
+			due = append(due, c)
+		}
 	}
-	l.poll.flush(list)
+	l.poll.flush(due)
 	clear(list)
 	l.dirtySpare = list[:0]
 }

@@ -115,8 +115,11 @@ func (fc *flowControl) idleSince(now int64) int64 {
 	return max(fc.active, fc.writtenAt)
 }
 
-// CheckThrottled resumes the throttled sessions and peers that may continue.
+// CheckThrottled resumes the throttled sessions and peers that may continue, and sends overdue corked replies.
 func (mgr *Manager) CheckThrottled() {
+	for _, s := range mgr.waiting(wait.Order) {
+		s.out.checkCork()
+	}
 	for _, s := range mgr.waiting(wait.SlowClient) {
 		s.flow.check()
 	}

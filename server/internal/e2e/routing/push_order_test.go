@@ -3,6 +3,7 @@ package routing
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -65,4 +66,35 @@ func TestPushesToOneSlotArePipelined(t *testing.T) {
 	for _, reply := range p.Replies {
 		c.WantReply(reply)
 	}
+}
+
+// A client may write a pipeline and close without reading. An early reply would reset the connection.
+func TestWaitingPushesSurviveClose(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	nodes[0].ChangeSettings(func(s *node.Settings) { s.Hold = time.Hour })
+	other, data, queue := nodes[0].Client(t), nodetest.KeyOn(1, 2, "data"), nodetest.KeyOn(0, 2, "queue")
+	for _, push := range []string{"LPUSH " + queue + " a\r\n", "MULTI\r\nLPUSH " + queue + " a\r\nEXEC\r\n"} {
+		other.Do("DEL " + data + " " + queue)
+		c := nodes[0].Client(t)
+		nodes[1].SetLease(0)
+		c.Send(strings.Repeat("PING\r\nINCR "+data+"\r\n"+push, 5))
+		nodetest.WaitForHeld(t, nodes[1], 1, 0)
+		c.Conn.Close()
+		nodes[1].SetLease(1 << 62)
+		nodetest.WaitFor(t, "all pushes", func() bool { return other.Do("LLEN "+queue) == ":5|" })
+	}
+}
+
+// A push behind a stalled write delays the earlier replies only briefly.
+func TestWaitingPushReleasesReplies(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	c, data := nodes[0].Client(t), nodetest.KeyOn(1, 2, "data")
+	c.Want("INCR "+data, ":1|")
+	nodes[0].ChangeSettings(func(s *node.Settings) { s.Hold = time.Second })
+	nodes[1].SetLease(0)
+	c.Send("PING\r\nINCR " + data + "\r\nLPUSH " + nodetest.KeyOn(0, 2, "queue") + " a\r\n")
+	c.WantReply("+PONG|")
+	nodes[1].SetLease(1 << 62)
+	c.WantReply(":2|")
+	c.WantReply(":1|")
 }

@@ -82,12 +82,12 @@ func TestSlotStatsOfSeveralSlots(t *testing.T) {
 }
 
 // TestSlotStatsTime checks that CPU time goes to the right slot when expensive and cheap commands arrive together.
-// Samples can be distorted by preemption, so it uses the median of five nodes.
+// Preemption adds time to a sample, so it compares each slot's lowest figure from ten nodes.
 func TestSlotStatsTime(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
-	const nodes, elements, rounds, least = 5, 2000, 100, 5
-	ratios := make([]float64, nodes)
-	for i := range ratios {
+	const nodes, elements, rounds, least = 10, 2000, 50, 5
+	var costlyTimes, cheapTimes []uint64
+	for range nodes {
 		n := nodetest.Start(t, 1, 1)[0]
 		c := n.Client(t)
 		c.Want("RPUSH costly"+strings.Repeat(" 0123456789", elements), fmt.Sprintf(":%d|", elements))
@@ -106,10 +106,10 @@ func TestSlotStatsTime(t *testing.T) {
 		if cheap == 0 || expensive+cheap > uint64(took.Microseconds()) {
 			t.Errorf("costly %d us, cheap %d us in %v", expensive, cheap, took)
 		}
-		ratios[i] = float64(expensive) / float64(max(1, cheap))
+		costlyTimes, cheapTimes = append(costlyTimes, expensive), append(cheapTimes, cheap)
 	}
-	if slices.Sort(ratios); ratios[nodes/2] < least {
-		t.Errorf("costly commands took so many times what cheap ones did: %.1f, want %d or more", ratios, least)
+	if slices.Min(costlyTimes) < least*slices.Min(cheapTimes) {
+		t.Errorf("costly commands took %v us and cheap ones %v, want %d times as long", costlyTimes, cheapTimes, least)
 	}
 }
 

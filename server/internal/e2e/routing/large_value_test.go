@@ -171,9 +171,10 @@ func TestIncompleteLongValues(t *testing.T) {
 		return primary.Keyspace.StagedValues() == executor.MaxSlowTasks && replica.Keyspace.StagedValues() > 0
 	})
 	for _, nd := range []*nodetest.Node{primary, replica} {
-		if n := nd.Keyspace.Footprint(); n >= announced {
-			t.Errorf("a node counts %d MB for %d MB that have come", n>>20, executor.MaxSlowTasks*sent>>20)
-		}
+		// A value counts in full for a moment, while it is being staged.
+		nodetest.WaitFor(t, "only the received bytes to count", func() bool {
+			return nd.Keyspace.Footprint() < announced && nd.Keyspace.StagedValues() > 0
+		})
 	}
 	c := primary.Client(t)
 	c.Want("SET "+key+" v", "+OK|")

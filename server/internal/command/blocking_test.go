@@ -103,7 +103,7 @@ func TestWaitersEffects(t *testing.T) {
 	for _, e := range n.sinks[0].effects {
 		got = append(got, fmt.Sprintf("%s", e.args))
 	}
-	want := "[RPUSH {t}l a b c],[LPOP {t}l],[RPOP {t}l 2],[ZADD {t}z 1 a],[ZPOPMAX {t}z],[ZADD {t}z 2 b],[ZPOPMIN {t}z 1]"
+	want := "[RPUSH {t}l a b c],[LPOP {t}l],[RPOP {t}l 2],[ZADD {t}z 1 a],[ZPOPMAX {t}z 1],[ZADD {t}z 2 b],[ZPOPMIN {t}z 1]"
 	if s := strings.Join(got, ","); s != want {
 		t.Errorf("emitted %s\nwant    %s", s, want)
 	}

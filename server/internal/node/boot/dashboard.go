@@ -22,11 +22,11 @@ func newDashboard(w runningNode, hosts httpd.Hosts, guesses *httpd.LoginLimiter)
 }
 
 // awaitCurrentUsers waits through an election for a lease, without which the node may have missed a change of users.
-func (w runningNode) awaitCurrentUsers(ctx context.Context) bool {
+func (n runningNode) awaitCurrentUsers(ctx context.Context) bool {
 	const pollInterval = 20 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, w.settings.Load().NodeTimeout.Std())
+	ctx, cancel := context.WithTimeout(ctx, n.settings.Load().NodeTimeout.Std())
 	defer cancel()
-	for w.users.HasUsers() && control.Mono() >= w.control.LeaseUntil() {
+	for n.users.HasUsers() && control.Mono() >= n.control.LeaseUntil() {
 		select {
 		case <-ctx.Done():
 			return false

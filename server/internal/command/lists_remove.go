@@ -31,7 +31,8 @@ func listLrem(c *Ctx) {
 	if !ok {
 		return
 	}
-	back, most, removed := count < 0, int(max(count, -count)), 0
+	var removed int
+	back, most := count < 0, int(max(count, -count))
 	if most <= 0 { // 0, or MinInt64, whose negation overflows
 		most = math.MaxInt
 	}

@@ -90,7 +90,8 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 	var args [][]byte
 	row := r.Row
 	j.onWorker(func(c *command.Ctx) {
-		rd, ok := request.NewReader(n.Table), false
+		var ok bool
+		rd := request.NewReader(n.Table)
 		if args, ok = rd.Parse(j.r.Raw); !ok {
 			c.Out.Error(resp.ErrInternal)
 			return

@@ -105,7 +105,7 @@ func (s *Session) dispatch(r *request.Request, kind order.Kind) wait.Reason {
 	case s.out.empty():
 	case s.out.at(r.Tag).done, !r.Sent && (compound || kind == order.Undeclared): // at most the reply still waits
 		s.out.record(order.Local)
-	case kind == order.Undeclared, r.Sent && stores, r.Row.IsPipelineGroup(), r.Serial && !row.IsTransaction():
+	case kind == order.Undeclared, r.Sent && stores, r.Row.IsPipelineGroup(), r.Serial && !row.IsTransaction() && !row.RunsScript():
 		s.serial = true
 	case r.Serial:
 		s.out.record(order.Txn, r.Slots...)

@@ -94,6 +94,29 @@ func TestConfinedScriptsArePipelined(t *testing.T) {
 	}
 }
 
+// TestCrossNodeScriptsArePipelined checks that only scripts with a common slot wait for each other.
+func TestCrossNodeScriptsArePipelined(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	call := func(first, second string) []string {
+		const source = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
+		return []string{"EVAL", source, "2", nodetest.KeyOn(1, 3, first), nodetest.KeyOn(2, 3, second)}
+	}
+	var p nodetest.Pipeline
+	p.Add(":1|", call("a", "x")...)
+	p.Add(":1|", call("b", "y")...)
+	p.Add(":2|", "INCR", nodetest.KeyOn(2, 3, "y"))
+	p.Add(":3|", call("c", "y")...)
+	p.Add(":4|", call("d", "y")...)
+	c := nodes[0].Client(t)
+	nodes[1].SetLease(0)
+	c.Send(p.Commands...)
+	nodetest.WaitForHeld(t, nodes[1], 2, 0)
+	nodes[1].SetLease(1 << 62)
+	for _, reply := range p.Replies {
+		c.WantReply(reply)
+	}
+}
+
 // TestLongScriptKeepsOrder has the primary discover that a script is long after later commands were forwarded.
 func TestLongScriptKeepsOrder(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)

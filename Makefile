@@ -73,7 +73,7 @@ bench: ## compare ringcache with its peers, and generate docs/benchmarks.md; BEN
 pgo: ## measure what the compiler is to optimize for: cmd/cached/default.pgo, which go build finds
 	@rm -rf bin/pgo && mkdir -p bin/pgo
 	GOFLAGS=-trimpath RINGCACHE_CPU_PROFILE=$(CURDIR)/bin/pgo/%p go run ./bench -rounds 1 -memory-keys 0 -requests 3000000 \
-		-subjects ringcache-1,ringcache-3-proxied,ringcache-3-aware
+		-subjects ringcache-1,ringcache-1@acl,ringcache-3-proxied,ringcache-3-aware
 	GOFLAGS=-trimpath RINGCACHE_CPU_PROFILE=$(CURDIR)/bin/pgo/%p go run ./bench -rounds 1 -memory-keys 0 -requests 500000 \
 		-pipeline 16 -tests multi,script,multi-apart -subjects ringcache-1,ringcache-3-proxied
 	go tool pprof -proto -ignore lockSlow bin/pgo/* >cmd/cached/default.pgo

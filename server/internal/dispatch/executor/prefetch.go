@@ -37,7 +37,7 @@ func (e *Executor) PrefetchRequests(rd *resp.Reader, db int) []command.KeyHint {
 	a := &e.lookahead
 	n := rd.Ahead(a.keys[:])
 	keys, hints := a.keys[:n], a.hints[:max(n, 1)]
-	if n < 2 || !e.view.Leased { // a node does not know the hash seed before it has joined
+	if n == 0 || !e.view.Leased { // a node does not know the hash seed before it has joined
 		clear(hints)
 		return hints
 	}

@@ -44,7 +44,8 @@ type View struct {
 // batch began, and another node may have become primary or changed the users. It also starts
 // charging CPU time to slots.
 func (v *View) RecheckLease() {
-	if v.NoReplicas && !v.Settings.ClusterUsers || !v.Leased {
+	othersChangeUsers := v.Settings.ClusterUsers && len(v.Map.Nodes) > 1
+	if v.NoReplicas && !othersChangeUsers || !v.Leased {
 		v.counters.ResumeTiming()
 		return
 	}

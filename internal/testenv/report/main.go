@@ -4,8 +4,8 @@
 //
 // Each list of arguments is one run of `go test`, and all runs make one report.
 // It prints a line for each package and the output of failed tests. It ends with the slowest tests, a warning if the
-// run took longer than the budget, and the tests that were skipped because the machine lacks something. It fails only
-// if `go test` does: a slow run is no failure.
+// run took longer than the budget, each failed test's own messages, and the tests that were skipped because the machine
+// lacks something. It fails only if `go test` does: a slow run is no failure.
 package main
 
 import (

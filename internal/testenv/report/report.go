@@ -40,12 +40,16 @@ type report struct {
 	seconds map[test]float64  // run time of each finished top-level test
 	lacking map[string][]test // skipped tests, by what they need
 	failed  []test
+	reasons map[test][]string // messages of failed top-level tests with their subtests, and of failed packages
 
 	passed, skipped int // counts of top-level tests
 }
 
 func newReport(out io.Writer) *report {
-	return &report{out: out, output: map[test][]string{}, seconds: map[test]float64{}, lacking: map[string][]test{}}
+	return &report{
+		out: out, output: map[test][]string{}, seconds: map[test]float64{}, lacking: map[string][]test{},
+		reasons: map[test][]string{},
+	}
 }
 
 // read handles events until the end of the stream. A line that is no event is printed as it is.
@@ -84,7 +88,8 @@ func (r *report) handle(e event) {
 
 func (r *report) endTest(t test, e event) {
 	if e.Action == "fail" {
-		r.print(t)
+		top, _, _ := strings.Cut(t.name, "/")
+		r.print(t, test{t.pkg, top})
 	}
 	for _, line := range r.output[t] {
 		if _, what, ok := strings.Cut(strings.TrimSpace(line), lacksMarker); ok && e.Action == "skip" {
@@ -114,19 +119,28 @@ func (r *report) endPackage(pkg test, action string) {
 	case action == "fail":
 		for _, t := range sortedTests(r.output) {
 			if t.pkg == pkg.pkg && t != pkg {
-				r.print(t)
+				r.print(t, pkg)
 			}
 		}
-		r.print(pkg)
+		r.print(pkg, pkg)
 		if !slices.ContainsFunc(r.failed, func(t test) bool { return t.pkg == pkg.pkg }) {
 			r.failed = append(r.failed, pkg)
 		}
 	}
 }
 
-// print prints the output of a test without the lines that only mark its progress.
-func (r *report) print(t test) {
-	for _, line := range r.output[t] {
+// print prints the output of a test without the lines that only mark its progress, and keeps its messages for the
+// summary, under parent. A long output repeats them before the verdict, where a reader looks first.
+func (r *report) print(t, parent test) {
+	own := messages(r.output[t])
+	if t != parent && len(own) > 0 {
+		r.reasons[parent] = append(r.reasons[parent], t.name+":")
+	}
+	r.reasons[parent] = append(r.reasons[parent], own...)
+	for i, line := range r.output[t] {
+		if i > maxExcerptLines && strings.HasPrefix(line, "--- FAIL") {
+			fmt.Fprint(r.out, excerpt(own))
+		}
 		if !strings.HasPrefix(line, "=== ") {
 			fmt.Fprint(r.out, line)
 		}
@@ -150,7 +164,7 @@ func (r *report) summarize(wall, cpu, budget time.Duration) {
 		fmt.Fprintf(r.out, "Warning: over the budget of %v, which is for two idle cores and a warm build cache\n", budget)
 	}
 	for _, t := range r.failed {
-		fmt.Fprintln(r.out, "FAILED:", t)
+		fmt.Fprintf(r.out, "FAILED: %s\n%s", t, excerpt(r.reasons[t]))
 	}
 	fmt.Fprintf(r.out, "%d passed, %d failed, %d skipped\n", r.passed, len(r.failed), r.skipped)
 	if len(r.lacking) == 0 {

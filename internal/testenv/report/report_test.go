@@ -46,6 +46,8 @@ Wall time 5m0s, CPU time 9m0s
 Warning: over the budget of 4m0s, which is for two idle cores and a warm build cache
 FAILED: b TestBad
 FAILED: c` + " " + `
+  | TestHangs:
+  | panic: test timed out
 2 passed, 2 failed, 1 skipped
 Skipped, because this machine lacks zsh:
   a: TestTool
@@ -56,5 +58,30 @@ Skipped, because this machine lacks zsh:
 	r.summarize(5*time.Minute, 9*time.Minute, 4*time.Minute)
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Error(diff)
+	}
+}
+
+func TestReportRepeatsMessagesWithoutLogs(t *testing.T) {
+	var out strings.Builder
+	r := newReport(&out)
+	fail := func(name, output string) {
+		for line := range strings.Lines(output + "--- FAIL: " + name + "\n") {
+			r.handle(event{Action: "output", Package: "a", Test: name, Output: line})
+		}
+		r.handle(event{Action: "fail", Package: "a", Test: name})
+	}
+	fail("TestA/sub", "    a_test.go:1: got 1\n        want 2\na library's line\n")
+	fail("TestA", "    a_test.go:2: lost\n    cluster.go:3: log of the node:\n"+strings.Repeat("        level=INFO\n", 20))
+	fail("TestB", strings.Repeat("    b_test.go:1: "+strings.Repeat("x", 1000)+"\n", 100))
+	r.summarize(0, 0, 0)
+	half := strings.Repeat("  | b_test.go:1: "+strings.Repeat("x", maxLineRunes-len("b_test.go:1: "))+"\n", maxExcerptLines/2)
+	for _, want := range []string{
+		"level=INFO\n  | a_test.go:2: lost\n--- FAIL: TestA\n",
+		"FAILED: a TestA\n  | TestA/sub:\n  | a_test.go:1: got 1\n  | want 2\n  | a_test.go:2: lost\nFAILED",
+		"FAILED: a TestB\n" + half + "  | [lines left out]\n" + half + "0 passed",
+	} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the report lacks %q", want)
+		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 // for their replicas meanwhile.
 
 // implicitGrant is the SlotLock.Grant of a lock that a MsgRun has taken, so the coordinator knows it in advance. It
-// still fences, because [sequences] lets an attempt get it at most once per slot.
+// fences only together with the attempt ID: [sequences] lets an attempt get it at most once per slot.
 const implicitGrant = 0
 
 // shortcuts is the state of a coordinator's attempt at one-round commit.

@@ -147,3 +147,23 @@ func TestCancelledWorkDoesNotContinue(t *testing.T) {
 		g.end()
 	}
 }
+
+// All implicit grants of a slot are equal. A late message must not prepare or validate another transaction's lock.
+func TestLateMessageMeetsAnotherImplicitGrant(t *testing.T) {
+	for late, work := range map[MessageKind][]string{MsgPrepare: writes, MsgValidate: reads} {
+		g := newOneRound(t, threePrimaries)
+		g.hold = func(m Message) bool { return m.To == g.nodes[1].id && m.Kind != MsgRun }
+		first := g.submit(0, true, 3, reads, 4, work, 3, work)
+		m := g.net[slices.IndexFunc(g.net, func(m Message) bool { return m.Kind == late })]
+		g.wait(2 * simTimeout) // the lock expires
+		g.submit(1, true, 5, reads, 4, writes, 5, writes)
+		if p := g.nodes[1].n.slot(4).lockedBy; p == nil || p.id == m.ID || p.lock.Grant != implicitGrant || p.step != m.Step {
+			t.Fatal("setup failed")
+		}
+		g.deliver(m)
+		if g.run(); g.ended(first) {
+			t.Errorf("message kind %d: the transaction has succeeded without its lock", late)
+		}
+		g.end()
+	}
+}

@@ -337,14 +337,14 @@ func (sm *StateMachine) Fail(result []byte) (request writeid.ID, here bool) {
 }
 
 // isHeld reports whether the slot is unprepared, and has the lock and the last step that the coordinator expects.
-func (s *slot) isHeld(lock SlotLock, step int) bool {
-	return s.lockedBy != nil && s.lockedBy.txn == nil && s.lockedBy.lock == lock && s.lockedBy.step == step
+func (s *slot) isHeld(id ID, lock SlotLock, step int) bool {
+	return s.lockedBy != nil && s.lockedBy.id == id && s.lockedBy.txn == nil && s.lockedBy.lock == lock && s.lockedBy.step == step
 }
 
 // handleValidate checks and releases the lock of a read-only transaction.
 func (sm *StateMachine) handleValidate(s *slot, m *Message) {
 	a := query{from: m.From, id: m.ID, responseKind: MsgNotLocked}
-	if s.isHeld(m.Lock, m.Step) {
+	if s.isHeld(m.ID, m.Lock, m.Step) {
 		a.responseKind = MsgValidated
 		sm.unlock(s, m.ID)
 	}
@@ -355,7 +355,7 @@ func (sm *StateMachine) handleValidate(s *slot, m *Message) {
 
 // handlePrepare prepares the slot. If the lock is gone, it reports the slot's status to the coordinator instead.
 func (sm *StateMachine) handlePrepare(s *slot, m *Message) {
-	if !s.isHeld(m.Txn.Locks[m.Txn.index(s.number)], m.Step) {
+	if !s.isHeld(m.ID, m.Txn.Locks[m.Txn.index(s.number)], m.Step) {
 		m.Kind, m.Source, m.Status = MsgQuery, m.Txn.coordLock(), Unknown
 		sm.handleQuery(s, m)
 		return

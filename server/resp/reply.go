@@ -37,6 +37,15 @@ func ReplyLen(p []byte) (n int, ok bool, err error) {
 	return s.Scan(p)
 }
 
+// CutReply splits off the reply at the start of p. Both results are nil if it is incomplete or malformed.
+func CutReply(p []byte) (reply, rest []byte) {
+	n, ok, err := ReplyLen(p)
+	if !ok || err != nil {
+		return nil, nil
+	}
+	return p[:n:n], p[n:]
+}
+
 // Scan is like [ReplyLen], but resumes where the last call stopped. p must begin with the bytes of that call.
 func (s *ReplyScanner) Scan(p []byte) (n int, ok bool, err error) {
 	if s.depth == 0 {

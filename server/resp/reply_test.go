@@ -188,3 +188,15 @@ func FuzzReplyLen(f *testing.F) {
 		}
 	})
 }
+
+func TestCutReply(t *testing.T) {
+	first := AppendCommand(nil, [][]byte{[]byte("GET"), nil})
+	if reply, rest := CutReply(append(first, ":1\r\n"...)); string(reply) != "*2\r\n$3\r\nGET\r\n$0\r\n\r\n" || string(rest) != ":1\r\n" {
+		t.Errorf("cut into %q and %q", reply, rest)
+	}
+	for _, bad := range [][]byte{nil, first[:len(first)-1], []byte("?\r\n")} {
+		if reply, rest := CutReply(bad); reply != nil || rest != nil {
+			t.Errorf("%q was cut into %q and %q", bad, reply, rest)
+		}
+	}
+}

@@ -51,6 +51,16 @@ func (w *Writer) Bulk(b []byte) {
 	w.B = append(longcopy.Append(w.B, b), '\r', '\n')
 }
 
+// AppendCommand appends args as an array of bulk strings, which is the encoding of a request.
+func AppendCommand(dst []byte, args [][]byte) []byte {
+	w := Writer{B: dst}
+	w.Array(len(args))
+	for _, arg := range args {
+		w.Bulk(arg)
+	}
+	return w.B
+}
+
 // BulkHead writes the header of a bulk string. The caller must append the n bytes and CRLF.
 func (w *Writer) BulkHead(n int) { w.header('$', n) }
 

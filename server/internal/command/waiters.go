@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -201,7 +202,7 @@ func registerWaiter(c *Ctx, set store.LockSet) {
 	c.wait.Wait = Wait{}
 	args := wait.Args
 	if args == nil {
-		args = cloneArgs(c.Args)
+		args = CloneArgs(c.Args)
 	}
 	request := c.Request
 	if request.AtOrigin {
@@ -299,17 +300,17 @@ func (w *Waiter) unlinkDuplicate() {
 	w.nextDuplicate = nil
 }
 
-// cloneArgs copies args into one backing array.
-func cloneArgs(args [][]byte) [][]byte {
+// CloneArgs copies args into one backing array.
+func CloneArgs(args [][]byte) [][]byte {
 	n := 0
 	for _, a := range args {
 		n += len(a)
 	}
-	buf := make([]byte, 0, n)
+	buf := longcopy.Alloc(n)
 	out := make([][]byte, len(args))
 	for i, a := range args {
 		start := len(buf)
-		buf = append(buf, a...)
+		buf = longcopy.Append(buf, a)
 		out[i] = buf[start:len(buf):len(buf)]
 	}
 	return out

@@ -54,14 +54,8 @@ func (r *incrementalReads) bytes() (n int) {
 // startIncremental continues the current command as an incremental read.
 func (e *Executor) startIncremental(j *job, rest *command.Job) {
 	c, rd := &e.Ctx, &incrementalRead{job: j, steps: rest}
-	rd.ctx.Owned, rd.ctx.Args = c.Owned, nil
-	raw := resp.Writer{}
-	raw.Array(len(c.Args))
-	for _, arg := range c.Args {
-		raw.Bulk(arg)
-		rd.ctx.Args = append(rd.ctx.Args, slices.Clone(arg))
-	}
-	if rd.r.Raw = raw.B; c.Conn == nil {
+	rd.ctx.Owned, rd.ctx.Args = c.Owned, command.CloneArgs(c.Args)
+	if rd.r.Raw = resp.AppendCommand(nil, c.Args); c.Conn == nil {
 		rd.r.Hops, rd.r.WastedOffloads = e.requester.hops, e.requester.wastedOffloads
 	}
 	e.noteRead(rd)
@@ -276,11 +270,7 @@ func (e *Executor) finishEarlierReads(r *request.Request) {
 	if len(moved) == 0 {
 		return
 	}
-	args := make([][]byte, len(r.Args)) // retrying the reads reuses the parser that r.Args aliases
-	for i := range args {
-		args[i] = slices.Clone(r.Args[i])
-	}
-	r.Args = args
+	r.Args = command.CloneArgs(r.Args) // retrying the reads reuses the parser that r.Args aliases
 	for _, rd := range moved {
 		e.retryRead(rd)
 	}

@@ -116,12 +116,7 @@ func (ps *PreSend) assemble(args [][]byte) []byte {
 	for _, arg := range args {
 		size += len(arg) + bulkOverhead
 	}
-	w := resp.Writer{B: longcopy.Alloc(size)}
-	w.Array(len(args))
-	for _, arg := range args {
-		w.Bulk(arg)
-	}
-	return w.B
+	return resp.AppendCommand(longcopy.Alloc(size), args)
 }
 
 // bulkOverhead is an upper bound on the RESP framing of one argument, in bytes.

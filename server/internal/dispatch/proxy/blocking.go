@@ -124,8 +124,7 @@ func (l *Link) moved(id uint32, raw []byte) {
 	b.Wait = request.Wait{ID: request.ID{Sink: f.sink, Tag: f.tag}, Caller: f.Caller, Hops: f.hops}
 	writeID, held, relayed := f.id, f.deadline, request.PeerOf(f.sink) != nil
 	l.drop(id)
-	args, ok := l.proxy.req.Parse(raw)
-	ok = ok && l.proxy.req.MayBlock(args)
+	ok := l.proxy.req.Has(raw, command.Blocking)
 	if ok && b.cancelled && (b.why == request.Superseded || request.NeedsOutcome(b.ID.Sink, writeID)) {
 		b.cancelled, raw = false, l.proxy.req.WithMinTimeout(raw)
 	}

@@ -39,14 +39,27 @@ func (r *Reader) Parse(raw []byte) (args [][]byte, ok bool) {
 	return cmd.Args, true
 }
 
+// Parse returns the arguments of a stored request, or nil. It serves workers, and loops whose Reader is in use.
+func Parse(raw []byte) [][]byte {
+	r := NewReader(nil)
+	args, _ := r.Parse(raw)
+	return args
+}
+
+// Command is like Parse, and also returns the request's row. That is nil unless the command and its arity are valid.
+func (r *Reader) Command(raw []byte) (*command.Row, [][]byte) {
+	if args, ok := r.Parse(raw); ok {
+		if row := r.Lookup(args); row != nil && row.ArityOK(len(args)) {
+			return row, args
+		}
+	}
+	return nil, nil
+}
+
 // Slots returns the slot of each key of a request, including duplicates.
 func (r *Reader) Slots(raw []byte) []uint16 {
-	args, ok := r.Parse(raw)
-	if !ok {
-		return nil
-	}
-	row := r.table.LookupInternal(args)
-	if row == nil || !row.ArityOK(len(args)) {
+	row, args := r.Command(raw)
+	if row == nil {
 		return nil
 	}
 	pos, err := row.KeyPositions(args, r.pos[:0])
@@ -61,13 +74,10 @@ func (r *Reader) Slots(raw []byte) []uint16 {
 	return slots
 }
 
-// MayBlock reports whether args is a well-formed call of a blocking command.
-func (r *Reader) MayBlock(args [][]byte) bool {
-	if len(args) == 0 {
-		return false
-	}
-	row := r.table.LookupInternal(args)
-	return row != nil && row.ArityOK(len(args)) && row.Has(command.Blocking)
+// Has reports whether raw is a valid call of a command with that flag.
+func (r *Reader) Has(raw []byte, flag command.Flag) bool {
+	row, _ := r.Command(raw)
+	return row != nil && row.Has(flag)
 }
 
 // CallsScripts reports whether req is a script, or a transaction that calls one.

@@ -20,11 +20,7 @@ func (r *Reader) RetrySink(sink ReplySink, id command.RequestID, raw []byte) Rep
 	if _, ok := sink.(Client); !ok || !sink.Gone() || !id.Retry {
 		return sink
 	}
-	args, ok := r.Parse(raw)
-	if !ok {
-		return sink
-	}
-	if row := r.table.LookupInternal(args); row == nil || !row.Has(command.Write) || row.Split == command.NoSplit {
+	if row, _ := r.Command(raw); row == nil || !row.Has(command.Write) || row.Split == command.NoSplit {
 		return sink
 	}
 	slots := r.Slots(raw)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/command"
 )
 
 // A request for a slot that a script has locked is held until busy-reply-threshold, regardless of --hold.
@@ -30,17 +29,10 @@ func (rt *Router) slotsOf(raw []byte, cover *ring.SlotSet) iter.Seq[uint16] {
 	if cover != nil {
 		return cover.All()
 	}
-	if row := rt.rowOf(raw); row != nil && row.AllSlots() {
-		return everySlot
+	if row, _ := rt.req.Command(raw); row != nil && row.AllSlots() {
+		return ring.EverySlot().All()
 	}
 	return slices.Values(rt.req.Slots(raw))
-}
-
-func (rt *Router) rowOf(raw []byte) *command.Row {
-	if args, ok := rt.req.Parse(raw); ok {
-		return rt.req.Lookup(args)
-	}
-	return nil
 }
 
 // busyWindow is how long after a BUSY error further requests, probably the rest of a pipeline, fail immediately. Later

@@ -43,7 +43,7 @@ func (rt *Router) overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline 
 	if now >= *deadline {
 		*deadline = max(*deadline, rt.deadlineAhead(rt.req.Slots(raw), hops, now))
 	}
-	return now >= *deadline && !rt.EvictingFor(raw, now)
+	return now >= *deadline && !rt.evictingFor(raw, now)
 }
 
 // onlyQueued reports whether a request lacks neither a primary nor memory. A locked slot counts as served, because its

@@ -235,7 +235,7 @@ func (rt *Router) scatter(r *request.Request, keepID bool) {
 		sub := request.Request{Row: row, Caller: r.Caller, Hops: r.Hops, Epoch: r.Epoch, Sink: g, Tag: uint32(part), ID: r.ID, Deadline: r.Deadline}
 		// A part lists only its own slots, because the replication barrier and the link visit each of them.
 		s.args, sub.Slots = s.cut.Part(append(s.args[:0], name), part, s.src, row.KeyStep, row.KeyStep)
-		s.raw = appendCommand(s.raw[:0], s.args)
+		s.raw = resp.AppendCommand(s.raw[:0], s.args)
 		if sub.Args, sub.Raw = s.args, s.raw; ring.Index(node) != rt.view.Self {
 			rt.proxy.At(ring.Index(node)).Send(&sub, sub.Slots[0])
 		} else if rt.run(&sub, sub.Slots[0]) != request.Finished {
@@ -262,28 +262,16 @@ func distinctKeys(keys [][]byte, slots []uint16) (kept []uint16) {
 	return kept
 }
 
-func appendCommand(dst []byte, args [][]byte) []byte {
-	w := resp.Writer{B: dst}
-	w.Array(len(args))
-	for _, arg := range args {
-		w.Bulk(arg)
-	}
-	return w.B
-}
-
 // joinOffloaded runs join on a worker, for a command whose merge is expensive.
 func (g *gather) joinOffloaded() {
 	var reply []byte
 	var args [][]byte
 	var took time.Duration
 	g.router.exec.Offload(request.ID{Sink: g.sink, Tag: g.tag}, func(ctx *command.Ctx) {
-		var rd resp.Reader
-		rd.SetLimits(request.BusLimits)
-		rd.Feed(g.raw)
-		cmd, ok, err := rd.Next()
+		args = request.Parse(g.raw)
 		began := time.Now()
-		reply = g.join(ctx, cmd.Args, ok && err == nil, nil)
-		args, took = cmd.Args, time.Since(began)
+		reply = g.join(ctx, args, args != nil, nil)
+		took = time.Since(began)
 	}, func() {
 		g.logSlow(args, took)
 		g.finish(reply)

@@ -231,7 +231,8 @@ func (rt *Router) downError(raw []byte, cover *ring.SlotSet) string {
 	case !rt.view.Leased:
 		return resp.ErrClusterDown
 	case h.IsBusy():
-		return driver.BusyError(rt.rowOf(raw), h)
+		row, _ := rt.req.Command(raw)
+		return driver.BusyError(row, h)
 	case rt.allServed(slices.Values(rt.req.Slots(raw))) && rt.lacksMemory(raw):
 		return resp.ErrOOM
 	}
@@ -330,11 +331,7 @@ func (rt *Router) SendBack(id ring.NodeID) {
 		}
 	}
 	for _, h := range rt.held() {
-		peer := from(h.sink)
-		if peer == nil {
-			continue
-		}
-		if args, ok := rt.req.Parse(h.raw); ok && rt.req.MayBlock(args) {
+		if peer := from(h.sink); peer != nil && rt.req.Has(h.raw, command.Blocking) {
 			peer.Disconnect(proxy.ErrPeerDown) // redirecting would lose the ID of a request that may have been served
 		}
 	}

@@ -25,20 +25,11 @@ func (rt *Router) MustDelay(row *command.Row, slot uint16, hops uint8, bytes int
 // lacksMemory reports whether raw is a write that does not fit within maxmemory.
 func (rt *Router) lacksMemory(raw []byte) bool {
 	limit := rt.view.Settings.MaxMemory
-	return limit > 0 && rt.mayAllocate(raw) && rt.shared.Memory.LacksCapacity(limit, int64(len(raw)))
+	return limit > 0 && rt.req.Has(raw, command.DenyOOM) && rt.shared.Memory.LacksCapacity(limit, int64(len(raw)))
 }
 
-func (rt *Router) mayAllocate(raw []byte) bool {
-	args, ok := rt.req.Parse(raw)
-	if !ok {
-		return false
-	}
-	row := rt.req.Lookup(args)
-	return row != nil && row.Has(command.DenyOOM)
-}
-
-// EvictingFor reports whether a write should wait beyond --hold because eviction is still freeing memory for it.
-func (rt *Router) EvictingFor(raw []byte, now time.Duration) bool {
-	return rt.view.Settings.MaxMemory > 0 && rt.shared.Memory.FreedSince(now-rt.view.Settings.Hold) && rt.view.Leased && rt.mayAllocate(raw) &&
+// evictingFor reports whether a write should wait beyond --hold because eviction is still freeing memory for it.
+func (rt *Router) evictingFor(raw []byte, now time.Duration) bool {
+	return rt.view.Settings.MaxMemory > 0 && rt.shared.Memory.FreedSince(now-rt.view.Settings.Hold) && rt.view.Leased && rt.req.Has(raw, command.DenyOOM) &&
 		rt.allServed(slices.Values(rt.req.Slots(raw)))
 }

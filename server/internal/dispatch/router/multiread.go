@@ -34,7 +34,7 @@ func (m *multiRead) tags() int { return len(m.keys) }
 func (m *multiRead) begin() {
 	m.busy = true
 	for i := range m.keys {
-		m.wait.send(appendCommand(nil, planner.OneStream(m.wait.args, m.keys, i)), uint32(i), command.RequestID{})
+		m.wait.send(resp.AppendCommand(nil, planner.OneStream(m.wait.args, m.keys, i)), uint32(i), command.RequestID{})
 	}
 	m.busy = false
 	m.next()

@@ -68,7 +68,7 @@ func (rt *Router) startMultiWait(r *request.Request) request.Verdict {
 	}
 	s := &multiWait{
 		Wait:   request.Wait{ID: request.ID{Sink: r.Sink, Tag: r.Tag}, Caller: r.Caller, HasTimeout: r.Row.HasTimeout(r.Args)},
-		router: rt, row: r.Row, args: cloneArgs(r.Args),
+		router: rt, row: r.Row, args: command.CloneArgs(r.Args),
 	}
 	key, typ, due := rt.pos[0], store.TypeStream, time.Duration(0)
 	if r.Row.NonBlocking == "" {

@@ -341,14 +341,6 @@ func (rt *Router) haveMinReplicas(slots iter.Seq[uint16]) bool {
 	return true
 }
 
-func everySlot(yield func(uint16) bool) {
-	for slot := range uint16(ring.Slots) {
-		if !yield(slot) {
-			return
-		}
-	}
-}
-
 // client is the router's view of a session on this node.
 type client interface {
 	request.Client

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/internal/feature"
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -67,12 +66,12 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	case r.ID.Retry && rt.lacksReplicas(r):
 		work = rt.decline([]byte("-" + resp.ErrNoReplicas + "\r\n"))
 	case rt.req.CallsScripts(r):
-		script := rt.shared.LongScripts.New(r.Row, cloneArgs(r.Args), rt.stepCaller(r), slices.Clone(rt.slots))
+		script := rt.shared.LongScripts.New(r.Row, command.CloneArgs(r.Args), rt.stepCaller(r), slices.Clone(rt.slots))
 		script.HasReplicas = rt.exec.MinReplicasCheck() // a retry that already ran still gets its recorded reply
 		work = script
 	default:
 		var err error
-		if work, err = rt.shared.planner.New(r.Row, cloneArgs(r.Args), rt.stepCaller(r), rt.txns.Primary); err != nil {
+		if work, err = rt.shared.planner.New(r.Row, command.CloneArgs(r.Args), rt.stepCaller(r), rt.txns.Primary); err != nil {
 			request.Fail(r.Sink, r.Tag, err.Error())
 			return request.Finished
 		}
@@ -99,7 +98,7 @@ func (rt *Router) lacksReplicas(r *request.Request) bool {
 	}
 	if r.Row.AllSlots() {
 		if writes, _ := rt.shared.Table.KeyspaceWideTraits(r.Args); writes {
-			return !rt.haveMinReplicas(everySlot)
+			return !rt.haveMinReplicas(ring.EverySlot().All())
 		}
 	}
 	return !rt.haveMinReplicas(slices.Values(rt.slots))
@@ -160,7 +159,7 @@ func (rt *Router) withAllSlots(r *request.Request) request.Verdict {
 	writes, slow := rt.shared.Table.KeyspaceWideTraits(r.Args)
 	old := rt.exec.Level() < feature.Transactions
 	switch {
-	case writes && rt.rejectNoReplicas(r, everySlot):
+	case writes && rt.rejectNoReplicas(r, ring.EverySlot().All()):
 		return request.Finished
 	case !slow && r.ID.Origin == 0 && (rt.view.NoReplicas || old) && rt.servesAll():
 		if !rt.ready(r) {
@@ -171,20 +170,4 @@ func (rt *Router) withAllSlots(r *request.Request) request.Verdict {
 		return rt.rejectUnsupported(r, errOldNodes)
 	}
 	return rt.runTransaction(r)
-}
-
-// cloneArgs copies args into a single backing array.
-func cloneArgs(args [][]byte) [][]byte {
-	n := 0
-	for _, a := range args {
-		n += len(a)
-	}
-	buf := longcopy.Alloc(n)
-	list := make([][]byte, len(args))
-	for i, a := range args {
-		from := len(buf)
-		buf = longcopy.Append(buf, a)
-		list[i] = buf[from:len(buf):len(buf)]
-	}
-	return list
 }

@@ -77,7 +77,7 @@ func (s *Session) Recheck(caller command.Caller, raw []byte) string {
 	if user == caller.User || user.Unrestricted() {
 		return ""
 	}
-	args := parse(raw)
+	args := request.Parse(raw)
 	row := s.mgr.req.Lookup(args)
 	calls := []command.Planned{{Row: row, Args: args}}
 	if row.IsTransaction() {
@@ -123,11 +123,6 @@ func (tx *multiState) readmit() {
 			m.queueReply(request.ErrorReply(text))
 			return
 		}
-		w := resp.Writer{}
-		w.Array(len(c.Args))
-		for _, arg := range c.Args {
-			w.Bulk(arg)
-		}
-		tx.add(c.Row, c.Args, w.B)
+		tx.add(c.Row, c.Args, resp.AppendCommand(nil, c.Args))
 	})
 }

@@ -61,12 +61,12 @@ func (m *multi) queueReply(reply []byte) *localCommand {
 func (m *multi) each(t *command.Table, visit func(c command.Planned, local *localCommand)) {
 	var keyed []command.Planned
 	if !m.queue.Empty() {
-		keyed, _ = t.Plan(nil, parse(m.queue.Request()))
+		keyed, _ = t.Plan(nil, request.Parse(m.queue.Request()))
 		keyed = slices.DeleteFunc(keyed, func(p command.Planned) bool { return p.Row == nil })
 	}
 	for i, local := 0, m.local; i <= len(keyed); i++ {
 		for ; len(local) > 0 && local[0].after == i; local = local[1:] {
-			c := command.Planned{Args: parse(local[0].raw), DB: local[0].db}
+			c := command.Planned{Args: request.Parse(local[0].raw), DB: local[0].db}
 			if c.Args != nil {
 				c.Row = t.Lookup(c.Args)
 			}
@@ -234,16 +234,15 @@ func (x *mixedExec) next() {
 				x.run(next.raw)
 			}
 		case x.merged < x.count:
-			n, ok, err := resp.ReplyLen(x.keyed)
-			if !ok || err != nil {
+			var reply []byte
+			if reply, x.keyed = resp.CutReply(x.keyed); reply == nil {
 				x.reply = x.reply[:0]
 				x.add(request.ErrorReply(resp.ErrInternal))
 				x.end()
 				return
 			}
-			x.s.txn.logQueuedAction(x.merged, x.keyed[:n])
-			x.add(x.keyed[:n])
-			x.keyed = x.keyed[n:]
+			x.s.txn.logQueuedAction(x.merged, reply)
+			x.add(reply)
 			x.merged++
 		default:
 			x.end()

@@ -6,10 +6,8 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
-	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // MONITOR.
@@ -190,13 +188,4 @@ func (mon *monitorState) showExec(m *multi) {
 	var lines command.MonitorLines
 	lines.Add(mon.s.mgr.shared.Table.Lookup(args), args, mon.s.caller.DB, mon.clientAddr())
 	lines.Publish(mon.s.mgr.broker.Broker())
-}
-
-// parse returns the arguments of a stored request, or nil. It avoids the event loop's parser, which may be in use.
-func parse(raw []byte) [][]byte {
-	var rd resp.Reader
-	rd.SetLimits(request.BusLimits)
-	rd.Feed(raw)
-	cmd, _, _ := rd.Next()
-	return cmd.Args
 }

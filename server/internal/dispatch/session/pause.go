@@ -6,7 +6,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // CLIENT PAUSE.
@@ -58,14 +57,7 @@ func (tx *multiState) execPauseReason() wait.Reason {
 	case tx.multi.queue.Empty():
 		return wait.None
 	}
-	var rd resp.Reader // the loop's parser may hold the arguments of EXEC
-	rd.SetLimits(request.BusLimits)
-	rd.Feed(tx.multi.queue.Request())
-	cmd, ok, err := rd.Next()
-	if !ok || err != nil {
-		return wait.Paused
-	}
-	list, _ := tx.s.mgr.shared.Table.Plan(nil, cmd.Args)
+	list, _ := tx.s.mgr.shared.Table.Plan(nil, request.Parse(tx.multi.queue.Request()))
 	for _, p := range list {
 		if p.Row == nil {
 			continue // the entry is a watched key, not a command

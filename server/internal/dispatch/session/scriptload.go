@@ -38,12 +38,5 @@ func (m *multi) withSource(t *command.Table, row *command.Row, args [][]byte, ra
 	}
 	delete(m.loaded, digest)
 	name := strings.Replace(row.Name, "sha", "", 1)
-	w := resp.Writer{}
-	w.Array(len(args))
-	w.BulkString(name)
-	w.Bulk(source)
-	for _, arg := range args[2:] {
-		w.Bulk(arg)
-	}
-	return t.LookupName(name), w.B
+	return t.LookupName(name), resp.AppendCommand(nil, append([][]byte{[]byte(name), source}, args[2:]...))
 }

@@ -3,7 +3,6 @@ package session
 import (
 	"strings"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
@@ -237,26 +236,13 @@ func (sb *subscriptions) beginChange(row *command.Row, names [][]byte, proto uin
 	c := &subscriptionChange{s: sb.s, row: row, sub: ls.subscriber, names: names, w: resp.Writer{Proto: int(proto)}}
 	switch kind, _ := row.Subscription(); {
 	case len(names) >= broker.StepsPerBatch:
-		c.names = cloneNames(names)
+		c.names = command.CloneArgs(names)
 	case len(names) == 0:
 		if c.own = c.sub.Names(kind); len(c.own) == 0 {
 			c.confirm(nil, false)
 		}
 	}
 	return c
-}
-
-func cloneNames(names [][]byte) [][]byte {
-	size := 0
-	for _, name := range names {
-		size += len(name)
-	}
-	all, list := longcopy.Alloc(size), make([][]byte, len(names))
-	for i, name := range names {
-		all = longcopy.Append(all, name)
-		list[i] = all[len(all)-len(name):]
-	}
-	return list
 }
 
 // finish runs all steps, and calls done with the confirmations once all nodes know. It stops if the session closes.

@@ -1,6 +1,9 @@
 package session
 
-import "github.com/ringcache/ringcache/server/internal/push/broker"
+import (
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/push/broker"
+)
 
 // SUBSCRIBE inside MULTI.
 //
@@ -49,7 +52,7 @@ func (x *mixedExec) subscribeFirst() {
 }
 
 func (x *mixedExec) beginChange(a *localCommand) *subscriptionChange {
-	args := parse(a.raw)
+	args := request.Parse(a.raw)
 	return x.s.subs.beginChange(x.s.mgr.shared.Table.Lookup(args), args[1:], a.proto)
 }
 

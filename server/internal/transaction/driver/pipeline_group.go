@@ -40,8 +40,7 @@ func (s *txnStore) runPipelineGroup(m *pendingRequest, members []byte) (outcome 
 func withoutLast(reply []byte) []byte {
 	n, rest, _ := resp.ParseArray(reply)
 	for range n - 1 {
-		size, _, _ := resp.ReplyLen(rest)
-		rest = rest[size:]
+		_, rest = resp.CutReply(rest)
 	}
 	w := resp.Writer{B: slices.Clone(reply[:len(reply)-len(rest)])}
 	w.Error(request.ErrLostReply)

@@ -129,12 +129,3 @@ func (w *work) dryPart(c *call) []byte {
 	d.ctx.Execute(c.Row)
 	return d.ctx.Out.B
 }
-
-// withAll appends all slots to known, whose first slot still selects the coordinator.
-func withAll(known []uint16) []uint16 {
-	known = known[:len(known):len(known)]
-	for slot := range uint16(ring.Slots) {
-		known = append(known, slot)
-	}
-	return known
-}

@@ -7,7 +7,6 @@ import (
 	"time"
 	"weak"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -32,12 +31,10 @@ type change struct {
 }
 
 func (s *scratch) Effect(slot uint16, db int, args [][]byte) {
-	e := change{slot: slot, db: uint8(db), args: make([][]byte, len(args))}
-	for i, arg := range args {
-		e.args[i] = longcopy.Append([]byte{}, arg)
+	for _, arg := range args {
 		s.bytes += len(arg)
 	}
-	s.changes = append(s.changes, e)
+	s.changes = append(s.changes, change{slot: slot, db: uint8(db), args: command.CloneArgs(args)})
 	s.used = append(s.used, slot)
 }
 

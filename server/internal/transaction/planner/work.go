@@ -3,6 +3,7 @@ package planner
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 
@@ -169,7 +170,7 @@ func (p *Planner) New(row *command.Row, args [][]byte, caller command.Caller, pr
 		w.calls = append(w.calls, call{Planned: next, slots: w.known[from:len(w.known):len(w.known)], wide: wide})
 	}
 	if row.AllSlots() {
-		w.known = withAll(w.known)
+		w.known = slices.AppendSeq(slices.Clip(w.known), ring.EverySlot().All()) // the first still selects the coordinator
 	}
 	if len(w.known) == 0 && w.exec { // outside EXEC, a command without keys reports its own error when it runs
 		return nil, errors.New(resp.ErrInternal)
@@ -254,26 +255,25 @@ func (w *work) handleResult(s *step, result []byte) bool {
 		return false
 	}
 	for _, at := range s.ops {
-		size, ok, err := resp.ReplyLen(rest)
-		if !ok || err != nil {
+		var reply []byte
+		if reply, rest = resp.CutReply(rest); reply == nil {
 			w.refuse(internal)
 			return false
 		}
 		c := &w.calls[at.call]
 		// Abort if a write such as LMOVE could not read its source within the reply limit: EXEC must stay atomic.
-		blind := w.exec && c.Row.Has(command.Write) && bytes.Equal(rest[:size], tooLong)
-		if blind || c.stage.atomic && resp.IsError(rest[:size]) {
-			w.refuse(rest[:size])
+		blind := w.exec && c.Row.Has(command.Write) && bytes.Equal(reply, tooLong)
+		if blind || c.stage.atomic && resp.IsError(reply) {
+			w.refuse(reply)
 			return false
 		}
 		if at.op == wholeCall {
-			c.stage.reply = rest[:size:size]
+			c.stage.reply = reply
 		} else {
-			c.replies[at.op] = rest[:size:size]
+			c.replies[at.op] = reply
 			c.left--
 		}
 		w.listedAll = w.listedAll || c.left == 0 && c.isKeyspaceWide()
-		rest = rest[size:]
 	}
 	return true
 }

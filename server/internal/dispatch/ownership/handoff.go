@@ -20,10 +20,8 @@ type handoffs struct {
 	open  []uint16                  // this node's slots in handoff under that map
 }
 
-type decision = uint32
-
 const (
-	undecided decision = iota
+	undecided = iota
 	refused
 	released
 )
@@ -59,7 +57,7 @@ func (mgr *Manager) ApplyMap(m *ring.Map) {
 	unacked, locked, sending := new(ring.SlotSet), new(ring.SlotSet), false
 	if len(open) > 0 {
 		unacked, locked = mgr.unackedSlots(), mgr.lockedSlots(slices.Values(open))
-		sending = !mgr.eventsDelivered()()
+		sending = !mgr.EventsDelivered()()
 	}
 	for _, slot := range open {
 		st := &mgr.handoff.state[slot]
@@ -107,11 +105,11 @@ func (mgr *Manager) quiesce(m *ring.Map, slots []uint16) {
 	began := clock.Mono()
 	mgr.Replicator.WaitForDrops(slots)
 	locked := mgr.lockedSlots(slices.Values(slots))
-	arrived := mgr.eventsDelivered()
+	arrived := mgr.EventsDelivered()
 	var free, kept, unreported []uint16
 	for mgr.Cluster.Map() == m {
 		if still := mgr.lockedSlots(locked.All()); *still != *locked { // an ended transaction may have published
-			locked, arrived = still, mgr.eventsDelivered()
+			locked, arrived = still, mgr.EventsDelivered()
 		}
 		rest := slots[:0]
 		unacked, sending := mgr.unackedSlots(), !arrived()
@@ -191,16 +189,8 @@ func (mgr *Manager) lockedSlots(slots iter.Seq[uint16]) *ring.SlotSet {
 	return locked
 }
 
-// eventsDelivered returns a function that reports whether other nodes have all that this node has published so far.
-func (mgr *Manager) eventsDelivered() (arrived func() bool) {
-	if mgr.EventsDelivered == nil {
-		return func() bool { return true }
-	}
-	return mgr.EventsDelivered()
-}
-
 func (mgr *Manager) release(slots []uint16) {
-	if mgr.OnRelease != nil && len(slots) > 0 {
+	if len(slots) > 0 {
 		mgr.OnRelease(slots)
 	}
 }
@@ -208,19 +198,10 @@ func (mgr *Manager) release(slots []uint16) {
 // unackedSlots returns the slots with a reply at a replication barrier, over all event loops.
 func (mgr *Manager) unackedSlots() *ring.SlotSet {
 	of := make(chan *ring.SlotSet, len(mgr.loops))
-	for _, l := range mgr.loops {
-		if !mgr.post(l, func() { of <- l.hooks.UnackedSlots() }) {
-			break
-		}
-	}
+	mgr.onLoops(func(l LoopHooks) { of <- l.UnackedSlots() })
 	all := new(ring.SlotSet)
-	for range mgr.loops {
-		select {
-		case set := <-of:
-			all.AddAll(set)
-		case <-mgr.Context.Done():
-			return all
-		}
+	for range len(of) {
+		all.AddAll(<-of)
 	}
 	return all
 }

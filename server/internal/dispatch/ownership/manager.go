@@ -43,9 +43,9 @@ type Manager struct {
 	Replicator *replicator.Replicator
 	Stats      *stats.Totals
 
-	// OnRelease, if not nil, is called with the slots just released in a handoff, before the leader is told.
+	// OnRelease is called with the slots just released in a handoff, before the leader is told.
 	OnRelease func(slots []uint16)
-	// EventsDelivered, if not nil, returns a function that reports whether all events sent so far have arrived.
+	// EventsDelivered returns a function that reports whether all events sent so far have arrived.
 	EventsDelivered func() (arrived func() bool)
 
 	Context context.Context // cancelled when the node closes
@@ -75,10 +75,13 @@ func (mgr *Manager) AddLoop(v *View, ev *netloop.Loop, u *stats.Counters, c *rep
 func (mgr *Manager) IsLeased() bool { return clock.Mono() < mgr.Cluster.LeaseUntil() }
 
 // SyncLoops returns once every event loop has begun a batch with the newest cluster map, or the node closes.
-func (mgr *Manager) SyncLoops() {
+func (mgr *Manager) SyncLoops() { mgr.onLoops(LoopHooks.WakeUp) }
+
+// onLoops runs fn on every event loop, and waits until all have run it or the node closes.
+func (mgr *Manager) onLoops(fn func(LoopHooks)) {
 	done := make(chan struct{}, len(mgr.loops))
 	for _, l := range mgr.loops {
-		if !mgr.post(l, func() { l.hooks.WakeUp(); done <- struct{}{} }) {
+		if !mgr.post(l, func() { fn(l.hooks); done <- struct{}{} }) {
 			return
 		}
 	}

@@ -30,7 +30,6 @@ type View struct {
 	unleased    atomic.Bool // the last batch had no lease; see [Manager.WakeUnleased]
 
 	pending       []uint16     // slots marked routePending
-	pendingSpare  []uint16     // spare buffer that settlePending swaps with pending
 	pendingCount  atomic.Int32 // len(pending), for other goroutines
 	verified      uint64       // countVerified at the last check of pending
 	ownReplicated int          // number of this node's slots that have replicas
@@ -92,20 +91,12 @@ func (v *View) ApplyMap(m *ring.Map) (sameNodes bool) {
 	}
 	v.repl.SetMap(m)
 	for slot := range changed.All() {
-		if old != nil && v.ownsReplicated(old, slot) {
-			v.ownReplicated--
+		if old != nil {
+			v.countReplicated(&old.Slots[slot], -1)
 		}
-		if v.ownsReplicated(m, slot) {
-			v.ownReplicated++
-		}
-		if old != nil && old.Slots[slot].ReplicaCount > 0 {
-			v.allReplicated--
-		}
-		if m.Slots[slot].ReplicaCount > 0 {
-			v.allReplicated++
-		}
+		v.countReplicated(&m.Slots[slot], +1)
 		if v.route[slot] != routePending {
-			served := before != nil && before.Slots[slot].Epoch == m.Slots[slot].Epoch && v.servedHere(slot)
+			served := before != nil && before.Slots[slot].Epoch == m.Slots[slot].Epoch && v.served.Has(slot)
 			v.setRoute(slot, v.mgr.Replicator.AppliedEpoch(), !served)
 		}
 	}
@@ -117,21 +108,24 @@ func (v *View) ApplyMap(m *ring.Map) (sameNodes bool) {
 // AnyReplicated reports whether any slot in the cluster has replicas.
 func (v *View) AnyReplicated() bool { return v.allReplicated > 0 }
 
-// ownsReplicated reports whether, in m, this node is the primary of slot and the slot has replicas.
-func (v *View) ownsReplicated(m *ring.Map, slot uint16) bool {
-	e := &m.Slots[slot]
-	return e.Primary == v.Self && e.ReplicaCount > 0
+// countReplicated adds a slot to the counts of replicated slots, or removes it if by is -1.
+func (v *View) countReplicated(e *ring.Slot, by int) {
+	if e.ReplicaCount > 0 {
+		v.allReplicated += by
+		if e.Primary == v.Self {
+			v.ownReplicated += by
+		}
+	}
 }
 
 // settlePending recomputes the routes of pending slots, and reports whether fewer are pending now.
 func (v *View) settlePending() bool {
 	pending := v.pending
-	v.pending, v.verified = v.pendingSpare[:0], v.countVerified()
+	v.pending, v.verified = pending[:0], v.countVerified() // setRoute refills the list in place
 	settled := v.mgr.Replicator.AppliedEpoch()
 	for _, slot := range pending {
 		v.setRoute(slot, settled, true)
 	}
-	v.pendingSpare = pending
 	v.pendingCount.Store(int32(len(v.pending)))
 	return len(v.pending) < len(pending)
 }
@@ -178,10 +172,6 @@ func (v *View) unverified(slot uint16) bool {
 	return false
 }
 
-func (v *View) servedHere(slot uint16) bool {
-	return v.route[slot] == routeLocal || v.route[slot] == routeReplicated
-}
-
 // setRoute computes the route of slot. settled is the last epoch that the replication streams have applied.
 func (v *View) setRoute(slot uint16, settled uint64, gained bool) {
 	switch e := &v.Map.Slots[slot]; {
@@ -197,7 +187,7 @@ func (v *View) setRoute(slot uint16, settled uint64, gained bool) {
 	default:
 		v.route[slot] = routeLocal
 	}
-	v.served.Set(slot, v.servedHere(slot))
+	v.served.Set(slot, v.route[slot] == routeLocal || v.route[slot] == routeReplicated)
 }
 
 // Owned reports whether this node is the primary of slot, and the slot is not pending.
@@ -232,11 +222,10 @@ func (v *View) Local(slot uint16) bool {
 // HoldDeadline returns the deadline of a request that must be held: --hold after the outage began (since), or after now
 // if since is 0. So a cluster that has been down for long fails requests immediately.
 func (v *View) HoldDeadline(now time.Duration, since time.Duration) time.Duration {
-	until := now + v.Settings.Hold
-	if since > 0 && since+v.Settings.Hold < until {
-		until = since + v.Settings.Hold
+	if since > 0 {
+		now = min(now, since)
 	}
-	return until
+	return now + v.Settings.Hold
 }
 
 // RemoveUnserved removes the slots that this node does not serve from cover, and returns them, or nil if none.

@@ -33,38 +33,19 @@ func (x keyOrField) name() wantedName {
 
 // planOnImages plans a command that computes its reply or result from entire values.
 func planOnImages(w *work, c *call) stage {
-	if slots, ok := w.sources(c); ok {
-		return w.resultFrom(c, slots)
-	}
-	x := &imageCall{w: w, c: c, known: map[wantedName]struct{}{}}
+	x := &imageCall{w: w, c: c, known: map[wantedName]struct{}{}, target: c.Row.Destination(c.Args)}
 	pos, _ := c.Row.KeyPositions(c.Args, nil)
-	x.target = c.Row.Destination(c.Args)
+	if n := slices.Index(pos, x.target); n >= 0 && len(pos) > 1 && !c.wide && c.Row.Has(command.Write) {
+		if sources := slices.Concat(c.slots[:n], c.slots[n+1:]); !w.spansPrimaries(sources) {
+			return w.resultFrom(c, sources)
+		}
+	}
 	for _, i := range pos {
 		if i != x.target {
 			x.add(keyOrField{key: c.Args[i]})
 		}
 	}
 	return x.fetch(0)
-}
-
-// sources returns the source slots of a command such as SUNIONSTORE, and whether they all have one primary.
-func (w *work) sources(c *call) (slots []uint16, ok bool) {
-	if c.wide || !c.Row.Has(command.Write) {
-		return nil, false
-	}
-	pos, _ := c.Row.KeyPositions(c.Args, nil)
-	target := c.Row.Destination(c.Args)
-	for n, i := range pos {
-		if i != target {
-			slots = append(slots, c.slots[n])
-		}
-	}
-	for _, slot := range slots {
-		if w.primary(slot) != w.primary(slots[0]) {
-			return nil, false
-		}
-	}
-	return slots, len(slots) > 0 && len(slots) < len(pos)
 }
 
 // resultFrom computes the result on the sources' primary, so that only the result is transferred.
@@ -173,7 +154,7 @@ func (w *work) apply(c *call, changes []change, reply []byte) stage {
 	if len(changes)+len(events) == 0 || !c.Row.Has(command.Write) { // ignore PFCOUNT's cached cardinality
 		return finished(reply)
 	}
-	s := stage{ops: events, atomic: true, last: true, then: func([][]byte) stage { return finished(reply) }}
+	s := finalWrites(reply, events...)
 	for _, e := range changes {
 		s.ops = append(s.ops, op{slots: []uint16{e.slot}, flags: c.Row.Flags, args: e.args, db: e.db, proto: 2, composed: true})
 	}

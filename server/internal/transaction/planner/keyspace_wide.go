@@ -97,9 +97,9 @@ func (w *work) sendLight(from int) bool {
 
 var dbsize = [][]byte{[]byte("DBSIZE")}
 
-// asOp returns the call's command as an op without slots.
+// asOp returns the call's command as an op.
 func (c *call) asOp() op {
-	return op{flags: c.Row.Flags, args: c.Args, db: c.DB, proto: c.Proto}
+	return op{slots: c.slots, flags: c.Row.Flags, args: c.Args, db: c.DB, proto: c.Proto}
 }
 
 // forShare extends an op to all slots of a primary. If they are already locked, a read lists only the first.

@@ -7,11 +7,6 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// planSingle plans a command whose keys have one primary.
-func planSingle(_ *work, c *call) stage {
-	return last(op{slots: c.slots, flags: c.Row.Flags, args: c.Args, db: c.DB, proto: c.Proto})
-}
-
 // last returns a final stage whose only op provides the command's reply.
 func last(p op) stage {
 	return stage{ops: []op{p}, last: true, then: func(replies [][]byte) stage { return finished(replies[0]) }}

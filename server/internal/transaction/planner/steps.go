@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/replication/txn"
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
@@ -26,9 +27,10 @@ func (w *work) Next(results [][]byte) []txn.Step {
 	}
 	if !w.begun {
 		for _, m := range w.watched { // check all watched keys in the first round
-			s := w.stepAt(w.primary(m.slot))
-			s.queue.WatchEncoded(m.args[0], m.args[1], m.db)
-			s.slots = append(s.slots, m.slot)
+			slot := ring.SlotOf(m.Args[0])
+			s := w.stepAt(w.primary(slot))
+			s.queue.WatchEncoded(m.Args[0], m.Args[1], m.DB)
+			s.slots = append(s.slots, slot)
 		}
 	}
 	computing := w.gather()
@@ -90,44 +92,34 @@ func (w *work) gather() (computing bool) {
 		if c.isKeyspaceWide() && (skipped > 0 || len(w.steps) > 0 || w.sendLight(i)) {
 			return computing
 		}
-		if !c.begun && skipped > 0 && (c.wide || slices.ContainsFunc(c.slots, busy.Has)) {
-			skipped++
-			if c.wide {
-				return computing
+		if blocked := !c.begun && skipped > 0 && (c.wide || slices.ContainsFunc(c.slots, busy.Has)); !blocked {
+			if !c.begun && w.sendWhole(i, c) {
+				continue
 			}
-			addAll(&busy, c.slots)
-			continue
-		}
-		if !c.begun && w.sendWhole(i, c) {
-			continue
-		}
-		if w.advance(c); c.done() {
-			replied += len(c.stage.reply)
-			continue
-		}
-		if c.offloaded != nil {
-			computing = true
-		} else if w.send(i, c) && c.stage.last {
-			continue
+			if w.advance(c); c.done() {
+				replied += len(c.stage.reply)
+				continue
+			}
+			if c.offloaded != nil {
+				computing = true
+			} else if w.send(i, c) && c.stage.last {
+				continue
+			}
 		}
 		skipped++
 		if c.wide {
 			return computing
 		}
-		addAll(&busy, c.slots)
+		for _, slot := range c.slots {
+			busy.Add(slot)
+		}
 	}
 	return computing
 }
 
-func addAll(set *slots.Set, list []uint16) {
-	for _, slot := range list {
-		set.Add(slot)
-	}
-}
-
 // sendWhole adds a call to a step unchanged if its keys have one primary, and reports whether it did.
 func (w *work) sendWhole(at int, c *call) bool {
-	if len(c.slots) == 0 || w.spansPrimaries(c) {
+	if len(c.slots) == 0 || c.wide || w.spansPrimaries(c.slots) {
 		return false
 	}
 	s := w.stepAt(w.primary(c.slots[0]))
@@ -139,8 +131,8 @@ func (w *work) sendWhole(at int, c *call) bool {
 	return true
 }
 
-func (w *work) spansPrimaries(c *call) bool {
-	return c.wide || slices.ContainsFunc(c.slots, func(slot uint16) bool { return slot != c.slots[0] && w.primary(slot) != w.primary(c.slots[0]) })
+func (w *work) spansPrimaries(slots []uint16) bool {
+	return slices.ContainsFunc(slots, func(slot uint16) bool { return slot != slots[0] && w.primary(slot) != w.primary(slots[0]) })
 }
 
 // send adds a call's ops to the steps, and reports whether all of them fit.

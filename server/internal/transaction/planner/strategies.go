@@ -25,8 +25,8 @@ func (w *work) start(c *call) stage {
 		return planKeyspaceWide(w, c)
 	case len(c.slots) == 0: // the arguments are malformed; running on an empty keyspace yields the error
 		return finished(w.dryRun(c))
-	case !w.spansPrimaries(c):
-		return planSingle(w, c)
+	case !c.wide && !w.spansPrimaries(c.slots):
+		return last(c.asOp())
 	}
 	c.composed = c.Row.Strategy != command.InParts
 	return strategies[c.Row.Strategy](w, c)

@@ -42,7 +42,7 @@ type work struct {
 	shares    *[][]uint16 // see SetAllLocked
 	caller    command.Caller
 	known     []uint16 // the slots of all keys, in their order
-	watched   []watchedKey
+	watched   []command.Planned
 	calls     []call
 
 	first   int // index of the first unfinished call
@@ -63,13 +63,6 @@ type work struct {
 		known [4]uint16
 		pos   [2]int
 	}
-}
-
-// watchedKey is a watched key.
-type watchedKey struct {
-	args [][]byte
-	db   uint8
-	slot uint16
 }
 
 // call is one command of a request.
@@ -150,9 +143,8 @@ func (p *Planner) New(row *command.Row, args [][]byte, caller command.Caller, pr
 	w.known, w.calls = w.inline.known[:0], make([]call, 0, len(list))
 	for _, next := range list {
 		if next.Row == nil {
-			slot := ring.SlotOf(next.Args[0])
-			w.watched = append(w.watched, watchedKey{args: next.Args, db: next.DB, slot: slot})
-			w.known = append(w.known, slot)
+			w.watched = append(w.watched, next)
+			w.known = append(w.known, ring.SlotOf(next.Args[0]))
 			continue
 		}
 		pos, err := next.Row.KeyPositions(next.Args, w.inline.pos[:0])

@@ -54,7 +54,6 @@ func (rt *Router) groupByPrimary(cover *ring.SlotSet) (shares []share, ok bool) 
 
 // fanOut sends each primary its part of r. If r.Cover is set, r retries those slots for the gather in r.Sink.
 func (rt *Router) fanOut(r *request.Request) request.Verdict {
-	rt.downSince = 0
 	if r.Epoch > rt.view.Map.Epoch {
 		return request.MustHold
 	}
@@ -170,15 +169,11 @@ func (rt *Router) reachable(r *request.Request, i ring.Index) request.Verdict {
 
 // runPart executes this node's own part of a cluster-wide command.
 func (rt *Router) runPart(r *request.Request) request.Verdict {
-	if r.Epoch > rt.view.Map.Epoch || !rt.view.Leased || !rt.view.Settled() {
-		rt.downSince = 0
-		if !rt.view.Leased {
-			rt.downSince = rt.view.LeaseLostAt
-		}
-		return request.MustHold
+	if v := rt.reachable(r, rt.view.Self); v != request.Finished {
+		return v
 	}
-	if rt.exec.AllLocked(r.Cover) { // the part would skip every slot and be retried in a busy loop
-		rt.downSince = 0
+	// If all slots are locked, the part would skip them and be retried in a busy loop.
+	if r.Epoch > rt.view.Map.Epoch || !rt.view.Settled() || rt.exec.AllLocked(r.Cover) {
 		return request.MustHold
 	}
 	if r.Row.IsSlow(r.Args) {

@@ -153,7 +153,6 @@ func (rt *Router) split(r *request.Request) request.Verdict {
 		return rt.rejectUnsupported(r, errOldNodes)
 	}
 	if rt.needsNewerMap(r) {
-		rt.downSince = 0
 		return request.MustHold
 	}
 	if rt.rejectNoReplicas(r, slices.Values(rt.slots)) {

@@ -49,7 +49,6 @@ func (rt *Router) isMultiWait(r *request.Request) bool {
 // startMultiWait starts a multiWait, or returns a peer's request so that the client's node does.
 func (rt *Router) startMultiWait(r *request.Request) request.Verdict {
 	if r.Epoch > rt.view.Map.Epoch {
-		rt.downSince = 0
 		return request.MustHold
 	}
 	if peer, ok := r.Sink.(request.Peer); ok {

@@ -147,6 +147,7 @@ func (rt *Router) Dispatch(r *request.Request) request.Verdict {
 func (rt *Router) dispatch(r *request.Request) request.Verdict {
 	r.Slots = nil
 	rt.exec.FinishEarlierReads(r)
+	rt.downSince = 0
 	switch {
 	case r.Row == nil || !r.Row.ArityOK(len(r.Args)):
 		request.Fail(r.Sink, r.Tag, rt.shared.Table.CheckError(r.Args))
@@ -249,7 +250,6 @@ func (rt *Router) toPrimary(r *request.Request, slot uint16) request.Verdict {
 			peer.Moved(r.Tag, r.Raw) // the peer reroutes it, so that it blocks one hop from its client
 			return request.Finished
 		}
-		rt.downSince = 0
 		return request.MustHold // a newer cluster map is about to arrive
 	}
 	k := rt.LinkTo(slot)
@@ -286,9 +286,6 @@ func (rt *Router) run(r *request.Request, slot uint16) request.Verdict {
 	v := rt.exec.RunNow(r, slot)
 	if v == request.NeedsTransaction {
 		return rt.runLongScript(r)
-	}
-	if v != request.Finished {
-		rt.downSince = 0
 	}
 	return v
 }

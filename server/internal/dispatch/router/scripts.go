@@ -13,11 +13,7 @@ const errOldScripts = "ERR cross-node scripts are unavailable until all nodes ar
 
 // ready reports whether the scripts that r calls are available, and r need not wait to publish.
 func (rt *Router) ready(r *request.Request) bool {
-	if rt.hasScripts(r) && !rt.exec.Ctx.MustWaitToPublish(r.Row, r.Args) {
-		return true
-	}
-	rt.downSince = 0
-	return false
+	return rt.hasScripts(r) && !rt.exec.Ctx.MustWaitToPublish(r.Row, r.Args)
 }
 
 // hasScripts reports whether this node has the scripts that r calls. If not, it starts fetching them.

@@ -24,7 +24,6 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	coordinator := rt.slots[0]
 	to := rt.view.Map.Slots[coordinator].Primary
 	if r.Epoch > rt.view.Map.Epoch || to != rt.view.Self && rt.needsNewerMap(r) || rt.mayOvertake(r) {
-		rt.downSince = 0
 		return request.MustHold
 	}
 	if to == ring.None || to == rt.view.Self && !rt.view.Local(coordinator) {

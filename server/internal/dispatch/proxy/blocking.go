@@ -28,37 +28,30 @@ func (w *Wait) Cancel(why request.CancelReason) bool {
 		return false
 	}
 	w.cancelled, w.why = true, why
-	if w.link.Down() {
-		return true // retryBlocking handles the cancel
-	}
-	if w.link.calls[w.callID-1].end < notSent { // otherwise markSent sends the cancel
-		w.sendCancel()
-	}
+	w.sendCancel(cancelFlags[why])
 	return true
 }
 
 // Recheck implements request.PassiveWaiter. A waiter that has not reached the peer checks anyway when it does.
 func (w *Wait) Recheck() {
-	if !w.cancelled && !w.link.Down() && w.link.calls[w.callID-1].end < notSent {
-		w.sendCancelFrame(bus.FlagRearm)
+	if !w.cancelled {
+		w.sendCancel(bus.FlagRearm)
 	}
 }
 
-func (w *Wait) sendCancel() {
-	switch w.why {
-	case request.TimedOut:
-		w.sendCancelFrame(bus.FlagTimedOut)
-	case request.Superseded:
-		w.sendCancelFrame(bus.FlagTimedOut | bus.FlagTryOnce)
-	case request.ClientGone:
-		w.sendCancelFrame(bus.FlagGone)
-	case request.Unblocked:
-		w.sendCancelFrame(0)
-	}
+// cancelFlags encodes a request.CancelReason in a bus.FrameCancel.
+var cancelFlags = [...]uint8{
+	request.ClientGone: bus.FlagGone,
+	request.Unblocked:  0,
+	request.TimedOut:   bus.FlagTimedOut,
+	request.Superseded: bus.FlagTimedOut | bus.FlagTryOnce,
 }
 
-func (w *Wait) sendCancelFrame(flags uint8) {
+func (w *Wait) sendCancel(flags uint8) {
 	l, h := w.link, bus.Header{ID: w.callID, Type: bus.FrameCancel, Flags: flags}
+	if l.Down() || l.calls[w.callID-1].end >= notSent {
+		return // retryBlocking or markSent handles a cancel
+	}
 	l.appended += bus.HeaderSize
 	l.c.Reserve(bus.HeaderSize)
 	l.c.Out = bus.AppendHeader(l.c.Out, h)

@@ -82,11 +82,8 @@ func (l *Link) interleave(n int) {
 func (l *Link) markSent(id uint32) {
 	f := &l.calls[id-1]
 	f.end = l.appended
-	if !f.blocking {
-		return
-	}
-	if b := l.waitOf(f); b != nil && b.cancelled {
-		b.sendCancel()
+	if b := l.waitOf(f); f.blocking && b != nil && b.cancelled {
+		b.sendCancel(cancelFlags[b.why])
 	}
 }
 

@@ -64,38 +64,28 @@ func (l *Link) handleFrames(p []byte) ([]byte, error) {
 			return nil, err
 		}
 		end := bus.HeaderSize + int(h.Bytes)
-		if h.Flags&bus.FlagMoved != 0 {
+		switch payload := p[bus.HeaderSize:end]; {
+		case h.Flags&bus.FlagMoved != 0:
 			if !f.blocking {
 				return nil, fmt.Errorf("%w: a non-blocking request was redirected", bus.ErrFrame)
 			}
-			l.moved(h.ID, p[bus.HeaderSize:end])
-			p = p[end:]
-			continue
-		}
-		if h.Flags&bus.FlagResolved != 0 {
-			if err := l.resolved(f, p[bus.HeaderSize:end]); err != nil {
+			l.moved(h.ID, payload)
+		case h.Flags&bus.FlagResolved != 0:
+			if err := l.resolved(f, payload); err != nil {
 				return nil, err
 			}
-			p = p[end:]
-			continue
-		}
-		if h.Flags&bus.FlagWakeup != 0 {
+		case h.Flags&bus.FlagWakeup != 0:
 			sink, ok := f.sink.(request.WakeupSink)
 			if !ok || !f.blocking || h.Bytes != 1 {
 				return nil, fmt.Errorf("%w: wake-up for a request that is not a passive waiter", bus.ErrFrame)
 			}
-			hasData := p[bus.HeaderSize] != 0
-			p = p[end:]
-			sink.Wakeup(f.tag, hasData)
-			continue
+			sink.Wakeup(f.tag, payload[0] != 0)
+		case string(payload) == lostRead && l.retryLostRead(h.ID), f.blocking && l.retryForOutcome(h.ID, payload):
+		default:
+			sink, tag, id := f.sink, f.tag, f.id
+			l.drop(h.ID)
+			l.proxy.Finish(sink, tag, id, payload)
 		}
-		if string(p[bus.HeaderSize:end]) == lostRead && l.retryLostRead(h.ID) || f.blocking && l.retryForOutcome(h.ID, p[bus.HeaderSize:end]) {
-			p = p[end:]
-			continue
-		}
-		sink, tag, id := f.sink, f.tag, f.id
-		l.drop(h.ID)
-		l.proxy.Finish(sink, tag, id, p[bus.HeaderSize:end])
 		p = p[end:]
 	}
 }

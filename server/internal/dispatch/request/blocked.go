@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/heap"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -77,15 +78,7 @@ func (w *Waits) Clients() (all, timed int) { return w.clients, w.timed }
 func (w *Waits) Get(id ID) Blocked { return w.byID[id] }
 
 // All yields the blocked requests in no particular order.
-func (w *Waits) All() iter.Seq[Blocked] {
-	return func(yield func(Blocked) bool) {
-		for _, p := range w.byID {
-			if !yield(p) {
-				return
-			}
-		}
-	}
-}
+func (w *Waits) All() iter.Seq[Blocked] { return maps.Values(w.byID) }
 
 // Sorted returns the matching requests in arrival order.
 func (w *Waits) Sorted(match func(Blocked) bool) (list []Blocked) {

@@ -283,9 +283,7 @@ func (pr *Peer) complete(id uint32, reply []byte, own bool) {
 		pr.queue(id, reply)
 		return
 	}
-	pr.c.Reserve(bus.HeaderSize + len(reply))
-	pr.c.Out = longcopy.Append(bus.AppendHeader(pr.c.Out, bus.Header{Bytes: uint32(len(reply)), ID: id, Type: bus.FrameReply}), reply)
-	pr.c.Dirty()
+	pr.send(id, 0, reply)
 	pr.interleave(bus.HeaderSize + len(reply))
 }
 
@@ -351,13 +349,13 @@ func (pr *Peer) cancel(h *bus.Header) {
 
 // Moved implements request.Peer.
 func (pr *Peer) Moved(id uint32, raw []byte) {
-	pr.signal(id, bus.FlagMoved, raw)
+	pr.send(id, bus.FlagMoved, raw)
 }
 
 // Resolved implements request.Peer.
 func (pr *Peer) Resolved(id uint32, raw []byte) {
 	if pr.mgr.exec.Level() >= feature.ResolvedStreamIDs {
-		pr.signal(id, bus.FlagResolved, raw)
+		pr.send(id, bus.FlagResolved, raw)
 	}
 }
 
@@ -367,17 +365,17 @@ func (pr *Peer) Wakeup(id uint32, hasData bool) {
 	if hasData {
 		payload = 1
 	}
-	pr.signal(id, bus.FlagWakeup, []byte{payload})
+	pr.send(id, bus.FlagWakeup, []byte{payload})
 }
 
-// signal sends a frame about a blocking request that is not a reply for the client.
-func (pr *Peer) signal(id uint32, flag uint8, payload []byte) {
+// send writes a reply frame. With a flag, it is about a blocking request, and is not a reply for the client.
+func (pr *Peer) send(id uint32, flag uint8, payload []byte) {
 	if pr.closed {
 		return
 	}
 	pr.c.Reserve(bus.HeaderSize + len(payload))
 	h := bus.Header{Bytes: uint32(len(payload)), ID: id, Type: bus.FrameReply, Flags: flag}
-	pr.c.Out = append(bus.AppendHeader(pr.c.Out, h), payload...)
+	pr.c.Out = longcopy.Append(bus.AppendHeader(pr.c.Out, h), payload)
 	pr.c.Dirty()
 }
 

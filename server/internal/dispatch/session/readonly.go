@@ -29,38 +29,32 @@ func (s *Session) tryReplicaRead(row *command.Row, args [][]byte) bool {
 	if mgr.view.Self == ring.None || now >= mgr.shared.LeaseUntil() || mgr.router.Held() > 0 || mgr.shared.Table.NeedsUndeclaredKeys(row, args, ring.SlotOf) {
 		return false
 	}
-	pos, err := row.KeyPositions(args, mgr.pos[:0])
-	mgr.pos = pos
-	if err != nil || len(pos) == 0 {
+	slots := mgr.slotsOf(row, args)
+	if len(slots) == 0 {
 		return false
 	}
-	anyReplica := false
-	mgr.slots = mgr.slots[:0]
-	for _, i := range pos {
-		slot := ring.SlotOf(args[i])
-		switch {
-		case mgr.view.Local(slot):
-			mgr.slots = append(mgr.slots, slot)
-		case mgr.view.Map.Slots[slot].ReplicaAt(mgr.view.Self) < 0:
+	first, local := slots[0], slots[:0]
+	for _, slot := range slots {
+		if mgr.view.Local(slot) {
+			local = append(local, slot)
+		} else if mgr.view.Map.Slots[slot].ReplicaAt(mgr.view.Self) < 0 {
 			return false
-		default:
-			anyReplica = true
 		}
 	}
-	if !anyReplica {
+	if len(local) == len(slots) {
 		return false
 	}
 	b := s.out.begin()
 	start := len(b)
 	c := &mgr.exec.Ctx
-	c.Load(s.caller, s, args, ring.SlotOf(args[pos[0]]), b)
+	c.Load(s.caller, s, args, first, b)
 	if !mgr.exec.RunOnReplica(row, now, s.Current()) {
 		s.out.end(b, start)
 		return false
 	}
-	mgr.counters.RecordReplicaRead(row, args, s.caller.DB, len(pos))
+	mgr.counters.RecordReplicaRead(row, args, s.caller.DB, len(slots))
 	held := false
-	for _, slot := range mgr.slots {
+	for _, slot := range local {
 		held = mgr.view.Replicated(slot) && mgr.exec.NeedsAcks(slot) || held
 	}
 	if held {

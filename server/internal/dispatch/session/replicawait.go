@@ -2,11 +2,9 @@ package session
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"math/bits"
-	"strconv"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -97,7 +95,7 @@ type pollRound struct {
 // waitForReplicas starts a WAIT. All earlier requests of the session must be answered.
 func (s *Session) waitForReplicas(ask *command.ReplicaWait) {
 	mgr := s.mgr
-	a := &replicaWait{ReplicaWait: *ask, s: s, acked: -1, backoff: waitPollMin}
+	a := &replicaWait{ReplicaWait: *ask, s: s, acked: -1, backoff: waitPollMin, ends: map[ring.NodeID][]byte{}}
 	s.serial, s.waitTag = true, s.ReserveReply()
 	a.Wait = request.Wait{ID: request.ID{Sink: s, Tag: s.waitTag}, Caller: s.caller, HasTimeout: a.Millis > 0}
 	mgr.req.Waits.Put(a)
@@ -106,13 +104,7 @@ func (s *Session) waitForReplicas(ask *command.ReplicaWait) {
 		a.setTimer(a.until)
 	}
 	a.poll()
-	switch {
-	case a.done:
-	case s.hangup.seen():
-		a.Withdraw()
-	case s.rd.Buffered() < maxInputWhileBlocked:
-		s.c.Resume() // keep reading, to notice a disconnect
-	}
+	s.waitFor(a.ID.Tag)
 }
 
 // setTimer schedules OnTimer for the given time, or for the deadline if that is earlier.
@@ -198,7 +190,7 @@ func (w *replicaWait) poll() {
 	default:
 		r.pollPrimaries(mgr)
 	}
-	r.answered(r.minAcked)
+	r.answered()
 }
 
 // knownAcked returns how many replicas are known to have the session's writes without polling, for WAIT inside MULTI.
@@ -236,25 +228,18 @@ func (r *pollRound) pollPrimaries(mgr *Manager) {
 		}
 		r.remaining++
 		r.asked = append(r.asked, id)
-		w := resp.Writer{}
-		w.Array(3)
-		w.Bulk(waitName)
-		w.Bulk(a.s.wrote.encode())
-		w.Bulk(a.ends[id])
-		k.Send(&request.Request{Row: mgr.shared.wait, Raw: w.B, Part: true, Sink: r, Tag: uint32(len(r.asked) - 1)}, slot)
+		raw := resp.AppendCommand(nil, [][]byte{[]byte("WAIT"), a.s.wrote.encode(), a.ends[id]})
+		k.Send(&request.Request{Row: mgr.shared.Table.LookupName("wait"), Raw: raw, Part: true, Sink: r, Tag: uint32(len(r.asked) - 1)}, slot)
 	}
 }
 
-var waitName = []byte("WAIT")
-
 func (r *pollRound) Complete(tag uint32, reply []byte) {
-	n, ends, err := parseAcked(reply)
-	if err != nil {
-		n = 0 // the primary or its link failed
-	} else {
+	if n, ends, ok := parseAcked(reply); ok {
 		r.record(r.asked[tag], n, ends)
+	} else {
+		r.minAcked = 0 // the primary or its link failed
 	}
-	r.answered(n)
+	r.answered()
 }
 
 func (r *pollRound) Gone() bool { return r.wait.round != r || r.wait.s.closed }
@@ -263,18 +248,14 @@ func (r *pollRound) Requester(tag uint32) request.ID { return request.ID{Sink: r
 
 func (r *pollRound) record(id ring.NodeID, n int64, ends []byte) {
 	r.minAcked = min(r.minAcked, n)
-	if r.wait.ends == nil {
-		r.wait.ends = make(map[ring.NodeID][]byte)
-	}
 	if r.wait.ends[id] == nil && len(ends) > 0 {
 		r.wait.ends[id] = append([]byte(nil), ends...)
 	}
 }
 
 // answered counts one reply. After the last, it ends the WAIT or schedules the next round.
-func (r *pollRound) answered(n int64) {
+func (r *pollRound) answered() {
 	a := r.wait
-	r.minAcked = min(r.minAcked, n)
 	if r.remaining--; r.remaining > 0 || a.round != r || a.done {
 		return
 	}
@@ -302,13 +283,8 @@ func (g *slotGroups) encode() (b []byte) {
 }
 
 func (g *slotGroups) decode(b []byte) bool {
-	if len(b) != 8*len(g) {
-		return false
-	}
-	for i := range g {
-		g[i] = binary.LittleEndian.Uint64(b[8*i:])
-	}
-	return true
+	n, err := binary.Decode(b, binary.LittleEndian, g[:])
+	return err == nil && n == len(b)
 }
 
 // replyAcked replies to a peer's WAIT poll.
@@ -330,31 +306,11 @@ func (pr *Peer) replyAcked(args [][]byte, h *bus.Header) error {
 	return nil
 }
 
-var errAcked = errors.New("malformed reply to a WAIT poll")
-
 // parseAcked parses the reply that replyAcked writes.
-func parseAcked(reply []byte) (n int64, ends []byte, err error) {
-	line := func(kind string) (int64, bool) {
-		for i := 0; i+1 < len(reply); i++ {
-			if reply[i] == '\r' && reply[i+1] == '\n' && i >= len(kind) && string(reply[:len(kind)]) == kind {
-				v, err := strconv.ParseInt(string(reply[len(kind):i]), 10, 64)
-				reply = reply[i+2:]
-				return v, err == nil
-			}
-		}
-		return 0, false
-	}
-	two, ok := line("*")
-	if !ok || two != 2 {
-		return 0, nil, errAcked
-	}
-	n, ok = line(":")
-	if !ok || n < 0 || n > ring.MaxReplicas {
-		return 0, nil, errAcked
-	}
-	size, ok := line("$")
-	if !ok || size < 0 || size%executor.OffsetEntrySize != 0 || int64(len(reply)) != size+2 {
-		return 0, nil, errAcked
-	}
-	return n, reply[:size], nil
+func parseAcked(reply []byte) (n int64, ends []byte, ok bool) {
+	elements, body, _ := resp.ParseArray(reply)
+	count, offsets := resp.CutReply(body)
+	n, isInt := resp.ParseInt(count)
+	ends, isBulk := resp.ParseBulk(offsets)
+	return n, ends, elements == 2 && isInt && isBulk && n >= 0 && n <= ring.MaxReplicas && len(ends)%executor.OffsetEntrySize == 0
 }

@@ -54,8 +54,8 @@ func FuzzAcked(f *testing.F) {
 	f.Add([]byte("-ERR no\r\n"))
 	f.Add([]byte("*2\r\n:\r\n$-1\r\n"))
 	f.Fuzz(func(t *testing.T, reply []byte) {
-		n, ends, err := parseAcked(reply)
-		if err != nil {
+		n, ends, ok := parseAcked(reply)
+		if !ok {
 			return
 		}
 		if n < 0 || n > ring.MaxReplicas || len(ends)%executor.OffsetEntrySize != 0 {

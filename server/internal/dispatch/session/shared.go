@@ -48,7 +48,6 @@ type Shared struct {
 	SlowLog      *slowlog.Log
 	WakeAll      func() // makes every loop retry its parked commands; never blocks
 
-	wait    *command.Row // the row of WAIT, for polls
 	clients atomic.Int64
 	ids     serial.Source
 	unauth  unauthList
@@ -75,9 +74,6 @@ type Deps struct {
 
 // AddLoop initializes the Manager of an event loop.
 func (sh *Shared) AddLoop(mgr *Manager, deps Deps) {
-	if sh.wait == nil {
-		sh.wait = sh.Table.Lookup([][]byte{waitName})
-	}
 	mgr.shared, mgr.loop, mgr.counters, mgr.req, mgr.view, mgr.proxy, mgr.exec, mgr.router = sh, deps.Loop, deps.Counters, deps.Request, deps.View, deps.Proxy, deps.Executor, deps.Router
 	mgr.broker, mgr.channels, mgr.tracking = deps.Broker, deps.Channels, deps.Tracking
 }

@@ -122,15 +122,9 @@ func (sb *subscriptions) forbid(row *command.Row, text string) {
 
 // pong replies to PING in the format for RESP2 subscribers.
 func (sb *subscriptions) pong(row *command.Row, args [][]byte) {
-	w := resp.Writer{}
-	w.Array(2)
-	w.BulkString("pong")
-	if len(args) == 2 {
-		w.Bulk(args[1])
-	} else {
-		w.BulkString("")
-	}
-	sb.s.replyCounted(row, w.B)
+	reply := [][]byte{[]byte("pong"), nil}
+	copy(reply[1:], args[1:])
+	sb.s.replyCounted(row, resp.AppendCommand(nil, reply))
 }
 
 // leave ends all subscriptions. The next reply and the next command wait until all nodes know of that.

@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"container/list"
 	"errors"
 	"log/slog"
 	"sync"
@@ -39,7 +40,7 @@ var (
 	errUnauthOutput  = errors.New("too many unread replies")
 )
 
-// unauthClient is the extra state of an unauthenticated session. Except for the list fields, its event loop owns it.
+// unauthClient is the extra state of an unauthenticated session. Its event loop owns it.
 type unauthClient struct {
 	s        *Session
 	since    int64 // unix ms: when the AuthTimeout period began
@@ -47,8 +48,7 @@ type unauthClient struct {
 	buffered int  // bytes of an incomplete request
 	queued   bool // in unauthThrottle.queue
 
-	prev, next *unauthClient // in unauthList
-	listed     bool
+	element *list.Element // in unauthList
 }
 
 // unauthThrottle rate-limits an event loop's reads from unauthenticated clients.
@@ -60,51 +60,28 @@ type unauthThrottle struct {
 
 // unauthList lists the unauthenticated clients of all event loops, oldest first.
 type unauthList struct {
-	mu          sync.Mutex // guards the list; nothing is locked under it
-	first, last *unauthClient
+	mu      sync.Mutex // guards the list; nothing is locked under it
+	clients list.List
 }
 
 func (q *unauthList) add(u *unauthClient) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	u.listed, u.prev = true, q.last
-	if q.last == nil {
-		q.first = u
-	} else {
-		q.last.next = u
-	}
-	q.last = u
+	u.element = q.clients.PushBack(u)
 }
 
 func (q *unauthList) remove(u *unauthClient) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.removeLocked(u)
-}
-
-func (q *unauthList) removeLocked(u *unauthClient) {
-	if !u.listed {
-		return
-	}
-	if u.prev == nil {
-		q.first = u.next
-	} else {
-		u.prev.next = u.next
-	}
-	if u.next == nil {
-		q.last = u.prev
-	} else {
-		u.next.prev = u.prev
-	}
-	u.prev, u.next, u.listed = nil, nil, false
+	q.clients.Remove(u.element) // does nothing after evictOldest
 }
 
 // evictOldest disconnects the oldest unauthenticated client, and reports whether there was one.
 func (q *unauthList) evictOldest() bool {
+	var u *unauthClient
 	q.mu.Lock()
-	u := q.first
-	if u != nil {
-		q.removeLocked(u)
+	if oldest := q.clients.Front(); oldest != nil {
+		u = q.clients.Remove(oldest).(*unauthClient)
 	}
 	q.mu.Unlock()
 	return u != nil && u.s.mgr.loop.Post(func() {
@@ -192,14 +169,10 @@ func (u *unauthClient) disconnect(why error) {
 }
 
 // Unauthenticated returns the number of unauthenticated clients.
-func (sh *Shared) Unauthenticated() (count int) {
-	q := &sh.unauth
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	for u := q.first; u != nil; u = u.next {
-		count++
-	}
-	return count
+func (sh *Shared) Unauthenticated() int {
+	sh.unauth.mu.Lock()
+	defer sh.unauth.mu.Unlock()
+	return sh.unauth.clients.Len()
 }
 
 // UnauthenticatedBytes returns the bytes of incomplete requests that this loop buffers for unauthenticated clients.

@@ -26,9 +26,14 @@ func (tx *multiState) watch(args [][]byte) wait.Reason {
 	if s.out.mustWait(order.Read) {
 		return wait.Order
 	}
-	w := &watchSink{s: s, db: uint8(s.caller.DB)}
+	var names map[string]struct{}
+	count := 0
+	if m := tx.multi; m != nil {
+		names, count = m.names, len(m.watched)
+	}
+	w := &watchSink{ReplySink: s, s: s, db: uint8(s.caller.DB)}
 	for _, key := range args[1:] {
-		if !tx.watches(key) {
+		if _, watched := names[watchedName(w.db, key)]; !watched {
 			w.keys = append(w.keys, bytes.Clone(key))
 		}
 	}
@@ -36,7 +41,7 @@ func (tx *multiState) watch(args [][]byte) wait.Reason {
 		s.out.reply(okReply)
 		return wait.None
 	}
-	if tx.watchedKeys()+len(w.keys) > maxWatched {
+	if count+len(w.keys) > maxWatched {
 		s.fail(s.row, errWatchMany)
 		return wait.None
 	}
@@ -53,28 +58,14 @@ const maxWatched = 1 << 14
 
 const errWatchMany = "ERR too many keys are watched"
 
-func (tx *multiState) watchedKeys() int {
-	if tx.multi == nil {
-		return 0
-	}
-	return len(tx.multi.watched)
-}
-
-func (tx *multiState) watches(key []byte) bool {
-	if tx.multi == nil {
-		return false
-	}
-	_, ok := tx.multi.names[watchedName(uint8(tx.s.caller.DB), key)]
-	return ok
-}
-
 func watchedName(db uint8, key []byte) string { return string(rune(db)) + string(key) }
 
 // watchSink receives the tokens for the keys of one WATCH.
 type watchSink struct {
-	s    *Session
-	db   uint8
-	keys [][]byte
+	request.ReplySink // the session
+	s                 *Session
+	db                uint8
+	keys              [][]byte
 }
 
 func (w *watchSink) Complete(tag uint32, reply []byte) {
@@ -104,10 +95,6 @@ func (w *watchSink) Complete(tag uint32, reply []byte) {
 		w.s.txn.closeOverLimit()
 	}
 }
-
-func (w *watchSink) Gone() bool { return w.s.closed }
-
-func (w *watchSink) Requester(tag uint32) request.ID { return request.ID{Sink: w.s, Tag: tag} }
 
 // unwatch forgets the watched keys, and tells their primaries without waiting. If that fails, a primary merely keeps
 // tracking the keys.

@@ -57,13 +57,13 @@ type benchStore struct {
 	net             []Message
 }
 
-func (s *benchStore) Savepoint(uint16) uint64                       { return 0 }
-func (s *benchStore) Rollback(uint16, uint64)                       {}
-func (s *benchStore) Commit(uint16, uint64, *Txn)                   {}
+func (s *benchStore) Savepoint(uint16)                              {}
+func (s *benchStore) Rollback(uint16)                               {}
+func (s *benchStore) Commit(uint16, *Txn)                           {}
 func (s *benchStore) Run([]uint16, []byte) ([]byte, RunStatus)      { return nil, Succeeded }
-func (s *benchStore) EffectsSince(uint16, uint64) []byte            { return nil }
+func (s *benchStore) Effects(uint16) []byte                         { return nil }
 func (s *benchStore) Apply(uint16, []byte)                          {}
-func (s *benchStore) Append(slot uint16, _ Entry)                   { s.ends[slot]++ }
+func (s *benchStore) Append(slot uint16, _ Entry) uint64            { s.ends[slot]++; return s.ends[slot] }
 func (s *benchStore) LastIndex(slot uint16) uint64                  { return s.ends[slot] }
 func (s *benchStore) ReplicatedIndex(slot uint16) uint64            { return s.ends[slot] }
 func (s *benchStore) LookupReply(uint16, writeid.ID) ([]byte, bool) { return nil, false }

@@ -74,15 +74,28 @@ func (o *Options) stamp(m *Message) {
 	}
 }
 
+// frozenTime is the time that a participant has chosen at an attempt's first step.
+type frozenTime struct {
+	time int64
+	slot uint16 // any slot that the attempt has locked
+}
+
 // StepTime returns the time for the step that Store.Run is executing. If the coordinator is of 0.2.0, or its clock is
-// too far off, the result is an estimate by the local clock, so the store must keep an attempt's first result.
+// too far off, the result is an estimate by the local clock. All steps of an attempt on this node get the same result.
 func (sm *StateMachine) StepTime() int64 {
 	step := &sm.running
 	if step.from == sm.opt.Self {
 		return step.time
 	}
-	if own := sm.opt.Clock.Now() - step.age; max(own-step.time, step.time-own) > maxSkewMillis {
-		return own
+	if frozen, ok := sm.times[step.id]; ok {
+		return frozen.time
 	}
-	return step.time
+	time := step.time
+	if own := sm.opt.Clock.Now() - step.age; max(own-time, time-own) > maxSkewMillis {
+		time = own
+	}
+	if !step.final {
+		sm.times[step.id] = frozenTime{time, step.lock.Slot}
+	}
+	return time
 }

@@ -51,25 +51,20 @@ func (r *retained) status() Status {
 	return Aborted
 }
 
-func (s *slot) hasWork() bool { return len(s.inDoubt)+len(s.queries)+len(s.due)+len(s.queue) > 0 }
+func (s *slot) hasWork() bool { return s.inDoubt != nil || len(s.queries)+len(s.due)+len(s.queue) > 0 }
 
 // processSlot makes all possible progress in a slot: it votes, decides, answers queries and grants the lock.
 func (sm *StateMachine) processSlot(s *slot) {
-	for len(s.inDoubt) > 0 {
-		p, left := s.inDoubt[0], len(s.inDoubt)
-		if !p.voted && p.index <= sm.opt.Store.ReplicatedIndex(s.number) {
-			p.voted = true
-			sm.sendStatus(s, p.txn, 0, MsgStatus, Prepared)
+	if p := s.inDoubt; p != nil {
+		if !p.replicated && p.index <= sm.opt.Store.ReplicatedIndex(s.number) {
+			p.replicated = true
+			sm.sendVote(s, p, Prepared)
 		}
-		if sm.resolve(s, p); len(s.inDoubt) == left {
-			break
-		}
+		sm.resolve(s)
 	}
-	for _, p := range s.inDoubt {
-		if p.querying = p.querying || sm.now >= p.next; p.querying && sm.now >= p.next {
-			p.next = sm.now + sm.resendInterval()
-			sm.queryAll(s, p.votes)
-		}
+	if p := s.inDoubt; p != nil && sm.now >= p.next {
+		p.querying, p.next = true, sm.now+sm.resendInterval()
+		sm.queryAll(s, p.votes)
 	}
 	sm.answerQueries(s)
 	s.due = slices.DeleteFunc(s.due, func(k *retained) bool { return s.retained.get(k.txn.ID) != k || sm.propagate(s, k) })
@@ -85,52 +80,44 @@ func (sm *StateMachine) sendStatus(s *slot, t *Txn, index int, kind MessageKind,
 	sm.send(m)
 }
 
-// resolve commits or aborts p if the votes suffice.
-func (sm *StateMachine) resolve(s *slot, p *branch) {
-	if !p.votes.decisive() {
+// sendVote reports a status to the coordinator's slot, which needs no vote from itself.
+func (sm *StateMachine) sendVote(s *slot, p *branch, status Status) {
+	if p.lockIndex > 0 {
+		sm.sendStatus(s, p.txn, 0, MsgStatus, status)
+	}
+}
+
+// resolve commits or aborts the slot's prepare record if the votes suffice.
+func (sm *StateMachine) resolve(s *slot) {
+	p := s.inDoubt
+	if p == nil || !p.votes.decisive() {
 		return
 	}
-	first := p == s.inDoubt[0] // records must commit in log order
-	c := p.votes.count(sm.m)
-	prepared, aborted := c.without(p.votes.answers[p.lockIndex])
+	others := *p.votes.count(sm.m)
+	others.add(p.votes.answers[p.lockIndex], -1)
 	switch {
-	case c.committed:
-		if first {
-			sm.commit(s)
-		}
-	case aborted > 0:
-		sm.abort(s, s.find(p.id))
-	case first && prepared == len(p.votes.answers)-1 && c.minEpoch <= sm.m.Epoch && p.index <= sm.opt.Store.ReplicatedIndex(s.number):
-		sm.commit(s)
+	case others.committed:
+		sm.commit(s, p)
+	case others.aborted > 0:
+		sm.abort(s, p)
+	case others.prepared == len(p.votes.answers)-1 && others.minEpoch <= sm.m.Epoch && (p.replicated || p.index <= sm.opt.Store.ReplicatedIndex(s.number)):
+		sm.commit(s, p)
 	}
 }
 
-// commit commits the slot's oldest prepare record.
-func (sm *StateMachine) commit(s *slot) {
-	p := s.inDoubt[0]
-	s.inDoubt = slices.Delete(s.inDoubt, 0, 1)
-	if s.lockedBy == p {
-		s.lockedBy = nil
+func (sm *StateMachine) commit(s *slot, p *branch) {
+	s.inDoubt, s.lockedBy = nil, nil
+	if !p.replicated { // the coordinator's slot may still wait for this vote
+		sm.sendVote(s, p, Committed)
 	}
-	if !p.voted && p.lockIndex > 0 { // the coordinator's slot may still wait for this vote
-		sm.sendStatus(s, p.txn, 0, MsgStatus, Committed)
-	}
-	sm.opt.Store.Commit(s.number, p.savepoint, p.txn)
-	sm.retain(s, p.txn, true, sm.log(s, Entry{Kind: EntryCommit, Txn: p.txn}))
+	sm.opt.Store.Commit(s.number, p.txn)
+	sm.retain(s, p.txn, true, sm.opt.Store.Append(s.number, Entry{Kind: EntryCommit, Txn: p.txn}))
 }
 
-// abort rolls back the prepare record at an index, and everything after it in the slot.
-func (sm *StateMachine) abort(s *slot, at int) {
-	dropped := slices.Clone(s.inDoubt[at:])
-	s.inDoubt = s.inDoubt[:at]
-	sm.opt.Store.Rollback(s.number, dropped[0].savepoint)
-	end := sm.log(s, Entry{Kind: EntryAbort, Txn: dropped[0].txn, Undo: true})
-	for _, p := range dropped {
-		if s.lockedBy == p {
-			s.lockedBy = nil
-		}
-		sm.retain(s, p.txn, false, end)
-	}
+func (sm *StateMachine) abort(s *slot, p *branch) {
+	s.inDoubt, s.lockedBy = nil, nil
+	sm.opt.Store.Rollback(s.number)
+	sm.retain(s, p.txn, false, sm.opt.Store.Append(s.number, Entry{Kind: EntryAbort, Txn: p.txn, Undo: true}))
 }
 
 // retain stores an outcome. The coordinator's slot announces a commit at once, and every slot announces an abort.
@@ -223,17 +210,13 @@ func (sm *StateMachine) status(s *slot, a *query) (Status, uint64) {
 	if s.lockedBy != nil && s.lockedBy.id == a.id && s.lockedBy.txn == nil {
 		sm.unlock(s, a.id) // ensures that the slot can never prepare
 	}
-	if i := s.find(a.id); i >= 0 {
-		p := s.inDoubt[i]
-		if hasOutcome {
-			sm.recordVote(p.votes, p.votes.txn.index(a.fromSlot), a.vote)
-			if s.find(a.id) >= 0 {
-				sm.resolve(s, p)
-			}
-		} else if i == 0 {
+	if s.isInDoubt(a.id) {
+		p := s.inDoubt
+		if !hasOutcome {
 			return Prepared, p.index
 		}
-		if s.find(a.id) >= 0 {
+		sm.recordVote(p.votes, p.votes.txn.index(a.fromSlot), a.vote)
+		if sm.resolve(s); s.inDoubt != nil {
 			return Unknown, 0
 		}
 	}
@@ -248,7 +231,7 @@ func (sm *StateMachine) status(s *slot, a *query) (Status, uint64) {
 	case s.resetTerm > t.Locks[t.index(s.number)].Term:
 		return Prepared, sm.opt.Store.LastIndex(s.number) // the slot's data was lost, which counts as prepared
 	}
-	k = sm.retain(s, t, false, sm.log(s, Entry{Kind: EntryAbort, Txn: t}))
+	k = sm.retain(s, t, false, sm.opt.Store.Append(s.number, Entry{Kind: EntryAbort, Txn: t}))
 	return Aborted, k.index
 }
 

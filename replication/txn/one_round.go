@@ -182,7 +182,7 @@ func (sm *StateMachine) prepareEarly(m *Message) {
 func (sm *StateMachine) handleDuplicate(r *coordinator, m *Message) {
 	reply, done := sm.opt.Store.LookupReply(r.coordSlot, r.request)
 	if !done {
-		if s := sm.slot(r.coordSlot); s == nil || slices.ContainsFunc(s.inDoubt, func(p *branch) bool { return requestKey(p.txn.Request) == requestKey(r.request) }) {
+		if s := sm.slot(r.coordSlot); s == nil || s.inDoubt != nil && requestKey(s.inDoubt.txn.Request) == requestKey(r.request) {
 			sm.retry(r, true)
 			return
 		}

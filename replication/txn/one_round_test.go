@@ -87,12 +87,12 @@ func TestPrepareAfterAbort(t *testing.T) {
 			prepare := g.net[slices.IndexFunc(g.net, func(m Message) bool { return m.Kind == MsgRun && m.Txn != nil })]
 			g.nodes[0].n.Cancel(r.id)
 			g.wait(3 * simTimeout)
-			if late.n.NoTxnState(5) != forgotten || g.has(1, 4, r) {
+			if noTxnState(late.n, 5) != forgotten || g.has(1, 4, r) {
 				t.Fatal("setup failed")
 			}
 			g.net = nil
 			g.deliver(prepare)
-			if !g.has(2, 5, r) || !forgotten && len(late.n.slot(5).inDoubt) > 0 {
+			if !g.has(2, 5, r) || !forgotten && late.n.slot(5).inDoubt != nil {
 				t.Fatal("the slot must run the step, but not prepare after answering Aborted")
 			}
 			g.hold = func(Message) bool { return false }

@@ -20,9 +20,9 @@ import (
 type slot struct {
 	number       uint16
 	term         uint64
-	leaving      bool   // a handoff is in progress
-	resetTerm    uint64 // term in which the slot last restarted empty after data loss
-	inDoubt      []*branch
+	leaving      bool     // a handoff is in progress
+	resetTerm    uint64   // term in which the slot last restarted empty after data loss
+	inDoubt      *branch  // the undecided prepare record, if any: that of lockedBy, or of an earlier primary
 	lockedBy     *branch  // nil if the slot is unlocked
 	queue        []queued // waiting for the lock, in FIFO order
 	commandsTurn bool     // commands outside transactions are running, so no lock is granted
@@ -40,7 +40,6 @@ type branch struct {
 	coord       SlotLock // the coordinator's slot and term
 	lock        SlotLock
 	txn         *Txn   // nil until prepared
-	savepoint   uint64 // savepoint taken with the lock
 	index       uint64 // log index of the prepare record
 	lastContact time.Duration
 	step        int    // number of the last step that used the slot
@@ -49,11 +48,11 @@ type branch struct {
 	group       *groupProgress // set while a group's step is deferred
 	deferred    int            // number of the last deferred step; saves a search at its first deferral
 
-	voted     bool // Prepared was sent to the coordinator's slot
-	querying  bool // the coordinator may be gone, so query the other slots
-	next      time.Duration
-	votes     *votes
-	lockIndex int // index of this slot in txn.Locks
+	replicated bool // the prepare record is replicated, and the slot has voted
+	querying   bool // the coordinator may be gone, so query the other slots
+	next       time.Duration
+	votes      *votes
+	lockIndex  int // index of this slot in txn.Locks
 }
 
 // queued is a waiting lock request, or stands for all commands outside transactions that wait for the slot.
@@ -65,10 +64,9 @@ type queued struct {
 // maxQueue limits a slot's lock queue. Further requests get MsgConflict, and retry.
 const maxQueue = 1024
 
-// find returns the index of a transaction in s.inDoubt, or -1.
-func (s *slot) find(id ID) int {
-	return slices.IndexFunc(s.inDoubt, func(p *branch) bool { return p.id == id })
-}
+func (s *slot) isInDoubt(id ID) bool { return s.inDoubt != nil && s.inDoubt.id == id }
+
+func (s *slot) quiescent() bool { return s.lockedBy == nil && s.inDoubt == nil }
 
 func (s *slot) state() SlotState {
 	c := SlotState{ResetTerm: s.resetTerm}
@@ -79,13 +77,7 @@ func (s *slot) state() SlotState {
 }
 
 func (s *slot) busy() bool {
-	return len(s.inDoubt)+len(s.queue)+len(s.queries)+s.retained.len() > 0 || s.lockedBy != nil || s.commandsTurn
-}
-
-// log appends an entry to the slot's log, and returns its index.
-func (sm *StateMachine) log(s *slot, e Entry) uint64 {
-	sm.opt.Store.Append(s.number, e)
-	return sm.opt.Store.LastIndex(s.number)
+	return len(s.queue)+len(s.queries)+s.retained.len() > 0 || !s.quiescent() || s.commandsTurn
 }
 
 // Free reports whether plain commands, those outside transactions, may run in the slot now.
@@ -95,7 +87,7 @@ func (sm *StateMachine) Free(slot uint16) bool {
 }
 
 func (s *slot) isFree() bool {
-	return !s.leaving && s.lockedBy == nil && (len(s.inDoubt) == 0 || !s.inDoubt[0].querying)
+	return !s.leaving && s.quiescent()
 }
 
 // RequestTurn queues the commands outside transactions that wait for a slot that is not Free. Store.GiveTurn follows,
@@ -123,13 +115,7 @@ func (q queued) isCommands() bool { return q.m.ID == ID{} }
 // Quiescent reports whether the slot is neither locked nor in doubt, which a handoff or full sync requires.
 func (sm *StateMachine) Quiescent(slot uint16) bool {
 	s := sm.slots.Get(slot)
-	return s == nil || s.lockedBy == nil && len(s.inDoubt) == 0
-}
-
-// NoTxnState reports whether a primary slot is quiescent and retains no outcomes.
-func (sm *StateMachine) NoTxnState(slot uint16) bool {
-	s := sm.slots.Get(slot)
-	return s == nil || sm.Quiescent(slot) && s.retained.len() == 0
+	return s == nil || s.quiescent()
 }
 
 // prepare replicates the prepare record of the transaction that has locked s.
@@ -137,8 +123,8 @@ func (sm *StateMachine) prepare(s *slot, t *Txn) {
 	s.setHolder(sm.opt.Scripts, NoScript)
 	p := s.lockedBy
 	p.txn, p.votes, p.lockIndex, p.next = t, sm.votesOf(t, s.number), t.index(s.number), sm.now+sm.opt.NodeTimeout
-	p.index = sm.log(s, Entry{Kind: EntryPrepare, Txn: t, Data: sm.opt.Store.EffectsSince(s.number, p.savepoint)})
-	s.inDoubt = append(s.inDoubt, p)
+	p.index = sm.opt.Store.Append(s.number, Entry{Kind: EntryPrepare, Txn: t, Data: sm.opt.Store.Effects(s.number)})
+	s.inDoubt = p
 	sm.markDirty(s.number)
 }
 
@@ -176,7 +162,7 @@ func (sm *StateMachine) handleLock(s *slot, m *Message) {
 }
 
 func (s *slot) uncontended() bool {
-	return s.lockedBy == nil && len(s.queue)+len(s.inDoubt) == 0 && !s.commandsTurn
+	return s.quiescent() && len(s.queue) == 0 && !s.commandsTurn
 }
 
 // grantable reports whether handleLock would grant a slot's lock to a request at once.
@@ -192,8 +178,9 @@ func (sm *StateMachine) lock(s *slot, id ID, coord SlotLock, grant uint64) SlotL
 	if sm.opt.BeforeGrant != nil {
 		sm.opt.BeforeGrant(s.number)
 	}
+	sm.opt.Store.Savepoint(s.number)
 	s.lockedBy = &s.inline
-	s.inline = branch{id: id, coord: coord, lock: SlotLock{s.number, s.term, grant}, savepoint: sm.opt.Store.Savepoint(s.number), lastContact: sm.now}
+	s.inline = branch{id: id, coord: coord, lock: SlotLock{s.number, s.term, grant}, lastContact: sm.now}
 	return s.inline.lock
 }
 
@@ -213,9 +200,6 @@ func (sm *StateMachine) grantNext(s *slot) {
 			s.commandsTurn = false
 			sm.markDirty(s.number)
 		}
-		return
-	}
-	if len(s.inDoubt) > 0 {
 		return
 	}
 	m := s.queue[0].m
@@ -247,7 +231,7 @@ func (sm *StateMachine) handleRun(m *Message) {
 	}
 	switch {
 	case fresh == len(m.Slots):
-		sm.running = runningStep{m.ID, m.From, first.lock, m.Step, m.Sequence, m.Time, m.Age, writeid.ID{}}
+		sm.running = runningStep{m.ID, m.From, first.lock, m.Step, m.Sequence, m.Time, m.Age, m.Txn != nil, writeid.ID{}}
 		result, status := sm.runStep(m)
 		sm.running = runningStep{}
 		if status == Deferred {
@@ -304,6 +288,7 @@ type runningStep struct {
 	step      int
 	sequence  uint64
 	time, age int64
+	final     bool       // the attempt has no later step
 	member    writeid.ID // in a group's step, the request whose part runs
 }
 
@@ -368,7 +353,7 @@ func (sm *StateMachine) unlock(s *slot, id ID) {
 	s.queue = slices.DeleteFunc(s.queue, func(q queued) bool { return q.m.ID == id })
 	if s.lockedBy != nil && s.lockedBy.id == id && s.lockedBy.txn == nil {
 		s.setHolder(sm.opt.Scripts, NoScript)
-		sm.opt.Store.Rollback(s.number, s.lockedBy.savepoint)
+		sm.opt.Store.Rollback(s.number)
 		s.lockedBy = nil
 	}
 	sm.markDirty(s.number)

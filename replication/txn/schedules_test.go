@@ -309,3 +309,13 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	g.end()
 }
+
+// A promoted replica can resolve only one prepare record, so it must not accept a second.
+func TestSecondPrepareRecordIsRefused(t *testing.T) {
+	var st SlotState
+	for i := range uint64(2) {
+		if err := st.Receive(Entry{Kind: EntryPrepare, Txn: newTxn(ID{1, i}, 2)}, nil); (err == nil) != (i == 0) {
+			t.Errorf("record %d: %v", i, err)
+		}
+	}
+}

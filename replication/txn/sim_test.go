@@ -311,8 +311,8 @@ func (s *sim) leftovers() string {
 			at := &s.m.Slots[slot]
 			i := s.m.IndexOf(n.id)
 			switch {
-			case p != nil && (p.busy() || len(c.marks) > 0):
-				return fmt.Sprintf("%s has %d parts, %d outcomes, %d questions and %d marks in slot %d", n.id.Short(), len(p.inDoubt), p.retained.len(), len(p.queries), len(c.marks), slot)
+			case p != nil && (p.busy() || c.mark != nil):
+				return fmt.Sprintf("%s has record %v, %d outcomes, %d queries and savepoint %v in slot %d", n.id.Short(), p.inDoubt, p.retained.len(), len(p.queries), c.mark, slot)
 			case p == nil && at.ReplicaAt(i) >= 0 && (!at.IsInSync(i) || !c.txn.Empty()):
 				return fmt.Sprintf("slot %d at %s is not equal yet", slot, n.id.Short())
 			case p == nil && at.Primary == i:

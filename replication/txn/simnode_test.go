@@ -38,13 +38,14 @@ type simSlot struct {
 	txn      SlotState
 	from     *stream  // the stream that the slot follows
 	journal  []string // effects made as primary
-	marks    map[uint64]simMark
+	mark     *simMark
 	released bool
 }
 
 type simMark struct {
-	keys keys
-	at   int // journal length
+	keys  keys
+	at    int // journal length
+	order uint64
 }
 
 // keys is a slot's contents: a log of writers, an account, a list, and dedup records.
@@ -74,7 +75,7 @@ type heldReply struct {
 }
 
 func newSimSlot() *simSlot {
-	return &simSlot{keys: keys{done: map[uint64]simDone{}}, marks: map[uint64]simMark{}}
+	return &simSlot{keys: keys{done: map[uint64]simDone{}}}
 }
 
 // change applies one line of effects.
@@ -113,37 +114,31 @@ func (k *keys) answer(request writeid.ID, _ uint16, reply []byte) {
 	}
 }
 
-func (n *simNode) Savepoint(slot uint16) uint64 {
+func (n *simNode) Savepoint(slot uint16) {
 	n.order++
 	c := n.slots[slot]
-	c.marks[n.order] = simMark{c.clone(), len(c.journal)}
-	return n.order
+	if c.mark != nil {
+		n.s.t.Fatalf("slot %d has two savepoints", slot)
+	}
+	c.mark = &simMark{c.clone(), len(c.journal), n.order}
 }
 
-func (n *simNode) Rollback(slot uint16, mark uint64) {
+func (n *simNode) Rollback(slot uint16) {
 	c := n.slots[slot]
-	m, ok := c.marks[mark]
-	if !ok {
-		n.s.t.Fatalf("slot %d has no mark %d", slot, mark)
+	m := c.mark
+	if m == nil {
+		n.s.t.Fatalf("slot %d has no savepoint", slot)
+		return
 	}
-	c.keys, c.journal = m.keys, c.journal[:m.at]
-	maps.DeleteFunc(c.marks, func(at uint64, _ simMark) bool { return at >= mark })
-	n.held = slices.DeleteFunc(n.held, func(h *heldReply) bool { return h.slot == slot && h.order > mark })
+	c.keys, c.journal, c.mark = m.keys, c.journal[:m.at], nil
+	n.held = slices.DeleteFunc(n.held, func(h *heldReply) bool { return h.slot == slot && h.order > m.order })
 	n.s.count.undone++
 }
 
-func (n *simNode) Commit(slot uint16, mark uint64, t *Txn) {
+func (n *simNode) Commit(slot uint16, t *Txn) {
 	c := n.slots[slot]
-	delete(c.marks, mark)
-	if len(c.marks) == 0 {
-		c.journal = nil
-	}
+	c.journal, c.mark = nil, nil
 	t.Replies(slot, c.answer)
-	for at, m := range c.marks { // the dedup record must survive later rollbacks
-		m.keys.done = maps.Clone(m.keys.done)
-		t.Replies(slot, m.keys.answer)
-		c.marks[at] = m
-	}
 }
 
 // Run defers some steps, and reports some as failed, as a server may.
@@ -206,9 +201,9 @@ func (n *simNode) execute(slots []uint16, command []byte) []byte {
 	return []byte(strings.Join(out, " "))
 }
 
-func (n *simNode) EffectsSince(slot uint16, mark uint64) []byte {
+func (n *simNode) Effects(slot uint16) []byte {
 	c := n.slots[slot]
-	return []byte(strings.Join(c.journal[c.marks[mark].at:], "\n"))
+	return []byte(strings.Join(c.journal[c.mark.at:], "\n"))
 }
 
 func (n *simNode) Apply(slot uint16, data []byte) {
@@ -219,7 +214,7 @@ func (n *simNode) Apply(slot uint16, data []byte) {
 
 func (n *simNode) LastIndex(slot uint16) uint64 { return n.slots[slot].pos.seq }
 
-func (n *simNode) Append(slot uint16, e Entry) {
+func (n *simNode) Append(slot uint16, e Entry) uint64 {
 	c := n.slots[slot]
 	if n.m.ID(n.m.Slots[slot].Primary) != n.id || c.released {
 		n.s.t.Fatalf("%s writes to slot %d, and is not its primary", n.id.Short(), slot)
@@ -230,6 +225,7 @@ func (n *simNode) Append(slot uint16, e Entry) {
 			l.append(slot, e, c.pos)
 		}
 	}
+	return c.pos.seq
 }
 
 func (n *simNode) ReplicatedIndex(slot uint16) uint64 {
@@ -280,7 +276,7 @@ func (n *simNode) single(request writeid.ID, slot uint16, command string) {
 		at := len(c.journal)
 		reply = n.execute([]uint16{slot}, []byte(command))
 		data := []byte(strings.Join(c.journal[at:], "\n"))
-		if len(c.marks) == 0 {
+		if c.mark == nil {
 			c.journal = nil
 		}
 		if len(data) > 0 { // reads are not replicated
@@ -357,5 +353,5 @@ func (n *simNode) release(slot uint16) {
 	state.ResetTerm = n.resetTerm[slot]
 	delete(n.resetTerm, slot)
 	c.txn, c.partial, c.journal = state, !ok, nil
-	clear(c.marks)
+	c.mark = nil
 }

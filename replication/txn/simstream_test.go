@@ -117,7 +117,7 @@ func (l *stream) pump() {
 		case c.state == detached:
 			c.heard, c.state, c.since = false, arriving, l.put(frame{kind: frameAttach, slot: slot, pos: own.pos})
 		case c.state == diverged && !l.waits(slot) && l.from.n.Quiescent(slot):
-			whole := &simSlot{keys: own.clone(), pos: own.pos, txn: l.from.n.slot(slot).state(), marks: map[uint64]simMark{}}
+			whole := &simSlot{keys: own.clone(), pos: own.pos, txn: l.from.n.slot(slot).state()}
 			c.heard, c.state, c.since = false, arriving, l.put(frame{kind: frameFullSync, slot: slot, pos: own.pos, whole: whole})
 			l.s.count.syncs++
 		}

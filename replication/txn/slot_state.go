@@ -40,7 +40,7 @@ func (o *Outcomes) Clone() Outcomes { return Outcomes{o.byID.clone()} }
 type SlotState struct {
 	ResetTerm uint64 // term in which the slot last restarted empty after data loss
 	Outcomes  Outcomes
-	Tail      []Entry // unapplied entries, from the first in-doubt prepare record on
+	Tail      []Entry // unapplied entries: the in-doubt prepare record, and the effects after it
 }
 
 // StateStorage preallocates a [SlotState] for the common case of one prepare record and one outcome.
@@ -57,6 +57,9 @@ func (ss *StateStorage) State() SlotState {
 // ErrMissingPrepare means that an outcome refers to a prepare record that the replica lacks. It needs a full sync.
 var ErrMissingPrepare = errors.New("the replica lacks a prepare record")
 
+// errMissingOutcome reports a second undecided prepare record. A primary locks no slot that is in doubt.
+var errMissingOutcome = errors.New("the replica lacks the outcome of a prepare record")
+
 // Receive processes the next log entry, and calls apply with the effects that become due. t is nil for plain writes.
 func (st *SlotState) Receive(e Entry, apply func(data []byte, t *Txn)) error {
 	switch e.Kind {
@@ -67,26 +70,19 @@ func (st *SlotState) Receive(e Entry, apply func(data []byte, t *Txn)) error {
 		}
 		apply(e.Data, nil)
 	case EntryPrepare:
+		if len(st.Tail) > 0 {
+			return errMissingOutcome
+		}
 		st.Tail = append(st.Tail, e)
-	case EntryCommit:
-		if len(st.Tail) == 0 || st.Tail[0].Txn.ID != e.Txn.ID {
+	case EntryCommit, EntryAbort:
+		committed := e.Kind == EntryCommit
+		switch {
+		case len(st.Tail) > 0 && st.Tail[0].Txn.ID == e.Txn.ID:
+			st.decide(committed, apply)
+		case committed || e.Undo:
 			return ErrMissingPrepare
-		}
-		st.setOutcome(st.Tail[0].Txn, true)
-		st.applyFirst(apply)
-	case EntryAbort:
-		at := slices.IndexFunc(st.Tail, func(x Entry) bool { return x.Kind == EntryPrepare && x.Txn.ID == e.Txn.ID })
-		if at < 0 && e.Undo {
-			return ErrMissingPrepare
-		}
-		st.setOutcome(e.Txn, false)
-		if at >= 0 {
-			for _, x := range st.Tail[at:] {
-				if x.Kind == EntryPrepare {
-					st.setOutcome(x.Txn, false)
-				}
-			}
-			st.Tail = slices.Delete(st.Tail, at, len(st.Tail))
+		default:
+			st.setOutcome(e.Txn, false)
 		}
 	case EntryForget:
 		st.Outcomes.byID.delete(e.Txn.ID)
@@ -100,14 +96,15 @@ func (st *SlotState) setOutcome(t *Txn, committed bool) {
 	st.Outcomes.byID.put(t.ID, Outcome{t, committed})
 }
 
-// applyFirst applies the first prepare record, and the effects up to the next one.
-func (st *SlotState) applyFirst(apply func(data []byte, t *Txn)) {
-	n := 0
-	for n == 0 || n < len(st.Tail) && st.Tail[n].Kind != EntryPrepare {
-		apply(st.Tail[n].Data, st.Tail[n].Txn)
-		n++
+// decide records the outcome of the prepare record, and applies or discards the tail.
+func (st *SlotState) decide(committed bool, apply func(data []byte, t *Txn)) {
+	st.setOutcome(st.Tail[0].Txn, committed)
+	if committed {
+		for _, e := range st.Tail {
+			apply(e.Data, e.Txn)
+		}
 	}
-	st.Tail = slices.Delete(st.Tail, 0, n)
+	st.Tail = emptied(st.Tail)
 }
 
 // Clone returns an independent copy.

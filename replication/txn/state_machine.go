@@ -13,19 +13,19 @@ import (
 // Store connects a [StateMachine] to the keyspace, replicas and network. Only GiveTurn may call the state machine.
 type Store interface {
 	// Savepoint starts an undo log for the slot, which lasts until Rollback or Commit.
-	Savepoint(slot uint16) (mark uint64)
-	// Rollback restores the slot to a savepoint.
-	Rollback(slot uint16, mark uint64)
-	// Commit releases a savepoint, records the reply for deduplication, and serves blocked commands.
-	Commit(slot uint16, mark uint64, t *Txn)
+	Savepoint(slot uint16)
+	// Rollback restores the slot to its savepoint.
+	Rollback(slot uint16)
+	// Commit releases the slot's savepoint, records the reply for deduplication, and serves blocked commands.
+	Commit(slot uint16, t *Txn)
 	// Run executes a command on locked slots, and returns its result.
 	Run(slots []uint16, command []byte) ([]byte, RunStatus)
-	// EffectsSince returns the slot's encoded effects since a savepoint.
-	EffectsSince(slot uint16, mark uint64) []byte
+	// Effects returns the slot's encoded effects since its savepoint.
+	Effects(slot uint16) []byte
 	// Apply applies encoded effects, as a replica does.
 	Apply(slot uint16, data []byte)
-	// Append adds an entry to the slot's log.
-	Append(slot uint16, e Entry)
+	// Append adds an entry to the slot's log. It returns the entry's index, except for EntryForget.
+	Append(slot uint16, e Entry) uint64
 	// LastIndex returns the current end of the slot's log.
 	LastIndex(slot uint16) uint64
 	// ReplicatedIndex returns the index up to which all in-sync replicas have the slot's log.
@@ -94,6 +94,7 @@ type StateMachine struct {
 	requests     map[ID]*coordinator // by requestKey
 	heavy        heavySet
 	votes        map[ID]*votes
+	times        map[ID]frozenTime
 	enabled      bool   // all nodes support transactions, so Begin may start one
 	last         uint64 // last attempt or grant number
 	inbox        []Message
@@ -107,7 +108,10 @@ type StateMachine struct {
 
 // New returns a state machine without slots.
 func New(opt Options) *StateMachine {
-	return &StateMachine{opt: opt, m: ring.NewMap(), self: ring.None, sequences: sequences{}, reservations: reservations{}, coordinators: map[ID]*coordinator{}, requests: map[ID]*coordinator{}, votes: map[ID]*votes{}}
+	return &StateMachine{
+		opt: opt, m: ring.NewMap(), self: ring.None, sequences: sequences{}, reservations: reservations{},
+		coordinators: map[ID]*coordinator{}, requests: map[ID]*coordinator{}, votes: map[ID]*votes{}, times: map[ID]frozenTime{},
+	}
 }
 
 func (sm *StateMachine) resendInterval() time.Duration { return sm.opt.NodeTimeout / resendDivisor }
@@ -148,7 +152,7 @@ func (sm *StateMachine) dropIfIdle(s *slot) {
 	}
 	sm.slots.Delete(s.number)
 	if len(sm.unused) < maxUnused {
-		*s = slot{inDoubt: emptied(s.inDoubt), queries: emptied(s.queries), due: emptied(s.due), retained: s.retained}
+		*s = slot{queries: emptied(s.queries), due: emptied(s.due), retained: s.retained}
 		sm.unused = append(sm.unused, s)
 	}
 }
@@ -255,8 +259,8 @@ func (sm *StateMachine) dispatch(m *Message) {
 		sm.handleLock(s, m)
 	case MsgUnlock:
 		sm.unlock(s, m.ID)
-		if at := s.find(m.ID); at >= 0 { // the slot has prepared early, and the coordinator has given up
-			s.inDoubt[at].next = sm.now
+		if s.isInDoubt(m.ID) { // the slot has prepared early, and the coordinator has given up
+			s.inDoubt.next = sm.now
 		}
 	case MsgValidate:
 		sm.handleValidate(s, m)
@@ -306,6 +310,7 @@ func (sm *StateMachine) Tick(now time.Duration) {
 		sm.dropIfIdle(s)
 	}
 	sm.drain()
+	maps.DeleteFunc(sm.times, func(id ID, t frozenTime) bool { return !sm.HoldsLock(id, t.slot) })
 }
 
 // Enable allows Begin. Call it once all nodes permanently support the protocol. The node acts as a participant even
@@ -324,10 +329,8 @@ func (sm *StateMachine) SetMap(m *ring.Map) {
 	for i := range sm.slots.Len() {
 		_, s := sm.slots.At(i)
 		s.leaving = m.Slots[s.number].Next != ring.None
-		for _, p := range s.inDoubt {
-			if p.votes.count(m).moved {
-				p.querying, p.next = true, sm.now
-			}
+		if p := s.inDoubt; p != nil && p.votes.count(m).moved {
+			p.querying, p.next = true, sm.now
 		}
 		sm.expire(s)
 		sm.markDirty(s.number)
@@ -347,7 +350,7 @@ func (sm *StateMachine) Gain(number uint16, c SlotState, fresh bool) {
 	if fresh {
 		s.resetTerm = s.term
 		if sm.enabled { // before Enable, no transaction can have used the lost data
-			sm.log(s, Entry{Kind: EntryReset, Term: s.term})
+			sm.opt.Store.Append(number, Entry{Kind: EntryReset, Term: s.term})
 		}
 	}
 	end := sm.opt.Store.LastIndex(number)
@@ -356,9 +359,8 @@ func (sm *StateMachine) Gain(number uint16, c SlotState, fresh bool) {
 	}
 	for _, e := range c.Tail {
 		if e.Kind == EntryPrepare {
-			s.inDoubt = append(s.inDoubt, &branch{
-				id: e.Txn.ID, txn: e.Txn, savepoint: sm.opt.Store.Savepoint(number), index: end, querying: true, votes: sm.votesOf(e.Txn, number), lockIndex: e.Txn.index(number),
-			})
+			sm.opt.Store.Savepoint(number)
+			s.inDoubt = &branch{id: e.Txn.ID, txn: e.Txn, index: end, querying: true, votes: sm.votesOf(e.Txn, number), lockIndex: e.Txn.index(number)}
 		}
 		sm.opt.Store.Apply(number, e.Data)
 	}
@@ -374,11 +376,11 @@ func (sm *StateMachine) Lose(slot uint16) (c SlotState, ok bool) {
 		return SlotState{}, true
 	}
 	sm.slots.Delete(slot)
-	for _, p := range s.inDoubt {
+	if p := s.inDoubt; p != nil {
 		sm.releaseVotes(p.votes, slot)
 	}
 	for _, k := range s.retained.list {
 		sm.releaseVotes(k.value.votes, slot)
 	}
-	return s.state(), len(s.inDoubt) == 0 && s.lockedBy == nil
+	return s.state(), s.quiescent()
 }

@@ -103,17 +103,15 @@ func (sm *StateMachine) recordVote(v *votes, index int, a vote) {
 		return
 	}
 	var inline [8]uint16
+	decided := true
 	for _, number := range append(inline[:0], v.local...) {
-		if s := sm.slots.Get(number); s != nil {
-			if i := s.find(v.txn.ID); i >= 0 {
-				sm.resolve(s, s.inDoubt[i])
-				sm.markDirty(number)
-			}
+		if s := sm.slots.Get(number); s != nil && s.isInDoubt(v.txn.ID) {
+			sm.resolve(s)
+			sm.markDirty(number)
+			decided = decided && s.inDoubt == nil
 		}
 	}
-	v.decided = !slices.ContainsFunc(v.local, func(number uint16) bool {
-		return sm.slots.Get(number) != nil && sm.slots.Get(number).find(v.txn.ID) >= 0
-	})
+	v.decided = decided
 }
 
 // decisive reports whether there may be enough votes: an outcome, or a vote from all slots but one.
@@ -148,21 +146,6 @@ func (t *tally) add(a vote, by int) {
 	case a.status == Prepared:
 		t.prepared += by
 	}
-}
-
-// without returns the counts without one vote.
-func (t *tally) without(a vote) (prepared, aborted int) {
-	prepared, aborted = t.prepared, t.aborted
-	if a.epoch >= t.minEpoch {
-		switch a.status {
-		case Prepared:
-			prepared--
-		case Aborted:
-			aborted--
-		default:
-		}
-	}
-	return prepared, aborted
 }
 
 // queryAll asks all slots for their status, on behalf of the local slot s.

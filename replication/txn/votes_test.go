@@ -57,12 +57,12 @@ func TestEmptySlotStays(t *testing.T) {
 	g.kill(0)
 	g.wait(simTimeout / 2)
 	n := g.nodes[2].n
-	if !n.Quiescent(5) || n.NoTxnState(5) || !g.has(1, 4, r) {
+	if !n.Quiescent(5) || noTxnState(n, 5) || !g.has(1, 4, r) {
 		t.Fatal("the slot may move, and another one still has to ask it")
 	}
 	g.hold = func(Message) bool { return false }
 	g.wait(3 * simTimeout)
-	if !n.NoTxnState(5) || g.has(1, 4, r) {
+	if !noTxnState(n, 5) || g.has(1, 4, r) {
 		t.Fatal("the slot may not move for ever")
 	}
 	g.end()
@@ -121,7 +121,7 @@ func TestCostOfTransaction(t *testing.T) {
 		t.Errorf("the messages are %v, want %v", kinds, want)
 	}
 	for _, n := range g.nodes[:2] {
-		if left := len(n.n.votes) + len(n.n.coordinators); left > 0 || !n.n.NoTxnState(3) || !n.n.NoTxnState(4) {
+		if left := len(n.n.votes) + len(n.n.coordinators); left > 0 || !noTxnState(n.n, 3) || !noTxnState(n.n, 4) {
 			t.Errorf("%s still knows of it", n.id.Short())
 		}
 		n.n.Tick(g.now) // drops the idle slots that the test has accessed
@@ -130,4 +130,10 @@ func TestCostOfTransaction(t *testing.T) {
 		}
 	}
 	g.end()
+}
+
+// noTxnState reports whether a primary slot is quiescent and retains no outcomes.
+func noTxnState(sm *StateMachine, slot uint16) bool {
+	s := sm.slots.Get(slot)
+	return s == nil || s.quiescent() && s.retained.len() == 0
 }

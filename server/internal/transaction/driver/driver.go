@@ -70,34 +70,34 @@ type Driver struct {
 
 // driver is the state that belongs to whoever runs the current round.
 type driver struct {
-	txn             *txn.StateMachine
-	store           txnStore
-	groups, cross   groupQueue // of writes with only local slots, and of the others
-	progress        progress
-	m               *ring.Map
-	own             ring.SlotSet                 // slots that this node is primary of
-	promoting       ring.SlotSet                 // new primary slots that cannot run transactions yet
-	anyPromoting    bool                         // promoting may be non-empty
-	released        ring.SlotSet                 // slots given up for a handoff that is still pending
-	early           []*pendingRequest            // requests whose first slot is in promoting
-	resetTerms      map[uint16]uint64            // by slot: the last term in which it restarted empty, if any
-	requests        map[uint64][]*pendingRequest // by writeid.ID.Number, which several requests may share
-	number          uint64                       // last number issued by newLocalID
-	origin          uint64                       // writeid.ID.Origin of the IDs from newLocalID
-	urgentAcks      slots.Table[ackWait]         // slots whose replication a client waits for
-	lazyAcks        slots.Table[ackWait]         // slots with unreplicated entries that no client waits for
-	lazyPollAt      int                          // length of lazyAcks at which to poll it
-	turns           map[uint16]*turn             // slots reserved for commands outside transactions
-	newTurns        []*turn                      // entries of turns not yet announced to the event loops
-	deferredTurns   []*turn                      // round.endedTurns, saved while there is no lease
-	deferredAwaited []uint16                     // round.awaited, saved while there is no lease
-	deferredResumes []writeid.ID                 // round.resumed, saved while there is no lease
-	peers           map[ring.NodeID]*peer
-	adopted         *ring.Map    // the state machine's map; lags m without a lease
-	incoming        *ring.Map    // map of the last BeforeMap: m or its successor
-	checked         [2]*ring.Map // last m and newest map that mayServe accepted
-	ticked          time.Duration
-	tick            bool // this round runs the protocol's timers
+	txn           *txn.StateMachine
+	store         txnStore
+	groups, cross groupQueue // of writes with only local slots, and of the others
+	progress      progress
+	m             *ring.Map
+	own           ring.SlotSet                   // slots that this node is primary of
+	promoting     ring.SlotSet                   // new primary slots that cannot run transactions yet
+	anyPromoting  bool                           // promoting may be non-empty
+	released      ring.SlotSet                   // slots given up for a handoff that is still pending
+	early         []*pendingRequest              // requests whose first slot is in promoting
+	resetTerms    map[uint16]uint64              // by slot: the last term in which it restarted empty, if any
+	requests      map[requestKey]*pendingRequest // all but the members of local group commits
+	number        uint64                         // last number issued by newLocalID
+	origin        uint64                         // writeid.ID.Origin of the IDs from newLocalID
+	urgentAcks    slots.Table[ackWait]           // slots whose replication a client waits for
+	lazyAcks      slots.Table[ackWait]           // slots with unreplicated entries that no client waits for
+	lazyPollAt    int                            // length of lazyAcks at which to poll it
+	turns         map[uint16]*turn               // slots reserved for commands outside transactions
+	newTurns      []*turn                        // entries of turns not yet announced to the event loops
+	endedTurns    []*turn                        // from round; this and the next two accumulate while there is no lease
+	awaited       []uint16
+	resumed       []writeid.ID
+	peers         map[ring.NodeID]*peer
+	adopted       *ring.Map    // the state machine's map; lags m without a lease
+	incoming      *ring.Map    // map of the last BeforeMap: m or its successor
+	checked       [2]*ring.Map // last m and newest map that mayServe accepted
+	ticked        time.Duration
+	tick          bool // this round runs the protocol's timers
 }
 
 // New returns a driver without slots.
@@ -144,12 +144,12 @@ func (d *Driver) runRound(w *round) {
 	}
 	now := clock.Mono()
 	d.store.ctx.Now = time.Now().UnixMilli()
+	d.endedTurns, d.resumed, d.awaited = append(d.endedTurns, w.endedTurns...), append(d.resumed, w.resumed...), append(d.awaited, w.awaited...)
 	if !d.mayServe() {
 		d.sendBack(w.requests)
 		d.sendBackEarly()
 		d.cancelTimedOut(now)
 		d.expireGroups(now, false)
-		d.deferredTurns, d.deferredResumes, d.deferredAwaited = append(d.deferredTurns, w.endedTurns...), append(d.deferredResumes, w.resumed...), append(d.deferredAwaited, w.awaited...)
 		d.finish()
 		return
 	}
@@ -168,7 +168,6 @@ func (d *Driver) runRound(w *round) {
 		d.sendBackEarly()
 		d.expireGroups(now, true)
 		d.expireCross(now)
-		d.store.times.prune(d.txn)
 	}
 	if w.acked || d.tick {
 		d.pollAcks()
@@ -185,22 +184,12 @@ func (d *Driver) runRound(w *round) {
 	}
 	d.startGroups(&d.groups, now)
 	d.startGroups(&d.cross, now)
-	for _, id := range w.resumed {
+	for _, id := range d.resumed {
 		d.txn.Resume(id)
 	}
-	d.requestTurns(w.awaited)
-	if len(d.deferredAwaited) > 0 {
-		d.requestTurns(d.deferredAwaited)
-		d.deferredAwaited = nil
-	}
-	d.endTurns(w.endedTurns)
-	if len(d.deferredTurns)+len(d.deferredResumes) > 0 {
-		d.endTurns(d.deferredTurns)
-		for _, id := range d.deferredResumes {
-			d.txn.Resume(id)
-		}
-		d.deferredTurns, d.deferredResumes = nil, nil
-	}
+	d.requestTurns(d.awaited)
+	d.endTurns(d.endedTurns)
+	d.endedTurns, d.resumed, d.awaited = nil, nil, nil
 	if d.groups.due() || d.cross.due() { // a group has ended; start the next in a new round, for fairness
 		d.queue.pending.Store(true)
 	}

@@ -26,6 +26,11 @@ type groupCommit struct {
 	ran    int    // members processed in this attempt
 	undo   bool   // the attempt must be rolled back
 	list   []byte // reply list for the prepare records
+
+	inline struct { // avoids allocations for a group of one
+		members [1]*pendingRequest
+		slots   [4]uint16
+	}
 }
 
 // Reply limits in bytes. Their sum stays below replication.MaxReply.
@@ -112,7 +117,7 @@ func (g *groupCommit) run(k *txnStore) {
 func (s *txnStore) changeCount(slots []uint16) int {
 	n := s.undoLog.MessageCount()
 	for _, slot := range slots {
-		n += len(s.EffectsSince(slot, 0))
+		n += len(s.Effects(slot))
 	}
 	return n
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/replication/txn"
-	"github.com/ringcache/ringcache/server/resp"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 )
 
 // Cross-node writes have their own groupQueue. Its members are also in Driver.requests, so a retry shares the fate of
@@ -31,9 +31,7 @@ func (d *Driver) endCross(g *groupCommit, ok bool) {
 	for i, m := range g.members {
 		switch reply, ran := g.cross.ReplyOf(i); {
 		case g.cross.Crashed(i):
-			w := resp.Writer{}
-			w.Error(m.r.Row.Refusal(d.opt.ErrPanicked))
-			d.complete(m.id, w.B, true)
+			d.complete(m.id, request.ErrorReply(m.r.Row.Refusal(d.opt.ErrPanicked)), true)
 		case ran || !ok:
 			d.complete(m.id, reply, ok)
 		case g.cross.Failed():

@@ -57,6 +57,7 @@ func (d *Driver) startGroups(l *groupQueue, now time.Duration) {
 		}
 		if b == nil {
 			b = &groupCommit{driver: d}
+			b.members, b.slots = b.inline.members[:0], b.inline.slots[:0]
 			made = append(made, b)
 		}
 		l.add(b, m.slots, m)

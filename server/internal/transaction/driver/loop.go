@@ -18,11 +18,9 @@ import (
 
 // Loop connects one event loop to the driver. Its exported methods must be called on that loop.
 type Loop struct {
-	driver   *Driver
-	ev       *netloop.Loop
-	complete func(r *request.Request, reply []byte) // see LoopOptions
-	hold     func(r *request.Request)
-	ran      func(r *request.Request, took time.Duration, reply []byte)
+	driver *Driver
+	ev     *netloop.Loop
+	opt    LoopOptions
 
 	willPoll bool // Poll will be called without another wake-up
 	inFlight int
@@ -50,7 +48,7 @@ type LoopOptions struct {
 
 // AddLoop registers an event loop. It must precede Start.
 func (d *Driver) AddLoop(l *Loop, opt LoopOptions) {
-	l.driver, l.ev, l.complete, l.hold, l.ran = d, opt.Loop, opt.Complete, opt.Hold, opt.Ran
+	l.driver, l.ev, l.opt = d, opt.Loop, opt
 	d.loops = append(d.loops, l)
 }
 
@@ -63,7 +61,8 @@ type pendingRequest struct {
 	since       time.Duration
 	submittedAt clock.Ticks
 	reply       []byte
-	done        bool // if false, the request must be retried
+	done        bool              // if false, the request must be retried
+	duplicates  []*pendingRequest // later requests with the same ID, which get the same reply
 
 	// The remaining fields are for members of group commits.
 	slots         []uint16          // sorted and unique, unless work is set
@@ -150,14 +149,14 @@ func (l *Loop) Poll() (wake bool) {
 		}
 		if b.done {
 			if b.work != nil {
-				l.ran(&b.r, clock.Tick().Since(b.submittedAt), b.reply)
+				l.opt.Ran(&b.r, clock.Tick().Since(b.submittedAt), b.reply)
 			}
-			l.complete(&b.r, b.reply)
+			l.opt.Complete(&b.r, b.reply)
 			continue
 		}
 		b.r.ID.Retry = b.r.ID.Retry || b.r.ID.Origin != 0
 		b.r.Sent = false
-		l.hold(&b.r)
+		l.opt.Hold(&b.r)
 		wake = true
 	}
 	l.turns = append(l.turns, newTurns...)

@@ -14,7 +14,7 @@ func (d *Driver) init() {
 	d.origin = rand.Uint64() | 1
 	d.m = ring.NewMap()
 	d.adopted, d.incoming = d.m, d.m
-	d.resetTerms, d.requests, d.turns, d.peers = map[uint16]uint64{}, map[uint64][]*pendingRequest{}, map[uint16]*turn{}, map[ring.NodeID]*peer{}
+	d.resetTerms, d.requests, d.turns, d.peers = map[uint16]uint64{}, map[requestKey]*pendingRequest{}, map[uint16]*turn{}, map[ring.NodeID]*peer{}
 	d.groups.running, d.cross.running = map[uint64]*groupCommit{}, map[uint64]*groupCommit{}
 	d.store.init(d)
 	d.txn = txn.New(txn.Options{

@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/slots"
@@ -10,6 +9,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/resp"
 )
+
+// requestKey is a write ID without Low, which may differ in a retry.
+type requestKey struct{ origin, number uint64 }
+
+func keyOf(id writeid.ID) requestKey { return requestKey{id.Origin, id.Number} }
 
 // start begins a request's transaction, or queues it. Duplicates of a request share one transaction.
 func (d *Driver) start(b *pendingRequest, now time.Duration) {
@@ -27,13 +31,14 @@ func (d *Driver) start(b *pendingRequest, now time.Duration) {
 	if w, ok := b.work.(IDSetter); ok {
 		w.SetID(b.id)
 	}
-	others := d.requests[b.id.Number]
-	d.requests[b.id.Number] = append(others, b)
-	switch {
-	case slices.ContainsFunc(others, func(o *pendingRequest) bool { return o.id.Origin == b.id.Origin }):
-	case b.slots != nil && !d.txn.InProgress(b.id): // a cancelled duplicate may still complete the request
+	if first := d.requests[keyOf(b.id)]; first != nil {
+		first.duplicates = append(first.duplicates, b)
+		return
+	}
+	d.requests[keyOf(b.id)] = b
+	if b.slots != nil && !d.txn.InProgress(b.id) { // a cancelled duplicate may still complete the request
 		d.cross.waiting = append(d.cross.waiting, b)
-	default:
+	} else {
 		d.begin(b.id, b.work)
 	}
 }
@@ -56,34 +61,33 @@ func (d *Driver) complete(id writeid.ID, reply []byte, ok bool) {
 		d.endGroup(b, ok)
 		return
 	}
-	list := d.requests[id.Number]
-	rest := list[:0:0]
-	for _, b := range list {
-		if b.id.Origin != id.Origin {
-			rest = append(rest, b)
-			continue
-		}
-		b.reply, b.done = reply, ok
-		if b.group != nil {
-			d.cross.end(b.group, nil)
-		}
-		if w, ok := b.work.(Ender); ok {
-			w.End()
-		}
-		b.l.out = append(b.l.out, b)
+	first := d.requests[keyOf(id)]
+	if first == nil {
+		return
 	}
-	if d.requests[id.Number] = rest; len(rest) == 0 {
-		delete(d.requests, id.Number)
+	delete(d.requests, keyOf(id))
+	if first.group != nil {
+		d.cross.end(first.group, nil)
 	}
+	first.finish(reply, ok)
+	for _, b := range first.duplicates {
+		b.finish(reply, ok)
+	}
+}
+
+// finish returns a request to its event loop, which retries it unless done is set.
+func (b *pendingRequest) finish(reply []byte, done bool) {
+	b.reply, b.done = reply, done
+	if w, ok := b.work.(Ender); ok {
+		w.End()
+	}
+	b.l.out = append(b.l.out, b)
 }
 
 // sendBack returns requests to their event loops for a retry.
 func (d *Driver) sendBack(list []*pendingRequest) {
 	for _, b := range list {
-		if w, ok := b.work.(Ender); ok {
-			w.End()
-		}
-		b.l.out = append(b.l.out, b)
+		b.finish(nil, false)
 	}
 }
 
@@ -95,39 +99,30 @@ func (d *Driver) sendBackEarly() {
 // failTimedOut fails the requests that have waited for slot locks longer than --hold.
 func (d *Driver) failTimedOut(now time.Duration) {
 	hold := d.opt.Hold()
-	for _, list := range d.requests {
-		for _, b := range list {
-			if now-max(b.since, d.LastActivity()) > hold && d.txn.GiveUp(b.id) {
-				w := resp.Writer{}
-				w.Error(d.timeoutError(b.id))
-				d.complete(b.id, w.B, true)
-				break
-			}
+	for _, b := range d.requests {
+		if now-max(b.since, d.LastActivity()) > hold && d.txn.GiveUp(b.id) {
+			d.complete(b.id, request.ErrorReply(b.timeoutError()), true)
 		}
 	}
 }
 
 // timeoutError returns the error for a timed-out request. For a retry, an earlier attempt may still be in doubt.
-func (d *Driver) timeoutError(id writeid.ID) string {
-	for _, b := range d.requests[id.Number] {
-		if b.id.Origin == id.Origin && b.r.ID.Retry {
-			return request.ErrLostWrite
-		}
+func (b *pendingRequest) timeoutError() string {
+	if b.r.ID.Retry || len(b.duplicates) > 0 {
+		return request.ErrLostWrite
 	}
 	return resp.ErrSlotNotServed
 }
 
 // panicked replies to the command that is crashing this node, so that no retry crashes the next primary too.
 func (d *Driver) panicked() {
-	out := resp.Writer{}
-	out.Error(d.opt.ErrPanicked)
 	var by request.ID
-	if id, here := d.txn.Fail(out.B); here {
-		for _, b := range d.requests[id.Number] {
-			if b.id.Origin == id.Origin {
-				by = request.ID{Sink: b.r.Sink, Tag: b.r.Tag}
-			}
+	id, here := d.txn.Fail(request.ErrorReply(d.opt.ErrPanicked))
+	if b := d.requests[keyOf(id)]; here && b != nil {
+		if n := len(b.duplicates); n > 0 { // the client waits for the latest retry
+			b = b.duplicates[n-1]
 		}
+		by = request.ID{Sink: b.r.Sink, Tag: b.r.Tag}
 	}
 	for _, p := range d.peers {
 		p.flush(true)
@@ -139,13 +134,10 @@ func (d *Driver) panicked() {
 func (d *Driver) cancelTimedOut(now time.Duration) {
 	hold := d.opt.Hold()
 	d.cancelCross(now, hold)
-	for _, list := range d.requests {
-		for _, b := range list {
-			if now-b.since > hold {
-				d.txn.Cancel(b.id)
-				d.complete(b.id, nil, false)
-				break
-			}
+	for _, b := range d.requests {
+		if now-b.since > hold {
+			d.txn.Cancel(b.id)
+			d.complete(b.id, nil, false)
 		}
 	}
 }

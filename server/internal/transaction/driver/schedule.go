@@ -149,7 +149,7 @@ func (d *Driver) takeAndRun(l *netloop.Loop) bool {
 // driver. Long steps are found later: see isShort.
 func (d *Driver) needsGoroutine(w *round) bool {
 	return !d.runner.armed || d.txn.HasHeavyWork() || len(d.store.paused) > 0 ||
-		w.long || len(w.calls)+len(w.resumed)+len(d.deferredResumes) > 0 || d.adopted != d.m || d.anyPromoting || d.txn.HasDeferred() ||
+		w.long || len(w.calls)+len(w.resumed)+len(d.resumed) > 0 || d.adopted != d.m || d.anyPromoting || d.txn.HasDeferred() ||
 		w.bytes+d.store.undoLog.Bytes() > shortRoundBytes || d.store.locked.Len()+len(w.messages) > 2*shortRoundSlots
 }
 

@@ -13,8 +13,8 @@ import (
 // echoStore returns a step's command as its result, and drops all messages.
 type echoStore struct{ txn.Store }
 
-func (echoStore) Savepoint(uint16) uint64                          { return 0 }
-func (echoStore) Rollback(uint16, uint64)                          {}
+func (echoStore) Savepoint(uint16)                                 {}
+func (echoStore) Rollback(uint16)                                  {}
 func (echoStore) LookupReply(uint16, writeid.ID) ([]byte, bool)    { return nil, false }
 func (echoStore) Run(_ []uint16, p []byte) ([]byte, txn.RunStatus) { return p, txn.Succeeded }
 func (echoStore) Send(txn.Message)                                 {}

@@ -27,11 +27,8 @@ func (sh *scriptHooks) Undeclared(declared []uint16, used iter.Seq[uint16]) {
 // BusyReply returns nil for a group commit. Its members are retried singly, because some may not need the slot.
 func (sh *scriptHooks) BusyReply(id writeid.ID, h txn.Holder) []byte {
 	w := resp.Writer{}
-	for _, b := range sh.requests[id.Number] {
-		if b.id.Origin == id.Origin {
-			w.Error(BusyError(b.r.Row, h))
-			break
-		}
+	if b := sh.requests[keyOf(id)]; b != nil {
+		w.Error(BusyError(b.r.Row, h))
 	}
 	return w.B
 }

@@ -16,28 +16,25 @@ import (
 
 // txnStore implements txn.Store. Except for its atomic field, it is used only during rounds.
 type txnStore struct {
-	driver     *Driver
-	ctx        command.Ctx
-	undoLog    command.UndoLog
-	groupCtx   command.Ctx // context for members of group commits
-	rd         resp.Reader
-	pos        []int  // scratch for key positions
-	savepoints uint64 // last savepoint number
-	times      frozenTimes
-	locked     slots.Table[bool]      // slots locked in the keyspace; true while effects are withheld
-	eventsOf   slots.Table[txn.ID]    // slots with unpublished events, and their transaction
-	paused     map[uint16]*slicedStep // unfinished steps, by slot
-	ended      []uint16               // slots that may have become free in this round
-	urgent     bool                   // flush the logs after this round, instead of at the next tick
-	lazy       bool                   // no client waits for the last entry; applies to the next LastIndex
-	waits      atomic.Bool            // acknowledgements must wake the driver
+	driver   *Driver
+	ctx      command.Ctx
+	undoLog  command.UndoLog
+	groupCtx command.Ctx // context for members of group commits
+	rd       resp.Reader
+	pos      []int                  // scratch for key positions
+	locked   slots.Table[bool]      // slots locked in the keyspace; true while effects are withheld
+	eventsOf slots.Table[txn.ID]    // slots with unpublished events, and their transaction
+	paused   map[uint16]*slicedStep // unfinished steps, by slot
+	ended    []uint16               // slots that may have become free in this round
+	urgent   bool                   // flush the logs after this round, instead of at the next tick
+	waits    atomic.Bool            // acknowledgements must wake the driver
 }
 
 var _ txn.Store = (*txnStore)(nil)
 
 func (s *txnStore) init(n *Driver) {
 	o := &n.opt
-	s.driver, s.times = n, frozenTimes{}
+	s.driver = n
 	s.paused = map[uint16]*slicedStep{}
 	s.rd.SetLimits(request.BusLimits)
 	s.ctx = command.NewCtx(command.Env{
@@ -54,14 +51,12 @@ func (s *txnStore) withLatch(slot uint16, fn func()) {
 	fn()
 }
 
-func (s *txnStore) Savepoint(slot uint16) uint64 {
+func (s *txnStore) Savepoint(slot uint16) {
 	s.withLatch(slot, func() {
 		s.ctx.KS.TxnLock(slot)
 		s.driver.opt.Log.Withhold(slot)
 	})
 	s.locked.Put(slot, true)
-	s.savepoints++
-	return s.savepoints
 }
 
 // catchUp runs the expiry and eviction that a slot missed while locked, before the next transaction gets it.
@@ -86,7 +81,7 @@ func (s *txnStore) lock(slot uint16) {
 	s.locked.Put(slot, false)
 }
 
-func (s *txnStore) Rollback(slot uint16, _ uint64) {
+func (s *txnStore) Rollback(slot uint16) {
 	s.abandonStep(slot)
 	s.ended = append(s.ended, slot)
 	s.eventsOf.Delete(slot)
@@ -96,7 +91,7 @@ func (s *txnStore) Rollback(slot uint16, _ uint64) {
 	})
 }
 
-func (s *txnStore) Commit(slot uint16, _ uint64, t *txn.Txn) {
+func (s *txnStore) Commit(slot uint16, t *txn.Txn) {
 	s.ended = append(s.ended, slot)
 	s.driver.progress.made = true
 	s.publishEvents(slot, t)
@@ -175,7 +170,7 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 		}
 	}()
 	now := c.Now
-	c.Now = s.times.time(s.driver.txn, slots[0])
+	c.Now = s.driver.txn.StepTime()
 	finished := s.execute(row, slots)
 	c.Now = now
 	done = true
@@ -234,7 +229,7 @@ func (s *txnStore) keysWithin(row *command.Row, args [][]byte, slots []uint16) b
 	return err == nil
 }
 
-func (s *txnStore) EffectsSince(slot uint16, _ uint64) (data []byte) {
+func (s *txnStore) Effects(slot uint16) (data []byte) {
 	s.withLatch(slot, func() { data = s.driver.opt.Log.Withheld(slot) })
 	return data
 }
@@ -247,30 +242,38 @@ func (s *txnStore) Apply(slot uint16, data []byte) {
 	}
 }
 
-func (s *txnStore) Append(slot uint16, e txn.Entry) {
+func (s *txnStore) Append(slot uint16, e txn.Entry) (index uint64) {
 	if e.Kind == txn.EntryPrepare {
 		s.locked.Put(slot, false)
 	}
-	s.lazy = e.Kind == txn.EntryCommit || e.Kind == txn.EntryReset
-	s.urgent = s.urgent || !s.lazy && e.Kind != txn.EntryForget
-	s.withLatch(slot, func() { s.driver.opt.Log.Append(slot, e) })
+	urgent := e.Kind == txn.EntryPrepare || e.Kind == txn.EntryAbort
+	s.urgent = s.urgent || urgent
+	s.withLatch(slot, func() {
+		if s.driver.opt.Log.Append(slot, e); e.Kind != txn.EntryForget {
+			index = s.awaitEnd(slot, urgent)
+		}
+	})
+	return index
 }
 
 func (s *txnStore) LastIndex(slot uint16) (end uint64) {
-	if !s.lazy { // set the flag before reading the index, or the last acknowledgement could be missed
-		s.waits.Store(true)
+	s.withLatch(slot, func() { end = s.awaitEnd(slot, true) })
+	return end
+}
+
+// awaitEnd returns the end of a slot's log, and has pollAcks report its replication. urgent means that a client waits
+// for that. The caller must hold the slot's latch.
+func (s *txnStore) awaitEnd(slot uint16, urgent bool) uint64 {
+	d, acks := s.driver, &s.driver.lazyAcks
+	if urgent {
+		acks = &d.urgentAcks
+		s.waits.Store(true) // before reading the index, or the last acknowledgement could be missed
 	}
-	var safe uint64
-	s.withLatch(slot, func() { end, safe = s.driver.opt.Log.LastIndex(slot), s.driver.opt.Log.ReplicatedIndex(slot) })
+	end, safe := d.opt.Log.LastIndex(slot), d.opt.Log.ReplicatedIndex(slot)
 	if safe < end {
-		if s.lazy {
-			s.driver.lazyAcks.Put(slot, ackWait{end, safe})
-		} else {
-			s.driver.urgentAcks.Put(slot, ackWait{end, safe})
-			s.urgent = true // the entry waited for may be a commit, which Append does not flush
-		}
+		acks.Put(slot, ackWait{end, safe})
+		s.urgent = s.urgent || urgent // the entry waited for may be a commit, which Append does not flush
 	}
-	s.lazy = false
 	return end
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -67,7 +68,8 @@ var contendedWorkload = workload{name: "contended", spread: true, start: func(w 
 		defer mu.Unlock()
 		for i, reply := range replies {
 			n, err := reply.(*redis.Cmd).Int64()
-			op := history.Op{Client: id, Key: to, Call: call, Return: returned, N: n, Value: strconv.FormatInt(n, 10)}
+			op := counterOp(to, n)
+			op.Client, op.Call, op.Return = id, call, returned
 			if i < moves {
 				op.Kind = history.Incr
 				moved.record(err)
@@ -110,3 +112,17 @@ var contendedWorkload = workload{name: "contended", spread: true, start: func(w 
 		w.t.Logf("%s: %d moves, %d of unknown outcome", w.key, moved.done.Load(), moved.unknown.Load())
 	}
 }}
+
+// counterOp returns an operation that found n elements in a list. An empty list is a missing key.
+func counterOp(list string, n int64) history.Op {
+	return history.Op{Key: list, N: n, Value: strconv.FormatInt(n, 10), Null: n == 0}
+}
+
+// contendedWorkload may stop before the first move of a pair. The history then has only the final read.
+func TestHistoryOfUnusedList(t *testing.T) {
+	for n := range 2 {
+		if found := history.Check([]history.Op{counterOp("list", int64(n))}, historyBudget); len(found) != n {
+			t.Errorf("%d elements: violations %v", n, found)
+		}
+	}
+}

@@ -1,8 +1,11 @@
 package netloop
 
 import (
+	"errors"
+	"io"
 	"net"
 	"net/netip"
+	"syscall"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
@@ -40,7 +43,7 @@ type Conn struct {
 	coalescing    bool // in Loop.coalescer
 	blocked       bool // waiting for the socket to become writable
 	held          bool // some output waits for Release
-	corked        bool // see Cork
+	reset         bool // nothing can be written, but the ResetHandler keeps the connection open
 	paused        bool
 	closing       bool // CloseAfterFlush was called
 	eof           bool // the peer will send no more
@@ -160,14 +163,6 @@ func (c *Conn) Release(upTo int64) {
 	c.Dirty()
 }
 
-// Cork suspends the write at the end of each batch. Unlike Hold, it lets large or final output through.
-func (c *Conn) Cork(on bool) {
-	if c.corked && !on {
-		c.Dirty()
-	}
-	c.corked = on
-}
-
 // writableLen returns the length of the prefix of Out that is not held.
 func (c *Conn) writableLen() int {
 	if c.held {
@@ -207,6 +202,9 @@ func (c *Conn) Paused() bool { return c.paused }
 
 // CloseAfterFlush stops reading, and closes c once its output is written or has made no progress for FlushTimeout.
 func (c *Conn) CloseAfterFlush() {
+	if c.reset {
+		c.Close(c.err)
+	}
 	if c.closed || c.closing {
 		return
 	}
@@ -248,6 +246,21 @@ func (c *Conn) Close(err error) {
 	c.err = err
 	c.loop.dead = append(c.loop.dead, c)
 }
+
+// fail closes the connection after an I/O error, unless the peer has reset it and a [ResetHandler] keeps it open.
+// err is io.EOF if an earlier system call has consumed the socket's error.
+func (c *Conn) fail(err error) {
+	h, ok := c.handler.(ResetHandler)
+	byPeer := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF)
+	if ok && byPeer && !c.closed && !c.closing && (c.reset || h.OnReset(c, c.hasUnread())) {
+		c.reset, c.err = true, err
+		return
+	}
+	c.Close(err)
+}
+
+// WasReset reports whether a [ResetHandler] has kept the connection open.
+func (c *Conn) WasReset() bool { return c.reset }
 
 // Closed reports whether Close was called. Only the handler's Close callback may still follow.
 func (c *Conn) Closed() bool { return c.closed }

@@ -1,8 +1,11 @@
 package netloop
 
 import (
+	"errors"
 	"net"
 	"path/filepath"
+	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,6 +20,46 @@ type keepOpenHandler struct {
 func (h *keepOpenHandler) OnEOF(*Conn) bool {
 	h.ended <- true
 	return true
+}
+
+func (h *keepOpenHandler) OnReset(_ *Conn, unread bool) bool { return unread }
+
+// TestInputOutlivesReset resets a paused connection. Its input must still arrive, and the loop must not spin meanwhile.
+func TestInputOutlivesReset(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("other kernels may discard the input")
+	}
+	var batches, ticks, got atomic.Int64
+	conns, closed := make(chan *Conn, 1), make(chan error, 1)
+	h := &keepOpenHandler{ended: make(chan bool, 1)}
+	h.data = func(c *Conn, p []byte) { got.Add(int64(len(p))); echo(c, p) }
+	h.close = func(_ *Conn, err error) { closed <- err }
+	_, addr := start(t, Options{
+		Loops: 1, NewConn: func(c *Conn) Handler { c.Pause(); conns <- c; return h },
+		BatchStart: func(*Loop) { batches.Add(1) }, Tick: func(*Loop) { ticks.Add(1) },
+	})
+	nc := dial(t, addr)
+	c := wait(t, conns)
+	const size = 1000 // one segment, so none is left in the sender's socket
+	send(t, nc, strings.Repeat("x", size))
+	nc.Close()
+	eventually(t, "the reset", func() (reset bool) {
+		on(t, c.Loop(), func() { echo(c, []byte("x")); reset = c.WasReset() })
+		return reset
+	})
+	from, at := batches.Load(), ticks.Load()
+	eventually(t, "some ticks", func() bool { return ticks.Load() >= at+2 })
+	if n := batches.Load() - from; n > 500 {
+		t.Errorf("%d batches while idle", n)
+	}
+	on(t, c.Loop(), c.Resume)
+	if wait(t, h.ended); got.Load() != size {
+		t.Errorf("got %d bytes, want %d", got.Load(), size)
+	}
+	on(t, c.Loop(), c.CloseAfterFlush)
+	if err := wait(t, closed); err == nil || errors.Is(err, ErrFlushTimeout) {
+		t.Errorf("closed with %v, want the socket's error", err)
+	}
 }
 
 // TestUnixPeerCloses checks that after a peer closes a unix socket, its input is still delivered, the connection stays

@@ -362,13 +362,10 @@ func (l *Loop) settle() {
 func (l *Loop) flushDirty() {
 	list := l.dirty
 	l.dirty = l.dirtySpare[:0]
-	due := list[:0]
 	for _, c := range list {
-		if c.dirty = false; !c.corked || c.closing || l.stopping {
-			due = append(due, c)
-		}
+		c.dirty = false
 	}
-	l.poll.flush(due)
+	l.poll.flush(list)
 	clear(list)
 	l.dirtySpare = list[:0]
 }

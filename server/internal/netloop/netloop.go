@@ -106,6 +106,15 @@ type HalfCloseHandler interface {
 	OnHalfClose(c *Conn)
 }
 
+// A ResetHandler is an EOFHandler that can finish the input of a peer that has closed without reading its output.
+type ResetHandler interface {
+	EOFHandler
+
+	// OnReset is called at most once, possibly from Conn.FlushIfLarge. unread says whether more Data may follow. If it
+	// returns true, input continues up to OnEOF, output only adds to the backlog, and CloseAfterFlush does not wait.
+	OnReset(c *Conn, unread bool) (stay bool)
+}
+
 // Options configures a Group. Callbacks may be nil.
 type Options struct {
 	// Loops is the number of loops, 1 to 1024; 0 means one per CPU. A busy loop never yields, so GOMAXPROCS should

@@ -293,7 +293,7 @@ func (c *Conn) updateInterest() {
 	if events == 0 {
 		events = goneEvents // epoll reports these anyway, but an interest of 0 would mean "not registered"
 	}
-	if c.sock.hungUp && !c.canRead() {
+	if (c.sock.hungUp || c.reset) && !c.canRead() {
 		events |= unix.EPOLLET // a level-triggered EPOLLHUP would fire forever
 	}
 	if !c.closed && events != c.sock.interest {
@@ -340,7 +340,8 @@ func (c *Conn) handleEvent(events uint32, at int) {
 		}
 	case c.loop.poll.batch.keep(c, at):
 	case events&goneEvents != 0 && !c.isUnixHangup(events):
-		c.Close(c.failure())
+		c.fail(c.failure())
+		c.updateInterest()
 	default:
 		if events&unix.EPOLLRDHUP != 0 {
 			c.handleHalfClose()
@@ -399,7 +400,7 @@ func (c *Conn) received(buf []byte, n int, errno syscall.Errno) {
 		c.deliver(buf[:n])
 	case errno == unix.EAGAIN || errno == unix.EINTR:
 	case errno != 0:
-		c.Close(os.NewSyscallError("read", errno))
+		c.fail(os.NewSyscallError("read", errno)) // if c stays open, the next read finds EOF
 	default:
 		c.handleEOF()
 	}
@@ -417,11 +418,17 @@ func (c *Conn) handleEOF() {
 func (c *Conn) handleHalfClose() {
 	var b [1]byte
 	n, _, err := unix.Recvfrom(int(c.sock.fd), b[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
-	if n == 0 && err == nil && !c.sock.tls.buffered() {
+	if n == 0 && err == nil && !c.loop.poll.batch.keeps(c) {
 		c.handleEOF()
 		return
 	}
 	c.notifyHalfClose()
+}
+
+// hasUnread reports whether input has arrived that the handler has not got. Linux keeps it readable after a reset.
+func (c *Conn) hasUnread() bool {
+	n, err := unix.IoctlGetInt(int(c.sock.fd), unix.SIOCINQ)
+	return !c.eof && (err == nil && n > 0 || c.loop.poll.batch.keeps(c))
 }
 
 // notifyHalfClose tells the handler, once, that the unread input is the last.

@@ -211,14 +211,19 @@ func (c *Conn) arrived() {
 			c.CloseAfterFlush()
 		}
 	default:
-		c.Close(s.err)
+		if c.fail(s.err); !c.closed && !c.notifyEOF() {
+			c.Close(s.err)
+		}
 	}
 }
+
+// hasUnread reports whether the reader may deliver more input.
+func (c *Conn) hasUnread() bool { return len(c.sock.got) > 0 || c.sock.err == nil }
 
 // flush starts a goroutine that writes the output, unless a write is in flight.
 func (c *Conn) flush() {
 	switch {
-	case c.sock.writing > 0:
+	case c.sock.writing > 0, c.reset:
 		c.blocked = true
 	case c.writableLen() > 0:
 		buf := c.takeWritable()
@@ -281,7 +286,7 @@ func (c *Conn) wrote(buf []byte, err error) {
 	switch {
 	case c.closed:
 	case err != nil:
-		c.Close(err)
+		c.fail(err)
 	case c.writableLen() > 0:
 		c.blocked = waited
 		c.flush()

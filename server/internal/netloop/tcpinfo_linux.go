@@ -12,7 +12,7 @@ import (
 // is unknown or the connection was reset, as happens on the first write after the peer closed its socket. With TLS,
 // the offset is too low by the overhead of the unacknowledged records.
 func (c *Conn) Acked() (upTo int64, ok bool) {
-	if c.closed {
+	if c.closed || c.reset {
 		return 0, false
 	}
 	left := c.sock.unacked()

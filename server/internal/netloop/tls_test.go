@@ -32,7 +32,8 @@ func TestTLS(t *testing.T) {
 	repeat(t, TestEcho, TestConnsBalanced, TestSlowReader, TestNotifyDrained, TestNotifyDrainedSlowPeer, TestPauseResume,
 		TestPausedPeerGone, TestHalfClosedPeerGetsItsReplies, TestHalfClose, TestCloseAfterFlush, TestSlowReaderGetsItsLastBytes,
 		TestRefused, TestCloseEverywhere, TestHold, TestHoldAtRandom, TestGroupClose, TestAdopt, TestAdoptRevocable, TestDirtyOthers,
-		TestCoalesceDelay, TestCoalesceEndsEarly, TestCoalesceClosedConn, TestWriteOnPanic, TestHeldZeroCopySlowReader)
+		TestCoalesceDelay, TestCoalesceEndsEarly, TestCoalesceClosedConn, TestWriteOnPanic, TestHeldZeroCopySlowReader,
+		TestInputOutlivesReset)
 }
 
 // tlsPeer is a TLS client. Its CloseWrite sends close_notify, but no FIN.

@@ -72,10 +72,10 @@ func (c *Conn) writeQuota() int {
 	return maxWritePerBatch
 }
 
-// checkWrite closes the connection on a fatal write error, and returns n.
+// checkWrite handles a fatal write error, and returns n.
 func (c *Conn) checkWrite(n int, errno syscall.Errno) int {
 	if errno != 0 && errno != unix.EAGAIN && errno != unix.EINTR && errno != unix.ENOBUFS {
-		c.Close(os.NewSyscallError("write", errno))
+		c.fail(os.NewSyscallError("write", errno))
 	}
 	return n
 }

@@ -76,7 +76,7 @@ func (s *Session) try(args [][]byte, raw []byte) wait.Reason {
 	}
 	kind := mgr.kindOf(row, args)
 	if s.out.mayWait(kind) && s.out.mustWait(kind, mgr.slotsOf(row, args)...) {
-		return s.out.awaitEarlier(kind)
+		return wait.Order
 	}
 	if s.flags&flagReadOnly != 0 && s.txn.multi == nil && !s.subs.tracks() && isReplicaRead(row, args) && s.tryReplicaRead(row, args) {
 		return wait.None

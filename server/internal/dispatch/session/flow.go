@@ -64,6 +64,10 @@ func (fc *flowControl) unreadLimit() int {
 func (fc *flowControl) pace(start int64) bool {
 	s := fc.s
 	if n := s.c.Backlog(); n > fc.unreadLimit() {
+		if s.c.WasReset() { // the client will never catch up
+			s.finish()
+			return false
+		}
 		fc.unread, fc.progressAt = n, s.mgr.loop.Mono()
 		s.mgr.req.Queue.Put(&fc.waiting, s, wait.SlowClient)
 		if s.rd.Buffered() < maxInputWhileThrottled {
@@ -115,11 +119,8 @@ func (fc *flowControl) idleSince(now int64) int64 {
 	return max(fc.active, fc.writtenAt)
 }
 
-// CheckThrottled resumes the throttled sessions and peers that may continue, and sends overdue corked replies.
+// CheckThrottled resumes the throttled sessions and peers that may continue.
 func (mgr *Manager) CheckThrottled() {
-	for _, s := range mgr.waiting(wait.Order) {
-		s.out.checkCork()
-	}
 	for _, s := range mgr.waiting(wait.SlowClient) {
 		s.flow.check()
 	}

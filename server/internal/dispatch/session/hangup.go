@@ -44,13 +44,13 @@ func (h *hangup) seen() bool { return h.eof || h.shut }
 // withdrawn. It detects a node that hangs and recovers; a failover is detected by the map epoch instead.
 const maxDelayAfterEOF = time.Second
 
-// late reports whether the client has hung up and its pipeline has stalled since. Call it whenever processing resumes.
+// late reports whether the client is gone, or its pipeline has stalled since it hung up. Call it on each resume.
 func (h *hangup) late() bool {
 	if !h.seen() || h.stillReads {
 		return false
 	}
 	now := h.s.mgr.loop.Mono()
-	late := h.endEpoch != h.s.mgr.view.Map.Epoch || now-h.endAt > maxDelayAfterEOF
+	late := h.s.c.WasReset() || h.endEpoch != h.s.mgr.view.Map.Epoch || now-h.endAt > maxDelayAfterEOF
 	if !late {
 		h.endAt = now
 	}
@@ -89,6 +89,19 @@ func (s *Session) OnHalfClose(*netloop.Conn) {
 	s.hangup.shut = true
 	s.parked.leavePause()
 	s.hangup.withdrawBlocked()
+}
+
+// OnReset implements netloop.ResetHandler. A client may write a pipeline and close without reading. Redis would have
+// run its commands by then, so those that still wait here run too, up to the first that blocks or consumes data.
+//
+// But a client also resets a connection to abandon its requests, which must not overwrite its newer writes. That is
+// likely if this node has no lease, or if the client is a cache, whose timeout is shorter than a failover.
+func (s *Session) OnReset(_ *netloop.Conn, unread bool) bool {
+	s.hangup.noteEnd()
+	s.hangup.shut, s.hangup.stillReads = true, false
+	hasCommands := unread || s.rd.Buffered() > 0 || s.parked.Why != wait.None
+	stopped := s.closing || s.flow.throttled() || s.parked.Why == wait.Paused || s.hasBlockedCommand()
+	return hasCommands && !stopped && s.authed && s.mgr.view.Leased && !s.subs.tracks()
 }
 
 func (h *hangup) noteEnd() {

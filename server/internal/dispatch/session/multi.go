@@ -282,7 +282,7 @@ func (tx *multiState) execute(row *command.Row) wait.Reason {
 		kind = order.Push
 	}
 	if s.out.mayWait(kind) && s.out.mustWait(kind, s.mgr.slotsOf(r.Row, r.Args)...) {
-		return s.out.awaitEarlier(kind)
+		return wait.Order
 	}
 	why := s.dispatch(&r, kind)
 	if why == wait.None {

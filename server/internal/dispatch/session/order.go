@@ -40,34 +40,6 @@ func (o *output) mayWait(kind order.Kind) bool {
 	return !o.empty() && o.inFlight.MayDelay(kind, o.s.mgr.view.Map.Epoch)
 }
 
-// corkShare limits how long after its last input a client's replies stay corked, as a divisor of --hold.
-const corkShare = 20
-
-// awaitEarlier returns the reason to park a command that conflicts with earlier ones. For a push, it also corks the
-// replies: if the client has closed without reading, a reply would reset the connection and drop the waiting commands.
-func (o *output) awaitEarlier(kind order.Kind) wait.Reason {
-	s := o.s
-	if kind == order.Push && o.mayCork() {
-		s.c.Cork(true)
-	}
-	return wait.Order
-}
-
-// mayCork is false for a client that may get messages or invalidations, which must not wait.
-func (o *output) mayCork() bool {
-	s := o.s
-	age := s.mgr.loop.Now() - s.flow.active
-	return s.subs.state == nil && age >= 0 && age < s.mgr.view.Settings.Hold.Milliseconds()/corkShare
-}
-
-// checkCork sends the corked replies once the pipeline is dispatched, stops for another reason, or takes too long.
-func (o *output) checkCork() {
-	s := o.s
-	if s.parked.Why != wait.Order || !o.mayCork() {
-		s.c.Cork(false)
-	}
-}
-
 // slotsOf returns the slots of a request's keys in scratch space, or nil if they are unknown.
 func (mgr *Manager) slotsOf(row *command.Row, args [][]byte) []uint16 {
 	pos, err := row.KeyPositions(args, mgr.pos[:0])

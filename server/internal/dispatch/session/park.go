@@ -109,7 +109,6 @@ func (mgr *Manager) RunReady() {
 		}
 		s.queued = false
 		s.resume()
-		s.out.checkCork()
 	}
 	mgr.ready = append(mgr.ready[:0], mgr.ready[n:]...)
 }

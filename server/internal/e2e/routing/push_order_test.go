@@ -1,10 +1,12 @@
 package routing
 
 import (
+	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/server/internal/dispatch/session"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
@@ -68,7 +70,7 @@ func TestPushesToOneSlotArePipelined(t *testing.T) {
 	}
 }
 
-// A client may write a pipeline and close without reading. An early reply would reset the connection.
+// A client may write a pipeline and close without reading. The next reply resets the connection.
 func TestWaitingPushesSurviveClose(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	nodes[0].ChangeSettings(func(s *node.Settings) { s.Hold = time.Hour })
@@ -85,16 +87,50 @@ func TestWaitingPushesSurviveClose(t *testing.T) {
 	}
 }
 
-// A push behind a stalled write delays the earlier replies only briefly.
-func TestWaitingPushReleasesReplies(t *testing.T) {
-	nodes := nodetest.Start(t, 2, 1)
-	c, data := nodes[0].Client(t), nodetest.KeyOn(1, 2, "data")
-	c.Want("INCR "+data, ":1|")
-	nodes[0].ChangeSettings(func(s *node.Settings) { s.Hold = time.Second })
-	nodes[1].SetLease(0)
-	c.Send("PING\r\nINCR " + data + "\r\nLPUSH " + nodetest.KeyOn(0, 2, "queue") + " a\r\n")
-	c.WantReply("+PONG|")
-	nodes[1].SetLease(1 << 62)
-	c.WantReply(":2|")
-	c.WantReply(":1|")
+// TestCommandsAfterReset resets a connection whose push waits, and checks which of its commands still run.
+func TestCommandsAfterReset(t *testing.T) {
+	data, queue := nodetest.KeyOn(1, 2, "data"), nodetest.KeyOn(0, 2, "queue")
+	push, large := "LPUSH "+queue+" a\r\n", "{"+queue+"}large"
+	for name, test := range map[string]struct {
+		between, length string
+		kill, noLease   bool
+	}{
+		"all":           {between: "INCR " + data + "\r\n", length: ":2|"},
+		"pop":           {between: "LPOP " + queue + "\r\n", length: ":1|"},
+		"blocking":      {between: "BLPOP " + queue + " 0\r\n", length: ":1|"},
+		"large replies": {between: "SETRANGE " + large + " 100000 a\r\n" + strings.Repeat("GET "+large+"\r\n", 50), length: ":1|"},
+		"killed":        {kill: true, length: ":0|"},
+		"no lease":      {noLease: true, length: ":0|"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodes := nodetest.Start(t, 2, 1)
+			nd := nodes[0]
+			nd.SetHold(time.Hour)
+			nodes[1].SetHold(time.Hour)
+			c, other := nd.Client(t), nd.Client(t)
+			other.Want("INCR "+data, ":1|")
+			id := strings.Trim(c.Do("CLIENT ID"), ":|")
+			nodes[1].SetLease(0)
+			c.Send("PING\r\nINCR " + data + "\r\n" + push + test.between + push)
+			c.WantReply("+PONG|") // a waiting push delays no earlier reply
+			nodetest.WaitForHeld(t, nodes[1], 1, 0)
+			if test.noLease {
+				nd.SetLease(0)
+				other.Want("PING", "+PONG|") // the next batch sees the lease
+			}
+			c.Conn.(*net.TCPConn).SetLinger(0)
+			c.Conn.Close()
+			nodetest.WaitFor(t, "the reset", func() (seen bool) {
+				nodetest.OnSessions(t, nd, func(s *session.Session) { seen = seen || s.State().Shut })
+				return seen || nd.Sessions.Clients() == 1
+			})
+			if test.kill {
+				other.Want("CLIENT KILL ID "+id, ":1|")
+			}
+			nd.SetLease(1 << 62)
+			nodes[1].SetLease(1 << 62)
+			nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 1 })
+			other.Want("LLEN "+queue, test.length)
+		})
+	}
 }

@@ -57,7 +57,7 @@ const (
 	// client's next command wait for them.
 	MovesValue
 	// Pushes marks commands that add elements to a list, sorted set or stream. Queues announce work with them, so they
-	// never overtake the earlier writes of their pipeline.
+	// wait for earlier writes of their pipeline; package order has the rule.
 	Pushes
 	// NoQueue commands run immediately inside MULTI. The session itself runs those of the group "transactions".
 	NoQueue

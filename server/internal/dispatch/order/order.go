@@ -16,6 +16,8 @@ const (
 	Read                   // goes directly to the primaries of its slots
 	Write                  // like Read, but may change keys
 	Push                   // a Write that may announce earlier writes to another client
+	ZAdd                   // a Push that may overtake another ZAdd, which spares bulk loads a round trip per key
+	XAdd                   // like ZAdd, for streams
 	Txn                    // a distributed transaction, which reaches its slots through a coordinator
 	Undeclared             // may use keys that it does not name: a script, or SORT with a pattern
 	Publish                // goes to the primary of its channel's slot, but ignores slot locks
@@ -37,7 +39,7 @@ func (s kindSet) has(k Kind) bool { return s&(1<<k) != 0 }
 
 const (
 	all     kindSet = 1<<kinds - 1
-	writes  kindSet = 1<<Write | 1<<Push
+	writes  kindSet = 1<<Write | 1<<Push | 1<<ZAdd | 1<<XAdd
 	barrier kindSet = 1<<Alone | 1<<Undeclared | 1<<Subscribe
 )
 
@@ -52,6 +54,8 @@ var table = [kinds]struct {
 	Read:       {always: barrier, ifShared: 1 << Txn},
 	Write:      {always: barrier, ifShared: 1 << Txn},
 	Push:       {always: barrier | 1<<Txn, unlessBehind: writes},
+	ZAdd:       {always: barrier | 1<<Txn, unlessBehind: writes &^ (1 << ZAdd)},
+	XAdd:       {always: barrier | 1<<Txn, unlessBehind: writes &^ (1 << XAdd)},
 	Txn:        {always: all &^ (1<<Local | 1<<Txn), ifShared: 1 << Txn},
 	Undeclared: {always: all &^ (1 << Local)},
 	Publish:    {always: all &^ (1 << Publish), unlessBehind: 1 << Publish},

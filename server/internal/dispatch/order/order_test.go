@@ -32,7 +32,7 @@ func allCalls() []call {
 		for _, b := range every {
 			slots := slices.Compact([]uint16{a, b})
 			list = append(list, call{Footprint: Footprint{Kind: Write}, uses: slots, split: true})
-			for _, k := range []Kind{Read, Write, Push, Txn} {
+			for _, k := range []Kind{Read, Write, Push, ZAdd, XAdd, Txn} {
 				list = append(list, call{Footprint: Footprint{k, slots}, uses: slots})
 			}
 		}
@@ -47,7 +47,7 @@ func share(a, b call) bool {
 // mayReorder is the specification: it reports whether b, sent while a is in flight, can break a promised order.
 func mayReorder(a, b call) bool {
 	sameMap := a.epoch == b.epoch
-	fifo := sameMap && a.is(Read, Write, Push) && b.is(Read, Write, Push) && share(a, b)
+	fifo := sameMap && a.is(Read, Write, Push, ZAdd, XAdd) && b.is(Read, Write, Push, ZAdd, XAdd) && share(a, b)
 	switch {
 	case a.is(Local):
 		return b.is(Alone) // WAIT counts only answered writes
@@ -57,7 +57,8 @@ func mayReorder(a, b call) bool {
 		return a.Kind != b.Kind
 	case a.is(Alone) || b.is(Alone):
 		return true
-	case b.is(Push, Publish, Undeclared) && a.is(Write, Push, Txn, Undeclared):
+	case a.Kind == b.Kind && a.is(ZAdd, XAdd): // ordered only within a slot
+	case b.is(Push, ZAdd, XAdd, Publish, Undeclared) && a.is(Write, Push, ZAdd, XAdd, Txn, Undeclared):
 		return !fifo || a.split
 	}
 	return share(a, b) && !fifo

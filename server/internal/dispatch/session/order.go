@@ -23,6 +23,12 @@ func (mgr *Manager) kindOf(row *command.Row, args [][]byte) order.Kind {
 	}
 	switch {
 	case flags&command.Pushes != 0:
+		switch row.Group {
+		case "sorted-set":
+			return order.ZAdd
+		case "stream":
+			return order.XAdd
+		}
 		return order.Push
 	case flags&command.Write != 0:
 		return order.Write

@@ -165,7 +165,7 @@ func (g *pipelineGroup) Complete(tag uint32, reply []byte) {
 	}
 	out := append(s.mgr.req.Buffers.Get(), replies[0]...)
 	for i, reply := range replies[1:] {
-		out = append(s.consumeFollower(&g.others[i], out), reply...)
+		out = append(g.others[i].consume(s, out), reply...)
 	}
 	s.Complete(tag, out)
 	s.mgr.req.Buffers.Put(out)
@@ -213,8 +213,8 @@ func memberError(transaction bool, reply []byte) []byte {
 	return reply
 }
 
-// consumeFollower removes f from the reader, and appends its replies to out, except the last.
-func (s *Session) consumeFollower(f *follower, out []byte) []byte {
+// consume removes f from the session's reader, and appends its replies to out, except the last.
+func (f *follower) consume(s *Session, out []byte) []byte {
 	for range f.calls {
 		_, _, _ = s.rd.Next() // already parsed once; an error ends the session later
 	}

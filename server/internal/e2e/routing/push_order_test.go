@@ -20,6 +20,12 @@ func TestPushFollowsEarlierWrites(t *testing.T) {
 		for _, pipeline := range []string{
 			"SET $data 1; LPUSH $queue a",
 			"RPUSH $data 1; RPUSH $queue a",
+			"ZADD $data 1 a; LPUSH $queue a",
+			"ZADD $data 1 a; XADD $queue * a b",
+			"XADD $data * a b; ZADD $queue 1 a",
+			"RPUSH $data 1; ZINCRBY $queue 1 a",
+			"ZADD $data 1 a; MULTI; ZADD $queue 1 a; EXEC",
+			"MULTI; ZADD $data 1 a; EXEC; ZADD $queue 1 a",
 			"SET $data 1; DEL $queue; ZADD $queue 1 a",
 			"MSET {$queue}x 1 $data 1; XADD $queue * a b",
 			"RPUSH {$queue}x a; SET $data 1; LMOVE {$queue}x $queue LEFT LEFT",
@@ -67,6 +73,26 @@ func TestPushesToOneSlotArePipelined(t *testing.T) {
 	nodes[1].SetLease(1 << 62)
 	for _, reply := range p.Replies {
 		c.WantReply(reply)
+	}
+}
+
+// TestBulkLoadsArePipelined checks that additions to many sorted sets, or many streams, do not wait for each other.
+func TestBulkLoadsArePipelined(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	nodes[1].SetHold(time.Hour)
+	c := nodes[0].Client(t)
+	for line, reply := range map[string]string{"ZADD $key 1 a": ":1|", "ZINCRBY $key 1 a": "$1|1|", "XADD $key 1-1 a b": "$3|1-1|"} {
+		nodes[1].SetLease(0)
+		nodes[1].OnLoops(func(*node.LoopComponents) {}) // the next batch sees the lease
+		for _, name := range []string{"a", "b", "c"} {
+			c.Send(nodetest.Cmd(strings.Replace(line, "$key", nodetest.KeyOn(1, 2, line[:2]+name), 1)))
+		}
+		nodetest.WaitForHeld(t, nodes[1], 3, 0)
+		nodes[1].SetLease(1 << 62)
+		for range 3 {
+			c.WantReply(reply)
+		}
+		nodetest.WaitForHeld(t, nodes[1], 0, 0)
 	}
 }
 

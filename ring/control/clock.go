@@ -6,10 +6,7 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 )
 
-// Origin returns the time at which Mono was zero.
-func Origin() time.Time { return clock.Start() }
-
-// Mono returns the time since Origin on the monotonic lease clock; see package clock. To compare LeaseUntil with
+// Mono returns the time since clock.Start on the monotonic lease clock. To compare LeaseUntil with
 // another clock, add the difference between their origins.
 func Mono() time.Duration { return clock.Mono() }
 

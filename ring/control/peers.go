@@ -88,13 +88,6 @@ func (pl *Plane) onGossipEvent(e gossip.Event) {
 	}
 }
 
-// ReportFailure says that a bus connection to a node broke. This is a hint for the leader.
-func (pl *Plane) ReportFailure(id ring.NodeID) {
-	if g := pl.gossip.Load(); g != nil {
-		g.ReportFailure(id)
-	}
-}
-
 const saveRetry = 2 * time.Second
 
 // persistLoop saves changed peer addresses, levels and shard ports at most once per NodeTimeout, and at shutdown.

@@ -37,15 +37,14 @@ const (
 // State is a node's liveness according to gossip.
 type State uint8
 
-// The states of a node. Only ReportFailure produces Suspect, because memberlist does not expose its suspicions.
+// The states of a node. A suspected node counts as alive, because memberlist does not expose its suspicions.
 const (
 	Alive State = iota
-	Suspect
 	Dead
 )
 
 // String names the state.
-func (s State) String() string { return [...]string{"alive", "suspect", "dead"}[s] }
+func (s State) String() string { return [...]string{"alive", "dead"}[s] }
 
 // Member is a node's advertised description and its gossip state.
 type Member struct {
@@ -181,15 +180,6 @@ func (l *List) Lookup(id ring.NodeID) (Member, bool) {
 	defer l.mu.Unlock()
 	m, ok := l.mu.table[id]
 	return m, ok
-}
-
-// ReportFailure signals a broken connection to a node, the earliest sign of a failure. It emits a Suspect event but
-// does not change the node's stored state.
-func (l *List) ReportFailure(id ring.NodeID) {
-	if m, ok := l.Lookup(id); ok && m.State == Alive {
-		m.State = Suspect
-		l.push(Event{m})
-	}
 }
 
 // Stop shuts gossip down. With leave it first notifies the peers, for up to NodeTimeout/4. Otherwise they see a crash.

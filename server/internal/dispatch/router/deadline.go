@@ -86,17 +86,17 @@ func (rt *Router) ExpireHeld(now time.Duration) {
 	}
 	var over []*heldRequest
 	for _, h := range rt.held() {
-		if h.drains && now >= h.Since+rt.view.Settings.Hold || rt.overdue(h.raw, h.cover, h.hops, &h.Deadline, now) {
+		if h.drains && now >= h.Since+rt.view.Settings.Hold || rt.overdue(h.r.Raw, h.r.Cover, h.r.Hops, &h.Deadline, now) {
 			rt.dequeue(h)
 			over = append(over, h)
 			continue
 		}
 		if now >= h.Since+rt.view.Settings.Hold {
-			rt.extend(h.slots, h.hops, max(h.Deadline, now+1))
+			rt.extend(h.slots, h.r.Hops, max(h.Deadline, now+1))
 		}
 	}
 	for _, h := range over { // done last, because a sink may cancel or add held requests
-		rt.proxy.Finish(h.sink, h.tag, h.id, request.ErrorReply(rt.holdError(h.id, h.raw, h.cover)))
+		rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, request.ErrorReply(rt.holdError(h.r.ID, h.r.Raw, h.r.Cover)))
 	}
 }
 

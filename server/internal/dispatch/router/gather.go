@@ -186,9 +186,6 @@ func dedupsPerSlot(r *request.Request) bool {
 	return r.ID.Origin != 0 && r.Row.Split == command.SplitKeys
 }
 
-// runPerSlot runs r, whose keys are all local, as one part per slot.
-func (rt *Router) runPerSlot(r *request.Request) { rt.scatter(r, request.PeerOf(r.Sink) == nil) }
-
 // isSlotPart reports whether r is a sub-request of a split command whose keys (rt.slots) are all in one slot.
 func (rt *Router) isSlotPart(r *request.Request) bool {
 	_, part := r.Sink.(*gather)
@@ -206,8 +203,6 @@ type splitScratch struct {
 // maxKeptPart is the largest encoded part, in bytes, after which the splitScratch is kept.
 const maxKeptPart = 1 << 20
 
-var nameGet = []byte("GET")
-
 func (rt *Router) primary(slot uint16) int { return int(rt.view.Map.Slots[slot].Primary) }
 
 // scatter cuts r into parts, and runs each on its primary. keepID keeps its write ID allocated until all are answered.
@@ -216,7 +211,7 @@ func (rt *Router) scatter(r *request.Request, keepID bool) {
 	s.src = append(s.src[:0], r.Args[1:]...) // r.Args may alias the parser, which holding a part reuses
 	switch {
 	case row.Split == command.SplitGet:
-		row, name = rt.shared.get, nameGet
+		row, name = rt.shared.Table.LookupName("get"), []byte("GET")
 		s.cut.ByKey(distinctKeys(s.src, rt.slots), rt.primary)
 	case dedupsPerSlot(r):
 		s.cut.ByNode(rt.slots, rt.primary, int(rt.view.Self))
@@ -228,7 +223,7 @@ func (rt *Router) scatter(r *request.Request, keepID bool) {
 		g.order = slices.Clone(s.cut.Order)
 	}
 	if r.Sent = r.Sent || keepID; keepID && !request.SharesID(r.Sink) {
-		g.sink = &sharedIDSink{rt, r.Sink, r.ID}
+		g.sink = &sharedIDSink{r.Sink, rt, r.ID}
 	}
 	for part, node := range s.cut.Nodes {
 		sub := request.Request{Row: row, Caller: r.Caller, Hops: r.Hops, Epoch: r.Epoch, Sink: g, Tag: uint32(part), ID: r.ID, Deadline: r.Deadline}
@@ -279,17 +274,13 @@ func (g *gather) joinOffloaded() {
 
 // sharedIDSink delivers the reply of a request that was split on retry, and releases the write ID of its parts.
 type sharedIDSink struct {
+	request.ReplySink
 	router *Router
-	sink   request.ReplySink
 	id     command.RequestID
 }
 
 func (s *sharedIDSink) Complete(tag uint32, reply []byte) {
-	s.router.proxy.Finish(s.sink, tag, s.id, reply)
+	s.router.proxy.Finish(s.ReplySink, tag, s.id, reply)
 }
-
-func (s *sharedIDSink) Gone() bool { return s.sink.Gone() }
-
-func (s *sharedIDSink) Requester(tag uint32) request.ID { return s.sink.Requester(tag) }
 
 func (s *sharedIDSink) SharesID() bool { return true }

@@ -32,19 +32,9 @@ const heldLimit = 4 * MaxHeldBytes
 // heldRequest is a request that waits for the cluster map, a link or the lease to change. It owns its bytes.
 type heldRequest struct {
 	wait.Entry
-	command.Caller
-
-	raw            []byte
-	hops           uint8
-	wastedOffloads uint8
-	part           bool
-	drains         bool // at the last try, it had to wait for earlier requests of its client
-	cover          *ring.SlotSet
-	epoch          uint64
-	sink           request.ReplySink
-	tag            uint32
-	id             command.RequestID
-	slots          []uint16 // the keys' slots; later requests for these slots wait behind this one
+	r      request.Request // only the fields that a retry needs
+	drains bool            // at the last try, it had to wait for earlier requests of its client
+	slots  []uint16        // the keys' slots; later requests for these slots wait behind this one
 }
 
 // HoldExpired reports whether the outage that stopped the last request is older than --hold, so that it fails at once.
@@ -66,13 +56,11 @@ func (rt *Router) Hold(r *request.Request, deadline time.Duration) {
 		return
 	}
 	rt.counters.Count[stats.Held]++
-	h := &heldRequest{
-		Entry: wait.Entry{Since: rt.loop.Mono(), Deadline: deadline},
-
-		raw: longcopy.Append(nil, r.Raw), Caller: r.Caller, hops: r.Hops, part: r.Part, cover: r.Cover,
-		epoch: r.Epoch, sink: r.Sink, tag: r.Tag, id: r.ID, wastedOffloads: r.WastedOffloads,
-	}
-	h.slots = rt.req.Slots(h.raw)
+	h := &heldRequest{Entry: wait.Entry{Since: rt.loop.Mono(), Deadline: deadline}, r: request.Request{
+		Raw: longcopy.Append(nil, r.Raw), Caller: r.Caller, Hops: r.Hops, Part: r.Part, Cover: r.Cover,
+		Epoch: r.Epoch, Sink: r.Sink, Tag: r.Tag, ID: r.ID, WastedOffloads: r.WastedOffloads,
+	}}
+	h.slots = rt.req.Slots(h.r.Raw)
 	if r.Exclusive {
 		rt.enqueue(h, wait.Resent)
 	} else {
@@ -88,18 +76,18 @@ func (rt *Router) held() []*heldRequest {
 // enqueue puts h into the wait queue, and makes later requests for its slots wait behind it.
 func (rt *Router) enqueue(h *heldRequest, why wait.Reason) {
 	rt.req.Queue.Put(&h.Entry, h, why)
-	rt.heldByID[request.ID{Sink: h.sink, Tag: h.tag}] = h
-	rt.heldBytes[proxy.SizeClass(len(h.raw))] += len(h.raw)
-	rt.holdSlots(h.slots, h.hops)
+	rt.heldByID[request.ID{Sink: h.r.Sink, Tag: h.r.Tag}] = h
+	rt.heldBytes[proxy.SizeClass(len(h.r.Raw))] += len(h.r.Raw)
+	rt.holdSlots(h.slots, h.r.Hops)
 }
 
 func (rt *Router) dequeue(h *heldRequest) {
 	rt.req.Queue.Remove(&h.Entry)
-	if id := (request.ID{Sink: h.sink, Tag: h.tag}); rt.heldByID[id] == h { // a peer may reuse a tag
+	if id := (request.ID{Sink: h.r.Sink, Tag: h.r.Tag}); rt.heldByID[id] == h { // a peer may reuse a tag
 		delete(rt.heldByID, id)
 	}
-	rt.heldBytes[proxy.SizeClass(len(h.raw))] -= len(h.raw)
-	rt.releaseSlots(h.slots, h.hops)
+	rt.heldBytes[proxy.SizeClass(len(h.r.Raw))] -= len(h.r.Raw)
+	rt.releaseSlots(h.slots, h.r.Hops)
 }
 
 func (rt *Router) holdSlots(slots []uint16, hops uint8) {
@@ -159,36 +147,34 @@ func (rt *Router) RetryHeld() {
 	}
 	rt.retrying = true
 	for _, h := range list {
-		if h.sink = rt.req.RetrySink(h.sink, h.id, h.raw); h.sink.Gone() {
-			rt.proxy.Finish(h.sink, h.tag, h.id, nil)
+		if h.r.Sink = rt.req.RetrySink(h.r.Sink, h.r.ID, h.r.Raw); h.r.Sink.Gone() {
+			rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, nil)
 			continue
 		}
-		args, ok := rt.req.Parse(h.raw)
+		args, ok := rt.req.Parse(h.r.Raw)
 		if !ok {
-			rt.proxy.Finish(h.sink, h.tag, h.id, request.ErrorReply(resp.ErrInternal))
+			rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, request.ErrorReply(resp.ErrInternal))
 			continue
 		}
-		r := request.Request{
-			Row: rt.req.Lookup(args), Args: args, Raw: h.raw, Caller: h.Caller, Hops: h.hops, Part: h.part,
-			Cover: h.cover, Epoch: h.epoch, Sink: h.sink, Tag: h.tag, ID: h.id, HeldAt: h.Since, Deadline: h.Deadline, WastedOffloads: h.wastedOffloads,
-		}
+		r := h.r
+		r.Row, r.Args, r.HeldAt, r.Deadline = rt.req.Lookup(args), args, h.Since, h.Deadline
 		if r.Row != nil && r.Row.Has(command.Blocking) {
-			r.Args, r.Raw = rt.WithTimeLeft(r.Row, args, h.raw, h.Since)
+			r.Args, r.Raw = rt.WithTimeLeft(r.Row, args, h.r.Raw, h.Since)
 		}
 		presence := Present
-		if c, ok := h.sink.(client); ok {
-			presence = c.CheckHeld(r.Row, r.Args, h.tag)
+		if c, ok := h.r.Sink.(client); ok {
+			presence = c.CheckHeld(r.Row, r.Args, h.r.Tag)
 		}
 		// The client has hung up, but an earlier primary may have served the request. Retry it to find out.
-		if presence == Absent && request.NeedsOutcome(h.sink.(client).WithdrawalSink(), h.id) {
-			h.sink, h.raw, presence = h.sink.(client).WithdrawalSink(), rt.req.WithMinTimeout(h.raw), Present
-			r.Sink, r.Raw = h.sink, h.raw
-			r.Args, _ = rt.req.Parse(h.raw)
+		if presence == Absent && request.NeedsOutcome(h.r.Sink.(client).WithdrawalSink(), h.r.ID) {
+			h.r.Sink, h.r.Raw, presence = h.r.Sink.(client).WithdrawalSink(), rt.req.WithMinTimeout(h.r.Raw), Present
+			r.Sink, r.Raw = h.r.Sink, h.r.Raw
+			r.Args, _ = rt.req.Parse(h.r.Raw)
 		}
 		switch {
 		case presence == Absent:
-			rt.proxy.Finish(h.sink, h.tag, h.id, nil)
-			h.sink.(client).Withdrawn(h.tag)
+			rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, nil)
+			h.r.Sink.(client).Withdrawn(h.r.Tag)
 		case presence == Unknown || !rt.dispatchHeld(&r, h):
 			rt.enqueue(h, wait.Held)
 		}
@@ -276,11 +262,6 @@ func (rt *Router) Cancel(id request.ID, why request.CancelReason) bool {
 	if p := rt.req.Waits.Get(id); p != nil {
 		return p.Cancel(why)
 	}
-	return rt.cancelHeld(id, why)
-}
-
-// cancelHeld cancels a request that is still waiting for its slot to be served.
-func (rt *Router) cancelHeld(id request.ID, why request.CancelReason) bool {
 	h := rt.heldByID[id]
 	if h == nil {
 		if rt.retrying { // it may be among those that RetryHeld has taken out
@@ -288,28 +269,28 @@ func (rt *Router) cancelHeld(id request.ID, why request.CancelReason) bool {
 		}
 		return false
 	}
-	if rt.req.RetrySink(h.sink, h.id, h.raw) != h.sink {
+	if rt.req.RetrySink(h.r.Sink, h.r.ID, h.r.Raw) != h.r.Sink {
 		return false // the client is gone, but the write may be partly applied
 	}
-	if why == request.Superseded && rt.hasPrimary(h.slots) || request.NeedsOutcome(h.sink, h.id) {
-		rt.heldBytes[proxy.SizeClass(len(h.raw))] -= len(h.raw)
-		h.raw = rt.req.WithMinTimeout(h.raw)
-		rt.heldBytes[proxy.SizeClass(len(h.raw))] += len(h.raw)
+	if why == request.Superseded && rt.hasPrimary(h.slots) || request.NeedsOutcome(h.r.Sink, h.r.ID) {
+		rt.heldBytes[proxy.SizeClass(len(h.r.Raw))] -= len(h.r.Raw)
+		h.r.Raw = rt.req.WithMinTimeout(h.r.Raw)
+		rt.heldBytes[proxy.SizeClass(len(h.r.Raw))] += len(h.r.Raw)
 		return true
 	}
 	rt.dequeue(h)
-	rt.proxy.Finish(h.sink, h.tag, h.id, why.ReplyInTransit(h.sink, h.Proto, h.id))
+	rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, why.ReplyInTransit(h.r.Sink, h.r.Proto, h.r.ID))
 	return true
 }
 
 // withdraw removes a held request, unless it is a retry and may already have run.
 func (rt *Router) withdraw(id request.ID) bool {
 	h := rt.heldByID[id]
-	if h == nil || h.id.Retry {
+	if h == nil || h.r.ID.Retry {
 		return false
 	}
 	rt.dequeue(h)
-	rt.proxy.Finish(h.sink, h.tag, h.id, nil)
+	rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, nil)
 	return true
 }
 
@@ -331,7 +312,7 @@ func (rt *Router) SendBack(id ring.NodeID) {
 		}
 	}
 	for _, h := range rt.held() {
-		if peer := from(h.sink); peer != nil && rt.req.Has(h.raw, command.Blocking) {
+		if peer := from(h.r.Sink); peer != nil && rt.req.Has(h.r.Raw, command.Blocking) {
 			peer.Disconnect(proxy.ErrPeerDown) // redirecting would lose the ID of a request that may have been served
 		}
 	}

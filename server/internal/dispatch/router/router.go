@@ -33,7 +33,6 @@ type Shared struct {
 	Table  *command.Table
 	Memory *maxmemory.Manager // large writes may have to wait for eviction
 
-	get         *command.Row // the row of GET, with which split commands fetch their keys
 	planner     *planner.Planner
 	LongScripts *longscript.Runner
 }
@@ -58,13 +57,10 @@ func (sh *Shared) Close() {
 
 // AddLoop initializes the Router of an event loop.
 func (sh *Shared) AddLoop(rt *Router, deps Deps) {
-	if sh.get == nil {
-		sh.get = sh.Table.Lookup([][]byte{nameGet})
+	if sh.planner == nil {
 		sh.planner = &planner.Planner{Table: sh.Table, Keyspace: deps.Executor.Ctx.KS, Stats: deps.Driver.Stats()}
-		if sh.LongScripts != nil {
-			sh.LongScripts.Planner = sh.planner
-			sh.planner.Go, sh.planner.Resume = sh.LongScripts.Go, sh.LongScripts.Resume
-		}
+		sh.planner.Go, sh.planner.Resume = sh.LongScripts.Go, sh.LongScripts.Resume
+		sh.LongScripts.Planner = sh.planner
 	}
 	rt.shared, rt.loop, rt.counters, rt.req, rt.view, rt.proxy, rt.exec = sh, deps.Loop, deps.Counters, deps.Request, deps.View, deps.Proxy, deps.Executor
 	rt.txns = deps.Driver
@@ -227,7 +223,7 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 	}
 	if dedupsPerSlot(r) && len(rt.slots) > 1 && !rt.isSlotPart(r) {
 		if !rt.rejectNoReplicas(r, slices.Values(rt.slots)) {
-			rt.runPerSlot(r)
+			rt.scatter(r, request.PeerOf(r.Sink) == nil) // one local part per slot
 		}
 		return request.Finished
 	}

@@ -312,10 +312,8 @@ func (e *Executor) OpenBarriers() {
 		}
 	}
 	if n > 0 {
-		rest := copy(e.barriers, e.barriers[n:])
-		clear(e.barriers[rest:])
-		e.barriers = e.barriers[:rest]
-		e.barrierCount.Store(int32(rest))
+		e.barriers = slices.Delete(e.barriers, 0, n)
+		e.barrierCount.Store(int32(len(e.barriers)))
 	}
 }
 
@@ -324,7 +322,7 @@ func (e *Executor) mayOpen(b *Barrier) (ok, lost bool) {
 	ok = true
 	for _, n := range b.targets {
 		acked := n.replica.Acked()
-		if (acked < n.end || acked == math.MaxUint64 || anyUnverified(n.replica, b)) && e.waitsFor(n.replica, b) {
+		if (acked < n.end || acked == math.MaxUint64 || anyUnverified(n.replica, b)) && b.anySlot(n.replica.Waits) {
 			ok = false
 			break
 		}
@@ -338,11 +336,6 @@ func (e *Executor) mayOpen(b *Barrier) (ok, lost bool) {
 // anyUnverified reports whether replica f is not yet known to match this node in some slot of b.
 func anyUnverified(f replicator.Replica, b *Barrier) bool {
 	return f.AnyUnverified() && b.anySlot(f.Unverified)
-}
-
-// waitsFor reports whether replica f must still acknowledge some slot of b.
-func (e *Executor) waitsFor(f replicator.Replica, b *Barrier) bool {
-	return b.anySlot(f.Waits)
 }
 
 func (b *Barrier) anySlot(ok func(slot uint16) bool) bool {
@@ -425,14 +418,15 @@ func (e *Executor) failBarrier(b *Barrier) {
 // whether that was possible.
 func (b *Barrier) redoPart(sink request.ReplySink, part uint32, now *ring.Map) bool {
 	all, ok := sink.(joiner)
-	if !ok {
-		return false
-	}
-	left := b.wideSlots
+	return ok && all.Redo(part, b.allSlots(), now)
+}
+
+func (b *Barrier) allSlots() *ring.SlotSet {
+	set := b.wideSlots
 	for _, slot := range b.slots {
-		left.Add(slot)
+		set.Add(slot)
 	}
-	return all.Redo(part, &left, now)
+	return &set
 }
 
 func (b *Barrier) reset() {
@@ -455,12 +449,9 @@ func (b *Barrier) reset() {
 func (e *Executor) UnackedSlots() *ring.SlotSet {
 	e.takeServed() // the replies of served waiters count too
 	e.OpenBarriers()
-	set := new(ring.SlotSet)
-	for _, b := range append(e.barriers[:len(e.barriers):len(e.barriers)], e.Barrier) {
-		set.AddAll(&b.wideSlots)
-		for _, slot := range b.slots {
-			set.Add(slot)
-		}
+	set := e.Barrier.allSlots()
+	for _, b := range e.barriers {
+		set.AddAll(b.allSlots())
 	}
 	return set
 }

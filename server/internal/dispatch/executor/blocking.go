@@ -252,10 +252,7 @@ func (e *Executor) serveReady() {
 		return // the waiters are served when the lease is back, or are redirected
 	}
 	x.ctx.Now = e.Ctx.Now
-	for i := 0; ; i++ { // toServe grows during the loop
-		if i == len(x.toServe) {
-			break
-		}
+	for i := 0; i < len(x.toServe); i++ { //nolint:intrange // it grows meanwhile
 		x.ctx.Serve(x.toServe[i])
 		e.takeReady(&x.ctx)
 	}

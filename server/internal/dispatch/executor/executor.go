@@ -170,15 +170,12 @@ const noSubscribersReply = ":0\r\n"
 
 // completeOrHold delivers the reply b, now or (if held) when the barrier opens, and then reuses b as scratch space.
 func (e *Executor) completeOrHold(sink request.ReplySink, tag uint32, b []byte, held bool) {
+	e.out = nil // the sink may run commands of its own
 	if held {
 		e.Barrier.holdReply(sink, tag, b)
-		if cap(b) <= maxKeptReply {
-			e.out = b
-		}
-		return
+	} else {
+		sink.Complete(tag, b)
 	}
-	e.out = nil // the sink may run commands of its own
-	sink.Complete(tag, b)
 	if e.out == nil && cap(b) <= maxKeptReply {
 		e.out = b
 	}

@@ -260,16 +260,12 @@ func (l *Link) chunkFor(n int, blocking bool) *chunk {
 		return &chunk{buf: make([]byte, 0, n)}
 	}
 	if l.cur == nil || len(l.cur.buf)+n > cap(l.cur.buf) {
-		l.newChunk(n)
+		if l.cur != nil && l.cur.refs == 0 {
+			l.proxy.chunks.put(l.cur)
+		}
+		l.cur = l.proxy.chunks.get(n)
 	}
 	return l.cur
-}
-
-func (l *Link) newChunk(atLeast int) {
-	if old := l.cur; old != nil && old.refs == 0 {
-		l.proxy.chunks.put(old)
-	}
-	l.cur = l.proxy.chunks.get(atLeast)
 }
 
 // drop releases a call, whose id may then be reused.
@@ -401,12 +397,6 @@ func (l *Link) unretryableReads(ids []uint32, written uint64) map[uint32]bool {
 		}
 	}
 	return reads
-}
-
-// remove closes the link to a node that has left the cluster.
-func (l *Link) remove() {
-	l.ch.Close()
-	l.Disconnect(errLinkRemoved)
 }
 
 // Disconnect closes the current connection, if there is one.

@@ -55,7 +55,8 @@ func (px *Proxy) SetNodes(m *ring.Map) {
 	for id, l := range px.links {
 		if !keep[id] {
 			delete(px.links, id)
-			l.remove()
+			l.ch.Close()
+			l.Disconnect(errLinkRemoved)
 		}
 	}
 }

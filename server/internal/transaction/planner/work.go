@@ -162,7 +162,7 @@ func (p *Planner) New(row *command.Row, args [][]byte, caller command.Caller, pr
 		w.calls = append(w.calls, call{Planned: next, slots: w.known[from:len(w.known):len(w.known)], wide: wide})
 	}
 	if row.AllSlots() {
-		w.known = slices.AppendSeq(slices.Clip(w.known), ring.EverySlot().All()) // the first still selects the coordinator
+		w.known = slices.AppendSeq(slices.Clip(w.known), ring.EverySlot().All()) // known[0] remains the coordinator
 	}
 	if len(w.known) == 0 && w.exec { // outside EXEC, a command without keys reports its own error when it runs
 		return nil, errors.New(resp.ErrInternal)

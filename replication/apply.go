@@ -217,12 +217,13 @@ func (r *Receiver) applyEffect(h header, body []byte, f *replicaSlot, mode apply
 	if err != nil {
 		return err
 	}
+	retained := false
 	if h.info&infoPreSent != 0 && len(e.args) > 0 {
-		if e.args[len(e.args)-1], err = r.in.preSentValue(e.preSentID, e.size); err != nil {
+		if e.args[e.last], retained, err = r.in.preSentValue(e.preSentID, e.size); err != nil {
 			return err
 		}
 		if mode == applyLate { // no sender does this, but ApplyLate must never get mutable memory
-			e.args[len(e.args)-1] = r.opt.Target.Retain(e.args[len(e.args)-1])
+			e.args[e.last] = r.opt.Target.Retain(e.args[e.last])
 		}
 	}
 	refusal := errEffectTooLong
@@ -232,6 +233,8 @@ func (r *Receiver) applyEffect(h header, body []byte, f *replicaSlot, mode apply
 		refusal = r.opt.Target.Check(h.slot, e.args)
 	case mode == applyLate && f.state != followSync:
 		refusal = r.opt.Target.ApplyLate(h.slot, int(h.info&infoDB), e.args)
+	case retained && f.state != followSync:
+		refusal = r.applyRetained(h, e.args, e.last)
 	default:
 		refusal = r.opt.Target.Apply(h.slot, int(h.info&infoDB), e.args, f.state == followSync)
 	}
@@ -251,4 +254,17 @@ func (r *Receiver) applyEffect(h header, body []byte, f *replicaSlot, mode apply
 		}
 	}
 	return nil
+}
+
+// applyRetained applies an effect so that the target may keep args[long], a retained value, without copying it.
+func (r *Receiver) applyRetained(h header, args [][]byte, long int) error {
+	if err := r.opt.Target.Check(h.slot, args); err != nil {
+		return err
+	}
+	for i := range args {
+		if i != long {
+			args[i] = r.opt.Target.Retain(args[i])
+		}
+	}
+	return r.opt.Target.ApplyLate(h.slot, int(h.info&infoDB), args)
 }

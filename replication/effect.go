@@ -3,6 +3,7 @@ package replication
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
@@ -14,8 +15,12 @@ const (
 	infoRequest = 0x10 // the effect carries a write ID and a reply
 	infoMore    = 0x20 // the next effect belongs to the same atomic group
 	infoCounts  = 0x40 // the keys in an Images frame carry LFU counters instead of LRU times
+	infoSwapped = 0x40 // in an Effect frame, PayloadArg has changed places with the last argument
 	infoPreSent = 0x80 // the last argument was sent ahead, and is replaced by its ID
 )
+
+// PayloadArg is the index of the payload among the arguments of RESTORE.
+const PayloadArg = 3
 
 // AppendEffect encodes the command args as an effect, once for all streams. id and reply are optional: the server
 // passes neither, and adds them with TagEffect once the reply is known. A reply longer than MaxReply is omitted. An
@@ -53,15 +58,20 @@ func setSize(dst []byte, start int) []byte {
 	return dst
 }
 
-// AppendEffectZeroCopy is like AppendEffect, but returns the last argument as rest instead of copying it. The caller
-// must send rest after out. If the effect is too large, rest is nil and nothing is appended.
-func AppendEffectZeroCopy(dst []byte, slot uint16, db int, args [][]byte) (out, rest []byte) {
-	last := len(args) - 1
+// AppendEffectZeroCopy is like AppendEffect, but returns args[long] as rest instead of copying it. The caller must send
+// rest after out. If the effect is too large, rest is nil and nothing is appended. long must be the last index or, if
+// the replicas support feature.OneRound, PayloadArg.
+func AppendEffectZeroCopy(dst []byte, slot uint16, db int, args [][]byte, long int) (out, rest []byte) {
+	last, info := len(args)-1, uint8(db)&infoDB
 	if !fitsFrame(args, 0) {
 		return dst, nil
 	}
+	if long != last {
+		args, info = slices.Clone(args), info|infoSwapped
+		args[long], args[last] = args[last], args[long]
+	}
 	start := len(dst)
-	dst = binary.AppendUvarint(appendHeader(dst, 0, frameEffect, uint8(db)&infoDB, slot), uint64(len(args)))
+	dst = binary.AppendUvarint(appendHeader(dst, 0, frameEffect, info, slot), uint64(len(args)))
 	for _, arg := range args[:last] {
 		dst = longcopy.Append(binary.AppendUvarint(dst, uint64(len(arg))), arg)
 	}
@@ -141,14 +151,12 @@ type effect struct {
 	reply []byte
 	args  [][]byte // empty if the frame only forces a full sync
 
-	preSentID, size uint64 // with infoPreSent: ID and size of the last argument
+	last            int    // index of the argument that was encoded last
+	preSentID, size uint64 // with infoPreSent: ID and size of that argument
 }
 
 // parseEffect decodes the payload of an Effect frame, reusing the memory of args.
 func parseEffect(h header, body []byte, args [][]byte) (e effect, err error) {
-	if h.info&^(infoDB|infoRequest|infoMore|infoPreSent) != 0 {
-		return e, fmt.Errorf("%w: flags %#x of an effect", ErrFrame, h.info)
-	}
 	if h.info&infoRequest != 0 {
 		if len(body) < writeid.Size {
 			return e, fmt.Errorf("%w: truncated write ID in an effect", ErrFrame)
@@ -186,6 +194,13 @@ func parseEffect(h header, body []byte, args [][]byte) (e effect, err error) {
 	}
 	if len(body) > 0 {
 		return e, fmt.Errorf("%w: %d trailing bytes in an effect", ErrFrame, len(body))
+	}
+	if e.last = len(e.args) - 1; h.info&infoSwapped != 0 {
+		if e.last <= PayloadArg {
+			return e, fmt.Errorf("%w: flags %#x of an effect", ErrFrame, h.info)
+		}
+		e.args[PayloadArg], e.args[e.last] = e.args[e.last], e.args[PayloadArg]
+		e.last = PayloadArg
 	}
 	return e, nil
 }

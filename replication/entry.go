@@ -74,6 +74,10 @@ func (s *Sender) AppendEntry(slot uint16, e *txn.Entry, applied int) {
 	if len(effects) > MaxGroup || at.Partial() || !s.transactions() {
 		head, effects, lastTxn = appendResyncMarker(nil, slot), nil, s.mu.lastTxn
 	}
+	size := len(effects)
+	if id := s.usePreSent(effects); id != 0 { // only a prepare record has effects, and its header ends head
+		head, effects = appendFrame(head[:len(head)-headerSize], framePrepare, infoPreSent, slot, id, uint64(size)), nil
+	}
 	if !s.admit(len(head) + len(effects)) {
 		s.overflow()
 		return
@@ -84,7 +88,7 @@ func (s *Sender) AppendEntry(slot uint16, e *txn.Entry, applied int) {
 	s.put(head)
 	s.putZeroCopy(effects)
 	s.mu.lastTxn = lastTxn
-	s.mu.buf.markGroup(max(len(effects), applied))
+	s.mu.buf.markGroup(max(size, applied))
 	c.last.Store(s.mu.buf.end)
 }
 
@@ -184,7 +188,14 @@ func (r *Receiver) parseEntry(h header, body []byte) (e txn.Entry, err error) {
 }
 
 // handleEntry processes a transaction entry that ends at the offset at.
-func (r *Receiver) handleEntry(h header, body []byte, f *replicaSlot, at uint64, out []byte) ([]byte, error) {
+func (r *Receiver) handleEntry(h header, body []byte, f *replicaSlot, at uint64, out []byte) (_ []byte, err error) {
+	retained := false
+	if h.typ == framePrepare && h.info == infoPreSent && len(body) == preSendHeader {
+		if body, retained, err = r.in.preSentValue(number(body, 0), number(body, 1)); err != nil {
+			return out, err
+		}
+		h.info = 0
+	}
 	e, err := r.parseEntry(h, body)
 	if err != nil || f.state == followDiverged {
 		return out, err
@@ -204,10 +215,10 @@ func (r *Receiver) handleEntry(h header, body []byte, f *replicaSlot, at uint64,
 	// Check first: the replica must not acknowledge effects that it cannot apply.
 	if err = r.checkRecord(e.Data, f); err == nil && f.state != followDiverged {
 		r.opt.Positions.applied(h.slot, f.term)
-		if len(e.Data) > 0 {
-			e.Data = r.opt.Target.Retain(e.Data)
-		} else {
+		if len(e.Data) == 0 {
 			e.Data = nil // even an empty slice would pin the read buffer
+		} else if !retained {
+			e.Data = r.opt.Target.Retain(e.Data)
 		}
 		err = r.applyEntry(h.slot, f, e)
 	}

@@ -30,10 +30,10 @@ import (
 //	           length and bytes. Counts and lengths are varints. A pre-sent value's ID may replace the last bytes.
 //	Images     info = database and flags; key images of a full sync (images.go)
 //	Txn        descriptor (txn.AppendTxn) for the Prepare and Outcome frames up to the next Txn
-//	Prepare    the transaction's Effect frames for the slot
+//	Prepare    the transaction's Effect frames for the slot; or info = flag, and their pre-sent ID and size
 //	Outcome    info = txn.EntryKind and flag; transaction ID (origin, number)
 //	Reset      term in which the slot last restarted empty
-//	PreSent    ID and size of a pre-sent value, and its next chunk (presend.go)
+//	PreSent    info = flag; ID and size of a pre-sent value, and its next chunk (presend.go)
 //	PreSentEnd ID of a pre-sent value that no further effect uses
 //	Ping       last acknowledged offset that the primary has received
 //	Welcome    info = version; incarnation, last stream ID (0 = none), its offset

@@ -13,6 +13,9 @@ import (
 // chunks, interleaved with other effects. The replica collects it in its final memory, and the effect refers to it by
 // ID. Pre-sent values are part of the stream, so they survive a reconnect but not a reset. If the value is lost, the
 // effect carries the argument itself.
+//
+// The replica keeps a prepare record, or the payload of a RESTORE, until a worker has applied it. Such a value is sent
+// as "retained": the replica collects it on the heap, so that it outlives its ID without being copied.
 
 const (
 	// PreSendMin is the minimum size of a pre-sent value in bytes.
@@ -28,6 +31,8 @@ const (
 	// preSendHeader is the size of a chunk's prefix: the value's ID and size.
 	preSendHeader = 16
 	preSentIDSize = 8
+	// infoRetained marks the chunks of a retained value.
+	infoRetained = 1
 )
 
 // PreSent is a long argument that is sent to a replica ahead of its effect.
@@ -36,6 +41,7 @@ type PreSent struct {
 	number uint64
 	have   int    // bytes available so far
 	sent   int    // bytes already in the stream
+	info   uint8  // of its chunks
 	used   bool   // an effect refers to the value
 	onDone func() // called once the value is fully sent or lost
 }
@@ -53,6 +59,15 @@ type preSendQueue struct {
 // pre-send now. Otherwise, PreSendCallbacks returns onDone once p is fully sent or lost, and the caller must call
 // EndPreSent after appending or abandoning the effect. p must not change before one of the two.
 func (s *Sender) PreSend(slot uint16, p []byte, have int, onDone func()) *PreSent {
+	return s.preSend(slot, &PreSent{bytes: p, have: have, onDone: onDone})
+}
+
+// PreSendRetained is PreSend for a retained value. The replica must support feature.OneRound.
+func (s *Sender) PreSendRetained(slot uint16, p []byte, onDone func()) *PreSent {
+	return s.preSend(slot, &PreSent{bytes: p, have: len(p), info: infoRetained, onDone: onDone})
+}
+
+func (s *Sender) preSend(slot uint16, a *PreSent) *PreSent {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.slots.at(slot)
@@ -60,7 +75,7 @@ func (s *Sender) PreSend(slot uint16, p []byte, have int, onDone func()) *PreSen
 		return nil
 	}
 	s.mu.preSent.lastID++
-	a := &PreSent{bytes: p, have: have, number: s.mu.preSent.lastID, onDone: onDone}
+	a.number = s.mu.preSent.lastID
 	s.mu.preSent.list = append(s.mu.preSent.list, a)
 	return a
 }
@@ -155,7 +170,7 @@ func (s *Sender) pumpPreSent() {
 func (s *Sender) sendChunk(a *PreSent, end int) {
 	p := a.bytes[a.sent:min(end, a.sent+preSendChunk)]
 	var head [headerSize + preSendHeader]byte
-	out := appendHeader(head[:0], uint32(preSendHeader+len(p)), framePreSent, 0, 0)
+	out := appendHeader(head[:0], uint32(preSendHeader+len(p)), framePreSent, a.info, 0)
 	out = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(out, a.number), uint64(len(a.bytes)))
 	s.put(out)
 	s.put(p) // copy, because the bytes may later belong to a key, and change
@@ -165,26 +180,30 @@ func (s *Sender) sendChunk(a *PreSent, end int) {
 	}
 }
 
+// usePreSent returns the ID under which the replica has all of p, or 0. Each value can be used once.
+func (s *Sender) usePreSent(p []byte) (id uint64) {
+	for _, a := range s.mu.preSent.list {
+		if len(p) >= PreSendMin && !a.used && a.sent == len(a.bytes) && len(p) == len(a.bytes) && &p[0] == &a.bytes[0] {
+			a.used = true
+			return a.number
+		}
+	}
+	return 0
+}
+
 // referToPreSent replaces rest, the last effect's last argument, by its ID if it was pre-sent.
 func (s *Sender) referToPreSent(effects, rest []byte) ([]byte, []byte) {
-	if len(rest) < PreSendMin {
+	id := s.usePreSent(rest)
+	if id == 0 {
 		return effects, rest
 	}
-	i := slices.IndexFunc(s.mu.preSent.list, func(a *PreSent) bool {
-		return !a.used && a.sent == len(a.bytes) && len(rest) == len(a.bytes) && &rest[0] == &a.bytes[0]
-	})
-	if i < 0 {
-		return effects, rest
-	}
-	a := s.mu.preSent.list[i]
-	a.used = true
 	out, last := slices.Clone(effects), 0
 	for last+FrameSize(out[last:]) <= len(out) {
 		last += FrameSize(out[last:])
 	}
 	binary.LittleEndian.PutUint32(out[last:], uint32(len(out)-last-headerSize+preSentIDSize))
 	out[last+5] |= infoPreSent
-	return binary.LittleEndian.AppendUint64(out, a.number), nil
+	return binary.LittleEndian.AppendUint64(out, id), nil
 }
 
 // ValueBuffer is memory on a replica that receives a pre-sent value.
@@ -197,6 +216,13 @@ type ValueBuffer interface {
 	Discard()
 }
 
+// retainedBuffer is the ValueBuffer of a retained value. It never changes once it is full.
+type retainedBuffer []byte
+
+func (b retainedBuffer) Bytes() []byte { return b }
+func (retainedBuffer) SetWritten(int)  {}
+func (retainedBuffer) Discard()        {}
+
 // incomingValue is a pre-sent value on the replica.
 type incomingValue struct {
 	buf   ValueBuffer
@@ -204,7 +230,7 @@ type incomingValue struct {
 	n     int // bytes received
 }
 
-func (r *Receiver) handlePreSent(body []byte) error {
+func (r *Receiver) handlePreSent(h header, body []byte) error {
 	in := r.in
 	id, size := number(body, 0), number(body, 1)
 	p := in.mu.preSent[id]
@@ -214,7 +240,12 @@ func (r *Receiver) handlePreSent(body []byte) error {
 	case p == nil && len(in.mu.preSent) >= maxPreSent:
 		return fmt.Errorf("%w: more than %d pre-sent values", ErrFrame, maxPreSent)
 	case p == nil:
-		buf := r.opt.Target.NewValueBuffer(int(size))
+		var buf ValueBuffer
+		if h.info == infoRetained {
+			buf = retainedBuffer(longcopy.Alloc(int(size))[:size])
+		} else {
+			buf = r.opt.Target.NewValueBuffer(int(size))
+		}
 		p = &incomingValue{buf: buf, bytes: buf.Bytes()}
 		if in.mu.preSent == nil {
 			in.mu.preSent = map[uint64]*incomingValue{}
@@ -245,13 +276,14 @@ func (in *incoming) dropOrphanedPreSent() {
 	}
 }
 
-// preSentValue returns the argument that an effect refers to.
-func (in *incoming) preSentValue(id uint64, size uint64) ([]byte, error) {
+// preSentValue returns the bytes that an effect or a prepare record refers to.
+func (in *incoming) preSentValue(id uint64, size uint64) (value []byte, retained bool, err error) {
 	p := in.mu.preSent[id]
 	if p == nil || p.n != len(p.bytes) || uint64(p.n) != size {
-		return nil, fmt.Errorf("%w: an effect refers to missing pre-sent value %d of %d bytes", ErrOrder, id, size)
+		return nil, false, fmt.Errorf("%w: an effect refers to missing pre-sent value %d of %d bytes", ErrOrder, id, size)
 	}
-	return p.bytes, nil
+	_, retained = p.buf.(retainedBuffer)
+	return p.bytes, retained, nil
 }
 
 // inlinePreSent returns a copy of a validated group with its pre-sent value inlined, or nil if it uses none. A buffered

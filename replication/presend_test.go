@@ -46,7 +46,7 @@ func (c *preSendTest) set(id writeid.ID) int {
 	}
 	p.pos.Next(7, p.m.Slots[7].Epoch)
 	before := l.s.End()
-	effect, rest := AppendEffectZeroCopy(nil, 7, 0, [][]byte{[]byte("SET"), []byte("k"), c.word})
+	effect, rest := AppendEffectZeroCopy(nil, 7, 0, [][]byte{[]byte("SET"), []byte("k"), c.word}, 2)
 	l.s.AppendWith(7, TagZeroCopy(nil, effect, rest, id, []byte("+OK")), rest)
 	return int(l.s.End() - before)
 }
@@ -220,6 +220,7 @@ func TestMalformedPreSend(t *testing.T) {
 		"beyond its end":   append(piece(1, 10, 6), piece(1, 10, 6)...),
 		"of two lengths":   append(piece(1, 10, 6), piece(1, 11, 1)...),
 		"beyond all":       piece(1, MaxEffect+1, 1),
+		"for no record":    appendFrame(nil, framePrepare, infoPreSent, 7, 9, 10),
 		"too many":         many,
 		"that is not here": effect,
 	} {
@@ -227,5 +228,44 @@ func TestMalformedPreSend(t *testing.T) {
 		if _, _, err := l.r.Receive(frames, nil, 0); !errors.Is(err, ErrFrame) && !errors.Is(err, ErrOrder) {
 			t.Errorf("a pre-sent value %s: %v", name, err)
 		}
+	}
+}
+
+// A pre-sent prepare record is short in the stream, and outlives its ID. If the transfer breaks, it is sent whole.
+func TestPreSendPrepareRecord(t *testing.T) {
+	for _, broken := range []bool{false, true} {
+		c, p, r, l := pair(t, 7)
+		p.hold(7)
+		tx, data := transaction(1, 7), p.change(7, 0, "SET", "k", strings.Repeat("v", PreSendMin))
+		a := l.s.PreSendRetained(7, data, func() {})
+		if broken {
+			c.take(l, preSendBurst)
+			c.disconnect(l, false)
+			l.s.AbortPreSends()
+		}
+		c.settle()
+		before := l.s.End()
+		p.appendEntry(7, txn.Entry{Kind: txn.EntryPrepare, Txn: tx, Data: data})
+		if n := l.s.End() - before; n > 200 != broken {
+			t.Errorf("broken = %v: the record has %d bytes", broken, n)
+		}
+		l.s.EndPreSent(a)
+		c.settle()
+		p.appendEntry(7, txn.Entry{Kind: txn.EntryCommit, Txn: tx})
+		c.settle()
+		c.equal(7, p, r)
+	}
+}
+
+func TestEffectWithPayloadLast(t *testing.T) {
+	const line = "RESTORE k 0 payload REPLACE ABSTTL"
+	head, rest := AppendEffectZeroCopy(nil, 7, 2, bytes.Fields([]byte(line)), PayloadArg)
+	var got []byte
+	err := EachEffect(append(head, rest...), func(_ int, args [][]byte, _ writeid.ID, _ []byte) error {
+		got = bytes.Join(args, []byte(" "))
+		return nil
+	})
+	if err != nil || string(rest) != "payload" || string(got) != line {
+		t.Errorf("%q, with %q sent last: %v", got, rest, err)
 	}
 }

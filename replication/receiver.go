@@ -301,7 +301,7 @@ func (r *Receiver) handleFrame(h header, body, p, out []byte) (n int, outNow []b
 		r.handlePing(number(body, 0))
 		return n, out, nil
 	case framePreSent:
-		return n, out, r.handlePreSent(body)
+		return n, out, r.handlePreSent(h, body)
 	case framePreSentEnd:
 		r.in.discardPreSent(number(body, 0))
 		return n, out, nil

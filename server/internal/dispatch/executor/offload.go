@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
@@ -142,15 +143,7 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 	case rest.IsIncremental():
 		e.startIncremental(j, rest)
 	case rest.Writes():
-		if r.Sent = true; !r.OwnsRaw { // the second dispatch releases the write ID
-			j.r.Raw = bytes.Clone(r.Raw)
-		}
-		j.onWorker(work, func() {
-			e.counters.Commands.UndoBegin(row) // both runs count as one call
-			e.timing.before = j.took
-			e.RunPrepared(&j.r, j.ctx.Prepared)
-			e.timing.before = 0
-		})
+		j.storeOffloaded(r, work)
 	default:
 		shown := e.counters.Commands.SlowLogArgs(row, e.Ctx.Args)
 		j.onWorker(work, func() {
@@ -159,6 +152,33 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 			e.deliver(sink, tag, j.ctx.Out.B)
 		})
 	}
+}
+
+// storeOffloaded computes the result of the write r on a worker, and then stores it.
+func (j *job) storeOffloaded(r *request.Request, work func(c *command.Ctx)) {
+	e, sent := j.exec, make(chan struct{})
+	var payload []byte
+	if r.Sent = true; !r.OwnsRaw { // the second dispatch releases the write ID
+		j.r.Raw = bytes.Clone(r.Raw)
+	} else if command.IsSlowEffect(r.Args) {
+		payload = r.Args[replication.PayloadArg]
+	}
+	transfer := e.shared.Ownership.Replicator.PreSendRetained(e.Ctx.Slot, payload, func() { close(sent) })
+	j.onWorker(func(c *command.Ctx) {
+		work(c)
+		select {
+		case <-sent:
+		case <-e.shared.Context.Done():
+		}
+	}, func() {
+		e.counters.Commands.UndoBegin(j.r.Row) // both runs count as one call
+		e.timing.before = j.took
+		e.repl.ShareRequest(payload)
+		e.RunPrepared(&j.r, j.ctx.Prepared)
+		e.repl.ShareRequest(nil)
+		e.timing.before = 0
+		transfer.End()
+	})
 }
 
 // RunPrepared dispatches a write again after a worker has computed its result p, and frees p unless it was stored.

@@ -54,6 +54,10 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 		return false
 	}
 	ps := &PreSend{job: e.newJob(SlowData, r), slot: slot}
+	if command.IsSlowEffect(r.Args) { // storeOffloaded sends the payload while it is being decoded
+		ps.spawn(func() { ps.post(ps.run) })
+		return true
+	}
 	ps.pending.Store(2)
 	keeps := r.Row.ValueAt() > 0
 	ps.spawn(func() {

@@ -1,12 +1,16 @@
 package routing
 
 import (
+	"crypto/sha512"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // Long removals, local and forwarded, keep their position in a pipeline, and survive a failover.
@@ -86,4 +90,42 @@ func TestSlicedWriteYieldsDriver(t *testing.T) {
 	replies.Want(t, ":70000\r\n")
 	replies.Want(t, ":300000\r\n")
 	c.Want("EXISTS long short", ":0|")
+}
+
+// The payload of a RESTORE and the effects of an SPOP cross the replication stream once, pre-sent or not.
+func TestLongEffectsAreSentOnce(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	key := nodetest.KeyOn(0, 2, "k")
+	add := []string{"SADD", key}
+	for i := range 18000 {
+		add = append(add, fmt.Sprintf("%x", sha512.Sum512([]byte(strconv.Itoa(i)))))
+	}
+	for _, level := range []int{feature.OneRound - 1, feature.OneRound} {
+		primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+		primary.SetLevel(level)
+		replica.SetLevel(level)
+		c := primary.Client(t)
+		c.Send(nodetest.Encode(add...), nodetest.Cmd("DUMP "+key))
+		c.WantReply(":18000|")
+		size, _ := strconv.Atoi(strings.Trim(c.ReadLine(), "$|\r\n"))
+		payload := make([]byte, size+2)
+		if _, err := nodetest.ReadFull(c.Reader, payload); err != nil {
+			t.Fatal(err)
+		}
+		c.Want("DEL "+key, ":1|")
+		for _, raw := range []string{nodetest.Encode("RESTORE", key, "0", string(payload[:size])), nodetest.Cmd("SPOP " + key + " 17000")} {
+			before := primary.Count(stats.ReplOut)
+			c.Send(raw)
+			reply := c.Reply()
+			if sent := primary.Count(stats.ReplOut) - before; reply[0] == '-' || sent > int64(size)*3/2 {
+				t.Errorf("level %d: %.20q replied %.40q, and sent %d bytes for a set of %d", level, raw, reply, sent, size)
+			}
+		}
+		left := c.Do("SORT_RO " + key + " ALPHA")
+		nodetest.ChangeMap([]*nodetest.Node{primary, replica}, func(m *ring.Map) {
+			nodetest.SetReplica(m, nodetest.SlotOf(key), 1, 0)
+			m.Slots[nodetest.SlotOf(key)].Epoch = m.Epoch
+		})
+		replica.Client(t).Want("SORT_RO "+key+" ALPHA", left)
+	}
 }

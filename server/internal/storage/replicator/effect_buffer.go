@@ -29,16 +29,16 @@ type bufferedEffect struct {
 	borrowed   []byte               // uncopied last argument; only the last effect may have one
 }
 
-// add buffers an effect. borrowed means that its last argument need not be copied.
-func (buf *effectBuffer) add(slot uint16, before replication.Position, db int, args [][]byte, replicated, borrowed bool) {
+// add buffers an effect. borrowed, unless 0, is the index of an argument that need not be copied.
+func (buf *effectBuffer) add(slot uint16, before replication.Position, db int, args [][]byte, replicated bool, borrowed int) {
 	if n := len(buf.list); n > 0 && buf.list[n-1].borrowed != nil {
 		p := &buf.list[n-1]
 		buf.bytes = longcopy.Append(buf.bytes, p.borrowed)
 		p.end, p.borrowed = len(buf.bytes), nil
 	}
 	p := bufferedEffect{slot: slot, before: before, begin: len(buf.bytes)}
-	if replicated && borrowed {
-		buf.bytes, p.borrowed = replication.AppendEffectZeroCopy(buf.bytes, slot, db, args)
+	if replicated && borrowed > 0 {
+		buf.bytes, p.borrowed = replication.AppendEffectZeroCopy(buf.bytes, slot, db, args, borrowed)
 	}
 	if replicated && p.borrowed == nil {
 		buf.bytes = replication.AppendEffect(buf.bytes, slot, db, args, writeid.ID{}, nil)

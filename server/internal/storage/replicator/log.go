@@ -25,6 +25,7 @@ func (rep *Replicator) Log() *Log { return &Log{rep} }
 type slotLog struct {
 	effects []byte        // encoded effects of the running transaction, not yet sent to replicas
 	watched []*lastChange // watched keys that the transaction has changed
+	preSend *PreSend      // transfer of effects ahead of the prepare record, or nil
 
 	// last is the highest log index issued, and safe the highest replicated. marks has those in between, oldest first.
 	last, safe uint64
@@ -142,6 +143,32 @@ func (l *Log) GrowAhead(slot uint16) {
 	}
 }
 
+// PreSend ships a slot's long withheld effects ahead of their prepare record, which would otherwise delay the writes of
+// all other slots. It reports whether the record may follow; if not, wake is called when it may. It does so once per
+// transaction: after further effects, the record is sent whole. The caller must not hold the latch.
+func (l *Log) PreSend(slot uint16, wake func()) (done bool) {
+	ks := l.rep.host.Keyspace
+	ks.LockSlot(slot)
+	defer ks.UnlockSlot(slot)
+	s := l.rep.logAt(slot)
+	if s == nil || len(s.effects) < replication.PreSendMin {
+		return true
+	}
+	if s.preSend == nil {
+		s.preSend = l.rep.PreSendRetained(slot, s.effects, wake)
+		for _, t := range s.preSend.transfers {
+			t.f.postPump()
+		}
+	}
+	return s.preSend.left.Load() == 0
+}
+
+// dropEffects forgets the withheld effects.
+func (s *slotLog) dropEffects() {
+	s.preSend.End()
+	s.effects, s.preSend = nil, nil
+}
+
 // Discard ends Withhold after a rollback.
 func (l *Log) Discard(slot uint16) {
 	l.rep.rolledBack(slot)
@@ -157,7 +184,8 @@ func (rep *Replicator) endTxn(slot uint16, changed func(*lastChange)) {
 				changed(last)
 			}
 		}
-		s.effects, s.watched = nil, nil
+		s.dropEffects()
+		s.watched = nil
 		rep.freeLogIfEmpty(slot)
 	}
 	rep.resumeSyncs(slot)
@@ -170,8 +198,8 @@ func (rep *Replicator) resumeSyncs(slot uint16) {
 		return
 	}
 	for _, f := range o.streamsOf(slot) {
-		if f.sender.ResumeSync(slot) && f.posted.CompareAndSwap(false, true) && !f.l.ev.Post(f.pumpPosted) {
-			f.posted.Store(false)
+		if f.sender.ResumeSync(slot) {
+			f.postPump()
 		}
 	}
 }
@@ -193,7 +221,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 	switch e.Kind {
 	case txn.EntryPrepare:
 		if s := c.logAt(slot); s != nil {
-			s.effects = nil // the streams own the buffer now
+			s.dropEffects() // the streams own the buffer now
 		}
 	case txn.EntryCommit:
 		e.Txn.Replies(slot, c.RecordReply)
@@ -211,8 +239,8 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 // Flush wakes the event loops to send appended entries, which no batch would send otherwise. It needs no latch.
 func (l *Log) Flush() {
 	l.rep.each(func(f *outStream) {
-		if f.sender.Pending() > 0 && f.posted.CompareAndSwap(false, true) && !f.l.ev.Post(f.pumpPosted) {
-			f.posted.Store(false)
+		if f.sender.Pending() > 0 {
+			f.postPump()
 		}
 	})
 }
@@ -354,8 +382,9 @@ func (l *Log) Promote(slot uint16, m *ring.Map) (c txn.SlotState, fresh bool) {
 
 // Demote records that this node is no longer the slot's primary.
 func (l *Log) Demote(slot uint16) {
-	if of := l.rep.logs[slot%store.Shards].bySlot; of != nil {
-		of[slot/store.Shards] = nil
+	if s := l.rep.logAt(slot); s != nil {
+		s.dropEffects()
+		l.rep.logs[slot%store.Shards].bySlot[slot/store.Shards] = nil
 	}
 	if followed := l.rep.positions.Demote(slot); followed != 0 {
 		l.rep.inbound.Unfollow(followed, slot)

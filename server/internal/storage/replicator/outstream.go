@@ -86,6 +86,13 @@ func (s *outStream) end() {
 	})
 }
 
+// postPump makes the stream's loop call pump. Any goroutine may call it.
+func (s *outStream) postPump() {
+	if s.posted.CompareAndSwap(false, true) && !s.l.ev.Post(s.pumpPosted) {
+		s.posted.Store(false)
+	}
+}
+
 func (s *outStream) pumpPosted() {
 	s.posted.Store(false)
 	s.pump()

@@ -3,6 +3,7 @@ package replicator
 import (
 	"sync/atomic"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/replication"
 )
 
@@ -22,12 +23,34 @@ type transfer struct {
 // at once or on an event loop, so it must not block. arg must not change until then. The caller must call [PreSend.End]
 // after the effect, or if there will be none.
 func (rep *Replicator) PreSend(slot uint16, arg []byte, have int, onDone func()) *PreSend {
+	return rep.preSend(slot, onDone, func(s *replication.Sender, done func()) *replication.PreSent {
+		return s.PreSend(slot, arg, have, done)
+	})
+}
+
+// PreSendRetained is PreSend for a prepare record or the payload of a RESTORE. It sends nothing if p is too short or
+// too long, or the cluster has older nodes.
+func (rep *Replicator) PreSendRetained(slot uint16, p []byte, onDone func()) *PreSend {
+	if len(p) < replication.PreSendMin || len(p) > replication.MaxEffect || !rep.supportsRetained() {
+		onDone()
+		return &PreSend{}
+	}
+	return rep.preSend(slot, onDone, func(s *replication.Sender, done func()) *replication.PreSent {
+		return s.PreSendRetained(slot, p, done)
+	})
+}
+
+func (rep *Replicator) supportsRetained() bool {
+	return supportsLevel(rep.host.Cluster, feature.OneRound)
+}
+
+func (rep *Replicator) preSend(slot uint16, onDone func(), start func(*replication.Sender, func()) *replication.PreSent) *PreSend {
 	a := &PreSend{onDone: onDone}
 	a.left.Store(1)
 	o := rep.out.Load()
 	for _, f := range o.streamsOf(slot) {
 		a.left.Add(1)
-		if p := f.sender.PreSend(slot, arg, have, a.finishOne); p != nil {
+		if p := start(f.sender, a.finishOne); p != nil {
 			a.transfers = append(a.transfers, transfer{f, p})
 		} else {
 			a.left.Add(-1)
@@ -50,8 +73,11 @@ func (ps *PreSend) Extend(have int) {
 	}
 }
 
-// End tells the replicas to discard the argument.
+// End tells the replicas to discard the argument. ps may be nil.
 func (ps *PreSend) End() {
+	if ps == nil {
+		return
+	}
 	for _, p := range ps.transfers {
 		p.f.sender.EndPreSent(p.p)
 	}

@@ -134,14 +134,14 @@ func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
 		}
 	}
 	if by != nil {
-		by.add(slot, before, db, args, len(set) > 0, rep.isBorrowed(args))
+		by.add(slot, before, db, args, len(set) > 0, rep.borrowedArg(args))
 		return
 	}
 	if len(set) == 0 {
 		return
 	}
-	if rep.isBorrowed(args) {
-		if effect, rest := replication.AppendEffectZeroCopy(nil, slot, db, args); rest != nil {
+	if long := rep.borrowedArg(args); long > 0 {
+		if effect, rest := replication.AppendEffectZeroCopy(nil, slot, db, args, long); rest != nil {
 			rep.send(slot, effect, rest)
 			return
 		}

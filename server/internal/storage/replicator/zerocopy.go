@@ -1,6 +1,11 @@
 package replicator
 
-import "unsafe"
+import (
+	"unsafe"
+
+	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/server/internal/command"
+)
 
 // ZeroCopyMin is the size in bytes from which borrowing an argument beats copying it.
 const ZeroCopyMin = 1 << 20
@@ -45,9 +50,16 @@ func within(p, all []byte) bool {
 	return begin <= at && at+uintptr(len(p)) <= begin+uintptr(len(all))
 }
 
-// isBorrowed reports whether an effect's last argument is long and shared.
-func (rep *Replicator) isBorrowed(args [][]byte) bool {
-	return rep.findBorrowed(args[len(args)-1]) != nil
+// borrowedArg returns the index of an effect's long and shared argument that streams need not copy, or 0.
+func (rep *Replicator) borrowedArg(args [][]byte) int {
+	long := len(args) - 1
+	if long > replication.PayloadArg && command.IsSlowEffect(args) && rep.supportsRetained() {
+		long = replication.PayloadArg
+	}
+	if rep.findBorrowed(args[long]) == nil {
+		return 0
+	}
+	return long
 }
 
 func (rep *Replicator) isMutable(p []byte) bool {

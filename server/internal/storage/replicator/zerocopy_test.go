@@ -25,8 +25,8 @@ func TestZeroCopyEffects(t *testing.T) {
 			value := bytes.Repeat([]byte{'a' + byte(i)}, rapid.SampledFrom([]int{1, 200, 2 * maxKeptBytes}).Draw(t, "bytes"))
 			args := [][]byte{[]byte("SET"), fmt.Appendf(nil, "key%d", i), value}
 			has := slot != 3
-			copied.add(slot, replication.Position{}, 2, args, has, false)
-			zeroCopy.add(slot, replication.Position{}, 2, args, has, rapid.Bool().Draw(t, "borrowed"))
+			copied.add(slot, replication.Position{}, 2, args, has, 0)
+			zeroCopy.add(slot, replication.Position{}, 2, args, has, rapid.SampledFrom([]int{0, len(args) - 1}).Draw(t, "borrowed"))
 		}
 		copied.sort()
 		zeroCopy.sort()

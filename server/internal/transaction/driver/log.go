@@ -11,6 +11,7 @@ import (
 type Log interface {
 	Withhold(slot uint16)
 	GrowAhead(slot uint16)
+	PreSend(slot uint16, wake func()) (done bool)
 	Withheld(slot uint16) []byte
 	Discard(slot uint16)
 	Append(slot uint16, e txn.Entry)

@@ -34,21 +34,22 @@ func (s *txnStore) execute(row *command.Row, slots []uint16) (finished bool) {
 	return s.runSlice(step, slot)
 }
 
-// runSlice runs a step until it pauses or finishes.
+// runSlice runs a step until it pauses or finishes. It finishes only once its effects, if long, are pre-sent.
 func (s *txnStore) runSlice(step *slicedStep, slot uint16) (finished bool) {
 	d, paused := s.driver, false
-	if d.withHeartbeat(func() { _, paused = step.next() }); !paused {
+	if d.withHeartbeat(func() { _, paused = step.next() }); paused {
+		d.opt.Log.GrowAhead(slot)
+		d.queue.wakeGoroutine()
+	} else if d.opt.Log.PreSend(slot, d.queue.wakeGoroutine) {
 		delete(s.paused, slot)
 		s.ctx.Out = step.ctx.Out
 		return true
 	}
 	s.paused[slot] = step
-	d.opt.Log.GrowAhead(slot)
 	if now := clock.Mono(); now-step.heartbeatAt >= d.opt.NodeTimeout/heartbeatDivisor {
 		step.heartbeatAt = now
 		d.sendHeartbeat(now)
 	}
-	d.queue.wakeGoroutine()
 	return false
 }
 

@@ -9,6 +9,10 @@ type Limits struct {
 	Inline int // length of the line of an inline request; 0 refuses inline requests
 	Buffer int // length of one whole request on the wire, and of what Keep holds
 
+	// SkimArgs replaces Args for a request on which [Reader.Skim] is called before Args arguments have arrived. It must
+	// be 0 unless Args is at least 2,048.
+	SkimArgs int
+
 	// PreAuth selects the error texts that Redis uses when an unauthenticated client exceeds Bulk or Args.
 	PreAuth bool
 }
@@ -35,7 +39,7 @@ const (
 // countError checks the announced number of arguments of a multibulk request.
 func (l *Limits) countError(n int64) *ProtocolError {
 	switch {
-	case n <= int64(l.Args):
+	case n <= int64(max(l.Args, l.SkimArgs)):
 		return nil
 	case l.PreAuth && n <= maxCount:
 		return errCountPreAuth

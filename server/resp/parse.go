@@ -82,7 +82,14 @@ func (r *Reader) parse() (_ [][]byte, raw []byte, _ parseStatus) {
 			return nil, nil, needMore
 		}
 		if len(args) == cap(args) {
-			args = r.growArgs(args, len(args)+left)
+			switch {
+			case r.skims:
+				args = args[:1]
+			case len(args) >= r.limits.Args:
+				return nil, nil, r.fail(errCountInvalid)
+			default:
+				args = r.growArgs(args, min(len(args)+left, r.limits.Args))
+			}
 		}
 		end := pos + need - len(crlf)
 		args = append(args, in[pos:end:end])

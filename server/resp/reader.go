@@ -32,6 +32,7 @@ type Reader struct {
 	left  int    // arguments of the request still to come; 0 = no request begun
 	owned bool   // r.in is the internal buffer; the input continues in r.rest
 	given bool   // Give handed part of r.in to the caller, so it must not be overwritten
+	skims bool   // see Skim; args is then the name, followed by scratch space
 	next  []byte // the larger buffer that growAhead fills to replace r.in
 	rest  []byte // fed bytes not yet examined
 	args  [][]byte
@@ -82,6 +83,9 @@ func (r *Reader) Next() (Command, bool, error) {
 	for r.err == nil {
 		args, raw, v := r.parse()
 		if v == complete {
+			if r.skims {
+				args, r.skims, r.next = args[:1], false, nil
+			}
 			return Command{Args: args, Raw: raw}, true, nil
 		}
 		if v == needMore && !r.pull() {
@@ -163,6 +167,15 @@ func (r *Reader) Divert() (begun []byte) {
 	return begun
 }
 
+// Skim stops collecting the arguments of the partly received request, because a list of millions takes long to grow.
+// Next returns it with a complete Raw, and only its name in Args. Call Skim only after Keep, and if Begun is not empty.
+// Do not call Begun or Divert again for that request.
+func (r *Reader) Skim() {
+	r.few[0] = bytes.Clone(r.args[0])
+	r.args, r.skims = r.few[:1], true
+	r.dropList()
+}
+
 // Lacks returns the number of missing bytes of the partly received argument, or 0 if there is none.
 func (r *Reader) Lacks() int {
 	if r.need == 0 {
@@ -208,6 +221,9 @@ func (r *Reader) pull() bool {
 			missing = i + 1
 		}
 	}
+	if r.skims { // the remaining arguments are at least this long
+		missing = max(missing, min(r.left-1, len(rest))*len("$0\r\n\r\n"))
+	}
 	missing = min(missing, len(rest))
 	r.appendOwned(rest[:missing])
 	r.rest = rest[missing:]
@@ -246,7 +262,7 @@ func (r *Reader) appendOwned(p []byte) {
 // MB at once would stall the event loop for a second. added is the number of bytes just appended.
 func (r *Reader) growAhead(added int) {
 	const pace = 4 // bytes copied per byte received
-	if cap(r.in) <= 1<<maxBufferBits || r.start > 0 || r.pos+r.need <= cap(r.in) || len(r.in) < cap(r.in)-cap(r.in)/pace {
+	if cap(r.in) <= 1<<maxBufferBits || r.start > 0 || r.pos+r.need <= cap(r.in) && !r.skims || len(r.in) < cap(r.in)-cap(r.in)/pace {
 		return
 	}
 	if r.next == nil {
@@ -260,7 +276,7 @@ func (r *Reader) growAhead(added int) {
 // With thousands of short arguments it always doubles, because each move also rebases them all.
 func (r *Reader) bufferSize(n int) int {
 	size := 2 * n
-	if manyShort := len(r.args) > 1<<maxArgsBits && r.need < growSlack; r.need > 0 && !manyShort {
+	if manyShort := (r.skims || len(r.args) > 1<<maxArgsBits) && r.need < growSlack; r.need > 0 && !manyShort {
 		size = min(size, max(r.pos-r.start+r.need+growSlack, n+n/4))
 	}
 	size = min(size, r.limits.Buffer+maxHeaderBytes+growSlack)
@@ -273,7 +289,7 @@ func (r *Reader) bufferSize(n int) int {
 // rebase repoints the parsed arguments after the request has moved within or to r.in. Their offsets follow from their
 // lengths, because each number has a unique encoding.
 func (r *Reader) rebase() {
-	if r.left == 0 {
+	if r.left == 0 || r.skims {
 		return
 	}
 	const around = len("$\r\n") // a header without its number

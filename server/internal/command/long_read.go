@@ -1,48 +1,92 @@
 package command
 
 import (
+	"math"
+
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // IsLongRead reports whether the call is an MGET with too many keys for an event loop. Its client waits for its reply.
 func (r *Row) IsLongRead(args [][]byte) bool {
-	return len(args) > offloadThreshold && r.Op == OpMget && r.Split == SplitKeys
+	return r.isLongRead(len(args))
 }
 
+func (r *Row) isLongRead(args int) bool {
+	return args > offloadThreshold && r.Op == OpMget && r.Split == SplitKeys
+}
+
+// LongReadRow returns the row of an encoded request if it is a long read, or else nil. It parses only the name.
+func (t *Table) LongReadRow(raw []byte) *Row {
+	n, rest, _ := resp.ParseArray(raw)
+	name, _, _ := resp.CutArg(rest)
+	if row := t.Lookup([][]byte{name}); row != nil && row.isLongRead(n) {
+		return row
+	}
+	return nil
+}
+
+// MaxLongReadArgs limits the arguments of a long read, including its name.
+const MaxLongReadArgs = 1 << 22
+
 // LongRead is an atomic MGET of very many keys. A worker copies the values slot by slot. Then the event loop takes all
-// latches, and reads only those slots again that have changed since.
+// latches, and reads only those slots again that have changed since. It holds no pointer per key, which the garbage
+// collector would have to trace.
 type LongRead struct {
+	raw   []byte   // the request
+	order []uint16 // the slot of each key
 	slots [store.Slots]*slotRead
 	bytes int // of all values
 }
 
 type slotRead struct {
-	keys   []int32 // positions among the arguments
+	keys   []int32 // offsets in the request
 	values []byte  // their encoded values
 	stamp  Stamp
 	valid  bool // values is complete as of stamp
 	seen   int  // keys that count as accessed already
 }
 
-// Work reads the keys of c.Args on a worker. It returns false if one is not in c.Owned, or the values are too large.
-func (l *LongRead) Work(c *Ctx) bool {
-	c.latches, _ = c.lockSet(c.Row)
-	for i, slot := range c.latchedSlots {
+// index groups the keys by slot. For the statistics, c gets all slots, but only the first offloadThreshold arguments.
+func (l *LongRead) index(c *Ctx) bool {
+	n, rest, _ := resp.ParseArray(l.raw)
+	name, rest, ok := resp.CutArg(rest)
+	if !ok || n < 2 || n > MaxLongReadArgs || len(l.raw) > math.MaxInt32 {
+		return false
+	}
+	l.order, c.Args, c.latches, c.latchedSlots = make([]uint16, n-1), [][]byte{name}, 0, nil
+	for i := range l.order {
+		key, after, ok := resp.CutArg(rest)
+		slot := c.SlotOf(key)
+		if !ok || !c.Owned(slot) {
+			return false
+		}
+		if i < offloadThreshold {
+			c.Args = append(c.Args, key)
+		}
+		if i < offloadThreshold || l.slots[slot] == nil {
+			c.latches, c.latchedSlots = c.latches|c.KS.SetOf(slot), append(c.latchedSlots, slot)
+		}
 		if l.slots[slot] == nil {
-			if !c.Owned(slot) {
-				return false
-			}
 			l.slots[slot] = new(slotRead)
 		}
-		l.slots[slot].keys = append(l.slots[slot].keys, int32(i+1))
+		l.slots[slot].keys = append(l.slots[slot].keys, int32(len(l.raw)-len(rest)))
+		l.order[i], rest = slot, after
 	}
-	ok := true
+	return len(rest) == 0
+}
+
+// Work reads the keys of the request raw on a worker. It returns false if raw is malformed, a key is not in c.Owned, or
+// the values are too large.
+func (l *LongRead) Work(c *Ctx, raw []byte) bool {
+	l.raw = raw
+	ok := l.index(c)
 	for range 1 + MaxJobAttempts { // each pass is shorter, and so leaves fewer changed slots
 		for slot := uint16(0); slot < store.Slots && ok; slot++ {
 			c.KS.LockSlot(slot)
-			ok = l.refresh(c, slot, true) && growBudget(c, 2*l.bytes+len(c.Args)*elementOverhead)
+			ok = l.refresh(c, slot, true) && growBudget(c, 2*l.bytes+2*len(raw))
 			c.KS.UnlockSlot(slot)
 		}
 	}
@@ -76,7 +120,8 @@ func (l *LongRead) refresh(c *Ctx, slot uint16, worker bool) bool {
 		if c.KS.IsTxnLocked(slot) {
 			return true
 		}
-		r := c.KS.Ref(slot, c.DB, c.Args[at])
+		key, _, _ := resp.CutArg(l.raw[at:])
+		r := c.KS.Ref(slot, c.DB, key)
 		it := c.KS.Lookup(r, c.Now, store.Expired)
 		if worker && it.Exists() && it.ExpireAt() != 0 && it.ExpireAt() < c.Now {
 			return true // only the event loop may delete it
@@ -100,11 +145,16 @@ func (l *LongRead) refresh(c *Ctx, slot uint16, worker bool) bool {
 func (l *LongRead) Finish(c *Ctx) {
 	const header = 16
 	c.Out.B = longcopy.Alloc(header + l.bytes)
-	c.Out.Array(len(c.latchedSlots))
-	for _, slot := range c.latchedSlots {
+	c.Out.Array(len(l.order))
+	for _, slot := range l.order {
 		s := l.slots[slot]
 		n, _, _ := resp.ReplyLen(s.values)
 		c.Out.Raw(s.values[:n])
 		s.values = s.values[n:]
 	}
+}
+
+// SlowlogArgs returns the request in its slow log form.
+func (l *LongRead) SlowlogArgs(c *Ctx) [][]byte {
+	return slowlog.TruncateArgs(1+len(l.order), func(i int) []byte { return c.Args[i] })
 }

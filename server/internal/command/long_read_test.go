@@ -1,6 +1,10 @@
 package command
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ringcache/ringcache/server/resp"
+)
 
 // A LongRead replies with the values as of its validation, and gives up if a slot is locked or lost by then.
 func TestLongReadValidates(t *testing.T) {
@@ -12,8 +16,13 @@ func TestLongReadValidates(t *testing.T) {
 	c.StampOf, c.Owned = func(slot uint16) Stamp { return stamps[slot] }, func(uint16) bool { return true }
 	c.Load(Caller{Proto: 2}, nil, words("MGET a b set none a"), 0, nil)
 	c.Row = testTable.Lookup(c.Args)
-	l := new(LongRead)
-	if !l.Work(&c) {
+	l, raw := new(LongRead), resp.AppendCommand(nil, c.Args)
+	for n := range raw {
+		if testTable.LongReadRow(raw[:n]) != nil || new(LongRead).Work(&c, raw[:n]) {
+			t.Errorf("%q is accepted", raw[:n])
+		}
+	}
+	if !l.Work(&c, raw) {
 		t.Fatal("the work failed")
 	}
 	cl.text("MSET a new b unnoticed") // b's slot keeps its stamp, which shows that it is not read again

@@ -27,10 +27,8 @@ func (e *Executor) RunLongRead(r *request.Request) {
 	e.view.RemoveUnserved(&served)
 	l.ctx.Load(r.Caller, nil, nil, 0, nil)
 	l.onWorker(func(c *command.Ctx) {
-		rd := request.NewReader(c.Table)
 		c.Owned = served.Has
-		c.Args, ok = rd.Parse(l.r.Raw)
-		ok = ok && l.read.Work(c)
+		ok = l.read.Work(c, l.r.Raw)
 	}, func() {
 		e.view.RecheckLease()
 		if l.ctx.Owned = e.view.Local; ok && e.view.Map == m && l.read.Validate(&l.ctx) {
@@ -57,7 +55,10 @@ func (l *longRead) Complete(tag uint32, status []byte) {
 	e.shared.Tasks[SlowData].Add(1)
 	l.onWorker(l.read.Finish, func() {
 		e.counters.Count[stats.Executed]++
-		e.record(c.Row, c.Args, c.Out.B, l.took, l.id())
+		e.counters.Commands.Begin(c.Row)
+		e.counters.Commands.End(c.Row, c.Out.B)
+		e.counters.Commands.RecordWithLogArgs(c.Row, l.read.SlowlogArgs(c), l.took)
+		e.identifySlowClient(l.id())
 		e.counters.RecordOffloaded(c, c.Row, len(l.r.Raw), len(c.Out.B), l.took)
 		request.CompleteImmutable(l.ReplySink, tag, c.Out.B)
 	})

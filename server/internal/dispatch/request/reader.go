@@ -9,7 +9,7 @@ import (
 )
 
 // BusLimits are the parser limits for forwarded requests. The sending node has already applied the client's limits.
-var BusLimits = resp.Limits{Bulk: bus.MaxPayload, Args: resp.DefaultLimits.Args, Inline: resp.DefaultLimits.Inline, Buffer: bus.MaxPayload}
+var BusLimits = resp.Limits{Bulk: bus.MaxPayload, Args: command.MaxLongReadArgs, Inline: resp.DefaultLimits.Inline, Buffer: bus.MaxPayload}
 
 // Reader parses requests that were stored as bytes. Each event loop has one.
 type Reader struct {

@@ -26,26 +26,38 @@ type longPart struct {
 	reply *longcopy.Borrowed
 }
 
-// startLongRead reports whether it takes over r. An older node would not make its client wait for the reply.
-func (rt *Router) startLongRead(r *request.Request) bool {
-	if r.WastedOffloads > 0 || r.Hops > 1 || r.Deadline != 0 || rt.exec.Level() < feature.OneRound {
+// StartLongRead reports whether it takes over r, which needs no Args. An older node would not make its client wait.
+func (rt *Router) StartLongRead(r *request.Request) bool {
+	if r.Atomic || r.WastedOffloads > 0 || r.Hops > 1 || r.Deadline != 0 || rt.exec.Level() < feature.OneRound {
 		return false
 	}
 	l, m := &longRead{router: rt, r: *r}, rt.view.Map
-	l.r.Args, l.r.Raw = nil, longcopy.Append(nil, r.Raw)
+	if l.r.Args = nil; !r.OwnsRaw {
+		l.r.Raw = longcopy.Append(nil, r.Raw)
+	}
 	if r.Hops > 0 || len(m.Nodes) == 1 {
 		rt.exec.RunLongRead(&l.r)
 	} else {
-		rt.exec.Offload(l.Requester(0), func(c *command.Ctx) { l.cut(c.Table, m) }, l.send)
+		rt.exec.Offload(l.Requester(0), func(*command.Ctx) { l.cut(m) }, l.send)
 	}
 	return true
 }
 
-func (l *longRead) cut(table *command.Table, m *ring.Map) {
-	rd, partOf := request.NewReader(table), map[ring.Index]int{}
-	args, _ := rd.Parse(l.r.Raw) // it was parsed before
-	l.order = make([]int, len(args)-1)
-	for i, key := range args[1:] {
+// cut leaves no parts if the request has irregular line ends, which only resp.Reader accepts.
+func (l *longRead) cut(m *ring.Map) {
+	n, rest, _ := resp.ParseArray(l.r.Raw)
+	name, keys, ok := resp.CutArg(rest)
+	if !ok {
+		return
+	}
+	var key []byte
+	partOf := map[ring.Index]int{}
+	l.order, rest = make([]int, n-1), keys
+	for i := range l.order {
+		if key, rest, ok = resp.CutArg(rest); !ok {
+			l.parts = nil
+			return
+		}
 		slot := ring.SlotOf(key)
 		part, ok := partOf[m.Slots[slot].Primary]
 		if !ok {
@@ -55,20 +67,23 @@ func (l *longRead) cut(table *command.Table, m *ring.Map) {
 		l.order[i] = part
 		l.parts[part].keys++
 	}
-	for i, part := range l.order {
+	for _, part := range l.order {
 		p := &l.parts[part]
 		if p.raw.B = longcopy.GrowAhead(p.raw.B); p.raw.B == nil {
 			p.raw.Array(1 + p.keys)
-			p.raw.Bulk(args[0])
+			p.raw.Bulk(name)
 		}
-		p.raw.Bulk(args[1+i])
+		key, keys, _ = resp.CutArg(keys)
+		p.raw.Bulk(key)
 	}
 }
 
 // send dispatches the parts. If slots have moved since the cut, a part is split again where it arrives.
 func (l *longRead) send() {
 	rt := l.router
-	l.remaining = len(l.parts)
+	if l.remaining = len(l.parts); l.remaining == 0 {
+		rt.exec.RunInline(&l.r)
+	}
 	for i, p := range l.parts {
 		sub := request.Request{Row: l.r.Row, Raw: p.raw.B, OwnsRaw: true, Caller: l.r.Caller, Sink: l, Tag: uint32(i)}
 		if rt.view.Local(p.slot) {

@@ -154,7 +154,7 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 		return request.MustHold
 	case r.Part:
 		return rt.runPart(r)
-	case r.Row.IsLongRead(r.Args) && rt.startLongRead(r):
+	case r.Row.IsLongRead(r.Args) && rt.StartLongRead(r):
 		return request.Finished
 	case r.Row.Route == command.AllPrimaries:
 		if c, ok := r.Sink.(client); ok && r.Row.Has(command.Write) {

@@ -20,7 +20,7 @@ import (
 // argument instead. For a local key, the bytes stream directly into the keyspace and on to the replicas. For a remote
 // key, the link sends them from the memory that they were received into.
 
-// longValue receives a large value incrementally. It is an *executor.PreSend or a *forwardedValue.
+// longValue receives a large value incrementally. It is an *executor.PreSend, a *forwardedValue or skimmedKeys.
 type longValue interface {
 	// Add consumes the bytes of p that belong to the value, and returns the rest.
 	Add(p []byte) (rest []byte)
@@ -39,7 +39,7 @@ type longInput struct {
 // receive diverts a large value from the reader, if one has begun to arrive.
 func (in *longInput) receive() {
 	s := in.s
-	if s.rd.Lacks() == 0 || in.value != nil || !s.authed || s.txn.inMulti() || s.blocked() {
+	if in.value != nil || len(s.rd.Begun()) == 0 || !s.authed || s.txn.inMulti() || s.blocked() || in.skim() {
 		return
 	}
 	row, slot := s.mgr.longWrite(&s.rd)
@@ -85,6 +85,10 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 	s := in.s
 	long := in.value
 	in.value = nil
+	if _, ok := long.(skimmedKeys); ok {
+		in.execSkimmed(args, raw)
+		return
+	}
 	row, mode, size := s.mgr.req.Lookup(args), s.mode, long.Received()
 	if row.ArityOK(len(args)) && !s.admit(row, args) {
 		long.Discard()

@@ -120,7 +120,7 @@ func (tx *multiState) enqueue(row *command.Row, args [][]byte, raw []byte) {
 		s.reject(row, resp.ErrOOM)
 		return
 	case m.aborted: // EXEC will fail, so the command need not be stored
-	case m.queue.Args()+len(args) > request.BusLimits.Args:
+	case m.queue.Args()+len(args) > resp.DefaultLimits.Args:
 		s.reject(row, errMultiTooLong)
 		return
 	case kind == broker.Shard && !ends:

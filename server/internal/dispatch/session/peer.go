@@ -144,6 +144,9 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 // nil, has the value that payload omits; after an error the caller still owns it.
 func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error {
 	mgr := pr.mgr
+	if pr.ownsPayload && pr.startLongRead(h, payload) {
+		return nil
+	}
 	id, payload, whole := request.CutID(h, payload)
 	var user *acl.User
 	if whole && h.Type == bus.FrameUserRequest {

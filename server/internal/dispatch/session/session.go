@@ -98,7 +98,7 @@ func (s *Session) setLimits() {
 	}
 	set := s.mgr.shared.Settings.Load()
 	lim := resp.DefaultLimits
-	lim.Bulk, lim.Buffer = set.MaxBulk, set.QueryBuffer
+	lim.Bulk, lim.Buffer, lim.SkimArgs = set.MaxBulk, set.QueryBuffer, command.MaxLongReadArgs
 	s.rd.SetLimits(lim)
 }
 

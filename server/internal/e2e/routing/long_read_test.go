@@ -37,3 +37,23 @@ func TestLongRead(t *testing.T) {
 		c.WantReply("+OK|")
 	}
 }
+
+// Only an MGET may have over 1,048,576 arguments, also when it is forwarded or takes the ordinary path.
+func TestLongReadExceedsArgumentLimit(t *testing.T) {
+	nodetest.SkipSlowUnderRace(t)
+	const keys = 1 << 20
+	nodes, key := nodetest.Start(t, 2, 1), nodetest.KeyOn(1, 2, "k")
+	args := strings.Repeat(strings.TrimPrefix(nodetest.Cmd(key), "*1\r\n"), keys)
+	c := nodes[0].Client(t)
+	for _, mode := range []string{"READWRITE", "READONLY"} {
+		c.Want(mode, "+OK|")
+		c.Want("SET "+key+" a", "+OK|")
+		c.Send(fmt.Sprint("*", 1+keys, "\r\n$4\r\nMGET\r\n", args), nodetest.Cmd("SET "+key+" b"))
+		if got := c.Reply(); got != fmt.Sprint("*", keys, "|", strings.Repeat("$1|a|", keys)) {
+			t.Fatalf("%s: %.80s", mode, got)
+		}
+		c.WantReply("+OK|")
+	}
+	c.Send(fmt.Sprint("*", 1+keys, "\r\n$3\r\nDEL\r\n", args))
+	c.WantReply("-ERR Protocol error: invalid multibulk length|")
+}

@@ -23,10 +23,10 @@ import (
 )
 
 // BenchmarkBystander reports the longest wait of a GET and of a SET on other slots while a command works on 3 million
-// elements. The command goes through each of three nodes in turn: its key's primary, its replica, and neither. MGET
-// has a million keys each time, because a request cannot have more. Run it with -benchtime 1x on a quiet machine.
+// elements. The command goes through each of three nodes in turn: its key's primary, its replica, and neither. Run it
+// with -benchtime 1x on a quiet machine.
 func BenchmarkBystander(b *testing.B) {
-	const elements, keys, key = 3_000_000, 1_000_000, "giant"
+	const elements, key = 3_000_000, "giant"
 	member := func(i int) []any { return []any{"m" + strconv.Itoa(i)} }
 	pair := func(i int) []any { return []any{i, i} }
 	for _, name := range []string{"SPOP", "ZREMRANGEBYSCORE", "RESTORE", "MGET"} {
@@ -48,8 +48,8 @@ func BenchmarkBystander(b *testing.B) {
 					addElements(b, c, elements, member, "SADD", key)
 					args = append(args, "0", c.Dump(b.Context(), key).Val(), "REPLACE")
 				case "MGET":
-					addElements(b, c, keys, pair, "MSET")
-					for k := range keys {
+					addElements(b, c, elements, pair, "MSET")
+					for k := range elements {
 						args = append(args, strconv.Itoa(k))
 					}
 				}

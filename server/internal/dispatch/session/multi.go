@@ -241,11 +241,9 @@ func (s *Session) countCall(row *command.Row) {
 // fail is replyCounted for an error reply.
 func (s *Session) fail(row *command.Row, text string) {
 	s.countCall(row)
-	b := s.out.begin()
-	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
-	w.Error(text)
-	s.mgr.counters.Commands.End(row, w.B[len(b):])
-	s.out.end(w.B, len(b))
+	reply := request.ErrorReply(text)
+	s.mgr.counters.Commands.End(row, reply)
+	s.out.reply(reply)
 }
 
 // execute implements EXEC.
@@ -308,16 +306,10 @@ func (tx *multiState) effectiveRequest(raw []byte) []byte {
 
 // parkReasonFor converts the verdict on the latest request. If the request must wait, its pending reply is cancelled.
 func (s *Session) parkReasonFor(v request.Verdict) wait.Reason {
-	switch v {
-	case request.MustHold:
+	if parkReasons[v] != wait.None {
 		s.out.cancelPending()
-		return wait.Unavailable
-	case request.LinkFull:
-		s.out.cancelPending()
-		return wait.Busy
-	case request.MustDrain:
-		s.out.cancelPending()
-		return wait.Order
 	}
-	return wait.None
+	return parkReasons[v]
 }
+
+var parkReasons = [...]wait.Reason{request.MustHold: wait.Unavailable, request.LinkFull: wait.Busy, request.MustDrain: wait.Order}

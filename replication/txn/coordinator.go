@@ -406,7 +406,9 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 				sm.retry(r, true)
 				return
 			}
-			r.results[i] = longcopy.Append([]byte{}, m.Result)
+			if r.results[i] = slices.Clip(m.Result); m.From != sm.opt.Self || len(m.Result) < heavyBytes {
+				r.results[i] = longcopy.Append([]byte{}, m.Result) // a long local result is immutable, and slow to copy
+			}
 			sm.heavy.weigh(r, len(m.Result))
 			if r.left--; r.left == 0 {
 				sm.advance(r)

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -62,41 +61,41 @@ func (g *gather) Complete(part uint32, reply []byte) {
 		g.finish(w.B)
 		return
 	}
-	if g.row.Split == command.SplitGet && g.row.Has(command.Slow) {
-		g.joinOffloaded()
+	g.joinWithArgs()
+}
+
+// joinWithArgs finishes a command whose merge needs its arguments. An expensive merge runs on a worker.
+func (g *gather) joinWithArgs() {
+	var args [][]byte
+	var took time.Duration
+	exec, id, computes := g.router.exec, request.ID{Sink: g.sink, Tag: g.tag}, g.row.Split == command.SplitGet
+	out := resp.Writer{B: g.router.req.Buffers.Get(), Proto: int(g.Proto)}
+	join := func(c *command.Ctx) {
+		args = request.Parse(g.raw)
+		c.Args, c.Caller, c.Conn, c.Row, c.Out = args, g.Caller, nil, g.row, out
+		began := time.Now()
+		switch {
+		case args == nil:
+			c.Out.Error(resp.ErrInternal)
+		case computes:
+			g.row.Gather(c, g.parts)
+		default:
+			c.Join(g.row, g.parts, g.order)
+		}
+		out, c.Out, took = c.Out, resp.Writer{}, time.Since(began)
+	}
+	finish := func() {
+		if computes {
+			exec.LogSlow(g.row, args, took, id)
+		}
+		g.finish(out.B)
+	}
+	if computes && g.row.Has(command.Slow) {
+		exec.Offload(id, join, finish)
 		return
 	}
-	args, ok := g.router.req.Parse(g.raw)
-	began := clock.Tick()
-	reply = g.join(&g.router.exec.Ctx, args, ok, g.router.req.Buffers.Get())
-	g.logSlow(args, clock.Tick().Since(began))
-	g.finish(reply)
-}
-
-// logSlow updates the slow log for a command that computes its result here from fetched values.
-func (g *gather) logSlow(args [][]byte, took time.Duration) {
-	if g.row.Split == command.SplitGet {
-		g.router.exec.LogSlow(g.row, args, took, request.ID{Sink: g.sink, Tag: g.tag})
-	}
-}
-
-// join appends the merged reply to b.
-func (g *gather) join(c *command.Ctx, args [][]byte, ok bool, b []byte) []byte {
-	w := resp.Writer{B: b, Proto: int(g.Proto)}
-	if !ok {
-		w.Error(resp.ErrInternal)
-		return w.B
-	}
-	c.Args, c.Caller, c.Conn, c.Row = args, g.Caller, nil, g.row
-	c.Out = w
-	if g.row.Split == command.SplitGet {
-		g.row.Gather(c, g.parts)
-	} else {
-		c.Join(g.row, g.parts, g.order)
-	}
-	b = c.Out.B
-	c.Out = resp.Writer{}
-	return b
+	join(&exec.Ctx)
+	finish()
 }
 
 func (g *gather) finish(reply []byte) {
@@ -254,22 +253,6 @@ func distinctKeys(keys [][]byte, slots []uint16) (kept []uint16) {
 		}
 	}
 	return kept
-}
-
-// joinOffloaded runs join on a worker, for a command whose merge is expensive.
-func (g *gather) joinOffloaded() {
-	var reply []byte
-	var args [][]byte
-	var took time.Duration
-	g.router.exec.Offload(request.ID{Sink: g.sink, Tag: g.tag}, func(ctx *command.Ctx) {
-		args = request.Parse(g.raw)
-		began := time.Now()
-		reply = g.join(ctx, args, args != nil, nil)
-		took = time.Since(began)
-	}, func() {
-		g.logSlow(args, took)
-		g.finish(reply)
-	})
 }
 
 // sharedIDSink delivers the reply of a request that was split on retry, and releases the write ID of its parts.

@@ -185,12 +185,10 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 // statusOf classifies the reply to a step. It has succeeded if it is an array without errors.
 func statusOf(reply []byte) txn.RunStatus {
 	n, rest, ok := resp.ParseArray(reply)
-	for ; ok && n > 0 && !resp.IsError(rest); n-- {
-		var size int
-		size, ok, _ = resp.ReplyLen(rest)
-		rest = rest[size:]
+	for ; n > 1 && !resp.IsError(rest); n-- { // the last reply needs no scan, which is slow for millions of elements
+		_, rest = resp.CutReply(rest)
 	}
-	if !ok || n != 0 {
+	if !ok || n > 0 && (len(rest) == 0 || resp.IsError(rest)) {
 		return txn.Failed
 	}
 	return txn.Succeeded

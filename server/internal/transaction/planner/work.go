@@ -248,7 +248,9 @@ func (w *work) handleResult(s *step, result []byte) bool {
 	}
 	for _, at := range s.ops {
 		var reply []byte
-		if reply, rest = resp.CutReply(rest); reply == nil {
+		if n == 1 && at.op == wholeCall && len(rest) >= offloadMin {
+			reply = rest // finding its end would stall the driver
+		} else if reply, rest = resp.CutReply(rest); reply == nil {
 			w.refuse(internal)
 			return false
 		}

@@ -81,8 +81,8 @@ func emitRestore(c *Ctx, r store.Ref, at, payload []byte, large bool) {
 	c.ReplicateAs(r.Slot, r.DB, args...)
 }
 
-// longPayload returns the payload of a large RESTORE effect, or nil.
-func longPayload(args [][]byte) []byte {
+// LongPayload returns the payload of a large RESTORE effect, or nil.
+func LongPayload(args [][]byte) []byte {
 	if len(args) < 4 || len(args[3]) < longArgument || !is(args[0], "restore") {
 		return nil
 	}
@@ -90,13 +90,13 @@ func longPayload(args [][]byte) []byte {
 }
 
 // IsSlowEffect reports whether an effect builds a large collection.
-func IsSlowEffect(args [][]byte) bool { return longPayload(args) != nil }
+func IsSlowEffect(args [][]byte) bool { return LongPayload(args) != nil }
 
 // PrepareEffect calls apply, which may apply the effect args. If that is much work, it first releases the slot's latch,
 // which the caller holds, and builds the effect's value, if any.
 func (c *Ctx) PrepareEffect(slot uint16, args [][]byte, apply func()) {
 	set := c.KS.SetOf(slot)
-	if payload := longPayload(args); payload != nil {
+	if payload := LongPayload(args); payload != nil {
 		prepareUnlatched(c, set, func(c *Ctx) any { return buildPayload(c, slot, payload, math.MaxInt) }, apply)
 		return
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/feature"
-	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
@@ -160,8 +159,8 @@ func (j *job) storeOffloaded(r *request.Request, work func(c *command.Ctx)) {
 	var payload []byte
 	if r.Sent = true; !r.OwnsRaw { // the second dispatch releases the write ID
 		j.r.Raw = bytes.Clone(r.Raw)
-	} else if command.IsSlowEffect(r.Args) {
-		payload = r.Args[replication.PayloadArg]
+	} else {
+		payload = command.LongPayload(r.Args)
 	}
 	transfer := e.shared.Ownership.Replicator.PreSendRetained(e.Ctx.Slot, payload, func() { close(sent) })
 	j.onWorker(func(c *command.Ctx) {

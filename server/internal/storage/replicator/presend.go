@@ -3,7 +3,6 @@ package replicator
 import (
 	"sync/atomic"
 
-	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/replication"
 )
 
@@ -40,8 +39,11 @@ func (rep *Replicator) PreSendRetained(slot uint16, p []byte, onDone func()) *Pr
 	})
 }
 
+// retainedLevel is the protocol level, feature.OneRound, from which replicas accept retained values.
+const retainedLevel = 14
+
 func (rep *Replicator) supportsRetained() bool {
-	return supportsLevel(rep.host.Cluster, feature.OneRound)
+	return supportsLevel(rep.host.Cluster, retainedLevel)
 }
 
 func (rep *Replicator) preSend(slot uint16, onDone func(), start func(*replication.Sender, func()) *replication.PreSent) *PreSend {

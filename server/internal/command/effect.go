@@ -27,6 +27,7 @@ type effectState struct {
 	byValue   bool          // each change is emitted as the key's new state
 	large     bool          // RESTORE must create the large encoding
 	generated bool          // a node generated the command, so it may use internal options: see planGenerated
+	guessed   bool          // the command is part of a speculative step
 	temporary bool          // the result is deleted again, so no effects are emitted: see replyResultImage
 	buffered  store.LockSet // shards whose effects are buffered until the command ends
 	args      [][]byte      // scratch: arguments of the effect being emitted

@@ -177,9 +177,9 @@ func emitEvent(c *Ctx, class store.EventClass, name string, r store.Ref) {
 }
 
 // isImmediateMiss reports whether a miss event must bypass the undo log. A read-only distributed transaction ends with
-// a rollback, which would drop it. A miss never overtakes an earlier event of its slot.
+// a rollback, which would drop it. A miss never overtakes an earlier event of its slot, and a speculative one waits.
 func isImmediateMiss(c *Ctx, class store.EventClass, slot uint16) bool {
-	return class == store.EventMiss && c.OwnsSlotLocks && !c.UndoLog.HasMessages(slot)
+	return class == store.EventMiss && c.OwnsSlotLocks && !c.eff.guessed && !c.UndoLog.HasMessages(slot)
 }
 
 // shouldEmitEvent reports whether the event belongs to a client's command and has not been emitted already.

@@ -48,9 +48,11 @@ type LongScript struct {
 	Slots   []uint16 // those of its keys, which are checked against min-replicas-to-write
 	// Inline gives the run the budget of an event loop. It is stopped beyond that, before it would have any effect but
 	// through its CallFunc, and when that returns nil.
-	Inline  bool
-	Monitor MonitorLines // receives the calls while MONITOR is active
-	Micros  int64        // the result of TIME, once there is one
+	Inline bool
+	// Speculative says that the inline run has got a guessed reply. It then counts as stopped if it has anything to log.
+	Speculative bool
+	Monitor     MonitorLines // receives the calls while MONITOR is active
+	Micros      int64        // the result of TIME, once there is one
 }
 
 // RunLongScript runs the script call in c.Row and c.Args. It returns the reply, or nil if an inline run was stopped.
@@ -97,7 +99,9 @@ func (c *Ctx) runLongScript(l *LongScript, call CallFunc) {
 	var reply []byte
 	switch {
 	case l.Inline:
+		l.Speculative, r.request.Speculative = false, &l.Speculative
 		reply = c.Scripts.Run(nil, s, &r.request)
+		r.request.OverBudget = r.request.OverBudget || l.Speculative && len(r.access.denials) > 0
 	case s != nil:
 		reply = c.Scripts.RunLong(nil, s, &r.request)
 	default:

@@ -254,7 +254,7 @@ func runTransaction(c *Ctx) {
 		c.Dedup.BufferEffects(set)
 	}
 	args, db, slot, proto := c.Args, c.DB, c.Slot, c.Out.Proto
-	c.mode = modeTransaction
+	c.mode, c.eff.guessed = modeTransaction, c.OwnsSlotLocks && c.UndoLog != nil && isSpeculative(args)
 	start := len(c.Out.B)
 	c.Out.Array(count)
 	undoable := beginTxnScripts(c, &p)
@@ -274,7 +274,7 @@ func runTransaction(c *Ctx) {
 		c.eff.generated = p.generated()
 		c.runQueued(row)
 	}
-	c.eff.generated = false
+	c.eff.generated, c.eff.guessed = false, false
 	c.Row, c.Args, c.DB, c.Slot, c.Out.Proto = outer, args, db, slot, proto
 	c.eff.changed, c.eff.byValue, c.mode = false, true, modeNormal
 	if undoable {
@@ -319,6 +319,10 @@ func (c *Ctx) runQueued(row *Row) {
 	}
 	if c.Stats == nil || c.eff.generated {
 		c.runLatched(row, set)
+		return
+	}
+	if c.eff.guessed {
+		c.UndoLog.stats.run(c, row, set)
 		return
 	}
 	start, args := len(c.Out.B), c.Args

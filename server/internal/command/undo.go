@@ -10,6 +10,7 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 type UndoLog struct {
 	store    store.UndoLog
 	messages pendingMessages // published on commit
+	stats    pendingStats    // counted on commit
 }
 
 // Bytes returns the approximate size of the log, including replaced and deleted values.
@@ -18,18 +19,21 @@ func (u *UndoLog) Bytes() int { return u.store.Bytes() + u.messages.bytes }
 // Rollback restores the slot's keys and drops its entries. It emits no effects and wakes no blocked commands.
 func (u *UndoLog) Rollback(c *Ctx, slot uint16) {
 	u.store.Rollback(slot, c.Now)
+	u.stats.drop(slot)
 	u.messages.finish(slot, true)
 }
 
 // Commit keeps the slot's changes and drops its entries.
 func (u *UndoLog) Commit(slot uint16) {
 	u.store.Discard(slot)
+	u.stats.commit(slot)
 	u.messages.finish(slot, false)
 }
 
 // Abandon is Commit without publishing messages, for a slot that this node loses while the outcome is in doubt.
 func (u *UndoLog) Abandon(slot uint16) {
 	u.store.Discard(slot)
+	u.stats.drop(slot)
 	u.messages.finish(slot, true)
 }
 

@@ -27,8 +27,8 @@ var (
 	keyPlaceholder = regexp.MustCompile(`\b[A-Z]\b`)
 )
 
-// randomScript returns straight-line code or a loop, which uses some replies and ignores others.
-func randomScript(r *rand.Rand) string {
+// randomCalls returns straight-line code, which uses some replies and ignores others.
+func randomCalls(r *rand.Rand) string {
 	var body strings.Builder
 	for range 1 + r.IntN(6) {
 		from := scriptCalls
@@ -44,8 +44,13 @@ func randomScript(r *rand.Rand) string {
 		}
 		fmt.Fprintf(&body, forms[r.IntN(len(forms))], args)
 	}
+	return body.String()
+}
+
+// randomScript returns straight-line code or a loop.
+func randomScript(r *rand.Rand) string {
+	code := randomCalls(r)
 	start := []string{"do local v = 1", "for v = 1, 4 do", "for v = 1, 90 do", "redis.setresp(3) for v = 70, 1, -1 do"}[r.IntN(4)]
-	code := body.String()
 	if strings.HasPrefix(start, "redis") { // the order of a map's pairs depends on the Lua version
 		code = strings.NewReplacer("hgetall", "hlen", "smembers", "scard").Replace(code)
 	}
@@ -87,8 +92,20 @@ func TestRandomScriptsMatchRedis(t *testing.T) {
 			same(raw)
 		}
 	}
+	// A script that is repeated gets guessed replies. Another v, or another script, then makes some of them wrong.
+	for range testenv.Iterations(100, 12) {
+		script := "local out, v = {}, tonumber(KEYS[2]) " + randomCalls(r) + randomCalls(r) + randomCalls(r) + "return out"
+		for range runsUntilGuessed {
+			same(nodetest.Eval(script, "S0", "1"))
+		}
+		same(nodetest.Eval(randomScript(r)))
+		same(nodetest.Eval(script, "S0", fmt.Sprint(r.IntN(60))))
+	}
 	same(nodetest.Eval(dumpScript))
 }
+
+// runsUntilGuessed is somewhat more than the runs after which a coordinator guesses a script's constant replies.
+const runsUntilGuessed = 22
 
 // TestReplayedAndPredictedCallsCountOnce checks statistics and MONITOR for a script that starts inline, and ends with
 // predicted replies.

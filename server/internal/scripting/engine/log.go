@@ -58,8 +58,11 @@ func (st *state) log(line logLine) {
 	}
 }
 
-// logHeld emits the buffered lines, or discards them if the run exceeded its budget.
+// logHeld emits the buffered lines, or discards them if the run exceeded its budget or is speculative.
 func (st *state) logHeld() {
+	if r := st.request; r.Speculative != nil && *r.Speculative {
+		r.OverBudget = true
+	}
 	if !st.request.OverBudget {
 		for _, line := range st.held {
 			st.engine.options.Log(line.level, line.text)

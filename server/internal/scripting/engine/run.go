@@ -37,6 +37,8 @@ type Request struct {
 	OverBudget bool
 	// ReplyUnused tells Caller that the script ignores the reply to the current call, unless that is an error.
 	ReplyUnused bool
+	// If *Speculative is true at the end of a run with a Budget that has called redis.log, the run is over budget.
+	Speculative *bool
 	// Quota, if not nil, limits the values of all runs that share it. Memory must then be 0.
 	Quota *lua.Quota
 }

@@ -59,7 +59,7 @@ const maxCountedSource = 2 << 10
 // SlowHint remembers that a script or function has recently been too slow for an event loop.
 type SlowHint struct {
 	left   atomic.Int32
-	failed atomic.Bool // the last run passed to Record was too slow
+	failed atomic.Int64 // slow runs in a row that were passed to Record
 }
 
 // longRuns is how many runs avoid the event loop before it is tried again.
@@ -68,9 +68,14 @@ const longRuns = 32
 // MarkLong records that a run was too slow for an event loop.
 func (h *SlowHint) MarkLong() { h.left.Store(longRuns) }
 
-// Record is MarkLong for the second slow run in a row, since a single one may merely have been preempted.
+// toleratedRuns is how many slow runs in a row Record ignores. On a busy machine, many are merely preempted.
+const toleratedRuns = 7
+
+// Record is MarkLong for a script that is slow consistently.
 func (h *SlowHint) Record(short bool) {
-	if h.failed.Swap(!short) && !short {
+	if short {
+		h.failed.Store(0)
+	} else if h.failed.Add(1) > toleratedRuns {
 		h.MarkLong()
 	}
 }

@@ -13,7 +13,6 @@ type Running struct {
 	function bool
 	args     [][]byte // the invoking command
 	since    time.Time
-	end      *time.Timer // kills the script at maxRunTime
 
 	mu struct {
 		sync.Mutex
@@ -21,6 +20,7 @@ type Running struct {
 		killed  error           // why the script was killed
 		used    time.Duration   // run time as of the last pause
 		resumed time.Time       // when the script started or last resumed; zero while paused
+		end     *time.Timer     // kills the script at maxRunTime; nil before the first Resume
 		ended   bool
 	}
 }
@@ -50,11 +50,9 @@ func (reg *Registry) WaitPermit(cancelled <-chan struct{}) bool {
 // ReleasePermit returns a permit.
 func (reg *Registry) ReleasePermit() { <-reg.permits }
 
-// Begin registers a long-running script and starts its time limit. args is the invoking command.
+// Begin registers a long-running script. args is the invoking command. The time limit starts with [Running.Resume].
 func (reg *Registry) Begin(function bool, args [][]byte) *Running {
 	r := &Running{function: function, args: args, since: time.Now()}
-	r.mu.resumed = r.since
-	r.end = time.AfterFunc(maxRunTime, func() { r.kill(errTimeLimit) })
 	reg.running.Lock()
 	defer reg.running.Unlock()
 	reg.running.list[r] = true
@@ -85,15 +83,16 @@ func (r *Running) Resume(s *engine.Stopper) {
 	defer r.mu.Unlock()
 	if r.mu.resumed.IsZero() && !r.mu.ended && r.mu.stopper == s {
 		r.mu.resumed = time.Now()
-		r.end.Reset(maxRunTime - r.mu.used)
+		r.mu.end = time.AfterFunc(maxRunTime-r.mu.used, func() { r.kill(errTimeLimit) })
 	}
 }
 
 func (r *Running) stopTimer() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.ended = true
-	r.end.Stop()
+	if r.mu.ended = true; r.mu.end != nil {
+		r.mu.end.Stop()
+	}
 }
 
 func (r *Running) paused() bool {
@@ -116,7 +115,7 @@ func (r *Running) Attempt(s *engine.Stopper) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.mu.resumed.IsZero() {
-		r.end.Stop()
+		r.mu.end.Stop()
 		r.mu.used, r.mu.resumed = r.mu.used+time.Since(r.mu.resumed), time.Time{}
 	}
 	if r.mu.stopper = s; r.mu.killed != nil {

@@ -37,6 +37,7 @@ func TestKillPrefersRunningScript(t *testing.T) {
 	reg := New(Options{})
 	defer reg.Close()
 	waiting, running := reg.Begin(false, nil), reg.Begin(false, nil)
+	running.Resume(nil)
 	first := new(engine.Stopper)
 	waiting.Attempt(first)
 	waiting.Attempt(new(engine.Stopper))

@@ -25,7 +25,8 @@ type batch struct {
 	data       []byte   // backs args and the replies of calls
 	slow       int      // see maxBatchSlow
 	awaitsLast bool     // the script waits for the reply to the last call
-	predicts   bool     // a call has a predicted reply
+	predicts   bool     // a call has a predicted or guessed reply
+	guesses    bool     // a call has a guessed reply
 
 	peeks   [][]byte  // the keys to copy
 	copies  []keyCopy // receives them
@@ -64,7 +65,7 @@ func (b *batch) add(c *call, reply []byte) []byte {
 	}
 	own.Args, own.reply = b.args[from:], b.keep(reply)
 	b.calls, b.predicts = append(b.calls, own), b.predicts || reply != nil
-	if reply == nil && !c.Row.Has(command.Fast) && c.Row.Group != "string" && c.Row.Group != "generic" {
+	if (reply == nil || b.guesses) && !c.Row.Has(command.Fast) && c.Row.Group != "string" && c.Row.Group != "generic" {
 		b.slow++
 	}
 	return own.reply
@@ -124,8 +125,10 @@ func (b *batch) steps(w *writes, client command.Caller, primaryOf func(slot uint
 			s.queue.AddArgs(command.ReadOnly, args, b.db, 2, true)
 		}
 		slices.Sort(s.slots)
-		s.queue.SetCaller(client)
-		steps[i] = txn.Step{Slots: slices.Compact(s.slots), Command: s.queue.Request(), Reads: !s.queue.Writes()}
+		if s.queue.SetCaller(client); b.guesses {
+			s.queue.SetSpeculative() // its statistics need a commit
+		}
+		steps[i] = txn.Step{Slots: slices.Compact(s.slots), Command: s.queue.Request(), Reads: !s.queue.Writes() && !b.guesses}
 	}
 	return steps
 }
@@ -153,27 +156,42 @@ func (s *share) add(i int, c *call, w *writes) bool {
 // accept takes the results of the steps, and returns the awaited reply. ok is false if the script has assumed wrongly:
 // a call has not got its predicted reply, or one whose reply it has skipped has failed.
 func (b *batch) accept(results [][]byte) (awaited []byte, ok bool) {
+	replies := append(make([][]byte, 0, 8), make([][]byte, len(b.calls))...)
 	for i, s := range b.shares {
 		_, rest, ok := resp.ParseArray(results[i])
 		for n := 0; ok && n < len(s.calls); n++ {
 			var reply []byte
 			reply, rest = cutReply(rest)
-			switch at := s.calls[n]; {
-			case reply == nil:
-				ok = false
-			case b.awaitsLast && at == len(b.calls)-1:
-				awaited = reply
-			case len(b.calls[at].reply) > 0:
-				ok = bytes.Equal(reply, b.calls[at].reply)
-			default:
-				ok = !resp.IsError(reply)
-			}
+			at := s.calls[n]
+			replies[at] = joinCounts(replies[at], reply)
+			ok = replies[at] != nil
 		}
 		if !ok || len(s.peeks) > 0 && !b.acceptCopies(s, rest) {
 			return nil, false
 		}
 	}
+	if last := len(replies) - 1; b.awaitsLast {
+		replies, awaited = replies[:last], replies[last]
+	}
+	for i, reply := range replies {
+		if want := b.calls[i].reply; !bytes.Equal(reply, want) && (len(want) > 0 || resp.IsError(reply)) {
+			return nil, false
+		}
+	}
 	return awaited, true
+}
+
+// joinCounts adds one primary's reply to those of the others, if any. It returns nil if they cannot be added.
+func joinCounts(others, reply []byte) []byte {
+	if others == nil {
+		return reply
+	}
+	var sum resp.Writer
+	a, okA := resp.ParseInt(others)
+	if b, okB := resp.ParseInt(reply); okA && okB {
+		sum.Int(a + b)
+	}
+	return sum.B
 }
 
 // acceptCopies splits the reply to a command.PeekRequest, and reports whether it is well formed.

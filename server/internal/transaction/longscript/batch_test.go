@@ -43,11 +43,13 @@ func newTracer(t *testing.T, edit *strings.Replacer) func(source string) trace {
 		c.Execute(table.LookupInternal(cmd.Args))
 		return []byte(edit.Replace(string(c.Out.B)))
 	}
-	return func(source string) (got trace) {
-		m := &Runner{
-			Planner: &planner.Planner{Table: table, Keyspace: ks}, Scripts: registry.New(registry.Options{}), Resume: func(writeid.ID) {},
-			Primary: func(slot uint16) int { return int(slot % 2) }, CanPeek: func() bool { return true }, Go: func(do func()) { got.goroutine = true; go do() },
-		}
+	var got trace
+	m := &Runner{
+		Planner: &planner.Planner{Table: table, Keyspace: ks}, Scripts: registry.New(registry.Options{}), Resume: func(writeid.ID) {},
+		Primary: func(slot uint16) int { return int(slot % 2) }, CanPeek: func() bool { return true }, Go: func(do func()) { got.goroutine = true; go do() },
+	}
+	return func(source string) trace {
+		got = trace{}
 		args := [][]byte{[]byte("EVAL"), []byte(source), []byte("0")}
 		w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
 		w.Begin()
@@ -139,6 +141,41 @@ func TestWrongPredictionRestarts(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 	})
+}
+
+func TestRepeatedRepliesAreGuessed(t *testing.T) {
+	const reads = "local n = redis.call('exists', 'a') + redis.call('llen', 'b') + redis.call('strlen', 'c') "
+	synctest.Test(t, func(t *testing.T) {
+		for source, want := range map[string]trace{
+			reads + "redis.call('set', 'd', n) return n":                                                              {":0", 1, false, false},
+			reads + "return redis.call('incr', 'd') > 0":                                                              {":1", 1, false, false},
+			reads + "for i = 1, 9 do redis.call('set', i, 1) end return redis.call('del', 1, 2, 3, 4, 5, 6, 7, 8, 9)": {":9", 1, false, false},
+			reads + "for i = 1, 18 do n = n + redis.call('lrem', i, 0, 0) end return n":                               {":0", 2, false, false},
+			reads + "return redis.call('lpop', 'd') or redis.call('lpop', 'e')":                                       {"$-1", 2, false, true},
+			reads + "return n": {":0", 3, false, true},
+		} {
+			run := newTracer(t, strings.NewReplacer())
+			for range guessScore + 1 {
+				run(source)
+			}
+			if got := run(source); got != want {
+				t.Errorf("%s: got %+v, want %+v", source, got, want)
+			}
+			run("redis.call('set', 'c', 1)")
+			if got := run(source); want.rounds < 3 && (got.reply != "restart" || got.final) {
+				t.Errorf("%s: got %+v after a wrong guess", source, got)
+			}
+		}
+	})
+}
+
+func TestChangingRepliesAreNotGuessed(t *testing.T) {
+	h := history{}
+	for run := range 1000 {
+		if h.learn([]call{{reply: []byte{':', byte(run / 50)}}}, 1); run >= 200 && h[0].score >= guessScore {
+			t.Fatalf("run %d would guess a reply that changes every 50 runs", run)
+		}
+	}
 }
 
 // FuzzReplies feeds a primary's reply to all that parses one.

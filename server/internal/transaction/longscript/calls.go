@@ -19,6 +19,7 @@ type call struct {
 	by     caller
 	unused bool   // the script ignores the reply, unless it is an error
 	reply  []byte // in a batch the predicted reply, if any; in the replay log the one that the script got
+	site   site   // only in the replay log
 }
 
 var (
@@ -34,8 +35,13 @@ func (a *attempt) execute(c *call) []byte {
 	if a.replay.at < len(a.replay.log) {
 		return a.recall(c)
 	}
-	if a.inline && !a.record(c) {
-		return nil
+	if a.inline {
+		if !a.record(c) {
+			return nil
+		}
+		if reply := a.guess(c); reply != nil {
+			return reply
+		}
 	}
 	if a.batch.full() && !a.flush() {
 		return interrupted
@@ -63,7 +69,7 @@ func (a *attempt) send(c *call) []byte {
 	case c.deferrable():
 		a.batch.add(c, nil)
 		return unusedReply
-	case !a.batch.empty() && c.Row.OneKey() && c.batchable():
+	case !a.batch.empty() && c.batchable():
 		a.batch.add(c, nil)
 		a.batch.awaitsLast = true
 		return a.await(nil, c)
@@ -83,12 +89,13 @@ func (a *attempt) send(c *call) []byte {
 
 // batchable reports whether the call may share a step, and so a maxmemory check, with others.
 func (c *call) batchable() bool {
-	return c.Row.FirstKey == 1 && !c.Row.HasUnboundedWork() && !c.Row.Has(command.PubSub) && sizeOf(c.Args) <= maxBatchBytes
+	sums := c.Row.Split == command.SplitKeys && c.Row.Join == command.JoinSum && (c.Row.Has(command.Write) || len(c.Args) == 2)
+	return (c.Row.OneKey() || sums) && c.Row.FirstKey == 1 && !c.Row.HasUnboundedWork() && !c.Row.Has(command.PubSub) && sizeOf(c.Args) <= maxBatchBytes
 }
 
 // deferrable reports whether the script may go on without the reply.
 func (c *call) deferrable() bool {
-	return c.unused && c.Row.Has(command.Write) && (c.Row.OneKey() || c.Row.Split == command.SplitKeys) && c.batchable() && !c.returnsData()
+	return c.unused && c.Row.Has(command.Write) && c.batchable() && !c.returnsData()
 }
 
 // returnsData reports whether the reply to a write may hold stored values. A batch cannot limit the size of those.
@@ -101,7 +108,7 @@ func (c *call) returnsData() bool {
 	case "xclaim", "xautoclaim": // their key specs do not say so
 		return true
 	}
-	return slices.ContainsFunc(c.Row.Specs, func(s command.KeySpec) bool { return s.Flags&command.KeyAccess != 0 })
+	return c.Row.Has(command.Write) && slices.ContainsFunc(c.Row.Specs, func(s command.KeySpec) bool { return s.Flags&command.KeyAccess != 0 })
 }
 
 // flush waits until the primaries have run the batch. It returns false if the attempt has ended.
@@ -116,7 +123,7 @@ func (a *attempt) flush() bool {
 func (a *attempt) await(plan txn.Work, c *call) []byte {
 	next := pending{waits: true, flushes: !a.batch.empty(), plan: plan, row: c.Row, by: c.by}
 	if a.inline {
-		a.pending, a.pending.final = next, len(a.replay.log) == a.w.script.MaxCalls() && c.Row.OneKey()
+		a.pending, a.pending.final = next, len(a.replay.log) == a.w.script.MaxCalls() && c.Row.OneKey() && !a.batch.guesses
 		return nil
 	}
 	a.Lock()

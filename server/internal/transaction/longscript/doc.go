@@ -4,6 +4,6 @@
 // script is rolled back. A short script runs in the driver's rounds (inline.go). Any other has its own goroutine, which
 // must never hold a shard latch, and its [Work] returns txn.Later while it computes.
 //
-// A script waits for a call only if it needs the reply (calls.go) and cannot predict it (predict.go). Other calls are
-// sent in batches, and their replies checked then (batch.go).
+// A script waits for a call only if it needs the reply (calls.go) and can neither guess it (guess.go) nor predict it
+// (predict.go). Other calls are sent in batches, and their replies checked then (batch.go).
 package longscript

@@ -27,7 +27,8 @@ const (
 // replayLog holds the calls of an attempt's inline runs.
 type replayLog struct {
 	log   []call
-	at    int // calls that the current run has made
+	at    int  // calls that the current run has made
+	site  site // of the last logged call
 	bytes int
 	runs  int
 	spent time.Duration
@@ -43,18 +44,24 @@ func (a *attempt) runInline() {
 	}
 	if r.runs++; r.runs <= maxInlineRuns && r.bytes <= maxInlineBytes && r.spent <= maxInlineTime {
 		if m.inlineCtx == nil {
-			m.inlineCtx = m.newCtx()
+			m.inlineCtx, m.history = m.newCtx(), history{}
 		}
 		began := time.Now()
 		if reply := a.runScript(m.inlineCtx, &a.w.list[0]); reply != nil {
 			a.w.script.Replays.Record(true)
+			m.history.learn(r.log, gainOf(r.log))
 			a.end(reply, false)
 			return
 		}
 		r.spent += time.Since(began)
 	}
 	r.at, a.script.Monitor = 0, command.MonitorLines{}
-	if !a.pending.waits {
+	switch {
+	case a.pending.waits:
+	case a.batch.guesses: // check them first: the run may have stopped only because of them
+		a.pending.flushes = true
+	default:
+		m.history.learn(r.log, 0)
 		a.w.script.Replays.Record(false)
 		a.inline, a.pending.flushes = false, !a.batch.empty()
 	}
@@ -66,7 +73,12 @@ func (a *attempt) record(c *call) bool {
 	if r.bytes += sizeOf(c.Args); r.bytes > maxInlineBytes || len(r.log) == maxInlineCalls || a.batch.full() || !isSimple(c.Row) {
 		return false
 	}
+	if r.log == nil {
+		r.log, r.site = make([]call, 0, 2), a.w.firstSite()
+	}
+	r.site = r.site.next(c)
 	own := *c
+	own.site = r.site
 	own.Args, own.reply = clone(c.Args), unusedReply
 	r.log = append(r.log, own)
 	r.at++

@@ -30,7 +30,7 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 		var steps []txn.Step
 		switch {
 		case a.wrong:
-			a.w.plain = true
+			a.w.plain, a.w.guessedWrong = !a.batch.guesses, true
 			return txn.Restart
 		case a.undo:
 			return nil
@@ -68,7 +68,9 @@ func (a *attempt) nextOfBatch(results [][]byte) []txn.Step {
 	if b := &a.batch; len(b.shares) > 0 {
 		reply, ok := b.accept(results)
 		a.pending.flushes, a.pending.reply, a.wrong = false, reply, !ok
-		b.reset()
+		if ok {
+			b.reset()
+		}
 		return nil
 	}
 	steps := a.batch.steps(&a.writes, a.w.caller, a.w.runner.Primary)

@@ -27,6 +27,7 @@ type Runner struct {
 	CanPeek func() bool     // whether all nodes support command.PeekRequest; if nil, scripts wait for each call
 
 	inlineCtx *command.Ctx // driver only
+	history   history      // driver only
 }
 
 // Work is the txn.Work of a long-running script, or of a MULTI that calls scripts.
@@ -47,6 +48,8 @@ type Work struct {
 	script  *engine.Script // set if attempts start inline
 	plain   bool           // the script runs on a goroutine, and waits for each call
 	heavy   bool
+
+	guessedWrong bool // later attempts guess no replies
 }
 
 // New returns the work for a request, and retains args. slots are those of the declared keys, or else any local slot.
@@ -169,7 +172,7 @@ func (a *attempt) cancel(why error) {
 func (a *attempt) report() {
 	a.Lock()
 	defer a.Unlock()
-	if !a.done {
+	if !a.done || a.batch.guesses {
 		return
 	}
 	a.script.Monitor.Publish(a.w.runner.Node.Broker())

@@ -1,0 +1,102 @@
+package longscript
+
+import (
+	"bytes"
+	"hash/maphash"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Guessed replies.
+//
+// Most calls of a typical script get the same reply in every run: no lock, not paused, one element removed. Like a
+// branch predictor, the coordinator learns those replies, and an inline run goes on with them instead of waiting. The
+// batch then checks them. After a wrong guess, the attempt is rolled back, and the script restarts without guesses.
+
+const (
+	maxSites        = 1 << 14 // in a history; beyond this, it starts anew
+	maxGuessedReply = 64      // bytes
+	// minUsedReplies is how many replies a run must use to gain from guesses, since their batch cannot prepare early.
+	minUsedReplies = 3
+	// A site earns a point for each repeated reply. A restart costs far more than a guess saves, hence the penalty.
+	guessScore, maxScore, minScore, missPenalty = 16, 64, -48, 64
+)
+
+// site identifies a call across runs. It is a hash of the script, its user, and the commands called so far.
+type site uint64
+
+var siteSeed = maphash.MakeSeed()
+
+// firstSite returns the site before the first call. No script may see the replies of another user, even as a guess.
+func (w *Work) firstSite() site {
+	names := [3]string{w.script.SHA, w.row.Name}
+	if user := w.caller.User; user != nil {
+		names[2] = user.Name()
+	}
+	return site(maphash.Comparable(siteSeed, names))
+}
+
+func (s site) next(c *call) site {
+	return site(maphash.Comparable(siteSeed, [...]uint64{uint64(s), uint64(c.Row.Index()), uint64(c.DB), uint64(c.Proto)}))
+}
+
+// history holds the last reply at each site.
+type history map[site]*lastReply
+
+type lastReply struct {
+	reply []byte // empty if it must not be guessed
+	score int
+}
+
+// guess returns the reply that a call will probably get, and queues the call. It returns nil if it has done neither.
+func (a *attempt) guess(c *call) []byte {
+	logged := &a.replay.log[len(a.replay.log)-1]
+	last := a.w.runner.history[logged.site]
+	if last == nil || last.score < guessScore || a.w.guessedWrong || c.deferrable() || !c.batchable() || c.returnsData() {
+		return nil
+	}
+	a.batch.guesses, a.script.Speculative = true, true
+	logged.reply = bytes.Clone(last.reply)
+	return a.batch.add(c, logged.reply)
+}
+
+// gainOf returns 1 if a finished run would gain from guesses, or else -1. A read-only run would not, because a
+// transaction with guesses always needs prepare records.
+func gainOf(log []call) int {
+	used, writes := 0, false
+	for i := range log {
+		if writes = writes || log[i].Row.Has(command.Write); !log[i].unused {
+			used++
+		}
+	}
+	if writes && used >= minUsedReplies {
+		return 1
+	}
+	return -1
+}
+
+// learn records the replies of an attempt's inline runs. Each repeated reply earns gain points.
+func (h history) learn(log []call, gain int) {
+	if len(h) > maxSites {
+		clear(h)
+	}
+	for i := range log {
+		c := &log[i]
+		switch last := h[c.site]; {
+		case last != nil && bytes.Equal(last.reply, c.reply):
+			last.score = min(max(last.score+gain, minScore), maxScore)
+		case last != nil:
+			last.reply, last.score = appendGuessable(last.reply[:0], c.reply), max(last.score-missPenalty, minScore)
+		case gain > 0:
+			h[c.site] = &lastReply{reply: appendGuessable(nil, c.reply)}
+		}
+	}
+}
+
+func appendGuessable(dst, reply []byte) []byte {
+	if len(reply) > maxGuessedReply || resp.IsError(reply) {
+		return dst
+	}
+	return append(dst, reply...)
+}

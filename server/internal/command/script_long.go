@@ -49,7 +49,7 @@ type LongScript struct {
 	// Inline gives the run the budget of an event loop. It is stopped beyond that, before it would have any effect but
 	// through its CallFunc, and when that returns nil.
 	Inline bool
-	// Speculative says that the inline run has got a guessed reply. It then counts as stopped if it has anything to log.
+	// Speculative says that the inline run has a guessed reply. It then counts as stopped if it has anything to log.
 	Speculative bool
 	Monitor     MonitorLines // receives the calls while MONITOR is active
 	Micros      int64        // the result of TIME, once there is one

@@ -161,7 +161,7 @@ func (b *batch) accept(results [][]byte) (awaited []byte, ok bool) {
 		_, rest, ok := resp.ParseArray(results[i])
 		for n := 0; ok && n < len(s.calls); n++ {
 			var reply []byte
-			reply, rest = cutReply(rest)
+			reply, rest = resp.CutReply(rest)
 			at := s.calls[n]
 			replies[at] = joinCounts(replies[at], reply)
 			ok = replies[at] != nil
@@ -200,7 +200,7 @@ func (b *batch) acceptCopies(s *share, reply []byte) bool {
 	for n := 0; ok && n < len(s.peeks); n++ {
 		var image []byte
 		var omitted int64
-		image, rest = cutReply(rest)
+		image, rest = resp.CutReply(rest)
 		omitted, image, ok = cutHead(image)
 		b.copies[s.peeks[n]] = keyCopy{image: image, now: now, size: max(int(omitted), len(image)), db: b.db, valid: true, omitted: omitted > 0}
 	}
@@ -212,16 +212,7 @@ func cutHead(array []byte) (head int64, rest []byte, ok bool) {
 	if _, rest, ok = resp.ParseArray(array); !ok {
 		return 0, nil, false
 	}
-	first, rest := cutReply(rest)
+	first, rest := resp.CutReply(rest)
 	head, ok = resp.ParseInt(first)
 	return head, rest, ok
-}
-
-// cutReply splits off the first reply. Both results are empty if there is none.
-func cutReply(replies []byte) (first, rest []byte) {
-	n, ok, err := resp.ReplyLen(replies)
-	if !ok || err != nil {
-		return nil, nil
-	}
-	return replies[:n], replies[n:]
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/transaction/planner"
@@ -75,7 +74,7 @@ func (a *attempt) send(c *call) []byte {
 		return a.await(nil, c)
 	}
 	m := a.w.runner
-	plan, err := m.Planner.New(c.Row, clone(c.Args), c.Caller(a.w.caller), m.Primary)
+	plan, err := m.Planner.New(c.Row, command.CloneArgs(c.Args), c.Caller(a.w.caller), m.Primary)
 	if err != nil {
 		return errorReply(err.Error())
 	}
@@ -160,14 +159,4 @@ func sizeOf(args [][]byte) (size int) {
 		size += len(arg)
 	}
 	return size
-}
-
-func clone(args [][]byte) [][]byte {
-	all, own := longcopy.Alloc(sizeOf(args)), make([][]byte, len(args))
-	for i, arg := range args {
-		at := len(all)
-		all = longcopy.Append(all, arg)
-		own[i] = all[at:len(all):len(all)]
-	}
-	return own
 }

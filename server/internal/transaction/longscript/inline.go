@@ -79,7 +79,7 @@ func (a *attempt) record(c *call) bool {
 	r.site = r.site.next(c)
 	own := *c
 	own.site = r.site
-	own.Args, own.reply = clone(c.Args), unusedReply
+	own.Args, own.reply = command.CloneArgs(c.Args), unusedReply
 	r.log = append(r.log, own)
 	r.at++
 	return true

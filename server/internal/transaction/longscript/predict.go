@@ -110,7 +110,7 @@ func (a *attempt) fetch(key []byte, old *keyCopy, db uint8, need command.Depende
 		old.waits++
 		return nil
 	default:
-		b.peeks, b.limit = clone([][]byte{key}), maxCopiedKey
+		b.peeks, b.limit = command.CloneArgs([][]byte{key}), maxCopiedKey
 	}
 	names, copies := b.peeks, make([]keyCopy, len(b.peeks))
 	if b.copies = copies; !a.allLocked {

@@ -118,7 +118,7 @@ func (l *nameList) parse() {
 			continue
 		}
 		var element []byte
-		element, l.reply = cutReply(l.reply)
+		element, l.reply = resp.CutReply(l.reply)
 		if name, ok := resp.ParseBulk(element); ok {
 			l.names = append(l.names, name)
 		}

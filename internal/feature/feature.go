@@ -49,8 +49,6 @@ const (
 	Broker = 8
 	// ClusterSettings: the cluster map holds settings.
 	ClusterSettings = 8
-	// HoldLists: one message tells a participant that a transaction still holds all its slots there.
-	HoldLists = 8
 
 	// PipelinedGroups: consecutive commands of a pipeline can run as one transaction.
 	PipelinedGroups = 9

@@ -94,7 +94,6 @@ func BenchmarkAllSlots(b *testing.B) {
 	}
 	for i := range nodes {
 		opt := Options{Self: nodeID(i), Origin: uint64(i) + 1, NodeTimeout: time.Second, Store: store}
-		opt.BatchKeepalives = func() bool { return true }
 		opt.Idle = func(slot uint16) (uint64, bool) { return 0, int(m.Slots[slot].Primary) == i }
 		nodes[i] = New(opt)
 		nodes[i].SetMap(m)

@@ -2,23 +2,6 @@ package txn
 
 import "slices"
 
-// largeSlots is the slot count from which two transactions probably share a slot.
-const largeSlots = 128
-
-// expectsConflict reports whether a new transaction should skip the optimistic first attempt, because it is large and
-// this node coordinates another large one. A burst of such futile attempts would overflow the queues between nodes.
-func (c *coordinator) expectsConflict(others map[ID]*coordinator) bool {
-	if len(c.slots) < largeSlots {
-		return false
-	}
-	for _, other := range others {
-		if len(other.slots) >= largeSlots {
-			return true
-		}
-	}
-	return false
-}
-
 // manyUndeclared is the number of undeclared slots from which scripts are likely to conflict with each other.
 const manyUndeclared = 16
 

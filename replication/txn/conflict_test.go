@@ -2,9 +2,11 @@ package txn
 
 import "testing"
 
-// A coordinator's second large transaction must not request all its locks at once.
+// A transaction that conflicts on its coordinator must not request its other locks at once. A burst of such futile
+// attempts would overflow the queues between nodes.
 func TestLargeTransactionsQueue(t *testing.T) {
-	g, work := manySlots(t, largeSlots, writes)
+	g, work := manySlots(t, 128, writes)
+	g.oneRound = true
 	g.hold = func(Message) bool { return true }
 	first := g.submit(0, false, work...)
 	before := len(g.net)

@@ -111,9 +111,7 @@ func (sm *StateMachine) Begin(request writeid.ID, work Work) bool {
 	r.slots, r.yield.arrival = append(r.inline.slots[:0], work.Slots()...), sm.last
 	slices.Sort(r.slots)
 	r.slots = slices.Compact(r.slots)
-	if r.declared = len(r.slots); r.expectsConflict(sm.coordinators) {
-		r.tries = 1
-	}
+	r.declared = len(r.slots)
 	r.locks.list, r.requested.list, r.lastStep.list, r.sent = r.inline.locks[:0], r.inline.requested[:0], r.inline.lastStep[:0], r.inline.sent[:0]
 	sm.begin(r)
 	sm.drain()

@@ -27,16 +27,16 @@ func (sm *StateMachine) Keepalives() (list []Message) {
 	return list
 }
 
-// keepalivesFor builds one keepalive per participant for the selected slots, or one per slot for older nodes.
+// keepalivesFor builds one keepalive per participant for the selected slots.
 func (sm *StateMachine) keepalivesFor(r *coordinator, selected func(slot uint16) bool) (list []Message) {
-	holder, lists := int(r.holder(sm.opt.Scripts, sm.now)), sm.opt.BatchKeepalives != nil && sm.opt.BatchKeepalives()
+	holder := int(r.holder(sm.opt.Scripts, sm.now))
 	msgIndex := make([]int, len(sm.m.Nodes)) // by node: index of its message, plus 1
 	for _, slot := range r.slots {
 		primary := sm.m.Slots[slot].Primary
 		if primary == ring.None || !selected(slot) {
 			continue
 		}
-		if !lists || msgIndex[primary] == 0 {
+		if msgIndex[primary] == 0 {
 			list = append(list, Message{Kind: MsgKeepalive, From: sm.opt.Self, To: sm.m.ID(primary), Epoch: sm.m.Epoch, ID: r.id, Slot: slot, Step: holder})
 			msgIndex[primary] = len(list)
 			continue

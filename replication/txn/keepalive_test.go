@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/ringcache/ringcache/ring"
@@ -16,36 +15,31 @@ func manySlots(t *testing.T, slots int, words []string) (g *scenario, work []any
 	return newScenario(t, at), work
 }
 
-// Keepalives preserve locks for several node timeouts, with one message per participant unless there are old nodes.
+// Keepalives preserve locks for several node timeouts, with one message per participant.
 func TestKeepalivePerParticipant(t *testing.T) {
 	const slots, timeouts = 30, 2
-	for old, each := range map[bool]int{false: 1, true: slots / 3} {
-		t.Run(fmt.Sprint("old=", old), func(t *testing.T) {
-			g, work := manySlots(t, slots, writes)
-			g.oldNodes = old
-			holds := map[ring.NodeID]int{}
-			g.hold = func(m Message) bool {
-				if m.Kind == MsgKeepalive {
-					holds[m.To]++
-				}
-				return m.Kind == MsgResult && m.Slot == 1
-			}
-			r := g.submit(0, false, work...)
-			g.wait(timeouts * simTimeout)
-			if undone := g.count.undone; undone > 0 || g.ended(r) {
-				t.Fatalf("%d slots were released; the reply is %q", undone, r.reply)
-			}
-			for _, n := range g.nodes[1:3] {
-				if got := holds[n.id]; got < timeouts*each || got > timeouts*resendDivisor*each {
-					t.Errorf("%s has got %d messages for %d slots", n.id.Short(), got, slots/3)
-				}
-			}
-			if got := len(g.nodes[0].n.Keepalives()); got != 2*each {
-				t.Errorf("%d messages are for a coordinator that is at long work", got)
-			}
-			g.end()
-		})
+	g, work := manySlots(t, slots, writes)
+	holds := map[ring.NodeID]int{}
+	g.hold = func(m Message) bool {
+		if m.Kind == MsgKeepalive {
+			holds[m.To]++
+		}
+		return m.Kind == MsgResult && m.Slot == 1
 	}
+	r := g.submit(0, false, work...)
+	g.wait(timeouts * simTimeout)
+	if undone := g.count.undone; undone > 0 || g.ended(r) {
+		t.Fatalf("%d slots were released; the reply is %q", undone, r.reply)
+	}
+	for _, n := range g.nodes[1:3] {
+		if got := holds[n.id]; got < timeouts || got > timeouts*resendDivisor {
+			t.Errorf("%s has got %d messages for %d slots", n.id.Short(), got, slots/3)
+		}
+	}
+	if got := len(g.nodes[0].n.Keepalives()); got != 2 {
+		t.Errorf("%d messages are for a coordinator that is at long work", got)
+	}
+	g.end()
 }
 
 // If some locks in a keepalive are gone, the participant renews the others and notifies the coordinator once.

@@ -30,9 +30,10 @@ type sim struct {
 	moves       bool // enables handoffs
 	quiet       bool // disables faults
 	dropReplies bool // drops all replies to clients
-	oldNodes    bool // nodes ignore the slot list of a keepalive, and do not begin one-round commits
+	oldNodes    bool // nodes do not begin one-round commits
 	oneRound    bool // enables one-round commit
 	net         []Message
+	past        map[uint16][]Message // by slot: recent messages, delivered or lost
 	cuts        map[[2]*simNode]bool
 	clients     []*client
 	groups      []*Group       // by the number of their write ID, from 1
@@ -56,7 +57,7 @@ func newSim(t testing.TB, seed uint64, nodes, replicas, clients int) *sim {
 func newSimAt(t testing.TB, seed uint64, nodes, clients int, at map[uint16][]int) *sim {
 	s := &sim{
 		t: t, r: rand.New(rand.NewPCG(seed, 0)), m: ring.NewMap(), slots: slices.Sorted(maps.Keys(at)),
-		cuts: map[[2]*simNode]bool{}, lost: map[uint16]int{}, now: time.Hour, moves: true,
+		cuts: map[[2]*simNode]bool{}, past: map[uint16][]Message{}, lost: map[uint16]int{}, now: time.Hour, moves: true,
 	}
 	for i := range nodes {
 		n := &simNode{s: s, id: nodeID(i)}
@@ -114,10 +115,29 @@ func (s *sim) message() {
 	if s.quiet || s.r.IntN(20) > 0 { // otherwise it is duplicated
 		s.net = append(s.net[:i], s.net[i+1:]...)
 	}
-	if !s.quiet && s.r.IntN(20) == 0 {
-		return // lost
+	if s.quiet || s.r.IntN(20) > 0 { // otherwise it is lost
+		s.deliver(m)
 	}
-	s.deliver(m)
+	if !s.quiet {
+		s.replay(&m)
+	}
+}
+
+// replay sometimes follows m with much older messages about its slot, which then meet the state of a later attempt.
+// The network alone rarely delays a message for that long.
+func (s *sim) replay(m *Message) {
+	const kept = 200
+	past := append(s.past[m.Slot], *m)
+	past = past[max(0, len(past)-kept):]
+	if s.past[m.Slot] = past; m.Kind != MsgRun && s.r.IntN(20) > 0 {
+		return
+	}
+	kind := MessageKind(s.r.IntN(int(MsgReserve)))
+	for _, old := range past {
+		if old.Kind == kind && old.To == m.To {
+			s.deliver(old)
+		}
+	}
 }
 
 func (s *sim) deliver(m Message) {
@@ -132,9 +152,6 @@ func (s *sim) deliver(m Message) {
 	}
 	if s.isCut(from, to) && m.Kind != MsgQuery && m.Kind != MsgStatus { // the simulation assumes that these are relayed
 		return
-	}
-	if s.oldNodes && m.Kind == MsgKeepalive {
-		m.Slots = nil
 	}
 	if to.up && to.leased {
 		to.n.Receive(&m)
@@ -326,7 +343,8 @@ func (s *sim) leftovers() string {
 func simulate(t *testing.T, seed uint64, steps int) {
 	t.Helper()
 	t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-		s := newSim(t, seed, 3+int(seed%2), int(seed/2%3), 5)
+		clients := []int{5, 2, 5, 1, 5}[seed%5] // with many, most first attempts conflict, and take no shortcuts
+		s := newSim(t, seed, 3+int(seed%2), int(seed/2%3), clients)
 		s.oneRound = true
 		for i := range steps {
 			s.oldNodes = (uint64(i/1000)+seed)%3 == 0 // alternates during the run

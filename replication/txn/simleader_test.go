@@ -194,7 +194,6 @@ func (s *sim) start(n *simNode) {
 		}
 	}
 	opt.OneRound = func() bool { return s.oneRound && !s.oldNodes }
-	opt.BatchKeepalives = func() bool { return !s.oldNodes }
 	n.n = New(opt)
 	n.n.Tick(s.now)
 	n.out = map[*simNode]*stream{}

@@ -62,9 +62,6 @@ type Options struct {
 	RetrySlot   uint16  // the lowest slot; scripts that keep conflicting lock it to run one at a time
 	Scripts     Scripts // if nil, scripts are treated like other transactions
 	Clock       Clock   // if nil, attempts have no time
-	// BatchKeepalives, if set, reports whether all nodes accept several slots in one MsgKeepalive. It also runs on the
-	// goroutine that calls StateMachine.Keepalives.
-	BatchKeepalives func() bool
 	// OneRound, if set, reports whether all nodes support the shortcuts of one_round.go.
 	OneRound func() bool
 	// Idle, if set, lets the state machine discard idle slots. It returns such a slot's SlotState.ResetTerm, and

@@ -19,11 +19,10 @@ func (d *Driver) init() {
 	d.store.init(d)
 	d.txn = txn.New(txn.Options{
 		Self: d.opt.Self, Origin: rand.Uint64() | 1, NodeTimeout: d.opt.NodeTimeout, Store: &d.store, Scripts: (*scriptHooks)(d),
-		BatchKeepalives: func() bool { return d.opt.Level() >= feature.HoldLists },
-		OneRound:        func() bool { return d.opt.Level() >= feature.OneRound },
-		Clock:           wallClock{d.opt.Keyspace},
-		BeforeGrant:     d.store.catchUp,
-		Idle:            func(slot uint16) (uint64, bool) { return d.resetTerms[slot], d.own.Has(slot) },
+		OneRound:    func() bool { return d.opt.Level() >= feature.OneRound },
+		Clock:       wallClock{d.opt.Keyspace},
+		BeforeGrant: d.store.catchUp,
+		Idle:        func(slot uint16) (uint64, bool) { return d.resetTerms[slot], d.own.Has(slot) },
 	})
 }
 

@@ -6,9 +6,12 @@ import (
 )
 
 // AwaitsUsers reports whether a command on keys or channels must be held because the node has no lease, and so may have
-// missed a change of the cluster's users. If so, it records when the outage began, for HoldUntil.
-func (rt *Router) AwaitsUsers() bool {
-	if rt.view.Leased || !rt.view.Settings.ClusterUsers {
+// missed a change of the cluster's users.
+func (rt *Router) AwaitsUsers() bool { return rt.view.Settings.ClusterUsers && rt.AwaitsLease() }
+
+// AwaitsLease reports whether the node has no lease. If so, it records when the outage began, for HoldUntil.
+func (rt *Router) AwaitsLease() bool {
+	if rt.view.Leased {
 		return false
 	}
 	rt.downSince = rt.view.LeaseLostAt

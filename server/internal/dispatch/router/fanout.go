@@ -151,8 +151,7 @@ func (g *gather) add(n int) {
 // reachable returns Finished if node i can take a part of r now, and otherwise the reason to wait.
 func (rt *Router) reachable(r *request.Request, i ring.Index) request.Verdict {
 	if i == rt.view.Self {
-		if !rt.view.Leased {
-			rt.downSince = rt.view.LeaseLostAt
+		if rt.AwaitsLease() {
 			return request.MustHold
 		}
 		return request.Finished

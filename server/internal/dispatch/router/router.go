@@ -294,8 +294,7 @@ const errOldNodes = "ERR cross-node transactions are unavailable until all nodes
 // rejectUnsupported fails a request that older nodes may not understand. Without a lease it holds the request instead,
 // because a starting node is sure to know the protocol level only once it has one.
 func (rt *Router) rejectUnsupported(r *request.Request, text string) request.Verdict {
-	if !rt.view.Leased {
-		rt.downSince = rt.view.LeaseLostAt
+	if rt.AwaitsLease() {
 		return request.MustHold
 	}
 	request.Fail(r.Sink, r.Tag, text)

@@ -88,7 +88,7 @@ func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) 
 
 // rejectUnsupported rejects a command that older nodes do not support.
 func (sb *subscriptions) rejectUnsupported(row *command.Row, text string) wait.Reason {
-	if !sb.s.mgr.view.Leased { // the cluster's protocol level may still be unknown
+	if sb.s.mgr.router.AwaitsLease() { // the cluster's protocol level may still be unknown
 		return wait.Unavailable
 	}
 	sb.s.reject(row, text)

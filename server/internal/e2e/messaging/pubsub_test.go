@@ -9,9 +9,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
@@ -229,6 +231,24 @@ func TestPublishDuringPause(t *testing.T) {
 	admin.Want("CLIENT UNPAUSE", "+OK|")
 	publisher.WantReply(":1|")
 	sub.WantReply(nodetest.Push("*", "message", "ch", "x"))
+}
+
+// A command that waits for a lease to learn the protocol level is held for --hold from the loss of the lease.
+func TestUnsupportedCommandIsHeldFromLeaseLoss(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c, l := nd.Client(t), nd.Loops[0]
+	c.Want("PING", "+PONG|")
+	nd.SetLevel(feature.Broker - 1)
+	nd.SetLease(0)
+	nodetest.WaitFor(t, "the loss of the lease", func() bool { return c.Do("PING") != "" && nd.Count(stats.LeasesLost) > 0 })
+	deadline := clock.Mono() + nodetest.DefaultSettings().Hold
+	c.Send(nodetest.Cmd("SUBSCRIBE ch"))
+	nodetest.WaitForHeld(t, nd, 0, 1)
+	nodetest.OnLoop(t, l, func() {
+		if l.Sessions.ExpireParked(deadline); l.Sessions.Parked() != 0 {
+			t.Error("SUBSCRIBE is still held")
+		}
+	})
 }
 
 func TestChannelsAmongOldNodes(t *testing.T) {

@@ -57,7 +57,11 @@ func (tx *multiState) execPauseReason() wait.Reason {
 	case tx.multi.queue.Empty():
 		return wait.None
 	}
-	list, _ := tx.s.mgr.shared.Table.Plan(nil, request.Parse(tx.multi.queue.Request()))
+	args := request.Parse(tx.multi.queue.Request())
+	if args == nil { // it exceeds request.BusLimits
+		return wait.Paused
+	}
+	list, _ := tx.s.mgr.shared.Table.Plan(nil, args)
 	for _, p := range list {
 		if p.Row == nil {
 			continue // the entry is a watched key, not a command

@@ -66,7 +66,11 @@ func (l *loop) batchStart() {
 	if m := l.srv.opt.Cluster.Map(); m != l.view.Map {
 		l.ApplyMap(m)
 	}
-	if regained := l.view.BeginBatch(); regained {
+	regained := l.view.BeginBatch()
+	if regained || !l.view.Leased {
+		l.sessions.CloseReset()
+	}
+	if regained {
 		l.req.Wake = true
 		l.sessions.ConfirmUsers()
 	}
@@ -161,6 +165,7 @@ func (l *loop) ApplyMap(m *ring.Map) {
 	if sameNodes := l.view.ApplyMap(m); !sameNodes {
 		l.proxy.SetNodes(m)
 	}
+	l.sessions.CloseReset()
 	l.tracking.SetMap(m)
 	l.executor.RedirectBlocked(false)
 	l.proxy.DisconnectDeposed(l.ev.Mono())

@@ -95,13 +95,29 @@ func (s *Session) OnHalfClose(*netloop.Conn) {
 // run its commands by then, so those that still wait here run too, up to the first that blocks or consumes data.
 //
 // But a client also resets a connection to abandon its requests, which must not overwrite its newer writes. That is
-// likely if this node has no lease, or if the client is a cache, whose timeout is shorter than a failover.
+// likely if they have waited for a lease or a failover, or if the client is a cache, which has a short timeout.
 func (s *Session) OnReset(_ *netloop.Conn, unread bool) bool {
 	s.hangup.noteEnd()
 	s.hangup.shut, s.hangup.stillReads = true, false
 	hasCommands := unread || s.rd.Buffered() > 0 || s.parked.Why != wait.None
 	stopped := s.closing || s.flow.throttled() || s.parked.Why == wait.Paused || s.hasBlockedCommand()
-	return hasCommands && !stopped && s.authed && s.mgr.view.Leased && !s.subs.tracks()
+	abandoned := !s.mgr.view.Leased || s.hangup.endEpoch != s.mgr.view.Map.Epoch || s.subs.tracks()
+	stay := hasCommands && !stopped && !abandoned && s.authed
+	s.mgr.anyReset = s.mgr.anyReset || stay
+	return stay
+}
+
+// CloseReset closes the sessions that OnReset has kept open. Call it when the cluster map changes or the lease lapses.
+func (mgr *Manager) CloseReset() {
+	if !mgr.anyReset {
+		return
+	}
+	mgr.anyReset = false
+	mgr.eachSession(func(s *Session) {
+		if s.c.WasReset() {
+			s.c.CloseAfterFlush() // does not wait after a reset
+		}
+	})
 }
 
 func (h *hangup) noteEnd() {

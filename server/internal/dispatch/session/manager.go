@@ -42,6 +42,7 @@ type Manager struct {
 	pause        command.Pause
 	unauth       unauthThrottle
 	shuttingDown bool // see EndSessions
+	anyReset     bool // CloseReset may find a session
 	sweep        sweep
 
 	monitors monitorList

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/session"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -113,50 +116,115 @@ func TestWaitingPushesSurviveClose(t *testing.T) {
 	}
 }
 
+// resetClient resets c, which is one of the node's two clients, and waits until the node has noticed.
+func resetClient(t *testing.T, nd *nodetest.Node, c *nodetest.Client) {
+	t.Helper()
+	c.Conn.(*net.TCPConn).SetLinger(0)
+	c.Conn.Close()
+	nodetest.WaitFor(t, "the reset", func() (seen bool) {
+		nodetest.OnSessions(t, nd, func(s *session.Session) { seen = seen || s.State().Shut })
+		return seen || nd.Sessions.Clients() == 1
+	})
+}
+
 // TestCommandsAfterReset resets a connection whose push waits, and checks which of its commands still run.
 func TestCommandsAfterReset(t *testing.T) {
 	data, queue := nodetest.KeyOn(1, 2, "data"), nodetest.KeyOn(0, 2, "queue")
 	push, large := "LPUSH "+queue+" a\r\n", "{"+queue+"}large"
+	type event func(t *testing.T, nd *nodetest.Node)
+	loseLease := func(_ *testing.T, nd *nodetest.Node) { nd.SetLease(0) }
+	pause := func(_ *testing.T, nd *nodetest.Node) {
+		nd.OnLoops(func(l *node.LoopComponents) { l.Sessions.SetPause(command.PauseAll) })
+	}
+	setUsers := func(users *acl.Users) event {
+		return func(t *testing.T, nd *nodetest.Node) {
+			if err := nd.InstallUsers(t.Context(), users, true); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
 	for name, test := range map[string]struct {
 		between, length string
-		kill, noLease   bool
+		kill, tracks    bool
+		before, after   event // relative to the reset
 	}{
 		"all":           {between: "INCR " + data + "\r\n", length: ":2|"},
 		"pop":           {between: "LPOP " + queue + "\r\n", length: ":1|"},
 		"blocking":      {between: "BLPOP " + queue + " 0\r\n", length: ":1|"},
 		"large replies": {between: "SETRANGE " + large + " 100000 a\r\n" + strings.Repeat("GET "+large+"\r\n", 50), length: ":1|"},
 		"killed":        {kill: true, length: ":0|"},
-		"no lease":      {noLease: true, length: ":0|"},
+		"tracking":      {tracks: true, length: ":0|"},
+		"no lease":      {before: loseLease, length: ":0|"},
+		"lease lost":    {after: loseLease, length: ":0|"},
+		"paused":        {after: pause, length: ":0|"},
+		"user deleted":  {after: setUsers(acl.FromPassword("")), length: ":0|"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			nodes := nodetest.Start(t, 2, 1)
+			nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
 			nd := nodes[0]
-			nd.SetHold(time.Hour)
-			nodes[1].SetHold(time.Hour)
+			app, err := acl.Parser{Commands: nd.Table().ACL()}.Apply(acl.NewUser("app"), strings.Fields("on >secret +@all ~* &*"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, n := range nodes {
+				n.SetHold(time.Hour)
+				setUsers(acl.FromPassword("").With(app))(t, n)
+			}
 			c, other := nd.Client(t), nd.Client(t)
+			cause := func(e event) {
+				if e != nil {
+					e(t, nd)
+					for range 2 { // the second runs in a batch that began after the change
+						nd.OnLoops(func(*node.LoopComponents) {})
+					}
+				}
+			}
 			other.Want("INCR "+data, ":1|")
+			c.Want("AUTH app secret", "+OK|")
 			id := strings.Trim(c.Do("CLIENT ID"), ":|")
+			if test.tracks {
+				c.Want("CLIENT TRACKING ON", "+OK|")
+			}
 			nodes[1].SetLease(0)
 			c.Send("PING\r\nINCR " + data + "\r\n" + push + test.between + push)
 			c.WantReply("+PONG|") // a waiting push delays no earlier reply
 			nodetest.WaitForHeld(t, nodes[1], 1, 0)
-			if test.noLease {
-				nd.SetLease(0)
-				other.Want("PING", "+PONG|") // the next batch sees the lease
-			}
-			c.Conn.(*net.TCPConn).SetLinger(0)
-			c.Conn.Close()
-			nodetest.WaitFor(t, "the reset", func() (seen bool) {
-				nodetest.OnSessions(t, nd, func(s *session.Session) { seen = seen || s.State().Shut })
-				return seen || nd.Sessions.Clients() == 1
-			})
+			cause(test.before)
+			resetClient(t, nd, c)
+			cause(test.after)
 			if test.kill {
 				other.Want("CLIENT KILL ID "+id, ":1|")
 			}
 			nd.SetLease(1 << 62)
 			nodes[1].SetLease(1 << 62)
 			nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 1 })
+			nd.OnLoops(func(l *node.LoopComponents) { l.Sessions.SetPause(command.NoPause) })
 			other.Want("LLEN "+queue, test.length)
 		})
 	}
+}
+
+// A client that times out during a failover resets its connection, and writes again on another. Its abandoned writes,
+// whether held, parked or still buffered, must not run after that.
+func TestFailoverDropsWritesAfterReset(t *testing.T) {
+	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
+	c, other := nd.Client(t), nd.Client(t)
+	other.Want("PING", "+PONG|")
+	c.Send(nodetest.Cmd("SET " + far + " held"))
+	peer.Expect("SET " + far + " held")
+	nodes[1].Bus.Close()
+	peer.Conn.Close()
+	nodetest.WaitForHeld(t, nd, 1, 0)
+	c.Send("SET " + far + " parked\r\nSET " + near + " old\r\n")
+	nodetest.WaitForHeld(t, nd, 1, 1)
+	resetClient(t, nd, c)
+	other.Want("SET "+near+" new", "+OK|")
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		s := &m.Slots[nodetest.SlotOf(far)]
+		s.Primary, s.Epoch = 0, m.Epoch
+	})
+	nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 1 })
+	other.Want("MGET "+near+" "+far, "*2|$3|new|$-1|")
 }

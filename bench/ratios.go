@@ -63,6 +63,9 @@ func cpuRatios() (list []*cpuRatio) {
 	}
 	add("txn/two-key script : one-key", 1, 3, 3, three(&twoKeyScript), three(&oneKeyScript))
 	add("txn/two-key script : one-key", 16, 3, 8, three(&twoKeyScript), three(&oneKeyScript))
+	for _, depth := range []int{1, 16} {
+		add("txn/two-key floor : one-key", depth, 3, math.NaN(), three(&twoKeyFloor), three(&oneKeyScript))
+	}
 	add("txn/LMOVE : SET", 1, 3, 7, three(&moveWork), three(&setWork))
 	add("txn/MULTI : single node", 16, 3, 6, three(&multiWork), one(&multiWork))
 	add("txn/MULTI floor : single node", 16, 3, math.NaN(), three(&multiFloor), one(&multiWork))

@@ -49,6 +49,14 @@ var twoKeyScript = ratioWorkload{
 	},
 }
 
+// twoKeyFloor does the work of twoKeyScript in two one-key scripts, which need no commit protocol.
+var twoKeyFloor = ratioWorkload{
+	script: oneKeyScript.script, replies: 2,
+	request: func(s *ratioServer, b []byte, r uint64) []byte {
+		return oneKeyScript.request(s, oneKeyScript.request(s, b, r), mix(r))
+	},
+}
+
 // moveWork has all clients move elements between the same two lists, on different primaries. The pair rotates with each
 // round, so that the clients' node has the source, the destination, and neither.
 var moveWork = ratioWorkload{

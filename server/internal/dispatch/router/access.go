@@ -53,3 +53,11 @@ func (g *gather) Recheck(command.Caller, []byte) string {
 	}
 	return ""
 }
+
+// Recheck implements request.Rechecker for a part of a long MGET, which is an MGET itself.
+func (l *longRead) Recheck(caller command.Caller, raw []byte) string {
+	if sink, ok := l.r.Sink.(request.Rechecker); ok {
+		return sink.Recheck(caller, raw)
+	}
+	return ""
+}

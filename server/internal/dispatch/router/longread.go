@@ -28,7 +28,7 @@ type longPart struct {
 
 // StartLongRead reports whether it takes over r, which needs no Args. An older node would not make its client wait.
 func (rt *Router) StartLongRead(r *request.Request) bool {
-	if r.Atomic || r.WastedOffloads > 0 || r.Hops > 1 || r.Deadline != 0 || rt.exec.Level() < feature.OneRound {
+	if r.Atomic || r.WastedOffloads > 0 || r.Hops > 1 || r.Deadline != 0 || rt.exec.Level() < feature.OneRound || rt.AwaitsUsers() {
 		return false
 	}
 	l, m := &longRead{router: rt, r: *r}, rt.view.Map

@@ -163,10 +163,7 @@ func (sm *StateMachine) lockForRun(m *Message) bool {
 // prepareEarly prepares the slots of a final step that has just run: all of them, or none.
 func (sm *StateMachine) prepareEarly(m *Message) {
 	for _, slot := range m.Slots {
-		// A slot that has answered Aborted before this message arrived must not prepare. It forgets that answer only
-		// after the coordinator's slot has released its lock, and so can no longer prepare either.
-		s, at := sm.slots.Get(slot), m.Txn.index(slot)
-		if at <= 0 || s.lockedBy.lock != m.Txn.Locks[at] || s.retained.has(m.ID) {
+		if at := m.Txn.index(slot); at <= 0 || !sm.slots.Get(slot).isHeld(m.ID, m.Txn.Locks[at], m.Step) {
 			return
 		}
 	}

@@ -167,3 +167,21 @@ func TestLateMessageMeetsAnotherImplicitGrant(t *testing.T) {
 		g.end()
 	}
 }
+
+// Two participants abort while the coordinator is partitioned. One then gets its step, and a separate MsgPrepare.
+func TestSeparatePrepareAfterAbort(t *testing.T) {
+	g := newOneRound(t, threePrimaries)
+	coord := g.nodes[0].id
+	g.hold = func(m Message) bool { return m.Slot == 5 }
+	r := g.submit(0, false, 3, writes, 4, writes, 5, writes)
+	step := g.net[0]
+	g.hold = func(m Message) bool { return m.From == coord || m.To == coord }
+	if g.wait(2 * simTimeout); g.has(1, 4, r) || !g.nodes[2].n.slot(5).retained.has(step.ID) {
+		t.Fatal("setup failed")
+	}
+	g.net, g.hold = []Message{step}, func(Message) bool { return false }
+	if g.run(); !g.ended(r) || !g.has(1, 4, r) {
+		t.Fatalf("the reply is %q, and slot 4 has the writes %v", r.reply, g.log(1, 4))
+	}
+	g.end()
+}

@@ -43,6 +43,7 @@ type branch struct {
 	index       uint64 // log index of the prepare record
 	lastContact time.Duration
 	step        int    // number of the last step that used the slot
+	firstSlot   uint16 // the first slot of that step
 	result      []byte // result of the last step that listed this slot first, kept for resends
 	holder      Holder
 	group       *groupProgress // set while a group's step is deferred
@@ -241,7 +242,8 @@ func (sm *StateMachine) handleRun(m *Message) {
 			return
 		}
 		for _, slot := range m.Slots {
-			sm.slots.Get(slot).lockedBy.step = m.Step
+			p := sm.slots.Get(slot).lockedBy
+			p.step, p.firstSlot = m.Step, m.Slots[0]
 		}
 		if first.result = result; m.Txn != nil && status == Succeeded {
 			sm.prepareEarly(m)
@@ -322,8 +324,12 @@ func (sm *StateMachine) Fail(result []byte) (request writeid.ID, here bool) {
 }
 
 // isHeld reports whether the slot is unprepared, and has the lock and the last step that the coordinator expects.
+//
+// A slot may answer Aborted before it gets its implicit grant, and must not prepare then. It forgets that answer only
+// after the coordinator's slot has released its lock, and so can no longer prepare either.
 func (s *slot) isHeld(id ID, lock SlotLock, step int) bool {
-	return s.lockedBy != nil && s.lockedBy.id == id && s.lockedBy.txn == nil && s.lockedBy.lock == lock && s.lockedBy.step == step
+	p := s.lockedBy
+	return p != nil && p.id == id && p.txn == nil && p.lock == lock && p.step == step && !s.retained.has(id)
 }
 
 // handleValidate checks and releases the lock of a read-only transaction.
@@ -366,6 +372,18 @@ func (sm *StateMachine) expire(s *slot) {
 	}
 	s.queue = slices.DeleteFunc(s.queue, func(q queued) bool { return !q.isCommands() && gone(q.m.Source, q.lastContact) })
 	if s.lockedBy != nil && s.lockedBy.txn == nil && gone(s.lockedBy.coord, s.lockedBy.lastContact) {
+		sm.revokeStep(s.lockedBy)
 		sm.unlock(s, s.lockedBy.id)
+	}
+}
+
+// revokeStep unlocks the first slot of the last step of a branch that is losing its lock. A result names only that
+// slot's lock. So a coordinator that has missed p's grant could otherwise get a new one, and commit part of the step.
+func (sm *StateMachine) revokeStep(p *branch) {
+	if p == nil || p.txn != nil || p.step == 0 || p.firstSlot == p.lock.Slot {
+		return
+	}
+	if first := sm.slots.Get(p.firstSlot); first != nil {
+		sm.unlock(first, p.id)
 	}
 }

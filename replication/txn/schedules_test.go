@@ -319,3 +319,48 @@ func TestSecondPrepareRecordIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// fixedSteps is a work with one step per round.
+type fixedSteps struct {
+	simWork
+	steps []Step
+}
+
+func (w *fixedSteps) Next([][]byte) []Step {
+	if w.next == len(w.steps) {
+		return nil
+	}
+	w.next++
+	return w.steps[w.next-1 : w.next]
+}
+
+// A step runs on slots 4 and 5. Slot 5 is rolled back before the coordinator learns of its lock, and is locked again.
+func TestSecondSlotOfStepLosesLock(t *testing.T) {
+	for name, lose := range map[string]func(*scenario){
+		"timeout": func(g *scenario) { g.wait(2 * simTimeout) },
+		"failover": func(g *scenario) {
+			g.commit(ring.SetSlots{Slots: one(5), From: g.nodes[1].id, Primary: g.nodes[2].id})
+			g.run()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {1, 2}, 5: {1, 2}})
+			g.hold = func(m Message) bool { return m.Slot == 5 && m.Kind == MsgGranted }
+			r := g.clients[0].next()
+			r.slots = []uint16{3, 4, 5}
+			w := &fixedSteps{simWork{r: r}, []Step{
+				{Slots: []uint16{4, 5}, Command: []byte("add 4 -1\nadd 5 1")},
+				{Slots: []uint16{5}, Command: []byte("read 5")},
+			}}
+			g.nodes[0].n.Begin(r.id, w)
+			g.run()
+			g.hold = func(m Message) bool { return m.Slot == 5 }
+			lose(g)
+			g.net, g.hold = nil, func(Message) bool { return false }
+			g.wait(simTimeout)
+			if from, to := g.nodes[2].slots[4].sum, g.nodes[2].slots[5].sum; from+to != 0 || name == "timeout" && to != 1 {
+				t.Errorf("the transfer has added %d and %d", from, to)
+			}
+		})
+	}
+}

@@ -372,6 +372,7 @@ func (sm *StateMachine) Lose(slot uint16) (c SlotState, ok bool) {
 	if s == nil { // the slot was idle, so its state had been discarded
 		return SlotState{}, true
 	}
+	sm.revokeStep(s.lockedBy)
 	sm.slots.Delete(slot)
 	if p := s.inDoubt; p != nil {
 		sm.releaseVotes(p.votes, slot)

@@ -93,8 +93,21 @@ func Start(t testing.TB, opt Options) *Cluster {
 	for range opt.Nodes {
 		c.Add()
 	}
-	c.WaitReady()
+	c.waitFormed()
 	return c
+}
+
+// waitFormed waits until a new cluster is ready, and every node has the map in which the slots have stopped moving. A
+// cluster also looks ready between two moves, and a key written then pins its slot.
+func (c *Cluster) waitFormed() {
+	c.t.Helper()
+	c.WaitReady()
+	placed := c.WaitStatus(c.Nodes[0], "the slots to be placed", func(st *Status) bool {
+		return !st.Placing || isBalanced(st, len(c.Nodes)) // Placing lags by up to one lease renewal
+	})
+	for _, n := range c.Nodes[1:] {
+		c.WaitStatus(n, "the final map", func(st *Status) bool { return st.Epoch >= placed.Epoch })
+	}
 }
 
 // Add starts a node with extra flags, which joins through the first node. It does not wait for the join.
@@ -280,9 +293,10 @@ func (n *Node) dial(ctx context.Context, network, addr string) (nc net.Conn, err
 
 // Status is the reply to CLUSTER STATUS.
 type Status struct {
-	Epoch  uint64
-	Leader string
-	Slots  struct {
+	Epoch   uint64
+	Leader  string
+	Placing bool
+	Slots   struct {
 		Assigned, Unserved, Migrating int
 		UnderReplicated               int `json:"under_replicated"`
 	}
@@ -354,16 +368,18 @@ func (c *Cluster) WaitHealthy() {
 // slots keep moving briefly after the cluster has become healthy.
 func (c *Cluster) WaitBalanced() *Status {
 	c.t.Helper()
-	return c.WaitStatus(c.Nodes[0], "a leader, and even shares", func(st *Status) bool {
-		replicas := 0
-		for _, m := range st.Nodes {
-			if m.PrimarySlots < 16384/len(c.Nodes)*99/100 {
-				return false
-			}
-			replicas += m.ReplicaSlots
+	return c.WaitStatus(c.Nodes[0], "a leader, and even shares", func(st *Status) bool { return isBalanced(st, len(c.Nodes)) })
+}
+
+func isBalanced(st *Status, nodes int) bool {
+	replicas := 0
+	for _, m := range st.Nodes {
+		if m.PrimarySlots < 16384/nodes*99/100 {
+			return false
 		}
-		return st.Leader != "" && isHealthy(st, len(c.Nodes)) && replicas%16384 == 0
-	})
+		replicas += m.ReplicaSlots
+	}
+	return st.Leader != "" && isHealthy(st, nodes) && replicas%16384 == 0
 }
 
 func isHealthy(st *Status, nodes int) bool {

@@ -22,7 +22,10 @@ func TestHostnames(t *testing.T) {
 	c := Start(t, Options{Args: []string{"--cluster-announce-hostname", name, "--cluster-preferred-endpoint-type", "hostname"}})
 	c.WaitBalanced()
 	first := c.Nodes[0].Client()
-	Eventually(t, time.Minute, "all hostnames", func() bool { return strings.Count(first.ClusterNodes(ctx).Val(), ","+name) == len(c.Nodes) })
+	for _, n := range c.Nodes { // the cluster client asks any node
+		cl := n.Client()
+		Eventually(t, time.Minute, "all hostnames", func() bool { return strings.Count(cl.ClusterNodes(ctx).Val(), ","+name) == len(c.Nodes) })
+	}
 
 	routes := map[string]string{}
 	var seed string

@@ -132,7 +132,7 @@ func StartInNamespaces(t testing.TB, opt Options) (*Cluster, *Network) {
 		c.Nodes = append(c.Nodes, n)
 		n.Start()
 	}
-	c.WaitReady()
+	c.waitFormed()
 	return c, w
 }
 

@@ -53,6 +53,7 @@ func TestTLSClientPrograms(t *testing.T) {
 		verifiesName(t, "go-redis "+mode, func(host string) (keyListing, error) {
 			cl := redis.NewUniversalClient(&redis.UniversalOptions{
 				Addrs: []string{host + ":" + port}, IsClusterMode: mode == "cluster", TLSConfig: certs.Client(), MaxRetries: -1, DialerRetries: 1,
+				DialTimeout: replyTimeout, ReadTimeout: replyTimeout,
 			})
 			defer cl.Close()
 			size, err := cl.DBSize(ctx).Result()

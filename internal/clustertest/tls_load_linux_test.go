@@ -209,6 +209,10 @@ func TestTLSSlowReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
+	// Linux may otherwise grow the buffer to 32 MB, which holds all replies.
+	if err := nc.(*tls.Conn).NetConn().(*net.TCPConn).SetReadBuffer(256 << 10); err != nil {
+		t.Fatal(err)
+	}
 	exchange := func(requests, replies string) {
 		t.Helper()
 		if err := expectExchange(nc, requests, replies); err != nil {

@@ -220,7 +220,7 @@ func (s *sim) pass(d time.Duration) {
 	s.now += d
 	for _, n := range s.nodes {
 		if n.up && n.leased {
-			n.n.Tick(s.now)
+			n.n.Tick(s.now + n.ahead)
 			n.n.RunDeferred()
 		}
 	}

@@ -26,6 +26,7 @@ type request struct {
 	blocking   bool // waits for an element to pop
 	undo       bool // rolls back at the end, as if a watched key had changed
 	undeclared bool // reveals its slots one by one, like a script
+	merged     bool // the commands of a round that have the same primary form one step
 	grouped    bool // has been a member of a group
 	began      int
 	ended      int
@@ -77,6 +78,7 @@ func (s *sim) draw(c *client) *request {
 		}
 	}
 	r.undeclared, r.undo = s.r.IntN(3) == 0, len(r.slots) > 1 && s.r.IntN(15) == 0
+	r.merged = c.number%2 == 0
 	return r
 }
 
@@ -106,7 +108,7 @@ func (c *client) send() {
 	if s.oneRound && !s.oldNodes && !s.quiet && s.r.IntN(2) == 0 && n.beginGroup() {
 		return
 	}
-	if !n.n.Begin(r.id, &simWork{r: r}) {
+	if !n.n.Begin(r.id, &simWork{r: r, coord: n}) {
 		c.now = nil // it is refused, as in a cluster of old nodes
 	}
 }
@@ -128,6 +130,7 @@ func (s *sim) replied(id writeid.ID, reply string) {
 // simWork implements Work for a request.
 type simWork struct {
 	r     *request
+	coord *simNode // if nil, each step has one slot
 	next  int
 	reply []string
 }
@@ -155,12 +158,24 @@ func (w *simWork) Next(results [][]byte) (steps []Step) {
 		if w.next > first && (w.r.undeclared || strings.Contains(command, "$") || slices.Contains(w.r.slots[first:w.next], slot)) {
 			break
 		}
-		steps = append(steps, Step{Slots: []uint16{slot}, Command: []byte(strings.ReplaceAll(command, "$", popped)), Reads: !strings.Contains(command, "log")})
+		steps = w.add(steps, slot, strings.ReplaceAll(command, "$", popped))
 	}
 	for i := range steps {
 		steps[i].Final = w.next == len(w.r.slots) && !w.r.undo
 	}
 	return steps
+}
+
+// add puts a command into the steps of a round.
+func (w *simWork) add(steps []Step, slot uint16, command string) []Step {
+	reads := !strings.Contains(command, "log") && !strings.Contains(command, "add")
+	for i := range steps {
+		if s := &steps[i]; w.r.merged && w.coord != nil && w.coord.m.Slots[s.Slots[0]].Primary == w.coord.m.Slots[slot].Primary {
+			s.Slots, s.Command, s.Reads = append(s.Slots, slot), append(s.Command, "\n"+command...), s.Reads && reads
+			return steps
+		}
+	}
+	return append(steps, Step{Slots: []uint16{slot}, Command: []byte(command), Reads: reads})
 }
 
 func (w *simWork) Reply() ([]byte, bool) {

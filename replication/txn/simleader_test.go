@@ -195,7 +195,7 @@ func (s *sim) start(n *simNode) {
 	}
 	opt.OneRound = func() bool { return s.oneRound && !s.oldNodes }
 	n.n = New(opt)
-	n.n.Tick(s.now)
+	n.n.Tick(s.now + n.ahead)
 	n.out = map[*simNode]*stream{}
 	for _, to := range s.nodes {
 		if to != n {

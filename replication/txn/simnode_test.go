@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
@@ -14,6 +15,7 @@ import (
 // simNode is a simulated server. It implements Store.
 type simNode struct {
 	clock       simClock
+	ahead       time.Duration // offset of the monotonic clock
 	s           *sim
 	id          ring.NodeID
 	incarnation uint64

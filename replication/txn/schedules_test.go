@@ -364,3 +364,32 @@ func TestSecondSlotOfStepLosesLock(t *testing.T) {
 		})
 	}
 }
+
+// A lock expires, another client writes, and duplicates lock the slot and run the step again. The first run's result
+// must not commit, whether the coordinator gets it with the first grant or the second.
+func TestStaleResultDoesNotCommit(t *testing.T) {
+	for name, grant := range map[string]int{"first grant": 0, "second grant": 1} {
+		t.Run(name, func(t *testing.T) {
+			g := newScenario(t, threePrimaries)
+			g.hold = func(Message) bool { return true }
+			g.submit(0, false, 3, writes, 4, writes)
+			requests := g.net
+			var responses [2][]Message
+			for i := range responses {
+				g.net = nil
+				g.nodes[1].ahead += simTimeout
+				g.pass(0)
+				g.submit(1, false, 4, writes)
+				for _, m := range requests {
+					g.deliver(m)
+				}
+				if responses[i] = g.net; len(g.net) != 2 || g.net[0].Kind != MsgGranted || g.net[1].Kind != MsgResult {
+					t.Fatal("setup failed")
+				}
+			}
+			g.net, g.hold = []Message{responses[grant][0], responses[0][1]}, func(Message) bool { return false }
+			g.run()
+			g.end()
+		})
+	}
+}

@@ -187,18 +187,25 @@ func (a *adversary) disturb() {
 		a.depose(slot)
 	case k < 4: // the node's locks expire, and its prepared slots query
 		n.ahead += simTimeout
-		a.pass(0)
+		if a.pass(0); a.oneIn(3) {
+			a.repeat(n)
+		}
 	case k < 7: // only the locks without keepalives expire
 		a.pass(simTimeout / 2)
 		a.exchange()
 		a.pass(simTimeout / 2)
 	case k < 9:
 		a.submit(a.clients[a.r.IntN(len(a.clients))])
-	default: // the node gets old messages again
-		for i := range a.sent {
-			if a.sent[i].To == n.id && a.oneIn(2) {
-				a.deliver(a.sent[i])
-			}
+	default:
+		a.repeat(n)
+	}
+}
+
+// repeat gives a node most of the schedule's lock requests and steps again, and some of its other messages.
+func (a *adversary) repeat(n *simNode) {
+	for i := range a.sent {
+		if m := &a.sent[i]; m.To == n.id && (m.Kind == MsgLock || m.Kind == MsgRun) != a.oneIn(4) {
+			a.deliver(*m)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package longscript
 
 import (
+	"bytes"
 	"hash/crc64"
 	"slices"
 	"strings"
@@ -20,14 +21,14 @@ import (
 
 // trace describes the first attempt of a script.
 type trace struct {
-	reply            string // "restart" if the attempt asks for one
+	reply            string // "restart" if the attempt asks for one, "timeout" if it uses the key "down"
 	rounds           int
 	goroutine, final bool
 }
 
 // newTracer returns a function that runs scripts on one keyspace, as if it had two primaries. edit may change results.
 // In a synctest bubble the clock stands still, so no inline run exceeds its budget.
-func newTracer(t *testing.T, edit *strings.Replacer) func(source string) trace {
+func newTracer(t *testing.T, edit *strings.Replacer) func(source string, argv ...string) trace {
 	t.Helper()
 	table, crc := command.NewTable(admin.Rows()), crc64.MakeTable(crc64.ECMA)
 	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return crc64.Checksum(key, crc) }})
@@ -48,9 +49,12 @@ func newTracer(t *testing.T, edit *strings.Replacer) func(source string) trace {
 		Planner: &planner.Planner{Table: table, Keyspace: ks}, Scripts: registry.New(registry.Options{}), Resume: func(writeid.ID) {},
 		Primary: func(slot uint16) int { return int(slot % 2) }, CanPeek: func() bool { return true }, Go: func(do func()) { got.goroutine = true; go do() },
 	}
-	return func(source string) trace {
+	return func(source string, argv ...string) trace {
 		got = trace{}
 		args := [][]byte{[]byte("EVAL"), []byte(source), []byte("0")}
+		for _, arg := range argv {
+			args = append(args, []byte(arg))
+		}
 		w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
 		w.Begin()
 		defer m.Scripts.End(w.running)
@@ -66,6 +70,11 @@ func newTracer(t *testing.T, edit *strings.Replacer) func(source string) trace {
 				got.reply = "restart"
 				return got
 			case &steps[0] == &txn.Later[0]:
+			case slices.ContainsFunc(steps, func(s txn.Step) bool { return bytes.Contains(s.Command, []byte("\ndown\r")) }):
+				w.Begin() // the next attempt never gets its locks
+				w.End()
+				got.reply = "timeout"
+				return got
 			case got.final:
 				t.Fatalf("%s: a step follows the final one", source)
 			default:
@@ -164,6 +173,23 @@ func TestRepeatedRepliesAreGuessed(t *testing.T) {
 			run("redis.call('set', 'c', 1)")
 			if got := run(source); want.rounds < 3 && (got.reply != "restart" || got.final) {
 				t.Errorf("%s: got %+v after a wrong guess", source, got)
+			}
+		}
+	})
+}
+
+// A wrong guess that leads to an unavailable slot is never checked. It must not fail every later run too.
+func TestUncheckedGuessIsNotRepeated(t *testing.T) {
+	const source = "if redis.call('exists', 'a') + redis.call('llen', 'b') + redis.call('strlen', 'c') == 0 then redis.call('set', ARGV[1], 1) end return 1"
+	synctest.Test(t, func(t *testing.T) {
+		run := newTracer(t, strings.NewReplacer())
+		for range guessScore + 1 {
+			run(source, "up")
+		}
+		run("redis.call('set', 'c', 1)")
+		for _, want := range []string{"timeout", ":1"} {
+			if got := run(source, "down"); got.reply != want {
+				t.Errorf("got %+v, want %s", got, want)
 			}
 		}
 	})

@@ -56,7 +56,7 @@ func (a *attempt) guess(c *call) []byte {
 	if last == nil || last.score < guessScore || a.w.guessedWrong || c.deferrable() || !c.batchable() || c.returnsData() {
 		return nil
 	}
-	a.batch.guesses, a.script.Speculative = true, true
+	a.batch.guesses, a.script.Speculative, a.w.unchecked = true, true, a.replay.log
 	logged.reply = bytes.Clone(last.reply)
 	return a.batch.add(c, logged.reply)
 }

@@ -68,7 +68,7 @@ func (a *attempt) nextOfBatch(results [][]byte) []txn.Step {
 	if b := &a.batch; len(b.shares) > 0 {
 		reply, ok := b.accept(results)
 		a.pending.flushes, a.pending.reply, a.wrong = false, reply, !ok
-		if ok {
+		if a.w.unchecked = nil; ok {
 			b.reset()
 		}
 		return nil

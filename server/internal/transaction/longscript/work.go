@@ -49,7 +49,8 @@ type Work struct {
 	plain   bool           // the script runs on a goroutine, and waits for each call
 	heavy   bool
 
-	guessedWrong bool // later attempts guess no replies
+	guessedWrong bool   // later attempts guess no replies
+	unchecked    []call // the replay log up to the last guess, until a batch returns
 }
 
 // New returns the work for a request, and retains args. slots are those of the declared keys, or else any local slot.
@@ -95,6 +96,10 @@ func (w *Work) SetTime(unixMillis int64) { w.attempt.now = unixMillis }
 
 // End implements driver.Ender.
 func (w *Work) End() {
+	// A wrong guess may have led to a busy or unavailable slot. No reply corrects it, so it would fail each later run.
+	for i := range w.unchecked {
+		delete(w.runner.history, w.unchecked[i].site)
+	}
 	if w.attempt != nil {
 		w.attempt.cancel(errInterrupted)
 		w.attempt.report()

@@ -59,6 +59,22 @@ func TargetRedisServer(t testing.TB, args ...string) (addr string) {
 	return runRedis(t, Tool(t, "redis-server-"+TargetVersion), args)
 }
 
+// Server is the program name of a Redis or Valkey release that .ci/redis installs.
+type Server string
+
+// The servers whose data ringcache imports, and whose commands it implements.
+const (
+	Redis7  Server = "redis-server"
+	Redis8  Server = "redis-server-8.8"
+	Valkey9 Server = "valkey-server-9.1"
+)
+
+// Start is [RedisServer] for this release.
+func (s Server) Start(t testing.TB, args ...string) (addr string) {
+	t.Helper()
+	return runRedis(t, Tool(t, string(s)), args)
+}
+
 func runRedis(t testing.TB, path string, args []string) (addr string) {
 	t.Helper()
 	var err error

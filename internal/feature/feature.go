@@ -9,7 +9,7 @@
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
-const Current = 14
+const Current = 15
 
 // Each constant is the lowest level at which every node supports the feature.
 const (
@@ -71,4 +71,7 @@ const (
 	OneRound = 14
 	// AtomicMultiKey: a forwarded command such as MSET can ask to run as a transaction.
 	AtomicMultiKey = 14
+
+	// Redis8: nodes know the commands, options and DUMP payloads of Redis 8 and Valkey 9, and MIGRATE.
+	Redis8 = 15
 )

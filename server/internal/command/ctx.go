@@ -212,6 +212,7 @@ type ClientBuffers struct {
 // require more of the same value: see admin.Node.
 type Node interface {
 	Broker() *broker.Broker
+	Level() int       // the protocol level that all nodes speak
 	MaxMemory() int64 // bytes, 0 = no limit
 	Users() *acl.Users
 	// ScriptUser returns the current rights of the user who sent a script, or nil if the script must not run. sender is

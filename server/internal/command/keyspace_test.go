@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/resp"
@@ -166,6 +167,7 @@ type limitNode struct {
 
 func (n *limitNode) ScriptUser(*acl.User) *acl.User { return acl.DefaultUser("") }
 func (n *limitNode) MaxMemory() int64               { return n.limit }
+func (n *limitNode) Level() int                     { return feature.Current }
 func (n *limitNode) Broker() *broker.Broker         { return idleBroker }
 
 func TestOutOfMemory(t *testing.T) {

@@ -174,10 +174,11 @@ type Row struct {
 	Deprecated                        Deprecation
 	Note                              string // what differs from Redis, for docs/reference/commands.md
 
+	// Needs returns the protocol level that all nodes must speak for this call, or 0; see level.go. It may be nil. args
+	// has passed the arity check, but may be malformed otherwise.
+	Needs func(args [][]byte) int
+
 	Route Route
-	// SlotArg extracts the slot of a keyless command that addresses one slot. The slot's primary runs the call, with
-	// Ctx.Slot set. If ok is false, the receiving node runs it and replies with the error.
-	SlotArg func(args [][]byte) (slot uint16, ok bool)
 	Fanout
 
 	Fn     Func                     // nil for containers, rows with only a PartFn, and commands that the session runs
@@ -203,7 +204,7 @@ type entry struct {
 // Deprecation says since which version of Redis a command is deprecated, and by what it is replaced.
 type Deprecation struct{ Since, By string }
 
-// Fanout says how a command that involves several primaries is split, and how their replies are joined.
+// Fanout says which primaries a command involves, how it is split, and how their replies are joined.
 type Fanout struct {
 	Split       Split
 	Join        Join
@@ -217,6 +218,9 @@ type Fanout struct {
 	Gather  func(c *Ctx, replies [][]byte) // for SplitGet: computes the reply from each key's raw GET reply
 	// QueriesPeersIf reports whether a call without the Admin flag may wait for other nodes. It may be nil.
 	QueriesPeersIf func(args [][]byte, standalone bool) bool
+	// SlotArg extracts the slot of a keyless command that addresses one slot. The slot's primary runs the call, with
+	// Ctx.Slot set. If ok is false, the receiving node runs it and replies with the error.
+	SlotArg func(args [][]byte) (slot uint16, ok bool)
 }
 
 // Logging says how calls appear in logs.

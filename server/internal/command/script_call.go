@@ -56,6 +56,10 @@ func (r *scriptRun) checkCall(row *Row) string {
 	switch {
 	case r.readOnly && row.Flags&(Write|MayReplicate) != 0:
 		return errScriptReads
+	case row.Needs != nil && c.Node != nil && !row.RunsAt(c.Node.Level(), c.Args):
+		// A node that does not serve the keys may be starting, and not know the level. A restart waits for its lease.
+		r.request.OverBudget = r.remoteCall == nil && !r.tryLatchKeys(row)
+		return row.UpgradeError()
 	case row.Has(publishes) && !c.Node.Broker().Supported():
 		return ErrOldNodes
 	case r.wrote || row.Flags&Write == 0:

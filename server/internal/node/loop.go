@@ -75,6 +75,7 @@ func (l *loop) batchStart() {
 		l.sessions.ConfirmUsers()
 	}
 	l.stats.BatchStart()
+	l.sessions.BeginBatch()
 	l.executor.BeginBatch()
 	l.broker.Begin()
 	l.txns.BeginBatch()

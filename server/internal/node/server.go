@@ -355,6 +355,8 @@ func (s *Server) nodeIndex() int {
 	return ring.MaxNodes + int(ring.SlotOf([]byte(s.runID)))%(serial.MaxNodes-ring.MaxNodes)
 }
 
+func (n *node) Level() int { return n.srv().level() }
+
 // level returns the protocol level that all nodes support, or 0 if unknown.
 func (s *Server) level() int {
 	if c, ok := s.opt.Cluster.(interface{ Level() int }); ok {

@@ -30,8 +30,8 @@ func clusterRows() []*command.Row {
 		{
 			Name: "countkeysinslot", Arity: 3, Flags: command.Stale, Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Counts the keys in a slot.", Params: []command.Param{command.IntParam("slot")},
-			Note:    "Covers the selected database.",
-			SlotArg: slotArg, Fn: clusterCountKeys,
+			Note:   "Covers the selected database.",
+			Fanout: command.Fanout{SlotArg: slotArg}, Fn: clusterCountKeys,
 		},
 		{
 			Name: "getkeysinslot", Arity: 4, Flags: command.Stale | command.SelfLock, Since: "3.0.0",
@@ -39,7 +39,7 @@ func clusterRows() []*command.Row {
 			Summary: "Lists up to `count` keys in a slot.",
 			Params:  []command.Param{command.IntParam("slot"), command.IntParam("count")},
 			Note:    "Covers the selected database.",
-			SlotArg: slotArg, SlowIf: manyKeysWanted, Fn: clusterGetKeys,
+			Fanout:  command.Fanout{SlotArg: slotArg}, SlowIf: manyKeysWanted, Fn: clusterGetKeys,
 		},
 		{
 			Name: "info", Arity: 2, Flags: command.Stale | command.Slow | command.ClusterWide, Since: "3.0.0", Complexity: "O(1)",

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -130,6 +131,7 @@ func (n *fakeNode) ConfigRewrite() error {
 
 func (n *fakeNode) Users() *acl.Users              { return acl.FromPassword(n.password) }
 func (n *fakeNode) ScriptUser(*acl.User) *acl.User { return n.Users().Default() }
+func (n *fakeNode) Level() int                     { return feature.Current }
 func (n *fakeNode) ACLLog() *acl.Log               { return acl.NewLog() }
 
 func (n *fakeNode) Standalone() bool      { return n.standalone }

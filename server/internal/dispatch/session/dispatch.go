@@ -29,6 +29,11 @@ func (s *Session) try(args [][]byte, raw []byte) wait.Reason {
 		s.rejectUnknown(row, args)
 		return wait.None
 	}
+	if !mgr.upgraded {
+		if why, done := s.checkLevel(row, args); done {
+			return why
+		}
+	}
 	if s.subs.fence != 0 && s.subs.fenced(row) {
 		return wait.Busy
 	}

@@ -96,7 +96,7 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 		return
 	}
 	mustWait := s.out.mustWait(s.mgr.kindOf(row, args), ring.SlotOf(args[row.FirstKey]))
-	if !row.ArityOK(len(args)) || mustWait || s.subs.forbidden(row) != "" || s.mgr.pause != command.NoPause || !in.start(long, row, args, raw) {
+	if !row.ArityOK(len(args)) || mustWait || s.mgr.tooNew(row, args) || s.subs.forbidden(row) != "" || s.mgr.pause != command.NoPause || !in.start(long, row, args, raw) {
 		raw = long.Assemble(args)
 		if args, ok := s.mgr.req.Parse(raw); ok {
 			s.exec(args, raw)

@@ -42,6 +42,7 @@ type Manager struct {
 	pause        command.Pause
 	unauth       unauthThrottle
 	shuttingDown bool // see EndSessions
+	upgraded     bool // all nodes spoke the current protocol level when the batch began
 	anyReset     bool // CloseReset may find a session
 	sweep        sweep
 

@@ -108,7 +108,7 @@ func (sc *groupScanner) call(f *follower) (*command.Row, resp.Command) {
 		return nil, cmd
 	}
 	row := sc.s.mgr.shared.Table.Lookup(cmd.Args)
-	if row == nil || !row.ArityOK(len(cmd.Args)) || !sc.s.permits(row, cmd.Args) {
+	if row == nil || !row.ArityOK(len(cmd.Args)) || !sc.s.permits(row, cmd.Args) || sc.s.mgr.tooNew(row, cmd.Args) {
 		return nil, cmd
 	}
 	if row.Has(command.Pushes) && sc.s.out.mustWait(order.Push, sc.slots...) {

@@ -27,8 +27,8 @@ func makeTables() (t [8][256]uint64) {
 	return t
 }
 
-// checksum returns crc updated with the bytes of p.
-func checksum(crc uint64, p []byte) uint64 {
+// Checksum returns crc updated with the bytes of p. The CRC-64 of a payload or an RDB file starts at 0.
+func Checksum(crc uint64, p []byte) uint64 {
 	t := &crcTables
 	for ; len(p) >= 8; p = p[8:] {
 		crc ^= binary.LittleEndian.Uint64(p)

@@ -157,7 +157,7 @@ func FuzzDecompress(f *testing.F) {
 }
 
 func TestChecksum(t *testing.T) {
-	if got := checksum(0, []byte("123456789")); got != 0xe9c6d914c4b8d9ca {
+	if got := Checksum(0, []byte("123456789")); got != 0xe9c6d914c4b8d9ca {
 		t.Errorf("%x", got)
 	}
 	table := crc64.MakeTable(jones)
@@ -166,10 +166,10 @@ func TestChecksum(t *testing.T) {
 	for n := range p {
 		p[n] = byte(rng.Uint32())
 		want := ^crc64.Update(^uint64(0), table, p[:n])
-		if got := checksum(0, p[:n]); got != want {
+		if got := Checksum(0, p[:n]); got != want {
 			t.Fatalf("%d bytes: %x, want %x", n, got, want)
 		}
-		if half := n / 2; checksum(checksum(0, p[:half]), p[half:n]) != want {
+		if half := n / 2; Checksum(Checksum(0, p[:half]), p[half:n]) != want {
 			t.Fatalf("%d bytes in two parts differ", n)
 		}
 	}
@@ -179,7 +179,7 @@ func BenchmarkChecksum(b *testing.B) {
 	p := make([]byte, 1<<20)
 	b.SetBytes(int64(len(p)))
 	for b.Loop() {
-		checksum(0, p)
+		Checksum(0, p)
 	}
 }
 

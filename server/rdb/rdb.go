@@ -21,15 +21,9 @@ import (
 // RDB versions. New versions only add types and never change existing ones, so all are read the same way.
 const (
 	Version       = 10 // default for writing: Redis 7.0's, which later Redis and Valkey also read
-	MaxVersion    = 12 // highest Redis version accepted: Redis 7.2 and Valkey 8 write 11, Redis 7.4 and 8.0 write 12
+	MaxVersion    = 14 // highest Redis version accepted: 7.2 and Valkey 8 write 11, 7.4 12, 8.6 13, and 8.8 14
 	ValkeyVersion = 80 // also accepted: Valkey 9.0 starts its own numbering here
 )
-
-// Type is the first byte of a payload: the type of a value and its encoding.
-type Type uint8
-
-// TypeString is a string: one string follows.
-const TypeString Type = 0
 
 // Read errors. Errors in a value wrap ErrFormat.
 var (
@@ -68,7 +62,7 @@ type Sum struct {
 func SumFrom(from int) Sum { return Sum{from, from, 0} }
 
 // Add updates the checksum with the bytes appended to dst since the last call.
-func (s *Sum) Add(dst []byte) { s.crc, s.to = checksum(s.crc, dst[s.to:]), len(dst) }
+func (s *Sum) Add(dst []byte) { s.crc, s.to = Checksum(s.crc, dst[s.to:]), len(dst) }
 
 // AppendFooter appends the payload's version and checksum.
 func (s *Sum) AppendFooter(dst []byte) []byte {
@@ -85,7 +79,7 @@ func body(payload []byte) ([]byte, error) {
 	}
 	version := binary.LittleEndian.Uint16(payload[end:])
 	crc := binary.LittleEndian.Uint64(payload[end+versionLen:])
-	if version > MaxVersion && version != ValkeyVersion || crc != checksum(0, payload[:end+versionLen]) {
+	if version > MaxVersion && version != ValkeyVersion || crc != Checksum(0, payload[:end+versionLen]) {
 		return nil, ErrFooter
 	}
 	return payload[:end], nil

@@ -192,14 +192,14 @@ func TestFooter(t *testing.T) {
 	for version := range 1 << 16 {
 		p := append(bytes.Clone(payload[:3]), byte(version), byte(version>>8))
 		p = appendChecksum(p)
-		if _, err := Open(p, 10); (err == nil) != (version <= 12 || version == 80) {
+		if _, err := Open(p, 10); (err == nil) != (version <= 14 || version == 80) {
 			t.Fatalf("version %d: %v", version, err)
 		}
 	}
 }
 
 func appendChecksum(p []byte) []byte {
-	crc := checksum(0, p)
+	crc := Checksum(0, p)
 	for range 8 {
 		p = append(p, byte(crc))
 		crc >>= 8

@@ -22,16 +22,22 @@ func Open(payload []byte, limit int) (Reader, error) {
 	return Reader{p: p, budget: limit, valkey: err == nil && binary.LittleEndian.Uint16(payload[len(p):]) == ValkeyVersion}, err
 }
 
+// NewReader returns a reader for encoded data that has no footer, such as a part of an RDB file. limit is as in [Open].
+func NewReader(data []byte, limit int) Reader { return Reader{p: data, budget: limit} }
+
+// Valkey reports whether the payload has [ValkeyVersion], which gives type 22 the meaning [TypeValkeyHash].
+func (r *Reader) Valkey() bool { return r.valkey }
+
 // Remaining returns the number of unread bytes, which is 0 after a complete value.
 func (r *Reader) Remaining() int { return len(r.p) }
 
-// Type reads the payload's type byte. It rejects only types that mean something different in a Valkey payload.
+// Type reads the payload's type byte. In a Valkey payload, it rejects the types that Valkey 9.1 does not define.
 func (r *Reader) Type() (Type, error) {
 	b, err := r.take(1)
 	if err != nil {
 		return 0, err
 	}
-	if t := Type(b[0]); !r.valkey || t < firstValkeyType {
+	if t := Type(b[0]); !r.valkey || t <= TypeValkeyHash || t == TypeFunction {
 		return t, nil
 	}
 	return 0, errType

@@ -2,13 +2,6 @@ package rdb
 
 import "encoding/binary"
 
-// Stream types. Version 2 adds the counters of Redis 7.0, and version 3 each consumer's active time.
-const (
-	TypeStreamListpacks  Type = 15
-	TypeStreamListpacks2 Type = 19
-	TypeStreamListpacks3 Type = 21
-)
-
 // Raw reads n unencoded bytes. The result aliases the payload.
 func (r *Reader) Raw(n int) ([]byte, error) { return r.take(uint64(n)) }
 

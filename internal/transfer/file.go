@@ -1,0 +1,121 @@
+package transfer
+
+import (
+	"bufio"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"sync/atomic"
+)
+
+// Stdin is the path that stands for the standard input.
+const Stdin = "-"
+
+const gzipMagic = "\x1f\x8b"
+
+// File is a Source that reads an RDB file, which may be gzipped.
+type File struct {
+	name   string
+	size   int64 // 0 for a pipe
+	input  fileReader
+	stream *Stream // nil before the first Next
+}
+
+// OpenFile opens a file, a named pipe or Stdin. It reads nothing yet.
+func OpenFile(path string) (*File, error) {
+	f := &File{name: "standard input", input: fileReader{file: os.Stdin}}
+	if path != Stdin {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		f.name, f.input.file = path, file
+	}
+	if info, err := f.input.file.Stat(); err == nil && info.Mode().IsRegular() {
+		f.size = info.Size()
+	}
+	return f, nil
+}
+
+// Next implements Source. Offsets in errors count uncompressed bytes.
+func (f *File) Next(ctx context.Context) (*Entry, error) {
+	f.input.ctx = ctx
+	if f.stream == nil {
+		r, err := decompress(bufio.NewReaderSize(&f.input, readBufferBytes))
+		if err != nil {
+			return nil, err
+		}
+		f.stream = NewStream(f.name, r, 0)
+	}
+	e, err := f.stream.Next(ctx)
+	if errors.Is(err, io.EOF) {
+		if err := f.stream.rdb.CheckEnd(); err != nil { // this also reaches gzip's checksum
+			return nil, err
+		}
+	}
+	return e, err
+}
+
+func decompress(r *bufio.Reader) (io.Reader, error) {
+	magic, err := r.Peek(len(gzipMagic))
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	if string(magic) != gzipMagic {
+		return r, nil
+	}
+	unzipped, err := gzip.NewReader(r)
+	if err != nil {
+		return nil, fmt.Errorf("the gzip header is truncated or corrupt: %w", err)
+	}
+	return unzipped, nil
+}
+
+// Rewindable reports whether the file can be read more than once.
+func (f *File) Rewindable() bool { return f.size > 0 }
+
+// Rewind makes Next start from the beginning.
+func (f *File) Rewind() error {
+	f.stream = nil
+	_, err := f.input.file.Seek(-f.input.read.Swap(0), io.SeekCurrent)
+	return err
+}
+
+// Progress implements Source, in bytes of the file.
+func (f *File) Progress() (done, total int64) { return f.input.read.Load(), f.size }
+
+func (f *File) String() string { return f.name }
+
+// Close closes the file.
+func (f *File) Close() error { return f.input.file.Close() }
+
+// fileReader counts bytes, and gives up when ctx ends. An inherited pipe supports no deadline, so the blocked read is
+// abandoned, along with its buffer.
+type fileReader struct {
+	ctx  context.Context
+	file *os.File
+	read atomic.Int64
+}
+
+func (r *fileReader) Read(p []byte) (int, error) {
+	if err := context.Cause(r.ctx); err != nil {
+		return 0, err
+	}
+	var n int
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		n, err = r.file.Read(p)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		r.read.Add(int64(n))
+		return n, err
+	case <-r.ctx.Done():
+		return 0, context.Cause(r.ctx)
+	}
+}

@@ -1,0 +1,208 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/humanize"
+	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
+)
+
+// maxFunctionBytes is the target's limit for the source of all function libraries.
+const maxFunctionBytes = 2 << 20
+
+// Import copies snapshots. Set its fields, and call Run once.
+type Import struct {
+	Target     *Target // nil for a dry run, which counts what would be imported
+	Filter     Filter
+	Rate       int64 // bytes of names and serialized values per second; 0 for no limit
+	MaxPayload int64 // see Settings; 0 means MaxValueBytes
+
+	// KeepExpired also sends keys whose TTL has passed, because a later write of the source may extend it. The target
+	// must be in import-mode.
+	KeepExpired bool
+	// SkipUnsupported counts keys that cannot be imported, instead of failing with a KeyError.
+	SkipUnsupported bool
+	// Prepare, if set, runs before the first write, once every source has delivered data or has ended properly.
+	Prepare func(context.Context) error
+
+	counts    counter
+	libraries libraries
+}
+
+// Counts returns the counts so far. It may be called during Run.
+func (im *Import) Counts() Counts { return im.counts.snapshot() }
+
+// Run reads the sources concurrently, and returns when the target has acknowledged everything, or after the first
+// error. If a single source fails, all of its entries before the failure have been imported.
+func (im *Import) Run(ctx context.Context, sources ...Source) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	reading, stopReading := context.WithCancelCause(ctx)
+	defer stopReading(nil)
+
+	firsts := make([]*Entry, len(sources))
+	for i, s := range sources {
+		var err error
+		if firsts[i], err = im.next(reading, s); err != nil {
+			return err
+		}
+	}
+	if im.Prepare != nil {
+		if err := im.Prepare(ctx); err != nil {
+			return err
+		}
+	}
+	w := startWriter(ctx, im.Target, im.Rate, &im.counts, fail)
+	var readers sync.WaitGroup
+	for i, s := range sources {
+		readers.Go(func() {
+			q := &batcher{writer: w}
+			if err := cmp.Or(im.copyFrom(reading, s, firsts[i], q), q.flush(ctx)); err != nil {
+				stopReading(err)
+			}
+		})
+	}
+	readers.Wait()
+	w.close()
+	return context.Cause(reading)
+}
+
+// copyFrom imports e and the rest of s.
+func (im *Import) copyFrom(ctx context.Context, s Source, e *Entry, q *batcher) (err error) {
+	for e != nil && err == nil {
+		switch {
+		case e.Kind == rdbfile.Function:
+			err = im.loadLibrary(ctx, string(e.Value))
+		case im.Target == nil:
+			info := infoOf(e)
+			im.counts.update(func(c *Counts) { c.addKey(e.DB, &info) })
+		default:
+			err = q.add(ctx, e)
+		}
+		if err == nil {
+			e, err = im.next(ctx, s)
+		}
+	}
+	return err
+}
+
+// next returns the next key or function to import, or nil at the end of s.
+func (im *Import) next(ctx context.Context, s Source) (*Entry, error) {
+	for {
+		e, err := s.Next(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil, context.Cause(ctx)
+		case err == io.EOF: //nolint:errorlint // a wrapped EOF is a broken connection
+			return nil, nil
+		case err != nil:
+			return nil, fmt.Errorf("read %s: %w", s, err)
+		}
+		if wanted, err := im.admit(e); wanted || err != nil {
+			return e, err
+		}
+	}
+}
+
+// admit decides whether to import an entry, and counts it if not.
+func (im *Import) admit(e *Entry) (bool, error) {
+	switch {
+	case e.Kind == rdbfile.Function:
+		return true, nil
+	case e.Kind == rdbfile.Aux: // describes the server that wrote the snapshot
+		if string(e.Key) == "lua" {
+			im.counts.update(func(c *Counts) { c.Skipped.Scripts++ })
+		}
+	case e.Kind == rdbfile.ModuleAux:
+		im.counts.update(func(c *Counts) {
+			if len(c.Modules) < maxListed && !slices.Contains(c.Modules, e.Type) {
+				c.Modules = append(c.Modules, e.Type)
+			}
+		})
+	case !im.Filter.Key(e.DB, e.Key):
+		im.counts.update(func(c *Counts) { c.Skipped.Filtered++ })
+	case e.Kind == rdbfile.Empty:
+		im.counts.update(func(c *Counts) { c.Skipped.Empty++ })
+	case e.ExpireAt != 0 && !im.KeepExpired && e.ExpireAt < time.Now().UnixMilli():
+		im.counts.update(func(c *Counts) { c.Skipped.Expired++ })
+	default:
+		reason := im.obstacle(e)
+		if reason == "" {
+			return true, nil
+		}
+		problem := newProblem(e.DB, e.Key, e.Offset, reason)
+		if !im.SkipUnsupported {
+			return false, &KeyError{Problem: problem}
+		}
+		im.counts.update(func(c *Counts) {
+			if c.Skipped.Unsupported++; len(c.Problems) < maxListed {
+				c.Problems = append(c.Problems, problem)
+			}
+		})
+	}
+	return false, nil
+}
+
+// obstacle returns why the target cannot hold a key, or "".
+func (im *Import) obstacle(e *Entry) string {
+	switch size := int64(max(e.Payload.Len(), len(e.Key))); {
+	case e.Kind == rdbfile.Unsupported:
+		return e.Reason
+	case e.DB >= Databases:
+		return fmt.Sprintf("the target has only the databases 0 to %d", Databases-1)
+	case max(size, e.Size) > MaxValueBytes:
+		return fmt.Sprintf("its %s exceed the limit of %s for RESTORE", humanize.Bytes(max(size, e.Size)), humanize.Bytes(MaxValueBytes))
+	case im.MaxPayload > 0 && size > im.MaxPayload:
+		return fmt.Sprintf("its %s exceed the target's proto-max-bulk-len or client-query-buffer-limit of %s",
+			humanize.Bytes(size), humanize.Bytes(im.MaxPayload))
+	}
+	return ""
+}
+
+func (im *Import) loadLibrary(ctx context.Context, code string) error {
+	header, _, _ := strings.Cut(code, "\n") // has the library's name
+	isNew, err := im.libraries.add(header, code)
+	if isNew && im.Target != nil {
+		_, err = im.Target.Do(ctx, "FUNCTION", "LOAD", "REPLACE", code)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot import the function library %.*q: %w", maxNameBytes, header, err)
+	}
+	if isNew {
+		im.counts.update(func(c *Counts) { c.Functions++ })
+	}
+	return nil
+}
+
+// libraries deduplicates function libraries. Each shard of a Redis Cluster has its own, and the target has one set.
+type libraries struct {
+	mu    sync.Mutex
+	code  map[string]string // by first line
+	bytes int
+}
+
+func (l *libraries) add(header, code string) (isNew bool, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch known, ok := l.code[header]; {
+	case ok && known != code:
+		return false, errors.New("the source's shards have different versions of it")
+	case ok:
+		return false, nil
+	case l.bytes+len(code) > maxFunctionBytes:
+		return false, fmt.Errorf("all libraries together exceed %s", humanize.Bytes(maxFunctionBytes))
+	case l.code == nil:
+		l.code = map[string]string{}
+	}
+	l.code[header] = code
+	l.bytes += len(code)
+	return true, nil
+}

@@ -1,0 +1,66 @@
+// Package transfer copies a snapshot of a Redis keyspace into a cluster.
+//
+// A [Source] yields keys as DUMP payloads. [Import] sends them undecoded to a [Target] with RESTORE ... REPLACE ABSTTL.
+// That command is idempotent, and a snapshot's keys are independent of each other, so batches travel concurrently and
+// are sent again when a node fails. A dry run reads the same sources, and only counts.
+//
+// The subpackages read RDB files (rdbfile), connect to a source server (endpoint), take its snapshot (psync, scan),
+// apply its later writes (follow), and compare both sides (verify).
+package transfer
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"sync/atomic"
+
+	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
+)
+
+// readBufferBytes is the buffer in front of an RDB reader.
+const readBufferBytes = 256 << 10
+
+// Entry is a key, a function library or another record of a snapshot. Its Offset is 0 unless it is from an RDB stream.
+type Entry = rdbfile.Entry
+
+// Source is the snapshot of one file or server.
+type Source interface {
+	// Next returns the next entry, which is valid until the next call, or io.EOF after a complete snapshot.
+	Next(ctx context.Context) (*Entry, error)
+	// Progress returns how much has been read, in any unit. total is 0 if unknown. It may be called during Next.
+	Progress() (done, total int64)
+	// String names the source in messages.
+	String() string
+}
+
+// Stream is a Source that reads the RDB format.
+type Stream struct {
+	name   string
+	size   int64
+	offset atomic.Int64
+	rdb    *rdbfile.Reader
+}
+
+// NewStream reads a snapshot of size bytes, or of unknown size if that is 0. It may read beyond the snapshot's end,
+// unless r is a *bufio.Reader. Next does not interrupt a blocked read of r.
+func NewStream(name string, r io.Reader, size int64) *Stream {
+	buffered, ok := r.(*bufio.Reader)
+	if !ok {
+		buffered = bufio.NewReaderSize(r, readBufferBytes)
+	}
+	s := &Stream{name: name, size: size, rdb: rdbfile.NewReader(buffered)}
+	s.rdb.MaxPayload = MaxValueBytes
+	return s
+}
+
+// Next implements Source.
+func (s *Stream) Next(context.Context) (*Entry, error) {
+	e, err := s.rdb.Next()
+	s.offset.Store(s.rdb.Offset())
+	return e, err
+}
+
+// Progress implements Source, in bytes.
+func (s *Stream) Progress() (done, total int64) { return s.offset.Load(), s.size }
+
+func (s *Stream) String() string { return s.name }

@@ -1,0 +1,120 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/transfer/endpoint"
+)
+
+// Databases is the number of databases of a cluster.
+const Databases = 16
+
+// MaxValueBytes is the most that RESTORE decodes, whatever the target's settings are.
+const MaxValueBytes = 512 << 20
+
+// Settings are those of the target's settings that affect an import.
+type Settings struct {
+	MaxPayload int64 // bytes of one serialized value
+	Evicts     bool  // maxmemory-policy is not noeviction
+	ImportMode bool
+}
+
+// Settings reads the target's settings.
+func (t *Target) Settings(ctx context.Context) (Settings, error) {
+	s := Settings{MaxPayload: MaxValueBytes}
+	reply, err := t.Do(ctx, "CONFIG", "GET", "maxmemory-policy", "import-mode", "proto-max-bulk-len", "client-query-buffer-limit")
+	if err != nil {
+		return s, fmt.Errorf("read the target's settings: %w", err)
+	}
+	for i := 0; i+1 < len(reply.Elems); i += 2 {
+		switch value := reply.Elems[i+1].Str; reply.Elems[i].Str {
+		case "maxmemory-policy":
+			s.Evicts = value != "noeviction"
+		case "import-mode":
+			s.ImportMode = value == "yes"
+		default:
+			if limit, err := strconv.ParseInt(value, 10, 64); err == nil {
+				s.MaxPayload = min(s.MaxPayload, limit)
+			}
+		}
+	}
+	return s, nil
+}
+
+// SetImportMode stops or resumes expiry and eviction on all nodes.
+func (t *Target) SetImportMode(ctx context.Context, on bool) error {
+	value := "no"
+	if on {
+		value = "yes"
+	}
+	if _, err := t.Do(ctx, "CONFIG", "SET", "import-mode", value); err != nil {
+		return fmt.Errorf("CONFIG SET import-mode %s: %w", value, err)
+	}
+	return nil
+}
+
+// Keys counts all keys in the databases that f selects.
+func (t *Target) Keys(ctx context.Context, f Filter) (total int64, err error) {
+	err = t.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
+		var requests [][]string
+		for db := range Databases {
+			if f.Database(db) {
+				requests = append(requests, []string{"SELECT", strconv.Itoa(db)}, []string{"DBSIZE"})
+			}
+		}
+		replies, err := c.Pipeline(ctx, requests...)
+		total = 0
+		for _, reply := range replies {
+			if err := reply.Err(); err != nil {
+				return err
+			}
+			total += reply.Int
+		}
+		return err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("count the target's keys: %w", err)
+	}
+	return total, nil
+}
+
+// Flush deletes all keys in the databases that f names or, if it names none, all keys and functions.
+func (t *Target) Flush(ctx context.Context, f Filter) error {
+	for _, db := range f.Databases {
+		if _, err := t.doIn(ctx, db, "FLUSHDB"); err != nil {
+			return err
+		}
+	}
+	if len(f.Databases) > 0 {
+		return nil
+	}
+	if _, err := t.Do(ctx, "FLUSHALL"); err != nil {
+		return err
+	}
+	_, err := t.Do(ctx, "FUNCTION", "FLUSH")
+	return err
+}
+
+// CheckDistinct returns an error if source is a node of the target, under whatever address.
+func (t *Target) CheckDistinct(ctx context.Context, source endpoint.Endpoint) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	c, err := source.Dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	info, err := endpoint.Info(ctx, c, "default")
+	if err != nil {
+		return fmt.Errorf("source %s: %w", source, err)
+	}
+	if slices.ContainsFunc(t.status.Nodes, func(n client.NodeStatus) bool { return n.ID == info["node_id"] }) {
+		return errors.New("the source and the target are the same cluster")
+	}
+	return nil
+}

@@ -194,7 +194,7 @@ func (ce *ChunkEncoder) hash(it store.Item, bytes int) (done bool) {
 
 var extendName = []byte("EXTEND")
 
-// stream implements Next for streams. The first chunk has all groups and some nodes, and later chunks add nodes.
+// stream implements Next for streams. The first chunk has all groups and IIDs, and some nodes. Later ones add nodes.
 func (ce *ChunkEncoder) stream(it store.Item, bytes int, emit func(args [][]byte)) (done bool) {
 	s := asStream(it)
 	from := ce.sent
@@ -202,11 +202,11 @@ func (ce *ChunkEncoder) stream(it store.Item, bytes int, emit func(args [][]byte
 		_, node := s.Node(ce.sent)
 		size += len(node)
 	}
-	groups, last := s.Groups(), replaceName
+	code, groups, last := streamFormat(s, rdb.TypeStreamListpacks3), s.Groups(), replaceName
 	if ce.object != nil {
-		groups, last = nil, extendName
+		code, groups, last = rdb.TypeStreamListpacks3, nil, extendName
 	}
-	ce.payload = rdb.AppendFooter(encodeNodes(ce.payload[:0], rdb.TypeStreamListpacks3, s, from, ce.sent, groups), 0)
+	ce.payload = rdb.AppendFooter(encodeNodes(ce.payload[:0], code, s, from, ce.sent, groups), 0)
 	ce.object = it.Object()
 	emit(append(ce.args[:0], restoreName, it.Key(), strconv.AppendInt(ce.num[:0], it.ExpireAt(), 10), ce.payload, absttlName, last))
 	return ce.sent == s.Nodes()

@@ -187,17 +187,16 @@ func streamAdd(c *Ctx) {
 	}
 	c.stream.recycle(s.Append(id, pairs, c.stream.buf))
 	notify(c, store.EventStream, "xadd", r)
-	trimmed := false
+	var trimmed store.Trimmed
 	if o.trims {
-		var removed int64
-		if removed, trimmed = s.Trim(&o.trim); removed > 0 {
+		if trimmed = s.Trim(&o.trim); trimmed.Removed > 0 {
 			notify(c, store.EventStream, "xtrim", r)
 		}
 	}
 	s.SyncUsage(r)
 	signalKey(c, r)
 	writeID(c, id)
-	emitAdded(c, r, s, id, &o, trimmed)
+	emitAdded(c, r, id, &o, trimmed)
 }
 
 // newStream creates an empty stream at a missing key.
@@ -241,7 +240,7 @@ func tooLarge(pairs [][]byte) bool {
 }
 
 // emitAdded replicates an XADD, verbatim if it is deterministic.
-func emitAdded(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addArgs, trimmed bool) {
+func emitAdded(c *Ctx, r store.Ref, id store.StreamID, o *addArgs, trimmed store.Trimmed) {
 	if !o.autoSeq && !o.trim.Approx {
 		markChanged(c)
 		return
@@ -252,8 +251,8 @@ func emitAdded(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addAr
 	args := append(c.stream.args[:0], xaddName, r.Key)
 	var text, bound [store.StreamIDText]byte
 	switch {
-	case o.trim.Approx && trimmed:
-		args = appendTrim(args, s, bound[:0])
+	case o.trim.Approx && trimmed.Changed:
+		args = appendTrim(args, trimmed, bound[:0])
 	case o.trims && !o.trim.Approx:
 		args = append(args, c.Args[2:o.idAt]...)
 	}
@@ -273,9 +272,9 @@ func recycleArgs(c *Ctx, args [][]byte) {
 
 // appendTrim appends the option that makes a replica drop all nodes before s's first node. In an effect, "~" means
 // exactly that (store.Trim.Nodes). Entry IDs alone cannot identify the nodes, because deleted entries may have any ID.
-func appendTrim(args [][]byte, s *store.Stream, buf []byte) [][]byte {
-	if edge, ok := s.FirstNodeID(); ok {
-		return append(args, minidName, approxName, edge.Append(buf))
+func appendTrim(args [][]byte, trimmed store.Trimmed, buf []byte) [][]byte {
+	if trimmed.Bounded {
+		return append(args, minidName, approxName, trimmed.Bound.Append(buf))
 	}
 	return append(args, maxlenName, approxName, zero)
 }
@@ -304,17 +303,17 @@ func streamTrim(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	removed, changed := s.Trim(&o.trim)
+	trimmed := s.Trim(&o.trim)
 	s.SyncUsage(r)
-	if removed > 0 {
+	if trimmed.Removed > 0 {
 		notify(c, store.EventStream, "xtrim", r)
 	}
-	c.Out.Int(removed)
+	c.Out.Int(trimmed.Removed)
 	switch {
-	case !changed:
+	case !trimmed.Changed:
 	case o.trim.Approx:
 		args := append(c.stream.args[:0], xtrimName, r.Key)
-		args = appendTrim(args, s, nil)
+		args = appendTrim(args, trimmed, nil)
 		c.ReplicateAs(r.Slot, r.DB, args...)
 		recycleArgs(c, args)
 	default:

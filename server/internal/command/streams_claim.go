@@ -211,7 +211,7 @@ func streamClaim(c *Ctx) {
 			continue
 		}
 		p, pending := g.PendingOf(id)
-		if !pending && !o.force || pending && o.minIdle > 0 && c.Now-p.Time < o.minIdle {
+		if !pending && !o.force || pending && !p.IdleFor(o.minIdle, c.Now) {
 			continue
 		}
 		if !pending {
@@ -321,7 +321,7 @@ func streamAutoclaim(c *Ctx) {
 			g.Ack(p.ID)
 			deleted = append(deleted, p.ID)
 			count--
-		case minIdle <= 0 || c.Now-p.Time >= minIdle:
+		case p.IdleFor(minIdle, c.Now):
 			if !justid {
 				p.Count = store.SaturatingInc(p.Count)
 			}

@@ -8,8 +8,10 @@ import (
 )
 
 var streamDumps = []dumpType{{
-	typ:    store.TypeStream,
-	codes:  []rdb.Type{rdb.TypeStreamListpacks, rdb.TypeStreamListpacks2, rdb.TypeStreamListpacks3},
+	typ: store.TypeStream,
+	codes: []rdb.Type{
+		rdb.TypeStreamListpacks, rdb.TypeStreamListpacks2, rdb.TypeStreamListpacks3, rdb.TypeStreamListpacks4, rdb.TypeStreamListpacks5,
+	},
 	encode: encodeStream, exact: exactStream, decode: decodeStream,
 }}
 
@@ -20,17 +22,30 @@ const (
 	minGroupBytes    = 4
 	minPendingBytes  = streamIDBytes + 8 + 1
 	minConsumerBytes = 1 + 8 + 1
+	minProducerBytes = 2
+	minIIDBytes      = 3
 )
 
-// encodeStream uses the format of Redis 7.0, which lacks the consumers' active times.
+// streamFormat returns the oldest type, from oldest on, that holds the stream's features.
+func streamFormat(s *store.Stream, oldest rdb.Type) rdb.Type {
+	switch {
+	case s.HasNacked():
+		return rdb.TypeStreamListpacks5
+	case s.UsesIdmp():
+		return rdb.TypeStreamListpacks4
+	}
+	return oldest
+}
+
+// encodeStream prefers the format of Redis 7.0, although that lacks the consumers' active times.
 func encodeStream(dst []byte, it store.Item) []byte {
 	s := asStream(it)
-	return encodeNodes(dst, rdb.TypeStreamListpacks2, s, 0, s.Nodes(), s.Groups())
+	return encodeNodes(dst, streamFormat(s, rdb.TypeStreamListpacks2), s, 0, s.Nodes(), s.Groups())
 }
 
 func exactStream(dst []byte, it store.Item) []byte {
 	s := asStream(it)
-	return encodeNodes(dst, rdb.TypeStreamListpacks3, s, 0, s.Nodes(), s.Groups())
+	return encodeNodes(dst, streamFormat(s, rdb.TypeStreamListpacks3), s, 0, s.Nodes(), s.Groups())
 }
 
 // encodeNodes serializes a stream with only the nodes in [from, to) and the given groups.
@@ -54,7 +69,24 @@ func encodeNodes(dst []byte, code rdb.Type, s *store.Stream, from, to int, group
 	for _, g := range groups {
 		dst = encodeGroup(dst, code, g)
 	}
+	if code >= rdb.TypeStreamListpacks4 {
+		dst = encodeIdmp(dst, s.Idmp(), s.Producers())
+	}
 	return dst
+}
+
+func encodeIdmp(dst []byte, h store.IdmpHead, producers []store.ProducerData) []byte {
+	dst = rdb.AppendLength(dst, uint64(h.Seconds))
+	dst = rdb.AppendLength(dst, uint64(h.Size))
+	dst = rdb.AppendLength(dst, uint64(len(producers)))
+	for _, p := range producers {
+		dst = rdb.AppendString(dst, p.Name)
+		dst = rdb.AppendLength(dst, uint64(len(p.IIDs)))
+		for _, r := range p.IIDs {
+			dst = appendIDLengths(rdb.AppendString(dst, r.IID), r.Entry)
+		}
+	}
+	return rdb.AppendLength(rdb.AppendLength(dst, h.Added), h.Duplicates)
 }
 
 func encodeGroup(dst []byte, code rdb.Type, g *store.StreamGroup) []byte {
@@ -71,12 +103,18 @@ func encodeGroup(dst []byte, code rdb.Type, g *store.StreamGroup) []byte {
 	for _, c := range g.Consumers() {
 		dst = rdb.AppendString(dst, []byte(c.Name))
 		dst = rdb.AppendInt64(dst, c.Seen)
-		if code == rdb.TypeStreamListpacks3 {
+		if code >= rdb.TypeStreamListpacks3 {
 			dst = rdb.AppendInt64(dst, c.Active)
 		}
 		dst = rdb.AppendLength(dst, uint64(c.Pending()))
 		for p, found := g.NextPending(store.StreamID{}, c); found; p, found = pendingAfter(g, p.ID, c) {
 			dst = appendRawID(dst, p.ID)
+		}
+	}
+	if code >= rdb.TypeStreamListpacks5 {
+		dst = rdb.AppendLength(dst, uint64(g.Nacked()))
+		for _, id := range g.NackedIDs() {
+			dst = appendRawID(dst, id)
 		}
 	}
 	return dst
@@ -171,6 +209,9 @@ func decodeStream(code rdb.Type, from *rdb.Reader) (restored, error) {
 	for n := r.count(minGroupBytes); n > 0 && r.err == nil; n-- {
 		d.Groups = append(d.Groups, r.group(code))
 	}
+	if code >= rdb.TypeStreamListpacks4 {
+		r.idmp(d)
+	}
 	if r.err != nil {
 		return nil, r.err
 	}
@@ -192,15 +233,35 @@ func (r *streamReader) group(code rdb.Type) (g store.StreamGroupData) {
 	for n := r.count(minConsumerBytes); n > 0 && r.err == nil; n-- {
 		c := store.StreamConsumerData{Name: r.str(), Seen: r.time()}
 		c.Active = c.Seen // older formats lack the active time
-		if code == rdb.TypeStreamListpacks3 {
+		if code >= rdb.TypeStreamListpacks3 {
 			c.Active = r.time()
 		}
-		for n := r.count(streamIDBytes); n > 0 && r.err == nil; n-- {
-			c.Pending = append(c.Pending, r.rawID())
-		}
+		c.Pending = r.rawIDs()
 		g.Consumers = append(g.Consumers, c)
 	}
+	if code >= rdb.TypeStreamListpacks5 {
+		g.Nacked = r.rawIDs()
+	}
 	return g
+}
+
+func (r *streamReader) rawIDs() (ids []store.StreamID) {
+	for n := r.count(streamIDBytes); n > 0 && r.err == nil; n-- {
+		ids = append(ids, r.rawID())
+	}
+	return ids
+}
+
+func (r *streamReader) idmp(d *store.StreamData) {
+	config := store.IdmpConfig{Seconds: int64(r.length()), Size: int64(r.length())}
+	for n := r.count(minProducerBytes); n > 0 && r.err == nil; n-- {
+		p := store.ProducerData{Name: r.str()}
+		for n := r.count(minIIDBytes); n > 0 && r.err == nil; n-- {
+			p.IIDs = append(p.IIDs, store.IIDData{IID: r.str(), Entry: r.lengths()})
+		}
+		d.Producers = append(d.Producers, p)
+	}
+	d.Idmp = &store.IdmpHead{IdmpConfig: config, Added: r.length(), Duplicates: r.length()}
 }
 
 type restoredStream struct{ *store.StreamData }

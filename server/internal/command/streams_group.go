@@ -287,11 +287,15 @@ func pendingEntries(c *Ctx, g *store.StreamGroup, o *pendingArgs) {
 			break
 		}
 		from, more = p.ID.Next()
-		if idle := c.Now - p.Time; o.minIdle == 0 || idle >= o.minIdle {
+		if p.IdleFor(o.minIdle, c.Now) {
+			idle := max(c.Now-p.Time, 0)
+			if p.Consumer == nil {
+				idle = -1
+			}
 			c.Out.Array(4)
 			writeID(c, p.ID)
-			c.Out.BulkString(p.Consumer.Name)
-			c.Out.Int(max(idle, 0))
+			c.Out.BulkString(p.ConsumerName())
+			c.Out.Int(idle)
 			c.Out.Int(p.Count)
 			n++
 		}

@@ -179,7 +179,7 @@ func pendingInFull(c *Ctx, g *store.StreamGroup, of *store.StreamConsumer, count
 		}
 		writeID(c, p.ID)
 		if of == nil {
-			c.Out.BulkString(p.Consumer.Name)
+			c.Out.BulkString(p.ConsumerName())
 		}
 		c.Out.Int(p.Time)
 		c.Out.Int(p.Count)

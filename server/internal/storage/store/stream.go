@@ -14,7 +14,8 @@ type Stream struct {
 	streamHead
 	nodes  []streamNode
 	groups []*StreamGroup // sorted by name
-	heap   int            // bytes of the Go heap: directories, groups, consumers
+	iids   *idmpTable     // nil without IIDs
+	heap   int            // bytes of the Go heap: directories, groups, consumers, IIDs
 }
 
 // streamHead holds a stream's metadata.
@@ -24,6 +25,7 @@ type streamHead struct {
 	first      StreamID // ID of the first entry; 0-0 if empty
 	maxDeleted StreamID // greatest ID deleted by XDEL, or set by XSETID
 	added      uint64   // entries ever added, or set by XSETID
+	idmp       IdmpHead
 }
 
 const (
@@ -34,6 +36,7 @@ const (
 // NewStream returns an empty stream for a key of slot.
 func (ks *Keyspace) NewStream(slot uint16) *Stream {
 	s := &Stream{allocator: ks.newAllocator(slot)}
+	s.idmp.IdmpConfig = DefaultIdmp
 	s.account(streamHeader)
 	return s
 }
@@ -297,7 +300,7 @@ func (s *Stream) Release(budget int) (done bool) {
 	if len(s.nodes)+len(s.groups) > 0 {
 		return false
 	}
-	s.nodes, s.groups = nil, nil
+	s.nodes, s.groups, s.iids = nil, nil, nil
 	s.account(-s.heap)
 	return true
 }
@@ -327,110 +330,4 @@ func (s *Stream) Evacuate(from uint64, budget int) (looked int, next uint64) {
 		}
 	}
 	return looked, 0
-}
-
-// Trim holds the options of [Stream.Trim].
-type Trim struct {
-	MinID  bool     // trim by ID rather than by MaxLen
-	MaxLen int64    // entries to keep
-	ID     StreamID // lowest ID to keep
-	Approx bool     // the "~" option: remove only whole nodes
-	Nodes  bool     // replay a primary's "~" trim: remove everything below ID or, without MinID, all nodes
-	AtMost int64    // entries to remove at most; 0 = any number
-}
-
-// Trim removes entries from the front and returns how many. Dropping a node of tombstones also sets changed.
-func (s *Stream) Trim(t *Trim) (removed int64, changed bool) {
-	drop := 0
-	for ; drop < len(s.nodes); drop++ {
-		n := &s.nodes[drop]
-		live := int64(n.live)
-		if !t.Nodes && (!t.MinID && int64(s.length) <= t.MaxLen || t.AtMost > 0 && removed+live > t.AtMost) {
-			break
-		}
-		var whole bool
-		switch {
-		case t.Nodes:
-			whole = !t.MinID || n.id.Less(t.ID) && s.lastLive(drop).Less(t.ID)
-		case t.MinID:
-			whole = s.nodeLast(drop).Less(t.ID)
-		default:
-			whole = int64(s.length)-live >= t.MaxLen
-		}
-		if !whole {
-			if !t.Approx || t.Nodes { // a replica's node boundaries may differ
-				removed += s.trimNode(n, t)
-			}
-			break
-		}
-		s.length -= int(live)
-		removed += live
-	}
-	if drop > 0 {
-		s.dropNodes(0, drop)
-	}
-	if removed > 0 {
-		s.setFirst()
-	}
-	return removed, removed > 0 || drop > 0
-}
-
-// trimNode marks the leading entries of a node as deleted, as far as t requires.
-func (s *Stream) trimNode(n *streamNode, t *Trim) (removed int64) {
-	if s.log != nil {
-		s.log.recordNode(s, n)
-	}
-	p := Packed(n.data.data(&s.allocator))
-	h := p.nodeHead()
-	for pos := h.entries; !p.AtEnd(pos); {
-		e := p.entryAt(pos, &h, n.id)
-		if t.MinID && !e.id.Less(t.ID) || !t.MinID && int64(s.length) <= t.MaxLen {
-			break
-		}
-		next := p.entryEnd(&e)
-		if e.flags&entryDeleted == 0 {
-			next += Pos(s.setNodeInt(n, pos, e.flags|entryDeleted))
-			p = Packed(n.data.data(&s.allocator))
-			removed++
-			n.live--
-			s.length--
-		}
-		pos = next
-	}
-	if removed > 0 {
-		s.setCounts(n)
-	}
-	return removed
-}
-
-// nodeLast returns the ID of a node's last entry, even if it is deleted.
-func (s *Stream) nodeLast(i int) StreamID {
-	p := s.packed(i)
-	h := p.nodeHead()
-	e := p.entryAt(p.entryBefore(p.end()), &h, s.nodes[i].id)
-	return e.id
-}
-
-// lastLive returns the ID of a node's last undeleted entry, or 0-0.
-func (s *Stream) lastLive(i int) (last StreamID) {
-	n := &s.nodes[i]
-	p := s.packed(i)
-	h := p.nodeHead()
-	for pos, left := h.entries, n.live; left > 0 && !p.AtEnd(pos); {
-		e := p.entryAt(pos, &h, n.id)
-		if e.flags&entryDeleted == 0 {
-			last = e.id
-			left--
-		}
-		pos = p.entryEnd(&e)
-	}
-	return last
-}
-
-// FirstNodeID returns the ID of the first node, for Trim.Nodes, or false if there is none.
-func (s *Stream) FirstNodeID() (StreamID, bool) {
-	if len(s.nodes) == 0 {
-		return StreamID{}, false
-	}
-	return s.nodes[0].id, true
 }

@@ -35,7 +35,11 @@ func (s *Stream) auditPool() (inPool int, err error) {
 		if err := auditRecords(s, &g.pending, block); err != nil {
 			return 0, fmt.Errorf("group %q: %w", g.Name, err)
 		}
-		had := 0
+		heap += cap(g.idle.dir) * int(unsafe.Sizeof(recordDir{}))
+		if err := auditRecords(s, &g.idle, block); err != nil || g.indexed && g.idle.n != g.pending.n {
+			return 0, fmt.Errorf("group %q: idle index with %d of %d entries: %w", g.Name, g.idle.n, g.pending.n, err)
+		}
+		had := g.nacked
 		for _, c := range g.sorted {
 			heap += consumerBytes + len(c.Name) + cap(c.ids.dir)*int(unsafe.Sizeof(recordDir{}))
 			if err := auditRecords(s, &c.ids, block); err != nil {
@@ -52,10 +56,25 @@ func (s *Stream) auditPool() (inPool int, err error) {
 			return 0, fmt.Errorf("%d entries are pending, consumers have %d", g.pending.n, had)
 		}
 	}
+	heap += s.auditIIDBytes()
 	if heap != s.heap && s.heap != 0 || bytes+s.heap != s.bytes {
 		return 0, fmt.Errorf("%d bytes on the heap, %d in blocks; counted %d, %d in all", heap, bytes, s.heap, s.bytes)
 	}
 	return inPool, nil
+}
+
+func (s *Stream) auditIIDBytes() int {
+	if s.iids == nil {
+		return 0
+	}
+	n := idmpTableBytes
+	for _, p := range s.Producers() {
+		n += producerBytes + len(p.Name)
+		for _, r := range p.IIDs {
+			n += iidBytes + len(r.IID)
+		}
+	}
+	return n
 }
 
 func auditRecords[T record](s *Stream, l *records[T], block func(*span)) error {

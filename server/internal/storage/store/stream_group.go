@@ -16,6 +16,11 @@ type StreamGroup struct {
 	pending records[pending]
 	all     []*StreamConsumer // indexed by consumer number; nil if unused
 	sorted  []*StreamConsumer // the same consumers, sorted by name
+
+	serial  uint64              // the latest pending.serial
+	nacked  int                 // pending entries without a consumer
+	idle    records[idleRecord] // maintained only if indexed
+	indexed bool
 }
 
 // ReadUnknown is the value of StreamGroup.Read when the count is unknown.
@@ -40,9 +45,22 @@ func (c *StreamConsumer) Pending() int { return c.ids.n }
 // PendingEntry is an entry that was delivered and is not acknowledged.
 type PendingEntry struct {
 	ID       StreamID
-	Time     int64 // last delivery, unix ms
-	Count    int64 // number of times delivered
-	Consumer *StreamConsumer
+	Time     int64           // last delivery, unix ms
+	Count    int64           // number of times delivered
+	Consumer *StreamConsumer // nil after XNACK, which also sets Time to 0
+}
+
+// IdleFor reports whether the entry has been idle for at least millis at now. One without a consumer always has.
+func (p PendingEntry) IdleFor(millis, now int64) bool {
+	return p.Consumer == nil || millis <= 0 || now-p.Time >= millis
+}
+
+// ConsumerName returns the name of the entry's consumer, or "".
+func (p PendingEntry) ConsumerName() string {
+	if p.Consumer == nil {
+		return ""
+	}
+	return p.Consumer.Name
 }
 
 // Approximate Go heap bytes of a group and a consumer, excluding their names.
@@ -109,7 +127,7 @@ const releaseChunks = 16
 
 // release frees part of a group's memory, and reports whether nothing is left.
 func (g *StreamGroup) release(s *Stream) (done bool) {
-	if !g.pending.release(s, releaseChunks) {
+	if !g.pending.release(s, releaseChunks) || !g.idle.release(s, releaseChunks) {
 		return false
 	}
 	if n := len(g.sorted); n > 0 {
@@ -132,7 +150,7 @@ type chunkList interface {
 }
 
 func (g *StreamGroup) chunkLists() []chunkList {
-	lists := []chunkList{&g.pending}
+	lists := []chunkList{&g.pending, &g.idle}
 	for _, c := range g.sorted {
 		lists = append(lists, &c.ids)
 	}
@@ -184,8 +202,9 @@ func (g *StreamGroup) DeleteConsumer(c *StreamConsumer) {
 		g.s.log.recordDeleteConsumer(g, c)
 	}
 	m := &g.s.allocator
-	for at := (recordAt{}); at.chunk < len(c.ids.dir); at = c.ids.next(m, at) {
-		g.pending.remove(g.s, *c.ids.at(m, at))
+	for id := range c.ids.all(m) {
+		at, _ := g.pending.find(m, id)
+		g.cutPending(at)
 	}
 	for !c.ids.release(g.s, math.MaxInt) {
 	}
@@ -207,6 +226,9 @@ func (g *StreamGroup) PendingOf(id StreamID) (PendingEntry, bool) {
 }
 
 func (g *StreamGroup) entry(p *pending) PendingEntry {
+	if p.consumer == noConsumer {
+		return PendingEntry{ID: p.id, Count: p.count}
+	}
 	return PendingEntry{p.id, p.time, p.count, g.all[p.consumer]}
 }
 
@@ -218,20 +240,47 @@ func (g *StreamGroup) PendingEnds() (first, last StreamID) {
 
 // Deliver makes an entry pending for c, with the given delivery time and count. It may take it from another consumer.
 func (g *StreamGroup) Deliver(id StreamID, c *StreamConsumer, time, count int64) {
+	g.serial++
+	g.setPending(pending{id, time, count, g.serial, c.number})
+}
+
+// setPending adds or replaces a record.
+func (g *StreamGroup) setPending(to pending) {
 	if g.s.log != nil {
-		g.s.log.recordPending(g, id)
+		g.s.log.recordPending(g, to.id)
 	}
-	p := g.pending.get(&g.s.allocator, id)
-	if p == nil {
-		g.pending.insert(g.s, pending{id, time, count, c.number})
-		c.ids.insert(g.s, id)
-		return
+	if p := g.pending.get(&g.s.allocator, to.id); p == nil {
+		g.pending.insert(g.s, to)
+		g.assign(to)
+	} else {
+		was := *p
+		*p = to
+		if was.consumer != to.consumer {
+			g.unassign(was)
+			g.assign(to)
+		}
+		if g.indexed {
+			g.idle.remove(g.s, was.idleRecord().rank)
+		}
 	}
-	was := p.consumer
-	p.time, p.count, p.consumer = time, count, c.number
-	if was != c.number {
-		g.all[was].ids.remove(g.s, id)
-		c.ids.insert(g.s, id)
+	if g.indexed {
+		g.idle.insert(g.s, to.idleRecord())
+	}
+}
+
+func (g *StreamGroup) assign(p pending) {
+	if p.consumer == noConsumer {
+		g.nacked++
+	} else {
+		g.all[p.consumer].ids.insert(g.s, p.id)
+	}
+}
+
+func (g *StreamGroup) unassign(p pending) {
+	if p.consumer == noConsumer {
+		g.nacked--
+	} else {
+		g.all[p.consumer].ids.remove(g.s, p.id)
 	}
 }
 
@@ -244,9 +293,17 @@ func (g *StreamGroup) Ack(id StreamID) bool {
 	if g.s.log != nil {
 		g.s.log.recordPending(g, id)
 	}
-	g.all[g.pending.at(&g.s.allocator, at).consumer].ids.remove(g.s, id)
-	g.pending.cut(g.s, at)
+	g.unassign(*g.pending.at(&g.s.allocator, at))
+	g.cutPending(at)
 	return true
+}
+
+// cutPending removes a record from the group's lists, but not from its consumer's.
+func (g *StreamGroup) cutPending(at recordAt) {
+	if g.indexed {
+		g.idle.remove(g.s, g.pending.at(&g.s.allocator, at).idleRecord().rank)
+	}
+	g.pending.cut(g.s, at)
 }
 
 // NextPending returns the first pending entry of c (nil = any consumer) with an ID of at least from.

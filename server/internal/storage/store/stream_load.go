@@ -18,6 +18,8 @@ type StreamData struct {
 	Added      uint64
 	Uncounted  bool // the payload lacks MaxDeleted, Added and Read, so they are estimated
 	Groups     []StreamGroupData
+	Idmp       *IdmpHead // nil if the payload lacks it
+	Producers  []ProducerData
 
 	counts    []streamNode
 	first     StreamID
@@ -37,6 +39,7 @@ type StreamGroupData struct {
 	Read      int64
 	Pending   []PendingData // in ascending ID order
 	Consumers []StreamConsumerData
+	Nacked    []StreamID // the pending entries without a consumer, in the order of their release
 }
 
 // PendingData is a pending entry in a payload.
@@ -44,7 +47,7 @@ type PendingData struct {
 	ID          StreamID
 	Time, Count int64
 
-	consumer int // 1-based index of its consumer
+	consumer int // 1-based index of its consumer, or -1 if it is in Nacked
 }
 
 // StreamConsumerData is a consumer in a payload.
@@ -91,7 +94,22 @@ func (d *StreamData) Check() error {
 			return err
 		}
 	}
+	if err := d.checkIdmp(); err != nil {
+		return err
+	}
 	return distinct(d.Groups, func(g *StreamGroupData) []byte { return g.Name })
+}
+
+func (d *StreamData) checkIdmp() error {
+	if h := d.Idmp; h != nil && (h.Seconds < 1 || h.Seconds > MaxIdmpSeconds || h.Size < 1 || h.Size > MaxIdmpSize) {
+		return ErrStream
+	}
+	for _, p := range d.Producers {
+		if err := distinct(p.IIDs, func(r *IIDData) []byte { return r.IID }); err != nil {
+			return err
+		}
+	}
+	return distinct(d.Producers, func(p *ProducerData) []byte { return p.Name })
 }
 
 // checkNode validates and normalizes n.Data. It returns the node's counts with its last live ID, its first live ID, and
@@ -180,7 +198,7 @@ func (r *nodeReader) entry(master StreamID, fields int) (id StreamID, deleted bo
 	return id, flags&entryDeleted != 0
 }
 
-// check checks that every pending entry has one consumer.
+// check checks that every pending entry has one consumer, or is in Nacked.
 func (g *StreamGroupData) check() error {
 	if g.Read < ReadUnknown {
 		g.Read = math.MaxInt64 // the source's counter overflowed: see SaturatingInc
@@ -193,25 +211,34 @@ func (g *StreamGroupData) check() error {
 			g.Pending[i].Count = math.MaxInt64
 		}
 	}
-	had := 0
+	had := len(g.Nacked)
 	for i := range g.Consumers {
 		c := &g.Consumers[i]
-		if !ascending(c.Pending, func(id StreamID) StreamID { return id }) {
+		if !ascending(c.Pending, func(id StreamID) StreamID { return id }) || !g.assign(c.Pending, i+1) {
 			return ErrStream
 		}
-		for _, id := range c.Pending {
-			at, found := slices.BinarySearchFunc(g.Pending, id, func(p PendingData, id StreamID) int { return p.ID.Compare(id) })
-			if !found || g.Pending[at].consumer != 0 {
-				return ErrStream
-			}
-			g.Pending[at].consumer = i + 1
-			had++
-		}
+		had += len(c.Pending)
 	}
-	if had != len(g.Pending) {
+	if had != len(g.Pending) || !g.assign(g.Nacked, -1) {
 		return ErrStream
 	}
 	return distinct(g.Consumers, func(c *StreamConsumerData) []byte { return c.Name })
+}
+
+func (g *StreamGroupData) find(id StreamID) (int, bool) {
+	return slices.BinarySearchFunc(g.Pending, id, func(p PendingData, id StreamID) int { return p.ID.Compare(id) })
+}
+
+// assign sets the consumer of pending entries. It returns false if one is missing, or has been assigned before.
+func (g *StreamGroupData) assign(ids []StreamID, consumer int) bool {
+	for _, id := range ids {
+		at, found := g.find(id)
+		if !found || g.Pending[at].consumer != 0 {
+			return false
+		}
+		g.Pending[at].consumer = consumer
+	}
+	return true
 }
 
 func ascending[T any](list []T, id func(T) StreamID) bool {
@@ -285,8 +312,23 @@ func (ks *Keyspace) LoadStream(slot uint16, d *StreamData) *Stream {
 			consumers[j].Active = g.Consumers[j].Active
 		}
 		for _, p := range g.Pending {
-			to.Deliver(p.ID, consumers[p.consumer-1], p.Time, p.Count)
+			if p.consumer > 0 {
+				to.Deliver(p.ID, consumers[p.consumer-1], p.Time, p.Count)
+			}
 		}
+		for _, id := range g.Nacked {
+			at, _ := g.find(id)
+			to.Nack(id, g.Pending[at].Count)
+		}
+	}
+	if d.Idmp != nil {
+		s.ConfigureIdmp(d.Idmp.IdmpConfig)
+		for _, p := range d.Producers {
+			for _, r := range p.IIDs {
+				s.RecordIID(p.Name, r.IID, r.Entry)
+			}
+		}
+		s.idmp = *d.Idmp
 	}
 	return s
 }

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"iter"
+	"math"
 	"slices"
 	"unsafe"
 )
@@ -9,20 +11,24 @@ import (
 // stores full records, and a consumer only their IDs. IDs are mostly appended at the end and removed from the front,
 // but any ID is found by two binary searches.
 
-// pending is a record of a group: an entry that was delivered and is not acknowledged. 40 bytes.
+// pending is a record of a group: an entry that was delivered and is not acknowledged. 48 bytes.
 type pending struct {
 	id       StreamID
-	time     int64 // last delivery, unix ms
-	count    int64 // number of times delivered
+	time     int64  // last delivery, unix ms
+	count    int64  // number of times delivered
+	serial   uint64 // position among the group's deliveries and releases
 	consumer uint32
 }
+
+// noConsumer is the consumer of an entry that XNACK has released.
+const noConsumer = math.MaxUint32
 
 func (p pending) key() StreamID  { return p.id }
 func (a StreamID) key() StreamID { return a }
 
 type record interface {
 	key() StreamID
-	pending | StreamID
+	pending | StreamID | idleRecord
 }
 
 const recordChunk = 4096 // maximum chunk size in bytes
@@ -57,6 +63,19 @@ func (l *records[T]) chunk(m *allocator, i int) []T {
 	var zero T
 	d := &l.dir[i].data
 	return unsafe.Slice((*T)(d.pointer(m)), int(d.n)/int(unsafe.Sizeof(zero)))
+}
+
+// all yields the records in order. The list must not change meanwhile.
+func (l *records[T]) all(m *allocator) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for i := range l.dir {
+			for _, r := range l.chunk(m, i) {
+				if !yield(r) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // seek returns the position of the first record at or after id. If there is none, its chunk is len(l.dir).

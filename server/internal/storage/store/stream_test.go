@@ -123,7 +123,7 @@ func (m *streamModel) trim(s *Stream, w *modelStream) {
 		keep = min(len(w.ids), keep+1)
 	}
 	want := max(0, len(w.ids)-keep)
-	if got, _ := s.Trim(&trim); int(got) != want {
+	if got := s.Trim(&trim).Removed; int(got) != want {
 		m.t.Fatalf("seed %d: %+v removed %d of %d, want %d", m.seed, trim, got, len(w.ids), want)
 	}
 	w.ids = slices.Clone(w.ids[want:])

@@ -16,7 +16,9 @@ type streamChange struct {
 	size  int          // length of the node's data
 
 	group, consumer string
-	time, count     int64 // a pending entry's values; a consumer's Seen and Active; or (count) a group's Read
+	time, count     int64  // a pending entry's values; a consumer's Seen and Active; or (count) a group's Read
+	serial          uint64 // a pending entry's or a deleted group's
+	revert          func()
 }
 
 const streamChangeSize = int(unsafe.Sizeof(streamChange{}))
@@ -35,11 +37,19 @@ const (
 	undoDeleteConsumer                   // rollback recreates the deleted consumer
 	undoPending                          // rollback restores a pending entry
 	undoNewPending                       // rollback removes the added pending entry
+	undoNacked                           // rollback restores a pending entry without a consumer
+	undoIIDs                             // rollback calls revert
 )
 
 func (u *objectUndo) recordStream(c streamChange) {
 	u.streams = append(u.streams, c)
 	u.addBytes(streamChangeSize + c.size)
+}
+
+// recordIIDs saves how to revert a change to the IIDs. revert keeps retained bytes of them alive.
+func (u *objectUndo) recordIIDs(retained int, revert func()) {
+	u.recordStream(streamChange{kind: undoIIDs, revert: revert})
+	u.addBytes(retained)
 }
 
 // lastIs reports whether the latest record has the given kind and target.
@@ -98,8 +108,11 @@ func (u *objectUndo) recordConsumer(g *StreamGroup, c *StreamConsumer) {
 // recordPending saves whether an entry is pending, and for which consumer.
 func (u *objectUndo) recordPending(g *StreamGroup, id StreamID) {
 	c := streamChange{kind: undoNewPending, group: g.Name, id: id}
-	if p, ok := g.PendingOf(id); ok {
-		c.kind, c.consumer, c.time, c.count = undoPending, p.Consumer.Name, p.Time, p.Count
+	if p := g.pending.get(&g.s.allocator, id); p != nil {
+		c.kind, c.time, c.count, c.serial = undoNacked, p.time, p.count, p.serial
+		if p.consumer != noConsumer {
+			c.kind, c.consumer = undoPending, g.all[p.consumer].Name
+		}
 	}
 	u.recordStream(c)
 }
@@ -116,14 +129,20 @@ func (u *objectUndo) recordDeleteGroup(g *StreamGroup) {
 	for _, c := range g.sorted {
 		u.recordDeleteConsumer(g, c)
 	}
-	u.recordStream(streamChange{kind: undoDeleteGroup, group: g.Name, id: g.Last, count: g.Read})
+	for _, id := range g.NackedIDs() {
+		u.recordPending(g, id)
+	}
+	u.recordStream(streamChange{kind: undoDeleteGroup, group: g.Name, id: g.Last, count: g.Read, serial: g.serial})
 }
 
 func (u *objectUndo) undoStream(s *Stream) {
 	for i := len(u.streams) - 1; i >= 0; i-- {
-		if c := &u.streams[i]; c.kind <= undoNodes {
+		switch c := &u.streams[i]; {
+		case c.kind <= undoNodes:
 			s.undoNode(c, u.text[c.at:][:c.size])
-		} else {
+		case c.kind == undoIIDs:
+			c.revert()
+		default:
 			s.undoGroup(c)
 		}
 	}
@@ -153,7 +172,7 @@ func (s *Stream) undoNode(c *streamChange, bytes []byte) {
 func (s *Stream) undoGroup(c *streamChange) {
 	name, consumer := []byte(c.group), []byte(c.consumer)
 	if c.kind == undoDeleteGroup {
-		s.AddGroup(name, c.id, c.count)
+		s.AddGroup(name, c.id, c.count).serial = c.serial
 		return
 	}
 	g := s.Group(name)
@@ -170,7 +189,9 @@ func (s *Stream) undoGroup(c *streamChange) {
 	case undoDeleteConsumer:
 		g.AddConsumer(consumer, c.time).Active = c.count
 	case undoPending:
-		g.Deliver(c.id, g.Consumer(consumer), c.time, c.count)
+		g.setPending(pending{c.id, c.time, c.count, c.serial, g.Consumer(consumer).number})
+	case undoNacked:
+		g.setPending(pending{c.id, c.time, c.count, c.serial, noConsumer})
 	case undoNewPending:
 		g.Ack(c.id)
 	}

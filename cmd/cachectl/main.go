@@ -81,6 +81,8 @@ type env struct {
 	stderr io.Writer
 	tty    bool // stdout is a terminal: tables are fitted to its width
 	terminal
+
+	cutOver context.Context // ends when an import is told to cut over; see armCutOver
 }
 
 func main() {

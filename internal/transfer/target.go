@@ -151,7 +151,7 @@ func (t *Target) doIn(ctx context.Context, db int, args ...string) (reply client
 
 // withConn calls fn with a new connection, until it succeeds or fails permanently.
 func (t *Target) withConn(ctx context.Context, fn func(context.Context, *client.Conn) error) error {
-	return retry(ctx, func() error {
+	return Retry(ctx, func() error {
 		c, index, err := t.dial(ctx)
 		if err != nil {
 			return err
@@ -184,8 +184,8 @@ func Transient(reply string) bool {
 	return false
 }
 
-// retry calls attempt until it succeeds, is refused, or has been failing for RetryTimeout.
-func retry(ctx context.Context, attempt func() error) error {
+// Retry calls attempt until it succeeds, is refused, or has been failing for RetryTimeout.
+func Retry(ctx context.Context, attempt func() error) error {
 	var deadline time.Time
 	for {
 		err := attempt()

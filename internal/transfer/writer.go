@@ -45,7 +45,7 @@ func startWriter(ctx context.Context, t *Target, rate int64, counts *counter, fa
 			l := link{target: t}
 			defer l.close()
 			for b := range w.batches {
-				if err := retry(ctx, func() error { return l.send(draining, b) }); err != nil {
+				if err := Retry(ctx, func() error { return l.send(draining, b) }); err != nil {
 					fail(err)
 				}
 				counts.update(b.count)

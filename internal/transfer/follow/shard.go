@@ -1,0 +1,142 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/transfer"
+	"github.com/ringcache/ringcache/internal/transfer/endpoint"
+	"github.com/ringcache/ringcache/internal/transfer/psync"
+)
+
+// monitorInterval is how often a shard is asked for its offset, role and slots.
+const monitorInterval = time.Second
+
+// shard replicates one server of the source.
+type shard struct {
+	endpoint.Shard
+	wasPrimary bool
+	replica    *psync.Replica
+	snapshot   *snapshot
+	counts     counts
+}
+
+// counts are the numbers of commands in a Status.
+type counts struct{ applied, filtered, unchecked atomic.Int64 }
+
+func (sh *shard) wrap(err error) error { return fmt.Errorf("replicate %s: %w", sh, err) }
+
+func (sh *shard) start(ctx context.Context, o psync.Options) error {
+	source := &peer{dial: sh.Dial}
+	defer source.close()
+	var info map[string]string
+	err := source.retry(ctx, func(ctx context.Context, c *client.Conn) (err error) {
+		info, err = endpoint.Info(ctx, c, "default")
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if sh.replica, err = psync.Start(ctx, sh.Endpoint, o); err != nil {
+		return err
+	}
+	sh.wasPrimary = info["role"] == "master"
+	sh.snapshot = &snapshot{Source: transfer.NewStream(sh.Addr, sh.replica.Snapshot(), 0), shard: sh, expected: countKeys(info)}
+	return nil
+}
+
+// monitor probes the shard until that fails or ctx ends.
+func (sh *shard) monitor(ctx context.Context) error {
+	source := &peer{dial: sh.Dial}
+	defer source.close()
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(monitorInterval):
+		}
+		if _, err := sh.probe(ctx, source); err != nil {
+			return err
+		}
+	}
+}
+
+// probe returns the shard's current offset, and checks that the stream up to there has all writes to the shard's keys.
+func (sh *shard) probe(ctx context.Context, source *peer) (offset int64, err error) {
+	err = source.retry(ctx, func(ctx context.Context, c *client.Conn) error {
+		info, err := endpoint.Info(ctx, c, "replication")
+		if err == nil {
+			err = sh.Check(ctx, c)
+		}
+		switch id := info["master_replid"]; {
+		case errors.Is(err, endpoint.ErrTopology):
+			return permanentError{err}
+		case err != nil:
+			return err
+		case sh.wasPrimary && info["role"] != "master":
+			return permanentError{errors.New("the source has failed over, and is no longer a primary")}
+		case info["master_link_status"] == "down":
+			return errors.New("the source is a replica that has lost its primary")
+		case id != "" && id != sh.replica.ID(): // the offsets are not comparable, unless the replica can resume
+			return errors.New("the source's replication ID has changed")
+		}
+		if offset, err = strconv.ParseInt(info["master_repl_offset"], 10, 64); err != nil {
+			return permanentError{errors.New("the source's INFO has no master_repl_offset")}
+		}
+		sh.replica.Observe(offset)
+		return nil
+	})
+	return offset, err
+}
+
+// follow applies the stream until the cut-over. It parses the next batch while the target runs the last one.
+func (sh *shard) follow(ctx context.Context, t *translator, a *applier, cutOver <-chan struct{}) error {
+	stream, err := sh.replica.Stream(sh.snapshot.streamDB)
+	if err != nil {
+		return err
+	}
+	last := batch{end: stream.Offset()}
+	batches := make(chan batch)
+	ctx, cancel := context.WithCancel(ctx)
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	defer sh.replica.Close()
+	defer cancel()
+	reader.Go(func() {
+		for failed := false; !failed; {
+			b := readBatch(ctx, stream, sh.replica.Received, t)
+			select {
+			case batches <- b:
+				failed = b.err != nil
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+
+	source := &peer{dial: sh.Dial}
+	defer source.close()
+	for stopAt := int64(math.MaxInt64); err == nil && (last.end < stopAt || last.inTransaction); {
+		select {
+		case <-ctx.Done():
+			err = ctx.Err()
+		case <-cutOver:
+			cutOver = nil
+			stopAt, err = sh.probe(ctx, source)
+		case last = <-batches:
+			if err = a.apply(ctx, last.commands); err == nil {
+				sh.counts.filtered.Add(last.filtered)
+				sh.replica.Acknowledge(last.end)
+				err = last.err
+			}
+		}
+	}
+	return err
+}

@@ -1,0 +1,130 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ringcache/ringcache/internal/transfer/endpoint"
+	"github.com/ringcache/ringcache/internal/transfer/psync"
+)
+
+var (
+	errUnsupported = errors.New("ringcache has no such write command")
+	errShardFlush  = errors.New("it affects one shard of the source, but would affect all keys of the target")
+	errMergeFlush  = errors.New("with --merge, it would also affect the target's own data")
+	errScript      = errors.New("the source replicates scripts instead of their effects, " +
+		"as Redis 4 and older do unless a script calls redis.replicate_commands()")
+)
+
+// translator turns what a source sends its replicas into what a client may send the target.
+type translator struct {
+	commands commandTable // the target's
+	filter   commandFilter
+	merge    bool
+	sharded  bool // the source has other shards
+}
+
+// translate adds the equivalent of c to b.
+func (t *translator) translate(ctx context.Context, b *batch, c psync.Command) (err error) {
+	var selected []psync.Command
+	switch c.Args[0] {
+	case "PUBLISH", "SPUBLISH", "SCRIPT": // they change no data
+		return nil
+	case "EVAL", "EVALSHA":
+		err = errScript
+	case "FUNCTION": // belongs to no database
+		selected = []psync.Command{c}
+	default:
+		selected, err = t.filter.apply(ctx, c)
+	}
+	for i := 0; err == nil && i < len(selected); i++ {
+		selected[i].Args, err = t.rewrite(selected[i].Args)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot apply %s in database %d: %w", describe(c.Args), c.DB, err)
+	}
+	if len(selected) == 0 {
+		b.filtered++
+	}
+	b.commands = append(b.commands, selected...)
+	return nil
+}
+
+func (t *translator) rewrite(args []string) ([]string, error) {
+	switch args[0] {
+	case "FLUSHALL", "FLUSHDB", "SWAPDB":
+		if t.sharded {
+			return nil, errShardFlush
+		}
+		if t.merge {
+			return nil, errMergeFlush
+		}
+	case "CLUSTER", "TRIMSLOTS": // atomic slot migration
+		return nil, endpoint.ErrTopology
+	case "RESTORE-ASKING": // the old shard's DEL of the key could arrive after it
+		if t.sharded {
+			return nil, endpoint.ErrTopology
+		}
+		args[0] = "RESTORE"
+	case "FUNCTION":
+		return t.rewriteFunction(args)
+	case "XADD", "XTRIM":
+		args = withoutTrimLimit(args)
+	case "PFCOUNT": // a read, but it caches its result in the value
+		return args, nil
+	}
+	// This also keeps a source from running CONFIG, ACL and the like with the importer's permissions.
+	if !t.commands.lookup(args).write {
+		return nil, errUnsupported
+	}
+	return args, nil
+}
+
+// rewriteFunction makes a change of functions idempotent. Each primary of a Redis Cluster has its own libraries, so
+// users send each change to all of them. However these equal sequences interleave, a library's last change comes last.
+func (t *translator) rewriteFunction(args []string) ([]string, error) {
+	switch sub := word(args, 1); {
+	case sub == "FLUSH" || sub == "RESTORE" && word(args, 3) == "FLUSH":
+		if t.merge {
+			return nil, errMergeFlush
+		}
+		return args, nil
+	case sub == "DELETE":
+		return args, nil
+	case sub == "LOAD":
+		return []string{"FUNCTION", sub, "REPLACE", args[len(args)-1]}, nil
+	case sub == "RESTORE" && len(args) > 2:
+		return []string{"FUNCTION", sub, args[2], "REPLACE"}, nil
+	}
+	return nil, errUnsupported
+}
+
+// withoutTrimLimit removes the LIMIT of XADD or XTRIM. A source replaces approximate trimming by its exact result, but
+// leaves the LIMIT, which replicas ignore and which is a syntax error from a client.
+func withoutTrimLimit(args []string) []string {
+	for i := 2; i+1 < len(args); {
+		switch word(args, i) {
+		case "LIMIT":
+			args = slices.Delete(args, i, i+2)
+		case "NOMKSTREAM", "KEEPREF", "DELREF", "ACKED":
+			i++
+		case "MAXLEN", "MINID":
+			if args[i+1] == "~" {
+				return args
+			}
+			if args[i+1] == "=" {
+				i++
+			}
+			i += 2
+		case "IDMPAUTO":
+			i += 2
+		case "IDMP":
+			i += 3
+		default: // the entry's ID
+			return args
+		}
+	}
+	return args
+}

@@ -19,6 +19,8 @@ type Status struct {
 	UnknownSince int64 `json:"unknown_since,omitempty"`
 	// Needed is, in a two-node cluster, the ID of the node without which the other cannot serve. Otherwise it is empty.
 	Needed string `json:"needed,omitempty"`
+	// ImportMode is true while the setting import-mode suspends expiry and eviction.
+	ImportMode bool `json:"import_mode,omitempty"`
 	// Replicas is the configured number of replicas per slot.
 	Replicas int `json:"replicas"`
 

@@ -104,6 +104,9 @@ func statusNotes(s *client.Status) (notes []string) {
 	default:
 		about("Too few slots on %s. Run `cachectl rebalance` to even out the load.", func(n client.NodeStatus) bool { return n.Underloaded })
 	}
+	if s.ImportMode {
+		notes = append(notes, "Import mode is on: no key expires or is evicted. Unless an import is running, send `CONFIG SET import-mode no` to any node.")
+	}
 	about("No slots are assigned to %s because of a drain, even after a restart. Run `cachectl drain --undo NODE` or `cachectl remove NODE`.",
 		func(n client.NodeStatus) bool { return n.State == client.StateDraining && n.PrimarySlots == 0 })
 	about("This two-node cluster stops serving if %s fails. Add a third node to survive the loss of any one.",

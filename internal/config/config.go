@@ -100,6 +100,7 @@ type Config struct {
 	MaxMemorySamples int    `name:"maxmemory-samples" group:"memory" default:"5" range:"1 2147483647" conf:"clusterwide" help:"Number of keys sampled for each eviction."`
 	LFULogFactor     int    `name:"lfu-log-factor" group:"memory" default:"10" range:"0 2147483647" conf:"clusterwide" help:"Logarithmic factor of the LFU counter. With a higher value, the counter grows more slowly."`
 	LFUDecayTime     int    `name:"lfu-decay-time" group:"memory" default:"1" range:"0 2147483647" conf:"clusterwide" help:"Idle minutes after which a key's LFU counter drops by one. 0 disables decay."`
+	ImportMode       YesNo  `name:"import-mode" group:"memory" default:"no" conf:"shared" placeholder:"yes|no" help:"Suspend expiry and eviction in the whole cluster, while an import applies another server's writes and deletions. Keys stay readable after their TTL, and writes to a full node fail. cachectl import sets it when needed."`
 
 	HashEntries   int  `name:"hash-max-listpack-entries" older:"hash-max-ziplist-entries" group:"encodings" default:"512" range:"0 2147483647" conf:"clusterwide" help:"Maximum number of fields in a hash with the compact encoding, which uses less memory."`
 	HashValue     Size `name:"hash-max-listpack-value" older:"hash-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Maximum length of a field or value in a compact hash, in bytes."`

@@ -34,7 +34,7 @@ var newerIgnored = strings.Fields(`
 	cluster-slot-migration-max-archived-tasks cluster-slot-migration-sync-buffer-drain-timeout
 	cluster-slot-migration-write-pause-timeout commandlog-large-reply-max-len commandlog-large-request-max-len
 	commandlog-reply-larger-than commandlog-request-larger-than debug-context dual-channel-replication-enabled
-	enable-debug-assert events-per-io-thread extended-redis-compatibility hash-seed hide-user-data-from-log import-mode
+	enable-debug-assert events-per-io-thread extended-redis-compatibility hash-seed hide-user-data-from-log
 	io-threads-always-active key-memory-histograms lazyexpire-nested-arbitrary-keys log-timestamp-format lookahead
 	lua-enable-deprecated-api lua-enable-insecure-api max-new-connections-per-cycle max-new-tls-connections-per-cycle
 	min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply min-string-size-avoid-copy-reply-threaded mptcp

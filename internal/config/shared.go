@@ -8,15 +8,28 @@ import (
 // ReplicasSetting names the replica count. Unlike the shared settings, it has its own field in the cluster map.
 const ReplicasSetting = "replicas"
 
-// IsShared reports whether the named setting has a single value, stored by the cluster. Its default must be "".
+// IsShared reports whether the named setting has a single value, stored by the cluster.
 func IsShared(name string) bool {
 	s := lookup(name)
 	return s != nil && s.shared
 }
 
-// Shared returns the shared settings by name, formatted as in CONFIG GET.
+// Shared returns the shared settings by name, formatted as in CONFIG GET, but with "" for a default. The cluster
+// stores them in that form, so that it need not store a setting that was never used.
 func (c *Config) Shared() map[string]string {
-	return c.values(func(s *setting) bool { return s.shared })
+	values := c.values(func(s *setting) bool { return s.shared })
+	for name, value := range values {
+		if value == SharedDefault(name) {
+			values[name] = ""
+		}
+	}
+	return values
+}
+
+// SharedDefault returns the value that "" stands for in the named entry of [Config.Shared].
+func SharedDefault(name string) string {
+	s := lookup(name)
+	return s.format(s.fieldOf(new(Default())))
 }
 
 // ClusterWideName returns the canonical name of a "clusterwide" setting; ok is false for any other. These settings

@@ -74,4 +74,6 @@ const (
 
 	// Redis8: nodes know the commands, options and DUMP payloads of Redis 8 and Valkey 9, and MIGRATE.
 	Redis8 = 15
+	// ImportMode: nodes suspend expiry and eviction while the setting import-mode is on.
+	ImportMode = 15
 )

@@ -118,6 +118,11 @@ func (pl *Plane) checkCanReadMap(level int) error {
 	if level < feature.Catalog && pl.Map().Catalog.Used() {
 		return fmt.Errorf("%w to 0.3.0 or later, because the cluster has stored users or functions", errTooOld)
 	}
+	for _, s := range pl.Map().Settings {
+		if level < settingLevel(s.Name, s.Value) {
+			return fmt.Errorf("%w, because %s is set to %s", errTooOld, s.Name, s.Value)
+		}
+	}
 	return nil
 }
 

@@ -31,6 +31,19 @@ func (pl *Plane) Setting(name string) string {
 	return pl.cfg.Settings[name]
 }
 
+const importModeSetting = "import-mode"
+
+// ImportMode reports whether expiry and eviction are suspended in the cluster.
+func (pl *Plane) ImportMode() bool { return pl.Setting(importModeSetting) != "" }
+
+// settingLevel returns the protocol level that all members need while a setting has this value.
+func settingLevel(name, value string) int {
+	if name == importModeSetting && value != "" {
+		return feature.ImportMode
+	}
+	return feature.ClusterSettings
+}
+
 func validateFlags(flags map[string]string) error {
 	if len(flags) > ring.MaxSettings {
 		return fmt.Errorf("%d settings, at most %d", len(flags), ring.MaxSettings)
@@ -100,7 +113,7 @@ type settingRequest struct {
 
 // SetSetting changes a cluster-wide setting from any node, and waits for confirmations as Catalog.Update does.
 func (pl *Plane) SetSetting(ctx context.Context, name, value string) error {
-	if v := pl.View(); v.Leader != "" && v.Level < feature.ClusterSettings {
+	if v := pl.View(); v.Leader != "" && v.Level < settingLevel(name, value) {
 		if value == pl.Setting(name) {
 			return nil
 		}
@@ -128,7 +141,7 @@ func (pl *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingReque
 		switch {
 		case now.Value == was.Value && now.Own == was.Own:
 			return nil, nil
-		case pl.levels.lowest(m) < feature.ClusterSettings:
+		case pl.levels.lowest(m) < settingLevel(req.Name, req.Value):
 			return nil, errNoSettings
 		}
 		return []ring.Change{ring.SetSetting{Setting: now}}, nil

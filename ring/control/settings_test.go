@@ -68,3 +68,33 @@ func TestSettingsKeepOldNodesOut(t *testing.T) {
 		t.Errorf("with settings: an old node %v, a new one %v", old, now)
 	}
 }
+
+// TestImportModeKeepsOldNodesOut checks that a node that would expire keys cannot join during an import.
+func TestImportModeKeepsOldNodesOut(t *testing.T) {
+	t.Parallel()
+	n, m := &Plane{}, ring.NewMap()
+	n.cur.Store(m)
+	for value, want := range map[string]error{"yes": errTooOld, "": nil} {
+		m.Settings = []ring.Setting{{Name: importModeSetting, Value: value}}
+		if old, now := n.checkCanReadMap(feature.ImportMode-1), n.checkCanReadMap(feature.ImportMode); !errors.Is(old, want) || now != nil {
+			t.Errorf("import-mode %q: an old node %v, a new one %v", value, old, now)
+		}
+	}
+}
+
+func TestImportModeAmongOldNodes(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		leader := leading(form(t, 3)...)
+		old := newOldNode(t.Context(), t, leader)
+		old.req.Level = feature.ImportMode - 1
+		wait(t, "the old node's level", func() bool {
+			return old.ask(t.Context(), leader) && leader.node.View().Level == old.req.Level
+		})
+		if err := leader.node.SetSetting(t.Context(), importModeSetting, "yes"); !errors.Is(err, errNoSettings) || leader.node.ImportMode() {
+			t.Errorf("turning it on: %v", err)
+		}
+		if err := leader.node.SetSetting(t.Context(), importModeSetting, ""); err != nil {
+			t.Errorf("turning it off: %v", err)
+		}
+	})
+}

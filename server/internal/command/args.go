@@ -70,7 +70,7 @@ func invalidExpiry(c *Ctx) bool {
 
 // alreadyExpired reports whether the expiry time has passed. It is always false on a replica, which waits for the
 // primary's DEL.
-func alreadyExpired(c *Ctx, at int64) bool { return at <= c.Now && !c.Applying() }
+func alreadyExpired(c *Ctx, at int64) bool { return at <= c.KS.ExpiryClock(c.Now) && !c.Applying() }
 
 // maxString is the longest string value in bytes: Redis's proto-max-bulk-len.
 const maxString = 512 << 20

@@ -241,7 +241,7 @@ func fieldTimes(c *Ctx, unit expiryUnit) {
 			c.Out.Int(fieldNoExpiry)
 		default:
 			if unit.relative() {
-				at -= c.Now
+				at = max(at-c.Now, 0) // overdue in import mode
 			}
 			if unit.seconds() {
 				at = (at + 999) / 1000

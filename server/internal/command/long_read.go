@@ -123,7 +123,7 @@ func (l *LongRead) refresh(c *Ctx, slot uint16, worker bool) bool {
 		key, _, _ := resp.CutArg(l.raw[at:])
 		r := c.KS.Ref(slot, c.DB, key)
 		it := c.KS.Lookup(r, c.Now, store.Expired)
-		if worker && it.Exists() && it.ExpireAt() != 0 && it.ExpireAt() < c.Now {
+		if worker && it.Exists() && it.ExpireAt() != 0 && it.ExpireAt() < c.KS.ExpiryClock(c.Now) {
 			return true // only the event loop may delete it
 		}
 		if n == s.seen {

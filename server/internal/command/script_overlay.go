@@ -92,6 +92,7 @@ type Overlay struct {
 func NewOverlay(t *Table, like *store.Keyspace) *Overlay {
 	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return like.Ref(0, 0, key).Hash }})
 	ks.SetThresholds(*like.Thresholds())
+	ks.SetImportMode(like.ImportMode())
 	return &Overlay{c: NewCtx(Env{KS: ks, SlotOf: func([]byte) uint16 { return 0 }, Table: t, NoBlock: true})}
 }
 

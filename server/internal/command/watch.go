@@ -92,7 +92,7 @@ func expireIfNeeded(c *Ctx, r store.Ref) {
 	it := c.KS.Lookup(r, c.Now, 0)
 	for it.Exists() && it.Type() == store.TypeHash {
 		h := c.KS.Hash(r, it, c.Now, false)
-		if at := h.Soonest(); at == 0 || at >= c.Now {
+		if at := h.Soonest(); at == 0 || at >= c.KS.ExpiryClock(c.Now) {
 			return
 		}
 		h.ExpireFields() // deletes only a limited number of fields per call

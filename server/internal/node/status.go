@@ -27,7 +27,9 @@ type clusterState struct {
 func (s *Server) statusJSON() []byte {
 	c := s.opt.Cluster
 	state := clusterState{self: s.opt.Self.ID, m: c.Map(), view: c.View(), leased: s.leased(), replicas: c.Replicas(), now: time.Now()}
-	text, err := json.Marshal(state.status())
+	st := state.status()
+	st.ImportMode = s.opt.Keyspace.ImportMode()
+	text, err := json.Marshal(st)
 	if err != nil {
 		return []byte("{}") // unreachable: the type always marshals
 	}

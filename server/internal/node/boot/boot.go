@@ -207,6 +207,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	handler.names.follow(ctl.Map)
 	conf := clusterConfig{settings, ctl, log, access}
 	conf.follow()
+	// This takes latches, so it cannot be part of tune, which runs under the lock of the settings.
+	ctl.Catalog().Subscribe(func(control.Snapshot) { keyspace.SetImportMode(ctl.ImportMode()) })
 	defer func() {
 		bounded, cancel := context.WithTimeout(aborted, leaveTimeout)
 		defer cancel()

@@ -1,6 +1,7 @@
 package boot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -146,6 +147,7 @@ func (c clusterConfig) follow() {
 				continue
 			}
 			applied[name] = value
+			value = cmp.Or(value, config.SharedDefault(name))
 			switch err := c.Store.Set([][2]string{{name, value}}); {
 			case err != nil:
 				log.Error("this node cannot apply a cluster setting", "setting", name, "value", value, "err", err)

@@ -10,6 +10,9 @@ type DropGuard interface {
 
 // mayDrop reports whether keys of a slot may be expired or evicted now. The caller must hold the latch.
 func (ks *Keyspace) mayDrop(slot uint16) bool {
+	if ks.ImportMode() { // it may have been turned on during a pass
+		return false
+	}
 	k, ok := ks.sink.(DropGuard)
 	if !ok || k.MayDrop(slot) {
 		return true

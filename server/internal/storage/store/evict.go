@@ -73,10 +73,13 @@ func (ks *Keyspace) SetEviction(p Policy, samples int) {
 	ks.eviction.backoffUntil.Store(0)
 }
 
-// Eviction returns the current policy, initially NoEviction, and the number of samples.
+// Eviction returns the policy in effect, and the number of samples. Initially and in import mode, it is NoEviction.
 func (ks *Keyspace) Eviction() (p Policy, samples int) {
 	v := ks.eviction.setting.Load()
-	return Policy(v >> 32), int(v & (1<<32 - 1))
+	if !ks.ImportMode() {
+		p = Policy(v >> 32)
+	}
+	return p, int(v & (1<<32 - 1))
 }
 
 // Evict removes keys until MemoryUsed is at most limit (bytes; 0 = none) or about budget has elapsed. It touches only

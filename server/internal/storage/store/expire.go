@@ -211,7 +211,7 @@ func (ks *Keyspace) ExpireSlice(now int64, budget time.Duration, owned func(slot
 	}
 	defer x.Unlock()
 	ks.updateMaxLag(x, now)
-	return ks.expireRound(x, now, budget, owned)
+	return ks.expireRound(x, ks.ExpiryClock(now), budget, owned)
 }
 
 // ExpireIn is ExpireSlice for one slot. While another call is running, it does nothing and returns true.
@@ -221,6 +221,7 @@ func (ks *Keyspace) ExpireIn(slot uint16, now int64, budget time.Duration) (more
 		return true
 	}
 	defer x.Unlock()
+	now = ks.ExpiryClock(now)
 	sh, start := ks.shardOf(slot), time.Now()
 	ks.expireFieldsInCleanup(sh, now, budget/fieldExpireDivisor)
 	more = sh.fieldsDue.Load() <= now+fieldExpireRetry // also counts hashes postponed by fieldExpireRetry

@@ -19,7 +19,7 @@ type Hash struct {
 // Hash returns a handle for r, whose item must be a hash or absent. With keep, no field counts as expired: a replica
 // leaves that decision to its primary. The caller must hold the latch.
 func (ks *Keyspace) Hash(r Ref, it Item, now int64, keep bool) Hash {
-	h := Hash{ks: ks, r: r, now: now, asOf: now}
+	h := Hash{ks: ks, r: r, now: now, asOf: ks.ExpiryClock(now)}
 	if keep {
 		h.asOf = 0
 	}

@@ -167,7 +167,7 @@ func (ks *Keyspace) Lookup(r Ref, now int64, mode Mode) Item {
 		if at := d.tables[r.Slot].find(&sh.mu.pool, r.Hash, r.Key); at != 0 {
 			it.r, it.e = at, entry{sh.mu.pool.at(at)}
 			if it.e.flags()&flagExpiry != 0 && mode&Expired == 0 {
-				if when := it.e.expiry(); when != 0 && when < now {
+				if when := it.e.expiry(); when != 0 && when < now && !ks.ImportMode() {
 					if mode&Hide == 0 {
 						ks.expire(r.Slot, r.DB, r.Hash, it)
 					}

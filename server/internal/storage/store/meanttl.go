@@ -49,7 +49,7 @@ func (ks *Keyspace) sampleTTL(slot uint16, db int, earliest, now int64) float64 
 	for looked, done := 0, false; !done && found < ttlKeys && looked < ttlMaxScanned; looked += ttlKeys {
 		from, done = ks.Walk(slot, db, from, ttlKeys, now, func(it Item) {
 			if at := it.e.expiry(); at != 0 {
-				sum += float64(at - now)
+				sum += float64(max(at-now, 0))
 				found++
 			}
 		})

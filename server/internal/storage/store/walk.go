@@ -13,7 +13,7 @@ func (ks *Keyspace) Walk(slot uint16, db int, from uint64, limit int, now int64,
 	if d == nil || d.tables[slot].keys == 0 {
 		return 0, true
 	}
-	return ks.walk(ks.shardOf(slot), &d.tables[slot], from, limit, now, fn)
+	return ks.walk(ks.shardOf(slot), &d.tables[slot], from, limit, ks.ExpiryClock(now), fn)
 }
 
 // walk implements Walk for a non-empty table.
@@ -94,7 +94,7 @@ func (ks *Keyspace) Random(slot uint16, db int, now int64) Item {
 	if d == nil || d.tables[slot].keys == 0 {
 		return Item{}
 	}
-	return ks.random(ks.shardOf(slot), &d.tables[slot], now, randSource{})
+	return ks.random(ks.shardOf(slot), &d.tables[slot], ks.ExpiryClock(now), randSource{})
 }
 
 // random implements Random for a non-empty table by rejection sampling. It rejects segments with a short prefix or few

@@ -70,9 +70,15 @@ func (p *Planner) Close() {
 }
 
 func (p *Planner) getScratch() *scratch {
-	if d, ok := p.scratchPool.Get().(*scratch); ok {
-		return d
+	d, ok := p.scratchPool.Get().(*scratch)
+	if !ok {
+		d = p.newScratch()
 	}
+	d.ctx.KS.SetImportMode(p.Keyspace.ImportMode())
+	return d
+}
+
+func (p *Planner) newScratch() *scratch {
 	d := &scratch{like: p.Keyspace}
 	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return p.Keyspace.Ref(0, 0, key).Hash }, Sink: d})
 	p.scratches.add(ks)

@@ -118,7 +118,7 @@ func (s *Source) inspect(q keyQuery) (keyInfo, error) {
 		info.Exists, info.Type, info.Encoding = true, it.Type().String(), it.Encoding().String()
 		info.Bytes, info.Length = it.Size(), s.length(it)
 		if at := it.ExpireAt(); at != 0 {
-			info.TTLMilli = at - now
+			info.TTLMilli = max(at-now, 0)
 		}
 		switch {
 		case it.Type() != store.TypeString:

@@ -65,7 +65,7 @@ type Keyspace struct {
 
 	coarseMem  atomic.Int64 // approximates MemoryUsed to within Shards*memFlush bytes
 	trackLFU   atomic.Bool
-	importMode atomic.Bool // written under all latches
+	importMode atomic.Bool  // written under all latches
 	lfuFactor  atomic.Int64 // lfu-log-factor
 	lfuDecay   atomic.Int64 // lfu-decay-time in minutes; 0 = no decay
 	thresholds atomic.Pointer[Thresholds]

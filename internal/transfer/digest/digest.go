@@ -1,0 +1,128 @@
+// Package digest reduces a DUMP payload to a few hashes that depend on the logical value, but not on its encoding or on
+// the server that wrote it. Ordered elements are chained, and the hashes of unordered ones are added up.
+//
+// The hashes have 64 bits and a random seed, so digests are comparable only within a process. The decoders are separate
+// from those of RESTORE on purpose: a verification would not notice a bug that both share.
+package digest
+
+import (
+	"hash/maphash"
+	"math"
+)
+
+// Aspect is a part of a value that is compared separately.
+type Aspect uint8
+
+// The aspects, from the most to the least significant.
+const (
+	Content   Aspect = iota // the string, the elements or the stream entries
+	FieldTTLs               // the expiries of hash fields
+	LastID                  // of a stream
+	Counters                // a stream's entries-added and max-deleted-entry-id
+	Groups                  // the names and last delivered IDs of consumer groups
+	Pending                 // the pending entries and their owners
+
+	// Redis does not replicate all changes of the remaining aspects.
+
+	Consumers   // their names, but not their idle times
+	Deliveries  // the delivery counts and times of pending entries
+	EntriesRead // of each group
+	aspects
+)
+
+// Replicated reports whether a replica of Redis always agrees with its primary in this aspect.
+func (a Aspect) Replicated() bool { return a < Consumers }
+
+func (a Aspect) String() string {
+	return [aspects]string{
+		"contents", "field TTLs", "last IDs", "entries-added or max-deleted-entry-id", "consumer groups", "pending entries",
+		"consumers", "delivery counts or times", "entries-read counters",
+	}[a]
+}
+
+// Digest summarizes a value.
+type Digest struct {
+	Type   string // as TYPE replies
+	Length int64  // in elements, or for a string in bytes
+
+	sums      [aspects]uint64
+	uncounted bool            // the format lacks Counters and EntriesRead
+	volatile  []volatileField // not in sums, because the time of the comparison decides whether they count
+}
+
+type volatileField struct {
+	hash     uint64
+	expireAt int64
+}
+
+// Bytes returns the memory that the digest refers to.
+func (d *Digest) Bytes() int { return 16 * cap(d.volatile) }
+
+// ExpireAt returns when the last field of a hash expires, in unix ms, or 0 if the value never becomes empty that way.
+func (d *Digest) ExpireAt() (at int64) {
+	if int64(len(d.volatile)) == d.Length {
+		for _, f := range d.volatile {
+			at = max(at, f.expireAt)
+		}
+	}
+	return at
+}
+
+// Compare returns the most significant aspect in which two values of one type differ. It ignores the hash fields that
+// have expired by now, in unix ms.
+func Compare(a, b *Digest, now int64) (first Aspect, differ bool) {
+	x, y := a.sumsAt(now), b.sumsAt(now)
+	if a.uncounted || b.uncounted {
+		x[Counters], x[EntriesRead] = y[Counters], y[EntriesRead]
+	}
+	for aspect := range aspects {
+		if x[aspect] != y[aspect] {
+			return aspect, true
+		}
+	}
+	return 0, false
+}
+
+func (d *Digest) sumsAt(now int64) [aspects]uint64 {
+	sums := d.sums
+	for _, f := range d.volatile {
+		if f.expireAt > now {
+			sums[Content] += f.hash
+			sums[FieldTTLs] += mix(f.hash, uint64(f.expireAt))
+		}
+	}
+	return sums
+}
+
+var seed = maphash.MakeSeed()
+
+func hash(b []byte) uint64 { return maphash.Bytes(seed, b) }
+
+// mix hashes an ordered pair.
+func mix(a, b uint64) uint64 { return maphash.Comparable(seed, [2]uint64{a, b}) }
+
+func (d *Digest) addOrdered(element uint64) {
+	d.Length++
+	d.sums[Content] = mix(d.sums[Content], element)
+}
+
+func (d *Digest) addUnordered(element uint64) {
+	d.Length++
+	d.sums[Content] += element
+}
+
+func (d *Digest) addScored(member uint64, score float64) {
+	if score == 0 {
+		score = 0 // some encodings lose the sign of -0
+	}
+	d.addUnordered(mix(member, math.Float64bits(score)))
+}
+
+func (d *Digest) addField(name, value uint64, expireAt int64) {
+	if expireAt <= 0 {
+		d.addUnordered(mix(name, value))
+		return
+	}
+	d.Length++
+	d.volatile = append(d.volatile, volatileField{mix(name, value), expireAt})
+}

@@ -1,0 +1,123 @@
+package scan
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+	"unsafe"
+
+	"github.com/ringcache/ringcache/client"
+)
+
+const (
+	// batchBytes bounds the values of one pipeline, in this process and in the server's output buffer. A larger value
+	// travels alone.
+	batchBytes = 4 << 20
+
+	// unsizedKeys is the length of a pipeline if the server does not reveal the sizes of values.
+	unsizedKeys = 16
+)
+
+// Value is the state of one key.
+type Value struct {
+	Key      string
+	Payload  []byte // of DUMP; nil if the key does not exist
+	ExpireAt int64  // unix ms, or 0 for none
+}
+
+// Values reads a list of keys in pipelines of bounded size.
+type Values struct {
+	DB   int
+	Keys []string // not yet requested
+
+	sizes []int64 // of Keys; nil until measured
+	ready []Value
+}
+
+// Done reports whether all values have been returned.
+func (v *Values) Done() bool { return len(v.Keys)+len(v.ready) == 0 }
+
+// Next returns the value of the next key. It must not be called after Done.
+func (v *Values) Next(ctx context.Context, c *Conn) (next Value, err error) {
+	if v.sizes == nil {
+		if v.sizes, err = c.sizes(ctx, v.DB, v.Keys); err != nil {
+			return Value{}, err
+		}
+	}
+	if len(v.ready) == 0 {
+		n := 1
+		for free := batchBytes - v.sizes[0]; n < len(v.Keys) && v.sizes[n] <= free; n++ {
+			free -= v.sizes[n]
+		}
+		if v.ready, err = c.dump(ctx, v.DB, v.Keys[:n]); err != nil {
+			return Value{}, err
+		}
+		v.Keys, v.sizes = v.Keys[n:], v.sizes[n:]
+	}
+	next, v.ready[0] = v.ready[0], Value{}
+	v.ready = v.ready[1:]
+	return next, nil
+}
+
+// sizes estimates the bytes of each key's value.
+func (c *Conn) sizes(ctx context.Context, db int, keys []string) ([]int64, error) {
+	sizes, requests := make([]int64, len(keys)), make([][]string, len(keys))
+	for i, key := range keys {
+		sizes[i], requests[i] = batchBytes/unsizedKeys, []string{"MEMORY", "USAGE", key}
+	}
+	if c.noSizes {
+		return sizes, nil
+	}
+	replies, err := c.pipeline(ctx, db, requests...)
+	for i, reply := range replies {
+		if reply.Kind == client.KindError {
+			c.noSizes = true
+		} else {
+			sizes[i] = max(reply.Int, 0)
+		}
+	}
+	return sizes, err
+}
+
+// dump reads keys in one pipeline. A key that either of its commands misses counts as absent.
+func (c *Conn) dump(ctx context.Context, db int, keys []string) ([]Value, error) {
+	const noExpiry, noKey = -1, -2
+	requests := make([][]string, 0, 3*len(keys))
+	for _, key := range keys {
+		if c.noDeadlines { // each key has its own TIME, because a DUMP can take long
+			requests = append(requests, []string{"DUMP", key}, []string{"PTTL", key}, []string{"TIME"})
+		} else {
+			requests = append(requests, []string{"DUMP", key}, []string{"PEXPIRETIME", key})
+		}
+	}
+	replies, err := c.pipeline(ctx, db, requests...)
+	if err != nil {
+		return nil, fmt.Errorf("read %d keys, starting with %.200q: %w", len(keys), keys[0], err)
+	}
+	values, perKey, received := make([]Value, len(keys)), len(replies)/len(keys), time.Now()
+	for i, key := range keys {
+		payload, expiry := replies[i*perKey], replies[i*perKey+1]
+		values[i].Key = key
+		switch {
+		case expiry.Kind == client.KindError && !c.noDeadlines:
+			c.noDeadlines = true
+			return c.dump(ctx, db, keys)
+		case expiry.Kind != client.KindInt, !payload.IsNull() && (payload.Kind != client.KindBulk || payload.Str == ""):
+			return nil, fmt.Errorf("%s: key %.200q: %w", c.name, key, cmp.Or(payload.Err(), expiry.Err(), client.ErrProtocol))
+		case payload.IsNull(), expiry.Int == noKey:
+			continue
+		case expiry.Int == noExpiry:
+		case c.noDeadlines:
+			values[i].ExpireAt = parseTime(replies[i*perKey+2], received).UnixMilli() + expiry.Int
+		default:
+			values[i].ExpireAt = expiry.Int
+		}
+		// A copy could take 512 MB, and nothing else refers to the string.
+		values[i].Payload = unsafe.Slice(unsafe.StringData(payload.Str), len(payload.Str))
+	}
+	return values, nil
+}
+
+// ExactExpiries reports whether all expiries so far were read as such, rather than computed from PTTL.
+func (c *Conn) ExactExpiries() bool { return !c.noDeadlines }

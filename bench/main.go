@@ -49,6 +49,7 @@ const usage = `Usage: bench [SUBCOMMAND] [flags]
   sync      full sync and rebalance, and their effect on clients
   large     time and memory for large values, and their effect on clients
   pubsub    message throughput and CPU time
+  import    time and memory of cachectl import, and of RedisShake
   idle      CPU time of idle nodes
   ratios    CPU time of cross-node transactions and scripts, against their targets
 
@@ -83,6 +84,8 @@ func mainErr(ctx context.Context, args []string) error {
 			return subcommand(ctx, args[1:], parseRender, runRender)
 		case "memory":
 			return subcommand(ctx, args[1:], parseMemory, runMemory)
+		case "import":
+			return subcommand(ctx, args[1:], parseImport, runImport)
 		case "idle":
 			return subcommand(ctx, args[1:], parseIdle, runIdle)
 		case "ratios":

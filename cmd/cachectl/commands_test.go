@@ -13,6 +13,9 @@ import (
 func entryNode(t *testing.T, other string) *node {
 	const ok, missing = "+OK\r\n", `"missing":[{"node":"d:1","error":"bus: dial tcp d:10001: connect: connection refused"}]}`
 	replies := map[string][]string{
+		"CONFIG GET maxmemory-policy import-mode proto-max-bulk-len client-query-buffer-limit": {"*0\r\n"},
+
+		"SELECT 0": {ok}, "DBSIZE": {":0\r\n"},
 		"RANDOMKEY": {"$-1\r\n"}, "CLUSTER FORGET " + idB: {ok}, "CLUSTER UNDRAIN " + idB: {ok}, "CLUSTER REBALANCE CANCEL": {ok},
 		"CLUSTER HANDOVER " + idB: {"*2\r\n:9\r\n:0\r\n"}, "CLUSTER DRAIN " + idB: {"*2\r\n:9\r\n:0\r\n"},
 		"CLUSTER SLOTS": {"*1\r\n*3\r\n:0\r\n:16383\r\n" + slotNode(int(netip.MustParseAddrPort(other).Port()), idB)},
@@ -68,6 +71,7 @@ func TestEveryCommandUsesOneAddress(t *testing.T) {
 		"key k -o json":              {`{"exists":true,`},
 		`key -n 2 --quoted "\xff\\"`: {"does not exist)\nslot 5\n"},
 	}
+	commands["import --db 0 "+rdbPath(t, rdbExpired, rdbString("k", "v"), rdbEnd)] = []string{"1 expired key"}
 	for args, want := range commands {
 		expect(t, entryNode(t, other.addr), args, append(want, "--- exit 0")...)
 		if other.conns.Swap(0) != 0 {

@@ -14,6 +14,12 @@ import (
 
 // fail prints one line and returns the code.
 func fail(stderr io.Writer, code int, err error) int {
+	fmt.Fprintf(stderr, "cachectl: %s\n", plain(errorText(err)))
+	return code
+}
+
+// errorText returns one line that explains err.
+func errorText(err error) string {
 	text := withoutPrefixes(strings.Join(strings.Fields(err.Error()), " "))
 	switch reply := errorReply(err); {
 	case errors.Is(err, context.Canceled):
@@ -27,8 +33,7 @@ func fail(stderr io.Writer, code int, err error) int {
 	case strings.HasPrefix(reply, "ERR AUTH "):
 		text = "the node has no password: omit --pass and --pass-file, and unset RINGCACHE_REQUIREPASS"
 	}
-	fmt.Fprintf(stderr, "cachectl: %s\n", plain(text))
-	return code
+	return text
 }
 
 var (

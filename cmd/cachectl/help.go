@@ -85,6 +85,9 @@ func usageError(err error, args []string) error {
 	if problem, _, _ := strings.Cut(err.Error(), ","); problem == "unknown flag -u" || problem == "unknown flag --uri" {
 		return errors.New(problem + "; use -a URL")
 	}
+	if strings.HasPrefix(err.Error(), "unknown flag --source-pass") {
+		return errors.New("give the source's password with --source-pass-file or " + sourcePasswordVariable)
+	}
 	help := "cachectl help"
 	if parsed := (*kong.ParseError)(nil); errors.As(err, &parsed) && parsed.Context != nil && parsed.Context.Selected() != nil {
 		help += " " + parsed.Context.Selected().Path()

@@ -58,6 +58,7 @@ type grammar struct {
 	Bigkeys bigkeysCmd `cmd:"" group:"Inspect data:" help:"Find the keys that use the most memory."`
 	Slots   slotsCmd   `cmd:"" group:"Inspect data:" help:"Show the slot assignment, or the busiest or largest slots."`
 
+	Import    importCmd    `cmd:"" group:"Change the cluster:" help:"Import an RDB file, or the data of a running Redis."`
 	Rebalance rebalanceCmd `cmd:"" group:"Change the cluster:" help:"Move slots to even out the load on the nodes."`
 	Failover  failoverCmd  `cmd:"" group:"Change the cluster:" help:"Hand a node's primary slots over to their replicas."`
 	Drain     drainCmd     `cmd:"" group:"Change the cluster:" help:"Move all primary and replica slots off a node."`

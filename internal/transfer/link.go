@@ -58,7 +58,7 @@ func (l *link) connect(ctx context.Context) error {
 	l.unwatch = context.AfterFunc(ctx, func() { closeSocket(conn) })
 	if auth := e.AuthCommand(); auth != nil {
 		// If the probe got in without a password although AUTH is refused, its certificate names the user.
-		if err := l.call(auth...); e.Password != "" || !refused(err) {
+		if err := l.call(auth...); e.Password != "" || !Refused(err) {
 			return err
 		}
 	}
@@ -129,7 +129,7 @@ func readOK(r *bufio.Reader) error {
 func (l *link) send(ctx context.Context, b *batch) error {
 	err := l.roundTrip(ctx, b)
 	if err != nil && l.conn != nil {
-		if !refused(err) {
+		if !Refused(err) {
 			l.target.avoid(l.node)
 			err = fmt.Errorf("write to the target %s: %w", l.target.nodes[l.node].addr, err)
 		}
@@ -160,7 +160,7 @@ func (l *link) roundTrip(ctx context.Context, b *batch) (failure error) {
 			r.state = acknowledged
 			continue
 		}
-		if !refused(err) {
+		if !Refused(err) {
 			r.state = max(r.state, inDoubt)
 		}
 		if !errors.As(err, new(*client.ServerError)) {

@@ -159,15 +159,15 @@ func (t *Target) withConn(ctx context.Context, fn func(context.Context, *client.
 		defer c.Close()
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
-		if err = fn(ctx, c); err != nil && !refused(err) {
+		if err = fn(ctx, c); err != nil && !Refused(err) {
 			t.avoid(index)
 		}
 		return err
 	})
 }
 
-// refused reports whether err is an error reply that a retry would get again.
-func refused(err error) bool {
+// Refused reports whether err is an error reply that a retry would get again.
+func Refused(err error) bool {
 	reply, ok := errors.AsType[*client.ServerError](err)
 	return ok && !Transient(reply.Text)
 }
@@ -190,7 +190,7 @@ func Retry(ctx context.Context, attempt func() error) error {
 	for {
 		err := attempt()
 		switch {
-		case err == nil || refused(err):
+		case err == nil || Refused(err):
 			return err
 		case deadline.IsZero():
 			deadline = time.Now().Add(RetryTimeout)

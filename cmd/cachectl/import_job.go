@@ -1,0 +1,271 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/transfer"
+	"github.com/ringcache/ringcache/internal/transfer/endpoint"
+	"github.com/ringcache/ringcache/internal/transfer/follow"
+	"github.com/ringcache/ringcache/internal/transfer/scan"
+)
+
+// memoryReportDelay is how long the nodes' memory use takes to show in the cluster's status.
+const memoryReportDelay = 2 * time.Second
+
+// importJob is one run of cachectl import.
+type importJob struct {
+	*env
+	flags  *importCmd
+	filter transfer.Filter
+	report importReport
+
+	target   *transfer.Target // nil in a dry run without a cluster
+	settings transfer.Settings
+	evicts   bool // a full target would evict keys instead of refusing writes
+	ownsMode bool // this job must turn import-mode off
+
+	file    *transfer.File // nil if the source is servers
+	servers endpoint.Topology
+	session *follow.Session // nil unless they are read by PSYNC
+	scans   []*scan.Source
+}
+
+func (j *importJob) run() error {
+	if err := j.openTarget(); err != nil {
+		return err
+	}
+	defer j.closeSource()
+	err := j.openSource()
+	switch {
+	case err != nil:
+	case j.flags.VerifyOnly:
+		err = j.verify()
+	case j.flags.DryRun:
+		err = j.dryRun()
+	default:
+		if err := j.importAll(); err != nil || !j.flags.Verify {
+			return err
+		}
+		err = j.verify()
+	}
+	return j.explain(err)
+}
+
+func (j *importJob) openTarget() error {
+	status, err := j.status(j.ctx)
+	switch {
+	case j.flags.DryRun && errors.Is(err, syscall.ECONNREFUSED): // a dry run also helps to size a future cluster
+		j.warn("no node is running at %s, so the target's memory and settings are not checked", j.addr)
+		return nil
+	case err != nil:
+		return err
+	case slices.ContainsFunc(status.Nodes, func(n client.NodeStatus) bool { return j.addr == n.ShardAddr || j.addr == n.TLSShardAddr }):
+		return fmt.Errorf("%s is a shard port, which serves only one node's keys: give the client port with -a", j.addr)
+	}
+	j.target = transfer.NewTarget(j.addr, j.login, status)
+	if !j.flags.VerifyOnly {
+		j.settings, err = j.target.Settings(j.ctx)
+	}
+	return err
+}
+
+// explain adds advice to an error. It drops the cause, which fail would take for a problem with the target's login.
+func (j *importJob) explain(err error) error {
+	key, ok := errors.AsType[*transfer.KeyError](err)
+	switch {
+	case err == nil:
+		return nil
+	case j.ctx.Err() != nil:
+		return errors.New("interrupted")
+	case !ok:
+		return errors.New(err.Error())
+	}
+	j.report.FailedKey = &key.Problem
+	advice := ""
+	switch {
+	case key.Reply == nil && j.flags.Follow:
+		advice = " (--dry-run lists such keys; leave them out with --exclude)"
+	case key.Reply == nil:
+		advice = " (--dry-run lists such keys; leave them out with --exclude or --skip-unsupported)"
+	case strings.HasPrefix(errorReply(err), "OOM"):
+		advice = " (the target is full: raise maxmemory or add nodes; --dry-run shows the memory needed)"
+	}
+	return errors.New(err.Error() + advice)
+}
+
+func (j *importJob) newImport() *transfer.Import {
+	return &transfer.Import{
+		Filter: j.filter, MaxPayload: j.settings.MaxPayload, KeepExpired: j.flags.Follow,
+		SkipUnsupported: j.flags.SkipUnsupported || j.flags.DryRun,
+	}
+}
+
+// dryRun fails if the same command without --dry-run is expected to fail.
+func (j *importJob) dryRun() error {
+	sources, err := j.startSnapshot()
+	if err != nil {
+		return err
+	}
+	counts, err := j.runImport("read", j.newImport(), sources...)
+	if j.report.Counts = &counts; err != nil {
+		return fmt.Errorf("%w; %s had been read", err, counted(int(counts.Keys), "key"))
+	}
+	if n := counts.Skipped.Unsupported; n > 0 && !j.flags.SkipUnsupported {
+		err = fmt.Errorf("%s cannot be imported; see --exclude and --skip-unsupported", counted(int(n), "key"))
+	}
+	if j.target != nil {
+		err = cmp.Or(err, j.checkCapacity(counts.Memory), j.checkEmpty())
+	}
+	j.showDryRun()
+	return err
+}
+
+func (j *importJob) checkCapacity(bytes int64) (err error) {
+	j.report.Nodes, err = j.target.Memory(j.ctx, bytes)
+	slices.SortFunc(j.report.Nodes, func(a, b transfer.NodeMemory) int { return compareAddrs(a.Addr, b.Addr) })
+	for i := range j.report.Nodes {
+		n := &j.report.Nodes[i]
+		if j.flags.Replace && len(j.filter.Databases) == 0 {
+			n.Used = 0
+		}
+		if !n.Fits() && err == nil {
+			err = fmt.Errorf("the data does not fit: %s would need about %s, and has %s; raise maxmemory or add nodes",
+				n.Addr, bytesText(n.Used+n.Needed), bytesText(n.Limit()))
+		}
+	}
+	return err
+}
+
+func (j *importJob) checkEmpty() error {
+	if j.flags.Merge || j.flags.Replace {
+		return nil
+	}
+	keys, err := j.target.Keys(j.ctx, j.filter)
+	if keys > 0 {
+		return fmt.Errorf("the target already has %s: add --merge to keep its data, or --replace to delete it", counted(int(keys), "key"))
+	}
+	return err
+}
+
+// importAll imports, and restores the target's settings. Its error says what state the target is in.
+func (j *importJob) importAll() error {
+	j.report.Counts = new(transfer.Counts)
+	err := j.explain(j.copyData())
+	if err != nil {
+		err = fmt.Errorf("%w; %s", err, j.report.soFar())
+	}
+	if !j.ownsMode {
+		return err
+	}
+	failure := j.target.SetImportMode(context.WithoutCancel(j.ctx), false)
+	if failure == nil {
+		return err
+	}
+	text := "keys do not expire until you run `CONFIG SET import-mode no` on the target: " + failure.Error()
+	if err != nil {
+		text = err.Error() + "; " + text
+	}
+	return errors.New(text)
+}
+
+// copyData imports the snapshot and, with --follow, the writes after it.
+func (j *importJob) copyData() error {
+	if err := j.checkEmpty(); err != nil {
+		return err
+	}
+	if j.flags.Replace && j.file != nil && j.file.Rewindable() { // the checksum is at the file's end
+		_, err := j.runImport("checked", j.newImport(), j.file)
+		if err = cmp.Or(err, j.file.Rewind()); err != nil {
+			return err
+		}
+	}
+	sources, err := j.startSnapshot()
+	if err != nil {
+		return err
+	}
+	im, start := j.newImport(), time.Now()
+	im.Target, im.Rate, im.Prepare = j.target, int64(j.flags.Rate), j.prepareTarget
+	if *j.report.Counts, err = j.runImport("imported", im, sources...); err != nil {
+		return err
+	}
+	j.showImported(time.Since(start))
+	if err := j.checkKeyCount(); err != nil {
+		return err
+	}
+	if j.flags.Follow {
+		status, err := j.follow(j.session, j.target, j.filter, j.flags.Merge)
+		if j.report.Follow = &status; err != nil {
+			return err
+		}
+		j.show("Cut over after %s. Later writes to the source are not copied.", counted(int(status.Commands), "command"))
+	}
+	return j.checkNoEviction()
+}
+
+// prepareTarget makes the first changes to the target.
+func (j *importJob) prepareTarget(ctx context.Context) error {
+	if j.settings.Evicts {
+		nodes, err := j.target.Memory(ctx, 0)
+		if err != nil {
+			return err
+		}
+		j.evicts = slices.ContainsFunc(nodes, func(n transfer.NodeMemory) bool { return n.MaxMemory > 0 })
+	}
+	switch shared := j.flags.Merge || len(j.filter.Databases) > 0; {
+	case j.settings.ImportMode && shared:
+		j.warn("import-mode was already on, perhaps for another import, and stays on; keys expire again after `CONFIG SET import-mode no`")
+	case j.settings.ImportMode: // left by an import that was killed
+		j.ownsMode = true
+	case j.flags.Follow || j.evicts:
+		// If this request were abandoned, it could take effect after the one that reverts it.
+		err := j.target.SetImportMode(context.WithoutCancel(ctx), true)
+		if j.ownsMode = !transfer.Refused(err); err != nil {
+			return err
+		}
+	}
+	if !j.flags.Replace || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err := j.target.Flush(ctx, j.filter); err != nil {
+		return fmt.Errorf("delete the target's data, some of which may be gone: %w", err)
+	}
+	j.report.Flushed = true
+	return nil
+}
+
+// checkKeyCount notices acknowledged keys that are gone, as after the crash of a node without replicas. It only warns,
+// because SCAN may return a key twice, a hash's fields may all expire, and other clients may delete.
+func (j *importJob) checkKeyCount() error {
+	keys, err := j.target.Keys(j.ctx, j.filter)
+	if permanent := j.report.Keys - j.report.WithTTL; err == nil && keys < permanent {
+		j.warn("the target has %s, although %d without a TTL were imported; compare with --verify-only", counted(int(keys), "key"), permanent)
+	}
+	return err
+}
+
+// checkNoEviction fails if a node will evict when import-mode ends. A replica accepts writes beyond its maxmemory.
+func (j *importJob) checkNoEviction() error {
+	if !j.evicts {
+		return nil
+	}
+	select {
+	case <-j.ctx.Done():
+	case <-time.After(memoryReportDelay):
+	}
+	nodes, err := j.target.Memory(j.ctx, 0)
+	for _, n := range nodes {
+		if n.MaxMemory > 0 && n.Used > n.MaxMemory {
+			return fmt.Errorf("the target is full: %s uses %s with a maxmemory of %s, and will evict keys",
+				n.Addr, bytesText(n.Used), bytesText(n.MaxMemory))
+		}
+	}
+	return err
+}

@@ -59,7 +59,7 @@ func parseImport(args []string, stderr io.Writer) (*importOptions, error) {
 	return &o, nil
 }
 
-// importResult holds the wall time, the importer's and the nodes' CPU time in seconds, and the importer's peak RSS in MB.
+// importResult holds the time, the importer's and the nodes' CPU time in seconds, and the importer's peak RSS in MB.
 type importResult [4]float64
 
 // runImport imports the same generated RDB file with each importer, each time into a new cluster.

@@ -200,7 +200,7 @@ func TestImportFromServer(t *testing.T) {
 
 func TestImportModeEnds(t *testing.T) {
 	source, target := startSource(t), startTarget(t)
-	source.do("SET a 1")
+	source.do("RPUSH a 1")
 	ctx, interrupt := context.WithTimeout(t.Context(), 2*time.Minute)
 	var out bytes.Buffer
 	code := make(chan int, 1)
@@ -208,9 +208,7 @@ func TestImportModeEnds(t *testing.T) {
 		defer interrupt()
 		code <- run(ctx, []string{"-a", target.addr, "import", "redis://" + source.addr, "--follow"}, &out, &out, false)
 	}()
-	for target.do("EXISTS a").Int == 0 && ctx.Err() == nil {
-		time.Sleep(5 * time.Millisecond)
-	}
+	target.replies("BLPOP a 100", "a", "1")
 	target.replies("CONFIG GET import-mode", "import-mode", "yes")
 	interrupt()
 	if <-code != exitFailed || !strings.Contains(out.String(), "interrupted; imported so far") {

@@ -66,6 +66,7 @@ func newProblem(db int, key []byte, offset int64, reason string) Problem {
 	return Problem{DB: db, Key: name, Offset: offset, Reason: reason}
 }
 
+// String names the key, its position and the reason.
 func (p Problem) String() string {
 	if p.Offset == 0 {
 		return fmt.Sprintf("key %s in database %d: %s", p.Key, p.DB, p.Reason)
@@ -79,8 +80,10 @@ type KeyError struct {
 	Reply error // the target's *client.ServerError, or nil if the key was not sent
 }
 
+// Error describes the problem.
 func (e *KeyError) Error() string { return "cannot import " + e.String() }
 
+// Unwrap returns Reply.
 func (e *KeyError) Unwrap() error { return e.Reply }
 
 // counter guards Counts.

@@ -87,6 +87,7 @@ func (f *File) Rewind() error {
 // Progress implements Source, in bytes of the file.
 func (f *File) Progress() (done, total int64) { return f.input.read.Load(), f.size }
 
+// String implements Source.
 func (f *File) String() string { return f.name }
 
 // Close closes the file.

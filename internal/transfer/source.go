@@ -63,4 +63,5 @@ func (s *Stream) Next(context.Context) (*Entry, error) {
 // Progress implements Source, in bytes.
 func (s *Stream) Progress() (done, total int64) { return s.offset.Load(), s.size }
 
+// String implements Source.
 func (s *Stream) String() string { return s.name }

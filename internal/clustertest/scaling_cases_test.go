@@ -174,6 +174,7 @@ var scalingGroups = []scalingGroup{
 		shapes: singleShape,
 		keeps: []string{
 			"LOLWUT [ x ]", "CLIENT LIST ID [ $e ]", "CLIENT KILL [ ID $e ]", "HELLO 3 [ SETNAME c$e ]", "SCRIPT EXISTS [ $e ]",
+			"CLIENT CAPA [ c$e ]", "CLIENT LIST NOT-ID [ $e ]", "CLIENT KILL ID [ $e ]", "HOTKEYS START METRICS 1 CPU [ COUNT 1 ] ; HOTKEYS STOP",
 			"COMMAND INFO [ c$e ]", "COMMAND INFO [ ping ]", "COMMAND DOCS [ c$e ]", "COMMAND DOCS [ echo ]",
 			"INFO [ s$e ]", "INFO [ server ]", "CONFIG GET [ s$e ]", "CONFIG GET [ maxmemory* ]",
 			"LATENCY HISTOGRAM [ c$e ]", "LATENCY HISTOGRAM [ get ]", "LATENCY RESET [ e$e ]",

@@ -287,6 +287,28 @@ var adminFanOuts = []fanOut{
 		want: "[" + allOK + " [0 1 0] [0 1 0]]",
 	},
 	{
+		commands: "commandlog|get commandlog|len commandlog|reset", notInRedis: "only Valkey has it",
+		run: func(p *primaries) []any {
+			p.at(1, "CONFIG SET commandlog-request-larger-than 0")
+			p.each("SET KEY logged")
+			p.at(1, "CONFIG SET commandlog-request-larger-than -1")
+			return []any{
+				p.each("COMMANDLOG GET -1 large-request").count("logged"), p.each("COMMANDLOG LEN large-request").positive(),
+				p.each("COMMANDLOG RESET large-request"), p.each("COMMANDLOG LEN large-request"),
+			}
+		},
+		want: "[[0 1 0] [false true false] " + allOK + " [0 0 0]]",
+	},
+	{
+		commands: "hotkeys|start hotkeys|stop hotkeys|get hotkeys|reset", notInRedis: "it needs Redis 8.6",
+		run: func(p *primaries) []any {
+			started := p.each("HOTKEYS START METRICS 1 NET")
+			p.at(1, "EXISTS {KEY}profiled")
+			return []any{started, p.each("HOTKEYS STOP"), p.each("HOTKEYS GET").count("profiled"), p.each("HOTKEYS RESET")}
+		},
+		want: "[" + allOK + " " + allOK + " [0 1 0] " + allOK + "]",
+	},
+	{
 		commands: "slowlog|get slowlog|len slowlog|reset",
 		run: func(p *primaries) []any {
 			p.each("CONFIG SET slowlog-log-slower-than -1")

@@ -14,14 +14,12 @@ import (
 
 // newerNames maps the names that these servers use for a setting to its name here.
 var newerNames = map[string]string{
-	"aof-rewrite-cpulist":               "aof_rewrite_cpulist",
-	"bgsave-cpulist":                    "bgsave_cpulist",
-	"bio-cpulist":                       "bio_cpulist",
-	"server-cpulist":                    "server_cpulist",
-	"primaryauth":                       "masterauth",
-	"primaryuser":                       "masteruser",
-	"commandlog-execution-slower-than":  "slowlog-log-slower-than",
-	"commandlog-slow-execution-max-len": "slowlog-max-len",
+	"aof-rewrite-cpulist": "aof_rewrite_cpulist",
+	"bgsave-cpulist":      "bgsave_cpulist",
+	"bio-cpulist":         "bio_cpulist",
+	"server-cpulist":      "server_cpulist",
+	"primaryauth":         "masterauth",
+	"primaryuser":         "masteruser",
 }
 
 // newerIgnored are the settings of Redis 7.4 to 8.8 and of Valkey up to 9.1 that have no effect, whatever their value.
@@ -32,8 +30,7 @@ var newerIgnored = strings.Fields(`
 	cluster-config-save-behavior cluster-databases cluster-manual-failover-timeout cluster-message-gossip-perc
 	cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len
 	cluster-slot-migration-max-archived-tasks cluster-slot-migration-sync-buffer-drain-timeout
-	cluster-slot-migration-write-pause-timeout commandlog-large-reply-max-len commandlog-large-request-max-len
-	commandlog-reply-larger-than commandlog-request-larger-than debug-context dual-channel-replication-enabled
+	cluster-slot-migration-write-pause-timeout debug-context dual-channel-replication-enabled
 	enable-debug-assert events-per-io-thread extended-redis-compatibility hash-seed hide-user-data-from-log
 	io-threads-always-active key-memory-histograms lazyexpire-nested-arbitrary-keys log-timestamp-format lookahead
 	lua-enable-deprecated-api lua-enable-insecure-api max-new-connections-per-cycle max-new-tls-connections-per-cycle

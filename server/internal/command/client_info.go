@@ -23,7 +23,10 @@ func AppendClient(b []byte, i *ClientInfo) []byte {
 	str("name=", i.Name)
 	num("age=", i.AgeSec)
 	num("idle=", i.IdleSec)
-	str("flags=", clientFlags(i))
+	str("flags=", ClientFlags(i))
+	if i.Capa != "" { // Redis lacks this field, and some of its clients reject unknown ones
+		str("capa=", i.Capa)
+	}
 	num("db=", int64(i.DB))
 	num("sub=", int64(i.Sub))
 	num("psub=", int64(i.PSub))
@@ -57,8 +60,8 @@ func AppendClient(b []byte, i *ClientInfo) []byte {
 	return append(b, '\n')
 }
 
-// clientFlags returns the flags field of CLIENT LIST, which is "N" if no flag is set.
-func clientFlags(i *ClientInfo) string {
+// ClientFlags returns the flags field of CLIENT LIST, which is "N" if no flag is set.
+func ClientFlags(i *ClientInfo) string {
 	f := i.Flags
 	if f == "N" {
 		f = ""

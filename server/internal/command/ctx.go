@@ -168,6 +168,7 @@ type Conn interface {
 	SetReplyMode(m ReplyMode)
 	SetReadOnly(on bool)
 	SetAsking()
+	SetCapa(letters string)
 	SetNoEvict(on bool)
 	SetNoTouch(on bool)
 	CloseAfterReply()
@@ -189,6 +190,7 @@ type ClientInfo struct {
 	Cmd              string // the last command, such as "client|list"
 	User             string
 	LibName, LibVer  string
+	Capa             string // a letter for each capability from CLIENT CAPA
 	Proto            int
 	InMulti          bool
 	Queued, MultiMem int // number and bytes of the commands queued since MULTI
@@ -225,6 +227,8 @@ type Node interface {
 type Recorder interface {
 	Begin(row *Row)
 	Ran(row *Row, args [][]byte, reply []byte, took time.Duration)
+	// ChargeKeys records a command of a transaction for HOTKEYS.
+	ChargeKeys(row *Row, args [][]byte, replyBytes int, took time.Duration)
 	Reject(row *Row, reply []byte) // counts a call refused before it ran; row is nil for an unknown command
 	// SetErrorPropagated says whether the script that is ending returns the error of its last command, which is already
 	// counted.

@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
-	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -152,9 +151,4 @@ func (l *LongRead) Finish(c *Ctx) {
 		c.Out.Raw(s.values[:n])
 		s.values = s.values[n:]
 	}
-}
-
-// SlowlogArgs returns the request in its slow log form.
-func (l *LongRead) SlowlogArgs(c *Ctx) [][]byte {
-	return slowlog.TruncateArgs(1+len(l.order), func(i int) []byte { return c.Args[i] })
 }

@@ -14,6 +14,10 @@ func scriptRow() *Row {
 			Summary: "Caches a script without running it, and returns its SHA1 digest.", Params: []Param{StrParam("script")}, Fn: scriptLoad,
 		},
 		{
+			Name: "show", Arity: 3, Flags: NoScript | Stale | Slow | ClusterWide, Since: "8.0.0", Complexity: "O(1)",
+			Summary: "Returns the source of a cached script.", Note: "From Valkey.", Params: []Param{StrParam("sha1")}, Fn: scriptShow,
+		},
+		{
 			Name: "exists", Arity: -3, Flags: NoScript | Slow | ClusterWide, Since: "2.6.0", Complexity: "O(N) for N digests",
 			Tips:    []string{"request_policy:all_shards", "response_policy:agg_logical_and"},
 			Summary: "Checks which of the scripts are cached.", Params: []Param{StrParam("sha1").Repeated()},
@@ -85,4 +89,13 @@ func scriptLoad(c *Ctx) {
 		return
 	}
 	c.Out.BulkString(sum)
+}
+
+func scriptShow(c *Ctx) {
+	exists := c.Scripts.Exist(c.Args[2:])[0] // fetches a script that only other nodes have
+	if text, ok := c.Scripts.Source(c.Args[2]); ok && exists {
+		c.Out.BulkString(text)
+	} else {
+		c.Out.Error("NOSCRIPT No matching script.")
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
+	"github.com/ringcache/ringcache/server/resp"
 )
 
 var redacted = []byte("(redacted)")
@@ -21,6 +22,15 @@ func (r *Row) SlowlogArgs(args [][]byte) [][]byte {
 			return redacted
 		}
 		return args[i]
+	})
+}
+
+// SlowlogArgsOfRaw is [Row.SlowlogArgs] for an encoded request without secrets. It parses only what it keeps.
+func SlowlogArgsOfRaw(raw []byte) [][]byte {
+	n, rest, _ := resp.ParseArray(raw)
+	return slowlog.TruncateArgs(max(n, 0), func(int) (arg []byte) {
+		arg, rest, _ = resp.CutArg(rest)
+		return arg
 	})
 }
 

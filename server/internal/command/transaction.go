@@ -329,7 +329,11 @@ func (c *Ctx) runQueued(row *Row) {
 	c.Stats.Begin(row)
 	began := clock.Tick()
 	c.runLatched(row, set)
-	c.Stats.Ran(row, args, c.Out.B[start:], clock.Tick().Since(began))
+	took := clock.Tick().Since(began)
+	c.Stats.Ran(row, args, c.Out.B[start:], took)
+	if c.mode != modeScript { // a script is charged as a whole
+		c.Stats.ChargeKeys(row, args, len(c.Out.B)-start, took)
+	}
 }
 
 // runLatched runs the handler, unless it is a write for which the shards in set lack capacity.

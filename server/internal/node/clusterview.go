@@ -14,7 +14,9 @@ import (
 // startClusterView creates the collector behind cluster-wide CLIENT, SLOWLOG and LATENCY. A node that is down misses
 // CLIENT PAUSE and UNPAUSE, so it fetches the pause state whenever it regains its lease.
 func (s *Server) startClusterView() {
-	s.clusterView = clusterview.New(clusterview.Options{Context: s.ctx, RPC: s.opt.RPC, Local: (*node)(s), Slow: s.slow, Logger: s.log})
+	s.clusterView = clusterview.New(clusterview.Options{
+		Context: s.ctx, RPC: s.opt.RPC, Local: (*node)(s), Slow: s.slow, Profiler: &s.stats.Commands.Profiler, Logger: s.log,
+	})
 	var leasedUntil atomic.Int64
 	back := make(chan struct{}, 1)
 	s.onReportAcked = func() {

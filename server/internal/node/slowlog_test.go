@@ -14,7 +14,7 @@ import (
 
 func logAll(nodes []*nodetest.Node) {
 	for _, nd := range nodes {
-		nd.SlowLog.Apply(slowlog.Settings{MaxLen: 10, EventThreshold: slowlog.Never})
+		nd.SlowLog.Apply(slowlog.Settings{MaxLen: [slowlog.Kinds]int{slowlog.Slow: 10}, EventThreshold: slowlog.Never})
 	}
 }
 
@@ -38,7 +38,7 @@ func TestClientOverTwoHops(t *testing.T) {
 		t.Errorf("request %d is answered %q", id, reply)
 	}
 	nodetest.WaitFor(t, "the client's name", func() bool {
-		list := nodes[2].SlowLog.Before(slowlog.Newest, 1)
+		list := nodes[2].SlowLog.Before(slowlog.Slow, slowlog.Newest, 1)
 		return len(list) == 1 && list[0].Addr == "10.0.0.1:5" && list[0].Name == "far"
 	})
 }
@@ -51,7 +51,7 @@ func TestOldNodesAreNotAskedForClients(t *testing.T) {
 	nodes[1].ProtocolLevel = feature.ClientLookup - 1
 	nodes[1].Mu.Unlock()
 	nodes[0].Client(t).Want("GET "+nodetest.KeyOn(1, 2, "k"), "$-1|")
-	if list := nodes[1].SlowLog.Before(slowlog.Newest, 9); len(list) != 1 || list[0].Addr != slowlog.Unknown {
+	if list := nodes[1].SlowLog.Before(slowlog.Slow, slowlog.Newest, 9); len(list) != 1 || list[0].Addr != slowlog.Unknown {
 		t.Errorf("%+v", list)
 	}
 }
@@ -137,7 +137,7 @@ func TestSlowLogOfFreedValue(t *testing.T) {
 	for primary, nd := range nodes {
 		c.Send(nodetest.Encode("SET", nodetest.KeyOn(primary, 2, "k"), strings.Repeat("x", 64<<20), "PXAT", "1"))
 		c.WantReply("+OK|")
-		if list := nd.SlowLog.Before(slowlog.Newest, 1); len(list) != 1 || !strings.HasPrefix(string(list[0].Args[2]), strings.Repeat("x", slowlog.MaxArgBytes)) {
+		if list := nd.SlowLog.Before(slowlog.Slow, slowlog.Newest, 1); len(list) != 1 || !strings.HasPrefix(string(list[0].Args[2]), strings.Repeat("x", slowlog.MaxArgBytes)) {
 			t.Errorf("node %d has %+v", primary, list)
 		}
 	}
@@ -169,7 +169,7 @@ func TestSlowLogOfReusedValue(t *testing.T) {
 	stats.LogIfSlow(row, args, 0)
 	stats.LogIfSlow(row, [][]byte{args[0], args[1], []byte("next")}, 0)
 	stats.TakeSlowClient().Identify("", "")
-	if list := nodes[0].SlowLog.Before(slowlog.Newest, 2); len(list) != 2 || string(list[1].Args[2]) != "mine" || string(list[0].Args[2]) != "next" {
+	if list := nodes[0].SlowLog.Before(slowlog.Slow, slowlog.Newest, 2); len(list) != 2 || string(list[1].Args[2]) != "mine" || string(list[0].Args[2]) != "next" {
 		t.Errorf("%+v", list)
 	}
 }

@@ -34,3 +34,11 @@ func writeName(c *command.Ctx, name string) *resp.Writer {
 func countTrue(conditions ...bool) int {
 	return len(slices.DeleteFunc(conditions, func(holds bool) bool { return !holds }))
 }
+
+// tokens returns a keyword parameter for each name.
+func tokens(names ...string) (params []command.Param) {
+	for _, name := range names {
+		params = append(params, command.TokenParam(name, strings.ToUpper(name)))
+	}
+	return params
+}

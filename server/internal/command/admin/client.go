@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -14,12 +15,10 @@ const (
 	errClientID     = "ERR Invalid client ID"
 	errClientIDZero = "ERR client-id should be greater than 0"
 	errNoSuchClient = "ERR No such client"
-	errMaxAge       = "ERR maxage is not an integer or out of range"
-	errMaxAgeZero   = "ERR maxage should be greater than 0"
 )
 
-// clientTypes are the TYPE arguments of CLIENT LIST and KILL. Only normal and pubsub occur, since nodes use the bus.
-var clientTypes = []string{"normal", "master", "replica", "slave", "pubsub"}
+// capaRedirect is the letter of the only capability that CLIENT CAPA knows.
+const capaRedirect = "r"
 
 // clientRow is the container CLIENT: https://redis.io/docs/latest/commands/client/
 func clientRow() *command.Row {
@@ -47,8 +46,8 @@ func clientRow() *command.Row {
 		{
 			Name: "list", Arity: -2, Flags: admin | command.Slow | command.AllNodes, Since: "2.4.0",
 			Complexity: "O(N) for N connections", Tips: []string{"nondeterministic_output"},
-			Summary: "Lists client connections, one per line.", History: clientListHistory,
-			Params: []command.Param{
+			Summary: "Lists the client connections that match all filters, one per line.", History: clientListHistory,
+			Params: slices.Concat([]command.Param{
 				{
 					Name: "client-type", Type: command.TypeOneOf, Token: "TYPE", Since: "5.0.0", Optional: true,
 					Sub: []command.Param{
@@ -57,7 +56,7 @@ func clientRow() *command.Row {
 					},
 				},
 				command.IntParam("client-id").WithToken("ID").AddedIn("6.2.0").Opt().Repeated(),
-			},
+			}, filterParams("8.1.0", "user addr laddr skipme maxage"), valkeyFilterParams()),
 			Fn: clientList,
 		},
 		{
@@ -95,7 +94,7 @@ func clientRow() *command.Row {
 			Name: "kill", Arity: -3, Flags: admin | command.Slow | command.AllNodes, Since: "2.4.0",
 			Logging:    command.Logging{Action: command.LoggedAs("client-kill", 2)},
 			Complexity: "O(N) for N connections", Summary: "Closes the client connections that match all filters. `MAXAGE` matches those at least that many seconds old.",
-			History: clientKillHistory, Params: clientKillParams(), Fn: clientKill,
+			History: clientKillHistory, Params: clientKillParams(), Fn: clientKill, Needs: command.If(feature.Redis8, exceedsBasicFilter),
 		},
 		{
 			Name: "reply", Arity: 3, Flags: plain, Since: "3.2.0", Complexity: "O(1)",
@@ -103,6 +102,11 @@ func clientRow() *command.Row {
 			Params: []command.Param{command.OneOf("action", command.TokenParam("on", "ON"), command.TokenParam("off", "OFF"),
 				command.TokenParam("skip", "SKIP"))},
 			Fn: command.NeedsConn(clientReply),
+		},
+		{
+			Name: "capa", Arity: -3, Flags: plain | command.AllowBusy, Since: "8.0.0", Complexity: "O(N) for N capabilities",
+			Summary: "Declares the client's capabilities.", Note: "From Valkey. `redirect` only affects `CLIENT LIST` and `KILL`, because nodes forward requests.",
+			Params: []command.Param{command.StrParam("capability").Repeated()}, Fn: command.NeedsConn(clientCapa),
 		},
 		unblockRow(admin),
 		pauseRow(admin),
@@ -169,38 +173,26 @@ func clientSetInfo(c *command.Ctx) {
 	c.Out.OK()
 }
 
-// clientType resolves the argument of TYPE, or writes the error.
-func clientType(c *command.Ctx, arg []byte) (string, bool) {
-	for _, t := range clientTypes {
-		if is(arg, t) {
-			if t == "slave" {
-				t = "replica"
-			}
-			return t, true
-		}
+// clientCapa ignores unknown capabilities, so that newer clients can announce theirs.
+func clientCapa(c *command.Ctx) {
+	if slices.ContainsFunc(c.Args[2:], func(arg []byte) bool { return is(arg, "redirect") }) {
+		c.Conn.SetCapa(capaRedirect)
 	}
-	c.Out.Error("ERR Unknown client type '" + string(arg) + "'")
-	return "", false
+	c.Out.OK()
 }
 
-// clientList is CLIENT LIST [TYPE type] | [ID id ...].
+// clientList is CLIENT LIST [filter value ...]. This node applies the filters, so older nodes need not know them.
 func clientList(c *command.Ctx) {
 	var clients []command.ClientInfo
-	switch args := c.Args[2:]; {
-	case len(args) == 0:
-		clients = scopeOf(c).Clients()
-	case is(args[0], "type") && len(args) == 2:
-		want, ok := clientType(c, args[1])
-		if !ok {
-			return
-		}
-		clients = slices.DeleteFunc(scopeOf(c).Clients(), func(i command.ClientInfo) bool { return i.Type != want })
-	case is(args[0], "id") && len(args) > 1:
+	isFilter := func(arg []byte) bool { return filterName(arg) != "" }
+	switch f, args := newClientFilter(c), c.Args[2:]; {
+	case len(args) > 1 && is(args[0], "id") && !slices.ContainsFunc(args[2:], isFilter): // Redis keeps their order
 		if clients = clientsByID(c, args[1:]); clients == nil {
 			return
 		}
+	case f.parse(c, args):
+		clients = slices.DeleteFunc(scopeOf(c).Clients(), func(i command.ClientInfo) bool { return !f.Matches(&i) })
 	default:
-		c.Out.Error(resp.ErrSyntax)
 		return
 	}
 	text := make([]byte, 0, len(clients)*clientLine)

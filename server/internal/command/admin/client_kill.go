@@ -1,53 +1,99 @@
 package admin
 
 import (
-	"math"
+	"strconv"
+	"strings"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
-// KillFilter holds the options of CLIENT KILL. A zero field matches every client. The addresses are pointers so that an
-// empty one, such as an unset shell variable, matches no client instead of all.
-type KillFilter struct {
+// BasicFilter is the form of a [ClientFilter] that nodes of all versions understand. It must get no new field: an older
+// node would ignore it, and close too many connections. A zero field matches every client.
+type BasicFilter struct {
 	ID          uint64
 	Type        string
 	User        string
 	Addr, LAddr *string
 	MaxAgeSec   int64
 	KeepSelf    bool
-	Self        uint64 // ID of the calling client
+	Self        uint64
 }
 
-// Matches reports whether a client passes the filter.
-func (f *KillFilter) Matches(i *command.ClientInfo) bool {
-	switch {
-	case f.ID != 0 && i.ID != f.ID,
-		f.Type != "" && i.Type != f.Type,
-		f.User != "" && i.User != f.User,
-		f.Addr != nil && i.Addr != *f.Addr,
-		f.LAddr != nil && i.LAddr != *f.LAddr,
-		f.MaxAgeSec != 0 && i.AgeSec < f.MaxAgeSec,
-		f.KeepSelf && i.ID == f.Self:
-		return false
+// Basic converts f, and reports whether the result has all of its conditions.
+func (f *ClientFilter) Basic() (b BasicFilter, ok bool) {
+	b.KeepSelf, b.Self = f.KeepSelf, f.Self
+	if len(f.IDs) > 0 {
+		b.ID = f.IDs[0]
 	}
-	return true
+	for name, value := range f.Options {
+		switch text := string(value); name {
+		case "type":
+			b.Type = strings.ToLower(text)
+		case "user":
+			b.User = text
+		case "addr":
+			b.Addr = &text
+		case "laddr":
+			b.LAddr = &text
+		case "maxage":
+			b.MaxAgeSec, _ = store.ParseInt(value)
+		}
+	}
+	return b, len(f.IDs) <= 1 && len(f.NotIDs) == 0 && len(b.Filter().Options) == len(f.Options)
 }
 
-// clientKill implements CLIENT KILL addr:port and CLIENT KILL option value [option value ...].
+// Filter is the inverse of [ClientFilter.Basic].
+func (b *BasicFilter) Filter() ClientFilter {
+	f := ClientFilter{Options: map[string][]byte{}, KeepSelf: b.KeepSelf, Self: b.Self}
+	if b.ID != 0 {
+		f.IDs = []uint64{b.ID}
+	}
+	if b.Type != "" {
+		f.Options["type"] = []byte(b.Type)
+	}
+	if b.User != "" {
+		f.Options["user"] = []byte(b.User)
+	}
+	if b.Addr != nil {
+		f.Options["addr"] = []byte(*b.Addr)
+	}
+	if b.LAddr != nil {
+		f.Options["laddr"] = []byte(*b.LAddr)
+	}
+	if b.MaxAgeSec != 0 {
+		f.Options["maxage"] = strconv.AppendInt(nil, b.MaxAgeSec, 10)
+	}
+	return f
+}
+
+// exceedsBasicFilter reports whether a call of CLIENT KILL has several IDs, or a filter that BasicFilter lacks.
+func exceedsBasicFilter(args [][]byte) bool {
+	for args = args[2:]; len(args) >= 2; args = args[2:] {
+		switch filterName(args[0]) {
+		case "id":
+			if ids, _ := leadingIDs(args[1:], ""); len(ids) > 1 {
+				return true
+			}
+		case "", "type", "user", "addr", "laddr", "maxage", "skipme":
+		default:
+			return true
+		}
+	}
+	return false
+}
+
+// clientKill implements CLIENT KILL addr:port and CLIENT KILL filter value [filter value ...].
 func clientKill(c *command.Ctx) {
-	var f KillFilter
-	old := len(c.Args) == 3
+	f, args := newClientFilter(c), c.Args[2:]
+	old := len(args) == 1
 	if old {
-		f.Addr = address(c.Args[2])
-	} else if f.KeepSelf = true; !parseKill(c, &f) {
+		args = [][]byte{[]byte("addr"), args[0]}
+	}
+	if f.KeepSelf = !old; !f.parse(c, args) {
 		return
 	}
-	if c.Conn != nil {
-		f.Self = c.Conn.ID()
-	}
-	n := scopeOf(c).KillClients(&f)
+	n := scopeOf(c).KillClients(f)
 	switch {
 	case !old:
 		c.Out.Int(int64(n))
@@ -56,69 +102,6 @@ func clientKill(c *command.Ctx) {
 	default:
 		c.Out.OK()
 	}
-}
-
-// maxAddress is the length at which an address argument is truncated. No real address is that long.
-const maxAddress = 1 << 10
-
-func address(arg []byte) *string {
-	s := string(arg[:min(len(arg), maxAddress)])
-	return &s
-}
-
-// parseKill reads the options of CLIENT KILL, or writes the error.
-func parseKill(c *command.Ctx, f *KillFilter) bool {
-	args := c.Args[2:]
-	for ; len(args) >= 2; args = args[2:] {
-		opt, v := args[0], args[1]
-		switch {
-		case is(opt, "id"):
-			id, ok := store.ParseInt(v)
-			if !ok || id < 1 {
-				c.Out.Error(errClientIDZero)
-				return false
-			}
-			f.ID = uint64(id)
-		case is(opt, "type"):
-			var ok bool
-			if f.Type, ok = clientType(c, v); !ok {
-				return false
-			}
-		case is(opt, "user"):
-			if c.Node.Users().Get(string(v)) == nil {
-				c.Out.Error("ERR No such user '" + string(v) + "'")
-				return false
-			}
-			f.User = string(v)
-		case is(opt, "addr"):
-			f.Addr = address(v)
-		case is(opt, "laddr"):
-			f.LAddr = address(v)
-		case is(opt, "skipme") && is(v, "yes"):
-			f.KeepSelf = true
-		case is(opt, "skipme") && is(v, "no"):
-			f.KeepSelf = false
-		case is(opt, "maxage"):
-			age, ok := store.ParseInt(v)
-			switch {
-			case !ok || age > math.MaxInt32:
-				c.Out.Error(errMaxAge)
-				return false
-			case age <= 0:
-				c.Out.Error(errMaxAgeZero)
-				return false
-			}
-			f.MaxAgeSec = age
-		default:
-			c.Out.Error(resp.ErrSyntax)
-			return false
-		}
-	}
-	if len(args) != 0 {
-		c.Out.Error(resp.ErrSyntax)
-		return false
-	}
-	return true
 }
 
 var clientKillHistory = [][2]string{
@@ -134,7 +117,7 @@ func clientKillParams() []command.Param {
 	old := command.StrParam("old-format").WithDisplay("ip:port")
 	old.DeprecatedSince = "2.8.12"
 	return []command.Param{command.OneOf("filter", old, command.Param{
-		Name: "new-format", Type: command.TypeOneOf, Multiple: true, Sub: []command.Param{
+		Name: "new-format", Type: command.TypeOneOf, Multiple: true, Sub: append([]command.Param{
 			command.IntParam("client-id").WithToken("ID").AddedIn("2.8.12").Opt(),
 			{
 				Name: "client-type", Type: command.TypeOneOf, Token: "TYPE", Since: "2.8.12", Optional: true,
@@ -148,6 +131,6 @@ func clientKillParams() []command.Param {
 			command.StrParam("laddr").WithDisplay("ip:port").WithToken("LADDR").AddedIn("6.2.0").Opt(),
 			command.OneOf("skipme", command.TokenParam("yes", "YES"), command.TokenParam("no", "NO")).WithToken("SKIPME").Opt(),
 			command.IntParam("maxage").WithToken("MAXAGE").AddedIn("7.4.0").Opt(),
-		},
+		}, valkeyFilterParams()...),
 	})}
 }

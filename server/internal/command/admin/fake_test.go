@@ -41,6 +41,7 @@ func (f *fakeConn) Authenticated() bool              { return f.authenticated }
 func (f *fakeConn) SetReplyMode(m command.ReplyMode) { f.mode = m }
 func (f *fakeConn) SetReadOnly(on bool)              { f.readOnly = on }
 func (f *fakeConn) SetAsking()                       { f.asking = true }
+func (f *fakeConn) SetCapa(letters string)           { f.info.Capa = letters }
 func (f *fakeConn) SetNoEvict(on bool)               { f.info.NoEvict = on }
 func (f *fakeConn) SetNoTouch(on bool)               { f.info.NoTouch = on }
 func (f *fakeConn) CloseAfterReply()                 { f.closing = true }

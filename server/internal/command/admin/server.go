@@ -30,6 +30,8 @@ func serverRows() []*command.Row {
 		lolwutRow(),
 		debugRow(),
 		slowlogRow(),
+		commandlogRow(),
+		hotkeysRow(),
 		latencyRow(),
 		{
 			Name: "shutdown", Arity: -1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoMulti | command.AllowBusy,

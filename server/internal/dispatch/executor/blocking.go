@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // Blocking commands.
@@ -146,6 +147,7 @@ func (w *Waiter) reply(reply []byte) {
 func (w *Waiter) count(reply []byte) {
 	if w.exec.counters.Commands.End(w.cmd.Row, reply) {
 		w.exec.RecordDuration(w.cmd.Row, w.cmd.Args, w.took+w.cmd.Took, w.ID)
+		w.exec.recordCost(stats.CostOf(w.cmd.Row, w.cmd.Args, len(reply), w.took+w.cmd.Took), w.ID)
 	}
 }
 

@@ -62,7 +62,7 @@ func (e *Executor) BeginBatch() {
 }
 
 // Execute runs the call in e.Ctx, and records its statistics unless it must run again (Locked or NeedsTransaction).
-// bytes is the size of the request.
+// bytes is the size of the request, or 0 if it is unknown.
 func (e *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome) {
 	c, st, began := &e.Ctx, e.counters.Commands, e.timing.from
 	e.timing.from = 0
@@ -89,11 +89,15 @@ func (e *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome
 	e.running = nil
 	e.timing.ended = clock.Tick()
 	took := e.timing.ended.Since(began)
-	if b := c.Out.B; outcome != command.Done || len(b) <= start || b[start] == '-' || !st.TryRecordFast(row, took+e.timing.before) {
+	total, out := took+e.timing.before, len(c.Out.B)-start
+	if b := c.Out.B; outcome != command.Done || len(b) <= start || b[start] == '-' || !st.TryRecordFast(row, total) {
 		e.count(row, outcome, b[start:], took)
 	}
 	if row.Keyed() {
-		e.counters.RecordCommand(c, row, bytes, len(c.Out.B)-start+c.ZeroCopyBytes(), int(took))
+		e.counters.RecordCommand(c, row, bytes, out+c.ZeroCopyBytes(), int(took))
+	}
+	if (bytes == 0 || st.WantsCost(bytes+out)) && outcome == command.Done {
+		e.recordOwnCost(row, out, total)
 	}
 	if len(c.Ready) > 0 {
 		e.takeReady(c)

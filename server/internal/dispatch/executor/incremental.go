@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -116,8 +117,13 @@ func (e *Executor) readStep() {
 		return
 	}
 	if e.endRead(rd); !rd.atBarrier {
+		rd.recordCost()
 		e.deliverRead(rd)
 	}
+}
+
+func (rd *incrementalRead) recordCost() {
+	rd.exec.recordCost(stats.CostOf(rd.ctx.Row, rd.ctx.Args, len(rd.ctx.Out.B), rd.took), rd.id())
 }
 
 // isLast reports whether rd is a local client's latest request, so that all later writes come from other clients.
@@ -183,6 +189,7 @@ func (e *Executor) finishEarly(rd *incrementalRead) bool {
 	if rd.unacked && !rd.isLast() {
 		rd.unacked = false
 		if slot := rd.ctx.Slot; e.view.Replicated(slot) && e.NeedsAcks(slot) {
+			rd.recordCost()
 			e.Barrier.holdReply(rd.r.Sink, rd.r.Tag, rd.ctx.Out.B)
 			rd.ctx.Out.B, rd.atBarrier = nil, true
 		}

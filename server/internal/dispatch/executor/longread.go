@@ -57,8 +57,9 @@ func (l *longRead) Complete(tag uint32, status []byte) {
 		e.counters.Count[stats.Executed]++
 		e.counters.Commands.Begin(c.Row)
 		e.counters.Commands.End(c.Row, c.Out.B)
-		e.counters.Commands.RecordWithLogArgs(c.Row, l.read.SlowlogArgs(c), l.took)
-		e.identifySlowClient(l.id())
+		shown := command.SlowlogArgsOfRaw(l.r.Raw)
+		e.counters.Commands.RecordWithLogArgs(c.Row, shown, l.took)
+		e.recordCost(&stats.Cost{Row: c.Row, Args: c.Args, Shown: shown, In: len(l.r.Raw), Out: len(c.Out.B), Took: l.took}, l.id())
 		e.counters.RecordOffloaded(c, c.Row, len(l.r.Raw), len(c.Out.B), l.took)
 		request.CompleteImmutable(l.ReplySink, tag, c.Out.B)
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
@@ -127,6 +128,7 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 	row, rest := e.Ctx.Row, e.Ctx.TakeJob()
 	if reply := rest.ZeroCopyReply(); reply != nil {
 		e.RecordDuration(row, e.Ctx.Args, e.timing.unfinished, request.ID{Sink: sink, Tag: tag})
+		e.recordCost(stats.CostOf(row, e.Ctx.Args, reply.Len(), e.timing.unfinished), request.ID{Sink: sink, Tag: tag})
 		e.deliverZeroCopy(sink, tag, reply)
 		return
 	}
@@ -144,10 +146,11 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 	case rest.Writes():
 		j.storeOffloaded(r, work)
 	default:
-		shown := e.counters.Commands.SlowLogArgs(row, e.Ctx.Args)
+		cost := e.counters.Commands.DetachedCost(row, e.Ctx.Args)
 		j.onWorker(work, func() {
-			e.counters.Commands.RecordWithLogArgs(row, shown, j.took)
-			e.identifySlowClient(j.id())
+			e.counters.Commands.RecordWithLogArgs(row, cost.Shown, j.took)
+			cost.Out, cost.Took = len(j.ctx.Out.B), j.took
+			e.recordCost(cost, j.id())
 			e.deliver(sink, tag, j.ctx.Out.B)
 		})
 	}

@@ -67,7 +67,29 @@ func (e *Executor) RecordDuration(row *command.Row, args [][]byte, took time.Dur
 func (e *Executor) record(row *command.Row, args [][]byte, reply []byte, took time.Duration, id request.ID) {
 	e.counters.Commands.Begin(row)
 	e.counters.Commands.Ran(row, args, reply, took)
+	e.recordCost(stats.CostOf(row, args, len(reply), took), id)
+}
+
+// recordCost records a finished call for COMMANDLOG and HOTKEYS. It must precede the reply.
+func (e *Executor) recordCost(c *stats.Cost, id request.ID) {
+	e.counters.Commands.RecordCost(c)
 	e.identifySlowClient(id)
+}
+
+// recordOwnCost is recordCost for the call in e.Ctx.
+func (e *Executor) recordOwnCost(row *command.Row, out int, took time.Duration) {
+	if c := stats.CostOf(row, e.Ctx.Args, out, took); e.counters.Commands.WantsCost(c.In + out) {
+		e.recordCost(c, e.lastRequester())
+		e.timing.ended = 0
+	}
+}
+
+// LogIfLarge checks the sizes of a request that was split across primaries, each of which has seen only its part.
+func (e *Executor) LogIfLarge(row *command.Row, raw, reply []byte, id request.ID) {
+	if e.shared.SlowLog.MayBeLarge(max(len(raw), len(reply))) {
+		e.counters.Commands.LogIfLarge(&stats.Cost{Row: row, Shown: command.SlowlogArgsOfRaw(raw), In: len(raw), Out: len(reply)})
+		e.identifySlowClient(id)
+	}
 }
 
 // LogSlow is like RecordDuration, but only updates the slow log.
@@ -96,10 +118,16 @@ func (e *Executor) RecordTransaction(r *request.Request, took time.Duration, rep
 	if r.Row.RunsScript() || r.Row.IsTransaction() {
 		e.counters.Commands.RecordCompound(r.Row, took, reply)
 	}
-	if !e.shared.SlowLog.ReachesThreshold(took) {
+	if !e.shared.SlowLog.ReachesThreshold(took) && !e.counters.Commands.WantsCost(len(r.Raw)+len(reply)) {
 		return
 	}
 	if args, ok := e.req.Parse(r.Raw); ok {
-		e.LogSlow(r.Row, args, took, request.ID{Sink: r.Sink, Tag: r.Tag})
+		st := e.counters.Commands
+		st.LogIfSlow(r.Row, args, took)
+		st.LogIfLarge(stats.CostOf(r.Row, args, len(reply), took))
+		if r.Row.RunsScript() {
+			st.ChargeKeys(r.Row, args, len(reply), took)
+		}
+		e.identifySlowClient(request.ID{Sink: r.Sink, Tag: r.Tag})
 	}
 }

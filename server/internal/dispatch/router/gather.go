@@ -99,6 +99,9 @@ func (g *gather) joinWithArgs() {
 }
 
 func (g *gather) finish(reply []byte) {
+	if len(g.parts) > 1 {
+		g.router.exec.LogIfLarge(g.row, g.raw, reply, request.ID{Sink: g.sink, Tag: g.tag})
+	}
 	g.router.proxy.Finish(g.sink, g.tag, g.id, reply)
 	g.router.req.Buffers.Put(reply)
 	for _, p := range g.parts {

@@ -119,5 +119,10 @@ func (l *longRead) CompleteZeroCopy(part uint32, reply *longcopy.Borrowed) {
 		c.Load(l.r.Caller, nil, nil, 0, longcopy.Alloc(size))
 		c.Join(l.r.Row, replies, l.order)
 		joined = c.Out.B
-	}, func() { request.CompleteImmutable(l.r.Sink, l.r.Tag, joined) })
+	}, func() {
+		if len(l.parts) > 1 {
+			l.router.exec.LogIfLarge(l.r.Row, l.r.Raw, joined, l.Requester(0))
+		}
+		request.CompleteImmutable(l.r.Sink, l.r.Tag, joined)
+	})
 }

@@ -50,6 +50,9 @@ func (s *Session) SetLib(name, ver string) {
 	s.info().libName, s.info().libVer = name, ver
 }
 
+// SetCapa implements CLIENT CAPA. As in Valkey, RESET keeps the capabilities.
+func (s *Session) SetCapa(letters string) { s.info().capa = letters }
+
 // SetProto selects RESP2 or RESP3.
 func (s *Session) SetProto(proto int) {
 	s.caller.Proto = uint8(proto)
@@ -110,7 +113,7 @@ func (s *Session) Info() command.ClientInfo {
 		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.flow.active) / 1000, DB: s.caller.DB,
 		ClientBuffers: command.ClientBuffers{QBuf: s.inputBytes(), OMem: s.c.Backlog() + s.out.bytes + s.pushes.bytes, TotMem: s.memory()},
 		Events:        "r", User: s.User(), Proto: int(s.caller.Proto),
-		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.caller.NoTouch, Type: "normal", Shard: s.ShardScoped(), TLS: s.c.IsTLS(), Flags: s.flagLetters(),
+		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.caller.NoTouch, Type: "normal", Shard: s.ShardScoped(), TLS: s.c.IsTLS(), Flags: flagLetters(s),
 	}
 	if ci.Redirect = command.Redirect(s.Tracker()) + 1; s.subs.subscribed() {
 		sub := s.subs.state.subscriber
@@ -129,12 +132,12 @@ func (s *Session) Info() command.ClientInfo {
 		ci.Cmd = s.row.FullName()
 	}
 	if s.details != nil {
-		ci.LibName, ci.LibVer = s.details.libName, s.details.libVer
+		ci.LibName, ci.LibVer, ci.Capa = s.details.libName, s.details.libVer, s.details.capa
 	}
 	return ci
 }
 
-func (s *Session) flagLetters() string {
+func flagLetters(s *Session) string {
 	f := ""
 	if s.monitor.active() {
 		f += "O"
@@ -173,7 +176,7 @@ const ErrDebug = `ERR DEBUG command not allowed. If the enable-debug-command opt
 	`otherwise you need to set this option in the configuration file, and then restart the server.`
 
 // mayDebug reports whether enable-debug-command admits this client.
-func (s *Session) mayDebug() bool {
+func mayDebug(s *Session) bool {
 	switch s.mgr.view.Settings.Debug {
 	case "yes":
 		return true
@@ -219,6 +222,7 @@ func (w *workerConn) ID() uint64                       { return w.info.ID }
 func (w *workerConn) Name() string                     { return w.info.Name }
 func (w *workerConn) SetName(name string)              { w.post(func() { w.s.SetName(name) }) }
 func (w *workerConn) SetLib(name, ver string)          { w.post(func() { w.s.SetLib(name, ver) }) }
+func (w *workerConn) SetCapa(letters string)           { w.post(func() { w.s.SetCapa(letters) }) }
 func (w *workerConn) DB() int                          { return w.info.DB }
 func (w *workerConn) SetDB(db int)                     { w.post(func() { w.s.SetDB(db) }) }
 func (w *workerConn) SetProto(proto int)               { w.post(func() { w.s.caller.Proto = uint8(proto) }) }

@@ -48,7 +48,7 @@ func (s *Session) try(args [][]byte, raw []byte) wait.Reason {
 		mgr.counters.Count[stats.Reads]++
 	case row.Has(command.Write):
 		mgr.counters.Count[stats.Writes]++
-	case row.Has(command.Protected) && !s.mayDebug():
+	case row.Has(command.Protected) && !mayDebug(s):
 		s.reject(row, ErrDebug)
 		return wait.None
 	case row.Has(command.ClusterOnly) && s.Standalone():

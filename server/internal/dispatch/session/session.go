@@ -85,6 +85,7 @@ const (
 
 type sessionInfo struct {
 	name, libName, libVer string
+	capa                  string
 	blocking              blockingCommand
 	action                *action // the operator action in flight
 }

@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	topicClients = "clients"
-	topicKill    = "clients-kill"
-	topicUnblock = "clients-unblock"
+	topicClients    = "clients"
+	topicKill       = "clients-kill"
+	topicKillFilter = "clients-kill-filter"
+	topicUnblock    = "clients-unblock"
 )
 
 // Bounds of a page of clients, in bytes.
@@ -36,7 +37,8 @@ type unblockRequest struct {
 func (col *Collector) handleClients() {
 	handleQuery(col, topicClients, col.clientsAfter)
 	handleQuery(col, topicActive, col.activeClients)
-	handleMutation(col, topicKill, col.kill)
+	handleMutation(col, topicKill, func(f admin.BasicFilter) int { return col.kill(f.Filter()) })
+	handleMutation(col, topicKillFilter, col.kill)
 	handleMutation(col, topicUnblock, func(u unblockRequest) bool { return col.opt.Local.UnblockClient(u.ID, u.AsError) })
 }
 
@@ -83,16 +85,20 @@ func (s scope) clientsOf(m rpc.Member) (all []command.ClientInfo, err error) {
 	}
 }
 
-func (col *Collector) kill(f admin.KillFilter) int {
+func (col *Collector) kill(f admin.ClientFilter) int {
 	return col.opt.Local.KillClients(f.Matches, f.Self)
 }
 
 // KillClients closes the clients that match f on the nodes in s, and returns their number.
-func (s scope) KillClients(f *admin.KillFilter) (killed int) {
-	if f.ID != 0 && s.kill(*f) > 0 {
+func (s scope) KillClients(f *admin.ClientFilter) (killed int) {
+	if len(f.IDs) == 1 && s.kill(*f) > 0 {
 		return 1 // client IDs are unique in the cluster, so no other node has a match
 	}
-	for _, res := range mutateAll[int](s, topicKill, f) {
+	topic, filter := topicKillFilter, any(f)
+	if basic, ok := f.Basic(); ok {
+		topic, filter = topicKill, basic
+	}
+	for _, res := range mutateAll[int](s, topic, filter) {
 		killed += res.Value
 	}
 	return killed

@@ -1,5 +1,5 @@
-// Package clusterview implements CLIENT, SLOWLOG, LATENCY, CONFIG SET and the INFO statistics across the cluster, and
-// serves the "slowlog", "clients" and "commands" views.
+// Package clusterview implements CLIENT, SLOWLOG, COMMANDLOG, HOTKEYS, LATENCY, CONFIG SET and the INFO statistics
+// across the cluster, and serves the "slowlog", "clients" and "commands" views.
 //
 // Each node keeps its own data. The node that gets the command queries the others by RPC and merges the replies,
 // skipping nodes that are down, hung or too old. Calls block, so only [Collector.Paused] may run on an event loop.
@@ -38,11 +38,12 @@ type Local interface {
 
 // Options configures a [Collector]. All fields are required.
 type Options struct {
-	Context context.Context // ends when the server closes
-	RPC     *rpc.Registry
-	Local   Local
-	Slow    *slowlog.Log
-	Logger  *slog.Logger
+	Context  context.Context // ends when the server closes
+	RPC      *rpc.Registry
+	Local    Local
+	Slow     *slowlog.Log
+	Profiler *stats.Profiler
+	Logger   *slog.Logger
 }
 
 // Collector serves this node's data and gathers that of the others. It is safe for concurrent use.
@@ -57,6 +58,7 @@ type Collector struct {
 func New(opt Options) *Collector {
 	n := &Collector{opt: opt}
 	n.handleClients()
+	n.handleHotKeys()
 	n.handlePause()
 	n.handleSettings()
 	n.handleSlow()

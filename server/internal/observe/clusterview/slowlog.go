@@ -10,12 +10,16 @@ import (
 )
 
 const (
-	topicSlow        = "slowlog"
-	topicSlowLen     = "slowlog-len"
-	topicSlowReset   = "slowlog-reset"
 	topicEvents      = "latency"
 	topicEventsReset = "latency-reset"
 )
+
+// logTopics gives each command log its own topics, so that an older node cannot mistake one for its slow log.
+var logTopics = [slowlog.Kinds]struct{ page, count, reset string }{
+	slowlog.Slow:         {"slowlog", "slowlog-len", "slowlog-reset"},
+	slowlog.LargeRequest: {"large-request", "large-request-len", "large-request-reset"},
+	slowlog.LargeReply:   {"large-reply", "large-reply-len", "large-reply-reset"},
+}
 
 // pageEntries is the number of slow log entries per RPC reply. An entry takes up to about 11 KB of JSON.
 const pageEntries = 256
@@ -28,9 +32,11 @@ type slowPage struct {
 
 func (col *Collector) handleSlow() {
 	log := col.opt.Slow
-	handleQuery(col, topicSlow, func(p slowPage) []slowlog.Entry { return log.Before(p.Before, min(p.Count, pageEntries)) })
-	handleQuery(col, topicSlowLen, func(none) int { return log.Len() })
-	handleMutation(col, topicSlowReset, func(none) none { log.Reset(); return none{} })
+	for kind := range slowlog.Kinds {
+		handleQuery(col, logTopics[kind].page, func(p slowPage) []slowlog.Entry { return log.Before(kind, p.Before, min(p.Count, pageEntries)) })
+		handleQuery(col, logTopics[kind].count, func(none) int { return log.Len(kind) })
+		handleMutation(col, logTopics[kind].reset, func(none) none { log.Reset(kind); return none{} })
+	}
 	handleQuery(col, topicEvents, func(none) []slowlog.Event { return log.Events.List() })
 	handleMutation(col, topicEventsReset, log.Events.Reset)
 }
@@ -38,16 +44,16 @@ func (col *Collector) handleSlow() {
 // SlowSettings returns this node's slow log settings.
 func (s scope) SlowSettings() *slowlog.Settings { return s.opt.Slow.Settings() }
 
-// SlowLog returns up to count entries from the nodes in s, newest first.
-func (s scope) SlowLog(count int) []slowlog.Entry {
-	entries, _ := s.slowLog(s.opt.Context, count)
+// CommandLog returns up to count entries from the nodes in s, newest first.
+func (s scope) CommandLog(kind slowlog.Kind, count int) []slowlog.Entry {
+	entries, _ := s.commandLog(s.opt.Context, kind, count)
 	return entries
 }
 
-// slowLog returns the newest entries of all nodes. slowlog-max-len limits the merged list as well as each node's.
-func (s scope) slowLog(ctx context.Context, count int) (entries []slowlog.Entry, missing []rpc.MissingNode) {
-	count = min(count, s.SlowSettings().MaxLen)
-	all := fanOut(s, func(m rpc.Member) ([]slowlog.Entry, error) { return s.slowOf(ctx, m, count) })
+// commandLog returns the newest entries of all nodes. The maximum length limits the merged list as well as each node's.
+func (s scope) commandLog(ctx context.Context, kind slowlog.Kind, count int) (entries []slowlog.Entry, missing []rpc.MissingNode) {
+	count = min(count, s.SlowSettings().MaxLen[kind])
+	all := fanOut(s, func(m rpc.Member) ([]slowlog.Entry, error) { return s.logOf(ctx, m, kind, count) })
 	for _, res := range all {
 		entries = append(entries, res.Value...)
 	}
@@ -55,9 +61,9 @@ func (s scope) slowLog(ctx context.Context, count int) (entries []slowlog.Entry,
 	return entries[:min(len(entries), count)], rpc.Missing(all)
 }
 
-func (s scope) slowOf(ctx context.Context, m rpc.Member, count int) (all []slowlog.Entry, err error) {
+func (s scope) logOf(ctx context.Context, m rpc.Member, kind slowlog.Kind, count int) (all []slowlog.Entry, err error) {
 	for before := uint64(slowlog.Newest); ; before = all[len(all)-1].ID {
-		page, err := rpc.Ask[[]slowlog.Entry](ctx, s.opt.RPC, m, topicSlow, slowPage{before, count - len(all)})
+		page, err := rpc.Ask[[]slowlog.Entry](ctx, s.opt.RPC, m, logTopics[kind].page, slowPage{before, count - len(all)})
 		for i := range page {
 			page[i].Node = m.Addr
 		}
@@ -67,16 +73,16 @@ func (s scope) slowOf(ctx context.Context, m rpc.Member, count int) (all []slowl
 	}
 }
 
-// SlowLen returns the number of slow log entries on the nodes in s, capped at slowlog-max-len.
-func (s scope) SlowLen() (n int) {
-	for _, res := range queryAll[int](s, topicSlowLen, none{}) {
+// CommandLogLen returns the number of entries on the nodes in s, capped at the log's maximum length.
+func (s scope) CommandLogLen(kind slowlog.Kind) (n int) {
+	for _, res := range queryAll[int](s, logTopics[kind].count, none{}) {
 		n += res.Value
 	}
-	return min(n, s.SlowSettings().MaxLen)
+	return min(n, s.SlowSettings().MaxLen[kind])
 }
 
-// ResetSlowLog clears the slow log of every node in s.
-func (s scope) ResetSlowLog() { mutateAll[none](s, topicSlowReset, none{}) }
+// ResetCommandLog clears one log of every node in s.
+func (s scope) ResetCommandLog(kind slowlog.Kind) { mutateAll[none](s, logTopics[kind].reset, none{}) }
 
 // Events returns the merged latency events of the nodes in s, and the addresses of the nodes that did not reply.
 func (s scope) Events() (events []slowlog.Event, missing []string) {

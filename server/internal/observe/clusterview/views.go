@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 )
 
 const topicActive = "clients-active"
@@ -56,7 +57,7 @@ func (col *Collector) slowView(ctx context.Context, q rowsQuery) (SlowView, erro
 	if err != nil {
 		return SlowView{}, err
 	}
-	entries, missing := scope{Collector: col}.slowLog(ctx, count)
+	entries, missing := scope{Collector: col}.commandLog(ctx, slowlog.Slow, count)
 	v := SlowView{Entries: make([]SlowRow, len(entries)), Missing: missing}
 	for i, e := range entries {
 		args := make([]string, len(e.Args))
@@ -66,7 +67,7 @@ func (col *Collector) slowView(ctx context.Context, q rowsQuery) (SlowView, erro
 		if q.HideValues && len(args) > 2 {
 			args = append(args[:2], "(redacted)")
 		}
-		v.Entries[i] = SlowRow{e.ID, e.UnixMicros / 1000, e.Micros, args, rpc.Escape(e.Addr), rpc.Escape(e.Name), e.Node}
+		v.Entries[i] = SlowRow{e.ID, e.UnixMicros / 1000, e.Value, args, rpc.Escape(e.Addr), rpc.Escape(e.Name), e.Node}
 	}
 	return v, nil
 }

@@ -1,4 +1,4 @@
-// Package slowlog stores one node's SLOWLOG entries and LATENCY events.
+// Package slowlog stores one node's logs of slow and large commands (SLOWLOG and COMMANDLOG), and its LATENCY events.
 //
 // An entry is stored on the node that ran the command. The client may be connected to another node, so the entry is
 // created first and its [Client] is identified shortly afterwards.
@@ -16,7 +16,18 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/serial"
 )
 
-// Log is a node's slow log and latency monitor. It is safe for concurrent use.
+// Kind names one of the command logs. Its values are sent between nodes.
+type Kind uint8
+
+// The command logs, and what each measures.
+const (
+	Slow         Kind = iota // run time in microseconds
+	LargeRequest             // bytes
+	LargeReply               // bytes
+	Kinds                    // the number of logs
+)
+
+// Log is a node's command logs and latency monitor. It is safe for concurrent use.
 type Log struct {
 	Events Events
 
@@ -26,10 +37,11 @@ type Log struct {
 	threshold atomic.Int64 // the lower of the slow log and latency monitor thresholds, in ns
 	tracking  atomic.Bool
 	fastLimit atomic.Int64 // run time in ns below which IsFast is true; 0 if latency-tracking is off
+	sizeLimit atomic.Int64 // the lower of the two size thresholds, in bytes
 
 	mu struct {
-		sync.Mutex                // leaf lock
-		entries    []*storedEntry // oldest first
+		sync.Mutex                       // leaf lock
+		entries    [Kinds][]*storedEntry // oldest first
 	}
 }
 
@@ -37,16 +49,16 @@ type Log struct {
 type storedEntry struct {
 	ID     uint64
 	At     time.Time // when the command ended
-	Took   time.Duration
+	Value  int64
 	Args   [][]byte // the command's arguments, shortened by TruncateArgs
 	Client *Client
 }
 
-// Entry is a slow log entry as sent to clients and other nodes.
+// Entry is a log entry as sent to clients and other nodes.
 type Entry struct {
 	ID         uint64
 	UnixMicros int64
-	Micros     int64
+	Value      int64 `json:"Micros"` // see Kind; older nodes have only the slow log
 	Args       [][]byte
 	Addr, Name string // the client's address and name
 	Node       string // address of the node that ran the command
@@ -65,6 +77,7 @@ func (l *Log) Apply(set Settings) {
 	defer l.mu.Unlock()
 	l.settings.Store(&set)
 	l.threshold.Store(int64(min(set.SlowThreshold, set.EventThreshold)))
+	l.sizeLimit.Store(min(set.RequestBytes, set.ReplyBytes))
 	l.tracking.Store(set.Tracking)
 	if set.Tracking {
 		l.fastLimit.Store(min(l.threshold.Load(), int64(time.Microsecond)+1))
@@ -76,6 +89,9 @@ func (l *Log) Apply(set Settings) {
 
 // IsFast reports whether a run time only needs counting in the first histogram bucket. It is on the hot path.
 func (l *Log) IsFast(took time.Duration) bool { return int64(took) < l.fastLimit.Load() }
+
+// MayBeLarge reports whether a size in bytes reaches the threshold for requests or for replies. It is on the hot path.
+func (l *Log) MayBeLarge(size int) bool { return int64(size) >= l.sizeLimit.Load() }
 
 // Settings returns the current settings, which the caller must not modify.
 func (l *Log) Settings() *Settings { return l.settings.Load() }
@@ -94,34 +110,36 @@ func (l *Log) RecordEvent(name string, took time.Duration) {
 }
 
 // Add logs a command that has just finished. It retains args, which must come from TruncateArgs.
-func (l *Log) Add(args [][]byte, took time.Duration, client *Client) {
-	e, nodeIndex := &storedEntry{At: time.Now(), Took: took, Args: args, Client: client}, l.nodeIndex()
+func (l *Log) Add(kind Kind, args [][]byte, value int64, client *Client) {
+	e, nodeIndex := &storedEntry{At: time.Now(), Value: value, Args: args, Client: client}, l.nodeIndex()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e.ID = l.ids.Next(e.At, nodeIndex)
-	l.mu.entries = append(l.mu.entries, e)
+	l.mu.entries[kind] = append(l.mu.entries[kind], e)
 	l.trimLocked()
 }
 
 func (l *Log) trimLocked() {
-	if over := len(l.mu.entries) - l.Settings().MaxLen; over > 0 {
-		clear(l.mu.entries[:over])
-		l.mu.entries = l.mu.entries[over:]
+	for kind := range Kinds {
+		if over := len(l.mu.entries[kind]) - l.Settings().MaxLen[kind]; over > 0 {
+			clear(l.mu.entries[kind][:over])
+			l.mu.entries[kind] = l.mu.entries[kind][over:]
+		}
 	}
 }
 
 // Len returns the number of entries.
-func (l *Log) Len() int {
+func (l *Log) Len(kind Kind) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.mu.entries)
+	return len(l.mu.entries[kind])
 }
 
 // Reset removes all entries.
-func (l *Log) Reset() {
+func (l *Log) Reset(kind Kind) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.entries = nil
+	l.mu.entries[kind] = nil
 }
 
 // Newest is greater than every entry ID, so [Log.Before] starts at the newest entry.
@@ -129,15 +147,15 @@ const Newest = math.MaxUint64
 
 // Before returns up to n entries with IDs below id, newest first. It may wait for clients to be identified, so it must
 // not be called on an event loop.
-func (l *Log) Before(id uint64, n int) []Entry {
+func (l *Log) Before(kind Kind, id uint64, n int) []Entry {
 	l.mu.Lock()
-	end, _ := slices.BinarySearchFunc(l.mu.entries, id, func(e *storedEntry, id uint64) int { return cmp.Compare(e.ID, id) })
-	kept := slices.Clone(l.mu.entries[end-min(max(n, 0), end) : end])
+	end, _ := slices.BinarySearchFunc(l.mu.entries[kind], id, func(e *storedEntry, id uint64) int { return cmp.Compare(e.ID, id) })
+	kept := slices.Clone(l.mu.entries[kind][end-min(max(n, 0), end) : end])
 	l.mu.Unlock()
 	list := make([]Entry, 0, len(kept))
 	for _, e := range slices.Backward(kept) {
 		addr, name := e.Client.await(e.At.Add(nameTimeout))
-		list = append(list, Entry{ID: e.ID, UnixMicros: e.At.UnixMicro(), Micros: e.Took.Microseconds(), Args: e.Args, Addr: addr, Name: name})
+		list = append(list, Entry{ID: e.ID, UnixMicros: e.At.UnixMicro(), Value: e.Value, Args: e.Args, Addr: addr, Name: name})
 	}
 	return list
 }
@@ -156,11 +174,15 @@ func TruncateArgs(n int, arg func(i int) []byte) [][]byte {
 			args[i] = []byte("... (" + strconv.Itoa(n-i) + " more arguments)")
 			break
 		}
-		a := arg(i)
-		args[i] = append([]byte{}, a[:min(len(a), MaxArgBytes)]...)
-		if len(a) > MaxArgBytes {
-			args[i] = append(args[i], "... ("+strconv.Itoa(len(a)-MaxArgBytes)+" more bytes)"...)
-		}
+		args[i] = AppendTruncated([]byte{}, arg(i), MaxArgBytes)
 	}
 	return args
+}
+
+// AppendTruncated appends the first limit bytes of arg, and a note on how many more it has.
+func AppendTruncated(dst, arg []byte, limit int) []byte {
+	if len(arg) <= limit {
+		return append(dst, arg...)
+	}
+	return append(append(dst, arg[:limit]...), "... ("+strconv.Itoa(len(arg)-limit)+" more bytes)"...)
 }

@@ -42,15 +42,15 @@ func TestNewestAreKept(t *testing.T) {
 	l, by := logWith(map[string]string{"slowlog-max-len": "3"}), NewClient()
 	by.Identify("a:1", "n")
 	for i := range 10 {
-		l.Add(nil, time.Duration(i)*time.Microsecond, by)
+		l.Add(Slow, nil, int64(i), by)
 	}
-	first := l.Before(Newest, 2)
-	rest := l.Before(first[1].ID, 5)
-	if l.Len() != 3 || first[0].Micros != 9 || first[1].Micros != 8 || len(rest) != 1 || rest[0].Micros != 7 || rest[0].Addr != "a:1" {
+	first := l.Before(Slow, Newest, 2)
+	rest := l.Before(Slow, first[1].ID, 5)
+	if l.Len(Slow) != 3 || first[0].Value != 9 || first[1].Value != 8 || len(rest) != 1 || rest[0].Value != 7 || rest[0].Addr != "a:1" {
 		t.Errorf("%+v, then %+v", first, rest)
 	}
-	if l.Apply(Settings{MaxLen: 1}); l.Len() != 1 || len(l.Before(Newest, -1)) != 0 {
-		t.Errorf("%d entries are left", l.Len())
+	if l.Apply(Settings{MaxLen: [Kinds]int{Slow: 1}}); l.Len(Slow) != 1 || len(l.Before(Slow, Newest, -1)) != 0 {
+		t.Errorf("%d entries are left", l.Len(Slow))
 	}
 }
 
@@ -58,11 +58,11 @@ func TestEntryWaitsForItsClient(t *testing.T) {
 	l := logWith(nil)
 	synctest.Test(t, func(t *testing.T) {
 		late, never := NewClient(), NewClient()
-		l.Add(nil, 0, never)
-		l.Add(nil, 0, late)
+		l.Add(Slow, nil, 0, never)
+		l.Add(Slow, nil, 0, late)
 		time.AfterFunc(nameTimeout/2, func() { late.Identify("a:1", "n") })
 		began := time.Now()
-		if list := l.Before(Newest, 2); list[0].Name != "n" || list[1].Addr != Unknown || time.Since(began) != nameTimeout {
+		if list := l.Before(Slow, Newest, 2); list[0].Name != "n" || list[1].Addr != Unknown || time.Since(began) != nameTimeout {
 			t.Errorf("%+v after %v", list, time.Since(began))
 		}
 	})

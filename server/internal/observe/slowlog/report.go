@@ -88,7 +88,7 @@ func Doctor(events []Event, set *Settings, missing []string, now int64) string {
 		fmt.Fprintf(&b, "%d. %s: %d latency spikes in the last %s, of %d ms on average. The last was %s ago, and the worst took %d ms.\n   %s\n",
 			i+1, e.Name, len(e.Samples), age(now-e.Samples[0].Unix+1), mean, age(now-e.Samples[len(e.Samples)-1].Unix), e.Worst, advice[e.Name])
 	}
-	if len(events) > 0 && set.EventThreshold != Never && (set.SlowThreshold > set.EventThreshold || set.MaxLen == 0) {
+	if len(events) > 0 && set.EventThreshold != Never && (set.SlowThreshold > set.EventThreshold || set.MaxLen[Slow] == 0) {
 		fmt.Fprintf(&b, "The slow log misses some of these commands. To record them, set slowlog-log-slower-than %d and a slowlog-max-len above 0.\n",
 			set.EventThreshold/time.Microsecond)
 	}

@@ -7,10 +7,12 @@ import (
 	"time"
 )
 
-// Settings configures the slow log and the latency monitor.
+// Settings configures the command logs and the latency monitor.
 type Settings struct {
 	SlowThreshold  time.Duration // slowlog-log-slower-than; Never = off
-	MaxLen         int           // slowlog-max-len
+	RequestBytes   int64         // commandlog-request-larger-than; math.MaxInt64 = off
+	ReplyBytes     int64         // commandlog-reply-larger-than; likewise
+	MaxLen         [Kinds]int    // entries kept in each log
 	EventThreshold time.Duration // latency-monitor-threshold; Never = off
 	Tracking       bool          // latency-tracking
 	Percentiles    []float64     // shown by INFO latencystats
@@ -21,20 +23,24 @@ const Never = time.Duration(math.MaxInt64)
 
 const maxPercentiles = 100
 
-// Defaults returns Redis's default settings.
+// Defaults returns the default settings of Redis and Valkey.
 func Defaults() Settings {
-	return Settings{SlowThreshold: 10 * time.Millisecond, MaxLen: 128, EventThreshold: Never, Tracking: true, Percentiles: []float64{50, 99, 99.9}}
+	return Settings{
+		SlowThreshold: 10 * time.Millisecond, RequestBytes: 1 << 20, ReplyBytes: 1 << 20, MaxLen: [Kinds]int{128, 128, 128},
+		EventThreshold: Never, Tracking: true, Percentiles: []float64{50, 99, 99.9},
+	}
 }
 
 // setters parse each setting from its CONFIG GET form, which package config has already validated.
 var setters = map[string]func(s *Settings, value string){
-	"slowlog-log-slower-than":   func(s *Settings, v string) { s.SlowThreshold = threshold(v, time.Microsecond, 0) },
-	"latency-monitor-threshold": func(s *Settings, v string) { s.EventThreshold = threshold(v, time.Millisecond, 1) },
-	"latency-tracking":          func(s *Settings, v string) { s.Tracking = v == "yes" },
-	"slowlog-max-len": func(s *Settings, v string) {
-		n, _ := strconv.Atoi(v)
-		s.MaxLen = max(n, 0)
-	},
+	"slowlog-log-slower-than":          func(s *Settings, v string) { s.SlowThreshold = threshold(v, time.Microsecond, 0) },
+	"latency-monitor-threshold":        func(s *Settings, v string) { s.EventThreshold = threshold(v, time.Millisecond, 1) },
+	"latency-tracking":                 func(s *Settings, v string) { s.Tracking = v == "yes" },
+	"slowlog-max-len":                  maxLenSetter(Slow),
+	"commandlog-large-request-max-len": maxLenSetter(LargeRequest),
+	"commandlog-large-reply-max-len":   maxLenSetter(LargeReply),
+	"commandlog-request-larger-than":   func(s *Settings, v string) { s.RequestBytes = threshold[int64](v, 1, 0) },
+	"commandlog-reply-larger-than":     func(s *Settings, v string) { s.ReplyBytes = threshold[int64](v, 1, 0) },
 	"latency-tracking-info-percentiles": func(s *Settings, v string) {
 		s.Percentiles = nil
 		for word := range strings.FieldsSeq(v) {
@@ -45,13 +51,20 @@ var setters = map[string]func(s *Settings, value string){
 	},
 }
 
-// threshold parses value as a multiple of unit. It returns Never for a number below least.
-func threshold(value string, unit time.Duration, least int64) time.Duration {
-	n, err := strconv.ParseInt(value, 10, 64)
-	if err != nil || n < least || n > int64(Never/unit) {
-		return Never
+func maxLenSetter(kind Kind) func(*Settings, string) {
+	return func(s *Settings, v string) {
+		n, _ := strconv.Atoi(v)
+		s.MaxLen[kind] = max(n, 0)
 	}
-	return time.Duration(n) * unit
+}
+
+// threshold parses value as a multiple of unit. It returns Never for a number below least.
+func threshold[T ~int64](value string, unit T, least int64) T {
+	n, err := strconv.ParseInt(value, 10, 64)
+	if err != nil || n < least || n > math.MaxInt64/int64(unit) {
+		return T(Never)
+	}
+	return T(n) * unit
 }
 
 // IsSetting reports whether name, ignoring case, is one of this package's settings.

@@ -54,6 +54,7 @@ type CommandStats struct {
 	published []publishedCount
 	group     *StatsGroup
 	slow      slowCalls
+	profile   atomic.Pointer[loopProfile] // nil unless HOTKEYS is tracking
 
 	errorCounted bool // the next script to finish re-raises a command's error, which is already counted
 }
@@ -204,6 +205,8 @@ type StatsGroup struct {
 	Errors ErrorStats
 	Slow   *slowlog.Log // may be replaced before the first NewLoop
 
+	Profiler Profiler
+
 	rows int // command table size, plus a last row for unreported commands
 	mu   struct {
 		sync.Mutex                 // leaf lock, held for microseconds
@@ -227,6 +230,7 @@ func (g *StatsGroup) NewLoop() *CommandStats {
 		group:     g,
 		slow:      slowCalls{log: g.Slow},
 	}
+	g.Profiler.register(s)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.loops = append(g.mu.loops, s)

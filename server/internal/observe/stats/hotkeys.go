@@ -82,23 +82,26 @@ func (h *hotKeys) sample(row *command.Row, args [][]byte, db, n int) {
 }
 
 // count adds a sample of a key.
-func (h *hotKeys) count(key []byte, db int) {
+func (h *hotKeys) count(key []byte, db int) { h.add(key, db, 1) }
+
+// add adds weight to the count of a key, and returns the number of its entry.
+func (h *hotKeys) add(key []byte, db int, weight float64) (entry int16, isNew bool) {
 	hash := maphash.Bytes(h.seed, key) + uint64(db)*0x9e3779b97f4a7c15
 	head := &h.heads[hash%hotHeads]
 	for i := *head; i != 0; i = h.entries[i].next {
 		if e := &h.entries[i]; e.hash == hash {
-			e.count++
+			e.count += weight
 			h.down(int(e.heapIndex))
-			return
+			return i, false
 		}
 	}
-	e := hotEntry{hash: hash, count: 1, next: *head, slot: ring.SlotOf(key), db: uint8(db), length: len(key)}
+	e := hotEntry{hash: hash, count: weight, next: *head, slot: ring.SlotOf(key), db: uint8(db), length: len(key)}
 	e.prefixLen = uint8(copy(e.key[:], key))
 	if h.used < hotEntries {
 		h.used++
 		h.entries[h.used], *head = e, h.used
 		h.up(h.used)
-		return
+		return h.used, true
 	}
 	i := h.heap[0]
 	h.unchain(i)
@@ -106,6 +109,7 @@ func (h *hotKeys) count(key []byte, db int) {
 	e.count += e.overcount
 	h.entries[i], *head = e, i
 	h.down(0)
+	return i, true
 }
 
 // unchain removes entry i from its hash chain.

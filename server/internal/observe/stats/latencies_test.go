@@ -3,6 +3,8 @@ package stats
 import (
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 )
 
 func TestTimeBuckets(t *testing.T) {
@@ -40,7 +42,7 @@ func TestOneSlowCallAmongMany(t *testing.T) {
 			took++
 		}
 		if s.RecordDuration(row, nil, took); (s.TakeSlowClient() != nil) != (i == 777) {
-			t.Errorf("call %d took %v, and the log has %d entries", i, took, g.Slow.Len())
+			t.Errorf("call %d took %v, and the log has %d entries", i, took, g.Slow.Len(slowlog.Slow))
 		}
 	}
 }

@@ -52,7 +52,7 @@ func (s *CommandStats) TryRecordFast(row *command.Row, took time.Duration) bool 
 // LogIfSlow adds a slow call to the slow log without updating the counters.
 func (s *CommandStats) LogIfSlow(row *command.Row, args [][]byte, took time.Duration) {
 	if s.slow.log.ReachesThreshold(took) && s.checkSlow(row, took) {
-		s.addEntry(s.SlowLogArgs(row, args), took)
+		s.addEntry(slowlog.Slow, s.SlowLogArgs(row, args), took.Microseconds())
 	}
 }
 
@@ -76,14 +76,14 @@ func (s *CommandStats) SlowLogArgs(row *command.Row, args [][]byte) [][]byte {
 // RecordWithLogArgs is RecordDuration for arguments that are already in their slow log form.
 func (s *CommandStats) RecordWithLogArgs(row *command.Row, shown [][]byte, took time.Duration) {
 	if s.AddLatency(row, took); s.checkSlow(row, took) {
-		s.addEntry(shown, took)
+		s.addEntry(slowlog.Slow, shown, took.Microseconds())
 	}
 }
 
 // checkSlow passes a call to the latency monitor and reports whether it belongs in the slow log. A transaction is
 // logged only if none of its commands was.
 func (s *CommandStats) checkSlow(row *command.Row, took time.Duration) bool {
-	if s.slow.suppressed || row.Has(command.Management) || row.Index() == len(s.live)-1 {
+	if s.unlogged(row) {
 		return false
 	}
 	event := slowlog.EventCommand
@@ -92,14 +92,19 @@ func (s *CommandStats) checkSlow(row *command.Row, took time.Duration) bool {
 	}
 	s.slow.log.RecordEvent(event, took)
 	set := s.slow.log.Settings()
-	return took >= set.SlowThreshold && set.MaxLen > 0 && !row.Has(command.SkipSlowlog) && (s.slow.client == nil || !row.IsTransaction())
+	return took >= set.SlowThreshold && set.MaxLen[slowlog.Slow] > 0 && !row.Has(command.SkipSlowlog) && (s.slow.client == nil || !row.IsTransaction())
 }
 
-func (s *CommandStats) addEntry(shown [][]byte, took time.Duration) {
+// unlogged reports whether a call is hidden from the command logs and the latency monitor.
+func (s *CommandStats) unlogged(row *command.Row) bool {
+	return s.slow.suppressed || row.Has(command.Management) || row.Index() == len(s.live)-1
+}
+
+func (s *CommandStats) addEntry(kind slowlog.Kind, shown [][]byte, value int64) {
 	if s.slow.client == nil {
 		s.slow.client = slowlog.NewClient()
 	}
-	s.slow.log.Add(shown, took, s.slow.client)
+	s.slow.log.Add(kind, shown, value, s.slow.client)
 }
 
 // HasSlow reports whether slow log entries were added since the last TakeSlowClient.

@@ -39,7 +39,7 @@ func newEnvironments() (eval, call, load *lua.World) {
 	redis := lua.NewLibrary(map[string]func(*lua.Call) lua.Value{"register_function": redisRegister, "log": redisLog})
 	putConstants(redis)
 	redis.SetMeta(strictMetatable())
-	load.Add("redis", redis.Value())
+	addAPI(load, redis)
 	load.Globals.SetMeta(strictMetatable())
 	return eval, call, load
 }
@@ -51,7 +51,7 @@ func newEnvironment(api map[string]func(*lua.Call) lua.Value) *lua.World {
 	for name, n := range map[string]int{"NONE": 0, "AOF": replAOF, "SLAVE": replReplica, "REPLICA": replReplica, "ALL": replAOF | replReplica} {
 		redis.Put("REPL_"+name, lua.Int(n))
 	}
-	w.Add("redis", redis.Value())
+	addAPI(w, redis)
 	w.Add("pcall", lua.Library("pcall", pcall))
 	w.Add("cjson", newJSON().Value())
 	w.Add("cmsgpack", newMsgpack().Value())
@@ -60,6 +60,12 @@ func newEnvironment(api map[string]func(*lua.Call) lua.Value) *lua.World {
 	w.Add("os", lua.NewLibrary(osFunctions).Value())
 	w.Globals.SetMeta(strictMetatable())
 	return w
+}
+
+// addAPI makes the table a global under Redis's name and under Valkey's.
+func addAPI(w *lua.World, api *lua.Table) {
+	w.Add("redis", api.Value())
+	w.Add("server", api.Value())
 }
 
 func putConstants(redis *lua.Table) {

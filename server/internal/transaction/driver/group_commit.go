@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -138,7 +139,7 @@ func (s *txnStore) runMember(m *pendingRequest) command.Outcome {
 }
 
 func (s *txnStore) runCall(m *pendingRequest, row *command.Row, args [][]byte) command.Outcome {
-	c, r, stats := &s.groupCtx, &m.r, s.driver.opt.Stats
+	c, r, st := &s.groupCtx, &m.r, s.driver.opt.Stats
 	c.Load(r.Caller, nil, args, m.slots[0], c.Out.B)
 	if c.HasMinReplicas = nil; m.lacksReplicas {
 		c.HasMinReplicas = noSlot
@@ -150,18 +151,21 @@ func (s *txnStore) runCall(m *pendingRequest, row *command.Row, args [][]byte) c
 		}
 	}()
 	start := len(c.Out.B)
-	stats.SuppressSlowLog(false)
-	stats.Begin(row)
+	st.SuppressSlowLog(false)
+	st.Begin(row)
 	began := clock.Tick()
 	outcome := c.Execute(row)
 	done = true
 	if took := clock.Tick().Since(began); outcome != command.Done {
-		stats.UndoBegin(row)
+		st.UndoBegin(row)
 	} else {
-		stats.Ran(row, args, c.Out.B[start:], took)
+		st.Ran(row, args, c.Out.B[start:], took)
+		if out := len(c.Out.B) - start; st.WantsCost(len(r.Raw) + out) {
+			st.RecordCost(stats.CostOf(row, args, out, took))
+		}
 	}
-	stats.SuppressSlowLog(true)
-	if by := stats.TakeSlowClient(); by != nil {
+	st.SuppressSlowLog(true)
+	if by := st.TakeSlowClient(); by != nil {
 		m.slow = append(m.slow, by)
 	}
 	return outcome

@@ -196,7 +196,9 @@ func (w *work) Reply() (reply []byte, undo bool) {
 		if c := &w.calls[i]; c.composed && w.planner.Stats != nil {
 			w.planner.Stats.Begin(c.Row)
 			if w.planner.Stats.End(c.Row, c.stage.reply) {
-				w.planner.Stats.AddLatency(c.Row, clock.Tick().Since(c.began))
+				took := clock.Tick().Since(c.began)
+				w.planner.Stats.AddLatency(c.Row, took)
+				w.planner.Stats.ChargeKeys(c.Row, c.Args, len(c.stage.reply), took)
 			}
 		}
 	}

@@ -37,6 +37,7 @@ var (
 	errType     = fmt.Errorf("%w: unsupported Valkey-specific type", ErrFormat)
 	errLimit    = fmt.Errorf("%w: size limit exceeded", ErrFormat)
 	errNumber   = fmt.Errorf("%w: invalid number", ErrFormat)
+	errMetadata = fmt.Errorf("%w: key metadata that needs its module", ErrFormat)
 	errZiplist  = fmt.Errorf("%w: invalid ziplist", ErrFormat)
 )
 

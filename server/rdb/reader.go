@@ -12,32 +12,39 @@ type Reader struct {
 	p      []byte // unread input
 	budget int    // remaining limit for decoded strings, in bytes
 
-	valkey bool // the payload has ValkeyVersion
+	version uint16 // from the payload's footer
 }
 
 // Open verifies a payload's version and checksum, and returns a reader or ErrFooter. limit bounds the total decoded
 // size of all strings, because LZF can expand 88-fold.
 func Open(payload []byte, limit int) (Reader, error) {
 	p, err := body(payload)
-	return Reader{p: p, budget: limit, valkey: err == nil && binary.LittleEndian.Uint16(payload[len(p):]) == ValkeyVersion}, err
+	if err != nil {
+		return Reader{}, err
+	}
+	return Reader{p: p, budget: limit, version: binary.LittleEndian.Uint16(payload[len(p):])}, nil
 }
 
 // NewReader returns a reader for encoded data that has no footer, such as a part of an RDB file. limit is as in [Open].
 func NewReader(data []byte, limit int) Reader { return Reader{p: data, budget: limit} }
 
 // Valkey reports whether the payload has [ValkeyVersion], which gives type 22 the meaning [TypeValkeyHash].
-func (r *Reader) Valkey() bool { return r.valkey }
+func (r *Reader) Valkey() bool { return r.version == ValkeyVersion }
 
 // Remaining returns the number of unread bytes, which is 0 after a complete value.
 func (r *Reader) Remaining() int { return len(r.p) }
 
 // Type reads the payload's type byte. In a Valkey payload, it rejects the types that Valkey 9.1 does not define.
+// It skips key metadata that its module has marked as optional, as a Redis without that module does.
 func (r *Reader) Type() (Type, error) {
+	if err := r.skipKeyMetadata(); err != nil {
+		return 0, err
+	}
 	b, err := r.take(1)
 	if err != nil {
 		return 0, err
 	}
-	if t := Type(b[0]); !r.valkey || t <= TypeValkeyHash || t == TypeFunction {
+	if t := Type(b[0]); !r.Valkey() || t <= TypeValkeyHash {
 		return t, nil
 	}
 	return 0, errType

@@ -19,6 +19,12 @@ const (
 // properties describes a key or a function library, independently of its encoding.
 type properties map[string]string
 
+// streamDefaults has the fields of XINFO STREAM that ringcache omits for a stream that uses neither IDMP nor XNACK.
+var streamDefaults = properties{
+	"idmp-duration": "100", "idmp-maxsize": "100", "pids-tracked": "0", "iids-tracked": "0", "iids-added": "0",
+	"iids-duplicates": "0", "nacked-count": "0",
+}
+
 // Equal fails the test unless both servers have the same function libraries, and the same keys with the same values,
 // expiry times and field expiry times. Of a stream, it compares all that the source reports in XINFO STREAM FULL, apart
 // from derived figures. It returns the number of keys and libraries of the source. Nobody may write meanwhile.
@@ -32,7 +38,11 @@ func Equal(t testing.TB, source, target string) (compared int) {
 			continue
 		}
 		for _, prop := range slices.Sorted(maps.Keys(props)) {
-			if value, ok := got[name][prop]; !ok || value != props[prop] {
+			value, ok := got[name][prop]
+			if !ok {
+				value, ok = streamDefaults[prop[strings.LastIndexByte(prop, '.')+1:]]
+			}
+			if !ok || value != props[prop] {
 				differences = append(differences, fmt.Sprintf("%s: %.80q is %.200q, want %.200q", name, prop, value, props[prop]))
 				break
 			}

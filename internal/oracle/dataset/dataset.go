@@ -33,6 +33,9 @@ const (
 	many = 520
 )
 
+// backlenEdge is the length of a string that Redis 7.0 encodes differently in a listpack than the other servers do.
+const backlenEdge = 16378
+
 var shapes = []shape{
 	{"int", func(g *generator) { g.write("SET", g.integer(64)) }, everywhere("int")},
 	{"short", func(g *generator) { g.write("SET", g.text(g.IntN(8))) }, everywhere("embstr")},
@@ -54,6 +57,8 @@ var shapes = []shape{
 	{"wide-hash", func(g *generator) { g.write("HSET", g.text(100), g.noise(20_000)) }, everywhere("hashtable")},
 	{"ttl-hash", func(g *generator) { g.expireFields(g.hash(few)) }, [...]string{"", "listpackex", "hashtable"}},
 	{"long-ttl-hash", func(g *generator) { g.expireFields(g.hash(many)) }, [...]string{"", "hashtable", "hashtable"}},
+	{"backlen-list", func(g *generator) { g.write("RPUSH", "a", g.text(backlenEdge), "z") }, everywhere("quicklist")},
+	{"backlen-stream", func(g *generator) { g.write("XADD", "1-1", "f", g.text(backlenEdge)) }, everywhere("stream")},
 	{"empty-stream", func(g *generator) { g.write("XADD", "MAXLEN", "0", "7-7", "f", "v") }, everywhere("stream")},
 	{"stream", func(g *generator) { g.deleteEntries(g.stream(many / 4)) }, everywhere("stream")},
 	{"group-stream", func(g *generator) { g.deleteEntries(g.groups(g.stream(2 * few))) }, everywhere("stream")},

@@ -172,7 +172,7 @@ func TestCapacityForAmplifyingCommands(t *testing.T) {
 	for i := range 1 << 18 {
 		members = append(members, fmt.Append(nil, i))
 	}
-	payload := rdb.AppendLength(rdb.AppendType(nil, rdbSet), uint64(len(members)))
+	payload := rdb.AppendLength(rdb.AppendType(nil, rdb.TypeSet), uint64(len(members)))
 	for _, m := range members {
 		payload = rdb.AppendString(payload, m) // 3 to 5 bytes encoded, about 20 in memory
 	}

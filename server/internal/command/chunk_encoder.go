@@ -62,19 +62,19 @@ func (ce *ChunkEncoder) Next(it store.Item, bytes int, emit func(args [][]byte))
 	case store.TypeStream:
 		return ce.stream(it, bytes, emit)
 	case store.TypeList:
-		code, verb = rdbList, rpushName
+		code, verb = rdb.TypeList, rpushName
 		ce.popSurplus(it, emit)
 		if done = ce.list(it, bytes); len(ce.elements) == 0 {
 			return done // all unsent elements have been removed
 		}
 	case store.TypeSet:
-		code, verb = rdbSet, saddName
+		code, verb = rdb.TypeSet, saddName
 		done = ce.set(it, bytes)
 	case store.TypeZset:
-		code, verb = rdbZset2, zaddName
+		code, verb = rdb.TypeZset2, zaddName
 		done = ce.zset(it, bytes)
 	default:
-		code, verb = rdbHash, hsetName
+		code, verb = rdb.TypeHash, hsetName
 		done = ce.hash(it, bytes)
 	}
 	if ce.object != nil {
@@ -100,12 +100,12 @@ func (ce *ChunkEncoder) Next(it store.Item, bytes int, emit func(args [][]byte))
 
 func (ce *ChunkEncoder) firstEffect(it store.Item, code rdb.Type) [][]byte {
 	n := len(ce.elements)
-	if code == rdbHash {
+	if code == rdb.TypeHash {
 		n /= 2
 	}
 	b := rdb.AppendLength(rdb.AppendType(ce.payload[:0], code), uint64(n))
 	for i, e := range ce.elements {
-		if b = rdb.AppendString(b, e); code == rdbZset2 {
+		if b = rdb.AppendString(b, e); code == rdb.TypeZset2 {
 			b = rdb.AppendFloat64(b, ce.scores[i])
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 	"github.com/ringcache/ringcache/server/resp"
@@ -235,8 +236,8 @@ func dumpRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0),
 			},
-			Note: "Uses the format of Redis 7.0, or of 7.4 for hashes with field TTLs. Compressed strings may differ from Redis's " +
-				"byte for byte, but restore to the same value.",
+			Note: "Uses the format of Redis 7.0, or the oldest later one that holds the value's field TTLs, `IDMP` or `XNACK` " +
+				"state. Compressed strings may differ from Redis's byte for byte, but restore to the same value.",
 			Fn: keyDump,
 		},
 		{
@@ -260,8 +261,10 @@ func dumpRows() []*Row {
 				{"5.0.0", "Accepts `ABSTTL`."},
 				{"5.0.0", "Accepts `IDLETIME` and `FREQ`."},
 			},
-			Note: "Accepts payloads from Redis up to 8.0 and Valkey up to 9. Rejects trailing bytes after the value.",
-			Fn:   keyRestore,
+			Note: "Accepts payloads from Redis up to 8.8 and Valkey up to 9.1, except arrays, vector sets and module types. " +
+				"Rejects trailing bytes after the value.",
+			Needs: If(feature.Redis8, func(args [][]byte) bool { return isRedis8Payload(args[3]) }),
+			Fn:    keyRestore,
 		},
 	}
 }

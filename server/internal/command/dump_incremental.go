@@ -67,13 +67,13 @@ func (d *incrementalDump) step(dst []byte, it store.Item, members int) (_ []byte
 	case store.TypeSet:
 		m := store.MembersOf(it)
 		if first {
-			dst = rdb.AppendLength(rdb.AppendType(dst, rdbSet), uint64(m.Len()))
+			dst = rdb.AppendLength(rdb.AppendType(dst, rdb.TypeSet), uint64(m.Len()))
 		}
 		d.cursor, done = m.Scan(d.cursor, members, func(e store.Element) { dst = rdb.AppendString(dst, e.Str) })
 	default:
 		s := store.ScoresOf(it)
 		if first {
-			dst = rdb.AppendLength(rdb.AppendType(dst, rdbZset2), uint64(s.Len()))
+			dst = rdb.AppendLength(rdb.AppendType(dst, rdb.TypeZset2), uint64(s.Len()))
 		}
 		n := min(members, s.Len()-d.written)
 		dst = appendScores(dst, &s, d.written, n)

@@ -206,16 +206,10 @@ func functionStats(c *Ctx) {
 	w.Int(int64(f.Count()))
 }
 
-// RDB opcodes that precede each library's source in a FUNCTION DUMP payload.
-const (
-	rdbFunction    = 245
-	rdbFunctionOld = 246 // pre-GA format of Redis 7.0
-)
-
 func functionDump(c *Ctx) {
 	var p []byte
 	for _, l := range c.Scripts.Newest().Libraries {
-		p = rdb.AppendString(rdb.AppendType(p, rdbFunction), []byte(l.Source))
+		p = rdb.AppendString(rdb.AppendType(p, rdb.TypeFunction), []byte(l.Source))
 	}
 	c.Out.Bulk(rdb.AppendFooter(p, 0))
 }
@@ -246,10 +240,10 @@ func functionRestore(c *Ctx) {
 		case err != nil:
 			c.Out.Error("ERR can not read data type")
 			return
-		case code[0] == rdbFunctionOld:
+		case rdb.Type(code[0]) == rdb.TypeFunctionPreGA:
 			c.Out.Error("ERR Pre-GA function format not supported")
 			return
-		case code[0] != rdbFunction:
+		case rdb.Type(code[0]) != rdb.TypeFunction:
 			c.Out.Error("ERR given type is not a function")
 			return
 		}

@@ -9,42 +9,50 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// RDB type codes of hashes.
-const (
-	rdbHash        rdb.Type = 4  // fields and values, one after another
-	rdbHashZipmap  rdb.Type = 9  // written by Redis up to 2.4
-	rdbHashZiplist rdb.Type = 13 // written by Redis up to 6.2
-	rdbPackedHash  rdb.Type = 16
-)
-
 var hashDumps = []dumpType{{
 	typ: store.TypeHash,
 	codes: []rdb.Type{
-		rdbHash, rdbHashZipmap, rdbHashZiplist, rdbPackedHash, rdb.TypeHashMetadata, rdb.TypeHashListpackEx,
+		rdb.TypeHash, rdb.TypeHashZipmap, rdb.TypeHashZiplist, rdb.TypeHashListpack,
+		rdb.TypeHashMetadata, rdb.TypeHashListpackEx, rdb.TypeHashListpackExPreGA,
+		rdb.TypeHashMetadataPreGA, // also rdb.TypeValkeyHash
 	},
 	encode: encodeHash,
+	exact:  encodeHashExactly,
 	decode: decodeHash,
 }}
 
 // encodeHash uses the format of Redis 7.0, unless the hash has field TTLs, which need a later format.
 func encodeHash(dst []byte, it store.Item) []byte {
+	if h := it.Hash(); it.Encoding() == store.EncListpackEx && h.Volatile() == 0 {
+		return appendFields(dst, &h)
+	}
+	return encodeHashExactly(dst, it)
+}
+
+// encodeHashExactly preserves the listpackex encoding, which outlasts the last field TTL.
+func encodeHashExactly(dst []byte, it store.Item) []byte {
 	h := it.Hash()
 	switch {
 	case it.Object() == nil:
-		return rdb.AppendString(rdb.AppendType(dst, rdbPackedHash), it.Value())
+		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeHashListpack), it.Value())
 	case it.Encoding() == store.EncListpackEx:
 		dst = rdb.AppendMillis(rdb.AppendType(dst, rdb.TypeHashListpackEx), h.Soonest())
 		return rdb.AppendString(dst, packedEx(&h))
 	}
-	dst = beginHash(dst, &h)
-	h.EachExpiry(fieldWriter(&dst, &h))
+	return appendFields(dst, &h)
+}
+
+// appendFields appends a hash in the format of a large one.
+func appendFields(dst []byte, h *store.Hash) []byte {
+	dst = beginHash(dst, h)
+	h.EachExpiry(fieldWriter(&dst, h))
 	return dst
 }
 
 // beginHash appends the header of a large hash.
 func beginHash(dst []byte, h *store.Hash) []byte {
 	if h.Volatile() == 0 {
-		dst = rdb.AppendType(dst, rdbHash)
+		dst = rdb.AppendType(dst, rdb.TypeHash)
 	} else {
 		dst = rdb.AppendMillis(rdb.AppendType(dst, rdb.TypeHashMetadata), h.Soonest())
 	}
@@ -97,8 +105,8 @@ func decodeHash(code rdb.Type, r *rdb.Reader) (restored, error) {
 	v := &restoredHash{}
 	var err error
 	switch code {
-	case rdbHash, rdb.TypeHashMetadata:
-		v.fields, err = readFields(r, code == rdb.TypeHashMetadata)
+	case rdb.TypeHash, rdb.TypeHashMetadata, rdb.TypeHashMetadataPreGA:
+		v.fields, err = readFields(code, r)
 	default:
 		err = v.decodeSmall(code, r)
 	}
@@ -110,8 +118,8 @@ func decodeHash(code rdb.Type, r *rdb.Reader) (restored, error) {
 
 // decodeSmall decodes the encodings that consist of a single string.
 func (v *restoredHash) decodeSmall(code rdb.Type, r *rdb.Reader) error {
+	v.ex = code == rdb.TypeHashListpackEx || code == rdb.TypeHashListpackExPreGA
 	if code == rdb.TypeHashListpackEx {
-		v.ex = true
 		if _, err := r.Millis(); err != nil { // skip the earliest expiry, which the fields also contain
 			return err
 		}
@@ -122,10 +130,10 @@ func (v *restoredHash) decodeSmall(code rdb.Type, r *rdb.Reader) error {
 	}
 	v.keepPacked = true
 	switch code {
-	case rdbHashZipmap:
+	case rdb.TypeHashZipmap:
 		v.keepPacked = false
 		v.fields, err = zipmapFields(s)
-	case rdbHashZiplist:
+	case rdb.TypeHashZiplist:
 		v.fields, err = ziplistFields(s)
 	default:
 		if v.packed, err = store.Check(s, len(s)); err == nil {
@@ -135,11 +143,14 @@ func (v *restoredHash) decodeSmall(code rdb.Type, r *rdb.Reader) error {
 	return err
 }
 
-// readFields reads a count and that many fields, each with an expiry if expire is set.
-func readFields(r *rdb.Reader, expire bool) (fields []store.HashField, err error) {
-	soonest, least := int64(0), 2
+// readFields reads a count and that many fields. Redis writes an expiry before its field, and Valkey after the value.
+func readFields(code rdb.Type, r *rdb.Reader) (fields []store.HashField, err error) {
+	expire, least := code != rdb.TypeHash, 2
 	if expire {
 		least = 3
+	}
+	soonest := int64(1) // makes the offsets of readExpiry absolute
+	if code == rdb.TypeHashMetadata {
 		if soonest, err = r.Millis(); err != nil {
 			return nil, err
 		}
@@ -151,7 +162,7 @@ func readFields(r *rdb.Reader, expire bool) (fields []store.HashField, err error
 	fields = make([]store.HashField, n)
 	for i := range fields {
 		f := &fields[i]
-		if expire {
+		if expire && !r.Valkey() {
 			if f.At, err = readExpiry(r, soonest); err != nil {
 				return nil, err
 			}
@@ -161,6 +172,11 @@ func readFields(r *rdb.Reader, expire bool) (fields []store.HashField, err error
 		}
 		if f.Value, err = r.String(nil); err != nil {
 			return nil, err
+		}
+		if expire && r.Valkey() {
+			if f.At, err = readValkeyExpiry(r); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return fields, nil
@@ -179,6 +195,18 @@ func readExpiry(r *rdb.Reader, soonest int64) (at int64, err error) {
 		return 0, errHash
 	}
 	return int64(n) + soonest - 1, nil
+}
+
+// readValkeyExpiry decodes an absolute expiry, where -1 means none. Valkey allows 63 bits, which the format of replicas
+// cannot hold, so an expiry after the year 10889 is moved to that year.
+func readValkeyExpiry(r *rdb.Reader) (at int64, err error) {
+	switch at, err = r.Millis(); {
+	case err != nil || at == -1:
+		return 0, err
+	case at < 0:
+		return 0, errHash
+	}
+	return min(max(at, 1), maxPayloadExpiry), nil
 }
 
 // packedFields decodes a listpack of pairs or, if expire is set, of triples.

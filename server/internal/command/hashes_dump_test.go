@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"hash/crc64"
 	"slices"
 	"strings"
 	"testing"
@@ -49,7 +48,7 @@ func TestDumpHashesAsRedis(t *testing.T) {
 		want := contentsOf(redis.run(args("HGETALL", "k")...))
 		theirs, ours := bulk(t, redis.run(args("DUMP", "k")...)), bulk(t, cl.do(args("DUMP", "k")...))
 		const lzf = 0xc3
-		if theirs[0] != ours[0] || theirs[0] == byte(rdbPackedHash) && theirs[1] != lzf && ours[1] != lzf && !bytes.Equal(theirs, ours) {
+		if theirs[0] != ours[0] || theirs[0] == byte(rdb.TypeHashListpack) && theirs[1] != lzf && ours[1] != lzf && !bytes.Equal(theirs, ours) {
 			t.Errorf("hash %d\n  want %.100q\n  got  %.100q", i, theirs, ours)
 		}
 		for _, payload := range [][]byte{theirs, ours} {
@@ -112,14 +111,14 @@ func hashBodies() (bodies []string) {
 	}
 	return []string{
 		"\x04\x02\x01a\x01b\x01c\x01d", "\x04\x00", "\x04\x01\x01a", "\x04\x02\x01a\x01b\x01a\x01d", "\x04\x7f\xff", "\x04",
-		text(rdbPackedHash, packed("a", "b")), text(rdbPackedHash, packed()), text(rdbPackedHash, packed("a")),
-		text(rdbPackedHash, packed("a", "b", "a", "c")), text(rdbPackedHash, packed("a", strings.Repeat("x", 100))),
-		text(rdbPackedHash, "junk"), text(rdbPackedHash, packed("1", "2", "01", "70000")),
-		text(rdbHashZiplist, ziplist("a", "b", "c", 5)), text(rdbHashZiplist, ziplist()), text(rdbHashZiplist, ziplist("a")),
-		text(rdbHashZiplist, ziplist("a", -7, "a", 100)), text(rdbHashZiplist, ziplist("a", -7, 12, 100)),
-		text(rdbHashZiplist, ziplist("long", strings.Repeat("x", 63))), text(rdbHashZiplist, ziplist(many...)), text(rdbHashZiplist, "junk"),
-		text(rdbHashZipmap, "\x02\x01a\x01\x00b\x01c\x02\x01dd!\xff"), text(rdbHashZipmap, "\x01\x01a\x01\x00b"),
-		text(rdbHashZipmap, "\x00\xff"), text(rdbHashZipmap, "\x02\x01a\x01\x00b\x01a\x01\x00d\xff"), text(rdbHashZipmap, "\x01\x01a\x09\x00b\xff"),
+		text(rdb.TypeHashListpack, packed("a", "b")), text(rdb.TypeHashListpack, packed()), text(rdb.TypeHashListpack, packed("a")),
+		text(rdb.TypeHashListpack, packed("a", "b", "a", "c")), text(rdb.TypeHashListpack, packed("a", strings.Repeat("x", 100))),
+		text(rdb.TypeHashListpack, "junk"), text(rdb.TypeHashListpack, packed("1", "2", "01", "70000")),
+		text(rdb.TypeHashZiplist, ziplist("a", "b", "c", 5)), text(rdb.TypeHashZiplist, ziplist()), text(rdb.TypeHashZiplist, ziplist("a")),
+		text(rdb.TypeHashZiplist, ziplist("a", -7, "a", 100)), text(rdb.TypeHashZiplist, ziplist("a", -7, 12, 100)),
+		text(rdb.TypeHashZiplist, ziplist("long", strings.Repeat("x", 63))), text(rdb.TypeHashZiplist, ziplist(many...)), text(rdb.TypeHashZiplist, "junk"),
+		text(rdb.TypeHashZipmap, "\x02\x01a\x01\x00b\x01c\x02\x01dd!\xff"), text(rdb.TypeHashZipmap, "\x01\x01a\x01\x00b"),
+		text(rdb.TypeHashZipmap, "\x00\xff"), text(rdb.TypeHashZipmap, "\x02\x01a\x01\x00b\x01a\x01\x00d\xff"), text(rdb.TypeHashZipmap, "\x01\x01a\x09\x00b\xff"),
 	}
 }
 
@@ -185,7 +184,7 @@ func TestRestoreFieldExpiry(t *testing.T) {
 		wantReply(t, cl, "HLEN l", ":1")
 		wantReply(t, cl, "HGETALL m", "*2|$1|b|$1|2")
 		wantReply(t, cl, "HPERSIST m FIELDS 2 a b", "*2|:-2|:-1")
-		if payload := bulk(t, cl.do(args("DUMP", "m")...)); payload[0] != byte(rdbHash) || payload[len(payload)-10] != 10 {
+		if payload := bulk(t, cl.do(args("DUMP", "m")...)); payload[0] != byte(rdb.TypeHash) || payload[len(payload)-10] != 10 {
 			t.Errorf("a hash without expiries is dumped as %q", payload)
 		}
 	}
@@ -193,9 +192,7 @@ func TestRestoreFieldExpiry(t *testing.T) {
 
 // valkey returns the payload with the RDB version of Valkey 9.
 func valkey(payload []byte) []byte {
-	p := append(slices.Clone(payload[:len(payload)-10]), rdb.ValkeyVersion, 0)
-	jones := crc64.MakeTable(0x95ac9329ac4bc9b5)
-	return binary.LittleEndian.AppendUint64(p, ^crc64.Update(^uint64(0), jones, p))
+	return versioned(string(payload[:len(payload)-10]), rdb.ValkeyVersion)
 }
 
 // Valkey assigns other meanings to Redis's newer type codes, so those payloads must be rejected.

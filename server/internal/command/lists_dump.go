@@ -7,22 +7,15 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// RDB type codes of lists.
-const (
-	rdbList       rdb.Type = 1  // a count, then the elements
-	rdbZiplist    rdb.Type = 10 // a single ziplist
-	rdbQuicklist  rdb.Type = 14 // a count, then ziplists
-	rdbQuicklist2 rdb.Type = 18 // a count, then nodes: listpacks or single long elements
-)
-
-// Kinds of the nodes of rdbQuicklist2.
+// Kinds of the nodes of rdb.TypeListQuicklist2.
 const (
 	nodePlain  = 1
 	nodePacked = 2
 )
 
 var listDumps = []dumpType{{
-	typ: store.TypeList, codes: []rdb.Type{rdbList, rdbZiplist, rdbQuicklist, rdbQuicklist2}, encode: encodeList, decode: decodeList,
+	typ: store.TypeList, codes: []rdb.Type{rdb.TypeList, rdb.TypeListZiplist, rdb.TypeListQuicklist, rdb.TypeListQuicklist2},
+	encode: encodeList, decode: decodeList,
 }}
 
 // encodeList writes any list as a quicklist of listpacks, like Redis 7.0.
@@ -35,10 +28,14 @@ func encodeList(dst []byte, it store.Item) []byte {
 
 // beginList appends the header of a quicklist.
 func beginList(dst []byte, nodes int) []byte {
-	return rdb.AppendLength(rdb.AppendType(dst, rdbQuicklist2), uint64(nodes))
+	return rdb.AppendLength(rdb.AppendType(dst, rdb.TypeListQuicklist2), uint64(nodes))
 }
 
+// appendListNode avoids a listpack that only some servers can read, if it has a single element.
 func appendListNode(dst []byte, p store.Packed) []byte {
+	if e := p.At(p.First()); store.IsBacklenAmbiguous(e.Str) && p.Len() == 1 {
+		return rdb.AppendString(rdb.AppendLength(dst, nodePlain), e.Str)
+	}
 	return rdb.AppendString(rdb.AppendLength(dst, nodePacked), p)
 }
 
@@ -52,7 +49,7 @@ type restoredList []store.Packed
 
 func decodeList(code rdb.Type, r *rdb.Reader) (restored, error) {
 	n := 1
-	if code != rdbZiplist {
+	if code != rdb.TypeListZiplist {
 		var err error
 		if n, err = r.Count(1); err != nil {
 			return nil, err
@@ -74,7 +71,7 @@ func decodeList(code rdb.Type, r *rdb.Reader) (restored, error) {
 // decodeNode decodes one node of the given RDB type, and appends its elements to list.
 func decodeNode(list restoredList, code rdb.Type, r *rdb.Reader) (restoredList, error) {
 	kind := uint64(nodePlain)
-	if code == rdbQuicklist2 {
+	if code == rdb.TypeListQuicklist2 {
 		var err error
 		if kind, err = r.Length(); err != nil {
 			return nil, err
@@ -94,7 +91,7 @@ func decodeNode(list restoredList, code rdb.Type, r *rdb.Reader) (restoredList, 
 			list = append(list, p)
 		}
 		return list, err
-	case code == rdbZiplist || code == rdbQuicklist:
+	case code == rdb.TypeListZiplist || code == rdb.TypeListQuicklist:
 		elements, err := rdb.Ziplist(s)
 		for _, e := range elements {
 			list = list.add(e)

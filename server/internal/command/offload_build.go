@@ -113,7 +113,7 @@ func buildZset(c *Ctx, slot uint16, members []store.Scored) any {
 		for i := range members {
 			size += len(members[i].Member) + 16
 		}
-		p := rdb.AppendLength(rdb.AppendType(longcopy.Alloc(size), rdbZset2), uint64(len(members)))
+		p := rdb.AppendLength(rdb.AppendType(longcopy.Alloc(size), rdb.TypeZset2), uint64(len(members)))
 		for i := len(members) - 1; i >= 0; i-- { // same order as encodeZset
 			p = rdb.AppendFloat64(rdb.AppendString(p, members[i].Member), members[i].Score)
 		}
@@ -136,7 +136,7 @@ func buildSet(c *Ctx, slot uint16, members []store.Scored) any {
 		for i := range members {
 			size += len(members[i].Member) + 8
 		}
-		p := rdb.AppendLength(rdb.AppendType(longcopy.Alloc(size), rdbSet), uint64(len(members)))
+		p := rdb.AppendLength(rdb.AppendType(longcopy.Alloc(size), rdb.TypeSet), uint64(len(members)))
 		for i := range members {
 			p = rdb.AppendString(p, members[i].Member)
 		}

@@ -15,7 +15,6 @@ import (
 
 // The RDB type of a listpack hash, and the kind of a listpack quicklist node.
 const (
-	rdbHashListpack = rdb.Type(16)
 	quicklistPacked = 2
 )
 
@@ -65,8 +64,8 @@ func (pp *packedPair) listpack(key string) []byte {
 		pp.t.Fatal(err)
 	}
 	switch typ, _ := r.Type(); typ {
-	case rdbHashListpack:
-	case rdbQuicklist2:
+	case rdb.TypeHashListpack:
+	case rdb.TypeListQuicklist2:
 		nodes, err := r.Length()
 		kind, err2 := r.Length()
 		if nodes != 1 || kind != quicklistPacked || err != nil || err2 != nil {
@@ -197,7 +196,7 @@ func TestPackedHashOnRedis(t *testing.T) {
 		}
 		pp.compare("hash", did)
 		if i%50 == 0 {
-			payload := rdb.AppendString(rdb.AppendType(nil, rdbHashListpack), pp.p)
+			payload := rdb.AppendString(rdb.AppendType(nil, rdb.TypeHashListpack), pp.p)
 			pp.do("RESTORE", "copy", "0", string(rdb.AppendFooter(payload, 0)), "REPLACE")
 			pp.compare("copy", did)
 			if a, b := pp.do("HGETALL", "hash"), pp.do("HGETALL", "copy"); !bytes.Equal(a, b) {

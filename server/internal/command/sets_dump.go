@@ -9,25 +9,18 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// RDB type codes of sets.
-const (
-	rdbSet         rdb.Type = 2  // a count, then the members
-	rdbSetIntset   rdb.Type = 11 // one string holding a [store.Intset]
-	rdbSetListpack rdb.Type = 20 // one string holding a [store.Packed]; since Redis 7.2
-)
-
 var setDumps = []dumpType{{
-	typ: store.TypeSet, codes: []rdb.Type{rdbSet, rdbSetIntset, rdbSetListpack},
+	typ: store.TypeSet, codes: []rdb.Type{rdb.TypeSet, rdb.TypeSetIntset, rdb.TypeSetListpack},
 	encode: encodeSet, exact: encodeSetExactly, decode: decodeSet,
 }}
 
 // encodeSet writes listpack sets in the generic format, so that Redis 7.0 can read them.
 func encodeSet(dst []byte, it store.Item) []byte {
 	if it.Encoding() == store.EncIntset {
-		return rdb.AppendString(rdb.AppendType(dst, rdbSetIntset), it.Value())
+		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeSetIntset), it.Value())
 	}
 	m := store.MembersOf(it)
-	dst = rdb.AppendLength(rdb.AppendType(dst, rdbSet), uint64(m.Len()))
+	dst = rdb.AppendLength(rdb.AppendType(dst, rdb.TypeSet), uint64(m.Len()))
 	var digits [20]byte // fits any int64 in decimal
 	m.Each(func(e store.Element) bool {
 		text := e.Str
@@ -43,7 +36,7 @@ func encodeSet(dst []byte, it store.Item) []byte {
 // encodeSetExactly preserves the listpack encoding.
 func encodeSetExactly(dst []byte, it store.Item) []byte {
 	if it.Encoding() == store.EncListpack {
-		return rdb.AppendString(rdb.AppendType(dst, rdbSetListpack), it.Value())
+		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeSetListpack), it.Value())
 	}
 	return encodeSet(dst, it)
 }
@@ -57,7 +50,7 @@ type restoredSet struct {
 
 func decodeSet(code rdb.Type, r *rdb.Reader) (restored, error) {
 	s := restoredSet{code: code}
-	if code == rdbSet {
+	if code == rdb.TypeSet {
 		n, err := r.Count(1)
 		if err != nil {
 			return nil, err
@@ -68,7 +61,7 @@ func decodeSet(code rdb.Type, r *rdb.Reader) (restored, error) {
 	if err != nil {
 		return nil, err
 	}
-	if code == rdbSetIntset {
+	if code == rdb.TypeSetIntset {
 		if s.ints, err = store.CheckIntset(b); err != nil {
 			return nil, err
 		}
@@ -114,11 +107,11 @@ func (s *restoredSet) create(c *Ctx, r store.Ref, it store.Item, at int64) store
 		n = s.ints.Len()
 	}
 	switch {
-	case c.eff.large || s.code != rdbSetListpack && n > t.SetIntset || s.code == rdbSetListpack && n > t.SetEntries:
+	case c.eff.large || s.code != rdb.TypeSetListpack && n > t.SetIntset || s.code == rdb.TypeSetListpack && n > t.SetEntries:
 		form = store.EncHashtable
 	case s.ints != nil:
 		return c.KS.SetPacked(r, it, store.TypeSet, store.EncIntset, s.ints, at, c.Now)
-	case s.code == rdbSetListpack:
+	case s.code == rdb.TypeSetListpack:
 		p := store.NewPacked(nil)
 		for _, member := range s.members {
 			p = p.Append(member)

@@ -8,25 +8,18 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// RDB type codes of sorted sets.
-const (
-	rdbZset         rdb.Type = 3  // a count, then members with text scores; up to Redis 3.2
-	rdbZset2        rdb.Type = 5  // like rdbZset, with binary scores
-	rdbZsetZiplist  rdb.Type = 12 // a ziplist of alternating members and scores; up to Redis 6.2
-	rdbZsetListpack rdb.Type = 17 // a listpack of alternating members and scores
-)
-
 var zsetDumps = []dumpType{{
-	typ: store.TypeZset, codes: []rdb.Type{rdbZset, rdbZset2, rdbZsetZiplist, rdbZsetListpack}, encode: encodeZset, decode: decodeZset,
+	typ: store.TypeZset, codes: []rdb.Type{rdb.TypeZset, rdb.TypeZset2, rdb.TypeZsetZiplist, rdb.TypeZsetListpack},
+	encode: encodeZset, decode: decodeZset,
 }}
 
 // encodeZset writes a large set in descending order, as Redis does.
 func encodeZset(dst []byte, it store.Item) []byte {
 	if it.Object() == nil {
-		return rdb.AppendString(rdb.AppendType(dst, rdbZsetListpack), it.Value())
+		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeZsetListpack), it.Value())
 	}
 	s := store.ScoresOf(it)
-	return appendScores(rdb.AppendLength(rdb.AppendType(dst, rdbZset2), uint64(s.Len())), &s, 0, s.Len())
+	return appendScores(rdb.AppendLength(rdb.AppendType(dst, rdb.TypeZset2), uint64(s.Len())), &s, 0, s.Len())
 }
 
 // appendScores appends n members in descending order, after skipping the given number of highest ones.
@@ -48,7 +41,7 @@ func decodeZset(code rdb.Type, r *rdb.Reader) (restored, error) {
 	z := new(restoredZset)
 	var err error
 	switch code {
-	case rdbZset, rdbZset2:
+	case rdb.TypeZset, rdb.TypeZset2:
 		err = z.readPairs(code, r)
 	default:
 		err = z.readPacked(code, r)
@@ -78,7 +71,7 @@ func (z *restoredZset) readPairs(code rdb.Type, r *rdb.Reader) error {
 		if m.Member, err = r.String(nil); err != nil {
 			return err
 		}
-		if code == rdbZset {
+		if code == rdb.TypeZset {
 			m.Score, err = r.TextFloat64()
 		} else {
 			m.Score, err = r.Float64()
@@ -98,7 +91,7 @@ func (z *restoredZset) readPacked(code rdb.Type, r *rdb.Reader) error {
 		return err
 	}
 	var elements [][]byte
-	if code == rdbZsetZiplist {
+	if code == rdb.TypeZsetZiplist {
 		if elements, err = rdb.Ziplist(b); err != nil {
 			return err
 		}

@@ -66,7 +66,7 @@ func sameZset(t *testing.T, what string, redis *redisSession, cl *cluster) {
 
 // oldZset encodes a sorted set with text scores, like Redis 3.2.
 func oldZset(members ...string) string {
-	b := rdb.AppendLength([]byte{byte(rdbZset)}, uint64(len(members)/2))
+	b := rdb.AppendLength([]byte{byte(rdb.TypeZset)}, uint64(len(members)/2))
 	for i := 0; i < len(members); i += 2 {
 		b = rdb.AppendString(b, []byte(members[i]))
 		switch score := members[i+1]; score {
@@ -85,7 +85,7 @@ func oldZset(members ...string) string {
 
 // zset2 encodes a sorted set with binary scores.
 func zset2(members ...any) string {
-	b := rdb.AppendLength([]byte{byte(rdbZset2)}, uint64(len(members)/2))
+	b := rdb.AppendLength([]byte{byte(rdb.TypeZset2)}, uint64(len(members)/2))
 	for i := 0; i < len(members); i += 2 {
 		b = rdb.AppendFloat64(rdb.AppendString(b, fmt.Append(nil, members[i])), members[i+1].(float64))
 	}
@@ -98,12 +98,12 @@ func packedZset(elements ...string) string {
 	for _, e := range elements {
 		p = p.Append([]byte(e))
 	}
-	return string(rdb.AppendString([]byte{byte(rdbZsetListpack)}, p))
+	return string(rdb.AppendString([]byte{byte(rdb.TypeZsetListpack)}, p))
 }
 
 // ziplistZset encodes arbitrary elements as a ziplist sorted set.
 func ziplistZset(elements ...any) string {
-	return string(rdb.AppendString([]byte{byte(rdbZsetZiplist)}, []byte(ziplist(elements...))))
+	return string(rdb.AppendString([]byte{byte(rdb.TypeZsetZiplist)}, []byte(ziplist(elements...))))
 }
 
 // Restores the formats of older Redis versions here and on redis-server.

@@ -176,7 +176,7 @@ func (e packedElement) put(b []byte) {
 	putBacklen(b[e.head+copy(b[e.head:], e.text):], e.head+n)
 }
 
-// backlenSize returns the size of the backlen for n. The limits are off by one, as in Redis: 16383 takes three bytes.
+// backlenSize returns the size of the backlen for n. The limits are off by one, as in Redis 7: 16383 takes three bytes.
 func backlenSize(n int) int {
 	switch {
 	case n < 1<<7:
@@ -189,6 +189,45 @@ func backlenSize(n int) int {
 		return 4
 	}
 	return 5
+}
+
+// IsBacklenAmbiguous reports whether servers disagree on the backlen of the string s. For three lengths, Redis 7 writes
+// a leading zero that Redis 8.8 and Valkey 9.1 omit, and each refuses the other's listpack.
+func IsBacklenAmbiguous(s []byte) bool {
+	n := 5 + len(s)
+	return n == 1<<14-1 || n == 1<<21-1 || n == 1<<28-1
+}
+
+// matchBacklen returns the size of the backlen for n that b starts with, in either form, or 0 if there is none.
+func matchBacklen(b []byte, n int) int {
+	var buf [5]byte
+	putBacklen(buf[:], n)
+	want := buf[:backlenSize(n)]
+	if want[0] == 0 && len(b) > 0 && b[0] != 0 {
+		want = want[1:]
+		want[0] &^= 0x80
+	}
+	if !bytes.HasPrefix(b, want) {
+		return 0
+	}
+	return len(want)
+}
+
+// HasShortBacklen reports whether the untrusted listpack b has an element whose backlen lacks the leading zero: see
+// [IsBacklenAmbiguous].
+func HasShortBacklen(b []byte) bool {
+	for pos := packedHeader; pos < len(b); {
+		head, data := packedHead(b[pos:])
+		size := head + data
+		if head == 0 || size >= len(b)-pos {
+			break
+		}
+		if n := matchBacklen(b[pos+size:], size); n != backlenSize(size) {
+			return n != 0
+		}
+		pos += size + backlenSize(size)
+	}
+	return false
 }
 
 func putBacklen(b []byte, n int) {
@@ -231,7 +270,7 @@ func Check(b []byte, maxElements int) (Packed, error) {
 		return nil, errPackedHeader
 	}
 	p := Packed(b)
-	n, shortest := 0, true
+	n, canonical := 0, true
 	for pos := packedHeader; pos < len(b)-1; n++ {
 		if n >= maxElements {
 			return nil, errPackedMany
@@ -239,21 +278,20 @@ func Check(b []byte, maxElements int) (Packed, error) {
 		rest := b[pos : len(b)-1]
 		head, data := packedHead(rest)
 		size := head + data
-		if head == 0 || size+backlenSize(size) > len(rest) {
+		if head == 0 || size >= len(rest) {
 			return nil, errPackedElement
 		}
-		var backlen [5]byte
-		putBacklen(backlen[:], size)
-		if !bytes.Equal(rest[size:size+backlenSize(size)], backlen[:backlenSize(size)]) {
+		backlen := matchBacklen(rest[size:], size)
+		if backlen == 0 {
 			return nil, errPackedBacklen
 		}
-		shortest = shortest && packedShortest(rest, head, data)
-		pos += size + backlenSize(size)
+		canonical = canonical && backlen == backlenSize(size) && packedShortest(rest, head, data)
+		pos += size + backlen
 	}
 	if c := p.count(); c != n && c != packedUncounted {
 		return nil, errPackedCount
 	}
-	if !shortest {
+	if !canonical {
 		p = p.rewritten()
 	}
 	return p, nil
@@ -268,15 +306,18 @@ func packedShortest(b []byte, head, data int) bool {
 	return e.head == head && len(e.text) == data
 }
 
-// rewritten returns a copy of p with each element in its shortest encoding.
+// rewritten returns a copy of p with each element encoded as by Append.
 func (p Packed) rewritten() Packed {
 	to := NewPacked(make([]byte, 0, len(p)))
-	for pos := p.First(); !p.AtEnd(pos); pos = p.after(pos) {
+	for pos := p.First(); !p.AtEnd(pos); {
 		if e := p.At(pos); e.IsInt {
 			to = to.AppendInt(e.Int)
 		} else {
 			to = to.Append(e.Str)
 		}
+		head, data := packedHead(p[pos:])
+		pos += Pos(head + data)
+		pos += Pos(matchBacklen(p[pos:], head+data))
 	}
 	return to
 }

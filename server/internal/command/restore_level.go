@@ -1,0 +1,63 @@
+package command
+
+import (
+	"encoding/binary"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/rdb"
+)
+
+// isRedis8Payload reports whether only nodes of the level feature.Redis8 can decode a payload. The effect of RESTORE
+// carries the client's payload unchanged, so an older replica would refuse what its primary has accepted. It runs only
+// during a rolling upgrade, and takes linear time.
+func isRedis8Payload(payload []byte) bool {
+	const (
+		footerBytes   = 10
+		oldMaxVersion = 12
+	)
+	end := len(payload) - footerBytes
+	if end < 1 {
+		return false
+	}
+	if version := binary.LittleEndian.Uint16(payload[end:]); version > oldMaxVersion && version <= rdb.MaxVersion {
+		return true
+	}
+	// Errors are left for the handler to report: a payload that has one causes no effect.
+	r := rdb.NewReader(payload[1:end], maxString)
+	switch rdb.Type(payload[0]) {
+	case rdb.TypeValkeyHash, rdb.TypeHashListpackExPreGA, rdb.TypeStreamListpacks4, rdb.TypeStreamListpacks5:
+		return true
+	case rdb.TypeHashListpack, rdb.TypeZsetListpack, rdb.TypeSetListpack:
+		listpack, err := r.String(nil)
+		return err == nil && store.HasShortBacklen(listpack)
+	case rdb.TypeHashListpackEx:
+		return hasShortBacklen(&r, 1, func() (bool, error) { _, err := r.Millis(); return true, err })
+	case rdb.TypeListQuicklist2:
+		nodes, _ := r.Count(1)
+		return hasShortBacklen(&r, nodes, func() (bool, error) { kind, err := r.Length(); return kind == nodePacked, err })
+	case rdb.TypeStreamListpacks, rdb.TypeStreamListpacks2, rdb.TypeStreamListpacks3:
+		nodes, _ := r.Count(1)
+		return hasShortBacklen(&r, nodes, func() (bool, error) { _, err := r.String(nil); return true, err })
+	default:
+		return false
+	}
+}
+
+// hasShortBacklen applies [store.HasShortBacklen] to the listpacks among n strings. header reads what precedes each.
+func hasShortBacklen(r *rdb.Reader, n int, header func() (isListpack bool, err error)) bool {
+	buf := make([]byte, 0, 2*restoredChunkBytes)
+	for range n {
+		isListpack, err := header()
+		if err != nil {
+			return false
+		}
+		s, err := r.String(buf)
+		if err != nil {
+			return false
+		}
+		if isListpack && store.HasShortBacklen(s) {
+			return true
+		}
+	}
+	return false
+}

@@ -16,7 +16,6 @@ import (
 	"github.com/ringcache/ringcache/internal/oracle/dataset"
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/internal/transfer"
-	"github.com/ringcache/ringcache/server"
 	"github.com/ringcache/ringcache/server/servertest"
 )
 
@@ -172,16 +171,13 @@ func TestImportFullTarget(t *testing.T) {
 
 func TestImportFromServer(t *testing.T) {
 	certs := testenv.NewCerts(t)
-	cluster := servertest.StartCluster(t, 1, func(c *server.Config) {
-		c.TLSPort = server.FreePort
-		c.Settings = map[string]string{"tls-cert-file": certs.CertFile, "tls-key-file": certs.KeyFile, "tls-ca-cert-file": certs.CAFile}
-	})
-	port := strconv.Itoa(testenv.FreePort(t))
-	source, target := startSource(t, append(certs.Flags(), "--tls-port", port)...), realServer{t, cluster.Addr()}
+	port, targetPort := strconv.Itoa(testenv.FreePort(t)), strconv.Itoa(testenv.FreePort(t))
+	source, target := startSource(t, append(certs.Flags(), "--tls-port", port)...), startTarget(t)
+	target.do("CONFIG SET", "tls-cert-file", certs.CertFile, "tls-key-file", certs.KeyFile, "tls-ca-cert-file", certs.CAFile, "tls-port", targetPort)
 	keys := dataset.Fill(t, testenv.Redis7, source.addr, 1)
 	source.do("ACL SETUSER reader on >from ~* +@all")
 	target.do("ACL SETUSER writer on >to ~* +@read +@write +@connection +info +config|get +config|set +cluster|status +cluster|view +function")
-	secured := realServer{t, "rediss://writer:to@" + cluster.Nodes[0].TLSAddr()}
+	secured := realServer{t, "rediss://writer:to@127.0.0.1:" + targetPort}
 	files := fmt.Sprintf(" --cacert %s --cert %s --key %s", certs.CAFile, certs.CertFile, certs.KeyFile)
 	args := "rediss://reader@127.0.0.1:" + port + " --replace --verify" + files + strings.ReplaceAll(files, " --", " --source-")
 

@@ -24,7 +24,9 @@ const (
 )
 
 // Any test may import the testHelpers, and they may import test libraries.
-var testHelpers = []string{"internal/testenv", "internal/oracle", "internal/clustertest", "server/internal/nodetest", "server/servertest"}
+var testHelpers = []string{
+	"internal/testenv", "internal/oracle", "internal/oracle/dataset", "internal/clustertest", "server/internal/nodetest", "server/servertest",
+}
 
 // adminCommands completes the command table, so the tests of all packages that run commands may import it.
 const adminCommands = "server/internal/command/admin"

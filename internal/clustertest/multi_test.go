@@ -40,6 +40,7 @@ type comparison struct {
 	seed      uint64
 	step      int
 	want, got *oracle.Conn
+	current   bool // want is Redis 8 or Valkey 9
 }
 
 // both sends a command to both servers and returns the replies.
@@ -65,7 +66,11 @@ func (x *comparison) same(args [][]byte) (reply []byte) {
 
 func (x *comparison) compare(args [][]byte, w, g []byte) {
 	x.t.Helper()
-	if diff := oracle.Compare(args, w, g); diff != "" {
+	compare := oracle.Compare
+	if x.current {
+		compare = oracle.CompareCurrent
+	}
+	if diff := compare(args, w, g); diff != "" {
 		x.t.Fatalf("seed %d step %d: %s", x.seed, x.step, diff)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -131,8 +130,12 @@ func (x *eventComparison) run(steps int) {
 		x.send(commands)
 		x.compareEvents(commands)
 	}
-	// exposes any surplus events from the last step
-	end := byteArgs("MSET", "{a}1", "end", "{b}1", "end", "key", "end", "n1", "end", "n2", "end")
+	x.finish()
+}
+
+// finish exposes any surplus events from the last step.
+func (x *eventComparison) finish() {
+	end := byteArgs("MSET", "{a}end", "", "{b}end", "", "{key}end", "", "{n1}end", "", "{n2}end", "")
 	x.same(end)
 	x.compareEvents([][][]byte{end})
 }
@@ -151,11 +154,7 @@ func (x *eventComparison) send(commands [][][]byte) {
 		}
 		x.both(byteArgs(end))
 	default:
-		script := byteArgs("EVAL", anyCommands, "1", "{a}1")
-		for _, args := range commands {
-			script = append(append(script, []byte(strconv.Itoa(len(args)))), args...)
-		}
-		x.both(script)
+		x.both(scriptCalling(commands))
 	}
 }
 

@@ -79,6 +79,7 @@ var scalingGroups = []scalingGroup{
 			"EVALSHA $S $n [ $k ]", "EVALSHA_RO $S $n [ $k ]", "FCALL count $n [ $k ]", "FCALL_RO count $n [ $k ]",
 		},
 		changes: []string{
+			"MSETEX $n [ $k w ] EX 1000", "MSETEX $n [ $k w ] XX KEEPTTL", "BITOP ONE $D [ $k ]", "BITOP DIFF $D [ $k ]",
 			"MSET [ $k w ]", "MSETNX [ $k w ]", "DEL [ $k ]", "UNLINK [ $k ]", "MULTI ; [ SET $k w ; ] EXEC",
 			"CLIENT TRACKING ON ; MGET [ $k ] ; MSET [ $k w ]",
 		},
@@ -187,6 +188,7 @@ var scalingGroups = []scalingGroup{
 			"ZREVRANGEBYLEX z + - [ LIMIT 0 1 ]", "ZRANGESTORE $D z 0 1 BYSCORE [ LIMIT 0 1 ]",
 			"GEORADIUS z 13 52 1 km [ STORE d$e ]", "GEORADIUS_RO z 13 52 1 km [ ASC ]",
 			"GEORADIUSBYMEMBER z m 1 km [ STORE d$e ]", "GEORADIUSBYMEMBER_RO z m 1 km [ ASC ]",
+			"GEOSEARCH z BYPOLYGON $n [ 12.$e 52.$e ]",
 			"GEOSEARCH z BYRADIUS 1 km [ FROMMEMBER m ]", "GEOSEARCHSTORE $D z FROMMEMBER m BYRADIUS 1 km [ ASC ]",
 			"XRANGE x - + [ COUNT 1 ]", "XREVRANGE x + - [ COUNT 1 ]", "XTRIM x MAXLEN ~ 9 [ LIMIT 1 ]",
 			"XAUTOCLAIM x g c 0 0 [ JUSTID ]", "XSETID x 9 [ ENTRIESADDED 9 ]",
@@ -202,6 +204,7 @@ var scalingRejected = []string{
 	"CLUSTER HOTKEYS [ x ]", "CLUSTER VIEW [ x ]", "CLUSTER REBALANCE [ x ]", "CLUSTER RECOVER [ x ]", "CLUSTER SLOT-STATS [ x ]",
 	"FUNCTION LOAD [ REPLACE ] x", "FUNCTION FLUSH [ x ]", "FUNCTION LIST [ WITHCODE ]", "FUNCTION RESTORE [ x ]",
 	"PUBSUB CHANNELS [ x ]", "PUBSUB SHARDCHANNELS [ x ]", "RESTORE k 0 x [ REPLACE ]", "BITCOUNT k [ x ]", "BITPOS k [ x ]",
+	"DELEX k [ x ]", "INCREX k [ x ]",
 	"GEODIST k [ x ]", "HRANDFIELD k [ x ]", "SRANDMEMBER k [ x ]", "ZRANDMEMBER k [ x ]", "LPOP k [ x ]", "RPOP k [ x ]",
 	"SPOP k [ x ]", "ZPOPMAX k [ x ]", "ZPOPMIN k [ x ]", "ZRANK k [ x ]", "ZREVRANK k [ x ]", "XPENDING k [ x ]",
 	"XGROUP CREATE k g 0 [ MKSTREAM ]", "XGROUP SETID k g 0 [ ENTRIESREAD 1 ]", "XINFO STREAM k [ x ]",

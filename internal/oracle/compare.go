@@ -19,6 +19,10 @@ func Compare(args [][]byte, want, got []byte) string {
 		isKnownDifference(args, want, got) || olderForm(args, want, got) {
 		return ""
 	}
+	return mismatch(args, want, got)
+}
+
+func mismatch(args [][]byte, want, got []byte) string {
 	return fmt.Sprintf("%s\n  want %q\n  got  %q", Show(args), want, got)
 }
 
@@ -42,13 +46,17 @@ var normalizers = []map[string]normalizer{hashNormalizers, listNormalizers, setN
 
 // Normalize removes the nondeterministic parts of a reply: element order, random choices and internal statistics.
 func Normalize(args [][]byte, reply []byte) string {
+	if Older() && len(args) > 0 && !hasPrefix(reply, "-") && !isCommand(args, "dump") {
+		reply = ShortFloats(reply)
+	}
+	return normalize(args, reply)
+}
+
+func normalize(args [][]byte, reply []byte) string {
 	if len(args) == 0 || len(reply) == 0 || reply[0] == '-' {
 		return string(reply)
 	}
 	name := strings.ToLower(string(args[0]))
-	if Older() && name != "dump" {
-		reply = ShortFloats(reply)
-	}
 	for _, family := range normalizers {
 		if fn := family[name]; fn != nil {
 			if s := fn(args, reply); s != "" {
@@ -100,6 +108,10 @@ func sameTTL(args [][]byte, want, got []byte) bool {
 	case "pttl", "pexpiretime":
 	case "ttl", "expiretime":
 		unit = 1000
+	case "httl", "hpttl", "hexpiretime", "hpexpiretime": // one time for each field
+		return hasPrefix(want, "*") && slices.EqualFunc(elements(want), elements(got), func(w, g string) bool {
+			return w == g || sameTTL([][]byte{args[0][1:]}, []byte(w), []byte(g))
+		})
 	default:
 		return false
 	}

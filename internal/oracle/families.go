@@ -63,6 +63,9 @@ var families = map[Family][]template{
 			return []string{g.pick("flushall", "flushdb")}
 		}},
 	},
+	Redis8:      redis8Templates,
+	Valkey9:     valkey9Templates,
+	FarHashTTL:  farHashExpiryTemplates,
 	Hashes:      hashTemplates,
 	Lists:       listTemplates,
 	Sets:        setTemplates,

@@ -2,6 +2,7 @@ package oracle
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -28,6 +29,13 @@ const (
 	Lex         Family = "lex"          // lexical ranges over mixed scores, whose result is unspecified
 	HashTTL     Family = "hash expiry"  // field expiry commands of Redis 7.4 and 8.0
 	StreamClock Family = "stream-clock" // XADD with clock-generated IDs
+)
+
+// Families that need Redis 8 or Valkey 9, and CrossSlot.
+const (
+	Redis8     Family = "redis8" // additions to strings, bitmaps and sorted sets
+	Valkey9    Family = "valkey9"
+	FarHashTTL Family = "far-hash-expiry" // HashTTL with times that are far from now
 )
 
 // Options configure a [Gen].
@@ -70,11 +78,14 @@ func NewGen(seed uint64, opt Options) *Gen {
 // Next returns the next command.
 func (g *Gen) Next() [][]byte {
 	for {
-		if args := g.next(); !TriggersRedisBug(args) {
+		if args := g.next(); !TriggersRedisBug(args) && (!needsValkey(args) || slices.Contains(g.opt.Families, Valkey9)) {
 			return args
 		}
 	}
 }
+
+// needsValkey recognizes a call that is malformed for Redis, but valid for Valkey and ringcache.
+func needsValkey(args [][]byte) bool { return len(args) == 3 && isCommand(args, "bitcount") }
 
 func (g *Gen) next() [][]byte {
 	n := g.rnd.IntN(g.total)

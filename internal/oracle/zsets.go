@@ -46,6 +46,9 @@ var zsetNormalizers = map[string]normalizer{
 			return "a scan"
 		}
 		flat := elements([]byte(parts[1]))
+		if slices.ContainsFunc(args[3:], func(arg []byte) bool { return string(arg) == "NOSCORES" }) {
+			return parts[0] + strings.Join(sorted(flat), "")
+		}
 		var pairs []string
 		for i := 0; i+1 < len(flat); i += 2 {
 			pairs = append(pairs, flat[i]+flat[i+1])

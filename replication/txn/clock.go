@@ -16,6 +16,13 @@ type Clock interface {
 // Timed is a [Work] that needs its attempt's time. SetTime is called before the attempt's first Next.
 type Timed interface{ SetTime(unixMillis int64) }
 
+// SetTime gives work its attempt's time, if it is [Timed].
+func SetTime(work Work, unixMillis int64) {
+	if w, ok := work.(Timed); ok {
+		w.SetTime(unixMillis)
+	}
+}
+
 const (
 	// maxSkewMillis is how far a node trusts another's clock. A wrong clock must not expire the keys of other nodes.
 	maxSkewMillis = 1000
@@ -36,9 +43,7 @@ func (c *attemptClock) freeze(clock Clock, work Work) {
 		return
 	}
 	c.time = max(clock.Now(), c.horizon)
-	if w, ok := work.(Timed); ok {
-		w.SetTime(c.time)
-	}
+	SetTime(work, c.time)
 }
 
 // horizon returns the latest expiry horizon of local slots.

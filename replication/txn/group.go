@@ -91,6 +91,13 @@ func (g *Group) Begin() {
 	}
 }
 
+// SetTime implements Timed.
+func (g *Group) SetTime(unixMillis int64) {
+	for i := range g.members {
+		SetTime(g.members[i].work, unixMillis)
+	}
+}
+
 // Next implements Work.
 func (g *Group) Next(results [][]byte) (steps []Step) {
 	for i, parts := range g.parts {

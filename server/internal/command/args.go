@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"math"
+	"slices"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -10,6 +11,11 @@ import (
 
 // is reports whether arg equals the lower-case word, ignoring case.
 func is(arg []byte, word string) bool { return len(arg) == len(word) && equalFold(arg, word) }
+
+// indexOfWord returns the index of the lower-case word that arg equals, ignoring case, or -1.
+func indexOfWord(words []string, arg []byte) int {
+	return slices.IndexFunc(words, func(word string) bool { return is(arg, word) })
+}
 
 // IntArg parses argument i as an integer, or replies with an error.
 func IntArg(c *Ctx, i int) (int64, bool) {

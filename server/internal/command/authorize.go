@@ -134,7 +134,7 @@ var unimplemented = []string{
 }
 
 func (f KeyFlag) access() (a acl.Access) {
-	if f&KeyAccess != 0 {
+	if f&(KeyAccess|keyCompared) != 0 {
 		a |= acl.Read
 	}
 	if f&(KeyInsert|KeyUpdate|KeyDelete) != 0 {

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -44,15 +45,17 @@ func bitRows() []*Row {
 				KeyParam("key", 0),
 				BlockParam("range",
 					IntParam("start"),
-					IntParam("end"),
-					OneOf("unit",
-						TokenParam("byte", "BYTE"),
-						TokenParam("bit", "BIT")).AddedIn("7.0.0").Opt()).Opt(),
+					BlockParam("end-unit-block",
+						IntParam("end"),
+						OneOf("unit",
+							TokenParam("byte", "BYTE"),
+							TokenParam("bit", "BIT")).AddedIn("7.0.0").Opt()).Opt()).Opt(),
 			},
 			History: [][2]string{
 				{"7.0.0", "Accepts `BYTE` and `BIT`."},
 			},
-			Fn: bitBitcount,
+			Note:  "As in Valkey, `end` is optional.",
+			Needs: If(feature.Redis8, lacksRangeEnd), Fn: bitBitcount,
 		},
 		{
 			Name: "bitpos", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -82,17 +85,19 @@ func bitRows() []*Row {
 			ACL:   []string{"bitmap"},
 			Group: "bitmap", Since: "2.6.0",
 			Complexity: "O(N) for N bytes of input",
-			Summary:    "Stores the bitwise AND, OR, XOR or NOT of strings.",
+			Summary:    "Combines strings bit by bit, and stores the result.",
 			Specs: []KeySpec{
 				OneKeySpec(KeyOW|KeyUpdate, 2),
 				rangeSpec(KeyRO|KeyAccess, 3, -1, 1),
 			},
 			Params: []Param{
-				OneOf("operation", TokenParam("and", "AND"), TokenParam("or", "OR"), TokenParam("xor", "XOR"), TokenParam("not", "NOT")),
+				OneOf("operation", TokenParam("and", "AND"), TokenParam("or", "OR"), TokenParam("xor", "XOR"), TokenParam("not", "NOT"),
+					TokenParam("diff", "DIFF").AddedIn("8.2.0"), TokenParam("diff1", "DIFF1").AddedIn("8.2.0"),
+					TokenParam("andor", "ANDOR").AddedIn("8.2.0"), TokenParam("one", "ONE").AddedIn("8.2.0")),
 				KeyParam("destkey", 0),
 				KeyParam("key", 1).Repeated(),
 			},
-			Effect: Effect{eventClass: store.EventString, event: "set"}, Fn: bitBitop,
+			Effect: Effect{eventClass: store.EventString, event: "set"}, Needs: If(feature.Redis8, hasNewBitOperator), Fn: bitBitop,
 		},
 		{
 			Name: "bitfield", Arity: -2, Flags: Write | DenyOOM | amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,

@@ -3,27 +3,47 @@ package command
 import (
 	"bytes"
 	"encoding/binary"
+	"strings"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-func bitBitop(c *Ctx) {
-	var op func(a, b uint64) uint64 // nil = NOT
-	switch name := c.Args[1]; {
-	case is(name, "and"):
-		op = func(a, b uint64) uint64 { return a & b }
-	case is(name, "or"):
-		op = func(a, b uint64) uint64 { return a | b }
-	case is(name, "xor"):
-		op = func(a, b uint64) uint64 { return a ^ b }
-	case is(name, "not"):
-	default:
+// bitOperator is an operation of BITOP.
+type bitOperator uint8
+
+const (
+	bitAnd bitOperator = iota
+	bitOr
+	bitXor
+	bitNot
+	bitDiff  // set in the first source, and in no other
+	bitDiff1 // not set in the first source, but in another
+	bitAndOr // set in the first source, and in another
+	bitOne   // set in exactly one source
+)
+
+var bitOperatorNames = []string{"and", "or", "xor", "not", "diff", "diff1", "andor", "one"}
+
+// bitOperatorArg parses the operation and checks its number of sources, or replies with an error.
+func bitOperatorArg(c *Ctx) (op bitOperator, ok bool) {
+	i, sources := indexOfWord(bitOperatorNames, c.Args[1]), len(c.Args)-3
+	switch op = bitOperator(i); {
+	case i < 0:
 		c.Out.Error(resp.ErrSyntax)
-		return
-	}
-	if op == nil && len(c.Args) != 4 {
+	case op == bitNot && sources != 1:
 		c.Out.Error(errBitopNot)
+	case (op == bitDiff || op == bitDiff1 || op == bitAndOr) && sources < 2:
+		c.Out.Error("ERR BITOP " + strings.ToUpper(bitOperatorNames[op]) + " must be called with at least two source keys.")
+	default:
+		return op, true
+	}
+	return 0, false
+}
+
+func bitBitop(c *Ctx) {
+	op, ok := bitOperatorArg(c)
+	if !ok {
 		return
 	}
 	if rejectRepeatedStrings(c, 3, len(c.Args)) {
@@ -70,15 +90,45 @@ func bitBitop(c *Ctx) {
 }
 
 // bitop combines the sources into dst, whose length must be a multiple of 8. Sources may be shorter than dst.
-func bitop(dst []byte, sources [][]byte, op func(a, b uint64) uint64) {
+func bitop(dst []byte, sources [][]byte, op bitOperator) {
+	switch op {
+	case bitAnd:
+		foldBits(dst, sources, func(a, b uint64) uint64 { return a & b })
+	case bitOr:
+		unionBits(dst, sources)
+	case bitXor:
+		foldBits(dst, sources, func(a, b uint64) uint64 { return a ^ b })
+	case bitNot:
+		combine(dst, sources[0], func(_, first uint64) uint64 { return ^first })
+	case bitDiff:
+		unionBits(dst, sources[1:])
+		combine(dst, sources[0], func(others, first uint64) uint64 { return first &^ others })
+	case bitDiff1:
+		unionBits(dst, sources[1:])
+		combine(dst, sources[0], func(others, first uint64) uint64 { return others &^ first })
+	case bitAndOr:
+		unionBits(dst, sources[1:])
+		combine(dst, sources[0], func(others, first uint64) uint64 { return first & others })
+	case bitOne:
+		for i := 0; i < len(dst); i += 8 {
+			var seen, again uint64
+			for _, val := range sources {
+				w := paddedWord(val, i)
+				seen, again = seen|w, again|seen&w
+			}
+			binary.LittleEndian.PutUint64(dst[i:], seen&^again)
+		}
+	}
+}
+
+func unionBits(dst []byte, sources [][]byte) {
+	foldBits(dst, sources, func(a, b uint64) uint64 { return a | b })
+}
+
+func foldBits(dst []byte, sources [][]byte, op func(a, b uint64) uint64) {
 	clear(dst[copy(dst, sources[0]):])
 	for _, val := range sources[1:] {
 		combine(dst, val, op)
-	}
-	if op == nil {
-		for i := 0; i < len(dst); i += 8 {
-			binary.LittleEndian.PutUint64(dst[i:], ^binary.LittleEndian.Uint64(dst[i:]))
-		}
 	}
 }
 
@@ -86,7 +136,7 @@ func bitop(dst []byte, sources [][]byte, op func(a, b uint64) uint64) {
 const bitopBytesPerElement = 256
 
 // offloadBitop computes the result on a worker, which takes the latches for one chunk at a time.
-func offloadBitop(c *Ctx, op func(a, b uint64) uint64, longest int) {
+func offloadBitop(c *Ctx, op bitOperator, longest int) {
 	const chunk = 256 << 10 // bytes per latch acquisition, which takes tens of microseconds
 	row, args := c.Row, copyArgs(c)
 	offloadWrite(c, func(c *Ctx) any {
@@ -118,14 +168,18 @@ func offloadBitop(c *Ctx, op func(a, b uint64) uint64, longest int) {
 // combine sets dst to op(dst, src), padding src with zeros. len(dst) must be a multiple of 8.
 func combine(dst, src []byte, op func(a, b uint64) uint64) {
 	for i := 0; i < len(dst); i += 8 {
-		var w uint64
-		if i+8 <= len(src) {
-			w = binary.LittleEndian.Uint64(src[i:])
-		} else if i < len(src) {
-			var last [8]byte
-			copy(last[:], src[i:])
-			w = binary.LittleEndian.Uint64(last[:])
-		}
-		binary.LittleEndian.PutUint64(dst[i:], op(binary.LittleEndian.Uint64(dst[i:]), w))
+		binary.LittleEndian.PutUint64(dst[i:], op(binary.LittleEndian.Uint64(dst[i:]), paddedWord(src, i)))
 	}
+}
+
+// paddedWord returns the 8 bytes of src at offset i, with zeros for those beyond its end.
+func paddedWord(src []byte, i int) uint64 {
+	if i+8 <= len(src) {
+		return binary.LittleEndian.Uint64(src[i:])
+	}
+	var last [8]byte
+	if i < len(src) {
+		copy(last[:], src[i:])
+	}
+	return binary.LittleEndian.Uint64(last[:])
 }

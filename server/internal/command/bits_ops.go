@@ -128,6 +128,12 @@ func bitRange(start, end int64, isBit bool, size int) (first, last int64, ok boo
 }
 
 func bitBitcount(c *Ctx) {
+	start, end, ok := int64(0), int64(-1), true
+	if len(c.Args) == 3 { // Valkey's form, which is validated even if the key is missing
+		if start, ok = IntArg(c, 2); !ok {
+			return
+		}
+	}
 	it := c.lookupRead(c.ref(1))
 	if !it.Exists() {
 		c.Out.Int(0)
@@ -137,15 +143,13 @@ func bitBitcount(c *Ctx) {
 		return
 	}
 	val := it.Value()
-	first, last := int64(0), int64(len(val))*8-1
+	isBit := false
 	switch len(c.Args) {
-	case 2:
+	case 2, 3:
 	case 4, 5:
-		start, end, ok := listBounds(c, 2)
-		if !ok {
+		if start, end, ok = listBounds(c, 2); !ok {
 			return
 		}
-		isBit := false
 		if start < 0 && end < 0 && start > end {
 			c.Out.Int(0)
 			return
@@ -155,12 +159,13 @@ func bitBitcount(c *Ctx) {
 				return
 			}
 		}
-		if first, last, ok = bitRange(start, end, isBit, len(val)); !ok {
-			c.Out.Int(0)
-			return
-		}
 	default:
 		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	first, last, ok := bitRange(start, end, isBit, len(val))
+	if !ok {
+		c.Out.Int(0)
 		return
 	}
 	c.Out.Int(countBits(val, first, last))

@@ -129,6 +129,7 @@ func TestFullShardRandomCommands(t *testing.T) {
 	for !f.grow() {
 	}
 	gen := redisoracle.NewGen(seed, redisoracle.Options{CrossSlot: true, Families: []redisoracle.Family{
+		redisoracle.Redis8, redisoracle.Valkey9,
 		redisoracle.Strings, redisoracle.Keys, redisoracle.Hashes, redisoracle.HashTTL, redisoracle.Lists, redisoracle.Sets, redisoracle.Pops,
 		redisoracle.Zsets, redisoracle.Geo, redisoracle.Bits, redisoracle.HLLs, redisoracle.Streams, redisoracle.Sort,
 	}})

@@ -1,5 +1,7 @@
 package command
 
+import "github.com/ringcache/ringcache/internal/feature"
+
 func geoRows() []*Row {
 	return []*Row{
 		geoRow(Row{
@@ -38,21 +40,22 @@ func geoRows() []*Row {
 			Fn:         geoHash,
 		}),
 		geoRow(Row{
-			Name: "geosearch", Arity: -7, Flags: ReadOnly, Since: "6.2.0", Complexity: searchComplexity,
-			Summary: "Finds the members in a circle or a rectangle.",
+			Name: "geosearch", Arity: -7, Flags: ReadOnly | Superlinear, Since: "6.2.0", Complexity: searchComplexity,
+			Summary: "Finds the members in a circle, a rectangle or a polygon.",
 			Params:  append(append([]Param{KeyParam("key", 0)}, searchParams()...), withParams()...),
 			History: [][2]string{upperUnits},
-			Fn:      geoSearch,
+			Note:    polygonNote,
+			Needs:   If(feature.Redis8, hasPolygon(2)), Fn: geoSearch,
 		}),
 		geoRow(Row{
-			Name: "geosearchstore", Arity: -8, Flags: Write | DenyOOM | StoresResult, LastKey: 2, Since: "6.2.0", Complexity: searchComplexity,
-			Summary: "Finds the members in a circle or a rectangle, and stores them.",
+			Name: "geosearchstore", Arity: -8, Flags: Write | DenyOOM | StoresResult | Superlinear, LastKey: 2, Since: "6.2.0", Complexity: searchComplexity,
+			Summary: "Finds the members in a circle, a rectangle or a polygon, and stores them.",
 			Specs:   []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), OneKeySpec(KeyRO|KeyAccess, 2)},
 			Params: append(append([]Param{KeyParam("destination", 0), KeyParam("source", 1)}, searchParams()...),
 				TokenParam("storedist", "STOREDIST").Opt()),
 			History: [][2]string{upperUnits},
-			Note:    digitsNote,
-			Effect:  Effect{ExtraBytes: copyCost}, Fn: geoSearchStore,
+			Note:    polygonNote + " " + digitsNote,
+			Effect:  Effect{ExtraBytes: copyCost}, Needs: If(feature.Redis8, hasPolygon(3)), Fn: geoSearchStore,
 		}),
 		radiusRow(Row{
 			Name: "georadius", Flags: Write | DenyOOM | StoresResult | MovableKeys, Since: "3.2.0",
@@ -86,6 +89,7 @@ func geoRows() []*Row {
 
 const (
 	searchComplexity = "O(N+log(M)) for M members, N of them in the search area's bounding box"
+	polygonNote      = "`BYPOLYGON` is from Valkey, and takes no `FROMMEMBER` or `FROMLONLAT`."
 	digitsNote       = "Distances stored by `STOREDIST` may differ from Redis's in the last digit, due to rounding."
 )
 
@@ -157,10 +161,12 @@ func searchParams() []Param {
 	return []Param{
 		OneOf("from",
 			StrParam("member").WithToken("FROMMEMBER"),
-			BlockParam("fromlonlat", TypedParam("longitude", TypeDouble), TypedParam("latitude", TypeDouble)).WithToken("FROMLONLAT")),
+			BlockParam("fromlonlat", TypedParam("longitude", TypeDouble), TypedParam("latitude", TypeDouble)).WithToken("FROMLONLAT")).Opt(),
 		OneOf("by",
 			BlockParam("circle", TypedParam("radius", TypeDouble).WithToken("BYRADIUS"), unitParam()),
-			BlockParam("box", TypedParam("width", TypeDouble).WithToken("BYBOX"), TypedParam("height", TypeDouble), unitParam())),
+			BlockParam("box", TypedParam("width", TypeDouble).WithToken("BYBOX"), TypedParam("height", TypeDouble), unitParam()),
+			BlockParam("polygon", IntParam("num-vertices").WithToken("BYPOLYGON"),
+				BlockParam("vertices", TypedParam("longitude", TypeDouble), TypedParam("latitude", TypeDouble)).Repeated()).AddedIn("9.0.0")),
 		orderParam(), countParam(""),
 	}
 }

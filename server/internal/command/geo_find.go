@@ -38,10 +38,10 @@ func runGeoSearch(c *Ctx, source int, kind searchKind) {
 	}
 	f := geoResultsPool.Get().(*geoResults)
 	if q.it.Exists() {
-		if q.dest > 0 && storePrepared(c, c.ref(q.dest)) {
+		if q.dest > 0 && storePrepared(c, c.ref(q.dest)) || q.rejectExcessiveWork(c) {
 			return
 		}
-		if !q.any && f.copyForOffload(c, &q, source) {
+		if f.copyForOffload(c, &q, source) {
 			offloadSearch(c, q, f)
 			return
 		}

@@ -5,28 +5,60 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// copyForOffload tries to reserve a worker for a search of the key in argument i. If it returns true, it has copied the
-// members of all cells that overlap the shape.
-func (res *geoResults) copyForOffload(c *Ctx, q *geoQuery, i int) bool {
-	scores := store.ScoresOf(q.it)
-	if scores.Len() < offloadThreshold {
+// The work of a polygon search is the product of its candidates and its edge tests per candidate. In a transaction, or
+// when all workers are busy, that work runs under the key's latch, so it has a limit.
+const (
+	freeEdgeTests       = 512     // per candidate: always allowed, because the search stays linear
+	maxEdgeTests        = 1 << 26 // per search: a few hundred milliseconds of work
+	edgeTestsPerElement = 32      // cost about as much CPU time as one element
+
+	errPolygonWork = "ERR the polygon is too complex for the number of members near it; simplify or split it"
+)
+
+// intricate reports whether edge tests can dominate the search.
+func (q *geoQuery) intricate() bool { return q.shape.Cost() > freeEdgeTests }
+
+// rejectExcessiveWork replies with an error and returns true if the search exceeds both limits.
+func (q *geoQuery) rejectExcessiveWork(c *Ctx) bool {
+	if !q.intricate() {
 		return false
 	}
-	q.shape.Prepare()
-	type run struct{ rank, n int }
-	var runs []run
-	total := 0
+	if _, total := q.candidates(); total <= maxEdgeTests/q.shape.Cost() {
+		return false
+	}
+	c.Out.Error(errPolygonWork)
+	return true
+}
+
+// rankRun is n consecutive members of a sorted set.
+type rankRun struct{ rank, n int }
+
+// candidates returns the members of all cells that overlap the shape, and their number.
+func (q *geoQuery) candidates() (runs []rankRun, total int) {
+	scores := store.ScoresOf(q.it)
 	q.shape.EachCell(func(cell geo.Cell) bool {
 		from, to := cell.Scores()
 		rank, n := scores.ByScore(&store.ScoreRange{Min: from, Max: to, BeforeMax: true})
-		runs, total = append(runs, run{rank, n}), total+n
+		runs, total = append(runs, rankRun{rank, n}), total+n
 		return true
 	})
+	return runs, total
+}
+
+// copyForOffload tries to reserve a worker for a search of the key in argument i. If it returns true, it has copied the
+// candidates.
+func (res *geoResults) copyForOffload(c *Ctx, q *geoQuery, i int) bool {
+	scores, weight := store.ScoresOf(q.it), 1+q.shape.Cost()/edgeTestsPerElement
+	if scores.Len()*weight < offloadThreshold || q.any && !q.intricate() { // ANY usually ends sooner than the copy
+		return false
+	}
+	q.shape.Prepare()
+	runs, total := q.candidates()
 	may := c.tryOffload
 	if q.dest > 0 {
 		may = c.tryOffloadWrite
 	}
-	if !may(total, i, i+1) {
+	if total*weight < offloadThreshold || !may(max(total, offloadThreshold), i, i+1) {
 		return false
 	}
 	res.list, res.members = make([]geoResult, 0, total), make([]byte, 0, q.it.Size())
@@ -44,7 +76,7 @@ func (res *geoResults) copyForOffload(c *Ctx, q *geoQuery, i int) bool {
 	return true
 }
 
-// filter drops the results outside the shape.
+// filter drops the results outside the shape, and those that ANY does not need.
 func (res *geoResults) filter(q *geoQuery) {
 	n := 0
 	for _, e := range res.list {
@@ -52,7 +84,9 @@ func (res *geoResults) filter(q *geoQuery) {
 		var inside bool
 		if e.dist, inside = q.shape.Distance(e.point); inside {
 			res.list[n] = e
-			n++
+			if n++; q.any && int64(n) == q.count {
+				break
+			}
 		}
 	}
 	res.list = res.list[:n]

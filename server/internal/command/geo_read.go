@@ -85,13 +85,7 @@ func writeDegrees(c *Ctx, f float64) {
 	if string(s) == "-0" {
 		s = s[1:]
 	}
-	if c.Out.Proto != 3 {
-		c.Out.Bulk(s)
-		return
-	}
-	c.Out.B = append(c.Out.B, ',')
-	c.Out.B = append(c.Out.B, s...)
-	c.Out.B = append(c.Out.B, '\r', '\n')
+	replyDoubleText(c, s)
 }
 
 // pointArg parses arguments i and i+1 as longitude and latitude, or replies with an error.

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"math"
+
 	"github.com/ringcache/ringcache/server/internal/datatype/geo"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -34,7 +36,7 @@ type geoQuery struct {
 	it                            store.Item // the sorted set
 	shape                         geo.Shape
 	member, lonLat                bool // whether FROMMEMBER or FROMLONLAT was given
-	circle, box                   bool // whether BYRADIUS or BYBOX was given
+	circle, box, polygon          bool // whether BYRADIUS, BYBOX or BYPOLYGON was given
 	withDist, withHash, withCoord bool
 	order                         int // 1 ascending, -1 descending, 0 unsorted
 	any                           bool
@@ -117,6 +119,11 @@ func (q *geoQuery) plainOption(c *Ctx, i int) (n int, known, ok bool) {
 // shapeOption is plainOption for the centre and the shape.
 func (q *geoQuery) shapeOption(c *Ctx, i int) (n int, known, ok bool) {
 	switch arg, left := c.Args[i], len(c.Args)-i-1; {
+	case is(arg, "bypolygon") && left >= 2 && countTrue(q.member, q.lonLat, q.circle, q.box) == 0:
+		q.polygon = true
+		n, ok = q.polygonArgs(c, i+1)
+		return 1 + n, true, ok
+	case q.polygon: // excludes a centre and the other shapes
 	case is(arg, "frommember") && left >= 1 && !q.lonLat:
 		q.member = true
 		return 2, true, !q.it.Exists() || q.memberArg(c, i+1)
@@ -144,9 +151,9 @@ func (q *geoQuery) conflict(c *Ctx) string {
 			name = "GEOSEARCHSTORE"
 		}
 		return "ERR " + name + " is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
-	case searching && !q.member && !q.lonLat:
+	case searching && !q.polygon && !q.member && !q.lonLat:
 		return "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for " + string(c.Args[0])
-	case searching && !q.circle && !q.box:
+	case searching && !q.polygon && !q.circle && !q.box:
 		return "ERR exactly one of BYRADIUS and BYBOX can be specified for " + string(c.Args[0])
 	case q.any && q.count == 0:
 		return "ERR the ANY argument requires COUNT argument"
@@ -196,4 +203,26 @@ func (q *geoQuery) boxArgs(c *Ctx, i int) (ok bool) {
 	s.Box = true
 	s.Unit, ok = unitArg(c, i+2)
 	return ok
+}
+
+// polygonArgs parses a count and that many vertices at argument i, or replies with an error. It returns the number of
+// arguments used.
+func (q *geoQuery) polygonArgs(c *Ctx, i int) (used int, ok bool) {
+	n, ok := store.ParseInt(c.Args[i])
+	switch {
+	case !ok || n < math.MinInt32 || n > math.MaxInt32:
+		c.Out.Error("ERR invalid number of vertices")
+		return 0, false
+	case n < 3 || 2*n >= int64(len(c.Args)-i):
+		c.Out.Error("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices")
+		return 0, false
+	}
+	vertices := make([]geo.Point, n, n+1)
+	for j := range vertices {
+		if vertices[j], ok = pointArg(c, i+1+2*j); !ok {
+			return 0, false
+		}
+	}
+	q.shape = geo.Polygon(vertices)
+	return 1 + 2*len(vertices), true
 }

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
 )
 
 func hashHgetdel(c *Ctx) {
@@ -11,7 +12,7 @@ func hashHgetdel(c *Ctx) {
 	if !ok {
 		return
 	}
-	fields, ok := fieldsArg(c, 2, errFieldsCount)
+	fields, ok := fieldsArg(c)
 	if !ok {
 		return
 	}
@@ -31,11 +32,11 @@ func hashHgetdel(c *Ctx) {
 }
 
 func hashHgetex(c *Ctx) {
-	o, ok := parseExOptions(c, false)
+	r, h, ok := hashToChange(c)
 	if !ok {
 		return
 	}
-	r, h, ok := hashToChange(c)
+	o, ok := parseExOptions(c, false)
 	if !ok {
 		return
 	}
@@ -72,6 +73,10 @@ func hashHsetex(c *Ctx) {
 	if !ok {
 		return
 	}
+	if !o.key.allows(h.Exists()) {
+		c.Out.Int(0)
+		return
+	}
 	for i := 0; (o.fnx || o.fxx) && i < len(o.fields); i += 2 {
 		if _, exists := h.Get(o.fields[i]); exists == o.fnx {
 			c.Out.Int(0)
@@ -86,14 +91,19 @@ func hashHsetex(c *Ctx) {
 	c.Out.Int(1)
 }
 
-// dropFields deletes the fields of an HSETEX whose expiry is in the past.
+// dropFields deletes the fields of an HSETEX whose expiry is in the past. The events are those of setting the fields,
+// and then deleting them.
 func dropFields(c *Ctx, r store.Ref, h *store.Hash, pairs [][]byte) {
+	notifyWrite(c, store.EventHash, "hset", r, h.Item())
 	var buf [inlineFields][]byte
 	change := fieldsChange{c: c, r: r, h: h, deletes: true, expires: true, changed: buf[:0]}
 	for i := 0; i < len(pairs); i += 2 {
 		if _, exists := h.Get(pairs[i]); exists {
 			change.apply(pairs[i])
 		}
+	}
+	if len(change.changed) == 0 {
+		notifyRemoval(c, store.EventHash, "hdel", r, !h.Exists())
 	}
 	change.finish()
 }
@@ -131,6 +141,7 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 
 // exOptions holds the parsed arguments of HGETEX or HSETEX.
 type exOptions struct {
+	key           writeCondition // NX or XX
 	fnx, fxx      bool
 	keepOrPersist bool // KEEPTTL was given to HSETEX, or PERSIST to HGETEX
 	expires       bool
@@ -140,16 +151,19 @@ type exOptions struct {
 
 // parseExOptions parses HGETEX or, if set is true, HSETEX. It replies with an error on failure.
 func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
-	keep, shown := "persist", "PERSIST"
+	keep, shown, width := "persist", "PERSIST", int64(1)
 	if set {
-		keep, shown = "keepttl", "KEEPTTL"
+		keep, shown, width = "keepttl", "KEEPTTL", 2
 	}
 	for i := 2; i < len(c.Args); i++ {
 		arg := c.Args[i]
 		unit, isUnit := expiryOption(arg)
 		switch {
 		case is(arg, "fields"):
-			return o, exFields(c, &o, i+1, set)
+			if !exFields(c, &o, i+1, width) {
+				return o, false
+			}
+			i += 1 + len(o.fields)
 		case (isUnit || is(arg, keep)) && (o.expires || o.keepOrPersist):
 			c.Out.Error("ERR Only one of EX, PX, EXAT, PXAT or " + shown + " arguments can be specified")
 			return o, false
@@ -164,6 +178,11 @@ func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 			if o.at, ok = fieldExpiry(c, i, unit); !ok {
 				return o, false
 			}
+		case set && (is(arg, "nx") || is(arg, "xx")):
+			if !o.key.choose(conditionOption(arg)) {
+				c.Out.Error(resp.ErrSyntax)
+				return o, false
+			}
 		case set && (is(arg, "fnx") || is(arg, "fxx")):
 			if o.fnx || o.fxx {
 				c.Out.Error("ERR Only one of FXX or FNX arguments can be specified")
@@ -171,33 +190,29 @@ func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 			}
 			o.fnx, o.fxx = is(arg, "fnx"), is(arg, "fxx")
 		default:
-			c.Out.Error("ERR unknown argument: " + cstring(arg))
+			c.Out.Error(errUnknownArgument + cstring(arg))
 			return o, false
 		}
 	}
-	wrongArity(c)
-	return o, false
+	if o.fields == nil {
+		c.Out.Error(errFieldsMissing)
+	}
+	return o, o.fields != nil
 }
 
-// exFields parses numfields at argument i, and the fields or field-value pairs after it.
-func exFields(c *Ctx, o *exOptions, i int, values bool) (ok bool) {
-	per := int64(1)
-	if values {
-		per = 2
+// exFields parses numfields at argument i, and the fields after it, of width arguments each.
+func exFields(c *Ctx, o *exOptions, i int, width int64) (ok bool) {
+	if o.fields != nil {
+		c.Out.Error(errFieldsTwice)
+		return false
 	}
 	if i >= len(c.Args) {
 		wrongArity(c)
 		return false
 	}
-	n, ok := store.ParseInt(c.Args[i])
-	o.fields = c.Args[i+1:]
-	switch {
-	case !ok || n < 1:
-		c.Out.Error("ERR invalid number of fields")
-		return false
-	case int64(len(o.fields))%per != 0 || n != int64(len(o.fields))/per:
-		wrongArity(c)
-		return false
+	var errText string
+	if o.fields, errText = countedFields(c.Args[i:], width, "ERR invalid number of fields"); errText != "" {
+		c.Out.Error(errText)
 	}
-	return true
+	return errText == ""
 }

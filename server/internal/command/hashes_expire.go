@@ -1,18 +1,23 @@
 package command
 
 import (
+	"math"
 	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Errors of commands about the expiry of fields, as of Redis 7.4 and 8.0.
+// Errors of commands about the expiry of fields, as of Redis 8.8.
 const (
-	errNoFields       = "ERR Mandatory argument FIELDS is missing or not at the right position"
-	errFieldsTooFew   = "ERR Parameter `numFields` should be greater than 0"
-	errFieldsCount    = "ERR Number of fields must be a positive integer"
-	errFieldsMatch    = "ERR The `numfields` parameter must match the number of arguments"
-	errNegativeExpiry = "ERR invalid expire time, must be >= 0"
+	errNoFields        = "ERR Mandatory argument FIELDS is missing or not at the right position"
+	errFieldsTooFew    = "ERR Parameter `numFields` should be greater than 0"
+	errFieldsCount     = "ERR Number of fields must be a positive integer"
+	errFieldsMatch     = "ERR The `numfields` parameter must match the number of arguments"
+	errFieldsTwice     = "ERR FIELDS keyword specified multiple times"
+	errFieldsMissing   = "ERR missing FIELDS argument"
+	errFieldsShort     = "ERR wrong number of arguments"
+	errUnknownArgument = "ERR unknown argument: "
+	errNegativeExpiry  = "ERR invalid expire time, must be >= 0"
 )
 
 // maxFieldExpiry is Redis's limit on an absolute or relative field expiry: 2^46 milliseconds, or the year 4199.
@@ -27,8 +32,9 @@ const (
 	fieldDeleted   = 2 // the expiry is in the past
 )
 
-// fieldsArg parses "FIELDS numfields field..." at argument i, or replies with an error.
-func fieldsArg(c *Ctx, i int, errTooFew string) (fields [][]byte, ok bool) {
+// fieldsArg parses "FIELDS numfields field..." after the key, or replies with an error.
+func fieldsArg(c *Ctx) (fields [][]byte, ok bool) {
+	const i = 2
 	if !is(c.Args[i], "fields") {
 		c.Out.Error(errNoFields)
 		return nil, false
@@ -37,7 +43,7 @@ func fieldsArg(c *Ctx, i int, errTooFew string) (fields [][]byte, ok bool) {
 	fields = c.Args[i+2:]
 	switch {
 	case !ok || n < 1:
-		c.Out.Error(errTooFew)
+		c.Out.Error(errFieldsCount)
 		return nil, false
 	case n != int64(len(fields)):
 		c.Out.Error(errFieldsMatch)
@@ -94,12 +100,7 @@ func expireFields(c *Ctx, unit expiryUnit) {
 	if !ok {
 		return
 	}
-	i := 4
-	cond := expireCondition{nx: is(c.Args[3], "nx"), xx: is(c.Args[3], "xx"), gt: is(c.Args[3], "gt"), lt: is(c.Args[3], "lt")}
-	if cond == (expireCondition{}) {
-		i = 3
-	}
-	fields, ok := fieldsArg(c, i, errFieldsTooFew)
+	cond, fields, ok := parseHexpireOptions(c)
 	if !ok {
 		return
 	}
@@ -117,6 +118,55 @@ func expireFields(c *Ctx, unit expiryUnit) {
 		}
 	}
 	change.finish()
+}
+
+// parseHexpireOptions parses the condition and the fields, in either order, or replies with an error.
+func parseHexpireOptions(c *Ctx) (cond expireCondition, fields [][]byte, ok bool) {
+	errText := ""
+	for i := 3; i < len(c.Args) && errText == ""; i++ {
+		switch arg := c.Args[i]; {
+		case is(arg, "nx"):
+			cond.nx = true
+		case is(arg, "xx"):
+			cond.xx = true
+		case is(arg, "gt"):
+			cond.gt = true
+		case is(arg, "lt"):
+			cond.lt = true
+		case !is(arg, "fields"):
+			errText = errUnknownArgument + cstring(arg)
+		case fields != nil:
+			errText = errFieldsTwice
+		case i+2 >= len(c.Args):
+			errText = "ERR FIELDS requires at least numfields and one field argument"
+		default:
+			fields, errText = countedFields(c.Args[i+1:], 1, errFieldsTooFew)
+			i += 1 + len(fields)
+		}
+	}
+	switch {
+	case errText != "":
+		c.Out.Error(errText)
+	case fields == nil:
+		c.Out.Error(errFieldsMissing)
+	case countTrue(cond.nx, cond.xx, cond.gt, cond.lt) > 1:
+		c.Out.Error("ERR Multiple condition flags specified")
+	default:
+		return cond, fields, true
+	}
+	return cond, nil, false
+}
+
+// countedFields parses numfields in args[0], and returns the width arguments per field after it, or the error reply.
+func countedFields(args [][]byte, width int64, errNumber string) (fields [][]byte, errText string) {
+	switch n, ok := store.ParseInt(args[0]); {
+	case !ok || n < 1 || n > math.MaxInt32:
+		return nil, errNumber
+	case n*width >= int64(len(args)):
+		return nil, errFieldsShort
+	default:
+		return args[1 : 1+n*width], ""
+	}
 }
 
 // fieldsChange sets or clears the expiry of hash fields, or deletes them, and replicates all that as one effect.
@@ -189,7 +239,7 @@ func hashHpersist(c *Ctx) {
 	if !ok {
 		return
 	}
-	fields, ok := fieldsArg(c, 2, errFieldsCount)
+	fields, ok := fieldsArg(c)
 	if !ok {
 		return
 	}
@@ -228,7 +278,7 @@ func fieldTimes(c *Ctx, unit expiryUnit) {
 	if !ok {
 		return
 	}
-	fields, ok := fieldsArg(c, 2, errFieldsCount)
+	fields, ok := fieldsArg(c)
 	if !ok {
 		return
 	}

@@ -1,5 +1,7 @@
 package command
 
+import "github.com/ringcache/ringcache/internal/feature"
+
 // fieldsParam returns the syntax "FIELDS numfields each...".
 func fieldsParam(each Param) Param {
 	return BlockParam("fields", IntParam("numfields"), each.Repeated()).WithToken("FIELDS")
@@ -19,7 +21,7 @@ func hashExpireRows() []*Row {
 					TokenParam("lt", "LT")).Opt(),
 				fields,
 			},
-			Fn: fn,
+			Needs: If(feature.Redis8, hasFreeOptionOrder), Fn: fn,
 		}
 	}
 	look := func(name, summary string, fn Func) *Row {
@@ -54,14 +56,6 @@ func hashExpireRows() []*Row {
 
 // hashExRows returns the hash commands added in Redis 8.0.
 func hashExRows() []*Row {
-	units := func(last Param) Param {
-		return OneOf("expiration",
-			IntParam("seconds").WithToken("EX"),
-			IntParam("milliseconds").WithToken("PX"),
-			TypedParam("unix-time-seconds", TypeUnixTime).WithToken("EXAT"),
-			TypedParam("unix-time-milliseconds", TypeUnixTime).WithToken("PXAT"),
-			last).Opt()
-	}
 	fields := fieldsParam(StrParam("field"))
 	return []*Row{
 		{
@@ -78,8 +72,8 @@ func hashExRows() []*Row {
 			Summary:    "Returns the values of hash fields, and optionally changes their TTL.",
 			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).withNotes(
 				"May change the TTL of fields")},
-			Params: []Param{KeyParam("key", 0), units(TokenParam("persist", "PERSIST")), fields},
-			Fn:     hashHgetex,
+			Params: []Param{KeyParam("key", 0), expirationParam(TokenParam("persist", "PERSIST")), fields},
+			Needs:  If(feature.Redis8, hasFreeOptionOrder), Fn: hashHgetex,
 		},
 		{
 			Name: "hsetex", Arity: -6, Flags: Write | DenyOOM | Fast, Since: "8.0.0",
@@ -87,10 +81,12 @@ func hashExRows() []*Row {
 			Summary:    "Sets hash fields, optionally with a TTL.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
-				KeyParam("key", 0), OneOf("condition", TokenParam("fnx", "FNX"), TokenParam("fxx", "FXX")).Opt(),
-				units(TokenParam("keepttl", "KEEPTTL")), fieldsParam(BlockParam("data", StrParam("field"), StrParam("value"))),
+				KeyParam("key", 0), OneOf("key-condition", existenceParams()...).AddedIn("9.0.0").Opt(),
+				OneOf("condition", TokenParam("fnx", "FNX"), TokenParam("fxx", "FXX")).Opt(),
+				expirationParam(TokenParam("keepttl", "KEEPTTL")), fieldsParam(BlockParam("data", StrParam("field"), StrParam("value"))),
 			},
-			Fn: hashHsetex,
+			Note:  "`NX` and `XX`, which test the key, are from Valkey.",
+			Needs: If(feature.Redis8, isNewHsetex), Fn: hashHsetex,
 		},
 	}
 }

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"math"
 	"math/big"
 
 	"github.com/ringcache/ringcache/server/resp"
@@ -21,6 +22,21 @@ const (
 	maxDecimalExponent = 5000 + maxFloatText
 )
 
+// The finite range of a long double. These values must not be modified.
+var (
+	maxLongDouble = new(big.Float).SetMantExp(new(big.Float).SetUint64(math.MaxUint64), maxExponent-mantissaBits)
+	minLongDouble = new(big.Float).Neg(maxLongDouble)
+)
+
+// addLongDoubles returns x+y, which is infinite on overflow. At most one operand may be infinite.
+func addLongDoubles(x, y *big.Float) *big.Float {
+	z := new(big.Float).SetPrec(mantissaBits).Add(x, y)
+	if z.MantExp(nil) > maxExponent {
+		z.SetInf(z.Signbit())
+	}
+	return z
+}
+
 // addFloats returns the sum of two decimal numbers as text, or the error reply.
 func addFloats(a, b []byte) (sum []byte, errText string) {
 	x, ok := parseLongDouble(a)
@@ -34,8 +50,8 @@ func addFloats(a, b []byte) (sum []byte, errText string) {
 	if x.IsInf() || y.IsInf() {
 		return nil, resp.ErrNaN
 	}
-	z := new(big.Float).SetPrec(mantissaBits).Add(x, y)
-	if z.MantExp(nil) > maxExponent {
+	z := addLongDoubles(x, y)
+	if z.IsInf() {
 		return nil, resp.ErrNaN
 	}
 	return formatLongDouble(z), ""

@@ -124,14 +124,15 @@ type Strategy uint8
 
 // The strategies.
 const (
-	OnImages        Strategy = iota // fetch the values, run the command on the copies, and send its effects back
-	InParts                         // send each primary the command for its keys; implied by SplitKeys and SplitPairs
-	InPartsIfAbsent                 // set the keys in parts, after checking that none exists
-	MoveKey                         // transfer the value of the first key to the second
-	MoveMember                      // remove a member from the first set, and add it to the second
-	MoveElement                     // pop from the first list, and push to the second
-	PopFirst                        // run the command on its first existing key
-	PerStream                       // read each stream separately
+	OnImages          Strategy = iota // fetch the values, run the command on the copies, and send its effects back
+	InParts                           // send each primary the command for its keys; implied by SplitKeys and SplitPairs
+	InPartsIfAbsent                   // set the keys in parts, after checking that none exists
+	InPartsWithExpiry                 // set the keys in parts with one expiry time, after checking NX or XX
+	MoveKey                           // transfer the value of the first key to the second
+	MoveMember                        // remove a member from the first set, and add it to the second
+	MoveElement                       // pop from the first list, and push to the second
+	PopFirst                          // run the command on its first existing key
+	PerStream                         // read each stream separately
 )
 
 // Join says how the replies of a split command are merged. An error in any part becomes the reply.

@@ -34,6 +34,7 @@ type scanOptions struct {
 	count    int64
 	pattern  []byte // MATCH; nil matches all keys
 	typeName []byte // TYPE; nil matches all types
+	noScores bool
 }
 
 func parseScanOptions(c *Ctx) (o scanOptions, ok bool) {
@@ -41,15 +42,19 @@ func parseScanOptions(c *Ctx) (o scanOptions, ok bool) {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return o, false
 	}
-	ok = o.parse(c, 2, true)
+	ok = o.parse(c, 2, "type")
 	return o, ok
 }
 
-// parse reads the options of SCAN, SSCAN or ZSCAN from argument i, or replies with an error.
-func (o *scanOptions) parse(c *Ctx, i int, allowType bool) (ok bool) {
+// parse reads the options of SCAN, SSCAN or ZSCAN from argument i, or replies with an error. extra is the option that
+// the command accepts besides MATCH and COUNT, if any.
+func (o *scanOptions) parse(c *Ctx, i int, extra string) (ok bool) {
 	o.count = scanCount
 	for ; i < len(c.Args); i += 2 {
 		switch arg := c.Args[i]; {
+		case extra == "noscores" && is(arg, extra):
+			o.noScores = true
+			i-- // it has no value
 		case i+1 == len(c.Args):
 			c.Out.Error(resp.ErrSyntax)
 			return false
@@ -66,7 +71,7 @@ func (o *scanOptions) parse(c *Ctx, i int, allowType bool) (ok bool) {
 			if string(o.pattern) == "*" {
 				o.pattern = nil
 			}
-		case allowType && is(arg, "type"):
+		case extra == "type" && is(arg, extra):
 			o.typeName = c.Args[i+1]
 		default:
 			c.Out.Error(resp.ErrSyntax)

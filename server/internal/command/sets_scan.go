@@ -21,7 +21,7 @@ func setScan(c *Ctx) {
 		return
 	}
 	var o scanOptions
-	if m.Len() > 0 && !o.parse(c, 3, false) { // Redis ignores the options for a missing key
+	if m.Len() > 0 && !o.parse(c, 3, "") { // Redis ignores the options for a missing key
 		return
 	}
 	members := c.Out

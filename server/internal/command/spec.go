@@ -24,6 +24,10 @@ const (
 	KeyNotKey        // the argument is not really a key
 	KeyIncomplete    // the spec does not find every key
 	KeyVariableFlags // the flags depend on the arguments
+
+	// keyCompared needs the ACL permission to read, because a comparison lets a client guess the value. Redis has no
+	// such flag, so COMMAND does not show it.
+	keyCompared
 )
 
 var keyFlagNames = [...]string{

@@ -1,6 +1,16 @@
 package command
 
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/internal/feature"
+)
+
 func stringRows() []*Row {
+	return slices.Concat(basicStringRows(), stringCompareRows(), []*Row{msetexRow(), increxRow()})
+}
+
+func basicStringRows() []*Row {
 	return []*Row{
 		{
 			Name: "set", Arity: -3, Flags: Write | DenyOOM | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -11,7 +21,7 @@ func stringRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0),
 				StrParam("value"),
-				OneOf("condition", TokenParam("nx", "NX"), TokenParam("xx", "XX")).AddedIn("2.6.12").Opt(),
+				OneOf("condition", append(existenceParams(), comparisonParams("8.4.0")...)...).AddedIn("2.6.12").Opt(),
 				TokenParam("get", "GET").AddedIn("6.2.0").Opt(),
 				OneOf("expiration",
 					IntParam("seconds").WithToken("EX").AddedIn("2.6.12"),
@@ -25,8 +35,10 @@ func stringRows() []*Row {
 				{"6.0.0", "Accepts `KEEPTTL`."},
 				{"6.2.0", "Accepts `GET`, `EXAT` and `PXAT`."},
 				{"7.0.0", "Accepts `NX` and `GET` together."},
+				{"8.4.0", "Accepts `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE`."},
 			},
-			Effect: Effect{valueAt: 2}, Fn: stringSet,
+			Note:   compareNote,
+			Effect: Effect{valueAt: 2}, Needs: IfOption(feature.Redis8, 3, "ifeq", "ifne", "ifdeq", "ifdne"), Fn: stringSet,
 		},
 		{
 			Name: "get", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -46,12 +58,7 @@ func stringRows() []*Row {
 				"May change the TTL")},
 			Params: []Param{
 				KeyParam("key", 0),
-				OneOf("expiration",
-					IntParam("seconds").WithToken("EX"),
-					IntParam("milliseconds").WithToken("PX"),
-					TypedParam("unix-time-seconds", TypeUnixTime).WithToken("EXAT"),
-					TypedParam("unix-time-milliseconds", TypeUnixTime).WithToken("PXAT"),
-					TokenParam("persist", "PERSIST")).Opt(),
+				expirationParam(TokenParam("persist", "PERSIST")),
 			},
 			Fn: stringGetex,
 		},
@@ -281,4 +288,16 @@ func stringRows() []*Row {
 			Fanout: Fanout{Split: SplitGet, Gather: gatherLcs}, Fn: stringLcs,
 		},
 	}
+}
+
+func existenceParams() []Param { return []Param{TokenParam("nx", "NX"), TokenParam("xx", "XX")} }
+
+// expirationParam is the optional choice between the four forms of an expiry and one other option.
+func expirationParam(other Param) Param {
+	return OneOf("expiration",
+		IntParam("seconds").WithToken("EX"),
+		IntParam("milliseconds").WithToken("PX"),
+		TypedParam("unix-time-seconds", TypeUnixTime).WithToken("EXAT"),
+		TypedParam("unix-time-milliseconds", TypeUnixTime).WithToken("PXAT"),
+		other).Opt()
 }

@@ -43,11 +43,11 @@ func incrementBy(c *Ctx, delta int64) {
 		}
 		at = it.ExpireAt()
 	}
-	if delta < 0 && n < math.MinInt64-delta || delta > 0 && n > math.MaxInt64-delta {
+	n, exact := saturatingAdd(n, delta)
+	if !exact {
 		c.Out.Error(resp.ErrOverflow)
 		return
 	}
-	n += delta
 	c.setInt(r, it, n, at)
 	notifyWrite(c, store.EventString, "incrby", r, it)
 	c.Out.Int(n)
@@ -70,12 +70,16 @@ func stringIncrbyfloat(c *Ctx) {
 		c.Out.Error(err)
 		return
 	}
-	enc := store.EncEmbstr
-	if len(sum) > store.EmbstrMax {
-		enc = store.EncRaw
-	}
 	c.replicateByValue()
-	c.setAs(r, it, sum, enc, at)
+	c.setAs(r, it, sum, floatEncoding(sum), at)
 	notifyWrite(c, store.EventString, "incrbyfloat", r, it)
 	c.Out.Bulk(sum)
+}
+
+// floatEncoding returns the encoding of a computed float. As in Redis, it is never that of an integer.
+func floatEncoding(text []byte) store.Encoding {
+	if len(text) > store.EmbstrMax {
+		return store.EncRaw
+	}
+	return store.EncEmbstr
 }

@@ -7,33 +7,44 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// setOptions are the options of SET and GETEX.
+// setOptions are the options of SET, MSETEX and GETEX.
 type setOptions struct {
-	nx, xx, get, keepTTL, persist bool
-	unit                          expiryUnit
-	expiry                        int // position of the expiry argument, or 0
+	get, keepTTL, persist bool
+	cond, comparison      writeCondition // NX or XX; IFEQ or its like. Redis accepts both, if the comparison is first.
+	unit                  expiryUnit
+	expiry, operand       int // positions of the expiry and of the comparison's operand, or 0
 }
 
+// optionSyntax says which command's setOptions to accept.
+type optionSyntax uint8
+
+const (
+	setSyntax optionSyntax = iota
+	msetexSyntax
+	getexSyntax
+)
+
 // parseSetOptions parses c.Args[i:], or replies with an error. Conflicts and repeats are treated as in Redis.
-func parseSetOptions(c *Ctx, i int, getex bool) (o setOptions, ok bool) {
+func parseSetOptions(c *Ctx, i int, syntax optionSyntax) (o setOptions, ok bool) {
 	for ; i < len(c.Args); i++ {
 		arg := c.Args[i]
 		last := i == len(c.Args)-1
-		unit, isUnit := expiryOption(arg)
-		switch {
-		case !getex && is(arg, "nx") && !o.xx:
-			o.nx = true
-		case !getex && is(arg, "xx") && !o.nx:
-			o.xx = true
-		case !getex && is(arg, "get"):
-			o.get = true
-		case !getex && is(arg, "keepttl") && o.expiry == 0:
-			o.keepTTL = true
-		case getex && is(arg, "persist") && o.expiry == 0:
-			o.persist = true
-		case isUnit && !last && !o.keepTTL && !o.persist && (o.expiry == 0 || o.unit == unit):
+		if unit, isUnit := expiryOption(arg); isUnit && !last && !o.keepTTL && !o.persist && (o.expiry == 0 || o.unit == unit) {
 			i++
 			o.unit, o.expiry = unit, i
+			continue
+		}
+		switch cond := conditionOption(arg); {
+		case syntax != getexSyntax && (cond == ifAbsent || cond == ifPresent) && o.cond.choose(cond):
+		case syntax == setSyntax && cond.compares() && !last && o.cond == unconditional && o.comparison.choose(cond):
+			i++
+			o.operand = i
+		case syntax == setSyntax && is(arg, "get"):
+			o.get = true
+		case syntax != getexSyntax && is(arg, "keepttl") && o.expiry == 0:
+			o.keepTTL = true
+		case syntax == getexSyntax && is(arg, "persist") && o.expiry == 0:
+			o.persist = true
 		default:
 			c.Out.Error(resp.ErrSyntax)
 			return o, false
@@ -63,7 +74,7 @@ func stringSet(c *Ctx) {
 		c.Out.OK()
 		return
 	}
-	o, ok := parseSetOptions(c, 3, false)
+	o, ok := parseSetOptions(c, 3, setSyntax)
 	if !ok {
 		return
 	}
@@ -75,13 +86,20 @@ func stringSet(c *Ctx) {
 	}
 	var it store.Item
 	if o.get {
-		if it = c.lookupRead(r); !replyValue(c, it) {
-			return
-		}
+		it = c.lookupRead(r)
 	} else {
 		it = c.lookupWrite(r)
 	}
-	if o.nx && it.Exists() || o.xx && !it.Exists() {
+	holds := o.cond.allows(it.Exists()) && o.comparison.allows(it.Exists())
+	if holds && o.comparison.compares() && it.Exists() {
+		if holds, ok = o.comparison.compare(c, it, c.Args[o.operand]); !ok {
+			return
+		}
+	}
+	if o.get && !replyValue(c, it) {
+		return
+	}
+	if !holds {
 		if !o.get {
 			c.Out.Null()
 		}
@@ -120,7 +138,7 @@ func stringGet(c *Ctx) {
 }
 
 func stringGetex(c *Ctx) {
-	o, ok := parseSetOptions(c, 2, true)
+	o, ok := parseSetOptions(c, 2, getexSyntax)
 	if !ok {
 		return
 	}
@@ -265,14 +283,18 @@ func setPairs(c *Ctx) {
 	}
 }
 
-// setKeyFlags returns the key flags of a SET call, which reads the old value only with GET.
+// setKeyFlags returns the key flags of a SET call, which reads the old value only with GET or a comparison.
 func setKeyFlags(args [][]byte) KeyFlag {
+	flags := KeyOW | KeyUpdate
 	for _, a := range args[3:] {
 		if is(a, "get") {
 			return KeyRW | KeyAccess | KeyUpdate
 		}
+		if conditionOption(a).compares() {
+			flags = KeyRW | KeyUpdate | keyCompared
+		}
 	}
-	return KeyOW | KeyUpdate
+	return flags
 }
 
 // putString stores a string, and emits the keyspace events of SET.

@@ -1,6 +1,10 @@
 package command
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/internal/feature"
+)
 
 func zsetRows() []*Row { return slices.Concat(zsetMemberRows(), zsetRangeRows(), zsetAlgebraRows()) }
 
@@ -208,8 +212,10 @@ func zsetMemberRows() []*Row {
 				IntParam("cursor"),
 				TypedParam("pattern", TypePattern).WithToken("MATCH").Opt(),
 				IntParam("count").WithToken("COUNT").Opt(),
+				TokenParam("noscores", "NOSCORES").AddedIn("8.0.0").Opt(),
 			},
-			Fn: zsetScan,
+			Note:  "`NOSCORES` is from Valkey.",
+			Needs: If(feature.Redis8, hasNoScores), Fn: zsetScan,
 		},
 	}
 }

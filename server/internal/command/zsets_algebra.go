@@ -71,7 +71,18 @@ const (
 	aggregateSum aggregate = iota
 	aggregateMin
 	aggregateMax
+	aggregateCount // the sum of the weights
 )
+
+var aggregateNames = []string{"sum", "min", "max", "count"}
+
+// weigh returns what a member of a source contributes to the result.
+func (g aggregate) weigh(weight, score float64) float64 {
+	if g == aggregateCount {
+		return weight
+	}
+	return float64(weight * score) // the conversion prevents a fused multiply-add
+}
 
 // join combines two scores. The sum of opposite infinities is 0.
 func (g aggregate) join(a, b float64) float64 {
@@ -160,7 +171,7 @@ func operationOptions(c *Ctx, o *operation, i int, storing bool) bool {
 			}
 		case weighs && is(arg, "aggregate") && left > 0:
 			i++
-			g := slices.IndexFunc([]string{"sum", "min", "max"}, func(name string) bool { return is(c.Args[i], name) })
+			g := indexOfWord(aggregateNames, c.Args[i])
 			if g < 0 {
 				c.Out.Error(resp.ErrSyntax)
 				return false
@@ -193,7 +204,7 @@ func (o *operation) result() []store.Scored {
 		for i := range o.sources {
 			s := &o.sources[i]
 			s.each(func(e store.Element, f float64) bool {
-				t.add(e, zeroIfNaN(float64(s.weight*f)), o.aggregate)
+				t.add(e, zeroIfNaN(o.aggregate.weigh(s.weight, f)), o.aggregate)
 				return true
 			})
 		}
@@ -253,7 +264,7 @@ func (o *operation) eachByLookup(fn func(store.Element, float64) bool) {
 	first, others := &o.sources[0], o.sources[1:]
 	first.each(func(e store.Element, f float64) bool {
 		if o.op != opDiff {
-			f = zeroIfNaN(float64(first.weight * f))
+			f = zeroIfNaN(o.aggregate.weigh(first.weight, f))
 		}
 		for i := range others {
 			g, has := others[i].score(e)
@@ -261,7 +272,7 @@ func (o *operation) eachByLookup(fn func(store.Element, float64) bool) {
 				return true
 			}
 			if has {
-				f = o.aggregate.join(f, float64(others[i].weight*g))
+				f = o.aggregate.join(f, o.aggregate.weigh(others[i].weight, g))
 			}
 		}
 		return fn(e, f)

@@ -1,5 +1,7 @@
 package command
 
+import "github.com/ringcache/ringcache/internal/feature"
+
 func zsetAlgebraRows() []*Row {
 	return []*Row{
 		{
@@ -12,10 +14,10 @@ func zsetAlgebraRows() []*Row {
 				IntParam("numkeys"),
 				KeyParam("key", 0).Repeated(),
 				IntParam("weight").WithToken("WEIGHTS").Opt().Repeated(),
-				OneOf("aggregate", TokenParam("sum", "SUM"), TokenParam("min", "MIN"), TokenParam("max", "MAX")).WithToken("AGGREGATE").Opt(),
+				aggregateParam(),
 				TokenParam("withscores", "WITHSCORES").Opt(),
 			},
-			Fn: zsetUnion,
+			Needs: If(feature.Redis8, aggregatesCount(1)), Fn: zsetUnion,
 		},
 		{
 			Name: "zinter", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
@@ -27,10 +29,10 @@ func zsetAlgebraRows() []*Row {
 				IntParam("numkeys"),
 				KeyParam("key", 0).Repeated(),
 				IntParam("weight").WithToken("WEIGHTS").Opt().Repeated(),
-				OneOf("aggregate", TokenParam("sum", "SUM"), TokenParam("min", "MIN"), TokenParam("max", "MAX")).WithToken("AGGREGATE").Opt(),
+				aggregateParam(),
 				TokenParam("withscores", "WITHSCORES").Opt(),
 			},
-			Fn: zsetInter,
+			Needs: If(feature.Redis8, aggregatesCount(1)), Fn: zsetInter,
 		},
 		{
 			Name: "zdiff", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
@@ -56,9 +58,9 @@ func zsetAlgebraRows() []*Row {
 				IntParam("numkeys"),
 				KeyParam("key", 1).Repeated(),
 				IntParam("weight").WithToken("WEIGHTS").Opt().Repeated(),
-				OneOf("aggregate", TokenParam("sum", "SUM"), TokenParam("min", "MIN"), TokenParam("max", "MAX")).WithToken("AGGREGATE").Opt(),
+				aggregateParam(),
 			},
-			Effect: Effect{ExtraBytes: copyCost}, Fn: zsetUnionStore,
+			Effect: Effect{ExtraBytes: copyCost}, Needs: If(feature.Redis8, aggregatesCount(2)), Fn: zsetUnionStore,
 		},
 		{
 			Name: "zinterstore", Arity: -4, Flags: Write | DenyOOM | StoresResult | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
@@ -71,9 +73,9 @@ func zsetAlgebraRows() []*Row {
 				IntParam("numkeys"),
 				KeyParam("key", 1).Repeated(),
 				IntParam("weight").WithToken("WEIGHTS").Opt().Repeated(),
-				OneOf("aggregate", TokenParam("sum", "SUM"), TokenParam("min", "MIN"), TokenParam("max", "MAX")).WithToken("AGGREGATE").Opt(),
+				aggregateParam(),
 			},
-			Effect: Effect{ExtraBytes: copyCost}, Fn: zsetInterStore,
+			Effect: Effect{ExtraBytes: copyCost}, Needs: If(feature.Redis8, aggregatesCount(2)), Fn: zsetInterStore,
 		},
 		{
 			Name: "zdiffstore", Arity: -4, Flags: Write | DenyOOM | StoresResult | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
@@ -102,6 +104,11 @@ func zsetAlgebraRows() []*Row {
 			Fn: zsetInterCard,
 		},
 	}
+}
+
+func aggregateParam() Param {
+	return OneOf("aggregate", TokenParam("sum", "SUM"), TokenParam("min", "MIN"), TokenParam("max", "MAX"),
+		TokenParam("count", "COUNT").AddedIn("8.8.0")).WithToken("AGGREGATE").Opt()
 }
 
 // numKeysSpec describes the keys that follow a numkeys argument at index.

@@ -22,7 +22,7 @@ func zsetScan(c *Ctx) {
 		return
 	}
 	var o scanOptions
-	if s.Len() > 0 && !o.parse(c, 3, false) { // Redis ignores the options for a missing key
+	if s.Len() > 0 && !o.parse(c, 3, "noscores") { // Redis ignores the options for a missing key
 		return
 	}
 	members := c.Out
@@ -39,12 +39,15 @@ func zsetScan(c *Ctx) {
 				return
 			}
 			members.Bulk(text)
+			if found++; o.noScores {
+				return
+			}
 			if s.Small() {
 				members.Bulk(decimal.Append(score[:0], f))
 			} else {
 				members.Bulk(appendScore17g(score[:0], f))
 			}
-			found += 2
+			found++
 		})
 	}
 	replyMemberScan(c, next, found, members.B)

@@ -1,5 +1,5 @@
 // Package geo is the arithmetic of the GEO commands: it encodes coordinates as 52-bit geohashes, finds the cells that
-// cover a circle or a box, and measures distances with the haversine formula.
+// cover a circle, a box or a polygon, and measures distances with the haversine formula.
 //
 // It knows nothing of keys or replies. Its results are the same on every CPU architecture, so that all nodes agree.
 package geo
@@ -126,13 +126,14 @@ func (c Cell) Scores() (from, to float64) {
 	return float64(c.bits << shift), float64((c.bits + 1) << shift)
 }
 
-// Shape is a circle or a box around a centre. Lengths are in the client's unit.
+// Shape is a circle, a box or a [Polygon] around a centre. Lengths are in the client's unit.
 type Shape struct {
 	Center        Point
 	Box           bool
 	Radius        float64
 	Width, Height float64
 	Unit          float64 // metres per unit
+	polygon       *polygon
 
 	// Set by Prepare.
 	cosLat, maxHaversine float64
@@ -141,6 +142,9 @@ type Shape struct {
 }
 
 func (s *Shape) boundingBox() rect {
+	if s.polygon != nil {
+		return s.polygon.bounds
+	}
 	h, w := s.Unit*s.Radius, s.Unit*s.Radius
 	if s.Box {
 		h, w = s.Unit*(s.Height/2), s.Unit*(s.Width/2)
@@ -179,10 +183,11 @@ func (s *Shape) steps() uint {
 // cells returns the cells that may intersect the shape, in search order. Unneeded ones are zero.
 func (s *Shape) cells() [9]Cell {
 	limits, step := s.boundingBox(), s.steps()
-	centre := cellOf(s.Center, latMax, step)
+	middle := Point{s.Center.Lon, max(-latMax, min(latMax, s.Center.Lat))} // a polygon's centre may be off the map
+	centre := cellOf(middle, latMax, step)
 	if step > 1 && !centre.covered(limits) {
 		step--
-		centre = cellOf(s.Center, latMax, step)
+		centre = cellOf(middle, latMax, step)
 	}
 	all := [...]struct{ east, north int }{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1, 1}, {1, -1}, {-1, -1}}
 	own := centre.bounds()
@@ -227,6 +232,12 @@ const slack = 1e-9
 
 // Distance returns p's distance from the centre in metres, and whether p is inside the shape.
 func (s *Shape) Distance(p Point) (float64, bool) {
+	if s.polygon != nil {
+		if !s.polygon.contains(p) {
+			return 0, false
+		}
+		return Distance(s.Center, p), true
+	}
 	if s.Box {
 		if meridianArc(p.Lat, s.Center.Lat) > s.Unit*s.Height/2 {
 			return 0, false

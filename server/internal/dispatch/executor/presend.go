@@ -44,8 +44,11 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 	if !e.MayPreSend(r.Row, len(r.Raw)) {
 		return false
 	}
-	arg := r.Args[0]
-	for _, a := range r.Args[1:] {
+	arg, others := r.Args[0], r.Args[1:]
+	if at := r.Row.ValueAt(); at > 0 {
+		others = others[:at] // the operand of IFEQ may be longer, but is neither stored nor replicated
+	}
+	for _, a := range others {
 		if len(a) > len(arg) {
 			arg = a
 		}

@@ -100,7 +100,7 @@ func (c *call) deferrable() bool {
 // returnsData reports whether the reply to a write may hold stored values. A batch cannot limit the size of those.
 func (c *call) returnsData() bool {
 	switch c.Row.Name {
-	case "incr", "incrby", "incrbyfloat", "decr", "decrby", "hincrby", "hincrbyfloat", "zincrby":
+	case "incr", "incrby", "incrbyfloat", "increx", "decr", "decrby", "hincrby", "hincrbyfloat", "zincrby":
 		return false
 	case "set":
 		return slices.ContainsFunc(c.Args[3:], func(option []byte) bool { return len(option) >= 3 && bytes.EqualFold(option[:3], []byte("get")) })

@@ -89,6 +89,7 @@ func (a *attempt) nextOfPlan(results [][]byte) []txn.Step {
 		a.w.heavy = a.w.heavy || !isSimple(p.row)
 		a.writes.beginCall(p.row, p.by)
 		p.plan.Begin()
+		txn.SetTime(p.plan, a.now)
 	}
 	steps := p.plan.Next(results)
 	if p.steps += len(steps); len(steps) > 0 {

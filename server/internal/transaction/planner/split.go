@@ -2,6 +2,8 @@ package planner
 
 import (
 	"bytes"
+	"slices"
+	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/resp"
@@ -12,12 +14,13 @@ func last(p op) stage {
 	return stage{ops: []op{p}, last: true, then: func(replies [][]byte) stage { return finished(replies[0]) }}
 }
 
-// parts returns an op for each part of a cut. width is the number of arguments that the op takes per key.
-func (c *call) parts(cut *Cut, flags command.Flag, name []byte, width int) []op {
+// parts returns an op for each part of a cut. src has equally many arguments for each key, starting with the key, and
+// the op takes the first width of those.
+func (c *call) parts(cut *Cut, src [][]byte, flags command.Flag, name []byte, width int) []op {
 	ops := make([]op, len(cut.Nodes))
 	all := make([][]byte, 0, len(ops)+len(c.slots)*width)
 	for i := range ops {
-		args, slots := cut.Part(append(all, name), i, c.Args[1:], c.Row.KeyStep, width)
+		args, slots := cut.Part(append(all, name), i, src, len(src)/len(c.slots), width)
 		ops[i], all = op{slots: slots, flags: flags, args: args, db: c.DB, proto: c.Proto}, args[len(args):]
 	}
 	return ops
@@ -28,7 +31,7 @@ func planSplit(w *work, c *call) stage {
 	var cut Cut
 	cut.ByNode(c.slots, w.primary, NoNode)
 	order := cut.Order
-	return stage{ops: c.parts(&cut, c.Row.Flags, c.Args[0], c.Row.KeyStep), last: true, atomic: c.Row.Has(command.Write), then: func(replies [][]byte) stage {
+	return stage{ops: c.parts(&cut, c.Args[1:], c.Row.Flags, c.Args[0], c.Row.KeyStep), last: true, atomic: c.Row.Has(command.Write), then: func(replies [][]byte) stage {
 		out := resp.Writer{Proto: int(c.Proto)}
 		c.Row.JoinReplies(&out, replies, order)
 		return finished(out.B)
@@ -48,18 +51,49 @@ func (w *work) join(c *call, replies [][]byte) []byte {
 func msetnx(w *work, c *call) stage {
 	var cut Cut
 	cut.ByNode(c.slots, w.primary, NoNode)
-	s := stage{ops: c.parts(&cut, command.ReadOnly, []byte("EXISTS"), 1)}
-	s.then = func(replies [][]byte) stage {
-		for _, reply := range replies {
-			if n, ok := resp.ParseInt(reply); !ok {
-				return finished(reply)
-			} else if n > 0 {
-				return finished(intReply(0))
-			}
-		}
-		return finalWrites(intReply(1), c.parts(&cut, c.Row.Flags, []byte("MSET"), 2)...)
+	return c.ifExisting(&cut, c.Args[1:], 0, func() []op { return c.parts(&cut, c.Args[1:], c.Row.Flags, []byte("MSET"), 2) })
+}
+
+// msetex sets keys with one expiry time. It resolves a relative TTL itself, because a participant with a skewed clock
+// would use its own.
+func msetex(w *work, c *call) stage {
+	m, errReply := command.ParseMsetex(c.Row, c.Args, w.now)
+	if errReply != nil {
+		return finished(errReply)
 	}
-	return s
+	var cut Cut
+	cut.ByNode(c.slots, w.primary, NoNode)
+	writes := func() []op {
+		ops := c.parts(&cut, m.Pairs, c.Row.Flags, c.Args[0], 2)
+		for i := range ops {
+			p := &ops[i]
+			numKeys := strconv.AppendInt(nil, int64(len(p.slots)), 10)
+			p.args = m.AppendExpiry(slices.Insert(slices.Clip(p.args), 1, numKeys))
+		}
+		return ops
+	}
+	if n, conditional := m.MustExist(); conditional {
+		return c.ifExisting(&cut, m.Pairs, n, writes)
+	}
+	return finalWrites(intReply(1), writes()...)
+}
+
+// ifExisting runs writes and replies 1 if exactly want of the keys in pairs exist. Otherwise it replies 0.
+func (c *call) ifExisting(cut *Cut, pairs [][]byte, want int, writes func() []op) stage {
+	return stage{ops: c.parts(cut, pairs, command.ReadOnly, []byte("EXISTS"), 1), then: func(replies [][]byte) stage {
+		found := 0
+		for _, reply := range replies {
+			n, ok := resp.ParseInt(reply)
+			if !ok {
+				return finished(reply)
+			}
+			found += int(n)
+		}
+		if found != want {
+			return finished(intReply(0))
+		}
+		return finalWrites(intReply(1), writes()...)
+	}}
 }
 
 func intReply(n int64) []byte {

@@ -7,14 +7,15 @@ import (
 
 // strategies has the functions that plan a command whose keys have several primaries.
 var strategies = [...]func(w *work, c *call) stage{
-	command.OnImages:        planOnImages,
-	command.InParts:         planSplit,
-	command.InPartsIfAbsent: msetnx,
-	command.MoveKey:         moveKey,
-	command.MoveMember:      moveMember,
-	command.MoveElement:     moveElement,
-	command.PopFirst:        popFromFirst,
-	command.PerStream:       readStreams,
+	command.OnImages:          planOnImages,
+	command.InParts:           planSplit,
+	command.InPartsIfAbsent:   msetnx,
+	command.InPartsWithExpiry: msetex,
+	command.MoveKey:           moveKey,
+	command.MoveMember:        moveMember,
+	command.MoveElement:       moveElement,
+	command.PopFirst:          popFromFirst,
+	command.PerStream:         readStreams,
 }
 
 // start returns the first stage of a call.

@@ -56,7 +56,8 @@ type work struct {
 	aborted   bool
 	reply     []byte // the reply if aborted
 
-	id writeid.ID // the transaction's ID, for Planner.Resume
+	id  writeid.ID // the transaction's ID, for Planner.Resume
+	now int64      // the time of the attempt, in Unix milliseconds
 
 	dirty  bool // Next has modified the calls, so Begin must reset them
 	inline struct {
@@ -171,6 +172,8 @@ func (p *Planner) New(row *command.Row, args [][]byte, caller command.Caller, pr
 }
 
 func (w *work) Slots() []uint16 { return w.known }
+
+func (w *work) SetTime(unixMillis int64) { w.now = unixMillis }
 
 func (w *work) Begin() {
 	w.first, w.begun, w.listedAll, w.steps, w.aborted, w.reply = 0, false, false, nil, false, nil

@@ -1,0 +1,192 @@
+package command
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/hex"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// Compare-and-set and compare-and-delete. Replicas get a plain SET or DEL, and never evaluate a condition.
+
+const compareNote = "Comparing the value needs the ACL permission to read the key."
+
+func stringCompareRows() []*Row {
+	return []*Row{
+		{
+			Name: "delex", Arity: -2, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Group: "string", Since: "8.4.0", Complexity: "O(N) for N bytes compared or hashed",
+			Summary: "Deletes a key, optionally depending on its value or digest.",
+			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyDelete|KeyVariableFlags, 1).withFlagsFor(delexKeyFlags)},
+			Params:  []Param{KeyParam("key", 0), OneOf("condition", comparisonParams("")...).Opt()},
+			Note:    compareNote, Needs: Always(feature.Redis8), Fn: stringDelex,
+		},
+		{
+			Name: "delifeq", Arity: 3, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Group: "string", Since: "9.0.0", Complexity: "O(N) for N bytes compared",
+			Summary: "Deletes a key if it has the given value.",
+			Specs:   []KeySpec{OneKeySpec(KeyRM|KeyDelete|keyCompared, 1)},
+			Params:  []Param{KeyParam("key", 0), StrParam("value")},
+			Note:    "From Valkey. " + compareNote, Needs: Always(feature.Redis8), Fn: stringDelifeq,
+		},
+		{
+			Name: "digest", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Group: "string", Since: "8.4.0", Complexity: "O(N) for N bytes",
+			Summary: "Hashes a string with XXH3, for `IFDEQ` and `IFDNE`.",
+			Specs:   []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
+			Params:  []Param{KeyParam("key", 0)},
+			Needs:   Always(feature.Redis8), Fn: stringDigest,
+		},
+	}
+}
+
+func comparisonParams(since string) []Param {
+	return []Param{
+		StrParam("ifeq-value").WithToken("IFEQ").AddedIn(since),
+		StrParam("ifne-value").WithToken("IFNE").AddedIn(since),
+		IntParam("ifdeq-digest").WithToken("IFDEQ").AddedIn(since),
+		IntParam("ifdne-digest").WithToken("IFDNE").AddedIn(since),
+	}
+}
+
+// writeCondition says when a command may change a key.
+type writeCondition uint8
+
+const (
+	unconditional    writeCondition = iota
+	ifAbsent                        // NX
+	ifPresent                       // XX
+	ifEqual                         // IFEQ
+	ifNotEqual                      // IFNE
+	ifDigestEqual                   // IFDEQ
+	ifDigestNotEqual                // IFDNE
+)
+
+// conditionOption returns the condition that arg names, or unconditional.
+func conditionOption(arg []byte) writeCondition {
+	switch {
+	case is(arg, "nx"):
+		return ifAbsent
+	case is(arg, "xx"):
+		return ifPresent
+	case is(arg, "ifeq"):
+		return ifEqual
+	case is(arg, "ifne"):
+		return ifNotEqual
+	case is(arg, "ifdeq"):
+		return ifDigestEqual
+	case is(arg, "ifdne"):
+		return ifDigestNotEqual
+	}
+	return unconditional
+}
+
+// compares reports whether the condition compares the key's value with an operand.
+func (w writeCondition) compares() bool { return w >= ifEqual }
+
+// choose sets the condition, unless a different one is set already.
+func (w *writeCondition) choose(next writeCondition) (ok bool) {
+	if ok = *w == unconditional || *w == next; ok {
+		*w = next
+	}
+	return ok
+}
+
+// allows evaluates the condition as far as the key's existence decides it. A missing key equals nothing.
+func (w writeCondition) allows(exists bool) bool {
+	if exists {
+		return w != ifAbsent
+	}
+	return w != ifPresent && w != ifEqual && w != ifDigestEqual
+}
+
+// compare evaluates a comparison with an existing item. ok is false after an error reply.
+func (w writeCondition) compare(c *Ctx, it store.Item, operand []byte) (holds, ok bool) {
+	switch {
+	case wrongType(c, it, store.TypeString):
+		return false, false
+	case w == ifEqual || w == ifNotEqual:
+		return bytes.Equal(it.Value(), operand) == (w == ifEqual), true
+	case len(operand) != digestLen:
+		c.Out.Error("ERR must be exactly 16 hexadecimal characters")
+		return false, false
+	}
+	digest := valueDigest(it.Value())
+	return bytes.EqualFold(digest[:], operand) == (w == ifDigestEqual), true
+}
+
+const digestLen = 16 // hexadecimal digits
+
+func valueDigest(val []byte) (digits [digestLen]byte) {
+	var sum [digestLen / 2]byte
+	binary.BigEndian.PutUint64(sum[:], xxh3.Hash(val))
+	hex.Encode(digits[:], sum[:])
+	return digits
+}
+
+func stringDigest(c *Ctx) {
+	switch it := c.lookupRead(c.ref(1)); {
+	case !it.Exists():
+		c.Out.Null()
+	case !wrongType(c, it, store.TypeString):
+		digest := valueDigest(it.Value())
+		c.Out.Bulk(digest[:])
+	}
+}
+
+func stringDelex(c *Ctx) {
+	r := c.ref(1)
+	if len(c.Args) == 2 {
+		deleteIf(c, r, c.lookupWrite(r), unconditional)
+		return
+	}
+	if len(c.Args) != 4 {
+		wrongArity(c)
+		return
+	}
+	switch it, cond := c.lookupRead(r), conditionOption(c.Args[2]); {
+	case !it.Exists():
+		c.Out.Int(0)
+	case it.Type() != store.TypeString:
+		c.Out.Error("ERR Key should be of string type if conditions are specified")
+	case !cond.compares():
+		c.Out.Error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")
+	default:
+		deleteIf(c, r, it, cond)
+	}
+}
+
+func stringDelifeq(c *Ctx) {
+	r := c.ref(1)
+	deleteIf(c, r, c.lookupWrite(r), ifEqual)
+}
+
+// deleteIf deletes the item if it meets cond, whose operand is the last argument. It replies with the number deleted.
+func deleteIf(c *Ctx, r store.Ref, it store.Item, cond writeCondition) {
+	holds := it.Exists()
+	if holds && cond.compares() {
+		var ok bool
+		if holds, ok = cond.compare(c, it, c.Args[len(c.Args)-1]); !ok {
+			return
+		}
+	}
+	if !holds {
+		c.Out.Int(0)
+		return
+	}
+	c.replicateByValue()
+	c.del(r, it)
+	notifyDel(c, r)
+	c.Out.Int(1)
+}
+
+func delexKeyFlags(args [][]byte) KeyFlag {
+	if len(args) > 2 && conditionOption(args[2]).compares() {
+		return KeyRW | KeyDelete | keyCompared
+	}
+	return KeyRM | KeyDelete
+}

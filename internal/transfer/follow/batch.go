@@ -6,25 +6,38 @@ import (
 	"github.com/ringcache/ringcache/internal/transfer/psync"
 )
 
-const (
-	// A batch ends between two of the source's transactions, once it covers batchBytes of the stream.
-	batchBytes = 256 << 10
-	// At maxBatchBytes it also ends within one, because a script's effects have no limit.
-	maxBatchBytes = 2 << 20
-)
+// batchBytes is how much of their streams all shards' batches cover together, when the target is behind. Most of a
+// transaction's cost is per slot, so a full batch has several commands for each.
+const batchBytes = 2 << 20
+
+// costlyPerBatch is how many costly commands fill a batch, to bound its run time and its reply.
+const costlyPerBatch = 256
+
+// costly reports whether a short command may return much data, or move it between nodes.
+func costly(name string, info commandInfo) bool {
+	switch name {
+	case "LPOP", "RPOP", "ZPOPMIN", "ZPOPMAX", "HGETDEL":
+		return true
+	case "DEL", "UNLINK", "MSET":
+		return false
+	}
+	return info.movableKeys || info.first != info.last
+}
 
 // batch is a section of a replication stream, translated for the target.
 type batch struct {
 	commands      []psync.Command
 	filtered      int64
+	costly        int64
 	end           int64 // the offset after the section
 	inTransaction bool  // the next batch continues a transaction
 	err           error // why nothing can follow
 }
 
 // readBatch waits for one command or transaction, and adds what has been received since. So batches are small while the
-// target keeps up, and grow when it does not. After an error, the batch ends before the transaction that has caused it.
-func readBatch(ctx context.Context, stream *psync.Stream, received func() int64, t *translator) batch {
+// target keeps up, and grow when it does not. A batch ends between transactions once it has limit bytes, and anywhere at
+// twice that, because a script's effects are unbounded. After an error, it ends before the transaction that caused it.
+func readBatch(ctx context.Context, stream *psync.Stream, received func() int64, limit int64, t *translator) batch {
 	start := stream.Offset()
 	b := batch{end: start}
 	complete := b
@@ -41,7 +54,8 @@ func readBatch(ctx context.Context, stream *psync.Stream, received func() int64,
 		if !b.inTransaction {
 			complete = b
 		}
-		if size := b.end - start; size >= maxBatchBytes || !b.inTransaction && (size >= batchBytes || b.end >= received()) {
+		size := b.end - start + b.costly*limit/costlyPerBatch
+		if size >= 2*limit || !b.inTransaction && (size >= limit || b.end >= received()) {
 			return b
 		}
 	}

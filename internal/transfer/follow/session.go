@@ -46,7 +46,7 @@ func Start(ctx context.Context, source endpoint.Topology, o psync.Options) (*Ses
 	s := &Session{}
 	s.ctx, s.fail = context.WithCancelCause(ctx)
 	for _, server := range source.Shards {
-		s.shards = append(s.shards, &shard{Shard: server})
+		s.shards = append(s.shards, &shard{Shard: server, batchLimit: batchBytes / int64(len(source.Shards))})
 	}
 	if err := s.each(func(sh *shard) error { return sh.start(s.ctx, o) }); err != nil {
 		s.Close()

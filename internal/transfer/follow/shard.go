@@ -22,6 +22,7 @@ const monitorInterval = time.Second
 // shard replicates one server of the source.
 type shard struct {
 	endpoint.Shard
+	batchLimit int64 // its share of batchBytes
 	wasPrimary bool
 	replica    *psync.Replica
 	snapshot   *snapshot
@@ -111,7 +112,7 @@ func (sh *shard) follow(ctx context.Context, t *translator, a *applier, cutOver 
 	defer cancel()
 	reader.Go(func() {
 		for failed := false; !failed; {
-			b := readBatch(ctx, stream, sh.replica.Received, t)
+			b := readBatch(ctx, stream, sh.replica.Received, sh.batchLimit, t)
 			select {
 			case batches <- b:
 				failed = b.err != nil

@@ -47,6 +47,8 @@ func (t *translator) translate(ctx context.Context, b *batch, c psync.Command) (
 	}
 	if len(selected) == 0 {
 		b.filtered++
+	} else if costly(c.Args[0], t.commands.lookup(c.Args)) {
+		b.costly++
 	}
 	b.commands = append(b.commands, selected...)
 	return nil

@@ -115,8 +115,9 @@ func FuzzTranslate(f *testing.F) {
 
 func TestBatchesEndBetweenTransactions(t *testing.T) {
 	const multi, exec, unknown = "*1\r\n$5\r\nMULTI\r\n", "*1\r\n$4\r\nEXEC\r\n", "*1\r\n$1\r\nX\r\n"
+	const limit = 1000
 	const small = "*2\r\n$3\r\nDEL\r\n$1\r\na\r\n"
-	large := fmt.Sprintf("*2\r\n$3\r\nDEL\r\n$%d\r\n%s\r\n", batchBytes, strings.Repeat("k", batchBytes))
+	large := fmt.Sprintf("*2\r\n$3\r\nDEL\r\n$%d\r\n%s\r\n", limit, strings.Repeat("k", limit))
 	tr := &translator{commands: commandTable{"DEL": {write: true}}}
 	for i, c := range []struct {
 		taken, rest  string
@@ -126,12 +127,20 @@ func TestBatchesEndBetweenTransactions(t *testing.T) {
 		{taken: small + small, rest: small, received: 2 * int64(len(small))},
 		{taken: multi + small + small + exec, rest: small, received: 1},
 		{taken: multi + large + small + exec, rest: small, received: math.MaxInt64},
-		{taken: multi + strings.Repeat(large, maxBatchBytes/batchBytes), rest: small + exec, open: true},
+		{taken: multi + strings.Repeat(large, 2), rest: small + exec, open: true},
 		{taken: small, rest: multi + small + unknown + exec, received: math.MaxInt64, failed: true},
 	} {
-		b := readBatch(t.Context(), psync.NewStream(strings.NewReader(c.taken+c.rest), 0, 0), func() int64 { return c.received }, tr)
+		b := readBatch(t.Context(), psync.NewStream(strings.NewReader(c.taken+c.rest), 0, 0), func() int64 { return c.received }, limit, tr)
 		if b.end != int64(len(c.taken)) || len(b.commands) != strings.Count(c.taken, "DEL") || b.inTransaction != c.open || (b.err != nil) != c.failed {
 			t.Errorf("case %d: %d commands up to %d, open %t, %v", i, len(b.commands), b.end, b.inTransaction, b.err)
 		}
+	}
+}
+
+func TestBatchesLimitPops(t *testing.T) {
+	pops := strings.NewReader(strings.Repeat("*2\r\n$4\r\nLPOP\r\n$1\r\na\r\n", 2*costlyPerBatch))
+	tr := &translator{commands: commandTable{"LPOP": {write: true}}}
+	if b := readBatch(t.Context(), psync.NewStream(pops, 0, 0), pops.Size, batchBytes, tr); len(b.commands) != costlyPerBatch {
+		t.Errorf("%d commands, %v", len(b.commands), b.err)
 	}
 }

@@ -1,0 +1,200 @@
+package clustertest
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/slots"
+	"github.com/ringcache/ringcache/internal/testenv"
+)
+
+// followTimeout only ends a hang.
+const followTimeout = 3 * time.Minute
+
+// followedServer is a connection to the source or the target of a live import.
+type followedServer struct {
+	*client.Conn
+	t    *testing.T
+	addr string
+}
+
+func dialFollowed(t *testing.T, addr string) followedServer {
+	t.Helper()
+	c, err := client.Dial(t.Context(), addr, client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return followedServer{c, t, addr}
+}
+
+func startFollowed(t *testing.T, server testenv.Server, flags ...string) followedServer {
+	t.Helper()
+	return dialFollowed(t, server.Start(t, append(flags, "--repl-diskless-sync-delay", "0", "--repl-backlog-size", "64mb")...))
+}
+
+func (s followedServer) url() string { return "redis://" + s.addr }
+
+// must runs the command that consists of the words of line, and then args.
+func (s followedServer) must(line string, args ...string) client.Value {
+	s.t.Helper()
+	reply, err := s.Do(s.t.Context(), append(strings.Fields(line), args...)...)
+	if err != nil {
+		s.t.Fatalf("%s: %v", line, err)
+	}
+	return reply
+}
+
+func (s followedServer) await(line, text string) {
+	s.t.Helper()
+	Eventually(s.t, followTimeout, text+" in "+line, func() bool { return strings.Contains(s.must(line).Str, text) })
+}
+
+// startFollowedCluster starts a Redis Cluster of three primaries, in the order of their slots.
+func startFollowedCluster(t *testing.T, server testenv.Server) (nodes []followedServer) {
+	const n = 3
+	for i := range n {
+		bus := strconv.Itoa(testenv.FreePort(t))
+		node := startFollowed(t, server, "--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-node-timeout", "60000")
+		node.must(fmt.Sprintf("CLUSTER ADDSLOTSRANGE %d %d", i*slots.Count/n, (i+1)*slots.Count/n-1))
+		host, port, _ := net.SplitHostPort(node.addr)
+		for _, other := range nodes {
+			other.must("CLUSTER MEET", host, port, bus)
+		}
+		nodes = append(nodes, node)
+	}
+	for _, node := range nodes {
+		node.await("CLUSTER INFO", "cluster_state:ok")
+	}
+	return nodes
+}
+
+// sourceWriter writes random commands to a source, in rounds. Each command goes to all primaries, of which at most one
+// accepts it.
+type sourceWriter struct {
+	t      *testing.T
+	nodes  []followedServer
+	gens   []*oracle.Gen
+	random *rand.Rand
+	rounds chan struct{}
+	stop   func()
+}
+
+func startSourceWriter(t *testing.T, nodes ...followedServer) *sourceWriter {
+	w := &sourceWriter{t: t, random: testenv.Rand(t), rounds: make(chan struct{})}
+	for _, node := range nodes {
+		w.nodes = append(w.nodes, dialFollowed(t, node.addr))
+	}
+	for _, families := range [][]oracle.Family{
+		{oracle.Strings, oracle.Keys, oracle.Select},
+		{oracle.Hashes, oracle.HashTTL},
+		{oracle.Lists, oracle.Sort},
+		{oracle.Sets, oracle.Pops},
+		{oracle.Zsets},
+		{oracle.HLLs},
+		{oracle.Bits},
+		{oracle.Geo},
+		{oracle.Streams, oracle.StreamClock},
+	} {
+		w.gens = append(w.gens, oracle.NewGen(w.random.Uint64(), oracle.Options{Families: families, CrossSlot: len(nodes) == 1}))
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	w.stop = func() { cancel(); running.Wait() }
+	t.Cleanup(w.stop)
+	running.Go(func() {
+		defer close(w.rounds)
+		for round := 0; ctx.Err() == nil && !t.Failed(); round++ {
+			w.write(round)
+			select {
+			case w.rounds <- struct{}{}:
+			case <-time.After(50 * time.Millisecond): // slower while the test waits for something else
+			}
+		}
+	})
+	return w
+}
+
+// run waits for n rounds of each data type.
+func (w *sourceWriter) run(n int) {
+	for range n * len(w.gens) {
+		<-w.rounds
+	}
+}
+
+// ledgerScript has effects that show if they are lost, repeated or reordered.
+const ledgerScript = `redis.call('rpush', KEYS[2], redis.call('incrby', KEYS[1], math.random(9)) .. redis.call('time')[2])`
+
+func (w *sourceWriter) write(round int) {
+	var commands [][]string
+	for range 150 {
+		var args []string
+		for _, arg := range w.gens[round%len(w.gens)].Next() {
+			args = append(args, string(arg))
+		}
+		if replicatesExactly(args) {
+			commands = append(commands, args)
+		}
+	}
+	for range 10 {
+		key, ttl := fmt.Sprintf("#{%d}", w.random.IntN(100)), strconv.Itoa(1+w.random.IntN(300))
+		commands = append(commands, [][]string{
+			{"EVAL", ledgerScript, "2", key + "sum", key + "log"},
+			{"MULTI"},
+			{"INCR", key + "sum"},
+			{"LMOVE", key + "log", key + "log", "LEFT", "RIGHT"},
+			{"EXEC"},
+			{"RENAME", key + "brief", fmt.Sprint(key, round)},
+			{"PERSIST", fmt.Sprint(key, round)}, // unless it has expired
+			{"APPEND", key + "brief", ttl},
+			{"PEXPIRE", key + "brief", ttl},
+			{"HINCRBY", key + "hash", "f", ttl},
+			{"HPEXPIRE", key + "hash", ttl, "FIELDS", "1", "f"},
+			{"XADD", key + "stream", "MAXLEN", "~", "2", "LIMIT", "10", "*", "f", ttl},
+			{"PUBLISH", "channel", ttl},
+		}...)
+	}
+	for _, node := range w.nodes {
+		replies, err := node.Pipeline(context.Background(), append(commands, []string{"KEYS", "[^#]*"})...)
+		if err == nil {
+			_, err = node.Pipeline(context.Background(), setAside(replies[len(commands)].Elems, round)...)
+		}
+		if err != nil {
+			w.t.Errorf("write to the source: %v", err)
+		}
+	}
+}
+
+// replicatesExactly is false for commands after which the source's own replicas may differ from it.
+func replicatesExactly(args []string) bool {
+	has := func(word string) bool {
+		return slices.ContainsFunc(args, func(arg string) bool { return strings.EqualFold(arg, word) })
+	}
+	switch strings.ToLower(args[0]) {
+	case "bitfield": // pads the string even if all its writes fail, and is then not replicated
+		return !has("fail")
+	}
+	return true
+}
+
+// setAside renames keys within their slots, so that later rounds do not overwrite a difference.
+func setAside(keys []client.Value, round int) (renames [][]string) {
+	for _, key := range keys {
+		name := key.Str
+		if !strings.Contains(name, "{") {
+			name = "{" + name + "}"
+		}
+		renames = append(renames, []string{"RENAME", key.Str, fmt.Sprint("#", round, name)})
+	}
+	return renames
+}

@@ -114,11 +114,13 @@ func startSourceWriter(t *testing.T, nodes ...followedServer) *sourceWriter {
 	t.Cleanup(w.stop)
 	running.Go(func() {
 		defer close(w.rounds)
-		for round := 0; ctx.Err() == nil && !t.Failed(); round++ {
-			w.write(round)
+		for round, generated := 0, 0; ctx.Err() == nil && !t.Failed(); round++ {
 			select {
 			case w.rounds <- struct{}{}:
-			case <-time.After(50 * time.Millisecond): // slower while the test waits for something else
+				w.write(round, generateWrites(w.gens[generated%len(w.gens)]))
+				generated++
+			case <-time.After(30 * time.Millisecond): // the generated commands do not depend on timing
+				w.write(round, nil)
 			}
 		}
 	})
@@ -135,17 +137,21 @@ func (w *sourceWriter) run(n int) {
 // ledgerScript has effects that show if they are lost, repeated or reordered.
 const ledgerScript = `redis.call('rpush', KEYS[2], redis.call('incrby', KEYS[1], math.random(9)) .. redis.call('time')[2])`
 
-func (w *sourceWriter) write(round int) {
-	var commands [][]string
+func generateWrites(gen *oracle.Gen) (commands [][]string) {
 	for range 150 {
 		var args []string
-		for _, arg := range w.gens[round%len(w.gens)].Next() {
+		for _, arg := range gen.Next() {
 			args = append(args, string(arg))
 		}
-		if replicatesExactly(args) {
+		if followable(args) {
 			commands = append(commands, args)
 		}
 	}
+	return commands
+}
+
+// write sends commands, and then scripts, transactions and short TTLs.
+func (w *sourceWriter) write(round int, commands [][]string) {
 	for range 10 {
 		key, ttl := fmt.Sprintf("#{%d}", w.random.IntN(100)), strconv.Itoa(1+w.random.IntN(300))
 		commands = append(commands, [][]string{
@@ -175,14 +181,23 @@ func (w *sourceWriter) write(round int) {
 	}
 }
 
-// replicatesExactly is false for commands after which the source's own replicas may differ from it.
-func replicatesExactly(args []string) bool {
+// followable is false for commands after which the source's own replicas may differ from it, or that ringcache
+// refuses although a source accepts them.
+func followable(args []string) bool {
 	has := func(word string) bool {
 		return slices.ContainsFunc(args, func(arg string) bool { return strings.EqualFold(arg, word) })
 	}
 	switch strings.ToLower(args[0]) {
 	case "bitfield": // pads the string even if all its writes fail, and is then not replicated
 		return !has("fail")
+	case "xsetid": // Redis 7.0 accepts an ID below the highest deleted one
+		return false
+	case "hexpire", "hpexpire", "hexpireat", "hpexpireat", "hsetex", "hgetex": // Valkey accepts times after the year 4000
+		return !slices.ContainsFunc(args, func(arg string) bool {
+			n, _ := strconv.ParseInt(arg, 10, 64)
+			inSeconds := has("hexpire") || has("hexpireat") || has("ex") || has("exat")
+			return n > 1<<45 || inSeconds && n > 1<<35
+		})
 	}
 	return true
 }

@@ -116,7 +116,9 @@ func TestFollowRedisCluster(t *testing.T) {
 	rounds := testenv.Iterations(5, 1)
 	w := startSourceWriter(t, source...)
 	w.run(rounds)
-	f := followAndVerify(t, c.Nodes[0], source[1].url())
+	f := startFollower(t, c.Nodes[0], source[1].url(), "--follow", "--verify")
+	w.run(rounds)
+	f.awaitFollowing()
 	for _, s := range source {
 		s.must("FUNCTION LOAD", followedLibrary("kept", 1))
 		s.must("FUNCTION LOAD", followedLibrary("deleted", 1))

@@ -71,6 +71,8 @@ const (
 	FlagNoTouch  uint8 = 1 << 7 // request: the client has set CLIENT NO-TOUCH; older nodes ignore it
 	FlagAtomic   uint8 = 1 << 2 // request: do not split a command such as MSET; requires feature.AtomicMultiKey
 
+	FlagExtendedInfo uint8 = 1 << 3 // request: the client takes all fields of XINFO STREAM; older nodes ignore it
+
 	// FlagWakeup marks an interim reply to a passive waiter, which stays blocked. The one-byte payload says whether its
 	// key is ready.
 	FlagWakeup uint8 = 1 << 3

@@ -22,6 +22,7 @@ type currentSuite struct {
 var currentSuites = []currentSuite{
 	{oracle.Redis8, testenv.Redis8, []string{"GET %s", "PEXPIRETIME %s", "ZRANGE %s 0 -1 WITHSCORES"}},
 	{oracle.FarHashTTL, testenv.Redis8, []string{"HGETALL %s", "HPEXPIRETIME %s FIELDS 3 f a field"}},
+	{oracle.Streams8, testenv.Redis8, []string{"XINFO STREAM %s FULL COUNT 0"}},
 	{oracle.Valkey9, testenv.Valkey9, []string{"GET %s", "HGETALL %s", "HPEXPIRETIME %s FIELDS 3 f a field", "ZRANGE %s 0 -1 WITHSCORES"}},
 }
 

@@ -151,7 +151,10 @@ var scalingGroups = []scalingGroup{
 	},
 	{
 		data: "XGROUP CREATE $K g 0 MKSTREAM ; [ XADD $K $i f v ; ] XREADGROUP GROUP g c STREAMS $K >", shapes: elementShapes,
-		changes: []string{"XACK $K g [ $e ]", "XDEL $K [ $e ]", "XCLAIM $K g other 0 [ $e ]"},
+		changes: []string{
+			"XACK $K g [ $e ]", "XDEL $K [ $e ]", "XCLAIM $K g other 0 [ $e ]",
+			"XACKDEL $K g ACKED IDS $n [ $e ]", "XDELEX $K DELREF IDS $n [ $e ]", "XNACK $K g FAIL IDS $n [ $e ]",
+		},
 	},
 	{
 		data: "SETBIT $K 0 1", shapes: elementShapes,

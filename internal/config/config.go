@@ -112,6 +112,8 @@ type Config struct {
 	ZsetValue     Size `name:"zset-max-listpack-value" older:"zset-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Maximum length of a member of a compact sorted set, in bytes."`
 	StreamBytes   Size `name:"stream-node-max-bytes" group:"encodings" default:"4096" range:"0 1gb" conf:"clusterwide" help:"Maximum size of one chunk of a stream, in bytes. 0 means no limit."`
 	StreamEntries int  `name:"stream-node-max-entries" group:"encodings" default:"100" range:"0 2147483647" conf:"clusterwide" help:"Maximum number of entries in one chunk of a stream. 0 means no limit."`
+	IdmpDuration  int  `name:"stream-idmp-duration" group:"encodings" default:"100" range:"1 86400" conf:"clusterwide" help:"Seconds for which a new stream remembers the idempotent IDs of XADD. XCFGSET overrides it."`
+	IdmpMaxSize   int  `name:"stream-idmp-maxsize" group:"encodings" default:"100" range:"1 10000" conf:"clusterwide" help:"Maximum number of idempotent IDs that a new stream remembers per producer. XCFGSET overrides it."`
 	HLLSparse     Size `name:"hll-sparse-max-bytes" group:"encodings" default:"3000" range:"0 16mb" conf:"clusterwide" help:"Maximum size of a HyperLogLog with the sparse encoding, in bytes."`
 
 	RequirePass       string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password of the default user, until ACL changes that user. Prefer --requirepass-file: flags are briefly visible in the process list."`

@@ -37,7 +37,7 @@ var newerIgnored = strings.Fields(`
 	min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply min-string-size-avoid-copy-reply-threaded mptcp
 	prefetch-batch-max-size rdb-version-check rdma-bind rdma-completion-vector rdma-port rdma-rx-size repl-mptcp
 	repl-rdb-channel replica-full-sync-buffer-limit slot-migration-max-failover-repl-bytes slowlog-entry-max-argc
-	slowlog-entry-max-string-len stream-idmp-duration stream-idmp-maxsize
+	slowlog-entry-max-string-len
 	tls-auto-reload-interval unixsocketgroup vset-force-single-threaded-execution`)
 
 // newerEventLetters are the classes of notify-keyspace-events that Redis 8 has added.

@@ -74,6 +74,7 @@ var families = map[Family][]template{
 	Bits:        bitTemplates,
 	Geo:         geoTemplates,
 	Streams:     streamTemplates,
+	Streams8:    streams8Templates,
 	Sort:        sortTemplates,
 	Pops:        popTemplates,
 	Lex:         lexTemplates,

@@ -29,6 +29,7 @@ const (
 	Lex         Family = "lex"          // lexical ranges over mixed scores, whose result is unspecified
 	HashTTL     Family = "hash expiry"  // field expiry commands of Redis 7.4 and 8.0
 	StreamClock Family = "stream-clock" // XADD with clock-generated IDs
+	Streams8    Family = "streams8"     // the stream commands of Redis 8
 )
 
 // Families that need Redis 8 or Valkey 9, and CrossSlot.

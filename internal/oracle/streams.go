@@ -354,6 +354,9 @@ var streamNormalizers = map[string]normalizer{
 		}
 		return string(idlePending.ReplaceAllFunc(reply, func(m []byte) []byte {
 			parts := idlePending.FindSubmatch(m)
+			if parts[2][0] == '-' { // released by XNACK
+				return m
+			}
 			size := "little"
 			if len(parts[2]) > 6 { // backdated by XCLAIM
 				size = "long"
@@ -361,7 +364,9 @@ var streamNormalizers = map[string]normalizer{
 			return append(append(bytes.Clone(parts[1]), size...), parts[3]...)
 		}))
 	},
+	"xreadgroup": normalizeClaimed,
 	"xinfo": func(args [][]byte, reply []byte) string {
+		reply = withoutUnusedInfo(reply)
 		if Older() {
 			reply = activity.ReplaceAll(reply, []byte("$1 unknown"))
 		}
@@ -384,7 +389,7 @@ func EqualIgnoringLag(want, got []byte) bool {
 }
 
 var (
-	idlePending    = regexp.MustCompile(`(\*4\r\n\$\d+\r\n\d+-\d+\r\n\$\d+\r\n(?s:.*?)\r\n:)(\d+)(\r\n)`)
+	idlePending    = regexp.MustCompile(`(\*4\r\n\$\d+\r\n\d+-\d+\r\n\$\d+\r\n(?s:.*?)\r\n:)(-?\d+)(\r\n)`)
 	idleConsumer   = regexp.MustCompile(`(\$(?:4\r\nidle|8\r\ninactive)\r\n:)\d+`)
 	activity       = regexp.MustCompile(`(\$(?:8\r\ninactive|11\r\nactive-time)\r\n:)-?\d+`)
 	groupCount     = regexp.MustCompile(`(\$(?:3\r\nlag|12\r\nentries-read)\r\n)(?::-?\d+|\$-1|_)`)

@@ -16,10 +16,15 @@ type Caller struct {
 	Proto   uint8 // RESP version of the reply, 2 or 3
 	NoTouch bool  // CLIENT NO-TOUCH: lookups do not update the LRU or LFU data of keys
 	Atomic  bool  // the request runs as its [Row.AtomicVariant]; set by the router, and not needed in steps
+
+	ExtendedInfo bool // the client's library takes all fields of XINFO STREAM: see showsExtendedInfo
 }
 
-// stepNoTouch is the flag for Caller.NoTouch in the trailer of a plan.
-const stepNoTouch = 1
+// The flags for the fields of Caller in the trailer of a plan, which also has stepSpeculative.
+const (
+	stepNoTouch      = 1
+	stepExtendedInfo = 4
+)
 
 // SetCaller makes the queue a step of a distributed transaction that runs for caller. The database and RESP version are
 // encoded with each command. The flags, if any are set, go into a trailer of the plan that older nodes reject.
@@ -27,12 +32,15 @@ func (q *Queue) SetCaller(caller Caller) {
 	if q.trailer = 0; caller.NoTouch {
 		q.trailer = stepNoTouch
 	}
+	if caller.ExtendedInfo {
+		q.trailer |= stepExtendedInfo
+	}
 }
 
 // StepCaller decodes what [Queue.SetCaller] has added to the request with these arguments.
 func StepCaller(args [][]byte) Caller {
 	_, flags := cutTrailer(args[len(args)-1])
-	return Caller{Proto: 2, NoTouch: flags&stepNoTouch != 0}
+	return Caller{Proto: 2, NoTouch: flags&stepNoTouch != 0, ExtendedInfo: flags&stepExtendedInfo != 0}
 }
 
 // cutTrailer splits a plan into its commands and the caller's flags. The trailer is a byte of flags followed by a zero.

@@ -75,38 +75,41 @@ func renameCost(c *Ctx, it store.Item) int {
 	return unpreparedCopyCost(c, it)
 }
 
-// pendingEntryBytes bounds the size of a pending stream entry in its group and consumer, assuming half-full chunks.
-const pendingEntryBytes = 128
+// Bounds for the size of a pending stream entry, assuming half-full chunks.
+const (
+	idleIndexBytes    = 64                   // in the group's idle index
+	pendingEntryBytes = 128 + idleIndexBytes // also in the lists of its group and consumer
+)
 
-// readGroupCost is the ExtraBytes of XREADGROUP: one pending entry per newly delivered entry, up to COUNT.
+// readGroupCost is the ExtraBytes of XREADGROUP: one pending entry per new or claimed entry, up to COUNT.
 func readGroupCost(c *Ctx, it store.Item) int {
 	s := asStream(it)
 	if s == nil || !slices.ContainsFunc(c.Args, func(arg []byte) bool { return string(truncateAtNUL(arg)) == ">" }) {
 		return 0 // the call only reads entries that are already pending
 	}
-	var g *store.StreamGroup
-	most := math.MaxInt
-	for i := 1; i < len(c.Args)-2 && !is(c.Args[i], "streams"); i++ {
-		switch arg := c.Args[i]; {
-		case is(arg, "group"):
-			g = s.Group(c.Args[i+1])
-			i += 2
-		case is(arg, "count"):
-			i++
-			if n, ok := store.ParseInt(c.Args[i]); ok && n > 0 {
-				most = int(min(n, math.MaxInt))
-			}
-		case is(arg, "block"):
-			i++
-		case is(arg, "noack"):
-			return 0
-		}
-	}
+	g := s.Group(GroupOf(c.Args))
 	if g == nil {
 		return 0 // the handler reports the missing group
 	}
-	return min(most, estimateEntries(s, g.Last, store.MaxStreamID, most)) * pendingEntryBytes
+	most, entries, index := math.MaxInt, 0, 0
+	if at := readOptionAt(c.Args, "count"); at > 0 {
+		if n, ok := store.ParseInt(c.Args[at]); ok && n > 0 {
+			most = int(min(n, math.MaxInt))
+		}
+	}
+	if readOptionAt(c.Args, "noack") == 0 {
+		entries = estimateEntries(s, g.Last, store.MaxStreamID, most)
+	}
+	if hasClaim(c.Args) {
+		if entries += g.Pending(); !g.HasIdleIndex() {
+			index = g.Pending() * idleIndexBytes
+		}
+	}
+	return index + min(most, entries)*pendingEntryBytes
 }
+
+// pendingPerArgCost is the ExtraBytes of commands that can make each argument a pending entry.
+func pendingPerArgCost(c *Ctx, _ store.Item) int { return len(c.Args) * pendingEntryBytes }
 
 // autoclaimCost is the ExtraBytes of XAUTOCLAIM, which transfers up to COUNT pending entries.
 func autoclaimCost(c *Ctx, it store.Item) int {

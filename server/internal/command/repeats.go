@@ -152,7 +152,7 @@ func rejectRepeatedClaims(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
 func rejectRepeatedHistories(c *Ctx, o *readArgs, ids []store.StreamID, guard *repeatGuard) bool {
 	var names [][]byte
 	for i, id := range ids {
-		if id != store.MaxStreamID {
+		if id != store.MaxStreamID || o.claims && o.minIdle == 0 {
 			names = append(names, c.Args[o.keyAt+i])
 		}
 	}

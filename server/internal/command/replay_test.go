@@ -173,7 +173,7 @@ func (w *workload) history(want, got map[keyID]keyState) string {
 var familiesOf = map[string][]redisoracle.Family{
 	"bitmap": {redisoracle.Bits}, "generic": {redisoracle.Keys, redisoracle.Sort}, "geo": {redisoracle.Geo}, "hash": {redisoracle.Hashes, redisoracle.HashTTL},
 	"hyperloglog": {redisoracle.HLLs}, "list": {redisoracle.Lists}, "server": {redisoracle.Database}, "set": {redisoracle.Sets, redisoracle.Pops},
-	"sorted-set": {redisoracle.Zsets}, "stream": {redisoracle.Streams, redisoracle.StreamClock}, "string": {redisoracle.Strings, redisoracle.Redis8, redisoracle.Valkey9},
+	"sorted-set": {redisoracle.Zsets}, "stream": {redisoracle.Streams, redisoracle.StreamClock, redisoracle.Streams8}, "string": {redisoracle.Strings, redisoracle.Redis8, redisoracle.Valkey9},
 }
 
 // Replaying effects must reproduce all keys, values, encodings and expiries. Every write command must be covered.

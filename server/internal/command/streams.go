@@ -1,11 +1,17 @@
 package command
 
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/internal/feature"
+)
+
 var (
-	trimParam = BlockParam("trim",
-		OneOf("strategy", TokenParam("maxlen", "MAXLEN"), TokenParam("minid", "MINID").AddedIn("6.2.0")),
-		OneOf("operator", TokenParam("equal", "="), TokenParam("approximately", "~")).Opt(),
-		StrParam("threshold"),
-		IntParam("count").WithToken("LIMIT").AddedIn("6.2.0").Opt())
+	refsParam = OneOf("condition", TokenParam("keepref", "KEEPREF"), TokenParam("delref", "DELREF"), TokenParam("acked", "ACKED")).Opt()
+	idsParam  = BlockParam("ids", IntParam("numids"), StrParam("id").Repeated()).WithToken("IDS")
+	idmpParam = OneOf("idmp", StrParam("pid").WithToken("IDMPAUTO"),
+		BlockParam("idmp", StrParam("pid"), StrParam("iid")).WithToken("IDMP")).AddedIn("8.6.0").Opt()
+	refsSince        = [2]string{"8.2.0", "Accepts `KEEPREF`, `DELREF` and `ACKED`."}
 	streamCountParam = IntParam("count").WithToken("COUNT").Opt()
 	blockParam       = IntParam("milliseconds").WithToken("BLOCK").Opt()
 	streamsParam     = BlockParam("streams", KeyParam("key", 0).Repeated(), StrParam("id").Repeated()).WithToken("STREAMS")
@@ -16,6 +22,16 @@ var (
 	readSince        = [][2]string{{"7.0.0", "The reply includes `entries-read` and `lag`."}}
 	groupKeyParams   = []Param{KeyParam("key", 0), StrParam("group")}
 )
+
+// trimParam is the syntax of the trimming options, followed by more.
+func trimParam(more ...Param) Param {
+	return BlockParam("trim", append([]Param{
+		OneOf("strategy", TokenParam("maxlen", "MAXLEN"), TokenParam("minid", "MINID").AddedIn("6.2.0")),
+		OneOf("operator", TokenParam("equal", "="), TokenParam("approximately", "~")).Opt(),
+		StrParam("threshold"),
+		IntParam("count").WithToken("LIMIT").AddedIn("6.2.0").Opt(),
+	}, more...)...)
+}
 
 // keyPlus is the syntax of a command with a key in front.
 func keyPlus(more ...Param) []Param { return append([]Param{KeyParam("key", 0)}, more...) }
@@ -42,14 +58,16 @@ func streamRows() []*Row {
 			Summary:    "Appends an entry to a stream, and optionally trims the stream.", Tips: []string{"nondeterministic_output"},
 			Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1).withNotes(
 				"May also trim old entries")},
-			Params: keyPlus(TokenParam("nomkstream", "NOMKSTREAM").AddedIn("6.2.0").Opt(), trimParam.Opt(),
+			Params: keyPlus(TokenParam("nomkstream", "NOMKSTREAM").AddedIn("6.2.0").Opt(),
+				refsParam.AddedIn("8.2.0"), idmpParam, trimParam().Opt(),
 				OneOf("id-selector", TokenParam("auto-id", "*"), StrParam("id")),
 				BlockParam("data", StrParam("field"), StrParam("value")).Repeated()),
 			History: [][2]string{
 				{"6.2.0", "Accepts `NOMKSTREAM`, `MINID` and `LIMIT`."},
 				{"7.0.0", "Accepts IDs such as `5-*`, which generate the sequence number."},
+				refsSince,
 			},
-			Effect: Effect{addsAt: 1}, Fn: streamAdd,
+			Effect: Effect{addsAt: 1}, Needs: If(feature.Redis8, hasRedis8AddOption), Fn: streamAdd,
 		},
 		{
 			Name: "xlen", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -80,12 +98,20 @@ func streamRows() []*Row {
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)}, Params: keyPlus(StrParam("id").Repeated()), Fn: streamDel,
 		},
 		{
+			Name: "xdelex", Arity: -5, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
+			Group: "stream", Since: "8.2.0", Complexity: "O(N*G) for N IDs and G groups",
+			Summary: "Deletes entries of a stream, with a policy for those that consumer groups still refer to.",
+			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)}, Params: keyPlus(refsParam, idsParam),
+			Needs: Always(feature.Redis8), Fn: streamDelex,
+		},
+		{
 			Name: "xtrim", Arity: -4, Flags: Write, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(N) for N entries deleted",
 			Summary:    "Deletes the oldest entries of a stream.", Tips: []string{"nondeterministic_output"},
-			Specs: []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)}, Params: keyPlus(trimParam),
-			History: [][2]string{{"6.2.0", "Accepts `MINID` and `LIMIT`."}}, Fn: streamTrim,
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)}, Params: keyPlus(trimParam(refsParam.AddedIn("8.2.0"))),
+			History: [][2]string{{"6.2.0", "Accepts `MINID` and `LIMIT`."}, refsSince},
+			Needs:   IfOption(feature.Redis8, 2, refPolicyNames[:]...), Fn: streamTrim,
 		},
 		{
 			Name: "xread", Arity: -4, Flags: ReadOnly | Blocking | MovableKeys | notifiesMiss | TimeoutMillis, Keys: readKeys, ACL: []string{"stream"},
@@ -102,11 +128,11 @@ func streamRows() []*Row {
 			Specs:      readSpec(4),
 			Params: []Param{
 				BlockParam("group-block", StrParam("group"), StrParam("consumer")).WithToken("GROUP"), streamCountParam, blockParam,
-				TokenParam("noack", "NOACK").Opt(), streamsParam,
+				IntParam("min-idle-time").WithToken("CLAIM").AddedIn("8.4.0").Opt(), TokenParam("noack", "NOACK").Opt(), streamsParam,
 			},
 			Note:   "Delivery times and counts survive a failover.",
 			Fanout: Fanout{Strategy: PerStream},
-			Block:  Block{TimeoutAt: blockAt}, Effect: Effect{ExtraBytes: readGroupCost}, Fn: streamReadgroup,
+			Block:  Block{TimeoutAt: blockAt}, Effect: Effect{ExtraBytes: readGroupCost}, Needs: If(feature.Redis8, hasClaim), Fn: streamReadgroup,
 		},
 		{
 			Name: "xsetid", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -117,7 +143,27 @@ func streamRows() []*Row {
 			History: [][2]string{{"7.0.0", "Accepts `ENTRIESADDED` and `MAXDELETEDID`."}}, Fn: streamSetid,
 		},
 	}
-	return append(append(rows, pendingRows()...), xgroupRow(), xinfoRow())
+	return slices.Concat(rows, idmpRows(), pendingRows(), []*Row{xgroupRow(), xinfoRow()})
+}
+
+// idmpRows returns the commands on the idempotent IDs of XADD.
+func idmpRows() []*Row {
+	return []*Row{
+		{
+			Name: "xcfgset", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
+			Group: "stream", Since: "8.6.0", Complexity: "O(1)",
+			Summary: "Sets how many idempotent IDs a stream remembers, and how long. A change forgets all of them.",
+			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
+			Params:  keyPlus(IntParam("idmp-duration").WithToken("IDMP-DURATION").Opt(), IntParam("idmp-maxsize").WithToken("IDMP-MAXSIZE").Opt()),
+			Needs:   Always(feature.Redis8), Fn: streamCfgset,
+		},
+		{
+			Name: "xidmprecord", Arity: 5, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
+			Group: "stream", Since: "8.6.2", Complexity: "O(1)", Summary: "Gives an existing entry a producer's idempotent ID.",
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)}, Params: keyPlus(StrParam("pid"), StrParam("iid"), StrParam("stream-id")),
+			Needs: Always(feature.Redis8), Fn: streamIdmprecord,
+		},
+	}
 }
 
 // pendingRows returns the commands on a consumer group's pending entries list.
@@ -128,6 +174,22 @@ func pendingRows() []*Row {
 			Group: "stream", Since: "5.0.0", Complexity: "O(N) for N IDs",
 			Summary: "Acknowledges pending entries of a consumer group.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)}, Params: keyPlus(StrParam("group"), StrParam("id").Repeated()), Fn: streamAck,
+		},
+		{
+			Name: "xackdel", Arity: -6, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
+			Group: "stream", Since: "8.2.0", Complexity: "O(N*G) for N IDs and G groups",
+			Summary: "Acknowledges pending entries, and deletes them from the stream.",
+			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate|KeyDelete, 1)}, Params: groupPlus(refsParam, idsParam),
+			Needs: Always(feature.Redis8), Fn: streamAckdel,
+		},
+		{
+			Name: "xnack", Arity: -7, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
+			Group: "stream", Since: "8.8.0", Complexity: "O(N) for N IDs",
+			Summary: "Takes pending entries from their consumer, so that any consumer can claim them at once.",
+			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
+			Params: groupPlus(OneOf("mode", TokenParam("silent", "SILENT"), TokenParam("fail", "FAIL"), TokenParam("fatal", "FATAL")),
+				idsParam, IntParam("count").WithToken("RETRYCOUNT").Opt(), TokenParam("force", "FORCE").Opt()),
+			Effect: Effect{ExtraBytes: pendingPerArgCost}, Needs: Always(feature.Redis8), Fn: streamNack,
 		},
 		{
 			Name: "xpending", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -151,7 +213,7 @@ func pendingRows() []*Row {
 				TypedParam("unix-time-milliseconds", TypeUnixTime).WithToken("TIME").Opt(),
 				IntParam("count").WithToken("RETRYCOUNT").Opt(), TokenParam("force", "FORCE").Opt(),
 				TokenParam("justid", "JUSTID").Opt(), StrParam("lastid").WithToken("LASTID").Opt()),
-			Fn: streamClaim,
+			Effect: Effect{ExtraBytes: pendingPerArgCost}, Fn: streamClaim,
 		},
 		{
 			Name: "xautoclaim", Arity: -6, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -248,8 +310,11 @@ func xinfoRow() *Row {
 					"The reply includes `max-deleted-entry-id`, `entries-added`, `recorded-first-entry-id`, `entries-read` and `lag`.",
 				},
 				{"7.2.0", "The reply includes `active-time`. Every read attempt updates `seen-time`."},
+				{"8.6.0", "The reply includes the limits and counters of idempotent IDs."},
+				{"8.8.0", "The reply includes `nacked-count`."},
 			},
-			Fn: streamInfoStream,
+			Note: "Includes the fields of Redis 8.6 and 8.8 only for streams that use them, and for libraries that accept them.",
+			Fn:   streamInfoStream,
 		},
 	})
 }

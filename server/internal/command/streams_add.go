@@ -34,8 +34,31 @@ type addArgs struct {
 	limited    bool // LIMIT was given
 	idAt       int  // position of XADD's ID, or len(args)
 	id         store.StreamID
-	autoSeq    bool // the sequence number is generated: the ID is "ms-*" or "*"
-	auto       bool // "*"
+	autoSeq    bool   // the sequence number is generated: the ID is "ms-*" or "*"
+	auto       bool   // "*"
+	hasRefs    bool   // trim.Refs was given
+	pid, iid   []byte // of IDMP; IDMPAUTO has no iid until the entry is hashed
+}
+
+// trimsByNode reports whether the trim's result depends on node boundaries, which may differ on a replica.
+func (o *addArgs) trimsByNode() bool {
+	return o.trim.Approx || o.trims && o.trim.Refs != store.KeepRefs
+}
+
+// hasRedis8AddOption reports whether an XADD has a reference policy, IDMP or IDMPAUTO before its ID.
+func hasRedis8AddOption(args [][]byte) bool {
+	for i := 2; i < len(args)-1; i++ {
+		switch arg := args[i]; {
+		case is(arg, "maxlen"), is(arg, "minid"), is(arg, "limit"):
+			i++
+			if op := string(truncateAtNUL(args[i])); op == "~" || op == "=" {
+				i++
+			}
+		case !is(arg, "nomkstream"):
+			return isRefPolicy(arg) || is(arg, "idmp") || is(arg, "idmpauto")
+		}
+	}
+	return false
 }
 
 // The default LIMIT of approximate trimming is trimNodes full nodes.
@@ -49,40 +72,34 @@ const (
 func parseAddArgs(c *Ctx, add bool) (o addArgs, ok bool) {
 	i := 2
 options:
-	for ; i < len(c.Args); i++ {
+	for ok = true; ok && i < len(c.Args); i++ {
 		arg, last := c.Args[i], i == len(c.Args)-1
 		switch {
 		case add && string(truncateAtNUL(arg)) == "*":
 			o.auto, o.autoSeq = true, true
 			break options
 		case is(arg, "maxlen") && !last, is(arg, "minid") && !last:
-			if i, ok = trimArg(c, &o, i); !ok {
-				return o, false
-			}
+			i, ok = trimArg(c, &o, i)
 		case is(arg, "limit") && !last:
 			i++
-			if o.trim.AtMost, ok = IntArg(c, i); !ok {
-				return o, false
-			}
-			if o.trim.AtMost < 0 {
-				c.Out.Error(errLimit)
-				return o, false
-			}
 			o.limited = true
-		case add && is(arg, "nomkstream"):
-			o.noMkstream = true
-		case add:
-			if o.id, o.autoSeq, ok = newID(c, i); !ok {
-				return o, false
-			}
-			break options
-		default:
+			o.trim.AtMost, ok = intWithin(c, i, math.MaxInt64, errLimit)
+		case !o.hasRefs && isRefPolicy(arg):
+			o.trim.Refs, o.hasRefs = parseRefPolicy(arg)
+		case !add:
 			c.Out.Error(resp.ErrSyntax)
 			return o, false
+		case is(arg, "nomkstream"):
+			o.noMkstream = true
+		case is(arg, "idmpauto") && !last, is(arg, "idmp") && i+2 < len(c.Args):
+			i, ok = idmpArg(c, &o, i)
+		default:
+			ok = explicitIDArg(c, &o, i)
+			break options
 		}
 	}
 	o.idAt = i
-	return o, trimLimit(c, &o, add)
+	return o, ok && trimLimit(c, &o, add)
 }
 
 // trimArg parses MAXLEN or MINID at argument i, and returns the position of its last argument.
@@ -107,6 +124,16 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 		return i, false
 	}
 	return i, ok
+}
+
+// explicitIDArg parses argument i as the ID of XADD. Only replication streams, also those that an import replays,
+// combine it with IDMP.
+func explicitIDArg(c *Ctx, o *addArgs, i int) (ok bool) {
+	if o.id, o.autoSeq, ok = newID(c, i); ok && o.pid != nil && !c.Applying() && !c.KS.ImportMode() {
+		c.Out.Error(errIdmpExplicit)
+		return false
+	}
+	return ok
 }
 
 // newID parses argument i as a new entry's ID, or replies with an error. autoSeq is set for "ms-*".
@@ -169,12 +196,18 @@ func streamAdd(c *Ctx) {
 		c.Out.Null()
 		return
 	}
+	pairs := c.Args[o.idAt+1:]
+	if o.pid != nil && o.iid == nil {
+		o.iid = contentIID(pairs)
+	}
 	var last store.StreamID
 	if s != nil {
+		if expireIIDs(c, r, s, o.pid); replyDuplicate(c, r, s, &o) {
+			return
+		}
 		last = s.LastID()
 	}
 	id, errText := chooseID(c, &o, last)
-	pairs := c.Args[o.idAt+1:]
 	if errText == "" && tooLarge(pairs) {
 		errText = errAddTooLarge
 	}
@@ -185,7 +218,15 @@ func streamAdd(c *Ctx) {
 	if s == nil {
 		s = newStream(c, r, it)
 	}
-	c.stream.recycle(s.Append(id, pairs, c.stream.buf))
+	addEntry(c, r, s, id, &o)
+}
+
+// addEntry completes an XADD that can no longer fail.
+func addEntry(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addArgs) {
+	c.stream.recycle(s.Append(id, c.Args[o.idAt+1:], c.stream.buf))
+	if o.pid != nil {
+		s.RecordIID(o.pid, o.iid, id)
+	}
 	notify(c, store.EventStream, "xadd", r)
 	var trimmed store.Trimmed
 	if o.trims {
@@ -196,14 +237,15 @@ func streamAdd(c *Ctx) {
 	s.SyncUsage(r)
 	signalKey(c, r)
 	writeID(c, id)
-	emitAdded(c, r, id, &o, trimmed)
+	emitAdded(c, r, id, o, trimmed)
 }
 
 // newStream creates an empty stream at a missing key.
 func newStream(c *Ctx, r store.Ref, it store.Item) *store.Stream {
 	s := c.KS.NewStream(r.Slot)
-	c.KS.SetObject(r, it, s, 0, c.Now)
+	it = c.KS.SetObject(r, it, s, 0, c.Now)
 	s.MarkAccounted()
+	applyIdmpSettings(c, r, it)
 	notifyNew(c, r)
 	return s
 }
@@ -241,7 +283,7 @@ func tooLarge(pairs [][]byte) bool {
 
 // emitAdded replicates an XADD, verbatim if it is deterministic.
 func emitAdded(c *Ctx, r store.Ref, id store.StreamID, o *addArgs, trimmed store.Trimmed) {
-	if !o.autoSeq && !o.trim.Approx {
+	if !o.autoSeq && !o.trimsByNode() {
 		markChanged(c)
 		return
 	}
@@ -250,11 +292,15 @@ func emitAdded(c *Ctx, r store.Ref, id store.StreamID, o *addArgs, trimmed store
 	}
 	args := append(c.stream.args[:0], xaddName, r.Key)
 	var text, bound [store.StreamIDText]byte
-	switch {
-	case o.trim.Approx && trimmed.Changed:
-		args = appendTrim(args, trimmed, bound[:0])
-	case o.trims && !o.trim.Approx:
+	if o.trims && !o.trimsByNode() {
 		args = append(args, c.Args[2:o.idAt]...)
+	} else {
+		if trimmed.Changed {
+			args = appendTrim(args, o.trim.Refs, trimmed, bound[:0])
+		}
+		if o.pid != nil {
+			args = append(args, idmpName, o.pid, o.iid)
+		}
 	}
 	args = append(args, id.Append(text[:0]))
 	args = append(args, c.Args[o.idAt+1:]...)
@@ -270,9 +316,12 @@ func recycleArgs(c *Ctx, args [][]byte) {
 	}
 }
 
-// appendTrim appends the option that makes a replica drop all nodes before s's first node. In an effect, "~" means
-// exactly that (store.Trim.Nodes). Entry IDs alone cannot identify the nodes, because deleted entries may have any ID.
-func appendTrim(args [][]byte, trimmed store.Trimmed, buf []byte) [][]byte {
+// appendTrim appends the options that make a replica trim exactly as far as the primary did. In an effect, "~" means
+// that (store.Trim.Nodes). Entry IDs alone cannot identify the nodes, because deleted entries may have any ID.
+func appendTrim(args [][]byte, refs store.RefPolicy, trimmed store.Trimmed, buf []byte) [][]byte {
+	if refs != store.KeepRefs {
+		args = append(args, []byte(refPolicyNames[refs]))
+	}
 	if trimmed.Bounded {
 		return append(args, minidName, approxName, trimmed.Bound.Append(buf))
 	}
@@ -287,6 +336,15 @@ func streamToChange(c *Ctx) (s *store.Stream, r store.Ref, ok bool) {
 		return nil, r, false
 	}
 	return asStream(it), r, true
+}
+
+// existingStream is streamToChange for a key that must exist. It returns nil after an error reply.
+func existingStream(c *Ctx) (*store.Stream, store.Ref) {
+	s, r, ok := streamToChange(c)
+	if ok && s == nil {
+		c.Out.Error(resp.ErrNoSuchKey)
+	}
+	return s, r
 }
 
 // streamTrim implements XTRIM.
@@ -311,42 +369,14 @@ func streamTrim(c *Ctx) {
 	c.Out.Int(trimmed.Removed)
 	switch {
 	case !trimmed.Changed:
-	case o.trim.Approx:
+	case o.trimsByNode():
 		args := append(c.stream.args[:0], xtrimName, r.Key)
-		args = appendTrim(args, trimmed, nil)
+		args = appendTrim(args, o.trim.Refs, trimmed, nil)
 		c.ReplicateAs(r.Slot, r.DB, args...)
 		recycleArgs(c, args)
 	default:
 		markChanged(c)
 	}
-}
-
-// streamDel implements XDEL.
-func streamDel(c *Ctx) {
-	s, r, ok := streamToChange(c)
-	if !ok {
-		return
-	}
-	if s == nil {
-		c.Out.Int(0)
-		return
-	}
-	ids, ok := idArgs(c, 2)
-	if !ok {
-		return
-	}
-	n := 0
-	for _, id := range ids {
-		if s.Delete(id) {
-			n++
-		}
-	}
-	if n > 0 {
-		s.SyncUsage(r)
-		markChanged(c)
-		notify(c, store.EventStream, "xdel", r)
-	}
-	c.Out.Int(int64(n))
 }
 
 // streamSetid implements XSETID.
@@ -379,12 +409,8 @@ func streamSetid(c *Ctx) {
 			return
 		}
 	}
-	s, r, ok := streamToChange(c)
-	if !ok {
-		return
-	}
+	s, r := existingStream(c)
 	if s == nil {
-		c.Out.Error(resp.ErrNoSuchKey)
 		return
 	}
 	top, filled := s.LastEntry()

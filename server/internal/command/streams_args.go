@@ -96,12 +96,26 @@ func idArg(c *Ctx, i int) (id store.StreamID, ok bool) {
 	return id, ok
 }
 
-// idArgs parses c.Args[i:] as stream IDs into a scratch slice, or replies with an error.
-func idArgs(c *Ctx, i int) (ids []store.StreamID, ok bool) {
+// countedIDs returns the arguments that the number in argument i announces, or replies with an error and returns nil.
+func countedIDs(c *Ctx, i int, errNumber, errTooFew string) [][]byte {
+	switch n, ok := store.ParseInt(c.Args[i]); {
+	case !ok || n < 1:
+		c.Out.Error(errNumber)
+	case n > int64(len(c.Args)-i-1):
+		c.Out.Error(errTooFew)
+	default:
+		return c.Args[i+1:][:n]
+	}
+	return nil
+}
+
+// parseIDs parses stream IDs into a scratch slice, or replies with an error.
+func parseIDs(c *Ctx, args [][]byte) (ids []store.StreamID, ok bool) {
 	ids = c.stream.ids[:0]
-	for ; i < len(c.Args); i++ {
-		id, ok := idArg(c, i)
+	for _, arg := range args {
+		id, ok := parseStreamID(arg, 0, true)
 		if !ok {
+			c.Out.Error(errStreamID)
 			return nil, false
 		}
 		ids = append(ids, id)
@@ -192,6 +206,10 @@ func writeID(c *Ctx, id store.StreamID) {
 // replyStreamEntry writes the iterator's current entry.
 func replyStreamEntry(c *Ctx, it *store.StreamIter) {
 	c.Out.Array(2)
+	writeIDAndFields(c, it)
+}
+
+func writeIDAndFields(c *Ctx, it *store.StreamIter) {
 	writeID(c, it.ID())
 	c.Out.Array(2 * it.Fields())
 	for range it.Fields() {

@@ -89,7 +89,7 @@ func streamAck(c *Ctx) {
 		return
 	}
 	g := s.Group(c.Args[2])
-	ids, ok := idArgs(c, 3)
+	ids, ok := parseIDs(c, c.Args[3:])
 	if !ok {
 		return
 	}
@@ -231,7 +231,9 @@ func streamClaim(c *Ctx) {
 	s.SyncUsage(r)
 	w.flush()
 	emitAck(c, r, g, deleted)
-	if moved && n == 0 {
+	if n > 0 {
+		signalClaimers(c, r, g)
+	} else if moved {
 		emitGroup(c, r, g)
 	}
 }

@@ -189,6 +189,10 @@ func FuzzRestoreStream(f *testing.F) {
 		p := encodeStreamAs(code, s)
 		f.Add(p[:len(p)-10])
 	}
+	for _, line := range []string{"XADD k IDMP p i * f v", "XADD k IDMPAUTO p * f v", "XNACK k g FAIL IDS 2 8-1 7-1"} {
+		seeds.text(line)
+		f.Add(encodeNodes(nil, streamFormat(s, rdb.TypeStreamListpacks2), s, 0, s.Nodes(), s.Groups()))
+	}
 	f.Add([]byte("\x13\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"))
 	cl := newCluster(1)
 	f.Fuzz(func(t *testing.T, payload []byte) {
@@ -216,6 +220,7 @@ func FuzzRestoreStream(f *testing.F) {
 			t.Fatalf("%q became %q", carried, again)
 		}
 		for _, line := range []string{
+			"XREADGROUP GROUP g bob COUNT 1 CLAIM 5 STREAMS k >", "XNACK k g SILENT IDS 1 3-1", "XADD k IDMP p j ACKED MAXLEN 9 * f v",
 			"XDEL k 5-1 3-1", "XADD k * field value", "XADD k * other value", "XTRIM k MAXLEN 4", "XAUTOCLAIM k g carol 0 - COUNT 3",
 			"XREADGROUP GROUP g bob STREAMS k >", "XREADGROUP GROUP g bob STREAMS k 0", "XPENDING k g - + 100", "XPENDING k g",
 			"XCLAIM k g dave 0 7-1 8-1", "XACK k g 7-1 1-1", "XGROUP DELCONSUMER k g alice", "XTRIM k MINID 9", "XGROUP DESTROY k g",

@@ -103,11 +103,24 @@ func streamGroupCreate(c *Ctx) {
 		c.Out.Error(errGroupBusy)
 		return
 	}
-	s.AddGroup(c.Args[3], id, o.read)
+	g := s.AddGroup(c.Args[3], id, o.read)
 	s.SyncUsage(r)
-	markChanged(c)
+	finishGroupChange(c, s, g)
 	notify(c, store.EventStream, "xgroup-create", r)
 	c.Out.OK()
+}
+
+// finishGroupChange limits ENTRIESREAD to the entries ever added, and replicates the command. The limit is an effect
+// of its own, because older nodes do not apply it.
+func finishGroupChange(c *Ctx, s *store.Stream, g *store.StreamGroup) {
+	if c.Applying() || g.Read == store.ReadUnknown || uint64(g.Read) <= s.Added() {
+		markChanged(c)
+		return
+	}
+	g.Read = int64(s.Added())
+	r := c.ref(2)
+	c.ReplicateAs(r.Slot, r.DB, c.Args...)
+	emitGroup(c, r, g)
 }
 
 // streamGroupSetid implements XGROUP SETID.
@@ -132,7 +145,7 @@ func streamGroupSetid(c *Ctx) {
 		}
 	}
 	g.Last, g.Read = id, o.read
-	markChanged(c)
+	finishGroupChange(c, s, g)
 	notify(c, store.EventStream, "xgroup-setid", c.ref(2))
 	c.Out.OK()
 }

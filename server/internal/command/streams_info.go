@@ -1,6 +1,9 @@
 package command
 
 import (
+	"fmt"
+	"strings"
+
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -106,11 +109,14 @@ func streamInfoStream(c *Ctx) {
 			}
 		}
 	}
+	fields, extended := 10, showsExtendedInfo(c, s)
 	if full {
-		c.Out.Map(9)
-	} else {
-		c.Out.Map(10)
+		fields = 9
 	}
+	if extended {
+		fields += idmpInfoFields
+	}
+	c.Out.Map(fields)
 	writeName(c, "length").Int(int64(s.Len()))
 	writeName(c, "radix-tree-keys").Int(int64(s.Nodes()))
 	writeName(c, "radix-tree-nodes").Int(int64(s.RadixNodes()))
@@ -121,10 +127,13 @@ func streamInfoStream(c *Ctx) {
 	writeName(c, "entries-added").Int(int64(s.Added()))
 	c.Out.BulkString("recorded-first-entry-id")
 	writeID(c, s.FirstID())
+	if extended {
+		replyIdmpInfo(c, s)
+	}
 	if full {
 		c.Out.BulkString("entries")
 		replyStreamEntries(c, s, store.StreamID{}, store.MaxStreamID, count, false)
-		groupsInFull(c, s, count)
+		groupsInFull(c, s, count, extended)
 		return
 	}
 	writeName(c, "groups").Int(int64(len(s.Groups())))
@@ -141,17 +150,57 @@ func streamInfoStream(c *Ctx) {
 	}
 }
 
+// showsExtendedInfo reports whether XINFO STREAM includes the fields of Redis 8.6 and 8.8. They stand in the middle of
+// the reply, which breaks scripts and programs that read it by position, and older go-redis fails on any unknown field.
+// So they appear only if they have something to tell, or if the client's library is known to take them.
+func showsExtendedInfo(c *Ctx, s *store.Stream) bool {
+	return c.ExtendedInfo && c.mode != modeScript || s.UsesIdmp() || s.HasNacked()
+}
+
+// TakesExtendedInfo returns Caller.ExtendedInfo for a library, as CLIENT SETINFO names it.
+func TakesExtendedInfo(lib, version string) bool {
+	switch name, _, _ := strings.Cut(lib, "("); name { // wrappers name themselves in parentheses
+	case "redis-py":
+		return true
+	case "go-redis":
+		var major, minor int
+		_, err := fmt.Sscanf(version, "%d.%d", &major, &minor)
+		return err == nil && (major > 9 || major == 9 && minor >= 23)
+	}
+	return false
+}
+
+const idmpInfoFields = 6
+
+func replyIdmpInfo(c *Ctx, s *store.Stream) {
+	h := s.Idmp()
+	producers, iids := s.TrackedIIDs(c.Now)
+	writeName(c, "idmp-duration").Int(h.Seconds)
+	writeName(c, "idmp-maxsize").Int(h.Size)
+	writeName(c, "pids-tracked").Int(int64(producers))
+	writeName(c, "iids-tracked").Int(int64(iids))
+	writeName(c, "iids-added").Int(int64(h.Added))
+	writeName(c, "iids-duplicates").Int(int64(h.Duplicates))
+}
+
 // groupsInFull writes the groups for XINFO STREAM FULL, with up to count pending entries each (0 for all).
-func groupsInFull(c *Ctx, s *store.Stream, count int64) {
+func groupsInFull(c *Ctx, s *store.Stream, count int64, extended bool) {
 	c.Out.BulkString("groups")
 	c.Out.Array(len(s.Groups()))
 	for _, g := range s.Groups() {
-		c.Out.Map(7)
+		if extended {
+			c.Out.Map(8)
+		} else {
+			c.Out.Map(7)
+		}
 		writeName(c, "name").BulkString(g.Name)
 		c.Out.BulkString("last-delivered-id")
 		writeID(c, g.Last)
 		replyGroupProgress(c, g)
 		writeName(c, "pel-count").Int(int64(g.Pending()))
+		if extended {
+			writeName(c, "nacked-count").Int(int64(g.Nacked()))
+		}
 		c.Out.BulkString("pending")
 		pendingInFull(c, g, nil, count)
 		writeName(c, "consumers").Array(len(g.Consumers()))

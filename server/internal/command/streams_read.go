@@ -28,41 +28,17 @@ type readArgs struct {
 	group, consumer []byte
 	count           int64 // COUNT; 0 = no limit
 	noack           bool
+	claims          bool
+	minIdle         int64 // of CLAIM, in milliseconds
 	blocks          bool
 	millis          int64 // timeout; 0 for none
 	keyAt, keys     int   // position of the first key, and their number; as many ids follow them
 }
 
-// streamsAt returns the position of the first key after STREAMS, or 0.
-func streamsAt(args [][]byte) int {
-	for i := 1; i < len(args)-1; i++ {
-		switch arg := args[i]; {
-		case is(arg, "streams"):
-			return i + 1
-		case is(arg, "block"), is(arg, "count"):
-			i++
-		case is(arg, "group"):
-			i += 2
-		case !is(arg, "noack"):
-			return 0
-		}
-	}
-	return 0
-}
-
-// readKeys finds the keys of XREAD and XREADGROUP. A malformed call has none, and the handler reports the error.
-func readKeys(args [][]byte, dst []int) ([]int, error) {
-	if at := streamsAt(args); at > 0 && (len(args)-at)%2 == 0 {
-		for i := at; i < at+(len(args)-at)/2; i++ {
-			dst = append(dst, i)
-		}
-	}
-	return dst, nil
-}
-
 func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 	o.ofGroup = ofGroup
-	for i := 1; i < len(c.Args) && o.keyAt == 0; i++ {
+	ok = true
+	for i := 1; ok && i < len(c.Args) && o.keyAt == 0; i++ {
 		arg, more := c.Args[i], len(c.Args)-i-1
 		switch {
 		case is(arg, "block") && more > 0 && c.mode == modeScript:
@@ -71,14 +47,13 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 		case is(arg, "block") && more > 0:
 			i++
 			o.blocks = true
-			if o.millis, ok = timeoutArg(c, i); !ok {
-				return o, false
-			}
+			o.millis, ok = timeoutArg(c, i)
+		case is(arg, "claim") && more > 0:
+			i++
+			ok = claimArg(c, &o, i)
 		case is(arg, "count") && more > 0:
 			i++
-			if o.count, ok = IntArg(c, i); !ok {
-				return o, false
-			}
+			o.count, ok = IntArg(c, i)
 			o.count = max(o.count, 0)
 		case is(arg, "streams") && more > 0:
 			if more%2 != 0 {
@@ -109,6 +84,7 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 		}
 	}
 	switch {
+	case !ok:
 	case o.keyAt == 0:
 		c.Out.Error(resp.ErrSyntax)
 	case ofGroup && o.group == nil:
@@ -117,24 +93,6 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 		return o, true
 	}
 	return o, false
-}
-
-// blockAt returns the position of the BLOCK timeout, or 0.
-func blockAt(args [][]byte) (at int) {
-	for i := 1; i < len(args)-1; i++ {
-		switch arg := args[i]; {
-		case is(arg, "streams"):
-			return at
-		case is(arg, "block"):
-			i++
-			at = i
-		case is(arg, "count"):
-			i++
-		case is(arg, "group"):
-			i += 2
-		}
-	}
-	return 0
 }
 
 // readIDs resolves the ID after which each stream is read, or replies with an error. MaxStreamID stands for ">".
@@ -271,7 +229,7 @@ func hasNew(s *store.Stream, after store.StreamID) bool {
 // means the last entry at the time of serving.
 func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
 	if !mayBlock(c) || wasBlocked(c) {
-		c.Block(Wait{}) // no waiter is registered here, so an empty Wait is enough
+		c.Block(Wait{RetryAt: nextClaimTime(c, o)}) // no waiter is registered here, so the other fields are unused
 		return
 	}
 	w := Wait{Type: store.TypeStream, Millis: o.millis, WakeOnDelete: o.ofGroup, Keys: make([]int, o.keys), Args: make([][]byte, len(c.Args))}
@@ -285,6 +243,7 @@ func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
 			w.Resolved = w.Resolved || string(truncateAtNUL(c.Args[at])) == "$"
 		}
 	}
+	w.RetryAt = nextClaimTime(c, o)
 	c.Block(w)
 }
 
@@ -314,37 +273,45 @@ func serveGroup(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 	s := asStream(c.lookupWrite(r))
 	g := s.Group(o.group)
 	consumer := touchConsumer(c, r, g, o.consumer)
-	history := after != store.MaxStreamID
-	if !history {
-		if !hasNew(s, g.Last) {
-			s.SyncUsage(r)
-			return false
-		}
-		after = g.Last
+	defer s.SyncUsage(r)
+	if after != store.MaxStreamID {
+		o.claims = false // as in Redis, also for the streams that follow
+		readHead(c, c.Args[i])
+		serveHistory(c, r, s, g, consumer, after, o.count)
+		return true
+	}
+	idle := idleEntries(c, g, o)
+	if len(idle) == 0 && !hasNew(s, g.Last) {
+		return false
 	}
 	readHead(c, c.Args[i])
-	if history {
-		serveHistory(c, r, s, g, consumer, after, o.count)
-	} else {
-		serveNew(c, r, s, g, consumer, after, o)
-	}
-	s.SyncUsage(r)
+	serveNew(c, r, s, g, consumer, idle, o)
 	return true
 }
 
-// serveNew delivers the entries after an id.
-func serveNew(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, to *store.StreamConsumer, after store.StreamID, o *readArgs) {
-	from, _ := after.Next()
+// serveNew delivers the idle entries, and then those that the group has not read.
+func serveNew(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, to *store.StreamConsumer, idle []store.PendingEntry, o *readArgs) {
 	w := claimWriter{c: c, r: r, g: g, to: to, time: c.Now}
+	at, n := len(c.Out.B), int64(len(idle))
+	for _, p := range idle {
+		it := s.Iter(p.ID, p.ID, false)
+		it.Next()
+		replyDelivery(c, &it, max(c.Now-p.Time, 0), p.Count)
+		claimEntry(c, &w, p.ID, store.SaturatingInc(p.Count), p.Consumer)
+	}
 	moved := false
-	at, n := len(c.Out.B), int64(0)
-	for it := s.Iter(from, store.MaxStreamID, false); (o.count == 0 || n < o.count) && it.Next(); n++ {
+	from, more := g.Last.Next()
+	for it := s.Iter(from, store.MaxStreamID, false); more && (o.count == 0 || n < o.count) && it.Next(); n++ {
 		id := it.ID()
 		if g.Last.Less(id) {
 			g.Delivered(id)
 			moved = true
 		}
-		replyStreamEntry(c, &it)
+		if o.claims {
+			replyDelivery(c, &it, 0, 0)
+		} else {
+			replyStreamEntry(c, &it)
+		}
 		if !o.noack {
 			g.Deliver(id, to, c.Now, 1)
 			w.add(id, 1)
@@ -355,6 +322,7 @@ func serveNew(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, to *st
 	w.flush()
 	if moved {
 		emitGroup(c, r, g)
+		signalClaimers(c, r, g)
 	}
 }
 
@@ -392,18 +360,4 @@ func emitGroup(c *Ctx, r store.Ref, g *store.StreamGroup) {
 		return
 	}
 	c.emit(r.Slot, r.DB, xgroupName, setidName, r.Key, []byte(g.Name), g.Last.Append(nil), entriesreadName, strconv.AppendInt(nil, g.Read, 10))
-}
-
-// GroupOf returns the group name of an XREADGROUP call, or nil.
-func GroupOf(args [][]byte) (group []byte) {
-	for i := 1; i < len(args)-2 && !is(args[i], "streams"); i++ {
-		switch {
-		case is(args[i], "group"):
-			group = args[i+1]
-			i += 2
-		case is(args[i], "block"), is(args[i], "count"):
-			i++
-		}
-	}
-	return group
 }

@@ -16,21 +16,21 @@ import (
 )
 
 // streamHeavy biases a workload towards streams, because groups need many commands to reach interesting states.
-var streamHeavy = slices.Repeat([]redisoracle.Family{redisoracle.Streams}, 40)
+var streamHeavy = slices.Repeat([]redisoracle.Family{redisoracle.Streams, redisoracle.Streams, redisoracle.Streams8}, 20)
 
 // streamContents returns a canonical text form of a stream, without the consumers' timestamps.
 func streamContents(it store.Item) string {
 	s := asStream(it)
 	var b strings.Builder
-	fmt.Fprint(&b, s.Len(), s.LastID(), s.FirstID(), s.MaxDeletedID(), s.Added())
+	fmt.Fprint(&b, s.Len(), s.LastID(), s.FirstID(), s.MaxDeletedID(), s.Added(), s.Idmp(), s.Producers())
 	for i := range s.Nodes() {
 		id, node := s.Node(i)
 		fmt.Fprintf(&b, "\n%v %q", id, node)
 	}
 	for _, g := range s.Groups() {
-		fmt.Fprintf(&b, "\n%q %v %d", g.Name, g.Last, g.Read)
+		fmt.Fprintf(&b, "\n%q %v %d %v", g.Name, g.Last, g.Read, g.NackedIDs())
 		for p, found := g.NextPending(store.StreamID{}, nil); found; p, found = pendingAfter(g, p.ID, nil) {
-			fmt.Fprintf(&b, "\n %v %d %d %q", p.ID, p.Time, p.Count, p.Consumer.Name)
+			fmt.Fprintf(&b, "\n %v %d %d %q", p.ID, p.Time, p.Count, p.ConsumerName())
 		}
 		for _, c := range g.Consumers() {
 			fmt.Fprintf(&b, "\n %q %d", c.Name, c.Pending())
@@ -44,7 +44,7 @@ func streamContents(it store.Item) string {
 
 // A replica must keep the same stream nodes as its primary under approximate trimming.
 func TestStreamEffectsInSmallNodes(t *testing.T) {
-	steps := testenv.Iterations(20_000, 4000)
+	steps := testenv.Iterations(100_000, 8000)
 	cl, follower := newCluster(1), replica(1)
 	for _, c := range []*Ctx{cl.nodes[0], follower} {
 		limits := *c.KS.Thresholds()
@@ -53,7 +53,7 @@ func TestStreamEffectsInSmallNodes(t *testing.T) {
 	}
 	seed := testenv.Seed(t)
 	g := redisoracle.NewGen(seed, redisoracle.Options{
-		Families: []redisoracle.Family{redisoracle.Streams, redisoracle.StreamClock}, CrossSlot: true,
+		Families: []redisoracle.Family{redisoracle.Streams, redisoracle.StreamClock, redisoracle.Streams8}, CrossSlot: true,
 	})
 	applied := 0
 	for step := range steps {

@@ -20,6 +20,7 @@ import (
 // tinyThresholds gives nearly every collection its large encoding.
 var tinyThresholds = store.Thresholds{
 	HashEntries: 2, HashValue: 8, SetIntset: 2, SetEntries: 2, SetValue: 8, ZsetEntries: 2, ZsetValue: 8, ListSize: 3, StreamBytes: 200, StreamLength: 3, HLLSparse: 100,
+	StreamIdmp: store.IdmpConfig{Seconds: 1, Size: 2},
 }
 
 // undoWorkload runs random transactions, and rolls back most of them.

@@ -97,6 +97,7 @@ type Waiter struct {
 	Took     time.Duration // total execution time
 	LoopData any           // for use by the waiter's event loop
 
+	retryAt           atomic.Int64 // Wait.RetryAt of the latest attempt, or 0 once it has fired
 	request           RequestID
 	nextDuplicate     *Waiter      // next waiter with the same request ID, or nil
 	connReplaced      *atomic.Bool // set once the request's connection is replaced; may be nil
@@ -241,6 +242,7 @@ func registerWaiter(c *Ctx, set store.LockSet) {
 		}
 	}
 	w.waiting = true
+	w.retryAt.Store(wait.RetryAt)
 	w.nodes = make([]waitNode, 0, len(wait.Keys)) // must not be reallocated: queues point into it
 	for _, i := range wait.Keys {
 		w.enqueue(c.ref(i))

@@ -173,9 +173,13 @@ func (c *Ctx) retry(w *Waiter) (served bool) {
 	c.runDeduplicated(w.Row)
 	w.Took += clock.Tick().Since(began)
 	c.Request = RequestID{}
+	retryAt := c.wait.RetryAt
 	c.wait.retried, c.wait.Wait = nil, Wait{}
 	if c.wait.blocked {
 		w.requeue()
+		if was := w.retryAt.Swap(retryAt); retryAt != 0 && (was == 0 || retryAt < was) {
+			w.deliver(w) // see Rescheduled
+		}
 		return false
 	}
 	w.Reply = append(w.Reply, c.Out.B...)
@@ -183,6 +187,26 @@ func (c *Ctx) retry(w *Waiter) (served bool) {
 		c.Out.B = nil
 	}
 	return true
+}
+
+// Rescheduled reports whether w is being delivered only because its event loop must set an earlier timer for RetryAt.
+// Only Env.DeliverWaiter may call it.
+func (w *Waiter) Rescheduled() bool { return !w.passive && w.waiting }
+
+// RetryAt returns when RetryIfDue must be called, in Unix milliseconds, or 0.
+func (w *Waiter) RetryAt() int64 { return w.retryAt.Load() }
+
+// RetryIfDue marks w's queues ready if its RetryAt has come. The caller must hold no latch.
+func (w *Waiter) RetryIfDue(now int64) {
+	w.ws.ks.Lock(w.set)
+	defer w.ws.ks.Unlock(w.set)
+	if at := w.RetryAt(); at != 0 && at <= now {
+		w.retryAt.Store(0)
+		for i := range w.nodes {
+			r := w.nodes[i].q.ref
+			w.ws.KeyChanged(r.Slot, r.DB, r.Key)
+		}
+	}
 }
 
 // Retrying returns the waiter whose command is being retried, or nil.

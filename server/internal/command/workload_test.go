@@ -97,7 +97,7 @@ func runWorkload(tb testing.TB, seed uint64, commands int, disturb bool, more ..
 		gen: redisoracle.NewGen(seed, redisoracle.Options{CrossSlot: true, Families: append(more,
 			redisoracle.Strings, redisoracle.Strings, redisoracle.Keys, redisoracle.Keys, redisoracle.Database,
 			redisoracle.Redis8, redisoracle.Valkey9,
-			redisoracle.Hashes, redisoracle.HashTTL, redisoracle.Lists, redisoracle.Sets, redisoracle.Pops,
+			redisoracle.Hashes, redisoracle.HashTTL, redisoracle.Lists, redisoracle.Sets, redisoracle.Pops, redisoracle.Streams8,
 			redisoracle.Zsets, redisoracle.Geo, redisoracle.Bits, redisoracle.HLLs, redisoracle.Streams, redisoracle.StreamClock, redisoracle.Sort,
 		)}),
 		state: map[keyID]keyState{}, changed: map[*Row]int{}, rareFlushes: len(more) > 0,

@@ -19,6 +19,7 @@ import (
 // A command blocks on the primary of its keys, in command.Waiters, whether it came from a session or a peer. The event
 // loop that received it owns its timeout. It can then be:
 //   - served, by the loop that made a key ready, before that loop's next command; the reply goes through servedInbox;
+//   - retried at a time that it has asked for, as XREADGROUP CLAIM does;
 //   - timed out, to the millisecond;
 //   - cancelled by a disconnect or CLIENT UNBLOCK, directly or through bus.FrameCancel;
 //   - woken, if it is a passive waiter, which keeps waiting;
@@ -33,6 +34,7 @@ type Waiter struct {
 	cmd      *command.Waiter
 	deadline time.Duration // when the command times out, by clock.Mono; 0 = never
 	took     time.Duration // execution time before the command blocked
+	retries  bool          // the timer is set for a retry, not for the deadline
 }
 
 // blockedState is an event loop's state for blocked commands.
@@ -64,6 +66,8 @@ type servedInbox struct {
 type servedWaiter struct {
 	w *command.Waiter
 	m *ring.Map // the newest cluster map when w was served
+
+	rescheduled bool // w is still blocked, and needs an earlier timer
 }
 
 // WaitsFor returns what r would block on. For invalid arguments it returns an error reply, valid until the next run.
@@ -88,8 +92,8 @@ func (e *Executor) block(r *request.Request, w *command.Waiter) {
 	e.req.Waits.Put(b)
 	if now := clock.Mono(); w.Millis > 0 && w.Millis < int64(request.Never-now)/int64(time.Millisecond) {
 		b.deadline = now + time.Duration(w.Millis)*time.Millisecond
-		e.req.Waits.SetTimer(b, b.deadline)
 	}
+	b.setTimer()
 	if w.IsPassive() {
 		b.sendWakeup(w.InitiallyReady)
 	}
@@ -97,6 +101,24 @@ func (e *Executor) block(r *request.Request, w *command.Waiter) {
 		peer.Resolved(r.Tag, w.Row.AppendWithTimeout(nil, w.Args, w.Millis))
 	}
 	b.refuseIfRevoked() // the users may have changed while the request was in transit
+}
+
+// maxRetryDelay limits the timer of a retry. The retry is due by the wall clock, which may jump meanwhile.
+const maxRetryDelay = time.Minute
+
+// setTimer sets the timer to the command's next retry or its deadline, whichever is first.
+func (w *Waiter) setTimer() {
+	at := w.deadline
+	if retryAt := w.cmd.RetryAt(); retryAt != 0 {
+		millis := min(max(retryAt-w.exec.Ctx.Now, 1), maxRetryDelay.Milliseconds())
+		if retry := clock.Mono() + time.Duration(millis)*time.Millisecond; at == 0 || retry < at {
+			at = retry
+		}
+	}
+	if at != 0 {
+		w.retries = at != w.deadline
+		w.exec.req.Waits.SetTimer(w, at)
+	}
 }
 
 // RefuseRevoked ends the blocked commands of peers that the current users forbid. The client's node cancels them too,
@@ -173,10 +195,15 @@ func (w *Waiter) Withdraw() {
 	}
 }
 
-// OnTimer implements request.Blocked. The command's timeout, or a passive waiter's wake-up, has expired.
+// OnTimer implements request.Blocked. A passive waiter's wake-up has expired, or a retry or the timeout is due.
 func (w *Waiter) OnTimer() {
 	if w.cmd.IsPassive() {
 		w.cmd.ExpireWakeup()
+		return
+	}
+	if w.retries {
+		w.cmd.RetryIfDue(w.exec.Ctx.Now)
+		w.setTimer()
 		return
 	}
 	w.Cancel(request.TimedOut)
@@ -189,7 +216,7 @@ func (w *Waiter) Drop() { w.cmd.Cancel() }
 func (e *Executor) postServed(w *command.Waiter) {
 	mu, by := &e.blocked.inbox.mu, e.shared.Map()
 	mu.Lock()
-	mu.list = append(mu.list, servedWaiter{w, by})
+	mu.list = append(mu.list, servedWaiter{w, by, w.Rescheduled()})
 	first := !e.blocked.inbox.nonEmpty.Swap(true)
 	mu.Unlock()
 	if first {
@@ -212,6 +239,12 @@ func (e *Executor) takeServed() {
 		b := s.w.LoopData.(*Waiter)
 		if s.w.IsPassive() {
 			b.sendWakeup(true)
+			continue
+		}
+		if s.rescheduled {
+			if e.req.Waits.Get(b.ID) == b {
+				b.setTimer()
+			}
 			continue
 		}
 		e.req.Waits.Remove(b)

@@ -136,6 +136,7 @@ type Request struct {
 // CallerOf decodes the caller of a forwarded request, except for its user, which is in the payload.
 func CallerOf(h *bus.Header) command.Caller {
 	c := command.Caller{DB: int(h.DB), Proto: 2, NoTouch: h.Flags&bus.FlagNoTouch != 0, Atomic: h.Flags&bus.FlagAtomic != 0}
+	c.ExtendedInfo = h.Flags&bus.FlagExtendedInfo != 0
 	if h.Flags&bus.FlagProto3 != 0 {
 		c.Proto = 3
 	}
@@ -150,6 +151,9 @@ func (r *Request) Header() bus.Header {
 	}
 	if r.Atomic {
 		h.Flags |= bus.FlagAtomic
+	}
+	if r.ExtendedInfo {
+		h.Flags |= bus.FlagExtendedInfo
 	}
 	if r.NoTouch {
 		h.Flags |= bus.FlagNoTouch

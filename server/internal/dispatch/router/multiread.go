@@ -33,8 +33,8 @@ func (m *multiRead) tags() int { return len(m.keys) }
 
 func (m *multiRead) begin() {
 	m.busy = true
-	for i := range m.keys {
-		m.wait.send(resp.AppendCommand(nil, planner.OneStream(m.wait.args, m.keys, i)), uint32(i), command.RequestID{})
+	for i, part := range command.SplitRead(m.wait.args, m.keys) {
+		m.wait.send(resp.AppendCommand(nil, part), uint32(i), command.RequestID{})
 	}
 	m.busy = false
 	m.next()

@@ -87,6 +87,7 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 func (rt *Router) stepCaller(r *request.Request) command.Caller {
 	caller := r.Caller
 	caller.NoTouch = caller.NoTouch && rt.exec.Level() >= feature.StepCaller
+	caller.ExtendedInfo = caller.ExtendedInfo && rt.exec.Level() >= feature.Redis8
 	return caller
 }
 

@@ -48,6 +48,7 @@ func (s *Session) SetName(name string) { s.info().name = name }
 // SetLib records the name and version of the client library.
 func (s *Session) SetLib(name, ver string) {
 	s.info().libName, s.info().libVer = name, ver
+	s.caller.ExtendedInfo = command.TakesExtendedInfo(name, ver)
 }
 
 // SetCapa implements CLIENT CAPA. As in Valkey, RESET keeps the capabilities.

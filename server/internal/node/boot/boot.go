@@ -389,6 +389,7 @@ func tune(ks *store.Keyspace, c *config.Config) error {
 		HashEntries: c.HashEntries, HashValue: int(c.HashValue), SetIntset: c.SetIntset, SetEntries: c.SetEntries, SetValue: int(c.SetValue),
 		ZsetEntries: c.ZsetEntries, ZsetValue: int(c.ZsetValue), ListSize: c.ListSize, StreamBytes: int(c.StreamBytes),
 		StreamLength: c.StreamEntries, HLLSparse: int(c.HLLSparse),
+		StreamIdmp: store.IdmpConfig{Seconds: int64(c.IdmpDuration), Size: int64(c.IdmpMaxSize)},
 	})
 	ks.SetLFU(c.LFULogFactor, c.LFUDecayTime)
 	ks.SetEviction(policy, c.MaxMemorySamples)

@@ -9,12 +9,14 @@ type Thresholds struct {
 	ListSize                  int // list-max-listpack-size: elements per chunk, or -1 to -5 for 4 to 64 KB
 	StreamBytes, StreamLength int // stream-node-max-bytes, stream-node-max-entries; 0 = no limit
 	HLLSparse                 int // hll-sparse-max-bytes
+
+	StreamIdmp IdmpConfig // stream-idmp-duration, stream-idmp-maxsize: for new streams
 }
 
 // DefaultThresholds are those of Redis 7.2.
 var DefaultThresholds = Thresholds{
 	HashEntries: 512, HashValue: 64, SetIntset: 512, SetEntries: 128, SetValue: 64, ZsetEntries: 128, ZsetValue: 64, ListSize: -2,
-	StreamBytes: 4096, StreamLength: 100, HLLSparse: 3000,
+	StreamBytes: 4096, StreamLength: 100, HLLSparse: 3000, StreamIdmp: DefaultIdmp,
 }
 
 // Thresholds returns the current thresholds, which must not be modified. It needs no latch.

@@ -135,18 +135,18 @@ func (u *undoer) content(it Item) string {
 
 func streamContent(s *Stream) string {
 	var b strings.Builder
-	fmt.Fprint(&b, s.streamHead)
+	fmt.Fprint(&b, s.streamHead, s.Producers())
 	for i := range s.Nodes() {
 		id, p := s.Node(i)
 		fmt.Fprintf(&b, " %v %x", id, []byte(p))
 	}
 	for _, g := range s.Groups() {
-		fmt.Fprint(&b, "\n", g.Name, g.Last, g.Read)
+		fmt.Fprint(&b, "\n", g.Name, g.Last, g.Read, g.NackedIDs())
 		for _, c := range g.Consumers() {
 			fmt.Fprint(&b, " ", c.Name, c.Seen, c.Active, c.Pending())
 		}
 		for p, ok := g.NextPending(StreamID{}, nil); ok; p, ok = g.NextPending(StreamID{p.ID.Ms, p.ID.Seq + 1}, nil) {
-			fmt.Fprint(&b, " ", p.ID, p.Time, p.Count, p.Consumer.Name)
+			fmt.Fprint(&b, " ", p.ID, p.Time, p.Count, p.ConsumerName(), g.pending.get(&s.allocator, p.ID).serial)
 		}
 	}
 	return b.String()
@@ -354,10 +354,21 @@ func (u *undoer) changeStream(r Ref, it Item) string {
 		s.AddGroup(name, id, ReadUnknown)
 		return "new group"
 	}
-	switch u.rnd.IntN(9) {
+	switch u.rnd.IntN(12) {
+	case 9:
+		g.Nack(id, 3)
+		g.ByIdleTime()
+		return "nack"
+	case 10:
+		s.ConfigureIdmp(IdmpConfig{Seconds: 1, Size: 2 + u.rnd.Int64N(2)})
+		return "configure"
+	case 11:
+		s.ExpireIIDs(consumer, int64(id.Ms)+s.idmp.Seconds*1000)
+		return "expire IIDs"
 	case 0, 1, 2, 3:
 		for range 1 + u.rnd.IntN(9) {
 			u.seq++
+			s.RecordIID(consumer, fmt.Append(nil, u.rnd.IntN(5)), StreamID{Ms: u.seq})
 			s.Append(StreamID{Ms: u.seq}, [][]byte{[]byte("f"), fmt.Append(nil, u.seq)}, nil)
 		}
 		return "append"
@@ -365,7 +376,7 @@ func (u *undoer) changeStream(r Ref, it Item) string {
 		s.Delete(id)
 		return "delete"
 	case 5:
-		s.Trim(&Trim{MinID: u.rnd.IntN(2) == 0, ID: id, MaxLen: u.rnd.Int64N(30), Approx: u.rnd.IntN(2) == 0})
+		s.Trim(&Trim{MinID: u.rnd.IntN(2) == 0, ID: id, MaxLen: u.rnd.Int64N(30), Approx: u.rnd.IntN(2) == 0, Refs: RefPolicy(u.rnd.IntN(3))})
 		return "trim"
 	case 6:
 		if u.rnd.IntN(5) == 0 {

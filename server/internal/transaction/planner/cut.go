@@ -105,11 +105,6 @@ func Shares(slots iter.Seq[uint16], primary func(slot uint16) int) (shares [][]u
 	return shares
 }
 
-// OneStream returns the part of an XREAD or XREADGROUP for its n-th stream. pos has the positions of its keys.
-func OneStream(args [][]byte, pos []int, n int) [][]byte {
-	return append(args[:pos[0]:pos[0]], args[pos[n]], args[pos[n]+len(pos)])
-}
-
 // JoinStreams merges the replies to the parts of an XREAD or XREADGROUP, and reports whether any has entries or an
 // error. An error wins, unless a consumer group has delivered entries: the client must get those, and sees the error on
 // its next call.

@@ -16,8 +16,8 @@ func readStreams(w *work, c *call) stage {
 		return finished(reply)
 	}}
 	pos, _ := c.Row.KeyPositions(c.Args, nil)
-	for n := range pos {
-		read.ops = append(read.ops, op{slots: c.slots[n : n+1], flags: c.Row.Flags, args: OneStream(c.Args, pos, n), db: c.DB, proto: c.Proto})
+	for n, part := range command.SplitRead(c.Args, pos) {
+		read.ops = append(read.ops, op{slots: c.slots[n : n+1], flags: c.Row.Flags, args: part, db: c.DB, proto: c.Proto})
 	}
 	if !writes { // XREAD changes nothing, so the first error can simply be the reply
 		return read

@@ -1,0 +1,94 @@
+package command
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// What routing needs to know about an XREAD or XREADGROUP, which may be malformed.
+
+// readOptions yields the position and the number of arguments of each option, up to STREAMS or a syntax error.
+func readOptions(args [][]byte) iter.Seq2[int, int] {
+	return func(yield func(at, size int) bool) {
+		for i, size := 1, 0; i < len(args)-1; i += size {
+			switch arg := args[i]; {
+			case is(arg, "streams"):
+				size = len(args) - i
+			case is(arg, "group"):
+				size = 3
+			case is(arg, "block"), is(arg, "count"), is(arg, "claim"):
+				size = 2
+			case is(arg, "noack"):
+				size = 1
+			default:
+				return
+			}
+			if !yield(i, size) {
+				return
+			}
+		}
+	}
+}
+
+// readOptionAt returns the position after the last occurrence of an option's name, or 0.
+func readOptionAt(args [][]byte, name string) (at int) {
+	for i := range readOptions(args) {
+		if is(args[i], name) {
+			at = i + 1
+		}
+	}
+	return at
+}
+
+// readKeys finds the keys of XREAD and XREADGROUP. A malformed call has none, and the handler reports the error.
+func readKeys(args [][]byte, dst []int) ([]int, error) {
+	if at := readOptionAt(args, "streams"); at > 0 && (len(args)-at)%2 == 0 {
+		for i := at; i < at+(len(args)-at)/2; i++ {
+			dst = append(dst, i)
+		}
+	}
+	return dst, nil
+}
+
+// blockAt returns the position of the BLOCK timeout, or 0.
+func blockAt(args [][]byte) int {
+	if at := readOptionAt(args, "block"); at > 0 && readOptionAt(args, "streams") > 0 {
+		return at
+	}
+	return 0
+}
+
+// GroupOf returns the group name of an XREADGROUP call, or nil.
+func GroupOf(args [][]byte) []byte {
+	if at := readOptionAt(args, "group"); at > 0 {
+		return args[at]
+	}
+	return nil
+}
+
+// SplitRead cuts an XREAD or XREADGROUP into one call per stream. pos has the positions of its keys.
+func SplitRead(args [][]byte, pos []int) [][][]byte {
+	head, claims := args[:pos[0]], hasClaim(args)
+	parts := make([][][]byte, len(pos))
+	for n, at := range pos {
+		idText := args[at+len(pos)]
+		parts[n] = append(slices.Clip(head), args[at], idText)
+		if id, ok := parseStreamID(idText, 0, true); claims && ok && id != store.MaxStreamID {
+			head, claims = withoutClaim(head), false // see serveGroup
+		}
+	}
+	return parts
+}
+
+// withoutClaim removes the CLAIM options from the arguments up to STREAMS.
+func withoutClaim(head [][]byte) [][]byte {
+	kept := [][]byte{head[0]}
+	for i, size := range readOptions(head) {
+		if !is(head[i], "claim") {
+			kept = append(kept, head[i:i+size]...)
+		}
+	}
+	return append(kept, head[len(head)-1])
+}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"unsafe"
 )
 
 // Limits on replies, in addition to MaxReply.
@@ -171,7 +172,7 @@ func (r *replyReader) bulk(kind byte, text string) (Value, error) {
 	body := make([]byte, 0, min(n+2, maxFirstBytes))
 	for len(body) < n+2 {
 		if len(body) == cap(body) {
-			body = append(body, 0)[:len(body)] // grow only as data arrives
+			body = grow(body, n+2)
 		}
 		next := body[len(body):min(cap(body), n+2)]
 		if _, err := io.ReadFull(r.r, next); err != nil {
@@ -182,7 +183,7 @@ func (r *replyReader) bulk(kind byte, text string) (Value, error) {
 	if body[n] != '\r' || body[n+1] != '\n' {
 		return Value{}, protocolErrorf("string does not have its declared length %d", n)
 	}
-	v := Value{Kind: KindBulk, Str: string(body[:n])}
+	v := Value{Kind: KindBulk, Str: unsafe.String(&body[0], n)} // body is not written again
 	switch {
 	case kind == '!':
 		v.Kind = KindError
@@ -192,6 +193,17 @@ func (r *replyReader) bulk(kind byte, text string) (Value, error) {
 		v.Str = v.Str[4:]
 	}
 	return v, nil
+}
+
+// grow enlarges a full buffer that will end up with total bytes. Its sizes are total divided by powers of the factor,
+// so that all discarded buffers together take only a seventh of the last one.
+func grow(full []byte, total int) []byte {
+	const factor = 8
+	size := total
+	for size/factor > len(full) {
+		size /= factor
+	}
+	return append(make([]byte, 0, size), full...)
 }
 
 // aggregate reads the elements that a header announces.

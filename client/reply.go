@@ -184,6 +184,9 @@ func (r *replyReader) bulk(kind byte, text string) (Value, error) {
 		return Value{}, protocolErrorf("string does not have its declared length %d", n)
 	}
 	v := Value{Kind: KindBulk, Str: unsafe.String(&body[0], n)} // body is not written again
+	if n < maxFirstBytes {
+		v.Str = string(body[:n]) // the two bytes of the line end may have cost a larger size class
+	}
 	switch {
 	case kind == '!':
 		v.Kind = KindError

@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,7 +10,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/server"
 	"github.com/ringcache/ringcache/server/servertest"
 )
@@ -76,13 +76,15 @@ func TestImportModeSuspendsExpiry(t *testing.T) {
 
 	joined := start(t, server.Config{Port: server.FreePort, Join: c.Addrs(), Threads: 1})
 	rdb = connect(t, joined, "")
-	admin, err := client.Dial(ctx, joined.Addr(), client.Options{})
-	must(t, err)
-	defer admin.Close()
 	awaitReplicas := func(nodes int) {
 		awaitCondition(t, "full replication", func() bool {
-			s, err := admin.Status(ctx)
-			return err == nil && s.ImportMode && s.Alive() == nodes && s.Slots == client.SlotCounts{Assigned: client.TotalSlots}
+			var s struct {
+				ImportMode bool `json:"import_mode"`
+				Slots      map[string]int
+			}
+			text, _ := rdb.Do(ctx, "CLUSTER", "STATUS").Text()
+			return json.Unmarshal([]byte(text), &s) == nil && s.ImportMode && strings.Count(text, `"state":"up"`) == nodes &&
+				s.Slots["unserved"]+s.Slots["under_replicated"]+s.Slots["migrating"] == 0
 		})
 	}
 	awaitReplicas(4)

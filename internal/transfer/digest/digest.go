@@ -27,16 +27,18 @@ const (
 	Consumers   // their names, but not their idle times
 	Deliveries  // the delivery counts and times of pending entries
 	EntriesRead // of each group
+	IDMPLimits  // which default to settings of the server
 	aspects
 )
 
 // Replicated reports whether a replica of Redis always agrees with its primary in this aspect.
 func (a Aspect) Replicated() bool { return a < Consumers }
 
+// String names the aspect in the plural.
 func (a Aspect) String() string {
 	return [aspects]string{
 		"contents", "field TTLs", "last IDs", "entries-added or max-deleted-entry-id", "consumer groups", "pending entries",
-		"consumers", "delivery counts or times", "entries-read counters",
+		"consumers", "delivery counts or times", "entries-read counters", "IDMP limits",
 	}[a]
 }
 

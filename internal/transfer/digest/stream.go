@@ -25,7 +25,7 @@ func (d *decoder) stream(t rdb.Type) {
 		d.group(t)
 	}
 	if t >= rdb.TypeStreamListpacks4 {
-		d.skipIdempotency()
+		d.idempotency()
 	}
 }
 
@@ -94,9 +94,10 @@ func (d *decoder) group(t rdb.Type) {
 	}
 }
 
-// skipIdempotency skips the state of XADD IDMP, which each server prunes on its own schedule.
-func (d *decoder) skipIdempotency() {
-	d.pair() // the limits
+// idempotency reads the state of XADD IDMP. It skips the remembered IDs, which each server prunes on its own schedule.
+func (d *decoder) idempotency() {
+	const defaultSeconds, defaultIDs = 100, 100
+	d.sums[IDMPLimits] = d.pair() - mix(defaultSeconds, defaultIDs) // the defaults give 0, as do older formats
 	for range d.each {
 		d.bytes() // the producer
 		for range d.each {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"runtime/debug"
 	"time"
 	"unsafe"
 
@@ -14,6 +15,10 @@ const (
 	// batchBytes bounds the values of one pipeline, in this process and in the server's output buffer. A larger value
 	// travels alone.
 	batchBytes = 4 << 20
+
+	// collectBytes is the size from which a value is read only after its predecessors have been freed. The garbage
+	// collector would let several of them pile up.
+	collectBytes = 32 << 20
 
 	// unsizedKeys is the length of a pipeline if the server does not reveal the sizes of values.
 	unsizedKeys = 16
@@ -46,6 +51,7 @@ func (v *Values) Next(ctx context.Context, c *Conn) (next Value, err error) {
 		}
 	}
 	if len(v.ready) == 0 {
+		FreeBefore(v.sizes[0])
 		n := 1
 		for free := batchBytes - v.sizes[0]; n < len(v.Keys) && v.sizes[n] <= free; n++ {
 			free -= v.sizes[n]
@@ -58,6 +64,13 @@ func (v *Values) Next(ctx context.Context, c *Conn) (next Value, err error) {
 	next, v.ready[0] = v.ready[0], Value{}
 	v.ready = v.ready[1:]
 	return next, nil
+}
+
+// FreeBefore releases the memory of earlier values if the next one, of that many bytes, is large.
+func FreeBefore(bytes int64) {
+	if bytes > collectBytes {
+		debug.FreeOSMemory()
+	}
 }
 
 // sizes estimates the bytes of each key's value.

@@ -126,4 +126,5 @@ func (s *Source) Progress() (done, total int64) {
 	return done, max(done, s.total)
 }
 
+// String returns the server's address.
 func (s *Source) String() string { return s.shard.String() }

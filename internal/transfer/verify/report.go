@@ -30,6 +30,7 @@ type Difference struct {
 	Detail string `json:"detail"`
 }
 
+// String returns one line, with the name quoted.
 func (d Difference) String() string {
 	if d.Kind == Function {
 		return fmt.Sprintf("library %q: %s", d.Key, d.Detail)

@@ -55,7 +55,6 @@ type verifier struct {
 	libraries map[library]bool // of the source
 	join      *keyJoin
 	batch     batch
-	payload   []byte // reused for payloads of several chunks
 }
 
 // batch holds keys of one database that wait to be read from the target.
@@ -134,7 +133,7 @@ func (v *verifier) run(ctx context.Context) error {
 		v.note("The servers' clocks differ by %v. Keys count as expired by the fastest one.", skew.Round(time.Second))
 	}
 	if n := v.report.Unreplicated; n > 0 {
-		v.note("Streams that differ only in idle consumers, delivery counts or entries-read, which Redis does not fully replicate: %d.", n)
+		v.note("Streams that differ only in state that Redis does not fully replicate, such as delivery counts: %d.", n)
 	}
 	return nil
 }
@@ -183,12 +182,13 @@ func (v *verifier) addEntry(ctx context.Context, e *transfer.Entry) (err error) 
 	case !v.Filter.Key(e.DB, e.Key), v.SkipUnsupported && e.DB >= transfer.Databases:
 		return nil
 	case e.Kind == rdbfile.Key:
-		if source.Digest, err = digest.Of(v.contiguous(e.Payload)); err != nil {
+		if source.Digest, err = digest.Of(contiguous(e.Payload)); err != nil {
 			return fmt.Errorf("key %.200q of the source: %w", e.Key, err)
 		}
 	case e.Kind != rdbfile.Unsupported, v.SkipUnsupported:
 		return nil
 	}
+	e.Payload = nil // a large value can be freed before the target's is read
 	key := string(e.Key)
 	v.report.Keys++
 	if e.DB >= transfer.Databases {
@@ -203,12 +203,12 @@ func (v *verifier) addEntry(ctx context.Context, e *transfer.Entry) (err error) 
 	return v.enqueue(ctx, e.DB, key, source)
 }
 
-func (v *verifier) contiguous(p rdbfile.Payload) []byte {
+func contiguous(p rdbfile.Payload) []byte {
 	if len(p) == 1 {
 		return p[0]
 	}
-	v.payload = p.AppendTo(v.payload[:0])
-	return v.payload
+	scan.FreeBefore(int64(p.Len()))
+	return p.AppendTo(nil)
 }
 
 // enqueue schedules the comparison of a key.

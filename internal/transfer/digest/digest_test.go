@@ -1,0 +1,82 @@
+package digest
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/rdb"
+)
+
+// Strings with the elements "a" and 7.
+const (
+	ziplist  = "\x10\x10\x00\x00\x00\x0d\x00\x00\x00\x02\x00\x00\x01a\x03\xf8\xff"
+	listpack = "\x0c\x0c\x00\x00\x00\x02\x00\x81a\x02\x07\x01\xff"
+	zipmap   = "\x09\x01\x01a\x01\x027..\xff"
+
+	withExpiry = "\x0e\x0e\x00\x00\x00\x03\x00\x81a\x02\x07\x01\x09\x01\xff" // and 9
+	time9      = "\x09\x00\x00\x00\x00\x00\x00\x00"
+)
+
+// values lists the encodings of distinct values, including those that no server of the other tests writes.
+var values = []map[rdb.Type]string{
+	{rdb.TypeString: "\x017"},
+	{rdb.TypeString: "\x12" + hllSparse + time9 + "\x7f\xff"},
+	{rdb.TypeString: "\x12" + hllSparse + time9 + "\x7f\xfe"}, // one register short
+	{rdb.TypeList: "\x02\x01a\x017", rdb.TypeListZiplist: ziplist, rdb.TypeListQuicklist: "\x01" + ziplist, rdb.TypeListQuicklist2: "\x01\x02" + listpack},
+	{rdb.TypeList: "\x02\x017\x01a", rdb.TypeListQuicklist2: "\x02\x01\xc0\x07\x01\x01a"},
+	{rdb.TypeSet: "\x02\x017\x01a", rdb.TypeSetListpack: listpack},
+	{rdb.TypeSet: "\x01\x02-2", rdb.TypeSetIntset: "\x0a\x02\x00\x00\x00\x01\x00\x00\x00\xfe\xff"},
+	{rdb.TypeZset: "\x01\x01a\x037.0", rdb.TypeZset2: "\x01\x01a\x00\x00\x00\x00\x00\x00\x1c\x40", rdb.TypeZsetZiplist: ziplist, rdb.TypeZsetListpack: listpack},
+	{rdb.TypeZset: "\x01\x01a\x010", rdb.TypeZset2: "\x01\x01a\x00\x00\x00\x00\x00\x00\x00\x80"},
+	{rdb.TypeHash: "\x01\x01a\x017", rdb.TypeHashZipmap: zipmap, rdb.TypeHashZiplist: ziplist, rdb.TypeHashListpack: listpack},
+	{
+		rdb.TypeHashMetadataPreGA: "\x01\x09\x01a\x017", rdb.TypeHashMetadata: time9 + "\x01\x01\x01a\x017",
+		rdb.TypeHashListpackExPreGA: withExpiry, rdb.TypeHashListpackEx: time9 + withExpiry,
+	},
+	{
+		rdb.TypeStreamListpacks:  "\x00\x00\x05\x01" + "\x01\x01g\x05\x01\x00\x00",
+		rdb.TypeStreamListpacks2: "\x00\x00\x05\x01\x00\x00\x05\x01\x03" + "\x01\x01g\x05\x01\x03\x00\x00",
+	},
+}
+
+func payload(t rdb.Type, body string) []byte {
+	return rdb.AppendFooter(slices.Concat([]byte{byte(t)}, []byte(body)), 0)
+}
+
+func TestEncodings(t *testing.T) {
+	seen := map[*Digest]int{}
+	for i, encodings := range values {
+		for code, body := range encodings {
+			d, err := Of(payload(code, body))
+			if err != nil {
+				t.Fatalf("value %d as type %d: %v", i, code, err)
+			}
+			for other, j := range seen {
+				if _, differ := Compare(&d, other, 0); (differ || d.Type != other.Type) != (i != j) {
+					t.Errorf("value %d as type %d, and value %d: differ = %v", i, code, j, differ)
+				}
+			}
+			seen[&d] = i
+			for n := range len(body) {
+				if _, err := Of(payload(code, body[:n])); err == nil {
+					t.Errorf("value %d as type %d: accepted its first %d bytes", i, code, n)
+				}
+			}
+		}
+	}
+}
+
+func FuzzOf(f *testing.F) {
+	for _, encodings := range values {
+		for code, body := range encodings {
+			f.Add(byte(code), body)
+		}
+	}
+	f.Fuzz(func(t *testing.T, code byte, body string) {
+		if d, err := Of(payload(rdb.Type(code), body)); err == nil {
+			if _, err := Of(payload(rdb.Type(code), body+"x")); err == nil || d.Type == "" {
+				t.Errorf("type %q; with a trailing byte: %v", d.Type, err)
+			}
+		}
+	})
+}

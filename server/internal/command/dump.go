@@ -221,8 +221,20 @@ func restoreKey(c *Ctx, r store.Ref, it store.Item, val restored, at int64, o re
 	// LRU/LFU data is local to each node, so IDLETIME and FREQ are not replicated.
 	notifyNew(c, r)
 	notify(c, store.EventGeneric, "restore", r)
-	emitRestore(c, r, strconv.AppendInt(c.eff.num[:0], at, 10), c.Args[3], o.large)
+	expiry := strconv.AppendInt(c.eff.num[:0], at, 10)
+	switch s, ok := val.(restoredString); {
+	case !ok || len(s) > maxRestoredAsSet:
+		emitRestore(c, r, expiry, c.Args[3], o.large)
+	case at == 0:
+		c.ReplicateAs(r.Slot, r.DB, setName, r.Key, s)
+	default:
+		c.ReplicateAs(r.Slot, r.DB, setName, r.Key, s, pxatName, expiry)
+	}
 }
+
+// maxRestoredAsSet is the longest restored string, in bytes, that is replicated as SET, which spares replicas the
+// checksum and the decoding. A longer string may be much smaller as a compressed payload.
+const maxRestoredAsSet = 1024
 
 func dumpRows() []*Row {
 	return []*Row{

@@ -67,10 +67,21 @@ func TestDumpTypes(t *testing.T) {
 
 // RESTORE must replicate with an absolute expiry.
 func TestRestoreEffects(t *testing.T) {
-	p := payloadOf("value")
-	effect := func(at any) string {
+	p := payloadOf(strings.Repeat("v", 1025))
+	checkRestoreEffects(t, p, func(at any) string {
 		return fmt.Sprintf("[0: %q]", args("RESTORE", "k", at, p, "REPLACE", "ABSTTL"))
+	})
+	for _, short := range []string{"", "12", "value", strings.Repeat("v", 1024)} {
+		checkRestoreEffects(t, payloadOf(short), func(at any) string {
+			if at == 0 {
+				return fmt.Sprintf("[0: %q]", args("SET", "k", short))
+			}
+			return fmt.Sprintf("[0: %q]", args("SET", "k", short, "PXAT", at))
+		})
 	}
+}
+
+func checkRestoreEffects(t *testing.T, p []byte, effect func(at any) string) {
 	for _, tc := range []struct {
 		before, line string
 		want         string

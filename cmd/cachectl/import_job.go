@@ -234,7 +234,7 @@ func (j *importJob) prepareTarget(ctx context.Context) error {
 	if !j.flags.Replace || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err := j.target.Flush(ctx, j.filter); err != nil {
+	if err := j.target.Flush(context.WithoutCancel(ctx), j.filter); err != nil { // the report must know the outcome
 		return fmt.Errorf("delete the target's data, some of which may be gone: %w", err)
 	}
 	j.report.Flushed = true

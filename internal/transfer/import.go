@@ -155,7 +155,7 @@ func (im *Import) admit(e *Entry) (bool, error) {
 func (im *Import) obstacle(e *Entry) string {
 	switch size := int64(max(e.Payload.Len(), len(e.Key))); {
 	case e.Kind == rdbfile.Unsupported:
-		return fmt.Sprintf("%s (type %s)", e.Reason, e.Type)
+		return fmt.Sprintf("its type is %s; %s", e.Type, e.Reason)
 	case e.DB >= Databases:
 		return fmt.Sprintf("the target has only the databases 0 to %d", Databases-1)
 	case max(size, e.Size) > MaxValueBytes:

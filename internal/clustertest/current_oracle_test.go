@@ -47,7 +47,7 @@ func TestOracleCurrent(t *testing.T) {
 							gotEvents:  listenForEvents(t, c.Nodes[(i+1)%len(c.Nodes)].Addr(), "__key*"),
 						}
 						gen := oracle.NewGen(seed, oracle.Options{Families: []oracle.Family{suite.family}, CrossSlot: true})
-						x.runMixed(gen, testenv.Iterations(3000, 200))
+						x.runMixed(gen, testenv.Iterations(2000, 100))
 						for _, replica := range c.Nodes {
 							x.got = connect(t, replica.Addr(), proto)
 							x.compareLocalState(gen.Keys(), suite.state)

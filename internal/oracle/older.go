@@ -69,6 +69,7 @@ var OlderRows = map[string]string{
 
 // OlderSyntax lists the commands whose arguments differ in Redis 7.0's COMMAND DOCS.
 var OlderSyntax = []string{
+	"bitcount", "geosearch", "geosearchstore", // Valkey makes some of their arguments optional
 	"bitop", "client", "config", "geohash", "geopos", "georadius", "georadiusbymember", "pfmerge", "psubscribe", "xinfo",
 }
 

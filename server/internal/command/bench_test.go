@@ -105,6 +105,7 @@ func TestNoAllocations(t *testing.T) {
 	c, keys := benchCtx(t, 10)
 	for _, line := range []string{
 		"GET k", "SET k another-value-of-thirty-two-bytes", "SET k v EX 100", "SET k v NX GET", "INCR k", "EXISTS k", "TTL k",
+		"SET k v IFEQ v", "SET k v IFDNE 0123456789abcdef", "DIGEST k",
 		"EXPIRE k 100", "GETEX k PERSIST", "STRLEN k", "GETRANGE k 1 2", "MGET k k k", "MSET k v k v", "TYPE k", "EXISTS k k k",
 	} {
 		args := words(line)

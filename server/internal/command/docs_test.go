@@ -103,7 +103,8 @@ func TestSyntax(t *testing.T) {
 		"client":         "CLIENT subcommand [argument ...]",
 		"memory|usage":   "MEMORY USAGE key [SAMPLES count]",
 		"command|list":   "COMMAND LIST [FILTERBY <MODULE module-name | ACLCAT category | PATTERN pattern>]",
-		"set": "SET key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | " +
+		"set": "SET key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest] " +
+			"[GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | " +
 			"PXAT unix-time-milliseconds | KEEPTTL]",
 	} {
 		if got := testTable.LookupName(name).Syntax(); got != want {

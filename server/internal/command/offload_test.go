@@ -63,6 +63,7 @@ func TestOffloadedReads(t *testing.T) {
 		{"SORT {s}l BY {s}w_*", true},
 		{"ZUNION 2 {s}z {s}z2 WEIGHTS 2 3 WITHSCORES", true},
 		{"ZINTER 3 {s}z {s}z2 {s}s AGGREGATE MAX WITHSCORES", true},
+		{"ZUNION 3 {s}z {s}z2 {s}s WEIGHTS 1 2 4 AGGREGATE COUNT WITHSCORES", true},
 		{"ZDIFF 2 {s}z {s}s2 WITHSCORES", true},
 		{"ZINTERCARD 2 {s}z {s}z2", true},
 		{"ZINTERCARD 2 {s}z {s}z2 LIMIT 9000", true},
@@ -76,6 +77,7 @@ func TestOffloadedReads(t *testing.T) {
 		{"GEOSEARCH {s}g FROMLONLAT 5 5 BYRADIUS 20000 km ASC WITHDIST", true},
 		{"GEOSEARCH {s}g FROMLONLAT 5 5 BYBOX 5000 5000 km WITHCOORD", true},
 		{"GEOSEARCH {s}g FROMMEMBER m7 BYRADIUS 20000 km DESC COUNT 10 WITHHASH", true},
+		{"GEOSEARCH {s}g BYPOLYGON 3 -1 -1 30 0 0 10 WITHDIST", true},
 		{"GEORADIUS {s}g 5 5 20000 km COUNT 10", true},
 	} {
 		want, offloaded := run(tc.line, nil)

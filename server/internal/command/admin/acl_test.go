@@ -39,6 +39,13 @@ func TestAuthorize(t *testing.T) {
 		{"-cluster|forget", "cluster admin FORGET id", "cluster|forget"},
 		{"-cluster|admin", "cluster admin slots", "cluster|admin"},
 		{"-cluster|forget", "cluster admin slots", ""},
+		{"%W~*", "set k ifeq nx", ""},
+		{"%W~*", "set k v ifeq old", "k"},
+		{"%W~*", "delex k", ""},
+		{"%W~*", "delex k ifdne 0123456789abcdef", "k"},
+		{"%W~*", "delifeq k old", "k"},
+		{"%W~a*", "msetex 2 a1 v a2 v ex 1", ""},
+		{"%W~a*", "msetex 2 a1 v b v", "b"},
 		{"%W~*", "hgetdel h fields 1 f", "h"},
 		{"%R~*", "hgetex h persist fields 1 f", "h"},
 	} {

@@ -56,6 +56,23 @@ func (sc *stalledCluster) queue(c *nodetest.Client, lines ...string) *nodetest.C
 	return c
 }
 
+// A member of a group commit that spans nodes must get the group's time.
+func TestGroupCommitResolvesTTL(t *testing.T) {
+	j := startStalled(t, func(*stalledCluster) {})
+	far := nodetest.KeyOn(1, len(j.nodes), "far")
+	var clients []*nodetest.Client
+	for range 3 {
+		clients = append(clients, j.queue(j.nodes[0].Client(t), "MSETEX 2 from 1 "+far+" 1 EX 100000"))
+	}
+	j.proxies[0].allow(-1)
+	j.first.WantReply(":0|")
+	for _, c := range clients {
+		c.WantReply(":1|")
+	}
+	j.first.Want("EXISTS from "+far, ":2|")
+	j.first.Want("PEXPIRETIME from", j.first.Do("PEXPIRETIME "+far))
+}
+
 var transferLines = []string{"MULTI", "DECR from", "INCR to", "EXEC"}
 
 // sendBatch queues six transfers as one group commit. One replica gets that many frames, and acknowledges none of it.

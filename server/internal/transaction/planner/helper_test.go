@@ -30,6 +30,7 @@ type nodes struct {
 	db    uint8
 	proto uint8
 	now   int64
+	skew  int64 // milliseconds by which each node's clock is ahead of the previous one's
 
 	rounds, steps, sent, received int // since the last reset
 	undo                          bool
@@ -88,7 +89,7 @@ func (s *nodes) do(args ...[]byte) []byte {
 // at runs a request at one node.
 func (s *nodes) at(node int, row *command.Row, args [][]byte, slot uint16) []byte {
 	c := s.ctx[node]
-	c.Args, c.DB, c.Now, c.Slot, c.Out, c.NoBlock = args, int(s.db), s.now, slot, resp.Writer{Proto: int(s.proto)}, true
+	c.Args, c.DB, c.Now, c.Slot, c.Out, c.NoBlock = args, int(s.db), s.now+int64(node)*s.skew, slot, resp.Writer{Proto: int(s.proto)}, true
 	c.Execute(row)
 	return c.Out.B
 }
@@ -104,6 +105,7 @@ func (s *nodes) work(row *command.Row, args [][]byte) []byte {
 		w.(*work).SetID(writeid.ID{Origin: 1, Number: 1})
 	}
 	w.Begin()
+	txn.SetTime(w, s.now)
 	var results [][]byte
 	for {
 		steps := w.Next(results)

@@ -75,6 +75,13 @@ var keyFanOuts = []fanOut{
 		want: "[" + allOK + " [[1 2] [1 2] [1 2]] [1 1 1] [2 2 2] [1 1 1] [1 1 1] [1 1 1]]",
 	},
 	{
+		commands: "msetex", notInRedis: "Redis 7 lacks the command",
+		run: func(p *primaries) []any {
+			return []any{p.each("MSETEX 2 {KEY}a 1 {KEY}b 2 NX EX 1000"), p.each("PERSIST {KEY}b")}
+		},
+		want: "[[1 1 1] [1 1 1]]",
+	},
+	{
 		commands: "wait", // Redisson waits for as many replicas as INFO reports
 		run: func(p *primaries) (all []any) {
 			connected := regexp.MustCompile(`connected_slaves:(\d+)`)

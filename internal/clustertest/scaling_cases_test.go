@@ -210,7 +210,7 @@ var scalingRejected = []string{
 	"DELEX k [ x ]", "INCREX k [ x ]",
 	"GEODIST k [ x ]", "HRANDFIELD k [ x ]", "SRANDMEMBER k [ x ]", "ZRANDMEMBER k [ x ]", "LPOP k [ x ]", "RPOP k [ x ]",
 	"SPOP k [ x ]", "ZPOPMAX k [ x ]", "ZPOPMIN k [ x ]", "ZRANK k [ x ]", "ZREVRANK k [ x ]", "XPENDING k [ x ]",
-	"XGROUP CREATE k g 0 [ MKSTREAM ]", "XGROUP SETID k g 0 [ ENTRIESREAD 1 ]", "XINFO STREAM k [ x ]",
+	"XGROUP CREATE k g 0 [ MKSTREAM ]", "XGROUP SETID k g 0 [ ENTRIESREAD 1 ]", "XINFO STREAM k [ x ]", "XCFGSET k [ x ]",
 }
 
 var templateWord = regexp.MustCompile(`'[^']*'|\S+`)

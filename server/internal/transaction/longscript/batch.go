@@ -125,7 +125,6 @@ func (b *batch) steps(w *writes, client command.Caller, primaryOf func(slot uint
 			s.queue.AddArgs(command.ReadOnly, args, b.db, 2, true)
 		}
 		slices.Sort(s.slots)
-		client.ExtendedInfo = false // the script reads the replies, not the client's library
 		if s.queue.SetCaller(client); b.guesses {
 			s.queue.SetSpeculative() // its statistics need a commit
 		}

@@ -55,6 +55,7 @@ type Work struct {
 
 // New returns the work for a request, and retains args. slots are those of the declared keys, or else any local slot.
 func (r *Runner) New(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) *Work {
+	caller.ExtendedInfo = false // scripts read the replies, not the client's library
 	w := &Work{runner: r, row: row, slots: slots, exec: row.IsTransaction(), caller: caller, plain: r.CanPeek == nil || !r.CanPeek()}
 	if w.exec {
 		w.list, _ = r.Planner.Table.Plan(nil, args)

@@ -13,11 +13,6 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// The RDB type of a listpack hash, and the kind of a listpack quicklist node.
-const (
-	quicklistPacked = 2
-)
-
 // packedOracleMax limits a collection in these tests, in bytes.
 const packedOracleMax = 1 << 22
 
@@ -68,7 +63,7 @@ func (pp *packedPair) listpack(key string) []byte {
 	case rdb.TypeListQuicklist2:
 		nodes, err := r.Length()
 		kind, err2 := r.Length()
-		if nodes != 1 || kind != quicklistPacked || err != nil || err2 != nil {
+		if nodes != 1 || kind != nodePacked || err != nil || err2 != nil {
 			pp.t.Fatalf("%d nodes, the first of kind %d: %v, %v", nodes, kind, err, err2)
 		}
 	default:

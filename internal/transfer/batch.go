@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -83,7 +84,11 @@ func (b *batch) chunks() [][]byte {
 
 // keyError attributes an error reply to a request.
 func (b *batch) keyError(r *request, reply error) error {
-	return &KeyError{newProblem(b.db, b.out.B[r.nameEnd-r.nameLen:r.nameEnd], r.offset, "the target replied: "+reply.Error()), reply}
+	reason := "the target replied: " + reply.Error()
+	if strings.HasSuffix(reason, "Bad data format") {
+		reason += " (the value is corrupt or inconsistent in the source; leave it out with --exclude)"
+	}
+	return &KeyError{newProblem(b.db, b.out.B[r.nameEnd-r.nameLen:r.nameEnd], r.offset, reason), reply}
 }
 
 // count adds the outcome of the batch to c.

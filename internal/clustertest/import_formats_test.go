@@ -10,11 +10,12 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// Imports each server's RDB file with random data of every type and encoding. Primaries and replicas must have all of it.
+// Imports each server's RDB file with random data of every type and encoding. Replicas must have all of it too.
 func TestImportFormats(t *testing.T) {
 	testenv.CheckOnly(t, "starts three clusters")
 	for _, server := range []testenv.Server{testenv.Redis7, testenv.Redis8, testenv.Valkey9} {
 		t.Run(string(server), func(t *testing.T) {
+			t.Parallel() // most of the time is spent waiting for elections
 			dir := t.TempDir()
 			addr := server.Start(t, "--dir", dir, "--list-compress-depth", "1", "--maxmemory-policy", "allkeys-lru")
 			keys := dataset.Fill(t, server, addr, testenv.Iterations(100, 4))

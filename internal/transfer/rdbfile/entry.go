@@ -61,6 +61,7 @@ type Error struct {
 // maxQuotedKey is how much of a key an error message shows, in bytes.
 const maxQuotedKey = 200
 
+// Error names the offset, the key if there is one, and the cause.
 func (e *Error) Error() string {
 	switch {
 	case e.Key == nil:
@@ -72,4 +73,5 @@ func (e *Error) Error() string {
 	}
 }
 
+// Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }

@@ -295,7 +295,7 @@ func TestSetDump(t *testing.T) {
 	}
 }
 
-// The result must not depend on how the input is split into reads, and each payload must be one whole value of the file.
+// The result must not depend on how the input is split into reads, and each payload must be a value of the file.
 func FuzzReader(f *testing.F) {
 	for _, c := range validFiles {
 		f.Add(c.data)

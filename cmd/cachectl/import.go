@@ -108,6 +108,7 @@ func (c *importCmd) Run(e *env) error {
 	if c.Follow {
 		defer e.armCutOver()()
 	}
+	defer limitGarbage()()
 	j := &importJob{env: e, flags: c, filter: transfer.Filter{Databases: c.DB, Match: c.Match, Exclude: c.Exclude}}
 	j.report.DryRun = c.DryRun
 	start := time.Now()

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"sync/atomic"
 )
 
@@ -80,6 +81,7 @@ func (f *File) Rewindable() bool { return f.size > 0 }
 // Rewind makes Next start from the beginning.
 func (f *File) Rewind() error {
 	f.stream = nil
+	runtime.GC() // frees the largest value before it is read again
 	_, err := f.input.file.Seek(-f.input.read.Swap(0), io.SeekCurrent)
 	return err
 }

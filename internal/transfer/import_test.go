@@ -255,6 +255,13 @@ func TestSourceFailure(t *testing.T) {
 	}
 }
 
+func TestTargetIgnoresSmallReplyLimit(t *testing.T) {
+	n := startFake(t, strings.Repeat("x", 1000), acceptAll)
+	if _, err := NewTarget(n.Addr().String(), client.Options{MaxReply: 500}, &client.Status{}).Do(t.Context(), "INFO"); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestRateLimit(t *testing.T) {
 	r := rateLimit{perSecond: 100}
 	for _, step := range []struct{ second, bytes, wait int64 }{{0, 200, 0}, {0, 100, 2}, {1, 100, 2}, {60, 100, 0}, {60, 1, 1}} {

@@ -43,6 +43,7 @@ type node struct {
 
 // NewTarget returns the cluster that has reported status at addr.
 func NewTarget(addr string, login client.Options, status *client.Status) *Target {
+	login.MaxReply = client.DefaultMaxReply // verification reads whole values
 	t := &Target{login: login, status: status, nodes: []node{{addr: addr}}}
 	for _, n := range status.Nodes {
 		announced := n.Addr

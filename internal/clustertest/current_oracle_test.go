@@ -27,7 +27,7 @@ var currentSuites = []currentSuite{
 }
 
 // TestOracleCurrent compares random commands with Redis 8 and Valkey 9, through each of three nodes and in both
-// protocols: alone, in transactions and in scripts. It compares replies, keyspace events, and the state of all replicas.
+// protocols: alone, in transactions and in scripts. It compares replies, keyspace events, and every replica.
 func TestOracleCurrent(t *testing.T) {
 	skipUnderRace(t)
 	parallel(t)

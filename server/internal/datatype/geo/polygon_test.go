@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A regular polygon contains its incircle, and nothing outside its circumcircle, however its outline is cut into chains.
+// A regular polygon contains its incircle, and nothing outside its circumcircle, however it is cut into chains.
 func TestRegularPolygons(t *testing.T) {
 	at := func(radius, turn float64) Point {
 		sin, cos := math.Sincos(2 * math.Pi * turn)

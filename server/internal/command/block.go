@@ -27,7 +27,7 @@ type Wait struct {
 	Type   store.Type // required type of the keys
 	Keys   []int      // argument positions of the keys
 	Millis int64      // timeout; 0 for none
-	// RetryAt, unless 0, retries the command at that time (Unix milliseconds) even if no key changes. Each attempt sets it.
+	// RetryAt, unless 0, retries the command at that time (Unix ms) even if no key changes. Each attempt sets it.
 	RetryAt int64
 	// WakeOnDelete also retries the command when a key is deleted or changes type.
 	WakeOnDelete bool

@@ -206,7 +206,7 @@ func (ce *ChunkEncoder) stream(it store.Item, bytes int, emit func(args [][]byte
 	if ce.object != nil {
 		code, groups, last = rdb.TypeStreamListpacks3, nil, extendName
 	}
-	ce.payload = rdb.AppendFooter(encodeNodes(ce.payload[:0], code, s, from, ce.sent, groups), 0)
+	ce.payload = rdb.AppendFooter(encodeNodes(ce.payload[:0], code, s, nodeRange(from, ce.sent), groups), 0)
 	ce.object = it.Object()
 	emit(append(ce.args[:0], restoreName, it.Key(), strconv.AppendInt(ce.num[:0], it.ExpireAt(), 10), ce.payload, absttlName, last))
 	return ce.sent == s.Nodes()

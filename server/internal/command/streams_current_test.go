@@ -17,7 +17,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Random commands must answer as in Redis 8, also after the two servers have swapped their streams by DUMP and RESTORE.
+// Random commands must answer as in Redis 8, also after the two servers have restored a DUMP of either.
 func TestStreamsAsRedis8(t *testing.T) {
 	conn, err := redisoracle.Dial(testenv.Redis8.Start(t, "--stream-node-max-entries", "3"))
 	if err != nil {
@@ -30,6 +30,12 @@ func TestStreamsAsRedis8(t *testing.T) {
 	cl.nodes[0].KS.SetThresholds(limits)
 	cl.nodes[0].ExtendedInfo = true
 	g := redisoracle.NewGen(testenv.Seed(t), redisoracle.Options{Families: []redisoracle.Family{redisoracle.Streams8}, CrossSlot: true})
+	for _, line := range []string{"XADD e 1 f v", "XADD e 3 f v", "XDEL e 3", "XTRIM e MINID 2"} {
+		cl.text(line)
+	}
+	if got := redis.run(args("RESTORE", "e", 0, bulk(t, cl.do(words("DUMP e")...)))...); resp.IsError(got) || !hasEmptyNode(cl, "e") {
+		t.Errorf("a stream with an empty node: %q", got)
+	}
 	var history []string
 	for step := range testenv.Iterations(100_000, 5000) {
 		line := g.Next()
@@ -40,7 +46,10 @@ func TestStreamsAsRedis8(t *testing.T) {
 		}
 		if step%50 == 0 && cl.text("TYPE {a}3") == "+stream\r\n" {
 			// Loading reorders deliveries of the same millisecond, so both servers must load the same times.
-			from := []func(...[]byte) []byte{redis.run, cl.do}[step/50%2]
+			from := redis.run
+			if step%100 == 0 || hasEmptyNode(cl, "{a}3") { // Redis refuses its own payload with an empty node
+				from = cl.do
+			}
 			restore := args("RESTORE", "{a}3", 0, bulk(t, from(words("DUMP {a}3")...)), "REPLACE")
 			if got := string(redis.run(restore...)) + string(cl.do(restore...)); got != "+OK\r\n+OK\r\n" {
 				t.Fatalf("step %d: %q: %q", step, restore, got)

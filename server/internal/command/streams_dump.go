@@ -2,6 +2,7 @@ package command
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
@@ -37,23 +38,34 @@ func streamFormat(s *store.Stream, oldest rdb.Type) rdb.Type {
 	return oldest
 }
 
-// encodeStream prefers the format of Redis 7.0, although that lacks the consumers' active times.
+// encodeStream prefers the format of Redis 7.0, although that lacks the consumers' active times. It omits nodes
+// without live entries, which a trim can leave behind, because Redis 8.8 refuses them.
 func encodeStream(dst []byte, it store.Item) []byte {
 	s := asStream(it)
-	return encodeNodes(dst, streamFormat(s, rdb.TypeStreamListpacks2), s, 0, s.Nodes(), s.Groups())
+	nodes := slices.DeleteFunc(nodeRange(0, s.Nodes()), func(i int) bool { return s.NodeLive(i) == 0 })
+	return encodeNodes(dst, streamFormat(s, rdb.TypeStreamListpacks2), s, nodes, s.Groups())
 }
 
 func exactStream(dst []byte, it store.Item) []byte {
 	s := asStream(it)
-	return encodeNodes(dst, streamFormat(s, rdb.TypeStreamListpacks3), s, 0, s.Nodes(), s.Groups())
+	return encodeNodes(dst, streamFormat(s, rdb.TypeStreamListpacks3), s, nodeRange(0, s.Nodes()), s.Groups())
 }
 
-// encodeNodes serializes a stream with only the nodes in [from, to) and the given groups.
-func encodeNodes(dst []byte, code rdb.Type, s *store.Stream, from, to int, groups []*store.StreamGroup) []byte {
+// nodeRange returns the indexes in [from, to).
+func nodeRange(from, to int) []int {
+	nodes := make([]int, to-from)
+	for i := range nodes {
+		nodes[i] = from + i
+	}
+	return nodes
+}
+
+// encodeNodes serializes a stream with only the given nodes and groups.
+func encodeNodes(dst []byte, code rdb.Type, s *store.Stream, nodes []int, groups []*store.StreamGroup) []byte {
 	length := 0
 	dst = rdb.AppendType(dst, code)
-	dst = rdb.AppendLength(dst, uint64(to-from))
-	for i := from; i < to; i++ {
+	dst = rdb.AppendLength(dst, uint64(len(nodes)))
+	for _, i := range nodes {
 		length += s.NodeLive(i)
 		id, node := s.Node(i)
 		dst = rdb.AppendLength(dst, streamIDBytes)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +25,19 @@ func withoutLag(reply []byte) []byte { return withoutActivity(lagOf.ReplaceAll(r
 func withoutActivity(reply []byte) []byte { return activityOf.ReplaceAll(reply, nil) }
 
 var activityOf = regexp.MustCompile(`\$11\r\nactive-time\r\n:-?\d+\r\n`)
+
+var nodeCounts = regexp.MustCompile(`radix-tree-\w+\r\n:\d+`)
+
+func hasEmptyNode(cl *cluster, key string) bool {
+	ks := cl.nodes[0].KS
+	s := asStream(ks.Lookup(ks.Ref(testSlot([]byte(key)), 0, []byte(key)), cl.now, 0))
+	return slices.ContainsFunc(nodeRange(0, s.Nodes()), func(i int) bool { return s.NodeLive(i) == 0 })
+}
+
+// sameAfterDump compares replies about key and its restored DUMP, which lacks the empty nodes.
+func sameAfterDump(cl *cluster, key string, want, got []byte) bool {
+	return bytes.Equal(want, got) || hasEmptyNode(cl, key) && bytes.Equal(nodeCounts.ReplaceAll(want, nil), nodeCounts.ReplaceAll(got, nil))
+}
 
 // Builds random streams with groups here and on Redis, and restores each on the other side.
 func TestStreamDumpAsRedis(t *testing.T) {
@@ -57,7 +71,7 @@ func TestStreamDumpAsRedis(t *testing.T) {
 				}
 				for _, look := range streamQueries {
 					ask := func(key string) [][]byte { return words(fmt.Sprintf(look, key)) }
-					if want, got := withoutLag(cl.do(ask(key)...)), withoutLag(redis.run(ask("theirs")...)); !bytes.Equal(want, got) {
+					if want, got := withoutLag(cl.do(ask(key)...)), withoutLag(redis.run(ask("theirs")...)); !sameAfterDump(cl, key, want, got) {
 						t.Fatalf("seed %d: %s there\n got %q\nwant %q", seed, look, got, want)
 					}
 					if want, got := withoutLag(redis.run(ask(key)...)), withoutLag(cl.do(ask("ours")...)); !bytes.Equal(want, got) {
@@ -191,7 +205,7 @@ func FuzzRestoreStream(f *testing.F) {
 	}
 	for _, line := range []string{"XADD k IDMP p i * f v", "XADD k IDMPAUTO p * f v", "XNACK k g FAIL IDS 2 8-1 7-1"} {
 		seeds.text(line)
-		f.Add(encodeNodes(nil, streamFormat(s, rdb.TypeStreamListpacks2), s, 0, s.Nodes(), s.Groups()))
+		f.Add(encodeNodes(nil, streamFormat(s, rdb.TypeStreamListpacks2), s, nodeRange(0, s.Nodes()), s.Groups()))
 	}
 	f.Add([]byte("\x13\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"))
 	cl := newCluster(1)
@@ -213,7 +227,7 @@ func FuzzRestoreStream(f *testing.F) {
 		if got := string(cl.do(args("RESTORE", "l", 0, carried)...)); got != "+OK\r\n" {
 			t.Fatalf("%q cannot be restored: %q", carried, got)
 		}
-		if got := string(withoutActivity([]byte(queryStream(cl, "l")))); got != want {
+		if got := string(withoutActivity([]byte(queryStream(cl, "l")))); !sameAfterDump(cl, "k", []byte(want), []byte(got)) {
 			t.Fatalf("%q became %q", want, got)
 		}
 		if again := bulk(t, cl.do(args("DUMP", "l")...)); !bytes.Equal(again, carried) {

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestVirtualClaimWakes checks each way in which an entry becomes claimable for a reader that is blocked on three nodes.
+// TestVirtualClaimWakes checks each way in which an entry becomes claimable for a reader blocked on three nodes.
 func TestVirtualClaimWakes(t *testing.T) {
 	const deliver = "XADD @ 1-1 f v;XREADGROUP GROUP g other STREAMS @ >"
 	for name, tc := range map[string]struct {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// XREADGROUP CLAIM takes pending entries in idle order: first those that XNACK has released, then the others by delivery
+// XREADGROUP CLAIM takes pending entries in idle order: first those released by XNACK, then the others by delivery
 // time. Ties keep the order of the releases or deliveries. A group builds the index for this order on first use, so
 // that other groups do not pay for it. The index is derived state, and is neither serialized nor rolled back.
 

@@ -100,6 +100,8 @@ func startSourceWriter(t *testing.T, nodes ...followedServer) *sourceWriter {
 		{oracle.Hashes, oracle.HashTTL},
 		{oracle.Lists, oracle.Sort},
 		{oracle.Sets, oracle.Pops},
+		{oracle.Redis8, oracle.Valkey9},
+		{oracle.Streams8},
 		{oracle.Zsets},
 		{oracle.HLLs},
 		{oracle.Bits},
@@ -190,6 +192,8 @@ func followable(args []string) bool {
 	switch strings.ToLower(args[0]) {
 	case "bitfield": // pads the string even if all its writes fail, and is then not replicated
 		return !has("fail")
+	case "set": // IFEQ get KEEPTTL GET is replicated as IFEQ KEEPTTL
+		return !has("get") || !has("keepttl")
 	case "xsetid": // Redis 7.0 accepts an ID below the highest deleted one
 		return false
 	case "hexpire", "hpexpire", "hexpireat", "hpexpireat", "hsetex", "hgetex": // Valkey accepts times after the year 4000

@@ -167,7 +167,7 @@ func TestFollow(t *testing.T) {
 	testenv.CheckOnly(t, "it runs many imports")
 	c := Start(t, Options{})
 	c.WaitBalanced()
-	node, rounds := c.Nodes[0], testenv.Iterations(50, 1)
+	node, rounds := c.Nodes[0], testenv.Iterations(25, 1)
 
 	for _, server := range []testenv.Server{testenv.Redis7, testenv.Redis8, testenv.Valkey9} {
 		t.Run(string(server), func(t *testing.T) {

@@ -47,6 +47,10 @@ func TestTranslate(t *testing.T) {
 	}
 	check(translator{}, map[string]any{
 		"XGROUP create x g $":                   unchanged,
+		"SET a 1 IFEQ":                          "SET a 1",
+		"SET a 1 GET ifne PXAT PXAT 5":          "SET a 1 PXAT 5",
+		"SET a 1 IFEQ 0 KEEPTTL":                "SET a 1 KEEPTTL",
+		"SET a 1 IFEQ KEEPTTL":                  errAmbiguous,
 		"PFCOUNT a":                             unchanged,
 		"FLUSHALL":                              unchanged,
 		"PUBLISH a b":                           dropped,
@@ -95,7 +99,7 @@ func TestTranslate(t *testing.T) {
 func FuzzTranslate(f *testing.F) {
 	for _, line := range []string{
 		"MSETEX 2 in 1 out 2 NX", "COPY in in2 DB 1", "XADD in MAXLEN = 1 LIMIT 2 1-0 a b",
-		"FUNCTION RESTORE x", "MSET out 1 in", "SWAPDB 1", "DEL out in",
+		"FUNCTION RESTORE x", "MSET out 1 in", "SWAPDB 1", "SET in 1 IFEQ PXAT 5", "DEL out in",
 	} {
 		f.Add(line)
 	}

@@ -121,7 +121,7 @@ func startSourceWriter(t *testing.T, nodes ...followedServer) *sourceWriter {
 			case w.rounds <- struct{}{}:
 				w.write(round, generateWrites(w.gens[generated%len(w.gens)]))
 				generated++
-			case <-time.After(30 * time.Millisecond): // the generated commands do not depend on timing
+			case <-time.After(100 * time.Millisecond): // the generated commands do not depend on timing
 				w.write(round, nil)
 			}
 		}
@@ -194,9 +194,15 @@ func followable(args []string) bool {
 		return !has("fail")
 	case "set": // IFEQ get KEEPTTL GET is replicated as IFEQ KEEPTTL
 		return !has("get") || !has("keepttl")
+	case "xadd", "xtrim": // Redis 8.8 replicates a threshold that trims less
+		return !has("~") || !has("acked") && !has("delref")
+	case "xdelex", "xackdel": // not replicated if it removes only references
+		return !has("delref")
+	case "georadius", "georadiusbymember", "geosearchstore": // the last digits depend on the math library
+		return !has("storedist")
 	case "xsetid": // Redis 7.0 accepts an ID below the highest deleted one
 		return false
-	case "hexpire", "hpexpire", "hexpireat", "hpexpireat", "hsetex", "hgetex": // Valkey accepts times after the year 4000
+	case "hexpire", "hpexpire", "hexpireat", "hpexpireat", "hsetex", "hgetex": // Valkey accepts far later times
 		return !slices.ContainsFunc(args, func(arg string) bool {
 			n, _ := strconv.ParseInt(arg, 10, 64)
 			inSeconds := has("hexpire") || has("hexpireat") || has("ex") || has("exat")

@@ -76,7 +76,7 @@ func (f *follower) awaitFollowing() {
 func (f *follower) catchUp(source ...followedServer) {
 	f.t.Helper()
 	for _, s := range source {
-		s.must("FUNCTION LOAD REPLACE", followedLibrary("marker", 0)) // a write that any shard accepts, for WAIT to cover
+		s.must("FUNCTION LOAD REPLACE", followedLibrary("marker", 0)) // a write for WAIT that any shard accepts
 		Eventually(f.t, followTimeout, "the importer's acknowledgement", func() bool {
 			select {
 			case <-f.ended:

@@ -35,7 +35,7 @@ type batch struct {
 }
 
 // readBatch waits for one command or transaction, and adds what has been received since. So batches are small while the
-// target keeps up, and grow when it does not. A batch ends between transactions once it has limit bytes, and anywhere at
+// target keeps up, and grow otherwise. A batch ends between transactions once it has limit bytes, and anywhere at
 // twice that, because a script's effects are unbounded. After an error, it ends before the transaction that caused it.
 func readBatch(ctx context.Context, stream *psync.Stream, received func() int64, limit int64, t *translator) batch {
 	start := stream.Offset()

@@ -82,7 +82,7 @@ func TestManagementCommandsSkipSlowLog(t *testing.T) {
 		}
 	}
 	c.Want("KEYS *", "*0|")
-	if list := nodes[0].SlowLog.Before(slowlog.Newest, 9); len(list) != 1 {
+	if list := nodes[0].SlowLog.Before(slowlog.Slow, slowlog.Newest, 9); len(list) != 1 {
 		t.Errorf("the slow log should have only KEYS: %+v", list)
 	}
 }

@@ -97,7 +97,7 @@ func TestSyntax(t *testing.T) {
 		"auth":           "AUTH [username] password",
 		"hello":          "HELLO [protover [AUTH username password] [SETNAME clientname]]",
 		"client|reply":   "CLIENT REPLY <ON | OFF | SKIP>",
-		"client|list":    "CLIENT LIST [TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
+		"client|list":    "CLIENT LIST [TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]" + valkeyFilters,
 		"client|setinfo": "CLIENT SETINFO <LIB-NAME libname | LIB-VER libver>",
 		"config|set":     "CONFIG SET parameter value [parameter value ...]",
 		"client":         "CLIENT subcommand [argument ...]",
@@ -112,3 +112,9 @@ func TestSyntax(t *testing.T) {
 		}
 	}
 }
+
+const valkeyFilters = " [USER user] [ADDR addr] [LADDR laddr] [SKIPME <YES | NO>] [MAXAGE maxage] [NAME name] [IDLE idle]" +
+	" [FLAGS flags] [LIB-NAME lib-name] [LIB-VER lib-ver] [DB db] [CAPA capa] [IP ip] [NOT-ID not-id [not-id ...]]" +
+	" [NOT-TYPE <NORMAL | MASTER | PRIMARY | SLAVE | REPLICA | PUBSUB>] [NOT-USER not-user] [NOT-ADDR not-addr]" +
+	" [NOT-LADDR not-laddr] [NOT-NAME not-name] [NOT-FLAGS not-flags] [NOT-LIB-NAME not-lib-name]" +
+	" [NOT-LIB-VER not-lib-ver] [NOT-DB not-db] [NOT-CAPA not-capa] [NOT-IP not-ip]"

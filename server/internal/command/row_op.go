@@ -22,6 +22,7 @@ const (
 	OpInfo
 	OpScan
 	OpMget
+	OpMigrate
 	OpClient
 	OpClientCaching
 	OpClientPause

@@ -33,6 +33,7 @@ func NewTable(admin []*Row, more ...*Row) *Table {
 	rows = append(rows, scriptRows()...)
 	rows = append(rows, pubsubRows()...)
 	rows = append(rows, dumpRows()...)
+	rows = append(rows, migrateRows()...)
 	rows = append(rows, stringRows()...)
 	rows = append(rows, bitRows()...)
 	rows = append(rows, hllRows()...)

@@ -63,6 +63,12 @@ func commandGetKeysAndFlags(c *command.Ctx) {
 		c.Out.Error(errGetKeysArgs)
 		return
 	}
+	if last := r.Specs[len(r.Specs)-1].Flags; last&command.KeyIncomplete != 0 { // only the row finds the right keys
+		found = found[:0]
+		for _, at := range pos {
+			found = append(found, command.SpecKey{Pos: at, Flags: last &^ command.KeyIncomplete})
+		}
+	}
 	c.Out.Array(len(found))
 	for _, k := range found {
 		c.Out.Array(2)

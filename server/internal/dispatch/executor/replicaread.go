@@ -21,7 +21,7 @@ func (e *Executor) RunOnReplica(row *command.Row, now time.Duration, of request.
 		return false
 	}
 	e.counters.Count[stats.Executed]++
-	e.record(row, c.Args, c.Out.B[start:], clock.Tick().Since(began), of)
+	e.Record(row, c.Args, c.Out.B[start:], clock.Tick().Since(began), of)
 	return true
 }
 

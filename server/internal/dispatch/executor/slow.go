@@ -107,7 +107,7 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 		}
 		j.after(ctx.TakeReplyDelay(), func() {
 			reply := ctx.Out.B
-			e.record(row, args, reply, j.took, j.id())
+			e.Record(row, args, reply, j.took, j.id())
 			e.counters.RecordOffloaded(ctx, row, len(j.r.Raw), len(reply), j.took)
 			if part || request.SeesKeys(row) {
 				e.deliver(j.r.Sink, j.r.Tag, reply)

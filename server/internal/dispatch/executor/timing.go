@@ -63,8 +63,8 @@ func (e *Executor) RecordDuration(row *command.Row, args [][]byte, took time.Dur
 	e.identifySlowClient(id)
 }
 
-// record counts a whole call that did not go through [Executor.Execute]: one on a worker, or a read of a replica.
-func (e *Executor) record(row *command.Row, args [][]byte, reply []byte, took time.Duration, id request.ID) {
+// Record counts a whole call that did not go through [Executor.Execute]: one on a worker, or a read of a replica.
+func (e *Executor) Record(row *command.Row, args [][]byte, reply []byte, took time.Duration, id request.ID) {
 	e.counters.Commands.Begin(row)
 	e.counters.Commands.Ran(row, args, reply, took)
 	e.recordCost(stats.CostOf(row, args, len(reply), took), id)

@@ -89,6 +89,9 @@ func (s *Session) try(args [][]byte, raw []byte) wait.Reason {
 	if row.OneKey() && row.Route == command.ByKey && (!s.subs.tracks() || !s.subs.state.needsPendingReply(args[row.FirstKey], raw)) {
 		return s.tryOneKey(row, args, raw, kind)
 	}
+	if row.Op == command.OpMigrate {
+		return startMigration(s, row, raw)
+	}
 	alone := row.Route != command.ByKey && row.SlotArg == nil || row.Split == command.SplitGet && len(args) > row.FirstKey+1 || row.IsSlow(args) || row.IsLongRead(args)
 	if alone && s.out.mustWait(order.Alone) {
 		return wait.Order

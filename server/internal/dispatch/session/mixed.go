@@ -145,9 +145,9 @@ func (x *mixedExec) request() request.Request {
 	return r
 }
 
-// dispatch routes or holds r. The session cannot park it, because it has already consumed EXEC.
-func (x *mixedExec) dispatch(r request.Request) {
-	if mgr := x.s.mgr; mgr.router.Dispatch(&r) != request.Finished {
+// dispatchOrHold routes a request that its session cannot park, because it has already consumed the command.
+func (mgr *Manager) dispatchOrHold(r request.Request) {
+	if mgr.router.Dispatch(&r) != request.Finished {
 		mgr.router.Hold(&r, mgr.view.HoldDeadline(mgr.loop.Mono(), 0))
 	}
 }
@@ -264,7 +264,7 @@ func (x *mixedExec) run(raw []byte) {
 	if request.SeesKeys(row) || row.IsSlow(args) {
 		x.waiting = true
 		s.actions().begin(row, args)
-		x.dispatch(request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: x, Tag: tagLocal})
+		mgr.dispatchOrHold(request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: x, Tag: tagLocal})
 		return
 	}
 	c := &mgr.exec.Ctx

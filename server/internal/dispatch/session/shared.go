@@ -14,6 +14,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/dispatch/migrate"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
@@ -34,6 +35,8 @@ import (
 // Shared is the state common to the sessions of all event loops.
 type Shared struct {
 	Context      context.Context // cancelled when the server closes
+	Go           func(func())    // starts a goroutine that the server awaits when it closes
+	Migrations   *migrate.Runner
 	Logger       *slog.Logger
 	Table        *command.Table
 	Replicator   *replicator.Replicator

@@ -38,7 +38,7 @@ func (x *mixedExec) subscribeFirst() {
 		case len(left) == 0 || left[0].unsubscribes:
 			s.mgr.broker.AfterSync(func() {
 				if !s.closed {
-					x.dispatch(x.request())
+					x.s.mgr.dispatchOrHold(x.request())
 				}
 			})
 			return false

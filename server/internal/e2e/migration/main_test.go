@@ -1,0 +1,11 @@
+// Package migration tests MIGRATE, and new commands in a rolling upgrade. The tests run whole nodes in this process
+// through package nodetest. The package must contain only tests.
+package migration
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

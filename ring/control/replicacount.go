@@ -116,7 +116,7 @@ func (pl *Plane) checkCanReadMap(level int) error {
 		return errTooOld
 	}
 	if level < feature.Catalog && pl.Map().Catalog.Used() {
-		return fmt.Errorf("%w to 0.3.0 or later, because the cluster has stored users or functions", errTooOld)
+		return fmt.Errorf("%w to 0.3.0 or later, because the cluster has stored users, functions or newer streams", errTooOld)
 	}
 	for _, s := range pl.Map().Settings {
 		if level < settingLevel(s.Name, s.Value) {

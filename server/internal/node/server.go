@@ -337,6 +337,9 @@ func (s *Server) ReportAcked(r control.Report) {
 	s.ownership.WakeUnleased()
 	s.replicator.ReportAcked(r)
 	s.onReportAcked()
+	if s.opt.Keyspace.HadNewStreams() { // an older node could not become their replica
+		s.executor.Scripts.PreventDowngrade()
+	}
 	s.executor.Scripts.LeaseRenewed(s.opt.Cluster.LeaseUntil())
 }
 

@@ -36,6 +36,12 @@ func MaxCalls(source string) int {
 	return len(f.calls)
 }
 
+// UsesGlobal reports whether source is valid, and names that global variable.
+func UsesGlobal(source, name string) (uses bool) {
+	_, err := parse(source, &chunk{onGlobal: func(global string) { uses = uses || global == name }}, func() {})
+	return uses && err == nil
+}
+
 // safeGlobals give a script no access to redis or KEYS.
 var safeGlobals = []string{
 	"ARGV", "assert", "bit", "cjson", "cmsgpack", "error", "ipairs", "math", "next", "pairs", "pcall", "select", "string", "struct", "table", "tonumber", "tostring", "type",

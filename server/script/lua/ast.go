@@ -152,4 +152,5 @@ type chunk struct {
 	syntaxName string // name used in syntax errors
 	size       int    // bytes charged to the run; 0 unless compiled by load or loadstring
 	mark       uint32
+	onGlobal   func(name string) // if set, the parser reports each use of a global
 }

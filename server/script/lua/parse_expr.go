@@ -313,6 +313,9 @@ func (p *parser) variable() *expr {
 	if i, v := p.findUpvalue(p.fn, name); v != nil {
 		return p.finishExpr(&expr{kind: exprUpvalue, up: i, local: v})
 	}
+	if p.chunk.onGlobal != nil {
+		p.chunk.onGlobal(name)
+	}
 	return p.finishExpr(&expr{kind: exprGlobal, v: p.constant(name)})
 }
 

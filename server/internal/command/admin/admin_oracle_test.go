@@ -255,7 +255,8 @@ func sortedLines(s string) string {
 func differsFromRedis(name string, docs bool) bool {
 	name, _, _ = strings.Cut(name, "|")
 	// DEBUG has subcommands here, so that DEBUG OBJECT can be routed by its key. In Redis it is a single command.
-	return name == "debug" || oracle.Older() && (oracle.OlderRows[name] != "" || docs && slices.Contains(oracle.OlderSyntax, name))
+	// MIGRATE is not allowed in transactions and scripts here.
+	return name == "debug" || name == "migrate" || oracle.Older() && (oracle.OlderRows[name] != "" || docs && slices.Contains(oracle.OlderSyntax, name))
 }
 
 // TestCommandInfoAsRedis compares COMMAND INFO and DOCS of every command with Redis.

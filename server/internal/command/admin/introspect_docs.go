@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 )
@@ -84,7 +85,10 @@ func writeParams(c *command.Ctx, params []command.Param) {
 		if isKey {
 			writePair(c, "key_spec_index", p.Spec)
 		}
-		writeDocField(c, "token", p.Token)
+		if p.Token != "" {
+			w.BulkString("token")
+			w.BulkString(strings.Trim(p.Token, `"`)) // MIGRATE has the token ""
+		}
 		writeDocField(c, "summary", p.Summary)
 		writeDocField(c, "since", p.Since)
 		writeDocField(c, "deprecated_since", p.DeprecatedSince)

@@ -100,6 +100,12 @@ func (l *Library) load(ctx context.Context, source []byte) error {
 	return nil
 }
 
+// UsesServer reports whether the library calls the API by Valkey's name.
+func (l *Library) UsesServer() bool {
+	_, body, _ := readLibraryHeader(l.Source)
+	return lua.UsesGlobal(body, "server")
+}
+
 // LibraryName returns the name in the first line of a library. The error is a reply, without its '-'.
 func LibraryName(source []byte) (string, error) {
 	name, _, err := readLibraryHeader(string(source))

@@ -136,7 +136,8 @@ func (reg *Registry) update(c *Change, added []*engine.Library) error {
 			return nil, err
 		}
 		entries := map[string]string{}
-		if s != nil || len(old.Libraries)+len(next.Libraries) > 0 { // FUNCTION FLUSH alone must not prevent a downgrade
+		// FUNCTION FLUSH alone must not prevent a downgrade.
+		if s != nil || len(old.Libraries)+len(next.Libraries) > 0 || reg.legacy.ended.Load() {
 			entries[fanOutsEntry] = string(next.fanOuts)
 		}
 		for _, l := range next.Libraries {

@@ -143,6 +143,9 @@ func (f *Functions) apply(c *Change, added []*engine.Library) (*Functions, error
 	return next, err
 }
 
+// errServerGlobal refuses a library that 0.2.0 cannot run. Every release with the catalogue knows the name.
+var errServerGlobal = errors.New("ERR the name 'server' is unavailable in libraries until all nodes are upgraded: use 'redis'")
+
 // Change modifies the cluster's libraries, and waits until all nodes have them. The error is a reply without the '-'.
 func (reg *Registry) Change(c *Change) error {
 	added, err := reg.check(c.Add)
@@ -150,6 +153,9 @@ func (reg *Registry) Change(c *Change) error {
 		return err
 	}
 	if err = reg.update(c, added); errors.Is(err, ErrOldNodes) {
+		if reg.opt.Catalog != nil && slices.ContainsFunc(added, (*engine.Library).UsesServer) {
+			return errServerGlobal
+		}
 		return reg.legacyChange(new(*c), added)
 	}
 	return err

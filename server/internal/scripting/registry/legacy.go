@@ -22,6 +22,7 @@ type legacyState struct {
 	synced    atomic.Int64 // clock.Mono start time of the last successful legacySync, or 0
 	compareAt atomic.Int64 // clock.Mono time at which antiEntropy is due
 	migrating atomic.Bool
+	ended     atomic.Bool // see PreventDowngrade
 
 	sync.Mutex // serializes changes on the coordinator
 	fanOuts    fanOuts
@@ -72,9 +73,14 @@ func (reg *Registry) librariesOf(s *ring.Section) (*Functions, error) {
 	return reg.Functions(), nil
 }
 
+// PreventDowngrade makes the next lease renewal write the libraries to the catalogue, even if there are none. A cluster
+// that has used its catalogue admits no node of 0.2.0.
+func (reg *Registry) PreventDowngrade() { reg.legacy.ended.Store(true) }
+
 // migrate starts moving the libraries into the catalogue, if that is due.
 func (reg *Registry) migrate() {
-	if reg.Unsaved() && reg.opt.Catalog != nil && reg.opt.Catalog.Available() && reg.legacy.migrating.CompareAndSwap(false, true) {
+	due := reg.Unsaved() || reg.isLegacy() && reg.legacy.ended.Load()
+	if due && reg.opt.Catalog != nil && reg.opt.Catalog.Available() && reg.legacy.migrating.CompareAndSwap(false, true) {
 		reg.opt.Go(func() {
 			defer reg.legacy.migrating.Store(false)
 			_ = reg.update(&Change{}, nil) // the next lease renewal retries

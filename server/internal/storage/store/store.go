@@ -76,6 +76,7 @@ type Keyspace struct {
 
 	locks       slotLocks
 	onContended func(slot uint16)
+	newStreams  atomic.Bool // see HadNewStreams
 }
 
 // database holds the per-slot state of one database, in separate arrays so that lookups touch only tables.

@@ -41,6 +41,15 @@ func (ks *Keyspace) NewStream(slot uint16) *Stream {
 	return s
 }
 
+// HadNewStreams reports whether any stream has ever had state of XADD IDMP, XCFGSET or XNACK, which 0.2.0 cannot hold.
+func (ks *Keyspace) HadNewStreams() bool { return ks.newStreams.Load() }
+
+func (s *Stream) noteNewState() {
+	if !s.ks.newStreams.Load() { // a store would contend for the cache line
+		s.ks.newStreams.Store(true)
+	}
+}
+
 // SyncUsage charges r's slot for the stream's change in size.
 func (s *Stream) SyncUsage(r Ref) { s.syncUsage(r) }
 

@@ -271,6 +271,7 @@ func (g *StreamGroup) setPending(to pending) {
 func (g *StreamGroup) assign(p pending) {
 	if p.consumer == noConsumer {
 		g.nacked++
+		g.s.noteNewState()
 	} else {
 		g.all[p.consumer].ids.insert(g.s, p.id)
 	}

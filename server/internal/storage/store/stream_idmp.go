@@ -104,6 +104,7 @@ func (s *Stream) ConfigureIdmp(to IdmpConfig) bool {
 		return false
 	}
 	s.idmp.IdmpConfig = to
+	s.noteNewState()
 	if t := s.iids; t != nil {
 		s.setIIDs(nil)
 		if s.log != nil {
@@ -160,6 +161,7 @@ func (s *Stream) RecordIID(pid, iid []byte, entry StreamID) {
 		s.unlinkIID(p, p.first)
 	}
 	s.idmp.Added++
+	s.noteNewState()
 }
 
 // links returns the pointers of r's neighbors that point to r while it is in p's list.

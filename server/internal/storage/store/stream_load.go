@@ -328,7 +328,9 @@ func (ks *Keyspace) LoadStream(slot uint16, d *StreamData) *Stream {
 				s.RecordIID(p.Name, r.IID, r.Entry)
 			}
 		}
-		s.idmp = *d.Idmp
+		if s.idmp = *d.Idmp; s.UsesIdmp() {
+			s.noteNewState()
+		}
 	}
 	return s
 }

@@ -1,0 +1,93 @@
+package migration
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+const tooNew = "ERR this 'set' command is unavailable until all nodes are upgraded"
+
+func setIfScript(key string) string {
+	return "return redis.call('set', '" + key + "', 'new', 'ifeq', 'old')"
+}
+
+func TestNewOptionIsRefusedOnEveryPath(t *testing.T) {
+	nodes := nodetest.StartReplicated(t)
+	for _, nd := range nodes {
+		nd.SetLevel(feature.Redis8 - 1)
+	}
+	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b")
+	set, script := nodetest.Cmd("SET "+a+" new IFEQ old"), setIfScript(a)
+	for _, nd := range nodes {
+		c := nd.Client(t)
+		c.Want("SET "+a+" ifeq", "+OK|")
+		c.Want("SET "+a+" old", "+OK|")
+		for _, raw := range []string{
+			set, nodetest.Encode("SET", a, strings.Repeat("x", 4<<20), "IFEQ", "old"),
+			nodetest.Eval(script), nodetest.Eval(script, a), nodetest.Eval(script, b), nodetest.Eval(script, a, b),
+		} {
+			want(c, raw, "-"+tooNew)
+		}
+		c.Want("MULTI", "+OK|")
+		want(c, set, "-"+tooNew)
+		want(c, nodetest.Cmd("EXEC"), "-EXECABORT")
+
+		c.SendRawMulti(nodetest.Cmd("DEL "+b), nodetest.Eval(script, a))
+		if got := c.Reply(); !strings.Contains(got, tooNew) {
+			t.Errorf("a script in a transaction: %s", got)
+		}
+
+		leader := nodetest.Cmd("MSETNX " + a + " 1 " + b + " 1") // begins a pipelined group
+		c.Send(leader + leader + set + leader)
+		for _, reply := range []string{":0|", ":0|", "-" + tooNew + "|", ":0|"} {
+			c.WantReply(reply)
+		}
+		c.Want("GET "+a, "$3|old|")
+	}
+}
+
+// Primaries, participants and replicas may learn the level after the client's node.
+func TestOnlyTheClientsNodeChecks(t *testing.T) {
+	nodes := nodetest.StartReplicated(t)
+	nodes[1].SetLevel(feature.Redis8 - 1)
+	nodes[2].SetLevel(feature.Redis8 - 1)
+	c, a, b := nodes[0].Client(t), nodetest.KeyOn(1, 3, "a"), nodetest.KeyOn(2, 3, "b")
+	c.Want("SET "+a+" 1 IFNE 1", "+OK|")
+	c.WantMulti("*2|+OK|+OK|", "SET "+a+" 2 IFEQ 1", "SET "+b+" 2 IFNE 1")
+}
+
+func TestLevelDropsBeforeExec(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c := nd.Client(t)
+	c.Want("MULTI", "+OK|")
+	c.Want("SET k 1 IFNE 1", "+QUEUED|")
+	nd.SetLevel(feature.Redis8 - 1)
+	nodetest.OnLoop(t, nd.Loops[0], func() {}) // the running batch may have read the level already
+	c.Want("EXEC", "-EXECABORT Transaction discarded because of: "+tooNew+"|")
+	c.Want("EXISTS k", ":0|")
+}
+
+// A node without a lease must not conclude that the others are too old.
+func TestStartingNodeAwaitsLevel(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	plain, multi, script := nd.Client(t), nd.Client(t), nd.Client(t)
+	plain.Want("MSET a old b old c old", "+OK|")
+	nd.SetHold(nodetest.Timeout)
+	nd.SetLease(0)
+	nd.SetLevel(feature.Baseline)
+	nodetest.OnLoop(t, nd.Loops[0], func() {})
+	plain.Send(nodetest.Cmd("SET a new IFEQ old"))
+	multi.SendMulti("SET b new IFEQ old")
+	script.Send(nodetest.Eval(setIfScript("c")))
+	nodetest.WaitForHeld(t, nd, 0, 3)
+	nd.SetLevel(feature.Current)
+	nd.SetLease(1 << 62)
+	plain.WantReply("+OK|")
+	script.WantReply("+OK|")
+	if got := multi.Reply(); got != "*1|+OK|" {
+		t.Errorf("EXEC: %s", got)
+	}
+}

@@ -72,6 +72,7 @@ func TestUpgrade(t *testing.T) {
 				t.Run("functions", func(t *testing.T) { upgradeFunctionsFrom(t, former) })
 				t.Run("transactions", func(t *testing.T) { upgradeTransactionsFrom(t, former) })
 				t.Run("downgrade", func(t *testing.T) { downgradeTo(t, former) })
+				t.Run("streams", func(t *testing.T) { newStreamsExclude(t, former) })
 			}
 		})
 	}
@@ -134,7 +135,7 @@ func upgradeTransactionsFrom(t *testing.T, former string) {
 
 func upgradeFrom(t *testing.T, former string) {
 	f := startRelease(t, former)
-	fill := filler{upgradeKeys}
+	fill, calls := filler{upgradeKeys}, makeNewCommands(t)
 	fill.fill(t, f.c.Nodes[0])
 	f.startLoad()
 	wait := func(n *Node) {
@@ -155,6 +156,9 @@ func upgradeFrom(t *testing.T, former string) {
 		n.Start()
 		wait(n)
 		slowLogAmongOld(t, n)
+		if n != f.c.Nodes[len(f.c.Nodes)-1] {
+			calls.checkRefused(t, n)
+		}
 		f.load.SetNodes(f.c.Nodes...)
 		f.load.AwaitFlowing(t)
 		tr.to = f.load.Now()
@@ -171,6 +175,7 @@ func upgradeFrom(t *testing.T, former string) {
 		})
 		return err == nil
 	})
+	calls.checkAccepted(t, f.c.Nodes[0])
 	f.c.WaitHealthy()
 	f.checkLoad()
 	fill.check(t, f.c.Nodes[1])

@@ -176,3 +176,25 @@ func TestRefusedInMultiAndScripts(t *testing.T) {
 	want(c, nodetest.Cmd("EXEC"), "-EXECABORT")
 	want(c, nodetest.Eval("return redis.call('migrate', '', 0, 'k', 1, 1)"), "-ERR This Redis command is not allowed from script")
 }
+
+func TestMonitorHidesPassword(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	monitor, c := nd.Monitor(t), nd.Client(t)
+	want(c, migrate(addrOf(c), "k 1 1 TYPO AUTH hunter2"), "-ERR syntax error|")
+	if line := monitor.Reply(); !strings.HasSuffix(line, `"AUTH" "(redacted)"|`) {
+		t.Errorf("MONITOR shows %s", line)
+	}
+}
+
+func TestKeysLeaveAFullNode(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c := nd.Client(t)
+	c.Want("SET k value", "+OK|")
+	nd.ChangeSettings(func(s *node.Settings) { s.MaxMemory, s.Policy = 1, "noeviction" })
+	want(c, nodetest.Cmd("SET other 1"), "-OOM")
+	f := begin(t, c, "k 0 60000")
+	f.expect("value")
+	f.ack()
+	c.WantReply("+OK|")
+	c.Want("DBSIZE", ":0|")
+}

@@ -91,3 +91,20 @@ func TestStartingNodeAwaitsLevel(t *testing.T) {
 		t.Errorf("EXEC: %s", got)
 	}
 }
+
+// Only state that 0.2.0 cannot hold may end the option to downgrade. The replica knows it too, in case of a failover.
+func TestNewStreamState(t *testing.T) {
+	for _, call := range []string{"XADD k IDMP p i * f v", "XCFGSET k IDMP-MAXSIZE 5", "XNACK k g FAIL IDS 1 1-1"} {
+		primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), "k")
+		c := primary.Client(t)
+		for _, line := range []string{"XADD k DELREF 1-1 f v", "XGROUP CREATE k g 0", "XREADGROUP GROUP g c CLAIM 0 STREAMS k >", "COPY k {k}2", call} {
+			if primary.Keyspace.HadNewStreams() || replica.Keyspace.HadNewStreams() {
+				t.Fatalf("new state before %s", line)
+			}
+			if reply := c.Do(line); reply[0] == '-' {
+				t.Fatalf("%s: %s", line, reply)
+			}
+		}
+		nodetest.WaitFor(t, "the state of "+call, func() bool { return primary.Keyspace.HadNewStreams() && replica.Keyspace.HadNewStreams() })
+	}
+}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -301,7 +302,7 @@ func normalize(v any, keep func(name string) bool) any {
 	case []any:
 		out := make([]any, 0, len(v))
 		for _, e := range v {
-			if text, ok := e.(string); ok && oracle.Older() && oracle.OlderFlag(text) || addedIn74(e) {
+			if text, ok := e.(string); ok && oracle.Older() && oracle.OlderFlag(text) || addedAfter72(e) {
 				continue
 			}
 			if name := subName(e); name == "" || keep(name) {
@@ -327,13 +328,16 @@ func normalize(v any, keep func(name string) bool) any {
 	return v
 }
 
-// addedIn74 reports whether v is an argument, or a version in a history, that is newer than every oracle.
-func addedIn74(v any) bool {
+// addedAfter72 reports whether v is an argument, or a version in a history, that is newer than every oracle.
+func addedAfter72(v any) bool {
 	if arg, ok := v.(pairs); ok {
-		return slices.ContainsFunc(arg, func(p [2]any) bool { return p[0] == "since" && p[1] == "7.4.0" })
+		return slices.ContainsFunc(arg, func(p [2]any) bool { return p[0] == "since" && addedAfter72(p[1]) })
 	}
-	return v == "7.4.0"
+	text, _ := v.(string)
+	return after72.MatchString(text)
 }
+
+var after72 = regexp.MustCompile(`^(7\.4|[89]\.\d+)\.\d+$`)
 
 // withoutText strips the free-form text from a field, which differs from Redis's. A history keeps its versions.
 func withoutText(field string, v any) any {

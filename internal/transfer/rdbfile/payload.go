@@ -3,6 +3,7 @@ package rdbfile
 import (
 	"encoding/binary"
 	"io"
+	"runtime/debug"
 	"slices"
 
 	"github.com/ringcache/ringcache/server/rdb"
@@ -30,6 +31,23 @@ func (p Payload) AppendTo(dst []byte) []byte {
 		dst = append(dst, chunk...)
 	}
 	return dst
+}
+
+// Take returns the payload as one slice, and invalidates p. It frees the chunks of a large payload as it copies them,
+// so that the value is resident only once.
+func (p Payload) Take() []byte {
+	const freeEvery = 32 // chunks
+	if len(p) == 1 {
+		return p[0]
+	}
+	whole := make([]byte, 0, p.Len()) // its pages become resident when they are written
+	for group := range slices.Chunk(p, freeEvery) {
+		if whole = group.AppendTo(whole); len(group) == freeEvery {
+			clear(group)
+			debug.FreeOSMemory()
+		}
+	}
+	return whole
 }
 
 // WriteTo writes the payload to w. It may be called repeatedly.
@@ -66,9 +84,9 @@ func (b *payloadBuffer) write(p []byte) {
 			return
 		}
 		if b.last++; b.last == len(b.chunks) {
-			b.chunks = append(b.chunks, make([]byte, 0, chunkSize))
+			b.chunks = append(b.chunks, nil)
 		}
-		b.chunks[b.last] = b.chunks[b.last][:0]
+		b.chunks[b.last] = slices.Grow(b.chunks[b.last][:0], chunkSize) // allocates if new, or freed by Take
 	}
 }
 

@@ -33,9 +33,9 @@ const (
 
 // Conn reads the keys of one server. It connects on first use, and is not safe for concurrent use.
 type Conn struct {
-	name  string
-	dial  func(context.Context) (*client.Conn, error)
-	retry bool
+	name     string
+	dial     func(context.Context) (*client.Conn, error)
+	isTarget bool // a ringcache cluster, whose cursors survive a failover and whose sizes are exact
 
 	conn *client.Conn
 	db   int // selected on conn
@@ -47,7 +47,7 @@ type Conn struct {
 func ToSource(e endpoint.Endpoint) *Conn { return &Conn{name: "source " + e.String(), dial: e.Dial} }
 
 // ToTarget returns a Conn that continues at another node if one fails.
-func ToTarget(t *transfer.Target) *Conn { return &Conn{name: "target", dial: t.Dial, retry: true} }
+func ToTarget(t *transfer.Target) *Conn { return &Conn{name: "target", dial: t.Dial, isTarget: true} }
 
 // Close closes the connection.
 func (c *Conn) Close() {
@@ -65,7 +65,7 @@ func (c *Conn) pipeline(ctx context.Context, db int, requests ...[]string) (repl
 		}
 		return err
 	}
-	if c.retry {
+	if c.isTarget {
 		err = transfer.Retry(ctx, attempt)
 	} else {
 		err = attempt()

@@ -37,6 +37,7 @@ type Values struct {
 	Keys []string // not yet requested
 
 	sizes []int64 // of Keys; nil until measured
+	exact int     // how many of the first sizes are not extrapolated
 	ready []Value
 }
 
@@ -45,39 +46,61 @@ func (v *Values) Done() bool { return len(v.Keys)+len(v.ready) == 0 }
 
 // Next returns the value of the next key. It must not be called after Done.
 func (v *Values) Next(ctx context.Context, c *Conn) (next Value, err error) {
-	if v.sizes == nil {
-		if v.sizes, err = c.sizes(ctx, v.DB, v.Keys); err != nil {
+	if len(v.ready) == 0 {
+		n, err := v.plan(ctx, c)
+		if err != nil {
 			return Value{}, err
 		}
-	}
-	if len(v.ready) == 0 {
-		FreeBefore(v.sizes[0])
-		n := 1
-		for free := batchBytes - v.sizes[0]; n < len(v.Keys) && v.sizes[n] <= free; n++ {
-			free -= v.sizes[n]
-		}
+		FreeIfLarge(v.sizes[0])
 		if v.ready, err = c.dump(ctx, v.DB, v.Keys[:n]); err != nil {
 			return Value{}, err
 		}
-		v.Keys, v.sizes = v.Keys[n:], v.sizes[n:]
+		v.Keys, v.sizes, v.exact = v.Keys[n:], v.sizes[n:], max(v.exact-n, 0)
 	}
 	next, v.ready[0] = v.ready[0], Value{}
 	v.ready = v.ready[1:]
 	return next, nil
 }
 
-// FreeBefore releases the memory of earlier values if the next one, of that many bytes, is large.
-func FreeBefore(bytes int64) {
+// plan returns the number of keys in the next pipeline. Redis extrapolates a collection's size from five elements, and
+// so may overlook a large one. An exact size blocks Redis for O(N), so only the candidates for one pipeline get one.
+func (v *Values) plan(ctx context.Context, c *Conn) (n int, err error) {
+	if v.sizes == nil {
+		if v.sizes, err = c.sizes(ctx, v.DB, v.Keys); err != nil {
+			return 0, err
+		}
+	}
+	if n = fitting(v.sizes); n > max(v.exact, 1) && !c.isTarget {
+		sizes, err := c.sizes(ctx, v.DB, v.Keys[v.exact:n], "SAMPLES", "0")
+		if err != nil {
+			return 0, err
+		}
+		v.exact += copy(v.sizes[v.exact:], sizes)
+	}
+	return fitting(v.sizes[:n]), nil
+}
+
+// fitting returns how many of the first values fit into batchBytes, but at least 1.
+func fitting(sizes []int64) int {
+	n := 1
+	for free := batchBytes - sizes[0]; n < len(sizes) && sizes[n] <= free; n++ {
+		free -= sizes[n]
+	}
+	return n
+}
+
+// FreeIfLarge releases the memory of unused values, before or after one of that many bytes.
+func FreeIfLarge(bytes int64) {
 	if bytes > collectBytes {
 		debug.FreeOSMemory()
 	}
 }
 
 // sizes estimates the bytes of each key's value.
-func (c *Conn) sizes(ctx context.Context, db int, keys []string) ([]int64, error) {
+func (c *Conn) sizes(ctx context.Context, db int, keys []string, options ...string) ([]int64, error) {
 	sizes, requests := make([]int64, len(keys)), make([][]string, len(keys))
 	for i, key := range keys {
-		sizes[i], requests[i] = batchBytes/unsizedKeys, []string{"MEMORY", "USAGE", key}
+		sizes[i], requests[i] = batchBytes/unsizedKeys, append([]string{"MEMORY", "USAGE", key}, options...)
 	}
 	if c.noSizes {
 		return sizes, nil

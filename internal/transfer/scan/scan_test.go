@@ -3,6 +3,7 @@ package scan
 import (
 	"errors"
 	"io"
+	"net"
 	"strconv"
 	"strings"
 	"testing"
@@ -58,6 +59,37 @@ func TestReadAheadIsBounded(t *testing.T) {
 		do("FLUSHALL")
 		if keys, err := drain(t, s); keys == 0 || keys >= most || err != io.EOF {
 			t.Errorf("%s: %d more keys, and then %v; want fewer than %d", rule, keys, err, most)
+		}
+	}
+}
+
+// MEMORY USAGE samples the lowest members of a sorted set, and so overlooks the large one.
+func TestReadAheadOfSkewedCollections(t *testing.T) {
+	s, do := open(t)
+	do("FLUSHALL")
+	for i := range 20 {
+		do(append(strings.Fields("ZADD k"+strconv.Itoa(i)+" 1 a 2 b 3 c 4 d 5 e 6"), strings.Repeat("x", 1_000_000))...)
+	}
+	if _, err := s.Next(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if n := 1 + len(s.values.ready); n > batchBytes/1_000_000 {
+		t.Errorf("one pipeline read %d values of 1 MB", n)
+	}
+	if keys, err := drain(t, s); keys != 19 || err != io.EOF {
+		t.Errorf("%d more keys, and then %v", keys, err)
+	}
+}
+
+func TestDisconnectedReplicaIsRefused(t *testing.T) {
+	s, do := open(t)
+	host, port, _ := net.SplitHostPort(s.shard.Addr)
+	do("REPLICAOF", host, port) // a replica of itself never gets in sync
+	_, during := drain(t, s)
+	_, before := Open(t.Context(), s.shard, transfer.Filter{})
+	for _, err := range []error{before, during} {
+		if err == nil || !strings.Contains(err.Error(), "not in sync") {
+			t.Errorf("got %v, want a refusal", err)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync/atomic"
 
 	"github.com/ringcache/ringcache/internal/transfer"
@@ -42,6 +43,9 @@ func Open(ctx context.Context, shard endpoint.Shard, f transfer.Filter) (*Source
 }
 
 func (s *Source) begin(ctx context.Context) error {
+	if err := s.checkLink(ctx); err != nil {
+		return err
+	}
 	dbs, total, err := s.Databases(ctx, s.filter)
 	if err != nil {
 		return err
@@ -57,6 +61,15 @@ func (s *Source) begin(ctx context.Context) error {
 	}
 	err = s.shard.Check(ctx, s.conn)
 	s.Close() // the server may drop a connection that is idle until its turn
+	return err
+}
+
+// checkLink refuses a disconnected replica, as PSYNC does. Such a replica answers SCAN with stale keys or none.
+func (s *Source) checkLink(ctx context.Context) error {
+	replies, err := s.pipeline(ctx, s.db, []string{"INFO", "replication"})
+	if err == nil && strings.Contains(replies[0].Str, "master_link_status:down") {
+		return fmt.Errorf("%s is a replica that is not in sync: use its primary, or promote it with REPLICAOF NO ONE", s.name)
+	}
 	return err
 }
 
@@ -116,6 +129,7 @@ func (s *Source) nextPage(ctx context.Context) error {
 	}
 	if cursor.Done() {
 		*cursor, s.cursors = Cursor{}, s.cursors[1:]
+		return s.checkLink(ctx)
 	}
 	return err
 }

@@ -182,13 +182,14 @@ func (v *verifier) addEntry(ctx context.Context, e *transfer.Entry) (err error) 
 	case !v.Filter.Key(e.DB, e.Key), v.SkipUnsupported && e.DB >= transfer.Databases:
 		return nil
 	case e.Kind == rdbfile.Key:
-		if source.Digest, err = digest.Of(contiguous(e.Payload)); err != nil {
+		payload := e.Payload.Take()
+		e.Payload = nil
+		if source.Digest, err = digestAndFree(payload); err != nil {
 			return fmt.Errorf("key %.200q of the source: %w", e.Key, err)
 		}
 	case e.Kind != rdbfile.Unsupported, v.SkipUnsupported:
 		return nil
 	}
-	e.Payload = nil // a large value can be freed before the target's is read
 	key := string(e.Key)
 	v.report.Keys++
 	if e.DB >= transfer.Databases {
@@ -203,12 +204,10 @@ func (v *verifier) addEntry(ctx context.Context, e *transfer.Entry) (err error) 
 	return v.enqueue(ctx, e.DB, key, source)
 }
 
-func contiguous(p rdbfile.Payload) []byte {
-	if len(p) == 1 {
-		return p[0]
-	}
-	scan.FreeBefore(int64(p.Len()))
-	return p.AppendTo(nil)
+// digestAndFree frees a large payload before the next value is read. The caller must keep no reference to it.
+func digestAndFree(payload []byte) (digest.Digest, error) {
+	defer scan.FreeIfLarge(int64(len(payload)))
+	return digest.Of(payload)
 }
 
 // enqueue schedules the comparison of a key.
@@ -234,7 +233,7 @@ func (v *verifier) flush(ctx context.Context) error {
 		}
 		target := state{expireAt: value.ExpireAt}
 		if value.Payload != nil {
-			if target.Digest, err = digest.Of(value.Payload); err != nil {
+			if target.Digest, err = digestAndFree(value.Payload); err != nil {
 				return fmt.Errorf("key %.200q of the target: %w", value.Key, err)
 			}
 		}

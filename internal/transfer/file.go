@@ -43,7 +43,7 @@ func OpenFile(path string) (*File, error) {
 
 // Next implements Source. Offsets in errors count uncompressed bytes.
 func (f *File) Next(ctx context.Context) (*Entry, error) {
-	f.input.ctx = ctx
+	f.input.ctx = ctx //nolint:fatcontext // replaces the context, and derives none
 	if f.stream == nil {
 		r, err := decompress(bufio.NewReaderSize(&f.input, readBufferBytes))
 		if err != nil {

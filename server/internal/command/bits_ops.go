@@ -128,7 +128,8 @@ func bitRange(start, end int64, isBit bool, size int) (first, last int64, ok boo
 }
 
 func bitBitcount(c *Ctx) {
-	start, end, ok := int64(0), int64(-1), true
+	start, end := int64(0), int64(-1)
+	var ok bool
 	if len(c.Args) == 3 { // Valkey's form, which is validated even if the key is missing
 		if start, ok = IntArg(c, 2); !ok {
 			return

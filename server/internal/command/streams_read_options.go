@@ -12,7 +12,8 @@ import (
 // readOptions yields the position and the number of arguments of each option, up to STREAMS or a syntax error.
 func readOptions(args [][]byte) iter.Seq2[int, int] {
 	return func(yield func(at, size int) bool) {
-		for i, size := 1, 0; i < len(args)-1; i += size {
+		var size int
+		for i := 1; i < len(args)-1; i += size {
 			switch arg := args[i]; {
 			case is(arg, "streams"):
 				size = len(args) - i

@@ -31,6 +31,7 @@ var overLimit = []string{
 	"XADD k 1-1 f v", "XDEL k 1-1", "XTRIM k MAXLEN 1", "XREADGROUP GROUP g c STREAMS k >", "XACK k g 1-1", "XCLAIM k g c 0 1-1",
 	"XAUTOCLAIM k g c 0 0", "XSETID k 1-1", "XGROUP CREATE k g 0", "XGROUP DESTROY k g", "XREAD STREAMS k 0", "XLEN k",
 	"EVAL return 0", "EVAL return{redis.call('set',KEYS[1],1)} 1 k", "EVAL return{redis.call('get',KEYS[1])} 1 k", "EVALSHA x 0", "FCALL f 0",
+	"RESTORE-ASKING k 0 x", "MIGRATE 127.0.0.1 1 k 0 1 NONSENSE", // a valid MIGRATE needs a session
 }
 
 // Above maxmemory with nothing to evict, the replies must equal Redis's.

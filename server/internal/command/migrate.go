@@ -124,7 +124,10 @@ func migrateRows() []*Row {
 		Note: "Blocks no other client, and keeps a key that changes meanwhile. Not allowed in `MULTI` or scripts. " +
 			"See [MIGRATE](migrate-command.md).",
 		Logging: Logging{Secret: migrateSecret},
-		Fn:      func(c *Ctx) { c.Out.Error("ERR MIGRATE needs a client connection") },
+		Fn: func(c *Ctx) { // sessions run the command themselves
+			_, errText := ParseMigration(c.Args)
+			c.Out.Error(cmp.Or(errText, ErrNoConn))
+		},
 	}}
 }
 

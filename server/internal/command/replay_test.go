@@ -184,8 +184,8 @@ func TestEffectsReplay(t *testing.T) {
 	changed := map[*Row]int{}
 	unchanged := func(yield func(*Row) bool) {
 		for i := range testTable.Len() {
-			// Scripts write through other commands.
-			if row := testTable.At(i); row.Has(Write) && row.Group != "scripting" && changed[row] == 0 && !yield(row) {
+			// Scripts and MIGRATE write through other commands.
+			if row := testTable.At(i); row.Has(Write) && row.Group != "scripting" && row.Op != OpMigrate && changed[row] == 0 && !yield(row) {
 				return
 			}
 		}

@@ -135,6 +135,9 @@ func (w *workload) step() {
 		args = w.extra()
 	}
 	expired, mark := w.ctx.KS.Stats().Expired, len(w.sink.effects)
+	if mark%2 == 1 && is(args[0], "restore") {
+		args[0] = []byte("restore-asking")
+	}
 
 	w.running, w.evicted = args, 0
 	w.cl.do(args...)

@@ -86,7 +86,10 @@ func (b *payloadBuffer) write(p []byte) {
 		if b.last++; b.last == len(b.chunks) {
 			b.chunks = append(b.chunks, nil)
 		}
-		b.chunks[b.last] = slices.Grow(b.chunks[b.last][:0], chunkSize) // allocates if new, or freed by Take
+		if cap(b.chunks[b.last]) < chunkSize { // new, or freed by Take
+			b.chunks[b.last] = make([]byte, 0, chunkSize)
+		}
+		b.chunks[b.last] = b.chunks[b.last][:0]
 	}
 }
 

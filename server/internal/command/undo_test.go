@@ -52,8 +52,8 @@ func TestUndo(t *testing.T) {
 		u.checkLeaks()
 		missing = missing[:0]
 		for i := range testTable.Len() {
-			// Scripts write through other commands.
-			if row := testTable.At(i); row.Has(Write) && row.Group != "scripting" && changed[row] == 0 {
+			// Scripts and MIGRATE write through other commands.
+			if row := testTable.At(i); row.Has(Write) && row.Group != "scripting" && row.Op != OpMigrate && changed[row] == 0 {
 				missing = append(missing, row)
 			}
 		}
@@ -70,7 +70,7 @@ func (u *undoWorkload) transaction() {
 	undoLog := new(UndoLog)
 	u.ctx.UndoLog = undoLog
 	for range 1 + u.rnd.IntN(12) {
-		args := u.command()
+		args := u.vary(u.command())
 		req := queued(args, u.database())
 		if req == nil {
 			continue

@@ -135,9 +135,7 @@ func (w *workload) step() {
 		args = w.extra()
 	}
 	expired, mark := w.ctx.KS.Stats().Expired, len(w.sink.effects)
-	if mark%2 == 1 && is(args[0], "restore") {
-		args[0] = []byte("restore-asking")
-	}
+	args = w.vary(args)
 
 	w.running, w.evicted = args, 0
 	w.cl.do(args...)
@@ -284,4 +282,12 @@ func (w *workload) evict(slot uint16) {
 	w.ctx.KS.Delete(r, w.ctx.KS.Lookup(r, w.cl.now, store.Expired))
 	w.ctx.KS.Effect(slot, db, [][]byte{delName, r.Key})
 	w.evicted++
+}
+
+// vary turns about every other RESTORE into RESTORE-ASKING.
+func (w *workload) vary(args [][]byte) [][]byte {
+	if len(w.sink.effects)%2 == 1 && is(args[0], "restore") {
+		args[0] = []byte("restore-asking")
+	}
+	return args
 }

@@ -15,6 +15,9 @@ func TestTable(t *testing.T) {
 	look = func(rows []*command.Row) {
 		for _, row := range rows {
 			look(row.Sub)
+			if row.Op == command.OpMigrate { // runs in the session, and never reaches the planner
+				continue
+			}
 			computes := !row.Has(command.Blocking) && !row.Has(command.MovesValue) && row.Flags&(command.ReadOnly|command.StoresResult|command.AlwaysNotifies) != 0
 			// publishing uses only one channel
 			if row.Route == command.ByKey && row.Keyed() && !row.OneKey() && !row.Publishes() && row.Group != "scripting" && row.Strategy == command.OnImages && !computes {

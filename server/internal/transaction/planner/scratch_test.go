@@ -3,10 +3,12 @@ package planner
 import (
 	"bytes"
 	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 func TestScratchWithoutAddressSpace(t *testing.T) {
-	p := new(Planner)
+	p := &Planner{Keyspace: store.New(store.Options{})}
 	defer p.Close()
 	failed, other := p.getScratch(), p.getScratch()
 	failed.failed = true

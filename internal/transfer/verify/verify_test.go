@@ -203,7 +203,6 @@ func TestPlantedDifferences(t *testing.T) {
 }
 
 func TestSources(t *testing.T) {
-	t.Parallel()
 	cluster := servertest.StartCluster(t, 3)
 	target := cluster.Addr()
 	const keys = 2*scan.PageKeys + 1

@@ -8,7 +8,7 @@ import (
 )
 
 func TestScratchWithoutAddressSpace(t *testing.T) {
-	p := &Planner{Keyspace: store.New(store.Options{})}
+	p := &Planner{Keyspace: store.New(store.Options{Hash: func([]byte) uint64 { return 0 }})}
 	defer p.Close()
 	failed, other := p.getScratch(), p.getScratch()
 	failed.failed = true

@@ -40,17 +40,21 @@ type Scripts interface {
 	Undeclared(declared []uint16, used iter.Seq[uint16])
 }
 
-// holder classifies a transaction for its keepalives.
+// holder classifies a transaction for its keepalives. A script does not become busy while it waits for a participant,
+// which may be about to fail over. Redis, too, checks the threshold only between a script's commands.
 func (c *coordinator) holder(scripts Scripts, now time.Duration) Holder {
 	w, ok := c.work.(Scripted)
 	if !ok || scripts == nil || !c.started() {
 		return NoScript
 	}
-	after := scripts.BusyAfter()
+	after, ranAt := scripts.BusyAfter(), c.alive
+	if c.suspended {
+		ranAt = now
+	}
 	switch function, ok := w.Script(); {
 	case !ok:
 		return NoScript
-	case after <= 0 || (now-c.startedAt).Milliseconds() < after:
+	case after <= 0 || (ranAt-c.startedAt).Milliseconds() < after:
 		return Script
 	case function:
 		return BusyFunction

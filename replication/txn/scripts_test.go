@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
-func (*simNode) BusyAfter() int64                      { return 0 }
+func (n *simNode) BusyAfter() int64                    { return n.s.busyAfter.Milliseconds() }
 func (*simNode) SetHolder(uint16, Holder)              {}
 func (*simNode) BusyReply(writeid.ID, Holder) []byte   { return nil }
 func (*simNode) Undeclared([]uint16, iter.Seq[uint16]) {}
@@ -93,5 +93,27 @@ func TestWideTransactionWaitsForScriptsOnce(t *testing.T) {
 		if w.finished < 2 {
 			t.Errorf("slot %d: the postponed script has not run", w.slot)
 		}
+	}
+}
+
+// A participant may be silent for a long --node-timeout before it fails over. That is a pause, and not a busy script.
+func TestScriptBecomesBusyOnlyByRunning(t *testing.T) {
+	g, work := manySlots(t, 3, writes)
+	g.oneRound, g.busyAfter = true, simTimeout
+	holder := func(slot uint16) Holder { return g.nodes[slot%3].n.slots.Get(slot).lockedBy.holder }
+
+	g.hold = func(m Message) bool { return m.Kind == MsgResult && m.Slot == 1 }
+	r := g.submit(0, true, work...)
+	if g.wait(3 * simTimeout); holder(0) != Script {
+		t.Errorf("a script that waits for a participant is holder %d", holder(0))
+	}
+	g.hold = func(Message) bool { return false }
+	if g.wait(simTimeout); !g.ended(r) {
+		t.Fatal("the script has not ended")
+	}
+
+	(&tenant{g: g, slot: 2, takes: 3 * simTimeout}).poll()
+	if g.wait(2 * simTimeout); holder(2) != BusyScript {
+		t.Errorf("a script that computes is holder %d", holder(2))
 	}
 }

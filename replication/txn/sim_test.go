@@ -32,6 +32,7 @@ type sim struct {
 	dropReplies bool // drops all replies to clients
 	oldNodes    bool // nodes do not begin one-round commits
 	oneRound    bool // enables one-round commit
+	busyAfter   time.Duration
 	net         []Message
 	past        map[uint16][]Message // by slot: recent messages, delivered or lost
 	cuts        map[[2]*simNode]bool

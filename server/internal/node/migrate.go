@@ -1,18 +1,6 @@
 package node
 
-import (
-	"crypto/tls"
-
-	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/dispatch/migrate"
-)
-
-func (s *Server) newMigrations() *migrate.Runner {
-	return migrate.NewRunner(migrate.Options{
-		TLS:      s.migrationTLS,
-		IsMember: func(id string) bool { return s.opt.Cluster.Map().IndexOf(ring.NodeID(id)) != ring.None },
-	})
-}
+import "crypto/tls"
 
 // migrationTLS makes MIGRATE use TLS if tls-cluster is yes, as in Redis.
 func (s *Server) migrationTLS(host string) *tls.Config {

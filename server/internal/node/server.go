@@ -30,6 +30,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/dispatch/migrate"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
@@ -210,7 +211,7 @@ func New(opt Options) (*Server, error) {
 		return self.ShardPort != 0 || self.TLSPorts.ShardPort != 0
 	}
 	s.sessions.WakeAll, s.sessions.ACLLog = s.ownership.WakeAll, acl.NewLog()
-	s.sessions.Go, s.sessions.Migrations = s.wg.Go, s.newMigrations()
+	s.sessions.Go, s.sessions.Migrations = s.wg.Go, migrate.NewRunner(s.migrationTLS)
 	s.sessions.LogMaxClients()
 	s.proxy.Context, s.proxy.Go, s.proxy.Dial, s.proxy.View = s.ctx, s.wg.Go, opt.Dial, opt.Cluster.View
 	s.proxy.Timeout, s.proxy.Logger, s.proxy.Level, s.sessions.Level = s.replicator.Options().NodeTimeout, s.log, s.level, s.level

@@ -5,7 +5,9 @@
 // deduplication are those of WATCH and EXEC. Slot locks would let a hot key move too, but would also let a slow target
 // stall other clients, and deadlock a migration to the same cluster.
 //
-// A key is never deleted at the target, where another migration may have put its only copy.
+// The target's key may be the only copy of a newer value: another migration may have moved it there, or the target may
+// be this very database. So it is never deleted, and REPLACE overwrites it only in a transaction, which watches it from
+// before the source's key is read. That takes two round trips for each key, so the first attempt omits REPLACE.
 package migrate
 
 import (
@@ -28,31 +30,25 @@ const (
 	maxLarge    = 4       // how many of them may hold a value of more than batchBytes
 	batchKeys   = 128     // keys per round trip to the target
 	batchBytes  = 1 << 20 // their size; a larger value travels alone
-	maxAttempts = 5       // for a key that keeps changing
+	maxAttempts = 5       // for a key that keeps changing on either server
 )
 
 // The text of every error in this package is a reply without the '-'.
 var errBusy = errors.New("TRYAGAIN too many MIGRATE commands are running on this node")
 
 func errChanged(key []byte) error {
-	return fmt.Errorf("TRYAGAIN key '%s' changed during MIGRATE and was not moved: the target has an older value", command.Preview(key))
-}
-
-// Options connect a [Runner] to its node. Any goroutine may call the functions.
-type Options struct {
-	TLS      func(host string) *tls.Config // returns nil for a plain connection
-	IsMember func(nodeID string) bool      // reports whether a node belongs to this cluster
+	return fmt.Errorf("TRYAGAIN key '%s' changed during MIGRATE and was not transferred", command.Preview(key))
 }
 
 // Runner runs the MIGRATE calls of one node. It is safe for concurrent use.
 type Runner struct {
-	opt          Options
+	tlsFor       func(host string) *tls.Config
 	calls, large permits
 }
 
-// NewRunner returns an idle Runner.
-func NewRunner(opt Options) *Runner {
-	return &Runner{opt: opt, calls: make(permits, maxCalls), large: make(permits, maxLarge)}
+// NewRunner returns an idle Runner. Any goroutine may call tlsFor, which returns nil for a plain connection.
+func NewRunner(tlsFor func(host string) *tls.Config) *Runner {
+	return &Runner{tlsFor: tlsFor, calls: make(permits, maxCalls), large: make(permits, maxLarge)}
 }
 
 type permits chan struct{}
@@ -86,10 +82,11 @@ type migration struct {
 	Call
 	runner *Runner
 	target *target // nil until a key is found
+	found  bool    // the target has acknowledged a key
 	keyErr error   // the first failure of a single key, which does not stop the others
 }
 
-// Run runs a call, and reports whether any of its keys existed. The end of ctx interrupts waits for the target.
+// Run runs a call, and reports whether it transferred a key. The end of ctx interrupts waits for the target.
 func (r *Runner) Run(ctx context.Context, call Call) (found bool, err error) {
 	if !r.calls.acquire(ctx, call.Timeout) {
 		return false, errBusy
@@ -104,14 +101,15 @@ func (r *Runner) Run(ctx context.Context, call Call) (found bool, err error) {
 	if m.target != nil {
 		m.target.close()
 	}
-	return m.target != nil, cmp.Or(m.keyErr, err)
+	return m.found, cmp.Or(m.keyErr, err)
 }
 
 // entry is a key on its way.
 type entry struct {
-	key  []byte
-	size int64
-	mark command.Mark
+	key       []byte
+	size      int64
+	mark      command.Mark
+	overwrite bool // this attempt uses REPLACE
 	value
 	acked     *version // what the target has acknowledged, or nil
 	ackedTerm uint64   // the term of the slot's primary at that time
@@ -158,6 +156,9 @@ func (m *migration) moveKeys(ctx context.Context, keys [][]byte) error {
 		if todo = again; len(todo) == 0 {
 			return nil
 		}
+		for _, e := range todo {
+			e.overwrite = m.Replace
+		}
 	}
 	m.fail(errChanged(todo[0].key))
 	return nil
@@ -165,11 +166,12 @@ func (m *migration) moveKeys(ctx context.Context, keys [][]byte) error {
 
 func (m *migration) fail(err error) { m.keyErr = cmp.Or(m.keyErr, err) }
 
-// batchLen returns how many of the first entries fit into batchBytes, but at least 1.
+// batchLen returns how many of the first entries fit into batchBytes, but at least 1. A key to overwrite
+// travels alone: EXEC ends all watches, and a Redis Cluster refuses a transaction over several slots.
 func batchLen(entries []*entry) int {
 	var size int64
 	for i, e := range entries {
-		if size += e.size; size > batchBytes {
+		if size += e.size; size > batchBytes || e.overwrite {
 			return max(i, 1)
 		}
 	}
@@ -178,8 +180,8 @@ func batchLen(entries []*entry) int {
 
 func isLarge(batch []*entry) bool { return batch[0].size > batchBytes }
 
-// moveBatch makes one attempt, and returns the keys that it could not delete because they may have changed.
-func (m *migration) moveBatch(ctx context.Context, batch []*entry) (changed []*entry, err error) {
+// moveBatch makes one attempt, and returns the keys that need another.
+func (m *migration) moveBatch(ctx context.Context, batch []*entry) (again []*entry, err error) {
 	if isLarge(batch) {
 		if !m.runner.large.acquire(ctx, m.Timeout) {
 			return nil, errBusy
@@ -192,25 +194,33 @@ func (m *migration) moveBatch(ctx context.Context, batch []*entry) (changed []*e
 		}
 	}()
 	if m.Copy {
-		_, err = m.copyBatch(ctx, batch)
-		return nil, err
+		_, again, err = m.copyBatch(ctx, batch)
+		return again, err
 	}
 	if err = m.Source.watch(batch); err != nil {
 		return nil, err
 	}
-	copied, copyErr := m.copyBatch(ctx, batch)
+	copied, again, copyErr := m.copyBatch(ctx, batch)
 	m.Source.unwatch(slices.DeleteFunc(slices.Clone(batch), func(e *entry) bool { return slices.Contains(copied, e) }))
-	changed, err = m.Source.deleteUnchanged(copied)
+	changed, err := m.Source.deleteUnchanged(copied)
 	for _, e := range changed {
 		e.acked, e.ackedTerm = new(e.version()), e.mark.Term
 	}
-	return changed, cmp.Or(copyErr, err)
+	return append(again, changed...), cmp.Or(copyErr, err)
 }
 
-// copyBatch reads the keys, and returns those whose value the target has acknowledged, even along with an error.
-func (m *migration) copyBatch(ctx context.Context, batch []*entry) (copied []*entry, err error) {
+// copyBatch reads and sends the keys. It returns those whose value the target has acknowledged, even along with an
+// error, and those that the target has to overwrite in another attempt.
+func (m *migration) copyBatch(ctx context.Context, batch []*entry) (copied, again []*entry, err error) {
+	overwrite := batch[0].overwrite
+	if overwrite {
+		defer m.target.discard()
+		if err = m.target.begin(batch[0].key, m.Asking); err != nil {
+			return nil, nil, m.unlessRefused(err)
+		}
+	}
 	if err = m.Source.read(batch); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	var send []*entry
 	for _, e := range batch {
@@ -225,28 +235,39 @@ func (m *migration) copyBatch(ctx context.Context, batch []*entry) (copied []*en
 			m.fail(errChanged(e.key))
 		}
 	}
-	if len(send) == 0 {
-		return copied, nil
-	}
-	if m.target == nil {
-		if m.target, err = connect(ctx, &m.Call, m.runner.opt); err != nil {
-			return copied, err
+	if len(send) > 0 && m.target == nil {
+		if m.target, err = connect(ctx, &m.Call, m.runner.tlsFor); err != nil {
+			return copied, nil, err
 		}
 	}
 	for _, e := range send {
 		m.target.write(m.restoreArgs(e)...)
 	}
 	for _, e := range send {
-		switch err := m.target.awaitOK(); {
+		if overwrite {
+			err = m.target.commit()
+		} else {
+			err = m.target.await(replyOK)
+		}
+		switch {
 		case err == nil:
-			copied = append(copied, e)
-		case errors.Is(err, errRefused):
-			m.fail(err)
-		default:
-			return copied, err
+			copied, m.found = append(copied, e), true
+		case m.Replace && isConflict(err):
+			again = append(again, e)
+		case m.unlessRefused(err) != nil:
+			return copied, nil, err
 		}
 	}
-	return copied, nil
+	return copied, again, nil
+}
+
+// unlessRefused returns an error that ends the call. A refusal by the target fails only one key.
+func (m *migration) unlessRefused(err error) error {
+	if !errors.Is(err, errRefused) {
+		return err
+	}
+	m.fail(err)
+	return nil
 }
 
 func (c *Call) restoreArgs(e *entry) [][]byte {
@@ -254,7 +275,7 @@ func (c *Call) restoreArgs(e *entry) [][]byte {
 	if c.Asking {
 		args[0] = []byte("RESTORE-ASKING")
 	}
-	if c.Replace {
+	if e.overwrite {
 		args = append(args, []byte("REPLACE"))
 	}
 	return args

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -25,7 +26,20 @@ var (
 	errWrite   = errors.New("IOERR error or timeout writing to target instance")
 	errRead    = errors.New("IOERR error or timeout reading to target instance")
 	errRefused = errors.New("ERR Target instance replied with error")
-	errSelf    = errors.New("ERR Target instance is the same database of this cluster")
+	errAborted = errors.New("TRYAGAIN a watched key of the target has changed")
+)
+
+// isConflict reports whether a RESTORE has failed because the target's key exists, or has changed.
+func isConflict(err error) bool {
+	return errors.Is(err, errAborted) || strings.HasPrefix(err.Error(), errRefused.Error()+": BUSYKEY ")
+}
+
+// The lines that the target's replies consist of, other than errors.
+const (
+	replyOK      = "+OK"
+	replyQueued  = "+QUEUED"
+	replyResults = "*1" // the header of EXEC's reply
+	replyAborted = "*-1"
 )
 
 // target is the connection of one call. Unlike Redis, a node keeps none for later calls, which would inherit its login.
@@ -35,10 +49,11 @@ type target struct {
 	in      *bufio.Reader
 	out     *bufio.Writer
 	close   func()
+	inMulti bool
 }
 
 // connect returns a connection that is ready for RESTORE.
-func connect(ctx context.Context, call *Call, opt Options) (*target, error) {
+func connect(ctx context.Context, call *Call, tlsFor func(host string) *tls.Config) (*target, error) {
 	host, _, _ := net.SplitHostPort(call.Addr)
 	if host == "" { // Go would dial this machine
 		return nil, errConnect
@@ -53,7 +68,7 @@ func connect(ctx context.Context, call *Call, opt Options) (*target, error) {
 	_ = conn.(*net.TCPConn).SetLinger(0)
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	t := &target{conn: conn, timeout: call.Timeout, close: func() { stop(); conn.Close() }}
-	if conf := opt.TLS(host); conf != nil {
+	if conf := tlsFor(host); conf != nil {
 		secure := tls.Client(conn, conf)
 		if err := secure.HandshakeContext(dialing); err != nil {
 			t.close()
@@ -62,7 +77,7 @@ func connect(ctx context.Context, call *Call, opt Options) (*target, error) {
 		t.conn = secure
 	}
 	t.in, t.out = bufio.NewReaderSize(t.conn, maxLineBytes), bufio.NewWriterSize(t, writeBytes)
-	if err := t.prepare(call, opt); err != nil {
+	if err := t.prepare(call); err != nil {
 		t.close()
 		return nil, err
 	}
@@ -70,31 +85,67 @@ func connect(ctx context.Context, call *Call, opt Options) (*target, error) {
 }
 
 // prepare logs in and selects the database. It awaits the replies, so that no key lands in the wrong database.
-func (t *target) prepare(call *Call, opt Options) error {
+func (t *target) prepare(call *Call) error {
 	if call.Auth != nil {
 		t.write(append([][]byte{[]byte("AUTH")}, call.Auth...)...)
-		if err := t.awaitOK(); err != nil {
+		if err := t.await(replyOK); err != nil {
 			return err
 		}
 	}
 	t.write([]byte("SELECT"), strconv.AppendInt(nil, call.DB, 10))
-	if err := t.awaitOK(); err != nil || !call.Replace || call.DB != int64(call.Source.DB) {
-		return err
+	return t.await(replyOK)
+}
+
+// begin watches a key, and starts a transaction. It awaits the replies, so that no RESTORE runs outside of one.
+func (t *target) begin(key []byte, asking bool) error {
+	if asking { // for a slot that a Redis Cluster node is importing
+		t.write([]byte("ASKING"))
 	}
-	// Restoring a key over itself would undo concurrent writes. An address cannot rule that out: it may be a proxy's.
-	t.write([]byte("CLUSTER"), []byte("MYID"))
-	id, err := t.await()
-	if err != nil && strings.HasSuffix(err.Error(), command.ErrClusterDisabled) { // --client-mode standalone, or Redis
-		t.write([]byte("CLUSTER"), []byte("ADMIN"), []byte("MYID"))
-		id, err = t.await()
+	t.write([]byte("WATCH"), key)
+	t.write([]byte("MULTI"))
+	if asking {
+		if err := t.await(replyOK); err != nil && !errors.Is(err, errRefused) { // other servers refuse it
+			return err
+		}
 	}
-	switch {
-	case errors.Is(err, errRefused):
-		return nil
-	case err == nil && opt.IsMember(id[1:]):
-		return errSelf
+	watchErr := t.await(replyOK)
+	if watchErr != nil && !errors.Is(watchErr, errRefused) {
+		return watchErr
+	}
+	err := t.await(replyOK)
+	if t.inMulti = err == nil; t.inMulti {
+		return watchErr
 	}
 	return err
+}
+
+// commit runs the transaction, whose only command has been written.
+func (t *target) commit() error {
+	t.write([]byte("EXEC"))
+	t.inMulti = false
+	queueErr := t.await(replyQueued)
+	if queueErr != nil && !errors.Is(queueErr, errRefused) {
+		return queueErr
+	}
+	switch err := t.await(replyResults); {
+	case err == nil:
+		return cmp.Or(t.await(replyOK), queueErr)
+	case errors.Is(err, errRefused):
+		return cmp.Or(queueErr, err)
+	default:
+		return err
+	}
+}
+
+// discard ends a transaction that was not committed. If that fails, later commands get no acknowledgement.
+func (t *target) discard() {
+	if t.inMulti {
+		t.inMulti = false
+		t.write([]byte("DISCARD"))
+		if t.await(replyOK) != nil {
+			t.close()
+		}
+	}
 }
 
 // Write implements io.Writer for t.out.
@@ -119,46 +170,26 @@ func (t *target) write(args ...[]byte) {
 	}
 }
 
-// await sends the buffered commands, and reads one reply.
-func (t *target) await() (string, error) {
+// await sends the buffered commands, and reads one line of a reply.
+func (t *target) await(want string) error {
 	if t.out.Flush() != nil {
-		return "", errWrite
+		return errWrite
 	}
 	_ = t.conn.SetReadDeadline(time.Now().Add(t.timeout))
-	return readReply(t.in)
+	return readReply(t.in, want)
 }
 
-// awaitOK takes only +OK for an acknowledgement.
-func (t *target) awaitOK() error {
-	reply, err := t.await()
-	if err == nil && reply != "+OK" {
-		return errRead
-	}
-	return err
-}
-
-// readReply returns the type byte and the text of a simple string, or of a bulk string of one line. For an error reply
-// it wraps errRefused. Anything else is errRead.
-func readReply(in *bufio.Reader) (string, error) {
-	switch line := readLine(in); {
-	case line == "":
-	case line[0] == '+':
-		return line, nil
-	case line[0] == '-':
-		return "", fmt.Errorf("%w: %s", errRefused, command.OneLine(line[1:]))
-	case line[0] == '$':
-		if text := readLine(in); text != "" && line[1:] == strconv.Itoa(len(text)) {
-			return "$" + text, nil
-		}
-	}
-	return "", errRead
-}
-
-// readLine returns "" unless a whole line fits into the reader's buffer.
-func readLine(in *bufio.Reader) string {
+// readReply reads one line, which must fit into the reader's buffer. For an error reply it wraps errRefused.
+func readReply(in *bufio.Reader, want string) error {
 	b, _ := in.ReadSlice('\n')
-	if line, ok := strings.CutSuffix(string(b), "\r\n"); ok {
-		return line
+	switch line, whole := strings.CutSuffix(string(b), "\r\n"); {
+	case !whole:
+	case line == want:
+		return nil
+	case line == replyAborted && want == replyResults:
+		return errAborted
+	case strings.HasPrefix(line, "-"):
+		return fmt.Errorf("%w: %s", errRefused, command.OneLine(line[1:]))
 	}
-	return ""
+	return errRead
 }

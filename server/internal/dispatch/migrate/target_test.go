@@ -16,13 +16,13 @@ func FuzzReadReply(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, input string) {
 		r := strings.NewReader(input)
-		reply, err := readReply(bufio.NewReaderSize(r, maxLineBytes))
+		err := readReply(bufio.NewReaderSize(r, maxLineBytes), replyOK)
 		switch {
-		case (reply == "+OK") != strings.HasPrefix(input, "+OK\r\n"), (reply == "") != (err != nil):
-			t.Errorf("got %q, %v", reply, err)
+		case (err == nil) != strings.HasPrefix(input, "+OK\r\n"):
+			t.Errorf("got %v", err)
 		case err != nil && strings.ContainsAny(err.Error(), "\r\n"):
 			t.Errorf("the error %q would break the client's framing", err)
-		case len(input)-r.Len() > 2*maxLineBytes:
+		case len(input)-r.Len() > maxLineBytes:
 			t.Errorf("read %d bytes", len(input)-r.Len())
 		}
 	})
@@ -55,7 +55,7 @@ func TestTimeouts(t *testing.T) {
 				}
 			}()
 			tg.out.Write(make([]byte, size))
-			if err := tg.awaitOK(); !errors.Is(err, tc.want) {
+			if err := tg.await(replyOK); !errors.Is(err, tc.want) {
 				t.Errorf("%+v: got %v", tc, err)
 			}
 			near.Close()

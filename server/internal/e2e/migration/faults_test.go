@@ -49,7 +49,7 @@ func (f fakeTarget) expect(text string) {
 func (f fakeTarget) ack() { f.Send("+OK\r\n") }
 
 const (
-	changed = "-TRYAGAIN key 'k' changed during MIGRATE and was not moved: the target has an older value|"
+	changed = "-TRYAGAIN key 'k' changed during MIGRATE and was not transferred|"
 	ioError = "-IOERR error or timeout reading to target instance|"
 )
 
@@ -77,10 +77,21 @@ func TestConcurrentWrite(t *testing.T) {
 			c.Want("SET k value", "+OK|")
 			f := begin(t, c, "k 1 60000 REPLACE")
 			for i := range 5 {
+				ack := "+OK\r\n"
+				if i > 0 {
+					f.expect("ASKING")
+					f.expect("WATCH")
+					f.expect("MULTI")
+					f.Send(ack + ack + ack)
+				}
 				if f.expect("value" + strings.Repeat("+", i)); i < writes {
 					other.Do("APPEND k +")
 				}
-				f.ack()
+				if i > 0 {
+					f.expect("EXEC")
+					ack = "+QUEUED\r\n*1\r\n" + ack
+				}
+				f.Send(ack)
 			}
 			c.WantReply(replies[0])
 			c.Want("EXISTS k", replies[1])
@@ -147,26 +158,13 @@ func TestSameCluster(t *testing.T) {
 			c, target := from.Client(t), to.Client(t)
 			c.Want("SET k v", "+OK|")
 			want(c, migrate(addrOf(target), "k 0 60000"), "-ERR Target instance replied with error: BUSYKEY")
-			want(c, migrate(addrOf(target), "k 0 60000 REPLACE"), "-ERR Target instance is the same database")
+			want(c, migrate(addrOf(target), "k 0 60000 REPLACE"), changed)
 			want(c, migrate(addrOf(target), "k 1 60000"), "+OK|")
 			c.Want("EXISTS k", ":0|")
 			target.Want("SELECT 1", "+OK|")
 			target.Want("GETDEL k", "$1|v|")
 		}
 	}
-
-	// The key also survives if the target does not say who it is.
-	c, relay := nodes[0].Client(t), nodes[2].Client(t)
-	c.Want("SET k v", "+OK|")
-	f := begin(t, c, "k 0 60000 REPLACE")
-	f.expect("MYID")
-	f.Send("-NOPERM\r\n")
-	for range 5 {
-		want(relay, strings.ReplaceAll(f.Reply(), "|", "\r\n"), "+OK|")
-		f.ack()
-	}
-	c.WantReply(changed)
-	c.Want("GET k", "$1|v|")
 }
 
 func TestRefusedInMultiAndScripts(t *testing.T) {

@@ -29,6 +29,7 @@ var newCalls = []string{
 	"XACKDEL @x g IDS 1 1-1", "XDELEX @x IDS 1 1-1",
 	"RESTORE @r 0 PAYLOAD", "RESTORE-ASKING @a 0 PAYLOAD", "MIGRATE 127.0.0.1 0 @missing 0 1",
 	"COMMANDLOG LEN large-reply", "CLIENT KILL NAME nobody",
+	"HOTKEYS START METRICS 1 CPU", "HOTKEYS GET", "HOTKEYS STOP", "HOTKEYS RESET",
 }
 
 const serverLibrary = "#!lua name=valkey\nredis.register_function('f', function() return server.call('ping') end)"
@@ -80,11 +81,26 @@ func (calls newCommands) checkRefused(t *testing.T, n *Node) {
 	refused(cl.Do(ctx, "acl", "setuser", "app", "+delex"))
 }
 
-// checkAccepted checks a node after the last upgrade.
-func (calls newCommands) checkAccepted(t *testing.T, n *Node) {
+// checkNotForwarded checks an old node, which forwards new options to upgraded primaries. It leaves out the commands
+// that are replicated by value, and so cannot harm an old replica.
+func (calls newCommands) checkNotForwarded(t *testing.T, old *Node) {
 	t.Helper()
-	cl := n.Client()
-	Eventually(t, readyTimeout, "the new level", func() bool { return cl.Do(t.Context(), "delex", "missing").Err() == nil })
+	cl := old.Client()
+	for _, args := range calls {
+		if name := args[0].(string); (name[0] == 'X' || name == "RESTORE") && cl.Do(t.Context(), args...).Err() == nil {
+			t.Errorf("%q succeeds through an old node", args)
+		}
+	}
+}
+
+// checkAccepted checks a cluster after the last upgrade.
+func (calls newCommands) checkAccepted(t *testing.T, nodes []*Node) {
+	t.Helper()
+	for _, n := range nodes {
+		cl := n.Client()
+		Eventually(t, readyTimeout, "the new level", func() bool { return cl.Do(t.Context(), "delex", "missing").Err() == nil })
+	}
+	cl := nodes[0].Client()
 	for _, tag := range newCommandTags {
 		mustDo(t, cl, "xgroup", "create", tag+"x", "g", "0", "mkstream")
 	}

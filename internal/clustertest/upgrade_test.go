@@ -156,8 +156,9 @@ func upgradeFrom(t *testing.T, former string) {
 		n.Start()
 		wait(n)
 		slowLogAmongOld(t, n)
-		if n != f.c.Nodes[len(f.c.Nodes)-1] {
+		if last := f.c.Nodes[len(f.c.Nodes)-1]; n != last {
 			calls.checkRefused(t, n)
+			calls.checkNotForwarded(t, last)
 		}
 		f.load.SetNodes(f.c.Nodes...)
 		f.load.AwaitFlowing(t)
@@ -175,7 +176,7 @@ func upgradeFrom(t *testing.T, former string) {
 		})
 		return err == nil
 	})
-	calls.checkAccepted(t, f.c.Nodes[0])
+	calls.checkAccepted(t, f.c.Nodes)
 	f.c.WaitHealthy()
 	f.checkLoad()
 	fill.check(t, f.c.Nodes[1])

@@ -111,6 +111,9 @@ func (c *Ctx) invoke(row *Row) {
 // runHandler invokes the handler, and records undo information if c.UndoLog is set. If a single-key command changed its
 // key, it emits the command as the effect. The caller must hold the keys' latches.
 func (c *Ctx) runHandler(row *Row) {
+	if (row.Needs != nil || row.keyed == keyMany) && c.refuseTooNew(row) {
+		return
+	}
 	if c.UndoLog == nil || row.IsInternal() { // EXEC itself needs no undo record; its commands make their own
 		c.invoke(row)
 	} else {

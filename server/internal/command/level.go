@@ -8,9 +8,10 @@ import (
 
 // New commands in a rolling upgrade.
 //
-// Row.Needs says which protocol level a call needs. It is checked only where a call enters the cluster: in the client's
-// session, and in the script that makes the call. Primaries, participants and replicas trust that check, because they
-// may learn a higher level later than the node that made it.
+// Row.Needs says which protocol level a call needs. The client's session or the calling script checks it, so that the
+// call never reaches an older node. The primary checks it again, because an older node forwards any options of a
+// command that it knows. Effects and generated commands are not checked: their node may learn a higher level later
+// than the node that made them.
 //
 // A call that needs no level must only cause effects and values that every release understands.
 
@@ -41,6 +42,28 @@ func IfOption(level, from int, words ...string) func(args [][]byte) int {
 // RunsAt reports whether a cluster at that protocol level can run the call, which has passed the arity check.
 func (r *Row) RunsAt(level int, args [][]byte) bool {
 	return r.Needs == nil || level >= feature.Current || r.Needs(args) <= level
+}
+
+// refuseTooNew replies with an error if some node may be unable to apply the call, or any command of a transaction.
+func (c *Ctx) refuseTooNew(row *Row) bool {
+	if c.Node == nil || c.eff.generated {
+		return false
+	}
+	level := c.Node.Level()
+	if level >= feature.Current {
+		return false
+	}
+	if !row.RunsAt(level, c.Args) {
+		c.Out.Error(row.UpgradeError())
+		return true
+	}
+	for p := readPlan(c.Args); row.IsTransaction() && p.next(); {
+		if queued := c.Table.plannedRow(&p); !p.watched() && !p.generated() && !queued.RunsAt(level, p.args) {
+			replyRefusal(c, row, queued.UpgradeError())
+			return true
+		}
+	}
+	return false
 }
 
 // UpgradeError returns the error text for a call that [Row.RunsAt] has refused.

@@ -49,14 +49,46 @@ func TestNewOptionIsRefusedOnEveryPath(t *testing.T) {
 	}
 }
 
-// Primaries, participants and replicas may learn the level after the client's node.
-func TestOnlyTheClientsNodeChecks(t *testing.T) {
+// An older node forwards the new options of a command that it knows. So does the first node here, which checks nothing.
+func TestPrimaryRefusesForwardedOption(t *testing.T) {
+	nodes := nodetest.StartReplicated(t)
+	nodes[1].SetLevel(feature.Redis8 - 1)
+	c, a, b := nodes[0].Client(t), nodetest.KeyOn(1, 3, "a"), nodetest.KeyOn(2, 3, "b")
+	add, other := "XADD "+a+" IDMP p i * f v", "SET "+b+" 1"
+	refused := func(path, reply string) {
+		t.Helper()
+		if !strings.HasPrefix(reply, "-") || !strings.Contains(reply, "this 'xadd' command is unavailable until all nodes are upgraded") {
+			t.Errorf("%s: %s", path, reply)
+		}
+	}
+	refused("alone", c.Do(add))
+	for _, commands := range [][]string{{"SET " + a + " 1", add}, {other, add}, {add, other}} {
+		c.SendMulti(commands...)
+		refused(strings.Join(commands, ", "), c.Reply())
+	}
+	script := "return redis.call('xadd', '" + a + "', 'idmp', 'p', 'i', '*', 'f', 'v')"
+	refused("script", do(c, nodetest.Eval(script)))
+	refused("script across nodes", do(c, nodetest.Eval(script, b, a)))
+
+	leader := nodetest.Cmd("RENAME " + a + " " + b) // begins a pipelined group
+	c.Send(leader + leader + nodetest.Cmd(add) + leader)
+	c.WantReply("-ERR no such key|")
+	c.WantReply("-ERR no such key|")
+	refused("pipelined group", c.Reply())
+	c.WantReply("-ERR no such key|")
+	c.Want("EXISTS "+a+" "+b, ":0|")
+}
+
+// Replicas, and participants that get a value from another node, may learn the level after its primary.
+func TestNewValuesAreNotChecked(t *testing.T) {
 	nodes := nodetest.StartReplicated(t)
 	nodes[1].SetLevel(feature.Redis8 - 1)
 	nodes[2].SetLevel(feature.Redis8 - 1)
-	c, a, b := nodes[0].Client(t), nodetest.KeyOn(1, 3, "a"), nodetest.KeyOn(2, 3, "b")
-	c.Want("SET "+a+" 1 IFNE 1", "+OK|")
-	c.WantMulti("*2|+OK|+OK|", "SET "+a+" 2 IFEQ 1", "SET "+b+" 2 IFNE 1")
+	c, a, b := nodes[0].Client(t), nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b")
+	id := c.Do("XADD " + a + " IDMP p i * f v")
+	c.Want("RENAME "+a+" "+b, "+OK|")
+	c.Want("RENAME "+b+" "+a, "+OK|")
+	c.Want("XADD "+a+" IDMP p i * f v", id)
 }
 
 func TestLevelDropsBeforeExec(t *testing.T) {

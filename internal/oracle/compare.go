@@ -49,6 +49,9 @@ func Normalize(args [][]byte, reply []byte) string {
 	if Older() && len(args) > 0 && !hasPrefix(reply, "-") && !isCommand(args, "dump") {
 		reply = ShortFloats(reply)
 	}
+	if isCommand(args, "xinfo") { // Redis 7 miscounts lag and entries-read after trimming or deletion
+		reply = groupCount.ReplaceAll(reply, []byte("$1 some"))
+	}
 	return normalize(args, reply)
 }
 

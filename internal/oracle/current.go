@@ -15,6 +15,9 @@ import (
 // CompareCurrent is [Compare] for a reply of Redis 8 or Valkey 9: it accepts no difference between versions.
 func CompareCurrent(args [][]byte, want, got []byte) string {
 	want = bytes.Replace(want, []byte("args calling command"), []byte("args calling Redis command"), 1) // Valkey's text
+	if isCommand(args, "xinfo") {
+		want = withZeroLags(want, got)
+	}
 	if normalize(args, want) == normalize(args, got) || sameTTL(args, want, got) || sameDistances(args, want, got) || sameStreams(args, want, got) {
 		return ""
 	}

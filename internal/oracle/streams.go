@@ -345,8 +345,7 @@ func genXsetid(g *Gen) []string {
 	return words
 }
 
-// streamNormalizers ignore idle times and timestamps. They also ignore lag and entries-read, which Redis 7.0 miscounts
-// after trimming or deletion.
+// streamNormalizers ignore idle times and timestamps.
 var streamNormalizers = map[string]normalizer{
 	"xpending": func(args [][]byte, reply []byte) string {
 		if len(args) == 3 {
@@ -373,7 +372,7 @@ var streamNormalizers = map[string]normalizer{
 		if strings.EqualFold(string(args[1]), "consumers") {
 			return idleConsumer.ReplaceAllString(string(reply), "$1 a while")
 		}
-		return timestampReply.ReplaceAllStringFunc(groupCount.ReplaceAllString(string(reply), "$1 some"), func(m string) string {
+		return timestampReply.ReplaceAllStringFunc(string(reply), func(m string) string {
 			n, err := strconv.ParseInt(m[1:len(m)-2], 10, 64)
 			if d := time.Now().UnixMilli() - n; err == nil && d < 100_000_000 && d > -ClockTolerance {
 				return "a moment\r\n"

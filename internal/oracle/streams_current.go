@@ -128,6 +128,7 @@ func genXreadgroupClaim(g *Gen) []string {
 
 var (
 	claimedIdle = regexp.MustCompile(`\n:(\d{1,6})(\d*)\r\n:`)
+	groupLag    = regexp.MustCompile(`\$3\r\nlag\r\n(:-?\d+|\$-1|_)\r\n`)
 	streamInfo  = regexp.MustCompile(`[*%]\d+\r\n\$(?:6\r\nlength|4\r\nname\r\n\$\d+\r\n(?s:.{0,4})\r\n\$17\r\nlast-delivered-id)\r\n`)
 	unusedInfo  = regexp.MustCompile(`\$\d+\r\n(?:idmp-\w+\r\n:100|(?:[pi]ids-\w+|nacked-count)\r\n:0)\r\n`)
 )
@@ -137,6 +138,21 @@ func normalizeClaimed(_ [][]byte, reply []byte) string {
 	return string(claimedIdle.ReplaceAllFunc(reply, func(m []byte) []byte {
 		return fmt.Appendf(nil, "\nidle %d:", len(claimedIdle.FindSubmatch(m)[2]))
 	}))
+}
+
+// withZeroLags replaces each null lag in want with that of got, if that is 0. ringcache knows the lag of a group that
+// has no entry left to read, even if Redis has lost count.
+func withZeroLags(want, got []byte) []byte {
+	ours := groupLag.FindAllSubmatch(got, -1)
+	return groupLag.ReplaceAllFunc(want, func(lag []byte) []byte {
+		if len(ours) > 0 {
+			if groupLag.FindSubmatch(lag)[1][0] != ':' && string(ours[0][1]) == ":0" {
+				lag = ours[0][0]
+			}
+			ours = ours[1:]
+		}
+		return lag
+	})
 }
 
 // withoutUnusedInfo removes the fields of Redis 8.6 and 8.8 from a reply of XINFO STREAM, if all have the values of a

@@ -99,6 +99,27 @@ func TestConcurrentWrite(t *testing.T) {
 	}
 }
 
+// Redis's WATCH overlooks most of these writes, but a migration must not.
+func TestConcurrentGroupChange(t *testing.T) {
+	nd := nodetest.StartReplicated(t)[0]
+	c, other := nd.Client(t), nd.Client(t)
+	for _, write := range []string{
+		"XACK k g 1-1", "XNACK k g FAIL IDS 1 1-1", "XCLAIM k g other 0 1-1", "XREADGROUP GROUP g c STREAMS k >",
+		"XGROUP CREATE k other 0", "XCFGSET k IDMP-MAXSIZE 5", "XIDMPRECORD k p i 1-1",
+	} {
+		for _, line := range []string{"DEL k", "XADD k 1-1 f v", "XGROUP CREATE k g 0", "XREADGROUP GROUP g c STREAMS k >", "XADD k 2-1 f v"} {
+			c.Do(line)
+		}
+		f := begin(t, c, "k 1 60000")
+		f.expect("RESTORE")
+		other.Do(write)
+		f.ack()
+		if got := c.Reply(); got != changed {
+			t.Errorf("after %s: %s", write, got)
+		}
+	}
+}
+
 func TestFailover(t *testing.T) {
 	for _, tc := range []struct{ meanwhile, reply, left string }{{"GET k", "+OK|", "$-1|"}, {"SET k new", changed, "$3|new|"}} {
 		primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), "k")

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"errors"
 	"iter"
 	"slices"
 
@@ -43,12 +44,31 @@ func readOptionAt(args [][]byte, name string) (at int) {
 	return at
 }
 
+// Across nodes, each stream gets a copy of the options: see SplitRead. Options of more than usualOptionBytes may take
+// maxOptionCopyBytes in all copies together.
+const (
+	usualOptionBytes   = 1 << 10
+	maxOptionCopyBytes = 64 << 20
+)
+
+var errReadOptionsSize = errors.New("ERR the options are too long for this number of streams; read fewer streams at once")
+
 // readKeys finds the keys of XREAD and XREADGROUP. A malformed call has none, and the handler reports the error.
 func readKeys(args [][]byte, dst []int) ([]int, error) {
-	if at := readOptionAt(args, "streams"); at > 0 && (len(args)-at)%2 == 0 {
-		for i := at; i < at+(len(args)-at)/2; i++ {
-			dst = append(dst, i)
-		}
+	at := readOptionAt(args, "streams")
+	if at == 0 || (len(args)-at)%2 != 0 {
+		return dst, nil
+	}
+	const sliceBytes = 24
+	streams, size := (len(args)-at)/2, 0
+	for _, arg := range args[:at] {
+		size += sliceBytes + len(arg)
+	}
+	if size > usualOptionBytes && streams-1 > maxOptionCopyBytes/size {
+		return dst, errReadOptionsSize
+	}
+	for i := range streams {
+		dst = append(dst, at+i)
 	}
 	return dst, nil
 }

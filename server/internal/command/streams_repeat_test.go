@@ -30,3 +30,17 @@ func TestClaimsThatRepeat(t *testing.T) {
 		t.Errorf("what is new and what is not: the reply has %d bytes", len(got))
 	}
 }
+
+// Across nodes, each stream of a read gets a copy of the options, so their product has a limit.
+func TestReadOptionsPerStream(t *testing.T) {
+	const many = 2000
+	cl := newCluster(1)
+	streams := func(n int, id string) string { return " STREAMS" + strings.Repeat(" s", n) + strings.Repeat(id, n) }
+	counts, group := "XREAD"+strings.Repeat(" COUNT 1", many), "XREADGROUP GROUP g "+strings.Repeat("c", 100_000)
+	cl.text("XGROUP CREATE s g 0 MKSTREAM")
+	wantReply(t, cl, counts+streams(many, " 0"), "-"+errReadOptionsSize.Error())
+	wantReply(t, cl, group+streams(many, " >"), "-"+errReadOptionsSize.Error())
+	wantReply(t, cl, counts+streams(10, " 0"), "*-1")
+	wantReply(t, cl, group+streams(10, " >"), "*-1")
+	wantReply(t, cl, "XREADGROUP GROUP g c COUNT 1 NOACK"+streams(300_000, " >"), "*-1")
+}

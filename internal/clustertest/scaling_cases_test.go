@@ -114,7 +114,7 @@ var scalingGroups = []scalingGroup{
 	},
 	{
 		data: "[ XGROUP CREATE $k g 0 MKSTREAM ; XADD $k * f v ; ]", shapes: placeShapes,
-		changes: []string{"XREADGROUP GROUP g c STREAMS [ $k ] [ > ]"},
+		changes: []string{"XREADGROUP GROUP g c STREAMS [ $k ] [ > ]", "XREADGROUP GROUP g c CLAIM 1000000 STREAMS [ $k ] [ > ]"},
 	},
 	{
 		data: "HSET $K [ f$e v ]", shapes: elementShapes,
@@ -168,7 +168,7 @@ var scalingGroups = []scalingGroup{
 			"PSUBSCRIBE [ $k* ] ; PUNSUBSCRIBE [ $k* ]",
 			"SSUBSCRIBE [ $k ] ; PUBSUB SHARDNUMSUB [ $k ] ; SUNSUBSCRIBE [ $k ]",
 			"MULTI ; SUBSCRIBE [ $k ] ; EXEC", "MULTI ; [ PUBLISH $k m ; ] EXEC",
-			"CLIENT TRACKING ON BCAST [ PREFIX $k: ]",
+			"CLIENT TRACKING ON BCAST [ PREFIX $k: ]", "MIGRATE 127.0.0.1 0 '' 0 1000 KEYS [ $k ]",
 			"COMMAND GETKEYS MSET [ $k v ]", "COMMAND GETKEYSANDFLAGS MSET [ $k v ]", "ACL DRYRUN default MSET [ $k v ]",
 		},
 	},

@@ -147,12 +147,12 @@ func rejectRepeatedClaims(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
 	return false
 }
 
-// rejectRepeatedHistories rejects an XREADGROUP that reads the same pending entries too often, estimating their size by
+// rejectRepeatedHistories rejects an XREADGROUP that scans the same pending entries too often, estimating their size by
 // that of the stream. Call it before any change.
 func rejectRepeatedHistories(c *Ctx, o *readArgs, ids []store.StreamID, guard *repeatGuard) bool {
 	var names [][]byte
 	for i, id := range ids {
-		if id != store.MaxStreamID || o.claims && o.minIdle == 0 {
+		if id != store.MaxStreamID || o.claims {
 			names = append(names, c.Args[o.keyAt+i])
 		}
 	}

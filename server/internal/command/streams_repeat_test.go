@@ -19,6 +19,8 @@ func TestClaimsThatRepeat(t *testing.T) {
 	was := len(cl.sinks[0].effects)
 	wantReply(t, cl, "XCLAIM s g you 0"+strings.Repeat(" 1-1", many), "-"+ErrTooManyRepeats)
 	wantReply(t, cl, "XREADGROUP GROUP g me STREAMS s"+strings.Repeat(" s", many)+" >"+strings.Repeat(" 0", many), "-"+ErrTooManyRepeats)
+	// Each repeat would scan the pending entries again, even if it finds none to claim.
+	wantReply(t, cl, "XREADGROUP GROUP g me CLAIM 5000 STREAMS"+strings.Repeat(" s", many)+strings.Repeat(" >", many), "-"+ErrTooManyRepeats)
 	if now := len(cl.sinks[0].effects); now != was {
 		t.Errorf("%d effects of what was refused", now-was)
 	}

@@ -2,11 +2,11 @@ package node_test
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"io"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,16 +20,31 @@ import (
 
 // fuzzNode is one node for all inputs of a fuzz target; the other node of its cluster is the fuzzer.
 type fuzzNode struct {
-	nodes []*nodetest.Node
-	links <-chan *nodetest.PeerConn
+	nodes   []*nodetest.Node
+	links   <-chan *nodetest.PeerConn
+	permits chan struct{} // each lets the node open one link to the fuzzer
 }
 
 func startFuzzNode(f *testing.F, hold time.Duration) *fuzzNode {
-	n := &fuzzNode{}
+	n := &fuzzNode{permits: make(chan struct{}, 1)}
 	settings := nodetest.DefaultSettings()
 	settings.Hold = hold
 	settings.MaxBulk, settings.QueryBuffer, settings.OutputHard = 1<<20, 4<<20, 64<<20
-	n.nodes = nodetest.StartWith(f, 2, 1, 1, settings, func(nodes []*nodetest.Node) { n.links = nodes[1].FakePeer(f) })
+	n.nodes = nodetest.StartWith(f, 2, 1, 1, settings, func(nodes []*nodetest.Node) {
+		n.links = nodes[1].FakePeer(f)
+		nodes[0].Dial = func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
+			select {
+			case <-n.permits:
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+			nc, _, err := bus.Dial(ctx, addr, bus.KindProxy, nodes[0].Bus.Identity(), string(id))
+			if err != nil {
+				n.permits <- struct{}{}
+			}
+			return nc, err
+		}
+	})
 	return n
 }
 
@@ -122,6 +137,9 @@ func gone(err error) bool {
 }
 
 // FuzzLinkReplies answers forwarded requests with arbitrary bytes. The node must keep serving, and leak no session.
+//
+// The node may redial only after an input's sessions have ended. Otherwise it would resend their requests, and the next
+// input would take those for its own, and reset clients whose commands then wait for a reply that never comes.
 func FuzzLinkReplies(f *testing.F) {
 	reply := func(id uint32, body string) string {
 		return nodetest.EncodeFrame(bus.Header{ID: id, Type: bus.FrameReply}, body)
@@ -148,28 +166,26 @@ func FuzzLinkReplies(f *testing.F) {
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	f.Fuzz(func(t *testing.T, p []byte) {
 		nd := n.nodes[0]
-		nodetest.WaitFor(t, "a link", func() bool { return nd.Proxy.Peer(n.nodes[1].ID).Links.Load() == 1 })
+		links := &nd.Proxy.Peer(n.nodes[1].ID).Links
+		n.permits <- struct{}{}
+		nodetest.WaitFor(t, "a link", func() bool { return links.Load() == 1 })
 		peer := nodetest.AcceptPeer(t, n.links)
 		for len(n.links) > 0 { // only the newest link is live
 			peer.Conn.Close()
 			peer = nodetest.AcceptPeer(t, n.links)
 		}
 		var clients []*nodetest.Client
-		var wg sync.WaitGroup
 		for _, line := range []string{"GET " + far, "MGET " + near + " " + far, "DBSIZE", "LCS " + near + " " + far, "SCAN 0", "RANDOMKEY", "KEYS *", "TAKE " + far + " 0"} {
 			c := nd.Client(t)
 			c.Send(nodetest.Cmd(line))
 			clients = append(clients, c)
 		}
-		wg.Go(func() {
-			for range clients {
-				if _, _, err := peer.TryReadRequest(); err != nil {
-					return
-				}
+		for range clients {
+			if _, _, err := peer.TryReadRequest(); err != nil {
+				t.Fatal(err)
 			}
-		})
+		}
 		peer.Conn.SetDeadline(time.Now().Add(nodetest.Timeout))
-		wg.Wait()
 		_, _ = peer.Conn.Write(p)
 		for _, c := range clients { // reset, because the node keeps serving a half-closed client
 			_ = c.Conn.(*net.TCPConn).SetLinger(0)
@@ -177,7 +193,7 @@ func FuzzLinkReplies(f *testing.F) {
 		}
 		peer.Conn.Close()
 		n.alive(t)
-		nodetest.WaitFor(t, "nothing to be left", func() bool { return nd.Sessions.Clients() == 0 })
+		nodetest.WaitFor(t, "nothing to be left", func() bool { return nd.Sessions.Clients() == 0 && links.Load() == 0 })
 	})
 }
 

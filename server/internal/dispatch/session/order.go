@@ -105,6 +105,9 @@ func (o *output) endTxn(tag uint32) {
 // MayBeginTxn reports whether the request with that tag can start as a distributed transaction on slots. It may be a
 // retry from the middle of the pipeline, so the merged footprints, which include later requests, do not apply.
 func (s *Session) MayBeginTxn(tag uint32, slots []uint16) bool {
+	if s.closed { // a job has outlived its client, whose pipeline is gone; the request is held, and then dropped
+		return false
+	}
 	for pos := s.out.head; pos != tag; pos++ {
 		p := s.out.at(pos)
 		if !p.done && p.barrier == nil && p.kind != order.Txn && order.Conflict(order.Footprint{Kind: p.kind}, order.Footprint{Kind: order.Txn}) {

@@ -180,6 +180,25 @@ func TestOffloadedWriteOutlivesClient(t *testing.T) {
 	nd.Client(t).Want("PING", "+PONG|")
 }
 
+// TestOrphanedWriteStartsNoTransaction finishes an offloaded write whose client has disconnected, and whose keys have
+// two primaries by then. The write is dropped.
+func TestOrphanedWriteStartsNoTransaction(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	nd, c := nodes[0], nodes[0].Client(t)
+	near, far := nodetest.KeyOn(0, 2, "near"), nodetest.KeyOn(1, 2, "far")
+	c.Want("SADD "+far+" m", ":1|")
+	r := &request.Request{Raw: []byte(nodetest.Cmd("SUNIONSTORE " + near + " " + far)), Caller: command.Caller{Proto: 2}}
+	r.Row = nd.Options.Table.LookupName("sunionstore")
+	nodetest.OnSessions(t, nd, func(s *session.Session) {
+		r.Sink, r.Tag = s, s.ReserveReply()
+		s.Disconnect(nil)
+	})
+	nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
+	nodetest.OnLoop(t, nd.Loops[0], func() { nd.Loops[0].Executor.RunPrepared(r, &command.Prepared{}) })
+	nd.Client(t).Want("EXISTS "+near, ":0|")
+	nodetest.WaitForHeld(t, nd, 0, 0)
+}
+
 // TestNothingOvertakesRetriedCopy retries a failed node's requests locally. COPY must finish before the next DEL.
 func TestNothingOvertakesRetriedCopy(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]

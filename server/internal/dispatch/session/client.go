@@ -23,8 +23,8 @@ func (s *Session) ShardScoped() bool { return s.flags&flagShard != 0 }
 // WorkerConn returns a view of the session that is safe to use on a worker.
 func (s *Session) WorkerConn() command.Conn { return newWorkerConn(s) }
 
-// Serialize makes the next command wait until all earlier ones are answered.
-func (s *Session) Serialize() { s.serial = true }
+// Serialize makes the next command wait until all earlier ones are answered, unless they are already.
+func (s *Session) Serialize() { s.serial = !s.out.empty() }
 
 // IsLast reports whether tag is the client's latest request, or the client has disconnected.
 func (s *Session) IsLast(tag uint32) bool { return s.closed || tag+1 == s.out.tail }

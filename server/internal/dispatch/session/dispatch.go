@@ -196,7 +196,9 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind or
 	}
 	s.out.record(kind, slot)
 	k.Send(&r, slot)
-	s.serial = mgr.exec.MayPreSend(row, len(raw)) // later commands would overtake a pre-sent value on the primary
+	if mgr.exec.MayPreSend(row, len(raw)) { // later commands would overtake a pre-sent value on the primary
+		s.Serialize()
+	}
 	return wait.None
 }
 
@@ -208,7 +210,7 @@ func (s *Session) preSend(row *command.Row, args [][]byte, raw []byte, slot uint
 		s.out.cancelPending()
 		return false
 	}
-	s.serial = true
+	s.Serialize()
 	return true
 }
 

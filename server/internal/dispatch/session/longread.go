@@ -39,7 +39,7 @@ func (in *longInput) execSkimmed(name [][]byte, raw []byte) {
 		r := request.Request{Row: s.row, Raw: raw, OwnsRaw: s.rd.Give(raw), Caller: s.caller, Sink: s, Tag: s.ReserveReply()}
 		if mgr.router.StartLongRead(&r) {
 			mgr.counters.Count[stats.Reads]++
-			s.serial = !s.out.empty()
+			s.Serialize()
 			s.afterCommand(s.mode)
 			return
 		}

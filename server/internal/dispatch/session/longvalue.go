@@ -108,7 +108,7 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 	}
 	s.mgr.counters.Count[stats.Writes]++
 	s.wrote.add(ring.SlotOf(args[row.FirstKey]))
-	s.serial = !s.out.empty()
+	s.Serialize()
 	s.afterCommand(mode)
 }
 

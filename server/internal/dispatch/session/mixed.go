@@ -125,7 +125,8 @@ func (tx *multiState) executeMixed() wait.Reason {
 			return why
 		}
 	}
-	s.serial, x.async = !s.out.empty(), true
+	s.Serialize()
+	x.async = true
 	return wait.None
 }
 

@@ -84,7 +84,7 @@ func (s *Session) dispatch(r *request.Request, kind order.Kind) wait.Reason {
 	case s.out.at(r.Tag).done, !r.Sent && (compound || kind == order.Undeclared): // at most the reply still waits
 		s.out.record(order.Local)
 	case kind == order.Undeclared, r.Sent && stores, r.Row.IsPipelineGroup(), r.Serial && !row.IsTransaction() && !row.RunsScript():
-		s.serial = true
+		s.Serialize()
 	case r.Serial:
 		s.out.record(order.Txn, r.Slots...)
 	case row.Split != command.NoSplit && len(r.Slots) > 1:

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -125,4 +126,14 @@ func TestHeldRequestsInCycle(t *testing.T) {
 	c.WantReply("$-1|")
 	c.WantReply("-" + resp.ErrSlotNotServed + "|")
 	other.WantReply("*0|")
+}
+
+// TestSessionContinuesAfterOversizedWrite sends a write that its session would wait for, but that cannot be forwarded.
+func TestSessionContinuesAfterOversizedWrite(t *testing.T) {
+	settings := nodetest.DefaultSettings()
+	settings.MaxFrame = 64 << 10
+	c := nodetest.StartPartial(t, 2, 2, 1, settings)[0].Client(t)
+	c.Send(nodetest.Encode("SADD", nodetest.KeyOn(1, 2, "far"), strings.Repeat("x", replicator.ZeroCopyMin)))
+	c.WantReply("-" + request.ErrTooLarge + "|")
+	c.Want("PING", "+PONG|")
 }

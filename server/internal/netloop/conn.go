@@ -93,6 +93,7 @@ func (c *Conn) Dirty() {
 		return
 	}
 	if c.closed {
+		c.base += int64(len(c.Out)) // Written must not decrease
 		c.Out, c.sent = nil, 0
 		return
 	}

@@ -52,7 +52,6 @@ func (w *Wait) sendCancel(flags uint8) {
 	if l.Down() || l.calls[w.callID-1].end >= notSent {
 		return // retryBlocking or markSent handles a cancel
 	}
-	l.appended += bus.HeaderSize
 	l.c.Reserve(bus.HeaderSize)
 	l.c.Out = bus.AppendHeader(l.c.Out, h)
 	l.c.Dirty()

@@ -17,7 +17,6 @@ func (l *Link) identify(query *bus.Header) {
 			return
 		}
 		frame := bus.AppendClient(nil, number, addr, name)
-		l.appended += uint64(len(frame))
 		c.Reserve(len(frame))
 		c.Out = append(c.Out, frame...)
 		c.Dirty()

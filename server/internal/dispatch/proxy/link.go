@@ -56,7 +56,6 @@ type Link struct {
 	blocking      int    // unanswered blocking requests; not counted in inflight
 	blockingBytes int
 	cur           *chunk
-	appended      uint64          // total bytes appended to this connection's output
 	lanes         bus.SendQueue   // large requests, and those that must not overtake them
 	queued        uint64          // total requests added to lanes
 	pieces        bus.Reassembler // reassembles large replies
@@ -231,10 +230,9 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 		l.queue(f, h, r)
 		return
 	}
-	l.appended += uint64(bus.HeaderSize) + uint64(h.Bytes)
-	f.end = l.appended
 	l.c.Reserve(bus.HeaderSize + int(h.Bytes))
 	l.c.Out = longcopy.Append(appendHead(l.c.Out, h, r), r.Raw)
+	f.end = uint64(l.c.Produced())
 	l.c.Dirty()
 	l.interleave(bus.HeaderSize + int(h.Bytes))
 }
@@ -309,7 +307,6 @@ func (l *Link) drop(id uint32) {
 
 // Close implements netloop.Handler. It has the unanswered requests retried, and reconnects.
 func (l *Link) Close(c *netloop.Conn, err error) {
-	written := l.appended - uint64(c.Backlog())
 	l.c, l.in = nil, nil
 	l.downAt = l.proxy.loop.Mono()
 	l.ch.Lost(l.lastRecv != 0)
@@ -317,7 +314,7 @@ func (l *Link) Close(c *netloop.Conn, err error) {
 	if !l.ch.Closed() {
 		l.loss = l.proxy.shared.failureLog().Warn("link to a node lost", l.id, err, "addr", l.ch.Addr(), "in_flight", l.inflight)
 	}
-	l.retryAll(written)
+	l.retryAll(uint64(c.Written())) // includes a write that is still in progress
 	l.ch.Poll()
 }
 
@@ -359,7 +356,7 @@ func (l *Link) retryAll(written uint64) {
 		}
 		l.drop(id)
 	}
-	l.calls, l.free, l.appended = nil, 0, 0
+	l.calls, l.free = nil, 0
 	l.lanes.Drop()
 	l.pieces.Drop()
 	l.proxy.req.Wake = true

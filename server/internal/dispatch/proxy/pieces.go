@@ -56,10 +56,8 @@ func (l *Link) sendPieces() {
 
 func (l *Link) sendPiece() {
 	l.c.Reserve(bus.HeaderSize + bus.ChunkSize)
-	before := len(l.c.Out)
 	out, id, whole := l.lanes.Next(l.c.Out)
 	l.c.Out = out
-	l.appended += uint64(len(out) - before)
 	l.c.Dirty()
 	if whole {
 		l.markSent(id)
@@ -81,7 +79,7 @@ func (l *Link) interleave(n int) {
 // markSent records that a queued request is completely sent, and sends any cancel that was waiting for that.
 func (l *Link) markSent(id uint32) {
 	f := &l.calls[id-1]
-	f.end = l.appended
+	f.end = uint64(l.c.Produced())
 	if b := l.waitOf(f); f.blocking && b != nil && b.cancelled {
 		b.sendCancel(cancelFlags[b.why])
 	}

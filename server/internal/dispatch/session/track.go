@@ -18,7 +18,7 @@ import (
 //
 // Before a read, the session sends a mark: a request that registers this node for the key's invalidations on its
 // primary. Requests for one slot stay in order, so the read does not wait for the mark's reply. A distributed
-// transaction takes another path, and does wait.
+// transaction or a long MGET takes another path, and does wait.
 //
 // A command sends its marks once, however often it is parked. If a mark has ended by the time the command is
 // dispatched, the client gets an invalidation after the reply.
@@ -184,7 +184,7 @@ func (t *tracker) tryTracked(args [][]byte, raw []byte) wait.Reason {
 	}
 	runs := row != nil && (!s.txn.inMulti() || row.Op == command.OpExec)
 	if runs && len(t.reads) > 0 {
-		if why := t.markKeys(row); why != wait.None {
+		if why := t.markKeys(row, args); why != wait.None {
 			s.row = row
 			return why
 		}
@@ -255,7 +255,7 @@ func (t *tracker) forgetKeys() {
 }
 
 // markKeys asks the primaries to track the keys that the command reads. It returns why it must wait, or wait.None.
-func (t *tracker) markKeys(row *command.Row) wait.Reason {
+func (t *tracker) markKeys(row *command.Row, args [][]byte) wait.Reason {
 	mgr := t.s.mgr
 	for ; t.marked < len(t.reads); t.marked++ {
 		key := t.reads[t.marked]
@@ -280,7 +280,7 @@ func (t *tracker) markKeys(row *command.Row) wait.Reason {
 			t.marks = append(t.marks, k)
 		}
 	}
-	if t.marks = slices.DeleteFunc(t.marks, (*tracking.Key).Marked); len(t.marks) > 0 && t.mayOvertakeMarks(row) {
+	if t.marks = slices.DeleteFunc(t.marks, (*tracking.Key).Marked); len(t.marks) > 0 && (row.IsLongRead(args) || t.mayOvertakeMarks(row)) {
 		mgr.awaitsMarks = true
 		return wait.Busy
 	}

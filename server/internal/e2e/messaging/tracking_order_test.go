@@ -1,10 +1,12 @@
 package messaging
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
@@ -145,4 +147,23 @@ func TestPrefixesBeginInMulti(t *testing.T) {
 	c.Do("HELLO 3")
 	c.WantMulti("*1|+OK|", "CLIENT TRACKING ON BCAST")
 	c.WantReply(invalidateAll)
+}
+
+// TestLongReadWaitsForMarks holds a mark on its primary. A long MGET does not queue behind held requests there, so it
+// must not be sent yet: a write between the read and the mark would never be invalidated.
+func TestLongReadWaitsForMarks(t *testing.T) {
+	const keys = 20_000
+	nodes := nodetest.Start(t, 2, 1)
+	key, c := nodetest.KeyOn(1, 2, "k"), nodes[0].TrackingClient(t, "")
+	resume := stall(nodes[1])
+	nodes[1].OnLoops(func(*node.LoopComponents) {}) // the next batch sees the lease
+	c.Send(nodetest.Cmd("MGET" + strings.Repeat(" "+key, keys)))
+	nodetest.WaitFor(t, "the MGET to wait", func() bool { return nodes[0].Count(stats.Parked)+nodes[1].Count(stats.Holding) == 2 })
+	if nodes[0].Count(stats.Parked) != 1 {
+		t.Error("the MGET was forwarded before its key was tracked")
+	}
+	resume()
+	c.WantReply(fmt.Sprint("*", keys, "|", strings.Repeat("_|", keys)))
+	nodes[1].Client(t).Want("SET "+key+" v", "+OK|")
+	c.WantReply(invalidation(key))
 }

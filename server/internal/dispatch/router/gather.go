@@ -26,7 +26,7 @@ type gather struct {
 	remaining int      // parts without a reply
 	order     []int    // the part index of each key, for command.JoinKeys
 
-	id           command.RequestID // write ID shared by all parts of a cluster-wide write
+	id           command.RequestID // write ID shared by all parts: of a cluster-wide write, or of a retry
 	skipped      *ring.SlotSet     // slots that the parts have skipped, or nil
 	skippedEpoch uint64            // minimum map epoch for retrying the skipped slots
 	minSkipped   int               // smallest size of skipped so far; 0 = none yet
@@ -160,19 +160,19 @@ func (rt *Router) split(r *request.Request) request.Verdict {
 	if rt.rejectNoReplicas(r, slices.Values(rt.slots)) {
 		return request.Finished
 	}
-	v := rt.allReachable(r)
+	v := rt.allReachable(r, rt.slots)
 	if v == request.Finished {
-		rt.scatter(r, r.ID.Origin != 0)
+		rt.scatter(r)
 	}
 	return v
 }
 
-// allReachable returns Finished if the primaries of all rt.slots can take r now, and otherwise the reason to wait.
-func (rt *Router) allReachable(r *request.Request) request.Verdict {
-	for _, slot := range rt.slots {
+// allReachable returns Finished if the primaries of all slots can take r now, and otherwise the reason to wait.
+func (rt *Router) allReachable(r *request.Request, slots []uint16) request.Verdict {
+	for _, slot := range slots {
 		primary := rt.view.Map.Slots[slot].Primary
 		if primary == ring.None || primary == rt.view.Self && !rt.view.Local(slot) {
-			rt.LinkTo(slot)
+			rt.LinkTo(slot) // sets downSince
 			return request.MustHold
 		}
 		if v := rt.reachable(r, primary); v != request.Finished {
@@ -207,8 +207,8 @@ const maxKeptPart = 1 << 20
 
 func (rt *Router) primary(slot uint16) int { return int(rt.view.Map.Slots[slot].Primary) }
 
-// scatter cuts r into parts, and runs each on its primary. keepID keeps its write ID allocated until all are answered.
-func (rt *Router) scatter(r *request.Request, keepID bool) {
+// scatter cuts r into parts, and runs each on its primary. If r has a write ID, the parts share it.
+func (rt *Router) scatter(r *request.Request) {
 	s, row, name := &rt.parts, r.Row, r.Args[0]
 	s.src = append(s.src[:0], r.Args[1:]...) // r.Args may alias the parser, which holding a part reuses
 	switch {
@@ -224,9 +224,7 @@ func (rt *Router) scatter(r *request.Request, keepID bool) {
 	if row.Join == command.JoinKeys {
 		g.order = slices.Clone(s.cut.Order)
 	}
-	if r.Sent = r.Sent || keepID; keepID && !request.SharesID(r.Sink) {
-		g.sink = &sharedIDSink{r.Sink, rt, r.ID}
-	}
+	g.id, r.Sent = r.ID, r.ID.Origin != 0
 	for part, node := range s.cut.Nodes {
 		sub := request.Request{Row: row, Caller: r.Caller, Hops: r.Hops, Epoch: r.Epoch, Sink: g, Tag: uint32(part), ID: r.ID, Deadline: r.Deadline}
 		// A part lists only its own slots, because the replication barrier and the link visit each of them.
@@ -257,16 +255,3 @@ func distinctKeys(keys [][]byte, slots []uint16) (kept []uint16) {
 	}
 	return kept
 }
-
-// sharedIDSink delivers the reply of a request that was split on retry, and releases the write ID of its parts.
-type sharedIDSink struct {
-	request.ReplySink
-	router *Router
-	id     command.RequestID
-}
-
-func (s *sharedIDSink) Complete(tag uint32, reply []byte) {
-	s.router.proxy.Finish(s.ReplySink, tag, s.id, reply)
-}
-
-func (s *sharedIDSink) SharesID() bool { return true }

@@ -59,7 +59,7 @@ func (rt *Router) startMultiWait(r *request.Request) request.Verdict {
 		request.Fail(r.Sink, r.Tag, errTooManyWaitKeys)
 		return request.Finished
 	}
-	if v := rt.allReachable(r); v != request.Finished {
+	if v := rt.allReachable(r, rt.slots); v != request.Finished {
 		return v
 	}
 	if rt.rejectNoReplicas(r, slices.Values(rt.slots)) {

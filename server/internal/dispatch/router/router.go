@@ -223,7 +223,7 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 	}
 	if dedupsPerSlot(r) && len(rt.slots) > 1 && !rt.isSlotPart(r) {
 		if !rt.rejectNoReplicas(r, slices.Values(rt.slots)) {
-			rt.scatter(r, request.PeerOf(r.Sink) == nil) // one local part per slot
+			rt.scatter(r) // one local part per slot
 		}
 		return request.Finished
 	}

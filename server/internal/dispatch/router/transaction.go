@@ -26,11 +26,7 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	if r.Epoch > rt.view.Map.Epoch || to != rt.view.Self && rt.needsNewerMap(r) || rt.mayOvertake(r) {
 		return request.MustHold
 	}
-	if to == ring.None || to == rt.view.Self && !rt.view.Local(coordinator) {
-		rt.LinkTo(coordinator) // sets downSince
-		return request.MustHold
-	}
-	if v := rt.reachable(r, to); v != request.Finished {
+	if v := rt.allReachable(r, rt.slots[:1]); v != request.Finished {
 		return v
 	}
 	if to != rt.view.Self {

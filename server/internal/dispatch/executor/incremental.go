@@ -135,14 +135,13 @@ func (rd *incrementalRead) isLast() bool {
 // deliverRead delivers a complete reply, subject to the same replication barrier as an ordinary one.
 func (e *Executor) deliverRead(rd *incrementalRead) {
 	sink, tag, slot := rd.r.Sink, rd.r.Tag, rd.ctx.Slot
-	owning, ok := sink.(request.OwningSink)
 	switch {
-	case !ok || !rd.ctx.Row.OneKey() || !e.view.Local(slot):
+	case !rd.ctx.Row.OneKey() || !e.view.Local(slot):
 		e.deliver(sink, tag, rd.ctx.Out.B)
 	case e.view.Replicated(slot) && e.NeedsAcks(slot):
 		e.Barrier.holdReply(sink, tag, rd.ctx.Out.B)
 	default:
-		owning.CompleteOwned(tag, rd.ctx.Out.B)
+		request.CompleteImmutable(sink, tag, rd.ctx.Out.B)
 	}
 }
 

@@ -56,7 +56,7 @@ type Link struct {
 	blocking      int    // unanswered blocking requests; not counted in inflight
 	blockingBytes int
 	cur           *chunk
-	lanes         bus.SendQueue   // large requests, and those that must not overtake them
+	lanes         PieceSender     // large requests, and those that must not overtake them
 	queued        uint64          // total requests added to lanes
 	pieces        bus.Reassembler // reassembles large replies
 	in            []byte          // an incomplete frame
@@ -101,7 +101,7 @@ func newLink(px *Proxy, id ring.NodeID) *Link {
 		Adopt:      func(nc net.Conn) { px.loop.Adopt(nc, l.opened) },
 		Post:       func(fn func()) { px.loop.PostWait(px.shared.Context, fn) },
 	})
-	l.pieces.Divert = l.collect
+	l.pieces.Divert, l.lanes.sent = l.collect, l.markSent
 	return l
 }
 
@@ -234,7 +234,7 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 	l.c.Out = longcopy.Append(appendHead(l.c.Out, h, r), r.Raw)
 	f.end = uint64(l.c.Produced())
 	l.c.Dirty()
-	l.interleave(bus.HeaderSize + int(h.Bytes))
+	l.lanes.Interleave(l.c, bus.HeaderSize+int(h.Bytes))
 }
 
 // appendHead appends the frame header, and the write ID, user and slot set if there are any.

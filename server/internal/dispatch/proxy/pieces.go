@@ -11,6 +11,45 @@ import (
 // A large request is sent in pieces, interleaved with other clients' requests. The same client's later requests queue
 // behind it, so that they arrive in order.
 
+// PieceSender sends the queued frames of either end of a link.
+type PieceSender struct {
+	bus.SendQueue
+	sent func(id uint32) // called when a frame is completely in the output; may be nil
+}
+
+// Flush sends pieces while the connection's backlog is small. The connection's Drained callback must call it too.
+func (s *PieceSender) Flush(c *netloop.Conn) {
+	for !s.Empty() && !c.Closed() {
+		if c.Backlog() >= bus.ChunkWindow {
+			c.NotifyDrained()
+			return
+		}
+		s.sendPiece(c)
+	}
+}
+
+func (s *PieceSender) sendPiece(c *netloop.Conn) {
+	c.Reserve(bus.HeaderSize + bus.ChunkSize)
+	out, id, whole := s.Next(c.Out)
+	c.Out = out
+	c.Dirty()
+	if whole && s.sent != nil {
+		s.sent(id)
+	}
+}
+
+// Interleave sends more of the queued frames after a frame of n bytes has overtaken them. Under constant traffic the
+// output never empties, so Drained alone would starve them.
+func (s *PieceSender) Interleave(c *netloop.Conn, n int) {
+	if s.Empty() {
+		return
+	}
+	if s.Bypassed(n) {
+		s.sendPiece(c)
+	}
+	s.Flush(c)
+}
+
 // notSent is added to call.end while a request is not completely sent.
 const notSent = 1 << 63
 
@@ -38,42 +77,7 @@ func (l *Link) queue(f *call, h bus.Header, r *request.Request) {
 		body = append(body, f.chunk.buf[f.off:f.off+f.n])
 	}
 	l.lanes.Add(f.sink.Requester(f.tag).Sink, h.ID, appendHead(nil, h, r), body...)
-	l.sendPieces()
-}
-
-// sendPieces sends queued pieces while the connection's backlog is small.
-func (l *Link) sendPieces() {
-	if l.Down() {
-		return
-	}
-	for !l.lanes.Empty() && l.c.Backlog() < bus.ChunkWindow {
-		l.sendPiece()
-	}
-	if !l.lanes.Empty() {
-		l.c.NotifyDrained()
-	}
-}
-
-func (l *Link) sendPiece() {
-	l.c.Reserve(bus.HeaderSize + bus.ChunkSize)
-	out, id, whole := l.lanes.Next(l.c.Out)
-	l.c.Out = out
-	l.c.Dirty()
-	if whole {
-		l.markSent(id)
-	}
-}
-
-// interleave sends more of the queued large requests after a frame of n bytes has overtaken them. Under constant
-// traffic the output never empties, so Drained alone would starve them.
-func (l *Link) interleave(n int) {
-	if l.lanes.Empty() {
-		return
-	}
-	if l.lanes.Bypassed(n) {
-		l.sendPiece()
-	}
-	l.sendPieces()
+	l.lanes.Flush(l.c)
 }
 
 // markSent records that a queued request is completely sent, and sends any cancel that was waiting for that.
@@ -86,4 +90,4 @@ func (l *Link) markSent(id uint32) {
 }
 
 // Drained implements netloop.Handler.
-func (l *Link) Drained(*netloop.Conn) { l.sendPieces() }
+func (l *Link) Drained(c *netloop.Conn) { l.lanes.Flush(c) }

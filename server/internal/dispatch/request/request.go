@@ -46,13 +46,6 @@ type Rechecker interface {
 	Recheck(caller command.Caller, raw []byte) string
 }
 
-// OwningSink is a ReplySink that can take ownership of a reply instead of copying it.
-type OwningSink interface {
-	ReplySink
-	// CompleteOwned is like Complete, but the caller must not use reply afterwards.
-	CompleteOwned(tag uint32, reply []byte)
-}
-
 // ZeroCopySink is a ReplySink that can send a large reply from borrowed memory.
 type ZeroCopySink interface {
 	ReplySink
@@ -71,11 +64,11 @@ func CompleteZeroCopy(sink ReplySink, tag uint32, reply *longcopy.Borrowed) {
 
 // CompleteImmutable delivers a reply whose bytes never change, so that a long one need not be copied.
 func CompleteImmutable(sink ReplySink, tag uint32, reply []byte) {
-	if len(reply) < bus.LongFrame {
-		sink.Complete(tag, reply)
+	if b, ok := sink.(ZeroCopySink); ok && len(reply) >= bus.LongFrame {
+		b.CompleteZeroCopy(tag, &longcopy.Borrowed{Parts: [][]byte{reply}, Release: func() {}})
 		return
 	}
-	CompleteZeroCopy(sink, tag, &longcopy.Borrowed{Parts: [][]byte{reply}, Release: func() {}})
+	sink.Complete(tag, reply)
 }
 
 // WakeupSink is a ReplySink for passive waiters.

@@ -7,7 +7,6 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
-	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
@@ -164,26 +163,20 @@ func (v *forwardedValue) request(args [][]byte) *longcopy.Borrowed {
 	return v.Borrow(before.B, behind.B)
 }
 
-// CompleteZeroCopy implements request.ZeroCopySink.
+// CompleteZeroCopy implements request.ZeroCopySink. It places the bytes, and then completes an empty reply.
 func (s *Session) CompleteZeroCopy(pos uint32, reply *longcopy.Borrowed) {
-	if s.closed || s.out.at(pos).mute {
+	size := reply.Len()
+	switch {
+	case s.closed || s.out.at(pos).mute:
 		reply.Release()
-		s.Complete(pos, nil)
-		return
-	}
-	if s.flags&(flagWakes|flagAction) != 0 { // rare, so only the copying path handles them
-		s.CompleteOwned(pos, reply.AppendTo(nil))
-		return
-	}
-	p, size, before := s.out.at(pos), reply.Len(), s.out.halfFull()
-	if p.kind == order.Txn {
-		s.out.endTxn(pos)
+		size = 0
+	case pos == s.out.head:
+		s.c.WriteZeroCopy(reply)
+	default:
+		s.out.at(pos).zeroCopy = reply
+		s.out.bytes += size
 	}
 	s.mgr.counters.Count[stats.BytesOut] += int64(size)
-	s.out.adjustWindow(size, s.flow.unreadLimit()/2, before && pos == s.out.head)
-	p.zeroCopy, p.done = reply, true
-	s.out.bytes += size
-	if pos == s.out.head {
-		s.out.advance(before)
-	}
+	s.Complete(pos, nil)
+	s.out.adjustWindow(size, s.flow.unreadLimit()/2, false)
 }

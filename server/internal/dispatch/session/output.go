@@ -80,8 +80,8 @@ func (o *output) endHeld(b []byte, start int) {
 	o.end(b, start)
 }
 
-// complete fills the pending reply at pos. own means that reply need not be copied.
-func (o *output) complete(pos uint32, reply []byte, own bool) {
+// complete fills the pending reply at pos.
+func (o *output) complete(pos uint32, reply []byte) {
 	s := o.s
 	if s.closed {
 		return
@@ -103,19 +103,12 @@ func (o *output) complete(pos uint32, reply []byte, own bool) {
 	wasHalfFull := o.halfFull()
 	o.adjustWindow(len(reply), s.flow.unreadLimit()/2, wasHalfFull && pos == o.head)
 	if pos != o.head {
-		if !own {
-			reply = longcopy.Append(s.mgr.req.Buffers.Get(), reply)
-		}
-		p.buf, p.done, p.mute = reply, true, false
+		p.buf, p.done, p.mute = longcopy.Append(s.mgr.req.Buffers.Get(), reply), true, false
 		o.bytes += len(reply)
 		return
 	}
-	if own && cap(s.c.Out) == 0 {
-		s.c.Out = reply
-	} else {
-		s.c.Reserve(len(reply))
-		s.c.Out = longcopy.Append(s.c.Out, reply)
-	}
+	s.c.Reserve(len(reply))
+	s.c.Out = longcopy.Append(s.c.Out, reply)
 	*p = pendingReply{}
 	o.head++
 	o.advance(wasHalfFull)

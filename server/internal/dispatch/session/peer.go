@@ -14,6 +14,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -30,11 +31,11 @@ type Peer struct {
 	mgr         *Manager
 	c           *netloop.Conn
 	peer        string
-	in          []byte          // an incomplete frame
-	pieces      bus.Reassembler // reassembles large requests
-	ownsPayload bool            // the current request was reassembled, so its buffer is private
-	lanes       bus.SendQueue   // large replies being sent in pieces
-	waiting     wait.Entry      // queued while reading is paused because of the backlog
+	in          []byte            // an incomplete frame
+	pieces      bus.Reassembler   // reassembles large requests
+	ownsPayload bool              // the current request was reassembled, so its buffer is private
+	lanes       proxy.PieceSender // large replies being sent in pieces
+	waiting     wait.Entry        // queued while reading is paused because of the backlog
 	closed      bool
 
 	dedupConn replicator.PeerConn
@@ -241,17 +242,12 @@ func (pr *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.He
 		pr.sendLookups()
 		return true
 	}
-	body := start + bus.HeaderSize
-	if len(c.Out.B)-body > request.MaxFrame(pr.mgr.view.Settings) {
-		c.Out.B = c.Out.B[:body]
-		c.Out.Error(request.ErrReplyTooLarge)
-	}
-	if long := c.Out.B[body:]; pr.inPieces(len(long)) {
-		pr.c.Out = nil
+	if reply := c.Out.B[start+bus.HeaderSize:]; len(reply) > request.MaxFrame(pr.mgr.view.Settings) || pr.inPieces(len(reply)) {
+		pr.c.Out = nil // the reply keeps the buffer
 		pr.c.Reserve(start)
 		pr.c.Out = append(pr.c.Out, c.Out.B[:start]...)
 		pr.sendLookups()
-		pr.queue(h.ID, long)
+		request.CompleteImmutable(pr, h.ID, reply)
 		return true
 	}
 	binary.LittleEndian.PutUint32(c.Out.B[start:], uint32(len(c.Out.B)-start-bus.HeaderSize))
@@ -260,34 +256,41 @@ func (pr *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.He
 		pr.c.Out, pr.lookups.unsent = slices.Insert(pr.c.Out, start, pr.lookups.unsent...), pr.lookups.unsent[:0]
 	}
 	pr.c.Dirty()
-	pr.interleave(len(pr.c.Out) - start)
+	pr.lanes.Interleave(pr.c, len(pr.c.Out)-start)
 	return true
 }
 
+// inPieces reports whether a reply of that size is sent in pieces, so that other replies can overtake it.
+func (pr *Peer) inPieces(size int) bool {
+	return size >= bus.LongFrame && pr.mgr.shared.Level() >= feature.FramePieces
+}
+
 // Complete implements request.ReplySink.
-func (pr *Peer) Complete(id uint32, reply []byte) { pr.complete(id, reply, false) }
-
-// CompleteOwned implements request.OwningSink.
-func (pr *Peer) CompleteOwned(id uint32, reply []byte) { pr.complete(id, reply, true) }
-
-// complete sends a reply. own means that it need not be copied.
-func (pr *Peer) complete(id uint32, reply []byte, own bool) {
-	if pr.closed {
-		return
-	}
-	if len(reply) > request.MaxFrame(pr.mgr.view.Settings) {
+func (pr *Peer) Complete(id uint32, reply []byte) {
+	switch {
+	case pr.closed:
+	case len(reply) > request.MaxFrame(pr.mgr.view.Settings):
 		request.Fail(pr, id, request.ErrReplyTooLarge)
-		return
+	case pr.inPieces(len(reply)):
+		request.CompleteImmutable(pr, id, longcopy.Append(nil, reply))
+	default:
+		pr.send(id, 0, reply)
+		pr.lanes.Interleave(pr.c, bus.HeaderSize+len(reply))
 	}
-	if pr.inPieces(len(reply)) {
-		if !own {
-			reply = longcopy.Append(nil, reply)
-		}
-		pr.queue(id, reply)
-		return
+}
+
+// CompleteZeroCopy implements request.ZeroCopySink.
+func (pr *Peer) CompleteZeroCopy(id uint32, reply *longcopy.Borrowed) {
+	switch size := reply.Len(); {
+	case pr.closed || size > request.MaxFrame(pr.mgr.view.Settings):
+		reply.Release()
+		request.Fail(pr, id, request.ErrReplyTooLarge)
+	case pr.inPieces(size):
+		pr.lanes.AddZeroCopy(nil, id, bus.AppendHeader(nil, bus.Header{Bytes: uint32(size), ID: id, Type: bus.FrameReply}), reply)
+		pr.lanes.Flush(pr.c)
+	default:
+		pr.Complete(id, reply.AppendTo(nil))
 	}
-	pr.send(id, 0, reply)
-	pr.interleave(bus.HeaderSize + len(reply))
 }
 
 // Gone implements request.ReplySink.
@@ -307,7 +310,7 @@ func (pr *Peer) Disconnect(err error) { pr.c.Close(err) }
 
 // Drained implements netloop.Handler.
 func (pr *Peer) Drained(*netloop.Conn) {
-	pr.sendPieces()
+	pr.lanes.Flush(pr.c)
 	pr.maybeResume()
 }
 

@@ -236,10 +236,7 @@ func (s *Session) ReserveReply() uint32 {
 }
 
 // Complete implements request.ReplySink.
-func (s *Session) Complete(pos uint32, reply []byte) { s.out.complete(pos, reply, false) }
-
-// CompleteOwned implements request.OwningSink.
-func (s *Session) CompleteOwned(pos uint32, reply []byte) { s.out.complete(pos, reply, true) }
+func (s *Session) Complete(pos uint32, reply []byte) { s.out.complete(pos, reply) }
 
 // drained is called when no reply is pending any more.
 func (s *Session) drained() {

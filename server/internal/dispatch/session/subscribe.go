@@ -202,7 +202,7 @@ func (sb *subscriptions) runChange(row *command.Row, names [][]byte, tag uint32)
 	sb.floods()
 	sb.beginChange(row, names, s.caller.Proto).finish(func(reply []byte) {
 		own.names -= count
-		s.CompleteOwned(tag, reply)
+		request.CompleteImmutable(s, tag, reply)
 		if sb.lowerFences(end); len(own.list) > 0 || own.flood {
 			s.mgr.enqueue(s) // resume lowers the fences if no subscription follows
 		}

@@ -23,7 +23,8 @@ type job struct {
 	kind int             // of its permit
 	took time.Duration   // time worked so far
 
-	locked bool // the work hit a slot lock, so retrying held requests now would spin
+	locked bool          // the work hit a slot lock, so retrying held requests now would spin
+	sent   chan struct{} // closed when the replicas have the pre-sent argument; nil if there is none
 }
 
 // newJob returns a job for r. The caller has acquired a permit of that kind.
@@ -38,26 +39,31 @@ func (e *Executor) newJob(kind int, r *request.Request) *job {
 
 func (j *job) id() request.ID { return request.ID{Sink: j.r.Sink, Tag: j.r.Tag} }
 
-// spawn runs work on a goroutine. If that panics, the client gets an error, so that no retry crashes another node.
-func (j *job) spawn(work func()) {
+// expectTransfer makes onWorker also wait for a transfer to the replicas. The transfer must call done, once.
+func (j *job) expectTransfer() (done func()) {
+	j.sent = make(chan struct{})
+	return func() { close(j.sent) }
+}
+
+// onWorker runs work on a goroutine. Then, on the event loop, it ends the job and calls finish. If work panics, the
+// client gets an error, so that no retry crashes another node.
+func (j *job) onWorker(work func(c *command.Ctx), finish func()) {
 	j.exec.shared.Go(func() {
-		done := false
+		began, done := time.Now(), false
 		defer func() {
 			if !done {
 				j.exec.shared.Panicked(&j.ctx, j.id())
 			}
 		}()
-		work()
-		done = true
-	})
-}
-
-// onWorker runs work on a worker. Then, on the event loop, it ends the job and calls finish.
-func (j *job) onWorker(work func(c *command.Ctx), finish func()) {
-	j.spawn(func() {
-		began := time.Now()
 		work(&j.ctx)
+		done = true
 		j.took += time.Since(began)
+		if j.sent != nil {
+			select {
+			case <-j.sent:
+			case <-j.exec.shared.Context.Done():
+			}
+		}
 		j.ctx.ReleaseBudget() // other workers may wait for it, even if the loop has stopped
 		j.post(func() {
 			j.end()

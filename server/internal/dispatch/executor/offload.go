@@ -158,21 +158,15 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 
 // storeOffloaded computes the result of the write r on a worker, and then stores it.
 func (j *job) storeOffloaded(r *request.Request, work func(c *command.Ctx)) {
-	e, sent := j.exec, make(chan struct{})
+	e := j.exec
 	var payload []byte
 	if r.Sent = true; !r.OwnsRaw { // the second dispatch releases the write ID
 		j.r.Raw = bytes.Clone(r.Raw)
 	} else {
 		payload = command.LongPayload(r.Args)
 	}
-	transfer := e.shared.Ownership.Replicator.PreSendRetained(e.Ctx.Slot, payload, func() { close(sent) })
-	j.onWorker(func(c *command.Ctx) {
-		work(c)
-		select {
-		case <-sent:
-		case <-e.shared.Context.Done():
-		}
-	}, func() {
+	transfer := e.shared.Ownership.Replicator.PreSendRetained(e.Ctx.Slot, payload, j.expectTransfer())
+	j.onWorker(work, func() {
 		e.counters.Commands.UndoBegin(j.r.Row) // both runs count as one call
 		e.timing.before = j.took
 		e.repl.ShareRequest(payload)

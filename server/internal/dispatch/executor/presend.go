@@ -2,7 +2,6 @@ package executor
 
 import (
 	"bytes"
-	"sync/atomic"
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/longcopy"
@@ -31,10 +30,9 @@ func (e *Executor) MayPreSend(row *command.Row, bytes int) bool {
 type PreSend struct {
 	*job
 	slot     uint16
-	pending  atomic.Int32 // unfinished steps: the local copy, and the transfer to the replicas
 	transfer *replicator.PreSend
 	staged   *store.StagedValue // the argument in keyspace memory; nil if it is not stored verbatim
-	received int                // bytes of draft filled so far
+	received int                // bytes of staged filled so far
 	argIndex int                // index of the argument if it was streamed and is missing from r; otherwise 0
 }
 
@@ -57,19 +55,14 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 		return false
 	}
 	ps := &PreSend{job: e.newJob(SlowData, r), slot: slot}
-	if command.IsSlowEffect(r.Args) { // storeOffloaded sends the payload while it is being decoded
-		ps.spawn(func() { ps.post(ps.run) })
-		return true
+	if !command.IsSlowEffect(r.Args) { // otherwise storeOffloaded sends the payload while it is being decoded
+		ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, arg, len(arg), ps.expectTransfer())
 	}
-	ps.pending.Store(2)
-	keeps := r.Row.ValueAt() > 0
-	ps.spawn(func() {
-		if keeps {
+	ps.onWorker(func(*command.Ctx) {
+		if ps.r.Row.ValueAt() > 0 {
 			ps.staged = e.shared.Keyspace.StageCopy(arg)
 		}
-		ps.stepDone()
-	})
-	ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, arg, len(arg), ps.stepDone)
+	}, ps.run)
 	return true
 }
 
@@ -81,8 +74,7 @@ func (e *Executor) Receive(row *command.Row, slot uint16, size int) *PreSend {
 	}
 	ps := &PreSend{job: e.newJob(slowUploads, &request.Request{}), slot: slot, argIndex: row.ValueAt(), staged: e.shared.Keyspace.NewStagedValue(size)}
 	ps.staged.SetWritten(0)
-	ps.pending.Store(2)
-	ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, ps.staged.Bytes(), 0, ps.stepDone)
+	ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, ps.staged.Bytes(), 0, ps.expectTransfer())
 	return ps
 }
 
@@ -108,7 +100,7 @@ func (ps *PreSend) Run(r *request.Request) {
 	ps.exec.shared.Tasks[SlowData].Add(1) // the upload becomes a running command
 	ps.exec.shared.Tasks[ps.kind].Add(-1)
 	ps.kind = SlowData
-	ps.stepDone()
+	ps.onWorker(func(*command.Ctx) {}, ps.run) // only the transfer remains
 }
 
 // Assemble abandons the pre-send, and returns the encoded request with its value, to be run normally.
@@ -129,25 +121,22 @@ func (ps *PreSend) assemble(args [][]byte) []byte {
 // bulkOverhead is an upper bound on the RESP framing of one argument, in bytes.
 const bulkOverhead = 32
 
-// Discard releases the permit and the value, whether or not the write has run.
+// Discard abandons a value that Run has not been called for.
 func (ps *PreSend) Discard() {
 	ps.end()
+	ps.releaseValue()
+}
+
+func (ps *PreSend) releaseValue() {
 	ps.transfer.End()
 	if ps.staged != nil {
 		ps.staged.Discard()
 	}
 }
 
-// stepDone schedules the write after the last pending step. It may be called from any goroutine.
-func (ps *PreSend) stepDone() {
-	if ps.pending.Add(-1) == 0 && !ps.exec.loop.Post(ps.run) {
-		ps.spawn(func() { ps.post(ps.run) })
-	}
-}
-
 // run runs the write, or dispatches it again if it cannot run here now.
 func (ps *PreSend) run() {
-	defer ps.Discard()
+	defer ps.releaseValue()
 	e, r := ps.exec, &ps.r
 	if request.PeerOf(r.Sink) != nil && r.Sink.Gone() {
 		return // the peer retries the request

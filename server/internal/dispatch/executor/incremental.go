@@ -255,16 +255,7 @@ func (e *Executor) finishEarlierReads(r *request.Request) {
 	if !r.Row.Keyed() && (r.Row.Has(command.ReadOnly) || !request.SeesKeys(r.Row)) {
 		return
 	}
-	var slots []uint16
-	if r.Row.Keyed() {
-		pos, err := r.Row.KeyPositions(r.Args, nil)
-		if err != nil {
-			return // a malformed command changes nothing
-		}
-		for _, i := range pos {
-			slots = append(slots, e.Ctx.SlotOf(r.Args[i]))
-		}
-	}
+	slots := e.req.AppendSlots(nil, r.Row, r.Args)
 	var moved []*incrementalRead
 	e.reads.list = slices.DeleteFunc(e.reads.list, func(rd *incrementalRead) bool {
 		if !rd.precedes(r.Row, r.Args, r.Sink) || r.Row.Keyed() && !slices.Contains(slots, rd.ctx.Slot) || e.finishEarly(rd) {

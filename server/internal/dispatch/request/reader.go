@@ -1,6 +1,8 @@
 package request
 
 import (
+	"slices"
+
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
@@ -58,20 +60,23 @@ func (r *Reader) Command(raw []byte) (*command.Row, [][]byte) {
 
 // Slots returns the slot of each key of a request, including duplicates.
 func (r *Reader) Slots(raw []byte) []uint16 {
-	row, args := r.Command(raw)
-	if row == nil {
-		return nil
+	if row, args := r.Command(raw); row != nil {
+		return r.AppendSlots(nil, row, args)
 	}
-	pos, err := row.KeyPositions(args, r.pos[:0])
-	r.pos = pos
-	if err != nil {
-		return nil
+	return nil
+}
+
+// AppendSlots is Slots for a parsed request. It appends nothing if the keys are malformed.
+func (r *Reader) AppendSlots(dst []uint16, row *command.Row, args [][]byte) []uint16 {
+	var err error
+	if r.pos, err = row.KeyPositions(args, r.pos[:0]); err != nil {
+		return dst
 	}
-	slots := make([]uint16, len(pos))
-	for i, p := range pos {
-		slots[i] = ring.SlotOf(args[p])
+	dst = slices.Grow(dst, len(r.pos))
+	for _, i := range r.pos {
+		dst = append(dst, ring.SlotOf(args[i]))
 	}
-	return slots
+	return dst
 }
 
 // Has reports whether raw is a valid call of a command with that flag.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
@@ -54,9 +53,8 @@ type Manager struct {
 	spareMulti     []*multi               // finished transactions, kept for reuse
 	scriptAnalyzer command.ScriptAnalyzer // which scripts use only the keys that they declare
 
-	partSlots ring.SlotSet // scratch: the slots of a peer's cluster-wide request
-	pos       []int        // scratch: key positions
-	slots     []uint16     // scratch: slots of the current command
+	pos   []int    // scratch: key positions
+	slots []uint16 // scratch: slots of the current command
 }
 
 // sweep is an incremental scan of the sessions. Visiting 10,000 in one tick would stall the loop for milliseconds.

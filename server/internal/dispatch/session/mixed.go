@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
@@ -138,9 +137,8 @@ func (x *mixedExec) request() request.Request {
 	if s.txn.multi.queue.Writes() && (r.Row.AllSlots() || s.mgr.kindOf(r.Row, r.Args) == order.Undeclared) {
 		s.WroteAny()
 	} else if r.Row.Has(command.Write) {
-		pos, _ := r.Row.KeyPositions(r.Args, s.mgr.pos[:0])
-		for _, i := range pos {
-			s.wrote.add(ring.SlotOf(r.Args[i]))
+		for _, slot := range s.mgr.slotsOf(r.Row, r.Args) {
+			s.wrote.add(slot)
 		}
 	}
 	return r

@@ -46,15 +46,12 @@ func (o *output) mayWait(kind order.Kind) bool {
 	return !o.empty() && o.inFlight.MayDelay(kind, o.s.mgr.view.Map.Epoch)
 }
 
-// slotsOf returns the slots of a request's keys in scratch space, or nil if they are unknown.
+// slotsOf returns the slots of a request's keys in scratch space, or none if they are unknown.
 func (mgr *Manager) slotsOf(row *command.Row, args [][]byte) []uint16 {
-	pos, err := row.KeyPositions(args, mgr.pos[:0])
-	if mgr.pos, mgr.slots = pos, mgr.slots[:0]; err != nil || row.Route != command.ByKey {
+	if row.Route != command.ByKey {
 		return nil
 	}
-	for _, i := range pos {
-		mgr.slots = append(mgr.slots, ring.SlotOf(args[i]))
-	}
+	mgr.slots = mgr.req.AppendSlots(mgr.slots[:0], row, args)
 	return mgr.slots
 }
 

@@ -157,7 +157,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 	}
 	var cover *ring.SlotSet
 	if whole && h.Flags&bus.FlagSlots != 0 {
-		cover = &mgr.partSlots
+		cover = new(ring.SlotSet)
 		payload, whole = cover.Parse(payload)
 	}
 	args, ok := mgr.req.Parse(payload)
@@ -193,10 +193,6 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 		return nil
 	}
 	if mgr.router.Dispatch(&r) != request.Finished {
-		if cover != nil {
-			r.Cover = new(ring.SlotSet)
-			*r.Cover = *cover
-		}
 		mgr.router.Hold(&r, mgr.view.HoldDeadline(mgr.loop.Mono(), 0))
 	}
 	return nil

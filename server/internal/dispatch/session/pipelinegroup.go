@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
@@ -120,12 +119,7 @@ func (sc *groupScanner) call(f *follower) (*command.Row, resp.Command) {
 	case row.Has(command.Write):
 		f.writes++
 	}
-	if pos, err := row.KeyPositions(cmd.Args, sc.s.mgr.pos[:0]); err == nil {
-		sc.s.mgr.pos = pos
-		for _, i := range pos {
-			sc.seen = append(sc.seen, ring.SlotOf(cmd.Args[i]))
-		}
-	}
+	sc.seen = sc.s.mgr.req.AppendSlots(sc.seen, row, cmd.Args)
 	return row, cmd
 }
 

@@ -14,23 +14,19 @@ import (
 
 // relay is the ordering state of a call that other requests may wait for.
 type relay struct {
-	slots     []uint16 // the slots of the request's keys, if it came from a peer or was held
-	exclusive bool     // see request.Request.Exclusive
+	slots []uint16 // the slots of the request's keys
 }
 
 // relayCount counts the unanswered relayed requests of one request.OrderKey.
 type relayCount struct {
 	count int
-	epoch uint64 // epoch of the cluster map that routed the first of these requests
+	epoch uint64 // epoch of the cluster map that routed the first of these requests; 0 after an exclusive one
 }
 
 // beginRelay records that r is being sent. slot is that of its first key.
 func (px *Proxy) beginRelay(r *request.Request, slot uint16) *relay {
-	p := &relay{exclusive: r.Exclusive}
-	if !r.MayHaveFollowers() {
-		return p
-	}
-	if p.slots = slices.Clone(r.Slots); len(p.slots) == 0 {
+	p := &relay{slots: slices.Clone(r.Slots)}
+	if len(p.slots) == 0 {
 		p.slots = []uint16{slot}
 	}
 	if px.relayed == nil {
@@ -39,7 +35,9 @@ func (px *Proxy) beginRelay(r *request.Request, slot uint16) *relay {
 	for _, slot := range p.slots {
 		key := request.OrderKey{Slot: slot, Hops: r.Hops}
 		u := px.relayed[key]
-		if u.count++; u.count == 1 {
+		if u.count++; r.Exclusive {
+			u.epoch = 0
+		} else if u.count == 1 {
 			u.epoch = px.view.Map.Epoch
 		}
 		px.relayed[key] = u
@@ -58,9 +56,6 @@ func (px *Proxy) endRelay(f *call) {
 			px.req.Wake = true
 		}
 	}
-	if f.relay.exclusive {
-		px.holder.EndExclusive(request.ID{Sink: f.sink, Tag: f.tag})
-	}
 }
 
 // HasRelayed reports whether a relayed request with that hop count is in flight for any of slots. Its reply wakes the
@@ -69,8 +64,9 @@ func (px *Proxy) HasRelayed(slots []uint16, hops uint8) bool {
 	return len(px.relayed) > 0 && slices.ContainsFunc(slots, func(slot uint16) bool { return px.relayed[request.OrderKey{Slot: slot, Hops: hops}].count > 0 })
 }
 
-// RelayedByOldMap is HasRelayed for requests routed by an older cluster map, which a later request could overtake.
-func (px *Proxy) RelayedByOldMap(slot uint16, hops uint8) bool {
+// MayOvertakeRelayed is HasRelayed for the requests that any later one could overtake: those that are exclusive, or
+// were routed by an older cluster map.
+func (px *Proxy) MayOvertakeRelayed(slot uint16, hops uint8) bool {
 	if len(px.relayed) == 0 {
 		return false
 	}

@@ -20,8 +20,6 @@ type Loop struct {
 type Holder interface {
 	// Hold queues a copy of r, which fails if it cannot be served by the deadline until.
 	Hold(r *Request, until time.Duration)
-	// EndExclusive releases the requests held behind id (see Request.Exclusive), and reports whether id was exclusive.
-	EndExclusive(id ID) bool
 }
 
 // OrderKey groups requests that must stay in order. One client's commands for one slot take the same path, so they

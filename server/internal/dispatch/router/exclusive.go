@@ -17,7 +17,8 @@ import (
 // Requests wait only for those with the same hop count, as the commands of one pipeline have. Otherwise two nodes that
 // send each other a transaction would deadlock.
 
-// exclusiveSet has the exclusive requests in flight. The limits of the driver and the links bound its size.
+// exclusiveSet has the exclusive requests that the driver runs, whose limit bounds its size. The proxy tracks those
+// that were forwarded.
 type exclusiveSet map[request.ID]exclusiveSlots
 
 type exclusiveSlots struct {
@@ -49,13 +50,13 @@ func (rt *Router) hasOnePrimary() bool {
 // beginExclusive makes later requests for rt.slots wait for r.
 func (rt *Router) beginExclusive(r *request.Request) {
 	id := request.ID{Sink: r.Sink, Tag: r.Tag}
-	rt.EndExclusive(id) // a peer may reuse a tag
+	rt.endExclusive(id) // a peer may reuse a tag
 	rt.exclusive[id] = exclusiveSlots{slices.Clone(rt.slots), r.Hops}
 	rt.holdSlots(rt.slots, r.Hops)
 }
 
-// EndExclusive implements request.Holder.
-func (rt *Router) EndExclusive(id request.ID) bool {
+// endExclusive releases the requests that are held behind id, and reports whether it was exclusive.
+func (rt *Router) endExclusive(id request.ID) bool {
 	t, kept := rt.exclusive[id]
 	if kept {
 		delete(rt.exclusive, id)
@@ -67,7 +68,7 @@ func (rt *Router) EndExclusive(id request.ID) bool {
 
 // FinishTransaction finishes a request with the reply of the transaction driver.
 func (rt *Router) FinishTransaction(r *request.Request, reply []byte) {
-	rt.EndExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
+	rt.endExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
 	if rt.proxy.Finish(r.Sink, r.Tag, r.ID, nil); reply != nil {
 		request.CompleteImmutable(r.Sink, r.Tag, reply)
 	}
@@ -75,6 +76,6 @@ func (rt *Router) FinishTransaction(r *request.Request, reply []byte) {
 
 // Requeue holds a request that the driver could not run. An exclusive one stays ahead of those that waited for it.
 func (rt *Router) Requeue(r *request.Request) {
-	r.Exclusive = rt.EndExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
+	r.Exclusive = rt.endExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
 	rt.Hold(r, rt.view.HoldDeadline(rt.loop.Mono(), 0))
 }

@@ -105,10 +105,10 @@ func (rt *Router) releaseSlots(slots []uint16, hops uint8) {
 	}
 }
 
-// HeldBefore reports whether an earlier request with that slot and hop count is held, or was relayed under an older
-// cluster map. A new request must then wait too, or it could overtake one of the same client.
+// HeldBefore reports whether an earlier request with that slot and hop count is held, or is in flight on another
+// path. A new request must then wait too, or it could overtake one of the same client.
 func (rt *Router) HeldBefore(slot uint16, hops uint8) bool {
-	if (len(rt.heldSlots) == 0 || rt.heldSlots[request.OrderKey{Slot: slot, Hops: hops}] == 0) && !rt.proxy.RelayedByOldMap(slot, hops) {
+	if (len(rt.heldSlots) == 0 || rt.heldSlots[request.OrderKey{Slot: slot, Hops: hops}] == 0) && !rt.proxy.MayOvertakeRelayed(slot, hops) {
 		return false
 	}
 	rt.downSince = 0

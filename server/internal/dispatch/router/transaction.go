@@ -36,9 +36,7 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 		rt.cacheScripts(r)
 		rt.groupPipeline(r)
 		r.Serial, r.Exclusive = true, rt.mayBeOvertaken(r) && !r.Row.MayBlock(r.Args)
-		if rt.proxy.At(to).Send(r, coordinator); r.Sent && r.Exclusive {
-			rt.beginExclusive(r)
-		}
+		rt.proxy.At(to).Send(r, coordinator)
 		return request.Finished
 	}
 	if rt.txns.Full() {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -239,4 +240,24 @@ func TestVirtualMaxTransactionsSurviveFailover(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestNothingOvertakesRelayedTransaction relays a command that has become a transaction since its sender routed it. The
+// sender's next command for one of its slots waits for the reply, although that slot is local.
+func TestNothingOvertakesRelayedTransaction(t *testing.T) {
+	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+	coordinator, sender := nodetest.AwaitPeer(t, nd, links, nodes[1]), nodes[1].DialPeer(t, nd)
+	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
+	old := nd.Map().Epoch
+	nodetest.ChangeMap(nodes[:1], func(*ring.Map) {})
+	sender.SendRequest(bus.Header{ID: 1, Hops: 1, Epoch: old}, nodetest.Cmd("RENAME "+far+" "+near))
+	sender.SendRequest(bus.Header{ID: 2, Hops: 1, Epoch: old}, nodetest.Cmd("GET "+near))
+	rename := coordinator.Expect("RENAME " + far + " " + near)
+	nodetest.WaitForHeld(t, nd, 1, 0)
+	coordinator.SendReply(rename.ID, "+OK\r\n")
+	for want := uint32(1); want <= 2; want++ {
+		if id, reply := sender.ReadReply(); id != want {
+			t.Fatalf("got the reply %q to request %d, want that to request %d", reply, id, want)
+		}
+	}
 }

@@ -125,39 +125,41 @@ func matchSize(n int) int {
 
 // decompress decodes src into dst, and reports whether src is valid LZF of exactly len(dst) bytes.
 func decompress(dst, src []byte) bool {
-	to := 0
+	end, rest := decompressItems(dst, 0, src)
+	return end == len(dst) && len(rest) == 0
+}
+
+// decompressItems decodes src into dst[to:], after the earlier output. It stops before an item that is invalid or does
+// not fit, and returns the end of the output and the unread input.
+func decompressItems(dst []byte, to int, src []byte) (end int, rest []byte) {
 	for len(src) > 0 {
 		head := int(src[0])
-		src = src[1:]
 		if head < lzfMaxRun {
 			n := head + 1
-			if n > len(src) || n > len(dst)-to {
-				return false
+			if n >= len(src) || n > len(dst)-to {
+				break
 			}
-			copy(dst[to:], src[:n])
-			to, src = to+n, src[n:]
+			copy(dst[to:], src[1:1+n])
+			to, src = to+n, src[1+n:]
 			continue
 		}
 		n := head>>5 + 2
-		if n == lzfMidMatch+1 {
-			if len(src) == 0 {
-				return false
-			}
-			n += int(src[0])
-			src = src[1:]
+		size := matchSize(n)
+		if size > len(src) {
+			break
 		}
-		if len(src) == 0 {
-			return false
+		if n > lzfMidMatch {
+			n += int(src[1])
 		}
-		from := to - (head&31<<8 | int(src[0])) - 1
-		src = src[1:]
+		from := to - (head&31<<8 | int(src[size-1])) - 1
 		if from < 0 || n > len(dst)-to {
-			return false
+			break
 		}
 		// A match may overlap its own output, so copy in steps that double the available source.
 		for end := to + n; to < end; {
 			to += copy(dst[to:end], dst[from:to])
 		}
+		src = src[size:]
 	}
-	return to == len(dst)
+	return to, src
 }

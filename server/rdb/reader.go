@@ -175,29 +175,34 @@ func (r *Reader) decimal(buf []byte, n int64) ([]byte, error) {
 	return s, r.charge(uint64(len(s)))
 }
 
-// lzf reads the rest of a compressed string. It rejects a declared length that the data could not expand to.
+// lzf reads the rest of a compressed string into buf.
 func (r *Reader) lzf(buf []byte) ([]byte, error) {
-	packed, err := r.Length()
+	src, n, err := r.compressed()
 	if err != nil {
 		return nil, err
 	}
-	n, err := r.Length()
-	if err != nil {
-		return nil, err
-	}
-	p, err := r.take(packed)
-	if err != nil {
-		return nil, err
-	}
-	if packed == 0 || n > packed*lzfMaxRatio { // packed is the length of a slice: no overflow
-		return nil, errLZF
-	}
-	if err := r.charge(n); err != nil {
-		return nil, err
-	}
-	s := slices.Grow(buf[:0], int(n))[:n]
-	if !decompress(s, p) {
+	s := slices.Grow(buf[:0], n)[:n]
+	if !decompress(s, src) {
 		return nil, errLZF
 	}
 	return s, nil
+}
+
+// compressed reads the rest of a compressed string. It rejects a declared size that the data could not expand to.
+func (r *Reader) compressed() (src []byte, size int, err error) {
+	packed, err := r.Length()
+	if err != nil {
+		return nil, 0, err
+	}
+	n, err := r.Length()
+	if err != nil {
+		return nil, 0, err
+	}
+	if src, err = r.take(packed); err != nil {
+		return nil, 0, err
+	}
+	if n == 0 || n > packed*lzfMaxRatio { // packed is the length of a slice: no overflow
+		return nil, 0, errLZF
+	}
+	return src, int(n), r.charge(n)
 }

@@ -1,14 +1,19 @@
 package digest
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math"
 
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// maxDecodedBytes bounds all strings of a value together. They are decompressed one at a time.
-const maxDecodedBytes = 16 << 30
+const (
+	// maxDecodedBytes bounds all strings of a value together.
+	maxDecodedBytes = 16 << 30
+	// maxTextBytes is the longest text that is held as a whole. It exceeds every number and HyperLogLog.
+	maxTextBytes = 64 << 10
+)
 
 // decoder reads a payload into a digest. After its first error, all reads return zero values.
 type decoder struct {
@@ -49,7 +54,24 @@ func (d *decoder) time() int64    { return read(d, d.in.Int64) }
 func (d *decoder) hash() uint64   { return hash(d.bytes()) }
 
 func (d *decoder) bytes() []byte {
-	return read(d, func() ([]byte, error) { return d.in.String(nil) })
+	s := read(d, d.in.OpenString)
+	return d.text(&s, uint64(s.Len()))
+}
+
+func (d *decoder) take(s *rdb.StringReader, n uint64) []byte {
+	return read(d, func() ([]byte, error) { return s.Take(n) })
+}
+
+// text reads n bytes of s. Beyond maxTextBytes, it returns their hash, which stands for them in every encoding.
+func (d *decoder) text(s *rdb.StringReader, n uint64) []byte {
+	if n <= maxTextBytes {
+		return d.take(s, n)
+	}
+	var sum uint64
+	for ; n > 0 && d.err == nil; n -= min(n, maxTextBytes) {
+		sum = mix(sum, hash(d.take(s, min(n, maxTextBytes))))
+	}
+	return binary.LittleEndian.AppendUint64(nil, sum)
 }
 
 // each reads a count, and iterates that often.
@@ -62,8 +84,9 @@ func (d *decoder) each(yield func() bool) {
 func (d *decoder) value(t rdb.Type) {
 	switch t {
 	case rdb.TypeString:
-		s := d.bytes()
-		d.Type, d.Length, d.sums[Content] = "string", int64(len(s)), hashString(s)
+		s := read(d, d.in.OpenString)
+		d.Type, d.Length = "string", int64(s.Len())
+		d.sums[Content] = hashString(d.text(&s, uint64(d.Length)))
 	case rdb.TypeList, rdb.TypeListZiplist, rdb.TypeListQuicklist, rdb.TypeListQuicklist2:
 		d.Type = "list"
 		d.list(t)

@@ -2,6 +2,7 @@ package digest
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/server/rdb"
@@ -61,6 +62,23 @@ func TestEncodings(t *testing.T) {
 				if _, err := Of(payload(code, body[:n])); err == nil {
 					t.Errorf("value %d as type %d: accepted its first %d bytes", i, code, n)
 				}
+			}
+		}
+	}
+}
+
+func TestZiplistElements(t *testing.T) {
+	long := strings.Repeat("x", 3*maxTextBytes)
+	for encoded, text := range map[string]string{
+		"\x00\xfe\xfe": "-2", "\x00\xc0\xfe\xff": "-2", "\x00\xf0\xfe\xff\xff": "-2", "\x00\xd0\xfe\xff\xff\xff": "-2",
+		"\x00\xe0" + time9: "9", "\x00\xf1": "0", "\xfe\x00\x01\x00\x00\xfd": "12",
+		"\x00\x41\x02" + long[:258]: long[:258], "\x00\x80\x00\x03\x00\x00" + long: long,
+	} {
+		got, err := Of(payload(rdb.TypeListZiplist, string(rdb.AppendString(nil, []byte(ziplist[1:11]+encoded+"\xff")))))
+		for other, wantDiffer := range map[string]bool{text: false, text[:len(text)-1] + "y": true, "y" + text[1:]: true} {
+			want, _ := Of(payload(rdb.TypeList, string(rdb.AppendString([]byte{1}, []byte(other)))))
+			if _, differ := Compare(&got, &want, 0); err != nil || differ != wantDiffer {
+				t.Errorf("%.20q and %.20q: differ = %t, %v", encoded, other, differ, err)
 			}
 		}
 	}

@@ -1,55 +1,59 @@
 package digest
 
 import (
+	"math/bits"
 	"strconv"
 
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
+// longLength is followed by a length of 4 bytes, in a ziplist or zipmap.
+const longLength = 254
+
 // packed reads the elements of a listpack, intset, ziplist or zipmap. Its errors go to its decoder.
 type packed struct {
 	d *decoder
 	// next returns an element as text, which is valid until the next call.
-	next   func() []byte
-	rest   []byte   // unread input, without the end marker
-	parsed [][]byte // unread elements of a ziplist
-	digits [20]byte
+	next    func() []byte
+	in      rdb.StringReader
+	trailer int // bytes after the last element
+	digits  [20]byte
 }
 
 // unpack reads a string that holds the elements of a value of type t.
 func (d *decoder) unpack(t rdb.Type) *packed {
-	p := &packed{d: d, rest: d.bytes()}
+	p := &packed{d: d, in: read(d, d.in.OpenString), trailer: 1}
 	switch t {
 	case rdb.TypeListZiplist, rdb.TypeListQuicklist, rdb.TypeZsetZiplist, rdb.TypeHashZiplist:
-		p.parsed = read(d, func() ([][]byte, error) { return rdb.Ziplist(p.rest) })
-		p.rest, p.next = nil, p.nextParsed
+		p.take(10)
+		p.next = p.nextInZiplist
 	case rdb.TypeSetIntset:
 		width, count := p.unsigned(4), p.unsigned(4)
-		d.require((width == 2 || width == 4 || width == 8) && width*count == uint64(len(p.rest)))
-		p.next = func() []byte { return p.signed(p.unsigned(width), 8*width) }
+		d.require((width == 2 || width == 4 || width == 8) && width*count == uint64(p.in.Len()))
+		p.next, p.trailer = func() []byte { return p.integer(width) }, 0
 	case rdb.TypeHashZipmap:
-		p.trim(1)
+		p.take(1)
 		isValue := true
 		p.next = func() []byte {
 			isValue = !isValue
 			return p.nextInZipmap(isValue)
 		}
 	default:
-		p.trim(6)
+		p.take(6)
 		p.next = p.nextInListpack
 	}
 	return p
 }
 
-// trim removes the header and the end marker.
-func (p *packed) trim(headerBytes uint64) {
-	p.take(headerBytes)
-	if last := len(p.rest) - 1; p.d.require(last >= 0 && p.rest[last] == 0xff) {
-		p.rest = p.rest[:last]
+// more reports whether an element follows. Otherwise it reads the end marker, and must not be called again.
+func (p *packed) more() bool {
+	if p.in.Len() > p.trailer {
+		return p.d.err == nil
 	}
+	p.d.require(p.trailer == 0 || p.unsigned(1) == 0xff)
+	return false
 }
 
-func (p *packed) more() bool   { return p.d.err == nil && len(p.rest)+len(p.parsed) > 0 }
 func (p *packed) hash() uint64 { return hash(p.next()) }
 
 func (p *packed) int() int64 {
@@ -64,12 +68,8 @@ func (p *packed) float() float64 {
 	return f
 }
 
-func (p *packed) take(n uint64) (b []byte) {
-	if p.d.require(n <= uint64(len(p.rest))) {
-		b, p.rest = p.rest[:n], p.rest[n:]
-	}
-	return b
-}
+func (p *packed) take(n uint64) []byte { return p.d.take(&p.in, n) }
+func (p *packed) text(n uint64) []byte { return p.d.text(&p.in, n) }
 
 // unsigned reads a little-endian number of n bytes.
 func (p *packed) unsigned(n uint64) (v uint64) {
@@ -79,20 +79,37 @@ func (p *packed) unsigned(n uint64) (v uint64) {
 	return v
 }
 
-// signed formats the low bits of v as a two's complement number.
-func (p *packed) signed(v, bits uint64) []byte {
-	return strconv.AppendInt(p.digits[:0], int64(v<<(64-bits))>>(64-bits), 10)
+// signed formats the low width bits of v as a two's complement number.
+func (p *packed) signed(v, width uint64) []byte {
+	return strconv.AppendInt(p.digits[:0], int64(v<<(64-width))>>(64-width), 10)
 }
 
-func (p *packed) nextParsed() (element []byte) {
-	if p.d.require(len(p.parsed) > 0) {
-		element, p.parsed = p.parsed[0], p.parsed[1:]
+// integer reads a signed number of n bytes.
+func (p *packed) integer(n uint64) []byte { return p.signed(p.unsigned(n), 8*n) }
+
+// nextInZiplist skips the size of the previous element, and reads a tag with an integer or a string.
+func (p *packed) nextInZiplist() []byte {
+	if p.unsigned(1) == longLength {
+		p.take(4)
 	}
-	return element
+	switch tag := p.unsigned(1); {
+	case tag < 0x40:
+		return p.text(tag)
+	case tag < 0x80:
+		return p.text(tag&0x3f<<8 | p.unsigned(1))
+	case tag == 0x80:
+		return p.text(uint64(bits.ReverseBytes32(uint32(p.unsigned(4)))))
+	case tag == 0xfe:
+		return p.integer(1)
+	case tag > 0xf0 && tag < 0xfe:
+		return p.signed(tag-0xf1, 8)
+	case p.d.require(tag >= 0xc0 && tag&0xf == 0):
+		return p.integer([...]uint64{2, 4, 8, 3}[tag>>4-0xc])
+	}
+	return nil
 }
 
 func (p *packed) nextInZipmap(isValue bool) []byte {
-	const longLength = 254
 	n, padding := p.unsigned(1), uint64(0)
 	if n == longLength {
 		n = p.unsigned(4)
@@ -100,32 +117,31 @@ func (p *packed) nextInZipmap(isValue bool) []byte {
 	if isValue {
 		padding = p.unsigned(1)
 	}
-	element := p.take(n)
+	element := p.text(n)
 	p.take(padding)
 	return element
 }
 
 // nextInListpack reads a tag with an integer or a string, and skips the size that follows for backward traversal.
 func (p *packed) nextInListpack() (element []byte) {
-	before := len(p.rest)
+	before := p.in.Len()
 	switch tag := p.unsigned(1); {
 	case tag < 0x80:
 		element = p.signed(tag, 8)
 	case tag < 0xc0:
-		element = p.take(tag & 0x3f)
+		element = p.text(tag & 0x3f)
 	case tag < 0xe0:
 		element = p.signed(tag<<8|p.unsigned(1), 13)
 	case tag < 0xf0:
-		element = p.take(tag&0xf<<8 | p.unsigned(1))
+		element = p.text(tag&0xf<<8 | p.unsigned(1))
 	case tag == 0xf0:
-		element = p.take(p.unsigned(4))
+		element = p.text(p.unsigned(4))
 	case p.d.require(tag <= 0xf4):
-		width := [...]uint64{2, 3, 4, 8}[tag-0xf1]
-		element = p.signed(p.unsigned(width), 8*width)
+		element = p.integer([...]uint64{2, 3, 4, 8}[tag-0xf1])
 	}
-	size := before - len(p.rest)
-	if len(p.rest) > 0 && p.rest[0] == 0 { // some writers pad sizes such as 16383 with a leading zero
-		p.take(1)
+	size := before - p.in.Len()
+	if p.unsigned(1) != 0 { // some writers pad sizes such as 16383 with a leading zero
+		size >>= 7
 	}
 	for ; size > 0; size >>= 7 {
 		p.take(1)

@@ -211,14 +211,7 @@ func (c *Conn) Pipeline(ctx context.Context, requests ...[]string) ([]Value, err
 	if err := contextErr(ctx); err != nil {
 		return nil, fmt.Errorf("nothing was sent: %w", err)
 	}
-	c.out = c.out[:0]
-	for _, args := range requests {
-		c.out = appendRequest(c.out, args)
-	}
-	replies, err := c.roundTrip(ctx, len(requests))
-	if cap(c.out) > writeInline {
-		c.out = nil // an idle connection keeps no large buffer
-	}
+	replies, err := c.roundTrip(ctx, requests)
 	if err == nil {
 		return replies, nil
 	}
@@ -238,8 +231,8 @@ func contextErr(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// roundTrip writes c.out and reads n replies, unless ctx ends first.
-func (c *Conn) roundTrip(ctx context.Context, n int) ([]Value, error) {
+// roundTrip writes the requests and reads their replies, unless ctx ends first.
+func (c *Conn) roundTrip(ctx context.Context, requests [][]string) ([]Value, error) {
 	if err := c.nc.SetDeadline(time.Time{}); err != nil {
 		return nil, err
 	}
@@ -255,21 +248,43 @@ func (c *Conn) roundTrip(ctx context.Context, n int) ([]Value, error) {
 	}()
 
 	written := make(chan error, 1)
-	if len(c.out) <= writeInline {
+	if c.encodeInline(requests) {
 		_, err := c.nc.Write(c.out)
 		written <- err
 	} else {
-		go func(out []byte) {
-			_, err := c.nc.Write(out)
-			written <- err
-		}(c.out)
+		go func() {
+			w := bufio.NewWriterSize(c.nc, writeBuffer)
+			for _, args := range requests {
+				writeRequest(w, args)
+			}
+			written <- w.Flush()
+		}()
 	}
-	replies, err := c.readReplies(n)
+	replies, err := c.readReplies(len(requests))
 	if err != nil {
 		_ = c.nc.SetDeadline(time.Unix(1, 0)) // stop the writer
 		return nil, errors.Join(err, <-written)
 	}
 	return replies, <-written
+}
+
+// encodeInline encodes the requests into c.out, and reports false as soon as they exceed writeInline.
+func (c *Conn) encodeInline(requests [][]string) bool {
+	c.out = c.out[:0]
+	for _, args := range requests {
+		size := len(args)
+		for _, arg := range args {
+			size += len(arg)
+		}
+		if size > writeInline {
+			return false
+		}
+		if c.out = appendRequest(c.out, args); len(c.out) > writeInline {
+			c.out = nil // an idle connection keeps no large buffer
+			return false
+		}
+	}
+	return true
 }
 
 func (c *Conn) readReplies(n int) ([]Value, error) {

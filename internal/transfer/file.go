@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"sync/atomic"
 )
 
@@ -42,7 +41,7 @@ func OpenFile(path string) (*File, error) {
 }
 
 // Next implements Source. Offsets in errors count uncompressed bytes.
-func (f *File) Next(ctx context.Context) (*Entry, error) {
+func (f *File) Next(ctx context.Context, p *Permit) (*Entry, error) {
 	f.input.ctx = ctx //nolint:fatcontext // replaces the context, and derives none
 	if f.stream == nil {
 		r, err := decompress(bufio.NewReaderSize(&f.input, readBufferBytes))
@@ -51,7 +50,7 @@ func (f *File) Next(ctx context.Context) (*Entry, error) {
 		}
 		f.stream = NewStream(f.name, r, 0)
 	}
-	e, err := f.stream.Next(ctx)
+	e, err := f.stream.Next(ctx, p)
 	if errors.Is(err, io.EOF) {
 		if err := f.stream.rdb.CheckEnd(); err != nil { // this also reaches gzip's checksum
 			return nil, err
@@ -81,7 +80,6 @@ func (f *File) Rewindable() bool { return f.size > 0 }
 // Rewind makes Next start from the beginning.
 func (f *File) Rewind() error {
 	f.stream = nil
-	runtime.GC() // frees the largest value before it is read again
 	_, err := f.input.file.Seek(-f.input.read.Swap(0), io.SeekCurrent)
 	return err
 }

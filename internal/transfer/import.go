@@ -30,7 +30,8 @@ type Import struct {
 	KeepExpired bool
 	// SkipUnsupported counts keys that cannot be imported, instead of failing with a KeyError.
 	SkipUnsupported bool
-	// Prepare, if set, runs before the first write, once every source has delivered data or has ended properly.
+	// Prepare, if set, runs before the first write, once every source has delivered data or has ended properly, or
+	// one has delivered a large value.
 	Prepare func(context.Context) error
 
 	counts    counter
@@ -48,11 +49,16 @@ func (im *Import) Run(ctx context.Context, sources ...Source) error {
 	reading, stopReading := context.WithCancelCause(ctx)
 	defer stopReading(nil)
 
-	firsts := make([]*Entry, len(sources))
-	for i, s := range sources {
-		var err error
-		if firsts[i], err = im.next(reading, s); err != nil {
+	readers := make([]reader, len(sources))
+	for i, p := range NewPermits(len(sources)) {
+		readers[i] = reader{Source: sources[i], permit: p}
+	}
+	for i := range readers {
+		if err := im.advance(reading, &readers[i]); err != nil {
 			return err
+		}
+		if readers[i].permit.Held() { // the next source might wait for it
+			break
 		}
 	}
 	if im.Prepare != nil {
@@ -61,24 +67,33 @@ func (im *Import) Run(ctx context.Context, sources ...Source) error {
 		}
 	}
 	w := startWriter(ctx, im.Target, im.Rate, &im.counts, fail)
-	var readers sync.WaitGroup
-	for i, s := range sources {
-		readers.Go(func() {
+	var running sync.WaitGroup
+	for i := range readers {
+		running.Go(func() {
 			q := &batcher{writer: w}
-			if err := cmp.Or(im.copyFrom(reading, s, firsts[i], q), q.flush(ctx)); err != nil {
+			if err := cmp.Or(im.copyFrom(reading, &readers[i], q), q.flush(ctx)); err != nil {
 				stopReading(err)
 			}
 		})
 	}
-	readers.Wait()
+	running.Wait()
 	w.close()
 	return context.Cause(reading)
 }
 
-// copyFrom imports e and the rest of s.
-func (im *Import) copyFrom(ctx context.Context, s Source, e *Entry, q *batcher) (err error) {
-	for e != nil && err == nil {
-		switch {
+// reader is a position in a source.
+type reader struct {
+	Source
+	permit *Permit
+	entry  *Entry // to import next; nil at the start and at the end
+	ended  bool
+}
+
+// copyFrom imports the rest of a source.
+func (im *Import) copyFrom(ctx context.Context, r *reader, q *batcher) (err error) {
+	for !r.ended && err == nil {
+		switch e := r.entry; {
+		case e == nil:
 		case e.Kind == rdbfile.Function:
 			err = im.loadLibrary(ctx, string(e.Value))
 		case im.Target == nil:
@@ -88,26 +103,27 @@ func (im *Import) copyFrom(ctx context.Context, s Source, e *Entry, q *batcher) 
 			err = q.add(ctx, e)
 		}
 		if err == nil {
-			e, err = im.next(ctx, s)
+			err = im.advance(ctx, r)
 		}
 	}
 	return err
 }
 
-// next returns the next key or function to import, or nil at the end of s.
-func (im *Import) next(ctx context.Context, s Source) (*Entry, error) {
+// advance moves r to the next key or function to import, or to its end.
+func (im *Import) advance(ctx context.Context, r *reader) (err error) {
 	for {
-		e, err := s.Next(ctx)
-		switch {
+		switch r.entry, err = r.Next(ctx, r.permit); {
 		case ctx.Err() != nil:
-			return nil, context.Cause(ctx)
+			return context.Cause(ctx)
 		case err == io.EOF: //nolint:errorlint // a wrapped EOF is a broken connection
-			return nil, nil
+			r.ended = true
+			r.permit.Release()
+			return nil
 		case err != nil:
-			return nil, fmt.Errorf("read %s: %w", s, err)
+			return fmt.Errorf("read %s: %w", r.Source, err)
 		}
-		if wanted, err := im.admit(e); wanted || err != nil {
-			return e, err
+		if wanted, err := im.admit(r.entry); wanted || err != nil {
+			return err
 		}
 	}
 }

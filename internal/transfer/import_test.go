@@ -115,7 +115,7 @@ type listSource struct {
 
 func list(entries ...Entry) *listSource { return &listSource{entries: entries, end: io.EOF} }
 
-func (s *listSource) Next(context.Context) (*Entry, error) {
+func (s *listSource) Next(context.Context, *Permit) (*Entry, error) {
 	if s.next > 0 {
 		for _, chunk := range s.entries[s.next-1].Payload {
 			clear(chunk)

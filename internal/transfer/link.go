@@ -25,8 +25,8 @@ const (
 	slowestBytesPerSecond = 1 << 20
 )
 
-// link is a connection to the target for commands that reply with OK. Unlike client.Conn, it copies no request, which
-// would double the memory for a large value.
+// link is a connection to the target for commands that reply with OK. Unlike client.Conn, it sends a value that is
+// in chunks, and keeps the replies that precede a failure.
 type link struct {
 	target  *Target
 	conn    net.Conn // nil while disconnected

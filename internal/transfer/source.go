@@ -10,6 +10,7 @@ package transfer
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"sync/atomic"
@@ -25,8 +26,9 @@ type Entry = rdbfile.Entry
 
 // Source is the snapshot of one file or server.
 type Source interface {
-	// Next returns the next entry, which is valid until the next call, or io.EOF after a complete snapshot.
-	Next(ctx context.Context) (*Entry, error)
+	// Next returns the next entry, which is valid until the next call, or io.EOF after a complete snapshot. It
+	// releases the previous entry from p, and reserves the next one.
+	Next(ctx context.Context, p *Permit) (*Entry, error)
 	// Progress returns how much has been read, in any unit. total is 0 if unknown. It may be called during Next.
 	Progress() (done, total int64)
 	// String names the source in messages.
@@ -38,23 +40,38 @@ type Stream struct {
 	name   string
 	size   int64
 	offset atomic.Int64
+	input  meteredReader
 	rdb    *rdbfile.Reader
 }
 
-// NewStream reads a snapshot of size bytes, or of unknown size if that is 0. It may read beyond the snapshot's end,
-// unless r is a *bufio.Reader. Next does not interrupt a blocked read of r.
+// NewStream reads a snapshot of size bytes, or of unknown size if that is 0. It may read beyond the snapshot's end.
+// Next does not interrupt a blocked read of r.
 func NewStream(name string, r io.Reader, size int64) *Stream {
-	buffered, ok := r.(*bufio.Reader)
-	if !ok {
-		buffered = bufio.NewReaderSize(r, readBufferBytes)
-	}
-	s := &Stream{name: name, size: size, rdb: rdbfile.NewReader(buffered)}
+	s := &Stream{name: name, size: size, input: meteredReader{r: r}}
+	s.rdb = rdbfile.NewReader(bufio.NewReaderSize(&s.input, readBufferBytes))
 	s.rdb.MaxPayload = MaxValueBytes
 	return s
 }
 
+// meteredReader reserves the bytes as they arrive, because a value's size is known only at its end.
+type meteredReader struct {
+	r      io.Reader
+	ctx    context.Context
+	permit *Permit
+}
+
+func (m *meteredReader) Read(p []byte) (int, error) {
+	n, err := m.r.Read(p)
+	return n, cmp.Or(m.permit.Reserve(m.ctx, int64(n)), err)
+}
+
 // Next implements Source.
-func (s *Stream) Next(context.Context) (*Entry, error) {
+func (s *Stream) Next(ctx context.Context, p *Permit) (*Entry, error) {
+	if p.Held() {
+		s.rdb.FreePayload()
+	}
+	p.Release()
+	s.input.ctx, s.input.permit = ctx, p //nolint:fatcontext // replaces the context, and derives none
 	e, err := s.rdb.Next()
 	s.offset.Store(s.rdb.Offset())
 	return e, err

@@ -45,8 +45,8 @@ func Start(ctx context.Context, source endpoint.Topology, o psync.Options) (*Ses
 	}
 	s := &Session{}
 	s.ctx, s.fail = context.WithCancelCause(ctx)
-	for _, server := range source.Shards {
-		s.shards = append(s.shards, &shard{Shard: server, batchLimit: batchBytes / int64(len(source.Shards))})
+	for i, p := range transfer.NewPermits(len(source.Shards)) {
+		s.shards = append(s.shards, &shard{Shard: source.Shards[i], batchLimit: batchBytes / int64(len(source.Shards)), permit: p})
 	}
 	if err := s.each(func(sh *shard) error { return sh.start(s.ctx, o) }); err != nil {
 		s.Close()

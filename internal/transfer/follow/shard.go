@@ -22,7 +22,8 @@ const monitorInterval = time.Second
 // shard replicates one server of the source.
 type shard struct {
 	endpoint.Shard
-	batchLimit int64 // its share of batchBytes
+	batchLimit int64            // its share of batchBytes
+	permit     *transfer.Permit // for the stream
 	wasPrimary bool
 	replica    *psync.Replica
 	snapshot   *snapshot
@@ -110,17 +111,7 @@ func (sh *shard) follow(ctx context.Context, t *translator, a *applier, cutOver 
 	defer reader.Wait()
 	defer sh.replica.Close()
 	defer cancel()
-	reader.Go(func() {
-		for failed := false; !failed; {
-			b := readBatch(ctx, stream, sh.replica.Received, sh.batchLimit, t)
-			select {
-			case batches <- b:
-				failed = b.err != nil
-			case <-ctx.Done():
-				return
-			}
-		}
-	})
+	reader.Go(func() { sh.read(ctx, stream, t, batches) })
 
 	source := &peer{dial: sh.Dial}
 	defer source.close()
@@ -133,6 +124,7 @@ func (sh *shard) follow(ctx context.Context, t *translator, a *applier, cutOver 
 			stopAt, err = sh.probe(ctx, source)
 		case last = <-batches:
 			if err = a.apply(ctx, last.commands); err == nil {
+				clear(last.commands) // frees a large argument
 				sh.counts.filtered.Add(last.filtered)
 				sh.replica.Acknowledge(last.end)
 				err = last.err
@@ -140,4 +132,27 @@ func (sh *shard) follow(ctx context.Context, t *translator, a *applier, cutOver 
 		}
 	}
 	return err
+}
+
+// read sends the stream's batches until one has an error, or ctx ends.
+func (sh *shard) read(ctx context.Context, stream *psync.Stream, t *translator, batches chan<- batch) {
+	defer sh.permit.Release()
+	stream.Reserve = func(bytes int64) error { return sh.permit.Reserve(ctx, bytes) }
+	send := func(b batch) bool {
+		select {
+		case batches <- b:
+			return b.err == nil
+		case <-ctx.Done():
+			return false
+		}
+	}
+	for {
+		b := readBatch(ctx, stream, sh.replica.Received, sh.batchLimit, t)
+		// An empty batch is received once the one before it has been applied.
+		empty := batch{end: b.end, inTransaction: b.inTransaction}
+		if !send(b) || sh.permit.Held() && !send(empty) {
+			return
+		}
+		sh.permit.Release()
+	}
 }

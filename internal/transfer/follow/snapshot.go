@@ -24,11 +24,11 @@ type snapshot struct {
 }
 
 // Next implements transfer.Source. All calls must pass the same ctx.
-func (s *snapshot) Next(ctx context.Context) (*transfer.Entry, error) {
+func (s *snapshot) Next(ctx context.Context, p *transfer.Permit) (*transfer.Entry, error) {
 	if s.detach == nil {
 		s.detach = context.AfterFunc(ctx, s.shard.replica.Close)
 	}
-	e, err := s.Source.Next(ctx)
+	e, err := s.Source.Next(ctx, p)
 	switch {
 	case errors.Is(err, io.EOF):
 		s.detach()

@@ -30,6 +30,9 @@ type Command struct {
 
 // Stream parses a replication stream.
 type Stream struct {
+	// Reserve, if set, is called with the size of each argument before it is read.
+	Reserve func(bytes int64) error
+
 	in            *bufio.Reader
 	offset        int64
 	db            int
@@ -85,6 +88,9 @@ func (s *Stream) readArgs() ([]string, error) {
 	args, budget := make([]string, 0, min(n, preallocatedArgs)), maxCommandBytes
 	for range n {
 		size, err := s.readHeader('$', min(maxArgBytes, budget))
+		if err == nil && s.Reserve != nil {
+			err = s.Reserve(int64(size))
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -111,18 +117,34 @@ func (s *Stream) readHeader(kind byte, limit int) (int, error) {
 	return n, nil
 }
 
-// readBulk allocates only for bytes that have arrived.
-func (s *Stream) readBulk(size int) (string, error) {
-	parts := make([]string, 0, 1)
-	for left := size + len("\r\n"); left > 0; {
-		part, err := s.in.Peek(min(left, bufferBytes))
+// readString allocates at most a small multiple of the bytes that have arrived, and discards a seventh of size.
+func (s *Stream) readString(size int) (head string, err error) {
+	const growth = 8
+	if size > bufferBytes {
+		if head, err = s.readString(size / growth); err != nil {
+			return "", err
+		}
+	}
+	var b strings.Builder
+	b.Grow(size)
+	b.WriteString(head)
+	for b.Len() < size {
+		part, err := s.in.Peek(min(size-b.Len(), bufferBytes))
 		if err != nil {
 			return "", err
 		}
-		parts, left = append(parts, string(part)), left-len(part)
+		b.Write(part)
 		_, _ = s.in.Discard(len(part)) // they are buffered
 	}
-	arg, ok := strings.CutSuffix(strings.Join(parts, ""), "\r\n")
+	return b.String(), nil
+}
+
+func (s *Stream) readBulk(size int) (string, error) {
+	arg, err := s.readString(size + len("\r\n"))
+	if err != nil {
+		return "", err
+	}
+	arg, ok := strings.CutSuffix(arg, "\r\n")
 	if !ok {
 		return "", s.malformed("an argument does not have its declared length %d", size)
 	}

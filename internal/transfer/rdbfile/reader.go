@@ -99,6 +99,9 @@ func (r *Reader) Next() (*Entry, error) {
 	return nil, r.err
 }
 
+// FreePayload invalidates the last entry, and drops the memory that later payloads would reuse.
+func (r *Reader) FreePayload() { r.entry.Payload, r.payload = nil, payloadBuffer{} }
+
 // CheckEnd returns an [*Error] if the input continues after Next has returned io.EOF.
 func (r *Reader) CheckEnd() error {
 	rest, err := r.in.src.Peek(1)

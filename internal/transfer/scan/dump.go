@@ -4,21 +4,17 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"runtime/debug"
 	"time"
 	"unsafe"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/transfer"
 )
 
 const (
 	// batchBytes bounds the values of one pipeline, in this process and in the server's output buffer. A larger value
 	// travels alone.
 	batchBytes = 4 << 20
-
-	// collectBytes is the size from which a value is read only after its predecessors have been freed. The garbage
-	// collector would let several of them pile up.
-	collectBytes = 32 << 20
 
 	// unsizedKeys is the length of a pipeline if the server does not reveal the sizes of values.
 	unsizedKeys = 16
@@ -44,14 +40,17 @@ type Values struct {
 // Done reports whether all values have been returned.
 func (v *Values) Done() bool { return len(v.Keys)+len(v.ready) == 0 }
 
-// Next returns the value of the next key. It must not be called after Done.
-func (v *Values) Next(ctx context.Context, c *Conn) (next Value, err error) {
+// Next returns the value of the next key, and reserves it from p. It must not be called after Done.
+func (v *Values) Next(ctx context.Context, c *Conn, p *transfer.Permit) (next Value, err error) {
 	if len(v.ready) == 0 {
 		n, err := v.plan(ctx, c)
 		if err != nil {
 			return Value{}, err
 		}
-		FreeIfLarge(v.sizes[0])
+		if err := p.Reserve(ctx, v.sizes[0]); err != nil { // a large value is first, and alone
+			return Value{}, err
+		}
+		transfer.FreeIfLarge(v.sizes[0])
 		if v.ready, err = c.dump(ctx, v.DB, v.Keys[:n]); err != nil {
 			return Value{}, err
 		}
@@ -87,13 +86,6 @@ func fitting(sizes []int64) int {
 		free -= sizes[n]
 	}
 	return n
-}
-
-// FreeIfLarge releases the memory of unused values, before or after one of that many bytes.
-func FreeIfLarge(bytes int64) {
-	if bytes > collectBytes {
-		debug.FreeOSMemory()
-	}
 }
 
 // sizes estimates the bytes of each key's value.

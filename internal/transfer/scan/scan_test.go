@@ -42,7 +42,7 @@ func open(t *testing.T) (*Source, func(...string)) {
 
 func drain(t *testing.T, s *Source) (keys int, err error) {
 	for ; ; keys++ {
-		if _, err := s.Next(t.Context()); err != nil {
+		if _, err := s.Next(t.Context(), nil); err != nil {
 			return keys, err
 		}
 	}
@@ -53,7 +53,7 @@ func TestReadAheadIsBounded(t *testing.T) {
 	for rule, most := range map[string]int{"+memory": batchBytes / 1_000_000, "-memory": unsizedKeys} {
 		s, do := open(t)
 		do("ACL", "SETUSER", "default", rule)
-		if _, err := s.Next(t.Context()); err != nil {
+		if _, err := s.Next(t.Context(), nil); err != nil {
 			t.Fatal(err)
 		}
 		do("FLUSHALL")
@@ -70,7 +70,7 @@ func TestReadAheadOfSkewedCollections(t *testing.T) {
 	for i := range 20 {
 		do(append(strings.Fields("ZADD k"+strconv.Itoa(i)+" 1 a 2 b 3 c 4 d 5 e 6"), strings.Repeat("x", 1_000_000))...)
 	}
-	if _, err := s.Next(t.Context()); err != nil {
+	if _, err := s.Next(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
 	if n := 1 + len(s.values.ready); n > batchBytes/1_000_000 {
@@ -101,7 +101,7 @@ func TestFailuresAreNotTheEnd(t *testing.T) {
 		"CLIENT KILL TYPE normal":                "broken",
 	} {
 		s, do := open(t)
-		_, first := s.Next(t.Context())
+		_, first := s.Next(t.Context(), nil)
 		do(strings.Fields(command)...)
 		if _, err := drain(t, s); first != nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("after %s: %v, want %s", command, errors.Join(first, err), want)

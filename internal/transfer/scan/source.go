@@ -74,9 +74,10 @@ func (s *Source) checkLink(ctx context.Context) error {
 }
 
 // Next implements [transfer.Source]. It must not be called after an error.
-func (s *Source) Next(ctx context.Context) (*transfer.Entry, error) {
+func (s *Source) Next(ctx context.Context, p *transfer.Permit) (*transfer.Entry, error) {
 	for e := &s.entry; ; {
 		*e = transfer.Entry{DB: s.values.DB, Idle: -1, Freq: -1}
+		p.Release()
 		switch {
 		case len(s.libraries) > 0:
 			e.Kind, e.Value, s.libraries = rdbfile.Function, []byte(s.libraries[0]), s.libraries[1:]
@@ -86,7 +87,7 @@ func (s *Source) Next(ctx context.Context) (*transfer.Entry, error) {
 			s.done.Add(1)
 			return e, nil
 		case !s.values.Done():
-			v, err := s.values.Next(ctx, s.Conn)
+			v, err := s.values.Next(ctx, s.Conn, p)
 			if err != nil {
 				return nil, err
 			}

@@ -155,7 +155,7 @@ func (v *verifier) readSource(ctx context.Context, s transfer.Source) error {
 		}
 	}
 	for ctx.Err() == nil {
-		e, err := s.Next(ctx)
+		e, err := s.Next(ctx, nil)
 		if err == io.EOF { //nolint:errorlint // a wrapped EOF is a broken connection
 			return v.flush(ctx)
 		} else if err != nil {
@@ -206,7 +206,7 @@ func (v *verifier) addEntry(ctx context.Context, e *transfer.Entry) (err error) 
 
 // digestAndFree frees a large payload before the next value is read. The caller must keep no reference to it.
 func digestAndFree(payload []byte) (digest.Digest, error) {
-	defer scan.FreeIfLarge(int64(len(payload)))
+	defer transfer.FreeIfLarge(int64(len(payload)))
 	return digest.Of(payload)
 }
 
@@ -227,7 +227,7 @@ func (v *verifier) enqueue(ctx context.Context, db int, key string, source state
 func (v *verifier) flush(ctx context.Context) error {
 	b := &v.batch
 	for i := range b.source {
-		value, err := b.Next(ctx, v.target)
+		value, err := b.Next(ctx, v.target, nil)
 		if err != nil {
 			return err
 		}

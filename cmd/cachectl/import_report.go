@@ -97,6 +97,7 @@ func (j *importJob) showSkipped(verb string) {
 	add(s.Expired, "expired key")
 	add(s.Filtered, "filtered key")
 	add(s.Empty, "empty collection")
+	add(s.Orphaned, "orphaned key")
 	add(s.Scripts, "cached script")
 	add(s.Unsupported, "unsupported key")
 	if len(parts) > 0 {

@@ -61,11 +61,11 @@ func (s followedServer) await(line, text string) {
 }
 
 // startFollowedCluster starts a Redis Cluster of three primaries, in the order of their slots.
-func startFollowedCluster(t *testing.T, server testenv.Server) (nodes []followedServer) {
+func startFollowedCluster(t *testing.T, server testenv.Server, flags ...string) (nodes []followedServer) {
 	const n = 3
 	for i := range n {
 		bus := strconv.Itoa(testenv.FreePort(t))
-		node := startFollowed(t, server, "--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-node-timeout", "60000")
+		node := startFollowed(t, server, append(flags, "--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-node-timeout", "60000")...)
 		node.must(fmt.Sprintf("CLUSTER ADDSLOTSRANGE %d %d", i*slots.Count/n, (i+1)*slots.Count/n-1))
 		host, port, _ := net.SplitHostPort(node.addr)
 		for _, other := range nodes {

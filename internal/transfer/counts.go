@@ -45,7 +45,8 @@ func (t Totals) plus(o Totals) Totals {
 type Skipped struct {
 	Expired     int64 `json:"expired"`
 	Filtered    int64 `json:"filtered"`
-	Empty       int64 `json:"empty"` // collections without elements, which Redis does not load either
+	Empty       int64 `json:"empty"`    // collections without elements, which Redis does not load either
+	Orphaned    int64 `json:"orphaned"` // on a primary that does not serve their slot
 	Unsupported int64 `json:"unsupported"`
 	Scripts     int64 `json:"scripts"` // the EVAL cache, which Redis before 7.0 saves
 }

@@ -145,6 +145,8 @@ func (im *Import) admit(e *Entry) (bool, error) {
 		})
 	case !im.Filter.Key(e.DB, e.Key):
 		im.counts.update(func(c *Counts) { c.Skipped.Filtered++ })
+	case e.Kind == rdbfile.Orphaned:
+		im.counts.update(func(c *Counts) { c.Skipped.Orphaned++ })
 	case e.Kind == rdbfile.Empty:
 		im.counts.update(func(c *Counts) { c.Skipped.Empty++ })
 	case e.ExpireAt != 0 && !im.KeepExpired && e.ExpireAt < time.Now().UnixMilli():

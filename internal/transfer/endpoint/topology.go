@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/slots"
+	"github.com/ringcache/ringcache/ring"
 )
 
 // queryTimeout bounds the questions to one node about its cluster.
@@ -25,6 +26,10 @@ type Shard struct {
 	Endpoint
 	Slots *slots.Set // nil unless the server is a primary of a cluster
 }
+
+// Serves reports whether a key belongs to the shard. An abandoned slot migration leaves a primary with other keys,
+// which clients cannot see. The slot's real primary may have another value for them, or none.
+func (s Shard) Serves(key []byte) bool { return s.Slots == nil || s.Slots.Has(ring.SlotOf(key)) }
 
 // Topology lists the servers that together have each key of the source once.
 type Topology struct {

@@ -11,9 +11,8 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/slots"
+	"github.com/ringcache/ringcache/internal/transfer/endpoint"
 	"github.com/ringcache/ringcache/internal/transfer/psync"
-	"github.com/ringcache/ringcache/ring"
 )
 
 const (
@@ -42,10 +41,10 @@ type applier struct {
 }
 
 // newApplier puts the checkpoint into one of the shard's slots, so that shards never wait for each other's slot locks.
-func newApplier(target Dialer, own *slots.Set, counts *counts) *applier {
+func newApplier(target Dialer, own endpoint.Shard, counts *counts) *applier {
 	for {
 		key := checkpointPrefix + rand.Text()
-		if own == nil || own.Has(ring.SlotOf([]byte(key))) {
+		if own.Serves([]byte(key)) {
 			return &applier{target: peer{dial: target}, checkpoint: key, counts: counts}
 		}
 	}

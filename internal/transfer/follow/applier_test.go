@@ -97,7 +97,7 @@ func TestApplier(t *testing.T) {
 					at("before the retry")
 				}
 				return client.Dial(ctx, route[min(dials, len(route))-1], client.Options{})
-			}, nil, new(counts))
+			}, endpoint.Shard{}, new(counts))
 			first := a.apply(t.Context(), commandsIn(0, "APPEND a 1", "APPEND b 1"))
 			at("after the retry")
 			second := a.apply(t.Context(), commandsIn(0, "APPEND a 2", "APPEND b 2"))
@@ -122,7 +122,7 @@ func TestApplier(t *testing.T) {
 			`INCR failed on the target: ERR wrong`:      commandsIn(0, "SET k v", "INCR"),
 			`SELECT "99" failed`:                        commandsIn(99, "SET k v"),
 		} {
-			a := newApplier(direct, nil, new(counts))
+			a := newApplier(direct, endpoint.Shard{}, new(counts))
 			if err := a.apply(t.Context(), commands); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%v, want %s", err, want)
 			}
@@ -133,7 +133,7 @@ func TestApplier(t *testing.T) {
 	})
 
 	t.Run("flushed target", func(t *testing.T) {
-		a := newApplier(direct, nil, new(counts))
+		a := newApplier(direct, endpoint.Shard{}, new(counts))
 		defer a.close(t.Context(), false)
 		if err := a.apply(t.Context(), commandsIn(0, "INCR n")); err != nil {
 			t.Fatal(err)

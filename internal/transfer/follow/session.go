@@ -105,10 +105,10 @@ func (s *Session) Run(o Options, cutOver <-chan struct{}) error {
 		return fmt.Errorf("target: %w", err)
 	}
 	return s.each(func(sh *shard) error {
-		t := &translator{commands: commands, merge: o.Merge, sharded: len(s.shards) > 1}
+		t := &translator{commands: commands, merge: o.Merge, shard: sh.Shard, sharded: len(s.shards) > 1}
 		t.filter = commandFilter{Filter: o.Filter, source: &peer{dial: sh.Dial}}
 		defer t.filter.source.close()
-		a := newApplier(o.Target, sh.Slots, &sh.counts)
+		a := newApplier(o.Target, sh.Shard, &sh.counts)
 		err := sh.follow(s.ctx, t, a, cutOver)
 		if closeErr := a.close(s.ctx, err != nil); err == nil {
 			err = closeErr

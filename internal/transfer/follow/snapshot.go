@@ -38,8 +38,10 @@ func (s *snapshot) Next(ctx context.Context, p *transfer.Permit) (*transfer.Entr
 			return nil, err
 		}
 	case err != nil:
-	case e.Kind == rdbfile.Key:
-		s.keys.Add(1)
+	case e.Kind == rdbfile.Key || e.Kind == rdbfile.Unsupported:
+		if s.keys.Add(1); !s.shard.Serves(e.Key) {
+			e.Kind = rdbfile.Orphaned
+		}
 	case e.Kind == rdbfile.Aux && string(e.Key) == "repl-stream-db":
 		if s.streamDB, err = strconv.Atoi(string(e.Value)); err != nil {
 			return nil, fmt.Errorf("invalid repl-stream-db %.40q", e.Value)

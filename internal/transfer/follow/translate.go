@@ -26,6 +26,7 @@ type translator struct {
 	commands commandTable // the target's
 	filter   commandFilter
 	merge    bool
+	shard    endpoint.Shard
 	sharded  bool // the source has other shards
 }
 
@@ -39,6 +40,11 @@ func (t *translator) translate(ctx context.Context, b *batch, c psync.Command) (
 		err = errScript
 	case "FUNCTION": // belongs to no database
 		selected = []psync.Command{c}
+	case "DEL", "UNLINK", "HDEL": // how an orphaned key or its field expires; the target has the real key
+		if len(c.Args) > 1 && !t.shard.Serves([]byte(c.Args[1])) {
+			break
+		}
+		fallthrough
 	default:
 		selected, err = t.filter.apply(ctx, c)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // Source is a [transfer.Source] for one server. It yields the function libraries, and then the keys of the selected
-// databases. Keys that the filter rejects have no payload.
+// databases. Filtered and orphaned keys have no payload.
 type Source struct {
 	*Conn
 	// Warning wraps ErrFunctionsHidden if the libraries are left out, which the user must be told. Otherwise it is nil.
@@ -27,7 +27,7 @@ type Source struct {
 
 	libraries []string
 	cursors   []Cursor // of the unfinished databases
-	rejected  []string // the keys of the current page that the filter rejects
+	rejected  []string // the keys of the current page that are filtered or orphaned
 	values    Values   // its other keys
 	entry     transfer.Entry
 }
@@ -84,7 +84,9 @@ func (s *Source) Next(ctx context.Context, p *transfer.Permit) (*transfer.Entry,
 			return e, nil
 		case len(s.rejected) > 0:
 			e.Key, s.rejected = []byte(s.rejected[0]), s.rejected[1:]
-			s.done.Add(1)
+			if s.done.Add(1); !s.shard.Serves(e.Key) {
+				e.Kind = rdbfile.Orphaned
+			}
 			return e, nil
 		case !s.values.Done():
 			v, err := s.values.Next(ctx, s.Conn, p)
@@ -122,7 +124,7 @@ func (s *Source) nextPage(ctx context.Context) error {
 	keys, err := cursor.Next(ctx, s.Conn)
 	s.values = Values{DB: cursor.DB}
 	for _, key := range keys {
-		if s.filter.Key(cursor.DB, []byte(key)) {
+		if s.filter.Key(cursor.DB, []byte(key)) && s.shard.Serves([]byte(key)) {
 			s.values.Keys = append(s.values.Keys, key)
 		} else {
 			s.rejected = append(s.rejected, key)

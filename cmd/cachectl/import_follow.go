@@ -47,7 +47,7 @@ func (e *env) follow(s *follow.Session, t *transfer.Target, f transfer.Filter, m
 		fmt.Fprintf(e.stderr, "Following the source. To cut over, stop its writers, then %s.\n", how)
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- s.Run(follow.Options{Target: t.Dial, Filter: f, Merge: merge}, cutOver.Done()) }()
+	go func() { ended <- s.Run(follow.Options{Target: t, Filter: f, Merge: merge}, cutOver.Done()) }()
 
 	interval := lagLogInterval
 	if e.redraws() {

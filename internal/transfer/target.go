@@ -78,13 +78,19 @@ func OpenTarget(ctx context.Context, addr string, login client.Options) (*Target
 	return NewTarget(addr, login, status), nil
 }
 
-// Dial connects to any node, with RESP2 and database 0. It tries each address once, and reports the given one's error.
-func (t *Target) Dial(ctx context.Context) (*client.Conn, error) {
-	c, _, err := t.dial(ctx)
-	return c, err
+// Dialer returns the function that connects one caller to any node, with RESP2 and database 0. The caller dials again
+// only after a failure, so each call avoids the node of the previous one. The function is not safe for concurrent use.
+func (t *Target) Dialer() func(context.Context) (*client.Conn, error) {
+	last := int32(-1)
+	return func(ctx context.Context) (c *client.Conn, err error) {
+		t.avoid(last)
+		c, last, err = t.dial(ctx)
+		return c, err
+	}
 }
 
-// dial is Dial, and also returns the index of the address. It begins with the address that worked last.
+// dial tries each address once, beginning with the one that worked last. It returns the index of the address, or -1
+// and the given address's error.
 func (t *Target) dial(ctx context.Context) (c *client.Conn, index int32, failure error) {
 	start, n := t.current.Load(), int32(len(t.nodes))
 	for i := range n {
@@ -98,7 +104,7 @@ func (t *Target) dial(ctx context.Context) (c *client.Conn, index int32, failure
 			failure = fmt.Errorf("connect to the target %s: %w", t.nodes[index].addr, err)
 		}
 	}
-	return nil, 0, failure
+	return nil, -1, failure
 }
 
 // avoid makes dial try an address last. A node that has lost its quorum still accepts connections.

@@ -28,13 +28,13 @@ func (e permanentError) Unwrap() error { return e.error }
 func (p *peer) retry(ctx context.Context, attempt func(context.Context, *client.Conn) error) error {
 	var permanent error
 	err := transfer.Retry(ctx, func() (err error) {
-		ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-		defer cancel()
-		if p.conn == nil {
+		if p.conn == nil { // dial has a timeout for each address
 			if p.conn, err = p.dial(ctx); err != nil {
 				return err
 			}
 		}
+		ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+		defer cancel()
 		if err = attempt(ctx, p.conn); err != nil {
 			p.close()
 		}

@@ -24,7 +24,7 @@ type Dialer func(context.Context) (*client.Conn, error)
 
 // Options configure Session.Run.
 type Options struct {
-	Target Dialer // to any live node
+	Target *transfer.Target
 	Filter transfer.Filter
 	Merge  bool // the target has data of its own, which a flush of the source must not delete
 }
@@ -98,7 +98,7 @@ func (s *Session) Sources() []transfer.Source {
 // import-mode. Run returns nil once the target has everything that the source had when cutOver was closed.
 func (s *Session) Run(o Options, cutOver <-chan struct{}) error {
 	defer s.Close()
-	target := &peer{dial: o.Target}
+	target := &peer{dial: o.Target.Dialer()}
 	commands, err := loadCommands(s.ctx, target)
 	target.close()
 	if err != nil {
@@ -108,7 +108,7 @@ func (s *Session) Run(o Options, cutOver <-chan struct{}) error {
 		t := &translator{commands: commands, merge: o.Merge, shard: sh.Shard, sharded: len(s.shards) > 1}
 		t.filter = commandFilter{Filter: o.Filter, source: &peer{dial: sh.Dial}}
 		defer t.filter.source.close()
-		a := newApplier(o.Target, sh.Shard, &sh.counts)
+		a := newApplier(o.Target.Dialer(), sh.Shard, &sh.counts)
 		err := sh.follow(s.ctx, t, a, cutOver)
 		if closeErr := a.close(s.ctx, err != nil); err == nil {
 			err = closeErr

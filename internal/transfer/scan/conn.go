@@ -47,7 +47,9 @@ type Conn struct {
 func ToSource(e endpoint.Endpoint) *Conn { return &Conn{name: "source " + e.String(), dial: e.Dial} }
 
 // ToTarget returns a Conn that continues at another node if one fails.
-func ToTarget(t *transfer.Target) *Conn { return &Conn{name: "target", dial: t.Dial, isTarget: true} }
+func ToTarget(t *transfer.Target) *Conn {
+	return &Conn{name: "target", dial: t.Dialer(), isTarget: true}
+}
 
 // Close closes the connection.
 func (c *Conn) Close() {

@@ -1,9 +1,11 @@
 package verify
 
 import (
+	"bufio"
 	"bytes"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -283,4 +285,29 @@ func TestKeyJoinSpills(t *testing.T) {
 	if !maps.Equal(got, want) || j.parts[0].file == nil {
 		t.Errorf("extra keys %v, file %v", got, j.parts[0].file)
 	}
+}
+
+// A node that has lost its quorum still accepts connections.
+func TestAvoidsNodeWithoutQuorum(t *testing.T) {
+	isolated, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer isolated.Close()
+	go func() {
+		for c, err := isolated.Accept(); err == nil; c, err = isolated.Accept() {
+			for lines := bufio.NewScanner(c); lines.Scan(); {
+				if strings.HasPrefix(lines.Text(), "*") {
+					fmt.Fprint(c, "-CLUSTERDOWN The cluster is down\r\n")
+				}
+			}
+			c.Close()
+		}
+	}()
+	c, err := client.Dial(t.Context(), servertest.StartCluster(t, 1).Addr(), client.Options{})
+	must(t, err)
+	defer c.Close()
+	status, err := c.Status(t.Context())
+	must(t, err)
+	target := transfer.NewTarget(isolated.Addr().String(), client.Options{}, status)
+	_, err = Snapshot(t.Context(), transfer.NewStream("file", strings.NewReader("REDIS0003\xff"), 0), target, Options{})
+	must(t, err)
 }

@@ -15,7 +15,7 @@ import (
 var (
 	errUnsupported = errors.New("ringcache has no such write command")
 	errShardFlush  = errors.New("it affects one shard of the source, but would affect all keys of the target")
-	errMergeFlush  = errors.New("with --merge, it would also affect the target's own data")
+	errMergeFlush  = errors.New("with --merge or --db, it would also affect the target's own data")
 	errAmbiguous   = errors.New("KEEPTTL may be an option, or the value to compare with")
 	errScript      = errors.New("the source replicates scripts instead of their effects, " +
 		"as Redis 4 and older do unless a script calls redis.replicate_commands()")
@@ -100,7 +100,7 @@ func (t *translator) rewrite(args []string) ([]string, error) {
 func (t *translator) rewriteFunction(args []string) ([]string, error) {
 	switch sub := word(args, 1); {
 	case sub == "FLUSH" || sub == "RESTORE" && word(args, 3) == "FLUSH":
-		if t.merge {
+		if t.merge || len(t.filter.Databases) > 0 {
 			return nil, errMergeFlush
 		}
 		return args, nil

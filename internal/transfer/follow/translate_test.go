@@ -92,6 +92,7 @@ func TestTranslate(t *testing.T) {
 		"SORT in BY w* STORE out":       dropped,
 		"FLUSHALL":                      "FLUSHDB; 2:FLUSHDB",
 		"SWAPDB 0 1":                    errCrossesFilter,
+		"FUNCTION FLUSH":                errMergeFlush,
 		"SWAPDB 1 3":                    dropped,
 	})
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // A cluster-wide setting is a named string that defaults to "". Each node reports its flag (Config.Settings):
-//   - While the map lacks the setting, each node uses its own flag.
+//   - While the map lacks the setting, each node uses its own flag, unless the other members must support its value.
 //   - When all flags change to the same new value, the map stores that value.
 //   - While the flags differ, the map keeps its value, or stores the default if it has none.
 //   - SetSetting stores a value regardless of the flags.
@@ -25,10 +25,14 @@ var errNoSettings = errors.New("this setting is unavailable until all nodes are 
 
 // Setting returns the effective value of a cluster-wide setting.
 func (pl *Plane) Setting(name string) string {
-	if s, found := pl.Map().Setting(name); found {
+	m, flag := pl.Map(), pl.cfg.Settings[name]
+	if s, found := m.Setting(name); found {
 		return s.Value
 	}
-	return pl.cfg.Settings[name]
+	if len(m.Nodes) > 1 && settingLevel(name, flag) > feature.ClusterSettings {
+		return ""
+	}
+	return flag
 }
 
 const importModeSetting = "import-mode"

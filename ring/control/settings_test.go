@@ -82,6 +82,18 @@ func TestImportModeKeepsOldNodesOut(t *testing.T) {
 	}
 }
 
+// TestImportModeFlagAmongOldNodes checks that the flag has no effect where the map cannot hold the setting.
+func TestImportModeFlagAmongOldNodes(t *testing.T) {
+	t.Parallel()
+	n, m := &Plane{cfg: Config{Settings: map[string]string{importModeSetting: "yes", "s": "x"}}}, ring.NewMap()
+	n.cur.Store(m)
+	for _, id := range []ring.NodeID{"self", "old"} {
+		if m.Nodes = append(m.Nodes, ring.Node{ID: id}); n.ImportMode() != (id == "self") || n.Setting("s") != "x" {
+			t.Errorf("with %d nodes, import mode is %t, and another setting %q", len(m.Nodes), n.ImportMode(), n.Setting("s"))
+		}
+	}
+}
+
 func TestImportModeAmongOldNodes(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		leader := leading(form(t, 3)...)

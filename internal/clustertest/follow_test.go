@@ -257,6 +257,14 @@ func TestFollow(t *testing.T) {
 		}
 	})
 
+	t.Run("import mode is turned off", func(t *testing.T) {
+		source, target := startFollowed(t, testenv.Redis7, "--repl-diskless-sync", "no"), dialFollowed(t, node.Addr())
+		f := followAndVerify(t, node, source.url())
+		target.must("CONFIG SET import-mode no") // as another import does when it ends
+		f.cmd.Process.Signal(syscall.SIGUSR1)
+		f.wantExit(1, "import-mode was turned off")
+	})
+
 	t.Run("graceful shutdown of the connected node", func(t *testing.T) {
 		source := startFollowed(t, testenv.Redis7, "--repl-diskless-sync", "no")
 		f := followAndVerify(t, node, source.url())

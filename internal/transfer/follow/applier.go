@@ -22,6 +22,8 @@ const (
 	cleanupTimeout = 5 * time.Second
 )
 
+var errCheckpoint = errors.New("the target was flushed, has lost writes, or its import-mode was turned off")
+
 // applier writes one shard's batches to the target, each exactly once.
 //
 // A pipeline would not do. It orders only the commands of one slot, waits a round trip for each list push, and leaves
@@ -33,6 +35,9 @@ const (
 //
 // After any failure the applier starts over on another connection. If GET returns n, the batch has committed. If an
 // earlier attempt is still under way, both watch the key that both write, and only one commits.
+//
+// The checkpoint is always overdue, so it exists only in import-mode. If other keys could expire, the import fails, and
+// a killed import's checkpoint expires when the mode ends.
 type applier struct {
 	target     peer
 	checkpoint string // a key of database 0
@@ -94,13 +99,17 @@ func (a *applier) changeFunctions(ctx context.Context, c psync.Command) error {
 	return nil
 }
 
+// commit runs commands as one transaction. Without commands, it checks and advances the checkpoint.
 func (a *applier) commit(ctx context.Context, commands []psync.Command) error {
 	previous, next := "", strconv.FormatInt(a.committed+1, 10)
 	if a.committed > 0 {
 		previous = strconv.FormatInt(a.committed, 10)
 	}
 	requests := a.transaction(commands, next)
-	highestDB := slices.MaxFunc(commands, func(x, y psync.Command) int { return x.DB - y.DB }).DB
+	highestDB := 0
+	for _, c := range commands {
+		highestDB = max(highestDB, c.DB)
+	}
 	err := a.target.retry(ctx, func(ctx context.Context, c *client.Conn) error {
 		switch current, err := a.watch(ctx, c, highestDB); {
 		case err != nil:
@@ -112,7 +121,7 @@ func (a *applier) commit(ctx context.Context, commands []psync.Command) error {
 			a.counts.unchecked.Add(int64(len(commands)))
 			return nil
 		}
-		return permanentError{fmt.Errorf("the target was flushed or has lost writes: its checkpoint %q has changed", a.checkpoint)}
+		return permanentError{errCheckpoint}
 	})
 	if err == nil {
 		a.committed++
@@ -148,7 +157,7 @@ func (a *applier) transaction(commands []psync.Command, checkpoint string) [][]s
 	if db != 0 {
 		requests = append(requests, selectDB(0))
 	}
-	return append(requests, []string{"SET", a.checkpoint, checkpoint}, []string{"EXEC"})
+	return append(requests, []string{"SET", a.checkpoint, checkpoint, "PXAT", "1"}, []string{"EXEC"})
 }
 
 func selectDB(db int) []string { return []string{"SELECT", strconv.Itoa(db)} }

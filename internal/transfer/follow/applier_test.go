@@ -75,6 +75,7 @@ func TestApplier(t *testing.T) {
 		}
 		return reply
 	}
+	do(t, "CONFIG SET import-mode yes")
 
 	// The connection breaks while an EXEC is on its way, which arrives at one of these times.
 	for _, arrival := range []string{"before the retry", "during the retry", "after the retry", "after the cut-over", "never"} {

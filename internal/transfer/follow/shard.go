@@ -100,6 +100,9 @@ func (sh *shard) probe(ctx context.Context, source *peer) (offset int64, err err
 
 // follow applies the stream until the cut-over. It parses the next batch while the target runs the last one.
 func (sh *shard) follow(ctx context.Context, t *translator, a *applier, cutOver <-chan struct{}) error {
+	if err := a.commit(ctx, nil); err != nil {
+		return err
+	}
 	stream, err := sh.replica.Stream(sh.snapshot.streamDB)
 	if err != nil {
 		return err
@@ -131,7 +134,10 @@ func (sh *shard) follow(ctx context.Context, t *translator, a *applier, cutOver 
 			}
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return a.commit(ctx, nil)
 }
 
 // read sends the stream's batches until one has an error, or ctx ends.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -110,6 +111,7 @@ func startSourceWriter(t *testing.T, nodes ...followedServer) *sourceWriter {
 	} {
 		w.gens = append(w.gens, oracle.NewGen(w.random.Uint64(), oracle.Options{Families: families, CrossSlot: len(nodes) == 1}))
 	}
+	acceptsAnyID := strings.Contains(nodes[0].must("INFO server").Str, "redis_version:7.0.")
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	w.stop = func() { cancel(); running.Wait() }
@@ -119,7 +121,7 @@ func startSourceWriter(t *testing.T, nodes ...followedServer) *sourceWriter {
 		for round, generated := 0, 0; ctx.Err() == nil && !t.Failed(); round++ {
 			select {
 			case w.rounds <- struct{}{}:
-				w.write(round, generateWrites(w.gens[generated%len(w.gens)]))
+				w.write(round, generateWrites(w.gens[generated%len(w.gens)], acceptsAnyID))
 				generated++
 			case <-time.After(100 * time.Millisecond): // the generated commands do not depend on timing
 				w.write(round, nil)
@@ -139,13 +141,13 @@ func (w *sourceWriter) run(n int) {
 // ledgerScript has effects that show if they are lost, repeated or reordered.
 const ledgerScript = `redis.call('rpush', KEYS[2], redis.call('incrby', KEYS[1], math.random(9)) .. redis.call('time')[2])`
 
-func generateWrites(gen *oracle.Gen) (commands [][]string) {
+func generateWrites(gen *oracle.Gen, acceptsAnyID bool) (commands [][]string) {
 	for range 150 {
 		var args []string
 		for _, arg := range gen.Next() {
 			args = append(args, string(arg))
 		}
-		if followable(args) {
+		if followable(args, acceptsAnyID) {
 			commands = append(commands, args)
 		}
 	}
@@ -183,25 +185,24 @@ func (w *sourceWriter) write(round int, commands [][]string) {
 	}
 }
 
-// followable is false for commands after which the source's own replicas may differ from it, or that ringcache
-// refuses although a source accepts them.
-func followable(args []string) bool {
-	has := func(word string) bool {
-		return slices.ContainsFunc(args, func(arg string) bool { return strings.EqualFold(arg, word) })
-	}
+// followable is false for the commands of TestSourceReplicatesInexactly, and for the last three cases below, in which
+// ringcache differs from the source.
+func followable(args []string, acceptsAnyID bool) bool {
+	line := strings.ToLower(strings.Join(args, " ")) + " "
+	has := func(words string) bool { return strings.Contains(line, " "+words+" ") }
 	switch strings.ToLower(args[0]) {
-	case "bitfield": // pads the string even if all its writes fail, and is then not replicated
+	case "bitfield":
 		return !has("fail")
-	case "set": // IFEQ get KEEPTTL GET is replicated as IFEQ KEEPTTL
-		return !has("get") || !has("keepttl")
-	case "xadd", "xtrim": // Redis 8.8 replicates a threshold that trims less
-		return !has("~") || !has("acked") && !has("delref")
-	case "xdelex", "xackdel": // not replicated if it removes only references
+	case "set":
+		return !has("keepttl") || !has("ifeq get") && !has("ifne get")
+	case "xadd", "xtrim":
+		return !has("minid") || !has("~") || !has("acked") && !has("delref")
+	case "xdelex":
 		return !has("delref")
 	case "georadius", "georadiusbymember", "geosearchstore": // the last digits depend on the math library
 		return !has("storedist")
 	case "xsetid": // Redis 7.0 accepts an ID below the highest deleted one
-		return false
+		return !acceptsAnyID
 	case "hexpire", "hpexpire", "hexpireat", "hpexpireat", "hsetex", "hgetex": // Valkey accepts far later times
 		return !slices.ContainsFunc(args, func(arg string) bool {
 			n, _ := strconv.ParseInt(arg, 10, 64)
@@ -222,4 +223,28 @@ func setAside(keys []client.Value, round int) (renames [][]string) {
 		renames = append(renames, []string{"RENAME", key.Str, fmt.Sprint("#", round, name)})
 	}
 	return renames
+}
+
+// TestSourceReplicatesInexactly shows that a replica of Redis differs from its primary after these commands.
+func TestSourceReplicatesInexactly(t *testing.T) {
+	testenv.CheckOnly(t, "it tests Redis")
+	primary, replica := startFollowed(t, testenv.Redis8), startFollowed(t, testenv.Redis8)
+	host, port, _ := net.SplitHostPort(primary.addr)
+	replica.must("REPLICAOF", host, port)
+	replica.await("INFO replication", "master_link_status:up")
+	for write, read := range map[string]string{
+		"BITFIELD k OVERFLOW FAIL SET u2 100 9": "STRLEN k",     // pads the string, and is not replicated
+		"SET k v IFEQ get KEEPTTL GET":          "GET k",        // is replicated as IFEQ KEEPTTL
+		"XTRIM s MINID ~ 3 ACKED":               "XLEN s",       // is replicated with a threshold that trims less
+		"XTRIM s MINID ~ 3 DELREF":              "XLEN s",       // likewise
+		"XDELEX s DELREF IDS 1 4":               "XPENDING s g", // removes only references, and is not replicated
+	} {
+		for line := range strings.SplitSeq("FLUSHALL; SET k get; XADD s 1 a b; XADD s 2 a b; XADD s 3 a b; XADD s 4 a b; "+
+			"XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >; XACK s g 2; XDEL s 4; "+write+"; WAIT 1 0", ";") {
+			primary.must(line)
+		}
+		if reflect.DeepEqual(primary.must(read), replica.must(read)) || followable(strings.Fields(write), false) {
+			t.Errorf("%s is replicated exactly, or counts as followable", write)
+		}
+	}
 }

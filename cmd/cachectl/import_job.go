@@ -193,7 +193,12 @@ func (j *importJob) copyData() error {
 	}
 	im, start := j.newImport(), time.Now()
 	im.Target, im.Rate, im.Prepare = j.target, int64(j.flags.Rate), j.prepareTarget
-	if *j.report.Counts, err = j.runImport("imported", im, sources...); err != nil {
+	*j.report.Counts, err = j.runImport("imported", im, sources...)
+	for _, addr := range j.report.Unresponsive {
+		j.warn("%s has stopped answering; if it resumes, it may overwrite keys with their imported values: "+
+			"kill or restart it now, and verify", addr)
+	}
+	if err != nil {
 		return err
 	}
 	j.showImported(time.Since(start))

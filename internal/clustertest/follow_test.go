@@ -276,3 +276,32 @@ func TestFollow(t *testing.T) {
 		f.cutOver()
 	})
 }
+
+// A frozen node holds requests of the snapshot, which must not overwrite the writes after it.
+func TestFollowPastFrozenNode(t *testing.T) {
+	testenv.SoakOnly(t, "it waits for a request's timeout")
+	const keys, write = 200_000, "for i = 1, ARGV[1] do redis.call('incr', i) end"
+	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
+	c.WaitBalanced()
+	source, survivor := startFollowed(t, testenv.Redis7), dialFollowed(t, c.Nodes[1].Addr())
+	awaitKeys := func(n int64) {
+		Eventually(t, followTimeout, "imported keys", func() bool {
+			size, _ := survivor.Do(t.Context(), "DBSIZE")
+			return size.Int >= n
+		})
+	}
+	source.must("EVAL", write, "0", strconv.Itoa(keys))
+	f := startFollower(t, c.Nodes[0], source.url(), "--follow", "--verify")
+	awaitKeys(keys / 10)
+	c.Nodes[0].Signal(syscall.SIGSTOP)
+	source.must("EVAL", write, "0", strconv.Itoa(keys))
+	select {
+	case <-f.following:
+		f.catchUp(source)
+	case <-time.After(45 * time.Second): // cachectl has timed out after 20 s, and waits for the node
+	}
+	c.Nodes[0].Signal(syscall.SIGCONT)
+	c.WaitHealthy()
+	f.awaitFollowing()
+	f.cutOver()
+}

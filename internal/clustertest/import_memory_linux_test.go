@@ -15,7 +15,7 @@ func TestImportMemory(t *testing.T) {
 	source, node := startFollowedCluster(t, testenv.Redis7), Start(t, Options{Nodes: 1}).Nodes[0]
 	keys := []string{"b", "c", "a"} // one on each primary
 
-	// The value compresses, but only slightly. This process does not hold it: a child's peak RSS is at least its parent's.
+	// The value compresses slightly. This process does not hold it: a child's peak RSS is at least its parent's.
 	piece := make([]byte, 1<<20)
 	rand.NewChaCha8([32]byte{}).Read(piece[:len(piece)*9/10])
 	for i, s := range source {

@@ -24,6 +24,8 @@ type Counts struct {
 
 	// InDoubt counts keys that were sent, but not answered when the import failed.
 	InDoubt int64 `json:"keys_in_doubt"`
+	// Unresponsive lists the target's nodes that may still apply keys, and so overwrite later writes, if they resume.
+	Unresponsive []string `json:"unresponsive_nodes,omitempty"`
 
 	Skipped  Skipped   `json:"skipped"`
 	Problems []Problem `json:"unsupported,omitempty"` // the first ones that Skipped.Unsupported counts
@@ -107,6 +109,7 @@ func (c *counter) snapshot() (s Counts) {
 		s = *c
 		s.Types, s.Databases = maps.Clone(c.Types), maps.Clone(c.Databases)
 		s.Problems, s.Modules = slices.Clone(c.Problems), slices.Clone(c.Modules)
+		s.Unresponsive = slices.Clone(c.Unresponsive)
 	})
 	return s
 }

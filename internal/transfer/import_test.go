@@ -218,6 +218,37 @@ func TestFailoverAvoidsForeignServer(t *testing.T) {
 	}
 }
 
+// A RESTORE that ran after the import would overwrite newer writes.
+func TestWaitsForAbandonedRequests(t *testing.T) {
+	retried, late := make(chan struct{}), make(chan struct{})
+	ran := sync.OnceFunc(func() { close(late) })
+	survivor := startFake(t, "1", func(key string) string {
+		if key == "1" {
+			close(retried)
+		}
+		return ok
+	})
+	failing := startFake(t, "0", func(key string) string {
+		if key == "0" {
+			return "garbage\r\n" // ends the attempt, as a timeout does
+		}
+		<-retried
+		(&Import{Target: targetOf(survivor)}).Run(t.Context(), numbered(1, 1)) // takes longer than the retry's end
+		ran()
+		return ok
+	})
+	im := &Import{Target: targetOf(failing, survivor)}
+	if err := im.Run(t.Context(), numbered(0, 2)); err != nil || len(im.Counts().Unresponsive) > 0 {
+		t.Errorf("%v, %+v", err, im.Counts())
+	}
+	select {
+	case <-late:
+	default:
+		t.Error("the import has ended before its abandoned request")
+		<-late
+	}
+}
+
 func TestCountsAfterFailure(t *testing.T) {
 	for want, stop := range map[string]func(context.CancelFunc) string{
 		`key "1500" in database 0: the target replied: OOM full`: func(context.CancelFunc) string { return "-OOM full\r\n" },

@@ -7,10 +7,12 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
@@ -34,6 +36,7 @@ type link struct {
 	replies *bufio.Reader
 	db      int
 	unwatch func() bool
+	retire  func(conn net.Conn, addr string) // takes over a connection whose requests may still run
 }
 
 // connect opens the connection, which closes when ctx ends.
@@ -73,15 +76,34 @@ func (l *link) close() {
 	}
 }
 
+// socketOf returns conn without TLS.
+func socketOf(conn net.Conn) net.Conn {
+	if secured, ok := conn.(*tls.Conn); ok {
+		return secured.NetConn()
+	}
+	return conn
+}
+
 // closeSocket discards unsent requests, so that they cannot arrive after their retry and after later writes.
 func closeSocket(conn net.Conn) {
-	if secured, ok := conn.(*tls.Conn); ok {
-		conn = secured.NetConn()
-	}
-	if tcp, ok := conn.(*net.TCPConn); ok {
+	if tcp, ok := socketOf(conn).(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)
 	}
-	_ = conn.Close()
+	_ = socketOf(conn).Close()
+}
+
+// awaitClose half-closes conn, and reports whether the node closes it before ctx ends. A node does that when it has
+// finished or dropped all requests, or has died.
+func awaitClose(ctx context.Context, conn net.Conn) bool {
+	defer closeSocket(conn)
+	defer context.AfterFunc(ctx, func() { closeSocket(conn) })()
+	socket := socketOf(conn)
+	if half, ok := socket.(interface{ CloseWrite() error }); ok {
+		_ = half.CloseWrite()
+	}
+	_ = socket.SetReadDeadline(time.Time{})
+	_, err := io.Copy(io.Discard, socket)
+	return err == nil || errors.Is(err, syscall.ECONNRESET)
 }
 
 func (l *link) call(args ...string) error {
@@ -129,9 +151,11 @@ func readOK(r *bufio.Reader) error {
 func (l *link) send(ctx context.Context, b *batch) error {
 	err := l.roundTrip(ctx, b)
 	if err != nil && l.conn != nil {
-		if !Refused(err) {
+		if addr := l.target.nodes[l.node].addr; !Refused(err) {
 			l.target.avoid(l.node)
-			err = fmt.Errorf("write to the target %s: %w", l.target.nodes[l.node].addr, err)
+			l.unwatch()
+			l.retire(l.conn, addr)
+			l.conn, err = nil, fmt.Errorf("write to the target %s: %w", addr, err)
 		}
 		l.close()
 	}

@@ -2,16 +2,15 @@ package transfer
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
-
-	"github.com/ringcache/ringcache/server/rdb"
 )
 
 func largeFirstKey() Source {
-	value := string(rdb.AppendLength(nil, sharedBytes)) + strings.Repeat("v", sharedBytes)
+	value := "\x80" + string(binary.BigEndian.AppendUint32(nil, sharedBytes)) + strings.Repeat("v", sharedBytes)
 	return NewStream("", strings.NewReader("REDIS0003\x00\x01a"+value+"\x00\x01b\x01v\xff"), 0)
 }
 

@@ -2,6 +2,8 @@ package transfer
 
 import (
 	"context"
+	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -25,6 +27,7 @@ type writer struct {
 	free     sync.Pool
 	limit    rateLimit
 	workers  sync.WaitGroup
+	retired  sync.WaitGroup     // connections of failed attempts
 	abort    context.CancelFunc // closes the connections
 }
 
@@ -40,9 +43,19 @@ func startWriter(ctx context.Context, t *Target, rate int64, counts *counter, fa
 		_ = sleep(draining, drainTimeout)
 		abort()
 	})
+	retire := func(conn net.Conn, addr string) {
+		w.retired.Go(func() {
+			closed := awaitClose(draining, conn)
+			counts.update(func(c *Counts) {
+				if !closed && !slices.Contains(c.Unresponsive, addr) {
+					c.Unresponsive = append(c.Unresponsive, addr)
+				}
+			})
+		})
+	}
 	for range connections {
 		w.workers.Go(func() {
-			l := link{target: t}
+			l := link{target: t, retire: retire}
 			defer l.close()
 			for b := range w.batches {
 				if err := Retry(ctx, func() error { return l.send(draining, b) }); err != nil {
@@ -57,10 +70,13 @@ func startWriter(ctx context.Context, t *Target, rate int64, counts *counter, fa
 	return w
 }
 
-// close waits for the batches in flight.
+// close waits for the batches in flight, and for up to RetryTimeout for the failed attempts. A frozen node runs those
+// when it resumes, which is harmless only until the keys are written again.
 func (w *writer) close() {
 	close(w.batches)
 	w.workers.Wait()
+	defer time.AfterFunc(RetryTimeout, w.abort).Stop()
+	w.retired.Wait()
 	w.abort()
 }
 

@@ -21,7 +21,7 @@ const (
 	Unsupported             // a key that cannot be restored, for the given Reason
 	Empty                   // a key whose collection has no elements; Redis drops these when it loads a file
 	ModuleAux               // module data that is not a value, such as an index definition: Type names its owner
-	Orphaned                // a key in a slot that its server does not serve; only a reader that knows the cluster sets this
+	Orphaned                // a key in a slot that its server does not serve, if the caller knows the slots
 )
 
 // Entry is one record of a file. The entry and its slices are valid until the next call of [Reader.Next].

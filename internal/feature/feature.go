@@ -9,7 +9,7 @@
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
-const Current = 15
+const Current = 16
 
 // Each constant is the lowest level at which every node supports the feature.
 const (
@@ -76,4 +76,7 @@ const (
 	Redis8 = 15
 	// ImportMode: nodes suspend expiry and eviction while the setting import-mode is on.
 	ImportMode = 15
+
+	// Journal: nodes can keep their slots on disk, acknowledge what is synced, and take part in a backup.
+	Journal = 16
 )

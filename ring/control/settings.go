@@ -35,7 +35,10 @@ func (pl *Plane) Setting(name string) string {
 	return flag
 }
 
-const importModeSetting = "import-mode"
+const importModeSetting, appendOnlySetting = "import-mode", "appendonly"
+
+// AppendOnly reports whether the cluster's nodes keep journals.
+func (pl *Plane) AppendOnly() bool { return pl.Setting(appendOnlySetting) != "" }
 
 // ImportMode reports whether expiry and eviction are suspended in the cluster.
 func (pl *Plane) ImportMode() bool { return pl.Setting(importModeSetting) != "" }

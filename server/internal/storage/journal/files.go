@@ -1,0 +1,170 @@
+package journal
+
+import (
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+)
+
+// files is the journal on disk. One goroutine at a time uses it: the one that replays it, and later the writer.
+type files struct {
+	dir          FS
+	node         string
+	incarnation  uint64
+	segmentBytes int64
+
+	stored   []segment // the segments in the manifest, as far as its last write is known to have succeeded
+	segments []segment // those that the records in memory continue; the last one is being written
+	attached bool      // segments are in the manifest; otherwise they wait for their snapshot to be committed
+	snapshot int       // index in segments at which the latest snapshot begins
+	last     uint64    // the highest segment number in use
+
+	current File
+	written int64 // bytes in current
+	total   atomic.Int64
+}
+
+func (f *files) head() *segment { return &f.segments[len(f.segments)-1] }
+
+// write appends a block, whose header it fills in.
+func (f *files) write(block []byte) error {
+	if f.written >= f.segmentBytes {
+		if err := f.nextSegment(); err != nil {
+			return err
+		}
+	}
+	sealBlock(block, f.head().Salt, f.written, f.head().Bytes)
+	_, err := f.current.Write(block)
+	f.written += int64(len(block))
+	f.total.Add(int64(len(block)))
+	return err
+}
+
+// unsynced returns the number of bytes that were written, but not synced.
+func (f *files) unsynced() int64 {
+	if f.current == nil {
+		return 0
+	}
+	return f.written - f.head().Bytes
+}
+
+func (f *files) sync() error {
+	if f.unsynced() == 0 {
+		return nil
+	}
+	if err := f.current.Sync(); err != nil {
+		return err
+	}
+	f.head().Bytes = f.written
+	return nil
+}
+
+// nextSegment ends the current segment, if any, and starts another.
+func (f *files) nextSegment() error {
+	if err := f.sync(); err != nil {
+		return err
+	}
+	f.closeSegment()
+	f.last++
+	next := segment{Number: f.last, Salt: rand.Uint32()}
+	file, err := f.dir.Create(next.name())
+	if err != nil {
+		return err
+	}
+	f.current, f.segments = file, append(f.segments, next)
+	if !f.attached {
+		return nil
+	}
+	return f.writeManifest()
+}
+
+func (f *files) closeSegment() {
+	if f.current != nil {
+		_ = f.current.Close() // whatever counts has been synced
+	}
+	f.current, f.written = nil, 0
+}
+
+// writeManifest makes f.segments the journal. If it fails, either manifest may be the one that survives a crash.
+func (f *files) writeManifest() error {
+	m := manifest{Node: f.node, Incarnations: []uint64{f.incarnation}, Segments: f.segments}
+	if err := m.write(f.dir); err != nil {
+		f.stored = append(f.stored, f.segments...)
+		return err
+	}
+	f.stored = slices.Clone(f.segments)
+	return nil
+}
+
+// detach stops writing, and deletes the segments that are not stored.
+func (f *files) detach() error {
+	f.closeSegment()
+	f.segments, f.attached = nil, false
+	return f.removeGarbage()
+}
+
+// beginSnapshot starts a segment for a snapshot. If gap is set, records are missing before it, so the files keep their
+// old content until the snapshot is committed.
+func (f *files) beginSnapshot(gap bool) error {
+	if gap {
+		if err := f.detach(); err != nil {
+			return err
+		}
+	}
+	f.snapshot = len(f.segments)
+	return f.nextSegment()
+}
+
+// commitSnapshot makes the journal start at the latest snapshot.
+func (f *files) commitSnapshot() error {
+	if err := f.sync(); err != nil {
+		return err
+	}
+	f.segments, f.snapshot, f.attached = f.segments[f.snapshot:], 0, true
+	return f.writeManifest()
+}
+
+// garbage returns the segment files that are not in use, and recounts the size of the others.
+func (f *files) garbage() ([]string, error) {
+	names, err := f.dir.List()
+	used, total := map[uint64]bool{}, f.unsynced()
+	for _, s := range slices.Concat(f.segments, f.stored) {
+		if !used[s.Number] {
+			used[s.Number], total = true, total+s.Bytes
+		}
+	}
+	f.total.Store(total)
+	return slices.DeleteFunc(names, func(name string) bool {
+		number, ok := segmentNumber(name)
+		return !ok || used[number]
+	}), err
+}
+
+func (f *files) removeGarbage() error {
+	names, err := f.garbage()
+	return errors.Join(err, removeAll(f.dir, names))
+}
+
+func removeAll(dir FS, names []string) (err error) {
+	for _, name := range names {
+		if failure := dir.Remove(name); !errors.Is(failure, fs.ErrNotExist) {
+			err = errors.Join(err, failure)
+		}
+	}
+	return err
+}
+
+// remove deletes the journal, the manifest first.
+func (f *files) remove() error {
+	err := f.dir.Remove(manifestName)
+	if err == nil {
+		err = f.dir.Sync()
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f.stored = nil
+	return f.detach()
+}

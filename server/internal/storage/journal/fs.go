@@ -1,0 +1,91 @@
+package journal
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// FS is the directory of a journal. Tests use one that loses unsynced data.
+type FS interface {
+	// List returns the names of the files. A missing directory has none.
+	List() ([]string, error)
+	Open(name string) (File, error)
+	// Create creates or truncates a file, and creates the directory if it is missing.
+	Create(name string) (File, error)
+	Rename(from, to string) error
+	Remove(name string) error
+	// Sync makes the earlier calls of Create, Rename and Remove durable.
+	Sync() error
+}
+
+// File is a file of an [FS]. Writes append.
+type File interface {
+	io.ReaderAt
+	io.WriteCloser
+	Size() (int64, error)
+	Sync() error
+}
+
+// Dir is an [FS] in the operating system's file system. Only its owner can read it.
+type Dir string
+
+func (d Dir) path(name string) string { return filepath.Join(string(d), name) }
+
+// List implements FS.
+func (d Dir) List() (names []string, err error) {
+	entries, err := os.ReadDir(string(d))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names, err
+}
+
+// Open implements FS.
+func (d Dir) Open(name string) (File, error) {
+	f, err := os.Open(d.path(name))
+	return osFile{f}, err
+}
+
+// Create implements FS.
+func (d Dir) Create(name string) (File, error) {
+	err := os.Mkdir(string(d), 0o700)
+	if err == nil {
+		err = Dir(filepath.Dir(string(d))).Sync()
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		return nil, err
+	}
+	f, err := os.OpenFile(d.path(name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	return osFile{f}, err
+}
+
+// Rename implements FS.
+func (d Dir) Rename(from, to string) error { return os.Rename(d.path(from), d.path(to)) }
+
+// Remove implements FS.
+func (d Dir) Remove(name string) error { return os.Remove(d.path(name)) }
+
+// Sync implements FS.
+func (d Dir) Sync() error {
+	f, err := os.Open(string(d))
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+type osFile struct{ *os.File }
+
+func (f osFile) Size() (int64, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}

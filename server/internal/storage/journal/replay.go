@@ -1,0 +1,177 @@
+package journal
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+)
+
+// Stored describes the journal that an earlier process has left.
+type Stored struct {
+	// Incarnations are those of the last process that wrote records, and of the later ones that opened the journal.
+	Incarnations []uint64
+	Bytes        int64
+}
+
+// open reads the manifest, and adds this process to it. It returns nil if the node has no journal. damage says why a
+// journal that exists cannot be read.
+func (f *files) open() (stored *Stored, damage, err error) {
+	names, err := f.dir.List()
+	if err != nil {
+		return nil, nil, err
+	}
+	var found []segment
+	for _, name := range names {
+		if number, ok := segmentNumber(name); ok {
+			f.last, found = max(f.last, number), append(found, segment{Number: number})
+		}
+	}
+	if !slices.Contains(names, manifestName) {
+		return nil, nil, nil
+	}
+	m, err := readManifest(f.dir)
+	switch {
+	case errors.Is(err, ErrDamaged):
+		f.stored = found
+		return &Stored{}, err, nil
+	case err != nil:
+		return nil, nil, err
+	case m.Node != f.node: // the cluster has removed that node, and this one joins as a new one
+		return nil, nil, nil
+	}
+	m.addIncarnation(f.incarnation)
+	f.stored, stored = m.Segments, &Stored{Incarnations: m.Incarnations}
+	for i := range m.Segments {
+		f.last = max(f.last, m.Segments[i].Number)
+		if file, err := f.dir.Open(m.Segments[i].name()); err == nil { // replay reports the errors
+			size, _ := file.Size()
+			stored.Bytes += size
+			file.Close()
+		}
+	}
+	f.total.Store(stored.Bytes)
+	return stored, nil, m.write(f.dir)
+}
+
+// replayChunk is how many bytes of short blocks are passed on together.
+const replayChunk = 1 << 20
+
+// replayer reads the blocks of consecutive segments.
+type replayer struct {
+	apply   func(records []byte, read int64) error
+	records []byte // not applied yet
+	read    int64  // bytes of all segments so far
+	stopped error  // the error of apply
+}
+
+func (r *replayer) flush() {
+	if len(r.records) > 0 && r.stopped == nil {
+		r.stopped = r.apply(r.records, r.read)
+	}
+	if r.records = r.records[:0]; cap(r.records) > 4*replayChunk {
+		r.records = nil
+	}
+}
+
+// replay passes all records to apply, up to the first bad block. torn is the size of an unsynced end that it has left
+// out.
+func (f *files) replay(apply func(records []byte, read int64) error) (torn int64, err error) {
+	r := replayer{apply: apply}
+	for i := 0; i < len(f.stored) && err == nil && r.stopped == nil; i++ {
+		s := &f.stored[i]
+		if torn, err = r.segment(f.dir, s, i == len(f.stored)-1); err != nil {
+			err = fmt.Errorf("%w: %s: %w", ErrDamaged, s.name(), err)
+		}
+	}
+	if r.flush(); r.stopped != nil {
+		return 0, r.stopped
+	}
+	return torn, err
+}
+
+// segment replays one segment. It sets Bytes of the last one to what it has found and synced.
+func (r *replayer) segment(dir FS, s *segment, last bool) (torn int64, err error) {
+	file, err := dir.Open(s.name())
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	size := s.Bytes
+	if last {
+		if size, err = file.Size(); err != nil {
+			return 0, err
+		}
+	}
+	end, err := r.blocks(io.NewSectionReader(file, 0, size), s.Salt)
+	if err != nil || r.stopped != nil {
+		return 0, err
+	}
+	synced := end < s.Bytes
+	if !synced && end < size {
+		if synced, err = wasSynced(file, s.Salt, end, size); err != nil {
+			return 0, err
+		}
+	}
+	if synced {
+		return 0, fmt.Errorf("the block at offset %d is missing or has a wrong checksum", end)
+	}
+	if last { // after a process was killed, the page cache may have more than the disk
+		s.Bytes, err = end, file.Sync()
+	}
+	return size - end, err
+}
+
+// blocks replays the valid blocks at the start of in, and returns their end.
+func (r *replayer) blocks(in *io.SectionReader, salt uint32) (end int64, err error) {
+	rd := bufio.NewReaderSize(in, 64<<10)
+	for r.stopped == nil {
+		p, err := rd.Peek(blockHeaderSize)
+		h, ok := parseBlockHeader(p, salt, end)
+		if !ok || h.length > uint64(in.Size()-end-blockHeaderSize) {
+			return end, unlessEOF(err)
+		}
+		_, _ = rd.Discard(blockHeaderSize)
+		from := len(r.records)
+		grown := slices.Grow(r.records, int(h.length))[:from+int(h.length)]
+		if _, err := io.ReadFull(rd, grown[from:]); err != nil || checksum(salt, grown[from:]) != h.dataCRC {
+			return end, unlessEOF(err)
+		}
+		size := blockHeaderSize + int64(h.length)
+		if r.records, end, r.read = grown, end+size, r.read+size; len(r.records) >= replayChunk {
+			r.flush()
+		}
+	}
+	return end, nil
+}
+
+func unlessEOF(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return nil
+	}
+	return err
+}
+
+// wasSynced reports whether the header of a later block says that the one at the offset bad was synced.
+func wasSynced(file File, salt uint32, bad, size int64) (bool, error) {
+	buf := make([]byte, min(replayChunk+blockHeaderSize, size-bad))
+	for at := bad; at < size; at += replayChunk {
+		n, err := file.ReadAt(buf, at)
+		if unlessEOF(err) != nil {
+			return false, err
+		}
+		for from := 0; ; from++ {
+			i := bytes.Index(buf[from:n], []byte(blockMagic))
+			if i < 0 {
+				break
+			}
+			from += i
+			if h, ok := parseBlockHeader(buf[from:n], salt, at+int64(from)); ok && h.synced > uint64(bad) {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}

@@ -35,6 +35,7 @@ func (r *Receiver) attach(slot uint16, body, out []byte) ([]byte, error) {
 		if r.opt.Positions.Get(slot).same(theirs) && r.opt.Positions.becomeReplica(slot) {
 			r.opt.Positions.follow(slot, theirs, in.number)
 			f.state = followLive
+			r.requireSync()
 		} else {
 			r.opt.Positions.unfollow(slot, in.number)
 		}
@@ -49,7 +50,7 @@ func (r *Receiver) attach(slot uint16, body, out []byte) ([]byte, error) {
 // recordReset stores the term if the map says that the slot restarted empty in it. The caller must hold the latch.
 func (r *Receiver) recordReset(slot uint16, term uint64) {
 	if r.in.mu.m.Slots[slot].Fresh {
-		r.opt.Positions.txn.resetTerm[slot] = term
+		r.opt.Positions.SetResetTerm(slot, term)
 	}
 }
 
@@ -69,12 +70,13 @@ func (r *Receiver) diverge(slot uint16, f *replicaSlot, at uint64, out []byte) [
 }
 
 // handleRecord stores a dedup record, which comes from a full sync or from a write without effects.
-func (r *Receiver) handleRecord(slot uint16, f *replicaSlot, body []byte) {
+func (r *Receiver) handleRecord(slot uint16, f *replicaSlot, frame []byte) {
 	r.opt.Target.Lock(slot)
 	defer r.opt.Target.Unlock(slot)
 	if f.state != followDiverged && r.in.accepts(slot, f.term) && r.opt.Positions.follows(slot, r.in.number) {
-		id, reply, _ := writeid.Parse(body)
+		id, reply, _ := writeid.Parse(frame[headerSize:])
 		r.opt.Dedup.Record(id, slot, reply)
+		r.opt.Positions.RecordFrames(slot, frame, nil)
 	}
 }
 
@@ -93,8 +95,9 @@ func (r *Receiver) beginSync(slot uint16, f *replicaSlot, body []byte, at uint64
 	r.opt.Dedup.Forget(slot)
 	r.opt.Positions.dropTxnState(slot)
 	r.opt.Positions.txn.resetTerm[slot] = 0
-	r.recordReset(slot, f.term)
 	r.opt.Positions.follow(slot, partial, r.in.number)
+	r.opt.Positions.recordClear(slot)
+	r.recordReset(slot, f.term)
 	f.state = followSync
 	return out
 }
@@ -118,6 +121,8 @@ func (r *Receiver) endSync(slot uint16, f *replicaSlot, body []byte, at uint64, 
 		return r.diverge(slot, f, at, out), nil // the slot stays marked as incomplete
 	}
 	r.opt.Positions.follow(slot, theirs, r.in.number)
+	r.opt.Positions.RecordFrames(slot, nil, nil)
+	r.requireSync()
 	f.state = followLive
 	return out, nil
 }
@@ -156,7 +161,11 @@ func (r *Receiver) handleGroup(h header, p, out []byte) (n int, outNow []byte, e
 		return 0, out, err
 	}
 	if f.state == followDiverged {
-		out = r.diverge(h.slot, f, r.in.mu.offset+uint64(n), out)
+		return n, r.diverge(h.slot, f, r.in.mu.offset+uint64(n), out), nil
+	}
+	if r.opt.Positions.Recording() {
+		group, rest := r.in.splitPreSent(p[:n])
+		r.opt.Positions.RecordFrames(h.slot, group, rest)
 	}
 	return n, out, nil
 }

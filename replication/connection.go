@@ -112,7 +112,9 @@ func (s *Sender) handleFrame(h header, body []byte) error {
 	case s.mu.conn == connHello && h.typ == frameWelcome:
 		return s.handleWelcome(h, body)
 	case s.mu.conn == connStream && h.typ == frameAck:
-		return s.handleAck(number(body, 0))
+		return s.handleAck(number(body, 0), h.info == 0)
+	case s.mu.conn == connStream && h.typ == frameSynced:
+		return s.handleSynced(number(body, 0))
 	case s.mu.conn == connStream && h.typ == frameDiverged:
 		if offset := number(body, 0); offset > s.mu.sent {
 			return fmt.Errorf("%w: slot %d is reported diverged at %d, and %d was sent", ErrOrder, h.slot, offset, s.mu.sent)
@@ -151,7 +153,7 @@ func (s *Sender) handleWelcome(h header, body []byte) error {
 	return nil
 }
 
-func (s *Sender) handleAck(offset uint64) error {
+func (s *Sender) handleAck(offset uint64, synced bool) error {
 	if offset < s.acked() || offset > s.mu.sent {
 		return fmt.Errorf("%w: acknowledged offset %d is outside %d to %d", ErrOrder, offset, s.acked(), s.mu.sent)
 	}
@@ -172,6 +174,9 @@ func (s *Sender) handleAck(offset uint64) error {
 	}
 	if s.mu.sampleAt != 0 && offset >= s.mu.sampleAt {
 		s.mu.lag, s.mu.sampleAt = s.mu.now-s.mu.sample, 0
+	}
+	if synced {
+		s.mu.durable = offset
 	}
 	s.processMarks()
 	s.publish()

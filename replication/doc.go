@@ -30,6 +30,12 @@
 // Prepare records and outcomes (package txn) are frames that each count as one effect. A replica buffers an in-doubt
 // record, and the slot's later effects, in the slot's tail. If the tails grow too large, the slot gets a full sync.
 //
+// # Journals and backups
+//
+// A Recorder turns every change of the node's slots, as primary or replica, into records, from which a Loader restores
+// them (record.go). A replica with a journal acknowledges twice: when it has applied the stream, and when the journal
+// has synced what needs the disk (durable.go).
+//
 // # Deduplication
 //
 // The effect of a forwarded write carries its write ID and reply. Primary and replica store both in a DedupTable, so a

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -206,7 +207,7 @@ func (r *Receiver) handleEntry(h header, body []byte, f *replicaSlot, at uint64,
 		return r.diverge(h.slot, f, at, out), nil
 	}
 	if e.Kind == txn.EntryReset {
-		r.opt.Positions.txn.resetTerm[h.slot] = e.Term
+		r.opt.Positions.SetResetTerm(h.slot, e.Term)
 		return out, nil
 	}
 	if err = r.checkEffects(h.slot, e.Data); err != nil {
@@ -224,6 +225,8 @@ func (r *Receiver) handleEntry(h header, body []byte, f *replicaSlot, at uint64,
 	}
 	if f.state == followDiverged {
 		out = r.diverge(h.slot, f, at, out)
+	} else if err == nil {
+		r.opt.Positions.RecordEntry(h.slot, &e, r.opt.Disk)
 	}
 	return out, err
 }
@@ -293,9 +296,11 @@ func (r *Receiver) bufferEffects(slot uint16, f *replicaSlot, p []byte) error {
 	for left := p; len(left) > 0; left = left[FrameSize(left):] {
 		r.opt.Positions.applied(slot, f.term)
 	}
-	data := r.in.inlinePreSent(p)
-	if data == nil {
+	data, value := r.in.splitPreSent(p)
+	if value == nil {
 		data = r.opt.Target.Retain(p)
+	} else {
+		data = longcopy.Append(data, value)
 	}
 	return r.applyEntry(slot, f, txn.Entry{Kind: txn.EntryEffects, Data: data})
 }

@@ -15,8 +15,8 @@ import (
 //	0       4      5      6      8
 //	| bytes | type | info | slot | payload ...
 //
-// The replica sends Welcome, Ack, Map and Diverged. The primary's frames count in the stream offset, except Hello and
-// Start. Numbers take eight bytes unless noted.
+// The replica sends Welcome, Ack, Synced, Map and Diverged. The primary's frames count in the stream offset, except
+// Hello and Start. Numbers take eight bytes unless noted.
 //
 //	Hello      info = version; incarnation, stream ID, first buffered offset, end offset, connection number
 //	Start      stream ID, offset of the next byte
@@ -36,8 +36,10 @@ import (
 //	PreSent    info = flag; ID and size of a pre-sent value, and its next chunk (presend.go)
 //	PreSentEnd ID of a pre-sent value that no further effect uses
 //	Ping       last acknowledged offset that the primary has received
+//	Sync       asks the replica to sync its journal
 //	Welcome    info = version; incarnation, last stream ID (0 = none), its offset
-//	Ack        applied offset; info = 1 marks a request for pings
+//	Ack        applied offset; info = 1 marks a request for pings, and 2 says that a Synced frame will follow
+//	Synced     offset up to which the replica's journal has what needs the disk
 //	Map        the replica's map epoch
 //	Diverged   offset from which the replica no longer applies the slot's effects
 
@@ -85,6 +87,8 @@ const (
 	frameReset
 	framePreSent
 	framePreSentEnd
+	frameSync
+	frameSynced
 )
 
 // frames lists each type's name, payload limits and direction.
@@ -115,6 +119,8 @@ var frames = [...]struct {
 	frameMap:        {name: "map", min: 8, max: 8, byReplica: true},
 	framePreSent:    {name: "chunk of a pre-sent value", min: preSendHeader + 1, max: preSendHeader + preSendChunk},
 	framePreSentEnd: {name: "end of a pre-sent value", min: 8, max: 8},
+	frameSync:       {name: "request to sync"},
+	frameSynced:     {name: "synced offset", min: 8, max: 8, byReplica: true},
 }
 
 func (t frameType) String() string {

@@ -30,7 +30,7 @@ func AppendImage(dst []byte, last int, slot uint16, db int, counts bool, image [
 	return dst, last
 }
 
-func (r *Receiver) handleImages(h header, body []byte, f *replicaSlot, at uint64, out []byte) ([]byte, error) {
+func (r *Receiver) handleImages(h header, frame []byte, f *replicaSlot, at uint64, out []byte) ([]byte, error) {
 	switch {
 	case f.state == followDiverged:
 		return out, nil
@@ -44,9 +44,10 @@ func (r *Receiver) handleImages(h header, body []byte, f *replicaSlot, at uint64
 	if !r.in.accepts(h.slot, f.term) || !r.opt.Positions.follows(h.slot, r.in.number) {
 		return r.diverge(h.slot, f, at, out), nil
 	}
-	if err := r.opt.Target.Load(h.slot, int(h.info&infoDB), h.info&infoCounts != 0, body); err != nil {
+	if err := r.opt.Target.Load(h.slot, int(h.info&infoDB), h.info&infoCounts != 0, frame[headerSize:]); err != nil {
 		r.opt.Target.Diverged(h.slot, err)
 		return r.diverge(h.slot, f, at, out), nil
 	}
+	r.opt.Positions.RecordFrames(h.slot, frame, nil)
 	return out, nil
 }

@@ -30,7 +30,8 @@ type Positions struct {
 		uncounted uint32        // counts changes that at does not reflect, such as rollbacks
 		txnState  *slotTxnState // nil if the slot has no transaction state
 	}
-	txn txnTable
+	txn       txnTable
+	recorders recorderList
 }
 
 // Get returns a slot's position.
@@ -43,7 +44,10 @@ func (p *Positions) Set(slot uint16, at Position) {
 }
 
 // Clear resets the position of a slot that this node has emptied, and detaches it from its incoming stream.
-func (p *Positions) Clear(slot uint16) { p.Set(slot, Position{}) }
+func (p *Positions) Clear(slot uint16) {
+	p.Set(slot, Position{})
+	p.recordClear(slot)
+}
 
 // Next counts an effect that this node made as primary in term. It must precede [Sender.Append]. It returns the stream
 // that the slot followed until now (see [Inbound.Unfollow]), usually 0, or Withheld if the effect must not be sent.
@@ -80,6 +84,7 @@ func (p *Positions) advanceSlow(slot uint16, term uint64) (followed uint32) {
 	s := &p.slots[slot]
 	switch {
 	case s.at.Partial(): // promoted with incomplete data: pick a Seq that no other node has
+		p.FailRecorders(errUnrecorded)
 		s.at = Position{Term: term, Seq: 1<<62 | rand.Uint64()>>2}
 	case term < s.at.Term:
 		return p.Invalidate(slot)

@@ -286,22 +286,21 @@ func (in *incoming) preSentValue(id uint64, size uint64) (value []byte, retained
 	return p.bytes, retained, nil
 }
 
-// inlinePreSent returns a copy of a validated group with its pre-sent value inlined, or nil if it uses none. A buffered
-// group needs this, because the value may be discarded before the group is applied.
-func (in *incoming) inlinePreSent(group []byte) []byte {
+// splitPreSent returns a validated group as it would be without pre-sending: its start, and then its pre-sent value, if
+// any. Whatever keeps a group needs that, because the value is discarded soon.
+func (in *incoming) splitPreSent(group []byte) (start, value []byte) {
 	last := 0
 	for last+FrameSize(group[last:]) < len(group) {
 		last += FrameSize(group[last:])
 	}
 	if group[last+5]&infoPreSent == 0 {
-		return nil
+		return group, nil
 	}
-	group, name := group[:len(group)-preSentIDSize], group[len(group)-preSentIDSize:]
-	arg := in.mu.preSent[number(name, 0)].bytes
-	out := longcopy.Append(append(longcopy.Alloc(len(group)+len(arg)), group...), arg)
-	out[last+5] &^= infoPreSent
-	binary.LittleEndian.PutUint32(out[last:], uint32(len(out)-last-headerSize))
-	return out
+	end := len(group) - preSentIDSize
+	start, value = longcopy.Append(nil, group[:end]), in.mu.preSent[number(group[end:], 0)].bytes
+	start[last+5] &^= infoPreSent
+	binary.LittleEndian.PutUint32(start[last:], uint32(len(start)+len(value)-last-headerSize))
+	return start, value
 }
 
 // ReceivingLong reports whether rest starts a long frame, or a pre-sent value is incomplete.

@@ -60,6 +60,7 @@ type ReceiverOptions struct {
 	Positions   *Positions
 	Dedup       *DedupTable // if nil, replies to forwarded writes are not recorded
 	Inbound     *Inbound    // shared by all Receivers of the node
+	Disk        Disk        // the node's journal; may be nil
 }
 
 // Receiver is a replica's end of one connection. Only one goroutine may call Receive.
@@ -73,10 +74,11 @@ type Receiver struct {
 	reportedEpoch     uint64 // last map epoch sent to the primary, or 0
 	lastAckAt         time.Duration
 	lastPingRequestAt time.Duration
-	sampled           uint64    // last offset added to sent; initially the connection's start offset
-	sent              []sentAck // acknowledgements that the primary has not echoed yet
-	leftover          int       // bytes left over by the last Receive
-	scanned           int       // bytes of an incomplete group that scan has already covered
+	sampled           uint64        // last offset added to sent; initially the connection's start offset
+	sent              []sentAck     // acknowledgements that the primary has not echoed yet
+	unsynced          []unsyncedAck // acknowledgements that a Synced frame must follow
+	leftover          int           // bytes left over by the last Receive
+	scanned           int           // bytes of an incomplete group that scan has already covered
 	args              [][]byte
 	keys              [maxLookahead]Key // reused buffer of lookAhead
 	decided           txn.Txn           // reused for the ID in each Outcome frame
@@ -219,7 +221,7 @@ func (r *Receiver) Receive(p, out []byte, now time.Duration) (rest, outNow []byt
 	if r.leftover = len(rest); r.started && (in.mu.offset != before || !began || alive) {
 		r.lastAckAt = now
 		r.sampleAck(in.mu.offset, now)
-		out = appendFrame(out, frameAck, 0, 0, in.mu.offset)
+		out = r.appendAck(out, in.mu.offset)
 	}
 	return rest, out, nil
 }
@@ -300,6 +302,9 @@ func (r *Receiver) handleFrame(h header, body, p, out []byte) (n int, outNow []b
 	case framePing:
 		r.handlePing(number(body, 0))
 		return n, out, nil
+	case frameSync:
+		r.requireSync()
+		return n, out, nil
 	case framePreSent:
 		return n, out, r.handlePreSent(h, body)
 	case framePreSentEnd:
@@ -337,9 +342,9 @@ func (r *Receiver) handleFrame(h header, body, p, out []byte) (n int, outNow []b
 	case frameSyncEnd:
 		out, err = r.endSync(h.slot, f, body, r.in.mu.offset+uint64(n), out)
 	case frameRecord:
-		r.handleRecord(h.slot, f, body)
+		r.handleRecord(h.slot, f, p[:n])
 	case frameImages:
-		out, err = r.handleImages(h, body, f, r.in.mu.offset+uint64(n), out)
+		out, err = r.handleImages(h, p[:n], f, r.in.mu.offset+uint64(n), out)
 	case framePrepare, frameOutcome, frameReset:
 		out, err = r.handleEntry(h, body, f, r.in.mu.offset+uint64(n), out)
 	}

@@ -42,6 +42,8 @@ type SenderOptions struct {
 	HasBacklog func(slot uint16) bool
 	// Mutable, if set, reports whether long bytes may change after Append, and so must be copied.
 	Mutable func(p []byte) bool
+	// RepliesNeedDisk, if set, reports whether Acked must equal Durable. It must not take a lock.
+	RepliesNeedDisk func() bool
 }
 
 // Sender is the primary's end of the replication stream to one replica. It outlives connections.
@@ -49,15 +51,16 @@ type SenderOptions struct {
 // The lock order is slot latch, then the Sender's mutex. Append and Restart are called under the latch, whereas Sync
 // takes latches itself.
 type Sender struct {
-	opt         SenderOptions
-	slots       pages[senderSlot]
-	end         atomic.Uint64
-	ackedOffset atomic.Uint64 // result of Acked, readable without the mutex
-	unverified  atomic.Int64  // slots whose replies wait for a replica not known to match
-	verified    atomic.Uint64 // how often a slot has stopped being unverified
-	needsSync   atomic.Bool   // Sync has work to do
-	full        atomic.Uint64
-	resumed     atomic.Uint64
+	opt           SenderOptions
+	slots         pages[senderSlot]
+	end           atomic.Uint64
+	ackedOffset   atomic.Uint64 // result of Acked, readable without the mutex
+	durableOffset atomic.Uint64 // and that of Durable
+	unverified    atomic.Int64  // slots whose replies wait for a replica not known to match
+	verified      atomic.Uint64 // how often a slot has stopped being unverified
+	needsSync     atomic.Bool   // Sync has work to do
+	full          atomic.Uint64
+	resumed       atomic.Uint64
 
 	scratch []byte // reused output buffer of Sync
 
@@ -67,6 +70,7 @@ type Sender struct {
 		peerEpoch uint64 // map epoch that the replica last reported on this connection, or 0
 		buf       buffer
 		sent      uint64 // offset up to which Take has returned the stream
+		durable   uint64 // offset up to which the replica's journal, if any, has what needs the disk
 		control   []byte // Hello and Start frames, which precede the stream
 
 		conn        connState
@@ -183,7 +187,7 @@ func NewSender(opt SenderOptions) *Sender {
 	s := &Sender{opt: opt}
 	s.mu.stream = newStreamID()
 	s.mu.syncing, s.mu.pace = -1, newPacing()
-	s.ackedOffset.Store(math.MaxUint64)
+	s.publish()
 	return s
 }
 
@@ -317,20 +321,24 @@ func (s *Sender) admit(n int) bool {
 
 func (s *Sender) acked() uint64 { return s.mu.buf.base }
 
-// publish updates the results of Acked and NeedsSync.
+// publish updates the results of Acked, Durable and NeedsSync.
 func (s *Sender) publish() {
-	if s.mu.counts[tallyWaits] == 0 {
-		s.ackedOffset.Store(math.MaxUint64)
-	} else {
-		s.ackedOffset.Store(s.acked())
+	acked, durable := s.acked(), s.mu.durable
+	switch {
+	case s.mu.counts[tallyWaits] == 0:
+		acked, durable = math.MaxUint64, math.MaxUint64
+	case acked != durable && s.opt.RepliesNeedDisk != nil && s.opt.RepliesNeedDisk():
+		acked = durable
 	}
+	s.ackedOffset.Store(acked)
+	s.durableOffset.Store(durable)
 	s.updateNeedsSync()
 }
 
 // reset starts a new stream when the old one cannot be resumed. Offsets continue.
 func (s *Sender) reset() {
 	s.mu.buf.reset()
-	s.mu.stream, s.mu.sent = newStreamID(), s.mu.buf.end
+	s.mu.stream, s.mu.sent, s.mu.durable = newStreamID(), s.mu.buf.end, s.mu.buf.end
 	s.mu.giant, s.mu.giantEnd = 0, 0
 	s.mu.marks.reset()
 	s.mu.lastTxn = txn.ID{}

@@ -119,7 +119,7 @@ func (s *Sender) changed(slot uint16, c *senderSlot) {
 	s.mu.reportDirty = true
 	tracking := c.state == slotLive && s.mu.healthy
 	if tracking && !c.tracking {
-		c.barrier, c.settled = s.mu.buf.end, s.acked() == s.mu.buf.end
+		c.barrier, c.settled = s.mu.buf.end, s.mu.durable == s.mu.buf.end
 		if !c.settled {
 			s.mu.marks.push(mark{c.barrier, slot, true})
 		}
@@ -222,10 +222,11 @@ func (q *markQueue) reset() {
 	}
 }
 
-// processMarks performs the transitions whose offsets have been acknowledged.
+// processMarks performs the transitions whose offsets are durable. So a replica is in sync only once its journal has
+// the slot.
 func (s *Sender) processMarks() {
 	for {
-		m, ok := s.mu.marks.pop(s.acked())
+		m, ok := s.mu.marks.pop(s.mu.durable)
 		if !ok {
 			return
 		}

@@ -101,7 +101,7 @@ func (p *Positions) Append(slot uint16, term uint64, e txn.Entry) (followed uint
 // resetTerm is the new term if the slot restarts empty, and otherwise 0.
 func (p *Positions) Promote(slot uint16, resetTerm uint64) txn.SlotState {
 	if resetTerm != 0 {
-		p.txn.resetTerm[slot] = resetTerm
+		p.SetResetTerm(slot, resetTerm)
 	}
 	c := txn.SlotState{ResetTerm: p.txn.resetTerm[slot]}
 	s := &p.slots[slot]
@@ -123,6 +123,17 @@ func (p *Positions) Promote(slot uint16, resetTerm uint64) txn.SlotState {
 	}
 	p.txnStateChanged(slot)
 	return c
+}
+
+// ResetTerm returns the term in which a slot last restarted empty, or 0.
+func (p *Positions) ResetTerm(slot uint16) uint64 { return p.txn.resetTerm[slot] }
+
+// SetResetTerm records that a slot restarted empty in a term.
+func (p *Positions) SetResetTerm(slot uint16, term uint64) {
+	if p.txn.resetTerm[slot] != term {
+		p.txn.resetTerm[slot] = term
+		p.RecordEntry(slot, &txn.Entry{Kind: txn.EntryReset, Term: term}, nil)
+	}
 }
 
 // Demote records that this node is no longer the slot's primary. If the slot has uncommitted changes, Demote returns
@@ -153,7 +164,7 @@ func (p *Positions) becomeReplica(slot uint16) bool {
 	switch {
 	case t == nil:
 		return true
-	case p.hasUncommitted(slot):
+	case p.HasUncommitted(slot):
 		return false
 	}
 	t.primary, t.withholding = false, false
@@ -167,8 +178,8 @@ func (p *Positions) isUnsettled(slot uint16) bool {
 	return t != nil && (t.changed || len(t.Tail) > 0)
 }
 
-// hasUncommitted reports whether the slot's keys have changes that may be rolled back.
-func (p *Positions) hasUncommitted(slot uint16) bool {
+// HasUncommitted reports whether the slot's keys have changes that may be rolled back.
+func (p *Positions) HasUncommitted(slot uint16) bool {
 	t := p.slots[slot].txnState
 	return t != nil && t.primary && (t.changed || len(t.Tail) > 0)
 }

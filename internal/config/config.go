@@ -102,6 +102,11 @@ type Config struct {
 	LFUDecayTime     int    `name:"lfu-decay-time" group:"memory" default:"1" range:"0 2147483647" conf:"clusterwide" help:"Idle minutes after which a key's LFU counter drops by one. 0 disables decay."`
 	ImportMode       YesNo  `name:"import-mode" group:"memory" default:"no" conf:"shared" placeholder:"yes|no" help:"Suspend expiry and eviction in the whole cluster, while an import applies another server's writes and deletions. Keys stay readable after their TTL, and writes to a full node fail. cachectl import sets it when needed."`
 
+	AppendOnly               YesNo  `name:"appendonly" group:"persistence" default:"no" conf:"shared,common" placeholder:"yes|no" help:"Keep a journal of all writes in --dir, so that keys survive a restart of the whole cluster. Turning it off deletes the journals."`
+	AppendFsync              string `name:"appendfsync" group:"persistence" default:"everysec" enum:"everysec,always,no" conf:"shared" placeholder:"always|everysec|no" help:"When the journal is synced. A power failure loses no acknowledged write with always, and at most two seconds of them with everysec. With no, the operating system decides."`
+	AutoAOFRewritePercentage int    `name:"auto-aof-rewrite-percentage" group:"persistence" default:"100" range:"0 2147483647" conf:"clusterwide" help:"How far obsolete records may grow the journal, in percent of the keys' size, until a compaction has ended. 0 means no automatic compaction."`
+	AutoAOFRewriteMinSize    Size   `name:"auto-aof-rewrite-min-size" group:"persistence" default:"64mb" conf:"clusterwide" help:"Size below which the journal is not compacted automatically."`
+
 	HashEntries   int  `name:"hash-max-listpack-entries" older:"hash-max-ziplist-entries" group:"encodings" default:"512" range:"0 2147483647" conf:"clusterwide" help:"Maximum number of fields in a hash with the compact encoding, which uses less memory."`
 	HashValue     Size `name:"hash-max-listpack-value" older:"hash-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Maximum length of a field or value in a compact hash, in bytes."`
 	ListSize      int  `name:"list-max-listpack-size" older:"list-max-ziplist-size" group:"encodings" default:"-2" range:"-2147483648 2147483647" conf:"clusterwide" help:"Maximum number of elements in one chunk of a list. -1 to -5 limit its size instead, to 4, 8, 16, 32 or 64 KB. Lower values act as -5."`
@@ -159,7 +164,7 @@ type Config struct {
 	Profile    string `name:"cpu-profile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write a CPU profile of the whole run to FILE, for go tool pprof. %p in the name becomes the client port."`
 	File       string `name:"config" group:"process" default:"" conf:"immutable,flagonly,common" placeholder:"FILE" help:"Read settings from FILE, in redis.conf format."`
 
-	RedisPersistence `why:"There is no persistence: keys are in memory only."`
+	RedisPersistence `why:"Persistence uses one journal for each node: see appendonly. For an RDB file, run cachectl backup."`
 	RedisReplication `why:"The cluster places and syncs replicas automatically."`
 	RedisCluster     `why:"Nodes use Raft and their own gossip, not the Redis Cluster protocol."`
 	RedisTLS         `why:"Go's TLS library chooses the cipher order and the TLS 1.3 ciphers, has no DHE, and needs no session cache."`
@@ -167,9 +172,8 @@ type Config struct {
 	RedisMemory      `why:"Nodes have their own memory management."`
 	RedisProcess     `why:"These are fixed, or left to the operating system or service manager."`
 
-	SlotStats  YesNo  `name:"cluster-slot-stats-enabled" hidden:"" default:"yes" only:"yes" only-why:"slot statistics are always collected" help:"Always yes."`
-	AppendOnly YesNo  `name:"appendonly" hidden:"" default:"no" only:"no" only-why:"persistence is not supported" help:"Always no."`
-	ReplicaOf  string `name:"replicaof" older:"slaveof" hidden:"" default:"" only:"" only-why:"replicas are placed automatically; add a node with --join" conf:"immutable" help:"Always empty."`
+	SlotStats YesNo  `name:"cluster-slot-stats-enabled" hidden:"" default:"yes" only:"yes" only-why:"slot statistics are always collected" help:"Always yes."`
+	ReplicaOf string `name:"replicaof" older:"slaveof" hidden:"" default:"" only:"" only-why:"replicas are placed automatically; add a node with --join" conf:"immutable" help:"Always empty."`
 }
 
 // defaults is built once; Default hands out copies.

@@ -7,6 +7,7 @@ var groups = []kong.Group{
 	{Key: "net", Title: "Network:"},
 	{Key: "cluster", Title: "Cluster:"},
 	{Key: "memory", Title: "Memory:"},
+	{Key: "persistence", Title: "Persistence:"},
 	{Key: "encodings", Title: "Encodings:"},
 	{Key: "security", Title: "Security:"},
 	{Key: "tls", Title: "TLS:"},

@@ -22,11 +22,8 @@ type RedisPersistence struct {
 	AppendDirname                     string `name:"appenddirname" default:"appendonlydir" conf:"immutable"`
 	AOFRewriteCPUs                    string `name:"aof_rewrite_cpulist" default:"" conf:"immutable"`
 	BGSaveCPUs                        string `name:"bgsave_cpulist" default:"" conf:"immutable"`
-	AppendFsync                       string `name:"appendfsync" default:"everysec" enum:"everysec,always,no"`
-	AutoAOFRewritePercentage          int    `name:"auto-aof-rewrite-percentage" default:"100" range:"0 2147483647"`
 	RDBKeySaveDelay                   int    `name:"rdb-key-save-delay" default:"0" range:"-2147483648 2147483647" conf:"unlisted"`
 	KeyLoadDelay                      int    `name:"key-load-delay" default:"0" range:"-2147483648 2147483647" conf:"unlisted"`
-	AutoAOFRewriteMinSize             Size   `name:"auto-aof-rewrite-min-size" default:"64mb"`
 	LoadingProcessEventsIntervalBytes int    `name:"loading-process-events-interval-bytes" default:"2097152" range:"1024 2147483647" conf:"unlisted"`
 	Save                              string `name:"save" default:"" shape:"^([1-9][0-9]* [0-9]+( [1-9][0-9]* [0-9]+)*)?$" tell:"nothing is saved, because there is no persistence; keys are protected by replication only" conf:"words"`
 	EnableProtectedConfigs            string `name:"enable-protected-configs" default:"no" enum:"no,yes,local" conf:"immutable"`

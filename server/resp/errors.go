@@ -62,6 +62,7 @@ const (
 	ErrReadOnly     = "READONLY You can't write against a read only replica."
 	ErrLoading      = "LOADING Redis is loading the dataset in memory"
 	ErrBusyKey      = "BUSYKEY Target key name already exists."
+	ErrDiskFailed   = "MISCONF Errors writing to the AOF file: the disk of this key's primary has failed. See cachectl status."
 	ErrNoReplicas   = "NOREPLICAS Not enough good replicas to write."
 	ErrExecAbort    = "EXECABORT Transaction discarded because of previous errors."
 	ErrNestedMulti  = "ERR MULTI calls can not be nested"

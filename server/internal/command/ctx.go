@@ -25,10 +25,9 @@ type Env struct {
 	// Owned reports whether this node serves the slot. AllPrimaries commands skip other slots.
 	Owned func(slot uint16) bool
 	// Serves reports whether a script may use a slot that it has not declared. nil allows all slots.
-	Serves func(slot uint16) bool
-	// HasMinReplicas reports whether the slot meets min-replicas-to-write. If not, writes are refused.
-	HasMinReplicas func(slot uint16) bool
-	Dedup          Deduplicator
+	Serves     func(slot uint16) bool
+	WriteGuard WriteGuard
+	Dedup      Deduplicator
 
 	// Memory and long work.
 	RemoteEviction func() bool // reports whether remote eviction frees memory here, so that a write need not be refused

@@ -6,7 +6,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // Deduplication.
@@ -74,8 +73,12 @@ func (c *Ctx) runDeduplicated(row *Row) {
 	if c.Dedup.Before(c, c.keySlots()) {
 		return
 	}
-	if c.Request.Retry && !wasBlocked(c) && !c.mayWrite(row) {
-		c.Out.Error(resp.ErrNoReplicas)
+	refusal := ""
+	if c.Request.Retry && !wasBlocked(c) {
+		refusal = c.writeRefusal(row)
+	}
+	if refusal != "" {
+		c.Out.Error(refusal)
 	} else if !c.Request.Retry || retryFits(c, row) {
 		c.runHandler(row)
 	}

@@ -55,9 +55,11 @@ func (c *Ctx) Execute(row *Row) Outcome {
 		replyRefusal(c, row, resp.ErrOOM)
 		return Done
 	}
-	if c.HasMinReplicas != nil && !c.Request.Retry && !c.mayWrite(row) { // a retry is checked after deduplication
-		replyRefusal(c, row, resp.ErrNoReplicas)
-		return Done
+	if c.WriteGuard != nil && !c.Request.Retry { // a retry is checked after deduplication
+		if refusal := c.writeRefusal(row); refusal != "" {
+			replyRefusal(c, row, refusal)
+			return Done
+		}
 	}
 	c.resetEffects(row)
 	switch {
@@ -129,9 +131,11 @@ func (c *Ctx) runHandler(row *Row) {
 
 // runPart runs an AllPrimaries command on this node's slots. The handler takes its own latches.
 func (c *Ctx) runPart(row *Row) {
-	if c.HasMinReplicas != nil && row.Has(Write) && !c.ownedSlotsHaveMinReplicas() {
-		c.Out.Error(resp.ErrNoReplicas)
-		return
+	if c.WriteGuard != nil && row.Has(Write) {
+		if refusal := c.slotsRefusal(c.Owned); refusal != "" {
+			c.Out.Error(refusal)
+			return
+		}
 	}
 	c.resetEffects(row)
 	c.invoke(row)
@@ -144,39 +148,6 @@ func (c *Ctx) Delegate(row *Row, args [][]byte) {
 	c.Args = args
 	c.invoke(row)
 	c.Args = outer
-}
-
-// mayWrite returns false for a write to a slot that does not meet min-replicas-to-write.
-func (c *Ctx) mayWrite(row *Row) bool {
-	// Scripts are checked when they write.
-	if c.HasMinReplicas == nil || !row.Has(Write) || row.Has(scripted) || c.Table.IsReadOnlyTransaction(row, c.Args) {
-		return true
-	}
-	if row.keyed == keyOne {
-		return c.HasMinReplicas(c.Slot)
-	}
-	pos, err := row.KeyPositions(c.Args, c.pos[:0])
-	if cap(pos) <= maxScratchLen {
-		c.pos = pos[:0]
-	}
-	if err != nil {
-		return true // execution reports the error
-	}
-	for _, i := range pos {
-		if !c.HasMinReplicas(c.SlotOf(c.Args[i])) {
-			return false
-		}
-	}
-	return true
-}
-
-func (c *Ctx) ownedSlotsHaveMinReplicas() bool {
-	for slot := range uint16(store.Slots) {
-		if c.Owned(slot) && !c.HasMinReplicas(slot) {
-			return false
-		}
-	}
-	return true
 }
 
 func (c *Ctx) executeMultiKey(row *Row) Outcome {

@@ -160,8 +160,8 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 	case ro:
 		c.Out.Error(errWritesInRO)
 		return nil
-	case !scriptHasMinReplicas(c):
-		c.Out.Error(resp.ErrNoReplicas)
+	case scriptRefusal(c) != "":
+		c.Out.Error(scriptRefusal(c))
 		return nil
 	case !r.allowOOM && r.outOfMemory():
 		c.Out.Error(errFlagOOM)
@@ -236,18 +236,6 @@ func (r *scriptRun) finish(undo bool) {
 
 // maxKeptCall is the largest redis.call reply buffer that is kept for reuse, in bytes.
 const maxKeptCall = 64 << 10
-
-func scriptHasMinReplicas(c *Ctx) bool {
-	if c.HasMinReplicas == nil {
-		return true
-	}
-	for _, slot := range c.latchedSlots {
-		if !c.HasMinReplicas(slot) {
-			return false
-		}
-	}
-	return true
-}
 
 // time returns the result of TIME in microseconds, which is frozen for the duration of a script.
 func (r *scriptRun) time(now int64) int64 {

@@ -64,30 +64,14 @@ func (r *scriptRun) checkCall(row *Row) string {
 		return ErrOldNodes
 	case r.wrote || row.Flags&Write == 0:
 		return ""
-	case r.compat && !scriptHasMinReplicas(c), !callHasMinReplicas(c, row):
-		return resp.ErrNoReplicas
+	case r.compat && scriptRefusal(c) != "":
+		return scriptRefusal(c)
+	case c.keysRefusal(row) != "":
+		return c.keysRefusal(row)
 	case row.Has(DenyOOM) && !r.allowOOM && r.outOfMemory():
 		return resp.ErrOOM
 	}
 	return ""
-}
-
-// callHasMinReplicas checks min-replicas-to-write for a script's command, whose keys may be undeclared.
-func callHasMinReplicas(c *Ctx, row *Row) bool {
-	if c.HasMinReplicas == nil {
-		return true
-	}
-	if row.Route == AllPrimaries {
-		for slot := range uint16(store.Slots) {
-			if !c.HasMinReplicas(slot) {
-				return false
-			}
-		}
-		return true
-	}
-	var buf [8]int
-	pos, err := row.KeyPositions(c.Args, buf[:0])
-	return err != nil || !slices.ContainsFunc(pos, func(i int) bool { return !c.HasMinReplicas(c.SlotOf(c.Args[i])) })
 }
 
 func (r *scriptRun) run(row *Row) {

@@ -46,6 +46,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/tracking"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/storage/maxmemory"
+	"github.com/ringcache/ringcache/server/internal/storage/persistence"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
@@ -100,8 +101,11 @@ type Options struct {
 	Table      *command.Table
 	Keyspace   *store.Keyspace
 	Replicator *replicator.Replicator // the keyspace's effect sink; nil if slots never have replicas
-	Cluster    Cluster
-	Dial       bus.Dialer
+	// Persistence, if set, runs the journal of Replicator, as PersistenceConfig says.
+	Persistence       *persistence.Manager
+	PersistenceConfig func() persistence.Config
+	Cluster           Cluster
+	Dial              bus.Dialer
 	// DialTransactions opens connections for distributed transactions. If nil, there are none.
 	DialTransactions bus.Dialer
 	// DialEvents opens connections for event streams. If nil, subscribers get only this node's events.
@@ -255,10 +259,22 @@ func New(opt Options) (*Server, error) {
 	s.startClusterView()
 	s.driver.Start()
 	s.broker.Start()
-	opt.Cluster.Subscribe(func(m *ring.Map) { s.broker.Refresh(); s.ownership.ApplyMap(m) })
+	if opt.Persistence != nil {
+		opt.Persistence.Attach(persistence.Host{
+			Replicator: s.replicator, Keyspace: opt.Keyspace, Config: opt.PersistenceConfig, Kick: opt.Cluster.Kick, Context: s.ctx, Go: s.wg.Go,
+		})
+	}
+	opt.Cluster.Subscribe(s.applyMap)
 	s.wg.Go(s.maintain)
 	s.wg.Go(func() { s.memory.RunRemoteEviction(s.ctx) })
 	return s, nil
+}
+
+func (s *Server) applyMap(m *ring.Map) {
+	s.broker.Refresh()
+	if p := s.opt.Persistence; p == nil || p.Admit(m) {
+		s.ownership.ApplyMap(m)
+	}
 }
 
 // addLoop creates the state of one event loop, before that loop runs.

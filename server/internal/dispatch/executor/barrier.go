@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
@@ -17,6 +18,8 @@ import (
 // A command runs immediately, but its reply is held until the in-sync replicas of its slots have acknowledged all
 // effects up to that moment. Reads wait too, or they could return data that is lost with this node. A held reply stays
 // in its connection's output (netloop.Conn.Hold) or in the barrier.
+//
+// With appendfsync always, or while the disk lags, replies also wait for this node's journal.
 //
 // Each event loop batch has one barrier, and barriers open in order. So acknowledgements are checked once per batch,
 // and a client's replies stay in order. In exchange, a slow replica delays unrelated replies until it leaves the
@@ -36,6 +39,7 @@ type ackTarget struct {
 // Barrier holds the replies of one batch until the replicas have acknowledged what they depend on.
 type Barrier struct {
 	targets       []ackTarget
+	journal       uint64       // offset that the journal must release, or 0
 	slots         []uint16     // slots of the keyed commands whose replies are held, with duplicates
 	wideSlots     ring.SlotSet // slots that held commands without a key list may have accessed
 	wide          bool         // wideSlots is in use
@@ -107,13 +111,28 @@ func (b *Barrier) require(of replicator.Replica, end uint64) {
 	b.targets = append(b.targets, ackTarget{of, end})
 }
 
-// NeedsAcks reports whether the reply to a command that just ran on slot must wait for replicas. If so, it adds them to
-// the current barrier.
-func (e *Executor) NeedsAcks(slot uint16) bool {
-	if e.view.Settings.AcksPrimary {
+// needsJournal reports whether a reply must wait for the journal, and adds that to the current barrier. A batch that
+// began with a failed journal runs no writes, so its replies need not wait.
+func (e *Executor) needsJournal() bool {
+	if e.view.Journal == journal.Off || e.view.Journal == journal.Failed {
 		return false
 	}
-	wait := false
+	j := e.shared.Ownership.Replicator.Journal()
+	needed := j.ReplyNeeded()
+	if needed <= j.Released() {
+		return false
+	}
+	e.Barrier.journal = needed
+	return true
+}
+
+// NeedsAcks reports whether the reply to a command that just ran on slot must wait for replicas or the journal. If so,
+// it adds them to the current barrier.
+func (e *Executor) NeedsAcks(slot uint16) bool {
+	wait := e.needsJournal()
+	if e.view.Settings.AcksPrimary || e.view.NoReplicas {
+		return wait
+	}
 	entry := &e.view.Map.Slots[slot]
 	for _, i := range entry.Copies() {
 		f := e.repl.Replicas[i]
@@ -152,10 +171,10 @@ func anyLost(old, now *ring.Map, id ring.NodeID, slots *ring.SlotSet) bool {
 
 // needsAcksOfMany is NeedsAcks for a set of slots. nil means all slots that this node serves.
 func (e *Executor) needsAcksOfMany(of *ring.SlotSet) bool {
-	if e.view.Settings.AcksPrimary {
-		return false
+	wait := e.needsJournal()
+	if e.view.Settings.AcksPrimary || e.view.NoReplicas {
+		return wait
 	}
-	wait := false
 	for _, f := range e.repl.Replicas {
 		if f == nil {
 			continue
@@ -186,7 +205,7 @@ func (e *Executor) needsAcksOfMany(of *ring.SlotSet) bool {
 
 // needsAcksFor is NeedsAcks for slot and for all other local slots that r accessed.
 func (e *Executor) needsAcksFor(r *request.Request, slot uint16) bool {
-	if e.view.NoReplicas {
+	if e.view.RepliesAtOnce() {
 		return false
 	}
 	if r.Part {
@@ -235,7 +254,7 @@ func (e *Executor) deliverZeroCopy(sink request.ReplySink, tag uint32, reply *lo
 
 // deliver sends the reply of a command that finished asynchronously, now or when the barrier opens.
 func (e *Executor) deliver(sink request.ReplySink, tag uint32, reply []byte) {
-	if !e.view.NoReplicas && e.needsAcksOfMany(nil) {
+	if e.needsAcksOfMany(nil) {
 		e.Barrier.holdReply(sink, tag, reply)
 		return
 	}
@@ -317,9 +336,15 @@ func (e *Executor) OpenBarriers() {
 	}
 }
 
-// mayOpen reports whether b has nothing left to wait for. lost means that this node has lost one of its slots.
+// mayOpen reports whether b has nothing left to wait for. lost means that this node has lost one of its slots,
+// or its journal.
 func (e *Executor) mayOpen(b *Barrier) (ok, lost bool) {
 	ok = true
+	if j := e.shared.Ownership.Replicator.Journal(); b.journal != 0 && j.Released() < b.journal {
+		if ok = false; j.State() == journal.Failed {
+			return true, true
+		}
+	}
 	for _, n := range b.targets {
 		acked := n.replica.Acked()
 		if (acked < n.end || acked == math.MaxUint64 || anyUnverified(n.replica, b)) && b.anySlot(n.replica.Waits) {
@@ -388,7 +413,7 @@ func (e *Executor) openBarrier(b *Barrier) {
 
 // failBarrier drops the replies of b, whose outcome now depends on the new primary.
 func (e *Executor) failBarrier(b *Barrier) {
-	e.shared.Logger.Warn("closing connections with unacknowledged replies: their slots have a new primary", "clients", len(b.outputs)+len(b.pending),
+	e.shared.Logger.Warn("closing connections with unacknowledged replies: their slots have a new primary, or the disk has failed", "clients", len(b.outputs)+len(b.pending),
 		"owed", len(b.replies), "slots", len(b.slots), "epoch", b.m.Epoch, "now", e.shared.Map().Epoch)
 	for i, o := range b.outputs {
 		o.BarrierOpened(b.ends[i], errDeposed)
@@ -435,7 +460,7 @@ func (b *Barrier) reset() {
 	clear(b.pending)
 	clear(b.replies)
 	b.targets, b.outputs, b.pending, b.replies = b.targets[:0], b.outputs[:0], b.pending[:0], b.replies[:0]
-	b.slots, b.ends, b.deposed, b.m = b.slots[:0], b.ends[:0], false, nil
+	b.slots, b.ends, b.deposed, b.m, b.journal = b.slots[:0], b.ends[:0], false, nil, 0
 	if b.wide {
 		b.wideSlots, b.wide = ring.SlotSet{}, false
 	}

@@ -14,7 +14,9 @@ import (
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
+	"github.com/ringcache/ringcache/server/resp"
 )
 
 // Executor runs the commands of one event loop. Unless noted otherwise, only that loop's goroutine may use it.
@@ -35,8 +37,8 @@ type Executor struct {
 	dedup     *replicator.Dedup
 	out       []byte // scratch: replies to sinks
 
-	part           coverage               // slots that the current cluster-wide command runs on or skips
-	hasMinReplicas func(slot uint16) bool // checks min-replicas-to-write
+	part       coverage           // slots that the current cluster-wide command runs on or skips
+	writeGuard command.WriteGuard // uses the batch's view
 
 	readable   func(slot uint16) bool // the method value of isReadable, cached to avoid allocations
 	freshSince time.Duration          // monotonic: replica reads need a stream confirmed after this
@@ -53,11 +55,11 @@ type Executor struct {
 	timing    timing
 }
 
-// BeginBatch sets the time and the min-replicas-to-write check for the commands of a batch.
+// BeginBatch sets the time and the write guard for the commands of a batch.
 func (e *Executor) BeginBatch() {
 	e.Ctx.Now = e.loop.Now()
-	if e.Ctx.HasMinReplicas = nil; e.view.Settings.MinReplicas > 0 {
-		e.Ctx.HasMinReplicas = e.hasMinReplicas
+	if e.Ctx.WriteGuard = nil; e.view.Settings.MinReplicas > 0 || e.view.Journal == journal.Failed {
+		e.Ctx.WriteGuard = e.writeGuard
 	}
 }
 
@@ -199,18 +201,34 @@ func (e *Executor) RunPart(r *request.Request) {
 	e.RunNow(r, 0)
 }
 
-// MinReplicasCheck returns a snapshot of the min-replicas-to-write check for use on any goroutine, or nil if it is off.
-func (e *Executor) MinReplicasCheck() func(slot uint16) bool {
-	if e.Ctx.HasMinReplicas == nil {
+// WriteGuard returns a snapshot of the batch's write guard, for use on any goroutine.
+func (e *Executor) WriteGuard() command.WriteGuard {
+	if e.Ctx.WriteGuard == nil {
 		return nil
 	}
-	m, least := e.view.Map, e.view.Settings.MinReplicas
-	return func(slot uint16) bool { return hasInSync(m, slot, least) }
+	return e.writeLimits().refusal
 }
 
-// hasInSync reports whether slot has at least n in-sync replicas.
-func hasInSync(m *ring.Map, slot uint16, n int) bool {
-	return bits.OnesCount8(m.Slots[slot].InSync) >= n
+// writeLimits is what decides whether a slot takes writes.
+type writeLimits struct {
+	m           *ring.Map
+	self        ring.Index
+	minReplicas int
+	diskFailed  bool
+}
+
+func (e *Executor) writeLimits() writeLimits {
+	return writeLimits{e.view.Map, e.view.Self, e.view.Settings.MinReplicas, e.view.Journal == journal.Failed}
+}
+
+func (w writeLimits) refusal(slot uint16) string {
+	switch s := &w.m.Slots[slot]; {
+	case w.diskFailed && s.Primary == w.self:
+		return resp.ErrDiskFailed
+	case bits.OnesCount8(s.InSync) < w.minReplicas:
+		return resp.ErrNoReplicas
+	}
+	return ""
 }
 
 // Running returns the command that was running when the event loop panicked, or nil. The ID is valid only if the

@@ -69,7 +69,7 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 	j := e.newJob(kind, r)
 	ctx := &j.ctx
 	ctx.Load(r.Caller, nil, nil, slot, nil) // the worker parses the arguments
-	ctx.Waiters, ctx.NoBlock, ctx.HasMinReplicas = n.Waiters, true, e.MinReplicasCheck()
+	ctx.Waiters, ctx.NoBlock, ctx.WriteGuard = n.Waiters, true, e.WriteGuard()
 	ctx.Owned = func(slot uint16) bool { return m.Slots[slot].Primary == self && m.Slots[slot].Epoch <= settled }
 	var wp *workerPart
 	if part {

@@ -72,7 +72,16 @@ func (mgr *Manager) AddLoop(v *View, ev *netloop.Loop, u *stats.Counters, c *rep
 }
 
 // IsLeased reports whether the node's lease is valid. It is safe for concurrent use.
-func (mgr *Manager) IsLeased() bool { return clock.Mono() < mgr.Cluster.LeaseUntil() }
+func (mgr *Manager) IsLeased() bool {
+	return clock.Mono() < mgr.Cluster.LeaseUntil() && !mgr.awaitsFailover()
+}
+
+// awaitsFailover reports whether the journal has just failed. The node then acts as if its lease had ended, so that
+// writes wait for the slots that are about to fail over, instead of being refused.
+func (mgr *Manager) awaitsFailover() bool {
+	rep := mgr.Replicator
+	return rep.JournalFailed() && rep.Journal().Status().FailedFor <= rep.Options().NodeTimeout
+}
 
 // SyncLoops returns once every event loop has begun a batch with the newest cluster map, or the node closes.
 func (mgr *Manager) SyncLoops() { mgr.onLoops(LoopHooks.WakeUp) }

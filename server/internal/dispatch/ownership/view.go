@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
@@ -24,6 +25,7 @@ type View struct {
 	Self       ring.Index // this node's index in Map, or ring.None
 	Leased     bool       // the node's lease is valid
 	NoReplicas bool       // no slot of this node has a replica
+	Journal    journal.State
 	Settings   *settings.Set
 
 	LeaseLostAt time.Duration
@@ -66,6 +68,10 @@ func (v *View) loseLease(now time.Duration) {
 func (v *View) BeginBatch() (regained bool) {
 	v.Settings = v.mgr.Settings.Load()
 	serving := v.loop.Mono() < v.mgr.Cluster.LeaseUntil()
+	if j := v.mgr.Replicator.Journal(); j != nil {
+		v.Journal = j.State()
+		serving = serving && !v.mgr.awaitsFailover()
+	}
 	switch {
 	case serving && !v.Leased:
 		regained = true
@@ -203,9 +209,12 @@ const (
 	routeCheckMap   = -3 // the slot has no primary, or this node is handing it off
 )
 
-// Replicated reports whether a slot that this node serves has replicas.
+// RepliesAtOnce reports whether no reply of this node has to wait, for a replica or for the journal.
+func (v *View) RepliesAtOnce() bool { return v.NoReplicas && v.Journal == journal.Off }
+
+// Replicated reports whether a slot that this node serves has replicas, or is journaled. Its replies may have to wait.
 func (v *View) Replicated(slot uint16) bool {
-	return v.route[slot] == routeReplicated || v.route[slot] == routeCheckMap && v.Map.Slots[slot].ReplicaCount > 0
+	return v.route[slot] == routeReplicated || v.Journal != journal.Off || v.route[slot] == routeCheckMap && v.Map.Slots[slot].ReplicaCount > 0
 }
 
 // Local reports whether this node serves slot in this batch.

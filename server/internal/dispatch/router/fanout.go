@@ -70,7 +70,7 @@ func (rt *Router) fanOut(r *request.Request) request.Verdict {
 			return v
 		}
 	}
-	if r.Cover == nil && rt.rejectNoReplicas(r, ring.EverySlot().All()) {
+	if r.Cover == nil && rt.rejectWrite(r, ring.EverySlot().All()) {
 		return request.Finished
 	}
 	var g *gather

@@ -157,7 +157,7 @@ func (rt *Router) split(r *request.Request) request.Verdict {
 	if rt.needsNewerMap(r) {
 		return request.MustHold
 	}
-	if rt.rejectNoReplicas(r, slices.Values(rt.slots)) {
+	if rt.rejectWrite(r, slices.Values(rt.slots)) {
 		return request.Finished
 	}
 	v := rt.allReachable(r, rt.slots)

@@ -62,7 +62,7 @@ func (rt *Router) startMultiWait(r *request.Request) request.Verdict {
 	if v := rt.allReachable(r, rt.slots); v != request.Finished {
 		return v
 	}
-	if rt.rejectNoReplicas(r, slices.Values(rt.slots)) {
+	if rt.rejectWrite(r, slices.Values(rt.slots)) {
 		return request.Finished
 	}
 	s := &multiWait{

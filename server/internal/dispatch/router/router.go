@@ -25,7 +25,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 	"github.com/ringcache/ringcache/server/internal/transaction/longscript"
 	"github.com/ringcache/ringcache/server/internal/transaction/planner"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // Shared is the state common to the routers of all event loops.
@@ -222,7 +221,7 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 		}
 	}
 	if dedupsPerSlot(r) && len(rt.slots) > 1 && !rt.isSlotPart(r) {
-		if !rt.rejectNoReplicas(r, slices.Values(rt.slots)) {
+		if !rt.rejectWrite(r, slices.Values(rt.slots)) {
 			rt.scatter(r) // one local part per slot
 		}
 		return request.Finished
@@ -307,30 +306,22 @@ func (rt *Router) needsNewerMap(r *request.Request) bool {
 	return r.Epoch > rt.view.Map.Epoch || r.Hops >= request.MaxHops && (r.Epoch == rt.view.Map.Epoch || r.Hops == math.MaxUint8)
 }
 
-// rejectNoReplicas fails a multi-node write that violates min-replicas-to-write before any part runs, and reports
-// whether it did. Each primary checks again.
-func (rt *Router) rejectNoReplicas(r *request.Request, slots iter.Seq[uint16]) bool {
-	if r.ID.Retry || !rt.needsReplicas(r) || rt.haveMinReplicas(slots) {
+// rejectWrite fails a multi-node write that the write guard refuses before any part runs, and reports whether it did.
+// Each primary checks again.
+func (rt *Router) rejectWrite(r *request.Request, slots iter.Seq[uint16]) bool {
+	if r.ID.Retry || !rt.isGuarded(r) {
 		return false
 	}
-	request.Fail(r.Sink, r.Tag, resp.ErrNoReplicas)
-	return true
-}
-
-// needsReplicas reports whether min-replicas-to-write must be checked before r runs.
-func (rt *Router) needsReplicas(r *request.Request) bool {
-	return rt.exec.Ctx.HasMinReplicas != nil && r.Row.Has(command.Write) && !r.Row.RunsScript() && !rt.shared.Table.IsReadOnlyTransaction(r.Row, r.Args)
-}
-
-// haveMinReplicas reports whether all slots satisfy min-replicas-to-write. It must not take the request: its loop body
-// is a closure, which would make every request escape to the heap.
-func (rt *Router) haveMinReplicas(slots iter.Seq[uint16]) bool {
-	for slot := range slots {
-		if !rt.exec.Ctx.HasMinReplicas(slot) {
-			return false
-		}
+	refusal := rt.exec.Ctx.WriteGuard.Refusal(slots)
+	if refusal != "" {
+		request.Fail(r.Sink, r.Tag, refusal)
 	}
-	return true
+	return refusal != ""
+}
+
+// isGuarded reports whether the write guard must be asked before r runs.
+func (rt *Router) isGuarded(r *request.Request) bool {
+	return rt.exec.Ctx.WriteGuard != nil && r.Row.Has(command.Write) && !r.Row.RunsScript() && !rt.shared.Table.IsReadOnlyTransaction(r.Row, r.Args)
 }
 
 // client is the router's view of a session on this node.

@@ -9,7 +9,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // runTransaction runs r as a distributed transaction on its coordinator, the primary of rt.slots[0].
@@ -42,7 +41,7 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	if rt.txns.Full() {
 		return request.LinkFull
 	}
-	if rt.rejectNoReplicas(r, slices.Values(rt.slots)) {
+	if rt.rejectWrite(r, slices.Values(rt.slots)) {
 		return request.Finished
 	}
 	if !rt.ready(r) {
@@ -56,11 +55,11 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	switch {
 	case r.Row.IsPipelineGroup():
 		work = rt.decline(command.EmptyGroupReply)
-	case r.ID.Retry && rt.lacksReplicas(r):
-		work = rt.decline([]byte("-" + resp.ErrNoReplicas + "\r\n"))
+	case r.ID.Retry && rt.writeRefusal(r) != "":
+		work = rt.decline(request.ErrorReply(rt.writeRefusal(r)))
 	case rt.req.CallsScripts(r):
 		script := rt.shared.LongScripts.New(r.Row, command.CloneArgs(r.Args), rt.stepCaller(r), slices.Clone(rt.slots))
-		script.HasReplicas = rt.exec.MinReplicasCheck() // a retry that already ran still gets its recorded reply
+		script.WriteGuard = rt.exec.WriteGuard() // a retry that already ran still gets its recorded reply
 		work = script
 	default:
 		var err error
@@ -85,17 +84,17 @@ func (rt *Router) stepCaller(r *request.Request) command.Caller {
 	return caller
 }
 
-// lacksReplicas reports whether a first attempt of r, with keys in rt.slots, would violate min-replicas-to-write.
-func (rt *Router) lacksReplicas(r *request.Request) bool {
-	if !rt.needsReplicas(r) {
-		return false
+// writeRefusal returns the write guard's error for a first attempt of r, with keys in rt.slots.
+func (rt *Router) writeRefusal(r *request.Request) string {
+	if !rt.isGuarded(r) {
+		return ""
 	}
 	if r.Row.AllSlots() {
 		if writes, _ := rt.shared.Table.KeyspaceWideTraits(r.Args); writes {
-			return !rt.haveMinReplicas(ring.EverySlot().All())
+			return rt.exec.Ctx.WriteGuard.Refusal(ring.EverySlot().All())
 		}
 	}
-	return !rt.haveMinReplicas(slices.Values(rt.slots))
+	return rt.exec.Ctx.WriteGuard.Refusal(slices.Values(rt.slots))
 }
 
 // needsID reports whether r is a local client's write that has no write ID yet.
@@ -134,9 +133,8 @@ func (rt *Router) mayGroupCommit(r *request.Request) bool {
 }
 
 func (rt *Router) groupCommit(r *request.Request) request.Verdict {
-	hasReplicas := rt.exec.Ctx.HasMinReplicas
 	rt.prepareForDriver(r)
-	rt.txns.Join(r, rt.slots, hasReplicas != nil && slices.ContainsFunc(rt.slots, func(slot uint16) bool { return !hasReplicas(slot) }))
+	rt.txns.Join(r, rt.slots, rt.exec.WriteGuard())
 	return request.Finished
 }
 
@@ -153,7 +151,7 @@ func (rt *Router) withAllSlots(r *request.Request) request.Verdict {
 	writes, slow := rt.shared.Table.KeyspaceWideTraits(r.Args)
 	old := rt.exec.Level() < feature.Transactions
 	switch {
-	case writes && rt.rejectNoReplicas(r, ring.EverySlot().All()):
+	case writes && rt.rejectWrite(r, ring.EverySlot().All()):
 		return request.Finished
 	case !slow && r.ID.Origin == 0 && (rt.view.NoReplicas || old) && rt.servesAll():
 		if !rt.ready(r) {

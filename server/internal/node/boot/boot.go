@@ -14,6 +14,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
+	"github.com/ringcache/ringcache/server/internal/storage/persistence"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -39,6 +42,8 @@ const maxStarts = 4
 type Options struct {
 	process.Options
 	Log slog.Handler
+	// JournalFS, if set, replaces the journal's directory.
+	JournalFS journal.FS
 
 	// Serving is called when the client ports are open, and Ready when the node is a member and has had a lease.
 	// Both are called again after the node has restarted itself.
@@ -83,6 +88,7 @@ func shouldRestart(err error) bool {
 // runNode runs one node until ctx is done. It starts these parts in order, and stops them in reverse:
 //   - the data directory, which holds the node's identity and locks out a second process
 //   - the bus, which refuses each kind of connection until its handler is registered
+//   - the journal, which is loaded once there is a cluster map
 //   - the keyspace and the command table
 //   - the control plane, which looks for the cluster; nothing is served without a lease
 //   - the server, which follows the cluster map, and its bus handlers
@@ -144,10 +150,17 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	defer listener.Close()
 	defer o.OnBusOpen(log)()
 
+	disk, err := openJournal(o, log, &cfg, dir)
+	if err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	closeJournal := sync.OnceFunc(disk.Close)
+	defer closeJournal()
+
 	peers := peerDialer{identity: identity}
 	sink := replicator.New(replicator.Options{
 		Self: self.ID, Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Std(), Buffer: int(cfg.ReplicaBuffer),
-		Dial: peers.dialer(bus.KindReplication),
+		Dial: peers.dialer(bus.KindReplication), Journal: disk.Journal(),
 	})
 	// ring.Hash is a placeholder: OnFirstMap installs the cluster's hash function before the first key is stored.
 	keyspace := store.New(store.Options{Hash: ring.Hash, Sink: sink})
@@ -176,7 +189,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
 			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname
-			r.Bus = *security.state.Load()
+			r.Bus, r.Journal = *security.state.Load(), disk.Report()
 			r.OpenBus = openBus(&identity)
 			clients.report(&r, settings.Load())
 			r.Open = settings.Load().Exposed() && access.Unprotected()
@@ -191,6 +204,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 			return new([ring.Slots]ring.Cost)
 		},
 		OnReportAcked: func(r control.Report) {
+			disk.Check() // the cluster's protocol level may have risen
 			if s := srv.Load(); s != nil {
 				s.ReportAcked(r)
 			}
@@ -224,8 +238,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	all := newTopicRegistry(ctl, &self)
 	s, err := node.New(node.Options{
 		Self: self, Loops: o.Loops, Table: table, Keyspace: keyspace, Replicator: sink, Cluster: ctl,
-		Functions: functionCatalog{ctl},
-		Dial:      peers.dialer(bus.KindProxy), DialTransactions: peers.dialer(bus.KindTxn), DialEvents: peers.dialer(bus.KindEvents),
+		Functions: functionCatalog{ctl}, Persistence: disk, PersistenceConfig: func() persistence.Config { return journalConfig(ctl, settings.Load()) },
+		Dial: peers.dialer(bus.KindProxy), DialTransactions: peers.dialer(bus.KindTxn), DialEvents: peers.dialer(bus.KindEvents),
 		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
 		Stop: stopper.request, AbortShutdown: stopper.abort, Logger: log, RemoteEvict: remoteEvictionCaller(ctl),
 		CallScripts: scriptsCaller(ctl), RPC: all, UserStore: access, Certificates: certs,
@@ -234,6 +248,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	if err != nil {
 		return err
 	}
+	defer closeJournal() // before the control plane unlocks the data directory
 	defer s.Close()
 	srv.Store(s)
 	defer startUsers(ctx, access, s, ctl, all)()
@@ -242,6 +257,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 			log.Error("cannot apply the eviction settings", "err", err)
 		}
 		s.Apply(clientSettings(now))
+		disk.Check()
 		s.SetNotifications(string(now.Notify))
 	})
 	serveRemoteEviction(ctl, s)

@@ -129,7 +129,7 @@ func (s *CommandStats) countError(row *command.Row, reply []byte) (ran bool) {
 		return true
 	}
 	s.group.Errors.Record(reply)
-	if isReply(reply, resp.ErrOOM) || isReply(reply, resp.ErrNoReplicas) {
+	if isReply(reply, resp.ErrOOM) || isReply(reply, resp.ErrNoReplicas) || isReply(reply, resp.ErrDiskFailed) {
 		c.Calls--
 		c.Rejected++
 		return false

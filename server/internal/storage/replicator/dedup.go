@@ -90,12 +90,28 @@ func (d *Dedup) stopBuffering() {
 }
 
 // FlushEffects replicates the buffered effects without a write ID.
-func (d *Dedup) FlushEffects() {
+func (d *Dedup) FlushEffects() { d.flush(writeid.ID{}, nil) }
+
+// flush replicates the buffered effects as one atomic group for each slot, and records all groups as a unit.
+func (d *Dedup) flush(id writeid.ID, reply []byte) {
 	d.stopBuffering()
-	for i := 0; i < len(d.buf.list); {
-		slot, effects, rest, after := d.buf.next(i, writeid.ID{}, nil)
-		d.repl.sendGroup(slot, effects, rest)
+	rep, list := d.repl, d.buf.list
+	run := len(list) > 1 && list[0].slot != list[len(list)-1].slot && rep.positions.Recording()
+	for i := 0; i < len(list); {
+		slot, effects, rest, after := d.buf.next(i, id, reply)
+		switch replication.Chain(effects); {
+		case len(effects)+len(rest) == 0:
+		case run:
+			d.buf.records = rep.positions.AppendChange(d.buf.records, slot, effects, rest)
+			rep.sendToReplicas(slot, effects, rest)
+		default:
+			rep.send(slot, effects, rest)
+		}
+		rep.RecordReply(id, slot, reply)
 		i = after
+	}
+	if run {
+		rep.positions.RecordRun(d.buf.records)
 	}
 	d.buf.reset()
 }
@@ -225,14 +241,7 @@ func (d *Dedup) After(c *command.Ctx, reply []byte) {
 			d.buf.noOps = false
 		}
 	}
-	d.stopBuffering()
-	for i := 0; i < len(d.buf.list); {
-		slot, effects, rest, after := d.buf.next(i, id, reply)
-		d.repl.sendGroup(slot, effects, rest)
-		d.repl.RecordReply(id, slot, reply)
-		i = after
-	}
-	d.buf.reset()
+	d.flush(id, reply)
 }
 
 // RecordReply stores the dedup record of a forwarded write. The caller must hold the slot's latch.

@@ -11,9 +11,10 @@ import (
 
 // effectBuffer collects one command's effects, so that those of each slot can be replicated as an atomic group.
 type effectBuffer struct {
-	bytes  []byte // encoded effects, in execution order
-	list   []bufferedEffect
-	joined []byte // scratch for making one slot's effects contiguous
+	bytes   []byte // encoded effects, in execution order
+	list    []bufferedEffect
+	joined  []byte // scratch for making one slot's effects contiguous
+	records []byte // scratch for the records of several slots
 
 	earlier []earlierChange // undo log of the WATCH table
 
@@ -21,7 +22,7 @@ type effectBuffer struct {
 	by    writer // the request that caused the effects, for CLIENT TRACKING; zero if unknown
 }
 
-// bufferedEffect locates an effect in effectBuffer.bytes. The range is empty if the slot has no replica.
+// bufferedEffect locates an effect in effectBuffer.bytes. The range is empty if nothing needs the effect.
 type bufferedEffect struct {
 	slot       uint16
 	begin, end int
@@ -96,6 +97,9 @@ func (buf *effectBuffer) reset() {
 	}
 	if buf.joined = buf.joined[:0]; cap(buf.joined) > maxKeptBytes {
 		buf.joined = nil
+	}
+	if buf.records = buf.records[:0]; cap(buf.records) > maxKeptBytes {
+		buf.records = nil
 	}
 	clear(buf.list) // release borrowed memory
 	if buf.list = buf.list[:0]; cap(buf.list) > maxKeptEffects {

@@ -25,9 +25,13 @@ type inStream struct {
 	to     *target
 	r      *replication.Receiver
 	unread []byte // received bytes: an incomplete frame, or frames that wait for a newer cluster map
+	deaf   bool   // input was discarded because the journal had failed
 }
 
 func (in *inStream) Data(_ *netloop.Conn, p []byte) {
+	if in.deaf = in.deaf || in.l.rep.JournalFailed(); in.deaf {
+		return // the primary times out, and takes this node out of the in-sync sets
+	}
 	in.l.usage.SuspendTiming()
 	in.l.usage.Count[stats.ReplIn] += int64(len(p))
 	if len(in.unread) > 0 {
@@ -74,7 +78,7 @@ func (in *inStream) receive(p []byte) {
 // resume reports a new map to the primary, and processes the frames that waited for it.
 func (in *inStream) resume() {
 	switch {
-	case in.c.Closed():
+	case in.c.Closed(), in.deaf:
 	case in.c.Paused():
 		in.receive(in.unread)
 		if !in.r.Waiting() {
@@ -88,7 +92,7 @@ func (in *inStream) resume() {
 }
 
 func (in *inStream) reportUnfollowed() {
-	if in.c.Closed() || !in.r.HasUnfollowed() {
+	if in.c.Closed() || in.deaf || !in.r.HasUnfollowed() {
 		return
 	}
 	in.c.Reserve(responseReserve)
@@ -96,6 +100,15 @@ func (in *inStream) reportUnfollowed() {
 	if in.c.Out = in.r.ReportUnfollowed(in.c.Out); len(in.c.Out) > before {
 		in.c.Dirty()
 	}
+}
+
+func (in *inStream) reportSynced() {
+	if in.c.Closed() || in.deaf || !in.r.AwaitsDisk() {
+		return
+	}
+	in.c.Reserve(responseReserve)
+	in.c.Out = in.r.ReportSynced(in.c.Out)
+	in.c.Dirty()
 }
 
 func (in *inStream) requestPings(now time.Duration) {
@@ -208,6 +221,7 @@ func (t *target) ApplyLate(slot uint16, db int, args [][]byte) error {
 func (t *target) applyNow(slot uint16, db int, args [][]byte, filling bool) error {
 	t.ctx.Out.B = t.ctx.Out.B[:0]
 	done := t.ctx.ApplyLocked(slot, db, args)
+	t.rep.touchSnapshots(slot, db, args)
 	var refusal error
 	if resp.IsError(t.ctx.Out.B) {
 		refusal = fmt.Errorf("%.20q was refused: %.100q", args[0], t.ctx.Out.B)

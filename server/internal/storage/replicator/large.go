@@ -63,22 +63,30 @@ func (s *source) survives(db int, key []byte, row *command.Row, args [][]byte) b
 	return i >= 0 && s.large[i].chunks.Follow(row, args)
 }
 
-// rolledBack notifies a slot's full syncs that effects were rolled back, because list transfers have already accounted
-// for them. The caller must hold the slot's latch.
+// rolledBack notifies a slot's full syncs and snapshots that effects were rolled back, because list transfers have
+// already accounted for them. The caller must hold the slot's latch.
 func (rep *Replicator) rolledBack(slot uint16) {
 	o := rep.out.Load()
 	if o == nil {
 		return
 	}
 	for _, f := range o.streamsOf(slot) {
-		if !f.sender.Syncing(slot) {
-			continue
+		if f.sender.Syncing(slot) {
+			f.source.rolledBack()
 		}
-		f.source.mu.Lock()
-		for _, k := range f.source.large {
-			k.chunks.RolledBack()
+	}
+	for _, s := range rep.snapshots.all() {
+		if s.copies(slot) {
+			s.source.rolledBack()
 		}
-		f.source.mu.Unlock()
+	}
+}
+
+func (s *source) rolledBack() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, k := range s.large {
+		k.chunks.RolledBack()
 	}
 }
 

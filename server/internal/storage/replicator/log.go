@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -32,10 +33,12 @@ type slotLog struct {
 	marks      []endMark
 }
 
-// endMark is a condition for log index at to be replicated: sender's replica must acknowledge the stream offset end.
+// endMark is a condition for log index at to be replicated: the offset end must be durable on sender's replica, or else
+// on disk. With neither, nothing lagged.
 type endMark struct {
 	at     uint64
-	sender *replication.Sender // nil if no replica lagged
+	sender *replication.Sender
+	disk   *journal.Journal
 	end    uint64
 }
 
@@ -114,7 +117,11 @@ func (rep *Replicator) withholdEffect(o *routes, slot uint16, db int, args [][]b
 			f.touch(slot, db, args)
 		}
 	}
+	if rep.positions.Recording() {
+		rep.willRecord(slot, db, args)
+	}
 	if len(l.effects) > replication.MaxGroup { // too long for a frame, so send a resync marker instead
+		rep.positions.FailRecorders(replication.ErrTooLong)
 		l.effects, args = nil, nil
 	}
 	if l.effects == nil {
@@ -197,6 +204,7 @@ func (rep *Replicator) resumeSyncs(slot uint16) {
 	if !ok || rep.positions.Busy(slot) {
 		return
 	}
+	rep.resumeSnapshots(slot)
 	for _, f := range o.streamsOf(slot) {
 		if f.sender.ResumeSync(slot) {
 			f.postPump()
@@ -215,6 +223,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 	if followed != 0 {
 		c.inbound.Unfollow(followed, slot)
 	}
+	c.positions.RecordEntry(slot, &e, c.disk)
 	for _, f := range o.streamsOf(slot) {
 		f.sender.AppendEntry(slot, &e, applied)
 	}
@@ -238,6 +247,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 
 // Flush wakes the event loops to send appended entries, which no batch would send otherwise. It needs no latch.
 func (l *Log) Flush() {
+	l.rep.flushJournal()
 	l.rep.each(func(f *outStream) {
 		if f.sender.Pending() > 0 {
 			f.postPump()
@@ -251,7 +261,10 @@ func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
 	ks := l.rep.host.Keyspace
 	return replication.EachEffect(data, func(db int, args [][]byte, id writeid.ID, reply []byte) error {
 		applied := false
-		apply := func() { applied = ctx.ApplyLocked(slot, db, args) }
+		apply := func() {
+			applied = ctx.ApplyLocked(slot, db, args)
+			l.rep.touchSnapshots(slot, db, args)
+		}
 		if ctx.Out.B = ctx.Out.B[:0]; ks.IsTxnLocked(slot) {
 			ctx.PrepareEffect(slot, args, apply)
 		} else {
@@ -277,6 +290,9 @@ func (l *Log) Promoting(slot uint16) bool {
 	o, ok := l.rep.isPrimary(slot)
 	return ok && (l.rep.backlogs.has(slot) || slices.ContainsFunc(o.streamsOf(slot), func(f *outStream) bool { return f.sender.AwaitsAttach(slot) }))
 }
+
+// DiskFailed reports whether no entry can become durable, because the journal has failed. It needs no latch.
+func (l *Log) DiskFailed() bool { return l.rep.JournalFailed() }
 
 // HasBacklog reports whether a slot has unapplied effects. It needs no latch.
 func (l *Log) HasBacklog(slot uint16) bool { return l.rep.backlogs.has(slot) }
@@ -310,6 +326,9 @@ func (l *Log) LastIndex(slot uint16) uint64 {
 			needs = append(needs, n)
 		}
 	}
+	if j := l.rep.opt.Journal; j != nil && j.Needed() > j.Released() {
+		needs = append(needs, endMark{disk: j, end: j.Needed()})
+	}
 	if len(needs) == 0 && l.rep.logAt(slot) == nil {
 		return 0
 	}
@@ -333,23 +352,23 @@ func (l *Log) LastIndex(slot uint16) uint64 {
 // lacks reports whether the last log index does not yet wait for n's replica to reach n's offset.
 func (s *slotLog) lacks(n endMark) bool {
 	for i := len(s.marks) - 1; i >= 0 && s.marks[i].at == s.last; i-- {
-		if s.marks[i].sender == n.sender && s.marks[i].end >= n.end {
+		if s.marks[i].sender == n.sender && s.marks[i].disk == n.disk && s.marks[i].end >= n.end {
 			return false
 		}
 	}
 	return true
 }
 
-// passed reports whether the replica has acknowledged the offset n.end, or writes no longer wait for that replica.
+// passed reports whether the offset m.end is durable, or writes no longer wait for that replica.
 func (m *endMark) passed(slot uint16) bool {
 	if m.sender == nil {
-		return true
+		return m.disk == nil || m.disk.Released() >= m.end
 	}
-	acked := m.sender.Acked() // must be read before Unverified
+	acked := m.sender.Durable() // must be read before Unverified
 	return acked >= m.end && acked != math.MaxUint64 && !m.sender.Unverified(slot) || !m.sender.Waits(slot)
 }
 
-// ReplicatedIndex returns the highest index that all required replicas have.
+// ReplicatedIndex returns the highest index that all required replicas have, and their journals and this node's.
 func (l *Log) ReplicatedIndex(slot uint16) uint64 {
 	if _, ok := l.rep.isPrimary(slot); !ok {
 		return 0

@@ -18,14 +18,16 @@ type Loop struct {
 	// Replicas holds the outgoing streams by node index. An element is nil if there is no stream to that node.
 	Replicas []Replica
 
-	rep           *Replicator
-	ev            EventLoop
-	usage         *stats.Counters
-	acked         func()
-	m             *ring.Map // the map that Replicas is indexed by
-	lastEarlyPing time.Duration
-	inStreams     map[*inStream]struct{}
-	borrowed      atomic.Pointer[borrowed] // request memory that streams need not copy; see ShareRequest
+	rep            *Replicator
+	ev             EventLoop
+	usage          *stats.Counters
+	acked          func()
+	m              *ring.Map // the map that Replicas is indexed by
+	lastEarlyPing  time.Duration
+	inStreams      map[*inStream]struct{}
+	borrowed       atomic.Pointer[borrowed] // request memory that streams need not copy; see ShareRequest
+	journalPosted  atomic.Bool              // a call of onJournal is queued
+	journalChanged func()                   // onJournal, bound once
 }
 
 // EventLoop is the part of *netloop.Loop that the replicator uses.
@@ -49,10 +51,11 @@ type Replica interface {
 	Live(slot uint16) bool
 }
 
-// AddLoop registers an event loop, which must happen before the first map. The loop calls acked when a replica has made
-// progress, which may release replies on any loop.
+// AddLoop registers an event loop, which must happen before the first map. The loop calls acked when a replica or the
+// journal has made progress, which may release replies on any loop.
 func (rep *Replicator) AddLoop(l *Loop, ev EventLoop, u *stats.Counters, acked func()) {
 	l.rep, l.ev, l.usage, l.acked, l.inStreams = rep, ev, u, acked, map[*inStream]struct{}{}
+	l.journalChanged = l.onJournal
 	rep.loops = append(rep.loops, l)
 }
 
@@ -66,15 +69,17 @@ func (l *Loop) Accept(nc net.Conn, from ring.NodeID) {
 		in := &inStream{l: l, c: conn, peer: from, to: newTarget(c)}
 		in.r = replication.NewReceiver(replication.ReceiverOptions{
 			Self: c.opt.Self, Peer: from, Incarnation: c.opt.Incarnation,
-			Target: in.to, Positions: &c.positions, Dedup: &c.dedup, Inbound: &c.inbound,
+			Target: in.to, Positions: &c.positions, Dedup: &c.dedup, Inbound: &c.inbound, Disk: c.disk,
 		})
 		l.inStreams[in] = struct{}{}
 		return in
 	})
 }
 
-// Send flushes this batch's effects: directly on this loop's streams, and by waking the loops of the others.
+// Send flushes this batch's effects: to the journal, directly on this loop's streams, and by waking the loops of the
+// others.
 func (l *Loop) Send() {
+	l.rep.flushJournal()
 	l.rep.each(func(f *outStream) {
 		switch {
 		case f.l == l:
@@ -97,6 +102,10 @@ func (l *Loop) Tick() {
 		}
 		in.reportUnfollowed()
 		in.requestPings(now)
+		in.reportSynced() // in case that the loop's queue was full
+		if in.deaf && !l.rep.JournalFailed() {
+			in.c.Close(nil) // the primary reconnects, and resends what was discarded
+		}
 	}
 	l.rep.each(func(f *outStream) {
 		if f.l != l {
@@ -121,7 +130,7 @@ func (l *Loop) Tick() {
 // Idle reports whether all streams of this loop are connected and idle.
 func (l *Loop) Idle() bool {
 	for in := range l.inStreams {
-		if in.r.Waiting() || in.r.HasUnfollowed() {
+		if in.r.Waiting() || in.r.HasUnfollowed() || in.deaf {
 			return false
 		}
 	}

@@ -105,8 +105,10 @@ func (rep *Replicator) SetMap(m *ring.Map) {
 // AppliedEpoch returns the epoch of the last completed SetMap.
 func (rep *Replicator) AppliedEpoch() uint64 { return rep.epoch.Load() }
 
-// clearFreshSlots empties the slots that the map has just assigned to this node after their data was lost.
+// clearFreshSlots empties the slots that the map has just assigned to this node after their data was lost. It
+// waits until the journal has that, or a restart could bring back an older copy of a slot that has been served since.
 func (rep *Replicator) clearFreshSlots(o *routes, changed *ring.SlotSet) {
+	cleared := false
 	for slot := range changed.All() {
 		e := &o.m.Slots[slot]
 		if !e.Fresh || e.Primary != o.self || o.self == ring.None || e.Epoch <= rep.epoch.Load() {
@@ -114,7 +116,12 @@ func (rep *Replicator) clearFreshSlots(o *routes, changed *ring.SlotSet) {
 		}
 		rep.host.Keyspace.LockSlot(slot)
 		rep.ClearSlot(slot)
+		rep.positions.SetResetTerm(slot, e.Epoch)
 		rep.host.Keyspace.UnlockSlot(slot)
+		cleared = true
+	}
+	if cleared && rep.opt.Journal != nil {
+		rep.opt.Journal.Sync(rep.host.Context)
 	}
 }
 

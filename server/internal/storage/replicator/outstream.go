@@ -59,11 +59,11 @@ func newOutStream(c *Replicator, id ring.NodeID) *outStream {
 		Adopt: func(nc net.Conn) { f.l.ev.Adopt(nc, f.opened) },
 		Post:  func(fn func()) { c.post(f.l, fn) },
 	})
-	f.source = &source{ks: c.host.Keyspace, largeFrom: c.opt.largeFrom, cluster: c.host.Cluster, touched: map[touchedKey]keyChange{}}
+	f.source = c.newSource()
 	f.sender = replication.NewSender(replication.SenderOptions{
 		Self: c.opt.Self, Peer: id, Incarnation: c.opt.Incarnation, Buffer: c.opt.Buffer, NodeTimeout: c.opt.NodeTimeout,
 		Source: f.source, Stride: store.Shards, Positions: &c.positions, Dedup: &c.dedup,
-		Transactions: c.supportsTransactions, HasBacklog: c.backlogs.has, Mutable: c.isMutable,
+		Transactions: c.supportsTransactions, HasBacklog: c.backlogs.has, Mutable: c.isMutable, RepliesNeedDisk: c.repliesNeedDisk,
 	})
 	return f
 }
@@ -185,7 +185,7 @@ func (s *outStream) Data(c *netloop.Conn, p []byte) {
 		s.in = append(s.in, p...)
 		p = s.in
 	}
-	before, verified := s.sender.Acked(), s.sender.VerifiedCount()
+	before, durable, verified := s.sender.Acked(), s.sender.Durable(), s.sender.VerifiedCount()
 	rest, err := s.sender.Receive(p, clock.Mono())
 	if err != nil {
 		s.rep.host.Logger.Error("malformed reply from a replica, closing the stream", "node", s.id, "err", err)
@@ -193,7 +193,7 @@ func (s *outStream) Data(c *netloop.Conn, p []byte) {
 		return
 	}
 	s.in = bus.KeepRest(s.in, rest)
-	if s.sender.Acked() != before || s.sender.VerifiedCount() != verified {
+	if s.sender.Acked() != before || s.sender.Durable() != durable || s.sender.VerifiedCount() != verified {
 		s.l.acked()
 	}
 	s.reportIfNeeded()

@@ -16,6 +16,7 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/push/tracking"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -28,6 +29,8 @@ type Replicator struct {
 	positions replication.Positions
 	dedup     replication.DedupTable
 	inbound   replication.Inbound
+	disk      replication.Disk // Options.Journal, unless that is nil
+	snapshots snapshotList
 
 	out   atomic.Pointer[routes]
 	own   atomic.Pointer[primarySlotsCache] // cached result of PrimarySlots
@@ -57,6 +60,8 @@ type Options struct {
 	NodeTimeout time.Duration
 	Buffer      int        // --replica-buffer: maximum replica lag in bytes
 	Dial        bus.Dialer // if nil, streams never connect
+	// Journal, if set, is what replies and acknowledgements wait for. Its OnChange must call JournalChanged.
+	Journal *journal.Journal
 
 	largeFrom int // if not 0, overrides the size from which a full sync sends a collection in chunks
 }
@@ -91,6 +96,9 @@ type Host struct {
 // New returns a Replicator, which drops effects until it has a host and a map.
 func New(opt Options) *Replicator {
 	c := &Replicator{opt: opt}
+	if opt.Journal != nil {
+		c.disk = opt.Journal
+	}
 	c.mu.streams = map[ring.NodeID]*outStream{}
 	c.encoded.New = func() any { return new([]byte) }
 	return c
@@ -133,11 +141,16 @@ func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
 			f.touch(slot, db, args)
 		}
 	}
+	encode := len(set) > 0
+	if rep.positions.Recording() {
+		encode = true
+		rep.willRecord(slot, db, args)
+	}
 	if by != nil {
-		by.add(slot, before, db, args, len(set) > 0, rep.borrowedArg(args))
+		by.add(slot, before, db, args, encode, rep.borrowedArg(args))
 		return
 	}
-	if len(set) == 0 {
+	if !encode {
 		return
 	}
 	if long := rep.borrowedArg(args); long > 0 {
@@ -155,19 +168,16 @@ func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
 	rep.encoded.Put(b)
 }
 
-// send appends effects, followed by rest, to a slot's streams. The caller must hold the slot's latch.
+// send records effects, followed by rest, and appends them to a slot's streams. The caller must hold the slot's latch.
 func (rep *Replicator) send(slot uint16, effects, rest []byte) {
+	rep.positions.RecordFrames(slot, effects, rest)
+	rep.sendToReplicas(slot, effects, rest)
+}
+
+func (rep *Replicator) sendToReplicas(slot uint16, effects, rest []byte) {
 	o := rep.out.Load()
 	for _, f := range o.streamsOf(slot) {
 		f.sender.AppendWith(slot, effects, rest)
-	}
-}
-
-// sendGroup is like send, but makes the effects, if any, an atomic group.
-func (rep *Replicator) sendGroup(slot uint16, effects, rest []byte) {
-	if len(effects)+len(rest) > 0 {
-		replication.Chain(effects)
-		rep.send(slot, effects, rest)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// source implements replication.Source on the keyspace, for one stream.
+// source implements replication.Source on the keyspace, for one stream or snapshot.
 type source struct {
 	ks      *store.Keyspace
 	cluster Cluster
@@ -26,6 +26,10 @@ type source struct {
 	large   []*largeKey              // queue of collections to send in chunks
 	args    [2][]byte
 	pos     []int // scratch for key positions
+}
+
+func (rep *Replicator) newSource() *source {
+	return &source{ks: rep.host.Keyspace, largeFrom: rep.opt.largeFrom, cluster: rep.host.Cluster, touched: map[touchedKey]keyChange{}}
 }
 
 // touchedKey is a key that an effect changed during a scan. The incomplete replica may get a different result: a
@@ -58,12 +62,17 @@ var (
 // touch records the keys of an effect on the slot being scanned. The caller must hold the slot's latch.
 func (s *outStream) touch(slot uint16, db int, args [][]byte) {
 	row := s.rep.host.Table.Lookup(args)
-	if row == nil || bytes.EqualFold(args[0], swapdbName) { // the effect keeps the client's letter case
+	if restartsScan(row, args) {
 		s.sender.Restart(slot)
 	} else if !s.source.record(slot, db, row, args) {
 		s.sender.Restart(slot)
 		s.source.record(slot, db, row, args) // the replica applies the effect after clearing the slot
 	}
+}
+
+// restartsScan reports whether an effect may move keys across the cursor.
+func restartsScan(row *command.Row, args [][]byte) bool {
+	return row == nil || bytes.EqualFold(args[0], swapdbName) // the effect keeps the client's letter case
 }
 
 // record adds an effect's keys to touched. It returns false if the scan must restart.

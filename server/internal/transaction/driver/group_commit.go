@@ -52,7 +52,7 @@ func (g *groupCommit) Next([][]byte) []txn.Step {
 		return nil
 	}
 	g.issued = true
-	if slices.ContainsFunc(g.slots, func(slot uint16) bool { return !g.driver.own.Has(slot) }) {
+	if g.driver.opt.Log.DiskFailed() || slices.ContainsFunc(g.slots, func(slot uint16) bool { return !g.driver.own.Has(slot) }) {
 		for _, m := range g.members {
 			m.alone = true
 		}
@@ -141,9 +141,7 @@ func (s *txnStore) runMember(m *pendingRequest) command.Outcome {
 func (s *txnStore) runCall(m *pendingRequest, row *command.Row, args [][]byte) command.Outcome {
 	c, r, st := &s.groupCtx, &m.r, s.driver.opt.Stats
 	c.Load(r.Caller, nil, args, m.slots[0], c.Out.B)
-	if c.HasMinReplicas = nil; m.lacksReplicas {
-		c.HasMinReplicas = noSlot
-	}
+	c.WriteGuard = m.guard
 	done := false
 	defer func() {
 		if !done {

@@ -26,4 +26,5 @@ type Log interface {
 	HasBacklog(slot uint16) bool
 	Prefetch(slot uint16)
 	Flush()
+	DiskFailed() bool
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
@@ -65,12 +66,12 @@ type pendingRequest struct {
 	duplicates  []*pendingRequest // later requests with the same ID, which get the same reply
 
 	// The remaining fields are for members of group commits.
-	slots         []uint16          // sorted and unique, unless work is set
-	group         *groupCommit      // the cross-node group of which this is the only member
-	lacksReplicas bool              // a slot has too few replicas for writes
-	unbounded     bool              // see command.Row.HasUnboundedWork
-	alone         bool              // the request needs its own transaction
-	slow          []*slowlog.Client // slow log entries whose client must be filled in
+	slots     []uint16     // sorted and unique, unless work is set
+	group     *groupCommit // the cross-node group of which this is the only member
+	guard     command.WriteGuard
+	unbounded bool              // see command.Row.HasUnboundedWork
+	alone     bool              // the request needs its own transaction
+	slow      []*slowlog.Client // slow log entries whose client must be filled in
 }
 
 // Full reports whether this loop has reached its share of MaxInFlight.
@@ -86,12 +87,12 @@ func (l *Loop) BeginShared(r *request.Request, work txn.Work) {
 }
 
 // Join submits a write for group commit. The write must have an ID, be no retry, have only local slots, and fit the
-// group limits. If it cannot run in a group, it is held for a retry. lacksReplicas forbids scripts to write.
-func (l *Loop) Join(r *request.Request, slots []uint16, lacksReplicas bool) {
+// group limits. If it cannot run in a group, it is held for a retry. guard may forbid scripts to write.
+func (l *Loop) Join(r *request.Request, slots []uint16, guard command.WriteGuard) {
 	own := slices.Clone(slots)
 	slices.Sort(own)
 	unbounded := r.Row.HasUnboundedWork() || r.Row.IsTransaction() && l.driver.opt.Table.HasUnboundedWork(r.Args)
-	l.submit(r, &pendingRequest{slots: slices.Compact(own), lacksReplicas: lacksReplicas, unbounded: unbounded})
+	l.submit(r, &pendingRequest{slots: slices.Compact(own), guard: guard, unbounded: unbounded})
 }
 
 func (l *Loop) submit(r *request.Request, b *pendingRequest) {

@@ -144,6 +144,10 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	}
 	c := &s.ctx
 	c.Out = resp.Writer{Proto: 2, B: make([]byte, 0, initialResultCap)}
+	if s.driver.opt.Log.DiskFailed() { // even a slot that is only read may need a prepare record
+		c.Out.Error(resp.ErrDiskFailed)
+		return c.Out.B, txn.Failed
+	}
 	s.rd.Feed(raw)
 	cmd, ok, err := s.rd.Next()
 	if err != nil || !ok || s.rd.Buffered() != 0 {

@@ -32,9 +32,7 @@ type Runner struct {
 
 // Work is the txn.Work of a long-running script, or of a MULTI that calls scripts.
 type Work struct {
-	// HasReplicas, if set before Begin, reports whether a slot has enough replicas for writes. It must be safe for
-	// concurrent use.
-	HasReplicas func(slot uint16) bool
+	WriteGuard command.WriteGuard // may be set before Begin; must be safe for concurrent use
 
 	runner  *Runner
 	row     *command.Row
@@ -292,7 +290,7 @@ func (r *Runner) newCtx() *command.Ctx {
 // runScript runs a script once, and returns its reply, or nil if an inline run was stopped.
 func (a *attempt) runScript(ctx *command.Ctx, p *command.Planned) []byte {
 	ctx.Load(p.Caller(a.w.caller), nil, p.Args, 0, nil)
-	ctx.Row, ctx.Now, ctx.HasMinReplicas = p.Row, a.now, a.w.HasReplicas
+	ctx.Row, ctx.Now, ctx.WriteGuard = p.Row, a.now, a.w.WriteGuard
 	if a.predictor != nil {
 		a.predictor.ahead.follow(&nameList{names: p.Args[3:]})
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/resp"
 )
 
 // A multi-key command must name its strategy, unless it computes its reply or result from entire values.
@@ -128,7 +129,7 @@ func TestWatched(t *testing.T) {
 func TestRefused(t *testing.T) {
 	s := three(t)
 	s.want("SET "+a+" 1", "+OK|")
-	s.ctx[s.primary(slotOf(b))].HasMinReplicas = func(uint16) bool { return false }
+	s.ctx[s.primary(slotOf(b))].WriteGuard = func(uint16) string { return resp.ErrNoReplicas }
 	s.want("RENAME "+a+" "+b, "-NOREPLICAS Not enough good replicas to write.|")
 	if !s.undo {
 		t.Error("not rolled back")

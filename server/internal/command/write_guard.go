@@ -1,0 +1,69 @@
+package command
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// WriteGuard returns the error for a write to a slot, or "". It enforces min-replicas-to-write, and stops writes while
+// the disk has failed. A nil guard allows all writes.
+type WriteGuard func(slot uint16) (refusal string)
+
+// Refusal returns the error of the first slot that has one.
+func (g WriteGuard) Refusal(slots iter.Seq[uint16]) string {
+	if g == nil {
+		return ""
+	}
+	for slot := range slots {
+		if refusal := g(slot); refusal != "" {
+			return refusal
+		}
+	}
+	return ""
+}
+
+// writeRefusal returns the guard's error for the loaded call, if it writes.
+func (c *Ctx) writeRefusal(row *Row) string {
+	// Scripts are checked when they write.
+	if c.WriteGuard == nil || !row.Has(Write) || row.Has(scripted) || c.Table.IsReadOnlyTransaction(row, c.Args) {
+		return ""
+	}
+	return c.keysRefusal(row)
+}
+
+// keysRefusal returns the guard's error for the keys of the loaded call, or for all slots if it is keyspace-wide.
+func (c *Ctx) keysRefusal(row *Row) string {
+	switch {
+	case c.WriteGuard == nil:
+		return ""
+	case row.Route == AllPrimaries:
+		return c.slotsRefusal(func(uint16) bool { return true })
+	}
+	var buf [8]int
+	pos, _ := row.KeyPositions(c.Args, buf[:0]) // execution reports an error
+	for _, i := range pos {
+		if refusal := c.WriteGuard(c.SlotOf(c.Args[i])); refusal != "" {
+			return refusal
+		}
+	}
+	return ""
+}
+
+func (c *Ctx) slotsRefusal(selected func(slot uint16) bool) string {
+	for slot := range uint16(store.Slots) {
+		if selected(slot) && c.WriteGuard(slot) != "" {
+			return c.WriteGuard(slot)
+		}
+	}
+	return ""
+}
+
+// scriptRefusal returns the guard's error for the declared keys of a script.
+func scriptRefusal(c *Ctx) string {
+	if c.WriteGuard == nil {
+		return ""
+	}
+	return c.WriteGuard.Refusal(slices.Values(c.latchedSlots))
+}

@@ -1,0 +1,125 @@
+package persistence
+
+import (
+	"cmp"
+	"context"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// loading is the work of reading the journal of an earlier process.
+type loading struct {
+	stored *journal.Stored
+	cancel context.CancelFunc // nil until it has started; only Admit uses it
+	read   atomic.Int64       // bytes
+
+	done    chan struct{} // closed once the fields below are final
+	offer   *control.Offer
+	problem error
+}
+
+func (l *loading) percent() int { return int(min(100*l.read.Load()/max(1, l.stored.Bytes), 100)) }
+
+func (l *loading) report() (r control.JournalReport) {
+	r.State, r.Percent = control.JournalLoading, l.percent()
+	select {
+	case <-l.done:
+		if l.offer != nil {
+			r.State, r.Percent, r.Offer = control.JournalLoaded, 100, l.offer
+		}
+		if l.problem != nil {
+			r.Problem = l.problem.Error()
+		}
+	default:
+	}
+	return r
+}
+
+// Admit must get the cluster maps in order, before the rest of the node, which may use m only if Admit returns true.
+//
+// A node that loads a journal uses no map until one has its incarnation. An earlier map would make it delete slots, or
+// accept writes to slots that it has offered. The leader commits that map once it has decided on all of them.
+func (m *Manager) Admit(cluster *ring.Map) bool {
+	if m.admitted.Load() {
+		return true
+	}
+	self := cluster.IndexOf(m.opt.Self)
+	if self == ring.None || cluster.Nodes[self].Incarnation != m.opt.Incarnation {
+		if l := m.loading; l != nil && l.cancel == nil && cluster.Epoch > 0 { // the map has the keys' hash function
+			h := m.host.Load()
+			var ctx context.Context
+			ctx, l.cancel = context.WithCancel(h.Context)
+			h.Go(func() { m.load(ctx) })
+		}
+		return m.loading == nil
+	}
+	s := &supervisor{Manager: m, Host: m.host.Load()}
+	s.resumes = m.loading != nil && m.endLoading(cluster, self)
+	m.admitted.Store(true)
+	s.start()
+	return true
+}
+
+// endLoading discards what the node must not keep of its journal, and reports whether that can be continued.
+func (m *Manager) endLoading(cluster *ring.Map, self ring.Index) bool {
+	l := m.loading
+	if l.cancel != nil {
+		l.cancel()
+		<-l.done
+	}
+	if l.offer != nil && !l.offer.Damaged {
+		return true
+	}
+	if l.offer == nil {
+		m.opt.Logger.Info("other nodes have this node's slots, so it starts a new journal")
+	}
+	for slot := range uint16(ring.Slots) {
+		if s := &cluster.Slots[slot]; l.offer == nil || s.Primary != self && !s.IsInSync(self) {
+			m.host.Load().Replicator.Unload(slot)
+		}
+	}
+	return false
+}
+
+// progressInterval is how often loading logs its progress.
+const progressInterval = 2 * time.Second
+
+func (m *Manager) load(ctx context.Context) {
+	l, h, log := m.loading, m.host.Load(), m.opt.Logger
+	defer h.Kick()
+	defer close(l.done)
+	log.Info("loading the journal", "bytes", l.stored.Bytes)
+	began := time.Now()
+	logged := began
+	loader := h.Replicator.NewLoader(min(runtime.GOMAXPROCS(0), store.Shards), nil)
+	torn, damage := m.journal.Replay(func(records []byte, read int64) error {
+		if l.read.Store(read); time.Since(logged) >= progressInterval {
+			logged = time.Now()
+			log.Info("loading the journal", "percent", l.percent())
+		}
+		return cmp.Or(ctx.Err(), loader.Load(records))
+	})
+	if ctx.Err() != nil {
+		return
+	}
+	l.problem = cmp.Or(damage, loader.Finish())
+	offer, keys := &control.Offer{Incarnations: l.stored.Incarnations, Damaged: damage != nil}, 0
+	for slot := range uint16(ring.Slots) {
+		offer.Slots = control.AppendSlotOffer(offer.Slots, h.Replicator.SlotOffer(slot))
+		keys += int(h.Keyspace.SlotKeys(slot))
+	}
+	if torn > 0 {
+		log.Warn("the journal ends in a write that was never synced, as after a power failure; it is left out", "bytes", torn)
+	}
+	if l.problem != nil {
+		log.Error("the journal is damaged; its slots are served from other nodes, or wait for cachectl recover", "err", l.problem)
+	}
+	log.Info("loaded the journal", "keys", keys, "took", time.Since(began).Round(time.Millisecond))
+	l.offer = offer
+}

@@ -1,0 +1,194 @@
+package persistence
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
+)
+
+// ErrOff means that a snapshot was requested without a journal.
+var ErrOff = errors.New("appendonly is off")
+
+// Snapshots describes the snapshots of a process.
+type Snapshots struct {
+	Begun, Ended uint64 // they are numbered from 1, so one is running if these differ
+	Completed    uint64
+	Scheduled    bool // another one is about to begin
+
+	Began   time.Time // of the running or last one
+	Percent int       // of the running one
+
+	LastErr       error
+	LastTook      time.Duration
+	LastCompleted time.Time // zero if there was none
+	BaseBytes     int64     // size of the journal at that time
+}
+
+// Snapshots returns the state of the snapshots.
+func (m *Manager) Snapshots() Snapshots {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.mu.snapshots
+	s.Scheduled = m.mu.requested
+	return s
+}
+
+// RequestSnapshot has the journal compacted, after a snapshot that is running. It returns a number for AwaitSnapshot.
+func (m *Manager) RequestSnapshot() (number uint64, err error) {
+	if !m.admitted.Load() || !m.host.Load().Config().On {
+		return 0, ErrOff
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.requested = true
+	m.Check()
+	return m.mu.snapshots.Begun + 1, nil
+}
+
+// AwaitSnapshot waits until a snapshot has ended, and returns the error of that one or a later one.
+func (m *Manager) AwaitSnapshot(ctx context.Context, number uint64) error {
+	for {
+		m.mu.Lock()
+		s, requested, changed := m.mu.snapshots, m.mu.requested, m.mu.changed
+		m.mu.Unlock()
+		switch {
+		case s.Ended >= number:
+			return s.LastErr
+		case s.Begun < number && !requested:
+			return ErrOff
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (m *Manager) isRequested() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mu.requested
+}
+
+// edit changes the state of the snapshots, and wakes AwaitSnapshot.
+func (m *Manager) edit(change func(*Snapshots)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	change(&m.mu.snapshots)
+	close(m.mu.changed)
+	m.mu.changed = make(chan struct{})
+}
+
+// snapshot rewrites the journal from memory.
+func (s *supervisor) snapshot(ctx context.Context) error {
+	began := time.Now()
+	s.edit(func(st *Snapshots) { st.Begun, st.Began, st.Percent, s.mu.requested = st.Begun+1, began, 0, false })
+	err := s.writeSnapshot(ctx)
+	if err != nil && ctx.Err() == nil {
+		err = cmp.Or(s.journal.Status().Problem, err)
+		_ = s.journal.AbandonSnapshot(ctx) // the next snapshot tries again
+	}
+	bytes := s.journal.Status().Bytes
+	s.edit(func(st *Snapshots) {
+		if st.Ended, st.LastErr, st.LastTook = st.Begun, err, time.Since(began); err == nil {
+			st.Completed, st.LastCompleted, st.BaseBytes = st.Completed+1, time.Now(), bytes
+		}
+	})
+	return err
+}
+
+func (s *supervisor) writeSnapshot(ctx context.Context) error {
+	if err := s.journal.BeginSnapshot(ctx); err != nil {
+		return err
+	}
+	s.startRecording()
+	p := pacer{supervisor: s, ctx: ctx, before: s.journal.Status().Counters, since: time.Now()}
+	if err := s.Replicator.Snapshot(ctx, s.recorder, p.pace); err != nil {
+		return err
+	}
+	if err := s.journal.CommitSnapshot(ctx); err != nil {
+		return err
+	}
+	s.sizes = sizes{keys: p.bytes, base: s.journal.Status().Bytes, memory: s.Keyspace.MemoryUsed()}
+	return nil
+}
+
+const (
+	// paceBytes is how many bytes of keys a snapshot copies between two checks of its pace.
+	paceBytes = 128 << 10
+	// maxQueued is how many bytes may wait for the disk before a snapshot pauses. Clients' writes queue behind them.
+	maxQueued = 1 << 20
+	// A snapshot rests as long as it has worked, unless new writes exceed its own bytes divided by writesDivisor.
+	writesDivisor = 4
+	// maxRest limits a rest, since the time of a step may include a wait for a transaction.
+	maxRest = 5 * time.Millisecond
+)
+
+// pacer keeps a snapshot from taking the processor and the disk away from clients.
+type pacer struct {
+	*supervisor
+	ctx context.Context
+
+	before         journal.Counters // at the start
+	bytes, checked int64            // of keys: so far, and at the last check
+	since          time.Time        // the last check
+}
+
+var errAborted = errors.New("the journal has failed during the snapshot")
+
+func (p *pacer) pace(slot uint16, bytes int) error {
+	if p.bytes += int64(bytes); p.bytes-p.checked < paceBytes {
+		return nil
+	}
+	p.mu.Lock()
+	p.mu.snapshots.Percent = 100 * int(slot) / ring.Slots
+	p.mu.Unlock()
+	status := p.journal.Status()
+	if writes := int64(status.Appended-p.before.Appended) - p.bytes; writes < p.bytes/writesDivisor {
+		time.Sleep(min(time.Since(p.since), maxRest))
+	}
+	for status.Buffered > maxQueued && status.Failures == p.before.Failures && p.ctx.Err() == nil && !p.mustHurry(&status) {
+		time.Sleep(time.Millisecond)
+		status = p.journal.Status()
+	}
+	if status.Failures != p.before.Failures {
+		return errAborted
+	}
+	p.checked, p.since = p.bytes, time.Now()
+	return nil
+}
+
+// mustHurry reports whether clients have written so much since the last check that waiting on could starve the snapshot.
+func (p *pacer) mustHurry(status *journal.Status) bool {
+	return int64(status.Appended-p.before.Appended)-p.bytes > p.bytes && status.Buffered < p.opt.MaxBuffered/4
+}
+
+// sizes describes the last snapshot of this process, in bytes.
+type sizes struct {
+	keys   int64 // its own records
+	base   int64 // the journal at its end, which also has the writes during it
+	memory int64 // used by the keys at that time
+}
+
+// minCalibration is the memory from which the ratio of a snapshot's size to it counts.
+const minCalibration = 1 << 20
+
+// compactionDue reports whether a journal of that size must be compacted. It has the old records until the next
+// snapshot is complete. So compaction starts early enough to keep both within 2 + RewritePercent/100 times the keys.
+func (z *sizes) compactionDue(config Config, size, memory int64) bool {
+	if config.RewritePercent == 0 || size < config.RewriteMinSize {
+		return false
+	}
+	keys, growth := float64(memory), float64(config.RewritePercent)/100
+	if z.memory >= minCalibration {
+		keys *= float64(z.keys) / float64(z.memory)
+	}
+	const early = 0.6 // leaves room for the writes during the snapshot
+	grown := float64(size-z.base) >= growth*float64(z.base)/8 || keys < float64(z.keys)/2
+	return grown && float64(size) >= keys*(1+early*growth)
+}

@@ -57,7 +57,8 @@ func probePeers(ctx context.Context, c *rpc.Endpoint, addrs []string, duplicateO
 
 // AwaitAdmission returns true once the node may report itself as started: it has had a lease, or its cluster is down. A
 // cluster that is down grants no lease until more nodes start, and a script that starts nodes one by one is waiting for
-// this one. It returns false if ctx ends, or if the node fails or is removed.
+// this one. The same goes for a restoring node while slots wait. It returns false if ctx ends, or if the node fails or
+// is removed.
 func (pl *Plane) AwaitAdmission(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	down := make(chan struct{})
@@ -80,8 +81,8 @@ func (pl *Plane) AwaitAdmission(ctx context.Context) bool {
 	return ctx.Err() == nil && pl.Err() == nil && !pl.isRemoved()
 }
 
-// awaitClusterDown returns true once this node is a member and no peer is serving or refusing it, and false if ctx ends
-// first. Partitioned peers look like peers that are down.
+// awaitClusterDown returns true once this node is a member and no peer is serving or refusing it, or once it is
+// restoring while slots wait. It returns false if ctx ends first. Partitioned peers look like peers that are down.
 func (pl *Plane) awaitClusterDown(ctx context.Context) bool {
 	for round := 1; ; round++ {
 		if cluster := pl.dir.ClusterID(); cluster != "" {
@@ -89,7 +90,7 @@ func (pl *Plane) awaitClusterDown(ctx context.Context) bool {
 			rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 			probes := probePeers(ctx, pl.calls, addrs[:min(len(addrs), maxProbedPeers)], "")
 			running := slices.IndexFunc(probes, func(p peerProbe) bool { return p.serves(cluster) || p.refused() })
-			if running < 0 {
+			if running < 0 || pl.restoring() && pl.View().Waiting.Slots > 0 {
 				return ctx.Err() == nil
 			}
 			if p := probes[running]; round%admissionWarnEvery == 0 {

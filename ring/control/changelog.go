@@ -29,18 +29,19 @@ func (cl *changeLog) allRestarted(s *State) bool {
 }
 
 // record logs restarts, failovers, lost slots and finished rebalances. Data loss after a full cluster restart is not a
-// warning, because keys are kept in memory only.
+// warning if keys are kept in memory only.
 func (cl *changeLog) record(log *slog.Logger, s *State, changes []ring.Change) {
+	raised := map[ring.NodeID]bool{}
 	for _, c := range changes {
 		if c, ok := c.(ring.UpdateNode); ok && c.Incarnation > s.Map.Node(s.Map.IndexOf(c.ID)).Incarnation {
 			log.Info("a node has restarted", "node", c.ID, "incarnation", c.Incarnation)
 			if cl.restarted == nil {
 				cl.restarted = map[ring.NodeID]bool{}
 			}
-			cl.restarted[c.ID] = true
+			cl.restarted[c.ID], raised[c.ID] = true, true
 		}
 	}
-	allRestarted, empty := cl.allRestarted(s), 0
+	allRestarted, empty, restored := cl.allRestarted(s), 0, 0
 	taken := map[ring.NodeID]map[string]int{} // slot counts by old primary and successor address
 	for _, c := range changes {
 		switch c := c.(type) {
@@ -52,18 +53,25 @@ func (cl *changeLog) record(log *slog.Logger, s *State, changes []ring.Change) {
 			from := s.Map.Node(s.Map.IndexOf(c.From))
 			slots, n := rangesText(c.Slots)
 			switch {
-			case c.Force && allRestarted && cl.restarted[c.From]:
+			case c.Force && allRestarted && cl.restarted[c.From] && !s.appendOnly() && !s.AcceptLoss:
 				empty += n
 			case c.Force:
 				log.Error("slots lost their data and restart empty: no primary or in-sync replica is left", "slots", slots, "count", n,
 					"from", c.From, "to", c.Primary)
-			case c.Primary != "" && !s.StateOf(from).Serving(), c.Primary != "" && s.restarted(from):
+			case c.Primary != "" && s.restoring(s.Map.Node(s.Map.IndexOf(c.Primary))):
+				if raised[c.Primary] { // otherwise it is promoted in advance
+					restored += n
+				}
+			case c.Primary != "" && (!s.StateOf(from).Serving() || s.restarted(from) || s.journalFailed(from.ID)):
 				if taken[c.From] == nil {
 					taken[c.From] = map[string]int{}
 				}
 				taken[c.From][addrIn(s.Map, c.Primary)] += n
 			}
 		}
+	}
+	if restored > 0 {
+		log.Info("slots are restored from disk", "count", restored)
 	}
 	if empty > 0 {
 		log.Info("slots start empty: all nodes have restarted, and keys are not persisted", "count", empty)

@@ -63,10 +63,15 @@ func (lc *leaseClient) markDisconnected(why error) {
 
 // markConnected records a lease that ends at until.
 func (lc *leaseClient) markConnected(until time.Duration) {
+	lc.plane.recovery.served.add(lc.plane.cfg.NodeTimeout, period{Mono(), until})
+	lc.markQuorum(until)
+}
+
+// markQuorum records contact with a leader, which counts as a quorum until the given Mono time.
+func (lc *leaseClient) markQuorum(until time.Duration) {
 	if lc.connectivity.lossLogged {
 		lc.plane.log.Info("quorum restored", "after", (Mono() - lc.connectivity.leaseEnd).Round(time.Millisecond))
 	}
-	lc.plane.recovery.served.add(lc.plane.cfg.NodeTimeout, period{Mono(), until})
 	lc.connectivity.leaseEnd, lc.connectivity.lossLogged = until, false
 }
 

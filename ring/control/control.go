@@ -12,7 +12,8 @@
 //     before the lease began, and has confirmed that map's catalogue (catalog.go).
 //   - A new leader waits one full lease before it replaces a silent primary.
 //   - Only the incarnation in the map gets a lease. A restarted process has lost its keys, so one commit must first
-//     record the restart and reassign its slots. A second process with the same ID is refused (duplicate.go).
+//     record the restart and reassign its slots, or restore them from journals in a new term (restart.go). A second
+//     process with the same ID is refused (duplicate.go).
 //   - Each lease request carries a Report, and the leader uses only the latest. See leaseClient.reportAcked.
 //
 // Goroutines, in addition to those of Raft, gossip and the bus:

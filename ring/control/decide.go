@@ -2,6 +2,7 @@ package control
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
@@ -11,6 +12,7 @@ import (
 // clock, network or state of its own. A proposal based on an outdated map fails the compare-and-set in ring.SetSlots,
 // so Decide may run at any time. Each slot gets at most one step per batch:
 //
+//	restart.go    restore slots from the journals of restarted nodes
 //	failover.go   replace a failed primary
 //	repair.go     update the in-sync set; add or drop replicas
 //	handoff.go    move empty slots, and the slots of leaving nodes
@@ -33,6 +35,7 @@ const (
 // Liveness is what the leader knows of one node.
 type Liveness struct {
 	LastRequest  time.Duration // Mono time of the last lease request in this term
+	FirstRequest time.Duration // Mono time of the first lease request of this process in this term
 	GrantedUntil time.Duration // Mono time at which the last lease from this leader expires, or 0
 	GossipDead   bool          // hint: gossip considers the node dead
 	Unreachable  bool          // hint: a probe has failed to connect since the last request
@@ -71,6 +74,8 @@ type State struct {
 	LostSlotsAfter time.Duration
 	// AutoRemoveAfter is Config.AutoRemoveAfter.
 	AutoRemoveAfter time.Duration
+	// AcceptLoss means that an operator has told the waiting slots to go on with what there is; see restart.go.
+	AcceptLoss bool
 
 	Self      ring.NodeID
 	Flags     map[string]string // the leader's Config.Settings
@@ -117,7 +122,10 @@ type Decision struct {
 	Changes  []ring.Change
 	Voter    *VoterChange
 	StepDown bool // transfer leadership to another node
+	// Fenced lists the primaries with a failed journal that must get no lease, so that their slots can fail over.
+	Fenced []ring.NodeID
 
+	resets          int  // how many of the first Changes use Force but lose nothing
 	placing         bool // empty slots have yet to reach their target nodes
 	spreadStarted   bool // Changes begins handoffs that even out primaries
 	spreadDone      bool // primaries need no more evening out
@@ -129,7 +137,9 @@ type Decision struct {
 func Decide(s State) Decision {
 	p := s.newPass()
 	defer p.free()
-	d := Decision{Changes: append(s.nodeUpdates(), p.slots()...), Voter: s.nextVoterChange(), StepDown: s.stepsDown()}
+	d := Decision{Voter: s.nextVoterChange(), StepDown: s.stepsDown()}
+	d.Changes, d.resets = p.nodeAndSlotChanges()
+	d.Fenced = p.fenced
 	d.Changes = append(append(d.Changes, p.endRebalance()...), s.reconcileReplicaCount()...)
 	d.Changes = append(d.Changes, s.reconcileSettings()...)
 	d.Changes = append(d.Changes, s.endOverrides()...)
@@ -139,6 +149,19 @@ func Decide(s State) Decision {
 		d.spreadStarted = len(d.Changes) > 0
 	}
 	return d
+}
+
+// nodeAndSlotChanges returns the changes that must share a batch, because a new incarnation voids a node's roles. The
+// first resets of them use Force but lose nothing.
+func (p *pass) nodeAndSlotChanges() (changes []ring.Change, resets int) {
+	p.planRestore()
+	harmless, restored := p.restoreChanges()
+	return slices.Concat(harmless, p.nodeUpdates(), restored, p.slots()), len(harmless)
+}
+
+// heardRecently reports whether a node can be trusted to be alive when data depends on it.
+func (s *State) heardRecently(l *Liveness) bool {
+	return !l.Unreachable && s.Now-l.LastRequest <= s.NodeTimeout*freshFor/8
 }
 
 // StateOf returns a node's health as the leader sees it.
@@ -186,17 +209,21 @@ func (s *State) nextDue() time.Duration {
 }
 
 // nodeUpdates returns a change for each node whose advertised description differs from the map.
-func (s *State) nodeUpdates() []ring.Change {
+func (p *pass) nodeUpdates() []ring.Change {
 	var out []ring.Change
-	for i := range s.Map.Nodes {
-		n := &s.Map.Nodes[i]
-		advertised := s.Nodes[n.ID].Advertised
+	for i := range p.Map.Nodes {
+		n := &p.Map.Nodes[i]
+		advertised := p.Nodes[n.ID].Advertised
 		if advertised == nil || advertised.Incarnation < n.Incarnation {
 			continue
 		}
-		if n.Addr != advertised.Addr || n.Bus != advertised.Bus || n.Weight != advertised.Weight || n.Zone != advertised.Zone || s.restarted(n) {
+		incarnation := advertised.Incarnation
+		if p.restore.held != nil && p.restore.held[i] {
+			incarnation = n.Incarnation
+		}
+		if n.Addr != advertised.Addr || n.Bus != advertised.Bus || n.Weight != advertised.Weight || n.Zone != advertised.Zone || incarnation > n.Incarnation {
 			out = append(out, ring.UpdateNode{
-				ID: n.ID, Addr: advertised.Addr, Bus: advertised.Bus, Weight: advertised.Weight, Zone: advertised.Zone, Incarnation: advertised.Incarnation,
+				ID: n.ID, Addr: advertised.Addr, Bus: advertised.Bus, Weight: advertised.Weight, Zone: advertised.Zone, Incarnation: incarnation,
 			})
 		}
 	}

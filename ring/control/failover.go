@@ -12,6 +12,7 @@ import (
 //   - If all nodes with the data are silent, the slot waits for the first to return. If the primary has restarted, a
 //     silent replica is promoted in advance.
 //   - If all of them have restarted, or have been silent for LostSlotsAfter, the slot restarts empty on a serving node.
+//     With appendonly, silence never suffices, and restart.go decides the slots of nodes that return with a journal.
 //
 // A silent primary is replaced only by a node seen very recently (nodeFacts.fresh), because a crashed replica looks
 // healthy for most of a NodeTimeout, and the primary may yet return. One gap remains: the successor may crash up to 3/8
@@ -21,6 +22,9 @@ import (
 // A node that has been allowed to exit is promoted only if the primary has restarted. Otherwise a briefly silent
 // primary could lose a slot to a node that then exits with it.
 //
+// A primary whose journal has failed refuses writes, so it is replaced like a silent one (pass.fence). Such a node is
+// promoted only if the primary has restarted, because its memory may then be the only complete copy.
+//
 // The old primary does not become a replica, because it may have unreplicated writes. Repair may re-add it with a full
 // sync.
 
@@ -28,14 +32,14 @@ import (
 func (p *pass) chooseSuccessors() {
 	failing := slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.failing })
 	vacating := slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.vacating })
-	unfit := slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return !f.healthy })
+	unfit := slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return !f.healthy || f.journalFailed })
 	if !failing && !vacating && !unfit {
 		return
 	}
 	p.successors = slices.Repeat([]ring.Index{ring.None}, ring.Slots)
-	silent := func(f *nodeFacts) bool { return f.failing && !f.restarted }
-	p.chooseHealthy(vacating, silent, func(f *nodeFacts) bool { return f.fresh })
-	p.chooseHealthy(vacating, func(f *nodeFacts) bool { return !silent(f) }, func(f *nodeFacts) bool { return f.healthy })
+	hasData := func(f *nodeFacts) bool { return f.failing && !f.restarted || f.journalFailed }
+	p.chooseHealthy(vacating, hasData, func(f *nodeFacts) bool { return f.fresh && !f.journalFailed })
+	p.chooseHealthy(vacating, func(f *nodeFacts) bool { return !hasData(f) }, func(f *nodeFacts) bool { return f.healthy && !f.journalFailed })
 	if failing {
 		// For restarted primaries, fall back to replicas whose health is uncertain.
 		restarted := func(f *nodeFacts) bool { return f.restarted }
@@ -46,7 +50,7 @@ func (p *pass) chooseSuccessors() {
 
 // chooseHealthy picks successors among serving nodes. It prefers nodes that stay, and then those not on probation.
 func (p *pass) chooseHealthy(vacating bool, from, may func(*nodeFacts) bool) {
-	if !slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return from(&f) && (f.failing || f.vacating || !f.healthy) }) {
+	if !slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return from(&f) && (f.failing || f.vacating || !f.healthy || f.journalFailed) }) {
 		return // no slot needs a successor
 	}
 	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.probation && may(&f) }) {
@@ -54,7 +58,7 @@ func (p *pass) chooseHealthy(vacating bool, from, may func(*nodeFacts) bool) {
 	}
 	p.choose(from, func(f *nodeFacts) bool { return may(f) && !f.vacating })
 	if vacating {
-		p.choose(func(f *nodeFacts) bool { return from(f) && (f.failing || f.leaving) }, func(f *nodeFacts) bool { return may(f) && !f.leaving })
+		p.choose(func(f *nodeFacts) bool { return from(f) && (f.failing || f.leaving || f.journalFailed) }, func(f *nodeFacts) bool { return may(f) && !f.leaving })
 		p.choose(func(f *nodeFacts) bool { return from(f) && f.failing }, func(f *nodeFacts) bool { return may(f) && !f.mayExit })
 	}
 }
@@ -69,6 +73,20 @@ func (p *pass) choose(from, may func(*nodeFacts) bool) {
 		p.successors[h.Slot] = h.Node
 		p.unsettled = p.unsettled || !primary.healthy
 	}
+}
+
+// fence withholds leases from a primary with a failed journal if slot i has a successor, and reports whether that
+// successor may be promoted now. A handoff would not do, because the primary may be unable to drain its writes.
+func (p *pass) fence(i int, slot *ring.Slot) bool {
+	if p.successors[i] == ring.None {
+		return false
+	}
+	id := p.Map.ID(slot.Primary)
+	if !slices.Contains(p.fenced, id) {
+		p.fenced = append(p.fenced, id)
+	}
+	p.unsettled = true
+	return p.MayPromote(id)
 }
 
 // promote replaces a slot's failed primary, or restarts the slot empty if its data is lost.
@@ -92,7 +110,7 @@ func (p *pass) promote(i int, slot *ring.Slot, step *slotStep) {
 			}
 			last = max(last, f.lastSeen)
 		}
-		if p.LostSlotsAfter < 0 || p.Now-last <= p.LostSlotsAfter {
+		if p.LostSlotsAfter < 0 || p.appendOnly() || p.Now-last <= p.LostSlotsAfter {
 			return
 		}
 	}
@@ -108,13 +126,7 @@ func (p *pass) promote(i int, slot *ring.Slot, step *slotStep) {
 		return // no node is healthy; retry in the next pass
 	}
 	p.counts[to].Primaries++
-	*step = newStep(slot)
-	step.primary, step.force = to, true
-	for _, r := range slot.Copies() {
-		if r != to {
-			step.drop.add(r)
-		}
-	}
+	*step = restartEmpty(slot, to)
 }
 
 // excludeRestarted removes restarted nodes from the in-sync set, and cancels a handoff to such a node.

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -122,10 +123,12 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	// Grant nothing while the map has an older incarnation, or the node would serve slots whose data it has lost. The
 	// same goes for a node whose map has diverged; see backup.go.
 	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.plane.levels.mayServe(req.Level, leaseDuration(l.plane.cfg.NodeTimeout))
+	same = same && (Mono() > l.mu.fencedUntil || !slices.Contains(l.mu.fenced, req.Node.ID))
 	reply := leaseReply{
 		Granted: same, Term: l.term, Epoch: max(l.mu.floor, m.Epoch), View: l.view.Load(),
 		Next: renewalSchedule(l.plane.cfg.NodeTimeout).next(Mono()), RenewOnHeartbeat: req.SupportsAge,
 	}
+	reply.WantOffer = !same && v.Report != nil && v.Report.Journal.State == JournalLoaded && v.Report.Journal.Offer == nil
 	if req.ViewNumber != 0 && req.ViewNumber == reply.View.Number && req.AnsweredBy == l.term {
 		reply.View, reply.SameView = nil, true
 	}
@@ -179,6 +182,7 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 	}
 	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > l.plane.cfg.NodeTimeout*freshFor/8 || r.Leaving != v.Report.Leaving ||
 		len(r.Behind) > 0
+	changed = l.recordJournal(v, received, &req) || changed
 	l.mu.reportsChanged = l.mu.reportsChanged || v.Report == nil || r.changedFrom(v.Report)
 	v.LastRequest, v.Advertised, v.Report, v.number, v.Unreachable = received, &req.Node, r, req.Number, false
 	if !r.Leaving {
@@ -194,6 +198,24 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 		signal(l.syncReports)
 	}
 	return true
+}
+
+// recordJournal notes when a process was first heard from, and carries its offer over to req. It reports whether the
+// controller should run now. The caller must hold l.mu, and has yet to store the report in v.
+func (l *leadership) recordJournal(v *Liveness, received time.Duration, req *leaseRequest) bool {
+	j := &req.Report.Journal
+	if v.Advertised == nil || v.Advertised.Incarnation != req.Node.Incarnation {
+		if v.FirstRequest = received; j.State.Restoring() {
+			l.mu.lastRestore = received
+		}
+		return true
+	}
+	before := &v.Report.Journal
+	if j.State == JournalLoaded && j.Offer == nil {
+		j.Offer = before.Offer
+	}
+	// Slots may be waiting to hear that this node has outlived another's restart.
+	return j.State != before.State || j.Offer != before.Offer || v.LastRequest < l.mu.lastRestore
 }
 
 // heartbeatLoop triggers Raft heartbeats periodically, and for each batch of quorum checks. A check succeeds once a

@@ -30,7 +30,7 @@ func (p *pass) advanceHandoff(i int, slot *ring.Slot, step *slotStep) {
 	primary, next := &p.nodes[slot.Primary], &p.nodes[slot.Next]
 	fresh := primary.report != nil && primary.report.Epoch >= p.HandoffSince(i)
 	switch {
-	case !primary.state.Serving(), !next.state.Serving(), next.restarted, step.markOutOfSync.has(slot.Next):
+	case !primary.state.Serving(), !next.state.Serving(), next.restarted, next.journalFailed, step.markOutOfSync.has(slot.Next):
 		step.clearNext = true
 	case fresh && primary.report.Refused.Has(number):
 		step.clearNext = true
@@ -81,7 +81,7 @@ func (p *pass) beginHandoff(i int, slot *ring.Slot, step *slotStep) bool {
 			return p.addTargetAsReplica(i, slot, step)
 		}
 	}
-	if to == ring.None || !p.nodes[to].healthy || p.nodes[to].leaving || step.markOutOfSync.has(to) {
+	if to == ring.None || !p.nodes[to].healthy || p.nodes[to].leaving || p.nodes[to].journalFailed || step.markOutOfSync.has(to) {
 		return false
 	}
 	step.next = to

@@ -15,7 +15,7 @@ func (l *leadership) isIdle(s *State, d *Decision) bool {
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
 		known := s.Nodes[n.ID]
-		if s.Now-known.LastRequest >= s.NodeTimeout*probeAfter/8 || n.Draining || known.Report == nil || known.Report.Leaving || known.Demoted != 0 || !s.StateOf(n).Serving() {
+		if s.Now-known.LastRequest >= s.NodeTimeout*probeAfter/8 || n.Draining || known.Report == nil || known.Report.Leaving || known.Demoted != 0 || s.restarted(n) || !s.StateOf(n).Serving() {
 			return false
 		}
 	}
@@ -43,7 +43,7 @@ func (l *leadership) stillIdle(now time.Duration) bool {
 func (l *leadership) publishView(s *State, d *Decision) {
 	v, before := l.buildView(s), l.view.Load()
 	v.Placing = l.placement.pending(s, d)
-	v.Loss.add(d.Changes, s.Wall)
+	v.Loss.add(d.Changes[d.resets:], s.Wall)
 	switch {
 	case before == nil:
 		v.Number = 1

@@ -58,7 +58,10 @@ type leadership struct {
 		wire            []byte             // cached encoding of the map at wireEpoch
 		wireEpoch       uint64
 		flaps           flapTracker
-		reportsChanged  bool // a report has changed since the last controller run
+		lastRestore     time.Duration // the latest Liveness.FirstRequest of a node with a journal to offer
+		fenced          []ring.NodeID // Decision.Fenced
+		fencedUntil     time.Duration // Mono time at which fenced lapses, in case the controller is stuck
+		reportsChanged  bool          // a report has changed since the last controller run
 	}
 
 	idleUntil     time.Duration    // Mono time until which slot scans are skipped; control loop only
@@ -72,8 +75,9 @@ type leadership struct {
 	auto          autoRebalancer
 	colocator     colocator
 	plans         planner
-	changeLog     changeLog // logs map changes; control loop only
+	changeLog     changeLog // logs map changes; guarded by proposing
 	healthLog     healthLog // logs node failures; control loop only
+	waitLog       waitLog   // logs waiting slots and failed journals; control loop only
 
 	probes map[ring.NodeID]nodeProbe // last TCP probe of each node; control loop only
 	probed chan probeResult
@@ -234,11 +238,12 @@ func (l *leadership) await(tick <-chan struct{}, due <-chan time.Time) bool {
 // bootstrap commits the first map, in which this node is primary of every slot.
 func (l *leadership) bootstrap() error {
 	self := l.plane.cfg.Self
-	_, err := l.propose(
+	changes := []ring.Change{
 		ring.Form{ClusterID: l.plane.dir.ClusterID(), HashKey: ring.NewHashKey()},
 		ring.AddNode{Node: self},
 		ring.SetSlots{Slots: []ring.SlotRange{{Start: 0, End: ring.Slots - 1}}, Primary: self.ID},
-	)
+	}
+	_, err := l.propose(append(changes, firstSettings(l.plane.cfg.Settings)...)...)
 	return err
 }
 
@@ -266,18 +271,20 @@ func (l *leadership) step() (Decision, State) {
 		l.batchUntil = s.Now + batchDelay
 	}
 	l.publishView(&s, &d)
+	l.mu.fenced, l.mu.fencedUntil = d.Fenced, s.Now+s.NodeTimeout
 	if len(d.Changes) > 0 {
 		l.mu.floor = s.Map.Epoch + 1
 	}
 	l.mu.Unlock()
 	l.healthLog.update(l.plane.log, &s)
+	l.waitLog.update(l.plane.log, &s, l.view.Load())
 	logProbations(l.plane.log, probations)
 
 	if len(d.Changes) > 0 && l.ctx.Err() == nil {
 		if _, err := l.commit(d.Changes); err != nil {
 			l.plane.log.Debug("a proposal failed", "err", err)
 		} else {
-			l.changeLog.record(l.plane.log, &s, d.Changes)
+			l.changeLog.record(l.plane.log, &s, d.Changes[d.resets:])
 		}
 	}
 	return d, s

@@ -81,6 +81,8 @@ type leaseReply struct {
 	DuplicateAddr    string `json:"twin,omitempty"`
 	LaterIncarnation uint64 `json:"later,omitempty"`
 
+	WantOffer bool `json:"want_offer,omitempty"` // the next request should carry JournalReport.Offer, which is large
+
 	Diverged bool `json:"foreign,omitempty"` // the requester's log has diverged; see backup.go
 }
 
@@ -97,6 +99,7 @@ type leaseClient struct {
 	cancelRequest    atomic.Pointer[context.CancelFunc] // aborts the request in flight
 	requestedAt      atomic.Int64                       // Mono time of the last request
 	renewOnHeartbeat atomic.Bool                        // the leader wants renewals timed to its heartbeats
+	restoring        atomic.Bool                        // this process has reported a journal to offer
 	jumps            atomic.Uint64                      // counts jumps of the clock; see watchClock
 
 	// Only the run goroutine uses the fields below.
@@ -104,6 +107,8 @@ type leaseClient struct {
 	mustConfirm   uint64        // number of the catalogue snapshot that the last granted lease required
 	nextRenewal   time.Duration // the leader's suggested delay until the next renewal, or 0
 	needMap       bool          // Raft has not delivered the map, so the next request asks for it
+	wantOffer     bool          // leaseReply.WantOffer of the last request
+	restoreHeard  bool          // the leader has all that this restoring node has to say
 	lastWarning   time.Duration // Mono time of the last warning about a refused lease
 	lastReply     struct {
 		number, by uint64 // the last request that was answered, and the term of the leader that answered it
@@ -155,6 +160,8 @@ func (lc *leaseClient) run(ctx context.Context) {
 			return
 		}
 		switch {
+		case lc.restoreHeard:
+			timer.Reset(every / 2) // loading may take long, and publish signals the new incarnation
 		case !ok:
 			timer.Reset(min(every, renewRetry))
 		case lc.renewOnHeartbeat.Load():
@@ -185,6 +192,8 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, lc.plane.cfg.NodeTimeout/2)
 	defer cancel()
 	lc.cancelRequest.Store(&cancel)
+	withOffer := lc.wantOffer
+	lc.wantOffer, lc.restoreHeard = false, false
 	if lc.plane.catalog.awaitConfirmed(ctx, lc.mustConfirm) != nil {
 		return false // a node that cannot use a lease stays silent, so that the leader replaces it
 	}
@@ -194,6 +203,12 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	req := leaseRequest{
 		Node: lc.plane.cfg.Self, Timeout: lc.plane.cfg.NodeTimeout, Report: lc.report(), Number: lc.requestNumber, Term: term, NeedMap: lc.needMap,
 		Answered: lc.lastReply.number, AnsweredBy: lc.lastReply.by, Level: feature.Current, SupportsAge: true, Keys: lc.plane.keyManager.keyReport(),
+	}
+	if req.Report.Journal.State.Restoring() {
+		lc.restoring.Store(true)
+	}
+	if !withOffer {
+		req.Report.Journal.Offer = nil
 	}
 	if view.NoQuorumSince == 0 && term == lc.lastReply.by {
 		req.ViewNumber = view.Number
@@ -220,6 +235,10 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	lc.renewOnHeartbeat.Store(reply.RenewOnHeartbeat)
 	if reply.SameView {
 		reply.View = view
+	}
+	if lc.wantOffer = reply.WantOffer; reply.View != nil && !reply.Granted && req.Report.Journal.State.Restoring() {
+		lc.restoreHeard = !reply.WantOffer
+		lc.markQuorum(asked + leaseDuration(lc.plane.cfg.NodeTimeout))
 	}
 	if reply.View != nil && reply.View.Term != term && len(req.Report.Synced) > 0 {
 		signal(lc.kick) // the new leader ignored Report.Synced, so send it again
@@ -353,7 +372,7 @@ func (lc *leaseClient) report() Report {
 	if r.ShardPortAssumed && !lc.plane.dir.AdvertisesShardPorts() {
 		r.ShardPort = 0
 	}
-	r.Disk = lc.plane.diskProblem()
+	r.Disk, r.Journal.JournalStatus = lc.plane.diskProblem(), r.Journal.clipped()
 	r.Replicas, r.Settings, r.NodeFlags = &lc.plane.cfg.Replicas, lc.plane.cfg.Settings, lc.plane.cfg.NodeFlags
 	r.Leaving = r.Leaving || lc.plane.departures.leaving.Load()
 	r.MayExit = lc.plane.departures.mayExit.Load()

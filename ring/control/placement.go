@@ -39,7 +39,7 @@ type placement struct {
 type placementNode struct {
 	member      ring.Member
 	drains      bool
-	present     bool // alive, reporting and not leaving
+	present     bool // alive, reporting, not leaving, and without a failed journal
 	onProbation bool
 }
 
@@ -114,7 +114,7 @@ func (p *pass) placementNodes() []placementNode {
 	nodes := make([]placementNode, len(p.nodes))
 	for i := range nodes {
 		n, f := &p.Map.Nodes[i], &p.nodes[i]
-		nodes[i] = placementNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, n.Draining, f.present && !f.leaving, f.probation}
+		nodes[i] = placementNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, n.Draining, f.present && !f.leaving && !f.journalFailed, f.probation}
 	}
 	return nodes
 }
@@ -159,7 +159,7 @@ func (p *pass) awaitsPrimary(slot *ring.Slot) bool {
 // holderInFlux reports whether a node that holds slots is leaving, or is down and may return soon.
 func (p *pass) holderInFlux() bool {
 	for i := range p.nodes {
-		if f := &p.nodes[i]; !f.absent && (!f.present || f.leaving) && p.counts[i] != (ring.Count{}) {
+		if f := &p.nodes[i]; !f.absent && (!f.present || f.leaving || f.journalFailed) && p.counts[i] != (ring.Count{}) {
 			return true
 		}
 	}

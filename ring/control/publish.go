@@ -87,6 +87,8 @@ func (pl *Plane) publish(m *ring.Map) {
 	signal(pl.lease.mapChanged)
 	if gained {
 		signal(pl.lease.kick) // the leader needs to know which of the new slots are empty
+	} else if pl.admittedIn(m) && !pl.admittedIn(old) && pl.lease.restoring.Load() {
+		signal(pl.lease.kick)
 	}
 	if l := pl.lead.Load(); l != nil {
 		signal(l.events)

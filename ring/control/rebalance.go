@@ -176,7 +176,7 @@ func (p *pass) advance(slot *ring.Slot, g *goal, step *slotStep) bool {
 		}
 	}
 	switch {
-	case slot.Primary != to && (slot.IsInSync(to) || step.markInSync.has(to)) && !step.markOutOfSync.has(to) && p.nodes[to].healthy:
+	case slot.Primary != to && (slot.IsInSync(to) || step.markInSync.has(to)) && !step.markOutOfSync.has(to) && p.nodes[to].healthy && !p.nodes[to].journalFailed:
 		// Hand off before adding more replicas, so that the load moves as early as possible.
 		if p.moving.handoffs < maxHandingOver {
 			p.moving.handoffs++

@@ -18,7 +18,7 @@ import (
 var (
 	errHoldsSlots     = errors.New("the node still holds slots: drain it first")
 	errTooFewReplicas = errors.New("the node's slots have too few replicas on other nodes: wait for them to sync, and first remove any nodes that are permanently down")
-	errPrimary        = errors.New("no other node can take over this node's slots: restart the nodes that are down, or wait until --lost-slots-after has passed")
+	errPrimary        = errors.New("no other node can take over this node's slots: restart the nodes that are down, or wait until --lost-slots-after has passed (with appendonly, run cachectl recover)")
 	errIsLeader       = errors.New("the node is the leader, and no other node can take over yet (try again in a moment)")
 	errLastNode       = errors.New("cannot remove the last node of a cluster: stop its process instead")
 	errRemovedVoter   = errors.New("a previous removal is still in progress: try again in a moment")
@@ -162,8 +162,8 @@ func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
 		step := newStep(slot)
 		step.drop.add(at)
 		step.clearNext = slot.Next == at
-		// If the primary is down too, this replica may have the last of the data.
-		if slot.IsInSync(at) && !p.nodes[slot.Primary].present {
+		// If the primary is down or restoring, this replica may have the last of the data.
+		if primary := &p.nodes[slot.Primary]; slot.IsInSync(at) && (!primary.present || primary.restoring) {
 			return nil, fmt.Errorf("%w (slot %d)", errPrimary, i)
 		}
 		steps.add(step, uint16(i))

@@ -25,7 +25,7 @@ func (p *pass) updateInSync(i int, slot *ring.Slot, step *slotStep) {
 			if slotsFor(primary.behind, r).Has(uint16(i)) {
 				step.markOutOfSync.add(r)
 			}
-		case p.BatchReplicaChanges && slot.Next != r, !present, p.nodes[r].restarted, p.nodes[r].absent:
+		case p.BatchReplicaChanges && slot.Next != r, !present, p.nodes[r].restarted, p.nodes[r].absent, p.nodes[r].journalFailed:
 			// The change is deferred, the data is lost, or the replica is about to be dropped.
 		case slotsFor(primary.synced, r).Has(uint16(i)):
 			step.markInSync.add(r)
@@ -54,7 +54,7 @@ func (p *pass) repair(i int, slot *ring.Slot, step *slotStep) {
 			continue
 		}
 		have++
-		if inSync && f.healthy {
+		if inSync && f.healthy && !f.journalFailed {
 			complete++
 		}
 		coming = coming || !inSync && f.healthy && (places.has(r) || p.TargetPrimary != nil && p.TargetPrimary[i] == r && p.movable(i, primary.report))
@@ -107,7 +107,7 @@ func (p *pass) addReplicas(i int, slot *ring.Slot, step *slotStep, have int, pla
 			continue
 		}
 		if !p.placeable(r) {
-			if p.nodes[r].present && !p.nodes[r].leaving {
+			if p.nodes[r].present && !p.nodes[r].leaving && !p.nodes[r].journalFailed {
 				pending++
 			}
 			continue
@@ -158,7 +158,7 @@ func (p *pass) trimReplicas(i int, slot *ring.Slot, step *slotStep, places repli
 	}
 	var keep []ring.Index
 	for _, r := range slot.Copies() {
-		if !slot.IsInSync(r) || step.markOutOfSync.has(r) || !p.nodes[r].healthy || p.Map.Nodes[r].Draining {
+		if !slot.IsInSync(r) || step.markOutOfSync.has(r) || !p.nodes[r].healthy || p.nodes[r].journalFailed || p.Map.Nodes[r].Draining {
 			continue
 		}
 		at := slices.IndexFunc(keep, func(k ring.Index) bool { return better(r, k) })
@@ -169,7 +169,7 @@ func (p *pass) trimReplicas(i int, slot *ring.Slot, step *slotStep, places repli
 	}
 	keep = keep[:p.Replicas]
 	for _, r := range slot.Copies() {
-		if !slices.Contains(keep, r) {
+		if !slices.Contains(keep, r) && (!p.nodes[r].journalFailed || !slot.IsInSync(r)) {
 			step.drop.add(r)
 			p.counts[r].Replicas--
 		}

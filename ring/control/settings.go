@@ -37,8 +37,27 @@ func (pl *Plane) Setting(name string) string {
 
 const importModeSetting, appendOnlySetting = "import-mode", "appendonly"
 
-// AppendOnly reports whether the cluster's nodes keep journals.
-func (pl *Plane) AppendOnly() bool { return pl.Setting(appendOnlySetting) != "" }
+const appendFsyncSetting, defaultAppendFsync = "appendfsync", "everysec"
+
+// journalSettings are stored as early as possible, because no node acts on its own flag for them.
+var journalSettings = []string{appendFsyncSetting, appendOnlySetting}
+
+// AppendOnly reports whether the cluster's nodes keep journals. Only the map counts, so the result does not depend on
+// which nodes have reported. It is valid once the map has this process's incarnation; an earlier map may be outdated.
+func (pl *Plane) AppendOnly() bool {
+	s, _ := pl.Map().Setting(appendOnlySetting)
+	return s.Value != ""
+}
+
+// firstSettings returns the settings of a new cluster's first map, so that its first write is already durable.
+func firstSettings(flags map[string]string) (changes []ring.Change) {
+	for _, name := range journalSettings {
+		if flag := flags[name]; flag != "" {
+			changes = append(changes, ring.SetSetting{Setting: ring.Setting{Name: name, Value: flag, Own: flag}})
+		}
+	}
+	return changes
+}
 
 // ImportMode reports whether expiry and eviction are suspended in the cluster.
 func (pl *Plane) ImportMode() bool { return pl.Setting(importModeSetting) != "" }
@@ -47,6 +66,9 @@ func (pl *Plane) ImportMode() bool { return pl.Setting(importModeSetting) != "" 
 func settingLevel(name, value string) int {
 	if name == importModeSetting && value != "" {
 		return feature.ImportMode
+	}
+	if value != "" && (name == appendOnlySetting || name == appendFsyncSetting && value != defaultAppendFsync) {
+		return feature.Journal
 	}
 	return feature.ClusterSettings
 }
@@ -97,11 +119,12 @@ func (s *State) reconcileSettings() (changes []ring.Change) {
 		was, found := s.Map.Setting(name)
 		differ := slices.ContainsFunc(heard, func(flags map[string]string) bool { return flags[name] != heard[0][name] })
 		now := ring.Setting{Name: name}
+		enough := len(heard) == len(s.Map.Nodes) || !found && slices.Contains(journalSettings, name)
 		switch {
 		case !found && capacity == 0:
 			continue
 		case differ && !found:
-		case !differ && len(heard) > 0 && len(heard) == len(s.Map.Nodes) && heard[0][name] != was.Own:
+		case !differ && len(heard) > 0 && enough && heard[0][name] != was.Own && s.Level >= settingLevel(name, heard[0][name]):
 			now.Value, now.Own = heard[0][name], heard[0][name]
 		default:
 			continue

@@ -71,6 +71,9 @@ type departures struct {
 
 // Depart starts or continues a graceful shutdown that began at Mono time since. The caller polls it for progress.
 func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
+	if pl.restoring() {
+		return Departure{Safe: true} // the node has served nothing, and its journal is as it found it
+	}
 	if !pl.departures.leaving.Swap(true) {
 		signal(pl.lease.kick)
 		// Notify the peers, so that those about to leave do not wait for this node.
@@ -246,7 +249,7 @@ func (s *State) departure(id ring.NodeID, since time.Duration) (r leavingReply) 
 	stays := make([]bool, len(p.nodes))
 	for i := range p.nodes {
 		f := &p.nodes[i]
-		if ring.Index(i) != at && f.healthy && !f.leaving {
+		if ring.Index(i) != at && f.healthy && !f.leaving && !f.journalFailed {
 			r.Successors++
 			stays[i] = f.fresh && s.Nodes[s.Map.Nodes[i].ID].LastRequest >= since
 		}
@@ -286,7 +289,7 @@ func slotNeedsNode(slot *ring.Slot, at ring.Index, stays []bool) bool {
 func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
 	stays := p.placeable
 	if p.nodes[slot.Primary].leaving { // even a draining node is better than none
-		stays = func(r ring.Index) bool { return p.nodes[r].healthy && !p.nodes[r].leaving }
+		stays = func(r ring.Index) bool { return p.nodes[r].healthy && !p.nodes[r].leaving && !p.nodes[r].journalFailed }
 	}
 	worst := ring.None // the replica to evict if the set is full, preferably one out of sync
 	for _, r := range slot.Copies() {

@@ -71,7 +71,7 @@ type nodeFacts struct {
 	state     NodeState
 	report    *Report       // the latest report, or nil
 	lastSeen  time.Duration // Mono time of the last lease request, or of the term's start
-	restarted bool          // runs a newer incarnation than the map has, so its data is lost
+	restarted bool          // runs a newer incarnation than the map has, so its memory is lost
 	present   bool          // not down, and has reported in this term
 	healthy   bool          // serving, with the incarnation in the map
 	fresh     bool          // healthy, and has not missed a lease renewal
@@ -82,7 +82,13 @@ type nodeFacts struct {
 	demoted   bool          // after Plane.Failover, only a rebalance gives it primary slots
 	warming   bool          // still loading other nodes' subscriptions, so it gets no handoffs
 	probation bool          // has failed repeatedly; implies demoted
-	absent    bool          // silent for repairAfter, so its replicas are rebuilt elsewhere
+	absent    bool          // silent or with a failed journal for repairAfter, so its replicas are rebuilt elsewhere
+
+	restoring     bool          // restarted, and loads or offers a journal
+	firstSeen     time.Duration // Liveness.FirstRequest
+	offer         *offerReader  // the slots of a restoring node that has loaded them and is alive, or nil
+	offerTrusted  bool          // the offer is neither damaged nor outdated
+	journalFailed bool          // has its memory, but cannot make writes durable
 
 	// Report.Synced and Report.Behind by replica index, or nil. synced omits replicas with the wrong incarnation.
 	synced, behind []SlotSet
@@ -125,6 +131,8 @@ type pass struct {
 	pinned          *ring.SlotSet // empty slots that stay to avoid fragmenting the map, or nil
 	moving          rebalanceState
 	blocks          blocks
+	restore         restorePlan
+	fenced          []ring.NodeID // see Decision.Fenced
 	unsettled       bool
 	underReplicated bool
 }
@@ -156,7 +164,7 @@ func (s *State) newFacts() *pass {
 		f.restarted = s.restarted(n)
 		f.present = f.state != StateDown && l.Report != nil && l.Advertised != nil
 		f.healthy = f.present && f.state.Serving() && l.Advertised.Incarnation == n.Incarnation
-		f.fresh = f.healthy && !l.Unreachable && s.Now-l.LastRequest <= s.NodeTimeout*freshFor/8
+		f.fresh = f.healthy && s.heardRecently(&l)
 		f.leaving = f.present && l.Report.Leaving
 		f.warming = f.present && l.Report.Warming
 		f.mayExit = f.present && l.mayExit()
@@ -165,6 +173,7 @@ func (s *State) newFacts() *pass {
 		f.probation = l.Probation
 		f.demoted = f.probation || l.Demoted != 0 && l.Demoted == n.Incarnation || f.present && l.Report.Demoted
 		f.absent = s.Now-f.lastSeen > repairAfter*s.NodeTimeout
+		f.readJournal(s, n, &l)
 		if p.placeable(ring.Index(i)) {
 			p.placeableCount++
 		} else {
@@ -176,7 +185,7 @@ func (s *State) newFacts() *pass {
 
 // placeable reports whether node i may receive slots.
 func (p *pass) placeable(i ring.Index) bool {
-	return p.nodes[i].healthy && !p.nodes[i].vacating
+	return p.nodes[i].healthy && !p.nodes[i].vacating && !p.nodes[i].journalFailed
 }
 
 // slots returns the changes for all slots.
@@ -184,7 +193,7 @@ func (p *pass) slots() []ring.Change {
 	var steps stepGroups
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
-		if slot.Primary == ring.None || p.allHealthy && p.settled(i, slot) {
+		if slot.Primary == ring.None || p.allHealthy && p.settled(i, slot) || p.restore.slots.Has(uint16(i)) {
 			continue
 		}
 		if step := p.step(i, slot); step != newStep(slot) {
@@ -226,7 +235,7 @@ func (p *pass) movable(i int, primary *Report) bool {
 func (p *pass) step(i int, slot *ring.Slot) slotStep {
 	step := newStep(slot)
 	primary := &p.nodes[slot.Primary]
-	if primary.failing {
+	if primary.failing || primary.journalFailed && p.fence(i, slot) {
 		p.promote(i, slot, &step)
 		return step
 	}

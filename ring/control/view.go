@@ -19,7 +19,8 @@ func (l *leadership) buildView(s *State) *View {
 	}
 	p := s.newFacts()
 	counts, underloaded, before := p.counts, p.underloaded(), cmp.Or(l.view.Load(), l.plane.View())
-	v.Loss = before.Loss
+	p.planRestore()
+	v.Loss, v.Waiting = before.Loss, p.waiting()
 	missedLoss := before.Term != l.term && before.MayMissLoss(s.Map)
 	var toHandOver []int
 	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.vacating }) {
@@ -35,7 +36,7 @@ func (l *leadership) buildView(s *State) *View {
 			nv.Bus = r.Bus.clipped()
 			nv.Open, nv.OpenBus, nv.ShardPort, nv.Hostname = r.Open, r.OpenBus, r.ShardPort, r.Hostname
 			nv.Version, nv.AcksPrimary = r.Version[:min(len(r.Version), maxVersionText)], r.AcksPrimary
-			nv.TLSPorts = r.TLSPorts
+			nv.TLSPorts, nv.Journal = r.TLSPorts, r.Journal.clipped()
 		} else {
 			nv.ShardPort, nv.Hostname, nv.Version, nv.AcksPrimary = was.ShardPort, was.Hostname, was.Version, was.AcksPrimary
 			nv.TLSPorts = was.TLSPorts

@@ -14,6 +14,12 @@ type Recovery struct {
 	Where   string         `json:"lost"`       // the lost slots, as ranges
 	Cluster string         `json:"cluster"`    // ID of the new cluster; empty in a plan
 
+	// Waiting is the number of slots that wait for a journal, if the cluster has a quorum. It then keeps its ID and all
+	// its nodes, and only those slots change.
+	Waiting       int    `json:"waiting_slots"`
+	Salvaged      int    `json:"salvaged_slots"` // waiting slots that go on with a damaged or outdated copy
+	SalvagedWhere string `json:"salvaged"`       // those slots, as ranges
+
 	Raw []byte `json:"-"` // original JSON
 }
 
@@ -26,14 +32,17 @@ type RecoveryNode struct {
 	// Since is when the node lost its quorum and stopped getting writes, in Unix ms; 0 if Empty.
 	Since        int64 `json:"since"`
 	PrimarySlots int   `json:"primary_slots"` // slots that the node is primary of after the recovery
+	Restoring    bool  `json:"restoring"`     // the node has restarted, and has its data from a journal
 }
 
-// PlanRecovery is a dry run of Recover. The connected node must have lost its quorum.
+// PlanRecovery is a dry run of Recover. The connected node must have lost its quorum, or slots must be waiting for
+// a journal.
 func (c *Conn) PlanRecovery(ctx context.Context) (*Recovery, error) {
 	return c.recovery(ctx, "PLAN")
 }
 
 // Recover forms a new cluster of the reachable nodes, following plan. The others are locked out, and their data lost.
+// If the cluster has a quorum, Recover instead lets the waiting slots go on with the copies that there are.
 func (c *Conn) Recover(ctx context.Context, plan string) (*Recovery, error) {
 	return c.recovery(ctx, "START", plan)
 }

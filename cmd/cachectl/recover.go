@@ -25,12 +25,15 @@ type recoverCmd struct {
 
 func (*recoverCmd) Help() string {
 	return `A cluster without a quorum serves no keys until enough nodes return. If they are permanently lost, run this command against a
-surviving node. The nodes that it can reach form a new cluster with the data in their memory. Slots that none of them holds restart
-empty. The command shows the loss and asks for confirmation first; -o json lists all lost slots.
+surviving node. The nodes that it can reach form a new cluster with the data in their memory or journals. Slots that none of them
+holds restart empty. The command shows the loss and asks for confirmation first; -o json lists all lost slots.
 
 Make sure that the missing nodes are stopped, not just unreachable, or you will have two clusters (split brain). If an excluded node
 returns, it is refused; if it was started with --join, it joins as a new, empty node. A two-node cluster needs this command only
 after losing the node that "cachectl status" warns about.
+
+With appendonly, slots can also wait in a cluster that has a quorum: their nodes are down, or their journals are damaged. This
+command then gives up on the missing copies. Each slot goes on with its newest remaining copy, or restarts empty. No node is excluded.
 
     cachectl -a 127.0.0.1:7001 recover --dry-run
     cachectl -a 127.0.0.1:7001 recover`
@@ -55,8 +58,12 @@ func (r *recoverCmd) Run(e *env) error {
 	if !e.json {
 		e.showRecovery(plan)
 	}
+	question := "\nThe unreachable nodes and their data will be excluded permanently.\nType yes to confirm that they are stopped: "
+	if plan.Waiting > 0 {
+		question = "\nWhat unreachable nodes have of these slots will be discarded when they return.\nType yes to accept the loss: "
+	}
 	if !r.Yes {
-		if err := e.confirm("\nThe unreachable nodes and their data will be excluded permanently.\nType yes to confirm that they are stopped: "); err != nil {
+		if err := e.confirm(question); err != nil {
 			return err
 		}
 	}
@@ -68,6 +75,10 @@ func (r *recoverCmd) Run(e *env) error {
 		return err
 	}
 	return e.print(plan.Raw, func() {
+		if plan.Waiting > 0 {
+			fmt.Fprintf(e.stdout, "\n%d slots no longer wait; run `cachectl wait`\n", plan.Waiting)
+			return
+		}
 		fmt.Fprintf(e.stdout, "\nthe surviving nodes are forming cluster %s; run `cachectl wait`\n", plain(plan.Cluster))
 	})
 }
@@ -80,6 +91,10 @@ func (e *env) showRecovery(r *client.Recovery) {
 	for i, n := range r.Nodes {
 		state := "exclude"
 		switch {
+		case r.Waiting > 0 && !n.Answers:
+			state = "skip"
+		case n.Restoring:
+			state = "keep-journal"
 		case n.Empty:
 			state = "keep-empty"
 		case n.Answers:
@@ -92,11 +107,18 @@ func (e *env) showRecovery(r *client.Recovery) {
 	}
 	fmt.Fprintf(e.stdout, "nodes   %d of %d reachable\nslots   %d kept, %d lost", answer, len(r.Nodes), client.TotalSlots-r.Lost, r.Lost)
 	if r.Lost > 0 {
-		ranges := strings.Fields(strings.ReplaceAll(plain(r.Where), ",", " "))
-		fmt.Fprintf(e.stdout, ": %s\nkeys    about %.3g%% lost, if keys are spread evenly over the slots", few(ranges), 100*float64(r.Lost)/client.TotalSlots)
+		fmt.Fprintf(e.stdout, ": %s\nkeys    about %.3g%% lost, if keys are spread evenly over the slots", fewRanges(r.Where), 100*float64(r.Lost)/client.TotalSlots)
+	}
+	if r.Salvaged > 0 {
+		fmt.Fprintf(e.stdout, "\ndamage  %d kept slots may lack writes: %s", r.Salvaged, fewRanges(r.SalvagedWhere))
 	}
 	fmt.Fprint(e.stdout, "\n\n")
 	e.table([]any{"node", "action", "data-as-of", "primary"}, rows)
+}
+
+// fewRanges abbreviates a list like "5,7-9".
+func fewRanges(list string) string {
+	return few(strings.Fields(strings.ReplaceAll(plain(list), ",", " ")))
 }
 
 // confirm returns nil if the user types "yes" on a terminal.

@@ -32,6 +32,20 @@ func TestRecover(t *testing.T) {
 	}
 }
 
+// With a quorum, recover shows what the waiting slots lose, and excludes no node.
+func TestRecoverWaitingSlots(t *testing.T) {
+	plan := fmt.Sprintf(`{"plan":"ab12","nodes":[{"id":"%s","addr":"127.0.0.1:7000"},
+{"id":"%s","addr":"127.0.0.1:7001","answers":true,"restoring":true,"primary_slots":16384}],
+"waiting_slots":500,"lost_slots":100,"lost":"200-299","salvaged_slots":7,"salvaged":"1-7"}`, idA, idB)
+	n := startNode(t, map[string][]string{"CLUSTER RECOVER PLAN": {bulk(plan)}, "CLUSTER RECOVER START ab12": {bulk(plan)}})
+	got := call(t, false, "-a", n.addr, "recover", "--yes")
+	for _, want := range []string{"100 lost: 200-299", "7 kept slots may lack writes: 1-7", "skip", "keep-journal", "500 slots no longer wait", "--- exit 0"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the output lacks %q:\n%s", want, got)
+		}
+	}
+}
+
 // Without a quorum, remove points the user to recover.
 func TestRemoveWithoutQuorum(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","unknown_since":1,"slots":{},"nodes":[

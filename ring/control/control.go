@@ -300,6 +300,7 @@ func (pl *Plane) start() error {
 	rpc.HandleOpen(pl.calls, "successor", pl.recovery.handleSuccessor)
 	rpc.Handle(pl.calls, "witness", pl.recovery.handleStatus)
 	rpc.Handle(pl.calls, "promise", pl.recovery.handlePromise)
+	rpc.Handle(pl.calls, "recover-slots", pl.handleRecoverSlots)
 	rpc.HandleOpen(pl.calls, "discover", pl.discovery.handleDiscover)
 	pl.invitations.listen()
 	pl.bus.Handle(bus.KindControl, pl.calls.Serve)

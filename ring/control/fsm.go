@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -19,6 +20,7 @@ type fsm struct {
 	publish    func(*ring.Map)
 	onDiverged func() error // called if a snapshot is older than the applied map
 	log        *slog.Logger
+	applied    atomic.Pointer[ring.Map] // cur, for other goroutines; nil while it is empty
 }
 
 type applyResult struct {
@@ -32,6 +34,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		var next *ring.Map
 		if next, err = f.cur.Apply(changes...); err == nil {
 			f.cur = next
+			f.applied.Store(next)
 			f.publish(next)
 			return applyResult{m: next}
 		}
@@ -59,6 +62,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return f.onDiverged()
 	}
 	f.cur = m
+	f.applied.Store(m)
 	f.publish(m)
 	return nil
 }

@@ -1,12 +1,14 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,7 +19,7 @@ import (
 )
 
 // After a permanent loss of quorum, an operator can have the survivors form a new cluster with the data in their
-// memory:
+// memory or their journals:
 //   - The node that runs Recover polls all others. It refuses if any has a lease, or if a quorum of voters replies.
 //   - Each survivor promises to follow only that node for a while, so at most one concurrent recovery succeeds.
 //   - The node bootstraps a cluster with a new ID, itself as sole voter, and the newest map minus the lost nodes.
@@ -53,6 +55,12 @@ type Recovery struct {
 	Lost  int            `json:"lost_slots"`        // number of slots that no survivor has; they restart empty
 	Where string         `json:"lost,omitempty"`    // the lost slots, as ranges
 	Done  string         `json:"cluster,omitempty"` // ID of the new cluster, once it is running
+
+	// Waiting is the number of waiting slots, if the cluster has a quorum. It then keeps its ID and all its nodes.
+	Waiting int `json:"waiting_slots,omitempty"`
+	// Salvaged counts the waiting slots that go on with a damaged or outdated copy, which may lack writes.
+	Salvaged      int    `json:"salvaged_slots,omitempty"`
+	SalvagedWhere string `json:"salvaged,omitempty"` // those slots, as ranges
 }
 
 // RecoveryNode is one node of the old cluster.
@@ -63,11 +71,14 @@ type RecoveryNode struct {
 	Empty        bool        `json:"empty,omitempty"` // the node has restarted and holds no data
 	Since        int64       `json:"since,omitempty"` // when it lost quorum, in Unix ms; it lacks later writes
 	PrimarySlots int         `json:"primary_slots"`   // the node's primary slots after the recovery
+
+	Restoring bool `json:"restoring,omitempty"` // the node has restarted, and has its data from a journal
 }
 
 // nodeStatus is a node's lease, map and voters, as polled before a recovery with the "witness" RPC.
 type nodeStatus struct {
 	Incarnation uint64 `json:"incarnation"`
+	Restoring   bool   `json:"restoring,omitempty"`
 	Leased      bool   `json:"leased"`
 	Map         []byte `json:"map"` // encoded map; may predate an earlier recovery
 
@@ -92,12 +103,42 @@ func (s *nodeStatus) newer(m *ring.Map, voters []ring.NodeID) (*ring.Map, []ring
 }
 
 func (rm *recoveryManager) handleStatus(context.Context, bus.Peer, struct{}) (nodeStatus, error) {
-	m := rm.plane.Map()
+	m := rm.plane.mapForRecovery()
 	b, err := marshalWithoutCatalog(m)
 	return nodeStatus{
 		Incarnation: rm.plane.dir.Incarnation(), Leased: rm.plane.LeaseUntil() > Mono(), Map: b, Catalog: m.Catalog.Versions(),
-		NoQuorumFor: rm.plane.View().noQuorumFor(), Voters: rm.plane.voters(),
+		NoQuorumFor: rm.plane.View().noQuorumFor(), Voters: rm.plane.voters(), Restoring: rm.plane.restoring(),
 	}, err
+}
+
+// mapForRecovery returns the newest map that this node knows. After a power cut without a quorum, Raft applies only its
+// snapshot, whose in-sync sets may not match the journals. So a restoring node also applies the rest of its log.
+func (pl *Plane) mapForRecovery() *ring.Map {
+	m, c := pl.Map(), pl.cons.Load()
+	if c == nil || !pl.restoring() {
+		return m
+	}
+	logged := *c.loggedMap()
+	if logged.Epoch <= m.Epoch {
+		return m
+	}
+	logged.Catalog = m.Catalog // peers fetch the published sections; Recover replays the rest
+	return &logged
+}
+
+// loggedMap returns the map after all entries of the log, committed or not. Raft must not be applying entries.
+func (c *consensus) loggedMap() *ring.Map {
+	f := fsm{cur: cmp.Or(c.fsm.applied.Load(), ring.NewMap()), publish: func(*ring.Map) {}, log: slog.New(slog.DiscardHandler)}
+	for i := c.AppliedIndex() + 1; i <= c.LastIndex(); i++ {
+		var entry raft.Log
+		if c.disk.GetLog(i, &entry) != nil {
+			break
+		}
+		if entry.Type == raft.LogCommand {
+			f.Apply(&entry)
+		}
+	}
+	return f.cur
 }
 
 // voters returns the voters in this node's Raft configuration.
@@ -124,6 +165,9 @@ type recoveryPlan struct {
 
 // PlanRecovery returns what Recover would do now.
 func (pl *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
+	if pl.slotsWait() {
+		return callLeaderWithRetry[Recovery](ctx, pl, "recover-slots", recoverSlotsRequest{})
+	}
 	p, err := pl.recovery.plan(ctx)
 	if err != nil {
 		return Recovery{}, err
@@ -133,7 +177,7 @@ func (pl *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
 
 // plan polls all nodes and plans a recovery with those that reply.
 func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
-	was, m, voters := rm.plane.dir.ClusterID(), rm.plane.Map(), rm.plane.voters()
+	was, m, voters := rm.plane.dir.ClusterID(), rm.plane.mapForRecovery(), rm.plane.voters()
 	if rm.plane.cons.Load() == nil || m.Epoch == 0 {
 		return nil, errNoCluster
 	}
@@ -148,6 +192,7 @@ func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
 		return nil, fmt.Errorf("the cluster has already been recovered as %s: wait for this node to notice", r.Cluster)
 	}
 	stay, since := map[ring.NodeID]uint64{}, map[ring.NodeID]int64{}
+	var restoring []ring.NodeID
 	for asked := map[ring.NodeID]bool{}; ; {
 		heard, err := rm.collectStatus(ctx, m, asked)
 		if err != nil {
@@ -155,6 +200,9 @@ func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
 		}
 		for id, w := range heard {
 			stay[id], since[id] = w.Incarnation, time.Now().Add(-w.NoQuorumFor).UnixMilli()
+			if w.Restoring {
+				restoring = append(restoring, id)
+			}
 			known := m
 			if m, voters = w.newer(m, voters); m == known {
 				continue
@@ -183,13 +231,13 @@ func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
 	if answer > len(voters)/2 {
 		return nil, errHasQuorum
 	}
-	p, err := newRecoveryPlan(m, stay)
+	p, err := newRecoveryPlan(m, stay, restoring...)
 	if err != nil {
 		return nil, err
 	}
 	p.oldCluster = was
 	for i := range p.Nodes {
-		if node := &p.Nodes[i]; !node.Empty {
+		if node := &p.Nodes[i]; !node.Empty && !node.Restoring {
 			node.Since = since[node.ID]
 		}
 	}
@@ -291,8 +339,12 @@ type bootstrapRequest struct {
 	done       chan error    // receives the result; capacity 1
 }
 
-// Recover executes a plan from PlanRecovery, and returns once this node has a lease in the new cluster.
+// Recover executes a plan from PlanRecovery, and returns once this node has a lease in the new cluster, or is
+// restoring in it. If the cluster has a quorum, Recover ends the wait of slots instead; see recoverslots.go.
 func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
+	if pl.slotsWait() && plan != "" {
+		return callLeaderWithRetry[Recovery](ctx, pl, "recover-slots", recoverSlotsRequest{plan})
+	}
 	p, err := pl.recovery.plan(ctx)
 	if err != nil {
 		return Recovery{}, err
@@ -329,7 +381,7 @@ func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	}
 	tick := time.NewTicker(leasePollInterval)
 	defer tick.Stop()
-	for pl.LeaseUntil() <= Mono() {
+	for pl.LeaseUntil() <= Mono() && (!pl.restoring() || pl.View().Epoch < r.first.Epoch) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/ringcache/ringcache/ring"
@@ -12,8 +13,9 @@ const recoveryEpochGap = 1000
 // newRecoveryPlan computes the map of a cluster reduced to survivors. It is a pure function.
 //
 // A slot keeps a surviving primary, or else promotes an in-sync replica, or else restarts empty. A survivor whose
-// incarnation differs from the map's has no data.
-func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64) (*recoveryPlan, error) {
+// incarnation differs from the map's has no data, unless it is restoring. Then it keeps its roles and its old
+// incarnation, and the new cluster's controller decides on its journal.
+func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64, restoring ...ring.NodeID) (*recoveryPlan, error) {
 	p := &recoveryPlan{survivors: survivors}
 	p.Plan = p.fingerprint(m)
 	base := *m
@@ -25,8 +27,9 @@ func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64) (*recoveryPl
 	for i := range base.Nodes {
 		n := &base.Nodes[i]
 		now, answers := survivors[n.ID]
-		gone[i] = !answers || now != n.Incarnation
-		p.Nodes = append(p.Nodes, RecoveryNode{ID: n.ID, Addr: n.Addr, Answers: answers, Empty: answers && gone[i]})
+		restores := now > n.Incarnation && slices.Contains(restoring, n.ID)
+		gone[i] = !answers || now != n.Incarnation && !restores
+		p.Nodes = append(p.Nodes, RecoveryNode{ID: n.ID, Addr: n.Addr, Answers: answers, Empty: answers && gone[i], Restoring: restores})
 		switch {
 		case !answers:
 			p.abandoned = append(p.abandoned, n.Bus)
@@ -69,13 +72,7 @@ func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64) (*recoveryPl
 				block, to = now, p.leastAssigned(assigned)
 			}
 			assigned[to]++
-			step.primary, step.force = to, true
-			step.drop = noReplicas
-			for _, r := range slot.Copies() {
-				if r != to {
-					step.drop.add(r)
-				}
-			}
+			step = restartEmpty(slot, to)
 		}
 		if step != newStep(slot) {
 			steps.add(step, uint16(i))

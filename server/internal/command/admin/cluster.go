@@ -141,13 +141,13 @@ func clusterRows() []*command.Row {
 			Fn: clusterRebalance,
 		},
 		{
-			Name: "recover", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
+			Name: "recover", Arity: -3, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
 			Logging: command.Logging{Action: recoverAction},
 			Since:   "0.2.0", Complexity: "O(N) for N slots",
 			Tips: []string{"nondeterministic_output"}, Summary: "Rebuilds the cluster from the surviving nodes after a permanent loss of quorum.",
 			Params: []command.Param{command.OneOf("action", command.TokenParam("plan", "PLAN"), command.StrParam("start").WithDisplay("plan").WithToken("START"))},
 			Note: "Used by `cachectl recover`. `PLAN` returns JSON with a plan name, the surviving nodes and the slots that would " +
-				"be lost. `START` executes the named plan.",
+				"be lost. `START` executes the named plan. With a quorum, the plan ends the wait of slots that have no good copy on disk.",
 			Fn: clusterRecover,
 		},
 		replicasRow("replicas", "5.0.0", command.Deprecation{}),

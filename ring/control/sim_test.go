@@ -2,10 +2,10 @@ package control
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -20,6 +20,7 @@ var simSlots = []uint16{0, 1, 2, 777, 4000, 5461, 8191, 9999, 12000, 16383}
 
 // simNode is a process, and the machine that it runs on.
 type simNode struct {
+	simDisk
 	id          ring.NodeID
 	inc         uint64
 	runs        bool // the process exists
@@ -53,6 +54,7 @@ func (x *simNode) on() bool { return x.runs && !x.stopped && !x.partitioned }
 type sim struct {
 	*script
 	simFlaps
+	simJournals
 	nodes            map[ring.NodeID]*simNode
 	placement        placement
 	leader           *simNode
@@ -92,6 +94,7 @@ func (x *simNode) start(m *ring.Map) {
 
 func (s *sim) elect(n *simNode) {
 	s.leader, s.Self, s.LeaderSince, s.flaps = n, n.id, s.Now, s.inherited()
+	s.fenced = nil
 	s.Nodes, s.placement, s.TargetPrimary, s.TargetReplicas = map[ring.NodeID]Liveness{}, newPlacement(), nil, nil
 	for slot := range s.since {
 		s.since[slot] = s.Map.Epoch // a new leader does not know when handoffs began
@@ -166,13 +169,14 @@ func (s *sim) step() error {
 	}
 	s.updateFlaps()
 	d := Decide(s.State)
+	s.fenced = d.Fenced
 	for _, line := range show(Decision{Changes: d.Changes}) {
 		if line != "nothing" {
 			s.log = append(s.log, fmt.Sprintf("%v: %s", s.Now, line))
 		}
 	}
 	if len(d.Changes) > 0 {
-		if err := s.check(d.Changes); err != nil {
+		if err := errors.Join(s.check(d.Changes), s.checkEmptied(d.Changes, d.resets)); err != nil {
 			return err
 		}
 		if err := s.apply(d.Changes...); err != nil {
@@ -195,7 +199,7 @@ func (s *sim) work(n *simNode) {
 	}
 	for _, slot := range s.slots {
 		e := &n.m.Slots[slot]
-		if e.Primary != self {
+		if e.Primary != self || !n.writable() {
 			continue
 		}
 		if e.Fresh && n.heldAt[slot] != e.Epoch {
@@ -206,13 +210,14 @@ func (s *sim) work(n *simNode) {
 			continue
 		}
 		s.writes++
+		s.terms = append(s.terms, e.Epoch)
 		all, copies := true, []*simNode{}
 		for _, r := range e.Copies() {
 			o := s.nodes[n.m.ID(r)]
 			if !e.IsInSync(r) && !n.claims[o.id].Has(slot) {
 				continue
 			}
-			if o.on() && s.replicates(o, n, slot) {
+			if o.writable() && s.replicates(o, n, slot) {
 				copies = append(copies, o)
 			} else {
 				all = false
@@ -241,9 +246,12 @@ func (s *sim) renewLease(n *simNode) {
 	}
 	r := s.reportOf(n)
 	says := s.Map.Nodes[at]
-	granted := says.Incarnation == n.inc
+	granted := says.Incarnation == n.inc && !slices.Contains(s.fenced, n.id)
 	says.Incarnation, says.Addr = n.inc, cmp.Or(n.addr, says.Addr)
 	l := s.Nodes[n.id]
+	if l.Advertised == nil || l.Advertised.Incarnation != n.inc {
+		l.FirstRequest = s.Now
+	}
 	l.LastRequest, l.Advertised, l.Report = s.Now, &says, r
 	if !r.Leaving {
 		l.ExitApproved = 0
@@ -255,6 +263,7 @@ func (s *sim) renewLease(n *simNode) {
 	}
 	s.Nodes[n.id] = l
 	n.m = s.Map
+	s.admit(n)
 }
 
 // reportOf builds n's report, and completes the full syncs that are possible now.
@@ -262,6 +271,7 @@ func (s *sim) reportOf(n *simNode) *Report {
 	r := &Report{
 		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Demoted: n.demoted, Warming: n.warming, MayExit: n.exitAt > 0,
 		Synced: map[ring.NodeID]SlotSet{}, Behind: map[ring.NodeID]SlotSet{}, Incarnations: maps.Clone(n.links), Replicas: n.replicas,
+		Journal: s.journalOf(n),
 	}
 	for slot := range n.data {
 		r.NonEmpty.Add(slot)
@@ -292,10 +302,10 @@ func (s *sim) reportOf(n *simNode) *Report {
 			o := peers[c]
 			switch {
 			case e.IsInSync(c):
-				if live := o.on() && (!written || s.replicates(o, n, slot)); !live && (s.Now-n.heard[o.id] > s.NodeTimeout || o.on()) {
+				if live := o.writable() && (!written || s.replicates(o, n, slot)); !live && (s.Now-n.heard[o.id] > s.NodeTimeout || o.on()) {
 					behind[c].Add(slot)
 				}
-			case o.on() && o.m.Slots[slot].Epoch == e.Epoch && o.m.ID(o.m.Slots[slot].Primary) == n.id && (!written || s.Now >= s.syncBlockedUntil):
+			case o.writable() && o.m.Slots[slot].Epoch == e.Epoch && o.m.ID(o.m.Slots[slot].Primary) == n.id && (!written || s.Now >= s.syncBlockedUntil):
 				delete(o.data, slot)
 				if written {
 					o.data[slot] = n.data[slot]
@@ -335,6 +345,9 @@ func (s *sim) check(changes []ring.Change) error {
 		from, to := s.nodes[set.From], s.nodes[set.Primary]
 		if from != to && from.runs && from.lease > s.Now && !s.released(from, &set) {
 			return fmt.Errorf("%v: %s is given to %s while a lease of the first runs until %v", s.Now, showRanges(set.Slots), name(to.id), from.lease)
+		}
+		if s.journals {
+			continue // checkEmptied and checkServed apply instead
 		}
 		for _, r := range set.Slots {
 			for i := int(r.Start); i <= int(r.End); i++ {
@@ -440,84 +453,6 @@ func (s *sim) checkSettled() error {
 		}
 	}
 	return nil
-}
-
-// simScript runs the scripts that begin with "cluster". Time passes only in run and quiet.
-//
-//	cluster REPLICAS a b:zone=z ...  starts the nodes; a leads and has all slots; clients write to simSlots
-//	crash|start|stop|cont NODE       controls the process; stop and cont are SIGSTOP and SIGCONT
-//	cut|heal NODE                    starts or ends a partition
-//	leave NODE                       starts a graceful shutdown
-//	quit NODE [500ms]                exits after the delay if approved; prints the slots that still need the node
-//	lost 10s                         sets LostSlotsAfter
-//	gossip 2s                        sets gossip's failure detection time; the default is 0
-//	lead b                           changes the leader
-//	run 5s                           advances time and prints the decisions
-//	quiet 5s                         advances time and prints the slot counts
-//	settled                          checks that all slots are served and replicated
-//	rebalance 0-9=b:ac 10=c          starts a rebalance with goals SLOTS=PRIMARY:REPLICAS
-//	cancel a                         cancels the rebalance
-//	progress                         prints the rebalance's progress
-//	slot N                           prints a slot
-type simScript struct{ s *sim }
-
-func (x *simScript) run(args []string) (out []string, err error) {
-	cmd, args := args[0], args[1:]
-	if cmd == "cluster" {
-		replicas, _ := strconv.Atoi(args[0])
-		x.s, err = newSim(replicas, args[1:]...)
-		return nil, err
-	}
-	s := x.s
-	switch cmd {
-	case "run", "quiet":
-		d, err := time.ParseDuration(args[0])
-		s.log = nil
-		for end := s.Now + d; s.Now < end && err == nil; {
-			if err = s.step(); err == nil {
-				err = s.checkLeases()
-			}
-		}
-		if cmd == "quiet" {
-			s.log = nil
-			for i, c := range s.Map.Counts() {
-				s.log = append(s.log, fmt.Sprintf("%s: primary of %d, replica of %d, in sync %d", name(s.Map.Nodes[i].ID), c.Primaries, c.Replicas, c.InSync))
-			}
-		}
-		return s.log, err
-	case "settled":
-		return nil, s.checkSettled()
-	case "rebalance":
-		return nil, s.rebalance(args)
-	case "progress":
-		r := s.Map.Rebalance
-		return []string{fmt.Sprintf("%v, %d of %d slots", r.State, s.Map.Progress().Slots, r.Slots)}, nil
-	case "quit":
-		var after time.Duration
-		if len(args) > 1 {
-			if after, err = time.ParseDuration(args[1]); err != nil {
-				return nil, err
-			}
-		}
-		left, err := s.quit(s.nodes[id(args[0])], after)
-		return []string{fmt.Sprintf("%d slots left", left)}, err
-	case "lost":
-		s.LostSlotsAfter, err = time.ParseDuration(args[0])
-		return nil, err
-	case "gossip":
-		s.gossip, err = time.ParseDuration(args[0])
-		return nil, err
-	case "slot":
-		n, err := strconv.Atoi(args[0])
-		if err != nil {
-			return nil, err
-		}
-		return []string{showSlot(s.Map, n)}, nil
-	case "lead":
-		s.elect(s.nodes[id(args[0])])
-		return nil, nil
-	}
-	return nil, s.event(cmd, s.nodes[id(args[0])])
 }
 
 // quit schedules a leaving node's exit if the leader approves it.

@@ -140,6 +140,20 @@ func TestRollingRestartLoadsNothing(t *testing.T) {
 	}
 }
 
+// Two nodes lose power, and one is back before the leader misses the other, whose journal is then damaged.
+func TestMemberMustBeHeardAfterTheRestart(t *testing.T) {
+	x := newSchedule(t, 1, "abc")
+	shared := slices.IndexFunc(x.Map.Slots[:], func(e ring.Slot) bool { return e.Primary == x.node("b") && e.IsInSync(x.node("c")) })
+	before := x.Map.Slots[shared]
+	x.cut("bc")
+	x.power("b", 0)
+	x.pass(time.Second)
+	x.expect(x.Map.Slots[shared] == before && !x.leased("b"), "their slots are left alone")
+	x.damage(x.get("c"))
+	x.power("c", 0)
+	x.endsIntact()
+}
+
 // A replica falls out of sync, writes go on, and all stop. That replica starts first.
 func TestStaleReplicaStartsFirst(t *testing.T) {
 	x := newSchedule(t, 1, "abc")
@@ -334,8 +348,8 @@ func TestAllJournalsFail(t *testing.T) {
 	x.endsIntact()
 }
 
-// TestRandomPowerCuts checks that every primary has every durable write and a term of its own, and that no timer empties
-// a slot. Once all nodes are back, every slot must be served and replicated.
+// TestRandomPowerCuts checks that every primary has every durable write and a term of its own, and that no timer
+// empties a slot. Once all nodes are back, every slot must be served and replicated.
 func TestRandomPowerCuts(t *testing.T) {
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	testenv.Property(t, 8, func(r *rapid.T) {

@@ -12,7 +12,8 @@ import (
 const recoverTimeout = 15 * time.Second
 
 // Recover forms a new cluster from the reachable nodes according to plan, or only proposes a plan if plan is empty.
-// With a quorum, it ends the wait of slots that have no good copy instead. It returns JSON. See [control.Plane.Recover].
+// With a quorum, it ends the wait of slots that have no good copy instead. It returns JSON.
+// See [control.Plane.Recover].
 func (n *node) Recover(plan string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(n.srv().ctx, recoverTimeout)
 	defer cancel()

@@ -28,7 +28,7 @@ func (l *leadership) probe(s *State, spawn func(func())) {
 		n := &s.Map.Nodes[i]
 		known := s.Nodes[n.ID]
 		heard := max(known.LastRequest, s.LeaderSince)
-		if n.ID == s.Self || known.Unreachable || s.Now-heard < s.NodeTimeout*probeAfter/8 || s.StateOf(n) == StateDown {
+		if n.ID == s.Self || s.Now-heard < s.NodeTimeout*probeAfter/8 || s.StateOf(n) == StateDown {
 			continue
 		}
 		p := l.probes[n.ID]
@@ -60,11 +60,9 @@ type probeResult struct {
 	unreachable bool
 }
 
+// recordProbe replaces the result of earlier probes, which may have failed because the leader itself was cut off.
 func (l *leadership) recordProbe(r probeResult) {
 	l.probes[r.id] = nodeProbe{began: l.probes[r.id].began}
-	if !r.unreachable {
-		return
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := l.mu.nodes[r.id]
@@ -72,7 +70,20 @@ func (l *leadership) recordProbe(r probeResult) {
 		v = &Liveness{}
 		l.mu.nodes[r.id] = v
 	}
-	v.Unreachable = v.LastRequest == r.lastRequest
+	v.Unreachable = r.unreachable && v.LastRequest == r.lastRequest && !l.hearsNoOther(r.id, Mono())
+}
+
+// hearsNoOther reports whether there are nodes besides the leader and id, and all are silent. The caller must hold mu.
+func (l *leadership) hearsNoOther(id ring.NodeID, now time.Duration) (silent bool) {
+	for other, v := range l.mu.nodes {
+		if other == id || other == l.plane.Self() {
+			continue
+		}
+		if silent = now-v.LastRequest > l.plane.cfg.NodeTimeout*freshFor/8; !silent {
+			break
+		}
+	}
+	return silent
 }
 
 // acceptsRaftConn reports whether a node completes Raft's bus handshake. The leader checks this before adding a voter,

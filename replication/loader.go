@@ -2,7 +2,9 @@ package replication
 
 import (
 	"fmt"
+	"unsafe"
 
+	"github.com/ringcache/ringcache/internal/prefetch"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -47,7 +49,10 @@ func NewLoader(opt LoaderOptions) *Loader {
 
 // Load applies whole records. After an error, which wraps ErrRecord, no further call may follow but Finish.
 func (l *Loader) Load(records []byte) error {
-	for len(records) > 0 {
+	for prefetched := 0; len(records) > 0; prefetched-- {
+		if prefetched == 0 {
+			prefetched = l.lookAhead(records)
+		}
 		rec, rest, err := parseRecord(records)
 		switch records = rest; {
 		case err != nil:
@@ -63,6 +68,27 @@ func (l *Loader) Load(records []byte) error {
 		}
 	}
 	return nil
+}
+
+// lookAhead prefetches the keys of the next changes, and returns the number of records covered, at least 1.
+func (l *Loader) lookAhead(records []byte) (n int) {
+	keys := l.r.keys[:0]
+	for ; len(records) > 0 && len(keys) < maxLookahead; n++ {
+		rec, rest, err := parseRecord(records)
+		if records = rest; err != nil || rec.kind != recordChange || !l.applies(&rec) {
+			continue
+		}
+		prefetch.Line(unsafe.Pointer(l.r.in.mu.slots.at(rec.slot)))
+		l.r.opt.Positions.Prefetch(rec.slot)
+		if h, body, _, ok, _ := parseFrame(rec.frames, false); ok && h.typ == frameEffect {
+			if name := keyOf(h, body); name != nil {
+				keys = append(keys, Key{Slot: rec.slot, DB: int(h.info & infoDB), Name: name})
+			}
+		}
+	}
+	l.r.opt.Target.PrefetchKeys(keys)
+	clear(keys) // do not retain the caller's buffer
+	return n
 }
 
 func (l *Loader) applies(rec *logRecord) bool {

@@ -90,6 +90,9 @@ func (m *Manager) endLoading(cluster *ring.Map, self ring.Index) bool {
 // progressInterval is how often loading logs its progress.
 const progressInterval = 2 * time.Second
 
+// loadWorkers leaves one of Go's processors to Raft and gossip.
+func loadWorkers() int { return max(1, min(runtime.NumCPU(), runtime.GOMAXPROCS(0)-1, store.Shards)) }
+
 func (m *Manager) load(ctx context.Context) {
 	l, h, log := m.loading, m.host.Load(), m.opt.Logger
 	defer h.Kick()
@@ -97,7 +100,7 @@ func (m *Manager) load(ctx context.Context) {
 	log.Info("loading the journal", "bytes", l.stored.Bytes)
 	began := time.Now()
 	logged := began
-	loader := h.Replicator.NewLoader(min(runtime.GOMAXPROCS(0), store.Shards), nil)
+	loader := h.Replicator.NewLoader(loadWorkers(), nil)
 	torn, damage := m.journal.Replay(func(records []byte, read int64) error {
 		if l.read.Store(read); time.Since(logged) >= progressInterval {
 			logged = time.Now()

@@ -163,7 +163,7 @@ func (p *pacer) pace(slot uint16, bytes int) error {
 	return nil
 }
 
-// mustHurry reports whether clients have written so much since the last check that waiting on could starve the snapshot.
+// mustHurry reports whether clients have written so much that a longer wait could starve the snapshot.
 func (p *pacer) mustHurry(status *journal.Status) bool {
 	return int64(status.Appended-p.before.Appended)-p.bytes > p.bytes && status.Buffered < p.opt.MaxBuffered/4
 }

@@ -138,7 +138,7 @@ func (s *supervisor) logState(status *journal.Status) {
 	case status.State == journal.OK:
 		log.Info("the journal is on", "bytes", status.Bytes)
 	case status.State == journal.Off:
-		log.Info("the journal is off, and is deleted")
+		log.Warn("appendonly is off, so the journal is deleted")
 	}
 }
 

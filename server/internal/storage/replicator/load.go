@@ -31,7 +31,9 @@ func (rep *Replicator) NewLoader(workers int, wants func(slot uint16) bool) *Loa
 		t.loader = replication.NewLoader(replication.LoaderOptions{
 			Target:    struct{ replication.Target }{t}, // hides QueueRecord
 			Positions: &rep.positions, Dedup: &rep.dedup,
-			Wants: func(slot uint16) bool { return int(slot%store.Shards)%workers == i && (wants == nil || wants(slot)) },
+			Wants: func(slot uint16) bool { // adjacent shards, since the state of adjacent slots shares cache lines
+				return int(slot%store.Shards)*workers/store.Shards == i && (wants == nil || wants(slot))
+			},
 		})
 		l.workers = append(l.workers, t)
 	}

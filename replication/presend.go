@@ -118,12 +118,12 @@ func (s *Sender) dropPreSent(i int) {
 	if a.sent > 0 {
 		s.control(framePreSentEnd, 0, a.number)
 	}
-	s.queueCallback(a)
+	s.mu.preSent.queueCallback(a)
 }
 
-func (s *Sender) queueCallback(a *PreSent) {
+func (q *preSendQueue) queueCallback(a *PreSent) {
 	if a.onDone != nil {
-		s.mu.preSent.callbacks = append(s.mu.preSent.callbacks, a.onDone)
+		q.callbacks = append(q.callbacks, a.onDone)
 		a.onDone = nil
 	}
 }
@@ -131,7 +131,7 @@ func (s *Sender) queueCallback(a *PreSent) {
 // resetPreSent drops all values when the stream is reset. The replica drops them too.
 func (s *Sender) resetPreSent() {
 	for _, a := range s.mu.preSent.list {
-		s.queueCallback(a)
+		s.mu.preSent.queueCallback(a)
 	}
 	s.mu.preSent.list = nil
 }
@@ -176,7 +176,7 @@ func (s *Sender) sendChunk(a *PreSent, end int) {
 	s.put(p) // copy, because the bytes may later belong to a key, and change
 	s.mu.preSent.chunkEnd = s.mu.buf.end
 	if a.sent += len(p); a.sent == len(a.bytes) {
-		s.queueCallback(a)
+		s.mu.preSent.queueCallback(a)
 	}
 }
 

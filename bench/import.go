@@ -106,15 +106,9 @@ func runImport(ctx context.Context, o *importOptions, stdout, stderr io.Writer) 
 const importFile = "import.rdb"
 
 // prepare builds cachectl and writes the file, as far as they are needed.
-func (o *importOptions) prepare(ctx context.Context, dir string) error {
-	if o.cachectl == "" {
-		o.cachectl = filepath.Join(dir, "cachectl")
-		if out, err := o.command(ctx, "go", "build", "-o", dir, "github.com/ringcache/ringcache/cmd/cachectl").CombinedOutput(); err != nil {
-			return fmt.Errorf("go build: %w\n%s", err, out)
-		}
-	}
-	if o.stdin {
-		return nil
+func (o *importOptions) prepare(ctx context.Context, dir string) (err error) {
+	if o.cachectl, err = o.buildCachectl(ctx, dir, o.cachectl); err != nil || o.stdin {
+		return err
 	}
 	f, err := os.Create(filepath.Join(dir, importFile))
 	if err != nil {

@@ -8,6 +8,7 @@
 //	go run ./bench -report bin/report -size 32,1024,16384 -clients 50,1,1000
 //	go run ./bench -tests default -pipeline 16 -subjects redis-server,ringcache-1
 //	go run ./bench -subjects valkey-server@tls,ringcache-1@tls,ringcache-1@acl,ringcache-1
+//	go run ./bench -tests set -subjects redis-server@everysec,ringcache-1@everysec    # appendonly; or @always
 //
 // `bench -h` lists the subcommands. `bench report` generates docs/benchmarks.md; its code is in report*.go.
 //
@@ -50,6 +51,7 @@ const usage = `Usage: bench [SUBCOMMAND] [flags]
   large     time and memory for large values, and their effect on clients
   pubsub    message throughput and CPU time
   import    time and memory of cachectl import, and of RedisShake
+  journal   compaction, backup and loading, with appendonly
   idle      CPU time of idle nodes
   ratios    CPU time of cross-node transactions and scripts, against their targets
 
@@ -86,6 +88,8 @@ func mainErr(ctx context.Context, args []string) error {
 			return subcommand(ctx, args[1:], parseMemory, runMemory)
 		case "import":
 			return subcommand(ctx, args[1:], parseImport, runImport)
+		case "journal":
+			return subcommand(ctx, args[1:], parseJournal, runJournal)
 		case "idle":
 			return subcommand(ctx, args[1:], parseIdle, runIdle)
 		case "ratios":

@@ -76,6 +76,12 @@ func (s *subject) checkAlive() error {
 
 // stop ends the subject's processes and removes its files. It is idempotent.
 func (s *subject) stop() {
+	s.stopProcesses()
+	s.ports = nil
+	_ = os.RemoveAll(s.dir) // the parent directory is removed later anyway
+}
+
+func (s *subject) stopProcesses() {
 	for _, p := range s.procs {
 		_ = p.Process.Signal(syscall.SIGTERM) // it may have ended by itself
 	}
@@ -84,6 +90,5 @@ func (s *subject) stop() {
 		<-p.ended
 		timer.Stop()
 	}
-	s.procs, s.ports = nil, nil
-	_ = os.RemoveAll(s.dir) // the parent directory is removed later anyway
+	s.procs = nil
 }

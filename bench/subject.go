@@ -110,7 +110,19 @@ func (l launcher) buildCached(ctx context.Context, dir string, subjects []string
 	if l.build != nil {
 		return l.build(ctx, dir)
 	}
-	out, err := l.command(ctx, "go", "build", "-o", dir, "github.com/ringcache/ringcache/cmd/cached").CombinedOutput()
+	return l.goBuild(ctx, dir, "cached")
+}
+
+// buildCachectl returns the given path, or else builds this tree's cachectl into dir.
+func (l launcher) buildCachectl(ctx context.Context, dir, given string) (path string, err error) {
+	if given != "" {
+		return given, nil
+	}
+	return filepath.Join(dir, "cachectl"), l.goBuild(ctx, dir, "cachectl")
+}
+
+func (l launcher) goBuild(ctx context.Context, dir, program string) error {
+	out, err := l.command(ctx, "go", "build", "-o", dir, "github.com/ringcache/ringcache/cmd/"+program).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("go build: %w\n%s", err, out)
 	}
@@ -136,8 +148,9 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	}
 	of, cached := cutBuild(name)
 	cached = cmp.Or(cached, filepath.Join(dir, "cached"))
+	of, journal := cutJournal(of)
 	kind, primary := strings.CutSuffix(of, acksPrimary)
-	flags := threadFlags(threads)
+	flags := append(threadFlags(threads), journal...)
 	if primary {
 		flags = append(flags, "--acks", "primary")
 	}
@@ -155,7 +168,8 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	case !slices.Contains(knownSubjects, of):
 		err = fmt.Errorf("unknown subject; use one of %s, or the path of a cached binary (%w)", strings.Join(knownSubjects, ", "), errUsage)
 	case kind == subjectRedis || kind == subjectValkey:
-		err = s.startRedis(ctx)
+		s.name = kind
+		err = s.startRedis(ctx, journal...)
 	case kind == subjectProxy:
 		err = s.startProxy(ctx)
 	case kind == subjectMemcached:
@@ -178,6 +192,16 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
 	return s, nil
+}
+
+// cutJournal removes a suffix such as @everysec from a subject's name, and returns the flags that it stands for.
+func cutJournal(name string) (rest string, flags []string) {
+	for _, policy := range []string{"always", "everysec"} {
+		if rest, ok := strings.CutSuffix(name, "@"+policy); ok && (rest == subjectRedis || isRingcache(rest)) {
+			return rest, []string{"--appendonly", "yes", "--appendfsync", policy}
+		}
+	}
+	return name, nil
 }
 
 // single reports whether a subject is one process that speaks RESP.

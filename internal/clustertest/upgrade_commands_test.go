@@ -30,6 +30,7 @@ var newCalls = []string{
 	"RESTORE @r 0 PAYLOAD", "RESTORE-ASKING @a 0 PAYLOAD", "MIGRATE 127.0.0.1 0 @missing 0 1",
 	"COMMANDLOG LEN large-reply", "CLIENT KILL NAME nobody",
 	"HOTKEYS START METRICS 1 CPU", "HOTKEYS GET", "HOTKEYS STOP", "HOTKEYS RESET",
+	"CLUSTER BACKUP-MARK backup", "CLUSTER BACKUP-CLOSE backup node 1",
 }
 
 const serverLibrary = "#!lua name=valkey\nredis.register_function('f', function() return server.call('ping') end)"

@@ -45,6 +45,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/internal/push/tracking"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
+	"github.com/ringcache/ringcache/server/internal/storage/backupstream"
 	"github.com/ringcache/ringcache/server/internal/storage/maxmemory"
 	"github.com/ringcache/ringcache/server/internal/storage/persistence"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
@@ -165,6 +166,7 @@ type Server struct {
 	stats         *stats.Totals
 	slow          *slowlog.Log
 	clusterView   *clusterview.Collector
+	backups       *backupstream.Manager
 	onReportAcked func() // called when the leader acknowledges a report
 	runID         string // 40 hex digits, new at each start
 	started       time.Time
@@ -257,6 +259,7 @@ func New(opt Options) (*Server, error) {
 	}
 	s.group = group
 	s.startClusterView()
+	s.startBackups()
 	s.driver.Start()
 	s.broker.Start()
 	if opt.Persistence != nil {

@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"slices"
+
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -19,14 +21,13 @@ const (
 // Unlike in Redis, a node can be primary of some slots and replica of others. It is reported as a master, so that Redis
 // clients work. CLUSTER SLOTS lists the actual replicas of each range.
 func clusterRows() []*command.Row {
-	return []*command.Row{clusterOnly(command.Container(&command.Row{
+	return []*command.Row{clusterOnly(routeParts(command.Container(&command.Row{
 		Name: "cluster", Arity: -2, Group: "cluster", Since: "3.0.0", Complexity: "Depends on the subcommand",
 		Summary: "Inspects and manages the cluster.",
 		Note: "ringcache assigns slots and replicas itself, so `ADDSLOTS`, `SETSLOT`, `MEET`, `REPLICATE` and `FAILOVER` do not " +
 			"exist; use [cachectl](cachectl.md). With `--client-mode standalone`, the client port accepts only ringcache's " +
 			"own subcommands.",
-	}, nil, nil, []*command.Row{
-		clusterAdminRow(),
+	}, nil, nil, slices.Concat([]*command.Row{clusterAdminRow()}, backupRows(), []*command.Row{
 		{
 			Name: "countkeysinslot", Arity: 3, Flags: command.Stale, Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Counts the keys in a slot.", Params: []command.Param{command.IntParam("slot")},
@@ -177,7 +178,7 @@ func clusterRows() []*command.Row {
 			Note: "Used by `cachectl status`.",
 			Fn:   func(c *command.Ctx) { c.Out.Bulk(nodeOf(c).StatusJSON()) },
 		},
-	}))}
+	}))))}
 }
 
 func clusterRebalance(c *command.Ctx) {

@@ -1,0 +1,139 @@
+package backupstream
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/ring"
+)
+
+func write(b *buffer, p []byte) {
+	room := b.Reserve(len(p))
+	b.Commit(copy(room[:min(cap(room), len(p))], p))
+}
+
+func TestBufferReturnsWhatWasWritten(t *testing.T) {
+	rng, b := testenv.Rand(t), newBuffer(minBufferBytes)
+	var written, read []byte
+	for i := 0; i < 300 || len(read) < len(written); i++ {
+		if i < 300 && rng.IntN(3) > 0 {
+			p := bytes.Repeat([]byte{byte(i)}, 1+rng.IntN(1<<rng.IntN(21)))
+			write(b, p)
+			written = append(written, p...)
+			continue
+		}
+		pieces, size, err := b.read(int64(len(read)))
+		if err != nil || size > maxReadBytes {
+			t.Fatalf("%d bytes, %v", size, err)
+		}
+		if rng.IntN(4) > 0 { // otherwise the reply is lost
+			read = append(read, bytes.Join(pieces, nil)...)
+		}
+	}
+	if _, _, err := b.read(int64(len(read))); err != nil || !bytes.Equal(read, written) || b.mu.allocated > blockBytes {
+		t.Errorf("read %d of %d bytes, with %d still allocated: %v", len(read), len(written), b.mu.allocated, err)
+	}
+}
+
+func TestBufferIsBounded(t *testing.T) {
+	b := newBuffer(2 * blockBytes)
+	for _, size := range []int{blockBytes, 10 * blockBytes, blockBytes} {
+		write(b, make([]byte, size))
+	}
+	if _, _, err := b.state(); err != nil {
+		t.Fatal("one long record must not count:", err)
+	}
+	write(b, []byte("x"))
+	write(b, []byte("y"))
+	if _, _, err := b.read(0); !errors.Is(err, errOverflow) || b.mu.blocks != nil {
+		t.Errorf("%v, with %d blocks", err, len(b.mu.blocks))
+	}
+}
+
+// fakeSource has slotBytes in each slot.
+type fakeSource struct{ positions replication.Positions }
+
+const slotBytes = 1 << 10
+
+func (f *fakeSource) Record(sink replication.Sink) *replication.Recorder {
+	return f.positions.AddRecorder(sink)
+}
+
+func (f *fakeSource) Snapshot(_ context.Context, to *replication.Recorder, pace func(uint16, int) error) error {
+	keys := make([]byte, slotBytes)
+	for slot := range uint16(ring.Slots) {
+		to.SlotKeys(slot, keys)
+		if err := pace(slot, slotBytes); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func inVirtualTime(t *testing.T, test func(*testing.T, *Manager, *fakeSource)) {
+	synctest.Test(t, func(t *testing.T) {
+		var running sync.WaitGroup
+		ctx, cancel := context.WithCancel(t.Context())
+		defer running.Wait()
+		defer cancel()
+		source := new(fakeSource)
+		test(t, New(Options{Source: source, MemoryUsed: func() int64 { return 0 }, Context: ctx, Go: running.Go}), source)
+	})
+}
+
+func TestSnapshotWaitsForItsReader(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
+		id := ID{"b", 1}
+		_ = m.Open(id)
+		<-time.After(IdleTimeout / 2)
+		if _, unread, err := m.find("b").buffer.state(); err != nil || unread > maxUnreadBytes+2*paceBytes {
+			t.Fatalf("%d bytes are unread: %v", unread, err)
+		}
+		if _, _, ok := m.Mark("b"); ok {
+			t.Fatal("a mark inside the snapshot")
+		}
+		for offset, copied := int64(0), 0; copied < ring.Slots; {
+			pieces, n, err := m.Read(id, offset)
+			if err != nil {
+				t.Fatal(err)
+			}
+			offset, copied = offset+int64(len(bytes.Join(pieces, nil))), n
+		}
+		if number, offset, ok := m.Mark("b"); !ok || number != 1 || offset < ring.Slots*slotBytes {
+			t.Fatal(number, offset, ok)
+		}
+		source.positions.FailRecorders(replication.ErrTooLong)
+		if _, _, ok := m.Mark("b"); ok {
+			t.Fatal("a mark after a lost change")
+		}
+	})
+}
+
+func TestStreamsAreLimitedAndTimeOut(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
+		for i := range MaxBackups + 1 {
+			if err := m.Open(ID{strconv.Itoa(i), 1}); errors.Is(err, ErrTooMany) != (i == MaxBackups) {
+				t.Fatal(i, err)
+			}
+		}
+		if err := errors.Join(m.Open(ID{"0", 2}), m.Open(ID{"0", 1})); err != nil {
+			t.Fatal(err)
+		}
+		m.Close(ID{"0", 1})
+		if _, _, err := m.Read(ID{"0", 2}, 0); err != nil {
+			t.Fatal("late requests for an earlier stream have ended the new one:", err)
+		}
+		<-time.After(IdleTimeout + time.Second)
+		if _, _, err := m.Read(ID{"0", 2}, 0); !errors.Is(err, ErrNoStream) || source.positions.Recording() {
+			t.Fatal("streams without a reader go on:", err)
+		}
+	})
+}

@@ -1,0 +1,125 @@
+package backupstream
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+)
+
+const (
+	// blockBytes is the usual size of a block. A longer record gets a block of its own.
+	blockBytes = 256 << 10
+	// maxReadBytes limits the result of a read. In base64, it must fit rpc.MaxReplySize.
+	maxReadBytes = 1 << 20
+)
+
+var errOverflow = errors.New("the backup has fallen too far behind the writes")
+
+// buffer holds the records that the reader has not acknowledged. It implements replication.Sink, and never waits for
+// the reader. Blocks are not reused, so the result of a read stays valid without a copy.
+type buffer struct {
+	limit  int           // bytes of blocks, not counting the longest, so that a value of any size fits
+	filled chan struct{} // a block is full, or the buffer has failed; capacity 1
+
+	mu struct {
+		sync.Mutex // leaf lock
+		blocks     [][]byte
+		allocated  int   // capacity of the blocks
+		base       int64 // offset of the first block
+		acked, end int64
+		err        error
+	}
+}
+
+func newBuffer(limit int) *buffer { return &buffer{limit: limit, filled: make(chan struct{}, 1)} }
+
+// Reserve implements replication.Sink.
+func (b *buffer) Reserve(n int) []byte {
+	b.mu.Lock()
+	if last := len(b.mu.blocks) - 1; last >= 0 {
+		if block := b.mu.blocks[last]; n <= cap(block)-len(block) {
+			return block[len(block):]
+		}
+		b.signal()
+	}
+	size := max(n, blockBytes)
+	longest := size
+	for _, block := range b.mu.blocks {
+		longest = max(longest, cap(block))
+	}
+	if b.mu.allocated+size-longest > b.limit {
+		b.failLocked(errOverflow)
+	}
+	if b.mu.err != nil {
+		return nil
+	}
+	block := make([]byte, 0, size)
+	b.mu.blocks, b.mu.allocated = append(b.mu.blocks, block), b.mu.allocated+size
+	return block
+}
+
+// Commit implements replication.Sink.
+func (b *buffer) Commit(n int) {
+	if n > 0 {
+		last := &b.mu.blocks[len(b.mu.blocks)-1]
+		*last, b.mu.end = (*last)[:len(*last)+n], b.mu.end+int64(n)
+	}
+	b.mu.Unlock()
+}
+
+// Fail implements replication.Sink. It frees all blocks.
+func (b *buffer) Fail(why error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.failLocked(why)
+}
+
+func (b *buffer) failLocked(why error) {
+	if b.mu.err == nil {
+		b.mu.err, b.mu.blocks, b.mu.allocated = why, nil, 0
+		b.signal()
+	}
+}
+
+func (b *buffer) signal() {
+	select {
+	case b.filled <- struct{}{}:
+	default:
+	}
+}
+
+// state returns the offset after the last record, and how many bytes before it are unacknowledged.
+func (b *buffer) state() (end, unread int64, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.mu.end, b.mu.end - b.mu.acked, b.mu.err
+}
+
+// read acknowledges the bytes before offset, and returns those that follow. They may end inside a record.
+func (b *buffer) read(offset int64) (pieces [][]byte, size int, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case b.mu.err != nil:
+		return nil, 0, b.mu.err
+	case offset < b.mu.acked || offset > b.mu.end:
+		return nil, 0, fmt.Errorf("offset %d is not between %d and %d", offset, b.mu.acked, b.mu.end)
+	}
+	b.mu.acked = offset
+	for len(b.mu.blocks) > 0 {
+		first := b.mu.blocks[0]
+		if offset < b.mu.base+int64(len(first)) || len(b.mu.blocks) == 1 && cap(first) == blockBytes {
+			break
+		}
+		b.mu.base, b.mu.allocated = b.mu.base+int64(len(first)), b.mu.allocated-cap(first)
+		b.mu.blocks[0], b.mu.blocks = nil, b.mu.blocks[1:]
+	}
+	skip := int(offset - b.mu.base)
+	for _, block := range b.mu.blocks {
+		if piece := block[skip:min(len(block), skip+maxReadBytes-size)]; len(piece) > 0 {
+			pieces, size = append(pieces, piece), size+len(piece)
+		}
+		skip = 0
+	}
+	return pieces, size, nil
+}

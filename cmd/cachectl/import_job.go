@@ -67,14 +67,22 @@ func (j *importJob) openTarget() error {
 		return nil
 	case err != nil:
 		return err
-	case slices.ContainsFunc(status.Nodes, func(n client.NodeStatus) bool { return j.addr == n.ShardAddr || j.addr == n.TLSShardAddr }):
-		return fmt.Errorf("%s is a shard port, which serves only one node's keys: give the client port with -a", j.addr)
+	}
+	if err := j.refuseShardPort(status); err != nil {
+		return err
 	}
 	j.target = transfer.NewTarget(j.addr, j.login, status)
 	if !j.flags.VerifyOnly {
 		j.settings, err = j.target.Settings(j.ctx)
 	}
 	return err
+}
+
+func (e *env) refuseShardPort(status *client.Status) error {
+	if slices.ContainsFunc(status.Nodes, func(n client.NodeStatus) bool { return e.addr == n.ShardAddr || e.addr == n.TLSShardAddr }) {
+		return fmt.Errorf("%s is a shard port, which serves only one node's keys: give the client port with -a", e.addr)
+	}
+	return nil
 }
 
 // explain adds advice to an error. It drops the cause, which fail would take for a problem with the target's login.

@@ -42,6 +42,14 @@ func progressOf(keys int64, sources ...transfer.Source) keyProgress {
 
 // showProgress draws a bar on a terminal, and otherwise prints lines on stderr, until stop is called.
 func (e *env) showProgress(verb string, current func() keyProgress) (stop func()) {
+	return e.showProgressText(func(elapsed time.Duration) (keyProgress, string) {
+		p := current()
+		return p, fmt.Sprintf("%s %s, %.0f/s", counted(int(p.keys), "key"), verb, float64(p.keys)/elapsed.Seconds())
+	})
+}
+
+// showProgressText is showProgress with any text beside the bar.
+func (e *env) showProgressText(current func(elapsed time.Duration) (p keyProgress, detail string)) (stop func()) {
 	if e.json {
 		return func() {}
 	}
@@ -58,8 +66,8 @@ func (e *env) showProgress(verb string, current func() keyProgress) (stop func()
 			case <-stopped:
 				return
 			case now := <-time.After(interval):
-				p := current()
-				e.drawProgress(b, p, fmt.Sprintf("%s %s, %.0f/s", counted(int(p.keys), "key"), verb, float64(p.keys)/now.Sub(start).Seconds()))
+				p, detail := current(now.Sub(start))
+				e.drawProgress(b, p, detail)
 			}
 		}
 	})

@@ -58,6 +58,9 @@ type grammar struct {
 	Bigkeys bigkeysCmd `cmd:"" group:"Inspect data:" help:"Find the keys that use the most memory."`
 	Slots   slotsCmd   `cmd:"" group:"Inspect data:" help:"Show the slot assignment, or the busiest or largest slots."`
 
+	Backup  backupCmd  `cmd:"" group:"Back up and restore:" help:"Write the whole cluster to one RDB file, at one point in time."`
+	Restore restoreCmd `cmd:"" group:"Back up and restore:" help:"Load a backup into a cluster of any size."`
+
 	Import    importCmd    `cmd:"" group:"Change the cluster:" help:"Import an RDB file, or the data of a running Redis."`
 	Rebalance rebalanceCmd `cmd:"" group:"Change the cluster:" help:"Move slots to even out the load on the nodes."`
 	Failover  failoverCmd  `cmd:"" group:"Change the cluster:" help:"Hand a node's primary slots over to their replicas."`

@@ -107,6 +107,16 @@ func (t *Target) dial(ctx context.Context) (c *client.Conn, index int32, failure
 	return nil, -1, failure
 }
 
+// DialNode connects to the announced address of a node that was alive at the time of NewTarget.
+func (t *Target) DialNode(ctx context.Context, id string) (*client.Conn, error) {
+	for _, n := range t.nodes[1:] {
+		if n.id == id {
+			return t.dialNode(ctx, n)
+		}
+	}
+	return nil, fmt.Errorf("no address of the node %s is known", id)
+}
+
 // avoid makes dial try an address last. A node that has lost its quorum still accepts connections.
 func (t *Target) avoid(index int32) { t.current.CompareAndSwap(index, (index+1)%int32(len(t.nodes))) }
 

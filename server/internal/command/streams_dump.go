@@ -38,12 +38,17 @@ func streamFormat(s *store.Stream, oldest rdb.Type) rdb.Type {
 	return oldest
 }
 
-// encodeStream prefers the format of Redis 7.0, although that lacks the consumers' active times. It omits nodes
-// without live entries, which a trim can leave behind, because Redis 8.8 refuses them.
+// encodeStream prefers the format of Redis 7.0, although that lacks the consumers' active times.
 func encodeStream(dst []byte, it store.Item) []byte {
+	return AppendStream(dst, it, rdb.TypeStreamListpacks2)
+}
+
+// AppendStream appends a stream's RDB type and value, in the type oldest unless it needs a later one. It omits nodes
+// without live entries, which a trim can leave behind, because Redis 8.8 refuses them.
+func AppendStream(dst []byte, it store.Item, oldest rdb.Type) []byte {
 	s := asStream(it)
 	nodes := slices.DeleteFunc(nodeRange(0, s.Nodes()), func(i int) bool { return s.NodeLive(i) == 0 })
-	return encodeNodes(dst, streamFormat(s, rdb.TypeStreamListpacks2), s, nodes, s.Groups())
+	return encodeNodes(dst, streamFormat(s, oldest), s, nodes, s.Groups())
 }
 
 func exactStream(dst []byte, it store.Item) []byte {

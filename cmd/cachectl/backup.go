@@ -1,0 +1,132 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/transfer"
+	"github.com/ringcache/ringcache/internal/transfer/backup"
+)
+
+type backupCmd struct {
+	File     string `arg:"" predictor:"file" help:"The RDB file to write, or - for standard output."`
+	SpoolDir string `placeholder:"DIR" predictor:"file" help:"Directory for temporary files. Default: that of the file; with -, the temporary directory."`
+}
+
+func (*backupCmd) Help() string {
+	return `Writes all databases, TTLs and functions while clients keep working. The file also loads in redis-server. An older
+file of that name is replaced only by a complete backup. With -, the report goes to standard error.
+
+    cachectl backup cache.rdb
+    cachectl backup - | gzip > cache.rdb.gz`
+}
+
+func (c *backupCmd) Validate() error {
+	if c.File == "" {
+		return errors.New("name the file to write, or - for standard output")
+	}
+	return nil
+}
+
+// backupReport is the output of backup with -o json, also after a failure.
+type backupReport struct {
+	OK       bool     `json:"ok"`
+	Error    string   `json:"error,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+
+	File    string  `json:"file"`
+	Bytes   int64   `json:"bytes"`
+	Seconds float64 `json:"seconds"`
+	backup.Result
+}
+
+func (c *backupCmd) Run(e *env) error {
+	if !signal.Ignored(syscall.SIGHUP) { // a closed terminal must not leave a partial file
+		ctx, stop := signal.NotifyContext(e.ctx, syscall.SIGHUP)
+		defer stop()
+		e.ctx = ctx
+	}
+	data := e.stdout
+	if c.File == transfer.Stdin {
+		if e.tty {
+			return errors.New("standard output is a terminal: redirect it, or name a file")
+		}
+		e.stdout = e.stderr
+	}
+	defer limitGarbage()()
+	r, start := backupReport{File: c.File}, time.Now()
+	err := c.write(e, data, &r)
+	r.OK, r.Seconds = err == nil, math.Round(time.Since(start).Seconds()*1000)/1000
+	if err != nil {
+		r.Error = errorText(err)
+	}
+	switch {
+	case e.json:
+		return cmp.Or(err, e.writeJSON(r))
+	case err == nil:
+		contents := transfer.Counts{Totals: transfer.Totals{Keys: r.Keys, Bytes: r.Bytes}, Functions: r.Functions}
+		fmt.Fprintf(e.stdout, "Backed up %s as of %s in %.1f s, in RDB version %d.\n",
+			contentsText(&contents), r.Time.Format(time.RFC3339), r.Seconds, r.RDBVersion)
+	}
+	return err
+}
+
+func (c *backupCmd) write(e *env, stdout io.Writer, r *backupReport) error {
+	out, err := findBackupFile(c.File, stdout)
+	if err != nil {
+		return err
+	}
+	status, err := e.status(e.ctx)
+	if err == nil {
+		err = e.refuseShardPort(status)
+	}
+	if err != nil {
+		return err
+	}
+	b := &backup.Backup{Target: transfer.NewTarget(e.addr, e.login, status), SpoolDir: cmp.Or(c.SpoolDir, out.dir), Warn: func(err error) {
+		if r.Warnings = append(r.Warnings, errorText(err)); !e.json || c.File != transfer.Stdin {
+			fmt.Fprintln(e.stderr, "cachectl:", plain(errorText(err)))
+		}
+	}}
+	defer b.Close()
+	stop := e.showProgressText(func(time.Duration) (keyProgress, string) {
+		p := b.Progress()
+		detail := bytesText(p.Received) + " received"
+		if p.Keys > 0 {
+			detail = counted(int(p.Keys), "key") + " written"
+		}
+		return keyProgress{done: p.Done, total: p.Total}, detail
+	})
+	defer stop()
+	r.Result, err = b.Capture(e.ctx)
+	if unsupported(err) || strings.Contains(errorReply(err), "until all nodes are upgraded") {
+		return errors.New("some nodes run a version without backups: upgrade all nodes first (`cachectl nodes` shows their versions)")
+	} else if err != nil {
+		return err
+	}
+	return out.write(func(w io.Writer) (err error) {
+		r.Bytes, err = b.WriteTo(contextWriter{e.ctx, w})
+		return err
+	})
+}
+
+// contextWriter fails once ctx has ended.
+type contextWriter struct {
+	ctx context.Context
+	w   io.Writer
+}
+
+func (c contextWriter) Write(p []byte) (int, error) {
+	if err := c.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return c.w.Write(p)
+}

@@ -1,0 +1,227 @@
+package main
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/oracle/dataset"
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/server"
+	"github.com/ringcache/ringcache/server/servertest"
+)
+
+func (s realServer) runs(args string, want ...string) {
+	s.t.Helper()
+	expect(s.t, &node{addr: s.addr}, args, want...)
+}
+
+// holdsOnly checks that a directory has exactly one file, with this content.
+func holdsOnly(t *testing.T, path, content string) {
+	t.Helper()
+	entries, _ := os.ReadDir(filepath.Dir(path))
+	if got, err := os.ReadFile(path); err != nil || string(got) != content || len(entries) != 1 {
+		t.Errorf("the file has %.40q, %v; its directory has %v", got, err, entries)
+	}
+}
+
+func olderBackup(t *testing.T) string {
+	path := filepath.Join(t.TempDir(), "dump.rdb")
+	if err := os.WriteFile(path, []byte("older"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestBackupRoundTrip(t *testing.T) {
+	for release, version := range map[testenv.Server]int{testenv.Redis7: 10, testenv.Redis8: 14} {
+		t.Run(string(release), func(t *testing.T) {
+			source := release.Start(t, "--repl-diskless-sync-delay", "0")
+			keys := dataset.Fill(t, release, source, 3)
+			cluster, path := realServer{t, servertest.StartCluster(t, 3).Addr()}, olderBackup(t)
+			cluster.imports("redis://"+source, "exit 0")
+
+			var r backupReport
+			out := call(t, false, "-o", "json", "-a", cluster.addr, "backup", path)
+			err := json.NewDecoder(strings.NewReader(out)).Decode(&r)
+			if err != nil || !r.OK || r.Keys != int64(keys) || r.Functions != 2 || r.RDBVersion != version || r.WithTTL == 0 {
+				t.Fatalf("want %d keys in version %d: %v\n%s", keys, version, err, out)
+			}
+			content, _ := os.ReadFile(path)
+			holdsOnly(t, path, string(content))
+			if info, _ := os.Stat(path); info.Mode().Perm() != 0o600 || info.Size() != r.Bytes {
+				t.Errorf("mode %v and %d bytes:\n%s", info.Mode(), info.Size(), out)
+			}
+			dataset.Equal(t, source, release.Start(t, "--dir", filepath.Dir(path)))
+
+			target := startTarget(t)
+			target.runs("restore --verify "+path, "exit 0")
+			dataset.Equal(t, source, target.addr)
+		})
+	}
+}
+
+func TestBackupToStdoutAndRestore(t *testing.T) {
+	cluster := realServer{t, servertest.StartCluster(t, 2, func(c *server.Config) {
+		c.Settings = map[string]string{"client-mode": "standalone"}
+	}).Addr()}
+	cluster.do("MSET a 1 b 2")
+	cluster.do("SETRANGE long 40000000 x") // longer than a node's buffer
+	var zipped, stderr bytes.Buffer
+	w := gzip.NewWriter(&zipped)
+	code := run(t.Context(), []string{"-a", cluster.addr, "backup", "-", "--spool-dir", t.TempDir()}, w, &stderr, false)
+	if code != exitDone || !strings.Contains(stderr.String(), "Backed up 3 keys") {
+		t.Fatalf("exit %d: %s", code, &stderr)
+	}
+	path := filepath.Join(t.TempDir(), "dump.rdb.gz")
+	if err := errors.Join(w.Close(), os.WriteFile(path, zipped.Bytes(), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	cluster.do("MSET a changed own 1")
+	cluster.runs("restore "+path, "already has 4 keys", "exit 1")
+	cluster.runs("restore --merge "+path, "exit 0")
+	cluster.replies("MGET a own", "1", "1")
+	cluster.runs("restore --replace "+path, "exit 0")
+	cluster.replies("MGET a b own", "1", "2", "")
+	if n := cluster.do("STRLEN long").Int; n != 40000001 {
+		t.Errorf("the long value has %d bytes", n)
+	}
+	cluster.runs("restore redis://"+cluster.addr, "cachectl import", "exit 2")
+	if out := call(t, true, "-a", cluster.addr, "backup", "-"); !strings.Contains(out, "is a terminal") {
+		t.Error(out)
+	}
+}
+
+func TestBackupRightsAndTLS(t *testing.T) {
+	certs := testenv.NewCerts(t, "127.0.0.1")
+	nodes := servertest.StartCluster(t, 2, func(c *server.Config) {
+		c.TLSPort = server.FreePort
+		c.Settings = map[string]string{"tls-cert-file": certs.CertFile, "tls-key-file": certs.KeyFile, "tls-ca-cert-file": certs.CAFile}
+	}).Nodes
+	admin, secure := realServer{t, nodes[0].Addr()}, realServer{t, nodes[0].TLSAddr()}
+	admin.do("MSET a 1 b 2")
+	for i, c := range []struct{ rules, want string }{
+		{"~a* +@all", "NOPERM"},
+		{"%W~* +@all", "NOPERM"},
+		{"~* +@all -@admin", "NOPERM"},
+		{"%R~* +cluster|status +cluster|backup-open +cluster|backup-read +cluster|backup-mark +cluster|backup-close " +
+			"+multi +exec +function|dump +info", "Backed up 2 keys"},
+	} {
+		user, path := "user"+strconv.Itoa(i), olderBackup(t)
+		admin.do("ACL SETUSER " + user + " on >secret " + c.rules)
+		secure.runs("--tls --cacert "+certs.CAFile+" --cert "+certs.CertFile+" --key "+certs.KeyFile+" --pass secret --user "+user+" backup "+path, c.want)
+		if c.want == "NOPERM" {
+			holdsOnly(t, path, "older")
+		}
+	}
+}
+
+func TestFailedBackupLeavesNothing(t *testing.T) {
+	cluster, path := startTarget(t), olderBackup(t)
+	cluster.runs("backup "+filepath.Dir(path), "is a directory", "exit 1")
+	cluster.runs("backup "+filepath.Join(filepath.Dir(path), "missing", "f"), "cannot write", "exit 1")
+	cluster.runs("backup --spool-dir "+path+" "+path, "create the spool", "exit 1")
+
+	id := cluster.do("CLUSTER MYID").Str
+	for i := range 4 {
+		cluster.do("CLUSTER BACKUP-OPEN", "other"+strconv.Itoa(i), id, "1")
+	}
+	cluster.runs("-o json backup "+path, `"ok":false`, "4 backups are already running", "exit 1")
+	cluster.do("CLUSTER BACKUP-CLOSE other0", id, "1")
+	holdsOnly(t, path, "older")
+
+	ctx, cancel := context.WithCancel(t.Context())
+	err := writeAtomically(path, func(w io.Writer) error {
+		_, _ = contextWriter{ctx, w}.Write([]byte("REDIS0010"))
+		cancel()
+		_, err := contextWriter{ctx, w}.Write([]byte("rest"))
+		return err
+	})
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("an interrupted write returned %v", err)
+	}
+	holdsOnly(t, path, "older")
+
+	for range 2 { // the first one must free the last stream
+		cluster.runs("backup "+path, "Backed up 0 keys", "exit 0")
+	}
+}
+
+func TestInterruptedBackupLeavesNothing(t *testing.T) {
+	cluster, path := startTarget(t), olderBackup(t)
+	cluster.do("CONFIG SET busy-reply-threshold 10")
+	c, err := client.Dial(t.Context(), cluster.addr, client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	await := func(what string, holds func(info string) bool) {
+		for deadline := time.Now().Add(time.Minute); !holds(cluster.do("INFO everything").Str); <-time.After(time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatal("timed out waiting for", what)
+			}
+		}
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { _, _ = c.Do(t.Context(), "EVAL", "while true do end", "1", "k") }) // no backup can lock its slot
+	defer cluster.do("SCRIPT KILL")
+	await("the script", func(string) bool {
+		probe, err := client.Dial(t.Context(), cluster.addr, client.Options{})
+		if err == nil {
+			defer probe.Close()
+			_, err = probe.Do(t.Context(), "GET", "k")
+		}
+		return strings.HasPrefix(errorReply(err), "BUSY")
+	})
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	var stderr bytes.Buffer
+	code := make(chan int, 1)
+	go func() { code <- run(ctx, []string{"-a", cluster.addr, "backup", path}, io.Discard, &stderr, false) }()
+	await("a read", func(info string) bool { return strings.Contains(info, "cmdstat_cluster|backup-read") })
+	if interrupt(); <-code != exitFailed || !strings.Contains(stderr.String(), "interrupted") {
+		t.Error(&stderr)
+	}
+	holdsOnly(t, path, "older")
+}
+
+func TestBackupOfOlderNodes(t *testing.T) {
+	path := olderBackup(t)
+	n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}}) // it knows no other command
+	expect(t, n, "backup "+path, "upgrade all nodes first", "exit 1")
+	holdsOnly(t, path, "older")
+}
+
+func TestBackupCommandsRefuseBadInput(t *testing.T) {
+	cluster := startTarget(t)
+	id := cluster.do("CLUSTER MYID").Str
+	c, err := client.Dial(t.Context(), cluster.addr, client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	cluster.do("CLUSTER BACKUP-OPEN b", id, "1")
+	for command, want := range map[string]string{
+		"BACKUP-OPEN b @ 0": "syntax", "BACKUP-OPEN b nobody 1": "NOSTREAM", "BACKUP-READ b @ 2 0": "NOSTREAM",
+		"BACKUP-READ b @ 1 -1": "offset", "BACKUP-READ b @ 1 99999999999": "offset", "BACKUP-READ b @ 1 x": "integer",
+		"BACKUP-MARK " + strings.Repeat("x", 65): "syntax",
+	} {
+		_, err := c.Do(t.Context(), strings.Fields("CLUSTER "+strings.ReplaceAll(command, "@", id))...)
+		if !strings.Contains(errorReply(err), want) {
+			t.Errorf("%s: %v", command, err)
+		}
+	}
+}

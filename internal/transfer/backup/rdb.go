@@ -1,0 +1,168 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/ringcache/ringcache/server/rdb"
+	"github.com/ringcache/ringcache/server/replay"
+)
+
+// Opcodes of an RDB file.
+const (
+	opAux      = 0xfa
+	opExpireMs = 0xfc
+	opSelectDB = 0xfe
+	opEOF      = 0xff
+)
+
+// footerBytes is the size of the version and the checksum that end a DUMP payload.
+const footerBytes = 10
+
+// convert replays the spool into the body of the RDB file.
+func (b *Backup) convert(ctx context.Context, point *pointInTime, r *Result) (err error) {
+	b.body.addAux("ctime", strconv.FormatInt(r.Time.Unix(), 10))
+	if r.Functions, err = b.body.addFunctions(point.functions); err != nil {
+		return fmt.Errorf("read the functions: %w", err)
+	}
+	scratch := replay.New()
+	defer scratch.Close()
+	for partition := range partitions {
+		if err := b.spool.replay(ctx, partition, point.marks, scratch); err != nil {
+			return fmt.Errorf("replay the spool: %w", err)
+		}
+		err := scratch.Dump(point.now, func(key replay.Key) error {
+			if r.Keys = b.keys.Add(1); key.ExpireAt != 0 {
+				r.WithTTL++
+			}
+			return b.body.addKey(key)
+		})
+		if err != nil {
+			return err
+		}
+		b.replayed.Add(1)
+	}
+	r.RDBVersion = int(b.body.version)
+	return b.body.common.file.Flush()
+}
+
+// redis88Version is the RDB version that no server before Redis 8.8 reads.
+const redis88Version = 14
+
+// rdbBody collects the records of an RDB file. They are spooled, because the file starts with its version, which
+// depends on all of them.
+type rdbBody struct {
+	version uint16
+	common  section
+	// The version also selects one of these, which have the keys with a replay.Key.Redis88.
+	before88, since88 section
+}
+
+// section is a run of records.
+type section struct {
+	file    *tempFile
+	keys    int64
+	db      int // of the last key
+	scratch []byte
+}
+
+func (b *rdbBody) sections() []*section { return []*section{&b.common, &b.before88, &b.since88} }
+
+func newRDBBody(dir string) (b *rdbBody, err error) {
+	b = &rdbBody{version: rdb.Version}
+	for _, s := range b.sections() {
+		if s.file, err = newTempFile(dir); err != nil {
+			b.close()
+			return nil, err
+		}
+	}
+	return b, nil
+}
+
+func (b *rdbBody) close() {
+	for _, s := range b.sections() {
+		if s.file != nil {
+			s.file.close()
+		}
+	}
+}
+
+func (b *rdbBody) addAux(name, value string) {
+	_, _ = b.common.file.Write(rdb.AppendString(rdb.AppendString([]byte{opAux}, []byte(name)), []byte(value))) // Flush returns the error
+}
+
+// addFunctions adds the libraries in a reply of FUNCTION DUMP, whose records are those of a file.
+func (b *rdbBody) addFunctions(payload []byte) (libraries int64, err error) {
+	r, err := rdb.Open(payload, math.MaxInt32)
+	for ; err == nil && r.Remaining() > 0; libraries++ {
+		var t rdb.Type
+		if t, err = r.Type(); err == nil && t != rdb.TypeFunction {
+			err = rdb.ErrFormat
+		} else if err == nil {
+			_, err = r.String(nil)
+		}
+	}
+	if err == nil {
+		_, err = b.common.file.Write(payload[:len(payload)-footerBytes])
+	}
+	return libraries, err
+}
+
+func (b *rdbBody) addKey(key replay.Key) error {
+	b.version = max(b.version, rdb.Type(key.Value[0]).FooterVersion())
+	if key.Redis88 != nil {
+		return cmp.Or(b.before88.add(key, key.Value), b.since88.add(key, key.Redis88))
+	}
+	return b.common.add(key, key.Value)
+}
+
+func (s *section) add(key replay.Key, value []byte) error {
+	p := s.scratch[:0]
+	if s.keys++; s.keys == 1 || key.DB != s.db {
+		p, s.db = rdb.AppendLength(append(p, opSelectDB), uint64(key.DB)), key.DB
+	}
+	if key.ExpireAt != 0 {
+		p = rdb.AppendMillis(append(p, opExpireMs), key.ExpireAt)
+	}
+	s.scratch = rdb.AppendString(append(p, value[0]), key.Name)
+	_, _ = s.file.Write(s.scratch) // the next write returns its error
+	_, err := s.file.Write(value[1:])
+	return err
+}
+
+// writeFile writes the header, the records and the checksum.
+func (b *rdbBody) writeFile(w io.Writer) (int64, error) {
+	last := b.before88.file
+	if b.version >= redis88Version {
+		last = b.since88.file
+	}
+	_ = last.WriteByte(opEOF) // rewind returns the error
+	common, err := b.common.file.rewind()
+	rest, restErr := last.rewind()
+	if err = cmp.Or(err, restErr); err != nil {
+		return 0, err
+	}
+	out := &checksumWriter{w: w}
+	if _, err = io.Copy(out, io.MultiReader(strings.NewReader(fmt.Sprintf("REDIS%04d", b.version)), common, rest)); err == nil {
+		_, err = out.Write(binary.LittleEndian.AppendUint64(nil, out.crc))
+	}
+	return out.written, err
+}
+
+type checksumWriter struct {
+	w       io.Writer
+	crc     uint64
+	written int64
+}
+
+func (c *checksumWriter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	c.crc, c.written = rdb.Checksum(c.crc, p[:n]), c.written+int64(n)
+	return n, err
+}

@@ -18,7 +18,6 @@ import (
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/oracle/dataset"
 	"github.com/ringcache/ringcache/internal/testenv"
-	"github.com/ringcache/ringcache/server"
 	"github.com/ringcache/ringcache/server/servertest"
 )
 
@@ -73,9 +72,7 @@ func TestBackupRoundTrip(t *testing.T) {
 }
 
 func TestBackupToStdoutAndRestore(t *testing.T) {
-	cluster := realServer{t, servertest.StartCluster(t, 2, func(c *server.Config) {
-		c.Settings = map[string]string{"client-mode": "standalone"}
-	}).Addr()}
+	cluster := realServer{t, servertest.StartCluster(t, 2).Addr()}
 	cluster.do("MSET a 1 b 2")
 	cluster.do("SETRANGE long 40000000 x") // longer than a node's buffer
 	var zipped, stderr bytes.Buffer
@@ -100,30 +97,6 @@ func TestBackupToStdoutAndRestore(t *testing.T) {
 	cluster.runs("restore redis://"+cluster.addr, "cachectl import", "exit 2")
 	if out := call(t, true, "-a", cluster.addr, "backup", "-"); !strings.Contains(out, "is a terminal") {
 		t.Error(out)
-	}
-}
-
-func TestBackupRightsAndTLS(t *testing.T) {
-	certs := testenv.NewCerts(t, "127.0.0.1")
-	nodes := servertest.StartCluster(t, 2, func(c *server.Config) {
-		c.TLSPort = server.FreePort
-		c.Settings = map[string]string{"tls-cert-file": certs.CertFile, "tls-key-file": certs.KeyFile, "tls-ca-cert-file": certs.CAFile}
-	}).Nodes
-	admin, secure := realServer{t, nodes[0].Addr()}, realServer{t, nodes[0].TLSAddr()}
-	admin.do("MSET a 1 b 2")
-	for i, c := range []struct{ rules, want string }{
-		{"~a* +@all", "NOPERM"},
-		{"%W~* +@all", "NOPERM"},
-		{"~* +@all -@admin", "NOPERM"},
-		{"%R~* +cluster|status +cluster|backup-open +cluster|backup-read +cluster|backup-mark +cluster|backup-close " +
-			"+multi +exec +function|dump +info", "Backed up 2 keys"},
-	} {
-		user, path := "user"+strconv.Itoa(i), olderBackup(t)
-		admin.do("ACL SETUSER " + user + " on >secret " + c.rules)
-		secure.runs("--tls --cacert "+certs.CAFile+" --cert "+certs.CertFile+" --key "+certs.KeyFile+" --pass secret --user "+user+" backup "+path, c.want)
-		if c.want == "NOPERM" {
-			holdsOnly(t, path, "older")
-		}
 	}
 }
 
@@ -175,7 +148,8 @@ func TestInterruptedBackupLeavesNothing(t *testing.T) {
 	}
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { _, _ = c.Do(t.Context(), "EVAL", "while true do end", "1", "k") }) // no backup can lock its slot
+	// No backup can lock the script's slot.
+	running.Go(func() { _, _ = c.Do(t.Context(), "EVAL", "while true do end", "1", "k") })
 	defer cluster.do("SCRIPT KILL")
 	await("the script", func(string) bool {
 		probe, err := client.Dial(t.Context(), cluster.addr, client.Options{})

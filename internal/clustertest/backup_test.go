@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -118,5 +119,33 @@ func TestBackupUnderFaults(t *testing.T) {
 				t.Errorf("%v, %v", sums, err)
 			}
 		})
+	}
+}
+
+// TestBackupRights uses TLS and standalone mode, with the rules that docs/reference/backup.md lists.
+func TestBackupRights(t *testing.T) {
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
+	certs := testenv.NewCerts(t, "127.0.0.1")
+	n := Start(t, Options{Nodes: 2, TLS: certs, Args: []string{"--client-mode", "standalone"}}).Nodes[0]
+	admin := n.Client()
+	mustDo(t, admin, "mset", "a", 1, "b", 2)
+	for i, c := range []struct{ rules, want string }{
+		{"~a* +@all", "NOPERM"},
+		{"%W~* +@all", "NOPERM"},
+		{"~* +@all -@admin", "NOPERM"},
+		{"%R~* +cluster|status +cluster|backup-open +cluster|backup-read +cluster|backup-mark +cluster|backup-close " +
+			"+multi +exec +function|dump +info", "Backed up 2 keys"},
+	} {
+		user, dir := "user"+strconv.Itoa(i), t.TempDir()
+		if err := admin.ACLSetUser(t.Context(), user, strings.Fields("on >secret "+c.rules)...).Err(); err != nil {
+			t.Fatal(err)
+		}
+		out, err := cachectl(t, n, "--tls", "--cacert", certs.CAFile, "--cert", certs.CertFile, "--key", certs.KeyFile,
+			"--user", user, "--pass", "secret", "backup", filepath.Join(dir, "dump.rdb"))
+		if files, _ := os.ReadDir(dir); !strings.Contains(out, c.want) || (err == nil) != (len(files) > 0) {
+			t.Errorf("%s: %v, files %v: %s", c.rules, err, files, out)
+		}
 	}
 }

@@ -94,7 +94,8 @@ func (b *rdbBody) close() {
 }
 
 func (b *rdbBody) addAux(name, value string) {
-	_, _ = b.common.file.Write(rdb.AppendString(rdb.AppendString([]byte{opAux}, []byte(name)), []byte(value))) // Flush returns the error
+	record := rdb.AppendString(rdb.AppendString([]byte{opAux}, []byte(name)), []byte(value))
+	_, _ = b.common.file.Write(record) // Flush returns the error
 }
 
 // addFunctions adds the libraries in a reply of FUNCTION DUMP, whose records are those of a file.

@@ -191,7 +191,8 @@ func (s *stream) try(ctx context.Context, name string, more ...string) (reply cl
 		}
 	}
 	reply, err = s.conn.Do(ctx, append([]string{"CLUSTER", name, s.backup.id, s.node, strconv.FormatInt(s.number, 10)}, more...)...)
-	if err != nil && !transfer.Refused(err) && !strings.HasPrefix(replyText(err), "TRYAGAIN") { // TRYAGAIN: the relay works
+	relayWorks := strings.HasPrefix(replyText(err), "TRYAGAIN")
+	if err != nil && !transfer.Refused(err) && !relayWorks {
 		if s.direct {
 			s.dial = s.backup.Target.Dialer() // it has no reason to avoid the last relay
 		}

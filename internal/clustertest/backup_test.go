@@ -54,12 +54,17 @@ func TestBackupUnderFaults(t *testing.T) {
 		transfers int64
 	}
 	var backups []backup
+	var victim atomic.Pointer[Node]
 	root := t.TempDir()
 	running.Go(func() {
 		for ctx.Err() == nil {
 			dir := filepath.Join(root, strconv.Itoa(len(backups)))
 			b := backup{filepath.Join(dir, "dump.rdb"), transfers.Load()}
 			_ = os.Mkdir(dir, 0o700) // the backup reports a failure
+			// A node that dies now fails over while the other nodes' streams are open.
+			if n := victim.Swap(nil); n != nil {
+				n.Kill()
+			}
 			out, err := cachectl(t, entry, "backup", b.path)
 			if t.Log(out); err != nil {
 				t.Errorf("backup: %v", err)
@@ -82,8 +87,8 @@ func TestBackupUnderFaults(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	c.WaitHealthy()
-	c.Nodes[2].Kill()
-	awaitBackup()
+	victim.Store(c.Nodes[2])
+	Eventually(t, toolTimeout, "the kill", func() bool { return t.Failed() || victim.Load() == nil })
 	awaitBackup()
 	stop()
 	if running.Wait(); t.Failed() {

@@ -37,9 +37,9 @@ type Config struct {
 
 	// Join lists the client addresses of nodes whose cluster to join. Without it, a new node founds a cluster.
 	Join []string
-	// Dir is the data directory, which holds the node's identity and the cluster's membership, but no keys. The
-	// default is a temporary directory that is removed when the node stops. Set Dir if the node is to return as the
-	// same member.
+	// Dir is the data directory, which holds the node's identity and the cluster's membership, and its keys if
+	// "appendonly" is "yes" in Settings. The default is a temporary directory that is removed when the node stops.
+	// Set Dir if the node is to return as the same member.
 	Dir string
 
 	// Password is what clients must send with AUTH: the requirepass setting. It applies until ACL changes the default

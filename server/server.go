@@ -127,7 +127,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 }
 
 // Close stops the node at once and returns [Node.Err]. To the other nodes this looks like a crash: they fail over, and
-// keys without an in-sync replica are lost. Close may be called more than once, and after Shutdown.
+// without appendonly, keys without an in-sync replica are lost. Close may be called more than once, and after Shutdown.
 func (n *Node) Close() error {
 	n.abort()
 	<-n.done

@@ -18,7 +18,7 @@ import (
 type localConfig struct {
 	Nodes    int    `default:"3" help:"Number of nodes."`
 	Port     int    `default:"7000" help:"Client port of the first node. The other nodes use the next ports."`
-	Dir      string `placeholder:"DIR" help:"Keep the nodes' data directories in DIR, and reuse them at the next start. They hold no keys. Default: a temporary directory."`
+	Dir      string `placeholder:"DIR" help:"Keep the nodes' data directories in DIR, and reuse them at the next start. They hold keys only with --appendonly yes. Default: a temporary directory."`
 	HTTPPort *int   `name:"http-port" placeholder:"PORT" help:"Dashboard and metrics port of the first node. The other nodes use the next ports. 0 disables HTTP. Default: --port + 80, or another free port, on 127.0.0.1."`
 	Verbose  bool   `help:"Print the nodes' whole log, not only warnings and errors."`
 

@@ -52,7 +52,7 @@ func (l *local) welcome() string {
 	if l.cfg.Dir == "" {
 		fmt.Fprintf(&b, "Cluster state is in %s, and is deleted on exit.\n", l.dir)
 	} else {
-		fmt.Fprintf(&b, "Cluster state is kept in %s. Keys are in memory only.\n", l.dir)
+		fmt.Fprintf(&b, "Cluster state is kept in %s. Keys are kept only with --appendonly yes.\n", l.dir)
 	}
 	return b.String() + "Press Ctrl-C to stop the cluster.\n"
 }

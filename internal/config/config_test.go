@@ -96,7 +96,7 @@ func TestParseErrors(t *testing.T) {
 		{"--config " + bad, bad + ": line 3: unknown setting 'nosuch'"},
 		{"--config /no/such", "open /no/such: no such file or directory"},
 		{"--port --dir x", "--port: needs a value"},
-		{"--appendonly yes", "--appendonly: argument must be 'no': persistence is not supported"},
+		{"--appendonly maybe", "--appendonly: argument must be 'yes' or 'no'"},
 		{"--replicaof 10.0.0.4 6379", "--replicaof: argument must be '': replicas are placed automatically; add a node with --join"},
 		{"--bind 0.0.0.0", "--bind 0.0.0.0 lets other machines reach this node: set --cluster-secret, or --protected-mode no"},
 		{"--bind ::", "--bind :: lets other machines reach this node: set --cluster-secret, or --protected-mode no"},

@@ -33,7 +33,7 @@ func TestParseFileErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"port 7000\nslaveof a 1":                 "line 2: replicaof: argument must be '': replicas are placed automatically; add a node with --join",
 		"port 7000\nnosuch a 1":                  "line 2: unknown setting 'nosuch'",
-		"appendonly yes":                         "line 1: appendonly: argument must be 'no': persistence is not supported",
+		"appendonly maybe":                       "line 1: appendonly: argument must be 'yes' or 'no'",
 		"user bob '~a +@all'":                    "line 1: " + errUserSpace.Error(),
 		"rename-command FLUSHALL \"\"":           "line 1: rename-command: commands can't be renamed or removed",
 		"port":                                   "line 1: port has no value",

@@ -25,7 +25,7 @@ type RedisPersistence struct {
 	RDBKeySaveDelay                   int    `name:"rdb-key-save-delay" default:"0" range:"-2147483648 2147483647" conf:"unlisted"`
 	KeyLoadDelay                      int    `name:"key-load-delay" default:"0" range:"-2147483648 2147483647" conf:"unlisted"`
 	LoadingProcessEventsIntervalBytes int    `name:"loading-process-events-interval-bytes" default:"2097152" range:"1024 2147483647" conf:"unlisted"`
-	Save                              string `name:"save" default:"" shape:"^([1-9][0-9]* [0-9]+( [1-9][0-9]* [0-9]+)*)?$" tell:"nothing is saved, because there is no persistence; keys are protected by replication only" conf:"words"`
+	Save                              string `name:"save" default:"" shape:"^([1-9][0-9]* [0-9]+( [1-9][0-9]* [0-9]+)*)?$" tell:"ignored; to keep keys on disk, set appendonly yes, and for an RDB file, run cachectl backup" conf:"words"`
 	EnableProtectedConfigs            string `name:"enable-protected-configs" default:"no" enum:"no,yes,local" conf:"immutable"`
 }
 

@@ -51,7 +51,7 @@ func TestSetErrors(t *testing.T) {
 		{pairs("tcp-keepalive", "abc"), failed("tcp-keepalive", "argument couldn't be parsed into an integer: use seconds or a duration, such as 30 or 5m")},
 		{pairs("timeout", "1500ms"), failed("timeout", "argument must be a whole number of seconds")},
 		{pairs("appendonly", "maybe"), failed("appendonly", "argument must be 'yes' or 'no'")},
-		{pairs("appendonly", "yes"), failed("appendonly", "argument must be 'no': persistence is not supported")},
+		{pairs("cluster-slot-stats-enabled", "no"), failed("cluster-slot-stats-enabled", "argument must be 'yes': slot statistics are always collected")},
 		{pairs("proto-max-bulk-len", "10"), failed("proto-max-bulk-len", "argument must be between 1048576 and 9223372036854775807 inclusive")},
 		{pairs("maxmemory-samples", "0"), failed("maxmemory-samples", "argument must be between 1 and 2147483647 inclusive")},
 		{pairs("client-output-buffer-limit", "normal 0 0"), failed("client-output-buffer-limit", "Wrong number of arguments in buffer limit configuration.")},
@@ -213,7 +213,7 @@ func TestSetWithoutEffect(t *testing.T) {
 	}{
 		{pairs("hz", "20", "maxmemory", "1gb"), "ignoring Redis settings that have no effect in ringcache: hz"},
 		{pairs("hz", "30"), ""},
-		{pairs("save", "900 1"), "save 900 1: nothing is saved, because there is no persistence; keys are protected by replication only"},
+		{pairs("save", "900 1"), "save 900 1: ignored; to keep keys on disk, set appendonly yes, and for an RDB file, run cachectl backup"},
 		{pairs("slave-priority", "0", "cluster-node-timeout", "5000"), "ignoring Redis settings that have no effect in ringcache: replica-priority, cluster-node-timeout (see node-timeout)"},
 		{pairs("port", "7000", "dir", "ringcache-7000", "protected-mode", "no"), ""},
 	} {
@@ -230,6 +230,16 @@ func TestSetWithoutEffect(t *testing.T) {
 	}
 	if err := st.Set(pairs("port", "7001")); err == nil || !strings.HasSuffix(err.Error(), "can't set immutable config") {
 		t.Errorf("another port: %v", err)
+	}
+}
+
+func TestSaveWithAppendOnlyGetsNoWarning(t *testing.T) {
+	st := NewStore(Default())
+	if err := st.Set(pairs("save", "900 1", "appendonly", "yes")); err != nil {
+		t.Fatal(err)
+	}
+	if notes := st.Load().Notes; len(notes) != 1 || notes[0].Text != "ignoring Redis settings that have no effect in ringcache: save" {
+		t.Errorf("%+v", notes)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ringcache/ringcache/ring"
 )
@@ -90,10 +91,15 @@ func (s *State) journalFailed(id ring.NodeID) bool {
 	return r != nil && r.Journal.State == JournalFailed
 }
 
-// waitLog logs each change of View.Waiting, and each journal that fails or recovers, once on the leader.
+// waitLogInterval is the shortest time between two lines of one level about waiting slots. While nodes start, the
+// reason changes with nearly every report.
+const waitLogInterval = 10 * time.Second
+
+// waitLog logs the changes of View.Waiting, and each journal that fails or recovers, once on the leader.
 type waitLog struct {
-	logged Waiting
-	failed map[ring.NodeID]bool
+	logged              Waiting
+	nextInfo, nextError time.Duration // no line of that level is logged before
+	failed              map[ring.NodeID]bool
 }
 
 func (wl *waitLog) update(log *slog.Logger, s *State, v *View) {
@@ -110,18 +116,23 @@ func (wl *waitLog) update(log *slog.Logger, s *State, v *View) {
 			log.Info("a node's journal works again", "node", id)
 		}
 	}
-	w := &v.Waiting
-	if w.equal(&wl.logged) {
+	wl.logWaiting(log, s, &v.Waiting)
+}
+
+func (wl *waitLog) logWaiting(log *slog.Logger, s *State, w *Waiting) {
+	switch stuck := w.Stranded+w.Damaged > 0; {
+	case w.equal(&wl.logged):
+		return
+	case w.Slots == 0:
+		log.Info("no slot waits for a journal any more")
+	case stuck && s.Now >= wl.nextError:
+		wl.nextError = s.Now + waitLogInterval
+		log.Error("slots have no good copy and are not served", "count", w.Slots, "slots", w.Ranges, "reason", w.Reason(s.Map))
+	case !stuck && s.Now >= wl.nextInfo:
+		wl.nextInfo = s.Now + waitLogInterval
+		log.Info("slots wait to be restored from disk", "count", w.Slots, "slots", w.Ranges, "reason", w.Reason(s.Map))
+	default:
 		return
 	}
 	wl.logged = *w
-	attrs := []any{"count", w.Slots, "slots", w.Ranges, "reason", w.Reason(s.Map)}
-	switch {
-	case w.Slots == 0:
-		log.Info("no slot waits for a journal any more")
-	case w.Stranded+w.Damaged > 0:
-		log.Error("slots have no good copy and are not served", attrs...)
-	default:
-		log.Info("slots wait to be restored from disk", attrs...)
-	}
 }

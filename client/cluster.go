@@ -30,6 +30,12 @@ type Status struct {
 	Rebalance RunningRebalance `json:"rebalance,omitzero"`
 	// Placing means that empty slots are still being distributed, as they are after a node joins.
 	Placing bool `json:"placing,omitempty"`
+	// Persistence is zero from nodes older than 0.3.0, and from a node that has no cluster map yet.
+	Persistence Persistence `json:"persistence,omitzero"`
+	// Restoring means that the queried node has restarted, and does not serve the slots of its journal yet.
+	Restoring bool `json:"restoring,omitempty"`
+	// Waiting is zero unless slots wait to be restored from disk. They also count as unserved.
+	Waiting WaitingSlots `json:"waiting,omitzero"`
 
 	Slots SlotCounts   `json:"slots"`
 	Nodes []NodeStatus `json:"nodes"`
@@ -39,7 +45,7 @@ type Status struct {
 // The values of Health.State.
 const (
 	HealthHealthy  = "healthy"  // every node is up, and every slot is served and fully replicated
-	HealthDegraded = "degraded" // every slot is served, but a node or a replica is missing, or a disk has failed
+	HealthDegraded = "degraded" // every slot is served, but a node, a replica, a disk or a journal is not in order
 	HealthDown     = "down"     // some or all slots are not served
 )
 
@@ -106,7 +112,8 @@ type NodeStatus struct {
 	Underloaded  bool   `json:"underloaded,omitempty"` // it has far fewer slots than its share; a rebalance fixes that
 	ReplacedBy   string `json:"replaced_by,omitempty"` // ID of the node that has taken the place of this dead one
 
-	Bus *BusStatus `json:"bus,omitempty"`
+	Bus     *BusStatus    `json:"bus,omitempty"`
+	Journal JournalStatus `json:"journal,omitzero"`
 }
 
 // Retired reports whether the node is dead and replaced, and has neither slots nor a vote. Nothing waits for it.
@@ -150,7 +157,7 @@ func (s *Status) Unknown() (n int) {
 }
 
 // Settled reports whether at least the given number of nodes (0 = Expected) are alive, and every slot is served, fully
-// replicated, and neither migrating nor about to.
+// replicated, and neither migrating nor about to. With persistence, the journals of those nodes must work too.
 func (s *Status) Settled(nodes int) bool {
 	if nodes == 0 {
 		nodes = max(s.Expected(), 1)
@@ -161,7 +168,7 @@ func (s *Status) Settled(nodes int) bool {
 			alive-- // just joined: it has not reported yet and accepts no clients
 		}
 	}
-	return alive >= nodes && c.Assigned == TotalSlots && c.Unserved == 0 && c.UnderReplicated == 0 && c.Migrating == 0 && !s.Placing
+	return alive >= nodes && c.Assigned == TotalSlots && c.Unserved == 0 && c.UnderReplicated == 0 && c.Migrating == 0 && !s.Placing && s.journalsSettled()
 }
 
 // cluster runs a subcommand that CLUSTER has in Redis too. A node with --client-mode standalone refuses those, and runs

@@ -11,12 +11,13 @@ type statusCmd struct{ watchFlags }
 
 func (*statusCmd) Help() string {
 	return `The first line gives the cluster's health and the reason. "healthy": all nodes are up, and all slots are served and fully
-replicated. "degraded": all slots are served, but a node, a replica or a disk has failed. "down": some slots are not served.
-The exit code is 0 in all three cases; in scripts, test for readiness with "cachectl wait".
+replicated. "degraded": all slots are served, but a node, a replica or a disk has failed, or a journal is not "ok".
+"down": some slots are not served. The exit code is 0 in all three cases; in scripts, test for readiness with "cachectl wait".
 
 The epoch is the version of the cluster map, and the leader is the node that coordinates changes to it. PRIMARY and REPLICA count
 a node's slots, and KEYS counts the keys in its primary slots. Without a quorum, the state of the other nodes is "unknown".
-With -o json, the output is the reply to CLUSTER STATUS.
+With appendonly, JOURNAL is "starting" until a node's keys are on disk, and then "ok" or "failed". After a restart it is "loading",
+and then "loaded" or "damaged" while the node waits for others. With -o json, the output is the reply to CLUSTER STATUS.
 
     cachectl status -o json | jq -r .health.state`
 }
@@ -28,6 +29,10 @@ func (*statusCmd) Run(e *env) error {
 	}
 	return e.print(s.Raw, func() {
 		e.showHealth(s)
+		if len(s.Nodes) == 0 && s.Restoring {
+			fmt.Fprintln(e.stdout, "If the other nodes are permanently lost, run `cachectl recover`.")
+			return
+		}
 		if len(s.Nodes) == 0 {
 			fmt.Fprintln(e.stdout, "Check the node's log, and that --join names the client port of a running node.")
 			return
@@ -43,16 +48,25 @@ func (*statusCmd) Run(e *env) error {
 		}
 		c := s.Slots
 		fmt.Fprintf(e.stdout, "\nepoch   %d\nleader  %s\nnodes   %d of %d up%s\n", s.Epoch, leader, s.Alive(), len(s.Nodes), unknown)
-		fmt.Fprintf(e.stdout, "slots   %d assigned, %d unserved, %d under-replicated, %d migrating\n\n", c.Assigned, c.Unserved, c.UnderReplicated, c.Migrating)
+		fmt.Fprintf(e.stdout, "slots   %d assigned, %d unserved, %d under-replicated, %d migrating\n", c.Assigned, c.Unserved, c.UnderReplicated, c.Migrating)
+		e.showPersistence(s)
+		fmt.Fprintln(e.stdout)
+		head, journals := []any{"node", "state", "primary", "replica", "keys", "memory", "ops/s"}, hasJournals(s)
+		if journals {
+			head = append(head, "journal")
+		}
 		rows := make([][]any, len(s.Nodes))
 		for i, n := range s.Nodes {
 			load := []any{n.Keys, bytesText(n.MemoryBytes), int64(n.OpsPerSec)}
 			if unreachable(n) {
 				load = []any{"", "", ""}
 			}
+			if journals {
+				load = append(load, journalOf(n.Journal))
+			}
 			rows[i] = append([]any{n.Addr, stateOf(n), n.PrimarySlots, n.ReplicaSlots}, load...)
 		}
-		e.table([]any{"node", "state", "primary", "replica", "keys", "memory", "ops/s"}, rows)
+		e.table(head, rows)
 		e.showBus(s)
 		for _, note := range statusNotes(s) {
 			fmt.Fprintf(e.stdout, "\n%s\n", e.paragraph(0, note))
@@ -104,6 +118,7 @@ func statusNotes(s *client.Status) (notes []string) {
 	default:
 		about("Too few slots on %s. Run `cachectl rebalance` to even out the load.", func(n client.NodeStatus) bool { return n.Underloaded })
 	}
+	notes = append(notes, journalNotes(s)...)
 	if s.ImportMode {
 		notes = append(notes, "Import mode is on: no key expires or is evicted. Unless an import is running, send `CONFIG SET import-mode no` to any node.")
 	}

@@ -19,8 +19,9 @@ type waitCmd struct {
 }
 
 func (*waitCmd) Help() string {
-	return `Exits with 0 once the nodes are up, all 16384 slots are served and fully replicated, and no slot is migrating. On timeout, it
-prints what is missing and exits with 1. Use it after starting a cluster, and between the steps of a rolling restart.
+	return `Exits with 0 once the nodes are up, all 16384 slots are served and fully replicated, and no slot is migrating. With appendonly,
+all journals must work too. On timeout, it prints what is missing and exits with 1. Use it after starting a cluster, and between the
+steps of a rolling restart.
 
     cachectl wait --nodes 3 --timeout 1m`
 }
@@ -132,6 +133,9 @@ func (w *waitCmd) notReadyError(e *env, last *client.Status, lastErr error) erro
 
 // summary describes the cluster in one line. want is the expected number of nodes; 0 means all.
 func summary(s *client.Status, want int) string {
+	if len(s.Nodes) == 0 && s.Restoring {
+		return plain(s.Health.Reason)
+	}
 	if len(s.Nodes) == 0 {
 		return notJoined
 	}
@@ -146,5 +150,5 @@ func summary(s *client.Status, want int) string {
 	if s.Placing {
 		text += ", slots are still being distributed"
 	}
-	return text
+	return text + journalSummary(s)
 }

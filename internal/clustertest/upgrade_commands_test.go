@@ -31,6 +31,7 @@ var newCalls = []string{
 	"COMMANDLOG LEN large-reply", "CLIENT KILL NAME nobody",
 	"HOTKEYS START METRICS 1 CPU", "HOTKEYS GET", "HOTKEYS STOP", "HOTKEYS RESET",
 	"CLUSTER BACKUP-MARK backup", "CLUSTER BACKUP-CLOSE backup node 1",
+	"SAVE", "BGSAVE", "BGSAVE SCHEDULE", "BGREWRITEAOF",
 }
 
 const serverLibrary = "#!lua name=valkey\nredis.register_function('f', function() return server.call('ping') end)"
@@ -106,7 +107,8 @@ func (calls newCommands) checkAccepted(t *testing.T, nodes []*Node) {
 		mustDo(t, cl, "xgroup", "create", tag+"x", "g", "0", "mkstream")
 	}
 	for _, args := range calls {
-		if err := cl.Do(t.Context(), args...).Err(); err != nil && !errors.Is(err, redis.Nil) {
+		err := cl.Do(t.Context(), args...).Err()
+		if err != nil && !errors.Is(err, redis.Nil) && !redis.HasErrorPrefix(err, "persistence is off") {
 			t.Errorf("%q: %v", args, err)
 		}
 	}

@@ -9,11 +9,20 @@ import (
 type ReplicaWait struct {
 	Replicas int64 // number of replicas that must have all of the session's writes
 	Millis   int64 // timeout; 0 for none
-	Disk     bool  // WAITAOF, which no replica ever satisfies
+	Disk     bool  // WAITAOF: replicas count once their journals have synced the writes
+	Local    bool  // WAITAOF: so must the journals of the primaries
+}
+
+// ErrAOFOff is the reply to a WAITAOF with numlocal, while appendonly is off.
+const ErrAOFOff = "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled."
+
+// AppendOnly reports whether the cluster of c's node keeps journals.
+func AppendOnly(c *Ctx) bool {
+	n, ok := c.Node.(interface{ AppendOnly() bool })
+	return ok && n.AppendOnly()
 }
 
 const (
-	errAOFOff       = "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled."
 	errNumLocal     = "ERR value is out of range, value must between 0 and 1"
 	errMustPositive = "ERR value is out of range, must be positive"
 )
@@ -32,12 +41,13 @@ func waitRows() []*Row {
 			Route: Local, Fn: NeedsConn(wait),
 		},
 		{
-			Name: "waitaof", Arity: 4, Flags: NoScript | WaitsForReplicas, ACL: []string{"connection"}, Tips: tips,
+			Name: "waitaof", Arity: 4, Flags: NoScript | WaitsForReplicas | ClusterWide, ACL: []string{"connection"}, Tips: tips,
 			Group: "generic", Since: "7.2.0", Complexity: "O(1)",
-			Summary: "In Redis, blocks until writes are on disk.",
+			Summary: "Blocks until this connection's writes are synced to disk, or until the timeout.",
 			Params:  []Param{IntParam("numlocal"), IntParam("numreplicas"), timeout},
-			Note:    "ringcache has no persistence: a `numlocal` of 1 fails, as in Redis without `appendonly`, and the replica count is always 0.",
-			Route:   Local, Fn: NeedsConn(waitaof),
+			Note: "`numlocal` stands for the journals of all primaries that the connection has written to. It makes them and their " +
+				"replicas sync, whatever `appendfsync` is. Inside `MULTI`, both counts are 0.",
+			Route: Local, Fn: NeedsConn(waitaof),
 		},
 	}
 }
@@ -71,10 +81,10 @@ func waitaof(c *Ctx) {
 	millis, ok := millisArg(c, 3)
 	switch {
 	case !ok:
-	case local > 0:
-		c.Out.Error(errAOFOff)
+	case local > 0 && !AppendOnly(c):
+		c.Out.Error(ErrAOFOff)
 	default:
-		c.wait.replicaWait = &ReplicaWait{Replicas: replicas, Millis: millis, Disk: true}
+		c.wait.replicaWait = &ReplicaWait{Replicas: replicas, Millis: millis, Disk: true, Local: local > 0}
 	}
 }
 
@@ -98,12 +108,15 @@ func (c *Ctx) TakeReplicaWait() *ReplicaWait {
 	return a
 }
 
-// AppendReply appends the reply for the given number of acknowledging replicas.
-func (rw *ReplicaWait) AppendReply(dst []byte, proto int, replicas int64) []byte {
+// AppendReply appends the reply for the given number of acknowledging replicas. local matters only to WAITAOF.
+func (rw *ReplicaWait) AppendReply(dst []byte, proto int, local bool, replicas int64) []byte {
 	w := resp.Writer{B: dst, Proto: proto}
 	if rw.Disk {
-		w.Array(2)
-		w.Int(0)
+		if w.Array(2); local {
+			w.Int(1)
+		} else {
+			w.Int(0)
+		}
 	}
 	w.Int(replicas)
 	return w.B

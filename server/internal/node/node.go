@@ -320,7 +320,7 @@ func (n *node) Stats() stats.Snapshot {
 		ReplIn:    sum(stats.ReplIn), ReplOut: sum(stats.ReplOut), SyncFull: sum(stats.SyncFull), SyncPartial: sum(stats.SyncPartial),
 		Expired: keys.Expired, ExpiredFields: keys.Fields, Evicted: keys.Evicted, OverLimitMilli: keys.OverLimit.Milliseconds(),
 		OverLimitNowMilli: keys.OverLimitNow.Milliseconds(), Hits: keys.Hits, Misses: keys.Misses,
-		DirtyKeys: keys.Changes, Batches: sum(stats.Batches),
+		DirtyKeys: keys.Changes, Persistence: n.persistence(keys.Changes), Batches: sum(stats.Batches),
 		CPULimit: machine.Processors, CPUSys: process.CPUSystem, CPUUser: process.CPUUser, LeaseMilli: max(0, left.Milliseconds()), Term: s.opt.Cluster.View().Term,
 		PerCommand: commands, Latency: s.stats.Commands.Latencies(), PerError: s.stats.Commands.Errors.Counts(), Replication: s.replicationStats(),
 	}

@@ -167,6 +167,7 @@ type Server struct {
 	slow          *slowlog.Log
 	clusterView   *clusterview.Collector
 	backups       *backupstream.Manager
+	snapshots     snapshotRequests
 	onReportAcked func() // called when the leader acknowledges a report
 	runID         string // 40 hex digits, new at each start
 	started       time.Time
@@ -232,12 +233,12 @@ func New(opt Options) (*Server, error) {
 		BeforeMap: s.driver.BeforeMap, AfterMap: s.driver.AfterMap, Transactions: feature.Transactions, Tracking: s.tracking,
 	})
 	s.executor = executor.Shared{
-		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Ownership: &s.ownership, Map: opt.Cluster.Map, Level: s.level, Keyspace: opt.Keyspace, Table: opt.Table,
+		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Ownership: &s.ownership, Map: opt.Cluster.Map, Level: s.level, JournalOK: s.journalOK, Keyspace: opt.Keyspace, Table: opt.Table,
 		SlowLog: s.slow, Commands: (*node)(s), RemoteEviction: s.memory.RemoteMayFree, Panicked: func(c *command.Ctx, by request.ID) { s.reportPanic(nil, c, by) },
 	}
 	s.executor.Scripts = s.newScriptRegistry()
 	s.executor.Init()
-	s.router = router.Shared{Table: opt.Table, Memory: s.memory, LongScripts: s.newLongScripts()}
+	s.router = router.Shared{Table: opt.Table, Memory: s.memory, Loading: s.loading, LongScripts: s.newLongScripts()}
 	group, err := netloop.New(netloop.Options{
 		Loops:      opt.Loops,
 		NewConn:    func(c *netloop.Conn) netloop.Handler { return c.Loop().User.(*loop).sessions.NewConn(c) },

@@ -21,12 +21,16 @@ type clusterState struct {
 	leased   bool
 	replicas int // configured replicas per slot
 	now      time.Time
+
+	persistence client.Persistence
+	journal     control.JournalStatus // this node's
 }
 
 // statusJSON returns the reply to CLUSTER STATUS.
 func (s *Server) statusJSON() []byte {
 	c := s.opt.Cluster
 	state := clusterState{self: s.opt.Self.ID, m: c.Map(), view: c.View(), leased: s.leased(), replicas: c.Replicas(), now: time.Now()}
+	state.persistence, state.journal = s.persistenceSettings(), s.ownJournal()
 	st := state.status()
 	st.ImportMode = s.opt.Keyspace.ImportMode()
 	text, err := json.Marshal(st)
@@ -39,16 +43,20 @@ func (s *Server) statusJSON() []byte {
 func (c *clusterState) status() *client.Status {
 	st := &client.Status{
 		Epoch: c.m.Epoch, UnknownSince: c.view.NoQuorumSince, Needed: string(c.view.SoleVoter), Replicas: c.replicas,
-		Nodes: make([]client.NodeStatus, len(c.m.Nodes)),
+		Persistence: c.persistence, Restoring: c.journal.State.Restoring(), Nodes: make([]client.NodeStatus, len(c.m.Nodes)),
 	}
 	if c.view.NoQuorumSince == 0 {
 		st.Leader, st.Placing = string(c.view.Leader), c.view.Placing
+		if w := &c.view.Waiting; w.Slots > 0 {
+			st.Waiting = client.WaitingSlots{Slots: w.Slots, Ranges: w.Ranges, Reason: w.Reason(c.m), Stuck: w.Stranded + w.Damaged}
+		}
 	}
 	if r := c.m.Rebalance; r.Running() {
 		st.Rebalance = client.RunningRebalance{Slots: r.Slots, SlotsDone: c.m.Progress().Slots}
 	}
 	var orphaned int
 	st.Slots, orphaned = c.countSlots()
+	st.Slots.Unserved = max(st.Slots.Unserved, st.Waiting.Slots) // a primary that is restoring counts as up
 	settled := st.Slots == client.SlotCounts{Assigned: ring.Slots} && !st.Placing && !c.m.Rebalance.Running() && c.view.Epoch == c.m.Epoch
 	for i, count := range c.m.Counts() {
 		st.Nodes[i] = c.nodeStatus(&c.m.Nodes[i], count)
@@ -75,12 +83,16 @@ func (c *clusterState) nodeStatus(n *ring.Node, count ring.Count) client.NodeSta
 	}
 	if state != control.StateDown && state != control.StateUnknown { // otherwise the last report is out of date
 		st.Keys, st.MemoryBytes, st.OpsPerSec = v.Keys, v.MemoryBytes, float64(v.OpsPerSec)
+		st.Journal = journalStatus(v.Journal, c.persistence.AppendOnly)
 		if b := v.Bus; b.TLS != "" {
 			st.Bus = &client.BusStatus{Secrets: strings.Fields(b.Secrets), TLS: b.TLS, CAs: strings.Fields(b.CAs), Issuer: b.Issuer, Error: b.Error}
 		}
 		if v.Version != "" { // older nodes may have no start time
 			st.UptimeSec = max(1, int64(c.now.Sub(control.StartTime(n)).Seconds()))
 		}
+	}
+	if n.ID == c.self {
+		st.Journal = journalStatus(c.journal, c.persistence.AppendOnly)
 	}
 	return st
 }

@@ -14,10 +14,16 @@ import (
 func (c *clusterState) health(st *client.Status, orphaned int) client.Health {
 	down := func(reason string) client.Health { return client.Health{State: client.HealthDown, Reason: reason} }
 	switch {
+	case c.journal.State.Restoring() && (c.m.IndexOf(c.self) == ring.None || st.UnknownSince != 0):
+		return down("this node has a journal, and needs a quorum to restore its slots: start the other nodes")
 	case c.m.IndexOf(c.self) == ring.None:
 		return down("this node has not joined a cluster")
 	case st.UnknownSince != 0:
 		return down(fmt.Sprintf("this node has had no quorum for %s, and serves no keys", c.age(st.UnknownSince)))
+	case !c.leased && st.Waiting.Slots > 0:
+		return down(waitingText(st))
+	case !c.leased && c.journal.State.Restoring():
+		return down("this node is restoring its slots from its journal, and serves no keys")
 	case !c.leased:
 		return down("this node has no lease from a leader, and serves no keys")
 	}
@@ -37,7 +43,7 @@ func (c *clusterState) health(st *client.Status, orphaned int) client.Health {
 
 // nodeProblems returns one phrase for each kind of problem that nodes have.
 func (c *clusterState) nodeProblems(st *client.Status) (problems []string) {
-	var down, suspect, disks []string
+	var down, suspect, disks, failed, starting, restoring []string
 	var replaced []*client.NodeStatus
 	var since int64 // of the latest outage
 	for i := range st.Nodes {
@@ -48,8 +54,14 @@ func (c *clusterState) nodeProblems(st *client.Status) (problems []string) {
 			down, since = append(down, n.Addr), max(since, n.DownSince)
 		case n.State == client.StateSuspect:
 			suspect = append(suspect, n.Addr)
+		case n.Journal.State == client.JournalFailed:
+			failed = append(failed, n.Addr)
 		case n.Disk != "":
 			disks = append(disks, n.Addr)
+		case n.Journal.State == client.JournalStarting:
+			starting = append(starting, n.Addr)
+		case n.Journal.Restoring():
+			restoring = append(restoring, n.Addr)
 		}
 	}
 	add := func(nodes []string, singular, plural, rest string) {
@@ -67,6 +79,9 @@ func (c *clusterState) nodeProblems(st *client.Status) (problems []string) {
 	}
 	add(suspect, "is", "are", "not responding")
 	add(disks, "has", "have", "a failing disk")
+	add(failed, "has", "have", "a failed journal")
+	add(starting, "is", "are", "writing a first snapshot to disk")
+	add(restoring, "is", "are", "restoring from disk")
 	if len(replaced) > 0 {
 		problems = append(problems, replacedText(replaced))
 	}
@@ -92,7 +107,7 @@ const showLossFor = time.Hour
 // known.
 func (c *clusterState) dataLoss(st *client.Status, orphaned int) []string {
 	since := c.now.Add(-showLossFor).UnixMilli()
-	down, async, certain := false, false, orphaned == 0
+	down, async, certain := false, false, orphaned == 0 && st.Waiting.Slots == 0
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
 		v := c.view.Nodes[ring.NodeID(n.ID)]
@@ -116,12 +131,20 @@ func (c *clusterState) dataLoss(st *client.Status, orphaned int) []string {
 	return []string{"data is safe"}
 }
 
+func waitingText(st *client.Status) string {
+	return fmt.Sprintf("%d slots wait to be restored from disk: %s", st.Waiting.Slots, st.Waiting.Reason)
+}
+
 func slotsText(st *client.Status, orphaned int) string {
 	unreplicated := true
 	for i := range st.Nodes {
 		unreplicated = unreplicated && st.Nodes[i].ReplicaSlots == 0
 	}
 	switch n := st.Slots; {
+	case st.Waiting.Slots > 0:
+		return waitingText(st)
+	case orphaned > 0 && st.Persistence.AppendOnly:
+		return fmt.Sprintf("%d slots are not served, and %d have no in-sync replica: they wait until their nodes return", n.Unserved, orphaned)
 	case orphaned > 0:
 		return fmt.Sprintf("%d slots are not served, and the keys of %d slots may be lost: they have no in-sync replica", n.Unserved, orphaned)
 	case n.Unserved > 0:

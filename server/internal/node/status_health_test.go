@@ -54,6 +54,16 @@ func TestHealthVerdicts(t *testing.T) {
 		"down: 10.0.0.8:7000 has been down for 42 s; 2 slots are not served, and the keys of 1 slots may be lost: they have no in-sync replica": func(c *clusterState) {
 			c.view.Nodes["c"], c.m.Slots[0].Primary, c.m.Slots[1].Primary, c.m.Slots[1].InSync = dead, 2, 2, 0
 		},
+		"degraded: 10.0.0.9:7000 has a failed journal; 10.0.0.8:7000 is writing a first snapshot to disk; all slots are served and replicated": func(c *clusterState) {
+			c.persistence.AppendOnly, c.journal.State = true, control.JournalOK
+			c.view.Nodes["b"] = control.NodeView{State: control.StateUp, Journal: control.JournalStatus{State: control.JournalFailed}}
+		},
+		"down: 10.0.0.8:7000 has been down for 42 s; 1 slots wait to be restored from disk: no contact with 10.0.0.8:7000": func(c *clusterState) {
+			c.view.Nodes["c"], c.view.Waiting = dead, control.Waiting{Slots: 1, Silent: []ring.NodeID{"c"}}
+		},
+		"down: this node has a journal, and needs a quorum to restore its slots: start the other nodes": func(c *clusterState) {
+			c.view.NoQuorumSince, c.leased, c.journal.State = 95_000, false, control.JournalLoading
+		},
 		"down: this node has had no quorum for 5 s, and serves no keys":  func(c *clusterState) { c.view.NoQuorumSince, c.leased = 95_000, false },
 		"down: this node has no lease from a leader, and serves no keys": func(c *clusterState) { c.leased = false },
 		"down: this node has not joined a cluster":                       func(c *clusterState) { c.self = "d" },

@@ -55,6 +55,7 @@ func clusterAdminAction(args [][]byte) command.Action {
 }
 
 func shutdownAction(args [][]byte) command.Action {
-	_, abort, refusal := parseShutdown(args)
-	return command.Action{Name: "shutdown", ArgsAt: 1, NoReply: !abort && refusal == ""}
+	o, ok := parseShutdown(args)
+	mayFail := o.save && !o.force
+	return command.Action{Name: "shutdown", ArgsAt: 1, NoReply: ok && !o.abort && !mayFail}
 }

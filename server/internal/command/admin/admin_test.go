@@ -134,6 +134,10 @@ func TestAdminScripts(t *testing.T) {
 		{name: "shutdown", steps: []step{{"SHUTDOWN", ""}}, check: stopped("later")},
 		{name: "shutdown now", steps: []step{{"SHUTDOWN NOSAVE NOW", ""}}, check: stopped("now")},
 		{name: "shutdown would lose data", steps: []step{{"SHUTDOWN SAVE", "-" + errShutdownSave + "|"}}, check: stopped("")},
+		{
+			name: "shutdown with a journal", setup: func(a *admin) { a.node.stats.Persistence.Enabled = true },
+			steps: []step{{"SHUTDOWN SAVE", ""}}, check: stopped("later"),
+		},
 		{name: "shutdown by force", steps: []step{{"SHUTDOWN SAVE FORCE", ""}}, check: stopped("later")},
 		{name: "no shutdown to abort", steps: []step{{"SHUTDOWN ABORT", "-" + errShutdownAbort + "|"}, {"SHUTDOWN ABORT NOW", "-ERR syntax error|"}}, check: stopped("")},
 		{

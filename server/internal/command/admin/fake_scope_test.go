@@ -27,6 +27,8 @@ func (s fakeScope) StartProfile(stats.ProfileOptions) bool       { return true }
 func (s fakeScope) StopProfile() bool                            { return false }
 func (s fakeScope) ResetProfile()                                {}
 func (s fakeScope) Profiles() []*stats.Profile                   { return nil }
+func (s fakeScope) Persistence() stats.Persistence               { return s.stats.Persistence }
+func (s fakeScope) Snapshot(SnapshotKind) error                  { return nil }
 func (s fakeScope) Usage() *stats.Usage {
 	return stats.UsageOf(testTable, s.stats.PerCommand, nil, s.stats.PerError)
 }

@@ -49,12 +49,13 @@ func infoRow() *command.Row {
 		History: [][2]string{{"7.0.0", "Accepts multiple sections."}},
 		Params:  []command.Param{command.StrParam("section").Opt().Repeated()},
 		Note: "`keyspace` counts the keys in this node's primary slots. There is an extra section, `ringcache`. On the client " +
-			"port, `commandstats`, `latencystats` and `errorstats` cover all nodes when requested by name or with `all`. With " +
+			"port, `commandstats`, `latencystats` and `errorstats` cover all nodes when requested by name or with `all`, and so does " +
+			"`persistence` when requested by name. With " +
 			"`--client-mode standalone`, the client port also reports cluster totals for keys, memory, clients and counters; " +
 			"see [clients](../clients.md#client-modes).",
 		Route: command.Local, Fn: info,
 		Fanout: command.Fanout{QueriesPeersIf: func(args [][]byte, standalone bool) bool {
-			return infoQueriesPeers(args) || standalone && infoTotals(args)
+			return infoQueriesPeers(args) || infoNamesPersistence(args) || standalone && infoTotals(args)
 		}},
 	}
 }
@@ -262,27 +263,11 @@ func infoMemory(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.zeros("mem_not_counted_for_evict", "mem_replication_backlog", "mem_clients_slaves")
 	w.int("mem_clients_normal", s.ClientBuffers)
 	w.int("mem_cluster_links", s.LinkBuffers)
-	w.int("mem_aof_buffer", 0)
+	w.int("mem_aof_buffer", s.Persistence.Buffered)
 	w.str("mem_allocator", "ringcache")
 	w.int("active_defrag_running", int64(s.Memory.Moving))
 	w.int("lazyfree_pending_objects", int64(s.Memory.Pending))
 	w.int("lazyfreed_objects", int64(s.Memory.Released))
-}
-
-func infoPersistence(w *infoWriter, _ *command.Ctx, s *stats.Snapshot) {
-	w.title("Persistence")
-	w.zeros("loading", "async_loading")
-	w.uint("rdb_changes_since_last_save", s.DirtyKeys)
-	w.int("rdb_bgsave_in_progress", 0)
-	w.int("rdb_last_save_time", s.StartMilli/1000)
-	w.str("rdb_last_bgsave_status", "ok")
-	w.int("rdb_last_bgsave_time_sec", -1)
-	w.int("rdb_current_bgsave_time_sec", -1)
-	w.zeros("rdb_saves", "rdb_last_cow_size", "aof_enabled", "aof_rewrite_in_progress", "aof_rewrite_scheduled")
-	w.int("aof_last_rewrite_time_sec", -1)
-	w.int("aof_current_rewrite_time_sec", -1)
-	w.str("aof_last_bgrewrite_status", "ok")
-	w.str("aof_last_write_status", "ok")
 }
 
 func infoStats(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {

@@ -16,7 +16,7 @@ var infoOmitted = []string{
 	"used_memory_vm_total_human", "used_memory_functions",
 	"rss_overhead_ratio", "rss_overhead_bytes", "mem_total_replication_buffers",
 	"current_cow_peak", "current_cow_size", "current_cow_size_age", "current_fork_perc", "current_save_keys_processed",
-	"current_save_keys_total", "rdb_last_load_keys_expired", "rdb_last_load_keys_loaded", "aof_rewrites",
+	"current_save_keys_total", "rdb_last_load_keys_expired", "rdb_last_load_keys_loaded",
 	"aof_rewrites_consecutive_failures", "aof_last_cow_size", "module_fork_in_progress", "module_fork_last_cow_size",
 	"instantaneous_input_repl_kbps", "instantaneous_output_repl_kbps", "expire_cycle_cpu_milliseconds",
 	"active_defrag_key_hits", "active_defrag_key_misses", "total_active_defrag_time", "current_active_defrag_time",

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// MEMORY, and other commands that tools use to inspect a server: MODULE LIST, LASTSAVE and LOLWUT.
+// MEMORY, and other commands that tools use to inspect a server: MODULE LIST and LOLWUT.
 
 func memoryRow() *command.Row {
 	const note = "With `--client-mode standalone`, the client port reports on all nodes."
@@ -194,16 +194,6 @@ func moduleRow() *command.Row {
 		Tips: []string{"nondeterministic_output_order"}, Summary: "Returns an empty list.",
 		Fn: func(c *command.Ctx) { c.Out.Array(0) },
 	}}), "5.0.0")
-}
-
-// lastsaveRow is LASTSAVE: https://redis.io/docs/latest/commands/lastsave/
-func lastsaveRow() *command.Row {
-	return &command.Row{
-		Name: "lastsave", Arity: 1, Flags: command.Loading | command.Stale | command.Fast | command.Slow, ACL: []string{"admin", "dangerous"}, Tips: []string{"nondeterministic_output"},
-		Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Returns the node's start time as a Unix time in seconds.",
-		Note:  "ringcache has no persistence. Redis gives the same reply before its first save.",
-		Route: command.Local, Fn: func(c *command.Ctx) { c.Out.Int(nodeOf(c).Stats().StartMilli / 1000) },
-	}
 }
 
 // lolwutRow is LOLWUT: https://redis.io/docs/latest/commands/lolwut/

@@ -49,7 +49,7 @@ func TestMemoryDoctor(t *testing.T) {
 
 func TestLastsave(t *testing.T) {
 	a := newAdmin(t)
-	a.node.stats.StartMilli = 1_750_000_000_123
+	a.node.stats.Persistence.Snapshots.LastMilli = 1_750_000_000_123
 	if got := a.do("LASTSAVE"); got != ":"+strconv.Itoa(1_750_000_000)+"\r\n" {
 		t.Errorf("%q", got)
 	}

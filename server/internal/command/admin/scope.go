@@ -35,6 +35,11 @@ type Scope interface {
 	// ConfigSet changes settings. Per-machine settings change only on the local node, whatever the scope.
 	ConfigSet(pairs [][2]string) error
 
+	Persistence() stats.Persistence // merges the nodes' journals: see [stats.Persistence.Add]
+	// Snapshot has the journals compacted. With SnapshotSave it waits for that, however long it takes. It fails if a
+	// node that is not down does not respond.
+	Snapshot(kind SnapshotKind) error
+
 	Stats() stats.Snapshot // returns the sum over the nodes: see [stats.Snapshot.Add]
 	Usage() *stats.Usage
 	ResetStats()

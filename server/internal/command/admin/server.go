@@ -26,7 +26,6 @@ func serverRows() []*command.Row {
 		configRow(),
 		memoryRow(),
 		moduleRow(),
-		lastsaveRow(),
 		lolwutRow(),
 		debugRow(),
 		slowlogRow(),
@@ -45,59 +44,51 @@ func serverRows() []*command.Row {
 				command.TokenParam("force", "FORCE").AddedIn("7.0.0").Opt(),
 				command.TokenParam("abort", "ABORT").AddedIn("7.0.0").Opt(),
 			},
-			Note: "Waits up to `--shutdown-timeout` until other nodes have all its data; `NOW` skips the wait. ringcache has no " +
-				"persistence, so `SAVE` fails unless you add `FORCE`.",
+			Note: "Waits up to `--shutdown-timeout` until other nodes have all its data; `NOW` skips the wait. The journal is " +
+				"always synced. `SAVE` first compacts it, and fails if that does or without `appendonly`, unless you add `FORCE`.",
 			Route: command.Local, SlowIf: func(args [][]byte) bool { return len(args) != 2 || !is(args[1], "abort") }, Fn: shutdown,
 		},
 	}
 }
 
-// parseShutdown returns the options of SHUTDOWN, or the error reply.
-func parseShutdown(args [][]byte) (now, abort bool, refusal string) {
-	var save, nosave, force bool
+// shutdownOptions are the options of SHUTDOWN.
+type shutdownOptions struct{ save, nosave, now, force, abort bool }
+
+func parseShutdown(args [][]byte) (o shutdownOptions, ok bool) {
 	for _, a := range args[1:] {
 		switch {
 		case is(a, "nosave"):
-			nosave = true
+			o.nosave = true
 		case is(a, "save"):
-			save = true
+			o.save = true
 		case is(a, "now"):
-			now = true
+			o.now = true
 		case is(a, "force"):
-			force = true
+			o.force = true
 		case is(a, "abort"):
-			abort = true
+			o.abort = true
 		default:
-			return false, false, resp.ErrSyntax
+			return o, false
 		}
 	}
-	switch {
-	case abort && (save || nosave || now || force) || save && nosave:
-		refusal = resp.ErrSyntax
-	case save && !force:
-		refusal = errShutdownSave
-	}
-	return now, abort, refusal
+	conflict := o.abort && o != shutdownOptions{abort: true} || o.save && o.nosave
+	return o, !conflict
 }
 
 // shutdown implements SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. On success the connection closes without a reply.
 // ABORT runs on the event loop, because pending SHUTDOWN calls could occupy all workers.
 func shutdown(c *command.Ctx) {
-	switch now, abort, refusal := parseShutdown(c.Args); {
-	case refusal != "":
-		c.Out.Error(refusal)
-	case abort && nodeOf(c).ShutdownAbort():
+	switch o, ok := parseShutdown(c.Args); {
+	case !ok:
+		c.Out.Error(resp.ErrSyntax)
+	case o.abort && nodeOf(c).ShutdownAbort():
 		c.Out.OK()
-	case abort:
+	case o.abort:
 		c.Out.Error(errShutdownAbort)
-	default:
-		if nodeOf(c).Shutdown(now) != nil {
-			c.Out.Error(errShutdownSave)
-			return
-		}
-		if c.Conn != nil {
-			c.Conn.CloseAfterReply()
-		}
+	case o.save && !saveForShutdown(c) && !o.force, nodeOf(c).Shutdown(o.now) != nil:
+		c.Out.Error(errShutdownSave)
+	case c.Conn != nil:
+		c.Conn.CloseAfterReply()
 	}
 }
 

@@ -39,8 +39,9 @@ type Shared struct {
 	Go             func(func())    // starts a background goroutine
 	Logger         *slog.Logger
 	Ownership      *ownership.Manager
-	Map            func() *ring.Map // returns the newest cluster map
-	Level          func() int       // protocol level of the cluster; 0 = unknown
+	Map            func() *ring.Map       // returns the newest cluster map
+	Level          func() int             // protocol level of the cluster; 0 = unknown
+	JournalOK      func(ring.NodeID) bool // reports whether another node's journal works
 	Keyspace       *store.Keyspace
 	Table          *command.Table
 	Commands       command.Node                        // node services that command handlers use

@@ -49,7 +49,8 @@ func (rt *Router) mayHold(n int) bool { return rt.heldBytes[proxy.SizeClass(n)]+
 func (rt *Router) Hold(r *request.Request, deadline time.Duration) {
 	if rt.heldBytes[proxy.SizeClass(len(r.Raw))] >= cmp.Or(rt.view.Settings.MaxHeld, heldLimit) {
 		text := rt.holdError(r.ID, r.Raw, r.Cover)
-		if text == resp.ErrSlotNotServed && rt.hasPrimary(rt.req.Slots(r.Raw)) {
+		unserved := text == resp.ErrSlotNotServed || text == resp.ErrLoading && rt.view.Leased
+		if unserved && rt.hasPrimary(rt.req.Slots(r.Raw)) {
 			text = request.ErrQueueFull
 		}
 		rt.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(text))
@@ -215,14 +216,22 @@ func (rt *Router) DownError(raw []byte) string { return rt.downError(raw, nil) }
 func (rt *Router) downError(raw []byte, cover *ring.SlotSet) string {
 	switch h := rt.lockHolder(raw, cover); {
 	case !rt.view.Leased:
-		return resp.ErrClusterDown
+		return rt.loadingOr(resp.ErrClusterDown)
 	case h.IsBusy():
 		row, _ := rt.req.Command(raw)
 		return driver.BusyError(row, h)
 	case rt.allServed(slices.Values(rt.req.Slots(raw))) && rt.lacksMemory(raw):
 		return resp.ErrOOM
 	}
-	return resp.ErrSlotNotServed
+	return rt.loadingOr(resp.ErrSlotNotServed)
+}
+
+// loadingOr returns Redis's LOADING error while slots are being restored from disk, and otherwise text.
+func (rt *Router) loadingOr(text string) string {
+	if rt.shared.Loading != nil && rt.shared.Loading() {
+		return resp.ErrLoading
+	}
+	return text
 }
 
 // anyLocked reports whether a transaction has locked any of slots on this node.

@@ -31,6 +31,8 @@ import (
 type Shared struct {
 	Table  *command.Table
 	Memory *maxmemory.Manager // large writes may have to wait for eviction
+	// Loading reports whether slots are being restored from disk, which changes the error of requests that time out.
+	Loading func() bool
 
 	planner     *planner.Planner
 	LongScripts *longscript.Runner

@@ -272,7 +272,7 @@ func (x *mixedExec) run(raw []byte) {
 	s.modeSet = false
 	mgr.exec.Execute(row, 0)
 	if a := c.TakeReplicaWait(); a != nil {
-		c.Out.B = a.AppendReply(c.Out.B, int(s.caller.Proto), s.knownAcked())
+		c.Out.B = a.AppendReply(c.Out.B, int(s.caller.Proto), false, s.knownAcked(a))
 	}
 	if s.modeSet && s.mode != command.ReplySkip { // SKIP applies to the command after EXEC
 		x.mute = s.mode == command.ReplyOff

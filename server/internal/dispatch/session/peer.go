@@ -172,7 +172,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 	row := mgr.req.Lookup(args)
 	if row != nil && (!request.SeesKeys(row) || part != (row.Route == command.AllPrimaries) || part != (cover != nil)) {
 		if part && row.Has(command.WaitsForReplicas) {
-			return pr.replyAcked(args, h)
+			return pr.replyToPoll(row, args, h)
 		}
 		return fmt.Errorf("%w: %q cannot be forwarded", bus.ErrFrame, row.FullName())
 	}

@@ -67,7 +67,7 @@ const (
 	waitGrace   = 100 * time.Millisecond
 )
 
-// replicaWait is a WAIT in progress.
+// replicaWait is a WAIT or WAITAOF in progress.
 type replicaWait struct {
 	command.ReplicaWait
 	request.Wait
@@ -79,8 +79,9 @@ type replicaWait struct {
 	extended  bool // until has been extended by waitGrace
 
 	acked int64 // replica count from the last complete poll; -1 = none yet
+	local bool  // WAITAOF: in that poll, all primaries had synced
 	round *pollRound
-	ends  map[ring.NodeID][]byte // stream offsets from each primary's first reply
+	ends  map[ring.NodeID][]byte // stream offsets from each primary's first reply; for WAITAOF, its executor.SyncToken
 	done  bool
 }
 
@@ -90,7 +91,11 @@ type pollRound struct {
 	asked     []ring.NodeID // the polled primaries, indexed by request tag
 	remaining int
 	minAcked  int64
+	local     bool // WAITAOF: all primaries so far have synced
 }
+
+// missed counts a primary that cannot be polled.
+func (r *pollRound) missed() { r.minAcked, r.local = 0, false }
 
 // waitForReplicas starts a WAIT. All earlier requests of the session must be answered.
 func (s *Session) waitForReplicas(ask *command.ReplicaWait) {
@@ -140,11 +145,15 @@ func (w *replicaWait) end(why request.CancelReason) {
 	if w.done {
 		return
 	}
-	w.done, w.round = true, nil
-	reply := request.Unblocked.Reply(w.Proto)
-	if why != request.Unblocked {
-		reply = w.AppendReply(nil, int(w.Proto), max(0, w.acked))
+	if why == request.Unblocked {
+		w.reply(why.Reply(w.Proto))
+	} else {
+		w.reply(w.AppendReply(nil, int(w.Proto), w.local, max(0, w.acked)))
 	}
+}
+
+func (w *replicaWait) reply(reply []byte) {
+	w.done, w.round = true, nil
 	w.s.mgr.req.Waits.Remove(w)
 	w.s.Complete(w.ID.Tag, reply)
 }
@@ -169,7 +178,7 @@ func (w *replicaWait) Withdraw() {
 		w.setTimer(w.until)
 		return
 	}
-	if w.Replicas <= 0 {
+	if w.Replicas <= 0 && !w.Local {
 		w.end(request.TimedOut)
 		return
 	}
@@ -180,35 +189,45 @@ func (w *replicaWait) Withdraw() {
 
 func (w *replicaWait) poll() {
 	mgr := w.s.mgr
-	r := &pollRound{wait: w, minAcked: math.MaxInt64, remaining: 1}
+	r := &pollRound{wait: w, minAcked: math.MaxInt64, local: true, remaining: 1}
 	w.round = r
-	switch {
-	case w.Disk:
-		r.minAcked = 0
-	case w.s.wrote.empty():
-		r.minAcked = int64(mgr.view.Map.MinInSync()) // without writes, every in-sync replica counts
+	switch noJournals := w.Disk && !command.AppendOnly(&mgr.exec.Ctx); {
+	case noJournals && w.Local: // appendonly was turned off meanwhile
+		w.reply(request.ErrorReply(command.ErrAOFOff))
+		return
+	case noJournals:
+		r.missed()
+	case !w.s.wrote.empty():
+		r.pollPrimaries(mgr, &w.s.wrote)
+	case w.Disk: // without writes, every working journal counts
+		var all slotGroups
+		all.fill()
+		r.pollPrimaries(mgr, &all)
 	default:
-		r.pollPrimaries(mgr)
+		r.minAcked = int64(mgr.view.Map.MinInSync()) // without writes, every in-sync replica counts
 	}
 	r.answered()
 }
 
 // knownAcked returns how many replicas are known to have the session's writes without polling, for WAIT inside MULTI.
-// With --acks primary, a write's reply proves nothing about replicas.
-func (s *Session) knownAcked() int64 {
-	if s.mgr.view.Settings.AcksPrimary && !s.wrote.empty() {
+// With --acks primary, a write's reply proves nothing about replicas. Nothing is known about their disks.
+func (s *Session) knownAcked(ask *command.ReplicaWait) int64 {
+	if ask.Disk || s.mgr.view.Settings.AcksPrimary && !s.wrote.empty() {
 		return 0
 	}
 	return int64(s.mgr.view.Map.MinInSync())
 }
 
-func (r *pollRound) pollPrimaries(mgr *Manager) {
-	a := r.wait
+func (r *pollRound) pollPrimaries(mgr *Manager, wrote *slotGroups) {
+	a, name := r.wait, "WAIT"
+	if a.Disk {
+		name = "WAITAOF"
+	}
 	asked := make([]bool, len(mgr.view.Map.Nodes))
-	for slot := range a.s.wrote.slots {
+	for slot := range wrote.slots {
 		i := mgr.view.Map.Slots[slot].Primary
 		if i == ring.None {
-			r.minAcked = 0
+			r.missed()
 			return
 		}
 		if asked[i] {
@@ -216,30 +235,48 @@ func (r *pollRound) pollPrimaries(mgr *Manager) {
 		}
 		asked[i] = true
 		id := mgr.view.Map.ID(i)
+		if i == mgr.view.Self && a.Disk {
+			local, n, token := executor.Synced(mgr.exec, wrote.slots, a.ends[id])
+			r.recordSynced(id, local, n, token)
+			continue
+		}
 		if i == mgr.view.Self {
-			n, ends := mgr.exec.Acked(a.s.wrote.slots, a.ends[id])
+			n, ends := mgr.exec.Acked(wrote.slots, a.ends[id])
 			r.record(id, n, ends)
 			continue
 		}
 		k := mgr.proxy.At(i)
 		if k.Down() || k.Full(0) {
-			r.minAcked = 0
+			r.missed()
 			continue
 		}
 		r.remaining++
 		r.asked = append(r.asked, id)
-		raw := resp.AppendCommand(nil, [][]byte{[]byte("WAIT"), a.s.wrote.encode(), a.ends[id]})
-		k.Send(&request.Request{Row: mgr.shared.Table.LookupName("wait"), Raw: raw, Part: true, Sink: r, Tag: uint32(len(r.asked) - 1)}, slot)
+		args := [][]byte{[]byte(name), wrote.encode(), a.ends[id]}
+		k.Send(&request.Request{Row: mgr.shared.Table.Lookup(args), Raw: resp.AppendCommand(nil, args), Part: true, Sink: r, Tag: uint32(len(r.asked) - 1)}, slot)
 	}
 }
 
 func (r *pollRound) Complete(tag uint32, reply []byte) {
-	if n, ends, ok := parseAcked(reply); ok {
-		r.record(r.asked[tag], n, ends)
-	} else {
-		r.minAcked = 0 // the primary or its link failed
+	if !r.recordReply(r.asked[tag], reply) {
+		r.missed() // the primary or its link failed
 	}
 	r.answered()
+}
+
+func (r *pollRound) recordReply(id ring.NodeID, reply []byte) bool {
+	if r.wait.Disk {
+		local, n, token, ok := parseSynced(reply)
+		if ok {
+			r.recordSynced(id, local, n, token)
+		}
+		return ok
+	}
+	n, ends, ok := parseAcked(reply)
+	if ok {
+		r.record(id, n, ends)
+	}
+	return ok
 }
 
 func (r *pollRound) Gone() bool { return r.wait.round != r || r.wait.s.closed }
@@ -259,16 +296,15 @@ func (r *pollRound) answered() {
 	if r.remaining--; r.remaining > 0 || a.round != r || a.done {
 		return
 	}
-	a.round, a.acked = nil, r.minAcked
+	a.round, a.acked, a.local = nil, r.minAcked, r.local
 	now := clock.Mono()
 	switch {
-	case a.acked >= a.Replicas:
+	case a.acked >= a.Replicas && (a.local || !a.Local):
 		a.end(request.TimedOut)
 	case a.withdrawn:
 		a.Withdraw()
 	case a.until > 0 && now >= a.until:
 		a.end(request.TimedOut)
-	case a.Disk:
 	default:
 		a.setTimer(now + a.backoff)
 		a.backoff = min(2*a.backoff, waitPollMax)
@@ -285,6 +321,14 @@ func (g *slotGroups) encode() (b []byte) {
 func (g *slotGroups) decode(b []byte) bool {
 	n, err := binary.Decode(b, binary.LittleEndian, g[:])
 	return err == nil && n == len(b)
+}
+
+// replyToPoll replies to a peer's poll for WAIT or WAITAOF.
+func (pr *Peer) replyToPoll(row *command.Row, args [][]byte, h *bus.Header) error {
+	if row.Name == "waitaof" {
+		return pr.replySynced(args, h)
+	}
+	return pr.replyAcked(args, h)
 }
 
 // replyAcked replies to a peer's WAIT poll.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
@@ -177,6 +178,10 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	if !d.Alone && ctl.Resign(ctx) && d.Safe {
 		d = srv.Leave(ctx, began, s.isQuick) // confirm with the new leader, which has newer state
 	}
+	risk := "keys may be lost"
+	if srv.Journal().State == client.JournalOK {
+		risk = "keys may be unavailable until this node returns"
+	}
 	switch quick := s.isQuick(); {
 	case s.forced.Err() != nil:
 	case !s.pending(true):
@@ -190,9 +195,9 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	case quick:
 		log.Warn("stopping before the handoff is complete", "slots", d.Left)
 	case d.Left < 0:
-		return true, fmt.Errorf("graceful shutdown timed out after %v: no leader confirmed that other nodes have this node's data, so keys may be lost", timeout)
+		return true, fmt.Errorf("graceful shutdown timed out after %v: no leader confirmed that other nodes have this node's data, so %s", timeout, risk)
 	default:
-		return true, fmt.Errorf("graceful shutdown timed out after %v with %d slots not handed off, so keys may be lost: raise --shutdown-timeout, or drain the node first", timeout, d.Left)
+		return true, fmt.Errorf("graceful shutdown timed out after %v with %d slots not handed off, so %s: raise --shutdown-timeout, or drain the node first", timeout, d.Left, risk)
 	}
 	return true, nil
 }

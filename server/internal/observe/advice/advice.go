@@ -51,6 +51,8 @@ type Cluster struct {
 	NoQuorum bool
 	// Slots counts the cluster's slots by state.
 	Slots client.SlotCounts
+	// AppendOnly is set if the nodes keep journals.
+	AppendOnly bool
 }
 
 // Node is one node of a [Cluster].

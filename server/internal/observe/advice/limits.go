@@ -241,16 +241,20 @@ func clients(c *Cluster) []Advice {
 	})
 }
 
-// disk reports nodes that may soon be unable to persist the cluster map.
+// disk reports nodes that may soon be unable to persist the cluster map, or to compact their journal.
 func disk(c *Cluster) []Advice {
 	return worstPerKind(c, func(n *Node) (*Advice, float64) {
-		if n.DiskTotal == 0 || n.Now.TimeMilli == 0 || n.Now.DiskFree >= min(minDiskFree, n.DiskTotal/10) {
+		need, what := min(minDiskFree, n.DiskTotal/10), "the cluster map."
+		if c.AppendOnly {
+			need, what = max(need, n.Now.MemoryUsed), "its journal. A compaction writes all its keys once more."
+		}
+		if n.DiskTotal == 0 || n.Now.TimeMilli == 0 || n.Now.DiskFree >= need {
 			return nil, 0
 		}
 		return &Advice{
 			Severity: Warning, Kind: "disk", Title: n.Addr + " is low on disk space",
 			Figures: []string{fmt.Sprintf("Free: %s of %s.", humanize.Bytes(n.Now.DiskFree), humanize.Bytes(n.DiskTotal))},
-			Action:  "Free up space for the data directory, where the node stores the cluster map.",
+			Action:  "Free up space for the data directory, where the node stores " + what,
 		}, -float64(n.Now.DiskFree)
 	})
 }

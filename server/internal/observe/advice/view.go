@@ -77,7 +77,8 @@ func Register(reg *rpc.Registry, self Source) {
 func (s Source) collect(ctx context.Context, reg *rpc.Registry) (*Cluster, []rpc.MissingNode) {
 	results := rpc.AskAll[NodeStats](ctx, reg, name, struct{}{})
 	missing, topology := rpc.Missing(results), s.Node.Topology()
-	c := &Cluster{Moving: s.Node.Stats().Rebalance.State == "running", NoQuorum: topology.UnknownSince != 0}
+	own := s.Node.Stats()
+	c := &Cluster{Moving: own.Rebalance.State == "running", AppendOnly: own.Persistence.Enabled, NoQuorum: topology.UnknownSince != 0}
 	c.Moving = c.Moving || slices.ContainsFunc(topology.Slots, func(r admin.SlotRange) bool { return len(r.Lagging) > 0 })
 	var answering []rpc.Member
 	for i := range results {

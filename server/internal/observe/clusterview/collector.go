@@ -1,5 +1,5 @@
-// Package clusterview implements CLIENT, SLOWLOG, COMMANDLOG, HOTKEYS, LATENCY, CONFIG SET and the INFO statistics
-// across the cluster, and serves the "slowlog", "clients" and "commands" views.
+// Package clusterview implements CLIENT, SLOWLOG, COMMANDLOG, HOTKEYS, LATENCY, CONFIG SET, SAVE and the INFO
+// statistics across the cluster, and serves the "slowlog", "clients" and "commands" views.
 //
 // Each node keeps its own data. The node that gets the command queries the others by RPC and merges the replies,
 // skipping nodes that are down, hung or too old. Calls block, so only [Collector.Paused] may run on an event loop.
@@ -30,6 +30,11 @@ type Local interface {
 	ConfigResetStat()
 	Stats() stats.Snapshot
 	Usage() *stats.Usage
+	Persistence() stats.Persistence
+	// RequestSnapshot has the journal compacted, and returns a number for AwaitSnapshot.
+	RequestSnapshot(kind admin.SnapshotKind) (number uint64, err error)
+	// AwaitSnapshot waits until a snapshot has ended, and returns its error, or until ctx ends.
+	AwaitSnapshot(ctx context.Context, number uint64) (ended bool, err error)
 	// ApplyPause makes all event loops adopt [Collector.Paused], and waits until they have.
 	ApplyPause()
 	// AwaitRequests waits up to limit for in-flight client requests to finish.
@@ -60,6 +65,7 @@ func New(opt Options) *Collector {
 	n.handleClients()
 	n.handleHotKeys()
 	n.handlePause()
+	n.handlePersistence()
 	n.handleSettings()
 	n.handleSlow()
 	n.handleTotals()

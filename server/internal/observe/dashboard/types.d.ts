@@ -11,6 +11,7 @@ interface Member {
   id: string; addr: string; state: string; leader: boolean; zone: string; weight: number;
   primary_slots: number; replica_slots: number; keys: number; memory_bytes: number; ops_per_sec: number;
   disk?: string; open?: boolean; version?: string; uptime_s?: number; drained?: boolean;
+  journal?: { state: string; percent?: number; problem?: string };
 }
 
 interface Cluster {

@@ -56,6 +56,7 @@ type Node struct {
 	Policy        string
 	Rejected      uint64 // connections refused by maxclients
 	TLS           stats.TLS
+	JournalDamage string // what loading the journal has found, or ""
 
 	Addr  string          `json:"-"`
 	Clock resources.Clock `json:"-"`
@@ -77,6 +78,7 @@ func Examine(f *Facts) (all []Finding) {
 		{"overcommit", overcommit, "No host has vm.overcommit_memory set to 2."},
 		{"memory", memory, "maxmemory fits the hosts' memory and the data."},
 		{"disk", disk, "All nodes can write to their data directories."},
+		{"journal", journals, journalsText(f)},
 		{"tls", certificates, "No TLS certificate expires within 30 days."},
 		{"passwords", passwords, "No node accepts remote connections without a password."},
 	} {
@@ -146,12 +148,17 @@ func importMode(f *Facts) []Finding {
 
 func slots(f *Facts) []Finding {
 	switch s := f.Status.Slots; {
+	case f.Status.Waiting.Slots > 0:
+		w := f.Status.Waiting
+		return []Finding{{Result: Problem, Text: fmt.Sprintf("%d slots wait to be restored from disk: %s.", w.Slots, w.Reason), Action: "See `cachectl status`."}}
 	case s.Unserved > 0:
 		return []Finding{{Result: Problem, Text: fmt.Sprintf("%d slots are not served.", s.Unserved), Action: "Restart the nodes that are not up in `cachectl status`."}}
 	case s.UnderReplicated > 0:
 		return []Finding{{
 			Result: Problem, Text: fmt.Sprintf("%d slots are under-replicated.", s.UnderReplicated), Action: "Do not stop a node until `cachectl wait` succeeds.",
 		}}
+	case (f.Status.Replicas == 0 || len(f.Status.Nodes) < 2) && f.Status.Persistence.AppendOnly:
+		return []Finding{{Result: Note, Text: "There are no replicas, so a node's keys are unavailable while it is down, and lost with its disk."}}
 	case f.Status.Replicas == 0 || len(f.Status.Nodes) < 2:
 		return []Finding{{Result: Note, Text: "There are no replicas, so a node failure loses that node's keys."}}
 	}
@@ -170,6 +177,8 @@ func zones(f *Facts) []Finding {
 	switch {
 	case len(all) == 1 && all[""]:
 		return []Finding{{Result: OK, Text: "No zones are configured, so replicas can be on any node."}}
+	case len(all) <= 1 && f.Status.Persistence.AppendOnly:
+		return []Finding{{Result: Note, Text: "All active nodes are in one zone, so a zone failure stops the cluster.", Action: "Start nodes in another zone."}}
 	case len(all) <= 1:
 		return []Finding{{Result: Note, Text: "All active nodes are in one zone, so a zone failure loses all data.", Action: "Start nodes in another zone."}}
 	}

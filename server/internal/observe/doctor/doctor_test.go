@@ -44,6 +44,12 @@ func TestExamine(t *testing.T) {
 		"open files": {func(f *Facts) { f.Nodes[1].OpenFiles, f.Nodes[1].MaxClients = 1024, 600 }, []string{"problem open-files [b] The limit of 1024 open files allows 600"}},
 		"refused":    {func(f *Facts) { f.Nodes[1].Rejected = 1 }, []string{"note open-files [b]"}},
 		"overcommit": {func(f *Facts) { f.Nodes[0].Overcommit, f.Nodes[2].Overcommit = "2", "2" }, []string{"problem overcommit [a c]"}},
+		"small disks": {
+			func(f *Facts) {
+				f.Status.Persistence.AppendOnly, f.Nodes[0].DiskTotal, f.Nodes[1].DiskTotal, f.Nodes[2].DiskTotal = true, 3<<30, 1<<30, 1<<30
+			}, []string{"problem journal [c] The disk has", "note journal [b] The disk has"},
+		},
+		"waiting slots": {func(f *Facts) { f.Status.Waiting.Slots, f.Status.Slots.Unserved = 3, 3 }, []string{"problem slots [] 3 slots wait"}},
 		"certificates": {
 			func(f *Facts) {
 				for i, days := range []int{31, 30, -1} {

@@ -30,9 +30,10 @@ type State struct {
 	Stopping       bool
 	Removed        bool
 	Leased         bool
-	SyncingScripts bool           // the node has yet to fetch the cluster's scripts and functions
-	Leaving        int            // number of nodes that the leader reports as stopping
-	Status         *client.Status // must be read after Leased: a lease comes with a newer map
+	SyncingScripts bool                 // the node has yet to fetch the cluster's scripts and functions
+	Journal        client.JournalStatus // this node's; Status lacks it until the node has a cluster map
+	Leaving        int                  // number of nodes that the leader reports as stopping
+	Status         *client.Status       // must be read after Leased: a lease comes with a newer map
 }
 
 // NotServing says why clients should not be sent to this node, or returns "".
@@ -42,6 +43,14 @@ func (s *State) NotServing() string {
 		return "this node has been removed from the cluster"
 	case s.Stopping:
 		return "this node is shutting down"
+	case s.Journal.State == client.JournalLoading && s.Status.Leader == "":
+		return "this node needs a quorum to restore its slots from its journal"
+	case s.Journal.State == client.JournalLoading:
+		return fmt.Sprintf("this node is loading its journal: %d%%", s.Journal.Percent)
+	case s.Journal.State == client.JournalLoaded && s.Status.Waiting.Stuck > 0:
+		return "this node has loaded its journal, but slots have no good copy: run cachectl status"
+	case s.Journal.State == client.JournalLoaded:
+		return "this node has loaded its journal, and waits for other nodes"
 	case !slices.ContainsFunc(s.Status.Nodes, func(n client.NodeStatus) bool { return n.ID == s.Self }):
 		return "this node has not joined a cluster yet"
 	case !s.Listening:
@@ -68,7 +77,9 @@ func (s *State) reasons() (list []string) {
 	add(s.Status.Expected()-s.Status.Alive(), "nodes that are not up")
 	add(s.Leaving, "nodes that are shutting down")
 	add(s.Status.Slots.Unserved, "unserved slots")
+	add(s.Status.Waiting.Slots, "slots that wait to be restored from disk")
 	add(s.Status.Slots.UnderReplicated, "under-replicated slots")
+	add(s.Status.Journals(client.JournalStarting), "nodes whose keys are not on disk yet")
 	return list
 }
 
@@ -108,6 +119,14 @@ func (c *Checker) Node() (reasons []string) {
 
 // Cluster returns the reasons, if any, not to restart the next node yet.
 func (c *Checker) Cluster(ctx context.Context) (reasons []string) {
+	if s := c.state(); s.NotServing() == "" && s.Status.Journals(client.JournalFailed) > 0 {
+		return append(s.reasons(), fmt.Sprintf("nodes whose journal has failed: %d", s.Status.Journals(client.JournalFailed)))
+	}
+	return c.allReady(ctx)
+}
+
+// allReady is like Cluster, but ignores failed journals.
+func (c *Checker) allReady(ctx context.Context) (reasons []string) {
 	s := c.state()
 	if len(s.reasons()) > 0 {
 		return s.reasons()

@@ -13,15 +13,21 @@ const absentAfter = 30 * time.Second
 
 // Startup is like Cluster, but ignores members that have been down for a while, once all slots are served and
 // replicated without them. Kubernetes sends no clients to a pod until its startup probe succeeds. With Cluster as that
-// probe, one unschedulable pod would keep every restarted pod out of service.
+// probe, one unschedulable pod would keep every restarted pod out of service. So would one failed journal.
+//
+// A node that restores waiting slots has started. That has no time limit, and the probe's would kill the node, which
+// would then load again. Its readiness probe keeps clients away.
 func (c *Checker) Startup(ctx context.Context) (reasons []string) {
 	s := c.state()
+	if s.Journal.Restoring() && s.Status.Waiting.Slots > 0 && !s.Stopping {
+		return nil
+	}
 	present := *s.Status
 	present.Nodes = slices.DeleteFunc(slices.Clone(present.Nodes), func(n client.NodeStatus) bool {
 		return n.DownSince != 0 && time.Since(time.UnixMilli(n.DownSince)) >= absentAfter
 	})
 	if len(present.Nodes) == len(s.Status.Nodes) {
-		return c.Cluster(ctx)
+		return c.allReady(ctx)
 	}
 	if len(present.Nodes) <= present.Replicas {
 		present.Slots.UnderReplicated = 0 // too few nodes remain, so waiting would not help

@@ -18,8 +18,9 @@ type Snapshot struct {
 	Loops      int   // event loops
 	StartMilli int64 // when the node started, in Unix ms
 
-	Rebalance RebalanceStatus
-	TLS       TLS
+	Rebalance   RebalanceStatus
+	TLS         TLS
+	Persistence Persistence
 
 	PrimarySlots slots.Set // the slots whose keys Databases counts
 	MissingNodes int       // in cluster totals: nodes that did not reply

@@ -18,6 +18,7 @@ func (s *Snapshot) Add(o *Snapshot) {
 	s.addClients(o)
 	s.addMemory(o)
 	s.addCounters(o)
+	s.Persistence.Add(&o.Persistence)
 	for i := range s.Databases {
 		d, more := &s.Databases[i], &o.Databases[i]
 		d.Keys += more.Keys

@@ -22,8 +22,16 @@ export const nodeRows = () => members().map((m) => {
 /** @param {Row} m */
 const stateOf = (m) => (m.drained ? "drained" : m.state);
 
+/** Describes a journal that is neither off nor in order. @param {Row} m */
+function journalNote({ journal }) {
+  if (!journal || journal.state === "ok") return "";
+  if (journal.state === "loading") return `Journal loading: ${journal.percent ?? 0}%`;
+  if (journal.problem) return `Journal ${journal.state === "failed" ? "failed" : "damaged"}: ${journal.problem}`;
+  return `Journal ${journal.state}`;
+}
+
 /** Sorts the nodes that need attention first, so that they are among the rows shown. @param {Row} m */
-const urgency = (m) => `${!alive(m) ? 0 : m.state !== "up" || m.disk ? 1 : 2} ${stateOf(m)}`;
+const urgency = (m) => `${!alive(m) ? 0 : m.state !== "up" || m.disk || journalNote(m) ? 1 : 2} ${stateOf(m)}`;
 
 /** @param {Row} m */
 function name(m) {
@@ -32,6 +40,7 @@ function name(m) {
     nodeName(m.addr),
     h("small.faint.roles", {}, roles.filter(Boolean).join(" · ")),
     m.disk && h("small.error", {}, `Disk error: ${m.disk}`),
+    journalNote(m) !== "" && h(m.journal?.problem ? "small.error" : "small.warn", {}, journalNote(m)),
     m.open && h("small.warn", { title: "Other machines can use this node without a password." }, "No password"),
   ];
 }

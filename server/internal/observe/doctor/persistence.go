@@ -1,0 +1,48 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/humanize"
+)
+
+// diskFactor is how many times a node's data its journal can take, at the end of a compaction.
+const diskFactor = 3
+
+func journalsText(f *Facts) string {
+	if p := f.Status.Persistence; p.AppendOnly {
+		return "All journals work, with appendfsync " + p.AppendFsync + "."
+	}
+	return "Persistence is off: keys do not survive a restart of all nodes."
+}
+
+func journals(f *Facts) (list []Finding) {
+	for i := range f.Status.Nodes {
+		switch n := &f.Status.Nodes[i]; n.Journal.State {
+		case client.JournalFailed:
+			list = addFinding(list, Problem, n.Addr, fmt.Sprintf("The journal has failed: %q.", n.Journal.Problem),
+				"Free up space on the disk, or repair it. The node retries automatically. Do not restart it before that.")
+		case client.JournalStarting:
+			list = addFinding(list, Note, n.Addr, "The first snapshot is being written, so the keys are not on disk yet.", "Run `cachectl wait`.")
+		case client.JournalLoading, client.JournalLoaded:
+			list = addFinding(list, Note, n.Addr, "The node is restoring its slots from its journal.", "Run `cachectl wait`.")
+		}
+	}
+	tooSmall := func(n *Node, data int64) bool {
+		return f.Status.Persistence.AppendOnly && n.DiskTotal > 0 && n.DiskTotal/diskFactor < data
+	}
+	return slices.Concat(list,
+		f.checkNodes(Problem, "Check the disk, and replace the node if the disk is at fault. A restart clears this finding.", func(n *Node) string {
+			return textIf(n.JournalDamage != "", "The journal was damaged when the node started: %q.", n.JournalDamage)
+		}),
+		f.checkNodes(Problem, "Enlarge the disk.", func(n *Node) string {
+			return textIf(tooSmall(n, n.MemoryUsed), "The disk has %s, and the journal can take three times the data, which is %s.", humanize.Bytes(n.DiskTotal), humanize.Bytes(n.MemoryUsed))
+		}),
+		f.checkNodes(Note, "Enlarge the disk, or lower `maxmemory`.", func(n *Node) string {
+			return textIf(tooSmall(n, n.MemoryLimit) && !tooSmall(n, n.MemoryUsed),
+				"The disk has %s, and the journal can take three times maxmemory, which is %s.", humanize.Bytes(n.DiskTotal), humanize.Bytes(n.MemoryLimit))
+		}),
+	)
+}

@@ -136,6 +136,54 @@ groups:
           summary: "{{ $labels.instance }} cannot write to its data directory."
           description: Run cachectl status to see the disk error.
 
+      - alert: RingcacheJournalFailed
+        expr: |
+          sum without (state) (ringcache_journal_state{state="failed"}) == 1
+          or increase(ringcache_journal_failures_total[10m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The journal of {{ $labels.instance }} has failed."
+          description: Its slots fail over, or refuse writes. Run cachectl status to see the cause, and free up or repair the disk.
+
+      - alert: RingcacheJournalSlow
+        expr: |
+          increase(ringcache_journal_delays_total[5m]) > 0
+          or rate(ringcache_journal_sync_seconds_total[5m]) / rate(ringcache_journal_syncs_total[5m]) > 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is too slow for its journal."
+          description: Replies wait for the disk. Use a faster one, or add a node.
+
+      # The metric stays 1 until the node restarts.
+      - alert: RingcacheJournalDamaged
+        expr: ringcache_journal_damaged == 1 unless ringcache_journal_damaged offset 1d == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has found damage in its journal."
+          description: Run cachectl doctor, and check the disk.
+
+      - alert: RingcacheSlotsWaiting
+        expr: max by (job) (ringcache_cluster_slots_waiting) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Slots waiting to be restored from disk in {{ $labels.job }}: {{ $value }}."
+          description: cachectl status shows which nodes are loading or missing.
+
+      - alert: RingcacheSlotsStuck
+        expr: max by (job) (ringcache_cluster_slots_stuck) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Slots without a good copy in {{ $labels.job }}: {{ $value }}."
+          description: They wait without a time limit. Start the missing nodes, or run cachectl recover.
+
       - alert: RingcacheCommandsSlow
         expr: |
           histogram_quantile(0.99, sum without (command) (rate(ringcache_command_duration_seconds_bucket[5m]))) > 0.02

@@ -401,3 +401,94 @@ tests:
             exp_annotations:
               summary: "a cannot reload its TLS certificates."
               description: Run cachectl doctor to see the error, and fix the files before the node restarts.
+
+  - name: "JournalFailed: a hanging disk, and a failure between two scrapes"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_journal_state{job="ringcache",instance="a",state="failed"}', values: "0 0 1x4 0x30"}
+      - {series: 'ringcache_journal_state{job="ringcache",instance="b",state="failed"}', values: "0x36"}
+      - {series: 'ringcache_journal_failures_total{job="ringcache",instance="b"}', values: "0 0 1x34"}
+      - {series: 'ringcache_journal_state{job="ringcache",instance="c",state="failed"}', values: "0x36"}
+      - {series: 'ringcache_journal_failures_total{job="ringcache",instance="c"}', values: "3x36"}
+    alert_rule_test:
+      - {alertname: RingcacheJournalFailed, eval_time: 1m, exp_alerts: []}
+      - {alertname: RingcacheJournalFailed, eval_time: 20m, exp_alerts: []}
+      - alertname: RingcacheJournalFailed
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "The journal of a has failed."
+              description: Its slots fail over, or refuse writes. Run cachectl status to see the cause, and free up or repair the disk.
+          - exp_labels: {severity: critical, job: "ringcache", instance: "b"}
+            exp_annotations:
+              summary: "The journal of b has failed."
+              description: Its slots fail over, or refuse writes. Run cachectl status to see the cause, and free up or repair the disk.
+
+  - name: "JournalSlow: repeated delays and slow syncs, but no single delay"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_journal_delays_total{job="ringcache",instance="a"}', values: "0+1x30"}
+      - {series: 'ringcache_journal_sync_seconds_total{job="ringcache",instance="b"}', values: "0+40x30"}
+      - {series: 'ringcache_journal_syncs_total{job="ringcache",instance="b"}', values: "0+60x30"}
+      - {series: 'ringcache_journal_delays_total{job="ringcache",instance="c"}', values: "0 1x30"}
+      - {series: 'ringcache_journal_sync_seconds_total{job="ringcache",instance="c"}', values: "0+1x30"}
+      - {series: 'ringcache_journal_syncs_total{job="ringcache",instance="c"}', values: "0+60x30"}
+    alert_rule_test:
+      - {alertname: RingcacheJournalSlow, eval_time: 5m, exp_alerts: []}
+      - alertname: RingcacheJournalSlow
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "The disk of a is too slow for its journal."
+              description: Replies wait for the disk. Use a faster one, or add a node.
+          - exp_labels: {severity: warning, job: "ringcache", instance: "b"}
+            exp_annotations:
+              summary: "The disk of b is too slow for its journal."
+              description: Replies wait for the disk. Use a faster one, or add a node.
+
+  - name: "JournalDamaged: for one day"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_journal_damaged{job="ringcache",instance="a"}', values: "0 0 1x1500"}
+      - {series: 'ringcache_journal_damaged{job="ringcache",instance="b"}', values: "0x1502"}
+    alert_rule_test:
+      - {alertname: RingcacheJournalDamaged, eval_time: 1m, exp_alerts: []}
+      - {alertname: RingcacheJournalDamaged, eval_time: 1450m, exp_alerts: []}
+      - alertname: RingcacheJournalDamaged
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "a has found damage in its journal."
+              description: Run cachectl doctor, and check the disk.
+
+  - name: "SlotsWaiting: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_slots_waiting{job="ringcache",instance="a"}', values: "16384x30"}
+      - {series: 'ringcache_cluster_slots_waiting{job="ringcache",instance="b"}', values: "0x30"}
+    alert_rule_test:
+      - {alertname: RingcacheSlotsWaiting, eval_time: 10m, exp_alerts: []}
+      - alertname: RingcacheSlotsWaiting
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Slots waiting to be restored from disk in ringcache: 16384."
+              description: cachectl status shows which nodes are loading or missing.
+
+  - name: "SlotsStuck: slots that need an operator"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_slots_stuck{job="ringcache",instance="a"}', values: "0 5x30"}
+    alert_rule_test:
+      - {alertname: RingcacheSlotsStuck, eval_time: 1m, exp_alerts: []}
+      - alertname: RingcacheSlotsStuck
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: "ringcache"}
+            exp_annotations:
+              summary: "Slots without a good copy in ringcache: 5."
+              description: They wait without a time limit. Start the missing nodes, or run cachectl recover.

@@ -48,6 +48,8 @@ func clusterFamilies() []family {
 			}
 		}),
 		gauge("cluster_slots_unserved", "Slots without a serving primary. A node without a lease reports all slots.", func(s *Snapshot) int { return s.Cluster.Slots.Unserved }),
+		gauge("cluster_slots_waiting", "Unserved slots that wait to be restored from disk.", func(s *Snapshot) int { return s.Cluster.Waiting.Slots }),
+		gauge("cluster_slots_stuck", "Waiting slots without a good copy on a running node. They need an operator.", func(s *Snapshot) int { return s.Cluster.Waiting.Stuck }),
 		gauge("cluster_slots_under_replicated", "Slots with fewer in-sync replicas than are configured and possible.", func(s *Snapshot) int { return s.Cluster.Slots.UnderReplicated }),
 		gauge("cluster_slots_migrating", "Slots being handed off to another primary.", func(s *Snapshot) int { return s.Cluster.Slots.Migrating }),
 		gauge("rebalance_running", "1 while a rebalance is running.", func(s *Snapshot) float64 { return boolValue(s.Rebalance.State == "running") }),

@@ -15,7 +15,7 @@ const docsHead = "# Metrics\n\n" +
 	"- A command with keys counts on their primary. Its series appear when it is first used on that node.\n" +
 	"- Latency buckets double from 1 µs to 64 µs, then quadruple up to 17 s. They need `latency-tracking yes`, the default.\n" +
 	"- No label contains text chosen by a client.\n" +
-	"- `CONFIG RESETSTAT` resets the counters, which Prometheus treats like a restart.\n"
+	"- `CONFIG RESETSTAT` resets the counters, except the journal's. Prometheus treats that like a restart.\n"
 
 // Docs returns the text of docs/reference/metrics.md.
 func Docs() string {

@@ -5,7 +5,7 @@ import "slices"
 // errorCodes are the node's own error prefixes. A script can use any prefix, even a key, so all others are counted as
 // "other".
 var errorCodes = []string{
-	"BUSY", "BUSYGROUP", "BUSYKEY", "CLUSTERDOWN", "CROSSSLOT", "ERR", "EXECABORT", "INVALIDOBJ", "LOADING", "NOAUTH", "NOGROUP", "NOPROTO",
+	"BUSY", "BUSYGROUP", "BUSYKEY", "CLUSTERDOWN", "CROSSSLOT", "ERR", "EXECABORT", "INVALIDOBJ", "LOADING", "MISCONF", "NOAUTH", "NOGROUP", "NOPROTO",
 	"NOREPLICAS", "NOSCRIPT", "NOTBUSY", "OOM", "READONLY", "TRYAGAIN", "UNBLOCKED", "WRONGPASS", "WRONGTYPE",
 }
 

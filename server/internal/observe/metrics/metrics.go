@@ -98,6 +98,7 @@ func groups() []group {
 		{"TLS", tlsFamilies()},
 		{"Node", nodeFamilies()},
 		{"Replication", replicationFamilies()},
+		{"Persistence", journalFamilies()},
 		{"Cluster", clusterFamilies()},
 	}
 }

@@ -1,0 +1,101 @@
+package operations
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+func TestFailedJournalIsShown(t *testing.T) {
+	t.Parallel()
+	nd := startCluster(t, 1, "appendonly", "yes")[0]
+	c := dial(t, nd.addr())
+	nd.disk.full.Store(true)
+	c.want("SAVE", "could not save on "+nd.addr(), "no space left on device")
+	c.want("SHUTDOWN SAVE", "Errors trying to SHUTDOWN")
+	c.want("INFO persistence", "aof_last_write_status:err", "rdb_last_bgsave_status:err")
+	c.want("WAITAOF 1 0 30", "[0 0]")
+	c.await("SET k v", "MISCONF")
+	c.want("CLUSTER VIEW doctor", "The journal has failed")
+	s := nd.status()
+	contains(t, s.Health.State+": "+s.Health.Reason, "degraded: "+nd.addr()+" has a failed journal")
+	contains(t, s.Nodes[0].Journal.Problem, "no space left on device")
+	contains(t, nd.get("/readyz"), "journal has failed")
+	contains(t, nd.get("/metrics"), `ringcache_journal_state{state="failed"} 1`)
+	if got := nd.get("/readyz?scope=startup"); got != "ready\n" || s.Settled(1) {
+		t.Errorf("the startup probe says %q; settled: %v", got, s.Settled(1))
+	}
+
+	nd.disk.full.Store(false)
+	c.await("SAVE", "OK")
+	c.want("INFO persistence", "aof_last_write_status:ok", "rdb_last_bgsave_status:ok")
+	nodetest.WaitFor(t, "health", func() bool { return nd.status().Health.State == client.HealthHealthy })
+}
+
+// restartAndWait restarts a node that is alone, and returns once its slots wait.
+func restartAndWait(nd *node) conn {
+	nd.start()
+	nd.awaitServing()
+	nodetest.WaitFor(nd.t, "waiting slots", func() bool { return nd.status().Waiting.Slots == client.TotalSlots })
+	return dial(nd.t, nd.addr())
+}
+
+func TestLoadingIsShown(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 1, "appendonly", "yes", "hold", "100ms")
+	nd := nodes[0]
+	dial(t, nd.addr()).await("SET k v", "OK")
+	nd.kill()
+
+	open := nd.disk.reads.shut(t)
+	c := restartAndWait(nd)
+	for _, line := range []string{"GET k", "MSET a 1 b 2", "DBSIZE", "BGSAVE"} {
+		c.want(line, "LOADING Redis is loading")
+	}
+	c.want("INFO persistence", "loading:1", "loading_loaded_perc:0.00", "loading_eta_seconds:1")
+	s := nd.status()
+	contains(t, s.Health.State+": "+s.Health.Reason, "down: 16384 slots wait to be restored from disk: journals are loading on "+nd.addr())
+	contains(t, nd.get("/readyz"), "not ready", "loading its journal: 0%")
+	contains(t, nd.get("/metrics"), `ringcache_journal_state{state="loading"} 1`, "ringcache_journal_loaded_ratio 0", "ringcache_cluster_slots_waiting 16384")
+	if got := nd.get("/readyz?scope=startup"); got != "ready\n" || !strings.HasPrefix(nd.get("/readyz?scope=node"), "not ready") {
+		t.Errorf("the startup probe says %q, or the node is ready", got)
+	}
+
+	open()
+	awaitSettled(nodes)
+	c.await("GET k", "v")
+	c.want("INFO persistence", "loading:0")
+}
+
+func TestDamageIsShownAfterRecovery(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 1, "appendonly", "yes")
+	nd := nodes[0]
+	c := dial(t, nd.addr())
+	c.want("SET k precious", "OK")
+	c.want("WAITAOF 1 0 0", "[1 0]")
+	nd.kill()
+	files, err := filepath.Glob(filepath.Join(string(nd.disk.Dir), "*"))
+	must(t, err)
+	for _, name := range files {
+		data, err := os.ReadFile(name)
+		must(t, err)
+		must(t, os.WriteFile(name, []byte(strings.ReplaceAll(string(data), "precious", "previous")), 0o600))
+	}
+
+	c = restartAndWait(nd)
+	nodetest.WaitFor(t, "stuck slots", func() bool { return nd.status().Waiting.Stuck > 0 })
+	contains(t, nd.status().Health.Reason, "cachectl recover")
+	contains(t, nd.get("/readyz"), "no good copy")
+	plan, err := c.PlanRecovery(t.Context())
+	must(t, err)
+	_, err = c.Recover(t.Context(), plan.Plan)
+	must(t, err)
+	awaitSettled(nodes)
+	contains(t, nd.get("/metrics"), "ringcache_journal_damaged 1", "ringcache_cluster_slots_stuck 0")
+	c.want("CLUSTER VIEW doctor", "The journal was damaged when the node started")
+}

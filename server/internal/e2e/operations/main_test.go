@@ -1,0 +1,252 @@
+// Package operations tests what clients and operators see of persistence: commands, status, readiness and metrics. The
+// tests boot whole nodes in this process, on disks that they can stall and break. The package must contain only tests.
+package operations
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/process"
+	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/server/internal/node/boot"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
+)
+
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// gate stalls disk operations.
+type gate struct{ mu sync.RWMutex }
+
+func (g *gate) pass() {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+}
+
+// shut stalls operations until open is called, or the test ends.
+func (g *gate) shut(t *testing.T) (open func()) {
+	g.mu.Lock()
+	open = sync.OnceFunc(g.mu.Unlock)
+	context.AfterFunc(t.Context(), open)
+	return open
+}
+
+// disk is a journal's directory, whose segments can stall or be full.
+type disk struct {
+	journal.Dir
+	syncs, reads gate
+	full         atomic.Bool
+}
+
+func (d *disk) Open(name string) (journal.File, error) {
+	f, err := d.Dir.Open(name)
+	if err != nil || !strings.HasSuffix(name, ".segment") {
+		return f, err
+	}
+	return file{f, d}, nil
+}
+
+func (d *disk) Create(name string) (journal.File, error) {
+	f, err := d.Dir.Create(name)
+	return file{f, d}, err
+}
+
+type file struct {
+	journal.File
+	disk *disk
+}
+
+func (f file) Sync() error {
+	f.disk.syncs.pass()
+	return f.File.Sync()
+}
+
+func (f file) ReadAt(p []byte, at int64) (int, error) {
+	f.disk.reads.pass()
+	return f.File.ReadAt(p, at)
+}
+
+func (f file) Write(p []byte) (int, error) {
+	if f.disk.full.Load() {
+		return 0, errors.New("no space left on device")
+	}
+	return f.File.Write(p)
+}
+
+// node is a node that can be started again.
+type node struct {
+	t       *testing.T
+	cfg     config.Config
+	disk    *disk
+	log     nodetest.LogBuffer
+	serving chan struct{}
+	exited  chan struct{}
+	kill    func() // stops the node without a handoff
+}
+
+// startCluster returns n nodes once they have settled. settings are pairs of name and value.
+func startCluster(t *testing.T, n int, settings ...string) (nodes []*node) {
+	for i := range n {
+		dir, port := testenv.FastDir(t), testenv.FreePorts(t, 2)
+		values := map[string]string{"dir": dir, "port": strconv.Itoa(port), "http-port": strconv.Itoa(port + 1), "node-timeout": "3s"}
+		for at := 0; at < len(settings); at += 2 {
+			values[settings[at]] = settings[at+1]
+		}
+		if i > 0 {
+			values["join"] = nodes[0].addr()
+		}
+		cfg, err := config.FromValues(values)
+		must(t, err)
+		nd := &node{t: t, cfg: cfg, disk: &disk{Dir: journal.Dir(filepath.Join(dir, "journal"))}}
+		nd.start()
+		nd.awaitServing()
+		nodes = append(nodes, nd)
+	}
+	awaitSettled(nodes)
+	return nodes
+}
+
+func awaitSettled(nodes []*node) {
+	for _, nd := range nodes {
+		nodetest.WaitFor(nd.t, "a settled cluster", func() bool { return nd.status().Settled(len(nodes)) })
+	}
+}
+
+func (n *node) start() {
+	ctx, cancel := context.WithCancel(context.Background())
+	serving, exited := make(chan struct{}), make(chan struct{})
+	n.serving, n.exited, n.kill = serving, exited, func() { cancel(); <-exited }
+	n.t.Cleanup(n.kill)
+	nothing := func(*slog.Logger) func() { return func() {} }
+	go func() {
+		defer close(exited)
+		if err := boot.Run(ctx, ctx, boot.Options{
+			Options: process.Options{
+				Config: n.cfg, Version: "test", Loops: 1, LogLevel: new(slog.LevelVar), FlushLog: func() {}, OnBusOpen: nothing,
+				OnStarted: func(*slog.Logger) {}, OnServing: nothing, OnKeyspace: func(func() int64) func() { return func() {} },
+			},
+			Log: slog.NewTextHandler(&n.log, nil), JournalFS: n.disk, Serving: func(boot.Addrs) { close(serving) }, Ready: func() {},
+		}); err != nil {
+			n.t.Error(err)
+		}
+	}()
+}
+
+func (n *node) awaitServing() {
+	select {
+	case <-n.serving:
+	case <-n.exited:
+		n.t.Fatal("the node has exited")
+	}
+}
+
+func (n *node) addr() string { return "127.0.0.1:" + strconv.Itoa(n.cfg.Port) }
+
+func (n *node) status() *client.Status {
+	c, err := client.Dial(n.t.Context(), n.addr(), client.Options{})
+	must(n.t, err)
+	defer c.Close()
+	s, err := c.Status(n.t.Context())
+	must(n.t, err)
+	return s
+}
+
+// get returns the body of a reply from the HTTP port.
+func (n *node) get(path string) string {
+	req, err := http.NewRequestWithContext(n.t.Context(), http.MethodGet, fmt.Sprintf("http://127.0.0.1:%d%s", n.cfg.HTTPPort, path), nil)
+	must(n.t, err)
+	req.Close = true
+	res, err := http.DefaultClient.Do(req)
+	must(n.t, err)
+	defer res.Body.Close()
+	body, err := io.ReadAll(res.Body)
+	must(n.t, err)
+	return string(body)
+}
+
+// conn is a client connection.
+type conn struct {
+	t *testing.T
+	*client.Conn
+}
+
+func dial(t *testing.T, addr string) conn {
+	c, err := client.Dial(t.Context(), addr, client.Options{})
+	must(t, err)
+	t.Cleanup(func() { c.Close() })
+	return conn{t, c}
+}
+
+// do returns a reply or an error as text.
+func (c conn) do(line string) string {
+	v, err := c.Do(c.t.Context(), strings.Fields(line)...)
+	if err != nil {
+		return err.Error()
+	}
+	return text(v)
+}
+
+func text(v client.Value) string {
+	if list, err := v.Array(); err == nil {
+		parts := make([]string, len(list))
+		for i := range list {
+			parts[i] = text(list[i])
+		}
+		return "[" + strings.Join(parts, " ") + "]"
+	}
+	if n, err := v.Int64(); err == nil {
+		return strconv.FormatInt(n, 10)
+	}
+	return v.Str
+}
+
+// want checks that the reply contains all parts.
+func (c conn) want(line string, parts ...string) {
+	c.t.Helper()
+	contains(c.t, c.do(line), parts...)
+}
+
+func (c conn) await(line, part string) {
+	c.t.Helper()
+	nodetest.WaitFor(c.t, line+" to reply "+part, func() bool { return strings.Contains(c.do(line), part) })
+}
+
+// writeEverywhere writes to enough slots to reach every primary.
+func (c conn) writeEverywhere() {
+	c.t.Helper()
+	for i := range 50 {
+		c.want("SET k"+strconv.Itoa(i)+" v", "OK")
+	}
+}
+
+func contains(t *testing.T, got string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(got, part) {
+			t.Errorf("no %q in %q", part, got)
+		}
+	}
+}

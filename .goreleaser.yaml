@@ -47,6 +47,8 @@ nfpms:
       - {dst: /etc/ringcache, type: dir, file_info: {mode: 0755}}
       - {dst: /var/lib/ringcache, type: dir, file_info: {mode: 0700, owner: ringcache, group: ringcache}}
       - {src: deploy/systemd/ringcache.service, dst: /usr/lib/systemd/system/ringcache.service, file_info: {mode: 0644}}
+      - {src: deploy/systemd/ringcache-backup.service, dst: /usr/lib/systemd/system/ringcache-backup.service, file_info: {mode: 0644}}
+      - {src: deploy/systemd/ringcache-backup.timer, dst: /usr/lib/systemd/system/ringcache-backup.timer, file_info: {mode: 0644}}
       - {src: bin/completions/cachectl, dst: /usr/share/bash-completion/completions/cachectl}
       - {src: bin/completions/cachectl.fish, dst: /usr/share/fish/vendor_completions.d/cachectl.fish}
       - {src: bin/completions/_cachectl, dst: /usr/share/zsh/vendor-completions/_cachectl, packager: deb}

@@ -3,7 +3,7 @@
 #   docker compose -f deploy/compose.yaml up -d --wait                # localhost:7000, dashboard at localhost:8000
 #   docker compose -f deploy/compose.yaml --profile monitoring up -d  # adds Grafana at localhost:3000
 #
-# compose.secure.yaml adds TLS and users.
+# compose.secure.yaml adds TLS and users, and compose.persistence.yaml adds persistence and backups.
 name: ringcache
 
 x-node: &node

@@ -3,6 +3,9 @@
 
 if [ -d /run/systemd/system ]; then
 	case "$1" in
-	remove | 0) systemctl disable --now ringcache.service || true ;;
+	remove | 0)
+		systemctl disable --now ringcache.service || true
+		systemctl disable --now ringcache-backup.timer || true
+		;;
 	esac
 fi

@@ -18,7 +18,7 @@ const (
 
 func TestChartValues(t *testing.T) {
 	t.Setenv("KUBECONFIG", t.TempDir()+"/none")
-	kubeRun(t, "helm", "lint", "--strict", chartDir, chartImage, "--set=serviceMonitor.enabled=true,serviceMonitor.labels.a=b")
+	kubeRun(t, "helm", "lint", "--strict", chartDir, chartImage, "--set=persistence.enabled=true,backup.enabled=true,serviceMonitor.enabled=true,serviceMonitor.labels.a=b")
 	const secure = `tls.existingSecret="certs",serviceMonitor.enabled=true,`
 	for value, want := range map[string]string{
 		`image.repository=""`:          "image.repository is required",
@@ -35,6 +35,15 @@ func TestChartValues(t *testing.T) {
 		`antiAffinity="hard"`:          "requiredDuringScheduling",
 		`auth.existingSecret="mine"`:   `secretName: "mine"`,
 		`serviceMonitor.enabled=true`:  `credentials: {name: "ringcache", key: password}`,
+
+		`persistence.enabled=true`:                                 `storage: "3Gi"`,
+		`persistence.enabled=true,nodes=5`:                         "whenDeleted: Retain",
+		`persistence.enabled=true,persistence.appendfsync=false`:   `"--appendfsync=no"`,
+		`persistence.enabled=true,volume.enabled=false`:            "needs volume.enabled",
+		`persistence.enabled=true,resources.limits.memory="1.5Gi"`: "set volume.size",
+		`settings.appendonly=true`:                                 "use the value persistence.enabled",
+		`backup.enabled=true`:                                      `claimName: "ringcache-backup"`,
+		`backup.enabled=true,backup.existingClaim="mine"`:          `claimName: "mine"`,
 
 		`settings.tls-port=7000`:                       "use the value tls.existingSecret",
 		`auth.aclSecret="a",auth.enabled=false`:        "need auth.enabled",

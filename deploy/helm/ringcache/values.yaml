@@ -48,13 +48,28 @@ tls:
   # A name in the certificate, which cachectl and Prometheus verify. Default: SERVICE.NAMESPACE.svc.
   serverName: ""
 
-# The volume stores the node's ID, the cluster map, users and functions, but no keys. Without it, each new pod is a new node.
+# Keeps the keys on the pods' volumes, so that they survive a restart of all pods. Turning it off deletes the journals.
+persistence:
+  enabled: false
+  appendfsync: everysec  # always, everysec or "no"
+
+# A CronJob that runs `cachectl backup`. It keeps one file, ringcache.rdb. It works without persistence too.
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  existingClaim: ""  # default: the chart creates a claim, which `helm uninstall` keeps
+  size: 10Gi  # for the old file, the new one and temporary files: three times the cluster's data
+  storageClass: ""
+  resources: {}
+
+# The volume stores the node's ID, the cluster map, users and functions, and with persistence the keys. Without it, each
+# new pod is a new node.
 volume:
   enabled: true
-  size: 1Gi
+  size: ""  # default: 1Gi, or with persistence three times resources.limits.memory
   storageClass: ""  # default: the cluster's default class
   whenScaled: Retain
-  whenDeleted: Delete
+  whenDeleted: ""  # default: Delete, or with persistence Retain
 
 # The pod's grace period is the sum of these, plus a margin.
 termination:
@@ -100,7 +115,7 @@ podAnnotations: {}
 startupProbe:
   periodSeconds: 2
   timeoutSeconds: 5
-  failureThreshold: 900  # 30 minutes, as the node may be waiting for other pods or for a full sync
+  failureThreshold: 900  # 30 minutes, as the node may be waiting for other pods or for a full sync; loading a journal does not count
 readinessProbe:
   periodSeconds: 2
   timeoutSeconds: 5

@@ -44,16 +44,31 @@ labels:
 {{ .Values.tls.serverName | default (printf "%s.%s.svc" (include "ringcache.name" .) .Release.Namespace) }}
 {{- end }}
 
-{{/* The value settings as a JSON object of strings, with the defaults for TLS. Certificates cannot list pod IPs. */}}
+{{/* The value settings as a JSON object of strings, with those for persistence and TLS. Certificates cannot list pod IPs. */}}
 {{- define "ringcache.settings" -}}
 {{- $all := dict }}
 {{- if (.Values.tls).existingSecret }}
   {{- $all = dict "tls-cluster" "yes" "tls-auth-clients" "no" "cluster-preferred-endpoint-type" "hostname" }}
 {{- end }}
+{{- if (.Values.persistence).enabled }}
+  {{- $_ := set $all "appendonly" "yes" }}
+  {{- $_ := set $all "appendfsync" (include "ringcache.scalar" (dig "appendfsync" "everysec" .Values.persistence)) }}
+{{- end }}
 {{- range $name, $value := .Values.settings }}
   {{- $_ := set $all $name (include "ringcache.scalar" $value) }}
 {{- end }}
 {{- toJson $all }}
+{{- end }}
+
+{{/* The size in a running StatefulSet cannot change. A journal takes up to three times the node's data. */}}
+{{- define "ringcache.defaultVolumeSize" -}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "ringcache.name" .) }}
+{{- $claims := dig "spec" "volumeClaimTemplates" list $live }}
+{{- $memory := toString ((.Values.resources).limits).memory }}
+{{- if $claims }}{{ (first $claims).spec.resources.requests.storage }}
+{{- else if not (.Values.persistence).enabled }}1Gi
+{{- else if regexMatch "^[0-9]+[MGT]i?$" $memory }}{{ mul 3 (regexFind "^[0-9]+" $memory | atoi) }}{{ regexFind "[MGT]i?$" $memory }}
+{{- end }}
 {{- end }}
 
 {{- define "ringcache.tlsCluster" -}}
@@ -89,6 +104,16 @@ labels:
     {{- fail (printf "settings.%s is managed by the chart: remove it" $name) }}
   {{- end }}
 {{- end }}
+{{- $persistent := not (empty (.Values.persistence).enabled) }}
+{{- if ne $persistent (include "ringcache.settings" . | fromJson | dig "appendonly" "no" | lower | eq "yes") }}
+  {{- fail "settings.appendonly is managed by the chart: use the value persistence.enabled" }}
+{{- end }}
+{{- if and $persistent (not .Values.volume.enabled) }}
+  {{- fail "persistence.enabled needs volume.enabled" }}
+{{- end }}
+{{- if and $persistent (not .Values.volume.size) (not (include "ringcache.defaultVolumeSize" .)) }}
+  {{- fail "set volume.size to three times maxmemory" }}
+{{- end }}
 {{- if and (or .Values.auth.aclSecret .Values.auth.user) (not .Values.auth.enabled) }}
   {{- fail "auth.aclSecret and auth.user need auth.enabled" }}
 {{- end }}
@@ -99,7 +124,7 @@ labels:
 {{- end }}
 {{- $timeout := dig "metadata" "annotations" "ringcache/node-timeout" .Values.nodeTimeout $live }}
 {{- if and (dig "status" "replicas" 0 $live) (ne $timeout .Values.nodeTimeout) }}
-  {{- fail (printf "nodeTimeout cannot change in a rolling update: keep %s, or first scale to 0, which loses all keys" $timeout) }}
+  {{- fail (printf "nodeTimeout cannot change in a rolling update: keep %s, or first scale to 0, which loses all keys without persistence" $timeout) }}
 {{- end }}
 {{- end }}
 

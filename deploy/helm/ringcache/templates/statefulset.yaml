@@ -107,7 +107,8 @@ spec:
             - {name: shard, containerPort: 12500}
             - {name: bus, containerPort: 17000}  # also UDP; a second entry with this number would break patches
             - {name: http, containerPort: 8000}
-          # Paces rolling updates and evictions: it succeeds once all slots are replicated again.
+          # Paces rolling updates and evictions: it succeeds once all slots are replicated again. It also succeeds
+          # while the node restores waiting slots from its journal, so that its timeout never interrupts that.
           startupProbe:
             httpGet: {path: "/readyz?scope=startup", port: http, scheme: {{ $scheme }}}
             {{- toYaml .Values.startupProbe | nindent 12 }}
@@ -167,7 +168,7 @@ spec:
   {{- if .Values.volume.enabled }}
   persistentVolumeClaimRetentionPolicy:
     whenScaled: {{ .Values.volume.whenScaled }}
-    whenDeleted: {{ .Values.volume.whenDeleted }}
+    whenDeleted: {{ .Values.volume.whenDeleted | default (ternary "Delete" "Retain" (empty (.Values.persistence).enabled)) }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
@@ -180,5 +181,5 @@ spec:
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.volume.size | quote }}
+            storage: {{ .Values.volume.size | default (include "ringcache.defaultVolumeSize" .) | quote }}
   {{- end }}

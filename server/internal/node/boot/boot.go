@@ -44,6 +44,8 @@ type Options struct {
 	Log slog.Handler
 	// JournalFS, if set, replaces the journal's directory.
 	JournalFS journal.FS
+	// Network, if set, carries the bus and the plain client ports, so that tests can run nodes in virtual time.
+	Network bus.Network
 
 	// Serving is called when the client ports are open, and Ready when the node is a member and has had a lease.
 	// Both are called again after the node has restarted itself.
@@ -123,7 +125,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 
 	security := newBusSecurity(log, settings, certs)
 	defer security.start()()
-	identity := bus.Identity{ClusterID: dir.ClusterID, NodeID: string(self.ID), Guard: security.guard}
+	identity := bus.Identity{ClusterID: dir.ClusterID, NodeID: string(self.ID), Guard: security.guard, Network: o.Network}
 	identity.Keys = dir.Keys(func() string { return settings.Load().RequirePass })
 	if !awaitOwnName(ctx, log, self.Bus) {
 		return dir.Close()
@@ -283,7 +285,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	if admitted {
 		security.serving.Store(true)
 		awaitUsers(ctx, access, cfg.NodeTimeout.Std())
-		err = clients.serve(ctx, s, settings, log.With("loops", o.Loops, "version", o.Version))
+		err = clients.serve(ctx, s, o.Network, settings, log.With("loops", o.Loops, "version", o.Version))
 	}
 	if err == nil {
 		if admitted {

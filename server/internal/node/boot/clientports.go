@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/ports"
 	"github.com/ringcache/ringcache/ring"
@@ -73,7 +74,7 @@ func (c *clientPorts) report(r *control.Report, now *config.Config) {
 }
 
 // serve opens the ports and the Unix socket. The caller must call stop, even after an error.
-func (c *clientPorts) serve(ctx context.Context, s *node.Server, settings *config.Store, log *slog.Logger) error {
+func (c *clientPorts) serve(ctx context.Context, s *node.Server, network bus.Network, settings *config.Store, log *slog.Logger) error {
 	settings.BeforeSet(func(now *config.Config, names []string) error {
 		if !slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, "port") }) {
 			return nil
@@ -89,6 +90,16 @@ func (c *clientPorts) serve(ctx context.Context, s *node.Server, settings *confi
 	defer c.mu.Unlock()
 	c.server = s
 	c.plain.listen, c.plain.listenShard, c.tls.listen, c.tls.listenShard = s.ListenTCP, s.ListenShard, s.ListenTLS, s.ListenShardTLS
+	if network != nil {
+		c.plain.listen = func(addr string) (net.Addr, error) {
+			nl, err := network.Listen(addr)
+			if err != nil {
+				return nil, err
+			}
+			return nl.Addr(), s.Components().Group.Serve(nl)
+		}
+		c.plain.listenShard = c.plain.listen
+	}
 	cfg := settings.Load()
 	err := c.apply(ctx, cfg, log, func(addr string, listen func() error) error { return ports.Listen(ctx, log, addr, listen) })
 	if err != nil || cfg.UnixSocket == "" {

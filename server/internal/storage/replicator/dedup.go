@@ -39,6 +39,8 @@ const (
 	ErrLostReply      = request.ErrLostReply
 	// The Go client matches "may have been done".
 	ErrPartiallyApplied = "ERR the primary of these keys failed during the write: it may have been done in only some of their slots"
+	// The Go client matches "may or may not have been done".
+	errNotDurable = "ERR the disk of this key's primary failed before it had the write: it may or may not have been done"
 )
 
 // Before replies to a duplicate request and returns true. Otherwise it starts buffering the effects in slots.
@@ -198,6 +200,8 @@ func (d *Dedup) replayReply(c *command.Ctx, slots []uint16) bool {
 		return false
 	case refused == len(done):
 		c.Out.B = append(c.Out.B, reply...)
+	case d.repl.JournalFailed(): // no reply waits for a failed journal, which may lack the first attempt
+		c.Out.Error(errNotDurable)
 	case refused > 0:
 		c.Out.Error(ErrPartiallyApplied)
 	case len(done) < len(slots) && c.Row.Split == command.SplitPairs:

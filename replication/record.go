@@ -228,8 +228,8 @@ func (r *Recorder) BeginSnapshot() {
 	r.txn.last = nil
 }
 
-// BeginSlot starts or restarts the snapshot of a slot. Like for SlotKeys and EndSlot, the slot must have neither
-// uncommitted nor unapplied changes, except for the tail that a replica buffers. keys estimates those of database 0.
+// BeginSlot starts or restarts the snapshot of a slot. Like for SlotKeys and EndSlot, the slot must have no
+// backlog, and [Positions.MatchesRecords] must hold. keys estimates those of database 0.
 func (r *Recorder) BeginSlot(slot uint16, keys int, dedup *DedupTable) {
 	var frames []byte
 	if keys > 0 {
@@ -243,6 +243,7 @@ func (r *Recorder) BeginSlot(slot uint16, keys int, dedup *DedupTable) {
 			}
 			frames = longcopy.Append(frames, t.Tail[i].Data)
 		}
+		frames = longcopy.Append(frames, t.prepared)
 	}
 	r.write(recordSlotBegin, slot, frames, nil)
 }

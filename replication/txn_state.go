@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -24,6 +26,9 @@ type slotTxnState struct {
 	withholding bool // a transaction has locked the slot, and its effects are withheld
 	changed     bool // at least one effect was withheld
 	busy        bool // mirrors the bit in txnTable.busy
+
+	prepared  []byte // on a primary: the effects of SlotState.Tail
+	suspended bool   // they are rolled back until the outcome; see Positions.Suspend
 
 	storage txn.StateStorage
 }
@@ -83,7 +88,7 @@ func (p *Positions) Append(slot uint16, term uint64, e txn.Entry) (followed uint
 	}
 	switch e.Kind {
 	case txn.EntryPrepare:
-		t.bytes += len(e.Data)
+		t.bytes, t.prepared = t.bytes+len(e.Data), e.Data
 	case txn.EntryCommit:
 		applied = t.bytes
 	default:
@@ -91,7 +96,7 @@ func (p *Positions) Append(slot uint16, term uint64, e txn.Entry) (followed uint
 	e.Data = nil
 	_ = t.Receive(e, func([]byte, *txn.Txn) {}) // replicas hit the same error, and report it
 	if len(t.Tail) == 0 {
-		t.bytes = 0
+		t.bytes, t.prepared, t.suspended = 0, nil, false
 	}
 	p.txnStateChanged(slot)
 	return p.advance(slot, term), applied
@@ -116,13 +121,43 @@ func (p *Positions) Promote(slot uint16, resetTerm uint64) txn.SlotState {
 	}
 	t.primary, t.withholding, t.changed, t.Tail = true, false, false, nil
 	for _, e := range c.Tail {
-		if e.Kind == txn.EntryPrepare {
-			e.Data = nil
-			t.Tail = append(t.Tail, e)
+		if e.Kind != txn.EntryPrepare {
+			t.prepared = longcopy.Append(t.prepared, e.Data)
+			continue
 		}
+		t.prepared, e.Data = slices.Clip(e.Data), nil
+		t.Tail = append(t.Tail, e)
 	}
 	p.txnStateChanged(slot)
 	return c
+}
+
+// Suspend reports whether this node is the primary of a slot in doubt, and has applied its prepare record. The caller
+// must then roll the keys back. Like on a replica, they match the records again, so a snapshot can copy them.
+func (p *Positions) Suspend(slot uint16) bool {
+	t := p.slots[slot].txnState
+	if t == nil || !t.primary || len(t.Tail) == 0 || t.suspended {
+		return false
+	}
+	// An effect that was too long for a frame could not be applied again.
+	t.suspended = EachEffect(t.prepared, func(int, [][]byte, writeid.ID, []byte) error { return nil }) == nil
+	p.slots[slot].uncounted++
+	return t.suspended
+}
+
+// Resume ends Suspend, and returns the effects that the caller must apply again, if any.
+func (p *Positions) Resume(slot uint16) []byte {
+	t := p.slots[slot].txnState
+	if t == nil || !t.suspended {
+		return nil
+	}
+	t.suspended = false
+	return t.prepared
+}
+
+// MatchesRecords reports whether a slot's keys have no changes that may be rolled back.
+func (p *Positions) MatchesRecords(slot uint16) bool {
+	return !p.hasUncommitted(slot) || p.slots[slot].txnState.suspended
 }
 
 // ResetTerm returns the term in which a slot last restarted empty, or 0.
@@ -164,7 +199,7 @@ func (p *Positions) becomeReplica(slot uint16) bool {
 	switch {
 	case t == nil:
 		return true
-	case p.HasUncommitted(slot):
+	case p.hasUncommitted(slot):
 		return false
 	}
 	t.primary, t.withholding = false, false
@@ -178,8 +213,8 @@ func (p *Positions) isUnsettled(slot uint16) bool {
 	return t != nil && (t.changed || len(t.Tail) > 0)
 }
 
-// HasUncommitted reports whether the slot's keys have changes that may be rolled back.
-func (p *Positions) HasUncommitted(slot uint16) bool {
+// hasUncommitted reports whether the slot's keys have changes that may be rolled back, or are suspended.
+func (p *Positions) hasUncommitted(slot uint16) bool {
 	t := p.slots[slot].txnState
 	return t != nil && t.primary && (t.changed || len(t.Tail) > 0)
 }

@@ -23,6 +23,9 @@ func (u *UndoLog) Rollback(c *Ctx, slot uint16) {
 	u.messages.finish(slot, true)
 }
 
+// RollbackKeys is Rollback for a caller that will make the changes again, and so keeps their messages and statistics.
+func (u *UndoLog) RollbackKeys(c *Ctx, slot uint16) { u.store.Rollback(slot, c.Now) }
+
 // Commit keeps the slot's changes and drops its entries.
 func (u *UndoLog) Commit(slot uint16) {
 	u.store.Discard(slot)

@@ -230,7 +230,7 @@ func New(opt Options) (*Server, error) {
 	s.ownership.OnRelease = func(slots []uint16) { s.driver.Release(slots); s.broker.Flush() }
 	s.replicator.Attach(replicator.Host{
 		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.ownership.SyncLoops, OnFullSync: s.memory.ReplicaDataAdded,
-		BeforeMap: s.driver.BeforeMap, AfterMap: s.driver.AfterMap, Transactions: feature.Transactions, Tracking: s.tracking,
+		BeforeMap: s.driver.BeforeMap, AfterMap: s.driver.AfterMap, Suspend: s.driver.Suspend, Transactions: feature.Transactions, Tracking: s.tracking,
 	})
 	s.executor = executor.Shared{
 		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Ownership: &s.ownership, Map: opt.Cluster.Map, Level: s.level, JournalOK: s.journalOK, Keyspace: opt.Keyspace, Table: opt.Table,

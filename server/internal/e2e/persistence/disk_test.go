@@ -134,6 +134,38 @@ func TestVirtualSyncFailsInTransaction(t *testing.T) {
 	})
 }
 
+// A transaction is in doubt while one of its nodes is down. Another of them still compacts its journal.
+func TestVirtualSnapshotOfSlotInDoubt(t *testing.T) {
+	checkOnly(t)
+	run(t, 3, settings{"replicas": "0", "auto-aof-rewrite-min-size": "1"}, func(c *cluster) {
+		n, down := c.nodes[0], c.nodes[1]
+		from, to, other := c.keyOn("from", n), c.keyOn("to", down), c.keyOn("other", n)
+		for i, durable := range []bool{true, false} {
+			n.want("*2|:0|:0|", "MULTI", "INCRBY {"+from+"}x 0", "INCRBY {"+to+"}x 0", "EXEC") // connects the nodes
+			pause(lossWindow)
+			if !durable {
+				down.disk.Hang()
+			}
+			reply := n.background(transfer(from, to)...)
+			pause(syncTime / 2)
+			down.nic.down.Store(true)
+			pause(10 * syncTime)
+			cutPower(down)
+			before := n.segments()
+			c.await("a compaction", func() bool {
+				n.do("SET " + other + " " + strings.Repeat(garbage, 10))
+				return n.segments()[0] > before[len(before)-1]
+			})
+			cutPower(n)
+			<-reply
+			c.restartAll()
+			if got := n.do("MGET " + from + " " + to); got != "*2|$2|-1|$1|1|" {
+				c.t.Fatalf("after transfer %d, the accounts are %q", i, got)
+			}
+		}
+	})
+}
+
 // A primary's disk hangs while a transaction has its slot. The slot fails over, and the transaction ends.
 func TestVirtualDiskHangsInTransaction(t *testing.T) {
 	checkOnly(t)

@@ -278,6 +278,18 @@ func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
 	})
 }
 
+// Suspend reports whether the caller must roll back the keys of a slot in doubt. See replication.Positions.Suspend.
+func (l *Log) Suspend(slot uint16) bool {
+	if !l.rep.positions.Suspend(slot) {
+		return false
+	}
+	l.rep.rolledBack(slot)
+	return true
+}
+
+// Resume returns the effects that Redo must apply before a slot commits, if it was suspended.
+func (l *Log) Resume(slot uint16) []byte { return l.rep.positions.Resume(slot) }
+
 // Unready reports whether commands must wait for a slot of which this node has just become primary, because it has an
 // in-doubt transaction or unapplied effects. It needs no latch.
 func (l *Log) Unready(slot uint16) bool {

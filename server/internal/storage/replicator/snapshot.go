@@ -73,12 +73,22 @@ func (rep *Replicator) Snapshot(ctx context.Context, to *replication.Recorder, p
 	rep.snapshots.toggle(s)
 	defer rep.snapshots.toggle(s)
 	to.BeginSnapshot()
+	stalled := false // a slot has taken no step for a node timeout, so others may be in the same transaction
 	for slot := range uint16(ring.Slots) {
-		for done := false; !done; {
+		for done, waited := false, time.Duration(0); !done; {
 			var bytes int
 			var blocked bool
-			if bytes, done, blocked = s.advance(slot); blocked {
+			if bytes, done, blocked = s.advance(slot); !blocked || bytes > 0 {
+				waited = 0
+			}
+			if blocked {
+				// An outcome may wait for a node that is down, or for the journal that this snapshot repairs.
+				stalled = stalled || waited >= rep.opt.NodeTimeout || rep.JournalFailed()
+				if stalled && rep.host.Suspend != nil && rep.positions.Busy(slot) {
+					rep.host.Suspend(slot)
+				}
 				time.Sleep(snapshotRetry)
+				waited += snapshotRetry
 			}
 			if err := pace(slot, bytes); err != nil {
 				return err
@@ -116,7 +126,7 @@ func (s *snapshot) step(slot uint16) bool {
 	switch rep := s.rep; {
 	case s.done:
 		return true
-	case rep.positions.HasUncommitted(slot) || rep.backlogs.has(slot):
+	case !rep.positions.MatchesRecords(slot) || rep.backlogs.has(slot):
 		return false
 	case !s.begun:
 		s.begun, s.cursor = true, 0

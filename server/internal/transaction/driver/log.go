@@ -21,6 +21,8 @@ type Log interface {
 	Promote(slot uint16, m *ring.Map) (c txn.SlotState, fresh bool)
 	Demote(slot uint16)
 	Redo(ctx *command.Ctx, slot uint16, data []byte) error
+	Suspend(slot uint16) bool
+	Resume(slot uint16) []byte
 	Unready(slot uint16) bool
 	Promoting(slot uint16) bool
 	HasBacklog(slot uint16) bool

@@ -16,18 +16,19 @@ import (
 
 // txnStore implements txn.Store. Except for its atomic field, it is used only during rounds.
 type txnStore struct {
-	driver   *Driver
-	ctx      command.Ctx
-	undoLog  command.UndoLog
-	groupCtx command.Ctx // context for members of group commits
-	rd       resp.Reader
-	pos      []int                  // scratch for key positions
-	locked   slots.Table[bool]      // slots locked in the keyspace; true while effects are withheld
-	eventsOf slots.Table[txn.ID]    // slots with unpublished events, and their transaction
-	paused   map[uint16]*slicedStep // unfinished steps, by slot
-	ended    []uint16               // slots that may have become free in this round
-	urgent   bool                   // flush the logs after this round, instead of at the next tick
-	waits    atomic.Bool            // acknowledgements must wake the driver
+	driver    *Driver
+	ctx       command.Ctx
+	undoLog   command.UndoLog
+	groupCtx  command.Ctx // context for members of group commits
+	rd        resp.Reader
+	pos       []int                  // scratch for key positions
+	locked    slots.Table[bool]      // slots locked in the keyspace; true while effects are withheld
+	eventsOf  slots.Table[txn.ID]    // slots with unpublished events, and their transaction
+	paused    map[uint16]*slicedStep // unfinished steps, by slot
+	suspended ring.SlotSet           // slots that may be suspended; see Driver.Suspend
+	ended     []uint16               // slots that may have become free in this round
+	urgent    bool                   // flush the logs after this round, instead of at the next tick
+	waits     atomic.Bool            // acknowledgements must wake the driver
 }
 
 var _ txn.Store = (*txnStore)(nil)
@@ -94,8 +95,32 @@ func (s *txnStore) Rollback(slot uint16) {
 func (s *txnStore) Commit(slot uint16, t *txn.Txn) {
 	s.ended = append(s.ended, slot)
 	s.driver.progress.made = true
+	if s.suspended.Has(slot) {
+		s.resume(slot)
+	}
 	s.publishEvents(slot, t)
 	s.withLatch(slot, func() { s.undoLog.Commit(slot) })
+}
+
+// Suspend rolls back the keys of a slot in doubt, so that a snapshot can copy them. The slot stays locked, and a commit
+// applies its prepare record again. Suspend does nothing to other slots.
+func (d *Driver) Suspend(slot uint16) {
+	d.call(func() {
+		s := &d.store
+		s.withLatch(slot, func() {
+			if d.own.Has(slot) && d.opt.Log.Suspend(slot) {
+				s.suspended.Add(slot)
+				s.undoLog.RollbackKeys(&s.ctx, slot)
+			}
+		})
+	})
+}
+
+func (s *txnStore) resume(slot uint16) {
+	var data []byte
+	s.suspended.Remove(slot)
+	s.withLatch(slot, func() { data = s.driver.opt.Log.Resume(slot) })
+	s.Apply(slot, data)
 }
 
 // trackEvents records the slots in which the running step has left events. before is the earlier event count.

@@ -80,7 +80,8 @@ func parseManifest(p []byte) (m manifest, err error) {
 	if _, err := fmt.Sscanf(string(head)+"\n", manifestHead, &version); err == nil && version > Version {
 		return m, fmt.Errorf("%w: version %d, and this release reads up to version %d", ErrNewerFormat, version, Version)
 	}
-	if version != Version || json.Unmarshal(body, &m) != nil || len(m.Segments) == 0 || len(m.Incarnations) > maxIncarnations {
+	if version != Version || json.Unmarshal(body, &m) != nil || len(m.Segments) == 0 || len(m.Incarnations) > maxIncarnations ||
+		slices.ContainsFunc(m.Segments, func(s segment) bool { return s.Bytes < 0 }) {
 		return manifest{}, fmt.Errorf("%w: %s is malformed", ErrDamaged, manifestName)
 	}
 	return m, nil

@@ -99,11 +99,12 @@ func (r *replayer) segment(dir FS, s *segment, last bool) (torn int64, err error
 		return 0, err
 	}
 	defer file.Close()
-	size := s.Bytes
-	if last {
-		if size, err = file.Size(); err != nil {
-			return 0, err
-		}
+	size, err := file.Size()
+	if err != nil {
+		return 0, err
+	}
+	if !last {
+		size = min(size, s.Bytes)
 	}
 	end, err := r.blocks(io.NewSectionReader(file, 0, size), s.Salt)
 	if err != nil || r.stopped != nil {

@@ -82,7 +82,7 @@ func (d *Disk) PowerCut() { d.locked(d.powerCut) }
 func (d *Disk) PowerCutAt(n int) { d.locked(func() { d.cutIn = n }) }
 
 func (d *Disk) powerCut() {
-	d.cuts, d.cutIn = d.cuts+1, 0
+	d.cuts, d.cutIn, d.failSync = d.cuts+1, 0, false
 	d.resume()
 	for _, c := range d.unsynced {
 		if d.rng.IntN(2) == 0 {

@@ -237,13 +237,15 @@ func (r *Recorder) BeginSlot(slot uint16, keys int, dedup *DedupTable) {
 	}
 	frames = r.positions.appendTxnState(dedup.appendRecords(frames, slot), slot, true)
 	if t := r.positions.slots[slot].txnState; t != nil {
-		for i := range t.Tail {
-			if t.Tail[i].Kind == txn.EntryPrepare {
-				frames, _ = appendEntry(frames, slot, &t.Tail[i], txn.ID{})
+		for _, e := range t.Tail {
+			if t.primary {
+				e.Data = t.prepared
 			}
-			frames = longcopy.Append(frames, t.Tail[i].Data)
+			if e.Kind == txn.EntryPrepare {
+				frames, _ = appendEntry(frames, slot, &e, txn.ID{})
+			}
+			frames = longcopy.Append(frames, e.Data)
 		}
-		frames = longcopy.Append(frames, t.prepared)
 	}
 	r.write(recordSlotBegin, slot, frames, nil)
 }

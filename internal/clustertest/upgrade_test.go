@@ -158,6 +158,7 @@ func upgradeFrom(t *testing.T, former string) {
 		slowLogAmongOld(t, n)
 		if last := f.c.Nodes[len(f.c.Nodes)-1]; n != last {
 			calls.checkRefused(t, n)
+			checkAppendOnlyRefused(t, n)
 			calls.checkNotForwarded(t, last)
 		}
 		f.load.SetNodes(f.c.Nodes...)
@@ -181,4 +182,10 @@ func upgradeFrom(t *testing.T, former string) {
 	f.checkLoad()
 	fill.check(t, f.c.Nodes[1])
 	f.finish()
+	size := mustDo(t, cl, "dbsize")
+	restartWithAppendOnly(t, f.c)
+	fill.check(t, f.c.Nodes[2])
+	if now := mustDo(t, f.c.Nodes[0].Client(), "dbsize"); now != size {
+		t.Errorf("%d of %d keys have survived a restart of all nodes", now, size)
+	}
 }

@@ -161,7 +161,7 @@ func (b *bank) remove() {
 }
 
 // TestVirtualPowerCuts cuts the power of some or all nodes under load, and restarts them in any order. The journals are
-// so small that they are compacted often.
+// so small that they are compacted often. `make soak` makes 1,000 cuts.
 func TestVirtualPowerCuts(t *testing.T) {
 	shapes := []struct {
 		nodes, replicas int
@@ -178,7 +178,11 @@ func TestVirtualPowerCuts(t *testing.T) {
 				testenv.CheckOnly(t, "it takes a second or more")
 			}
 			set := settings{"replicas": strconv.Itoa(shape.replicas), "appendfsync": shape.fsync, "auto-aof-rewrite-min-size": "1"}
-			run(t, shape.nodes, set, func(c *cluster) { powerCuts(c, testenv.Iterations(1000/len(shapes), 2), shape.fsync) })
+			for range testenv.Iterations(5, 1) { // a young cluster has few dedup records, so its snapshots are cheaper
+				t.Run("cluster", func(t *testing.T) {
+					run(t, shape.nodes, set, func(c *cluster) { powerCuts(c, testenv.Iterations(20, 2), shape.fsync) })
+				})
+			}
 		})
 	}
 }

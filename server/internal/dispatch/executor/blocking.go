@@ -280,11 +280,14 @@ func (e *Executor) takeReady(c *command.Ctx) {
 	c.Ready = c.Ready[:0]
 }
 
+// mayServeWaiters reports whether blocked commands may run. If not, they stay ready, or are redirected.
+func (e *Executor) mayServeWaiters() bool { return e.view.Leased }
+
 // serveReady serves the waiters of ready keys, including keys that those waiters make ready.
 func (e *Executor) serveReady() {
 	x := &e.blocked
-	if !e.view.Leased {
-		return // the waiters are served when the lease is back, or are redirected
+	if !e.mayServeWaiters() {
+		return
 	}
 	x.ctx.Now = e.Ctx.Now
 	for i := 0; i < len(x.toServe); i++ { //nolint:intrange // it grows meanwhile

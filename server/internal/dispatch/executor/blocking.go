@@ -261,7 +261,7 @@ func (e *Executor) takeServed() {
 // slots may since have moved to a node that lacks the effect.
 func (e *Executor) needsAcksServed(s servedWaiter) (wait bool) {
 	if e.view.Settings.AcksPrimary {
-		return false
+		return e.needsJournal()
 	}
 	now, self := e.shared.Map(), e.shared.Ownership.Self
 	for _, slot := range s.w.Slots {

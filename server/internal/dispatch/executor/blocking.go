@@ -12,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
 )
 
 // Blocking commands.
@@ -280,8 +281,9 @@ func (e *Executor) takeReady(c *command.Ctx) {
 	c.Ready = c.Ready[:0]
 }
 
-// mayServeWaiters reports whether blocked commands may run. If not, they stay ready, or are redirected.
-func (e *Executor) mayServeWaiters() bool { return e.view.Leased }
+// mayServeWaiters reports whether blocked commands may run. If not, they stay ready, or are redirected. Most of them
+// write, and no write guard stops them once they have blocked.
+func (e *Executor) mayServeWaiters() bool { return e.view.Leased && e.view.Journal != journal.Failed }
 
 // serveReady serves the waiters of ready keys, including keys that those waiters make ready.
 func (e *Executor) serveReady() {

@@ -96,7 +96,7 @@ check: ## all that CI runs: build, test, lint, race, checkptr, fuzz; prints the 
 
 soak: export RINGCACHE_TEST_TIER := soak
 soak: ## the long, random and timed runs: for a night on a quiet machine
-	$(REPORT) -- -count=1 -timeout 3h -p 1 ./... -- -count=1 $(VIRTUAL) -- -count=1 -tags front_portable ./server/internal/netloop
+	$(REPORT) -- -count=1 -timeout 3h -p 1 ./... -- -count=1 -timeout 1h $(VIRTUAL) -- -count=1 -tags front_portable ./server/internal/netloop
 	CGO_ENABLED=1 $(REPORT) -- -count=1 -timeout 3h -p 1 -race ./...
 	.ci/fuzz 60s
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -233,4 +234,66 @@ func diskFaults(c *cluster, b *bank) {
 	c.restartAll()
 	b.check(nil)
 	b.remove()
+}
+
+// A transaction commits after the journal has failed, and has an element for a blocked client. No disk has that pop.
+func TestVirtualBlockedClientAfterDiskFailure(t *testing.T) {
+	checkOnly(t)
+	run(t, 3, settings{"replicas": "0", "appendfsync": "always"}, func(c *cluster) {
+		n, slow := c.nodes[0], c.nodes[1]
+		list, other, filler := c.keyOn("list", n), c.keyOn("other", slow), c.keyOn("filler", n)
+		popped := n.background("BLPOP " + list + " 3")
+		pause(100 * time.Millisecond)
+		slow.disk.SetSyncTime(500 * time.Millisecond)
+		pushed := c.nodes[2].background("MULTI", "RPUSH "+list+" job", "INCR "+other, "EXEC")
+		pause(100 * time.Millisecond)
+		n.disk.SetFull(true)
+		slow.do("SET " + filler + " v")
+		<-pushed
+		reply := <-popped
+		cutPower(c.nodes...)
+		n.disk.SetFull(false)
+		c.restartAll()
+		if left := n.do("LLEN " + list); strings.Contains(reply, "job") && left != ":0|" {
+			c.t.Errorf("BLPOP has returned %q, and the list has the length %q", reply, left)
+		}
+	})
+}
+
+// With --acks primary, the reply to a blocked client still waits for this node's disk.
+func TestVirtualBlockedClientWaitsForDisk(t *testing.T) {
+	run(t, 1, settings{"appendfsync": "always", "acks": "primary"}, func(c *cluster) {
+		n := c.nodes[0]
+		popped := n.background("BLPOP list 0")
+		pause(100 * time.Millisecond)
+		n.disk.Hang()
+		pushed := n.background("RPUSH list job")
+		if pause(time.Second); len(popped)+len(pushed) > 0 {
+			c.t.Error("a reply has not waited for the disk")
+		}
+		n.disk.Resume()
+		if pop, push := <-popped, <-pushed; pop != "*2|$4|list|$3|job|" || push != ":1|" {
+			c.t.Errorf("the replies are %q and %q", pop, push)
+		}
+	})
+}
+
+// The journal overflows in the middle of a command on all slots.
+func TestVirtualOverflowDuringFlush(t *testing.T) {
+	checkOnly(t)
+	run(t, 1, settings{"appendfsync": "always", "replica-buffer": "1mb"}, func(c *cluster) {
+		n, fill := c.nodes[0], []string{"MSET"}
+		for i := range 60_000 {
+			fill = append(fill, strconv.Itoa(i), "v")
+		}
+		n.want("+OK|", nodetest.Encode(fill...))
+		n.disk.Hang()
+		for range 10 { // nearly fills the buffer
+			n.background("SET long " + strings.Repeat("v", 100_000))
+		}
+		pause(100 * time.Millisecond)
+		if got := n.do("FLUSHALL"); got[0] != '-' {
+			c.t.Errorf("a write that is not on disk returns %q", got)
+		}
+	})
 }

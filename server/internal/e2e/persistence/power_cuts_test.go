@@ -190,7 +190,7 @@ func TestVirtualPowerCuts(t *testing.T) {
 func powerCuts(c *cluster, count int, fsync string) {
 	var cuts []time.Time
 	mayLose := func(w *write) bool {
-		// A transfer within one node may be an ordinary write. Schedule 1 shows that others are not lost.
+		// A transfer within one node may be an ordinary write. Another test shows that the rest are never lost.
 		return fsync == "everysec" && slices.ContainsFunc(cuts, func(at time.Time) bool {
 			return !at.Before(w.sent) && !at.After(w.acked.Add(lossWindow))
 		})

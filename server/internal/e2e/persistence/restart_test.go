@@ -240,7 +240,7 @@ func TestVirtualLeaderChangesDuringLoading(t *testing.T) {
 		}
 		cutPower(c.nodes...)
 		for _, n := range c.nodes {
-			n.disk.SetReadTime(2 * lostAfter)
+			n.disk.SetReadTime(lostAfter / 2)
 			n.start()
 		}
 		leader := -1

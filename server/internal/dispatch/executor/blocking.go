@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/journal"
@@ -283,12 +284,12 @@ func (e *Executor) takeReady(c *command.Ctx) {
 
 // mayServeWaiters reports whether blocked commands may run. If not, they stay ready, or are redirected. Most of them
 // write, and no write guard stops them once they have blocked.
-func (e *Executor) mayServeWaiters() bool { return e.view.Leased && e.view.Journal != journal.Failed }
+func mayServeWaiters(v *ownership.View) bool { return v.Leased && v.Journal != journal.Failed }
 
 // serveReady serves the waiters of ready keys, including keys that those waiters make ready.
 func (e *Executor) serveReady() {
 	x := &e.blocked
-	if !e.mayServeWaiters() {
+	if !mayServeWaiters(e.view) {
 		return
 	}
 	x.ctx.Now = e.Ctx.Now

@@ -247,5 +247,5 @@ func (e *Executor) Running() (c *command.Ctx, by request.ID) {
 
 // HasMore reports whether the next batch has work even if no request arrives.
 func (e *Executor) HasMore() bool {
-	return !e.reads.empty() || e.shared.Waiters.HasReady() || len(e.blocked.toServe) > 0 && e.mayServeWaiters()
+	return !e.reads.empty() || e.shared.Waiters.HasReady() || len(e.blocked.toServe) > 0 && mayServeWaiters(e.view)
 }

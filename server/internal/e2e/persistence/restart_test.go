@@ -253,8 +253,8 @@ func TestVirtualLeaderChangesDuringLoading(t *testing.T) {
 			}
 			return leader >= 0
 		})
-		if reply := c.nodes[0].do("GET " + keys[0]); !strings.HasPrefix(reply, "-") {
-			c.t.Fatalf("loading has ended too early: %q", reply)
+		if strings.Contains(c.log.String(), "loaded the journal") {
+			c.t.Fatal("loading has ended too early")
 		}
 		cutPower(c.nodes[leader])
 		pause(2 * lostAfter)

@@ -89,7 +89,7 @@ type Host struct {
 	// BeforeMap and AfterMap, if set, pass each map to the transaction driver: before the streams adopt it, and after
 	// that but before the node serves gained slots.
 	BeforeMap, AfterMap func(m *ring.Map)
-	// Suspend, if set, has the transaction driver roll back a slot in doubt until its outcome. It takes the slot's latch.
+	// Suspend, if set, has the transaction driver roll back a slot in doubt until its outcome. It takes the latch.
 	Suspend func(slot uint16)
 	// Transactions is the protocol level from which replicas support transaction frames; 0 means never.
 	Transactions int

@@ -75,9 +75,7 @@ func (p *pass) balanceInputs() []balanceInput {
 	for i := range nodes {
 		n := &p.Map.Nodes[i]
 		nodes[i] = balanceInput{member: ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, incarnation: n.Incarnation, placeable: p.placeable(ring.Index(i))}
-		if r := p.nodes[i].report; r != nil {
-			nodes[i].memoryLimit = r.MemoryLimit
-		}
+		nodes[i].memoryLimit = p.nodes[i].report.MemoryLimit
 	}
 	return nodes
 }

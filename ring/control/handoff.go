@@ -28,7 +28,7 @@ import (
 func (p *pass) advanceHandoff(i int, slot *ring.Slot, step *slotStep) {
 	number := uint16(i)
 	primary, next := &p.nodes[slot.Primary], &p.nodes[slot.Next]
-	fresh := primary.report != nil && primary.report.Epoch >= p.HandoffSince(i)
+	fresh := primary.report.Epoch >= p.HandoffSince(i)
 	switch {
 	case !primary.state.Serving(), !next.state.Serving(), next.restarted, next.journalFailed, step.markOutOfSync.has(slot.Next):
 		step.clearNext = true

@@ -152,8 +152,7 @@ func (p *pass) awaitsPrimary(slot *ring.Slot) bool {
 	if slot.Primary == ring.None {
 		return false
 	}
-	report := p.nodes[slot.Primary].report
-	return report == nil || report.Epoch < slot.Epoch || slot.InSync != 1<<slot.ReplicaCount-1
+	return p.nodes[slot.Primary].report.Epoch < slot.Epoch || slot.InSync != 1<<slot.ReplicaCount-1
 }
 
 // holderInFlux reports whether a node that holds slots is leaving, or is down and may return soon.
@@ -280,7 +279,7 @@ func (p *pass) allReported() bool {
 			continue
 		}
 		primary := &p.nodes[slot.Primary]
-		if primary.present && !primary.healthy || primary.state.Serving() && (primary.report == nil || primary.report.Epoch < slot.Epoch) {
+		if primary.present && !primary.healthy || primary.state.Serving() && primary.report.Epoch < slot.Epoch {
 			return false
 		}
 	}

@@ -3,6 +3,7 @@ package control
 import (
 	"errors"
 	"log/slog"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -232,5 +233,17 @@ func TestReplicaOfPinnedSlot(t *testing.T) {
 		if m.Slots[slot].ReplicaCount != 1 {
 			t.Fatalf("slot %d has %d replicas", slot, m.Slots[slot].ReplicaCount)
 		}
+	}
+}
+
+// A new leader computes the placement while a primary that it has never heard from is suspect, but not yet down.
+func TestPlacementBeforeFirstReport(t *testing.T) {
+	s := benchState(t, 3)
+	s.Map.Rebalance = &ring.Rebalance{ID: 1, State: ring.RebalanceDone, Began: math.MaxInt64}
+	s.LeaderSince = s.Now - s.NodeTimeout*3/4
+	delete(s.Nodes, s.Map.Nodes[0].ID)
+	w := newPlacement()
+	if _, asked := w.nextQuery(&s, &Decision{}); !asked {
+		t.Error("the placement is not computed")
 	}
 }

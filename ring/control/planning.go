@@ -149,10 +149,8 @@ func (l *leadership) beginRebalance(ctx context.Context, req planRequest) (planR
 func (p *pass) limits() (limits []int64, limited bool) {
 	limits = make([]int64, len(p.nodes))
 	for i := range p.nodes {
-		if r := p.nodes[i].report; r != nil {
-			limits[i] = max(0, r.MemoryLimit)
-			limited = limited || limits[i] > 0
-		}
+		limits[i] = max(0, p.nodes[i].report.MemoryLimit)
+		limited = limited || limits[i] > 0
 	}
 	return limits, limited
 }

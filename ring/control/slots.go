@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -69,7 +70,7 @@ func (s *slotStep) dropReplica(r ring.Index) {
 // nodeFacts is what a pass knows about one node.
 type nodeFacts struct {
 	state     NodeState
-	report    *Report       // the latest report, or nil
+	report    *Report       // the latest report; noReport before the first
 	lastSeen  time.Duration // Mono time of the last lease request, or of the term's start
 	restarted bool          // runs a newer incarnation than the map has, so its memory is lost
 	present   bool          // not down, and has reported in this term
@@ -149,6 +150,9 @@ func (p *pass) planMoves() {
 	p.pinFragments()
 }
 
+// noReport stands for the report of a node that this leader has yet to hear from. Its epoch precedes every slot's.
+var noReport = new(Report)
+
 // newFacts returns a pass with only the per-node facts filled in.
 func (s *State) newFacts() *pass {
 	p := &pass{State: s, nodes: make([]nodeFacts, len(s.Map.Nodes)), counts: s.Map.Counts(), allHealthy: true}
@@ -156,7 +160,7 @@ func (s *State) newFacts() *pass {
 	for i := range p.nodes {
 		n, f := &s.Map.Nodes[i], &p.nodes[i]
 		l := s.Nodes[n.ID]
-		f.state, f.report = s.StateOf(n), l.Report
+		f.state, f.report = s.StateOf(n), cmp.Or(l.Report, noReport)
 		f.lastSeen = max(l.LastRequest, s.LeaderSince)
 		if l.Report != nil {
 			f.readSyncState(s.Map)

@@ -41,7 +41,7 @@ func (l *leadership) buildView(s *State) *View {
 			nv.ShardPort, nv.Hostname, nv.Version, nv.AcksPrimary = was.ShardPort, was.Hostname, was.Version, was.AcksPrimary
 			nv.TLSPorts = was.TLSPorts
 		}
-		if p.nodes[i].report == nil || !nv.State.Serving() {
+		if p.nodes[i].report == noReport || !nv.State.Serving() {
 			nv.Outage = cmp.Or(was.Outage, Outage{Since: s.Wall - (s.Now - p.nodes[i].lastSeen).Milliseconds()})
 			untracked := was.State == StateDown && was.Outage.Since == 0 // by a leader before version 0.3.0
 			nv.Outage.Incomplete = nv.Outage.Incomplete || untracked || missedLoss

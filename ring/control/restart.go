@@ -47,10 +47,20 @@ type restorePlan struct {
 	held, loading, silent []bool
 }
 
-// restoring reports whether the node has restarted and has a journal to offer.
+// restoring reports whether the node has restarted and has a journal to offer. No journal counts once the map has
+// turned appendonly off: its node could not delete it, and has accepted writes since.
 func (s *State) restoring(n *ring.Node) bool {
 	r := s.Nodes[n.ID].Report
-	return s.restarted(n) && r != nil && r.Journal.State.Restoring()
+	if !s.restarted(n) || r == nil || !r.Journal.State.Restoring() {
+		return false
+	}
+	set, found := s.Map.Setting(appendOnlySetting)
+	return !found || set.Value != ""
+}
+
+// anyRestoring reports whether some node is restoring.
+func (s *State) anyRestoring() bool {
+	return slices.ContainsFunc(s.Map.Nodes, func(n ring.Node) bool { return s.restoring(&n) })
 }
 
 // appendOnly reports whether silent nodes may have their slots on disk.

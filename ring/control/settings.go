@@ -123,6 +123,8 @@ func (s *State) reconcileSettings() (changes []ring.Change) {
 		switch {
 		case !found && capacity == 0:
 			continue
+		case found && name == appendOnlySetting && s.anyRestoring():
+			continue // a restart without the flag must not lose the keys
 		case differ && !found:
 		case !differ && len(heard) > 0 && enough && heard[0][name] != was.Own && s.Level >= settingLevel(name, heard[0][name]):
 			now.Value, now.Own = heard[0][name], heard[0][name]

@@ -297,3 +297,17 @@ func TestVirtualOverflowDuringFlush(t *testing.T) {
 		}
 	})
 }
+
+// Turning appendonly off lets writes go on after a disk has failed. The journal that it leaves behind is out of date.
+func TestVirtualJournalOutlivesAppendOnly(t *testing.T) {
+	checkOnly(t)
+	run(t, 1, settings{"appendfsync": "always"}, func(c *cluster) {
+		n := c.nodes[0]
+		n.want("+OK|", "SET key old")
+		n.disk.Hang()
+		n.want("+OK|", "CONFIG SET appendonly no")
+		n.awaitReply("+OK|", "SET key new")
+		c.restartAll()
+		n.want(":0|", "EXISTS key")
+	})
+}

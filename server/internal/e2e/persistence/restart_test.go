@@ -294,3 +294,17 @@ func TestVirtualAppendOnlyAtRunTime(t *testing.T) {
 		c.nodes[0].want(":0|", "DBSIZE")
 	})
 }
+
+func TestVirtualRestartWithoutTheFlag(t *testing.T) {
+	checkOnly(t)
+	run(t, 3, settings{"appendfsync": "always"}, func(c *cluster) {
+		c.nodes[0].want("+OK|", "SET key value")
+		for _, n := range c.nodes {
+			delete(n.settings, "appendonly")
+			n.disk.SetReadTime(time.Second)
+		}
+		c.restartAll()
+		c.await("no journal", func() bool { return len(c.nodes[0].segments()) == 0 })
+		c.nodes[0].want(bulk("value"), "GET key")
+	})
+}

@@ -23,7 +23,9 @@ type journalRun struct {
 	figures []figure
 }
 
-func (r *journalRun) add(name string, value float64) { r.figures = append(r.figures, figure{name, value}) }
+func (r *journalRun) add(name string, value float64) {
+	r.figures = append(r.figures, figure{name, value})
+}
 
 func (o *journalOptions) measureJournal(ctx context.Context, dir, name string, keys int) ([]figure, error) {
 	of, cached := cutBuild(name)

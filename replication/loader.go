@@ -107,8 +107,8 @@ func (l *Loader) apply(rec *logRecord) {
 	opt, slot := &l.r.opt, rec.slot
 	state := &l.slots[slot]
 	f := l.r.in.mu.slots.make(slot)
-	switch {
-	case rec.kind == recordSlotBegin, rec.kind == recordClear:
+	switch rec.kind {
+	case recordSlotBegin, recordClear:
 		opt.Target.Clear(slot)
 		opt.Dedup.Forget(slot)
 		opt.Positions.dropTxnState(slot)
@@ -118,8 +118,9 @@ func (l *Loader) apply(rec *logRecord) {
 		if f.state = followSync; rec.kind == recordSlotBegin {
 			*state = loadSnapshot
 		}
-	case rec.kind == recordSlotEnd:
+	case recordSlotEnd:
 		*state = loadFollowing
+	default:
 	}
 	if f.state == followDiverged {
 		return

@@ -110,7 +110,8 @@ func TestMarksCoverEachSlotOnce(t *testing.T) {
 		t.Errorf("%v, %v", point, err)
 	}
 	for i, bad := range []client.Value{
-		{}, exec(), exec(client.Value{}), exec(part(1, 1, slots.Count)), exec(part(1, 0, 10), part(2, 9, slots.Count)),
+		{},
+		exec(), exec(client.Value{}), exec(part(1, 1, slots.Count)), exec(part(1, 0, 10), part(2, 9, slots.Count)),
 		exec(part(1, 0, 9), part(1, 9, slots.Count)),
 	} {
 		if _, err := parseMarks(bad); !errors.Is(err, errReply) {

@@ -167,8 +167,16 @@ func TestVirtualPowerCuts(t *testing.T) {
 		nodes, replicas int
 		fsync           string
 	}{
-		{3, 1, "always"}, {3, 1, "everysec"}, {1, 0, "always"}, {1, 0, "everysec"}, {3, 0, "always"},
-		{3, 0, "everysec"}, {4, 2, "always"}, {4, 2, "everysec"}, {4, 1, "always"}, {4, 1, "everysec"},
+		{3, 1, "always"},
+		{3, 1, "everysec"},
+		{1, 0, "always"},
+		{1, 0, "everysec"},
+		{3, 0, "always"},
+		{3, 0, "everysec"},
+		{4, 2, "always"},
+		{4, 2, "everysec"},
+		{4, 1, "always"},
+		{4, 1, "everysec"},
 	}
 	for i, shape := range shapes {
 		t.Run(fmt.Sprintf("%d nodes, %d replicas, %s", shape.nodes, shape.replicas, shape.fsync), func(t *testing.T) {

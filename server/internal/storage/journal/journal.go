@@ -170,8 +170,11 @@ func (j *Journal) CommitSnapshot(ctx context.Context) error {
 	}
 	j.mu.Unlock()
 	// Deleting large files takes long, so the writer does not do it. The next snapshot retries what fails.
-	removed := make(chan error, 1)
-	go func() { removed <- removeAll(j.opt.FS, garbage) }()
+	removed := make(chan struct{})
+	go func() {
+		defer close(removed)
+		_ = removeAll(j.opt.FS, garbage)
+	}()
 	select {
 	case <-removed:
 	case <-ctx.Done(): // the disk may hang

@@ -115,7 +115,7 @@ func (m *Manager) load(ctx context.Context) {
 	offer, keys := &control.Offer{Incarnations: l.stored.Incarnations, Damaged: damage != nil}, 0
 	for slot := range uint16(ring.Slots) {
 		offer.Slots = control.AppendSlotOffer(offer.Slots, h.Replicator.SlotOffer(slot))
-		keys += int(h.Keyspace.SlotKeys(slot))
+		keys += h.Keyspace.SlotKeys(slot)
 	}
 	if torn > 0 {
 		log.Warn("the journal ends in a write that was never synced, as after a power failure; it is left out", "bytes", torn)

@@ -55,7 +55,7 @@ func (s *supervisor) run(ready chan struct{}) {
 		s.journal.SetPolicy(config.Policy)
 		if running != nil && (running.on != config.On || s.Context.Err() != nil) {
 			running.cancel()
-			<-running.done
+			_ = <-running.done // it was cancelled
 			running = nil
 		}
 		status := s.journal.Status()

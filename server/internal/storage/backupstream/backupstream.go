@@ -28,7 +28,7 @@ const (
 	// checkInterval is how often a stream without a running snapshot checks whether it has failed.
 	checkInterval = 100 * time.Millisecond
 
-	// paceBytes is how many bytes of keys a snapshot copies between two rests.
+	// paceBytes is how much the stream grows between two rests of a snapshot.
 	paceBytes = 128 << 10
 	// maxRest limits a rest, since the time of a step may include a wait for a transaction.
 	maxRest = 5 * time.Millisecond
@@ -192,23 +192,25 @@ func (s *stream) rest(ctx context.Context, d time.Duration) (unread int64, err e
 }
 
 // pacer makes a snapshot rest twice as long as it works, since sending its records takes CPU time too, and makes it
-// wait for its reader.
+// wait for its reader. It measures the stream, not the keys: after a transaction over all slots, the outcomes that the
+// slots keep exceed the buffer by themselves.
 type pacer struct {
 	*stream
-	ctx   context.Context
-	bytes int       // since the last rest
-	since time.Time // the last rest
+	ctx    context.Context
+	offset int64     // of the stream, at the last rest
+	since  time.Time // the last rest
 }
 
-func (p *pacer) pace(slot uint16, bytes int) error {
+func (p *pacer) pace(slot uint16, _ int) error {
 	p.snapshot.Store(int32(slot))
-	if p.bytes += bytes; p.bytes < paceBytes {
-		return nil
+	end, _, err := p.buffer.state()
+	if err != nil || end-p.offset < paceBytes {
+		return err
 	}
 	unread, err := p.rest(p.ctx, min(2*time.Since(p.since), maxRest))
 	for err == nil && unread > maxUnreadBytes {
 		unread, err = p.rest(p.ctx, maxRest)
 	}
-	p.bytes, p.since = 0, time.Now()
+	p.offset, p.since = end, time.Now()
 	return err
 }

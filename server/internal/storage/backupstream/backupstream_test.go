@@ -58,7 +58,7 @@ func TestBufferIsBounded(t *testing.T) {
 	}
 }
 
-// fakeSource has slotBytes in each slot.
+// fakeSource has slotBytes in each slot. Like transaction state, they do not count as keys.
 type fakeSource struct{ positions replication.Positions }
 
 const slotBytes = 1 << 10
@@ -71,7 +71,7 @@ func (f *fakeSource) Snapshot(_ context.Context, to *replication.Recorder, pace 
 	keys := make([]byte, slotBytes)
 	for slot := range uint16(ring.Slots) {
 		to.SlotKeys(slot, keys)
-		if err := pace(slot, slotBytes); err != nil {
+		if err := pace(slot, 0); err != nil {
 			return err
 		}
 	}

@@ -21,9 +21,12 @@ var hashDumps = []dumpType{{
 	decode: decodeHash,
 }}
 
-// encodeHash uses the format of Redis 7.0, unless the hash has field TTLs, which need a later format.
+// encodeHash uses the format of Redis 7.0, unless the hash has field TTLs, which need a later format. It avoids a
+// listpack that only some servers can read.
 func encodeHash(dst []byte, it store.Item) []byte {
-	if h := it.Hash(); it.Encoding() == store.EncListpackEx && h.Volatile() == 0 {
+	switch h := it.Hash(); {
+	case it.Object() == nil && store.Packed(it.Value()).HasAmbiguousBacklen(),
+		it.Encoding() == store.EncListpackEx && (h.Volatile() == 0 || packedEx(&h).HasAmbiguousBacklen()):
 		return appendFields(dst, &h)
 	}
 	return encodeHashExactly(dst, it)
@@ -63,7 +66,7 @@ func beginHash(dst []byte, h *store.Hash) []byte {
 func fieldWriter(dst *[]byte, h *store.Hash) func(field, val store.Element, at int64) {
 	if h.Volatile() == 0 {
 		return func(field, val store.Element, _ int64) {
-			*dst = rdb.AppendString(rdb.AppendString(*dst, field.Str), val.Str)
+			*dst = rdb.AppendString(rdb.AppendString(*dst, elementText(field)), elementText(val))
 		}
 	}
 	soonest := h.Soonest()

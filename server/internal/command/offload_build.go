@@ -114,7 +114,7 @@ func buildZset(c *Ctx, slot uint16, members []store.Scored) any {
 			size += len(members[i].Member) + 16
 		}
 		p := rdb.AppendLength(rdb.AppendType(longcopy.Alloc(size), rdb.TypeZset2), uint64(len(members)))
-		for i := len(members) - 1; i >= 0; i-- { // same order as encodeZset
+		for i := len(members) - 1; i >= 0; i-- { // same order as appendLargeZset
 			p = rdb.AppendFloat64(rdb.AppendString(p, members[i].Member), members[i].Score)
 		}
 		b.payload = rdb.AppendFooter(p, 0)

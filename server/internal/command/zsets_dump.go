@@ -10,14 +10,26 @@ import (
 
 var zsetDumps = []dumpType{{
 	typ: store.TypeZset, codes: []rdb.Type{rdb.TypeZset, rdb.TypeZset2, rdb.TypeZsetZiplist, rdb.TypeZsetListpack},
-	encode: encodeZset, decode: decodeZset,
+	encode: encodeZset, exact: encodeZsetExactly, decode: decodeZset,
 }}
 
-// encodeZset writes a large set in descending order, as Redis does.
+// encodeZset avoids a listpack that only some servers can read.
 func encodeZset(dst []byte, it store.Item) []byte {
+	if it.Object() == nil && store.Packed(it.Value()).HasAmbiguousBacklen() {
+		return appendLargeZset(dst, it)
+	}
+	return encodeZsetExactly(dst, it)
+}
+
+func encodeZsetExactly(dst []byte, it store.Item) []byte {
 	if it.Object() == nil {
 		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeZsetListpack), it.Value())
 	}
+	return appendLargeZset(dst, it)
+}
+
+// appendLargeZset writes the members in descending order, as Redis does.
+func appendLargeZset(dst []byte, it store.Item) []byte {
 	s := store.ScoresOf(it)
 	return appendScores(rdb.AppendLength(rdb.AppendType(dst, rdb.TypeZset2), uint64(s.Len())), &s, 0, s.Len())
 }
@@ -26,7 +38,7 @@ func encodeZset(dst []byte, it store.Item) []byte {
 func appendScores(dst []byte, s *store.Scores, first, n int) []byte {
 	members := s.Range(s.Len()-first-n, n, true)
 	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
-		dst = rdb.AppendFloat64(rdb.AppendString(dst, e.Str), f)
+		dst = rdb.AppendFloat64(rdb.AppendString(dst, elementText(e)), f)
 	}
 	return dst
 }

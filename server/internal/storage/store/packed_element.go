@@ -198,6 +198,19 @@ func IsBacklenAmbiguous(s []byte) bool {
 	return n == 1<<14-1 || n == 1<<21-1 || n == 1<<28-1
 }
 
+// HasAmbiguousBacklen reports whether [IsBacklenAmbiguous] holds for any element.
+func (p Packed) HasAmbiguousBacklen() bool {
+	if len(p) < 1<<14-1 {
+		return false
+	}
+	for pos := p.First(); !p.AtEnd(pos); pos, _ = p.Next(pos) {
+		if IsBacklenAmbiguous(p.At(pos).Str) {
+			return true
+		}
+	}
+	return false
+}
+
 // matchBacklen returns the size of the backlen for n that b starts with, in either form, or 0 if there is none.
 func matchBacklen(b []byte, n int) int {
 	var buf [5]byte

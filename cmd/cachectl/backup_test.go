@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strconv"
 	"strings"
 	"sync"
@@ -48,6 +49,14 @@ func TestBackupRoundTrip(t *testing.T) {
 		t.Run(string(release), func(t *testing.T) {
 			source := release.Start(t, "--repl-diskless-sync-delay", "0")
 			keys := dataset.Fill(t, release, source, 3)
+			if release == testenv.Redis7 { // these streams need version 14
+				keys -= int(realServer{t, source}.do("EVAL", `local n = 0
+					for db = 0, 15 do
+						redis.call('SELECT', db)
+						for _, key in ipairs(redis.call('KEYS', 'backlen-stream:*')) do n = n + redis.call('DEL', key) end
+					end
+					return n`, "0").Int)
+			}
 			cluster, path := realServer{t, servertest.StartCluster(t, 3).Addr()}, olderBackup(t)
 			cluster.imports("redis://"+source, "exit 0")
 
@@ -68,6 +77,43 @@ func TestBackupRoundTrip(t *testing.T) {
 			target.runs("restore --verify "+path, "exit 0")
 			dataset.Equal(t, source, target.addr)
 		})
+	}
+}
+
+// Redis 7 and 8.8 encode a listpack element of this length differently, and crash on each other's encoding.
+func TestBackupOfAmbiguousListpackElements(t *testing.T) {
+	long := strings.Repeat("x", 16378)
+	cluster, path := startTarget(t), olderBackup(t)
+	cluster.do("CONFIG SET hash-max-listpack-value 20000 zset-max-listpack-value 20000 set-max-listpack-value 20000 list-max-listpack-size -5")
+	var reads []string
+	for _, c := range []struct {
+		write, read string
+		version     int
+	}{
+		{"RPUSH l 1 @ b", "LRANGE l 0 -1", 10},
+		{"SADD s @", "SMEMBERS s", 10},
+		{"HSET h a @ 1 2", "HMGET h a 1", 10},
+		{"ZADD z 1 @ 2 3", "ZRANGE z 0 -1 WITHSCORES", 10},
+		{"HSETEX ttl EX 9000 FIELDS 2 a @ 1 2", "HMGET ttl a 1", 12},
+		{"XADD x 1 a @", "XRANGE x - +", 14},
+	} {
+		cluster.do(strings.ReplaceAll(c.write, "@", long))
+		cluster.runs("backup "+path, "in RDB version "+strconv.Itoa(c.version), "exit 0")
+		if reads = append(reads, c.read); c.version == 10 && c.write[0] != 'Z' {
+			continue // the last file of each version has the earlier keys too
+		}
+		releases := []testenv.Server{testenv.Redis8}
+		if c.version == 10 {
+			releases = append(releases, testenv.Redis7)
+		}
+		for _, release := range releases {
+			loaded := realServer{t, release.Start(t, "--dir", filepath.Dir(path))}
+			for _, read := range reads {
+				if !reflect.DeepEqual(loaded.do(read), cluster.do(read)) {
+					t.Errorf("%s differs on %s, in version %d", read, release, c.version)
+				}
+			}
+		}
 	}
 }
 

@@ -93,6 +93,9 @@ type Key struct {
 	Value    []byte // the RDB type and the value, for the oldest Redis that can hold it
 	// Redis88 must replace Value in a file that only Redis 8.8 and later read. It is nil if they are the same.
 	Redis88 []byte
+	// NeedsRedis88 says that the file must be such a one: no encoding of the value suits all servers, and they crash on
+	// the wrong one instead of refusing it.
+	NeedsRedis88 bool
 }
 
 // Dump passes all keys to emit, ordered by database, without the keys and hash fields that have expired at now (Unix
@@ -144,7 +147,7 @@ func (d *dumper) dump(slot uint16, keys []Key, emit func(Key) error) error {
 		if key.Value = body[:len(body)-trailerBytes]; typ == store.TypeStream {
 			ks := d.ctx.KS
 			ks.LockSlot(slot)
-			key.Redis88 = streamForRedis88(ks.Lookup(ks.Ref(slot, key.DB, key.Name), d.now, 0), key.Value)
+			key.Redis88, key.NeedsRedis88 = streamForRedis88(ks.Lookup(ks.Ref(slot, key.DB, key.Name), d.now, 0), key.Value)
 			ks.UnlockSlot(slot)
 		}
 		if err := emit(key); err != nil {

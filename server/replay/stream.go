@@ -10,18 +10,19 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// streamForRedis88 returns a stream's value for Redis 8.8, or nil if that is the one that DUMP has returned.
+// streamForRedis88 returns a stream's value for Redis 8.8, or nil if that is the one that DUMP has returned. required
+// says that Redis 8.8 would crash on the latter.
 //
 // DUMP prefers the type of Redis 7.0, which lacks the consumers' active times. And for strings of three lengths, Redis
 // 8.8 expects a shorter backlen than Redis 7 does: see [store.IsBacklenAmbiguous]. Other types can avoid listpacks.
-func streamForRedis88(it store.Item, dumped []byte) []byte {
-	value := command.AppendStream(nil, it, rdb.TypeStreamListpacks3)
+func streamForRedis88(it store.Item, dumped []byte) (value []byte, required bool) {
+	value = command.AppendStream(nil, it, rdb.TypeStreamListpacks3)
 	if short := shortenNodes(value); short != nil {
-		return short
+		return short, true
 	} else if bytes.Equal(value[1:], dumped[1:]) { // without consumers, the two types agree
-		return nil
+		return nil, false
 	}
-	return value
+	return value, false
 }
 
 // shortenNodes applies shortenBacklens to the nodes of a valid stream. It returns nil if that changes none.

@@ -117,6 +117,9 @@ func (b *rdbBody) addFunctions(payload []byte) (libraries int64, err error) {
 
 func (b *rdbBody) addKey(key replay.Key) error {
 	b.version = max(b.version, rdb.Type(key.Value[0]).FooterVersion())
+	if key.NeedsRedis88 {
+		b.version = max(b.version, redis88Version)
+	}
 	if key.Redis88 != nil {
 		return cmp.Or(b.before88.add(key, key.Value), b.since88.add(key, key.Redis88))
 	}

@@ -163,6 +163,7 @@ func (l *loop) tick() {
 
 // ApplyMap switches the loop to cluster map m, and updates its proxy links, tracked keys and blocked commands.
 func (l *loop) ApplyMap(m *ring.Map) {
+	l.sessions.NoteLostWrites(l.view.Map, m)
 	if sameNodes := l.view.ApplyMap(m); !sameNodes {
 		l.proxy.SetNodes(m)
 	}

@@ -8,14 +8,23 @@ import (
 
 // Wrote records that the request with that tag may write to slot.
 func (s *Session) Wrote(tag uint32, slot uint16) {
-	s.wrote.add(slot)
+	s.noteWrite(slot)
 	if !s.closed && !s.mgr.view.Local(slot) { // an offloaded write still runs after its client has gone
 		s.out.writesAlso(tag, slot)
 	}
 }
 
 // WroteAny records that a request may write to any slot.
-func (s *Session) WroteAny() { s.wrote.fill() }
+func (s *Session) WroteAny() {
+	s.wrote.fill()
+	s.flags |= flagUnsynced
+}
+
+// noteWrite records a write for WAIT and WAITAOF.
+func (s *Session) noteWrite(slot uint16) {
+	s.wrote.add(slot)
+	s.flags |= flagUnsynced
+}
 
 // ShardScoped reports whether commands such as DBSIZE cover only this node's slots.
 func (s *Session) ShardScoped() bool { return s.flags&flagShard != 0 }

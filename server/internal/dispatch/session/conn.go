@@ -93,7 +93,7 @@ func (s *Session) SetNoTouch(on bool) { s.caller.NoTouch = on }
 
 // Reset restores the state of a new connection. multiState.transact has already ended any transaction.
 func (s *Session) Reset() {
-	s.caller, s.flags = command.Caller{Proto: s.caller.Proto}, s.flags&flagShard
+	s.caller, s.flags = command.Caller{Proto: s.caller.Proto}, s.flags&(flagShard|flagUnsynced|flagMayHaveLost)
 	s.subs.leaveChannels()
 	s.subs.stopTracking()
 	if s.mode != command.ReplySkip { // as in Redis, SKIP still applies to the reply to RESET

@@ -138,7 +138,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind or
 	mgr := s.mgr
 	slot := mgr.exec.SlotOf(args[row.FirstKey])
 	if row.Has(command.Write) {
-		s.wrote.add(slot)
+		s.noteWrite(slot)
 	}
 	if mgr.router.HeldBefore(slot, 0) {
 		return wait.Unavailable

@@ -106,7 +106,7 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 		s.monitor.showLong(row, args, size)
 	}
 	s.mgr.counters.Count[stats.Writes]++
-	s.wrote.add(ring.SlotOf(args[row.FirstKey]))
+	s.noteWrite(ring.SlotOf(args[row.FirstKey]))
 	s.Serialize()
 	s.afterCommand(mode)
 }

@@ -138,7 +138,7 @@ func (x *mixedExec) request() request.Request {
 		s.WroteAny()
 	} else if r.Row.Has(command.Write) {
 		for _, slot := range s.mgr.slotsOf(r.Row, r.Args) {
-			s.wrote.add(slot)
+			s.noteWrite(slot)
 		}
 	}
 	return r

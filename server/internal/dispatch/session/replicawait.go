@@ -60,6 +60,15 @@ func (g *slotGroups) fill() {
 
 func (g *slotGroups) empty() bool { return *g == slotGroups{} }
 
+func (g *slotGroups) intersects(other *slotGroups) bool {
+	for i := range g {
+		if g[i]&other[i] != 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // The range of the poll interval, and how long WAIT may overrun its timeout to complete its first round.
 const (
 	waitPollMin = time.Millisecond
@@ -299,7 +308,13 @@ func (r *pollRound) answered() {
 	a.round, a.acked, a.local = nil, r.minAcked, r.local
 	now := clock.Mono()
 	switch {
+	case a.Disk && a.s.flags&flagMayHaveLost != 0:
+		a.s.flags &^= flagMayHaveLost | flagUnsynced
+		a.reply(request.ErrorReply(errMayHaveLost))
 	case a.acked >= a.Replicas && (a.local || !a.Local):
+		if a.Disk && a.local {
+			a.s.flags &^= flagUnsynced
+		}
 		a.end(request.TimedOut)
 	case a.withdrawn:
 		a.Withdraw()

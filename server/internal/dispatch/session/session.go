@@ -81,6 +81,8 @@ const (
 	flagAwaitsUsers // the client connected before the node knew the users
 	flagUnconfirmed // the client logged in while the node's users may have been out of date
 	flagRevoked     // details.blocking is being cancelled, because its user has lost a right
+	flagUnsynced    // the client has written since WAITAOF last confirmed its writes
+	flagMayHaveLost // a failure may have lost one of those writes
 )
 
 type sessionInfo struct {

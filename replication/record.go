@@ -229,8 +229,8 @@ func (r *Recorder) BeginSnapshot() {
 }
 
 // BeginSlot starts or restarts the snapshot of a slot. Like for SlotKeys and EndSlot, the slot must have no
-// backlog, and [Positions.MatchesRecords] must hold. keys estimates those of database 0.
-func (r *Recorder) BeginSlot(slot uint16, keys int, dedup *DedupTable) {
+// backlog, and [Positions.MatchesRecords] must hold. keys estimates those of database 0. It returns the bytes recorded.
+func (r *Recorder) BeginSlot(slot uint16, keys int, dedup *DedupTable) int {
 	var frames []byte
 	if keys > 0 {
 		frames = appendFrame(frames, frameSyncBegin, 0, slot, uint64(keys))
@@ -248,6 +248,7 @@ func (r *Recorder) BeginSlot(slot uint16, keys int, dedup *DedupTable) {
 		}
 	}
 	r.write(recordSlotBegin, slot, frames, nil)
+	return len(frames)
 }
 
 // SlotKeys records a result of Source.Scan.

@@ -186,7 +186,9 @@ func (z *sizes) compactionDue(config Config, size, memory int64) bool {
 	}
 	keys, growth := float64(memory), float64(config.RewritePercent)/100
 	if z.memory >= minCalibration {
-		keys *= float64(z.keys) / float64(z.memory)
+		// A snapshot may be large for other reasons than its keys, so a high ratio does not count for new ones.
+		ratio, added := float64(z.keys)/float64(z.memory), float64(max(0, memory-z.memory))
+		keys = (keys-added)*ratio + added*min(ratio, 1)
 	}
 	const early = 0.6 // leaves room for the writes during the snapshot
 	grown := float64(size-z.base) >= growth*float64(z.base)/8 || keys < float64(z.keys)/2

@@ -55,7 +55,7 @@ func (s *supervisor) run(ready chan struct{}) {
 		s.journal.SetPolicy(config.Policy)
 		if running != nil && (running.on != config.On || s.Context.Err() != nil) {
 			running.cancel()
-			_ = <-running.done // it was cancelled
+			<-running.done //nolint:errcheck // it was cancelled
 			running = nil
 		}
 		status := s.journal.Status()

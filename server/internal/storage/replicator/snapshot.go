@@ -130,7 +130,7 @@ func (s *snapshot) step(slot uint16) bool {
 		return false
 	case !s.begun:
 		s.begun, s.cursor = true, 0
-		s.recorder.BeginSlot(slot, s.source.BeginScan(slot), &rep.dedup)
+		s.bytes += s.recorder.BeginSlot(slot, s.source.BeginScan(slot), &rep.dedup)
 	}
 	if s.scratch, s.cursor, s.done = s.source.Scan(slot, s.cursor, s.scratch[:0], snapshotStep); len(s.scratch) > 0 {
 		s.recorder.SlotKeys(slot, s.scratch)

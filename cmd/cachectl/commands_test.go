@@ -45,7 +45,10 @@ func entryNode(t *testing.T, other string) *node {
 			replies["CLUSTER "+request] = append(replies["CLUSTER "+request], bulk(strings.ReplaceAll(text, "OTHER", other)))
 		}
 	}
-	replies["PING"] = []string{"+PONG\r\n"}
+	replies["PING"], replies["DBSIZE"] = []string{"+PONG\r\n"}, []string{":0\r\n"}
+	for db := range 16 {
+		replies[fmt.Sprint("SELECT ", db)] = []string{"+OK\r\n"}
+	}
 	return startNode(t, replies)
 }
 
@@ -72,6 +75,7 @@ func TestEveryCommandUsesOneAddress(t *testing.T) {
 		`key -n 2 --quoted "\xff\\"`: {"does not exist)\nslot 5\n"},
 	}
 	commands["import --db 0 "+rdbPath(t, rdbExpired, rdbString("k", "v"), rdbEnd)] = []string{"1 expired key"}
+	commands["restore "+rdbPath(t, rdbExpired, rdbString("k", "v"), rdbEnd)] = []string{"1 expired key"}
 	for args, want := range commands {
 		expect(t, entryNode(t, other.addr), args, append(want, "--- exit 0")...)
 		if other.conns.Swap(0) != 0 {
@@ -79,6 +83,7 @@ func TestEveryCommandUsesOneAddress(t *testing.T) {
 		}
 	}
 	commands["prestop"] = nil // it also needs an API server, and then runs remove: see TestPrestop
+	commands["backup"] = nil  // it needs real nodes, and tries their addresses only for long streams: see TestBackupRoundTrip
 	commands["cert"] = nil    // it connects to no node
 	for _, cmd := range model(t).Leaves(false) {
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(commands)), func(args string) bool { return strings.HasPrefix(args, cmd.Path()) }) {

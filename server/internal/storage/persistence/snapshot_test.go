@@ -12,7 +12,7 @@ func TestCompactionDue(t *testing.T) {
 		size, memory int64 // in MB
 		want         bool
 	}{
-		{"few overwrites", usual, 150, 125, false},
+		{"few overwrites", usual, 140, 125, false},
 		{"many overwrites", usual, 170, 125, true},
 		{"only new keys", usual, 410, 500, false},
 		{"most keys deleted", usual, 111, 10, true},

@@ -92,8 +92,7 @@ func (c *Cluster) startAll(order ...int) {
 	for _, i := range order {
 		c.Nodes[i].Start()
 	}
-	c.WaitReady()
-	c.WaitHealthy()
+	c.WaitHealthy() // a restart does not even out the slots
 }
 
 // TestKillAllNodes kills all nodes at once under transfers and plain writes, while their journals are compacted.

@@ -18,6 +18,7 @@ func TestCompactionDue(t *testing.T) {
 		{"most keys deleted", usual, 111, 10, true},
 		{"below the minimum size", sizes{}, 63, 0, false},
 		{"no snapshot since the restart", sizes{}, 170, 100, true},
+		{"nothing since a snapshot that exceeds the memory", sizes{keys: 66 * mb, base: 66 * mb}, 66, 0, false},
 		{"overwrites after an inflated snapshot", inflated, 2000, 1000, true},
 	} {
 		if got := c.last.compactionDue(Config{RewritePercent: 100, RewriteMinSize: 64 * mb}, c.size*mb, c.memory*mb); got != c.want {

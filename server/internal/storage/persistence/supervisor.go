@@ -48,6 +48,7 @@ func (s *supervisor) start() {
 
 func (s *supervisor) run(ready chan struct{}) {
 	var running *job
+	started := false // the first job has ended; a compaction that follows must not delay the node
 	tick := time.NewTimer(checkInterval)
 	defer tick.Stop()
 	for {
@@ -63,7 +64,7 @@ func (s *supervisor) run(ready chan struct{}) {
 		if running == nil && s.Context.Err() == nil {
 			running = s.nextJob(config, &status)
 		}
-		if ready != nil && (running == nil || !config.On || status.State == journal.Failed) {
+		if ready != nil && (started || running == nil || !config.On || status.State == journal.Failed) {
 			close(ready)
 			ready = nil
 		}
@@ -83,7 +84,7 @@ func (s *supervisor) run(ready chan struct{}) {
 		case <-tick.C:
 		case err := <-done:
 			running.cancel()
-			running = nil
+			running, started = nil, true
 			s.jobEnded(err)
 		}
 	}

@@ -89,12 +89,19 @@ func TestDamageIsShownAfterRecovery(t *testing.T) {
 
 	c = restartAndWait(nd)
 	nodetest.WaitFor(t, "stuck slots", func() bool { return nd.status().Waiting.Stuck > 0 })
-	contains(t, nd.status().Health.Reason, "cachectl recover")
-	contains(t, nd.get("/readyz"), "no good copy")
-	plan, err := c.PlanRecovery(t.Context())
-	must(t, err)
-	_, err = c.Recover(t.Context(), plan.Plan)
-	must(t, err)
+	// While a lease request is late, the slots count as waiting for the node instead.
+	nodetest.WaitFor(t, "advice to recover", func() bool { return strings.Contains(nd.status().Health.Reason, "cachectl recover") })
+	nodetest.WaitFor(t, "the reason in /readyz", func() bool { return strings.Contains(nd.get("/readyz"), "no good copy") })
+	nodetest.WaitFor(t, "a recovery", func() bool {
+		plan, err := c.PlanRecovery(t.Context())
+		if err == nil {
+			_, err = c.Recover(t.Context(), plan.Plan)
+		}
+		if err != nil && !strings.Contains(err.Error(), "wait, then try again") {
+			t.Fatal(err)
+		}
+		return err == nil
+	})
 	awaitSettled(nodes)
 	contains(t, nd.get("/metrics"), "ringcache_journal_damaged 1", "ringcache_cluster_slots_stuck 0")
 	c.want("CLUSTER VIEW doctor", "The journal was damaged when the node started")

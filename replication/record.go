@@ -75,7 +75,7 @@ func parseRecord(p []byte) (r logRecord, rest []byte, err error) {
 
 // Sink stores records. Its methods are called under slot latches, and must not wait for I/O.
 type Sink interface {
-	// Reserve locks the sink, and returns an empty slice with room for n bytes, or nil to drop the records.
+	// Reserve locks the sink, and returns an empty slice with space for n bytes, or nil to drop the records.
 	Reserve(n int) []byte
 	// Commit appends the first n bytes of that slice as a unit, and unlocks the sink.
 	Commit(n int)

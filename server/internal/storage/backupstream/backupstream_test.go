@@ -16,8 +16,8 @@ import (
 )
 
 func write(b *buffer, p []byte) {
-	room := b.Reserve(len(p))
-	b.Commit(copy(room[:min(cap(room), len(p))], p))
+	space := b.Reserve(len(p))
+	b.Commit(copy(space[:min(cap(space), len(p))], p))
 }
 
 func TestBufferReturnsWhatWasWritten(t *testing.T) {

@@ -23,7 +23,7 @@ var errOverflow = errors.New("the disk is too slow for the writes, which have ex
 
 // operation is the writer's next piece of work: a block to write, or a function to run.
 type operation struct {
-	block []byte // starts with room for its header
+	block []byte // starts with space for its header
 	run   func() error
 	done  chan error // receives the result of run
 }
@@ -45,12 +45,12 @@ func (b *buffer) enqueue(op ...operation) {
 	b.queue = append(b.queue, op...)
 }
 
-func (b *buffer) startBlock(room int) {
-	if last := len(b.spare) - 1; last >= 0 && blockHeaderSize+room <= blockBytes {
+func (b *buffer) startBlock(space int) {
+	if last := len(b.spare) - 1; last >= 0 && blockHeaderSize+space <= blockBytes {
 		b.block, b.spare = b.spare[last], b.spare[:last]
 		return
 	}
-	b.block = make([]byte, blockHeaderSize, max(blockBytes, blockHeaderSize+room))
+	b.block = make([]byte, blockHeaderSize, max(blockBytes, blockHeaderSize+space))
 }
 
 // written accounts for a block that has left memory.
@@ -76,7 +76,7 @@ func (op *operation) finish(err error) {
 	}
 }
 
-// Reserve takes the journal's lock, and returns an empty slice with room for at least n bytes of records, or nil if
+// Reserve takes the journal's lock, and returns an empty slice with space for at least n bytes of records, or nil if
 // the journal drops them. Commit must follow in either case. The records survive a crash together, or not at all.
 func (j *Journal) Reserve(n int) []byte {
 	j.mu.Lock()

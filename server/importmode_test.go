@@ -74,7 +74,7 @@ func TestImportModeSuspendsExpiry(t *testing.T) {
 	}
 	checkKept()
 
-	joined := start(t, server.Config{Port: server.FreePort, Join: c.Addrs(), Threads: 1})
+	joined := start(t, server.Config{Port: server.FreePort, Join: c.Addrs(), Threads: 1, Settings: servertest.Settings()})
 	rdb = connect(t, joined, "")
 	awaitReplicas := func(nodes int) {
 		awaitCondition(t, "full replication", func() bool {

@@ -27,13 +27,10 @@ import (
 	"github.com/ringcache/ringcache/server/servertest"
 )
 
-// longHold keeps requests from timing out while slots move on an overloaded machine.
-var longHold = map[string]string{"hold": "2m"}
-
 // startCluster keeps the data directories in memory, where a busy disk cannot delay Raft.
 func startCluster(t *testing.T, n int) *servertest.Cluster {
 	t.Helper()
-	return servertest.StartCluster(t, n, func(c *server.Config) { c.Dir, c.Settings = testenv.FastDir(t), longHold })
+	return servertest.StartCluster(t, n, func(c *server.Config) { c.Dir = testenv.FastDir(t) })
 }
 
 // eventually retries try until it succeeds. The deadline only keeps a broken test from hanging.
@@ -190,7 +187,7 @@ func TestCloseOneNodeOfThree(t *testing.T) {
 	c := startCluster(t, 2)
 	var node *server.Node
 	pprof.Do(t.Context(), pprof.Labels("node", "third"), func(context.Context) {
-		node = start(t, server.Config{Port: server.FreePort, Join: c.Addrs(), Dir: testenv.FastDir(t), Threads: 2, Settings: longHold})
+		node = start(t, server.Config{Port: server.FreePort, Join: c.Addrs(), Dir: testenv.FastDir(t), Threads: 2, Settings: servertest.Settings()})
 	})
 	noGoroutines := func() error {
 		var profile strings.Builder

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"testing"
 	"time"
 
@@ -22,6 +23,12 @@ const (
 	pollInterval = 10 * time.Millisecond
 )
 
+// Settings returns the defaults of a cluster's nodes. A node that a test adds with [server.Start] needs them too.
+//
+// Their timeouts are longer than in production. The nodes share the Go scheduler with each other and with the test, so
+// under the race detector they would miss their lease renewals, and keep failing over.
+func Settings() map[string]string { return map[string]string{"node-timeout": "5s", "hold": "2m"} }
+
 // A Cluster is a running cluster. A test may shut down or close its nodes, to see how a program handles a failover.
 type Cluster struct {
 	Nodes []*server.Node
@@ -31,7 +38,8 @@ type Cluster struct {
 // replicated. It fails the test otherwise. The nodes are closed when the test ends.
 //
 // Each node has one event loop and discards its log. The configure functions can change the Config of each node before
-// it starts. If an ACL file denies CLUSTER STATUS to the default user, StartCluster waits only until all have joined.
+// it starts; [Settings] fills in what they leave out. If an ACL file denies CLUSTER STATUS to the default user,
+// StartCluster waits only until all have joined.
 func StartCluster(t testing.TB, n int, configure ...func(*server.Config)) *Cluster {
 	t.Helper()
 	if n < 1 {
@@ -46,6 +54,9 @@ func StartCluster(t testing.TB, n int, configure ...func(*server.Config)) *Clust
 		for _, change := range configure {
 			change(&cfg)
 		}
+		settings := Settings()
+		maps.Copy(settings, cfg.Settings)
+		cfg.Settings = settings
 		node, err := server.Start(ctx, cfg)
 		if err != nil {
 			t.Fatalf("servertest: starting node %d: %v", i, err)

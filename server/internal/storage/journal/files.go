@@ -21,9 +21,11 @@ type files struct {
 	snapshot int       // index in segments at which the latest snapshot begins
 	last     uint64    // the highest segment number in use
 
-	current File
-	written int64 // bytes in current
-	total   atomic.Int64
+	current    File
+	written    int64 // bytes of blocks in current
+	zeros      int64 // preallocated bytes that follow them
+	shortSyncs int   // consecutive syncs of less than shortSyncBytes
+	total      atomic.Int64
 }
 
 func (f *files) head() *segment { return &f.segments[len(f.segments)-1] }
@@ -37,7 +39,7 @@ func (f *files) write(block []byte) error {
 	}
 	sealBlock(block, f.head().Salt, f.written, f.head().Bytes)
 	_, err := f.current.Write(block)
-	f.written += int64(len(block))
+	f.written, f.zeros = f.written+int64(len(block)), max(0, f.zeros-int64(len(block)))
 	f.total.Add(int64(len(block)))
 	return err
 }
@@ -54,11 +56,30 @@ func (f *files) sync() error {
 	if f.unsynced() == 0 {
 		return nil
 	}
+	f.preallocate()
 	if err := f.current.Sync(); err != nil {
 		return err
 	}
 	f.head().Bytes = f.written
 	return nil
+}
+
+const (
+	shortSyncBytes = 16 << 10
+	// After preallocateAfter short syncs in a row, a segment grows in steps of preallocateBytes.
+	preallocateAfter, preallocateBytes = 8, 256 << 10
+)
+
+// preallocate speeds up a series of short syncs, as with the policy Always: a sync that does not grow the file writes
+// no metadata. Long syncs would lose more than that by writing each byte twice.
+func (f *files) preallocate() {
+	if f.shortSyncs++; f.unsynced() >= shortSyncBytes {
+		f.shortSyncs = 0
+	}
+	if n := min(preallocateBytes, f.segmentBytes-f.written); f.zeros == 0 && f.shortSyncs >= preallocateAfter && n > 0 {
+		_ = f.current.Preallocate(int(n)) // on a full disk, only a block that does not fit is a failure
+		f.zeros = n
+	}
 }
 
 // nextSegment ends the current segment, if any, and starts another.
@@ -84,7 +105,7 @@ func (f *files) closeSegment() {
 	if f.current != nil {
 		_ = f.current.Close() // whatever counts has been synced
 	}
-	f.current, f.written = nil, 0
+	f.current, f.written, f.zeros, f.shortSyncs = nil, 0, 0, 0
 }
 
 // writeManifest makes f.segments the journal. If it fails, either manifest may be the one that survives a crash.

@@ -26,6 +26,8 @@ type File interface {
 	io.ReaderAt
 	io.WriteCloser
 	Size() (int64, error)
+	// Preallocate appends n zeros, which the following writes overwrite.
+	Preallocate(n int) error
 	Sync() error
 }
 
@@ -81,6 +83,17 @@ func (d Dir) Sync() error {
 }
 
 type osFile struct{ *os.File }
+
+// Preallocate writes zeros, because space from fallocate still needs a change of metadata at its first write. It writes
+// single pages: Linux may cache a longer write as one unit, all of which each later sync would write again.
+func (f osFile) Preallocate(n int) error {
+	size, err := f.Size()
+	zeros := make([]byte, os.Getpagesize())
+	for at := 0; at < n && err == nil; at += len(zeros) {
+		_, err = f.WriteAt(zeros[:min(len(zeros), n-at)], size+int64(at))
+	}
+	return err
+}
 
 func (f osFile) Size() (int64, error) {
 	info, err := f.Stat()

@@ -112,7 +112,7 @@ func (r *replayer) segment(dir FS, s *segment, last bool) (torn int64, err error
 	}
 	synced := end < s.Bytes
 	if !synced && end < size {
-		if synced, err = wasSynced(file, s.Salt, end, size); err != nil {
+		if torn, synced, err = scanEnd(file, s.Salt, end, size); err != nil {
 			return 0, err
 		}
 	}
@@ -122,7 +122,7 @@ func (r *replayer) segment(dir FS, s *segment, last bool) (torn int64, err error
 	if last { // after a process was killed, the page cache may have more than the disk
 		s.Bytes, err = end, file.Sync()
 	}
-	return size - end, err
+	return torn, err
 }
 
 // blocks replays the valid blocks at the start of in, and returns their end.
@@ -155,13 +155,17 @@ func unlessEOF(err error) error {
 	return err
 }
 
-// wasSynced reports whether the header of a later block says that the one at the offset bad was synced.
-func wasSynced(file File, salt uint32, bad, size int64) (bool, error) {
+// scanEnd reads a segment from its first bad block on. synced reports whether the header of a later block says that the
+// bad one was synced. Otherwise torn is the number of these bytes, without the preallocated zeros at their end.
+func scanEnd(file File, salt uint32, bad, size int64) (torn int64, synced bool, err error) {
 	buf := make([]byte, min(replayChunk+blockHeaderSize, size-bad))
 	for at := bad; at < size; at += replayChunk {
 		n, err := file.ReadAt(buf, at)
 		if unlessEOF(err) != nil {
-			return false, err
+			return 0, false, err
+		}
+		if used := len(bytes.TrimRight(buf[:n], "\x00")); used > 0 {
+			torn = at + int64(used) - bad
 		}
 		for from := 0; ; from++ {
 			i := bytes.Index(buf[from:n], []byte(blockMagic))
@@ -170,9 +174,9 @@ func wasSynced(file File, salt uint32, bad, size int64) (bool, error) {
 			}
 			from += i
 			if h, ok := parseBlockHeader(buf[from:n], salt, at+int64(from)); ok && h.synced > uint64(bad) {
-				return true, nil
+				return 0, true, nil
 			}
 		}
 	}
-	return false, nil
+	return torn, false, nil
 }

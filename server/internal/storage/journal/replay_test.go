@@ -106,7 +106,7 @@ func TestTornEnd(t *testing.T) {
 	for _, end := range [][]byte{make([]byte, 5000), []byte("RCJB"), files[segmentName(2)], files[last]} {
 		changed := maps.Clone(files)
 		changed[last] = append(bytes.Clone(files[last]), end...)
-		if n, torn, err := stored(t, diskWith(changed)); n != all || torn != int64(len(end)) || err != nil {
+		if n, torn, err := stored(t, diskWith(changed)); n != all || torn != int64(len(bytes.TrimRight(end, "\x00"))) || err != nil {
 			t.Errorf("with an end of %d bytes, loaded %d of %d increments, and %d bytes are torn: %v", len(end), n, all, torn, err)
 		}
 	}

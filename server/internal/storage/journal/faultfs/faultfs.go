@@ -25,6 +25,12 @@ const sectorBytes = 64
 type inode struct {
 	data   []byte
 	synced int
+	padTo  int // the file has preallocated zeros from the end of data to this size
+}
+
+// content returns the bytes that a reader sees, which must not be modified.
+func (f *inode) content() []byte {
+	return append(slices.Clip(f.data), make([]byte, max(0, f.padTo-len(f.data)))...)
 }
 
 // dirChange is an unsynced Create, Rename or Remove. It survives a power cut as a whole, or not at all.
@@ -149,7 +155,7 @@ func (d *Disk) Files() map[string][]byte {
 	files := map[string][]byte{}
 	d.locked(func() {
 		for name, f := range d.dir {
-			files[name] = bytes.Clone(f.data)
+			files[name] = bytes.Clone(f.content())
 		}
 	})
 	return files
@@ -160,7 +166,7 @@ func (d *Disk) SetFiles(files map[string][]byte) {
 	d.locked(func() {
 		clear(d.dir)
 		for name, data := range files {
-			d.dir[name] = &inode{bytes.Clone(data), len(data)}
+			d.dir[name] = &inode{data: bytes.Clone(data), synced: len(data)}
 		}
 		d.durable, d.unsynced = maps.Clone(d.dir), nil
 	})
@@ -257,13 +263,13 @@ type file struct {
 func (f *file) Close() error { return nil }
 
 func (f *file) Size() (size int64, err error) {
-	err = f.m.read(func() error { size = int64(len(f.data)); return nil })
+	err = f.m.read(func() error { size = int64(max(len(f.data), f.padTo)); return nil })
 	return size, err
 }
 
 func (f *file) ReadAt(p []byte, offset int64) (n int, err error) {
 	f.m.delay(&f.m.readTime)
-	err = f.m.read(func() (err error) { n, err = bytes.NewReader(f.data).ReadAt(p, offset); return err })
+	err = f.m.read(func() (err error) { n, err = bytes.NewReader(f.content()).ReadAt(p, offset); return err })
 	return n, err
 }
 
@@ -276,6 +282,16 @@ func (f *file) Write(p []byte) (n int, err error) {
 		return err
 	})
 	return n, err
+}
+
+func (f *file) Preallocate(n int) error {
+	return f.m.change(func() error {
+		if f.m.full {
+			return syscall.ENOSPC
+		}
+		f.padTo = max(len(f.data), f.padTo) + n
+		return nil
+	})
 }
 
 func (f *file) Sync() error {

@@ -58,6 +58,7 @@ type Disk struct {
 	failSync bool
 	syncTime time.Duration
 	readTime time.Duration
+	byteTime time.Duration // of a write
 	hanging  chan struct{} // nil unless the disk hangs
 }
 
@@ -83,6 +84,15 @@ func (d *Disk) Cuts() (n int) {
 
 // PowerCut loses some or all of what is not synced, and ends a hang.
 func (d *Disk) PowerCut() { d.locked(d.powerCut) }
+
+// LoseUnsynced drops all unsynced bytes of files, which is the worst that a power cut can do. One must follow.
+func (d *Disk) LoseUnsynced() {
+	d.locked(func() {
+		for _, f := range d.dir {
+			f.data = f.data[:f.synced]
+		}
+	})
+}
 
 // PowerCutAt cuts the power just before the nth operation from now that changes or syncs something.
 func (d *Disk) PowerCutAt(n int) { d.locked(func() { d.cutIn = n }) }
@@ -122,6 +132,11 @@ func (d *Disk) SetSyncTime(took time.Duration) { d.locked(func() { d.syncTime = 
 
 // SetReadTime sets how long each read takes.
 func (d *Disk) SetReadTime(took time.Duration) { d.locked(func() { d.readTime = took }) }
+
+// SetWriteRate limits writes to that many bytes per second.
+func (d *Disk) SetWriteRate(rate int) {
+	d.locked(func() { d.byteTime = time.Second / time.Duration(rate) })
+}
 
 // FailNextSync makes the next sync of a file fail. As on Linux, its unsynced bytes are lost, and later syncs succeed.
 func (d *Disk) FailNextSync() { d.locked(func() { d.failSync = true }) }
@@ -203,14 +218,14 @@ func (m mount) change(op func() error) error {
 	})
 }
 
-func (m mount) delay(setting *time.Duration) {
+func (m mount) delay(setting *time.Duration, times int) {
 	var took time.Duration
 	_ = m.read(func() error { took = *setting; return nil }) // the operation reports the error
-	time.Sleep(took)
+	time.Sleep(took * time.Duration(times))
 }
 
 func (m mount) sync(op func() error) error {
-	m.delay(&m.syncTime)
+	m.delay(&m.syncTime, 1)
 	return m.change(op)
 }
 
@@ -268,12 +283,13 @@ func (f *file) Size() (size int64, err error) {
 }
 
 func (f *file) ReadAt(p []byte, offset int64) (n int, err error) {
-	f.m.delay(&f.m.readTime)
+	f.m.delay(&f.m.readTime, 1)
 	err = f.m.read(func() (err error) { n, err = bytes.NewReader(f.content()).ReadAt(p, offset); return err })
 	return n, err
 }
 
 func (f *file) Write(p []byte) (n int, err error) {
+	f.m.delay(&f.m.byteTime, len(p))
 	err = f.m.change(func() (err error) {
 		if n = len(p); f.m.full {
 			n, err = n/2, syscall.ENOSPC

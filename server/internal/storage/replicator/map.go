@@ -61,8 +61,11 @@ func (rep *Replicator) SetMap(m *ring.Map) {
 		// with full syncs of empty slots.
 		self = ring.None
 	}
-	o, changed, sameNodes := rep.out.Load().next(m, self)
-	rep.clearFreshSlots(o, changed)
+	old := rep.out.Load()
+	o, changed, sameNodes := old.next(m, self)
+	if cleared := rep.clearFreshSlots(o, changed); rep.opt.Journal != nil && (cleared || old.sharesSlot(m, changed)) {
+		rep.opt.Journal.Sync(rep.host.Context)
+	}
 	all := rep.connect(o, changed, sameNodes)
 	o.sets[0] = all
 	for slot := range changed.All() {
@@ -105,10 +108,9 @@ func (rep *Replicator) SetMap(m *ring.Map) {
 // AppliedEpoch returns the epoch of the last completed SetMap.
 func (rep *Replicator) AppliedEpoch() uint64 { return rep.epoch.Load() }
 
-// clearFreshSlots empties the slots that the map has just assigned to this node after their data was lost. It
-// waits until the journal has that, or a restart could bring back an older copy of a slot that has been served since.
-func (rep *Replicator) clearFreshSlots(o *routes, changed *ring.SlotSet) {
-	cleared := false
+// clearFreshSlots empties the slots that the map has just assigned to this node after their data was lost. The
+// journal must then be synced, or a restart could bring back an older copy of a slot that has been served since.
+func (rep *Replicator) clearFreshSlots(o *routes, changed *ring.SlotSet) (cleared bool) {
 	for slot := range changed.All() {
 		e := &o.m.Slots[slot]
 		if !e.Fresh || e.Primary != o.self || o.self == ring.None || e.Epoch <= rep.epoch.Load() {
@@ -120,9 +122,22 @@ func (rep *Replicator) clearFreshSlots(o *routes, changed *ring.SlotSet) {
 		rep.host.Keyspace.UnlockSlot(slot)
 		cleared = true
 	}
-	if cleared && rep.opt.Journal != nil {
-		rep.opt.Journal.Sync(rep.host.Context)
+	return cleared
+}
+
+// sharesSlot reports whether m starts to replicate or hand off a slot that only this node has. The journal must then be
+// synced. Without replicas, a transaction within one node is atomic only because its records share a block, so no other
+// disk may get one of its slots first.
+func (o *routes) sharesSlot(m *ring.Map, changed *ring.SlotSet) bool {
+	if o == nil {
+		return false
 	}
+	for slot := range changed.All() {
+		if e := &m.Slots[slot]; o.term[slot] != 0 && o.m.Slots[slot].ReplicaCount == 0 && (e.ReplicaCount > 0 || e.Next != ring.None) {
+			return true
+		}
+	}
+	return false
 }
 
 func (rep *Replicator) streamTo(id ring.NodeID) *outStream {

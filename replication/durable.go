@@ -18,6 +18,11 @@ type Disk interface {
 	Released() uint64
 }
 
+// While a replica's disk lags, everything needs the disk, so the distance between the two offsets grows. That slows the
+// primary down before the replica's journal overflows: full syncs at a distance of SenderOptions.Buffer divided by
+// syncLagDivisor, and then replies. The rest of the journal's buffer is for the other primaries.
+const syncLagDivisor, replyLagDivisor = 32, 8
+
 // infoUnsynced marks an acknowledgement that does not advance the durable offset.
 const infoUnsynced = 2
 

@@ -225,7 +225,7 @@ func (s *Sender) End() uint64 { return s.end.Load() }
 
 // Acked returns the offset up to which the stream was acknowledged or discarded by a reset, or MaxUint64 if no slot
 // waits for the replica. A reply may be sent if Acked has reached its slot's Last, and Unverified is false afterwards.
-// It takes no lock.
+// It is held back while replies wait for the replica's disk. It takes no lock.
 func (s *Sender) Acked() uint64 { return s.ackedOffset.Load() }
 
 // Unverified reports whether a slot waits for the replica without being live there, so that acknowledgements prove
@@ -329,6 +329,8 @@ func (s *Sender) publish() {
 		acked, durable = math.MaxUint64, math.MaxUint64
 	case acked != durable && s.opt.RepliesNeedDisk != nil && s.opt.RepliesNeedDisk():
 		acked = durable
+	default:
+		acked = min(acked, durable+uint64(s.opt.Buffer/replyLagDivisor))
 	}
 	s.ackedOffset.Store(acked)
 	s.durableOffset.Store(durable)

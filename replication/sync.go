@@ -46,7 +46,8 @@ func (s *Sender) canAttach() bool {
 // windowOpen reports whether a sync may send more. One step may always be in flight, so writes cannot starve it.
 func (s *Sender) windowOpen() bool {
 	n := s.mu.buf.len()
-	return n < s.opt.Buffer/2 && (n < s.mu.pace.window || s.mu.pace.measure == 0)
+	diskLags := s.mu.durable < s.mu.pace.end && s.acked() > s.mu.durable+uint64(s.opt.Buffer/syncLagDivisor)
+	return n < s.opt.Buffer/2 && (n < s.mu.pace.window || s.mu.pace.measure == 0) && !diskLags
 }
 
 // pacing is delay-based congestion control for full syncs, like LEDBAT (RFC 6817). The window grows while the
@@ -56,13 +57,14 @@ type pacing struct {
 	base    time.Duration // lowest latency on this connection, or 0
 	sentAt  time.Duration // when the measured bytes were appended
 	measure uint64        // offset whose acknowledgement ends the measurement; 0 = none is under way
+	end     uint64        // offset that follows the last step
 }
 
 func newPacing() pacing { return pacing{window: syncWindowMin} }
 
 // sent starts a latency measurement for the offset end, unless one is running.
 func (p *pacing) sent(end uint64, now time.Duration) {
-	if p.measure == 0 {
+	if p.end = end; p.measure == 0 {
 		p.measure, p.sentAt = end, now
 	}
 }

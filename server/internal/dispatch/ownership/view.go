@@ -212,6 +212,11 @@ const (
 // RepliesAtOnce reports whether no reply of this node has to wait, for a replica or for the journal.
 func (v *View) RepliesAtOnce() bool { return v.NoReplicas && v.Journal == journal.Off }
 
+// JournalFull reports whether writes must wait until a working disk has caught up.
+func (v *View) JournalFull() bool {
+	return v.Journal != journal.Off && v.Journal != journal.Failed && v.mgr.Replicator.Journal().Full()
+}
+
 // Replicated reports whether a slot that this node serves has replicas, or is journaled. Its replies may have to wait.
 func (v *View) Replicated(slot uint16) bool {
 	return v.route[slot] == routeReplicated || v.Journal != journal.Off || v.route[slot] == routeCheckMap && v.Map.Slots[slot].ReplicaCount > 0

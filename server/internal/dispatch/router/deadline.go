@@ -37,7 +37,7 @@ func (rt *Router) overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline 
 	} else if h != txn.NoScript {
 		*deadline = max(*deadline, now+scriptGrace)
 	}
-	if until := rt.txns.LastActivity() + rt.view.Settings.Hold; until > *deadline && rt.onlyQueued(raw, cover) {
+	if until := max(rt.txns.LastActivity(), rt.journalFullAt) + rt.view.Settings.Hold; until > *deadline && rt.onlyQueued(raw, cover) {
 		*deadline = until
 	}
 	if now >= *deadline {

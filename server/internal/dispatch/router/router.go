@@ -89,6 +89,8 @@ type Router struct {
 	downSince time.Duration // start of the outage that stopped the last request; 0 = now
 	busyAt    time.Duration // monotonic: when a request last got BUSY
 
+	journalFullAt time.Duration // monotonic: when a write last had to wait for the disk
+
 	shares      []share   // cache of sharesOf(nil)
 	allAssigned bool      // every slot has a primary in sharesMap
 	sharesMap   *ring.Map // the map that shares was computed from, or nil
@@ -203,8 +205,8 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 		one = one && rt.view.Map.Slots[slot].Primary == rt.view.Map.Slots[rt.slots[0]].Primary
 	}
 	r.Slots = rt.slots
-	// wait for eviction instead of failing with OOM
-	if (!one || rt.view.Map.Slots[rt.slots[0]].Primary == rt.view.Self) && rt.mayHold(len(r.Raw)) && rt.WaitsForMemory(r.Row, len(r.Raw)) {
+	// wait instead of failing with OOM, or overflowing the journal
+	if (!one || rt.view.Map.Slots[rt.slots[0]].Primary == rt.view.Self) && rt.mayHold(len(r.Raw)) && rt.WaitsForCapacity(r.Row, len(r.Raw)) {
 		return request.MustHold
 	}
 	if !one || len(pos) > 1 && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots) {

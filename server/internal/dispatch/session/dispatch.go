@@ -144,7 +144,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind or
 		return wait.Unavailable
 	}
 	if mgr.view.Local(slot) {
-		if mgr.router.WaitsForMemory(row, len(raw)) {
+		if mgr.router.WaitsForCapacity(row, len(raw)) {
 			return wait.Unavailable
 		}
 		zeroCopy := len(raw) >= replicator.ZeroCopyMin && row.Has(command.Write) && s.rd.Give(raw)

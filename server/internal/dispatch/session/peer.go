@@ -177,7 +177,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 		return fmt.Errorf("%w: %q cannot be forwarded", bus.ErrFrame, row.FullName())
 	}
 	if long == nil && row != nil && row.OneKey() && row.Route == command.ByKey && row.ArityOK(len(args)) {
-		if slot := ring.SlotOf(args[row.FirstKey]); mgr.view.Local(slot) && !mgr.router.HeldBefore(slot, h.Hops) && !mgr.router.WaitsForMemory(row, len(payload)) {
+		if slot := ring.SlotOf(args[row.FirstKey]); mgr.view.Local(slot) && !mgr.router.HeldBefore(slot, h.Hops) && !mgr.router.WaitsForCapacity(row, len(payload)) {
 			if !mgr.exec.FollowsIncremental(row, args, slot, pr) && pr.runLocal(row, args, slot, h, id, payload) {
 				return nil
 			}

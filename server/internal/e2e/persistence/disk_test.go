@@ -288,13 +288,17 @@ func TestVirtualOverflowDuringFlush(t *testing.T) {
 		}
 		n.want("+OK|", nodetest.Encode(fill...))
 		n.disk.Hang()
-		for range 10 { // nearly fills the buffer
+		for range 10 { // fills the buffer until writes wait
 			n.background("SET long " + strings.Repeat("v", 100_000))
 		}
 		pause(100 * time.Millisecond)
+		n.background("SWAPDB 0 1") // does not wait, and nearly fills the rest
+		pause(100 * time.Millisecond)
+		c.wantNoFailedJournal()
 		if got := n.do("FLUSHALL"); got[0] != '-' {
 			c.t.Errorf("a write that is not on disk returns %q", got)
 		}
+		c.await("an overflow", func() bool { return strings.Contains(c.log.String(), "exceeded replica-buffer") })
 	})
 }
 

@@ -110,8 +110,9 @@ func (j *Journal) Commit(n int) {
 		}
 		mu.block, mu.bytes = mu.block[:len(mu.block)+n], mu.bytes+n
 		mu.counters.Appended += uint64(n)
-		if mu.bytes > min(lagBytes, j.opt.MaxBuffered/2) {
+		if mu.bytes > min(lagBytes, j.opt.MaxBuffered/4) {
 			j.beginLag()
+			j.mayBeFull.Store(mu.bytes > j.opt.MaxBuffered/2)
 		}
 	}
 	mu.end += uint64(max(n, 1))
@@ -119,6 +120,18 @@ func (j *Journal) Commit(n int) {
 		j.replyNeeded.Store(mu.end)
 	}
 	mu.Unlock()
+}
+
+// Full reports whether new writes must wait, because half of Options.MaxBuffered is in use. Delayed replies do not stop
+// a client that sends without waiting for them. Full takes the lock only after that limit was reached.
+func (j *Journal) Full() bool { return j.mayBeFull.Load() && j.checkFull() }
+
+func (j *Journal) checkFull() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	full := j.mu.bytes > j.opt.MaxBuffered/2
+	j.mayBeFull.Store(full)
+	return full
 }
 
 func (j *Journal) beginLag() {

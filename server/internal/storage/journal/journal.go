@@ -57,6 +57,7 @@ type Journal struct {
 	state                         atomic.Uint32
 	policy                        atomic.Uint32
 	needed, replyNeeded, released atomic.Uint64
+	mayBeFull                     atomic.Bool // see Full
 
 	wake      chan struct{} // wakes the writer; capacity 1
 	timer     *time.Timer   // wakes it for records that nobody waits for

@@ -178,6 +178,11 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	if !d.Alone && ctl.Resign(ctx) && d.Safe {
 		d = srv.Leave(ctx, began, s.isQuick) // confirm with the new leader, which has newer state
 	}
+	if !d.Safe {
+		if err := srv.CompleteJournal(ctx); err != nil {
+			log.Error("the journal is incomplete, so stopping may lose keys", "err", err)
+		}
+	}
 	risk := "keys may be lost"
 	if srv.Journal().State == client.JournalOK {
 		risk = "keys may be unavailable until this node returns"

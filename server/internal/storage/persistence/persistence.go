@@ -92,6 +92,26 @@ func (m *Manager) Journal() *journal.Journal { return m.journal }
 // Attach sets the host. It must precede Admit.
 func (m *Manager) Attach(h Host) { m.host.Store(&h) }
 
+// Complete waits for a snapshot if the journal lacks keys, because it is new or has failed. A graceful shutdown calls
+// it while the host still runs.
+func (m *Manager) Complete(ctx context.Context) error {
+	if !m.admitted.Load() || !m.host.Load().Config().On || m.journal.State() == journal.OK {
+		return nil
+	}
+	if err := m.Hang(); err != nil {
+		return err
+	}
+	m.opt.Logger.Info("completing the journal before exiting")
+	if s := m.Snapshots(); s.Begun != s.Ended && m.AwaitSnapshot(ctx, s.Begun) == nil {
+		return nil
+	}
+	number, err := m.RequestSnapshot()
+	if err != nil {
+		return err
+	}
+	return m.AwaitSnapshot(ctx, number)
+}
+
 // Close syncs and closes the journal, after the host has stopped. It gives up on a disk that hangs.
 func (m *Manager) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), max(closeTimeout, hangTimeouts*m.opt.NodeTimeout))

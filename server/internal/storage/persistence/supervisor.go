@@ -119,7 +119,7 @@ func (s *supervisor) nextJob(config Config, status *journal.Status) *job {
 
 func (s *supervisor) jobEnded(err error) {
 	if err == nil {
-		s.retry = 0
+		s.retry, s.retryAt = 0, 0
 		return
 	}
 	s.retry = min(max(2*s.retry, minRetry), maxRetry)

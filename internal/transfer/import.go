@@ -189,7 +189,7 @@ func (im *Import) loadLibrary(ctx context.Context, code string) error {
 	header, _, _ := strings.Cut(code, "\n") // has the library's name
 	isNew, err := im.libraries.add(header, code)
 	if isNew && im.Target != nil {
-		_, err = im.Target.Do(ctx, "FUNCTION", "LOAD", "REPLACE", code)
+		err = im.Target.Write(ctx, 0, "FUNCTION", "LOAD", "REPLACE", code)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot import the function library %.*q: %w", maxNameBytes, header, err)

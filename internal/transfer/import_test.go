@@ -70,6 +70,8 @@ func (n *fakeNode) serve(c net.Conn) {
 				db = string(args[1])
 			case "INFO":
 				reply = "+node_id:" + n.id + "\r\n"
+			case "FLUSHALL", "FLUSHDB", "FUNCTION", "CONFIG":
+				reply = n.restore(string(args[0]))
 			case "RESTORE":
 				if reply = n.restore(string(args[1])); reply == ok {
 					n.mu.Lock()
@@ -246,6 +248,24 @@ func TestWaitsForAbandonedRequests(t *testing.T) {
 	default:
 		t.Error("the import has ended before its abandoned request")
 		<-late
+	}
+}
+
+// A FLUSHALL that ran after the import would delete all of it.
+func TestUnansweredWriteIsNotRepeated(t *testing.T) {
+	ctx := t.Context()
+	frozen, survivor := startFake(t, "0", func(string) string { <-ctx.Done(); return ok }), startFake(t, "1", acceptAll)
+	for name, write := range map[string]func(*Target) error{
+		"FLUSHALL": func(to *Target) error { return to.Flush(ctx, Filter{}) },
+		"FLUSHDB":  func(to *Target) error { return to.Flush(ctx, Filter{Databases: []int{0}}) },
+		"CONFIG":   func(to *Target) error { return to.SetImportMode(ctx, true) },
+		"FUNCTION": func(to *Target) error { return (&Import{Target: to}).Run(ctx, list(Entry{Kind: rdbfile.Function})) },
+	} {
+		target := targetOf(frozen, survivor)
+		target.timeout = 20 * time.Millisecond
+		if err := write(target); !strings.Contains(fmt.Sprint(err), "may still run "+name) {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
 

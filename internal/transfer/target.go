@@ -33,6 +33,7 @@ type Target struct {
 	status  *client.Status // as of NewTarget
 	nodes   []node         // the given address, then the announced ones
 	current atomic.Int32   // index in nodes
+	timeout time.Duration  // of one attempt in withConn
 }
 
 // node is one way into the target.
@@ -44,7 +45,7 @@ type node struct {
 // NewTarget returns the cluster that has reported status at addr.
 func NewTarget(addr string, login client.Options, status *client.Status) *Target {
 	login.MaxReply = client.DefaultMaxReply // verification reads whole values
-	t := &Target{login: login, status: status, nodes: []node{{addr: addr}}}
+	t := &Target{login: login, status: status, nodes: []node{{addr: addr}}, timeout: queryTimeout}
 	for _, n := range status.Nodes {
 		announced := n.Addr
 		if login.TLSConfig != nil {
@@ -147,23 +148,30 @@ func (n node) probe(ctx context.Context, c *client.Conn) error {
 	return err
 }
 
-// Do runs an idempotent command on any node. It retries for up to RetryTimeout while nodes fail.
-func (t *Target) Do(ctx context.Context, args ...string) (client.Value, error) {
-	return t.doIn(ctx, 0, args...)
+// Do runs a command that is harmless if it runs twice or late. It retries for up to RetryTimeout while nodes fail.
+func (t *Target) Do(ctx context.Context, args ...string) (reply client.Value, err error) {
+	err = t.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
+		reply, err = c.Do(ctx, args...)
+		return err
+	})
+	return reply, err
 }
 
-// doIn is Do in a database.
-func (t *Target) doIn(ctx context.Context, db int, args ...string) (reply client.Value, err error) {
-	err = t.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
+// Write runs an idempotent command that must not run after later writes. Unlike Do, it fails after a timeout, because a
+// frozen node still runs the command when it resumes.
+func (t *Target) Write(ctx context.Context, db int, args ...string) error {
+	return t.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
 		if db != 0 {
 			if _, err := c.Do(ctx, "SELECT", strconv.Itoa(db)); err != nil {
 				return err
 			}
 		}
-		reply, err = c.Do(ctx, args...)
+		_, err := c.Do(ctx, args...)
+		if errors.Is(err, context.DeadlineExceeded) {
+			return Permanent(fmt.Errorf("%w; that node may still run %s when it resumes: kill or restart it now", err, args[0]))
+		}
 		return err
 	})
-	return reply, err
 }
 
 // withConn calls fn with a new connection, until it succeeds or fails permanently.
@@ -174,7 +182,7 @@ func (t *Target) withConn(ctx context.Context, fn func(context.Context, *client.
 			return err
 		}
 		defer c.Close()
-		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		ctx, cancel := context.WithTimeout(ctx, t.timeout)
 		defer cancel()
 		if err = fn(ctx, c); err != nil && !Refused(err) {
 			t.avoid(index)
@@ -201,13 +209,20 @@ func Transient(reply string) bool {
 	return false
 }
 
-// Retry calls attempt until it succeeds, is refused, or has been failing for RetryTimeout.
+// Permanent marks a failure at which Retry stops.
+func Permanent(err error) error { return permanentError{err} }
+
+type permanentError struct{ error }
+
+func (e permanentError) Unwrap() error { return e.error }
+
+// Retry calls attempt until it succeeds, is refused, fails permanently, or has been failing for RetryTimeout.
 func Retry(ctx context.Context, attempt func() error) error {
 	var deadline time.Time
 	for {
 		err := attempt()
 		switch {
-		case err == nil || Refused(err):
+		case err == nil || Refused(err) || errors.As(err, new(permanentError)):
 			return err
 		case deadline.IsZero():
 			deadline = time.Now().Add(RetryTimeout)

@@ -47,12 +47,15 @@ func (t *Target) Settings(ctx context.Context) (Settings, error) {
 }
 
 // SetImportMode stops or resumes expiry and eviction on all nodes.
-func (t *Target) SetImportMode(ctx context.Context, on bool) error {
-	value := "no"
+func (t *Target) SetImportMode(ctx context.Context, on bool) (err error) {
+	value := "yes"
 	if on {
-		value = "yes"
+		err = t.Write(ctx, 0, "CONFIG", "SET", "import-mode", value)
+	} else {
+		value = "no"
+		_, err = t.Do(ctx, "CONFIG", "SET", "import-mode", value)
 	}
-	if _, err := t.Do(ctx, "CONFIG", "SET", "import-mode", value); err != nil {
+	if err != nil {
 		return fmt.Errorf("CONFIG SET import-mode %s: %w", value, err)
 	}
 	return nil
@@ -86,18 +89,17 @@ func (t *Target) Keys(ctx context.Context, f Filter) (total int64, err error) {
 // Flush deletes all keys in the databases that f names or, if it names none, all keys and functions.
 func (t *Target) Flush(ctx context.Context, f Filter) error {
 	for _, db := range f.Databases {
-		if _, err := t.doIn(ctx, db, "FLUSHDB"); err != nil {
+		if err := t.Write(ctx, db, "FLUSHDB"); err != nil {
 			return err
 		}
 	}
 	if len(f.Databases) > 0 {
 		return nil
 	}
-	if _, err := t.Do(ctx, "FLUSHALL"); err != nil {
+	if err := t.Write(ctx, 0, "FLUSHALL"); err != nil {
 		return err
 	}
-	_, err := t.Do(ctx, "FUNCTION", "FLUSH")
-	return err
+	return t.Write(ctx, 0, "FUNCTION", "FLUSH")
 }
 
 // CheckDistinct returns an error if source is a node of the target, under whatever address.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
 	"github.com/ringcache/ringcache/internal/transfer/psync"
 )
@@ -40,8 +41,9 @@ var errCheckpoint = errors.New("the target was flushed, has lost writes, or its 
 // a killed import's checkpoint expires when the mode ends.
 type applier struct {
 	target     peer
-	checkpoint string // a key of database 0
-	committed  int64  // its value; it does not exist at 0
+	functions  *transfer.Target // for their changes, which no checkpoint guards
+	checkpoint string           // a key of database 0
+	committed  int64            // its value; it does not exist at 0
 	counts     *counts
 }
 
@@ -93,7 +95,7 @@ func (a *applier) apply(ctx context.Context, commands []psync.Command) (err erro
 
 // changeFunctions runs a command that the translator has made idempotent.
 func (a *applier) changeFunctions(ctx context.Context, c psync.Command) error {
-	if reply, err := a.target.do(ctx, c.Args...); err != nil && reply.Str != "ERR Library not found" {
+	if err := a.functions.Write(ctx, 0, c.Args...); err != nil && err.Error() != "ERR Library not found" {
 		return refused(c.Args, err)
 	}
 	return nil
@@ -121,7 +123,7 @@ func (a *applier) commit(ctx context.Context, commands []psync.Command) error {
 			a.counts.unchecked.Add(int64(len(commands)))
 			return nil
 		}
-		return permanentError{errCheckpoint}
+		return transfer.Permanent(errCheckpoint)
 	})
 	if err == nil {
 		a.committed++
@@ -174,14 +176,14 @@ func execute(ctx context.Context, c *client.Conn, requests [][]string) error {
 	}
 	switch result := replies[exec]; {
 	case strings.Contains(result.Str, "OOM "):
-		return permanentError{fmt.Errorf("the target is full: %w", result.Err())}
+		return transfer.Permanent(fmt.Errorf("the target is full: %w", result.Err()))
 	case result.Err() != nil: // not wrapped: the checkpoint makes a retry safe, whatever has failed
 		return fmt.Errorf("a transaction failed on the target: %s", result.Str)
 	case len(result.Elems) != exec-1:
 		return errors.New("the target aborted a transaction")
 	}
 	if err := firstRefusal(requests[1:], replies[exec].Elems); err != nil {
-		return permanentError{err} // the other commands have committed
+		return transfer.Permanent(err) // the other commands have committed
 	}
 	return nil
 }

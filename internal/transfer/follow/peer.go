@@ -1,9 +1,7 @@
 package follow
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
@@ -19,15 +17,9 @@ type peer struct {
 	conn *client.Conn
 }
 
-// permanentError is a failure that a retry cannot fix.
-type permanentError struct{ error }
-
-func (e permanentError) Unwrap() error { return e.error }
-
-// retry is transfer.Retry with a new connection after each failure. It also stops at a permanentError.
+// retry is transfer.Retry with a new connection after each failure.
 func (p *peer) retry(ctx context.Context, attempt func(context.Context, *client.Conn) error) error {
-	var permanent error
-	err := transfer.Retry(ctx, func() (err error) {
+	return transfer.Retry(ctx, func() (err error) {
 		if p.conn == nil { // dial has a timeout for each address
 			if p.conn, err = p.dial(ctx); err != nil {
 				return err
@@ -38,12 +30,8 @@ func (p *peer) retry(ctx context.Context, attempt func(context.Context, *client.
 		if err = attempt(ctx, p.conn); err != nil {
 			p.close()
 		}
-		if errors.As(err, new(permanentError)) {
-			permanent, err = err, nil
-		}
 		return err
 	})
-	return cmp.Or(permanent, err)
 }
 
 // do runs an idempotent command.

@@ -109,6 +109,7 @@ func (s *Session) Run(o Options, cutOver <-chan struct{}) error {
 		t.filter = commandFilter{Filter: o.Filter, source: &peer{dial: sh.Dial}}
 		defer t.filter.source.close()
 		a := newApplier(o.Target.Dialer(), sh.Shard, &sh.counts)
+		a.functions = o.Target
 		err := sh.follow(s.ctx, t, a, cutOver)
 		if closeErr := a.close(s.ctx, err != nil); err == nil {
 			err = closeErr

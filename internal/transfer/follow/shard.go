@@ -79,18 +79,18 @@ func (sh *shard) probe(ctx context.Context, source *peer) (offset int64, err err
 		}
 		switch id := info["master_replid"]; {
 		case errors.Is(err, endpoint.ErrTopology):
-			return permanentError{err}
+			return transfer.Permanent(err)
 		case err != nil:
 			return err
 		case sh.wasPrimary && info["role"] != "master":
-			return permanentError{errors.New("the source has failed over, and is no longer a primary")}
+			return transfer.Permanent(errors.New("the source has failed over, and is no longer a primary"))
 		case info["master_link_status"] == "down":
 			return errors.New("the source is a replica that has lost its primary")
 		case id != "" && id != sh.replica.ID(): // the offsets are not comparable, unless the replica can resume
 			return errors.New("the source's replication ID has changed")
 		}
 		if offset, err = strconv.ParseInt(info["master_repl_offset"], 10, 64); err != nil {
-			return permanentError{errors.New("the source's INFO has no master_repl_offset")}
+			return transfer.Permanent(errors.New("the source's INFO has no master_repl_offset"))
 		}
 		sh.replica.Observe(offset)
 		return nil

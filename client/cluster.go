@@ -36,6 +36,10 @@ type Status struct {
 	Restoring bool `json:"restoring,omitempty"`
 	// Waiting is zero unless slots wait to be restored from disk. They also count as unserved.
 	Waiting WaitingSlots `json:"waiting,omitzero"`
+	// LastLoss is when (Unix ms) slots last lost their keys and restarted empty, or 0 if the cluster knows of no loss.
+	LastLoss int64 `json:"last_loss,omitempty"`
+	// LossPending means that LastLoss may be out of date until the leader's next report.
+	LossPending bool `json:"loss_pending,omitempty"`
 
 	Slots SlotCounts   `json:"slots"`
 	Nodes []NodeStatus `json:"nodes"`

@@ -27,10 +27,11 @@ type importJob struct {
 	filter transfer.Filter
 	report importReport
 
-	target   *transfer.Target // nil in a dry run without a cluster
-	settings transfer.Settings
-	evicts   bool // a full target would evict keys instead of refusing writes
-	ownsMode bool // this job must turn import-mode off
+	target     *transfer.Target // nil in a dry run without a cluster
+	settings   transfer.Settings
+	evicts     bool                // a full target would evict keys instead of refusing writes
+	ownsMode   bool                // this job must turn import-mode off
+	generation transfer.Generation // before the first write
 
 	file    *transfer.File // nil if the source is servers
 	servers endpoint.Topology
@@ -209,6 +210,9 @@ func (j *importJob) copyData() error {
 	if err != nil {
 		return err
 	}
+	if err := j.checkNoLoss(); err != nil {
+		return err
+	}
 	j.showImported(time.Since(start))
 	if err := j.checkKeyCount(); err != nil {
 		return err
@@ -218,13 +222,19 @@ func (j *importJob) copyData() error {
 		if j.report.Follow = &status; err != nil {
 			return err
 		}
+		if err := j.checkNoLoss(); err != nil {
+			return err
+		}
 		j.show("Cut over after %s. Later writes to the source are not copied.", counted(int(status.Commands), "command"))
 	}
 	return j.checkNoEviction()
 }
 
 // prepareTarget makes the first changes to the target.
-func (j *importJob) prepareTarget(ctx context.Context) error {
+func (j *importJob) prepareTarget(ctx context.Context) (err error) {
+	if j.generation, err = j.target.Generation(ctx); err != nil {
+		return err
+	}
 	if j.settings.Evicts {
 		nodes, err := j.target.Memory(ctx, 0)
 		if err != nil {
@@ -254,7 +264,16 @@ func (j *importJob) prepareTarget(ctx context.Context) error {
 	return nil
 }
 
-// checkKeyCount notices acknowledged keys that are gone, as after the crash of a node without replicas. It only warns,
+// checkNoLoss fails if slots have restarted empty. Retries hide that from the writes.
+func (j *importJob) checkNoLoss() error {
+	now, err := j.target.Generation(j.ctx)
+	if err == nil && now.LostSince(j.generation) {
+		return errors.New("the target has lost keys during the import, because a node without an in-sync replica failed: import again")
+	}
+	return err
+}
+
+// checkKeyCount notices other acknowledged keys that are gone, as after a failover with --acks primary. It only warns,
 // because SCAN may return a key twice, a hash's fields may all expire, and other clients may delete.
 func (j *importJob) checkKeyCount() error {
 	keys, err := j.target.Keys(j.ctx, j.filter)

@@ -86,6 +86,40 @@ func (t *Target) Keys(ctx context.Context, f Filter) (total int64, err error) {
 	return total, nil
 }
 
+// Generation changes whenever a cluster loses the keys of whole slots.
+type Generation struct {
+	clusterID string // a node without its data directory founds a new cluster
+	lastLoss  int64
+}
+
+// LostSince reports whether slots have lost their keys between earlier and g. A cluster that restarts from its
+// journals forgets older losses.
+func (g Generation) LostSince(earlier Generation) bool {
+	return g.clusterID != earlier.clusterID || g.lastLoss != earlier.lastLoss && g.lastLoss != 0
+}
+
+// Generation waits until all slots are served, because only then is it known which of them have restarted empty.
+func (t *Target) Generation(ctx context.Context) (g Generation, err error) {
+	err = t.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
+		if _, err := c.Do(ctx, "DBSIZE"); err != nil {
+			return err
+		}
+		status, err := c.Status(ctx)
+		if err != nil {
+			return err
+		} else if status.LossPending {
+			return errors.New("the leader's report is out of date")
+		}
+		info, err := endpoint.Info(ctx, c, "ringcache")
+		g = Generation{info["cluster_id"], status.LastLoss}
+		return err
+	})
+	if err != nil {
+		err = fmt.Errorf("check the target for lost slots: %w", err)
+	}
+	return g, err
+}
+
 // Flush deletes all keys in the databases that f names or, if it names none, all keys and functions.
 func (t *Target) Flush(ctx context.Context, f Filter) error {
 	for _, db := range f.Databases {

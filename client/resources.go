@@ -22,6 +22,7 @@ type NodeResources struct {
 	Processors    float64  `json:"processors"` // the machine's CPUs, or the container's limit
 	Loops         int      `json:"loops"`
 	MemoryLimit   int64    `json:"memory_limit"`   // maxmemory in bytes; 0 = none
+	MemoryPolicy  string   `json:"memory_policy"`  // maxmemory-policy; "" from nodes older than 0.3.0
 	MemoryMachine int64    `json:"memory_machine"` // RAM, or the container's limit; 0 = unknown
 	DiskTotal     int64    `json:"disk_total"`
 	MaxClients    int      `json:"max_clients"`

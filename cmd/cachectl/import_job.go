@@ -235,13 +235,13 @@ func (j *importJob) prepareTarget(ctx context.Context) (err error) {
 	if j.generation, err = j.target.Generation(ctx); err != nil {
 		return err
 	}
-	if j.settings.Evicts {
-		nodes, err := j.target.Memory(ctx, 0)
-		if err != nil {
-			return err
-		}
-		j.evicts = slices.ContainsFunc(nodes, func(n transfer.NodeMemory) bool { return n.MaxMemory > 0 })
+	nodes, err := j.target.Memory(ctx, 0)
+	if err != nil {
+		return err
 	}
+	j.evicts = slices.ContainsFunc(nodes, func(n transfer.NodeMemory) bool {
+		return n.MaxMemory > 0 && cmp.Or(n.Policy, j.settings.Policy) != "noeviction"
+	})
 	switch shared := j.flags.Merge || len(j.filter.Databases) > 0; {
 	case j.settings.ImportMode && shared:
 		j.warn("import-mode was already on, perhaps for another import, and stays on; keys expire again after `CONFIG SET import-mode no`")

@@ -49,3 +49,13 @@ func TestCutOverFailsIfSlotsAreLost(t *testing.T) {
 	c.WaitHealthy()
 	startFollower(t, c.Nodes[0], source.url(), "--replace").wantExit(0, "Imported") // an earlier loss is no error
 }
+
+func TestImportWhereOnlyAnotherNodeEvicts(t *testing.T) {
+	testenv.CheckOnly(t, "it runs real processes")
+	source, c := startFollowed(t, testenv.Redis7), Start(t, Options{Nodes: 1, Args: []string{"--replicas", "0"}})
+	evicting := c.Add("--maxmemory-policy", "allkeys-lru")
+	c.WaitBalanced()
+	dialFollowed(t, evicting.Addr()).must("CONFIG SET maxmemory 2mb")
+	source.must("EVAL", "for i = 1, 10000 do redis.call('set', i, ('v'):rep(1000), 'ex', 1e6) end", "0")
+	startFollower(t, c.Nodes[0], source.url()).wantExit(1, "the target is full")
+}

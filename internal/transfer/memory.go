@@ -50,6 +50,7 @@ type NodeMemory struct {
 	Needed    int64  `json:"needed_bytes"` // for its part of the import
 	MaxMemory int64  `json:"maxmemory"`    // 0 for no limit
 	Machine   int64  `json:"machine_bytes"`
+	Policy    string `json:"-"` // maxmemory-policy; "" if unknown
 }
 
 // Limit returns maxmemory or, without one, the memory of the machine or container. It is 0 if unknown.
@@ -82,7 +83,7 @@ func (t *Target) Memory(ctx context.Context, bytes int64) (nodes []NodeMemory, e
 			n := status.Nodes[i]
 			nodes = append(nodes, NodeMemory{
 				Addr: n.Addr, Used: n.MemoryBytes, Needed: bytes * int64(n.PrimarySlots+n.ReplicaSlots) / slots.Count,
-				MaxMemory: r.MemoryLimit, Machine: r.MemoryMachine,
+				MaxMemory: r.MemoryLimit, Machine: r.MemoryMachine, Policy: r.MemoryPolicy,
 			})
 		}
 	}

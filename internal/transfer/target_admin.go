@@ -19,8 +19,8 @@ const MaxValueBytes = 512 << 20
 
 // Settings are those of the target's settings that affect an import.
 type Settings struct {
-	MaxPayload int64 // bytes of one serialized value
-	Evicts     bool  // maxmemory-policy is not noeviction
+	MaxPayload int64  // bytes of one serialized value
+	Policy     string // maxmemory-policy of one node; the others' flags may differ
 	ImportMode bool
 }
 
@@ -34,7 +34,7 @@ func (t *Target) Settings(ctx context.Context) (Settings, error) {
 	for i := 0; i+1 < len(reply.Elems); i += 2 {
 		switch value := reply.Elems[i+1].Str; reply.Elems[i].Str {
 		case "maxmemory-policy":
-			s.Evicts = value != "noeviction"
+			s.Policy = value
 		case "import-mode":
 			s.ImportMode = value == "yes"
 		default:

@@ -77,7 +77,7 @@ func (s *Server) Capacity() resources.Capacity {
 	machine := cgroup.Current()
 	return resources.Capacity{
 		Loops: len(s.loops), MemoryLimit: s.settings.Load().MaxMemory, MemoryMachine: machine.Memory, Processors: machine.Processors,
-		MaxClients: int(s.sessions.MaxClients(len(s.opt.Cluster.Map().Nodes))),
+		MaxClients: int(s.sessions.MaxClients(len(s.opt.Cluster.Map().Nodes))), MemoryPolicy: s.settings.Load().Policy,
 	}
 }
 

@@ -16,10 +16,11 @@ const name = "resources"
 
 // Capacity holds a node's resource limits. Its JSON names are a public interface.
 type Capacity struct {
-	Processors    float64 `json:"processors"`     // the machine's CPUs, or the container's limit
-	Loops         int     `json:"loops"`          // event loops
-	MemoryLimit   int64   `json:"memory_limit"`   // maxmemory; 0 = none
-	MemoryMachine int64   `json:"memory_machine"` // RAM, or the container's limit; 0 = unknown
+	Processors    float64 `json:"processors"`              // the machine's CPUs, or the container's limit
+	Loops         int     `json:"loops"`                   // event loops
+	MemoryLimit   int64   `json:"memory_limit"`            // maxmemory; 0 = none
+	MemoryPolicy  string  `json:"memory_policy,omitempty"` // maxmemory-policy
+	MemoryMachine int64   `json:"memory_machine"`          // RAM, or the container's limit; 0 = unknown
 	DiskTotal     int64   `json:"disk_total"`
 	MaxClients    int     `json:"max_clients"` // maxclients, or what the limit of open files allows
 }

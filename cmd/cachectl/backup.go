@@ -85,9 +85,6 @@ func (c *backupCmd) write(e *env, stdout io.Writer, r *backupReport) error {
 		return err
 	}
 	status, err := e.status(e.ctx)
-	if err == nil {
-		err = e.refuseShardPort(status)
-	}
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
 	"github.com/ringcache/ringcache/internal/transfer/follow"
@@ -69,21 +68,11 @@ func (j *importJob) openTarget() error {
 	case err != nil:
 		return err
 	}
-	if err := j.refuseShardPort(status); err != nil {
-		return err
-	}
 	j.target = transfer.NewTarget(j.addr, j.login, status)
-	if !j.flags.VerifyOnly {
+	if err = j.target.CheckClientPort(j.ctx); err == nil && !j.flags.VerifyOnly {
 		j.settings, err = j.target.Settings(j.ctx)
 	}
 	return err
-}
-
-func (e *env) refuseShardPort(status *client.Status) error {
-	if slices.ContainsFunc(status.Nodes, func(n client.NodeStatus) bool { return e.addr == n.ShardAddr || e.addr == n.TLSShardAddr }) {
-		return fmt.Errorf("%s is a shard port, which serves only one node's keys: give the client port with -a", e.addr)
-	}
-	return nil
 }
 
 // explain adds advice to an error. It drops the cause, which fail would take for a problem with the target's login.

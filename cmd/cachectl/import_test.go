@@ -125,6 +125,13 @@ func TestImportMergeAndReplace(t *testing.T) {
 	target.imports(file, "already has 1 key", "exit 1") // in database 1
 }
 
+func TestImportRefusesShardPortUnderAnyName(t *testing.T) {
+	port := startTarget(t).do("CLUSTER SLOTS").Elems[0].Elems[2].Elems[1].Int
+	for _, host := range []string{"127.0.0.1:", "localhost:"} {
+		realServer{t, fmt.Sprint(host, port)}.imports(rdbPath(t, rdbEnd), "is a shard port", "exit 1")
+	}
+}
+
 func TestImportBadFiles(t *testing.T) {
 	target := startTarget(t)
 	for want, rest := range map[string]string{

@@ -136,6 +136,20 @@ func (t *Target) Flush(ctx context.Context, f Filter) error {
 	return t.Write(ctx, 0, "FUNCTION", "FLUSH")
 }
 
+// CheckClientPort returns an error if the given address leads to a shard port, under whatever name. There, DBSIZE and
+// SCAN would miss the keys of other nodes.
+func (t *Target) CheckClientPort(ctx context.Context) error {
+	return t.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
+		info, err := endpoint.Info(ctx, c, "ringcache")
+		addr := t.nodes[0].addr
+		announced := slices.ContainsFunc(t.status.Nodes, func(n client.NodeStatus) bool { return n.ShardAddr == addr })
+		if announced || info["at_shard_port"] == "1" { // nodes older than 0.3.0 lack the field
+			return Permanent(fmt.Errorf("%s is a shard port, which lists only one node's keys: give the client port with -a", addr))
+		}
+		return err
+	})
+}
+
 // CheckDistinct returns an error if source is a node of the target, under whatever address.
 func (t *Target) CheckDistinct(ctx context.Context, source endpoint.Endpoint) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)

@@ -358,6 +358,7 @@ func infoRingcache(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.str("cluster_id", t.ClusterID)
 	w.uint("epoch", t.Epoch)
 	w.uint("term", s.Term)
+	w.flag("at_shard_port", command.AtShardPort(c))
 	w.flag("import_mode", c.KS.ImportMode())
 	leader := ""
 	for i := range t.Nodes {

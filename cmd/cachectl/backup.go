@@ -55,6 +55,9 @@ func (c *backupCmd) Run(e *env) error {
 		e.ctx = ctx
 	}
 	data := e.stdout
+	if isOpenAs(c.File, data) { // such as /dev/stdout, where the report would follow the RDB
+		c.File = transfer.Stdin
+	}
 	if c.File == transfer.Stdin {
 		if e.tty {
 			return errors.New("standard output is a terminal: redirect it, or name a file")

@@ -44,6 +44,17 @@ func findBackupFile(path string, stdout io.Writer) (backupFile, error) {
 	return out, cmp.Or(probe.Close(), os.Remove(probe.Name()))
 }
 
+// isOpenAs reports whether path names the pipe or device behind stdout.
+func isOpenAs(path string, stdout io.Writer) bool {
+	if o, ok := stdout.(*output); ok {
+		stdout = o.w
+	}
+	f, _ := stdout.(*os.File)
+	open, openErr := f.Stat() // fails for nil
+	named, err := os.Stat(path)
+	return cmp.Or(openErr, err) == nil && !named.Mode().IsRegular() && os.SameFile(open, named)
+}
+
 func writeInPlace(path string, content func(io.Writer) error) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {

@@ -179,7 +179,7 @@ func (j *importJob) copyData() error {
 	if err := j.checkEmpty(); err != nil {
 		return err
 	}
-	if j.flags.Replace && j.file != nil && j.file.Rewindable() { // the checksum is at the file's end
+	if (j.flags.Replace || j.flags.Merge) && j.file != nil && j.file.Rewindable() { // the checksum is at the file's end
 		_, err := j.runImport("checked", j.newImport(), j.file)
 		if err = cmp.Or(err, j.file.Rewind()); err != nil {
 			return err

@@ -144,9 +144,12 @@ func TestImportBadFiles(t *testing.T) {
 		target.do("SET a old")
 		target.imports(file+" --dry-run --merge", want, "exit 1")
 		target.imports(file+" --replace", want, "nothing was imported", "exit 1")
+		target.imports(file+" --merge", want, "nothing was imported", "exit 1")
 		target.replies("MGET a", "old")
-		target.imports(file+" --merge", want, "imported so far: 1 key", "exit 1")
-		if r := target.report(file + " --merge"); r.Keys != 1 || !strings.Contains(r.Error, want) {
+		target.do("FLUSHALL")
+		target.imports(file, want, "imported so far: 1 key", "exit 1")
+		target.do("FLUSHALL")
+		if r := target.report(file); r.Keys != 1 || !strings.Contains(r.Error, want) {
 			t.Errorf("%+v", r)
 		}
 	}

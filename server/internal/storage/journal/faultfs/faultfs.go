@@ -53,13 +53,16 @@ type Disk struct {
 	unsynced     []dirChange
 	cuts         int // mounts from before the last power cut fail
 
-	cutIn    int // operations until a power cut; 0 means none
-	full     bool
-	failSync bool
-	syncTime time.Duration
-	readTime time.Duration
-	byteTime time.Duration // of a write
-	hanging  chan struct{} // nil unless the disk hangs
+	cutIn        int // operations until a power cut; 0 means none
+	full         bool
+	capacity     int // bytes; 0 means unlimited
+	readOnly     bool
+	failSync     bool
+	syncTime     time.Duration
+	readTime     time.Duration
+	byteTime     time.Duration // of a write
+	syncByteTime time.Duration // per unsynced byte of a file
+	hanging      chan struct{} // nil unless the disk hangs
 }
 
 // New returns an empty disk. The seed decides what power cuts lose.
@@ -126,6 +129,24 @@ func (d *Disk) powerCut() {
 
 // SetFull makes writes fail with ENOSPC after half of their bytes, or work again.
 func (d *Disk) SetFull(full bool) { d.locked(func() { d.full = full }) }
+
+// SetCapacity makes the disk full for writes that would take its files beyond that many bytes.
+func (d *Disk) SetCapacity(bytes int) { d.locked(func() { d.capacity = bytes }) }
+
+func (d *Disk) fits(n int) bool {
+	for _, f := range d.dir {
+		n += len(f.data)
+	}
+	return !d.full && (d.capacity == 0 || n <= d.capacity)
+}
+
+// SetReadOnly makes all changes and syncs fail with EROFS, or work again.
+func (d *Disk) SetReadOnly(readOnly bool) { d.locked(func() { d.readOnly = readOnly }) }
+
+// SetSyncRate limits syncs to that many bytes per second, as if writes only reached the page cache.
+func (d *Disk) SetSyncRate(rate int) {
+	d.locked(func() { d.syncByteTime = time.Second / time.Duration(rate) })
+}
 
 // SetSyncTime sets how long each sync takes.
 func (d *Disk) SetSyncTime(took time.Duration) { d.locked(func() { d.syncTime = took }) }
@@ -213,7 +234,9 @@ func (m mount) change(op func() error) error {
 			m.powerCut()
 			return ErrPowerCut
 		}
-		m.cutIn = max(0, m.cutIn-1)
+		if m.cutIn = max(0, m.cutIn-1); m.readOnly {
+			return syscall.EROFS
+		}
 		return op()
 	})
 }
@@ -291,7 +314,7 @@ func (f *file) ReadAt(p []byte, offset int64) (n int, err error) {
 func (f *file) Write(p []byte) (n int, err error) {
 	f.m.delay(&f.m.byteTime, len(p))
 	err = f.m.change(func() (err error) {
-		if n = len(p); f.m.full {
+		if n = len(p); !f.m.fits(n) {
 			n, err = n/2, syscall.ENOSPC
 		}
 		f.data = append(f.data, p[:n]...)
@@ -302,7 +325,7 @@ func (f *file) Write(p []byte) (n int, err error) {
 
 func (f *file) Preallocate(n int) error {
 	return f.m.change(func() error {
-		if f.m.full {
+		if !f.m.fits(n) {
 			return syscall.ENOSPC
 		}
 		f.padTo = max(len(f.data), f.padTo) + n
@@ -311,6 +334,9 @@ func (f *file) Preallocate(n int) error {
 }
 
 func (f *file) Sync() error {
+	var unsynced int
+	f.m.locked(func() { unsynced = len(f.data) - f.synced })
+	f.m.delay(&f.m.syncByteTime, unsynced)
 	return f.m.sync(func() (err error) {
 		if f.m.failSync {
 			clear(f.data[f.synced:])

@@ -29,7 +29,7 @@ type Policy uint32
 const (
 	EverySecond Policy = iota
 	Always
-	Never // except by Require and for snapshots
+	Never // except by Require, for snapshots, and after maxSyncBytes
 )
 
 // Options configure a [Journal].
@@ -38,7 +38,7 @@ type Options struct {
 	Node        string // the journal of another node is ignored, and replaced
 	Incarnation uint64
 	MaxBuffered int           // bytes that may wait for the disk, besides the longest record; more fail the journal
-	HangAfter   time.Duration // how long a disk operation may take before the journal counts as failed
+	HangAfter   time.Duration // how long one call of FS may take before the journal counts as failed
 	// SegmentBytes is the size from which a new segment begins. 0 means 64 MB.
 	SegmentBytes int64
 	// OnChange is called when the state has changed, or Released has advanced for a waiter. It must not block, and may
@@ -50,6 +50,7 @@ type Options struct {
 // mean nothing in the files.
 type Journal struct {
 	opt    Options
+	disk   progressFS
 	files  files
 	stored *Stored
 	damage error // why the stored manifest is unreadable
@@ -89,8 +90,8 @@ type Journal struct {
 
 // Open returns a journal that is off. It changes nothing if it fails with [ErrNewerFormat].
 func Open(opt Options) (*Journal, error) {
-	j := &Journal{opt: opt, wake: make(chan struct{}, 1), exited: make(chan struct{})}
-	j.files = files{dir: opt.FS, node: opt.Node, incarnation: opt.Incarnation, segmentBytes: cmp.Or(opt.SegmentBytes, 64<<20)}
+	j := &Journal{opt: opt, disk: progressFS{FS: opt.FS}, wake: make(chan struct{}, 1), exited: make(chan struct{})}
+	j.files = files{dir: &j.disk, node: opt.Node, incarnation: opt.Incarnation, segmentBytes: cmp.Or(opt.SegmentBytes, 64<<20)}
 	var err error
 	if j.stored, j.damage, err = j.files.open(); err != nil {
 		return nil, err
@@ -279,7 +280,7 @@ func (j *Journal) setMode(mode State) {
 
 func (j *Journal) updateState(now time.Duration) {
 	state := j.mu.mode
-	if state != Off && j.mu.busySince != 0 && now-j.mu.busySince >= j.opt.HangAfter {
+	if state != Off && j.mu.busySince != 0 && now-max(j.mu.busySince, time.Duration(j.disk.at.Load())) >= j.opt.HangAfter {
 		state = Failed
 	}
 	if state == j.State() {

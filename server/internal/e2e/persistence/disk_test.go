@@ -315,3 +315,31 @@ func TestVirtualJournalOutlivesAppendOnly(t *testing.T) {
 		n.want(":0|", "EXISTS key")
 	})
 }
+
+// A journal that could not be deleted lacks the later writes, so a restart must not find it.
+func TestVirtualFailedDeletionIsRetried(t *testing.T) {
+	for name, offFor := range map[string]time.Duration{"while off": 20 * time.Second, "when turned on": 0} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 1, settings{"appendfsync": "always"}, func(c *cluster) {
+				n := c.nodes[0]
+				n.want("+OK|", "SET key old")
+				pause(lossWindow)
+				n.disk.SetReadOnly(true)
+				n.want("+OK|", "CONFIG SET appendonly no")
+				pause(10 * time.Second)
+				n.want(":1|", "DEL key")
+				n.disk.SetReadOnly(false)
+				if pause(offFor); offFor > 0 && len(n.disk.Files()) > 0 {
+					c.t.Error("the journal is not deleted")
+				}
+				n.disk.SetFull(true) // no snapshot replaces it
+				n.want("+OK|", "CONFIG SET appendonly yes")
+				pause(time.Second)
+				cutPower(n)
+				n.disk.SetFull(false)
+				c.restartAll()
+				n.want(":0|", "EXISTS key")
+			})
+		})
+	}
+}

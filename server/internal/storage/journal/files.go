@@ -20,6 +20,8 @@ type files struct {
 	attached bool      // segments are in the manifest; otherwise they wait for their snapshot to be committed
 	snapshot int       // index in segments at which the latest snapshot begins
 	last     uint64    // the highest segment number in use
+	// obsolete is set from TurnOff until the stored journal is deleted. It lacks writes, but a restart would trust it.
+	obsolete atomic.Bool
 
 	current    File
 	written    int64 // bytes of blocks in current
@@ -129,6 +131,11 @@ func (f *files) detach() error {
 // beginSnapshot starts a segment for a snapshot. If gap is set, records are missing before it, so the files keep their
 // old content until the snapshot is committed.
 func (f *files) beginSnapshot(gap bool) error {
+	if f.obsolete.Load() {
+		if err := f.remove(); err != nil {
+			return err
+		}
+	}
 	if gap {
 		if err := f.detach(); err != nil {
 			return err
@@ -180,12 +187,13 @@ func removeAll(dir FS, names []string) (err error) {
 // remove deletes the journal, the manifest first.
 func (f *files) remove() error {
 	err := f.dir.Remove(manifestName)
-	if err == nil {
+	if err == nil || errors.Is(err, fs.ErrNotExist) && f.stored != nil { // an earlier attempt may have failed to sync
 		err = f.dir.Sync()
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	f.stored = nil
+	f.obsolete.Store(false)
 	return f.detach()
 }

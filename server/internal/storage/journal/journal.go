@@ -194,11 +194,12 @@ func (j *Journal) AbandonSnapshot(ctx context.Context) error {
 	})
 }
 
-// TurnOff releases all waiters, and deletes the journal.
+// TurnOff releases all waiters, and deletes the journal. If that fails, the next BeginSnapshot deletes it first.
 func (j *Journal) TurnOff(ctx context.Context) error {
 	return j.do(ctx, func() (func() error, error) {
 		j.dropRecords()
 		j.mu.waits = false
+		j.files.obsolete.Store(true)
 		j.setMode(Off)
 		j.released.Store(j.mu.end)
 		j.opt.OnChange()

@@ -12,7 +12,7 @@ import (
 const (
 	// checkInterval is how often the supervisor checks the size of a journal that is on.
 	checkInterval = 100 * time.Millisecond
-	// The wait after a failed snapshot doubles from minRetry to maxRetry.
+	// The wait after a failed job doubles from minRetry to maxRetry.
 	minRetry, maxRetry = time.Second, 30 * time.Second
 )
 
@@ -22,7 +22,7 @@ type supervisor struct {
 	*Host
 
 	resumes bool // the stored journal can be continued
-	settled bool // the journal has been turned on or off since the start
+	settled bool // the journal has been turned on or off since the start, and the last job has not failed
 	logged  journal.State
 	retryAt time.Duration
 	retry   time.Duration
@@ -75,7 +75,7 @@ func (s *supervisor) run(ready chan struct{}) {
 		if running != nil {
 			done = running.done
 		}
-		if config.On {
+		if config.On || !s.settled {
 			tick.Reset(checkInterval)
 		}
 		select {
@@ -94,17 +94,17 @@ func (s *supervisor) run(ready chan struct{}) {
 func (s *supervisor) nextJob(config Config, status *journal.Status) *job {
 	var work func(context.Context) error
 	switch {
-	case !config.On && (status.State != journal.Off || !s.settled):
+	case !config.On && (status.State != journal.Off || !s.settled && clock.Mono() >= s.retryAt):
 		work = s.turnOff
 	case !config.On:
 		return nil
 	case s.resumes:
 		work = s.resume
-	case s.isRequested():
+	case s.isRequested(), status.State == journal.Off:
 		work = s.snapshot
 	case clock.Mono() < s.retryAt:
 		return nil
-	case status.State == journal.Off, status.State == journal.Starting, status.Incomplete,
+	case status.State == journal.Starting, status.Incomplete,
 		status.State == journal.OK && s.sizes.compactionDue(config, status.Bytes, s.Keyspace.MemoryUsed()):
 		work = s.snapshot
 	default:
@@ -123,7 +123,7 @@ func (s *supervisor) jobEnded(err error) {
 		return
 	}
 	s.retry = min(max(2*s.retry, minRetry), maxRetry)
-	s.retryAt = clock.Mono() + s.retry
+	s.retryAt, s.settled = clock.Mono()+s.retry, false
 	s.opt.Logger.Error("could not write the journal", "err", err, "retry_in", s.retry)
 }
 

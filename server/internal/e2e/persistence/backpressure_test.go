@@ -58,3 +58,19 @@ func TestVirtualReplicationWaitsForSlowDisk(t *testing.T) {
 		})
 	}
 }
+
+func TestVirtualReplicationWaitsDuringFirstSnapshot(t *testing.T) {
+	checkOnly(t)
+	run(t, 2, settings{"replica-buffer": "4mb", "appendonly": "no"}, func(c *cluster) {
+		primary, replica := c.nodes[0], c.nodes[1]
+		lines := bulkWrites(c.keyOn("key", primary, replica))
+		primary.want("+OK|", lines...)
+		replica.disk.SetWriteRate(slowDisk)
+		primary.want("+OK|", "CONFIG SET appendonly yes")
+		for _, line := range append(lines, lines...) {
+			primary.want("+OK|", line)
+		}
+		c.awaitHealthy()
+		c.wantNoFailedJournal()
+	})
+}

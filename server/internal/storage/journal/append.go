@@ -135,7 +135,7 @@ func (j *Journal) checkFull() bool {
 }
 
 func (j *Journal) beginLag() {
-	if !j.mu.lagging && j.mu.mode == OK {
+	if !j.mu.lagging && j.mu.mode != Failed {
 		j.mu.lagging = true
 		j.mu.counters.Delays++
 	}
@@ -143,7 +143,7 @@ func (j *Journal) beginLag() {
 
 // want makes Needed cover all records so far, and reports whether the state lets anything wait.
 func (j *Journal) want(sync bool) bool {
-	if !j.mu.waits {
+	if !j.mu.waits && !j.mu.lagging {
 		return false
 	}
 	if sync || j.Policy() != Never {

@@ -17,7 +17,7 @@ type State uint32
 // The states; see the package comment.
 const (
 	Off      State = iota
-	Starting       // the first snapshot is being written; nothing is durable, and nothing waits for the disk
+	Starting       // the first snapshot is being written; nothing is durable, and only backpressure applies
 	OK
 	Failed // an operation has failed, or hangs
 )
@@ -70,7 +70,7 @@ type Journal struct {
 		buffer
 		mode      State  // the state, unless the disk hangs
 		recording bool   // records are kept
-		waits     bool   // Needed advances
+		waits     bool   // Needed advances, even if the disk does not lag
 		epoch     uint64 // advances when records are dropped, which voids the writer's operations in progress
 		problem   error
 		failedAt  time.Duration

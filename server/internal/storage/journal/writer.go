@@ -81,8 +81,9 @@ func (j *Journal) runRound(r *round) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	// The segments of a journal that is not attached would not be read after a crash.
-	if j.mu.epoch != r.epoch || !j.mu.recording || !j.files.attached || j.mu.synced < r.end && j.Policy() != Never {
+	// The segments of a journal that is not attached would not be read after a crash. Before its first commit,
+	// waiters expect no durability: they only wait for a disk that lags.
+	if j.mu.epoch != r.epoch || !j.mu.recording || !j.files.attached && j.mu.waits || j.mu.synced < r.end && j.Policy() != Never {
 		return
 	}
 	j.mu.lagging = j.mu.lagging && j.mu.bytes > blockBytes
@@ -141,7 +142,7 @@ func (j *Journal) watch() {
 		mu.enqueue(operation{block: make([]byte, blockHeaderSize)})
 		j.wakeWriter()
 	case mu.wantSynced > mu.synced, mu.synced < mu.end && age >= syncInterval && j.Policy() != Never:
-		if j.wakeWriter(); age >= maxLag && j.Policy() == EverySecond {
+		if j.wakeWriter(); age >= maxLag && j.Policy() == EverySecond && mu.mode == OK {
 			j.beginLag()
 		}
 	}

@@ -178,6 +178,10 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 		request.Fail(r.Sink, r.Tag, err.Error())
 		return request.Finished
 	}
+	// These may write keys that they do not name. The other writes wait below, unless they are forwarded.
+	if (len(pos) == 0 || r.Row.AllSlots()) && rt.view.JournalFull() && rt.mayHold(len(r.Raw)) && rt.WaitsForCapacity(r.Row, len(r.Raw)) {
+		return request.MustHold
+	}
 	if r.Row.AllSlots() {
 		return rt.withAllSlots(r)
 	}

@@ -150,12 +150,17 @@ func cutPower(nodes ...*node) {
 // shutDown stops the node gracefully.
 func (n *node) shutDown() {
 	n.c.t.Helper()
-	n.stop()
-	err := <-n.done
-	if n.done = nil; err != nil {
+	if err := n.tryShutDown(); err != nil {
 		n.c.t.Fatal(err)
 	}
+}
+
+func (n *node) tryShutDown() error {
+	n.stop()
+	err := <-n.done
+	n.done = nil
 	n.abort()
+	return err
 }
 
 // segments returns the names of the journal's segment files, in order.

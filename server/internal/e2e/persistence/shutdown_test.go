@@ -3,6 +3,7 @@ package persistence
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
@@ -77,5 +78,55 @@ func TestVirtualAppendOnlyOffAndOnAfterFailure(t *testing.T) {
 		}
 		c.restartAll()
 		n.want(bulk("v"), "GET key")
+	})
+}
+
+func TestVirtualShutdownReportsLostWrites(t *testing.T) {
+	for name, fault := range map[string]func(*node){
+		"sync fails": func(n *node) { n.disk.SetReadOnly(true) },
+		"sync hangs": func(n *node) { n.disk.Hang() },
+		"snapshot times out": func(n *node) {
+			n.want("+OK|", "CONFIG SET appendonly no")
+			pause(time.Second)
+			n.disk.SetSyncTime(2 * time.Second)
+			n.want("+OK|", "CONFIG SET appendonly yes")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 1, settings{"appendfsync": "no", "shutdown-timeout": "1s"}, func(c *cluster) {
+				n := c.nodes[0]
+				defer n.disk.Resume()
+				n.want("+OK|", "SET key v")
+				fault(n)
+				if err := n.tryShutDown(); err == nil || !strings.Contains(err.Error(), "journal") {
+					c.t.Errorf("the node exits with %v", err)
+				}
+			})
+		})
+	}
+}
+
+func TestVirtualShutdownRepairsFailedSync(t *testing.T) {
+	run(t, 1, settings{"appendfsync": "no"}, func(c *cluster) {
+		n := c.nodes[0]
+		n.want("+OK|", "SET key v")
+		n.disk.FailNextSync()
+		n.shutDown()
+		c.restartAll()
+		n.want(bulk("v"), "GET key")
+	})
+}
+
+// A failed journal is no error once other nodes have the keys.
+func TestVirtualShutdownWithHandoffNeedsNoJournal(t *testing.T) {
+	checkOnly(t)
+	run(t, 3, nil, func(c *cluster) {
+		n := c.nodes[1]
+		key := c.keyOn("key", n)
+		n.want("+OK|", "SET "+key+" v")
+		n.disk.SetReadOnly(true)
+		pause(lossWindow)
+		n.shutDown()
+		c.nodes[0].want(bulk("v"), "GET "+key)
 	})
 }

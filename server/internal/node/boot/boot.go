@@ -96,7 +96,7 @@ func shouldRestart(err error) bool {
 //   - the server, which follows the cluster map, and its bus handlers
 //   - monitoring: logs, resource history and the HTTP port
 //   - the client sockets, once the node has joined or found its cluster down (see admission.go)
-func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
+func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err error) {
 	cfg, log, stopper := o.Config, slog.New(handler), newShutdown(ctx, aborted)
 	if err := checkMemory(log, cgroup.Current().Memory); err != nil {
 		return err
@@ -156,7 +156,11 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	if err != nil {
 		return errors.Join(err, dir.Close())
 	}
-	closeJournal := sync.OnceFunc(disk.Close)
+	closeJournal := sync.OnceFunc(func() {
+		if lost := disk.Close(); err == nil && stopper.needsJournal && aborted.Err() == nil {
+			err = lost
+		}
+	})
 	defer closeJournal()
 
 	peers := peerDialer{identity: identity}

@@ -21,6 +21,8 @@ type shutdown struct {
 	forced    context.Context // canceled to stop without a handover
 	requested chan struct{}   // signalled by SHUTDOWN; capacity 1
 
+	needsJournal bool // leave has ended without handing off all data; only the goroutine of runNode uses it
+
 	mu          sync.Mutex         // guards what follows
 	abortCh     chan struct{}      // closed by SHUTDOWN ABORT; nil unless a SHUTDOWN is pending
 	quick       bool               // do not wait for replicas to sync
@@ -195,9 +197,11 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 		return false, nil
 	case d.Safe:
 	case d.Alone:
+		s.needsJournal = true
 		log.Info("no other node can take over the data")
 	case d.Left == 0: // no data is lost, but the others may be unable to elect a leader
 	case quick:
+		s.needsJournal = true
 		log.Warn("stopping before the handoff is complete", "slots", d.Left)
 	case d.Left < 0:
 		return true, fmt.Errorf("graceful shutdown timed out after %v: no leader confirmed that other nodes have this node's data, so %s", timeout, risk)

@@ -4,6 +4,8 @@ package persistence
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -92,10 +94,13 @@ func (m *Manager) Journal() *journal.Journal { return m.journal }
 // Attach sets the host. It must precede Admit.
 func (m *Manager) Attach(h Host) { m.host.Store(&h) }
 
-// Complete waits for a snapshot if the journal lacks keys, because it is new or has failed. A graceful shutdown calls
-// it while the host still runs.
+// Complete syncs the journal, or waits for a snapshot if it lacks keys, because it is new or has failed. A graceful
+// shutdown calls it while the host still runs.
 func (m *Manager) Complete(ctx context.Context) error {
-	if !m.admitted.Load() || !m.host.Load().Config().On || m.journal.State() == journal.OK {
+	if !m.admitted.Load() || !m.host.Load().Config().On {
+		return nil
+	}
+	if m.journal.Sync(ctx); m.journal.State() == journal.OK { // if ctx has ended, Close goes on waiting
 		return nil
 	}
 	if err := m.Hang(); err != nil {
@@ -112,13 +117,20 @@ func (m *Manager) Complete(ctx context.Context) error {
 	return m.AwaitSnapshot(ctx, number)
 }
 
-// Close syncs and closes the journal, after the host has stopped. It gives up on a disk that hangs.
-func (m *Manager) Close() {
+// Close syncs and closes the journal, after the host has stopped. It gives up on a disk that hangs. An error means
+// that the journal is on, and may lack writes.
+func (m *Manager) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), max(closeTimeout, hangTimeouts*m.opt.NodeTimeout))
 	defer cancel()
-	if err := m.journal.Close(ctx); err != nil {
-		m.opt.Logger.Error("the journal lacks the last writes", "err", err)
+	err := m.journal.Close(ctx)
+	if m.journal.State() == journal.Starting {
+		err = errors.New("its first snapshot is incomplete")
 	}
+	if err == nil || m.journal.State() == journal.Off {
+		return nil
+	}
+	m.opt.Logger.Error("the journal lacks the last writes", "err", err)
+	return fmt.Errorf("the journal lacks the last writes, so keys may be lost: %w", err)
 }
 
 const closeTimeout = 10 * time.Second

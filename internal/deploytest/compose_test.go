@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"strconv"
 	"strings"
@@ -16,6 +17,7 @@ import (
 )
 
 type composeService struct {
+	Entrypoint  []string
 	Command     []string
 	Environment map[string]string
 	Volumes     []struct{ Type, Source, Target string }
@@ -50,6 +52,36 @@ func TestComposeConfig(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestComposePersistence(t *testing.T) {
+	const file = "deploy/compose.persistence.yaml"
+	t.Setenv("APPENDFSYNC", "")
+	if _, ok := composeServices(t, "-f", file)["backup"]; ok {
+		t.Error("every `up` makes a backup")
+	}
+	services := composeServices(t, "-f", file, "--profile", "backup")
+	used := map[string]bool{}
+	wantOwnVolume := func(name, dir string) {
+		for _, v := range services[name].Volumes {
+			if v.Type == "volume" && v.Target == dir && !used[v.Source] {
+				used[v.Source] = true
+				return
+			}
+		}
+		t.Errorf("%s has no volume of its own at %s", name, dir)
+	}
+	dataDir := sh(t, `grep -oP 'RINGCACHE_DIR=\K\S+' Dockerfile`)
+	for name, base := range composeServices(t) {
+		want := map[string]string{"RINGCACHE_APPENDONLY": "yes", "RINGCACHE_APPENDFSYNC": "everysec"}
+		if maps.Copy(want, base.Environment); !maps.Equal(services[name].Environment, want) {
+			t.Errorf("%s has the environment %v, want %v", name, services[name].Environment, want)
+		}
+		wantOwnVolume(name, dataDir)
+	}
+	wantOwnVolume("backup", dataDir) // the image's user can write nowhere else
+	backup := services["backup"]
+	contains(t, strings.Join(append(backup.Entrypoint, backup.Command...), " "), "cachectl --addr=node1:7000 backup "+dataDir+"/")
 }
 
 // publish forwards connections, as Docker's userland proxy does.

@@ -101,3 +101,22 @@ func TestUnit(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupUnits(t *testing.T) {
+	const unit = "deploy/systemd/ringcache-backup"
+	// An unknown setting only causes a warning.
+	if out := sh(t, `systemd-analyze verify --recursive-errors=no $1.service $1.timer 2>&1`, unit); out != "" {
+		t.Error(out)
+	}
+	sh(t, `grep -x WantedBy=timers.target $1.timer`, unit)
+	setting := func(name string) string { return sh(t, `sed -n "s/^$2=//p" $1.service`, unit, name) }
+	if user := setting("User"); user != unitSetting(t, "User") {
+		t.Errorf("the packages create no user %q", user)
+	}
+	// systemd expands a single $ or % itself.
+	command := regexp.MustCompile(`[$%](.)`).ReplaceAllString(setting("ExecStart"), "$1")
+	args := sh(t, strings.Replace(command, "/usr/bin/cachectl", "echo", 1))
+	if want := `^backup /var/lib/` + setting("StateDirectory") + `/ringcache-[1-7]\.rdb$`; !regexp.MustCompile(want).MatchString(args) {
+		t.Errorf("cachectl gets the arguments %q, want %s", args, want)
+	}
+}

@@ -130,3 +130,15 @@ func TestVirtualShutdownWithHandoffNeedsNoJournal(t *testing.T) {
 		c.nodes[0].want(bulk("v"), "GET "+key)
 	})
 }
+
+// The node has no keys to hand off, but its journal still has the deleted ones.
+func TestVirtualShutdownOfEmptyNodeBeforeRepair(t *testing.T) {
+	run(t, 1, nil, func(c *cluster) {
+		n := c.nodes[0]
+		n.want("+OK|", "SET key v")
+		n.failAfterWrite("FLUSHALL")
+		n.shutDown()
+		c.restartAll()
+		n.want(":0|", "DBSIZE")
+	})
+}

@@ -180,7 +180,8 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	if !d.Alone && ctl.Resign(ctx) && d.Safe {
 		d = srv.Leave(ctx, began, s.isQuick) // confirm with the new leader, which has newer state
 	}
-	if !d.Safe {
+	s.needsJournal = d.Alone || !d.Safe && d.Left != 0
+	if d.Alone || !d.Safe { // even without keys, because the journal may lack their deletion
 		if err := srv.CompleteJournal(ctx); err != nil {
 			log.Error("the journal is incomplete, so stopping may lose keys", "err", err)
 		}
@@ -194,14 +195,13 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	case !s.pending(true):
 		log.Info("shutdown aborted")
 		srv.CancelLeave()
+		s.needsJournal = false
 		return false, nil
 	case d.Safe:
 	case d.Alone:
-		s.needsJournal = true
 		log.Info("no other node can take over the data")
 	case d.Left == 0: // no data is lost, but the others may be unable to elect a leader
 	case quick:
-		s.needsJournal = true
 		log.Warn("stopping before the handoff is complete", "slots", d.Left)
 	case d.Left < 0:
 		return true, fmt.Errorf("graceful shutdown timed out after %v: no leader confirmed that other nodes have this node's data, so %s", timeout, risk)

@@ -74,3 +74,13 @@ func TestVirtualReplicationWaitsDuringFirstSnapshot(t *testing.T) {
 		c.wantNoFailedJournal()
 	})
 }
+
+func TestVirtualSnapshotWaitsForSlowDisk(t *testing.T) {
+	run(t, 1, settings{"replica-buffer": "1mb"}, func(c *cluster) {
+		n := c.nodes[0]
+		n.want("+OK|", bulkWrites("key")...)
+		n.disk.SetWriteRate(slowDisk)
+		n.want("+OK|", "SAVE")
+		c.wantNoFailedJournal()
+	})
+}

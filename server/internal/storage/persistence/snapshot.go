@@ -152,7 +152,8 @@ func (p *pacer) pace(slot uint16, bytes int) error {
 	if writes := int64(status.Appended-p.before.Appended) - p.bytes; writes < p.bytes/writesDivisor {
 		time.Sleep(min(time.Since(p.since), maxRest))
 	}
-	for status.Buffered > maxQueued && status.Failures == p.before.Failures && p.ctx.Err() == nil && !p.mustHurry(&status) {
+	limit := min(maxQueued, p.opt.MaxBuffered/4)
+	for status.Buffered > limit && status.Failures == p.before.Failures && p.ctx.Err() == nil && !p.mustHurry(&status) {
 		time.Sleep(time.Millisecond)
 		status = p.journal.Status()
 	}

@@ -49,6 +49,7 @@ func duringRebalance(what *fault, rng *rand.Rand) *fault {
 	var drained *Node
 	order := func(f *faultHarness, name string) {
 		ctx, cl := context.Background(), drained.Client()
+		defer cl.Close()
 		Eventually(f.t, readyTimeout, name, func() bool {
 			id, err := cl.Do(ctx, "CLUSTER", "MYID").Text()
 			return err == nil && cl.Do(ctx, "CLUSTER", name, id).Err() == nil

@@ -44,6 +44,7 @@ type workloadRun struct {
 	seed    uint64
 	nodes   []*Node
 	clients []*redis.Client // one per node
+	fresh   []*redis.Client // see freshClient
 	stop    chan struct{}
 	running sync.WaitGroup
 	check   func()
@@ -66,6 +67,9 @@ func startWorkload(f *faultHarness, d workload) *workloadRun {
 func (w *workloadRun) finish() {
 	w.stopClients()
 	w.check()
+	for _, c := range append(w.fresh, w.clients...) {
+		c.Close() // an hour of loads would run out of file descriptors
+	}
 }
 
 // stopClients stops the clients and waits for them.
@@ -111,5 +115,7 @@ func notSent(err error) bool {
 
 // freshClient returns a new client for the final check. The old ones may still return cached dial errors.
 func (w *workloadRun) freshClient() (context.Context, *redis.Client) {
-	return context.Background(), w.nodes[len(w.nodes)-1].Client()
+	c := w.nodes[len(w.nodes)-1].Client()
+	w.fresh = append(w.fresh, c)
+	return context.Background(), c
 }

@@ -191,7 +191,7 @@ func (z *sizes) compactionDue(config Config, size, memory int64) bool {
 		ratio, added := float64(z.keys)/float64(z.memory), float64(max(0, memory-z.memory))
 		keys = (keys-added)*ratio + added*min(ratio, 1)
 	}
-	const early = 0.5 // leaves space for the writes during the snapshot
+	const early = 0.45 // leaves space for the writes during the snapshot
 	grown := float64(size-z.base) >= growth*float64(z.base)/8 || memory < z.memory/2
 	return grown && float64(size) >= keys*(1+early*growth)
 }

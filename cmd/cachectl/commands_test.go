@@ -15,7 +15,7 @@ func entryNode(t *testing.T, other string) *node {
 	replies := map[string][]string{
 		"CONFIG GET maxmemory-policy import-mode proto-max-bulk-len client-query-buffer-limit": {"*0\r\n"},
 
-		"SELECT 0": {ok}, "DBSIZE": {":0\r\n"},
+		"SELECT 0": {ok}, "DBSIZE": {":0\r\n"}, "INFO ringcache": {bulk("at_shard_port:0\r\n")},
 		"RANDOMKEY": {"$-1\r\n"}, "CLUSTER FORGET " + idB: {ok}, "CLUSTER UNDRAIN " + idB: {ok}, "CLUSTER REBALANCE CANCEL": {ok},
 		"CLUSTER HANDOVER " + idB: {"*2\r\n:9\r\n:0\r\n"}, "CLUSTER DRAIN " + idB: {"*2\r\n:9\r\n:0\r\n"},
 		"CLUSTER SLOTS": {"*1\r\n*3\r\n:0\r\n:16383\r\n" + slotNode(int(netip.MustParseAddrPort(other).Port()), idB)},

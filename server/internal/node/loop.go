@@ -113,6 +113,9 @@ func (l *loop) batchEnd() {
 	l.sessions.ResumeUnauthenticated()
 	l.executor.CloseBarrier()
 	l.replicator.Send()
+	if len(l.srv.loops) > 1 && l.executor.AwaitAcks() {
+		l.ev.Post(noop)
+	}
 	l.sessions.ScheduleWakeup()
 	l.resumeTicks()
 	l.publishStats()
@@ -174,11 +177,11 @@ func (l *loop) ApplyMap(m *ring.Map) {
 	l.req.Wake = true
 }
 
-// onReplicaAck wakes the transaction driver and the other loops that are waiting for replicas.
+// onReplicaAck wakes the transaction driver and the other loops that can now proceed.
 func (l *loop) onReplicaAck() {
 	l.txns.Acked()
 	for _, other := range l.srv.loops {
-		if other != l && (other.executor.Barriers() > 0 || other.view.HasPending()) {
+		if other != l && (other.executor.AcksArrived() || other.view.HasPending()) {
 			other.ev.Post(noop)
 		}
 	}

@@ -48,6 +48,7 @@ type Executor struct {
 	barrierCount  atomic.Int32 // len(barriers), for other goroutines
 	barrierBytes  int          // size of the replies in barriers
 	spareBarriers []*Barrier
+	awaited       awaited
 
 	blocked   blockedState
 	reads     incrementalReads

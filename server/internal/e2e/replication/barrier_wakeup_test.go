@@ -1,0 +1,34 @@
+package replication
+
+import (
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// TestOnlyAwaitedAcksWakeALoop also checks that a loop notices an acknowledgement that arrives before it has published
+// its barrier, when no other loop would wake it.
+func TestOnlyAwaitedAcksWakeALoop(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 2)
+	key := nodetest.KeysOnFirstNode(1)[0]
+	replica := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))
+	replica.LastSeq.Store(10)
+	l, sink := nodes[0].Loops[0], nodetest.NewReplyCollector()
+	nodetest.OnLoop(t, l, func() {
+		l.Router.Dispatch(sink.NewRequest(l, "GET "+key))
+		l.Executor.CloseBarrier()
+		l.Executor.AwaitAcks()
+		for acked := uint64(8); acked <= 11; acked++ {
+			replica.AckedSeq.Store(acked)
+			if woken, notices := l.Executor.AcksArrived(), l.Executor.AwaitAcks(); woken != (acked >= 10) || notices != woken {
+				t.Errorf("%d of 10 acknowledged: woken %v, notices by itself %v", acked, woken, notices)
+			}
+		}
+	})
+	sink.Want(t, "$-1\r\n")
+	nodetest.OnLoop(t, l, func() {
+		if l.Executor.AcksArrived() {
+			t.Error("a loop without a barrier is woken")
+		}
+	})
+}

@@ -141,13 +141,13 @@ func (n *Node) Serve(tb testing.TB, loops int, settings node.Settings) {
 	n.Addr = addr.String()
 }
 
-// WaitForPeers returns once all loops are connected to the first `real` nodes of the map.
+// WaitForPeers returns once the node is connected to the first `real` nodes of the map.
 func (n *Node) WaitForPeers(tb testing.TB, real int) {
 	tb.Helper()
 	for _, other := range n.Map().Nodes[:real] {
 		if other.ID != n.ID {
 			p := n.Proxy.Peer(other.ID)
-			WaitFor(tb, "the links to connect", func() bool { return p.Links.Load() == int64(len(n.Loops)) })
+			WaitFor(tb, "the links to connect", func() bool { return p.Links.Load() > 0 })
 		}
 	}
 }

@@ -52,6 +52,10 @@ func (w *Wait) sendCancel(flags uint8) {
 	if l.Down() || l.calls[w.callID-1].end >= notSent {
 		return // retryBlocking or markSent handles a cancel
 	}
+	if l.c == nil {
+		l.early = bus.AppendHeader(l.early, h)
+		return
+	}
 	l.c.Reserve(bus.HeaderSize)
 	l.c.Out = bus.AppendHeader(l.c.Out, h)
 	l.c.Dirty()

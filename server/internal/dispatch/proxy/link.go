@@ -11,8 +11,6 @@ package proxy
 
 import (
 	"cmp"
-	"errors"
-	"net"
 	"slices"
 	"time"
 
@@ -31,9 +29,8 @@ import (
 
 // Limits of one link.
 const (
-	MaxInflight      = 64 << 10    // unanswered requests
-	maxInflightBytes = 64 << 20    // unanswered bytes per SizeClass; a single request may exceed the limit
-	redialMax        = time.Second // maximum backoff between dials
+	MaxInflight      = 64 << 10 // unanswered requests
+	maxInflightBytes = 64 << 20 // unanswered bytes per SizeClass; a single request may exceed the limit
 )
 
 // Link multiplexes one event loop's requests to one peer. The requests of a batch are sent in one write. Replies arrive
@@ -42,7 +39,9 @@ type Link struct {
 	proxy *Proxy
 	id    ring.NodeID
 	ch    *bus.Channel
-	c     *netloop.Conn // nil while the link is down
+	c     *netloop.Conn // nil unless connected
+	state linkState
+	early []byte // while waking: the first output of the coming connection
 
 	loss    control.DeferredWarning // log warning about the loss of the last connection
 	wasDown bool                    // the peer was marked down at the last Check
@@ -86,29 +85,6 @@ type call struct {
 	used     bool
 }
 
-var (
-	errLinkRemoved = errors.New("the node has left the cluster")
-	// ErrPeerDown closes the connections to a node that the cluster has marked down.
-	ErrPeerDown     = errors.New("the node is marked down")
-	errUnresponsive = errors.New("the node's host is not responding")
-)
-
-func newLink(px *Proxy, id ring.NodeID) *Link {
-	l := &Link{proxy: px, id: id}
-	l.ch = bus.NewChannel(px.shared.Context, bus.ChannelConfig{
-		Peer: id, Dial: px.shared.Dial, Go: px.shared.Go, Now: px.loop.Mono, MaxBackoff: redialMax, NodeTimeout: px.shared.Timeout,
-		DialFailed: l.dialFailed,
-		Adopt:      func(nc net.Conn) { px.loop.Adopt(nc, l.opened) },
-		Post:       func(fn func()) { px.loop.PostWait(px.shared.Context, fn) },
-	})
-	l.pieces.Divert, l.lanes.sent = l.collect, l.markSent
-	return l
-}
-
-// Down reports whether the link cannot send. That includes a connection closed earlier in this batch, whose Close
-// callback is still to come: a request added to it would wrongly count as sent.
-func (l *Link) Down() bool { return l.c == nil || l.c.Closed() }
-
 // Full reports whether the link has no capacity for a request of that size. If so, the event loop is woken when it has.
 // Large requests have their own byte budget, so that they do not block small ones.
 func (l *Link) Full(size int) bool {
@@ -136,7 +112,7 @@ func (l *Link) BlockingFull() bool {
 	return int64(l.blocking) >= 2*limit.Count || int64(l.blockingBytes) >= limit.Bytes
 }
 
-// Send forwards r to the peer. The link must be up.
+// Send forwards r to the peer. The link must not be down.
 func (l *Link) Send(r *request.Request, slot uint16) { l.send(r, slot, nil, len(r.Raw)) }
 
 // send forwards a request of size bytes, which come from long, or from r.Raw if long is nil.
@@ -152,7 +128,11 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 		l.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(cmp.Or(refusal, request.ErrTooLarge)))
 		return
 	}
+	if l.state == dormant {
+		l.wake()
+	}
 	r.Sent = true
+	l.proxy.inFlight++
 	id := l.free
 	if id == 0 {
 		l.calls = append(l.calls, call{})
@@ -230,6 +210,16 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 		l.queue(f, h, r)
 		return
 	}
+	l.write(f, h, r)
+}
+
+// write appends a request's frame to the output.
+func (l *Link) write(f *call, h bus.Header, r *request.Request) {
+	if l.c == nil {
+		l.early = longcopy.Append(appendHead(l.early, h, r), r.Raw)
+		f.end = uint64(len(l.early))
+		return
+	}
 	l.c.Reserve(bus.HeaderSize + int(h.Bytes))
 	l.c.Out = longcopy.Append(appendHead(l.c.Out, h, r), r.Raw)
 	f.end = uint64(l.c.Produced())
@@ -269,6 +259,7 @@ func (l *Link) chunkFor(n int, blocking bool) *chunk {
 // drop releases a call, whose id may then be reused.
 func (l *Link) drop(id uint32) {
 	f := &l.calls[id-1]
+	l.proxy.inFlight--
 	f.chunk.refs--
 	if f.chunk.refs == 0 {
 		switch {
@@ -303,19 +294,6 @@ func (l *Link) drop(id uint32) {
 			l.proxy.req.Wake = true
 		}
 	}
-}
-
-// Close implements netloop.Handler. It has the unanswered requests retried, and reconnects.
-func (l *Link) Close(c *netloop.Conn, err error) {
-	l.c, l.in = nil, nil
-	l.downAt = l.proxy.loop.Mono()
-	l.ch.Lost(l.lastRecv != 0)
-	l.proxy.shared.countLink(l.id, -1)
-	if !l.ch.Closed() {
-		l.loss = l.proxy.shared.failureLog().Warn("link to a node lost", l.id, err, "addr", l.ch.Addr(), "in_flight", l.inflight)
-	}
-	l.retryAll(uint64(c.Written())) // includes a write that is still in progress
-	l.ch.Poll()
 }
 
 // retryAll retries or fails every request in flight. The peer can have read only the first written bytes.
@@ -394,46 +372,6 @@ func (l *Link) unretryableReads(ids []uint32, written uint64) map[uint32]bool {
 		}
 	}
 	return reads
-}
-
-// Disconnect closes the current connection, if there is one.
-func (l *Link) Disconnect(err error) {
-	if l.c != nil {
-		l.c.Close(err)
-	}
-}
-
-func (l *Link) dialFailed(addr string, err error, persistent bool) {
-	l.loss.Dialled(err)
-	if l.downAt == 0 {
-		l.downAt = l.proxy.loop.Mono()
-	}
-	if persistent { // the first dial to a node that is still starting may fail
-		l.proxy.shared.failureLog().Warn("cannot reach a node", l.id, err, "addr", addr)
-	}
-}
-
-// opened installs a newly dialled connection.
-func (l *Link) opened(c *netloop.Conn) netloop.Handler {
-	l.loss.Dialled(nil)
-	if !l.ch.Opened() {
-		return nil
-	}
-	l.c, l.downAt, l.lastRecv = c, 0, 0
-	l.proxy.conns++
-	l.connSeq = l.proxy.conns
-	l.proxy.req.Wake = true
-	l.proxy.shared.countLink(l.id, +1)
-	return l
-}
-
-// DownSince returns the start of the outage, for hold deadlines. It returns 0 (now) while the cluster considers the
-// peer up, because the link should then recover soon.
-func (l *Link) DownSince() time.Duration {
-	if l.proxy.shared.View().Nodes[l.id].State == control.StateDown {
-		return l.downAt
-	}
-	return 0
 }
 
 // InFlight returns the number and the size of the unanswered requests, except blocked ones, and the capacity of the

@@ -77,7 +77,9 @@ func (l *Link) queue(f *call, h bus.Header, r *request.Request) {
 		body = append(body, f.chunk.buf[f.off:f.off+f.n])
 	}
 	l.lanes.Add(f.sink.Requester(f.tag).Sink, h.ID, appendHead(nil, h, r), body...)
-	l.lanes.Flush(l.c)
+	if l.c != nil {
+		l.lanes.Flush(l.c)
+	}
 }
 
 // markSent records that a queued request is completely sent, and sends any cancel that was waiting for that.

@@ -30,7 +30,8 @@ type Proxy struct {
 	conns  uint16         // connections opened so far, modulo 2^16
 	ids    [2]idAllocator // write IDs: short-lived and long-lived
 
-	relayed map[request.OrderKey]relayCount // unanswered requests that later ones may wait for
+	inFlight int                             // unanswered requests over all links
+	relayed  map[request.OrderKey]relayCount // unanswered requests that later ones may wait for
 }
 
 // SetNodes opens and closes links to match the nodes of m.
@@ -49,7 +50,7 @@ func (px *Proxy) SetNodes(m *ring.Map) {
 			px.links[n.ID] = l
 		}
 		l.ch.SetAddr(n.Bus)
-		l.ch.Poll()
+		l.dial()
 		px.byNode[i] = l
 	}
 	for id, l := range px.links {
@@ -64,36 +65,27 @@ func (px *Proxy) SetNodes(m *ring.Map) {
 // Check redials links that are down, immediately if the peer is marked up. It disconnects hung or partitioned peers,
 // which never close a connection themselves. It recognizes them by being marked down, or by having lost all slots,
 // which the cluster map shows sooner. For each node newly marked down, it calls sendBack to return that node's blocked
-// requests.
+// requests. It also releases the buffers and connections of unused links.
 func (px *Proxy) Check(now time.Duration, sendBack func(ring.NodeID)) {
-	view := px.shared.View()
+	view, used := px.shared.View(), false
 	for _, l := range px.links {
 		down := view.Nodes[l.id].State == control.StateDown
 		if down && !l.wasDown {
 			sendBack(l.id)
 		}
 		l.wasDown = down
-		if l.c == nil {
-			if view.Nodes[l.id].State.Serving() {
-				l.ch.RetryNow()
-			}
-			l.ch.Poll()
-			continue
-		}
-		// A new connection may lead to a restarted process that is still marked down, so it gets a grace period.
-		old := l.ch.Uptime() > px.shared.Timeout
-		if old && l.inflight+l.blocking > 0 && down || l.deposed(now) {
-			l.Disconnect(ErrPeerDown)
-		} else if l.silent() {
-			l.Disconnect(errUnresponsive)
-		}
+		l.check(now, view.Nodes[l.id].State)
+		used = used || l.cur != nil
+	}
+	if !used {
+		px.chunks = chunkPool{}
 	}
 }
 
-// Idle reports whether all links are up and have nothing in flight.
+// Idle reports whether no link is down or has a request in flight.
 func (px *Proxy) Idle() bool {
 	for _, l := range px.links {
-		if l.c == nil || l.inflight+l.blocking > 0 {
+		if l.Down() || l.inflight+l.blocking > 0 {
 			return false
 		}
 	}
@@ -116,7 +108,7 @@ const DeposedSilenceDivisor = 2
 // cluster map may change hundreds of times a second.
 func (px *Proxy) DisconnectDeposed(now time.Duration) {
 	for _, l := range px.links {
-		if l.c != nil && l.deposed(now) {
+		if l.deposed(now) {
 			l.Disconnect(ErrPeerDown)
 		}
 	}
@@ -163,12 +155,7 @@ func (px *Proxy) userSize(r *request.Request) (size int, refusal string) {
 func (px *Proxy) At(i ring.Index) *Link { return px.byNode[i] }
 
 // InFlight returns the number of unanswered requests over all links.
-func (px *Proxy) InFlight() (n int) {
-	for _, l := range px.links {
-		n += l.inflight + l.blocking
-	}
-	return n
-}
+func (px *Proxy) InFlight() int { return px.inFlight }
 
 // Len returns the number of links, including those that are down.
 func (px *Proxy) Len() int { return len(px.links) }

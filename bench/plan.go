@@ -46,6 +46,9 @@ func (o *options) plan() [][]point {
 
 // drives reports whether s is to be measured with p's load generator and test.
 func (p *point) drives(s *subject) bool {
+	if isFloor(s.name) {
+		return p.driver == driverRedis && p.size == targetSize && (p.test == "get" || p.test == "set")
+	}
 	if p.driver == driverOwn {
 		return s.memcached && !isOwn(p.test) || !s.memcached && (oneProcess(s.name) || isOwn(p.test) && !s.clusterAware)
 	}

@@ -81,7 +81,7 @@ const (
 // prepare brings a subject's keyspace into the state that a test starts from.
 func (o *options) prepare(ctx context.Context, s *subject, p *point) error {
 	sc := scenarios[p.test]
-	if sc.fill == "" {
+	if sc.fill == "" || isFloor(s.name) {
 		return nil
 	}
 	fill := point{driverRedis, sc.fill, fillDepth, p.size, fillClients}

@@ -26,6 +26,9 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 	if err == nil && o.memoryKeys > 0 {
 		r.bytes = make(map[string]float64)
 		_, err = o.forEachSubject(ctx, dir, func(s *subject) error {
+			if isFloor(s.name) {
+				return nil
+			}
 			n, err := s.overhead(ctx, o.memoryKeys)
 			if err != nil {
 				return err

@@ -49,6 +49,9 @@ var subjectDescriptions = map[string]string{
 	subjectMemcached:    "one memcached",
 	subjectProxy:        "three redis-servers without replicas behind twemproxy; plain clients",
 	subjectCluster:      "three nodes, one replica per slot; all clients connect to one node",
+	subjectTen:          "ten nodes, one replica per slot; all clients connect to one node",
+	subjectFloor:        "the I/O of one node, without parsing or storing",
+	subjectFloorCluster: "the I/O of three nodes that forward and replicate",
 	subjectRedisCluster: "Redis Cluster of three primaries with a replica each; cluster-aware clients",
 	subjectAware:        "three nodes, one replica per slot; cluster-aware clients",
 }
@@ -92,9 +95,9 @@ func (r *speedTables) writeFigures(w io.Writer, driver, head string) {
 		return
 	}
 	fmt.Fprintf(w, "%s\n\nThese are %s, with up to %d keys. Ratios are relative to the fastest peer of the same class\n"+
-		"(one process, or several nodes).\n\n", head, roundsOf(r.table.runs), r.options.keys)
-	fmt.Fprintln(w, "| test | P | bytes | clients | subject | ops/s | p50 ms | p99 ms | p99.9 ms | CPU µs/request | ops/s ratio | CPU ratio | to |")
-	fmt.Fprintln(w, "|---|---|---|---|---|---|---|---|---|---|---|---|---|")
+		"(one process, or several nodes), with the lowest and highest round in brackets.\n\n", head, roundsOf(r.table.runs), r.options.keys)
+	fmt.Fprintln(w, "| test | P | bytes | clients | subject | ops/s | p50 ms | p99 ms | p99.9 ms | CPU µs/request | ops/s ratio | p99 ratio | CPU ratio | to |")
+	fmt.Fprintln(w, "|---|---|---|---|---|---|---|---|---|---|---|---|---|---|")
 	for _, p := range r.table.points {
 		if p.driver != driver {
 			continue
@@ -108,7 +111,7 @@ func (r *speedTables) writeFigures(w io.Writer, driver, head string) {
 			base := cell{rival, p}
 			fmt.Fprintf(w, "| %s | %d | %d | %d | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", p.test, p.depth, p.size, p.clients, s,
 				formatCell(r.table.median(k, rps), 0), formatCell(r.table.median(k, p50), 2), formatCell(r.table.median(k, p99), 2), formatCell(r.table.median(k, p999), 2),
-				formatCell(r.table.median(k, cpu), 2), formatCell(r.table.ratio(k, base, rps), 2), formatCell(r.table.ratio(k, base, cpu), 2), rival)
+				formatCell(r.table.median(k, cpu), 2), r.table.spread(k, base, rps), r.table.spread(k, base, p99), r.table.spread(k, base, cpu), rival)
 		}
 	}
 	fmt.Fprintln(w)

@@ -22,14 +22,17 @@ import (
 const (
 	subjectRedis        = "redis-server"
 	subjectValkey       = "valkey-server"
-	subjectRedisCluster = "redis-cluster"       // three primaries and three replicas; cluster-aware clients
-	subjectNode         = "ringcache-1"         // one node
-	subjectCluster      = "ringcache-3-proxied" // three nodes, one replica per slot; all clients on the first node
-	subjectAware        = "ringcache-3-aware"   // like subjectCluster, with cluster-aware clients
-	subjectProxy        = "twemproxy-3"         // three redis-servers without replicas behind twemproxy
-	subjectMemcached    = "memcached"           // driven by bench/load, as it does not speak RESP
-	acksPrimary         = "@primary"            // name suffix that adds --acks primary
-	noColocate          = "@apart"              // name suffix that adds --auto-colocate no
+	subjectRedisCluster = "redis-cluster"        // three primaries and three replicas; cluster-aware clients
+	subjectNode         = "ringcache-1"          // one node
+	subjectCluster      = "ringcache-3-proxied"  // three nodes, one replica per slot; all clients on the first node
+	subjectAware        = "ringcache-3-aware"    // like subjectCluster, with cluster-aware clients
+	subjectTen          = "ringcache-10-proxied" // like subjectCluster, with ten nodes
+	subjectFloor        = "floor-1"              // only the I/O of subjectNode
+	subjectFloorCluster = "floor-3"              // only the I/O of subjectCluster
+	subjectProxy        = "twemproxy-3"          // three redis-servers without replicas behind twemproxy
+	subjectMemcached    = "memcached"            // driven by bench/load, as it does not speak RESP
+	acksPrimary         = "@primary"             // name suffix that adds --acks primary
+	noColocate          = "@apart"               // name suffix that adds --auto-colocate no
 )
 
 // allSubjects is the default for -subjects.
@@ -37,7 +40,10 @@ var allSubjects = []string{
 	subjectRedis, subjectNode, subjectMemcached, subjectProxy, subjectCluster, subjectRedisCluster, subjectAware,
 }
 
-var knownSubjects = append(slices.Clone(allSubjects), subjectValkey, subjectCluster+acksPrimary, subjectAware+acksPrimary, subjectCluster+noColocate)
+var knownSubjects = append(slices.Clone(allSubjects), subjectValkey, subjectTen, subjectFloor, subjectFloorCluster,
+	subjectCluster+acksPrimary, subjectAware+acksPrimary, subjectCluster+noColocate)
+
+var nodesOf = map[string]int{subjectNode: 1, subjectCluster: 3, subjectAware: 3, subjectTen: 10, subjectFloor: 1, subjectFloorCluster: 3}
 
 const (
 	startTimeout = 3 * time.Minute // enough for twenty nodes on two cores
@@ -110,7 +116,7 @@ func (l launcher) buildCached(ctx context.Context, dir string, subjects []string
 	if l.build != nil {
 		return l.build(ctx, dir)
 	}
-	return l.goBuild(ctx, dir, "cached")
+	return l.goBuild(ctx, dir, "cmd/cached")
 }
 
 // buildCachectl returns the given path, or else builds this tree's cachectl into dir.
@@ -118,11 +124,11 @@ func (l launcher) buildCachectl(ctx context.Context, dir, given string) (path st
 	if given != "" {
 		return given, nil
 	}
-	return filepath.Join(dir, "cachectl"), l.goBuild(ctx, dir, "cachectl")
+	return filepath.Join(dir, "cachectl"), l.goBuild(ctx, dir, "cmd/cachectl")
 }
 
-func (l launcher) goBuild(ctx context.Context, dir, program string) error {
-	out, err := l.command(ctx, "go", "build", "-o", dir, "github.com/ringcache/ringcache/cmd/"+program).CombinedOutput()
+func (l launcher) goBuild(ctx context.Context, dir, pkg string) error {
+	out, err := l.command(ctx, "go", "build", "-o", dir, "github.com/ringcache/ringcache/"+pkg).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("go build: %w\n%s", err, out)
 	}
@@ -163,7 +169,7 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	}
 	switch {
 	case err != nil:
-	case s.secure != security{} && (kind == subjectProxy || kind == subjectMemcached):
+	case s.secure != security{} && (kind == subjectProxy || kind == subjectMemcached || isFloor(kind)):
 		err = errPlainOnly
 	case !slices.Contains(knownSubjects, of):
 		err = fmt.Errorf("unknown subject; use one of %s, or the path of a cached binary (%w)", strings.Join(knownSubjects, ", "), errUsage)
@@ -178,11 +184,11 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	case kind == subjectRedisCluster:
 		s.clusterAware, s.copies = true, 2
 		err = s.startRedisCluster(ctx)
-	case kind == subjectNode:
-		err = s.startRingcache(ctx, cached, 1, flags)
+	case isFloor(kind):
+		err = s.startFloor(ctx, dir, nodesOf[kind])
 	default:
-		s.clusterAware, s.copies = kind == subjectAware, 2
-		err = s.startRingcache(ctx, cached, 3, flags)
+		s.clusterAware, s.copies = kind == subjectAware, min(2, nodesOf[kind])
+		err = s.startRingcache(ctx, cached, nodesOf[kind], flags)
 	}
 	if err == nil && s.secure.logsIn() {
 		err = s.createUser(ctx)

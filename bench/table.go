@@ -53,14 +53,24 @@ func (t *table) median(k cell, f metric) float64 {
 }
 
 // ratio returns the median of the per-round ratios of k to base, or NaN if either was not measured.
-func (t *table) ratio(k, base cell, f metric) float64 {
-	var v []float64
+func (t *table) ratio(k, base cell, f metric) float64 { return median(t.ratios(k, base, f)) }
+
+// spread formats a ratio with its lowest and highest round.
+func (t *table) spread(k, base cell, f metric) string {
+	v := t.ratios(k, base, f)
+	if len(v) < 2 || k == base || math.IsNaN(median(v)) {
+		return formatCell(median(v), 2)
+	}
+	return fmt.Sprintf("%.2f (%.2f–%.2f)", median(v), slices.Min(v), slices.Max(v))
+}
+
+func (t *table) ratios(k, base cell, f metric) (v []float64) {
 	for i := range t.runs[k] {
 		if i < len(t.runs[base]) {
 			v = append(v, f(&t.runs[k][i])/f(&t.runs[base][i]))
 		}
 	}
-	return median(v)
+	return v
 }
 
 // median returns the median of v, or NaN if v is empty or contains NaN.
@@ -98,7 +108,7 @@ func roundsOf[K comparable, V any](runs map[K][]V) string {
 // oneProcess reports a subject's class: one process, or several nodes. Only subjects of one class are compared.
 func oneProcess(name string) bool {
 	name = new(security).cutSuffixes(name)
-	return single(name) || name == subjectValkey || name == subjectMemcached
+	return single(name) || name == subjectValkey || name == subjectMemcached || name == subjectFloor
 }
 
 // baseline returns the fastest competitor in the subject's class at p, or the first subject of the class if all are
@@ -107,7 +117,7 @@ func (t *table) baseline(subject string, p point) string {
 	best, most := "", 0.0
 	for _, name := range t.subjects {
 		n := t.median(cell{name, p}, rps)
-		if oneProcess(name) != oneProcess(subject) || math.IsNaN(n) {
+		if oneProcess(name) != oneProcess(subject) || math.IsNaN(n) || isFloor(name) {
 			continue
 		}
 		if best == "" || !isRingcache(name) && (isRingcache(best) || n > most) {

@@ -161,15 +161,15 @@ func (l *Link) retryForOutcome(id uint32, reply []byte) bool {
 		return false
 	}
 	f.chunk.flatten()
-	l.retryBlocking(id, f.id, l.proxy.view.HoldDeadline(l.proxy.loop.Mono(), 0))
+	l.retryBlocking(id, f.id, l.proxy.view.HoldDeadline(l.proxy.loop.Mono(), 0), true)
 	l.drop(id)
 	l.proxy.req.Wake = true
 	return true
 }
 
 // retryBlocking retries a blocking request with its remaining timeout. A write that may have been served is retried
-// even if no time is left.
-func (l *Link) retryBlocking(id uint32, writeID command.RequestID, deadline time.Duration) {
+// even if no time is left. So is a request that was not sent, because its keys must be checked once.
+func (l *Link) retryBlocking(id uint32, writeID command.RequestID, deadline time.Duration, sent bool) {
 	f := &l.calls[id-1]
 	px := l.proxy
 	raw := f.chunk.buf[f.off : f.off+f.n]
@@ -184,7 +184,7 @@ func (l *Link) retryBlocking(id uint32, writeID command.RequestID, deadline time
 	if args, ok := px.req.Parse(raw); ok && b != nil && b.HasTimeout {
 		row := px.req.Lookup(args)
 		left := row.TimeoutLeft(args, (clock.Mono() - b.since).Milliseconds())
-		if left <= 0 && !writeID.Retry {
+		if left <= 0 && sent && !writeID.Retry {
 			px.Finish(f.sink, f.tag, writeID, request.TimedOut.Reply(f.Proto))
 			return
 		}
@@ -199,5 +199,7 @@ func (l *Link) retryBlocking(id uint32, writeID command.RequestID, deadline time
 // Backdate makes the wait older, so that a test need not block for hours.
 func (w *Wait) Backdate(by time.Duration) {
 	w.since -= by
-	w.link.calls[w.callID-1].deadline -= by
+	if f := &w.link.calls[w.callID-1]; f.deadline != 0 {
+		f.deadline -= by
+	}
 }

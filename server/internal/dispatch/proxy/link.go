@@ -328,7 +328,7 @@ func (l *Link) retryAll(written uint64) {
 		case f.end <= written && unretryable[id]:
 			l.proxy.Finish(f.sink, f.tag, f.id, []byte(lostRead))
 		case f.blocking:
-			l.retryBlocking(id, f.id, deadline)
+			l.retryBlocking(id, f.id, deadline, f.end <= written)
 		default: // safe for a write too, because its ID deduplicates it
 			l.hold(&f, deadline)
 		}

@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
@@ -27,6 +29,9 @@ const (
 	// freeUnusedAfter is how long a link keeps its buffers without a request.
 	freeUnusedAfter = 5 * time.Second
 	redialMax       = time.Second // maximum backoff between dials
+	// slowDial is how late a blocking request may still be sent for a client that has hung up. It is not zero, because a
+	// client that has only shut down its sending side expects an element that is already there.
+	slowDial = 100 * time.Millisecond
 )
 
 type linkState uint8
@@ -102,10 +107,7 @@ func (l *Link) opened(c *netloop.Conn) netloop.Handler {
 	}
 	l.c, l.downAt, l.lastRecv = c, 0, 0
 	if l.state == waking {
-		c.Reserve(len(l.early))
-		c.Out, l.early = longcopy.Append(c.Out, l.early), nil
-		c.Dirty()
-		l.lanes.Flush(c)
+		l.sendBuffered()
 	} else {
 		l.numberConn()
 	}
@@ -113,6 +115,43 @@ func (l *Link) opened(c *netloop.Conn) netloop.Handler {
 	l.proxy.req.Wake = true
 	l.proxy.shared.countLink(l.id, +1)
 	return l
+}
+
+// sendBuffered sends the frames that have waited for the dial, except those of abandoned requests.
+func (l *Link) sendBuffered() {
+	c, now := l.c, clock.Mono()
+	var abandoned []uint32
+	c.Reserve(len(l.early))
+	for rest := l.early; len(rest) > 0; {
+		h, _, _ := bus.ParseHeader(rest)
+		f, size := &l.calls[h.ID-1], bus.HeaderSize+int(h.Bytes)
+		if !l.isAbandoned(f, now) {
+			if c.Out = longcopy.Append(c.Out, rest[:size]); h.Type.IsRequest() {
+				f.end = uint64(c.Produced())
+			}
+		} else if h.Type.IsRequest() {
+			abandoned = append(abandoned, h.ID)
+		}
+		rest = rest[size:]
+	}
+	l.early = nil
+	c.Dirty()
+	l.lanes.Flush(c)
+	for _, id := range abandoned { // done last, because a sink may send or cancel requests
+		f := l.calls[id-1]
+		l.drop(id)
+		l.proxy.Finish(f.sink, f.tag, f.id, request.ClientGone.Reply(f.Proto))
+	}
+}
+
+// isAbandoned reports whether a buffered request blocks, has never run, and has lost its client during a slow dial.
+// The peer would run it before it reads the cancel, and so pop an element that was pushed after the client left.
+func (l *Link) isAbandoned(f *call, now time.Duration) bool {
+	if !f.blocking || f.id.Retry {
+		return false
+	}
+	w := l.waitOf(f)
+	return w != nil && w.cancelled && w.why == request.ClientGone && now-w.since > slowDial
 }
 
 func (l *Link) dialFailed(addr string, err error, persistent bool) {

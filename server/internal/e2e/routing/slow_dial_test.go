@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // onForwardedWaits calls fn with each blocking request that the node's second loop has forwarded.
@@ -32,4 +33,28 @@ func TestTimeoutDuringFailedDialHidesNoElement(t *testing.T) {
 	close(dials)
 	c.WantReply(nodetest.TakeReply(key, "v"))
 	other.Want("LLEN "+key, ":0|")
+}
+
+func TestClientGoneDuringSlowDialPopsNothing(t *testing.T) {
+	nodes, dials := startWithSlowDials(t)
+	c, other := secondLoopClient(t, nodes[0])
+	key := nodetest.KeyOn(1, 2, "list")
+	c.Send(nodetest.Cmd("INCR {"+key+"}n"), nodetest.Cmd("BLPOP "+key+" 0"))
+	waitForForwarded(t, nodes[0], 2)
+	var session any
+	onForwardedWaits(t, nodes[0], func(w *proxy.Wait) {
+		session = w.ID.Sink
+		w.Backdate(time.Second)
+	})
+	c.Conn.Close()
+	nodetest.WaitFor(t, "the pop to be withdrawn", func() bool {
+		waits := false
+		onForwardedWaits(t, nodes[0], func(w *proxy.Wait) { waits = w.ID.Sink == session })
+		return !waits
+	})
+	other.Want("RPUSH "+key+" v", ":1|")
+	close(dials)
+	nodetest.WaitFor(t, "the write to run", func() bool { return other.Do("GET {"+key+"}n") == "$1|1|" })
+	nodetest.WaitFor(t, "the pop to end", func() bool { return nodes[0].Count(stats.InFlight) == 0 })
+	other.Want("LLEN "+key, ":1|")
 }

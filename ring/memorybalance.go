@@ -17,6 +17,7 @@ type memoryBalancer struct {
 	had    func(int, Index) bool // the node already has the slot's data
 	list   [][]uint16            // per node: its replica slots, sorted by size
 	ofPair [][]uint16            // like list, per pair of primary and replica node
+	peers  [][]Index             // per node: the other partners of its primaries, with which it can trade replicas
 	stuck  []bool                // per node: no improving step was found in this sweep
 	borders
 }
@@ -28,16 +29,23 @@ func newMemoryBalancer(c *replicaPlacer, b *balancer, had func(int, Index) bool)
 	n := len(c.total)
 	l := &memoryBalancer{
 		replicaPlacer: c, bytes: make([]int64, Slots), has: make([]int64, n), share: make([]float64, n), had: had,
-		list: make([][]uint16, n), ofPair: make([][]uint16, n*n), stuck: make([]bool, n),
+		list: make([][]uint16, n), ofPair: make([][]uint16, n*n), peers: make([][]Index, n), stuck: make([]bool, n),
 	}
-	slotsOf := make([]int, n)
-	for slot, p := range c.primary {
+	for _, list := range c.partners {
+		for _, r := range list {
+			l.peers[r] = append(l.peers[r], list...)
+		}
+	}
+	for r, list := range l.peers {
+		slices.Sort(list)
+		l.peers[r] = slices.DeleteFunc(slices.Compact(list), func(i Index) bool { return int(i) == r })
+	}
+	for slot := range l.bytes {
 		l.bytes[slot] = b.loads[slot][inBytes]
-		slotsOf[p]++
 	}
 	// Use each primary's fair share instead of its actual bytes, so that replicas compensate for uneven primaries.
 	copied := 0.0
-	for p, slots := range slotsOf {
+	for p, slots := range c.slotsOf {
 		if slots == 0 {
 			continue
 		}
@@ -150,12 +158,7 @@ func (mb *memoryBalancer) overBytes(i Index) float64 {
 
 func (mb *memoryBalancer) bestStep(i Index) (step replicaStep, found bool) {
 	gives := mb.overBytes(i) > 0
-	var others []Index
-	for k := range mb.has {
-		if r := Index(k); r != i && mb.weights.replica[r] > 0 {
-			others = append(others, r)
-		}
-	}
+	others := slices.Clone(mb.peers[i])
 	slices.SortStableFunc(others, func(x, y Index) int {
 		c := cmp.Compare(mb.overBytes(x), mb.overBytes(y))
 		if gives {
@@ -164,7 +167,7 @@ func (mb *memoryBalancer) bestStep(i Index) (step replicaStep, found bool) {
 		return -c
 	})
 	for at, k := range others {
-		if at == stepPartners && step.score > 0 || at == lastPartners {
+		if at == stepPartners && step.score > 0 || at >= lastPartners && (step.score > 0 || !mb.bounded()) {
 			break
 		}
 		if gives {
@@ -183,6 +186,7 @@ func (mb *memoryBalancer) tryMoves(from, to Index, best *replicaStep) {
 	if even <= 0 {
 		return
 	}
+	mine, theirs := mb.tradable(from, to), mb.tradable(to, from)
 	sizeOf := func(slot uint16) int64 { return mb.bytes[slot] }
 	try := func(s uint16) {
 		if !mb.canMove(int(s), from, to) {
@@ -191,7 +195,7 @@ func (mb *memoryBalancer) tryMoves(from, to Index, best *replicaStep) {
 		mb.try(replicaStep{from: from, to: to, gives: singleSlot(s)}, best)
 		if r := mb.runOf(int(s), even, Slots); r.slots() > 1 {
 			mb.try(replicaStep{from: from, to: to, gives: r}, best)
-			for _, list := range [][]uint16{mb.ofPair[mb.at(int(s), to)], mb.list[to]} {
+			for _, list := range [][]uint16{mb.ofPair[mb.at(int(s), to)], theirs} {
 				for _, t := range nearest(list, 0, sizeOf) {
 					if mb.canMove(int(t), to, from) {
 						mb.try(replicaStep{from: from, to: to, gives: r, back: mb.runOf(int(t), even, r.slots())}, best)
@@ -200,7 +204,7 @@ func (mb *memoryBalancer) tryMoves(from, to Index, best *replicaStep) {
 			}
 		}
 		// Try swaps among one primary's slots, which keep its replica counts per node, and then with any slot.
-		for _, list := range [][]uint16{mb.ofPair[mb.at(int(s), to)], mb.list[to]} {
+		for _, list := range [][]uint16{mb.ofPair[mb.at(int(s), to)], theirs} {
 			for _, t := range nearest(list, mb.bytes[s]-even, sizeOf) {
 				if mb.canMove(int(t), to, from) {
 					mb.try(replicaStep{from: from, to: to, gives: singleSlot(s), back: singleSlot(t)}, best)
@@ -208,7 +212,6 @@ func (mb *memoryBalancer) tryMoves(from, to Index, best *replicaStep) {
 			}
 		}
 	}
-	mine := mb.list[from]
 	for _, s := range nearest(mine, even, sizeOf) {
 		try(s)
 	}
@@ -216,6 +219,14 @@ func (mb *memoryBalancer) tryMoves(from, to Index, best *replicaStep) {
 	for at := len(mine) - 1; at >= 0; at -= stride {
 		try(mine[at])
 	}
+}
+
+// tradable returns from's replica slots whose primary also has to as a partner, sorted by size.
+func (mb *memoryBalancer) tradable(from, to Index) []uint16 {
+	if !mb.bounded() {
+		return mb.list[from]
+	}
+	return slices.DeleteFunc(slices.Clone(mb.list[from]), func(slot uint16) bool { return !mb.isPartner(int(slot), to) })
 }
 
 func (mb *memoryBalancer) canMove(slot int, from, to Index) bool {

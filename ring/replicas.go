@@ -22,10 +22,10 @@ type replicaPlacer struct {
 	slack        []float64 // per node: tolerated deviation from wantAll
 	minPairSlack float64   // lowest tolerance per pair, in slots; less would fragment the map
 
-	initial      []replicaSet
-	all, none    []Index   // all: the nodes that may hold replicas; none: a non-nil empty list
-	low          []Index   // cache of nodes with too few replicas; nil if stale
-	lowByPrimary [][]Index // like low, for each primary's slots
+	initial  []replicaSet
+	slotsOf  []int     // primary slots per node
+	all      []Index   // the nodes that may hold replicas
+	partners [][]Index // per primary: the nodes that should hold its replicas, sorted; see partners.go
 }
 
 const (
@@ -38,96 +38,114 @@ const (
 )
 
 // newReplicaPlacer computes the fair shares. With byWeight, each node's total is proportional to its weight. Otherwise
-// each primary's replicas are divided by weight.
+// each primary's replicas are divided by weight. In a large cluster it also chooses the partners.
 func newReplicaPlacer(f *nodeWeights, primary []Index, holders [][]Index, number int, byWeight bool) *replicaPlacer {
 	n := len(f.replica)
 	c := &replicaPlacer{
 		weights: f, primary: primary, holders: holders, replicaCount: number,
 		pair: make([]int, n*n), total: make([]int, n), want: make([]float64, n*n), wantAll: make([]float64, n),
+		slack: make([]float64, n), slotsOf: make([]int, n), initial: make([]replicaSet, Slots),
 		minPairSlack: Slots / float64(maxRanges(len(f.replica), number)),
 	}
-	slotsOf := make([]int, n)
-	for _, p := range primary {
-		slotsOf[p]++
+	for slot, p := range primary {
+		c.slotsOf[p]++
+		c.initial[slot] = replicaSetOf(holders[slot])
+		for _, r := range holders[slot] {
+			c.count(slot, r, 1)
+		}
 	}
-	c.computeShares(f, slotsOf)
-	if byWeight {
-		c.fitTotalsToWeights(slotsOf)
-	}
-	c.slack, c.lowByPrimary, c.none = make([]float64, n), make([][]Index, n), make([]Index, 0)
-	for r, want := range c.wantAll {
-		c.slack[r] = max(1, totalTolerance*want)
-		if f.replica[r] > 0 {
+	for r, w := range f.replica {
+		if w > 0 {
 			c.all = append(c.all, Index(r))
 		}
+	}
+	c.partners = slices.Repeat([][]Index{c.all}, n)
+	c.computeShares(f.replica)
+	if byWeight {
+		// Heavy nodes would get too few replicas: they have the most primary slots, and cannot replicate those.
+		c.fitTotals(f.replica, f.replica)
+	}
+	if c.bounded() {
+		// The totals stay as they are. A heavy node is the partner of more primaries, so partners start out equal.
+		totals, equal := slices.Clone(c.wantAll), slices.Repeat([]float64{1}, n)
+		c.choosePartners()
+		clear(c.want)
+		c.computeShares(equal)
+		c.fitTotals(equal, totals)
+	}
+	for r, want := range c.wantAll {
+		c.slack[r] = max(1, totalTolerance*want)
 	}
 	return c
 }
 
-// computeShares computes each node's fair replica count, per primary and in total.
-func (rp *replicaPlacer) computeShares(f *nodeWeights, slotsOf []int) {
-	clear(rp.want)
+// computeShares divides each primary's replicas among its partners by weight, and sums them up per node.
+func (rp *replicaPlacer) computeShares(weight []float64) {
 	clear(rp.wantAll)
-	for p, slots := range slotsOf {
+	group := nodeWeights{zones: rp.weights.zones} // a primary, and then its partners
+	for p, slots := range rp.slotsOf {
 		if slots == 0 {
 			continue
 		}
-		row := rp.want[p*len(slotsOf) : (p+1)*len(slotsOf)]
-		copy(row, f.replicaShares(p, float64(slots), rp.replicaCount))
-		for r, share := range row {
+		group.replica, group.zone = append(group.replica[:0], 0), append(group.zone[:0], rp.weights.zone[p])
+		for _, r := range rp.partners[p] {
+			w := weight[r]
+			if int(r) == p {
+				w = 0
+			}
+			group.replica, group.zone = append(group.replica, w), append(group.zone, rp.weights.zone[r])
+		}
+		for k, share := range group.replicaShares(0, float64(slots), rp.replicaCount)[1:] {
+			r := int(rp.partners[p][k])
+			rp.want[p*len(rp.total)+r] = share
 			rp.wantAll[r] += share
 		}
 	}
 }
 
-// fitTotalsToWeights iteratively adjusts the shares until the totals match the weights, as far as zones allow. Heavy
-// nodes would otherwise get too few replicas: they have the most primary slots, and cannot replicate those.
-func (rp *replicaPlacer) fitTotalsToWeights(slotsOf []int) {
+// fitTotals iteratively adjusts the shares, which were computed from weight, until the nodes' totals are proportional
+// to goal, as far as zones and partners allow.
+func (rp *replicaPlacer) fitTotals(weight, goal []float64) {
 	const (
 		rounds    = 24
 		enough    = 0.005 // relative error at which to stop
 		maxFactor = 16.0  // limits the weight adjustment; if more is needed, zones are the obstacle
 	)
-	all, weight := 0.0, 0.0
+	all, goals := 0.0, 0.0
 	for r, want := range rp.wantAll {
 		all += want
-		weight += rp.weights.replica[r]
+		goals += goal[r]
 	}
-	f := *rp.weights
-	f.replica = slices.Clone(rp.weights.replica)
+	adjusted := slices.Clone(weight)
 	for range rounds {
 		off := 0.0
-		for r, w := range rp.weights.replica {
-			if w == 0 || rp.wantAll[r] == 0 {
+		for r, w := range weight {
+			if rp.wantAll[r] == 0 {
 				continue
 			}
-			by := all * w / weight / rp.wantAll[r]
+			by := all * goal[r] / goals / rp.wantAll[r]
 			off = max(off, math.Abs(by-1))
-			f.replica[r] = min(max(f.replica[r]*by, w/maxFactor), w*maxFactor)
+			adjusted[r] = min(max(adjusted[r]*by, w/maxFactor), w*maxFactor)
 		}
 		if off < enough {
 			return
 		}
-		rp.computeShares(&f, slotsOf)
+		rp.computeShares(adjusted)
 	}
 }
 
 // place gives every slot its replicas and balances them across the nodes.
 func (rp *replicaPlacer) place() {
-	for slot, list := range rp.holders {
-		for _, r := range list {
-			rp.count(slot, r, 1)
-		}
-	}
-	rp.initial = make([]replicaSet, Slots)
-	for slot, list := range rp.holders {
-		rp.initial[slot] = replicaSetOf(list)
-	}
 	for slot := range rp.holders {
 		rp.trim(slot)
 	}
 	for slot := range rp.holders {
-		rp.addMissing(slot)
+		if !rp.bounded() || !rp.fixed(slot) {
+			rp.addMissing(slot)
+		}
+	}
+	if rp.bounded() {
+		rp.repair()
 	}
 	if rp.newByteBalancer == nil {
 		rp.even()
@@ -159,7 +177,7 @@ func (rp *replicaPlacer) even() {
 	var kept []Index
 	kept = rp.save(kept)
 	for stale, n := 0, 0; stale < maxStalePasses && n < passes; n++ {
-		if rp.pass(rp.betterBoth, rp.lackingAny)+rp.pass(rp.betterPair, rp.lackingAny)+rp.pass(rp.betterTotal, rp.lackingAny)+rp.pass(rp.betterSpread, rp.lackingPair) == 0 {
+		if rp.pass(rp.betterBoth)+rp.pass(rp.betterPair)+rp.pass(rp.betterTotal)+rp.pass(rp.betterSpread) == 0 {
 			break
 		}
 		if now := rp.unevenness(); now <= best-1 {
@@ -178,9 +196,10 @@ func (rp *replicaPlacer) unevenness() float64 {
 	for r := range rp.total {
 		sum += max(0, math.Abs(rp.over(Index(r)))-rp.slack[r])
 	}
-	for at, got := range rp.pair {
-		if rp.weights.replica[at%n] > 0 {
-			sum += max(0, math.Abs(float64(got)-rp.want[at])-rp.pairSlack(rp.want[at]))
+	for p, list := range rp.partners {
+		for _, r := range list {
+			at := p*n + int(r)
+			sum += max(0, math.Abs(float64(rp.pair[at])-rp.want[at])-rp.pairSlack(rp.want[at]))
 		}
 	}
 	return sum
@@ -215,41 +234,11 @@ func (rp *replicaPlacer) at(slot int, r Index) int {
 func (rp *replicaPlacer) count(slot int, r Index, by int) {
 	rp.pair[rp.at(slot, r)] += by
 	rp.total[r] += by
-	rp.low, rp.lowByPrimary[rp.primary[slot]] = nil, nil
 }
 
-// lackingAny returns the receivers that betterTotal could accept. In a large cluster, trying every node would dominate
-// the running time.
-func (rp *replicaPlacer) lackingAny(_ int, from Index) []Index {
-	if rp.over(from) > rp.slack[from] {
-		return rp.all
-	}
-	if rp.low == nil {
-		rp.low = rp.none
-		for _, r := range rp.all {
-			if rp.over(r) < -rp.slack[r] {
-				rp.low = append(rp.low, r)
-			}
-		}
-	}
-	return rp.low
-}
-
-// lackingPair returns the receivers that betterSpread could accept.
-func (rp *replicaPlacer) lackingPair(slot int, from Index) []Index {
-	if rp.overPair(slot, from) > rp.pairSlack(rp.want[rp.at(slot, from)]) {
-		return rp.all
-	}
-	p := rp.primary[slot]
-	if rp.lowByPrimary[p] == nil {
-		rp.lowByPrimary[p] = rp.none
-		for _, r := range rp.all {
-			if rp.overPair(slot, r) < -rp.pairSlack(rp.want[rp.at(slot, r)]) {
-				rp.lowByPrimary[p] = append(rp.lowByPrimary[p], r)
-			}
-		}
-	}
-	return rp.lowByPrimary[p]
+// isPartner reports whether r is a partner of the slot's primary.
+func (rp *replicaPlacer) isPartner(slot int, r Index) bool {
+	return slices.Contains(rp.partners[rp.primary[slot]], r)
 }
 
 // over returns how many replicas r holds beyond its share.
@@ -261,7 +250,8 @@ func (rp *replicaPlacer) overPair(slot int, r Index) float64 {
 	return float64(rp.pair[at]) - rp.want[at]
 }
 
-// trim drops surplus replicas, fullest node first. It also drops movable ones that share a zone needlessly.
+// trim drops surplus replicas, fullest node first. It also drops movable ones that are not on a partner, or that
+// share a zone needlessly.
 func (rp *replicaPlacer) trim(slot int) {
 	fixed := rp.fixed(slot)
 	for {
@@ -269,12 +259,15 @@ func (rp *replicaPlacer) trim(slot int) {
 		worst, worstOver := -1, 0.0
 		for k, r := range list {
 			crowded := !rp.zoneDiverse(slot, k)
-			if len(list) <= rp.replicaCount && (fixed || !crowded) {
+			stray := !fixed && !rp.isPartner(slot, r)
+			if len(list) <= rp.replicaCount && !stray && (fixed || !crowded) {
 				continue
 			}
 			over := rp.over(r) + rp.overPair(slot, r)
-			if crowded {
-				over += Slots // drop this one first
+			if stray {
+				over = math.Inf(1)
+			} else if crowded {
+				over += Slots // drop this one before a merely surplus one
 			}
 			if worst < 0 || over > worstOver {
 				worst, worstOver = k, over
@@ -312,14 +305,14 @@ func (rp *replicaPlacer) addMissing(slot int) {
 		others := rp.others(slot, -1)
 		best, bestScore := None, 0.0
 		for _, r := range rp.neighbourReplicas(slot) {
-			if rp.canHold(r, others) && rp.over(r) <= -1 && rp.overPair(slot, r) <= rp.minPairSlack/2-1 {
+			if rp.isPartner(slot, r) && rp.canHold(r, others) && rp.over(r) <= -1 && rp.overPair(slot, r) <= rp.minPairSlack/2-1 {
 				best = r
 				break
 			}
 		}
 		if best == None {
-			for i := range rp.total {
-				if r := Index(i); rp.canHold(r, others) {
+			for _, r := range rp.partners[rp.primary[slot]] {
+				if rp.canHold(r, others) {
 					score := rp.overPair(slot, r)/max(1, rp.want[rp.at(slot, r)]) + rp.over(r)/max(1, rp.wantAll[r])
 					if best == None || score < bestScore {
 						best, bestScore = r, score
@@ -342,7 +335,7 @@ func (rp *replicaPlacer) canHold(r Index, others []Index) bool {
 }
 
 // pass moves each replica that better accepts to its best receiver, and returns the number of moves.
-func (rp *replicaPlacer) pass(better func(slot int, from, to Index) (float64, bool), receivers func(slot int, from Index) []Index) int {
+func (rp *replicaPlacer) pass(better func(slot int, from, to Index) (float64, bool)) int {
 	moves := 0
 	for slot, list := range rp.holders {
 		if rp.fixed(slot) {
@@ -353,7 +346,7 @@ func (rp *replicaPlacer) pass(better func(slot int, from, to Index) (float64, bo
 				continue
 			}
 			best, bestGain := None, 0.0
-			for _, to := range receivers(slot, from) {
+			for _, to := range rp.partners[rp.primary[slot]] {
 				if gain, ok := better(slot, from, to); ok && gain > bestGain && to != from && rp.canHold(to, rp.others(slot, k)) {
 					best, bestGain = to, gain
 				}

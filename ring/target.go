@@ -28,9 +28,9 @@ type Goal struct {
 }
 
 // Target returns a balanced version of cur with the fewest moves. Primaries are within one slot of their weighted
-// share. Replicas are within 2% or one slot, spread over all other nodes, and in distinct zones where possible. Open
-// handoffs count as done. Target is idempotent, except that slots inherited from excluded nodes are balanced by the
-// next call.
+// share. Replicas are within about 2% or one slot, spread over their primary's partners (see partners.go), and in
+// distinct zones where possible. Open handoffs count as done. Target is idempotent, except that slots inherited from
+// excluded nodes are balanced by the next call.
 //
 // With Costs, nodes end up within 5% of their share of slots, primary bytes and total bytes, and within 10% for
 // operations, as far as slot sizes allow. A map within these bounds is left alone.
@@ -282,11 +282,11 @@ func (t *target) chooseReplicas() {
 		copies = min(t.goal.Replicas, 1) // a draining node's data can leave only through a replica on the last node
 	}
 	weighs := t.balance != nil && t.balance.total[inBytes] > 0
-	c := newReplicaPlacer(t.weights, t.primary, t.holders, copies, weighs)
-	c.fixed = func(slot int) bool { return t.goal.Pinned && !t.goal.Free.Has(uint16(slot)) }
 	for slot := range t.holders {
 		t.holders[slot] = t.keep(slot)
 	}
+	c := newReplicaPlacer(t.weights, t.primary, t.holders, copies, weighs)
+	c.fixed = func(slot int) bool { return t.goal.Pinned && !t.goal.Free.Has(uint16(slot)) }
 	if weighs {
 		c.newByteBalancer = func() *memoryBalancer {
 			l := newMemoryBalancer(c, t.balance, func(slot int, i Index) bool {

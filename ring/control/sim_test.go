@@ -55,6 +55,7 @@ type sim struct {
 	*script
 	simFlaps
 	simJournals
+	cost             simCost
 	nodes            map[ring.NodeID]*simNode
 	placement        placement
 	leader           *simNode
@@ -168,7 +169,8 @@ func (s *sim) step() error {
 		s.Nodes[id] = l
 	}
 	s.updateFlaps()
-	d := Decide(s.State)
+	var d Decision
+	s.cost.decide.measure(func() { d = Decide(s.State) })
 	s.fenced = d.Fenced
 	for _, line := range show(Decision{Changes: d.Changes}) {
 		if line != "nothing" {
@@ -179,12 +181,12 @@ func (s *sim) step() error {
 		if err := errors.Join(s.check(d.Changes), s.checkEmptied(d.Changes, d.resets)); err != nil {
 			return err
 		}
-		if err := s.apply(d.Changes...); err != nil {
+		if err := s.commit(d.Changes...); err != nil {
 			return err
 		}
 	}
 	if q, ok := s.placement.nextQuery(&s.State, &d); ok {
-		s.placement.compute(q, discard)
+		s.cost.place.measure(func() { s.placement.compute(q, discard) })
 	}
 	return nil
 }
@@ -244,6 +246,7 @@ func (s *sim) renewLease(n *simNode) {
 	if at == ring.None {
 		return
 	}
+	s.cost.renewals++
 	r := s.reportOf(n)
 	says := s.Map.Nodes[at]
 	granted := says.Incarnation == n.inc && !slices.Contains(s.fenced, n.id)

@@ -99,6 +99,7 @@ type Config interface {
 type Options struct {
 	Self       ring.Node
 	Loops      int // event loops; at least 1
+	KeptLinks  int // see proxy.Shared
 	Table      *command.Table
 	Keyspace   *store.Keyspace
 	Replicator *replicator.Replicator // the keyspace's effect sink; nil if slots never have replicas
@@ -221,6 +222,7 @@ func New(opt Options) (*Server, error) {
 	s.sessions.Go, s.sessions.Migrations = s.wg.Go, migrate.NewRunner(s.migrationTLS)
 	s.sessions.LogMaxClients()
 	s.proxy.Context, s.proxy.Go, s.proxy.Dial, s.proxy.View = s.ctx, s.wg.Go, opt.Dial, opt.Cluster.View
+	s.proxy.KeptLinks = opt.KeptLinks
 	s.proxy.Timeout, s.proxy.Logger, s.proxy.Level, s.sessions.Level = s.replicator.Options().NodeTimeout, s.log, s.level, s.level
 	s.ownership = ownership.Manager{
 		Self: opt.Self.ID, Cluster: opt.Cluster, Keyspace: opt.Keyspace, Settings: &s.settings, Replicator: s.replicator, Stats: s.stats, Context: s.ctx, Go: s.wg.Go,
@@ -357,6 +359,11 @@ func (s *Server) ReportAcked(r control.Report) {
 	s.broker.LeaseRenewed(s.opt.Cluster.LeaseUntil())
 	s.ownership.WakeUnleased()
 	s.replicator.ReportAcked(r)
+	for _, l := range s.loops {
+		if l.executor.Barriers() > 0 { // it may no longer have to wait for a replica
+			l.ev.Post(noop)
+		}
+	}
 	s.onReportAcked()
 	if s.opt.Keyspace.HadNewStreams() { // an older node could not become their replica
 		s.executor.Scripts.PreventDowngrade()

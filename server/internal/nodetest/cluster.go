@@ -110,7 +110,7 @@ func (n *Node) Serve(tb testing.TB, loops int, settings node.Settings) {
 	table := command.NewTable(admin.Rows(), testRows(&n.LongCommands)...)
 	table.Limits.LongReply = cmp.Or(n.LongReply, table.Limits.LongReply)
 	srv, err := node.New(node.Options{
-		Self: ring.Node{ID: n.ID, Addr: "127.0.0.1:1"}, Loops: loops, Table: table, Keyspace: n.Keyspace, Replicator: sink, Cluster: n,
+		Self: ring.Node{ID: n.ID, Addr: "127.0.0.1:1"}, Loops: loops, KeptLinks: n.KeptLinks, Table: table, Keyspace: n.Keyspace, Replicator: sink, Cluster: n,
 		Config: EmptyConfig{}, Settings: settings, Stop: func(bool) <-chan struct{} { return nil }, AbortShutdown: func() bool { return false },
 		Dial: dial, DialTransactions: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
 			nc, _, err := bus.Dial(ctx, addr, bus.KindTxn, n.Bus.Identity(), string(id))

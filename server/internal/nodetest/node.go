@@ -42,6 +42,7 @@ type Node struct {
 	OldProtocol bool                     // report protocol level 1 for the cluster
 	Replicate   bool                     // open real replication streams
 	NodeTimeout time.Duration            // --node-timeout; 0 = longer than any test waits
+	KeptLinks   int                      // by default, only the first loop stays connected
 	LongReply   int                      // replaces command.Limits.LongReply unless it is 0
 	DepartFunc  func() control.Departure // nil lets the node stop immediately
 

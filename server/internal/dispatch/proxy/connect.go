@@ -16,9 +16,9 @@ import (
 
 // When a link is connected.
 //
-// The first event loop stays connected to every node, which tells this node which peers it can reach. The others dial
-// at first use, and close unused connections. So cluster-aware clients, which cause no forwarding, cost two sockets per
-// peer however many loops there are.
+// The first event loop stays connected to every node, which tells this node which peers it can reach. So do further
+// loops, up to Shared.KeptLinks. The others dial at first use, and close unused connections. So cluster-aware clients,
+// which cause no forwarding, cost a large cluster two sockets per peer however many loops there are.
 //
 // A link buffers requests during that dial, so callers cannot tell it from a connected one. Rejected: holding them in
 // the router, as in an outage, because a held request may time out, or be dropped when its client disconnects.
@@ -50,7 +50,9 @@ var (
 	errUnused       = errors.New("the link is unused")
 )
 
-func (px *Proxy) dialsOnDemand() bool { return px.loop.Index > 0 }
+func (px *Proxy) dialsOnDemand() bool {
+	return px.loop.Index > 0 && (px.loop.Index+1)*(len(px.byNode)-1) > px.shared.KeptLinks
+}
 
 func newLink(px *Proxy, id ring.NodeID) *Link {
 	l := &Link{proxy: px, id: id}

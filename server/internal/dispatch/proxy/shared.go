@@ -26,6 +26,8 @@ type Shared struct {
 	Level   func() int           // the protocol level that all nodes speak
 	Timeout time.Duration        // node timeout
 	Logger  *slog.Logger
+	// KeptLinks is how many of the node's links stay connected while unused, but at least one per peer.
+	KeptLinks int
 
 	peers sync.Map // ring.NodeID to *Peer; small, and never shrinks
 }

@@ -119,6 +119,16 @@ func TestDisconnectDuringFirstDial(t *testing.T) {
 	nodetest.WaitFor(t, "the pop to be cancelled", func() bool { return nodes[0].Count(stats.InFlight) == 0 })
 }
 
+func TestVirtualKeptLinks(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nodes := nodetest.StartWith(t, 3, 3, 4, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].KeptLinks = 7 })
+		time.Sleep(proxy.CloseUnusedAfter + 5*time.Second)
+		if got := nodes[0].Count(stats.Links); got != 6 {
+			t.Errorf("%d links, want those of three loops to two peers", got)
+		}
+	})
+}
+
 func TestVirtualUnusedLinksClose(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 2, 2)

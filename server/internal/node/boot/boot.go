@@ -243,7 +243,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	exe, _ := os.Executable()
 	all := newTopicRegistry(ctl, &self)
 	s, err := node.New(node.Options{
-		Self: self, Loops: o.Loops, Table: table, Keyspace: keyspace, Replicator: sink, Cluster: ctl,
+		Self: self, Loops: o.Loops, KeptLinks: keptLinks, Table: table, Keyspace: keyspace, Replicator: sink, Cluster: ctl,
 		Functions: functionCatalog{ctl}, Persistence: disk, PersistenceConfig: func() persistence.Config { return journalConfig(ctl, settings.Load()) },
 		Dial: peers.dialer(bus.KindProxy), DialTransactions: peers.dialer(bus.KindTxn), DialEvents: peers.dialer(bus.KindEvents),
 		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
@@ -417,3 +417,7 @@ func tune(ks *store.Keyspace, c *config.Config) error {
 	ks.SetEviction(policy, c.MaxMemorySamples)
 	return nil
 }
+
+// keptLinks lets all loops of a small cluster stay connected, such as nine nodes with 16 loops. Their requests then
+// never wait for a dial, and still work if new connections fail, as with an expired certificate.
+const keptLinks = 128

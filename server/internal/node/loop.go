@@ -44,6 +44,7 @@ func newLoop(s *Server, ev *netloop.Loop) *loop {
 	s.ownership.AddLoop(&l.view, ev, &l.stats, &l.replicator, l)
 	s.proxy.AddLoop(&l.proxy, proxy.Deps{Loop: ev, Counters: &l.stats, Request: &l.req, View: &l.view, Holder: &l.router})
 	s.broker.AddLoop(&l.broker, ev.Post)
+	l.broker.ServeConns(ev, l.stats.SuspendTiming)
 	l.channels.Init(&l.broker)
 	s.tracking.AddLoop(&l.tracking, &l.broker, l.proxy.Origin())
 	s.executor.AddLoop(&l.executor, executor.Deps{

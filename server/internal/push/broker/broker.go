@@ -37,7 +37,9 @@ type Broker struct {
 	inbox inbox
 	self  *listener // represents this node in the subscription table
 	local Stamp     // identifies events produced on this node; see LocalStamp
-	loops []*Loop   // all are added before Start
+
+	loops     []*Loop // all are added before Start
+	connLoops []*Loop // the loops that serve connections
 
 	listeners  atomic.Pointer[[]*listener] // lock-free snapshot of mu.listeners
 	sources    atomic.Pointer[[]*source]   // lock-free snapshot of mu.sources

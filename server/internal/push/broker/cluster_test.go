@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
 // testTimeout bounds every wait in a test.
@@ -22,12 +23,13 @@ const testTimeout = time.Minute
 // neverTimeout is a node timeout that does not expire during a test.
 const neverTimeout = time.Hour
 
-// testCluster is nodes in one process, with connections over loopback.
+// testCluster is nodes in one process, with connections over loopback through a relay that can break them.
 type testCluster struct {
 	t       testing.TB
 	timeout time.Duration
 	m       atomic.Pointer[ring.Map]
 	ln      net.Listener
+	relays  sync.WaitGroup
 
 	sync.Mutex
 	nodes map[ring.NodeID]*testNode
@@ -36,9 +38,9 @@ type testCluster struct {
 	slow  atomic.Bool          // throttles the reading of subscriptions
 }
 
-// sourceConn is a source's end of a connection.
+// sourceConn reads what a node sends to its source.
 type sourceConn struct {
-	*net.TCPConn
+	net.Conn
 	slow *atomic.Bool
 }
 
@@ -48,7 +50,7 @@ func (c sourceConn) Read(p []byte) (int, error) {
 		time.Sleep(10 * time.Millisecond)
 		p = p[:min(len(p), 1000)]
 	}
-	return c.TCPConn.Read(p)
+	return c.Conn.Read(p)
 }
 
 // testNode is a node with two event loops.
@@ -58,10 +60,10 @@ type testNode struct {
 	stop  func()
 }
 
-// testLoop is a fake event loop that records the events it consumes.
+// testLoop is an event loop that records the events it consumes.
 type testLoop struct {
 	Loop
-	posted   chan func()
+	inBatch  bool
 	received []string // event bodies, or "lost ID" and "back ID"
 }
 
@@ -72,6 +74,7 @@ func newTestCluster(t testing.TB, timeout time.Duration, ids ...ring.NodeID) *te
 	}
 	t.Cleanup(func() { ln.Close() })
 	c := &testCluster{t: t, timeout: timeout, ln: ln, nodes: map[ring.NodeID]*testNode{}, cut: map[ring.NodeID]bool{}}
+	t.Cleanup(func() { c.breakAll(); c.relays.Wait() })
 	c.setMembers(ids...)
 	return c
 }
@@ -117,11 +120,7 @@ func (c *testCluster) start(id ring.NodeID) *testNode {
 		stop()
 	})
 	for i := range n.loops {
-		l := &testLoop{posted: make(chan func(), 64)}
-		n.AddLoop(&l.Loop, func(fn func()) bool { l.posted <- fn; return true })
-		l.SetConsumer(l, Channel, Change, Monitor)
-		n.loops[i] = l
-		opt.Go(func() { l.run(opt.Context) })
+		n.loops[i] = startLoop(c.t, n.Broker)
 	}
 	c.Lock()
 	c.nodes[id] = n
@@ -154,17 +153,27 @@ func (c *testCluster) dial(from, to ring.NodeID) (net.Conn, error) {
 	case n == nil:
 		return nil, syscall.ECONNREFUSED
 	}
-	near, err := net.Dial("tcp", c.ln.Addr().String())
+	near, in, err := c.connect()
 	if err != nil {
 		return nil, err
 	}
-	far, err := c.ln.Accept()
+	out, far, err := c.connect()
 	if err != nil {
 		return nil, err
 	}
-	c.conns = append(c.conns, near, far)
-	n.opt.Go(func() { n.Accept(sourceConn{far.(*net.TCPConn), &c.slow}, from) })
+	c.conns = append(c.conns, in, out)
+	c.relays.Go(func() { io.Copy(out, sourceConn{in, &c.slow}); out.Close() })
+	c.relays.Go(func() { io.Copy(in, out); in.Close() })
+	n.opt.Go(func() { n.Accept(far, from) })
 	return near, nil
+}
+
+// connect returns both ends of a new connection.
+func (c *testCluster) connect() (dialed, accepted net.Conn, err error) {
+	if dialed, err = net.Dial("tcp", c.ln.Addr().String()); err == nil {
+		accepted, err = c.ln.Accept()
+	}
+	return dialed, accepted, err
 }
 
 // breakAll closes all connections. Until the next call, the nodes that it names get no new ones.
@@ -181,27 +190,52 @@ func (c *testCluster) breakAll(cut ...ring.NodeID) {
 	}
 }
 
-// run runs a batch only when one is requested, so that a lost wake-up hangs the test.
-func (l *testLoop) run(ctx context.Context) {
-	for again := false; ctx.Err() == nil; again = l.Unfinished() {
-		fn := func() {}
-		if !again || len(l.posted) > 0 {
-			select {
-			case fn = <-l.posted:
-			case <-ctx.Done():
-			}
-		}
-		l.Begin()
-		fn()
-		l.Work()
+// startLoop adds a loop to b, which runs until b stops. Only a posted function makes it call Begin and Work, so that a
+// lost wake-up hangs the test.
+func startLoop(t testing.TB, b *Broker) *testLoop {
+	l := new(testLoop)
+	group, err := netloop.New(netloop.Options{Loops: 1, Logger: b.opt.Logger, BatchEnd: l.endBatch})
+	if err != nil {
+		t.Fatal(err)
 	}
+	b.opt.Go(func() { <-b.opt.Context.Done(); group.Close() })
+	ev := group.Loops()[0]
+	b.AddLoop(&l.Loop, func(fn func()) bool { return ev.Post(func() { l.beginBatch(); fn() }) })
+	l.ServeConns(ev, func() {})
+	l.SetConsumer(l, Channel, Change, Monitor)
+	return l
+}
+
+func (l *testLoop) beginBatch() {
+	if !l.inBatch {
+		l.inBatch = true
+		l.Begin()
+	}
+}
+
+func (l *testLoop) endBatch(*netloop.Loop) {
+	if l.inBatch {
+		l.inBatch = false
+		if l.Work(); l.Unfinished() {
+			l.post(func() {})
+		}
+	}
+}
+
+// stall blocks the loop until the result is called, or the test ends.
+func (l *testLoop) stall(t testing.TB) (release func()) {
+	resume := make(chan struct{})
+	release = sync.OnceFunc(func() { close(resume) })
+	t.Cleanup(release)
+	l.do(t, func(done func()) { done(); <-resume })
+	return release
 }
 
 // do has the loop call a function, and waits until that calls done.
 func (l *testLoop) do(t testing.TB, fn func(done func())) {
 	t.Helper()
 	ended := make(chan struct{})
-	l.posted <- func() { fn(func() { close(ended) }) }
+	l.post(func() { fn(func() { close(ended) }) })
 	select {
 	case <-ended:
 	case <-time.After(testTimeout):

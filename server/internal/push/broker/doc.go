@@ -8,7 +8,7 @@
 // Each node dials every other node (its source), sends it its subscriptions, and reads a stream of events. The source
 // calls the dialing node a listener. It buffers events until they are acknowledged, so a stream resumes after a
 // reconnect. Events from all sources and from this node are merged in the inbox. All event loops read the inbox in the
-// same order, and pass the events to a [Consumer].
+// same order, and pass the events to a [Consumer]. The loops also read and write the connections (conn.go).
 //
 // See docs/internals/events.md.
 package broker

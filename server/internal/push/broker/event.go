@@ -112,75 +112,90 @@ func hello(stream, at, dial uint64) *Event {
 	return &Event{Kind: frameHello, Stamp: Stamp{stream, at}, Name: binary.LittleEndian.AppendUint64(nil, dial)}
 }
 
-// Read buffer sizes in bytes. Most connections carry little traffic, so the buffer starts small.
-const minRead, maxRead = 1 << 10, 64 << 10
+// maxFirstFrame limits the size of a hello or welcome, in bytes.
+const maxFirstFrame = 1 << 10
 
-// reader splits a byte stream into frames.
-type reader struct {
-	r        io.Reader
-	onRead   func() // called whenever bytes arrive
-	buf      []byte
-	consumed int // bytes of buf already returned
-	bufSize  int // buffer size for the next read
-}
-
-// next returns all complete frames received, waiting for at least one. They are valid until the next call.
-func (r *reader) next() ([]byte, error) {
-	var ev Event
+// readFirst reads a connection's first frame, which must have the given kind, and nothing beyond it.
+func readFirst(r io.Reader, kind Kind) (*Event, error) {
+	ev, p := new(Event), make([]byte, 0, maxFirstFrame)
 	for {
-		rest, complete := r.buf[r.consumed:], 0
-		var need int
-		for {
-			size, err := ev.parse(rest[complete:])
-			if err != nil {
-				return nil, err
-			}
-			if need = size; size > len(rest)-complete {
-				break
-			}
-			complete += size
+		size, err := ev.parse(p)
+		switch {
+		case err != nil:
+			return nil, err
+		case size == len(p) && ev.Kind == kind:
+			return ev, nil
+		case size == len(p) || size > maxFirstFrame:
+			return nil, fmt.Errorf("%w: the first frame has kind %d and %d bytes", errFrame, p[0], size)
 		}
-		if complete > 0 {
-			r.consumed += complete
-			return rest[:complete], nil
-		}
-		if err := r.read(need); err != nil {
+		if _, err := io.ReadFull(r, p[len(p):size]); err != nil {
 			return nil, err
 		}
+		p = p[:size]
 	}
 }
 
-// read reads once from the connection, into a buffer that can hold a frame of the given size.
-func (r *reader) read(size int) error {
-	rest := r.buf[r.consumed:]
-	switch bufSize := max(size, r.bufSize, minRead); {
-	case cap(r.buf) < bufSize || cap(r.buf) > maxRead && bufSize <= maxRead:
-		r.buf = append(longcopy.Alloc(bufSize), rest...)
-	case r.consumed > 0:
-		r.buf = append(r.buf[:0], rest...)
+// framer splits a byte stream into frames.
+type framer struct {
+	partial []byte // the start of an incomplete frame
+}
+
+// feed takes the stream's next bytes, at most maxChunk, and calls handle with runs of complete frames. A run longer
+// than maxChunk is a single frame, which handle may retain. Other runs are valid only during the call.
+func (f *framer) feed(p []byte, handle func(frames []byte) error) error {
+	for len(p) > 0 {
+		var frames []byte
+		var err error
+		if len(f.partial) == 0 {
+			frames, p = cutComplete(p)
+		}
+		if len(frames) == 0 {
+			frames, p, err = f.assemble(p)
+		}
+		if len(frames) > 0 {
+			err = handle(frames)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	r.consumed = 0
-	n, err := r.r.Read(r.buf[len(r.buf):cap(r.buf)])
-	if r.buf = r.buf[:len(r.buf)+n]; n == 0 {
-		return err
-	}
-	if len(r.buf) == cap(r.buf) {
-		r.bufSize = min(4*cap(r.buf), maxRead)
-	}
-	r.onRead()
 	return nil
 }
 
-// first reads the connection's first frame, which must have the given kind. It is valid until the next read.
-func (r *reader) first(kind Kind) (*Event, error) {
-	p, err := r.next()
-	if err != nil {
-		return nil, err
-	}
+// cutComplete splits p before its first incomplete or malformed frame.
+func cutComplete(p []byte) (frames, rest []byte) {
 	var ev Event
-	size, _ := ev.parse(p)
-	if r.consumed -= len(p) - size; ev.Kind != kind {
-		return nil, fmt.Errorf("%w: the first frame has kind %d", errFrame, ev.Kind)
+	for at := 0; ; {
+		size, err := ev.parse(p[at:])
+		if err != nil || size > len(p)-at {
+			return p[:at], p[at:]
+		}
+		at += size
 	}
-	return &ev, nil
 }
+
+// assemble moves bytes from p to the incomplete frame, and returns that frame if they complete it.
+func (f *framer) assemble(p []byte) (frame, rest []byte, err error) {
+	var ev Event
+	for {
+		size, err := ev.parse(f.partial)
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case size == len(f.partial):
+			if frame, f.partial = f.partial, f.partial[:0]; size > maxChunk {
+				f.partial = nil
+			}
+			return frame, p, nil
+		case len(p) == 0:
+			return nil, nil, nil
+		case size > cap(f.partial):
+			f.partial = append(longcopy.Alloc(size), f.partial...)
+		}
+		n := min(len(p), size-len(f.partial))
+		f.partial, p = append(f.partial, p[:n]...), p[n:]
+	}
+}
+
+// inLongFrame reports whether the incomplete frame is longer than maxChunk.
+func (f *framer) inLongFrame() bool { return cap(f.partial) > maxChunk }

@@ -4,22 +4,35 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"os"
+	"sync"
+	"syscall"
 	"testing"
-	"time"
 
 	"github.com/ringcache/ringcache/ring"
 )
 
-// replayConn is a connection that reads fixed bytes and discards writes.
-type replayConn struct {
-	net.Conn
-	in io.Reader
+// replay returns a connection that reads fixed bytes and discards writes.
+func replay(t *testing.T, p []byte) net.Conn {
+	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var ends [2]net.Conn
+	var peer sync.WaitGroup
+	t.Cleanup(peer.Wait)
+	for i, fd := range fds {
+		file := os.NewFile(uintptr(fd), "socket")
+		ends[i], err = net.FileConn(file)
+		if file.Close(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { ends[i].Close() })
+	}
+	peer.Go(func() { ends[1].Write(p); ends[1].(*net.UnixConn).CloseWrite() })
+	peer.Go(func() { io.Copy(io.Discard, ends[1]) })
+	return ends[0]
 }
-
-func (r *replayConn) Read(p []byte) (int, error)  { return r.in.Read(p) }
-func (r *replayConn) Write(p []byte) (int, error) { return len(p), nil }
-func (r *replayConn) Close() error                { return nil }
-func (r *replayConn) SetDeadline(time.Time) error { return nil }
 
 func frames(items ...*Event) (p []byte) {
 	for _, ev := range items {
@@ -39,7 +52,8 @@ func FuzzFromListener(f *testing.F) {
 	f.Fuzz(func(t *testing.T, p []byte) {
 		opt, stop := options("a", neverTimeout, func() *ring.Map { return twoNodes })
 		n := New(opt)
-		n.Accept(&replayConn{in: bytes.NewReader(p)}, "b")
+		startLoop(t, n)
+		n.Accept(replay(t, p), "b")
 		n.Publish(&Event{Kind: Channel, Name: []byte("c")})
 		n.mu.Lock()
 		for _, l := range n.mu.listeners {
@@ -68,10 +82,11 @@ func FuzzFromSource(f *testing.F) {
 		opt, stop := options("a", neverTimeout, func() *ring.Map { return twoNodes })
 		defer stop()
 		n, l, got := New(opt), new(Loop), new(slowConsumer)
+		startLoop(t, n)
 		n.AddLoop(l, func(func()) bool { return true })
 		l.SetConsumer(got, Channel, Shard, Change, Tracked, Monitor)
 		l.AddSubscribers(Channel, "c", 1)
-		(&source{broker: n, id: "b"}).serve(opt.Context, &replayConn{in: bytes.NewReader(p)})
+		(&source{broker: n, id: "b"}).serve(opt.Context, replay(t, p))
 		done := false
 		for l.AfterDelivery(func() { done = true }); !done; l.Work() {
 			l.Begin()

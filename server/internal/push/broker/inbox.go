@@ -5,8 +5,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
 // maxLag is how many bytes of the inbox the slowest loop may have unread when a publisher gets its reply. It is small
@@ -55,11 +53,8 @@ func (in *inbox) selfEvent(kind Kind) *Event {
 // force appends an event regardless of the size limit.
 func (in *inbox) force(ev *Event) { in.addFrames(ev.appendTo(nil)) }
 
-// addFrames appends a copy of encoded events.
+// addFrames appends encoded events. If p is longer than maxChunk it is retained, and must not be modified.
 func (in *inbox) addFrames(p []byte) {
-	if len(p) > maxChunk {
-		p = longcopy.Append(nil, p) // copy outside the lock, so as not to stall the event loops
-	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if len(p) > 0 && len(in.mu.readers) > 0 {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,9 @@ const (
 // maxSubscriptions limits the subscriptions accepted from one node: twice what Admit allows there.
 const maxSubscriptions = 4 * (MaxChannels + MaxPatterns)
 
+// maxInlineBytes is the most input from a listener that a loop handles itself: about 30 subscriptions.
+const maxInlineBytes = 1 << 10
+
 // listener is the sending end of an event stream to another node. It can outlive a connection.
 type listener struct {
 	broker *Broker
@@ -37,12 +41,11 @@ type listener struct {
 	acked       atomic.Uint64 // acknowledged stream offset
 	silentTicks atomic.Int32  // ticks since the peer last sent anything
 
-	out         outbox   // its mutex guards the fields below
-	conn        net.Conn // nil while disconnected
-	generation  uint32   // counts connections; each resends all subscriptions, replacing the older ones
-	synced      bool     // all subscriptions have arrived on this connection
-	subsChanged bool     // a subscription has arrived since the last frameSynced was sent
-	congested   bool     // counted in Broker.congested
+	out         outbox // its mutex guards the fields below
+	generation  uint32 // counts connections; each resends all subscriptions, replacing the older ones
+	synced      bool   // all subscriptions have arrived on this connection
+	subsChanged bool   // a subscription has arrived since the last frameSynced was sent
+	congested   bool   // counted in Broker.congested
 }
 
 // send appends an event to the stream, or drops the peer on overflow. frame is the result of sharedFrame.
@@ -60,12 +63,12 @@ func (l *listener) send(ev *Event, frame []byte) {
 		l.drop()
 	default:
 		if l.put(ev, frame); l.broker.coalescing.Load() == 0 {
-			l.out.wake()
+			l.out.requestFlush(nil)
 		}
 	}
 }
 
-// put queues an event without checking limits or waking the writer. The caller must hold l.out.
+// put queues an event without checking limits or requesting a flush. The caller must hold l.out.
 func (l *listener) put(ev *Event, frame []byte) {
 	if l.out.len() == 0 {
 		if l.broker.unacked.Add(1); l.subs.Load() == 0 {
@@ -96,21 +99,13 @@ func (l *listener) ack(upTo uint64) {
 
 // disconnect ends the connection but keeps the stream. The caller must hold l.out.
 func (l *listener) disconnect() {
-	if l.conn != nil {
-		_ = l.conn.SetDeadline(time.Unix(1, 0)) // Close may block, so leave it to the reading goroutine
-		l.conn, l.synced = nil, false
-		l.out.stop()
-	}
+	l.out.detach()
+	l.synced = false
 }
 
 // drop ends the stream, and releases everything that waits for the peer. The caller must hold l.out.
 func (l *listener) drop() {
 	l.dropped.Store(true)
-	if tcp, ok := bus.Socket(l.conn).(*net.TCPConn); ok {
-		// Discard unsent data. Otherwise the kernel would deliver it when the network heals, after newer events from
-		// the next primary.
-		_ = tcp.SetLinger(0)
-	}
 	l.disconnect()
 	l.ack(l.out.end)
 	l.broker.Refresh() // the monitor removes the peer's subscriptions
@@ -154,53 +149,69 @@ func (b *Broker) Accept(nc net.Conn, from ring.NodeID) {
 
 func (b *Broker) serve(nc net.Conn, from ring.NodeID) error {
 	_ = nc.SetDeadline(time.Now().Add(bus.DialTimeout)) // on a broken connection the read fails too
-	r := reader{r: nc, onRead: func() {}}
-	first, err := r.first(frameHello)
+	first, err := readFirst(nc, frameHello)
 	if err != nil {
 		return err
 	}
 	if len(first.Name) != 8 {
 		return fmt.Errorf("%w: hello without a dial number", errFrame)
 	}
-	_ = nc.SetDeadline(time.Time{})
-	l, at, generation, w := b.welcome(nc, from, first.Stamp, binary.LittleEndian.Uint64(first.Name))
+	c := b.newConn(b.opt.Context, from)
+	defer c.close(nil)
+	l, at, generation := b.welcome(c, from, first.Stamp, binary.LittleEndian.Uint64(first.Name))
 	if l == nil {
 		return nil
 	}
-	r.onRead = func() { l.silentTicks.Store(0) }
-	b.opt.Go(func() {
-		if _, err := nc.Write(controlFrame(frameWelcome, l.stream, at).appendTo(nil)); err == nil {
-			l.out.writeLoop(w, true)
-		}
-		_ = nc.Close()
-	})
 	defer func() {
 		l.out.Lock()
 		defer l.out.Unlock()
-		if l.conn == nc {
+		if l.out.conn == c {
 			l.disconnect()
 		}
 		b.Refresh()
 	}()
-	for {
-		p, err := r.next()
-		for ev := new(Event); len(p) > 0 && err == nil; {
-			size, _ := ev.parse(p)
-			p, err = p[size:], l.handleFrame(ev, generation)
-		}
-		if err != nil {
-			return err
-		}
+	if tcp, ok := bus.Socket(nc).(*net.TCPConn); ok {
+		// Closing must discard unsent data. Otherwise the kernel would deliver it to a dropped peer when the network
+		// heals, after newer events from the next primary. A peer that resumes the stream gets the data again.
+		_ = tcp.SetLinger(0)
 	}
+	if _, err := nc.Write(controlFrame(frameWelcome, l.stream, at).appendTo(nil)); err != nil {
+		return err
+	}
+	_ = nc.SetDeadline(time.Time{})
+	return c.serve(nc, func(p []byte) error { return l.receive(c, p, generation) })
+}
+
+// receive handles acknowledgements, heartbeats and a few subscriptions on the loop. It offloads longer input, and all
+// input up to the connection's first sync, which may sweep the whole table.
+func (l *listener) receive(c *conn, p []byte, generation uint32) error {
+	l.silentTicks.Store(0)
+	if len(p) <= maxInlineBytes && l.syncedOrReplaced(generation) {
+		return l.handleInput(c, p, generation)
+	}
+	input := slices.Clone(p)
+	c.offload(func() error { return l.handleInput(c, input, generation) })
+	return nil
+}
+
+func (l *listener) handleInput(c *conn, p []byte, generation uint32) error {
+	return c.in.feed(p, func(frames []byte) (err error) {
+		var ev Event
+		for len(frames) > 0 && err == nil {
+			size, _ := ev.parse(frames)
+			frames, err = frames[size:], l.handleFrame(&ev, generation)
+		}
+		return err
+	})
 }
 
 // welcome resumes the stream that hello names, or starts a new one. It returns nil if the peer is not a cluster member
 // or has dialed again since.
-func (b *Broker) welcome(nc net.Conn, from ring.NodeID, hello Stamp, dial uint64) (l *listener, at uint64, generation uint32, w *writer) {
+func (b *Broker) welcome(c *conn, from ring.NodeID, hello Stamp, dial uint64) (l *listener, at uint64, generation uint32) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if from == b.opt.Self || b.opt.Map().IndexOf(from) == ring.None {
-		return nil, 0, 0, nil
+		return nil, 0, 0
 	}
 	defer b.Refresh()
 	if s := b.mu.sources[from]; s != nil {
@@ -208,7 +219,7 @@ func (b *Broker) welcome(nc net.Conn, from ring.NodeID, hello Stamp, dial uint64
 	}
 	if l = b.mu.listeners[from]; l != nil {
 		if l.dial-dial < math.MaxUint32 {
-			return nil, 0, 0, nil
+			return nil, 0, 0
 		}
 		l.out.Lock()
 		if l.dropped.Load() || l.stream != hello.Origin || hello.Number < l.out.start || hello.Number > l.out.end {
@@ -218,7 +229,7 @@ func (b *Broker) welcome(nc net.Conn, from ring.NodeID, hello Stamp, dial uint64
 		}
 	}
 	if l == nil {
-		l, hello.Number = &listener{broker: b, id: from, stream: rand.Uint64() | 1}, 0
+		l, hello.Number = &listener{broker: b, id: from, stream: rand.Uint64() | 1, out: outbox{keep: true}}, 0
 		b.mu.listeners[from] = l
 		b.publishListeners()
 		l.out.Lock()
@@ -227,9 +238,10 @@ func (b *Broker) welcome(nc net.Conn, from ring.NodeID, hello Stamp, dial uint64
 	l.disconnect()
 	l.ack(hello.Number)
 	l.silentTicks.Store(0)
-	l.conn, l.dial = nc, dial
+	l.out.attach(c, hello.Number)
+	l.dial = dial
 	l.generation++
-	return l, hello.Number, l.generation, l.out.attach(nc, hello.Number)
+	return l, hello.Number, l.generation
 }
 
 var errReplaced = errors.New("the connection has been replaced")
@@ -248,7 +260,7 @@ func (l *listener) handleFrame(ev *Event, generation uint32) error {
 	l.out.Lock()
 	defer l.out.Unlock()
 	switch {
-	case l.generation != generation || l.conn == nil:
+	case l.generation != generation || l.out.conn == nil:
 		return errReplaced
 	case ev.Kind == frameSync && l.out.len() <= 2*maxBuffered:
 		l.synced = true
@@ -265,13 +277,13 @@ func (l *listener) handleFrame(ev *Event, generation uint32) error {
 func (l *listener) sendSynced(numbers Stamp) {
 	l.subsChanged = false
 	l.put(&Event{Kind: frameSynced, Stamp: numbers}, nil)
-	l.out.wake()
+	l.out.requestFlush(nil)
 }
 
 func (l *listener) syncedOrReplaced(generation uint32) bool {
 	l.out.Lock()
 	defer l.out.Unlock()
-	return l.synced || l.generation != generation
+	return l.synced || l.generation != generation || l.out.conn == nil
 }
 
 func (l *listener) handleSubscription(ev *Event, generation uint32) error {
@@ -286,7 +298,7 @@ func (l *listener) handleSubscription(ev *Event, generation uint32) error {
 	defer p.Unlock()
 	l.out.Lock() // held until the subscription is recorded, or a sweep could miss it
 	defer l.out.Unlock()
-	if l.generation != generation || l.conn == nil {
+	if l.generation != generation || l.out.conn == nil {
 		return errReplaced
 	}
 	if l.subs.Load() == 0 {

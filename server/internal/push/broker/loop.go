@@ -3,6 +3,8 @@ package broker
 import (
 	"slices"
 	"sync/atomic"
+
+	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
 // Consumer delivers events to the clients of one event loop, and is only called on that loop. Both methods subtract
@@ -41,6 +43,11 @@ type Loop struct {
 	waiting atomic.Bool // waiting for other nodes
 	retry   atomic.Bool // Broker.Ready may have changed
 	read    uint64      // the offset last reported to the inbox; guarded by inbox.mu
+
+	ev       *netloop.Loop // nil without ServeConns
+	onInput  func()
+	conns    []*conn     // the connections that this loop serves
+	flushDue atomic.Bool // one of conns has requested a flush
 
 	consumers     [kinds]Consumer
 	all           []Consumer // the distinct consumers
@@ -179,7 +186,7 @@ func (l *Loop) flushStreams() {
 	l.broker.coalescing.Add(-1)
 	for _, to := range *l.broker.listeners.Load() {
 		to.out.Lock()
-		to.out.writeNow()
+		to.out.requestFlush(l)
 		to.out.Unlock()
 	}
 }
@@ -223,6 +230,9 @@ func (l *Loop) Work() {
 		l.releaseReplies()
 		l.advanceSyncs()
 		l.waiting.Store(len(l.afterSync) > 0 || len(l.deferred) > 0)
+	}
+	if l.flushDue.Load() {
+		l.flushConns()
 	}
 	if !l.reading {
 		return

@@ -3,91 +3,53 @@ package broker
 import (
 	"net"
 	"sync"
-
-	"github.com/ringcache/ringcache/internal/bus"
 )
 
-// outbox is a queue of frames that is written to a connection.
+// outbox is a queue of frames that any goroutine may fill, and that an event loop writes to a connection.
 type outbox struct {
 	sync.Mutex
 	queue
-	to *writer // nil while disconnected
+	keep bool  // written frames stay queued, until the peer acknowledges them
+	conn *conn // nil while disconnected
 }
 
-// writer is the write state of one connection. The outbox's mutex guards it.
-type writer struct {
-	nc   net.Conn
-	at   uint64        // next offset to write
-	more chan struct{} // wakes writeLoop
-	idle bool          // writeLoop is asleep, so another goroutine may write
+// attach sets the connection, which will write from offset at. The caller must hold the mutex.
+func (o *outbox) attach(c *conn, at uint64) { o.conn, c.out, c.at = c, o, at }
 
-	try func([]byte) int // non-blocking write
-}
-
-// attach replaces the connection. Its writeLoop will start at offset at. The caller must hold the mutex.
-func (o *outbox) attach(nc net.Conn, at uint64) *writer {
-	o.stop()
-	w := &writer{nc: nc, at: at, more: make(chan struct{}, 1), try: bus.TryWriter(nc)}
-	o.to = w
-	return w
-}
-
-// stop makes writeLoop return. The caller must hold the mutex.
-func (o *outbox) stop() {
-	if o.to != nil {
-		close(o.to.more)
-		o.to = nil
+// detach closes the connection, if there is one. The caller must hold the mutex.
+func (o *outbox) detach() {
+	if o.conn != nil {
+		o.conn.close(net.ErrClosed)
+		o.conn = nil
 	}
 }
 
-// next returns the next bytes to write. The caller must hold the mutex.
-func (o *outbox) next(w *writer) []byte {
-	w.at = max(w.at, o.start) // guards against a peer that acknowledges unsent bytes
-	return o.from(w.at)
-}
-
-// put queues a frame and wakes writeLoop. The caller must hold the mutex.
+// put queues a frame and has it written. The caller must hold the mutex.
 func (o *outbox) put(ev *Event) {
 	o.add(ev)
-	o.wake()
+	o.requestFlush(nil)
 }
 
-// wake wakes writeLoop if it is idle and there is output. The caller must hold the mutex.
-func (o *outbox) wake() {
-	if w := o.to; w != nil && w.idle && w.at < o.end {
-		w.idle = false
-		w.more <- struct{}{} // cannot block: writeLoop has consumed the previous signal
+// requestFlush is [conn.requestFlush] if there are unwritten frames. The caller must hold the mutex.
+func (o *outbox) requestFlush(from *Loop) {
+	if c := o.conn; c != nil && c.at < o.end {
+		c.requestFlush(from)
 	}
 }
 
-// writeNow writes small output on the caller's goroutine, which is cheaper than waking writeLoop. It never blocks:
-// writeLoop sends whatever is left. The caller must hold the mutex.
-func (o *outbox) writeNow() {
-	if w := o.to; w != nil && w.idle && w.at < o.end && o.end-w.at <= maxChunk {
-		n := w.try(o.next(w))
-		w.at += uint64(n)
+// take returns what c must write next: an acknowledgement unless ack is 0, and then p, whose bytes never change.
+func (o *outbox) take(c *conn) (ack uint64, p []byte, more bool) {
+	o.Lock()
+	defer o.Unlock()
+	if o.conn != c {
+		return 0, nil, false
 	}
-	o.wake()
-}
-
-// writeLoop writes until the connection fails or stop is called. If keep is set, written frames stay queued.
-func (o *outbox) writeLoop(w *writer, keep bool) {
-	for written := 0; ; {
-		o.Lock()
-		if o.to != w {
-			o.Unlock()
-			return
-		}
-		if w.at += uint64(written); !keep {
-			o.drop(w.at)
-		}
-		p := o.next(w)
-		w.idle = len(p) == 0
-		o.Unlock()
-		if written = len(p); written == 0 {
-			<-w.more
-		} else if _, err := w.nc.Write(p); err != nil {
-			return
-		}
+	ack, c.ack = c.ack, 0
+	c.at = max(c.at, o.start) // guards against a peer that acknowledges unsent bytes
+	p = o.from(c.at)
+	p = p[:min(len(p), maxBacklog)]
+	if c.at += uint64(len(p)); !o.keep {
+		o.drop(c.at)
 	}
+	return ack, p, c.at < o.end
 }

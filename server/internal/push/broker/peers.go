@@ -182,7 +182,7 @@ func (b *Broker) shouldAwait(id ring.NodeID, ticks int) bool {
 	if l := b.mu.listeners[id]; l != nil {
 		l.out.Lock()
 		defer l.out.Unlock()
-		if l.conn != nil { // no timeout here: sending many subscriptions takes long
+		if l.out.conn != nil { // no timeout here: sending many subscriptions takes long
 			return !l.synced
 		}
 	}
@@ -216,7 +216,7 @@ func (b *Broker) checkSource(s *source, tick bool) (busy bool) {
 	}
 	s.out.Lock()
 	defer s.out.Unlock()
-	if !b.shouldDrop(s.id, s.conn != nil, s.silentTicks.Load()) {
+	if !b.shouldDrop(s.id, s.out.conn != nil, s.silentTicks.Load()) {
 		return true
 	}
 	s.disconnect()
@@ -227,7 +227,7 @@ func (b *Broker) checkSource(s *source, tick bool) (busy bool) {
 
 func (b *Broker) checkListener(l *listener, tick bool) (busy bool) {
 	l.out.Lock()
-	connected := l.conn != nil
+	connected := l.out.conn != nil
 	quiet := connected && l.synced && l.subs.Load() == 0 && l.out.len() == 0
 	if tick && connected && !quiet && (l.subsChanged || !l.synced) {
 		// Send a heartbeat: the peer's sync may be queued behind millions of subscriptions, and would time out.

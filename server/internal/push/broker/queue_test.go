@@ -2,10 +2,7 @@ package broker
 
 import (
 	"bytes"
-	"errors"
-	"io"
 	"testing"
-	"testing/iotest"
 
 	"pgregory.net/rapid"
 
@@ -51,24 +48,36 @@ func TestQueue(t *testing.T) {
 	})
 }
 
-// TestReader checks that frames are reassembled intact, however the bytes are split.
-func TestReader(t *testing.T) {
+// TestFramer checks that frames are reassembled intact, however the bytes are split, and that long ones may be
+// retained.
+func TestFramer(t *testing.T) {
 	testenv.Property(t, 100, func(t *rapid.T) {
-		var all, got []byte
+		var all []byte
 		for _, ev := range rapid.SliceOfN(rapid.Custom(drawEvent), 0, 8).Draw(t, "items") {
 			all = ev.appendTo(all)
 		}
-		cut := rapid.IntRange(0, len(all)).Draw(t, "cut")
-		r := reader{r: io.MultiReader(iotest.HalfReader(bytes.NewReader(all[:cut])), bytes.NewReader(all[cut:])), onRead: func() {}}
-		p, err := r.next()
-		for ; err == nil; p, err = r.next() {
-			for ev := new(Event); len(p) > 0; {
-				size, _ := ev.parse(p)
-				got, p = ev.appendTo(got), p[size:]
+		var f framer
+		var got [][]byte
+		handle := func(p []byte) error {
+			if _, rest := cutComplete(p); len(rest) > 0 {
+				t.Fatalf("%d bytes of an incomplete frame", len(rest))
 			}
+			if len(p) <= maxChunk {
+				p = bytes.Clone(p)
+			}
+			got = append(got, p)
+			return nil
 		}
-		if !errors.Is(err, io.EOF) || !bytes.Equal(got, all) {
-			t.Fatalf("%d of %d bytes, %v", len(got), len(all), err)
+		buf := make([]byte, maxChunk)
+		for rest := all; len(rest) > 0; {
+			n := copy(buf[:rapid.IntRange(1, maxChunk).Draw(t, "read")], rest)
+			if err := f.feed(buf[:n], handle); err != nil {
+				t.Fatal(err)
+			}
+			rest = rest[n:]
+		}
+		if !bytes.Equal(bytes.Join(got, nil), all) || f.inLongFrame() {
+			t.Fatal("the frames differ, or a long buffer is kept")
 		}
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,13 +35,12 @@ type source struct {
 	blocked     atomic.Bool  // reading is paused because the loops lag behind the inbox
 	silentTicks atomic.Int32 // ticks since the peer last sent anything
 
-	stream, at uint64 // stream ID and read offset; reading goroutine only
-	dials      uint64 // numbers the connection attempts; reading goroutine only
+	stream, at uint64 // stream ID and read offset; owned by receive while connected, otherwise by serve
+	dials      uint64 // numbers the connection attempts; owned by serve
 
-	out        outbox   // subscription updates; its mutex guards the fields below
-	conn       net.Conn // nil while disconnected
-	sentAll    bool     // all subscriptions have been queued on conn
-	generation uint64   // counts connections; only the reading goroutine changes it
+	out        outbox // subscription updates; its mutex guards the fields below
+	sentAll    bool   // all subscriptions have been queued on this connection
+	generation uint64 // counts connections; only serve changes it
 }
 
 func newSource(b *Broker, id ring.NodeID) *source {
@@ -57,25 +55,12 @@ func newSource(b *Broker, id ring.NodeID) *source {
 	return s
 }
 
-// sharedConn interleaves subscription updates and acknowledgements fairly. The write lock of a plain connection is
-// unfair, so an acknowledgement could wait behind all updates.
-type sharedConn struct {
-	net.Conn
-	writing sync.Mutex
-}
-
-func (c *sharedConn) Write(p []byte) (int, error) {
-	c.writing.Lock()
-	defer c.writing.Unlock()
-	return c.Conn.Write(p)
-}
-
 // sendSubscription queues a subscription update. It does nothing while disconnected.
 func (s *source) sendSubscription(ev *Event) {
 	s.out.Lock()
 	defer s.out.Unlock()
 	switch {
-	case s.conn == nil:
+	case s.out.conn == nil:
 	case s.out.len() > maxUnsentBytes:
 		s.disconnect()
 	default:
@@ -94,12 +79,8 @@ func (s *source) sync() {
 
 // disconnect ends the connection and discards unsent updates. The caller must hold s.out.
 func (s *source) disconnect() {
-	if s.conn != nil {
-		_ = s.conn.SetDeadline(time.Unix(1, 0)) // Close may block, so leave it to the reading goroutine
-		s.conn, s.sentAll = nil, false
-		s.out.stop()
-		s.out.queue = queue{}
-	}
+	s.out.detach()
+	s.sentAll, s.out.queue = false, queue{}
 }
 
 // dialSoon skips the redial backoff. It is called when the peer is likely to be reachable again.
@@ -111,16 +92,15 @@ func (s *source) dialSoon() {
 	s.ch.RetryNow()
 }
 
-// serve reads a new connection until it ends. It reports whether the peer kept to the protocol.
+// serve has a loop read a new connection, and waits until it ends. It reports whether the peer kept to the protocol.
 func (s *source) serve(ctx context.Context, nc net.Conn) (useful bool) {
 	s.refused.Store(false)
 	defer s.broker.Refresh()
-	nc = &sharedConn{Conn: nc}
-	r := &reader{r: nc, onRead: func() { s.silentTicks.Store(0) }}
-	err := s.handshake(nc, r)
+	err := s.handshake(nc)
 	if err == nil {
-		defer s.attach(nc)()
-		if err = s.read(ctx, nc, r); !errors.Is(err, errFrame) {
+		c := s.broker.newConn(ctx, s.id)
+		defer s.attach(c)()
+		if err = c.serve(nc, func(p []byte) error { return s.receive(ctx, c, p) }); !errors.Is(err, errFrame) {
 			return true
 		}
 		s.stream = 0 // resuming would replay the malformed frame
@@ -132,7 +112,7 @@ func (s *source) serve(ctx context.Context, nc net.Conn) (useful bool) {
 }
 
 // handshake asks the peer to resume the stream, or to start a new one.
-func (s *source) handshake(nc net.Conn, r *reader) error {
+func (s *source) handshake(nc net.Conn) error {
 	if s.dials++; s.dropped.Load() {
 		s.stream = 0 // do not resume: a dropped peer's old events would arrive after newer ones
 	}
@@ -140,7 +120,7 @@ func (s *source) handshake(nc net.Conn, r *reader) error {
 	if _, err := nc.Write(hello(s.stream, s.at, s.dials).appendTo(nil)); err != nil {
 		return err
 	}
-	welcome, err := r.first(frameWelcome)
+	welcome, err := readFirst(nc, frameWelcome)
 	if err != nil {
 		return err
 	}
@@ -149,19 +129,14 @@ func (s *source) handshake(nc net.Conn, r *reader) error {
 }
 
 // attach starts sending all subscriptions on a new connection, and returns a function that detaches it.
-func (s *source) attach(nc net.Conn) (end func()) {
+func (s *source) attach(c *conn) (end func()) {
 	s.out.Lock()
-	s.conn = nc
 	s.generation++
-	w := s.out.attach(nc, 0)
+	s.out.attach(c, 0)
 	s.dropped.Store(false)
 	s.silentTicks.Store(0)
 	s.out.Unlock()
-	s.broker.opt.Go(func() {
-		s.out.writeLoop(w, false)
-		_ = nc.Close()
-	})
-	s.broker.opt.Go(func() { s.sendAllSubscriptions(nc) })
+	s.broker.opt.Go(func() { s.sendAllSubscriptions(c) })
 	s.connected.Store(true)
 	s.broker.Refresh() // restart the timeout, which does not run for a dropped peer
 	return func() {
@@ -177,11 +152,11 @@ func (s *source) attach(nc net.Conn) (end func()) {
 
 // sendAllSubscriptions sends this node's subscriptions, followed by the first sync. Concurrent changes are sent under
 // the same locks, so the last update for each name is the current one.
-func (s *source) sendAllSubscriptions(nc net.Conn) {
+func (s *source) sendAllSubscriptions(c *conn) {
 	state := func() (ok, congested bool) {
 		s.out.Lock()
 		defer s.out.Unlock()
-		return s.conn == nc, s.out.len() > highWater
+		return s.out.conn == c, s.out.len() > highWater
 	}
 	s.broker.subs.each(func(kind Kind, p *stripe) bool {
 		ok, congested := state()
@@ -203,36 +178,43 @@ func (s *source) sendAllSubscriptions(nc net.Conn) {
 		return ok && s.broker.self.subs.Load() > 0
 	})
 	s.out.Lock()
-	if s.conn == nc {
+	if s.out.conn == c {
 		s.sentAll = true
 	}
 	s.out.Unlock()
 	s.sync()
 }
 
-// read copies received events to the inbox. It delays acknowledgements while the loops lag, so that publishers cannot
-// outrun delivery.
-func (s *source) read(ctx context.Context, nc net.Conn, r *reader) error {
-	var ack []byte
-	for {
-		p, err := r.next()
-		if err != nil {
-			return err
-		}
-		if err := s.handleFrames(p); err != nil {
-			return err
-		}
-		if s.broker.inbox.lagging.Load() {
-			s.blocked.Store(true)
-			s.broker.inbox.await(ctx, s.broker.inbox.watermark())
-			s.blocked.Store(false)
-		}
-		s.at += uint64(len(p))
-		ack = controlFrame(frameAck, s.at, 0).appendTo(ack[:0])
-		if _, err := nc.Write(ack); err != nil {
-			return err
-		}
+// receive moves events to the inbox. While the loops lag, it stops reading and delays the acknowledgement, so that
+// publishers cannot outrun delivery. That wait outlasts the connection, because the next hello also acknowledges.
+func (s *source) receive(ctx context.Context, c *conn, p []byte) error {
+	s.silentTicks.Store(0)
+	before := s.at
+	err := c.in.feed(p, s.handleFrames)
+	if c.sock.ReadLong(c.in.inLongFrame()); err != nil || s.at == before {
+		return err
 	}
+	if !s.broker.inbox.lagging.Load() {
+		s.acknowledge(c)
+		return nil
+	}
+	mark := s.broker.inbox.watermark()
+	c.offload(func() error {
+		s.blocked.Store(true)
+		s.broker.inbox.await(ctx, mark)
+		s.blocked.Store(false)
+		s.acknowledge(c)
+		return nil
+	})
+	return nil
+}
+
+// acknowledge reports the read offset to the peer. It bypasses the queue, which may hold millions of subscriptions.
+func (s *source) acknowledge(c *conn) {
+	s.out.Lock()
+	c.ack = s.at
+	s.out.Unlock()
+	c.requestFlush(nil)
 }
 
 func (s *source) handleFrames(p []byte) error {
@@ -258,6 +240,7 @@ func (s *source) handleFrames(p []byte) error {
 		at += size
 	}
 	s.broker.inbox.addFrames(p[from:])
+	s.at += uint64(len(p))
 	return nil
 }
 

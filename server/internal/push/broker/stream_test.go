@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"runtime"
@@ -119,8 +118,9 @@ func TestStaleHello(t *testing.T) {
 	opt, stop := options("a", neverTimeout, func() *ring.Map { return twoNodes })
 	defer stop()
 	n := New(opt)
+	startLoop(t, n)
 	for _, p := range [][]byte{frames(hello(0, 0, 8), subscriptionFrame(Channel, []byte("c"), 1)), frames(hello(0, 0, 7))} {
-		if n.Accept(&replayConn{in: bytes.NewReader(p)}, "b"); n.Clients(Channel, []byte("c")) != 1 {
+		if n.Accept(replay(t, p), "b"); n.Clients(Channel, []byte("c")) != 1 {
 			t.Fatal("the subscription is not there")
 		}
 	}
@@ -139,7 +139,8 @@ func TestRemoteSubscriptionMemory(t *testing.T) {
 	opt, stop := options("a", neverTimeout, func() *ring.Map { return twoNodes })
 	defer stop()
 	n := New(opt)
-	l, _, round, _ := n.welcome(new(replayConn), "b", Stamp{}, 1)
+	startLoop(t, n)
+	l, _, round := n.welcome(n.newConn(opt.Context, "b"), "b", Stamp{}, 1)
 	for kind, most := range map[Kind]uint64{Channel: 150, Pattern: 300} {
 		before := heap()
 		for i := range count {
@@ -256,15 +257,14 @@ func TestExpiredLease(t *testing.T) {
 
 // TestSlowLoop checks that a stalled loop first delays publishers' replies, then pauses publishing, and loses nothing.
 func TestSlowLoop(t *testing.T) {
-	for name, from := range map[string]int{"of the same node": 0, "of another node": 1} {
+	for name, tc := range map[string]struct{ publisher, slowLoop int }{
+		"of the same node": {0, 1}, "of another node": {1, 0}, "that serves the connection": {1, 1},
+	} {
 		t.Run(name, func(t *testing.T) {
 			nodes := newTestCluster(t, neverTimeout, "a", "b").startAll()
-			slow, l := nodes[0].loops[1], nodes[from].loops[0]
+			slow, l := nodes[0].loops[tc.slowLoop], nodes[tc.publisher].loops[0]
 			slow.subscribe(t, Channel, "c", 1)
-			resume := make(chan struct{})
-			release := sync.OnceFunc(func() { close(resume) })
-			defer release()
-			slow.do(t, func(done func()) { done(); <-resume })
+			release := slow.stall(t)
 			var answered atomic.Bool
 			ev, count := &Event{Kind: Channel, Name: []byte("c"), Body: make([]byte, 2*maxLag)}, 1
 			l.do(t, func(done func()) {

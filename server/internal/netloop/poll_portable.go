@@ -84,6 +84,9 @@ func (c *Conn) WriteZeroCopy(buf *longcopy.Borrowed) {
 	c.Dirty()
 }
 
+// TryWriteFrom writes nothing on this transport.
+func (c *Conn) TryWriteFrom(*Loop, []byte) int { return 0 }
+
 // Acked always returns false on this transport.
 func (c *Conn) Acked() (upTo int64, ok bool) { return 0, false }
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"syscall"
 
 	"github.com/ringcache/ringcache/internal/tlsconn"
@@ -38,6 +39,7 @@ const (
 // tlsState is the TLS layer of one connection. It has no buffers while the connection is idle.
 type tlsState struct {
 	*tlsconn.Codec
+	mu sync.Mutex // keeps trySend apart from decryption, which can produce output
 
 	in        []byte // in[delivered:] is buffered plaintext
 	delivered int
@@ -92,6 +94,7 @@ func (c *Conn) receivedRecords(records []byte) {
 	if shared.plaintext == nil {
 		shared.plaintext = make([]byte, 0, readBufferSize+2*tlsconn.MaxRecord)
 	}
+	t.mu.Lock()
 	p := t.Decrypt(shared.plaintext, records)
 	if t.end = t.Err(); len(records) == 0 {
 		t.end = cmp.Or(t.end, io.EOF)
@@ -99,6 +102,7 @@ func (c *Conn) receivedRecords(records []byte) {
 	if t.HasOutput() {
 		c.sendControl()
 	}
+	t.mu.Unlock()
 	if len(p) == 0 {
 		c.deliverEnd()
 		return
@@ -179,6 +183,27 @@ func (c *Conn) sendRecords(p []byte) (n int, errno syscall.Errno) {
 			return n, errno
 		}
 	}
+}
+
+// trySend is Conn.TryWriteFrom through the TLS layer. It leaves unsent records to sendRecords.
+func (t *tlsState) trySend(fd int32, pool *bufferPool, p []byte) (written int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.out != nil || t.encrypted > 0 || len(p) == 0 || len(p) > tlsChunk {
+		return 0
+	}
+	out, err := t.Encrypt(pool.get(len(p)+tlsOverhead), p)
+	if err != nil {
+		return 0
+	}
+	n, _ := rawSend(fd, out)
+	if n == len(out) {
+		pool.put(out)
+		return len(p)
+	}
+	written = min(n, len(p)-1)
+	t.out, t.sent, t.encrypted = out, n, len(p)-written
+	return written
 }
 
 // records returns the ciphertext to send next. Once the previous chunk is done, it encrypts the first chunk of p.

@@ -44,6 +44,18 @@ func (c *Conn) send(p []byte) (n int, errno syscall.Errno) {
 	return rawSend(c.sock.fd, p)
 }
 
+// TryWriteFrom lets another loop write to the socket, which saves waking c's loop. It never blocks, and returns how
+// many bytes count as written; Produced and Written exclude them. The rest of p must be c's next output, whose write
+// also reports any error. The caller must ensure that, throughout the call, c has no backlog and no other writer, and
+// that its handler's Close has not returned.
+func (c *Conn) TryWriteFrom(from *Loop, p []byte) int {
+	if c.IsTLS() {
+		return c.sock.tls.trySend(c.sock.fd, &from.pool, p)
+	}
+	n, _ := rawSend(c.sock.fd, p)
+	return n
+}
+
 // WriteOnPanic makes a best-effort write of the output and p before a panic ends the process; c is unusable afterwards.
 // It does nothing if output is held, because nothing after a hold may be sent.
 func (c *Conn) WriteOnPanic(p []byte) {

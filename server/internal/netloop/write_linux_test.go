@@ -67,3 +67,22 @@ func TestLinger(t *testing.T) {
 	}
 	eventually(t, "the connection to close", func() bool { on(t, l, l.Linger); return len(closed) == 1 })
 }
+
+// TestTryWriteFrom has another loop write until the socket is full, while input arrives. Its own loop writes the rest.
+func TestTryWriteFrom(t *testing.T) {
+	c, nc := connected(t, &funcs{})
+	g, _ := start(t, Options{Loops: 1})
+	other, piece := g.Loops()[0], strings.Repeat("0123456789", 5000)
+	pieces, n := 0, len(piece)
+	for ; n == len(piece); pieces++ {
+		send(t, nc, "input")
+		on(t, other, func() { n = c.TryWriteFrom(other, []byte(piece)) })
+	}
+	if pieces == 1 && n == 0 {
+		t.Error("nothing was written")
+	}
+	on(t, c.Loop(), func() { echo(c, []byte(piece[n:]+"end")) })
+	expect(t, nc, strings.Repeat(piece, pieces)+"end")
+}
+
+func TestTLSTryWriteFrom(t *testing.T) { TestTryWriteFrom(t) }

@@ -34,10 +34,11 @@ type conn struct {
 	at  uint64  // next offset of out to write
 	ack uint64  // stream offset to acknowledge ahead of the queued frames; 0 if none
 
-	sock *netloop.Conn // loop only
+	sock    *netloop.Conn // loop only, except while drained
+	drained atomic.Bool   // sock is open and has no backlog, so other loops may write; cleared under the mutex of out
 }
 
-// ServeConns makes the loop serve a share of the connections to other nodes. At least one loop must do so before
+// ServeConns makes the loop serve a share of the connections to other nodes. Each loop must do so before
 // [Broker.Start] or [Broker.Accept]. onInput is called on each read, so that its time is not charged to a command.
 func (l *Loop) ServeConns(ev *netloop.Loop, onInput func()) {
 	l.ev, l.onInput = ev, onInput
@@ -117,7 +118,9 @@ func (c *conn) opened(sock *netloop.Conn) netloop.Handler {
 
 // Data implements [netloop.Handler].
 func (c *conn) Data(_ *netloop.Conn, p []byte) {
-	c.loop.onInput()
+	if c.loop.onInput(); c.sock.Backlog() == 0 {
+		c.drained.Store(true) // events are acknowledged, so input follows their write
+	}
 	c.receiving.Lock()
 	defer c.receiving.Unlock()
 	if c.ctx.Err() != nil {
@@ -133,6 +136,9 @@ func (c *conn) Drained(*netloop.Conn) { c.flush() }
 
 // Close implements [netloop.Handler].
 func (c *conn) Close(*netloop.Conn, error) {
+	c.out.Lock()
+	c.drained.Store(false)
+	c.out.Unlock()
 	c.loop.conns = slices.DeleteFunc(c.loop.conns, func(other *conn) bool { return other == c })
 }
 

@@ -2,13 +2,16 @@ package broker
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
 // tick advances the timeouts of the nodes.
@@ -120,5 +123,48 @@ func TestFailedAdoption(t *testing.T) {
 	nc, _ := net.Pipe()
 	if err := n.newConn(opt.Context, "b").serve(nc, nil); !errors.Is(err, net.ErrClosed) {
 		t.Error(err)
+	}
+}
+
+// TestPublisherWritesItself expects a message to leave while the connection's loop is stalled.
+func TestPublisherWritesItself(t *testing.T) {
+	if netloop.Portable {
+		t.Skip("on this transport, only a connection's own loop writes")
+	}
+	nodes := newTestCluster(t, neverTimeout, "a", "b").startAll()
+	a, b := nodes[0].loops[0], nodes[1].loops[0]
+	b.subscribe(t, Channel, "c", 1)
+	a.publish(t, "c", "acknowledged")
+	nodes[0].loops[1].stall(t)
+	a.do(t, func(done func()) {
+		a.CoalesceWrites()
+		a.broker.Publish(&Event{Kind: Channel, Name: []byte("c"), Body: []byte("direct")})
+		done()
+	})
+	eventually(t, "the message", func() bool { return slices.Contains(b.drain(t), "direct") })
+}
+
+// TestConcurrentPublishers has two loops share a connection, with messages that are short and too long to write
+// directly.
+func TestConcurrentPublishers(t *testing.T) {
+	nodes := newTestCluster(t, neverTimeout, "a", "b").startAll()
+	subscriber := nodes[1].loops[0]
+	subscriber.subscribe(t, Channel, "c", 1)
+	var want [2][]string
+	var publishers sync.WaitGroup
+	for i, l := range nodes[0].loops {
+		publishers.Go(func() {
+			for n := range 500 {
+				body := fmt.Sprint(i, n, strings.Repeat(".", 1<<(n%19)))
+				l.publish(t, "c", body)
+				want[i] = append(want[i], body)
+			}
+		})
+	}
+	publishers.Wait()
+	got := messagesOf(subscriber.drain(t))
+	slices.SortStableFunc(got, func(a, b string) int { return strings.Compare(a[:1], b[:1]) })
+	if !slices.Equal(got, slices.Concat(want[:]...)) {
+		t.Errorf("%d messages, or in another order", len(got))
 	}
 }

@@ -186,7 +186,7 @@ func (l *Loop) flushStreams() {
 	l.broker.coalescing.Add(-1)
 	for _, to := range *l.broker.listeners.Load() {
 		to.out.Lock()
-		to.out.requestFlush(l)
+		to.out.flushFrom(l)
 		to.out.Unlock()
 	}
 }

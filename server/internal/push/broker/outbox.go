@@ -37,6 +37,20 @@ func (o *outbox) requestFlush(from *Loop) {
 	}
 }
 
+// flushFrom is requestFlush for a loop's Work. That loop writes small output itself, instead of waking another. The
+// caller must hold the mutex.
+func (o *outbox) flushFrom(l *Loop) {
+	c := o.conn
+	if c != nil && c.loop != l && c.drained.Load() && o.start <= c.at && c.at < o.end && o.end-c.at <= maxChunk {
+		for full := false; c.at < o.end && !full; {
+			p := o.from(c.at)
+			n := c.sock.TryWriteFrom(l.ev, p)
+			c.at, full = c.at+uint64(n), n < len(p)
+		}
+	}
+	o.requestFlush(l)
+}
+
 // take returns what c must write next: an acknowledgement unless ack is 0, and then p, whose bytes never change.
 func (o *outbox) take(c *conn) (ack uint64, p []byte, more bool) {
 	o.Lock()
@@ -48,6 +62,9 @@ func (o *outbox) take(c *conn) (ack uint64, p []byte, more bool) {
 	c.at = max(c.at, o.start) // guards against a peer that acknowledges unsent bytes
 	p = o.from(c.at)
 	p = p[:min(len(p), maxBacklog)]
+	if ack > 0 || len(p) > 0 {
+		c.drained.Store(false)
+	}
 	if c.at += uint64(len(p)); !o.keep {
 		o.drop(c.at)
 	}

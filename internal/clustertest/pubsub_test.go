@@ -253,6 +253,23 @@ func TestMessagesWhileSlotsMove(t *testing.T) {
 	b.check(true)
 }
 
+// Messages stay complete and ordered when several loops write to one encrypted connection, and when a change of the
+// bus's policy closes the plaintext connections.
+func TestMessagesOverTLS(t *testing.T) {
+	checkOnly(t)
+	parallel(t)
+	c := Start(t, Options{Args: append(testenv.NewCerts(t).Flags(), "--threads", "4")})
+	c.WaitBalanced()
+	b := broadcastExcept(t, c, nil)
+	for _, mode := range []string{"optional", "yes"} {
+		for _, n := range c.Nodes {
+			mustDo(t, n.Client(), "config", "set", "tls-cluster", mode)
+		}
+		b.awaitProgress()
+	}
+	b.check(true)
+}
+
 // When a node dies or hangs, messages from other nodes' clients are retried without duplicates. A dead node's
 // publishers lose only unacknowledged messages. A hung node's subscribers resume with it.
 func TestMessagesInFailover(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 )
 
 // floorPackage is a node that does only I/O. It supports redis-benchmark's GET and SET with 32-byte values.
-const floorPackage = "server/internal/floor"
+const floorPackage = "server/internal/netloop/floor"
 
 func isFloor(name string) bool { return strings.HasPrefix(name, "floor-") }
 

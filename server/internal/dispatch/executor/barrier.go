@@ -280,13 +280,21 @@ func (e *Executor) CloseBarrier() {
 	e.barriers = append(e.barriers, b)
 	e.barrierBytes += b.replyBytes()
 	e.barrierCount.Store(int32(len(e.barriers)))
-	e.Barrier = e.newBarrier()
+	e.Barrier = e.spareBarriers.get()
 }
 
-func (e *Executor) newBarrier() *Barrier {
-	if n := len(e.spareBarriers); n > 0 {
-		b := e.spareBarriers[n-1]
-		e.spareBarriers = e.spareBarriers[:n-1]
+type barrierPool []*Barrier
+
+func (p *barrierPool) put(b *Barrier) {
+	if b.reset(); len(*p) < maxSpareBarriers {
+		*p = append(*p, b)
+	}
+}
+
+func (p *barrierPool) get() *Barrier {
+	if n := len(*p); n > 0 {
+		b := (*p)[n-1]
+		*p = (*p)[:n-1]
 		return b
 	}
 	return &Barrier{}
@@ -325,10 +333,7 @@ func (e *Executor) OpenBarriers() {
 		} else {
 			e.openBarrier(b)
 		}
-		b.reset()
-		if len(e.spareBarriers) < maxSpareBarriers {
-			e.spareBarriers = append(e.spareBarriers, b)
-		}
+		e.spareBarriers.put(b)
 	}
 	if n > 0 {
 		e.barriers = slices.Delete(e.barriers, 0, n)

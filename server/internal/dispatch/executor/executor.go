@@ -47,8 +47,8 @@ type Executor struct {
 	barriers      []*Barrier   // barriers of earlier batches that are still waiting, oldest first
 	barrierCount  atomic.Int32 // len(barriers), for other goroutines
 	barrierBytes  int          // size of the replies in barriers
-	spareBarriers []*Barrier
-	awaited       awaited
+	spareBarriers barrierPool
+	Awaited       Awaited // valid while there are barriers
 
 	blocked   blockedState
 	reads     incrementalReads

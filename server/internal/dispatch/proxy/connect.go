@@ -29,8 +29,8 @@ const (
 	// freeUnusedAfter is how long a link keeps its buffers without a request.
 	freeUnusedAfter = 5 * time.Second
 	redialMax       = time.Second // maximum backoff between dials
-	// slowDial is how late a blocking request may still be sent for a client that has hung up. It is not zero, because a
-	// client that has only shut down its sending side expects an element that is already there.
+	// slowDial is how late a blocking request may still be sent for a client that has hung up. It is not zero, because
+	// a client that has only shut down its sending side expects an element that is already there.
 	slowDial = 100 * time.Millisecond
 )
 

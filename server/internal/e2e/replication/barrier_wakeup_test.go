@@ -20,15 +20,15 @@ func TestOnlyAwaitedAcksWakeALoop(t *testing.T) {
 		l.Executor.AwaitAcks()
 		for acked := uint64(8); acked <= 11; acked++ {
 			replica.AckedSeq.Store(acked)
-			if woken, notices := l.Executor.AcksArrived(), l.Executor.AwaitAcks(); woken != (acked >= 10) || notices != woken {
+			if woken, notices := l.Executor.Awaited.Arrived(), l.Executor.AwaitAcks(); woken != (acked >= 10) || notices != woken {
 				t.Errorf("%d of 10 acknowledged: woken %v, notices by itself %v", acked, woken, notices)
 			}
 		}
 	})
 	sink.Want(t, "$-1\r\n")
 	nodetest.OnLoop(t, l, func() {
-		if l.Executor.AcksArrived() {
-			t.Error("a loop without a barrier is woken")
+		if l.Executor.Barriers() > 0 {
+			t.Error("the barrier has not opened")
 		}
 	})
 }

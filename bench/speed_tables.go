@@ -109,7 +109,7 @@ func (r *speedTables) writeFigures(w io.Writer, driver, head string) {
 			}
 			rival := r.table.baseline(s, p)
 			base := cell{rival, p}
-			fmt.Fprintf(w, "| %s | %d | %d | %d | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", p.test, p.depth, p.size, p.clients, s,
+			fmt.Fprintf(w, "| %s | %d | %d | %d | %s | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", p.test, p.depth, p.size, p.clients, s,
 				formatCell(r.table.median(k, rps), 0), formatCell(r.table.median(k, p50), 2), formatCell(r.table.median(k, p99), 2), formatCell(r.table.median(k, p999), 2),
 				formatCell(r.table.median(k, cpu), 2), r.table.spread(k, base, rps), r.table.spread(k, base, p99), r.table.spread(k, base, cpu), rival)
 		}

@@ -41,6 +41,8 @@ type Broker struct {
 	loops     []*Loop // all are added before Start
 	connLoops []*Loop // the loops that serve connections
 
+	probeTimeout time.Duration // how long a new connection waits for its loop
+
 	listeners  atomic.Pointer[[]*listener] // lock-free snapshot of mu.listeners
 	sources    atomic.Pointer[[]*source]   // lock-free snapshot of mu.sources
 	syncs      atomic.Uint64               // the latest sync number; a peer echoes it once it has our subscriptions
@@ -62,6 +64,7 @@ type Broker struct {
 func New(opt Options) *Broker {
 	b := &Broker{opt: opt, local: newLocalStamp(), kick: make(chan struct{}, 1)}
 	b.self = &listener{broker: b, id: opt.Self}
+	b.probeTimeout = min(opt.NodeTimeout/ticksInTimeout, maxProbeTime)
 	b.subs.init()
 	b.subs.onOverBudget, b.inbox.broker = b.logSlowPatterns, b
 	b.listeners.Store(new([]*listener))

@@ -194,6 +194,7 @@ func (c *testCluster) breakAll(cut ...ring.NodeID) {
 // lost wake-up hangs the test.
 func startLoop(t testing.TB, b *Broker) *testLoop {
 	l := new(testLoop)
+	b.probeTimeout = testTimeout
 	group, err := netloop.New(netloop.Options{Loops: 1, Logger: b.opt.Logger, BatchEnd: l.endBatch})
 	if err != nil {
 		t.Fatal(err)

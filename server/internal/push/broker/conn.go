@@ -20,12 +20,15 @@ const maxBacklog = 256 << 10
 // conn is a connection to another broker. An event loop reads and writes it. The goroutine that has made the handshake
 // sleeps in serve, and only does the work that is too slow for a loop.
 type conn struct {
-	loop    *Loop
+	loop    *Loop                   // nil if goroutines serve the connection, because its loop was stalled
 	ctx     context.Context         // ends with the connection
 	close   context.CancelCauseFunc // never blocks; any goroutine may call it
 	jobs    chan func() error       // holds at most one, because reading pauses until it is done
 	due     atomic.Bool             // there may be new output
 	receive func(p []byte) error    // handles input, on the loop
+
+	dueTicks   atomic.Int32  // ticks for which due has been set
+	wakeWriter chan struct{} // replaces due if there is no loop
 
 	receiving sync.Mutex // held during receive, so that no call outlasts serve
 	in        framer     // belongs to receive, or to the job that it has offloaded
@@ -45,10 +48,14 @@ func (l *Loop) ServeConns(ev *netloop.Loop, onInput func()) {
 	l.broker.connLoops = append(l.broker.connLoops, l)
 }
 
-// newConn returns a connection that is not attached to an outbox yet. The caller must close it.
+// newConn returns a connection that is not attached to an outbox yet. It waits up to probeTimeout for the loop. The
+// caller must close the connection.
 func (b *Broker) newConn(ctx context.Context, peer ring.NodeID) *conn {
 	index := uint(b.opt.Map().IndexOf(peer)) % uint(len(b.connLoops))
 	c := &conn{loop: b.connLoops[index], jobs: make(chan func() error, 1)}
+	if !c.loop.responds(ctx) {
+		c.loop, c.wakeWriter = nil, make(chan struct{}, 1)
+	}
 	c.ctx, c.close = context.WithCancelCause(ctx)
 	return c
 }
@@ -56,7 +63,9 @@ func (b *Broker) newConn(ctx context.Context, peer ring.NodeID) *conn {
 // serve hands nc to the loop, runs offloaded jobs until the connection ends, and returns the reason. It does not wait
 // for the loop to close the socket, so the clients of other loops learn of a lost stream even if that loop hangs.
 func (c *conn) serve(nc net.Conn, receive func(p []byte) error) error {
-	c.receive = receive
+	if c.receive = receive; c.loop == nil {
+		return c.serveWithoutLoop(nc)
+	}
 	h := &handover{Conn: nc, released: func() { c.close(net.ErrClosed) }}
 	c.loop.ev.Adopt(h, c.opened)
 	for c.ctx.Err() == nil {
@@ -98,6 +107,12 @@ func (h *handover) Handover(abort func(error)) (net.Conn, func()) {
 
 // offload pauses reading until serve has run job. Only receive may call it, as its last action.
 func (c *conn) offload(job func() error) {
+	if c.loop == nil {
+		if err := job(); err != nil {
+			c.close(err)
+		}
+		return
+	}
 	c.sock.Pause()
 	c.jobs <- job
 }
@@ -145,6 +160,13 @@ func (c *conn) Close(*netloop.Conn, error) {
 // requestFlush makes the loop's next Work call flush. It is safe for concurrent use. from is the loop whose Work is
 // calling, which needs no wake-up, or nil.
 func (c *conn) requestFlush(from *Loop) {
+	if c.loop == nil {
+		select {
+		case c.wakeWriter <- struct{}{}:
+		default:
+		}
+		return
+	}
 	if c.due.Load() || c.due.Swap(true) {
 		return
 	}
@@ -166,6 +188,7 @@ func (l *Loop) flushConns() {
 // flush moves output to the socket, which the loop writes at the end of the batch.
 func (c *conn) flush() {
 	c.due.Store(false)
+	c.dueTicks.Store(0)
 	for more := true; more && !c.sock.Closed(); {
 		if c.sock.Backlog() >= maxBacklog {
 			c.sock.NotifyDrained()

@@ -23,7 +23,7 @@ func tick(nodes []*testNode, ticks int) {
 	}
 }
 
-// TestBusyLoopKeepsStreams stalls the loop that serves a's connections for just under the timeout, with a full queue.
+// TestBusyLoopKeepsStreams stalls the loop that serves a's connections for just under redialTicks, with a full queue.
 func TestBusyLoopKeepsStreams(t *testing.T) {
 	nodes := newTestCluster(t, neverTimeout, "a", "b").startAll()
 	a, busy, b := nodes[0].loops[0], nodes[0].loops[1], nodes[1].loops[0]
@@ -36,7 +36,7 @@ func TestBusyLoopKeepsStreams(t *testing.T) {
 		for queued := true; queued; {
 			queued = busy.post(func() {})
 		}
-		tick(nodes, timeoutTicks-1)
+		tick(nodes, redialTicks-1)
 		release()
 		eventually(t, "heartbeats to arrive", func() bool {
 			return !slices.ContainsFunc(nodes, func(n *testNode) bool {
@@ -51,7 +51,7 @@ func TestBusyLoopKeepsStreams(t *testing.T) {
 }
 
 // TestHungLoopLosesStream checks that the other loops are told while the connection's loop still hangs, and that they
-// get no stale events afterwards.
+// get no stale events afterwards. The new connection waits for that loop here, so the peer is dropped.
 func TestHungLoopLosesStream(t *testing.T) {
 	nodes := newTestCluster(t, neverTimeout, "a", "b").startAll()
 	a := nodes[0].loops[0]

@@ -186,7 +186,11 @@ func (l *Loop) flushStreams() {
 	l.broker.coalescing.Add(-1)
 	for _, to := range *l.broker.listeners.Load() {
 		to.out.Lock()
-		to.out.flushFrom(l)
+		if to.silentTicks.Load() < directWriteTicks {
+			to.out.flushFrom(l)
+		} else {
+			to.out.requestFlush(l)
+		}
 		to.out.Unlock()
 	}
 }

@@ -16,7 +16,12 @@ const (
 	ticksInTimeout = 8
 	heartbeatTicks = 2                  // heartbeat interval of a node with subscriptions
 	downTicks      = 4                  // silence after which a node is dropped if the leader considers it down
+	redialTicks    = ticksInTimeout     // silence after which a source resumes its stream on a new connection
 	timeoutTicks   = 2 * ticksInTimeout // silence after which any node is dropped
+
+	// directWriteTicks is the silence after which other loops stop writing to a connection. Their messages would hide
+	// from the peer that the connection's loop is stalled.
+	directWriteTicks = heartbeatTicks + 1
 )
 
 // peerState is the broker's view of the other nodes.
@@ -208,8 +213,8 @@ func (b *Broker) checkSource(s *source, tick bool) (busy bool) {
 		s.silentTicks.Store(0)
 		return false
 	}
-	if tick && !s.blocked.Load() {
-		s.silentTicks.Add(1)
+	if tick {
+		s.countTick()
 	}
 	if tick && b.mu.ticks%heartbeatTicks == 0 {
 		s.sync()

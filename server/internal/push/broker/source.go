@@ -40,6 +40,7 @@ type source struct {
 
 	out        outbox // subscription updates; its mutex guards the fields below
 	sentAll    bool   // all subscriptions have been queued on this connection
+	stalled    bool   // the last connection ended with errStalled
 	generation uint64 // counts connections; only serve changes it
 }
 
@@ -96,9 +97,10 @@ func (s *source) dialSoon() {
 func (s *source) serve(ctx context.Context, nc net.Conn) (useful bool) {
 	s.refused.Store(false)
 	defer s.broker.Refresh()
+	c := s.broker.newConn(ctx, s.id)
+	defer c.close(nil)
 	err := s.handshake(nc)
 	if err == nil {
-		c := s.broker.newConn(ctx, s.id)
 		defer s.attach(c)()
 		if err = c.serve(nc, func(p []byte) error { return s.receive(ctx, c, p) }); !errors.Is(err, errFrame) {
 			return true
@@ -133,8 +135,10 @@ func (s *source) attach(c *conn) (end func()) {
 	s.out.Lock()
 	s.generation++
 	s.out.attach(c, 0)
-	s.dropped.Store(false)
-	s.silentTicks.Store(0)
+	if s.dropped.Swap(false) || !s.stalled { // a peer that only completes handshakes must still time out
+		s.silentTicks.Store(0)
+	}
+	s.stalled = false
 	s.out.Unlock()
 	s.broker.opt.Go(func() { s.sendAllSubscriptions(c) })
 	s.connected.Store(true)
@@ -191,7 +195,10 @@ func (s *source) receive(ctx context.Context, c *conn, p []byte) error {
 	s.silentTicks.Store(0)
 	before := s.at
 	err := c.in.feed(p, s.handleFrames)
-	if c.sock.ReadLong(c.in.inLongFrame()); err != nil || s.at == before {
+	if c.loop != nil {
+		c.sock.ReadLong(c.in.inLongFrame())
+	}
+	if err != nil || s.at == before {
 		return err
 	}
 	if !s.broker.inbox.lagging.Load() {
@@ -201,7 +208,10 @@ func (s *source) receive(ctx context.Context, c *conn, p []byte) error {
 	mark := s.broker.inbox.watermark()
 	c.offload(func() error {
 		s.blocked.Store(true)
-		s.broker.inbox.await(ctx, mark)
+		s.broker.inbox.await(c.ctx, mark)
+		if !errors.Is(context.Cause(c.ctx), errStalled) { // after a stall, heartbeats need a new connection now
+			s.broker.inbox.await(ctx, mark)
+		}
 		s.blocked.Store(false)
 		s.acknowledge(c)
 		return nil

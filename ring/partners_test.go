@@ -135,3 +135,23 @@ func TestPartnerInvariants(t *testing.T) {
 		}
 	})
 }
+
+// TestPassSkipsSettledRanges checks that the work of a pass grows with ranges, not slots. A heavy primary has all nodes
+// as partners, and conflicting weights and zones take hundreds of passes.
+func TestPassSkipsSettledRanges(t *testing.T) {
+	const nodes = 24
+	primary, holders := make([]Index, Slots), make([][]Index, Slots)
+	for slot := range holders {
+		holders[slot] = []Index{Index(1 + slot*(nodes-1)/Slots)}
+	}
+	rp := newReplicaPlacer(newNodeWeights(nodes, testMembers(1, nodes), func(i int) int { return i }), primary, holders, 1, false)
+	rp.fixed = func(int) bool { return false }
+	tried := 0
+	rp.pass(func(int, Index, Index) (float64, bool) {
+		tried++
+		return 0, false
+	})
+	if tried == 0 || tried > nodes*nodes {
+		t.Errorf("%d moves tried for %d ranges", tried, nodes-1)
+	}
+}

@@ -337,10 +337,12 @@ func (rp *replicaPlacer) canHold(r Index, others []Index) bool {
 // pass moves each replica that better accepts to its best receiver, and returns the number of moves.
 func (rp *replicaPlacer) pass(better func(slot int, from, to Index) (float64, bool)) int {
 	moves := 0
+	settled := -1 // the last slot tried, if it had no move: then a slot with the same nodes has none either
 	for slot, list := range rp.holders {
-		if rp.fixed(slot) {
+		if rp.fixed(slot) || settled >= 0 && rp.same(settled, slot) {
 			continue
 		}
+		settled = slot
 		for k, from := range list {
 			if !rp.uneven(slot, from) {
 				continue
@@ -354,7 +356,7 @@ func (rp *replicaPlacer) pass(better func(slot int, from, to Index) (float64, bo
 			if best != None {
 				rp.count(slot, from, -1)
 				rp.count(slot, best, 1)
-				list[k] = best
+				list[k], settled = best, -1
 				moves++
 			}
 		}

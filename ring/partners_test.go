@@ -3,6 +3,7 @@ package ring
 import (
 	"fmt"
 	"math"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -153,5 +154,17 @@ func TestPassSkipsSettledRanges(t *testing.T) {
 	})
 	if tried == 0 || tried > nodes*nodes {
 		t.Errorf("%d moves tried for %d ranges", tried, nodes-1)
+	}
+}
+
+// TestTargetMemoryWithoutReplicas covers the only large clusters in which all nodes are partners of each other.
+func TestTargetMemoryWithoutReplicas(t *testing.T) {
+	m, goal := settledMap(t, testMembers(1, 300), 0), Goal{Costs: noisy(1)}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	must(Target(m, goal))(t)
+	runtime.ReadMemStats(&after)
+	if used := (after.TotalAlloc - before.TotalAlloc) >> 20; used > 100 {
+		t.Errorf("Target allocates %d MB", used)
 	}
 }

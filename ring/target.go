@@ -281,7 +281,7 @@ func (t *target) chooseReplicas() {
 	if t.goal.Pinned && len(t.node) == 1 {
 		copies = min(t.goal.Replicas, 1) // a draining node's data can leave only through a replica on the last node
 	}
-	weighs := t.balance != nil && t.balance.total[inBytes] > 0
+	weighs := copies > 0 && t.balance != nil && t.balance.total[inBytes] > 0
 	for slot := range t.holders {
 		t.holders[slot] = t.keep(slot)
 	}

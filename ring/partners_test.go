@@ -168,3 +168,23 @@ func TestTargetMemoryWithoutReplicas(t *testing.T) {
 		t.Errorf("Target allocates %d MB", used)
 	}
 }
+
+// TestFewerReplicasKeepZones lowers the replica count of non-empty slots, whose remaining replicas cannot move.
+func TestFewerReplicasKeepZones(t *testing.T) {
+	for _, nodes := range []int{9, 24} {
+		members := testMembers(1, nodes)
+		for i := range members {
+			members[i].Zone = fmt.Sprint(i % 3)
+		}
+		m := must(Target(settledMap(t, members, 3), Goal{Replicas: 2, Pinned: true}))(t)
+		lacking := 0
+		for _, s := range m.Slots {
+			if p, a, b := m.Nodes[s.Primary].Zone, m.Nodes[s.Replicas[0]].Zone, m.Nodes[s.Replicas[1]].Zone; p == a || p == b || a == b {
+				lacking++
+			}
+		}
+		if lacking > 0 {
+			t.Errorf("%d nodes: %d slots lost a zone", nodes, lacking)
+		}
+	}
+}

@@ -266,6 +266,8 @@ func (rp *replicaPlacer) trim(slot int) {
 			over := rp.over(r) + rp.overPair(slot, r)
 			if stray {
 				over = math.Inf(1)
+			} else if fixed && !rp.weights.inUnusedZone(int(r), rp.others(slot, k)) {
+				over += 4 * Slots // outweighs any load, because a fixed slot would not regain a lost zone
 			} else if crowded {
 				over += Slots // drop this one before a merely surplus one
 			}

@@ -29,6 +29,7 @@ const (
 	subjectTen          = "ringcache-10-proxied" // like subjectCluster, with ten nodes
 	subjectFloor        = "floor-1"              // only the I/O of subjectNode
 	subjectFloorCluster = "floor-3"              // only the I/O of subjectCluster
+	subjectFloorTen     = "floor-10"             // only the I/O of subjectTen
 	subjectProxy        = "twemproxy-3"          // three redis-servers without replicas behind twemproxy
 	subjectMemcached    = "memcached"            // driven by bench/load, as it does not speak RESP
 	acksPrimary         = "@primary"             // name suffix that adds --acks primary
@@ -40,10 +41,12 @@ var allSubjects = []string{
 	subjectRedis, subjectNode, subjectMemcached, subjectProxy, subjectCluster, subjectRedisCluster, subjectAware,
 }
 
-var knownSubjects = append(slices.Clone(allSubjects), subjectValkey, subjectTen, subjectFloor, subjectFloorCluster,
+var knownSubjects = append(slices.Clone(allSubjects), subjectValkey, subjectTen, subjectFloor, subjectFloorCluster, subjectFloorTen,
 	subjectCluster+acksPrimary, subjectAware+acksPrimary, subjectCluster+noColocate)
 
-var nodesOf = map[string]int{subjectNode: 1, subjectCluster: 3, subjectAware: 3, subjectTen: 10, subjectFloor: 1, subjectFloorCluster: 3}
+var nodesOf = map[string]int{
+	subjectNode: 1, subjectCluster: 3, subjectAware: 3, subjectTen: 10, subjectFloor: 1, subjectFloorCluster: 3, subjectFloorTen: 10,
+}
 
 const (
 	startTimeout = 3 * time.Minute // enough for twenty nodes on two cores

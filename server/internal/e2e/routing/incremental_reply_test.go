@@ -2,6 +2,7 @@ package routing
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -29,6 +30,7 @@ func fillHash(c *nodetest.Client, key string, n int) {
 // TestOthersAreServedBetweenSteps checks that a PING is answered during a local or forwarded read of a large hash.
 func TestOthersAreServedBetweenSteps(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(max(2, runtime.GOMAXPROCS(0)))) // a busy loop never yields to the test
 	nodes := nodetest.Start(t, 2, 1)
 	key, other := nodetest.KeyOn(0, 2, "h"), nodes[0].Client(t)
 	const size = 50000

@@ -42,9 +42,10 @@ type Loop struct {
 	stopping     bool
 	linger       bool // closing connections wait for TCP to acknowledge their output
 
-	load   atomic.Int32 // accepted connections assigned to this loop
-	asleep atomic.Bool  // the loop waits, or is about to: a post must wake it
-	posted atomic.Int32 // len(queue.fns), readable without its lock
+	load   atomic.Int32   // accepted connections assigned to this loop
+	asleep atomic.Bool    // the loop waits, or is about to: a post must wake it
+	posted atomic.Int32   // len(queue.fns), readable without its lock
+	waking sync.WaitGroup // posts that still use the poller's descriptor
 
 	// queue has the functions posted by other goroutines. No other lock is acquired under it.
 	queue struct {
@@ -159,17 +160,21 @@ func (l *Loop) postAlways(fn func()) bool { return l.post(fn, 1<<30) }
 
 func (l *Loop) post(fn func(), bound int) bool {
 	l.queue.Lock()
-	defer l.queue.Unlock()
 	if l.queue.closed || len(l.queue.fns) >= bound {
+		l.queue.Unlock()
 		return false
 	}
 	l.queue.fns = append(l.queue.fns, fn)
 	l.posted.Store(int32(len(l.queue.fns)))
-	// A busy loop checks posted before it sleeps, so only the first post to a sleeping loop costs a system call. The
-	// lock keeps the poller's descriptor from being closed and reused meanwhile.
-	if l.asleep.Load() && l.asleep.CompareAndSwap(true, false) {
-		l.poll.wake()
+	// A busy loop checks posted before it sleeps, so only the first post to a sleeping loop costs a system call.
+	if !l.asleep.Load() || !l.asleep.CompareAndSwap(true, false) {
+		l.queue.Unlock()
+		return true
 	}
+	l.waking.Add(1)
+	l.queue.Unlock() // first, because the woken loop needs the lock at once
+	l.poll.wake()
+	l.waking.Done()
 	return true
 }
 
@@ -425,5 +430,6 @@ func (l *Loop) shutdown() {
 	l.poll.lastWrites(l)
 	l.Each(func(c *Conn) { c.Close(nil) })
 	l.settle()
+	l.waking.Wait()
 	l.poll.close()
 }

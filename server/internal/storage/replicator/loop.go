@@ -84,11 +84,9 @@ func (l *Loop) Send() {
 		switch {
 		case f.l == l:
 			f.pump()
-		case f.sender.Pending() > 0 && f.posted.CompareAndSwap(false, true):
+		case !f.posted.Load() && f.sender.Pending() > 0: // Pending takes a lock that all loops share
 			// Blocking on another loop's queue could deadlock. If the queue is full, that loop pumps at its next tick.
-			if !f.l.ev.Post(f.pumpPosted) {
-				f.posted.Store(false)
-			}
+			f.postPump()
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // The most bytes that one system call writes or syncs, with any policy.
-const maxWriteBytes, maxSyncBytes = 1 << 20, 2 * syncBytes
+const maxWriteBytes, maxSyncBytes = 1 << 20, 16 << 20
 
 // progressFS tells a slow disk from one that hangs. It limits the work of each call, and notes when the last one ended.
 type progressFS struct {

@@ -14,8 +14,8 @@ const (
 	maxLag        = 1800 * time.Millisecond
 	watchInterval = 100 * time.Millisecond
 	// syncBytes is how much may be written without a sync, except with the policy Never. Longer syncs would stall the
-	// writer, and the Raft log on the same disk.
-	syncBytes = 8 << 20
+	// writer, the Raft log on the same disk, and an event loop on the same CPU.
+	syncBytes = 2 << 20
 )
 
 func (j *Journal) wakeWriter() {
@@ -33,6 +33,7 @@ type round struct {
 	at    time.Duration // when it was taken
 	sync  bool
 	last  bool // the journal is closed
+	yield clock.Yielder
 }
 
 func (j *Journal) runWriter() {
@@ -70,6 +71,9 @@ func (j *Journal) runRound(r *round) {
 			continue
 		}
 		_ = j.onDisk(r, func() error { return j.files.write(op.block) }, func() { j.mu.written(op.block) })
+		if len(op.block) > blockBytes/2 { // bulk data, as of a snapshot
+			r.yield.After(len(op.block))
+		}
 	}
 	if r.sync || j.Policy() != Never && j.files.unsynced() >= syncBytes {
 		began := clock.Mono()

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -19,9 +20,6 @@ func (rep *Replicator) Record(sink replication.Sink) *replication.Recorder {
 const (
 	// snapshotStep is about how many bytes a snapshot copies before it releases the slot's latch.
 	snapshotStep = 16 << 10
-	// yieldBytes is how many it copies before it yields the CPU. An event loop on the same CPU would otherwise wait for
-	// the kernel's time slice, several milliseconds. Unlike a sleep, a yield costs nothing on an idle CPU.
-	yieldBytes = 48 << 10
 	// snapshotRetry is how often a snapshot checks a slot that has uncommitted or unapplied changes.
 	snapshotRetry = time.Millisecond
 	// stepsBetweenTxns is how many steps such a slot may take between transactions, in each snapshotRetry. It might
@@ -76,7 +74,7 @@ func (rep *Replicator) Snapshot(ctx context.Context, to *replication.Recorder, p
 	rep.snapshots.toggle(s)
 	defer rep.snapshots.toggle(s)
 	to.BeginSnapshot()
-	sinceYield := 0
+	var yield clock.Yielder
 	stalled := false // a slot has taken no step for a node timeout, so others may be in the same transaction
 	for slot := range uint16(ring.Slots) {
 		for done, waited := false, time.Duration(0); !done; {
@@ -94,10 +92,7 @@ func (rep *Replicator) Snapshot(ctx context.Context, to *replication.Recorder, p
 				time.Sleep(snapshotRetry)
 				waited += snapshotRetry
 			}
-			if sinceYield += bytes; sinceYield >= yieldBytes {
-				sinceYield = 0
-				yieldCPU()
-			}
+			yield.After(bytes)
 			if err := pace(slot, bytes); err != nil {
 				return err
 			}

@@ -1,4 +1,4 @@
-package replicator
+package clock
 
 import "syscall"
 

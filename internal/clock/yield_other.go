@@ -1,5 +1,5 @@
 //go:build !linux
 
-package replicator
+package clock
 
 func yieldCPU() {}

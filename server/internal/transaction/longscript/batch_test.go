@@ -178,6 +178,23 @@ func TestRepeatedRepliesAreGuessed(t *testing.T) {
 	})
 }
 
+// A script may fit the inline limits only with guesses, so it must learn them although it ends on a goroutine.
+func TestLongScriptLearnsItsReplies(t *testing.T) {
+	const source = "local n = 0 for i = 1, 30 do n = n + redis.call('llen', i) end redis.call('set', 'd', n) return n"
+	synctest.Test(t, func(t *testing.T) {
+		run := newTracer(t, strings.NewReplacer())
+		if got := run(source); !got.goroutine {
+			t.Fatalf("the first run got %+v", got)
+		}
+		for range 2 * (guessScore + 1) {
+			run(source)
+		}
+		if got, want := run(source), (trace{reply: ":0", rounds: 1}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	})
+}
+
 // A wrong guess that leads to an unavailable slot is never checked. It must not fail every later run too.
 func TestUncheckedGuessIsNotRepeated(t *testing.T) {
 	const source = "if redis.call('exists', 'a') + redis.call('llen', 'b') + redis.call('strlen', 'c') == 0 then redis.call('set', ARGV[1], 1) end return 1"

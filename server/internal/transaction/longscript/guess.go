@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"hash/maphash"
 
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -61,12 +60,24 @@ func (a *attempt) guess(c *call) []byte {
 	return a.batch.add(c, logged.reply)
 }
 
+// learn records a finished attempt that began inline. One that outgrew the inline limits may fit them with guesses, so
+// it counts as slow only once there is nothing left to learn.
+func (a *attempt) learn() {
+	r := &a.replay
+	if r.runs == 0 {
+		return
+	}
+	learning := a.w.runner.history.learn(r.log, gainOf(r.log, a.writes.any()))
+	a.w.script.Replays.Record(a.inline || learning)
+	*r = replayLog{}
+}
+
 // gainOf returns 1 if a finished run would gain from guesses, or else -1. A read-only run would not, because a
 // transaction with guesses always needs prepare records.
-func gainOf(log []call) int {
-	used, writes := 0, false
+func gainOf(log []call, writes bool) int {
+	used := 0
 	for i := range log {
-		if writes = writes || log[i].Row.Has(command.Write); !log[i].unused {
+		if !log[i].unused {
 			used++
 		}
 	}
@@ -76,8 +87,9 @@ func gainOf(log []call) int {
 	return -1
 }
 
-// learn records the replies of an attempt's inline runs. Each repeated reply earns gain points.
-func (h history) learn(log []call, gain int) {
+// learn records the replies of an attempt's inline runs. Each repeated reply earns gain points. It reports
+// whether a reply is about to be guessed.
+func (h history) learn(log []call, gain int) (learning bool) {
 	if len(h) > maxSites {
 		clear(h)
 	}
@@ -86,12 +98,14 @@ func (h history) learn(log []call, gain int) {
 		switch last := h[c.site]; {
 		case last != nil && bytes.Equal(last.reply, c.reply):
 			last.score = min(max(last.score+gain, minScore), maxScore)
+			learning = learning || gain > 0 && last.score > 0 && last.score <= guessScore
 		case last != nil:
 			last.reply, last.score = appendGuessable(last.reply[:0], c.reply), max(last.score-missPenalty, minScore)
 		case gain > 0:
 			h[c.site] = &lastReply{reply: appendGuessable(nil, c.reply)}
 		}
 	}
+	return learning
 }
 
 func appendGuessable(dst, reply []byte) []byte {

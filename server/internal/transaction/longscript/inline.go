@@ -48,8 +48,6 @@ func (a *attempt) runInline() {
 		}
 		began := time.Now()
 		if reply := a.runScript(m.inlineCtx, &a.w.list[0]); reply != nil {
-			a.w.script.Replays.Record(true)
-			m.history.learn(r.log, gainOf(r.log))
 			a.end(reply, false)
 			return
 		}
@@ -61,8 +59,6 @@ func (a *attempt) runInline() {
 	case a.batch.guesses: // check them first: the run may have stopped only because of them
 		a.pending.flushes = true
 	default:
-		m.history.learn(r.log, 0)
-		a.w.script.Replays.Record(false)
 		a.inline, a.pending.flushes = false, !a.batch.empty()
 	}
 }

@@ -39,6 +39,7 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 		case p.plan != nil:
 			steps = a.nextOfPlan(results)
 		case a.ended:
+			a.learn()
 			return nil
 		case a.inline:
 			a.runInline()

@@ -127,7 +127,7 @@ func TestVirtualSyncFailsInTransaction(t *testing.T) {
 			for _, n := range failing {
 				n.disk.FailNextSync()
 			}
-			c.nodes[2].want(fmt.Sprintf("*2|:%d|:%d|", -1-i, 1+i), transfer(from, to)...)
+			c.nodes[2].want(fmt.Sprintf("*2|:%d|:%d|", -1-i, 1+i), bankTransfer(from, to)...)
 			c.awaitHealthy()
 		}
 		c.restartAll()
@@ -147,7 +147,7 @@ func TestVirtualSnapshotOfSlotInDoubt(t *testing.T) {
 			if !durable {
 				down.disk.Hang()
 			}
-			reply := n.background(transfer(from, to)...)
+			reply := n.background(bankTransfer(from, to)...)
 			pause(syncTime / 2)
 			down.nic.down.Store(true)
 			pause(10 * syncTime)
@@ -174,7 +174,7 @@ func TestVirtualDiskHangsInTransaction(t *testing.T) {
 		hanging, n := c.nodes[1], c.nodes[2]
 		from, to := c.keyOn("from", c.nodes[0], n), c.keyOn("to", hanging)
 		hanging.disk.Hang()
-		n.want("*2|:-1|:1|", transfer(from, to)...)
+		n.want("*2|:-1|:1|", bankTransfer(from, to)...)
 		if n.holders(to)[0] == hanging {
 			c.t.Error("the slot has not failed over")
 		}

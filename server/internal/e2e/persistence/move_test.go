@@ -8,15 +8,23 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// drain starts to move all slots to other nodes.
-func (n *node) drain() {
-	n.c.t.Helper()
+func (n *node) ownStatus() client.NodeStatus {
 	nodes := n.status().Nodes
-	self := nodes[slices.IndexFunc(nodes, func(s client.NodeStatus) bool { return s.Addr == n.addr })]
-	if got := n.do("CLUSTER DRAIN " + self.ID); got[0] == '-' {
-		n.c.t.Fatal(got)
+	return nodes[slices.IndexFunc(nodes, func(s client.NodeStatus) bool { return s.Addr == n.addr })]
+}
+
+func (n *node) wantNoError(line string) {
+	n.c.t.Helper()
+	if got := n.do(line); got[0] == '-' {
+		n.c.t.Fatalf("%s: %s", line, got)
 	}
 }
+
+// drain starts to move all slots to other nodes.
+func (n *node) drain() { n.wantNoError("CLUSTER DRAIN " + n.ownStatus().ID) }
+
+// undrain lets empty slots return.
+func (n *node) undrain() { n.wantNoError("CLUSTER UNDRAIN " + n.ownStatus().ID) }
 
 // Without replicas, a transaction within one node waits for no disk. Some of its slots then move. The others do not,
 // because the disk of their next primary hangs.

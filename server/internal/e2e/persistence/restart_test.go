@@ -20,7 +20,7 @@ func checkOnly(t *testing.T) {
 	testenv.CheckOnly(t, "it starts whole nodes several times")
 }
 
-func transfer(from, to string) []string {
+func bankTransfer(from, to string) []string {
 	return []string{"MULTI", "DECR " + from, "INCR " + to, "EXEC"}
 }
 
@@ -42,7 +42,7 @@ func TestVirtualTransferSurvivesTwoOfThree(t *testing.T) {
 	run(t, 3, settings{"replicas": "0"}, func(c *cluster) {
 		third := c.nodes[2]
 		from, to := c.keyOn("from", c.nodes[0]), c.keyOn("to", third)
-		third.want("*2|:-1|:1|", transfer(from, to)...)
+		third.want("*2|:-1|:1|", bankTransfer(from, to)...)
 		third.want(":2|", "INCR "+to)
 		cutPower(c.others(third)...)
 		start(c.nodes...)
@@ -57,7 +57,7 @@ func TestVirtualOutcomeOutlivesPrepareRecord(t *testing.T) {
 	run(t, 3, settings{"replicas": "0", "appendfsync": "always"}, func(c *cluster) {
 		from, to := c.keyOn("from", c.nodes[0]), c.keyOn("to", c.nodes[1])
 		for i, key := range []string{from, to} { // the other slot's disk hangs
-			c.nodes[0].want(fmt.Sprintf("*2|:%d|:%d|", -1-i, 1+i), transfer(from, to)...)
+			c.nodes[0].want(fmt.Sprintf("*2|:%d|:%d|", -1-i, 1+i), bankTransfer(from, to)...)
 			c.nodes[1-i].disk.Hang()
 			pause(5 * time.Second)
 			c.nodes[i].want(":1|", "INCR {"+key+"}sync")
@@ -94,18 +94,17 @@ func TestVirtualFullSyncIsNotYetDurable(t *testing.T) {
 		primary.want("+OK|", "SET "+key+" old")
 		pause(lossWindow)
 		cutPower(replica)
-		primary.awaitReply("+OK|", "SET "+key+" new")
+		primary.awaitReply("+OK|", "SET "+key+" new-value")
+		replica.disk.HangAt("new-value")
 		replica.start()
-		// The full sync follows at once, and under everysec nothing else would sync it for a second.
-		c.await("the replica to be back", func() bool { return replica.do("GET "+key) == bulk("new") })
-		replica.disk.Hang()
+		c.await("the full sync to reach the disk", replica.disk.Hangs)
 		pause(lossWindow)
 		cutPower(c.nodes...)
 		start(c.others(primary)...)
-		replica.wantOnly(key, "new")
+		replica.wantOnly(key, "new-value")
 		start(primary)
 		c.awaitHealthy()
-		replica.want(bulk("new"), "GET "+key)
+		replica.want(bulk("new-value"), "GET "+key)
 	})
 }
 
@@ -126,6 +125,33 @@ func TestVirtualEmptiedSlotMoves(t *testing.T) {
 			c.restartAll()
 			former.want("$-1|", "GET "+key)
 		}
+	})
+}
+
+// An emptied slot returns to a node whose journal still has its key. Power fails before that journal has the reset.
+func TestVirtualEmptiedSlotReturns(t *testing.T) {
+	checkOnly(t)
+	run(t, 3, settings{"replicas": "0"}, func(c *cluster) {
+		n, former := c.nodes[0], c.nodes[2]
+		var keys []string
+		for _, name := range "abcdefghijklmnopqrstuvwxyz" { // not every slot returns
+			keys = append(keys, c.keyOn(string(name), former))
+			former.want("+OK|", "SET "+keys[len(keys)-1]+" old")
+		}
+		hasSlot := func() bool {
+			return slices.ContainsFunc(keys, func(key string) bool { return n.holders(key)[0] == former })
+		}
+		pause(lossWindow)
+		before := former.disk.Files()
+		former.want("+OK|", "FLUSHALL")
+		former.drain()
+		c.await("the slots to leave", func() bool { return former.ownStatus().PrimarySlots == 0 })
+		former.undrain()
+		c.await("a slot to return", hasSlot)
+		cutPower(c.nodes...)
+		former.disk.SetFiles(before)
+		c.restartAll()
+		n.want(":0|", "EXISTS "+strings.Join(keys, " "))
 	})
 }
 

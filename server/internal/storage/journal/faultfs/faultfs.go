@@ -63,6 +63,7 @@ type Disk struct {
 	byteTime     time.Duration // of a write
 	syncByteTime time.Duration // per unsynced byte of a file
 	hanging      chan struct{} // nil unless the disk hangs
+	hangAt       []byte        // see HangAt
 }
 
 // New returns an empty disk. The seed decides what power cuts lose.
@@ -163,12 +164,21 @@ func (d *Disk) SetWriteRate(rate int) {
 func (d *Disk) FailNextSync() { d.locked(func() { d.failSync = true }) }
 
 // Hang blocks all changes and syncs until Resume or a power cut.
-func (d *Disk) Hang() {
-	d.locked(func() {
-		if d.hanging == nil {
-			d.hanging = make(chan struct{})
-		}
-	})
+func (d *Disk) Hang() { d.locked(d.hang) }
+
+func (d *Disk) hang() {
+	if d.hangAt = nil; d.hanging == nil {
+		d.hanging = make(chan struct{})
+	}
+}
+
+// HangAt calls Hang just before the next write that contains text.
+func (d *Disk) HangAt(text string) { d.locked(func() { d.hangAt = []byte(text) }) }
+
+// Hangs reports whether the disk hangs.
+func (d *Disk) Hangs() (hangs bool) {
+	d.locked(func() { hangs = d.hanging != nil })
+	return hangs
 }
 
 // Resume ends a hang.
@@ -313,6 +323,11 @@ func (f *file) ReadAt(p []byte, offset int64) (n int, err error) {
 
 func (f *file) Write(p []byte) (n int, err error) {
 	f.m.delay(&f.m.byteTime, len(p))
+	f.m.locked(func() {
+		if f.m.hangAt != nil && bytes.Contains(p, f.m.hangAt) {
+			f.m.hang()
+		}
+	})
 	err = f.m.change(func() (err error) {
 		if n = len(p); !f.m.fits(n) {
 			n, err = n/2, syscall.ENOSPC

@@ -157,14 +157,6 @@ func (n *node) AwaitSnapshot(ctx context.Context, number uint64) (ended bool, er
 	return err != nil, err
 }
 
-// CompleteJournal waits until the journal, if there is one, has all of this node's keys.
-func (s *Server) CompleteJournal(ctx context.Context) error {
-	if s.opt.Persistence == nil {
-		return nil
-	}
-	return s.opt.Persistence.Complete(ctx)
-}
-
 // Journal returns the state of this node's journal. It does not block.
 func (s *Server) Journal() client.JournalStatus {
 	return journalStatus(s.ownJournal(), (*node)(s).AppendOnly())

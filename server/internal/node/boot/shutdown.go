@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/storage/persistence"
 )
 
 // leaveTimeout limits how long stopping the control plane may take, and also the handover of a quick shutdown.
@@ -21,7 +22,9 @@ type shutdown struct {
 	forced    context.Context // canceled to stop without a handover
 	requested chan struct{}   // signalled by SHUTDOWN; capacity 1
 
-	needsJournal bool // leave has ended without handing off all data; only the goroutine of runNode uses it
+	// Only the goroutine of runNode uses these fields.
+	journal      *persistence.Manager
+	needsJournal bool // leave has ended without handing off all data
 
 	mu          sync.Mutex         // guards what follows
 	abortCh     chan struct{}      // closed by SHUTDOWN ABORT; nil unless a SHUTDOWN is pending
@@ -180,28 +183,26 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	if !d.Alone && ctl.Resign(ctx) && d.Safe {
 		d = srv.Leave(ctx, began, s.isQuick) // confirm with the new leader, which has newer state
 	}
-	s.needsJournal = d.Alone || !d.Safe && d.Left != 0
-	if d.Alone || !d.Safe { // even without keys, because the journal may lack their deletion
-		if err := srv.CompleteJournal(ctx); err != nil {
-			log.Error("the journal is incomplete, so stopping may lose keys", "err", err)
-		}
+	needsJournal := d.Alone || !d.Safe && d.Left != 0 // even without keys, because the journal may lack their deletion
+	if needsJournal {
+		s.journal.Complete(ctx)
 	}
+	if s.forced.Err() == nil && !s.pending(true) {
+		log.Info("shutdown aborted")
+		srv.CancelLeave()
+		return false, nil
+	}
+	s.needsJournal = needsJournal
 	risk := "keys may be lost"
 	if srv.Journal().State == client.JournalOK {
 		risk = "keys may be unavailable until this node returns"
 	}
-	switch quick := s.isQuick(); {
-	case s.forced.Err() != nil:
-	case !s.pending(true):
-		log.Info("shutdown aborted")
-		srv.CancelLeave()
-		s.needsJournal = false
-		return false, nil
-	case d.Safe:
+	switch {
+	case s.forced.Err() != nil, d.Safe:
 	case d.Alone:
 		log.Info("no other node can take over the data")
 	case d.Left == 0: // no data is lost, but the others may be unable to elect a leader
-	case quick:
+	case s.isQuick():
 		log.Warn("stopping before the handoff is complete", "slots", d.Left)
 	case d.Left < 0:
 		return true, fmt.Errorf("graceful shutdown timed out after %v: no leader confirmed that other nodes have this node's data, so %s", timeout, risk)

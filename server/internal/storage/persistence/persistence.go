@@ -94,27 +94,22 @@ func (m *Manager) Journal() *journal.Journal { return m.journal }
 // Attach sets the host. It must precede Admit.
 func (m *Manager) Attach(h Host) { m.host.Store(&h) }
 
+// on reports whether the node is to keep a journal now.
+func (m *Manager) on() bool { return m.admitted.Load() && m.host.Load().Config().On }
+
 // Complete syncs the journal, or waits for a snapshot if it lacks keys, because it is new or has failed. A graceful
-// shutdown calls it while the host still runs.
-func (m *Manager) Complete(ctx context.Context) error {
-	if !m.admitted.Load() || !m.host.Load().Config().On {
-		return nil
-	}
-	if m.journal.Sync(ctx); m.journal.State() == journal.OK { // if ctx has ended, Close goes on waiting
-		return nil
-	}
-	if err := m.Hang(); err != nil {
-		return err
+// shutdown calls it while the host still runs. Writes may follow, so only Close reports whether any are missing.
+func (m *Manager) Complete(ctx context.Context) {
+	if !m.on() || m.journal.Sync(ctx) || ctx.Err() != nil || m.Hang() != nil {
+		return
 	}
 	m.opt.Logger.Info("completing the journal before exiting")
 	if s := m.Snapshots(); s.Begun != s.Ended && m.AwaitSnapshot(ctx, s.Begun) == nil {
-		return nil
+		return
 	}
-	number, err := m.RequestSnapshot()
-	if err != nil {
-		return err
+	if number, err := m.RequestSnapshot(); err == nil {
+		_ = m.AwaitSnapshot(ctx, number) // the supervisor logs a failure
 	}
-	return m.AwaitSnapshot(ctx, number)
 }
 
 // Close syncs and closes the journal, after the host has stopped. It gives up on a disk that hangs. An error means

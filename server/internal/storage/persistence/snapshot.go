@@ -39,7 +39,7 @@ func (m *Manager) Snapshots() Snapshots {
 
 // RequestSnapshot has the journal compacted, after a snapshot that is running. It returns a number for AwaitSnapshot.
 func (m *Manager) RequestSnapshot() (number uint64, err error) {
-	if !m.admitted.Load() || !m.host.Load().Config().On {
+	if !m.on() {
 		return 0, ErrOff
 	}
 	m.mu.Lock()

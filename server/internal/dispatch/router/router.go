@@ -178,18 +178,8 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 		request.Fail(r.Sink, r.Tag, err.Error())
 		return request.Finished
 	}
-	// These may write keys that they do not name. The other writes wait below, unless they are forwarded.
-	if (len(pos) == 0 || r.Row.AllSlots()) && rt.view.JournalFull() && rt.mayHold(len(r.Raw)) && rt.WaitsForCapacity(r.Row, len(r.Raw)) {
-		return request.MustHold
-	}
 	if r.Row.AllSlots() {
-		return rt.withAllSlots(r)
-	}
-	if len(pos) == 0 {
-		if !rt.ready(r) {
-			return request.MustHold
-		}
-		return rt.run(r, 0)
+		pos = nil // its keys do not say where it runs
 	}
 	var writer client // the session tracks the slots that it writes to
 	if r.Row.Has(command.Write) && !r.Row.IsReadOnly(r.Args) {
@@ -209,17 +199,22 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 		one = one && rt.view.Map.Slots[slot].Primary == rt.view.Map.Slots[rt.slots[0]].Primary
 	}
 	r.Slots = rt.slots
-	// wait instead of failing with OOM, or overflowing the journal
-	if (!one || rt.view.Map.Slots[rt.slots[0]].Primary == rt.view.Self) && rt.mayHold(len(r.Raw)) && rt.WaitsForCapacity(r.Row, len(r.Raw)) {
-		return request.MustHold
-	}
-	if !one || len(pos) > 1 && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots) {
+	forwarded := len(pos) > 0 && one && rt.view.Map.Slots[rt.slots[0]].Primary != rt.view.Self
+	switch {
+	case !forwarded && rt.mayHold(len(r.Raw)) && rt.WaitsForCapacity(r.Row, len(r.Raw)):
+		return request.MustHold // instead of failing with OOM, or overflowing the journal
+	case r.Row.AllSlots():
+		return rt.withAllSlots(r)
+	case len(pos) == 0:
+		if !rt.ready(r) {
+			return request.MustHold
+		}
+		return rt.run(r, 0)
+	case !one || len(pos) > 1 && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots):
 		return rt.split(r)
-	}
-	if rt.exec.Level() >= feature.Transactions && rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) {
+	case rt.exec.Level() >= feature.Transactions && rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf):
 		return rt.runTransaction(r)
-	}
-	if rt.view.Map.Slots[rt.slots[0]].Primary != rt.view.Self {
+	case forwarded:
 		return rt.toPrimary(r, rt.slots[0])
 	}
 	for _, slot := range rt.slots {

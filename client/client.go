@@ -59,6 +59,13 @@ type Options struct {
 
 	// TLSConfig turns on TLS. Unless it sets ServerName, the certificate must be valid for the dialed host.
 	TLSConfig *tls.Config
+	// Dialer opens the socket, below TLS. nil is a [net.Dialer].
+	Dialer Dialer
+}
+
+// Dialer opens sockets, for example through a proxy or on an in-memory network.
+type Dialer interface {
+	DialContext(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // Conn is a single connection. It is not safe for concurrent use.
@@ -84,7 +91,7 @@ func Dial(ctx context.Context, addr string, o Options) (c *Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, DefaultDialTimeout)
 	defer cancel()
 	c = &Conn{push: o.Push}
-	if err = c.connect(ctx, u.Addr, u.tlsConfig(o.TLSConfig)); err != nil {
+	if err = c.connect(ctx, cmp.Or[Dialer](o.Dialer, new(net.Dialer)), u.Addr, u.tlsConfig(o.TLSConfig)); err != nil {
 		return nil, err
 	}
 	c.r = replyReader{r: bufio.NewReaderSize(c.nc, readBuffer), max: cmp.Or(o.MaxReply, DefaultMaxReply)}
@@ -99,12 +106,11 @@ func Dial(ctx context.Context, addr string, o Options) (c *Conn, err error) {
 }
 
 // connect opens the socket, and does the TLS handshake unless config is nil.
-func (c *Conn) connect(ctx context.Context, addr string, config *tls.Config) (err error) {
+func (c *Conn) connect(ctx context.Context, d Dialer, addr string, config *tls.Config) (err error) {
 	network := "tcp"
 	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
 		network, addr = "unix", path
 	}
-	var d net.Dialer
 	c.socket, err = d.DialContext(ctx, network, addr)
 	if c.nc = c.socket; err != nil || config == nil {
 		return err

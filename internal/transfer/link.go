@@ -47,7 +47,7 @@ func (l *link) connect(ctx context.Context) error {
 	}
 	_ = probe.Close()
 	login := l.target.login
-	e := endpoint.Endpoint{Addr: l.target.nodes[node].addr, User: login.User, Password: login.Password, TLS: login.TLSConfig}
+	e := endpoint.Endpoint{Addr: l.target.nodes[node].addr, User: login.User, Password: login.Password, TLS: login.TLSConfig, Dialer: login.Dialer}
 	var conn net.Conn
 	if path, ok := strings.CutPrefix(e.Addr, "unix:"); ok {
 		conn, err = new(net.Dialer).DialContext(ctx, "unix", path)

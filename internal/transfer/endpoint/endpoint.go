@@ -21,6 +21,8 @@ type Endpoint struct {
 	User, Password string
 	TLS            *tls.Config // nil for plain TCP
 	DB             int         // the database that the URL names, or AllDatabases; Dial does not select it
+
+	Dialer client.Dialer // nil for the real network
 }
 
 // IsURL reports whether text is meant as a URL rather than as a file name.
@@ -52,7 +54,7 @@ func (e Endpoint) String() string { return e.Addr }
 
 // Dial connects and logs in. The connection uses RESP2 and database 0.
 func (e Endpoint) Dial(ctx context.Context) (*client.Conn, error) {
-	c, err := client.Dial(ctx, e.Addr, client.Options{User: e.User, Password: e.Password, TLSConfig: e.TLS})
+	c, err := client.Dial(ctx, e.Addr, client.Options{User: e.User, Password: e.Password, TLSConfig: e.TLS, Dialer: e.Dialer})
 	if err != nil {
 		return nil, fmt.Errorf("connect to the source %s: %w", e, err)
 	}
@@ -61,11 +63,21 @@ func (e Endpoint) Dial(ctx context.Context) (*client.Conn, error) {
 
 // DialSocket connects without logging in, for a caller that speaks the protocol itself. See AuthCommand.
 func (e Endpoint) DialSocket(ctx context.Context) (net.Conn, error) {
-	dialer := &net.Dialer{Timeout: client.DefaultDialTimeout}
-	if e.TLS == nil {
-		return dialer.DialContext(ctx, "tcp", e.Addr)
+	ctx, cancel := context.WithTimeout(ctx, client.DefaultDialTimeout)
+	defer cancel()
+	socket, err := cmp.Or[client.Dialer](e.Dialer, new(net.Dialer)).DialContext(ctx, "tcp", e.Addr)
+	if err != nil || e.TLS == nil {
+		return socket, err
 	}
-	return (&tls.Dialer{NetDialer: dialer, Config: e.TLS}).DialContext(ctx, "tcp", e.Addr)
+	config := e.TLS.Clone()
+	host, _, _ := net.SplitHostPort(e.Addr) // without a name, the handshake fails
+	config.ServerName = cmp.Or(config.ServerName, host)
+	secured := tls.Client(socket, config)
+	if err := secured.HandshakeContext(ctx); err != nil {
+		_ = socket.Close()
+		return nil, err
+	}
+	return secured, nil
 }
 
 // AuthCommand returns the command that logs in, or nil if none is needed.

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
@@ -200,8 +201,8 @@ func (d *Driver) busy() bool {
 }
 
 // isShort reports whether a step on these slots may run in the current round. The work of most commands is bounded by
-// the size of their slots.
-func (s *txnStore) isShort(slots []uint16, unbounded bool) bool {
+// the size of their slots. In large slots it depends on the step's commands, args, which a group commit does not know.
+func (s *txnStore) isShort(slots []uint16, args [][]byte, unbounded bool) bool {
 	if s.driver.runner.loop == nil {
 		return true
 	}
@@ -209,5 +210,5 @@ func (s *txnStore) isShort(slots []uint16, unbounded bool) bool {
 	for _, slot := range slots {
 		s.withLatch(slot, func() { bytes += s.ctx.KS.SlotBytes(slot) })
 	}
-	return !unbounded && bytes <= shortStepBytes
+	return !unbounded && (bytes <= shortStepBytes || args != nil && command.TouchesAtMost(&s.ctx, args, shortStepBytes))
 }

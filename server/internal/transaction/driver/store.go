@@ -161,7 +161,7 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	defer s.trackEvents(slots, s.undoLog.MessageCount())
 	s.driver.progress.made = true
 	if g := s.groupOf(slots, raw); g != nil {
-		if !s.isShort(slots, slices.ContainsFunc(g.members, func(m *pendingRequest) bool { return m.unbounded })) {
+		if !s.isShort(slots, nil, slices.ContainsFunc(g.members, func(m *pendingRequest) bool { return m.unbounded })) {
 			return nil, txn.Deferred
 		}
 		s.driver.withHeartbeat(func() { g.run(s) })
@@ -185,7 +185,7 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 		c.Out.Error(errInvalidStep)
 		return c.Out.B, txn.Failed
 	}
-	if !s.isShort(slots, row.AllSlots() || c.Table.HasUnboundedWork(cmd.Args)) {
+	if !s.isShort(slots, cmd.Args, row.AllSlots() || c.Table.HasUnboundedWork(cmd.Args)) {
 		return nil, txn.Deferred
 	}
 	c.Args, c.Caller, c.Slot, c.Conn = cmd.Args, command.StepCaller(cmd.Args), slots[0], nil

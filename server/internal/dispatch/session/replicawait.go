@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -76,7 +77,7 @@ const (
 	waitGrace   = 100 * time.Millisecond
 )
 
-// replicaWait is a WAIT or WAITAOF in progress.
+// replicaWait is a WAIT or WAITAOF in progress, and the reply sink of its polls. Its rounds never overlap.
 type replicaWait struct {
 	command.ReplicaWait
 	request.Wait
@@ -87,29 +88,24 @@ type replicaWait struct {
 	withdrawn bool // the client stopped sending, so WAIT ends after the first poll
 	extended  bool // until has been extended by waitGrace
 
-	acked int64 // replica count from the last complete poll; -1 = none yet
-	local bool  // WAITAOF: in that poll, all primaries had synced
-	round *pollRound
-	ends  map[ring.NodeID][]byte // stream offsets from each primary's first reply; for WAITAOF, its executor.SyncToken
-	done  bool
+	last      pollResult             // of the last complete round; replicas is -1 before the first
+	round     pollResult             // the minimum of the current round's replies so far
+	polled    *ring.Map              // the map of the current round, whose node indexes are the tags of its polls
+	remaining int                    // replies that the current round lacks; 0 between rounds
+	tokens    map[ring.NodeID][]byte // stream offsets from each primary's first reply; for WAITAOF, its SyncToken
+	done      bool
 }
 
-// pollRound is the reply sink for one poll of all primaries.
-type pollRound struct {
-	wait      *replicaWait
-	asked     []ring.NodeID // the polled primaries, indexed by request tag
-	remaining int
-	minAcked  int64
-	local     bool // WAITAOF: all primaries so far have synced
+// pollResult says how far a session's writes have got. The zero value stands for a primary that cannot be polled.
+type pollResult struct {
+	replicas int64
+	local    bool // WAITAOF: the primary has synced
 }
-
-// missed counts a primary that cannot be polled.
-func (r *pollRound) missed() { r.minAcked, r.local = 0, false }
 
 // waitForReplicas starts a WAIT. All earlier requests of the session must be answered.
 func (s *Session) waitForReplicas(ask *command.ReplicaWait) {
 	mgr := s.mgr
-	a := &replicaWait{ReplicaWait: *ask, s: s, acked: -1, backoff: waitPollMin, ends: map[ring.NodeID][]byte{}}
+	a := &replicaWait{ReplicaWait: *ask, s: s, last: pollResult{replicas: -1}, backoff: waitPollMin, tokens: map[ring.NodeID][]byte{}}
 	s.serial, s.waitTag = true, s.ReserveReply()
 	a.Wait = request.Wait{ID: request.ID{Sink: s, Tag: s.waitTag}, Caller: s.caller, HasTimeout: a.Millis > 0}
 	mgr.req.Waits.Put(a)
@@ -135,13 +131,13 @@ func (w *replicaWait) OnTimer() {
 	switch {
 	case late && w.withdrawn:
 		w.Withdraw()
-	case late && (w.acked >= 0 || w.extended):
+	case late && (w.last.replicas >= 0 || w.extended):
 		w.end(request.TimedOut)
 	case late: // the first round is still in flight
 		w.extended = true
 		w.until += waitGrace
 		w.setTimer(w.until)
-	case w.round == nil:
+	case w.remaining == 0:
 		if w.until > 0 {
 			w.setTimer(w.until)
 		}
@@ -157,12 +153,12 @@ func (w *replicaWait) end(why request.CancelReason) {
 	if why == request.Unblocked {
 		w.reply(why.Reply(w.Proto))
 	} else {
-		w.reply(w.AppendReply(nil, int(w.Proto), w.local, max(0, w.acked)))
+		w.reply(w.AppendReply(nil, int(w.Proto), w.last.local, max(0, w.last.replicas)))
 	}
 }
 
 func (w *replicaWait) reply(reply []byte) {
-	w.done, w.round = true, nil
+	w.done = true
 	w.s.mgr.req.Waits.Remove(w)
 	w.s.Complete(w.ID.Tag, reply)
 }
@@ -181,7 +177,7 @@ func (w *replicaWait) Withdraw() {
 	if w.done {
 		return
 	}
-	if w.acked < 0 && !w.withdrawn { // the first round is still in flight
+	if w.last.replicas < 0 && !w.withdrawn { // the first round is still in flight
 		w.withdrawn = true
 		w.until = clock.Mono() + waitGrace
 		w.setTimer(w.until)
@@ -191,31 +187,30 @@ func (w *replicaWait) Withdraw() {
 		w.end(request.TimedOut)
 		return
 	}
-	w.done, w.round = true, nil
+	w.done = true
 	w.s.mgr.req.Waits.Remove(w)
 	w.s.Withdrawn(w.ID.Tag)
 }
 
 func (w *replicaWait) poll() {
 	mgr := w.s.mgr
-	r := &pollRound{wait: w, minAcked: math.MaxInt64, local: true, remaining: 1}
-	w.round = r
+	w.round, w.polled, w.remaining = pollResult{math.MaxInt64, true}, mgr.view.Map, 1
 	switch noJournals := w.Disk && !command.AppendOnly(&mgr.exec.Ctx); {
 	case noJournals && w.Local: // appendonly was turned off meanwhile
 		w.reply(request.ErrorReply(command.ErrAOFOff))
 		return
 	case noJournals:
-		r.missed()
+		w.round = pollResult{}
 	case !w.s.wrote.empty():
-		r.pollPrimaries(mgr, &w.s.wrote)
+		w.pollPrimaries(&w.s.wrote)
 	case w.Disk: // without writes, every working journal counts
 		var all slotGroups
 		all.fill()
-		r.pollPrimaries(mgr, &all)
+		w.pollPrimaries(&all)
 	default:
-		r.minAcked = int64(mgr.view.Map.MinInSync()) // without writes, every in-sync replica counts
+		w.round.replicas = int64(mgr.view.Map.MinInSync()) // without writes, every in-sync replica counts
 	}
-	r.answered()
+	w.answered()
 }
 
 // knownAcked returns how many replicas are known to have the session's writes without polling, for WAIT inside MULTI.
@@ -227,102 +222,90 @@ func (s *Session) knownAcked(ask *command.ReplicaWait) int64 {
 	return int64(s.mgr.view.Map.MinInSync())
 }
 
-func (r *pollRound) pollPrimaries(mgr *Manager, wrote *slotGroups) {
-	a, name := r.wait, "WAIT"
-	if a.Disk {
+func (w *replicaWait) pollPrimaries(wrote *slotGroups) {
+	mgr, name := w.s.mgr, "WAIT"
+	if w.Disk {
 		name = "WAITAOF"
 	}
-	asked := make([]bool, len(mgr.view.Map.Nodes))
+	asked := make([]bool, len(w.polled.Nodes))
 	for slot := range wrote.slots {
-		i := mgr.view.Map.Slots[slot].Primary
+		i := w.polled.Slots[slot].Primary
 		if i == ring.None {
-			r.missed()
+			w.round = pollResult{}
 			return
 		}
 		if asked[i] {
 			continue
 		}
 		asked[i] = true
-		id := mgr.view.Map.ID(i)
-		if i == mgr.view.Self && a.Disk {
-			local, n, token := executor.Synced(mgr.exec, wrote.slots, a.ends[id])
-			r.recordSynced(id, local, n, token)
-			continue
+		switch k, token := mgr.proxy.At(i), w.tokens[w.polled.ID(i)]; {
+		case i == mgr.view.Self:
+			result, next := mgr.pollHere(w.Disk, wrote, token)
+			w.record(i, result, next)
+		case k.Down() || k.Full(0):
+			w.round = pollResult{}
+		default:
+			w.remaining++
+			args := [][]byte{[]byte(name), wrote.encode(), token}
+			k.Send(&request.Request{Row: mgr.shared.Table.Lookup(args), Raw: resp.AppendCommand(nil, args), Part: true, Sink: w, Tag: uint32(i)}, slot)
 		}
-		if i == mgr.view.Self {
-			n, ends := mgr.exec.Acked(wrote.slots, a.ends[id])
-			r.record(id, n, ends)
-			continue
-		}
-		k := mgr.proxy.At(i)
-		if k.Down() || k.Full(0) {
-			r.missed()
-			continue
-		}
-		r.remaining++
-		r.asked = append(r.asked, id)
-		args := [][]byte{[]byte(name), wrote.encode(), a.ends[id]}
-		k.Send(&request.Request{Row: mgr.shared.Table.Lookup(args), Raw: resp.AppendCommand(nil, args), Part: true, Sink: r, Tag: uint32(len(r.asked) - 1)}, slot)
 	}
 }
 
-func (r *pollRound) Complete(tag uint32, reply []byte) {
-	if !r.recordReply(r.asked[tag], reply) {
-		r.missed() // the primary or its link failed
+// pollHere answers a poll for the slots that have their primary on this node. disk selects WAITAOF.
+func (mgr *Manager) pollHere(disk bool, wrote *slotGroups, token []byte) (r pollResult, next []byte) {
+	if disk {
+		r.local, r.replicas, next = executor.Synced(mgr.exec, wrote.slots, bytes.Clone(token))
+	} else {
+		r.replicas, next = mgr.exec.Acked(wrote.slots, token)
 	}
-	r.answered()
+	return r, next
 }
 
-func (r *pollRound) recordReply(id ring.NodeID, reply []byte) bool {
-	if r.wait.Disk {
-		local, n, token, ok := parseSynced(reply)
-		if ok {
-			r.recordSynced(id, local, n, token)
-		}
-		return ok
+func (w *replicaWait) Complete(node uint32, reply []byte) {
+	if result, token, ok := parsePoll(w.Disk, reply); ok {
+		w.record(ring.Index(node), result, token)
+	} else {
+		w.round = pollResult{} // the primary or its link failed
 	}
-	n, ends, ok := parseAcked(reply)
-	if ok {
-		r.record(id, n, ends)
-	}
-	return ok
+	w.answered()
 }
 
-func (r *pollRound) Gone() bool { return r.wait.round != r || r.wait.s.closed }
+func (w *replicaWait) Gone() bool { return w.done || w.s.closed }
 
-func (r *pollRound) Requester(tag uint32) request.ID { return request.ID{Sink: r, Tag: tag} }
+func (w *replicaWait) Requester(tag uint32) request.ID { return request.ID{Sink: w, Tag: tag} }
 
-func (r *pollRound) record(id ring.NodeID, n int64, ends []byte) {
-	r.minAcked = min(r.minAcked, n)
-	if r.wait.ends[id] == nil && len(ends) > 0 {
-		r.wait.ends[id] = append([]byte(nil), ends...)
+// record adds the reply of one primary to the round.
+func (w *replicaWait) record(node ring.Index, r pollResult, token []byte) {
+	w.round = pollResult{min(w.round.replicas, r.replicas), w.round.local && r.local}
+	if id := w.polled.ID(node); w.Disk || len(w.tokens[id]) == 0 {
+		w.tokens[id] = bytes.Clone(token)
 	}
 }
 
 // answered counts one reply. After the last, it ends the WAIT or schedules the next round.
-func (r *pollRound) answered() {
-	a := r.wait
-	if r.remaining--; r.remaining > 0 || a.round != r || a.done {
+func (w *replicaWait) answered() {
+	if w.remaining--; w.remaining > 0 || w.done {
 		return
 	}
-	a.round, a.acked, a.local = nil, r.minAcked, r.local
+	w.last = w.round
 	now := clock.Mono()
 	switch {
-	case a.Disk && a.s.flags&flagMayHaveLost != 0:
-		a.s.flags &^= flagMayHaveLost | flagUnsynced
-		a.reply(request.ErrorReply(errMayHaveLost))
-	case a.acked >= a.Replicas && (a.local || !a.Local):
-		if a.Disk && a.local {
-			a.s.flags &^= flagUnsynced
+	case w.Disk && w.s.flags&flagMayHaveLost != 0:
+		w.s.flags &^= flagMayHaveLost | flagUnsynced
+		w.reply(request.ErrorReply(errMayHaveLost))
+	case w.last.replicas >= w.Replicas && (w.last.local || !w.Local):
+		if w.Disk && w.last.local {
+			w.s.flags &^= flagUnsynced
 		}
-		a.end(request.TimedOut)
-	case a.withdrawn:
-		a.Withdraw()
-	case a.until > 0 && now >= a.until:
-		a.end(request.TimedOut)
+		w.end(request.TimedOut)
+	case w.withdrawn:
+		w.Withdraw()
+	case w.until > 0 && now >= w.until:
+		w.end(request.TimedOut)
 	default:
-		a.setTimer(now + a.backoff)
-		a.backoff = min(2*a.backoff, waitPollMax)
+		w.setTimer(now + w.backoff)
+		w.backoff = min(2*w.backoff, waitPollMax)
 	}
 }
 
@@ -338,38 +321,50 @@ func (g *slotGroups) decode(b []byte) bool {
 	return err == nil && n == len(b)
 }
 
-// replyToPoll replies to a peer's poll for WAIT or WAITAOF.
-func (pr *Peer) replyToPoll(row *command.Row, args [][]byte, h *bus.Header) error {
-	if row.Name == "waitaof" {
-		return pr.replySynced(args, h)
+// validToken checks the size of the token in a poll or its reply.
+func validToken(disk bool, token []byte) bool {
+	if disk {
+		return len(token) <= executor.MaxSyncToken
 	}
-	return pr.replyAcked(args, h)
+	return len(token)%executor.OffsetEntrySize == 0 && len(token) <= ring.MaxNodes*executor.OffsetEntrySize
 }
 
-// replyAcked replies to a peer's WAIT poll.
-func (pr *Peer) replyAcked(args [][]byte, h *bus.Header) error {
+// replyToPoll replies to a peer's poll: with [replicas, token] for WAIT, and [local, replicas, token] for WAITAOF.
+func (pr *Peer) replyToPoll(row *command.Row, args [][]byte, h *bus.Header) error {
 	var g slotGroups
-	if len(args) != 3 || !g.decode(args[1]) || len(args[2])%executor.OffsetEntrySize != 0 || len(args[2]) > ring.MaxNodes*executor.OffsetEntrySize {
-		return fmt.Errorf("%w: malformed WAIT poll", bus.ErrFrame)
+	disk := row.Name == "waitaof"
+	if len(args) != 3 || !g.decode(args[1]) || !validToken(disk, args[2]) {
+		return fmt.Errorf("%w: malformed %s poll", bus.ErrFrame, args[0])
 	}
-	var n int64
-	var ends []byte
+	var r pollResult
+	var token []byte
 	if h.Epoch == pr.mgr.view.Map.Epoch {
-		n, ends = pr.mgr.exec.Acked(g.slots, args[2])
+		r, token = pr.mgr.pollHere(disk, &g, args[2])
 	}
 	w := resp.Writer{}
-	w.Array(2)
-	w.Int(n)
-	w.Bulk(ends)
+	if !disk {
+		w.Array(2)
+	} else if w.Array(3); r.local {
+		w.Int(1)
+	} else {
+		w.Int(0)
+	}
+	w.Int(r.replicas)
+	w.Bulk(token)
 	pr.Complete(h.ID, w.B)
 	return nil
 }
 
-// parseAcked parses the reply that replyAcked writes.
-func parseAcked(reply []byte) (n int64, ends []byte, ok bool) {
+// parsePoll parses the reply that replyToPoll writes.
+func parsePoll(disk bool, reply []byte) (r pollResult, token []byte, ok bool) {
 	elements, body, _ := resp.ParseArray(reply)
-	count, offsets := resp.CutReply(body)
-	n, isInt := resp.ParseInt(count)
-	ends, isBulk := resp.ParseBulk(offsets)
-	return n, ends, elements == 2 && isInt && isBulk && n >= 0 && n <= ring.MaxReplicas && len(ends)%executor.OffsetEntrySize == 0
+	if disk {
+		first, rest := resp.CutReply(body)
+		flag, _ := resp.ParseInt(first)
+		r.local, elements, body = flag == 1, elements-1, rest
+	}
+	count, body := resp.CutReply(body)
+	r.replicas, ok = resp.ParseInt(count)
+	token, isBulk := resp.ParseBulk(body)
+	return r, token, ok && isBulk && elements == 2 && r.replicas >= 0 && r.replicas <= ring.MaxReplicas && validToken(disk, token)
 }

@@ -53,12 +53,16 @@ func FuzzAcked(f *testing.F) {
 	f.Add([]byte("*2\r\n:0\r\n$48\r\n" + strings.Repeat("a", 48) + "\r\n"))
 	f.Add([]byte("-ERR no\r\n"))
 	f.Add([]byte("*2\r\n:\r\n$-1\r\n"))
+	f.Add([]byte("*3\r\n:1\r\n:1\r\n$0\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, reply []byte) {
-		n, ends, ok := parseAcked(reply)
+		if r, token, ok := parsePoll(true, reply); ok && (r.replicas < 0 || r.replicas > ring.MaxReplicas || len(token) > executor.MaxSyncToken) {
+			t.Errorf("WAITAOF: %d, %d bytes", r.replicas, len(token))
+		}
+		r, ends, ok := parsePoll(false, reply)
 		if !ok {
 			return
 		}
-		if n < 0 || n > ring.MaxReplicas || len(ends)%executor.OffsetEntrySize != 0 {
+		if n := r.replicas; n < 0 || n > ring.MaxReplicas || len(ends)%executor.OffsetEntrySize != 0 {
 			t.Errorf("%d, %d bytes", n, len(ends))
 		}
 	})

@@ -380,7 +380,7 @@ func (w *Waiter) redirect() {
 		peer.Moved(w.ID.Tag, raw)
 		return
 	}
-	e.router.Hold(w.Request(raw, command.RequestID{}), e.view.HoldDeadline(e.loop.Mono(), 0))
+	e.router.Hold(w.Request(raw, command.RequestID{}), e.view.HoldDeadline())
 	e.req.Wake = true
 }
 

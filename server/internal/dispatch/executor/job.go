@@ -98,8 +98,6 @@ func (e *Executor) dispatchAgain(r *request.Request, p *command.Prepared) {
 		if p != nil {
 			r.WastedOffloads++ // the retry recomputes the result
 		}
-		e.hold(r)
+		e.router.Hold(r, e.view.HoldDeadline())
 	}
 }
-
-func (e *Executor) hold(r *request.Request) { e.router.Hold(r, e.view.HoldDeadline(e.loop.Mono(), 0)) }

@@ -48,7 +48,7 @@ func (e *Executor) RunInline(r *request.Request) {
 func (l *longRead) Complete(tag uint32, status []byte) {
 	e, c := l.exec, &l.ctx
 	if resp.IsError(status) { // the slots have a new primary
-		e.hold(&l.r)
+		e.router.Hold(&l.r, e.view.HoldDeadline())
 		e.req.Wake = true
 		return
 	}

@@ -102,7 +102,7 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 		}
 	}, func() {
 		if j.locked {
-			e.hold(&j.r)
+			e.router.Hold(&j.r, e.view.HoldDeadline())
 			return
 		}
 		j.after(ctx.TakeReplyDelay(), func() {

@@ -233,14 +233,8 @@ func (v *View) Local(slot uint16) bool {
 	return false
 }
 
-// HoldDeadline returns the deadline of a request that must be held: --hold after the outage began (since), or after now
-// if since is 0. So a cluster that has been down for long fails requests immediately.
-func (v *View) HoldDeadline(now time.Duration, since time.Duration) time.Duration {
-	if since > 0 {
-		now = min(now, since)
-	}
-	return now + v.Settings.Hold
-}
+// HoldDeadline returns the deadline of a request that is held from now on.
+func (v *View) HoldDeadline() time.Duration { return v.loop.Mono() + v.Settings.Hold }
 
 // RemoveUnserved removes the slots that this node does not serve from cover, and returns them, or nil if none.
 func (v *View) RemoveUnserved(cover *ring.SlotSet) (unserved *ring.SlotSet) {

@@ -139,7 +139,7 @@ func (l *Link) moved(id uint32, raw []byte) {
 		elapsed := clock.Mono() - b.since
 		until := held + elapsed // keep the remaining hold time if the peer could not serve
 		if !relayed || held == 0 || elapsed > l.proxy.view.Settings.Hold {
-			until = l.proxy.view.HoldDeadline(l.proxy.loop.Mono(), 0)
+			until = l.proxy.view.HoldDeadline()
 		}
 		l.proxy.holder.Hold(b.Request(raw, writeID), until)
 		l.proxy.req.Wake = l.proxy.req.Wake || !relayed || elapsed > minBlockedTime
@@ -161,7 +161,7 @@ func (l *Link) retryForOutcome(id uint32, reply []byte) bool {
 		return false
 	}
 	f.chunk.flatten()
-	l.retryBlocking(id, f.id, l.proxy.view.HoldDeadline(l.proxy.loop.Mono(), 0), true)
+	l.retryBlocking(id, f.id, l.proxy.view.HoldDeadline(), true)
 	l.drop(id)
 	l.proxy.req.Wake = true
 	return true

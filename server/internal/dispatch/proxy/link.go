@@ -309,7 +309,7 @@ func (l *Link) retryAll(written uint64) {
 	unretryable := l.unretryableReads(ids, written)
 	l.markOvertaken(ids, unretryable)
 	now := l.proxy.loop.Mono()
-	first := l.proxy.view.HoldDeadline(now, 0)
+	first := l.proxy.view.HoldDeadline()
 	for _, id := range ids {
 		f := l.calls[id-1]
 		deadline := f.deadline // never renewed, or a request that crashes peers would be retried forever

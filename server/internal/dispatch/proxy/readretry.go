@@ -64,7 +64,7 @@ func (l *Link) retryLostRead(id uint32) bool {
 	}
 	now := l.proxy.loop.Mono()
 	if f.deadline == 0 {
-		f.deadline = l.proxy.view.HoldDeadline(now, 0)
+		f.deadline = l.proxy.view.HoldDeadline()
 	}
 	if _, first := c.AnsweredWrites(); first != by.Tag || now >= f.deadline {
 		return false

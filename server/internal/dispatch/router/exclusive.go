@@ -77,5 +77,5 @@ func (rt *Router) FinishTransaction(r *request.Request, reply []byte) {
 // Requeue holds a request that the driver could not run. An exclusive one stays ahead of those that waited for it.
 func (rt *Router) Requeue(r *request.Request) {
 	r.Exclusive = rt.endExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
-	rt.Hold(r, rt.view.HoldDeadline(rt.loop.Mono(), 0))
+	rt.Hold(r, rt.view.HoldDeadline())
 }

@@ -98,7 +98,7 @@ func (rt *Router) fanOut(r *request.Request) request.Verdict {
 			continue
 		}
 		if v := rt.runPart(&part); v != request.Finished {
-			rt.Hold(&part, rt.view.HoldDeadline(rt.loop.Mono(), 0))
+			rt.Hold(&part, rt.view.HoldDeadline())
 		}
 	}
 	return request.Finished
@@ -131,7 +131,7 @@ func (g *gather) retrySkipped() {
 	fewer := false
 	if n := rest.Len(); g.minSkipped == 0 || n < g.minSkipped {
 		fewer = true
-		g.minSkipped, g.until = n, rt.view.HoldDeadline(rt.loop.Mono(), 0)
+		g.minSkipped, g.until = n, rt.view.HoldDeadline()
 	} else if now := rt.loop.Mono(); now >= g.until && rt.overdue(g.raw, rest, 0, &g.until, now) {
 		g.finish(request.ErrorReply(rt.downError(g.raw, rest)))
 		return

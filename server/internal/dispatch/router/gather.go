@@ -233,7 +233,7 @@ func (rt *Router) scatter(r *request.Request) {
 		if sub.Args, sub.Raw = s.args, s.raw; ring.Index(node) != rt.view.Self {
 			rt.proxy.At(ring.Index(node)).Send(&sub, sub.Slots[0])
 		} else if rt.run(&sub, sub.Slots[0]) != request.Finished {
-			rt.Hold(&sub, rt.view.HoldDeadline(rt.loop.Mono(), 0))
+			rt.Hold(&sub, rt.view.HoldDeadline())
 		}
 		clear(s.args)
 	}

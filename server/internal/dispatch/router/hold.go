@@ -69,6 +69,13 @@ func (rt *Router) Hold(r *request.Request, deadline time.Duration) {
 	}
 }
 
+// DispatchOrHold routes a request that no session can park.
+func (rt *Router) DispatchOrHold(r request.Request) {
+	if rt.Dispatch(&r) != request.Finished {
+		rt.Hold(&r, rt.view.HoldDeadline())
+	}
+}
+
 // held returns the held requests in the order in which they are retried.
 func (rt *Router) held() []*heldRequest {
 	return wait.Owners[*heldRequest](&rt.req.Queue, wait.Resent, wait.Held)
@@ -135,9 +142,11 @@ func (rt *Router) HoldStats() HoldStats {
 // Held returns how many requests are held.
 func (rt *Router) Held() int { return rt.req.Queue.Len(wait.Resent, wait.Held) }
 
-// HoldUntil returns the deadline for the request that just failed to dispatch, if it is held at the time from.
-func (rt *Router) HoldUntil(from time.Duration) time.Duration {
-	return rt.view.HoldDeadline(from, rt.downSince)
+// HoldUntil returns the deadline for the request that just failed to dispatch: --hold after its outage began. So a
+// cluster that has been down for long fails requests immediately.
+func (rt *Router) HoldUntil() time.Duration {
+	now := rt.loop.Mono()
+	return min(now, cmp.Or(rt.downSince, now)) + rt.view.Settings.Hold
 }
 
 // RetryHeld retries the held requests in arrival order. If one is split, its held parts inherit its position.

@@ -104,10 +104,7 @@ func (rt *Router) startMultiWait(r *request.Request) request.Verdict {
 func (w *multiWait) send(raw []byte, tag uint32, id command.RequestID) {
 	rt := w.router
 	args, _ := rt.req.Parse(raw)
-	r := request.Request{Row: rt.req.Lookup(args), Args: args, Raw: raw, Caller: w.Caller, Sink: w, Tag: tag, ID: id}
-	if rt.Dispatch(&r) != request.Finished {
-		rt.Hold(&r, rt.view.HoldDeadline(rt.loop.Mono(), 0))
-	}
+	rt.DispatchOrHold(request.Request{Row: rt.req.Lookup(args), Args: args, Raw: raw, Caller: w.Caller, Sink: w, Tag: tag, ID: id})
 }
 
 // priorTag returns the tag of the no-op write that fetches the reply of priorID.

@@ -96,7 +96,7 @@ func (m *migration) do(requests ...[]byte) [][]byte {
 	m.post(func() {
 		for i, raw := range requests {
 			args := request.Parse(raw)
-			mgr.dispatchOrHold(request.Request{Row: mgr.req.Lookup(args), Args: args, Raw: raw, Caller: m.caller, Sink: sink, Tag: uint32(i)})
+			mgr.router.DispatchOrHold(request.Request{Row: mgr.req.Lookup(args), Args: args, Raw: raw, Caller: m.caller, Sink: sink, Tag: uint32(i)})
 		}
 	})
 	select {

@@ -144,13 +144,6 @@ func (x *mixedExec) request() request.Request {
 	return r
 }
 
-// dispatchOrHold routes a request that its session cannot park, because it has already consumed the command.
-func (mgr *Manager) dispatchOrHold(r request.Request) {
-	if mgr.router.Dispatch(&r) != request.Finished {
-		mgr.router.Hold(&r, mgr.view.HoldDeadline(mgr.loop.Mono(), 0))
-	}
-}
-
 // add appends a reply unless muted. As in Redis, CLIENT REPLY can leave the array shorter than its header says.
 func (x *mixedExec) add(reply []byte) {
 	if !x.mute {
@@ -263,7 +256,7 @@ func (x *mixedExec) run(raw []byte) {
 	if request.SeesKeys(row) || row.IsSlow(args) {
 		x.waiting = true
 		s.actions().begin(row, args)
-		mgr.dispatchOrHold(request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: x, Tag: tagLocal})
+		mgr.router.DispatchOrHold(request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: x, Tag: tagLocal})
 		return
 	}
 	c := &mgr.exec.Ctx

@@ -30,7 +30,7 @@ func (pc *parkedCommand) park(raw []byte, why wait.Reason) {
 	}
 	if why == wait.Unavailable && pc.Deadline == 0 {
 		pc.Since = s.mgr.loop.Mono()
-		pc.Deadline = s.mgr.router.HoldUntil(pc.Since)
+		pc.Deadline = s.mgr.router.HoldUntil()
 	}
 	if s.hangup.seen() {
 		pc.leavePause()

@@ -193,7 +193,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 		return nil
 	}
 	if mgr.router.Dispatch(&r) != request.Finished {
-		mgr.router.Hold(&r, mgr.view.HoldDeadline(mgr.loop.Mono(), 0))
+		mgr.router.Hold(&r, mgr.view.HoldDeadline())
 	}
 	return nil
 }

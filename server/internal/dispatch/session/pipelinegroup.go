@@ -175,7 +175,7 @@ func (g *pipelineGroup) sendFirst() {
 	}
 	r.Args, _ = mgr.req.Parse(r.Raw)
 	if g.s.hangup.late() || mgr.router.Dispatch(r) != request.Finished {
-		mgr.router.Hold(r, mgr.view.HoldDeadline(mgr.loop.Mono(), 0))
+		mgr.router.Hold(r, mgr.view.HoldDeadline())
 		mgr.req.Wake = true
 	}
 }

@@ -38,7 +38,7 @@ func (x *mixedExec) subscribeFirst() {
 		case len(left) == 0 || left[0].unsubscribes:
 			s.mgr.broker.AfterSync(func() {
 				if !s.closed {
-					x.s.mgr.dispatchOrHold(x.request())
+					x.s.mgr.router.DispatchOrHold(x.request())
 				}
 			})
 			return false

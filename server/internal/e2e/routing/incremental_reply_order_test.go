@@ -110,7 +110,7 @@ func TestIncrementalReadSurvivesHandoff(t *testing.T) {
 					l.ApplyMap(&m)
 				}
 				if r := writer.NewRequest(l, "RPUSH "+key+" more"); l.Router.Dispatch(r) != request.Finished {
-					l.Router.Hold(r, l.Ownership.HoldDeadline(l.Events.Mono(), 0))
+					l.Router.Hold(r, l.Ownership.HoldDeadline())
 				}
 				nd.SetMapSilently(&m)
 				l.ApplyMap(&m)

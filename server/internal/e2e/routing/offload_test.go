@@ -209,7 +209,7 @@ func TestNothingOvertakesRetriedCopy(t *testing.T) {
 		l := nd.Loops[0]
 		// as the proxy does when a link fails
 		for _, line := range []string{"COPY {h} {h}copy", "DEL {h}", "HLEN {h}copy"} {
-			l.Router.Hold(&request.Request{Raw: []byte(nodetest.Cmd(line)), Caller: command.Caller{Proto: 2}, Sink: s, Tag: s.ReserveReply()}, l.Ownership.HoldDeadline(l.Events.Mono(), 0))
+			l.Router.Hold(&request.Request{Raw: []byte(nodetest.Cmd(line)), Caller: command.Caller{Proto: 2}, Sink: s, Tag: s.ReserveReply()}, l.Ownership.HoldDeadline())
 		}
 		l.Requests.Wake = true
 	})

@@ -22,7 +22,7 @@ func AppendReply(list []byte, id writeid.ID, slots []uint16, reply []byte) []byt
 	for _, slot := range slots {
 		list = binary.LittleEndian.AppendUint16(list, slot)
 	}
-	return append(binary.AppendUvarint(list, uint64(len(reply))), reply...)
+	return appendBytes(list, reply)
 }
 
 // Replies calls fn for each request that the transaction ran in the slot. It stops at a malformed element.
@@ -31,31 +31,13 @@ func (t *Txn) Replies(slot uint16, fn func(id writeid.ID, slot uint16, reply []b
 		fn(t.Request, slot, t.Reply)
 		return
 	}
-	for list := t.Reply[1:]; len(list) >= writeid.Size; {
-		id, rest, _ := writeid.Parse(list)
-		slots, rest, ok := cutCounted(rest, 2)
-		if !ok {
-			return
-		}
-		reply, rest, ok := cutCounted(rest, 1)
-		if !ok {
-			return
-		}
-		for ; len(slots) > 0; slots = slots[2:] {
+	for d := (decoder{p: t.Reply[1:]}); len(d.p) > 0; {
+		id, slots, reply := d.request(), d.items(2), d.bytes()
+		for ; d.err == nil && len(slots) > 0; slots = slots[2:] {
 			if binary.LittleEndian.Uint16(slots) == slot {
 				fn(id, slot, reply)
 				break
 			}
 		}
-		list = rest
 	}
-}
-
-// cutCounted reads a varint count, and that many items of size bytes.
-func cutCounted(p []byte, size uint64) (items, rest []byte, ok bool) {
-	n, at := binary.Uvarint(p)
-	if at <= 0 || n > uint64(len(p[at:]))/size {
-		return nil, nil, false
-	}
-	return p[at:][:n*size], p[at:][n*size:], true
 }

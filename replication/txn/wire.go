@@ -157,8 +157,11 @@ func (d *decoder) count(size int) int {
 }
 
 // bytes reads a length-prefixed slice, which aliases the input.
-func (d *decoder) bytes() []byte {
-	n := d.count(1)
+func (d *decoder) bytes() []byte { return d.items(1) }
+
+// items is bytes for a prefix that counts items of that size.
+func (d *decoder) items(size int) []byte {
+	n := d.count(size) * size
 	b := d.p[:n:n]
 	d.p = d.p[n:]
 	return b

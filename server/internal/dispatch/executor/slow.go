@@ -90,9 +90,7 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 	var args [][]byte
 	row := r.Row
 	j.onWorker(func(c *command.Ctx) {
-		var ok bool
-		rd := request.NewReader(n.Table)
-		if args, ok = rd.Parse(j.r.Raw); !ok {
+		if args = request.Parse(j.r.Raw); args == nil {
 			c.Out.Error(resp.ErrInternal)
 			return
 		}

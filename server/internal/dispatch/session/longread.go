@@ -45,8 +45,7 @@ func (in *longInput) execSkimmed(name [][]byte, raw []byte) {
 		}
 		s.out.cancelPending()
 	}
-	rd := request.NewReader(mgr.shared.Table) // the loop's reader would retain the long list
-	if args, ok := rd.Parse(raw); ok {
+	if args := request.Parse(raw); args != nil { // the loop's reader would retain the long list
 		s.exec(args, raw)
 		return
 	}

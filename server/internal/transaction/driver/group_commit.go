@@ -125,16 +125,14 @@ func (s *txnStore) changeCount(slots []uint16) int {
 
 // runMember runs a request as an event loop would.
 func (s *txnStore) runMember(m *pendingRequest) command.Outcome {
-	s.rd.Feed(m.r.Raw)
-	switch cmd, ok, err := s.rd.Next(); {
-	case !ok || err != nil:
-		s.rd.Release()
+	switch args, ok := s.rd.Parse(m.r.Raw); {
+	case !ok:
 		s.groupCtx.Out.Error(resp.ErrInternal)
 		return command.Done
 	case m.r.Row.IsPipelineGroup():
-		return s.runPipelineGroup(m, cmd.Args[len(cmd.Args)-1])
+		return s.runPipelineGroup(m, args[len(args)-1])
 	default:
-		return s.runCall(m, m.r.Row, cmd.Args)
+		return s.runCall(m, m.r.Row, args)
 	}
 }
 

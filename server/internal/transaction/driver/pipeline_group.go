@@ -42,7 +42,5 @@ func withoutLast(reply []byte) []byte {
 	for range n - 1 {
 		_, rest = resp.CutReply(rest)
 	}
-	w := resp.Writer{B: slices.Clone(reply[:len(reply)-len(rest)])}
-	w.Error(request.ErrLostReply)
-	return w.B
+	return slices.Concat(reply[:len(reply)-len(rest)], request.ErrorReply(request.ErrLostReply))
 }

@@ -20,7 +20,7 @@ type txnStore struct {
 	ctx       command.Ctx
 	undoLog   command.UndoLog
 	groupCtx  command.Ctx // context for members of group commits
-	rd        resp.Reader
+	rd        request.Reader
 	pos       []int                  // scratch for key positions
 	locked    slots.Table[bool]      // slots locked in the keyspace; true while effects are withheld
 	eventsOf  slots.Table[txn.ID]    // slots with unpublished events, and their transaction
@@ -37,7 +37,7 @@ func (s *txnStore) init(n *Driver) {
 	o := &n.opt
 	s.driver = n
 	s.paused = map[uint16]*slicedStep{}
-	s.rd.SetLimits(request.BusLimits)
+	s.rd = request.NewReader(o.Table)
 	s.ctx = command.NewCtx(command.Env{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
 		Owned: func(slot uint16) bool { return n.own.Has(slot) }, OwnsSlotLocks: true, NoBlock: true, RemoteEviction: o.RemoteEviction,
@@ -168,27 +168,18 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 		return nil, txn.Succeeded
 	}
 	c := &s.ctx
-	c.Out = resp.Writer{Proto: 2, B: make([]byte, 0, initialResultCap)}
 	if s.driver.opt.Log.DiskFailed() { // even a slot that is only read may need a prepare record
-		c.Out.Error(resp.ErrDiskFailed)
-		return c.Out.B, txn.Failed
+		return request.ErrorReply(resp.ErrDiskFailed), txn.Failed
 	}
-	s.rd.Feed(raw)
-	cmd, ok, err := s.rd.Next()
-	if err != nil || !ok || s.rd.Buffered() != 0 {
-		s.rd.Release()
-		c.Out.Error(errInvalidStep)
-		return c.Out.B, txn.Failed
+	row, args := s.rd.Command(raw)
+	if row == nil || !row.IsTransaction() || !s.keysWithin(row, args, slots) {
+		return request.ErrorReply(errInvalidStep), txn.Failed
 	}
-	row := c.Table.LookupInternal(cmd.Args)
-	if row == nil || !s.isValidStep(row, cmd.Args, slots) {
-		c.Out.Error(errInvalidStep)
-		return c.Out.B, txn.Failed
-	}
-	if !s.isShort(slots, cmd.Args, row.AllSlots() || c.Table.HasUnboundedWork(cmd.Args)) {
+	if !s.isShort(slots, args, row.AllSlots() || c.Table.HasUnboundedWork(args)) {
 		return nil, txn.Deferred
 	}
-	c.Args, c.Caller, c.Slot, c.Conn = cmd.Args, command.StepCaller(cmd.Args), slots[0], nil
+	c.Out = resp.Writer{Proto: 2, B: make([]byte, 0, initialResultCap)}
+	c.Args, c.Caller, c.Slot, c.Conn = args, command.StepCaller(args), slots[0], nil
 	if row.AllSlots() {
 		defer s.restrictTo(row, slots)()
 	}
@@ -234,11 +225,6 @@ func (s *txnStore) restrictTo(row *command.Row, slots []uint16) (end func()) {
 	}
 	c.CoveredSlots, c.Owned = set, set.Has
 	return func() { c.CoveredSlots, c.Owned = nil, owned }
-}
-
-// isValidStep reports whether a command is a valid step on these slots.
-func (s *txnStore) isValidStep(row *command.Row, args [][]byte, slots []uint16) bool {
-	return row.IsTransaction() && row.ArityOK(len(args)) && s.keysWithin(row, args, slots)
 }
 
 // keysWithin reports whether all keys of a call are in these slots.

@@ -60,8 +60,7 @@ func (s *Session) admit(row *command.Row, args [][]byte) bool {
 	}
 	s.row = row
 	if s.access().log(r.denial, s.User()); r.denial.Denied() && row.Op == command.OpExec {
-		s.txn.unwatch()
-		s.txn.endMulti()
+		s.txn.discard()
 		r.text = command.ExecAborted + r.text
 	}
 	s.reject(row, r.text)

@@ -32,8 +32,7 @@ func (s *Session) checkLevel(row *command.Row, args [][]byte) (why wait.Reason, 
 	case s.mgr.router.AwaitsLease(): // MULTI still queues the call, and leaves the check to EXEC
 		return wait.Unavailable, exec || !s.txn.inMulti()
 	case exec:
-		s.txn.unwatch()
-		s.txn.endMulti()
+		s.txn.discard()
 		text = command.ExecAborted + text
 	}
 	s.reject(row, text)

@@ -178,7 +178,7 @@ func (x *mixedExec) Complete(tag uint32, reply []byte) {
 func (x *mixedExec) end() {
 	s := x.s
 	if s.txn.multi != nil && s.mgr.monitored() {
-		s.monitor.showExec(s.txn.multi)
+		s.monitor.showCall(s.mgr.shared.Table.LookupName("exec"), [][]byte{s.txn.multi.exec[:]})
 	}
 	// A RESP2 client that ends up unsubscribed would mistake a queued message for its next reply.
 	if s.txn.multi != nil && s.txn.multi.subscribes && s.caller.Proto == 2 && !s.subs.subscribed() {

@@ -142,6 +142,7 @@ func (mon *monitorState) show(row *command.Row, args [][]byte) {
 	case s.txn.inMulti() && row.Op == command.OpExec && s.txn.multi.hasWork(): // EXEC is shown after its commands
 	default:
 		mon.showCall(row, args)
+		mon.shown = true
 	}
 }
 
@@ -149,7 +150,6 @@ func (mon *monitorState) showCall(row *command.Row, args [][]byte) {
 	var lines command.MonitorLines
 	lines.Add(row, args, mon.s.caller.DB, mon.clientAddr())
 	lines.Publish(mon.s.mgr.broker.Broker())
-	mon.shown = true
 }
 
 // showLong is showCall for a write whose large value was diverted. It shows the size instead.
@@ -180,12 +180,5 @@ func (mon *monitorState) showQueued(m *multi) {
 			lines.Add(c.Row, c.Args, int(c.DB), from)
 		}
 	})
-	lines.Publish(mon.s.mgr.broker.Broker())
-}
-
-func (mon *monitorState) showExec(m *multi) {
-	args := [][]byte{m.exec[:]}
-	var lines command.MonitorLines
-	lines.Add(mon.s.mgr.shared.Table.Lookup(args), args, mon.s.caller.DB, mon.clientAddr())
 	lines.Publish(mon.s.mgr.broker.Broker())
 }

@@ -85,6 +85,12 @@ func (tx *multiState) endMulti() {
 	}
 }
 
+// discard ends a transaction that will not run, and tells the primaries of its watched keys.
+func (tx *multiState) discard() {
+	tx.unwatch()
+	tx.endMulti()
+}
+
 func (mgr *Manager) recycle(m *multi) {
 	m.queue.Reset()
 	*m = multi{queue: m.queue}
@@ -177,48 +183,35 @@ var queuedReply, okReply, emptyReply = []byte("+QUEUED\r\n"), []byte("+OK\r\n"),
 // transact handles the commands that MULTI does not queue. If done is false, the caller must still run the command.
 func (tx *multiState) transact(row *command.Row, args [][]byte) (why wait.Reason, done bool) {
 	s := tx.s
-	switch row.Op {
-	case command.OpQuit:
+	switch op, open := row.Op, tx.inMulti(); {
+	case op == command.OpQuit:
 		return wait.None, false
-	case command.OpReset: // done here because unwatch dispatches commands, which cannot nest inside RESET
-		tx.unwatch()
-		tx.endMulti()
+	case op == command.OpReset: // done here because unwatch dispatches commands, which cannot nest inside RESET
+		tx.discard()
 		return wait.None, false
-	case command.OpMonitor:
+	case op == command.OpMonitor:
 		return s.monitor.start(row), true
-	case command.OpMulti:
-		if tx.inMulti() {
-			s.fail(row, resp.ErrNestedMulti)
-			return wait.None, true
-		}
+	case op == command.OpMulti && open:
+		s.fail(row, resp.ErrNestedMulti)
+	case op == command.OpMulti:
 		tx.transaction().begin(s.caller)
 		s.replyCounted(row, okReply)
-	case command.OpDiscard:
-		if !tx.inMulti() {
-			s.fail(row, resp.ErrDiscardMulti)
-			return wait.None, true
-		}
-		tx.unwatch()
-		tx.endMulti()
+	case op == command.OpDiscard && !open:
+		s.fail(row, resp.ErrDiscardMulti)
+	case op == command.OpUnwatch && open: // a no-op, since EXEC unwatches all keys first
+		tx.multi.queueReply(okReply).raw = unwatchCall
+		tx.replyQueued()
+	case op == command.OpDiscard, op == command.OpUnwatch:
+		tx.discard()
 		s.replyCounted(row, okReply)
-	case command.OpUnwatch:
-		if tx.inMulti() { // a no-op, since EXEC unwatches all keys first
-			tx.multi.queueReply(okReply).raw = unwatchCall
-			tx.replyQueued()
-			return wait.None, true
-		}
-		tx.unwatch()
-		s.replyCounted(row, okReply)
-	case command.OpWatch:
-		if tx.inMulti() {
-			s.fail(row, resp.ErrWatchInMulti)
-			return wait.None, true
-		}
+	case op == command.OpWatch && open:
+		s.fail(row, resp.ErrWatchInMulti)
+	case op == command.OpWatch:
 		return tx.watch(args), true
-	case command.OpExec:
-		if tx.multi != nil {
-			copy(tx.multi.exec[:], args[0])
-		}
+	case op == command.OpExec && !open:
+		s.fail(row, resp.ErrExecNoMulti)
+	case op == command.OpExec:
+		copy(tx.multi.exec[:], args[0])
 		return tx.execute(row), true
 	}
 	return wait.None, true
@@ -246,21 +239,17 @@ func (s *Session) fail(row *command.Row, text string) {
 	s.out.reply(reply)
 }
 
-// execute implements EXEC.
+// execute implements EXEC after MULTI.
 func (tx *multiState) execute(row *command.Row) wait.Reason {
 	s := tx.s
 	m := tx.multi
-	if !s.unrestricted && tx.inMulti() && m.hasWork() && m.admitted != s.caller.User {
+	if !s.unrestricted && m.hasWork() && m.admitted != s.caller.User {
 		tx.readmit()
 	}
-	mixed := m != nil && (len(m.local) > 0 || m.queue.KeyspaceWide() || s.mgr.monitored())
+	mixed := len(m.local) > 0 || m.queue.KeyspaceWide() || s.mgr.monitored()
 	switch {
-	case !tx.inMulti():
-		s.fail(row, resp.ErrExecNoMulti)
-		return wait.None
 	case m.aborted:
-		tx.unwatch()
-		tx.endMulti()
+		tx.discard()
 		s.fail(row, resp.ErrExecAbort)
 		return wait.None
 	case !m.hasWork():

@@ -141,8 +141,7 @@ func (pc *parkedCommand) refuse(raw []byte) {
 	text := s.mgr.router.DownError(s.txn.effectiveRequest(raw))
 	s.actions().refuse(raw, text)
 	if s.txn.inMulti() {
-		s.txn.unwatch()
-		s.txn.endMulti()
+		s.txn.discard()
 	}
 	s.out.reply(request.ErrorReply(text))
 }

@@ -104,9 +104,6 @@ func (tx *multiState) unwatch() {
 	}
 	watched := tx.multi.watched
 	tx.multi.watched, tx.multi.names, tx.multi.nameBytes = nil, nil, 0
-	if !tx.multi.begun {
-		tx.endMulti()
-	}
 	for len(watched) > 0 {
 		var keys [][]byte
 		db := watched[0].db

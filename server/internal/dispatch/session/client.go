@@ -30,7 +30,9 @@ func (s *Session) noteWrite(slot uint16) {
 func (s *Session) ShardScoped() bool { return s.flags&flagShard != 0 }
 
 // WorkerConn returns a view of the session that is safe to use on a worker.
-func (s *Session) WorkerConn() command.Conn { return newWorkerConn(s) }
+func (s *Session) WorkerConn() command.Conn {
+	return &workerConn{s: s, info: s.Info(), authed: s.authed}
+}
 
 // Serialize makes the next command wait until all earlier ones are answered, unless they are already.
 func (s *Session) Serialize() { s.serial = !s.out.empty() }

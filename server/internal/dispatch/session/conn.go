@@ -213,10 +213,6 @@ type workerConn struct {
 	authed bool
 }
 
-func newWorkerConn(s *Session) command.Conn {
-	return &workerConn{s: s, info: s.Info(), authed: s.authed}
-}
-
 func (w *workerConn) post(fn func()) { w.s.mgr.loop.PostWait(w.s.mgr.shared.Context, fn) }
 
 func (w *workerConn) ID() uint64                       { return w.info.ID }

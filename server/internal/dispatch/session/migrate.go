@@ -116,11 +116,7 @@ type migrationSink struct {
 }
 
 func (k *migrationSink) Complete(tag uint32, reply []byte) {
-	k.CompleteOwned(tag, longcopy.Append(nil, reply))
-}
-
-func (k *migrationSink) CompleteOwned(tag uint32, reply []byte) {
-	k.replies[tag] = reply
+	k.replies[tag] = longcopy.Append(nil, reply)
 	if k.missing--; k.missing == 0 {
 		close(k.done)
 	}

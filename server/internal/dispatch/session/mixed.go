@@ -8,7 +8,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
-	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -291,5 +290,3 @@ func (x *mixedExec) Recheck(caller command.Caller, raw []byte) string {
 func (x *mixedExec) Serialize() {}
 
 func (x *mixedExec) IsLast(uint32) bool { return x.s.IsLast(x.tag) }
-
-func (x *mixedExec) EventLoop() *netloop.Loop { return x.s.mgr.loop }

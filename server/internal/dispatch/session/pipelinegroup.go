@@ -20,9 +20,10 @@ const maxGroupSize = 64
 
 // pipelineGroup is the reply sink of a pipelined group. All members share one pending reply of the session.
 type pipelineGroup struct {
-	s      *Session
-	first  request.Request // owns Raw; Args is not set
-	others []follower
+	request.ReplySink // the session
+	s                 *Session
+	first             request.Request // owns Raw; Args is not set
+	others            []follower
 }
 
 // follower is a member of a group after the first. It is still in the session's reader.
@@ -71,7 +72,7 @@ func (s *Session) GroupPipeline(r *request.Request, slots []uint16, maxBytes int
 	if others == nil {
 		return
 	}
-	v := &pipelineGroup{s: s, first: *r, others: others}
+	v := &pipelineGroup{ReplySink: s, s: s, first: *r, others: others}
 	v.first.Raw, v.first.Args, v.first.Slots, v.first.MayGroup = members[:len(r.Raw)], nil, nil, false
 	keys, _ := r.Row.KeyPositions(r.Args, nil) // the router has already validated the keys
 	r.Raw = command.AppendPipelineGroup(nil, r.Args, keys, members)
@@ -225,7 +226,3 @@ func (f *follower) consume(s *Session, out []byte) []byte {
 	}
 	return out
 }
-
-func (g *pipelineGroup) Gone() bool { return g.s.closed }
-
-func (g *pipelineGroup) Requester(tag uint32) request.ID { return request.ID{Sink: g.s, Tag: tag} }

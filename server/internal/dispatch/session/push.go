@@ -35,11 +35,7 @@ const pushChunkSize = 64 << 10
 func (q *pushQueue) Proto() int { return int(q.s.caller.Proto) }
 
 // Push sends a copy of p to the client.
-func (q *pushQueue) Push(p []byte) {
-	if q.admitMessage(); q.push(p, nil) {
-		q.s.c.Dirty()
-	}
-}
+func (q *pushQueue) Push(p []byte) { q.PushLong(p, nil) }
 
 // PushCoalesced is Push for fan-out. The write may be delayed briefly, to coalesce it with later ones.
 func (q *pushQueue) PushCoalesced(p []byte) {

@@ -53,7 +53,10 @@ func (sb *subscriptions) subscribed() bool { return sb.state != nil && sb.state.
 // caller runs the command as usual.
 func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) (why wait.Reason, done bool) {
 	if text := sb.forbidden(row); text != "" {
-		sb.forbid(row, text)
+		if row.Op == command.OpExec {
+			text = command.ExecAborted + strings.TrimPrefix(text, "ERR ")
+		}
+		sb.s.reject(row, text)
 		return wait.None, true
 	}
 	kind, ends := row.Subscription()
@@ -111,13 +114,6 @@ func (sb *subscriptions) forbidden(row *command.Row) string {
 		return errMonitorKeys
 	}
 	return ""
-}
-
-func (sb *subscriptions) forbid(row *command.Row, text string) {
-	if row.Op == command.OpExec {
-		text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
-	}
-	sb.s.reject(row, text)
 }
 
 // pong replies to PING in the format for RESP2 subscribers.

@@ -92,9 +92,7 @@ func (e *Executor) block(r *request.Request, w *command.Waiter) {
 	w.LoopData = b
 	e.blocked.addSlots(w.Slots)
 	e.req.Waits.Put(b)
-	if now := clock.Mono(); w.Millis > 0 && w.Millis < int64(request.Never-now)/int64(time.Millisecond) {
-		b.deadline = now + time.Duration(w.Millis)*time.Millisecond
-	}
+	b.deadline = request.TimeoutAt(clock.Mono(), w.Millis)
 	b.setTimer()
 	if w.IsPassive() {
 		b.sendWakeup(w.InitiallyReady)

@@ -63,16 +63,8 @@ func (w *Wait) sendCancel(flags uint8) {
 
 // Withdraw implements request.Blocked. The peer's reply shows whether the command had been served.
 func (w *Wait) Withdraw() {
-	c, ok := w.ID.Sink.(request.Client)
-	if !ok {
-		return
-	}
-	waits := &w.link.proxy.req.Waits
-	waits.Remove(w)
-	w.ID.Sink = c.WithdrawalSink()
+	w.link.proxy.req.Waits.Withdraw(w)
 	w.link.calls[w.callID-1].sink = w.ID.Sink
-	waits.Put(w)
-	w.Cancel(request.ClientGone)
 }
 
 // OnTimer implements request.Blocked. It does nothing, because the peer owns the timeout.

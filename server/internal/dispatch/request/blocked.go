@@ -24,7 +24,7 @@ type Blocked interface {
 	// Drop ends the wait without a reply.
 	Drop()
 
-	waiter
+	wait() *Wait // implemented by embedding a [Wait]
 }
 
 // PassiveWaiter is a blocked request that consumes nothing. It queues on the primary of a key and sends wake-ups to a
@@ -34,9 +34,6 @@ type PassiveWaiter interface {
 	// Recheck declines a wake-up. The waiter keeps its queue position, and sends another when the key has data.
 	Recheck()
 }
-
-// waiter is implemented by embedding a [Wait].
-type waiter interface{ wait() *Wait }
 
 // Wait is the state that every [Blocked] request embeds.
 type Wait struct {
@@ -133,6 +130,16 @@ func (w *Waits) Remove(p Blocked) {
 	}
 }
 
+// Withdraw gives a local client's request its [Client.WithdrawalSink], and cancels it. It ignores other requests.
+func (w *Waits) Withdraw(p Blocked) {
+	if c, ok := p.wait().ID.Sink.(Client); ok {
+		w.Remove(p)
+		p.wait().ID.Sink = c.WithdrawalSink()
+		w.Put(p)
+		p.Cancel(ClientGone)
+	}
+}
+
 // CancelAll cancels the blocked requests of a sink that is gone.
 func (w *Waits) CancelAll(sink ReplySink) {
 	for id, p := range w.byID {
@@ -196,6 +203,14 @@ func (t *timers) Pop() any {
 
 // Never is a monotonic time that is never reached.
 const Never = time.Duration(1<<63 - 1)
+
+// TimeoutAt returns when a timeout that starts now ends, or 0 if it never does.
+func TimeoutAt(now time.Duration, millis int64) time.Duration {
+	if millis <= 0 || millis >= (Never-now).Milliseconds() {
+		return 0
+	}
+	return now + time.Duration(millis)*time.Millisecond
+}
 
 // CancelReason is why a blocked request ends without being served.
 type CancelReason uint8

@@ -81,9 +81,7 @@ func (rt *Router) startMultiWait(r *request.Request) request.Verdict {
 		if c, ok := r.Sink.(client); ok && len(rt.slots) > len(wait.Keys) && !c.MayBeginTxn(r.Tag, rt.slots) {
 			return request.MustDrain // moving the element to its destination takes a transaction
 		}
-		if now := clock.Mono(); wait.Millis > 0 && wait.Millis < int64(request.Never-now)/int64(time.Millisecond) {
-			due = now + time.Duration(wait.Millis)*time.Millisecond
-		}
+		due = request.TimeoutAt(clock.Mono(), wait.Millis)
 		typ, s.strategy = wait.Type, newMultiPop(s, &wait)
 	}
 	rt.counters.Commands.Begin(r.Row)
@@ -182,17 +180,7 @@ func (w *multiWait) Cancel(why request.CancelReason) bool {
 	return true
 }
 
-func (w *multiWait) Withdraw() {
-	to, ok := w.ID.Sink.(request.Client)
-	if !ok {
-		return
-	}
-	waits := &w.router.req.Waits
-	waits.Remove(w)
-	w.ID.Sink = to.WithdrawalSink()
-	waits.Put(w)
-	w.Cancel(request.ClientGone)
-}
+func (w *multiWait) Withdraw() { w.router.req.Waits.Withdraw(w) }
 
 // OnTimer handles the timeout. Every key is still checked once, since it may have had data all along.
 func (w *multiWait) OnTimer() {

@@ -109,8 +109,7 @@ func (s *Session) waitForReplicas(ask *command.ReplicaWait) {
 	s.serial, s.waitTag = true, s.ReserveReply()
 	a.Wait = request.Wait{ID: request.ID{Sink: s, Tag: s.waitTag}, Caller: s.caller, HasTimeout: a.Millis > 0}
 	mgr.req.Waits.Put(a)
-	if now := clock.Mono(); a.Millis > 0 && a.Millis < int64(request.Never-now)/int64(time.Millisecond) {
-		a.until = now + time.Duration(a.Millis)*time.Millisecond
+	if a.until = request.TimeoutAt(clock.Mono(), a.Millis); a.until > 0 {
 		a.setTimer(a.until)
 	}
 	a.poll()

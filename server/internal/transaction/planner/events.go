@@ -10,7 +10,7 @@ import (
 
 // event returns an op that emits a key's keyspace notifications. The ops that write its value emit none.
 func (c *call) event(key []byte, db uint8, fate command.KeyChange) op {
-	return op{slots: []uint16{ring.SlotOf(key)}, flags: c.Row.Flags, args: command.EventRequest(c.Row, key, fate), db: db, proto: 2, composed: true}
+	return op{slots: []uint16{ring.SlotOf(key)}, flags: c.Row.Flags, args: command.EventRequest(c.Row, key, fate), db: db, proto: 2}
 }
 
 // storeEvents returns the ops that emit the keyspace notifications of a command such as SUNIONSTORE.

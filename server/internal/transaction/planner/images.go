@@ -50,7 +50,7 @@ func planOnImages(w *work, c *call) stage {
 
 // resultFrom computes the result on the sources' primary, so that only the result is transferred.
 func (w *work) resultFrom(c *call, slots []uint16) stage {
-	p := op{slots: slots, flags: command.ReadOnly, args: command.ResultRequest(c.Args), db: c.DB, proto: c.Proto, composed: true}
+	p := op{slots: slots, flags: command.ReadOnly, args: command.ResultRequest(c.Args), db: c.DB, proto: c.Proto}
 	return stage{ops: []op{p}, then: func(replies [][]byte) stage {
 		if resp.IsError(replies[0]) {
 			return finished(replies[0])
@@ -86,7 +86,7 @@ func (x *imageCall) fetch(from int) stage {
 	s := stage{then: x.run}
 	for _, key := range x.want[from:] {
 		s.ops = append(s.ops, op{
-			slots: []uint16{ring.SlotOf(key.key)}, flags: command.ReadOnly, args: command.ImageRequest(key.key, key.field), db: x.c.DB, proto: 2, composed: true,
+			slots: []uint16{ring.SlotOf(key.key)}, flags: command.ReadOnly, args: command.ImageRequest(key.key, key.field), db: x.c.DB, proto: 2,
 		})
 	}
 	return s
@@ -156,7 +156,7 @@ func (w *work) apply(c *call, changes []change, reply []byte) stage {
 	}
 	s := finalWrites(reply, events...)
 	for _, e := range changes {
-		s.ops = append(s.ops, op{slots: []uint16{e.slot}, flags: c.Row.Flags, args: e.args, db: e.db, proto: 2, composed: true})
+		s.ops = append(s.ops, op{slots: []uint16{e.slot}, flags: c.Row.Flags, args: e.args, db: e.db, proto: 2})
 	}
 	return s
 }

@@ -25,7 +25,7 @@ func SetAllLocked(w txn.Work, shares *[][]uint16) {
 // planKeyspaceWide runs a command on each primary and merges the replies. Such an op covers the slots of its step, so
 // it shares the step only with other keyspace-wide ops.
 func planKeyspaceWide(w *work, c *call) stage {
-	if reply := w.dryPart(c); resp.IsError(reply) { // an argument error does not abort the transaction
+	if reply := w.dryRun(c); resp.IsError(reply) { // an argument error does not abort the transaction
 		return finished(reply)
 	}
 	cached := cmp.Or(w.shares, &w.seen.shares)
@@ -119,13 +119,4 @@ func (o op) appendChunks(list []op, slots []uint16, keys int64) []op {
 		list = append(list, o)
 	}
 	return list
-}
-
-// dryPart runs a keyspace-wide command on an empty keyspace, and returns the unmerged reply.
-func (w *work) dryPart(c *call) []byte {
-	d := w.planner.getScratch()
-	defer w.planner.putScratch(d)
-	d.ctx.Args, d.ctx.DB, d.ctx.Out = c.Args, int(c.DB), resp.Writer{Proto: int(c.Proto)}
-	d.ctx.Execute(c.Row)
-	return d.ctx.Out.B
 }

@@ -113,7 +113,7 @@ func moveKey(w *work, c *call) stage {
 		db, replaces = command.CopyOptions(c.Args, c.DB)
 	}
 	image, there := c.readOp(1, ""), c.readOp(2, "EXISTS")
-	image.args, image.composed, there.db = w.imageToMove(c), true, db
+	image.args, there.db = w.imageToMove(c), db
 	return stage{ops: []op{image, there}, then: func(replies [][]byte) stage {
 		_, effects, ok := command.ParseImage(replies[0])
 		switch {
@@ -133,9 +133,7 @@ func moveKey(w *work, c *call) stage {
 		var arrive []op
 		for _, args := range effects {
 			args[1] = c.Args[2] // redirect the effect to the destination
-			p := c.writeOp(2, "")
-			p.args, p.db, p.composed = args, db, true
-			arrive = append(arrive, p)
+			arrive = append(arrive, op{slots: c.slots[1:2], flags: c.Row.Flags, args: args, db: db, proto: c.Proto})
 		}
 		s := finalWrites(reply, append(w.moveEvents(c, db), arrive[0])...)
 		if !copies {

@@ -153,7 +153,7 @@ func (s *step) add(at int, c *call) {
 	if c.isKeyspaceWide() {
 		s.queue.SetKeyspaceWide(p.allOwnedSlots)
 	}
-	s.queue.AddArgs(p.flags, p.args, p.db, p.proto, p.composed)
+	s.queue.AddArgs(p.flags, p.args, p.db, p.proto, c.composed)
 	s.slots = append(s.slots, p.slots...)
 	s.ops = append(s.ops, opRef{int32(at), int32(c.sent)})
 	c.sent++

@@ -98,7 +98,6 @@ type op struct {
 	flags         command.Flag
 	args          [][]byte
 	db, proto     uint8
-	composed      bool // the op implements another command, and does not count in statistics
 	allOwnedSlots bool // the op reads all slots of its primary; see forShare
 }
 
@@ -301,9 +300,6 @@ func (c *call) enter(s stage) {
 	c.stage, c.sent, c.left, c.replies = s, 0, len(s.ops), nil
 	if len(s.ops) > 0 {
 		c.replies = make([][]byte, len(s.ops))
-	}
-	for i := range s.ops {
-		s.ops[i].composed = s.ops[i].composed || c.composed
 	}
 }
 

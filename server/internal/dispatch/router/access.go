@@ -22,8 +22,7 @@ func (rt *Router) AwaitsLease() bool {
 // leader on a worker, nothing checks its rights again.
 func (rt *Router) waitsForUsers(r *request.Request) bool {
 	if r.Row.ChangesUsers {
-		rt.downSince = rt.view.LeaseLostAt
-		return true
+		return rt.AwaitsLease()
 	}
 	return r.Hops == 0 && (r.Row.Has(command.Write) || r.Row.NeedsLease != nil && r.Row.NeedsLease(r.Args)) && rt.AwaitsUsers()
 }

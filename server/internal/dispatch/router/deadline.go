@@ -21,13 +21,9 @@ import (
 // scriptGrace is the minimum time that a request may still wait after the script ahead of it has ended.
 const scriptGrace = time.Second
 
-// Overdue reports whether the request of a parked session has timed out. It may extend the deadline.
-func (rt *Router) Overdue(raw []byte, deadline *time.Duration, now time.Duration) bool {
-	return rt.overdue(raw, nil, 0, deadline, now)
-}
-
-// overdue reports whether a held request has timed out. cover is the slots of a cluster-wide command, or nil.
-func (rt *Router) overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline *time.Duration, now time.Duration) bool {
+// Overdue reports whether a held or parked request has timed out, and may extend the deadline. cover is the slots of a
+// cluster-wide command, or nil.
+func (rt *Router) Overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline *time.Duration, now time.Duration) bool {
 	if !rt.view.Leased {
 		return now >= *deadline
 	}
@@ -86,7 +82,7 @@ func (rt *Router) ExpireHeld(now time.Duration) {
 	}
 	var over []*heldRequest
 	for _, h := range rt.held() {
-		if h.drains && now >= h.Since+rt.view.Settings.Hold || rt.overdue(h.r.Raw, h.r.Cover, h.r.Hops, &h.Deadline, now) {
+		if h.drains && now >= h.Since+rt.view.Settings.Hold || rt.Overdue(h.r.Raw, h.r.Cover, h.r.Hops, &h.Deadline, now) {
 			rt.dequeue(h)
 			over = append(over, h)
 			continue

@@ -83,7 +83,10 @@ func (rt *Router) fanOut(r *request.Request) request.Verdict {
 		g.add(len(shares) - 1)
 	}
 	if r.Row.Has(command.Write) && (len(shares) > 1 || shares[0].node != rt.view.Self) {
-		g.assignID(r.ID.Retry)
+		if g.id.Origin == 0 { // with an ID, each slot applies the write once, even across a failover
+			g.id = rt.proxy.NewID(false)
+		}
+		g.id.Retry = g.id.Retry || r.ID.Retry
 	}
 	for n, sh := range shares {
 		part := request.Request{
@@ -116,14 +119,6 @@ func (g *gather) Redo(part uint32, left *ring.SlotSet, by *ring.Map) bool {
 	return true
 }
 
-// assignID gives a cluster-wide write an ID, so that each slot applies it once even across a failover.
-func (g *gather) assignID(retry bool) {
-	if g.id.Origin == 0 {
-		g.id = g.router.proxy.NewID(false)
-	}
-	g.id.Retry = g.id.Retry || retry
-}
-
 // retrySkipped queues the skipped slots for another round, after all parts have replied. The command fails if their
 // number has not shrunk for --hold.
 func (g *gather) retrySkipped() {
@@ -132,8 +127,8 @@ func (g *gather) retrySkipped() {
 	if n := rest.Len(); g.minSkipped == 0 || n < g.minSkipped {
 		fewer = true
 		g.minSkipped, g.until = n, rt.view.HoldDeadline()
-	} else if now := rt.loop.Mono(); now >= g.until && rt.overdue(g.raw, rest, 0, &g.until, now) {
-		g.finish(request.ErrorReply(rt.downError(g.raw, rest)))
+	} else if now := rt.loop.Mono(); now >= g.until && rt.Overdue(g.raw, rest, 0, &g.until, now) {
+		g.finish(request.ErrorReply(rt.DownError(g.raw, rest)))
 		return
 	}
 	r := request.Request{Row: g.row, Raw: g.raw, Caller: g.Caller, Cover: rest, Epoch: g.skippedEpoch, Sink: g, Tag: uint32(len(g.parts)), ID: g.id}

@@ -124,8 +124,7 @@ func (rt *Router) chooseAtomic(r *request.Request) bool {
 	if rt.view.Settings.AtomicMultiKey && r.ID.Origin == 0 {
 		if _, local := r.Sink.(client); local {
 			r.Atomic = rt.exec.Level() >= feature.AtomicMultiKey
-			if !r.Atomic && !rt.view.Leased { // a starting node learns the protocol level with its lease
-				rt.downSince = rt.view.LeaseLostAt
+			if !r.Atomic && rt.AwaitsLease() { // a starting node learns the protocol level with its lease
 				return false
 			}
 		}

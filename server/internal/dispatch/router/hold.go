@@ -220,9 +220,7 @@ func (rt *Router) dispatchHeld(r *request.Request, h *heldRequest) bool {
 }
 
 // DownError returns the error text for the encoded request raw after it could not be served in time.
-func (rt *Router) DownError(raw []byte) string { return rt.downError(raw, nil) }
-
-func (rt *Router) downError(raw []byte, cover *ring.SlotSet) string {
+func (rt *Router) DownError(raw []byte, cover *ring.SlotSet) string {
 	switch h := rt.lockHolder(raw, cover); {
 	case !rt.view.Leased:
 		return rt.loadingOr(resp.ErrClusterDown)
@@ -272,7 +270,7 @@ func (rt *Router) holdError(id command.RequestID, raw []byte, cover *ring.SlotSe
 	if id.Retry {
 		return request.ErrLostWrite
 	}
-	return rt.downError(raw, cover)
+	return rt.DownError(raw, cover)
 }
 
 // Cancel cancels a blocked or held request, here or on its primary. It returns false if the request is not waiting.

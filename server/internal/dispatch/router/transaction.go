@@ -49,7 +49,9 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	}
 	if rt.mayGroupCommit(r) {
 		rt.groupPipeline(r)
-		return rt.groupCommit(r)
+		rt.prepareForDriver(r)
+		rt.txns.Join(r, rt.slots, rt.exec.WriteGuard())
+		return request.Finished
 	}
 	var work txn.Work
 	switch {
@@ -130,12 +132,6 @@ func (rt *Router) mayGroupCommit(r *request.Request) bool {
 	return rt.fitsGroup(r) &&
 		!slices.ContainsFunc(rt.slots, func(slot uint16) bool { return !rt.view.Local(slot) }) && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots) &&
 		!rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) && (!r.Row.IsTransaction() || !rt.shared.Table.HasScripts(r.Args))
-}
-
-func (rt *Router) groupCommit(r *request.Request) request.Verdict {
-	rt.prepareForDriver(r)
-	rt.txns.Join(r, rt.slots, rt.exec.WriteGuard())
-	return request.Finished
 }
 
 // withAllSlots dispatches a MULTI that needs all slots. Its first key (in rt.pos), or slot 0, picks the coordinator.

@@ -127,7 +127,7 @@ func (mgr *Manager) waiting(why ...wait.Reason) []*Session {
 // ExpireParked fails the parked commands that have timed out.
 func (mgr *Manager) ExpireParked(now time.Duration) {
 	for _, s := range mgr.waiting(wait.Unavailable) {
-		if s.parked.Why == wait.Unavailable && mgr.router.Overdue(s.txn.effectiveRequest(s.parked.raw), &s.parked.Deadline, now) {
+		if s.parked.Why == wait.Unavailable && mgr.router.Overdue(s.txn.effectiveRequest(s.parked.raw), nil, 0, &s.parked.Deadline, now) {
 			s.parked.refuse(s.parked.raw)
 			s.afterCommand(s.mode)
 			s.parked.unpark()
@@ -138,7 +138,7 @@ func (mgr *Manager) ExpireParked(now time.Duration) {
 // refuse replies with an error to a command that cannot be served. For EXEC, it also discards the transaction.
 func (pc *parkedCommand) refuse(raw []byte) {
 	s := pc.s
-	text := s.mgr.router.DownError(s.txn.effectiveRequest(raw))
+	text := s.mgr.router.DownError(s.txn.effectiveRequest(raw), nil)
 	s.actions().refuse(raw, text)
 	if s.txn.inMulti() {
 		s.txn.discard()

@@ -122,11 +122,11 @@ func (d *Driver) endGroup(b *groupCommit, ok bool) {
 	}
 	var again []*pendingRequest
 	for i, m := range b.members {
-		if m.done = ok && !m.alone; m.done && i >= b.ran {
-			m.done, again = false, append(again, m)
-			continue
+		if done := ok && !m.alone; done && i >= b.ran {
+			again = append(again, m)
+		} else {
+			m.finish(m.reply, done)
 		}
-		m.l.out = append(m.l.out, m)
 	}
 	d.groups.end(b, again)
 }

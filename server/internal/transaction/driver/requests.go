@@ -151,12 +151,13 @@ func (d *Driver) requestTurns(slots []uint16) {
 	}
 }
 
-// startTurn leaves a slot to the event loops until each has retried its held commands.
-func (d *Driver) startTurn(slot uint16) {
-	o := &turn{slot: slot}
+// GiveTurn leaves a slot to the event loops until each has retried its held commands.
+func (s *txnStore) GiveTurn(slot uint16) (done bool) {
+	d, o := s.driver, &turn{slot: slot}
 	o.left.Store(int32(len(d.loops)))
 	d.turns[slot] = o
 	d.newTurns = append(d.newTurns, o)
+	return false
 }
 
 func (d *Driver) endTurns(tried []*turn) {

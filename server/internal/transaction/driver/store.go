@@ -305,9 +305,4 @@ func (s *txnStore) LookupReply(slot uint16, id writeid.ID) (reply []byte, ok boo
 
 func (s *txnStore) Reply(id writeid.ID, reply []byte, ok bool) { s.driver.complete(id, reply, ok) }
 
-func (s *txnStore) GiveTurn(slot uint16) (done bool) {
-	s.driver.startTurn(slot)
-	return false
-}
-
 func (s *txnStore) Send(m txn.Message) { s.driver.send(&m) }

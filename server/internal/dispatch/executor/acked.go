@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
 // Acked implements WAIT. least is the lowest number of caught-up replicas of any given slot with its primary here. ends
@@ -25,6 +26,16 @@ func (e *Executor) Acked(slots iter.Seq[uint16], upTo []byte) (least int64, ends
 		}
 		ends = binary.LittleEndian.AppendUint64(append(ends, e.view.Map.ID(ring.Index(i))...), f.End())
 	}
+	least, _ = leastReplicas(e, slots, func(slot uint16, i ring.Index, f replicator.Replica) bool {
+		acked := f.Acked() // must be read before the replica's state below
+		return f.Waits(slot) && f.Live(slot) && acked != math.MaxUint64 && acked >= min(need[i], f.Last(slot))
+	})
+	return least, ends
+}
+
+// leastReplicas returns the lowest number of caught-up replicas of those slots that have their primary here. It fails
+// if a slot is pending: the streams may then use an older map, and its writes may not have reached them or the journal.
+func leastReplicas(e *Executor, slots iter.Seq[uint16], caughtUp func(uint16, ring.Index, replicator.Replica) bool) (least int64, ok bool) {
 	least = ring.MaxReplicas
 	for slot := range slots {
 		entry := &e.view.Map.Slots[slot]
@@ -32,22 +43,17 @@ func (e *Executor) Acked(slots iter.Seq[uint16], upTo []byte) (least int64, ends
 			continue
 		}
 		if e.view.IsPending(slot) {
-			return 0, ends // the streams may still use an older cluster map
+			return 0, false
 		}
 		n := int64(0)
 		for _, i := range entry.Copies() {
-			f := e.repl.Replicas[i]
-			if f == nil {
-				continue
-			}
-			acked := f.Acked() // must be read before the replica's state below
-			if f.Waits(slot) && f.Live(slot) && acked != math.MaxUint64 && acked >= min(need[i], f.Last(slot)) {
+			if f := e.repl.Replicas[i]; f != nil && caughtUp(slot, i, f) {
 				n++
 			}
 		}
 		least = min(least, n)
 	}
-	return least, ends
+	return least, true
 }
 
 // Stream offsets are encoded as a sequence of replica IDs, each followed by an 8-byte offset.

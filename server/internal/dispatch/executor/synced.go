@@ -46,31 +46,20 @@ func Synced(e *Executor, slots iter.Seq[uint16], token SyncToken) (local bool, l
 	}
 	const unknown, synced, unsynced = 0, 1, 2
 	state := make([]uint8, len(m.Nodes))
-	least = ring.MaxReplicas
-	for slot := range slots {
-		entry := &m.Slots[slot]
-		if entry.Primary != e.view.Self {
-			continue
+	least, ok := leastReplicas(e, slots, func(slot uint16, i ring.Index, replica replicator.Replica) bool {
+		f, ok := replica.(syncingReplica)
+		if !ok || !f.Waits(slot) || !f.Live(slot) {
+			return false
 		}
-		if e.view.IsPending(slot) {
-			return false, 0, nil // the slot's writes may not have reached the journal and the streams
-		}
-		n := int64(0)
-		for _, i := range entry.Copies() {
-			f, ok := e.repl.Replicas[i].(syncingReplica)
-			if !ok || !f.Waits(slot) || !f.Live(slot) {
-				continue
-			}
-			if state[i] == unknown {
-				if state[i] = unsynced; token.replicaSynced(i, f) && e.shared.JournalOK(m.ID(i)) {
-					state[i] = synced
-				}
-			}
-			if state[i] == synced {
-				n++
+		if state[i] == unknown {
+			if state[i] = unsynced; token.replicaSynced(i, f) && e.shared.JournalOK(m.ID(i)) {
+				state[i] = synced
 			}
 		}
-		least = min(least, n)
+		return state[i] == synced
+	})
+	if !ok {
+		return false, 0, nil
 	}
 	return j.State() == journal.OK && j.Released() >= token.get(tokenJournal), least, token
 }

@@ -54,7 +54,7 @@ func (t *Tasks) Running() (n int64) {
 }
 
 // RunSlow runs r on its own goroutine, so that it does not stall the event loop.
-func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.Verdict {
+func (e *Executor) RunSlow(r *request.Request, slot uint16) request.Verdict {
 	n := e.shared
 	kind := slowKind(r.Row)
 	if c, ok := r.Sink.(interface{ Standalone() bool }); r.Row.QueriesPeers(r.Args, ok && c.Standalone()) {
@@ -72,7 +72,7 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 	ctx.Waiters, ctx.NoBlock, ctx.WriteGuard = n.Waiters, true, e.WriteGuard()
 	ctx.Owned = func(slot uint16) bool { return m.Slots[slot].Primary == self && m.Slots[slot].Epoch <= settled }
 	var wp *workerPart
-	if part {
+	if r.Part {
 		wp = &workerPart{shared: n, startMap: m}
 		e.cover(&wp.coverage, r.Cover)
 		ctx.Owned, ctx.StillOwned, ctx.DeferSlot, ctx.ResetOwned, ctx.OnlyPart = wp.owned, wp.stillOwned, wp.skip, wp.restart, isOnlyPart(r.Sink)
@@ -95,7 +95,7 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 			return
 		}
 		c.Args = args
-		if j.locked = c.Execute(row) == command.Locked; part {
+		if j.locked = c.Execute(row) == command.Locked; j.r.Part {
 			wp.finish(c)
 		}
 	}, func() {
@@ -107,7 +107,7 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 			reply := ctx.Out.B
 			e.Record(row, args, reply, j.took, j.id())
 			e.counters.RecordOffloaded(ctx, row, len(j.r.Raw), len(reply), j.took)
-			if part || request.SeesKeys(row) {
+			if j.r.Part || request.SeesKeys(row) {
 				e.deliver(j.r.Sink, j.r.Tag, reply)
 			} else {
 				j.r.Sink.Complete(j.r.Tag, reply)

@@ -21,35 +21,35 @@ type share struct {
 	cover *ring.SlotSet // the node's slots; immutable, because requests in flight refer to the set
 }
 
-// sharesOf groups the slots of cover (nil = all) by primary. It returns false if a slot has none.
-func (rt *Router) sharesOf(cover *ring.SlotSet) ([]share, bool) {
+// sharesOf groups the slots of cover (nil = all) by primary. It returns nil if a slot has none.
+func (rt *Router) sharesOf(cover *ring.SlotSet) []share {
 	if cover != nil {
 		return rt.groupByPrimary(cover)
 	}
 	if rt.sharesMap != rt.view.Map {
-		rt.shares, rt.allAssigned = rt.groupByPrimary(ring.EverySlot())
+		rt.shares = rt.groupByPrimary(ring.EverySlot())
 		rt.sharesMap = rt.view.Map
 	}
-	return rt.shares, rt.allAssigned
+	return rt.shares
 }
 
 func (rt *Router) servesAll() bool {
-	shares, all := rt.sharesOf(nil)
-	return all && len(shares) == 1 && shares[0].node == rt.view.Self && rt.view.Leased && rt.view.Settled()
+	shares := rt.sharesOf(nil)
+	return len(shares) == 1 && shares[0].node == rt.view.Self && rt.view.Leased && rt.view.Settled()
 }
 
-func (rt *Router) groupByPrimary(cover *ring.SlotSet) (shares []share, ok bool) {
+func (rt *Router) groupByPrimary(cover *ring.SlotSet) (shares []share) {
 	for _, slots := range planner.Shares(cover.All(), rt.primary) {
 		sh := share{rt.view.Map.Slots[slots[0]].Primary, new(ring.SlotSet)}
 		if sh.node == ring.None {
-			return nil, false
+			return nil
 		}
 		for _, slot := range slots {
 			sh.cover.Add(slot)
 		}
 		shares = append(shares, sh)
 	}
-	return shares, true
+	return shares
 }
 
 // fanOut sends each primary its part of r. If r.Cover is set, r retries those slots for the gather in r.Sink.
@@ -60,9 +60,7 @@ func (rt *Router) fanOut(r *request.Request) request.Verdict {
 	var shares []share
 	if r.Cover == nil && isShardScoped(r) {
 		shares = rt.ownShare()
-	} else if all, ok := rt.sharesOf(r.Cover); ok {
-		shares = all
-	} else {
+	} else if shares = rt.sharesOf(r.Cover); shares == nil {
 		return request.MustHold
 	}
 	for _, sh := range shares {
@@ -98,9 +96,7 @@ func (rt *Router) fanOut(r *request.Request) request.Verdict {
 		}
 		if sh.node != rt.view.Self {
 			rt.proxy.At(sh.node).Send(&part, 0)
-			continue
-		}
-		if v := rt.runPart(&part); v != request.Finished {
+		} else if rt.runPart(&part) != request.Finished {
 			rt.Hold(&part, rt.view.HoldDeadline())
 		}
 	}
@@ -163,15 +159,12 @@ func (rt *Router) reachable(r *request.Request, i ring.Index) request.Verdict {
 
 // runPart executes this node's own part of a cluster-wide command.
 func (rt *Router) runPart(r *request.Request) request.Verdict {
-	if v := rt.reachable(r, rt.view.Self); v != request.Finished {
-		return v
-	}
 	// If all slots are locked, the part would skip them and be retried in a busy loop.
-	if r.Epoch > rt.view.Map.Epoch || !rt.view.Settled() || rt.exec.AllLocked(r.Cover) {
+	if rt.AwaitsLease() || r.Epoch > rt.view.Map.Epoch || !rt.view.Settled() || rt.exec.AllLocked(r.Cover) {
 		return request.MustHold
 	}
 	if r.Row.IsSlow(r.Args) {
-		return rt.exec.RunSlow(r, true, 0)
+		return rt.exec.RunSlow(r, 0)
 	}
 	rt.exec.RunPart(r)
 	return request.Finished
@@ -201,7 +194,7 @@ func isShardScoped(r *request.Request) bool {
 
 // ownShare returns this node's primary slots, possibly none. It works even while other slots have no primary.
 func (rt *Router) ownShare() []share {
-	all, _ := rt.sharesOf(nil)
+	all := rt.sharesOf(nil)
 	for i := range all {
 		if all[i].node == rt.view.Self {
 			return all[i : i+1 : i+1]

@@ -91,9 +91,8 @@ type Router struct {
 
 	journalFullAt time.Duration // monotonic: when a write last had to wait for the disk
 
-	shares      []share   // cache of sharesOf(nil)
-	allAssigned bool      // every slot has a primary in sharesMap
-	sharesMap   *ring.Map // the map that shares was computed from, or nil
+	shares    []share   // cache of sharesOf(nil)
+	sharesMap *ring.Map // the map that shares was computed from, or nil
 
 	parts splitScratch
 	slots []uint16 // scratch: the slots of the current request's keys
@@ -170,7 +169,7 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 		}
 		return rt.run(r, 0)
 	case r.Row.Route == command.Local:
-		return rt.exec.RunSlow(r, false, 0)
+		return rt.exec.RunSlow(r, 0)
 	}
 	pos, err := r.Row.KeyPositions(r.Args, rt.pos[:0])
 	rt.pos = pos
@@ -236,7 +235,7 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 func (rt *Router) toPrimary(r *request.Request, slot uint16) request.Verdict {
 	if rt.view.Local(slot) {
 		if r.Row.IsSlow(r.Args) {
-			return rt.exec.RunSlow(r, false, slot)
+			return rt.exec.RunSlow(r, slot)
 		}
 		if !rt.ready(r) {
 			return request.MustHold

@@ -156,7 +156,6 @@ type Conn interface {
 	Name() string
 	SetName(name string)
 	SetLib(name, ver string)
-	DB() int
 	SetDB(db int)
 	SetProto(proto int)
 	User() string

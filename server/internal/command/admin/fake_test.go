@@ -33,7 +33,6 @@ type fakeConn struct {
 func (f *fakeConn) ID() uint64                       { return f.info.ID }
 func (f *fakeConn) Name() string                     { return f.info.Name }
 func (f *fakeConn) SetName(name string)              { f.info.Name = name }
-func (f *fakeConn) DB() int                          { return f.info.DB }
 func (f *fakeConn) SetDB(db int)                     { f.info.DB = db }
 func (f *fakeConn) SetProto(proto int)               { f.info.Proto = proto }
 func (f *fakeConn) User() string                     { return f.info.User }

@@ -12,9 +12,6 @@ import (
 // ID returns the value of CLIENT ID.
 func (s *Session) ID() uint64 { return s.id }
 
-// DB returns the selected database.
-func (s *Session) DB() int { return s.caller.DB }
-
 // SetDB selects a database.
 func (s *Session) SetDB(db int) { s.caller.DB = db }
 
@@ -220,7 +217,6 @@ func (w *workerConn) Name() string                     { return w.info.Name }
 func (w *workerConn) SetName(name string)              { w.post(func() { w.s.SetName(name) }) }
 func (w *workerConn) SetLib(name, ver string)          { w.post(func() { w.s.SetLib(name, ver) }) }
 func (w *workerConn) SetCapa(letters string)           { w.post(func() { w.s.SetCapa(letters) }) }
-func (w *workerConn) DB() int                          { return w.info.DB }
 func (w *workerConn) SetDB(db int)                     { w.post(func() { w.s.SetDB(db) }) }
 func (w *workerConn) SetProto(proto int)               { w.post(func() { w.s.caller.Proto = uint8(proto) }) }
 func (w *workerConn) User() string                     { return w.info.User }

@@ -13,8 +13,8 @@ import (
 //	name | keys of the first member | concatenated requests of all members
 //
 // The primary runs any prefix of the members and returns an array of their replies. The client's node resends the rest.
-// Only a group commit in package driver runs members. Every other path returns [EmptyGroupReply], so groups need no
-// special handling during handoff or failover.
+// Only a group commit in package driver runs members, or for scripts a longscript.Group. Every other path returns
+// [EmptyGroupReply], so groups need no special handling during handoff or failover.
 
 const pipelineGroupName = "exec-convoy"
 
@@ -63,6 +63,33 @@ func (t *Table) CanJoinPipelineGroup(row *Row, args [][]byte) bool {
 		}
 	}
 	return !p.malformed
+}
+
+// MaxGroupedScripts limits the members of a pipeline group of scripts.
+const MaxGroupedScripts = 16
+
+// IsGroupableScript reports whether the command is EVAL or EVALSHA.
+func (r *Row) IsGroupableScript() bool { return r.RunsScript() && r.Has(Write) && !r.CallsFunction() }
+
+// GroupedScripts returns copies of the script calls that a pipeline group starts with, or nil for any other request.
+func (t *Table) GroupedScripts(row *Row, args [][]byte) (calls []Planned) {
+	if !row.IsPipelineGroup() {
+		return nil
+	}
+	var rd resp.Reader
+	defer rd.Release()
+	for rd.Feed(args[len(args)-1]); len(calls) < MaxGroupedScripts; {
+		cmd, ok, _ := rd.Next() // a parse error ends the group
+		if !ok {
+			break
+		}
+		member := t.Lookup(cmd.Args)
+		if member == nil || !member.IsGroupableScript() || !member.ArityOK(len(cmd.Args)) {
+			break
+		}
+		calls = append(calls, Planned{Row: member, Args: CloneArgs(cmd.Args)})
+	}
+	return calls
 }
 
 // TouchesBlockedKeys reports whether a request adds elements to a key that has blocked commands (feeds), and whether it

@@ -142,7 +142,7 @@ func (px *Proxy) UpdateStats() {
 // of the first user sooner would refuse this node's scripts.
 func (px *Proxy) userSize(r *request.Request) (size int, refusal string) {
 	switch blocks := r.Row.Has(command.Blocking); {
-	case r.User == nil || !blocks && !px.req.CallsScripts(r):
+	case r.User == nil || !blocks && !px.req.CallsScripts(r) && (!r.Row.IsPipelineGroup() || px.shared.Level() < feature.Users):
 	case px.view.Settings.ClusterUsers || px.shared.Level() >= feature.Users:
 		return bus.UserSize(r.User.Name()), ""
 	case !blocks && !r.User.Unrestricted():

@@ -10,14 +10,30 @@ import (
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
 
-// groupPipeline lets the session extend r to a pipelined group, if r qualifies for group commit. It uses rt.slots.
+// groupPipeline lets the session extend r to a pipelined group. It uses rt.slots.
 func (rt *Router) groupPipeline(r *request.Request) {
-	if c, ok := r.Sink.(client); ok && r.MayGroup && rt.exec.Level() >= feature.PipelinedGroups && len(rt.slots) <= driver.MaxGroupSlots &&
-		rt.hasOnePrimary() && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots) {
+	if c, ok := r.Sink.(client); ok && r.MayGroup && len(rt.slots) <= driver.MaxGroupSlots && rt.gainsFromGroup(r) {
 		led := *r // passing r itself to an interface would make every request escape to the heap
 		c.GroupPipeline(&led, rt.slots, driver.MaxGroupRequest)
 		*r = led
 	}
+}
+
+// gainsFromGroup reports whether r is a cross-node script, or another write that qualifies for a local group commit.
+func (rt *Router) gainsFromGroup(r *request.Request) bool {
+	if r.Row.IsGroupableScript() {
+		return rt.exec.Level() >= feature.OneRound && !rt.hasOnePrimary()
+	}
+	return rt.exec.Level() >= feature.PipelinedGroups && rt.hasOnePrimary() && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots)
+}
+
+// groupWork returns the work for a pipelined group that cannot join a local group commit.
+func (rt *Router) groupWork(r *request.Request) txn.Work {
+	calls := rt.shared.Table.GroupedScripts(r.Row, r.Args)
+	if r.ID.Retry || calls == nil || !calls[0].Row.ScriptReady(rt.exec.Ctx.Scripts, calls[0].Args, r.HeldAt, rt.view.LeaseLostAt) {
+		return rt.decline(command.EmptyGroupReply)
+	}
+	return rt.shared.LongScripts.NewGroup(calls, rt.stepCaller(r), rt.exec.WriteGuard(), slices.Clone(rt.slots))
 }
 
 // declinedWork stands in for a retried request that must not run now. If the request already ran, deduplication returns

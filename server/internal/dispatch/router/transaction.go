@@ -13,7 +13,8 @@ import (
 
 // runTransaction runs r as a distributed transaction on its coordinator, the primary of rt.slots[0].
 func (rt *Router) runTransaction(r *request.Request) request.Verdict {
-	if r.Row.IsPipelineGroup() && !r.ID.Retry && r.Deadline != 0 { // its client may have left while it was held
+	// The client may have left while its group was held, and a refusal may not apply to all members.
+	if r.Row.IsPipelineGroup() && !r.ID.Retry && (r.Deadline != 0 || rt.writeRefusal(r) != "") {
 		r.Sink.Complete(r.Tag, command.EmptyGroupReply)
 		return request.Finished
 	}
@@ -47,8 +48,7 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	if !rt.ready(r) {
 		return request.MustHold
 	}
-	if rt.mayGroupCommit(r) {
-		rt.groupPipeline(r)
+	if rt.groupPipeline(r); rt.mayGroupCommit(r) {
 		rt.prepareForDriver(r)
 		rt.txns.Join(r, rt.slots, rt.exec.WriteGuard())
 		return request.Finished
@@ -56,7 +56,7 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	var work txn.Work
 	switch {
 	case r.Row.IsPipelineGroup():
-		work = rt.decline(command.EmptyGroupReply)
+		work = rt.groupWork(r)
 	case r.ID.Retry && rt.writeRefusal(r) != "":
 		work = rt.decline(request.ErrorReply(rt.writeRefusal(r)))
 	case rt.req.CallsScripts(r):

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Pipelined groups: consecutive writes to the same slots, sent as one request.
+// Pipelined groups: consecutive writes to the same slots, or calls of one script that share a slot, in one request.
 //
 // The session peeks at the commands after the first write without consuming them, and runs nothing until the group is
 // answered. It then consumes the members that ran, and processes the others as usual.
@@ -46,20 +46,31 @@ func (s *Session) mayStartGroup(r *request.Request) bool {
 	return s.mode == command.ReplyOn && s.subs.state == nil && s.long.value == nil && !s.hangup.seen() && mgr.pause == command.NoPause && !mgr.monitored()
 }
 
-// GroupPipeline replaces r with a pipelined group of at most maxBytes, if the next commands use exactly the same slots.
+// GroupPipeline replaces r with a pipelined group of at most maxBytes, if the next commands can follow it.
 func (s *Session) GroupPipeline(r *request.Request, slots []uint16, maxBytes int) {
 	const overhead = 64 // bytes of framing, excluding the members and the first one's keys
 	maxBytes -= overhead + len(r.Raw)
 	unread := s.rd.Unread()
-	if len(unread) == 0 || len(r.Raw) >= maxBytes || !s.mayStartGroup(r) || !s.mgr.shared.Table.CanJoinPipelineGroup(r.Row, r.Args) {
+	if len(unread) == 0 || len(r.Raw) >= maxBytes || !s.mayStartGroup(r) {
 		return
 	}
-	scanner := groupScanner{s: s, slots: sortedUnique(slices.Clone(slots))}
+	scanner, size := groupScanner{s: s}, maxGroupSize
+	switch {
+	case s.mgr.shared.Table.CanJoinPipelineGroup(r.Row, r.Args):
+	case !r.Row.IsGroupableScript() || s.out.mustWait(order.Undeclared):
+		return
+	case s.ungrouped > 0:
+		s.ungrouped--
+		return
+	default:
+		scanner.script, size = r, command.MaxGroupedScripts
+	}
+	scanner.slots = sortedUnique(slices.Clone(slots))
 	defer scanner.end()
 	scanner.rd.Feed(unread[:min(len(unread), maxBytes)])
 	var others []follower
 	var members []byte
-	for len(others) < maxGroupSize-1 {
+	for len(others) < size-1 {
 		f, raw, ok := scanner.next()
 		if !ok || max(len(members), len(r.Raw))+len(raw) > maxBytes {
 			break
@@ -71,6 +82,9 @@ func (s *Session) GroupPipeline(r *request.Request, slots []uint16, maxBytes int
 	}
 	if others == nil {
 		return
+	}
+	if scanner.script != nil {
+		s.WroteAny() // the followers have slots of their own
 	}
 	v := &pipelineGroup{ReplySink: s, s: s, first: *r, others: others}
 	v.first.Raw, v.first.Args, v.first.Slots, v.first.MayGroup = members[:len(r.Raw)], nil, nil, false
@@ -87,11 +101,12 @@ func sortedUnique(slots []uint16) []uint16 {
 
 // groupScanner finds the followers of a request in a session's unread input.
 type groupScanner struct {
-	s     *Session
-	slots []uint16 // the first request's slots, ascending; followers must use exactly these
-	rd    resp.Reader
-	m     *multi // scratch for a follower that is a MULTI; nil until needed
-	seen  []uint16
+	s      *Session
+	slots  []uint16         // the first request's slots, ascending
+	script *request.Request // the first request, if it is a script
+	rd     resp.Reader
+	m      *multi // scratch for a follower that is a MULTI; nil until needed
+	seen   []uint16
 }
 
 func (sc *groupScanner) end() {
@@ -129,8 +144,11 @@ func (sc *groupScanner) next() (f follower, raw []byte, ok bool) {
 	mgr := sc.s.mgr
 	sc.seen = sc.seen[:0]
 	row, cmd := sc.call(&f)
+	if f.row = row; sc.script != nil { // calls without a common slot may run in parallel, and would only add conflicts
+		shares := slices.ContainsFunc(sc.seen, func(slot uint16) bool { return slices.Contains(sc.slots, slot) })
+		return f, cmd.Raw, shares && row == sc.script.Row && bytes.Equal(cmd.Args[1], sc.script.Args[1])
+	}
 	if row == nil || row.Op != command.OpMulti {
-		f.row = row
 		return f, cmd.Raw, mgr.shared.Table.CanJoinPipelineGroup(row, cmd.Args) && slices.Equal(sortedUnique(sc.seen), sc.slots)
 	}
 	if sc.m == nil {
@@ -155,6 +173,7 @@ func (g *pipelineGroup) Complete(tag uint32, reply []byte) {
 	}
 	replies := g.split(reply)
 	if len(replies) == 0 {
+		s.ungrouped = uint8(len(g.others)) // any of them may be the cause
 		g.sendFirst()
 		return
 	}

@@ -54,7 +54,8 @@ type Session struct {
 	waitTag uint32     // tag of the last command that blocked
 	wrote   slotGroups // slots written, for WAIT
 
-	unrestricted bool // authenticated as a user who may do everything, so admit can be skipped
+	unrestricted bool  // authenticated as a user who may do everything, so admit can be skipped
+	ungrouped    uint8 // scripts that must still run alone after a declined pipelined group
 
 	created int64 // unix ms
 	row     *command.Row

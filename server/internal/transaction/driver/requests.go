@@ -6,6 +6,7 @@ import (
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -100,11 +101,17 @@ func (d *Driver) sendBackEarly() {
 func (d *Driver) failTimedOut(now time.Duration) {
 	hold := d.opt.Hold()
 	for _, b := range d.requests {
-		if now-max(b.since, d.LastActivity()) > hold && d.txn.GiveUp(b.id) {
+		if b.mayDecline() && now-b.since > min(d.opt.NodeTimeout, hold)/groupWaitDivisor && d.txn.Withdraw(b.id) {
+			d.complete(b.id, command.EmptyGroupReply, true)
+		} else if now-max(b.since, d.LastActivity()) > hold && d.txn.GiveUp(b.id) {
 			d.complete(b.id, request.ErrorReply(b.timeoutError()), true)
 		}
 	}
 }
+
+// mayDecline reports whether the request is the first attempt of a pipelined group. That is declined instead of waiting
+// or failing for a slot, which most members may not need.
+func (b *pendingRequest) mayDecline() bool { return b.r.Row.IsPipelineGroup() && !b.r.ID.Retry }
 
 // timeoutError returns the error for a timed-out request. For a retry, an earlier attempt may still be in doubt.
 func (b *pendingRequest) timeoutError() string {

@@ -69,6 +69,9 @@ func (a *attempt) record(c *call) bool {
 	if r.bytes += sizeOf(c.Args); r.bytes > maxInlineBytes || len(r.log) == maxInlineCalls || a.batch.full() || !isSimple(c.Row) {
 		return false
 	}
+	if a.w.grouped && c.Row.Has(command.PubSub) { // one commit does not order the messages of different channels
+		return false
+	}
 	if r.log == nil {
 		r.log, r.site = make([]call, 0, 2), a.w.firstSite()
 	}

@@ -29,6 +29,9 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 	for p := &a.pending; ; results = nil {
 		var steps []txn.Step
 		switch {
+		case a.w.grouped && (a.wrong || !a.inline):
+			a.abort(nil)
+			return nil
 		case a.wrong:
 			a.w.plain, a.w.guessedWrong = !a.batch.guesses, true
 			return txn.Restart
@@ -57,7 +60,7 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 		}
 		if len(steps) > 0 {
 			for i := range steps {
-				steps[i].Final = p.final && (!p.flushes || p.plan == nil)
+				steps[i].Final = p.final && !a.w.grouped && (!p.flushes || p.plan == nil)
 			}
 			return steps
 		}

@@ -45,6 +45,7 @@ type Work struct {
 	running *registry.Running
 	script  *engine.Script // set if attempts start inline
 	plain   bool           // the script runs on a goroutine, and waits for each call
+	grouped bool           // the script is a member of a Group, so it gives up unless it succeeds inline
 	heavy   bool
 
 	guessedWrong bool   // later attempts guess no replies
@@ -95,13 +96,19 @@ func (w *Work) SetTime(unixMillis int64) { w.attempt.now = unixMillis }
 
 // End implements driver.Ender.
 func (w *Work) End() {
+	if w.release(); w.attempt != nil {
+		w.attempt.report()
+	}
+}
+
+// release stops and unregisters the script.
+func (w *Work) release() {
 	// A wrong guess may have led to a busy or unavailable slot. No reply corrects it, so it would fail each later run.
 	for i := range w.unchecked {
 		delete(w.runner.history, w.unchecked[i].site)
 	}
 	if w.attempt != nil {
 		w.attempt.cancel(errInterrupted)
-		w.attempt.report()
 	}
 	if w.running != nil {
 		w.runner.Scripts.End(w.running)

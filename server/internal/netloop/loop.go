@@ -76,6 +76,10 @@ func (l *Loop) Mono() time.Duration { return l.mono }
 // time the loop spins until the next call.
 func (l *Loop) WakeAt(at time.Duration) { l.wakeAt = at }
 
+// SetBatchDelay lets the loop delay input by up to d while many connections are busy, to get larger batches. The
+// portable transport never does.
+func (l *Loop) SetBatchDelay(d time.Duration) { l.poll.setBatchDelay(d) }
+
 // TickBy makes sure that the next tick comes no later than that time of Mono.
 func (l *Loop) TickBy(at time.Duration) {
 	l.nextTick, l.tickBy = min(l.nextTick, at), min(l.tickBy, at)

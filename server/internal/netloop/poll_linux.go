@@ -51,6 +51,7 @@ type poller struct {
 	event int // eventfd; edge-triggered, so it is written and never read
 
 	rawWait     rawWait
+	moderator   moderator
 	sleep       sleeper
 	ready       int // events[:ready] are to be dispatched
 	events      [eventsPerBatch]unix.EpollEvent
@@ -113,7 +114,9 @@ func (p *poller) close() {
 func (p *poller) start() (release func()) {
 	running.Add(1)
 	runtime.LockOSThread()
+	setTimerSlack(timerSlack)
 	return func() {
+		setTimerSlack(0)
 		runtime.UnlockOSThread()
 		running.Add(-1)
 	}
@@ -124,6 +127,9 @@ var running atomic.Int32
 
 // wake interrupts wait from another thread. The eventfd's 64-bit counter never overflows.
 func (p *poller) wake() {
+	if p.moderator.interrupt() {
+		return
+	}
 	var one [8]byte
 	binary.NativeEndian.PutUint64(one[:], 1)
 	_, _ = unix.Write(p.event, one[:])
@@ -137,6 +143,9 @@ func (p *poller) wait(l *Loop, timeout time.Duration) {
 		return
 	}
 	l.asleep.Store(true)
+	if p.moderator.interval > 0 && raw > 0 {
+		p.moderator.pause(l)
+	}
 	if l.posted.Load() == 0 { // checked after setting asleep, so no wake-up is lost
 		p.ready = rawEpollWait(p.epoll, p.events[:], millis(raw))
 		p.rawWait.timedOut = p.ready == 0
@@ -154,6 +163,7 @@ func (p *poller) pending() bool  { return p.hasInput }
 // dispatch handles the events of a batch.
 func (p *poller) dispatch(l *Loop) {
 	p.watch.begin(l, p.events[:p.ready])
+	p.moderator.adjust(l.mono)
 	p.hasInput = false
 	p.batch.deliverKept()
 	if len(p.tls.ready) > 0 {
@@ -181,6 +191,9 @@ func (p *poller) serve(l *Loop, all []unix.EpollEvent) {
 				p.acceptReady(l, int(listenEvent-ev.Fd))
 			default:
 				if c := l.connOf(ev); c != nil {
+					if c.ln != nil {
+						p.moderator.count(c.slot)
+					}
 					c.handleEvent(ev.Events, i)
 				}
 			}

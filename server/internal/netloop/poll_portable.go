@@ -357,3 +357,5 @@ func (g *Group) accepted(ln *listener, nc net.Conn) {
 		nc.Close()
 	}
 }
+
+func (p *poller) setBatchDelay(time.Duration) {}

@@ -118,6 +118,9 @@ func (l *loop) batchEnd() {
 		l.ev.Post(noop)
 	}
 	l.sessions.ScheduleWakeup()
+	if l.ev.SetBatchDelay(l.view.Settings.BatchDelay); l.txns.Active() { // a delay would prolong slot locks
+		l.ev.SetBatchDelay(0)
+	}
 	l.resumeTicks()
 	l.publishStats()
 }

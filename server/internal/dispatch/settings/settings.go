@@ -22,16 +22,17 @@ type Set struct {
 	OutputHard    int           // unread reply bytes at which a client is disconnected; 0 = no limit
 	OutputSoft    int           // like OutputHard, but tolerated for OutputSoftFor
 	OutputSoftFor time.Duration
-	Subscribers   Limit  // output limits of subscribers
-	TrackedKeys   int    // limit of keys remembered for CLIENT TRACKING; 0 = no limit
-	Standalone    bool   // the client port answers as a single server: --client-mode standalone
-	Hostname      string // cluster-announce-hostname
-	EndpointType  string // cluster-preferred-endpoint-type
-	AcksPrimary   bool   // replies do not wait for replicas: --acks primary
-	MinReplicas   int    // writes to slots with fewer replicas in sync are refused
-	MaxMemory     int64  // bytes; 0 = no limit
-	Policy        string // maxmemory-policy, for display only; the keyspace has its own copy
-	Debug         string // who may run DEBUG: "yes", "no", or "local" (the default)
+	Subscribers   Limit         // output limits of subscribers
+	BatchDelay    time.Duration // see netloop.Loop.SetBatchDelay
+	TrackedKeys   int           // limit of keys remembered for CLIENT TRACKING; 0 = no limit
+	Standalone    bool          // the client port answers as a single server: --client-mode standalone
+	Hostname      string        // cluster-announce-hostname
+	EndpointType  string        // cluster-preferred-endpoint-type
+	AcksPrimary   bool          // replies do not wait for replicas: --acks primary
+	MinReplicas   int           // writes to slots with fewer replicas in sync are refused
+	MaxMemory     int64         // bytes; 0 = no limit
+	Policy        string        // maxmemory-policy, for display only; the keyspace has its own copy
+	Debug         string        // who may run DEBUG: "yes", "no", or "local" (the default)
 
 	AtomicMultiKey bool // commands such as MSET run as transactions instead of being split
 

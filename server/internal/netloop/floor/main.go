@@ -40,6 +40,7 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	defer g.Close()
+	g.Loops()[0].Post(func() { g.Loops()[0].SetBatchDelay(150 * time.Microsecond) }) // the default of cached
 	if _, err := g.ListenTCP(args[0]); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -64,6 +65,7 @@ type Driver struct {
 	loops  []*Loop
 	long   longWork
 	bypass bypass
+	active atomic.Bool // the last round has left slots locked
 
 	driver
 }
@@ -225,6 +227,7 @@ func (d *Driver) lookAhead(w *round) {
 // finish flushes a round's output.
 func (d *Driver) finish() {
 	d.unlockSlots()
+	d.active.Store(d.store.locked.Len() > 0)
 	for _, p := range d.peers {
 		p.flush(d.tick)
 	}

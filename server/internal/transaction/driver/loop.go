@@ -194,5 +194,8 @@ func (l *Loop) Stats() *stats.CommandStats { return l.driver.opt.Stats }
 // Primary calls [Driver.Primary], on behalf of a txn.Work passed to Begin.
 func (l *Loop) Primary(slot uint16) int { return l.driver.Primary(slot) }
 
+// Active reports whether a transaction holds a slot lock on this node.
+func (l *Loop) Active() bool { return l.driver.active.Load() }
+
 // InFlight returns the number of this loop's requests that the driver has not finished.
 func (l *Loop) InFlight() int { return l.inFlight }

@@ -176,6 +176,7 @@ func parseSpeed(args []string, stderr io.Writer) (*options, error) {
 		fmt.Fprint(stderr, usage)
 		fs.PrintDefaults()
 	}
+	fs.StringVar(&o.serverCPUs, "server-cpus", "", "`list` of CPUs for all servers, as for taskset -c; start bench on the others")
 	o.addProgramFlags(fs)
 	o.addSecurityFlags(fs)
 	if err := parseFlags(fs, args); err != nil {

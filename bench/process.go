@@ -19,6 +19,7 @@ type launcher struct {
 	build      func(ctx context.Context, dir string) error
 
 	redisDir, valkeyDir string // "" = search PATH
+	serverCPUs          string // a list for taskset; "" = those of bench
 	secure              security
 }
 
@@ -37,6 +38,9 @@ type process struct {
 }
 
 func (s *subject) start(path string, args ...string) error {
+	if s.serverCPUs != "" {
+		path, args = "taskset", append([]string{"-c", s.serverCPUs, s.path(path)}, args...)
+	}
 	p := &process{
 		Cmd: s.command(context.Background(), path, args...), log: filepath.Join(s.dir, fmt.Sprintf("%d-%d.log", s.port, len(s.procs))), ended: make(chan struct{}),
 	}

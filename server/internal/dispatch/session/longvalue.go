@@ -94,7 +94,7 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 		s.afterCommand(mode)
 		return
 	}
-	mustWait := s.out.mustWait(s.mgr.kindOf(row, args), ring.SlotOf(args[row.FirstKey]))
+	mustWait := s.out.mustWait(s.mgr.kindOf(row, args), ring.SlotOf(args[row.FirstKey])) || s.subs.fence != 0 && s.subs.fenced(row)
 	if !row.ArityOK(len(args)) || mustWait || s.mgr.tooNew(row, args) || s.subs.forbidden(row) != "" || s.mgr.pause != command.NoPause || !in.start(long, row, args, raw) {
 		raw = long.Assemble(args)
 		if args, ok := s.mgr.req.Parse(raw); ok {

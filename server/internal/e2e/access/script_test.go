@@ -7,7 +7,9 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 const (
@@ -113,4 +115,33 @@ func TestFunctionTouchesAForbiddenKey(t *testing.T) {
 		admin.Want("GET "+k, "$1|6|")
 		admin.Want("DBSIZE", ":1|")
 	})
+}
+
+// TestVirtualScriptGroupKeepsItsUser pipelines calls of a cross-node script, which travel as one request.
+func TestVirtualScriptGroupKeepsItsUser(t *testing.T) {
+	for source, shared := range map[string]bool{"cluster": true, "ACL file": false} {
+		t.Run(source, func(t *testing.T) {
+			nodetest.InVirtualTime(t, func(t *testing.T) {
+				nodes := nodetest.Start(t, 3, 1)
+				grant(t, nodes, "+@all ~ok*")
+				for _, nd := range nodes {
+					if err := nd.InstallUsers(t.Context(), nd.Users(), shared); err != nil {
+						t.Fatal(err)
+					}
+				}
+				c, k := login(t, nodes[2]), key(0, "ok")
+				c.Send(strings.Repeat(nodetest.Eval(trespass, k, key(1, "ok")), 4) + nodetest.Eval(trespass, k, key(1, "no")))
+				for range 4 {
+					wantIn(t, c.Reply(), scriptNoKey)
+				}
+				c.WantReply(noKey)
+				c.Want("PING", "+PONG|")
+				if n := nodes[2].Count(stats.Forwarded); netloop.Portable && n != 1 { // in real time, a group may end early
+					t.Errorf("%d requests were forwarded", n)
+				}
+				c.Want("GET "+k, "$1|4|")
+				c.Want("DBSIZE", ":1|")
+			})
+		})
+	}
 }

@@ -70,15 +70,19 @@ func isUrgent(m *txn.Message) bool {
 	return (m.Kind != txn.MsgStatus || m.Status != txn.Settled) && (m.Kind != txn.MsgQuery || m.Status != txn.AllSettled)
 }
 
-// flush sends the buffered messages if one is urgent or all is set.
+// flush sends the buffered messages if one is urgent or all is set. It drops a peer that has left the cluster.
 func (p *peer) flush(all bool) {
-	if len(p.unflushed) == 0 || !p.urgent && !all {
+	if !p.urgent && !all {
 		return
 	}
 	p.urgent, p.lastTxn = false, nil
 	at := p.driver.m.IndexOf(p.id)
 	if at == ring.None {
-		p.unflushed = p.unflushed[:0]
+		p.ch.Close()
+		delete(p.driver.peers, p.id)
+		return
+	}
+	if len(p.unflushed) == 0 {
 		return
 	}
 	p.ch.SetAddr(p.driver.m.Nodes[at].Bus)

@@ -63,6 +63,29 @@ func TestVirtualSubscribeIsNotAwaited(t *testing.T) {
 	}
 }
 
+// TestVirtualLongValueWaitsForFence sends a value that bypasses the session's reader.
+func TestVirtualLongValueWaitsForFence(t *testing.T) {
+	if !netloop.Portable {
+		t.Skip("in real time, the fence may expire first")
+	}
+	for primary := range 2 {
+		nodetest.InVirtualTime(t, func(t *testing.T) {
+			nodes := nodetest.Start(t, 2, 1)
+			sub, writer := nodes[0].Subscriber(t, "old"), nodes[0].Client(t)
+			learn := forgetSubscriptions(t, nodes[1])
+			sub.SendAndWaitForRead(t, nodes[0], nodetest.Cmd("SUBSCRIBE new"))
+			raw := nodetest.Encode("SET", nodetest.KeyOn(primary, 2, "job"), strings.Repeat("x", 2<<20))
+			writer.SendAndWaitForRead(t, nodes[0], raw[:100])
+			writer.SendAndWaitForRead(t, nodes[0], raw[100:])
+			if !writer.Silent() {
+				t.Errorf("SET on node %d has overtaken SUBSCRIBE", primary)
+			}
+			learn()
+			writer.WantReply("+OK|")
+		})
+	}
+}
+
 // TestVirtualFenceEndsWithConfirmation has a RESP3 client share one connection for subscriptions and other commands.
 // Once the subscription is confirmed, neither that client nor another one waits for a fence to expire.
 func TestVirtualFenceEndsWithConfirmation(t *testing.T) {

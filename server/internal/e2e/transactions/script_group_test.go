@@ -7,8 +7,12 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/resp"
 )
 
 // scriptPipeline encodes calls of a script with keys on the first two nodes. ARGV[1] counts from 1.
@@ -36,7 +40,7 @@ func TestVirtualPipelinedScriptsShareACommit(t *testing.T) {
 				c.WantReply(fmt.Sprintf(":%d|", i))
 			}
 			c.Want("PING", "+PONG|")
-			if got := via.Count(stats.Forwarded); got != requests {
+			if got := via.Count(stats.Forwarded); netloop.Portable && got != requests { // in real time, a group may end early
 				t.Errorf("%q: %d requests were forwarded, want %d", code, got, requests)
 			}
 			c.Want("GET "+nodetest.KeyOn(0, 3, "a"), "$2|32|")
@@ -63,5 +67,124 @@ func TestPipelinedScriptsMatchRedis(t *testing.T) {
 				t.Fatalf("call %d of %s\n got %.2000s\nwant %.2000s", i, source, got, want)
 			}
 		}
+	}
+}
+
+// TestVirtualScriptGroupAppliesOnce kills a primary while a group prepares, with and without its record on the replica.
+func TestVirtualScriptGroupAppliesOnce(t *testing.T) {
+	const calls, prepareFrames = 20, 2
+	keys := [2]string{"from", "to"}
+	for _, l := range []layout{layouts[2], layouts[3], {"the keys stay apart", [2]ring.Index{0, 1}, [2]ring.Index{2, 0}}} {
+		for _, frames := range []int{prepareFrames - 1, prepareFrames} {
+			for via := 1; via < 3; via++ {
+				t.Run(fmt.Sprintf("%s/%d through %d", l.name, frames, via), func(t *testing.T) {
+					nodetest.InVirtualTime(t, func(t *testing.T) {
+						nodes, proxies := startProxied(t, l, keys, nodetest.ShortNodeTimeout)
+						c, dying, other := nodes[via].Client(t), proxies[l.primary[0]], proxies[l.primary[1]]
+						other.allow(-1)
+						dying.allow(frames)
+						dying.dropAcksAfter(1)
+						c.Send(strings.Repeat(nodetest.Eval(moveScript, keys[:]...), calls))
+						nodetest.WaitFor(t, "the group to prepare", func() bool { return dying.passed() == frames && other.passed() >= prepareFrames })
+						killFirst(nodes, proxies, l, keys)
+						nodetest.ChangeMap(nodes[1:], func(m *ring.Map) {
+							if e := &m.Slots[nodetest.SlotOf("to")]; e.IsInSync(0) {
+								*e = ring.Slot{Primary: e.Primary, Next: ring.None, Epoch: e.Epoch}
+							}
+						})
+						for i := 1; i <= calls; i++ {
+							c.WantReply(fmt.Sprintf(":%d|", i))
+						}
+						c.Want("MGET from to", "*2|$3|-20|$2|20|")
+					})
+				})
+			}
+		}
+	}
+}
+
+// TestVirtualScriptGroupWithUnavailableSlot checks that only the call that needs the slot fails.
+func TestVirtualScriptGroupWithUnavailableSlot(t *testing.T) {
+	up, shared, down := nodetest.KeyOn(0, 3, "up"), nodetest.KeyOn(1, 3, "shared"), nodetest.KeyOn(2, 3, "down")
+	for name, keys := range map[string][]string{"follower": {up, down, up}, "coordinator": {down, up, up}} {
+		for via := range 2 {
+			t.Run(fmt.Sprint(name, via), func(t *testing.T) {
+				nodetest.InVirtualTime(t, func(t *testing.T) {
+					nodes := startWithShortHold(t, 3)
+					nodes[2].SetLease(0)
+					c, raw, n := nodes[via].Client(t), "", 0
+					for _, key := range keys {
+						raw += nodetest.Eval(moveScript, key, shared)
+					}
+					c.Send(raw)
+					for _, key := range keys {
+						if key != down {
+							n++
+							c.WantReply(fmt.Sprintf(":%d|", n))
+						} else if got := c.Reply(); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
+							t.Errorf("got %q", got)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// TestScriptGroupWithBusySlot checks that only the call that needs the slot gets BUSY.
+func TestScriptGroupWithBusySlot(t *testing.T) {
+	nodes := nodetest.StartWithNodeTimeout(t, 3, 3, 1, nodetest.DefaultSettings())
+	free, shared, busy := nodetest.KeyOn(0, 3, "free"), nodetest.KeyOn(1, 3, "shared"), nodetest.KeyOn(0, 3, "busy")
+	nodes[0].ChangeSettings(func(s *node.Settings) { s.BusyAfter = 1 })
+	nodes[0].Client(t).Send(nodetest.Eval("while true do end", busy))
+	probe := nodes[0].Client(t)
+	nodetest.WaitFor(t, "the script to be busy", func() bool { return probe.Do("GET "+busy) == "-"+resp.ErrBusy+"|" })
+	for i, nd := range nodes {
+		c := nd.Client(t)
+		c.Send(nodetest.Eval(moveScript, busy, shared) + nodetest.Eval(moveScript, free, shared))
+		c.WantReply("-" + resp.ErrBusy + "|")
+		c.WantReply(fmt.Sprintf(":%d|", 2*i+1))
+		c.Send(nodetest.Eval(moveScript, free, shared) + nodetest.Eval(moveScript, busy, shared))
+		c.WantReply(fmt.Sprintf(":%d|", 2*i+2))
+		c.WantReply("-" + resp.ErrBusy + "|")
+	}
+}
+
+// TestVirtualScriptGroupsChangeNoReply compares pipelined calls with single ones, also where writes are refused.
+func TestVirtualScriptGroupsChangeNoReply(t *testing.T) {
+	const script = "if ARGV[1] % 3 == 0 then redis.call('incr', KEYS[2]) end return {map={n=redis.call('get', KEYS[2])}}"
+	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b")
+	for name, edit := range map[string]func(*node.Settings){
+		"default":      func(*node.Settings) {},
+		"maxmemory":    func(s *node.Settings) { s.MaxMemory, s.Policy = 1, "noeviction" },
+		"min-replicas": func(s *node.Settings) { s.MinReplicas = 1 },
+	} {
+		nodetest.InVirtualTime(t, func(t *testing.T) {
+			nodes := nodetest.Start(t, 3, 1)
+			nodes[0].Client(t).Want("MSET "+a+" x "+b+" x", "+OK|")
+			for _, nd := range nodes {
+				nd.ChangeSettings(edit)
+			}
+			for via, nd := range nodes {
+				grouped, single := nd.Client(t), nd.Client(t)
+				for i, c := range []*nodetest.Client{grouped, single} {
+					c.Do("HELLO 3")
+					c.Want(fmt.Sprint("SELECT ", i+1), "+OK|")
+				}
+				var calls []string
+				for _, call := range [][2]string{{"EVAL", script}, {"EVAL", "#!lua\n" + script}, {"EVAL", "("}, {"EVALSHA", strings.Repeat("0", 40)}} {
+					for i := 1; i <= 5; i++ {
+						calls = append(calls, nodetest.Encode(call[0], call[1], "2", a, b, strconv.Itoa(i)))
+					}
+				}
+				grouped.Send(strings.Join(calls, ""))
+				for i, call := range calls {
+					single.Send(call)
+					if got, want := grouped.Reply(), single.Reply(); got != want {
+						t.Errorf("%s: call %d through node %d got %q, not %q", name, i, via, got, want)
+					}
+				}
+			}
+		})
 	}
 }

@@ -79,12 +79,12 @@ func (s *Session) GroupPipeline(r *request.Request, slots []uint16, maxBytes int
 			members = append(members, r.Raw...)
 		}
 		others, members = append(others, f), append(members, raw...)
+		for _, slot := range scanner.seen { // a script may have other slots than the first
+			s.noteWrite(slot)
+		}
 	}
 	if others == nil {
 		return
-	}
-	if scanner.script != nil {
-		s.WroteAny() // the followers have slots of their own
 	}
 	v := &pipelineGroup{ReplySink: s, s: s, first: *r, others: others}
 	v.first.Raw, v.first.Args, v.first.Slots, v.first.MayGroup = members[:len(r.Raw)], nil, nil, false

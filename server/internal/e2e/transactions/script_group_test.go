@@ -131,6 +131,26 @@ func TestVirtualScriptGroupWithUnavailableSlot(t *testing.T) {
 	}
 }
 
+// TestVirtualWaitAfterScriptGroup checks that WAIT covers the slots of all members, and no others.
+func TestVirtualWaitAfterScriptGroup(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nodes := nodetest.StartReplicated(t)
+		a, b, bare := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b"), nodetest.KeyOn(1, 3, "bare")
+		nodetest.ChangeMap(nodes, func(m *ring.Map) {
+			e := &m.Slots[nodetest.SlotOf(bare)]
+			*e = ring.Slot{Primary: e.Primary, Next: ring.None, Epoch: e.Epoch}
+		})
+		const script = "redis.call('set', KEYS[1], 1) redis.call('set', KEYS[2], 1) return 1"
+		c := nodes[2].Client(t)
+		for _, step := range [][2]string{{b, ":1|"}, {bare, ":0|"}} {
+			c.Send(nodetest.Eval(script, a, b) + nodetest.Eval(script, a, step[0]))
+			c.WantReply(":1|")
+			c.WantReply(":1|")
+			c.Want("WAIT 1 2000", step[1])
+		}
+	})
+}
+
 // TestScriptGroupWithBusySlot checks that only the call that needs the slot gets BUSY.
 func TestScriptGroupWithBusySlot(t *testing.T) {
 	nodes := nodetest.StartWithNodeTimeout(t, 3, 3, 1, nodetest.DefaultSettings())

@@ -27,7 +27,7 @@ func TestAtomicityUnderFaults(t *testing.T) {
 	if seed%3 == 0 { // gives a dead node's slots several possible successors
 		opt.Args = []string{"--replicas", "2"}
 	}
-	workloads := append(transactionWorkloads(), announceWorkload, loopsWorkload)
+	workloads := append(transactionWorkloads(), announceWorkload, loopsWorkload, scriptGroupsWorkload)
 	if seed%2 == 0 { // contended keys stay on different primaries
 		opt.Args = append(opt.Args, "--auto-colocate", "no")
 	}

@@ -56,6 +56,9 @@ func TestPipelinedScriptsMatchRedis(t *testing.T) {
 	clients := []*nodetest.Client{nodes[0].Client(t), nodes[1].Client(t), nodes[2].Client(t)}
 	for round := range testenv.Iterations(120, 30) {
 		source, calls := "local out, v = {}, tonumber(ARGV[1]) "+randomCalls(r)+" return out", 2+r.IntN(50)
+		if strings.Contains(source, "dbsize") { // each call prepares all slots, which is slow
+			calls = 2
+		}
 		c, raw := clients[round%3], scriptPipeline(source, calls)
 		if round%10 == 9 {
 			raw, calls = raw+nodetest.Eval(dumpScript), calls+1

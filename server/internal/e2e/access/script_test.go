@@ -136,7 +136,7 @@ func TestVirtualScriptGroupKeepsItsUser(t *testing.T) {
 				}
 				c.WantReply(noKey)
 				c.Want("PING", "+PONG|")
-				if n := nodes[2].Count(stats.Forwarded); netloop.Portable && n != 1 { // in real time, a group may end early
+				if n := nodes[2].Count(stats.Forwarded); netloop.Portable && n != 1 { // groups end after 10 ms
 					t.Errorf("%d requests were forwarded", n)
 				}
 				c.Want("GET "+k, "$1|4|")

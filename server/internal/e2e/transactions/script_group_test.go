@@ -40,7 +40,7 @@ func TestVirtualPipelinedScriptsShareACommit(t *testing.T) {
 				c.WantReply(fmt.Sprintf(":%d|", i))
 			}
 			c.Want("PING", "+PONG|")
-			if got := via.Count(stats.Forwarded); netloop.Portable && got != requests { // in real time, a group may end early
+			if got := via.Count(stats.Forwarded); netloop.Portable && got != requests { // groups end after 10 ms
 				t.Errorf("%q: %d requests were forwarded, want %d", code, got, requests)
 			}
 			c.Want("GET "+nodetest.KeyOn(0, 3, "a"), "$2|32|")

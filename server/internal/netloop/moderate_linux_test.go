@@ -6,6 +6,9 @@ import (
 	"runtime"
 	"testing"
 	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 func TestModerationFollowsTheLoad(t *testing.T) {
@@ -41,20 +44,43 @@ func TestModerationFollowsTheLoad(t *testing.T) {
 	}
 }
 
-func TestPostEndsAPause(t *testing.T) {
-	l := &Loop{opts: &Options{Origin: time.Now()}}
-	m := &l.poll.moderator
-	m.limit, m.interval = time.Hour, time.Hour
+// The test waits on the futex itself, because the runtime's preemption signal would soon end the raw call in pause.
+func TestInterruptWakesTheFutex(t *testing.T) {
+	var m moderator
+	ended := make(chan unix.Errno, 1)
+	go func() {
+		errno, timeout := unix.EAGAIN, unix.NsecToTimespec(int64(time.Minute))
+		for errno == unix.EAGAIN || errno == unix.EINTR {
+			m.pausing.Store(1)
+			_, _, errno = unix.Syscall6(unix.SYS_FUTEX, uintptr(unsafe.Pointer(&m.pausing)), futexWait, 1, uintptr(unsafe.Pointer(&timeout)), 0, 0)
+		}
+		ended <- errno
+	}()
+	for len(ended) == 0 {
+		m.interrupt()
+		runtime.Gosched()
+	}
+	if errno := <-ended; errno != 0 {
+		t.Error(errno)
+	}
 	if m.pausing.Store(1); !m.interrupt() || m.interrupt() {
 		t.Error("a pause must be interrupted exactly once")
 	}
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		m.pause(l)
-	}()
-	runtime.Gosched()
-	l.posted.Store(1)
-	m.interrupt()
-	<-ended
+}
+
+// Each batch starts a new interval. So if a post skipped the poll, frequent posts would starve the connections.
+func TestPauseEndedByPostStillPolls(t *testing.T) {
+	l := &Loop{opts: &Options{Origin: time.Now()}}
+	p := &l.poll
+	if err := p.open(); err != nil {
+		t.Fatal(err)
+	}
+	defer p.close()
+	p.rawWait = rawWait{allowed: true, quick: rawWaitAfter}
+	p.moderator.limit, p.moderator.interval = time.Minute, time.Minute
+	p.wake() // stands for a readable connection
+	l.Post(func() {})
+	if p.wait(l, time.Minute); p.noEvents() {
+		t.Error("the batch lacks an event that was ready before the pause")
+	}
 }

@@ -152,6 +152,8 @@ func (p *poller) wait(l *Loop, timeout time.Duration) {
 		if p.ready == 0 && timeout > raw && l.posted.Load() == 0 {
 			p.ready = p.sleep.wait(p.events[:], timeout-raw)
 		}
+	} else { // frequent posts would otherwise end every pause, and starve the connections
+		p.ready = rawEpollWait(p.epoll, p.events[:], 0)
 	}
 	l.asleep.Store(false)
 	p.sleep.count(p.ready)

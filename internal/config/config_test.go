@@ -165,7 +165,7 @@ func TestSizes(t *testing.T) {
 }
 
 func TestDurations(t *testing.T) {
-	for text, want := range map[string]string{"500ms": "500ms", "60s": "1m", "1h": "1h", "90m": "1h30m", "0s": "0s", "1m30s": "1m30s", "20m": "20m"} {
+	for text, want := range map[string]string{"150us": "150us", "500ms": "500ms", "60s": "1m", "1h": "1h", "90m": "1h30m", "0s": "0s", "1m30s": "1m30s", "20m": "20m"} {
 		if got, err := ParseDuration(text); err != nil || got.String() != want {
 			t.Errorf("%s: %s, %v", text, got, err)
 		}

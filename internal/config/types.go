@@ -136,7 +136,7 @@ func ParseDuration(text string) (Duration, error) {
 
 // String formats d without trailing zero units: 1m, not 1m0s.
 func (d Duration) String() string {
-	s := time.Duration(d).String()
+	s := strings.Replace(time.Duration(d).String(), "µ", "u", 1) // redis-cli escapes all but ASCII
 	if strings.HasSuffix(s, "m0s") {
 		s = s[:len(s)-2]
 	}

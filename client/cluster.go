@@ -40,6 +40,8 @@ type Status struct {
 	LastLoss int64 `json:"last_loss,omitempty"`
 	// LossPending means that LastLoss may be out of date until the leader's next report.
 	LossPending bool `json:"loss_pending,omitempty"`
+	// RollbackEpoch is the last Epoch that restored slots from journals which may lack acknowledged writes, or 0.
+	RollbackEpoch uint64 `json:"rollback_epoch,omitempty"`
 
 	Slots SlotCounts   `json:"slots"`
 	Nodes []NodeStatus `json:"nodes"`

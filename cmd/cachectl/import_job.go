@@ -253,11 +253,14 @@ func (j *importJob) prepareTarget(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkNoLoss fails if slots have restarted empty. Retries hide that from the writes.
+// checkNoLoss fails if slots have restarted empty, or from journals that may lack writes. Retries hide that.
 func (j *importJob) checkNoLoss() error {
 	now, err := j.target.Generation(j.ctx)
 	if err == nil && now.LostSince(j.generation) {
 		return errors.New("the target has lost keys during the import, because a node without an in-sync replica failed: import again")
+	}
+	if err == nil && now.RolledBackSince(j.generation) {
+		return errors.New("the target may have lost keys during the import, because nodes restarted from journals that can lack the last writes: import again")
 	}
 	return err
 }

@@ -10,10 +10,16 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-func TestImportFailsIfTargetRestartsEmpty(t *testing.T) {
+func TestImportFailsIfTargetRestartsEmpty(t *testing.T) { importAcrossKill(t, "has lost keys") }
+
+func TestImportFailsIfTargetRestartsFromJournal(t *testing.T) {
+	importAcrossKill(t, "restarted from journals", "--appendonly", "yes")
+}
+
+func importAcrossKill(t *testing.T, wantError string, flags ...string) {
 	testenv.CheckOnly(t, "it kills a node")
 	const key, end = "\xfc\x00\x00\x00\x00\x00\x04\x00\x00" + "\x00\x01k\x01v", "\xff" // with a TTL
-	node, path := Start(t, Options{Nodes: 1}).Nodes[0], filepath.Join(t.TempDir(), "pipe")
+	node, path := Start(t, Options{Nodes: 1, Args: flags}).Nodes[0], filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +35,7 @@ func TestImportFailsIfTargetRestartsEmpty(t *testing.T) {
 	node.Start()
 	fmt.Fprint(pipe, end)
 	pipe.Close()
-	f.wantExit(1, "has lost keys")
+	f.wantExit(1, wantError)
 }
 
 func TestCutOverFailsIfSlotsAreLost(t *testing.T) {

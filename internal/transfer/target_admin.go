@@ -86,10 +86,11 @@ func (t *Target) Keys(ctx context.Context, f Filter) (total int64, err error) {
 	return total, nil
 }
 
-// Generation changes whenever a cluster loses the keys of whole slots.
+// Generation changes whenever a cluster loses the keys of whole slots, or may have lost their last writes.
 type Generation struct {
 	clusterID string // a node without its data directory founds a new cluster
 	lastLoss  int64
+	rollback  uint64
 }
 
 // LostSince reports whether slots have lost their keys between earlier and g. A cluster that restarts from its
@@ -97,6 +98,9 @@ type Generation struct {
 func (g Generation) LostSince(earlier Generation) bool {
 	return g.clusterID != earlier.clusterID || g.lastLoss != earlier.lastLoss && g.lastLoss != 0
 }
+
+// RolledBackSince reports whether slots were restored, between earlier and g, from journals that may lack writes.
+func (g Generation) RolledBackSince(earlier Generation) bool { return g.rollback > earlier.rollback }
 
 // Generation waits until all slots are served, because only then is it known which of them have restarted empty.
 func (t *Target) Generation(ctx context.Context) (g Generation, err error) {
@@ -111,7 +115,7 @@ func (t *Target) Generation(ctx context.Context) (g Generation, err error) {
 			return errors.New("the leader's report is out of date")
 		}
 		info, err := endpoint.Info(ctx, c, "ringcache")
-		g = Generation{info["cluster_id"], status.LastLoss}
+		g = Generation{info["cluster_id"], status.LastLoss, status.RollbackEpoch}
 		return err
 	})
 	if err != nil {

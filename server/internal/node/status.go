@@ -44,7 +44,7 @@ func (c *clusterState) status() *client.Status {
 	st := &client.Status{
 		Epoch: c.m.Epoch, UnknownSince: c.view.NoQuorumSince, Needed: string(c.view.SoleVoter), Replicas: c.replicas,
 		Persistence: c.persistence, Restoring: c.journal.State.Restoring(), Nodes: make([]client.NodeStatus, len(c.m.Nodes)),
-		LastLoss: c.view.Loss.At, LossPending: c.view.MayMissLoss(c.m),
+		LastLoss: c.view.Loss.At, LossPending: c.view.MayMissLoss(c.m), RollbackEpoch: control.RollbackEpoch(c.m),
 	}
 	if c.view.NoQuorumSince == 0 {
 		st.Leader, st.Placing = string(c.view.Leader), c.view.Placing

@@ -216,3 +216,39 @@ func TestVirtualImportExtendsOverdueKey(t *testing.T) {
 		n.want(":-1|", "TTL persisted")
 	})
 }
+
+// An import reconnects after a power cut, so only the target's generation can tell it that acknowledged keys are gone.
+func TestVirtualImportNoticesLostWrites(t *testing.T) {
+	checkOnly(t)
+	for _, tc := range []struct {
+		fsync   string
+		victims int
+		mayLose bool
+	}{{"everysec", 3, true}, {"no", 2, true}, {"everysec", 1, false}, {"always", 3, false}} {
+		t.Run(fmt.Sprint(tc.fsync, " ", tc.victims), func(t *testing.T) {
+			run(t, 3, settings{"appendfsync": tc.fsync}, func(c *cluster) {
+				n, ctx := c.nodes[2], c.t.Context()
+				for round := range 2 {
+					keys := make([]string, 1000)
+					for i := range keys {
+						keys[i] = fmt.Sprint(round, ":", i)
+					}
+					job := transfer.Import{Target: n.target(c)}
+					before, err := job.Target.Generation(ctx)
+					c.must(err)
+					file := bytes.NewReader(expiringKeys(time.Now().Add(time.Hour), keys...))
+					c.must(job.Run(ctx, transfer.NewStream("file", file, 0)))
+					cutPower(c.nodes[:tc.victims]...)
+					start(c.nodes...)
+					after, err := job.Target.Generation(ctx)
+					c.must(err)
+					c.awaitHealthy()
+					left := n.do("EXISTS " + strings.Join(keys, " "))
+					if lost := after.LostSince(before) || after.RolledBackSince(before); lost && !tc.mayLose || !lost && left != ":1000|" {
+						c.t.Errorf("round %d: a loss is reported: %v, and EXISTS of 1000 keys is %s", round, lost, left)
+					}
+				}
+			})
+		})
+	}
+}

@@ -117,10 +117,7 @@ func (l *Link) Send(r *request.Request, slot uint16) { l.send(r, slot, nil, len(
 
 // send forwards a request of size bytes, which come from long, or from r.Raw if long is nil.
 func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, size int) {
-	userSize, refusal := 0, ""
-	if r.Row.Flags&(command.MovableKeys|command.Blocking) != 0 || r.Row.IsPipelineGroup() {
-		userSize, refusal = l.proxy.userSize(r)
-	}
+	userSize, refusal := l.proxy.userSize(r)
 	if refusal != "" || size+userSize > request.MaxFrame(l.proxy.view.Settings)-writeid.Size-slots.Bytes {
 		if long != nil {
 			long.Release()

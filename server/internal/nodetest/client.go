@@ -151,15 +151,6 @@ func (c *Client) WantClosed() {
 	}
 }
 
-// WantNoReply checks that no reply has arrived yet. The caller must have completed another command on the same node
-// since it sent the request.
-func (c *Client) WantNoReply(t *testing.T) {
-	t.Helper()
-	if n := c.Reader.Buffered(); n > 0 {
-		t.Errorf("a reply of %d bytes has already arrived", n)
-	}
-}
-
 // Silent reports whether nothing arrives for 50 ms.
 func (c *Client) Silent() bool {
 	c.Conn.SetReadDeadline(time.Now().Add(50 * time.Millisecond))

@@ -205,14 +205,18 @@ func TestBlockedClientsPipelineWaits(t *testing.T) {
 			c.WantReply("+OK|")
 			nodetest.WaitForWaiters(t, primary, 1)
 			w.Want("GET "+other, "$1|1|")
-			c.WantNoReply(t)
+			if !c.Silent() {
+				t.Fatal("the blocked client has got a reply")
+			}
 			w.Want("SET "+key+" a", "+OK|")
 			c.WantReply(nodetest.TakeReply(key, "a"))
 			c.WantReply("+OK|")
 			c.WantReply("+PONG|")
 			nodetest.WaitForWaiters(t, primary, 1)
 			w.Want("GET "+other, "$1|2|")
-			c.WantNoReply(t)
+			if !c.Silent() {
+				t.Fatal("the blocked client has got a reply")
+			}
 			w.Want("SET "+key+" b", "+OK|")
 			c.WantReply(nodetest.TakeReply(key, "b"))
 			c.WantReply("+PONG|")

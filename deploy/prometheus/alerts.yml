@@ -166,6 +166,14 @@ groups:
           summary: "{{ $labels.instance }} has found damage in its journal."
           description: Run cachectl doctor, and check the disk.
 
+      - alert: RingcacheJournalTorn
+        expr: ringcache_journal_torn_bytes > 0 unless ringcache_journal_torn_bytes offset 1h == ringcache_journal_torn_bytes
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has left out the unsynced end of its journal."
+          description: Find out why the machine stopped. The journal needs no repair.
+
       - alert: RingcacheSlotsWaiting
         expr: max by (job) (ringcache_cluster_slots_waiting) > 0
         for: 15m

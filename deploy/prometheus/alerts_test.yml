@@ -464,6 +464,21 @@ tests:
               summary: "a has found damage in its journal."
               description: Run cachectl doctor, and check the disk.
 
+  - name: "JournalTorn: for one hour"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_journal_torn_bytes{job="ringcache",instance="a"}', values: "0 0 90x80"}
+    alert_rule_test:
+      - {alertname: RingcacheJournalTorn, eval_time: 1m, exp_alerts: []}
+      - {alertname: RingcacheJournalTorn, eval_time: 70m, exp_alerts: []}
+      - alertname: RingcacheJournalTorn
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "a has left out the unsynced end of its journal."
+              description: Find out why the machine stopped. The journal needs no repair.
+
   - name: "SlotsWaiting: one alert for the cluster"
     interval: 1m
     input_series:

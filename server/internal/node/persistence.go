@@ -86,7 +86,7 @@ func (n *node) persistence(changes uint64) stats.Persistence {
 	p.State = n.srv().Journal().State
 	p.Bytes, p.Buffered, p.Unsynced = j.Bytes, int64(j.Buffered), j.Unsynced
 	p.Appended, p.Syncs, p.SyncTime, p.Delays, p.Failures = j.Appended, j.Syncs, j.SyncTime, j.Delays, j.Failures
-	p.Loading = stats.JournalLoading{Active: m.Restoring(), Bytes: loaded.Bytes, Read: loaded.Read, Damage: errorText(loaded.Damage)}
+	p.Loading = stats.JournalLoading{Active: m.Restoring(), Bytes: loaded.Bytes, Read: loaded.Read, Torn: loaded.Torn, Damage: errorText(loaded.Damage)}
 	if loaded.Done {
 		p.Loading.Read = loaded.Bytes
 	}

@@ -106,3 +106,24 @@ func TestDamageIsShownAfterRecovery(t *testing.T) {
 	contains(t, nd.get("/metrics"), "ringcache_journal_damaged 1", "ringcache_cluster_slots_stuck 0")
 	c.want("CLUSTER VIEW doctor", "The journal was damaged when the node started")
 }
+
+func TestTornEndIsShown(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 1, "appendonly", "yes")
+	nd := nodes[0]
+	c := dial(t, nd.addr())
+	c.want("SET k precious", "OK")
+	c.want("WAITAOF 1 0 0", "[1 0]")
+	nd.kill()
+	files, err := filepath.Glob(filepath.Join(string(nd.disk.Dir), "*.segment"))
+	must(t, err)
+	last := files[len(files)-1]
+	data, err := os.ReadFile(last)
+	must(t, err)
+	must(t, os.WriteFile(last, append(data, "RCJ"...), 0o600))
+
+	nd.start()
+	nd.awaitServing()
+	dial(t, nd.addr()).await("GET k", "precious")
+	contains(t, nd.get("/metrics"), "ringcache_journal_torn_bytes 3\n", "ringcache_journal_damaged 0")
+}

@@ -28,6 +28,7 @@ func journalFamilies() []family {
 		}),
 		counter("journal_delays_total", "Times that replies began to wait because the disk lagged.", func(s *Snapshot) uint64 { return s.Persistence.Delays }),
 		counter("journal_failures_total", "Disk errors and buffer overflows that have failed the journal.", func(s *Snapshot) uint64 { return s.Persistence.Failures }),
+		gauge("journal_torn_bytes", "Size of the unsynced end that this process has left out when it loaded its journal.", func(s *Snapshot) float64 { return float64(s.Persistence.Loading.Torn) }),
 		gauge("journal_damaged", "1 if this process has found damage when it loaded its journal.", func(s *Snapshot) float64 { return boolValue(s.Persistence.Loading.Damage != "") }),
 		gauge("journal_loaded_ratio", "Progress of loading the journal, from 0 to 1. It is 1 if the node is not loading.", func(s *Snapshot) float64 {
 			if l := &s.Persistence.Loading; l.Active {

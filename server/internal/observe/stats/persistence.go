@@ -29,6 +29,7 @@ type Persistence struct {
 type JournalLoading struct {
 	Active      bool // the node loads the journal, or waits for the cluster's decision on it
 	Bytes, Read int64
+	Torn        int64  // bytes of an unsynced end that loading has left out
 	Damage      string // what loading has found, or ""
 }
 
@@ -65,7 +66,7 @@ func (p *Persistence) Add(o *Persistence) {
 }
 
 func (l *JournalLoading) add(o *JournalLoading) {
-	l.Damage = cmp.Or(l.Damage, o.Damage)
+	l.Torn, l.Damage = l.Torn+o.Torn, cmp.Or(l.Damage, o.Damage)
 	switch {
 	case !o.Active:
 	case l.Active:

@@ -22,6 +22,7 @@ type loading struct {
 	done    chan struct{} // closed once the fields below are final
 	offer   *control.Offer
 	problem error
+	torn    int64 // bytes
 }
 
 func (l *loading) percent() int { return int(min(100*l.read.Load()/max(1, l.stored.Bytes), 100)) }
@@ -117,7 +118,7 @@ func (m *Manager) load(ctx context.Context) {
 		offer.Slots = control.AppendSlotOffer(offer.Slots, h.Replicator.SlotOffer(slot))
 		keys += h.Keyspace.SlotKeys(slot)
 	}
-	if torn > 0 {
+	if l.torn = torn; torn > 0 {
 		log.Warn("the journal ends in a write that was never synced, as after a power failure; it is left out", "bytes", torn)
 	}
 	if l.problem != nil {

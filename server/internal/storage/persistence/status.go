@@ -6,6 +6,7 @@ import "github.com/ringcache/ringcache/server/internal/storage/journal"
 type Loaded struct {
 	Bytes, Read int64
 	Done        bool  // loading has ended; Read is less than Bytes if it met damage, or was not needed
+	Torn        int64 // bytes of an unsynced end that loading has left out
 	Damage      error // what loading has found; it is kept after the journal has been replaced
 }
 
@@ -18,7 +19,7 @@ func (m *Manager) Loaded() Loaded {
 	s := Loaded{Bytes: l.stored.Bytes, Read: min(l.read.Load(), l.stored.Bytes)}
 	select {
 	case <-l.done:
-		s.Done, s.Damage = true, l.problem
+		s.Done, s.Torn, s.Damage = true, l.torn, l.problem
 	default:
 	}
 	return s

@@ -24,7 +24,7 @@ type Blocked interface {
 	// Drop ends the wait without a reply.
 	Drop()
 
-	wait() *Wait // implemented by embedding a [Wait]
+	waiter
 }
 
 // PassiveWaiter is a blocked request that consumes nothing. It queues on the primary of a key and sends wake-ups to a
@@ -34,6 +34,9 @@ type PassiveWaiter interface {
 	// Recheck declines a wake-up. The waiter keeps its queue position, and sends another when the key has data.
 	Recheck()
 }
+
+// waiter is implemented by embedding a [Wait]. Inside Blocked, the linter would report the method as unused.
+type waiter interface{ wait() *Wait }
 
 // Wait is the state that every [Blocked] request embeds.
 type Wait struct {

@@ -55,7 +55,7 @@ func (lc *leaseClient) markDisconnected(why error) {
 		return
 	}
 	v := *old
-	v.Nodes = maps.Clone(old.Nodes)
+	v.Nodes, v.Number = maps.Clone(old.Nodes), 0 // no longer the leader's view, so it must send a whole one
 	self.Disk, v.NoQuorumSince = disk, since
 	v.Nodes[lc.plane.Self()] = self
 	lc.plane.view.Store(&v)

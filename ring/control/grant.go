@@ -125,13 +125,11 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.plane.levels.mayServe(req.Level, leaseDuration(l.plane.cfg.NodeTimeout))
 	same = same && (Mono() > l.mu.fencedUntil || !slices.Contains(l.mu.fenced, req.Node.ID))
 	reply := leaseReply{
-		Granted: same, Term: l.term, Epoch: max(l.mu.floor, m.Epoch), View: l.view.Load(),
+		Granted: same, Term: l.term, Epoch: max(l.mu.floor, m.Epoch),
 		Next: renewalSchedule(l.plane.cfg.NodeTimeout).next(Mono()), RenewOnHeartbeat: req.SupportsAge,
 	}
 	reply.WantOffer = !same && v.Report != nil && v.Report.Journal.State == JournalLoaded && v.Report.Journal.Offer == nil
-	if req.ViewNumber != 0 && req.ViewNumber == reply.View.Number && req.AnsweredBy == l.term {
-		reply.View, reply.SameView = nil, true
-	}
+	reply.setView(l.view.Load(), &req)
 	if same {
 		reply.Keys = l.plane.keyManager.recordReport(req.Node.ID, req.Keys)
 	}

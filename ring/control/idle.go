@@ -44,13 +44,11 @@ func (l *leadership) publishView(s *State, d *Decision) {
 	v, before := l.buildView(s), l.view.Load()
 	v.Placing = l.placement.pending(s, d)
 	v.Loss.add(d.Changes[d.resets:], s.Wall)
-	switch {
-	case before == nil:
-		v.Number = 1
-	case v.sameAs(before):
-		return
-	default:
-		v.Number = before.Number + 1
+	if before != nil {
+		if l.mu.loads.holdBack(v, before, s); v.sameAs(before) {
+			return
+		}
 	}
+	v.follow(before, 1+uint64(l.since)) // numbers must not repeat, even if this node begins to lead twice in a term
 	l.view.Store(v)
 }

@@ -58,6 +58,7 @@ type leadership struct {
 		wire            []byte             // cached encoding of the map at wireEpoch
 		wireEpoch       uint64
 		flaps           flapTracker
+		loads           loadTurns
 		lastRestore     time.Duration // the latest Liveness.FirstRequest of a node with a journal to offer
 		fenced          []ring.NodeID // Decision.Fenced
 		fencedUntil     time.Duration // Mono time at which fenced lapses, in case the controller is stuck

@@ -41,7 +41,8 @@ type leaseRequest struct {
 	Answered   uint64 `json:"answered,omitempty"`
 	AnsweredBy uint64 `json:"answered_by,omitempty"`
 
-	ViewNumber uint64 `json:"viewed,omitempty"` // the last View.Number received in term AnsweredBy
+	ViewNumber    uint64 `json:"viewed,omitempty"` // the last View.Number received in term AnsweredBy
+	SupportsDelta bool   `json:"deltas,omitempty"` // the sender understands leaseReply.DeltaView
 
 	NeedMap     bool `json:"need_map,omitempty"` // asks for the leader's map, if that is newer
 	Level       int  `json:"level,omitempty"`    // protocol level; 0 if the sender predates levels
@@ -60,6 +61,8 @@ type leaseReply struct {
 	View    *View  `json:"view,omitempty"`
 	// SameView means that View is omitted, because the requester already has it.
 	SameView bool `json:"same_view,omitempty"`
+	// DeltaView means that View.Nodes has only the nodes that have changed since leaseRequest.ViewNumber.
+	DeltaView bool `json:"delta_view,omitempty"`
 
 	Catalog ring.CatalogVersions `json:"catalog,omitzero"` // the sections that Map omits
 
@@ -210,8 +213,8 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	if !withOffer {
 		req.Report.Journal.Offer = nil
 	}
-	if view.NoQuorumSince == 0 && term == lc.lastReply.by {
-		req.ViewNumber = view.Number
+	if term == lc.lastReply.by {
+		req.ViewNumber, req.SupportsDelta = view.Number, true
 	}
 	asked, jumps := Mono(), lc.jumps.Load()
 	lc.requestedAt.Store(int64(asked))
@@ -233,9 +236,7 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	lc.lastReply.number, lc.lastReply.by, lc.lastReply.newest = lc.requestNumber, reply.Term, max(reply.Term, lc.lastReply.newest)
 	lc.nextRenewal = reply.Next
 	lc.renewOnHeartbeat.Store(reply.RenewOnHeartbeat)
-	if reply.SameView {
-		reply.View = view
-	}
+	reply.completeView(view)
 	if lc.wantOffer = reply.WantOffer; reply.View != nil && !reply.Granted && req.Report.Journal.State.Restoring() {
 		lc.restoreHeard = !reply.WantOffer
 		lc.markQuorum(asked + leaseDuration(lc.plane.cfg.NodeTimeout))

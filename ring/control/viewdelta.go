@@ -1,0 +1,98 @@
+package control
+
+import (
+	"maps"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// Every node gets the view with each lease, so whole views would make the leader's traffic quadratic in the number of
+// nodes. A reply therefore has only the nodes that have changed since the requester's view. Load figures change all
+// the time, so the nodes of a large cluster take turns to have theirs updated.
+
+// loadsPerTurn is the number of nodes whose load figures may change per renewal interval.
+const loadsPerTurn = 16
+
+// viewHistory is what the leader needs to compute deltas of a view. It is immutable.
+type viewHistory struct {
+	oldestBase uint64                 // the lowest View.Number that has no node which this view lacks
+	changed    map[ring.NodeID]uint64 // the View.Number in which each node last changed
+}
+
+// follow makes v the successor of before, or of nothing if that is nil. first is the number of the term's first view.
+func (v *View) follow(before *View, first uint64) {
+	if before == nil {
+		v.Number, v.history = first, viewHistory{oldestBase: first}
+		return
+	}
+	v.Number = before.Number + 1
+	v.history = viewHistory{before.history.oldestBase, make(map[ring.NodeID]uint64, len(v.Nodes))}
+	for id := range before.Nodes {
+		if _, stays := v.Nodes[id]; !stays {
+			v.history.oldestBase = v.Number
+		}
+	}
+	for id, node := range v.Nodes {
+		v.history.changed[id] = before.history.changed[id]
+		if was, known := before.Nodes[id]; !known || was != node {
+			v.history.changed[id] = v.Number
+		}
+	}
+}
+
+// setView puts into r as much of the leader's view v as the requester lacks.
+func (r *leaseReply) setView(v *View, req *leaseRequest) {
+	switch base := req.ViewNumber; {
+	case req.AnsweredBy != v.Term || base < v.history.oldestBase || base > v.Number:
+		r.View = v
+	case base == v.Number:
+		r.SameView = true
+	case req.SupportsDelta:
+		delta := *v
+		delta.Nodes = map[ring.NodeID]NodeView{}
+		for id, number := range v.history.changed {
+			if number > base {
+				delta.Nodes[id] = v.Nodes[id]
+			}
+		}
+		r.View, r.DeltaView = &delta, true
+	default:
+		r.View = v
+	}
+}
+
+// completeView makes r.View a whole view, if the reply has one. base is the view that the request named.
+func (r *leaseReply) completeView(base *View) {
+	switch {
+	case r.SameView:
+		r.View = base
+	case r.DeltaView && r.View != nil:
+		nodes := make(map[ring.NodeID]NodeView, len(base.Nodes))
+		maps.Copy(nodes, base.Nodes)
+		maps.Copy(nodes, r.View.Nodes)
+		r.View.Nodes = nodes
+	}
+}
+
+// loadTurns rotates through the nodes. It counts turns, because an idle controller would skip those of a clock.
+type loadTurns struct {
+	turn int
+	ends time.Duration // Mono time
+}
+
+// holdBack resets the load figures in v to those of before, for nodes that have neither their turn nor another change.
+func (t *loadTurns) holdBack(v, before *View, s *State) {
+	if s.Now >= t.ends {
+		t.turn, t.ends = t.turn+1, s.Now+renewInterval(s.NodeTimeout)
+	}
+	groups := (len(s.Map.Nodes) + loadsPerTurn - 1) / loadsPerTurn
+	for i := range s.Map.Nodes {
+		id := s.Map.Nodes[i].ID
+		node, was := v.Nodes[id], before.Nodes[id]
+		node.Keys, node.MemoryBytes, node.OpsPerSec = was.Keys, was.MemoryBytes, was.OpsPerSec
+		if node == was && i%groups != t.turn%groups {
+			v.Nodes[id] = was
+		}
+	}
+}

@@ -16,7 +16,7 @@ import (
 	"github.com/ringcache/ringcache/internal/transfer/scan"
 )
 
-// memoryReportDelay is how long the nodes' memory use takes to show in the cluster's status.
+// memoryReportDelay is how long the nodes' memory use takes to show in their resource samples.
 const memoryReportDelay = 2 * time.Second
 
 // importJob is one run of cachectl import.

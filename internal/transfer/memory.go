@@ -78,14 +78,22 @@ func (t *Target) Memory(ctx context.Context, bytes int64) (nodes []NodeMemory, e
 	if err != nil {
 		return nil, fmt.Errorf("read the target's memory use: %w", err)
 	}
+	return nodeMemory(status, resources, bytes), nil
+}
+
+// nodeMemory prefers a node's own sample to the status, whose load figures lag in large clusters.
+func nodeMemory(status *client.Status, resources *client.Resources, bytes int64) (nodes []NodeMemory) {
 	for _, r := range resources.Nodes {
 		if i := slices.IndexFunc(status.Nodes, func(n client.NodeStatus) bool { return n.ID == r.ID }); i >= 0 {
 			n := status.Nodes[i]
+			if len(r.Samples) > 0 {
+				n.MemoryBytes = r.Samples[len(r.Samples)-1].MemoryUsed
+			}
 			nodes = append(nodes, NodeMemory{
 				Addr: n.Addr, Used: n.MemoryBytes, Needed: bytes * int64(n.PrimarySlots+n.ReplicaSlots) / slots.Count,
 				MaxMemory: r.MemoryLimit, Machine: r.MemoryMachine, Policy: r.MemoryPolicy,
 			})
 		}
 	}
-	return nodes, nil
+	return nodes
 }

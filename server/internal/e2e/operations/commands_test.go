@@ -9,7 +9,7 @@ import (
 )
 
 func TestSaveCommandsCoverAllNodes(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	nodes := startCluster(t, 3)
 	c := dial(t, nodes[1].addr())
 	for _, line := range []string{"SAVE", "BGSAVE", "BGREWRITEAOF"} {
@@ -26,7 +26,7 @@ func TestSaveCommandsCoverAllNodes(t *testing.T) {
 	if s := nodes[1].status(); s.Settled(3) || s.Health.State != client.HealthDegraded {
 		t.Errorf("before the first snapshot: %s", s.Raw)
 	}
-	contains(t, nodes[1].get("/readyz"), "not on disk yet")
+	nodes[1].awaitPage("/readyz", "not on disk yet")
 	open()
 	awaitSettled(nodes)
 	c.await("INFO persistence", "aof_rewrite_in_progress:0")
@@ -65,7 +65,7 @@ func TestSaveCommandsCoverAllNodes(t *testing.T) {
 }
 
 func TestWaitAOFWaitsForSyncs(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	nodes := startCluster(t, 3, "appendonly", "yes", "appendfsync", "no", "replicas", "2")
 	c := dial(t, nodes[0].addr())
 	c.want("WAITAOF 1 2 0", "[1 2]")
@@ -90,7 +90,7 @@ func TestWaitAOFWaitsForSyncs(t *testing.T) {
 }
 
 func TestWaitAOFCountsPrimaryAndReplicaSeparately(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	nodes := startCluster(t, 2, "appendonly", "yes", "appendfsync", "no")
 	c := dial(t, nodes[0].addr())
 	c.want("SET k v", "OK")
@@ -112,7 +112,7 @@ func TestWaitAOFCountsPrimaryAndReplicaSeparately(t *testing.T) {
 }
 
 func TestWaitAOFEndsWhenAppendOnlyIsTurnedOff(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	nd := startCluster(t, 1, "appendonly", "yes")[0]
 	c, waiter, reply := dial(t, nd.addr()), dial(t, nd.addr()), make(chan string, 1)
 	go func() { reply <- waiter.do("WAITAOF 1 1 0") }()

@@ -11,7 +11,7 @@ import (
 )
 
 func TestFailedJournalIsShown(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	nd := startCluster(t, 1, "appendonly", "yes")[0]
 	c := dial(t, nd.addr())
 	nd.disk.full.Store(true)
@@ -21,13 +21,14 @@ func TestFailedJournalIsShown(t *testing.T) {
 	c.want("WAITAOF 1 0 30", "[0 0]")
 	c.await("SET k v", "MISCONF")
 	c.want("CLUSTER VIEW doctor", "The journal has failed")
+	nd.awaitHealth("degraded: " + nd.addr() + " has a failed journal")
 	s := nd.status()
-	contains(t, s.Health.State+": "+s.Health.Reason, "degraded: "+nd.addr()+" has a failed journal")
 	contains(t, s.Nodes[0].Journal.Problem, "no space left on device")
-	contains(t, nd.get("/readyz"), "journal has failed")
+	nd.awaitPage("/readyz", "journal has failed")
 	contains(t, nd.get("/metrics"), `ringcache_journal_state{state="failed"} 1`)
-	if got := nd.get("/readyz?scope=startup"); got != "ready\n" || s.Settled(1) {
-		t.Errorf("the startup probe says %q; settled: %v", got, s.Settled(1))
+	nd.awaitReady("/readyz?scope=startup")
+	if s.Settled(1) {
+		t.Error("the cluster counts as settled")
 	}
 
 	nd.disk.full.Store(false)
@@ -45,7 +46,7 @@ func restartAndWait(nd *node) conn {
 }
 
 func TestLoadingIsShown(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	nodes := startCluster(t, 1, "appendonly", "yes", "hold", "100ms")
 	nd := nodes[0]
 	dial(t, nd.addr()).await("SET k v", "OK")
@@ -57,13 +58,11 @@ func TestLoadingIsShown(t *testing.T) {
 		c.want(line, "LOADING Redis is loading")
 	}
 	c.want("INFO persistence", "loading:1", "loading_loaded_perc:0.00", "loading_eta_seconds:1")
-	s := nd.status()
-	contains(t, s.Health.State+": "+s.Health.Reason, "down: 16384 slots wait to be restored from disk: journals are loading on "+nd.addr())
-	contains(t, nd.get("/readyz"), "not ready", "loading its journal: 0%")
-	contains(t, nd.get("/metrics"), `ringcache_journal_state{state="loading"} 1`, "ringcache_journal_loaded_ratio 0", "ringcache_cluster_slots_waiting 16384")
-	if got := nd.get("/readyz?scope=startup"); got != "ready\n" || !strings.HasPrefix(nd.get("/readyz?scope=node"), "not ready") {
-		t.Errorf("the startup probe says %q, or the node is ready", got)
-	}
+	nd.awaitHealth("down: 16384 slots wait to be restored from disk: journals are loading on " + nd.addr())
+	nd.awaitPage("/readyz", "not ready", "loading its journal: 0%")
+	nd.awaitPage("/metrics", `ringcache_journal_state{state="loading"} 1`, "ringcache_journal_loaded_ratio 0", "ringcache_cluster_slots_waiting 16384")
+	nd.awaitReady("/readyz?scope=startup")
+	contains(t, nd.get("/readyz?scope=node"), "not ready")
 
 	open()
 	awaitSettled(nodes)
@@ -71,14 +70,19 @@ func TestLoadingIsShown(t *testing.T) {
 	c.want("INFO persistence", "loading:0")
 }
 
-func TestDamageIsShownAfterRecovery(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 1, "appendonly", "yes")
-	nd := nodes[0]
+// killedAfterWrite returns a stopped node whose journal has the key k with the value "precious".
+func killedAfterWrite(t *testing.T) *node {
+	nd := startCluster(t, 1, "appendonly", "yes")[0]
 	c := dial(t, nd.addr())
 	c.want("SET k precious", "OK")
 	c.want("WAITAOF 1 0 0", "[1 0]")
 	nd.kill()
+	return nd
+}
+
+func TestDamageIsShownAfterRecovery(t *testing.T) {
+	parallel(t)
+	nd := killedAfterWrite(t)
 	files, err := filepath.Glob(filepath.Join(string(nd.disk.Dir), "*"))
 	must(t, err)
 	for _, name := range files {
@@ -87,11 +91,10 @@ func TestDamageIsShownAfterRecovery(t *testing.T) {
 		must(t, os.WriteFile(name, []byte(strings.ReplaceAll(string(data), "precious", "previous")), 0o600))
 	}
 
-	c = restartAndWait(nd)
+	c := restartAndWait(nd)
 	nodetest.WaitFor(t, "stuck slots", func() bool { return nd.status().Waiting.Stuck > 0 })
-	// While a lease request is late, the slots count as waiting for the node instead.
-	nodetest.WaitFor(t, "advice to recover", func() bool { return strings.Contains(nd.status().Health.Reason, "cachectl recover") })
-	nodetest.WaitFor(t, "the reason in /readyz", func() bool { return strings.Contains(nd.get("/readyz"), "no good copy") })
+	nd.awaitHealth("cachectl recover")
+	nd.awaitPage("/readyz", "no good copy")
 	nodetest.WaitFor(t, "a recovery", func() bool {
 		plan, err := c.PlanRecovery(t.Context())
 		if err == nil {
@@ -102,19 +105,14 @@ func TestDamageIsShownAfterRecovery(t *testing.T) {
 		}
 		return err == nil
 	})
-	awaitSettled(nodes)
+	awaitSettled([]*node{nd})
 	contains(t, nd.get("/metrics"), "ringcache_journal_damaged 1", "ringcache_cluster_slots_stuck 0")
 	c.want("CLUSTER VIEW doctor", "The journal was damaged when the node started")
 }
 
 func TestTornEndIsShown(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 1, "appendonly", "yes")
-	nd := nodes[0]
-	c := dial(t, nd.addr())
-	c.want("SET k precious", "OK")
-	c.want("WAITAOF 1 0 0", "[1 0]")
-	nd.kill()
+	parallel(t)
+	nd := killedAfterWrite(t)
 	files, err := filepath.Glob(filepath.Join(string(nd.disk.Dir), "*.segment"))
 	must(t, err)
 	last := files[len(files)-1]

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -35,6 +36,14 @@ func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// parallel runs the test beside others, except under the race detector. There a node takes seconds of CPU time to
+// start, and other tests' nodes would miss their lease renewals.
+func parallel(t *testing.T) {
+	if !testenv.Race {
+		t.Parallel()
 	}
 }
 
@@ -187,6 +196,34 @@ func (n *node) get(path string) string {
 	return string(body)
 }
 
+// awaitPage waits until a reply from the HTTP port contains all parts.
+func (n *node) awaitPage(path string, parts ...string) {
+	n.t.Helper()
+	await(n.t, path, func() string { return n.get(path) }, parts...)
+}
+
+// awaitReady waits until a readiness probe succeeds.
+func (n *node) awaitReady(path string) {
+	n.t.Helper()
+	nodetest.WaitFor(n.t, path, func() bool { return n.get(path) == "ready\n" })
+}
+
+// awaitHealth waits until the node's verdict, as "state: reason", contains part.
+func (n *node) awaitHealth(part string) {
+	n.t.Helper()
+	await(n.t, "the status", func() string { h := n.status().Health; return h.State + ": " + h.Reason }, part)
+}
+
+// await waits until one result of read contains all parts. Whatever depends on the leader's view needs it, because a
+// late lease renewal briefly shows as a lost quorum.
+func await(t *testing.T, what string, read func() string, parts ...string) {
+	t.Helper()
+	nodetest.WaitFor(t, fmt.Sprintf("%q from %s", parts, what), func() bool {
+		got := read()
+		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(got, part) })
+	})
+}
+
 // conn is a client connection.
 type conn struct {
 	t *testing.T
@@ -231,7 +268,7 @@ func (c conn) want(line string, parts ...string) {
 
 func (c conn) await(line, part string) {
 	c.t.Helper()
-	nodetest.WaitFor(c.t, line+" to reply "+part, func() bool { return strings.Contains(c.do(line), part) })
+	await(c.t, line, func() string { return c.do(line) }, part)
 }
 
 // writeEverywhere writes to enough slots to reach every primary.

@@ -36,6 +36,11 @@ var newCalls = []string{
 
 const serverLibrary = "#!lua name=valkey\nredis.register_function('f', function() return server.call('ping') end)"
 
+// callIfUpgraded runs ARGV as a command, unless an old node runs the script. Any node may coordinate a script without
+// keys, for example while its client's node hands off slots.
+const callIfUpgraded = `if not pcall(function() return _G['server'] end) then return 'old node' end
+return redis.call(unpack(ARGV))`
+
 // newCommands has newCalls for several slots.
 type newCommands [][]any
 
@@ -77,7 +82,12 @@ func (calls newCommands) checkRefused(t *testing.T, n *Node) {
 		pipe.Do(ctx, "exec")
 		_, _ = pipe.Exec(ctx)
 		refused(queued)
-		refused(cl.Eval(ctx, "return redis.call(unpack(ARGV))", nil, args...))
+		var scripted *redis.Cmd
+		Eventually(t, readyTimeout, "an upgraded node to run the script", func() bool {
+			scripted = cl.Eval(ctx, callIfUpgraded, nil, args...)
+			return scripted.Val() != "old node"
+		})
+		refused(scripted)
 	}
 	refused(cl.Do(ctx, "function", "load", serverLibrary))
 	refused(cl.Do(ctx, "acl", "setuser", "app", "+delex"))

@@ -55,7 +55,7 @@ func (lc *leaseClient) markDisconnected(why error) {
 		return
 	}
 	v := *old
-	v.Nodes, v.Number = maps.Clone(old.Nodes), 0 // no longer the leader's view, so it must send a whole one
+	v.Nodes, v.Number = maps.Clone(old.Nodes), 0 // this copy differs from the leader's, so ask for a whole view
 	self.Disk, v.NoQuorumSince = disk, since
 	v.Nodes[lc.plane.Self()] = self
 	lc.plane.view.Store(&v)

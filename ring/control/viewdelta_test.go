@@ -92,3 +92,26 @@ func TestLeaseReplyDoesNotGrowWithCluster(t *testing.T) {
 		}
 	}
 }
+
+// FuzzLeaseReply checks that no reply changes the view that others read, and that a delta drops no node.
+func FuzzLeaseReply(f *testing.F) {
+	f.Add([]byte(`{"same_view":true}`))
+	f.Add([]byte(`{"delta_view":true}`))
+	f.Add([]byte(`{"delta_view":true,"view":{"nodes":{"a":{"keys":2},"b":{}}}}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		var reply leaseReply
+		if json.Unmarshal(body, &reply) != nil {
+			return
+		}
+		base := &View{Nodes: map[ring.NodeID]NodeView{"a": {Keys: 1}}}
+		reply.completeView(base)
+		if len(base.Nodes) != 1 || base.Nodes["a"] != (NodeView{Keys: 1}) {
+			t.Fatalf("the base has become %v", base.Nodes)
+		}
+		if reply.DeltaView && reply.View != nil {
+			if _, kept := reply.View.Nodes["a"]; !kept {
+				t.Fatalf("a delta has dropped a node: %v", reply.View.Nodes)
+			}
+		}
+	})
+}

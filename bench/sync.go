@@ -20,6 +20,7 @@ type syncOptions struct {
 	rounds   int
 	subjects []string
 	rate     float64 // requests per second
+	limit    float64 // MB per second
 	conns    int
 	span     time.Duration // how long latency is measured before and after the sync
 	threads  int
@@ -35,6 +36,7 @@ func parseSync(args []string, stderr io.Writer) (*syncOptions, error) {
 	fs.IntVar(&o.data.valueLen, "value", 32, "value size in bytes")
 	fs.Uint64Var(&o.data.seed, "seed", 1, "random seed for values")
 	fs.Float64Var(&o.rate, "rate", 10_000, "requests per second of the background load, half GET and half SET")
+	fs.Float64Var(&o.limit, "limit", 0, "--rate of the rebalance, in MB per second; 0 means unlimited")
 	fs.IntVar(&o.conns, "clients", 50, "connections")
 	fs.DurationVar(&o.span, "span", 5*time.Second, "duration of the latency measurements before and after the sync")
 	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")

@@ -38,7 +38,7 @@ func (s *subject) grow(ctx context.Context, o *syncOptions, cached string, l *lo
 	}
 	var moved time.Duration
 	if len(from) > 1 {
-		moved, err = s.rebalance(ctx, l, r)
+		moved, err = s.rebalance(ctx, int64(o.limit*(1<<20)), l, r)
 	} else {
 		moved, err = s.awaitFullSync(ctx, o, sent, l, r)
 	}
@@ -80,7 +80,7 @@ func (s *subject) awaitFullSync(ctx context.Context, o *syncOptions, sent int64,
 }
 
 // rebalance waits for the new node to join, runs a rebalance, and returns its duration.
-func (s *subject) rebalance(ctx context.Context, l *load.Load, r *syncResult) (time.Duration, error) {
+func (s *subject) rebalance(ctx context.Context, bytesPerSecond int64, l *load.Load, r *syncResult) (time.Duration, error) {
 	c, err := client.Dial(ctx, addr(s.port), client.Options{})
 	if err != nil {
 		return 0, err
@@ -94,7 +94,7 @@ func (s *subject) rebalance(ctx context.Context, l *load.Load, r *syncResult) (t
 	}
 	r.joining = l.Cut()
 	began := time.Now()
-	plan, err := c.Rebalance(ctx, 0)
+	plan, err := c.Rebalance(ctx, bytesPerSecond)
 	if err != nil || plan.ID == 0 { // plan ID 0 means that there is nothing to move
 		return 0, err
 	}

@@ -27,6 +27,10 @@ const (
 func (s *subject) grow(ctx context.Context, o *syncOptions, cached string, l *load.Load, r *syncResult) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, syncTimeout, fmt.Errorf("the new node is not in sync after %v", syncTimeout))
 	defer cancel()
+	if s.name == subjectRedis {
+		// Redis 8 does not count the bytes on its separate channel for snapshots. Older versions lack the setting.
+		_, _ = query(ctx, s.port, "CONFIG", "SET", "repl-rdb-channel", "no")
+	}
 	from := s.ports
 	sent, err := replicaBytes(ctx, from)
 	if err != nil {

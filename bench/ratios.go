@@ -45,10 +45,10 @@ type ratioSide struct {
 
 const (
 	ratioCluster = subjectCluster + noColocate
-	ratioBase    = "base" // like ratioCluster, with the build of -base
+	ratioBase    = "base " // prefix of a server that runs the build of -base
 )
 
-// cpuRatios lists all ratios. Those against -base come first, while both clusters have done the same work. They have
+// cpuRatios lists all ratios. Those against -base come first, while both sides have done the same work. They have
 // the tightest target, and so the most rounds.
 func cpuRatios() (list []*cpuRatio) {
 	add := func(name string, depth, rounds int, target float64, a, b ratioSide) {
@@ -58,7 +58,12 @@ func cpuRatios() (list []*cpuRatio) {
 	one := func(w *ratioWorkload) ratioSide { return ratioSide{subjectNode, w} }
 	for _, w := range []*ratioWorkload{&getWork, &setWork, &msetWork, &oneKeyScript} {
 		for _, depth := range []int{1, 16} {
-			add("base/"+w.name, depth, 8, 1.02, three(w), ratioSide{ratioBase, w})
+			add("base/"+w.name, depth, 8, 1.02, three(w), ratioSide{ratioBase + ratioCluster, w})
+		}
+	}
+	for _, w := range []*ratioWorkload{&getWork, &setWork} {
+		for _, depth := range []int{1, 16} {
+			add("single/"+w.name, depth, 8, 1.01, one(w), ratioSide{ratioBase + subjectNode, w})
 		}
 	}
 	add("txn/two-key script : one-key", 1, 3, 3, three(&twoKeyScript), three(&oneKeyScript))
@@ -84,7 +89,7 @@ func parseRatios(args []string, stderr io.Writer) (*ratioOptions, error) {
 	fs.IntVar(&o.keys, "keys", 100_000, "number of distinct keys")
 	fs.DurationVar(&o.span, "span", 120*time.Millisecond, "approximate duration of one measurement")
 	fs.StringVar(&o.cached, "cached", "", "`path` of the cached binary to measure (default: build this tree)")
-	fs.StringVar(&o.base, "base", beforeOneRound, "git `revision`, or path of a cached binary, for the base/ ratios")
+	fs.StringVar(&o.base, "base", beforeOneRound, "git `revision`, or path of a cached binary, for the base/ and single/ ratios")
 	run := fs.String("run", "", "measure only the ratios that match this `regexp`, such as base/, txn/, bulk/ or LMOVE")
 	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
@@ -111,7 +116,7 @@ func runRatios(ctx context.Context, o *ratioOptions, stdout, stderr io.Writer) e
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if _, err := os.Stat(o.base); err != nil && o.ratios[0].sides[1].server == ratioBase {
+	if _, err := os.Stat(o.base); err != nil && strings.HasPrefix(o.ratios[0].sides[1].server, ratioBase) {
 		if o.base, err = o.buildRevision(ctx, dir, o.base); err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/bench/load"
@@ -54,9 +55,9 @@ func (p *ratioServers) get(ctx context.Context, server string) (s *ratioServer, 
 	if s = p.running[server]; s != nil {
 		return s, nil
 	}
-	name := server
-	if server == ratioBase {
-		name = ratioCluster + ":" + p.options.base
+	name, isBase := strings.CutPrefix(server, ratioBase)
+	if isBase {
+		name += ":" + p.options.base
 	} else if isRingcache(server) {
 		name += ":" + p.options.cached
 	}

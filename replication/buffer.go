@@ -1,6 +1,11 @@
 package replication
 
-import "sync"
+import (
+	"sync"
+	"unsafe"
+
+	"github.com/ringcache/ringcache/internal/prefetch"
+)
 
 // chunkSize is a buffer's allocation unit in bytes. One growing slice would copy up to 128 MB under a lock.
 const chunkSize = 64 << 10
@@ -36,13 +41,20 @@ type buffer struct {
 
 func (b *buffer) len() int { return int(b.end - b.base) }
 
+// appendAhead is how many bytes ahead append prefetches. The sender's next atomic operation waits for its stores.
+const appendAhead = 256
+
 func (b *buffer) append(p []byte) {
 	for len(p) > 0 {
 		at := int(b.end - b.first)
 		if at == (len(b.list)-b.head)*chunkSize {
 			b.grow(segment{chunk: chunkPool.Get().(*chunk)})
 		}
-		n := copy(b.list[b.head+at/chunkSize].chunk[at%chunkSize:], p)
+		free := b.list[b.head+at/chunkSize].chunk[at%chunkSize:]
+		if len(free) > appendAhead {
+			prefetch.Line(unsafe.Pointer(&free[appendAhead]))
+		}
+		n := copy(free, p)
 		b.end += uint64(n)
 		p = p[n:]
 	}

@@ -71,12 +71,25 @@ func keyOf(h header, body []byte) []byte {
 // prefetch loads a slot's replication state into the CPU cache.
 func (r *Receiver) prefetch(slot uint16) {
 	prefetch.Line(unsafe.Pointer(r.in.mu.slots.at(slot)))
-	prefetch.Line(unsafe.Pointer(&r.in.mu.m.Slots[slot]))
+	prefetch.Ends(&r.in.mu.m.Slots[slot])
 	r.opt.Positions.Prefetch(slot)
+	r.opt.Dedup.Prefetch(slot)
+}
+
+// Prefetch loads a slot's generation into the CPU cache.
+func (t *DedupTable) Prefetch(slot uint16) {
+	if t != nil {
+		prefetch.Line(unsafe.Pointer(&t.generations[slot]))
+	}
 }
 
 // Prefetch loads a slot's position into the CPU cache. It needs no lock.
 func (p *Positions) Prefetch(slot uint16) { prefetch.Line(unsafe.Pointer(&p.slots[slot])) }
 
 // Prefetch loads the sender's state of a slot into the CPU cache. It needs no lock.
-func (s *Sender) Prefetch(slot uint16) { prefetch.Line(unsafe.Pointer(s.slots.at(slot))) }
+func (s *Sender) Prefetch(slot uint16) {
+	if c := s.slots.at(slot); c != nil {
+		prefetch.Line(unsafe.Pointer(c))
+		prefetch.Line(unsafe.Pointer(&c.sentTerm))
+	}
+}

@@ -136,14 +136,14 @@ type senderSlot struct {
 	tallyBits atomic.Uint32 // bit set of tallyWaits, tallyLive and so on
 
 	state       slotState
-	inSyncCount uint8 // in-sync replicas by the map
-	inSync      bool  // by the map, the replica is in sync
-	tracking    bool  // the replica is healthy and current, so replies wait for it even if the map does not say so
+	inSyncCount uint8  // in-sync replicas by the map
+	inSync      bool   // by the map, the replica is in sync
+	tracking    bool   // the replica is healthy and current, so replies wait for it even if the map does not say so
+	sentTerm    uint64 // the last field that every write reads; see Sender.Prefetch
 	barrier     uint64
 	settled     bool   // the replica has acknowledged barrier, the end of the writes that did not wait for it
 	claim       uint64 // last report that claimed the slot as synced; 0 if the leader can no longer act on one
 	term        uint64 // the slot's epoch in the cluster map
-	sentTerm    uint64
 	since       uint64 // end offset of the last Attach or SyncBegin frame
 	liveAt      uint64 // the slot becomes slotLive when this offset is acknowledged
 	cursor      uint64 // scan cursor of the full sync
@@ -266,8 +266,7 @@ func (s *Sender) AppendWith(slot uint16, effects, rest []byte) {
 			if at.Term != c.sentTerm && !at.Partial() && frameType(effects[4]) == frameEffect {
 				s.sendTerm(slot, c, at.Term)
 			}
-			s.putZeroCopy(effects)
-			s.putZeroCopy(rest)
+			s.putZeroCopy(effects, rest)
 			s.mu.buf.markGroup(size)
 			c.last.Store(s.mu.buf.end)
 			return
@@ -284,13 +283,15 @@ func (s *Sender) put(p []byte) {
 }
 
 // putZeroCopy is like put, but borrows p if it is long and immutable.
-func (s *Sender) putZeroCopy(p []byte) {
-	if len(p) < zeroCopyMin || s.opt.Mutable != nil && s.opt.Mutable(p) {
-		s.put(p)
-		return
+func (s *Sender) putZeroCopy(parts ...[]byte) {
+	for _, p := range parts {
+		if len(p) < zeroCopyMin || s.opt.Mutable != nil && s.opt.Mutable(p) {
+			s.mu.buf.append(p)
+		} else {
+			s.mu.buf.appendZeroCopy(p)
+		}
 	}
 	s.mu.used = true
-	s.mu.buf.appendZeroCopy(p)
 	s.end.Store(s.mu.buf.end)
 }
 

@@ -119,35 +119,41 @@ func AppendHeader(dst []byte, h Header) []byte {
 
 // ParseHeader decodes the header at the start of p. ok is false if p is too short. Errors wrap ErrFrame.
 func ParseHeader(p []byte) (h Header, ok bool, err error) {
+	if ok, err = h.Parse(p); !ok {
+		h = Header{}
+	}
+	return h, ok, err
+}
+
+// Parse is ParseHeader for hot paths, where copying a header that was just written would stall the CPU.
+func (h *Header) Parse(p []byte) (ok bool, err error) {
 	if len(p) < HeaderSize {
-		return Header{}, false, nil
+		return false, nil
 	}
-	h = Header{
-		Bytes: binary.LittleEndian.Uint32(p[0:]),
-		ID:    binary.LittleEndian.Uint32(p[4:]),
-		Type:  FrameType(p[8]),
-		Flags: p[9],
-		DB:    p[10],
-		Hops:  p[11],
-		Slot:  binary.LittleEndian.Uint16(p[12:]),
-		Conn:  binary.LittleEndian.Uint16(p[14:]),
-		Epoch: binary.LittleEndian.Uint64(p[16:]),
-	}
+	h.Bytes = binary.LittleEndian.Uint32(p[0:])
+	h.ID = binary.LittleEndian.Uint32(p[4:])
+	h.Type = FrameType(p[8])
+	h.Flags = p[9]
+	h.DB = p[10]
+	h.Hops = p[11]
+	h.Slot = binary.LittleEndian.Uint16(p[12:])
+	h.Conn = binary.LittleEndian.Uint16(p[14:])
+	h.Epoch = binary.LittleEndian.Uint64(p[16:])
 	switch {
 	case h.Type < FrameRequest || h.Type > FrameUserRequest:
-		return Header{}, false, fmt.Errorf("%w: type %d", ErrFrame, h.Type)
+		return false, fmt.Errorf("%w: type %d", ErrFrame, h.Type)
 	case h.Bytes > MaxPayload:
-		return Header{}, false, fmt.Errorf("%w: %d bytes of payload, at most %d", ErrFrame, h.Bytes, MaxPayload)
+		return false, fmt.Errorf("%w: %d bytes of payload, at most %d", ErrFrame, h.Bytes, MaxPayload)
 	case h.Type == FrameChunk && (h.Bytes == 0 || h.Bytes > ChunkSize):
-		return Header{}, false, fmt.Errorf("%w: a chunk of %d bytes", ErrFrame, h.Bytes)
+		return false, fmt.Errorf("%w: a chunk of %d bytes", ErrFrame, h.Bytes)
 	case h.Type == FrameCancel && h.Bytes > 0:
-		return Header{}, false, fmt.Errorf("%w: cancel frame with %d bytes of payload", ErrFrame, h.Bytes)
+		return false, fmt.Errorf("%w: cancel frame with %d bytes of payload", ErrFrame, h.Bytes)
 	case h.Type == FrameClientQuery && h.Bytes > 0, h.Type == FrameClient && h.Bytes > 2*maxClientPart+1:
-		return Header{}, false, fmt.Errorf("%w: client frame with %d bytes of payload", ErrFrame, h.Bytes)
+		return false, fmt.Errorf("%w: client frame with %d bytes of payload", ErrFrame, h.Bytes)
 	case h.Slot >= slots.Count || h.DB >= 16:
-		return Header{}, false, fmt.Errorf("%w: slot %d, database %d", ErrFrame, h.Slot, h.DB)
+		return false, fmt.Errorf("%w: slot %d, database %d", ErrFrame, h.Slot, h.DB)
 	}
-	return h, true, nil
+	return true, nil
 }
 
 // maxKeptFrame is the size up to which a connection between nodes keeps its buffer for partial frames.

@@ -78,16 +78,21 @@ func (c *Ctx) emit(slot uint16, db int, args ...[]byte) {
 
 // ref returns a reference to the key in argument i.
 func (c *Ctx) ref(i int) (r store.Ref) {
+	c.setRef(&r, i)
+	return r
+}
+
+// setRef is ref for the hottest commands, where copying the result would stall the CPU.
+func (c *Ctx) setRef(r *store.Ref, i int) {
 	if h := c.Hint; h.Describes(c.Args[i]) && h.Hashed {
 		r.Slot, r.DB, r.Hash, r.Key = h.Slot, c.DB, h.Hash, c.Args[i]
-		return r
+		return
 	}
 	slot := c.Slot
 	if c.Row.keyed != keyOne {
 		slot = c.SlotOf(c.Args[i])
 	}
-	c.KS.SetRef(&r, slot, c.DB, c.Args[i])
-	return r
+	c.KS.SetRef(r, slot, c.DB, c.Args[i])
 }
 
 // lookupMode adjusts m for CLIENT NO-TOUCH and for replicas.

@@ -68,7 +68,8 @@ func expiryOption(arg []byte) (expiryUnit, bool) {
 }
 
 func stringSet(c *Ctx) {
-	r := c.ref(1)
+	var r store.Ref
+	c.setRef(&r, 1)
 	if len(c.Args) == 3 {
 		putString(c, r, c.lookupWrite(r), c.Args[2], 0)
 		c.Out.OK()
@@ -132,7 +133,9 @@ func replyValue(c *Ctx, it store.Item) (ok bool) {
 }
 
 func stringGet(c *Ctx) {
-	if it := c.lookupRead(c.ref(1)); !replyZeroCopy(c, it) {
+	var r store.Ref
+	c.setRef(&r, 1)
+	if it := c.lookupRead(r); !replyZeroCopy(c, it) {
 		replyValue(c, it)
 	}
 }

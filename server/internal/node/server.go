@@ -74,6 +74,7 @@ type Cluster interface {
 	Rebalance(ctx context.Context, req control.RebalanceRequest) (control.RebalancePlan, error)
 	CancelRebalance(ctx context.Context) error
 
+	Level() int    // the protocol level that all nodes support
 	Replicas() int // configured replicas per slot
 	// PlanRecovery and Recover rebuild the cluster after a permanent loss of quorum.
 	PlanRecovery(ctx context.Context) (control.Recovery, error)
@@ -391,8 +392,5 @@ func (n *node) Level() int { return n.srv().level() }
 
 // level returns the protocol level that all nodes support, or 0 if unknown.
 func (s *Server) level() int {
-	if c, ok := s.opt.Cluster.(interface{ Level() int }); ok {
-		return c.Level()
-	}
-	return 0
+	return s.opt.Cluster.Level()
 }

@@ -2,13 +2,12 @@ package executor
 
 import (
 	"bytes"
-	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/bus"
-	"github.com/ringcache/ringcache/internal/prefetch"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -20,14 +19,17 @@ type lookahead struct {
 	keys  [store.MaxPrefetch][]byte
 	hints [store.MaxPrefetch]command.KeyHint
 	refs  store.Lookahead
+
+	writes int64 // the count of clients' writes at the last PrefetchRequests
 }
 
-// prefetch loads the per-slot state that a command needs into the CPU cache.
-func (e *Executor) prefetch(slot uint16) {
+// prefetch loads the per-slot state that a command needs into the CPU cache. Callers hash a key between two calls:
+// prefetches in a tight loop measured slower.
+func (e *Executor) prefetch(slot uint16, write bool) {
 	e.counters.Prefetch(slot)
-	e.shared.Ownership.Replicator.Prefetch(slot)
+	e.shared.Ownership.Replicator.Prefetch(slot, write)
 	if !e.view.NoReplicas {
-		prefetch.Line(unsafe.Pointer(&e.view.Map.Slots[slot]))
+		e.view.Prefetch(slot)
 	}
 }
 
@@ -48,10 +50,12 @@ func (e *Executor) PrefetchRequests(rd *resp.Reader, db int) []command.KeyHint {
 	for i := range hints { // in a loop of their own, these cache misses overlap too
 		local[i] = e.view.RemotePrimary(hints[i].Slot) < 0
 	}
+	write := a.writes != e.counters.Count[stats.Writes] // the commands are not parsed yet, so expect what came before
+	a.writes = e.counters.Count[stats.Writes]
 	last := -1 // the commands of a transaction often have the same key
 	for i, key := range keys {
 		if h := &hints[i]; key != nil && local[i] && (last < 0 || h.Slot != hints[last].Slot || !bytes.Equal(key, keys[last])) {
-			e.prefetch(h.Slot)
+			e.prefetch(h.Slot, write)
 			h.Hash, h.Hashed, last = a.refs.Add(e.Ctx.KS, h.Slot, db, key), true, i
 		}
 	}
@@ -72,7 +76,8 @@ func (e *Executor) SlotOf(key []byte) uint16 {
 func (e *Executor) PrefetchFrames(p []byte) int {
 	a, n := &e.lookahead, 0
 	for ; e.view.Leased && n < store.MaxPrefetch; n++ {
-		h, ok, err := bus.ParseHeader(p)
+		var h bus.Header
+		ok, err := h.Parse(p)
 		if !ok || err != nil || len(p)-bus.HeaderSize < int(h.Bytes) {
 			break
 		}
@@ -80,7 +85,7 @@ func (e *Executor) PrefetchFrames(p []byte) int {
 		p = p[bus.HeaderSize+int(h.Bytes):]
 		if _, request, whole := request.CutID(&h, payload); whole && h.Type == bus.FrameRequest && h.Flags&bus.FlagPart == 0 {
 			if key, size := resp.KeyOf(request); size > 0 && key != nil {
-				e.prefetch(h.Slot)
+				e.prefetch(h.Slot, h.Flags&bus.FlagWriteID != 0)
 				a.refs.Add(e.Ctx.KS, h.Slot, int(h.DB), key)
 			}
 		}

@@ -3,8 +3,10 @@ package ownership
 import (
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/prefetch"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -220,6 +222,12 @@ func (v *View) JournalFull() bool {
 // Replicated reports whether a slot that this node serves has replicas, or is journaled. Its replies may have to wait.
 func (v *View) Replicated(slot uint16) bool {
 	return v.route[slot] == routeReplicated || v.Journal != journal.Off || v.route[slot] == routeCheckMap && v.Map.Slots[slot].ReplicaCount > 0
+}
+
+// Prefetch loads a slot's route and its entry in the map into the CPU cache.
+func (v *View) Prefetch(slot uint16) {
+	prefetch.Line(unsafe.Pointer(&v.route[slot]))
+	prefetch.Ends(&v.Map.Slots[slot])
 }
 
 // Local reports whether this node serves slot in this batch.

@@ -13,10 +13,12 @@ import (
 	"cmp"
 	"slices"
 	"time"
+	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/internal/prefetch"
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
@@ -77,7 +79,7 @@ type call struct {
 	deadline time.Duration // hold deadline; 0 = never held
 	id       command.RequestID
 	tag      uint32
-	next     uint32 // next entry of the free list, as index + 1
+	next     uint32 // index + 1 of the next free entry or, while used, of the call that is probably answered next
 	hops     uint8
 	part     bool
 	readOnly bool
@@ -137,6 +139,7 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 	}
 	f := &l.calls[id-1]
 	l.free = f.next
+	l.prefetchCall(l.free)
 	blocking := r.Row.Has(command.Blocking) && r.Row.MayBlock(r.Args)
 	reads := r.Row.Flags&(command.ReadOnly|command.StoresResult) != 0 && r.Row.IsReadOnly(r.Args)
 	numbered := !reads && (!r.Part || r.Cover != nil)
@@ -180,7 +183,7 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 	*f = call{
 		sink: r.Sink, tag: r.Tag, chunk: ck, off: off, n: size, Caller: r.Caller, hops: r.Hops,
 		part: r.Part, cover: r.Cover, readOnly: reads, used: true, deadline: r.Deadline, blocking: blocking,
-		id: r.ID,
+		id: r.ID, next: l.free,
 	}
 	if r.Exclusive || r.MayHaveFollowers() && !blocking && !r.Part {
 		f.relay = l.proxy.beginRelay(r, slot)
@@ -378,4 +381,12 @@ func (l *Link) InFlight() (requests, bytes, kept int) {
 		kept = cap(l.cur.buf)
 	}
 	return l.inflight, l.bytes[0] + l.bytes[1], kept
+}
+
+// prefetchCall loads a call into the CPU cache, if it exists. Deep pipelines have too many for them to stay there.
+func (l *Link) prefetchCall(id uint32) {
+	if id != 0 && int(id) <= len(l.calls) {
+		prefetch.Ends(&l.calls[id-1])
+		prefetch.Line(unsafe.Pointer(&l.calls[id-1].end))
+	}
 }

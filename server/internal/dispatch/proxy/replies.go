@@ -40,7 +40,8 @@ func (l *Link) handleFrames(p []byte) ([]byte, error) {
 			}
 			p = rest
 		}
-		h, ok, err := bus.ParseHeader(p)
+		var h bus.Header
+		ok, err := h.Parse(p)
 		if err != nil {
 			return nil, err
 		}
@@ -96,6 +97,7 @@ func (l *Link) callOf(h *bus.Header) (*call, error) {
 		return nil, fmt.Errorf("%w: reply to an unknown request, id %d", bus.ErrFrame, h.ID)
 	}
 	f := &l.calls[h.ID-1]
+	l.prefetchCall(f.next)
 	if f.end >= notSent { // accepting the reply would free bytes that are still queued for sending
 		return nil, fmt.Errorf("%w: reply to an unsent request, id %d", bus.ErrFrame, h.ID)
 	}

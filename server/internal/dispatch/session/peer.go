@@ -109,7 +109,8 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 		if prefetched == 0 {
 			prefetched, ended = pr.mgr.exec.PrefetchFrames(p), 0
 		}
-		h, ok, err := bus.ParseHeader(p)
+		var h bus.Header
+		ok, err := h.Parse(p)
 		if err != nil {
 			return nil, err
 		}

@@ -54,6 +54,8 @@ type slotCharge struct {
 
 // slotStats holds one event loop's per-slot counters. Only that loop may use it.
 type slotStats struct {
+	recent [ring.Slots]slotCounts // first, so that no entry straddles two cache lines
+
 	journal    [maxJournal]slotCharge
 	journalLen int
 	weight     uint64      // sum of the weights in the journal
@@ -62,7 +64,6 @@ type slotStats struct {
 	forwarded  int64       // Counts[Forwarded] at the start of the interval
 
 	seen   [ring.Slots / 64]uint64 // scratch bitmap of slots for divide; all 0 between uses
-	recent [ring.Slots]slotCounts
 	totals [ring.Slots]slotTotal
 	folded time.Duration // monotonic time when recent was last added to totals
 }

@@ -95,7 +95,7 @@ func (rep *Replicator) isPrimary(slot uint16) (o *routes, ok bool) {
 }
 
 // Prefetch loads a slot's replication state into the CPU cache. It needs no latch.
-func (l *Log) Prefetch(slot uint16) { l.rep.Prefetch(slot) }
+func (l *Log) Prefetch(slot uint16) { l.rep.Prefetch(slot, true) }
 
 // Withhold starts collecting a slot's effects instead of replicating them.
 func (l *Log) Withhold(slot uint16) {

@@ -23,10 +23,11 @@ import (
 // Replicator replicates a node's slots. As the keyspace's effect sink, it is created first, and gets its other
 // dependencies through [Replicator.Attach].
 type Replicator struct {
+	positions replication.Positions // first, so that no entry straddles two cache lines
+
 	opt       Options
 	host      Host // set by Attach, before the first SetMap
 	loops     []*Loop
-	positions replication.Positions
 	dedup     replication.DedupTable
 	inbound   replication.Inbound
 	disk      replication.Disk // Options.Journal, unless that is nil
@@ -250,13 +251,21 @@ func (rep *Replicator) Confirmed(slot uint16) (by ring.NodeID, at time.Duration)
 	return rep.inbound.Confirmed(rep.positions.Following(slot))
 }
 
-// Prefetch loads a slot's replication state into the CPU cache.
-func (rep *Replicator) Prefetch(slot uint16) {
-	rep.positions.Prefetch(slot)
-	if o := rep.out.Load(); o != nil {
+// Prefetch loads the replication state that a read or write of slot needs into the CPU cache.
+func (rep *Replicator) Prefetch(slot uint16, write bool) {
+	o := rep.out.Load()
+	if o == nil {
+		return
+	}
+	if write {
+		rep.positions.Prefetch(slot)
 		prefetch.Line(unsafe.Pointer(&o.term[slot]))
-		for _, f := range o.streamsOf(slot) {
-			f.sender.Prefetch(slot)
-		}
+	}
+	streams := o.streamsOf(slot)
+	for _, f := range streams {
+		f.sender.Prefetch(slot)
+	}
+	if write && len(streams) > 0 {
+		rep.dedup.Prefetch(slot)
 	}
 }

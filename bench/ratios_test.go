@@ -13,7 +13,7 @@ import (
 )
 
 func TestRatios(t *testing.T) {
-	testenv.SoakOnly(t, "it runs every workload on eight servers")
+	testenv.SoakOnly(t, "it runs every workload on nine servers")
 	testenv.Tool(t, "redis-server")
 	o, err := parseRatios(strings.Fields("-trials 1 -rounds 1 -keys 3000 -span 1ms"), t.Output())
 	if err != nil {

@@ -282,7 +282,7 @@ func (s *Sender) put(p []byte) {
 	s.end.Store(s.mu.buf.end)
 }
 
-// putZeroCopy is like put, but borrows p if it is long and immutable.
+// putZeroCopy is like put, but borrows the parts that are long and immutable.
 func (s *Sender) putZeroCopy(parts ...[]byte) {
 	for _, p := range parts {
 		if len(p) < zeroCopyMin || s.opt.Mutable != nil && s.opt.Mutable(p) {

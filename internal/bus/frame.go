@@ -126,6 +126,7 @@ func ParseHeader(p []byte) (h Header, ok bool, err error) {
 }
 
 // Parse is ParseHeader for hot paths, where copying a header that was just written would stall the CPU.
+// h is valid only if ok is true.
 func (h *Header) Parse(p []byte) (ok bool, err error) {
 	if len(p) < HeaderSize {
 		return false, nil

@@ -390,7 +390,7 @@ func (s *Server) nodeIndex() int {
 
 func (n *node) Level() int { return n.srv().level() }
 
-// level returns the protocol level that all nodes support, or 0 if unknown.
+// level returns the protocol level that all nodes support.
 func (s *Server) level() int {
 	return s.opt.Cluster.Level()
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/ringcache/ringcache/bench/load"
 )
 
+const maxSyncLimit = 1_000_000 // MB per second
+
 type syncOptions struct {
 	launcher
 	rounds   int
@@ -45,6 +47,9 @@ func parseSync(args []string, stderr io.Writer) (*syncOptions, error) {
 	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
+	}
+	if !(o.limit >= 0 && o.limit <= maxSyncLimit) { // also refuses NaN
+		return nil, fmt.Errorf("-limit must be between 0 and %d (%w)", maxSyncLimit, errUsage)
 	}
 	var err error
 	if o.subjects, err = parseRingcacheOrRedis(*subjects); err != nil {

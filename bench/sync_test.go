@@ -77,7 +77,16 @@ func TestSyncTooFastToMeasure(t *testing.T) {
 
 func TestParseSync(t *testing.T) {
 	for _, args := range [][]string{
-		{"-keys", "0"}, {"-keys", "x"}, {"-key", "3"}, {"-value", "-1"}, {"-subjects", subjectRedisCluster}, {"-nope"}, {"more"},
+		{"-keys", "0"},
+		{"-keys", "x"},
+		{"-key", "3"},
+		{"-value", "-1"},
+		{"-subjects", subjectRedisCluster},
+		{"-nope"},
+		{"more"},
+		{"-limit", "-1"},
+		{"-limit", "NaN"},
+		{"-limit", "1e30"},
 	} {
 		if _, err := parseSync(args, io.Discard); !errors.Is(err, errUsage) {
 			t.Errorf("%q: %v", args, err)

@@ -39,7 +39,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// parallel runs the test beside others, except under the race detector. There a node takes seconds of CPU time to
+// parallel calls t.Parallel, except under the race detector. There a node takes seconds of CPU time to
 // start, and other tests' nodes would miss their lease renewals.
 func parallel(t *testing.T) {
 	if !testenv.Race {
@@ -205,7 +205,7 @@ func (n *node) awaitPage(path string, parts ...string) {
 // awaitReady waits until a readiness probe succeeds.
 func (n *node) awaitReady(path string) {
 	n.t.Helper()
-	nodetest.WaitFor(n.t, path, func() bool { return n.get(path) == "ready\n" })
+	await(n.t, path, func() string { return "[" + n.get(path) + "]" }, "[ready\n]")
 }
 
 // awaitHealth waits until the node's verdict, as "state: reason", contains part.
@@ -218,8 +218,14 @@ func (n *node) awaitHealth(part string) {
 // late lease renewal briefly shows as a lost quorum.
 func await(t *testing.T, what string, read func() string, parts ...string) {
 	t.Helper()
+	var got string
+	defer func() {
+		if t.Failed() {
+			t.Logf("last reply from %s: %q", what, got)
+		}
+	}()
 	nodetest.WaitFor(t, fmt.Sprintf("%q from %s", parts, what), func() bool {
-		got := read()
+		got = read()
 		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(got, part) })
 	})
 }

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// floorPackage is a node that does only I/O. It supports redis-benchmark's GET and SET with 32-byte values.
+// floorPackage is a node that does only I/O. It supports redis-benchmark's GET and SET with 32-byte values, and an
+// unpipelined PUBLISH to one subscriber.
 const floorPackage = "server/internal/netloop/floor"
 
 func isFloor(name string) bool { return strings.HasPrefix(name, "floor-") }

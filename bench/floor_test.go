@@ -19,3 +19,15 @@ func TestFloorAnswersEveryRequest(t *testing.T) {
 		t.Errorf("%d rows, want 12:\n%s", n, &out)
 	}
 }
+
+// The load generator checks every delivered message.
+func TestFloorRelaysMessages(t *testing.T) {
+	o, err := parsePubSub(strings.Fields("-rounds 1 -subscribers 1 -pipeline 1 -span 50ms -subjects floor-2,floor-3"), t.Output())
+	must(t, err)
+	var out strings.Builder
+	o.launcher = testLauncher()
+	must(t, runPubSub(t.Context(), o, &out, t.Output()))
+	if n := strings.Count(out.String(), "| 1 | 1 | floor-"); n != 2 {
+		t.Errorf("%d rows, want 2:\n%s", n, &out)
+	}
+}

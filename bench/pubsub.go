@@ -41,11 +41,14 @@ func parsePubSub(args []string, stderr io.Writer) (*pubSubOptions, error) {
 		return nil, fmt.Errorf("-rounds and -span must be positive, -threads and -size must not be negative (%w)", errUsage)
 	}
 	var err error
-	if o.subjects, err = parseRingcacheOrRedis(*subjects); err != nil {
+	if o.subjects, err = parseRingcacheOrRedis(*subjects, subjectFloor, subjectFloorPair, subjectFloorCluster); err != nil {
 		return nil, err
 	}
 	if o.pipelines, err = parseCounts("pipeline", *pipelines); err != nil {
 		return nil, err
+	}
+	if slices.ContainsFunc(o.subjects, isFloor) && (*subscribers != "1" || *pipelines != "1" || o.size != targetSize) {
+		return nil, fmt.Errorf("a floor needs -subscribers 1 -pipeline 1 -size %d (%w)", targetSize, errUsage)
 	}
 	o.subscribers, err = parseCounts("subscribers", *subscribers)
 	return &o, err
@@ -159,6 +162,9 @@ func (s *subject) prepareChannel(ctx context.Context, channel string) (addrs []s
 	defer c.Close()
 	for _, port := range s.ports {
 		addrs = append(addrs, addr(port))
+	}
+	if isFloor(s.name) {
+		return addrs, nil
 	}
 	if len(addrs) == 1 {
 		_, err := c.Do(ctx, "CONFIG", "SET", "maxclients", strconv.Itoa(load.MaxConns+spareClients))

@@ -33,7 +33,7 @@ func TestPubSub(t *testing.T) {
 }
 
 func TestParsePubSub(t *testing.T) {
-	for _, bad := range []string{"-subscribers 0", "-pipeline x", "-span 0s", "-rounds 0", "-size -1", "-subjects " + subjectMemcached, "more"} {
+	for _, bad := range []string{"-subscribers 0", "-pipeline x", "-span 0s", "-rounds 0", "-size -1", "-subjects floor-3", "-subjects " + subjectMemcached, "more"} {
 		if o, err := parsePubSub(strings.Fields(bad), io.Discard); !errors.Is(err, errUsage) {
 			t.Errorf("%s gave %+v, %v", bad, o, err)
 		}

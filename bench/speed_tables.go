@@ -51,6 +51,7 @@ var subjectDescriptions = map[string]string{
 	subjectCluster:      "three nodes, one replica per slot; all clients connect to one node",
 	subjectTen:          "ten nodes, one replica per slot; all clients connect to one node",
 	subjectFloor:        "the I/O of one node, without parsing or storing",
+	subjectFloorPair:    "the I/O of two nodes that forward and replicate",
 	subjectFloorCluster: "the I/O of three nodes that forward and replicate",
 	subjectFloorTen:     "the I/O of ten nodes that forward and replicate",
 	subjectRedisCluster: "Redis Cluster of three primaries with a replica each; cluster-aware clients",

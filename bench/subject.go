@@ -28,6 +28,7 @@ const (
 	subjectAware        = "ringcache-3-aware"    // like subjectCluster, with cluster-aware clients
 	subjectTen          = "ringcache-10-proxied" // like subjectCluster, with ten nodes
 	subjectFloor        = "floor-1"              // only the I/O of subjectNode
+	subjectFloorPair    = "floor-2"              // only the I/O of a PUBLISH at the channel's primary
 	subjectFloorCluster = "floor-3"              // only the I/O of subjectCluster
 	subjectFloorTen     = "floor-10"             // only the I/O of subjectTen
 	subjectProxy        = "twemproxy-3"          // three redis-servers without replicas behind twemproxy
@@ -41,11 +42,12 @@ var allSubjects = []string{
 	subjectRedis, subjectNode, subjectMemcached, subjectProxy, subjectCluster, subjectRedisCluster, subjectAware,
 }
 
-var knownSubjects = append(slices.Clone(allSubjects), subjectValkey, subjectTen, subjectFloor, subjectFloorCluster, subjectFloorTen,
+var knownSubjects = append(slices.Clone(allSubjects), subjectValkey, subjectTen, subjectFloor, subjectFloorPair, subjectFloorCluster, subjectFloorTen,
 	subjectCluster+acksPrimary, subjectAware+acksPrimary, subjectCluster+noColocate)
 
 var nodesOf = map[string]int{
-	subjectNode: 1, subjectCluster: 3, subjectAware: 3, subjectTen: 10, subjectFloor: 1, subjectFloorCluster: 3, subjectFloorTen: 10,
+	subjectNode: 1, subjectCluster: 3, subjectAware: 3, subjectTen: 10,
+	subjectFloor: 1, subjectFloorPair: 2, subjectFloorCluster: 3, subjectFloorTen: 10,
 }
 
 const (
@@ -246,11 +248,11 @@ func parseSingleProcess(list string) ([]string, error) {
 	return subjects, nil
 }
 
-// parseRingcacheOrRedis splits a list of subjects, each of which must be ringcache or redis-server.
-func parseRingcacheOrRedis(list string) ([]string, error) {
+// parseRingcacheOrRedis splits a list of subjects, each of which must be ringcache, redis-server or in also.
+func parseRingcacheOrRedis(list string, also ...string) ([]string, error) {
 	subjects := strings.Split(list, ",")
 	for _, s := range subjects {
-		if s != subjectRedis && !isRingcache(s) {
+		if s != subjectRedis && !isRingcache(s) && !slices.Contains(also, s) {
 			return nil, fmt.Errorf("-subjects: %s is neither %s nor ringcache (%w)", s, subjectRedis, errUsage)
 		}
 	}

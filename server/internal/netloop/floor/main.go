@@ -5,7 +5,7 @@
 //
 // It neither parses nor stores. It takes each "*2" in its input for a GET and each "*3" for a SET, which holds for
 // redis-benchmark's requests with 32-byte values. Clients' requests go to this node and its peers in turn. A SET is
-// also sent to a replica, and answered once that has acknowledged it.
+// also sent to a replica, and answered once that has acknowledged it. For pub/sub, see relay.
 package main
 
 import (
@@ -43,6 +43,16 @@ func run(ctx context.Context, args []string) error {
 	g.Loops()[0].Post(func() { g.Loops()[0].SetBatchDelay(150 * time.Microsecond) }) // the default of cached
 	if _, err := g.ListenTCP(args[0]); err != nil {
 		return err
+	}
+	if n.peers > 0 {
+		nc, err := dial(ctx, args[1])
+		if err != nil {
+			return err
+		}
+		g.Loops()[0].Adopt(nc, func(c *netloop.Conn) netloop.Handler {
+			n.relay.c = c
+			return &n.relay
+		})
 	}
 	for _, peer := range args[1:] {
 		for _, kind := range []byte{kindLink, kindStream} {

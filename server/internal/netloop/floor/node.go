@@ -30,6 +30,7 @@ type node struct {
 	peers            int
 	links, streams   []*outbound
 	requests, writes int
+	relay            relay
 }
 
 func (n *node) accept(c *netloop.Conn) netloop.Handler { return &inbound{conn: conn{c}, node: n} }
@@ -66,7 +67,10 @@ type conn struct{ c *netloop.Conn }
 func (conn) Close(*netloop.Conn, error) {}
 func (conn) Drained(*netloop.Conn)      {}
 
-func (c conn) write(s string) {
+func (c conn) write(s string)      { write(c, s) }
+func (c conn) writeBytes(p []byte) { write(c, p) }
+
+func write[T string | []byte](c conn, s T) {
 	if !c.c.Closed() {
 		c.c.Reserve(len(s))
 		c.c.Out = append(c.c.Out, s...)
@@ -90,6 +94,9 @@ func (in *inbound) Data(c *netloop.Conn, p []byte) {
 	}
 	if in.kind == kindClient && len(in.node.streams) < in.node.peers {
 		c.Close(io.EOF) // still starting
+		return
+	}
+	if in.kind == kindClient && in.node.relay.handle(in.conn, p) {
 		return
 	}
 	for len(p) > 0 {

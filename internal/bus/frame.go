@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/slots"
@@ -106,15 +107,19 @@ type Header struct {
 }
 
 // AppendHeader appends the header's HeaderSize bytes to dst.
-func AppendHeader(dst []byte, h Header) []byte {
-	var b [HeaderSize]byte
+func AppendHeader(dst []byte, h Header) []byte { return h.Append(dst) }
+
+// Append is AppendHeader for hot paths; see [Header.Parse].
+func (h *Header) Append(dst []byte) []byte {
+	dst = slices.Grow(dst, HeaderSize)[:len(dst)+HeaderSize]
+	b := (*[HeaderSize]byte)(dst[len(dst)-HeaderSize:])
 	binary.LittleEndian.PutUint32(b[0:], h.Bytes)
 	binary.LittleEndian.PutUint32(b[4:], h.ID)
 	b[8], b[9], b[10], b[11] = byte(h.Type), h.Flags, h.DB, h.Hops
 	binary.LittleEndian.PutUint16(b[12:], h.Slot)
 	binary.LittleEndian.PutUint16(b[14:], h.Conn)
 	binary.LittleEndian.PutUint64(b[16:], h.Epoch)
-	return append(dst, b[:]...)
+	return dst
 }
 
 // ParseHeader decodes the header at the start of p. ok is false if p is too short. Errors wrap ErrFrame.

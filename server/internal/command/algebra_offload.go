@@ -28,8 +28,7 @@ func (o *operation) offloadStore(c *Ctx, first int, build func(c *Ctx) any) {
 	refs, sizes := make([]store.Ref, len(o.sources)), make([]int, len(o.sources))
 	for i := range o.sources {
 		s := &o.sources[i]
-		refs[i], sizes[i] = c.ref(first+i), s.size()
-		refs[i].Key = args[first+i]
+		refs[i], sizes[i] = c.ref(first+i).WithKey(args[first+i]), s.size()
 		s.set, s.scores = store.Members{}, store.Scores{}
 	}
 	offloadWrite(c, func(c *Ctx) any {

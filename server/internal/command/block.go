@@ -98,7 +98,7 @@ func mustQueue(c *Ctx, r store.Ref) bool {
 // deletion and type changes signal automatically. The caller must hold the key's latch.
 func signalKey(c *Ctx, r store.Ref) {
 	if c.Waiters != nil && !c.Applying() {
-		c.Waiters.KeyChanged(r.Slot, r.DB, r.Key)
+		c.Waiters.KeyChanged(r.Slot, r.DB, r.Key())
 	}
 }
 

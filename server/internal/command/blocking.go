@@ -156,11 +156,11 @@ func popList(c *Ctx, left bool) {
 		return
 	}
 	c.Out.Array(2)
-	c.Out.Bulk(r.Key)
+	c.Out.Bulk(r.Key())
 	l := c.KS.List(r, it, c.Now)
 	replyListEnd(c, &l, left)
 	listCut(c, r, &l, left, 1)
-	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key)
+	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key())
 }
 
 func zsetPopName(highest bool) []byte {
@@ -182,7 +182,7 @@ func popZset(c *Ctx, highest bool) {
 		return
 	}
 	c.Out.Array(3)
-	c.Out.Bulk(r.Key)
+	c.Out.Bulk(r.Key())
 	popScores(c, r, it, highest, 1, c.scored)
 }
 

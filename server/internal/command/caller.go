@@ -5,17 +5,22 @@ import "github.com/ringcache/ringcache/server/internal/command/acl"
 // Caller is the state of a client connection that affects how its commands run. Every type that represents a request
 // embeds it and copies it as a whole, so that a new field reaches every node and goroutine that runs the request.
 //
-// A new field must also be added to the two wire encodings: request.Request.Header and request.CallerOf for forwarded
+// A new field must also be added to the two wire encodings: request.Request.FrameFlags and request.CallerOf for forwarded
 // requests, [Queue.SetCaller] and [StepCaller] for the steps of a distributed transaction.
 type Caller struct {
 	// User is the client's user at admission. Rights are checked on the client's node, so only scripts and
 	// blocking commands take it to another node. It is nil in other forwarded requests, and in transaction steps.
 	User *acl.User
 
-	DB      int   // selected database, 0..15
-	Proto   uint8 // RESP version of the reply, 2 or 3
-	NoTouch bool  // CLIENT NO-TOUCH: lookups do not update the LRU or LFU data of keys
-	Atomic  bool  // the request runs as its [Row.AtomicVariant]; set by the router, and not needed in steps
+	DB    int   // selected database, 0..15
+	Proto uint8 // RESP version of the reply, 2 or 3
+	callerFlags
+}
+
+// callerFlags keeps Caller at four fields, the most that the compiler keeps in registers.
+type callerFlags struct {
+	NoTouch bool // CLIENT NO-TOUCH: lookups do not update the LRU or LFU data of keys
+	Atomic  bool // the request runs as its [Row.AtomicVariant]; set by the router, and not needed in steps
 
 	ExtendedInfo bool // the client's library takes all fields of XINFO STREAM: see showsExtendedInfo
 }
@@ -40,7 +45,7 @@ func (q *Queue) SetCaller(caller Caller) {
 // StepCaller decodes what [Queue.SetCaller] has added to the request with these arguments.
 func StepCaller(args [][]byte) Caller {
 	_, flags := cutTrailer(args[len(args)-1])
-	return Caller{Proto: 2, NoTouch: flags&stepNoTouch != 0, ExtendedInfo: flags&stepExtendedInfo != 0}
+	return Caller{Proto: 2, callerFlags: callerFlags{NoTouch: flags&stepNoTouch != 0, ExtendedInfo: flags&stepExtendedInfo != 0}}
 }
 
 // cutTrailer splits a plan into its commands and the caller's flags. The trailer is a byte of flags followed by a zero.

@@ -26,8 +26,7 @@ func offloadCopy(c *Ctx, it store.Item, from, to store.Ref, old store.Item) copy
 		return copyInline
 	}
 	row, args, size := c.Row, copyArgs(c), it.Size()
-	source := from // copied, so that from does not escape on the inline path
-	source.Key = args[1]
+	source := from.WithKey(args[1])
 	offloadWrite(c, func(c *Ctx) any {
 		locks := setUpWorker(c, row, args)
 		return buildCopy(c, source, to.Slot, n, size, func(fn func()) bool { return ifUnchanged(c, locks, fn) })

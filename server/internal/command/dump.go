@@ -226,9 +226,9 @@ func restoreKey(c *Ctx, r store.Ref, it store.Item, val restored, at int64, o re
 	case !ok || len(s) > maxRestoredAsSet:
 		emitRestore(c, r, expiry, c.Args[3], o.large)
 	case at == 0:
-		c.ReplicateAs(r.Slot, r.DB, setName, r.Key, s)
+		c.ReplicateAs(r.Slot, r.DB, setName, r.Key(), s)
 	default:
-		c.ReplicateAs(r.Slot, r.DB, setName, r.Key, s, pxatName, expiry)
+		c.ReplicateAs(r.Slot, r.DB, setName, r.Key(), s, pxatName, expiry)
 	}
 }
 

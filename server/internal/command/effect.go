@@ -77,22 +77,15 @@ func (c *Ctx) emit(slot uint16, db int, args ...[]byte) {
 }
 
 // ref returns a reference to the key in argument i.
-func (c *Ctx) ref(i int) (r store.Ref) {
-	c.setRef(&r, i)
-	return r
-}
-
-// setRef is ref for the hottest commands, where copying the result would stall the CPU.
-func (c *Ctx) setRef(r *store.Ref, i int) {
+func (c *Ctx) ref(i int) store.Ref {
 	if h := c.Hint; h.Describes(c.Args[i]) && h.Hashed {
-		r.Slot, r.DB, r.Hash, r.Key = h.Slot, c.DB, h.Hash, c.Args[i]
-		return
+		return store.NewRef(h.Slot, c.DB, h.Hash, c.Args[i])
 	}
 	slot := c.Slot
 	if c.Row.keyed != keyOne {
 		slot = c.SlotOf(c.Args[i])
 	}
-	c.KS.SetRef(r, slot, c.DB, c.Args[i])
+	return c.KS.Ref(slot, c.DB, c.Args[i])
 }
 
 // lookupMode adjusts m for CLIENT NO-TOUCH and for replicas.
@@ -146,7 +139,7 @@ func (c *Ctx) setAs(r store.Ref, it store.Item, val []byte, enc store.Encoding, 
 	if !c.eff.byValue {
 		return it
 	}
-	if args := reencodeEffect(r.Key, enc, store.EncodingOf(val)); args != nil {
+	if args := reencodeEffect(r.Key(), enc, store.EncodingOf(val)); args != nil {
 		c.emit(r.Slot, r.DB, args...)
 	}
 	return it
@@ -162,12 +155,12 @@ func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encod
 	case !c.eff.byValue:
 		c.eff.changed = true
 	case at == 0:
-		c.emit(r.Slot, r.DB, setName, r.Key, val)
+		c.emit(r.Slot, r.DB, setName, r.Key(), val)
 	case len(val) >= longArgument: // zero-copy replication needs the value last
-		c.emit(r.Slot, r.DB, setName, r.Key, nil, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
-		c.emit(r.Slot, r.DB, appendName, r.Key, val)
+		c.emit(r.Slot, r.DB, setName, r.Key(), nil, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
+		c.emit(r.Slot, r.DB, appendName, r.Key(), val)
 	default:
-		c.emit(r.Slot, r.DB, setName, r.Key, val, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
+		c.emit(r.Slot, r.DB, setName, r.Key(), val, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
 	}
 	return it
 }
@@ -187,7 +180,7 @@ func (c *Ctx) resize(r store.Ref, it store.Item, n int) (store.Item, []byte) {
 func (c *Ctx) del(r store.Ref, it store.Item) {
 	c.KS.Delete(r, it)
 	if c.eff.byValue {
-		c.emit(r.Slot, r.DB, delName, r.Key)
+		c.emit(r.Slot, r.DB, delName, r.Key())
 	} else {
 		c.eff.changed = true
 	}
@@ -226,9 +219,9 @@ func (c *Ctx) expireAt(r store.Ref, it store.Item, at int64) {
 	case !c.eff.byValue:
 		c.eff.changed = true
 	case at == 0:
-		c.emit(r.Slot, r.DB, persistName, r.Key)
+		c.emit(r.Slot, r.DB, persistName, r.Key())
 	default:
-		c.emit(r.Slot, r.DB, pexpireatName, r.Key, strconv.AppendInt(c.eff.num[:0], at, 10))
+		c.emit(r.Slot, r.DB, pexpireatName, r.Key(), strconv.AppendInt(c.eff.num[:0], at, 10))
 	}
 }
 

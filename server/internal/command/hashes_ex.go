@@ -127,7 +127,7 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 		h.Set(o.fields[i], o.fields[i+1], at)
 	}
 	var buf [6 + 2*inlineFields][]byte
-	words := append(buf[:0], hsetexName, r.Key)
+	words := append(buf[:0], hsetexName, r.Key())
 	switch {
 	case o.keepOrPersist:
 		words = append(words, keepttlName)

@@ -216,11 +216,11 @@ func (f *fieldsChange) finish() {
 	at, n := c.eff.num[:0:16], c.eff.num[16:16]
 	switch {
 	case f.deletes:
-		words = append(words, hdelName, f.r.Key)
+		words = append(words, hdelName, f.r.Key())
 	case f.at == 0:
-		words = append(words, hpersistName, f.r.Key, fieldsName, strconv.AppendInt(n, int64(len(f.changed)), 10))
+		words = append(words, hpersistName, f.r.Key(), fieldsName, strconv.AppendInt(n, int64(len(f.changed)), 10))
 	default:
-		words = append(words, hpexpireatName, f.r.Key, strconv.AppendInt(at, f.at, 10), fieldsName,
+		words = append(words, hpexpireatName, f.r.Key(), strconv.AppendInt(at, f.at, 10), fieldsName,
 			strconv.AppendInt(n, int64(len(f.changed)), 10))
 	}
 	c.ReplicateAs(f.r.Slot, f.r.DB, append(words, f.changed...)...)

@@ -284,9 +284,9 @@ func hashHincrbyfloat(c *Ctx) {
 	notifyWrite(c, store.EventHash, "hincrbyfloat", r, h.Item())
 	h.Set(field, sum, store.KeepExpiry)
 	if at, _ := h.Expiry(field); at != 0 {
-		c.ReplicateAs(r.Slot, r.DB, hsetexName, r.Key, keepttlName, fieldsName, one, field, sum)
+		c.ReplicateAs(r.Slot, r.DB, hsetexName, r.Key(), keepttlName, fieldsName, one, field, sum)
 	} else {
-		c.ReplicateAs(r.Slot, r.DB, hsetName, r.Key, field, sum)
+		c.ReplicateAs(r.Slot, r.DB, hsetName, r.Key(), field, sum)
 	}
 	c.Out.Bulk(sum)
 }

@@ -66,7 +66,7 @@ func replyRegisters(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 		if s, ok = makeDense(c, r, it, s); !ok {
 			return
 		}
-		c.ReplicateAs(r.Slot, r.DB, pfdebugName, todenseName, r.Key)
+		c.ReplicateAs(r.Slot, r.DB, pfdebugName, todenseName, r.Key())
 	}
 	c.Out.Array(hll.NumRegisters)
 	for i := range hll.NumRegisters {

@@ -46,7 +46,7 @@ func mutableSketch(c *Ctx, r store.Ref, it store.Item) (store.Item, hll.Sketch, 
 		return it, s, ok
 	}
 	it, s = c.KS.Resize(r, it, len(s), c.Now)
-	c.emit(r.Slot, r.DB, appendName, r.Key, nil)
+	c.emit(r.Slot, r.DB, appendName, r.Key(), nil)
 	return it, s, true
 }
 
@@ -168,7 +168,7 @@ func countOne(c *Ctx) {
 		if n != was && c.mode != modeReplicaRead {
 			_, s = c.KS.Resize(r, it, len(s), c.Now)
 			offset, cached := s.SetCached(n)
-			c.emit(r.Slot, r.DB, setrangeName, r.Key, strconv.AppendInt(c.eff.num[:0], offset, 10), cached)
+			c.emit(r.Slot, r.DB, setrangeName, r.Key(), strconv.AppendInt(c.eff.num[:0], offset, 10), cached)
 		}
 	}
 	c.Out.Int(int64(n))

@@ -39,7 +39,7 @@ func replyImage(c *Ctx) {
 	case it.Type() == store.TypeHash:
 		h := c.KS.Hash(r, it, c.Now, false)
 		if val, ok := h.Get(c.Args[2]); ok {
-			each(hsetName, r.Key, c.Args[2], val.Append(nil))
+			each(hsetName, r.Key(), c.Args[2], val.Append(nil))
 		}
 	}
 	c.Out.InsertArray(at, n)
@@ -169,7 +169,9 @@ func parseStrings(reply []byte) (list [][]byte, ok bool) {
 func emitImage(c *Ctx, r store.Ref, it store.Item, emit func(args ...[]byte)) {
 	if shouldUnlatch(c, largeCollectionLen(it)) {
 		at, size := strconv.AppendInt(nil, it.ExpireAt(), 10), it.Size()
-		c.KS.Unlocked(c.latches, func() { emit(restoreName, r.Key, at, dumpInLockedSlot(c, r, size), replaceName, absttlName, largeName) })
+		c.KS.Unlocked(c.latches, func() {
+			emit(restoreName, r.Key(), at, dumpInLockedSlot(c, r, size), replaceName, absttlName, largeName)
+		})
 		return
 	}
 	if it.Type() != store.TypeString {

@@ -32,7 +32,7 @@ func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) 
 	if tooLong || !IsChunkable(it, true) || !reserveIncremental(c, int64(size)) {
 		return false
 	}
-	r.Key = bytes.Clone(r.Key)
+	r = r.WithKey(bytes.Clone(r.Key()))
 	job := &Job{budget: int64(size), versions: recordVersions(c, false)}
 	c.job = job
 	c.job.step = func(c *Ctx) (done, ok bool) {

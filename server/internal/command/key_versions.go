@@ -34,8 +34,8 @@ func recordVersions(c *Ctx, bySlot bool) (s keyVersions) {
 	pos, _ := c.Row.KeyPositions(c.Args, nil) // cannot fail: the keys were validated earlier
 	slices.Sort(pos)
 	for _, i := range pos {
-		k := keyVersion{ref: c.ref(i), at: i}
-		k.ref.Key, k.stamp = nil, c.StampOf(k.ref.Slot)
+		k := keyVersion{ref: c.ref(i).WithKey(nil), at: i}
+		k.stamp = c.StampOf(k.ref.Slot)
 		if s.watcher != nil {
 			k.mark = s.watcher.Mark(k.ref)
 		}

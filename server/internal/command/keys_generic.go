@@ -71,7 +71,7 @@ func renameKey(c *Ctx, ifNone bool) bool {
 		c.Out.Error(resp.ErrNoSuchKey)
 		return false
 	}
-	if bytes.Equal(from.Key, to.Key) {
+	if bytes.Equal(from.Key(), to.Key()) {
 		if ifNone {
 			c.Out.Int(0)
 		}
@@ -124,7 +124,7 @@ func keyCopy(c *Ctx) {
 	}
 	from, to := c.ref(1), c.ref(2)
 	to.DB = db
-	if db == c.DB && bytes.Equal(from.Key, to.Key) {
+	if db == c.DB && bytes.Equal(from.Key(), to.Key()) {
 		c.Out.Error(resp.ErrSameObject)
 		return
 	}

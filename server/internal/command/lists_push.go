@@ -304,12 +304,12 @@ func moveElement(c *Ctx, fromLeft, toLeft bool) bool {
 	}
 	elem := bulkText(c.Out.B[at:])
 	cutEnd(c, r, &l, fromLeft, 1)
-	c.emit(r.Slot, r.DB, popName(fromLeft), r.Key)
+	c.emit(r.Slot, r.DB, popName(fromLeft), r.Key())
 	_, dst, _ := listToChange(c, 2)
 	c.elem[0] = elem
 	dst.Push(toLeft, c.elem[:]...)
 	c.elem[0] = nil
-	c.emit(to.Slot, to.DB, pushName(toLeft), to.Key, elem)
+	c.emit(to.Slot, to.DB, pushName(toLeft), to.Key(), elem)
 	return true
 }
 

@@ -199,7 +199,7 @@ func mpopList(c *Ctx, r store.Ref, l *store.List, left bool, count int64) {
 		return
 	}
 	c.Out.Array(2)
-	c.Out.Bulk(r.Key)
+	c.Out.Bulk(r.Key())
 	popListEnd(c, r, l.Item(), left, n)
-	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key, strconv.AppendInt(c.eff.num[:0], int64(n), 10))
+	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key(), strconv.AppendInt(c.eff.num[:0], int64(n), 10))
 }

@@ -92,7 +92,7 @@ func removeInSlices(c *Ctx, r store.Ref, all *store.List, back bool, most int) (
 			}
 			removed += l.RemoveAfter(skip, count, elem)
 			tidyList(c, r, &l)
-			c.ReplicateAs(r.Slot, r.DB, lremName, r.Key, fmt.Appendf(nil, "%d%s%d", count, skipMark, skip), elem)
+			c.ReplicateAs(r.Slot, r.DB, lremName, r.Key(), fmt.Appendf(nil, "%d%s%d", count, skipMark, skip), elem)
 		}
 		skip += n - found
 	})

@@ -63,18 +63,18 @@ func (n *notifier) hasSubscribers() bool {
 
 func (n *notifier) Event(name string, r store.Ref, undo *store.UndoLog) {
 	const overhead = 64 // upper bound on a message's bytes, excluding the key
-	if !n.hasSubscribers() || len(r.Key) > broker.MaxEventBytes-overhead {
+	if !n.hasSubscribers() || len(r.Key()) > broker.MaxEventBytes-overhead {
 		return
 	}
 	text := n.buffers[r.Slot%store.Shards]
 	if n.byKey {
-		text = append(append(appendChannel(text[:0], "__keyspace@", r.DB), r.Key...), name...)
+		text = append(append(appendChannel(text[:0], "__keyspace@", r.DB), r.Key()...), name...)
 		end := len(text) - len(name)
 		n.publish(r.Slot, text[:end], text[end:], undo)
 	}
 	if n.byEvent {
 		text = append(appendChannel(text[:0], "__keyevent@", r.DB), name...)
-		n.publish(r.Slot, text, r.Key, undo)
+		n.publish(r.Slot, text, r.Key(), undo)
 	}
 	if cap(text) <= maxKeptEvent {
 		n.buffers[r.Slot%store.Shards] = text

@@ -15,7 +15,7 @@ import (
 type eventLog []string
 
 func (l *eventLog) Event(name string, r store.Ref, _ *store.UndoLog) {
-	*l = append(*l, name+" "+string(r.Key))
+	*l = append(*l, name+" "+string(r.Key()))
 }
 
 func eventCtx() *Ctx {

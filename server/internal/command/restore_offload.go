@@ -74,7 +74,7 @@ func buildPayload(c *Ctx, slot uint16, payload []byte, limit int) any {
 
 // emitRestore replicates the command as a RESTORE. at is the expiry in decimal.
 func emitRestore(c *Ctx, r store.Ref, at, payload []byte, large bool) {
-	args := [][]byte{restoreName, r.Key, at, payload, replaceName, absttlName}
+	args := [][]byte{restoreName, r.Key(), at, payload, replaceName, absttlName}
 	if large {
 		args = append(args, largeName)
 	}

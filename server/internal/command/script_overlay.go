@@ -43,10 +43,10 @@ func replyPeek(c *Ctx) {
 			emitImage(c, r, it, each)
 		case it.ExpireAt() == 0:
 			c.Out.Int(int64(it.Size()))
-			each(setName, r.Key, nil)
+			each(setName, r.Key(), nil)
 		default:
 			c.Out.Int(int64(it.Size()))
-			each(setName, r.Key, nil, pxatName, strconv.AppendInt(nil, it.ExpireAt(), 10))
+			each(setName, r.Key(), nil, pxatName, strconv.AppendInt(nil, it.ExpireAt(), 10))
 		}
 		c.Out.InsertArray(at, n)
 	}

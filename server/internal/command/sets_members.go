@@ -135,7 +135,7 @@ func setMove(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	same := string(from.Key) == string(to.Key)
+	same := string(from.Key()) == string(to.Key())
 	if wrongType(c, it, store.TypeSet) || !same && wrongType(c, c.lookupWrite(to), store.TypeSet) {
 		return
 	}
@@ -153,11 +153,11 @@ func setMove(c *Ctx) {
 	if s.Len() == 0 {
 		c.KS.Delete(from, s.Item())
 	}
-	c.emit(from.Slot, from.DB, sremName, from.Key, member)
+	c.emit(from.Slot, from.DB, sremName, from.Key(), member)
 	was := c.lookupWrite(to)
 	d := c.KS.OpenSet(to, was, c.Now)
 	if d.Add(member) {
-		c.emit(to.Slot, to.DB, saddName, to.Key, member)
+		c.emit(to.Slot, to.DB, saddName, to.Key(), member)
 		notifyWrite(c, store.EventSet, "sadd", to, was)
 	}
 	c.Out.Int(1)
@@ -258,7 +258,7 @@ func popMany(c *Ctx, r store.Ref, s *store.Set, count int) {
 
 // emitPopped emits an SREM of the members in an encoded part of the reply.
 func emitPopped(c *Ctx, r store.Ref, replies []byte) {
-	args := append(c.popArgs[:0], sremName, r.Key)
+	args := append(c.popArgs[:0], sremName, r.Key())
 	for len(replies) > 0 {
 		n, _, _ := resp.ReplyLen(replies)
 		member, _ := resp.ParseBulk(replies[:n])

@@ -290,7 +290,7 @@ func emitAdded(c *Ctx, r store.Ref, id store.StreamID, o *addArgs, trimmed store
 	if !c.KS.HasSink() || c.Applying() {
 		return
 	}
-	args := append(c.stream.args[:0], xaddName, r.Key)
+	args := append(c.stream.args[:0], xaddName, r.Key())
 	var text, bound [store.StreamIDText]byte
 	if o.trims && !o.trimsByNode() {
 		args = append(args, c.Args[2:o.idAt]...)
@@ -370,7 +370,7 @@ func streamTrim(c *Ctx) {
 	switch {
 	case !trimmed.Changed:
 	case o.trimsByNode():
-		args := append(c.stream.args[:0], xtrimName, r.Key)
+		args := append(c.stream.args[:0], xtrimName, r.Key())
 		args = appendTrim(args, o.trim.Refs, trimmed, nil)
 		c.ReplicateAs(r.Slot, r.DB, args...)
 		recycleArgs(c, args)

@@ -50,7 +50,7 @@ func (w *claimWriter) flush() {
 	if len(w.ids) == 0 {
 		return
 	}
-	args := append(w.c.stream.args[:0], xclaimName, w.r.Key, []byte(w.g.Name), []byte(w.to.Name), zero)
+	args := append(w.c.stream.args[:0], xclaimName, w.r.Key(), []byte(w.g.Name), []byte(w.to.Name), zero)
 	args = appendIDs(args, w.ids)
 	args = append(args, timeName, strconv.AppendInt(nil, w.time, 10), retriesName, strconv.AppendInt(nil, w.count, 10),
 		forceName, justidName, lastidName, w.g.Last.Append(nil))
@@ -72,7 +72,7 @@ func appendIDs(args [][]byte, ids []store.StreamID) [][]byte {
 // emitAck replicates the removal of pending entries as XACK.
 func emitAck(c *Ctx, r store.Ref, g *store.StreamGroup, ids []store.StreamID) {
 	if len(ids) > 0 && c.KS.HasSink() && !c.Applying() {
-		c.ReplicateAs(r.Slot, r.DB, appendIDs([][]byte{xackName, r.Key, []byte(g.Name)}, ids)...)
+		c.ReplicateAs(r.Slot, r.DB, appendIDs([][]byte{xackName, r.Key(), []byte(g.Name)}, ids)...)
 	}
 }
 
@@ -245,7 +245,7 @@ func touchConsumer(c *Ctx, r store.Ref, g *store.StreamGroup, name []byte) *stor
 	if consumer == nil {
 		consumer = g.AddConsumer(name, c.Now)
 		notify(c, store.EventStream, "xgroup-createconsumer", r)
-		c.ReplicateAs(r.Slot, r.DB, xgroupName, createconsumerName, r.Key, []byte(g.Name), name)
+		c.ReplicateAs(r.Slot, r.DB, xgroupName, createconsumerName, r.Key(), []byte(g.Name), name)
 	}
 	consumer.Seen = c.Now
 	return consumer

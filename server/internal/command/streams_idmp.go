@@ -83,7 +83,7 @@ func contentIID(pairs [][]byte) []byte {
 func expireIIDs(c *Ctx, r store.Ref, s *store.Stream, pid []byte) {
 	if !c.Applying() && s.ExpireIIDs(pid, c.Now) {
 		s.SyncUsage(r)
-		c.emit(r.Slot, r.DB, xcfgsetName, r.Key, iidExpireName, pid, strconv.AppendInt(c.eff.num[:0], c.Now, 10))
+		c.emit(r.Slot, r.DB, xcfgsetName, r.Key(), iidExpireName, pid, strconv.AppendInt(c.eff.num[:0], c.Now, 10))
 	}
 }
 
@@ -96,7 +96,7 @@ func replyDuplicate(c *Ctx, r store.Ref, s *store.Stream, o *addArgs) bool {
 	id, known := s.LookupIID(o.pid, o.iid)
 	if known {
 		s.CountDuplicate()
-		c.ReplicateAs(r.Slot, r.DB, xcfgsetName, r.Key, iidDuplicateName)
+		c.ReplicateAs(r.Slot, r.DB, xcfgsetName, r.Key(), iidDuplicateName)
 		writeID(c, id)
 	}
 	return known

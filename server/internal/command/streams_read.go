@@ -359,5 +359,5 @@ func emitGroup(c *Ctx, r store.Ref, g *store.StreamGroup) {
 	if !c.KS.HasSink() || c.Applying() {
 		return
 	}
-	c.emit(r.Slot, r.DB, xgroupName, setidName, r.Key, []byte(g.Name), g.Last.Append(nil), entriesreadName, strconv.AppendInt(nil, g.Read, 10))
+	c.emit(r.Slot, r.DB, xgroupName, setidName, r.Key(), []byte(g.Name), g.Last.Append(nil), entriesreadName, strconv.AppendInt(nil, g.Read, 10))
 }

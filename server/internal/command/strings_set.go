@@ -68,8 +68,7 @@ func expiryOption(arg []byte) (expiryUnit, bool) {
 }
 
 func stringSet(c *Ctx) {
-	var r store.Ref
-	c.setRef(&r, 1)
+	r := c.ref(1)
 	if len(c.Args) == 3 {
 		putString(c, r, c.lookupWrite(r), c.Args[2], 0)
 		c.Out.OK()
@@ -133,8 +132,7 @@ func replyValue(c *Ctx, it store.Item) (ok bool) {
 }
 
 func stringGet(c *Ctx) {
-	var r store.Ref
-	c.setRef(&r, 1)
+	r := c.ref(1)
 	if it := c.lookupRead(r); !replyZeroCopy(c, it) {
 		replyValue(c, it)
 	}

@@ -28,7 +28,7 @@ func emitValue(c *Ctx, r store.Ref, it store.Item) {
 		c.eff.changed = true
 	case !c.KS.HasSink() || c.Applying() || c.eff.temporary:
 	case !it.Exists():
-		c.emit(r.Slot, r.DB, delName, r.Key)
+		c.emit(r.Slot, r.DB, delName, r.Key())
 	default:
 		c.emit(r.Slot, r.DB, restoreEffect(it)...)
 	}
@@ -93,11 +93,11 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 	obj := c.KS.TakeObject(from, it)
 	it = c.KS.SetObject(to, c.KS.Lookup(to, c.Now, store.Expired), obj, at, c.Now)
 	if from.Slot == to.Slot && from.DB == to.DB && c.Row.keyed == keyMany {
-		c.ReplicateAs(from.Slot, from.DB, renameName, from.Key, to.Key)
+		c.ReplicateAs(from.Slot, from.DB, renameName, from.Key(), to.Key())
 		return
 	}
 	emitValue(c, to, it)
-	c.emit(from.Slot, from.DB, delName, from.Key)
+	c.emit(from.Slot, from.DB, delName, from.Key())
 }
 
 // canMoveWithoutCopy reports whether a large collection can move by pointer. The slots must share a shard, and must not

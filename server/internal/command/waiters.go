@@ -189,7 +189,7 @@ func (ws *Waiters) readyQueue(r store.Ref) *WaitQueue {
 	if len(sh.queues) == 0 {
 		return nil
 	}
-	if q := sh.queues[waitKey{r.DB, string(r.Key)}]; q != nil && q.ready && q.head != nil {
+	if q := sh.queues[waitKey{r.DB, string(r.Key())}]; q != nil && q.ready && q.head != nil {
 		return q
 	}
 	return nil
@@ -321,13 +321,13 @@ func CloneArgs(args [][]byte) [][]byte {
 // enqueue adds w to the key's queue, unless it is there already.
 func (w *Waiter) enqueue(r store.Ref) {
 	sh := &w.ws.shards[r.Slot%store.Shards]
-	k := waitKey{r.DB, string(r.Key)}
+	k := waitKey{r.DB, string(r.Key())}
 	q := sh.queues[k]
 	if q == nil {
 		if sh.queues == nil {
 			sh.queues = make(map[waitKey]*WaitQueue)
 		}
-		r.Key = []byte(k.key)
+		r = r.WithKey([]byte(k.key))
 		q = &WaitQueue{ref: r}
 		sh.queues[k] = q
 		w.ws.ks.Watch(r.Slot, true)
@@ -411,7 +411,7 @@ func (ws *Waiters) dropIfEmpty(q *WaitQueue) {
 		return
 	}
 	sh := &ws.shards[q.ref.Slot%store.Shards]
-	delete(sh.queues, waitKey{q.ref.DB, string(q.ref.Key)})
+	delete(sh.queues, waitKey{q.ref.DB, string(q.ref.Key())})
 	if len(sh.queues) == 0 {
 		ws.ks.Watch(q.ref.Slot, false)
 	}

@@ -102,7 +102,7 @@ func (c *Ctx) RetryDeferredWaiters() {
 	for _, q := range c.wait.deferred {
 		c.KS.LockSlot(q.ref.Slot)
 		q.deferred = false
-		c.Waiters.KeyChanged(q.ref.Slot, q.ref.DB, q.ref.Key)
+		c.Waiters.KeyChanged(q.ref.Slot, q.ref.DB, q.ref.Key())
 		c.KS.UnlockSlot(q.ref.Slot)
 	}
 	clear(c.wait.deferred)
@@ -204,7 +204,7 @@ func (w *Waiter) RetryIfDue(now int64) {
 		w.retryAt.Store(0)
 		for i := range w.nodes {
 			r := w.nodes[i].q.ref
-			w.ws.KeyChanged(r.Slot, r.DB, r.Key)
+			w.ws.KeyChanged(r.Slot, r.DB, r.Key())
 		}
 	}
 }

@@ -31,7 +31,7 @@ func fullyReserved(c *Ctx, r store.Ref, it store.Item) bool {
 	if len(sh.queues) == 0 {
 		return false
 	}
-	q := sh.queues[waitKey{r.DB, string(r.Key)}]
+	q := sh.queues[waitKey{r.DB, string(r.Key())}]
 	return q != nil && q.wakeups > 0 && q.fullyReserved(it)
 }
 

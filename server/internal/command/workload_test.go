@@ -280,7 +280,7 @@ func (w *workload) evict(slot uint16) {
 	}
 	r := w.ctx.KS.Ref(slot, db, victims[w.rnd.IntN(len(victims))])
 	w.ctx.KS.Delete(r, w.ctx.KS.Lookup(r, w.cl.now, store.Expired))
-	w.ctx.KS.Effect(slot, db, [][]byte{delName, r.Key})
+	w.ctx.KS.Effect(slot, db, [][]byte{delName, r.Key()})
 	w.evicted++
 }
 

@@ -27,7 +27,7 @@ func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn func(
 		rank = z.Len() - n
 	}
 	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.eff.byValue && n < offloadThreshold {
-		c.emit(r.Slot, r.DB, zsetPopName(fromMax), r.Key, strconv.AppendInt(c.eff.num[:0], int64(n), 10))
+		c.emit(r.Slot, r.DB, zsetPopName(fromMax), r.Key(), strconv.AppendInt(c.eff.num[:0], int64(n), 10))
 	}
 }
 
@@ -47,7 +47,7 @@ func cutScores(c *Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
 			z.RemoveRange(rank, some)
 		}
 		if n >= offloadThreshold {
-			c.ReplicateAs(r.Slot, r.DB, zremrangebyrankName, r.Key, []byte(strconv.Itoa(rank)), []byte(strconv.Itoa(rank+some-1)))
+			c.ReplicateAs(r.Slot, r.DB, zremrangebyrankName, r.Key(), []byte(strconv.Itoa(rank)), []byte(strconv.Itoa(rank+some-1)))
 		} else if !c.eff.byValue {
 			markChanged(c)
 		}
@@ -148,7 +148,7 @@ func mpopFrom(c *Ctx, r store.Ref, it store.Item, fromMax bool, count int64) {
 		return
 	}
 	c.Out.Array(2)
-	c.Out.Bulk(r.Key)
+	c.Out.Bulk(r.Key())
 	c.Out.Array(n)
 	popScores(c, r, it, fromMax, n, c.scoredPair)
 }

@@ -374,7 +374,7 @@ func emitRangeRemoval(c *Ctx, s *store.Scores, r store.Ref, rank, n int) {
 			e, f, _ := members.Next()
 			list.add(e, f)
 		}
-		args := [][]byte{zremName, r.Key}
+		args := [][]byte{zremName, r.Key()}
 		for i := range list.members {
 			args = append(args, list.members[i].Member)
 		}

@@ -159,7 +159,7 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 		ck.buf = longcopy.Append(ck.buf, r.Raw)
 	}
 	ck.refs++
-	h := r.Header()
+	h := &bus.Header{Type: bus.FrameRequest, Flags: r.FrameFlags(), DB: uint8(r.DB), Hops: r.Hops + 1}
 	h.Bytes, h.ID, h.Slot, h.Epoch = uint32(size), id, slot, l.proxy.view.Map.Epoch
 	if userSize > 0 {
 		h.Type = bus.FrameUserRequest
@@ -214,7 +214,7 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 }
 
 // write appends a request's frame to the output.
-func (l *Link) write(f *call, h bus.Header, r *request.Request) {
+func (l *Link) write(f *call, h *bus.Header, r *request.Request) {
 	if l.c == nil {
 		l.early = longcopy.Append(appendHead(l.early, h, r), r.Raw)
 		f.end = uint64(len(l.early))
@@ -228,8 +228,8 @@ func (l *Link) write(f *call, h bus.Header, r *request.Request) {
 }
 
 // appendHead appends the frame header, and the write ID, user and slot set if there are any.
-func appendHead(dst []byte, h bus.Header, r *request.Request) []byte {
-	dst = bus.AppendHeader(dst, h)
+func appendHead(dst []byte, h *bus.Header, r *request.Request) []byte {
+	dst = h.Append(dst)
 	if h.Flags&bus.FlagWriteID != 0 {
 		dst = r.ID.Append(dst)
 	}

@@ -67,7 +67,7 @@ func (l *Link) mustQueue(f *call, size int) bool {
 }
 
 // queue adds a request to l.lanes. Its bytes stay in the call's chunk until the reply arrives.
-func (l *Link) queue(f *call, h bus.Header, r *request.Request) {
+func (l *Link) queue(f *call, h *bus.Header, r *request.Request) {
 	l.queued++
 	f.end = notSent + l.queued
 	var body [][]byte

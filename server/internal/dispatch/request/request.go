@@ -128,7 +128,9 @@ type Request struct {
 
 // CallerOf decodes the caller of a forwarded request, except for its user, which is in the payload.
 func CallerOf(h *bus.Header) command.Caller {
-	c := command.Caller{DB: int(h.DB), Proto: 2, NoTouch: h.Flags&bus.FlagNoTouch != 0, Atomic: h.Flags&bus.FlagAtomic != 0}
+	c := command.Caller{DB: int(h.DB), Proto: 2}
+	c.NoTouch = h.Flags&bus.FlagNoTouch != 0
+	c.Atomic = h.Flags&bus.FlagAtomic != 0
 	c.ExtendedInfo = h.Flags&bus.FlagExtendedInfo != 0
 	if h.Flags&bus.FlagProto3 != 0 {
 		c.Proto = 3
@@ -136,22 +138,21 @@ func CallerOf(h *bus.Header) command.Caller {
 	return c
 }
 
-// Header starts the frame header that forwards r: it encodes the caller and counts the hop.
-func (r *Request) Header() bus.Header {
-	h := bus.Header{Type: bus.FrameRequest, DB: uint8(r.DB), Hops: r.Hops + 1}
+// FrameFlags encodes the caller, except for its user and database, for the header that forwards r.
+func (r *Request) FrameFlags() (flags uint8) {
 	if r.Proto == 3 {
-		h.Flags |= bus.FlagProto3
+		flags |= bus.FlagProto3
 	}
 	if r.Atomic {
-		h.Flags |= bus.FlagAtomic
+		flags |= bus.FlagAtomic
 	}
 	if r.ExtendedInfo {
-		h.Flags |= bus.FlagExtendedInfo
+		flags |= bus.FlagExtendedInfo
 	}
 	if r.NoTouch {
-		h.Flags |= bus.FlagNoTouch
+		flags |= bus.FlagNoTouch
 	}
-	return h
+	return flags
 }
 
 // Verdict is the result of dispatching a request.

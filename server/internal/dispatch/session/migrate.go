@@ -28,7 +28,8 @@ func startMigration(s *Session, row *command.Row, raw []byte) wait.Reason {
 	case s.mgr.router.AwaitsUsers():
 		return wait.Unavailable
 	}
-	m := &migration{s: s, tag: s.ReserveReply(), caller: command.Caller{DB: s.caller.DB, Proto: 2, NoTouch: s.caller.NoTouch}}
+	m := &migration{s: s, tag: s.ReserveReply(), caller: command.Caller{DB: s.caller.DB, Proto: 2}}
+	m.caller.NoTouch = s.caller.NoTouch
 	s.serial = true
 	mgr, owned, asking := s.mgr, longcopy.Append(nil, raw), !s.Standalone()
 	mgr.shared.Go(func() {

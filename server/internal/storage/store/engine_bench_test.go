@@ -121,7 +121,7 @@ func BenchmarkLookupFetched(b *testing.B) {
 			next++
 			e.ks.LockSlot(r.Slot)
 			if !e.ks.Lookup(r, engineNow, store.Touch|store.Count).Exists() {
-				b.Fatalf("key %s is not there", r.Key)
+				b.Fatalf("key %s is not there", r.Key())
 			}
 			e.ks.UnlockSlot(r.Slot)
 		}

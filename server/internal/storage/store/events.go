@@ -40,6 +40,6 @@ func (ks *Keyspace) Events() *Events { return ks.events.Load() }
 // event emits an event for an item that is about to be expired or evicted. The caller must hold the latch.
 func (ks *Keyspace) event(class EventClass, name string, slot uint16, db int, it Item) {
 	if e := ks.Events(); e != nil && e.Classes&class != 0 {
-		e.To.Event(name, Ref{Slot: slot, DB: db, Key: it.Key()}, it.sh.mu.undo)
+		e.To.Event(name, NewRef(slot, db, 0, it.Key()), it.sh.mu.undo)
 	}
 }

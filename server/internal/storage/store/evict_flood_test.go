@@ -158,7 +158,7 @@ func TestFairness(t *testing.T) {
 	add := func(g int, slot uint16, db int) {
 		r := put(ks, slot, db, fmt.Sprint("k", len(refs)), 0)
 		refs = append(refs, r)
-		in[modelKey{slot, db, string(r.Key)}] = g
+		in[modelKey{slot, db, string(r.Key())}] = g
 		groups[g].keys++
 	}
 	for i := range 1200 {
@@ -174,7 +174,7 @@ func TestFairness(t *testing.T) {
 			evictBytes(ks, 1, now)
 		}
 		for _, r := range refs {
-			if k := (modelKey{r.Slot, r.DB, string(r.Key)}); !exists(ks, r) {
+			if k := (modelKey{r.Slot, r.DB, string(r.Key())}); !exists(ks, r) {
 				groups[in[k]].gone++
 				per[k]++
 				put(ks, r.Slot, r.DB, k.key, 0)
@@ -195,7 +195,7 @@ func TestFairness(t *testing.T) {
 	}
 	never := 0
 	for _, r := range refs {
-		if per[modelKey{r.Slot, r.DB, string(r.Key)}] == 0 {
+		if per[modelKey{r.Slot, r.DB, string(r.Key())}] == 0 {
 			never++
 		}
 	}

@@ -87,7 +87,7 @@ func (e *evictor) evict(c *candidate, mayRequeue bool) int64 {
 	e.evicted++
 	e.freed += size
 	e.key = append(e.key[:0], it.Key()...) // deletion frees the item's own copy
-	r := Ref{Slot: c.slot, DB: db, Hash: c.hash, Key: e.key}
+	r := NewRef(c.slot, db, c.hash, e.key)
 	if at := it.ExpireAt(); at != 0 && at < e.now {
 		ks.Lookup(r, e.now, 0) // Lookup deletes the key, which counts as expired rather than evicted
 	} else {

@@ -64,7 +64,7 @@ func (c *storeCache) access(key int, now int64) bool {
 	if c.keys-int64(c.ks.eviction.evicted.Load()) >= c.size {
 		c.ks.Evict(now, c.ks.MemoryUsed()-1, time.Hour, nil) // one key
 	}
-	c.ks.Set(r, Item{}, r.Key, 0, now)
+	c.ks.Set(r, Item{}, r.Key(), 0, now)
 	c.keys++
 	return false
 }

@@ -42,7 +42,7 @@ func (w *replicaPair) set(slot uint16, key string) {
 	r, v := ks.Ref(slot, 0, []byte(key)), make([]byte, 200)
 	ks.LockSlot(slot)
 	ks.Set(r, ks.Lookup(r, w.at, 0), v, 0, w.at)
-	ks.Effect(slot, 0, [][]byte{[]byte("SET"), r.Key, v})
+	ks.Effect(slot, 0, [][]byte{[]byte("SET"), r.Key(), v})
 	ks.UnlockSlot(slot)
 }
 

@@ -190,7 +190,7 @@ func (ks *Keyspace) expire(slot uint16, db int, hash uint64, it Item) {
 // deleteWithEffect deletes an expired or evicted item, and emits a DEL effect. The caller must hold the latch.
 func (ks *Keyspace) deleteWithEffect(slot uint16, db int, hash uint64, it Item) {
 	if n := it.sh.mu.undo; n != nil {
-		n.Record(ks, Ref{Slot: slot, DB: db, Hash: hash, Key: it.Key()})
+		n.Record(ks, NewRef(slot, db, hash, it.Key()))
 	}
 	if ks.sink != nil { // emit before the key's memory is freed; the latch keeps effects in order
 		mu := &it.sh.mu

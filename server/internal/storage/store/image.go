@@ -82,7 +82,7 @@ func (ks *Keyspace) Load(slot uint16, db int, p []byte, lfu bool, now int64, bel
 		}
 		hash := ks.hash(im.key)
 		if sh.mu.sizeHint.keys > 0 {
-			bytes += ks.applySizeHint(sh, Ref{Slot: slot, DB: db, Hash: hash})
+			bytes += ks.applySizeHint(sh, NewRef(slot, db, hash, nil))
 		}
 		if old := t.find(pool, hash, im.key); old != 0 {
 			account()

@@ -11,22 +11,35 @@ import (
 const MaxKey = math.MaxUint32
 
 // Ref names a key and carries its hash, so that one command hashes once.
+//
+// It must not exceed four fields and four words, the most that the compiler keeps in registers. Every command passes
+// Refs by value, and copying them through memory stalls the CPU.
 type Ref struct {
-	Slot uint16
-	DB   int
-	Hash uint64
-	Key  []byte
+	Slot   uint16
+	keyLen uint32
+	DB     int
+	hashedKey
 }
+
+type hashedKey struct {
+	Hash uint64
+	key  *byte
+}
+
+// NewRef returns the Ref of a key whose hash is known.
+func NewRef(slot uint16, db int, hash uint64, key []byte) Ref {
+	return Ref{slot, uint32(len(key)), db, hashedKey{hash, unsafe.SliceData(key)}}
+}
+
+// Key returns the key's name.
+func (r Ref) Key() []byte { return unsafe.Slice(r.key, r.keyLen) }
+
+// WithKey returns r with another copy of its key's name, or with none.
+func (r Ref) WithKey(key []byte) Ref { return NewRef(r.Slot, r.DB, r.Hash, key) }
 
 // Ref returns the Ref of a key. It needs no latch.
 func (ks *Keyspace) Ref(slot uint16, db int, key []byte) Ref {
-	return Ref{Slot: slot, DB: db, Hash: ks.hash(key), Key: key}
-}
-
-// SetRef is [Keyspace.Ref] for hot paths. Copying a Ref right after its fields were written stalls the CPU.
-func (ks *Keyspace) SetRef(r *Ref, slot uint16, db int, key []byte) {
-	r.Hash = ks.hash(key)
-	r.Slot, r.DB, r.Key = slot, db, key
+	return NewRef(slot, db, ks.hash(key), key)
 }
 
 // Item is a handle to one key and its value. It is valid under the slot's latch, until that key changes.
@@ -164,7 +177,7 @@ func (ks *Keyspace) Lookup(r Ref, now int64, mode Mode) Item {
 	sh := ks.shardOf(r.Slot)
 	it := Item{sh: sh}
 	if d := ks.dbs[r.DB].Load(); d != nil {
-		if at := d.tables[r.Slot].find(&sh.mu.pool, r.Hash, r.Key); at != 0 {
+		if at := d.tables[r.Slot].find(&sh.mu.pool, r.Hash, r.Key()); at != 0 {
 			it.r, it.e = at, entry{sh.mu.pool.at(at)}
 			if it.e.flags()&flagExpiry != 0 && mode&Expired == 0 {
 				if when := it.e.expiry(); when != 0 && when < now && !ks.ImportMode() {

@@ -17,7 +17,7 @@ func (l *List) resizeSmall(n int) {
 	}
 	var frame [packedFrame]byte
 	v := value{
-		layout: layoutOf(len(l.r.Key), n, 0, flagKind), bytes: NewPacked(frame[:0]), kind: kindOf(TypeList, EncListpack),
+		layout: layoutOf(len(l.r.Key()), n, 0, flagKind), bytes: NewPacked(frame[:0]), kind: kindOf(TypeList, EncListpack),
 	}
 	l.it = l.ks.create(l.r, &v, l.now)
 }

@@ -6,7 +6,7 @@ const packedSpareDivisor = 64
 // resizePacked resizes a packed collection to n bytes for in-place editing. Added bytes are uninitialized.
 func (ks *Keyspace) resizePacked(r Ref, it Item, n int) Item {
 	f := it.e.flags()
-	l := layoutOf(len(r.Key), n, 0, f&(flagExpiry|flagKind))
+	l := layoutOf(len(r.Key()), n, 0, f&(flagExpiry|flagKind))
 	switch {
 	case f != l.flags:
 		return ks.movePacked(r, it, l)
@@ -35,7 +35,7 @@ func (ks *Keyspace) movePacked(r Ref, old Item, l layout) Item {
 	if l.vlen > len(val) && l.flags&formMask != formLarge {
 		v.size = min(l.size+l.vlen/packedSpareDivisor, maxBlock)
 	}
-	it := ks.newEntry(old.sh, r.Key, &v)
+	it := ks.newEntry(old.sh, r.Key(), &v)
 	it.e.setAccess(old.e.access())
 	ks.replace(r, old, it)
 	ks.addSlotBytes(it.sh, r.Slot, r.DB, it.sh.entryBytes(it.r)-ks.freeBlocks(old))

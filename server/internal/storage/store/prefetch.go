@@ -48,8 +48,8 @@ type Lookahead struct {
 
 // Add adds a key, and returns its hash. The capacity is MaxPrefetch.
 func (a *Lookahead) Add(ks *Keyspace, slot uint16, db int, key []byte) uint64 {
-	r := &a.refs[a.n]
-	ks.SetRef(r, slot, db, key)
+	r := ks.Ref(slot, db, key)
+	a.refs[a.n] = r
 	a.n++
 	return r.Hash
 }

@@ -145,14 +145,14 @@ func (u *UndoLog) Record(ks *Keyspace, r Ref) {
 			return // the database was flushed, so rollback removes all its current keys anyway
 		}
 	}
-	if s.has(r.Hash, db, r.Key) {
+	if s.has(r.Hash, db, r.Key()) {
 		return
 	}
 	it := ks.Lookup(r, 0, Expired)
 	k, was := keyUndo{hash: r.Hash, db: db}, len(s.text)
 	if it.r == 0 {
-		k.key, k.n = was, len(r.Key)
-		s.text = append(s.text, r.Key...)
+		k.key, k.n = was, len(r.Key())
+		s.text = append(s.text, r.Key()...)
 	} else {
 		u.recordExisting(s, &k, it)
 	}

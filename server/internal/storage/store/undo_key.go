@@ -34,7 +34,7 @@ const (
 func (s *slotUndo) keyOf(k *keyUndo) []byte { return s.text[k.key:][:k.n:k.n] }
 
 func (s *slotUndo) ref(k *keyUndo) Ref {
-	return Ref{Slot: s.slot, DB: int(k.db), Hash: k.hash, Key: s.keyOf(k)}
+	return NewRef(s.slot, int(k.db), k.hash, s.keyOf(k))
 }
 
 func (u *UndoLog) recordExisting(s *slotUndo, k *keyUndo, it Item) {
@@ -111,7 +111,7 @@ func (ks *Keyspace) insertEntry(r Ref, it Item) {
 		ks.trackExpiry(r.Slot, r.DB, 0, at)
 	}
 	if it.sh.mu.watched {
-		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key)
+		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key())
 	}
 }
 

@@ -197,7 +197,7 @@ func (u *undoer) change() {
 }
 
 func (u *undoer) changeValue(r Ref, it Item) (what string) {
-	switch key := string(r.Key); key[:len(key)-1] {
+	switch key := string(r.Key()); key[:len(key)-1] {
 	case "string":
 		return u.changeString(r, it)
 	case "list":

@@ -40,7 +40,7 @@ func (ks *Keyspace) SetAs(r Ref, it Item, val []byte, enc Encoding, at, now int6
 	case enc == EncRaw && len(val) <= EmbstrMax:
 		flags |= flagRaw
 	}
-	return ks.store(r, it, value{layout: layoutOf(len(r.Key), len(val), 0, flags), bytes: val, at: at}, now)
+	return ks.store(r, it, value{layout: layoutOf(len(r.Key()), len(val), 0, flags), bytes: val, at: at}, now)
 }
 
 // maxIntKey is the longest key whose integer value is stored in binary. For longer keys the saving is negligible.
@@ -53,18 +53,18 @@ func (ks *Keyspace) SetInt(r Ref, it Item, n int64, at, now int64) Item {
 		ks.touch(it.e, now)
 		return it
 	}
-	if len(r.Key) > maxIntKey {
+	if len(r.Key()) > maxIntKey {
 		var digits [maxIntLen]byte
 		val := strconv.AppendInt(digits[:0], n, 10)
-		l := layoutOf(len(r.Key), len(val), 0, flagKind|expiryFlag(at))
+		l := layoutOf(len(r.Key()), len(val), 0, flagKind|expiryFlag(at))
 		return ks.store(r, it, value{layout: l, bytes: val, kind: kindOf(TypeString, EncInt), at: at}, now)
 	}
-	return ks.store(r, it, value{layout: layoutOf(len(r.Key), 0, intForm(n), expiryFlag(at)), n: n, at: at}, now)
+	return ks.store(r, it, value{layout: layoutOf(len(r.Key()), 0, intForm(n), expiryFlag(at)), n: n, at: at}, now)
 }
 
 // SetPacked is Set for a small collection of type t in encoding enc.
 func (ks *Keyspace) SetPacked(r Ref, it Item, t Type, enc Encoding, packed []byte, at, now int64) Item {
-	l := layoutOf(len(r.Key), len(packed), 0, flagKind|expiryFlag(at))
+	l := layoutOf(len(r.Key()), len(packed), 0, flagKind|expiryFlag(at))
 	return ks.store(r, it, value{layout: l, bytes: packed, kind: kindOf(t, enc), at: at}, now)
 }
 
@@ -72,11 +72,11 @@ func (ks *Keyspace) SetPacked(r Ref, it Item, t Type, enc Encoding, packed []byt
 func (ks *Keyspace) SetObject(r Ref, it Item, o Object, at, now int64) Item {
 	h := ks.shardOf(r.Slot).mu.objects.add(o)
 	v := value{n: int64(h), kind: kindOf(o.Type(), o.Encoding()), at: at}
-	if len(r.Key) <= maxIntKey {
-		v.layout = layoutOf(len(r.Key), 0, formInt8+2, flagKind|expiryFlag(at))
+	if len(r.Key()) <= maxIntKey {
+		v.layout = layoutOf(len(r.Key()), 0, formInt8+2, flagKind|expiryFlag(at))
 	} else {
 		v.bytes = binary.LittleEndian.AppendUint64(nil, uint64(h))
-		v.layout = layoutOf(len(r.Key), len(v.bytes), 0, flagKind|expiryFlag(at))
+		v.layout = layoutOf(len(r.Key()), len(v.bytes), 0, flagKind|expiryFlag(at))
 	}
 	it = ks.store(r, it, v, now)
 	ks.addSlotBytes(it.sh, r.Slot, r.DB, o.Size())
@@ -89,7 +89,7 @@ func (ks *Keyspace) SetObject(r Ref, it Item, o Object, at, now int64) Item {
 // TakeObject deletes a key and returns its Object, for SetObject within the same shard. The caller must hold the latch.
 func (ks *Keyspace) TakeObject(r Ref, it Item) Object {
 	if it.sh.mu.watched {
-		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key)
+		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key())
 	}
 	o := it.sh.mu.objects.remove(it.handle())
 	if at := it.e.expiry(); at != 0 {
@@ -120,13 +120,13 @@ func (ks *Keyspace) store(r Ref, it Item, v value, now int64) Item {
 	}
 	was := it.e.expiry()
 	if it.changesType(&v) {
-		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key)
+		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key())
 	}
 	if ks.fits(it, &v.layout) {
 		ks.addSlotBytes(it.sh, r.Slot, r.DB, ks.overwrite(it, &v))
 	} else {
 		old := it
-		it = ks.newEntry(it.sh, r.Key, &v)
+		it = ks.newEntry(it.sh, r.Key(), &v)
 		it.e.setAccess(old.e.access())
 		ks.replace(r, old, it)
 		ks.addSlotBytes(it.sh, r.Slot, r.DB, it.sh.entryBytes(it.r)-ks.freeEntry(old))
@@ -141,7 +141,7 @@ func (ks *Keyspace) store(r Ref, it Item, v value, now int64) Item {
 func (ks *Keyspace) create(r Ref, v *value, now int64) Item {
 	sh := ks.shardOf(r.Slot)
 	d := ks.database(r.DB)
-	it := ks.newEntry(sh, r.Key, v)
+	it := ks.newEntry(sh, r.Key(), v)
 	it.e.setAccess(ks.initialAccess(now))
 	bytes := sh.entryBytes(it.r)
 	if sh.mu.sizeHint.keys > 0 {
@@ -154,7 +154,7 @@ func (ks *Keyspace) create(r Ref, v *value, now int64) Item {
 		ks.trackExpiry(r.Slot, r.DB, 0, v.at)
 	}
 	if sh.mu.watched {
-		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key)
+		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key())
 	}
 	return it
 }
@@ -287,7 +287,7 @@ func (ks *Keyspace) overwrite(it Item, v *value) (bytes int) {
 // geometrically, so appends take amortized constant time. The caller must hold the latch.
 func (ks *Keyspace) Resize(r Ref, it Item, n int, now int64) (Item, []byte) {
 	f := it.e.flags()
-	l := layoutOf(len(r.Key), n, 0, f&flagExpiry|flagRaw)
+	l := layoutOf(len(r.Key()), n, 0, f&flagExpiry|flagRaw)
 	was := it.Len()
 	switch {
 	case (f^l.flags)&^flagRaw != 0:
@@ -331,7 +331,7 @@ func (ks *Keyspace) rewrite(r Ref, it Item, l layout, val []byte) Item {
 	if l.vlen > len(val) && len(val) > 0 && l.flags&formMask != formLarge {
 		v.size = min(l.size+l.size/2, maxBlock)
 	}
-	it = ks.newEntry(it.sh, r.Key, &v)
+	it = ks.newEntry(it.sh, r.Key(), &v)
 	it.e.setAccess(old.e.access())
 	ks.replace(r, old, it)
 	ks.addSlotBytes(it.sh, r.Slot, r.DB, it.sh.entryBytes(it.r)-ks.freeBlocks(old))

@@ -5,8 +5,8 @@ import "github.com/ringcache/ringcache/server/internal/command/acl"
 // Caller is the state of a client connection that affects how its commands run. Every type that represents a request
 // embeds it and copies it as a whole, so that a new field reaches every node and goroutine that runs the request.
 //
-// A new field must also be added to the two wire encodings: request.Request.FrameFlags and request.CallerOf for forwarded
-// requests, [Queue.SetCaller] and [StepCaller] for the steps of a distributed transaction.
+// A new field must also be added to the two wire encodings: request.Request.FrameFlags and request.CallerOf for
+// forwarded requests, [Queue.SetCaller] and [StepCaller] for the steps of a distributed transaction.
 type Caller struct {
 	// User is the client's user at admission. Rights are checked on the client's node, so only scripts and
 	// blocking commands take it to another node. It is nil in other forwarded requests, and in transaction steps.

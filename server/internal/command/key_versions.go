@@ -19,7 +19,7 @@ type keyVersions struct {
 }
 
 type keyVersion struct {
-	ref   store.Ref // identifies the key by its hash; ref.Key is nil
+	ref   store.Ref // identifies the key by its hash; it has no name
 	at    int       // position among the arguments
 	stamp Stamp
 	mark  Mark

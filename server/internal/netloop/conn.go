@@ -36,11 +36,10 @@ type Conn struct {
 	generation uint32         // distinguishes connections that reuse a slot
 
 	flushProgress
+	flushState
 
 	sizeHint      sizeHint
 	isUnix        bool
-	dirty         bool // in Loop.dirty
-	coalescing    bool // in Loop.coalescer
 	blocked       bool // waiting for the socket to become writable
 	held          bool // some output waits for Release
 	reset         bool // nothing can be written, but the ResetHandler keeps the connection open
@@ -52,6 +51,13 @@ type Conn struct {
 	short         bool // ReadShort is on
 	long          bool // ReadLong is on
 	notifyDrained bool // a Drained call was requested by NotifyDrained
+}
+
+// flushState says when a connection's output is written.
+type flushState struct {
+	cork       corkState
+	dirty      bool // in Loop.dirty
+	coalescing bool // in Loop.coalescer
 }
 
 // flushProgress times out a closing connection whose peer has stopped reading.

@@ -2,6 +2,8 @@ package netloop
 
 import (
 	"context"
+	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,9 +29,8 @@ type Loop struct {
 	free       []int32 // unused indexes of conns
 	generation uint32  // incremented for each new connection; see Conn.generation
 
-	dirty        []*Conn       // to be flushed at the end of the batch
-	dirtySpare   []*Conn       // spare buffer that flushDirty swaps with dirty
-	coalescer    coalescer     // connections whose flush is delayed, to combine writes
+	flushLists
+
 	dead         []*Conn       // closed, but the Close callback has not run yet
 	lingering    []*Conn       // connections that close once flushed; see CloseAfterFlush
 	nextTick     time.Duration // when the next tick is due
@@ -53,6 +54,14 @@ type Loop struct {
 		fns    []func()
 		closed bool
 	}
+}
+
+// flushLists holds the connections that have output to write.
+type flushLists struct {
+	dirty      []*Conn   // to be flushed at the end of the batch
+	dirtySpare []*Conn   // spare buffer that flushDirty swaps with dirty
+	coalescer  coalescer // connections whose flush is delayed, to combine writes
+	corked     corkedConns
 }
 
 func newLoop(g *Group, index int) (*Loop, error) {
@@ -260,6 +269,9 @@ func (l *Loop) nextEvent() time.Duration {
 	if l.wakeAt != 0 {
 		at = min(at, l.wakeAt)
 	}
+	if l.corked.pending() {
+		at = min(at, l.corked.checkAt)
+	}
 	if l.coalescer.pending() {
 		at = min(at, l.coalescer.until)
 	}
@@ -294,6 +306,7 @@ func (l *Loop) batch() {
 		l.opts.BatchEnd(l)
 	}
 	l.coalescer.releaseIfDue(l.mono)
+	l.corked.release(l.mono)
 	l.settle()
 }
 
@@ -374,7 +387,7 @@ func (l *Loop) flushDirty() {
 	for _, c := range list {
 		c.dirty = false
 	}
-	l.poll.flush(list)
+	l.poll.flush(slices.DeleteFunc(list, l.corked.delays))
 	clear(list)
 	l.dirtySpare = list[:0]
 }
@@ -430,6 +443,7 @@ func (l *Loop) shutdown() {
 		l.opts.BatchEnd(l)
 	}
 	l.coalescer.release()
+	l.corked.release(math.MaxInt64)
 	l.settle()
 	l.poll.lastWrites(l)
 	l.Each(func(c *Conn) { c.Close(nil) })

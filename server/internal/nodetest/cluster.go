@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
@@ -24,6 +25,7 @@ import (
 func DefaultSettings() node.Settings {
 	return node.Settings{
 		MaxClients: 10_000, Hold: 2 * Timeout, BusyAfter: 2 * Timeout.Milliseconds(), QueryBuffer: 1 << 30, MaxBulk: 512 << 20, OutputHard: 1 << 30,
+		BatchDelay: 150 * time.Microsecond,
 	}
 }
 

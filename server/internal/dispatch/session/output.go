@@ -192,6 +192,7 @@ func (o *output) advance(wasHalfFull bool) {
 		s.mgr.enqueue(s)
 	}
 	if o.empty() {
+		s.c.Cork(false)
 		s.drained()
 	}
 }

@@ -121,6 +121,7 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	}
 	s.rd.Feed(p)
 	s.subs.noteInput(len(p))
+	idle := s.out.empty() && s.c.Backlog() == 0
 	if s.blocked() {
 		if n := s.rd.Buffered(); n >= maxInputWhileThrottled || !s.flow.throttled() && (n >= maxInputWhileBlocked || !s.hasBlockedCommand() && !s.subs.changing()) {
 			s.c.Pause()
@@ -128,6 +129,8 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	} else {
 		s.run()
 	}
+	// The replies to a pipeline come from several nodes, and should share one write. They never wait for a later read.
+	s.c.Cork(idle && !s.out.empty() && !s.serial && s.mgr.view.Settings.BatchDelay > 0)
 	s.mgr.counters.ChargeTime()
 	s.rd.Keep()
 	s.long.receive()
@@ -208,6 +211,9 @@ func (s *Session) afterCommand(mode command.ReplyMode) {
 		s.mode = command.ReplyOn
 	}
 	s.modeSet, s.monitor.shown = false, false
+	if s.serial { // the command may block, so earlier replies must not wait for it
+		s.c.Cork(false)
+	}
 }
 
 // resume runs the buffered commands, and reads the socket again only when they are done. Otherwise each waiting command

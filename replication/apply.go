@@ -133,9 +133,10 @@ func (r *Receiver) handleGroup(h header, p, out []byte) (n int, outNow []byte, e
 	if f == nil || f.state == notFollowed {
 		return 0, out, fmt.Errorf("%w: effect on slot %d, which is not attached", ErrOrder, h.slot)
 	}
-	n, err = r.scan(h.slot, p)
-	if n == 0 || err != nil {
-		return 0, out, err
+	if n = headerSize + int(h.bytes); h.info&infoMore != 0 || n > MaxGroup {
+		if n, err = r.scan(h.slot, p); n == 0 || err != nil {
+			return 0, out, err
+		}
 	}
 	r.scanned = 0
 	if f.state == followDiverged {
@@ -150,12 +151,11 @@ func (r *Receiver) handleGroup(h header, p, out []byte) (n int, outNow []byte, e
 	case r.opt.Positions.inDoubt(h.slot):
 		err = r.bufferEffects(h.slot, f, p[:n])
 	case h.info&infoMore != 0: // check all effects first, for atomicity
-		if err = r.applyEffects(p[:n], f, onlyCheck); err != nil || f.state == followDiverged {
-			break
+		if err = r.applyEffects(p[:n], f, onlyCheck); err == nil {
+			err = r.applyEffects(p[:n], f, applyNow)
 		}
-		fallthrough
 	default:
-		err = r.applyEffects(p[:n], f, applyNow)
+		err = r.applyEffect(h, p[headerSize:n:n], f, applyNow)
 	}
 	if err != nil {
 		return 0, out, err
@@ -222,7 +222,8 @@ var errEffectTooLong = errors.New("a write was too large to replicate")
 
 // applyEffect applies or checks one effect. On failure the slot diverges. The caller must hold the slot's latch.
 func (r *Receiver) applyEffect(h header, body []byte, f *replicaSlot, mode applyMode) error {
-	e, err := parseEffect(h, body, r.args)
+	var e effect
+err := e.parse(h, body, r.args)
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,7 @@ type dedupShard struct {
 	mu struct {
 		sync.Mutex
 		origins map[uint64]*origin
+		newest *origin // the most recently used, or nil
 		evicted tombstones
 		clock   uint64 // logical LRU clock
 	}
@@ -50,6 +51,7 @@ func (t *DedupTable) shard(origin uint64) *dedupShard { return &t.shards[origin>
 
 // origin queues the records of one issuer of write IDs in arrival order, which is roughly the order of their numbers.
 type origin struct {
+	id uint64
 	index recordIndex
 	ring  []record // circular buffer; its length is a power of two
 	first int
@@ -110,20 +112,10 @@ func (t *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
 	}
 	s := t.shard(id.Origin)
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.clock++
-	o := s.mu.origins[id.Origin]
-	if o == nil {
-		if s.mu.origins == nil {
-			s.mu.origins = make(map[uint64]*origin)
-		}
-		if len(s.mu.origins) >= maxOrigins {
-			s.evictLRU()
-		}
-		o = &origin{lost: droppedSet{below: s.mu.evicted.get(id.Origin)}}
-		s.mu.origins[id.Origin] = o
+	o := s.mu.newest
+	if o == nil || o.id != id.Origin {
+		o = s.use(id.Origin)
 	}
-	o.used = s.mu.clock
 	if id.Low > o.low {
 		o.low = id.Low
 		o.prune(id.Low)
@@ -131,6 +123,25 @@ func (t *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
 	if id.Number >= id.Low {
 		o.add(id.Number, slot, t.generations[slot].Load(), reply)
 	}
+	s.mu.Unlock()
+}
+
+// use returns an origin, which it adds if needed, and makes it the most recently used. The caller must hold the mutex.
+func (s *dedupShard) use(id uint64) *origin {
+	o := s.mu.origins[id]
+	if o == nil {
+		if s.mu.origins == nil {
+			s.mu.origins = make(map[uint64]*origin)
+		}
+		if len(s.mu.origins) >= maxOrigins {
+			s.evictLRU()
+		}
+		o = &origin{id: id, lost: droppedSet{below: s.mu.evicted.get(id)}}
+		s.mu.origins[id] = o
+	}
+	s.mu.clock++
+	o.used, s.mu.newest = s.mu.clock, o
+	return o
 }
 
 // evictLRU replaces the least recently used origin by a tombstone. The caller must hold the mutex.

@@ -155,54 +155,54 @@ type effect struct {
 	preSentID, size uint64 // with infoPreSent: ID and size of that argument
 }
 
-// parseEffect decodes the payload of an Effect frame, reusing the memory of args.
-func parseEffect(h header, body []byte, args [][]byte) (e effect, err error) {
+// parse decodes the payload of an Effect frame into e, which must be zero, reusing the memory of args.
+func (e *effect) parse(h header, body []byte, args [][]byte) (err error) {
 	if h.info&infoRequest != 0 {
 		if len(body) < writeid.Size {
-			return e, fmt.Errorf("%w: truncated write ID in an effect", ErrFrame)
+			return fmt.Errorf("%w: truncated write ID in an effect", ErrFrame)
 		}
 		e.id, body, _ = writeid.Parse(body)
 		if e.reply, body, err = field(body); err != nil {
-			return e, err
+			return err
 		}
 		if e.id.Origin == 0 || len(e.reply) > MaxReply {
-			return e, fmt.Errorf("%w: an effect's request of origin %d with %d bytes of reply", ErrFrame, e.id.Origin, len(e.reply))
+			return fmt.Errorf("%w: an effect's request of origin %d with %d bytes of reply", ErrFrame, e.id.Origin, len(e.reply))
 		}
 	}
 	n, body, err := varint(body)
 	if err != nil {
-		return e, err
+		return err
 	}
 	if n > MaxArgs || n > uint64(len(body)) {
-		return e, fmt.Errorf("%w: an effect with %d arguments in %d bytes", ErrFrame, n, len(body))
+		return fmt.Errorf("%w: an effect with %d arguments in %d bytes", ErrFrame, n, len(body))
 	}
 	e.args = args[:0]
 	for i := range n {
 		var arg []byte
 		if h.info&infoPreSent != 0 && i == n-1 {
 			if e.size, body, err = varint(body); err != nil || len(body) != preSentIDSize {
-				return e, fmt.Errorf("%w: pre-sent value ID of %d bytes", ErrFrame, len(body))
+				return fmt.Errorf("%w: pre-sent value ID of %d bytes", ErrFrame, len(body))
 			}
 			e.preSentID, body = number(body, 0), nil
 			e.args = append(e.args, nil)
 			break
 		}
 		if arg, body, err = field(body); err != nil {
-			return e, err
+			return err
 		}
 		e.args = append(e.args, arg)
 	}
 	if len(body) > 0 {
-		return e, fmt.Errorf("%w: %d trailing bytes in an effect", ErrFrame, len(body))
+		return fmt.Errorf("%w: %d trailing bytes in an effect", ErrFrame, len(body))
 	}
 	if e.last = len(e.args) - 1; h.info&infoSwapped != 0 {
 		if e.last <= PayloadArg {
-			return e, fmt.Errorf("%w: flags %#x of an effect", ErrFrame, h.info)
+			return fmt.Errorf("%w: flags %#x of an effect", ErrFrame, h.info)
 		}
 		e.args[PayloadArg], e.args[e.last] = e.args[e.last], e.args[PayloadArg]
 		e.last = PayloadArg
 	}
-	return e, nil
+	return nil
 }
 
 func varint(p []byte) (n uint64, rest []byte, err error) {
@@ -218,6 +218,10 @@ func varint(p []byte) (n uint64, rest []byte, err error) {
 
 // field reads a length-prefixed byte string.
 func field(p []byte) (b, rest []byte, err error) {
+	if len(p) > 0 && p[0] < 0x80 && int(p[0]) < len(p) {
+		end := 1 + int(p[0])
+		return p[1:end:end], p[end:], nil
+	}
 	n, p, err := varint(p)
 	if err != nil {
 		return nil, nil, err

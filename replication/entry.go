@@ -321,7 +321,8 @@ func EachEffect(data []byte, fn func(db int, args [][]byte, id writeid.ID, reply
 		if err != nil || !ok || h.typ != frameEffect {
 			return fmt.Errorf("%w: expected an effect", ErrFrame)
 		}
-		e, err := parseEffect(h, body, scratch)
+		var e effect
+err = e.parse(h, body, scratch)
 		if err == nil && len(e.args) == 0 {
 			err = errEffectTooLong
 		}

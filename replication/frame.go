@@ -178,9 +178,7 @@ func FrameSize(rest []byte) int {
 }
 
 func appendHeader(dst []byte, bytes uint32, t frameType, info uint8, slot uint16) []byte {
-	dst = binary.LittleEndian.AppendUint32(dst, bytes)
-	dst = append(dst, byte(t), info)
-	return binary.LittleEndian.AppendUint16(dst, slot)
+	return binary.LittleEndian.AppendUint64(dst, uint64(bytes)|uint64(t)<<32|uint64(info)<<40|uint64(slot)<<48)
 }
 
 // appendFrame appends a frame that consists of numbers.

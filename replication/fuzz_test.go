@@ -140,7 +140,8 @@ func FuzzEffect(f *testing.F) {
 	f.Add(uint8(0), []byte{0})
 	f.Add(uint8(0), []byte{1, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1})
 	f.Fuzz(func(t *testing.T, info uint8, body []byte) {
-		e, err := parseEffect(header{uint32(len(body)), frameEffect, info, 3}, body, nil)
+		var e, e2 effect
+err := e.parse(header{uint32(len(body)), frameEffect, info, 3}, body, nil)
 		if err != nil {
 			return
 		}
@@ -149,7 +150,7 @@ func FuzzEffect(f *testing.F) {
 		if err != nil || !ok || len(rest) > 0 {
 			t.Fatalf("its frame is wrong: %v", err)
 		}
-		e2, err := parseEffect(h, b, nil)
+		err = e2.parse(h, b, nil)
 		if err != nil || e2.id != e.id || !bytes.Equal(e2.reply, e.reply) || !slices.EqualFunc(e2.args, e.args, bytes.Equal) {
 			t.Fatalf("%v, %v", e2, err)
 		}

@@ -82,7 +82,7 @@ func (l *Loader) lookAhead(records []byte) (n int) {
 		l.r.opt.Positions.Prefetch(rec.slot)
 		if h, body, _, ok, _ := parseFrame(rec.frames, false); ok && h.typ == frameEffect {
 			if name := keyOf(h, body); name != nil {
-				keys = append(keys, Key{Slot: rec.slot, DB: int(h.info & infoDB), Name: name})
+				keys = append(keys, Key{Slot: rec.slot, DB: h.info & infoDB, Name: name})
 			}
 		}
 	}

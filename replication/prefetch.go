@@ -10,7 +10,7 @@ import (
 // Key is the key of an effect that will be applied soon.
 type Key struct {
 	Slot uint16
-	DB   int
+	DB   uint8
 	Name []byte // valid only during Target.PrefetchKeys
 }
 
@@ -31,7 +31,7 @@ func (r *Receiver) lookAhead(p []byte) int {
 		}
 		if h.typ == frameEffect {
 			if name := keyOf(h, body); name != nil {
-				keys = append(keys, Key{Slot: h.slot, DB: int(h.info & infoDB), Name: name})
+				keys = append(keys, Key{Slot: h.slot, DB: h.info & infoDB, Name: name})
 			}
 		}
 		p = rest

@@ -260,14 +260,20 @@ func (s *Sender) AppendWith(slot uint16, effects, rest []byte) {
 			effects, rest = appendResyncMarker(nil, slot), nil
 		}
 		size := len(effects) + len(rest)
+		if len(rest) > 0 {
 		effects, rest = s.referToPreSent(effects, rest)
+		}
 		if s.admit(len(effects) + len(rest)) {
 			// A dedup record does not advance the position, whose term may therefore be outdated.
 			if at.Term != c.sentTerm && !at.Partial() && frameType(effects[4]) == frameEffect {
 				s.sendTerm(slot, c, at.Term)
 			}
+			if len(rest) == 0 && size < zeroCopyMin {
+			s.put(effects)
+			} else {
 			s.putZeroCopy(effects, rest)
 			s.mu.buf.markGroup(size)
+			}
 			c.last.Store(s.mu.buf.end)
 			return
 		}

@@ -122,6 +122,13 @@ func (h *Header) Append(dst []byte) []byte {
 	return dst
 }
 
+// AppendReplyHeader appends the header of a FrameReply with a payload of size bytes.
+func AppendReplyHeader(dst []byte, id uint32, flags uint8, size int) []byte {
+	dst = binary.LittleEndian.AppendUint64(dst, uint64(uint32(size))|uint64(id)<<32)
+	dst = binary.LittleEndian.AppendUint64(dst, uint64(FrameReply)|uint64(flags)<<8)
+	return binary.LittleEndian.AppendUint64(dst, 0)
+}
+
 // ParseHeader decodes the header at the start of p. ok is false if p is too short. Errors wrap ErrFrame.
 func ParseHeader(p []byte) (h Header, ok bool, err error) {
 	if ok, err = h.Parse(p); !ok {

@@ -9,7 +9,20 @@ func KeyOf(p []byte) (key []byte, size int) {
 	}
 	pos, at := 4, 1
 	for i, count := 0, int(p[1]-'0'); i < count; i++ {
-		n, header := smallBulk(p[pos:])
+		if len(p)-pos < len("$0\r\n\r\n") {
+			return nil, 0
+		}
+		h := p[pos : pos+6]
+		n, header := int(h[1]-'0'), 4
+		switch ones := int(h[2] - '0'); {
+		case h[0] != '$' || n > 9:
+			return nil, 0
+		case h[2] == '\r':
+		case h[3] == '\r' && n > 0 && ones <= 9:
+			n, header = n*10+ones, 5
+		default:
+			n, header = smallBulk(h)
+		}
 		if header == 0 || len(p)-pos < header+n+len(crlf) {
 			return nil, 0
 		}

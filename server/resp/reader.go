@@ -80,19 +80,25 @@ func (r *Reader) Feed(p []byte) {
 // Next returns the next request, or false if it needs more input. It skips empty requests (a blank line, *0). An error
 // is a *ProtocolError and is sticky: all further input is dropped.
 func (r *Reader) Next() (Command, bool, error) {
+	args, raw, err := r.NextArgs()
+	return Command{Args: args, Raw: raw}, args != nil, err
+}
+
+// NextArgs is like [Reader.Next], but returns the fields of the Command, or nil. They stay in registers, which is faster.
+func (r *Reader) NextArgs() (args [][]byte, raw []byte, err error) {
 	for r.err == nil {
 		args, raw, v := r.parse()
 		if v == complete {
 			if r.skims {
 				args, r.skims, r.next = args[:1], false, nil
 			}
-			return Command{Args: args, Raw: raw}, true, nil
+			return args, raw, nil
 		}
 		if v == needMore && !r.pull() {
-			return Command{}, false, nil
+			return nil, nil, nil
 		}
 	}
-	return Command{}, false, r.err
+	return nil, nil, r.err
 }
 
 // Keep copies the unconsumed input to the internal buffer, so that the caller can reuse the fed slice. If there is

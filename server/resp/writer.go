@@ -43,12 +43,7 @@ func (w *Writer) Int(n int64) { w.B = redcon.AppendInt(w.B, n) }
 
 // Bulk writes a bulk string. A nil b is an empty string, not a null.
 func (w *Writer) Bulk(b []byte) {
-	if len(b) < longBulk {
-		w.B = redcon.AppendBulk(w.B, b)
-		return
-	}
-	w.header('$', len(b))
-	w.B = append(longcopy.Append(w.B, b), '\r', '\n')
+	w.B = append(longcopy.Append(appendHeader(w.B, '$', len(b)), b), '\r', '\n')
 }
 
 // AppendCommand appends args as an array of bulk strings, which is the encoding of a request.
@@ -63,9 +58,6 @@ func AppendCommand(dst []byte, args [][]byte) []byte {
 
 // BulkHead writes the header of a bulk string. The caller must append the n bytes and CRLF.
 func (w *Writer) BulkHead(n int) { w.header('$', n) }
-
-// longBulk is the length, in bytes, from which a string is copied in pieces.
-const longBulk = 256 << 10
 
 // BulkString is [Writer.Bulk] for a string.
 func (w *Writer) BulkString(s string) { w.B = redcon.AppendBulkString(w.B, s) }
@@ -226,6 +218,12 @@ func (w *Writer) header3(kind byte, n int) {
 func (w *Writer) header(kind byte, n int) { w.B = appendHeader(w.B, kind, n) }
 
 func appendHeader(dst []byte, kind byte, n int) []byte {
+	switch n := uint(n); {
+	case n < 10:
+		return append(dst, kind, byte('0'+n), '\r', '\n')
+	case n < 100:
+		return append(dst, kind, byte('0'+n/10), byte('0'+n%10), '\r', '\n')
+	}
 	dst = append(dst, kind)
 	dst = strconv.AppendInt(dst, int64(n), 10)
 	return append(dst, '\r', '\n')

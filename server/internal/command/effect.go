@@ -264,6 +264,9 @@ func (c *Ctx) withinSlot(row *Row, args [][]byte, slot uint16) bool {
 	if row.ApplyFn != nil {
 		return true
 	}
+	if row.OneKey() {
+		return c.SlotOf(args[row.FirstKey]) == slot
+	}
 	pos, err := row.KeyPositions(args, c.pos[:0])
 	c.pos = pos[:0]
 	for _, i := range pos {

@@ -231,9 +231,10 @@ func (e *Executor) needsAcksFor(r *request.Request, slot uint16) bool {
 }
 
 func (b *Barrier) holdReply(sink request.ReplySink, tag uint32, reply []byte) {
-	begin := len(b.bytes)
+	b.replies = append(b.replies, heldReply{})
+	r := &b.replies[len(b.replies)-1] // filled in place, which is faster than copying a literal
+	r.sink, r.tag, r.begin, r.end = sink, tag, len(b.bytes), len(b.bytes)+len(reply)
 	b.bytes = longcopy.Append(b.bytes, reply)
-	b.replies = append(b.replies, heldReply{sink, tag, begin, len(b.bytes), nil})
 }
 
 // deliverZeroCopy delivers the current command's zero-copy reply, now or when the barrier opens.

@@ -73,8 +73,9 @@ func (e *Executor) SlotOf(key []byte) uint16 {
 }
 
 // PrefetchFrames is [Executor.PrefetchRequests] for the request frames at the start of p.
-func (e *Executor) PrefetchFrames(p []byte) int {
+func (e *Executor) PrefetchFrames(p []byte) []command.KeyHint {
 	a, n := &e.lookahead, 0
+	a.hints[0].Set(nil, 0)
 	for ; e.view.Leased && n < store.MaxPrefetch; n++ {
 		var h bus.Header
 		ok, err := h.Parse(p)
@@ -83,13 +84,16 @@ func (e *Executor) PrefetchFrames(p []byte) int {
 		}
 		payload := p[bus.HeaderSize:][:h.Bytes]
 		p = p[bus.HeaderSize+int(h.Bytes):]
+		hint := &a.hints[n]
+		hint.Set(nil, 0)
 		if _, request, whole := request.CutID(&h, payload); whole && h.Type == bus.FrameRequest && h.Flags&bus.FlagPart == 0 {
 			if key, size := resp.KeyOf(request); size > 0 && key != nil {
 				e.prefetch(h.Slot, h.Flags&bus.FlagWriteID != 0)
-				a.refs.Add(e.Ctx.KS, h.Slot, int(h.DB), key)
+				hint.Set(key, ring.SlotOf(key))
+				hint.Hash, hint.Hashed = a.refs.Add(e.Ctx.KS, h.Slot, int(h.DB), key), true
 			}
 		}
 	}
 	a.refs.Prefetch(e.Ctx.KS)
-	return max(n, 1)
+	return a.hints[:max(n, 1)]
 }

@@ -180,11 +180,10 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 			h.Flags |= bus.FlagRetry // a relayed request may also have reached the peer by another path
 		}
 	}
-	*f = call{
-		sink: r.Sink, tag: r.Tag, chunk: ck, off: off, n: size, Caller: r.Caller, hops: r.Hops,
-		part: r.Part, cover: r.Cover, readOnly: reads, used: true, deadline: r.Deadline, blocking: blocking,
-		id: r.ID, next: l.free,
-	}
+	// A free call is zero but for next. A struct literal would be built on the stack and copied, which stalls the CPU.
+	f.sink, f.tag, f.id, f.Caller, f.hops, f.deadline = r.Sink, r.Tag, r.ID, r.Caller, r.Hops, r.Deadline
+	f.chunk, f.off, f.n, f.part, f.cover = ck, off, size, r.Part, r.Cover
+	f.readOnly, f.blocking, f.used = reads, blocking, true
 	if r.Exclusive || r.MayHaveFollowers() && !blocking && !r.Part {
 		f.relay = l.proxy.beginRelay(r, slot)
 	}
@@ -286,8 +285,8 @@ func (l *Link) drop(id uint32) {
 	if f.relay != nil {
 		l.proxy.endRelay(f)
 	}
-	*f = call{next: l.free}
-	l.free = id
+	*f = call{}
+	f.next, l.free = l.free, id
 	for kind, starved := range l.starved {
 		if starved && l.inflight <= MaxInflight/2 && l.bytes[kind] <= maxInflightBytes/2 {
 			l.starved[kind] = false

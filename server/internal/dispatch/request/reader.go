@@ -33,12 +33,12 @@ func (r *Reader) Lookup(args [][]byte) *command.Row { return r.table.LookupInter
 // Parse parses exactly one request. The arguments alias raw, and are valid until the next call on r.
 func (r *Reader) Parse(raw []byte) (args [][]byte, ok bool) {
 	r.rd.Feed(raw)
-	cmd, ok, err := r.rd.Next()
-	if err != nil || !ok || r.rd.Buffered() != 0 {
+	args, _, err := r.rd.NextArgs()
+	if err != nil || args == nil || r.rd.Buffered() != 0 {
 		r.rd.Release()
 		return nil, false
 	}
-	return cmd.Args, true
+	return args, true
 }
 
 // Parse returns the arguments of a stored request, or nil. It serves workers, and loops whose Reader is in use.

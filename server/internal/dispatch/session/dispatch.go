@@ -187,7 +187,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind or
 	if k.Full(len(raw)) {
 		return wait.Busy
 	}
-	r := request.Request{Row: row, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply()}
+	r := &request.Request{Row: row, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply()}
 	if row.Has(command.Write) {
 		s.out.writes(r.Tag, slot)
 	}
@@ -195,7 +195,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind or
 		r.OwnsRaw = s.rd.Give(raw)
 	}
 	s.out.record(kind, slot)
-	k.Send(&r, slot)
+	k.Send(r, slot)
 	if mgr.exec.MayPreSend(row, len(raw)) { // later commands would overtake a pre-sent value on the primary
 		s.Serialize()
 	}

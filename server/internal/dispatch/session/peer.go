@@ -90,7 +90,7 @@ func (pr *Peer) backlog() int {
 func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 	all := len(p)
 	var ended clock.Ticks // end of the previous request, if nothing else has run since
-	for prefetched := 0; !pr.closed; prefetched-- {
+	for hints := []command.KeyHint(nil); !pr.closed; hints = hints[1:] {
 		if pr.pieces.InChunk() {
 			rest, long, err := pr.pieces.Consume(p)
 			if err == nil && long != nil {
@@ -101,13 +101,13 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 			if err != nil || len(rest) == 0 {
 				return nil, err
 			}
-			p, ended = rest, 0
+			p, hints = rest, nil
 		}
 		if len(p) < all && pr.backlog() > MaxPeerBacklog {
 			return p, nil
 		}
-		if prefetched == 0 {
-			prefetched, ended = pr.mgr.exec.PrefetchFrames(p), 0
+		if len(hints) == 0 {
+			hints, ended = pr.mgr.exec.PrefetchFrames(p), 0
 		}
 		var h bus.Header
 		ok, err := h.Parse(p)
@@ -132,7 +132,9 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 		case bus.FrameClient:
 			pr.lookups.resolve(h.Epoch, p[bus.HeaderSize:end])
 		default:
+			pr.mgr.exec.Ctx.Hint = &hints[0]
 			err = pr.run(&h, p[bus.HeaderSize:end], nil)
+			pr.mgr.exec.Ctx.Hint = nil
 		}
 		if ended = pr.mgr.exec.Ended(); err != nil {
 			return nil, err
@@ -178,7 +180,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 		return fmt.Errorf("%w: %q cannot be forwarded", bus.ErrFrame, row.FullName())
 	}
 	if long == nil && row != nil && row.OneKey() && row.Route == command.ByKey && row.ArityOK(len(args)) {
-		if slot := ring.SlotOf(args[row.FirstKey]); mgr.view.Local(slot) && !mgr.router.HeldBefore(slot, h.Hops) && !mgr.router.WaitsForCapacity(row, len(payload)) {
+		if slot := mgr.exec.SlotOf(args[row.FirstKey]); mgr.view.Local(slot) && !mgr.router.HeldBefore(slot, h.Hops) && !mgr.router.WaitsForCapacity(row, len(payload)) {
 			if !mgr.exec.FollowsIncremental(row, args, slot, pr) && pr.runLocal(row, args, slot, h, id, payload) {
 				return nil
 			}
@@ -213,7 +215,7 @@ func (pr *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.He
 	pr.c.Reserve(minReplyCapacity)
 	start := len(pr.c.Out)
 	c := &pr.mgr.exec.Ctx
-	out := bus.AppendHeader(pr.c.Out, bus.Header{ID: h.ID, Type: bus.FrameReply})
+	out := bus.AppendReplyHeader(pr.c.Out, h.ID, 0, 0)
 	c.Load(request.CallerOf(h), nil, args, slot, out)
 	pr.mgr.exec.SetRequester(request.ID{Sink: pr, Tag: h.ID}, h.Hops, id, &pr.dedupConn)
 	pr.lookups.deferSend = true
@@ -283,7 +285,7 @@ func (pr *Peer) CompleteZeroCopy(id uint32, reply *longcopy.Borrowed) {
 		reply.Release()
 		request.Fail(pr, id, request.ErrReplyTooLarge)
 	case pr.inPieces(size):
-		pr.lanes.AddZeroCopy(nil, id, bus.AppendHeader(nil, bus.Header{Bytes: uint32(size), ID: id, Type: bus.FrameReply}), reply)
+		pr.lanes.AddZeroCopy(nil, id, bus.AppendReplyHeader(nil, id, 0, size), reply)
 		pr.lanes.Flush(pr.c)
 	default:
 		pr.Complete(id, reply.AppendTo(nil))
@@ -377,8 +379,7 @@ func (pr *Peer) send(id uint32, flag uint8, payload []byte) {
 		return
 	}
 	pr.c.Reserve(bus.HeaderSize + len(payload))
-	h := bus.Header{Bytes: uint32(len(payload)), ID: id, Type: bus.FrameReply, Flags: flag}
-	pr.c.Out = longcopy.Append(bus.AppendHeader(pr.c.Out, h), payload)
+	pr.c.Out = longcopy.Append(bus.AppendReplyHeader(pr.c.Out, id, flag, len(payload)), payload)
 	pr.c.Dirty()
 }
 
@@ -408,6 +409,6 @@ func (pr *Peer) EventLoop() *netloop.Loop { return pr.mgr.loop }
 
 // ReplyOnPanic writes a reply just before a panic ends the process.
 func (pr *Peer) ReplyOnPanic(id uint32, reply []byte) {
-	frame := bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(reply)), ID: id, Type: bus.FrameReply})
+	frame := bus.AppendReplyHeader(nil, id, 0, len(reply))
 	pr.c.WriteOnPanic(append(frame, reply...))
 }

@@ -153,21 +153,21 @@ func (s *Session) run() {
 		if len(hints) == 0 {
 			hints, ended = s.mgr.exec.PrefetchRequests(&s.rd, s.caller.DB), 0
 		}
-		cmd, ok, err := s.rd.Next()
+		args, raw, err := s.rd.NextArgs()
 		if err != nil {
 			s.protocolError(err)
 			return
 		}
-		if !ok {
+		if args == nil {
 			return
 		}
-		if late && s.hangup.mustWithdraw(cmd.Args) {
+		if late && s.hangup.mustWithdraw(args) {
 			switch s.hangup.presence() {
 			case router.Absent:
 				s.finish()
 				return
 			case router.Unknown:
-				s.parked.park(cmd.Raw, wait.Busy)
+				s.parked.park(raw, wait.Busy)
 				return
 			case router.Present:
 				late = false
@@ -175,11 +175,11 @@ func (s *Session) run() {
 		}
 		s.mgr.exec.StartAt(ended)
 		if s.long.value != nil {
-			s.long.execLong(cmd.Args, cmd.Raw)
+			s.long.execLong(args, raw)
 		} else {
 			c, unread := &s.mgr.exec.Ctx, s.rd.Buffered()
 			c.Hint = &hints[0]
-			s.exec(cmd.Args, cmd.Raw)
+			s.exec(args, raw)
 			if c.Hint = nil; s.rd.Buffered() != unread { // a pipelined group took the next requests
 				hints = hints[:1]
 			}

@@ -259,13 +259,16 @@ func blocksLocally(c *command.Ctx) bool {
 	return c.Request.AtOrigin && c.Request.Retry && !c.HasJob()
 }
 
-// unchanged reduces o.all to the slots without effects. The buffer must be sorted.
+// unchanged reduces d.all to the slots without effects. The buffer must be sorted.
 func (d *Dedup) unchanged() []uint16 {
-	i, list := 0, d.buf.list
-	return slices.DeleteFunc(d.all, func(slot uint16) bool {
+	i, list, left := 0, d.buf.list, d.all[:0]
+	for _, slot := range d.all {
 		for i < len(list) && list[i].slot < slot {
 			i++
 		}
-		return i < len(list) && list[i].slot == slot
-	})
+		if i == len(list) || list[i].slot != slot {
+			left = append(left, slot)
+		}
+	}
+	return left
 }

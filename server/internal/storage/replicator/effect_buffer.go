@@ -37,7 +37,9 @@ func (buf *effectBuffer) add(slot uint16, before replication.Position, db int, a
 		buf.bytes = longcopy.Append(buf.bytes, p.borrowed)
 		p.end, p.borrowed = len(buf.bytes), nil
 	}
-	p := bufferedEffect{slot: slot, before: before, begin: len(buf.bytes)}
+	buf.list = append(buf.list, bufferedEffect{})
+	p := &buf.list[len(buf.list)-1] // filled in place, which is faster than copying a literal
+	p.slot, p.before, p.begin = slot, before, len(buf.bytes)
 	if replicated && borrowed > 0 {
 		buf.bytes, p.borrowed = replication.AppendEffectZeroCopy(buf.bytes, slot, db, args, borrowed)
 	}
@@ -45,7 +47,6 @@ func (buf *effectBuffer) add(slot uint16, before replication.Position, db int, a
 		buf.bytes = replication.AppendEffect(buf.bytes, slot, db, args, writeid.ID{}, nil)
 	}
 	p.end = len(buf.bytes)
-	buf.list = append(buf.list, p)
 }
 
 // sort orders the effects stably by slot. They usually are already.
@@ -76,7 +77,7 @@ func (buf *effectBuffer) next(i int, id writeid.ID, reply []byte) (slot uint16, 
 	for _, p := range buf.list[i : after-1] {
 		buf.joined = append(buf.joined, buf.bytes[p.begin:p.end]...)
 	}
-	if last := buf.list[after-1]; last.borrowed != nil {
+	if last := &buf.list[after-1]; last.borrowed != nil {
 		buf.joined, rest = replication.TagZeroCopy(buf.joined, buf.bytes[last.begin:last.end], last.borrowed, id, reply), last.borrowed
 	} else if last.begin < last.end {
 		buf.joined, rest = replication.TagEffect(buf.joined, buf.bytes[last.begin:last.end], id, reply)

@@ -13,7 +13,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
-	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -52,7 +51,7 @@ func (in *inStream) receive(p []byte) {
 	if in.to.immutable != nil && len(rest) < len(p) {
 		in.unread = nil // do not reuse the buffer: a backlog may point into it
 	}
-	in.to.immutable = nil
+	in.to.immutable, in.to.ahead.left = nil, nil
 	in.c.Out = out
 	in.c.Dirty()
 	if len(in.to.diverged) > 0 {
@@ -136,7 +135,7 @@ const responseReserve = 128
 type target struct {
 	rep       *Replicator
 	ctx       command.Ctx
-	ahead     store.Lookahead
+	ahead     keysAhead
 	bulk      int          // bulk effects since Lock
 	immutable []byte       // the input being processed, if Retain may point into it instead of copying
 	diverged  []divergence // slots in which an effect failed; logged once no lock is held
@@ -184,7 +183,10 @@ func (t *target) Check(slot uint16, args [][]byte) error {
 
 func (t *target) Apply(slot uint16, db int, args [][]byte, filling bool) error {
 	if t.rep.backlogs.at(slot) == nil && (filling || !t.needsWorker(args)) {
-		return t.applyNow(slot, db, args, filling)
+		t.ctx.Hint = t.ahead.take(args)
+		err := t.applyNow(slot, db, args, filling)
+		t.ctx.Hint = nil
+		return err
 	}
 	err := t.Check(slot, args) // a failure must be reported before the acknowledgement
 	if err == nil {
@@ -274,9 +276,4 @@ func (t *target) Clear(slot uint16) {
 	t.rep.backlogs.drop(slot)
 }
 
-func (t *target) PrefetchKeys(keys []replication.Key) {
-	for _, k := range keys[:min(len(keys), store.MaxPrefetch)] {
-		t.ahead.Add(t.ctx.KS, k.Slot, k.DB, k.Name)
-	}
-	t.ahead.Prefetch(t.ctx.KS)
-}
+func (t *target) PrefetchKeys(keys []replication.Key) { t.ahead.prefetch(t.ctx.KS, keys) }

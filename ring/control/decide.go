@@ -70,6 +70,8 @@ type State struct {
 	BatchReplicaChanges bool
 	// BatchHandoffs defers the completion of released handoffs, so that more of them share one commit.
 	BatchHandoffs bool
+	// NextHandoffs is the Mono time before which a busy cluster begins no step of handoffs; see handoffpace.go.
+	NextHandoffs time.Duration
 	// LostSlotsAfter is how long a slot waits for the last node that may have its data; negative means forever.
 	LostSlotsAfter time.Duration
 	// AutoRemoveAfter is Config.AutoRemoveAfter.
@@ -98,6 +100,8 @@ type State struct {
 	HandoffSince func(slot int) uint64
 	// ReplicasSince, if set, returns the epoch at which a slot's replica set last changed, or a later one.
 	ReplicasSince func(slot int) uint64
+
+	spreadPlan []plannedHandoff // Decision.spreadPlan of the previous run
 }
 
 // VoterOp is a kind of Raft membership change.
@@ -131,6 +135,8 @@ type Decision struct {
 	spreadDone      bool // primaries need no more evening out
 	unsettled       bool // a change of primary is pending, so placement should be computed after it
 	underReplicated bool // slots lack replicas that only nodes outside the target could take
+
+	spreadPlan []plannedHandoff // handoffs that even out primaries and have yet to begin
 }
 
 // Decide computes the leader's next actions. It is a pure function.
@@ -144,10 +150,7 @@ func Decide(s State) Decision {
 	d.Changes = append(d.Changes, s.reconcileSettings()...)
 	d.Changes = append(d.Changes, s.endOverrides()...)
 	d.unsettled, d.underReplicated, d.placing = p.unsettled, p.underReplicated, p.placing(len(d.Changes) > 0 || p.unsettled)
-	if len(d.Changes) == 0 && !d.unsettled {
-		d.Changes, d.spreadDone = p.spreadPrimaries()
-		d.spreadStarted = len(d.Changes) > 0
-	}
+	p.spreadPrimaries(&d)
 	return d
 }
 
@@ -189,7 +192,7 @@ func (s *State) MayPromote(primary ring.NodeID) bool {
 	return s.Now-s.LeaderSince > leaseDuration(s.NodeTimeout) && s.Now > s.Nodes[primary].GrantedUntil
 }
 
-// nextDue returns the Mono time at which the next lease or failure timeout expires, and the controller must run.
+// nextDue returns the Mono time at which the next lease, timeout or pause expires, and the controller must run.
 func (s *State) nextDue() time.Duration {
 	lease, next := leaseDuration(s.NodeTimeout), time.Duration(math.MaxInt64)
 	consider := func(at time.Duration) {
@@ -198,6 +201,7 @@ func (s *State) nextDue() time.Duration {
 		}
 	}
 	consider(s.LeaderSince + lease)
+	consider(s.NextHandoffs)
 	for i := range s.Map.Nodes {
 		l := s.Nodes[s.Map.Nodes[i].ID]
 		heard := max(l.LastRequest, s.LeaderSince)

@@ -68,6 +68,7 @@ type leadership struct {
 	idleUntil     time.Duration    // Mono time until which slot scans are skipped; control loop only
 	placement     placement        // where slots should go; control loop only
 	batchUntil    time.Duration    // Mono time until which replica changes are batched; control loop only
+	nextHandoffs  time.Duration    // State.NextHandoffs; control loop only
 	syncTimer     <-chan time.Time // fires when batched sync reports are due; control loop only
 	handoffTimer  <-chan time.Time // fires when batched handoff replies are due; control loop only
 	voterBusy     atomic.Bool
@@ -267,7 +268,9 @@ func (l *leadership) step() (Decision, State) {
 		batchDelay = rebalanceBatchDelay
 	}
 	s.BatchReplicaChanges, s.BatchHandoffs = s.Now < l.batchUntil, l.handoffBatchWait(s.Now) > 0
+	s.NextHandoffs = l.nextHandoffs
 	d := Decide(s)
+	l.nextHandoffs = s.pauseAfter(d.Changes)
 	if slices.ContainsFunc(d.Changes, isBatched) {
 		l.batchUntil = s.Now + batchDelay
 	}

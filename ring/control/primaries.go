@@ -29,20 +29,53 @@ type primaryCounts struct {
 // minSpreadSlots is the smallest deficit worth fixing, so that slots do not move for every few new keys.
 const minSpreadSlots = 16
 
-// spreadPrimaries returns handoffs that even out the primaries, or done if none are needed.
-func (p *pass) spreadPrimaries() (changes []ring.Change, done bool) {
-	if !p.Spread || p.fullReplicas == 0 || p.Map.Rebalance.Running() {
-		return nil, false
+// plannedHandoff is a handoff that may begin as long as the slot is in that term.
+type plannedHandoff struct {
+	slot uint16
+	term uint64
+	to   ring.NodeID
+}
+
+// spreadPrimaries adds the next step of handoffs that even out the primaries to d, if d changes nothing else.
+func (p *pass) spreadPrimaries(d *Decision) {
+	if p.fullReplicas == 0 || p.Map.Rebalance.Running() {
+		return
 	}
-	if !p.quiescent() {
-		return nil, false
+	d.spreadPlan = p.spreadPlan
+	if len(d.Changes) > 0 || d.unsettled || !p.Spread || !p.quiescent() {
+		return
 	}
+	if len(d.spreadPlan) == 0 {
+		d.spreadPlan = p.planSpread()
+		d.spreadDone = len(d.spreadPlan) == 0
+	}
+	var steps stepGroups
+	for budget := p.handoffBudget(); budget > 0 && len(d.spreadPlan) > 0; d.spreadPlan = d.spreadPlan[1:] {
+		h := &d.spreadPlan[0]
+		slot, to := &p.Map.Slots[h.slot], p.Map.IndexOf(h.to)
+		if slot.Epoch != h.term || to == ring.None || !slot.IsInSync(to) || !p.takesPrimaries(to) {
+			continue
+		}
+		step := newStep(slot)
+		step.next = to
+		steps.add(step, h.slot)
+		budget -= p.handoffCost(h.slot)
+	}
+	d.Changes = p.setSlots(&steps)
+	d.spreadStarted = len(d.Changes) > 0
+}
+
+func (p *pass) takesPrimaries(i ring.Index) bool {
+	return p.placeable(i) && p.Map.Nodes[i].Weight > 0 && !p.nodes[i].demoted
+}
+
+// planSpread returns the handoffs that even out the primaries, in slot order. The cluster must be quiescent.
+func (p *pass) planSpread() (plan []plannedHandoff) {
 	e := p.countPrimaries()
 	give := e.transfers(p.MinSpreadSlots)
 	if give == nil {
-		return nil, true
+		return nil
 	}
-	var steps stepGroups
 	from, to := ring.None, ring.None // the previous slot's move, which adjacent slots follow
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
@@ -65,11 +98,9 @@ func (p *pass) spreadPrimaries() (changes []ring.Change, done bool) {
 		if keyed {
 			give[int(from)*e.nodes+int(to)]--
 		}
-		step := newStep(slot)
-		step.next = to
-		steps.add(step, uint16(i))
+		plan = append(plan, plannedHandoff{uint16(i), slot.Epoch, p.Map.ID(to)})
 	}
-	return p.setSlots(&steps), len(steps.steps) == 0
+	return plan
 }
 
 // quiescent reports whether no node is joining or leaving, no handoff is open, and all replicas are in sync.
@@ -108,7 +139,7 @@ func (p *pass) countPrimaries() *primaryCounts {
 		if e.gives[i] = p.placeable(ring.Index(i)) && p.Map.Nodes[i].Weight > 0; e.gives[i] {
 			weight += float64(p.Map.Nodes[i].Weight)
 		}
-		e.takes[i] = e.gives[i] && !p.nodes[i].demoted
+		e.takes[i] = p.takesPrimaries(ring.Index(i))
 	}
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]

@@ -23,17 +23,16 @@ const (
 	maxReceivingBytes = 256 << 20
 	// A node whose memory is full may still receive 1/fullWindow of its limit. It evicts keys until it drops slots.
 	fullWindow = 16
-	// maxHandingOver limits concurrent handoffs, each of which holds its slot's requests for milliseconds.
-	maxHandingOver = 2048
 )
 
 // goal is one slot's target placement, as indexes into State.Map.Nodes.
 type goal struct {
-	active   bool // the goal is not reached yet, and all its nodes are available
-	reached  bool
-	primary  ring.Index
-	replicas replicaSet
-	bytes    int64
+	active      bool // the goal is not reached yet, and all its nodes are available
+	reached     bool
+	handoffCost uint8
+	primary     ring.Index
+	replicas    replicaSet
+	bytes       int64
 }
 
 // goalPool recycles the 0.5 MB goal arrays, which are needed hundreds of times a second during a rebalance.
@@ -52,7 +51,7 @@ type rebalanceState struct {
 	goals    *[ring.Slots]goal // indexed by slot; nil without a rebalance
 	slots    []int             // number of slots syncing to each node
 	bytes    []int64
-	handoffs int
+	handoffs int // how many more may begin
 	left     int // slots not at their goal, including those that this pass changes again
 }
 
@@ -65,6 +64,7 @@ func (p *pass) readGoals() {
 	mv := &p.moving
 	mv.goals, mv.slots, mv.bytes = goalPool.Get().(*[ring.Slots]goal), make([]int, len(p.nodes)), make([]int64, len(p.nodes))
 	clear(mv.goals[:])
+	mv.handoffs = p.handoffBudget()
 	place := r.Places(p.Map)
 	for i := range r.Goals {
 		from := &r.Goals[i]
@@ -73,14 +73,14 @@ func (p *pass) readGoals() {
 		if g.reached = from.Met(slot, place, p.Replicas) && !p.hasDrainingExtra(slot, from, place); g.reached || slot.Primary == ring.None || !p.reachable(from, place) {
 			continue
 		}
-		*g = goal{active: true, primary: place[from.Primary], replicas: noReplicas, bytes: from.Bytes}
+		*g = goal{active: true, handoffCost: uint8(p.handoffCost(from.Slot)), primary: place[from.Primary], replicas: noReplicas, bytes: from.Bytes}
 		for _, c := range from.Copies() {
 			g.replicas.add(place[c])
 		}
 		g.replicas = p.limitReplicas(slot, g.replicas)
 		mv.left++
 		if slot.Next != ring.None {
-			mv.handoffs++
+			mv.handoffs -= int(g.handoffCost)
 		}
 		for n := range g.holders {
 			if slot.ReplicaAt(n) >= 0 && !slot.IsInSync(n) && (p.BatchReplicaChanges || !p.reportedSynced(int(from.Slot), slot, n)) {
@@ -178,8 +178,8 @@ func (p *pass) advance(slot *ring.Slot, g *goal, step *slotStep) bool {
 	switch {
 	case slot.Primary != to && (slot.IsInSync(to) || step.markInSync.has(to)) && !step.markOutOfSync.has(to) && p.nodes[to].healthy && !p.nodes[to].journalFailed:
 		// Hand off before adding more replicas, so that the load moves as early as possible.
-		if p.moving.handoffs < maxHandingOver {
-			p.moving.handoffs++
+		if p.moving.handoffs > 0 {
+			p.moving.handoffs -= int(g.handoffCost)
 			step.next = to
 		}
 		return true

@@ -65,6 +65,7 @@ type sim struct {
 	lost             time.Duration  // when the leader was lost; negative while there is one
 	slots            []uint16       // slots that clients write to
 	acked            map[uint16]int // the last acknowledged write
+	opsPerSec        int64          // what each node reports
 	writes           int
 	log              []string
 }
@@ -171,7 +172,7 @@ func (s *sim) step() error {
 	s.updateFlaps()
 	var d Decision
 	s.cost.decide.measure(func() { d = Decide(s.State) })
-	s.fenced = d.Fenced
+	s.fenced, s.NextHandoffs = d.Fenced, s.pauseAfter(d.Changes)
 	for _, line := range show(Decision{Changes: d.Changes}) {
 		if line != "nothing" {
 			s.log = append(s.log, fmt.Sprintf("%v: %s", s.Now, line))
@@ -274,7 +275,7 @@ func (s *sim) reportOf(n *simNode) *Report {
 	r := &Report{
 		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Demoted: n.demoted, Warming: n.warming, MayExit: n.exitAt > 0,
 		Synced: map[ring.NodeID]SlotSet{}, Behind: map[ring.NodeID]SlotSet{}, Incarnations: maps.Clone(n.links), Replicas: n.replicas,
-		Journal: s.journalOf(n),
+		Journal: s.journalOf(n), OpsPerSec: s.opsPerSec,
 	}
 	for slot := range n.data {
 		r.NonEmpty.Add(slot)

@@ -387,9 +387,22 @@ func (l *Loop) flushDirty() {
 	for _, c := range list {
 		c.dirty = false
 	}
-	l.poll.flush(slices.DeleteFunc(list, l.corked.delays))
+	l.poll.flush(adoptedFirst(slices.DeleteFunc(list, l.corked.delays)))
 	clear(list)
 	l.dirtySpare = list[:0]
+}
+
+// adoptedFirst moves the links between nodes to the front of list, so that the other nodes work while this one writes
+// to its clients. The clients keep their order.
+func adoptedFirst(list []*Conn) []*Conn {
+	clients := len(list) // list[clients:] is in place
+	for i, c := range slices.Backward(list) {
+		if c.ln != nil {
+			clients--
+			list[i], list[clients] = list[clients], c
+		}
+	}
+	return list
 }
 
 // reap runs the Close callbacks and frees the closed connections. The batch's events must all have been handled.

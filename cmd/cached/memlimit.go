@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/cgroup"
+	"github.com/ringcache/ringcache/internal/clock"
 )
 
 const (
 	softLimitInterval = 250 * time.Millisecond
-	minHeapGrowth     = 16 << 20 // bytes that the heap may always grow between two collections
+	cgroupInterval    = 5 * time.Second // between reads of the container's limit, which take a dozen files
+	minHeapGrowth     = 16 << 20        // bytes that the heap may always grow between two collections
 )
 
 // memoryUsage is the input of the Go runtime's soft memory limit, in bytes.
@@ -33,7 +35,7 @@ func (u memoryUsage) softLimit() int64 {
 	return max(u.limit/10*9-u.offHeap, u.overhead+u.live+max(u.live/4, minHeapGrowth))
 }
 
-func readMemoryUsage(offHeap int64) memoryUsage {
+func readMemoryUsage(limit, offHeap int64) memoryUsage {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"},
 		{Name: "/memory/classes/total:bytes"},
@@ -43,7 +45,7 @@ func readMemoryUsage(offHeap int64) memoryUsage {
 	}
 	metrics.Read(samples)
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
-	return memoryUsage{limit: cgroup.Current().Memory, offHeap: offHeap, live: value(0), overhead: value(1) - value(2) - value(3) - value(4)}
+	return memoryUsage{limit: limit, offHeap: offHeap, live: value(0), overhead: value(1) - value(2) - value(3) - value(4)}
 }
 
 // limitGoMemory keeps the runtime's soft memory limit up to date until stop is called, unless GOMEMLIMIT is set.
@@ -51,20 +53,25 @@ func limitGoMemory(offHeap func() int64) (stop func()) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
-	current := readMemoryUsage(offHeap()).softLimit()
+	limit, readAt := cgroup.Current().Memory, time.Now()
+	current := readMemoryUsage(limit, offHeap()).softLimit()
 	debug.SetMemoryLimit(current)
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		ticks := time.Tick(softLimitInterval)
+		ticks, ticker := clock.NewTicker(softLimitInterval)
+		defer ticker.Stop()
 		for {
 			select {
 			case <-done:
 				return
 			case <-ticks:
 			}
+			if time.Since(readAt) >= cgroupInterval {
+				limit, readAt = cgroup.Current().Memory, time.Now()
+			}
 			// Setting the limit stops the world, so skip small changes.
-			if want := readMemoryUsage(offHeap()).softLimit(); max(want-current, current-want) > current/32 {
+			if want := readMemoryUsage(limit, offHeap()).softLimit(); max(want-current, current-want) > current/32 {
 				current = want
 				debug.SetMemoryLimit(current)
 			}

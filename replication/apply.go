@@ -223,7 +223,7 @@ var errEffectTooLong = errors.New("a write was too large to replicate")
 // applyEffect applies or checks one effect. On failure the slot diverges. The caller must hold the slot's latch.
 func (r *Receiver) applyEffect(h header, body []byte, f *replicaSlot, mode applyMode) error {
 	var e effect
-err := e.parse(h, body, r.args)
+	err := e.parse(h, body, r.args)
 	if err != nil {
 		return err
 	}

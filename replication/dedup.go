@@ -40,7 +40,7 @@ type dedupShard struct {
 	mu struct {
 		sync.Mutex
 		origins map[uint64]*origin
-		newest *origin // the most recently used, or nil
+		newest  *origin // the most recently used, or nil
 		evicted tombstones
 		clock   uint64 // logical LRU clock
 	}
@@ -51,7 +51,7 @@ func (t *DedupTable) shard(origin uint64) *dedupShard { return &t.shards[origin>
 
 // origin queues the records of one issuer of write IDs in arrival order, which is roughly the order of their numbers.
 type origin struct {
-	id uint64
+	id    uint64
 	index recordIndex
 	ring  []record // circular buffer; its length is a power of two
 	first int

@@ -322,7 +322,7 @@ func EachEffect(data []byte, fn func(db int, args [][]byte, id writeid.ID, reply
 			return fmt.Errorf("%w: expected an effect", ErrFrame)
 		}
 		var e effect
-err = e.parse(h, body, scratch)
+		err = e.parse(h, body, scratch)
 		if err == nil && len(e.args) == 0 {
 			err = errEffectTooLong
 		}

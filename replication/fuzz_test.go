@@ -141,7 +141,7 @@ func FuzzEffect(f *testing.F) {
 	f.Add(uint8(0), []byte{1, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1})
 	f.Fuzz(func(t *testing.T, info uint8, body []byte) {
 		var e, e2 effect
-err := e.parse(header{uint32(len(body)), frameEffect, info, 3}, body, nil)
+		err := e.parse(header{uint32(len(body)), frameEffect, info, 3}, body, nil)
 		if err != nil {
 			return
 		}

@@ -261,7 +261,7 @@ func (s *Sender) AppendWith(slot uint16, effects, rest []byte) {
 		}
 		size := len(effects) + len(rest)
 		if len(rest) > 0 {
-		effects, rest = s.referToPreSent(effects, rest)
+			effects, rest = s.referToPreSent(effects, rest)
 		}
 		if s.admit(len(effects) + len(rest)) {
 			// A dedup record does not advance the position, whose term may therefore be outdated.
@@ -269,10 +269,10 @@ func (s *Sender) AppendWith(slot uint16, effects, rest []byte) {
 				s.sendTerm(slot, c, at.Term)
 			}
 			if len(rest) == 0 && size < zeroCopyMin {
-			s.put(effects)
+				s.put(effects)
 			} else {
-			s.putZeroCopy(effects, rest)
-			s.mu.buf.markGroup(size)
+				s.putZeroCopy(effects, rest)
+				s.mu.buf.markGroup(size)
 			}
 			c.last.Store(s.mu.buf.end)
 			return

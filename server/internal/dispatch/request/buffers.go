@@ -4,7 +4,7 @@ package request
 const (
 	poolBuffers     = 4096    // maximum number of pooled buffers
 	poolBufferBytes = 4 << 10 // a larger buffer is left to the garbage collector
-	newBufferBytes  = 64     // initial capacity; most replies are short
+	newBufferBytes  = 64      // initial capacity; most replies are short
 )
 
 // Buffers is a pool of byte slices for one event loop. It is not safe for concurrent use.

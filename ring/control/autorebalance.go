@@ -83,7 +83,7 @@ func (p *pass) balanceInputs() []balanceInput {
 // steady reports whether no node is joining or leaving, and every slot has a healthy primary that stays. It returns
 // false while a demoted process is running, because a rebalance would give that node its slots back.
 func (p *pass) steady() bool {
-	if len(p.spreadPlan) > 0 { // a rebalance would cancel the rest
+	if p.spreading() { // a rebalance would cancel the rest
 		return false
 	}
 	for i := range p.nodes {

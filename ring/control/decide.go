@@ -100,8 +100,6 @@ type State struct {
 	HandoffSince func(slot int) uint64
 	// ReplicasSince, if set, returns the epoch at which a slot's replica set last changed, or a later one.
 	ReplicasSince func(slot int) uint64
-
-	spreadPlan []plannedHandoff // Decision.spreadPlan of the previous run
 }
 
 // VoterOp is a kind of Raft membership change.
@@ -136,7 +134,7 @@ type Decision struct {
 	unsettled       bool // a change of primary is pending, so placement should be computed after it
 	underReplicated bool // slots lack replicas that only nodes outside the target could take
 
-	spreadPlan []plannedHandoff // handoffs that even out primaries and have yet to begin
+	gaining []bool // NodeView.Gaining by node index; nil if unchanged
 }
 
 // Decide computes the leader's next actions. It is a pure function.

@@ -1,20 +1,21 @@
 package control
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
 )
 
-// busySim returns three settled nodes with keys in 1,024 slots, each of which reports opsPerSec.
+// busySim returns three settled nodes with keys in 2,048 slots, each of which reports opsPerSec.
 func busySim(t *testing.T, opsPerSec int64) *sim {
 	t.Helper()
 	skipSimUnderRace(t)
 	s := mustSim(t, 1, "a", "b", "c")
 	s.slots = nil
 	s.runFor(t, 5*time.Second)
-	for slot := uint16(0); slot < ring.Slots; slot += 16 {
+	for slot := uint16(0); slot < ring.Slots; slot += 8 {
 		s.slots = append(s.slots, slot)
 	}
 	s.opsPerSec = opsPerSec
@@ -48,8 +49,8 @@ func (s *sim) mostHeld(t *testing.T) (most int) {
 	if err := s.checkSettled(); err != nil {
 		t.Error(err)
 	}
-	if len(s.placement.spreadPlan) > 0 {
-		t.Errorf("%d handoffs are still planned", len(s.placement.spreadPlan))
+	if s.spreading() {
+		t.Error("a node is still gaining primaries")
 	}
 	return most
 }
@@ -71,23 +72,23 @@ func TestHandoffSteps(t *testing.T) {
 			if q, b := quiet.mostHeld(t), busy.mostHeld(t); q <= 2*handoffStep || b != handoffStep {
 				t.Errorf("slots with keys held at once: %d when quiet, %d when busy", q, b)
 			}
-			if q, b := quiet.ledBy("b"), busy.ledBy("b"); q != b {
+			if q, b := quiet.ledBy("b"), busy.ledBy("b"); max(q-b, b-q) > 2 { // each giver's part is rounded
 				t.Errorf("slots with keys that b gets: %d when quiet, %d when busy", q, b)
 			}
 		})
 	}
 }
 
-// betweenSteps returns a busy cluster that has handed the first step of slots back to b.
-func betweenSteps(t *testing.T) *sim {
+// betweenSteps returns a busy cluster that has handed that many steps of slots back to b.
+func betweenSteps(t *testing.T, steps int) *sim {
 	t.Helper()
 	s := busySim(t, busyOpsPerSec)
 	if err := s.event("restart", s.nodes[id("b")]); err != nil {
 		t.Fatal(err)
 	}
-	for end := s.Now + time.Minute; len(s.placement.spreadPlan) == 0 || s.held() > 0; s.runFor(t, simStep) {
+	for end := s.Now + time.Minute; !s.spreading() || s.ledBy("b") < steps*handoffStep || s.held() > 0; s.runFor(t, simStep) {
 		if s.Now > end {
-			t.Fatal("no step has ended")
+			t.Fatal("too few steps have ended")
 		}
 	}
 	return s
@@ -95,7 +96,7 @@ func betweenSteps(t *testing.T) *sim {
 
 func TestPauseBetweenHandoffSteps(t *testing.T) {
 	t.Parallel()
-	s := betweenSteps(t)
+	s := betweenSteps(t, 1)
 	if due := s.nextDue(); due != s.Now+handoffPause {
 		t.Errorf("the controller runs again after %v", due-s.Now)
 	}
@@ -112,7 +113,7 @@ func TestPauseBetweenHandoffSteps(t *testing.T) {
 
 func TestDemotionBetweenHandoffSteps(t *testing.T) {
 	t.Parallel()
-	s := betweenSteps(t)
+	s := betweenSteps(t, 1)
 	changes, _, err := s.failover(id("b"))
 	if err == nil {
 		err = s.apply(changes...)
@@ -123,5 +124,30 @@ func TestDemotionBetweenHandoffSteps(t *testing.T) {
 	s.nodes[id("b")].demoted = true
 	if s.mostHeld(t); s.ledBy("b") != 0 {
 		t.Errorf("the demoted node is primary of %d slots with keys", s.ledBy("b"))
+	}
+}
+
+// After any of these, b gets its full share although it already has over half.
+func TestInterruptedHandoffSteps(t *testing.T) {
+	t.Parallel()
+	for name, interrupt := range map[string]func(*sim) error{
+		"new leader":     func(s *sim) error { s.elect(s.nodes[id("c")]); return nil },
+		"second restart": func(s *sim) error { return s.event("restart", s.nodes[id("b")]) },
+		"cancelled rebalance": func(s *sim) error {
+			err := s.rebalance([]string{"16368=a:c"})
+			return errors.Join(err, s.step(), s.cancel())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := betweenSteps(t, 3)
+			if err := interrupt(s); err != nil {
+				t.Fatal(err)
+			}
+			s.mostHeld(t)
+			e, b := s.newFacts().countPrimaries(), s.node("b")
+			if e.has[b] < e.share[b]-2 {
+				t.Errorf("b is primary of %v slots with keys, and its share is %v", e.has[b], e.share[b])
+			}
+		})
 	}
 }

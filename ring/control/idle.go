@@ -42,6 +42,7 @@ func (l *leadership) stillIdle(now time.Duration) bool {
 // publishView rebuilds the leader's View. An unchanged view keeps its number; see leaseReply.SameView.
 func (l *leadership) publishView(s *State, d *Decision) {
 	v, before := l.buildView(s), l.view.Load()
+	d.markGaining(s, v.Nodes)
 	v.Placing = l.placement.pending(s, d)
 	v.Loss.add(d.Changes[d.resets:], s.Wall)
 	if before != nil {

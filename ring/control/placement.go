@@ -17,16 +17,15 @@ type placement struct {
 	replicas    int
 	epoch       uint64 // map epoch as of the last run
 
-	target                 *ring.Map        // the last result of ring.Target, or nil
-	targetRebalanceID      uint64           // the rebalanceID that target was computed for
-	busy                   bool             // ring.Target is running in the background
-	forceRefresh           bool             // recompute even if the nodes are unchanged
-	changedDuringRebalance bool             // the nodes changed while a rebalance was running
-	primariesStale         bool             // spreadPrimaries has moved slots since target was computed
-	queryIsFresh           bool             // spreadPrimaries has moved no slot since the last run began
-	needsSpread            bool             // the nodes changed, so primaries may need evening out
-	incarnationSum         uint64           // changes when any node restarts
-	spreadPlan             []plannedHandoff // of the last Decision
+	target                 *ring.Map // the last result of ring.Target, or nil
+	targetRebalanceID      uint64    // the rebalanceID that target was computed for
+	busy                   bool      // ring.Target is running in the background
+	forceRefresh           bool      // recompute even if the nodes are unchanged
+	changedDuringRebalance bool      // the nodes changed while a rebalance was running
+	primariesStale         bool      // spreadPrimaries has moved slots since target was computed
+	queryIsFresh           bool      // spreadPrimaries has moved no slot since the last run began
+	needsSpread            bool      // the nodes changed, so primaries may need evening out
+	incarnationSum         uint64    // changes when any node restarts
 	reply                  chan *ring.Map
 
 	// primary and copies hold each slot's target nodes, as indexes into ids, the current map's node list.
@@ -68,7 +67,6 @@ func (pl *placement) nextQuery(s *State, d *Decision) (placementQuery, bool) {
 	if d.spreadStarted {
 		pl.primariesStale, pl.queryIsFresh, pl.forceRefresh = true, false, true
 	}
-	pl.spreadPlan = d.spreadPlan
 	pl.trackRestarts(s.Map, d)
 	// Wait for the map with these changes, or the result would move slots back.
 	if pl.busy || d.unsettled || len(d.Changes) > 0 {
@@ -81,7 +79,7 @@ func (pl *placement) nextQuery(s *State, d *Decision) (placementQuery, bool) {
 		moves = pl.rebalanceID // recompute when the rebalance has ended
 	}
 	same := slices.Equal(now, pl.nodes) && s.Replicas == pl.replicas
-	changed := pl.forceRefresh && len(d.spreadPlan) == 0 || !same || moves != pl.rebalanceID || d.underReplicated && s.Map.Epoch != pl.epoch
+	changed := pl.forceRefresh && !s.spreading() || !same || moves != pl.rebalanceID || d.underReplicated && s.Map.Epoch != pl.epoch
 	if !changed || !p.allReported() {
 		return placementQuery{}, false
 	}
@@ -124,7 +122,8 @@ func (p *pass) placementNodes() []placementNode {
 // pending reports whether empty slots may still move: the target for the current nodes is not computed, or not reached.
 // The map alone does not show this, because it has no handoff between two steps.
 func (pl *placement) pending(s *State, d *Decision) bool {
-	return d.placing || len(d.spreadPlan) > 0 || pl.busy || !slices.Equal(s.newFacts().placementNodes(), pl.nodes)
+	p := s.newFacts()
+	return d.placing || pl.busy || s.spreading() && p.nodesQuiescent() || !slices.Equal(p.placementNodes(), pl.nodes)
 }
 
 // placing reports whether a handoff is open, or an empty slot is still on its way to its target primary or replicas.
@@ -227,8 +226,7 @@ func (pl *placement) fill(s *State) {
 		pl.primariesStale = pl.primariesStale && !pl.queryIsFresh
 	default:
 	}
-	s.spreadPlan = pl.spreadPlan
-	s.Spread = (len(pl.spreadPlan) > 0 || pl.needsSpread && !pl.primariesStale) && !pl.busy && lastRebalanceID(s.Map) == pl.rebalanceID
+	s.Spread = (s.spreading() || pl.needsSpread && !pl.primariesStale) && !pl.busy && lastRebalanceID(s.Map) == pl.rebalanceID
 	s.TargetPrimary, s.TargetReplicas, s.Movable, s.TargetIsCurrent = nil, nil, pl.movable, !pl.busy && pl.epoch == s.Map.Epoch
 	if pl.target == nil {
 		return

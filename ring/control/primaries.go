@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
@@ -21,6 +22,7 @@ const spreadThreshold = 0.5
 // primaryCounts counts non-empty slots per node.
 type primaryCounts struct {
 	gives, takes []bool    // whether each node may give or receive slots; standbys do neither
+	gaining      []bool    // NodeView.Gaining; transfers sets it for exactly the nodes that it gives slots
 	has, share   []float64 // each node's actual and fair number of primary slots
 	ready        []float64 // at [from*nodes+to]: primary slots of from that are in sync on to
 	nodes        int
@@ -29,65 +31,61 @@ type primaryCounts struct {
 // minSpreadSlots is the smallest deficit worth fixing, so that slots do not move for every few new keys.
 const minSpreadSlots = 16
 
-// plannedHandoff is a handoff that may begin as long as the slot is in that term.
-type plannedHandoff struct {
-	slot uint16
-	term uint64
-	to   ring.NodeID
-}
-
-// spreadPrimaries adds the next step of handoffs that even out the primaries to d, if d changes nothing else.
+// spreadPrimaries adds the next step of handoffs that even out the primaries to d, if d changes nothing else. Each step
+// is planned afresh, so it may follow any failure.
 func (p *pass) spreadPrimaries(d *Decision) {
-	if p.fullReplicas == 0 || p.Map.Rebalance.Running() {
+	if p.fullReplicas == 0 || len(p.endRebalance()) > 0 {
+		d.gaining = make([]bool, len(p.nodes))
 		return
 	}
-	d.spreadPlan = p.spreadPlan
-	if len(d.Changes) > 0 || d.unsettled || !p.Spread || !p.quiescent() {
+	budget := p.handoffBudget()
+	if len(d.Changes) > 0 || d.unsettled || !p.Spread || p.Map.Rebalance.Running() || budget == 0 || !p.quiescent() {
 		return
 	}
-	if len(d.spreadPlan) == 0 {
-		d.spreadPlan = p.planSpread()
-		d.spreadDone = len(d.spreadPlan) == 0
-	}
-	var steps stepGroups
-	for budget := p.handoffBudget(); budget > 0 && len(d.spreadPlan) > 0; d.spreadPlan = d.spreadPlan[1:] {
-		h := &d.spreadPlan[0]
-		slot, to := &p.Map.Slots[h.slot], p.Map.IndexOf(h.to)
-		if slot.Epoch != h.term || to == ring.None || !slot.IsInSync(to) || !p.takesPrimaries(to) {
-			continue
-		}
-		step := newStep(slot)
-		step.next = to
-		steps.add(step, h.slot)
-		budget -= p.handoffCost(h.slot)
-	}
-	d.Changes = p.setSlots(&steps)
-	d.spreadStarted = len(d.Changes) > 0
-}
-
-func (p *pass) takesPrimaries(i ring.Index) bool {
-	return p.placeable(i) && p.Map.Nodes[i].Weight > 0 && !p.nodes[i].demoted
-}
-
-// planSpread returns the handoffs that even out the primaries, in slot order. The cluster must be quiescent.
-func (p *pass) planSpread() (plan []plannedHandoff) {
 	e := p.countPrimaries()
-	give := e.transfers(p.MinSpreadSlots)
-	if give == nil {
-		return nil
+	var more bool
+	if give := e.transfers(p.MinSpreadSlots); give != nil {
+		d.Changes, more = p.spreadStep(give, budget)
 	}
+	if d.gaining = e.gaining; !more {
+		clear(d.gaining)
+	}
+	d.spreadStarted, d.spreadDone = len(d.Changes) > 0, len(d.Changes) == 0
+}
+
+// spreading reports whether further steps of spreadPrimaries are due.
+func (s *State) spreading() bool {
+	return slices.ContainsFunc(s.Map.Nodes, func(n ring.Node) bool { return s.LastView[n.ID].Gaining })
+}
+
+// markGaining sets NodeView.Gaining in the nodes of the view that follows d.
+func (d *Decision) markGaining(s *State, nodes map[ring.NodeID]NodeView) {
+	for i := range s.Map.Nodes {
+		id := s.Map.Nodes[i].ID
+		if d.gaining == nil && s.LastView[id].Gaining || d.gaining != nil && d.gaining[i] {
+			v := nodes[id]
+			v.Gaining = true
+			nodes[id] = v
+		}
+	}
+}
+
+// spreadStep returns handoffs for a result of transfers, of at most budget non-empty slots, and whether more remain.
+func (p *pass) spreadStep(give []float64, budget int) (changes []ring.Change, more bool) {
+	var steps stepGroups
+	n := len(p.nodes)
 	from, to := ring.None, ring.None // the previous slot's move, which adjacent slots follow
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
 		keyed := slot.Primary != ring.None && p.nodes[slot.Primary].report.NonEmpty.Has(uint16(i))
-		if slot.Primary != from || to == ring.None || !slot.IsInSync(to) || give[int(from)*e.nodes+int(to)] < 1 {
+		if slot.Primary != from || to == ring.None || !slot.IsInSync(to) || give[int(from)*n+int(to)] < 1 {
 			from, to = slot.Primary, ring.None
 			if !keyed {
 				continue
 			}
 			for k, r := range slot.Copies() {
-				if slot.InSync>>k&1 == 1 && give[int(from)*e.nodes+int(r)] >= 1 &&
-					(to == ring.None || give[int(from)*e.nodes+int(r)] > give[int(from)*e.nodes+int(to)]) {
+				if slot.InSync>>k&1 == 1 && give[int(from)*n+int(r)] >= 1 &&
+					(to == ring.None || give[int(from)*n+int(r)] > give[int(from)*n+int(to)]) {
 					to = r
 				}
 			}
@@ -96,21 +94,34 @@ func (p *pass) planSpread() (plan []plannedHandoff) {
 			}
 		}
 		if keyed {
-			give[int(from)*e.nodes+int(to)]--
+			if budget--; budget < 0 {
+				break
+			}
+			give[int(from)*n+int(to)]--
 		}
-		plan = append(plan, plannedHandoff{uint16(i), slot.Epoch, p.Map.ID(to)})
+		step := newStep(slot)
+		step.next = to
+		steps.add(step, uint16(i))
 	}
-	return plan
+	return p.setSlots(&steps), budget < 0
 }
 
-// quiescent reports whether no node is joining or leaving, no handoff is open, and all replicas are in sync.
-func (p *pass) quiescent() bool {
+// nodesQuiescent reports whether no node is joining or leaving.
+func (p *pass) nodesQuiescent() bool {
 	for i := range p.nodes {
 		f := &p.nodes[i]
 		drained := p.Map.Nodes[i].Draining && f.healthy && !f.leaving
 		if f.warming || !p.placeable(ring.Index(i)) && !f.absent && !drained {
 			return false
 		}
+	}
+	return true
+}
+
+// quiescent reports whether the nodes are quiescent, no handoff is open, and all replicas are in sync.
+func (p *pass) quiescent() bool {
+	if !p.nodesQuiescent() {
+		return false
 	}
 	copies := min(p.Replicas, p.placeableCount-1)
 	for i := range p.Map.Slots {
@@ -139,7 +150,8 @@ func (p *pass) countPrimaries() *primaryCounts {
 		if e.gives[i] = p.placeable(ring.Index(i)) && p.Map.Nodes[i].Weight > 0; e.gives[i] {
 			weight += float64(p.Map.Nodes[i].Weight)
 		}
-		e.takes[i] = p.takesPrimaries(ring.Index(i))
+		e.takes[i] = e.gives[i] && !p.nodes[i].demoted
+		e.gaining = append(e.gaining, p.LastView[p.Map.Nodes[i].ID].Gaining)
 	}
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
@@ -167,13 +179,14 @@ func (p *pass) countPrimaries() *primaryCounts {
 	return e
 }
 
-// transfers returns how many slots to hand off, indexed like ready, to nodes that lack at least fewest. It returns nil
-// if there are none.
+// transfers returns how many slots to hand off, indexed like ready, to nodes that are gaining or lack at least fewest.
+// It returns nil if there are none.
 func (c *primaryCounts) transfers(fewest int) []float64 {
 	var give []float64
 	for to := range c.share {
 		need := c.share[to] - c.has[to]
-		if !c.takes[to] || need < float64(fewest) || c.has[to] > spreadThreshold*c.share[to] {
+		due := c.gaining[to] && need >= 1 || need >= float64(fewest) && c.has[to] <= spreadThreshold*c.share[to]
+		if c.gaining[to] = false; !c.takes[to] || !due {
 			continue
 		}
 		// Each node gives in proportion to its surplus, limited to the slots that the receiver has in sync.
@@ -193,6 +206,7 @@ func (c *primaryCounts) transfers(fewest int) []float64 {
 		if give == nil {
 			give = make([]float64, len(c.ready))
 		}
+		c.gaining[to] = true
 		part := min(1, need/surplus)
 		for from := range c.share {
 			n := float64(int(spare(from)*part + 0.5))

@@ -172,6 +172,9 @@ func (s *sim) step() error {
 	s.updateFlaps()
 	var d Decision
 	s.cost.decide.measure(func() { d = Decide(s.State) })
+	view := map[ring.NodeID]NodeView{}
+	d.markGaining(&s.State, view)
+	s.LastView = view
 	s.fenced, s.NextHandoffs = d.Fenced, s.pauseAfter(d.Changes)
 	for _, line := range show(Decision{Changes: d.Changes}) {
 		if line != "nothing" {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
@@ -44,13 +45,13 @@ func (s *Service) handleFileQueries() {
 
 // Run applies the node's ACL file when that is due, and retries a failed write of the state file, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	tick := time.NewTicker(reconcileEvery)
+	ticks, tick := clock.NewTicker(reconcileEvery)
 	defer tick.Stop()
 	for logged := ""; ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-ticks:
 		}
 		_ = s.save() // confirm has logged the first failure
 		if why := s.Reconcile(ctx); why != "" && why != logged && ctx.Err() == nil {

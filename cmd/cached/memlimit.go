@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	softLimitInterval = 250 * time.Millisecond
-	cgroupInterval    = 5 * time.Second // between reads of the container's limit, which take a dozen files
-	minHeapGrowth     = 16 << 20        // bytes that the heap may always grow between two collections
+	softLimitInterval = 200 * time.Millisecond // up to half as long again; see clock.Every
+	cgroupInterval    = 5 * time.Second        // between reads of the container's limit, which take a dozen files
+	minHeapGrowth     = 16 << 20               // bytes that the heap may always grow between two collections
 )
 
 // memoryUsage is the input of the Go runtime's soft memory limit, in bytes.

@@ -34,7 +34,7 @@ func TestSoftLimitFollowsKeyspace(t *testing.T) {
 			var offHeap atomic.Int64
 			defer limitGoMemory(offHeap.Load)()
 			offHeap.Store(memory / 4)
-			<-time.After(softLimitInterval) // fake time
+			<-time.After(softLimitInterval * 3 / 2) // fake time
 			synctest.Wait()
 			if got := debug.SetMemoryLimit(-1); got != want {
 				t.Errorf("GOMEMLIMIT=%s: %d, want %d", env, got, want)

@@ -84,7 +84,7 @@ func (r *Reader) Next() (Command, bool, error) {
 	return Command{Args: args, Raw: raw}, args != nil, err
 }
 
-// NextArgs is like [Reader.Next], but returns the fields of the Command, or nil. They stay in registers, which is faster.
+// NextArgs is like [Reader.Next], but returns the fields of the Command, or nil. They stay in registers.
 func (r *Reader) NextArgs() (args [][]byte, raw []byte, err error) {
 	for r.err == nil {
 		args, raw, v := r.parse()

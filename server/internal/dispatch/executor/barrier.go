@@ -133,8 +133,11 @@ func (e *Executor) NeedsAcks(slot uint16) bool {
 	if e.view.Settings.AcksPrimary || e.view.NoReplicas {
 		return wait
 	}
-	entry := &e.view.Map.Slots[slot]
-	for _, i := range entry.Copies() {
+	var replicas []ring.Index
+	if !e.allAcked() {
+		replicas = e.view.Map.Slots[slot].Copies()
+	}
+	for _, i := range replicas {
 		f := e.repl.Replicas[i]
 		if f == nil || !f.Waits(slot) {
 			continue
@@ -152,6 +155,16 @@ func (e *Executor) NeedsAcks(slot uint16) bool {
 		e.Barrier.slots = append(e.Barrier.slots, slot)
 	}
 	return wait
+}
+
+// fewNodes is the cluster size up to which checking all streams is cheaper than the cache misses of checking one slot.
+const fewNodes = 6
+
+// allAcked reports whether the replicas are known to have everything, so that no slot needs to be checked.
+func (e *Executor) allAcked() bool {
+	return len(e.repl.Replicas) <= fewNodes && !slices.ContainsFunc(e.repl.Replicas, func(f replicator.Replica) bool {
+		return f != nil && (f.End() > f.Acked() || f.AnyUnverified())
+	})
 }
 
 // lostSlot reports whether node id is the primary of slot in old, and the primary or slot epoch differs in now.

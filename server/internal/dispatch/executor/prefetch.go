@@ -24,9 +24,11 @@ type lookahead struct {
 }
 
 // prefetch loads the per-slot state that a command needs into the CPU cache. Callers hash a key between two calls:
-// prefetches in a tight loop measured slower.
-func (e *Executor) prefetch(slot uint16, write bool) {
-	e.counters.Prefetch(slot)
+// prefetches in a tight loop measured slower. acked is a recent result of allAcked.
+func (e *Executor) prefetch(slot uint16, write, acked bool) {
+	if e.counters.Prefetch(slot); acked && !write {
+		return
+	}
 	e.shared.Ownership.Replicator.Prefetch(slot, write)
 	if !e.view.NoReplicas {
 		e.view.Prefetch(slot)
@@ -52,10 +54,11 @@ func (e *Executor) PrefetchRequests(rd *resp.Reader, db int) []command.KeyHint {
 	}
 	write := a.writes != e.counters.Count[stats.Writes] // the commands are not parsed yet, so expect what came before
 	a.writes = e.counters.Count[stats.Writes]
+	acked := e.allAcked()
 	last := -1 // the commands of a transaction often have the same key
 	for i, key := range keys {
 		if h := &hints[i]; key != nil && local[i] && (last < 0 || h.Slot != hints[last].Slot || !bytes.Equal(key, keys[last])) {
-			e.prefetch(h.Slot, write)
+			e.prefetch(h.Slot, write, acked)
 			h.Hash, h.Hashed, last = a.refs.Add(e.Ctx.KS, h.Slot, db, key), true, i
 		}
 	}
@@ -74,7 +77,7 @@ func (e *Executor) SlotOf(key []byte) uint16 {
 
 // PrefetchFrames is [Executor.PrefetchRequests] for the request frames at the start of p.
 func (e *Executor) PrefetchFrames(p []byte) []command.KeyHint {
-	a, n := &e.lookahead, 0
+	a, n, acked := &e.lookahead, 0, e.allAcked()
 	a.hints[0].Set(nil, 0)
 	for ; e.view.Leased && n < store.MaxPrefetch; n++ {
 		var h bus.Header
@@ -88,7 +91,7 @@ func (e *Executor) PrefetchFrames(p []byte) []command.KeyHint {
 		hint.Set(nil, 0)
 		if _, request, whole := request.CutID(&h, payload); whole && h.Type == bus.FrameRequest && h.Flags&bus.FlagPart == 0 {
 			if key, size := resp.KeyOf(request); size > 0 && key != nil {
-				e.prefetch(h.Slot, h.Flags&bus.FlagWriteID != 0)
+				e.prefetch(h.Slot, h.Flags&bus.FlagWriteID != 0, acked)
 				hint.Set(key, ring.SlotOf(key))
 				hint.Hash, hint.Hashed = a.refs.Add(e.Ctx.KS, h.Slot, int(h.DB), key), true
 			}

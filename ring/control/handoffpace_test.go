@@ -72,8 +72,10 @@ func TestHandoffSteps(t *testing.T) {
 			if q, b := quiet.mostHeld(t), busy.mostHeld(t); q <= 2*handoffStep || b != handoffStep {
 				t.Errorf("slots with keys held at once: %d when quiet, %d when busy", q, b)
 			}
-			if q, b := quiet.ledBy("b"), busy.ledBy("b"); max(q-b, b-q) > 2 { // each giver's part is rounded
-				t.Errorf("slots with keys that b gets: %d when quiet, %d when busy", q, b)
+			for _, n := range []string{"a", "b", "c"} {
+				if q, b := quiet.ledBy(n), busy.ledBy(n); max(q-b, b-q) > 2 { // each giver's part is rounded
+					t.Errorf("slots with keys that %s has: %d when quiet, %d when busy", n, q, b)
+				}
 			}
 		})
 	}

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"math"
 	"slices"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -45,7 +46,8 @@ func (p *pass) spreadPrimaries(d *Decision) {
 	e := p.countPrimaries()
 	var more bool
 	if give := e.transfers(p.MinSpreadSlots); give != nil {
-		d.Changes, more = p.spreadStep(give, budget)
+		more = e.limit(give, float64(budget))
+		d.Changes = p.spreadStep(give)
 	}
 	if d.gaining = e.gaining; !more {
 		clear(d.gaining)
@@ -70,8 +72,8 @@ func (d *Decision) markGaining(s *State, nodes map[ring.NodeID]NodeView) {
 	}
 }
 
-// spreadStep returns handoffs for a result of transfers, of at most budget non-empty slots, and whether more remain.
-func (p *pass) spreadStep(give []float64, budget int) (changes []ring.Change, more bool) {
+// spreadStep returns the handoffs for a result of transfers.
+func (p *pass) spreadStep(give []float64) []ring.Change {
 	var steps stepGroups
 	n := len(p.nodes)
 	from, to := ring.None, ring.None // the previous slot's move, which adjacent slots follow
@@ -94,16 +96,13 @@ func (p *pass) spreadStep(give []float64, budget int) (changes []ring.Change, mo
 			}
 		}
 		if keyed {
-			if budget--; budget < 0 {
-				break
-			}
 			give[int(from)*n+int(to)]--
 		}
 		step := newStep(slot)
 		step.next = to
 		steps.add(step, uint16(i))
 	}
-	return p.setSlots(&steps), budget < 0
+	return p.setSlots(&steps)
 }
 
 // nodesQuiescent reports whether no node is joining or leaving.
@@ -216,6 +215,24 @@ func (c *primaryCounts) transfers(fewest int) []float64 {
 		}
 	}
 	return give
+}
+
+// limit cuts a result of transfers down to budget slots, and reports whether it had more. All givers keep their
+// proportions. Receivers are served one after the other, because taking turns would fragment the map.
+func (c *primaryCounts) limit(give []float64, budget float64) (more bool) {
+	for to := range c.nodes {
+		all := 0.0
+		for i := to; i < len(give); i += c.nodes {
+			all += give[i]
+		}
+		left := min(all, budget)
+		more, budget = more || left < all, budget-left
+		for i := to; all > 0; i += c.nodes {
+			part := math.Round(give[i] * left / all)
+			give[i], all, left = part, all-give[i], left-part
+		}
+	}
+	return more
 }
 
 // markDemoted records a manual failover on the leader, and on the node, which reports it to future leaders.

@@ -18,3 +18,10 @@ func TestAppendPartialGrowth(t *testing.T) {
 		t.Errorf("%d frames moved the buffer %d times", frames, moves)
 	}
 }
+
+func TestAppendReplyHeader(t *testing.T) {
+	want := AppendHeader([]byte("x"), Header{Bytes: MaxPayload, ID: 0xfedcba98, Type: FrameReply, Flags: FlagMoved})
+	if got := AppendReplyHeader([]byte("x"), 0xfedcba98, FlagMoved, MaxPayload); string(got) != string(want) {
+		t.Errorf("got %x, want %x", got, want)
+	}
+}

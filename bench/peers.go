@@ -112,14 +112,15 @@ func (s *subject) startProxy(ctx context.Context) error {
 	if err := s.requireProgram("nutcracker"); err != nil {
 		return err
 	}
-	ports := freePorts(2) // client port and mandatory stats port
-	config := fmt.Sprintf(proxyConfig, addr(ports[0]))
+	servers := ""
 	for i := range proxyStores {
 		if err := s.startRedis(ctx); err != nil {
 			return err
 		}
-		config += fmt.Sprintf("   - %s:1\n", addr(s.ports[i]))
+		servers += fmt.Sprintf("   - %s:1\n", addr(s.ports[i]))
 	}
+	ports := freePorts(2) // client port and mandatory stats port; chosen last, or a server could take one
+	config := fmt.Sprintf(proxyConfig, addr(ports[0])) + servers
 	file := filepath.Join(s.dir, "twemproxy.yml")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		return err

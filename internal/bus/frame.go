@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/slots"
 )
 
@@ -167,47 +166,4 @@ func (h *Header) Parse(p []byte) (ok bool, err error) {
 		return false, fmt.Errorf("%w: slot %d, database %d", ErrFrame, h.Slot, h.DB)
 	}
 	return true, nil
-}
-
-// maxKeptFrame is the size up to which a connection between nodes keeps its buffer for partial frames.
-const maxKeptFrame = 256 << 10
-
-// maxRead is the most that one read of a connection between nodes delivers, in bytes.
-const maxRead = 64 << 10
-
-// AppendPartial appends the newly read bytes p to in, which holds an incomplete frame. frame is the offset in the
-// buffer at which that frame ends, or 0 if unknown. A long frame is allocated at once, to avoid repeated copying. The
-// buffer grows by at least a quarter, because the caller may be collecting a series of frames.
-func AppendPartial(in, p []byte, frame int) []byte {
-	if frame > maxKeptFrame && frame > cap(in) {
-		capacity := max(frame+maxRead, cap(in)+cap(in)/4) // the last read may include the start of the next frame
-		in = longcopy.Append(longcopy.Alloc(capacity), in)
-	}
-	return append(in, p...)
-}
-
-// FrameSize returns the size of the first frame in p, including its header, or 0 if the header is short or invalid.
-func FrameSize(p []byte) int {
-	h, ok, err := ParseHeader(p)
-	if !ok || err != nil {
-		return 0
-	}
-	return HeaderSize + int(h.Bytes)
-}
-
-// KeepRest saves the unparsed bytes, rest, for the next read. It reuses the input buffer, which rest may alias.
-func KeepRest(in, rest []byte) []byte {
-	if len(rest) > 0 && len(rest) == len(in) {
-		return in // nothing was consumed; avoid copying a large frame after each read
-	}
-	if len(rest) == 0 {
-		if cap(in) > maxKeptFrame {
-			return nil
-		}
-		return in[:0]
-	}
-	if cap(in) > 4*maxKeptFrame && len(rest) < maxKeptFrame {
-		in = nil
-	}
-	return append(in[:0], rest...)
 }

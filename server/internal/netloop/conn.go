@@ -38,7 +38,6 @@ type Conn struct {
 	flushProgress
 	flushState
 
-	sizeHint      sizeHint
 	isUnix        bool
 	blocked       bool // waiting for the socket to become writable
 	held          bool // some output waits for Release
@@ -107,44 +106,6 @@ func (c *Conn) Dirty() {
 	c.loop.dirty = append(c.loop.dirty, c)
 }
 
-// Reserve ensures capacity for n more bytes in Out. It may reallocate Out, which invalidates earlier slices of it.
-func (c *Conn) Reserve(n int) {
-	if cap(c.Out)-len(c.Out) >= n {
-		return
-	}
-	old := c.Out
-	size := len(old) + n
-	if size > 1<<(poolMinShift+poolClasses-1) {
-		size += size / 4 // beyond the size classes, grow geometrically to amortize the copying
-	}
-	c.Out = longcopy.Append(c.loop.pool.get(size), old)
-	c.loop.pool.put(old)
-}
-
-// earlyFlushBytes is the threshold of [Conn.FlushIfLarge]: half of the largest hinted buffer, so the next reply fits.
-const earlyFlushBytes = 1 << (poolMinShift + maxHintClass - 1)
-
-// FlushIfLarge writes the output now if it is large, and reports whether it was. Handlers call it between requests, so
-// that large replies reuse a few cached buffers instead of accumulating until the batch ends.
-func (c *Conn) FlushIfLarge() bool {
-	if len(c.Out)-c.sent < earlyFlushBytes && c.zeroCopy == nil {
-		return false
-	}
-	c.flushEarly()
-	return true
-}
-
-// flushEarly is the slow path of FlushIfLarge, split off so that the fast path is inlined.
-func (c *Conn) flushEarly() {
-	if c.writableLen()-c.sent < earlyFlushBytes || c.blocked || c.closing || c.eof || c.closed {
-		return
-	}
-	c.flush()
-	if cap(c.Out) == 0 && !c.closed {
-		c.Out = c.loop.pool.getHinted(c.sizeHint)
-	}
-}
-
 // NotifyDrained requests a Drained call once the output is written, even if no write blocks. It is for streaming.
 func (c *Conn) NotifyDrained() { c.notifyDrained = true }
 
@@ -186,6 +147,10 @@ func (c *Conn) Unacked() int { return c.Backlog() + max(0, c.sock.unacked()) }
 
 // ReadShort limits each Data call to ShortRead bytes, which bounds the time that it takes.
 func (c *Conn) ReadShort(on bool) { c.short = on }
+
+// LongInput is the size in bytes from which a partly received value or frame should turn on [Conn.ReadLong]. Reads
+// then usually hold few requests. At worst, a pipeline of mixed sizes gets a few times its share of a batch.
+const LongInput = 4 << 10
 
 // ReadLong allows several reads per batch, to speed up a large transfer. The portable transport ignores it.
 func (c *Conn) ReadLong(on bool) { c.long = on }
@@ -316,20 +281,18 @@ func (c *Conn) canRead() bool { return !c.paused && !c.closing && !c.eof && !c.c
 func (c *Conn) deliver(p []byte) {
 	pool := &c.loop.pool
 	if cap(c.Out) == 0 {
-		c.Out = pool.getHinted(c.sizeHint)
+		c.Out = pool.Get(minOutput)
 	}
 	c.handler.Data(c, p)
 	if len(c.Out) == 0 {
-		pool.put(c.Out)
+		pool.Put(c.Out)
 		c.Out = nil
 	}
 }
 
 // recycleOut returns Out to the pool after it is completely written.
 func (c *Conn) recycleOut() {
-	pool := &c.loop.pool
-	c.sizeHint.note(len(c.Out))
-	pool.put(c.Out)
+	c.loop.pool.Put(c.Out)
 	c.base += int64(len(c.Out))
 	c.Out, c.sent = nil, 0
 }

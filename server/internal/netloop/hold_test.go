@@ -101,7 +101,7 @@ func TestHoldAtRandom(t *testing.T) {
 				c.Release(c.heldFrom + rnd.Int64N(c.Produced()-c.heldFrom+1))
 			}
 			if ease {
-				c.FlushIfLarge()
+				c.FlushIfLarge(LargeOutput)
 			}
 		})
 		if rnd.IntN(10) == 0 {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bufpool"
 	"github.com/ringcache/ringcache/internal/clock"
 )
 
@@ -20,7 +21,7 @@ type Loop struct {
 	group *Group
 	opts  *Options
 	poll  poller
-	pool  bufferPool
+	pool  bufpool.Pool
 
 	now  int64         // unix milliseconds at the start of the batch
 	mono time.Duration // since Options.Origin at the start of the batch
@@ -74,6 +75,9 @@ func newLoop(g *Group, index int) (*Loop, error) {
 	}
 	return l, nil
 }
+
+// Buffers returns the pool that the output buffers come from. Handlers may use it too.
+func (l *Loop) Buffers() *bufpool.Pool { return &l.pool }
 
 // Now returns the wall clock in unix milliseconds, read once a batch.
 func (l *Loop) Now() (unixMilli int64) { return l.now }
@@ -343,7 +347,7 @@ func (l *Loop) swapQueue() {
 }
 
 func (l *Loop) tick() {
-	l.pool.tick()
+	l.pool.Shrink()
 	l.poll.tick(l)
 	l.nextTick = l.mono + TickInterval
 	l.tickBy = l.nextTick
@@ -419,7 +423,7 @@ func (l *Loop) reap() {
 			c.sock.onRelease()
 		}
 		c.releaseZeroCopy()
-		l.pool.put(c.Out)
+		l.pool.Put(c.Out)
 		c.Out, c.sent = nil, 0
 		l.conns[c.slot] = nil
 		l.free = append(l.free, c.slot)

@@ -304,50 +304,6 @@ func TestUnix(t *testing.T) {
 	}
 }
 
-func TestBufferPool(t *testing.T) {
-	var p bufferPool
-	for n := 0; n < 3<<20; n += 1 + n/20 {
-		for range 4 {
-			b := p.get(n)
-			if len(b) != 0 || cap(b) < n {
-				t.Fatalf("get(%d) has length %d and capacity %d", n, len(b), cap(b))
-			}
-			p.put(b)
-			p.put(make([]byte, n)) // also capacities that are not a power of two
-		}
-	}
-	for i, class := range p.classes {
-		total := 0
-		for _, b := range class.free {
-			if cap(b) < 1<<(poolMinShift+i) {
-				t.Errorf("class %d has a buffer of %d bytes", i, cap(b))
-			}
-			total += cap(b)
-		}
-		if total != class.bytes || total > poolClassBytes {
-			t.Errorf("class %d keeps %d bytes, counts %d", i, total, class.bytes)
-		}
-	}
-	var u sizeHint
-	if u.note(40 << 10); cap(p.getHinted(u)) < 40<<10 {
-		t.Errorf("returns %d bytes after an output of 40 KB", cap(p.getHinted(u)))
-	}
-	for range maxHintClass {
-		u.note(10)
-	}
-	if c := cap(p.getHinted(u)); c >= 16<<10 {
-		t.Errorf("still returns %d bytes", c)
-	}
-	for range 100 {
-		p.tick()
-	}
-	for i, class := range p.classes {
-		if len(class.free) > 0 || class.bytes != 0 {
-			t.Errorf("class %d keeps %d buffers when idle", i, len(class.free))
-		}
-	}
-}
-
 // TestWakeAt checks that a batch starts at the requested time, neither earlier nor only at the next tick.
 func TestWakeAt(t *testing.T) {
 	const after = 5 * time.Millisecond

@@ -273,7 +273,7 @@ func (c *Conn) takeWritable() []byte {
 	c.base += int64(end)
 	c.Out = nil
 	if len(rest) > 0 {
-		c.Out = append(c.loop.pool.get(len(rest)), rest...)
+		c.Out = append(c.loop.pool.Get(len(rest)), rest...)
 	}
 	return buf
 }
@@ -284,8 +284,7 @@ func (c *Conn) wrote(buf []byte, err error) {
 	c.sock.written.Store(0)
 	// Every write is asynchronous here. Call Drained only for those that a handler may have seen as a backlog.
 	waited := c.blocked || c.notifyDrained || len(buf) > portableBuffer
-	c.sizeHint.note(len(buf))
-	c.loop.pool.put(buf)
+	c.loop.pool.Put(buf)
 	switch {
 	case c.closed:
 	case err != nil:

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/ringcache/ringcache/internal/bufpool"
 	"github.com/ringcache/ringcache/internal/tlsconn"
 )
 
@@ -109,7 +110,7 @@ func (c *Conn) receivedRecords(records []byte) {
 	}
 	if rest := p[c.deliverPlaintext(p):]; len(rest) > 0 {
 		if t.in == nil {
-			t.in = c.loop.pool.get(len(rest))
+			t.in = c.loop.pool.Get(len(rest))
 		}
 		t.in = append(t.in, rest...)
 	}
@@ -150,7 +151,7 @@ func (s *tlsLoop) deliverBuffered() {
 			continue
 		}
 		if t.delivered += c.deliverPlaintext(t.in[t.delivered:]); t.delivered == len(t.in) {
-			c.loop.pool.put(t.in)
+			c.loop.pool.Put(t.in)
 			t.in, t.delivered = nil, 0
 		}
 		c.scheduleBuffered()
@@ -186,19 +187,19 @@ func (c *Conn) sendRecords(p []byte) (n int, errno syscall.Errno) {
 }
 
 // trySend is Conn.TryWriteFrom through the TLS layer. It leaves unsent records to sendRecords.
-func (t *tlsState) trySend(fd int32, pool *bufferPool, p []byte) (written int) {
+func (t *tlsState) trySend(fd int32, pool *bufpool.Pool, p []byte) (written int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.out != nil || t.encrypted > 0 || len(p) == 0 || len(p) > tlsChunk {
 		return 0
 	}
-	out, err := t.Encrypt(pool.get(len(p)+tlsOverhead), p)
+	out, err := t.Encrypt(pool.Get(len(p)+tlsOverhead), p)
 	if err != nil {
 		return 0
 	}
 	n, _ := rawSend(fd, out)
 	if n == len(out) {
-		pool.put(out)
+		pool.Put(out)
 		return len(p)
 	}
 	written = min(n, len(p)-1)
@@ -211,7 +212,7 @@ func (c *Conn) records(p []byte) []byte {
 	t := c.sock.tls
 	if t.out == nil && t.encrypted == 0 {
 		p = p[:min(len(p), tlsChunk)]
-		out, err := t.Encrypt(c.loop.pool.get(len(p)+tlsOverhead), p)
+		out, err := t.Encrypt(c.loop.pool.Get(len(p)+tlsOverhead), p)
 		if err != nil {
 			c.Close(err)
 			return nil
@@ -228,7 +229,7 @@ func (c *Conn) sentRecords(n, limit int) (written int) {
 	if t.sent += n; t.sent < len(t.out) {
 		written = min(n, max(0, t.encrypted-1), limit)
 	} else {
-		c.loop.pool.put(t.out)
+		c.loop.pool.Put(t.out)
 		t.out, t.sent, written = nil, 0, min(t.encrypted, limit)
 	}
 	t.encrypted -= written
@@ -250,7 +251,7 @@ func (c *Conn) releaseTLS() {
 		t.CloseNotify()
 		c.sendControl()
 	}
-	c.loop.pool.put(t.in)
-	c.loop.pool.put(t.out)
+	c.loop.pool.Put(t.in)
+	c.loop.pool.Put(t.out)
 	t.in, t.delivered, t.out, t.sent = nil, 0, nil, 0
 }

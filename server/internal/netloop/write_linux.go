@@ -146,7 +146,7 @@ func (c *Conn) WriteZeroCopy(buf *longcopy.Borrowed) {
 	}
 	out := c.Out
 	c.base += int64(c.sent)
-	for _, l := range []*longcopy.Borrowed{{Parts: [][]byte{out[c.sent:]}, Release: func() { c.loop.pool.put(out) }}, buf} {
+	for _, l := range []*longcopy.Borrowed{{Parts: [][]byte{out[c.sent:]}, Release: func() { c.loop.pool.Put(out) }}, buf} {
 		c.zeroCopy.bufs = append(c.zeroCopy.bufs, l)
 		c.zeroCopy.bytes += l.Len()
 		c.base += int64(l.Len())

@@ -38,7 +38,7 @@ type loop struct {
 
 func newLoop(s *Server, ev *netloop.Loop) *loop {
 	l := &loop{srv: s, ev: ev}
-	l.req.Reader = request.NewReader(s.opt.Table)
+	l.req.Reader, l.req.Buffers = request.NewReader(s.opt.Table), ev.Buffers()
 	s.stats.Register(&l.stats)
 	s.replicator.AddLoop(&l.replicator, ev, &l.stats, l.onReplicaAck)
 	s.ownership.AddLoop(&l.view, ev, &l.stats, &l.replicator, l)

@@ -48,7 +48,7 @@ type Barrier struct {
 	ends          []int64 // per output: the offset up to which it is held
 	pending       []heldPending
 	replies       []heldReply
-	bytes         []byte // backing store of replies
+	bytes         []byte // backing store of replies, from the loop's pool
 	zeroCopyBytes int    // total size of the zero-copy replies
 }
 
@@ -86,9 +86,6 @@ type heldReply struct {
 // errDeposed closes the connections of clients whose replies wait for replicas that now follow another primary.
 var errDeposed = errors.New("the slot's primary changed before a write was acknowledged")
 
-// maxBarrierBuffer is the largest reply buffer that a barrier keeps for reuse, in bytes.
-const maxBarrierBuffer = 64 << 10
-
 // errOutcomeUnknown is the reply to a request that ran here but was not acknowledged before a failover.
 // The Go client matches "may or may not have been done".
 const errOutcomeUnknown = "ERR the key's primary changed before its replicas acknowledged: the write may or may not have been done"
@@ -110,11 +107,13 @@ func (b *Barrier) require(of replicator.Replica, end uint64) {
 	b.targets = append(b.targets, ackTarget{of, end})
 }
 
-func (b *Barrier) holdReply(sink request.ReplySink, tag uint32, reply []byte) {
+// HoldReply copies reply, and delivers it when the current barrier opens.
+func (e *Executor) HoldReply(sink request.ReplySink, tag uint32, reply []byte) {
+	b := e.Barrier
 	b.replies = append(b.replies, heldReply{})
 	r := &b.replies[len(b.replies)-1] // filled in place, which is faster than copying a literal
 	r.sink, r.tag, r.begin, r.end = sink, tag, len(b.bytes), len(b.bytes)+len(reply)
-	b.bytes = longcopy.Append(b.bytes, reply)
+	b.bytes = e.req.Buffers.Append(b.bytes, reply)
 }
 
 // deliverZeroCopy delivers the current command's zero-copy reply, now or when the barrier opens.
@@ -136,7 +135,7 @@ func (e *Executor) deliverZeroCopy(sink request.ReplySink, tag uint32, reply *lo
 // deliver sends the reply of a command that finished asynchronously, now or when the barrier opens.
 func (e *Executor) deliver(sink request.ReplySink, tag uint32, reply []byte) {
 	if e.needsAcksOfMany(nil) {
-		e.Barrier.holdReply(sink, tag, reply)
+		e.HoldReply(sink, tag, reply)
 		return
 	}
 	sink.Complete(tag, reply)
@@ -186,11 +185,6 @@ const maxSpareBarriers = 16
 // Barriers returns the number of queued barriers. It is safe for concurrent use.
 func (e *Executor) Barriers() int { return int(e.barrierCount.Load()) }
 
-// HoldReply copies reply, and delivers it when the current barrier opens.
-func (e *Executor) HoldReply(sink request.ReplySink, tag uint32, reply []byte) {
-	e.Barrier.holdReply(sink, tag, reply)
-}
-
 // Hold registers an output to be released when the barrier opens.
 func (b *Barrier) Hold(o output) { b.outputs = append(b.outputs, o) }
 
@@ -214,6 +208,7 @@ func (e *Executor) OpenBarriers() {
 		} else {
 			e.openBarrier(b)
 		}
+		e.req.Buffers.Put(b.bytes)
 		e.spareBarriers.put(b)
 	}
 	if n > 0 {
@@ -350,10 +345,7 @@ func (b *Barrier) reset() {
 	if b.wide {
 		b.wideSlots, b.wide = ring.SlotSet{}, false
 	}
-	if cap(b.bytes) > maxBarrierBuffer {
-		b.bytes = nil
-	}
-	b.bytes, b.zeroCopyBytes = b.bytes[:0], 0
+	b.bytes, b.zeroCopyBytes = nil, 0
 }
 
 // UnackedSlots returns the slots that have a reply at a barrier.

@@ -250,7 +250,7 @@ func (e *Executor) takeServed() {
 		e.req.Waits.Remove(b)
 		b.count(s.w.Reply)
 		if e.needsAcksServed(s) {
-			e.Barrier.holdReply(b.ID.Sink, b.ID.Tag, s.w.Reply)
+			e.HoldReply(b.ID.Sink, b.ID.Tag, s.w.Reply)
 		} else {
 			b.ID.Sink.Complete(b.ID.Tag, s.w.Reply)
 		}

@@ -179,7 +179,7 @@ const noSubscribersReply = ":0\r\n"
 func (e *Executor) completeOrHold(sink request.ReplySink, tag uint32, b []byte, held bool) {
 	e.out = nil // the sink may run commands of its own
 	if held {
-		e.Barrier.holdReply(sink, tag, b)
+		e.HoldReply(sink, tag, b)
 	} else {
 		sink.Complete(tag, b)
 	}

@@ -139,7 +139,7 @@ func (e *Executor) deliverRead(rd *incrementalRead) {
 	case !rd.ctx.Row.OneKey() || !e.view.Local(slot):
 		e.deliver(sink, tag, rd.ctx.Out.B)
 	case e.view.Replicated(slot) && e.NeedsAcks(slot):
-		e.Barrier.holdReply(sink, tag, rd.ctx.Out.B)
+		e.HoldReply(sink, tag, rd.ctx.Out.B)
 	default:
 		request.CompleteImmutable(sink, tag, rd.ctx.Out.B)
 	}
@@ -189,7 +189,7 @@ func (e *Executor) finishEarly(rd *incrementalRead) bool {
 		rd.unacked = false
 		if slot := rd.ctx.Slot; e.view.Replicated(slot) && e.NeedsAcks(slot) {
 			rd.recordCost()
-			e.Barrier.holdReply(rd.r.Sink, rd.r.Tag, rd.ctx.Out.B)
+			e.HoldReply(rd.r.Sink, rd.r.Tag, rd.ctx.Out.B)
 			rd.ctx.Out.B, rd.atBarrier = nil, true
 		}
 	}

@@ -186,7 +186,7 @@ func (l *Link) Disconnect(err error) {
 
 // Close implements netloop.Handler. It has the unanswered requests retried, and reconnects.
 func (l *Link) Close(c *netloop.Conn, err error) {
-	l.c, l.in = nil, nil
+	l.c, l.in = nil, bus.FrameBuffer{}
 	l.ch.Lost(l.lastRecv != 0)
 	l.proxy.shared.countLink(l.id, -1)
 	if errors.Is(err, errUnused) {
@@ -222,6 +222,6 @@ func (l *Link) check(now time.Duration, peer control.NodeState) {
 	case unused > CloseUnusedAfter && l.proxy.dialsOnDemand():
 		l.Disconnect(errUnused)
 	case unused > freeUnusedAfter:
-		l.cur, l.calls, l.free = nil, nil, 0
+		l.calls, l.free = nil, 0
 	}
 }

@@ -60,10 +60,10 @@ type Link struct {
 	lanes         PieceSender     // large requests, and those that must not overtake them
 	queued        uint64          // total requests added to lanes
 	pieces        bus.Reassembler // reassembles large replies
-	in            []byte          // an incomplete frame
-	lastRecv      time.Duration   // monotonic: when data last arrived; 0 = never on this connection
-	busySince     time.Duration   // monotonic: when inflight last rose from zero
-	starved       [2]bool         // per SizeClass: a request waits for capacity
+	in            bus.FrameBuffer
+	lastRecv      time.Duration // monotonic: when data last arrived; 0 = never on this connection
+	busySince     time.Duration // monotonic: when inflight last rose from zero
+	starved       [2]bool       // per SizeClass: a request waits for capacity
 }
 
 // call is a forwarded request that has no reply yet.
@@ -241,37 +241,11 @@ func appendHead(dst []byte, h *bus.Header, r *request.Request) []byte {
 	return dst
 }
 
-// chunkFor returns a chunk with n free bytes. A blocking request gets its own, so that it does not pin 64 KB.
-func (l *Link) chunkFor(n int, blocking bool) *chunk {
-	if blocking {
-		return &chunk{buf: make([]byte, 0, n)}
-	}
-	if l.cur == nil || len(l.cur.buf)+n > cap(l.cur.buf) {
-		if l.cur != nil && l.cur.refs == 0 {
-			l.proxy.chunks.put(l.cur)
-		}
-		l.cur = l.proxy.chunks.get(n)
-	}
-	return l.cur
-}
-
 // drop releases a call, whose id may then be reused.
 func (l *Link) drop(id uint32) {
 	f := &l.calls[id-1]
 	l.proxy.inFlight--
-	f.chunk.refs--
-	if f.chunk.refs == 0 {
-		switch {
-		case f.chunk.long != nil:
-			f.chunk.long.Release()
-		case f.chunk != l.cur:
-			l.proxy.chunks.put(f.chunk)
-		case cap(f.chunk.buf) > ChunkBytes:
-			l.cur = nil // the chunk was sized for one large request
-		default:
-			f.chunk.buf = f.chunk.buf[:0]
-		}
-	}
+	l.release(f.chunk)
 	if f.blocking {
 		l.blocking--
 		l.blockingBytes -= f.n

@@ -25,8 +25,7 @@ type Proxy struct {
 	holder   request.Holder
 
 	links  map[ring.NodeID]*Link
-	byNode []*Link // by index in the cluster map; nil for this node
-	chunks chunkPool
+	byNode []*Link        // by index in the cluster map; nil for this node
 	conns  uint16         // connections opened so far, modulo 2^16
 	ids    [2]idAllocator // write IDs: short-lived and long-lived
 
@@ -67,7 +66,7 @@ func (px *Proxy) SetNodes(m *ring.Map) {
 // which the cluster map shows sooner. For each node newly marked down, it calls sendBack to return that node's blocked
 // requests. It also releases the buffers and connections of unused links.
 func (px *Proxy) Check(now time.Duration, sendBack func(ring.NodeID)) {
-	view, used := px.shared.View(), false
+	view := px.shared.View()
 	for _, l := range px.links {
 		down := view.Nodes[l.id].State == control.StateDown
 		if down && !l.wasDown {
@@ -75,10 +74,6 @@ func (px *Proxy) Check(now time.Duration, sendBack func(ring.NodeID)) {
 		}
 		l.wasDown = down
 		l.check(now, view.Nodes[l.id].State)
-		used = used || l.cur != nil
-	}
-	if !used {
-		px.chunks = chunkPool{}
 	}
 }
 

@@ -13,18 +13,12 @@ import (
 func (l *Link) Data(c *netloop.Conn, p []byte) {
 	l.proxy.counters.SuspendTiming()
 	l.lastRecv = l.proxy.loop.Mono()
-	if len(l.in) > 0 {
-		l.in = bus.AppendPartial(l.in, p, bus.FrameSize(l.in))
-		p = l.in
-	}
-	rest, err := l.handleFrames(p)
-	if err != nil {
+	if err := l.in.Feed(p, l.handleFrames); err != nil {
 		l.proxy.shared.Logger.Error("malformed reply from a node, closing the link", "node", l.id, "err", err)
 		c.Close(err)
 		return
 	}
-	l.in = bus.KeepRest(l.in, rest)
-	c.ReadLong(l.pieces.HasPartial())
+	c.ReadLong(l.pieces.HasPartial() || l.in.Coming() >= netloop.LongInput)
 }
 
 // handleFrames processes the complete frames at the start of p, and returns the rest.

@@ -3,6 +3,7 @@ package request
 import (
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bufpool"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 )
@@ -10,7 +11,7 @@ import (
 // Loop is the request state that the components of one event loop share.
 type Loop struct {
 	Reader
-	Buffers Buffers
+	Buffers *bufpool.Pool
 	Waits   Waits
 	Queue   wait.Queue // held requests, parked sessions and throttled connections
 	Wake    bool       // set to retry the held and parked requests

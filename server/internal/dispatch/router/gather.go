@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bufpool"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -47,7 +48,7 @@ func (g *gather) Complete(part uint32, reply []byte) {
 	if g.row.Route == command.AllPrimaries {
 		reply = g.cutSkipped(reply)
 	}
-	g.parts[part] = append(g.router.req.Buffers.Get(), reply...)
+	g.parts[part] = g.router.req.Buffers.Append(nil, reply)
 	if g.remaining--; g.remaining > 0 {
 		return
 	}
@@ -56,7 +57,7 @@ func (g *gather) Complete(part uint32, reply []byte) {
 		return
 	}
 	if g.row.Split != command.SplitGet && g.row.Join != command.JoinCustom { // the arguments are not needed
-		w := resp.Writer{B: g.router.req.Buffers.Get(), Proto: int(g.Proto)}
+		w := resp.Writer{B: g.replyBuffer(), Proto: int(g.Proto)}
 		g.row.JoinReplies(&w, g.parts, g.order)
 		g.finish(w.B)
 		return
@@ -64,12 +65,21 @@ func (g *gather) Complete(part uint32, reply []byte) {
 	g.joinWithArgs()
 }
 
+// replyBuffer returns a buffer for the merged reply, which is rarely longer than its parts.
+func (g *gather) replyBuffer() []byte {
+	size := 0
+	for _, p := range g.parts {
+		size += len(p)
+	}
+	return g.router.req.Buffers.Get(min(size, bufpool.MaxSize))
+}
+
 // joinWithArgs finishes a command whose merge needs its arguments. An expensive merge runs on a worker.
 func (g *gather) joinWithArgs() {
 	var args [][]byte
 	var took time.Duration
 	exec, id, computes := g.router.exec, request.ID{Sink: g.sink, Tag: g.tag}, g.row.Split == command.SplitGet
-	out := resp.Writer{B: g.router.req.Buffers.Get(), Proto: int(g.Proto)}
+	out := resp.Writer{B: g.replyBuffer(), Proto: int(g.Proto)}
 	join := func(c *command.Ctx) {
 		args = request.Parse(g.raw)
 		c.Args, c.Caller, c.Conn, c.Row, c.Out = args, g.Caller, nil, g.row, out

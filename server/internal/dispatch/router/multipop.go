@@ -107,7 +107,7 @@ func (m *multiPop) popped(reply []byte) {
 	i := m.popping - 1
 	m.popping = 0
 	k, s := &m.keys[i], m.wait
-	answer, ok := s.row.AppendPopped(s.router.req.Buffers.Get(), s.args[k.at], reply)
+	answer, ok := s.row.AppendPopped(s.router.req.Buffers.Get(len(s.args[k.at])+len(reply)), s.args[k.at], reply)
 	switch {
 	case ok:
 		s.end(answer)

@@ -60,6 +60,10 @@ func (fc *flowControl) unreadLimit() int {
 	return most
 }
 
+// flushThreshold returns the output at which the session writes and calls pace. A client must get the chance to read
+// before its output limit disconnects it.
+func (fc *flowControl) flushThreshold() int { return min(netloop.LargeOutput, fc.unreadLimit()) }
+
 // pace reports whether the session may continue after producing much output. start is the offset where this run began.
 func (fc *flowControl) pace(start int64) bool {
 	s := fc.s

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
+	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
@@ -28,24 +29,22 @@ type output struct {
 // minReplyCapacity is the buffer space ensured before a reply is written, in bytes. Most replies fit.
 const minReplyCapacity = 128
 
-// begin returns the buffer to append a local reply to: the connection's, or the last pending reply's if there is one.
+// begin returns the buffer to append a local reply to. That is the connection's, unless a reply is pending. Then it is
+// scratch space, because the size of the reply is not known yet, and end moves the reply to the ring.
 func (o *output) begin() []byte {
 	s := o.s
 	if o.empty() {
 		s.c.Reserve(minReplyCapacity)
 		return s.c.Out
 	}
-	if p := o.last(s.mgr.exec.Barrier); p != nil && !s.pushes.endsWithPush() {
-		return p.buf
+	if o.last(s.mgr.exec.Barrier) == nil || s.pushes.endsWithPush() {
+		o.at(o.push()).done = true
+		o.record(order.Local)
 	}
-	pos := o.push()
-	p := o.at(pos)
-	p.done, p.buf = true, s.mgr.req.Buffers.Get()
-	o.record(order.Local)
-	return p.buf
+	return s.mgr.req.Buffers.Get(netloop.MaxReply)
 }
 
-// end stores the buffer from begin after a reply was appended at start.
+// end takes back the buffer from begin, after a reply was appended at start. The caller must not use b afterwards.
 func (o *output) end(b []byte, start int) { o.commit(b, start, o.s.mode != command.ReplyOn) }
 
 // commit is like end, but the caller decides whether the reply is dropped.
@@ -59,8 +58,14 @@ func (o *output) commit(b []byte, start int, mute bool) {
 		o.s.c.Dirty()
 		return
 	}
-	o.last(o.s.mgr.exec.Barrier).buf = b
-	o.bytes += len(b) - start
+	o.bytes += len(b)
+	p, pool := o.last(o.s.mgr.exec.Barrier), o.s.mgr.req.Buffers
+	if cap(p.buf) == 0 && len(b) > netloop.MaxReply { // too long to copy
+		p.buf = b
+		return
+	}
+	p.buf = pool.Append(p.buf, b)
+	pool.Put(b)
 }
 
 // endHeld is end for a reply that must wait for this batch's replication barrier.
@@ -103,7 +108,7 @@ func (o *output) complete(pos uint32, reply []byte) {
 	wasHalfFull := o.halfFull()
 	o.adjustWindow(len(reply), s.flow.unreadLimit()/2, wasHalfFull && pos == o.head)
 	if pos != o.head {
-		p.buf, p.done, p.mute = longcopy.Append(s.mgr.req.Buffers.Get(), reply), true, false
+		p.buf, p.done, p.mute = s.mgr.req.Buffers.Append(nil, reply), true, false
 		o.bytes += len(reply)
 		return
 	}

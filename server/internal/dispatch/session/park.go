@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
@@ -26,7 +25,7 @@ func (pc *parkedCommand) park(raw []byte, why wait.Reason) {
 		pc.Deadline = 0
 	}
 	if first {
-		pc.raw = longcopy.Append(s.mgr.req.Buffers.Get(), raw)
+		pc.raw = s.mgr.req.Buffers.Append(nil, raw)
 	}
 	if why == wait.Unavailable && pc.Deadline == 0 {
 		pc.Since = s.mgr.loop.Mono()

@@ -31,7 +31,7 @@ type Peer struct {
 	mgr         *Manager
 	c           *netloop.Conn
 	peer        string
-	in          []byte            // an incomplete frame
+	in          bus.FrameBuffer
 	pieces      bus.Reassembler   // reassembles large requests
 	ownsPayload bool              // the current request was reassembled, so its buffer is private
 	lanes       proxy.PieceSender // large replies being sent in pieces
@@ -55,11 +55,9 @@ func NewPeer(mgr *Manager, c *netloop.Conn, peer string) *Peer {
 // Data implements netloop.Handler.
 func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 	pr.mgr.view.RecheckLease()
-	if len(pr.in) > 0 {
-		pr.in = bus.AppendPartial(pr.in, p, bus.FrameSize(pr.in))
-		p = pr.in
-	}
-	rest, err := pr.handleFrames(p)
+	pr.c.BeginReplies()
+	err := pr.in.Feed(p, pr.handleFrames)
+	pr.c.EndReplies()
 	pr.mgr.counters.ChargeTime()
 	switch {
 	case errors.Is(err, errReplaced):
@@ -71,8 +69,7 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 		c.Close(err)
 		return
 	}
-	pr.in = bus.KeepRest(pr.in, rest)
-	pr.c.ReadLong(pr.pieces.HasPartial())
+	pr.c.ReadLong(pr.pieces.HasPartial() || pr.in.Coming() >= netloop.LongInput)
 	if !pr.paused() && pr.backlog() > MaxPeerBacklog {
 		pr.mgr.req.Queue.Put(&pr.waiting, pr, wait.SlowPeer)
 		c.Pause()
@@ -138,6 +135,9 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 		}
 		if ended = pr.mgr.exec.Ended(); err != nil {
 			return nil, err
+		}
+		if pr.c.FlushIfLarge(netloop.LargeOutput) {
+			ended = 0
 		}
 		p = p[end:]
 	}

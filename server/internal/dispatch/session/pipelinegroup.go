@@ -177,7 +177,7 @@ func (g *pipelineGroup) Complete(tag uint32, reply []byte) {
 		g.sendFirst()
 		return
 	}
-	out := append(s.mgr.req.Buffers.Get(), replies[0]...)
+	out := append(s.mgr.req.Buffers.Get(len(reply)), replies[0]...)
 	for i, reply := range replies[1:] {
 		out = append(g.others[i].consume(s, out), reply...)
 	}

@@ -106,9 +106,6 @@ func (s *Session) setLimits() {
 	s.rd.SetLimits(lim)
 }
 
-// longReadThreshold is how many bytes a request must still lack to enable netloop.Conn.ReadLong.
-const longReadThreshold = 128 << 10
-
 // Data implements netloop.Handler. It runs the commands in p, or buffers them if the session must wait.
 func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	s.mgr.view.RecheckLease()
@@ -134,7 +131,7 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	s.mgr.counters.ChargeTime()
 	s.rd.Keep()
 	s.long.receive()
-	s.c.ReadLong(s.long.value != nil || s.rd.Lacks() > longReadThreshold)
+	s.c.ReadLong(s.long.value != nil || s.rd.Coming() >= netloop.LongInput && s.unauth == nil)
 	if s.unauth != nil {
 		s.unauth.afterRead()
 	}
@@ -147,7 +144,9 @@ func (s *Session) blocked() bool {
 
 // run runs the buffered commands until one must wait or none is left.
 func (s *Session) run() {
-	late, start := s.hangup.late(), s.c.Produced()
+	s.c.BeginReplies()
+	defer s.c.EndReplies()
+	late, start, flushAt := s.hangup.late(), s.c.Produced(), s.flow.flushThreshold()
 	var ended clock.Ticks // end of the previous command, if nothing else has run since
 	for hints := []command.KeyHint(nil); !s.blocked(); hints = hints[1:] {
 		if len(hints) == 0 {
@@ -184,7 +183,7 @@ func (s *Session) run() {
 				hints = hints[:1]
 			}
 		}
-		if ended = s.mgr.exec.Ended(); s.c.FlushIfLarge() {
+		if ended = s.mgr.exec.Ended(); s.c.FlushIfLarge(flushAt) {
 			if ended = 0; !s.flow.pace(start) {
 				return
 			}

@@ -59,6 +59,9 @@ func (buf *effectBuffer) sort() {
 	}
 }
 
+// maxJoined is the size in bytes up to which copying an effect is cheaper than sending it in two parts.
+const maxJoined = 1 << 10
+
 // next returns all effects of the slot at index i of the sorted list, and the next slot's index. The last effect is
 // tagged with id and reply, and continues in rest if it is long. Streams may retain long results.
 func (buf *effectBuffer) next(i int, id writeid.ID, reply []byte) (slot uint16, effects, rest []byte, after int) {
@@ -81,7 +84,7 @@ func (buf *effectBuffer) next(i int, id writeid.ID, reply []byte) (slot uint16, 
 		buf.joined, rest = replication.TagZeroCopy(buf.joined, buf.bytes[last.begin:last.end], last.borrowed, id, reply), last.borrowed
 	} else if last.begin < last.end {
 		buf.joined, rest = replication.TagEffect(buf.joined, buf.bytes[last.begin:last.end], id, reply)
-		if len(rest) <= maxKeptBytes {
+		if len(rest) <= maxJoined {
 			buf.joined, rest = append(buf.joined, rest...), nil
 		}
 	}

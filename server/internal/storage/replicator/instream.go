@@ -68,7 +68,7 @@ func (in *inStream) receive(p []byte) {
 		return
 	}
 	in.unread = bus.KeepRest(in.unread, rest)
-	in.c.ReadLong(in.r.ReceivingLong(in.unread))
+	in.c.ReadLong(in.r.ReceivingLong(in.unread) || in.r.BytesNeeded(in.unread) >= netloop.LongInput)
 	if in.r.Waiting() {
 		in.c.Pause()
 	}

@@ -184,8 +184,8 @@ func (rep *Replicator) sendToReplicas(slot uint16, effects, rest []byte) {
 	}
 }
 
-// maxKeptBytes is the capacity in bytes up to which an encoding buffer is reused.
-const maxKeptBytes = 64 << 10
+// maxKeptBytes is the capacity in bytes up to which an encoding buffer is reused. Streams never borrow so few.
+const maxKeptBytes = ZeroCopyMin / 2
 
 // Quiescent reports whether a slot is fully replicated, and neither locked nor in doubt.
 func (rep *Replicator) Quiescent(slot uint16) bool {

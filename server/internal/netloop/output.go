@@ -1,0 +1,68 @@
+package netloop
+
+// Output buffers come from the loop's pool, and return to it once they are written.
+//
+// A command appends its reply before anybody knows the size. If append had to grow Out, it would allocate. So a handler
+// runs its requests in one buffer that suits nearly any reply, and that stays in the CPU cache because all connections
+// use it in turn.
+//
+// Rejected: sizing each connection's buffer by its recent output, which fails whenever reply sizes vary.
+
+// Sizes of output, in bytes.
+const (
+	// minOutput is the least capacity that Reserve provides, enough for a typical pipeline.
+	minOutput = 4 << 10
+	// LargeOutput is the highest threshold of [Conn.FlushIfLarge]. Larger writes save little, and miss the CPU cache.
+	LargeOutput = 32 << 10
+	// MaxReply is the longest reply that fits after [Conn.BeginReplies]. Longer strings are sent zero-copy.
+	MaxReply = 256 << 10
+	// workBytes is the capacity of Out after BeginReplies.
+	workBytes = LargeOutput + MaxReply
+)
+
+// Reserve ensures capacity for n more bytes in Out. It may reallocate Out, which invalidates earlier slices of it.
+func (c *Conn) Reserve(n int) {
+	if cap(c.Out)-len(c.Out) < n {
+		c.grow(n)
+	}
+}
+
+// grow is the slow path of Reserve, split off so that the fast path is inlined.
+func (c *Conn) grow(n int) { c.Out = c.loop.pool.Grow(c.Out, max(n, minOutput-len(c.Out))) }
+
+// BeginReplies gives Out capacity for replies of unknown size, unless it has a backlog. The handler must call
+// FlushIfLarge after each request, and EndReplies after the last. All three may reallocate Out.
+func (c *Conn) BeginReplies() {
+	if len(c.Out) < LargeOutput && !c.blocked {
+		c.Reserve(workBytes - len(c.Out))
+	}
+}
+
+// EndReplies moves short output to a buffer of its own size.
+func (c *Conn) EndReplies() {
+	if work := c.Out; cap(work) >= workBytes && len(work) <= workBytes/2 {
+		c.Out = c.loop.pool.Append(nil, work)
+		c.loop.pool.Put(work)
+	}
+}
+
+// FlushIfLarge writes the output now if it has threshold bytes, and reports whether it had. So large replies reuse one
+// cached buffer, instead of accumulating until the batch ends.
+func (c *Conn) FlushIfLarge(threshold int) bool {
+	if len(c.Out)-c.sent < threshold && c.zeroCopy == nil {
+		return false
+	}
+	c.flushEarly(threshold)
+	return true
+}
+
+// flushEarly is the slow path of FlushIfLarge.
+func (c *Conn) flushEarly(threshold int) {
+	if c.writableLen()-c.sent >= threshold && !c.blocked && !c.closing && !c.eof && !c.closed {
+		c.flush()
+	}
+	if c.zeroCopy == nil {
+		c.BeginReplies()
+		c.Reserve(LargeOutput) // so that a backlog grows through the pool too
+	}
+}

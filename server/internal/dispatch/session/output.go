@@ -44,7 +44,7 @@ func (o *output) begin() []byte {
 	return s.mgr.req.Buffers.Get(netloop.MaxReply)
 }
 
-// end takes back the buffer from begin, after a reply was appended at start. The caller must not use b afterwards.
+// end commits the buffer from begin, after a reply was appended at start. The caller must not use b afterwards.
 func (o *output) end(b []byte, start int) { o.commit(b, start, o.s.mode != command.ReplyOn) }
 
 // commit is like end, but the caller decides whether the reply is dropped.

@@ -145,37 +145,40 @@ func TestLargeFromAnotherNode(t *testing.T) {
 // most keys are in a slot in handoff, and cannot be evicted.
 func TestWritesContinueBeyondLimit(t *testing.T) {
 	const limit = 2 << 20
+	const inHandoff, replica, evictable = 0, 1, 2 // slots
 	for _, replicated := range []bool{false, true} {
 		settings := nodetest.DefaultSettings()
 		settings.Policy = store.AllKeysLRU.String()
 		if replicated {
 			settings.MaxMemory = limit
 		}
-		nd := nodetest.StartWith(t, 2, 1, 1, settings, func(nodes []*nodetest.Node) { nodes[0].CurrentMap.Slots[0].Next = 1 })[0]
-		nd.Keyspace.SetEviction(store.AllKeysLRU, 5)
-		fill := func(slot uint16, n int) {
-			nd.Keyspace.LockSlot(slot)
-			defer nd.Keyspace.UnlockSlot(slot)
-			for i := range n {
-				nd.Keyspace.Set(nd.Keyspace.Ref(slot, 0, fmt.Append(nil, i)), store.Item{}, make([]byte, 10_000), 0, 1)
+		nd := nodetest.StartWith(t, 2, 1, 1, settings, func(nodes []*nodetest.Node) {
+			nodes[0].CurrentMap.Slots[inHandoff].Next = 1
+			nodetest.SetReplica(nodes[0].CurrentMap, replica, 1, 0) // or the node would drop the slot's keys as stale
+		})[0]
+		ks := nd.Keyspace
+		ks.SetEviction(store.AllKeysLRU, 5)
+		fill := func(slot uint16, bytes int64, then func()) {
+			ks.LockSlot(slot)
+			defer ks.UnlockSlot(slot)
+			for i := 0; ks.SlotBytes(slot) < bytes; i++ {
+				ks.Set(ks.Ref(slot, 0, fmt.Append(nil, i)), store.Item{}, make([]byte, 10_000), 0, 1)
 			}
-			if slot == 1 { // node 1 is its primary
-				nd.MaxMemory.ReplicaDataAdded(nd.Keyspace.SlotBytes(slot))
-			}
+			then()
 		}
-		if fill(0, 205); replicated {
-			fill(1, 200)
+		if replicated {
+			fill(inHandoff, limit, func() {})
+			fill(replica, limit, func() { nd.MaxMemory.ReplicaDataAdded(ks.SlotBytes(replica)) })
 		} else {
-			fill(0, 400)
-			fill(2, 20) // evictable
+			fill(inHandoff, 3*limit, func() {})
 			settings.MaxMemory = limit
-			nd.Apply(settings)
+			fill(evictable, limit/8, func() { nd.Apply(settings) }) // under the latch, so that eviction comes later
 		}
 		c := nd.Client(t)
 		for i := range 20 {
 			c.Want("SET "+nodetest.KeyOn(0, 2, fmt.Sprint("small", i))+" v", "+OK|")
 		}
-		if used := nd.Keyspace.MemoryUsed(); used <= limit+limit/20 {
+		if used := ks.MemoryUsed(); used < 2*limit {
 			t.Errorf("%d bytes are used, limit %d: no write had to go on beyond it", used, limit)
 		}
 	}

@@ -53,9 +53,9 @@ func raise(bound *atomic.Int64, least, n int64) {
 
 // updateCeiling lowers the ceiling to the current usage plus headroom for writes, and removes it once usage is back
 // within bounds. compacted means that there is nothing left to compact.
-func (t *throttle) updateCeiling(ks *store.Keyspace, limit int64, compacted bool) {
+func (t *throttle) updateCeiling(ks *store.Keyspace, currentLimit func() int64, compacted bool) {
 	if was := t.ceiling.Load(); was != 0 {
-		ceiling := int64(0)
+		ceiling, limit := int64(0), currentLimit() // read after the ceiling, which an older limit would remove
 		if limit > 0 && ks.OverMemory(limit+limit/usedSlackDivisor) {
 			ceiling = min(was, ks.MemoryUsed()+max(limit/usedSlackDivisor, t.neededBytes()))
 		}

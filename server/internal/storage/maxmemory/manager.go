@@ -62,7 +62,7 @@ func (mgr *Manager) Slice(now int64) (more bool) {
 // Reclaim frees unused memory for about SliceBudget, and reports whether work remains. moving means slots are moving.
 func (mgr *Manager) Reclaim(moving bool) (more bool) {
 	more = mgr.reclaimer.slice(mgr.opt.Keyspace, moving, clock.Mono())
-	mgr.throttle.updateCeiling(mgr.opt.Keyspace, mgr.opt.Limit(), !more)
+	mgr.throttle.updateCeiling(mgr.opt.Keyspace, mgr.opt.Limit, !more)
 	return more
 }
 

@@ -36,7 +36,7 @@ func TestMemoryFallsUnderWriteLoad(t *testing.T) {
 			if q.mustWait(ks, limit, int64(size+50)) {
 				ks.Evict(1, limit, 1, nil) // a few keys
 				ks.MaintainSlice(time.Millisecond)
-				q.updateCeiling(ks, limit, false)
+				q.updateCeiling(ks, func() int64 { return limit }, false)
 				continue
 			}
 			set(n+written, size)
@@ -46,7 +46,7 @@ func TestMemoryFallsUnderWriteLoad(t *testing.T) {
 				t.Fatalf("after %d writes of %d bytes %d bytes are used, at first %d", written, size, used, begun)
 			}
 		}
-		if q.updateCeiling(ks, limit, false); written == 0 || q.ceiling.Load() != 0 {
+		if q.updateCeiling(ks, func() int64 { return limit }, false); written == 0 || q.ceiling.Load() != 0 {
 			t.Errorf("%d writes of %d bytes went on; the ceiling is %d", written, size, q.ceiling.Load())
 		}
 	}
@@ -73,6 +73,27 @@ func TestCeilingIsRemovedWhenLimitRises(t *testing.T) {
 	limit *= 100
 	if mgr.Reclaim(false); mgr.throttle.ceiling.Load() != 0 {
 		t.Errorf("the ceiling is still %d bytes", mgr.throttle.ceiling.Load())
+	}
+}
+
+// TestCeilingOutlastsConcurrentReclaim lowers the limit right after Reclaim has read it.
+func TestCeilingOutlastsConcurrentReclaim(t *testing.T) {
+	limit := int64(2 << 20)
+	mgr := newTestManager(t, &limit, store.AllKeysLRU)
+	for i := range 300 {
+		mgr.fill(0, i, 10_000)
+	}
+	mgr.LimitLowered()
+	limit *= 100
+	mgr.fill(0, 300, 10_000)
+	mgr.opt.Limit = func() int64 {
+		old := limit
+		limit = 1 << 20
+		mgr.LimitLowered()
+		return old
+	}
+	if mgr.Reclaim(false); mgr.throttle.ceiling.Load() == 0 {
+		t.Error("the ceiling was removed, so writes would wait until the whole excess is evicted")
 	}
 }
 

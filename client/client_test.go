@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"go.uber.org/goleak"
 
 	"github.com/ringcache/ringcache/internal/testenv"
 )
@@ -26,7 +25,7 @@ func TestMain(m *testing.M) {
 	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") == "" && flag.Lookup("test.skip").Value.String() == "" {
 		flag.Set("test.skip", "^Example") // they need a server, and an example cannot skip itself
 	}
-	goleak.VerifyTestMain(m)
+	testenv.RunAndCheckLeaks(m)
 }
 
 // TestExampleServer reports that TestMain has skipped the examples.

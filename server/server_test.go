@@ -14,7 +14,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
-	"go.uber.org/goleak"
 
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server"
@@ -22,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) {
 	logging.Disable() // go-redis reports each connection that a stopped node refuses
-	goleak.VerifyTestMain(m)
+	testenv.RunAndCheckLeaks(m)
 }
 
 var discard = slog.New(slog.DiscardHandler)

@@ -19,8 +19,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/testenv"
 	release "github.com/ringcache/ringcache/internal/version"
@@ -38,7 +36,7 @@ func TestMain(m *testing.M) {
 	if how := os.Getenv(fakeNode); how != "" && len(os.Args) > 1 && strings.HasPrefix(os.Args[1], "--") && !strings.HasPrefix(os.Args[1], "--test") {
 		os.Exit(serveFake(how))
 	}
-	goleak.VerifyTestMain(m)
+	testenv.RunAndCheckLeaks(m)
 }
 
 func serveFake(how string) int {

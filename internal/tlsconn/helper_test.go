@@ -21,7 +21,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("os/signal.NotifyContext.func1"))
+	testenv.RunAndCheckLeaks(m, goleak.IgnoreAnyFunction("os/signal.NotifyContext.func1"))
 }
 
 func must[T any](v T, err error) T {

@@ -3,12 +3,10 @@ package control
 import (
 	"testing"
 
-	"go.uber.org/goleak"
-
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testenv.RunAndCheckLeaks(m) }
 
 func skipSimUnderRace(t *testing.T) {
 	t.Helper()

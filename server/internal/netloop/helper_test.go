@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // testTimeout limits every wait in these tests. A passing test never reaches it.
@@ -18,7 +18,7 @@ func TestMain(m *testing.M) {
 	if childMain() {
 		return
 	}
-	goleak.VerifyTestMain(m)
+	testenv.RunAndCheckLeaks(m)
 }
 
 // funcs is a Handler made of functions; nil ones do nothing.

@@ -6,6 +6,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringcache/ringcache/internal/clustertest"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.Cleanup(clustertest.Exit)) }
+func TestMain(m *testing.M) { testenv.RunAndCheckLeaks(m, goleak.Cleanup(clustertest.Exit)) }

@@ -5,7 +5,7 @@ package persistence
 import (
 	"testing"
 
-	"go.uber.org/goleak"
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { testenv.RunAndCheckLeaks(m) }

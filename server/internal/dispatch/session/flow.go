@@ -74,6 +74,7 @@ func (fc *flowControl) pace(start int64) bool {
 		}
 		fc.unread, fc.progressAt = n, s.mgr.loop.Mono()
 		s.mgr.req.Queue.Put(&fc.waiting, s, wait.SlowClient)
+		s.c.NotifyDrained() // the output may wait for a replica, and then be written without blocking
 		if s.rd.Buffered() < maxInputWhileThrottled {
 			s.c.Resume()
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/testenv"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -112,4 +113,26 @@ func TestSmallOutputLimitSparesReader(t *testing.T) {
 		}
 		x.run(t, nd.Client(t))
 	}
+}
+
+// Replies that wait for a replica may throttle a session. It resumes when they are written, not at the next tick.
+func TestVirtualHeldRepliesDoNotStallReader(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		settings := nodetest.DefaultSettings()
+		settings.OutputHard = 32 << 10
+		key, value := nodetest.KeyOn(0, 2, "k"), strings.Repeat("v", 1000)
+		primary, _ := nodetest.StartWithReplica(t, settings, key)
+		var x exchange
+		for range 20 {
+			x.set(key, value)
+			x.get(key, value)
+		}
+		c, began := primary.Client(t), time.Now()
+		for range 10 {
+			x.run(t, c)
+		}
+		if took := time.Since(began); took >= netloop.TickInterval {
+			t.Errorf("ten pipelines took %v", took)
+		}
+	})
 }

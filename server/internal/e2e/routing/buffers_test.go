@@ -131,7 +131,7 @@ func TestVirtualHeldRepliesDoNotStallReader(t *testing.T) {
 		for range 10 {
 			x.run(t, c)
 		}
-		if took := time.Since(began); took >= netloop.TickInterval {
+		if took := time.Since(began); netloop.Portable && took >= netloop.TickInterval { // only in virtual time
 			t.Errorf("ten pipelines took %v", took)
 		}
 	})

@@ -131,6 +131,7 @@ func TestSlotStatsGone(t *testing.T) {
 		t.Errorf("of another's slot: %+v", st)
 	}
 	nodetest.WaitFor(t, "what it held to be dropped", func() bool { return list[0].Options.Keyspace.SlotKeys(slot) == 0 })
+	returned := time.Now()
 	to(0)
 	c.Want("EXISTS "+key, ":0|")
 	if st := list[0].SlotStats()[slot]; st.Ops != 1 || st.Keys != 0 || st.Bytes != 0 {
@@ -141,12 +142,11 @@ func TestSlotStatsGone(t *testing.T) {
 		more   = 50
 		minAge = time.Second / 4 // the shortest averaging window
 	)
-	began := time.Now()
 	for range more {
 		c.Want("EXISTS "+key, ":0|")
 	}
 	st := list[0].SlotStats()[slot]
-	if least := more / 2 / max(minAge, time.Since(began)).Seconds(); st.OpsPerSec < least {
+	if least := more / 2 / max(minAge, time.Since(returned)).Seconds(); st.OpsPerSec < least {
 		t.Errorf("%d operations at once are %.1f a second, at least %.1f", more, st.OpsPerSec, least)
 	}
 }

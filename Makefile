@@ -52,11 +52,13 @@ cover: ## statement coverage by `make test`, and its page bin/cover.html
 # detector.
 SEQUENTIAL := ./replication ./server/internal/command ./server/internal/scripting/engine ./server/internal/storage/store
 UNRACED    := ./bench ./internal/tidy ./replication/txn ./ring
-RACED       = $(filter-out $(shell go list $(SEQUENTIAL) $(UNRACED)),$(shell go list ./...))
+RACED       = $(filter-out $(shell go list $(SEQUENTIAL) $(UNRACED) ./internal/clustertest),$(shell go list ./...))
 
+# Clusters of real processes run alone: under the race detector one takes two cores, and a starved one keeps failing over.
 race: ## run the tests under the race detector, which needs a C compiler
-	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 ./internal/clustertest $(SCENARIOS) $(RACED) \
-		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) -- $(TESTFLAGS) -race $(VIRTUAL)
+	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 $(SCENARIOS) $(RACED) \
+		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) -- $(TESTFLAGS) -race $(VIRTUAL) \
+		-- $(TESTFLAGS) -race -timeout 20m ./internal/clustertest
 
 checkptr: ## run the tests of the store, which manages its own memory, with the compiler's pointer checks
 	@$(REPORT) -- $(TESTFLAGS) -gcflags=-d=checkptr ./server/internal/storage/store

@@ -37,11 +37,11 @@ const (
 )
 
 // Node timeouts. All nodes of a cluster need the same.
-const (
+var (
 	// nodeTimeout is the default. It is long because a busy machine can starve a node for seconds.
-	nodeTimeout = "5s"
+	nodeTimeout = testenv.NodeTimeout("5s")
 	// FailoverTimeout is a shorter --node-timeout for tests that wait for a failover.
-	FailoverTimeout = "2s"
+	FailoverTimeout = testenv.NodeTimeout("2s")
 )
 
 // Options configure a test cluster.

@@ -15,7 +15,7 @@ func TestImportFormats(t *testing.T) {
 	testenv.CheckOnly(t, "starts three clusters")
 	for _, server := range []testenv.Server{testenv.Redis7, testenv.Redis8, testenv.Valkey9} {
 		t.Run(string(server), func(t *testing.T) {
-			t.Parallel() // most of the time is spent waiting for elections
+			parallel(t) // most of the time is spent waiting for elections
 			dir := t.TempDir()
 			addr := server.Start(t, "--dir", dir, "--list-compress-depth", "1", "--maxmemory-policy", "allkeys-lru")
 			keys := dataset.Fill(t, server, addr, testenv.Iterations(100, 4))

@@ -67,7 +67,7 @@ func (v *apiVisitor) logIn(user, password string) {
 }
 
 func TestUsersOverHTTP(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	n := Start(t, Options{Nodes: 1, HTTP: true, Args: []string{"--requirepass", "pw"}}).Nodes[0]
 	change := func(rules string) { expectAs(n, ":pw", "ACL SETUSER ops "+rules, "OK") }
 	change("on >one >two +cluster|status +cluster|view +get %R~mine %W~other")
@@ -108,7 +108,7 @@ func TestUsersOverHTTP(t *testing.T) {
 }
 
 func TestPasswordsAndHashesStayHidden(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const password, login = "planted", "admin:planted"
 	hash := fmt.Sprintf("%x", sha256.Sum256([]byte(password)))
 	plant := strings.NewReplacer("PW", password, "HASH", hash).Replace

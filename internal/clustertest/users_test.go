@@ -67,7 +67,7 @@ func writeUsersFile(t *testing.T, path, text string) {
 
 func TestUsersAreClusterWide(t *testing.T) {
 	testenv.CheckOnly(t, "restarts real processes")
-	t.Parallel()
+	parallel(t)
 	c := Start(t, Options{})
 	a, b := c.Nodes[0], c.Nodes[1]
 
@@ -135,7 +135,7 @@ func TestUsersAreClusterWide(t *testing.T) {
 // Nodes with an ACL file are never open, and the manual's way back in works.
 func TestACLFileAndLockout(t *testing.T) {
 	testenv.CheckOnly(t, "restarts real processes")
-	t.Parallel()
+	parallel(t)
 	path := filepath.Join(t.TempDir(), "users.acl")
 	text := "user default off\nuser " + adminRules + "\n"
 	writeUsersFile(t, path, text)
@@ -167,7 +167,7 @@ func TestACLFileAndLockout(t *testing.T) {
 // A node that reaches all but the leader misses DELUSER, and must not serve or forward that user's commands.
 func TestDeleteUserDuringPartition(t *testing.T) {
 	testenv.CheckOnly(t, "waits for a lease to expire")
-	t.Parallel()
+	parallel(t)
 	c, network := StartInNamespaces(t, Options{Args: []string{"--node-timeout", FailoverTimeout, "--hold", "200ms"}})
 	awaitAs(c.Nodes[0], "", "ACL SETUSER app on >app-pw ~* &* +@all", "OK")
 	var leader, behind, third *Node

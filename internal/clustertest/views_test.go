@@ -47,7 +47,7 @@ func scanBigKeys(t *testing.T, c *redis.Client) bigKeysScan {
 
 func TestViews(t *testing.T) {
 	testenv.CheckOnly(t, "waits for samples and a failover")
-	t.Parallel()
+	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	c.WaitBalanced()
 	t.Run("keys", func(t *testing.T) { checkKeyViews(t, c) })

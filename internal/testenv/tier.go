@@ -84,6 +84,16 @@ func ShortUnderRace(n, short int) int {
 	return n
 }
 
+// NodeTimeout returns the --node-timeout for a cluster that runs in real time: short, or a longer one under the race
+// detector. There one pass of the controller takes up to a second on a busy machine, and delays lease renewals. With a
+// short timeout that causes a failover, which needs more passes, and the cluster never settles.
+func NodeTimeout(short string) string {
+	if Race {
+		return "6s"
+	}
+	return short
+}
+
 // Duration returns how long a randomized test runs: RINGCACHE_FAULTS_FOR if set, and otherwise the given default.
 func Duration(t testing.TB, usual time.Duration) time.Duration {
 	t.Helper()

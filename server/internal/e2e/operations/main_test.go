@@ -118,7 +118,7 @@ type node struct {
 func startCluster(t *testing.T, n int, settings ...string) (nodes []*node) {
 	for i := range n {
 		dir, port := testenv.FastDir(t), testenv.FreePorts(t, 2)
-		values := map[string]string{"dir": dir, "port": strconv.Itoa(port), "http-port": strconv.Itoa(port + 1), "node-timeout": "3s"}
+		values := map[string]string{"dir": dir, "port": strconv.Itoa(port), "http-port": strconv.Itoa(port + 1), "node-timeout": testenv.NodeTimeout("3s")}
 		for at := 0; at < len(settings); at += 2 {
 			values[settings[at]] = settings[at+1]
 		}

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// Deletes leave pages partly used, and only empty pages can be returned to the OS. A compaction run starts when a shard
-// has enough free space. In each size class it marks the emptiest pages whose contents fit into the other pages.
-// Nothing is allocated in marked pages. The run then walks the shard's tables in hash order, a few segments per latch
-// hold, followed by all Objects, and moves every block out of marked pages. Because the walk starts from the tables,
-// entries need no back references.
+// Deletes leave pages partly used, and so do tables that outgrow a size class. Only empty pages can be returned to the
+// OS. A compaction run starts when a shard has enough free space. In each size class it marks the emptiest pages whose
+// contents fit into the other pages. Nothing is allocated in marked pages. The run then walks the shard's tables in
+// hash order, a few segments per latch hold, followed by all Objects, and moves every block out of marked pages.
+// Because the walk starts from the tables, entries need no back references.
 
 const (
-	compactDivisor = 16  // compaction starts when it could free 1/16 of a shard's pages
+	compactDivisor = 32  // compaction starts when it could free 1/32 of a shard's pages
 	compactMin     = 4   // minimum number of pages that a run must be able to free
 	compactSlack   = 32  // 1/32 of the blocks in the remaining pages is left free
 	compactLevels  = 16  // number of fill levels by which pages are ranked
@@ -46,7 +46,7 @@ func (p *pool) excess() int {
 	n := 0
 	for c := range used {
 		per := int(classes.blocks[c])
-		n += pages[c] - (used[c]+used[c]/compactSlack+per-1)/per
+		n += max(0, pages[c]-(used[c]+used[c]/compactSlack+per-1)/per) // a full class is left as it is
 	}
 	return n
 }

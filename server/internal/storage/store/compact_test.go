@@ -56,6 +56,36 @@ func setCompact(ks *Keyspace, i int) {
 	ks.UnlockSlot(slot)
 }
 
+// TestGrowthLeavesLittleFreeSpace only adds keys. As tables grow, they leave the pages of smaller size classes nearly
+// empty. Those must be reclaimed, although the pages of entries are all full.
+func TestGrowthLeavesLittleFreeSpace(t *testing.T) {
+	testenv.SkipUnderRace(t, "one goroutine does it all")
+	const (
+		keys     = 4_000_000 / Shards // one shard's part
+		from     = keys / 2           // below this, each class's last page dominates
+		every    = 1000
+		mostFree = 1.0 / 16 // what compaction tolerates, and as much again for those last pages
+	)
+	ks, value := newKeyspace(Options{Hash: goodHash}), make([]byte, 32)
+	defer ks.Close()
+	for i := 1; i <= keys; i++ {
+		key := fmt.Appendf(nil, "key:%013d", i)
+		slot := uint16(goodHash(key)>>20) % (Slots / Shards) * Shards
+		ks.LockSlot(slot)
+		r := ks.Ref(slot, 0, key)
+		ks.Set(r, ks.Lookup(r, now, 0), value, 0, now)
+		ks.UnlockSlot(slot)
+		if i%every != 0 {
+			continue
+		}
+		maintainAll(ks)
+		used, _ := ks.pages()
+		if free := 1 - float64(ks.shards[0].mu.pool.live)/float64(used*pageSize); i >= from && free > mostFree {
+			t.Errorf("with %d keys, %.1f%% of %d pages are free", i, 100*free, used)
+		}
+	}
+}
+
 // TestCompactionReleasesMemory deletes 90% of the keys. Maintenance must then leave about as many pages resident as a
 // fresh keyspace needs, without changing any value.
 func TestCompactionReleasesMemory(t *testing.T) {

@@ -158,7 +158,11 @@ func (c *Conn) nextBatchedWrite() []byte {
 	case len(p) == 0 || len(p) > tlsChunk || t.out != nil:
 		return nil
 	}
-	return c.records(p)
+	records, err := c.sock.tls.records(&c.loop.pool, p)
+	if err != nil {
+		c.Close(err)
+	}
+	return records
 }
 
 func (p *poller) flush(list []*Conn) {
@@ -184,7 +188,7 @@ func (p *poller) flush(list []*Conn) {
 			default:
 				n, errno := splitResult(m.written[i])
 				if c.IsTLS() {
-					n = c.sentRecords(n, tlsChunk)
+					n = c.sock.tls.wrote(&c.loop.pool, n, tlsChunk)
 				}
 				c.wrote(n, errno)
 				c.flushed(true)

@@ -156,7 +156,7 @@ const LongInput = 4 << 10
 func (c *Conn) ReadLong(on bool) { c.long = on }
 
 // SetLowPriority makes the loop serve c last, with a few such connections per batch. The portable transport ignores it.
-func (c *Conn) SetLowPriority(on bool) { c.setLowPriority(on) }
+func (c *Conn) SetLowPriority(on bool) { c.loop.poll.setLowPriority(c, on) }
 
 // Pause stops Data calls until Resume, so TCP applies backpressure. Unless input is unread, EOF is still noticed.
 func (c *Conn) Pause() { c.paused = true }

@@ -34,21 +34,14 @@ func (s *lowPrioritySet) next(events []unix.EpollEvent, others int) []unix.Epoll
 	return events[:rawEpollWait(s.epoll, events[:max(others, lowPriorityPerBatch)], 0)]
 }
 
-func (c *Conn) epollSet() int {
-	if c.sock.lowPriority {
-		return c.loop.poll.lowPriority.epoll
-	}
-	return c.loop.poll.epoll
-}
-
-func (c *Conn) setLowPriority(on bool) {
+func (p *poller) setLowPriority(c *Conn, on bool) {
 	if c.closed || c.sock.lowPriority == on {
 		return
 	}
 	events := c.sock.interest
-	_ = unix.EpollCtl(c.epollSet(), unix.EPOLL_CTL_DEL, int(c.sock.fd), nil) // it is in the set: this cannot fail
-	c.sock.interest, c.sock.lowPriority = 0, on
-	if err := c.control(unix.EPOLL_CTL_ADD, events); err != nil {
+	p.remove(&c.sock)
+	c.sock.lowPriority = on
+	if err := p.control(c, unix.EPOLL_CTL_ADD, events); err != nil {
 		c.Close(err)
 	}
 }

@@ -4,11 +4,9 @@ package netloop
 
 import (
 	"encoding/binary"
-	"io"
 	"os"
 	"runtime"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -36,13 +34,6 @@ const (
 
 	writableEvents = unix.EPOLLOUT | unix.EPOLLERR | unix.EPOLLHUP
 	goneEvents     = unix.EPOLLERR | unix.EPOLLHUP
-
-	// longReads is the number of reads per batch under Conn.ReadLong. They delay other connections by about 50 us.
-	longReads = 4
-
-	// discardReads limits the reads that drain input before a graceful close. Unread input causes a TCP reset, which on
-	// some systems discards the last reply, often the error that explains the close.
-	discardReads = 4
 )
 
 // poller is a loop's epoll set and its I/O buffers.
@@ -231,245 +222,29 @@ func (p *poller) tick(l *Loop) {
 	p.throttled = still
 }
 
-// sock is the descriptor of a Conn.
-type sock struct {
-	tls       *tlsState // nil for plaintext
-	onRelease func()    // see Revocable; may be nil
-
-	fd          int32
-	interest    uint32 // the requested epoll events; 0 = not registered
-	lowPriority bool   // registered in poller.lowPriority
-	halfClosed  bool   // EPOLLRDHUP was seen, and is no longer requested
-	hungUp      bool   // EPOLLHUP was seen on a unix socket
-	gone        bool   // fd is closed
-
-	host                uint8 // hash of the remote IP address; see hostBit
-	watched, inWatchSet bool  // Conn.Watch is on; the descriptor is currently in the watchSet
+// setOf returns the epoll set that a descriptor belongs in.
+func (p *poller) setOf(s *sock) int {
+	if s.lowPriority {
+		return p.lowPriority.epoll
+	}
+	return p.epoll
 }
 
-func (s *sock) inFlight() int { return 0 }
-func (s *sock) number() int   { return int(s.fd) }
-
-// unacked returns the number of written bytes that the peer has not acknowledged.
-func (s *sock) unacked() int {
-	n, err := unix.IoctlGetInt(int(s.fd), unix.SIOCOUTQ)
-	if err != nil {
-		return 0
-	}
-	return n
-}
-
-func (s *sock) discard() { unix.Close(int(s.fd)) }
-
-func (s *sock) localAddr() string {
-	if s.gone {
-		return ""
-	}
-	sa, err := unix.Getsockname(int(s.fd))
-	if err != nil {
-		return ""
-	}
-	return addrPortOfSockaddr(sa).String()
-}
-
-// register puts the connection into its loop's epoll set.
-func (c *Conn) register() error {
-	c.sock.host = hostBit(c.RemoteIP())
-	c.scheduleBuffered()
-	return c.control(unix.EPOLL_CTL_ADD, unix.EPOLLIN)
-}
-
-// release removes the descriptor from epoll and closes it. Closing alone would not stop events while a child process
-// has a duplicate, between fork and exec.
-func (c *Conn) release() {
-	if c.sock.interest != 0 {
-		_ = unix.EpollCtl(c.epollSet(), unix.EPOLL_CTL_DEL, int(c.sock.fd), nil) // it is in the set: this cannot fail
-	}
-	c.syncWatch(0)
-	if c.IsTLS() {
-		c.releaseTLS()
-	}
-	c.sock.gone = true
-	unix.Close(int(c.sock.fd))
-}
-
-// updateInterest makes the epoll event mask match the connection's state.
-func (c *Conn) updateInterest() {
-	var events uint32
-	switch {
-	case c.canRead() || c.readsAhead():
-		events = unix.EPOLLIN
-	case !c.sock.halfClosed && !c.closing && !c.eof:
-		events = unix.EPOLLRDHUP
-	}
-	if c.blocked {
-		events |= unix.EPOLLOUT
-	}
-	if events == 0 {
-		events = goneEvents // epoll reports these anyway, but an interest of 0 would mean "not registered"
-	}
-	if (c.sock.hungUp || c.reset) && !c.canRead() {
-		events |= unix.EPOLLET // a level-triggered EPOLLHUP would fire forever
-	}
-	if !c.closed && events != c.sock.interest {
-		if err := c.control(unix.EPOLL_CTL_MOD, events); err != nil {
-			c.Close(err)
-		}
-	}
-}
-
-func (c *Conn) control(op int, events uint32) error {
+// control adds c to its epoll set, or changes its event mask.
+func (p *poller) control(c *Conn, op int, events uint32) error {
 	ev := unix.EpollEvent{Events: events, Fd: c.slot, Pad: int32(c.generation)}
-	if err := unix.EpollCtl(c.epollSet(), op, int(c.sock.fd), &ev); err != nil {
+	if err := unix.EpollCtl(p.setOf(&c.sock), op, int(c.sock.fd), &ev); err != nil {
 		return os.NewSyscallError("epoll_ctl", err)
 	}
 	c.sock.interest = events
-	c.syncWatch(events)
+	p.watch.sync(c, events)
 	return nil
 }
 
-// resumed completes Resume. Pause changes the epoll mask only once input arrives, so short pauses cost no system call.
-func (c *Conn) resumed() {
-	c.updateInterest()
-	c.loop.poll.batch.resumed(c)
-	c.scheduleBuffered()
-}
-
-// handleEvent handles one epoll event. at is its index in the batched read.
-func (c *Conn) handleEvent(events uint32, at int) {
-	if c.blocked && events&writableEvents != 0 {
-		c.blocked = false
-		c.write()
-		c.flushed(false)
-		if !c.blocked && !c.closed {
-			c.drained()
-		}
-		c.updateInterest()
-	}
-	switch {
-	case c.closed:
-	case c.canRead() || c.readsAhead():
-		// Read on a hangup too, because earlier input may remain.
-		if readable(events) && (c.readsAhead() || !c.loop.poll.batch.keeps(c)) {
-			c.read(at)
-		}
-	case c.loop.poll.batch.keep(c, at):
-	case events&goneEvents != 0 && !c.isUnixHangup(events):
-		c.fail(c.failure())
-		c.updateInterest()
-	default:
-		if events&unix.EPOLLRDHUP != 0 {
-			c.handleHalfClose()
-		}
-		c.updateInterest() // turns off the EPOLLIN that caused this event
-	}
-}
-
-// isUnixHangup reports whether the peer closed a unix socket cleanly. epoll reports that like a broken TCP connection,
-// but the remaining input must still be read, as after a half-close.
-func (c *Conn) isUnixHangup(events uint32) bool {
-	if !c.isUnix || events&unix.EPOLLERR != 0 {
-		return false
-	}
-	c.sock.hungUp = true
-	return true
-}
-
-func readable(events uint32) bool { return events&^unix.EPOLLOUT != 0 }
-
-// read delivers the result of the batched read, and reads directly if there was none or it filled its buffer.
-func (c *Conn) read(at int) {
-	if buf, n, errno, done := c.loop.poll.batch.result(at); done {
-		c.received(buf, n, errno)
-		if n < len(buf) || !c.canRead() || c.sock.tls.buffered() {
-			return
-		}
-	}
-	for reads := 1; ; reads++ {
-		buf := c.limitRead(c.loop.poll.buf)
-		n, errno := rawRecv(c.sock.fd, buf)
-		c.received(buf, n, errno)
-		if !c.long || reads == longReads || n < len(buf) || !c.canRead() || c.sock.tls.buffered() {
-			return
-		}
-	}
-}
-
-// limitRead truncates buf under ReadShort, and for reading ahead.
-func (c *Conn) limitRead(buf []byte) []byte {
-	switch {
-	case c.short:
-		return buf[:ShortRead]
-	case c.paused:
-		return buf[:tlsReadAhead]
-	}
-	return buf
-}
-
-// received handles the result of a read.
-func (c *Conn) received(buf []byte, n int, errno syscall.Errno) {
-	switch {
-	case c.IsTLS() && errno == 0:
-		c.receivedRecords(buf[:n])
-	case n > 0:
-		c.deliver(buf[:n])
-	case errno == unix.EAGAIN || errno == unix.EINTR:
-	case errno != 0:
-		c.fail(os.NewSyscallError("read", errno)) // if c stays open, the next read finds EOF
-	default:
-		c.handleEOF()
-	}
-}
-
-// handleEOF handles the end of input. Unless the handler keeps it open, the connection closes after one last write.
-func (c *Conn) handleEOF() {
-	if c.notifyEOF() {
-		c.updateInterest()
-	}
-	c.Dirty()
-}
-
-// handleHalfClose handles EPOLLRDHUP while reading is paused. Without unread input, that is an immediate EOF.
-func (c *Conn) handleHalfClose() {
-	var b [1]byte
-	n, _, err := unix.Recvfrom(int(c.sock.fd), b[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
-	if n == 0 && err == nil && !c.loop.poll.batch.keeps(c) {
-		c.handleEOF()
-		return
-	}
-	c.notifyHalfClose()
-}
-
-// hasUnread reports whether input has arrived that the handler has not got. Linux keeps it readable after a reset.
-func (c *Conn) hasUnread() bool {
-	n, err := unix.IoctlGetInt(int(c.sock.fd), unix.SIOCINQ)
-	return !c.eof && (err == nil && n > 0 || c.loop.poll.batch.keeps(c))
-}
-
-// notifyHalfClose tells the handler, once, that the unread input is the last.
-func (c *Conn) notifyHalfClose() {
-	if c.sock.halfClosed || c.eof {
-		return
-	}
-	c.sock.halfClosed = true
-	if h, ok := c.handler.(HalfCloseHandler); ok {
-		h.OnHalfClose(c)
-	}
-}
-
-// failure returns the socket's pending error, or io.EOF.
-func (c *Conn) failure() error {
-	errno, err := unix.GetsockoptInt(int(c.sock.fd), unix.SOL_SOCKET, unix.SO_ERROR)
-	if err == nil && errno != 0 {
-		return os.NewSyscallError("read", syscall.Errno(errno))
-	}
-	return io.EOF
-}
-
-func (c *Conn) discardInput() {
-	for range discardReads {
-		if n, _ := rawRecv(c.sock.fd, c.loop.poll.buf); n < readBufferSize {
-			return
-		}
+// remove takes a descriptor out of its epoll set, if it is in one.
+func (p *poller) remove(s *sock) {
+	if s.interest != 0 {
+		_ = unix.EpollCtl(p.setOf(s), unix.EPOLL_CTL_DEL, int(s.fd), nil) // it is in the set: this cannot fail
+		s.interest = 0
 	}
 }

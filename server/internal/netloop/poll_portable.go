@@ -44,21 +44,22 @@ func (p *poller) open() error {
 	return nil
 }
 
-func (p *poller) close()            { p.timer.Stop() }
-func (p *poller) start() func()     { return func() {} }
-func (p *poller) noEvents() bool    { return true }
-func (p *poller) pending() bool     { return false }
-func (p *poller) dispatch(*Loop)    {}
-func (p *poller) tick(*Loop)        {}
-func (p *poller) idle() bool        { return false }
-func (p *poller) becameBusy() bool  { return false }
-func (s *sock) inFlight() int       { return s.writing }
-func (s *sock) unacked() int        { return -int(s.written.Load()) }
-func (s *sock) number() int         { return -1 }
-func (s *sock) discard()            { s.nc.Close() }
-func (s *listenSock) close()        { s.nl.Close() }
-func (c *Conn) resumed()            { c.loop.postAlways(c.arrived) }
-func (c *Conn) setLowPriority(bool) {}
+func (p *poller) close()           { p.timer.Stop() }
+func (p *poller) start() func()    { return func() {} }
+func (p *poller) noEvents() bool   { return true }
+func (p *poller) pending() bool    { return false }
+func (p *poller) dispatch(*Loop)   {}
+func (p *poller) tick(*Loop)       {}
+func (p *poller) idle() bool       { return false }
+func (p *poller) becameBusy() bool { return false }
+func (s *sock) inFlight() int      { return s.writing }
+func (s *sock) unacked() int       { return -int(s.written.Load()) }
+func (s *sock) number() int        { return -1 }
+func (s *sock) discard()           { s.nc.Close() }
+func (s *listenSock) close()       { s.nl.Close() }
+func (c *Conn) resumed()           { c.loop.postAlways(c.arrived) }
+
+func (p *poller) setLowPriority(*Conn, bool) {}
 
 // watchSet is empty: this transport cannot tell what another connection has received.
 type watchSet struct{}

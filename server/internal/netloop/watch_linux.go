@@ -57,12 +57,12 @@ type watchState struct {
 func (c *Conn) Watch(on bool) {
 	if c.sock.watched != on {
 		c.sock.watched = on
-		c.syncWatch(c.sock.interest)
+		c.loop.poll.watch.sync(c, c.sock.interest)
 	}
 }
 
-// syncWatch keeps a watched connection in the watchSet only while it is read. A paused one would stay readable.
-func (c *Conn) syncWatch(events uint32) {
+// sync keeps a watched connection in the watchSet only while it is read. A paused one would stay readable.
+func (w *watchState) sync(c *Conn, events uint32) {
 	in := c.sock.watched && events&unix.EPOLLIN != 0 && !c.closed
 	if in == c.sock.inWatchSet {
 		return
@@ -77,7 +77,7 @@ func (c *Conn) syncWatch(events uint32) {
 		return
 	}
 	c.sock.inWatchSet = in
-	c.loop.poll.watch.conns += more
+	w.conns += more
 	set.count[c.sock.host].Add(int32(more))
 }
 

@@ -38,10 +38,14 @@ func (c *Conn) write() {
 
 // send writes the next bytes of output without blocking, and returns how many count as written.
 func (c *Conn) send(p []byte) (n int, errno syscall.Errno) {
-	if c.IsTLS() {
-		return c.sendRecords(p)
+	if !c.IsTLS() {
+		return rawSend(c.sock.fd, p)
 	}
-	return rawSend(c.sock.fd, p)
+	n, errno, err := c.sock.tls.send(c.sock.fd, &c.loop.pool, p)
+	if err != nil {
+		c.Close(err)
+	}
+	return n, errno
 }
 
 // TryWriteFrom lets another loop write to the socket, which saves waking c's loop. It never blocks, and returns how
@@ -108,7 +112,7 @@ func (c *Conn) flushed(grown bool) {
 	case c.sent == len(c.Out):
 		c.recycleOut()
 		if c.closing {
-			if c.discardInput(); !c.loop.linger || c.ln == nil || c.sock.unacked() == 0 {
+			if c.sock.discardInput(c.loop.poll.buf); !c.loop.linger || c.ln == nil || c.sock.unacked() == 0 {
 				c.Close(nil)
 			}
 			return

@@ -13,7 +13,8 @@ import (
 // Because the walk starts from the tables, entries need no back references.
 
 const (
-	compactDivisor = 32  // compaction starts when it could free 1/32 of a shard's pages
+	compactDivisor = 16  // compaction starts when it could free 1/16 of a shard's pages
+	compactGrowing = 32  // compactDivisor for a shard that is larger than ever, whose free space is not about to be reused
 	compactMin     = 4   // minimum number of pages that a run must be able to free
 	compactSlack   = 32  // 1/32 of the blocks in the remaining pages is left free
 	compactLevels  = 16  // number of fill levels by which pages are ranked
@@ -118,11 +119,16 @@ func (p *pool) unmark() {
 func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 	c, p := &sh.mu.compaction, &sh.mu.pool
 	if !c.running {
-		if changed := p.live - c.idleLive; max(changed, -changed) < compactMin*pageSize/2+p.live/compactDivisor/4 {
+		divisor := compactDivisor
+		if p.live > p.peak {
+			divisor = compactGrowing
+		}
+		if changed := p.live - c.idleLive; max(changed, -changed) < compactMin*pageSize/2+p.live/divisor/4 {
 			return false
 		}
+		p.peak = max(p.peak, p.live)
 		n := p.excess()
-		byClass := n >= compactMin && n >= p.nUsed/compactDivisor && p.mark()
+		byClass := n >= compactMin && n >= p.nUsed/divisor && p.mark()
 		if !byClass && !p.markOSPages() {
 			c.idleLive = p.live
 			return false

@@ -69,6 +69,7 @@ type pool struct {
 
 	nDirty, nClean, nStranded int // number of free pages of each kind
 	live                      int // bytes of blocks in use
+	peak                      int // the highest live that compaction has seen
 	poison                    bool
 	color                     uint32 // the shard's index, for cache coloring
 }

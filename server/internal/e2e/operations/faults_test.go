@@ -100,7 +100,7 @@ func TestDamageIsShownAfterRecovery(t *testing.T) {
 		if err == nil {
 			_, err = c.Recover(t.Context(), plan.Plan)
 		}
-		if err != nil && !strings.Contains(err.Error(), ": wait") { // for journals, or for a lease
+		if err != nil && !strings.Contains(err.Error(), "wait, then try again") && !strings.Contains(err.Error(), "elect a leader") {
 			t.Fatal(err)
 		}
 		return err == nil

@@ -14,7 +14,7 @@ import (
 
 const (
 	compactDivisor = 16  // compaction starts when it could free 1/16 of a shard's pages
-	compactGrowing = 32  // compactDivisor for a shard that is larger than ever, whose free space is not about to be reused
+	compactGrowing = 32  // compactDivisor for a shard that is larger than ever: it will not refill its pages
 	compactMin     = 4   // minimum number of pages that a run must be able to free
 	compactSlack   = 32  // 1/32 of the blocks in the remaining pages is left free
 	compactLevels  = 16  // number of fill levels by which pages are ranked

@@ -69,6 +69,7 @@ func (s *benchStore) ReplicatedIndex(slot uint16) uint64            { return s.e
 func (s *benchStore) LookupReply(uint16, writeid.ID) ([]byte, bool) { return nil, false }
 func (s *benchStore) Reply(writeid.ID, []byte, bool)                { s.replies++ }
 func (s *benchStore) GiveTurn(uint16) bool                          { return true }
+func (s *benchStore) Flush()                                        {}
 func (s *benchStore) Send(m Message)                                { s.net = append(s.net, m) }
 
 type benchWork struct{ ran bool }
@@ -84,10 +85,9 @@ func (w *benchWork) Next([][]byte) []Step {
 }
 func (w *benchWork) Reply() ([]byte, bool) { return nil, false }
 
-// BenchmarkAllSlots measures holding the locks of all slots on two nodes for one node timeout.
-func BenchmarkAllSlots(b *testing.B) {
-	m, store, work := ring.NewMap(), &benchStore{}, &waitingWork{}
-	var nodes [2]*StateMachine
+// newHalves returns two nodes that have half of all slots each, and a node timeout of a second.
+func newHalves(store Store) (nodes [2]*StateMachine) {
+	m := ring.NewMap()
 	for i := range nodes {
 		half := ring.SlotRange{Start: uint16(i * ring.Slots / 2), End: uint16((i+1)*ring.Slots/2 - 1)}
 		m, _ = m.Apply(ring.AddNode{Node: ring.Node{ID: nodeID(i), Addr: "127.0.0.1:7000", Incarnation: 1}}, ring.SetSlots{Slots: []ring.SlotRange{half}, Primary: nodeID(i)})
@@ -99,6 +99,13 @@ func BenchmarkAllSlots(b *testing.B) {
 		nodes[i].SetMap(m)
 		nodes[i].Enable()
 	}
+	return nodes
+}
+
+// BenchmarkAllSlots measures holding the locks of all slots on two nodes for one node timeout.
+func BenchmarkAllSlots(b *testing.B) {
+	store, work := &benchStore{}, &waitingWork{}
+	nodes := newHalves(store)
 	deliver := func() (messages int) {
 		for ; messages < len(store.net); messages++ {
 			m := store.net[messages]

@@ -265,6 +265,8 @@ func (n *simNode) Send(m Message) {
 	n.s.net = append(n.s.net, m)
 }
 
+func (n *simNode) Flush() {}
+
 // single runs a command on one slot, outside of transactions.
 func (n *simNode) single(request writeid.ID, slot uint16, command string) {
 	if !n.n.Free(slot) {

@@ -37,8 +37,10 @@ type Store interface {
 	// GiveTurn lets the commands outside transactions that wait for the slot run, and reports whether they have
 	// finished. If not, the store calls StateMachine.EndTurn later.
 	GiveTurn(slot uint16) (done bool)
-	// Send sends a message to another node.
+	// Send sends a message to another node. The store may buffer it until the state machine returns, or calls Flush.
 	Send(m Message)
+	// Flush sends the buffered messages.
+	Flush()
 }
 
 // RunStatus is the outcome of [Store.Run].
@@ -187,16 +189,20 @@ func (sm *StateMachine) markDirty(number uint16) {
 	}
 }
 
-// maxKeptInbox is the capacity up to which the queue of local messages is reused.
-const maxKeptInbox = 1 << 10
+// manyMessages take milliseconds to process. The queue of local messages is reused up to that capacity.
+const manyMessages = 1 << 10
 
-// drain processes local messages and dirty slots until none are left.
+// drain processes local messages and dirty slots until none are left. Before many, it lets the other nodes start on
+// theirs. They would otherwise wait idly, and on a busy machine their locks could expire meanwhile.
 func (sm *StateMachine) drain() {
 	for len(sm.inbox)+len(sm.dirty) > 0 {
+		if len(sm.inbox) > manyMessages {
+			sm.opt.Store.Flush()
+		}
 		for i := 0; i < len(sm.inbox); i++ { //nolint:intrange // it grows meanwhile
 			sm.dispatch(&sm.inbox[i])
 		}
-		if clear(sm.inbox); cap(sm.inbox) > maxKeptInbox {
+		if clear(sm.inbox); cap(sm.inbox) > manyMessages {
 			sm.inbox = nil
 		}
 		sm.inbox = sm.inbox[:0]

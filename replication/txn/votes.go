@@ -159,12 +159,14 @@ func (sm *StateMachine) queryAll(s *slot, v *votes) {
 	}
 }
 
-// announce sends the outcome to all unsettled slots.
+// announce sends the outcome to all unsettled slots. The more slots there are, the less often it does. Otherwise a busy
+// node would get the next broadcast before it has answered the last, and fall further behind. A slot in doubt does not
+// depend on the repeats, because it asks.
 func (sm *StateMachine) announce(s *slot, v *votes, outcome Status) {
 	if sm.now < v.nextAnnounce {
 		return
 	}
-	v.nextAnnounce = sm.now + sm.resendInterval()
+	v.nextAnnounce = sm.now + sm.resendInterval()*time.Duration(1+len(v.settled)/manyMessages)
 	for i, known := range v.settled {
 		if !known {
 			sm.sendStatus(s, v.txn, i, MsgQuery, outcome)

@@ -228,9 +228,7 @@ func (d *Driver) lookAhead(w *round) {
 func (d *Driver) finish() {
 	d.unlockSlots()
 	d.active.Store(d.store.locked.Len() > 0)
-	for _, p := range d.peers {
-		p.flush(d.tick)
-	}
+	d.flushPeers(d.tick)
 	if (d.store.urgent || d.tick) && d.runner.loop == nil { // an event loop flushes at the end of its batch
 		d.opt.Log.Flush()
 	}

@@ -70,6 +70,12 @@ func isUrgent(m *txn.Message) bool {
 	return (m.Kind != txn.MsgStatus || m.Status != txn.Settled) && (m.Kind != txn.MsgQuery || m.Status != txn.AllSettled)
 }
 
+func (d *Driver) flushPeers(all bool) {
+	for _, p := range d.peers {
+		p.flush(all)
+	}
+}
+
 // flush sends the buffered messages if one is urgent or all is set. It drops a peer that has left the cluster.
 func (p *peer) flush(all bool) {
 	if !p.urgent && !all {

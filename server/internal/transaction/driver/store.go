@@ -306,3 +306,5 @@ func (s *txnStore) LookupReply(slot uint16, id writeid.ID) (reply []byte, ok boo
 func (s *txnStore) Reply(id writeid.ID, reply []byte, ok bool) { s.driver.complete(id, reply, ok) }
 
 func (s *txnStore) Send(m txn.Message) { s.driver.send(&m) }
+
+func (s *txnStore) Flush() { s.driver.flushPeers(false) }

@@ -120,7 +120,7 @@ type shard struct {
 	volatile [Databases]atomic.Int32 // keys with an expiry; changed under mu
 
 	fieldsDue atomic.Int64 // when to next check for expired hash fields, unix ms; changed under mu
-	_         [112]byte    // so that each shard takes whole cache lines
+	_         [104]byte    // so that each shard takes whole cache lines
 }
 
 // New returns an empty keyspace.

@@ -22,8 +22,8 @@ type sock struct {
 	fd          int32
 	interest    uint32 // the requested epoll events; 0 = not registered
 	lowPriority bool   // registered in poller.lowPriority
-	halfClosed  bool   // EPOLLRDHUP was seen, and is no longer requested
-	hungUp      bool   // EPOLLHUP was seen on a unix socket
+	halfClosed  bool   // the peer has half-closed, so interest omits EPOLLRDHUP
+	hungUp      bool   // the peer has closed this unix socket (EPOLLHUP)
 	gone        bool   // fd is closed
 
 	host                uint8 // hash of the remote IP address; see hostBit

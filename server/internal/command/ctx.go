@@ -104,12 +104,12 @@ type Ctx struct {
 	wait         waitState
 	pos          []int // scratch: key positions
 	latchedSlots []uint16
-	slots        []uint16 // scratch: result of keySlots
-	prefetched   []store.Ref
-	popArgs      [][]byte  // scratch: the effect of SPOP
-	elem         [1][]byte // scratch: one list element to push
-	scores       []float64 // scratch: scores of ZADD
-	hll          []byte    // scratch: the HyperLogLog being modified
+	slots        []uint16         // scratch: result of keySlots
+	lookahead    *store.Lookahead // allocated on first use
+	popArgs      [][]byte         // scratch: the effect of SPOP
+	elem         [1][]byte        // scratch: one list element to push
+	scores       []float64        // scratch: scores of ZADD
+	hll          []byte           // scratch: the HyperLogLog being modified
 	stream       streamScratch
 }
 

@@ -208,11 +208,11 @@ const maxPrefetched = 8 * store.MaxPrefetch
 
 // prefetch batches keys so that the CPU cache misses of their lookups overlap.
 func (c *Ctx) prefetch(slot uint16, key []byte, last bool) {
-	c.prefetched = append(c.prefetched, c.KS.Ref(slot, c.DB, key))
-	if last || len(c.prefetched) == store.MaxPrefetch {
-		c.KS.Prefetch(c.prefetched)
-		clear(c.prefetched) // do not retain the caller's keys
-		c.prefetched = c.prefetched[:0]
+	if c.lookahead == nil {
+		c.lookahead = new(store.Lookahead)
+	}
+	if c.lookahead.Add(c.KS, slot, c.DB, key); last || c.lookahead.Full() {
+		c.lookahead.Prefetch(c.KS)
 	}
 }
 

@@ -46,7 +46,7 @@ func (c *Ctx) ZeroCopyBytes() int {
 
 // replyZeroCopy replies with a long string without copying it. It returns false if the item does not qualify.
 func replyZeroCopy(c *Ctx, it store.Item) bool {
-	if !it.Exists() || it.Len() < store.MinPinLen || it.Type() != store.TypeString || !worthOffloading(c, offloadThreshold) || c.Request.Origin != 0 {
+	if !it.Pinnable() || !worthOffloading(c, offloadThreshold) || c.Request.Origin != 0 {
 		return false
 	}
 	val, unpin := c.KS.Pin(it)

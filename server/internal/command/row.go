@@ -194,6 +194,7 @@ type Row struct {
 // entry holds the fields of a row that the table computes.
 type entry struct {
 	keyed    keyMode
+	simple   bool
 	number   int
 	rights   *rowRights
 	fullName string // includes the container's name, as in "client|list"
@@ -310,6 +311,9 @@ func (r *Row) IsReadOnly(args [][]byte) bool {
 
 // OneKey reports whether every call has exactly one key, at FirstKey: the node's fast path.
 func (r *Row) OneKey() bool { return r.keyed == keyOne }
+
+// IsSimple reports whether the row reads or writes one key, and is routed by it.
+func (r *Row) IsSimple() bool { return r.simple }
 
 // Keyed reports whether a call may have keys.
 func (r *Row) Keyed() bool { return r.keyed != keyNone }

@@ -52,7 +52,7 @@ type Executor struct {
 
 	blocked   blockedState
 	reads     incrementalReads
-	lookahead lookahead
+	Lookahead Lookahead
 	timing    timing
 }
 

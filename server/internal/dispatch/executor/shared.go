@@ -79,7 +79,7 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 	e.Barrier, e.broker = &Barrier{}, deps.Broker
 	e.dedup = sh.Ownership.Replicator.NewDedup(nil)
 	e.writeGuard = func(slot uint16) string { return e.writeLimits().refusal(slot) }
-	e.readable = e.isReadable
+	e.readable, e.Lookahead.e = e.isReadable, e
 
 	env := command.Env{
 		KS: sh.Keyspace, SlotOf: ring.SlotOf, Table: sh.Table, Node: sh.Commands, RemoteEviction: sh.RemoteEviction,

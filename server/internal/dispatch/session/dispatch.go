@@ -2,6 +2,7 @@ package session
 
 import (
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
@@ -10,11 +11,29 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
+// trySimple is what remains of try for the first attempt of a simple command, while runState.plain is set.
+func (s *Session) trySimple(d *executor.Decoded, raw []byte) wait.Reason {
+	row := d.Row
+	if !s.unrestricted && !s.admit(row, d.Args) {
+		return wait.None
+	}
+	if s.row = row; row.Has(command.ReadOnly) {
+		s.mgr.counters.Count[stats.Reads]++
+	} else {
+		s.mgr.counters.Count[stats.Writes]++
+	}
+	kind := s.mgr.kindOf(row, d.Args)
+	if s.out.mayWait(kind) && s.out.mustWait(kind, d.Hint.Slot) {
+		return wait.Order
+	}
+	return s.tryOneKey(row, d.Args, raw, d.Hint.Slot, kind)
+}
+
 // try checks one command, and runs or dispatches it. It returns why the command must wait, or wait.None once its reply
-// is written or pending.
-func (s *Session) try(args [][]byte, raw []byte) wait.Reason {
-	mgr := s.mgr
-	row, before := mgr.shared.Table.Lookup(args), s.row
+// is written or pending. A check that can apply to a single-key read or write must also be in trySimple or
+// runState.checkModes.
+func (s *Session) try(row *command.Row, args [][]byte, raw []byte) wait.Reason {
+	mgr, before := s.mgr, s.row
 	valid := row != nil && row.ArityOK(len(args))
 	if !s.unrestricted && valid && !s.admit(row, args) {
 		return wait.None
@@ -23,7 +42,7 @@ func (s *Session) try(args [][]byte, raw []byte) wait.Reason {
 		s.monitor.show(row, args)
 	}
 	if s.subs.tracks() && !s.subs.state.trying {
-		return s.subs.state.tryTracked(args, raw)
+		return s.subs.state.tryTracked(row, args, raw)
 	}
 	if s.row = row; !valid {
 		s.rejectUnknown(row, args)
@@ -87,7 +106,7 @@ func (s *Session) try(args [][]byte, raw []byte) wait.Reason {
 		return wait.None
 	}
 	if row.OneKey() && row.Route == command.ByKey && (!s.subs.tracks() || !s.subs.state.needsPendingReply(args[row.FirstKey], raw)) {
-		return s.tryOneKey(row, args, raw, kind)
+		return s.tryOneKey(row, args, raw, mgr.exec.SlotOf(args[row.FirstKey]), kind)
 	}
 	if row.Op == command.OpMigrate {
 		return startMigration(s, row, raw)
@@ -134,9 +153,8 @@ func (s *Session) hasBlockedCommand() bool {
 }
 
 // tryOneKey is the fast path for single-key commands. It calls the executor or the link directly.
-func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, kind order.Kind) wait.Reason {
+func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot uint16, kind order.Kind) wait.Reason {
 	mgr := s.mgr
-	slot := mgr.exec.SlotOf(args[row.FirstKey])
 	if row.Has(command.Write) {
 		s.noteWrite(slot)
 	}

@@ -46,7 +46,7 @@ func (in *longInput) execSkimmed(name [][]byte, raw []byte) {
 		s.out.cancelPending()
 	}
 	if args := request.Parse(raw); args != nil { // the loop's reader would retain the long list
-		s.exec(args, raw)
+		s.exec(s.mgr.shared.Table.Lookup(args), args, raw)
 		return
 	}
 	s.reject(s.row, request.ErrTooLarge)

@@ -98,7 +98,7 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 	if !row.ArityOK(len(args)) || mustWait || s.mgr.tooNew(row, args) || s.subs.forbidden(row) != "" || s.mgr.pause != command.NoPause || !in.start(long, row, args, raw) {
 		raw = long.Assemble(args)
 		if args, ok := s.mgr.req.Parse(raw); ok {
-			s.exec(args, raw)
+			s.exec(s.mgr.shared.Table.Lookup(args), args, raw)
 		}
 		return
 	}

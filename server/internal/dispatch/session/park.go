@@ -74,7 +74,7 @@ func (pc *parkedCommand) retry() {
 		args, raw = s.mgr.router.WithTimeLeft(row, args, raw, pc.Since)
 	}
 	mode := s.mode
-	if why := s.try(args, raw); why != wait.None {
+	if why := s.try(s.mgr.shared.Table.Lookup(args), args, raw); why != wait.None {
 		pc.park(nil, why)
 		return
 	}

@@ -86,8 +86,9 @@ func (pr *Peer) backlog() int {
 // handleFrames processes the complete frames of p until the backlog is too large, and returns the rest.
 func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 	all := len(p)
+	defer pr.mgr.exec.Lookahead.Release()
 	var ended clock.Ticks // end of the previous request, if nothing else has run since
-	for hints := []command.KeyHint(nil); !pr.closed; hints = hints[1:] {
+	for ahead := []executor.Decoded(nil); !pr.closed; ahead = ahead[1:] {
 		if pr.pieces.InChunk() {
 			rest, long, err := pr.pieces.Consume(p)
 			if err == nil && long != nil {
@@ -98,13 +99,13 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 			if err != nil || len(rest) == 0 {
 				return nil, err
 			}
-			p, hints = rest, nil
+			p, ahead = rest, nil
 		}
 		if len(p) < all && pr.backlog() > MaxPeerBacklog {
 			return p, nil
 		}
-		if len(hints) == 0 {
-			hints, ended = pr.mgr.exec.PrefetchFrames(p), 0
+		if len(ahead) == 0 {
+			ahead, ended = pr.mgr.exec.Lookahead.Frames(p), 0
 		}
 		var h bus.Header
 		ok, err := h.Parse(p)
@@ -129,8 +130,8 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 		case bus.FrameClient:
 			pr.lookups.resolve(h.Epoch, p[bus.HeaderSize:end])
 		default:
-			pr.mgr.exec.Ctx.Hint = &hints[0]
-			err = pr.run(&h, p[bus.HeaderSize:end], nil)
+			pr.mgr.exec.Ctx.Hint = &ahead[0].Hint
+			err = pr.run(&h, p[bus.HeaderSize:end], &ahead[0], nil)
 			pr.mgr.exec.Ctx.Hint = nil
 		}
 		if ended = pr.mgr.exec.Ended(); err != nil {
@@ -144,9 +145,9 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// run runs or dispatches one request. Node-local and unsplit cluster-wide commands are protocol errors. long, if not
-// nil, has the value that payload omits; after an error the caller still owns it.
-func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error {
+// run runs or dispatches one request. Node-local and unsplit cluster-wide commands are protocol errors. d is what the
+// lookahead has decoded. long, if not nil, has the value that payload omits; after an error the caller still owns it.
+func (pr *Peer) run(h *bus.Header, payload []byte, d *executor.Decoded, long *executor.PreSend) error {
 	mgr := pr.mgr
 	if pr.ownsPayload && pr.startLongRead(h, payload) {
 		return nil
@@ -163,8 +164,13 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 		cover = new(ring.SlotSet)
 		payload, whole = cover.Parse(payload)
 	}
-	args, ok := mgr.req.Parse(payload)
-	if !ok || !whole || !h.Type.IsRequest() {
+	row, args := d.Row, d.Args
+	if args == nil {
+		if args, _ = mgr.req.Parse(payload); args != nil {
+			row = mgr.req.Lookup(args)
+		}
+	}
+	if args == nil || !whole || !h.Type.IsRequest() {
 		return bus.ErrFrame
 	}
 	if id.Origin != 0 && h.Hops == 1 && !mgr.shared.Replicator.RegisterConn(&pr.dedupConn, id.Origin, h.Conn) {
@@ -172,7 +178,6 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 	}
 	part := h.Flags&bus.FlagPart != 0
 	mgr.counters.Count[stats.Served]++
-	row := mgr.req.Lookup(args)
 	if row != nil && (!request.SeesKeys(row) || part != (row.Route == command.AllPrimaries) || part != (cover != nil)) {
 		if part && row.Has(command.WaitsForReplicas) {
 			return pr.replyToPoll(row, args, h)

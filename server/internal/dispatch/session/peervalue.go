@@ -49,7 +49,7 @@ func (lr *peerLongRequest) Add(p []byte, last bool) error {
 	}
 	err := bus.ErrFrame
 	if cmd, ok, _ := lr.rd.Next(); ok && lr.rd.Buffered() == 0 {
-		err = lr.peer.run(&lr.h, append(lr.id, cmd.Raw...), lr.long)
+		err = lr.peer.run(&lr.h, append(lr.id, cmd.Raw...), &executor.Decoded{}, lr.long)
 	}
 	if err != nil {
 		lr.long.Discard()

@@ -1,5 +1,5 @@
 // Package session handles the connections of clients, and those on which other nodes forward requests. It never blocks
-// the event loop. Start reading at [Session.Data] and Session.try.
+// the event loop. Start reading at [Session.Data], Session.run and Session.try.
 //
 // A [Session] dispatches a client's commands one at a time, and sends the replies in request order, even if they arrive
 // out of order (replyring.go). A command that cannot run yet is parked (park.go), and later ones stay in the input
@@ -12,11 +12,9 @@ package session
 import (
 	"log/slog"
 
-	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
-	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -142,79 +140,6 @@ func (s *Session) blocked() bool {
 	return s.parked.Why != wait.None || s.serial || s.closing || s.flow.throttled() || s.closed || s.c.Closed() || s.out.full()
 }
 
-// run runs the buffered commands until one must wait or none is left.
-func (s *Session) run() {
-	s.c.BeginReplies()
-	defer s.c.EndReplies()
-	late, start, flushAt := s.hangup.late(), s.c.Produced(), s.flow.flushThreshold()
-	var ended clock.Ticks // end of the previous command, if nothing else has run since
-	for hints := []command.KeyHint(nil); !s.blocked(); hints = hints[1:] {
-		if len(hints) == 0 {
-			hints, ended = s.mgr.exec.PrefetchRequests(&s.rd, s.caller.DB), 0
-		}
-		args, raw, err := s.rd.NextArgs()
-		if err != nil {
-			s.protocolError(err)
-			return
-		}
-		if args == nil {
-			return
-		}
-		if late && s.hangup.mustWithdraw(args) {
-			switch s.hangup.presence() {
-			case router.Absent:
-				s.finish()
-				return
-			case router.Unknown:
-				s.parked.park(raw, wait.Busy)
-				return
-			case router.Present:
-				late = false
-			}
-		}
-		s.mgr.exec.StartAt(ended)
-		if s.long.value != nil {
-			s.long.execLong(args, raw)
-		} else {
-			c, unread := &s.mgr.exec.Ctx, s.rd.Buffered()
-			c.Hint = &hints[0]
-			s.exec(args, raw)
-			if c.Hint = nil; s.rd.Buffered() != unread { // a pipelined group took the next requests
-				hints = hints[:1]
-			}
-		}
-		if ended = s.mgr.exec.Ended(); s.c.FlushIfLarge(flushAt) {
-			if ended = 0; !s.flow.pace(start) {
-				return
-			}
-		}
-	}
-}
-
-// exec runs one command, or parks the session with it.
-func (s *Session) exec(args [][]byte, raw []byte) {
-	mode := s.mode
-	if why := s.try(args, raw); why == wait.Unavailable && (s.mgr.router.HoldExpired() || s.mgr.router.Busy(s.txn.effectiveRequest(raw))) {
-		s.parked.refuse(raw)
-	} else if why != wait.None {
-		s.parked.park(raw, why)
-		return
-	}
-	s.afterCommand(mode)
-	s.out.checkOutput()
-}
-
-// afterCommand resets per-command state, such as CLIENT REPLY SKIP. mode is the reply mode that the command began in.
-func (s *Session) afterCommand(mode command.ReplyMode) {
-	if mode == command.ReplySkip && !s.modeSet {
-		s.mode = command.ReplyOn
-	}
-	s.modeSet, s.monitor.shown = false, false
-	if s.serial { // the command may block, so earlier replies must not wait for it
-		s.c.Cork(false)
-	}
-}
-
 // resume runs the buffered commands, and reads the socket again only when they are done. Otherwise each waiting command
 // of a pipeline would admit another read, and the buffer would grow without bound.
 func (s *Session) resume() {
@@ -271,13 +196,6 @@ func (s *Session) Gone() bool { return s.closed }
 
 // Requester implements request.ReplySink.
 func (s *Session) Requester(tag uint32) request.ID { return request.ID{Sink: s, Tag: tag} }
-
-func (s *Session) protocolError(err error) {
-	s.logLimited(&s.mgr.shared.logProtocol, slog.LevelWarn, "protocol error, closing the connection", slog.Any("err", err))
-	s.mgr.counters.Count[stats.ProtocolErrors]++
-	s.out.reply(request.ErrorReply("ERR " + err.Error()))
-	s.finish()
-}
 
 // reject replies with an error to a command that did not run, and aborts an open MULTI.
 func (s *Session) reject(row *command.Row, text string) {

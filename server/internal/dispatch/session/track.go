@@ -173,9 +173,8 @@ func (q *pushQueue) RepliedUpTo(end uint32) bool {
 }
 
 // tryTracked wraps Session.try for a client with tracking on.
-func (t *tracker) tryTracked(args [][]byte, raw []byte) wait.Reason {
-	s := t.s
-	row := s.mgr.shared.Table.Lookup(args)
+func (t *tracker) tryTracked(named *command.Row, args [][]byte, raw []byte) wait.Reason {
+	s, row := t.s, named
 	if row != nil && !row.ArityOK(len(args)) {
 		row = nil
 	}
@@ -199,7 +198,7 @@ func (t *tracker) tryTracked(args [][]byte, raw []byte) wait.Reason {
 		s.mgr.exec.Ctx.Request = command.LocalRequestID(s.id)
 	}
 	t.trying = true
-	why := s.try(args, raw)
+	why := s.try(named, args, raw)
 	t.trying, s.mgr.exec.Ctx.Request = false, command.RequestID{}
 	if !runs || why != wait.None || t.client == nil {
 		return why

@@ -106,15 +106,16 @@ func BenchmarkLookupFetched(b *testing.B) {
 	benchEngine(b, func(b *testing.B, e *engine) {
 		e.fill()
 		var refs [16]store.Ref
+		var ahead store.Lookahead
 		next := len(refs)
 		e.start()
 		for b.Loop() {
 			if next == len(refs) {
 				for k := range refs {
 					i := e.random()
-					refs[k] = e.ks.Ref(e.slots[i], 0, e.key(i))
+					refs[k] = store.NewRef(e.slots[i], 0, ahead.Add(e.ks, e.slots[i], 0, e.key(i)), e.key(i))
 				}
-				e.ks.Prefetch(refs[:])
+				ahead.Prefetch(e.ks)
 				next = 0
 			}
 			r := refs[next]

@@ -93,6 +93,9 @@ func (it Item) Len() int {
 
 // Type returns the type of the value.
 func (it Item) Type() Type {
+	if it.e.flags()&flagKind == 0 { // kind would also work out a string's encoding
+		return TypeString
+	}
 	t, _ := it.e.kind()
 	return t
 }

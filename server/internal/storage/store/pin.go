@@ -16,7 +16,12 @@ type pin struct {
 	used    int // bytes in use; set when freed
 }
 
-// Pin returns a string of at least MinPinLen bytes, which stays unchanged until unpin is called. The caller must hold
+// Pinnable reports whether the key exists, and has a string of at least MinPinLen bytes.
+func (it Item) Pinnable() bool {
+	return it.Exists() && it.e.flags()&formMask == formLarge && it.Len() >= MinPinLen && it.Type() == TypeString
+}
+
+// Pin returns the string of a Pinnable item, which stays unchanged until unpin is called. The caller must hold
 // the latch for Pin but not for unpin, and must unpin before the keyspace is closed.
 func (ks *Keyspace) Pin(it Item) (val []byte, unpin func()) {
 	l := &ks.large

@@ -8,59 +8,63 @@ import (
 	"github.com/ringcache/ringcache/internal/prefetch"
 )
 
-// MaxPrefetch is the most keys per [Keyspace.Prefetch]. Their cache lines must stay in the L1 cache until used.
+// MaxPrefetch is the capacity of a [Lookahead]. The cache lines of its keys must stay in the L1 cache until used.
 const MaxPrefetch = 32
 
-// Prefetch loads the memory that lookups of these keys will need into the CPU cache. A lookup has up to four dependent
-// cache misses (table, directory, bucket, entry), and batching overlaps those of different keys. Prefetch is only a
-// hint, and skips keys whose latch is busy. The caller must hold no latch.
-func (ks *Keyspace) Prefetch(refs []Ref) {
-	refs = refs[:min(len(refs), MaxPrefetch)]
-	for i := range refs {
-		if d := ks.dbs[refs[i].DB].Load(); d != nil {
-			prefetch.Line(unsafe.Pointer(&d.tables[refs[i].Slot]))
-		}
+// Lookahead collects the keys of commands that are about to run, and loads the memory that their lookups will need into
+// the CPU cache. A lookup has up to four dependent cache misses (table, directory, bucket, entry), and batching
+// overlaps those of different keys. It is only a hint, and skips keys whose latch is busy.
+type Lookahead struct {
+	keys [MaxPrefetch]prefetchKey
+	n    int
+}
+
+type prefetchKey struct {
+	hash uint64
+	slot uint16
+	db   uint8
+}
+
+// Add adds a key, and returns its hash. a must not be full.
+func (a *Lookahead) Add(ks *Keyspace, slot uint16, db int, key []byte) uint64 {
+	if d := ks.dbs[db].Load(); d != nil {
+		prefetch.Line(unsafe.Pointer(&d.tables[slot]))
 	}
-	var next [MaxPrefetch]prefetchTarget
-	directories := false
-	for i := range refs {
-		directories = ks.prefetchBucket(&refs[i], &next[i], false) || directories
+	hash := ks.hash(key)
+	a.keys[a.n] = prefetchKey{hash, slot, uint8(db)}
+	a.n++
+	return hash
+}
+
+// Full reports whether a has MaxPrefetch keys.
+func (a *Lookahead) Full() bool { return a.n == MaxPrefetch }
+
+// Prefetch prefetches the collected keys and resets a. The caller must hold no latch.
+func (a *Lookahead) Prefetch(ks *Keyspace) {
+	if a.n > 1 {
+		ks.prefetch(a.keys[:a.n])
+	}
+	a.n = 0
+}
+
+func (ks *Keyspace) prefetch(keys []prefetchKey) {
+	var scratch [MaxPrefetch]prefetchTarget
+	next, directories := scratch[:len(keys)], false
+	for i := range keys {
+		directories = ks.prefetchBucket(&keys[i], &next[i], false) || directories
 	}
 	if directories {
-		for i := range refs {
+		for i := range keys {
 			if next[i].bucket == nil {
-				ks.prefetchBucket(&refs[i], &next[i], true)
+				ks.prefetchBucket(&keys[i], &next[i], true)
 			}
 		}
 	}
-	for i := range refs {
+	for i := range next {
 		if next[i].bucket != nil {
 			next[i].prefetchEntry()
 		}
 	}
-}
-
-// Lookahead collects the keys of commands that are about to run, for [Keyspace.Prefetch].
-type Lookahead struct {
-	refs [MaxPrefetch]Ref
-	n    int
-}
-
-// Add adds a key, and returns its hash. The capacity is MaxPrefetch.
-func (a *Lookahead) Add(ks *Keyspace, slot uint16, db int, key []byte) uint64 {
-	r := ks.Ref(slot, db, key)
-	a.refs[a.n] = r
-	a.n++
-	return r.Hash
-}
-
-// Prefetch prefetches the collected keys and resets a.
-func (a *Lookahead) Prefetch(ks *Keyspace) {
-	if a.n > 1 {
-		ks.Prefetch(a.refs[:a.n])
-	}
-	clear(a.refs[:a.n]) // the keys would keep a client's buffer alive
-	a.n = 0
 }
 
 // prefetchTarget is where a key's reference is expected.
@@ -72,21 +76,21 @@ type prefetchTarget struct {
 
 // prefetchBucket prefetches a key's home bucket. If the table has a directory, it prefetches the directory entry
 // instead and returns true. The caller then calls it again with fetched set.
-func (ks *Keyspace) prefetchBucket(r *Ref, e *prefetchTarget, fetched bool) (directory bool) {
-	d := ks.dbs[r.DB].Load()
-	sh := ks.shardOf(r.Slot)
+func (ks *Keyspace) prefetchBucket(k *prefetchKey, e *prefetchTarget, fetched bool) (directory bool) {
+	d := ks.dbs[k.db].Load()
+	sh := ks.shardOf(k.slot)
 	if d == nil || !sh.mu.TryLock() {
 		return false
 	}
-	t := &d.tables[r.Slot]
-	s := t.segment(r.Hash)
+	t := &d.tables[k.slot]
+	s := t.segment(k.hash)
 	if t.depth > 0 && !fetched {
 		sh.mu.Unlock()
 		prefetch.Line(unsafe.Pointer(s))
 		return true
 	}
 	if s.n > 0 {
-		e.base, e.frag = sh.mu.pool.base, fragment(r.Hash, s.depth)
+		e.base, e.frag = sh.mu.pool.base, fragment(k.hash, s.depth)
 		e.bucket = s.bucket(&sh.mu.pool, homeBucket(e.frag, s.n))
 	}
 	sh.mu.Unlock()

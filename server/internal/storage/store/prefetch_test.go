@@ -33,13 +33,13 @@ func TestConcurrentPrefetch(t *testing.T) {
 			put(ks, slotOf(i), key, make([]byte, i%100))
 		}
 	})
-	refs := make([]store.Ref, 2*store.MaxPrefetch)
-	for round := range 2000 {
-		for i := range refs {
-			k := (round*len(refs) + i) % (2 * keys)
-			refs[i] = ks.Ref(slotOf(k), round%store.Databases, fmt.Appendf(nil, "key%d", k))
+	var ahead store.Lookahead
+	for round := range 4000 {
+		for i := range round % (store.MaxPrefetch + 1) {
+			k := (round*store.MaxPrefetch + i) % (2 * keys)
+			ahead.Add(ks, slotOf(k), round%store.Databases, fmt.Appendf(nil, "key%d", k))
 		}
-		ks.Prefetch(refs[:round%len(refs)])
+		ahead.Prefetch(ks)
 	}
 	close(stop)
 	writer.Wait()

@@ -1,0 +1,139 @@
+package session
+
+import (
+	"log/slog"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
+
+// run runs the buffered commands until one must wait or none is left.
+func (s *Session) run() {
+	exec := s.mgr.exec
+	s.c.BeginReplies()
+	defer s.c.EndReplies()
+	defer exec.Lookahead.Release()
+	r, start, flushAt := runState{s: s, late: s.hangup.late()}, s.c.Produced(), s.flow.flushThreshold()
+	r.checkModes()
+	var ended clock.Ticks // end of the previous command, if nothing else has run since
+	for ahead := []executor.Decoded(nil); !s.blocked(); ahead = ahead[1:] {
+		if len(ahead) == 0 {
+			ahead, ended = exec.Lookahead.Requests(s.rd.Peek(), s.caller.DB), 0
+		}
+		d := &ahead[0]
+		if r.plain && d.Simple {
+			raw := s.rd.Skip(d.Size)
+			exec.StartAt(ended)
+			exec.Ctx.Hint = &d.Hint
+			s.conclude(s.trySimple(d, raw), raw, s.mode)
+		} else {
+			row, args, raw := r.consume(d)
+			if args == nil || r.late && r.withdraw(args, raw) {
+				return
+			}
+			unread := s.rd.Buffered()
+			exec.StartAt(ended)
+			if s.long.value != nil {
+				s.long.execLong(args, raw)
+			} else {
+				exec.Ctx.Hint = &d.Hint
+				s.exec(row, args, raw)
+			}
+			if r.checkModes(); s.rd.Buffered() != unread { // a pipelined group took the next requests
+				ahead = ahead[:1]
+			}
+		}
+		exec.Ctx.Hint = nil
+		if ended = exec.Ended(); s.c.FlushIfLarge(flushAt) {
+			if ended = 0; !s.flow.pace(start) {
+				return
+			}
+		}
+	}
+}
+
+// runState is what one call of Session.run knows about its session.
+type runState struct {
+	s     *Session
+	late  bool // the client may have hung up
+	plain bool // the session and its node are in none of the modes that Session.try checks for
+}
+
+// checkModes sets r.plain. During a run, only a command that is not [executor.Decoded.Simple] can change it.
+func (r *runState) checkModes() {
+	s, mgr := r.s, r.s.mgr
+	r.plain = !r.late && s.subs.state == nil && s.subs.fence == 0 && !s.txn.inMulti() && s.flags&flagReadOnly == 0 &&
+		mgr.upgraded && mgr.pause == command.NoPause && !mgr.monitored()
+}
+
+// consume takes the next request from the input, and parses it unless d has it. args is nil if the request is
+// incomplete or malformed, and row for an unknown command.
+func (r *runState) consume(d *executor.Decoded) (row *command.Row, args [][]byte, raw []byte) {
+	s := r.s
+	if d.Args != nil {
+		return d.Row, d.Args, s.rd.Skip(d.Size)
+	}
+	args, raw, err := s.rd.NextArgs()
+	if err != nil {
+		s.logLimited(&s.mgr.shared.logProtocol, slog.LevelWarn, "protocol error, closing the connection", slog.Any("err", err))
+		s.mgr.counters.Count[stats.ProtocolErrors]++
+		s.out.reply(request.ErrorReply("ERR " + err.Error()))
+		s.finish()
+	}
+	if args == nil {
+		return nil, nil, nil
+	}
+	return s.mgr.shared.Table.Lookup(args), args, raw
+}
+
+// withdraw reports whether a command must not run now, because its client may have hung up. It has then ended or parked
+// the session.
+func (r *runState) withdraw(args [][]byte, raw []byte) bool {
+	s := r.s
+	if !s.hangup.mustWithdraw(args) {
+		return false
+	}
+	switch s.hangup.presence() {
+	case router.Absent:
+		s.finish()
+	case router.Unknown:
+		s.parked.park(raw, wait.Busy)
+	case router.Present:
+		r.late = false
+	}
+	return r.late
+}
+
+// exec runs one command, or parks the session with it. row is nil for an unknown command.
+func (s *Session) exec(row *command.Row, args [][]byte, raw []byte) {
+	mode := s.mode
+	s.conclude(s.try(row, args, raw), raw, mode)
+}
+
+// conclude follows the first attempt of a command, which returned why. mode is the reply mode that it began in.
+func (s *Session) conclude(why wait.Reason, raw []byte, mode command.ReplyMode) {
+	if why == wait.Unavailable && (s.mgr.router.HoldExpired() || s.mgr.router.Busy(s.txn.effectiveRequest(raw))) {
+		s.parked.refuse(raw)
+	} else if why != wait.None {
+		s.parked.park(raw, why)
+		return
+	}
+	s.afterCommand(mode)
+	s.out.checkOutput()
+}
+
+// afterCommand resets per-command state, such as CLIENT REPLY SKIP. mode is the reply mode that the command began in.
+func (s *Session) afterCommand(mode command.ReplyMode) {
+	if mode == command.ReplySkip && !s.modeSet {
+		s.mode = command.ReplyOn
+	}
+	s.modeSet, s.monitor.shown = false, false
+	if s.serial { // the command may block, so earlier replies must not wait for it
+		s.c.Cork(false)
+	}
+}

@@ -37,9 +37,13 @@ func hasPrepared(s *flushStore) bool { return s.prepared }
 
 // runAllSlots starts a transaction on all slots of two nodes, and delivers messages until done holds.
 func runAllSlots(t *testing.T, done func(*flushStore) bool) (coordinator *StateMachine, store *flushStore) {
+	return runWork(t, new(allSlotsWork), done)
+}
+
+func runWork(t *testing.T, work Work, done func(*flushStore) bool) (coordinator *StateMachine, store *flushStore) {
 	store = new(flushStore)
 	nodes := newHalves(store)
-	nodes[0].Begin(writeid.ID{Origin: 9, Number: 1}, new(allSlotsWork))
+	nodes[0].Begin(writeid.ID{Origin: 9, Number: 1}, work)
 	for ; !done(store); store.net = store.net[1:] {
 		if len(store.net) == 0 {
 			t.Fatal("the transaction is stuck")
@@ -61,10 +65,28 @@ func countKind(list []Message, kind MessageKind) (n int) {
 
 // Preparing thousands of slots takes long, so the other nodes must not wait for the coordinator to finish its own.
 func TestOthersPrepareMeanwhile(t *testing.T) {
-	_, store := runAllSlots(t, hasPrepared)
-	if n := countKind(store.atFirstEntry, MsgPrepare); n != ring.Slots/2 {
-		t.Errorf("%d of %d prepare requests had left when the coordinator began to prepare", n, ring.Slots/2)
+	for name, work := range map[string]Work{"remote result last": new(allSlotsWork), "own result last": new(localLastWork)} {
+		_, store := runWork(t, work, hasPrepared)
+		if n := countKind(store.atFirstEntry, MsgPrepare); n != ring.Slots/2 {
+			t.Errorf("%s: %d of %d prepare requests had left when the coordinator began to prepare", name, n, ring.Slots/2)
+		}
 	}
+}
+
+// localLastWork has a second round, whose only step is on the coordinator.
+type localLastWork struct {
+	allSlotsWork
+	round int
+}
+
+func (w *localLastWork) Next([][]byte) []Step {
+	switch w.round++; w.round {
+	case 1:
+		return []Step{{Slots: []uint16{0}}, {Slots: []uint16{ring.Slots - 1}}}
+	case 2:
+		return []Step{{Slots: []uint16{0}}}
+	}
+	return nil
 }
 
 // broadcasts ticks until end without delivering anything, and returns how often the other node's slots were sent a

@@ -189,17 +189,18 @@ func (sm *StateMachine) markDirty(number uint16) {
 	}
 }
 
-// manyMessages take milliseconds to process. The queue of local messages is reused up to that capacity.
+// manyMessages is the number of messages that takes a node milliseconds to process.
 const manyMessages = 1 << 10
 
-// drain processes local messages and dirty slots until none are left. Before many, it lets the other nodes start on
-// theirs. They would otherwise wait idly, and on a busy machine their locks could expire meanwhile.
+// drain processes local messages and dirty slots until none are left. Whenever manyMessages have been queued, it first
+// sends what it has for other nodes. They would otherwise wait idly, and on a busy machine their locks could expire.
 func (sm *StateMachine) drain() {
 	for len(sm.inbox)+len(sm.dirty) > 0 {
-		if len(sm.inbox) > manyMessages {
-			sm.opt.Store.Flush()
-		}
-		for i := 0; i < len(sm.inbox); i++ { //nolint:intrange // it grows meanwhile
+		for i, flushed := 0, 0; i < len(sm.inbox); i++ { // it grows meanwhile
+			if len(sm.inbox)-flushed > manyMessages {
+				sm.opt.Store.Flush()
+				flushed = len(sm.inbox)
+			}
 			sm.dispatch(&sm.inbox[i])
 		}
 		if clear(sm.inbox); cap(sm.inbox) > manyMessages {

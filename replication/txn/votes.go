@@ -160,8 +160,8 @@ func (sm *StateMachine) queryAll(s *slot, v *votes) {
 }
 
 // announce sends the outcome to all unsettled slots. The more slots there are, the less often it does. Otherwise a busy
-// node would get the next broadcast before it has answered the last, and fall further behind. A slot in doubt does not
-// depend on the repeats, because it asks.
+// node would get the next broadcast before it has answered the last, and fall further behind. If the first is lost,
+// a slot in doubt asks one node timeout after it has prepared.
 func (sm *StateMachine) announce(s *slot, v *votes, outcome Status) {
 	if sm.now < v.nextAnnounce {
 		return

@@ -1,5 +1,7 @@
 package resp
 
+// The server does not use KeyOf and Ahead. They remain for other importers of this package.
+
 // KeyOf guesses the first key of the request at the start of p, as a cheap hint for prefetching. That is the first
 // argument, or the third for a script or function, or nil if there is none. size is the request's length in bytes. It
 // is 0 unless [ParseShort] accepts the request.

@@ -14,8 +14,8 @@ import (
 // Lookahead decodes the next requests of a connection before the first of them runs, and prefetches their keys. A key
 // lookup is several dependent cache misses, and this lets those of different requests overlap.
 //
-// An event loop has one Lookahead, for the connection that it is reading. Results are valid until the next call, and
-// as long as the input.
+// An event loop has one Lookahead, for the connection that it is reading. Results, and Ctx.Args if it comes from
+// one, alias the input. They are valid until the next call of Requests, Frames or Release.
 type Lookahead struct {
 	e       *Executor
 	decoded [store.MaxPrefetch]Decoded
@@ -80,7 +80,8 @@ func (a *Lookahead) Frames(p []byte) []Decoded {
 	return a.decoded[:max(n, 1)]
 }
 
-// Release invalidates all results, so that they do not keep the input's buffer alive.
+// Release invalidates all results, so that they do not keep the input's buffer alive. Do not defer it: the report of
+// a panic needs the request's arguments.
 func (a *Lookahead) Release() {
 	clear(a.args[:a.dirty])
 	a.dirty = 0

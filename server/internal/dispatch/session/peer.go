@@ -57,6 +57,7 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 	pr.mgr.view.RecheckLease()
 	pr.c.BeginReplies()
 	err := pr.in.Feed(p, pr.handleFrames)
+	pr.mgr.exec.Lookahead.Release()
 	pr.c.EndReplies()
 	pr.mgr.counters.ChargeTime()
 	switch {
@@ -86,7 +87,6 @@ func (pr *Peer) backlog() int {
 // handleFrames processes the complete frames of p until the backlog is too large, and returns the rest.
 func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 	all := len(p)
-	defer pr.mgr.exec.Lookahead.Release()
 	var ended clock.Ticks // end of the previous request, if nothing else has run since
 	for ahead := []executor.Decoded(nil); !pr.closed; ahead = ahead[1:] {
 		if pr.pieces.InChunk() {

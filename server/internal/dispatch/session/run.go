@@ -12,12 +12,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// run runs the buffered commands until one must wait or none is left.
+// run runs the buffered commands until one must wait or none is left. The caller must then release the lookahead.
 func (s *Session) run() {
 	exec := s.mgr.exec
 	s.c.BeginReplies()
 	defer s.c.EndReplies()
-	defer exec.Lookahead.Release()
 	r, start, flushAt := runState{s: s, late: s.hangup.late()}, s.c.Produced(), s.flow.flushThreshold()
 	r.checkModes()
 	var ended clock.Ticks // end of the previous command, if nothing else has run since
@@ -64,7 +63,8 @@ type runState struct {
 	plain bool // the session and its node are in none of the modes that Session.try checks for
 }
 
-// checkModes sets r.plain. During a run, only a command that is not [executor.Decoded.Simple] can change it.
+// checkModes sets r.plain. No [executor.Decoded.Simple] command changes a mode. A monitor that starts on another loop
+// during the run may miss its commands, which arrived earlier.
 func (r *runState) checkModes() {
 	s, mgr := r.s, r.s.mgr
 	r.plain = !r.late && s.subs.state == nil && s.subs.fence == 0 && !s.txn.inMulti() && s.flags&flagReadOnly == 0 &&

@@ -123,6 +123,7 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 		} // further input stays in the kernel until the session resumes
 	} else {
 		s.run()
+		s.mgr.exec.Lookahead.Release()
 	}
 	// The replies to a pipeline come from several nodes, and should share one write. They never wait for a later read.
 	s.c.Cork(idle && !s.out.empty() && !s.serial && s.mgr.view.Settings.BatchDelay > 0)
@@ -149,6 +150,7 @@ func (s *Session) resume() {
 	}
 	s.hangup.resuming = true
 	s.run()
+	s.mgr.exec.Lookahead.Release()
 	s.hangup.resuming = false
 	s.subs.settleFences()
 	s.rd.Keep()

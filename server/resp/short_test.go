@@ -25,7 +25,7 @@ func TestParseShortLengths(t *testing.T) {
 // A failure must leave no argument behind, because the caller would not know to release it.
 func TestParseShortOfPrefixes(t *testing.T) {
 	raw := []byte(encode([]string{"HSET", "", strings.Repeat("f", 10), strings.Repeat("v", 100)}))
-	for end := range len(raw) {
+	for end := range raw {
 		var args [MaxShortArgs][]byte
 		if n, size := ParseShort(raw[:end], &args); n != 0 || size != 0 || slices.ContainsFunc(args[:], func(a []byte) bool { return a != nil }) {
 			t.Fatalf("%q: %d arguments in %d bytes, leaving %q", raw[:end], n, size, args)

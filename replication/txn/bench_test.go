@@ -59,7 +59,7 @@ type benchStore struct {
 
 func (s *benchStore) Savepoint(uint16)                              {}
 func (s *benchStore) Rollback(uint16)                               {}
-func (s *benchStore) Commit(uint16, *Txn)                           {}
+func (s *benchStore) Commit(uint16, *Txn) bool                      { return false }
 func (s *benchStore) Run([]uint16, []byte) ([]byte, RunStatus)      { return nil, Succeeded }
 func (s *benchStore) Effects(uint16) []byte                         { return nil }
 func (s *benchStore) Apply(uint16, []byte)                          {}

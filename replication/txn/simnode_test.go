@@ -137,10 +137,15 @@ func (n *simNode) Rollback(slot uint16) {
 	n.s.count.undone++
 }
 
-func (n *simNode) Commit(slot uint16, t *Txn) {
+func (n *simNode) Commit(slot uint16, t *Txn) (woke bool) {
 	c := n.slots[slot]
 	c.journal, c.mark = nil, nil
 	t.Replies(slot, c.answer)
+	for _, client := range n.s.clients {
+		r := client.now
+		woke = woke || r != nil && r.blocking && r.slots[0] == slot && len(c.list) > 0
+	}
+	return woke
 }
 
 // Run defers some steps, and reports some as failed, as a server may.

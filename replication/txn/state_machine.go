@@ -16,8 +16,9 @@ type Store interface {
 	Savepoint(slot uint16)
 	// Rollback restores the slot to its savepoint.
 	Rollback(slot uint16)
-	// Commit releases the slot's savepoint, records the reply for deduplication, and serves blocked commands.
-	Commit(slot uint16, t *Txn)
+	// Commit releases the slot's savepoint, and records the reply for deduplication. It reports whether the
+	// transaction has woken blocked commands. GiveTurn then precedes the slot's next transaction.
+	Commit(slot uint16, t *Txn) (woke bool)
 	// Run executes a command on locked slots, and returns its result.
 	Run(slots []uint16, command []byte) ([]byte, RunStatus)
 	// Effects returns the slot's encoded effects since its savepoint.

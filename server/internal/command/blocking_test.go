@@ -294,7 +294,6 @@ func TestWaitersOfASlotNotServed(t *testing.T) {
 	}
 	served = true
 	n.server.RetryDeferredWaiters()
-	n.server.CollectAllReady()
 	n.serve(n.server)
 	if got := n.client(1).take(); got != "*2|$4|{t}l|$1|a|" || n.server.HasDeferredWaiters() {
 		t.Errorf("it got %q", got)

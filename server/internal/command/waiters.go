@@ -168,6 +168,7 @@ func (ws *Waiters) SlotChanged(slot uint16, db int) {
 
 // markReady schedules q to be served.
 func (ws *Waiters) markReady(sh *waitShard, q *WaitQueue) {
+	ws.ks.MarkWoken(q.ref.Slot)
 	if q.ready {
 		q.rescan = true
 		return

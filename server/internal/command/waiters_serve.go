@@ -66,7 +66,7 @@ func (c *Ctx) Serve(q *WaitQueue) {
 			continue
 		}
 		c.KS.Lock(w.set)
-		if c.KS.AnyTxnLocked() && slices.ContainsFunc(w.Slots, c.hitsSlotLock) {
+		if c.KS.AnyTxnLocked() && slices.ContainsFunc(w.Slots, func(slot uint16) bool { return excludesWaiters(c, slot) }) {
 			c.KS.Unlock(w.set)
 			deferred = true
 			continue
@@ -97,16 +97,22 @@ func (c *Ctx) Serve(q *WaitQueue) {
 // HasDeferredWaiters reports whether Serve skipped a command because one of its slots was unavailable.
 func (c *Ctx) HasDeferredWaiters() bool { return len(c.wait.deferred) > 0 }
 
-// RetryDeferredWaiters marks the queues of skipped commands ready again. The caller must hold no latch.
+// RetryDeferredWaiters adds the queues of skipped commands to c.Ready. The caller must hold no latch.
 func (c *Ctx) RetryDeferredWaiters() {
 	for _, q := range c.wait.deferred {
 		c.KS.LockSlot(q.ref.Slot)
 		q.deferred = false
 		c.Waiters.KeyChanged(q.ref.Slot, q.ref.DB, q.ref.Key())
+		c.collectReady(c.KS.SetOf(q.ref.Slot))
 		c.KS.UnlockSlot(q.ref.Slot)
 	}
 	clear(c.wait.deferred)
 	c.wait.deferred = c.wait.deferred[:0]
+}
+
+// excludesWaiters is hitsSlotLock for blocked commands, which get the slot before its lock is released.
+func excludesWaiters(c *Ctx, slot uint16) bool {
+	return !c.KS.AdmitsWaiters(slot) && c.hitsSlotLock(slot)
 }
 
 func ownsAll(c *Ctx, slots []uint16) bool {
@@ -124,7 +130,7 @@ func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 	c.KS.LockSlot(q.ref.Slot)
 	defer c.KS.UnlockSlot(q.ref.Slot)
 	q.servedBy = c.Loop // a background goroutine may have collected q
-	if c.KS.AnyTxnLocked() && c.hitsSlotLock(q.ref.Slot) {
+	if c.KS.AnyTxnLocked() && excludesWaiters(c, q.ref.Slot) {
 		q.ready = false
 		c.Waiters.dropIfEmpty(q)
 		return nil, true

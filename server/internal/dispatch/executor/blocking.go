@@ -284,10 +284,11 @@ func (e *Executor) takeReady(c *command.Ctx) {
 // write, and no write guard stops them once they have blocked.
 func mayServeWaiters(v *ownership.View) bool { return v.Leased && v.Journal != journal.Failed }
 
-// serveReady serves the waiters of ready keys, including keys that those waiters make ready.
-func (e *Executor) serveReady() {
+// ServeReady serves the waiters of the keys that this loop has made ready, and of keys that those waiters make ready.
+// It must precede the loop's next command or transaction.
+func (e *Executor) ServeReady() {
 	x := &e.blocked
-	if !mayServeWaiters(e.view) {
+	if len(x.toServe) == 0 || !mayServeWaiters(e.view) {
 		return
 	}
 	x.ctx.Now = e.Ctx.Now
@@ -305,14 +306,15 @@ func (e *Executor) ServeBlocked() {
 		e.blocked.ctx.CollectAllReady()
 		e.takeReady(&e.blocked.ctx)
 	}
-	if len(e.blocked.toServe) > 0 {
-		e.serveReady()
-	}
+	e.ServeReady()
 	e.takeServed()
 }
 
-// RetryDeferred makes the next ServeBlocked retry the waiters whose keys were inaccessible.
-func (e *Executor) RetryDeferred() { e.blocked.ctx.RetryDeferredWaiters() }
+// RetryDeferred has the waiters whose keys were inaccessible retried before this loop's next command.
+func (e *Executor) RetryDeferred() {
+	e.blocked.ctx.RetryDeferredWaiters()
+	e.takeReady(&e.blocked.ctx)
+}
 
 // HasDeferred reports whether RetryDeferred has anything to retry.
 func (e *Executor) HasDeferred() bool { return e.blocked.ctx.HasDeferredWaiters() }

@@ -70,7 +70,7 @@ func (e *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome
 	c, st, began := &e.Ctx, e.counters.Commands, e.timing.from
 	e.timing.from = 0
 	if len(e.blocked.toServe) > 0 {
-		e.serveReady()
+		e.ServeReady()
 		began = 0
 	}
 	if !e.reads.empty() && row.Keyed() {

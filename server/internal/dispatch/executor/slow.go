@@ -83,9 +83,7 @@ func (e *Executor) RunSlow(r *request.Request, slot uint16) request.Verdict {
 	if r.ID.Origin != 0 {
 		ctx.Request, ctx.Dedup = r.ID, n.Ownership.Replicator.NewDedup(peerConnOf(r.Sink))
 	}
-	if len(e.blocked.toServe) > 0 {
-		e.serveReady()
-	}
+	e.ServeReady()
 	j.r.Raw = bytes.Clone(r.Raw)
 	var args [][]byte
 	row := r.Row

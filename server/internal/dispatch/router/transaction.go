@@ -21,6 +21,7 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	if c, ok := r.Sink.(client); ok && !c.MayBeginTxn(r.Tag, rt.slots) {
 		return request.MustDrain
 	}
+	rt.exec.ServeReady()
 	coordinator := rt.slots[0]
 	to := rt.view.Map.Slots[coordinator].Primary
 	if r.Epoch > rt.view.Map.Epoch || to != rt.view.Self && rt.needsNewerMap(r) || rt.mayOvertake(r) {

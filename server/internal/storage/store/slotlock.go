@@ -13,6 +13,7 @@ type slotLocks struct {
 	count          atomic.Int64
 	_              [120]byte
 	state          [Slots]slotLockState // guarded by the slot's latch
+	waiters        [Slots]waitersState  // guarded by the slot's latch
 	holder         [Slots]uint8         // the kind of transaction that holds the lock; guarded by the slot's latch
 	nonzeroHolders atomic.Int64         // slots whose holder is not 0
 	cleanup        cleanupStates
@@ -29,6 +30,7 @@ const (
 
 // TxnLock locks a slot for a transaction. The caller must hold the latch.
 func (ks *Keyspace) TxnLock(slot uint16) {
+	ks.locks.waiters[slot] = waitersIdle
 	if ks.locks.state[slot] == slotUnlocked {
 		ks.locks.state[slot] = slotLocked
 		ks.locks.count.Add(1)
@@ -38,6 +40,7 @@ func (ks *Keyspace) TxnLock(slot uint16) {
 // TxnUnlock unlocks a slot, and reports whether it was marked contended. The caller must hold the latch.
 func (ks *Keyspace) TxnUnlock(slot uint16) (contended bool) {
 	ks.SetHolder(slot, 0)
+	ks.locks.waiters[slot] = waitersIdle
 	was := ks.locks.state[slot]
 	if was != slotUnlocked {
 		ks.locks.state[slot] = slotUnlocked

@@ -182,12 +182,6 @@ func (l *Loop) EndTurns() {
 	}
 }
 
-// turn is a pause between a slot's transactions, in which each event loop retries its held commands.
-type turn struct {
-	slot uint16
-	left atomic.Int32 // event loops that have not retried their commands yet
-}
-
 // Stats returns the statistics that a txn.Work may update during a round.
 func (l *Loop) Stats() *stats.CommandStats { return l.driver.opt.Stats }
 

@@ -149,61 +149,6 @@ func (d *Driver) cancelTimedOut(now time.Duration) {
 	}
 }
 
-// requestTurns queues, on each locked slot, a pause between transactions in which the waiting commands can run.
-func (d *Driver) requestTurns(slots []uint16) {
-	for _, slot := range slots {
-		if !d.txn.Free(slot) {
-			d.txn.RequestTurn(slot)
-		}
-	}
-}
-
-// GiveTurn leaves a slot to the event loops until each has retried its held commands.
-func (s *txnStore) GiveTurn(slot uint16) (done bool) {
-	d, o := s.driver, &turn{slot: slot}
-	o.left.Store(int32(len(d.loops)))
-	d.turns[slot] = o
-	d.newTurns = append(d.newTurns, o)
-	return false
-}
-
-func (d *Driver) endTurns(tried []*turn) {
-	for _, o := range tried {
-		if d.turns[o.slot] == o {
-			delete(d.turns, o.slot)
-			d.txn.EndTurn(o.slot)
-		}
-	}
-}
-
-// unlockSlots releases the keyspace locks of finished transactions, and wakes the commands held for them.
-func (d *Driver) unlockSlots() {
-	if d.adopted != d.m {
-		return // the state machine does not know yet which slots are in doubt
-	}
-	awaited := false
-	for _, slot := range d.store.ended {
-		if !d.store.locked.Has(slot) || !d.txn.Quiescent(slot) || d.promoting.Has(slot) {
-			continue
-		}
-		d.store.locked.Delete(slot)
-		d.store.withLatch(slot, func() { awaited = d.opt.Keyspace.TxnUnlock(slot) || awaited })
-	}
-	d.store.ended = d.store.ended[:0]
-	if len(d.newTurns) > 0 {
-		for _, l := range d.loops {
-			l.notify(func() { l.mailbox.mu.newTurns = append(l.mailbox.mu.newTurns, d.newTurns...) })
-		}
-		clear(d.newTurns)
-		d.newTurns = d.newTurns[:0]
-	} else if awaited {
-		d.opt.WakeAll()
-	}
-	if d.store.ctx.Waiters.HasReady() { // a transaction has changed keys of blocked commands
-		d.loops[0].ev.Post(func() {})
-	}
-}
-
 // ackWait is a log index whose replication a transaction waits for.
 type ackWait struct {
 	end  uint64

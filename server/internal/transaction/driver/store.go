@@ -92,14 +92,18 @@ func (s *txnStore) Rollback(slot uint16) {
 	})
 }
 
-func (s *txnStore) Commit(slot uint16, t *txn.Txn) {
+func (s *txnStore) Commit(slot uint16, t *txn.Txn) (woke bool) {
 	s.ended = append(s.ended, slot)
 	s.driver.progress.made = true
 	if s.suspended.Has(slot) {
 		s.resume(slot)
 	}
 	s.publishEvents(slot, t)
-	s.withLatch(slot, func() { s.undoLog.Commit(slot) })
+	s.withLatch(slot, func() {
+		s.undoLog.Commit(slot)
+		woke = s.ctx.KS.HasWoken(slot)
+	})
+	return woke
 }
 
 // Suspend rolls back the keys of a slot in doubt, so that a snapshot can copy them. The slot stays locked, and a commit

@@ -24,7 +24,8 @@ type Waiters struct {
 	limit      WaitLimits
 	count      atomic.Int64
 	bytes      atomic.Int64
-	readyCount atomic.Int64 // ready queues that no Ctx has moved to its Ready list yet
+	readyCount atomic.Int64       // ready queues that no Ctx has moved to its Ready list yet
+	woken      [store.Slots]int32 // number of queues with woken set; guarded by the slot's latch
 	shards     [store.Shards]waitShard
 }
 
@@ -70,6 +71,7 @@ type WaitQueue struct {
 	wakeups       int       // unanswered wake-ups of passive waiters
 	exhausted     bool      // a command is blocked only because wake-ups reserve all elements
 	deferred      bool      // listed for RetryDeferredWaiters
+	woken         bool      // the key changed under a slot lock, and no pass has been completed since
 	deleteWaiters int       // number of waiters with wakeOnDelete
 	types         [store.TypeStream + 1]int
 }
@@ -168,7 +170,9 @@ func (ws *Waiters) SlotChanged(slot uint16, db int) {
 
 // markReady schedules q to be served.
 func (ws *Waiters) markReady(sh *waitShard, q *WaitQueue) {
-	ws.ks.MarkWoken(q.ref.Slot)
+	if ws.ks.IsTxnLocked(q.ref.Slot) {
+		ws.setWoken(q, true)
+	}
 	if q.ready {
 		q.rescan = true
 		return
@@ -411,6 +415,7 @@ func (ws *Waiters) dropIfEmpty(q *WaitQueue) {
 	if q.head != nil || q.ready {
 		return
 	}
+	ws.setWoken(q, false)
 	sh := &ws.shards[q.ref.Slot%store.Shards]
 	delete(sh.queues, waitKey{q.ref.DB, string(q.ref.Key())})
 	if len(sh.queues) == 0 {

@@ -110,6 +110,19 @@ func (c *Ctx) RetryDeferredWaiters() {
 	c.wait.deferred = c.wait.deferred[:0]
 }
 
+// HasWoken reports whether a transaction has changed keys of the slot whose blocked commands have yet to be retried.
+// The caller must hold the slot's latch.
+func (ws *Waiters) HasWoken(slot uint16) bool { return ws.woken[slot] > 0 }
+
+func (ws *Waiters) setWoken(q *WaitQueue, woken bool) {
+	if woken && !q.woken {
+		ws.woken[q.ref.Slot]++
+	} else if !woken && q.woken {
+		ws.woken[q.ref.Slot]--
+	}
+	q.woken = woken
+}
+
 // excludesWaiters is hitsSlotLock for blocked commands, which get the slot before its lock is released.
 func excludesWaiters(c *Ctx, slot uint16) bool {
 	return !c.KS.AdmitsWaiters(slot) && c.hitsSlotLock(slot)
@@ -160,6 +173,7 @@ func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 		}
 		if !q.rescan {
 			q.ready = false
+			c.Waiters.setWoken(q, false)
 			c.Waiters.dropIfEmpty(q)
 			return nil, false
 		}

@@ -89,6 +89,7 @@ func (l *loop) batchEnd() {
 	l.executor.OpenBarriers()
 	l.broker.Work()
 	l.req.Wake = l.broker.Retry() || l.req.Wake
+	l.executor.ServeReady()
 	l.req.Wake = l.txns.Poll() || l.req.Wake
 	l.req.Waits.FireTimers(l.ev.Mono())
 	for range maxRounds {

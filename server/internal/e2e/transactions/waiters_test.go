@@ -77,3 +77,26 @@ func TestWaitersRunBeforeQueuedTransaction(t *testing.T) {
 		waiter.WantReply(fmt.Sprintf("*2|$%d|%s|$1|x|", len(list), list))
 	}
 }
+
+// TestWaitersTurnSkipsBusyLoop checks that a slot is unlocked once its blocked commands have run, although an unrelated
+// event loop hangs. KEYS makes the transaction take slot locks on a single node.
+func TestWaitersTurnSkipsBusyLoop(t *testing.T) {
+	nd := nodetest.Start(t, 1, 4)[0]
+	c, waiter := nd.Client(t), nd.Client(t)
+	c.Want("PING", "+PONG|")
+	waiter.Block(t, nd, 1, "BLPOP l 0")
+	resume := make(chan struct{})
+	defer close(resume)
+	for _, l := range nd.Loops[1:] { // the driver relies on the first
+		reached := make(chan struct{})
+		l.Events.Post(func() {
+			if close(reached); l.Events.Conns() == 0 {
+				<-resume
+			}
+		})
+		<-reached
+	}
+	c.Multi("RPUSH l x", "KEYS *")
+	c.Want("LLEN l", ":0|")
+	waiter.WantReply("*2|$1|l|$1|x|")
+}

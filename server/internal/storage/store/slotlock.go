@@ -13,7 +13,7 @@ type slotLocks struct {
 	count          atomic.Int64
 	_              [120]byte
 	state          [Slots]slotLockState // guarded by the slot's latch
-	waiters        [Slots]waitersState  // guarded by the slot's latch
+	admitted       [Slots]bool          // see AdmitWaiters; guarded by the slot's latch
 	holder         [Slots]uint8         // the kind of transaction that holds the lock; guarded by the slot's latch
 	nonzeroHolders atomic.Int64         // slots whose holder is not 0
 	cleanup        cleanupStates
@@ -30,7 +30,7 @@ const (
 
 // TxnLock locks a slot for a transaction. The caller must hold the latch.
 func (ks *Keyspace) TxnLock(slot uint16) {
-	ks.locks.waiters[slot] = waitersIdle
+	ks.locks.admitted[slot] = false
 	if ks.locks.state[slot] == slotUnlocked {
 		ks.locks.state[slot] = slotLocked
 		ks.locks.count.Add(1)
@@ -40,7 +40,7 @@ func (ks *Keyspace) TxnLock(slot uint16) {
 // TxnUnlock unlocks a slot, and reports whether it was marked contended. The caller must hold the latch.
 func (ks *Keyspace) TxnUnlock(slot uint16) (contended bool) {
 	ks.SetHolder(slot, 0)
-	ks.locks.waiters[slot] = waitersIdle
+	ks.locks.admitted[slot] = false
 	was := ks.locks.state[slot]
 	if was != slotUnlocked {
 		ks.locks.state[slot] = slotUnlocked
@@ -51,6 +51,14 @@ func (ks *Keyspace) TxnUnlock(slot uint16) (contended bool) {
 	}
 	return was == slotContended
 }
+
+// AdmitWaiters lets blocked commands, and no others, use a locked slot whose transaction has ended. They would
+// otherwise race with the next command for the elements that the transaction has added. It lasts until TxnUnlock or
+// TxnLock. The caller must hold the latch.
+func (ks *Keyspace) AdmitWaiters(slot uint16) { ks.locks.admitted[slot] = true }
+
+// AdmitsWaiters reports whether AdmitWaiters is in effect. The caller must hold the latch.
+func (ks *Keyspace) AdmitsWaiters(slot uint16) bool { return ks.locks.admitted[slot] }
 
 // SetHolder records the kind of transaction (0 = normal) that has locked a slot. The caller must hold the latch.
 func (ks *Keyspace) SetHolder(slot uint16, kind uint8) {

@@ -171,7 +171,7 @@ func (l *Loop) EndTurns() {
 	}
 	var done []*turn
 	for _, o := range l.turns {
-		if o.left.Add(-1) == 0 {
+		if l.driver.leaveTurn(o) {
 			done = append(done, o)
 		}
 	}

@@ -58,6 +58,9 @@ func (d *Driver) lose(slot uint16) {
 			d.store.undoLog.Rollback(&d.store.ctx, slot)
 			d.opt.Log.Discard(slot)
 		}
+		if d.store.locked.Has(slot) {
+			d.opt.Keyspace.TxnLock(slot) // also against blocked commands whose turn it was
+		}
 		d.store.undoLog.Abandon(slot) // the next primary resolves a prepared transaction
 		d.opt.Log.Demote(slot)
 	})

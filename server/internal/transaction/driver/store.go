@@ -101,7 +101,7 @@ func (s *txnStore) Commit(slot uint16, t *txn.Txn) (woke bool) {
 	s.publishEvents(slot, t)
 	s.withLatch(slot, func() {
 		s.undoLog.Commit(slot)
-		woke = s.ctx.KS.HasWoken(slot)
+		woke = s.ctx.Waiters.HasWoken(slot)
 	})
 	return woke
 }

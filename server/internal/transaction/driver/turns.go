@@ -21,25 +21,38 @@ func (d *Driver) requestTurns(slots []uint16) {
 
 // GiveTurn leaves a slot to the event loops until each has retried its held commands.
 func (s *txnStore) GiveTurn(slot uint16) (done bool) {
-	d, o := s.driver, &turn{slot: slot}
+	o := &turn{slot: slot}
 	s.withLatch(slot, func() {
-		if o.waitersOnly = s.ctx.KS.HasWoken(slot); o.waitersOnly {
+		if o.waitersOnly = s.ctx.Waiters.HasWoken(slot); o.waitersOnly {
 			s.ctx.KS.AdmitWaiters(slot)
 		}
 	})
-	o.left.Store(int32(len(d.loops)))
-	d.turns[slot] = o
-	d.newTurns = append(d.newTurns, o)
+	s.driver.beginTurn(o)
 	return false
+}
+
+func (d *Driver) beginTurn(o *turn) {
+	o.left.Store(int32(len(d.loops)))
+	d.turns[o.slot] = o
+	d.newTurns = append(d.newTurns, o)
+}
+
+// leaveTurn records that an event loop has retried its commands, and reports whether the turn is over. That of blocked
+// commands is over once they have run, so that an unrelated busy loop does not keep the slot locked.
+func (d *Driver) leaveTurn(o *turn) (over bool) {
+	if over = o.left.Add(-1) == 0; !over && o.waitersOnly {
+		d.store.withLatch(o.slot, func() { over = !d.store.ctx.Waiters.HasWoken(o.slot) })
+	}
+	return over
 }
 
 func (d *Driver) endTurns(tried []*turn) {
 	for _, o := range tried {
 		switch {
-		case d.turns[o.slot] != o: // the node has lost the slot
+		case d.turns[o.slot] != o: // another loop has ended it, or the node has lost the slot
 		case o.waitersOnly:
 			d.store.ended = append(d.store.ended, o.slot)
-			d.store.GiveTurn(o.slot)
+			d.beginTurn(&turn{slot: o.slot})
 		default:
 			delete(d.turns, o.slot)
 			d.txn.EndTurn(o.slot)

@@ -9,12 +9,16 @@ import (
 type throttle struct {
 	mu   sync.Mutex // leaf lock
 	rate int64      // bytes per second; 0 means unlimited
-	left int64      // bytes that may be sent now
+	left float64    // bytes that may be sent now; a batch may earn less than one
 	at   time.Duration
 }
 
 // throttleBurst sizes the bucket: it holds this much time's worth of bytes. Throttled streams retry at each tick.
 const throttleBurst = 200 * time.Millisecond
+
+// throttleGrants limits the partial grants per second. A stream asks in every batch, and would otherwise send the few
+// bytes that have accrued since the last one, at the price of a segment and an acknowledgement.
+const throttleGrants = 100
 
 func (t *throttle) setRate(rate int64, now time.Duration) {
 	t.mu.Lock()
@@ -31,12 +35,15 @@ func (t *throttle) allowed(want int, now time.Duration) int {
 	if t.rate == 0 {
 		return want
 	}
-	burst := max(t.rate*int64(throttleBurst)/int64(time.Second), int64(want))
+	rate, most := float64(t.rate), float64(want)
 	if passed := now - t.at; passed > 0 {
-		t.left = min(burst, t.left+int64(float64(t.rate)*min(passed, time.Second).Seconds()))
-		t.at = now
+		burst := max(rate*throttleBurst.Seconds(), most)
+		t.left, t.at = min(burst, t.left+rate*min(passed, time.Second).Seconds()), now
 	}
-	return int(max(min(t.left, int64(want)), 0))
+	if t.left < min(most, rate/throttleGrants) {
+		return 0
+	}
+	return int(min(t.left, most))
 }
 
 // spend deducts sent bytes. They may exceed the allowance, because values are not split.
@@ -44,6 +51,6 @@ func (t *throttle) spend(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.rate != 0 {
-		t.left -= int64(n)
+		t.left -= float64(n)
 	}
 }

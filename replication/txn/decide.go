@@ -110,9 +110,7 @@ func (sm *StateMachine) commit(s *slot, p *branch) {
 	if !p.replicated { // the coordinator's slot may still wait for this vote
 		sm.sendVote(s, p, Committed)
 	}
-	if woke := sm.opt.Store.Commit(s.number, p.txn); woke && !s.leaving {
-		s.queueCommandsFirst()
-	}
+	s.commandsTurn = sm.opt.Store.Commit(s.number, p.txn)
 	sm.retain(s, p.txn, true, sm.opt.Store.Append(s.number, Entry{Kind: EntryCommit, Txn: p.txn}))
 }
 

@@ -102,12 +102,7 @@ func (sm *StateMachine) RequestTurn(slot uint16) {
 	}
 }
 
-// queueCommandsFirst puts the commands outside transactions at the head of the queue.
-func (s *slot) queueCommandsFirst() {
-	s.queue = slices.Insert(slices.DeleteFunc(s.queue, queued.isCommands), 0, queued{})
-}
-
-// EndTurn reports that the commands admitted by Store.GiveTurn have run.
+// EndTurn reports that the commands admitted by Store.GiveTurn or Store.Commit have run.
 func (sm *StateMachine) EndTurn(slot uint16) {
 	if s := sm.slots.Get(slot); s != nil && s.commandsTurn {
 		s.commandsTurn = false

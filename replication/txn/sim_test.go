@@ -221,6 +221,7 @@ func (s *sim) pass(d time.Duration) {
 	s.now += d
 	for _, n := range s.nodes {
 		if n.up && n.leased {
+			n.serveWoken()
 			n.n.Tick(s.now + n.ahead)
 			n.n.RunDeferred()
 		}

@@ -14,6 +14,8 @@ import (
 
 // simNode is a simulated server. It implements Store.
 type simNode struct {
+	woken []uint16 // slots whose blocked commands have the turn until the next tick
+
 	clock       simClock
 	ahead       time.Duration // offset of the monotonic clock
 	s           *sim
@@ -145,6 +147,9 @@ func (n *simNode) Commit(slot uint16, t *Txn) (woke bool) {
 		r := client.now
 		woke = woke || r != nil && r.blocking && r.slots[0] == slot && len(c.list) > 0
 	}
+	if woke {
+		n.woken = append(n.woken, slot)
+	}
 	return woke
 }
 
@@ -253,6 +258,17 @@ func (n *simNode) Reply(request writeid.ID, reply []byte, ok bool) {
 		n.s.groupEnded(n.s.groups[request.Number-1])
 	} else if ok {
 		n.s.replied(request, string(reply))
+	}
+}
+
+func (n *simNode) serveWoken() {
+	list := n.woken
+	n.woken = nil
+	for _, slot := range list {
+		if n.n.Free(slot) {
+			n.GiveTurn(slot)
+		}
+		n.n.EndTurn(slot)
 	}
 }
 

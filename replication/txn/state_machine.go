@@ -17,7 +17,7 @@ type Store interface {
 	// Rollback restores the slot to its savepoint.
 	Rollback(slot uint16)
 	// Commit releases the slot's savepoint, and records the reply for deduplication. It reports whether the
-	// transaction has woken blocked commands. GiveTurn then precedes the slot's next transaction.
+	// transaction has woken blocked commands. No lock is then granted until the store calls StateMachine.EndTurn.
 	Commit(slot uint16, t *Txn) (woke bool)
 	// Run executes a command on locked slots, and returns its result.
 	Run(slots []uint16, command []byte) ([]byte, RunStatus)

@@ -114,6 +114,18 @@ func (c *Ctx) RetryDeferredWaiters() {
 // The caller must hold the slot's latch.
 func (ws *Waiters) HasWoken(slot uint16) bool { return ws.woken[slot] > 0 }
 
+// Admit opens a locked slot to blocked commands after its transaction has committed. Any event loop may then serve the
+// woken ones, whichever has deferred them. The caller must hold the slot's latch.
+func (ws *Waiters) Admit(slot uint16) {
+	ws.ks.AdmitWaiters(slot)
+	sh := &ws.shards[slot%store.Shards]
+	for _, q := range sh.queues {
+		if q.woken && q.ref.Slot == slot {
+			ws.markReady(sh, q)
+		}
+	}
+}
+
 func (ws *Waiters) setWoken(q *WaitQueue, woken bool) {
 	if woken && !q.woken {
 		ws.woken[q.ref.Slot]++
@@ -123,9 +135,10 @@ func (ws *Waiters) setWoken(q *WaitQueue, woken bool) {
 	q.woken = woken
 }
 
-// excludesWaiters is hitsSlotLock for blocked commands, which get the slot before its lock is released.
+// excludesWaiters is hitsSlotLock for blocked commands, which get the slot before its lock is released. A slot
+// with woken commands need not be marked contended, because the lock's holder checks HasWoken when it ends.
 func excludesWaiters(c *Ctx, slot uint16) bool {
-	return !c.KS.AdmitsWaiters(slot) && c.hitsSlotLock(slot)
+	return c.KS.IsTxnLocked(slot) && !c.KS.AdmitsWaiters(slot) && (c.Waiters.HasWoken(slot) || c.hitsSlotLock(slot))
 }
 
 func ownsAll(c *Ctx, slots []uint16) bool {

@@ -89,6 +89,9 @@ func (s *txnStore) Rollback(slot uint16) {
 	s.withLatch(slot, func() {
 		s.undoLog.Rollback(&s.ctx, slot)
 		s.driver.opt.Log.Discard(slot)
+		if s.ctx.Waiters.HasWoken(slot) {
+			s.ctx.KS.MarkContended(slot)
+		}
 	})
 }
 
@@ -103,6 +106,9 @@ func (s *txnStore) Commit(slot uint16, t *txn.Txn) (woke bool) {
 		s.undoLog.Commit(slot)
 		woke = s.ctx.Waiters.HasWoken(slot)
 	})
+	if woke {
+		s.driver.beginTurn(&turn{slot: slot, waitersOnly: true})
+	}
 	return woke
 }
 

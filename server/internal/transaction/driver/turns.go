@@ -1,6 +1,9 @@
 package driver
 
-import "sync/atomic"
+import (
+	"slices"
+	"sync/atomic"
+)
 
 // turn is a pause between a slot's transactions, in which each event loop retries its held commands. If the transaction
 // has woken blocked commands, they first get a turn of their own, during which the slot stays locked for all others.
@@ -10,10 +13,17 @@ type turn struct {
 	left        atomic.Int32 // event loops that have not retried their commands yet
 }
 
+func (d *Driver) isOver(o *turn) bool { return d.turns[o.slot] != o }
+
+func (d *Driver) isWaitersTurn(slot uint16) bool {
+	o := d.turns[slot]
+	return o != nil && o.waitersOnly
+}
+
 // requestTurns queues, on each locked slot, a pause between transactions in which the waiting commands can run.
 func (d *Driver) requestTurns(slots []uint16) {
 	for _, slot := range slots {
-		if !d.txn.Free(slot) {
+		if !d.txn.Free(slot) || d.isWaitersTurn(slot) {
 			d.txn.RequestTurn(slot)
 		}
 	}
@@ -21,13 +31,7 @@ func (d *Driver) requestTurns(slots []uint16) {
 
 // GiveTurn leaves a slot to the event loops until each has retried its held commands.
 func (s *txnStore) GiveTurn(slot uint16) (done bool) {
-	o := &turn{slot: slot}
-	s.withLatch(slot, func() {
-		if o.waitersOnly = s.ctx.Waiters.HasWoken(slot); o.waitersOnly {
-			s.ctx.KS.AdmitWaiters(slot)
-		}
-	})
-	s.driver.beginTurn(o)
+	s.driver.beginTurn(&turn{slot: slot})
 	return false
 }
 
@@ -48,12 +52,8 @@ func (d *Driver) leaveTurn(o *turn) (over bool) {
 
 func (d *Driver) endTurns(tried []*turn) {
 	for _, o := range tried {
-		switch {
-		case d.turns[o.slot] != o: // another loop has ended it, or the node has lost the slot
-		case o.waitersOnly:
+		if !d.isOver(o) {
 			d.store.ended = append(d.store.ended, o.slot)
-			d.beginTurn(&turn{slot: o.slot})
-		default:
 			delete(d.turns, o.slot)
 			d.txn.EndTurn(o.slot)
 		}
@@ -70,16 +70,19 @@ func (d *Driver) unlockSlots() {
 		if !d.store.locked.Has(slot) || !d.txn.Quiescent(slot) || d.promoting.Has(slot) {
 			continue
 		}
-		if o := d.turns[slot]; o != nil && o.waitersOnly {
+		if d.isWaitersTurn(slot) {
+			d.store.withLatch(slot, func() { d.store.ctx.Waiters.Admit(slot) })
 			continue
 		}
 		d.store.locked.Delete(slot)
-		d.store.withLatch(slot, func() { awaited = d.opt.Keyspace.TxnUnlock(slot) || awaited })
+		d.store.withLatch(slot, func() { awaited = d.opt.Keyspace.TxnUnlock(slot) || awaited || d.store.ctx.Waiters.HasWoken(slot) })
 	}
 	d.store.ended = d.store.ended[:0]
 	if len(d.newTurns) > 0 {
 		for _, l := range d.loops {
-			l.notify(func() { l.mailbox.mu.newTurns = append(l.mailbox.mu.newTurns, d.newTurns...) })
+			l.notify(func() { // a busy loop keeps at most one turn per slot
+				l.mailbox.mu.newTurns = append(slices.DeleteFunc(l.mailbox.mu.newTurns, d.isOver), d.newTurns...)
+			})
 		}
 		clear(d.newTurns)
 		d.newTurns = d.newTurns[:0]

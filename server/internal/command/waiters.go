@@ -24,8 +24,7 @@ type Waiters struct {
 	limit      WaitLimits
 	count      atomic.Int64
 	bytes      atomic.Int64
-	readyCount atomic.Int64       // ready queues that no Ctx has moved to its Ready list yet
-	woken      [store.Slots]int32 // number of queues with woken set; guarded by the slot's latch
+	readyCount atomic.Int64 // ready queues that no Ctx has moved to its Ready list yet
 	shards     [store.Shards]waitShard
 }
 
@@ -45,7 +44,8 @@ const ErrTooManyBlocked = "ERR too many blocked commands, try again later"
 type waitShard struct {
 	queues     map[waitKey]*WaitQueue
 	ready      []*WaitQueue
-	duplicates map[requestKey]*Waiter // retryable waiters whose first key is in this shard; see nextDuplicate
+	woken      map[uint16][]*WaitQueue // by slot: the key changed under a slot lock, and no pass has ended since
+	duplicates map[requestKey]*Waiter  // retryable waiters whose first key is in this shard; see nextDuplicate
 }
 
 // requestKey identifies a retryable request. Its duplicates have the same keys, and so the same latches.
@@ -71,7 +71,7 @@ type WaitQueue struct {
 	wakeups       int       // unanswered wake-ups of passive waiters
 	exhausted     bool      // a command is blocked only because wake-ups reserve all elements
 	deferred      bool      // listed for RetryDeferredWaiters
-	woken         bool      // the key changed under a slot lock, and no pass has been completed since
+	wokenAt       int       // position in waitShard.woken, from 1; 0 if not listed
 	deleteWaiters int       // number of waiters with wakeOnDelete
 	types         [store.TypeStream + 1]int
 }
@@ -330,7 +330,7 @@ func (w *Waiter) enqueue(r store.Ref) {
 	q := sh.queues[k]
 	if q == nil {
 		if sh.queues == nil {
-			sh.queues = make(map[waitKey]*WaitQueue)
+			sh.queues, sh.woken = make(map[waitKey]*WaitQueue), make(map[uint16][]*WaitQueue)
 		}
 		r = r.WithKey([]byte(k.key))
 		q = &WaitQueue{ref: r}

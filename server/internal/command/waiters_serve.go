@@ -112,27 +112,37 @@ func (c *Ctx) RetryDeferredWaiters() {
 
 // HasWoken reports whether a transaction has changed keys of the slot whose blocked commands have yet to be retried.
 // The caller must hold the slot's latch.
-func (ws *Waiters) HasWoken(slot uint16) bool { return ws.woken[slot] > 0 }
+func (ws *Waiters) HasWoken(slot uint16) bool {
+	return len(ws.shards[slot%store.Shards].woken[slot]) > 0
+}
 
 // Admit opens a locked slot to blocked commands after its transaction has committed. Any event loop may then serve the
 // woken ones, whichever has deferred them. The caller must hold the slot's latch.
 func (ws *Waiters) Admit(slot uint16) {
 	ws.ks.AdmitWaiters(slot)
 	sh := &ws.shards[slot%store.Shards]
-	for _, q := range sh.queues {
-		if q.woken && q.ref.Slot == slot {
-			ws.markReady(sh, q)
-		}
+	for _, q := range sh.woken[slot] {
+		ws.markReady(sh, q)
 	}
 }
 
 func (ws *Waiters) setWoken(q *WaitQueue, woken bool) {
-	if woken && !q.woken {
-		ws.woken[q.ref.Slot]++
-	} else if !woken && q.woken {
-		ws.woken[q.ref.Slot]--
+	if woken == (q.wokenAt > 0) {
+		return
 	}
-	q.woken = woken
+	slot := q.ref.Slot
+	lists := ws.shards[slot%store.Shards].woken
+	list := lists[slot]
+	if woken {
+		lists[slot], q.wokenAt = append(list, q), len(list)+1
+		return
+	}
+	last := len(list) - 1
+	list[q.wokenAt-1], list[last].wokenAt = list[last], q.wokenAt
+	list[last], q.wokenAt = nil, 0
+	if lists[slot] = list[:last]; last == 0 {
+		delete(lists, slot)
+	}
 }
 
 // excludesWaiters is hitsSlotLock for blocked commands, which get the slot before its lock is released. A slot

@@ -1,6 +1,9 @@
 package command
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 // A queue that one event loop has deferred under a slot lock must be available to all loops after the commit.
 func TestAdmitReleasesDeferredQueue(t *testing.T) {
@@ -19,5 +22,53 @@ func TestAdmitReleasesDeferredQueue(t *testing.T) {
 	n.serve(n.server)
 	if n.waiters.HasWoken(slot) {
 		t.Error("the queue waits for the loop that deferred it")
+	}
+}
+
+// BenchmarkAdmit measures a turn for one woken key among many keys with blocked commands.
+func BenchmarkAdmit(b *testing.B) {
+	for _, prefix := range []string{"spread", "{tag}"} {
+		for _, keys := range []int{1, 10_000, 100_000} {
+			b.Run(fmt.Sprintf("%s/%d", prefix, keys), func(b *testing.B) {
+				n := newWaitingNode(DefaultWaitLimits)
+				for i := range keys {
+					n.do(1, fmt.Sprintf("BLPOP %s%d 0", prefix, i))
+				}
+				key := []byte(prefix + "0")
+				slot := n.server.SlotOf(key)
+				for b.Loop() {
+					n.server.KS.TxnLock(slot)
+					n.waiters.KeyChanged(slot, 0, key)
+					n.waiters.Admit(slot)
+					n.server.CollectAllReady()
+					n.serve(n.server)
+				}
+			})
+		}
+	}
+}
+
+// Deferred queues must be served in the order of the transaction's pushes, as in Redis.
+func TestAdmitKeepsPushOrder(t *testing.T) {
+	n := newWaitingNode(DefaultWaitLimits)
+	ks, slot := n.server.KS, n.server.SlotOf([]byte("t"))
+	const keys = 26
+	for i := range keys {
+		n.do(1, fmt.Sprintf("BLMOVE {t}%d {t}out LEFT RIGHT 0", i))
+	}
+	ks.TxnLock(slot)
+	n.client(0).ctx.OwnsSlotLocks = true
+	want := ""
+	for i := range keys {
+		n.do(0, fmt.Sprintf("RPUSH {t}%d %c", i, 'a'+i))
+		want += fmt.Sprintf("$1|%c|", 'a'+i)
+	}
+	n.server.CollectAllReady()
+	n.serve(n.server)
+	n.waiters.Admit(slot)
+	n.server.CollectAllReady()
+	n.serve(n.server)
+	if got := n.client(1).take(); got != want || n.waiters.HasWoken(slot) {
+		t.Errorf("got %q, want %q; still woken: %t", got, want, n.waiters.HasWoken(slot))
 	}
 }

@@ -66,7 +66,8 @@ func (c *Ctx) Serve(q *WaitQueue) {
 			continue
 		}
 		c.KS.Lock(w.set)
-		if c.KS.AnyTxnLocked() && slices.ContainsFunc(w.Slots, func(slot uint16) bool { return excludesWaiters(c, slot) }) {
+		// Unlike excludesWaiters, always mark the slot contended: its woken commands may time out before their turn.
+		if c.KS.AnyTxnLocked() && slices.ContainsFunc(w.Slots, func(slot uint16) bool { return !c.KS.AdmitsWaiters(slot) && c.hitsSlotLock(slot) }) {
 			c.KS.Unlock(w.set)
 			deferred = true
 			continue
@@ -145,7 +146,7 @@ func (ws *Waiters) setWoken(q *WaitQueue, woken bool) {
 	}
 }
 
-// excludesWaiters is hitsSlotLock for blocked commands, which get the slot before its lock is released. A slot
+// excludesWaiters is hitsSlotLock for a queue's own slot, which its commands get before the lock is released. A slot
 // with woken commands need not be marked contended, because the lock's holder checks HasWoken when it ends.
 func excludesWaiters(c *Ctx, slot uint16) bool {
 	return c.KS.IsTxnLocked(slot) && !c.KS.AdmitsWaiters(slot) && (c.Waiters.HasWoken(slot) || c.hitsSlotLock(slot))

@@ -72,3 +72,24 @@ func TestAdmitKeepsPushOrder(t *testing.T) {
 		t.Errorf("got %q, want %q; still woken: %t", got, want, n.waiters.HasWoken(slot))
 	}
 }
+
+// A command that is skipped for another slot's lock must be retried at the unlock. It cannot rely on the turn of that
+// slot's woken commands, which may time out first.
+func TestSkippedWaiterContendsForSlot(t *testing.T) {
+	n := newWaitingNode(DefaultWaitLimits)
+	ks, slot := n.server.KS, n.server.SlotOf([]byte("b"))
+	n.do(1, "BLPOP a b 0")
+	n.do(2, "BLPOP {b}other 0")
+	ks.TxnLock(slot)
+	n.waiters.KeyChanged(slot, 0, []byte("{b}other"))
+	n.server.CollectAllReady()
+	n.serve(n.server)
+	n.do(0, "RPUSH a x")
+	n.client(2).waiter.Cancel()
+	if got := n.client(1).take(); got != "" {
+		t.Fatalf("served under the lock: %q", got)
+	}
+	if !ks.TxnUnlock(slot) && !n.waiters.HasWoken(slot) {
+		t.Error("the unlock wakes no event loop")
+	}
+}

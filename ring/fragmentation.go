@@ -130,7 +130,9 @@ type replicaSet [MaxReplicas + 1]Index
 
 func replicaSetOf(list []Index) (s replicaSet) {
 	n := copy(s[:], list)
-	slices.Sort(s[:n])
+	if n > 1 {
+		slices.Sort(s[:n])
+	}
 	for i := n; i < len(s); i++ {
 		s[i] = None
 	}
@@ -154,12 +156,14 @@ func groupAdjacent[K, V comparable](slots int, kind func(int) K, value func(int)
 		left   []int
 	}
 	supplies, of := make(map[K]*supply), make([]*supply, slots)
+	var s *supply
+	var lastKind K
 	for i := range slots {
-		k := kind(i)
-		s := supplies[k]
-		if s == nil {
-			s = new(supply)
-			supplies[k] = s
+		if k := kind(i); i == 0 || k != lastKind { // most slots are like their neighbour
+			if s, lastKind = supplies[k], k; s == nil {
+				s = new(supply)
+				supplies[k] = s
+			}
 		}
 		of[i] = s
 		v := value(i)

@@ -174,8 +174,10 @@ func (rp *replicaPlacer) even() {
 		passes         = 32 // two usually suffice
 	)
 	best := rp.unevenness()
-	var kept []Index
-	kept = rp.save(kept)
+	if best == 0 {
+		return
+	}
+	kept := rp.save(nil)
 	for stale, n := 0, 0; stale < maxStalePasses && n < passes; n++ {
 		if rp.pass(rp.betterBoth)+rp.pass(rp.betterPair)+rp.pass(rp.betterTotal)+rp.pass(rp.betterSpread) == 0 {
 			break

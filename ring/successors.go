@@ -1,5 +1,7 @@
 package ring
 
+import "slices"
+
 // Heir names the successor of a slot's failed primary.
 type Heir struct {
 	Slot uint16
@@ -10,16 +12,19 @@ type Heir struct {
 // weight over the surviving in-sync replicas, with standbys and draining nodes as a last resort. Slots without such a
 // replica are omitted.
 func Heirs(m *Map, gone func(Index) bool) []Heir {
-	held := make([]int, len(m.Nodes))
+	held, isGone := make([]int, len(m.Nodes)), make([]bool, len(m.Nodes))
 	for i, c := range m.Counts() {
-		held[i] = c.Primaries
+		held[i], isGone[i] = c.Primaries, gone(Index(i))
+	}
+	if !slices.Contains(isGone, true) || !slices.Contains(isGone, false) {
+		return nil
 	}
 	var successors []Heir
 	for slot := range m.Slots {
-		if p := m.Slots[slot].Primary; p == None || !gone(p) {
+		if p := m.Slots[slot].Primary; p == None || !isGone[p] {
 			continue
 		}
-		if successor := m.bestSuccessor(uint16(slot), gone, held); successor != None {
+		if successor := m.bestSuccessor(uint16(slot), isGone, held); successor != None {
 			held[successor]++
 			successors = append(successors, Heir{uint16(slot), successor})
 		}
@@ -32,7 +37,7 @@ func Heirs(m *Map, gone func(Index) bool) []Heir {
 		for i := range successors {
 			h := &successors[i]
 			held[h.Node]--
-			if successor := m.bestSuccessor(h.Slot, gone, held); successor != h.Node && m.lighter(successor, h.Node, held) {
+			if successor := m.bestSuccessor(h.Slot, isGone, held); successor != h.Node && m.lighter(successor, h.Node, held) {
 				h.Node, changed = successor, true
 			}
 			held[h.Node]++
@@ -41,12 +46,12 @@ func Heirs(m *Map, gone func(Index) bool) []Heir {
 			break
 		}
 	}
-	m.groupSuccessors(successors, gone)
+	m.groupSuccessors(successors, isGone)
 	return successors
 }
 
 // groupSuccessors swaps successors between slots with the same candidates, so that adjacent slots share a primary.
-func (m *Map) groupSuccessors(successors []Heir, gone func(Index) bool) {
+func (m *Map) groupSuccessors(successors []Heir, gone []bool) {
 	type choice struct {
 		primary Index
 		among   replicaSet
@@ -56,7 +61,7 @@ func (m *Map) groupSuccessors(successors []Heir, gone func(Index) bool) {
 			s := &m.Slots[successors[i].Slot]
 			among := make([]Index, 0, MaxReplicas)
 			for k, r := range s.Copies() {
-				if s.InSync>>k&1 == 1 && !gone(r) {
+				if s.InSync>>k&1 == 1 && !gone[r] {
 					among = append(among, r)
 				}
 			}
@@ -73,11 +78,11 @@ func (m *Map) groupSuccessors(successors []Heir, gone func(Index) bool) {
 }
 
 // bestSuccessor returns the slot's least loaded surviving in-sync replica, or None.
-func (m *Map) bestSuccessor(slot uint16, gone func(Index) bool, held []int) Index {
+func (m *Map) bestSuccessor(slot uint16, gone []bool, held []int) Index {
 	s := &m.Slots[slot]
 	best := None
 	for k, r := range s.Copies() {
-		if s.InSync>>k&1 == 1 && !gone(r) && (best == None || m.lighter(r, best, held)) {
+		if s.InSync>>k&1 == 1 && !gone[r] && (best == None || m.lighter(r, best, held)) {
 			best = r
 		}
 	}

@@ -282,8 +282,9 @@ func (t *target) chooseReplicas() {
 		copies = min(t.goal.Replicas, 1) // a draining node's data can leave only through a replica on the last node
 	}
 	weighs := copies > 0 && t.balance != nil && t.balance.total[inBytes] > 0
+	lists := make([]replicaSet, Slots)
 	for slot := range t.holders {
-		t.holders[slot] = t.keep(slot)
+		t.holders[slot] = t.keep(slot, lists[slot][:0])
 	}
 	c := newReplicaPlacer(t.weights, t.primary, t.holders, copies, weighs)
 	c.fixed = func(slot int) bool { return t.goal.Pinned && !t.goal.Free.Has(uint16(slot)) }
@@ -300,11 +301,11 @@ func (t *target) chooseReplicas() {
 	c.place()
 }
 
-// keep returns the slot's current holders, including its old primary, that may remain as replicas.
-func (t *target) keep(slot int) []Index {
+// keep appends the slot's current holders, including its old primary, that may remain as replicas.
+func (t *target) keep(slot int, kept []Index) []Index {
 	s := &t.cur.Slots[slot]
-	kept := make([]Index, 0, MaxReplicas+1)
-	for _, r := range append(slices.Clone(s.Copies()), s.Primary) {
+	var holders replicaSet
+	for _, r := range append(append(holders[:0], s.Copies()...), s.Primary) {
 		if r == None || r == t.primary[slot] || t.goal.Replicas == 0 {
 			continue
 		}

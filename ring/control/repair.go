@@ -135,7 +135,10 @@ func (p *pass) addReplicas(i int, slot *ring.Slot, step *slotStep, have int, pla
 // hasSpareNode reports whether any node could take one more replica of the slot.
 func (p *pass) hasSpareNode(slot *ring.Slot, step *slotStep) bool {
 	n := p.placeableCount - step.add.len()
-	for _, r := range append(slices.Clone(slot.Copies()), slot.Primary) {
+	if p.placeable(slot.Primary) {
+		n--
+	}
+	for _, r := range slot.Copies() {
 		if p.placeable(r) {
 			n--
 		}
@@ -156,7 +159,7 @@ func (p *pass) trimReplicas(i int, slot *ring.Slot, step *slotStep, places repli
 		}
 		return copies[a] < copies[b]
 	}
-	var keep []ring.Index
+	keep := make([]ring.Index, 0, ring.MaxReplicas)
 	for _, r := range slot.Copies() {
 		if !slot.IsInSync(r) || step.markOutOfSync.has(r) || !p.nodes[r].healthy || p.nodes[r].journalFailed || p.Map.Nodes[r].Draining {
 			continue

@@ -264,10 +264,19 @@ type stepGroups struct {
 	at    map[slotStep]int
 	steps []slotStep
 	slots [][]ring.SlotRange
+	last  int // index of the previous slot's step, which the next slot usually shares
 }
 
 // add records a slot's step. Slots must be added in ascending order.
 func (g *stepGroups) add(step slotStep, slot uint16) {
+	if len(g.steps) == 0 || g.steps[g.last] != step {
+		g.last = g.indexOf(step)
+	}
+	g.slots[g.last] = appendSlot(g.slots[g.last], slot)
+}
+
+// indexOf returns the index of a step, which it adds if it is new.
+func (g *stepGroups) indexOf(step slotStep) int {
 	at, known := g.at[step]
 	if !known {
 		if g.at == nil {
@@ -277,7 +286,7 @@ func (g *stepGroups) add(step slotStep, slot uint16) {
 		g.at[step] = at
 		g.steps, g.slots = append(g.steps, step), append(g.slots, nil)
 	}
-	g.slots[at] = appendSlot(g.slots[at], slot)
+	return at
 }
 
 // setSlots converts the steps to map changes.

@@ -42,7 +42,9 @@ type buffer struct {
 func (b *buffer) len() int { return int(b.end - b.base) }
 
 // appendAhead is how many bytes ahead append prefetches. The sender's next atomic operation waits for its stores.
-const appendAhead = 256
+const appendAhead = 5 * cacheLine
+
+const cacheLine = 64 // bytes
 
 func (b *buffer) append(p []byte) {
 	for len(p) > 0 {
@@ -51,7 +53,8 @@ func (b *buffer) append(p []byte) {
 			b.grow(segment{chunk: chunkPool.Get().(*chunk)})
 		}
 		free := b.list[b.head+at/chunkSize].chunk[at%chunkSize:]
-		if len(free) > appendAhead {
+		if len(free) > appendAhead { // two lines, because a typical effect is longer than one
+			prefetch.Line(unsafe.Pointer(&free[appendAhead-cacheLine]))
 			prefetch.Line(unsafe.Pointer(&free[appendAhead]))
 		}
 		n := copy(free, p)

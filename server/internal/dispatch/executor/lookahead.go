@@ -121,8 +121,13 @@ func (a *Lookahead) route(d *Decoded, row *command.Row) {
 	d.Simple = row.IsSimple() && row.ArityOK(len(d.Args))
 	slot := ring.SlotOf(d.Args[at])
 	d.Hint.Set(d.Args[at], slot)
-	if a.e.view.RemotePrimary(slot) >= 0 { // compiles without a branch, so the cache misses overlap
+	if !a.e.view.NoReplicas {
+		a.e.view.PrefetchRoute(slot)
+	}
+	if !a.e.view.LikelyLocal(slot) {
 		at = 0
+	} else if !row.Has(command.ReadOnly) {
+		a.e.shared.Ownership.Replicator.PrefetchRoute(slot)
 	}
 	d.key = uint8(at)
 }

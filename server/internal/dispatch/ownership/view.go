@@ -221,25 +221,28 @@ func (v *View) JournalFull() bool {
 
 // Replicated reports whether a slot that this node serves has replicas, or is journaled. Its replies may have to wait.
 func (v *View) Replicated(slot uint16) bool {
+	if v.RepliesAtOnce() { // saves a cache miss
+		return false
+	}
 	return v.route[slot] == routeReplicated || v.Journal != journal.Off || v.route[slot] == routeCheckMap && v.Map.Slots[slot].ReplicaCount > 0
 }
 
-// Prefetch loads a slot's route and its entry in the map into the CPU cache.
-func (v *View) Prefetch(slot uint16) {
-	prefetch.Line(unsafe.Pointer(&v.route[slot]))
-	prefetch.Ends(&v.Map.Slots[slot])
-}
+// PrefetchRoute loads a slot's route into the CPU cache.
+func (v *View) PrefetchRoute(slot uint16) { prefetch.Line(unsafe.Pointer(&v.route[slot])) }
+
+// Prefetch loads a slot's entry in the map into the CPU cache.
+func (v *View) Prefetch(slot uint16) { prefetch.Ends(&v.Map.Slots[slot]) }
 
 // Local reports whether this node serves slot in this batch.
 func (v *View) Local(slot uint16) bool {
-	switch v.route[slot] {
-	case routeLocal, routeReplicated:
+	if v.served.Has(slot) {
 		return v.Leased
-	case routeCheckMap:
-		return v.Leased && v.Map.Slots[slot].Primary == v.Self && v.Self != ring.None && v.mgr.handoff.refused(slot)
 	}
-	return false
+	return v.route[slot] == routeCheckMap && v.Leased && v.Map.Slots[slot].Primary == v.Self && v.Self != ring.None && v.mgr.handoff.refused(slot)
 }
+
+// LikelyLocal approximates Local for prefetching. It ignores the lease, and is false while slot is handed off.
+func (v *View) LikelyLocal(slot uint16) bool { return v.served.Has(slot) }
 
 // HoldDeadline returns the deadline of a request that is held from now on.
 func (v *View) HoldDeadline() time.Duration { return v.loop.Mono() + v.Settings.Hold }

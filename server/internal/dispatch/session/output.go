@@ -64,7 +64,7 @@ func (o *output) commit(b []byte, start int, mute bool) {
 		p.buf = b
 		return
 	}
-	p.buf = pool.Append(p.buf, b)
+	p.append(pool, b)
 	pool.Put(b)
 }
 
@@ -108,7 +108,8 @@ func (o *output) complete(pos uint32, reply []byte) {
 	wasHalfFull := o.halfFull()
 	o.adjustWindow(len(reply), s.flow.unreadLimit()/2, wasHalfFull && pos == o.head)
 	if pos != o.head {
-		p.buf, p.done, p.mute = s.mgr.req.Buffers.Append(nil, reply), true, false
+		p.buf, p.done, p.mute = nil, true, false
+		p.append(s.mgr.req.Buffers, reply)
 		o.bytes += len(reply)
 		return
 	}

@@ -1,6 +1,9 @@
 package session
 
 import (
+	"unsafe"
+
+	"github.com/ringcache/ringcache/internal/bufpool"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
@@ -31,6 +34,18 @@ type pendingReply struct {
 
 	writes uint8  // writesSlot or writesMany for a remote write, otherwise 0
 	slots  uint32 // the written slot (writesSlot), or a slot mask (writesMany)
+
+	short [16]byte // backs buf for replies such as +OK, which saves a cache miss
+}
+
+const pendingReplyBytes = int(unsafe.Sizeof(pendingReply{}))
+
+// append adds a reply to p.buf. If the ring grows, buf may keep pointing into the old one, which is never reused.
+func (p *pendingReply) append(pool *bufpool.Pool, reply []byte) {
+	if p.buf == nil && len(reply) > 0 {
+		p.buf = p.short[:0] // too small for the pool to keep
+	}
+	p.buf = pool.Append(p.buf, reply)
 }
 
 // replyRing keeps a session's pending replies in request order. It is a lazily allocated ring of power-of-two size.

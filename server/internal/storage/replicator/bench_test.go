@@ -15,9 +15,7 @@ func BenchmarkEffects(b *testing.B) {
 				k := newReplicatedKeyspace(b, 1<<30)
 				k.do(command.RequestID{}, "RPUSH", "{a}l", "1", "2", "3")
 				if o := k.repl.out.Load(); copies == "alone" {
-					for i := range o.setOf {
-						o.setOf[i] = 1
-					}
+					o.distinct[1].streams = nil
 				}
 				k.do(command.RequestID{}, strings.Fields(line)...)
 				c := &k.ctx

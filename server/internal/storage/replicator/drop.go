@@ -13,22 +13,22 @@ var _ store.DropGuard = (*Replicator)(nil)
 // positions only after the removal.
 func (rep *Replicator) MayDrop(slot uint16) bool {
 	o := rep.out.Load()
-	if o == nil || o.term[slot] == 0 || rep.host.Keyspace.CleanupBlocked(slot) {
+	if o == nil || o.termOf(slot) == 0 || rep.host.Keyspace.CleanupBlocked(slot) {
 		return false
 	}
 	cluster := rep.host.Cluster
 	e := &cluster.Map().Slots[slot]
-	return e.Epoch == o.term[slot] && e.Next == ring.None && clock.Mono() < cluster.LeaseUntil() && !rep.awaitsAttach(o, slot)
+	return e.Epoch == o.termOf(slot) && e.Next == ring.None && clock.Mono() < cluster.LeaseUntil() && !rep.awaitsAttach(o, slot)
 }
 
 // awaitsAttach reports whether this node is a new primary that has not yet sent the slot's position to all in-sync
 // replicas. Expiring or evicting a key now would force needless full syncs. An unresponsive replica delays this until
 // it leaves the in-sync set. The caller must hold the slot's latch.
 func (rep *Replicator) awaitsAttach(o *routes, slot uint16) bool {
-	if rep.positions.Get(slot).Term == o.term[slot] {
+	if rep.positions.Get(slot).Term == o.termOf(slot) {
 		return false // the slot already has an effect in this term
 	}
-	if rep.epoch.Load() < o.term[slot] {
+	if rep.epoch.Load() < o.termOf(slot) {
 		return true // the streams do not have the map yet
 	}
 	for _, f := range o.streamsOf(slot) {

@@ -71,9 +71,9 @@ func newReplicatedKeyspace(tb testing.TB, buffer int) *replicatedKeyspace {
 	}
 	k.opt.Inbound.SetMap(m, k.opt.Self)
 	f := &outStream{rep: k.repl, id: m.Nodes[1].ID, sender: k.sender, source: src}
-	o := &routes{m: m, sets: [][]*outStream{{f}, nil, {f}}}
-	for i := range o.term {
-		o.term[i], o.setOf[i] = 1, 2
+	o := &routes{m: m, all: []*outStream{f}, distinct: []route{{}, {1, []*outStream{f}}}}
+	for i := range o.routeAt {
+		o.routeAt[i] = 1
 	}
 	k.repl.out.Store(o)
 	k.sender.SetPeer(1)

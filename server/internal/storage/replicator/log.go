@@ -91,7 +91,7 @@ func (rep *Replicator) freeLogIfEmpty(slot uint16) {
 // isPrimary returns the current routes, and whether they make this node the slot's primary.
 func (rep *Replicator) isPrimary(slot uint16) (o *routes, ok bool) {
 	o = rep.out.Load()
-	return o, o != nil && o.term[slot] != 0
+	return o, o != nil && o.termOf(slot) != 0
 }
 
 // Prefetch loads a slot's replication state into the CPU cache. It needs no latch.
@@ -219,7 +219,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 	if !ok || e.Kind == txn.EntryReset { // a reset is not sent: replicas see it in the cluster map
 		return
 	}
-	followed, applied := c.positions.Append(slot, o.term[slot], e)
+	followed, applied := c.positions.Append(slot, o.termOf(slot), e)
 	if followed != 0 {
 		c.inbound.Unfollow(followed, slot)
 	}

@@ -1,33 +1,60 @@
 package replicator
 
 import (
-	"slices"
-
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 )
 
-// maxSets is the number of replica sets above which the routes are rebuilt, to drop unused sets.
-const maxSets = 4096
-
 // routes maps each slot to its outgoing streams under one cluster map.
 type routes struct {
-	m     *ring.Map
-	self  ring.Index
-	sets  [][]*outStream     // sets[0] has all streams, sets[1] none; the rest are replica sets
-	setOf [ring.Slots]uint16 // by slot: index into sets
-	// term is the slot's epoch if this node is its primary, or 0. Writes read it here, which is denser than the map.
-	term [ring.Slots]uint64
+	m    *ring.Map
+	self ring.Index
+	all  []*outStream
 
-	setIndex map[[ring.MaxReplicas]ring.Index]uint16 // replica list -> index into sets; only SetMap uses it
+	// Most slots share a few routes, so the table by slot is small enough for the CPU cache.
+	distinct []route             // the first is the zero route; only appended to, because older routes share it
+	routeAt  [ring.Slots]uint16  // by slot: index into distinct
+	index    map[routeKey]uint16 // into distinct; only SetMap uses it
 }
 
+// route is what a write needs to know about its slot. It is zero unless this node is the primary.
+type route struct {
+	term    uint64
+	streams []*outStream
+}
+
+type routeKey struct {
+	term     uint64
+	replicas [ring.MaxReplicas]ring.Index
+}
+
+// maxRoutes is the length of routes.distinct above which the unused ones are dropped. A map adds at most one per slot.
+const maxRoutes = 2 * ring.Slots
+
+// termOf returns the slot's epoch if this node is its primary, or 0.
+func (o *routes) termOf(slot uint16) uint64 { return o.distinct[o.routeAt[slot]].term }
+
 // streamsOf returns the streams to a slot's replicas.
-func (o *routes) streamsOf(slot uint16) []*outStream {
-	if len(o.sets) <= 2 { // no slot has a replica; this saves a cache miss
-		return nil
+func (o *routes) streamsOf(slot uint16) []*outStream { return o.distinct[o.routeAt[slot]].streams }
+
+// update sets a slot's route from the map.
+func (o *routes) update(slot uint16, streamTo func(ring.NodeID) *outStream) {
+	e := &o.m.Slots[slot]
+	if o.self == ring.None || e.Primary != o.self {
+		o.routeAt[slot] = 0
+		return
 	}
-	return o.sets[o.setOf[slot]]
+	key := routeKey{e.Epoch, e.Replicas}
+	at, known := o.index[key]
+	if !known {
+		r := route{term: e.Epoch}
+		for _, replica := range e.Copies() {
+			r.streams = append(r.streams, streamTo(o.m.ID(replica)))
+		}
+		at = uint16(len(o.distinct))
+		o.index[key], o.distinct = at, append(o.distinct, r)
+	}
+	o.routeAt[slot] = at
 }
 
 // next returns the routes for m, in which the caller must still fill in the changed slots.
@@ -35,12 +62,12 @@ func (o *routes) next(m *ring.Map, self ring.Index) (n *routes, changed *ring.Sl
 	if o != nil {
 		changed, sameNodes = m.Since(o.m.Epoch)
 	}
-	if !sameNodes || len(o.sets) > maxSets {
-		return &routes{m: m, self: self, sets: make([][]*outStream, 2), setIndex: map[[ring.MaxReplicas]ring.Index]uint16{}}, ring.EverySlot(), sameNodes
+	if !sameNodes || len(o.distinct) > maxRoutes {
+		return &routes{m: m, self: self, distinct: make([]route, 1), index: map[routeKey]uint16{}}, ring.EverySlot(), sameNodes
 	}
 	n = new(routes)
 	*n = *o
-	n.m, n.sets = m, slices.Clone(o.sets) // others may still read o.sets
+	n.m = m
 	return n, changed, true
 }
 
@@ -67,28 +94,9 @@ func (rep *Replicator) SetMap(m *ring.Map) {
 		rep.opt.Journal.Sync(rep.host.Context)
 	}
 	all := rep.connect(o, changed, sameNodes)
-	o.sets[0] = all
+	o.all = all
 	for slot := range changed.All() {
-		e := &m.Slots[slot]
-		o.term[slot], o.setOf[slot] = 0, 1
-		if o.self == ring.None || e.Primary != o.self {
-			continue
-		}
-		o.term[slot] = e.Epoch
-		if e.ReplicaCount == 0 {
-			continue
-		}
-		at, known := o.setIndex[e.Replicas]
-		if !known {
-			at = uint16(len(o.sets))
-			o.setIndex[e.Replicas] = at
-			var set []*outStream
-			for _, r := range e.Copies() {
-				set = append(set, rep.streamTo(m.ID(r)))
-			}
-			o.sets = append(o.sets, set)
-		}
-		o.setOf[slot] = at
+		o.update(slot, rep.streamTo)
 	}
 	// Publish the routes before any stream attaches a slot. An effect in between would be counted but not sent.
 	rep.out.Store(o)
@@ -133,7 +141,7 @@ func (o *routes) sharesSlot(m *ring.Map, changed *ring.SlotSet) bool {
 		return false
 	}
 	for slot := range changed.All() {
-		if e := &m.Slots[slot]; o.term[slot] != 0 && o.m.Slots[slot].ReplicaCount == 0 && (e.ReplicaCount > 0 || e.Next != ring.None) {
+		if e := &m.Slots[slot]; o.termOf(slot) != 0 && o.m.Slots[slot].ReplicaCount == 0 && (e.ReplicaCount > 0 || e.Next != ring.None) {
 			return true
 		}
 	}
@@ -243,9 +251,9 @@ func (rep *Replicator) PrimarySlots() *ring.SlotSet {
 	}
 	own := new(ring.SlotSet)
 	if o != nil {
-		for slot, term := range o.term {
-			if term != 0 {
-				own.Add(uint16(slot))
+		for slot := range uint16(ring.Slots) {
+			if o.termOf(slot) != 0 {
+				own.Add(slot)
 			}
 		}
 	}

@@ -119,7 +119,7 @@ func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
 	if o == nil {
 		return
 	}
-	term := o.term[slot]
+	term := o.termOf(slot)
 	if term == 0 {
 		rep.inbound.Unfollow(rep.positions.Invalidate(slot), slot)
 		return
@@ -251,6 +251,13 @@ func (rep *Replicator) Confirmed(slot uint16) (by ring.NodeID, at time.Duration)
 	return rep.inbound.Confirmed(rep.positions.Following(slot))
 }
 
+// PrefetchRoute loads what Prefetch itself reads into the CPU cache.
+func (rep *Replicator) PrefetchRoute(slot uint16) {
+	if o := rep.out.Load(); o != nil {
+		prefetch.Line(unsafe.Pointer(&o.routeAt[slot]))
+	}
+}
+
 // Prefetch loads the replication state that a read or write of slot needs into the CPU cache.
 func (rep *Replicator) Prefetch(slot uint16, write bool) {
 	o := rep.out.Load()
@@ -259,7 +266,6 @@ func (rep *Replicator) Prefetch(slot uint16, write bool) {
 	}
 	if write {
 		rep.positions.Prefetch(slot)
-		prefetch.Line(unsafe.Pointer(&o.term[slot]))
 	}
 	streams := o.streamsOf(slot)
 	for _, f := range streams {

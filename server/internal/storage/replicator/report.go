@@ -12,7 +12,7 @@ import (
 // each calls fn with every stream to a replica.
 func (rep *Replicator) each(fn func(*outStream)) {
 	if o := rep.out.Load(); o != nil {
-		for _, f := range o.sets[0] {
+		for _, f := range o.all {
 			fn(f)
 		}
 	}
@@ -75,7 +75,7 @@ func (rep *Replicator) OutStreams() iter.Seq2[ring.NodeID, replication.SenderSta
 		if o == nil {
 			return
 		}
-		for _, f := range o.sets[0] {
+		for _, f := range o.all {
 			if !yield(f.id, f.sender.State()) {
 				return
 			}

@@ -81,8 +81,8 @@ func syncPairFrom(t testing.TB, before *syncPair, largeFrom int) *syncPair {
 	}
 	w.stream = newOutStream(w.from, m.Nodes[1].ID)
 	w.stream.posted.Store(true) // there is no loop to wake
-	o := &routes{m: m, sets: [][]*outStream{{w.stream}, nil, {w.stream}}}
-	o.term[slot], o.setOf[slot] = s.Epoch, 2
+	o := &routes{m: m, all: []*outStream{w.stream}, distinct: []route{{}, {s.Epoch, []*outStream{w.stream}}}}
+	o.routeAt[slot] = 1
 	w.from.out.Store(o)
 	w.ctx = command.Ctx{Env: command.Env{KS: w.from.host.Keyspace, SlotOf: one, Table: table, Owned: func(s uint16) bool { return s == slot }}, Call: command.Call{Slot: slot}}
 

@@ -82,7 +82,7 @@ func (rep *Replicator) Mark(r store.Ref) command.Mark {
 func (rep *Replicator) stampAsPrimary(slot uint16) command.Mark {
 	m := command.Mark{Seq: rep.positions.Get(slot).Seq}
 	if o := rep.out.Load(); o != nil {
-		m.Term = o.term[slot]
+		m.Term = o.termOf(slot)
 	}
 	return m
 }

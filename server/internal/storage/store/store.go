@@ -44,13 +44,14 @@ type Options struct {
 
 // Keyspace holds all keys of a node. "The latch" in a method's comment is the mutex of the slot's shard.
 type Keyspace struct {
+	shards [Shards]shard // first, so that each starts a cache line
+
 	hash func([]byte) uint64
 	sink Sink
 
 	watcher Watcher // notified when keys are created, deleted or change type
 	events  atomic.Pointer[Events]
 
-	shards [Shards]shard
 	dbs    [Databases]atomic.Pointer[database] // nil until a database's first key
 	maps   *mappings
 	large  large
@@ -96,17 +97,17 @@ type slotInfo struct {
 // contend for that cache line, and small against any sensible limit (256 KB over 64 shards).
 const memFlush = 4 << 10
 
-// shard is padded by about two cache lines against false sharing, because CPUs prefetch lines in pairs.
+// shard is padded by over two cache lines against false sharing, because CPUs prefetch lines in pairs.
 type shard struct {
 	mu struct {
-		sync.Mutex        // the latch; it shares one or two cache lines with the fields up to pool.limit
+		sync.Mutex        // the latch; it shares a cache line with the fields up to pool.limit
 		hits       uint64 // reads that found their key
 		misses     uint64
+		changes    uint64 // effects emitted
+		watched    bool   // whether the Watcher is notified of changes in this shard
 		pool       pool
 		flushedMem int64  // the part of mem that coarseMem includes
 		expired    uint64 // keys that expired
-		changes    uint64 // effects emitted
-		watched    bool   // whether the Watcher is notified of changes in this shard
 		effect     [2][]byte
 		objects    objects
 		lazyFree   lazyFreeQueue
@@ -120,7 +121,7 @@ type shard struct {
 	volatile [Databases]atomic.Int32 // keys with an expiry; changed under mu
 
 	fieldsDue atomic.Int64 // when to next check for expired hash fields, unix ms; changed under mu
-	_         [104]byte    // so that each shard takes whole cache lines
+	_         [200]byte    // to an odd number of cache lines, so that the latches use different cache sets
 }
 
 // New returns an empty keyspace.

@@ -1,4 +1,4 @@
-// Package tidy checks the repository's conventions: import directions, the sizes of files and types, comments, links
+// Package tidy checks the repository's conventions: import directions, the lengths of files, comments, links
 // and deterministic tests. TestSource runs all rules. They only parse the source, and must not build it.
 //
 // The allowed imports are read from docs/internals/packages.md, so that page cannot go stale.

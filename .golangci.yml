@@ -1,5 +1,5 @@
 # The linters of `make lint`. The standard ones, and those that find mistakes rather than argue about taste; what reads
-# well is for people, and for internal/tidy.
+# well is for people, and for internal/test/tidy.
 version: "2"
 
 run:
@@ -49,7 +49,7 @@ linters:
       require-explanation: true
       require-specific: true
     staticcheck:
-      checks: ["all", "-ST1000", "-ST1003"] # package comments: internal/tidy; names: Redis's own where they are known
+      checks: ["all", "-ST1000", "-ST1003"] # package comments: internal/test/tidy; names: Redis's own where they are known
   exclusions:
     presets:
       - std-error-handling

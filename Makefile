@@ -25,7 +25,7 @@ test race checkptr fuzz cover lint soak deploy-test: export CGO_ENABLED := 0
 test race checkptr fuzz cover lint soak deploy-test: export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false
 
 # Runs `go test` once for each list of arguments after a `--`, and prints one report.
-REPORT := go run ./internal/testenv/report
+REPORT := go run ./internal/test/testenv/report
 
 # Further flags of `go test`, such as -count=1; and the time after which `make test` warns.
 TESTFLAGS ?=
@@ -35,7 +35,7 @@ BUDGET    ?= 4m
 SCENARIOS := ./server/internal/e2e/... ./server/internal/node
 
 # The longest packages start first. Four run at a time, because tests of clusters mostly wait.
-ALL     := -timeout 20m -p 4 ./internal/clustertest $(SCENARIOS) ./server/internal/command ./...
+ALL     := -timeout 20m -p 4 ./internal/test/clustertest $(SCENARIOS) ./server/internal/command ./...
 VIRTUAL := -tags front_portable -run '^TestVirtual' $(SCENARIOS)
 
 test: ## run the tests that every change must pass
@@ -51,14 +51,14 @@ cover: ## statement coverage by `make test`, and its page bin/cover.html
 # Most tests of these packages compute on one goroutine, so only those named TestConcurrent... run under the race
 # detector.
 SEQUENTIAL := ./replication ./server/internal/command ./server/internal/scripting/engine ./server/internal/storage/store
-UNRACED    := ./bench ./internal/tidy ./replication/txn ./ring
-RACED       = $(filter-out $(shell go list $(SEQUENTIAL) $(UNRACED) ./internal/clustertest),$(shell go list ./...))
+UNRACED    := ./bench ./internal/test/tidy ./replication/txn ./ring
+RACED       = $(filter-out $(shell go list $(SEQUENTIAL) $(UNRACED) ./internal/test/clustertest),$(shell go list ./...))
 
 # Clusters of real processes run alone: under the race detector one takes two cores, and a starved one keeps failing over.
 race: ## run the tests under the race detector, which needs a C compiler
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 $(SCENARIOS) $(RACED) \
 		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) -- $(TESTFLAGS) -race $(VIRTUAL) \
-		-- $(TESTFLAGS) -race -timeout 20m ./internal/clustertest
+		-- $(TESTFLAGS) -race -timeout 20m ./internal/test/clustertest
 
 checkptr: ## run the tests of the store, which manages its own memory, with the compiler's pointer checks
 	@$(REPORT) -- $(TESTFLAGS) -gcflags=-d=checkptr ./server/internal/storage/store
@@ -103,7 +103,7 @@ soak: ## the long, random and timed runs: for a night on a quiet machine
 	.ci/fuzz 60s
 
 deploy-test: ## test the image, packages, Compose file, unit and chart; needs root and the tools in CONTRIBUTING.md
-	go test -tags deploy -count=1 -timeout 90m $(TESTFLAGS) ./internal/deploytest
+	go test -tags deploy -count=1 -timeout 90m $(TESTFLAGS) ./internal/test/deploytest
 
 clients: ## install client libraries of other languages under bin, for `make check`
 	.ci/clients

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func TestDataset(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/bench/load"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 const largeHead = "failed | background errors |"

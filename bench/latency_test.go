@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/bench/load"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func TestParseLatency(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/bench/load"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // All three load generators use TLS and the user. The server accepts nothing else.

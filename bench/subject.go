@@ -343,7 +343,7 @@ func poll(ctx context.Context, port int, ready func(context.Context) error) erro
 func addr(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // Client ports, shard ports (+5500) and bus ports (+10000) do not overlap. They lie below the ephemeral range, where a
-// load's connections could occupy them, and above the ports of internal/testenv, whose tests run concurrently.
+// load's connections could occupy them, and above the ports of internal/test/testenv, whose tests run concurrently.
 const (
 	lowestPort  = 15_500
 	highestPort = 16_500

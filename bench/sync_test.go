@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/bench/load"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestSync runs `bench sync` with a small data set for each default subject.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // startCluster starts a server for an example. A redis-server stands in for the nodes, because it need not be built.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // faultProxy sits between a Cache and a server and injects failures.

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/oracle/dataset"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/oracle/dataset"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/servertest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/config"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // prepared is a local cluster that has not been started.

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	release "github.com/ringcache/ringcache/internal/version"
 )
 

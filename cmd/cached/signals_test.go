@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // A node survives a closed log pipe, SIGHUP, and an attempt to start it a second time.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestCryptoTLSResumesAfterTemporaryError pins the undocumented behavior of crypto/tls that this package needs: a

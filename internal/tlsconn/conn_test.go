@@ -6,7 +6,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // fill calls TryWrite until it accepts nothing, and returns what it accepted.

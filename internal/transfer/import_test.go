@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 	"github.com/ringcache/ringcache/server/resp"
 )

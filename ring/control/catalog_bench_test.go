@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 

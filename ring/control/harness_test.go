@@ -17,8 +17,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/bus"
-	"github.com/ringcache/ringcache/internal/testenv"
-	"github.com/ringcache/ringcache/internal/testenv/memnet"
+	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv/memnet"
 	"github.com/ringcache/ringcache/ring"
 )
 

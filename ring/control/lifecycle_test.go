@@ -12,7 +12,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/slots"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 

@@ -3,7 +3,7 @@ package control
 import (
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) { testenv.RunAndCheckLeaks(m) }

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestRenewalsAlign checks that renewals synchronize, so that the heartbeat rate does not grow with the cluster.

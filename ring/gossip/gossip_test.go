@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
-	"github.com/ringcache/ringcache/internal/testenv"
-	"github.com/ringcache/ringcache/internal/testenv/memnet"
+	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv/memnet"
 	"github.com/ringcache/ringcache/ring"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/testenv"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // oracle is a redis-server to compare with.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
 	"github.com/ringcache/ringcache/internal/transfer/psync"

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/oracle/dataset"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/oracle/dataset"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // server is a real Redis or Valkey.

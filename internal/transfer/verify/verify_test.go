@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/oracle/dataset"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/oracle/dataset"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
 	"github.com/ringcache/ringcache/internal/transfer/scan"

@@ -3,8 +3,8 @@ package command
 import (
 	"testing"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/testenv"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestBitsOracle runs random commands on bits here and on redis-server.

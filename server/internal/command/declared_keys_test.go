@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/testenv"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // keywords are option names that must not confuse key extraction when they are used as keys or values.

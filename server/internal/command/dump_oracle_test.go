@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/testenv"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // noise returns n deterministic, incompressible bytes.

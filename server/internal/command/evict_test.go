@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )

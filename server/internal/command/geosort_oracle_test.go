@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/testenv"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestGeoOracle and TestSortOracle run random commands here and on a real redis-server, and compare every reply.

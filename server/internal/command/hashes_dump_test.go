@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"testing"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/testenv"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/datatype/hll"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )

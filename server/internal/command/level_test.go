@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/feature"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func tokensOf(params ...Param) (tokens []string) {

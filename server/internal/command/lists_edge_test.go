@@ -3,7 +3,7 @@ package command
 import (
 	"testing"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
 )
 
 // listLinesAsRedis are edge cases that random commands rarely hit.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/testenv"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -216,7 +216,7 @@ func TestEffectsReplay(t *testing.T) {
 		}
 	}
 	for row := range unchanged {
-		t.Errorf("seed %d: no %s changed anything: have internal/oracle make it, so that its effects are tested",
+		t.Errorf("seed %d: no %s changed anything: have internal/test/oracle make it, so that its effects are tested",
 			seed, strings.ToUpper(row.FullName()))
 	}
 }

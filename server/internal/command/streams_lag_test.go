@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 var lagOf = regexp.MustCompile(`\$3\r\nlag\r\n(:-?\d+|\$-1)\r\n`)

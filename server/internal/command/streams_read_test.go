@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
 )
 
 // Compares BLOCK and its timeouts with Redis. The random generator avoids these calls, since they would block.

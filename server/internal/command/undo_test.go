@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/testenv"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -59,7 +59,7 @@ func TestUndo(t *testing.T) {
 		}
 	}
 	for _, row := range missing {
-		t.Errorf("seed %d: no %s changed anything: have internal/oracle make it, so that its rollback is tested", seed, strings.ToUpper(row.FullName()))
+		t.Errorf("seed %d: no %s changed anything: have internal/test/oracle make it, so that its rollback is tested", seed, strings.ToUpper(row.FullName()))
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/testenv"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	redisoracle "github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/testenv"
+	redisoracle "github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // Valid and malformed numbers must parse as in Redis, both as scores and as range bounds.

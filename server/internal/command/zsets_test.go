@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/decimal"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 

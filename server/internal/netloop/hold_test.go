@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestHold checks that output is written exactly up to the held offset, and continues after Release.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestIdleLoopsSleep checks that an idle loop causes few context switches per tick, and lets sysmon sleep. Another

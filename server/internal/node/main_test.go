@@ -5,8 +5,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/ringcache/ringcache/internal/clustertest"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/clustertest"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) { testenv.RunAndCheckLeaks(m, goleak.Cleanup(clustertest.Exit)) }

@@ -3,7 +3,7 @@ package node
 import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
-	"github.com/ringcache/ringcache/server/internal/observe/clusterview/keys"
+	"github.com/ringcache/ringcache/server/internal/observe/keys"
 )
 
 // View implements admin.Node.

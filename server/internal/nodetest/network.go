@@ -6,8 +6,8 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
-	"github.com/ringcache/ringcache/internal/testenv"
-	"github.com/ringcache/ringcache/internal/testenv/memnet"
+	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv/memnet"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 

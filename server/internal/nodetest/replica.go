@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"

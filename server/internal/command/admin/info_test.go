@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/test/oracle"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
+	"github.com/ringcache/ringcache/server/internal/observe/audit"
 )
 
 // The session logs operator actions (see command.Row.Action), because only it knows the client and sees the final

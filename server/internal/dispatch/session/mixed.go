@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
-	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
+	"github.com/ringcache/ringcache/server/internal/observe/audit"
 	"github.com/ringcache/ringcache/server/resp"
 )
 

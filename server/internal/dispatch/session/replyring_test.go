@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bufpool"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // Short replies are stored in the ring itself, and must survive its growth, the reuse of entries and later appends.

@@ -21,7 +21,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/netloop"
-	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
+	"github.com/ringcache/ringcache/server/internal/observe/audit"
 	"github.com/ringcache/ringcache/server/internal/observe/serial"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"

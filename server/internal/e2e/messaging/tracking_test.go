@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
-	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/test/oracle"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"

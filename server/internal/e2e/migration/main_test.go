@@ -5,7 +5,7 @@ package migration
 import (
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) { testenv.RunAndCheckLeaks(m) }

@@ -20,7 +20,7 @@ import (
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/process"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/node/boot"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/storage/journal"

@@ -6,7 +6,7 @@ package routing
 import (
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) { testenv.RunAndCheckLeaks(m) }

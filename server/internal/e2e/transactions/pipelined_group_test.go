@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"

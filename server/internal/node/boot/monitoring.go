@@ -12,8 +12,8 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/node/users"
-	"github.com/ringcache/ringcache/server/internal/observe/clusterview/events"
-	"github.com/ringcache/ringcache/server/internal/observe/clusterview/keys"
+	"github.com/ringcache/ringcache/server/internal/observe/events"
+	"github.com/ringcache/ringcache/server/internal/observe/keys"
 )
 
 // runningNode holds the parts of a node that monitoring needs.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 )

@@ -11,8 +11,8 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/observe/audit"
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
-	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
 )
 
 const (

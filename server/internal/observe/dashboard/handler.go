@@ -16,8 +16,8 @@ import (
 
 	"github.com/ringcache/ringcache/internal/loglimit"
 	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/server/internal/observe/audit"
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
-	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
 )
 
 // maxBody bounds the body of a request, in bytes. The longest thing in it is a password.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) { testenv.RunAndCheckLeaks(m) }

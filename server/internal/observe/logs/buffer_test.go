@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func newLog() (*Buffer, *slog.Logger) {

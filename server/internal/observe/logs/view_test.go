@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/rpc"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func TestQueries(t *testing.T) {

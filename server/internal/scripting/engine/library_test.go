@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/test/oracle"
 )
 
 // loadAndCall loads a library and calls its function f, and returns the reply to the call, or the error of loading it.

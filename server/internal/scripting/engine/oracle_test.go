@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/oracle"
+	"github.com/ringcache/ringcache/internal/test/oracle"
 )
 
 // basicCaller is a Caller that supports only PING and ECHO.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/oracle"
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/replication/txn"

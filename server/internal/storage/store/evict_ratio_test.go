@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // zipf draws from 0..n-1 with a Zipf distribution of any exponent s. rand.Zipf requires s > 1.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // evicting lists the policies that evict. The first three cover the most distinct code paths.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // expireLoad drives expiry as a server would: one slice every 100 ms, and more while work remains.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 type sinkFunc func(slot uint16, db int, args [][]byte)

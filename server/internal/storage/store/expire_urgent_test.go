@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestFewLargeExpire checks that a few large expired keys are removed within maxLag, despite many long-lived ones.

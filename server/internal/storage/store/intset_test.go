@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // intsetBorders are the integers at the boundaries between widths.

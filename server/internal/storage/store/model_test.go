@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // Operations per oracle run. RINGCACHE_MODEL_OPS overrides the number, and RINGCACHE_SEED repeats a run.

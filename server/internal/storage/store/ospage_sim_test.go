@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // pageVariable makes this package's tests simulate a larger OS page size, such as RINGCACHE_PAGE=65536. Misaligned

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // texts are the elements of p from the first to the last.

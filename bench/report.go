@@ -61,8 +61,10 @@ func runReport(ctx context.Context, o *reportOptions, stdout, stderr io.Writer) 
 		}
 		o.build = func(ctx context.Context, dir string) error { return o.buildRelease(ctx, dir, r.Commit) }
 	}
-	if _, err := r.readme(root, ""); err != nil {
-		return err
+	for _, name := range []string{readmeFile, pageFile} {
+		if _, err := r.withBlock(root, name, ""); err != nil {
+			return err
+		}
 	}
 	fmt.Fprintf(stderr, "building cached, to compare it with %s\n", strings.Join(r.Versions, ", "))
 	dir, err := o.newWorkDir(ctx, o.subjects)

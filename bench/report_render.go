@@ -20,7 +20,7 @@ import (
 //go:embed report.tmpl
 var reportTemplate string
 
-// Markers around the generated block of the README.
+// Markers around the generated block of the README and of the page. The text outside them is kept.
 const (
 	blockStart = "<!-- bench -->"
 	blockEnd   = "<!-- /bench -->"
@@ -32,7 +32,7 @@ func parseRender(args []string, stderr io.Writer) (*string, error) {
 	return root, parseFlags(fs, args)
 }
 
-// runRender rewrites the page, its charts and the README's block from the saved results.
+// runRender rewrites the charts, and the blocks of the page and the README, from the saved results.
 func runRender(_ context.Context, root *string, stdout, _ io.Writer) error {
 	r, err := loadResults(*root)
 	if err != nil {
@@ -60,7 +60,7 @@ func (r *results) render(root string) (map[string][]byte, error) {
 	if err := errors.Join(t.Execute(&page, view), t.ExecuteTemplate(&block, "readme", view)); err != nil {
 		return nil, err
 	}
-	files := map[string][]byte{pageFile: page.Bytes()}
+	files := map[string][]byte{}
 	for _, c := range suite {
 		if c.chart == "" {
 			continue
@@ -69,13 +69,16 @@ func (r *results) render(root string) (map[string][]byte, error) {
 		picture.Title, picture.Note, picture.Unit = "Throughput: "+c.setup, "Higher is better. Each panel has its own scale.", "ops/s"
 		files[resultsDir+c.chart] = picture.SVG()
 	}
-	files[readmeFile], err = r.readme(root, block.String())
+	if files[pageFile], err = r.withBlock(root, pageFile, page.String()); err != nil {
+		return nil, err
+	}
+	files[readmeFile], err = r.withBlock(root, readmeFile, block.String())
 	return files, err
 }
 
-// readme returns the README with block between its markers. A draft needs no README.
-func (r *results) readme(root, block string) ([]byte, error) {
-	text, err := os.ReadFile(filepath.Join(root, readmeFile))
+// withBlock returns the named file with block between its markers. For a draft, the file need not exist.
+func (r *results) withBlock(root, name, block string) ([]byte, error) {
+	text, err := os.ReadFile(filepath.Join(root, name))
 	if r.Draft && errors.Is(err, os.ErrNotExist) {
 		text = []byte(blockStart + blockEnd + "\n")
 	} else if err != nil {
@@ -84,7 +87,7 @@ func (r *results) readme(root, block string) ([]byte, error) {
 	before, rest, _ := strings.Cut(string(text), blockStart)
 	_, after, ok := strings.Cut(rest, blockEnd)
 	if !ok {
-		return nil, fmt.Errorf("%s has no block for the figures; add the lines %s and %s", readmeFile, blockStart, blockEnd)
+		return nil, fmt.Errorf("%s has no block for the figures; add the lines %s and %s", name, blockStart, blockEnd)
 	}
 	return []byte(before + blockStart + block + blockEnd + after), nil
 }

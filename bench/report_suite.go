@@ -55,7 +55,7 @@ var (
 	memorySubjects = []string{subjectNode, subjectRedis, subjectValkey, subjectMemcached}
 )
 
-// suite defines what the report measures and shows. report.tmpl refers to the comparisons by index.
+// suite defines what the report measures and shows. report.tmpl and view refer to the comparisons by index.
 var suite = []comparison{
 	{"one node", "one-node.svg", subjectNode, []string{subjectRedis, subjectValkey}, slices.Concat(
 		unpipelined, pipelined, workloads(64, smallValue, fewClients, "get", "set"), largeValues, singleSlot)},

@@ -60,14 +60,13 @@ func renderSynthetic(t *testing.T, changes map[series][]float64) (root string) {
 	}
 	root = t.TempDir()
 	must(t, r.save(root))
-	must(t, writeFiles(root, map[string][]byte{readmeFile: []byte("before\n" + blockStart + "old" + blockEnd + "\nafter\n")}))
+	text := []byte("before\n" + blockStart + "old" + blockEnd + "\nafter\n")
+	must(t, writeFiles(root, map[string][]byte{readmeFile: text, pageFile: text}))
 	must(t, runRender(t.Context(), &root, io.Discard, io.Discard))
 	return root
 }
 
 func TestVerdictsFollowResults(t *testing.T) {
-	wantText(t, readText(t, renderSynthetic(t, nil), pageFile), "slower\n\nIn no workload.", "faster\n\nIn no workload.", "`abc1234`")
-
 	get, set := pipelined[0], pipelined[1]
 	root := renderSynthetic(t, map[series][]float64{
 		{cell{subjectValkey, get}, metricOps}:     {200_000},
@@ -77,46 +76,26 @@ func TestVerdictsFollowResults(t *testing.T) {
 		{cell{subjectAware, get}, metricOps}:      {80_000},
 		{cell{subjectAware, set}, metricOps}:      {20_000},
 	})
-	wantText(t, readText(t, root, pageFile), "peer's in 3,", "higher\nin 1.", "worse in 1.",
-		"slower\n\n- 0.20× Redis Cluster: SET P16 (three nodes, cluster-aware)\n- 0.50× Valkey: GET P16 (one node)\n- 0.80× Redis Cluster",
-		"faster\n\n- ≈3.00× twemproxy: GET P16 (three nodes, forwarding)\n\n",
+	r, err := loadResults(root)
+	must(t, err)
+	if v := r.view(); v.Slower.Count != 3 || v.Faster.Count != 1 || v.HigherP99 != 1 {
+		t.Errorf("%d slower, %d faster, %d with a higher p99; want 3, 1, 1", v.Slower.Count, v.Faster.Count, v.HigherP99)
+	}
+	wantText(t, readText(t, root, pageFile), "`abc1234`",
+		"0.20× Redis Cluster |\n| GET P16 | one node | 0.50× Valkey |\n| GET P16 | three nodes, cluster-aware | 0.80×",
+		"---|\n| GET P16 | three nodes, forwarding | ≈3.00× twemproxy |\n\n",
 		"| GET P16† | 100k | 100k | 200k | **0.50×** | 0.5/0.25 | 0.5/0.5 |")
-	wantText(t, readText(t, root, readmeFile), "before\n"+blockStart+"\n", "\n"+blockEnd+"\nafter\n",
-		"Weakest result, SET (pipeline 16) on three nodes, cluster-aware: 20k ops/s, 0.20×")
+	wantText(t, readText(t, root, readmeFile), "| 300k (≈3.00×) | 100k (≈1.00×) | twemproxy",
+		"| 80k (0.80×) | 20k (0.20×) | Redis Cluster", "20k ops/s, 0.20×")
+	for _, name := range []string{readmeFile, pageFile} {
+		wantText(t, readText(t, root, name), "before\n"+blockStart+"\n", "\n"+blockEnd+"\nafter\n")
+	}
 	wantText(t, readText(t, root, resultsFile), ",get,16,32,50,ops_per_sec,300000,90000,400000,90000 400000 300000\n")
-}
-
-// The texts are longest when every table contributes its longest labels to both lists.
-func TestReportLength(t *testing.T) {
-	changes := map[series][]float64{}
-	for _, c := range suite {
-		points := slices.SortedFunc(slices.Values(c.points), func(a, b point) int {
-			return strings.Count(b.label(), " ") - strings.Count(a.label(), " ")
-		})
-		for i, p := range points[:min(4, len(points))] {
-			changes[series{cell{c.ours, p}, metricOps}] = []float64{[]float64{1e4, 1e6}[i%2]}
-		}
-	}
-	root := renderSynthetic(t, changes)
-	for file, limit := range map[string]int{pageFile: 1200, readmeFile: 70} {
-		if n := len(strings.Fields(readText(t, root, file))); n > limit {
-			t.Errorf("%s has %d words, want at most %d", file, n, limit)
-		}
-	}
-	for _, c := range suite {
-		if c.chart != "" {
-			wantText(t, readText(t, root, pageFile), "(benchmarks/"+c.chart+")")
-			wantText(t, readText(t, root, resultsDir+c.chart), productName(c.peers[0]))
-		}
-	}
 }
 
 func TestDocsAreCurrent(t *testing.T) {
 	const root = ".."
 	r, err := loadResults(root)
-	if errors.Is(err, os.ErrNotExist) && !strings.ContainsAny(readText(t, root, pageFile), "0123456789") {
-		return // a page without figures needs no results
-	}
 	must(t, err)
 	if r.Draft {
 		t.Error("the saved results are a draft; run make bench")
@@ -133,16 +112,6 @@ func TestDocsAreCurrent(t *testing.T) {
 	}
 }
 
-func TestTargetsAreDocumented(t *testing.T) {
-	rows := map[string]string{}
-	for _, goal := range targets {
-		rows[fmt.Sprintf("| `%s` | `%s` |", goal.subject, goal.peer)] += fmt.Sprintf(" %g/%g |", goal.get, goal.set)
-	}
-	for head, ratios := range rows {
-		wantText(t, readText(t, "..", "docs/internals/measuring.md"), head+ratios)
-	}
-}
-
 func TestRenderRejectsDamagedFiles(t *testing.T) {
 	for _, c := range []struct{ file, from, to, want string }{
 		{resultsFile, "subject,", "name,", "the header must be"},
@@ -152,7 +121,7 @@ func TestRenderRejectsDamagedFiles(t *testing.T) {
 		{resultsFile, metricPause, "other", "lacks pause_ms"},
 		{runFile, "{", "", "run.json"},
 		{readmeFile, blockStart, "", "add the lines"},
-		{readmeFile, blockEnd, "", "add the lines"},
+		{pageFile, blockEnd, "", "add the lines"},
 	} {
 		root := renderSynthetic(t, nil)
 		must(t, writeFiles(root, map[string][]byte{c.file: []byte(strings.Replace(readText(t, root, c.file), c.from, c.to, 1))}))

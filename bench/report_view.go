@@ -20,11 +20,13 @@ type reportView struct {
 	runInfo
 	Tables         []tableView // one per comparison of the suite
 	Slower, Faster extremes
-	Total          int     // rows of all tables
-	HigherP99      int     // rows in which ringcache's p99 exceeds the peer's
-	Headline       rowView // a fixed workload, so that the README does not pick the best result
+	Total          int // rows of all tables
+	HigherP99      int // rows in which ringcache's p99 exceeds the peer's
 	Weakest        rowView
 	Memory         map[string]float64 // overhead in bytes per key, by product name
+
+	// The README shows GET and SET of fixed workloads on three nodes, so that it does not pick the best results.
+	Forwarded, Unpipelined, Aware []rowView
 
 	PauseMilli, MaxPauseMilli, FailoverErrors float64
 }
@@ -59,15 +61,14 @@ func (v rowView) faster() bool { return v.Ratio > 1+tolerance }
 func byRatio(a, b rowView) int { return cmp.Compare(a.Ratio, b.Ratio) }
 
 func (r *results) view() *reportView {
-	v := &reportView{runInfo: r.runInfo, Headline: r.row(&suite[0], pipelined[0]), Memory: map[string]float64{}}
+	v := &reportView{runInfo: r.runInfo, Memory: map[string]float64{}}
+	forwarding, aware := &suite[2], &suite[3]
+	v.Forwarded, v.Unpipelined, v.Aware = r.rows(forwarding, pipelined), r.rows(forwarding, unpipelined), r.rows(aware, pipelined)
 	var all []rowView
 	for _, c := range suite {
-		var t tableView
+		t := tableView{Rows: r.rows(&c, c.points)}
 		for _, s := range c.subjects() {
 			t.Products = append(t.Products, productName(s))
-		}
-		for _, p := range c.points {
-			t.Rows = append(t.Rows, r.row(&c, p))
 		}
 		v.Tables, all = append(v.Tables, t), append(all, t.Rows...)
 		v.Slower.add(t.Rows, rowView.Slower, byRatio)
@@ -101,6 +102,13 @@ func count(rows []rowView, matches func(rowView) bool) (n int) {
 		}
 	}
 	return n
+}
+
+func (r *results) rows(c *comparison, points []point) (rows []rowView) {
+	for _, p := range points {
+		rows = append(rows, r.row(c, p))
+	}
+	return rows
 }
 
 func (r *results) row(c *comparison, p point) rowView {

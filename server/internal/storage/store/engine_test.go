@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Shared benchmark helpers. Sizes follow docs/internals/measuring.md. Keys and values are derived from their number,
+// Shared benchmark helpers. Sizes follow docs/benchmarks.md. Keys and values are derived from their number,
 // so the test needs no memory of its own for them.
 
 // Sizes in bytes.

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Performance targets for tens of millions of keys (docs/internals/measuring.md).
+// Performance targets for tens of millions of keys.
 const (
 	maxSet     = 2 * time.Millisecond // CPU time of one SET
 	maxGCShare = 0.01                 // fraction of CPU time

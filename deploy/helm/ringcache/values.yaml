@@ -1,4 +1,4 @@
-# See docs/reference/kubernetes.md.
+# See docs/howto/kubernetes.md and docs/reference/helm.md.
 
 image:
   repository: ""  # required: no image is published

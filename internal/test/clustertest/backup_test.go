@@ -127,7 +127,7 @@ func TestBackupUnderFaults(t *testing.T) {
 	}
 }
 
-// TestBackupRights uses TLS and standalone mode, with the rules that docs/reference/backup.md lists.
+// TestBackupRights uses TLS and standalone mode, with the rules that docs/howto/backup.md lists.
 func TestBackupRights(t *testing.T) {
 	checkOnly(t)
 	skipUnderRace(t)

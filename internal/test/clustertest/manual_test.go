@@ -58,12 +58,13 @@ func TestManualRejectsWrongPages(t *testing.T) {
 	}
 }
 
-// manualPrelude accounts for the two commands that are not run: `make test`, which would recurse, and `make build`,
-// whose programs the test already has. redis-cli prints as on a terminal.
+// manualPrelude stands in for make: `make test` would recurse, and the test already has the programs that
+// `make build` and `make run` compile. redis-cli prints as on a terminal.
 const manualPrelude = `set -o pipefail
 make() {
 	case "$*" in
 	build) ln -s "$BINARIES" bin ;;
+	run) make build && exec bin/cached local --port "$RINGCACHE_PORT" ;;
 	test) ;;
 	*) echo "the test cannot run make $*"; return 1 ;;
 	esac
@@ -145,10 +146,8 @@ func (sh *manualShell) follow(page string) error {
 
 // run runs a step's command, and checks its exit code and output.
 func (sh *manualShell) run(step manualStep) error {
-	command, server := strings.CutSuffix(strings.NewReplacer(
-		"bin/cached local", "exec bin/cached local --port "+strconv.Itoa(sh.firstPort),
-		"cachectl wait", "cachectl wait --timeout "+readyTimeout.String(),
-	).Replace(step.command), "# runs until Ctrl-C")
+	command, server := strings.CutSuffix(step.command, "# runs until Ctrl-C")
+	command = strings.ReplaceAll(command, "cachectl wait", "cachectl wait --timeout "+readyTimeout.String())
 	file := filepath.Join(sh.dir, "output-"+strconv.Itoa(step.line))
 	script := fmt.Sprintf("{ %s\n} </dev/null >%q 2>&1", command, file)
 	if server {

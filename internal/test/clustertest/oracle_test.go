@@ -10,7 +10,7 @@ import (
 )
 
 // TestOracleOneNode and TestOracleCluster compare random commands with redis-server, in RESP2 and RESP3. oracle.Compare
-// ignores nondeterminism, and docs/reference/edge-cases.md lists the intended differences.
+// ignores nondeterminism, and docs/reference/data.md lists the intended differences.
 func TestOracleOneNode(t *testing.T) {
 	skipUnderRace(t)
 	parallel(t)

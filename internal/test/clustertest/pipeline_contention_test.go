@@ -21,7 +21,7 @@ import (
 
 // In these templates, $ is a random hash tag, # is a fresh number, and ~ is a space within an argument.
 //
-// They omit the exceptions in docs/reference/edge-cases.md (WATCH, XREAD BLOCK), unordered replies, and timeouts.
+// They omit the documented exceptions (WATCH, XREAD BLOCK), unordered replies, and timeouts.
 var (
 	// competingWrites run concurrently in another database, so they share slots but no keys with the pipeline.
 	competingWrites = []string{

@@ -9,6 +9,9 @@ import (
 // TroubleshootPage has the tables of errors that QuotedErrors checks.
 const TroubleshootPage = "docs/troubleshoot.md"
 
+// IndexPage lists the pages of the manual.
+const IndexPage = "docs/README.md"
+
 // errorHeads identifies the error tables by the headings of their first columns.
 var errorHeads = []string{"error", "`cached` says", "line"}
 
@@ -59,6 +62,22 @@ func hasAnchor(page, anchor string) bool {
 		}
 	}
 	return false
+}
+
+// Index checks that IndexPage links to every other page in its directory and below.
+func Index(t *Tree) (problems []Problem) {
+	dir := path.Dir(IndexPage)
+	listed := map[string]bool{IndexPage: true}
+	for _, m := range linked.FindAllStringSubmatch(code.ReplaceAllString(t.textOf(IndexPage), ""), -1) {
+		to, _, _ := strings.Cut(m[1], "#")
+		listed[path.Join(dir, to)] = true
+	}
+	for _, f := range t.Text {
+		if strings.HasPrefix(f.Path, dir+"/") && path.Ext(f.Path) == ".md" && !listed[f.Path] {
+			problems = append(problems, Problem{IndexPage, 0, "there is no link to " + f.Path})
+		}
+	}
+	return problems
 }
 
 // QuotedErrors checks that the errors quoted on TroubleshootPage occur in the source, because operators search the page

@@ -30,6 +30,22 @@ func TestLinksToOtherFiles(t *testing.T) {
 	)
 }
 
+func TestIndex(t *testing.T) {
+	want(
+		t, Index(tree(t, map[string]string{
+			IndexPage:         "[a](a.md), [b](howto/b.md#steps), [all](howto), [rules](internals/packages.md), `[c](c.md)`",
+			"CHANGELOG.md":    "",
+			"docs/a.md":       "[c](c.md)",
+			"docs/c.md":       "",
+			"docs/howto/a.md": "",
+			"docs/howto/b.md": "",
+			"docs/run.json":   "",
+		})),
+		IndexPage+": there is no link to docs/c.md",
+		IndexPage+": there is no link to docs/howto/a.md",
+	)
+}
+
 func TestQuotedErrors(t *testing.T) {
 	source := map[string]string{
 		"a.go":      "package a\n\nconst a = \"it failed, since all is lost\"\n",

@@ -48,6 +48,7 @@ func TestSource(t *testing.T) {
 		"marks":            Marks,
 		"comments":         Documented,
 		"links":            Links,
+		"index":            Index,
 		"quoted errors":    QuotedErrors,
 		"error prefixes":   func(t *Tree) []Problem { return ErrorPrefixes(t, wireErrors) },
 		"repeatable":       Repeatable,

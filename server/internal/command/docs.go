@@ -17,7 +17,7 @@ const docsHead = `# Commands
 <!-- Generated from the command table by go generate ./server/internal/command; do not edit. -->
 
 You can send any of these commands to any node, and its keys may be in different slots. Commands behave as on a single Redis 7.2
-server. *Notes in italics* give details specific to ringcache; [compatibility](../compatibility.md) and [edge cases](edge-cases.md) cover
+server. *Notes in italics* give details specific to ringcache; [compatibility](../compatibility.md) and [edge cases](../README.md#edge-cases) cover
 the other differences. Commands that are not listed return an "unknown command" or "unknown subcommand" error.
 
 In the syntax, square brackets mark optional arguments, angle brackets enclose a choice, and "..." repeats the preceding item.

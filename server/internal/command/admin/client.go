@@ -27,7 +27,7 @@ func clientRow() *command.Row {
 	return command.Container(&command.Row{
 		Name: "client", Arity: -2, Op: command.OpClient, Group: "connection", Since: "2.4.0", Complexity: "Depends on the subcommand",
 		Summary: "Inspects and manages client connections.",
-		Note:    "Client IDs are unique across the cluster. See [edge cases](edge-cases.md#client-commands).",
+		Note:    "Client IDs are unique across the cluster. See [edge cases](server.md#client-commands).",
 	}, []string{"connection"}, nil, append([]*command.Row{
 		{
 			Name: "id", Arity: 2, Flags: plain, Since: "5.0.0", Complexity: "O(1)",

@@ -140,6 +140,6 @@ func writeLog(c *command.Ctx, kind slowlog.Kind, count int) {
 func monitorRow() *command.Row {
 	return &command.Row{
 		Name: "monitor", Arity: 1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoQueue | command.AllNodes, Op: command.OpMonitor, Route: command.Local, Group: "server", Since: "1.0.0",
-		Summary: "Streams the commands that clients run.", Note: "See [edge cases](edge-cases.md#monitor).",
+		Summary: "Streams the commands that clients run.", Note: "See [edge cases](server.md#monitor).",
 	}
 }

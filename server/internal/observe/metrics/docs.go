@@ -10,7 +10,7 @@ import (
 const docsHead = "# Metrics\n\n" +
 	"<!-- Generated from server/internal/observe/metrics by `make docs`. Do not edit. -->\n\n" +
 	"Each node exports these metrics at `/metrics` on its `--http-port`, along with the standard `process_` and `go_` metrics.\n" +
-	"[Monitoring](../monitor.md) shows how to set up Prometheus and Grafana.\n\n" +
+	"[Monitoring](../howto/monitor.md) shows how to set up Prometheus and Grafana.\n\n" +
 	"- The metrics under [Cluster](#cluster) describe the whole cluster as one node sees it. Do not sum them over nodes.\n" +
 	"- A command with keys counts on their primary. Its series appear when it is first used on that node.\n" +
 	"- Latency buckets double from 1 µs to 64 µs, then quadruple up to 17 s. They need `latency-tracking yes`, the default.\n" +

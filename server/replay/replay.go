@@ -14,6 +14,7 @@ import (
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -38,7 +39,7 @@ type Keyspace struct {
 }
 
 // New returns a keyspace without streams. Close must be called.
-func New() *Keyspace { return &Keyspace{table: command.NewTable(nil)} }
+func New() *Keyspace { return &Keyspace{table: all.NewTable(nil)} }
 
 // Reset empties the keyspace, and prepares it for some streams. Each supplies its own set of slots.
 func (k *Keyspace) Reset(streams []slots.Set) {

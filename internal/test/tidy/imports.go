@@ -28,8 +28,8 @@ var testHelpers = []string{
 	"internal/test/testenv", "internal/test/oracle", "internal/test/oracle/dataset", "internal/test/clustertest", "server/internal/nodetest", "server/servertest",
 }
 
-// adminCommands completes the command table, so the tests of all packages that run commands may import it.
-const adminCommands = "server/internal/command/admin"
+// commandTables complete the command table, so the tests of all packages that run commands may import them.
+var commandTables = []string{"server/internal/command/admin", "server/internal/command/all"}
 
 // A table maps each name in the first column of a Markdown table to the words in its second column.
 type table map[string][]string
@@ -129,7 +129,8 @@ func importProblem(module string, f *File, dir string, allowed []string, package
 		case !ok:
 			return p + " is not in the table of packages"
 		case to == dir, slices.Contains(allowed, path.Base(to)), slices.Contains(allowed, anyPackage),
-			inTest && slices.Contains(testHelpers, to), inTest && to == adminCommands && slices.Contains(allowed, "command"),
+			inTest && slices.Contains(testHelpers, to),
+			inTest && slices.Contains(commandTables, to) && slices.Contains(allowed, "command"),
 			inTest && strings.HasPrefix(to, dir+"/"):
 			return ""
 		}

@@ -97,6 +97,23 @@ func TestReplayEndsAtTheMark(t *testing.T) {
 	}
 }
 
+// The families outside package command replicate these writes verbatim, so the replay needs their handlers.
+func TestReplayAppliesEveryCommandFamily(t *testing.T) {
+	scratch := replay.New()
+	defer scratch.Close()
+	stream := newRecording("SET {b}bitmap bat", "SETBIT {b}bitmap 7 1", "BITFIELD {b}bitmap SET u8 16 114",
+		"GEOADD {b}geo 13.361389 38.115556 Palermo", "PFADD {b}hll a").bytes
+	keys, err := replayed(t, scratch, len(stream), len(stream), 1, stream)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for key, want := range map[string]string{"{b}bitmap": "car", "{b}geo": "Palermo", "{b}hll": "HYLL"} {
+		if !strings.Contains(keys[key], want) {
+			t.Errorf("%s is %q, which lacks %q", key, keys[key], want)
+		}
+	}
+}
+
 func TestMarksCoverEachSlotOnce(t *testing.T) {
 	part := func(stream int64, from, to uint16) client.Value {
 		var set slots.Set

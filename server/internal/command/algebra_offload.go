@@ -11,7 +11,7 @@ import (
 // copyForOffload reserves a worker and copies the sources, whose keys start at argument first. It returns false if the
 // operation should run inline.
 func (o *operation) copyForOffload(c *Ctx, first int) bool {
-	if !o.worthCopying(first, c.tryOffload) {
+	if !o.worthCopying(first, c.TryOffload) {
 		return false
 	}
 	var arena textArena
@@ -24,14 +24,14 @@ func (o *operation) copyForOffload(c *Ctx, first int) bool {
 // offloadStore runs build on a worker, after worthCopying returned true. The worker copies the sources in batches, and
 // gives up if they change. Each batch checks only its own source, to avoid quadratic work; the rerun checks all.
 func (o *operation) offloadStore(c *Ctx, first int, build func(c *Ctx) any) {
-	row, args := c.Row, copyArgs(c)
+	row, args := c.Row, CopyArgs(c)
 	refs, sizes := make([]store.Ref, len(o.sources)), make([]int, len(o.sources))
 	for i := range o.sources {
 		s := &o.sources[i]
-		refs[i], sizes[i] = c.ref(first+i).WithKey(args[first+i]), s.size()
+		refs[i], sizes[i] = c.Ref(first+i).WithKey(args[first+i]), s.size()
 		s.set, s.scores = store.Members{}, store.Scores{}
 	}
-	offloadWrite(c, func(c *Ctx) any {
+	OffloadWrite(c, func(c *Ctx) any {
 		c.Row, c.Args = row, args
 		var arena textArena
 		for i := range o.sources {
@@ -46,7 +46,7 @@ func (o *operation) offloadStore(c *Ctx, first int, build func(c *Ctx) any) {
 }
 
 // worthCopying reports whether to offload the operation. Copying must not dominate the work, as it would when
-// intersecting a small set with a large one, and tryOffload must succeed.
+// intersecting a small set with a large one, and TryOffload must succeed.
 func (o *operation) worthCopying(first int, tryOffload func(elements, first, end int) bool) bool {
 	elements, least := 0, math.MaxInt
 	for i := range o.sources {
@@ -64,17 +64,17 @@ func (o *operation) worthCopying(first int, tryOffload func(elements, first, end
 		lookups = least * len(o.sources)
 	}
 	const copiesPerLookup = 4 // one lookup costs about as much as copying 4 members
-	return lookups >= offloadThreshold && lookups >= elements/copiesPerLookup && tryOffload(elements, first, first+len(o.sources))
+	return lookups >= OffloadThreshold && lookups >= elements/copiesPerLookup && tryOffload(elements, first, first+len(o.sources))
 }
 
 // offloadZsetStore builds the result on a worker. o is passed by value, so that it does not escape on the inline path.
 func offloadZsetStore(c *Ctx, o operation, slot uint16) {
-	o.offloadStore(c, 3, func(c *Ctx) any { return buildZset(c, slot, o.result()) })
+	o.offloadStore(c, 3, func(c *Ctx) any { return BuildZset(c, slot, o.result()) })
 }
 
 // offloadZsetOperation replies from a worker. o is passed by value, so that it does not escape on the inline path.
 func offloadZsetOperation(c *Ctx, o operation) {
-	c.offload(func(c *Ctx) {
+	c.Offload(func(c *Ctx) {
 		if o.op == opCard {
 			c.Out.Int(o.count())
 			return
@@ -85,9 +85,9 @@ func offloadZsetOperation(c *Ctx, o operation) {
 
 // offloadSetStore stores a worker's result, or offloads the operation. It returns false if the caller must work inline.
 func offloadSetStore(c *Ctx, op setOperation, sets []store.Members) bool {
-	switch v := preparedValue(c).(type) {
+	switch v := PreparedValue(c).(type) {
 	case *builtValue:
-		storeBuilt(c, c.ref(1), v)
+		storeBuilt(c, c.Ref(1), v)
 		return true
 	case []store.Scored:
 		b := newResultSet(c, store.EncIntset)
@@ -99,7 +99,7 @@ func offloadSetStore(c *Ctx, op setOperation, sets []store.Members) bool {
 		return true
 	}
 	o := setsOperation(op, sets)
-	if o == nil || !o.worthCopying(2, c.tryOffloadWrite) {
+	if o == nil || !o.worthCopying(2, c.TryOffloadWrite) {
 		return false
 	}
 	slot := c.SlotOf(c.Args[1])
@@ -113,7 +113,7 @@ func setsOperation(op setOperation, sets []store.Members) *operation {
 	for i := range sets {
 		elements += sets[i].Len()
 	}
-	if elements < offloadThreshold {
+	if elements < OffloadThreshold {
 		return nil
 	}
 	o := &operation{op: op, sources: make([]source, len(sets))}
@@ -132,7 +132,7 @@ func offloadSetOperation(c *Ctx, op setOperation, sets []store.Members, first in
 	if o.limit = limit; !o.copyForOffload(c, first) {
 		return false
 	}
-	c.offload(func(c *Ctx) {
+	c.Offload(func(c *Ctx) {
 		if op == opCard {
 			c.Out.Int(o.count())
 			return

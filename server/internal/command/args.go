@@ -9,12 +9,12 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// is reports whether arg equals the lower-case word, ignoring case.
-func is(arg []byte, word string) bool { return len(arg) == len(word) && equalFold(arg, word) }
+// IsWord reports whether arg equals the lower-case word, ignoring case.
+func IsWord(arg []byte, word string) bool { return len(arg) == len(word) && equalFold(arg, word) }
 
-// indexOfWord returns the index of the lower-case word that arg equals, ignoring case, or -1.
-func indexOfWord(words []string, arg []byte) int {
-	return slices.IndexFunc(words, func(word string) bool { return is(arg, word) })
+// IndexOfWord returns the index of the lower-case word that arg equals, ignoring case, or -1.
+func IndexOfWord(words []string, arg []byte) int {
+	return slices.IndexFunc(words, func(word string) bool { return IsWord(arg, word) })
 }
 
 // IntArg parses argument i as an integer, or replies with an error.
@@ -78,12 +78,12 @@ func invalidExpiry(c *Ctx) bool {
 // primary's DEL.
 func alreadyExpired(c *Ctx, at int64) bool { return at <= c.KS.ExpiryClock(c.Now) && !c.Applying() }
 
-// maxString is the longest string value in bytes: Redis's proto-max-bulk-len.
-const maxString = 512 << 20
+// MaxString is the longest string value in bytes: Redis's proto-max-bulk-len.
+const MaxString = 512 << 20
 
-// stringFits replies with an error and returns false if size+more exceeds maxString.
+// stringFits replies with an error and returns false if size+more exceeds MaxString.
 func stringFits(c *Ctx, size, more int64) bool {
-	if size > maxString-more {
+	if size > MaxString-more {
 		c.Out.Error(resp.ErrStringTooLong)
 		return false
 	}
@@ -91,9 +91,10 @@ func stringFits(c *Ctx, size, more int64) bool {
 }
 
 // Inspect looks up the key in argument i without counting an access. The caller must hold the key's latch.
-func Inspect(c *Ctx, i int) store.Item { return c.inspect(c.ref(i)) }
+func Inspect(c *Ctx, i int) store.Item { return c.inspect(c.Ref(i)) }
 
-func countTrue(conditions ...bool) int {
+// CountTrue returns how many conditions hold.
+func CountTrue(conditions ...bool) int {
 	n := 0
 	for _, b := range conditions {
 		if b {
@@ -111,15 +112,15 @@ func truncateAtNUL(s []byte) []byte {
 	return s
 }
 
-// cstring returns b up to its first NUL, as Redis prints it.
-func cstring(b []byte) string { return string(truncateAtNUL(b)) }
+// CString returns b up to its first NUL, as Redis prints it.
+func CString(b []byte) string { return string(truncateAtNUL(b)) }
 
 // eitherArg reports whether argument i is first rather than second. It replies with an error if it is neither.
 func eitherArg(c *Ctx, i int, first, second string) (isFirst, ok bool) {
 	switch {
-	case is(c.Args[i], first):
+	case IsWord(c.Args[i], first):
 		return true, true
-	case is(c.Args[i], second):
+	case IsWord(c.Args[i], second):
 		return false, true
 	}
 	c.Out.Error(resp.ErrSyntax)
@@ -151,7 +152,7 @@ func mpopArgs(c *Ctx, i int, first, second string) (keys int, isFirst bool, coun
 	count = 1
 	switch rest := c.Args[at+1:]; {
 	case len(rest) == 0:
-	case len(rest) >= 2 && is(rest[0], "count"):
+	case len(rest) >= 2 && IsWord(rest[0], "count"):
 		if count, ok = store.ParseInt(rest[1]); !ok || count < 1 {
 			c.Out.Error(errCount)
 			return 0, false, 0, false
@@ -165,4 +166,21 @@ func mpopArgs(c *Ctx, i int, first, second string) (keys int, isFirst bool, coun
 		return 0, false, 0, false
 	}
 	return keys, isFirst, count, true
+}
+
+// RangeArgs parses arguments i and i+1 as indexes.
+func RangeArgs(c *Ctx, i int) (start, end int64, ok bool) {
+	if start, ok = IntArg(c, i); !ok {
+		return 0, 0, false
+	}
+	end, ok = IntArg(c, i+1)
+	return start, end, ok
+}
+
+// FromStart resolves a negative index, and clamps the result at 0.
+func FromStart(i, size int64) int64 {
+	if i < 0 {
+		i += size
+	}
+	return max(i, 0)
 }

@@ -75,10 +75,11 @@ func TestBitsGrowthIsAmortized(t *testing.T) {
 	}
 }
 
-// Compares countBits and findBit on sparse strings with a bit-by-bit reference.
+// Compares BITCOUNT and BITPOS on sparse strings with a bit-by-bit reference.
 func TestBitsOfLongStrings(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
+	cl := newCluster(1)
 	for range 300 {
 		val := make([]byte, 1+rnd.IntN(400))
 		if rnd.IntN(2) == 0 {
@@ -90,6 +91,7 @@ func TestBitsOfLongStrings(t *testing.T) {
 		for range rnd.IntN(4) {
 			val[rnd.IntN(len(val))] ^= 1 << rnd.IntN(8)
 		}
+		cl.do([]byte("SET"), []byte("k"), val)
 		for range 20 {
 			first := rnd.Int64N(total)
 			last := first + rnd.Int64N(total-first)
@@ -101,9 +103,10 @@ func TestBitsOfLongStrings(t *testing.T) {
 					found[bit] = i
 				}
 			}
-			got := [3]int64{countBits(val, first, last), findBit(val, false, first, last), findBit(val, true, first, last)}
-			if want := [3]int64{count, found[0], found[1]}; got != want {
-				t.Fatalf("seed %d, bits %d to %d of %x: %d, want %d", seed, first, last, val, got, want)
+			span := fmt.Sprintf(" %d %d BIT", first, last)
+			got := cl.text("BITCOUNT k"+span) + cl.text("BITPOS k 0"+span) + cl.text("BITPOS k 1"+span)
+			if want := fmt.Sprintf(":%d\r\n:%d\r\n:%d\r\n", count, found[0], found[1]); got != want {
+				t.Fatalf("seed %d, bits %d to %d of %x: %q, want %q", seed, first, last, val, got, want)
 			}
 		}
 	}

@@ -70,13 +70,13 @@ func wasBlocked(c *Ctx) bool { return c.wait.retried != nil }
 // lookupBlocking looks up the key in argument i for a blocking command. It returns no item if the command must wait for
 // the key. If the key's type is not t, it replies with an error and ok is false.
 func lookupBlocking(c *Ctx, i int, t store.Type) (r store.Ref, it store.Item, ok bool) {
-	r = c.ref(i)
+	r = c.Ref(i)
 	if c.wait.dryRun {
 		return r, store.Item{}, true
 	}
-	it = c.lookupWrite(r)
+	it = c.LookupWrite(r)
 	switch {
-	case wrongType(c, it, t):
+	case RejectWrongType(c, it, t):
 		return r, store.Item{}, false
 	case it.Exists() && (mustQueue(c, r) || fullyReserved(c, r, it)):
 		it = store.Item{}

@@ -10,7 +10,7 @@ var (
 	floatTimeout    = [][2]string{{"6.0.0", "Accepts a fractional timeout."}}
 	timeoutParam    = TypedParam("timeout", TypeDouble)
 	keysThenTimeout = []Param{KeyParam("key", 0).Repeated(), timeoutParam}
-	popSpecs        = []KeySpec{rangeSpec(KeyRW|KeyAccess|KeyDelete, 1, -2, 1)}
+	popSpecs        = []KeySpec{RangeSpec(KeyRW|KeyAccess|KeyDelete, 1, -2, 1)}
 	mpopSpecs       = []KeySpec{{
 		Flags: KeyRW | KeyAccess | KeyDelete, Search: SearchIndex, Index: 2, Find: FindKeyNum, FirstKeyN: 1, KeyStep: 1,
 	}}

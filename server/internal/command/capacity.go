@@ -48,7 +48,7 @@ func neededBytes(c *Ctx, row *Row) (n int) {
 	}
 	most := 0 // highest cost of modifying one key
 	for _, i := range pos {
-		it := c.KS.Lookup(c.ref(i), c.Now, store.Expired)
+		it := c.KS.Lookup(c.Ref(i), c.Now, store.Expired)
 		if !it.Exists() {
 			continue
 		}
@@ -64,8 +64,8 @@ func neededBytes(c *Ctx, row *Row) (n int) {
 	return n + 2*most // except for streams, a command modifies at most two keys or only stores its arguments
 }
 
-// copyCost is the ExtraBytes of commands that copy their sources into a destination.
-func copyCost(_ *Ctx, it store.Item) int { return it.CopyCost() }
+// CopyCost is the ExtraBytes of commands that copy their sources into a destination.
+func CopyCost(_ *Ctx, it store.Item) int { return it.CopyCost() }
 
 // renameCost is the ExtraBytes of RENAME, which can usually avoid a copy within a shard.
 func renameCost(c *Ctx, it store.Item) int {
@@ -119,7 +119,7 @@ func autoclaimCost(c *Ctx, it store.Item) int {
 	}
 	most := int64(autoclaimCount)
 	for i := 6; i < len(c.Args)-1; i++ {
-		if n, ok := store.ParseInt(c.Args[i+1]); ok && is(c.Args[i], "count") {
+		if n, ok := store.ParseInt(c.Args[i+1]); ok && IsWord(c.Args[i], "count") {
 			most = max(n, 0)
 		}
 	}

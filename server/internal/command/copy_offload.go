@@ -11,25 +11,25 @@ const copyStep = 256
 // offloadCopy offloads the copy of a large collection, or stores a worker's finished copy. old is the current item of
 // the key to.
 func offloadCopy(c *Ctx, it store.Item, from, to store.Ref, old store.Item) copyState {
-	if b, ok := preparedValue(c).(*builtValue); ok {
+	if b, ok := PreparedValue(c).(*builtValue); ok {
 		at := it.ExpireAt()
 		deleteIfExists(c, to, old)
 		putBuilt(c, to, b, at)
 		return copyStored
 	}
 	n := largeCollectionLen(it)
-	if n == 0 || !c.tryOffloadWrite(n, 1, 2) {
+	if n == 0 || !c.TryOffloadWrite(n, 1, 2) {
 		// The first capacity check may have counted on a prepared copy that is now stale.
 		if c.Prepared != nil && !checkCapacity(c, c.Row, keyShards(c)) {
 			return copyHandled
 		}
 		return copyInline
 	}
-	row, args, size := c.Row, copyArgs(c), it.Size()
+	row, args, size := c.Row, CopyArgs(c), it.Size()
 	source := from.WithKey(args[1])
-	offloadWrite(c, func(c *Ctx) any {
-		locks := setUpWorker(c, row, args)
-		return buildCopy(c, source, to.Slot, n, size, func(fn func()) bool { return ifUnchanged(c, locks, fn) })
+	OffloadWrite(c, func(c *Ctx) any {
+		locks := SetUpWorker(c, row, args)
+		return buildCopy(c, source, to.Slot, n, size, func(fn func()) bool { return IfUnchanged(c, locks, fn) })
 	})
 	return copyHandled
 }
@@ -92,7 +92,7 @@ func buildCopy(c *Ctx, from store.Ref, slot uint16, n, size int, step func(fn fu
 
 // unpreparedCopyCost is the ExtraBytes of COPY. A worker's copy is already allocated, and costs nothing more.
 func unpreparedCopyCost(c *Ctx, it store.Item) int {
-	if _, made := preparedValue(c).(*builtValue); made {
+	if _, made := PreparedValue(c).(*builtValue); made {
 		return 0
 	}
 	return it.CopyCost()

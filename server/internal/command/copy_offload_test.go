@@ -13,7 +13,7 @@ import (
 func TestOffloadedCopyOfFlushedKey(t *testing.T) {
 	cl := newCluster(1)
 	var members strings.Builder
-	for i := range 2 * offloadThreshold {
+	for i := range 2 * OffloadThreshold {
 		fmt.Fprint(&members, " m", i)
 	}
 	for _, holds := range []int{0, 3} { // latch acquisitions before the slot is emptied

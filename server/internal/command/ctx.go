@@ -109,7 +109,7 @@ type Ctx struct {
 	popArgs      [][]byte         // scratch: the effect of SPOP
 	elem         [1][]byte        // scratch: one list element to push
 	scores       []float64        // scratch: scores of ZADD
-	hll          []byte           // scratch: the HyperLogLog being modified
+	Scratch      []byte           // a buffer in which any handler may build a value; its contents last for one call
 	stream       streamScratch
 }
 

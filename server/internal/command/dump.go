@@ -77,7 +77,7 @@ const (
 )
 
 func keyDump(c *Ctx) {
-	it := c.lookupRead(c.ref(1))
+	it := c.LookupRead(c.Ref(1))
 	if !it.Exists() {
 		c.Out.Null()
 		return
@@ -125,20 +125,20 @@ func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 	for i := 4; i < len(c.Args); i++ {
 		arg, last := c.Args[i], i == len(c.Args)-1
 		switch {
-		case is(arg, "replace"):
+		case IsWord(arg, "replace"):
 			o.replace = true
-		case is(arg, "absttl"):
+		case IsWord(arg, "absttl"):
 			o.absTTL = true
-		case (c.Applying() || c.eff.generated) && is(arg, "large"):
+		case (c.Applying() || c.eff.generated) && IsWord(arg, "large"):
 			o.large = true
-		case c.Applying() && is(arg, "extend"):
+		case c.Applying() && IsWord(arg, "extend"):
 			o.extend = true
-		case is(arg, "idletime") && !last && o.freq < 0:
+		case IsWord(arg, "idletime") && !last && o.freq < 0:
 			i++
 			if o.idleSec, ok = intWithin(c, i, math.MaxInt64, errInvalidIdle); !ok {
 				return o, false
 			}
-		case is(arg, "freq") && !last && o.idleSec < 0:
+		case IsWord(arg, "freq") && !last && o.idleSec < 0:
 			i++
 			n, ok := intWithin(c, i, math.MaxUint8, errInvalidFreq)
 			if !ok {
@@ -169,8 +169,8 @@ func keyRestore(c *Ctx) {
 	if !ok {
 		return
 	}
-	r := c.ref(1)
-	it := c.lookupWrite(r)
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
 	if it.Exists() && !o.replace && !o.extend {
 		c.Out.Error(resp.ErrBusyKey)
 		return
@@ -203,13 +203,13 @@ func restoreKey(c *Ctx, r store.Ref, it store.Item, val restored, at int64, o re
 	expired := at != 0 && alreadyExpired(c, at)
 	if it.Exists() {
 		if expired {
-			c.replicateByValue()
-			c.del(r, it)
-			notifyDel(c, r)
+			c.ReplicateByValue()
+			c.Del(r, it)
+			NotifyDel(c, r)
 			return
 		}
 		c.KS.Delete(r, it)
-		it = c.lookupWrite(r)
+		it = c.LookupWrite(r)
 	}
 	if expired {
 		return
@@ -219,8 +219,8 @@ func restoreKey(c *Ctx, r store.Ref, it store.Item, val restored, at int64, o re
 	c.eff.large = false
 	c.KS.SetAccess(it, o.idleSec, o.freq, c.Now)
 	// LRU/LFU data is local to each node, so IDLETIME and FREQ are not replicated.
-	notifyNew(c, r)
-	notify(c, store.EventGeneric, "restore", r)
+	NotifyNew(c, r)
+	Notify(c, store.EventGeneric, "restore", r)
 	expiry := strconv.AppendInt(c.eff.num[:0], at, 10)
 	switch s, ok := val.(restoredString); {
 	case !ok || len(s) > maxRestoredAsSet:
@@ -253,7 +253,7 @@ func dumpRows() []*Row {
 			Fn: keyDump,
 		},
 		{
-			Name: "restore", Arity: -4, Flags: Write | DenyOOM | imageEffect | amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "restore", Arity: -4, Flags: Write | DenyOOM | imageEffect | Amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"keyspace", "dangerous"},
 			Group: "generic", Since: "2.6.0",
 			Complexity: "O(N*M) for N elements of average size M, or O(N*M*log(N)) for sorted sets",

@@ -183,7 +183,7 @@ func FuzzRestoreNewFormats(f *testing.F) {
 			isRedis8Payload(payload) // must not panic
 			cl.do(args("RESTORE", "k", 0, payload, "REPLACE")...)
 			if dump := cl.do(words("DUMP k")...); string(dump) != "$-1\r\n" {
-				if _, errText := decodePayload(bulk(t, dump), maxString); errText != "" {
+				if _, errText := decodePayload(bulk(t, dump), MaxString); errText != "" {
 					t.Fatalf("%q became %q: %s", payload, dump, errText)
 				}
 			}

@@ -35,7 +35,7 @@ func largeCollectionLen(it store.Item) (n int) {
 		n = l.Len()
 	default:
 	}
-	if n < offloadThreshold {
+	if n < OffloadThreshold {
 		return 0
 	}
 	return n

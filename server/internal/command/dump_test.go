@@ -208,9 +208,9 @@ func TestRestoreOutOfMemory(t *testing.T) {
 	wantReply(t, cl, "EXISTS k", ":0")
 }
 
-// A compressed string must not expand beyond maxString.
+// A compressed string must not expand beyond MaxString.
 func TestRestoreTooLong(t *testing.T) {
-	const blocks = maxString/264 + 1 // each a match of 264 bytes
+	const blocks = MaxString/264 + 1 // each a match of 264 bytes
 	packed := append([]byte{0, 'x'}, bytes.Repeat([]byte{0xe0, 0xff, 0}, blocks)...)
 	b := rdb.AppendLength([]byte{byte(rdb.TypeString), 0xc3}, uint64(len(packed)))
 	b = append(rdb.AppendLength(b, blocks*264+1), packed...)

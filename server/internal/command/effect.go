@@ -11,7 +11,7 @@ import (
 //
 // Handlers change the keyspace through the methods in this file, which emit the commands that replicas apply:
 //   - By default, a single-key command that changed something is replicated verbatim after it ran.
-//   - A handler calls replicateByValue if it depends on the clock (SET EX) or on rounding (INCRBYFLOAT). Each change is
+//   - A handler calls ReplicateByValue if it depends on the clock (SET EX) or on rounding (INCRBYFLOAT). Each change is
 //     then emitted as the key's new state: SET [PXAT], PEXPIREAT, PERSIST, DEL, or RESTORE REPLACE ABSTTL [LARGE] for a
 //     collection. Multi-key commands always replicate by value, because slots replicate independently.
 //   - ReplicateAs emits an arbitrary command instead.
@@ -55,16 +55,17 @@ func (c *Ctx) resetEffects(row *Row) {
 	c.eff.byValue = row.keyed != keyOne
 }
 
-// replicateByValue emits the command's changes as values instead of verbatim. Call it before the first change.
-func (c *Ctx) replicateByValue() { c.eff.byValue = true }
+// ReplicateByValue emits the command's changes as values instead of verbatim. Call it before the first change.
+func (c *Ctx) ReplicateByValue() { c.eff.byValue = true }
 
 // ReplicateAs emits args as the effect instead of the command itself. The caller must hold the slot's latch.
 func (c *Ctx) ReplicateAs(slot uint16, db int, args ...[]byte) {
 	c.eff.changed, c.eff.byValue = false, true
-	c.emit(slot, db, args...)
+	c.Emit(slot, db, args...)
 }
 
-func (c *Ctx) emit(slot uint16, db int, args ...[]byte) {
+// Emit replicates args as an effect on the slot, whose latch the caller must hold. It does not retain args.
+func (c *Ctx) Emit(slot uint16, db int, args ...[]byte) {
 	if c.KS.HasSink() && !c.Applying() && !c.eff.temporary {
 		c.bufferSlotEffects(slot)
 		c.eff.args = append(c.eff.args[:0], args...)
@@ -76,8 +77,8 @@ func (c *Ctx) emit(slot uint16, db int, args ...[]byte) {
 	}
 }
 
-// ref returns a reference to the key in argument i.
-func (c *Ctx) ref(i int) store.Ref {
+// Ref returns a reference to the key in argument i.
+func (c *Ctx) Ref(i int) store.Ref {
 	if h := c.Hint; h.Describes(c.Args[i]) && h.Hashed {
 		return store.NewRef(h.Slot, c.DB, h.Hash, c.Args[i])
 	}
@@ -102,8 +103,8 @@ func (c *Ctx) lookupMode(m store.Mode) store.Mode {
 	return m
 }
 
-// lookupRead looks up a key for reading. It updates the LRU/LFU data and the hit statistics.
-func (c *Ctx) lookupRead(r store.Ref) store.Item {
+// LookupRead looks up a key for reading. It updates the LRU/LFU data and the hit statistics.
+func (c *Ctx) LookupRead(r store.Ref) store.Item {
 	it := c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch|store.Count))
 	if !it.Exists() { // saves a call on every hit
 		notifyMiss(c, r, it)
@@ -111,7 +112,7 @@ func (c *Ctx) lookupRead(r store.Ref) store.Item {
 	return it
 }
 
-// peek is lookupRead without the LRU/LFU update.
+// peek is LookupRead without the LRU/LFU update.
 func (c *Ctx) peek(r store.Ref) store.Item {
 	it := c.inspect(r)
 	notifyMiss(c, r, it)
@@ -123,8 +124,8 @@ func (c *Ctx) inspect(r store.Ref) store.Item {
 	return c.KS.Lookup(r, c.Now, c.lookupMode(store.Count))
 }
 
-// lookupWrite looks up a key that is about to be modified.
-func (c *Ctx) lookupWrite(r store.Ref) store.Item {
+// LookupWrite looks up a key that is about to be modified.
+func (c *Ctx) LookupWrite(r store.Ref) store.Item {
 	return c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch))
 }
 
@@ -133,14 +134,14 @@ func (c *Ctx) set(r store.Ref, it store.Item, val []byte, at int64) {
 	c.setEncoded(r, it, val, store.EncodingOf(val), at)
 }
 
-// setAs is set with an explicit encoding, which is replicated too.
-func (c *Ctx) setAs(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
+// SetAs is set with an explicit encoding, which is replicated too.
+func (c *Ctx) SetAs(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
 	it = c.setEncoded(r, it, val, enc, at)
 	if !c.eff.byValue {
 		return it
 	}
 	if args := reencodeEffect(r.Key(), enc, store.EncodingOf(val)); args != nil {
-		c.emit(r.Slot, r.DB, args...)
+		c.Emit(r.Slot, r.DB, args...)
 	}
 	return it
 }
@@ -155,12 +156,12 @@ func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encod
 	case !c.eff.byValue:
 		c.eff.changed = true
 	case at == 0:
-		c.emit(r.Slot, r.DB, setName, r.Key(), val)
+		c.Emit(r.Slot, r.DB, setName, r.Key(), val)
 	case len(val) >= longArgument: // zero-copy replication needs the value last
-		c.emit(r.Slot, r.DB, setName, r.Key(), nil, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
-		c.emit(r.Slot, r.DB, appendName, r.Key(), val)
+		c.Emit(r.Slot, r.DB, setName, r.Key(), nil, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
+		c.Emit(r.Slot, r.DB, appendName, r.Key(), val)
 	default:
-		c.emit(r.Slot, r.DB, setName, r.Key(), val, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
+		c.Emit(r.Slot, r.DB, setName, r.Key(), val, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
 	}
 	return it
 }
@@ -171,16 +172,17 @@ func (c *Ctx) setInt(r store.Ref, it store.Item, n, at int64) {
 	c.eff.changed = true
 }
 
-// resize makes a string n bytes long and returns it for editing in place. The command must replicate verbatim.
-func (c *Ctx) resize(r store.Ref, it store.Item, n int) (store.Item, []byte) {
+// Resize makes a string n bytes long and returns it for editing in place. The command must replicate verbatim.
+func (c *Ctx) Resize(r store.Ref, it store.Item, n int) (store.Item, []byte) {
 	c.eff.changed = true
 	return c.KS.Resize(r, it, n, c.Now)
 }
 
-func (c *Ctx) del(r store.Ref, it store.Item) {
+// Del deletes an existing key, and replicates the change.
+func (c *Ctx) Del(r store.Ref, it store.Item) {
 	c.KS.Delete(r, it)
 	if c.eff.byValue {
-		c.emit(r.Slot, r.DB, delName, r.Key())
+		c.Emit(r.Slot, r.DB, delName, r.Key())
 	} else {
 		c.eff.changed = true
 	}
@@ -203,11 +205,11 @@ func (c *Ctx) EmitNoOps(in []uint16) {
 		left.Remove(slot)
 		switch it := c.KS.Lookup(c.KS.Ref(slot, c.DB, key), c.Now, store.Expired); {
 		case !it.Exists():
-			c.emit(slot, c.DB, delName, key)
+			c.Emit(slot, c.DB, delName, key)
 		case it.ExpireAt() == 0:
-			c.emit(slot, c.DB, persistName, key)
+			c.Emit(slot, c.DB, persistName, key)
 		default:
-			c.emit(slot, c.DB, pexpireatName, key, strconv.AppendInt(c.eff.num[:0], it.ExpireAt(), 10))
+			c.Emit(slot, c.DB, pexpireatName, key, strconv.AppendInt(c.eff.num[:0], it.ExpireAt(), 10))
 		}
 	}
 }
@@ -219,9 +221,9 @@ func (c *Ctx) expireAt(r store.Ref, it store.Item, at int64) {
 	case !c.eff.byValue:
 		c.eff.changed = true
 	case at == 0:
-		c.emit(r.Slot, r.DB, persistName, r.Key())
+		c.Emit(r.Slot, r.DB, persistName, r.Key())
 	default:
-		c.emit(r.Slot, r.DB, pexpireatName, r.Key(), strconv.AppendInt(c.eff.num[:0], at, 10))
+		c.Emit(r.Slot, r.DB, pexpireatName, r.Key(), strconv.AppendInt(c.eff.num[:0], at, 10))
 	}
 }
 
@@ -258,6 +260,12 @@ func (c *Ctx) ApplyLocked(slot uint16, db int, args [][]byte) bool {
 
 // Applying reports whether an effect is being applied.
 func (c *Ctx) Applying() bool { return c.mode == modeReplicaApply }
+
+// ReadsReplica reports whether a READONLY client is reading a replica. The handler must then change nothing.
+func (c *Ctx) ReadsReplica() bool { return c.mode == modeReplicaRead }
+
+// FormatInt formats an argument for [Ctx.Emit] without allocating. The next call or write overwrites the result.
+func (c *Ctx) FormatInt(n int64) []byte { return strconv.AppendInt(c.eff.num[:0], n, 10) }
 
 // withinSlot reports whether an effect touches only the given slot.
 func (c *Ctx) withinSlot(row *Row, args [][]byte, slot uint16) bool {

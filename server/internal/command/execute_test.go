@@ -89,7 +89,7 @@ func TestExecuteOutcomes(t *testing.T) {
 	check(NeedsTransaction, "EVAL", "return redis.call('GET', 'undeclared')", "1", "k")
 	check(Done, "GET", "k")
 
-	check(Done, append([]string{"RPUSH", "long"}, slices.Repeat([]string{"1"}, offloadThreshold)...)...)
+	check(Done, append([]string{"RPUSH", "long"}, slices.Repeat([]string{"1"}, OffloadThreshold)...)...)
 	check(Offload, "SORT_RO", "long")
 	c.TakeJob()
 

@@ -21,16 +21,16 @@ type expireCondition struct{ nx, xx, gt, lt bool }
 func expireConditions(c *Ctx) (cond expireCondition, ok bool) {
 	for _, arg := range c.Args[3:] {
 		switch {
-		case is(arg, "nx"):
+		case IsWord(arg, "nx"):
 			cond.nx = true
-		case is(arg, "xx"):
+		case IsWord(arg, "xx"):
 			cond.xx = true
-		case is(arg, "gt"):
+		case IsWord(arg, "gt"):
 			cond.gt = true
-		case is(arg, "lt"):
+		case IsWord(arg, "lt"):
 			cond.lt = true
 		default:
-			c.Out.Error("ERR Unsupported option " + cstring(arg))
+			c.Out.Error("ERR Unsupported option " + CString(arg))
 			return cond, false
 		}
 	}
@@ -79,32 +79,32 @@ func setExpiry(c *Ctx, unit expiryUnit) {
 		}
 		at += c.Now
 	}
-	r := c.ref(1)
-	it := c.lookupWrite(r)
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
 	if !it.Exists() || !cond.allows(it.ExpireAt(), at) {
 		c.Out.Int(0)
 		return
 	}
-	c.replicateByValue()
+	c.ReplicateByValue()
 	if alreadyExpired(c, at) {
-		c.del(r, it)
-		notifyDel(c, r)
+		c.Del(r, it)
+		NotifyDel(c, r)
 	} else {
 		c.expireAt(r, it, at)
-		notify(c, store.EventGeneric, "expire", r)
+		Notify(c, store.EventGeneric, "expire", r)
 	}
 	c.Out.Int(1)
 }
 
 func keyPersist(c *Ctx) {
-	r := c.ref(1)
-	it := c.lookupWrite(r)
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
 	if !it.Exists() || it.ExpireAt() == 0 {
 		c.Out.Int(0)
 		return
 	}
 	c.expireAt(r, it, 0)
-	notify(c, store.EventGeneric, "persist", r)
+	Notify(c, store.EventGeneric, "persist", r)
 	c.Out.Int(1)
 }
 
@@ -122,7 +122,7 @@ func keyPexpiretime(c *Ctx) { replyExpiry(c, store.Item.ExpireAt) }
 
 // replyExpiry replies with -2 for a missing key, -1 for a key without expiry, and otherwise the result of show.
 func replyExpiry(c *Ctx, show func(store.Item) int64) {
-	switch it := c.peek(c.ref(1)); {
+	switch it := c.peek(c.Ref(1)); {
 	case !it.Exists():
 		c.Out.Int(-2)
 	case it.ExpireAt() == 0:

@@ -63,8 +63,8 @@ func functionLoad(c *Ctx) {
 	last := len(c.Args) - 1
 	change := registry.Change{Load: true, Add: [][]byte{c.Args[last]}}
 	for _, arg := range c.Args[2:last] {
-		if !is(arg, "replace") {
-			c.Out.Error(OneLine("ERR Unknown option given: " + cstring(arg)))
+		if !IsWord(arg, "replace") {
+			c.Out.Error(OneLine("ERR Unknown option given: " + CString(arg)))
 			return
 		}
 		change.Replace = true
@@ -91,8 +91,8 @@ func functionDelete(c *Ctx) {
 func functionFlush(c *Ctx) {
 	switch {
 	case len(c.Args) > 3:
-		c.Out.Error(OneLine("ERR unknown subcommand or wrong number of arguments for '" + cstring(c.Args[1]) + "'. Try FUNCTION HELP."))
-	case len(c.Args) == 3 && !is(c.Args[2], "sync") && !is(c.Args[2], "async"):
+		c.Out.Error(OneLine("ERR unknown subcommand or wrong number of arguments for '" + CString(c.Args[1]) + "'. Try FUNCTION HELP."))
+	case len(c.Args) == 3 && !IsWord(c.Args[2], "sync") && !IsWord(c.Args[2], "async"):
 		c.Out.Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 	default:
 		replyLibraryChange(c, &registry.Change{Flush: true})
@@ -104,16 +104,16 @@ func functionList(c *Ctx) {
 	withCode := false
 	for i := 2; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
-		case !withCode && is(arg, "withcode"):
+		case !withCode && IsWord(arg, "withcode"):
 			withCode = true
-		case pattern == nil && is(arg, "libraryname"):
+		case pattern == nil && IsWord(arg, "libraryname"):
 			if i++; i == len(c.Args) {
 				c.Out.Error("ERR library name argument was not given")
 				return
 			}
 			pattern = c.Args[i]
 		default:
-			c.Out.Error(OneLine("ERR Unknown argument " + cstring(arg)))
+			c.Out.Error(OneLine("ERR Unknown argument " + CString(arg)))
 			return
 		}
 	}
@@ -218,12 +218,12 @@ func functionRestore(c *Ctx) {
 	change := registry.Change{}
 	switch {
 	case len(c.Args) > 4:
-		c.Out.Error(OneLine("ERR unknown subcommand or wrong number of arguments for '" + cstring(c.Args[1]) + "'. Try FUNCTION HELP."))
+		c.Out.Error(OneLine("ERR unknown subcommand or wrong number of arguments for '" + CString(c.Args[1]) + "'. Try FUNCTION HELP."))
 		return
-	case len(c.Args) == 3 || is(c.Args[3], "append"):
-	case is(c.Args[3], "replace"):
+	case len(c.Args) == 3 || IsWord(c.Args[3], "append"):
+	case IsWord(c.Args[3], "replace"):
 		change.Replace = true
-	case is(c.Args[3], "flush"):
+	case IsWord(c.Args[3], "flush"):
 		change.Flush = true
 	default:
 		c.Out.Error("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")

@@ -6,6 +6,13 @@ import (
 	"testing"
 )
 
+// The limits that package geo sets on a polygon search, and its reply beyond them.
+const (
+	freeEdgeTests  = 512
+	maxEdgeTests   = 1 << 26
+	errPolygonWork = "ERR the polygon is too complex for the number of members near it; simplify or split it"
+)
+
 // zigzag returns a polygon of n vertices, whose edges all span the latitudes from 0 to 2.
 func zigzag(n int) string {
 	var b strings.Builder
@@ -17,7 +24,7 @@ func zigzag(n int) string {
 }
 
 func TestPolygonWorkIsBounded(t *testing.T) {
-	const members = offloadThreshold / 4
+	const members = OffloadThreshold / 4
 	cl := newCluster(1)
 	for i := range members {
 		cl.text(fmt.Sprint("GEOADD g ", float64(i)/members, " 1 m", i))

@@ -94,7 +94,7 @@ func hashHsetex(c *Ctx) {
 // dropFields deletes the fields of an HSETEX whose expiry is in the past. The events are those of setting the fields,
 // and then deleting them.
 func dropFields(c *Ctx, r store.Ref, h *store.Hash, pairs [][]byte) {
-	notifyWrite(c, store.EventHash, "hset", r, h.Item())
+	NotifyWrite(c, store.EventHash, "hset", r, h.Item())
 	var buf [inlineFields][]byte
 	change := fieldsChange{c: c, r: r, h: h, deletes: true, expires: true, changed: buf[:0]}
 	for i := 0; i < len(pairs); i += 2 {
@@ -114,7 +114,7 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 	if o.keepOrPersist {
 		at = store.KeepExpiry
 	}
-	notifyWrite(c, store.EventHash, "hset", r, h.Item())
+	NotifyWrite(c, store.EventHash, "hset", r, h.Item())
 	longest := 0
 	for _, arg := range o.fields {
 		longest = max(longest, len(arg))
@@ -132,7 +132,7 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 	case o.keepOrPersist:
 		words = append(words, keepttlName)
 	case o.expires:
-		notify(c, store.EventHash, "hexpire", r)
+		Notify(c, store.EventHash, "hexpire", r)
 		words = append(words, pxatName, strconv.AppendInt(c.eff.num[:0:16], o.at, 10))
 	}
 	words = append(words, fieldsName, strconv.AppendInt(c.eff.num[16:16], int64(len(o.fields)/2), 10))
@@ -159,15 +159,15 @@ func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 		arg := c.Args[i]
 		unit, isUnit := expiryOption(arg)
 		switch {
-		case is(arg, "fields"):
+		case IsWord(arg, "fields"):
 			if !exFields(c, &o, i+1, width) {
 				return o, false
 			}
 			i += 1 + len(o.fields)
-		case (isUnit || is(arg, keep)) && (o.expires || o.keepOrPersist):
+		case (isUnit || IsWord(arg, keep)) && (o.expires || o.keepOrPersist):
 			c.Out.Error("ERR Only one of EX, PX, EXAT, PXAT or " + shown + " arguments can be specified")
 			return o, false
-		case is(arg, keep):
+		case IsWord(arg, keep):
 			o.keepOrPersist = true
 		case isUnit && i+1 == len(c.Args):
 			c.Out.Error("ERR missing expire time")
@@ -178,19 +178,19 @@ func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 			if o.at, ok = fieldExpiry(c, i, unit); !ok {
 				return o, false
 			}
-		case set && (is(arg, "nx") || is(arg, "xx")):
+		case set && (IsWord(arg, "nx") || IsWord(arg, "xx")):
 			if !o.key.choose(conditionOption(arg)) {
 				c.Out.Error(resp.ErrSyntax)
 				return o, false
 			}
-		case set && (is(arg, "fnx") || is(arg, "fxx")):
+		case set && (IsWord(arg, "fnx") || IsWord(arg, "fxx")):
 			if o.fnx || o.fxx {
 				c.Out.Error("ERR Only one of FXX or FNX arguments can be specified")
 				return o, false
 			}
-			o.fnx, o.fxx = is(arg, "fnx"), is(arg, "fxx")
+			o.fnx, o.fxx = IsWord(arg, "fnx"), IsWord(arg, "fxx")
 		default:
-			c.Out.Error(errUnknownArgument + cstring(arg))
+			c.Out.Error(errUnknownArgument + CString(arg))
 			return o, false
 		}
 	}

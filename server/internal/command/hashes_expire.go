@@ -35,7 +35,7 @@ const (
 // fieldsArg parses "FIELDS numfields field..." after the key, or replies with an error.
 func fieldsArg(c *Ctx) (fields [][]byte, ok bool) {
 	const i = 2
-	if !is(c.Args[i], "fields") {
+	if !IsWord(c.Args[i], "fields") {
 		c.Out.Error(errNoFields)
 		return nil, false
 	}
@@ -125,16 +125,16 @@ func parseHexpireOptions(c *Ctx) (cond expireCondition, fields [][]byte, ok bool
 	errText := ""
 	for i := 3; i < len(c.Args) && errText == ""; i++ {
 		switch arg := c.Args[i]; {
-		case is(arg, "nx"):
+		case IsWord(arg, "nx"):
 			cond.nx = true
-		case is(arg, "xx"):
+		case IsWord(arg, "xx"):
 			cond.xx = true
-		case is(arg, "gt"):
+		case IsWord(arg, "gt"):
 			cond.gt = true
-		case is(arg, "lt"):
+		case IsWord(arg, "lt"):
 			cond.lt = true
-		case !is(arg, "fields"):
-			errText = errUnknownArgument + cstring(arg)
+		case !IsWord(arg, "fields"):
+			errText = errUnknownArgument + CString(arg)
 		case fields != nil:
 			errText = errFieldsTwice
 		case i+2 >= len(c.Args):
@@ -149,7 +149,7 @@ func parseHexpireOptions(c *Ctx) (cond expireCondition, fields [][]byte, ok bool
 		c.Out.Error(errText)
 	case fields == nil:
 		c.Out.Error(errFieldsMissing)
-	case countTrue(cond.nx, cond.xx, cond.gt, cond.lt) > 1:
+	case CountTrue(cond.nx, cond.xx, cond.gt, cond.lt) > 1:
 		c.Out.Error("ERR Multiple condition flags specified")
 	default:
 		return cond, fields, true
@@ -205,8 +205,8 @@ func (f *fieldsChange) finish() {
 	if f.deletes && f.expires {
 		c.KS.CountExpiredFields(f.r.Slot, len(f.changed))
 	}
-	notify(c, store.EventHash, f.event(), f.r)
-	c.replicateByValue()
+	Notify(c, store.EventHash, f.event(), f.r)
+	c.ReplicateByValue()
 	if deleteIfEmpty(c, f.r, f.h) {
 		return
 	}
@@ -259,8 +259,8 @@ func hashHpersist(c *Ctx) {
 		}
 	}
 	if changed {
-		markChanged(c)
-		notify(c, store.EventHash, "hpersist", r)
+		MarkChanged(c)
+		Notify(c, store.EventHash, "hpersist", r)
 	}
 }
 

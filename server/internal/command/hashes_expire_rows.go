@@ -70,7 +70,7 @@ func hashExRows() []*Row {
 			Name: "hgetex", Arity: -5, Flags: Write | Fast, Since: "8.0.0",
 			Complexity: "O(N) for N fields",
 			Summary:    "Returns the values of hash fields, and optionally changes their TTL.",
-			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).withNotes(
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).WithNotes(
 				"May change the TTL of fields")},
 			Params: []Param{KeyParam("key", 0), expirationParam(TokenParam("persist", "PERSIST")), fields},
 			Needs:  If(feature.Redis8, hasFreeOptionOrder), Fn: hashHgetex,

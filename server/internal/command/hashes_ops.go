@@ -10,9 +10,9 @@ import (
 
 // hashToRead opens the hash in argument 1 for reading, or replies with WRONGTYPE. A missing key is an empty hash.
 func hashToRead(c *Ctx) (h store.Hash, ok bool) {
-	r := c.ref(1)
-	it := c.lookupRead(r)
-	if wrongType(c, it, store.TypeHash) {
+	r := c.Ref(1)
+	it := c.LookupRead(r)
+	if RejectWrongType(c, it, store.TypeHash) {
 		return h, false
 	}
 	return c.KS.Hash(r, it, c.Now, c.Applying()), true
@@ -20,9 +20,9 @@ func hashToRead(c *Ctx) (h store.Hash, ok bool) {
 
 // hashToChange is hashToRead for writing. It also deletes some expired fields.
 func hashToChange(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
-	r = c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeHash) {
+	r = c.Ref(1)
+	it := c.LookupWrite(r)
+	if RejectWrongType(c, it, store.TypeHash) {
 		return r, h, false
 	}
 	h = c.KS.Hash(r, it, c.Now, c.Applying())
@@ -61,7 +61,7 @@ func setFields(c *Ctx) (created int64, ok bool) {
 	if !ok {
 		return 0, false
 	}
-	notifyWrite(c, store.EventHash, "hset", r, h.Item())
+	NotifyWrite(c, store.EventHash, "hset", r, h.Item())
 	longest := 0
 	for _, arg := range c.Args[2:] {
 		longest = max(longest, len(arg))
@@ -72,7 +72,7 @@ func setFields(c *Ctx) (created int64, ok bool) {
 			created++
 		}
 	}
-	markChanged(c)
+	MarkChanged(c)
 	return created, true
 }
 
@@ -91,9 +91,9 @@ func hashHsetnx(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	notifyWrite(c, store.EventHash, "hset", r, h.Item())
+	NotifyWrite(c, store.EventHash, "hset", r, h.Item())
 	h.Set(field, c.Args[3], 0)
-	markChanged(c)
+	MarkChanged(c)
 	c.Out.Int(1)
 }
 
@@ -197,11 +197,11 @@ func hashHdel(c *Ctx) {
 	for _, field := range c.Args[2:] {
 		if h.Delete(field) {
 			n++
-			markChanged(c)
+			MarkChanged(c)
 		}
 	}
 	if n > 0 {
-		notify(c, store.EventHash, "hdel", r)
+		Notify(c, store.EventHash, "hdel", r)
 	}
 	deleteIfEmpty(c, r, &h)
 	c.Out.Int(n)
@@ -212,8 +212,8 @@ func deleteIfEmpty(c *Ctx, r store.Ref, h *store.Hash) bool {
 	if !h.Exists() || h.Stored() > 0 {
 		return false
 	}
-	c.del(r, h.Item())
-	notifyDel(c, r)
+	c.Del(r, h.Item())
+	NotifyDel(c, r)
 	return true
 }
 
@@ -241,9 +241,9 @@ func hashHincrby(c *Ctx) {
 		return
 	}
 	n += delta
-	notifyWrite(c, store.EventHash, "hincrby", r, h.Item())
+	NotifyWrite(c, store.EventHash, "hincrby", r, h.Item())
 	h.Set(field, strconv.AppendInt(c.eff.num[:0], n, 10), store.KeepExpiry)
-	markChanged(c)
+	MarkChanged(c)
 	c.Out.Int(n)
 }
 
@@ -281,7 +281,7 @@ func hashHincrbyfloat(c *Ctx) {
 		return
 	}
 	sum := formatLongDouble(delta)
-	notifyWrite(c, store.EventHash, "hincrbyfloat", r, h.Item())
+	NotifyWrite(c, store.EventHash, "hincrbyfloat", r, h.Item())
 	h.Set(field, sum, store.KeepExpiry)
 	if at, _ := h.Expiry(field); at != 0 {
 		c.ReplicateAs(r.Slot, r.DB, hsetexName, r.Key(), keepttlName, fieldsName, one, field, sum)

@@ -80,7 +80,7 @@ func randomOptions(c *Ctx) (n int64, withValues, ok bool) {
 	case n == math.MinInt64:
 		c.Out.Error("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807")
 		return 0, false, false
-	case len(c.Args) > 4 || len(c.Args) == 4 && !is(c.Args[3], "withvalues"):
+	case len(c.Args) > 4 || len(c.Args) == 4 && !IsWord(c.Args[3], "withvalues"):
 		c.Out.Error(resp.ErrSyntax)
 		return 0, false, false
 	}
@@ -161,7 +161,7 @@ func parseHscanOptions(c *Ctx) (o hscanOptions, ok bool) {
 	for i := 3; i < len(c.Args); i++ {
 		arg, last := c.Args[i], i == len(c.Args)-1
 		switch {
-		case is(arg, "count") && !last:
+		case IsWord(arg, "count") && !last:
 			i++
 			if o.count, ok = IntArg(c, i); !ok {
 				return o, false
@@ -170,13 +170,13 @@ func parseHscanOptions(c *Ctx) (o hscanOptions, ok bool) {
 				c.Out.Error(resp.ErrSyntax)
 				return o, false
 			}
-		case is(arg, "match") && !last:
+		case IsWord(arg, "match") && !last:
 			i++
 			o.pattern = c.Args[i]
 			if string(o.pattern) == "*" {
 				o.pattern = nil
 			}
-		case is(arg, "novalues"):
+		case IsWord(arg, "novalues"):
 			o.noValues = true
 		default:
 			c.Out.Error(resp.ErrSyntax)

@@ -125,6 +125,10 @@ var corrupt = []string{
 }
 
 func TestHLLCorrupt(t *testing.T) {
+	const (
+		errNotHLL     = "WRONGTYPE Key is not a valid HyperLogLog string value."
+		errCorruptHLL = "INVALIDOBJ Corrupted HLL object detected"
+	)
 	for _, value := range corrupt {
 		hllOnString(t, []byte(value))
 		cl := newCluster(2)

@@ -27,10 +27,10 @@ func replyImage(c *Ctx) {
 		n++
 		writeStrings(c, args)
 	}
-	r, quiet := c.ref(1), len(c.Args) == quietImageArgs
-	look := c.lookupRead
+	r, quiet := c.Ref(1), len(c.Args) == quietImageArgs
+	look := c.LookupRead
 	if quiet {
-		look = c.lookupWrite
+		look = c.LookupWrite
 	}
 	switch it := look(r); {
 	case !it.Exists():

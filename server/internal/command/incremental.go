@@ -24,7 +24,7 @@ func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) 
 	if !worthOffloading(c, n) || c.StampOf == nil || c.Request.Origin != 0 {
 		return false
 	}
-	r := c.ref(1)
+	r := c.Ref(1)
 	it := c.KS.Lookup(r, c.Now, store.Expired)
 	const perElement = 16 // typical upper bound on the RESP framing, in bytes
 	size := int(float64(it.Size())/float64(total)*float64(n)) + perElement*n
@@ -84,7 +84,7 @@ const (
 // replyHashIncrementally declines hashes with field TTLs, because fields could expire between steps.
 func replyHashIncrementally(c *Ctx, h *store.Hash, what hashPart) bool {
 	n := h.Len()
-	if n < offloadThreshold || h.Volatile() > 0 {
+	if n < OffloadThreshold || h.Volatile() > 0 {
 		return false
 	}
 	var from uint64
@@ -110,7 +110,7 @@ func replyHashIncrementally(c *Ctx, h *store.Hash, what hashPart) bool {
 }
 
 func replySetIncrementally(c *Ctx, n int) bool {
-	if n < offloadThreshold {
+	if n < OffloadThreshold {
 		return false
 	}
 	var from uint64
@@ -125,7 +125,7 @@ func replySetIncrementally(c *Ctx, n int) bool {
 }
 
 func replyListIncrementally(c *Ctx, l *store.List, first, n int) bool {
-	if n < offloadThreshold {
+	if n < OffloadThreshold {
 		return false
 	}
 	at := 0
@@ -142,7 +142,7 @@ func replyListIncrementally(c *Ctx, l *store.List, first, n int) bool {
 
 // replyZsetIncrementally tries to start an incremental reply of the n members from rank upwards.
 func replyZsetIncrementally(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) bool {
-	if n < offloadThreshold {
+	if n < OffloadThreshold {
 		return false
 	}
 	at := 0
@@ -163,14 +163,14 @@ func replyZsetIncrementally(c *Ctx, s *store.Scores, rank, n int, reverse, withS
 
 // replyStreamIncrementally tries to start an incremental reply of up to count entries (0 = all) from lo to hi.
 func replyStreamIncrementally(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) bool {
-	if s.Len() < offloadThreshold || count > 0 && count < offloadThreshold {
+	if s.Len() < OffloadThreshold || count > 0 && count < OffloadThreshold {
 		return false
 	}
 	most := estimateEntries(s, lo, hi, math.MaxInt)
 	if count > 0 {
 		most = int(min(int64(most), count))
 	}
-	if most < offloadThreshold {
+	if most < OffloadThreshold {
 		return false
 	}
 	n, from, to := 0, lo, hi

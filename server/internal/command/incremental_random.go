@@ -61,7 +61,7 @@ func sampleDistinct(c *Ctx, n, total int, begin func(c *Ctx), walk func(c *Ctx, 
 }
 
 func sampleSetIncrementally(c *Ctx, n, size int, repeat bool) bool {
-	if n < offloadThreshold {
+	if n < OffloadThreshold {
 		return false
 	}
 	begin := func(c *Ctx) { c.Out.Array(n) }
@@ -88,7 +88,7 @@ func sampleSetIncrementally(c *Ctx, n, size int, repeat bool) bool {
 
 // sampleHashIncrementally declines hashes with field TTLs, because fields could expire between steps.
 func sampleHashIncrementally(c *Ctx, h *store.Hash, n int, repeat, withValues bool) bool {
-	if n < offloadThreshold || h.Volatile() > 0 {
+	if n < OffloadThreshold || h.Volatile() > 0 {
 		return false
 	}
 	begin := func(c *Ctx) { rangeHeader(c, n, withValues) }
@@ -114,7 +114,7 @@ func sampleHashIncrementally(c *Ctx, h *store.Hash, n int, repeat, withValues bo
 }
 
 func sampleZsetIncrementally(c *Ctx, s *store.Scores, n int, repeat, withScores bool) bool {
-	if n < offloadThreshold {
+	if n < OffloadThreshold {
 		return false
 	}
 	begin := func(c *Ctx) { rangeHeader(c, n, withScores) }

@@ -12,7 +12,7 @@ import (
 // Incremental random replies must have the requested count, and distinct elements for a positive count.
 func TestIncrementalRandomReplies(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine replies one at a time")
-	const n = offloadThreshold + 700
+	const n = OffloadThreshold + 700
 	cl := newCluster(1)
 	var members, scored strings.Builder
 	for i := range n {
@@ -39,7 +39,7 @@ func TestIncrementalRandomReplies(t *testing.T) {
 	}
 	runs := 0
 	for _, verb := range []string{"SRANDMEMBER {s}s", "ZRANDMEMBER {s}z", "ZRANDMEMBER {s}z WITHSCORES", "HRANDFIELD {s}h", "HRANDFIELD {s}h WITHVALUES"} {
-		for _, count := range []int{offloadThreshold, -offloadThreshold} {
+		for _, count := range []int{OffloadThreshold, -OffloadThreshold} {
 			runs++
 			proto := 2 + runs/2%2 // covers pairs in RESP2 and RESP3
 			args := words(verb)
@@ -52,13 +52,13 @@ func TestIncrementalRandomReplies(t *testing.T) {
 				}
 				steps++
 			}
-			if steps < offloadThreshold/stepElements {
+			if steps < OffloadThreshold/stepElements {
 				t.Errorf("%s: %d steps", args, steps)
 			}
 			checkRandom(t, string(other.Out.B), args, count, proto)
 		}
 	}
-	c.Args = words(fmt.Sprint("SRANDMEMBER {s}s ", offloadThreshold-1))
+	c.Args = words(fmt.Sprint("SRANDMEMBER {s}s ", OffloadThreshold-1))
 	if c.Execute(testTable.Lookup(c.Args)); c.HasJob() {
 		t.Error("few members are replied in steps")
 	}
@@ -69,7 +69,7 @@ func TestIncrementalRandomReplies(t *testing.T) {
 		if attempts == 500 {
 			t.Fatal("steps go on, however long the reply gets")
 		}
-		job, other := begin(words(fmt.Sprint("SRANDMEMBER {s}s -", offloadThreshold)), 2)
+		job, other := begin(words(fmt.Sprint("SRANDMEMBER {s}s -", OffloadThreshold)), 2)
 		for done := false; !done && !long; {
 			done, long = job.Step(other)
 			long = !long

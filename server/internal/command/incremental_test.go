@@ -8,7 +8,7 @@ import (
 
 // Incremental replies must equal inline ones.
 func TestIncrementalReplies(t *testing.T) {
-	const n = offloadThreshold + 700
+	const n = OffloadThreshold + 700
 	cl := newCluster(1)
 	fill := func(verb, key string, element func(i int) string) {
 		var b strings.Builder
@@ -65,7 +65,7 @@ func TestIncrementalReplies(t *testing.T) {
 			if got := string(other.Out.B); got != want {
 				t.Errorf("%s, protocol %d: %d bytes beginning with %.60q, want %d with %.60q", line, proto, len(got), got, len(want), want)
 			}
-			if steps < offloadThreshold/stepElements {
+			if steps < OffloadThreshold/stepElements {
 				t.Errorf("%s: %d steps", line, steps)
 			}
 		}

@@ -34,7 +34,7 @@ func recordVersions(c *Ctx, bySlot bool) (s keyVersions) {
 	pos, _ := c.Row.KeyPositions(c.Args, nil) // cannot fail: the keys were validated earlier
 	slices.Sort(pos)
 	for _, i := range pos {
-		k := keyVersion{ref: c.ref(i).WithKey(nil), at: i}
+		k := keyVersion{ref: c.Ref(i).WithKey(nil), at: i}
 		k.stamp = c.StampOf(k.ref.Slot)
 		if s.watcher != nil {
 			k.mark = s.watcher.Mark(k.ref)

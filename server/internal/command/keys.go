@@ -9,7 +9,7 @@ func keyRows() []*Row {
 			Complexity: "O(N) for N keys",
 			Summary:    "Deletes keys.",
 			Tips:       []string{"request_policy:multi_shard", "response_policy:agg_sum"},
-			Specs:      []KeySpec{rangeSpec(KeyRM|KeyDelete, 1, -1, 1)},
+			Specs:      []KeySpec{RangeSpec(KeyRM|KeyDelete, 1, -1, 1)},
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
@@ -21,7 +21,7 @@ func keyRows() []*Row {
 			Complexity: "O(N) for N keys",
 			Summary:    "Deletes keys, as `DEL` does.",
 			Tips:       []string{"request_policy:multi_shard", "response_policy:agg_sum"},
-			Specs:      []KeySpec{rangeSpec(KeyRM|KeyDelete, 1, -1, 1)},
+			Specs:      []KeySpec{RangeSpec(KeyRM|KeyDelete, 1, -1, 1)},
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
@@ -32,7 +32,7 @@ func keyRows() []*Row {
 			Group: "generic", Since: "1.0.0", Complexity: "O(N) for N keys",
 			Summary: "Counts how many of the keys exist.",
 			Tips:    []string{"request_policy:multi_shard", "response_policy:agg_sum"},
-			Specs:   []KeySpec{rangeSpec(KeyRO, 1, -1, 1)},
+			Specs:   []KeySpec{RangeSpec(KeyRO, 1, -1, 1)},
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
@@ -57,7 +57,7 @@ func keyRows() []*Row {
 			Complexity: "O(N) for N keys",
 			Summary:    "Updates the access time of keys, and counts those that exist.",
 			Tips:       []string{"request_policy:multi_shard", "response_policy:agg_sum"},
-			Specs:      []KeySpec{rangeSpec(KeyRO, 1, -1, 1)},
+			Specs:      []KeySpec{RangeSpec(KeyRO, 1, -1, 1)},
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},

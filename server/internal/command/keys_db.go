@@ -125,7 +125,7 @@ var (
 
 // flushOption validates the option of FLUSHALL or FLUSHDB. ASYNC equals SYNC, since a slot empties in constant time.
 func flushOption(c *Ctx) bool {
-	if len(c.Args) > 2 || len(c.Args) == 2 && !is(c.Args[1], "async") && !is(c.Args[1], "sync") {
+	if len(c.Args) > 2 || len(c.Args) == 2 && !IsWord(c.Args[1], "async") && !IsWord(c.Args[1], "sync") {
 		c.Out.Error(resp.ErrSyntax)
 		return false
 	}
@@ -136,7 +136,7 @@ func flushallPart(c *Ctx) {
 	if flushOption(c) {
 		eachSlot(c, func(slot uint16) {
 			if c.KS.FlushSlot(slot) > 0 {
-				c.emit(slot, c.DB, flushallName)
+				c.Emit(slot, c.DB, flushallName)
 			}
 		})
 	}
@@ -146,7 +146,7 @@ func flushdbPart(c *Ctx) {
 	if flushOption(c) {
 		eachSlot(c, func(slot uint16) {
 			if c.KS.FlushSlotDB(slot, c.DB) > 0 {
-				c.emit(slot, c.DB, flushdbName)
+				c.Emit(slot, c.DB, flushdbName)
 			}
 		})
 	}
@@ -198,7 +198,7 @@ func swapdbPart(c *Ctx) {
 	eachSlot(c, func(slot uint16) {
 		if a != b && (c.KS.SlotLen(slot, a) > 0 || c.KS.SlotLen(slot, b) > 0) {
 			c.KS.SwapSlot(slot, a, b)
-			c.emit(slot, c.DB, c.Args...)
+			c.Emit(slot, c.DB, c.Args...)
 		}
 	})
 }

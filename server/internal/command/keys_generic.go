@@ -11,10 +11,10 @@ import (
 func keyDel(c *Ctx) {
 	n := int64(0)
 	for i := 1; i < len(c.Args); i++ {
-		r := c.ref(i)
-		if it := c.lookupWrite(r); it.Exists() {
-			c.del(r, it)
-			notifyDel(c, r)
+		r := c.Ref(i)
+		if it := c.LookupWrite(r); it.Exists() {
+			c.Del(r, it)
+			NotifyDel(c, r)
 			n++
 		}
 	}
@@ -36,7 +36,7 @@ func keyTouch(c *Ctx) {
 func countKeys(c *Ctx, look func(store.Ref) store.Item) {
 	n := int64(0)
 	for i := 1; i < len(c.Args); i++ {
-		if look(c.ref(i)).Exists() {
+		if look(c.Ref(i)).Exists() {
 			n++
 		}
 	}
@@ -44,7 +44,7 @@ func countKeys(c *Ctx, look func(store.Ref) store.Item) {
 }
 
 func keyType(c *Ctx) {
-	if it := c.peek(c.ref(1)); it.Exists() {
+	if it := c.peek(c.Ref(1)); it.Exists() {
 		c.Out.Simple(it.Type().String())
 	} else {
 		c.Out.Simple("none")
@@ -65,8 +65,8 @@ func keyRenamenx(c *Ctx) {
 
 // renameKey renames the key, and reports whether the caller still has to reply.
 func renameKey(c *Ctx, ifNone bool) bool {
-	from, to := c.ref(1), c.ref(2)
-	it := c.lookupWrite(from)
+	from, to := c.Ref(1), c.Ref(2)
+	it := c.LookupWrite(from)
 	if !it.Exists() {
 		c.Out.Error(resp.ErrNoSuchKey)
 		return false
@@ -77,7 +77,7 @@ func renameKey(c *Ctx, ifNone bool) bool {
 		}
 		return !ifNone
 	}
-	old := c.lookupWrite(to)
+	old := c.LookupWrite(to)
 	if old.Exists() && ifNone {
 		c.Out.Int(0)
 		return false
@@ -92,11 +92,11 @@ func renameKey(c *Ctx, ifNone bool) bool {
 	case copyInline:
 		moveValue(c, from, it, to, old)
 	case copyStored:
-		c.del(from, c.KS.Lookup(from, c.Now, store.Expired))
+		c.Del(from, c.KS.Lookup(from, c.Now, store.Expired))
 	}
-	notifyNew(c, to)
-	notify(c, store.EventGeneric, "rename_from", from)
-	notify(c, store.EventGeneric, "rename_to", to)
+	NotifyNew(c, to)
+	Notify(c, store.EventGeneric, "rename_from", from)
+	Notify(c, store.EventGeneric, "rename_to", to)
 	return true
 }
 
@@ -104,9 +104,9 @@ func keyCopy(c *Ctx) {
 	db, replace := c.DB, false
 	for i := 3; i < len(c.Args); i++ {
 		switch {
-		case is(c.Args[i], "replace"):
+		case IsWord(c.Args[i], "replace"):
 			replace = true
-		case is(c.Args[i], "db") && i+1 < len(c.Args):
+		case IsWord(c.Args[i], "db") && i+1 < len(c.Args):
 			i++
 			n, ok := int32Arg(c, i)
 			if !ok {
@@ -122,19 +122,19 @@ func keyCopy(c *Ctx) {
 			return
 		}
 	}
-	from, to := c.ref(1), c.ref(2)
+	from, to := c.Ref(1), c.Ref(2)
 	to.DB = db
 	if db == c.DB && bytes.Equal(from.Key(), to.Key()) {
 		c.Out.Error(resp.ErrSameObject)
 		return
 	}
-	it := c.lookupRead(from)
+	it := c.LookupRead(from)
 	if !it.Exists() {
 		c.Out.Int(0)
 		return
 	}
 	saveKeyForUndo(c, to) // the automatic undo record misses a destination in another database
-	old := c.lookupWrite(to)
+	old := c.LookupWrite(to)
 	if old.Exists() && !replace {
 		c.Out.Int(0)
 		return
@@ -163,32 +163,32 @@ func keyMove(c *Ctx) {
 		c.Out.Error(resp.ErrSameObject)
 		return
 	}
-	from := c.ref(1)
+	from := c.Ref(1)
 	to := from
 	to.DB = db
-	it := c.lookupWrite(from)
+	it := c.LookupWrite(from)
 	if !it.Exists() {
 		c.Out.Int(0)
 		return
 	}
 	saveKeyForUndo(c, to)
-	old := c.lookupWrite(to)
+	old := c.LookupWrite(to)
 	if old.Exists() {
 		c.Out.Int(0)
 		return
 	}
-	c.replicateByValue() // a replica in full sync may have only one of the two keys
+	c.ReplicateByValue() // a replica in full sync may have only one of the two keys
 	moveValue(c, from, it, to, old)
-	notifyNew(c, to)
-	notify(c, store.EventGeneric, "move_from", from)
-	notify(c, store.EventGeneric, "move_to", to)
+	NotifyNew(c, to)
+	Notify(c, store.EventGeneric, "move_from", from)
+	Notify(c, store.EventGeneric, "move_to", to)
 	c.Out.Int(1)
 }
 
 // CopyOptions returns the destination database and the REPLACE option of an already validated COPY call.
 func CopyOptions(args [][]byte, db uint8) (to uint8, replace bool) {
 	for i := 3; i < len(args); i++ {
-		if is(args[i], "replace") {
+		if IsWord(args[i], "replace") {
 			replace = true
 			continue
 		}
@@ -201,6 +201,6 @@ func CopyOptions(args [][]byte, db uint8) (to uint8, replace bool) {
 
 // notifyCopy emits the events for COPY's destination, which counts as new even if it replaces a key.
 func notifyCopy(c *Ctx, to store.Ref) {
-	notifyNew(c, to)
-	notify(c, store.EventGeneric, "copy_to", to)
+	NotifyNew(c, to)
+	Notify(c, store.EventGeneric, "copy_to", to)
 }

@@ -9,7 +9,7 @@ const (
 )
 
 func objectEncoding(c *Ctx) {
-	if it := c.inspect(c.ref(2)); it.Exists() {
+	if it := c.inspect(c.Ref(2)); it.Exists() {
 		c.Out.BulkString(it.Encoding().String())
 	} else {
 		c.Out.Null()
@@ -17,7 +17,7 @@ func objectEncoding(c *Ctx) {
 }
 
 func objectFreq(c *Ctx) {
-	switch it := c.inspect(c.ref(2)); {
+	switch it := c.inspect(c.Ref(2)); {
 	case !it.Exists():
 		c.Out.Null()
 	case !c.KS.TracksLFU():
@@ -28,7 +28,7 @@ func objectFreq(c *Ctx) {
 }
 
 func objectIdletime(c *Ctx) {
-	switch it := c.inspect(c.ref(2)); {
+	switch it := c.inspect(c.Ref(2)); {
 	case !it.Exists():
 		c.Out.Null()
 	case c.KS.TracksLFU():
@@ -39,7 +39,7 @@ func objectIdletime(c *Ctx) {
 }
 
 func objectRefcount(c *Ctx) {
-	if c.inspect(c.ref(2)).Exists() {
+	if c.inspect(c.Ref(2)).Exists() {
 		c.Out.Int(1) // values are never shared
 	} else {
 		c.Out.Null()

@@ -35,7 +35,7 @@ func stringLcs(c *Ctx) {
 		}
 		strings := true
 		for i := range items {
-			if items[i] = c.KS.Lookup(c.ref(1+i), c.Now, c.lookupMode(store.Touch|store.Count)); items[i].Exists() {
+			if items[i] = c.KS.Lookup(c.Ref(1+i), c.Now, c.lookupMode(store.Touch|store.Count)); items[i].Exists() {
 				strings = strings && items[i].Type() == store.TypeString
 				sizes[i] = items[i].Len()
 			}
@@ -45,7 +45,7 @@ func stringLcs(c *Ctx) {
 		enough := strings && hasBudget(c, need)
 		for i := range items {
 			if enough || !strings { // emit keymiss only on the final attempt
-				notifyMiss(c, c.ref(1+i), items[i])
+				notifyMiss(c, c.Ref(1+i), items[i])
 			}
 			if enough && sizes[i] > 0 {
 				values[i] = bytes.Clone(items[i].Value())
@@ -68,7 +68,7 @@ func stringLcs(c *Ctx) {
 // lcsInline runs LCS in a transaction or script, under the latches. lcsTooLong bounds the time that takes.
 func lcsInline(c *Ctx) {
 	var values [2][]byte
-	for i, it := range [...]store.Item{c.lookupRead(c.ref(1)), c.lookupRead(c.ref(2))} {
+	for i, it := range [...]store.Item{c.LookupRead(c.Ref(1)), c.LookupRead(c.Ref(2))} {
 		if it.Exists() && it.Type() != store.TypeString {
 			c.Out.Error(errLCSType)
 			return
@@ -111,13 +111,13 @@ type lcsOptions struct {
 func parseLCSOptions(c *Ctx) (o lcsOptions, ok bool) {
 	for i := 3; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
-		case is(arg, "idx"):
+		case IsWord(arg, "idx"):
 			o.ranges = true
-		case is(arg, "len"):
+		case IsWord(arg, "len"):
 			o.length = true
-		case is(arg, "withmatchlen"):
+		case IsWord(arg, "withmatchlen"):
 			o.withLength = true
-		case is(arg, "minmatchlen") && i+1 < len(c.Args):
+		case IsWord(arg, "minmatchlen") && i+1 < len(c.Args):
 			i++
 			if o.minLength, ok = IntArg(c, i); !ok {
 				return o, false
@@ -137,7 +137,7 @@ func parseLCSOptions(c *Ctx) (o lcsOptions, ok bool) {
 // lcsTooLong reports whether Redis would reject these lengths, because its dynamic programming table gets too large.
 func lcsTooLong(a, b int) bool {
 	const cell = 4 // bytes per cell of Redis's table
-	return (int64(a)+1)*(int64(b)+1)*cell > maxString
+	return (int64(a)+1)*(int64(b)+1)*cell > MaxString
 }
 
 func replyLCS(c *Ctx, a, b []byte) {

@@ -34,7 +34,7 @@ func If(level int, isNew func(args [][]byte) bool) func(args [][]byte) int {
 func IfOption(level, from int, words ...string) func(args [][]byte) int {
 	return If(level, func(args [][]byte) bool {
 		return slices.ContainsFunc(args[min(from, len(args)):], func(arg []byte) bool {
-			return slices.ContainsFunc(words, func(word string) bool { return is(arg, word) })
+			return slices.ContainsFunc(words, func(word string) bool { return IsWord(arg, word) })
 		})
 	})
 }

@@ -8,35 +8,24 @@ import (
 
 // These predicates for [If] recognize new options of commands in which keys, fields or patterns may look like one.
 
-func hasNewBitOperator(args [][]byte) bool {
-	return indexOfWord(bitOperatorNames, args[1]) >= int(bitDiff)
-}
-
-func lacksRangeEnd(args [][]byte) bool { return len(args) == 3 }
-
 // aggregatesCount returns the predicate for a union or intersection with numkeys at the given position.
 func aggregatesCount(numKeysAt int) func(args [][]byte) bool {
 	return func(args [][]byte) bool {
 		rest := args[numKeysAt+1:]
 		n, ok := store.ParseInt(args[numKeysAt])
-		return ok && n > 0 && n < int64(len(rest)) && hasOption(rest[n:], "count", "")
+		return ok && n > 0 && n < int64(len(rest)) && HasOption(rest[n:], "count", "")
 	}
 }
 
-func hasNoScores(args [][]byte) bool { return hasOption(args[3:], "noscores", "match") }
+func hasNoScores(args [][]byte) bool { return HasOption(args[3:], "noscores", "match") }
 
-// hasPolygon returns the predicate for a search whose options start at the given position.
-func hasPolygon(from int) func(args [][]byte) bool {
-	return func(args [][]byte) bool { return hasOption(args[from:], "bypolygon", "frommember") }
-}
-
-// hasOption reports whether word is among the options, other than as the value of the option withText.
-func hasOption(options [][]byte, word, withText string) bool {
+// HasOption reports whether word is among the options, other than as the value of the option withText.
+func HasOption(options [][]byte, word, withText string) bool {
 	for i := 0; i < len(options); i++ {
-		if is(options[i], word) {
+		if IsWord(options[i], word) {
 			return true
 		}
-		if is(options[i], withText) {
+		if IsWord(options[i], withText) {
 			i++
 		}
 	}
@@ -46,7 +35,7 @@ func hasOption(options [][]byte, word, withText string) bool {
 // aroundFields returns the arguments between the key and the FIELDS clause, and those after the clause.
 func aroundFields(args [][]byte, width int64) (before, after [][]byte) {
 	args = args[2:]
-	at := slices.IndexFunc(args[:len(args)-1], func(arg []byte) bool { return is(arg, "fields") })
+	at := slices.IndexFunc(args[:len(args)-1], func(arg []byte) bool { return IsWord(arg, "fields") })
 	if at < 0 {
 		return nil, nil
 	}
@@ -65,5 +54,5 @@ func hasFreeOptionOrder(args [][]byte) bool {
 
 func isNewHsetex(args [][]byte) bool {
 	before, after := aroundFields(args, 2)
-	return len(after) > 0 || hasOption(before, "nx", "") || hasOption(before, "xx", "")
+	return len(after) > 0 || HasOption(before, "nx", "") || HasOption(before, "xx", "")
 }

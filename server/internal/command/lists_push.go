@@ -9,16 +9,16 @@ import (
 
 // listToRead opens the list in argument 1, or replies with WRONGTYPE. A missing key is an empty list.
 func listToRead(c *Ctx) (l store.List, ok bool) {
-	r := c.ref(1)
-	it := c.lookupRead(r)
-	return c.KS.List(r, it, c.Now), !wrongType(c, it, store.TypeList)
+	r := c.Ref(1)
+	it := c.LookupRead(r)
+	return c.KS.List(r, it, c.Now), !RejectWrongType(c, it, store.TypeList)
 }
 
 // listToChange opens the list in argument i for writing.
 func listToChange(c *Ctx, i int) (r store.Ref, l store.List, ok bool) {
-	r = c.ref(i)
-	it := c.lookupWrite(r)
-	return r, c.KS.List(r, it, c.Now), !wrongType(c, it, store.TypeList)
+	r = c.Ref(i)
+	it := c.LookupWrite(r)
+	return r, c.KS.List(r, it, c.Now), !RejectWrongType(c, it, store.TypeList)
 }
 
 // element writes a collection element as a bulk string.
@@ -79,9 +79,9 @@ func pushElements(c *Ctx, left, ifExists bool) {
 		c.Out.Int(0)
 		return
 	}
-	notifyWrite(c, store.EventList, pushEvent(left), r, l.Item())
+	NotifyWrite(c, store.EventList, pushEvent(left), r, l.Item())
 	l.Push(left, c.Args[2:]...)
-	markChanged(c)
+	MarkChanged(c)
 	c.Out.Int(int64(l.Len()))
 }
 
@@ -129,7 +129,7 @@ func popElements(c *Ctx, left bool) {
 		}
 		popListEnd(c, r, l.Item(), left, n)
 	}
-	markChanged(c)
+	MarkChanged(c)
 }
 
 func replyListEnd(c *Ctx, l *store.List, left bool) {
@@ -163,8 +163,8 @@ func popListEnd(c *Ctx, r store.Ref, it store.Item, left bool, n int) {
 }
 
 func listLinsert(c *Ctx) {
-	before := is(c.Args[2], "before")
-	if !before && !is(c.Args[2], "after") {
+	before := IsWord(c.Args[2], "before")
+	if !before && !IsWord(c.Args[2], "after") {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}
@@ -176,8 +176,8 @@ func listLinsert(c *Ctx) {
 	case !l.Insert(before, c.Args[3], c.Args[4]):
 		c.Out.Int(-1)
 	default:
-		markChanged(c)
-		notify(c, store.EventList, "linsert", r)
+		MarkChanged(c)
+		Notify(c, store.EventList, "linsert", r)
 		c.Out.Int(int64(l.Len()))
 	}
 }
@@ -205,13 +205,13 @@ func listLset(c *Ctx) {
 	}
 	l.Set(int(index), c.Args[3])
 	l.Shrink()
-	markChanged(c)
-	notify(c, store.EventList, "lset", r)
+	MarkChanged(c)
+	Notify(c, store.EventList, "lset", r)
 	c.Out.OK()
 }
 
 func listLtrim(c *Ctx) {
-	start, end, ok := listBounds(c, 2)
+	start, end, ok := RangeArgs(c, 2)
 	if !ok {
 		return
 	}
@@ -228,28 +228,19 @@ func listLtrim(c *Ctx) {
 	switch size := l.Len(); {
 	case n == 0:
 		c.KS.Delete(r, l.Item())
-		markChanged(c)
+		MarkChanged(c)
 	case n < size:
 		l.Cut(true, first)
 		l.Cut(false, size-first-n)
 		l.Shrink()
-		markChanged(c)
+		MarkChanged(c)
 	}
 	c.Out.OK()
 }
 
-// listBounds parses arguments i and i+1 as indexes.
-func listBounds(c *Ctx, i int) (start, end int64, ok bool) {
-	if start, ok = IntArg(c, i); !ok {
-		return 0, 0, false
-	}
-	end, ok = IntArg(c, i+1)
-	return start, end, ok
-}
-
 // clampRange converts inclusive, possibly negative indexes to an offset and a count within size elements.
 func clampRange(start, end int64, size int) (first, n int) {
-	start = fromStart(start, int64(size))
+	start = FromStart(start, int64(size))
 	if end < 0 {
 		end += int64(size)
 	}
@@ -289,27 +280,27 @@ func moveElement(c *Ctx, fromLeft, toLeft bool) bool {
 	if !l.Item().Exists() {
 		return false
 	}
-	to := c.ref(2)
-	was := c.lookupWrite(to)
-	if wrongType(c, was, store.TypeList) {
+	to := c.Ref(2)
+	was := c.LookupWrite(to)
+	if RejectWrongType(c, was, store.TypeList) {
 		return true
 	}
 	at := len(c.Out.B)
 	replyListEnd(c, &l, fromLeft)
 	stays := l.Len() == 1 && bytes.Equal(c.Args[1], c.Args[2])
-	notifyWrite(c, store.EventList, pushEvent(toLeft), to, was)
+	NotifyWrite(c, store.EventList, pushEvent(toLeft), to, was)
 	notifyRemoval(c, store.EventList, popEvent(fromLeft), r, l.Len() == 1 && !stays)
 	if stays {
 		return true
 	}
 	elem := bulkText(c.Out.B[at:])
 	cutEnd(c, r, &l, fromLeft, 1)
-	c.emit(r.Slot, r.DB, popName(fromLeft), r.Key())
+	c.Emit(r.Slot, r.DB, popName(fromLeft), r.Key())
 	_, dst, _ := listToChange(c, 2)
 	c.elem[0] = elem
 	dst.Push(toLeft, c.elem[:]...)
 	c.elem[0] = nil
-	c.emit(to.Slot, to.DB, pushName(toLeft), to.Key(), elem)
+	c.Emit(to.Slot, to.DB, pushName(toLeft), to.Key(), elem)
 	return true
 }
 

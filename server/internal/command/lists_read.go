@@ -40,7 +40,7 @@ func listLindex(c *Ctx) {
 }
 
 func listLrange(c *Ctx) {
-	start, end, ok := listBounds(c, 2)
+	start, end, ok := RangeArgs(c, 2)
 	if !ok {
 		return
 	}
@@ -80,7 +80,7 @@ func parsePosOptions(c *Ctx) (o posOptions, ok bool) {
 			return o, false
 		}
 		switch {
-		case is(arg, "rank"):
+		case IsWord(arg, "rank"):
 			if o.rank, ok = IntArg(c, i+1); !ok {
 				return o, false
 			}
@@ -92,11 +92,11 @@ func parsePosOptions(c *Ctx) (o posOptions, ok bool) {
 				c.Out.Error(errPosRankRange)
 				return o, false
 			}
-		case is(arg, "count"):
+		case IsWord(arg, "count"):
 			if o.count, ok = notNegative(c, i+1, errPosCount); !ok {
 				return o, false
 			}
-		case is(arg, "maxlen"):
+		case IsWord(arg, "maxlen"):
 			if o.maxLen, ok = notNegative(c, i+1, errPosMaxLen); !ok {
 				return o, false
 			}

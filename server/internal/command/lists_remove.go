@@ -13,7 +13,7 @@ import (
 // first skip elements do not match. Otherwise it would scan them again for every slice.
 
 // longScan is the length of a list that takes a few milliseconds to search.
-const longScan = 4 * offloadThreshold
+const longScan = 4 * OffloadThreshold
 
 var lremName, skipMark = []byte("LREM"), []byte("@")
 
@@ -37,10 +37,10 @@ func listLrem(c *Ctx) {
 		most = math.MaxInt
 	}
 	switch {
-	case l.Len() < longScan || c.Applying() || c.SkipHints == nil || !c.SkipHints() || countMatches(&l, back, 0, offloadThreshold, most, c.Args[3]) == most:
+	case l.Len() < longScan || c.Applying() || c.SkipHints == nil || !c.SkipHints() || countMatches(&l, back, 0, OffloadThreshold, most, c.Args[3]) == most:
 		skip, _ := store.ParseInt(hint)
 		if removed = l.RemoveAfter(int(skip), int(count), c.Args[3]); removed > 0 {
-			markChanged(c)
+			MarkChanged(c)
 			tidyList(c, r, &l)
 		}
 	case restartSliced(c, l.Len()):

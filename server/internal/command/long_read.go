@@ -14,7 +14,7 @@ func (r *Row) IsLongRead(args [][]byte) bool {
 }
 
 func (r *Row) isLongRead(args int) bool {
-	return args > offloadThreshold && r.Op == OpMget && r.Split == SplitKeys
+	return args > OffloadThreshold && r.Op == OpMget && r.Split == SplitKeys
 }
 
 // LongReadRow returns the row of an encoded request if it is a long read, or else nil. It parses only the name.
@@ -48,7 +48,7 @@ type slotRead struct {
 	seen   int  // keys that count as accessed already
 }
 
-// index groups the keys by slot. For the statistics, c gets all slots, but only the first offloadThreshold arguments.
+// index groups the keys by slot. For the statistics, c gets all slots, but only the first OffloadThreshold arguments.
 func (l *LongRead) index(c *Ctx) bool {
 	n, rest, _ := resp.ParseArray(l.raw)
 	name, rest, ok := resp.CutArg(rest)
@@ -62,10 +62,10 @@ func (l *LongRead) index(c *Ctx) bool {
 		if !ok || !c.Owned(slot) {
 			return false
 		}
-		if i < offloadThreshold {
+		if i < OffloadThreshold {
 			c.Args = append(c.Args, key)
 		}
-		if i < offloadThreshold || l.slots[slot] == nil {
+		if i < OffloadThreshold || l.slots[slot] == nil {
 			c.latches, c.latchedSlots = c.latches|c.KS.SetOf(slot), append(c.latchedSlots, slot)
 		}
 		if l.slots[slot] == nil {
@@ -126,7 +126,7 @@ func (l *LongRead) refresh(c *Ctx, slot uint16, worker bool) bool {
 			return true // only the event loop may delete it
 		}
 		if n == s.seen {
-			it, s.seen = c.lookupRead(r), n+1
+			it, s.seen = c.LookupRead(r), n+1
 		} else {
 			it = c.KS.Lookup(r, c.Now, 0)
 		}

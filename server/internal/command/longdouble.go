@@ -78,7 +78,7 @@ func parseLongDouble(s []byte) (*big.Float, bool) {
 		neg = s[0] == '-'
 		s = s[1:]
 	}
-	if is(s, "inf") || is(s, "infinity") {
+	if IsWord(s, "inf") || IsWord(s, "infinity") {
 		return new(big.Float).SetInf(neg), true
 	}
 	base := 10

@@ -5,11 +5,12 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 )
 
-var testTable = command.NewTable(admin.Rows())
+var testTable = all.NewTable(admin.Rows())
 
-// TestMain gives the internal tests the complete table. They cannot import admin, which imports this package.
+// TestMain gives the internal tests the complete table. They cannot import all and admin, which import this package.
 func TestMain(m *testing.M) {
 	command.UseTable(testTable)
 	m.Run()

@@ -52,15 +52,15 @@ func ParseMigration(args [][]byte) (m Migration, errText string) {
 func (m *Migration) parseOptions(args [][]byte) (keysAt int, errText string) {
 	for i := migrateOptionsAt; i < len(args); i++ {
 		switch arg, rest := args[i], args[i+1:]; {
-		case is(arg, "copy"):
+		case IsWord(arg, "copy"):
 			m.Copy = true
-		case is(arg, "replace"):
+		case IsWord(arg, "replace"):
 			m.Replace = true
-		case is(arg, "auth") && len(rest) >= 1:
+		case IsWord(arg, "auth") && len(rest) >= 1:
 			m.Auth, i = rest[:1], i+1
-		case is(arg, "auth2") && len(rest) >= 2:
+		case IsWord(arg, "auth2") && len(rest) >= 2:
 			m.Auth, i = rest[:2], i+2
-		case !is(arg, "keys"):
+		case !IsWord(arg, "keys"):
 			errText = resp.ErrSyntax
 		case len(args[migrateKeyAt]) > 0:
 			return 0, cmp.Or(errText, errMigrateKeys)
@@ -84,7 +84,7 @@ func migrateKeys(args [][]byte, dst []int) ([]int, error) {
 
 // migrateSecret looks only at the preceding words, so that it also hides the password of a malformed call.
 func migrateSecret(args [][]byte, i int) bool {
-	return i > migrateKeyAt && (is(args[i-1], "auth") || is(args[i-1], "auth2") || is(args[i-2], "auth2"))
+	return i > migrateKeyAt && (IsWord(args[i-1], "auth") || IsWord(args[i-1], "auth2") || IsWord(args[i-2], "auth2"))
 }
 
 func migrateRows() []*Row {

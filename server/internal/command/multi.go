@@ -20,7 +20,7 @@ func multiRows() []*Row {
 		},
 		{
 			Name: "watch", Arity: -2, Flags: flags | Fast | AllowBusy | ClusterWide, Op: OpWatch, ACL: []string{"transaction"}, Route: Local,
-			FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: []KeySpec{rangeSpec(KeyRO, 1, -1, 1)},
+			FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: []KeySpec{RangeSpec(KeyRO, 1, -1, 1)},
 			Group: "transactions", Since: "2.2.0", Complexity: "O(N) for N keys",
 			Summary: "Makes the next `EXEC` abort if any of the keys changes first.",
 			Params:  []Param{KeyParam("key", 0).Repeated()},

@@ -103,30 +103,32 @@ func (n *notifier) publish(slot uint16, channel, message []byte, undo *store.Und
 	}
 }
 
-// notify emits a keyspace event. The caller must hold the key's latch.
-func notify(c *Ctx, class store.EventClass, name string, r store.Ref) {
+// Notify emits a keyspace event. The caller must hold the key's latch.
+func Notify(c *Ctx, class store.EventClass, name string, r store.Ref) {
 	if c.KS.Events() != nil {
 		emitEvent(c, class, name, r)
 	}
 }
 
-// notifyWrite is notify, preceded by a "new" event if the key did not exist.
-func notifyWrite(c *Ctx, class store.EventClass, name string, r store.Ref, old store.Item) {
+// NotifyWrite is Notify, preceded by a "new" event if the key did not exist.
+func NotifyWrite(c *Ctx, class store.EventClass, name string, r store.Ref, old store.Item) {
 	if c.KS.Events() != nil {
 		emitWriteEvent(c, class, name, r, old)
 	}
 }
 
-// notifyRemoval is notify, followed by a "del" event if the collection became empty.
+// notifyRemoval is Notify, followed by a "del" event if the collection became empty.
 func notifyRemoval(c *Ctx, class store.EventClass, name string, r store.Ref, emptied bool) {
 	if c.KS.Events() != nil {
 		emitRemovalEvent(c, class, name, r, emptied)
 	}
 }
 
-func notifyNew(c *Ctx, r store.Ref) { notify(c, store.EventNew, "new", r) }
+// NotifyNew emits the event for a key that the command creates.
+func NotifyNew(c *Ctx, r store.Ref) { Notify(c, store.EventNew, "new", r) }
 
-func notifyDel(c *Ctx, r store.Ref) { notify(c, store.EventGeneric, "del", r) }
+// NotifyDel emits the event for a key that the command deletes.
+func NotifyDel(c *Ctx, r store.Ref) { Notify(c, store.EventGeneric, "del", r) }
 
 // notifyMiss emits "keymiss" if the item does not exist.
 func notifyMiss(c *Ctx, r store.Ref, it store.Item) {
@@ -135,32 +137,32 @@ func notifyMiss(c *Ctx, r store.Ref, it store.Item) {
 	}
 }
 
-// notifyStore emits the events for a command's destination key. An empty result deletes the key.
-func notifyStore(c *Ctx, row *Row, r store.Ref, old store.Item, empty bool) {
+// NotifyStore emits the events for a command's destination key. An empty result deletes the key.
+func NotifyStore(c *Ctx, row *Row, r store.Ref, old store.Item, empty bool) {
 	switch {
 	case c.KS.Events() == nil:
 	case !empty:
 		class, name := storeEvent(row)
 		emitWriteEvent(c, class, name, r, old)
 	case old.Exists():
-		notifyDel(c, r)
+		NotifyDel(c, r)
 	}
 }
 
 func storeEvent(row *Row) (class store.EventClass, name string) {
-	return cmp.Or(row.eventClass, store.EventZset), cmp.Or(row.event, row.Name)
+	return cmp.Or(row.EventClass, store.EventZset), cmp.Or(row.Event, row.Name)
 }
 
 func emitWriteEvent(c *Ctx, class store.EventClass, name string, r store.Ref, old store.Item) {
 	if !old.Exists() {
-		notifyNew(c, r)
+		NotifyNew(c, r)
 	}
 	emitEvent(c, class, name, r)
 }
 
 func emitRemovalEvent(c *Ctx, class store.EventClass, name string, r store.Ref, emptied bool) {
 	if emitEvent(c, class, name, r); emptied {
-		notifyDel(c, r)
+		NotifyDel(c, r)
 	}
 }
 

@@ -42,7 +42,7 @@ func EventRequest(row *Row, key []byte, change KeyChange) [][]byte {
 
 // emitRequestedEvents handles an [EventRequest].
 func emitRequestedEvents(c *Ctx) {
-	row, r, emptied := c.Table.index.find(c.Args[2]), c.ref(1), KeyChange(c.Args[3]) == KeyDeleted
+	row, r, emptied := c.Table.index.find(c.Args[2]), c.Ref(1), KeyChange(c.Args[3]) == KeyDeleted
 	if row == nil {
 		c.Out.Error(resp.ErrSyntax)
 		return
@@ -50,14 +50,14 @@ func emitRequestedEvents(c *Ctx) {
 	was := c.KS.Lookup(r, c.Now, 0)
 	switch renames := row.Edit == EditRename || row.Edit == EditRenameNX; {
 	case renames && emptied:
-		notify(c, store.EventGeneric, "rename_from", r)
+		Notify(c, store.EventGeneric, "rename_from", r)
 	case renames:
-		notifyNew(c, r)
-		notify(c, store.EventGeneric, "rename_to", r)
+		NotifyNew(c, r)
+		Notify(c, store.EventGeneric, "rename_to", r)
 	case row.Edit == EditCopy:
 		notifyCopy(c, r)
 	default:
-		notifyStore(c, row, r, was, emptied)
+		NotifyStore(c, row, r, was, emptied)
 	}
 	c.Out.OK()
 }

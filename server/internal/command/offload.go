@@ -14,8 +14,8 @@ import (
 //
 // A write that changes a large key in place has no such snapshot: see sliced.go.
 
-// offloadThreshold is the element count from which work is offloaded. It equals a few milliseconds of CPU time.
-const offloadThreshold = 1 << 14
+// OffloadThreshold is the element count from which work is offloaded. It equals a few milliseconds of CPU time.
+const OffloadThreshold = 1 << 14
 
 // elementOverhead is the approximate working memory per element in bytes, excluding two copies of its text.
 const elementOverhead = 128
@@ -46,7 +46,7 @@ func (c *Ctx) ZeroCopyBytes() int {
 
 // replyZeroCopy replies with a long string without copying it. It returns false if the item does not qualify.
 func replyZeroCopy(c *Ctx, it store.Item) bool {
-	if !it.Pinnable() || !worthOffloading(c, offloadThreshold) || c.Request.Origin != 0 {
+	if !it.Pinnable() || !worthOffloading(c, OffloadThreshold) || c.Request.Origin != 0 {
 		return false
 	}
 	val, unpin := c.KS.Pin(it)
@@ -56,10 +56,10 @@ func replyZeroCopy(c *Ctx, it store.Item) bool {
 	return true
 }
 
-// tryOffload reserves a worker for a read of the given number of elements from the keys in c.Args[first:end]. If it
+// TryOffload reserves a worker for a read of the given number of elements from the keys in c.Args[first:end]. If it
 // returns false, the handler must work inline. Requests with an ID are never offloaded, because their reply is recorded
 // when the handler returns. Older nodes send an ID even for SORT without STORE.
-func (c *Ctx) tryOffload(elements, first, end int) bool {
+func (c *Ctx) TryOffload(elements, first, end int) bool {
 	return c.Request.Origin == 0 && reserveOffload(c, elements, first, end)
 }
 
@@ -70,7 +70,7 @@ func reserveOffload(c *Ctx, elements, first, end int) bool {
 	}
 	n := int64(elements) * elementOverhead
 	for i := first; i < end; i++ {
-		if it := c.KS.Lookup(c.ref(i), c.Now, store.Expired); it.Exists() {
+		if it := c.KS.Lookup(c.Ref(i), c.Now, store.Expired); it.Exists() {
 			n += 2 * int64(it.Size())
 		}
 	}
@@ -82,12 +82,12 @@ func reserveOffload(c *Ctx, elements, first, end int) bool {
 }
 
 func worthOffloading(c *Ctx, elements int) bool {
-	return elements >= offloadThreshold && c.ReserveOffload != nil && c.mode == modeNormal
+	return elements >= OffloadThreshold && c.ReserveOffload != nil && c.mode == modeNormal
 }
 
-// offload schedules do on a worker, after tryOffload returned true. do holds no latches, so it must use only copied
+// Offload schedules do on a worker, after TryOffload returned true. do holds no latches, so it must use only copied
 // data, not the arguments or the keyspace. It replies through the Ctx that it receives.
-func (c *Ctx) offload(do func(c *Ctx)) { c.job.do = do }
+func (c *Ctx) Offload(do func(c *Ctx)) { c.job.do = do }
 
 // HasJob reports whether the last command produced a [Job] instead of a reply.
 func (c *Ctx) HasJob() bool { return c.job != nil }

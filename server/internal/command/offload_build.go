@@ -59,9 +59,9 @@ func buildResult(c *Ctx, slot uint16, t store.Type, n int, need func(i int) int,
 // memberCost bounds the block memory of a member of the given length, including a score and an index entry.
 func memberCost(bytes int) int { return 2 * store.BlocksFor(bytes+16) }
 
-// storePrepared stores the sorted set that a worker has prepared, and reports whether there was one.
-func storePrepared(c *Ctx, r store.Ref) bool {
-	switch v := preparedValue(c).(type) {
+// StorePrepared stores the sorted set that a worker has prepared, and reports whether there was one.
+func StorePrepared(c *Ctx, r store.Ref) bool {
+	switch v := PreparedValue(c).(type) {
 	case *builtValue:
 		storeBuilt(c, r, v)
 	case []store.Scored:
@@ -74,15 +74,15 @@ func storePrepared(c *Ctx, r store.Ref) bool {
 
 // prepareScored offloads building a sorted set. members must not point into the keyspace.
 func prepareScored(c *Ctx, slot uint16, members []store.Scored) {
-	offloadWrite(c, func(c *Ctx) any { return buildZset(c, slot, members) })
+	OffloadWrite(c, func(c *Ctx) any { return BuildZset(c, slot, members) })
 }
 
 // isLargeZset reports whether n members are enough to build incrementally, which implies the large encoding.
-func isLargeZset(c *Ctx, n int) bool { return n > max(offloadThreshold, c.KS.Thresholds().ZsetEntries) }
+func isLargeZset(c *Ctx, n int) bool { return n > max(OffloadThreshold, c.KS.Thresholds().ZsetEntries) }
 
 func isLargeSet(c *Ctx, n int) bool {
 	t := c.KS.Thresholds()
-	return n > max(offloadThreshold, t.SetEntries, t.SetIntset)
+	return n > max(OffloadThreshold, t.SetEntries, t.SetIntset)
 }
 
 // buildScored builds a sorted set from already sorted members.
@@ -97,9 +97,9 @@ func buildMembers(c *Ctx, slot uint16, n int, member func(i int) []byte) *builtV
 		func(to *store.Builder, i int) { to.AddMember(member(i)) })
 }
 
-// buildZset sorts members and returns a *builtValue, or nil if the shard is full. A small set is built only when it is
+// BuildZset sorts members and returns a *builtValue, or nil if the shard is full. A small set is built only when it is
 // stored, so the sorted members are returned instead.
-func buildZset(c *Ctx, slot uint16, members []store.Scored) any {
+func BuildZset(c *Ctx, slot uint16, members []store.Scored) any {
 	store.SortScored(members)
 	if !isLargeZset(c, len(members)) {
 		return members
@@ -122,7 +122,7 @@ func buildZset(c *Ctx, slot uint16, members []store.Scored) any {
 	return b
 }
 
-// buildSet is like buildZset for a set. It ignores the scores.
+// buildSet is like BuildZset for a set. It ignores the scores.
 func buildSet(c *Ctx, slot uint16, members []store.Scored) any {
 	if !isLargeSet(c, len(members)) {
 		return members
@@ -145,9 +145,9 @@ func buildSet(c *Ctx, slot uint16, members []store.Scored) any {
 	return b
 }
 
-// buildList is buildZset for the elements of a list.
+// buildList is BuildZset for the elements of a list.
 func buildList(c *Ctx, slot uint16, elems [][]byte) any {
-	if len(elems) < offloadThreshold || !c.KS.IsLargeList(len(elems), len(elems)) {
+	if len(elems) < OffloadThreshold || !c.KS.IsLargeList(len(elems), len(elems)) {
 		return elems
 	}
 	b := buildResult(c, slot, store.TypeList, len(elems), func(i int) int { return store.BlocksFor(len(elems[i])) },
@@ -183,14 +183,14 @@ func (b *builtValue) create(c *Ctx, r store.Ref, it store.Item, at int64) store.
 
 // storeBuilt overwrites the key with b, and replies with the number of members.
 func storeBuilt(c *Ctx, r store.Ref, b *builtValue) {
-	notifyStore(c, c.Row, r, c.KS.Lookup(r, c.Now, 0), false)
+	NotifyStore(c, c.Row, r, c.KS.Lookup(r, c.Now, 0), false)
 	putBuilt(c, r, b, 0)
 	c.Out.Int(int64(b.members))
 }
 
 // putBuilt stores and replicates b with the expiry at (Unix milliseconds, 0 for none).
 func putBuilt(c *Ctx, r store.Ref, b *builtValue, at int64) {
-	b.create(c, r, c.lookupWrite(r), at)
+	b.create(c, r, c.LookupWrite(r), at)
 	emitRestore(c, r, strconv.AppendInt(c.eff.num[:0], at, 10), b.payload, true)
 }
 

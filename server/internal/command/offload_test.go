@@ -9,7 +9,7 @@ import (
 
 // Offloaded commands must give the same replies as inline ones.
 func TestOffloadedReads(t *testing.T) {
-	const n = offloadThreshold + 100
+	const n = OffloadThreshold + 100
 	cl := newCluster(1)
 	fill := func(verb, key string, element func(i int) string) {
 		var b strings.Builder
@@ -124,7 +124,7 @@ func TestDifferenceOfManySources(t *testing.T) {
 
 // A worker that copies n sources must do O(n) version checks.
 func TestPreparingChecksEachSourceOnce(t *testing.T) {
-	const sources, members = 200, offloadThreshold/200 + 1
+	const sources, members = 200, OffloadThreshold/200 + 1
 	cl := newCluster(1)
 	line := "SUNIONSTORE {s}union"
 	for i := range sources {

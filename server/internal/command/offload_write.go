@@ -27,9 +27,9 @@ type Prepared struct {
 // inline. On a busy key it would otherwise restart forever.
 const MaxJobAttempts = 2
 
-// tryOffloadWrite reports whether a write over that many elements of the keys c.Args[first:end] may compute its result
-// without the latches, and reserves a worker if it needs one. If so, the caller must call offloadWrite.
-func (c *Ctx) tryOffloadWrite(elements, first, end int) bool {
+// TryOffloadWrite reports whether a write over that many elements of the keys c.Args[first:end] may compute its result
+// without the latches, and reserves a worker if it needs one. If so, the caller must call OffloadWrite.
+func (c *Ctx) TryOffloadWrite(elements, first, end int) bool {
 	if c.Prepared != nil && c.Prepared.tries >= MaxJobAttempts {
 		return false
 	}
@@ -38,17 +38,17 @@ func (c *Ctx) tryOffloadWrite(elements, first, end int) bool {
 
 // shouldUnlatch reports whether the work is large enough to release the latches, and slot locks make that safe.
 func shouldUnlatch(c *Ctx, elements int) bool {
-	return elements >= offloadThreshold && c.OwnsSlotLocks && len(c.latchedSlots) > 0 && c.mode <= modeTransaction && c.Dedup == nil && c.latches != allLatches &&
+	return elements >= OffloadThreshold && c.OwnsSlotLocks && len(c.latchedSlots) > 0 && c.mode <= modeTransaction && c.Dedup == nil && c.latches != allLatches &&
 		!slices.ContainsFunc(c.latchedSlots, func(slot uint16) bool { return !c.KS.IsTxnLocked(slot) })
 }
 
-// offloadWrite runs build on a worker, after tryOffloadWrite returned true. The handler must then return. When it runs
-// again, preparedValue returns build's result, which is nil on failure.
-func offloadWrite(c *Ctx, build func(c *Ctx) any) {
+// OffloadWrite runs build on a worker, after TryOffloadWrite returned true. The handler must then return. When it runs
+// again, PreparedValue returns build's result, which is nil on failure.
+func OffloadWrite(c *Ctx, build func(c *Ctx) any) {
 	offloadWriteFrom(c, func() keyVersions { return recordVersions(c, false) }, build)
 }
 
-// offloadWriteFrom is offloadWrite for a result that depends on the key versions that from returns.
+// offloadWriteFrom is OffloadWrite for a result that depends on the key versions that from returns.
 func offloadWriteFrom(c *Ctx, from func() keyVersions, build func(c *Ctx) any) {
 	if c.job == nil {
 		prepareUnlatched(c, c.latches, build, func() { c.invoke(c.Row) })
@@ -59,7 +59,7 @@ func offloadWriteFrom(c *Ctx, from func() keyVersions, build func(c *Ctx) any) {
 		p.tries += c.Prepared.tries
 	}
 	c.job.write = true
-	c.offload(func(c *Ctx) {
+	c.Offload(func(c *Ctx) {
 		c.Prepared = p
 		p.value = build(c)
 	})
@@ -79,21 +79,21 @@ func prepareUnlatched(c *Ctx, set store.LockSet, build func(c *Ctx) any, finish 
 	}
 }
 
-// preparedValue returns the worker's result, or nil if there is none or the keys may have changed. Call it after
+// PreparedValue returns the worker's result, or nil if there is none or the keys may have changed. Call it after
 // looking up the keys, because lookups delete expired keys.
-func preparedValue(c *Ctx) any {
+func PreparedValue(c *Ctx) any {
 	if c.Prepared == nil || !c.Prepared.versions.unchanged(c) {
 		return nil
 	}
 	return c.Prepared.value
 }
 
-// ifUnchanged lets a worker call fn under the latches of set. It returns false instead if a key has changed.
-func ifUnchanged(c *Ctx, set store.LockSet, fn func()) bool {
+// IfUnchanged lets a worker call fn under the latches of set. It returns false instead if a key has changed.
+func IfUnchanged(c *Ctx, set store.LockSet, fn func()) bool {
 	return ifKeysUnchanged(c, c.Prepared.versions, set, fn)
 }
 
-// ifKeysUnchanged is ifUnchanged for a subset of the command's keys.
+// ifKeysUnchanged is IfUnchanged for a subset of the command's keys.
 func ifKeysUnchanged(c *Ctx, keys keyVersions, set store.LockSet, fn func()) bool {
 	c.KS.Lock(set)
 	defer c.KS.Unlock(set)
@@ -104,14 +104,15 @@ func ifKeysUnchanged(c *Ctx, keys keyVersions, set store.LockSet, fn func()) boo
 	return true
 }
 
-// setUpWorker loads a command into a worker's Ctx, and returns the latches of its keys.
-func setUpWorker(c *Ctx, row *Row, args [][]byte) store.LockSet {
+// SetUpWorker loads a command into a worker's Ctx, and returns the latches of its keys.
+func SetUpWorker(c *Ctx, row *Row, args [][]byte) store.LockSet {
 	c.Row, c.Args = row, args
 	set, _ := c.lockSet(row) // the keys are already validated
 	return set
 }
 
-func copyArgs(c *Ctx) [][]byte {
+// CopyArgs returns a deep copy of the arguments, which a worker may keep.
+func CopyArgs(c *Ctx) [][]byte {
 	args := make([][]byte, len(c.Args))
 	for i := range args {
 		args[i] = bytes.Clone(c.Args[i])

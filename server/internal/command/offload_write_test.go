@@ -9,7 +9,7 @@ import (
 
 // An offloaded write must store the same result as an inline one, even if its keys change meanwhile.
 func TestOffloadedWrites(t *testing.T) {
-	const n = offloadThreshold + 100
+	const n = OffloadThreshold + 100
 	cl := newCluster(1)
 	var list, set, set2, ints, places strings.Builder
 	for i := range n {
@@ -132,7 +132,7 @@ func TestOffloadedWrites(t *testing.T) {
 
 // The worker, not the event loop, must copy the sources. It does so in batches, and gives up if a key changes.
 func TestSourcesAreCopiedInSteps(t *testing.T) {
-	const n = offloadThreshold + 100
+	const n = OffloadThreshold + 100
 	cl := newCluster(1)
 	var set, scored strings.Builder
 	for i := range n {
@@ -176,7 +176,7 @@ func TestSourcesAreCopiedInSteps(t *testing.T) {
 func TestSlotLockHolderReleasesLatches(t *testing.T) {
 	cl := newCluster(1)
 	var members strings.Builder
-	for i := range 2 * offloadThreshold {
+	for i := range 2 * OffloadThreshold {
 		fmt.Fprint(&members, " m", i)
 	}
 	cl.text("SADD from" + members.String())
@@ -197,7 +197,7 @@ func TestSlotLockHolderReleasesLatches(t *testing.T) {
 		if reply := cl.text(line); reply[0] == '-' || reruns == 0 {
 			t.Errorf("%s: %q; a result was prepared: %v", line, reply, reruns > 0)
 		}
-		if got, want := cl.text("SCARD to"), fmt.Sprintf(":%d\r\n", 2*offloadThreshold); got != want {
+		if got, want := cl.text("SCARD to"), fmt.Sprintf(":%d\r\n", 2*OffloadThreshold); got != want {
 			t.Errorf("%s: %q members", line, got)
 		}
 	}

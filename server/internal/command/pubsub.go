@@ -27,7 +27,7 @@ const ErrOldNodes = "ERR pub/sub is unavailable until all nodes are upgraded"
 
 func pubsubRows() []*Row {
 	const listens, sends = PubSub | NoScript | Loading | Stale | ClusterWide, PubSub | Loading | Stale | Fast | MayReplicate | ClusterWide
-	shards := []KeySpec{rangeSpec(KeyNotKey, 1, -1, 1)}
+	shards := []KeySpec{RangeSpec(KeyNotKey, 1, -1, 1)}
 	rows := []*Row{
 		{
 			Name: "publish", Arity: 3, Flags: sends | publishes, Fn: func(c *Ctx) { publishMessage(c, broker.Channel) },

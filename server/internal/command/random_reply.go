@@ -10,7 +10,7 @@ import (
 // Limits on the count and the bytes of a reply with repeats. Without them, as in Redis, one reply could exhaust memory.
 const (
 	maxRandomCount = 1 << 20
-	maxRandomBytes = maxString
+	maxRandomBytes = MaxString
 
 	randomCountNote = "Fails if `count` is below -1048576, or if a negative `count` would return more than 512 MB."
 )

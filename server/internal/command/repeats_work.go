@@ -42,6 +42,7 @@ const errRepeatedWork = "ERR the request repeats a large key too many times; rem
 // bytesPerElement is how many string bytes cost about as much CPU time as one element.
 const bytesPerElement = 64
 
-func rejectRepeatedStrings(c *Ctx, first, end int) bool {
+// RejectRepeatedStrings replies with an error and returns true if c.Args[first:end] names long strings too many times.
+func RejectRepeatedStrings(c *Ctx, first, end int) bool {
 	return rejectRepeatedKeys(c, first, end, func(n int) int { return c.stringSize(c.Args[first+n]) / bytesPerElement })
 }

@@ -23,7 +23,7 @@ func isRedis8Payload(payload []byte) bool {
 		return true
 	}
 	// Errors are left for the handler to report: a payload that has one causes no effect.
-	r := rdb.NewReader(payload[1:end], maxString)
+	r := rdb.NewReader(payload[1:end], MaxString)
 	switch rdb.Type(payload[0]) {
 	case rdb.TypeValkeyHash, rdb.TypeHashListpackExPreGA, rdb.TypeStreamListpacks4, rdb.TypeStreamListpacks5:
 		return true

@@ -18,9 +18,9 @@ type payloadError string
 // restoredValue decodes a payload whose strings may total limit bytes. It returns nil after an error reply, or if it
 // offloaded the work.
 func restoredValue(c *Ctx, payload []byte, limit int) restored {
-	prepared := preparedValue(c)
+	prepared := PreparedValue(c)
 	if prepared == nil {
-		if len(payload) >= longArgument && c.Prepared == nil && c.tryOffloadWrite(len(payload)/payloadBytesPerElement, 0, 0) {
+		if len(payload) >= longArgument && c.Prepared == nil && c.TryOffloadWrite(len(payload)/payloadBytesPerElement, 0, 0) {
 			slot := c.Slot // payload needs no copy: only requests that own their buffer are offloaded
 			offloadWriteFrom(c, func() keyVersions { return keyVersions{} }, func(c *Ctx) any { return buildPayload(c, slot, payload, limit) })
 			return nil
@@ -60,7 +60,7 @@ func buildPayload(c *Ctx, slot uint16, payload []byte, limit int) any {
 			b = buildScored(c, slot, v.members)
 		}
 	case *restoredHash:
-		if f := v.fields; !v.ex && len(f) > max(offloadThreshold, c.KS.Thresholds().HashEntries) {
+		if f := v.fields; !v.ex && len(f) > max(OffloadThreshold, c.KS.Thresholds().HashEntries) {
 			b = buildResult(c, slot, store.TypeHash, len(f), func(i int) int { return memberCost(len(f[i].Name) + len(f[i].Value)) },
 				func(to *store.Builder, i int) { to.AddField(f[i]) })
 		}
@@ -83,7 +83,7 @@ func emitRestore(c *Ctx, r store.Ref, at, payload []byte, large bool) {
 
 // LongPayload returns the payload of a large RESTORE effect, or nil.
 func LongPayload(args [][]byte) []byte {
-	if len(args) < 4 || len(args[3]) < longArgument || !is(args[0], "restore") {
+	if len(args) < 4 || len(args[3]) < longArgument || !IsWord(args[0], "restore") {
 		return nil
 	}
 	return args[3]

@@ -26,7 +26,7 @@ func TestOffloadedRestore(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
 	var members, pairs strings.Builder
-	for i := range uint64(offloadThreshold + 4000) {
+	for i := range uint64(OffloadThreshold + 4000) {
 		name := fmt.Sprintf("%x%x%x%x", i*0x9e3779b97f4a7c15, i*0xc2b2ae3d27d4eb4f, i*0x165667b19e3779f9, ^i*0xd6e8feb86659fd93)
 		fmt.Fprint(&members, " ", name)
 		fmt.Fprint(&pairs, " ", i%100, ".", i, " ", name)

@@ -1,14 +1,3 @@
-// Package command defines the command table and executes Redis commands against a node's keyspace.
-//
-// Each command is one [Row] of the [Table]. The row determines arity errors, routing, latching, how the command is
-// split across primaries, out-of-memory handling, the output of COMMAND, and docs/reference/commands.md. There is no
-// other list of commands. The package does no network I/O: its callers route requests and replicate effects.
-//
-// A latch is the mutex of a keyspace shard, held briefly. A slot lock belongs to a distributed transaction, and lasts
-// across round trips. An effect is a deterministic command that makes a replica repeat a change (see effect.go).
-//
-// Handlers run on an event loop under the latches of their keys. They must not block or retain their arguments, and
-// must emit an effect for every change. Long work is offloaded (see offload.go).
 package command
 
 import "github.com/ringcache/ringcache/server/internal/storage/store"
@@ -80,6 +69,8 @@ const (
 	TimeoutMillis  // the timeout of a Blocking row is in milliseconds, not seconds
 	SysCmd         // COMMAND DOCS marks it as a system command
 	AlwaysNotifies // with StoresResult: emits its keyspace event even if the destination does not change
+	Amplifies      // a short call can allocate any amount of memory
+	Superlinear    // the work can far exceed the size of the keys and arguments
 
 	allSlots           // locks all slots, whatever its keys
 	scripted           // runs a script or a function
@@ -89,8 +80,6 @@ const (
 	pairedArgs         // keys and values alternate after the name
 	sorts              // may read keys that its BY and GET patterns name
 	pipelineGroup      // the internal request that carries a pipelined group
-	amplifies          // a short call can allocate any amount of memory
-	Superlinear        // the work can far exceed the size of the keys and arguments
 	sliced             // may remove many elements in slices
 	reclaims           // expiry and eviction are replicated as this command
 	overwritesFirstKey // replaces its first key, although its key spec, as in Redis, says that it also reads it
@@ -253,8 +242,8 @@ type Effect struct {
 	addsAt  uint8 // position of the key that gets elements for which clients may be blocked, or 0
 
 	// The keyspace event for a StoresResult destination. The defaults are EventZset and the command's name.
-	eventClass store.EventClass
-	event      string
+	EventClass store.EventClass
+	Event      string
 }
 
 type keyMode uint8
@@ -294,7 +283,7 @@ func (r *Row) RunsScript() bool { return r.Has(scripted) }
 func (r *Row) CallsFunction() bool { return r.Has(callsFunction) }
 
 // HasUnboundedWork reports whether a call can take long even if its keys and arguments are small.
-func (r *Row) HasUnboundedWork() bool { return r.Flags&(amplifies|Superlinear) != 0 }
+func (r *Row) HasUnboundedWork() bool { return r.Flags&(Amplifies|Superlinear) != 0 }
 
 // Has reports whether the row carries all of the flags f.
 func (r *Row) Has(f Flag) bool { return r.Flags&f == f }

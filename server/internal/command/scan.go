@@ -52,13 +52,13 @@ func (o *scanOptions) parse(c *Ctx, i int, extra string) (ok bool) {
 	o.count = scanCount
 	for ; i < len(c.Args); i += 2 {
 		switch arg := c.Args[i]; {
-		case extra == "noscores" && is(arg, extra):
+		case extra == "noscores" && IsWord(arg, extra):
 			o.noScores = true
 			i-- // it has no value
 		case i+1 == len(c.Args):
 			c.Out.Error(resp.ErrSyntax)
 			return false
-		case is(arg, "count"):
+		case IsWord(arg, "count"):
 			if o.count, ok = IntArg(c, i+1); !ok {
 				return false
 			}
@@ -66,12 +66,12 @@ func (o *scanOptions) parse(c *Ctx, i int, extra string) (ok bool) {
 				c.Out.Error(resp.ErrSyntax)
 				return false
 			}
-		case is(arg, "match"):
+		case IsWord(arg, "match"):
 			o.pattern = c.Args[i+1]
 			if string(o.pattern) == "*" {
 				o.pattern = nil
 			}
-		case extra == "type" && is(arg, extra):
+		case extra == "type" && IsWord(arg, extra):
 			o.typeName = c.Args[i+1]
 		default:
 			c.Out.Error(resp.ErrSyntax)
@@ -83,7 +83,7 @@ func (o *scanOptions) parse(c *Ctx, i int, extra string) (ok bool) {
 
 // parseCursor parses a number like Redis's strtoul: a sign is allowed, and the text ends at a NUL.
 func parseCursor(b []byte) (uint64, bool) {
-	s := cstring(b)
+	s := CString(b)
 	if s == "" {
 		return 0, true
 	}
@@ -99,7 +99,7 @@ func parseCursor(b []byte) (uint64, bool) {
 }
 
 func (o *scanOptions) matches(it store.Item) bool {
-	return (o.pattern == nil || glob.Match(o.pattern, it.Key())) && (o.typeName == nil || is(o.typeName, it.Type().String()))
+	return (o.pattern == nil || glob.Match(o.pattern, it.Key())) && (o.typeName == nil || IsWord(o.typeName, it.Type().String()))
 }
 
 // ownsSlot reports whether this node is the primary of slot.
@@ -239,7 +239,7 @@ func scanHead(part []byte) (frontier uint64, body []byte, ok bool) {
 // scanIsSlow reports whether a call's COUNT is too large for an event loop.
 func scanIsSlow(args [][]byte) bool {
 	for i := 2; i+1 < len(args); i += 2 {
-		if is(args[i], "count") {
+		if IsWord(args[i], "count") {
 			if n, ok := store.ParseInt(args[i+1]); ok && n > scanSlow { // COUNT may be given several times
 				return true
 			}

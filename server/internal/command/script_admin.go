@@ -38,7 +38,7 @@ func scriptRow() *Row {
 			Logging: Logging{Action: LoggedAs("script-flush", 2)}, Authorization: Authorization{NeedsLease: EveryCall},
 			Summary: "Empties the script cache.", History: [][2]string{{"6.2.0", "Accepts `ASYNC` and `SYNC`."}}, Params: modes,
 			Fn: func(c *Ctx) {
-				if len(c.Args) > 3 || len(c.Args) == 3 && !is(c.Args[2], "sync") && !is(c.Args[2], "async") {
+				if len(c.Args) > 3 || len(c.Args) == 3 && !IsWord(c.Args[2], "sync") && !IsWord(c.Args[2], "async") {
 					c.Out.Error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 					return
 				}
@@ -61,9 +61,9 @@ func scriptRow() *Row {
 			Params:  []Param{OneOf("mode", TokenParam("yes", "YES"), TokenParam("sync", "SYNC"), TokenParam("no", "NO"))},
 			Fn: func(c *Ctx) {
 				switch {
-				case is(c.Args[2], "no"):
+				case IsWord(c.Args[2], "no"):
 					c.Out.OK()
-				case is(c.Args[2], "yes"), is(c.Args[2], "sync"):
+				case IsWord(c.Args[2], "yes"), IsWord(c.Args[2], "sync"):
 					c.Out.Error("ERR script debugging is not supported; only SCRIPT DEBUG NO is accepted")
 				default:
 					c.Out.Error("ERR Use SCRIPT DEBUG YES/SYNC/NO")

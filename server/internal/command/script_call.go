@@ -17,7 +17,7 @@ const (
 )
 
 func errNoBlock(name []byte) string {
-	return OneLine("ERR " + cstring(name) + " command is not allowed with BLOCK option from scripts")
+	return OneLine("ERR " + CString(name) + " command is not allowed with BLOCK option from scripts")
 }
 
 // Call runs a command for the script engine.

@@ -145,7 +145,7 @@ func encodedName(kind internalKind) []byte {
 
 // AllocatesUnbounded reports whether a short call can allocate any amount of memory.
 func (r *Row) AllocatesUnbounded() bool {
-	return r.Has(amplifies) || r.Has(DenyOOM) && (r.ExtraBytes != nil || r.Has(StoresResult))
+	return r.Has(Amplifies) || r.Has(DenyOOM) && (r.ExtraBytes != nil || r.Has(StoresResult))
 }
 
 // txnScriptState lets a transaction on an event loop roll back and restart if one of its scripts runs too long.

@@ -33,7 +33,7 @@ func replyPeek(c *Ctx) {
 		writeStrings(c, args)
 	}
 	for i := 2; i < len(c.Args); i++ {
-		r, at := c.ref(i), len(c.Out.B)
+		r, at := c.Ref(i), len(c.Out.B)
 		n = 1
 		switch it := c.KS.Lookup(r, c.Now, store.Hide); {
 		case !it.Exists():

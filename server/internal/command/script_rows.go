@@ -22,7 +22,7 @@ func scriptRows() []*Row {
 			if flags&Write == 0 {
 				notes = "We cannot tell how the keys will be used so we assume the worst, RO and ACCESS"
 			}
-			spec = spec.withNotes(notes)
+			spec = spec.WithNotes(notes)
 		}
 		return &Row{
 			Name: name, Arity: -3, Flags: flags | scripted, Keys: scriptKeys, ACL: []string{"scripting"}, Specs: []KeySpec{spec},

@@ -86,7 +86,7 @@ func setInterCard(c *Ctx) {
 	end := 2 + int(keys)
 	limit := int64(0)
 	for i := end; i < len(c.Args); i += 2 {
-		if !is(c.Args[i], "limit") || i+1 == len(c.Args) {
+		if !IsWord(c.Args[i], "limit") || i+1 == len(c.Args) {
 			c.Out.Error(resp.ErrSyntax)
 			return
 		}
@@ -256,16 +256,16 @@ func setDiff(c *Ctx) {
 
 // storeSet overwrites the key in argument 1 with b, or deletes it if b is empty, and replies with the cardinality.
 func storeSet(c *Ctx, b *store.SetBuilder) {
-	r := c.ref(1)
+	r := c.Ref(1)
 	n := b.Len()
-	it := c.lookupWrite(r)
-	notifyStore(c, c.Row, r, it, n == 0)
+	it := c.LookupWrite(r)
+	NotifyStore(c, c.Row, r, it, n == 0)
 	if n > 0 {
-		emitValue(c, r, b.Store(r, it, 0, c.Now))
+		EmitValue(c, r, b.Store(r, it, 0, c.Now))
 	} else {
 		b.Discard()
 		if it.Exists() {
-			c.del(r, it)
+			c.Del(r, it)
 		}
 	}
 	c.Out.Int(int64(n))

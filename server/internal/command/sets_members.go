@@ -9,9 +9,9 @@ import (
 
 // setToChange opens the set in argument i for writing, or replies with WRONGTYPE. A missing key is an empty set.
 func setToChange(c *Ctx, i int) (s store.Set, r store.Ref, ok bool) {
-	r = c.ref(i)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeSet) {
+	r = c.Ref(i)
+	it := c.LookupWrite(r)
+	if RejectWrongType(c, it, store.TypeSet) {
 		return s, r, false
 	}
 	return c.KS.OpenSet(r, it, c.Now), r, true
@@ -19,8 +19,8 @@ func setToChange(c *Ctx, i int) (s store.Set, r store.Ref, ok bool) {
 
 // setToRead is setToChange for reading.
 func setToRead(c *Ctx, i int) (m store.Members, ok bool) {
-	it := c.lookupRead(c.ref(i))
-	if wrongType(c, it, store.TypeSet) {
+	it := c.LookupRead(c.Ref(i))
+	if RejectWrongType(c, it, store.TypeSet) {
 		return m, false
 	}
 	return store.MembersOf(it), true
@@ -34,7 +34,7 @@ func setAdd(c *Ctx) {
 	}
 	was := s.Item()
 	if s.Expect(len(c.Args) - 2) {
-		markChanged(c)
+		MarkChanged(c)
 	}
 	added := int64(0)
 	for _, member := range c.Args[2:] {
@@ -43,8 +43,8 @@ func setAdd(c *Ctx) {
 		}
 	}
 	if added > 0 {
-		markChanged(c)
-		notifyWrite(c, store.EventSet, "sadd", r, was)
+		MarkChanged(c)
+		NotifyWrite(c, store.EventSet, "sadd", r, was)
 	}
 	c.Out.Int(added)
 }
@@ -60,7 +60,7 @@ func setRemove(c *Ctx) {
 		if !s.Remove(member) {
 			continue
 		}
-		markChanged(c)
+		MarkChanged(c)
 		if removed++; s.Len() == 0 {
 			c.KS.Delete(r, s.Item())
 			break
@@ -128,15 +128,15 @@ var (
 
 // setMove implements SMOVE.
 func setMove(c *Ctx) {
-	from, to := c.ref(1), c.ref(2)
-	it := c.lookupWrite(from)
+	from, to := c.Ref(1), c.Ref(2)
+	it := c.LookupWrite(from)
 	if !it.Exists() {
-		c.lookupWrite(to) // expires the destination if it is due
+		c.LookupWrite(to) // expires the destination if it is due
 		c.Out.Int(0)
 		return
 	}
 	same := string(from.Key()) == string(to.Key())
-	if wrongType(c, it, store.TypeSet) || !same && wrongType(c, c.lookupWrite(to), store.TypeSet) {
+	if RejectWrongType(c, it, store.TypeSet) || !same && RejectWrongType(c, c.LookupWrite(to), store.TypeSet) {
 		return
 	}
 	member := c.Args[3]
@@ -153,12 +153,12 @@ func setMove(c *Ctx) {
 	if s.Len() == 0 {
 		c.KS.Delete(from, s.Item())
 	}
-	c.emit(from.Slot, from.DB, sremName, from.Key(), member)
-	was := c.lookupWrite(to)
+	c.Emit(from.Slot, from.DB, sremName, from.Key(), member)
+	was := c.LookupWrite(to)
 	d := c.KS.OpenSet(to, was, c.Now)
 	if d.Add(member) {
-		c.emit(to.Slot, to.DB, saddName, to.Key(), member)
-		notifyWrite(c, store.EventSet, "sadd", to, was)
+		c.Emit(to.Slot, to.DB, saddName, to.Key(), member)
+		NotifyWrite(c, store.EventSet, "sadd", to, was)
 	}
 	c.Out.Int(1)
 }
@@ -203,13 +203,13 @@ func setPop(c *Ctx) {
 		popMany(c, r, &s, 1)
 	case len(c.Args) == 2:
 		c.element(c.KS.RandomMember(&s.Members))
-		c.replicateByValue()
-		c.del(r, s.Item())
+		c.ReplicateByValue()
+		c.Del(r, s.Item())
 	case count == 0 || size == 0:
 		c.Out.Set(0)
 	case count >= int64(size):
-		c.replicateByValue()
-		c.del(r, replySetInSlices(c, r, &s))
+		c.ReplicateByValue()
+		c.Del(r, replySetInSlices(c, r, &s))
 	default:
 		c.Out.Set(int(count))
 		inSlices(c, r, s.Item(), int(count), func(it store.Item, n int) {
@@ -222,7 +222,7 @@ func setPop(c *Ctx) {
 // replySetInSlices replies with all members, and returns the set's current item.
 func replySetInSlices(c *Ctx, r store.Ref, s *store.Set) store.Item {
 	left := s.Len()
-	if left < offloadThreshold {
+	if left < OffloadThreshold {
 		replySet(c, &s.Members)
 		return s.Item()
 	}
@@ -240,7 +240,7 @@ func replySetInSlices(c *Ctx, r store.Ref, s *store.Set) store.Item {
 // popMany pops count members, which must be fewer than the set has.
 func popMany(c *Ctx, r store.Ref, s *store.Set, count int) {
 	rebuilds := s.PopRebuilds(count)
-	c.replicateByValue()
+	c.ReplicateByValue()
 	for count > 0 {
 		n := count
 		if !rebuilds {
@@ -249,7 +249,7 @@ func popMany(c *Ctx, r store.Ref, s *store.Set, count int) {
 		from := len(c.Out.B)
 		s.Pop(n, c.element)
 		if count -= n; rebuilds {
-			emitValue(c, r, s.Item())
+			EmitValue(c, r, s.Item())
 		} else if c.KS.HasSink() {
 			emitPopped(c, r, c.Out.B[from:])
 		}
@@ -265,7 +265,7 @@ func emitPopped(c *Ctx, r store.Ref, replies []byte) {
 		args = append(args, member)
 		replies = replies[n:]
 	}
-	c.emit(r.Slot, r.DB, args...)
+	c.Emit(r.Slot, r.DB, args...)
 	clear(args)
 	c.popArgs = args[:0]
 }

@@ -24,7 +24,7 @@ const (
 // restartSliced sets the outcome NeedsTransaction if a write of n elements should leave the event loop. The handler
 // must then return, having changed nothing and written no reply.
 func restartSliced(c *Ctx, n int) bool {
-	if n < offloadThreshold || c.mode != modeNormal || !c.Row.Has(sliced) || c.MayRestart == nil || !c.MayRestart() {
+	if n < OffloadThreshold || c.mode != modeNormal || !c.Row.Has(sliced) || c.MayRestart == nil || !c.MayRestart() {
 		return false
 	}
 	c.needsTxn = true
@@ -36,7 +36,7 @@ func restartSliced(c *Ctx, n int) bool {
 // stale if the last call has replaced it. If the transaction is being rolled back, it skips the remaining calls.
 func inSlices(c *Ctx, r store.Ref, it store.Item, total int, do func(it store.Item, n int)) store.Item {
 	left := total
-	for ; total >= offloadThreshold && left > lastSliceElements; left -= sliceElements {
+	for ; total >= OffloadThreshold && left > lastSliceElements; left -= sliceElements {
 		do(it, sliceElements)
 		goOn := !shouldUnlatch(c, total) || pauseUnlatched(c)
 		if it = c.KS.Lookup(r, c.Now, store.Expired); !goOn {

@@ -9,7 +9,7 @@ import (
 // A long write leaves the event loop untouched. In a transaction it releases the latch between slices, and can be
 // rolled back at any of them.
 func TestSlicedWrites(t *testing.T) {
-	const size = offloadThreshold + 3000
+	const size = OffloadThreshold + 3000
 	cl := newCluster(1)
 	c, slot := cl.nodes[0], testSlot([]byte("{s}"))
 	var members, pairs strings.Builder

@@ -9,7 +9,7 @@ func sortRows() []*Row {
 		Name: "sort", Flags: Write | DenyOOM | StoresResult | MovableKeys | sorts, Since: "1.0.0",
 		Summary: "Sorts a list, set or sorted set, and returns or stores the result.",
 		Keys:    sortKeys,
-		Effect:  Effect{eventClass: store.EventList, event: "sortstore", ExtraBytes: copyCost}, Fn: runSort,
+		Effect:  Effect{EventClass: store.EventList, Event: "sortstore", ExtraBytes: CopyCost}, Fn: runSort,
 	})
 	r.Specs = append(r.Specs, KeySpec{
 		Notes: "The key after `STORE`, at any position",
@@ -41,7 +41,7 @@ func sortRow(r Row) *Row {
 		Param{Name: "by-pattern", Display: "pattern", Type: TypePattern, Spec: 1}.WithToken("BY").Opt(),
 		BlockParam("limit", IntParam("offset"), IntParam("count")).WithToken("LIMIT").Opt(),
 		Param{Name: "get-pattern", Display: "pattern", Type: TypePattern, Spec: 1, MultipleToken: true}.WithToken("GET").Opt().Repeated(),
-		orderParam(),
+		OrderParam(),
 		TokenParam("sorting", "ALPHA").Opt(),
 	}
 	r.Note = "`ALPHA` compares bytes and ignores the locale."
@@ -53,11 +53,11 @@ func sortStoreKey(args [][]byte) (pos []int) {
 	at := 0
 	for i := 2; i < len(args); i++ {
 		switch left := len(args) - i - 1; {
-		case is(args[i], "limit"):
+		case IsWord(args[i], "limit"):
 			i += 2
-		case is(args[i], "get"), is(args[i], "by"):
+		case IsWord(args[i], "get"), IsWord(args[i], "by"):
 			i++
-		case is(args[i], "store") && left > 0:
+		case IsWord(args[i], "store") && left > 0:
 			i++ // skip the key, which may be spelled like a keyword
 			at = i
 		}
@@ -97,11 +97,11 @@ func (t *Table) NeedsUndeclaredKeys(row *Row, args [][]byte, slotOf func(key []b
 	}
 	for i := 2; i < len(args)-1; i++ {
 		switch {
-		case is(args[i], "limit"):
+		case IsWord(args[i], "limit"):
 			i += 2
-		case is(args[i], "store"):
+		case IsWord(args[i], "store"):
 			i++
-		case is(args[i], "get"), is(args[i], "by"):
+		case IsWord(args[i], "get"), IsWord(args[i], "by"):
 			i++
 			if p := parseSortPattern(args[i]); !p.within(args[1], slotOf) {
 				return true

@@ -19,13 +19,13 @@ func SortRefusal(user *acl.User, row *Row, args [][]byte) string {
 func firstSortLookup(args [][]byte) string {
 	for i := 2; i < len(args)-1; i++ {
 		switch {
-		case is(args[i], "get"):
+		case IsWord(args[i], "get"):
 			return "GET"
-		case is(args[i], "by") && parseSortPattern(args[i+1]).star:
+		case IsWord(args[i], "by") && parseSortPattern(args[i+1]).star:
 			return "BY"
-		case is(args[i], "by"), is(args[i], "store"):
+		case IsWord(args[i], "by"), IsWord(args[i], "store"):
 			i++
-		case is(args[i], "limit"):
+		case IsWord(args[i], "limit"):
 			i += 2
 		}
 	}

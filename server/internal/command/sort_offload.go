@@ -11,9 +11,9 @@ func (s *sorter) offloadStore(c *Ctx, first, end int) {
 
 // offloadLoadAndStore is offloadStore for a SORT that reads no other keys. The worker also loads the elements.
 func (s *sorter) offloadLoadAndStore(c *Ctx, size, first, end int) {
-	row, args, slot := c.Row, copyArgs(c), c.SlotOf(c.Args[s.dest])
-	offloadWrite(c, func(c *Ctx) any {
-		if !s.loadIncrementally(c, setUpWorker(c, row, args), size) {
+	row, args, slot := c.Row, CopyArgs(c), c.SlotOf(c.Args[s.dest])
+	OffloadWrite(c, func(c *Ctx) any {
+		if !s.loadIncrementally(c, SetUpWorker(c, row, args), size) {
 			return nil
 		}
 		return s.build(c, slot, first, end)
@@ -27,9 +27,9 @@ func (s *sorter) loadIncrementally(c *Ctx, locks store.LockSet, size int) bool {
 		s.order = append(s.order, len(s.elems))
 		s.elems = append(s.elems, sortElem{elem: s.clone(e)})
 	}
-	for r, from := c.ref(1), uint64(0); len(s.elems) < size; {
+	for r, from := c.Ref(1), uint64(0); len(s.elems) < size; {
 		exists := false
-		ok := ifUnchanged(c, locks, func() {
+		ok := IfUnchanged(c, locks, func() {
 			it := c.KS.Lookup(r, 0, store.Expired)
 			switch n, _ := sortSize(it); {
 			case n != size: // a handoff may delete the key without changing its version
@@ -60,13 +60,13 @@ func (s *sorter) build(c *Ctx, slot uint16, first, end int) any {
 	return nil
 }
 
-// storePrepared stores the list that a worker has prepared, and reports whether there was one.
+// StorePrepared stores the list that a worker has prepared, and reports whether there was one.
 func (s *sorter) storePrepared(c *Ctx) bool {
-	switch v := preparedValue(c).(type) {
+	switch v := PreparedValue(c).(type) {
 	case *builtValue:
-		r := c.ref(s.dest)
-		it := c.lookupWrite(r)
-		notifyStore(c, c.Row, r, it, false)
+		r := c.Ref(s.dest)
+		it := c.LookupWrite(r)
+		NotifyStore(c, c.Row, r, it, false)
 		deleteIfExists(c, r, it)
 		putBuilt(c, r, v, 0)
 		c.Out.Int(int64(v.members))

@@ -1,15 +1,15 @@
 package command
 
-// partialSort sorts just enough to put a[from] through a[to] in their final positions. Clients can see the order of
+// PartialSort sorts just enough to put a[from] through a[to] in their final positions. Clients can see the order of
 // equal elements, so it follows Redis's pqsort step by step: the quicksort of Bentley and McIlroy, "Engineering a Sort
 // Function" (1993), skipping partitions outside the range.
-func partialSort[T any](a []T, from, to int, cmp func(x, y *T) int) {
+func PartialSort[T any](a []T, from, to int, cmp func(x, y *T) int) {
 	for len(a) >= insertionBelow {
 		swapAt(a, 0, pivot(a, cmp))
 		less, greater := partition(a, cmp)
 		n := len(a)
 		if less > 1 && from < less && to >= 0 {
-			partialSort(a[:less], from, to, cmp)
+			PartialSort(a[:less], from, to, cmp)
 		}
 		if greater <= 1 || to < n-greater || from >= n {
 			return

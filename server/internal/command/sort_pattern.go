@@ -65,7 +65,7 @@ func (s *sorter) lookupPattern(c *Ctx, p *sortPattern, elem []byte) (val store.E
 		}
 	}
 	r := c.KS.Ref(slot, c.DB, s.key)
-	switch it := c.lookupRead(r); {
+	switch it := c.LookupRead(r); {
 	case !it.Exists():
 	case p.field != nil && it.Type() == store.TypeHash:
 		h := c.KS.Hash(r, it, c.Now, c.Applying())

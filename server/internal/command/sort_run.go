@@ -79,15 +79,15 @@ func (s *sorter) parse(c *Ctx) bool {
 	s.scripted = c.mode == modeScript
 	for i := 2; i < len(c.Args); i++ {
 		switch arg, left := c.Args[i], len(c.Args)-i-1; {
-		case is(arg, "asc"):
+		case IsWord(arg, "asc"):
 			s.desc = false
-		case is(arg, "desc"):
+		case IsWord(arg, "desc"):
 			s.desc = true
 		case c.OwnsSlotLocks && string(arg) == sortedForScript:
 			s.scripted = true
-		case is(arg, "alpha"):
+		case IsWord(arg, "alpha"):
 			s.alpha = true
-		case is(arg, "limit") && left >= 2:
+		case IsWord(arg, "limit") && left >= 2:
 			var ok, ok2 bool
 			if s.offset, ok = IntArg(c, i+1); !ok {
 				return false
@@ -96,10 +96,10 @@ func (s *sorter) parse(c *Ctx) bool {
 				return false
 			}
 			i += 2
-		case is(arg, "store") && left >= 1 && c.Row.Has(Write):
+		case IsWord(arg, "store") && left >= 1 && c.Row.Has(Write):
 			i++
 			s.dest = i
-		case is(arg, "by") && left >= 1:
+		case IsWord(arg, "by") && left >= 1:
 			i++
 			s.by, s.byGiven = parseSortPattern(c.Args[i]), true
 			if !s.by.star {
@@ -108,7 +108,7 @@ func (s *sorter) parse(c *Ctx) bool {
 				c.Out.Error("ERR BY option of SORT denied in Cluster mode.")
 				return false
 			}
-		case is(arg, "get") && left >= 1:
+		case IsWord(arg, "get") && left >= 1:
 			i++
 			p := parseSortPattern(c.Args[i])
 			if !patternAllowed(c, &p, c.Args[1]) {
@@ -125,9 +125,9 @@ func (s *sorter) parse(c *Ctx) bool {
 }
 
 func (s *sorter) run(c *Ctx) {
-	r := c.ref(1)
+	r := c.Ref(1)
 	s.slot = r.Slot
-	it := c.lookupRead(r)
+	it := c.LookupRead(r)
 	size, ok := sortSize(it)
 	if !ok {
 		c.Out.Error(resp.ErrWrongType)
@@ -140,7 +140,7 @@ func (s *sorter) run(c *Ctx) {
 	if size > 0 && len(s.get) > 1 && s.rejectRepeatedPatterns(c, end-first, it.Size()/size) {
 		return
 	}
-	if s.dest > 0 && !s.byGiven && !s.mustRunInline() && c.tryOffloadWrite(size, 1, 2) {
+	if s.dest > 0 && !s.byGiven && !s.mustRunInline() && c.TryOffloadWrite(size, 1, 2) {
 		s.offloadLoadAndStore(c, size, first, end)
 		return
 	}
@@ -158,10 +158,10 @@ func (s *sorter) run(c *Ctx) {
 	}
 	switch {
 	case s.mustRunInline():
-	case s.dest == 0 && c.tryOffload(size, 1, 2):
+	case s.dest == 0 && c.TryOffload(size, 1, 2):
 		s.offloadReply(c, first, end)
 		return
-	case s.dest > 0 && c.tryOffloadWrite(size, 1, 2):
+	case s.dest > 0 && c.TryOffloadWrite(size, 1, 2):
 		s.offloadStore(c, first, end)
 		return
 	}
@@ -169,7 +169,7 @@ func (s *sorter) run(c *Ctx) {
 }
 
 func (s *sorter) offloadReply(c *Ctx, first, end int) {
-	c.offload(func(c *Ctx) { s.finish(c, first, end) })
+	c.Offload(func(c *Ctx) { s.finish(c, first, end) })
 }
 
 const errSortScores = "ERR One or more scores can't be converted into double"
@@ -272,7 +272,7 @@ func (s *sorter) sort(first, end int) {
 	switch {
 	case end <= first:
 	case s.byGiven && end-first < len(s.elems):
-		partialSort(s.order, first, end-1, func(i, j *int) int { return s.compare(&s.elems[*i], &s.elems[*j]) })
+		PartialSort(s.order, first, end-1, func(i, j *int) int { return s.compare(&s.elems[*i], &s.elems[*j]) })
 	default:
 		slices.SortFunc(s.order, func(i, j int) int {
 			if order := s.compare(&s.elems[i], &s.elems[j]); order != 0 {
@@ -292,7 +292,7 @@ func (s *sorter) compare(x, y *sortElem) (order int) {
 	case !s.alpha || !s.byGiven:
 		order = bytes.Compare(x.elem, y.elem)
 	case x.by == nil || y.by == nil:
-		order = countTrue(x.by != nil) - countTrue(y.by != nil)
+		order = CountTrue(x.by != nil) - CountTrue(y.by != nil)
 	default:
 		order = bytes.Compare(x.by, y.by)
 	}
@@ -353,7 +353,7 @@ func (s *sorter) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 
 // store writes list to the destination, and replies with its length.
 func (s *sorter) store(c *Ctx, list [][]byte) {
-	r := c.ref(s.dest)
+	r := c.Ref(s.dest)
 	if !checkListCapacity(c, r, list) { // GET may have found more than the sorted key holds
 		return
 	}

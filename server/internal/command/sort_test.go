@@ -91,7 +91,7 @@ func TestPartialSort(t *testing.T) {
 		want := slices.Sorted(slices.Values(a))
 		from := rnd.IntN(len(a))
 		to := from + rnd.IntN(len(a)-from)
-		partialSort(a, from, to, func(x, y *int) int { return cmp.Compare(*x, *y) })
+		PartialSort(a, from, to, func(x, y *int) int { return cmp.Compare(*x, *y) })
 		if !slices.Equal(a[from:to+1], want[from:to+1]) {
 			t.Fatalf("seed %d: from %d to %d: %v", seed, from, to, a)
 		}

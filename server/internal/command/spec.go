@@ -86,10 +86,10 @@ type KeySpec struct {
 }
 
 // OneKeySpec is the spec of a single key at argument index.
-func OneKeySpec(flags KeyFlag, index int) KeySpec { return rangeSpec(flags, index, 0, 1) }
+func OneKeySpec(flags KeyFlag, index int) KeySpec { return RangeSpec(flags, index, 0, 1) }
 
-// rangeSpec describes every step-th argument from index to index+last. A negative last counts from the end.
-func rangeSpec(flags KeyFlag, index, last, step int) KeySpec {
+// RangeSpec describes every step-th argument from index to index+last. A negative last counts from the end.
+func RangeSpec(flags KeyFlag, index, last, step int) KeySpec {
 	return KeySpec{Flags: flags, Search: SearchIndex, Index: index, Find: FindRange, LastKey: last, KeyStep: step}
 }
 
@@ -160,14 +160,17 @@ func (p Param) AddedIn(version string) Param { p.Since = version; return p }
 // WithToken puts a keyword before the value.
 func (p Param) WithToken(word string) Param { p.Token = word; return p }
 
-func (p Param) multipleToken() Param { p.MultipleToken = true; return p }
+// RepeatedToken says that the keyword precedes each repetition of the parameter.
+func (p Param) RepeatedToken() Param { p.MultipleToken = true; return p }
 
 // TypedParam is a value of a type that has no helper of its own.
 func TypedParam(name string, t ParamType) Param { return Param{Name: name, Type: t} }
 
-func (s KeySpec) withNotes(notes string) KeySpec { s.Notes = notes; return s }
+// WithNotes sets the notes that COMMAND shows.
+func (s KeySpec) WithNotes(notes string) KeySpec { s.Notes = notes; return s }
 
-func (s KeySpec) withFlagsFor(flags func(args [][]byte) KeyFlag) KeySpec {
+// WithFlagsFor sets the function that computes the flags of a call, for a spec with KeyVariableFlags.
+func (s KeySpec) WithFlagsFor(flags func(args [][]byte) KeyFlag) KeySpec {
 	s.FlagsFor = flags
 	return s
 }
@@ -268,10 +271,15 @@ func (s *KeySpec) begin(args [][]byte) (int, bool) {
 			i, step = len(args)+i, -1
 		}
 		for ; i > 0 && i < len(args); i += step {
-			if is(args[i], strings.ToLower(s.Keyword)) {
+			if IsWord(args[i], strings.ToLower(s.Keyword)) {
 				return i + 1, i+1 < len(args)
 			}
 		}
 	}
 	return 0, false
+}
+
+// OrderParam is the optional choice of ASC or DESC.
+func OrderParam() Param {
+	return OneOf("order", TokenParam("asc", "ASC"), TokenParam("desc", "DESC")).Opt()
 }

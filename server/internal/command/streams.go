@@ -56,7 +56,7 @@ func streamRows() []*Row {
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(1), or O(N) when trimming N entries",
 			Summary:    "Appends an entry to a stream, and optionally trims the stream.", Tips: []string{"nondeterministic_output"},
-			Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1).withNotes(
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1).WithNotes(
 				"May also trim old entries")},
 			Params: keyPlus(TokenParam("nomkstream", "NOMKSTREAM").AddedIn("6.2.0").Opt(),
 				refsParam.AddedIn("8.2.0"), idmpParam, trimParam().Opt(),

@@ -49,13 +49,13 @@ func (o *addArgs) trimsByNode() bool {
 func hasRedis8AddOption(args [][]byte) bool {
 	for i := 2; i < len(args)-1; i++ {
 		switch arg := args[i]; {
-		case is(arg, "maxlen"), is(arg, "minid"), is(arg, "limit"):
+		case IsWord(arg, "maxlen"), IsWord(arg, "minid"), IsWord(arg, "limit"):
 			i++
 			if op := string(truncateAtNUL(args[i])); op == "~" || op == "=" {
 				i++
 			}
-		case !is(arg, "nomkstream"):
-			return isRefPolicy(arg) || is(arg, "idmp") || is(arg, "idmpauto")
+		case !IsWord(arg, "nomkstream"):
+			return isRefPolicy(arg) || IsWord(arg, "idmp") || IsWord(arg, "idmpauto")
 		}
 	}
 	return false
@@ -78,9 +78,9 @@ options:
 		case add && string(truncateAtNUL(arg)) == "*":
 			o.auto, o.autoSeq = true, true
 			break options
-		case is(arg, "maxlen") && !last, is(arg, "minid") && !last:
+		case IsWord(arg, "maxlen") && !last, IsWord(arg, "minid") && !last:
 			i, ok = trimArg(c, &o, i)
-		case is(arg, "limit") && !last:
+		case IsWord(arg, "limit") && !last:
 			i++
 			o.limited = true
 			o.trim.AtMost, ok = intWithin(c, i, math.MaxInt64, errLimit)
@@ -89,9 +89,9 @@ options:
 		case !add:
 			c.Out.Error(resp.ErrSyntax)
 			return o, false
-		case is(arg, "nomkstream"):
+		case IsWord(arg, "nomkstream"):
 			o.noMkstream = true
-		case is(arg, "idmpauto") && !last, is(arg, "idmp") && i+2 < len(c.Args):
+		case IsWord(arg, "idmpauto") && !last, IsWord(arg, "idmp") && i+2 < len(c.Args):
 			i, ok = idmpArg(c, &o, i)
 		default:
 			ok = explicitIDArg(c, &o, i)
@@ -108,7 +108,7 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 		c.Out.Error(errTrimBoth)
 		return i, false
 	}
-	o.trims, o.trim.MinID = true, is(c.Args[i], "minid")
+	o.trims, o.trim.MinID = true, IsWord(c.Args[i], "minid")
 	i++
 	if op := string(truncateAtNUL(c.Args[i])); i+1 < len(c.Args) && (op == "~" || op == "=") {
 		o.trim.Approx = op == "~"
@@ -186,9 +186,9 @@ func streamAdd(c *Ctx) {
 		c.Out.Error(errAddZero)
 		return
 	}
-	r := c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeStream) {
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
+	if RejectWrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)
@@ -227,11 +227,11 @@ func addEntry(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addArg
 	if o.pid != nil {
 		s.RecordIID(o.pid, o.iid, id)
 	}
-	notify(c, store.EventStream, "xadd", r)
+	Notify(c, store.EventStream, "xadd", r)
 	var trimmed store.Trimmed
 	if o.trims {
 		if trimmed = s.Trim(&o.trim); trimmed.Removed > 0 {
-			notify(c, store.EventStream, "xtrim", r)
+			Notify(c, store.EventStream, "xtrim", r)
 		}
 	}
 	s.SyncUsage(r)
@@ -246,7 +246,7 @@ func newStream(c *Ctx, r store.Ref, it store.Item) *store.Stream {
 	it = c.KS.SetObject(r, it, s, 0, c.Now)
 	s.MarkAccounted()
 	applyIdmpSettings(c, r, it)
-	notifyNew(c, r)
+	NotifyNew(c, r)
 	return s
 }
 
@@ -284,7 +284,7 @@ func tooLarge(pairs [][]byte) bool {
 // emitAdded replicates an XADD, verbatim if it is deterministic.
 func emitAdded(c *Ctx, r store.Ref, id store.StreamID, o *addArgs, trimmed store.Trimmed) {
 	if !o.autoSeq && !o.trimsByNode() {
-		markChanged(c)
+		MarkChanged(c)
 		return
 	}
 	if !c.KS.HasSink() || c.Applying() {
@@ -330,9 +330,9 @@ func appendTrim(args [][]byte, refs store.RefPolicy, trimmed store.Trimmed, buf 
 
 // streamToChange looks up argument 1 for writing, or replies with WRONGTYPE. s is nil if the key does not exist.
 func streamToChange(c *Ctx) (s *store.Stream, r store.Ref, ok bool) {
-	r = c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeStream) {
+	r = c.Ref(1)
+	it := c.LookupWrite(r)
+	if RejectWrongType(c, it, store.TypeStream) {
 		return nil, r, false
 	}
 	return asStream(it), r, true
@@ -364,7 +364,7 @@ func streamTrim(c *Ctx) {
 	trimmed := s.Trim(&o.trim)
 	s.SyncUsage(r)
 	if trimmed.Removed > 0 {
-		notify(c, store.EventStream, "xtrim", r)
+		Notify(c, store.EventStream, "xtrim", r)
 	}
 	c.Out.Int(trimmed.Removed)
 	switch {
@@ -375,7 +375,7 @@ func streamTrim(c *Ctx) {
 		c.ReplicateAs(r.Slot, r.DB, args...)
 		recycleArgs(c, args)
 	default:
-		markChanged(c)
+		MarkChanged(c)
 	}
 }
 
@@ -388,7 +388,7 @@ func streamSetid(c *Ctx) {
 	added, maxDeleted := int64(-1), store.StreamID{}
 	for i := 3; i < len(c.Args); i += 2 {
 		switch arg, last := c.Args[i], i == len(c.Args)-1; {
-		case is(arg, "entriesadded") && !last:
+		case IsWord(arg, "entriesadded") && !last:
 			if added, ok = IntArg(c, i+1); !ok {
 				return
 			}
@@ -396,7 +396,7 @@ func streamSetid(c *Ctx) {
 				c.Out.Error(errAddedSign)
 				return
 			}
-		case is(arg, "maxdeletedid") && !last:
+		case IsWord(arg, "maxdeletedid") && !last:
 			if maxDeleted, ok = idArg(c, i+1); !ok {
 				return
 			}
@@ -423,8 +423,8 @@ func streamSetid(c *Ctx) {
 		c.Out.Error(errSetidAdded)
 	default:
 		s.SetID(id, added, maxDeleted)
-		markChanged(c)
-		notify(c, store.EventStream, "xsetid", r)
+		MarkChanged(c)
+		Notify(c, store.EventStream, "xsetid", r)
 		c.Out.OK()
 	}
 }

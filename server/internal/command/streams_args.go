@@ -184,18 +184,18 @@ func intArgOr(c *Ctx, i int, errText string) (int64, bool) {
 
 // replyNoGroup replies that there is no such group, or no such key.
 func replyNoGroup(c *Ctx, key, group []byte, rest string) {
-	c.Out.Error("NOGROUP No such key '" + cstring(key) + "' or consumer group '" + cstring(group) + "'" + rest)
+	c.Out.Error("NOGROUP No such key '" + CString(key) + "' or consumer group '" + CString(group) + "'" + rest)
 }
 
 // replyNoGroupInStream replies that an existing stream has no such group.
 func replyNoGroupInStream(c *Ctx, key, group []byte) {
-	c.Out.Error("NOGROUP No such consumer group '" + cstring(group) + "' for key name '" + cstring(key) + "'")
+	c.Out.Error("NOGROUP No such consumer group '" + CString(group) + "' for key name '" + CString(key) + "'")
 }
 
 // subcommandSyntax replies with Redis's generic syntax error for subcommands.
 func subcommandSyntax(c *Ctx) {
 	c.Out.Error("ERR unknown subcommand or wrong number of arguments for '" + clip(c.Args[1], previewMax) + "'. Try " +
-		upper(cstring(c.Args[0])) + " HELP.")
+		upper(CString(c.Args[0])) + " HELP.")
 }
 
 func writeID(c *Ctx, id store.StreamID) {

@@ -78,9 +78,9 @@ func emitAck(c *Ctx, r store.Ref, g *store.StreamGroup, ids []store.StreamID) {
 
 // streamAck implements XACK.
 func streamAck(c *Ctx) {
-	r := c.ref(1)
+	r := c.Ref(1)
 	it := lookupWriteNotifyMiss(c, r)
-	if wrongType(c, it, store.TypeStream) {
+	if RejectWrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)
@@ -102,7 +102,7 @@ func streamAck(c *Ctx) {
 	}
 	if n > 0 {
 		s.SyncUsage(r)
-		markChanged(c)
+		MarkChanged(c)
 	}
 	c.Out.Int(int64(n))
 }
@@ -135,25 +135,25 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 	for ; i < len(c.Args); i++ {
 		arg, more := c.Args[i], i < len(c.Args)-1
 		switch {
-		case is(arg, "force"):
+		case IsWord(arg, "force"):
 			o.force = true
 			continue
-		case is(arg, "justid"):
+		case IsWord(arg, "justid"):
 			o.justid = true
 			continue
-		case is(arg, "idle") && more:
+		case IsWord(arg, "idle") && more:
 			o.time, ok = intArgOr(c, i+1, errClaimIDLE)
 			o.time = c.Now - o.time
-		case is(arg, "time") && more:
+		case IsWord(arg, "time") && more:
 			o.time, ok = intArgOr(c, i+1, errClaimTime)
-		case is(arg, "retrycount") && more:
+		case IsWord(arg, "retrycount") && more:
 			if o.count, ok = intArgOr(c, i+1, errClaimCount); o.count < 0 && c.Applying() {
 				o.count = math.MaxInt64 // the count overflowed on an older-version primary
 			}
-		case is(arg, "lastid") && more:
+		case IsWord(arg, "lastid") && more:
 			o.last, ok = idArg(c, i+1)
 		default:
-			c.Out.Error("ERR Unrecognized XCLAIM option '" + cstring(arg) + "'")
+			c.Out.Error("ERR Unrecognized XCLAIM option '" + CString(arg) + "'")
 			ok = false
 		}
 		if !ok {
@@ -169,7 +169,7 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 
 // groupOf returns the stream and group in arguments 1 and 2. If either is missing, it replies with an error.
 func groupOf(c *Ctx, it store.Item) (s *store.Stream, g *store.StreamGroup) {
-	if wrongType(c, it, store.TypeStream) {
+	if RejectWrongType(c, it, store.TypeStream) {
 		return nil, nil
 	}
 	if s = asStream(it); s != nil {
@@ -183,7 +183,7 @@ func groupOf(c *Ctx, it store.Item) (s *store.Stream, g *store.StreamGroup) {
 
 // streamClaim implements XCLAIM.
 func streamClaim(c *Ctx) {
-	r := c.ref(1)
+	r := c.Ref(1)
 	s, g := groupOf(c, lookupWriteNotifyMiss(c, r))
 	if g == nil {
 		return
@@ -244,7 +244,7 @@ func touchConsumer(c *Ctx, r store.Ref, g *store.StreamGroup, name []byte) *stor
 	consumer := g.Consumer(name)
 	if consumer == nil {
 		consumer = g.AddConsumer(name, c.Now)
-		notify(c, store.EventStream, "xgroup-createconsumer", r)
+		Notify(c, store.EventStream, "xgroup-createconsumer", r)
 		c.ReplicateAs(r.Slot, r.DB, xgroupName, createconsumerName, r.Key(), []byte(g.Name), name)
 	}
 	consumer.Seen = c.Now
@@ -280,7 +280,7 @@ func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, ju
 	}
 	for i := 6; i < len(c.Args); i++ {
 		switch {
-		case is(c.Args[i], "count") && i < len(c.Args)-1:
+		case IsWord(c.Args[i], "count") && i < len(c.Args)-1:
 			i++
 			if count, ok = intArgOr(c, i, errAutoCount); !ok {
 				return
@@ -289,7 +289,7 @@ func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, ju
 				c.Out.Error(errAutoCount)
 				return minIdle, start, count, justid, false
 			}
-		case is(c.Args[i], "justid"):
+		case IsWord(c.Args[i], "justid"):
 			justid = true
 		default:
 			c.Out.Error(resp.ErrSyntax)
@@ -301,7 +301,7 @@ func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, ju
 
 // streamAutoclaim implements XAUTOCLAIM.
 func streamAutoclaim(c *Ctx) {
-	r := c.ref(1)
+	r := c.Ref(1)
 	it := lookupWriteNotifyMiss(c, r) // the keymiss event is emitted even if the arguments are invalid
 	minIdle, from, count, justid, ok := autoclaimArgs(c)
 	if !ok {
@@ -353,9 +353,9 @@ func streamAutoclaim(c *Ctx) {
 	emitAck(c, r, g, deleted)
 }
 
-// lookupWriteNotifyMiss is lookupWrite with a keymiss event, for commands whose lookup Redis treats as a read.
+// lookupWriteNotifyMiss is LookupWrite with a keymiss event, for commands whose lookup Redis treats as a read.
 func lookupWriteNotifyMiss(c *Ctx, r store.Ref) store.Item {
-	it := c.lookupWrite(r)
+	it := c.LookupWrite(r)
 	notifyMiss(c, r, it)
 	return it
 }

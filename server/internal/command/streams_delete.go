@@ -23,7 +23,7 @@ var refPolicyNames = [...]string{store.KeepRefs: "keepref", store.DeleteRefs: "d
 // parseRefPolicy parses KEEPREF, DELREF or ACKED.
 func parseRefPolicy(arg []byte) (policy store.RefPolicy, ok bool) {
 	for i, name := range refPolicyNames {
-		if is(arg, name) {
+		if IsWord(arg, name) {
 			return store.RefPolicy(i), true
 		}
 	}
@@ -41,7 +41,7 @@ func parseDeleteArgs(c *Ctx, i int) (policy store.RefPolicy, ids [][]byte) {
 		switch arg := c.Args[i]; {
 		case !hasPolicy && isRefPolicy(arg):
 			policy, hasPolicy = parseRefPolicy(arg)
-		case is(arg, "ids") && i+1 < len(c.Args):
+		case IsWord(arg, "ids") && i+1 < len(c.Args):
 			if ids = countedIDs(c, i+1, errDeleteNumIDs, errDeleteMismatch); ids == nil {
 				return policy, nil
 			}
@@ -66,8 +66,8 @@ func streamDelex(c *Ctx) {
 
 // streamAckdel implements XACKDEL.
 func streamAckdel(c *Ctx) {
-	it := lookupWriteNotifyMiss(c, c.ref(1))
-	if wrongType(c, it, store.TypeStream) {
+	it := lookupWriteNotifyMiss(c, c.Ref(1))
+	if RejectWrongType(c, it, store.TypeStream) {
 		return
 	}
 	if s := asStream(it); s != nil && s.Group(c.Args[2]) != nil {
@@ -110,11 +110,11 @@ func deleteEntries(c *Ctx, s *store.Stream, g *store.StreamGroup, optionsAt int)
 		}
 	}
 	if s.Len() < length || pendingInAllGroups(s) < pending {
-		s.SyncUsage(c.ref(1))
-		markChanged(c)
+		s.SyncUsage(c.Ref(1))
+		MarkChanged(c)
 	}
 	if s.Len() < length {
-		notify(c, store.EventStream, "xdel", c.ref(1))
+		Notify(c, store.EventStream, "xdel", c.Ref(1))
 	}
 }
 
@@ -147,8 +147,8 @@ func streamDel(c *Ctx) {
 	}
 	if n > 0 {
 		s.SyncUsage(r)
-		markChanged(c)
-		notify(c, store.EventStream, "xdel", r)
+		MarkChanged(c)
+		Notify(c, store.EventStream, "xdel", r)
 	}
 	c.Out.Int(int64(n))
 }

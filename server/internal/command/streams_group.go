@@ -24,9 +24,9 @@ func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 	o.read = store.ReadUnknown
 	for i := 5; i < len(c.Args); i++ {
 		switch {
-		case create && is(c.Args[i], "mkstream"):
+		case create && IsWord(c.Args[i], "mkstream"):
 			o.mkstream = true
-		case is(c.Args[i], "entriesread") && i+1 < len(c.Args):
+		case IsWord(c.Args[i], "entriesread") && i+1 < len(c.Args):
 			i++
 			if o.read, ok = IntArg(c, i); !ok {
 				return o, false
@@ -48,8 +48,8 @@ func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 
 // groupKey returns the stream in argument 2, or replies with an error. A missing key is an error only if needed is set.
 func groupKey(c *Ctx, needed bool) (it store.Item, s *store.Stream, ok bool) {
-	it = c.lookupWrite(c.ref(2))
-	if wrongType(c, it, store.TypeStream) {
+	it = c.LookupWrite(c.Ref(2))
+	if RejectWrongType(c, it, store.TypeStream) {
 		return it, nil, false
 	}
 	if s = asStream(it); s == nil && needed {
@@ -95,7 +95,7 @@ func streamGroupCreate(c *Ctx) {
 	} else if s != nil {
 		id = s.LastID()
 	}
-	r := c.ref(2)
+	r := c.Ref(2)
 	if s == nil {
 		s = newStream(c, r, it)
 	}
@@ -106,7 +106,7 @@ func streamGroupCreate(c *Ctx) {
 	g := s.AddGroup(c.Args[3], id, o.read)
 	s.SyncUsage(r)
 	finishGroupChange(c, s, g)
-	notify(c, store.EventStream, "xgroup-create", r)
+	Notify(c, store.EventStream, "xgroup-create", r)
 	c.Out.OK()
 }
 
@@ -114,11 +114,11 @@ func streamGroupCreate(c *Ctx) {
 // of its own, because older nodes do not apply it.
 func finishGroupChange(c *Ctx, s *store.Stream, g *store.StreamGroup) {
 	if c.Applying() || g.Read == store.ReadUnknown || uint64(g.Read) <= s.Added() {
-		markChanged(c)
+		MarkChanged(c)
 		return
 	}
 	g.Read = int64(s.Added())
-	r := c.ref(2)
+	r := c.Ref(2)
 	c.ReplicateAs(r.Slot, r.DB, c.Args...)
 	emitGroup(c, r, g)
 }
@@ -146,7 +146,7 @@ func streamGroupSetid(c *Ctx) {
 	}
 	g.Last, g.Read = id, o.read
 	finishGroupChange(c, s, g)
-	notify(c, store.EventStream, "xgroup-setid", c.ref(2))
+	Notify(c, store.EventStream, "xgroup-setid", c.Ref(2))
 	c.Out.OK()
 }
 
@@ -162,10 +162,10 @@ func streamGroupDestroy(c *Ctx) {
 		return
 	}
 	s.DeleteGroup(g)
-	s.SyncUsage(c.ref(2))
-	signalKey(c, c.ref(2)) // unblock the group's readers with an error
-	markChanged(c)
-	notify(c, store.EventStream, "xgroup-destroy", c.ref(2))
+	s.SyncUsage(c.Ref(2))
+	signalKey(c, c.Ref(2)) // unblock the group's readers with an error
+	MarkChanged(c)
+	Notify(c, store.EventStream, "xgroup-destroy", c.Ref(2))
 	c.Out.Int(1)
 }
 
@@ -180,9 +180,9 @@ func streamGroupCreateconsumer(c *Ctx) {
 		return
 	}
 	g.AddConsumer(c.Args[4], c.Now)
-	s.SyncUsage(c.ref(2))
-	markChanged(c)
-	notify(c, store.EventStream, "xgroup-createconsumer", c.ref(2))
+	s.SyncUsage(c.Ref(2))
+	MarkChanged(c)
+	Notify(c, store.EventStream, "xgroup-createconsumer", c.Ref(2))
 	c.Out.Int(1)
 }
 
@@ -199,9 +199,9 @@ func streamGroupDelconsumer(c *Ctx) {
 	}
 	c.Out.Int(int64(consumer.Pending()))
 	g.DeleteConsumer(consumer)
-	s.SyncUsage(c.ref(2))
-	markChanged(c)
-	notify(c, store.EventStream, "xgroup-delconsumer", c.ref(2))
+	s.SyncUsage(c.Ref(2))
+	MarkChanged(c)
+	Notify(c, store.EventStream, "xgroup-delconsumer", c.Ref(2))
 }
 
 type pendingArgs struct {
@@ -213,7 +213,7 @@ type pendingArgs struct {
 
 func parsePendingArgs(c *Ctx) (o pendingArgs, ok bool) {
 	at := 3
-	if is(c.Args[at], "idle") {
+	if IsWord(c.Args[at], "idle") {
 		if o.minIdle, ok = IntArg(c, at+1); !ok {
 			return o, false
 		}
@@ -251,7 +251,7 @@ func streamPending(c *Ctx) {
 			return
 		}
 	}
-	_, g := groupOf(c, c.lookupRead(c.ref(1)))
+	_, g := groupOf(c, c.LookupRead(c.Ref(1)))
 	switch {
 	case g == nil:
 	case summary:

@@ -46,8 +46,8 @@ func idmpArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 	case o.pid != nil:
 		c.Out.Error(errIdmpTwice)
 	case len(c.Args[i+1]) == 0:
-		c.Out.Error("ERR syntax error, " + upper(cstring(c.Args[i])) + " requires a non-empty producer ID")
-	case is(c.Args[i], "idmpauto"):
+		c.Out.Error("ERR syntax error, " + upper(CString(c.Args[i])) + " requires a non-empty producer ID")
+	case IsWord(c.Args[i], "idmpauto"):
 		o.pid = c.Args[i+1]
 		return i + 1, true
 	case len(c.Args[i+2]) == 0:
@@ -83,7 +83,7 @@ func contentIID(pairs [][]byte) []byte {
 func expireIIDs(c *Ctx, r store.Ref, s *store.Stream, pid []byte) {
 	if !c.Applying() && s.ExpireIIDs(pid, c.Now) {
 		s.SyncUsage(r)
-		c.emit(r.Slot, r.DB, xcfgsetName, r.Key(), iidExpireName, pid, strconv.AppendInt(c.eff.num[:0], c.Now, 10))
+		c.Emit(r.Slot, r.DB, xcfgsetName, r.Key(), iidExpireName, pid, strconv.AppendInt(c.eff.num[:0], c.Now, 10))
 	}
 }
 
@@ -110,7 +110,7 @@ func applyIdmpSettings(c *Ctx, r store.Ref, it store.Item) {
 		return
 	}
 	asStream(it).ConfigureIdmp(config)
-	c.emit(r.Slot, r.DB, restoreEffect(it)...)
+	c.Emit(r.Slot, r.DB, restoreEffect(it)...)
 }
 
 // streamCfgset implements XCFGSET.
@@ -122,9 +122,9 @@ func streamCfgset(c *Ctx) {
 	case len(c.Args) == 2:
 		c.Out.Error(errCfgsetEmpty)
 		return
-	case c.Applying() && is(c.Args[2], "duplicate"):
+	case c.Applying() && IsWord(c.Args[2], "duplicate"):
 		s.CountDuplicate()
-	case c.Applying() && is(c.Args[2], "expire") && len(c.Args) == 5:
+	case c.Applying() && IsWord(c.Args[2], "expire") && len(c.Args) == 5:
 		now, _ := store.ParseInt(c.Args[4])
 		s.ExpireIIDs(c.Args[3], now)
 	default:
@@ -133,7 +133,7 @@ func streamCfgset(c *Ctx) {
 			return
 		}
 		if s.ConfigureIdmp(config) {
-			markChanged(c)
+			MarkChanged(c)
 		}
 	}
 	s.SyncUsage(r)
@@ -144,9 +144,9 @@ func streamCfgset(c *Ctx) {
 func parseIdmpConfig(c *Ctx, old store.IdmpConfig) (config store.IdmpConfig, ok bool) {
 	for i := 2; i < len(c.Args); i += 2 {
 		switch arg, more := c.Args[i], i+1 < len(c.Args); {
-		case is(arg, "idmp-duration") && more:
+		case IsWord(arg, "idmp-duration") && more:
 			ok = idmpLimitArg(c, i, &config.Seconds, store.MaxIdmpSeconds, "seconds")
-		case is(arg, "idmp-maxsize") && more:
+		case IsWord(arg, "idmp-maxsize") && more:
 			ok = idmpLimitArg(c, i, &config.Size, store.MaxIdmpSize, "entries")
 		default:
 			c.Out.Error(resp.ErrSyntax)
@@ -161,7 +161,7 @@ func parseIdmpConfig(c *Ctx, old store.IdmpConfig) (config store.IdmpConfig, ok 
 
 // idmpLimitArg parses the option at argument i into to, which must still be 0, or replies with an error.
 func idmpLimitArg(c *Ctx, i int, to *int64, most int64, unit string) (ok bool) {
-	name := upper(cstring(c.Args[i]))
+	name := upper(CString(c.Args[i]))
 	if *to != 0 {
 		c.Out.Error("ERR " + name + " specified multiple times")
 		return false
@@ -199,7 +199,7 @@ func streamIdmprecord(c *Ctx) {
 	if was, known := s.LookupIID(pid, iid); !known {
 		s.RecordIID(pid, iid, id)
 		s.SyncUsage(r)
-		markChanged(c)
+		MarkChanged(c)
 	} else if was != id {
 		c.Out.Error(errRecordOther)
 		return

@@ -10,12 +10,12 @@ import (
 
 // infoStream returns the stream in argument 2, or replies with an error and returns nil.
 func infoStream(c *Ctx) *store.Stream {
-	it := c.lookupRead(c.ref(2))
+	it := c.LookupRead(c.Ref(2))
 	if !it.Exists() {
 		c.Out.Error(resp.ErrNoSuchKey)
 		return nil
 	}
-	if wrongType(c, it, store.TypeStream) {
+	if RejectWrongType(c, it, store.TypeStream) {
 		return nil
 	}
 	return asStream(it)
@@ -95,7 +95,7 @@ func streamInfoStream(c *Ctx) {
 	count, full := int64(10), len(c.Args) > 3
 	if full {
 		n := len(c.Args)
-		if n != 4 && n != 6 || !is(c.Args[3], "full") || n == 6 && !is(c.Args[4], "count") {
+		if n != 4 && n != 6 || !IsWord(c.Args[3], "full") || n == 6 && !IsWord(c.Args[4], "count") {
 			subcommandSyntax(c)
 			return
 		}

@@ -23,11 +23,11 @@ type nackArgs struct {
 
 func parseNackArgs(c *Ctx) (o nackArgs, ok bool) {
 	switch mode := c.Args[3]; {
-	case is(mode, "silent"):
+	case IsWord(mode, "silent"):
 		o.count, o.less = -1, 1
-	case is(mode, "fail"):
+	case IsWord(mode, "fail"):
 		o.count = -1
-	case is(mode, "fatal"):
+	case IsWord(mode, "fatal"):
 		o.count = math.MaxInt64
 	default:
 		c.Out.Error(errNackMode)
@@ -36,7 +36,7 @@ func parseNackArgs(c *Ctx) (o nackArgs, ok bool) {
 	var texts [][]byte
 	for i := 4; i < len(c.Args); i++ {
 		switch arg, more := c.Args[i], i+1 < len(c.Args); {
-		case is(arg, "ids") && more:
+		case IsWord(arg, "ids") && more:
 			mismatch := errNackMismatch
 			if n, _ := store.ParseInt(c.Args[i+1]); n > math.MaxInt32 {
 				mismatch = errNackNumIDs
@@ -45,15 +45,15 @@ func parseNackArgs(c *Ctx) (o nackArgs, ok bool) {
 				return o, false
 			}
 			i += 1 + len(texts)
-		case is(arg, "force"):
+		case IsWord(arg, "force"):
 			o.force = true
-		case is(arg, "retrycount") && more:
+		case IsWord(arg, "retrycount") && more:
 			i++
 			if o.count, ok = intWithin(c, i, math.MaxInt64, errNackCount); !ok {
 				return o, false
 			}
 		default:
-			c.Out.Error("ERR Unrecognized XNACK option '" + cstring(arg) + "'")
+			c.Out.Error("ERR Unrecognized XNACK option '" + CString(arg) + "'")
 			return o, false
 		}
 	}
@@ -67,8 +67,8 @@ func parseNackArgs(c *Ctx) (o nackArgs, ok bool) {
 
 // streamNack implements XNACK.
 func streamNack(c *Ctx) {
-	r := c.ref(1)
-	s, g := groupOf(c, c.lookupWrite(r))
+	r := c.Ref(1)
+	s, g := groupOf(c, c.LookupWrite(r))
 	if g == nil {
 		return
 	}
@@ -89,7 +89,7 @@ func streamNack(c *Ctx) {
 	}
 	if n > 0 {
 		s.SyncUsage(r)
-		markChanged(c)
+		MarkChanged(c)
 		signalClaimers(c, r, g)
 	}
 	c.Out.Int(n)

@@ -7,8 +7,8 @@ import (
 
 // streamLen implements XLEN.
 func streamLen(c *Ctx) {
-	it := c.lookupRead(c.ref(1))
-	if wrongType(c, it, store.TypeStream) {
+	it := c.LookupRead(c.Ref(1))
+	if RejectWrongType(c, it, store.TypeStream) {
 		return
 	}
 	n := 0
@@ -36,7 +36,7 @@ func replyStreamRange(c *Ctx, loAt, hiAt int, rev bool) {
 	}
 	count := int64(-1)
 	for i := 4; i < len(c.Args); i += 2 {
-		if !is(c.Args[i], "count") || i == len(c.Args)-1 {
+		if !IsWord(c.Args[i], "count") || i == len(c.Args)-1 {
 			c.Out.Error(resp.ErrSyntax)
 			return
 		}
@@ -45,8 +45,8 @@ func replyStreamRange(c *Ctx, loAt, hiAt int, rev bool) {
 		}
 		count = max(count, 0)
 	}
-	it := c.lookupRead(c.ref(1))
-	if wrongType(c, it, store.TypeStream) {
+	it := c.LookupRead(c.Ref(1))
+	if RejectWrongType(c, it, store.TypeStream) {
 		return
 	}
 	s := asStream(it)

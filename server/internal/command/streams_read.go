@@ -41,21 +41,21 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 	for i := 1; ok && i < len(c.Args) && o.keyAt == 0; i++ {
 		arg, more := c.Args[i], len(c.Args)-i-1
 		switch {
-		case is(arg, "block") && more > 0 && c.mode == modeScript:
+		case IsWord(arg, "block") && more > 0 && c.mode == modeScript:
 			c.Out.Error(errNoBlock(c.Args[0]))
 			return o, false
-		case is(arg, "block") && more > 0:
+		case IsWord(arg, "block") && more > 0:
 			i++
 			o.blocks = true
 			o.millis, ok = timeoutArg(c, i)
-		case is(arg, "claim") && more > 0:
+		case IsWord(arg, "claim") && more > 0:
 			i++
 			ok = claimArg(c, &o, i)
-		case is(arg, "count") && more > 0:
+		case IsWord(arg, "count") && more > 0:
 			i++
 			o.count, ok = IntArg(c, i)
 			o.count = max(o.count, 0)
-		case is(arg, "streams") && more > 0:
+		case IsWord(arg, "streams") && more > 0:
 			if more%2 != 0 {
 				if ofGroup {
 					c.Out.Error(errGroupUnbalanced)
@@ -65,14 +65,14 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 				return o, false
 			}
 			o.keyAt, o.keys = i+1, more/2
-		case is(arg, "group") && more > 1:
+		case IsWord(arg, "group") && more > 1:
 			if !ofGroup {
 				c.Out.Error(errReadGroupOption)
 				return o, false
 			}
 			o.group, o.consumer = c.Args[i+1], c.Args[i+2]
 			i += 2
-		case is(arg, "noack"):
+		case IsWord(arg, "noack"):
 			if !ofGroup {
 				c.Out.Error(errReadNoack)
 				return o, false
@@ -99,9 +99,9 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 func readIDs(c *Ctx, o *readArgs) (ids []store.StreamID, ok bool) {
 	ids = c.stream.ids[:0]
 	for i := o.keyAt; i < o.keyAt+o.keys; i++ {
-		r := c.ref(i)
-		it := c.lookupRead(r)
-		if wrongType(c, it, store.TypeStream) {
+		r := c.Ref(i)
+		it := c.LookupRead(r)
+		if RejectWrongType(c, it, store.TypeStream) {
 			return nil, false
 		}
 		s := asStream(it)
@@ -186,7 +186,7 @@ func readStreams(c *Ctx, ofGroup bool) {
 		guard.checked = true
 	}
 	for i, id := range ids {
-		if ofGroup && o.blocks && id == store.MaxStreamID && mustQueue(c, c.ref(o.keyAt+i)) {
+		if ofGroup && o.blocks && id == store.MaxStreamID && mustQueue(c, c.Ref(o.keyAt+i)) {
 			continue // new entries go to earlier waiters first
 		}
 		if serveStream(c, &o, o.keyAt+i, id) {
@@ -257,7 +257,7 @@ func readHead(c *Ctx, key []byte) {
 
 // serveRead is serveStream for XREAD.
 func serveRead(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
-	s := asStream(lookupWriteNotifyMiss(c, c.ref(i)))
+	s := asStream(lookupWriteNotifyMiss(c, c.Ref(i)))
 	if s == nil || !hasNew(s, after) {
 		return false
 	}
@@ -269,8 +269,8 @@ func serveRead(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 
 // serveGroup is serveStream for XREADGROUP. It delivers new entries or the consumer's history, and replicates that.
 func serveGroup(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
-	r := c.ref(i)
-	s := asStream(c.lookupWrite(r))
+	r := c.Ref(i)
+	s := asStream(c.LookupWrite(r))
 	g := s.Group(o.group)
 	consumer := touchConsumer(c, r, g, o.consumer)
 	defer s.SyncUsage(r)
@@ -359,5 +359,5 @@ func emitGroup(c *Ctx, r store.Ref, g *store.StreamGroup) {
 	if !c.KS.HasSink() || c.Applying() {
 		return
 	}
-	c.emit(r.Slot, r.DB, xgroupName, setidName, r.Key(), []byte(g.Name), g.Last.Append(nil), entriesreadName, strconv.AppendInt(nil, g.Read, 10))
+	c.Emit(r.Slot, r.DB, xgroupName, setidName, r.Key(), []byte(g.Name), g.Last.Append(nil), entriesreadName, strconv.AppendInt(nil, g.Read, 10))
 }

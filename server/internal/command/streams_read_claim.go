@@ -61,8 +61,8 @@ func replyDelivery(c *Ctx, it *store.StreamIter, idle, count int64) {
 // nextClaimTime returns when a call that has found nothing can claim an entry (Unix milliseconds), or 0 for never.
 func nextClaimTime(c *Ctx, o *readArgs) (at int64) {
 	for i := o.keyAt; o.claims && i < o.keyAt+o.keys; i++ {
-		r := c.ref(i)
-		s := asStream(c.lookupWrite(r))
+		r := c.Ref(i)
+		s := asStream(c.LookupWrite(r))
 		for p := range s.Group(o.group).ByIdleTime() {
 			if p.Time <= math.MaxInt64-o.minIdle && (at == 0 || p.Time+o.minIdle < at) {
 				at = max(p.Time+o.minIdle, c.Now)

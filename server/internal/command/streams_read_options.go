@@ -16,13 +16,13 @@ func readOptions(args [][]byte) iter.Seq2[int, int] {
 		var size int
 		for i := 1; i < len(args)-1; i += size {
 			switch arg := args[i]; {
-			case is(arg, "streams"):
+			case IsWord(arg, "streams"):
 				size = len(args) - i
-			case is(arg, "group"):
+			case IsWord(arg, "group"):
 				size = 3
-			case is(arg, "block"), is(arg, "count"), is(arg, "claim"):
+			case IsWord(arg, "block"), IsWord(arg, "count"), IsWord(arg, "claim"):
 				size = 2
-			case is(arg, "noack"):
+			case IsWord(arg, "noack"):
 				size = 1
 			default:
 				return
@@ -37,7 +37,7 @@ func readOptions(args [][]byte) iter.Seq2[int, int] {
 // readOptionAt returns the position after the last occurrence of an option's name, or 0.
 func readOptionAt(args [][]byte, name string) (at int) {
 	for i := range readOptions(args) {
-		if is(args[i], name) {
+		if IsWord(args[i], name) {
 			at = i + 1
 		}
 	}
@@ -107,7 +107,7 @@ func SplitRead(args [][]byte, pos []int) [][][]byte {
 func withoutClaim(head [][]byte) [][]byte {
 	kept := [][]byte{head[0]}
 	for i, size := range readOptions(head) {
-		if !is(head[i], "claim") {
+		if !IsWord(head[i], "claim") {
 			kept = append(kept, head[i:i+size]...)
 		}
 	}

@@ -16,8 +16,8 @@ func basicStringRows() []*Row {
 			Name: "set", Arity: -3, Flags: Write | DenyOOM | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Sets a key to a string, replacing a value of any type.",
-			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate|KeyVariableFlags, 1).withNotes(
-				"Returns the old value only with `GET`").withFlagsFor(setKeyFlags)},
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate|KeyVariableFlags, 1).WithNotes(
+				"Returns the old value only with `GET`").WithFlagsFor(setKeyFlags)},
 			Params: []Param{
 				KeyParam("key", 0),
 				StrParam("value"),
@@ -54,7 +54,7 @@ func basicStringRows() []*Row {
 			Name: "getex", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "6.2.0", Complexity: "O(1)",
 			Summary: "Returns a key's value, and optionally changes its TTL.",
-			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).withNotes(
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).WithNotes(
 				"May change the TTL")},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -112,7 +112,7 @@ func basicStringRows() []*Row {
 			Fn: stringGetrange,
 		},
 		{
-			Name: "setrange", Arity: 4, Flags: Write | DenyOOM | amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Name: "setrange", Arity: 4, Flags: Write | DenyOOM | Amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.2.0",
 			Complexity: "O(M) for M bytes written",
 			Summary:    "Overwrites a string from an offset, creating or extending the string as needed.",
@@ -189,7 +189,7 @@ func basicStringRows() []*Row {
 			Group: "string", Since: "1.0.0", Complexity: "O(N) for N keys",
 			Summary: "Returns the values of multiple keys.",
 			Tips:    []string{"request_policy:multi_shard"},
-			Specs:   []KeySpec{rangeSpec(KeyRO|KeyAccess, 1, -1, 1)},
+			Specs:   []KeySpec{RangeSpec(KeyRO|KeyAccess, 1, -1, 1)},
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
@@ -200,7 +200,7 @@ func basicStringRows() []*Row {
 			Group: "string", Since: "1.0.1", Complexity: "O(N) for N keys",
 			Summary: "Sets the values of multiple keys.",
 			Tips:    []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
-			Specs:   []KeySpec{rangeSpec(KeyOW|KeyUpdate, 1, -1, 2)},
+			Specs:   []KeySpec{RangeSpec(KeyOW|KeyUpdate, 1, -1, 2)},
 			Params: []Param{
 				BlockParam("data", KeyParam("key", 0), StrParam("value")).Repeated(),
 			},
@@ -211,7 +211,7 @@ func basicStringRows() []*Row {
 			Name: "msetnx", Arity: -3, Flags: Write | DenyOOM, FirstKey: 1, LastKey: -1, KeyStep: 2, ACL: []string{"string"},
 			Group: "string", Since: "1.0.1", Complexity: "O(N) for N keys",
 			Summary: "Sets multiple keys if none of them exists.",
-			Specs:   []KeySpec{rangeSpec(KeyOW|KeyInsert, 1, -1, 2)},
+			Specs:   []KeySpec{RangeSpec(KeyOW|KeyInsert, 1, -1, 2)},
 			Params: []Param{
 				BlockParam("data", KeyParam("key", 0), StrParam("value")).Repeated(),
 			},
@@ -276,7 +276,7 @@ func basicStringRows() []*Row {
 			Group: "string", Since: "7.0.0",
 			Complexity: "O(N*M) for strings of N and M bytes",
 			Summary:    "Computes the longest common subsequence of two strings.",
-			Specs:      []KeySpec{rangeSpec(KeyRO|KeyAccess, 1, 1, 1)},
+			Specs:      []KeySpec{RangeSpec(KeyRO|KeyAccess, 1, 1, 1)},
 			Params: []Param{
 				KeyParam("key1", 0),
 				KeyParam("key2", 0),

@@ -21,7 +21,7 @@ func stringCompareRows() []*Row {
 			Name: "delex", Arity: -2, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "8.4.0", Complexity: "O(N) for N bytes compared or hashed",
 			Summary: "Deletes a key, optionally depending on its value or digest.",
-			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyDelete|KeyVariableFlags, 1).withFlagsFor(delexKeyFlags)},
+			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyDelete|KeyVariableFlags, 1).WithFlagsFor(delexKeyFlags)},
 			Params:  []Param{KeyParam("key", 0), OneOf("condition", comparisonParams("")...).Opt()},
 			Note:    compareNote, Needs: Always(feature.Redis8), Fn: stringDelex,
 		},
@@ -69,17 +69,17 @@ const (
 // conditionOption returns the condition that arg names, or unconditional.
 func conditionOption(arg []byte) writeCondition {
 	switch {
-	case is(arg, "nx"):
+	case IsWord(arg, "nx"):
 		return ifAbsent
-	case is(arg, "xx"):
+	case IsWord(arg, "xx"):
 		return ifPresent
-	case is(arg, "ifeq"):
+	case IsWord(arg, "ifeq"):
 		return ifEqual
-	case is(arg, "ifne"):
+	case IsWord(arg, "ifne"):
 		return ifNotEqual
-	case is(arg, "ifdeq"):
+	case IsWord(arg, "ifdeq"):
 		return ifDigestEqual
-	case is(arg, "ifdne"):
+	case IsWord(arg, "ifdne"):
 		return ifDigestNotEqual
 	}
 	return unconditional
@@ -107,7 +107,7 @@ func (w writeCondition) allows(exists bool) bool {
 // compare evaluates a comparison with an existing item. ok is false after an error reply.
 func (w writeCondition) compare(c *Ctx, it store.Item, operand []byte) (holds, ok bool) {
 	switch {
-	case wrongType(c, it, store.TypeString):
+	case RejectWrongType(c, it, store.TypeString):
 		return false, false
 	case w == ifEqual || w == ifNotEqual:
 		return bytes.Equal(it.Value(), operand) == (w == ifEqual), true
@@ -129,26 +129,26 @@ func valueDigest(val []byte) (digits [digestLen]byte) {
 }
 
 func stringDigest(c *Ctx) {
-	switch it := c.lookupRead(c.ref(1)); {
+	switch it := c.LookupRead(c.Ref(1)); {
 	case !it.Exists():
 		c.Out.Null()
-	case !wrongType(c, it, store.TypeString):
+	case !RejectWrongType(c, it, store.TypeString):
 		digest := valueDigest(it.Value())
 		c.Out.Bulk(digest[:])
 	}
 }
 
 func stringDelex(c *Ctx) {
-	r := c.ref(1)
+	r := c.Ref(1)
 	if len(c.Args) == 2 {
-		deleteIf(c, r, c.lookupWrite(r), unconditional)
+		deleteIf(c, r, c.LookupWrite(r), unconditional)
 		return
 	}
 	if len(c.Args) != 4 {
 		wrongArity(c)
 		return
 	}
-	switch it, cond := c.lookupRead(r), conditionOption(c.Args[2]); {
+	switch it, cond := c.LookupRead(r), conditionOption(c.Args[2]); {
 	case !it.Exists():
 		c.Out.Int(0)
 	case it.Type() != store.TypeString:
@@ -161,8 +161,8 @@ func stringDelex(c *Ctx) {
 }
 
 func stringDelifeq(c *Ctx) {
-	r := c.ref(1)
-	deleteIf(c, r, c.lookupWrite(r), ifEqual)
+	r := c.Ref(1)
+	deleteIf(c, r, c.LookupWrite(r), ifEqual)
 }
 
 // deleteIf deletes the item if it meets cond, whose operand is the last argument. It replies with the number deleted.
@@ -178,9 +178,9 @@ func deleteIf(c *Ctx, r store.Ref, it store.Item, cond writeCondition) {
 		c.Out.Int(0)
 		return
 	}
-	c.replicateByValue()
-	c.del(r, it)
-	notifyDel(c, r)
+	c.ReplicateByValue()
+	c.Del(r, it)
+	NotifyDel(c, r)
 	c.Out.Int(1)
 }
 

@@ -61,25 +61,25 @@ func (x *increxCall) parse(c *Ctx) (ok bool) {
 	for i := 2; i < len(c.Args); i++ {
 		arg, hasValue := c.Args[i], i+1 < len(c.Args)
 		switch unit, isUnit := expiryOption(arg); {
-		case (is(arg, "byint") || is(arg, "byfloat")) && hasValue && !hasIncrement:
+		case (IsWord(arg, "byint") || IsWord(arg, "byfloat")) && hasValue && !hasIncrement:
 			i, hasIncrement = i+1, true
-			if !x.parseIncrement(c, i, is(arg, "byfloat")) {
+			if !x.parseIncrement(c, i, IsWord(arg, "byfloat")) {
 				return false
 			}
-		case is(arg, "lbound") && hasValue && x.lower == 0:
+		case IsWord(arg, "lbound") && hasValue && x.lower == 0:
 			i++
 			x.lower = i
-		case is(arg, "ubound") && hasValue && x.upper == 0:
+		case IsWord(arg, "ubound") && hasValue && x.upper == 0:
 			i++
 			x.upper = i
 		case isUnit && hasValue && x.expiry == 0 && !x.persist:
 			i++
 			x.expiry, x.unit = i, unit
-		case is(arg, "saturate") && !x.saturate:
+		case IsWord(arg, "saturate") && !x.saturate:
 			x.saturate = true
-		case is(arg, "persist") && !x.persist && !x.enx && x.expiry == 0:
+		case IsWord(arg, "persist") && !x.persist && !x.enx && x.expiry == 0:
 			x.persist = true
-		case is(arg, "enx") && !x.enx && !x.persist:
+		case IsWord(arg, "enx") && !x.enx && !x.persist:
 			x.enx = true
 		default:
 			c.Out.Error(resp.ErrSyntax)
@@ -132,9 +132,9 @@ func (x *increxCall) lookup(c *Ctx) (ok bool) {
 		c.Out.Error("ERR ENX flag requires an expiration")
 		return false
 	}
-	x.r = c.ref(1)
-	x.it = c.lookupWrite(x.r)
-	return !wrongType(c, x.it, store.TypeString)
+	x.r = c.Ref(1)
+	x.it = c.LookupWrite(x.r)
+	return !RejectWrongType(c, x.it, store.TypeString)
 }
 
 func (x *increxCall) addInt(c *Ctx) {
@@ -220,8 +220,8 @@ func (x *increxCall) addFloat(c *Ctx) {
 		x.write(c, text, floatEncoding(text), "incrbyfloat")
 	}
 	c.Out.Array(2)
-	replyDoubleText(c, text)
-	replyDoubleText(c, formatLongDouble(applied))
+	ReplyDoubleText(c, text)
+	ReplyDoubleText(c, formatLongDouble(applied))
 }
 
 // finiteValue parses a string as a long double, or replies with an error. A missing key counts as 0.
@@ -246,7 +246,7 @@ func (x *increxCall) write(c *Ctx, val []byte, enc store.Encoding, event string)
 	if x.it.Exists() {
 		at = x.it.ExpireAt()
 	}
-	c.replicateByValue()
+	c.ReplicateByValue()
 	ttlEvent := ""
 	switch {
 	case x.persist && at != 0:
@@ -254,25 +254,16 @@ func (x *increxCall) write(c *Ctx, val []byte, enc store.Encoding, event string)
 	case x.at == 0 || x.enx && at != 0:
 	case alreadyExpired(c, x.at):
 		if x.it.Exists() {
-			c.del(x.r, x.it)
-			notifyDel(c, x.r)
+			c.Del(x.r, x.it)
+			NotifyDel(c, x.r)
 		}
 		return
 	default:
 		at, ttlEvent = x.at, "expire"
 	}
-	c.setAs(x.r, x.it, val, enc, at)
-	notifyWrite(c, store.EventString, event, x.r, x.it)
+	c.SetAs(x.r, x.it, val, enc, at)
+	NotifyWrite(c, store.EventString, event, x.r, x.it)
 	if ttlEvent != "" {
-		notify(c, store.EventGeneric, ttlEvent, x.r)
-	}
-}
-
-// replyDoubleText replies with a formatted number: a double in RESP3, and a bulk string in RESP2.
-func replyDoubleText(c *Ctx, text []byte) {
-	if c.Out.Proto == 3 {
-		c.Out.B = append(append(append(c.Out.B, ','), text...), "\r\n"...)
-	} else {
-		c.Out.Bulk(text)
+		Notify(c, store.EventGeneric, ttlEvent, x.r)
 	}
 }

@@ -104,24 +104,24 @@ func stringMsetex(c *Ctx) {
 	}
 	cond, end := m.options.cond, msetexPairsAt+len(m.Pairs)
 	for i := msetexPairsAt; cond != unconditional && i < end; i += 2 {
-		if !cond.allows(c.lookupWrite(c.ref(i)).Exists()) {
+		if !cond.allows(c.LookupWrite(c.Ref(i)).Exists()) {
 			c.Out.Int(0)
 			return
 		}
 	}
 	for i := msetexPairsAt; i < end; i += 2 {
-		r := c.ref(i)
-		it, at := c.lookupWrite(r), m.at
+		r := c.Ref(i)
+		it, at := c.LookupWrite(r), m.at
 		if !it.Exists() {
-			notifyNew(c, r)
+			NotifyNew(c, r)
 		} else if m.options.keepTTL {
 			at = it.ExpireAt()
 		}
 		c.set(r, it, c.Args[i+1], at)
 		if m.at != 0 { // Redis emits these two in the opposite order of SET
-			notify(c, store.EventGeneric, "expire", r)
+			Notify(c, store.EventGeneric, "expire", r)
 		}
-		notify(c, store.EventString, "set", r)
+		Notify(c, store.EventString, "set", r)
 	}
 	c.Out.Int(1)
 }

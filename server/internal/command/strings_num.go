@@ -29,9 +29,9 @@ func stringDecrby(c *Ctx) {
 }
 
 func incrementBy(c *Ctx, delta int64) {
-	r := c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeString) {
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
+	if RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	var n, at int64
@@ -49,15 +49,15 @@ func incrementBy(c *Ctx, delta int64) {
 		return
 	}
 	c.setInt(r, it, n, at)
-	notifyWrite(c, store.EventString, "incrby", r, it)
+	NotifyWrite(c, store.EventString, "incrby", r, it)
 	c.Out.Int(n)
 }
 
 // stringIncrbyfloat implements INCRBYFLOAT. It replicates the result, so that all replicas hold the same digits.
 func stringIncrbyfloat(c *Ctx) {
-	r := c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeString) {
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
+	if RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	var at int64
@@ -70,9 +70,9 @@ func stringIncrbyfloat(c *Ctx) {
 		c.Out.Error(err)
 		return
 	}
-	c.replicateByValue()
-	c.setAs(r, it, sum, floatEncoding(sum), at)
-	notifyWrite(c, store.EventString, "incrbyfloat", r, it)
+	c.ReplicateByValue()
+	c.SetAs(r, it, sum, floatEncoding(sum), at)
+	NotifyWrite(c, store.EventString, "incrbyfloat", r, it)
 	c.Out.Bulk(sum)
 }
 

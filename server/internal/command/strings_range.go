@@ -7,8 +7,8 @@ import (
 )
 
 func stringStrlen(c *Ctx) {
-	switch it := c.lookupRead(c.ref(1)); {
-	case wrongType(c, it, store.TypeString):
+	switch it := c.LookupRead(c.Ref(1)); {
+	case RejectWrongType(c, it, store.TypeString):
 	case it.Exists():
 		c.Out.Int(int64(it.Len()))
 	default:
@@ -17,14 +17,14 @@ func stringStrlen(c *Ctx) {
 }
 
 func stringAppend(c *Ctx) {
-	r := c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeString) {
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
+	if RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	if !it.Exists() {
 		c.set(r, it, c.Args[2], 0)
-		notifyWrite(c, store.EventString, "append", r, it)
+		NotifyWrite(c, store.EventString, "append", r, it)
 		c.Out.Int(int64(len(c.Args[2])))
 		return
 	}
@@ -32,15 +32,15 @@ func stringAppend(c *Ctx) {
 	if !stringFits(c, int64(size), int64(len(c.Args[2]))) {
 		return
 	}
-	notify(c, store.EventString, "append", r)
-	saveRangeForUndo(c, it, size, size)
+	Notify(c, store.EventString, "append", r)
+	SaveRangeForUndo(c, it, size, size)
 	if size == 0 && len(c.Args[2]) >= longArgument { // SetAs can adopt a store.StagedValue without copying
 		c.eff.changed = true
 		c.KS.SetAs(r, it, c.Args[2], store.EncRaw, it.ExpireAt(), c.Now)
 		c.Out.Int(int64(len(c.Args[2])))
 		return
 	}
-	_, value := c.resize(r, it, size+len(c.Args[2]))
+	_, value := c.Resize(r, it, size+len(c.Args[2]))
 	longcopy.Copy(value[size:], c.Args[2])
 	c.Out.Int(int64(len(value)))
 }
@@ -55,8 +55,8 @@ func stringGetrange(c *Ctx) {
 	if !ok {
 		return
 	}
-	it := c.lookupRead(c.ref(1))
-	if wrongType(c, it, store.TypeString) {
+	it := c.LookupRead(c.Ref(1))
+	if RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	if !it.Exists() || start < 0 && end < 0 && start > end {
@@ -65,20 +65,12 @@ func stringGetrange(c *Ctx) {
 	}
 	value := it.Value()
 	size := int64(len(value))
-	start, end = fromStart(start, size), min(fromStart(end, size), size-1)
+	start, end = FromStart(start, size), min(FromStart(end, size), size-1)
 	if start > end {
 		c.Out.Bulk(nil)
 		return
 	}
 	c.Out.Bulk(value[start : end+1])
-}
-
-// fromStart resolves a negative index, and clamps the result at 0.
-func fromStart(i, size int64) int64 {
-	if i < 0 {
-		i += size
-	}
-	return max(i, 0)
 }
 
 func stringSetrange(c *Ctx) {
@@ -90,9 +82,9 @@ func stringSetrange(c *Ctx) {
 		c.Out.Error(resp.ErrOffsetRange)
 		return
 	}
-	r, part := c.ref(1), c.Args[3]
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeString) {
+	r, part := c.Ref(1), c.Args[3]
+	it := c.LookupWrite(r)
+	if RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	size := 0
@@ -106,12 +98,12 @@ func stringSetrange(c *Ctx) {
 	if !stringFits(c, offset, int64(len(part))) {
 		return
 	}
-	notifyWrite(c, store.EventString, "setrange", r, it)
+	NotifyWrite(c, store.EventString, "setrange", r, it)
 	if !it.Exists() {
-		it = c.setAs(r, it, nil, store.EncRaw, 0)
+		it = c.SetAs(r, it, nil, store.EncRaw, 0)
 	}
-	saveRangeForUndo(c, it, int(offset), int(offset)+len(part))
-	_, value := c.resize(r, it, max(size, int(offset)+len(part)))
+	SaveRangeForUndo(c, it, int(offset), int(offset)+len(part))
+	_, value := c.Resize(r, it, max(size, int(offset)+len(part)))
 	copy(value[offset:], part)
 	c.Out.Int(int64(len(value)))
 }

@@ -39,11 +39,11 @@ func parseSetOptions(c *Ctx, i int, syntax optionSyntax) (o setOptions, ok bool)
 		case syntax == setSyntax && cond.compares() && !last && o.cond == unconditional && o.comparison.choose(cond):
 			i++
 			o.operand = i
-		case syntax == setSyntax && is(arg, "get"):
+		case syntax == setSyntax && IsWord(arg, "get"):
 			o.get = true
-		case syntax != getexSyntax && is(arg, "keepttl") && o.expiry == 0:
+		case syntax != getexSyntax && IsWord(arg, "keepttl") && o.expiry == 0:
 			o.keepTTL = true
-		case syntax == getexSyntax && is(arg, "persist") && o.expiry == 0:
+		case syntax == getexSyntax && IsWord(arg, "persist") && o.expiry == 0:
 			o.persist = true
 		default:
 			c.Out.Error(resp.ErrSyntax)
@@ -55,22 +55,22 @@ func parseSetOptions(c *Ctx, i int, syntax optionSyntax) (o setOptions, ok bool)
 
 func expiryOption(arg []byte) (expiryUnit, bool) {
 	switch {
-	case is(arg, "ex"):
+	case IsWord(arg, "ex"):
 		return afterSeconds, true
-	case is(arg, "px"):
+	case IsWord(arg, "px"):
 		return afterMillis, true
-	case is(arg, "exat"):
+	case IsWord(arg, "exat"):
 		return atSeconds, true
-	case is(arg, "pxat"):
+	case IsWord(arg, "pxat"):
 		return atMillis, true
 	}
 	return 0, false
 }
 
 func stringSet(c *Ctx) {
-	r := c.ref(1)
+	r := c.Ref(1)
 	if len(c.Args) == 3 {
-		putString(c, r, c.lookupWrite(r), c.Args[2], 0)
+		putString(c, r, c.LookupWrite(r), c.Args[2], 0)
 		c.Out.OK()
 		return
 	}
@@ -86,9 +86,9 @@ func stringSet(c *Ctx) {
 	}
 	var it store.Item
 	if o.get {
-		it = c.lookupRead(r)
+		it = c.LookupRead(r)
 	} else {
-		it = c.lookupWrite(r)
+		it = c.LookupWrite(r)
 	}
 	holds := o.cond.allows(it.Exists()) && o.comparison.allows(it.Exists())
 	if holds && o.comparison.compares() && it.Exists() {
@@ -108,10 +108,10 @@ func stringSet(c *Ctx) {
 	if o.keepTTL && it.Exists() {
 		at = it.ExpireAt()
 	}
-	c.replicateByValue()
+	c.ReplicateByValue()
 	putString(c, r, it, c.Args[2], at)
 	if o.expiry != 0 {
-		notify(c, store.EventGeneric, "expire", r)
+		Notify(c, store.EventGeneric, "expire", r)
 	}
 	if !o.get {
 		c.Out.OK()
@@ -121,7 +121,7 @@ func stringSet(c *Ctx) {
 // replyValue replies with the item's string, or null. For another type it replies with WRONGTYPE and returns false.
 func replyValue(c *Ctx, it store.Item) (ok bool) {
 	switch {
-	case wrongType(c, it, store.TypeString):
+	case RejectWrongType(c, it, store.TypeString):
 		return false
 	case it.Exists():
 		c.Out.Bulk(it.Value())
@@ -132,8 +132,8 @@ func replyValue(c *Ctx, it store.Item) (ok bool) {
 }
 
 func stringGet(c *Ctx) {
-	r := c.ref(1)
-	if it := c.lookupRead(r); !replyZeroCopy(c, it) {
+	r := c.Ref(1)
+	if it := c.LookupRead(r); !replyZeroCopy(c, it) {
 		replyValue(c, it)
 	}
 }
@@ -143,13 +143,13 @@ func stringGetex(c *Ctx) {
 	if !ok {
 		return
 	}
-	r := c.ref(1)
-	it := c.lookupRead(r)
+	r := c.Ref(1)
+	it := c.LookupRead(r)
 	if !it.Exists() {
 		c.Out.Null()
 		return
 	}
-	if wrongType(c, it, store.TypeString) {
+	if RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	var at int64
@@ -159,40 +159,40 @@ func stringGetex(c *Ctx) {
 		}
 	}
 	c.Out.Bulk(it.Value())
-	c.replicateByValue()
+	c.ReplicateByValue()
 	switch {
 	case o.expiry != 0 && !o.unit.relative() && alreadyExpired(c, at):
-		c.del(r, it)
-		notifyDel(c, r)
+		c.Del(r, it)
+		NotifyDel(c, r)
 	case o.expiry != 0:
 		c.expireAt(r, it, at)
-		notify(c, store.EventGeneric, "expire", r)
+		Notify(c, store.EventGeneric, "expire", r)
 	case o.persist && it.ExpireAt() != 0:
 		c.expireAt(r, it, 0)
-		notify(c, store.EventGeneric, "persist", r)
+		Notify(c, store.EventGeneric, "persist", r)
 	}
 }
 
 func stringGetdel(c *Ctx) {
-	r := c.ref(1)
-	it := c.lookupRead(r)
+	r := c.Ref(1)
+	it := c.LookupRead(r)
 	if replyValue(c, it) && it.Exists() {
-		c.del(r, it)
-		notifyDel(c, r)
+		c.Del(r, it)
+		NotifyDel(c, r)
 	}
 }
 
 func stringGetset(c *Ctx) {
-	r := c.ref(1)
-	it := c.lookupRead(r)
+	r := c.Ref(1)
+	it := c.LookupRead(r)
 	if replyValue(c, it) {
 		putString(c, r, it, c.Args[2], 0)
 	}
 }
 
 func stringSetnx(c *Ctx) {
-	r := c.ref(1)
-	it := c.lookupWrite(r)
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
 	if it.Exists() {
 		c.Out.Int(0)
 		return
@@ -210,10 +210,10 @@ func setWithExpiry(c *Ctx, unit expiryUnit) {
 	if !ok {
 		return
 	}
-	r := c.ref(1)
-	c.replicateByValue()
-	putString(c, r, c.lookupWrite(r), c.Args[3], at)
-	notify(c, store.EventGeneric, "expire", r)
+	r := c.Ref(1)
+	c.ReplicateByValue()
+	putString(c, r, c.LookupWrite(r), c.Args[3], at)
+	Notify(c, store.EventGeneric, "expire", r)
 	c.Out.OK()
 }
 
@@ -221,7 +221,7 @@ func stringMget(c *Ctx) {
 	guard := repeatGuard{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 	c.Out.Array(len(c.Args) - 1)
 	for i := 1; i < len(c.Args); i++ {
-		if it := c.lookupRead(c.ref(i)); it.Exists() && it.Type() == store.TypeString {
+		if it := c.LookupRead(c.Ref(i)); it.Exists() && it.Type() == store.TypeString {
 			val := it.Value()
 			if len(val) > preallocThreshold && cap(c.Out.B)-len(c.Out.B) < len(val) && !growForAll(c, i, &guard) {
 				return
@@ -268,7 +268,7 @@ func stringMset(c *Ctx) {
 
 func stringMsetnx(c *Ctx) {
 	for i := 1; i < len(c.Args); i += 2 {
-		if c.lookupWrite(c.ref(i)).Exists() {
+		if c.LookupWrite(c.Ref(i)).Exists() {
 			c.Out.Int(0)
 			return
 		}
@@ -279,8 +279,8 @@ func stringMsetnx(c *Ctx) {
 
 func setPairs(c *Ctx) {
 	for i := 1; i < len(c.Args); i += 2 {
-		r := c.ref(i)
-		putString(c, r, c.lookupWrite(r), c.Args[i+1], 0)
+		r := c.Ref(i)
+		putString(c, r, c.LookupWrite(r), c.Args[i+1], 0)
 	}
 }
 
@@ -288,7 +288,7 @@ func setPairs(c *Ctx) {
 func setKeyFlags(args [][]byte) KeyFlag {
 	flags := KeyOW | KeyUpdate
 	for _, a := range args[3:] {
-		if is(a, "get") {
+		if IsWord(a, "get") {
 			return KeyRW | KeyAccess | KeyUpdate
 		}
 		if conditionOption(a).compares() {
@@ -301,7 +301,7 @@ func setKeyFlags(args [][]byte) KeyFlag {
 // putString stores a string, and emits the keyspace events of SET.
 func putString(c *Ctx, r store.Ref, it store.Item, val []byte, at int64) {
 	c.set(r, it, val, at)
-	if c.KS.Events() != nil { // notifyWrite, inlined by hand for this hot path
+	if c.KS.Events() != nil { // NotifyWrite, inlined by hand for this hot path
 		emitWriteEvent(c, store.EventString, "set", r, it)
 	}
 }

@@ -21,36 +21,23 @@ type Table struct {
 	internal index // like index, but includes the node-to-node commands
 }
 
-// NewTable builds the command table, and panics on a malformed row. admin is admin.Rows(), or nil for data commands
-// only. Tests can add rows with more.
-func NewTable(admin []*Row, more ...*Row) *Table {
-	rows := slices.Concat(admin, more)
-	rows = append(rows, connRows()...)
-	rows = append(rows, keyRows()...)
-	rows = append(rows, expireRows()...)
-	rows = append(rows, waitRows()...)
-	rows = append(rows, multiRows()...)
-	rows = append(rows, scriptRows()...)
-	rows = append(rows, pubsubRows()...)
-	rows = append(rows, dumpRows()...)
-	rows = append(rows, migrateRows()...)
-	rows = append(rows, stringRows()...)
-	rows = append(rows, bitRows()...)
-	rows = append(rows, hllRows()...)
-	rows = append(rows, hashRows()...)
-	rows = append(rows, listRows()...)
-	rows = append(rows, blockingListRows()...)
-	rows = append(rows, blockingZsetRows()...)
-	rows = append(rows, setRows()...)
-	rows = append(rows, zsetRows()...)
-	rows = append(rows, geoRows()...)
-	rows = append(rows, streamRows()...)
-	rows = append(rows, sortRows()...)
+// NewTable builds a table of this package's commands and the given rows. Use it through all.NewTable, which supplies
+// the families that have their own packages. It panics if a row is malformed, or if a family is missing.
+func NewTable(rows []*Row) *Table {
+	rows = slices.Concat(rows, connRows(), keyRows(), expireRows(), waitRows(), multiRows(), scriptRows(), pubsubRows(),
+		dumpRows(), migrateRows(), stringRows(), hashRows(), listRows(), blockingListRows(), blockingZsetRows(), setRows(),
+		zsetRows(), streamRows(), sortRows())
+	for _, group := range Groups {
+		optional := group == "cluster" || group == "sentinel" // these groups have no data commands
+		if !optional && !slices.ContainsFunc(rows, func(r *Row) bool { return r.Group == group }) {
+			panic("the command table lacks the group " + group + ": use all.NewTable")
+		}
+	}
 	return newTable(rows)
 }
 
 func newTable(rows []*Row) *Table {
-	t := &Table{rows: rows, Limits: Limits{LongReply: maxString, Restore: maxString}}
+	t := &Table{rows: rows, Limits: Limits{LongReply: MaxString, Restore: MaxString}}
 	slices.SortFunc(t.rows, func(a, b *Row) int { return strings.Compare(a.Name, b.Name) })
 	for _, r := range t.rows {
 		t.add(r, nil)
@@ -257,7 +244,7 @@ func (t *Table) CheckError(args [][]byte) string {
 	}
 	if t.index.find(args[0]) != nil {
 		return OneLine(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.",
-			clip(args[1], previewMax), strings.ToUpper(cstring(args[0]))))
+			clip(args[1], previewMax), strings.ToUpper(CString(args[0]))))
 	}
 	var preview []byte
 	for i := 1; i < len(args) && len(preview) < previewMax; i++ {
@@ -269,7 +256,7 @@ func (t *Table) CheckError(args [][]byte) string {
 // previewMax limits the bytes that an error quotes of the command name, and of all arguments together.
 const previewMax = 128
 
-func clip(b []byte, most int) string { return cstring(b[:min(len(b), most)]) }
+func clip(b []byte, most int) string { return CString(b[:min(len(b), most)]) }
 
 // OneLine replaces CR and LF with spaces, so that client input cannot break the framing of an error reply.
 func OneLine(s string) string { return lineEnds.Replace(s) }

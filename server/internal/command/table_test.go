@@ -131,6 +131,15 @@ func TestMalformedRows(t *testing.T) {
 	newTable([]*Row{good(), good()})
 }
 
+func TestTableWithoutAFamilyPanics(t *testing.T) {
+	defer func() {
+		if got := fmt.Sprint(recover()); !strings.Contains(got, "lacks the group bitmap") {
+			t.Errorf("got %q", got)
+		}
+	}()
+	NewTable(nil)
+}
+
 // Calls rows with varying numbers of nonsensical arguments. Each call must reply.
 func TestRowsAreSafe(t *testing.T) {
 	cl := newCluster(2)

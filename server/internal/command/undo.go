@@ -52,7 +52,7 @@ func saveKeysForUndo(c *Ctx, row *Row) (set store.LockSet) {
 	writes := row.Flags&(Write|MayReplicate) != 0 && !row.Has(publishes) && !row.Has(scripted)
 	if row.keyed == keyOne {
 		if writes {
-			c.UndoLog.store.Record(c.KS, c.ref(row.FirstKey))
+			c.UndoLog.store.Record(c.KS, c.Ref(row.FirstKey))
 		}
 		return c.KS.SetOf(c.Slot)
 	}
@@ -61,7 +61,7 @@ func saveKeysForUndo(c *Ctx, row *Row) (set store.LockSet) {
 		c.pos = pos[:0]
 	}
 	for _, i := range pos {
-		r := c.ref(i)
+		r := c.Ref(i)
 		if writes {
 			c.UndoLog.store.Record(c.KS, r)
 		}
@@ -77,8 +77,8 @@ func saveKeyForUndo(c *Ctx, r store.Ref) {
 	}
 }
 
-// saveRangeForUndo logs the byte range of a string that is about to change, to avoid copying the whole string.
-func saveRangeForUndo(c *Ctx, it store.Item, from, to int) {
+// SaveRangeForUndo logs the byte range of a string that is about to change, to avoid copying the whole string.
+func SaveRangeForUndo(c *Ctx, it store.Item, from, to int) {
 	if c.UndoLog != nil {
 		c.UndoLog.store.RecordRange(it, from, to)
 	}

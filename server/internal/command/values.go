@@ -9,8 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// wrongType replies with WRONGTYPE and returns true if the item exists and is not of type t.
-func wrongType(c *Ctx, it store.Item, t store.Type) bool {
+// RejectWrongType replies with WRONGTYPE and returns true if the item exists and is not of type t.
+func RejectWrongType(c *Ctx, it store.Item, t store.Type) bool {
 	if !it.Exists() || it.Type() == t {
 		return false
 	}
@@ -18,19 +18,22 @@ func wrongType(c *Ctx, it store.Item, t store.Type) bool {
 	return true
 }
 
-// markChanged records an in-place change, so that the single-key command is replicated verbatim.
-func markChanged(c *Ctx) { c.eff.changed = true }
+// MarkChanged records an in-place change, so that the single-key command is replicated verbatim.
+func MarkChanged(c *Ctx) { c.eff.changed = true }
 
-// emitValue replicates the key's current state as DEL or RESTORE, unless the command replicates verbatim.
-func emitValue(c *Ctx, r store.Ref, it store.Item) {
+// MarkUnchanged records that a value opened with [Ctx.Resize] has stayed the same, so that nothing is replicated.
+func MarkUnchanged(c *Ctx) { c.eff.changed = false }
+
+// EmitValue replicates the key's current state as DEL or RESTORE, unless the command replicates verbatim.
+func EmitValue(c *Ctx, r store.Ref, it store.Item) {
 	switch {
 	case !c.eff.byValue:
 		c.eff.changed = true
 	case !c.KS.HasSink() || c.Applying() || c.eff.temporary:
 	case !it.Exists():
-		c.emit(r.Slot, r.DB, delName, r.Key())
+		c.Emit(r.Slot, r.DB, delName, r.Key())
 	default:
-		c.emit(r.Slot, r.DB, restoreEffect(it)...)
+		c.Emit(r.Slot, r.DB, restoreEffect(it)...)
 	}
 }
 
@@ -40,7 +43,7 @@ func dumpBuffer(it store.Item) []byte { return make([]byte, 0, it.Size()) }
 // copyValue copies an item's value and expiry to the key to, whose current item is old.
 func copyValue(c *Ctx, it store.Item, to store.Ref, old store.Item) {
 	if it.Type() == store.TypeString {
-		c.setAs(to, old, it.Value(), it.Encoding(), it.ExpireAt())
+		c.SetAs(to, old, it.Value(), it.Encoding(), it.ExpireAt())
 		return
 	}
 	at := it.ExpireAt()
@@ -51,7 +54,7 @@ func copyValue(c *Ctx, it store.Item, to store.Ref, old store.Item) {
 	} else {
 		old = recreateKey(c, appendExact(dumpBuffer(it), it), to, old, at)
 	}
-	emitValue(c, to, old)
+	EmitValue(c, to, old)
 }
 
 // deleteIfExists deletes the item, and returns a fresh lookup of its key.
@@ -60,7 +63,7 @@ func deleteIfExists(c *Ctx, r store.Ref, it store.Item) store.Item {
 		return it
 	}
 	c.KS.Delete(r, it)
-	return c.lookupWrite(r)
+	return c.LookupWrite(r)
 }
 
 // recreateKey creates a large collection from its serialized value.
@@ -80,12 +83,12 @@ func recreateKey(c *Ctx, value []byte, to store.Ref, old store.Item, at int64) s
 func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.Item) {
 	if it.Type() == store.TypeString {
 		copyValue(c, it, to, old)
-		c.del(from, it)
+		c.Del(from, it)
 		return
 	}
 	if it.Object() == nil || !canMoveWithoutCopy(c, from.Slot, to.Slot) {
 		copyValue(c, it, to, old)
-		c.del(from, c.KS.Lookup(from, c.Now, store.Expired))
+		c.Del(from, c.KS.Lookup(from, c.Now, store.Expired))
 		return
 	}
 	at := it.ExpireAt()
@@ -96,8 +99,8 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 		c.ReplicateAs(from.Slot, from.DB, renameName, from.Key(), to.Key())
 		return
 	}
-	emitValue(c, to, it)
-	c.emit(from.Slot, from.DB, delName, from.Key())
+	EmitValue(c, to, it)
+	c.Emit(from.Slot, from.DB, delName, from.Key())
 }
 
 // canMoveWithoutCopy reports whether a large collection can move by pointer. The slots must share a shard, and must not
@@ -107,3 +110,12 @@ func canMoveWithoutCopy(c *Ctx, from, to uint16) bool {
 }
 
 var renameName = []byte("RENAME")
+
+// ReplyDoubleText replies with a formatted number: a double in RESP3, and a bulk string in RESP2.
+func ReplyDoubleText(c *Ctx, text []byte) {
+	if c.Out.Proto == 3 {
+		c.Out.B = append(append(append(c.Out.B, ','), text...), "\r\n"...)
+	} else {
+		c.Out.Bulk(text)
+	}
+}

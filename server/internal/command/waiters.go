@@ -250,7 +250,7 @@ func registerWaiter(c *Ctx, set store.LockSet) {
 	w.retryAt.Store(wait.RetryAt)
 	w.nodes = make([]waitNode, 0, len(wait.Keys)) // must not be reallocated: queues point into it
 	for _, i := range wait.Keys {
-		w.enqueue(c.ref(i))
+		w.enqueue(c.Ref(i))
 	}
 	if w.woken {
 		w.nodes[0].q.wakeups++

@@ -78,7 +78,7 @@ type Watcher interface {
 func watchKeys(c *Ctx) {
 	c.Out.Array(len(c.Args) - 1)
 	for i := 1; i < len(c.Args); i++ {
-		r := c.ref(i)
+		r := c.Ref(i)
 		expireIfNeeded(c, r) // so that an earlier expiry does not count as a change
 		c.Out.Bulk(c.Watcher.Mark(r).Append(nil))
 	}
@@ -102,7 +102,7 @@ func expireIfNeeded(c *Ctx, r store.Ref) {
 
 func unwatchKeys(c *Ctx) {
 	for i := 1; i < len(c.Args); i++ {
-		c.Watcher.Unwatch(c.ref(i))
+		c.Watcher.Unwatch(c.Ref(i))
 	}
 	c.Out.OK()
 }

@@ -286,7 +286,7 @@ func (w *workload) evict(slot uint16) {
 
 // vary turns about every other RESTORE into RESTORE-ASKING.
 func (w *workload) vary(args [][]byte) [][]byte {
-	if len(w.sink.effects)%2 == 1 && is(args[0], "restore") {
+	if len(w.sink.effects)%2 == 1 && IsWord(args[0], "restore") {
 		args[0] = []byte("restore-asking")
 	}
 	return args

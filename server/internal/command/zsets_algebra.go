@@ -137,12 +137,12 @@ func parseOperation(c *Ctx, op setOperation, i int, storing bool) (o operation, 
 	for j := range o.sources {
 		s := &o.sources[j]
 		s.weight = 1
-		it := c.lookupRead(c.ref(i + j))
+		it := c.LookupRead(c.Ref(i + j))
 		if s.isSet = it.Exists() && it.Type() == store.TypeSet; s.isSet {
 			s.set = store.MembersOf(it)
 			continue
 		}
-		if wrongType(c, it, store.TypeZset) {
+		if RejectWrongType(c, it, store.TypeZset) {
 			return o, false
 		}
 		s.scores = store.ScoresOf(it)
@@ -159,7 +159,7 @@ func operationOptions(c *Ctx, o *operation, i int, storing bool) bool {
 	for ; i < len(c.Args); i++ {
 		left := len(c.Args) - i - 1
 		switch arg := c.Args[i]; {
-		case weighs && is(arg, "weights") && left >= len(o.sources):
+		case weighs && IsWord(arg, "weights") && left >= len(o.sources):
 			for j := range o.sources {
 				i++
 				f, ok := store.ParseScore(c.Args[i])
@@ -169,17 +169,17 @@ func operationOptions(c *Ctx, o *operation, i int, storing bool) bool {
 				}
 				o.sources[j].weight = f
 			}
-		case weighs && is(arg, "aggregate") && left > 0:
+		case weighs && IsWord(arg, "aggregate") && left > 0:
 			i++
-			g := indexOfWord(aggregateNames, c.Args[i])
+			g := IndexOfWord(aggregateNames, c.Args[i])
 			if g < 0 {
 				c.Out.Error(resp.ErrSyntax)
 				return false
 			}
 			o.aggregate = aggregate(g)
-		case !storing && o.op != opCard && is(arg, "withscores"):
+		case !storing && o.op != opCard && IsWord(arg, "withscores"):
 			o.withScores = true
-		case o.op == opCard && is(arg, "limit") && left > 0:
+		case o.op == opCard && IsWord(arg, "limit") && left > 0:
 			i++
 			var ok bool
 			if o.limit, ok = store.ParseInt(c.Args[i]); !ok || o.limit < 0 {
@@ -316,9 +316,9 @@ func runZsetStoreOperation(c *Ctx, op setOperation) {
 	if !ok {
 		return
 	}
-	switch r := c.ref(1); {
-	case storePrepared(c, r):
-	case o.worthCopying(3, c.tryOffloadWrite):
+	switch r := c.Ref(1); {
+	case StorePrepared(c, r):
+	case o.worthCopying(3, c.TryOffloadWrite):
 		offloadZsetStore(c, o, r.Slot)
 	default:
 		storeScored(c, r, o.result())

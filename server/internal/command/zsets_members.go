@@ -7,9 +7,9 @@ import (
 
 // zsetToChange opens the sorted set in argument i for writing, or replies with WRONGTYPE. A missing key is empty.
 func zsetToChange(c *Ctx, i int) (z store.Zset, r store.Ref, ok bool) {
-	r = c.ref(i)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeZset) {
+	r = c.Ref(i)
+	it := c.LookupWrite(r)
+	if RejectWrongType(c, it, store.TypeZset) {
 		return z, r, false
 	}
 	return c.KS.OpenZset(r, it, c.Now), r, true
@@ -17,8 +17,8 @@ func zsetToChange(c *Ctx, i int) (z store.Zset, r store.Ref, ok bool) {
 
 // zsetToRead is zsetToChange for reading.
 func zsetToRead(c *Ctx, i int) (s store.Scores, ok bool) {
-	it := c.lookupRead(c.ref(i))
-	if wrongType(c, it, store.TypeZset) {
+	it := c.LookupRead(c.Ref(i))
+	if RejectWrongType(c, it, store.TypeZset) {
 		return s, false
 	}
 	return store.ScoresOf(it), true
@@ -65,10 +65,10 @@ func addScores(c *Ctx, mode store.AddMode) {
 		switch res {
 		case store.AddNew:
 			added++
-			markChanged(c)
+			MarkChanged(c)
 		case store.AddUpdated:
 			updated++
-			markChanged(c)
+			MarkChanged(c)
 		case store.AddNaN:
 			c.Out.Error(errScoreNaN)
 			return
@@ -80,13 +80,13 @@ func addScores(c *Ctx, mode store.AddMode) {
 				c.Out.Double(score)
 			}
 			if added+updated > 0 {
-				notifyWrite(c, store.EventZset, "zincr", r, was)
+				NotifyWrite(c, store.EventZset, "zincr", r, was)
 			}
 			return
 		}
 	}
 	if added+updated > 0 {
-		notifyWrite(c, store.EventZset, "zadd", r, was)
+		NotifyWrite(c, store.EventZset, "zadd", r, was)
 	}
 	if changes {
 		added += updated
@@ -108,17 +108,17 @@ options:
 		switch arg := c.Args[first]; {
 		case len(arg) > 4: // longer than any option
 			break options
-		case is(arg, "nx"):
+		case IsWord(arg, "nx"):
 			mode |= store.AddNX
-		case is(arg, "xx"):
+		case IsWord(arg, "xx"):
 			mode |= store.AddXX
-		case is(arg, "gt"):
+		case IsWord(arg, "gt"):
 			mode |= store.AddGT
-		case is(arg, "lt"):
+		case IsWord(arg, "lt"):
 			mode |= store.AddLT
-		case is(arg, "ch"):
+		case IsWord(arg, "ch"):
 			changes = true
-		case is(arg, "incr"):
+		case IsWord(arg, "incr"):
 			mode |= store.AddIncr
 		default:
 			break options
@@ -152,7 +152,7 @@ func zsetRemove(c *Ctx) {
 		if !z.Remove(member) {
 			continue
 		}
-		markChanged(c)
+		MarkChanged(c)
 		if removed++; z.Len() == 0 {
 			c.KS.Delete(r, z.Item())
 			break
@@ -210,7 +210,7 @@ func replyRank(c *Ctx, reverse bool) {
 	case len(c.Args) > 4:
 		c.Out.Error("ERR wrong number of arguments for '" + c.Row.FullName() + "' command")
 		return
-	case withScore && !is(c.Args[3], "withscore"):
+	case withScore && !IsWord(c.Args[3], "withscore"):
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}

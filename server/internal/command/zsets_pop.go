@@ -26,15 +26,15 @@ func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn func(
 	if fromMax {
 		rank = z.Len() - n
 	}
-	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.eff.byValue && n < offloadThreshold {
-		c.emit(r.Slot, r.DB, zsetPopName(fromMax), r.Key(), strconv.AppendInt(c.eff.num[:0], int64(n), 10))
+	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.eff.byValue && n < OffloadThreshold {
+		c.Emit(r.Slot, r.DB, zsetPopName(fromMax), r.Key(), strconv.AppendInt(c.eff.num[:0], int64(n), 10))
 	}
 }
 
 var zremrangebyrankName = []byte("ZREMRANGEBYRANK")
 
 // cutScores removes n members from rank upwards, deletes an emptied key, and emits the keyspace event. If n is below
-// offloadThreshold, a command that replicates by value must emit its own effect.
+// OffloadThreshold, a command that replicates by value must emit its own effect.
 func cutScores(c *Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
 	if n == 0 {
 		return
@@ -46,10 +46,10 @@ func cutScores(c *Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
 		} else {
 			z.RemoveRange(rank, some)
 		}
-		if n >= offloadThreshold {
+		if n >= OffloadThreshold {
 			c.ReplicateAs(r.Slot, r.DB, zremrangebyrankName, r.Key(), []byte(strconv.Itoa(rank)), []byte(strconv.Itoa(rank+some-1)))
 		} else if !c.eff.byValue {
-			markChanged(c)
+			MarkChanged(c)
 		}
 	}
 	if n == z.Len() {
@@ -101,9 +101,9 @@ func popEnd(c *Ctx, fromMax bool) {
 		}
 		count = n
 	}
-	r := c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeZset) {
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
+	if RejectWrongType(c, it, store.TypeZset) {
 		return
 	}
 	s := store.ScoresOf(it)
@@ -127,12 +127,12 @@ func zsetMPop(c *Ctx) {
 		return
 	}
 	for i := 2; i < 2+keys; i++ {
-		r := c.ref(i)
-		it := c.lookupWrite(r)
+		r := c.Ref(i)
+		it := c.LookupWrite(r)
 		if !it.Exists() {
 			continue
 		}
-		if !wrongType(c, it, store.TypeZset) {
+		if !RejectWrongType(c, it, store.TypeZset) {
 			mpopFrom(c, r, it, fromMax, count)
 		}
 		return
@@ -168,7 +168,7 @@ func zsetRandom(c *Ctx) {
 	if !ok {
 		return
 	}
-	withScores := len(c.Args) == 4 && is(c.Args[3], "withscores")
+	withScores := len(c.Args) == 4 && IsWord(c.Args[3], "withscores")
 	switch {
 	case count == math.MinInt64:
 		c.Out.Error(errCountRange)

@@ -80,10 +80,10 @@ func parseLexEnd(arg []byte, e *store.LexEnd) bool {
 		return true
 	case '-':
 		*e = store.LexEnd{Inf: -1}
-		return cstring(name) == ""
+		return CString(name) == ""
 	case '+':
 		*e = store.LexEnd{Inf: 1}
-		return cstring(name) == ""
+		return CString(name) == ""
 	}
 	return false
 }
@@ -141,9 +141,9 @@ func parseRangeSpan(c *Ctx, i int, kind rangeKind, reverse, storing bool) (s ran
 	s.limit = -1
 	for j := i + 2; j < len(c.Args); j++ {
 		switch arg := c.Args[j]; {
-		case !storing && is(arg, "withscores"):
+		case !storing && IsWord(arg, "withscores"):
 			s.withScores = true
-		case is(arg, "limit") && j+2 < len(c.Args):
+		case IsWord(arg, "limit") && j+2 < len(c.Args):
 			if s.offset, ok = IntArg(c, j+1); !ok {
 				return s, false
 			}
@@ -152,11 +152,11 @@ func parseRangeSpan(c *Ctx, i int, kind rangeKind, reverse, storing bool) (s ran
 			}
 			s.limited = true
 			j += 2
-		case kind == rangeAuto && !s.reverse && is(arg, "rev"):
+		case kind == rangeAuto && !s.reverse && IsWord(arg, "rev"):
 			s.reverse = true
-		case kind == rangeAuto && s.kind == rangeAuto && is(arg, "bylex"):
+		case kind == rangeAuto && s.kind == rangeAuto && IsWord(arg, "bylex"):
 			s.kind = rangeLex
-		case kind == rangeAuto && s.kind == rangeAuto && is(arg, "byscore"):
+		case kind == rangeAuto && s.kind == rangeAuto && IsWord(arg, "byscore"):
 			s.kind = rangeScore
 		default:
 			c.Out.Error(resp.ErrSyntax)
@@ -248,13 +248,13 @@ func zsetRangeStore(c *Ctx) {
 	if !ok {
 		return
 	}
-	r := c.ref(1)
-	if storePrepared(c, r) {
+	r := c.Ref(1)
+	if StorePrepared(c, r) {
 		return
 	}
 	rank, n := span.resolve(&s)
 	var list scoredList
-	prepares := c.tryOffloadWrite(n, 2, 3)
+	prepares := c.TryOffloadWrite(n, 2, 3)
 	var names textArena
 	members := s.Range(rank, n, false)
 	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
@@ -310,12 +310,12 @@ func (l *scoredList) add(e store.Element, score float64) {
 
 // storeScored overwrites the key with members, or deletes it if there are none, and replies with their number.
 func storeScored(c *Ctx, r store.Ref, members []store.Scored) {
-	it := c.lookupWrite(r)
-	notifyStore(c, c.Row, r, it, len(members) == 0)
+	it := c.LookupWrite(r)
+	NotifyStore(c, c.Row, r, it, len(members) == 0)
 	if len(members) > 0 {
-		emitValue(c, r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
+		EmitValue(c, r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
 	} else if it.Exists() {
-		c.del(r, it)
+		c.Del(r, it)
 	}
 	c.Out.Int(int64(len(members)))
 }
@@ -357,7 +357,7 @@ func removeRange(c *Ctx, kind rangeKind) {
 	if n < z.Len() && restartSliced(c, n) {
 		return
 	}
-	if kind == rangeLex && n < offloadThreshold && z.Mixed() {
+	if kind == rangeLex && n < OffloadThreshold && z.Mixed() {
 		emitRangeRemoval(c, &z.Scores, r, rank, n)
 	}
 	cutScores(c, &z, r, rank, n, c.Row.Name)
@@ -366,7 +366,7 @@ func removeRange(c *Ctx, kind rangeKind) {
 
 // emitRangeRemoval replicates a range removal as ZREM, for ranges that could select other members on a replica.
 func emitRangeRemoval(c *Ctx, s *store.Scores, r store.Ref, rank, n int) {
-	c.replicateByValue()
+	c.ReplicateByValue()
 	members := s.Range(rank, n, false)
 	for n > 0 {
 		list := scoredList{members: make([]store.Scored, 0, min(n, maxMembersPerEffect))}
@@ -378,7 +378,7 @@ func emitRangeRemoval(c *Ctx, s *store.Scores, r store.Ref, rank, n int) {
 		for i := range list.members {
 			args = append(args, list.members[i].Member)
 		}
-		c.emit(r.Slot, r.DB, args...)
+		c.Emit(r.Slot, r.DB, args...)
 		n -= len(list.members)
 	}
 }

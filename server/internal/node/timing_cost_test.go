@@ -9,8 +9,8 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/test/clustertest"
 	"github.com/ringcache/ringcache/internal/test/testenv"
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
@@ -36,7 +36,7 @@ func TestTimingIsCheap(t *testing.T) {
 	}
 	request := (used() - before) * 1e9 / requests
 
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	stats, row := stats.NewStatsGroup(table).NewLoop(), table.LookupName("get")
 	const pipelines = 1000
 	timing := math.Inf(1)

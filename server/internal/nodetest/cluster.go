@@ -13,8 +13,8 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -109,7 +109,7 @@ func (n *Node) Serve(tb testing.TB, loops int, settings node.Settings) {
 			return nc, err
 		}
 	}
-	table := command.NewTable(admin.Rows(), testRows(&n.LongCommands)...)
+	table := all.NewTable(admin.Rows(), testRows(&n.LongCommands)...)
 	table.Limits.LongReply = cmp.Or(n.LongReply, table.Limits.LongReply)
 	srv, err := node.New(node.Options{
 		Self: ring.Node{ID: n.ID, Addr: "127.0.0.1:1"}, Loops: loops, KeptLinks: n.KeptLinks, Table: table, Keyspace: n.Keyspace, Replicator: sink, Cluster: n,

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Rows returns new rows for all commands of this package, for [command.NewTable].
+// Rows returns new rows for all commands of this package, for all.NewTable.
 func Rows() []*command.Row {
 	rows := slices.Concat(connRows(), serverRows(), persistenceRows(), clusterRows(), introspectRows())
 	return append(rows, pubsubRow(), monitorRow(), aclRow())
@@ -28,11 +28,6 @@ func is(arg []byte, word string) bool {
 func writeName(c *command.Ctx, name string) *resp.Writer {
 	c.Out.BulkString(name)
 	return &c.Out
-}
-
-// countTrue returns how many conditions hold.
-func countTrue(conditions ...bool) int {
-	return len(slices.DeleteFunc(conditions, func(holds bool) bool { return !holds }))
 }
 
 // tokens returns a keyword parameter for each name.

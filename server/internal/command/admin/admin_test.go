@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -298,7 +299,7 @@ func TestManyArguments(t *testing.T) {
 		"CONFIG GET " + strings.Repeat("*", 1000):  true,
 	} {
 		args := splitArgs(t, text)
-		if got := command.NewTable(Rows()).Lookup(args).IsSlow(args); got != want {
+		if got := all.NewTable(Rows()).Lookup(args).IsSlow(args); got != want {
 			t.Errorf("%.40s: %v", text, got)
 		}
 	}

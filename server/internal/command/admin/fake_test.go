@@ -13,6 +13,7 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
@@ -270,7 +271,7 @@ func newAdmin(tb testing.TB) *admin {
 				}
 				return 0
 			},
-			Owned: func(uint16) bool { return true }, Node: node, Table: command.NewTable(Rows()), Scripts: testScripts,
+			Owned: func(uint16) bool { return true }, Node: node, Table: all.NewTable(Rows()), Scripts: testScripts,
 		},
 		Call: command.Call{Conn: conn},
 	}
@@ -377,7 +378,7 @@ func parseReply(tb testing.TB, p []byte) (v any, rest []byte) {
 }
 
 var (
-	testTable   = command.NewTable(Rows())
+	testTable   = all.NewTable(Rows())
 	testScripts = registry.New(registry.Options{})
 )
 

@@ -216,7 +216,7 @@ func writeProfile(c *command.Ctx, p *stats.Profile) {
 		selected = slotsInScope(c)
 	}
 	fields := slices.DeleteFunc([]field{
-		{true, "tracking-active", number(float64(countTrue(p.Active)))},
+		{true, "tracking-active", number(float64(command.CountTrue(p.Active)))},
 		{true, "sample-ratio", number(float64(p.Sample))},
 		{true, "selected-slots", func() { writeSlotRuns(&c.Out, selected) }},
 		{filtered && p.Sample > 1, "sampled-commands-selected-slots-us", number(p.Sampled.Nanos / 1e3)},

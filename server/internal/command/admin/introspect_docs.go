@@ -34,7 +34,7 @@ func writeDocs(c *command.Ctx, r *command.Row) {
 		docFlags = append(docFlags, "syscmd")
 	}
 	w.BulkString(r.FullName())
-	w.Map(2 + countTrue(r.Since != "", r.Complexity != "", len(docFlags) > 0, r.Deprecated.Since != "", r.Deprecated.By != "",
+	w.Map(2 + command.CountTrue(r.Since != "", r.Complexity != "", len(docFlags) > 0, r.Deprecated.Since != "", r.Deprecated.By != "",
 		len(r.History) > 0, len(r.Params) > 0, len(r.Sub) > 0))
 	writeDocField(c, "summary", r.Summary)
 	writeDocField(c, "since", r.Since)
@@ -76,7 +76,7 @@ func writeParams(c *command.Ctx, params []command.Param) {
 		isKey := p.Type == command.TypeKey || p.Type == command.TypePattern && p.Spec > 0
 		flagged := p.Optional || p.Multiple || p.MultipleToken
 		isWord := p.Type != command.TypeOneOf && p.Type != command.TypeBlock
-		w.Map(2 + countTrue(isWord, isKey, p.Token != "", p.Summary != "", p.Since != "", p.DeprecatedSince != "", flagged, len(p.Sub) > 0))
+		w.Map(2 + command.CountTrue(isWord, isKey, p.Token != "", p.Summary != "", p.Since != "", p.DeprecatedSince != "", flagged, len(p.Sub) > 0))
 		writeDocField(c, "name", p.Name)
 		writeDocField(c, "type", string(p.Type))
 		if isWord {

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -17,7 +18,7 @@ import (
 
 // newLookahead returns the Lookahead of a node without a lease, which decodes but does not prefetch.
 func newLookahead() *Lookahead {
-	return &Lookahead{e: &Executor{shared: &Shared{Table: command.NewTable(nil)}, view: &ownership.View{}}}
+	return &Lookahead{e: &Executor{shared: &Shared{Table: all.NewTable(nil)}, view: &ownership.View{}}}
 }
 
 func encodeLines(lines ...string) (raw []byte) {

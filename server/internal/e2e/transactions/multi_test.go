@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
@@ -81,7 +82,7 @@ func TestMultiIsDeduplicated(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(0, 2, "b")
 	var q command.Queue
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	for _, line := range []string{"INCR " + a, "LPUSH " + b + " x"} {
 		args := strings.Fields(line)
 		q.Add(table.LookupName(strings.ToLower(args[0])), []byte(nodetest.Cmd(line)), len(args), 0, 2)

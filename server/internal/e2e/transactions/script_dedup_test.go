@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -31,7 +32,7 @@ func startWithAllSlots(t *testing.T) (*nodetest.Client, *nodetest.WriteOrigin) {
 func TestKeylessScriptIsDeduplicated(t *testing.T) {
 	c, o := startWithAllSlots(t)
 	var q command.Queue
-	q.Add(command.NewTable(admin.Rows()).Lookup([][]byte{[]byte("eval")}), []byte(nodetest.Eval("return redis.call('incr', 'queued')")), 3, 0, 2)
+	q.Add(all.NewTable(admin.Rows()).Lookup([][]byte{[]byte("eval")}), []byte(nodetest.Eval("return redis.call('incr', 'queued')")), 3, 0, 2)
 	for i, test := range []struct{ request, key, reply string }{
 		{nodetest.Eval("return redis.call('incr', 'short')"), "short", ":1\r\n"},
 		{nodetest.Eval(tooLongForLoop + "return redis.call('incr', 'long')"), "long", ":1\r\n"},

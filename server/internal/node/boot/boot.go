@@ -25,8 +25,8 @@ import (
 	"github.com/ringcache/ringcache/internal/process"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/journal"
 	"github.com/ringcache/ringcache/server/internal/storage/persistence"
@@ -117,7 +117,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		return errors.Join(err, dir.Close())
 	}
 	log = log.With("self", self.Addr)
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	access, err := openUsers(&cfg, settings, dir, table, log)
 	if err != nil {
 		return errors.Join(err, dir.Close())

@@ -18,6 +18,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 )
 
 // testCluster is a catalogue that commits at once, and an RPC network.
@@ -52,7 +53,7 @@ func must(t *testing.T, err error) {
 
 // newCluster starts nodes that all have an ACL file with the given text.
 func newCluster(t *testing.T, nodes int, text string) *testCluster {
-	c := &testCluster{t: t, table: command.NewTable(admin.Rows()), m: ring.NewMap()}
+	c := &testCluster{t: t, table: all.NewTable(admin.Rows()), m: ring.NewMap()}
 	for i := range nodes {
 		n := &testNode{c: c, id: ring.NodeID(fmt.Sprint(i)), cfg: config.Default(), clusterID: "c"}
 		n.cfg.Dir = t.TempDir()

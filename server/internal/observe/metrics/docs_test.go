@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 )
 
 var update = flag.Bool("update", false, "rewrite generated files")
@@ -30,7 +30,7 @@ func TestDocsAreCurrent(t *testing.T) {
 }
 
 func TestDocsCoverScrape(t *testing.T) {
-	text, docs := scrape(t, busiest(command.NewTable(admin.Rows()))), Docs()
+	text, docs := scrape(t, busiest(all.NewTable(admin.Rows()))), Docs()
 	found := regexp.MustCompile(`# TYPE (ringcache_\w+) (\w+)`).FindAllStringSubmatch(text, -1)
 	if len(found) == 0 {
 		t.Fatal("the scrape has no metrics")

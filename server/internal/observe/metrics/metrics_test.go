@@ -14,6 +14,7 @@ import (
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
@@ -33,7 +34,7 @@ func scrape(t testing.TB, h http.Handler) string {
 }
 
 func TestValues(t *testing.T) {
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	s, get := idle(table), table.LookupName("get").Index()
 	s.PerCommand[get] = stats.CommandCount{Calls: 15, Nanos: 3e9}
 	s.Latency[get] = stats.Latencies{0: 1, 7: 2, 8: 4, stats.LatencyBuckets - 1: 8}
@@ -65,7 +66,7 @@ func FuzzErrorWords(f *testing.F) {
 	for _, word := range []string{"", "other", "OOM", "user:17", "\xff\xfe", "a\"} 1\nb"} {
 		f.Add(word)
 	}
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	s := idle(table)
 	h := Handler(table, func() *Snapshot { return s })
 	want := strings.Count(scrape(f, h), "\nringcache_")
@@ -92,7 +93,7 @@ func busiest(table *command.Table) http.Handler {
 
 // Prometheus's parser accepts the series of all commands, even from concurrent scrapes.
 func TestAllCommands(t *testing.T) {
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	h := busiest(table)
 	var scrapes sync.WaitGroup
 	for range maxScrapes {
@@ -111,7 +112,7 @@ func TestAllCommands(t *testing.T) {
 
 func TestTooManyScrapes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		table, hang := command.NewTable(admin.Rows()), make(chan struct{})
+		table, hang := all.NewTable(admin.Rows()), make(chan struct{})
 		h := Handler(table, func() *Snapshot { <-hang; return idle(table) })
 		var scrapes sync.WaitGroup
 		for range maxScrapes {
@@ -129,7 +130,7 @@ func TestTooManyScrapes(t *testing.T) {
 }
 
 func BenchmarkScrape(b *testing.B) {
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	h := busiest(table)
 	b.ReportAllocs()
 	for b.Loop() {

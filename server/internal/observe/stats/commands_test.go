@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -184,4 +184,4 @@ func BenchmarkCommandStats(b *testing.B) {
 	})
 }
 
-var testTable = command.NewTable(nil)
+var testTable = all.NewTable(nil)

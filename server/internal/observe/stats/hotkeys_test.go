@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 )
 
 // check verifies the invariants of the sketch's heap, hash chains and counts.
@@ -82,7 +82,7 @@ func TestHotSketch(t *testing.T) {
 
 // Every key access is equally likely to be sampled, however many keys the command has.
 func TestHotSampling(t *testing.T) {
-	row := command.NewTable(nil).LookupName("mget")
+	row := all.NewTable(nil).LookupName("mget")
 	for _, keys := range []int{1, 2, 64, 64 * hotEvery} {
 		h := newHotKeys(maphash.MakeSeed(), 0)
 		args := [][]byte{[]byte("MGET")}

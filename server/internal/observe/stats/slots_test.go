@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 )
 
 // A slot's rate converges within a few rateTau, and decays when the load stops.
@@ -83,7 +84,7 @@ func TestDivide(t *testing.T) {
 func BenchmarkRan(b *testing.B) {
 	rng := testenv.Rand(b)
 	const pipeline = 16
-	table := command.NewTable(nil)
+	table := all.NewTable(nil)
 	row, u := table.LookupName("get"), new(Counters)
 	NewTotals(table).Register(u)
 	slots := make([]uint16, 1<<14)

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -45,7 +46,7 @@ func newReplicatedKeyspace(tb testing.TB, buffer int) *replicatedKeyspace {
 	for i := range m.Slots {
 		m.Slots[i] = ring.Slot{Primary: 0, Epoch: 1, Replicas: [ring.MaxReplicas]ring.Index{1}, ReplicaCount: 1, InSync: 1}
 	}
-	table, hash := command.NewTable(admin.Rows()), m.HashKey.Func()
+	table, hash := all.NewTable(admin.Rows()), m.HashKey.Func()
 	k := &replicatedKeyspace{tb: tb, repl: New(Options{Self: m.Nodes[0].ID, Incarnation: 1}), replica: store.New(store.Options{Hash: hash})}
 	ks := store.New(store.Options{Hash: hash, Sink: k.repl})
 	k.repl.Attach(Host{Keyspace: ks, Table: table})

@@ -16,8 +16,8 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -69,7 +69,7 @@ func startPair(t *testing.T, loops int, dial func(next bus.Dialer) bus.Dialer) (
 		n.ctx = t.Context()
 		var wg sync.WaitGroup
 		n.Attach(Host{
-			Keyspace: n.ks, Table: command.NewTable(admin.Rows()), Cluster: n, Logger: slog.New(slog.NewTextHandler(&n.warnings, &slog.HandlerOptions{Level: slog.LevelWarn})),
+			Keyspace: n.ks, Table: all.NewTable(admin.Rows()), Cluster: n, Logger: slog.New(slog.NewTextHandler(&n.warnings, &slog.HandlerOptions{Level: slog.LevelWarn})),
 			Context: n.ctx, Go: wg.Go, Barrier: func() { n.onLoops(t, func(*Loop) {}) }, OnFullSync: func(int64) {},
 		})
 		n.m.Store(m)

@@ -19,6 +19,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -64,7 +65,7 @@ func syncPairFrom(t testing.TB, before *syncPair, largeFrom int) *syncPair {
 	}
 	s := &m.Slots[slot]
 	s.Primary, s.Epoch, s.Replicas, s.ReplicaCount = 0, 1, [ring.MaxReplicas]ring.Index{1}, 1
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	one := func([]byte) uint16 { return slot }
 	serve := func(id ring.NodeID) *Replicator {
 		c := New(Options{Self: id, Incarnation: 1, NodeTimeout: time.Hour, Buffer: 64 << 20, largeFrom: largeFrom})

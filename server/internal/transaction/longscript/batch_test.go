@@ -13,6 +13,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/internal/transaction/planner"
@@ -30,7 +31,7 @@ type trace struct {
 // In a synctest bubble the clock stands still, so no inline run exceeds its budget.
 func newTracer(t *testing.T, edit *strings.Replacer) func(source string, argv ...string) trace {
 	t.Helper()
-	table, crc := command.NewTable(admin.Rows()), crc64.MakeTable(crc64.ECMA)
+	table, crc := all.NewTable(admin.Rows()), crc64.MakeTable(crc64.ECMA)
 	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return crc64.Checksum(key, crc) }})
 	t.Cleanup(ks.Close)
 	table.Limits.LongReply = 1 << 20

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/transaction/planner"
@@ -19,7 +20,7 @@ import (
 
 // A cancelled transaction must issue no more commands, or the driver would block on delivering their replies.
 func TestCancelledTransactionStops(t *testing.T) {
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	incr := [][]byte{[]byte("INCR"), []byte("k")}
 	m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: registry.New(registry.Options{}), Primary: func(uint16) int { return 0 }}
 	w := &Work{runner: m, exec: true, slots: []uint16{ring.SlotOf(incr[1])}}
@@ -48,7 +49,7 @@ func TestCancelledTransactionStops(t *testing.T) {
 // A script that is interrupted by a shutdown must be rolled back, even if the driver is still running.
 func TestScriptEndsWithItsNode(t *testing.T) {
 	ctx, closeNode := context.WithCancel(t.Context())
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: registry.New(registry.Options{Context: ctx}), Closed: ctx.Done()}
 	m.Go = func(do func()) { do() }
 	m.Resume = func(writeid.ID) {}
@@ -66,7 +67,7 @@ func TestScriptEndsWithItsNode(t *testing.T) {
 // TestLockWaitIsNotRunTime: the time limit of a script counts all attempts, but not their waits for locks or permits.
 func TestLockWaitIsNotRunTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		table := command.NewTable(admin.Rows())
+		table := all.NewTable(admin.Rows())
 		m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: registry.New(registry.Options{}), Go: func(do func()) { go do() }}
 		m.Resume = func(writeid.ID) {}
 		args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
@@ -93,7 +94,7 @@ func TestLockWaitIsNotRunTime(t *testing.T) {
 
 // A script that is killed just as it finishes is rolled back, so the client must not get its result.
 func TestKillAtCompletionRollsBack(t *testing.T) {
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: registry.New(registry.Options{}), Resume: func(writeid.ID) {}}
 	args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
 	w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
@@ -115,7 +116,7 @@ func TestKillAtCompletionRollsBack(t *testing.T) {
 // drive runs a work as the driver would, answering each step with OK. It calls step before each answer.
 func drive(t *testing.T, n *registry.Registry, step func(), lines ...[]string) (reply string, undo bool) {
 	t.Helper()
-	return driveWith(t, command.NewTable(admin.Rows()), n, step, lines...)
+	return driveWith(t, all.NewTable(admin.Rows()), n, step, lines...)
 }
 
 // driveWith is drive with a given command table.
@@ -164,7 +165,7 @@ func TestEndlessWrites(t *testing.T) {
 
 // The reply limit applies to the sum of a transaction's scripts.
 func TestLongRepliesAddUp(t *testing.T) {
-	table := command.NewTable(admin.Rows())
+	table := all.NewTable(admin.Rows())
 	table.Limits.LongReply = 1000
 	long := []string{"EVAL", `return ("x"):rep(600)`, "0"}
 	if reply, undo := driveWith(t, table, registry.New(registry.Options{}), func() {}, long, long, long, long); !undo || !strings.Contains(reply, command.ErrLongTransaction) {

@@ -14,11 +14,12 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-var table = command.NewTable(admin.Rows())
+var table = all.NewTable(admin.Rows())
 
 func hash(key []byte) uint64 { return xxhash.Sum64(key) }
 

@@ -1,10 +1,11 @@
-package command
+package bitmap
 
 import (
 	"bytes"
 	"encoding/binary"
 	"strings"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -26,8 +27,8 @@ const (
 var bitOperatorNames = []string{"and", "or", "xor", "not", "diff", "diff1", "andor", "one"}
 
 // bitOperatorArg parses the operation and checks its number of sources, or replies with an error.
-func bitOperatorArg(c *Ctx) (op bitOperator, ok bool) {
-	i, sources := indexOfWord(bitOperatorNames, c.Args[1]), len(c.Args)-3
+func bitOperatorArg(c *command.Ctx) (op bitOperator, ok bool) {
+	i, sources := command.IndexOfWord(bitOperatorNames, c.Args[1]), len(c.Args)-3
 	switch op = bitOperator(i); {
 	case i < 0:
 		c.Out.Error(resp.ErrSyntax)
@@ -41,19 +42,19 @@ func bitOperatorArg(c *Ctx) (op bitOperator, ok bool) {
 	return 0, false
 }
 
-func bitBitop(c *Ctx) {
+func bitop(c *command.Ctx) {
 	op, ok := bitOperatorArg(c)
 	if !ok {
 		return
 	}
-	if rejectRepeatedStrings(c, 3, len(c.Args)) {
+	if command.RejectRepeatedStrings(c, 3, len(c.Args)) {
 		return
 	}
 	longest := 0
 	sources := make([][]byte, 0, len(c.Args)-3)
 	for i := 3; i < len(c.Args); i++ {
-		it := c.lookupRead(c.ref(i))
-		if wrongType(c, it, store.TypeString) {
+		it := c.LookupRead(c.Ref(i))
+		if command.RejectWrongType(c, it, store.TypeString) {
 			return
 		}
 		var val []byte
@@ -65,32 +66,32 @@ func bitBitop(c *Ctx) {
 		longest = max(longest, len(val))
 		sources = append(sources, val)
 	}
-	r := c.ref(2)
+	r := c.Ref(2)
 	if longest == 0 {
-		if it := c.lookupWrite(r); it.Exists() {
-			c.del(r, it)
-			notifyDel(c, r)
+		if it := c.LookupWrite(r); it.Exists() {
+			c.Del(r, it)
+			command.NotifyDel(c, r)
 		}
 		c.Out.Int(0)
 		return
 	}
-	out, ok := preparedValue(c).([]byte)
-	if !ok && c.tryOffloadWrite(longest*len(sources)/bitopBytesPerElement, 3, len(c.Args)) {
+	out, ok := command.PreparedValue(c).([]byte)
+	if !ok && c.TryOffloadWrite(longest*len(sources)/bitopBytesPerElement, 3, len(c.Args)) {
 		offloadBitop(c, op, longest)
 		return
 	}
 	if !ok {
 		out = make([]byte, (longest+7)&^7)
-		bitop(out, sources, op)
+		applyOperator(out, sources, op)
 	}
-	it := c.lookupWrite(r)
-	c.setAs(r, it, out[:longest], store.EncRaw, 0)
-	notifyStore(c, c.Row, r, it, false)
+	it := c.LookupWrite(r)
+	c.SetAs(r, it, out[:longest], store.EncRaw, 0)
+	command.NotifyStore(c, c.Row, r, it, false)
 	c.Out.Int(int64(longest))
 }
 
-// bitop combines the sources into dst, whose length must be a multiple of 8. Sources may be shorter than dst.
-func bitop(dst []byte, sources [][]byte, op bitOperator) {
+// applyOperator combines the sources into dst, whose length must be a multiple of 8. Sources may be shorter than dst.
+func applyOperator(dst []byte, sources [][]byte, op bitOperator) {
 	switch op {
 	case bitAnd:
 		foldBits(dst, sources, func(a, b uint64) uint64 { return a & b })
@@ -136,18 +137,18 @@ func foldBits(dst []byte, sources [][]byte, op func(a, b uint64) uint64) {
 const bitopBytesPerElement = 256
 
 // offloadBitop computes the result on a worker, which takes the latches for one chunk at a time.
-func offloadBitop(c *Ctx, op bitOperator, longest int) {
+func offloadBitop(c *command.Ctx, op bitOperator, longest int) {
 	const chunk = 256 << 10 // bytes per latch acquisition, which takes tens of microseconds
-	row, args := c.Row, copyArgs(c)
-	offloadWrite(c, func(c *Ctx) any {
-		set := setUpWorker(c, row, args)
+	row, args := c.Row, command.CopyArgs(c)
+	command.OffloadWrite(c, func(c *command.Ctx) any {
+		set := command.SetUpWorker(c, row, args)
 		out := make([]byte, (longest+7)&^7)
 		sources := make([][]byte, len(args)-3)
 		for from := 0; from < len(out); from += chunk {
-			ok := ifUnchanged(c, set, func() {
+			ok := command.IfUnchanged(c, set, func() {
 				for i := range sources {
 					sources[i] = nil
-					if it := c.KS.Lookup(c.ref(3+i), c.Now, store.Expired); it.Exists() {
+					if it := c.KS.Lookup(c.Ref(3+i), c.Now, store.Expired); it.Exists() {
 						val := it.Value()
 						if it.Encoding() == store.EncInt {
 							val = bytes.Clone(val) // integers are formatted into a shared buffer
@@ -155,7 +156,7 @@ func offloadBitop(c *Ctx, op bitOperator, longest int) {
 						sources[i] = val[min(from, len(val)):]
 					}
 				}
-				bitop(out[from:min(from+chunk, len(out))], sources, op)
+				applyOperator(out[from:min(from+chunk, len(out))], sources, op)
 			})
 			if !ok {
 				return nil
@@ -182,4 +183,8 @@ func paddedWord(src []byte, i int) uint64 {
 		copy(last[:], src[i:])
 	}
 	return binary.LittleEndian.Uint64(last[:])
+}
+
+func hasNewBitOperator(args [][]byte) bool {
+	return command.IndexOfWord(bitOperatorNames, args[1]) >= int(bitDiff)
 }

@@ -1,44 +1,45 @@
-package command
+package geo
 
 import (
 	"cmp"
 	"slices"
 	"sync"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/datatype/geo"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// geoResults holds the members that a search found. Small instances are pooled.
-type geoResults struct {
-	list    []geoResult
+// searchResults holds the members that a search found. Small instances are pooled.
+type searchResults struct {
+	list    []searchResult
 	members []byte
 }
 
-type geoResult struct {
-	start, end int // the member's name in geoResults.members
+type searchResult struct {
+	start, end int // the member's name in searchResults.members
 	seq        int // order of discovery, which breaks ties in distance
 	score      float64
 	point      geo.Point
 	dist       float64 // distance from the search centre, in metres
 }
 
-var geoResultsPool = sync.Pool{New: func() any { return new(geoResults) }}
+var resultsPool = sync.Pool{New: func() any { return new(searchResults) }}
 
 const (
 	maxPooledResults     = 4096
 	maxPooledResultBytes = 256 << 10
 )
 
-// runGeoSearch runs a search of the key at argument source.
-func runGeoSearch(c *Ctx, source int, kind searchKind) {
-	q := geoQuery{kind: kind, it: c.lookupRead(c.ref(source))}
-	if wrongType(c, q.it, store.TypeZset) || !q.parse(c, source+1) {
+// runSearch runs a search of the key at argument source.
+func runSearch(c *command.Ctx, source int, kind searchKind) {
+	q := query{kind: kind, it: c.LookupRead(c.Ref(source))}
+	if command.RejectWrongType(c, q.it, store.TypeZset) || !q.parse(c, source+1) {
 		return
 	}
-	f := geoResultsPool.Get().(*geoResults)
+	f := resultsPool.Get().(*searchResults)
 	if q.it.Exists() {
-		if q.dest > 0 && storePrepared(c, c.ref(q.dest)) || q.rejectExcessiveWork(c) {
+		if q.dest > 0 && command.StorePrepared(c, c.Ref(q.dest)) || q.rejectExcessiveWork(c) {
 			return
 		}
 		if f.copyForOffload(c, &q, source) {
@@ -48,18 +49,18 @@ func runGeoSearch(c *Ctx, source int, kind searchKind) {
 		f.search(&q)
 	}
 	if q.dest > 0 {
-		storeGeoResults(c, &q, f)
+		storeResults(c, &q, f)
 	} else {
-		writeGeoResults(c, &q, f)
+		writeResults(c, &q, f)
 	}
 	if cap(f.list) <= maxPooledResults && cap(f.members) <= maxPooledResultBytes {
 		f.list, f.members = f.list[:0], f.members[:0]
-		geoResultsPool.Put(f)
+		resultsPool.Put(f)
 	}
 }
 
 // search collects the members inside the shape, sorted and limited as requested.
-func (res *geoResults) search(q *geoQuery) {
+func (res *searchResults) search(q *query) {
 	limit := int64(-1)
 	if q.any {
 		limit = q.count
@@ -77,7 +78,7 @@ func (res *geoResults) search(q *geoQuery) {
 }
 
 // searchCell adds a cell's members that are inside the shape, up to limit results. A negative limit means all.
-func (res *geoResults) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cell, limit int64) {
+func (res *searchResults) searchCell(q *query, scores *store.Scores, cell geo.Cell, limit int64) {
 	from, to := cell.Scores()
 	rank, n := scores.ByScore(&store.ScoreRange{Min: from, Max: to, BeforeMax: true})
 	if n == 0 {
@@ -95,7 +96,7 @@ func (res *geoResults) searchCell(q *geoQuery, scores *store.Scores, cell geo.Ce
 		}
 		start := len(res.members)
 		res.members = member.Append(res.members)
-		res.list = append(res.list, geoResult{start, len(res.members), len(res.list), score, p, d})
+		res.list = append(res.list, searchResult{start, len(res.members), len(res.list), score, p, d})
 		if limit >= 0 && int64(len(res.list)) >= limit {
 			return
 		}
@@ -103,7 +104,7 @@ func (res *geoResults) searchCell(q *geoQuery, scores *store.Scores, cell geo.Ce
 }
 
 // sort orders and truncates the results. COUNT without ANY implies ascending order.
-func (res *geoResults) sort(q *geoQuery) {
+func (res *searchResults) sort(q *query) {
 	order, n := q.order, len(res.list)
 	if q.count > 0 {
 		n = int(min(q.count, int64(n)))
@@ -114,22 +115,22 @@ func (res *geoResults) sort(q *geoQuery) {
 	switch {
 	case order == 0 || n == 0:
 	case n == len(res.list):
-		slices.SortFunc(res.list, func(x, y geoResult) int {
+		slices.SortFunc(res.list, func(x, y searchResult) int {
 			if nearer := cmp.Compare(x.dist, y.dist); nearer != 0 {
 				return order * nearer
 			}
 			return cmp.Compare(x.seq, y.seq)
 		})
 	default:
-		partialSort(res.list, 0, n-1, func(x, y *geoResult) int { return order * cmp.Compare(x.dist, y.dist) })
+		command.PartialSort(res.list, 0, n-1, func(x, y *searchResult) int { return order * cmp.Compare(x.dist, y.dist) })
 	}
 	res.list = res.list[:n]
 }
 
-func (res *geoResults) member(i int) []byte { return res.members[res.list[i].start:res.list[i].end] }
+func (res *searchResults) member(i int) []byte { return res.members[res.list[i].start:res.list[i].end] }
 
-func writeGeoResults(c *Ctx, q *geoQuery, f *geoResults) {
-	more := countTrue(q.withDist, q.withHash, q.withCoord)
+func writeResults(c *command.Ctx, q *query, f *searchResults) {
+	more := command.CountTrue(q.withDist, q.withHash, q.withCoord)
 	c.Out.Array(len(f.list))
 	for i := range f.list {
 		e := &f.list[i]
@@ -149,13 +150,13 @@ func writeGeoResults(c *Ctx, q *geoQuery, f *geoResults) {
 	}
 }
 
-// storeGeoResults stores the results, scored by geohash or distance, and replies with their number.
-func storeGeoResults(c *Ctx, q *geoQuery, f *geoResults) {
+// storeResults stores the results, scored by geohash or distance, and replies with their number.
+func storeResults(c *command.Ctx, q *query, f *searchResults) {
 	for i := range f.list {
 		if e := &f.list[i]; q.storeDist {
 			e.score = e.dist / q.shape.Unit
 		}
 	}
-	storeScores(c, c.ref(q.dest), f)
+	storeScores(c, c.Ref(q.dest), f)
 	c.Out.Int(int64(len(f.list)))
 }

@@ -1,9 +1,10 @@
-package command
+package bitmap
 
 import (
 	"encoding/binary"
 	"math/bits"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -18,14 +19,14 @@ const (
 )
 
 // bitOffset parses argument i as a bit offset, or replies with an error. If width > 0, "#n" means n*width.
-func bitOffset(c *Ctx, i, width int) (int64, bool) {
+func bitOffset(c *command.Ctx, i, width int) (int64, bool) {
 	arg := c.Args[i]
 	factor := int64(1)
 	if width > 0 && len(arg) > 0 && arg[0] == '#' {
 		arg, factor = arg[1:], int64(width)
 	}
 	n, ok := store.ParseInt(arg)
-	if !ok || n < 0 || n > (maxString*8-1)/factor {
+	if !ok || n < 0 || n > (command.MaxString*8-1)/factor {
 		c.Out.Error(errBitOffset)
 		return 0, false
 	}
@@ -34,17 +35,17 @@ func bitOffset(c *Ctx, i, width int) (int64, bool) {
 
 // mutableBits returns the string, created or grown to at least size bytes, for editing the range [first, size) in
 // place. The command replicates verbatim.
-func mutableBits(c *Ctx, r store.Ref, it store.Item, first, size int) []byte {
+func mutableBits(c *command.Ctx, r store.Ref, it store.Item, first, size int) []byte {
 	if !it.Exists() {
-		notifyNew(c, r)
-		it = c.setAs(r, it, nil, store.EncRaw, 0)
+		command.NotifyNew(c, r)
+		it = c.SetAs(r, it, nil, store.EncRaw, 0)
 	}
-	saveRangeForUndo(c, it, first, size)
-	_, val := c.resize(r, it, max(size, it.Len()))
+	command.SaveRangeForUndo(c, it, first, size)
+	_, val := c.Resize(r, it, max(size, it.Len()))
 	return val
 }
 
-func bitSetbit(c *Ctx) {
+func setbit(c *command.Ctx) {
 	offset, ok := bitOffset(c, 2, 0)
 	if !ok {
 		return
@@ -54,9 +55,9 @@ func bitSetbit(c *Ctx) {
 		c.Out.Error(errBit)
 		return
 	}
-	r := c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeString) {
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	at, mask := int(offset>>3), byte(0x80>>(offset&7))
@@ -75,18 +76,18 @@ func bitSetbit(c *Ctx) {
 		val[at] |= mask
 	}
 	if grows || was != on {
-		notify(c, store.EventString, "setbit", r)
+		command.Notify(c, store.EventString, "setbit", r)
 	}
 	c.Out.Int(was)
 }
 
-func bitGetbit(c *Ctx) {
+func getbit(c *command.Ctx) {
 	offset, ok := bitOffset(c, 2, 0)
 	if !ok {
 		return
 	}
-	it := c.lookupRead(c.ref(1))
-	if wrongType(c, it, store.TypeString) {
+	it := c.LookupRead(c.Ref(1))
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	bit := int64(0)
@@ -99,11 +100,11 @@ func bitGetbit(c *Ctx) {
 }
 
 // bitUnit parses argument i as BIT or BYTE, or replies with an error.
-func bitUnit(c *Ctx, i int) (isBit, ok bool) {
+func bitUnit(c *command.Ctx, i int) (isBit, ok bool) {
 	switch {
-	case is(c.Args[i], "bit"):
+	case command.IsWord(c.Args[i], "bit"):
 		return true, true
-	case is(c.Args[i], "byte"):
+	case command.IsWord(c.Args[i], "byte"):
 		return false, true
 	}
 	c.Out.Error(resp.ErrSyntax)
@@ -117,7 +118,7 @@ func bitRange(start, end int64, isBit bool, size int) (first, last int64, ok boo
 	if isBit {
 		total *= 8
 	}
-	start, end = fromStart(start, total), min(fromStart(end, total), total-1)
+	start, end = command.FromStart(start, total), min(command.FromStart(end, total), total-1)
 	if start > end {
 		return 0, 0, false
 	}
@@ -127,20 +128,20 @@ func bitRange(start, end int64, isBit bool, size int) (first, last int64, ok boo
 	return start, end, true
 }
 
-func bitBitcount(c *Ctx) {
+func bitcount(c *command.Ctx) {
 	start, end := int64(0), int64(-1)
 	var ok bool
 	if len(c.Args) == 3 { // Valkey's form, which is validated even if the key is missing
-		if start, ok = IntArg(c, 2); !ok {
+		if start, ok = command.IntArg(c, 2); !ok {
 			return
 		}
 	}
-	it := c.lookupRead(c.ref(1))
+	it := c.LookupRead(c.Ref(1))
 	if !it.Exists() {
 		c.Out.Int(0)
 		return
 	}
-	if wrongType(c, it, store.TypeString) {
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	val := it.Value()
@@ -148,7 +149,7 @@ func bitBitcount(c *Ctx) {
 	switch len(c.Args) {
 	case 2, 3:
 	case 4, 5:
-		if start, end, ok = listBounds(c, 2); !ok {
+		if start, end, ok = command.RangeArgs(c, 2); !ok {
 			return
 		}
 		if start < 0 && end < 0 && start > end {
@@ -195,8 +196,8 @@ func countBits(val []byte, first, last int64) int64 {
 	return int64(n)
 }
 
-func bitBitpos(c *Ctx) {
-	bit, ok := IntArg(c, 2)
+func bitpos(c *command.Ctx) {
+	bit, ok := command.IntArg(c, 2)
 	if !ok {
 		return
 	}
@@ -204,12 +205,12 @@ func bitBitpos(c *Ctx) {
 		c.Out.Error(errBitPos)
 		return
 	}
-	it := c.lookupRead(c.ref(1))
+	it := c.LookupRead(c.Ref(1))
 	if !it.Exists() {
 		c.Out.Int(-bit)
 		return
 	}
-	if wrongType(c, it, store.TypeString) {
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	val := it.Value()
@@ -219,7 +220,7 @@ func bitBitpos(c *Ctx) {
 			c.Out.Error(resp.ErrSyntax)
 			return
 		}
-		start, ok := IntArg(c, 3)
+		start, ok := command.IntArg(c, 3)
 		if !ok {
 			return
 		}
@@ -230,7 +231,7 @@ func bitBitpos(c *Ctx) {
 			}
 		}
 		if bounded = n >= 5; bounded {
-			if end, ok = IntArg(c, 4); !ok {
+			if end, ok = command.IntArg(c, 4); !ok {
 				return
 			}
 		}

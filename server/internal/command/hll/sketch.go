@@ -1,10 +1,10 @@
-package command
+package hll
 
 import (
 	"bytes"
 	"math"
-	"strconv"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/datatype/hll"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -15,11 +15,14 @@ const (
 	errCorruptHLL = "INVALIDOBJ Corrupted HLL object detected"
 )
 
-var setrangeName = []byte("SETRANGE")
+var (
+	appendName   = []byte("APPEND")
+	setrangeName = []byte("SETRANGE")
+)
 
-// hllSparseMax returns the size at which a sparse HyperLogLog becomes dense. Replicas have no limit, because the
+// sparseMax returns the size at which a sparse HyperLogLog becomes dense. Replicas have no limit, because the
 // primary replicates that conversion by value.
-func hllSparseMax(c *Ctx) int {
+func sparseMax(c *command.Ctx) int {
 	if c.Applying() {
 		return math.MaxInt
 	}
@@ -27,8 +30,8 @@ func hllSparseMax(c *Ctx) int {
 }
 
 // loadSketch returns the HyperLogLog in an existing item, or replies with an error.
-func loadSketch(c *Ctx, it store.Item) (hll.Sketch, bool) {
-	if wrongType(c, it, store.TypeString) {
+func loadSketch(c *command.Ctx, it store.Item) (hll.Sketch, bool) {
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return nil, false
 	}
 	if b := it.Value(); hll.Valid(b) {
@@ -40,19 +43,19 @@ func loadSketch(c *Ctx, it store.Item) (hll.Sketch, bool) {
 
 // mutableSketch is loadSketch for editing in place. As in Redis, it converts the value to the raw encoding even if
 // nothing else changes. The conversion is replicated separately.
-func mutableSketch(c *Ctx, r store.Ref, it store.Item) (store.Item, hll.Sketch, bool) {
+func mutableSketch(c *command.Ctx, r store.Ref, it store.Item) (store.Item, hll.Sketch, bool) {
 	s, ok := loadSketch(c, it)
 	if !ok || it.Encoding() == store.EncRaw {
 		return it, s, ok
 	}
 	it, s = c.KS.Resize(r, it, len(s), c.Now)
-	c.emit(r.Slot, r.DB, appendName, r.Key(), nil)
+	c.Emit(r.Slot, r.DB, appendName, r.Key(), nil)
 	return it, s, true
 }
 
-func hllPfadd(c *Ctx) {
-	r := c.ref(1)
-	it := c.lookupWrite(r)
+func pfadd(c *command.Ctx) {
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
 	var s hll.Sketch
 	if it.Exists() {
 		var ok bool
@@ -68,7 +71,7 @@ func hllPfadd(c *Ctx) {
 }
 
 // addDense adds the elements of PFADD in place.
-func addDense(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
+func addDense(c *command.Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 	changed := int64(0)
 	for _, element := range c.Args[2:] {
 		index, rank := hll.Position(element)
@@ -76,21 +79,21 @@ func addDense(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 			continue
 		}
 		if changed == 0 {
-			_, s = c.resize(r, it, len(s))
+			_, s = c.Resize(r, it, len(s))
 		}
 		changed = 1
 		s.SetRegister(index, rank)
 	}
 	if changed > 0 {
 		s.Invalidate()
-		notify(c, store.EventString, "pfadd", r)
+		command.Notify(c, store.EventString, "pfadd", r)
 	}
 	c.Out.Int(changed)
 }
 
 // addSparse adds PFADD's elements copy-on-write, so that a corrupt sketch stays unchanged. s is empty for a new key.
-func addSparse(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
-	w := hll.NewWriter(s, c.hll, hllSparseMax(c))
+func addSparse(c *command.Ctx, r store.Ref, it store.Item, s hll.Sketch) {
+	w := hll.NewWriter(s, c.Scratch, sparseMax(c))
 	for _, element := range c.Args[2:] {
 		index, rank := hll.Position(element)
 		if !w.Raise(index, rank) {
@@ -103,29 +106,29 @@ func addSparse(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 		return
 	}
 	c.Out.Int(1)
-	s, c.hll = w.Finish()
+	s, c.Scratch = w.Finish()
 	var at int64
 	if it.Exists() {
 		at = it.ExpireAt()
 	}
 	if s.Dense() {
-		c.replicateByValue() // a replica's sparse limit may differ
+		c.ReplicateByValue() // a replica's sparse limit may differ
 	}
-	c.setAs(r, it, s, store.EncRaw, at)
-	notifyWrite(c, store.EventString, "pfadd", r, it)
+	c.SetAs(r, it, s, store.EncRaw, at)
+	command.NotifyWrite(c, store.EventString, "pfadd", r, it)
 }
 
-func hllPfcount(c *Ctx) {
+func pfcount(c *command.Ctx) {
 	if len(c.Args) == 2 {
 		countOne(c)
 		return
 	}
-	if rejectRepeatedStrings(c, 1, len(c.Args)) {
+	if command.RejectRepeatedStrings(c, 1, len(c.Args)) {
 		return
 	}
 	var all hll.Registers
 	for i := 1; i < len(c.Args); i++ {
-		if it := c.lookupRead(c.ref(i)); it.Exists() {
+		if it := c.LookupRead(c.Ref(i)); it.Exists() {
 			s, ok := loadSketch(c, it)
 			if !ok {
 				return
@@ -141,16 +144,16 @@ func hllPfcount(c *Ctx) {
 
 // countOne implements PFCOUNT of one key. The sketch caches its cardinality, where GET can see it, so those eight bytes
 // are replicated with SETRANGE.
-func countOne(c *Ctx) {
-	r := c.ref(1)
-	it := c.lookupRead(r)
+func countOne(c *command.Ctx) {
+	r := c.Ref(1)
+	it := c.LookupRead(r)
 	if !it.Exists() {
 		c.Out.Int(0)
 		return
 	}
 	var s hll.Sketch
 	var ok bool
-	if c.mode == modeReplicaRead {
+	if c.ReadsReplica() {
 		s, ok = loadSketch(c, it)
 	} else {
 		it, s, ok = mutableSketch(c, r, it)
@@ -165,17 +168,17 @@ func countOne(c *Ctx) {
 			c.Out.Error(errCorruptHLL)
 			return
 		}
-		if n != was && c.mode != modeReplicaRead {
+		if n != was && !c.ReadsReplica() {
 			_, s = c.KS.Resize(r, it, len(s), c.Now)
 			offset, cached := s.SetCached(n)
-			c.emit(r.Slot, r.DB, setrangeName, r.Key(), strconv.AppendInt(c.eff.num[:0], offset, 10), cached)
+			c.Emit(r.Slot, r.DB, setrangeName, r.Key(), c.FormatInt(offset), cached)
 		}
 	}
 	c.Out.Int(int64(n))
 }
 
 // gatherPfcount implements PFCOUNT of keys on several primaries.
-func gatherPfcount(c *Ctx, replies [][]byte) {
+func gatherPfcount(c *command.Ctx, replies [][]byte) {
 	var all hll.Registers
 	for _, reply := range replies {
 		v, ok := resp.ParseBulk(reply)
@@ -199,14 +202,14 @@ func gatherPfcount(c *Ctx, replies [][]byte) {
 	c.Out.Int(int64(all.Estimate()))
 }
 
-func hllPfmerge(c *Ctx) {
-	if rejectRepeatedStrings(c, 1, len(c.Args)) {
+func pfmerge(c *command.Ctx) {
+	if command.RejectRepeatedStrings(c, 1, len(c.Args)) {
 		return
 	}
 	var all hll.Registers
 	dense := false
 	for i := 1; i < len(c.Args); i++ {
-		if it := c.lookupRead(c.ref(i)); it.Exists() {
+		if it := c.LookupRead(c.Ref(i)); it.Exists() {
 			s, ok := loadSketch(c, it)
 			if !ok {
 				return
@@ -218,20 +221,20 @@ func hllPfmerge(c *Ctx) {
 			dense = dense || s.Dense()
 		}
 	}
-	r := c.ref(1)
-	it := c.lookupWrite(r)
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
 	var at int64
 	var s hll.Sketch
 	if it.Exists() {
 		it, s, _ = mutableSketch(c, r, it) // cannot fail: the loop above validated this key
 		at = it.ExpireAt()
 	}
-	w := hll.NewWriter(s, c.hll, hllSparseMax(c))
+	w := hll.NewWriter(s, c.Scratch, sparseMax(c))
 	w.Fill(&all, dense)
-	s, c.hll = w.Finish()
+	s, c.Scratch = w.Finish()
 	if !it.Exists() || !bytes.Equal(s, it.Value()) {
-		c.setAs(r, it, s, store.EncRaw, at)
+		c.SetAs(r, it, s, store.EncRaw, at)
 	}
-	notifyStore(c, c.Row, r, it, false)
+	command.NotifyStore(c, c.Row, r, it, false)
 	c.Out.OK()
 }

@@ -1,6 +1,7 @@
-package command
+package geo
 
 import (
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/datatype/geo"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -16,10 +17,10 @@ const (
 )
 
 // intricate reports whether edge tests can dominate the search.
-func (q *geoQuery) intricate() bool { return q.shape.Cost() > freeEdgeTests }
+func (q *query) intricate() bool { return q.shape.Cost() > freeEdgeTests }
 
 // rejectExcessiveWork replies with an error and returns true if the search exceeds both limits.
-func (q *geoQuery) rejectExcessiveWork(c *Ctx) bool {
+func (q *query) rejectExcessiveWork(c *command.Ctx) bool {
 	if !q.intricate() {
 		return false
 	}
@@ -34,7 +35,7 @@ func (q *geoQuery) rejectExcessiveWork(c *Ctx) bool {
 type rankRun struct{ rank, n int }
 
 // candidates returns the members of all cells that overlap the shape, and their number.
-func (q *geoQuery) candidates() (runs []rankRun, total int) {
+func (q *query) candidates() (runs []rankRun, total int) {
 	scores := store.ScoresOf(q.it)
 	q.shape.EachCell(func(cell geo.Cell) bool {
 		from, to := cell.Scores()
@@ -47,21 +48,22 @@ func (q *geoQuery) candidates() (runs []rankRun, total int) {
 
 // copyForOffload tries to reserve a worker for a search of the key in argument i. If it returns true, it has copied the
 // candidates.
-func (res *geoResults) copyForOffload(c *Ctx, q *geoQuery, i int) bool {
+func (res *searchResults) copyForOffload(c *command.Ctx, q *query, i int) bool {
 	scores, weight := store.ScoresOf(q.it), 1+q.shape.Cost()/edgeTestsPerElement
-	if scores.Len()*weight < offloadThreshold || q.any && !q.intricate() { // ANY usually ends sooner than the copy
+	// ANY usually ends sooner than the copy.
+	if scores.Len()*weight < command.OffloadThreshold || q.any && !q.intricate() {
 		return false
 	}
 	q.shape.Prepare()
 	runs, total := q.candidates()
-	may := c.tryOffload
+	may := c.TryOffload
 	if q.dest > 0 {
-		may = c.tryOffloadWrite
+		may = c.TryOffloadWrite
 	}
-	if total*weight < offloadThreshold || !may(max(total, offloadThreshold), i, i+1) {
+	if total*weight < command.OffloadThreshold || !may(max(total, command.OffloadThreshold), i, i+1) {
 		return false
 	}
-	res.list, res.members = make([]geoResult, 0, total), make([]byte, 0, q.it.Size())
+	res.list, res.members = make([]searchResult, 0, total), make([]byte, 0, q.it.Size())
 	for _, r := range runs {
 		for it := scores.Range(r.rank, r.n, false); ; {
 			member, score, ok := it.Next()
@@ -70,14 +72,14 @@ func (res *geoResults) copyForOffload(c *Ctx, q *geoQuery, i int) bool {
 			}
 			start := len(res.members)
 			res.members = member.Append(res.members)
-			res.list = append(res.list, geoResult{start: start, end: len(res.members), score: score})
+			res.list = append(res.list, searchResult{start: start, end: len(res.members), score: score})
 		}
 	}
 	return true
 }
 
 // filter drops the results outside the shape, and those that ANY does not need.
-func (res *geoResults) filter(q *geoQuery) {
+func (res *searchResults) filter(q *query) {
 	n := 0
 	for _, e := range res.list {
 		e.point, e.seq = geo.Decode(e.score), n
@@ -93,11 +95,11 @@ func (res *geoResults) filter(q *geoQuery) {
 }
 
 // offloadSearch finishes a search on a worker. q is passed by value, so that it does not escape on the inline path.
-func offloadSearch(c *Ctx, q geoQuery, f *geoResults) {
+func offloadSearch(c *command.Ctx, q query, f *searchResults) {
 	q.it = store.Item{}
 	if q.dest > 0 {
-		slot := c.ref(q.dest).Slot
-		offloadWrite(c, func(c *Ctx) any {
+		slot := c.Ref(q.dest).Slot
+		command.OffloadWrite(c, func(c *command.Ctx) any {
 			f.filter(&q)
 			f.sort(&q)
 			members := make([]store.Scored, len(f.list))
@@ -107,13 +109,13 @@ func offloadSearch(c *Ctx, q geoQuery, f *geoResults) {
 					members[i].Score = f.list[i].dist / q.shape.Unit
 				}
 			}
-			return buildZset(c, slot, members)
+			return command.BuildZset(c, slot, members)
 		})
 		return
 	}
-	c.offload(func(c *Ctx) {
+	c.Offload(func(c *command.Ctx) {
 		f.filter(&q)
 		f.sort(&q)
-		writeGeoResults(c, &q, f)
+		writeResults(c, &q, f)
 	})
 }

@@ -1,8 +1,9 @@
-package command
+package geo
 
 import (
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/datatype/geo"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -19,19 +20,19 @@ const (
 	toKey                             // argument 1 is the destination key: GEOSEARCHSTORE
 )
 
-func geoSearch(c *Ctx) { runGeoSearch(c, 1, byOptions) }
+func geoSearch(c *command.Ctx) { runSearch(c, 1, byOptions) }
 
-func geoSearchStore(c *Ctx) { runGeoSearch(c, 2, byOptions|toKey) }
+func geoSearchStore(c *command.Ctx) { runSearch(c, 2, byOptions|toKey) }
 
-func geoRadius(c *Ctx) { runGeoSearch(c, 1, fromLonLat|storable) }
+func geoRadius(c *command.Ctx) { runSearch(c, 1, fromLonLat|storable) }
 
-func geoRadiusRO(c *Ctx) { runGeoSearch(c, 1, fromLonLat) }
+func geoRadiusRO(c *command.Ctx) { runSearch(c, 1, fromLonLat) }
 
-func geoRadiusByMember(c *Ctx) { runGeoSearch(c, 1, fromMember|storable) }
+func geoRadiusByMember(c *command.Ctx) { runSearch(c, 1, fromMember|storable) }
 
-func geoRadiusByMemberRO(c *Ctx) { runGeoSearch(c, 1, fromMember) }
+func geoRadiusByMemberRO(c *command.Ctx) { runSearch(c, 1, fromMember) }
 
-type geoQuery struct {
+type query struct {
 	kind                          searchKind
 	it                            store.Item // the sorted set
 	shape                         geo.Shape
@@ -47,7 +48,7 @@ type geoQuery struct {
 
 // parse reads the arguments from position i, or replies with an error. It looks up members as it goes, because a
 // missing member takes precedence over later errors.
-func (q *geoQuery) parse(c *Ctx, i int) bool {
+func (q *query) parse(c *command.Ctx, i int) bool {
 	switch {
 	case q.kind&fromLonLat != 0:
 		var ok bool
@@ -85,30 +86,30 @@ func (q *geoQuery) parse(c *Ctx, i int) bool {
 
 // plainOption parses an option other than the centre or shape. It returns the number of arguments used, and whether it
 // knows the option. ok is false after an error reply.
-func (q *geoQuery) plainOption(c *Ctx, i int) (n int, known, ok bool) {
+func (q *query) plainOption(c *command.Ctx, i int) (n int, known, ok bool) {
 	switch arg, left := c.Args[i], len(c.Args)-i-1; {
-	case is(arg, "withdist"):
+	case command.IsWord(arg, "withdist"):
 		q.withDist = true
-	case is(arg, "withhash"):
+	case command.IsWord(arg, "withhash"):
 		q.withHash = true
-	case is(arg, "withcoord"):
+	case command.IsWord(arg, "withcoord"):
 		q.withCoord = true
-	case is(arg, "any"):
+	case command.IsWord(arg, "any"):
 		q.any = true
-	case is(arg, "asc"):
+	case command.IsWord(arg, "asc"):
 		q.order = 1
-	case is(arg, "desc"):
+	case command.IsWord(arg, "desc"):
 		q.order = -1
-	case is(arg, "storedist") && q.kind&toKey != 0:
+	case command.IsWord(arg, "storedist") && q.kind&toKey != 0:
 		q.storeDist = true
-	case is(arg, "count") && left >= 1:
-		if q.count, ok = IntArg(c, i+1); ok && q.count <= 0 {
+	case command.IsWord(arg, "count") && left >= 1:
+		if q.count, ok = command.IntArg(c, i+1); ok && q.count <= 0 {
 			c.Out.Error("ERR COUNT must be > 0")
 			ok = false
 		}
 		return 2, true, ok
-	case (is(arg, "store") || is(arg, "storedist")) && left >= 1 && q.kind&storable != 0:
-		q.dest, q.storeDist = i+1, is(arg, "storedist")
+	case (command.IsWord(arg, "store") || command.IsWord(arg, "storedist")) && left >= 1 && q.kind&storable != 0:
+		q.dest, q.storeDist = i+1, command.IsWord(arg, "storedist")
 		return 2, true, true
 	default:
 		return 0, false, false
@@ -117,24 +118,24 @@ func (q *geoQuery) plainOption(c *Ctx, i int) (n int, known, ok bool) {
 }
 
 // shapeOption is plainOption for the centre and the shape.
-func (q *geoQuery) shapeOption(c *Ctx, i int) (n int, known, ok bool) {
+func (q *query) shapeOption(c *command.Ctx, i int) (n int, known, ok bool) {
 	switch arg, left := c.Args[i], len(c.Args)-i-1; {
-	case is(arg, "bypolygon") && left >= 2 && countTrue(q.member, q.lonLat, q.circle, q.box) == 0:
+	case command.IsWord(arg, "bypolygon") && left >= 2 && command.CountTrue(q.member, q.lonLat, q.circle, q.box) == 0:
 		q.polygon = true
 		n, ok = q.polygonArgs(c, i+1)
 		return 1 + n, true, ok
 	case q.polygon: // excludes a centre and the other shapes
-	case is(arg, "frommember") && left >= 1 && !q.lonLat:
+	case command.IsWord(arg, "frommember") && left >= 1 && !q.lonLat:
 		q.member = true
 		return 2, true, !q.it.Exists() || q.memberArg(c, i+1)
-	case is(arg, "fromlonlat") && left >= 2 && !q.member:
+	case command.IsWord(arg, "fromlonlat") && left >= 2 && !q.member:
 		q.lonLat = true
 		q.shape.Center, ok = pointArg(c, i+1)
 		return 3, true, ok
-	case is(arg, "byradius") && left >= 2 && !q.box:
+	case command.IsWord(arg, "byradius") && left >= 2 && !q.box:
 		q.circle = true
 		return 3, true, q.circleArgs(c, i+1)
-	case is(arg, "bybox") && left >= 3 && !q.circle:
+	case command.IsWord(arg, "bybox") && left >= 3 && !q.circle:
 		q.box = true
 		return 4, true, q.boxArgs(c, i+1)
 	}
@@ -142,7 +143,7 @@ func (q *geoQuery) shapeOption(c *Ctx, i int) (n int, known, ok bool) {
 }
 
 // conflict returns the error for incompatible options, or "".
-func (q *geoQuery) conflict(c *Ctx) string {
+func (q *query) conflict(c *command.Ctx) string {
 	searching := q.kind&byOptions != 0
 	switch {
 	case q.dest > 0 && (q.withDist || q.withHash || q.withCoord):
@@ -162,8 +163,8 @@ func (q *geoQuery) conflict(c *Ctx) string {
 }
 
 // memberArg centres the search on the member in argument i, or replies with an error.
-func (q *geoQuery) memberArg(c *Ctx, i int) bool {
-	score, ok := geoScoreOf(q.it, c.Args[i])
+func (q *query) memberArg(c *command.Ctx, i int) bool {
+	score, ok := scoreOf(q.it, c.Args[i])
 	if !ok {
 		c.Out.Error("ERR could not decode requested zset member")
 		return false
@@ -173,9 +174,9 @@ func (q *geoQuery) memberArg(c *Ctx, i int) bool {
 }
 
 // circleArgs parses a radius and unit at argument i, or replies with an error.
-func (q *geoQuery) circleArgs(c *Ctx, i int) (ok bool) {
+func (q *query) circleArgs(c *command.Ctx, i int) (ok bool) {
 	s := &q.shape
-	if s.Radius, ok = geoFloatArg(c, i, "ERR need numeric radius"); !ok {
+	if s.Radius, ok = floatArg(c, i, "ERR need numeric radius"); !ok {
 		return false
 	}
 	if s.Radius < 0 {
@@ -188,12 +189,12 @@ func (q *geoQuery) circleArgs(c *Ctx, i int) (ok bool) {
 }
 
 // boxArgs parses a width, height and unit at argument i, or replies with an error.
-func (q *geoQuery) boxArgs(c *Ctx, i int) (ok bool) {
+func (q *query) boxArgs(c *command.Ctx, i int) (ok bool) {
 	s := &q.shape
-	if s.Width, ok = geoFloatArg(c, i, "ERR need numeric width"); !ok {
+	if s.Width, ok = floatArg(c, i, "ERR need numeric width"); !ok {
 		return false
 	}
-	if s.Height, ok = geoFloatArg(c, i+1, "ERR need numeric height"); !ok {
+	if s.Height, ok = floatArg(c, i+1, "ERR need numeric height"); !ok {
 		return false
 	}
 	if s.Width < 0 || s.Height < 0 {
@@ -207,7 +208,7 @@ func (q *geoQuery) boxArgs(c *Ctx, i int) (ok bool) {
 
 // polygonArgs parses a count and that many vertices at argument i, or replies with an error. It returns the number of
 // arguments used.
-func (q *geoQuery) polygonArgs(c *Ctx, i int) (used int, ok bool) {
+func (q *query) polygonArgs(c *command.Ctx, i int) (used int, ok bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	switch {
 	case !ok || n < math.MinInt32 || n > math.MaxInt32:

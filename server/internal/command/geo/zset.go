@@ -1,10 +1,13 @@
-package command
+package geo
 
-import "github.com/ringcache/ringcache/server/internal/storage/store"
+import (
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
 
 // A geo index is a sorted set whose scores are geohashes.
 
-func geoScoreOf(it store.Item, member []byte) (float64, bool) {
+func scoreOf(it store.Item, member []byte) (float64, bool) {
 	if !it.Exists() {
 		return 0, false
 	}
@@ -13,10 +16,10 @@ func geoScoreOf(it store.Item, member []byte) (float64, bool) {
 }
 
 // addPoints assigns scores to every third argument, starting at first. ok is false after an error reply.
-func addPoints(c *Ctx, scores []float64, first int, mode store.AddMode) (added, updated int64, ok bool) {
-	r := c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeZset) {
+func addPoints(c *command.Ctx, scores []float64, first int, mode store.AddMode) (added, updated int64, ok bool) {
+	r := c.Ref(1)
+	it := c.LookupWrite(r)
+	if command.RejectWrongType(c, it, store.TypeZset) {
 		return 0, 0, false
 	}
 	z := c.KS.OpenZset(r, it, c.Now)
@@ -29,19 +32,19 @@ func addPoints(c *Ctx, scores []float64, first int, mode store.AddMode) (added, 
 		}
 	}
 	if added+updated > 0 {
-		markChanged(c)
-		notifyWrite(c, store.EventZset, "zadd", r, it)
+		command.MarkChanged(c)
+		command.NotifyWrite(c, store.EventZset, "zadd", r, it)
 	}
 	return added, updated, true
 }
 
 // storeScores overwrites the key with the results, or deletes it if there are none.
-func storeScores(c *Ctx, r store.Ref, f *geoResults) {
-	it := c.lookupWrite(r)
-	notifyStore(c, c.Row, r, it, len(f.list) == 0)
+func storeScores(c *command.Ctx, r store.Ref, f *searchResults) {
+	it := c.LookupWrite(r)
+	command.NotifyStore(c, c.Row, r, it, len(f.list) == 0)
 	if len(f.list) == 0 {
 		if it.Exists() {
-			c.del(r, it)
+			c.Del(r, it)
 		}
 		return
 	}
@@ -49,5 +52,5 @@ func storeScores(c *Ctx, r store.Ref, f *geoResults) {
 	for i := range f.list {
 		members[i] = store.Scored{Member: f.member(i), Score: f.list[i].score}
 	}
-	emitValue(c, r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
+	command.EmitValue(c, r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
 }

@@ -1,23 +1,24 @@
-package command
+package geo
 
 import (
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/datatype/geo"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // geoAdd implements GEOADD as a ZADD of geohashes. It validates all coordinates before adding any.
-func geoAdd(c *Ctx) {
+func geoAdd(c *command.Ctx) {
 	var mode store.AddMode
 	ch, i := false, 2
 options:
 	for ; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
-		case is(arg, "nx"):
+		case command.IsWord(arg, "nx"):
 			mode |= store.AddNX
-		case is(arg, "xx"):
+		case command.IsWord(arg, "xx"):
 			mode |= store.AddXX
-		case is(arg, "ch"):
+		case command.IsWord(arg, "ch"):
 			ch = true
 		default:
 			break options

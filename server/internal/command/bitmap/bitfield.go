@@ -1,9 +1,10 @@
-package command
+package bitmap
 
 import (
 	"math"
 	"slices"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -38,26 +39,26 @@ const inlineOps = 8
 
 // fieldOps parses the operations and appends them to buf, or replies with an error. need is the string length that the
 // writes require, or 0 if there are none.
-func fieldOps(c *Ctx, buf []fieldOp) (ops []fieldOp, need int, ok bool) {
+func fieldOps(c *command.Ctx, buf []fieldOp) (ops []fieldOp, need int, ok bool) {
 	ops = buf
 	mode := wrap
 	for i := 2; i < len(c.Args); {
 		left := len(c.Args) - i - 1
 		op := fieldOp{overflow: mode}
 		switch word := c.Args[i]; {
-		case is(word, "get") && left >= 2:
+		case command.IsWord(word, "get") && left >= 2:
 			op.kind = 'g'
-		case is(word, "set") && left >= 3:
+		case command.IsWord(word, "set") && left >= 3:
 			op.kind = 's'
-		case is(word, "incrby") && left >= 3:
+		case command.IsWord(word, "incrby") && left >= 3:
 			op.kind = 'i'
-		case is(word, "overflow") && left >= 1:
+		case command.IsWord(word, "overflow") && left >= 1:
 			switch policy := c.Args[i+1]; {
-			case is(policy, "wrap"):
+			case command.IsWord(policy, "wrap"):
 				mode = wrap
-			case is(policy, "sat"):
+			case command.IsWord(policy, "sat"):
 				mode = saturate
-			case is(policy, "fail"):
+			case command.IsWord(policy, "fail"):
 				mode = fail
 			default:
 				c.Out.Error(errFieldOverflow)
@@ -78,7 +79,7 @@ func fieldOps(c *Ctx, buf []fieldOp) (ops []fieldOp, need int, ok bool) {
 		}
 		i += 3
 		if op.kind != 'g' {
-			if op.value, ok = IntArg(c, i); !ok {
+			if op.value, ok = command.IntArg(c, i); !ok {
 				return nil, 0, false
 			}
 			i++
@@ -105,28 +106,28 @@ func fieldType(arg []byte) (signed bool, width int, ok bool) {
 	return signed, int(n), true
 }
 
-func bitBitfield(c *Ctx) { bitfield(c, false) }
+func bitfield(c *command.Ctx) { runBitfield(c, false) }
 
-func bitBitfieldRO(c *Ctx) { bitfield(c, true) }
+func bitfieldRO(c *command.Ctx) { runBitfield(c, true) }
 
-func bitfield(c *Ctx, readOnly bool) {
+func runBitfield(c *command.Ctx, readOnly bool) {
 	var buf [inlineOps]fieldOp
 	ops, need, ok := fieldOps(c, buf[:0])
 	if !ok {
 		return
 	}
-	r := c.ref(1)
+	r := c.Ref(1)
 	var it store.Item
 	switch {
 	case need == 0:
-		it = c.lookupRead(r)
+		it = c.LookupRead(r)
 	case readOnly:
 		c.Out.Error(errFieldReadOnly)
 		return
 	default:
-		it = c.lookupWrite(r)
+		it = c.LookupWrite(r)
 	}
-	if wrongType(c, it, store.TypeString) {
+	if command.RejectWrongType(c, it, store.TypeString) {
 		return
 	}
 	var val []byte
@@ -135,7 +136,7 @@ func bitfield(c *Ctx, readOnly bool) {
 	changes := !it.Exists() || it.Encoding() != store.EncRaw || it.Len() < need
 	switch {
 	case need > 0:
-		if int64(need) > maxString {
+		if int64(need) > command.MaxString {
 			c.Out.Error(resp.ErrStringTooLong)
 			return
 		}
@@ -150,14 +151,16 @@ func bitfield(c *Ctx, readOnly bool) {
 		changes, emit = changes || changed, emit || changed || written && grows
 	}
 	if emit {
-		notify(c, store.EventString, "setbit", r)
+		command.Notify(c, store.EventString, "setbit", r)
 	}
-	c.eff.changed = need > 0 && changes
+	if need == 0 || !changes {
+		command.MarkUnchanged(c)
+	}
 }
 
 // firstWritten returns the lowest byte offset that ops write. At least one of them must write.
 func firstWritten(ops []fieldOp) int {
-	first := int64(maxString)
+	first := int64(command.MaxString)
 	for i := range ops {
 		if ops[i].kind != 'g' {
 			first = min(first, ops[i].offset>>3)
@@ -167,7 +170,7 @@ func firstWritten(ops []fieldOp) int {
 }
 
 // applyFieldOp executes one operation and replies with its result.
-func applyFieldOp(c *Ctx, val []byte, op *fieldOp) (written, changed bool) {
+func applyFieldOp(c *command.Ctx, val []byte, op *fieldOp) (written, changed bool) {
 	raw := readField(val, op.offset, op.width)
 	was := int64(raw)
 	if op.signed && op.width < 64 {
@@ -276,17 +279,17 @@ func writeField(val []byte, offset int64, width int, n uint64) {
 }
 
 // bitfieldKeyFlags returns the key flags of a BITFIELD call. A malformed call counts as a write.
-func bitfieldKeyFlags(args [][]byte) KeyFlag {
+func bitfieldKeyFlags(args [][]byte) command.KeyFlag {
 	for i := 2; i < len(args); {
 		left := len(args) - i - 1
 		switch word := args[i]; {
-		case is(word, "get") && left >= 2:
+		case command.IsWord(word, "get") && left >= 2:
 			i += 3
-		case is(word, "overflow") && left >= 1:
+		case command.IsWord(word, "overflow") && left >= 1:
 			i += 2
 		default:
-			return KeyRW | KeyAccess | KeyUpdate
+			return command.KeyRW | command.KeyAccess | command.KeyUpdate
 		}
 	}
-	return KeyRO | KeyAccess
+	return command.KeyRO | command.KeyAccess
 }

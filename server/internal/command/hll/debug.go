@@ -1,6 +1,7 @@
-package command
+package hll
 
 import (
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/datatype/hll"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -15,9 +16,9 @@ var (
 	todenseName = []byte("TODENSE")
 )
 
-func hllPfdebug(c *Ctx) {
-	r := c.ref(2)
-	it := c.lookupWrite(r)
+func pfdebug(c *command.Ctx) {
+	r := c.Ref(2)
+	it := c.LookupWrite(r)
 	if !it.Exists() {
 		c.Out.Error(errNoHLLKey)
 		return
@@ -27,40 +28,40 @@ func hllPfdebug(c *Ctx) {
 		return
 	}
 	switch name := c.Args[1]; {
-	case is(name, "getreg"):
+	case command.IsWord(name, "getreg"):
 		replyRegisters(c, r, it, s)
-	case is(name, "decode"):
-		hllDecode(c, s)
-	case is(name, "encoding"):
+	case command.IsWord(name, "decode"):
+		replyDecoded(c, s)
+	case command.IsWord(name, "encoding"):
 		if s.Dense() {
 			c.Out.Simple("dense")
 		} else {
 			c.Out.Simple("sparse")
 		}
-	case is(name, "todense"):
+	case command.IsWord(name, "todense"):
 		if s.Dense() {
 			c.Out.Int(0)
 		} else if _, ok := makeDense(c, r, it, s); ok {
 			c.Out.Int(1)
 		}
 	default:
-		c.Out.Error("ERR Unknown PFDEBUG subcommand '" + cstring(name) + "'")
+		c.Out.Error("ERR Unknown PFDEBUG subcommand '" + command.CString(name) + "'")
 	}
 }
 
 // makeDense converts and stores a sparse sketch, or replies with an error.
-func makeDense(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) (hll.Sketch, bool) {
+func makeDense(c *command.Ctx, r store.Ref, it store.Item, s hll.Sketch) (hll.Sketch, bool) {
 	d, ok := s.ToDense()
 	if !ok {
 		c.Out.Error(errCorruptHLL)
 		return nil, false
 	}
-	c.setAs(r, it, d, store.EncRaw, it.ExpireAt())
+	c.SetAs(r, it, d, store.EncRaw, it.ExpireAt())
 	return d, true
 }
 
 // replyRegisters implements PFDEBUG GETREG which, as in Redis, makes the sketch dense.
-func replyRegisters(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
+func replyRegisters(c *command.Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 	if !s.Dense() {
 		var ok bool
 		if s, ok = makeDense(c, r, it, s); !ok {
@@ -74,8 +75,8 @@ func replyRegisters(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 	}
 }
 
-// hllDecode implements PFDEBUG DECODE. z:n and Z:n are runs of n zeros, and v:r,n is n registers of rank r.
-func hllDecode(c *Ctx, s hll.Sketch) {
+// replyDecoded implements PFDEBUG DECODE. z:n and Z:n are runs of n zeros, and v:r,n is n registers of rank r.
+func replyDecoded(c *command.Ctx, s hll.Sketch) {
 	if s.Dense() {
 		c.Out.Error(errHLLNotSparse)
 		return
@@ -85,8 +86,8 @@ func hllDecode(c *Ctx, s hll.Sketch) {
 	c.Out.InsertBulk(begin)
 }
 
-func hllPfselftest(c *Ctx) {
-	if msg := hll.SelfTest(hllSparseMax(c)); msg != "" {
+func pfselftest(c *command.Ctx) {
+	if msg := hll.SelfTest(sparseMax(c)); msg != "" {
 		c.Out.Error("TESTFAILED " + msg)
 		return
 	}

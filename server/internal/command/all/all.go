@@ -1,0 +1,18 @@
+// Package all lists the families of data commands that have their own packages. Nodes, the replay of backups, the
+// generated reference and tests all build their tables here, so each can apply every write that a node replicates.
+package all
+
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/bitmap"
+	"github.com/ringcache/ringcache/server/internal/command/geo"
+	"github.com/ringcache/ringcache/server/internal/command/hll"
+)
+
+// NewTable builds a table with every data command. admin is admin.Rows(), or nil where there is no node to administer.
+// Tests can add rows with more.
+func NewTable(admin []*command.Row, more ...*command.Row) *command.Table {
+	return command.NewTable(slices.Concat(bitmap.Rows(), geo.Rows(), hll.Rows(), admin, more))
+}

@@ -176,14 +176,16 @@ type Conn interface {
 
 // ClientInfo is one line of CLIENT LIST.
 type ClientInfo struct {
-	ID              uint64
-	Addr, LAddr     string
-	FD              int
-	Name            string
-	AgeSec, IdleSec int64
-	Flags           string // "N", "r" for READONLY, "b", "U" for a unix socket ...
-	DB              int
-	ClientBuffers
+	ID               uint64
+	Addr, LAddr      string
+	FD               int
+	Name             string
+	AgeSec, IdleSec  int64
+	Flags            string // "N", "r" for READONLY, "b", "U" for a unix socket ...
+	DB               int
+	QBuf, QBufFree   int // input buffer: bytes used and free
+	OBL, OLL, OMem   int // output: bytes in the fixed buffer, queued replies, and their bytes
+	TotMem           int
 	Events           string // socket events being polled: "r" or "rw"
 	Cmd              string // the last command, such as "client|list"
 	User             string
@@ -199,13 +201,6 @@ type ClientInfo struct {
 	Type             string // "normal" or "pubsub"
 	Shard            bool   // the client addresses only this node, as at the shard port
 	TLS              bool
-}
-
-// ClientBuffers is a client's memory use, named as in CLIENT LIST.
-type ClientBuffers struct {
-	QBuf, QBufFree int // input buffer: bytes used and free
-	OBL, OLL, OMem int // output: bytes in the fixed buffer, queued replies, and their bytes
-	TotMem         int
 }
 
 // Node is what data commands need of their node. Any goroutine may call its methods. The administrative commands
@@ -228,7 +223,7 @@ type Recorder interface {
 	// ChargeKeys records a command of a transaction for HOTKEYS.
 	ChargeKeys(row *Row, args [][]byte, replyBytes int, took time.Duration)
 	Reject(row *Row, reply []byte) // counts a call refused before it ran; row is nil for an unknown command
-	// SetErrorPropagated says whether the script that is ending returns the error of its last command, which is already
-	// counted.
-	SetErrorPropagated(bool)
+	// SetErrorPropagated is called when a script ends. propagated is true if the script's reply is the error of a
+	// command that it called. That error was counted with the command, so the statistics must not count it again.
+	SetErrorPropagated(propagated bool)
 }

@@ -15,12 +15,12 @@ func functionRow() *Row {
 		},
 		{
 			Name: "delete", Arity: 3, Flags: NoScript | Write | Slow | ClusterWide, Since: "7.0.0", Complexity: "O(1)", Tips: primaries,
-			Logging: Logging{Action: LoggedAs("function-delete", 2)},
+			Action:  LoggedAs("function-delete", 2),
 			Summary: "Removes a library.", Params: []Param{StrParam("library-name")}, Fn: functionDelete,
 		},
 		{
 			Name: "flush", Arity: -2, Flags: NoScript | Write | Slow | ClusterWide, Since: "7.0.0", Complexity: "O(N) for N functions", Tips: primaries,
-			Logging: Logging{Action: LoggedAs("function-flush", 2)},
+			Action:  LoggedAs("function-flush", 2),
 			Summary: "Removes all libraries.",
 			Params:  []Param{OneOf("flush-type", TokenParam("async", "ASYNC"), TokenParam("sync", "SYNC")).Opt()}, Fn: functionFlush,
 		},
@@ -37,7 +37,7 @@ func functionRow() *Row {
 		},
 		{
 			Name: "kill", Arity: 2, Flags: NoScript | AllowBusy | Slow | AllNodes, Since: "7.0.0", Complexity: "O(1)",
-			Logging: Logging{Action: LoggedAs("function-kill", 2)},
+			Action:  LoggedAs("function-kill", 2),
 			Tips:    []string{"request_policy:all_shards", "response_policy:one_succeeded"},
 			Summary: "Stops the longest-running function.", Note: "See `SCRIPT KILL`.",
 			Fn: func(c *Ctx) { killScript(c, registry.KindFunction) },

@@ -21,7 +21,7 @@ func hashBasicRows() []*Row {
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params:     []Param{KeyParam("key", 0), pair},
 			History:    [][2]string{{"4.0.0", "Accepts multiple fields."}},
-			Effect:     Effect{Edit: editMembers}, Fn: hashHset,
+			Edit:       editMembers, Fn: hashHset,
 		},
 		{
 			Name: "hmset", Arity: -4, Flags: Write | DenyOOM | Fast, Since: "2.0.0",
@@ -30,14 +30,14 @@ func hashBasicRows() []*Row {
 			Deprecated: Deprecation{Since: "4.0.0", By: "`HSET`"},
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params:     []Param{KeyParam("key", 0), pair},
-			Effect:     Effect{Edit: editMembers}, Fn: hashHmset,
+			Edit:       editMembers, Fn: hashHmset,
 		},
 		{
 			Name: "hsetnx", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Sets a hash field if it does not exist.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyInsert, 1)},
 			Params:  []Param{KeyParam("key", 0), StrParam("field"), StrParam("value")},
-			Effect:  Effect{Edit: editMembers}, Fn: hashHsetnx,
+			Edit:    editMembers, Fn: hashHsetnx,
 		},
 		{
 			Name: "hdel", Arity: -3, Flags: Write | Fast | reclaims, Since: "2.0.0",
@@ -46,21 +46,21 @@ func hashBasicRows() []*Row {
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)},
 			Params:     []Param{KeyParam("key", 0), StrParam("field").Repeated()},
 			History:    [][2]string{{"2.4.0", "Accepts multiple fields."}},
-			Effect:     Effect{Edit: editDeleteFields}, Fn: hashHdel,
+			Edit:       editDeleteFields, Fn: hashHdel,
 		},
 		{
 			Name: "hincrby", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Increments a hash field by an integer. A missing field counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params:  []Param{KeyParam("key", 0), StrParam("field"), IntParam("increment")},
-			Effect:  Effect{Edit: editMembers}, Fn: hashHincrby,
+			Edit:    editMembers, Fn: hashHincrby,
 		},
 		{
 			Name: "hincrbyfloat", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.6.0", Complexity: "O(1)",
 			Summary: "Increments a hash field by a floating-point number. A missing field counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params:  []Param{KeyParam("key", 0), StrParam("field"), TypedParam("increment", TypeDouble)},
-			Effect:  Effect{Edit: editMembers}, Fn: hashHincrbyfloat,
+			Edit:    editMembers, Fn: hashHincrbyfloat,
 		},
 	}
 }

@@ -13,7 +13,7 @@ func keyRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
-			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Effect: Effect{Edit: editDeleteKeys}, Fn: keyDel,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Edit: editDeleteKeys, Fn: keyDel,
 		},
 		{
 			Name: "unlink", Arity: -2, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -25,7 +25,7 @@ func keyRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
-			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Effect: Effect{Edit: editDeleteKeys}, Fn: keyDel,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Edit: editDeleteKeys, Fn: keyDel,
 		},
 		{
 			Name: "exists", Arity: -2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -109,7 +109,7 @@ func keyRows() []*Row {
 				KeyParam("newkey", 1),
 			},
 			Fanout: Fanout{Strategy: MoveKey},
-			Effect: Effect{Edit: EditRename, ExtraBytes: renameCost}, Fn: keyRename,
+			Edit:   EditRename, ExtraBytes: renameCost, Fn: keyRename,
 		},
 		{
 			Name: "renamenx", Arity: 3, Flags: Write | Fast | StoresResult | MovesValue, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
@@ -124,7 +124,7 @@ func keyRows() []*Row {
 				{"3.2.0", "Renaming a key to itself is not an error."},
 			},
 			Fanout: Fanout{Strategy: MoveKey},
-			Effect: Effect{Edit: EditRenameNX, ExtraBytes: renameCost}, Fn: keyRenamenx,
+			Edit:   EditRenameNX, ExtraBytes: renameCost, Fn: keyRenamenx,
 		},
 		{
 			Name: "copy", Arity: -3, Flags: Write | DenyOOM | StoresResult | MovesValue, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
@@ -139,7 +139,7 @@ func keyRows() []*Row {
 				TokenParam("replace", "REPLACE").Opt(),
 			},
 			Fanout: Fanout{Strategy: MoveKey},
-			Effect: Effect{Edit: EditCopy, ExtraBytes: unpreparedCopyCost}, Fn: keyCopy,
+			Edit:   EditCopy, ExtraBytes: unpreparedCopyCost, Fn: keyCopy,
 		},
 		{
 			Name: "move", Arity: 3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -219,8 +219,8 @@ func keyRows() []*Row {
 		},
 		{
 			Name: "flushall", Arity: -1, Flags: Write | FreesMemory, ACL: []string{"keyspace", "dangerous"},
-			Logging: Logging{Action: LoggedAs("flushall", 1)},
-			Group:   "server", Since: "1.0.0",
+			Action: LoggedAs("flushall", 1),
+			Group:  "server", Since: "1.0.0",
 			Complexity: "O(N) for N keys in all databases",
 			Summary:    "Deletes every key in every database.",
 			Tips:       []string{"request_policy:all_shards", "response_policy:all_succeeded"},
@@ -238,8 +238,8 @@ func keyRows() []*Row {
 		},
 		{
 			Name: "flushdb", Arity: -1, Flags: Write | FreesMemory, ACL: []string{"keyspace", "dangerous"},
-			Logging: Logging{Action: func([][]byte) Action { return Action{Name: "flushdb", OnDatabase: true, ArgsAt: 1} }},
-			Group:   "server", Since: "1.0.0",
+			Action: func([][]byte) Action { return Action{Name: "flushdb", OnDatabase: true, ArgsAt: 1} },
+			Group:  "server", Since: "1.0.0",
 			Complexity: "O(N) for N keys in the database",
 			Summary:    "Deletes every key in the selected database.",
 			Tips:       []string{"request_policy:all_shards", "response_policy:all_succeeded"},
@@ -257,8 +257,8 @@ func keyRows() []*Row {
 		},
 		{
 			Name: "swapdb", Arity: 3, Flags: Write | FreesMemory | Fast, ACL: []string{"keyspace", "dangerous"},
-			Logging: Logging{Action: LoggedAs("swapdb", 1)},
-			Group:   "server", Since: "4.0.0",
+			Action: LoggedAs("swapdb", 1),
+			Group:  "server", Since: "4.0.0",
 			Complexity: "O(N) for N slots",
 			Summary:    "Swaps the contents of two databases.",
 			Params: []Param{

@@ -16,7 +16,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Accepts multiple elements."},
 			},
-			Effect: Effect{Edit: editPushHead, addsAt: 1}, Fn: listLpush,
+			Edit: editPushHead, addsAt: 1, Fn: listLpush,
 		},
 		{
 			Name: "rpush", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -32,7 +32,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Accepts multiple elements."},
 			},
-			Effect: Effect{Edit: editPushTail, addsAt: 1}, Fn: listRpush,
+			Edit: editPushTail, addsAt: 1, Fn: listRpush,
 		},
 		{
 			Name: "lpushx", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -48,7 +48,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"4.0.0", "Accepts multiple elements."},
 			},
-			Effect: Effect{Edit: editPushHead}, Fn: listLpushx,
+			Edit: editPushHead, Fn: listLpushx,
 		},
 		{
 			Name: "rpushx", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -64,7 +64,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"4.0.0", "Accepts multiple elements."},
 			},
-			Effect: Effect{Edit: editPushTail}, Fn: listRpushx,
+			Edit: editPushTail, Fn: listRpushx,
 		},
 		{
 			Name: "lpop", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -80,7 +80,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"6.2.0", "Accepts `count`."},
 			},
-			Effect: Effect{Edit: editPopHead}, Fn: listLpop,
+			Edit: editPopHead, Fn: listLpop,
 		},
 		{
 			Name: "rpop", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -96,7 +96,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"6.2.0", "Accepts `count`."},
 			},
-			Effect: Effect{Edit: editPopTail}, Fn: listRpop,
+			Edit: editPopTail, Fn: listRpop,
 		},
 		{
 			Name: "llen", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -194,7 +194,7 @@ func listRows() []*Row {
 				IntParam("start"),
 				IntParam("stop"),
 			},
-			Effect: Effect{Edit: editTrim}, Fn: listLtrim,
+			Edit: editTrim, Fn: listLtrim,
 		},
 		{
 			Name: "lpos", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -233,7 +233,7 @@ func listRows() []*Row {
 					TokenParam("right", "RIGHT")),
 			},
 			Fanout: Fanout{Strategy: MoveElement},
-			Effect: Effect{addsAt: 2}, Fn: listLmove,
+			addsAt: 2, Fn: listLmove,
 		},
 		{
 			Name: "rpoplpush", Arity: 3, Flags: Write | DenyOOM | Pushes, FirstKey: 1, LastKey: 2, KeyStep: 1,
@@ -251,7 +251,7 @@ func listRows() []*Row {
 			},
 			Deprecated: Deprecation{Since: "6.2.0", By: "`LMOVE` with `RIGHT` and `LEFT`"},
 			Fanout:     Fanout{Strategy: MoveElement},
-			Effect:     Effect{addsAt: 2}, Fn: listRpoplpush,
+			addsAt:     2, Fn: listRpoplpush,
 		},
 		{
 			Name: "lmpop", Arity: -4, Flags: Write | sliced | MovableKeys, Keys: numKeys,

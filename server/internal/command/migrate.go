@@ -123,7 +123,7 @@ func migrateRows() []*Row {
 		},
 		Note: "Blocks no other client, and keeps a key that changes meanwhile. Not allowed in `MULTI` or scripts. " +
 			"See [MIGRATE](migrate-command.md).",
-		Logging: Logging{Secret: migrateSecret},
+		Secret: migrateSecret,
 		Fn: func(c *Ctx) { // sessions run the command themselves
 			_, errText := ParseMigration(c.Args)
 			c.Out.Error(cmp.Or(errText, ErrNoConn))

@@ -176,8 +176,23 @@ type Row struct {
 	Sub    []*Row
 
 	Block
-	Effect
-	Logging
+
+	// ExtraBytes bounds the shard memory that a call may allocate because of the item's contents, in addition to its
+	// arguments (see capacity.go). It may be nil.
+	ExtraBytes func(c *Ctx, it store.Item) int
+	Edit       Edit
+
+	valueAt uint8 // position of the argument that becomes the key's value, or 0
+	addsAt  uint8 // position of the key that gets elements for which clients may be blocked, or 0
+
+	// The keyspace event for a StoresResult destination. The defaults are EventZset and the command's name.
+	EventClass store.EventClass
+	Event      string
+
+	// Secret reports whether the slow log and MONITOR must redact argument i. It may be nil.
+	Secret func(args [][]byte, i int) bool
+	// Action describes a call of a keyless command for the log of operator actions. It may be nil.
+	Action func(args [][]byte) Action
 }
 
 // entry holds the fields of a row that the table computes.
@@ -214,14 +229,6 @@ type Fanout struct {
 	SlotArg func(args [][]byte) (slot uint16, ok bool)
 }
 
-// Logging says how calls appear in logs.
-type Logging struct {
-	// Secret reports whether the slow log and MONITOR must redact argument i. It may be nil.
-	Secret func(args [][]byte, i int) bool
-	// Action describes a call of a keyless command for the log of operator actions. It may be nil.
-	Action func(args [][]byte) Action
-}
-
 // Block describes a blocking command.
 type Block struct {
 	// TimeoutAt returns the position of the timeout among the arguments, or 0 if this call does not block.
@@ -229,21 +236,6 @@ type Block struct {
 	// NonBlocking names the non-blocking equivalent of a command that pops from one key.
 	NonBlocking string
 	consumes    func(args [][]byte) bool // overrides Row.Consumes for transactions
-}
-
-// Effect describes how a write changes its keys.
-type Effect struct {
-	// ExtraBytes bounds the shard memory that a call may allocate because of the item's contents, in addition to its
-	// arguments (see capacity.go). It may be nil.
-	ExtraBytes func(c *Ctx, it store.Item) int
-	Edit       Edit
-
-	valueAt uint8 // position of the argument that becomes the key's value, or 0
-	addsAt  uint8 // position of the key that gets elements for which clients may be blocked, or 0
-
-	// The keyspace event for a StoresResult destination. The defaults are EventZset and the command's name.
-	EventClass store.EventClass
-	Event      string
 }
 
 type keyMode uint8

@@ -35,7 +35,7 @@ func scriptRow() *Row {
 		},
 		{
 			Name: "flush", Arity: -2, Flags: NoScript | Slow | ClusterWide, Since: "2.6.0", Complexity: "O(N) for N scripts", Tips: nodes,
-			Logging: Logging{Action: LoggedAs("script-flush", 2)}, Authorization: Authorization{NeedsLease: EveryCall},
+			Action: LoggedAs("script-flush", 2), Authorization: Authorization{NeedsLease: EveryCall},
 			Summary: "Empties the script cache.", History: [][2]string{{"6.2.0", "Accepts `ASYNC` and `SYNC`."}}, Params: modes,
 			Fn: func(c *Ctx) {
 				if len(c.Args) > 3 || len(c.Args) == 3 && !IsWord(c.Args[2], "sync") && !IsWord(c.Args[2], "async") {
@@ -48,7 +48,7 @@ func scriptRow() *Row {
 		},
 		{
 			Name: "kill", Arity: 2, Flags: NoScript | AllowBusy | Slow | AllNodes, Since: "2.6.0", Complexity: "O(1)",
-			Logging: Logging{Action: LoggedAs("script-kill", 2)},
+			Action:  LoggedAs("script-kill", 2),
 			Tips:    []string{"request_policy:all_shards", "response_policy:one_succeeded"},
 			Summary: "Stops the longest-running script.",
 			Note: "Works even after the script has written: its writes are rolled back. If scripts are running on several nodes, " +

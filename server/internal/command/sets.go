@@ -17,8 +17,8 @@ func setRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Accepts multiple members."},
 			},
-			Note:   "Small sets use the `listpack` encoding, as in Redis 7.2. Set `set-max-listpack-entries` to 0 for the encodings of 7.0.",
-			Effect: Effect{Edit: editMembers}, Fn: setAdd,
+			Note: "Small sets use the `listpack` encoding, as in Redis 7.2. Set `set-max-listpack-entries` to 0 for the encodings of 7.0.",
+			Edit: editMembers, Fn: setAdd,
 		},
 		{
 			Name: "srem", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
@@ -32,7 +32,7 @@ func setRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Accepts multiple members."},
 			},
-			Effect: Effect{Edit: editMembers}, Fn: setRemove,
+			Edit: editMembers, Fn: setRemove,
 		},
 		{
 			Name: "sismember", Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
@@ -183,7 +183,7 @@ func setRows() []*Row {
 				KeyParam("destination", 0),
 				KeyParam("key", 1).Repeated(),
 			},
-			Effect: Effect{EventClass: store.EventSet, ExtraBytes: CopyCost}, Fn: setInterStore,
+			EventClass: store.EventSet, ExtraBytes: CopyCost, Fn: setInterStore,
 		},
 		{
 			Name: "sunionstore", Arity: -3, Flags: Write | DenyOOM | StoresResult, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
@@ -195,7 +195,7 @@ func setRows() []*Row {
 				KeyParam("destination", 0),
 				KeyParam("key", 1).Repeated(),
 			},
-			Effect: Effect{EventClass: store.EventSet, ExtraBytes: CopyCost}, Fn: setUnionStore,
+			EventClass: store.EventSet, ExtraBytes: CopyCost, Fn: setUnionStore,
 		},
 		{
 			Name: "sdiffstore", Arity: -3, Flags: Write | DenyOOM | StoresResult, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
@@ -207,7 +207,7 @@ func setRows() []*Row {
 				KeyParam("destination", 0),
 				KeyParam("key", 1).Repeated(),
 			},
-			Effect: Effect{EventClass: store.EventSet, ExtraBytes: CopyCost}, Fn: setDiffStore,
+			EventClass: store.EventSet, ExtraBytes: CopyCost, Fn: setDiffStore,
 		},
 		{
 			Name: "sscan", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},

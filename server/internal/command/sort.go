@@ -7,9 +7,9 @@ import (
 func sortRows() []*Row {
 	r := sortRow(Row{
 		Name: "sort", Flags: Write | DenyOOM | StoresResult | MovableKeys | sorts, Since: "1.0.0",
-		Summary: "Sorts a list, set or sorted set, and returns or stores the result.",
-		Keys:    sortKeys,
-		Effect:  Effect{EventClass: store.EventList, Event: "sortstore", ExtraBytes: CopyCost}, Fn: runSort,
+		Summary:    "Sorts a list, set or sorted set, and returns or stores the result.",
+		Keys:       sortKeys,
+		EventClass: store.EventList, Event: "sortstore", ExtraBytes: CopyCost, Fn: runSort,
 	})
 	r.Specs = append(r.Specs, KeySpec{
 		Notes: "The key after `STORE`, at any position",

@@ -67,7 +67,7 @@ func streamRows() []*Row {
 				{"7.0.0", "Accepts IDs such as `5-*`, which generate the sequence number."},
 				refsSince,
 			},
-			Effect: Effect{addsAt: 1}, Needs: If(feature.Redis8, hasRedis8AddOption), Fn: streamAdd,
+			addsAt: 1, Needs: If(feature.Redis8, hasRedis8AddOption), Fn: streamAdd,
 		},
 		{
 			Name: "xlen", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -132,7 +132,7 @@ func streamRows() []*Row {
 			},
 			Note:   "Delivery times and counts survive a failover.",
 			Fanout: Fanout{Strategy: PerStream},
-			Block:  Block{TimeoutAt: blockAt}, Effect: Effect{ExtraBytes: readGroupCost}, Needs: If(feature.Redis8, hasClaim), Fn: streamReadgroup,
+			Block:  Block{TimeoutAt: blockAt}, ExtraBytes: readGroupCost, Needs: If(feature.Redis8, hasClaim), Fn: streamReadgroup,
 		},
 		{
 			Name: "xsetid", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -189,7 +189,7 @@ func pendingRows() []*Row {
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: groupPlus(OneOf("mode", TokenParam("silent", "SILENT"), TokenParam("fail", "FAIL"), TokenParam("fatal", "FATAL")),
 				idsParam, IntParam("count").WithToken("RETRYCOUNT").Opt(), TokenParam("force", "FORCE").Opt()),
-			Effect: Effect{ExtraBytes: pendingPerArgCost}, Needs: Always(feature.Redis8), Fn: streamNack,
+			ExtraBytes: pendingPerArgCost, Needs: Always(feature.Redis8), Fn: streamNack,
 		},
 		{
 			Name: "xpending", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -213,7 +213,7 @@ func pendingRows() []*Row {
 				TypedParam("unix-time-milliseconds", TypeUnixTime).WithToken("TIME").Opt(),
 				IntParam("count").WithToken("RETRYCOUNT").Opt(), TokenParam("force", "FORCE").Opt(),
 				TokenParam("justid", "JUSTID").Opt(), StrParam("lastid").WithToken("LASTID").Opt()),
-			Effect: Effect{ExtraBytes: pendingPerArgCost}, Fn: streamClaim,
+			ExtraBytes: pendingPerArgCost, Fn: streamClaim,
 		},
 		{
 			Name: "xautoclaim", Arity: -6, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -225,7 +225,7 @@ func pendingRows() []*Row {
 			History: [][2]string{
 				{"7.0.0", "The reply includes the IDs of pending entries that were deleted."},
 			},
-			Effect: Effect{ExtraBytes: autoclaimCost}, Fn: streamAutoclaim,
+			ExtraBytes: autoclaimCost, Fn: streamAutoclaim,
 		},
 	}
 }

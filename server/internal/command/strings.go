@@ -37,8 +37,8 @@ func basicStringRows() []*Row {
 				{"7.0.0", "Accepts `NX` and `GET` together."},
 				{"8.4.0", "Accepts `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE`."},
 			},
-			Note:   compareNote,
-			Effect: Effect{valueAt: 2}, Needs: IfOption(feature.Redis8, 3, "ifeq", "ifne", "ifdeq", "ifdne"), Fn: stringSet,
+			Note:    compareNote,
+			valueAt: 2, Needs: IfOption(feature.Redis8, 3, "ifeq", "ifne", "ifdeq", "ifdne"), Fn: stringSet,
 		},
 		{
 			Name: "get", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -70,7 +70,7 @@ func basicStringRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0),
 			},
-			Effect: Effect{Edit: editDeleteKeys}, Fn: stringGetdel,
+			Edit: editDeleteKeys, Fn: stringGetdel,
 		},
 		{
 			Name: "getset", Arity: 3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -82,7 +82,7 @@ func basicStringRows() []*Row {
 				KeyParam("key", 0),
 				StrParam("value"),
 			},
-			Effect: Effect{valueAt: 2}, Fn: stringGetset,
+			valueAt: 2, Fn: stringGetset,
 		},
 		{
 			Name: "getrange", Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -156,7 +156,7 @@ func basicStringRows() []*Row {
 				KeyParam("key", 0),
 				StrParam("value"),
 			},
-			Effect: Effect{valueAt: 2}, Fn: stringSetnx,
+			valueAt: 2, Fn: stringSetnx,
 		},
 		{
 			Name: "setex", Arity: 4, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -169,7 +169,7 @@ func basicStringRows() []*Row {
 				IntParam("seconds"),
 				StrParam("value"),
 			},
-			Effect: Effect{valueAt: 3}, Fn: stringSetex,
+			valueAt: 3, Fn: stringSetex,
 		},
 		{
 			Name: "psetex", Arity: 4, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -182,7 +182,7 @@ func basicStringRows() []*Row {
 				IntParam("milliseconds"),
 				StrParam("value"),
 			},
-			Effect: Effect{valueAt: 3}, Fn: stringPsetex,
+			valueAt: 3, Fn: stringPsetex,
 		},
 		{
 			Name: "mget", Op: OpMget, Arity: -2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"string"},

@@ -120,7 +120,7 @@ func zsetRangeRows() []*Row {
 				TokenParam("rev", "REV").Opt(),
 				BlockParam("limit", IntParam("offset"), IntParam("count")).WithToken("LIMIT").Opt(),
 			},
-			Effect: Effect{ExtraBytes: CopyCost}, Fn: zsetRangeStore,
+			ExtraBytes: CopyCost, Fn: zsetRangeStore,
 		},
 		{
 			Name: "zremrangebyrank", Arity: 4, Flags: Write | sliced, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},

@@ -31,11 +31,11 @@ func aclRow() *command.Row {
 		{
 			Name: "deluser", Arity: -3, Flags: admin, Since: "6.0.0", Complexity: perUser, Tips: everyNode, Fn: withStore(aclDelUser), Authorization: changesUsers,
 			Summary: "Removes users, and disconnects their clients.", Params: []command.Param{username.Repeated()},
-			Logging: command.Logging{Action: command.LoggedAs("acl-deluser", 2)},
+			Action: command.LoggedAs("acl-deluser", 2),
 		},
 		{
 			Name: "dryrun", Arity: -4, Flags: admin, Since: "7.0.0", Complexity: perRule, Fn: withStore(aclDryRun),
-			Summary: "Checks whether a user may run a command.", Logging: command.Logging{Secret: secretFrom(4)},
+			Summary: "Checks whether a user may run a command.", Secret: secretFrom(4),
 			Params: []command.Param{username, command.StrParam("command"), command.StrParam("arg").Opt().Repeated()},
 		},
 		{
@@ -53,24 +53,24 @@ func aclRow() *command.Row {
 		},
 		{
 			Name: "load", Arity: 2, Flags: admin, Since: "6.0.0", Complexity: perUser, Fn: withStore(aclLoad), Authorization: changesUsers,
-			Summary: "Replaces all users with those in this node's `aclfile`.", Logging: command.Logging{Action: command.LoggedAs("acl-load", 0)},
+			Summary: "Replaces all users with those in this node's `aclfile`.", Action: command.LoggedAs("acl-load", 0),
 		},
 		{
 			Name: "log", Arity: -2, Flags: admin, Since: "6.0.0", Complexity: "O(N) for N entries", Fn: withStore(aclLog),
 			Summary: "Returns the newest `count` denied commands and logins, 10 by default, or clears them.",
 			Params:  []command.Param{command.OneOf("operation", command.IntParam("count"), command.TokenParam("reset", "RESET")).Opt()},
-			History: [][2]string{{"7.2.0", "Entries have an ID and timestamps."}}, Logging: command.Logging{Action: aclLogAction},
+			History: [][2]string{{"7.2.0", "Entries have an ID and timestamps."}}, Action: aclLogAction,
 			Authorization: leaseFor(aclLogAction),
 		},
 		{
 			Name: "save", Arity: 2, Flags: admin, Since: "6.0.0", Complexity: perUser, Tips: everyNode, Fn: withStore(aclSave),
-			Summary: "Writes all users to `aclfile`.", Logging: command.Logging{Action: command.LoggedAs("acl-save", 0)},
+			Summary: "Writes all users to `aclfile`.", Action: command.LoggedAs("acl-save", 0),
 		},
 		{
 			Name: "setuser", Arity: -3, Flags: admin, Since: "6.0.0", Complexity: perRule, Tips: everyNode, Fn: withStore(aclSetUser), Authorization: changesUsers,
 			Summary: "Applies rules to a user, who is created if necessary.", Params: []command.Param{username, command.StrParam("rule").Opt().Repeated()},
 			History: [][2]string{{"6.2.0", channels}, {"7.0.0", "Rules can have selectors, and separate read and write patterns."}},
-			Logging: command.Logging{Action: setUserAction, Secret: secretFrom(2)},
+			Action:  setUserAction, Secret: secretFrom(2),
 		},
 		{
 			Name: "users", Arity: 2, Flags: admin, Since: "6.0.0", Complexity: perUser, Fn: withStore(aclUsers),

@@ -92,7 +92,7 @@ func clientRow() *command.Row {
 		},
 		{
 			Name: "kill", Arity: -3, Flags: admin | command.Slow | command.AllNodes, Since: "2.4.0",
-			Logging:    command.Logging{Action: command.LoggedAs("client-kill", 2)},
+			Action:     command.LoggedAs("client-kill", 2),
 			Complexity: "O(N) for N connections", Summary: "Closes the client connections that match all filters. `MAXAGE` matches those at least that many seconds old.",
 			History: clientKillHistory, Params: clientKillParams(), Fn: clientKill, Needs: command.If(feature.Redis8, exceedsBasicFilter),
 		},

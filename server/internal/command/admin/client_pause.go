@@ -15,7 +15,7 @@ const maxPause = 100 * 365 * 24 * time.Hour
 func pauseRow(flags command.Flag) *command.Row {
 	return &command.Row{
 		Name: "pause", Arity: -3, Flags: flags | command.Slow | command.AllNodes, Op: command.OpClientPause, Since: "3.0.0", Complexity: "O(N) for N nodes",
-		Logging: command.Logging{Action: command.LoggedAs("client-pause", 2)}, Authorization: command.Authorization{NeedsLease: command.EveryCall},
+		Action: command.LoggedAs("client-pause", 2), Authorization: command.Authorization{NeedsLease: command.EveryCall},
 		Summary: "Delays all client commands, or only writes, for `timeout` milliseconds.",
 		History: [][2]string{{"6.2.0", "Accepts `WRITE` and `ALL`."}},
 		Params: []command.Param{
@@ -31,7 +31,7 @@ func pauseRow(flags command.Flag) *command.Row {
 func unpauseRow(flags command.Flag) *command.Row {
 	return &command.Row{
 		Name: "unpause", Arity: 2, Flags: flags | command.Slow | command.PauseExempt | command.AllNodes, Since: "6.2.0", Complexity: "O(N) for N paused clients",
-		Logging: command.Logging{Action: command.LoggedAs("client-unpause", 2)},
+		Action:  command.LoggedAs("client-unpause", 2),
 		Summary: "Ends a `CLIENT PAUSE` early.",
 		Fn:      func(c *command.Ctx) { command.ReplyOKOrError(c, scopeOf(c).Unpause()) },
 	}

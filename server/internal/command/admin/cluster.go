@@ -84,7 +84,7 @@ func clusterRows() []*command.Row {
 		},
 		{
 			Name: "handover", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
-			Logging: command.Logging{Action: nodeAction("failover")}, Authorization: command.Authorization{NeedsLease: command.EveryCall},
+			Action: nodeAction("failover"), Authorization: command.Authorization{NeedsLease: command.EveryCall},
 			Since: "0.1.0", Complexity: "O(1)",
 			Summary: "Hands a node's primary slots over to their replicas.", Params: []command.Param{command.StrParam("node-id")},
 			Note: "Used by `cachectl failover`. Returns the number of slots being handed over, and the number that have no in-sync " +
@@ -96,7 +96,7 @@ func clusterRows() []*command.Row {
 		},
 		{
 			Name: "drain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
-			Logging: command.Logging{Action: nodeAction("drain")}, Authorization: command.Authorization{NeedsLease: command.EveryCall},
+			Action: nodeAction("drain"), Authorization: command.Authorization{NeedsLease: command.EveryCall},
 			Since: "0.1.0", Complexity: "O(1)",
 			Summary: "Hands over a node's primary slots and stops assigning slots to the node.",
 			Params:  []command.Param{command.StrParam("node-id")},
@@ -108,7 +108,7 @@ func clusterRows() []*command.Row {
 		},
 		{
 			Name: "undrain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
-			Logging: command.Logging{Action: nodeAction("undrain")}, Authorization: command.Authorization{NeedsLease: command.EveryCall},
+			Action: nodeAction("undrain"), Authorization: command.Authorization{NeedsLease: command.EveryCall},
 			Since: "0.1.0", Complexity: "O(1)",
 			Summary: "Makes a drained node eligible for slots again.", Params: []command.Param{command.StrParam("node-id")},
 			Note: "Used by `cachectl drain --undo`.",
@@ -121,7 +121,7 @@ func clusterRows() []*command.Row {
 		viewRow(),
 		{
 			Name: "forget", Arity: 3, Flags: command.Admin | command.Stale | command.NoAsyncLoading | command.Slow | command.Management | command.ClusterWide, Since: "3.0.0", Complexity: "O(1)",
-			Logging: command.Logging{Action: nodeAction("remove")}, Authorization: command.Authorization{NeedsLease: command.EveryCall},
+			Action: nodeAction("remove"), Authorization: command.Authorization{NeedsLease: command.EveryCall},
 			Summary: "Removes a node from the cluster.", Params: []command.Param{command.StrParam("node-id")},
 			Note: "Used by `cachectl remove`. Send it once, to any node. Fails if the node is up and holds data (drain it first), " +
 				"or may hold the only copy of a slot.",
@@ -129,7 +129,7 @@ func clusterRows() []*command.Row {
 		},
 		{
 			Name: "rebalance", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
-			Logging: command.Logging{Action: rebalanceAction}, Authorization: leaseFor(rebalanceAction),
+			Action: rebalanceAction, Authorization: leaseFor(rebalanceAction),
 			Since: "0.1.0", Complexity: "O(N) for N slots",
 			Tips: []string{"nondeterministic_output"}, Summary: "Redistributes slots across the nodes by weight.",
 			Params: []command.Param{
@@ -143,8 +143,8 @@ func clusterRows() []*command.Row {
 		},
 		{
 			Name: "recover", Arity: -3, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
-			Logging: command.Logging{Action: recoverAction},
-			Since:   "0.2.0", Complexity: "O(N) for N slots",
+			Action: recoverAction,
+			Since:  "0.2.0", Complexity: "O(N) for N slots",
 			Tips: []string{"nondeterministic_output"}, Summary: "Rebuilds the cluster from the surviving nodes after a permanent loss of quorum.",
 			Params: []command.Param{command.OneOf("action", command.TokenParam("plan", "PLAN"), command.StrParam("start").WithDisplay("plan").WithToken("START"))},
 			Note: "Used by `cachectl recover`. `PLAN` returns JSON with a plan name, the surviving nodes and the slots that would " +

@@ -8,7 +8,7 @@ import (
 func viewRow() *command.Row {
 	return &command.Row{
 		Name: "view", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
-		Logging: command.Logging{Action: viewAction},
+		Action: viewAction,
 		Authorization: command.Authorization{
 			RevealsKeys: viewRevealsKeys,
 			AlsoNeeds:   func(args [][]byte) string { return viewEquivalents[string(args[2])] },

@@ -28,7 +28,7 @@ func connRows() []*command.Row {
 	conn := []string{"connection"}
 	return []*command.Row{
 		{
-			Name: "hello", Arity: -1, Flags: beforeLogin, Op: command.OpHello, ACL: conn, Logging: command.Logging{Secret: helloSecret},
+			Name: "hello", Arity: -1, Flags: beforeLogin, Op: command.OpHello, ACL: conn, Secret: helloSecret,
 			Group: "connection", Since: "6.0.0", Complexity: "O(1)", Summary: "Selects RESP2 or RESP3, optionally authenticates, and returns server details.",
 			History: [][2]string{{"6.2.0", "All arguments are optional."}},
 			Params: []command.Param{{
@@ -44,7 +44,7 @@ func connRows() []*command.Row {
 			Route: command.Local, Fn: hello,
 		},
 		{
-			Name: "auth", Arity: -2, Flags: beforeLogin, Op: command.OpAuth, ACL: conn, Logging: command.Logging{Secret: authSecret},
+			Name: "auth", Arity: -2, Flags: beforeLogin, Op: command.OpAuth, ACL: conn, Secret: authSecret,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Authenticates with a password.", History: [][2]string{{"6.0.0", "Accepts a username."}},
 			Params: []command.Param{command.StrParam("username").AddedIn("6.0.0").Opt(), command.StrParam("password")},

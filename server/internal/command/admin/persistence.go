@@ -41,20 +41,20 @@ func persistenceRows() []*command.Row {
 	peers := command.Fanout{QueriesPeersIf: func([][]byte, bool) bool { return true }}
 	return []*command.Row{
 		{
-			Name: "save", Arity: 1, Flags: flags | command.NoMulti | command.Management, Needs: needs, Logging: command.Logging{Action: command.LoggedAs("save", 1)},
+			Name: "save", Arity: 1, Flags: flags | command.NoMulti | command.Management, Needs: needs, Action: command.LoggedAs("save", 1),
 			Group: "server", Since: "1.0.0", Complexity: "O(N) for N keys",
 			Summary: "Compacts the journals, and waits until they are synced, without blocking other clients.", Note: note,
 			Route: command.Local, Fanout: peers, Fn: save,
 		},
 		{
-			Name: "bgsave", Arity: -1, Flags: flags, Needs: needs, Logging: command.Logging{Action: command.LoggedAs("bgsave", 1)},
+			Name: "bgsave", Arity: -1, Flags: flags, Needs: needs, Action: command.LoggedAs("bgsave", 1),
 			Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Compacts the journals in the background.", Note: note,
 			History: [][2]string{{"3.2.2", "Accepts `SCHEDULE`."}},
 			Params:  []command.Param{command.TokenParam("schedule", "SCHEDULE").AddedIn("3.2.2").Opt()},
 			Route:   command.Local, Fanout: peers, Fn: bgsave,
 		},
 		{
-			Name: "bgrewriteaof", Arity: 1, Flags: flags, Needs: needs, Logging: command.Logging{Action: command.LoggedAs("bgrewriteaof", 1)},
+			Name: "bgrewriteaof", Arity: 1, Flags: flags, Needs: needs, Action: command.LoggedAs("bgrewriteaof", 1),
 			Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Compacts the journals in the background.", Note: "Needs `appendonly yes`.",
 			Route: command.Local, Fanout: peers, Fn: bgrewriteaof,
 		},

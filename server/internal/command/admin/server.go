@@ -34,8 +34,8 @@ func serverRows() []*command.Row {
 		latencyRow(),
 		{
 			Name: "shutdown", Arity: -1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoMulti | command.AllowBusy,
-			Logging: command.Logging{Action: shutdownAction},
-			Group:   "server", Since: "1.0.0", Summary: "Shuts the node down gracefully.",
+			Action: shutdownAction,
+			Group:  "server", Since: "1.0.0", Summary: "Shuts the node down gracefully.",
 			Complexity: "O(N) for N keys to transfer to other nodes",
 			History:    [][2]string{{"7.0.0", "Accepts `NOW`, `FORCE` and `ABORT`."}},
 			Params: []command.Param{
@@ -108,7 +108,7 @@ func configRow() *command.Row {
 		},
 		{
 			Name: "set", Arity: -4, Flags: admin | command.Slow | command.AllNodes, Since: "2.0.0", Summary: "Changes settings at run time.",
-			Logging:       command.Logging{Action: command.LoggedAs("config-set", 2), Secret: settingSecret},
+			Action: command.LoggedAs("config-set", 2), Secret: settingSecret,
 			Authorization: command.Authorization{NeedsLease: configSetNeedsLease},
 			Complexity:    "O(N) for N settings",
 			Tips:          []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
@@ -122,7 +122,7 @@ func configRow() *command.Row {
 		},
 		{
 			Name: "resetstat", Arity: 2, Flags: admin | command.Slow | command.AllNodes, Since: "2.0.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
-			Logging: command.Logging{Action: command.LoggedAs("config-resetstat", 2)},
+			Action:  command.LoggedAs("config-resetstat", 2),
 			Summary: "Resets the counters that `INFO` reports.",
 			Fn:      func(c *command.Ctx) { scopeOf(c).ResetStats(); c.Out.OK() },
 		},

@@ -73,8 +73,8 @@ func clusterAdminRow() *command.Row {
 			NeedsLease: leaseFor(clusterAdminAction).NeedsLease,
 			AlsoNeeds:  func(args [][]byte) string { return "cluster|" + strings.ToLower(command.Preview(args[2])) },
 		},
-		Logging: command.Logging{Action: clusterAdminAction},
-		Since:   "0.3.0", Complexity: "Depends on the subcommand",
+		Action: clusterAdminAction,
+		Since:  "0.3.0", Complexity: "Depends on the subcommand",
 		Tips: []string{"nondeterministic_output"}, Summary: "Runs a `CLUSTER` subcommand that `--client-mode standalone` disables.",
 		Params: []command.Param{command.StrParam("subcommand"), command.StrParam("arg").Opt().Repeated()},
 		Note: "Used by `cachectl` and the Go client, as in `CLUSTER ADMIN SLOTS`. The scope is that of the subcommand. For " +

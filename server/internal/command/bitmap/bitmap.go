@@ -101,7 +101,7 @@ func Rows() []*command.Row {
 				command.KeyParam("destkey", 0),
 				command.KeyParam("key", 1).Repeated(),
 			},
-			Effect: command.Effect{EventClass: store.EventString, Event: "set"}, Needs: command.If(feature.Redis8, hasNewBitOperator), Fn: bitop,
+			EventClass: store.EventString, Event: "set", Needs: command.If(feature.Redis8, hasNewBitOperator), Fn: bitop,
 		},
 		{
 			Name: "bitfield", Arity: -2, Flags: command.Write | command.DenyOOM | command.Amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,

@@ -50,7 +50,7 @@ func Rows() []*command.Row {
 				command.KeyParam("destkey", 0),
 				command.KeyParam("sourcekey", 1).Opt().Repeated(),
 			},
-			Effect: command.Effect{EventClass: store.EventString, Event: "pfadd"}, Fn: pfmerge,
+			EventClass: store.EventString, Event: "pfadd", Fn: pfmerge,
 		},
 		{
 			Name: "pfdebug", Arity: 3, Flags: command.Write | command.DenyOOM | command.Admin | command.SysCmd, FirstKey: 2, LastKey: 2, KeyStep: 1,

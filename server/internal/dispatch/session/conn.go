@@ -109,8 +109,8 @@ func (s *Session) Info() command.ClientInfo {
 	ci := command.ClientInfo{
 		ID: s.id, Addr: s.c.RemoteAddr(), LAddr: s.c.LocalAddr(), FD: s.c.FD(), Name: s.Name(),
 		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.flow.active) / 1000, DB: s.caller.DB,
-		ClientBuffers: command.ClientBuffers{QBuf: s.inputBytes(), OMem: s.c.Backlog() + s.out.bytes + s.pushes.bytes, TotMem: s.memory()},
-		Events:        "r", User: s.User(), Proto: int(s.caller.Proto),
+		QBuf: s.inputBytes(), OMem: s.c.Backlog() + s.out.bytes + s.pushes.bytes, TotMem: s.memory(),
+		Events: "r", User: s.User(), Proto: int(s.caller.Proto),
 		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.caller.NoTouch, Type: "normal", Shard: s.ShardScoped(), TLS: s.c.IsTLS(), Flags: flagLetters(s),
 	}
 	if ci.Redirect = command.Redirect(s.Tracker()) + 1; s.subs.subscribed() {

@@ -63,6 +63,7 @@ func TestDeletionOrder(t *testing.T) {
 }
 
 func TestSend(t *testing.T) {
+	testenv.CheckOnly(t, "it starts redis-server")
 	server := testenv.RedisServer(t)
 	ctx := t.Context()
 	d := dataset{keys: 10_000, keyLen: 17, valueLen: 32, ttl: true, seed: 1, deletePercent: 90}
@@ -98,6 +99,7 @@ func TestSend(t *testing.T) {
 
 // An unexpected reply ends send, and appears in its error.
 func TestSendRefused(t *testing.T) {
+	testenv.CheckOnly(t, "it starts redis-server")
 	d := dataset{keys: 100_000, keyLen: 17, valueLen: 32}
 	full := testenv.RedisServer(t, "--maxmemory", "2mb", "--maxmemory-policy", "noeviction")
 	if n, err := send(t.Context(), full, d.keys, "+OK\r\n", d.appendSet); err == nil || !strings.Contains(err.Error(), "-OOM") {

@@ -5,7 +5,7 @@
 // Without a subcommand it measures throughput and memory, with redis-benchmark or, for memcached, with bench/load:
 //
 //	go run ./bench    # GET and SET at pipeline depths 1, 16 and 64
-//	go run ./bench -report bin/report -size 32,1024,16384 -clients 50,1,1000
+//	go run ./bench -size 32,1024,16384 -clients 50,1,1000
 //	go run ./bench -tests default -pipeline 16 -subjects redis-server,ringcache-1
 //	go run ./bench -subjects valkey-server@tls,ringcache-1@tls,ringcache-1@acl,ringcache-1
 //	go run ./bench -tests set -subjects redis-server@everysec,ringcache-1@everysec    # appendonly; or @always
@@ -34,8 +34,6 @@ type options struct {
 	threads                            int
 	pipelines, sizes, clients          []int
 	tests, subjects                    []string
-	report                             string // directory for the report page and charts; "" = no report
-	securitySuffixes                   bool   // the subcommand accepts @tls, @user and @acl
 }
 
 const exitUsage = 2
@@ -44,16 +42,10 @@ const usage = `Usage: bench [SUBCOMMAND] [flags]
 
   report    measure a fixed suite, and generate docs/benchmarks.md (make bench)
   render    generate that page again from the saved results
-  latency   latency at a fixed request rate
-  scaling   gain from nodes and threads; cost of forwarding
+  ratios    CPU time against another build, and of transactions and scripts
   memory    resident memory per key, also after deletion
-  sync      full sync and rebalance, and their effect on clients
-  large     time and memory for large values, and their effect on clients
-  pubsub    message throughput and CPU time
-  import    time and memory of cachectl import, and of RedisShake
   journal   compaction, backup and loading, with appendonly
-  idle      CPU time of idle nodes
-  ratios    CPU time of cross-node transactions and scripts, against their targets
+  import    time and memory of cachectl import, and of RedisShake
 
 Run bench SUBCOMMAND -h for its flags. Without a subcommand, bench compares throughput and memory:
 
@@ -90,20 +82,8 @@ func mainErr(ctx context.Context, args []string) error {
 			return subcommand(ctx, args[1:], parseImport, runImport)
 		case "journal":
 			return subcommand(ctx, args[1:], parseJournal, runJournal)
-		case "idle":
-			return subcommand(ctx, args[1:], parseIdle, runIdle)
 		case "ratios":
 			return subcommand(ctx, args[1:], parseRatios, runRatios)
-		case "pubsub":
-			return subcommand(ctx, args[1:], parsePubSub, runPubSub)
-		case "large":
-			return subcommand(ctx, args[1:], parseLarge, runLarge)
-		case "sync":
-			return subcommand(ctx, args[1:], parseSync, runSync)
-		case "latency":
-			return subcommand(ctx, args[1:], parseLatency, runLatency)
-		case "scaling":
-			return subcommand(ctx, args[1:], parseScaling, runScaling)
 		}
 	}
 	o, err := parseSpeed(args, os.Stderr)
@@ -164,12 +144,11 @@ func parseSpeed(args []string, stderr io.Writer) (*options, error) {
 	fs.IntVar(&o.keys, "keys", 100_000, "number of distinct keys (fewer with large values)")
 	fs.IntVar(&o.memoryKeys, "memory-keys", memoryKeyCount, "number of keys for the memory measurement; 0 skips it")
 	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")
-	fs.StringVar(&o.report, "report", "", "also write the tables and charts to this `directory`")
 	pipelines := fs.String("pipeline", "1,16,64", "pipeline depths, comma-separated")
 	sizes := fs.String("size", "32", "value size in bytes, comma-separated")
 	clients := fs.String("clients", "50", "connection counts, comma-separated")
 	tests := fs.String("tests", "get,set",
-		"tests, comma-separated: any redis-benchmark test, default (its default list), script, or the transactions multi, multi-apart, "+strings.Join(fixedTests, ", "))
+		"tests, comma-separated: any redis-benchmark test, default (its default list), script, or the transactions multi and multi-apart")
 	subjects := fs.String("subjects", strings.Join(allSubjects, ","),
 		"subjects, comma-separated; PATH or SUBJECT:PATH selects another cached binary; all: "+strings.Join(knownSubjects, ","))
 	fs.Usage = func() {

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -38,4 +40,37 @@ func testLauncher() launcher {
 		}
 		return os.Symlink(filepath.Join(buildDir, "cached"), filepath.Join(dir, "cached"))
 	}}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantText(t *testing.T, got any, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(fmt.Sprint(got), part) {
+			t.Errorf("%q is missing in:\n%v", part, got)
+		}
+	}
+}
+
+// cells parses the Markdown table whose header contains head.
+func cells(t *testing.T, text, head string) (rows [][]string) {
+	t.Helper()
+	_, after, found := strings.Cut(text, head)
+	lines := strings.Split(after, "\n")
+	if !found || len(lines) < 3 {
+		t.Fatalf("no table headed %q in\n%s", head, text)
+	}
+	for _, line := range lines[2:] {
+		if !strings.HasPrefix(line, "|") {
+			break
+		}
+		rows = append(rows, strings.Split(strings.Trim(line, "| "), " | "))
+	}
+	return rows
 }

@@ -34,19 +34,13 @@ func measure(ctx context.Context, o *options, s *subject, p *point) (m measureme
 
 // drive sends the requests, and takes the CPU time of servers and load generator before and after.
 func (o *options) drive(ctx context.Context, s *subject, p *point, requests int) (m measurement, err error) {
-	var traffic load.Options
-	if p.driver == driverOwn {
-		if traffic, err = o.ownTraffic(ctx, s, p); err != nil {
-			return m, err
-		}
-	}
 	before, err := s.cpuMicros()
 	if err != nil {
 		return m, err
 	}
 	began, clientBefore := time.Now(), clientCPU()
 	if p.driver == driverOwn {
-		m, err = driveClosed(ctx, &traffic, p, requests)
+		m, err = driveClosed(ctx, o.ownTraffic(s, p), p, requests)
 	} else {
 		m, err = o.driveRedis(ctx, s, p, requests)
 	}
@@ -122,24 +116,19 @@ func (s *subject) errorReplies(ctx context.Context) (total int64, err error) {
 }
 
 // ownTraffic returns the bench/load configuration for p.
-func (o *options) ownTraffic(ctx context.Context, s *subject, p *point) (load.Options, error) {
+func (o *options) ownTraffic(s *subject, p *point) *load.Options {
 	percent := uint64(0)
 	if p.test == "set" {
 		percent = 100
 	}
-	t, err := s.traffic(ctx, o.dataset(p.size), p.clients, percent)
-	if err != nil {
-		return t, err
-	}
+	t := s.traffic(o.dataset(p.size), p.clients, percent)
 	switch p.test {
 	case testMulti, testCrossSlot:
 		o.dataset(p.size).asTransactions(&t, p.test == testCrossSlot)
 	case testScript:
 		o.dataset(p.size).asScripts(&t)
-	case testQueue, testQueueTagged, testPushShort, testPushLong:
-		err = s.asFixed(ctx, p.test, o.dataset(p.size), &t)
 	}
-	return t, err
+	return &t
 }
 
 // driveClosed runs a closed-loop load on one CPU, to match the single thread of redis-benchmark.

@@ -63,6 +63,7 @@ func TestParseClusterRate(t *testing.T) {
 
 // Error replies must fail the measurement, although redis-benchmark --cluster counts them as successes.
 func TestErrorsOfCluster(t *testing.T) {
+	testenv.CheckOnly(t, "it starts redis-server")
 	testenv.Tool(t, "redis-server")
 	testenv.Tool(t, "redis-benchmark")
 	s, err := testLauncher().newSubject(t.TempDir(), subjectRedisCluster)
@@ -104,6 +105,7 @@ func TestErrorsOfCluster(t *testing.T) {
 
 // A server that never replies causes a timeout error.
 func TestSilentServer(t *testing.T) {
+	testenv.CheckOnly(t, "it runs redis-benchmark")
 	testenv.Tool(t, "redis-benchmark")
 	ln, err := net.Listen("tcp", "127.0.0.1:0") // never accepts or reads
 	if err != nil {
@@ -118,6 +120,9 @@ func TestSilentServer(t *testing.T) {
 }
 
 func TestMedian(t *testing.T) {
+	if got := median([]float64{1, math.NaN(), 2}); !math.IsNaN(got) {
+		t.Errorf("the median of 1, 2 and an unknown figure is %v", got)
+	}
 	for want, v := range map[float64][]float64{1: {1}, 2: {3, 1}, 3: {9, 1, 3}, 2.5: {4, 1, 3, 2}} {
 		if got := median(v); got != want {
 			t.Errorf("the median of %v is %v, want %v", v, got, want)
@@ -146,10 +151,10 @@ func TestMedianAndRatio(t *testing.T) {
 	if got := tab.median(a, cpu); got != 2 {
 		t.Errorf("median %v, want 2", got)
 	}
-	if got := tab.ratio(b, a, cpu); got != 3 { // 2, 3 and 4
-		t.Errorf("ratio %v, want 3", got)
+	if got := tab.spread(b, a, cpu); got != "3.00 (2.00–4.00)" {
+		t.Errorf("ratio %s, want the median of 2, 3 and 4", got)
 	}
-	if got := tab.ratio(b, cell{"c", p}, cpu); !math.IsNaN(got) {
-		t.Errorf("ratio to nobody %v", got)
+	if got := tab.spread(b, cell{"c", p}, cpu); got != "-" {
+		t.Errorf("ratio %s to a subject that was not measured", got)
 	}
 }

@@ -21,14 +21,6 @@ func ping(ctx context.Context, c *client.Conn) error {
 
 // startRedis starts a redis-server with extra arguments, and waits until it responds.
 func (s *subject) startRedis(ctx context.Context, more ...string) error {
-	if err := s.launchRedis(more...); err != nil {
-		return err
-	}
-	return s.await(ctx, s.ports[len(s.ports)-1], ping)
-}
-
-// launchRedis is like startRedis, but does not wait.
-func (s *subject) launchRedis(more ...string) error {
 	program := subjectRedis
 	if s.name == subjectValkey {
 		program = subjectValkey
@@ -45,7 +37,7 @@ func (s *subject) launchRedis(more ...string) error {
 		return err
 	}
 	s.ports = append(s.ports, port)
-	return nil
+	return s.await(ctx, port, ping)
 }
 
 // redisClusterNodes are three primaries and a replica each.

@@ -46,13 +46,13 @@ func (o *options) plan() [][]point {
 
 // drives reports whether s is to be measured with p's load generator and test.
 func (p *point) drives(s *subject) bool {
-	if isFloor(s.name) {
-		return p.driver == driverRedis && p.size == targetSize && (p.test == "get" || p.test == "set")
+	switch {
+	case p.driver != driverOwn:
+		return !s.memcached
+	case isOwn(p.test):
+		return !s.memcached && !s.clusterAware
 	}
-	if p.driver == driverOwn {
-		return s.memcached && !isOwn(p.test) || !s.memcached && (oneProcess(s.name) || isOwn(p.test) && !s.clusterAware)
-	}
-	return !s.memcached
+	return oneProcess(s.name) // GET or SET, for the comparison with memcached
 }
 
 const (

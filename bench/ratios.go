@@ -14,9 +14,6 @@ import (
 	"time"
 )
 
-// beforeOneRound is the last commit whose cross-node transactions took three rounds.
-const beforeOneRound = "0372c5a8"
-
 type ratioOptions struct {
 	options
 	trials       int
@@ -30,8 +27,7 @@ type cpuRatio struct {
 	name   string
 	sides  [2]ratioSide // numerator and denominator
 	depth  int
-	target float64 // upper limit; NaN if the ratio only informs
-	rounds int     // in each trial
+	rounds int // in each trial
 
 	micros [2][]float64 // by side and trial
 	values []float64    // by trial
@@ -48,35 +44,31 @@ const (
 	ratioBase    = "base " // prefix of a server that runs the build of -base
 )
 
-// cpuRatios lists all ratios. Those against -base come first, while both sides have done the same work. They have
-// the tightest target, and so the most rounds.
+// cpuRatios lists all ratios. Those against -base come first, while both sides have done the same work. They must
+// show the smallest differences, and so have the most rounds.
 func cpuRatios() (list []*cpuRatio) {
-	add := func(name string, depth, rounds int, target float64, a, b ratioSide) {
-		list = append(list, &cpuRatio{name: name, sides: [2]ratioSide{a, b}, depth: depth, rounds: rounds, target: target})
+	add := func(name string, depth, rounds int, a, b ratioSide) {
+		list = append(list, &cpuRatio{name: name, sides: [2]ratioSide{a, b}, depth: depth, rounds: rounds})
 	}
 	three := func(w *ratioWorkload) ratioSide { return ratioSide{ratioCluster, w} }
 	one := func(w *ratioWorkload) ratioSide { return ratioSide{subjectNode, w} }
 	for _, w := range []*ratioWorkload{&getWork, &setWork, &msetWork, &oneKeyScript} {
 		for _, depth := range []int{1, 16} {
-			add("base/"+w.name, depth, 8, 1.02, three(w), ratioSide{ratioBase + ratioCluster, w})
+			add("base/"+w.name, depth, 8, three(w), ratioSide{ratioBase + ratioCluster, w})
 		}
 	}
 	for _, w := range []*ratioWorkload{&getWork, &setWork} {
 		for _, depth := range []int{1, 16} {
-			add("single/"+w.name, depth, 8, 1.01, one(w), ratioSide{ratioBase + subjectNode, w})
+			add("single/"+w.name, depth, 8, one(w), ratioSide{ratioBase + subjectNode, w})
 		}
 	}
-	add("txn/two-key script : one-key", 1, 3, 3, three(&twoKeyScript), three(&oneKeyScript))
-	add("txn/two-key script : one-key", 16, 3, 8, three(&twoKeyScript), three(&oneKeyScript))
-	for _, depth := range []int{1, 16} {
-		add("txn/two-key floor : one-key", depth, 3, math.NaN(), three(&twoKeyFloor), three(&oneKeyScript))
-	}
-	add("txn/LMOVE : SET", 1, 3, 7, three(&moveWork), three(&setWork))
-	add("txn/MULTI : single node", 16, 3, 6, three(&multiWork), one(&multiWork))
-	add("txn/MULTI floor : single node", 16, 3, math.NaN(), three(&multiFloor), one(&multiWork))
+	add("txn/two-key script : one-key", 1, 3, three(&twoKeyScript), three(&oneKeyScript))
+	add("txn/two-key script : one-key", 16, 3, three(&twoKeyScript), three(&oneKeyScript))
+	add("txn/LMOVE : SET", 1, 3, three(&moveWork), three(&setWork))
+	add("txn/MULTI : single node", 16, 3, three(&multiWork), one(&multiWork))
 	for _, w := range []*ratioWorkload{&scanScript, &readScript, &readBuiltScript, &deleteScript} {
-		add("bulk/"+w.name+", 1 node : Redis", 1, 1, 10, one(w), ratioSide{subjectRedis, w})
-		add("bulk/"+w.name+", 3 nodes : Redis", 1, 1, 10, three(w), ratioSide{subjectRedis, w})
+		add("bulk/"+w.name+", 1 node : Redis", 1, 1, one(w), ratioSide{subjectRedis, w})
+		add("bulk/"+w.name+", 3 nodes : Redis", 1, 1, three(w), ratioSide{subjectRedis, w})
 	}
 	return list
 }
@@ -89,7 +81,7 @@ func parseRatios(args []string, stderr io.Writer) (*ratioOptions, error) {
 	fs.IntVar(&o.keys, "keys", 100_000, "number of distinct keys")
 	fs.DurationVar(&o.span, "span", 120*time.Millisecond, "approximate duration of one measurement")
 	fs.StringVar(&o.cached, "cached", "", "`path` of the cached binary to measure (default: build this tree)")
-	fs.StringVar(&o.base, "base", beforeOneRound, "git `revision`, or path of a cached binary, for the base/ and single/ ratios")
+	fs.StringVar(&o.base, "base", "HEAD", "git `revision`, or path of a cached binary, for the base/ and single/ ratios")
 	run := fs.String("run", "", "measure only the ratios that match this `regexp`, such as base/, txn/, bulk/ or LMOVE")
 	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
@@ -108,8 +100,7 @@ func parseRatios(args []string, stderr io.Writer) (*ratioOptions, error) {
 	return &o, nil
 }
 
-// runRatios measures the ratios and prints them with their targets, even after an interrupt. A missed target is not an
-// error, but a failed request is.
+// runRatios measures the ratios and prints them, even after an interrupt or a failed request.
 func runRatios(ctx context.Context, o *ratioOptions, stdout, stderr io.Writer) error {
 	dir, err := o.newWorkDir(ctx, []string{subjectNode + ":" + o.cached})
 	if err != nil {
@@ -125,11 +116,11 @@ func runRatios(ctx context.Context, o *ratioOptions, stdout, stderr io.Writer) e
 		o.runTrial(ctx, dir, stderr)
 	}
 	fmt.Fprintf(stdout, "CPU time of all servers per request; %d keys; geometric means with 95%% confidence intervals\n\n", o.keys)
-	fmt.Fprintln(stdout, "| name | pipeline | µs | against µs | ratio | interval | target | result |\n|---|---|---|---|---|---|---|---|")
+	fmt.Fprintln(stdout, "| name | pipeline | µs | against µs | ratio | interval |\n|---|---|---|---|---|---|")
 	for _, r := range o.ratios {
 		mean, low, high := confidenceInterval(r.values)
-		fmt.Fprintf(stdout, "| %-30s | %2d | %9s | %8s | %7s | %s to %s | %s | %s |\n", r.name, r.depth, formatCell(median(r.micros[0]), 1),
-			formatCell(median(r.micros[1]), 1), formatCell(mean, 3), formatCell(low, 3), formatCell(high, 3), formatCell(r.target, 2), r.verdict())
+		fmt.Fprintf(stdout, "| %-30s | %2d | %9s | %8s | %7s | %s to %s |\n", r.name, r.depth, formatCell(median(r.micros[0]), 1),
+			formatCell(median(r.micros[1]), 1), formatCell(mean, 3), formatCell(low, 3), formatCell(high, 3))
 		err = errors.Join(err, r.err)
 	}
 	return errors.Join(err, ctx.Err())
@@ -170,20 +161,6 @@ func (o *ratioOptions) runTrial(ctx context.Context, dir string, stderr io.Write
 			fmt.Fprintf(stderr, "trial %d  %-30s  pipeline %2d  %7.3f\n", len(r.values), r.name, r.depth, r.values[len(r.values)-1])
 		}
 	}
-}
-
-func (r *cpuRatio) verdict() string {
-	switch _, low, high := confidenceInterval(r.values); {
-	case r.err != nil:
-		return "failed"
-	case math.IsNaN(r.target):
-		return "-"
-	case high <= r.target:
-		return "met"
-	case low > r.target:
-		return "missed"
-	}
-	return "inconclusive"
 }
 
 // confidenceInterval returns the geometric mean of ratios and its 95% confidence interval, which is NaN for one value.

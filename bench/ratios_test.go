@@ -2,8 +2,8 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io"
-	"math"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -13,9 +13,13 @@ import (
 )
 
 func TestRatios(t *testing.T) {
-	testenv.SoakOnly(t, "it runs every workload on nine servers")
-	testenv.Tool(t, "redis-server")
-	o, err := parseRatios(strings.Fields("-trials 1 -rounds 1 -keys 3000 -span 1ms"), t.Output())
+	testenv.CheckOnly(t, "it builds cached, and starts two clusters")
+	pattern, want := "base/[GS]ET", 4
+	if testenv.Soak() {
+		testenv.Tool(t, "redis-server")
+		pattern, want = ".", len(cpuRatios())
+	}
+	o, err := parseRatios(strings.Fields("-trials 1 -rounds 1 -keys 3000 -span 1ms -run "+pattern), t.Output())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,8 +28,8 @@ func TestRatios(t *testing.T) {
 	if err := runRatios(t.Context(), o, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}
-	rows := cells(t, out.String(), "result |")
-	if len(rows) != len(cpuRatios()) {
+	rows := cells(t, out.String(), "interval |")
+	if len(rows) != want {
 		t.Fatalf("%d rows in\n%s", len(rows), out.String())
 	}
 	for _, row := range rows {
@@ -35,23 +39,11 @@ func TestRatios(t *testing.T) {
 	}
 }
 
-func TestRatioVerdict(t *testing.T) {
-	values := []float64{1.9, 2, 2.1} // the interval is 1.76 to 2.27
-	for _, c := range []struct {
-		ratio cpuRatio
-		want  string
-	}{
-		{cpuRatio{values: values, target: 2.3}, "met"},
-		{cpuRatio{values: values, target: 2.2}, "inconclusive"},
-		{cpuRatio{values: values, target: 1.8}, "inconclusive"},
-		{cpuRatio{values: values, target: 1.7}, "missed"},
-		{cpuRatio{values: values, target: math.NaN()}, "-"},
-		{cpuRatio{values: values, target: 3, err: io.EOF}, "failed"},
-		{cpuRatio{values: values[:1], target: 3}, "inconclusive"},
-		{cpuRatio{target: 3}, "inconclusive"},
-	} {
-		if got := c.ratio.verdict(); got != c.want {
-			t.Errorf("%v against %v: got %s, want %s", c.ratio.values, c.ratio.target, got, c.want)
+func TestConfidenceInterval(t *testing.T) {
+	for want, ratios := range map[string][]float64{"2.0 1.8 2.3": {1.9, 2, 2.1}, "1.9 NaN NaN": {1.9}, "NaN NaN NaN": nil} {
+		mean, low, high := confidenceInterval(ratios)
+		if got := fmt.Sprintf("%.1f %.1f %.1f", mean, low, high); got != want {
+			t.Errorf("%v: got %s, want %s", ratios, got, want)
 		}
 	}
 }

@@ -49,14 +49,6 @@ var twoKeyScript = ratioWorkload{
 	},
 }
 
-// twoKeyFloor does the work of twoKeyScript in two one-key scripts, which need no commit protocol.
-var twoKeyFloor = ratioWorkload{
-	script: oneKeyScript.script, replies: 2,
-	request: func(s *ratioServer, b []byte, r uint64) []byte {
-		return oneKeyScript.request(s, oneKeyScript.request(s, b, r), mix(r))
-	},
-}
-
 // moveWork has all clients move elements between the same two lists, on different primaries. The pair rotates with each
 // round, so that the clients' node has the source, the destination, and neither.
 var moveWork = ratioWorkload{
@@ -71,23 +63,14 @@ var moveWork = ratioWorkload{
 	},
 }
 
-const multiCommand, execCommand = "*1\r\n$5\r\nMULTI\r\n", "*1\r\n$4\r\nEXEC\r\n"
-
-// multiWork is a transaction with SET and GET on one primary, and INCR on another. multiFloor sends the same commands
-// as two single-slot transactions, so it has the cost of forwarding and replication, but no commit protocol.
-var (
-	multiWork  = ratioWorkload{replies: transactionReplies, request: twoPrimaries("")}
-	multiFloor = ratioWorkload{replies: transactionReplies + 2, request: twoPrimaries(execCommand + multiCommand)}
-)
-
-func twoPrimaries(separator string) func(*ratioServer, []byte, uint64) []byte {
-	return func(s *ratioServer, b []byte, r uint64) []byte {
-		first, second := r%3, r%3+1+r%2
-		key := s.values.on(first, r/6)
-		b = append(s.values.appendGet(s.values.appendSet(append(b, multiCommand...), key), key), separator...)
-		return append(s.counters.appendArg(append(b, "*2\r\n$4\r\nINCR\r\n"...), s.counters.on(second, mix(r))), execCommand...)
-	}
-}
+// multiWork is a transaction with SET and GET on one primary, and INCR on another.
+var multiWork = ratioWorkload{replies: transactionReplies, request: func(s *ratioServer, b []byte, r uint64) []byte {
+	first, second := r%3, r%3+1+r%2
+	key := s.values.on(first, r/6)
+	b = s.values.appendGet(s.values.appendSet(append(b, "*1\r\n$5\r\nMULTI\r\n"...), key), key)
+	b = s.counters.appendArg(append(b, "*2\r\n$4\r\nINCR\r\n"...), s.counters.on(second, mix(r)))
+	return append(b, "*1\r\n$4\r\nEXEC\r\n"...)
+}}
 
 var scanScript = ratioWorkload{name: "scan", script: `
 local cursor, n = '0', 0

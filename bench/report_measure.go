@@ -75,11 +75,7 @@ const pilotRate = 2000
 func (o *reportOptions) measurePoint(ctx context.Context, s *subject, p point, r *results) error {
 	k := cell{s.name, p}
 	if p.test == testPublish {
-		fanout := pubSubOptions{options: options{pipelines: []int{p.depth}}, size: p.size, span: o.span}
-		return fanout.measureDelivery(ctx, s, p.clients, func(_ fanoutCase, d fanoutResult) {
-			r.add(k, metricOps, math.Round(d.perSecond))
-			r.add(k, metricCPU, d.cpuMicro)
-		})
+		return o.measurePublish(ctx, s, p, r)
 	}
 	if p.driver == driverOwn {
 		s.filledWith = "" // drop the counters of earlier transactions
@@ -120,21 +116,23 @@ func measureFor(span time.Duration, requests int, run func(requests int) (measur
 	return measurement{}, errors.New("the load generator reports no usable throughput; check its version")
 }
 
-// failoverRate is the load during a failover, in ops/s.
-const failoverRate = 2000
+const (
+	failoverRate   = 2000                   // load during a failover, in ops/s
+	failoverWarmup = 500 * time.Millisecond // duration of that load before the kill
+)
 
 // measureFailover kills the first node, and records the highest latency that clients of the second node see.
 func (o *reportOptions) measureFailover(ctx context.Context, s *subject, r *results) error {
 	if err := o.prepare(ctx, s, &unpipelined[0]); err != nil {
 		return err
 	}
-	t := s.trafficToAllNodes(o.dataset(failoverPoint.size), failoverPoint.clients)
-	t.Addrs, t.Rate = t.Addrs[1:2], failoverRate
+	t := s.traffic(o.dataset(failoverPoint.size), failoverPoint.clients, 50)
+	t.Addrs, t.Rate = []string{addr(s.ports[1])}, failoverRate
 	l, err := load.Start(ctx, t)
 	if err != nil {
 		return err
 	}
-	err = errors.Join(sleep(ctx, warmup), s.procs[0].Process.Kill(), sleep(ctx, 2*o.span))
+	err = errors.Join(sleep(ctx, failoverWarmup), s.procs[0].Process.Kill(), sleep(ctx, 2*o.span))
 	w := l.Cut()
 	if err := errors.Join(err, l.Stop()); err != nil { // Stop waits for delayed replies
 		return err

@@ -65,7 +65,7 @@ func (r *results) render(root string) (map[string][]byte, error) {
 		if c.chart == "" {
 			continue
 		}
-		picture := barChart(c.subjects(), productName, c.points, func(k cell) float64 { return r.median(k, metricOps) })
+		picture := barChart(c.subjects(), c.points, func(k cell) float64 { return r.median(k, metricOps) })
 		picture.Title, picture.Note, picture.Unit = "Throughput: "+c.setup, "Higher is better. Each panel has its own scale.", "ops/s"
 		files[resultsDir+c.chart] = picture.SVG()
 	}
@@ -93,9 +93,9 @@ func (r *results) withBlock(root, name, block string) ([]byte, error) {
 }
 
 // barChart returns a chart with one panel per workload, two in a row, and one bar per subject.
-func barChart(subjects []string, name func(string) string, points []point, value func(cell) float64) (c chart.Chart) {
+func barChart(subjects []string, points []point, value func(cell) float64) (c chart.Chart) {
 	for _, s := range subjects {
-		c.Bars = append(c.Bars, chart.Bar{Name: name(s), Ours: isRingcache(s)})
+		c.Bars = append(c.Bars, chart.Bar{Name: productName(s), Ours: isRingcache(s)})
 	}
 	for i, p := range points {
 		panel := chart.Panel{Title: p.label()}

@@ -2,7 +2,7 @@ package main
 
 import (
 	"errors"
-	"fmt"
+	"flag"
 	"io"
 	"math"
 	"os"
@@ -17,27 +17,13 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var update = flag.Bool("update", false, "rewrite the generated pages")
 
 func readText(t *testing.T, root, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, name))
 	must(t, err)
 	return string(text)
-}
-
-func wantText(t *testing.T, got any, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(fmt.Sprint(got), part) {
-			t.Errorf("%q is missing in:\n%v", part, got)
-		}
-	}
 }
 
 // renderSynthetic saves and renders results that are 100,000 ops/s and otherwise 0.5, except for the changes.
@@ -172,4 +158,29 @@ func TestMeasureForSizesRequests(t *testing.T) {
 	if err != nil || !slices.Equal(counts, []int{100, 400, 2000}) {
 		t.Errorf("request counts %v, %v", counts, err)
 	}
+}
+
+// TestReportWorkloads runs the suite's transactions, scripts and PUBLISH, which redis-benchmark lacks.
+func TestReportWorkloads(t *testing.T) {
+	testenv.CheckOnly(t, "it builds cached, and starts a cluster")
+	o, err := parseReport(strings.Fields("-span 1ms -keys 1000"), t.Output())
+	must(t, err)
+	o.launcher = testLauncher()
+	dir, subjects := t.TempDir(), []string{subjectNode, subjectApart}
+	must(t, o.buildCached(t.Context(), dir, subjects))
+	must(t, o.withEach(t.Context(), dir, subjects, func(s *subject) error {
+		var r results
+		for _, p := range suitePoints(subjectApart) {
+			if err := o.measurePoint(t.Context(), s, p, &r); err != nil {
+				return err
+			}
+			if ops := r.median(cell{s.name, p}, metricOps); math.IsNaN(ops) {
+				t.Errorf("%s has no throughput for %s", s.name, p.label())
+			}
+		}
+		if testenv.Soak() && s.name == subjectApart { // a failover waits for the node timeout
+			return o.measureFailover(t.Context(), s, &r)
+		}
+		return nil
+	}))
 }

@@ -81,7 +81,7 @@ const (
 // prepare brings a subject's keyspace into the state that a test starts from.
 func (o *options) prepare(ctx context.Context, s *subject, p *point) error {
 	sc := scenarios[p.test]
-	if sc.fill == "" || isFloor(s.name) {
+	if sc.fill == "" {
 		return nil
 	}
 	fill := point{driverRedis, sc.fill, fillDepth, p.size, fillClients}
@@ -102,7 +102,7 @@ func (o *options) prepare(ctx context.Context, s *subject, p *point) error {
 	case fillPerRequest:
 	}
 	// With --cluster, redis-benchmark uses different keys from bench/load.
-	ownKeys := sc.kind == fillKeys && (!s.clusterAware || p.driver == driverOwn)
+	ownKeys := sc.kind == fillKeys && !s.clusterAware
 	state := fmt.Sprint(fill.test, fill.size, requests, ownKeys)
 	if s.filledWith == state && sc.kind != fillPerRequest {
 		return nil

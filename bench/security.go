@@ -28,7 +28,6 @@ const (
 )
 
 func (o *options) addSecurityFlags(fs *flag.FlagSet) {
-	o.securitySuffixes = true
 	fs.BoolVar(&o.secure.tls, "tls", false, "use TLS with generated certificates, also between nodes; for one subject: SUBJECT@tls")
 	fs.BoolVar(&o.secure.user, "user", false, "log in as an unrestricted ACL user; for one subject: SUBJECT@user")
 	fs.BoolVar(&o.secure.acl, "acl", false, "log in as a user with ten key patterns; for one subject: SUBJECT@acl")

@@ -13,6 +13,7 @@ import (
 
 // All three load generators use TLS and the user. The server accepts nothing else.
 func TestSecureSubject(t *testing.T) {
+	testenv.CheckOnly(t, "it starts redis-server")
 	testenv.Tool(t, "redis-server")
 	testenv.Tool(t, "redis-benchmark")
 	o, err := parseSpeed(strings.Fields("-tls -keys 10 -subjects redis-server@acl,memcached"), io.Discard)
@@ -34,7 +35,7 @@ func TestSecureSubject(t *testing.T) {
 				return err
 			}
 		}
-		traffic := s.trafficToAllNodes(o.dataset(size), 2)
+		traffic := s.traffic(o.dataset(size), 2, 50)
 		traffic.Rate = 1000
 		request, enough := traffic.Request, make(chan struct{})
 		traffic.Request = func(b []byte, i uint64) []byte {

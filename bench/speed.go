@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// run measures speed and memory, prints tables, and writes the report if one is asked for.
+// run measures speed and memory, and prints tables.
 func run(ctx context.Context, o *options, args []string, stdout, stderr io.Writer) error {
 	if err := o.requireProgram("redis-benchmark"); err != nil {
 		return err
@@ -26,9 +26,6 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 	if err == nil && o.memoryKeys > 0 {
 		r.bytes = make(map[string]float64)
 		_, err = o.forEachSubject(ctx, dir, func(s *subject) error {
-			if isFloor(s.name) {
-				return nil
-			}
 			n, err := s.overhead(ctx, o.memoryKeys)
 			if err != nil {
 				return err
@@ -40,14 +37,11 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 	}
 	// Print partial results even after an interrupt.
 	r.env = o.detectEnvironment(context.WithoutCancel(ctx), r.table.subjects)
-	r.write(stdout, nil)
+	r.write(stdout)
 	if err != nil {
 		return fmt.Errorf("incomplete run: %w", err)
 	}
-	if o.report == "" {
-		return nil
-	}
-	return r.save(o.report)
+	return nil
 }
 
 // measureSpeed measures every subject at every point, in rounds. missing lists the subjects that are not installed.

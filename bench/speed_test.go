@@ -2,11 +2,8 @@ package main
 
 import (
 	"errors"
-	"flag"
 	"io"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,8 +13,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
-
-var update = flag.Bool("update", false, "rewrite golden files and generated pages")
 
 func TestParseSpeed(t *testing.T) {
 	o, err := parseSpeed(strings.Fields("-pipeline 1,16 -size 32,1024 -clients 50,1000 -tests get -subjects redis-server,./old/cached"), io.Discard)
@@ -83,40 +78,11 @@ func figuresOf(t *testing.T, args string, speeds map[string]float64) *speedTable
 	return r
 }
 
-// TestReport compares a synthetic report with the golden file.
-func TestReport(t *testing.T) {
-	r := figuresOf(t, "-report x -size 32,1024 -clients 50,1000 -pipeline 1,16", map[string]float64{
-		subjectRedis: 100, subjectNode: 150, subjectProxy: 80, subjectCluster: 60, subjectRedisCluster: 90, subjectAware: 120,
-	})
-	dir := t.TempDir()
-	if err := r.save(dir); err != nil {
-		t.Fatal(err)
-	}
-	got, err := os.ReadFile(filepath.Join(dir, reportPage))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range []string{"requests.svg", "cpu.svg", "p99.svg", "sizes.svg", "clients.svg", "memory.svg"} {
-		if svg, err := os.ReadFile(filepath.Join(dir, file)); err != nil || !strings.Contains(string(svg), subjectAware) || len(svg) > 16<<10 {
-			t.Errorf("%s: %d bytes, %v", file, len(svg), err)
-		}
-		if !strings.Contains(string(got), "("+file+")") {
-			t.Errorf("the page does not show %s", file)
-		}
-	}
-	const golden = "testdata/report.md"
-	if *update {
-		if err := os.WriteFile(golden, got, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(golden)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(want), string(got)); diff != "" {
-		t.Errorf("%s (go test ./bench -run TestReport -update rewrites it):\n%s", golden, diff)
-	}
+func TestSpeedTables(t *testing.T) {
+	var out strings.Builder
+	figuresOf(t, "-pipeline 1", map[string]float64{subjectRedis: 100, subjectNode: 200}).write(&out)
+	wantText(t, &out, "Skipped: memcached", "| ringcache-1 | 50.0 |",
+		"| get | 1 | 32 | 50 | ringcache-1 | 200000 | 0.25 | 0.50 | 1.00 | 5.00 | 2.00 | 0.50 | 0.50 | redis-server |")
 }
 
 // The baseline is the fastest competitor, or else the first build of ringcache.
@@ -139,9 +105,10 @@ func TestBaseline(t *testing.T) {
 // TestRun measures everything that is installed, with few requests. Peers that are not installed are named, and nothing
 // fails.
 func TestRun(t *testing.T) {
+	testenv.CheckOnly(t, "it builds cached, and starts every subject")
 	testenv.Tool(t, "redis-server")
 	testenv.Tool(t, "redis-benchmark")
-	args := strings.Fields("-rounds 1 -requests 2000 -keys 20000 -pipeline 16 -memory-keys 0 -report " + t.TempDir())
+	args := strings.Fields("-rounds 1 -requests 2000 -keys 1000 -pipeline 16 -memory-keys 0")
 	o, err := parseSpeed(args, t.Output())
 	if err != nil {
 		t.Fatal(err)
@@ -155,8 +122,5 @@ func TestRun(t *testing.T) {
 		if n := strings.Count(out.String(), " | 50 | "+name+" | "); n < 2 && !strings.Contains(out.String(), "Skipped: "+name) {
 			t.Errorf("%d rows of %s in\n%s", n, name, out.String())
 		}
-	}
-	if !strings.Contains(out.String(), "## Targets") {
-		t.Errorf("no targets in\n%s", out.String())
 	}
 }

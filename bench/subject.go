@@ -27,13 +27,8 @@ const (
 	subjectCluster      = "ringcache-3-proxied"  // three nodes, one replica per slot; all clients on the first node
 	subjectAware        = "ringcache-3-aware"    // like subjectCluster, with cluster-aware clients
 	subjectTen          = "ringcache-10-proxied" // like subjectCluster, with ten nodes
-	subjectFloor        = "floor-1"              // only the I/O of subjectNode
-	subjectFloorPair    = "floor-2"              // only the I/O of a PUBLISH at the channel's primary
-	subjectFloorCluster = "floor-3"              // only the I/O of subjectCluster
-	subjectFloorTen     = "floor-10"             // only the I/O of subjectTen
 	subjectProxy        = "twemproxy-3"          // three redis-servers without replicas behind twemproxy
 	subjectMemcached    = "memcached"            // driven by bench/load, as it does not speak RESP
-	acksPrimary         = "@primary"             // name suffix that adds --acks primary
 	noColocate          = "@apart"               // name suffix that adds --auto-colocate no
 )
 
@@ -42,13 +37,9 @@ var allSubjects = []string{
 	subjectRedis, subjectNode, subjectMemcached, subjectProxy, subjectCluster, subjectRedisCluster, subjectAware,
 }
 
-var knownSubjects = append(slices.Clone(allSubjects), subjectValkey, subjectTen, subjectFloor, subjectFloorPair, subjectFloorCluster, subjectFloorTen,
-	subjectCluster+acksPrimary, subjectAware+acksPrimary, subjectCluster+noColocate)
+var knownSubjects = append(slices.Clone(allSubjects), subjectValkey, subjectTen, subjectApart)
 
-var nodesOf = map[string]int{
-	subjectNode: 1, subjectCluster: 3, subjectAware: 3, subjectTen: 10,
-	subjectFloor: 1, subjectFloorPair: 2, subjectFloorCluster: 3, subjectFloorTen: 10,
-}
+var nodesOf = map[string]int{subjectNode: 1, subjectCluster: 3, subjectAware: 3, subjectTen: 10}
 
 const (
 	startTimeout = 3 * time.Minute // enough for twenty nodes on two cores
@@ -75,10 +66,8 @@ type subject struct {
 // tenth of a core. missing lists the subjects that are not installed.
 func (o *options) forEachSubject(ctx context.Context, dir string, fn func(*subject) error) (missing []string, err error) {
 	for _, name := range o.subjects {
-		l, base := o.launcher, name
-		if o.securitySuffixes {
-			base = l.secure.cutSuffixes(name)
-		}
+		l := o.launcher
+		base := l.secure.cutSuffixes(name)
 		s, err := l.startSubject(ctx, dir, base, o.threads)
 		if errors.Is(err, errMissing) || errors.Is(err, errPlainOnly) {
 			missing = append(missing, strings.TrimPrefix(err.Error(), "start "))
@@ -160,12 +149,8 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	of, cached := cutBuild(name)
 	cached = cmp.Or(cached, filepath.Join(dir, "cached"))
 	of, journal := cutJournal(of)
-	kind, primary := strings.CutSuffix(of, acksPrimary)
 	flags := append(threadFlags(threads), journal...)
-	if primary {
-		flags = append(flags, "--acks", "primary")
-	}
-	kind, colocateOff := strings.CutSuffix(kind, noColocate)
+	kind, colocateOff := strings.CutSuffix(of, noColocate)
 	if colocateOff {
 		flags = append(flags, "--auto-colocate", "no")
 	}
@@ -174,7 +159,7 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	}
 	switch {
 	case err != nil:
-	case s.secure != security{} && (kind == subjectProxy || kind == subjectMemcached || isFloor(kind)):
+	case s.secure != security{} && (kind == subjectProxy || kind == subjectMemcached):
 		err = errPlainOnly
 	case !slices.Contains(knownSubjects, of):
 		err = fmt.Errorf("unknown subject; use one of %s, or the path of a cached binary (%w)", strings.Join(knownSubjects, ", "), errUsage)
@@ -189,8 +174,6 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	case kind == subjectRedisCluster:
 		s.clusterAware, s.copies = true, 2
 		err = s.startRedisCluster(ctx)
-	case isFloor(kind):
-		err = s.startFloor(ctx, dir, nodesOf[kind])
 	default:
 		s.clusterAware, s.copies = kind == subjectAware, min(2, nodesOf[kind])
 		err = s.startRingcache(ctx, cached, nodesOf[kind], flags)
@@ -243,17 +226,6 @@ func parseSingleProcess(list string) ([]string, error) {
 	for _, s := range subjects {
 		if !single(s) {
 			return nil, fmt.Errorf("-subjects: %s is not redis-server, ringcache-1 or the path of a cached binary (%w)", s, errUsage)
-		}
-	}
-	return subjects, nil
-}
-
-// parseRingcacheOrRedis splits a list of subjects, each of which must be ringcache, redis-server or in also.
-func parseRingcacheOrRedis(list string, also ...string) ([]string, error) {
-	subjects := strings.Split(list, ",")
-	for _, s := range subjects {
-		if s != subjectRedis && !isRingcache(s) && !slices.Contains(also, s) {
-			return nil, fmt.Errorf("-subjects: %s is neither %s nor ringcache (%w)", s, subjectRedis, errUsage)
 		}
 	}
 	return subjects, nil
@@ -319,25 +291,6 @@ func (s *subject) await(ctx context.Context, port int, ok func(context.Context, 
 		defer c.Close()
 		return ok(ctx, c)
 	})
-}
-
-// poll retries ready until it returns nil, for at most startTimeout.
-func poll(ctx context.Context, port int, ready func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	tick := time.NewTicker(pollEvery)
-	defer tick.Stop()
-	for {
-		err := ready(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("not ready on port %d: %w", port, err)
-		case <-tick.C:
-		}
-	}
 }
 
 func addr(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

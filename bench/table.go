@@ -52,10 +52,7 @@ func (t *table) median(k cell, f metric) float64 {
 	return median(v)
 }
 
-// ratio returns the median of the per-round ratios of k to base, or NaN if either was not measured.
-func (t *table) ratio(k, base cell, f metric) float64 { return median(t.ratios(k, base, f)) }
-
-// spread formats a ratio with its lowest and highest round.
+// spread formats the median of the per-round ratios of k to base, with the lowest and highest.
 func (t *table) spread(k, base cell, f metric) string {
 	v := t.ratios(k, base, f)
 	if len(v) < 2 || k == base || math.IsNaN(median(v)) {
@@ -108,7 +105,7 @@ func roundsOf[K comparable, V any](runs map[K][]V) string {
 // oneProcess reports a subject's class: one process, or several nodes. Only subjects of one class are compared.
 func oneProcess(name string) bool {
 	name = new(security).cutSuffixes(name)
-	return single(name) || name == subjectValkey || name == subjectMemcached || name == subjectFloor
+	return single(name) || name == subjectValkey || name == subjectMemcached
 }
 
 // baseline returns the fastest competitor in the subject's class at p, or the first subject of the class if all are
@@ -117,7 +114,7 @@ func (t *table) baseline(subject string, p point) string {
 	best, most := "", 0.0
 	for _, name := range t.subjects {
 		n := t.median(cell{name, p}, rps)
-		if oneProcess(name) != oneProcess(subject) || math.IsNaN(n) || isFloor(name) {
+		if oneProcess(name) != oneProcess(subject) || math.IsNaN(n) {
 			continue
 		}
 		if best == "" || !isRingcache(name) && (isRingcache(best) || n > most) {

@@ -35,29 +35,9 @@ func (d *dataset) appendMemcachedGet(b []byte, i uint64) []byte {
 	return append(d.appendKey(append(b, "get "...), i), '\r', '\n')
 }
 
-// traffic returns a load of random GETs and setPercent SETs. For a cluster-aware subject, connections are spread over
-// the primaries and request only local keys.
-func (s *subject) traffic(ctx context.Context, d *dataset, conns int, setPercent uint64) (load.Options, error) {
-	if !s.clusterAware {
-		return s.requests(d, conns, setPercent, func(_, r uint64) uint64 { return r % d.keys }), nil
-	}
-	addrs, owned, err := s.keysByPrimary(ctx, d)
-	o := s.requests(d, conns, setPercent, func(i, r uint64) uint64 {
-		mine := owned[i%uint64(conns)%uint64(len(owned))]
-		return mine[r%uint64(len(mine))]
-	})
-	o.Addrs = addrs
-	return o, err
-}
-
-// trafficToAllNodes returns a load of 50% SETs whose connections are spread over all nodes and request any key.
-func (s *subject) trafficToAllNodes(d *dataset, conns int) load.Options {
-	o := s.requests(d, conns, 50, func(_, r uint64) uint64 { return r % d.keys })
-	o.Addrs = nil
-	for _, port := range s.ports {
-		o.Addrs = append(o.Addrs, addr(s.loadPort(port)))
-	}
-	return o
+// traffic returns a load of GETs and setPercent SETs of random keys.
+func (s *subject) traffic(d *dataset, conns int, setPercent uint64) load.Options {
+	return s.requests(d, conns, setPercent, func(_, r uint64) uint64 { return r % d.keys })
 }
 
 // requests returns a load on s.port. key maps a request's index and a random number to a key index.

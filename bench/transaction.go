@@ -1,7 +1,7 @@
 package main
 
 import (
-	"slices"
+	"bufio"
 	"strconv"
 
 	"github.com/ringcache/ringcache/bench/load"
@@ -20,7 +20,7 @@ const scriptSource = "redis.call('SET',KEYS[1],ARGV[1]) redis.call('GET',KEYS[1]
 
 // isOwn reports whether a test needs bench/load because redis-benchmark lacks it.
 func isOwn(test string) bool {
-	return test == testMulti || test == testCrossSlot || test == testScript || slices.Contains(fixedTests, test)
+	return test == testMulti || test == testCrossSlot || test == testScript
 }
 
 const transactionReplies = 5
@@ -50,4 +50,16 @@ func (d *dataset) asScripts(o *load.Options) {
 		return append(d.appendValue(appendBulkHead(b, d.valueLen), key), '\r', '\n')
 	}
 	o.Reply = load.RESP
+}
+
+// readReplies returns a reader that treats n replies as one.
+func readReplies(n int) func(rd *bufio.Reader) (message string, err error) {
+	return func(rd *bufio.Reader) (message string, err error) {
+		for range n {
+			if m, err := load.RESP(rd); err != nil || m != "" {
+				return m, err
+			}
+		}
+		return "", nil
+	}
 }

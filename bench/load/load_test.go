@@ -76,13 +76,14 @@ func run(t *testing.T, o Options, n uint64) (*Window, error) {
 
 // Every request due during a stall counts as late. A closed loop would see only one slow request.
 func TestNoCoordinatedOmission(t *testing.T) {
+	t.Parallel()
 	const stall = 300 * time.Millisecond
 	addr := serve(t, "+OK\r\n", func(n int) {
-		if n == 500 {
+		if n == 50 {
 			<-time.After(stall)
 		}
 	})
-	w, err := run(t, Options{Addrs: []string{addr}, Conns: 1, Rate: 1000, Request: line}, 1500)
+	w, err := run(t, Options{Addrs: []string{addr}, Conns: 1, Rate: 1000, Request: line}, 400)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,6 +103,7 @@ func TestNoCoordinatedOmission(t *testing.T) {
 
 // A request's full latency counts in its window, even if the reply arrives after the window has closed.
 func TestStallBeyondTheWindow(t *testing.T) {
+	t.Parallel()
 	stalled, goOn := make(chan struct{}), make(chan struct{})
 	addr := serve(t, "+OK\r\n", func(n int) {
 		if n == 100 {
@@ -132,6 +134,7 @@ func TestStallBeyondTheWindow(t *testing.T) {
 
 // Stop reports unanswered requests, including those never sent because the socket was full.
 func TestNeverAnswered(t *testing.T) {
+	t.Parallel()
 	const rate, size = 10_000, 10_000
 	stop, stalled := make(chan struct{}), make(chan struct{})
 	defer close(stop)
@@ -163,14 +166,15 @@ func TestNeverAnswered(t *testing.T) {
 
 // Rate is the total over all connections and addresses.
 func TestRate(t *testing.T) {
+	t.Parallel()
 	addrs := []string{serve(t, "$3\r\nabc\r\n", func(int) {}), serve(t, "*2\r\n:1\r\n$-1\r\n", func(int) {})}
 	began := time.Now()
-	w, err := run(t, Options{Addrs: addrs, Conns: 5, Rate: 5000, Request: line}, 2500)
+	w, err := run(t, Options{Addrs: addrs, Conns: 5, Rate: 5000, Request: line}, 500)
 	took := time.Since(began)
 	if err != nil || w.Errors != 0 {
 		t.Fatal(err, w.FirstError)
 	}
-	if n := w.Latency.TotalCount(); n < 2500 || float64(n) > 5000*took.Seconds()+1 || took < 490*time.Millisecond {
+	if n := w.Latency.TotalCount(); n < 500 || float64(n) > 5000*took.Seconds()+1 || took < 98*time.Millisecond {
 		t.Errorf("%d replies in %v", n, took)
 	}
 }

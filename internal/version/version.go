@@ -8,7 +8,7 @@ import (
 	"runtime/debug"
 )
 
-// Number is the version of this source tree. It must match the first section of CHANGELOG.md.
+// Number is the version of this source tree. It must match the latest release in CHANGELOG.md.
 const Number = "0.3.0"
 
 const (

@@ -12,8 +12,9 @@ func TestChangelogHasThisVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := string(regexp.MustCompile(`(?m)^## \S+`).Find(text)); got != "## "+Number {
-		t.Errorf("the first section of CHANGELOG.md is %q, want version %s", got, Number)
+	// The section "Unreleased" may precede the releases.
+	if got := string(regexp.MustCompile(`(?m)^## \d\S*`).Find(text)); got != "## "+Number {
+		t.Errorf("the latest release in CHANGELOG.md is %q, want version %s", got, Number)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
@@ -25,13 +24,12 @@ const (
 	minImbalanceSigmas = 4
 )
 
-// autoRebalancer decides when a rebalance is due. Only the control loop uses its fields, except busy.
+// autoRebalancer decides when a rebalance is due. Only the control loop uses it.
 type autoRebalancer struct {
 	since         time.Duration  // Mono time since which the cluster is steady but uneven, or 0
 	began         time.Duration  // Mono time of the last attempt, or 0
 	nodes         []balanceInput // the nodes at the last attempt; nil if they have changed since
 	prevRebalance uint64         // ID of the rebalance that preceded the last attempt
-	busy          atomic.Bool
 }
 
 func (a *autoRebalancer) due(s *State) bool {
@@ -134,12 +132,12 @@ func (p *pass) uneven() bool {
 
 // autoRebalance starts a rebalance in the background if one is due.
 func (l *leadership) autoRebalance(s *State, spawn func(func())) {
-	if !l.plane.cfg.AutoRebalance || l.auto.busy.Load() || !l.auto.due(s) {
+	if !l.plane.cfg.AutoRebalance || l.autoBusy.Load() || !l.auto.due(s) {
 		return
 	}
-	l.auto.busy.Store(true)
+	l.autoBusy.Store(true)
 	spawn(func() {
-		defer l.auto.busy.Store(false)
+		defer l.autoBusy.Store(false)
 		ctx, cancel := context.WithTimeout(l.ctx, autoRebalanceInterval)
 		defer cancel()
 		reply, err := l.beginRebalance(ctx, planRequest{Wait: planPoll})

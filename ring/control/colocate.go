@@ -18,11 +18,10 @@ const (
 	// Related slots must span primaries for colocateDelay before they move. Moves are at least colocateInterval apart.
 	colocateDelay    = 2 * time.Second
 	colocateInterval = 3 * time.Second
-	// maxColocateBytes is the size of the largest slot that automatic colocation copies.
-	maxColocateBytes = 16 << 20
-	// maxSlotPairs limits how many pairs of slots that share transactions a node reports.
-	maxSlotPairs = 1024
 )
+
+// maxColocateBytes is the size of the largest slot that automatic colocation copies.
+const maxColocateBytes = 16 << 20
 
 // colocator decides when to colocate slots. Only the control loop uses its fields, except busy.
 type colocator struct {
@@ -46,9 +45,7 @@ func spansPrimaries(m *ring.Map, group []uint16) bool {
 }
 
 func (c *colocator) due(s *State) bool {
-	met := s.slotPairs()
-	if len(met) == 0 || s.Map.Rebalance.Running() || !slices.ContainsFunc(ring.Groups(met), func(group []uint16) bool { return spansPrimaries(s.Map, group) }) ||
-		!s.newFacts().steady() {
+	if !s.needsColocation() {
 		c.since = 0
 		return false
 	}
@@ -78,23 +75,10 @@ func (l *leadership) autoColocate(s *State, spawn func(func())) {
 // beginColocation proposes a rebalance that colocates slots, if any need to move.
 func (l *leadership) beginColocation(ctx context.Context) error {
 	s := l.currentState()
-	p := s.newPass()
-	defer p.free()
-	costs, known := l.costs(ctx, p)
-	if !known {
-		return errCostsUnknown
-	}
-	want := ring.Gather(s.Map, p.colocationInput(&s, costs, maxColocateBytes))
+	costs, known := l.costs(ctx, &s)
+	want, moves, err := s.planColocation(costs, known)
 	if want == nil {
-		return nil
-	}
-	moves, err := ring.Plan(s.Map, want, costs)
-	if err != nil {
 		return err
-	}
-	limits, _ := p.limits()
-	if i := moves.Overfull(limits); i != ring.None {
-		return fmt.Errorf("%w at node %s", errNoCapacity, s.Map.Nodes[i].Addr)
 	}
 	begin := ring.NewRebalance(want, moves.Moves, func(slot uint16) int64 { return costs[slot].Bytes }, 0, time.Now().UnixMilli())
 	if _, err := l.plane.Propose(ctx, ring.StartRebalance{Rebalance: begin}); err != nil {
@@ -102,6 +86,37 @@ func (l *leadership) beginColocation(ctx context.Context) error {
 	}
 	l.plane.log.Info("colocating slots that share transactions", "slots", len(moves.Moves), "bytes", moves.LoadBytes)
 	return nil
+}
+
+// needsColocation reports whether related slots have different primaries, in a cluster steady enough to move them.
+func (s *State) needsColocation() bool {
+	met := s.slotPairs()
+	if len(met) == 0 || s.Map.Rebalance.Running() {
+		return false
+	}
+	return slices.ContainsFunc(ring.Groups(met), func(group []uint16) bool { return spansPrimaries(s.Map, group) }) && s.newFacts().steady()
+}
+
+// planColocation returns a map in which related slots share a primary, and the moves that lead to it. Both are nil if
+// no slot needs to move. known says that costs covers every live primary.
+func (s *State) planColocation(costs *[ring.Slots]ring.Cost, known bool) (*ring.Map, *ring.MovePlan, error) {
+	if !known {
+		return nil, nil, errCostsUnknown
+	}
+	p := s.newFacts()
+	want := ring.Gather(s.Map, p.colocationInput(s, costs, maxColocateBytes))
+	if want == nil {
+		return nil, nil, nil
+	}
+	moves, err := ring.Plan(s.Map, want, costs)
+	if err != nil {
+		return nil, nil, err
+	}
+	limits, _ := p.limits()
+	if i := moves.Overfull(limits); i != ring.None {
+		return nil, nil, fmt.Errorf("%w at node %s", errNoCapacity, s.Map.Nodes[i].Addr)
+	}
+	return want, moves, nil
 }
 
 // colocationInput returns the input for ring.Gather. Slots larger than maxBytes are not copied.

@@ -61,16 +61,10 @@ const (
 	DefaultNodeTimeout = time.Second
 	// MinNodeTimeout is the lowest NodeTimeout. Below it, scheduling jitter would trigger elections.
 	MinNodeTimeout = 100 * time.Millisecond
-	// DefaultLostSlotsAfter is how long slots wait for the last node that may have their data.
-	DefaultLostSlotsAfter = 30 * time.Second
 
 	// joinCheckTimeout bounds the check that a --join address belongs to this node's cluster.
 	joinCheckTimeout = time.Second
 )
-
-// leaseDuration returns how long a lease lasts, counted from the request.
-func leaseDuration(nodeTimeout time.Duration) time.Duration { return nodeTimeout * 3 / 4 }
-func renewInterval(nodeTimeout time.Duration) time.Duration { return nodeTimeout / 4 }
 
 // ErrOtherCluster is returned if --join names a node of a different cluster.
 var ErrOtherCluster = errors.New("the node to join belongs to another cluster")

@@ -32,6 +32,14 @@ const (
 	repairAfter = 3
 )
 
+// DefaultLostSlotsAfter is how long slots wait for the last node that may have their data.
+const DefaultLostSlotsAfter = 30 * time.Second
+
+func renewInterval(nodeTimeout time.Duration) time.Duration { return nodeTimeout / 4 }
+
+// leaseDuration returns how long a lease lasts, counted from the request.
+func leaseDuration(nodeTimeout time.Duration) time.Duration { return nodeTimeout * 3 / 4 }
+
 // Liveness is what the leader knows of one node.
 type Liveness struct {
 	LastRequest  time.Duration // Mono time of the last lease request in this term

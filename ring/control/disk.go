@@ -25,8 +25,6 @@ const (
 	diskLogInterval = 10 * time.Second
 	// diskReserve is the preallocated size of the Raft log in bytes, so that map changes continue on a full disk.
 	diskReserve = 1 << 20
-	// maxDiskText is the maximum length of Report.Disk in bytes.
-	maxDiskText = 200
 )
 
 // raftStore is Raft's persistent state, excluding snapshots.

@@ -28,7 +28,6 @@ const (
 var (
 	// Nodes of 0.2.0 and later recognize errNoQuorum by its exact text (isRefusal), so it must not change.
 	errNoQuorum     = errors.New("control: the leader has no quorum")
-	errNotMember    = errors.New("the node is not a cluster member")
 	errStaleRequest = errors.New("a newer lease request has superseded this one")
 )
 

@@ -144,6 +144,9 @@ func (p *pass) toHandOver() []int {
 	return n
 }
 
+// errNotMember rejects a request that names, or comes from, a node that is not in the map.
+var errNotMember = errors.New("the node is not a cluster member")
+
 // errNotServing rejects a manual failover of an unhealthy node. Automatic failover replaces it once that is safe.
 var errNotServing = errors.New("the node is not up; its replicas take over automatically")
 

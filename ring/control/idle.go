@@ -8,8 +8,13 @@ import "time"
 // isIdle reports whether the controller has nothing to do and nothing to wait for. It is not idle while a node is
 // silent, because it must wake at the exact time that node counts as down.
 func (l *leadership) isIdle(s *State, d *Decision) bool {
-	if len(d.Changes) > 0 || d.Voter != nil || d.StepDown || d.unsettled || d.underReplicated || s.Spread || s.BatchReplicaChanges || s.BatchHandoffs || l.placement.busy ||
-		l.voterBusy.Load() || l.plans.busy() || s.Map.Rebalance.Running() || s.Now-s.LeaderSince < s.NodeTimeout {
+	deciding := len(d.Changes) > 0 || d.Voter != nil || d.StepDown
+	batching := s.BatchReplicaChanges || s.BatchHandoffs
+	moving := !l.placement.settled(d) || s.Spread || s.Map.Rebalance.Running()
+	if deciding || batching || moving {
+		return false
+	}
+	if l.voterBusy.Load() || l.plans.busy() || s.Now-s.LeaderSince < s.NodeTimeout {
 		return false
 	}
 	for i := range s.Map.Nodes {

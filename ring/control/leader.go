@@ -75,6 +75,7 @@ type leadership struct {
 	replicas      replicaCount
 	notifiedIndex uint64 // last commit index broadcast to followers; control loop only
 	auto          autoRebalancer
+	autoBusy      atomic.Bool // an automatic rebalance is being started
 	colocator     colocator
 	plans         planner
 	changeLog     changeLog // logs map changes; guarded by proposing
@@ -135,7 +136,7 @@ func (l *leadership) controlLoop() {
 		}
 	}
 	l.mu.Lock()
-	l.mu.flaps.inherit(n.View(), n.Map(), Mono())
+	l.mu.flaps.inherit(n.View().Nodes, n.Map(), Mono())
 	l.mu.Unlock()
 	l.healthLog.inherit(n.View())
 	s := l.currentState()

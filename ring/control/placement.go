@@ -126,6 +126,9 @@ func (pl *placement) pending(s *State, d *Decision) bool {
 	return d.placing || pl.busy || s.spreading() && p.nodesQuiescent() || !slices.Equal(p.placementNodes(), pl.nodes)
 }
 
+// settled reports whether no query is running, and d gives no reason to expect one.
+func (pl *placement) settled(d *Decision) bool { return !pl.busy && !d.unsettled && !d.underReplicated }
+
 // placing reports whether a handoff is open, or an empty slot is still on its way to its target primary or replicas.
 // acting says whether this pass changes anything. If not, a slot that waits for neither a sync nor a report is as close
 // to its target as it will get. For example, a full replica set has no capacity to relocate a replica.

@@ -3,8 +3,6 @@ package control
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -139,40 +137,14 @@ func (l *leadership) computePlan(d *planJob) error {
 	l.proposing.Lock()
 	l.clearFloor() // moves proposed before this job began are now in the map
 	l.proposing.Unlock()
-	s, p, err := l.awaitReports(l.ctx)
+	s, err := l.awaitReports(l.ctx)
 	if err != nil {
 		return err
 	}
-	costs, all := l.costs(l.ctx, p)
-	goal := ring.Goal{
-		Replicas: s.Replicas, Free: p.empty(),
-		Exclude: func(i ring.Index) bool { return !p.nodes[i].present || p.nodes[i].leaving },
-	}
-	limits, limited := p.limits()
-	switch {
-	case all:
-		goal.Costs, goal.Limits = costs, limits // partial costs would make a silent node look empty
-	case limited:
-		return errCostsUnknown
-	}
-	want, err := ring.Target(s.Map, goal)
+	costs, all := l.costs(l.ctx, &s)
+	want, moves, err := s.planRebalance(costs, all)
 	if err != nil {
 		return err
-	}
-	if all {
-		colocation := p.colocationInput(&s, costs, math.MaxInt64)
-		ring.Keep(s.Map, want, colocation)
-		if better := ring.Gather(want, colocation); better != nil {
-			want = better
-		}
-	}
-	moves, err := ring.Plan(s.Map, want, costs)
-	if err != nil {
-		return err
-	}
-	if i := moves.Overfull(limits); i != ring.None {
-		return fmt.Errorf("%w: node %s would hold %dMB, but its maxmemory is %dMB; add a node, or raise maxmemory", errNoCapacity,
-			s.Map.Nodes[i].Addr, moves.Nodes[i].After.Memory>>20, limits[i]>>20)
 	}
 	d.from, d.want, d.moves, d.costs = s.Map, want, moves, costs
 	return nil

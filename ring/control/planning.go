@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -53,10 +54,14 @@ type RebalancePlan struct {
 
 // Planning errors.
 var (
-	errUnsettled    = errors.New("some nodes have not reported their state yet; try again in a moment")
+	errUnsettled = errors.New("some nodes have not reported their state yet; try again in a moment")
+	errRate      = fmt.Errorf("the rate must be between 0 and %d bytes per second", int64(ring.MaxRate))
+)
+
+// Reasons for which no plan can be made.
+var (
 	errCostsUnknown = errors.New("some nodes have not reported their slot sizes; try again in a moment")
 	errNoCapacity   = errors.New("the data does not fit")
-	errRate         = fmt.Errorf("the rate must be between 0 and %d bytes per second", int64(ring.MaxRate))
 )
 
 type planRequest struct {
@@ -145,6 +150,53 @@ func (l *leadership) beginRebalance(ctx context.Context, req planRequest) (planR
 	return planReply{RebalancePlan: plan}, nil
 }
 
+// reportsAreCurrent reports whether every live primary has reported since it got its last slots.
+func (s *State) reportsAreCurrent() bool { return s.newFacts().allReported() }
+
+// liveNodes reports for each node of the map whether it is alive and reporting, and whether it also serves.
+func (s *State) liveNodes() (present, healthy []bool) {
+	for _, f := range s.newFacts().nodes {
+		present, healthy = append(present, f.present), append(healthy, f.healthy)
+	}
+	return present, healthy
+}
+
+// planRebalance returns the balanced map, and the moves that lead to it. all says that costs covers every live primary.
+func (s *State) planRebalance(costs *[ring.Slots]ring.Cost, all bool) (*ring.Map, *ring.MovePlan, error) {
+	p := s.newFacts()
+	goal := ring.Goal{
+		Replicas: s.Replicas, Free: p.empty(),
+		Exclude: func(i ring.Index) bool { return !p.nodes[i].present || p.nodes[i].leaving },
+	}
+	limits, limited := p.limits()
+	switch {
+	case all:
+		goal.Costs, goal.Limits = costs, limits // partial costs would make a silent node look empty
+	case limited:
+		return nil, nil, errCostsUnknown
+	}
+	want, err := ring.Target(s.Map, goal)
+	if err != nil {
+		return nil, nil, err
+	}
+	if all {
+		colocation := p.colocationInput(s, costs, math.MaxInt64)
+		ring.Keep(s.Map, want, colocation)
+		if better := ring.Gather(want, colocation); better != nil {
+			want = better
+		}
+	}
+	moves, err := ring.Plan(s.Map, want, costs)
+	if err != nil {
+		return nil, nil, err
+	}
+	if i := moves.Overfull(limits); i != ring.None {
+		return nil, nil, fmt.Errorf("%w: node %s would hold %dMB, but its maxmemory is %dMB; add a node, or raise maxmemory", errNoCapacity,
+			s.Map.Nodes[i].Addr, moves.Nodes[i].After.Memory>>20, limits[i]>>20)
+	}
+	return want, moves, nil
+}
+
 // limits returns each node's memory limit in bytes (0 for none), and whether any node has one.
 func (p *pass) limits() (limits []int64, limited bool) {
 	limits = make([]int64, len(p.nodes))
@@ -161,18 +213,17 @@ const (
 )
 
 // awaitReports returns the cluster state once all live primaries have sent a current report.
-func (l *leadership) awaitReports(ctx context.Context) (State, *pass, error) {
+func (l *leadership) awaitReports(ctx context.Context) (State, error) {
 	ctx, cancel := context.WithTimeout(ctx, reportWaitTimeout)
 	defer cancel()
 	for {
 		s := l.currentState()
-		p := s.newPass()
-		if p.allReported() {
-			return s, p, nil
+		if s.reportsAreCurrent() {
+			return s, nil
 		}
 		select {
 		case <-ctx.Done():
-			return s, p, errUnsettled
+			return s, errUnsettled
 		case <-time.After(pollInterval):
 		}
 	}
@@ -208,18 +259,19 @@ type slotCosts struct {
 }
 
 // costs collects slot costs from all healthy nodes, and reports whether every live primary replied.
-func (l *leadership) costs(ctx context.Context, p *pass) (all *[ring.Slots]ring.Cost, known bool) {
+func (l *leadership) costs(ctx context.Context, s *State) (all *[ring.Slots]ring.Cost, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, costsTimeout)
 	defer cancel()
 	all = new([ring.Slots]ring.Cost)
-	reported := make([]bool, len(p.nodes))
+	present, healthy := s.liveNodes()
+	reported := make([]bool, len(healthy))
 	var mu sync.Mutex // guards all and reported
 	var asked sync.WaitGroup
-	for i := range p.nodes {
-		if !p.nodes[i].healthy {
+	for i := range healthy {
+		if !healthy[i] {
 			continue
 		}
-		at, id := ring.Index(i), p.Map.Nodes[i].ID
+		at, id := ring.Index(i), s.Map.Nodes[i].ID
 		asked.Go(func() {
 			c, err := Call[slotCosts](ctx, l.plane, id, "costs", struct{}{})
 			if err != nil || len(c.Keys) != len(c.Slots) || len(c.Bytes) != len(c.Slots) || len(c.Ops) != len(c.Slots) {
@@ -230,15 +282,15 @@ func (l *leadership) costs(ctx context.Context, p *pass) (all *[ring.Slots]ring.
 			defer mu.Unlock()
 			reported[at] = true
 			for k, slot := range c.Slots {
-				if slot < ring.Slots && p.Map.Slots[slot].Primary == at {
+				if slot < ring.Slots && s.Map.Slots[slot].Primary == at {
 					all[slot] = ring.Cost{Keys: c.Keys[k], Bytes: c.Bytes[k], Ops: c.Ops[k]}.Bounded()
 				}
 			}
 		})
 	}
 	asked.Wait()
-	for i := range p.Map.Slots {
-		if primary := p.Map.Slots[i].Primary; primary != ring.None && p.nodes[primary].present && !reported[primary] {
+	for i := range s.Map.Slots {
+		if primary := s.Map.Slots[i].Primary; primary != ring.None && present[primary] && !reported[primary] {
 			return all, false
 		}
 	}

@@ -46,11 +46,11 @@ func probation(count int, nodeTimeout time.Duration) time.Duration {
 }
 
 // inherit copies the failure counts from the previous leader's view. Probations restart, because clocks differ.
-func (t *flapTracker) inherit(v *View, m *ring.Map, now time.Duration) {
+func (t *flapTracker) inherit(view map[ring.NodeID]NodeView, m *ring.Map, now time.Duration) {
 	t.records = map[ring.NodeID]*flapRecord{}
 	for i := range m.Nodes {
 		n := &m.Nodes[i]
-		if said := v.Nodes[n.ID]; said.Failures > 0 {
+		if said := view[n.ID]; said.Failures > 0 {
 			t.records[n.ID] = &flapRecord{incarnation: n.Incarnation, count: said.Failures, down: said.State == StateDown, recoveredAt: now, onProbation: said.Probation}
 		}
 	}
@@ -63,7 +63,7 @@ type probationEvent struct {
 	period   time.Duration
 }
 
-// logProbations must be called without l.mu held, because logging may be slow.
+// logProbations must be called without locks held, because logging may be slow.
 func logProbations(log *slog.Logger, events []probationEvent) {
 	for _, n := range events {
 		if n.period == 0 {

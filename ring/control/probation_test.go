@@ -23,12 +23,12 @@ func (s *sim) updateFlaps() {
 
 // inherited returns the failure counts that a new leader gets from the previous view.
 func (s *sim) inherited() (h flapTracker) {
-	v := &View{Nodes: map[ring.NodeID]NodeView{}}
+	view := map[ring.NodeID]NodeView{}
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
-		v.Nodes[n.ID] = NodeView{State: s.StateOf(n), Failures: s.Nodes[n.ID].Failures, Probation: s.Nodes[n.ID].Probation}
+		view[n.ID] = NodeView{State: s.StateOf(n), Failures: s.Nodes[n.ID].Failures, Probation: s.Nodes[n.ID].Probation}
 	}
-	h.inherit(v, s.Map, s.Now)
+	h.inherit(view, s.Map, s.Now)
 	return h
 }
 

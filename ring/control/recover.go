@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -38,7 +40,6 @@ const (
 
 // Reasons for refusing a recovery.
 var (
-	errHasLeader      = errors.New("the cluster has a quorum and needs no recovery: use cachectl remove for nodes that are permanently lost")
 	errHasQuorum      = errors.New("a quorum of voters is reachable: wait for them to elect a leader")
 	errQuorumJustLost = errors.New("the quorum was lost only moments ago and may return: wait, then try again")
 	errNoCluster      = errors.New("the node has not joined a cluster yet")
@@ -275,11 +276,27 @@ func (rm *recoveryManager) collectStatus(ctx context.Context, m *ring.Map, asked
 	return heard, bad
 }
 
+// newRecoveryPlan plans a cluster of the survivors, of which some may be restoring from their journals.
+func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64, restoring ...ring.NodeID) (*recoveryPlan, error) {
+	recovery, next, err := reduceToSurvivors(m, survivors, restoring)
+	if err != nil {
+		return nil, err
+	}
+	p := &recoveryPlan{Recovery: recovery, survivors: survivors, next: next}
+	p.Plan = p.fingerprint(m)
+	for i := range m.Nodes {
+		if !p.Nodes[i].Answers {
+			p.abandoned = append(p.abandoned, m.Nodes[i].Bus)
+		}
+	}
+	return p, nil
+}
+
 // fingerprint returns a short hash of the plan's inputs.
 func (p *recoveryPlan) fingerprint(m *ring.Map) string {
 	h := sha256.New()
 	fmt.Fprintln(h, m.ClusterID, m.Epoch)
-	for _, id := range sortedIDs(p.survivors) {
+	for _, id := range slices.Sorted(maps.Keys(p.survivors)) {
 		fmt.Fprintln(h, id, p.survivors[id])
 	}
 	return hex.EncodeToString(h.Sum(nil)[:8])
@@ -359,7 +376,7 @@ func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 		return Recovery{}, err
 	}
 	req := promiseRequest{By: pl.Self(), At: pl.cfg.Self.Bus, Cluster: r.cluster}
-	for _, id := range sortedIDs(p.survivors) { // a fixed order lets one of several concurrent recoveries win
+	for _, id := range slices.Sorted(maps.Keys(p.survivors)) { // a fixed order lets one of several concurrent recoveries win
 		if _, err := Call[struct{}](ctx, pl, id, "promise", req); err != nil {
 			return Recovery{}, err
 		}

@@ -14,10 +14,12 @@ import (
 // In a cluster that has a quorum, a recovery ends the wait of slots that have no good copy (restart.go). It gives up on
 // silent nodes, and uses the newest damaged or outdated copy of each such slot. A slot without one restarts empty.
 
-var (
-	errStillLoading   = errors.New("nodes are still loading their journals, or have only just fallen silent: wait, then try again")
-	errWaitingChanged = errors.New("the waiting slots or their copies have changed: review the recovery plan again")
-)
+// errHasLeader rejects a recovery of a cluster that needs none.
+var errHasLeader = errors.New("the cluster has a quorum and needs no recovery: use cachectl remove for nodes that are permanently lost")
+
+var errStillLoading = errors.New("nodes are still loading their journals, or have only just fallen silent: wait, then try again")
+
+var errWaitingChanged = errors.New("the waiting slots or their copies have changed: review the recovery plan again")
 
 // recoverSlots returns the plan and the changes that end all waits. The first resets changes lose nothing.
 func (s State) recoverSlots() (r Recovery, changes []ring.Change, resets int, err error) {

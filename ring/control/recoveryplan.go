@@ -10,14 +10,13 @@ import (
 // recoveryEpochGap is added to the newest known epoch, because a survivor may have seen a few more changes.
 const recoveryEpochGap = 1000
 
-// newRecoveryPlan computes the map of a cluster reduced to survivors. It is a pure function.
+// reduceToSurvivors computes the map of a cluster reduced to survivors. Recovery.Plan stays empty.
 //
 // A slot keeps a surviving primary, or else promotes an in-sync replica, or else restarts empty. A survivor whose
 // incarnation differs from the map's has no data, unless it is restoring. Then it keeps its roles and its old
 // incarnation, and the new cluster's controller decides on its journal.
-func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64, restoring ...ring.NodeID) (*recoveryPlan, error) {
-	p := &recoveryPlan{survivors: survivors}
-	p.Plan = p.fingerprint(m)
+func reduceToSurvivors(m *ring.Map, survivors map[ring.NodeID]uint64, restoring []ring.NodeID) (Recovery, *ring.Map, error) {
+	var p Recovery
 	base := *m
 	base.Epoch, base.ClusterID = m.Epoch+recoveryEpochGap, ""
 	pass := &pass{State: &State{Map: &base}}
@@ -32,7 +31,6 @@ func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64, restoring ..
 		p.Nodes = append(p.Nodes, RecoveryNode{ID: n.ID, Addr: n.Addr, Answers: answers, Empty: answers && gone[i], Restoring: restores})
 		switch {
 		case !answers:
-			p.abandoned = append(p.abandoned, n.Bus)
 			removed = append(removed, ring.RemoveNode{ID: n.ID})
 		case gone[i] && now > n.Incarnation:
 			changes = append(changes, ring.UpdateNode{ID: n.ID, Addr: n.Addr, Bus: n.Bus, Weight: n.Weight, Zone: n.Zone, Incarnation: now})
@@ -82,16 +80,15 @@ func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64, restoring ..
 	changes = append(append(changes, pass.setSlots(&steps)...), removed...)
 	next, err := base.Apply(changes...)
 	if err != nil {
-		return nil, err
+		return Recovery{}, nil, err
 	}
-	p.next = next
 	counts := next.Counts()
 	for i := range p.Nodes {
 		if at := next.IndexOf(p.Nodes[i].ID); at != ring.None {
 			p.Nodes[i].PrimarySlots = counts[at].Primaries
 		}
 	}
-	return p, nil
+	return p, next, nil
 }
 
 // slotsText formats ranges like "5,7-9".
@@ -110,7 +107,7 @@ func slotsText(ranges []ring.SlotRange) string {
 }
 
 // leastAssigned returns the survivor with the fewest lost slots assigned. The planning node is always a survivor.
-func (p *recoveryPlan) leastAssigned(begun []int) ring.Index {
+func (p *Recovery) leastAssigned(begun []int) ring.Index {
 	best := ring.None
 	for i := range p.Nodes {
 		if p.Nodes[i].Answers && (best == ring.None || begun[i] < begun[best]) {

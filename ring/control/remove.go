@@ -19,10 +19,11 @@ var (
 	errHoldsSlots     = errors.New("the node still holds slots: drain it first")
 	errTooFewReplicas = errors.New("the node's slots have too few replicas on other nodes: wait for them to sync, and first remove any nodes that are permanently down")
 	errPrimary        = errors.New("no other node can take over this node's slots: restart the nodes that are down, or wait until --lost-slots-after has passed (with appendonly, run cachectl recover)")
-	errIsLeader       = errors.New("the node is the leader, and no other node can take over yet (try again in a moment)")
 	errLastNode       = errors.New("cannot remove the last node of a cluster: stop its process instead")
 	errRemovedVoter   = errors.New("a previous removal is still in progress: try again in a moment")
 )
+
+var errIsLeader = errors.New("the node is the leader, and no other node can take over yet (try again in a moment)")
 
 // ErrRemoved means that this node was removed from its cluster.
 var ErrRemoved = errors.New("this node was removed from cluster")
@@ -69,7 +70,7 @@ func (pl *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest
 		if err == nil {
 			l.awaitRaftRemoval(ctx, req.Node)
 		}
-		transient := errors.Is(err, errPrimary) || errors.Is(err, errTooFewReplicas) || errors.Is(err, errIsLeader) || errors.Is(err, errRemovedVoter)
+		transient := mayRetryRemoval(err) || errors.Is(err, errIsLeader)
 		if !transient || Mono()-began > removeFor {
 			return struct{}{}, err
 		}
@@ -242,4 +243,9 @@ func (pl *Plane) markRemoved(epoch uint64, rejoin bool) bool {
 	}
 	pl.removedOnce.Do(func() { close(pl.removed) })
 	return true
+}
+
+// mayRetryRemoval reports whether the reason for which a removal was refused may pass by itself.
+func mayRetryRemoval(err error) bool {
+	return errors.Is(err, errPrimary) || errors.Is(err, errTooFewReplicas) || errors.Is(err, errRemovedVoter)
 }

@@ -15,13 +15,22 @@ func (l *leadership) buildView(s *State) *View {
 	replicas := s.Replicas
 	v := &View{
 		Leader: s.Self, Term: l.term, Epoch: s.Map.Epoch, Replicas: &replicas, ShardPorts: l.plane.dir.AdvertisesShardPorts(),
-		Nodes: make(map[ring.NodeID]NodeView, len(s.Map.Nodes)),
 	}
+	before := cmp.Or(l.view.Load(), l.plane.View())
+	sameTerm := before.Term == l.term
+	v.Nodes, v.Waiting = s.describeNodes(before.Nodes, sameTerm, !sameTerm && before.MayMissLoss(s.Map))
+	v.Loss, v.SoleVoter = before.Loss, s.soleVoter()
+	l.plane.levels.fillView(v)
+	return v
+}
+
+// describeNodes returns the nodes and the waiting slots of the next view. before has the nodes of the previous view,
+// sameTerm says that this leader built that view, and missedLoss that it may omit lost slots.
+func (s *State) describeNodes(before map[ring.NodeID]NodeView, sameTerm, missedLoss bool) (map[ring.NodeID]NodeView, Waiting) {
 	p := s.newFacts()
-	counts, underloaded, before := p.counts, p.underloaded(), cmp.Or(l.view.Load(), l.plane.View())
+	counts, underloaded := p.counts, p.underloaded()
 	p.planRestore()
-	v.Loss, v.Waiting = before.Loss, p.waiting()
-	missedLoss := before.Term != l.term && before.MayMissLoss(s.Map)
+	nodes, waiting := make(map[ring.NodeID]NodeView, len(s.Map.Nodes)), p.waiting()
 	var toHandOver []int
 	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.vacating }) {
 		p.chooseSuccessors()
@@ -30,7 +39,7 @@ func (l *leadership) buildView(s *State) *View {
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
 		nv := NodeView{State: p.nodes[i].state, Leaving: p.nodes[i].leaving, PrimarySlots: counts[i].Primaries, ReplicaSlots: counts[i].Replicas}
-		was := before.Nodes[n.ID]
+		was := before[n.ID]
 		if r := s.Nodes[n.ID].Report; r != nil {
 			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
 			nv.Bus = r.Bus.clipped()
@@ -51,14 +60,18 @@ func (l *leadership) buildView(s *State) *View {
 		if toHandOver != nil {
 			nv.ToHandOver = toHandOver[i]
 		}
-		v.Nodes[n.ID] = nv
+		nodes[n.ID] = nv
 	}
-	s.trackReplacements(v.Nodes, before.Term == l.term)
-	if s.isPair() {
-		v.SoleVoter = s.onlyVoter()
+	s.trackReplacements(nodes, sameTerm)
+	return nodes, waiting
+}
+
+// soleVoter returns the only voter of a two-node cluster, or "".
+func (s *State) soleVoter() ring.NodeID {
+	if !s.isPair() {
+		return ""
 	}
-	l.plane.levels.fillView(v)
-	return v
+	return s.onlyVoter()
 }
 
 // MayMissLoss reports whether a slot of m has restarted empty since v was built.

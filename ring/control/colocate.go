@@ -2,8 +2,6 @@ package control
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -20,28 +18,11 @@ const (
 	colocateInterval = 3 * time.Second
 )
 
-// maxColocateBytes is the size of the largest slot that automatic colocation copies.
-const maxColocateBytes = 16 << 20
-
 // colocator decides when to colocate slots. Only the control loop uses its fields, except busy.
 type colocator struct {
 	since time.Duration // Mono time since which related slots have different primaries, or 0
 	last  time.Duration // Mono time of the last attempt, or 0
 	busy  atomic.Bool
-}
-
-// slotPairs returns the pairs of slots that share transactions, from all nodes' reports.
-func (s *State) slotPairs() (all []ring.Meeting) {
-	for _, node := range s.Nodes {
-		if node.Report != nil {
-			all = append(all, node.Report.Meetings...)
-		}
-	}
-	return all
-}
-
-func spansPrimaries(m *ring.Map, group []uint16) bool {
-	return slices.ContainsFunc(group, func(slot uint16) bool { return m.Slots[slot].Primary != m.Slots[group[0]].Primary })
 }
 
 func (c *colocator) due(s *State) bool {
@@ -86,44 +67,4 @@ func (l *leadership) beginColocation(ctx context.Context) error {
 	}
 	l.plane.log.Info("colocating slots that share transactions", "slots", len(moves.Moves), "bytes", moves.LoadBytes)
 	return nil
-}
-
-// needsColocation reports whether related slots have different primaries, in a cluster steady enough to move them.
-func (s *State) needsColocation() bool {
-	met := s.slotPairs()
-	if len(met) == 0 || s.Map.Rebalance.Running() {
-		return false
-	}
-	return slices.ContainsFunc(ring.Groups(met), func(group []uint16) bool { return spansPrimaries(s.Map, group) }) && s.newFacts().steady()
-}
-
-// planColocation returns a map in which related slots share a primary, and the moves that lead to it. Both are nil if
-// no slot needs to move. known says that costs covers every live primary.
-func (s *State) planColocation(costs *[ring.Slots]ring.Cost, known bool) (*ring.Map, *ring.MovePlan, error) {
-	if !known {
-		return nil, nil, errCostsUnknown
-	}
-	p := s.newFacts()
-	want := ring.Gather(s.Map, p.colocationInput(s, costs, maxColocateBytes))
-	if want == nil {
-		return nil, nil, nil
-	}
-	moves, err := ring.Plan(s.Map, want, costs)
-	if err != nil {
-		return nil, nil, err
-	}
-	limits, _ := p.limits()
-	if i := moves.Overfull(limits); i != ring.None {
-		return nil, nil, fmt.Errorf("%w at node %s", errNoCapacity, s.Map.Nodes[i].Addr)
-	}
-	return want, moves, nil
-}
-
-// colocationInput returns the input for ring.Gather. Slots larger than maxBytes are not copied.
-func (p *pass) colocationInput(s *State, costs *[ring.Slots]ring.Cost, maxBytes int64) ring.Gathering {
-	return ring.Gathering{
-		Groups: ring.Groups(s.slotPairs()), Most: maxBytes,
-		May:   func(i ring.Index) bool { return p.placeable(i) && p.Map.Nodes[i].Weight > 0 && !p.nodes[i].demoted },
-		Bytes: func(slot uint16) int64 { return costs[slot].Bytes },
-	}
 }

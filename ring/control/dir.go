@@ -186,9 +186,6 @@ func (d *Dir) load() error {
 	return d.write(nodeFile, d.node)
 }
 
-// randomBits is the number of random low bits in an incarnation.
-const randomBits = 20
-
 // nextIncarnation returns an ID for this start of the process. The high bits are the time in ms, so it exceeds all
 // earlier incarnations even after a restore from backup. The low bits are random, so cloned directories differ.
 func nextIncarnation(last uint64, now time.Time) uint64 {

@@ -70,28 +70,6 @@ func (h *healthLog) update(log *slog.Logger, s *State) {
 	}
 }
 
-// fullyReplicated reports whether every slot has a primary and enough in-sync replicas on nodes that have their data.
-func (s *State) fullyReplicated() bool {
-	there := make([]bool, len(s.Map.Nodes))
-	for i := range s.Map.Nodes {
-		n := &s.Map.Nodes[i]
-		there[i] = s.StateOf(n) != StateDown && !s.restarted(n)
-	}
-	wanted := min(s.Replicas, len(there)-1)
-	for i := range s.Map.Slots {
-		slot, copies := &s.Map.Slots[i], 0
-		for k, r := range slot.Copies() {
-			if there[r] && slot.InSync>>k&1 != 0 {
-				copies++
-			}
-		}
-		if slot.Primary == ring.None || !there[slot.Primary] || copies < wanted {
-			return false
-		}
-	}
-	return true
-}
-
 // goneWithin is how many NodeTimeouts it takes all nodes to learn of a failure, even the leader's.
 const goneWithin = 3
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"time"
 
@@ -13,7 +12,7 @@ import (
 )
 
 // To start a rebalance, the leader collects slot costs from all nodes, computes a placement with ring.Target, and
-// commits the moves. The controller then carries them out (rebalance.go).
+// commits the moves. The controller then carries them out (controller_rebalance.go).
 
 // RebalanceRequest asks for a rebalance.
 type RebalanceRequest struct {
@@ -56,12 +55,6 @@ type RebalancePlan struct {
 var (
 	errUnsettled = errors.New("some nodes have not reported their state yet; try again in a moment")
 	errRate      = fmt.Errorf("the rate must be between 0 and %d bytes per second", int64(ring.MaxRate))
-)
-
-// Reasons for which no plan can be made.
-var (
-	errCostsUnknown = errors.New("some nodes have not reported their slot sizes; try again in a moment")
-	errNoCapacity   = errors.New("the data does not fit")
 )
 
 type planRequest struct {
@@ -148,63 +141,6 @@ func (l *leadership) beginRebalance(ctx context.Context, req planRequest) (planR
 	plan.ID = m.Rebalance.ID
 	n.log.Info("rebalance started", "id", plan.ID, "slots", plan.Slots, "primaries", plan.Primaries, "bytes", plan.Bytes)
 	return planReply{RebalancePlan: plan}, nil
-}
-
-// reportsAreCurrent reports whether every live primary has reported since it got its last slots.
-func (s *State) reportsAreCurrent() bool { return s.newFacts().allReported() }
-
-// liveNodes reports for each node of the map whether it is alive and reporting, and whether it also serves.
-func (s *State) liveNodes() (present, healthy []bool) {
-	for _, f := range s.newFacts().nodes {
-		present, healthy = append(present, f.present), append(healthy, f.healthy)
-	}
-	return present, healthy
-}
-
-// planRebalance returns the balanced map, and the moves that lead to it. all says that costs covers every live primary.
-func (s *State) planRebalance(costs *[ring.Slots]ring.Cost, all bool) (*ring.Map, *ring.MovePlan, error) {
-	p := s.newFacts()
-	goal := ring.Goal{
-		Replicas: s.Replicas, Free: p.empty(),
-		Exclude: func(i ring.Index) bool { return !p.nodes[i].present || p.nodes[i].leaving },
-	}
-	limits, limited := p.limits()
-	switch {
-	case all:
-		goal.Costs, goal.Limits = costs, limits // partial costs would make a silent node look empty
-	case limited:
-		return nil, nil, errCostsUnknown
-	}
-	want, err := ring.Target(s.Map, goal)
-	if err != nil {
-		return nil, nil, err
-	}
-	if all {
-		colocation := p.colocationInput(s, costs, math.MaxInt64)
-		ring.Keep(s.Map, want, colocation)
-		if better := ring.Gather(want, colocation); better != nil {
-			want = better
-		}
-	}
-	moves, err := ring.Plan(s.Map, want, costs)
-	if err != nil {
-		return nil, nil, err
-	}
-	if i := moves.Overfull(limits); i != ring.None {
-		return nil, nil, fmt.Errorf("%w: node %s would hold %dMB, but its maxmemory is %dMB; add a node, or raise maxmemory", errNoCapacity,
-			s.Map.Nodes[i].Addr, moves.Nodes[i].After.Memory>>20, limits[i]>>20)
-	}
-	return want, moves, nil
-}
-
-// limits returns each node's memory limit in bytes (0 for none), and whether any node has one.
-func (p *pass) limits() (limits []int64, limited bool) {
-	limits = make([]int64, len(p.nodes))
-	for i := range p.nodes {
-		limits[i] = max(0, p.nodes[i].report.MemoryLimit)
-		limited = limited || limits[i] > 0
-	}
-	return limits, limited
 }
 
 const (
@@ -312,4 +248,24 @@ func (pl *Plane) handleCosts(context.Context, bus.Peer, struct{}) (c slotCosts, 
 		c.Keys, c.Bytes, c.Ops = append(c.Keys, costs[i].Keys), append(c.Bytes, costs[i].Bytes), append(c.Ops, costs[i].Ops)
 	}
 	return c, nil
+}
+
+// autoRebalance starts a rebalance in the background if one is due.
+func (l *leadership) autoRebalance(s *State, spawn func(func())) {
+	if !l.plane.cfg.AutoRebalance || l.autoBusy.Load() || !l.auto.due(s) {
+		return
+	}
+	l.autoBusy.Store(true)
+	spawn(func() {
+		defer l.autoBusy.Store(false)
+		ctx, cancel := context.WithTimeout(l.ctx, autoRebalanceInterval)
+		defer cancel()
+		reply, err := l.beginRebalance(ctx, planRequest{Wait: planPoll})
+		for err == nil && reply.Begun != 0 {
+			reply, err = l.beginRebalance(ctx, planRequest{Wait: planPoll, Begun: reply.Begun})
+		}
+		if err != nil && ctx.Err() == nil {
+			l.plane.log.Warn("could not start an automatic rebalance", "err", err)
+		}
+	})
 }

@@ -49,33 +49,6 @@ var (
 	errSelfTimeout    = errors.New("timed out collecting this node's state: try again")
 )
 
-// Recovery describes how a cluster continues without its unreachable nodes.
-type Recovery struct {
-	Plan  string         `json:"plan"` // fingerprint of the map and the survivors
-	Nodes []RecoveryNode `json:"nodes"`
-	Lost  int            `json:"lost_slots"`        // number of slots that no survivor has; they restart empty
-	Where string         `json:"lost,omitempty"`    // the lost slots, as ranges
-	Done  string         `json:"cluster,omitempty"` // ID of the new cluster, once it is running
-
-	// Waiting is the number of waiting slots, if the cluster has a quorum. It then keeps its ID and all its nodes.
-	Waiting int `json:"waiting_slots,omitempty"`
-	// Salvaged counts the waiting slots that go on with a damaged or outdated copy, which may lack writes.
-	Salvaged      int    `json:"salvaged_slots,omitempty"`
-	SalvagedWhere string `json:"salvaged,omitempty"` // those slots, as ranges
-}
-
-// RecoveryNode is one node of the old cluster.
-type RecoveryNode struct {
-	ID           ring.NodeID `json:"id"`
-	Addr         string      `json:"addr"`
-	Answers      bool        `json:"answers"`         // the node is a survivor; the others are abandoned
-	Empty        bool        `json:"empty,omitempty"` // the node has restarted and holds no data
-	Since        int64       `json:"since,omitempty"` // when it lost quorum, in Unix ms; it lacks later writes
-	PrimarySlots int         `json:"primary_slots"`   // the node's primary slots after the recovery
-
-	Restoring bool `json:"restoring,omitempty"` // the node has restarted, and has its data from a journal
-}
-
 // nodeStatus is a node's lease, map and voters, as polled before a recovery with the "witness" RPC.
 type nodeStatus struct {
 	Incarnation uint64 `json:"incarnation"`
@@ -357,7 +330,7 @@ type bootstrapRequest struct {
 }
 
 // Recover executes a plan from PlanRecovery, and returns once this node has a lease in the new cluster, or is
-// restoring in it. If the cluster has a quorum, Recover ends the wait of slots instead; see recoverslots.go.
+// restoring in it. If the cluster has a quorum, Recover ends the wait of slots instead; see controller_recoverslots.go.
 func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	if pl.slotsWait() && plan != "" {
 		return callLeaderWithRetry[Recovery](ctx, pl, "recover-slots", recoverSlotsRequest{plan})
@@ -376,7 +349,8 @@ func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 		return Recovery{}, err
 	}
 	req := promiseRequest{By: pl.Self(), At: pl.cfg.Self.Bus, Cluster: r.cluster}
-	for _, id := range slices.Sorted(maps.Keys(p.survivors)) { // a fixed order lets one of several concurrent recoveries win
+	// A fixed order lets one of several concurrent recoveries win.
+	for _, id := range slices.Sorted(maps.Keys(p.survivors)) {
 		if _, err := Call[struct{}](ctx, pl, id, "promise", req); err != nil {
 			return Recovery{}, err
 		}

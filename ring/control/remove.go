@@ -14,15 +14,6 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Reasons for refusing to remove a node.
-var (
-	errHoldsSlots     = errors.New("the node still holds slots: drain it first")
-	errTooFewReplicas = errors.New("the node's slots have too few replicas on other nodes: wait for them to sync, and first remove any nodes that are permanently down")
-	errPrimary        = errors.New("no other node can take over this node's slots: restart the nodes that are down, or wait until --lost-slots-after has passed (with appendonly, run cachectl recover)")
-	errLastNode       = errors.New("cannot remove the last node of a cluster: stop its process instead")
-	errRemovedVoter   = errors.New("a previous removal is still in progress: try again in a moment")
-)
-
 var errIsLeader = errors.New("the node is the leader, and no other node can take over yet (try again in a moment)")
 
 // ErrRemoved means that this node was removed from its cluster.
@@ -129,72 +120,6 @@ func (l *leadership) remove(ctx context.Context, id ring.NodeID) error {
 	return err
 }
 
-// remove returns the changes for Plane.Remove.
-func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
-	at := s.Map.IndexOf(id)
-	if at == ring.None {
-		return nil, fmt.Errorf("%w: %.60q", errNotMember, string(id))
-	}
-	if len(s.Map.Nodes) == 1 {
-		return nil, errLastNode
-	}
-	for voter, votes := range s.Voters {
-		// Remove one voter at a time. The health of removed nodes is not tracked, and dropping a live one before a dead
-		// one could lose the quorum.
-		if votes && voter != s.Self && s.Map.IndexOf(voter) == ring.None {
-			return nil, errRemovedVoter
-		}
-	}
-	p := s.newPass()
-	var steps stepGroups
-	held, spared := 0, s.Map.Nodes[at].Draining
-	for i := range s.Map.Slots {
-		slot := &s.Map.Slots[i]
-		switch {
-		case slot.Primary == at && p.nodes[at].state == StateDown:
-			return nil, fmt.Errorf("%w (slot %d)", errPrimary, i)
-		case slot.Primary == at:
-			return nil, errHoldsSlots
-		case slot.Next != at && slot.ReplicaAt(at) < 0:
-			continue
-		}
-		held++
-		spared = spared && p.canSpare(slot, at)
-		step := newStep(slot)
-		step.drop.add(at)
-		step.clearNext = slot.Next == at
-		// If the primary is down or restoring, this replica may have the last of the data.
-		if primary := &p.nodes[slot.Primary]; slot.IsInSync(at) && (!primary.present || primary.restoring) {
-			return nil, fmt.Errorf("%w (slot %d)", errPrimary, i)
-		}
-		steps.add(step, uint16(i))
-	}
-	if held > 0 && p.nodes[at].state != StateDown && !spared {
-		if s.Map.Nodes[at].Draining {
-			return nil, errTooFewReplicas
-		}
-		return nil, fmt.Errorf("%w (it has replicas of %d slots)", errHoldsSlots, held)
-	}
-	return append(p.setSlots(&steps), ring.RemoveNode{ID: id}), nil
-}
-
-// canSpare reports whether a slot has as many in-sync replicas as it can have without the draining node at. Down and
-// restarting nodes count as possible holders, because they may return.
-func (p *pass) canSpare(slot *ring.Slot, at ring.Index) bool {
-	complete, places := 0, 0
-	for i := range p.Map.Nodes {
-		if !p.Map.Nodes[i].Draining {
-			places++
-		}
-	}
-	for _, r := range slot.Copies() {
-		if r != at && slot.IsInSync(r) && p.placeable(r) {
-			complete++
-		}
-	}
-	return p.nodes[slot.Primary].fresh && p.placeable(slot.Primary) && complete >= min(p.Replicas, places-1)
-}
-
 // Removed is closed when this node learns of its removal. It then gets no more leases or maps.
 func (pl *Plane) Removed() <-chan struct{} { return pl.removed }
 
@@ -243,9 +168,4 @@ func (pl *Plane) markRemoved(epoch uint64, rejoin bool) bool {
 	}
 	pl.removedOnce.Do(func() { close(pl.removed) })
 	return true
-}
-
-// mayRetryRemoval reports whether the reason for which a removal was refused may pass by itself.
-func mayRetryRemoval(err error) bool {
-	return errors.Is(err, errPrimary) || errors.Is(err, errTooFewReplicas) || errors.Is(err, errRemovedVoter)
 }

@@ -43,17 +43,6 @@ func (d *Dir) PeerUsesPort(host string, port int) bool {
 	return false
 }
 
-// TLSPorts are the ports at which a node accepts TLS clients; 0 means none.
-type TLSPorts struct {
-	Port      int  `json:"port,omitempty"`
-	ShardPort int  `json:"shard_port,omitempty"`
-	Only      bool `json:"only,omitempty"` // the plain ports are closed
-}
-
-func (p TLSPorts) valid() bool {
-	return (p.Port == 0 || validPort(p.Port)) && (p.ShardPort == 0 || validPort(p.ShardPort))
-}
-
 // TLSPortOf returns the TLS port that the node of a data directory has last advertised, or 0 if none is known.
 func TLSPortOf(path string) int {
 	var node nodeState
@@ -166,5 +155,3 @@ func nonZeroByNode[V comparable](v *View, field func(NodeView) V) map[ring.NodeI
 	}
 	return values
 }
-
-func validPort(port int) bool { return port > 0 && port <= 65535 }

@@ -2,14 +2,66 @@ package control
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
 )
 
-// maxVersionText limits a version in the view, in bytes.
-const maxVersionText = 64
+// View is the immutable cluster status that the leader sends with leases. Nodes covers the whole map at Epoch.
+type View struct {
+	Leader ring.NodeID              `json:"leader"`
+	Term   uint64                   `json:"term"` // Raft term
+	Epoch  uint64                   `json:"epoch"`
+	Level  int                      `json:"level,omitempty"` // the lowest protocol level; see Plane.Level
+	Nodes  map[ring.NodeID]NodeView `json:"nodes"`
+
+	// Number versions the views within a term, so that an unchanged view is not resent. Older leaders send 0.
+	Number uint64 `json:"number,omitempty"`
+
+	Replicas   *int `json:"replicas,omitempty"`    // desired replicas per slot; nil from older leaders
+	ShardPorts bool `json:"shard_ports,omitempty"` // the cluster advertises default shard ports
+
+	// SoleVoter is the only voter of a two-node cluster, without which the other node cannot serve. Otherwise it is "".
+	SoleVoter ring.NodeID `json:"needed,omitempty"`
+
+	// Placing means that empty slots may still move, as they do after a node joins. A key written now pins its slot.
+	Placing bool `json:"placing,omitempty"`
+
+	Loss Loss `json:"loss,omitzero"`
+
+	Waiting Waiting `json:"waiting,omitzero"`
+
+	// NoQuorumSince is when this node lost contact with a quorum, in Unix ms, or 0. If set, the view is stale.
+	NoQuorumSince int64 `json:"-"`
+
+	history viewHistory // on the leader only
+}
+
+// sameAs reports whether two views from the same leader have equal content.
+func (v *View) sameAs(o *View) bool {
+	return v.Epoch == o.Epoch && v.Level == o.Level && v.ShardPorts == o.ShardPorts && v.SoleVoter == o.SoleVoter && *v.Replicas == *o.Replicas &&
+		v.Placing == o.Placing && v.Loss == o.Loss && v.Waiting.equal(&o.Waiting) && maps.Equal(v.Nodes, o.Nodes)
+}
+
+// StateOf returns the state of node id as seen from self. Without a quorum, other nodes are StateUnknown.
+func (v *View) StateOf(id, self ring.NodeID) NodeState {
+	if v.NoQuorumSince != 0 && id != self {
+		return StateUnknown
+	}
+	return v.Nodes[id].State
+}
+
+// Leads reports whether id is known to be the leader.
+func (v *View) Leads(id ring.NodeID) bool { return v.NoQuorumSince == 0 && v.Leader == id }
+
+func (v *View) noQuorumFor() time.Duration {
+	if v.NoQuorumSince == 0 {
+		return 0
+	}
+	return max(0, time.Since(time.UnixMilli(v.NoQuorumSince)))
+}
 
 func (l *leadership) buildView(s *State) *View {
 	replicas := s.Replicas
@@ -24,97 +76,7 @@ func (l *leadership) buildView(s *State) *View {
 	return v
 }
 
-// describeNodes returns the nodes and the waiting slots of the next view. before has the nodes of the previous view,
-// sameTerm says that this leader built that view, and missedLoss that it may omit lost slots.
-func (s *State) describeNodes(before map[ring.NodeID]NodeView, sameTerm, missedLoss bool) (map[ring.NodeID]NodeView, Waiting) {
-	p := s.newFacts()
-	counts, underloaded := p.counts, p.underloaded()
-	p.planRestore()
-	nodes, waiting := make(map[ring.NodeID]NodeView, len(s.Map.Nodes)), p.waiting()
-	var toHandOver []int
-	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.vacating }) {
-		p.chooseSuccessors()
-		toHandOver = p.toHandOver()
-	}
-	for i := range s.Map.Nodes {
-		n := &s.Map.Nodes[i]
-		nv := NodeView{State: p.nodes[i].state, Leaving: p.nodes[i].leaving, PrimarySlots: counts[i].Primaries, ReplicaSlots: counts[i].Replicas}
-		was := before[n.ID]
-		if r := s.Nodes[n.ID].Report; r != nil {
-			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
-			nv.Bus = r.Bus.clipped()
-			nv.Open, nv.OpenBus, nv.ShardPort, nv.Hostname = r.Open, r.OpenBus, r.ShardPort, r.Hostname
-			nv.Version, nv.AcksPrimary = r.Version[:min(len(r.Version), maxVersionText)], r.AcksPrimary
-			nv.TLSPorts, nv.Journal = r.TLSPorts, r.Journal.clipped()
-		} else {
-			nv.ShardPort, nv.Hostname, nv.Version, nv.AcksPrimary = was.ShardPort, was.Hostname, was.Version, was.AcksPrimary
-			nv.TLSPorts = was.TLSPorts
-		}
-		if p.nodes[i].report == noReport || !nv.State.Serving() {
-			nv.Outage = cmp.Or(was.Outage, Outage{Since: s.Wall - (s.Now - p.nodes[i].lastSeen).Milliseconds()})
-			untracked := was.State == StateDown && was.Outage.Since == 0 // by a leader before version 0.3.0
-			nv.Outage.Incomplete = nv.Outage.Incomplete || untracked || missedLoss
-		}
-		nv.Voter, nv.Underloaded = s.Voters[n.ID], underloaded[i]
-		nv.Failures, nv.Probation = s.Nodes[n.ID].Failures, s.Nodes[n.ID].Probation
-		if toHandOver != nil {
-			nv.ToHandOver = toHandOver[i]
-		}
-		nodes[n.ID] = nv
-	}
-	s.trackReplacements(nodes, sameTerm)
-	return nodes, waiting
-}
-
-// soleVoter returns the only voter of a two-node cluster, or "".
-func (s *State) soleVoter() ring.NodeID {
-	if !s.isPair() {
-		return ""
-	}
-	return s.onlyVoter()
-}
-
 // MayMissLoss reports whether a slot of m has restarted empty since v was built.
 func (v *View) MayMissLoss(m *ring.Map) bool {
 	return slices.ContainsFunc(m.Slots[:], func(s ring.Slot) bool { return s.Fresh && s.Epoch > v.Epoch })
 }
-
-// oneIncident is the longest gap between two losses of slots that are reported as one.
-const oneIncident = time.Minute
-
-// add counts the slots that changes give up, at Unix ms now. It runs before the changes are committed, so that no view
-// shows such slots as served without showing the loss.
-func (l *Loss) add(changes []ring.Change, now int64) {
-	for _, c := range changes {
-		if set, ok := c.(ring.SetSlots); ok && set.Force {
-			if now-l.At > oneIncident.Milliseconds() {
-				l.Slots = 0
-			}
-			_, lost := rangesText(set.Slots)
-			l.At, l.Slots = now, min(ring.Slots, l.Slots+lost)
-		}
-	}
-}
-
-// underloaded reports for each node whether it has so few primary slots that a rebalance is due. A rebalance may give
-// a node with a lower memory limit fewer slots, so its share shrinks in proportion.
-func (p *pass) underloaded() []bool {
-	nodes, weights, largest := p.balanceInputs(), 0, int64(0)
-	for _, n := range nodes {
-		if n.placeable {
-			weights, largest = weights+n.member.Weight, max(largest, n.memoryLimit)
-		}
-	}
-	under := make([]bool, len(nodes))
-	for i, n := range nodes {
-		share := float64(ring.Slots*n.member.Weight) / float64(max(1, weights))
-		if n.placeable && n.memoryLimit > 0 {
-			share *= float64(n.memoryLimit) / float64(largest)
-		}
-		under[i] = n.placeable && float64(p.counts[i].Primaries+1) < spreadThreshold*share
-	}
-	return under
-}
-
-// StartTime returns when the process of node n started, by that node's clock. Version 0.1.0 does not record it.
-func StartTime(n *ring.Node) time.Time { return time.UnixMilli(int64(n.Incarnation >> randomBits)) }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math/bits"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/hostname"
 	"github.com/ringcache/ringcache/ring"
@@ -209,7 +208,8 @@ type NodeView struct {
 
 	Bus BusState `json:"bus,omitzero"`
 
-	// Failures counts recent failures, and Probation means that the node gets no slots back yet; see probation.go.
+	// Failures counts recent failures, and Probation means that the node gets no slots back yet; see
+	// controller_probation.go.
 	Failures  int  `json:"lapses,omitempty"`
 	Probation bool `json:"probation,omitempty"`
 
@@ -231,7 +231,7 @@ type NodeView struct {
 
 	TLSPorts TLSPorts `json:"tls_ports,omitzero"` // last known Report.TLSPorts
 
-	// ReplacedBy is the node that has taken the place of this dead one; see replacement.go.
+	// ReplacedBy is the node that has taken the place of this dead one; see controller_replacement.go.
 	ReplacedBy ring.NodeID `json:"replaced_by,omitempty"`
 	// Joined is when the node joined, in Unix ms. It is 0 if unknown, and once the node counts as a replacement.
 	Joined int64 `json:"joined,omitempty"`
@@ -249,56 +249,15 @@ type Loss struct {
 	Slots int   `json:"slots"`
 }
 
-// View is the immutable cluster status that the leader sends with leases. Nodes covers the whole map at Epoch.
-type View struct {
-	Leader ring.NodeID              `json:"leader"`
-	Term   uint64                   `json:"term"` // Raft term
-	Epoch  uint64                   `json:"epoch"`
-	Level  int                      `json:"level,omitempty"` // the lowest protocol level; see Plane.Level
-	Nodes  map[ring.NodeID]NodeView `json:"nodes"`
-
-	// Number versions the views within a term, so that an unchanged view is not resent. Older leaders send 0.
-	Number uint64 `json:"number,omitempty"`
-
-	Replicas   *int `json:"replicas,omitempty"`    // desired replicas per slot; nil from older leaders
-	ShardPorts bool `json:"shard_ports,omitempty"` // the cluster advertises default shard ports
-
-	// SoleVoter is the only voter of a two-node cluster, without which the other node cannot serve. Otherwise it is "".
-	SoleVoter ring.NodeID `json:"needed,omitempty"`
-
-	// Placing means that empty slots may still move, as they do after a node joins. A key written now pins its slot.
-	Placing bool `json:"placing,omitempty"`
-
-	Loss Loss `json:"loss,omitzero"`
-
-	Waiting Waiting `json:"waiting,omitzero"`
-
-	// NoQuorumSince is when this node lost contact with a quorum, in Unix ms, or 0. If set, the view is stale.
-	NoQuorumSince int64 `json:"-"`
-
-	history viewHistory // on the leader only
+// TLSPorts are the ports at which a node accepts TLS clients; 0 means none.
+type TLSPorts struct {
+	Port      int  `json:"port,omitempty"`
+	ShardPort int  `json:"shard_port,omitempty"`
+	Only      bool `json:"only,omitempty"` // the plain ports are closed
 }
 
-// sameAs reports whether two views from the same leader have equal content.
-func (v *View) sameAs(o *View) bool {
-	return v.Epoch == o.Epoch && v.Level == o.Level && v.ShardPorts == o.ShardPorts && v.SoleVoter == o.SoleVoter && *v.Replicas == *o.Replicas &&
-		v.Placing == o.Placing && v.Loss == o.Loss && v.Waiting.equal(&o.Waiting) && maps.Equal(v.Nodes, o.Nodes)
+func (p TLSPorts) valid() bool {
+	return (p.Port == 0 || validPort(p.Port)) && (p.ShardPort == 0 || validPort(p.ShardPort))
 }
 
-// StateOf returns the state of node id as seen from self. Without a quorum, other nodes are StateUnknown.
-func (v *View) StateOf(id, self ring.NodeID) NodeState {
-	if v.NoQuorumSince != 0 && id != self {
-		return StateUnknown
-	}
-	return v.Nodes[id].State
-}
-
-// Leads reports whether id is known to be the leader.
-func (v *View) Leads(id ring.NodeID) bool { return v.NoQuorumSince == 0 && v.Leader == id }
-
-func (v *View) noQuorumFor() time.Duration {
-	if v.NoQuorumSince == 0 {
-		return 0
-	}
-	return max(0, time.Since(time.UnixMilli(v.NoQuorumSince)))
-}
+func validPort(port int) bool { return port > 0 && port <= 65535 }

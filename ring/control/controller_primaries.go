@@ -1,11 +1,9 @@
 package control
 
 import (
-	"context"
 	"math"
 	"slices"
 
-	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -233,26 +231,4 @@ func (c *primaryCounts) limit(give []float64, budget float64) (more bool) {
 		}
 	}
 	return more
-}
-
-// markDemoted records a manual failover on the leader, and on the node, which reports it to future leaders.
-func (pl *Plane) markDemoted(ctx context.Context, id ring.NodeID) {
-	if l, node := pl.lead.Load(), pl.Map().Node(pl.Map().IndexOf(id)); l != nil && node != nil {
-		l.mu.Lock()
-		if v := l.mu.nodes[id]; v != nil {
-			v.Demoted = node.Incarnation
-		}
-		l.mu.Unlock()
-	}
-	ctx, cancel := context.WithTimeout(ctx, pl.cfg.NodeTimeout) // the node may hang while the operator waits
-	defer cancel()
-	if _, err := Call[struct{}](ctx, pl, id, "relieved", struct{}{}); err != nil {
-		pl.log.Debug("could not notify a node of its demotion", "node", id, "err", err)
-	}
-}
-
-// handleDemoted records that this process should get no primary slots, except from a rebalance.
-func (pl *Plane) handleDemoted(context.Context, bus.Peer, struct{}) (struct{}, error) {
-	pl.demoted.Store(true)
-	return struct{}{}, nil
 }

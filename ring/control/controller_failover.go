@@ -12,7 +12,8 @@ import (
 //   - If all nodes with the data are silent, the slot waits for the first to return. If the primary has restarted, a
 //     silent replica is promoted in advance.
 //   - If all of them have restarted, or have been silent for LostSlotsAfter, the slot restarts empty on a serving node.
-//     With appendonly, silence never suffices, and restart.go decides the slots of nodes that return with a journal.
+//     With appendonly, silence never suffices, and controller_restart.go decides the slots of nodes that return with a
+//     journal.
 //
 // A silent primary is replaced only by a node seen very recently (nodeFacts.fresh), because a crashed replica looks
 // healthy for most of a NodeTimeout, and the primary may yet return. One gap remains: the successor may crash up to 3/8

@@ -7,6 +7,33 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
+// Recovery describes how a cluster continues without its unreachable nodes.
+type Recovery struct {
+	Plan  string         `json:"plan"` // fingerprint of the map and the survivors
+	Nodes []RecoveryNode `json:"nodes"`
+	Lost  int            `json:"lost_slots"`        // number of slots that no survivor has; they restart empty
+	Where string         `json:"lost,omitempty"`    // the lost slots, as ranges
+	Done  string         `json:"cluster,omitempty"` // ID of the new cluster, once it is running
+
+	// Waiting is the number of waiting slots, if the cluster has a quorum. It then keeps its ID and all its nodes.
+	Waiting int `json:"waiting_slots,omitempty"`
+	// Salvaged counts the waiting slots that go on with a damaged or outdated copy, which may lack writes.
+	Salvaged      int    `json:"salvaged_slots,omitempty"`
+	SalvagedWhere string `json:"salvaged,omitempty"` // those slots, as ranges
+}
+
+// RecoveryNode is one node of the old cluster.
+type RecoveryNode struct {
+	ID           ring.NodeID `json:"id"`
+	Addr         string      `json:"addr"`
+	Answers      bool        `json:"answers"`         // the node is a survivor; the others are abandoned
+	Empty        bool        `json:"empty,omitempty"` // the node has restarted and holds no data
+	Since        int64       `json:"since,omitempty"` // when it lost quorum, in Unix ms; it lacks later writes
+	PrimarySlots int         `json:"primary_slots"`   // the node's primary slots after the recovery
+
+	Restoring bool `json:"restoring,omitempty"` // the node has restarted, and has its data from a journal
+}
+
 // recoveryEpochGap is added to the newest known epoch, because a survivor may have seen a few more changes.
 const recoveryEpochGap = 1000
 

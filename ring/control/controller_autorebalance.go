@@ -1,7 +1,6 @@
 package control
 
 import (
-	"context"
 	"math"
 	"slices"
 	"time"
@@ -128,24 +127,4 @@ func (p *pass) uneven() bool {
 		}
 	}
 	return false
-}
-
-// autoRebalance starts a rebalance in the background if one is due.
-func (l *leadership) autoRebalance(s *State, spawn func(func())) {
-	if !l.plane.cfg.AutoRebalance || l.autoBusy.Load() || !l.auto.due(s) {
-		return
-	}
-	l.autoBusy.Store(true)
-	spawn(func() {
-		defer l.autoBusy.Store(false)
-		ctx, cancel := context.WithTimeout(l.ctx, autoRebalanceInterval)
-		defer cancel()
-		reply, err := l.beginRebalance(ctx, planRequest{Wait: planPoll})
-		for err == nil && reply.Begun != 0 {
-			reply, err = l.beginRebalance(ctx, planRequest{Wait: planPoll, Begun: reply.Begun})
-		}
-		if err != nil && ctx.Err() == nil {
-			l.plane.log.Warn("could not start an automatic rebalance", "err", err)
-		}
-	})
 }

@@ -12,11 +12,11 @@ import (
 // clock, network or state of its own. A proposal based on an outdated map fails the compare-and-set in ring.SetSlots,
 // so Decide may run at any time. Each slot gets at most one step per batch:
 //
-//	restart.go    restore slots from the journals of restarted nodes
-//	failover.go   replace a failed primary
-//	repair.go     update the in-sync set; add or drop replicas
-//	handoff.go    move empty slots, and the slots of leaving nodes
-//	rebalance.go  carry out the rebalance in the map
+//	controller_restart.go    restore slots from the journals of restarted nodes
+//	controller_failover.go   replace a failed primary
+//	controller_repair.go     update the in-sync set; add or drop replicas
+//	controller_handoff.go    move empty slots, and the slots of leaving nodes
+//	controller_rebalance.go  carry out the rebalance in the map
 
 const (
 	// freshFor is how long after its last lease request a node is trusted to be alive when data depends on it, in
@@ -51,7 +51,7 @@ type Liveness struct {
 	Report       *Report       // the latest report; nil before the first request
 	Demoted      uint64        // the incarnation that Plane.Failover demoted, or 0
 	ExitApproved time.Duration // how long the node had been leaving when it was allowed to exit, or 0
-	Failures     int           // recent failures of this process; see probation.go
+	Failures     int           // recent failures of this process; see controller_probation.go
 	Probation    bool          // the node fails too often to get primary slots back yet
 
 	number uint64 // sequence number of the last request
@@ -69,22 +69,24 @@ type State struct {
 	LeaderSince    time.Duration // Mono time at which this leader's term began
 	NodeTimeout    time.Duration
 	Replicas       int  // desired replicas per slot, not counting the primary
-	Spread         bool // handoffs may even out the primary slot counts; see primaries.go
+	Spread         bool // handoffs may even out the primary slot counts; see controller_primaries.go
 	MinSpreadSlots int  // how many slots a node must lack before Spread gives it any
-	ReplicasFlag   int  // the leader's own --replicas; see replicacount.go
+	ReplicasFlag   int  // the leader's own --replicas; see controller_replicacount.go
 	Level          int  // the protocol level that all members support
 	// BatchReplicaChanges defers in-sync additions and a rebalance's replica drops to a later batch, because each new
 	// map costs every node milliseconds.
 	BatchReplicaChanges bool
 	// BatchHandoffs defers the completion of released handoffs, so that more of them share one commit.
 	BatchHandoffs bool
-	// NextHandoffs is the Mono time before which a busy cluster begins no step of handoffs; see handoffpace.go.
+	// NextHandoffs is the Mono time before which a busy cluster begins no step of handoffs; see
+	// controller_handoffpace.go.
 	NextHandoffs time.Duration
 	// LostSlotsAfter is how long a slot waits for the last node that may have its data; negative means forever.
 	LostSlotsAfter time.Duration
 	// AutoRemoveAfter is Config.AutoRemoveAfter.
 	AutoRemoveAfter time.Duration
-	// AcceptLoss means that an operator has told the waiting slots to go on with what there is; see restart.go.
+	// AcceptLoss means that an operator has told the waiting slots to go on with what there is; see
+	// controller_restart.go.
 	AcceptLoss bool
 
 	Self      ring.NodeID

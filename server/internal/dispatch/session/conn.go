@@ -65,10 +65,10 @@ func (s *Session) SetAuthenticated(user *acl.User) { s.access().login(user, true
 
 // SetReplyMode implements CLIENT REPLY.
 func (s *Session) SetReplyMode(m command.ReplyMode) {
-	if m == command.ReplySkip && s.mode == command.ReplyOff {
+	if m == command.ReplySkip && s.replyMode == command.ReplyOff {
 		return // SKIP would turn replies back on after the next command
 	}
-	s.mode, s.modeSet = m, true
+	s.replyMode, s.replyModeSet = m, true
 }
 
 func (s *Session) setFlag(f sessionFlags, on bool) {
@@ -93,8 +93,8 @@ func (s *Session) Reset() {
 	s.caller, s.flags = command.Caller{Proto: s.caller.Proto}, s.flags&(flagShard|flagUnsynced|flagMayHaveLost)
 	s.subs.leaveChannels()
 	s.subs.stopTracking()
-	if s.mode != command.ReplySkip { // as in Redis, SKIP still applies to the reply to RESET
-		s.mode = command.ReplyOn
+	if s.replyMode != command.ReplySkip { // as in Redis, SKIP still applies to the reply to RESET
+		s.replyMode = command.ReplyOn
 	}
 	s.SetProto(2)
 	if s.details != nil {

@@ -30,8 +30,8 @@ func (s *Session) trySimple(d *executor.Decoded, raw []byte) wait.Reason {
 }
 
 // try checks one command, and runs or dispatches it. It returns why the command must wait, or wait.None once its reply
-// is written or pending. A check that can apply to a single-key read or write must also be in trySimple or
-// runState.checkModes.
+// is written or pending. A check that depends on the state of the session or its node needs a mode (modes.go), or
+// the shortcuts would bypass it.
 func (s *Session) try(row *command.Row, args [][]byte, raw []byte) wait.Reason {
 	mgr, before := s.mgr, s.row
 	valid := row != nil && row.ArityOK(len(args))
@@ -48,7 +48,7 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) wait.Reason {
 		s.rejectUnknown(row, args)
 		return wait.None
 	}
-	if !mgr.upgraded {
+	if mgr.upgrading() {
 		if why, done := s.checkLevel(row, args); done {
 			return why
 		}
@@ -236,7 +236,7 @@ func (s *Session) preSend(row *command.Row, args [][]byte, raw []byte, slot uint
 func (s *Session) runHere(row *command.Row, args [][]byte) {
 	c := &s.mgr.exec.Ctx
 	b := s.out.begin()
-	start, before := len(b), s.mode
+	start, before := len(b), s.replyMode
 	c.Load(s.caller, s, args, 0, b)
 	s.mgr.exec.Execute(row, 0)
 	if a := c.TakeReplicaWait(); a != nil {
@@ -246,7 +246,7 @@ func (s *Session) runHere(row *command.Row, args [][]byte) {
 	if row.Action != nil {
 		s.actions().finish(s.actions().describe(row, args, s.caller.DB), c.Out.B[start:])
 	}
-	s.out.commit(c.Out.B, start, before != command.ReplyOn && s.mode != command.ReplyOn)
+	s.out.commit(c.Out.B, start, before != command.ReplyOn && s.replyMode != command.ReplyOn)
 	if s.closing {
 		s.finish()
 	}

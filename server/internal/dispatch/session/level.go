@@ -10,11 +10,13 @@ import (
 // the cluster's level only while it has a lease, so without one it holds such a call.
 
 // BeginBatch notes whether all nodes are upgraded, in which case no call needs a check.
-func (mgr *Manager) BeginBatch() { mgr.upgraded = mgr.shared.Level() >= feature.Current }
+func (mgr *Manager) BeginBatch() { mgr.modes.set(modeUpgrading, mgr.shared.Level() < feature.Current) }
+
+func (mgr *Manager) upgrading() bool { return mgr.modes&modeUpgrading != 0 }
 
 // tooNew reports whether some node may be unable to run a well-formed call.
 func (mgr *Manager) tooNew(row *command.Row, args [][]byte) bool {
-	return !mgr.upgraded && !row.RunsAt(mgr.shared.Level(), args)
+	return mgr.upgrading() && !row.RunsAt(mgr.shared.Level(), args)
 }
 
 // checkLevel refuses or holds a call that is too new, or the EXEC of one. If done is false, the call may go on.

@@ -3,7 +3,6 @@ package session
 import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -34,13 +33,12 @@ func (in *longInput) skim() bool {
 func (in *longInput) execSkimmed(name [][]byte, raw []byte) {
 	s, mgr := in.s, in.s.mgr
 	s.row = mgr.shared.Table.Lookup(name)
-	plain := s.unrestricted && s.flags&flagReadOnly == 0 && !mgr.monitored() && !mgr.view.Settings.AtomicMultiKey
-	if plain && s.subs.fence == 0 && mgr.pause == command.NoPause && !s.out.mustWait(order.Alone) {
+	if s.mayShortcut(longReadModes) && !mgr.view.Settings.AtomicMultiKey && !s.out.mustWait(order.Alone) {
 		r := request.Request{Row: s.row, Raw: raw, OwnsRaw: s.rd.Give(raw), Caller: s.caller, Sink: s, Tag: s.ReserveReply()}
 		if mgr.router.StartLongRead(&r) {
 			mgr.counters.Count[stats.Reads]++
 			s.Serialize()
-			s.afterCommand(s.mode)
+			s.afterCommand(s.replyMode)
 			return
 		}
 		s.out.cancelPending()
@@ -50,7 +48,7 @@ func (in *longInput) execSkimmed(name [][]byte, raw []byte) {
 		return
 	}
 	s.reject(s.row, request.ErrTooLarge)
-	s.afterCommand(s.mode)
+	s.afterCommand(s.replyMode)
 }
 
 // startLongRead reports whether it has started a reassembled request as a long MGET, without parsing its keys.

@@ -88,14 +88,13 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 		in.execSkimmed(args, raw)
 		return
 	}
-	row, mode, size := s.mgr.req.Lookup(args), s.mode, long.Received()
+	row, mode, size := s.mgr.req.Lookup(args), s.replyMode, long.Received()
 	if row.ArityOK(len(args)) && !s.admit(row, args) {
 		long.Discard()
 		s.afterCommand(mode)
 		return
 	}
-	mustWait := s.out.mustWait(s.mgr.kindOf(row, args), ring.SlotOf(args[row.FirstKey])) || s.subs.fence != 0 && s.subs.fenced(row)
-	if !row.ArityOK(len(args)) || mustWait || s.mgr.tooNew(row, args) || s.subs.forbidden(row) != "" || s.mgr.pause != command.NoPause || !in.start(long, row, args, raw) {
+	if !in.mayStart(row, args) || !in.start(long, row, args, raw) {
 		raw = long.Assemble(args)
 		if args, ok := s.mgr.req.Parse(raw); ok {
 			s.exec(s.mgr.shared.Table.Lookup(args), args, raw)
@@ -109,6 +108,20 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 	s.noteWrite(ring.SlotOf(args[row.FirstKey]))
 	s.Serialize()
 	s.afterCommand(mode)
+}
+
+// mayStart reports whether an admitted write can bypass Session.try, which would neither reject nor park it.
+func (in *longInput) mayStart(row *command.Row, args [][]byte) bool {
+	s := in.s
+	switch {
+	case !s.mayShortcut(longValueModes), !row.ArityOK(len(args)):
+		return false
+	case s.out.mustWait(s.mgr.kindOf(row, args), ring.SlotOf(args[row.FirstKey])):
+		return false
+	case s.subs.fence != 0 && s.subs.fenced(row):
+		return false
+	}
+	return !s.mgr.tooNew(row, args)
 }
 
 // start hands the write to the executor or to a link, and reports whether that was possible now.

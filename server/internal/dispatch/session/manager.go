@@ -38,10 +38,11 @@ type Manager struct {
 	shared   *Shared
 
 	ready        []*Session // sessions to resume at the end of the batch
+	modes        modeSet    // the modes that apply to all sessions, and that only this loop changes
+	tried        int        // commands that took no shortcut; tests read it
 	pause        command.Pause
 	unauth       unauthThrottle
 	shuttingDown bool // see EndSessions
-	upgraded     bool // all nodes spoke the current protocol level when the batch began
 	anyReset     bool // CloseReset may find a session
 	sweep        sweep
 

@@ -103,7 +103,7 @@ const (
 func (tx *multiState) executeMixed() wait.Reason {
 	s := tx.s
 	m := tx.multi
-	x := &mixedExec{s: s, tag: s.ReserveReply(), local: m.local, count: m.queue.Len(), mute: s.mode != command.ReplyOn}
+	x := &mixedExec{s: s, tag: s.ReserveReply(), local: m.local, count: m.queue.Len(), mute: s.replyMode != command.ReplyOn}
 	s.out.at(x.tag).mute = false // CLIENT REPLY ON may be among the commands
 	w := resp.Writer{}
 	w.Array(x.count + len(x.local))
@@ -260,16 +260,16 @@ func (x *mixedExec) run(raw []byte) {
 	}
 	c := &mgr.exec.Ctx
 	c.Load(s.caller, s, args, 0, x.reply)
-	start, before := len(x.reply), s.modeSet
-	s.modeSet = false
+	start, before := len(x.reply), s.replyModeSet
+	s.replyModeSet = false
 	mgr.exec.Execute(row, 0)
 	if a := c.TakeReplicaWait(); a != nil {
 		c.Out.B = a.AppendReply(c.Out.B, int(s.caller.Proto), false, s.knownAcked(a))
 	}
-	if s.modeSet && s.mode != command.ReplySkip { // SKIP applies to the command after EXEC
-		x.mute = s.mode == command.ReplyOff
+	if s.replyModeSet && s.replyMode != command.ReplySkip { // SKIP applies to the command after EXEC
+		x.mute = s.replyMode == command.ReplyOff
 	}
-	s.modeSet = !x.async && (s.modeSet || before) // if async, afterCommand has already run for EXEC
+	s.replyModeSet = !x.async && (s.replyModeSet || before) // if async, afterCommand has already run for EXEC
 	if x.reply = c.Out.B; x.mute {
 		x.reply = x.reply[:start]
 	}

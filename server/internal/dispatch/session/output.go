@@ -45,7 +45,7 @@ func (o *output) begin() []byte {
 }
 
 // end commits the buffer from begin, after a reply was appended at start. The caller must not use b afterwards.
-func (o *output) end(b []byte, start int) { o.commit(b, start, o.s.mode != command.ReplyOn) }
+func (o *output) end(b []byte, start int) { o.commit(b, start, o.s.replyMode != command.ReplyOn) }
 
 // commit is like end, but the caller decides whether the reply is dropped.
 func (o *output) commit(b []byte, start int, mute bool) {
@@ -70,7 +70,7 @@ func (o *output) commit(b []byte, start int, mute bool) {
 
 // endHeld is end for a reply that must wait for this batch's replication barrier.
 func (o *output) endHeld(b []byte, start int) {
-	if o.s.mode != command.ReplyOn {
+	if o.s.replyMode != command.ReplyOn {
 		o.end(b, start)
 		return
 	}

@@ -73,7 +73,7 @@ func (pc *parkedCommand) retry() {
 	if row := s.mgr.req.Lookup(args); row != nil && row.Has(command.Blocking) && pc.Deadline != 0 {
 		args, raw = s.mgr.router.WithTimeLeft(row, args, raw, pc.Since)
 	}
-	mode := s.mode
+	mode := s.replyMode
 	if why := s.try(s.mgr.shared.Table.Lookup(args), args, raw); why != wait.None {
 		pc.park(nil, why)
 		return
@@ -128,7 +128,7 @@ func (mgr *Manager) ExpireParked(now time.Duration) {
 	for _, s := range mgr.waiting(wait.Unavailable) {
 		if s.parked.Why == wait.Unavailable && mgr.router.Overdue(s.txn.effectiveRequest(s.parked.raw), nil, 0, &s.parked.Deadline, now) {
 			s.parked.refuse(s.parked.raw)
-			s.afterCommand(s.mode)
+			s.afterCommand(s.replyMode)
 			s.parked.unpark()
 		}
 	}

@@ -19,6 +19,7 @@ func (mgr *Manager) SetPause(what command.Pause) {
 		return
 	}
 	mgr.pause = what
+	mgr.modes.set(modePaused, what != command.NoPause)
 	for _, s := range mgr.waiting(wait.Paused) {
 		s.parked.retry()
 	}

@@ -35,15 +35,15 @@ type follower struct {
 
 // mayStartGroup reports whether the commands after r can bypass the session's per-command processing.
 func (s *Session) mayStartGroup(r *request.Request) bool {
-	mgr := s.mgr
-	if s.txn.multi != nil && !r.Row.IsTransaction() { // the client watches keys for the next EXEC
+	mgr, handled := s.mgr, groupModes
+	if r.Row.IsTransaction() {
+		handled = execGroupModes
+	}
+	if !s.mayShortcut(handled) || s.long.value != nil {
 		return false
 	}
 	// When out of memory, MULTI must reject each write as it is queued. A group would bypass that check.
-	if mgr.view.Settings.MaxMemory > 0 && mgr.exec.Ctx.OutOfMemory() {
-		return false
-	}
-	return s.mode == command.ReplyOn && s.subs.state == nil && s.long.value == nil && !s.hangup.seen() && mgr.pause == command.NoPause && !mgr.monitored()
+	return mgr.view.Settings.MaxMemory <= 0 || !mgr.exec.Ctx.OutOfMemory()
 }
 
 // GroupPipeline replaces r with a pipelined group of at most maxBytes, if the next commands can follow it.

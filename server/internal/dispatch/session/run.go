@@ -29,7 +29,7 @@ func (s *Session) run() {
 			raw := s.rd.Skip(d.Size)
 			exec.StartAt(ended)
 			exec.Ctx.Hint = &d.Hint
-			s.conclude(s.trySimple(d, raw), raw, s.mode)
+			s.conclude(s.trySimple(d, raw), raw, s.replyMode)
 		} else {
 			row, args, raw := r.consume(d)
 			if args == nil || r.late && r.withdraw(args, raw) {
@@ -60,16 +60,12 @@ func (s *Session) run() {
 type runState struct {
 	s     *Session
 	late  bool // the client may have hung up
-	plain bool // the session and its node are in none of the modes that Session.try checks for
+	plain bool // simple commands may take Session.trySimple
 }
 
-// checkModes sets r.plain. No [executor.Decoded.Simple] command changes a mode. A monitor that starts on another loop
+// checkModes sets r.plain. No [executor.Decoded.Simple] command begins a mode. A monitor that starts on another loop
 // during the run may miss its commands, which arrived earlier.
-func (r *runState) checkModes() {
-	s, mgr := r.s, r.s.mgr
-	r.plain = !r.late && s.subs.state == nil && s.subs.fence == 0 && !s.txn.inMulti() && s.flags&flagReadOnly == 0 &&
-		mgr.upgraded && mgr.pause == command.NoPause && !mgr.monitored()
-}
+func (r *runState) checkModes() { r.plain = !r.late && r.s.mayShortcut(simpleModes) }
 
 // consume takes the next request from the input, and parses it unless d has it. args is nil if the request is
 // incomplete or malformed, and row for an unknown command.
@@ -109,9 +105,10 @@ func (r *runState) withdraw(args [][]byte, raw []byte) bool {
 	return r.late
 }
 
-// exec runs one command, or parks the session with it. row is nil for an unknown command.
+// exec runs one command without a shortcut, or parks the session with it. row is nil for an unknown command.
 func (s *Session) exec(row *command.Row, args [][]byte, raw []byte) {
-	mode := s.mode
+	mode := s.replyMode
+	s.mgr.tried++
 	s.conclude(s.try(row, args, raw), raw, mode)
 }
 
@@ -129,10 +126,10 @@ func (s *Session) conclude(why wait.Reason, raw []byte, mode command.ReplyMode) 
 
 // afterCommand resets per-command state, such as CLIENT REPLY SKIP. mode is the reply mode that the command began in.
 func (s *Session) afterCommand(mode command.ReplyMode) {
-	if mode == command.ReplySkip && !s.modeSet {
-		s.mode = command.ReplyOn
+	if mode == command.ReplySkip && !s.replyModeSet {
+		s.replyMode = command.ReplyOn
 	}
-	s.modeSet, s.monitor.shown = false, false
+	s.replyModeSet, s.monitor.shown = false, false
 	if s.serial { // the command may block, so earlier replies must not wait for it
 		s.c.Cork(false)
 	}

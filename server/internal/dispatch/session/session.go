@@ -1,5 +1,6 @@
 // Package session handles the connections of clients, and those on which other nodes forward requests. It never blocks
-// the event loop. Start reading at [Session.Data], Session.run and Session.try.
+// the event loop. Start reading at [Session.Data], Session.run and Session.try. Some commands bypass
+// try, under the rules in modes.go.
 //
 // A [Session] dispatches a client's commands one at a time, and sends the replies in request order, even if they arrive
 // out of order (replyring.go). A command that cannot run yet is parked (park.go), and later ones stay in the input
@@ -39,18 +40,18 @@ type Session struct {
 	hangup  hangup
 	unauth  *unauthClient // nil once authenticated
 
-	id      uint64
-	caller  command.Caller
-	mode    command.ReplyMode
-	modeSet bool // the current command has set mode
-	authed  bool
-	closed  bool
-	closing bool // no further command is read: QUIT, or a protocol error
-	serial  bool // the next command waits for all pending replies
-	queued  bool // in Manager.ready
-	flags   sessionFlags
-	waitTag uint32     // tag of the last command that blocked
-	wrote   slotGroups // slots written, for WAIT
+	id           uint64
+	caller       command.Caller
+	replyMode    command.ReplyMode
+	replyModeSet bool // the current command has set replyMode
+	authed       bool
+	closed       bool
+	closing      bool // no further command is read: QUIT, or a protocol error
+	serial       bool // the next command waits for all pending replies
+	queued       bool // in Manager.ready
+	flags        sessionFlags
+	waitTag      uint32     // tag of the last command that blocked
+	wrote        slotGroups // slots written, for WAIT
 
 	unrestricted bool  // authenticated as a user who may do everything, so admit can be skipped
 	ungrouped    uint8 // scripts that must still run alone after a declined pipelined group
@@ -166,7 +167,7 @@ func (s *Session) ReserveReply() uint32 {
 		s.out.inFlight.Reset(s.mgr.view.Map.Epoch)
 	}
 	pos := s.out.push()
-	s.out.at(pos).mute = s.mode != command.ReplyOn
+	s.out.at(pos).mute = s.replyMode != command.ReplyOn
 	return pos
 }
 

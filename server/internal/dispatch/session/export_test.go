@@ -1,0 +1,40 @@
+package session
+
+import "time"
+
+// Private names for the tests of package session_test. Those tests cannot be in this package, because nodetest imports
+// it. All methods must be called on the event loop.
+
+type ModeSet = modeSet
+
+const (
+	AllModes       = allModes
+	SimpleModes    = simpleModes
+	LongValueModes = longValueModes
+	LongReadModes  = longReadModes
+	GroupModes     = groupModes
+	ExecGroupModes = execGroupModes
+)
+
+func (s *Session) Modes() ModeSet { return s.modes() }
+
+// SetUnknownMode turns a mode on or off that no shortcut declares.
+func (mgr *Manager) SetUnknownMode(on bool) { mgr.modes.set(allModes+1, on) }
+
+func (mgr *Manager) Tried() int { return mgr.tried }
+
+// Idle reports whether all input has run and is answered.
+func (s *Session) Idle() bool { return !s.blocked() && s.out.empty() && s.inputBytes() == 0 }
+
+// HalfClose marks the client as one that has stopped sending, but is known to read.
+func (s *Session) HalfClose() { s.hangup.shut, s.hangup.stillReads = true, true }
+
+// RaiseFence puts the session behind a fence that does not expire.
+func (s *Session) RaiseFence() {
+	s.subs.fence = s.mgr.shared.fences.raise(s.c.RemoteIP(), s.mgr.loop.Mono()+24*time.Hour)
+}
+
+func (s *Session) LowerFence() {
+	s.mgr.shared.fences.lower(s.c.RemoteIP(), s.subs.fence)
+	s.mgr.req.Wake = true
+}

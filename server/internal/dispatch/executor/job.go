@@ -93,7 +93,7 @@ func (e *Executor) dispatchAgain(r *request.Request, p *command.Prepared) {
 	}
 	outer := e.Ctx.Prepared // dispatching a write may first restart a read
 	e.Ctx.Prepared = p
-	v := e.router.Dispatch(r)
+	v, _ := e.router.Dispatch(r)
 	if e.Ctx.Prepared = outer; v != request.Finished {
 		if p != nil {
 			r.WastedOffloads++ // the retry recomputes the result

@@ -112,7 +112,7 @@ type Request struct {
 	Epoch          uint64        // the forwarding node's cluster map epoch; 0 for a local client
 	Sink           ReplySink
 	Tag            uint32
-	Slots          []uint16 // the keys' slots, set by dispatch; the reply waits for their replicas
+	Slots          []uint16 // the keys' slots, valid until the next dispatch; the reply waits for their replicas
 
 	ID      command.RequestID // deduplication ID of a forwarded write
 	OwnsRaw bool              // Raw is private and immutable, so it need not be copied

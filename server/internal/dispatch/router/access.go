@@ -9,14 +9,8 @@ import (
 // missed a change of the cluster's users.
 func (rt *Router) AwaitsUsers() bool { return rt.view.Settings.ClusterUsers && rt.AwaitsLease() }
 
-// AwaitsLease reports whether the node has no lease. If so, it records when the outage began, for HoldUntil.
-func (rt *Router) AwaitsLease() bool {
-	if rt.view.Leased {
-		return false
-	}
-	rt.downSince = rt.view.LeaseLostAt
-	return true
-}
+// AwaitsLease reports whether the node has no lease. That outage began at View.LeaseLostAt.
+func (rt *Router) AwaitsLease() bool { return !rt.view.Leased }
 
 // waitsForUsers reports whether r must not even begin on a node without a lease. Once it is split, or waits for the
 // leader on a worker, nothing checks its rights again.

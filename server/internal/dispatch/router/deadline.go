@@ -99,7 +99,7 @@ func (rt *Router) ExpireHeld(now time.Duration) {
 // allServed reports whether every slot is served by this node or by a connected peer.
 func (rt *Router) allServed(slots iter.Seq[uint16]) bool {
 	for slot := range slots {
-		if !rt.view.Local(slot) && rt.LinkTo(slot) == nil {
+		if !rt.view.Local(slot) && !rt.hasLink(slot) {
 			return false
 		}
 	}

@@ -32,27 +32,27 @@ func (rt *Router) mayBeOvertaken(r *request.Request) bool {
 	case client:
 		return r.Deadline != 0 // r was held, so its session has moved on
 	case request.Peer:
-		return r.Epoch != rt.view.Map.Epoch || rt.hasOnePrimary() && !rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots)
+		return r.Epoch != rt.view.Map.Epoch || rt.hasOnePrimary(r.Slots) && !rt.exec.NeedsTransaction(r.Row, r.Args, r.Slots)
 	}
 	return false
 }
 
 // mayOvertake reports whether the transaction r could overtake a command of its client that this node has relayed.
 func (rt *Router) mayOvertake(r *request.Request) bool {
-	return r.Hops > 0 && r.Epoch != rt.view.Map.Epoch && rt.proxy.HasRelayed(rt.slots, r.Hops)
+	return r.Hops > 0 && r.Epoch != rt.view.Map.Epoch && rt.proxy.HasRelayed(r.Slots, r.Hops)
 }
 
-func (rt *Router) hasOnePrimary() bool {
+func (rt *Router) hasOnePrimary(slots []uint16) bool {
 	of := &rt.view.Map.Slots
-	return !slices.ContainsFunc(rt.slots, func(slot uint16) bool { return of[slot].Primary != of[rt.slots[0]].Primary })
+	return !slices.ContainsFunc(slots, func(slot uint16) bool { return of[slot].Primary != of[slots[0]].Primary })
 }
 
-// beginExclusive makes later requests for rt.slots wait for r.
+// beginExclusive makes later requests for r.Slots wait for r.
 func (rt *Router) beginExclusive(r *request.Request) {
 	id := request.ID{Sink: r.Sink, Tag: r.Tag}
 	rt.endExclusive(id) // a peer may reuse a tag
-	rt.exclusive[id] = exclusiveSlots{slices.Clone(rt.slots), r.Hops}
-	rt.holdSlots(rt.slots, r.Hops)
+	rt.exclusive[id] = exclusiveSlots{slices.Clone(r.Slots), r.Hops}
+	rt.holdSlots(r.Slots, r.Hops)
 }
 
 // endExclusive releases the requests that are held behind id, and reports whether it was exclusive.

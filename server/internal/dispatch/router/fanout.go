@@ -1,6 +1,8 @@
 package router
 
 import (
+	"time"
+
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
@@ -53,23 +55,23 @@ func (rt *Router) groupByPrimary(cover *ring.SlotSet) (shares []share) {
 }
 
 // fanOut sends each primary its part of r. If r.Cover is set, r retries those slots for the gather in r.Sink.
-func (rt *Router) fanOut(r *request.Request) request.Verdict {
+func (rt *Router) fanOut(r *request.Request) (_ request.Verdict, downSince time.Duration) {
 	if r.Epoch > rt.view.Map.Epoch {
-		return request.MustHold
+		return request.MustHold, 0
 	}
 	var shares []share
 	if r.Cover == nil && isShardScoped(r) {
 		shares = rt.ownShare()
 	} else if shares = rt.sharesOf(r.Cover); shares == nil {
-		return request.MustHold
+		return request.MustHold, 0
 	}
 	for _, sh := range shares {
-		if v := rt.reachable(r, sh.node); v != request.Finished {
-			return v
+		if v, downSince := rt.reachable(r, sh.node); v != request.Finished {
+			return v, downSince
 		}
 	}
 	if r.Cover == nil && rt.rejectWrite(r, ring.EverySlot().All()) {
-		return request.Finished
+		return request.Finished, 0
 	}
 	var g *gather
 	var first, last uint32 // the tag of the first new part, and the highest tag in use
@@ -96,11 +98,11 @@ func (rt *Router) fanOut(r *request.Request) request.Verdict {
 		}
 		if sh.node != rt.view.Self {
 			rt.proxy.At(sh.node).Send(&part, 0)
-		} else if rt.runPart(&part) != request.Finished {
+		} else if v, _ := rt.runPart(&part); v != request.Finished {
 			rt.Hold(&part, rt.view.HoldDeadline())
 		}
 	}
-	return request.Finished
+	return request.Finished, 0
 }
 
 func (g *gather) HasOnePart() bool { return len(g.parts) == 1 }
@@ -140,34 +142,37 @@ func (g *gather) add(n int) {
 }
 
 // reachable returns Finished if node i can take a part of r now, and otherwise the reason to wait.
-func (rt *Router) reachable(r *request.Request, i ring.Index) request.Verdict {
+func (rt *Router) reachable(r *request.Request, i ring.Index) (_ request.Verdict, downSince time.Duration) {
 	if i == rt.view.Self {
 		if rt.AwaitsLease() {
-			return request.MustHold
+			return request.MustHold, rt.view.LeaseLostAt
 		}
-		return request.Finished
+		return request.Finished, 0
 	}
-	k := rt.usableLink(i)
+	k, downSince := rt.usableLink(i)
 	if k == nil {
-		return request.MustHold
+		return request.MustHold, downSince
 	}
 	if waitsForLink(r, k, 0) {
-		return request.LinkFull
+		return request.LinkFull, 0
 	}
-	return request.Finished
+	return request.Finished, 0
 }
 
 // runPart executes this node's own part of a cluster-wide command.
-func (rt *Router) runPart(r *request.Request) request.Verdict {
+func (rt *Router) runPart(r *request.Request) (_ request.Verdict, downSince time.Duration) {
+	if rt.AwaitsLease() {
+		return request.MustHold, rt.view.LeaseLostAt
+	}
 	// If all slots are locked, the part would skip them and be retried in a busy loop.
-	if rt.AwaitsLease() || r.Epoch > rt.view.Map.Epoch || !rt.view.Settled() || rt.exec.AllLocked(r.Cover) {
-		return request.MustHold
+	if r.Epoch > rt.view.Map.Epoch || !rt.view.Settled() || rt.exec.AllLocked(r.Cover) {
+		return request.MustHold, 0
 	}
 	if r.Row.IsSlow(r.Args) {
-		return rt.exec.RunSlow(r, 0)
+		return rt.exec.RunSlow(r, 0), 0
 	}
 	rt.exec.RunPart(r)
-	return request.Finished
+	return request.Finished, 0
 }
 
 // cutSkipped records the slots that a part has skipped, and returns its plain reply.

@@ -145,10 +145,10 @@ func (rt *Router) chooseAtomic(r *request.Request) bool {
 	return true
 }
 
-// split dispatches a request whose keys have several primaries or need a transaction. It uses rt.pos and rt.slots.
-func (rt *Router) split(r *request.Request) request.Verdict {
+// split dispatches a request whose keys have several primaries or need a transaction. pos has their indexes.
+func (rt *Router) split(r *request.Request, pos []int) (_ request.Verdict, downSince time.Duration) {
 	if rt.isMultiWait(r) {
-		return rt.startMultiWait(r)
+		return rt.startMultiWait(r, pos)
 	}
 	if r.Row.Split == command.NoSplit && rt.exec.Level() >= feature.Transactions {
 		return rt.runTransaction(r)
@@ -164,31 +164,30 @@ func (rt *Router) split(r *request.Request) request.Verdict {
 		return rt.rejectUnsupported(r, errOldNodes)
 	}
 	if rt.needsNewerMap(r) {
-		return request.MustHold
+		return request.MustHold, 0
 	}
-	if rt.rejectWrite(r, slices.Values(rt.slots)) {
-		return request.Finished
+	if rt.rejectWrite(r, slices.Values(r.Slots)) {
+		return request.Finished, 0
 	}
-	v := rt.allReachable(r, rt.slots)
+	v, downSince := rt.allReachable(r, r.Slots)
 	if v == request.Finished {
 		rt.scatter(r)
 	}
-	return v
+	return v, downSince
 }
 
 // allReachable returns Finished if the primaries of all slots can take r now, and otherwise the reason to wait.
-func (rt *Router) allReachable(r *request.Request, slots []uint16) request.Verdict {
+func (rt *Router) allReachable(r *request.Request, slots []uint16) (_ request.Verdict, downSince time.Duration) {
 	for _, slot := range slots {
 		primary := rt.view.Map.Slots[slot].Primary
 		if primary == ring.None || primary == rt.view.Self && !rt.view.Local(slot) {
-			rt.LinkTo(slot) // sets downSince
-			return request.MustHold
+			return request.MustHold, rt.outageStart(slot)
 		}
-		if v := rt.reachable(r, primary); v != request.Finished {
-			return v
+		if v, downSince := rt.reachable(r, primary); v != request.Finished {
+			return v, downSince
 		}
 	}
-	return request.Finished
+	return request.Finished, 0
 }
 
 // dedupsPerSlot reports whether r needs a deduplication record per slot. A retry may find it applied in only some
@@ -197,10 +196,10 @@ func dedupsPerSlot(r *request.Request) bool {
 	return r.ID.Origin != 0 && r.Row.Split == command.SplitKeys
 }
 
-// isSlotPart reports whether r is a sub-request of a split command whose keys (rt.slots) are all in one slot.
-func (rt *Router) isSlotPart(r *request.Request) bool {
+// isSlotPart reports whether r is a sub-request of a split command whose keys are all in one slot.
+func isSlotPart(r *request.Request) bool {
 	_, part := r.Sink.(*gather)
-	return part && !slices.ContainsFunc(rt.slots, func(slot uint16) bool { return slot != rt.slots[0] })
+	return part && !slices.ContainsFunc(r.Slots, func(slot uint16) bool { return slot != r.Slots[0] })
 }
 
 // splitScratch is reused for each split command.
@@ -223,11 +222,11 @@ func (rt *Router) scatter(r *request.Request) {
 	switch {
 	case row.Split == command.SplitGet:
 		row, name = rt.shared.Table.LookupName("get"), []byte("GET")
-		s.cut.ByKey(distinctKeys(s.src, rt.slots), rt.primary)
+		s.cut.ByKey(distinctKeys(s.src, r.Slots), rt.primary)
 	case dedupsPerSlot(r):
-		s.cut.ByNode(rt.slots, rt.primary, int(rt.view.Self))
+		s.cut.ByNode(r.Slots, rt.primary, int(rt.view.Self))
 	default:
-		s.cut.ByNode(rt.slots, rt.primary, planner.NoNode)
+		s.cut.ByNode(r.Slots, rt.primary, planner.NoNode)
 	}
 	g := rt.newGather(r, len(s.cut.Nodes))
 	if row.Join == command.JoinKeys {
@@ -241,7 +240,7 @@ func (rt *Router) scatter(r *request.Request) {
 		s.raw = resp.AppendCommand(s.raw[:0], s.args)
 		if sub.Args, sub.Raw = s.args, s.raw; ring.Index(node) != rt.view.Self {
 			rt.proxy.At(ring.Index(node)).Send(&sub, sub.Slots[0])
-		} else if rt.run(&sub, sub.Slots[0]) != request.Finished {
+		} else if v, _ := rt.run(&sub, sub.Slots[0]); v != request.Finished {
 			rt.Hold(&sub, rt.view.HoldDeadline())
 		}
 		clear(s.args)

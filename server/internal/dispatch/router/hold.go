@@ -37,9 +37,9 @@ type heldRequest struct {
 	slots  []uint16        // the keys' slots; later requests for these slots wait behind this one
 }
 
-// HoldExpired reports whether the outage that stopped the last request is older than --hold, so that it fails at once.
-func (rt *Router) HoldExpired() bool {
-	return rt.downSince > 0 && rt.loop.Mono() >= rt.downSince+rt.view.Settings.Hold
+// HoldExpired reports whether the outage that stops a request is older than --hold, so that it fails at once.
+func (rt *Router) HoldExpired(downSince time.Duration) bool {
+	return downSince > 0 && rt.loop.Mono() >= downSince+rt.view.Settings.Hold
 }
 
 // mayHold reports whether a request of n bytes can be kept within MaxHeldBytes.
@@ -71,7 +71,7 @@ func (rt *Router) Hold(r *request.Request, deadline time.Duration) {
 
 // DispatchOrHold routes a request that no session can park.
 func (rt *Router) DispatchOrHold(r request.Request) {
-	if rt.Dispatch(&r) != request.Finished {
+	if v, _ := rt.Dispatch(&r); v != request.Finished {
 		rt.Hold(&r, rt.view.HoldDeadline())
 	}
 }
@@ -116,11 +116,7 @@ func (rt *Router) releaseSlots(slots []uint16, hops uint8) {
 // HeldBefore reports whether an earlier request with that slot and hop count is held, or is in flight on another
 // path. A new request must then wait too, or it could overtake one of the same client.
 func (rt *Router) HeldBefore(slot uint16, hops uint8) bool {
-	if (len(rt.heldSlots) == 0 || rt.heldSlots[request.OrderKey{Slot: slot, Hops: hops}] == 0) && !rt.proxy.MayOvertakeRelayed(slot, hops) {
-		return false
-	}
-	rt.downSince = 0
-	return true
+	return len(rt.heldSlots) > 0 && rt.heldSlots[request.OrderKey{Slot: slot, Hops: hops}] != 0 || rt.proxy.MayOvertakeRelayed(slot, hops)
 }
 
 // HoldStats summarizes the held requests of an event loop.
@@ -142,11 +138,11 @@ func (rt *Router) HoldStats() HoldStats {
 // Held returns how many requests are held.
 func (rt *Router) Held() int { return rt.req.Queue.Len(wait.Resent, wait.Held) }
 
-// HoldUntil returns the deadline for the request that just failed to dispatch: --hold after its outage began. So a
+// HoldUntil returns the deadline for a request that could not be dispatched: --hold after its outage began. So a
 // cluster that has been down for long fails requests immediately.
-func (rt *Router) HoldUntil() time.Duration {
+func (rt *Router) HoldUntil(downSince time.Duration) time.Duration {
 	now := rt.loop.Mono()
-	return min(now, cmp.Or(rt.downSince, now)) + rt.view.Settings.Hold
+	return min(now, cmp.Or(downSince, now)) + rt.view.Settings.Hold
 }
 
 // RetryHeld retries the held requests in arrival order. If one is split, its held parts inherit its position.
@@ -208,7 +204,7 @@ func (rt *Router) dispatchHeld(r *request.Request, h *heldRequest) bool {
 	if rt.rejectRevoked(r) {
 		return true
 	}
-	v := rt.Dispatch(r)
+	v, _ := rt.Dispatch(r)
 	if v == request.LinkFull {
 		h.Deadline = max(h.Deadline, rt.loop.Mono()+max(rt.view.Settings.Hold, scriptGrace))
 	}
@@ -261,7 +257,7 @@ func (rt *Router) anyLocked(slots iter.Seq[uint16]) bool {
 // hasPrimary is like allServed, but also accepts slots that this node is handing off or is about to serve.
 func (rt *Router) hasPrimary(slots []uint16) bool {
 	return !slices.ContainsFunc(slots, func(slot uint16) bool {
-		return (!rt.view.Leased || rt.view.Map.Slots[slot].Primary != rt.view.Self) && rt.LinkTo(slot) == nil
+		return (!rt.view.Leased || rt.view.Map.Slots[slot].Primary != rt.view.Self) && !rt.hasLink(slot)
 	})
 }
 

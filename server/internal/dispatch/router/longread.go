@@ -88,7 +88,7 @@ func (l *longRead) send() {
 		sub := request.Request{Row: l.r.Row, Raw: p.raw.B, OwnsRaw: true, Caller: l.r.Caller, Sink: l, Tag: uint32(i)}
 		if rt.view.Local(p.slot) {
 			rt.exec.RunLongRead(&sub)
-		} else if k := rt.LinkTo(p.slot); k != nil && !k.Full(len(sub.Raw)) {
+		} else if k, _ := rt.LinkTo(p.slot); k != nil && !k.Full(len(sub.Raw)) {
 			k.Send(&sub, p.slot)
 		} else {
 			rt.exec.RunInline(&sub)

@@ -15,7 +15,6 @@ func (rt *Router) WaitsForCapacity(row *command.Row, n int) bool {
 	} else if limit <= 0 || !row.Has(command.DenyOOM) || !rt.shared.Memory.MustWait(limit, int64(n)) {
 		return false
 	}
-	rt.downSince = 0
 	return true
 }
 

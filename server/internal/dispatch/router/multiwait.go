@@ -47,39 +47,39 @@ func (rt *Router) isMultiWait(r *request.Request) bool {
 }
 
 // startMultiWait starts a multiWait, or returns a peer's request so that the client's node does.
-func (rt *Router) startMultiWait(r *request.Request) request.Verdict {
+func (rt *Router) startMultiWait(r *request.Request, pos []int) (_ request.Verdict, downSince time.Duration) {
 	if r.Epoch > rt.view.Map.Epoch {
-		return request.MustHold
+		return request.MustHold, 0
 	}
 	if peer, ok := r.Sink.(request.Peer); ok {
 		peer.Moved(r.Tag, r.Raw)
-		return request.Finished
+		return request.Finished, 0
 	}
-	if len(rt.slots) > MaxWaitKeys && !r.ID.Retry { // a retry may have been served on a single primary
+	if len(r.Slots) > MaxWaitKeys && !r.ID.Retry { // a retry may have been served on a single primary
 		request.Fail(r.Sink, r.Tag, errTooManyWaitKeys)
-		return request.Finished
+		return request.Finished, 0
 	}
-	if v := rt.allReachable(r, rt.slots); v != request.Finished {
-		return v
+	if v, downSince := rt.allReachable(r, r.Slots); v != request.Finished {
+		return v, downSince
 	}
-	if rt.rejectWrite(r, slices.Values(rt.slots)) {
-		return request.Finished
+	if rt.rejectWrite(r, slices.Values(r.Slots)) {
+		return request.Finished, 0
 	}
 	s := &multiWait{
 		Wait:   request.Wait{ID: request.ID{Sink: r.Sink, Tag: r.Tag}, Caller: r.Caller, HasTimeout: r.Row.HasTimeout(r.Args)},
 		router: rt, row: r.Row, args: command.CloneArgs(r.Args),
 	}
-	key, typ, due := rt.pos[0], store.TypeStream, time.Duration(0)
+	key, typ, due := pos[0], store.TypeStream, time.Duration(0)
 	if r.Row.NonBlocking == "" {
-		s.strategy = newMultiRead(s, rt.pos)
+		s.strategy = newMultiRead(s, pos)
 	} else {
 		wait, errReply := rt.exec.WaitsFor(r)
 		if errReply != nil {
 			r.Sink.Complete(r.Tag, errReply)
-			return request.Finished
+			return request.Finished, 0
 		}
-		if c, ok := r.Sink.(client); ok && len(rt.slots) > len(wait.Keys) && !c.MayBeginTxn(r.Tag, rt.slots) {
-			return request.MustDrain // moving the element to its destination takes a transaction
+		if c, ok := r.Sink.(client); ok && len(r.Slots) > len(wait.Keys) && !c.MayBeginTxn(r.Tag, r.Slots) {
+			return request.MustDrain, 0 // moving the element to its destination takes a transaction
 		}
 		due = request.TimeoutAt(clock.Mono(), wait.Millis)
 		typ, s.strategy = wait.Type, newMultiPop(s, &wait)
@@ -95,7 +95,7 @@ func (rt *Router) startMultiWait(r *request.Request) request.Verdict {
 	} else {
 		s.strategy.begin()
 	}
-	return request.Finished
+	return request.Finished, 0
 }
 
 // send dispatches a request on the client's behalf, or holds it.

@@ -10,11 +10,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
 
-// groupPipeline lets the session extend r to a pipelined group. It uses rt.slots.
+// groupPipeline lets the session extend r to a pipelined group.
 func (rt *Router) groupPipeline(r *request.Request) {
-	if c, ok := r.Sink.(client); ok && r.MayGroup && len(rt.slots) <= driver.MaxGroupSlots && rt.gainsFromGroup(r) {
+	if c, ok := r.Sink.(client); ok && r.MayGroup && len(r.Slots) <= driver.MaxGroupSlots && rt.gainsFromGroup(r) {
 		led := *r // passing r itself to an interface would make every request escape to the heap
-		c.GroupPipeline(&led, rt.slots, driver.MaxGroupRequest)
+		c.GroupPipeline(&led, r.Slots, driver.MaxGroupRequest)
 		*r = led
 	}
 }
@@ -22,18 +22,18 @@ func (rt *Router) groupPipeline(r *request.Request) {
 // gainsFromGroup reports whether r is a cross-node script, or another write that qualifies for a local group commit.
 func (rt *Router) gainsFromGroup(r *request.Request) bool {
 	if r.Row.IsGroupableScript() {
-		return rt.exec.Level() >= feature.OneRound && !rt.hasOnePrimary()
+		return rt.exec.Level() >= feature.OneRound && !rt.hasOnePrimary(r.Slots)
 	}
-	return rt.exec.Level() >= feature.PipelinedGroups && rt.hasOnePrimary() && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots)
+	return rt.exec.Level() >= feature.PipelinedGroups && rt.hasOnePrimary(r.Slots) && rt.exec.NeedsTransaction(r.Row, r.Args, r.Slots)
 }
 
 // groupWork returns the work for a pipelined group that cannot join a local group commit.
 func (rt *Router) groupWork(r *request.Request) txn.Work {
 	calls := rt.shared.Table.GroupedScripts(r.Row, r.Args)
 	if r.ID.Retry || calls == nil || !calls[0].Row.ScriptReady(rt.exec.Ctx.Scripts, calls[0].Args, r.HeldAt, rt.view.LeaseLostAt) {
-		return rt.decline(command.EmptyGroupReply)
+		return decline(r, command.EmptyGroupReply)
 	}
-	return rt.shared.LongScripts.NewGroup(calls, rt.stepCaller(r), rt.exec.WriteGuard(), slices.Clone(rt.slots))
+	return rt.shared.LongScripts.NewGroup(calls, rt.stepCaller(r), rt.exec.WriteGuard(), slices.Clone(r.Slots))
 }
 
 // declinedWork stands in for a retried request that must not run now. If the request already ran, deduplication returns
@@ -44,8 +44,8 @@ type declinedWork struct {
 	started bool
 }
 
-func (rt *Router) decline(reply []byte) txn.Work {
-	return &declinedWork{slots: slices.Clone(rt.slots), reply: reply}
+func decline(r *request.Request, reply []byte) txn.Work {
+	return &declinedWork{slots: slices.Clone(r.Slots), reply: reply}
 }
 
 func (w *declinedWork) Slots() []uint16 { return w.slots }

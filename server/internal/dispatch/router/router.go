@@ -86,7 +86,6 @@ type Router struct {
 	retrying  bool                               // RetryHeld is running
 	missed    []missedCancel
 	exclusive exclusiveSet
-	downSince time.Duration // start of the outage that stopped the last request; 0 = now
 	busyAt    time.Duration // monotonic: when a request last got BUSY
 
 	journalFullAt time.Duration // monotonic: when a write last had to wait for the disk
@@ -94,70 +93,80 @@ type Router struct {
 	shares    []share   // cache of sharesOf(nil)
 	sharesMap *ring.Map // the map that shares was computed from, or nil
 
-	parts splitScratch
-	slots []uint16 // scratch: the slots of the current request's keys
-	pos   []int    // scratch: the indexes of the current request's keys in Args
+	parts   splitScratch
+	slotBuf []uint16 // backs Request.Slots until the next dispatch
+	posBuf  []int    // likewise, for the indexes of the keys in Request.Args
 }
 
 // LinkTo returns the link to the primary of slot. If it is unusable or there is no remote primary, it returns nil and
-// records when the outage began, for HoldUntil.
-func (rt *Router) LinkTo(slot uint16) *proxy.Link {
-	rt.downSince = 0
-	to := rt.view.RemotePrimary(slot)
-	if to < 0 {
-		if !rt.view.Leased {
-			rt.downSince = rt.view.LeaseLostAt
-		}
-		return nil
+// the start of the outage, as Dispatch does.
+func (rt *Router) LinkTo(slot uint16) (_ *proxy.Link, downSince time.Duration) {
+	switch to := rt.view.RemotePrimary(slot); {
+	case to >= 0:
+		return rt.usableLink(ring.Index(to))
+	case !rt.view.Leased:
+		return nil, rt.view.LeaseLostAt
 	}
-	return rt.usableLink(ring.Index(to))
+	return nil, 0
 }
 
-// usableLink returns the link to node i if requests may be forwarded on it. Otherwise it returns nil and records when
-// the outage began.
+// hasLink reports whether requests for slot can be forwarded.
+func (rt *Router) hasLink(slot uint16) bool {
+	k, _ := rt.LinkTo(slot)
+	return k != nil
+}
+
+// outageStart returns since when a slot that this node does not serve has been unreachable, or 0 for now.
+func (rt *Router) outageStart(slot uint16) time.Duration {
+	_, downSince := rt.LinkTo(slot)
+	return downSince
+}
+
+// usableLink returns the link to node i if requests may be forwarded on it. Otherwise it returns nil and the start of
+// the outage.
 //
 // A member that has lost its lease forwards nothing: only a leader declares a hung peer down, so the request could wait
 // without limit. A starting or removed node still forwards, because its lack of a lease is no sign of a lost quorum,
 // unless its users may be out of date.
-func (rt *Router) usableLink(i ring.Index) *proxy.Link {
+func (rt *Router) usableLink(i ring.Index) (_ *proxy.Link, downSince time.Duration) {
 	if v := rt.view; !v.Leased && (v.LeaseLostAt > 0 && v.Self != ring.None || v.Settings.ClusterUsers) {
-		rt.downSince = v.LeaseLostAt
-		return nil
+		return nil, v.LeaseLostAt
 	}
 	k := rt.proxy.At(i)
 	if k.Down() {
-		rt.downSince = k.DownSince()
-		return nil
+		return nil, k.DownSince()
 	}
-	return k
+	return k, 0
 }
 
 // Dispatch routes r. If it returns Finished, r.Sink is completed exactly once. Otherwise r had no effect, and the
 // caller must retry it.
-func (rt *Router) Dispatch(r *request.Request) request.Verdict {
-	v := rt.dispatch(r)
+//
+// With MustHold, downSince is the monotonic time at which the outage that stops r began, for HoldUntil and HoldExpired.
+// It is 0 if the obstacle counts as new, as a slot lock does, so that r may wait for the full --hold.
+func (rt *Router) Dispatch(r *request.Request) (_ request.Verdict, downSince time.Duration) {
+	v, downSince := rt.dispatch(r)
 	if v == request.Finished && !r.Sent { // no other component took over the write ID, so release it
 		rt.proxy.Finish(r.Sink, r.Tag, r.ID, nil)
 	}
-	return v
+	return v, downSince
 }
 
-func (rt *Router) dispatch(r *request.Request) request.Verdict {
+func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince time.Duration) {
 	r.Slots = nil
 	rt.exec.FinishEarlierReads(r)
-	rt.downSince = 0
 	switch {
 	case r.Row == nil || !r.Row.ArityOK(len(r.Args)):
 		request.Fail(r.Sink, r.Tag, rt.shared.Table.CheckError(r.Args))
-		return request.Finished
+		return request.Finished, 0
 	case !rt.view.Leased && rt.waitsForUsers(r):
-		return request.MustHold
+		return request.MustHold, rt.view.LeaseLostAt
 	case r.Row.AtomicVariant() != nil && !rt.chooseAtomic(r):
-		return request.MustHold
+		return request.MustHold, rt.view.LeaseLostAt
 	case r.Part:
 		return rt.runPart(r)
 	case r.Row.IsLongRead(r.Args) && rt.StartLongRead(r):
-		return request.Finished
+		return request.Finished, 0
 	case r.Row.Route == command.AllPrimaries:
 		if c, ok := r.Sink.(client); ok && r.Row.Has(command.Write) {
 			c.WroteAny()
@@ -169,105 +178,104 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 		}
 		return rt.run(r, 0)
 	case r.Row.Route == command.Local:
-		return rt.exec.RunSlow(r, 0)
+		return rt.exec.RunSlow(r, 0), 0
 	}
-	pos, err := r.Row.KeyPositions(r.Args, rt.pos[:0])
-	rt.pos = pos
+	pos, err := r.Row.KeyPositions(r.Args, rt.posBuf[:0])
+	rt.posBuf = pos
 	if err != nil {
 		request.Fail(r.Sink, r.Tag, err.Error())
-		return request.Finished
+		return request.Finished, 0
 	}
+	routed := pos
 	if r.Row.AllSlots() {
-		pos = nil // its keys do not say where it runs
+		routed = nil // its keys do not say where it runs
 	}
 	var writer client // the session tracks the slots that it writes to
 	if r.Row.Has(command.Write) && !r.Row.IsReadOnly(r.Args) {
 		writer, _ = r.Sink.(client)
 	}
-	rt.slots = rt.slots[:0]
-	one := true
-	for _, i := range pos {
+	slots, one := rt.slotBuf[:0], true
+	for _, i := range routed {
 		slot := ring.SlotOf(r.Args[i])
 		if rt.HeldBefore(slot, r.Hops) {
-			return request.MustHold
+			return request.MustHold, 0
 		}
-		rt.slots = append(rt.slots, slot)
+		slots = append(slots, slot)
 		if writer != nil {
 			writer.Wrote(r.Tag, slot)
 		}
-		one = one && rt.view.Map.Slots[slot].Primary == rt.view.Map.Slots[rt.slots[0]].Primary
+		one = one && rt.view.Map.Slots[slot].Primary == rt.view.Map.Slots[slots[0]].Primary
 	}
-	r.Slots = rt.slots
-	forwarded := len(pos) > 0 && one && rt.view.Map.Slots[rt.slots[0]].Primary != rt.view.Self
+	r.Slots, rt.slotBuf = slots, slots
+	forwarded := len(slots) > 0 && one && rt.view.Map.Slots[r.Slots[0]].Primary != rt.view.Self
 	switch {
 	case !forwarded && rt.mayHold(len(r.Raw)) && rt.WaitsForCapacity(r.Row, len(r.Raw)):
-		return request.MustHold // instead of failing with OOM, or overflowing the journal
+		return request.MustHold, 0 // instead of failing with OOM, or overflowing the journal
 	case r.Row.AllSlots():
-		return rt.withAllSlots(r)
-	case len(pos) == 0:
+		return rt.withAllSlots(r, pos)
+	case len(slots) == 0:
 		if !rt.ready(r) {
-			return request.MustHold
+			return request.MustHold, 0
 		}
 		return rt.run(r, 0)
-	case !one || len(pos) > 1 && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots):
-		return rt.split(r)
+	case !one || len(slots) > 1 && rt.exec.NeedsTransaction(r.Row, r.Args, r.Slots):
+		return rt.split(r, pos)
 	case rt.exec.Level() >= feature.Transactions && rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf):
 		return rt.runTransaction(r)
 	case forwarded:
-		return rt.toPrimary(r, rt.slots[0])
+		return rt.toPrimary(r, r.Slots[0])
 	}
-	for _, slot := range rt.slots {
+	for _, slot := range r.Slots {
 		if !rt.view.Local(slot) {
-			rt.LinkTo(slot) // sets downSince
-			return request.MustHold
+			return request.MustHold, rt.outageStart(slot)
 		}
 	}
-	if dedupsPerSlot(r) && len(rt.slots) > 1 && !rt.isSlotPart(r) {
-		if !rt.rejectWrite(r, slices.Values(rt.slots)) {
+	if dedupsPerSlot(r) && len(r.Slots) > 1 && !isSlotPart(r) {
+		if !rt.rejectWrite(r, slices.Values(r.Slots)) {
 			rt.scatter(r) // one local part per slot
 		}
-		return request.Finished
+		return request.Finished, 0
 	}
-	return rt.toPrimary(r, rt.slots[0])
+	return rt.toPrimary(r, r.Slots[0])
 }
 
 // toPrimary runs r on the primary of slot, which has all its keys.
-func (rt *Router) toPrimary(r *request.Request, slot uint16) request.Verdict {
+func (rt *Router) toPrimary(r *request.Request, slot uint16) (_ request.Verdict, downSince time.Duration) {
 	if rt.view.Local(slot) {
 		if r.Row.IsSlow(r.Args) {
-			return rt.exec.RunSlow(r, slot)
+			return rt.exec.RunSlow(r, slot), 0
 		}
 		if !rt.ready(r) {
-			return request.MustHold
+			return request.MustHold, 0
 		}
 		return rt.run(r, slot)
 	}
 	if rt.needsNewerMap(r) {
 		if peer, ok := r.Sink.(request.Peer); ok && r.Epoch <= rt.view.Map.Epoch && r.Row.MayBlock(r.Args) {
 			peer.Moved(r.Tag, r.Raw) // the peer reroutes it, so that it blocks one hop from its client
-			return request.Finished
+			return request.Finished, 0
 		}
-		return request.MustHold // a newer cluster map is about to arrive
+		return request.MustHold, 0 // a newer cluster map is about to arrive
 	}
-	k := rt.LinkTo(slot)
+	k, downSince := rt.LinkTo(slot)
 	switch {
 	case r.Row.IsInternal() && rt.exec.Level() < feature.ForwardedMulti:
 		return rt.rejectUnsupported(r, errOldNodes)
 	case r.Row.RunsScript() && rt.exec.Level() < feature.Scripts:
 		return rt.rejectUnsupported(r, errOldScripts)
 	case k == nil:
-		return request.MustHold
+		return request.MustHold, downSince
 	case waitsForLink(r, k, len(r.Raw)):
-		return request.LinkFull
+		return request.LinkFull, 0
 	case r.Row.MayBlock(r.Args) && k.BlockingFull():
 		request.Fail(r.Sink, r.Tag, command.ErrTooManyBlocked)
-		return request.Finished
+		return request.Finished, 0
 	}
 	if r.Row.Has(command.MovableKeys) {
 		rt.cacheScripts(r)
 	}
 	k.Send(r, slot)
-	return request.Finished
+	return request.Finished, 0
 }
 
 // waitsForLink reports whether a request of size bytes must wait for capacity on a link.
@@ -279,27 +287,24 @@ func waitsForLink(r *request.Request, k *proxy.Link, size int) bool {
 }
 
 // run runs r on this node. It returns MustHold while a transaction has locked one of its slots.
-func (rt *Router) run(r *request.Request, slot uint16) request.Verdict {
+func (rt *Router) run(r *request.Request, slot uint16) (_ request.Verdict, downSince time.Duration) {
 	v := rt.exec.RunNow(r, slot)
 	if v == request.NeedsTransaction {
 		return rt.runLongScript(r)
 	}
-	return v
+	return v, 0
 }
-
-// ResetDownSince gives the last request the full --hold, because what stopped it has only just begun.
-func (rt *Router) ResetDownSince() { rt.downSince = 0 }
 
 const errOldNodes = "ERR cross-node transactions are unavailable until all nodes are upgraded"
 
 // rejectUnsupported fails a request that older nodes may not understand. Without a lease it holds the request instead,
 // because a starting node is sure to know the protocol level only once it has one.
-func (rt *Router) rejectUnsupported(r *request.Request, text string) request.Verdict {
+func (rt *Router) rejectUnsupported(r *request.Request, text string) (_ request.Verdict, downSince time.Duration) {
 	if rt.AwaitsLease() {
-		return request.MustHold
+		return request.MustHold, rt.view.LeaseLostAt
 	}
 	request.Fail(r.Sink, r.Tag, text)
-	return request.Finished
+	return request.Finished, 0
 }
 
 // needsNewerMap reports whether a peer's request must wait before it is relayed: for a cluster map as new as the

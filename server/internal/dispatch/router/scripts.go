@@ -2,6 +2,7 @@ package router
 
 import (
 	"hash/maphash"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
@@ -59,13 +60,13 @@ func (rt *Router) allScripts(r *request.Request, is func(*command.Row, [][]byte)
 }
 
 // runLongScript runs a script as a transaction, off the event loop.
-func (rt *Router) runLongScript(r *request.Request) request.Verdict {
+func (rt *Router) runLongScript(r *request.Request) (_ request.Verdict, downSince time.Duration) {
 	if rt.exec.Level() < feature.Scripts {
 		return rt.rejectUnsupported(r, errOldScripts)
 	}
 	if len(r.Slots) == 0 {
-		rt.slots = append(rt.slots[:0], rt.keylessCoordinator(r))
-		r.Slots = rt.slots
+		rt.slotBuf = append(rt.slotBuf[:0], rt.keylessCoordinator(r))
+		r.Slots = rt.slotBuf
 	}
 	return rt.runTransaction(r)
 }

@@ -2,6 +2,7 @@ package router
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/replication/txn"
@@ -11,64 +12,64 @@ import (
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
 
-// runTransaction runs r as a distributed transaction on its coordinator, the primary of rt.slots[0].
-func (rt *Router) runTransaction(r *request.Request) request.Verdict {
+// runTransaction runs r as a distributed transaction on its coordinator, the primary of r.Slots[0].
+func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSince time.Duration) {
 	// The client may have left while its group was held, and a refusal may not apply to all members.
 	if r.Row.IsPipelineGroup() && !r.ID.Retry && (r.Deadline != 0 || rt.writeRefusal(r) != "") {
 		r.Sink.Complete(r.Tag, command.EmptyGroupReply)
-		return request.Finished
+		return request.Finished, 0
 	}
-	if c, ok := r.Sink.(client); ok && !c.MayBeginTxn(r.Tag, rt.slots) {
-		return request.MustDrain
+	if c, ok := r.Sink.(client); ok && !c.MayBeginTxn(r.Tag, r.Slots) {
+		return request.MustDrain, 0
 	}
 	rt.exec.ServeReady()
-	coordinator := rt.slots[0]
+	coordinator := r.Slots[0]
 	to := rt.view.Map.Slots[coordinator].Primary
 	if r.Epoch > rt.view.Map.Epoch || to != rt.view.Self && rt.needsNewerMap(r) || rt.mayOvertake(r) {
-		return request.MustHold
+		return request.MustHold, 0
 	}
-	if v := rt.allReachable(r, rt.slots[:1]); v != request.Finished {
-		return v
+	if v, downSince := rt.allReachable(r, r.Slots[:1]); v != request.Finished {
+		return v, downSince
 	}
 	if to != rt.view.Self {
 		if waitsForLink(r, rt.proxy.At(to), len(r.Raw)) {
-			return request.LinkFull
+			return request.LinkFull, 0
 		}
 		rt.cacheScripts(r)
 		rt.groupPipeline(r)
 		r.Serial, r.Exclusive = true, rt.mayBeOvertaken(r) && !r.Row.MayBlock(r.Args)
 		rt.proxy.At(to).Send(r, coordinator)
-		return request.Finished
+		return request.Finished, 0
 	}
 	if rt.txns.Full() {
-		return request.LinkFull
+		return request.LinkFull, 0
 	}
-	if rt.rejectWrite(r, slices.Values(rt.slots)) {
-		return request.Finished
+	if rt.rejectWrite(r, slices.Values(r.Slots)) {
+		return request.Finished, 0
 	}
 	if !rt.ready(r) {
-		return request.MustHold
+		return request.MustHold, 0
 	}
 	if rt.groupPipeline(r); rt.mayGroupCommit(r) {
 		rt.prepareForDriver(r)
-		rt.txns.Join(r, rt.slots, rt.exec.WriteGuard())
-		return request.Finished
+		rt.txns.Join(r, r.Slots, rt.exec.WriteGuard())
+		return request.Finished, 0
 	}
 	var work txn.Work
 	switch {
 	case r.Row.IsPipelineGroup():
 		work = rt.groupWork(r)
 	case r.ID.Retry && rt.writeRefusal(r) != "":
-		work = rt.decline(request.ErrorReply(rt.writeRefusal(r)))
+		work = decline(r, request.ErrorReply(rt.writeRefusal(r)))
 	case rt.req.CallsScripts(r):
-		script := rt.shared.LongScripts.New(r.Row, command.CloneArgs(r.Args), rt.stepCaller(r), slices.Clone(rt.slots))
+		script := rt.shared.LongScripts.New(r.Row, command.CloneArgs(r.Args), rt.stepCaller(r), slices.Clone(r.Slots))
 		script.WriteGuard = rt.exec.WriteGuard() // a retry that already ran still gets its recorded reply
 		work = script
 	default:
 		var err error
 		if work, err = rt.shared.planner.New(r.Row, command.CloneArgs(r.Args), rt.stepCaller(r), rt.txns.Primary); err != nil {
 			request.Fail(r.Sink, r.Tag, err.Error())
-			return request.Finished
+			return request.Finished, 0
 		}
 	}
 	if rt.prepareForDriver(r); rt.mayShareTransaction(r) {
@@ -76,7 +77,7 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	} else {
 		rt.txns.Begin(r, work)
 	}
-	return request.Finished
+	return request.Finished, 0
 }
 
 // stepCaller returns the caller for the steps of r's transaction, without the flags that an older node would reject.
@@ -87,7 +88,7 @@ func (rt *Router) stepCaller(r *request.Request) command.Caller {
 	return caller
 }
 
-// writeRefusal returns the write guard's error for a first attempt of r, with keys in rt.slots.
+// writeRefusal returns the write guard's error for a first attempt of r.
 func (rt *Router) writeRefusal(r *request.Request) string {
 	if !rt.isGuarded(r) {
 		return ""
@@ -97,7 +98,7 @@ func (rt *Router) writeRefusal(r *request.Request) string {
 			return rt.exec.Ctx.WriteGuard.Refusal(ring.EverySlot().All())
 		}
 	}
-	return rt.exec.Ctx.WriteGuard.Refusal(slices.Values(rt.slots))
+	return rt.exec.Ctx.WriteGuard.Refusal(slices.Values(r.Slots))
 }
 
 // needsID reports whether r is a local client's write that has no write ID yet.
@@ -111,7 +112,7 @@ func (rt *Router) prepareForDriver(r *request.Request) {
 	}
 	r.Serial = true
 	if !r.Atomic { // colocating the keys of frequent MGETs would gather a cache's hot slots on one node
-		rt.counters.SampleCoAccess(rt.slots)
+		rt.counters.SampleCoAccess(r.Slots)
 	}
 	if rt.mayBeOvertaken(r) {
 		rt.beginExclusive(r)
@@ -119,42 +120,41 @@ func (rt *Router) prepareForDriver(r *request.Request) {
 }
 
 // fitsGroup reports whether r is a first attempt, and small enough for a group commit.
-func (rt *Router) fitsGroup(r *request.Request) bool {
-	return !r.ID.Retry && len(r.Raw) <= driver.MaxGroupRequest && len(rt.slots) <= driver.MaxGroupSlots
+func fitsGroup(r *request.Request) bool {
+	return !r.ID.Retry && len(r.Raw) <= driver.MaxGroupRequest && len(r.Slots) <= driver.MaxGroupSlots
 }
 
 // mayShareTransaction reports whether r may join a cross-node group commit.
 func (rt *Router) mayShareTransaction(r *request.Request) bool {
-	return r.ID.Origin != 0 && rt.fitsGroup(r) && rt.exec.Level() >= feature.OneRound && rt.shared.Table.CanJoinPipelineGroup(r.Row, r.Args)
+	return r.ID.Origin != 0 && fitsGroup(r) && rt.exec.Level() >= feature.OneRound && rt.shared.Table.CanJoinPipelineGroup(r.Row, r.Args)
 }
 
 // mayGroupCommit reports whether r may share a transaction with others: it is a small multi-slot write, all local.
 func (rt *Router) mayGroupCommit(r *request.Request) bool {
-	return rt.fitsGroup(r) &&
-		!slices.ContainsFunc(rt.slots, func(slot uint16) bool { return !rt.view.Local(slot) }) && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots) &&
+	return fitsGroup(r) &&
+		!slices.ContainsFunc(r.Slots, func(slot uint16) bool { return !rt.view.Local(slot) }) && rt.exec.NeedsTransaction(r.Row, r.Args, r.Slots) &&
 		!rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) && (!r.Row.IsTransaction() || !rt.shared.Table.HasScripts(r.Args))
 }
 
-// withAllSlots dispatches a MULTI that needs all slots. Its first key (in rt.pos), or slot 0, picks the coordinator.
-func (rt *Router) withAllSlots(r *request.Request) request.Verdict {
-	rt.slots = rt.slots[:0]
-	for _, i := range rt.pos {
-		rt.slots = append(rt.slots, ring.SlotOf(r.Args[i]))
+// withAllSlots dispatches a MULTI that needs all slots. Its first key (at pos[0]), or slot 0, picks the coordinator.
+func (rt *Router) withAllSlots(r *request.Request, pos []int) (_ request.Verdict, downSince time.Duration) {
+	r.Slots = r.Slots[:0]
+	for _, i := range pos {
+		r.Slots = append(r.Slots, ring.SlotOf(r.Args[i]))
 	}
-	if len(rt.slots) == 0 {
-		rt.slots = append(rt.slots, 0)
+	if len(r.Slots) == 0 {
+		r.Slots = append(r.Slots, 0)
 	}
-	r.Slots = rt.slots
 	writes, slow := rt.shared.Table.KeyspaceWideTraits(r.Args)
 	old := rt.exec.Level() < feature.Transactions
 	switch {
 	case writes && rt.rejectWrite(r, ring.EverySlot().All()):
-		return request.Finished
+		return request.Finished, 0
 	case !slow && r.ID.Origin == 0 && (rt.view.NoReplicas || old) && rt.servesAll():
 		if !rt.ready(r) {
-			return request.MustHold
+			return request.MustHold, 0
 		}
-		return rt.run(r, rt.slots[0])
+		return rt.run(r, r.Slots[0])
 	case old:
 		return rt.rejectUnsupported(r, errOldNodes)
 	}

@@ -12,10 +12,10 @@ import (
 )
 
 // trySimple is what remains of try for the first attempt of a simple command, while runState.plain is set.
-func (s *Session) trySimple(d *executor.Decoded, raw []byte) wait.Reason {
+func (s *Session) trySimple(d *executor.Decoded, raw []byte) delay {
 	row := d.Row
 	if !s.unrestricted && !s.admit(row, d.Args) {
-		return wait.None
+		return delay{}
 	}
 	if s.row = row; row.Has(command.ReadOnly) {
 		s.mgr.counters.Count[stats.Reads]++
@@ -24,19 +24,19 @@ func (s *Session) trySimple(d *executor.Decoded, raw []byte) wait.Reason {
 	}
 	kind := s.mgr.kindOf(row, d.Args)
 	if s.out.mayWait(kind) && s.out.mustWait(kind, d.Hint.Slot) {
-		return wait.Order
+		return delay{why: wait.Order}
 	}
 	return s.tryOneKey(row, d.Args, raw, d.Hint.Slot, kind)
 }
 
-// try checks one command, and runs or dispatches it. It returns why the command must wait, or wait.None once its reply
+// try checks one command, and runs or dispatches it. It returns why the command must wait, or no delay once its reply
 // is written or pending. A check that depends on the state of the session or its node needs a mode (modes.go), or
 // the shortcuts would bypass it.
-func (s *Session) try(row *command.Row, args [][]byte, raw []byte) wait.Reason {
+func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 	mgr, before := s.mgr, s.row
 	valid := row != nil && row.ArityOK(len(args))
 	if !s.unrestricted && valid && !s.admit(row, args) {
-		return wait.None
+		return delay{}
 	}
 	if mgr.monitored() && valid {
 		s.monitor.show(row, args)
@@ -46,19 +46,19 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) wait.Reason {
 	}
 	if s.row = row; !valid {
 		s.rejectUnknown(row, args)
-		return wait.None
+		return delay{}
 	}
 	if mgr.upgrading() {
-		if why, done := s.checkLevel(row, args); done {
-			return why
+		if d, done := s.checkLevel(row, args); done {
+			return d
 		}
 	}
 	if s.subs.fence != 0 && s.subs.fenced(row) {
-		return wait.Busy
+		return delay{why: wait.Busy}
 	}
 	if mgr.pause != command.NoPause {
 		if why := s.parked.pauseReason(row, args); why != wait.None {
-			return why
+			return delay{why: why}
 		}
 	}
 	switch {
@@ -69,41 +69,41 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) wait.Reason {
 		mgr.counters.Count[stats.Writes]++
 	case row.Has(command.Protected) && !mayDebug(s):
 		s.reject(row, ErrDebug)
-		return wait.None
+		return delay{}
 	case row.Has(command.ClusterOnly) && s.Standalone():
 		s.refuseCluster(row)
-		return wait.None
+		return delay{}
 	}
 	if s.subs.state != nil || row.Has(command.PubSub) {
-		if why, done := s.subs.intercept(row, args, raw); done {
-			return why
+		if d, done := s.subs.intercept(row, args, raw); done {
+			return d
 		}
 	}
 	if s.txn.inMulti() && !row.Has(command.NoQueue) {
 		s.txn.enqueue(row, args, raw)
-		return wait.None
+		return delay{}
 	}
 	if !request.SeesKeys(row) && !row.IsSlow(args) {
 		if row.Has(command.WaitsForReplicas) && s.out.mustWait(order.Alone) {
-			return wait.Order
+			return delay{why: wait.Order}
 		}
 		if row.Has(command.NoQueue) {
-			if why, done := s.txn.transact(row, args); done {
-				return why
+			if d, done := s.txn.transact(row, args); done {
+				return d
 			}
 		}
 		if row.Op == command.OpClientTracking {
 			return s.subs.runTracking(row, args)
 		}
 		s.runHere(row, args)
-		return wait.None
+		return delay{}
 	}
 	kind := mgr.kindOf(row, args)
 	if s.out.mayWait(kind) && s.out.mustWait(kind, mgr.slotsOf(row, args)...) {
-		return wait.Order
+		return delay{why: wait.Order}
 	}
 	if s.flags&flagReadOnly != 0 && s.txn.multi == nil && !s.subs.tracks() && isReplicaRead(row, args) && s.tryReplicaRead(row, args) {
-		return wait.None
+		return delay{}
 	}
 	if row.OneKey() && row.Route == command.ByKey && (!s.subs.tracks() || !s.subs.state.needsPendingReply(args[row.FirstKey], raw)) {
 		return s.tryOneKey(row, args, raw, mgr.exec.SlotOf(args[row.FirstKey]), kind)
@@ -113,7 +113,7 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) wait.Reason {
 	}
 	alone := row.Route != command.ByKey && row.SlotArg == nil || row.Split == command.SplitGet && len(args) > row.FirstKey+1 || row.IsSlow(args) || row.IsLongRead(args)
 	if alone && s.out.mustWait(order.Alone) {
-		return wait.Order
+		return delay{why: wait.Order}
 	}
 	if alone {
 		s.detectClusterCLI(before, args)
@@ -121,15 +121,15 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) wait.Reason {
 	}
 	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, HeldAt: s.parked.heldSince()}
 	s.serial = alone
-	if why := s.dispatch(&r, kind); why != wait.None {
+	if d := s.dispatch(&r, kind); d.why != wait.None {
 		s.actions().take() // the retry begins it again
-		return why
+		return d
 	}
 	if row.Has(command.Blocking) {
 		s.waitFor(r.Tag)
 		s.access().noteBlocking(r.Tag, raw)
 	}
-	return wait.None
+	return delay{}
 }
 
 // maxInputWhileBlocked is how many bytes a session reads during a blocked command, in order to notice a disconnect.
@@ -153,21 +153,21 @@ func (s *Session) hasBlockedCommand() bool {
 }
 
 // tryOneKey is the fast path for single-key commands. It calls the executor or the link directly.
-func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot uint16, kind order.Kind) wait.Reason {
+func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot uint16, kind order.Kind) delay {
 	mgr := s.mgr
 	if row.Has(command.Write) {
 		s.noteWrite(slot)
 	}
 	if mgr.router.HeldBefore(slot, 0) {
-		return wait.Unavailable
+		return delay{why: wait.Unavailable}
 	}
 	if mgr.view.Local(slot) {
 		if mgr.router.WaitsForCapacity(row, len(raw)) {
-			return wait.Unavailable
+			return delay{why: wait.Unavailable}
 		}
 		zeroCopy := len(raw) >= replicator.ZeroCopyMin && row.Has(command.Write) && s.rd.Give(raw)
 		if zeroCopy && s.preSend(row, args, raw, slot) {
-			return wait.None
+			return delay{}
 		}
 		b := s.out.begin()
 		c := &mgr.exec.Ctx
@@ -181,29 +181,28 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 		if outcome != command.Done {
 			s.out.end(c.Out.B, len(b))
 			if outcome == command.Locked {
-				mgr.router.ResetDownSince()
-				return wait.Unavailable
+				return delay{why: wait.Unavailable}
 			}
 			if outcome == command.NeedsTransaction {
 				return s.dispatch(&request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, HeldAt: s.parked.heldSince()}, kind)
 			}
 			mgr.exec.FinishOffloaded(s, s.ReserveReply(), nil)
 			s.out.record(kind, slot)
-			return wait.None
+			return delay{}
 		}
 		if mgr.view.Replicated(slot) && mgr.exec.NeedsAcks(slot) {
 			s.out.endHeld(c.Out.B, len(b))
 		} else {
 			s.out.end(c.Out.B, len(b))
 		}
-		return wait.None
+		return delay{}
 	}
-	k := mgr.router.LinkTo(slot)
+	k, downSince := mgr.router.LinkTo(slot)
 	if k == nil {
-		return wait.Unavailable
+		return delay{wait.Unavailable, downSince}
 	}
 	if k.Full(len(raw)) {
-		return wait.Busy
+		return delay{why: wait.Busy}
 	}
 	r := &request.Request{Row: row, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply()}
 	if row.Has(command.Write) {
@@ -217,7 +216,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 	if mgr.exec.MayPreSend(row, len(raw)) { // later commands would overtake a pre-sent value on the primary
 		s.Serialize()
 	}
-	return wait.None
+	return delay{}
 }
 
 // preSend ships a large argument to the replicas before the write runs, while the session waits. It returns false if

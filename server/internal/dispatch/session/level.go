@@ -3,7 +3,6 @@ package session
 import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 )
 
 // Sessions refuse the calls that an older node of the cluster could not run; see command/level.go. A node is sure of
@@ -20,7 +19,7 @@ func (mgr *Manager) tooNew(row *command.Row, args [][]byte) bool {
 }
 
 // checkLevel refuses or holds a call that is too new, or the EXEC of one. If done is false, the call may go on.
-func (s *Session) checkLevel(row *command.Row, args [][]byte) (why wait.Reason, done bool) {
+func (s *Session) checkLevel(row *command.Row, args [][]byte) (d delay, done bool) {
 	exec := row.Op == command.OpExec && s.txn.inMulti()
 	var text string
 	if exec {
@@ -30,15 +29,15 @@ func (s *Session) checkLevel(row *command.Row, args [][]byte) (why wait.Reason, 
 	}
 	switch {
 	case text == "":
-		return wait.None, false
+		return delay{}, false
 	case s.mgr.router.AwaitsLease(): // MULTI still queues the call, and leaves the check to EXEC
-		return wait.Unavailable, exec || !s.txn.inMulti()
+		return s.mgr.untilLeased(), exec || !s.txn.inMulti()
 	case exec:
 		s.txn.discard()
 		text = command.ExecAborted + text
 	}
 	s.reject(row, text)
-	return wait.None, true
+	return delay{}, true
 }
 
 // upgradeError returns the error for the first queued command that is too new, or "".

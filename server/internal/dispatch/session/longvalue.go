@@ -134,7 +134,7 @@ func (in *longInput) start(long longValue, row *command.Row, args [][]byte, raw 
 		long.Run(&r)
 	case *forwardedValue:
 		slot := ring.SlotOf(args[row.FirstKey])
-		k := s.mgr.router.LinkTo(slot)
+		k, _ := s.mgr.router.LinkTo(slot)
 		if k == nil || s.mgr.router.HeldBefore(slot, 0) || k.Full(long.Received()) || !s.mgr.exec.MayPreSend(row, long.Received()) {
 			return false
 		}

@@ -21,12 +21,12 @@ type migration struct {
 }
 
 // startMigration implements MIGRATE. The session's next command waits for it.
-func startMigration(s *Session, row *command.Row, raw []byte) wait.Reason {
+func startMigration(s *Session, row *command.Row, raw []byte) delay {
 	switch {
 	case s.out.mustWait(order.Alone):
-		return wait.Order
+		return delay{why: wait.Order}
 	case s.mgr.router.AwaitsUsers():
-		return wait.Unavailable
+		return s.mgr.untilLeased()
 	}
 	m := &migration{s: s, tag: s.ReserveReply(), caller: command.Caller{DB: s.caller.DB, Proto: 2}}
 	m.caller.NoTouch = s.caller.NoTouch
@@ -41,7 +41,7 @@ func startMigration(s *Session, row *command.Row, raw []byte) wait.Reason {
 			s.Complete(m.tag, reply)
 		})
 	})
-	return wait.None
+	return delay{}
 }
 
 func (m *migration) post(fn func()) { m.s.mgr.loop.PostWait(m.s.mgr.shared.Context, fn) }

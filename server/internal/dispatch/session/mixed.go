@@ -100,7 +100,7 @@ const (
 )
 
 // executeMixed runs an EXEC that has local or cluster-wide commands, or is monitored. The next command waits for it.
-func (tx *multiState) executeMixed() wait.Reason {
+func (tx *multiState) executeMixed() delay {
 	s := tx.s
 	m := tx.multi
 	x := &mixedExec{s: s, tag: s.ReserveReply(), local: m.local, count: m.queue.Len(), mute: s.replyMode != command.ReplyOn}
@@ -119,13 +119,13 @@ func (tx *multiState) executeMixed() wait.Reason {
 		x.subscribeFirst()
 	default:
 		r := x.request()
-		if why := s.parkReasonFor(s.mgr.router.Dispatch(&r)); why != wait.None {
-			return why
+		if d := s.delayFor(s.mgr.router.Dispatch(&r)); d.why != wait.None {
+			return d
 		}
 	}
 	s.Serialize()
 	x.async = true
-	return wait.None
+	return delay{}
 }
 
 // request returns the request for the keyed commands.

@@ -36,21 +36,21 @@ func (mon *monitorState) active() bool { return mon.list != nil }
 func (mgr *Manager) monitored() bool { return mgr.broker.Broker().HasSubscribers(broker.Monitor) }
 
 // start implements the MONITOR command.
-func (mon *monitorState) start(row *command.Row) wait.Reason {
+func (mon *monitorState) start(row *command.Row) delay {
 	s := mon.s
 	switch {
 	case s.txn.inMulti():
 		s.txn.multi.queueReply([]byte(errMonitorInMulti))
 		s.txn.replyQueued()
-		return wait.None
+		return delay{}
 	case mon.active(): // as in Redis, a repeated MONITOR gets no reply
-		return wait.None
+		return delay{}
 	case !s.mgr.broker.Broker().Supported():
 		return s.subs.rejectUnsupported(row, errMonitorOld)
 	case s.mgr.router.AwaitsUsers():
-		return wait.Unavailable
+		return s.mgr.untilLeased()
 	case s.out.mustWait(order.Alone):
-		return wait.Order
+		return delay{why: wait.Order}
 	}
 	s.subs.ensureState() // so that subscriptions.intercept sees its commands
 	all := &s.mgr.monitors
@@ -65,7 +65,7 @@ func (mon *monitorState) start(row *command.Row) wait.Reason {
 			all.sessions = append(all.sessions, s)
 		}
 	})
-	return wait.None
+	return delay{}
 }
 
 func (mon *monitorState) endMonitor() {

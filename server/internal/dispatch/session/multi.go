@@ -181,14 +181,14 @@ var unwatchCall = []byte("*1\r\n$7\r\nunwatch\r\n")
 var queuedReply, okReply, emptyReply = []byte("+QUEUED\r\n"), []byte("+OK\r\n"), []byte("*0\r\n")
 
 // transact handles the commands that MULTI does not queue. If done is false, the caller must still run the command.
-func (tx *multiState) transact(row *command.Row, args [][]byte) (why wait.Reason, done bool) {
+func (tx *multiState) transact(row *command.Row, args [][]byte) (d delay, done bool) {
 	s := tx.s
 	switch op, open := row.Op, tx.inMulti(); {
 	case op == command.OpQuit:
-		return wait.None, false
+		return delay{}, false
 	case op == command.OpReset: // done here because unwatch dispatches commands, which cannot nest inside RESET
 		tx.discard()
-		return wait.None, false
+		return delay{}, false
 	case op == command.OpMonitor:
 		return s.monitor.start(row), true
 	case op == command.OpMulti && open:
@@ -214,7 +214,7 @@ func (tx *multiState) transact(row *command.Row, args [][]byte) (why wait.Reason
 		copy(tx.multi.exec[:], args[0])
 		return tx.execute(row), true
 	}
-	return wait.None, true
+	return delay{}, true
 }
 
 // replyCounted counts and answers a command that the session handles itself.
@@ -240,7 +240,7 @@ func (s *Session) fail(row *command.Row, text string) {
 }
 
 // execute implements EXEC after MULTI.
-func (tx *multiState) execute(row *command.Row) wait.Reason {
+func (tx *multiState) execute(row *command.Row) delay {
 	s := tx.s
 	m := tx.multi
 	if !s.unrestricted && m.hasWork() && m.admitted != s.caller.User {
@@ -251,15 +251,15 @@ func (tx *multiState) execute(row *command.Row) wait.Reason {
 	case m.aborted:
 		tx.discard()
 		s.fail(row, resp.ErrExecAbort)
-		return wait.None
+		return delay{}
 	case !m.hasWork():
 		tx.endMulti()
 		s.replyCounted(row, emptyReply)
-		return wait.None
+		return delay{}
 	case (mixed || m.queue.Publishes()) && s.out.mustWait(order.Alone):
-		return wait.Order
+		return delay{why: wait.Order}
 	case len(m.local) > 0 && s.mgr.router.AwaitsUsers(): // once begun, they would outlive a revoked login
-		return wait.Unavailable
+		return s.mgr.untilLeased()
 	case mixed:
 		return tx.executeMixed()
 	}
@@ -269,13 +269,13 @@ func (tx *multiState) execute(row *command.Row) wait.Reason {
 		kind = order.Push
 	}
 	if s.out.mayWait(kind) && s.out.mustWait(kind, s.mgr.slotsOf(r.Row, r.Args)...) {
-		return wait.Order
+		return delay{why: wait.Order}
 	}
-	why := s.dispatch(&r, kind)
-	if why == wait.None {
+	d := s.dispatch(&r, kind)
+	if d.why == wait.None {
 		tx.endMulti()
 	}
-	return why
+	return d
 }
 
 // transactionRequest returns the keyed commands of m as one request.
@@ -292,13 +292,3 @@ func (tx *multiState) effectiveRequest(raw []byte) []byte {
 	}
 	return raw
 }
-
-// parkReasonFor converts the verdict on the latest request. If the request must wait, its pending reply is cancelled.
-func (s *Session) parkReasonFor(v request.Verdict) wait.Reason {
-	if parkReasons[v] != wait.None {
-		s.out.cancelPending()
-	}
-	return parkReasons[v]
-}
-
-var parkReasons = [...]wait.Reason{request.MustHold: wait.Unavailable, request.LinkFull: wait.Busy, request.MustDrain: wait.Order}

@@ -65,12 +65,12 @@ func (o *output) record(kind order.Kind, slots ...uint16) {
 }
 
 // dispatch hands r to the router, and records the path that it took.
-func (s *Session) dispatch(r *request.Request, kind order.Kind) wait.Reason {
+func (s *Session) dispatch(r *request.Request, kind order.Kind) delay {
 	r.Sink, r.Tag, r.MayGroup = s, s.ReserveReply(), true
 	row := r.Row
 	stores := row.Has(command.StoresResult) && !row.IsReadOnly(r.Args) // the primary may offload such a write
-	if why := s.parkReasonFor(s.mgr.router.Dispatch(r)); why != wait.None {
-		return why
+	if d := s.delayFor(s.mgr.router.Dispatch(r)); d.why != wait.None {
+		return d
 	}
 	compound := row.Has(command.Write) && (row.RunsScript() || row.IsTransaction())
 	if compound && kind == order.Undeclared {
@@ -89,7 +89,7 @@ func (s *Session) dispatch(r *request.Request, kind order.Kind) wait.Reason {
 	default:
 		s.out.record(kind, r.Slots...)
 	}
-	return wait.None
+	return delay{}
 }
 
 // endTxn forgets an answered transaction, and retries a command that may have waited only for it.

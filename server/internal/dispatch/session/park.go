@@ -10,6 +10,25 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 )
 
+// delay says why a command must be parked. The zero value means that its reply is written or pending.
+type delay struct {
+	why       wait.Reason
+	downSince time.Duration // with wait.Unavailable: the start of the outage; see router.Router.Dispatch
+}
+
+// untilLeased returns the delay of a command that waits for the node's lease.
+func (mgr *Manager) untilLeased() delay { return delay{wait.Unavailable, mgr.view.LeaseLostAt} }
+
+// delayFor converts the verdict on the latest request. If the request must wait, its pending reply is cancelled.
+func (s *Session) delayFor(v request.Verdict, downSince time.Duration) delay {
+	if parkReasons[v] != wait.None {
+		s.out.cancelPending()
+	}
+	return delay{parkReasons[v], downSince}
+}
+
+var parkReasons = [...]wait.Reason{request.MustHold: wait.Unavailable, request.LinkFull: wait.Busy, request.MustDrain: wait.Order}
+
 // parkedCommand keeps the next command of a session while it cannot run, and retries it.
 type parkedCommand struct {
 	wait.Entry
@@ -18,18 +37,18 @@ type parkedCommand struct {
 }
 
 // park saves a command for a retry. The session runs nothing else meanwhile.
-func (pc *parkedCommand) park(raw []byte, why wait.Reason) {
+func (pc *parkedCommand) park(raw []byte, d delay) {
 	s := pc.s
 	first := pc.Why == wait.None
-	if s.mgr.req.Queue.Put(&pc.Entry, s, why); first || why == wait.Paused {
+	if s.mgr.req.Queue.Put(&pc.Entry, s, d.why); first || d.why == wait.Paused {
 		pc.Deadline = 0
 	}
 	if first {
 		pc.raw = s.mgr.req.Buffers.Append(nil, raw)
 	}
-	if why == wait.Unavailable && pc.Deadline == 0 {
+	if d.why == wait.Unavailable && pc.Deadline == 0 {
 		pc.Since = s.mgr.loop.Mono()
-		pc.Deadline = s.mgr.router.HoldUntil()
+		pc.Deadline = s.mgr.router.HoldUntil(d.downSince)
 	}
 	if s.hangup.seen() {
 		pc.leavePause()
@@ -64,7 +83,7 @@ func (pc *parkedCommand) retry() {
 			return
 		case router.Unknown:
 			if pc.Why != wait.Unavailable {
-				pc.park(nil, wait.Busy) // no reply announces a TCP acknowledgement, so poll
+				pc.park(nil, delay{why: wait.Busy}) // no reply announces a TCP acknowledgement, so poll
 			}
 			return
 		}
@@ -74,8 +93,8 @@ func (pc *parkedCommand) retry() {
 		args, raw = s.mgr.router.WithTimeLeft(row, args, raw, pc.Since)
 	}
 	mode := s.replyMode
-	if why := s.try(s.mgr.shared.Table.Lookup(args), args, raw); why != wait.None {
-		pc.park(nil, why)
+	if d := s.try(s.mgr.shared.Table.Lookup(args), args, raw); d.why != wait.None {
+		pc.park(nil, d)
 		return
 	}
 	s.afterCommand(mode)

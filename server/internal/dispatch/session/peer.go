@@ -200,7 +200,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, d *executor.Decoded, long *ex
 		long.Run(&r)
 		return nil
 	}
-	if mgr.router.Dispatch(&r) != request.Finished {
+	if v, _ := mgr.router.Dispatch(&r); v != request.Finished {
 		mgr.router.Hold(&r, mgr.view.HoldDeadline())
 	}
 	return nil

@@ -194,10 +194,13 @@ func (g *pipelineGroup) sendFirst() {
 		return
 	}
 	r.Args, _ = mgr.req.Parse(r.Raw)
-	if g.s.hangup.late() || mgr.router.Dispatch(r) != request.Finished {
-		mgr.router.Hold(r, mgr.view.HoldDeadline())
-		mgr.req.Wake = true
+	if !g.s.hangup.late() {
+		if v, _ := mgr.router.Dispatch(r); v == request.Finished {
+			return
+		}
 	}
+	mgr.router.Hold(r, mgr.view.HoldDeadline())
+	mgr.req.Wake = true
 }
 
 // split returns the replies of the members that ran. An error applies to all members, since any of them may have run.

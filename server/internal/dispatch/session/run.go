@@ -98,7 +98,7 @@ func (r *runState) withdraw(args [][]byte, raw []byte) bool {
 	case router.Absent:
 		s.finish()
 	case router.Unknown:
-		s.parked.park(raw, wait.Busy)
+		s.parked.park(raw, delay{why: wait.Busy})
 	case router.Present:
 		r.late = false
 	}
@@ -112,12 +112,12 @@ func (s *Session) exec(row *command.Row, args [][]byte, raw []byte) {
 	s.conclude(s.try(row, args, raw), raw, mode)
 }
 
-// conclude follows the first attempt of a command, which returned why. mode is the reply mode that it began in.
-func (s *Session) conclude(why wait.Reason, raw []byte, mode command.ReplyMode) {
-	if why == wait.Unavailable && (s.mgr.router.HoldExpired() || s.mgr.router.Busy(s.txn.effectiveRequest(raw))) {
+// conclude follows the first attempt of a command, which returned d. mode is the reply mode that it began in.
+func (s *Session) conclude(d delay, raw []byte, mode command.ReplyMode) {
+	if d.why == wait.Unavailable && (s.mgr.router.HoldExpired(d.downSince) || s.mgr.router.Busy(s.txn.effectiveRequest(raw))) {
 		s.parked.refuse(raw)
-	} else if why != wait.None {
-		s.parked.park(raw, why)
+	} else if d.why != wait.None {
+		s.parked.park(raw, d)
 		return
 	}
 	s.afterCommand(mode)

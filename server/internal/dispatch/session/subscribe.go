@@ -51,13 +51,13 @@ func (sb *subscriptions) subscribed() bool { return sb.state != nil && sb.state.
 
 // intercept handles Pub/Sub commands, and rejects those forbidden to a subscriber or monitor. If done is false, the
 // caller runs the command as usual.
-func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) (why wait.Reason, done bool) {
+func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) (d delay, done bool) {
 	if text := sb.forbidden(row); text != "" {
 		if row.Op == command.OpExec {
 			text = command.ExecAborted + strings.TrimPrefix(text, "ERR ")
 		}
 		sb.s.reject(row, text)
-		return wait.None, true
+		return delay{}, true
 	}
 	kind, ends := row.Subscription()
 	if kind != 0 || request.SeesKeys(row) {
@@ -66,36 +66,36 @@ func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) 
 	switch {
 	case kind == 0 && sb.s.out.mustWait(order.Local):
 		// Wait until the subscription is confirmed: this command may cause a message that the client must get.
-		return wait.Order, true
+		return delay{why: wait.Order}, true
 	case endsSubscriptions(row):
 		sb.leave()
-		return wait.None, false
+		return delay{}, false
 	case sb.restricted() && row.Op == command.OpPing && len(args) <= 2:
 		sb.pong(row, args)
-		return wait.None, true
+		return delay{}, true
 	case kind == 0 && !row.Publishes():
-		return wait.None, false
+		return delay{}, false
 	case !ends && !sb.s.mgr.broker.Broker().Supported():
 		return sb.rejectUnsupported(row, command.ErrOldNodes), true
 	case sb.s.txn.inMulti():
-		return wait.None, false
+		return delay{}, false
 	case kind == 0:
 		return sb.publish(row, args, raw), true
 	case ends:
 		return sb.unsubscribe(row, args[1:]), true
 	case sb.s.mgr.router.AwaitsUsers():
-		return wait.Unavailable, true
+		return sb.s.mgr.untilLeased(), true
 	}
 	return sb.subscribe(row, args[1:]), true
 }
 
 // rejectUnsupported rejects a command that older nodes do not support.
-func (sb *subscriptions) rejectUnsupported(row *command.Row, text string) wait.Reason {
+func (sb *subscriptions) rejectUnsupported(row *command.Row, text string) delay {
 	if sb.s.mgr.router.AwaitsLease() { // the cluster's protocol level may still be unknown
-		return wait.Unavailable
+		return sb.s.mgr.untilLeased()
 	}
 	sb.s.reject(row, text)
-	return wait.None
+	return delay{}
 }
 
 // restricted reports whether the client is a RESP2 subscriber, which cannot distinguish most replies from messages.
@@ -141,30 +141,30 @@ func (sb *subscriptions) leave() {
 	})
 }
 
-func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) wait.Reason {
+func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) delay {
 	s := sb.s
 	if len(args[1])+len(args[2]) > broker.MaxEventBytes {
 		s.fail(row, command.ErrLongMessage)
-		return wait.None
+		return delay{}
 	}
 	slot := ring.SlotOf(args[1])
 	if s.mgr.view.Map.Slots[slot].Primary == s.mgr.view.Self {
 		slot = localChannels
 	}
 	if s.out.mustWait(order.Publish, slot) {
-		return wait.Order
+		return delay{why: wait.Order}
 	}
 	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply(), HeldAt: s.parked.heldSince()}
-	why := s.parkReasonFor(s.mgr.router.Dispatch(&r))
-	if why == wait.None {
+	d := s.delayFor(s.mgr.router.Dispatch(&r))
+	if d.why == wait.None {
 		s.out.record(order.Publish, slot)
 	}
-	return why
+	return d
 }
 
-func (sb *subscriptions) subscribe(row *command.Row, names [][]byte) wait.Reason {
+func (sb *subscriptions) subscribe(row *command.Row, names [][]byte) delay {
 	if sb.raiseFence(); sb.s.out.mustWait(order.Subscribe) {
-		return wait.Order
+		return delay{why: wait.Order}
 	}
 	tag := sb.s.out.reserveConfirmation()
 	sb.s.out.record(order.Subscribe)
@@ -172,20 +172,20 @@ func (sb *subscriptions) subscribe(row *command.Row, names [][]byte) wait.Reason
 		sb.s.serial = true
 	}
 	sb.runChange(row, names, tag)
-	return wait.None
+	return delay{}
 }
 
-func (sb *subscriptions) unsubscribe(row *command.Row, names [][]byte) wait.Reason {
+func (sb *subscriptions) unsubscribe(row *command.Row, names [][]byte) delay {
 	if sb.ensureState(); sb.s.rd.Buffered() > 0 { // a SUBSCRIBE may follow
 		sb.raiseFence()
 	}
 	if sb.s.out.mustWait(order.Alone) {
-		return wait.Order
+		return delay{why: wait.Order}
 	}
 	tag := sb.s.out.reserveConfirmation()
 	sb.s.serial = true // so that the last messages come before the confirmation
 	sb.runChange(row, names, tag)
-	return wait.None
+	return delay{}
 }
 
 // runChange subscribes or unsubscribes, and completes the pending reply tag when all nodes know of it.

@@ -100,17 +100,16 @@ func (w *workerConn) Track(m *tracking.Mode) error {
 func (w *workerConn) Tracker() *tracking.Client { return nil }
 
 // runTracking runs CLIENT TRACKING. Its reply and the next command wait until all nodes know of the change.
-func (sb *subscriptions) runTracking(row *command.Row, args [][]byte) wait.Reason {
+func (sb *subscriptions) runTracking(row *command.Row, args [][]byte) delay {
 	s := sb.s
 	if !s.mgr.broker.Broker().Supported() && !s.mgr.view.Leased { // the cluster's protocol level may still be unknown
-		s.mgr.router.ResetDownSince()
-		return wait.Unavailable
+		return delay{why: wait.Unavailable}
 	}
 	tag := s.ReserveReply()
 	s.runHere(row, args)
 	s.mgr.tracking.AfterSync(func() { s.Complete(tag, nil) })
 	s.serial = !s.pushes.RepliedUpTo(tag+1) && !s.out.at(tag).done
-	return wait.None
+	return delay{}
 }
 
 func (sb *subscriptions) stopTracking() {
@@ -173,7 +172,7 @@ func (q *pushQueue) RepliedUpTo(end uint32) bool {
 }
 
 // tryTracked wraps Session.try for a client with tracking on.
-func (t *tracker) tryTracked(named *command.Row, args [][]byte, raw []byte) wait.Reason {
+func (t *tracker) tryTracked(named *command.Row, args [][]byte, raw []byte) delay {
 	s, row := t.s, named
 	if row != nil && !row.ArityOK(len(args)) {
 		row = nil
@@ -183,9 +182,9 @@ func (t *tracker) tryTracked(named *command.Row, args [][]byte, raw []byte) wait
 	}
 	runs := row != nil && (!s.txn.inMulti() || row.Op == command.OpExec)
 	if runs && len(t.reads) > 0 {
-		if why := t.markKeys(row, args); why != wait.None {
+		if d := t.markKeys(row, args); d.why != wait.None {
 			s.row = row
-			return why
+			return d
 		}
 		if s.parked.Why != wait.None { // sending marks may have reused the parser that args alias
 			args, _ = s.mgr.req.Parse(raw)
@@ -198,16 +197,16 @@ func (t *tracker) tryTracked(named *command.Row, args [][]byte, raw []byte) wait
 		s.mgr.exec.Ctx.Request = command.LocalRequestID(s.id)
 	}
 	t.trying = true
-	why := s.try(named, args, raw)
+	d := s.try(named, args, raw)
 	t.trying, s.mgr.exec.Ctx.Request = false, command.RequestID{}
-	if !runs || why != wait.None || t.client == nil {
-		return why
+	if !runs || d.why != wait.None || t.client == nil {
+		return d
 	}
 	if tagWrites {
 		t.client.RecordWrites(from, s.mgr.proxy.NextNumber())
 	}
 	t.sentKeys(row)
-	return why
+	return d
 }
 
 // noteKeys records the keys of a command on its first attempt. row is nil for an invalid command.
@@ -253,8 +252,8 @@ func (t *tracker) forgetKeys() {
 	t.reads, t.writes, t.slots, t.marks, t.marked = t.reads[:0], t.writes[:0], t.slots[:0], t.marks[:0], 0
 }
 
-// markKeys asks the primaries to track the keys that the command reads. It returns why it must wait, or wait.None.
-func (t *tracker) markKeys(row *command.Row, args [][]byte) wait.Reason {
+// markKeys asks the primaries to track the keys that the command reads. It returns why it must wait, if it must.
+func (t *tracker) markKeys(row *command.Row, args [][]byte) delay {
 	mgr := t.s.mgr
 	for ; t.marked < len(t.reads); t.marked++ {
 		key := t.reads[t.marked]
@@ -266,13 +265,13 @@ func (t *tracker) markKeys(row *command.Row, args [][]byte) wait.Reason {
 			r := request.Request{Caller: command.Caller{DB: t.s.caller.DB, Proto: 2}, Sink: &markSink{mgr, k}}
 			mgr.markRaw, mgr.markArgs = command.TrackRequest(mgr.markRaw[:0], mgr.markArgs[:0], key.name, by)
 			r.Row, r.Raw, r.Args = mgr.req.Lookup(mgr.markArgs), mgr.markRaw, mgr.markArgs
-			switch mgr.router.Dispatch(&r) {
+			switch v, downSince := mgr.router.Dispatch(&r); v {
 			case request.Finished:
 				k.MarkSent(t.client)
 			case request.LinkFull:
-				return wait.Busy
+				return delay{why: wait.Busy}
 			default:
-				return wait.Unavailable
+				return delay{wait.Unavailable, downSince}
 			}
 		}
 		if !k.Marked() {
@@ -281,9 +280,9 @@ func (t *tracker) markKeys(row *command.Row, args [][]byte) wait.Reason {
 	}
 	if t.marks = slices.DeleteFunc(t.marks, (*tracking.Key).Marked); len(t.marks) > 0 && (row.IsLongRead(args) || t.mayOvertakeMarks(row)) {
 		mgr.awaitsMarks = true
-		return wait.Busy
+		return delay{why: wait.Busy}
 	}
-	return wait.None
+	return delay{}
 }
 
 // mayOvertakeMarks reports whether a command could reach a primary before the requests to track its keys do.

@@ -21,10 +21,10 @@ type watchedKey struct {
 const watchedBytes = 128
 
 // watch implements WATCH. It registers the keys on their primaries, and the next command waits for that.
-func (tx *multiState) watch(args [][]byte) wait.Reason {
+func (tx *multiState) watch(args [][]byte) delay {
 	s := tx.s
 	if s.out.mustWait(order.Read) {
-		return wait.Order
+		return delay{why: wait.Order}
 	}
 	var names map[string]struct{}
 	count := 0
@@ -39,18 +39,18 @@ func (tx *multiState) watch(args [][]byte) wait.Reason {
 	}
 	if len(w.keys) == 0 {
 		s.out.reply(okReply)
-		return wait.None
+		return delay{}
 	}
 	if count+len(w.keys) > maxWatched {
 		s.fail(s.row, errWatchMany)
-		return wait.None
+		return delay{}
 	}
 	raw := command.WatchRequest(nil, w.keys, false)
 	parsed, _ := s.mgr.req.Parse(raw)
 	r := request.Request{Row: s.mgr.req.Lookup(parsed), Args: parsed, Raw: raw, Caller: command.Caller{DB: s.caller.DB, Proto: 2}, Sink: w, Tag: s.ReserveReply()}
-	why := s.parkReasonFor(s.mgr.router.Dispatch(&r))
-	s.serial = why == wait.None && !s.out.empty()
-	return why
+	d := s.delayFor(s.mgr.router.Dispatch(&r))
+	s.serial = d.why == wait.None && !s.out.empty()
+	return d
 }
 
 // maxWatched limits a client's watched keys. Registering each one occupies the event loop for microseconds.

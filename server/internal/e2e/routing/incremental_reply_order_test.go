@@ -109,7 +109,8 @@ func TestIncrementalReadSurvivesHandoff(t *testing.T) {
 					nd.SetMapSilently(&m)
 					l.ApplyMap(&m)
 				}
-				if r := writer.NewRequest(l, "RPUSH "+key+" more"); l.Router.Dispatch(r) != request.Finished {
+				r := writer.NewRequest(l, "RPUSH "+key+" more")
+				if v, _ := l.Router.Dispatch(r); v != request.Finished {
 					l.Router.Hold(r, l.Ownership.HoldDeadline())
 				}
 				nd.SetMapSilently(&m)

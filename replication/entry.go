@@ -72,7 +72,7 @@ func (s *Sender) AppendEntry(slot uint16, e *txn.Entry, applied int) {
 	var scratch [256]byte
 	head, lastTxn := appendEntry(scratch[:0], slot, e, s.mu.lastTxn)
 	effects := e.Data
-	if len(effects) > MaxGroup || at.Partial() || !s.opt.sendsTransactions() {
+	if len(effects) > MaxGroup || at.Partial() || !s.sendsTransactions() {
 		head, effects, lastTxn = appendResyncMarker(nil, slot), nil, s.mu.lastTxn
 	}
 	size := len(effects)

@@ -126,7 +126,7 @@ func (s *Sender) step(now time.Duration, budget int) (sent int) {
 	records := s.scratch[:0]
 	if state == slotDiverged {
 		// The latch keeps these records complete. Later records travel with their effects.
-		records = s.opt.Positions.appendTxnState(s.opt.Dedup.appendRecords(records, slot), slot, s.opt.sendsTransactions())
+		records = s.opt.Positions.appendTxnState(s.opt.Dedup.appendRecords(records, slot), slot, s.sendsTransactions())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,15 +144,14 @@ func (s *Sender) step(now time.Duration, budget int) (sent int) {
 		}
 		s.publish()
 	}
-	s.scratch = recycled(records)
+	s.recycle(records)
 	return int(s.mu.buf.end-before)/cost + 1 // never 0, because other slots may still have work
 }
 
-func recycled(scratch []byte) []byte {
-	if cap(scratch) > keepScratch {
-		return nil
+func (s *Sender) recycle(scratch []byte) {
+	if s.scratch = scratch[:0]; cap(scratch) > keepScratch {
+		s.scratch = nil
 	}
-	return scratch[:0]
 }
 
 // next picks a slot to attach (slotDetached) or, if keys is set, a sync to start (slotDiverged) or continue.
@@ -271,7 +270,7 @@ func (s *Sender) scan(slot uint16, budget int) (sent int) {
 			s.liveWhenAcked(slot, c, slotEnding)
 		}
 	}
-	s.scratch = recycled(out)
+	s.recycle(out)
 	s.publish()
 	return int(s.mu.buf.end-before) + 1
 }
@@ -284,7 +283,7 @@ func (s *Sender) Restart(slot uint16) {
 		return
 	}
 	records := s.opt.Dedup.appendRecords(nil, slot) // SyncBegin clears the replica's records
-	records = s.opt.Positions.appendTxnState(records, slot, s.opt.sendsTransactions())
+	records = s.opt.Positions.appendTxnState(records, slot, s.sendsTransactions())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c.state == slotSyncing {

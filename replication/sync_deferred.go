@@ -16,7 +16,7 @@ type deferredSyncs struct {
 // deferSync reports whether a slot's full sync must wait, and records that. The caller must hold the slot's latch.
 func (s *Sender) deferSync(slot uint16) bool {
 	// A replica without transaction support must also wait until the slot's outcomes are forgotten.
-	if !s.opt.Positions.isUnsettled(slot) && (s.opt.Positions.NoTxnState(slot) || s.opt.sendsTransactions()) && (s.opt.HasBacklog == nil || !s.opt.HasBacklog(slot)) {
+	if !s.opt.Positions.isUnsettled(slot) && (s.opt.Positions.NoTxnState(slot) || s.sendsTransactions()) && (s.opt.HasBacklog == nil || !s.opt.HasBacklog(slot)) {
 		return false
 	}
 	s.mu.Lock()
@@ -62,4 +62,4 @@ func (s *Sender) retryDeferred() {
 	}
 }
 
-func (o *SenderOptions) sendsTransactions() bool { return o.Transactions != nil && o.Transactions() }
+func (s *Sender) sendsTransactions() bool { return s.opt.Transactions != nil && s.opt.Transactions() }

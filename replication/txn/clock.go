@@ -37,31 +37,32 @@ type attemptClock struct {
 	restarts int
 }
 
-// freeze picks the time of an attempt.
-func (c *attemptClock) freeze(clock Clock, work Work) {
-	if clock == nil {
+// freezeTime picks the time of an attempt.
+func (sm *StateMachine) freezeTime(r *coordinator) {
+	if sm.opt.Clock == nil {
 		return
 	}
-	c.time = max(clock.Now(), c.horizon)
-	SetTime(work, c.time)
+	r.clock.time = max(sm.opt.Clock.Now(), r.clock.horizon)
+	SetTime(r.work, r.clock.time)
 }
 
 // horizon returns the latest expiry horizon of local slots.
-func (o *Options) horizon(slots ...uint16) (latest int64) {
-	if o.Clock != nil {
+func (sm *StateMachine) horizon(slots ...uint16) (latest int64) {
+	if sm.opt.Clock != nil {
 		for _, slot := range slots {
-			latest = max(latest, o.Clock.ExpiryHorizon(slot))
+			latest = max(latest, sm.opt.Clock.ExpiryHorizon(slot))
 		}
 	}
 	return latest
 }
 
 // lockedTooLate records the horizon of a grant, and reports whether the attempt must restart with a later time.
-func (c *attemptClock) lockedTooLate(clock Clock, horizon int64, started bool) bool {
-	if horizon <= max(c.time, c.horizon) || clock == nil || horizon > clock.Now()+maxSkewMillis {
+func (sm *StateMachine) lockedTooLate(r *coordinator, horizon int64) bool {
+	c := &r.clock
+	if horizon <= max(c.time, c.horizon) || sm.opt.Clock == nil || horizon > sm.opt.Clock.Now()+maxSkewMillis {
 		return false
 	}
-	if c.horizon = horizon; !started || c.restarts == maxClockRestarts {
+	if c.horizon = horizon; !r.started() || c.restarts == maxClockRestarts {
 		return false
 	}
 	c.restarts++
@@ -69,13 +70,13 @@ func (c *attemptClock) lockedTooLate(clock Clock, horizon int64, started bool) b
 }
 
 // stamp completes the times of a message to another node.
-func (o *Options) stamp(m *Message) {
+func (sm *StateMachine) stamp(m *Message) {
 	switch {
 	case m.Time == 0:
-	case !o.oneRound():
+	case !sm.oneRound():
 		m.Time = 0
 	case m.Kind == MsgRun:
-		m.Age = max(0, o.Clock.Now()-m.Time)
+		m.Age = max(0, sm.opt.Clock.Now()-m.Time)
 	}
 }
 

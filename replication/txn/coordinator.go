@@ -185,7 +185,7 @@ func (sm *StateMachine) begin(r *coordinator) {
 	r.cursor, r.window, r.yield.stalls, r.lastKeepalive = 0, lockWindow{}, 0, sm.now
 	r.first, r.batch, r.results, r.left, r.suspended, r.writes, r.preparing, r.backingOff = 1, nil, nil, 0, false, false, false, false
 	sm.add(r)
-	if r.shortcuts = (shortcuts{}); r.tries == 0 && sm.opt.oneRound() {
+	if r.shortcuts = (shortcuts{}); r.tries == 0 && sm.oneRound() {
 		if sm.lockLocal(r) {
 			r.shortcuts.enabled, r.shortcuts.localOnly, r.shortcuts.prepared.list = true, true, r.inline.prepared[:0]
 		} else {
@@ -238,8 +238,8 @@ func (sm *StateMachine) advance(r *coordinator) {
 		}
 		if r.batch == nil {
 			r.startedAt, r.yield.reserves = sm.now, false
-			r.clock.freeze(sm.opt.Clock, r.work)
-		} else if r.holder(sm.opt.Scripts, sm.now) != NoScript {
+			sm.freezeTime(r)
+		} else if sm.holder(r) != NoScript {
 			r.alive = sm.now
 		}
 		r.first += len(r.batch)
@@ -310,7 +310,7 @@ const maxReplies = 256 << 20
 // data it read is replicated.
 func (sm *StateMachine) finish(r *coordinator) {
 	reply, undo := r.work.Reply()
-	r.reportUndeclared(sm.opt.Scripts)
+	sm.reportUndeclared(r)
 	switch {
 	case r.shortcuts.txn != nil && (undo || slices.ContainsFunc(r.shortcuts.txn.Locks, func(l SlotLock) bool { return l != r.lockOf(l.Slot) })):
 		sm.retry(r, false) // the next attempt gets its locks only once the early prepare records are rolled back
@@ -367,7 +367,7 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 		return
 	case m.Kind == MsgNotLocked && r.unvalidated != nil && !r.unvalidated.has(m.Slot):
 		return // validation has unlocked the slot; this answers a duplicate or a late keepalive
-	case r.clock.lockedTooLate(sm.opt.Clock, m.Time, r.started()):
+	case sm.lockedTooLate(r, m.Time):
 		sm.retry(r, false)
 		return
 	case m.Kind == MsgConflict && holderOf(m) != NoScript:

@@ -74,7 +74,7 @@ func (sm *StateMachine) processSlot(s *slot) {
 // sendStatus sends a MsgQuery or MsgStatus on behalf of s to the slot at an index of t.Locks.
 func (sm *StateMachine) sendStatus(s *slot, t *Txn, index int, kind MessageKind, status Status) {
 	m := Message{Kind: kind, Slot: t.Locks[index].Slot, Source: SlotLock{Slot: s.number, Term: s.term}, ID: t.ID, Status: status}
-	if kind == MsgQuery && status != AllSettled && (status != Committed || !sm.opt.oneRound()) { // the Txn may be long
+	if kind == MsgQuery && status != AllSettled && (status != Committed || !sm.oneRound()) { // the Txn may be long
 		m.Txn = t
 	}
 	sm.send(m)
@@ -130,7 +130,7 @@ func (sm *StateMachine) retain(s *slot, t *Txn, committed bool, at uint64) *reta
 	*k = retained{txn: t, committed: committed, index: at, votes: v, next: sm.now}
 	isCoordinator := t.coordLock().Slot == s.number
 	if committed && !isCoordinator {
-		k.next += sm.opt.linger()
+		k.next += sm.linger()
 	}
 	s.retained.put(t.ID, k)
 	s.due = append(s.due, k)
@@ -145,7 +145,7 @@ func (sm *StateMachine) retain(s *slot, t *Txn, committed bool, at uint64) *reta
 // again after the next acknowledgement from the replicas.
 func (sm *StateMachine) propagate(s *slot, k *retained) (done bool) {
 	if sm.now >= k.next {
-		k.next = sm.now + sm.opt.linger() // cleanup is not urgent
+		k.next = sm.now + sm.linger() // cleanup is not urgent
 		sm.announce(s, k.votes, k.status())
 	}
 	if k.votes.unsettled > 0 {

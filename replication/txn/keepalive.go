@@ -29,7 +29,7 @@ func (sm *StateMachine) Keepalives() (list []Message) {
 
 // keepalivesFor builds one keepalive per participant for the selected slots.
 func (sm *StateMachine) keepalivesFor(r *coordinator, selected func(slot uint16) bool) (list []Message) {
-	holder := int(r.holder(sm.opt.Scripts, sm.now))
+	holder := int(sm.holder(r))
 	msgIndex := make([]int, len(sm.m.Nodes)) // by node: index of its message, plus 1
 	for _, slot := range r.slots {
 		primary := sm.m.Slots[slot].Primary
@@ -58,7 +58,7 @@ func (sm *StateMachine) handleKeepalive(m *Message) {
 			if p := s.lockedBy; p.txn != nil && !p.querying { // it has prepared early, and a query would abort
 				p.next = sm.now + sm.opt.NodeTimeout
 			}
-			s.setHolder(sm.opt.Scripts, holderOf(m))
+			sm.setHolder(s, holderOf(m))
 		case !told:
 			told = true
 			sm.send(Message{Kind: MsgNotLocked, To: m.From, ID: m.ID, Slot: slot})

@@ -46,7 +46,7 @@ func (s sequences) advance(origin, number uint64) bool {
 	return true
 }
 
-func (o *Options) oneRound() bool { return o.OneRound != nil && o.OneRound() }
+func (sm *StateMachine) oneRound() bool { return sm.opt.OneRound != nil && sm.opt.OneRound() }
 
 func (sm *StateMachine) isLocal(slot uint16) bool { return sm.m.Slots[slot].Primary == sm.self }
 

@@ -121,7 +121,7 @@ func (sm *StateMachine) Quiescent(slot uint16) bool {
 
 // prepare replicates the prepare record of the transaction that has locked s.
 func (sm *StateMachine) prepare(s *slot, t *Txn) {
-	s.setHolder(sm.opt.Scripts, NoScript)
+	sm.setHolder(s, NoScript)
 	p := s.lockedBy
 	p.txn, p.votes, p.lockIndex, p.next = t, sm.votesOf(t, s.number), t.index(s.number), sm.now+sm.opt.NodeTimeout
 	p.index = sm.opt.Store.Append(s.number, Entry{Kind: EntryPrepare, Txn: t, Data: sm.opt.Store.Effects(s.number)})
@@ -138,7 +138,7 @@ func (sm *StateMachine) handleLock(s *slot, m *Message) {
 		response.Kind, response.Reply = MsgDuplicate, reply
 	case s.lockedBy != nil && s.lockedBy.id == m.ID:
 		response.Kind, response.Lock, s.lockedBy.lastContact = MsgGranted, s.lockedBy.lock, sm.now
-		response.Time = sm.opt.horizon(s.number)
+		response.Time = sm.horizon(s.number)
 	case s.lockedBy != nil && s.lockedBy.holder.IsBusy():
 		response.Kind, response.Step = MsgConflict, int(s.lockedBy.holder)
 	case at >= 0:
@@ -187,7 +187,7 @@ func (sm *StateMachine) lock(s *slot, id ID, coord SlotLock, grant uint64) SlotL
 
 func (sm *StateMachine) grant(s *slot, m *Message, waited bool) {
 	lock := sm.lock(s, m.ID, m.Source, sm.nextNumber())
-	sm.send(Message{Kind: MsgGranted, To: m.From, ID: m.ID, Slot: s.number, Lock: lock, Wait: waited, Time: sm.opt.horizon(s.number)})
+	sm.send(Message{Kind: MsgGranted, To: m.From, ID: m.ID, Slot: s.number, Lock: lock, Wait: waited, Time: sm.horizon(s.number)})
 }
 
 // grantNext gives a free slot to the head of its queue.
@@ -256,7 +256,7 @@ func (sm *StateMachine) handleRun(m *Message) {
 	}
 	result := Message{Kind: MsgResult, To: m.From, ID: m.ID, Slot: m.Slots[0], Lock: first.lock, Step: m.Step, Sequence: m.Sequence, Result: first.result}
 	if m.Sequence != 0 {
-		result.Time = sm.opt.horizon(m.Slots...)
+		result.Time = sm.horizon(m.Slots...)
 	}
 	if first.txn != nil {
 		result.Status = Prepared
@@ -358,7 +358,7 @@ func (sm *StateMachine) handlePrepare(s *slot, m *Message) {
 func (sm *StateMachine) unlock(s *slot, id ID) {
 	s.queue = slices.DeleteFunc(s.queue, func(q queued) bool { return q.m.ID == id })
 	if s.lockedBy != nil && s.lockedBy.id == id && s.lockedBy.txn == nil {
-		s.setHolder(sm.opt.Scripts, NoScript)
+		sm.setHolder(s, NoScript)
 		sm.opt.Store.Rollback(s.number)
 		s.lockedBy = nil
 	}

@@ -20,9 +20,6 @@ type reservation struct {
 	until  time.Duration
 }
 
-// reservations holds the reservations of a node's slots, by requestKey.
-type reservations map[ID]reservation
-
 const (
 	maxReservations      = 64 // per node; further ones are ignored
 	reservationIntervals = 3  // resend intervals after which a reservation ends, unless it is renewed
@@ -37,35 +34,35 @@ type precedence struct {
 }
 
 // reserve makes or renews a transaction's reservation.
-func (c *coordinator) reserve(sm *StateMachine) {
-	p := &c.yield.precedence
-	if sm.now < p.renewAt || !sm.opt.oneRound() {
+func (sm *StateMachine) reserve(r *coordinator) {
+	p := &r.yield.precedence
+	if sm.now < p.renewAt || !sm.oneRound() {
 		return
 	}
 	p.renewAt = sm.now + sm.resendInterval()
-	for _, m := range sm.keepalivesFor(c, func(uint16) bool { return true }) {
-		m.Kind, m.Request = MsgReserve, c.request
+	for _, m := range sm.keepalivesFor(r, func(uint16) bool { return true }) {
+		m.Kind, m.Request = MsgReserve, r.request
 		sm.send(m)
 	}
 }
 
-func (rs reservations) renew(m *Message, number uint64, until time.Duration) {
+func (sm *StateMachine) handleReserve(m *Message) {
 	key := requestKey(m.Request)
-	res, known := rs[key]
+	res, known := sm.reservations[key]
 	if !known {
-		if len(rs) >= maxReservations {
+		if len(sm.reservations) >= maxReservations {
 			return
 		}
-		res.number = number
+		res.number = sm.nextNumber()
 	}
 	res.slots = append(append(res.slots[:0], m.Slot), m.Slots...)
-	res.until = until
-	rs[key] = res
+	res.until = sm.now + reservationIntervals*sm.resendInterval()
+	sm.reservations[key] = res
 }
 
-// precede reports whether one of a transaction's local slots was reserved before it arrived.
-func (rs reservations) precede(r *coordinator) bool {
-	for _, res := range rs {
+// mustGiveWay reports whether one of a transaction's local slots was reserved before it arrived.
+func (sm *StateMachine) mustGiveWay(r *coordinator) bool {
+	for _, res := range sm.reservations {
 		if res.number <= r.yield.arrival && slices.ContainsFunc(r.slots, res.has) {
 			return true
 		}
@@ -78,22 +75,22 @@ func (r *reservation) has(slot uint16) bool {
 	return found
 }
 
-// tick ends and renews reservations, and postpones and resumes scripts.
-func (rs reservations) tick(sm *StateMachine, ids []ID) {
-	for key, res := range rs {
+// tickReservations ends and renews reservations, and postpones and resumes scripts.
+func (sm *StateMachine) tickReservations(ids []ID) {
+	for key, res := range sm.reservations {
 		if sm.now >= res.until {
-			delete(rs, key)
+			delete(sm.reservations, key)
 		}
 	}
 	for _, id := range ids {
 		switch r := sm.coordinators[id]; {
 		case r == nil || r.preparing || r.backingOff || r.unvalidated != nil:
 		case r.yield.postponed:
-			r.alive, r.yield.postponed = sm.now, rs.precede(r)
+			r.alive, r.yield.postponed = sm.now, sm.mustGiveWay(r)
 			sm.advance(r)
 		case r.yield.reserves:
-			r.reserve(sm)
-		case sm.now-r.startedAt >= sm.resendInterval() && r.holder(sm.opt.Scripts, sm.now) != NoScript && rs.precede(r):
+			sm.reserve(r)
+		case sm.now-r.startedAt >= sm.resendInterval() && sm.holder(r) != NoScript && sm.mustGiveWay(r):
 			r.alive, r.yield.postponed = sm.now, true
 			sm.retry(r, false)
 		}

@@ -2,7 +2,6 @@ package txn
 
 import (
 	"iter"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 )
@@ -42,19 +41,19 @@ type Scripts interface {
 
 // holder classifies a transaction for its keepalives. A script does not become busy while it waits for a participant,
 // which may be about to fail over. Redis, too, checks the threshold only between a script's commands.
-func (c *coordinator) holder(scripts Scripts, now time.Duration) Holder {
-	w, ok := c.work.(Scripted)
-	if !ok || scripts == nil || !c.started() {
+func (sm *StateMachine) holder(r *coordinator) Holder {
+	w, ok := r.work.(Scripted)
+	if !ok || sm.opt.Scripts == nil || !r.started() {
 		return NoScript
 	}
-	after, ranAt := scripts.BusyAfter(), c.alive
-	if c.suspended {
-		ranAt = now
+	after, ranAt := sm.opt.Scripts.BusyAfter(), r.alive
+	if r.suspended {
+		ranAt = sm.now
 	}
 	switch function, ok := w.Script(); {
 	case !ok:
 		return NoScript
-	case after <= 0 || (ranAt-c.startedAt).Milliseconds() < after:
+	case after <= 0 || (ranAt-r.startedAt).Milliseconds() < after:
 		return Script
 	case function:
 		return BusyFunction
@@ -62,10 +61,10 @@ func (c *coordinator) holder(scripts Scripts, now time.Duration) Holder {
 	return BusyScript
 }
 
-func (s *slot) setHolder(scripts Scripts, h Holder) {
-	if s.lockedBy.holder != h && scripts != nil && (s.lockedBy.txn == nil || h == NoScript) {
+func (sm *StateMachine) setHolder(s *slot, h Holder) {
+	if s.lockedBy.holder != h && sm.opt.Scripts != nil && (s.lockedBy.txn == nil || h == NoScript) {
 		s.lockedBy.holder = h
-		scripts.SetHolder(s.number, h)
+		sm.opt.Scripts.SetHolder(s.number, h)
 	}
 }
 
@@ -81,12 +80,12 @@ func (sm *StateMachine) blockedByScript(r *coordinator, h Holder) {
 	sm.opt.Store.Reply(r.request, reply, reply != nil)
 }
 
-func (c *coordinator) reportUndeclared(scripts Scripts) {
-	if len(c.slots) == c.declared || scripts == nil {
+func (sm *StateMachine) reportUndeclared(r *coordinator) {
+	if len(r.slots) == r.declared || sm.opt.Scripts == nil {
 		return
 	}
-	scripts.Undeclared(c.work.Slots(), func(yield func(uint16) bool) {
-		for _, step := range c.lastStep.list {
+	sm.opt.Scripts.Undeclared(r.work.Slots(), func(yield func(uint16) bool) {
+		for _, step := range r.lastStep.list {
 			if !yield(step.key) {
 				return
 			}

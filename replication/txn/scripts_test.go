@@ -18,7 +18,7 @@ func (w *simWork) Script() (function, ok bool) { return false, w.r.undeclared }
 
 // checkSent fails if a message breaks the rule of lock_window.go, or is one that an old node cannot parse.
 func (n *simNode) checkSent(m *Message) {
-	if !n.n.opt.oneRound() && (m.Kind == MsgReserve || m.Time != 0 || m.Age != 0) {
+	if !n.n.oneRound() && (m.Kind == MsgReserve || m.Time != 0 || m.Age != 0) {
 		n.s.t.Fatalf("an old node may get %+v", m)
 	}
 	if r := n.n.coordinators[m.ID]; m.Kind == MsgLock && m.Wait &&

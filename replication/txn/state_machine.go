@@ -87,8 +87,8 @@ type StateMachine struct {
 	m            *ring.Map
 	self         ring.Index // this node in m
 	sequences    sequences
-	reservations reservations
-	deferred     []Message // steps for which Store.Run has returned Deferred
+	reservations map[ID]reservation // by requestKey
+	deferred     []Message          // steps for which Store.Run has returned Deferred
 	now          time.Duration
 	coordinators map[ID]*coordinator
 	requests     map[ID]*coordinator // by requestKey
@@ -109,13 +109,13 @@ type StateMachine struct {
 // New returns a state machine without slots.
 func New(opt Options) *StateMachine {
 	return &StateMachine{
-		opt: opt, m: ring.NewMap(), self: ring.None, sequences: sequences{}, reservations: reservations{},
+		opt: opt, m: ring.NewMap(), self: ring.None, sequences: sequences{}, reservations: map[ID]reservation{},
 		coordinators: map[ID]*coordinator{}, requests: map[ID]*coordinator{}, votes: map[ID]*votes{}, times: map[ID]frozenTime{},
 	}
 }
 
 func (sm *StateMachine) resendInterval() time.Duration { return sm.opt.NodeTimeout / resendDivisor }
-func (o *Options) linger() time.Duration               { return o.NodeTimeout / lingerDivisor }
+func (sm *StateMachine) linger() time.Duration         { return sm.opt.NodeTimeout / lingerDivisor }
 
 // slot returns the state of a slot, or nil if this node is not its primary.
 func (sm *StateMachine) slot(number uint16) *slot {
@@ -178,7 +178,7 @@ func (sm *StateMachine) send(m Message) {
 	case sm.opt.Self:
 		sm.inbox = append(sm.inbox, m)
 	default:
-		sm.opt.stamp(&m)
+		sm.stamp(&m)
 		sm.opt.Store.Send(m)
 	}
 }
@@ -240,7 +240,7 @@ func (sm *StateMachine) dispatch(m *Message) {
 		sm.handleKeepalive(m)
 		return
 	case MsgReserve:
-		sm.reservations.renew(m, sm.nextNumber(), sm.now+reservationIntervals*sm.resendInterval())
+		sm.handleReserve(m)
 		return
 	case MsgRun:
 		if m.Sequence != 0 && !sm.lockForRun(m) {
@@ -291,7 +291,7 @@ func (sm *StateMachine) Tick(now time.Duration) {
 		sm.unused = nil
 	}
 	ids := sm.sortedIDs()
-	sm.reservations.tick(sm, ids)
+	sm.tickReservations(ids)
 	for _, id := range ids {
 		if r := sm.coordinators[id]; r != nil && r.cancelled && !r.preparing {
 			sm.abandon(r)

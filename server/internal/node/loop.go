@@ -186,7 +186,7 @@ func (l *loop) ApplyMap(m *ring.Map) {
 func (l *loop) onReplicaAck() {
 	l.txns.Acked()
 	for _, other := range l.srv.loops {
-		if other != l && (other.executor.Barriers() > 0 && other.executor.Awaited.Arrived() || other.view.HasPending()) {
+		if other != l && (other.executor.AcksArrived() || other.view.HasPending()) {
 			other.ev.Post(noop)
 		}
 	}

@@ -26,7 +26,7 @@ func (e *Executor) Acked(slots iter.Seq[uint16], upTo []byte) (least int64, ends
 		}
 		ends = binary.LittleEndian.AppendUint64(append(ends, e.view.Map.ID(ring.Index(i))...), f.End())
 	}
-	least, _ = leastReplicas(e, slots, func(slot uint16, i ring.Index, f replicator.Replica) bool {
+	least, _ = e.leastReplicas(slots, func(slot uint16, i ring.Index, f replicator.Replica) bool {
 		acked := f.Acked() // must be read before the replica's state below
 		return f.Waits(slot) && f.Live(slot) && acked != math.MaxUint64 && acked >= min(need[i], f.Last(slot))
 	})
@@ -35,7 +35,7 @@ func (e *Executor) Acked(slots iter.Seq[uint16], upTo []byte) (least int64, ends
 
 // leastReplicas returns the lowest number of caught-up replicas of those slots that have their primary here. It fails
 // if a slot is pending: the streams may then use an older map, and its writes may not have reached them or the journal.
-func leastReplicas(e *Executor, slots iter.Seq[uint16], caughtUp func(uint16, ring.Index, replicator.Replica) bool) (least int64, ok bool) {
+func (e *Executor) leastReplicas(slots iter.Seq[uint16], caughtUp func(uint16, ring.Index, replicator.Replica) bool) (least int64, ok bool) {
 	least = ring.MaxReplicas
 	for slot := range slots {
 		entry := &e.view.Map.Slots[slot]

@@ -11,8 +11,8 @@ import (
 // A waiting loop first publishes what it waits for, and then checks it. The receiving loop first records the
 // acknowledgement, and then reads what is published. So one of them sees that the barrier can open.
 
-// Awaited is what other event loops know of a loop's oldest barrier.
-type Awaited struct {
+// awaited is what other event loops know of a loop's oldest barrier.
+type awaited struct {
 	mu      sync.Mutex // leaf lock
 	targets []ackTarget
 	journal *journal.Journal
@@ -25,7 +25,7 @@ func (e *Executor) AwaitAcks() (canOpen bool) {
 	if len(e.barriers) == 0 {
 		return false
 	}
-	b, a := e.barriers[0], &e.Awaited
+	b, a := e.barriers[0], &e.awaited
 	a.mu.Lock()
 	clear(a.targets)
 	a.targets, a.journal, a.offset = a.targets[:0], e.shared.Ownership.Replicator.Journal(), b.journal
@@ -39,9 +39,13 @@ func (e *Executor) AwaitAcks() (canOpen bool) {
 	return canOpen
 }
 
-// Arrived reports whether the oldest barrier has the acknowledgements that it waits for. It is safe for concurrent
+// AcksArrived reports whether the oldest barrier has the acknowledgements that it waits for. It is safe for concurrent
 // use. Whatever else can open a barrier, such as a new map or a failed journal, wakes all loops.
-func (a *Awaited) Arrived() bool {
+func (e *Executor) AcksArrived() bool {
+	if e.Barriers() == 0 {
+		return false
+	}
+	a := &e.awaited
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return !slices.ContainsFunc(a.targets, ackTarget.pending) && (a.offset == 0 || a.journal.Released() >= a.offset)

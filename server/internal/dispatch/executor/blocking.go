@@ -10,7 +10,6 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/journal"
@@ -282,13 +281,13 @@ func (e *Executor) takeReady(c *command.Ctx) {
 
 // mayServeWaiters reports whether blocked commands may run. If not, they stay ready, or are redirected. Most of them
 // write, and no write guard stops them once they have blocked.
-func mayServeWaiters(v *ownership.View) bool { return v.Leased && v.Journal != journal.Failed }
+func (e *Executor) mayServeWaiters() bool { return e.view.Leased && e.view.Journal != journal.Failed }
 
 // ServeReady serves the waiters of the keys that this loop has made ready, and of keys that those waiters make ready.
 // It must precede the loop's next command or transaction.
 func (e *Executor) ServeReady() {
 	x := &e.blocked
-	if len(x.toServe) == 0 || !mayServeWaiters(e.view) {
+	if len(x.toServe) == 0 || !e.mayServeWaiters() {
 		return
 	}
 	x.ctx.Now = e.Ctx.Now

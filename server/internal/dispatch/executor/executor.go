@@ -48,7 +48,7 @@ type Executor struct {
 	barrierCount  atomic.Int32 // len(barriers), for other goroutines
 	barrierBytes  int          // size of the replies in barriers
 	spareBarriers barrierPool
-	Awaited       Awaited // valid while there are barriers
+	awaited       awaited // valid while there are barriers
 
 	blocked   blockedState
 	reads     incrementalReads
@@ -248,5 +248,5 @@ func (e *Executor) Running() (c *command.Ctx, by request.ID) {
 
 // HasMore reports whether the next batch has work even if no request arrives.
 func (e *Executor) HasMore() bool {
-	return !e.reads.empty() || e.shared.Waiters.HasReady() || len(e.blocked.toServe) > 0 && mayServeWaiters(e.view)
+	return !e.reads.empty() || e.shared.Waiters.HasReady() || len(e.blocked.toServe) > 0 && e.mayServeWaiters()
 }

@@ -33,7 +33,7 @@ func (t SyncToken) set(word int, v uint64) { binary.LittleEndian.PutUint64(t[8*w
 // Synced implements WAITAOF for those of slots that have their primary here. local says whether this node's journal has
 // synced their writes, and least is the lowest number of replicas whose journals have. token is nil at the first poll,
 // and then the previous result. It may be changed.
-func Synced(e *Executor, slots iter.Seq[uint16], token SyncToken) (local bool, least int64, next SyncToken) {
+func (e *Executor) Synced(slots iter.Seq[uint16], token SyncToken) (local bool, least int64, next SyncToken) {
 	j, m := e.shared.Ownership.Replicator.Journal(), e.view.Map
 	if !e.view.Leased || j == nil {
 		return false, 0, nil
@@ -46,7 +46,7 @@ func Synced(e *Executor, slots iter.Seq[uint16], token SyncToken) (local bool, l
 	}
 	const unknown, synced, unsynced = 0, 1, 2
 	state := make([]uint8, len(m.Nodes))
-	least, ok := leastReplicas(e, slots, func(slot uint16, i ring.Index, replica replicator.Replica) bool {
+	least, ok := e.leastReplicas(slots, func(slot uint16, i ring.Index, replica replicator.Replica) bool {
 		f, ok := replica.(syncingReplica)
 		if !ok || !f.Waits(slot) || !f.Live(slot) {
 			return false

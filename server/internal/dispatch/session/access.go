@@ -11,16 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// access logs a session in, and keeps its user up to date. Its state is in the session.
-type access struct{ s *Session }
-
-func (s *Session) access() access { return access{s} }
-
-// userChanges is what an event loop tracks about changes of the users.
-type userChanges struct {
-	withheld    map[*Session]withheldOutput // see withhold.go
-	unconfirmed bool                        // a session may have flagUnconfirmed
-}
+// This file logs a session in, and keeps its user up to date.
 
 // blockingCommand is the blocking command that a session waits for.
 type blockingCommand struct {
@@ -44,39 +35,38 @@ func (mgr *Manager) userNamed(name []byte) *acl.User {
 // isOpen reports whether anyone may log in as user.
 func isOpen(user *acl.User) bool { return user.Enabled() && user.NoPass() }
 
-// start gives the session the user of a new connection: the one that its certificate names, or the default user.
-func (a access) start() {
-	set := a.s.mgr.shared.Settings.Load()
+// loginInitially sets the user of a new connection: the one that its certificate names, or the default user.
+func (s *Session) loginInitially() {
+	set := s.mgr.shared.Settings.Load()
 	user := set.Users.Default()
 	authed := isOpen(user)
-	if name := a.s.c.PeerName(); set.CertLogin && name != "" {
+	if name := s.c.PeerName(); set.CertLogin && name != "" {
 		if named := set.Users.Get(name); named != nil && named.Enabled() {
 			user, authed = named, true
 		}
 	}
-	a.s.setFlag(flagAwaitsUsers, set.UsersUnknown)
-	a.login(user, authed && !set.UsersUnknown)
+	s.setFlag(flagAwaitsUsers, set.UsersUnknown)
+	s.login(user, authed && !set.UsersUnknown)
 }
 
 // loginIfOpen authenticates the session if the default user no longer needs a password.
-func (a access) loginIfOpen() {
-	if user := a.s.mgr.users().Default(); isOpen(user) && a.s.flags&flagAwaitsUsers == 0 {
-		a.login(user, true)
+func (s *Session) loginIfOpen() {
+	if user := s.mgr.users().Default(); isOpen(user) && s.flags&flagAwaitsUsers == 0 {
+		s.login(user, true)
 	}
 }
 
-func (a access) login(user *acl.User, authed bool) {
-	s := a.s
+func (s *Session) login(user *acl.User, authed bool) {
 	unconfirmed := authed && !s.mgr.view.Leased
 	s.setFlag(flagUnconfirmed, unconfirmed)
 	s.mgr.unconfirmed = s.mgr.unconfirmed || unconfirmed
 	s.authed = authed
-	a.setUser(user)
+	s.setUser(user)
 	s.setLimits()
 }
 
-func (a access) setUser(user *acl.User) {
-	a.s.caller.User, a.s.unrestricted = user, a.s.authed && user.Unrestricted()
+func (s *Session) setUser(user *acl.User) {
+	s.caller.User, s.unrestricted = user, s.authed && user.Unrestricted()
 }
 
 // ConfirmUsers is called when the node gains a lease, which proves that its users are up to date.
@@ -103,31 +93,30 @@ func keepsLogins(old, user *acl.User) bool {
 func (mgr *Manager) ApplyUsers() {
 	mgr.view.Settings, mgr.req.Wake = mgr.shared.Settings.Load(), true
 	mgr.recheckWithheld()
-	mgr.eachSession(func(s *Session) { s.access().update() })
+	mgr.eachSession(func(s *Session) { s.updateUser() })
 	mgr.exec.RefuseRevoked()
 }
 
-func (a access) update() {
-	s, set, before := a.s, a.s.mgr.view.Settings, a.s.caller
+func (s *Session) updateUser() {
+	set, before := s.mgr.view.Settings, s.caller
 	switch user := set.Users.Get(s.User()); {
 	case s.flags&flagAwaitsUsers != 0:
-		a.start()
+		s.loginInitially()
 	case user == before.User, s.c.Closed():
 	case user == nil, s.flags&flagUnconfirmed != 0 && set.ClusterUsers && !keepsLogins(before.User, user):
-		a.disconnect()
+		s.disconnectRevoked()
 	default:
-		if a.setUser(user); a.keepsSubscriptions() {
-			a.recheckBlocking(before)
+		if s.setUser(user); s.keepsSubscriptions() {
+			s.recheckBlocking(before)
 		} else {
-			a.disconnect()
+			s.disconnectRevoked()
 		}
 	}
 }
 
-// disconnect ends a session that has lost its rights. One that may have caused the change gets its reply first.
-func (a access) disconnect() {
-	s := a.s
-	a.setUser(acl.NewUser(s.User()))
+// disconnectRevoked ends a session that has lost its rights. If it may have caused that, it gets its reply first.
+func (s *Session) disconnectRevoked() {
+	s.setUser(acl.NewUser(s.User()))
 	if s.serial && !s.subs.subscribed() && !s.monitor.active() && s.row != nil && (s.row.Has(command.Admin) || s.txn.inMulti() && !s.txn.multi.subscribes) {
 		s.finish()
 		return
@@ -137,8 +126,7 @@ func (a access) disconnect() {
 }
 
 // keepsSubscriptions reports whether the user may receive all that the session has subscribed to, including MONITOR.
-func (a access) keepsSubscriptions() bool {
-	s := a.s
+func (s *Session) keepsSubscriptions() bool {
 	if s.monitor.active() && !s.permits(s.mgr.shared.Table.LookupName("monitor"), [][]byte{[]byte("monitor")}) {
 		return false
 	}
@@ -147,7 +135,7 @@ func (a access) keepsSubscriptions() bool {
 	}
 	for _, kind := range []broker.Kind{broker.Channel, broker.Pattern, broker.Shard} {
 		for _, name := range s.subs.state.subscriber.Names(kind) {
-			if !a.mayReceive(kind, []byte(name)) {
+			if !s.mayReceive(kind, []byte(name)) {
 				return false
 			}
 		}
@@ -155,28 +143,27 @@ func (a access) keepsSubscriptions() bool {
 	return true
 }
 
-func (a access) mayReceive(kind broker.Kind, name []byte) bool {
-	return a.s.unrestricted || a.s.caller.User.AllowsChannel(name, kind == broker.Pattern)
+func (s *Session) mayReceive(kind broker.Kind, name []byte) bool {
+	return s.unrestricted || s.caller.User.AllowsChannel(name, kind == broker.Pattern)
 }
 
 // noteBlocking remembers a blocking command that was just dispatched, if the session waits for it.
-func (a access) noteBlocking(tag uint32, raw []byte) {
-	if a.s.serial {
-		a.s.info().blocking = blockingCommand{raw: bytes.Clone(raw), tag: tag}
+func (s *Session) noteBlocking(tag uint32, raw []byte) {
+	if s.serial {
+		s.info().blocking = blockingCommand{raw: bytes.Clone(raw), tag: tag}
 	}
 }
 
-func (a access) endBlocking() {
-	if a.s.details != nil {
-		a.s.details.blocking = blockingCommand{}
-		a.s.setFlag(flagRevoked, false)
+func (s *Session) endBlocking() {
+	if s.details != nil {
+		s.details.blocking = blockingCommand{}
+		s.setFlag(flagRevoked, false)
 	}
 }
 
 // recheckBlocking cancels the session's blocking command if it is now forbidden. The key's primary
 // does not depend on that cancel; see executor.Executor.RefuseRevoked.
-func (a access) recheckBlocking(before command.Caller) {
-	s := a.s
+func (s *Session) recheckBlocking(before command.Caller) {
 	if s.details == nil || s.details.blocking.raw == nil || s.flags&flagRevoked != 0 {
 		return
 	}
@@ -189,21 +176,21 @@ func (a access) recheckBlocking(before command.Caller) {
 }
 
 // revokedReply substitutes the ACL error for the reply to a command that recheckBlocking has cancelled.
-func (a access) revokedReply(tag uint32, reply []byte) []byte {
-	if s := a.s; s.flags&flagRevoked != 0 && tag == s.details.blocking.tag && bytes.HasPrefix(reply, unservedReply) {
+func (s *Session) revokedReply(tag uint32, reply []byte) []byte {
+	if s.flags&flagRevoked != 0 && tag == s.details.blocking.tag && bytes.HasPrefix(reply, unservedReply) {
 		return request.ErrorReply(s.details.blocking.refusal)
 	}
 	return reply
 }
 
-// log adds d to the ACL log, unless it is zero.
-func (a access) log(d acl.Denial, user string) {
+// logDenial adds d to the ACL log, unless it is zero.
+func (s *Session) logDenial(d acl.Denial, user string) {
 	if !d.Denied() {
 		return
 	}
-	context, client := acl.TopLevel, a.s.Info()
+	context, client := acl.TopLevel, s.Info()
 	if client.InMulti {
 		context = acl.Multi
 	}
-	a.s.mgr.shared.ACLLog.Add(d, context, user, client.Line())
+	s.mgr.shared.ACLLog.Add(d, context, user, client.Line())
 }

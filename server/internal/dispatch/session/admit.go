@@ -48,7 +48,7 @@ func (s *Session) admit(row *command.Row, args [][]byte) bool {
 		return true
 	}
 	if !s.authed && !row.Has(command.NoAuth) {
-		s.access().loginIfOpen()
+		s.loginIfOpen()
 	}
 	r := s.check(s.caller.User, row, args)
 	if r.text == "" {
@@ -59,7 +59,7 @@ func (s *Session) admit(row *command.Row, args [][]byte) bool {
 		return true
 	}
 	s.row = row
-	if s.access().log(r.denial, s.User()); r.denial.Denied() && row.Op == command.OpExec {
+	if s.logDenial(r.denial, s.User()); r.denial.Denied() && row.Op == command.OpExec {
 		s.txn.discard()
 		r.text = command.ExecAborted + r.text
 	}
@@ -87,7 +87,7 @@ func (s *Session) Recheck(caller command.Caller, raw []byte) string {
 			continue
 		}
 		if r := s.check(user, c.Row, c.Args); r.text != "" {
-			s.access().log(r.denial, user.Name())
+			s.logDenial(r.denial, user.Name())
 			s.mgr.counters.Commands.Reject(row, request.ErrorReply(r.text))
 			return row.Refusal(r.text)
 		}
@@ -102,7 +102,7 @@ func (tx *multiState) refusal(row *command.Row, args [][]byte) string {
 	if !r.denial.Denied() {
 		return r.text
 	}
-	s.access().log(r.denial, s.User())
+	s.logDenial(r.denial, s.User())
 	return r.denial.ExecError()
 }
 

@@ -24,13 +24,8 @@ type action struct {
 // maxQueuedActions limits how many keyspace-wide actions of one transaction, such as FLUSHDB, are logged.
 const maxQueuedActions = 64
 
-// actionLog logs the actions of a session. Its state is in sessionInfo, which most sessions never allocate.
-type actionLog struct{ s *Session }
-
-func (s *Session) actions() actionLog { return actionLog{s} }
-
-// describe returns the action that a call in database db performs, or nil.
-func (l actionLog) describe(row *command.Row, args [][]byte, db int) *action {
+// describeAction returns the action that a call in database db performs, or nil.
+func (s *Session) describeAction(row *command.Row, args [][]byte, db int) *action {
 	if row.Action == nil {
 		return nil
 	}
@@ -39,14 +34,14 @@ func (l actionLog) describe(row *command.Row, args [][]byte, db int) *action {
 		return nil
 	}
 	a := &action{
-		Entry:   audit.Entry{Action: what.Name, Target: what.Node, Origin: "client", Addr: l.s.c.RemoteAddr(), Name: l.s.Name()},
+		Entry:   audit.Entry{Action: what.Name, Target: what.Node, Origin: "client", Addr: s.c.RemoteAddr(), Name: s.Name()},
 		secret:  row.Secret != nil,
 		noReply: what.NoReply,
 	}
-	if user := l.s.User(); user != command.DefaultUser {
+	if user := s.User(); user != command.DefaultUser {
 		a.User = user
 	}
-	m := l.s.mgr.view.Map
+	m := s.mgr.view.Map
 	if n := m.Node(m.IndexOf(ring.NodeID(what.Node))); n != nil {
 		a.Target = n.Addr
 	}
@@ -59,16 +54,16 @@ func (l actionLog) describe(row *command.Row, args [][]byte, db int) *action {
 	return a
 }
 
-// finish logs a, which may be nil, with the outcome that its reply shows.
-func (l actionLog) finish(a *action, reply []byte) {
+// finishAction logs a, which may be nil, with the outcome that its reply shows.
+func (s *Session) finishAction(a *action, reply []byte) {
 	if len(reply) > 0 && reply[0] == '-' {
-		l.record(a, audit.Failed, string(bytes.TrimSpace(reply[1:])))
+		s.logAction(a, audit.Failed, string(bytes.TrimSpace(reply[1:])))
 	} else {
-		l.record(a, audit.OK, "")
+		s.logAction(a, audit.OK, "")
 	}
 }
 
-func (l actionLog) record(a *action, outcome audit.Outcome, reason string) {
+func (s *Session) logAction(a *action, outcome audit.Outcome, reason string) {
 	if a == nil {
 		return
 	}
@@ -76,29 +71,29 @@ func (l actionLog) record(a *action, outcome audit.Outcome, reason string) {
 		a.Args = "(redacted)"
 		reason, _, _ = strings.Cut(reason, " ")
 	}
-	l.s.mgr.shared.audit.Record(l.s.mgr.shared.Logger, &a.Entry, outcome, reason)
+	s.mgr.shared.audit.Record(s.mgr.shared.Logger, &a.Entry, outcome, reason)
 }
 
-// begin precedes the dispatch of a command that runs alone. If that is an action, the next reply ends it.
-func (l actionLog) begin(row *command.Row, args [][]byte) {
-	switch a := l.describe(row, args, l.s.caller.DB); {
+// beginAction precedes the dispatch of a command that runs alone. If that is an action, the next reply ends it.
+func (s *Session) beginAction(row *command.Row, args [][]byte) {
+	switch a := s.describeAction(row, args, s.caller.DB); {
 	case a == nil:
 	case a.noReply:
-		l.record(a, audit.OK, "")
+		s.logAction(a, audit.OK, "")
 	default:
-		l.s.info().action = a
-		l.s.flags |= flagAction
+		s.info().action = a
+		s.flags |= flagAction
 	}
 }
 
-// end logs the action in flight, if any.
-func (l actionLog) end(reply []byte) { l.finish(l.take(), reply) }
+// endAction logs the action in flight, if any.
+func (s *Session) endAction(reply []byte) { s.finishAction(s.takeAction(), reply) }
 
-// take removes and returns the action in flight, or nil.
-func (l actionLog) take() (a *action) {
-	if l.s.flags&flagAction != 0 {
-		l.s.flags &^= flagAction
-		a, l.s.details.action = l.s.details.action, nil
+// takeAction removes and returns the action in flight, or nil.
+func (s *Session) takeAction() (a *action) {
+	if s.flags&flagAction != 0 {
+		s.flags &^= flagAction
+		a, s.details.action = s.details.action, nil
 	}
 	return a
 }
@@ -106,7 +101,7 @@ func (l actionLog) take() (a *action) {
 // queueAction notes the action, if any, of the command that is about to join the keyed commands of the transaction.
 func (tx *multiState) queueAction(row *command.Row, args [][]byte) {
 	m := tx.multi
-	if a := tx.s.actions().describe(row, args, int(m.db)); a != nil && len(m.actions) < maxQueuedActions {
+	if a := tx.s.describeAction(row, args, int(m.db)); a != nil && len(m.actions) < maxQueuedActions {
 		a.index = m.queue.Len()
 		m.actions = append(m.actions, a)
 	}
@@ -115,7 +110,7 @@ func (tx *multiState) queueAction(row *command.Row, args [][]byte) {
 // logQueuedAction logs the action, if any, of the keyed command at index.
 func (tx *multiState) logQueuedAction(index int, reply []byte) {
 	if m := tx.multi; m != nil && len(m.actions) > 0 && m.actions[0].index == index {
-		tx.s.actions().finish(m.actions[0], reply)
+		tx.s.finishAction(m.actions[0], reply)
 		m.actions = m.actions[1:]
 	}
 }
@@ -124,26 +119,26 @@ func (tx *multiState) logQueuedAction(index int, reply []byte) {
 func (tx *multiState) endQueuedActions(outcome audit.Outcome, reason string) {
 	if m := tx.multi; m != nil {
 		for _, a := range m.actions {
-			tx.s.actions().record(a, outcome, reason)
+			tx.s.logAction(a, outcome, reason)
 		}
 		m.actions = nil
 	}
 }
 
-// abandon logs the actions that are in flight when the connection closes.
-func (l actionLog) abandon() {
-	l.record(l.take(), audit.Unknown, "")
-	if l.s.serial { // inside MULTI, only EXEC makes the session wait
-		l.s.txn.endQueuedActions(audit.Unknown, "")
+// abandonActions logs the actions that are in flight when the connection closes.
+func (s *Session) abandonActions() {
+	s.logAction(s.takeAction(), audit.Unknown, "")
+	if s.serial { // inside MULTI, only EXEC makes the session wait
+		s.txn.endQueuedActions(audit.Unknown, "")
 	}
 }
 
-// refuse logs the actions of a parked command, possibly EXEC, that has timed out.
-func (l actionLog) refuse(raw []byte, reason string) {
-	l.s.txn.endQueuedActions(audit.Failed, reason)
-	if l.s.row != nil && l.s.row.Action != nil {
-		if args, ok := l.s.mgr.req.Parse(raw); ok {
-			l.record(l.describe(l.s.row, args, l.s.caller.DB), audit.Failed, reason)
+// refuseActions logs the actions of a parked command, possibly EXEC, that has timed out.
+func (s *Session) refuseActions(raw []byte, reason string) {
+	s.txn.endQueuedActions(audit.Failed, reason)
+	if s.row != nil && s.row.Action != nil {
+		if args, ok := s.mgr.req.Parse(raw); ok {
+			s.logAction(s.describeAction(s.row, args, s.caller.DB), audit.Failed, reason)
 		}
 	}
 }

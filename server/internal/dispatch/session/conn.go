@@ -61,7 +61,7 @@ func (s *Session) SetProto(proto int) {
 func (s *Session) User() string { return s.caller.User.Name() }
 
 // SetAuthenticated marks the session as authenticated as user.
-func (s *Session) SetAuthenticated(user *acl.User) { s.access().login(user, true) }
+func (s *Session) SetAuthenticated(user *acl.User) { s.login(user, true) }
 
 // SetReplyMode implements CLIENT REPLY.
 func (s *Session) SetReplyMode(m command.ReplyMode) {
@@ -100,7 +100,7 @@ func (s *Session) Reset() {
 	if s.details != nil {
 		s.details.name = ""
 	}
-	s.access().start()
+	s.loginInitially()
 }
 
 // Info returns the session's entry in CLIENT LIST.
@@ -111,7 +111,7 @@ func (s *Session) Info() command.ClientInfo {
 		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.flow.active) / 1000, DB: s.caller.DB,
 		QBuf: s.inputBytes(), OMem: s.c.Backlog() + s.out.bytes + s.pushes.bytes, TotMem: s.memory(),
 		Events: "r", User: s.User(), Proto: int(s.caller.Proto),
-		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.caller.NoTouch, Type: "normal", Shard: s.ShardScoped(), TLS: s.c.IsTLS(), Flags: flagLetters(s),
+		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.caller.NoTouch, Type: "normal", Shard: s.ShardScoped(), TLS: s.c.IsTLS(), Flags: s.flagLetters(),
 	}
 	if ci.Redirect = command.Redirect(s.Tracker()) + 1; s.subs.subscribed() {
 		sub := s.subs.state.subscriber
@@ -135,7 +135,7 @@ func (s *Session) Info() command.ClientInfo {
 	return ci
 }
 
-func flagLetters(s *Session) string {
+func (s *Session) flagLetters() string {
 	f := ""
 	if s.monitor.active() {
 		f += "O"
@@ -174,7 +174,7 @@ const ErrDebug = `ERR DEBUG command not allowed. If the enable-debug-command opt
 	`otherwise you need to set this option in the configuration file, and then restart the server.`
 
 // mayDebug reports whether enable-debug-command admits this client.
-func mayDebug(s *Session) bool {
+func (s *Session) mayDebug() bool {
 	switch s.mgr.view.Settings.Debug {
 	case "yes":
 		return true

@@ -67,7 +67,7 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 		mgr.counters.Count[stats.Reads]++
 	case row.Has(command.Write):
 		mgr.counters.Count[stats.Writes]++
-	case row.Has(command.Protected) && !mayDebug(s):
+	case row.Has(command.Protected) && !s.mayDebug():
 		s.reject(row, ErrDebug)
 		return delay{}
 	case row.Has(command.ClusterOnly) && s.Standalone():
@@ -109,7 +109,7 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 		return s.tryOneKey(row, args, raw, mgr.exec.SlotOf(args[row.FirstKey]), kind)
 	}
 	if row.Op == command.OpMigrate {
-		return startMigration(s, row, raw)
+		return s.startMigration(row, raw)
 	}
 	alone := row.Route != command.ByKey && row.SlotArg == nil || row.Split == command.SplitGet && len(args) > row.FirstKey+1 || row.IsSlow(args) || row.IsLongRead(args)
 	if alone && s.out.mustWait(order.Alone) {
@@ -117,17 +117,17 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 	}
 	if alone {
 		s.detectClusterCLI(before, args)
-		s.actions().begin(row, args)
+		s.beginAction(row, args)
 	}
 	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, HeldAt: s.parked.heldSince()}
 	s.serial = alone
 	if d := s.dispatch(&r, kind); d.why != wait.None {
-		s.actions().take() // the retry begins it again
+		s.takeAction() // the retry begins it again
 		return d
 	}
 	if row.Has(command.Blocking) {
 		s.waitFor(r.Tag)
-		s.access().noteBlocking(r.Tag, raw)
+		s.noteBlocking(r.Tag, raw)
 	}
 	return delay{}
 }
@@ -243,7 +243,7 @@ func (s *Session) runHere(row *command.Row, args [][]byte) {
 		return
 	}
 	if row.Action != nil {
-		s.actions().finish(s.actions().describe(row, args, s.caller.DB), c.Out.B[start:])
+		s.finishAction(s.describeAction(row, args, s.caller.DB), c.Out.B[start:])
 	}
 	s.out.commit(c.Out.B, start, before != command.ReplyOn && s.replyMode != command.ReplyOn)
 	if s.closing {

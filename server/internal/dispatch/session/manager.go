@@ -47,15 +47,18 @@ type Manager struct {
 	sweep        sweep
 
 	monitors monitorList
-	userChanges
 
-	markState
+	withheld    map[*Session]withheldOutput // see withhold.go
+	unconfirmed bool                        // a session may have flagUnconfirmed
+	awaitsMarks bool                        // a session is parked until primaries confirm that they track its keys
 
 	spareMulti     []*multi               // finished transactions, kept for reuse
 	scriptAnalyzer command.ScriptAnalyzer // which scripts use only the keys that they declare
 
-	pos   []int    // scratch: key positions
-	slots []uint16 // scratch: slots of the current command
+	pos      []int    // scratch: key positions
+	slots    []uint16 // scratch: slots of the current command
+	markRaw  []byte   // scratch: an encoded tracking request
+	markArgs [][]byte // scratch: the arguments of markRaw
 }
 
 // sweep is an incremental scan of the sessions. Visiting 10,000 in one tick would stall the loop for milliseconds.

@@ -21,7 +21,7 @@ type migration struct {
 }
 
 // startMigration implements MIGRATE. The session's next command waits for it.
-func startMigration(s *Session, row *command.Row, raw []byte) delay {
+func (s *Session) startMigration(row *command.Row, raw []byte) delay {
 	switch {
 	case s.out.mustWait(order.Alone):
 		return delay{why: wait.Order}

@@ -152,7 +152,7 @@ func (x *mixedExec) add(reply []byte) {
 
 func (x *mixedExec) Complete(tag uint32, reply []byte) {
 	if tag == tagLocal {
-		x.s.actions().end(reply)
+		x.s.endAction(reply)
 		x.add(reply)
 		x.waiting = false
 		x.next()
@@ -254,7 +254,7 @@ func (x *mixedExec) run(raw []byte) {
 	}
 	if request.SeesKeys(row) || row.IsSlow(args) {
 		x.waiting = true
-		s.actions().begin(row, args)
+		s.beginAction(row, args)
 		mgr.router.DispatchOrHold(request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: x, Tag: tagLocal})
 		return
 	}

@@ -98,8 +98,8 @@ func (o *output) complete(pos uint32, reply []byte) {
 	if s.flags&(flagWakes|flagAction|flagRevoked) != 0 {
 		s.mgr.req.Wake = s.mgr.req.Wake || s.flags&flagWakes != 0
 		s.flags &^= flagWakes
-		s.actions().end(reply)
-		reply = s.access().revokedReply(pos, reply)
+		s.endAction(reply)
+		reply = s.revokedReply(pos, reply)
 	}
 	if p.mute {
 		reply = nil

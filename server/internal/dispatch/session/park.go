@@ -157,7 +157,7 @@ func (mgr *Manager) ExpireParked(now time.Duration) {
 func (pc *parkedCommand) refuse(raw []byte) {
 	s := pc.s
 	text := s.mgr.router.DownError(s.txn.effectiveRequest(raw), nil)
-	s.actions().refuse(raw, text)
+	s.refuseActions(raw, text)
 	if s.txn.inMulti() {
 		s.txn.discard()
 	}

@@ -254,7 +254,7 @@ func (w *replicaWait) pollPrimaries(wrote *slotGroups) {
 // pollHere answers a poll for the slots that have their primary on this node. disk selects WAITAOF.
 func (mgr *Manager) pollHere(disk bool, wrote *slotGroups, token []byte) (r pollResult, next []byte) {
 	if disk {
-		r.local, r.replicas, next = executor.Synced(mgr.exec, wrote.slots, bytes.Clone(token))
+		r.local, r.replicas, next = mgr.exec.Synced(wrote.slots, bytes.Clone(token))
 	} else {
 		r.replicas, next = mgr.exec.Acked(wrote.slots, token)
 	}

@@ -182,7 +182,7 @@ func (s *Session) drained() {
 		s.c.CloseAfterFlush()
 	case s.serial:
 		s.serial = false
-		s.access().endBlocking()
+		s.endBlocking()
 		s.mgr.enqueue(s)
 	case s.parked.Why == wait.Order:
 		s.mgr.enqueue(s)
@@ -215,7 +215,7 @@ func (s *Session) reject(row *command.Row, text string) {
 // Close implements netloop.Handler.
 func (s *Session) Close(_ *netloop.Conn, err error) {
 	s.closed = true
-	s.actions().abandon()
+	s.abandonActions()
 	if s.serial {
 		s.mgr.router.Cancel(request.ID{Sink: s, Tag: s.waitTag}, request.ClientGone)
 		if p := s.mgr.req.Waits.Get(request.ID{Sink: s.WithdrawalSink(), Tag: s.waitTag}); p != nil {

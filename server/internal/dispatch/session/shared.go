@@ -139,7 +139,7 @@ func (mgr *Manager) NewConn(c *netloop.Conn) netloop.Handler {
 	}
 	ss := newSession(mgr, c, sh.ids.Next(time.Now(), sh.NodeIndex()))
 	ss.setFlag(flagShard, c.Secondary())
-	ss.access().start()
+	ss.loginInitially()
 	c.User = ss
 	return ss
 }
@@ -186,7 +186,7 @@ func (s *Session) AuthFailed(user string) {
 	if s.mgr.users().Get(user) == nil {
 		user = "unknown"
 	}
-	s.access().log(acl.Denial{Reason: acl.ReasonAuth, Object: strings.ToUpper(s.row.Name)}, user)
+	s.logDenial(acl.Denial{Reason: acl.ReasonAuth, Object: strings.ToUpper(s.row.Name)}, user)
 	s.logLimited(&s.mgr.shared.logAuthFailure, slog.LevelWarn, "client authentication failed", slog.String("user", user))
 }
 

@@ -262,8 +262,8 @@ func (c *subscriptionChange) step() (more bool) {
 	}
 	if kind, ends := c.row.Subscription(); ends {
 		c.s.mgr.channels.Unsubscribe(c.sub, kind, string(name))
-	} else if !c.s.access().mayReceive(kind, name) { // the rights have changed since the command began
-		c.s.access().disconnect()
+	} else if !c.s.mayReceive(kind, name) { // the rights have changed since the command began
+		c.s.disconnectRevoked()
 		return false
 	} else if err := c.s.mgr.channels.Subscribe(c.sub, kind, name); err != nil {
 		c.w.Error(err.Error())

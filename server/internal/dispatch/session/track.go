@@ -36,13 +36,6 @@ type tracker struct {
 	marks         []*tracking.Key // keys whose primaries may not have confirmed tracking yet
 }
 
-// markState is an event loop's state for sending marks, the requests that make a primary track a key.
-type markState struct {
-	awaitsMarks bool     // a session is parked until primaries confirm that they track its keys
-	markRaw     []byte   // scratch: an encoded tracking request
-	markArgs    [][]byte // scratch: the arguments of markRaw
-}
-
 type usedKey struct {
 	name string
 	slot uint16

@@ -20,7 +20,7 @@ func TestOnlyAwaitedAcksWakeALoop(t *testing.T) {
 		l.Executor.AwaitAcks()
 		for acked := uint64(8); acked <= 11; acked++ {
 			replica.AckedSeq.Store(acked)
-			if woken, notices := l.Executor.Awaited.Arrived(), l.Executor.AwaitAcks(); woken != (acked >= 10) || notices != woken {
+			if woken, notices := l.Executor.AcksArrived(), l.Executor.AwaitAcks(); woken != (acked >= 10) || notices != woken {
 				t.Errorf("%d of 10 acknowledged: woken %v, notices by itself %v", acked, woken, notices)
 			}
 		}
@@ -29,6 +29,9 @@ func TestOnlyAwaitedAcksWakeALoop(t *testing.T) {
 	nodetest.OnLoop(t, l, func() {
 		if l.Executor.Barriers() > 0 {
 			t.Error("the barrier has not opened")
+		}
+		if l.Executor.AcksArrived() {
+			t.Error("a loop without a barrier is woken")
 		}
 	})
 }

@@ -13,7 +13,8 @@ const manyUndeclared = 16
 // scripts queue there without any lock, and run one at a time.
 func (sm *StateMachine) conflict(r *coordinator) {
 	running := r.started()
-	if running && r.tries > 0 && len(r.slots) >= r.declared+manyUndeclared && r.slots[0] > sm.opt.RetrySlot {
+	conflictsAgain := running && r.tries > 0
+	if conflictsAgain && len(r.slots) >= r.declared+manyUndeclared && r.slots[0] > sm.opt.RetrySlot {
 		r.slots = slices.Insert(r.slots, 0, sm.opt.RetrySlot)
 	}
 	sm.retry(r, !running && r.tries > 1) // delay if the slot's queue was full

@@ -129,7 +129,8 @@ func (sm *StateMachine) InProgress(request writeid.ID) bool {
 // GiveUp is like Withdraw, but spares a script that makes progress, and a transaction that waits for a script.
 func (sm *StateMachine) GiveUp(request writeid.ID) bool {
 	r := sm.requests[requestKey(request)]
-	return r != nil && (r.alive == 0 || sm.now-r.alive >= sm.opt.NodeTimeout) && sm.Withdraw(request)
+	stalled := r != nil && (r.alive == 0 || sm.now-r.alive >= sm.opt.NodeTimeout)
+	return stalled && sm.Withdraw(request)
 }
 
 // Withdraw rolls back a transaction that waits for a participant, without replying. It reports whether it did.
@@ -153,12 +154,18 @@ func (sm *StateMachine) Cancel(request writeid.ID) {
 
 // Resume continues a transaction whose work has returned Later.
 func (sm *StateMachine) Resume(request writeid.ID) {
-	if r := sm.requests[requestKey(request)]; r != nil && r.suspended && !r.backingOff && !r.preparing {
+	if r := sm.requests[requestKey(request)]; r != nil && r.suspended && r.executing() {
 		r.suspended = false
 		sm.advance(r)
 		sm.drain()
 	}
 }
+
+// executing reports whether an attempt has begun, and is not being prepared yet.
+func (c *coordinator) executing() bool { return !c.preparing && !c.backingOff }
+
+// needsKeepalives reports whether the attempt is executing, and has not begun to validate its reads.
+func (c *coordinator) needsKeepalives() bool { return c.executing() && c.unvalidated == nil }
 
 // add registers r under a new attempt ID.
 func (sm *StateMachine) add(r *coordinator) {
@@ -233,7 +240,8 @@ func (sm *StateMachine) advance(r *coordinator) {
 	r.resendAt = sm.now + sm.resendInterval()
 	all := r.shortcuts.localOnly || sm.lockAll(r)
 	if r.left == 0 {
-		if r.suspended || !all && (r.batch != nil || r.tries > 0) {
+		awaitsLocks := !all && (r.batch != nil || r.tries > 0)
+		if r.suspended || awaitsLocks {
 			return
 		}
 		if r.batch == nil {
@@ -398,8 +406,10 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 	case MsgDuplicate:
 		sm.handleDuplicate(r, m)
 	case MsgResult:
+		i := m.Step - r.first
+		awaited := i >= 0 && i < len(r.batch) && r.results[i] == nil
 		// Accept a result only under the lock that we know. The slot may have been unlocked, changed and locked again.
-		if i := m.Step - r.first; i >= 0 && i < len(r.batch) && r.results[i] == nil && (r.has(m.Slot) || m.Sequence != 0) {
+		if awaited && (r.has(m.Slot) || m.Sequence != 0) {
 			if r.shortcuts.enabled && !r.acceptShortcuts(&r.batch[i], m) || r.locks.get(m.Slot) != m.Lock {
 				sm.retry(r, true)
 				return

@@ -74,10 +74,15 @@ func (sm *StateMachine) processSlot(s *slot) {
 // sendStatus sends a MsgQuery or MsgStatus on behalf of s to the slot at an index of t.Locks.
 func (sm *StateMachine) sendStatus(s *slot, t *Txn, index int, kind MessageKind, status Status) {
 	m := Message{Kind: kind, Slot: t.Locks[index].Slot, Source: SlotLock{Slot: s.number, Term: s.term}, ID: t.ID, Status: status}
-	if kind == MsgQuery && status != AllSettled && (status != Committed || !sm.oneRound()) { // the Txn may be long
+	if kind == MsgQuery && sm.queryNeedsTxn(status) {
 		m.Txn = t
 	}
 	sm.send(m)
+}
+
+// queryNeedsTxn reports whether a MsgQuery with that status must carry the Txn, which may be long.
+func (sm *StateMachine) queryNeedsTxn(status Status) bool {
+	return status != AllSettled && (status != Committed || !sm.oneRound())
 }
 
 // sendVote reports a status to the coordinator's slot, which needs no vote from itself.
@@ -95,12 +100,13 @@ func (sm *StateMachine) resolve(s *slot) {
 	}
 	others := *p.votes.count(sm.m)
 	others.add(p.votes.answers[p.lockIndex], -1)
+	othersPrepared := others.prepared == len(p.votes.answers)-1 && others.minEpoch <= sm.m.Epoch
 	switch {
 	case others.committed:
 		sm.commit(s, p)
 	case others.aborted > 0:
 		sm.abort(s, p)
-	case others.prepared == len(p.votes.answers)-1 && others.minEpoch <= sm.m.Epoch && (p.replicated || p.index <= sm.opt.Store.ReplicatedIndex(s.number)):
+	case othersPrepared && (p.replicated || p.index <= sm.opt.Store.ReplicatedIndex(s.number)):
 		sm.commit(s, p)
 	}
 }
@@ -249,9 +255,14 @@ func (sm *StateMachine) handleStatus(s *slot, m *Message) {
 		return
 	}
 	sm.recordVote(v, index, vote{m.Status, m.Epoch, m.Source.Term})
+	fromOtherSlot := index >= 0 && m.Source.Slot != s.number
 	// Send the outcome to the voter, unless a broadcast is due anyway.
-	if k := s.retained.get(m.ID); k != nil && index >= 0 && m.Source.Slot != s.number && (sm.now < k.next || sm.now < k.votes.nextAnnounce) {
+	if k := s.retained.get(m.ID); k != nil && fromOtherSlot && !sm.broadcastDue(k) {
 		sm.sendStatus(s, k.txn, index, MsgQuery, k.status())
 	}
 	sm.markDirty(s.number)
+}
+
+func (sm *StateMachine) broadcastDue(k *retained) bool {
+	return sm.now >= k.next && sm.now >= k.votes.nextAnnounce
 }

@@ -141,7 +141,10 @@ func (g *Group) mayStart(w, previous Work, busy *slots.Set) bool {
 		return true
 	}
 	f, ok := w.(Follower)
-	return ok && previous != nil && slices.Equal(w.Slots(), previous.Slots()) && f.Follow(previous)
+	if !ok || previous == nil {
+		return false
+	}
+	return slices.Equal(w.Slots(), previous.Slots()) && f.Follow(previous)
 }
 
 // advance merges a member's next steps into those of the round.

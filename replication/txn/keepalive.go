@@ -16,12 +16,15 @@ func (sm *StateMachine) Keepalives() (list []Message) {
 	self := sm.m.IndexOf(sm.opt.Self)
 	for _, id := range sm.sortedIDs() {
 		r := sm.coordinators[id]
-		if r.preparing || r.backingOff {
+		if !r.executing() {
 			continue
 		}
 		list = append(list, sm.keepalivesFor(r, func(slot uint16) bool {
+			if sm.m.Slots[slot].Primary == self {
+				return false
+			}
 			// A first attempt does not queue, so a requested slot may be locked even if no grant has been processed.
-			return sm.m.Slots[slot].Primary != self && (r.has(slot) || r.tries == 0 && r.requested.has(slot))
+			return r.has(slot) || r.tries == 0 && r.requested.has(slot)
 		})...)
 	}
 	return list

@@ -84,7 +84,10 @@ func (s *slot) busy() bool {
 // Free reports whether plain commands, those outside transactions, may run in the slot now.
 func (sm *StateMachine) Free(slot uint16) bool {
 	s := sm.slot(slot)
-	return s != nil && s.isFree() && (len(s.queue) == 0 || s.commandsTurn)
+	if s == nil || !s.isFree() {
+		return false
+	}
+	return len(s.queue) == 0 || s.commandsTurn
 }
 
 func (s *slot) isFree() bool {
@@ -151,7 +154,7 @@ func (sm *StateMachine) handleLock(s *slot, m *Message) {
 	case s.uncontended():
 		sm.grant(s, m, false)
 		return
-	case len(s.queue) < maxQueue && (m.Wait || s.lockedBy == nil && len(s.queue) == 0):
+	case len(s.queue) < maxQueue && (m.Wait || s.unclaimed()):
 		s.queue = append(s.queue, queued{*m, sm.now})
 		sm.markDirty(s.number)
 		sm.handleLock(s, m) // as for a resend: tell the coordinator if it waits for a script
@@ -161,6 +164,9 @@ func (sm *StateMachine) handleLock(s *slot, m *Message) {
 	}
 	sm.send(response)
 }
+
+// unclaimed reports whether no transaction holds the slot's lock or waits for it.
+func (s *slot) unclaimed() bool { return s.lockedBy == nil && len(s.queue) == 0 }
 
 func (s *slot) uncontended() bool {
 	return s.quiescent() && len(s.queue) == 0 && !s.commandsTurn
@@ -329,7 +335,9 @@ func (sm *StateMachine) Fail(result []byte) (request writeid.ID, here bool) {
 // after the coordinator's slot has released its lock, and so can no longer prepare either.
 func (s *slot) isHeld(id ID, lock SlotLock, step int) bool {
 	p := s.lockedBy
-	return p != nil && p.id == id && p.txn == nil && p.lock == lock && p.step == step && !s.retained.has(id)
+	unprepared := p != nil && p.id == id && p.txn == nil
+	asExpected := unprepared && p.lock == lock && p.step == step
+	return asExpected && !s.retained.has(id)
 }
 
 // handleValidate checks and releases the lock of a read-only transaction.
@@ -380,7 +388,8 @@ func (sm *StateMachine) expire(s *slot) {
 // revokeStep unlocks the first slot of the last step of a branch that is losing its lock. A result names only that
 // slot's lock. So a coordinator that has missed p's grant could otherwise get a new one, and commit part of the step.
 func (sm *StateMachine) revokeStep(p *branch) {
-	if p == nil || p.txn != nil || p.step == 0 || p.firstSlot == p.lock.Slot {
+	unprepared := p != nil && p.txn == nil
+	if !unprepared || p.step == 0 || p.firstSlot == p.lock.Slot {
 		return
 	}
 	if first := sm.slots.Get(p.firstSlot); first != nil {

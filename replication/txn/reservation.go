@@ -84,7 +84,7 @@ func (sm *StateMachine) tickReservations(ids []ID) {
 	}
 	for _, id := range ids {
 		switch r := sm.coordinators[id]; {
-		case r == nil || r.preparing || r.backingOff || r.unvalidated != nil:
+		case r == nil || !r.executing() || r.unvalidated != nil:
 		case r.yield.postponed:
 			r.alive, r.yield.postponed = sm.now, sm.mustGiveWay(r)
 			sm.advance(r)

@@ -62,7 +62,8 @@ func (sm *StateMachine) holder(r *coordinator) Holder {
 }
 
 func (sm *StateMachine) setHolder(s *slot, h Holder) {
-	if s.lockedBy.holder != h && sm.opt.Scripts != nil && (s.lockedBy.txn == nil || h == NoScript) {
+	mayChange := s.lockedBy.txn == nil || h == NoScript // no script runs in a prepared slot
+	if s.lockedBy.holder != h && sm.opt.Scripts != nil && mayChange {
 		s.lockedBy.holder = h
 		sm.opt.Scripts.SetHolder(s.number, h)
 	}

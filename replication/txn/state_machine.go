@@ -253,7 +253,7 @@ func (sm *StateMachine) dispatch(m *Message) {
 	default:
 	}
 	s := sm.slot(m.Slot)
-	if s == nil || m.Kind != MsgStatus && m.Txn != nil && m.Txn.Locks[m.Txn.index(m.Slot)].Term > s.term {
+	if s == nil || s.predates(m) {
 		if m.Kind == MsgLock {
 			sm.send(Message{Kind: MsgMoved, To: m.From, ID: m.ID, Slot: m.Slot})
 		}
@@ -279,6 +279,11 @@ func (sm *StateMachine) dispatch(m *Message) {
 	}
 }
 
+// predates reports whether m is a request about a lock from a later term of the slot than this node's.
+func (s *slot) predates(m *Message) bool {
+	return m.Kind != MsgStatus && m.Txn != nil && m.Txn.Locks[m.Txn.index(m.Slot)].Term > s.term
+}
+
 // Acked must be called when a slot's Store.ReplicatedIndex may have advanced.
 func (sm *StateMachine) Acked(slot uint16) {
 	sm.markDirty(slot)
@@ -297,7 +302,7 @@ func (sm *StateMachine) Tick(now time.Duration) {
 			sm.abandon(r)
 		} else if r != nil && now >= r.resendAt {
 			sm.resend(r)
-		} else if r != nil && now >= r.lastKeepalive+sm.resendInterval() && !r.preparing && !r.backingOff && r.unvalidated == nil {
+		} else if r != nil && now >= r.lastKeepalive+sm.resendInterval() && r.needsKeepalives() {
 			sm.sendKeepalives(r) // progress in some slots does not renew the other locks
 		}
 	}

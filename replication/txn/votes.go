@@ -52,7 +52,7 @@ type vote struct {
 // votesOf returns the shared votes of a transaction, and registers a local slot as their user.
 func (sm *StateMachine) votesOf(t *Txn, slot uint16) *votes {
 	v := sm.votes[t.ID]
-	if v == nil || v.txn != t && v.same != t && !slices.Equal(v.txn.Locks, t.Locks) {
+	if v == nil || !v.hasLocksOf(t) {
 		v = &votes{txn: t, unsettled: len(t.Locks)}
 		v.answers, v.settled = append(v.inline.answers[:0], make([]vote, v.unsettled)...), append(v.inline.settled[:0], make([]bool, v.unsettled)...)
 		v.local = v.inline.local[:0]
@@ -63,6 +63,11 @@ func (sm *StateMachine) votesOf(t *Txn, slot uint16) *votes {
 		v.local = slices.Insert(v.local, at, slot)
 	}
 	return v
+}
+
+// hasLocksOf reports whether the votes are about the same locks as t.
+func (v *votes) hasLocksOf(t *Txn) bool {
+	return v.txn == t || v.same == t || slices.Equal(v.txn.Locks, t.Locks)
 }
 
 // releaseVotes unregisters a slot from v, and discards v after the last one.

@@ -196,7 +196,10 @@ func (d *decoder) txn() *Txn {
 	for i := range t.Locks {
 		t.Locks[i] = d.lock()
 		// The slots after the coordinator's must ascend, which rules out duplicates.
-		if p := t.Locks[i].Slot; i > 0 && p == t.Locks[0].Slot || i > 1 && p <= t.Locks[i-1].Slot {
+		p := t.Locks[i].Slot
+		repeatsCoordinator := i > 0 && p == t.Locks[0].Slot
+		ascends := i <= 1 || p > t.Locks[i-1].Slot
+		if repeatsCoordinator || !ascends {
 			d.fail("slot %d is out of order", p)
 		}
 	}

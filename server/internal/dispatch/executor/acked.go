@@ -28,7 +28,8 @@ func (e *Executor) Acked(slots iter.Seq[uint16], upTo []byte) (least int64, ends
 	}
 	least, _ = e.leastReplicas(slots, func(slot uint16, i ring.Index, f replicator.Replica) bool {
 		acked := f.Acked() // must be read before the replica's state below
-		return f.Waits(slot) && f.Live(slot) && acked != math.MaxUint64 && acked >= min(need[i], f.Last(slot))
+		inSync := f.Waits(slot) && f.Live(slot)
+		return inSync && acked != math.MaxUint64 && acked >= min(need[i], f.Last(slot))
 	})
 	return least, ends
 }

@@ -228,7 +228,8 @@ func (e *Executor) mayOpen(b *Barrier) (ok, lost bool) {
 	}
 	for _, n := range b.targets {
 		acked := n.replica.Acked()
-		if (acked < n.end || acked == math.MaxUint64 || anyUnverified(n.replica, b)) && b.anySlot(n.replica.Waits) {
+		unconfirmed := acked < n.end || acked == math.MaxUint64 || anyUnverified(n.replica, b)
+		if unconfirmed && b.anySlot(n.replica.Waits) {
 			ok = false
 			break
 		}

@@ -132,8 +132,9 @@ func (e *Executor) RefuseRevoked() {
 
 func (w *Waiter) refuseIfRevoked() {
 	set := w.exec.view.Settings
+	hasRemoteUser := w.Hops > 0 && w.User != nil
 	// The client's node pops for a passive waiter, and needs a lease for that.
-	if w.Hops == 0 || w.User == nil || w.cmd.IsPassive() || !set.ClusterUsers {
+	if !hasRemoteUser || w.cmd.IsPassive() || !set.ClusterUsers {
 		return
 	}
 	name := w.User.Name()

@@ -99,7 +99,9 @@ func (p *workerPart) refresh() {
 func (p *workerPart) serves(slot uint16) bool {
 	p.refresh()
 	e := &p.m.Slots[slot]
-	return p.self != ring.None && e.Primary == p.self && e.Next == ring.None && e.Epoch <= p.settled && p.shared.Ownership.IsLeased()
+	isPrimary := p.self != ring.None && e.Primary == p.self
+	stable := e.Next == ring.None && e.Epoch <= p.settled
+	return isPrimary && stable && p.shared.Ownership.IsLeased()
 }
 
 // owned is called before the command visits slot, and reports whether it may.

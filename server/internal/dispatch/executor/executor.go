@@ -93,7 +93,9 @@ func (e *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome
 	e.timing.ended = clock.Tick()
 	took := e.timing.ended.Since(began)
 	total, out := took+e.timing.before, len(c.Out.B)-start
-	if b := c.Out.B; outcome != command.Done || len(b) <= start || b[start] == '-' || !st.TryRecordFast(row, total) {
+	b := c.Out.B
+	succeeded := outcome == command.Done && len(b) > start && b[start] != '-'
+	if !succeeded || !st.TryRecordFast(row, total) {
 		e.count(row, outcome, b[start:], took)
 	}
 	if row.Keyed() {
@@ -248,5 +250,8 @@ func (e *Executor) Running() (c *command.Ctx, by request.ID) {
 
 // HasMore reports whether the next batch has work even if no request arrives.
 func (e *Executor) HasMore() bool {
-	return !e.reads.empty() || e.shared.Waiters.HasReady() || len(e.blocked.toServe) > 0 && e.mayServeWaiters()
+	if !e.reads.empty() || e.shared.Waiters.HasReady() {
+		return true
+	}
+	return len(e.blocked.toServe) > 0 && e.mayServeWaiters()
 }

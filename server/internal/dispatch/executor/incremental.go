@@ -71,7 +71,7 @@ func (e *Executor) startIncremental(j *job, rest *command.Job) {
 func (e *Executor) noteRead(rd *incrementalRead) {
 	c := &rd.ctx
 	rd.slotEpoch = e.view.Map.Slots[c.Slot].Epoch
-	rd.unacked = c.Row.OneKey() && !e.view.NoReplicas && !e.view.Settings.AcksPrimary && !e.shared.Ownership.Replicator.Quiescent(c.Slot)
+	rd.unacked = c.Row.OneKey() && e.replicatesSynchronously() && !e.shared.Ownership.Replicator.Quiescent(c.Slot)
 }
 
 // mayDeliver returns false if the reply may reflect an unacknowledged write and this node has lost the slot since.
@@ -258,7 +258,8 @@ func (e *Executor) finishEarlierReads(r *request.Request) {
 	slots := e.req.AppendSlots(nil, r.Row, r.Args)
 	var moved []*incrementalRead
 	e.reads.list = slices.DeleteFunc(e.reads.list, func(rd *incrementalRead) bool {
-		if !rd.precedes(r.Row, r.Args, r.Sink) || r.Row.Keyed() && !slices.Contains(slots, rd.ctx.Slot) || e.finishEarly(rd) {
+		conflicts := rd.precedes(r.Row, r.Args, r.Sink) && (!r.Row.Keyed() || slices.Contains(slots, rd.ctx.Slot))
+		if !conflicts || e.finishEarly(rd) {
 			return false
 		}
 		moved = append(moved, rd)

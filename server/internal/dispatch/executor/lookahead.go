@@ -64,7 +64,8 @@ func (a *Lookahead) Frames(p []byte) []Decoded {
 		if ok, err := h.Parse(p); !ok || err != nil || len(p)-bus.HeaderSize < int(h.Bytes) {
 			break
 		}
-		if h.Type != bus.FrameRequest || h.Flags&(bus.FlagPart|bus.FlagSlots) != 0 || n > 0 && int(h.DB) != db {
+		plain := h.Type == bus.FrameRequest && h.Flags&(bus.FlagPart|bus.FlagSlots) == 0
+		if !plain || n > 0 && int(h.DB) != db {
 			break
 		}
 		d := &a.decoded[n]

@@ -91,7 +91,13 @@ func (e *Executor) mayFinishAsync(reads bool) bool {
 	if row.Has(command.MovesValue) {
 		return e.shared.Level() >= feature.PreSentValues
 	}
-	return e.shared.Level() >= feature.OrderedOffload && (reads && e.requester.hops == 1 || !reads && row.Has(command.StoresResult))
+	if e.shared.Level() < feature.OrderedOffload {
+		return false
+	}
+	if reads {
+		return e.requester.hops == 1
+	}
+	return row.Has(command.StoresResult)
 }
 
 // tryOffload acquires a task permit and size bytes of the work budget for the current command, or returns false. It
@@ -103,7 +109,8 @@ func (e *Executor) tryOffload(size int64) bool {
 	if !e.mayFinishAsync(reads) || e.Ctx.Conn == nil && e.requester.wastedOffloads >= command.MaxJobAttempts {
 		return false
 	}
-	if incremental := row.OneKey() && e.Ctx.WantsIncremental(); reads && !incremental && !e.view.NoReplicas && !e.view.Settings.AcksPrimary {
+	incremental := row.OneKey() && e.Ctx.WantsIncremental()
+	if reads && !incremental && e.replicatesSynchronously() {
 		slots := e.Ctx.LatchedSlots()
 		if row.OneKey() {
 			slots = []uint16{e.Ctx.Slot}
@@ -120,6 +127,11 @@ func (e *Executor) tryOffload(size int64) bool {
 		return false
 	}
 	return true
+}
+
+// replicatesSynchronously reports whether replies may have to wait for replicas.
+func (e *Executor) replicatesSynchronously() bool {
+	return !e.view.NoReplicas && !e.view.Settings.AcksPrimary
 }
 
 // FinishOffloaded finishes the current command after the outcome Offload, and sends its reply to sink. For a write, r

@@ -62,8 +62,11 @@ func (mgr *Manager) ApplyMap(m *ring.Map) {
 	for _, slot := range open {
 		st := &mgr.handoff.state[slot]
 		empty := mgr.Keyspace.SlotKeys(slot) == 0
+		inFlight := func() bool { return sending || unacked.Has(slot) || mgr.hasTransactions(slot) }
 		switch e := &m.Slots[slot]; {
-		case e.IsInSync(e.Next), locked.Has(slot), mgr.isLocked(slot), empty && (sending || unacked.Has(slot) || mgr.hasTransactions(slot)):
+		case e.IsInSync(e.Next), locked.Has(slot), mgr.isLocked(slot):
+			busy = append(busy, slot)
+		case empty && inFlight():
 			busy = append(busy, slot)
 		case empty:
 			st.Store(released)
@@ -115,8 +118,9 @@ func (mgr *Manager) quiesce(m *ring.Map, slots []uint16) {
 		unacked, sending := mgr.unackedSlots(), !arrived()
 		for _, slot := range slots {
 			inSync := m.Slots[slot].IsInSync(m.Slots[slot].Next)
+			inFlight := sending || unacked.Has(slot) || !mgr.Replicator.Quiescent(slot)
 			switch {
-			case sending || unacked.Has(slot) || !mgr.Replicator.Quiescent(slot) || locked.Has(slot) || mgr.isLocked(slot):
+			case inFlight || locked.Has(slot) || mgr.isLocked(slot):
 				rest = append(rest, slot)
 			case !inSync && mgr.Keyspace.SlotKeys(slot) > 0: // a transaction added keys that the next primary lacks
 				mgr.handoff.state[slot].Store(refused)

@@ -141,7 +141,8 @@ func (v *View) settlePending() bool {
 // RecheckPending rechecks the pending slots, and reports whether fewer are pending now. Without force, it does so only
 // if a replica has been verified since the last check.
 func (v *View) RecheckPending(force bool) bool {
-	return len(v.pending) > 0 && (force || v.verified != v.countVerified()) && v.settlePending()
+	due := len(v.pending) > 0 && (force || v.verified != v.countVerified())
+	return due && v.settlePending()
 }
 
 // Settled reports whether no slot is waiting for its replication to become ready; see IsPending.

@@ -90,7 +90,9 @@ func (l *Link) resolved(f *call, raw []byte) error {
 	}
 	row, count := req.Lookup(args), len(args)
 	timeout := row.TimeoutLeft(args, 0) // keep our timeout: the peer may have subtracted its hold time
-	if args, ok = req.Parse(raw); !ok || len(args) != count || req.Lookup(args) != row || !row.MayBlock(args) {
+	args, ok = req.Parse(raw)
+	sameCommand := ok && len(args) == count && req.Lookup(args) == row
+	if !sameCommand || !row.MayBlock(args) {
 		return fmt.Errorf("%w: a request was resolved to another one", bus.ErrFrame)
 	}
 	raw = row.AppendWithTimeout(nil, args, timeout)
@@ -113,7 +115,8 @@ func (l *Link) moved(id uint32, raw []byte) {
 	writeID, held, relayed := f.id, f.deadline, request.PeerOf(f.sink) != nil
 	l.drop(id)
 	ok := l.proxy.req.Has(raw, command.Blocking)
-	if ok && b.cancelled && (b.why == request.Superseded || request.NeedsOutcome(b.ID.Sink, writeID)) {
+	cancelled := ok && b.cancelled
+	if cancelled && (b.why == request.Superseded || request.NeedsOutcome(b.ID.Sink, writeID)) {
 		b.cancelled, raw = false, l.proxy.req.WithMinTimeout(raw)
 	}
 	switch {

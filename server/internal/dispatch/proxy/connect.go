@@ -153,7 +153,8 @@ func (l *Link) isAbandoned(f *call, now time.Duration) bool {
 		return false
 	}
 	w := l.waitOf(f)
-	return w != nil && w.cancelled && w.why == request.ClientGone && now-w.since > slowDial
+	clientGone := w != nil && w.cancelled && w.why == request.ClientGone
+	return clientGone && now-w.since > slowDial
 }
 
 func (l *Link) dialFailed(addr string, err error, persistent bool) {
@@ -202,7 +203,8 @@ func (l *Link) Close(c *netloop.Conn, err error) {
 func (l *Link) check(now time.Duration, peer control.NodeState) {
 	down := peer == control.StateDown
 	if l.c == nil {
-		if down || l.state == waking && now-l.busySince > bus.DialLost || l.deposed(now) {
+		dialLost := l.state == waking && now-l.busySince > bus.DialLost
+		if down || dialLost || l.deposed(now) {
 			l.markDown()
 		}
 		if peer.Serving() {
@@ -213,8 +215,9 @@ func (l *Link) check(now time.Duration, peer control.NodeState) {
 	}
 	// A new connection may lead to a restarted process that is still marked down, so it gets a grace period.
 	uptime, busy := l.ch.Uptime(), l.inflight+l.blocking > 0
+	awaitsDownPeer := uptime > l.proxy.shared.Timeout && busy && down
 	switch unused := min(uptime, now-l.lastRecv); {
-	case uptime > l.proxy.shared.Timeout && busy && down || l.deposed(now):
+	case awaitsDownPeer || l.deposed(now):
 		l.Disconnect(ErrPeerDown)
 	case l.silent():
 		l.Disconnect(errUnresponsive)

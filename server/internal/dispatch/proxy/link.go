@@ -184,7 +184,8 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 	f.sink, f.tag, f.id, f.Caller, f.hops, f.deadline = r.Sink, r.Tag, r.ID, r.Caller, r.Hops, r.Deadline
 	f.chunk, f.off, f.n, f.part, f.cover = ck, off, size, r.Part, r.Cover
 	f.readOnly, f.blocking, f.used = reads, blocking, true
-	if r.Exclusive || r.MayHaveFollowers() && !blocking && !r.Part {
+	mayBeOvertaken := r.MayHaveFollowers() && !blocking && !r.Part
+	if r.Exclusive || mayBeOvertaken {
 		f.relay = l.proxy.beginRelay(r, slot)
 	}
 	if blocking {
@@ -332,7 +333,8 @@ func (l *Link) unretryableReads(ids []uint32, written uint64) map[uint32]bool {
 	writes, reads := map[lost]bool{}, map[uint32]bool{}
 	for _, id := range slices.Backward(ids) {
 		f := &l.calls[id-1]
-		if f.end > written || f.readOnly && (f.blocking || len(writes) == 0) {
+		safeRead := f.readOnly && (f.blocking || len(writes) == 0)
+		if f.end > written || safeRead {
 			continue
 		}
 		by := f.sink.Requester(f.tag).Sink

@@ -137,13 +137,18 @@ func (px *Proxy) UpdateStats() {
 // of the first user sooner would refuse this node's scripts.
 func (px *Proxy) userSize(r *request.Request) (size int, refusal string) {
 	switch blocks := r.Row.Has(command.Blocking); {
-	case r.User == nil || !blocks && !px.req.CallsScripts(r) && (!r.Row.IsPipelineGroup() || px.shared.Level() < feature.Users):
+	case r.User == nil || !blocks && !px.mayCallScripts(r):
 	case px.view.Settings.ClusterUsers || px.shared.Level() >= feature.Users:
 		return bus.UserSize(r.User.Name()), ""
 	case !blocks && !r.User.Unrestricted():
 		return 0, "ERR scripts of restricted users cannot be forwarded until all nodes are upgraded"
 	}
 	return 0, ""
+}
+
+// mayCallScripts reports whether r calls scripts. A pipelined group counts as doing so once all nodes support users.
+func (px *Proxy) mayCallScripts(r *request.Request) bool {
+	return px.req.CallsScripts(r) || r.Row.IsPipelineGroup() && px.shared.Level() >= feature.Users
 }
 
 // At returns the link to the node with that index in the cluster map, or nil for this node.

@@ -59,7 +59,11 @@ func (l *Link) retryLostRead(id uint32) bool {
 	f := l.calls[id-1]
 	by := f.sink.Requester(f.tag)
 	c, ok := by.Sink.(localClient)
-	if !ok || !f.readOnly || f.blocking || f.part && f.cover == nil || c.Gone() || !c.IsLast(by.Tag) {
+	plainRead := f.readOnly && !f.blocking
+	if !plainRead || f.part && f.cover == nil {
+		return false
+	}
+	if !ok || c.Gone() || !c.IsLast(by.Tag) {
 		return false
 	}
 	now := l.proxy.loop.Mono()

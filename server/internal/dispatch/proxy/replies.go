@@ -75,7 +75,8 @@ func (l *Link) handleFrames(p []byte) ([]byte, error) {
 				return nil, fmt.Errorf("%w: wake-up for a request that is not a passive waiter", bus.ErrFrame)
 			}
 			sink.Wakeup(f.tag, payload[0] != 0)
-		case string(payload) == lostRead && l.retryLostRead(h.ID), f.blocking && l.retryForOutcome(h.ID, payload):
+		case string(payload) == lostRead && l.retryLostRead(h.ID):
+		case f.blocking && l.retryForOutcome(h.ID, payload):
 		default:
 			sink, tag, id := f.sink, f.tag, f.id
 			l.drop(h.ID)
@@ -87,7 +88,8 @@ func (l *Link) handleFrames(p []byte) ([]byte, error) {
 
 // callOf returns the call that a reply frame belongs to.
 func (l *Link) callOf(h *bus.Header) (*call, error) {
-	if h.Type != bus.FrameReply || h.ID == 0 || int(h.ID) > len(l.calls) || !l.calls[h.ID-1].used {
+	known := h.ID != 0 && int(h.ID) <= len(l.calls) && l.calls[h.ID-1].used
+	if h.Type != bus.FrameReply || !known {
 		return nil, fmt.Errorf("%w: reply to an unknown request, id %d", bus.ErrFrame, h.ID)
 	}
 	f := &l.calls[h.ID-1]

@@ -18,14 +18,22 @@ func (rt *Router) waitsForUsers(r *request.Request) bool {
 	if r.Row.ChangesUsers {
 		return rt.AwaitsLease()
 	}
-	return r.Hops == 0 && (r.Row.Has(command.Write) || r.Row.NeedsLease != nil && r.Row.NeedsLease(r.Args)) && rt.AwaitsUsers()
+	if r.Hops > 0 {
+		return false
+	}
+	needsLease := r.Row.Has(command.Write) || r.Row.NeedsLease != nil && r.Row.NeedsLease(r.Args)
+	return needsLease && rt.AwaitsUsers()
 }
 
 // rejectRevoked fails a local client's held request if its user has lost a right that it needs, and reports whether it
 // did. A split write that may be partly applied is completed instead.
 func (rt *Router) rejectRevoked(r *request.Request) bool {
 	sink, ok := r.Sink.(request.Rechecker)
-	if !ok || r.Row == nil || r.ID.Retry && r.Row.Split != command.NoSplit && !r.Atomic {
+	if !ok || r.Row == nil {
+		return false
+	}
+	mayBePartlyApplied := r.ID.Retry && r.Row.Split != command.NoSplit && !r.Atomic
+	if mayBePartlyApplied {
 		return false
 	}
 	text := sink.Recheck(r.Caller, r.Raw)

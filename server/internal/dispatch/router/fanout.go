@@ -37,7 +37,8 @@ func (rt *Router) sharesOf(cover *ring.SlotSet) []share {
 
 func (rt *Router) servesAll() bool {
 	shares := rt.sharesOf(nil)
-	return len(shares) == 1 && shares[0].node == rt.view.Self && rt.view.Leased && rt.view.Settled()
+	onlyPrimary := len(shares) == 1 && shares[0].node == rt.view.Self
+	return onlyPrimary && rt.view.Leased && rt.view.Settled()
 }
 
 func (rt *Router) groupByPrimary(cover *ring.SlotSet) (shares []share) {

@@ -26,9 +26,17 @@ type longPart struct {
 	reply *longcopy.Borrowed
 }
 
-// StartLongRead reports whether it takes over r, which needs no Args. An older node would not make its client wait.
+// StartLongRead starts r as a long read, and reports whether it did. If not, the caller must route r as usual. It uses
+// only r.Raw, so r.Args may be nil.
+//
+// The client's node must delay the client's next command until the read ends. Nodes below feature.OneRound do not, so
+// a cluster with such a node has no long reads.
 func (rt *Router) StartLongRead(r *request.Request) bool {
-	if r.Atomic || r.WastedOffloads > 0 || r.Hops > 1 || r.Deadline != 0 || rt.exec.Level() < feature.OneRound || rt.AwaitsUsers() {
+	retriedOrRelayed := r.WastedOffloads > 0 || r.Hops > 1 || r.Deadline != 0
+	if r.Atomic || retriedOrRelayed {
+		return false
+	}
+	if rt.exec.Level() < feature.OneRound || rt.AwaitsUsers() {
 		return false
 	}
 	l, m := &longRead{router: rt, r: *r}, rt.view.Map

@@ -31,6 +31,9 @@ func (rt *Router) lacksMemory(raw []byte) bool {
 
 // evictingFor reports whether a write should wait beyond --hold because eviction is still freeing memory for it.
 func (rt *Router) evictingFor(raw []byte, now time.Duration) bool {
-	return rt.view.Settings.MaxMemory > 0 && rt.shared.Memory.FreedSince(now-rt.view.Settings.Hold) && rt.view.Leased && rt.req.Has(raw, command.DenyOOM) &&
-		rt.allServed(slices.Values(rt.req.Slots(raw)))
+	evicting := rt.view.Settings.MaxMemory > 0 && rt.shared.Memory.FreedSince(now-rt.view.Settings.Hold)
+	if !evicting || !rt.view.Leased {
+		return false
+	}
+	return rt.req.Has(raw, command.DenyOOM) && rt.allServed(slices.Values(rt.req.Slots(raw)))
 }

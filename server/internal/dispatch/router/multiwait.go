@@ -43,7 +43,11 @@ var errTooManyWaitKeys = fmt.Sprintf("ERR a command can block on at most %d keys
 
 // isMultiWait reports whether r, whose keys have several primaries, runs as a multiWait.
 func (rt *Router) isMultiWait(r *request.Request) bool {
-	return r.Row.Has(command.Blocking) && r.Row.MayBlock(r.Args) && (r.Row.NonBlocking != "" || r.Row.Group == "stream") && rt.exec.Level() >= feature.PassiveWaiters
+	if !r.Row.Has(command.Blocking) || !r.Row.MayBlock(r.Args) {
+		return false
+	}
+	hasStrategy := r.Row.NonBlocking != "" || r.Row.Group == "stream"
+	return hasStrategy && rt.exec.Level() >= feature.PassiveWaiters
 }
 
 // startMultiWait starts a multiWait, or returns a peer's request so that the client's node does.
@@ -160,7 +164,10 @@ func (w *multiWait) Requester(uint32) request.ID { return w.ID.Sink.Requester(w.
 // NeedsOutcome implements request.OutcomeSink. A reply with entries cannot also carry another stream's error.
 func (w *multiWait) NeedsOutcome() bool {
 	x, ok := w.strategy.(*multiRead)
-	return ok && x.found && !w.Gone() && (w.cancelled == nil || *w.cancelled != request.ClientGone)
+	if !ok || !x.found {
+		return false
+	}
+	return !w.Gone() && (w.cancelled == nil || *w.cancelled != request.ClientGone)
 }
 
 // Cancel lets a pop in flight finish and reply. For a closed connection it ends immediately, because barriers and links

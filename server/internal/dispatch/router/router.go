@@ -129,8 +129,11 @@ func (rt *Router) outageStart(slot uint16) time.Duration {
 // without limit. A starting or removed node still forwards, because its lack of a lease is no sign of a lost quorum,
 // unless its users may be out of date.
 func (rt *Router) usableLink(i ring.Index) (_ *proxy.Link, downSince time.Duration) {
-	if v := rt.view; !v.Leased && (v.LeaseLostAt > 0 && v.Self != ring.None || v.Settings.ClusterUsers) {
-		return nil, v.LeaseLostAt
+	if v := rt.view; !v.Leased {
+		memberLostLease := v.LeaseLostAt > 0 && v.Self != ring.None
+		if memberLostLease || v.Settings.ClusterUsers {
+			return nil, v.LeaseLostAt
+		}
 	}
 	k := rt.proxy.At(i)
 	if k.Down() {
@@ -310,7 +313,8 @@ func (rt *Router) rejectUnsupported(r *request.Request, text string) (_ request.
 // needsNewerMap reports whether a peer's request must wait before it is relayed: for a cluster map as new as the
 // sender's, or after MaxHops for a newer one. That prevents forwarding loops.
 func (rt *Router) needsNewerMap(r *request.Request) bool {
-	return r.Epoch > rt.view.Map.Epoch || r.Hops >= request.MaxHops && (r.Epoch == rt.view.Map.Epoch || r.Hops == math.MaxUint8)
+	outOfHops := r.Hops >= request.MaxHops && (r.Epoch == rt.view.Map.Epoch || r.Hops == math.MaxUint8)
+	return r.Epoch > rt.view.Map.Epoch || outOfHops
 }
 
 // rejectWrite fails a multi-node write that the write guard refuses before any part runs, and reports whether it did.
@@ -328,7 +332,10 @@ func (rt *Router) rejectWrite(r *request.Request, slots iter.Seq[uint16]) bool {
 
 // isGuarded reports whether the write guard must be asked before r runs.
 func (rt *Router) isGuarded(r *request.Request) bool {
-	return rt.exec.Ctx.WriteGuard != nil && r.Row.Has(command.Write) && !r.Row.RunsScript() && !rt.shared.Table.IsReadOnlyTransaction(r.Row, r.Args)
+	if rt.exec.Ctx.WriteGuard == nil {
+		return false
+	}
+	return r.Row.Has(command.Write) && !r.Row.RunsScript() && !rt.shared.Table.IsReadOnlyTransaction(r.Row, r.Args)
 }
 
 // client is the router's view of a session on this node.

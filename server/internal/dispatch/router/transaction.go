@@ -14,8 +14,9 @@ import (
 
 // runTransaction runs r as a distributed transaction on its coordinator, the primary of r.Slots[0].
 func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSince time.Duration) {
+	newGroup := r.Row.IsPipelineGroup() && !r.ID.Retry
 	// The client may have left while its group was held, and a refusal may not apply to all members.
-	if r.Row.IsPipelineGroup() && !r.ID.Retry && (r.Deadline != 0 || rt.writeRefusal(r) != "") {
+	if newGroup && (r.Deadline != 0 || rt.writeRefusal(r) != "") {
 		r.Sink.Complete(r.Tag, command.EmptyGroupReply)
 		return request.Finished, 0
 	}
@@ -25,7 +26,8 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 	rt.exec.ServeReady()
 	coordinator := r.Slots[0]
 	to := rt.view.Map.Slots[coordinator].Primary
-	if r.Epoch > rt.view.Map.Epoch || to != rt.view.Self && rt.needsNewerMap(r) || rt.mayOvertake(r) {
+	staleMap := r.Epoch > rt.view.Map.Epoch || to != rt.view.Self && rt.needsNewerMap(r)
+	if staleMap || rt.mayOvertake(r) {
 		return request.MustHold, 0
 	}
 	if v, downSince := rt.allReachable(r, r.Slots[:1]); v != request.Finished {
@@ -126,14 +128,22 @@ func fitsGroup(r *request.Request) bool {
 
 // mayShareTransaction reports whether r may join a cross-node group commit.
 func (rt *Router) mayShareTransaction(r *request.Request) bool {
-	return r.ID.Origin != 0 && fitsGroup(r) && rt.exec.Level() >= feature.OneRound && rt.shared.Table.CanJoinPipelineGroup(r.Row, r.Args)
+	if r.ID.Origin == 0 || !fitsGroup(r) {
+		return false
+	}
+	return rt.exec.Level() >= feature.OneRound && rt.shared.Table.CanJoinPipelineGroup(r.Row, r.Args)
 }
 
 // mayGroupCommit reports whether r may share a transaction with others: it is a small multi-slot write, all local.
 func (rt *Router) mayGroupCommit(r *request.Request) bool {
-	return fitsGroup(r) &&
-		!slices.ContainsFunc(r.Slots, func(slot uint16) bool { return !rt.view.Local(slot) }) && rt.exec.NeedsTransaction(r.Row, r.Args, r.Slots) &&
-		!rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) && (!r.Row.IsTransaction() || !rt.shared.Table.HasScripts(r.Args))
+	remote := func(slot uint16) bool { return !rt.view.Local(slot) }
+	if !fitsGroup(r) || slices.ContainsFunc(r.Slots, remote) {
+		return false
+	}
+	if !rt.exec.NeedsTransaction(r.Row, r.Args, r.Slots) || rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) {
+		return false
+	}
+	return !r.Row.IsTransaction() || !rt.shared.Table.HasScripts(r.Args)
 }
 
 // withAllSlots dispatches a MULTI that needs all slots. Its first key (at pos[0]), or slot 0, picks the coordinator.
@@ -147,10 +157,12 @@ func (rt *Router) withAllSlots(r *request.Request, pos []int) (_ request.Verdict
 	}
 	writes, slow := rt.shared.Table.KeyspaceWideTraits(r.Args)
 	old := rt.exec.Level() < feature.Transactions
+	mayRunInline := !slow && r.ID.Origin == 0
+	maySkipCommit := rt.view.NoReplicas || old
 	switch {
 	case writes && rt.rejectWrite(r, ring.EverySlot().All()):
 		return request.Finished, 0
-	case !slow && r.ID.Origin == 0 && (rt.view.NoReplicas || old) && rt.servesAll():
+	case mayRunInline && maySkipCommit && rt.servesAll():
 		if !rt.ready(r) {
 			return request.MustHold, 0
 		}

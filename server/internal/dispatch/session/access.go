@@ -103,7 +103,7 @@ func (s *Session) updateUser() {
 	case s.flags&flagAwaitsUsers != 0:
 		s.loginInitially()
 	case user == before.User, s.c.Closed():
-	case user == nil, s.flags&flagUnconfirmed != 0 && set.ClusterUsers && !keepsLogins(before.User, user):
+	case user == nil, s.hasStaleLogin(user):
 		s.disconnectRevoked()
 	default:
 		if s.setUser(user); s.keepsSubscriptions() {
@@ -114,15 +114,30 @@ func (s *Session) updateUser() {
 	}
 }
 
+// hasStaleLogin reports whether the client may have logged in with a password that user had already lost.
+func (s *Session) hasStaleLogin(user *acl.User) bool {
+	return s.flags&flagUnconfirmed != 0 && s.mgr.view.Settings.ClusterUsers && !keepsLogins(s.caller.User, user)
+}
+
 // disconnectRevoked ends a session that has lost its rights. If it may have caused that, it gets its reply first.
 func (s *Session) disconnectRevoked() {
 	s.setUser(acl.NewUser(s.User()))
-	if s.serial && !s.subs.subscribed() && !s.monitor.active() && s.row != nil && (s.row.Has(command.Admin) || s.txn.inMulti() && !s.txn.multi.subscribes) {
+	getsMessages := s.subs.subscribed() || s.monitor.active()
+	if !getsMessages && s.mayBeChangingUsers() {
 		s.finish()
 		return
 	}
 	s.closing = true
 	s.c.Close(errRevoked)
+}
+
+// mayBeChangingUsers reports whether the session waits for an administrative command, or for a transaction that does
+// not subscribe.
+func (s *Session) mayBeChangingUsers() bool {
+	if !s.serial || s.row == nil {
+		return false
+	}
+	return s.row.Has(command.Admin) || s.txn.inMulti() && !s.txn.multi.subscribes
 }
 
 // keepsSubscriptions reports whether the user may receive all that the session has subscribed to, including MONITOR.

@@ -53,6 +53,7 @@ func keepsWrites(old, now *ring.Map, slot uint16, acksPrimary bool) bool {
 	case i == was.Next: // a handoff, which is Fresh if the slot was empty
 		return true
 	default:
-		return !now.Slots[slot].Fresh && (i == was.Primary || !acksPrimary && was.IsInSync(i))
+		hadWrites := i == was.Primary || !acksPrimary && was.IsInSync(i)
+		return !now.Slots[slot].Fresh && hadWrites
 	}
 }

@@ -102,16 +102,18 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 	if s.out.mayWait(kind) && s.out.mustWait(kind, mgr.slotsOf(row, args)...) {
 		return delay{why: wait.Order}
 	}
-	if s.flags&flagReadOnly != 0 && s.txn.multi == nil && !s.subs.tracks() && isReplicaRead(row, args) && s.tryReplicaRead(row, args) {
+	mayUseReplica := s.flags&flagReadOnly != 0 && s.txn.multi == nil && !s.subs.tracks()
+	if mayUseReplica && isReplicaRead(row, args) && s.tryReplicaRead(row, args) {
 		return delay{}
 	}
-	if row.OneKey() && row.Route == command.ByKey && (!s.subs.tracks() || !s.subs.state.needsPendingReply(args[row.FirstKey], raw)) {
+	oneKey := row.OneKey() && row.Route == command.ByKey
+	if oneKey && (!s.subs.tracks() || !s.subs.state.needsPendingReply(args[row.FirstKey], raw)) {
 		return s.tryOneKey(row, args, raw, mgr.exec.SlotOf(args[row.FirstKey]), kind)
 	}
 	if row.Op == command.OpMigrate {
 		return s.startMigration(row, raw)
 	}
-	alone := row.Route != command.ByKey && row.SlotArg == nil || row.Split == command.SplitGet && len(args) > row.FirstKey+1 || row.IsSlow(args) || row.IsLongRead(args)
+	alone := runsAlone(row, args)
 	if alone && s.out.mustWait(order.Alone) {
 		return delay{why: wait.Order}
 	}
@@ -130,6 +132,16 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 		s.noteBlocking(r.Tag, raw)
 	}
 	return delay{}
+}
+
+// runsAlone reports whether a command waits for its client's earlier commands, and the later ones wait for it.
+func runsAlone(row *command.Row, args [][]byte) bool {
+	hasNoSlot := row.Route != command.ByKey && row.SlotArg == nil
+	fetchesValues := row.Split == command.SplitGet && len(args) > row.FirstKey+1
+	if hasNoSlot || fetchesValues {
+		return true
+	}
+	return row.IsSlow(args) || row.IsLongRead(args)
 }
 
 // maxInputWhileBlocked is how many bytes a session reads during a blocked command, in order to notice a disconnect.

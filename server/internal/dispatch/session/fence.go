@@ -170,7 +170,10 @@ func (sb *subscriptions) changing() bool {
 	if sb.state == nil {
 		return false
 	}
-	return sb.state.fences.names > 0 || sb.s.parked.Why == wait.Order && sb.s.row != nil && sb.s.row.ChangesSubscriptions()
+	if sb.state.fences.names > 0 {
+		return true
+	}
+	return sb.s.parked.Why == wait.Order && sb.s.row != nil && sb.s.row.ChangesSubscriptions()
 }
 
 // raiseFence makes sure that a fence covers all input so far.
@@ -220,7 +223,8 @@ func (sb *subscriptions) settleFences() {
 // fenced reports whether a command has to wait for a subscription that arrived before it. A subscriber's own PING does
 // not, since a SUBSCRIBE may be behind it.
 func (sb *subscriptions) fenced(row *command.Row) bool {
-	if row.ChangesSubscriptions() || sb.state != nil && sb.state.subscriber != nil && !request.SeesKeys(row) {
+	isSubscriber := sb.state != nil && sb.state.subscriber != nil
+	if row.ChangesSubscriptions() || isSubscriber && !request.SeesKeys(row) {
 		return false
 	}
 	for f := &sb.s.mgr.shared.fences; !f.holds(sb.s.c.RemoteIP(), sb.fence, sb.s.mgr.loop.Mono()); {

@@ -100,9 +100,10 @@ func (s *Session) OnReset(_ *netloop.Conn, unread bool) bool {
 	s.hangup.noteEnd()
 	s.hangup.shut, s.hangup.stillReads = true, false
 	hasCommands := unread || s.rd.Buffered() > 0 || s.parked.Why != wait.None
-	stopped := s.closing || s.flow.throttled() || s.parked.Why == wait.Paused || s.hasBlockedCommand()
+	stalled := s.flow.throttled() || s.parked.Why == wait.Paused || s.hasBlockedCommand()
+	mayRun := s.authed && !s.closing && !stalled
 	abandoned := !s.mgr.view.Leased || s.hangup.endEpoch != s.mgr.view.Map.Epoch || s.subs.tracks()
-	stay := hasCommands && !stopped && !abandoned && s.authed
+	stay := hasCommands && mayRun && !abandoned
 	s.mgr.anyReset = s.mgr.anyReset || stay
 	return stay
 }
@@ -134,7 +135,11 @@ func (h *hangup) noteEnd() {
 // closeIfDone closes the connection after EOF, once every command is answered.
 func (h *hangup) closeIfDone() {
 	s := h.s
-	if h.eof && !h.resuming && s.parked.Why == wait.None && !s.serial && !s.flow.throttled() && !s.queued && s.out.empty() {
+	if !h.eof || h.resuming {
+		return
+	}
+	willResume := s.awaitsCommand() || s.flow.throttled() || s.queued
+	if !willResume && s.out.empty() {
 		s.c.CloseAfterFlush()
 	}
 }
@@ -190,7 +195,8 @@ func (h *hangup) mustWithdraw(args [][]byte) bool {
 	if row != nil && h.s.txn.inMulti() {
 		return row.Op == command.OpExec && h.s.txn.multi.queue.Consumes()
 	}
-	return row != nil && row.ArityOK(len(args)) && (row.MayBlock(args) || row.Consumes(args))
+	valid := row != nil && row.ArityOK(len(args))
+	return valid && (row.MayBlock(args) || row.Consumes(args))
 }
 
 // WithdrawalSink implements request.Client.

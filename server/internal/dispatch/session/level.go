@@ -46,7 +46,8 @@ func (tx *multiState) upgradeError() (text string) {
 		return ""
 	}
 	tx.multi.each(tx.s.mgr.shared.Table, func(c command.Planned, _ *localCommand) {
-		if text == "" && c.Row != nil && c.Row.ArityOK(len(c.Args)) && tx.s.mgr.tooNew(c.Row, c.Args) {
+		valid := c.Row != nil && c.Row.ArityOK(len(c.Args))
+		if text == "" && valid && tx.s.mgr.tooNew(c.Row, c.Args) {
 			text = c.Row.UpgradeError()
 		}
 	})

@@ -21,7 +21,10 @@ func (skimmedKeys) Discard()                 {}
 func (in *longInput) skim() bool {
 	s, mgr := in.s, in.s.mgr
 	row := mgr.shared.Table.Lookup(s.rd.Begun())
-	if row == nil || !row.IsLongRead(s.rd.Begun()) || s.subs.state != nil || mgr.view.Settings.AtomicMultiKey || mgr.exec.Level() < feature.OneRound {
+	if row == nil || !row.IsLongRead(s.rd.Begun()) {
+		return false
+	}
+	if s.subs.state != nil || mgr.view.Settings.AtomicMultiKey || mgr.exec.Level() < feature.OneRound {
 		return false
 	}
 	s.rd.Skim()

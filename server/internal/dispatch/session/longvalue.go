@@ -38,7 +38,11 @@ type longInput struct {
 // receive diverts a large value from the reader, if one has begun to arrive.
 func (in *longInput) receive() {
 	s := in.s
-	if in.value != nil || len(s.rd.Begun()) == 0 || !s.authed || s.txn.inMulti() || s.blocked() || in.skim() {
+	if in.value != nil || len(s.rd.Begun()) == 0 {
+		return
+	}
+	runsOnArrival := s.authed && !s.txn.inMulti() && !s.blocked()
+	if !runsOnArrival || in.skim() {
 		return
 	}
 	row, slot := s.mgr.longWrite(&s.rd)
@@ -135,7 +139,8 @@ func (in *longInput) start(long longValue, row *command.Row, args [][]byte, raw 
 	case *forwardedValue:
 		slot := ring.SlotOf(args[row.FirstKey])
 		k, _ := s.mgr.router.LinkTo(slot)
-		if k == nil || s.mgr.router.HeldBefore(slot, 0) || k.Full(long.Received()) || !s.mgr.exec.MayPreSend(row, long.Received()) {
+		mustWait := k == nil || s.mgr.router.HeldBefore(slot, 0) || k.Full(long.Received())
+		if mustWait || !s.mgr.exec.MayPreSend(row, long.Received()) {
 			return false
 		}
 		r.Tag = s.ReserveReply()

@@ -88,7 +88,7 @@ func (mgr *Manager) CheckSessions() {
 		w.buffered += int64(in + out + s.txn.multi.bytes())
 		idle := now - s.flow.idleSince(now)
 		switch {
-		case idleAfter > 0 && idle > idleAfter && s.parked.Why == wait.None && s.out.empty() && s.out.barriers == 0 && !s.subs.subscribed() && !s.monitor.active():
+		case idleAfter > 0 && idle > idleAfter && !s.expectsOutput():
 			s.logLimited(&mgr.shared.logIdle, slog.LevelInfo, "closing an idle client", slog.Int64("idle_sec", idle/1000))
 			c.Close(errIdle)
 		case s.unauth != nil && now-s.unauth.since > AuthTimeout.Milliseconds() && !isOpen(mgr.users().Default()):
@@ -101,6 +101,12 @@ func (mgr *Manager) CheckSessions() {
 		n[stats.MaxInput], n[stats.MaxOutput], n[stats.ClientBytes] = w.input, w.output, w.buffered
 		*w = sweep{}
 	}
+}
+
+// expectsOutput reports whether the client waits for a reply or for messages, and so is not idle.
+func (s *Session) expectsOutput() bool {
+	awaitsReply := s.parked.Why != wait.None || !s.out.empty() || s.out.barriers != 0
+	return awaitsReply || s.subs.subscribed() || s.monitor.active()
 }
 
 // ApplyLimits applies the current request size limits to existing sessions.

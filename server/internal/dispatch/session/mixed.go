@@ -159,8 +159,9 @@ func (x *mixedExec) Complete(tag uint32, reply []byte) {
 		return
 	}
 	_, body, ok := resp.ParseArray(reply)
+	noReplies := !ok || len(body) == 0 && x.count > 0
 	// an error, or a watched key changed: nothing ran
-	if !ok || len(body) == 0 && x.count > 0 || reply[0] == '_' || bytes.HasPrefix(reply, nullArray) {
+	if noReplies || reply[0] == '_' || bytes.HasPrefix(reply, nullArray) {
 		x.s.txn.endQueuedActions(audit.Failed, "EXEC failed, or a watched key changed")
 		x.reply = x.reply[:0]
 		x.add(reply)
@@ -179,8 +180,9 @@ func (x *mixedExec) end() {
 	if s.txn.multi != nil && s.mgr.monitored() {
 		s.monitor.showCall(s.mgr.shared.Table.LookupName("exec"), [][]byte{s.txn.multi.exec[:]})
 	}
+	hasSubscribed := s.txn.multi != nil && s.txn.multi.subscribes
 	// A RESP2 client that ends up unsubscribed would mistake a queued message for its next reply.
-	if s.txn.multi != nil && s.txn.multi.subscribes && s.caller.Proto == 2 && !s.subs.subscribed() {
+	if hasSubscribed && s.caller.Proto == 2 && !s.subs.subscribed() {
 		s.pushes.dropPushes()
 	}
 	s.txn.endMulti()

@@ -171,7 +171,8 @@ func (tx *multiState) closeOverLimit() {
 // lacksMemory reports whether the command's first key is local and this node is out of memory.
 func (tx *multiState) lacksMemory(row *command.Row, args [][]byte) bool {
 	pos, err := row.KeyPositions(args, tx.s.mgr.pos[:0])
-	return err == nil && len(pos) > 0 && tx.s.mgr.view.Local(ring.SlotOf(args[pos[0]])) && tx.s.mgr.exec.Ctx.OutOfMemory()
+	local := err == nil && len(pos) > 0 && tx.s.mgr.view.Local(ring.SlotOf(args[pos[0]]))
+	return local && tx.s.mgr.exec.Ctx.OutOfMemory()
 }
 
 var errLongMulti = errors.New("the client's transaction is too long")

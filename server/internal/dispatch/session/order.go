@@ -72,15 +72,21 @@ func (s *Session) dispatch(r *request.Request, kind order.Kind) delay {
 	if d := s.delayFor(s.mgr.router.Dispatch(r)); d.why != wait.None {
 		return d
 	}
-	compound := row.Has(command.Write) && (row.RunsScript() || row.IsTransaction())
+	multiCall := row.RunsScript() || row.IsTransaction()
+	compound := multiCall && row.Has(command.Write)
 	if compound && kind == order.Undeclared {
 		s.WroteAny() // the written slots are unknown, so WAIT must check all
 	}
+	ranHere := !r.Sent && (compound || kind == order.Undeclared)
 	switch {
 	case s.out.empty():
-	case s.out.at(r.Tag).done, !r.Sent && (compound || kind == order.Undeclared): // at most the reply still waits
+	case s.out.at(r.Tag).done, ranHere: // at most the reply still waits
 		s.out.record(order.Local)
-	case kind == order.Undeclared, r.Sent && stores, r.Row.IsPipelineGroup(), r.Serial && !row.IsTransaction() && !row.RunsScript():
+	case kind == order.Undeclared, r.Row.IsPipelineGroup(): // its footprint is unknown
+		s.Serialize()
+	case r.Sent && stores: // later commands could overtake an offloaded write
+		s.Serialize()
+	case r.Serial && !multiCall: // a single command has become a distributed transaction
 		s.Serialize()
 	case r.Serial:
 		s.out.record(order.Txn, r.Slots...)
@@ -107,7 +113,8 @@ func (s *Session) MayBeginTxn(tag uint32, slots []uint16) bool {
 	}
 	for pos := s.out.head; pos != tag; pos++ {
 		p := s.out.at(pos)
-		if !p.done && p.barrier == nil && p.kind != order.Txn && order.Conflict(order.Footprint{Kind: p.kind}, order.Footprint{Kind: order.Txn}) {
+		inFlight := !p.done && p.barrier == nil
+		if inFlight && p.kind != order.Txn && order.Conflict(order.Footprint{Kind: p.kind}, order.Footprint{Kind: order.Txn}) {
 			return false
 		}
 	}

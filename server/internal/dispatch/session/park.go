@@ -75,7 +75,8 @@ func (pc *parkedCommand) retry() {
 		s.c.Close(errors.New("a parked command does not parse"))
 		return
 	}
-	if (s.hangup.late() || pc.Deadline != 0 && s.hangup.seen()) && s.hangup.mustWithdraw(args) {
+	late := s.hangup.late() || pc.Deadline != 0 && s.hangup.seen()
+	if late && s.hangup.mustWithdraw(args) {
 		switch s.hangup.presence() {
 		case router.Absent:
 			pc.unpark()

@@ -178,13 +178,14 @@ func (pr *Peer) run(h *bus.Header, payload []byte, d *executor.Decoded, long *ex
 	}
 	part := h.Flags&bus.FlagPart != 0
 	mgr.counters.Count[stats.Served]++
-	if row != nil && (!request.SeesKeys(row) || part != (row.Route == command.AllPrimaries) || part != (cover != nil)) {
+	if row != nil && !isForwardable(row, part, cover) {
 		if part && row.Has(command.WaitsForReplicas) {
 			return pr.replyToPoll(row, args, h)
 		}
 		return fmt.Errorf("%w: %q cannot be forwarded", bus.ErrFrame, row.FullName())
 	}
-	if long == nil && row != nil && row.OneKey() && row.Route == command.ByKey && row.ArityOK(len(args)) {
+	oneKey := row != nil && row.OneKey() && row.Route == command.ByKey
+	if oneKey && long == nil && row.ArityOK(len(args)) {
 		if slot := mgr.exec.SlotOf(args[row.FirstKey]); mgr.view.Local(slot) && !mgr.router.HeldBefore(slot, h.Hops) && !mgr.router.WaitsForCapacity(row, len(payload)) {
 			if !mgr.exec.FollowsIncremental(row, args, slot, pr) && pr.runLocal(row, args, slot, h, id, payload) {
 				return nil
@@ -204,6 +205,12 @@ func (pr *Peer) run(h *bus.Header, payload []byte, d *executor.Decoded, long *ex
 		mgr.router.Hold(&r, mgr.view.HoldDeadline())
 	}
 	return nil
+}
+
+// isForwardable reports whether a peer may send a command in that form. Exactly the cluster-wide commands come as
+// parts, and name the slots that they cover.
+func isForwardable(row *command.Row, part bool, cover *ring.SlotSet) bool {
+	return request.SeesKeys(row) && part == (row.Route == command.AllPrimaries) && part == (cover != nil)
 }
 
 // runLocal is the fast path: it writes the reply directly into the output. It returns false if nothing ran.

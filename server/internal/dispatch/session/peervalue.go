@@ -22,7 +22,8 @@ type peerLongRequest struct {
 // receive returns a sink for a large frame that carries a value for a local key, or nil for any other frame.
 func (pr *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 	_, raw, ok := request.CutID(&h, begun)
-	if !ok || h.Type != bus.FrameRequest || h.Flags&(bus.FlagPart|bus.FlagSlots) != 0 || h.Bytes < replicator.ZeroCopyMin {
+	plain := h.Type == bus.FrameRequest && h.Flags&(bus.FlagPart|bus.FlagSlots) == 0
+	if !ok || !plain || h.Bytes < replicator.ZeroCopyMin {
 		return nil
 	}
 	a := &peerLongRequest{peer: pr, h: h, id: bytes.Clone(begun[:len(begun)-len(raw)])}

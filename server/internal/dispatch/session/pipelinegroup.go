@@ -123,7 +123,8 @@ func (sc *groupScanner) call(f *follower) (*command.Row, resp.Command) {
 		return nil, cmd
 	}
 	row := sc.s.mgr.shared.Table.Lookup(cmd.Args)
-	if row == nil || !row.ArityOK(len(cmd.Args)) || !sc.s.permits(row, cmd.Args) || sc.s.mgr.tooNew(row, cmd.Args) {
+	valid := row != nil && row.ArityOK(len(cmd.Args))
+	if !valid || !sc.s.permits(row, cmd.Args) || sc.s.mgr.tooNew(row, cmd.Args) {
 		return nil, cmd
 	}
 	if row.Has(command.Pushes) && sc.s.out.mustWait(order.Push, sc.slots...) {
@@ -160,7 +161,8 @@ func (sc *groupScanner) next() (f follower, raw []byte, ok bool) {
 		q.Add(row, cmd.Raw, len(cmd.Args), uint8(sc.s.caller.DB), sc.s.caller.Proto)
 	}
 	f.row = row
-	if row == nil || row.Op != command.OpExec || !q.Writes() || !slices.Equal(sortedUnique(sc.seen), sc.slots) {
+	complete := row != nil && row.Op == command.OpExec
+	if !complete || !q.Writes() || !slices.Equal(sortedUnique(sc.seen), sc.slots) {
 		return f, nil, false
 	}
 	return f, q.Request(), true

@@ -62,8 +62,8 @@ func (q *pushQueue) push(p, long []byte) bool {
 		s.mgr.counters.Count[stats.BytesOut] += int64(len(endOfString))
 	}
 	behind := s.out.tail
-	// Overtake a blocked last command. If the session is parked, s.row is a command without a pending reply.
-	if !s.out.empty() && s.serial && s.parked.Why == wait.None && s.row != nil && pushesOvertake(s.row) {
+	// Overtake a blocked last command.
+	if s.awaitsLastReply() && pushesOvertake(s.row) {
 		behind--
 	}
 	if behind == s.out.head {
@@ -77,6 +77,13 @@ func (q *pushQueue) push(p, long []byte) bool {
 	last.buf, last.long = longcopy.Append(last.buf, p), long
 	q.bytes += size
 	return false
+}
+
+// awaitsLastReply reports whether the session waits for its last pending reply, and s.row is the command of that reply.
+// If the session is parked, s.row is a command without a pending reply.
+func (s *Session) awaitsLastReply() bool {
+	waits := !s.out.empty() && s.serial
+	return waits && s.parked.Why == wait.None && s.row != nil
 }
 
 // pushesOvertake reports whether pushes precede the reply to row. An unsubscribe follows its channels' last messages.

@@ -19,14 +19,20 @@ import (
 // isReplicaRead reports whether a replica may serve a command. Scripts are excluded: they may need other keys, or
 // restart as a transaction.
 func isReplicaRead(row *command.Row, args [][]byte) bool {
-	return row.Has(command.ReadOnly) && !row.RunsScript() && row.Route == command.ByKey && row.SlotArg == nil && !row.IsSlow(args) && !row.MayBlock(args)
+	plainRead := row.Has(command.ReadOnly) && !row.RunsScript()
+	byKey := row.Route == command.ByKey && row.SlotArg == nil
+	if !plainRead || !byKey {
+		return false
+	}
+	return !row.IsSlow(args) && !row.MayBlock(args)
 }
 
 // tryReplicaRead serves a read from local replicas. It returns false, having done nothing, if it cannot.
 func (s *Session) tryReplicaRead(row *command.Row, args [][]byte) bool {
 	mgr := s.mgr
 	now := clock.Mono()
-	if mgr.view.Self == ring.None || now >= mgr.shared.LeaseUntil() || mgr.router.Held() > 0 || mgr.shared.Table.NeedsUndeclaredKeys(row, args, ring.SlotOf) {
+	leased := mgr.view.Self != ring.None && now < mgr.shared.LeaseUntil()
+	if !leased || mgr.router.Held() > 0 || mgr.shared.Table.NeedsUndeclaredKeys(row, args, ring.SlotOf) {
 		return false
 	}
 	slots := mgr.slotsOf(row, args)

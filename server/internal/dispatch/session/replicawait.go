@@ -365,5 +365,7 @@ func parsePoll(disk bool, reply []byte) (r pollResult, token []byte, ok bool) {
 	count, body := resp.CutReply(body)
 	r.replicas, ok = resp.ParseInt(count)
 	token, isBulk := resp.ParseBulk(body)
-	return r, token, ok && isBulk && elements == 2 && r.replicas >= 0 && r.replicas <= ring.MaxReplicas && validToken(disk, token)
+	wellFormed := ok && isBulk && elements == 2
+	inRange := r.replicas >= 0 && r.replicas <= ring.MaxReplicas
+	return r, token, wellFormed && inRange && validToken(disk, token)
 }

@@ -119,7 +119,7 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	s.subs.noteInput(len(p))
 	idle := s.out.empty() && s.c.Backlog() == 0
 	if s.blocked() {
-		if n := s.rd.Buffered(); n >= maxInputWhileThrottled || !s.flow.throttled() && (n >= maxInputWhileBlocked || !s.hasBlockedCommand() && !s.subs.changing()) {
+		if !s.readsWhileBlocked() {
 			s.c.Pause()
 		} // further input stays in the kernel until the session resumes
 	} else {
@@ -127,7 +127,8 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 		s.mgr.exec.Lookahead.Release()
 	}
 	// The replies to a pipeline come from several nodes, and should share one write. They never wait for a later read.
-	s.c.Cork(idle && !s.out.empty() && !s.serial && s.mgr.view.Settings.BatchDelay > 0)
+	beganPipeline := idle && !s.out.empty() && !s.serial
+	s.c.Cork(beganPipeline && s.mgr.view.Settings.BatchDelay > 0)
 	s.mgr.counters.ChargeTime()
 	s.rd.Keep()
 	s.long.receive()
@@ -135,6 +136,16 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	if s.unauth != nil {
 		s.unauth.afterRead()
 	}
+}
+
+// readsWhileBlocked reports whether a session that cannot run commands accepts more input. It does so for a client that
+// sends before it reads, to notice a disconnect during a blocked command, and to fence further subscriptions.
+func (s *Session) readsWhileBlocked() bool {
+	n := s.rd.Buffered()
+	if s.flow.throttled() {
+		return n < maxInputWhileThrottled
+	}
+	return n < maxInputWhileBlocked && (s.hasBlockedCommand() || s.subs.changing())
 }
 
 // blocked reports whether the next command has to wait for something.
@@ -145,7 +156,7 @@ func (s *Session) blocked() bool {
 // resume runs the buffered commands, and reads the socket again only when they are done. Otherwise each waiting command
 // of a pipeline would admit another read, and the buffer would grow without bound.
 func (s *Session) resume() {
-	if s.closed || s.parked.Why != wait.None || s.serial || s.out.halfFull() {
+	if s.closed || s.awaitsCommand() || s.out.halfFull() {
 		s.subs.settleFences() // do not delay other clients, or this one, while the session cannot run
 		return
 	}
@@ -160,6 +171,9 @@ func (s *Session) resume() {
 	}
 	s.hangup.closeIfDone()
 }
+
+// awaitsCommand reports whether a command is parked, or must be answered before the next one runs.
+func (s *Session) awaitsCommand() bool { return s.parked.Why != wait.None || s.serial }
 
 // ReserveReply appends a pending reply, and returns its position for use as the request's tag.
 func (s *Session) ReserveReply() uint32 {

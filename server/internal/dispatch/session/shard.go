@@ -27,11 +27,13 @@ func (s *Session) detectClusterCLI(last *command.Row, args [][]byte) {
 	if s.flags&flagSawInfo == 0 && s.c.Produced() > int64(openingBytes) {
 		return
 	}
+	isInfo := len(args) == 1 && string(args[0]) == "INFO"
+	isClusterNodes := len(args) == 2 && string(args[0]) == "CLUSTER" && string(args[1]) == "NODES"
 	switch {
-	case len(args) == 1 && string(args[0]) == "INFO" && (last == nil || after == command.OpAuth):
+	case isInfo && (last == nil || after == command.OpAuth):
 		s.setFlag(flagSawInfo, true)
 		return
-	case len(args) == 2 && string(args[0]) == "CLUSTER" && string(args[1]) == "NODES" && s.flags&flagSawInfo != 0 && after == command.OpInfo:
+	case isClusterNodes && s.flags&flagSawInfo != 0 && after == command.OpInfo:
 		// If this node has no shard port, the others probably have none either.
 		if s.mgr.shared.HasShardPort() {
 			s.setFlag(flagShard, true)

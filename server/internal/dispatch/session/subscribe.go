@@ -107,13 +107,18 @@ func endsSubscriptions(row *command.Row) bool {
 
 // forbidden returns the error for a command that a subscriber or monitor may not call, or "".
 func (sb *subscriptions) forbidden(row *command.Row) string {
-	if kind, _ := row.Subscription(); sb.restricted() && kind == 0 && !endsSubscriptions(row) && row.Op != command.OpPing {
+	if sb.restricted() && !allowedWhileSubscribed(row) {
 		return "ERR Can't execute '" + row.FullName() + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
 	}
 	if sb.s.monitor.active() && (row.MayWrite() || row.Has(command.ReadOnly)) {
 		return errMonitorKeys
 	}
 	return ""
+}
+
+func allowedWhileSubscribed(row *command.Row) bool {
+	kind, _ := row.Subscription()
+	return kind != 0 || endsSubscriptions(row) || row.Op == command.OpPing
 }
 
 // pong replies to PING in the format for RESP2 subscribers.

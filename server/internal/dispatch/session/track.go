@@ -151,7 +151,7 @@ func (t *tracker) needsPendingReply(key, raw []byte) bool {
 
 func (q *pushQueue) PendingEnd(waiting bool) uint32 {
 	s := q.s
-	if !waiting && !s.out.empty() && s.serial && s.parked.Why == wait.None && s.row != nil && s.row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 {
+	if !waiting && s.awaitsLastReply() && s.row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 {
 		return s.out.tail - 1
 	}
 	return s.out.tail
@@ -183,8 +183,9 @@ func (t *tracker) tryTracked(named *command.Row, args [][]byte, raw []byte) dela
 			args, _ = s.mgr.req.Parse(raw)
 		}
 	}
+	hidesWrites := runs && t.client.NoLoop && t.mayWriteKeys(row)
 	// NOLOOP: leftover work of other clients may run first, and must not be attributed to this client.
-	tagWrites := runs && t.client.NoLoop && (row.Has(command.Write) || row.RunsScript() || s.txn.inMulti()) && len(t.slots) > 0 && !s.mgr.exec.HasMore()
+	tagWrites := hidesWrites && !s.mgr.exec.HasMore()
 	from := s.mgr.proxy.NextNumber()
 	if tagWrites {
 		s.mgr.exec.Ctx.Request = command.LocalRequestID(s.id)
@@ -200,6 +201,12 @@ func (t *tracker) tryTracked(named *command.Row, args [][]byte, raw []byte) dela
 	}
 	t.sentKeys(row)
 	return d
+}
+
+// mayWriteKeys reports whether the current command or transaction has keys, and may change them.
+func (t *tracker) mayWriteKeys(row *command.Row) bool {
+	mayWrite := row.Has(command.Write) || row.RunsScript() || t.s.txn.inMulti()
+	return mayWrite && len(t.slots) > 0
 }
 
 // noteKeys records the keys of a command on its first attempt. row is nil for an invalid command.
@@ -224,15 +231,27 @@ func (t *tracker) noteKeys(row *command.Row, args [][]byte) {
 	}
 	s.mgr.pos, _ = row.KeyPositions(args, s.mgr.pos[:0]) // running the command reports any error
 	reads := (row.Has(command.ReadOnly) || row.RunsScript()) && t.client.MayCache()
-	writes := row.Has(command.Write) && !row.IsReadOnly(args) && !row.RunsScript() && !row.Has(command.Blocking) && !t.client.NoLoop && !t.client.Bcast && t.client.Redirect == 0
+	writes := isPlainWrite(row, args) && t.hearsOwnWrites()
 	for n, i := range s.mgr.pos {
 		slot := ring.SlotOf(args[i])
+		written := writes && (n == 0 || row.Split != command.NoSplit)
 		if t.slots = append(t.slots, slot); reads {
 			t.reads = append(t.reads, usedKey{string(args[i]), slot})
-		} else if writes && (n == 0 || row.Split != command.NoSplit) && len(args[i]) <= tracking.MaxKey && !s.mgr.view.Local(slot) {
+		} else if written && len(args[i]) <= tracking.MaxKey && !s.mgr.view.Local(slot) {
 			t.writes = append(t.writes, usedKey{string(args[i]), slot})
 		}
 	}
+}
+
+// isPlainWrite reports whether a command writes, and neither runs a script nor blocks.
+func isPlainWrite(row *command.Row, args [][]byte) bool {
+	writes := row.Has(command.Write) && !row.IsReadOnly(args)
+	return writes && !row.RunsScript() && !row.Has(command.Blocking)
+}
+
+// hearsOwnWrites reports whether this connection gets an invalidation when it writes a key that it has read.
+func (t *tracker) hearsOwnWrites() bool {
+	return !t.client.NoLoop && !t.client.Bcast && t.client.Redirect == 0
 }
 
 func (t *tracker) forgetKeys() {

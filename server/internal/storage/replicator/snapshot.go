@@ -22,8 +22,8 @@ const (
 	snapshotStep = 16 << 10
 	// snapshotRetry is how often a snapshot checks a slot that has uncommitted or unapplied changes.
 	snapshotRetry = time.Millisecond
-	// stepsBetweenTxns is how many steps such a slot may take between transactions, in each snapshotRetry. It might
-	// never be free otherwise.
+	// stepsBetweenTxns is how many steps a blocked snapshot may take in each snapshotRetry, at the moments when a
+	// transaction releases its slot. Under back-to-back transactions, polling alone might never find the slot free.
 	stepsBetweenTxns = 16
 )
 

@@ -209,7 +209,8 @@ func (d *Driver) lookAhead(w *round) {
 		d.opt.Log.Prefetch(slot)
 	}
 	for i := range w.messages {
-		if m := &w.messages[i]; m.Kind == txn.MsgLock || m.Kind == txn.MsgRun || m.Kind == txn.MsgPrepare || m.Kind == txn.MsgQuery || m.Kind == txn.MsgStatus {
+		switch m := &w.messages[i]; m.Kind {
+		case txn.MsgLock, txn.MsgRun, txn.MsgPrepare, txn.MsgQuery, txn.MsgStatus:
 			ask(m.Slot)
 		}
 	}

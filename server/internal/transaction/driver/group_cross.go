@@ -53,7 +53,9 @@ func (d *Driver) expireCross(now time.Duration) {
 	for _, g := range q.running {
 		switch age := now - g.since; {
 		case age <= timeout:
-		case g.cross != nil && (age > hold/2 || !g.uniform()) && d.txn.Withdraw(g.id):
+		case g.cross == nil, age <= hold/2 && g.uniform(): // the members stay together
+			q.unblock(g)
+		case d.txn.Withdraw(g.id):
 			q.alone = append(q.alone, g.members...)
 			q.end(g, nil)
 		default:

@@ -88,11 +88,17 @@ func (d *Driver) unready(m *ring.Map) iter.Seq[uint16] {
 	return func(yield func(uint16) bool) {
 		self := m.IndexOf(d.opt.Self)
 		for slot := range uint16(ring.Slots) {
-			if self != ring.None && m.Slots[slot].Primary == self && !d.own.Has(slot) && d.opt.Log.Unready(slot) && !yield(slot) {
+			gained := isPrimary(&m.Slots[slot], self) && !d.own.Has(slot)
+			if gained && d.opt.Log.Unready(slot) && !yield(slot) {
 				return
 			}
 		}
 	}
+}
+
+// isPrimary reports whether node, which may be ring.None, is the primary of a slot.
+func isPrimary(slot *ring.Slot, node ring.Index) bool {
+	return node != ring.None && slot.Primary == node
 }
 
 // mayServe reports whether the lease covers the driver's slots. The lease applies to the newest map, which may have
@@ -109,7 +115,8 @@ func (d *Driver) mayServe() bool {
 	changed, _ := newest.Since(d.m.Epoch)
 	for slot := range changed.All() {
 		was := &d.m.Slots[slot]
-		if self != ring.None && was.Primary == self && was.Epoch != newest.Slots[slot].Epoch && (was.Next == ring.None || !d.txn.Quiescent(slot)) {
+		termEnded := isPrimary(was, self) && was.Epoch != newest.Slots[slot].Epoch
+		if termEnded && (was.Next == ring.None || !d.txn.Quiescent(slot)) {
 			return false
 		}
 	}
@@ -125,7 +132,9 @@ func (d *Driver) adopt() {
 	d.txn.SetMap(m)
 	self := m.IndexOf(d.opt.Self)
 	for slot := range uint16(ring.Slots) {
-		if e := &m.Slots[slot]; self != ring.None && e.Primary == self && e.Epoch == d.incoming.Slots[slot].Epoch && !d.own.Has(slot) && !d.released.Has(slot) {
+		e := &m.Slots[slot]
+		staysPrimary := isPrimary(e, self) && e.Epoch == d.incoming.Slots[slot].Epoch
+		if staysPrimary && !d.own.Has(slot) && !d.released.Has(slot) {
 			d.promoting.Add(slot)
 		}
 	}

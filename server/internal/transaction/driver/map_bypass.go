@@ -31,7 +31,8 @@ func (d *Driver) BeforeMap(m *ring.Map) {
 func (d *Driver) loses(before, m *ring.Map) bool {
 	was, self := before.IndexOf(d.opt.Self), m.IndexOf(d.opt.Self)
 	for slot := range before.Slots {
-		if e, now := &before.Slots[slot], &m.Slots[slot]; was != ring.None && e.Primary == was && (self == ring.None || now.Primary != self || now.Epoch != e.Epoch) {
+		e, now := &before.Slots[slot], &m.Slots[slot]
+		if isPrimary(e, was) && (!isPrimary(now, self) || now.Epoch != e.Epoch) {
 			return true
 		}
 	}

@@ -67,7 +67,9 @@ func (d *Driver) send(m *txn.Message) {
 
 // isUrgent reports whether a client may be waiting for m. Cleanup messages wait for the next flush or tick.
 func isUrgent(m *txn.Message) bool {
-	return (m.Kind != txn.MsgStatus || m.Status != txn.Settled) && (m.Kind != txn.MsgQuery || m.Status != txn.AllSettled)
+	settlesOne := m.Kind == txn.MsgStatus && m.Status == txn.Settled
+	settlesAll := m.Kind == txn.MsgQuery && m.Status == txn.AllSettled
+	return !settlesOne && !settlesAll
 }
 
 func (d *Driver) flushPeers(all bool) {

@@ -149,9 +149,18 @@ func (d *Driver) takeAndRun(l *netloop.Loop) bool {
 // needsGoroutine reports whether a round with that input may take long, or must first advance the clock of an idle
 // driver. Long steps are found later: see isShort.
 func (d *Driver) needsGoroutine(w *round) bool {
-	return !d.runner.armed || d.txn.HasHeavyWork() || len(d.store.paused) > 0 ||
-		w.long || len(w.calls)+len(w.resumed)+len(d.resumed) > 0 || d.adopted != d.m || d.anyPromoting || d.txn.HasDeferred() ||
-		w.bytes+d.store.undoLog.Bytes() > shortRoundBytes || d.store.locked.Len()+len(w.messages) > 2*shortRoundSlots
+	if !d.runner.armed {
+		return true
+	}
+	hasLongWork := d.txn.HasHeavyWork() || len(d.store.paused) > 0 || w.long
+	if hasLongWork || len(w.calls)+len(w.resumed)+len(d.resumed) > 0 {
+		return true
+	}
+	changesMap := d.adopted != d.m || d.anyPromoting
+	if changesMap || d.txn.HasDeferred() {
+		return true
+	}
+	return w.bytes+d.store.undoLog.Bytes() > shortRoundBytes || d.store.locked.Len()+len(w.messages) > 2*shortRoundSlots
 }
 
 // tickDivisor is the number of ticks per node timeout while the driver is busy.
@@ -197,7 +206,11 @@ func (d *Driver) untilTick() time.Duration {
 
 // busy reports whether the tick timer must be armed. A tick follows any other round, to flush non-urgent output.
 func (d *Driver) busy() bool {
-	return !d.tick || d.txn.Busy() || d.lazyAcks.Len() > 0 || d.anyPromoting || len(d.requests)+len(d.early)+len(d.turns)+len(d.groups.waiting) > 0
+	if !d.tick || d.txn.Busy() {
+		return true
+	}
+	waiting := len(d.requests) + len(d.early) + len(d.turns) + len(d.groups.waiting)
+	return d.lazyAcks.Len() > 0 || d.anyPromoting || waiting > 0
 }
 
 // isShort reports whether a step on these slots may run in the current round. The work of most commands is bounded by
@@ -210,5 +223,8 @@ func (s *txnStore) isShort(slots []uint16, args [][]byte, unbounded bool) bool {
 	for _, slot := range slots {
 		s.withLatch(slot, func() { bytes += s.ctx.KS.SlotBytes(slot) })
 	}
-	return !unbounded && (bytes <= shortStepBytes || args != nil && command.TouchesAtMost(&s.ctx, args, shortStepBytes))
+	if unbounded {
+		return false
+	}
+	return bytes <= shortStepBytes || args != nil && command.TouchesAtMost(&s.ctx, args, shortStepBytes)
 }

@@ -23,7 +23,8 @@ type slicedStep struct {
 // execute runs the step that is loaded in s.ctx, or its next slice. It returns false if the step is unfinished.
 func (s *txnStore) execute(row *command.Row, slots []uint16) (finished bool) {
 	d, slot := s.driver, slots[0]
-	if d.runner.loop != nil || len(slots) > 1 || row.AllSlots() || !s.ctx.Table.MayPause(s.ctx.Args) {
+	multiSlot := len(slots) > 1 || row.AllSlots()
+	if d.runner.loop != nil || multiSlot || !s.ctx.Table.MayPause(s.ctx.Args) {
 		d.withHeartbeat(func() { s.ctx.Execute(row) })
 		return true
 	}

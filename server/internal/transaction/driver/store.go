@@ -218,7 +218,8 @@ func statusOf(reply []byte) txn.RunStatus {
 	for ; n > 1 && !resp.IsError(rest); n-- { // the last reply needs no scan, which is slow for millions of elements
 		_, rest = resp.CutReply(rest)
 	}
-	if !ok || n > 0 && (len(rest) == 0 || resp.IsError(rest)) {
+	elementFailed := n > 0 && (len(rest) == 0 || resp.IsError(rest))
+	if !ok || elementFailed {
 		return txn.Failed
 	}
 	return txn.Succeeded

@@ -65,10 +65,15 @@ func (b *batch) add(c *call, reply []byte) []byte {
 	}
 	own.Args, own.reply = b.args[from:], b.keep(reply)
 	b.calls, b.predicts = append(b.calls, own), b.predicts || reply != nil
-	if (reply == nil || b.guesses) && !c.Row.Has(command.Fast) && c.Row.Group != "string" && c.Row.Group != "generic" {
+	if (reply == nil || b.guesses) && c.mayBeSlow() {
 		b.slow++
 	}
 	return own.reply
+}
+
+// mayBeSlow reports whether the call's work may grow with the size of a collection.
+func (c *call) mayBeSlow() bool {
+	return !c.Row.Has(command.Fast) && c.Row.Group != "string" && c.Row.Group != "generic"
 }
 
 func (b *batch) keep(text []byte) []byte {

@@ -88,8 +88,13 @@ func (a *attempt) send(c *call) []byte {
 
 // batchable reports whether the call may share a step, and so a maxmemory check, with others.
 func (c *call) batchable() bool {
-	sums := c.Row.Split == command.SplitKeys && c.Row.Join == command.JoinSum && (c.Row.Has(command.Write) || len(c.Args) == 2)
-	return (c.Row.OneKey() || sums) && c.Row.FirstKey == 1 && !c.Row.HasUnboundedWork() && !c.Row.Has(command.PubSub) && sizeOf(c.Args) <= maxBatchBytes
+	countsKeys := c.Row.Split == command.SplitKeys && c.Row.Join == command.JoinSum
+	sums := countsKeys && (c.Row.Has(command.Write) || len(c.Args) == 2)
+	simpleKeys := (c.Row.OneKey() || sums) && c.Row.FirstKey == 1
+	if !simpleKeys {
+		return false
+	}
+	return !c.Row.HasUnboundedWork() && !c.Row.Has(command.PubSub) && sizeOf(c.Args) <= maxBatchBytes
 }
 
 // deferrable reports whether the script may go on without the reply.

@@ -82,9 +82,14 @@ func (g *Group) Next(results [][]byte) []txn.Step {
 		g.finished, g.replies = append(g.finished, g.current), append(g.replies, reply...)
 		g.endCurrent()
 		g.declined = undo || len(reply) > maxGroupReplies
-		g.ended = g.declined || len(g.finished) == len(g.calls) || len(g.replies) > maxGroupReplies || time.Since(g.began) > maxGroupTime
+		g.ended = g.declined || len(g.finished) == len(g.calls) || g.overBudget()
 	}
 	return nil
+}
+
+// overBudget reports whether the group has used too much memory or time to start another script.
+func (g *Group) overBudget() bool {
+	return len(g.replies) > maxGroupReplies || time.Since(g.began) > maxGroupTime
 }
 
 func (g *Group) start(c *command.Planned) {

@@ -52,7 +52,11 @@ type lastReply struct {
 func (a *attempt) guess(c *call) []byte {
 	logged := &a.replay.log[len(a.replay.log)-1]
 	last := a.w.runner.history[logged.site]
-	if last == nil || last.score < guessScore || a.w.guessedWrong || c.deferrable() || !c.batchable() || c.returnsData() {
+	confident := last != nil && last.score >= guessScore && !a.w.guessedWrong
+	if !confident {
+		return nil
+	}
+	if c.deferrable() || !c.batchable() || c.returnsData() {
 		return nil
 	}
 	a.batch.guesses, a.script.Speculative, a.w.unchecked = true, true, a.replay.log
@@ -98,7 +102,8 @@ func (h history) learn(log []call, gain int) (learning bool) {
 		switch last := h[c.site]; {
 		case last != nil && bytes.Equal(last.reply, c.reply):
 			last.score = min(max(last.score+gain, minScore), maxScore)
-			learning = learning || gain > 0 && last.score > 0 && last.score <= guessScore
+			nearsGuess := gain > 0 && last.score > 0 && last.score <= guessScore
+			learning = learning || nearsGuess
 		case last != nil:
 			last.reply, last.score = appendGuessable(last.reply[:0], c.reply), max(last.score-missPenalty, minScore)
 		case gain > 0:

@@ -66,7 +66,9 @@ func (a *attempt) runInline() {
 // record logs a new call. It returns false if the call needs a goroutine.
 func (a *attempt) record(c *call) bool {
 	r := &a.replay
-	if r.bytes += sizeOf(c.Args); r.bytes > maxInlineBytes || len(r.log) == maxInlineCalls || a.batch.full() || !isSimple(c.Row) {
+	r.bytes += sizeOf(c.Args)
+	logFull := r.bytes > maxInlineBytes || len(r.log) == maxInlineCalls
+	if logFull || a.batch.full() || !isSimple(c.Row) {
 		return false
 	}
 	if a.w.grouped && c.Row.Has(command.PubSub) { // one commit does not order the messages of different channels
@@ -87,7 +89,8 @@ func (a *attempt) record(c *call) bool {
 // recall returns the logged reply to a call. If the log has another call, it stops the run.
 func (a *attempt) recall(c *call) []byte {
 	logged := &a.replay.log[a.replay.at]
-	if logged.DB != c.DB || logged.Proto != c.Proto || logged.unused != c.unused || !slices.EqualFunc(logged.Args, c.Args, bytes.Equal) {
+	sameContext := logged.DB == c.DB && logged.Proto == c.Proto && logged.unused == c.unused
+	if !sameContext || !slices.EqualFunc(logged.Args, c.Args, bytes.Equal) {
 		a.stopper.Stop(errRestarted) // end finds the rest of the log unused
 		return interrupted
 	}

@@ -38,7 +38,8 @@ type keyCopy struct {
 }
 
 func (k *keyCopy) serves(db uint8, need command.Dependency) bool {
-	return k != nil && k.valid && k.db == db && (!k.omitted || need == command.OnMetadata)
+	current := k != nil && k.valid && k.db == db
+	return current && (!k.omitted || need == command.OnMetadata)
 }
 
 // predictor is an attempt's state of reply prediction. It belongs to the script's goroutine.
@@ -57,7 +58,8 @@ type predictor struct {
 func (a *attempt) predict(c *call) []byte {
 	p := a.predictor
 	need, size := c.Row.DependsOn(c.Args), sizeOf(c.Args)
-	if p.calls++; p.calls <= predictAfter || need == command.OnMore || size > maxBatchBytes || c.by == byTransaction {
+	unpredictable := need == command.OnMore || size > maxBatchBytes || c.by == byTransaction
+	if p.calls++; p.calls <= predictAfter || unpredictable {
 		return nil
 	}
 	key := c.Args[1]

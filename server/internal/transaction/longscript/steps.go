@@ -59,8 +59,9 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 			return txn.Later
 		}
 		if len(steps) > 0 {
+			planFollows := p.flushes && p.plan != nil
 			for i := range steps {
-				steps[i].Final = p.final && !a.w.grouped && (!p.flushes || p.plan == nil)
+				steps[i].Final = p.final && !a.w.grouped && !planFollows
 			}
 			return steps
 		}
@@ -106,7 +107,8 @@ func (a *attempt) nextOfPlan(results [][]byte) []txn.Step {
 	reply, undo := p.plan.Reply()
 	// Redis checks maxmemory only before a transaction or a script's first write. Here a primary may refuse a later
 	// write, so roll back rather than leave a partial result.
-	full := undo && bytes.Equal(reply, noMemory) && (a.writes.any() || a.w.exec)
+	refused := undo && bytes.Equal(reply, noMemory)
+	full := refused && (a.writes.any() || a.w.exec)
 	if full {
 		reply = errorReply(a.w.row.Refusal(resp.ErrOOM))
 	}
@@ -120,7 +122,11 @@ func (a *attempt) nextOfPlan(results [][]byte) []txn.Step {
 
 // isSimple reports whether the planner's work for a command is bounded by the size of its arguments and results.
 func isSimple(row *command.Row) bool {
-	return row.OneKey() || row.Route == command.ByKey && !row.HasUnboundedWork() && !row.Has(command.StoresResult) && row.Keys == nil
+	if row.OneKey() {
+		return true
+	}
+	fixedKeys := row.Route == command.ByKey && row.Keys == nil
+	return fixedKeys && !row.HasUnboundedWork() && !row.Has(command.StoresResult)
 }
 
 // abort ends the attempt with a rollback.

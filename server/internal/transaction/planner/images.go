@@ -35,7 +35,9 @@ func (x keyOrField) name() wantedName {
 func planOnImages(w *work, c *call) stage {
 	x := &imageCall{w: w, c: c, known: map[wantedName]struct{}{}, target: c.Row.Destination(c.Args)}
 	pos, _ := c.Row.KeyPositions(c.Args, nil)
-	if n := slices.Index(pos, x.target); n >= 0 && len(pos) > 1 && !c.wide && c.Row.Has(command.Write) {
+	n := slices.Index(pos, x.target)
+	storesFromSources := n >= 0 && len(pos) > 1 && c.Row.Has(command.Write)
+	if storesFromSources && !c.wide {
 		if sources := slices.Concat(c.slots[:n], c.slots[n+1:]); !w.spansPrimaries(sources) {
 			return w.resultFrom(c, sources)
 		}

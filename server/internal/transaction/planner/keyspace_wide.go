@@ -70,8 +70,9 @@ const minWeight = 1 << 10
 
 // weight estimates the keys that a call scans per primary. It exceeds chunkKeys unless one read-only step suffices.
 func (w *work) weight(c *call) int64 {
+	readsKeyspace := c.isKeyspaceWide() && c.Row.Has(command.ReadOnly)
 	switch {
-	case !c.isKeyspaceWide() || !c.Row.Has(command.ReadOnly) || !w.allLocked && !w.listedAll:
+	case !readsKeyspace || !w.allLocked && !w.listedAll:
 	case !c.Row.IsSlow(c.Args):
 		return minWeight
 	case w.seen.counted && w.seen.db == c.DB:

@@ -57,10 +57,11 @@ func moveElement(w *work, c *call) stage {
 	}
 	return stage{ops: reads, then: func(replies [][]byte) stage {
 		elem, ok := resp.ParseBulk(replies[0])
+		sourceExists := func() bool { return elem != nil || len(replies) > 2 && !missing(replies[2]) }
 		switch {
 		case !ok:
 			return finished(replies[0])
-		case isOther(replies[1], "list") && (elem != nil || len(replies) > 2 && !missing(replies[2])):
+		case isOther(replies[1], "list") && sourceExists():
 			return finished(wrongType)
 		case elem == nil:
 			return finished(none)

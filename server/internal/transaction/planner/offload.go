@@ -21,7 +21,8 @@ func (w *work) offload(c *call) bool {
 	for _, reply := range c.replies {
 		n += len(reply)
 	}
-	if n < offloadMin && (!c.composed || !c.Row.HasUnboundedWork()) || w.planner.Go == nil || w.id == (writeid.ID{}) {
+	mayBeSlow := n >= offloadMin || c.composed && c.Row.HasUnboundedWork()
+	if !mayBeSlow || w.planner.Go == nil || w.id == (writeid.ID{}) {
 		return false
 	}
 	t, then, got, m, id := new(offloadedStage), c.stage.then, c.replies, w.planner, w.id

@@ -60,11 +60,16 @@ func (w *work) Next(results [][]byte) []txn.Step {
 // watched keys a rollback is too likely.
 func (w *work) isFinal() bool {
 	for i := len(w.calls) - 1; i >= w.first; i-- {
-		if c := &w.calls[i]; !c.done() && (!c.stage.last || c.offloaded != nil || c.sent < len(c.stage.ops)) {
+		if c := &w.calls[i]; !c.done() && !c.sentLastOps() {
 			return false
 		}
 	}
 	return w.id.Origin != 0 && len(w.watched) == 0
+}
+
+// sentLastOps reports whether the call is in its last stage, and all ops of that stage are in steps.
+func (c *call) sentLastOps() bool {
+	return c.stage.last && c.offloaded == nil && c.sent >= len(c.stage.ops)
 }
 
 var tooLong = []byte("-" + command.ErrLongTransaction + "\r\n")
@@ -88,11 +93,13 @@ func (w *work) gather() (computing bool) {
 			continue
 		}
 		w.seen.counted = w.seen.counted && !c.Row.Has(command.Write)
+		followsOthers := skipped > 0 || len(w.steps) > 0
 		// A keyspace-wide call needs its own steps.
-		if c.isKeyspaceWide() && (skipped > 0 || len(w.steps) > 0 || w.sendLight(i)) {
+		if c.isKeyspaceWide() && (followsOthers || w.sendLight(i)) {
 			return computing
 		}
-		if blocked := !c.begun && skipped > 0 && (c.wide || slices.ContainsFunc(c.slots, busy.Has)); !blocked {
+		overtakes := !c.begun && skipped > 0
+		if blocked := overtakes && (c.wide || slices.ContainsFunc(c.slots, busy.Has)); !blocked {
 			if !c.begun && w.sendWhole(i, c) {
 				continue
 			}

@@ -54,11 +54,7 @@ func Binary(t testing.TB) string {
 // only the packages that a test imports and the files that it accesses.
 func statSources(t testing.TB) {
 	t.Helper()
-	out, err := testenv.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
-	}
-	err = filepath.WalkDir(strings.TrimSpace(string(out)), func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(moduleRoot(t), func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -72,6 +68,16 @@ func statSources(t testing.TB) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// moduleRoot returns the directory of go.mod.
+func moduleRoot(t testing.TB) string {
+	t.Helper()
+	out, err := testenv.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	return strings.TrimSpace(string(out))
 }
 
 // Tool returns the path of another program that [Binary] builds, such as cachectl.

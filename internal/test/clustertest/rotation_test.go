@@ -183,7 +183,7 @@ func TestRotationDuringUpgrade(t *testing.T) {
 	skipUnderRace(t)
 	parallel(t)
 	old := NewNode(t, "--cluster-secret-file", fileWith(t, "old secret\r\n"))
-	old.program = buildRelease(t, releases[1])
+	old.program = buildRelease(t, release020)
 	old.Start()
 	c := &Cluster{t: t, Nodes: []*Node{old}, args: []string{"--tls-cluster", "optional", "--cluster-secret-file", fileWith(t, "old secret\nnew secret\n")}}
 	c.Add()

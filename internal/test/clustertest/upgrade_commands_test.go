@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-// newCalls has a call of each command and option that no release knows. @ stands for a hash tag, and PAYLOAD for a
+// newCalls has a call of each command and option that 0.3.0 has added. @ stands for a hash tag, and PAYLOAD for a
 // value that Redis 8 has dumped. They succeed in this order, once the stream @x has the group g.
 var newCalls = []string{
 	"SET @s 1 IFNE 2", "SET @s 1 IFEQ 1", "SET @s 1 IFDEQ 0123456789abcdef", "SET @s 1 IFDNE 0123456789abcdef", "DIGEST @s",

@@ -2,46 +2,15 @@ package clustertest
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // upgradeKeys is the number of keys written before the upgrade, in addition to the load's.
 const upgradeKeys = 3000
-
-// releases are the commits that nodes must be able to upgrade from.
-var releases = []string{"36bd10875f8f42feade4f6c41cd836b9a4eeb10a", "12e384e5a6aedcd8c84a45b5ba92b89f4d9d8641"}
-
-// buildRelease builds cached as it was at a commit, and returns its path.
-func buildRelease(t testing.TB, commit string) string {
-	t.Helper()
-	out, err := testenv.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
-	}
-	root := strings.TrimSpace(string(out))
-	if testenv.Command(testenv.Tool(t, "git"), "-C", root, "cat-file", "-e", commit+"^{commit}").Run() != nil {
-		testenv.Missing(t, "a clone with the commit "+commit)
-	}
-	source := t.TempDir()
-	archive := filepath.Join(source, "source.tar")
-	for _, args := range [][]string{
-		{"git", "-C", root, "archive", "--output", archive, commit},
-		{"tar", "-x", "-f", archive, "-C", source},
-		{"go", "build", "-C", source, "-pgo=off", "-trimpath", "-o", "former", "./cmd/cached"},
-	} {
-		if out, err := testenv.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
-		}
-	}
-	return filepath.Join(source, "former")
-}
 
 // slowLogAmongOld checks an upgraded node's slow log while older nodes forward to it. It must not send them client
 // lookups, which they do not support.
@@ -64,16 +33,24 @@ func TestUpgrade(t *testing.T) {
 	checkOnly(t)
 	skipUnderRace(t)
 	parallel(t)
-	for _, commit := range releases {
-		t.Run(commit[:8], func(t *testing.T) {
-			former := buildRelease(t, commit)
-			t.Run("load", func(t *testing.T) { upgradeFrom(t, former) })
-			if commit == releases[1] { // 0.2.0 has functions and cross-node transactions, but no catalogue
-				t.Run("functions", func(t *testing.T) { upgradeFunctionsFrom(t, former) })
-				t.Run("transactions", func(t *testing.T) { upgradeTransactionsFrom(t, former) })
-				t.Run("downgrade", func(t *testing.T) { downgradeTo(t, former) })
-				t.Run("streams", func(t *testing.T) { newStreamsExclude(t, former) })
-			}
+	for _, c := range []struct {
+		from, name string
+		run        func(t *testing.T, former string)
+	}{
+		{release010, "load", upgradeWithNewCommandsFrom},
+		{release020, "load", upgradeWithNewCommandsFrom},
+		// 0.2.0 has functions and cross-node transactions, but no catalogue.
+		{release020, "functions", upgradeFunctionsFrom},
+		{release020, "transactions", upgradeTransactionsFrom},
+		{release020, "downgrade", downgradeTo},
+		{release020, "streams", newStreamsExclude},
+		{release030, "load", upgradePersistentFrom},
+		{release030, "transactions", upgradeTransactionsFrom},
+		{release030, "journal", loadJournalOf},
+	} {
+		t.Run(c.from[:8]+"/"+c.name, func(t *testing.T) {
+			parallel(t)
+			c.run(t, buildRelease(t, c.from))
 		})
 	}
 }
@@ -133,9 +110,62 @@ func upgradeTransactionsFrom(t *testing.T, former string) {
 	}
 }
 
-func upgradeFrom(t *testing.T, former string) {
-	f := startRelease(t, former)
-	fill, calls := filler{upgradeKeys}, makeNewCommands(t)
+// upgradeWithNewCommandsFrom upgrades from a release that has neither newCalls nor the journal. Both must be refused
+// until the last node is upgraded.
+func upgradeWithNewCommandsFrom(t *testing.T, former string) {
+	f, calls := startRelease(t, former), makeNewCommands(t)
+	last := f.c.Nodes[len(f.c.Nodes)-1]
+	f.upgradeUnderLoad(func(n *Node) {
+		if n == last {
+			f.c.WaitHealthy()
+			calls.checkAccepted(t, f.c.Nodes)
+			return
+		}
+		calls.checkRefused(t, n)
+		checkAppendOnlyRefused(t, n)
+		calls.checkNotForwarded(t, last)
+	})
+}
+
+// upgradePersistentFrom upgrades a cluster that has journals, a user and a function.
+func upgradePersistentFrom(t *testing.T, former string) {
+	f := startRelease(t, former, "--appendonly", "yes")
+	f.upgradeUnderLoad(fillCatalog(t, f.c.Nodes[0]))
+}
+
+// loadJournalOf stops all nodes of a release before it upgrades them, so that keys can only come from their journals.
+func loadJournalOf(t *testing.T, former string) {
+	c, fill := startRelease(t, former, "--appendonly", "yes").c, filler{upgradeKeys}
+	checkCatalog := fillCatalog(t, c.Nodes[0])
+	fill.fill(t, c.Nodes[0])
+	for _, n := range c.Nodes {
+		n.program = ""
+	}
+	restartWithAppendOnly(t, c)
+	fill.check(t, c.Nodes[1])
+	checkCatalog(c.Nodes[2])
+}
+
+// fillCatalog stores a user and a function. The result checks that the user can call the function through a node.
+func fillCatalog(t *testing.T, via *Node) (check func(*Node)) {
+	t.Helper()
+	cl := via.Client()
+	Eventually(t, readyTimeout, "the cluster to accept users", func() bool {
+		return cl.Do(t.Context(), "acl", "setuser", "app", "on", ">secret", "+@all").Err() == nil
+	})
+	mustDo(t, cl, "function", "load", constantLibrary("f", "kept"))
+	return func(n *Node) {
+		t.Helper()
+		app := n.Client(func(o *redis.Options) { o.Username, o.Password = "app", "secret" })
+		if got := mustDo(t, app, "fcall", "f", 0); got != "kept" {
+			t.Errorf("the function returns %v through %s", got, n.Addr())
+		}
+	}
+}
+
+// upgradeUnderLoad upgrades the nodes in turn, and calls upgraded after each. Finally it restarts all of them.
+func (f *faultHarness) upgradeUnderLoad(upgraded func(*Node)) {
+	t, fill := f.t, filler{upgradeKeys}
 	fill.fill(t, f.c.Nodes[0])
 	f.startLoad()
 	wait := func(n *Node) {
@@ -156,14 +186,10 @@ func upgradeFrom(t *testing.T, former string) {
 		n.Start()
 		wait(n)
 		slowLogAmongOld(t, n)
-		if last := f.c.Nodes[len(f.c.Nodes)-1]; n != last {
-			calls.checkRefused(t, n)
-			checkAppendOnlyRefused(t, n)
-			calls.checkNotForwarded(t, last)
-		}
 		f.load.SetNodes(f.c.Nodes...)
 		f.load.AwaitFlowing(t)
 		tr.to = f.load.Now()
+		upgraded(n)
 	}
 	f.c.WaitHealthy()
 	// Cross-node transactions must be available once the last node is upgraded.
@@ -177,7 +203,6 @@ func upgradeFrom(t *testing.T, former string) {
 		})
 		return err == nil
 	})
-	calls.checkAccepted(t, f.c.Nodes)
 	f.c.WaitHealthy()
 	f.checkLoad()
 	fill.check(t, f.c.Nodes[1])

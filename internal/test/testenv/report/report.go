@@ -152,16 +152,16 @@ func sortedTests[V any](m map[test]V) []test {
 }
 
 // summarize prints the end of the report. wall and cpu are the times of the whole run, compiling included.
-func (r *report) summarize(wall, cpu, budget time.Duration) {
+func (r *report) summarize(wall time.Duration, cpu *cpuTime, budget time.Duration) {
 	slowest := sortedTests(r.seconds)
 	slices.SortStableFunc(slowest, func(a, b test) int { return cmp.Compare(r.seconds[b], r.seconds[a]) })
 	fmt.Fprintln(r.out, "\nSlowest tests:")
 	for _, t := range slowest[:min(len(slowest), slowestShown)] {
 		fmt.Fprintf(r.out, "%7.1f s  %s\n", r.seconds[t], t)
 	}
-	fmt.Fprintf(r.out, "\nWall time %v, CPU time %v\n", wall.Round(time.Second), cpu.Round(time.Second))
+	fmt.Fprintf(r.out, "\nWall time %v, CPU time %v\n", wall.Round(time.Second), cpu)
 	if budget > 0 && wall > budget {
-		fmt.Fprintf(r.out, "Warning: over the budget of %v, which is for two idle cores and a warm build cache\n", budget)
+		fmt.Fprintf(r.out, "Warning: over the budget of %v, which is for two idle cores\n", budget)
 	}
 	for _, t := range r.failed {
 		fmt.Fprintf(r.out, "FAILED: %s\n%s", t, excerpt(r.reasons[t]))

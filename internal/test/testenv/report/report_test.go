@@ -42,8 +42,8 @@ Slowest tests:
     1.0 s  a TestGood
     0.0 s  a TestSoak
 
-Wall time 5m0s, CPU time 9m0s
-Warning: over the budget of 4m0s, which is for two idle cores and a warm build cache
+Wall time 5m0s, CPU time 9m0s (compiling 6s, linking 4s, running 8m50s)
+Warning: over the budget of 4m0s, which is for two idle cores
 FAILED: b TestBad
 FAILED: c` + " " + `
   | TestHangs:
@@ -55,7 +55,13 @@ Skipped, because this machine lacks zsh:
 	var out strings.Builder
 	r := newReport(&out)
 	r.read(strings.NewReader(events))
-	r.summarize(5*time.Minute, 9*time.Minute, 4*time.Minute)
+	const graph = `[{"Mode":"build","CmdUser":1000000000,"CmdSys":2000000000}, {"Mode":"build","CmdUser":3000000000},
+		{"Mode":"link","CmdUser":4000000000}, {"Mode":"test run"}]`
+	cpu := &cpuTime{total: 9 * time.Minute}
+	if err := cpu.addBuild([]byte(graph)); err != nil {
+		t.Fatal(err)
+	}
+	r.summarize(5*time.Minute, cpu, 4*time.Minute)
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Error(diff)
 	}
@@ -73,7 +79,7 @@ func TestReportRepeatsMessagesWithoutLogs(t *testing.T) {
 	fail("TestA/sub", "    a_test.go:1: got 1\n        want 2\na library's line\n")
 	fail("TestA", "    a_test.go:2: lost\n    cluster.go:3: log of the node:\n"+strings.Repeat("        level=INFO\n", 20))
 	fail("TestB", strings.Repeat("    b_test.go:1: "+strings.Repeat("x", 1000)+"\n", 100))
-	r.summarize(0, 0, 0)
+	r.summarize(0, &cpuTime{}, 0)
 	half := strings.Repeat("  | b_test.go:1: "+strings.Repeat("x", maxLineRunes-len("b_test.go:1: "))+"\n", maxExcerptLines/2)
 	for _, want := range []string{
 		"level=INFO\n  | a_test.go:2: lost\n--- FAIL: TestA\n",

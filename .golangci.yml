@@ -3,7 +3,7 @@
 version: "2"
 
 run:
-  timeout: 10m
+  timeout: 60m # `make check` gives the linters only the CPU time that the tests leave
   build-tags: [deploy]
 
 linters:

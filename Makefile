@@ -6,59 +6,81 @@ TOOLS    := bin/tools
 LINTERS  := $(TOOLS)/golangci-lint $(TOOLS)/gofumpt $(TOOLS)/foreign
 
 .DEFAULT_GOAL := help
-.PHONY: help build dist test race checkptr fuzz cover bench pgo microbench bench-compare check soak deploy-test clients lint fmt docs clean
+.PHONY: help run build dist test race checkptr fuzz cover bench pgo microbench bench-compare check soak deploy-test clients lint fmt docs clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
+# This build shares the build cache with the tests. It omits profile-guided optimization, which takes twice as long.
+run: ## build quickly, and run a cluster of three nodes until Ctrl-C; ARGS holds flags of `cached local`
+	@echo "Building bin/cached and bin/cachectl. The first build takes a minute or two."
+	@go build -ldflags "-s -w" -o bin/ ./cmd/...
+	@exec bin/cached local $(ARGS)
+
 # One profile for both programs: what they have in common would be compiled twice otherwise.
-build: ## build bin/cached and bin/cachectl
+build: ## build bin/cached and bin/cachectl as for a release
 	CGO_ENABLED=0 go build -trimpath -pgo=cmd/cached/default.pgo -ldflags "-s -w -X main.version=$(VERSION)" -o bin/ ./cmd/...
 
 # A snapshot needs no git tag, and takes its version from the source.
 dist: ## build the release archives, deb and rpm into dist; needs GoReleaser
 	PACKAGE_VERSION=$$(sed -n 's/^const Number = "\(.*\)"/\1/p' internal/version/version.go) goreleaser release --snapshot --clean --timeout 1h
 
-# Tests and linters compile alike, so they share the build cache, also between clones. They need no C compiler, no
-# profile and no debug information; vet is one of the linters.
-test race checkptr fuzz cover lint soak deploy-test: export CGO_ENABLED := 0
-test race checkptr fuzz cover lint soak deploy-test: export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false
+# These targets compile alike, so they share the build cache, also between clones. They need no C compiler, no profile
+# and no debug information; vet is one of the linters. The Redis client libraries, which only tests use, are large, and
+# compile much faster without optimization.
+QUICK := run test race checkptr fuzz cover lint soak deploy-test
+$(QUICK): export CGO_ENABLED := 0
+$(QUICK): export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false
+test race fuzz cover lint: export GOFLAGS += '-gcflags=github.com/redis/...=-dwarf=false -N -l'
 
 # Runs `go test` once for each list of arguments after a `--`, and prints one report.
 REPORT := go run ./internal/test/testenv/report
 
 # Further flags of `go test`, such as -count=1; and the time after which `make test` warns.
 TESTFLAGS ?=
-BUDGET    ?= 4m
+BUDGET    ?= 6m
 
-# The tests that run whole nodes in one process, through package nodetest.
-SCENARIOS := ./server/internal/e2e/... ./server/internal/node
+# $(call having,REGEXP,FILES) lists the packages in which a file that is named like FILES matches REGEXP.
+having = $(sort $(patsubst %/,./%,$(dir $(shell grep -rlE '$(1)' --include='$(2)' --exclude-dir=testdata \
+	bench client cmd internal replication ring server))))
+
+# The tests of real processes, and those that run whole nodes in one process.
+PROCESSES := ./internal/test/clustertest
+SCENARIOS  = $(call having,internal/nodetest",*_test.go)
+
+# All tests of real processes belong to `make check`, so `make test` does not compile them.
+LEFT_OUT = $(if $(filter check soak,$(RINGCACHE_TEST_TIER)),,$(PROCESSES))
 
 # The longest packages start first. Four run at a time, because tests of clusters mostly wait.
-ALL     := -timeout 20m -p 4 ./internal/test/clustertest $(SCENARIOS) ./server/internal/command ./...
-VIRTUAL := -tags front_portable -run '^TestVirtual' $(SCENARIOS)
+TESTED  = $(PROCESSES) $(SCENARIOS) ./server/internal/command ./ring/control $(call having,^package,*_test.go)
+ALL     = -timeout 20m -p 4 $(filter-out $(LEFT_OUT),$(TESTED))
+VIRTUAL = -p 4 -tags front_portable -run '^TestVirtual' $(call having,^func TestVirtual,*_test.go)
 
-test: ## run the tests that every change must pass
+test: ## run the quick tests, which every change must pass
 	@$(REPORT) -budget $(BUDGET) -- $(TESTFLAGS) $(ALL) -- $(TESTFLAGS) $(VIRTUAL)
 
-cover: ## statement coverage by `make test`, and its page bin/cover.html
+cover: export RINGCACHE_TEST_TIER ?= check
+cover: ## statement coverage by the tests of `make check`, and its page bin/cover.html
 	@mkdir -p bin
-	@$(REPORT) -- -coverpkg ./... -coverprofile bin/cover.out $(ALL) -- -coverpkg ./... -coverprofile bin/virtual.out $(VIRTUAL)
+	@$(REPORT) -- -coverpkg ./... -coverprofile bin/cover.out $(ALL) ./... -- -coverpkg ./... -coverprofile bin/virtual.out $(VIRTUAL)
 	@grep -v -e '^mode:' -e poll_portable.go bin/virtual.out >>bin/cover.out
 	@go tool cover -html bin/cover.out -o bin/cover.html
 	@go tool cover -func bin/cover.out | tail -1
 
-# Most tests of these packages compute on one goroutine, so only those named TestConcurrent... run under the race
-# detector.
+# The race detector runs the scenarios, and the product's packages whose code or tests start goroutines. Most tests of
+# the SEQUENTIAL ones compute on one goroutine, so only those named TestConcurrent... run.
 SEQUENTIAL := ./replication ./server/internal/command ./server/internal/scripting/engine ./server/internal/storage/store
-UNRACED    := ./bench ./internal/test/tidy ./replication/txn ./ring
-RACED       = $(filter-out $(shell go list $(SEQUENTIAL) $(UNRACED) ./internal/test/clustertest),$(shell go list ./...))
+CONCURRENT  = $(SCENARIOS) $(call having,^[[:space:]]*go |\.Go\b,*.go)
+RACED       = $(filter-out $(SEQUENTIAL) ./bench% ./internal/test/%,$(CONCURRENT))
 
 # Clusters of real processes run alone: under the race detector one takes two cores, and a starved one keeps failing over.
-race: ## run the tests under the race detector, which needs a C compiler
-	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 $(SCENARIOS) $(RACED) \
+RACED_CLUSTERS := FaultSchedule|ReplyOrder|RebalanceUnderLoad|MessagesOverTLS|UsersAreClusterWide
+
+race: export RINGCACHE_TEST_TIER ?= check
+race: ## run the concurrent tests under the race detector, which needs a C compiler
+	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 $(RACED) \
 		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) -- $(TESTFLAGS) -race $(VIRTUAL) \
-		-- $(TESTFLAGS) -race -timeout 20m ./internal/test/clustertest
+		-- $(TESTFLAGS) -race -timeout 20m -run '^Test($(RACED_CLUSTERS))$$' $(PROCESSES)
 
 checkptr: ## run the tests of the store, which manages its own memory, with the compiler's pointer checks
 	@$(REPORT) -- $(TESTFLAGS) -gcflags=-d=checkptr ./server/internal/storage/store

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // maySleep are the test files that may call time.Sleep, each with its reason.
@@ -34,6 +36,7 @@ var wireErrors = []string{"control: the leader has no quorum"}
 
 // TestSource runs every rule over the tree that this package stands in.
 func TestSource(t *testing.T) {
+	testenv.CheckOnly(t, "it lints the repository")
 	tree, err := Read(os.DirFS(root(t)))
 	if err != nil {
 		t.Fatal(err)

@@ -16,7 +16,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/ports"
-	"github.com/ringcache/ringcache/internal/test/clustertest"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/tlsconf"
 	"github.com/ringcache/ringcache/server"
@@ -51,7 +50,7 @@ func TestTLSPorts(t *testing.T) {
 	port, tlsPort := int(ports.Of(node.Addr())), int(ports.Of(node.TLSAddr()))
 	advertises := func(cl *redis.Client, want int) {
 		t.Helper()
-		clustertest.Eventually(t, time.Minute, fmt.Sprint("port ", want, " in CLUSTER SLOTS"), func() bool {
+		awaitCondition(t, fmt.Sprint("port ", want, " in CLUSTER SLOTS"), func() bool {
 			slots := cl.ClusterSlots(ctx).Val() //nolint:staticcheck // CLUSTER SLOTS is the command under test
 			return len(slots) > 0 && int(ports.Of(slots[0].Nodes[0].Addr)) == want
 		})

@@ -25,6 +25,8 @@ func goIn(t *testing.T, dir string, env []string, args ...string) string {
 
 // A program can import this package through a replace directive, by the full module path or as "ringcache".
 func TestImportViaReplaceDirective(t *testing.T) {
+	testenv.CheckOnly(t, "it builds another module")
+	testenv.SkipUnderRace(t, "it only runs the go command")
 	t.Parallel()
 	root, err := filepath.Abs("..")
 	if err != nil {
@@ -40,12 +42,14 @@ func TestImportViaReplaceDirective(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		goIn(t, dir, []string{"GOFLAGS=-mod=mod"}, "build", "-o", "user")
+		goIn(t, dir, nil, "build", "-mod=mod", "-ldflags=-s -w", "-o", "user")
 	}
 }
 
 // go install resolves both programs by module path, with git redirected to the local repository.
 func TestInstallByPath(t *testing.T) {
+	testenv.CheckOnly(t, "it fetches the module from git")
+	testenv.SkipUnderRace(t, "it only runs the go command")
 	t.Parallel()
 	git := func(args ...string) string {
 		out, err := testenv.Command(testenv.Tool(t, "git"), args...).Output()
@@ -55,12 +59,14 @@ func TestInstallByPath(t *testing.T) {
 		return strings.TrimSpace(string(out))
 	}
 	repository, commit := git("rev-parse", "--path-format=absolute", "--git-common-dir"), git("rev-parse", "HEAD")
+	bin := t.TempDir()
 	env := []string{
-		"GOFLAGS=", "GOPRIVATE=" + modulePath, "GOSUMDB=off", "GOBIN=" + t.TempDir(),
+		"GOPRIVATE=" + modulePath, "GOSUMDB=off", "GOBIN=" + bin,
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url." + repository + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + modulePath,
 	}
+	out := goIn(t, t.TempDir(), env, "install", "-n", modulePath+"/cmd/cached@"+commit, modulePath+"/cmd/cachectl@"+commit)
 	for _, program := range []string{"cached", "cachectl"} {
-		if out := goIn(t, t.TempDir(), env, "install", "-n", modulePath+"/cmd/"+program+"@"+commit); !strings.Contains(out, program) {
+		if !strings.Contains(out, filepath.Join(bin, program)) {
 			t.Errorf("%s is not built: %s", program, out)
 		}
 	}

@@ -10,7 +10,9 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-// TestOtherModule builds and runs testdata/embedder as a module of its own, from the module cache alone.
+// TestOtherModule checks that all imports of testdata/embedder resolve in a module of its own, from the module cache
+// alone, and runs the program. It compiles the program in this module: as a dependency, ringcache has a version, for
+// which the build cache holds none of its packages.
 func TestOtherModule(t *testing.T) {
 	testenv.CheckOnly(t, "builds a program")
 	testenv.SkipUnderRace(t, "the nodes run in another program, which is built without the race detector")
@@ -28,10 +30,15 @@ func TestOtherModule(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(dir, filepath.Base(path)), text, 0o600))
 	}
 
-	build := testenv.Command("go", "build", "-C", dir, "-buildvcs=false", "-o", "embedder", ".")
-	build.Env = append(build.Environ(), "GOPROXY=off", "GOWORK=off")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
+	for _, args := range [][]string{
+		{"list", "-C", dir, "-buildvcs=false", "-deps", "."},
+		{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", dir, "./testdata/embedder"},
+	} {
+		cmd := testenv.Command("go", args...)
+		cmd.Env = append(cmd.Environ(), "GOPROXY=off", "GOWORK=off")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("go %s: %v\n%s", args[0], err, out)
+		}
 	}
 	var log bytes.Buffer
 	run := testenv.Command(filepath.Join(dir, "embedder"))

@@ -1,4 +1,4 @@
-// Command embedder starts three embedded nodes and uses them with go-redis. TestOtherModule builds it as a module of
+// Command embedder starts three embedded nodes and uses them with go-redis. TestOtherModule loads it as a module of
 // its own, where it cannot import ringcache's internal packages.
 package main
 

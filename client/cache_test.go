@@ -314,6 +314,7 @@ func TestFullServer(t *testing.T) {
 
 // More callers than the queues can hold share one connection, which is repeatedly closed.
 func TestManyCallers(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	t.Parallel()
 	r := startProxy(t, startServer(t))
 	var requests atomic.Int64

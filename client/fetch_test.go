@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func constant(value string) func(context.Context) (string, error) {
@@ -182,6 +184,7 @@ func TestCloseReleasesLock(t *testing.T) {
 
 // A lock is renewed while its holder is connected, and expires after the holder is partitioned away.
 func TestLockIsRenewed(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	t.Parallel()
 	addr := startServer(t)
 	r := startProxy(t, addr)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -82,6 +83,7 @@ func TestTornAtEveryByte(t *testing.T) {
 
 // After a disconnect at any byte the stream resumes, and nothing is applied twice.
 func TestResume(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for at := range 200 {
 		c, p, r, l := pair(t, 7)
 		stream := l.s.mu.stream
@@ -369,6 +371,7 @@ func TestLongEffectCausesNoTimeout(t *testing.T) {
 
 // The extension covers only one fully sent effect, and none if the replica is down.
 func TestTimeoutDuringLongEffects(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	c, p, r, l := pair(t, 7)
 	l.s.opt.Buffer = 64 << 20
 	after := func() time.Duration { return l.s.SilentAt() - l.s.mu.lastContact }

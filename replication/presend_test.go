@@ -3,6 +3,7 @@ package replication
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -116,8 +117,13 @@ func TestPreSendStreams(t *testing.T) {
 // Wherever the connection breaks, the callback runs once and the replica converges.
 func TestPreSendAcrossDisconnects(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
+	const window = preSendWindow / preSendBurst // in chunks; the value fills three windows
+	boundaries := []int{0, 1, 2, window, window + 1, 3*window - 1, 3 * window, 3*window + 1}
 	for _, reset := range []bool{false, true} {
-		for pieces := range 3*preSendWindow/preSendBurst + 2 {
+		for pieces := range 3*window + 2 {
+			if !testenv.Soak() && !slices.Contains(boundaries, pieces) {
+				continue
+			}
 			c, p, r, l := pair(t, 7)
 			a := startPreSend(t, p, l, 1<<30)
 			for range pieces {

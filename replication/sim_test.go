@@ -436,6 +436,7 @@ func simulate(t *testing.T, seed uint64, steps int) {
 }
 
 func TestSimulation(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for seed := range testenv.Seeds(t, testenv.Iterations(20, 6)) {
 		simulate(t, seed, 4000)
 	}

@@ -109,6 +109,7 @@ func TestRecordsOutliveARestart(t *testing.T) {
 }
 
 func TestBuffer(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	seed := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	random := rand.NewChaCha8([32]byte{byte(seed)})

@@ -188,6 +188,7 @@ func balanced(t *testing.T, m *Map, replicas int, costs *[Slots]Cost) (want *Map
 
 // TestBalance checks the tolerances where they are achievable: 5% for slots, bytes and memory, 10% for operations.
 func TestBalance(t *testing.T) {
+	testenv.CheckOnly(t, "it computes for seconds")
 	shapes := []struct {
 		name  string
 		costs *[Slots]Cost
@@ -234,6 +235,7 @@ func TestBalance(t *testing.T) {
 // TestBalanceHot checks that a node with a slot hotter than its share gets little other traffic, that the other nodes
 // are balanced, and that slots and bytes stay balanced.
 func TestBalanceHot(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for _, c := range clusters {
 		if !testenv.Soak() && c.before > 5 || c.name == "three to four of different weights" {
 			continue

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // withEntries updates a section through the encodings of the change and of the map.
@@ -38,6 +40,7 @@ func numbered(from, count, size int) map[string]string {
 }
 
 func TestCatalogLimits(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	t.Parallel()
 	m, _ := withEntries(t, NewMap(), KindUser, numbered(0, MaxUsers, 1000))
 	if _, batch := withEntries(t, m, KindUser, numbered(1, MaxUsers, 1000)); len(batch) > 1100 {

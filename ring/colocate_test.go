@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func TestGroups(t *testing.T) {
@@ -48,7 +50,7 @@ func TestGroups(t *testing.T) {
 // not copied, and a second run moves nothing.
 func TestGather(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(50) {
+	for seed := range uint64(testenv.Iterations(50, 15)) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		replicas := rnd.IntN(3)
 		m := settledMap(t, testMembers(seed, 3+rnd.IntN(4)), replicas)

@@ -10,6 +10,7 @@ import (
 
 // TestSince applies random changes and compares Map.Since with the actual earlier maps.
 func TestSince(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	past := []*Map{settledMap(t, testMembers(3, 4), 1)}

@@ -89,6 +89,7 @@ func shares(m *Map) []float64 {
 // TestClusterLifecycle checks after each rebalance that replicas are in distinct zones, loads are even, ranges are few,
 // little has moved, and a second rebalance does nothing.
 func TestClusterLifecycle(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for seed := range uint64(testenv.Iterations(100, 3)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			l := newLifecycle(t, seed)
@@ -145,6 +146,7 @@ func (l *lifecycle) check(t *testing.T, step int) {
 
 // TestEmptyClusterHasFewRanges adds nodes one by one to a cluster without keys.
 func TestEmptyClusterHasFewRanges(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for replicas := range 3 {
 		m := NewMap()
 		for i, member := range testMembers(uint64(replicas), 10) {

@@ -1,9 +1,14 @@
 package ring
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
+)
 
 // TestLimits checks that a plan respects memory limits whenever the data fits.
 func TestLimits(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	const mb = 1 << 20
 	for _, c := range []struct {
 		name   string

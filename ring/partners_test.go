@@ -100,6 +100,7 @@ func TestPartnersAfterUpgrade(t *testing.T) {
 
 // TestPartnerInvariants resizes clusters with random weights, zones and slot sizes.
 func TestPartnerInvariants(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.Property(t, 3, func(r *rapid.T) {
 		seed, replicas := rapid.Uint64().Draw(r, "seed"), rapid.IntRange(1, MaxReplicas).Draw(r, "replicas")
 		zones, heaviest := rapid.IntRange(1, 5).Draw(r, "zones"), rapid.IntRange(1, 4).Draw(r, "heaviest")

@@ -13,7 +13,7 @@ func joined(t testing.TB) (cur, want *Map, plan *MovePlan) {
 	return cur, want, must(testPlan(cur, want))(t)
 }
 
-// TestRebalance reaches the goals one by one and checks the reported progress.
+// TestRebalance reaches the goals in two halves and checks the reported progress.
 func TestRebalance(t *testing.T) {
 	cur, want, plan := joined(t)
 	r := NewRebalance(want, plan.Moves, func(slot uint16) int64 { return int64(slot) + 1 }, 5<<20, 1000)
@@ -28,8 +28,10 @@ func TestRebalance(t *testing.T) {
 		t.Errorf("a second one: %v", err)
 	}
 	bytes := int64(0)
+	var changes []Change // applied in two batches, because Apply copies the map
 	for i, mv := range plan.Moves {
 		if i == len(plan.Moves)/2 {
+			m, changes = must(m.Apply(changes...))(t), nil
 			if p := m.Progress(); p.Slots != i || p.Bytes != bytes {
 				t.Fatalf("progress after %d slots and %d bytes: %+v", i, bytes, p)
 			}
@@ -47,9 +49,10 @@ func TestRebalance(t *testing.T) {
 		if mv.Moved() {
 			set.Primary, set.Force = m.ID(w.Primary), true
 		}
-		m = must(m.Apply(set))(t)
+		changes = append(changes, set)
 		bytes += (int64(mv.Slot) + 1) * int64(len(mv.Load))
 	}
+	m = must(m.Apply(changes...))(t)
 	if p := m.Progress(); p.Slots != len(plan.Moves) || p.Bytes != bytes || bytes != m.Rebalance.Bytes {
 		t.Errorf("progress at the end: %+v of %d slots and %d bytes", p, len(plan.Moves), bytes)
 	}

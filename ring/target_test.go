@@ -185,6 +185,7 @@ func TestSuccessors(t *testing.T) {
 
 // TestTargetInvariants checks Target while random nodes join, drain and change weight.
 func TestTargetInvariants(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.Property(t, 4, func(r *rapid.T) {
 		seed := rapid.Uint64().Draw(r, "seed")
 		replicas := rapid.IntRange(0, 3).Draw(r, "replicas")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server"
 	"github.com/ringcache/ringcache/server/servertest"
 )
@@ -56,6 +57,8 @@ const overdueWrites = `
 	EXPIRE kept# 100000 => 1`
 
 func TestImportModeSuspendsExpiry(t *testing.T) {
+	testenv.SkipUnderRace(t, "the tests that close and shut down nodes under load run the same goroutines")
+	testenv.CheckOnly(t, "it waits for a failover and for handoffs")
 	const rounds = 12
 	ctx := t.Context()
 	c := servertest.StartCluster(t, 3)
@@ -100,6 +103,8 @@ func TestImportModeSuspendsExpiry(t *testing.T) {
 }
 
 func TestImportModeSuspendsEviction(t *testing.T) {
+	testenv.SkipUnderRace(t, "the tests that close and shut down nodes under load run the same goroutines")
+	testenv.CheckOnly(t, "it takes a second or so")
 	ctx := t.Context()
 	c := servertest.StartCluster(t, 2, func(cfg *server.Config) {
 		cfg.MaxMemory, cfg.Settings = 8<<20, map[string]string{"maxmemory-policy": "allkeys-lru", "import-mode": "yes"}

@@ -171,6 +171,7 @@ func load(t *testing.T, nodes []*server.Node) {
 }
 
 func TestCloseUnderLoadLeaksNothing(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	checkLeaks(t)
 	c := startCluster(t, 3)
 	load(t, c.Nodes)
@@ -182,6 +183,7 @@ func TestCloseUnderLoadLeaksNothing(t *testing.T) {
 // TestCloseOneNodeOfThree checks that a node's goroutines end although its peers keep running. A profiler label, which
 // new goroutines inherit, tells them from those of the peers.
 func TestCloseOneNodeOfThree(t *testing.T) {
+	testenv.SkipUnderRace(t, "the tests that close and shut down nodes under load run the same goroutines")
 	testenv.CheckOnly(t, "a second cluster under load")
 	checkLeaks(t)
 	c := startCluster(t, 2)
@@ -222,6 +224,7 @@ func TestShutdownUnderLoadLeaksNothing(t *testing.T) {
 }
 
 func TestRemovedNodeStops(t *testing.T) {
+	testenv.SkipUnderRace(t, "the tests that close and shut down nodes under load run the same goroutines")
 	testenv.CheckOnly(t, "drains a node")
 	checkLeaks(t)
 	c := startCluster(t, 3)
@@ -321,6 +324,7 @@ func TestPausedNodeIsCollected(t *testing.T) {
 
 // TestCloseUnmapsScratchKeyspaces runs commands whose coordinator copies keys of other nodes to a scratch keyspace.
 func TestCloseUnmapsScratchKeyspaces(t *testing.T) {
+	testenv.SkipUnderRace(t, "the tests that close and shut down nodes under load run the same goroutines")
 	checkLeaks(t)
 	rdb := connect(t, startCluster(t, 2).Nodes[0], "")
 	keys := make([]string, 40) // enough for both nodes to have some

@@ -82,6 +82,7 @@ func TestTLSPorts(t *testing.T) {
 }
 
 func TestTLSOnly(t *testing.T) {
+	testenv.SkipUnderRace(t, "TestTLSPorts runs the same goroutines")
 	ctx, certs := t.Context(), testenv.NewCerts(t)
 	cfg := server.Config{TLSPort: server.FreePort, HTTPPort: server.FreePort, Settings: tlsSettings(certs, "port", "0", "http-tls", "yes", "node-timeout", "5s")}
 	cfg.Join = []string{start(t, cfg).TLSAddr()}

@@ -45,6 +45,8 @@ func olderBackup(t *testing.T) string {
 }
 
 func TestBackupRoundTrip(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
+	testenv.CheckOnly(t, "it copies data between servers for seconds")
 	for release, version := range map[testenv.Server]int{testenv.Redis7: 10, testenv.Redis8: 14} {
 		t.Run(string(release), func(t *testing.T) {
 			source := release.Start(t, "--repl-diskless-sync-delay", "0")
@@ -82,6 +84,8 @@ func TestBackupRoundTrip(t *testing.T) {
 
 // Redis 7 and 8.8 encode a listpack element of this length differently, and crash on each other's encoding.
 func TestBackupOfAmbiguousListpackElements(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
+	testenv.CheckOnly(t, "it takes a second or so")
 	long := strings.Repeat("x", 16378)
 	cluster, path := startTarget(t), olderBackup(t)
 	cluster.do("CONFIG SET hash-max-listpack-value 20000 zset-max-listpack-value 20000 set-max-listpack-value 20000 list-max-listpack-size -5")
@@ -118,11 +122,13 @@ func TestBackupOfAmbiguousListpackElements(t *testing.T) {
 }
 
 func TestBackupToStdoutAndRestore(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
+	testenv.CheckOnly(t, "it copies data between servers for seconds")
 	cluster := realServer{t, servertest.StartCluster(t, 2).Addr()}
 	cluster.do("MSET a 1 b 2")
 	cluster.do("SETRANGE long 40000000 x") // longer than a node's buffer
 	var zipped, stderr bytes.Buffer
-	w := gzip.NewWriter(&zipped)
+	w, _ := gzip.NewWriterLevel(&zipped, gzip.BestSpeed) // fails only for an invalid level
 	code := run(t.Context(), []string{"-a", cluster.addr, "backup", "-", "--spool-dir", t.TempDir()}, w, &stderr, false)
 	if code != exitDone || !strings.Contains(stderr.String(), "Backed up 3 keys") {
 		t.Fatalf("exit %d: %s", code, &stderr)
@@ -147,6 +153,8 @@ func TestBackupToStdoutAndRestore(t *testing.T) {
 }
 
 func TestFailedBackupLeavesNothing(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
 	cluster, path := startTarget(t), olderBackup(t)
 	cluster.runs("backup "+filepath.Dir(path), "is a directory", "exit 1")
 	cluster.runs("backup "+filepath.Join(filepath.Dir(path), "missing", "f"), "cannot write", "exit 1")
@@ -178,6 +186,7 @@ func TestFailedBackupLeavesNothing(t *testing.T) {
 }
 
 func TestInterruptedBackupLeavesNothing(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	cluster, path := startTarget(t), olderBackup(t)
 	cluster.do("CONFIG SET busy-reply-threshold 10")
 	c, err := client.Dial(t.Context(), cluster.addr, client.Options{})
@@ -226,6 +235,7 @@ func TestBackupOfOlderNodes(t *testing.T) {
 }
 
 func TestBackupCommandsRefuseBadInput(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
 	cluster := startTarget(t)
 	id := cluster.do("CLUSTER MYID").Str
 	c, err := client.Dial(t.Context(), cluster.addr, client.Options{})

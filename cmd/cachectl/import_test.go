@@ -126,6 +126,7 @@ func TestImportMergeAndReplace(t *testing.T) {
 }
 
 func TestImportRefusesShardPortUnderAnyName(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
 	port := startTarget(t).do("CLUSTER SLOTS").Elems[0].Elems[2].Elems[1].Int
 	for _, host := range []string{"127.0.0.1:", "localhost:"} {
 		realServer{t, fmt.Sprint(host, port)}.imports(rdbPath(t, rdbEnd), "is a shard port", "exit 1")
@@ -133,6 +134,8 @@ func TestImportRefusesShardPortUnderAnyName(t *testing.T) {
 }
 
 func TestImportBadFiles(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
+	testenv.CheckOnly(t, "it takes a second or so")
 	target := startTarget(t)
 	for want, rest := range map[string]string{
 		`key "b": truncated`:                   rdbString("b", "value")[:6],
@@ -158,6 +161,8 @@ func TestImportBadFiles(t *testing.T) {
 }
 
 func TestImportFullTarget(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
+	testenv.CheckOnly(t, "it takes a second or so")
 	target := startTarget(t)
 	var records []string
 	for i := range 60_000 {
@@ -180,6 +185,8 @@ func TestImportFullTarget(t *testing.T) {
 }
 
 func TestImportFromServer(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
+	testenv.CheckOnly(t, "it takes a second or so")
 	certs := testenv.NewCerts(t)
 	port, targetPort := strconv.Itoa(testenv.FreePort(t)), strconv.Itoa(testenv.FreePort(t))
 	source, target := startSource(t, append(certs.Flags(), "--tls-port", port)...), startTarget(t)
@@ -205,6 +212,8 @@ func TestImportFromServer(t *testing.T) {
 }
 
 func TestImportModeEnds(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
 	source, target := startSource(t), startTarget(t)
 	source.do("RPUSH a 1")
 	ctx, interrupt := context.WithTimeout(t.Context(), 2*time.Minute)

@@ -83,6 +83,8 @@ func (r *reader) take(p []byte) error {
 
 // Random frames of several clients arrive intact and in per-client order, and long ones are split.
 func TestSendQueue(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	noise := make([]byte, 4*LongFrame)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for i := range noise {

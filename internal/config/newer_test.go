@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func parseText(t *testing.T, text string, args ...string) (Config, error) {
@@ -33,6 +35,7 @@ func warnings(c *Config) string {
 
 // A user line defines a user, unless it is the one from CONFIG REWRITE and only repeats requirepass.
 func TestUserLine(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	withHash := "user default on sanitize-payload #" + passwordHash("s3cret") + " ~* &* +@all\n"
 	for _, tc := range []struct {
 		text string

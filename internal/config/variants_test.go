@@ -9,6 +9,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // plainConf is a well-formed config file, from which the tests derive variants.
@@ -100,6 +102,7 @@ var wrongFiles = map[string]struct{ text, want string }{
 
 // Every variant of a file yields the same settings, or a message that explains the problem.
 func TestFilesAsSaved(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	dir := t.TempDir()
 	read := func(text string) (Config, error) {
 		path := filepath.Join(dir, "node.conf")

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -108,6 +109,7 @@ func TestSlowNodeIsNotFlooded(t *testing.T) {
 
 // Clients wait for slots in doubt, so those keep asking at the usual rate, however many they are.
 func TestManySlotsInDoubtAskOften(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	coordinator, store := runAllSlots(t, hasPrepared)
 	if n := broadcasts(coordinator, store, 3*time.Second/2); n < resendDivisor/2 {
 		t.Errorf("the slots were queried %d times in half a node timeout", n)

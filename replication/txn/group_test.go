@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
@@ -59,6 +60,7 @@ func TestGroupSharesMessages(t *testing.T) {
 
 // Each message of a group is lost or duplicated, and each node crashes at each message.
 func TestGroupFaultAtEveryStep(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for _, fault := range []string{"lost", "late", "duplicated", "crash0", "crash1", "crash2", "crash3"} {
 		for step, reached := 0, true; reached; step++ {
 			reached = false

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 var threePrimaries = map[uint16][]int{3: {0, 3}, 4: {1, 0}, 5: {2, 1}}
@@ -32,6 +34,7 @@ func TestOneRound(t *testing.T) {
 
 // Each message of a transaction is lost, late or duplicated, and each node crashes at each message.
 func TestFaultAtEveryStep(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	shapes := map[string][]any{
 		"writes": {3, writes, 4, writes, 5, writes},
 		"move":   {3, []string{"log", "pop"}, 4, []string{"log", "put"}},

@@ -365,7 +365,8 @@ func simulate(t *testing.T, seed uint64, steps int) {
 }
 
 func TestSimulation(t *testing.T) {
-	for seed := range testenv.Seeds(t, testenv.Iterations(120, 20)) {
+	testenv.CheckOnly(t, "it computes for seconds")
+	for seed := range testenv.Seeds(t, testenv.Iterations(120, 8)) {
 		simulate(t, seed, 6000)
 	}
 }

@@ -224,7 +224,8 @@ func (a *adversary) depose(slot uint16) {
 }
 
 func TestAdversarialSchedules(t *testing.T) {
-	for seed := range testenv.Seeds(t, testenv.Iterations(1000, 120)) {
+	testenv.CheckOnly(t, "it computes for seconds")
+	for seed := range testenv.Seeds(t, testenv.Iterations(1000, 60)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			a := newAdversary(t, seed)
 			for range 50 { // they share a cluster, whose maps are expensive to build

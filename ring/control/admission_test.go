@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -35,6 +36,7 @@ func formWithPeers(t *testing.T, n int) []*testNode {
 
 // TestAdmissionToRunningCluster checks that a node that cannot join is not admitted, whatever the reason.
 func TestAdmissionToRunningCluster(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		x := formWithPeers(t, 3)[2]
 		x.stop()

@@ -34,7 +34,7 @@ func change(t *testing.T, nodes []*testNode, times int) {
 // TestRestoreStaggeredBackups checks that backups taken at different times converge on one map. The newest starts last,
 // with changes that the restored cluster never committed.
 func TestRestoreStaggeredBackups(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		var backups []string

@@ -18,7 +18,7 @@ import (
 type echoRequest struct{ Text string }
 
 func TestCalls(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		for _, x := range nodes {
 			HandleCall(x.node, "echo", func(_ context.Context, from bus.Peer, req echoRequest) (string, error) {

@@ -20,6 +20,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -40,7 +41,7 @@ func increment(s *ring.Section) (map[string]string, error) {
 
 // TestCatalogUpdatesApplyOnce counts through all nodes of a cluster that is still forming, while replies get lost.
 func TestCatalogUpdatesApplyOnce(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		first := newTestNode(t).mustStart()
 		nodes := []*testNode{first, newTestNode(t, first.addr()).mustStart(), newTestNode(t, first.addr()).mustStart()}
 		var calls atomic.Int32
@@ -70,7 +71,7 @@ func TestCatalogUpdatesApplyOnce(t *testing.T) {
 
 // TestNoLeaseWithOldCatalog: once an update has returned, a node that has not confirmed it holds no lease.
 func TestNoLeaseWithOldCatalog(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	for _, fault := range []string{"slow subscriber", "setting", "new leader", "no path to the leader"} {
 		t.Run(fault, func(t *testing.T) {
 			runVirtual(t, func(t *testing.T) {
@@ -131,7 +132,7 @@ func TestNoLeaseWithOldCatalog(t *testing.T) {
 // TestLargeCatalogSurvives follows a full catalogue through log compaction, a join, lease replies, a recovery on a node
 // that has missed it, and a restart.
 func TestLargeCatalogSurvives(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it computes for seconds")
 	runVirtual(t, func(t *testing.T) {
 		first, second := formPair(t)
 		users, library := strings.Repeat("u", ring.MaxUserBytes-1), ""
@@ -185,7 +186,6 @@ func TestLargeCatalogSurvives(t *testing.T) {
 
 // TestRecoveryFindsUpdatesInTheLog: the survivor has confirmed updates, and crashed before its next snapshot.
 func TestRecoveryFindsUpdatesInTheLog(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		first, second := formPair(t)
 		snapshots, saved := filepath.Join(second.node.dir.path, snapDir, "snapshots"), t.TempDir()

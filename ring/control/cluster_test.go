@@ -12,7 +12,6 @@ import (
 )
 
 func TestFormSpreadsEmptySlots(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		first := newTestNode(t).mustStart()
 		ready(t, first)
@@ -70,7 +69,7 @@ func TestSlotsWithKeysStay(t *testing.T) {
 }
 
 func TestLeaderKilled(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		old := leading(nodes...)
 		rest := without(nodes, old)
@@ -133,7 +132,7 @@ func watchLeases(nodes []*testNode) (longest func() time.Duration) {
 }
 
 func TestMinorityHasNoLease(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		survivor := nodes[0]
 		began := time.Now()
@@ -167,7 +166,7 @@ func TestMinorityHasNoLease(t *testing.T) {
 }
 
 func TestRestartKeepsIdentity(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		id := nodes[1].node.Self()
 		nodes[1].stop()
@@ -308,7 +307,6 @@ func TestJoinWaitsForTheCluster(t *testing.T) {
 }
 
 func TestFiveNodes(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 5)
 		old := leading(nodes...)

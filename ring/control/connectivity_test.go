@@ -11,7 +11,6 @@ import (
 
 // TestViewWithoutQuorum checks that other nodes' states are unknown from lease expiry until the quorum returns.
 func TestViewWithoutQuorum(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		survivor, began := nodes[0].node, time.Now()

@@ -75,6 +75,9 @@ func runScript(t *testing.T, file string) {
 			if run == nil {
 				run = newScript().run
 				if args[0] == "cluster" {
+					if !*update {
+						testenv.CheckOnly(t, "the simulated clusters together compute for seconds")
+					}
 					run = (&simScript{}).run
 				}
 			}

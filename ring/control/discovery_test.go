@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -20,7 +21,7 @@ func wipe(t *testing.T, n *testNode) {
 }
 
 func TestBootstrapExpect(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		nodes := []*testNode{newTestNode(t), newTestNode(t), newTestNode(t)}
 		for _, n := range nodes {
 			n.join, n.tune = []string{nodes[0].addr(), nodes[1].addr(), nodes[2].addr()}, func(c *Config) { c.BootstrapExpect = 3 }
@@ -82,6 +83,7 @@ func elapse(d time.Duration) { <-time.After(d) }
 
 // TestInvitedAfterFailover checks that the invitation still comes before the node bootstraps.
 func TestInvitedAfterFailover(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		wipe(t, nodes[0])
@@ -95,6 +97,7 @@ func TestInvitedAfterFailover(t *testing.T) {
 
 // TestInvitationAtReusedAddress gives a dead member's address to a node that is meant for another cluster.
 func TestInvitationAtReusedAddress(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for expect := range 3 {
 		runVirtual(t, func(t *testing.T) {
 			nodes := form(t, 3)
@@ -115,6 +118,7 @@ func TestInvitationAtReusedAddress(t *testing.T) {
 
 // TestSeedIsInvited wipes the only node that the common --join lists.
 func TestSeedIsInvited(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		n := nodes[0]
@@ -130,6 +134,7 @@ func TestSeedIsInvited(t *testing.T) {
 
 // TestInvitingClusterEnds replaces both nodes of a cluster in turn, or stops the second one.
 func TestInvitingClusterEnds(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	for _, replaced := range []bool{true, false} {
 		runVirtual(t, func(t *testing.T) {
 			nodes := form(t, 2)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -83,7 +84,7 @@ func onBadDisk(t *testing.T, join ...string) (*testNode, *badDisk) {
 
 // TestLeaderWithBadDisk checks that a leader with a hung or full disk is replaced, and that all nodes keep leases.
 func TestLeaderWithBadDisk(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	for name, err := range map[string]error{"hangs": nil, "full": syscall.ENOSPC} {
 		t.Run(name, func(t *testing.T) {
 			runVirtual(t, func(t *testing.T) {
@@ -171,7 +172,7 @@ func (f *firstEntry) StoreLogs(l []*raft.Log) error {
 
 // TestDiskHangsAtElection checks that a leader that cannot write its first entry is replaced.
 func TestDiskHangsAtElection(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		x := newTestNode(t)
 		var armed atomic.Bool
 		disk := &firstEntry{badDisk: &badDisk{}, hung: make(chan func(), 1)}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -62,7 +63,7 @@ func TestDuplicateIsRefused(t *testing.T) {
 
 // TestDuplicateGetsNoLease checks that a clone that missed the startup check fails without disturbing the original.
 func TestDuplicateGetsNoLease(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		for _, leads := range []bool{false, true} {
@@ -166,7 +167,6 @@ func TestIncarnations(t *testing.T) {
 // TestMistakenForLeader checks that a restarted leader does not consider itself a duplicate while peers still redirect
 // to it.
 func TestMistakenForLeader(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()
 		y, disk := onBadDisk(t, x.addr())

@@ -32,8 +32,8 @@ func TestElectionTurns(t *testing.T) {
 // TestElectionsAreFast checks that a dead leader is replaced soon after the heartbeat timeout. Raft's random timers
 // would take twice as long.
 func TestElectionsAreFast(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
-		testenv.SkipUnderRace(t, "it is about times")
 		nodes := form(t, 3)
 		var took []time.Duration
 		for range 5 {

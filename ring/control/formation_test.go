@@ -170,9 +170,10 @@ func runFormation(seed uint64, decide func(*pod, time.Duration) bool) error {
 }
 
 func TestFormationSchedules(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	t.Parallel()
-	for seed := range testenv.Seeds(t, 1000) {
+	for seed := range testenv.Seeds(t, testenv.Iterations(1000, 200)) {
 		if err := runFormation(seed, func(p *pod, now time.Duration) bool { return p.f.endRound(p.seeds, p.replies, now) == nil }); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
 		}
@@ -181,6 +182,7 @@ func TestFormationSchedules(t *testing.T) {
 
 // TestFormationSchedulesCatchWeakRule checks the simulation itself, with a rule that ignores silent addresses.
 func TestFormationSchedulesCatchWeakRule(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
 	for seed := range uint64(100) {
 		if runFormation(seed, func(p *pod, now time.Duration) bool {

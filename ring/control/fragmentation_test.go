@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -66,6 +67,7 @@ func TestLeaderChangesWhileSlotsMove(t *testing.T) {
 // TestNoSlotWaitsForNeighbours checks that in a shutdown, drain or rebalance each slot moves as soon as it is synced,
 // even if adjacent slots are not.
 func TestNoSlotWaitsForNeighbours(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	t.Parallel()
 	for what, begin := range map[string]func(*sim) error{
@@ -149,6 +151,7 @@ func TestLostSlotsStayContiguous(t *testing.T) {
 // TestFailoverWaitsForNeighbours checks that Failover does not fragment the map while some slots are still syncing, and
 // that a second call moves the rest.
 func TestFailoverWaitsForNeighbours(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 1, "a", "b")

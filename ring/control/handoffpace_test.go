@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -57,6 +58,7 @@ func (s *sim) mostHeld(t *testing.T) (most int) {
 
 // A busy cluster reaches in small steps what a quiet one reaches at once.
 func TestHandoffSteps(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	t.Parallel()
 	for name, begin := range map[string]func(*sim) error{
 		"restart":   func(s *sim) error { return s.event("restart", s.nodes[id("b")]) },
@@ -114,6 +116,7 @@ func TestPauseBetweenHandoffSteps(t *testing.T) {
 }
 
 func TestDemotionBetweenHandoffSteps(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	t.Parallel()
 	s := betweenSteps(t, 1)
 	changes, _, err := s.failover(id("b"))
@@ -131,6 +134,7 @@ func TestDemotionBetweenHandoffSteps(t *testing.T) {
 
 // After any of these, b gets its full share although it already has over half.
 func TestInterruptedHandoffSteps(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	t.Parallel()
 	for name, interrupt := range map[string]func(*sim) error{
 		"new leader":     func(s *sim) error { s.elect(s.nodes[id("c")]); return nil },

@@ -37,6 +37,13 @@ var (
 // runVirtual runs fn in virtual time on an in-memory network. Such tests cannot be parallel.
 func runVirtual(t *testing.T, fn func(*testing.T)) {
 	t.Helper()
+	testenv.SkipUnderRace(t, "the tests that call runVirtualRaced run the same goroutines")
+	runVirtualRaced(t, fn)
+}
+
+// runVirtualRaced is [runVirtual] for the few clusters that also run under the race detector, at seconds each.
+func runVirtualRaced(t *testing.T, fn func(*testing.T)) {
+	t.Helper()
 	memnet.Test(t, func(t *testing.T, n *memnet.Network) {
 		testNet, testIDs = n, testenv.Rand(t)
 		fn(t)

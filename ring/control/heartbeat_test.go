@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestHeartbeatSchedule checks that heartbeats are evenly spaced and aligned with the renewal windows.
@@ -29,7 +27,6 @@ func TestHeartbeatSchedule(t *testing.T) {
 // TestHeartbeatsOfIdleNodes checks the heartbeat rate of an idle cluster.
 func TestHeartbeatsOfIdleNodes(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		testenv.SkipUnderRace(t, "it counts messages in a time")
 		nodes := form(t, 3)
 		const seconds, most = 2, 12 // Raft alone sends some thirty a second
 		heard := map[raft.ServerID]int{}

@@ -10,7 +10,6 @@ import (
 
 // TestJoinsItself checks that a node whose --join lists only itself fails without bootstrapping a cluster.
 func TestJoinsItself(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		x := newTestNode(t)
 		x.join = []string{x.addr(), addrOf(x.port)}

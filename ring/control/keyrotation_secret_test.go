@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func startGuarded(t *testing.T, password string, secrets []string, join ...string) *testNode {
@@ -23,7 +24,7 @@ func startGuarded(t *testing.T, password string, secrets []string, join ...strin
 
 // Dropping a secret closes all of Raft's pooled connections at once. No heartbeat may be lost to them.
 func TestSecretRotationCausesNoElection(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		none := []string{bus.NoSecret}
 		a := startGuarded(t, "p", none)
@@ -55,7 +56,6 @@ func TestSecretRotationCausesNoElection(t *testing.T) {
 
 // While the secret is optional, a node that joins with it must not leave its bus open.
 func TestJoinWithOptionalSecretGetsTheMemberKey(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		secrets := []string{"s", bus.NoSecret}
 		b := startGuarded(t, "another password", secrets, startGuarded(t, "p", secrets).addr())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -87,7 +88,7 @@ func refusesUnauthenticated(t *testing.T, nodes ...*passwordNode) {
 // TestPasswordGuardsTheBus checks that joining requires the password, while members stay connected through a rolling
 // password change, even if one is down.
 func TestPasswordGuardsTheBus(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		a := newPasswordNode(t, "p").begin()
 		if a.key() == "" {
@@ -128,7 +129,7 @@ func TestPasswordGuardsTheBus(t *testing.T) {
 // TestPasswordComesLater checks that an open bus is locked once all members support keys and have a password. Existing
 // connections survive, and an exposed key is replaced.
 func TestPasswordComesLater(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		a := newPasswordNode(t, "").begin()
 		b := newPasswordNode(t, "", a.addr()).begin()

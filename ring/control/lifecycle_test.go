@@ -26,7 +26,7 @@ const (
 	lifeSettles         = 2 * time.Minute // time to converge, including the wait for lost slots
 	lifeRests           = 4 * time.Second // how long the map must then stay unchanged
 	lifeShutdownTimeout = time.Minute     // time until a leaving node is killed
-	lifeParts           = 4               // quiet periods per run
+	lifeParts           = 4               // quiet periods per run in soak; other tiers have half
 	lifeRanges          = 100             // maximum CLUSTER SLOTS ranges per node
 	lifeSlotsKB         = 20              // maximum CLUSTER SLOTS size per node after a rebalance
 	lifeReplicas        = 2               // highest replica count for which lifeRanges applies
@@ -419,7 +419,7 @@ func runLifecycle(t *testing.T, seed uint64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range lifeParts {
+	for range testenv.Iterations(lifeParts, lifeParts/2) {
 		for range 1 + l.rng.IntN(lifeEvents) {
 			if l.event(); err == nil {
 				err = l.run(l.between(0, lifePause))
@@ -441,6 +441,7 @@ func runLifecycle(t *testing.T, seed uint64) {
 
 // TestRestartsDoNotFragmentMap checks that restarts do not fragment a map with scattered keys.
 func TestRestartsDoNotFragmentMap(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 2, "a", "b", "c", "d", "e")

@@ -12,8 +12,3 @@ func skipSimUnderRace(t *testing.T) {
 	t.Helper()
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
 }
-
-func skipClusterUnderRace(t *testing.T) {
-	t.Helper()
-	testenv.SkipUnderRace(t, "tests of failovers, drains, backups and leaders have the same goroutines meet")
-}

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
 // TestOverrides follows an override from its start, through restarts, until all nodes have a new flag.
 func TestOverrides(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		restart := func(x *testNode, flag string) {

@@ -4,12 +4,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
 // TestReplicasAfterBriefPartition checks that replicas are restored after a failover in a map so fragmented that all
 // empty slots are pinned. Only then can the partitioned node get slots back.
 func TestReplicasAfterBriefPartition(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 1, "a", "b", "c")

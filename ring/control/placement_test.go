@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -152,6 +153,7 @@ func TestPlacementUsesNewMap(t *testing.T) {
 // TestRebalanceIsStable checks that placement, which ignores slot costs, does not disturb a rebalance's result, even
 // after a leader change.
 func TestRebalanceIsStable(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 1, "a", "b:weight=2", "c", "d")

@@ -11,7 +11,7 @@ import (
 
 // TestPlanTakesLong checks that polling for a slow plan does not start another one.
 func TestPlanTakesLong(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		var begun atomic.Int32
 		told := make(chan struct{})
 		x := newTestNode(t)

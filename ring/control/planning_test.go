@@ -17,7 +17,7 @@ import (
 
 // TestRebalance drains a node, refills it with a rebalance (the only way, since all slots have keys), and removes it.
 func TestRebalance(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
 		for _, x := range nodes {
@@ -100,7 +100,7 @@ const RebalanceDone = ring.RebalanceDone
 
 // TestRemoveLeader checks that the leader can be removed, by way of a new leader.
 func TestRemoveLeader(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
 		lead := leading(nodes...)
@@ -224,6 +224,7 @@ func TestRemoveDrained(t *testing.T) {
 
 // TestAutoRebalance checks that a rebalance is due once a healthy cluster has been uneven for a while.
 func TestAutoRebalance(t *testing.T) {
+	skipSimUnderRace(t)
 	s := removable()
 	var a autoRebalancer
 	ask := func(names ...string) {
@@ -311,7 +312,8 @@ func TestAutoRebalanceOnce(t *testing.T) {
 
 // TestAutoRebalanceAroundNodes checks that absent and draining nodes neither block a rebalance nor count for shares.
 func TestAutoRebalanceAroundNodes(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
+	skipSimUnderRace(t)
 	for name, test := range map[string]struct {
 		others []string // nodes in addition to a and b
 		asks   []string
@@ -367,6 +369,7 @@ func TestAutoRebalanceAroundNodes(t *testing.T) {
 
 // TestRebalanceByCosts checks that a rebalance evens out slot sizes as its dry run predicted, and is then stable.
 func TestRebalanceByCosts(t *testing.T) {
+	testenv.CheckOnly(t, "it computes for seconds")
 	runVirtual(t, func(t *testing.T) {
 		testenv.SkipUnderRace(t, "the plan by costs is pure; with the detector it takes longer than a call may")
 		testIDs = rand.New(rand.NewPCG(1, 0)) // with other ids, the search for a plan takes up to 15 times as long

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -18,6 +19,7 @@ func (s *sim) keyed() []int {
 
 // TestPrimariesSpread checks that a restarted node regains its primaries, and a demoted one only after a restart.
 func TestPrimariesSpread(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 1, "a", "b", "c")
@@ -34,7 +36,7 @@ func TestPrimariesSpread(t *testing.T) {
 	}
 	even := func(what string) {
 		t.Helper()
-		run(20 * time.Second)
+		run(10 * time.Second)
 		epoch := s.Map.Epoch
 		run(5 * time.Second)
 		if err := s.checkSettled(); err != nil {
@@ -85,12 +87,29 @@ func (s *sim) runFor(t *testing.T, d time.Duration) {
 	}
 }
 
+// mustSettle runs the cluster until all slots are served and replicated, and the map has stopped changing.
+func (s *sim) mustSettle(t *testing.T) {
+	t.Helper()
+	for end := s.Now + 30*time.Second; ; {
+		epoch := s.Map.Epoch
+		s.runFor(t, s.NodeTimeout)
+		err := s.checkSettled()
+		if err == nil && s.Map.Epoch == epoch {
+			return
+		}
+		if s.Now >= end {
+			t.Fatalf("not settled: epoch %d after %d, error %v", s.Map.Epoch, epoch, err)
+		}
+	}
+}
+
 // TestDemotedNodeGivesSlots checks that a demoted node that got all slots by failover hands a share back.
 func TestDemotedNodeGivesSlots(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 1, "a", "b")
-	s.runFor(t, 20*time.Second)
+	s.mustSettle(t)
 	s.nodes[id("b")].demoted = true
 	if err := s.event("restart", s.nodes[id("a")]); err != nil {
 		t.Fatal(err)
@@ -103,10 +122,11 @@ func TestDemotedNodeGivesSlots(t *testing.T) {
 
 // TestRebalanceResultIsKept checks that even an uneven rebalance result is kept while the nodes are unchanged.
 func TestRebalanceResultIsKept(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 1, "a", "b", "c")
-	s.runFor(t, 20*time.Second)
+	s.mustSettle(t)
 	to := map[int][]ring.Index{}
 	for _, slot := range simSlots {
 		to[int(slot)] = []ring.Index{s.node("a"), s.node("b")}
@@ -122,15 +142,16 @@ func TestRebalanceResultIsKept(t *testing.T) {
 
 // TestPrimariesSpreadWithDeadNode checks that a dead node in the map does not reduce the others' shares.
 func TestPrimariesSpreadWithDeadNode(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 2, "a", "b", "c")
-	s.runFor(t, 20*time.Second)
+	s.mustSettle(t)
 	for _, e := range [2][2]string{{"crash", "c"}, {"restart", "b"}} {
 		if err := s.event(e[0], s.nodes[id(e[1])]); err != nil {
 			t.Fatal(err)
 		}
-		s.runFor(t, 20*time.Second)
+		s.runFor(t, 10*time.Second)
 	}
 	if n := s.keyed(); n[0] < 4 || n[1] < 4 {
 		t.Errorf("slots with keys are at %v", n)

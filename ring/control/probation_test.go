@@ -84,6 +84,7 @@ func (x *flappingSim) flap() (took time.Duration) {
 // TestProbationBackoff checks that probation starts at the second failure, doubles across leader changes, and does not
 // slow down failovers.
 func TestProbationBackoff(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	x := newFlappingSim(t)
 	first := x.flap()
@@ -114,6 +115,7 @@ func TestProbationBackoff(t *testing.T) {
 
 // TestProbationEnds checks that a node on probation gets slots if no other node can take them, or if it restarts.
 func TestProbationEnds(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	for _, event := range [][2]string{{"crash", "b"}, {"restart", "c"}} {
 		x := newFlappingSim(t)

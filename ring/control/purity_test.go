@@ -13,7 +13,6 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-
 // controllerImports is all that the controller may import. In particular, it lacks raft, bus, rpc, clock and os.
 var controllerImports = []string{
 	"bytes", "cmp", "context", "crypto/sha256", "encoding/binary", "encoding/hex", "errors", "fmt", "log/slog",
@@ -30,6 +29,7 @@ var controllerUses = map[string][]string{
 
 // TestControllerIsPure checks the controller's imports, and compiles its files as a package of their own.
 func TestControllerIsPure(t *testing.T) {
+	testenv.SkipUnderRace(t, "it only runs the compiler")
 	testenv.CheckOnly(t, "it runs the compiler")
 	names, err := filepath.Glob("controller_*.go")
 	if err != nil || len(names) == 0 {

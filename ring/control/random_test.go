@@ -15,6 +15,7 @@ import (
 // TestRandomFaults checks after each random event that no slot has two serving primaries, no primary lacks acknowledged
 // writes, and no slot is abandoned early. Once all nodes are back, every slot must be served and replicated.
 func TestRandomFaults(t *testing.T) {
+	testenv.CheckOnly(t, "it computes for seconds")
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	testenv.Property(t, 8, func(r *rapid.T) {
 		zones := rapid.SampledFrom([][]string{{""}, {"x", "y"}}).Draw(r, "zones")

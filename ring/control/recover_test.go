@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -57,7 +58,6 @@ func formPair(t *testing.T) (first, second *testNode) {
 
 // TestRecoverTheLastOfTwo recovers on the non-voter, and then rejoins the dead voter as a new, empty member.
 func TestRecoverTheLastOfTwo(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		first, second := formPair(t)
 		wait(t, "slots at both", func() bool { return spread([]*testNode{first, second}) })
@@ -112,7 +112,7 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 
 // TestRecoverOnTwoSurvivors checks that concurrent recoveries on two survivors of five yield one cluster.
 func TestRecoverOnTwoSurvivors(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 5)
 		for _, x := range nodes[:3] {
@@ -243,7 +243,7 @@ func TestVotersOfTheNewestMap(t *testing.T) {
 // TestRecoverAcrossACrash checks that a crash at any step leaves the node in the old cluster, or in the new one with
 // the planned map.
 func TestRecoverAcrossACrash(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		first, second := formPair(t)
 		first.kill()
 		wait(t, "the quorum to be missed", func() bool { return !second.leased() })
@@ -398,7 +398,7 @@ func TestRecoveredTwice(t *testing.T) {
 // TestRecoverAfterFullOutage checks that an abandoned node that returns first and revives the old cluster yields when
 // the successor returns, with --join still pointing at the abandoned node.
 func TestRecoverAfterFullOutage(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
 		first, second := formPair(t)
 		first.kill()
@@ -416,7 +416,7 @@ func TestRecoverAfterFullOutage(t *testing.T) {
 // TestRecoverWithAPassword checks that the successor keeps the bus key, so that abandoned nodes learn of it even after
 // a password change.
 func TestRecoverWithAPassword(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
 		first := newPasswordNode(t, "p").begin()
 		ready(t, first.testNode)
@@ -440,7 +440,6 @@ func TestRecoverWithAPassword(t *testing.T) {
 // TestRecoverAfterBootstrapperDies checks that survivors can recover again from the old map if the bootstrapping node
 // dies before they get the new one.
 func TestRecoverAfterBootstrapperDies(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		first, second := formPair(t)
 		id := first.node.Self()

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // awaitRemoved waits until x knows that it was removed, and checks that it serves nothing.
@@ -54,7 +56,6 @@ func standbys(t *testing.T) (one *testNode, others []*testNode) {
 
 // TestRemovedWhileUp checks that both a follower and a leader learn of their removal.
 func TestRemovedWhileUp(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 4*waitTimeout)
 		defer cancel()
@@ -104,7 +105,7 @@ func TestRemovedWhileDown(t *testing.T) {
 
 // TestDrainAndRemove checks that either of two nodes can be drained and removed, even the sole voter.
 func TestDrainAndRemove(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 4*waitTimeout)
 		defer cancel()
@@ -140,7 +141,7 @@ func isTransient(err error) bool {
 
 // TestRemovedVoterStops checks that the quorum survives if a removed voter stops while another voter is down.
 func TestRemovedVoterStops(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
 		one := newTestNode(t).mustStart()
 		down, x := newTestNode(t, one.addr()), newTestNode(t, one.addr())

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -86,6 +87,7 @@ func TestDropsLaggingReplica(t *testing.T) {
 
 // TestReplicasWithDemotedTarget checks that slots get all their replicas when their target primary is demoted.
 func TestReplicasWithDemotedTarget(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 2, "a", "b", "c", "d", "e")
@@ -122,10 +124,7 @@ func TestMoveWithThreeReplicas(t *testing.T) {
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 3, "a", "b", "c", "d", "e", "f", "0", "1")
-	s.runFor(t, 15*time.Second)
-	if err := s.checkSettled(); err != nil {
-		t.Fatal(err)
-	}
+	s.mustSettle(t)
 	to := map[int][]ring.Index{}
 	for _, slot := range simSlots {
 		has := &s.Map.Slots[slot]
@@ -138,10 +137,7 @@ func TestMoveWithThreeReplicas(t *testing.T) {
 	if err := s.startRebalance(to); err != nil {
 		t.Fatal(err)
 	}
-	s.runFor(t, 30*time.Second) // each step checks the dropped replicas
-	if err := s.checkSettled(); err != nil {
-		t.Error(err)
-	}
+	s.mustSettle(t) // each step checks the dropped replicas
 	if r := s.Map.Rebalance; r.SlotsDone != len(simSlots) {
 		t.Errorf("%d slots are where they were to be, of %d", r.SlotsDone, len(simSlots))
 	}
@@ -152,7 +148,7 @@ func TestMoveWithFourReplicas(t *testing.T) {
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 4, "a", "b", "c", "d", "e", "f")
-	s.runFor(t, 15*time.Second)
+	s.mustSettle(t)
 	to := map[int][]ring.Index{}
 	for _, slot := range simSlots {
 		has := &s.Map.Slots[slot]
@@ -165,7 +161,7 @@ func TestMoveWithFourReplicas(t *testing.T) {
 	if err := s.startRebalance(to); err != nil {
 		t.Fatal(err)
 	}
-	s.runFor(t, 30*time.Second)
+	s.mustSettle(t)
 	if r := s.Map.Rebalance; r.Running() || r.SlotsDone != len(simSlots) {
 		t.Errorf("%v, and %d slots are where they were to be, of %d", r.State, r.SlotsDone, len(simSlots))
 	}
@@ -173,6 +169,7 @@ func TestMoveWithFourReplicas(t *testing.T) {
 
 // TestDrainWithFullReplicaSet checks that nodes can be drained and removed when slots reach ring.MaxReplicas.
 func TestDrainWithFullReplicaSet(t *testing.T) {
+	testenv.CheckOnly(t, "it computes for seconds")
 	skipSimUnderRace(t)
 	t.Parallel()
 	for _, c := range []struct {
@@ -182,7 +179,7 @@ func TestDrainWithFullReplicaSet(t *testing.T) {
 		t.Run(fmt.Sprintf("%d copies", c.copies), func(t *testing.T) {
 			t.Parallel()
 			s := mustSim(t, c.copies, "a", "b", "c", "d", "e", "f")
-			s.runFor(t, 15*time.Second)
+			s.mustSettle(t)
 			for _, n := range c.drained {
 				changes, _, err := s.drain(id(n), true)
 				if err == nil {
@@ -192,10 +189,10 @@ func TestDrainWithFullReplicaSet(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			s.runFor(t, 30*time.Second)
+			s.mustSettle(t)
 			for _, n := range c.drained {
 				if _, err := s.remove(id(n)); err != nil {
-					t.Errorf("%s, after it has been drained for long: %v", n, err)
+					t.Errorf("%s, after it has been drained: %v", n, err)
 				}
 			}
 		})
@@ -209,10 +206,7 @@ func TestAddTargetKeepsInSyncReplicas(t *testing.T) {
 	t.Parallel()
 	s := mustSim(t, 3, "a", "b", "c", "d", "e", "f")
 	s.slots = nil
-	s.runFor(t, 15*time.Second)
-	if err := s.checkSettled(); err != nil {
-		t.Fatal(err)
-	}
+	s.mustSettle(t)
 	slot := &s.Map.Slots[0]
 	var others []ring.Index
 	for i := range s.Map.Nodes {

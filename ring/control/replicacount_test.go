@@ -26,21 +26,12 @@ func mustSim(t *testing.T, replicas int, nodes ...string) *sim {
 // is stable afterwards.
 func TestRebalanceAfterReplicaCountChange(t *testing.T) {
 	testenv.CheckOnly(t, "it computes for seconds")
-	skipClusterUnderRace(t)
 	t.Parallel()
-	run := func(t *testing.T, s *sim, d time.Duration) {
-		t.Helper()
-		for end := s.Now + d; s.Now < end; {
-			if err := s.step(); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
 	rest := func(t *testing.T, s *sim) {
 		t.Helper()
-		run(t, s, 20*time.Second)
+		s.mustSettle(t)
 		epoch := s.Map.Epoch
-		run(t, s, 5*time.Second)
+		s.runFor(t, 5*time.Second)
 		if err := s.checkSettled(); err != nil {
 			t.Error(err)
 		}
@@ -54,7 +45,7 @@ func TestRebalanceAfterReplicaCountChange(t *testing.T) {
 	}{{1, 2, "0-2=c:b"}, {2, 1, "0-2=c:ba"}, {2, 0, "0-2=c:ba"}, {0, 2, "0-2=c"}} {
 		t.Run(fmt.Sprintf("%d to %d", c.was, c.is), func(t *testing.T) {
 			s := mustSim(t, c.was, "a", "b", "c", "d")
-			run(t, s, 8*time.Second)
+			s.runFor(t, 8*time.Second)
 			if err := s.rebalance([]string{c.goal}); err != nil {
 				t.Fatal(err)
 			}
@@ -68,9 +59,9 @@ func TestRebalanceAfterReplicaCountChange(t *testing.T) {
 	}
 	t.Run("a node comes back", func(t *testing.T) {
 		s := mustSim(t, 2, "a", "b", "c")
-		run(t, s, 8*time.Second)
+		s.runFor(t, 8*time.Second)
 		s.nodes[id("c")].runs = false
-		run(t, s, 8*time.Second)
+		s.runFor(t, 8*time.Second)
 		if err := s.rebalance([]string{"0-2=b:a", "777-777=a:b"}); err != nil {
 			t.Fatal(err)
 		}
@@ -79,7 +70,7 @@ func TestRebalanceAfterReplicaCountChange(t *testing.T) {
 	})
 	t.Run("a node is drained", func(t *testing.T) {
 		s := mustSim(t, 2, "a", "b", "c", "d")
-		run(t, s, 8*time.Second)
+		s.runFor(t, 8*time.Second)
 		if err := s.event("drain", s.nodes[id("d")]); err != nil {
 			t.Fatal(err)
 		}
@@ -205,6 +196,7 @@ func TestDecideWithEmptyMap(t *testing.T) {
 
 // TestLowerReplicaCountConverges lowers the replica count while the cached placement still lists more replicas.
 func TestLowerReplicaCountConverges(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 2, "a", "b", "c", "d:weight=5", "e")

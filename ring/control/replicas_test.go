@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -121,7 +122,7 @@ func complete(m *ring.Map) bool {
 
 // TestFailover checks that the slots of a crashed or restarted node fail over and are replicated again.
 func TestFailover(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		nodes, says := formSyncing(t, 3)
 		dead := without(nodes, leading(nodes...))[0]
 		rest, deads := without(nodes, dead), says[slices.Index(nodes, dead)]
@@ -199,7 +200,7 @@ func TestOnReportAcked(t *testing.T) {
 
 // TestLeaving checks that Failover and Report.Leaving hand off a node's slots, and that the view shows completion.
 func TestLeaving(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		nodes, says := formSyncing(t, 3)
 		for _, x := range nodes {
@@ -231,7 +232,7 @@ func TestLeaving(t *testing.T) {
 
 // TestDrain checks that a draining node hands off all its slots, and gets none until the mark is cleared.
 func TestDrain(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -71,7 +72,6 @@ func cutPower(nodes ...*journalNode) {
 }
 
 func TestClusterRestoresFromJournals(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		nodes, plain := formWithJournals(t, 3)
 		before, last := nodes[0].node.Map(), nodes[2]
@@ -104,7 +104,7 @@ func TestClusterRestoresFromJournals(t *testing.T) {
 }
 
 func TestRecoverWaitingSlots(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formWithJournals(t, 3)
 		damaged, gone := nodes[1], nodes[2]
@@ -138,7 +138,7 @@ func TestRecoverWaitingSlots(t *testing.T) {
 
 // The survivor has no Raft snapshot, as after a power cut, and is still loading when the operator recovers.
 func TestRecoverKeepsRestoringSurvivor(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formWithJournals(t, 2)
 		x := nodes[1]
@@ -167,7 +167,7 @@ func TestRecoverKeepsRestoringSurvivor(t *testing.T) {
 }
 
 func TestFencedPrimaryGetsNoLease(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
 		nodes, plain := formWithJournals(t, 3)
 		x, other := nodes[1], nodes[2].node.Self()

@@ -128,6 +128,7 @@ func TestRestorePrefersTheNewestCopy(t *testing.T) {
 }
 
 func TestRollingRestartLoadsNothing(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	x := newSchedule(t, 1, "abc")
 	for _, n := range []string{"c", "b"} {
 		x.power(n, time.Hour)
@@ -142,6 +143,7 @@ func TestRollingRestartLoadsNothing(t *testing.T) {
 
 // Two nodes lose power, and one is back before the leader misses the other, whose journal is then damaged.
 func TestMemberMustBeHeardAfterTheRestart(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	x := newSchedule(t, 1, "abc")
 	shared := slices.IndexFunc(x.Map.Slots[:], func(e ring.Slot) bool { return e.Primary == x.node("b") && e.IsInSync(x.node("c")) })
 	before := x.Map.Slots[shared]
@@ -156,6 +158,7 @@ func TestMemberMustBeHeardAfterTheRestart(t *testing.T) {
 
 // A replica falls out of sync, writes go on, and all stop. That replica starts first.
 func TestStaleReplicaStartsFirst(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	x := newSchedule(t, 1, "abc")
 	primary, replica := x.roles(0)
 	x.cut(replica)
@@ -212,6 +215,7 @@ func TestEmptiedSlotStaysEmpty(t *testing.T) {
 
 // A bit flips in one journal, or a directory is restored from an old image, or is lost.
 func TestOneBadJournal(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for what, spoil := range map[string]func(*sim, *simNode){
 		"damaged": (*sim).damage, "outdated": (*sim).outdate, "missing": func(_ *sim, n *simNode) { n.exists = false },
 	} {
@@ -227,6 +231,7 @@ func TestOneBadJournal(t *testing.T) {
 }
 
 func TestAllCopiesDamaged(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	x := newSchedule(t, 1, "abc")
 	primary, replica := x.roles(0)
 	before := x.Map
@@ -247,6 +252,7 @@ func TestAllCopiesDamaged(t *testing.T) {
 }
 
 func TestDamagedCopyWaitsForSilentMember(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for _, returns := range []bool{true, false} {
 		x := newSchedule(t, 1, "abc")
 		primary, replica := x.roles(0)
@@ -269,6 +275,7 @@ func TestDamagedCopyWaitsForSilentMember(t *testing.T) {
 
 // The leader changes during loading, which outlasts LostSlotsAfter.
 func TestLeaderChangesDuringLoading(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	x := newSchedule(t, 1, "abc")
 	before := x.Map
 	x.cut("abc")
@@ -283,6 +290,7 @@ func TestLeaderChangesDuringLoading(t *testing.T) {
 }
 
 func TestSilentOfferDoesNotWin(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	x := newSchedule(t, 1, "abc")
 	x.cut("abc")
 	x.power("ab", 2*time.Second)
@@ -298,6 +306,7 @@ func TestSilentOfferDoesNotWin(t *testing.T) {
 }
 
 func TestOfferCountsWithoutTheFlag(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	x := newSchedule(t, 0, "abc")
 	x.cut("abc")
 	x.Flags = nil
@@ -306,6 +315,7 @@ func TestOfferCountsWithoutTheFlag(t *testing.T) {
 }
 
 func TestNoTimerEmptiesASlot(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	x := newSchedule(t, 0, "abc")
 	x.AutoRemoveAfter = time.Second
 	x.must(x.apply(ring.SetDraining{ID: id("c"), Draining: true}))
@@ -319,6 +329,7 @@ func TestNoTimerEmptiesASlot(t *testing.T) {
 }
 
 func TestFailedJournalFailsOver(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	x := newSchedule(t, 1, "abc")
 	c := x.get("c")
 	c.failedAt = x.Now
@@ -351,6 +362,7 @@ func TestAllJournalsFail(t *testing.T) {
 // TestRandomPowerCuts checks that every primary has every durable write and a term of its own, and that no timer
 // empties a slot. Once all nodes are back, every slot must be served and replicated.
 func TestRandomPowerCuts(t *testing.T) {
+	testenv.CheckOnly(t, "it computes for seconds")
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	testenv.Property(t, 8, func(r *rapid.T) {
 		specs := strings.Split("abcde", "")[:rapid.SampledFrom([]int{1, 2, 3, 3, 4, 5}).Draw(r, "nodes")]

@@ -231,6 +231,7 @@ var scaleScenarios = []struct {
 // TestScale checks that outages, map changes and streams do not grow with the cluster. The simulation itself checks
 // that no slot has two primaries, and that each new primary has every acknowledged write.
 func TestScale(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	t.Parallel()
 	for _, nodes := range []int{36, 100, ring.MaxNodes} {
@@ -264,6 +265,7 @@ func TestScale(t *testing.T) {
 // TestScaleRestarts checks that restarted nodes get primary slots back, although the few nodes that they replicate have
 // none to spare, and that streams stay bounded without a rebalance.
 func TestScaleRestarts(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	skipSimUnderRace(t)
 	t.Parallel()
 	const nodes = 30

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -95,6 +96,7 @@ func TestImportModeFlagAmongOldNodes(t *testing.T) {
 }
 
 func TestImportModeAmongOldNodes(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	runVirtual(t, func(t *testing.T) {
 		leader := leading(form(t, 3)...)
 		old := newOldNode(t.Context(), t, leader)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -168,7 +169,6 @@ func TestDepart(t *testing.T) {
 
 // TestLeavingWithoutQuorum checks that a leader without a quorum approves no exit, because its map may be stale.
 func TestLeavingWithoutQuorum(t *testing.T) {
-	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
@@ -197,7 +197,7 @@ func TestLeavingWithoutQuorum(t *testing.T) {
 
 // TestDrainAfterElection checks that operator commands succeed on a new leader that has no reports yet.
 func TestDrainAfterElection(t *testing.T) {
-	skipClusterUnderRace(t)
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)

@@ -12,7 +12,7 @@ import (
 
 // TestStopDuringVerify checks that a leader can stop during concurrent verify calls, and that all of them return.
 func TestStopDuringVerify(t *testing.T) {
-	runVirtual(t, func(t *testing.T) {
+	runVirtualRaced(t, func(t *testing.T) {
 		for range 10 {
 			x := newTestNode(t).mustStart()
 			<-x.node.Ready()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -42,6 +43,7 @@ func TestPlacingCoversEveryMove(t *testing.T) {
 
 // TestOutageSurvivesLeaderChange checks that a dead node's time of failure and lost slots stay in the view.
 func TestOutageSurvivesLeaderChange(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 5)
 		settled(t, nodes...)

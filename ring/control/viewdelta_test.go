@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -33,6 +34,7 @@ func fetchView(t *testing.T, leader, base *View, deltas bool) (*View, int) {
 
 // TestViewDeltas has followers skip views, while nodes change, leave and return, and leaders are replaced.
 func TestViewDeltas(t *testing.T) {
+	skipSimUnderRace(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	view := &View{Term: 1, Nodes: map[ring.NodeID]NodeView{}}
 	view.follow(nil, 1)
@@ -58,6 +60,8 @@ func TestViewDeltas(t *testing.T) {
 
 // TestLeaseReplyDoesNotGrowWithCluster changes the load of every node between any two renewals.
 func TestLeaseReplyDoesNotGrowWithCluster(t *testing.T) {
+	skipSimUnderRace(t)
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	for _, size := range []int{3, loadsPerTurn, 100, 1000} {
 		s := &State{NodeTimeout: time.Second, Map: ring.NewMap()}
 		for i := range size {

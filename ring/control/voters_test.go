@@ -19,7 +19,7 @@ func TestLeavingVotersPreserveQuorum(t *testing.T) {
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	rng := rand.New(rand.NewPCG(23, 1))
 	for nodes := 1; nodes <= 6; nodes++ {
-		for range 5000 {
+		for range testenv.Iterations(5000, 1000) {
 			v, err := newVoterSim(rng, nodes)
 			if err != nil {
 				t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 
 // TestReaderGrowsAhead checks that a large argument moves to each larger buffer incrementally and intact.
 func TestReaderGrowsAhead(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "it takes many seconds there")
 	value := make([]byte, 20<<20)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(value)

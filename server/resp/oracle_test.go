@@ -140,6 +140,8 @@ func TestReaderLikeRedis(t *testing.T) {
 }
 
 func TestReaderLikeRedisRandom(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	o := startOracle(t)
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))

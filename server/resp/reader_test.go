@@ -187,6 +187,7 @@ func upTo(n int) []int {
 }
 
 func TestReaderRandom(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "it takes many seconds there")
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -304,6 +305,7 @@ func TestReaderKeepsAtAnyOffset(t *testing.T) {
 }
 
 func TestReaderIdleOwnsNothing(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	var r Reader
 	many := encode(slices.Repeat([]string{"a"}, 1<<18))
 	for _, in := range []string{encode([]string{"SET", "k", strings.Repeat("v", 3<<20)}), many, "inline a b c d e f g\r\n"} {

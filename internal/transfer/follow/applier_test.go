@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
 	"github.com/ringcache/ringcache/internal/transfer/psync"
 	"github.com/ringcache/ringcache/server/servertest"
@@ -64,6 +65,7 @@ func intercept(t *testing.T, addr string, atExec func(from net.Conn, finish func
 }
 
 func TestApplier(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	addrs := servertest.StartCluster(t, 3).Addrs()
 	direct := endpoint.Endpoint{Addr: addrs[2]}.Dial
 	target := &peer{dial: direct}

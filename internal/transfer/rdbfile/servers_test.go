@@ -75,6 +75,7 @@ func (s *server) checkDump(want Entry) {
 
 // The entries of a server's file must recreate its data on another server of the same release.
 func TestFilesOfServers(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for program, wantTypes := range map[testenv.Server][]byte{
 		testenv.Redis7:  {0, 2, 4, 5, 11, 16, 17, 18, 19},
 		testenv.Redis8:  {0, 2, 4, 5, 11, 16, 17, 18, 20, 24, 25, 27},

@@ -150,6 +150,8 @@ var plants = []struct {
 }
 
 func TestPlantedDifferences(t *testing.T) {
+	testenv.SkipUnderRace(t, "its clusters take most of a minute there")
+	testenv.CheckOnly(t, "it compares several servers, for seconds")
 	t.Parallel()
 	target := servertest.StartCluster(t, 2).Addr()
 	run(t, target, "CONFIG SET import-mode yes") // keeps overdue keys, as if they had expired just after being read
@@ -205,6 +207,8 @@ func TestPlantedDifferences(t *testing.T) {
 }
 
 func TestSources(t *testing.T) {
+	testenv.SkipUnderRace(t, "its clusters take most of a minute there")
+	testenv.CheckOnly(t, "it compares several servers, for seconds")
 	cluster := servertest.StartCluster(t, 3)
 	target := cluster.Addr()
 	const keys = 2*scan.PageKeys + 1

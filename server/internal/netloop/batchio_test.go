@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestPausedByAnother checks that input already read for a connection that another handler pauses is delivered only
@@ -129,6 +131,9 @@ func TestBatchIO(t *testing.T) {
 				nc := dial(t, addr)
 				wg.Go(func() {
 					for _, size := range []int{1, 100, readSize - 1, readSize, readSize + 1, readBufferSize + readSize, 300_000} {
+						if size > readSize+1 && i%10 != 0 && !testenv.Soak() {
+							break // the short messages fill the batches, and a few long ones run among them
+						}
 						want := bytes.Repeat([]byte{byte(i), byte(size)}, size/2+1)
 						go func() { _, _ = nc.Write(want) }()
 						got := make([]byte, len(want))

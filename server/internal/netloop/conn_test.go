@@ -1,9 +1,14 @@
 package netloop
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
+)
 
 // TestReserveGrowsLargeOutputs checks that appending small replies to a large backlog takes amortized linear time.
 func TestReserveGrowsLargeOutputs(t *testing.T) {
+	testenv.SkipUnderRace(t, "it copies megabytes")
 	g, addr := start(t, Options{Loops: 1, NewConn: always(&funcs{data: echo})})
 	nc := dial(t, addr)
 	send(t, nc, "x")

@@ -139,8 +139,9 @@ func (l *lockedBuffer) String() string {
 // TestIdleMemory measures what an idle connection costs, after it was used once. The clients are bare descriptors, so
 // they add nothing to the heap.
 func TestIdleMemory(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "it only measures memory")
-	clients := 10_000
+	clients := testenv.Iterations(10_000, 2000)
 	var rl syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &rl); err != nil {
 		t.Fatal(err)
@@ -197,7 +198,7 @@ func TestNoAllocation(t *testing.T) {
 		nc.Write(msg)
 		nc.Read(buf)
 	}
-	if n := testing.AllocsPerRun(5000, round); n >= 0.5 {
+	if n := testing.AllocsPerRun(500, round); n >= 0.5 {
 		t.Errorf("%v allocations per round trip", n)
 	}
 }

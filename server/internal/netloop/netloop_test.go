@@ -18,10 +18,7 @@ import (
 
 // TestEcho echoes random data, written in random pieces, for many concurrent clients.
 func TestEcho(t *testing.T) {
-	clients, size := 2000, 20_000
-	if !testenv.Soak() {
-		clients = 200
-	}
+	clients, size := testenv.Iterations(2000, 100), 20_000
 	var open atomic.Int64
 	h := &funcs{data: echo, close: func(*Conn, error) { open.Add(-1) }}
 	g, addr := start(t, Options{NewConn: func(*Conn) Handler { open.Add(1); return h }})
@@ -94,6 +91,7 @@ func TestConnsBalanced(t *testing.T) {
 
 // TestSlowReader checks that blocked output is delivered intact, and that Drained is called once.
 func TestSlowReader(t *testing.T) {
+	testenv.SkipUnderRace(t, "it copies tens of megabytes")
 	const size = 48 << 20
 	var drained atomic.Int32
 	conns := make(chan *Conn, 1)
@@ -405,22 +403,23 @@ func TestCloseEverywhere(t *testing.T) {
 			}
 		},
 	})
+	rounds := int64(testenv.Iterations(5, 1))
 	round := int64(0) // of mode 4
 	for m := range int32(7) {
 		mode.Store(m)
-		for range 5 {
+		for range rounds {
 			eventually(t, "idle loops", func() bool { return g.loops[0].load.Load() == 0 && g.loops[1].load.Load() == 0 })
 			conns := make([]peer, 20)
 			for i := range conns {
 				conns[i] = dial(t, addr)
 				conns[i].Write([]byte("hello"))
 				if m == 4 && i < 2 { // handshakes may finish in any order
-					eventually(t, "served", func() bool { return opened.Load() == (4*5+round)*20+int64(i)+1 })
+					eventually(t, "served", func() bool { return opened.Load() == (4*rounds+round)*20+int64(i)+1 })
 				}
 			}
 			if m == 4 {
 				round++
-				eventually(t, "all served", func() bool { return opened.Load() == (4*5+round)*20 })
+				eventually(t, "all served", func() bool { return opened.Load() == (4*rounds+round)*20 })
 				conns[0].Close()
 				conns[1].Close() // one per loop, as both loops were idle
 			}
@@ -433,7 +432,7 @@ func TestCloseEverywhere(t *testing.T) {
 		}
 	}
 	eventually(t, "each opened connection closed once", func() bool { return opened.Load() == closed.Load() })
-	if opened.Load() != 7*5*20 {
+	if opened.Load() != 7*rounds*20 {
 		t.Errorf("%d opened", opened.Load())
 	}
 }
@@ -460,7 +459,7 @@ func TestReuse(t *testing.T) {
 	var wg sync.WaitGroup
 	for w := range 8 {
 		wg.Go(func() {
-			for i := range 200 {
+			for i := range testenv.Iterations(200, 60) {
 				nc, err := net.Dial("tcp", addr)
 				if err != nil {
 					t.Error(err)
@@ -489,7 +488,9 @@ func TestReuse(t *testing.T) {
 
 // TestNotifyDrainedSlowPeer checks that Drained is not called while a backlog remains.
 func TestNotifyDrainedSlowPeer(t *testing.T) {
-	const pieces, size = 20, 16 << 20
+	testenv.SkipUnderRace(t, "it copies tens of megabytes")
+	const size = 16 << 20
+	pieces := max(2, testenv.Iterations(20, 4))
 	var early atomic.Int64
 	left := pieces
 	piece := func(c *Conn) {
@@ -507,7 +508,7 @@ func TestNotifyDrainedSlowPeer(t *testing.T) {
 	_, addr := start(t, Options{NewConn: always(h)})
 	nc := dial(t, addr)
 	send(t, nc, "x")
-	if n, err := io.CopyN(io.Discard, nc, pieces*size); err != nil {
+	if n, err := io.CopyN(io.Discard, nc, int64(pieces)*size); err != nil {
 		t.Errorf("%d bytes came: %v", n, err)
 	}
 	if n := early.Load(); n > 0 {

@@ -9,9 +9,13 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func TestTLSEpoll(t *testing.T) {
+	testenv.SkipUnderRace(t, "TestTLS runs the same goroutines")
+	testenv.CheckOnly(t, "it repeats other tests over TLS")
 	repeat(t, TestPausedByAnother, TestResumedByAnother, TestBatchIO, TestWriteZeroCopy, TestLowPriority)
 }
 

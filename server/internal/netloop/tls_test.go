@@ -29,6 +29,7 @@ func repeat(t *testing.T, tests ...func(*testing.T)) {
 
 // TestTLS checks that handlers see no difference between TLS and plaintext.
 func TestTLS(t *testing.T) {
+	testenv.CheckOnly(t, "it repeats other tests over TLS")
 	repeat(t, TestEcho, TestConnsBalanced, TestSlowReader, TestNotifyDrained, TestNotifyDrainedSlowPeer, TestPauseResume,
 		TestPausedPeerGone, TestHalfClosedPeerGetsItsReplies, TestHalfClose, TestCloseAfterFlush, TestSlowReaderGetsItsLastBytes,
 		TestRefused, TestCloseEverywhere, TestHold, TestHoldAtRandom, TestGroupClose, TestAdopt, TestAdoptRevocable, TestDirtyOthers,

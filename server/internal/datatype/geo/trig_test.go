@@ -30,6 +30,7 @@ func exactSinCos(x float64) (sin, cos *big.Float) {
 
 // TestGeoMathIsRounded checks that nearly all results are correctly rounded, and none is off by more than an ulp.
 func TestGeoMathIsRounded(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "arithmetic of one goroutine")
 	const cases = 4000
 	seed := testenv.Seed(t)

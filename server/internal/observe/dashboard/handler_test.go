@@ -339,14 +339,14 @@ func TestClientsShareResponses(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fake{err: refuses}
 			p := newTestHandler(f)
-			for range 120 {
+			for range 20 {
 				for range 100 {
 					go serve(p, request("/api/hotkeys", ""))
 				}
 				<-time.After(time.Second / 2)
 				synctest.Wait()
 			}
-			if n := len(f.asked()); n != 30 {
+			if n := len(f.asked()); n != 5 {
 				t.Errorf("the cluster was asked %d times", n)
 			}
 			<-time.After(time.Minute)

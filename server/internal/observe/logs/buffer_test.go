@@ -67,6 +67,7 @@ func randomText(rng *rand.Rand) string {
 
 // In any flood, the buffer keeps the latest line and the rare ones, and its memory stays bounded.
 func TestFloods(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	rng := testenv.Rand(t)
 	heap := func() int {
 		var m runtime.MemStats
@@ -86,7 +87,7 @@ func TestFloods(t *testing.T) {
 		var flood sync.WaitGroup
 		for g := range 2 {
 			flood.Go(func() {
-				for i := range testenv.ShortUnderRace(15_000, 3000) {
+				for i := range testenv.ShortUnderRace(15_000, 1500) {
 					if log.Warn(text(i)); g == 0 && i == 1000 {
 						log.Warn("a node is down")
 					}

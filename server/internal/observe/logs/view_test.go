@@ -47,6 +47,7 @@ func TestQueries(t *testing.T) {
 // Nodes randomly log, flood, hang and restart while a reader switches between them. The reader sees no duplicates and
 // gets the exact number of lost lines.
 func TestFollow(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	seed := testenv.Seed(t)
 	for _, minLevel := range []level{levelDebug, levelWarn} {
 		inCluster(t, 4, func(t *testing.T, c *cluster) {
@@ -94,6 +95,7 @@ func TestFollow(t *testing.T) {
 
 // Lines that JSON expands sixfold are paged completely and in time order.
 func TestLongLinesInParts(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests run the same goroutines")
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
 		const count = 400
 		for i := range count {

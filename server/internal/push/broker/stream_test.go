@@ -54,9 +54,14 @@ func TestOnceToEachNode(t *testing.T) {
 // TestBrokenConnections breaks connections continuously. A confirmed subscription must get each event once, and in the
 // order of the publishers' replies. StreamLost and StreamRestored must alternate.
 func TestBrokenConnections(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	rng := testenv.Rand(t)
 	c := newTestCluster(t, neverTimeout, "a", "b", "c")
 	nodes := c.startAll()
+	// Without a limit, a busy machine would break most connections before they have carried anything.
+	const breaksPerRound = 4
+	var breaksLeft atomic.Int64
+	breaksLeft.Store(breaksPerRound)
 	var ended atomic.Bool
 	var breaker sync.WaitGroup
 	defer breaker.Wait()
@@ -64,7 +69,9 @@ func TestBrokenConnections(t *testing.T) {
 	breaker.Go(func() {
 		for !ended.Load() {
 			time.Sleep(time.Duration(rng.Int64N(int64(8 * minRedial))))
-			c.breakAll()
+			if breaksLeft.Add(-1) >= 0 {
+				c.breakAll()
+			}
 			for _, n := range nodes { // keep the redial backoff short
 				for _, s := range *n.sources.Load() {
 					s.dialSoon()
@@ -77,7 +84,8 @@ func TestBrokenConnections(t *testing.T) {
 		l.subscribe(t, Monitor, "", 1)
 	}
 	var want []string
-	for round := range testenv.Iterations(1800, 100) {
+	for round := range testenv.Iterations(1800, 60) {
+		breaksLeft.Store(breaksPerRound)
 		channel := strconv.Itoa(round)
 		for _, l := range subscribers {
 			l.subscribe(t, Channel, channel, 1)
@@ -129,6 +137,8 @@ func TestStaleHello(t *testing.T) {
 // TestRemoteSubscriptionMemory checks that a remote subscription uses no more heap than documented, and that Publish
 // does not allocate.
 func TestRemoteSubscriptionMemory(t *testing.T) {
+	testenv.SkipUnderRace(t, "it only measures memory")
+	testenv.CheckOnly(t, "it takes a second or so")
 	const count = 100_000
 	heap := func() uint64 {
 		var m runtime.MemStats

@@ -218,14 +218,15 @@ func TestDeduplication(t *testing.T) {
 
 // TestMemory checks that a local subscription to a unique name uses no more heap than documented.
 func TestMemory(t *testing.T) {
-	const count = 100_000
+	testenv.CheckOnly(t, "it takes a second or so")
+	count := testenv.Iterations(100_000, 25_000) // a quarter leaves the maps equally full
 	for kind, most := range map[broker.Kind]uint64{broker.Channel: 350, broker.Pattern: 650} {
 		a, s := newTestLoop(), NewSubscriber(&client{})
 		before := heap()
 		for i := range count {
 			a.Subscribe(s, kind, fmt.Appendf(nil, "user:%07d:news*", i))
 		}
-		each := (heap() - before) / count
+		each := (heap() - before) / uint64(count)
 		if t.Logf("kind %d: %d bytes", kind, each); each > most || s.Count(kind) != count || len(a.groups[kind]) != count {
 			t.Errorf("that is more than %d, or some are missing", most)
 		}

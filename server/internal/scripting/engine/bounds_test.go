@@ -5,11 +5,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestSubstringsDoNotPinMemory checks that a short value does not retain the long one it came from, unseen by the
 // limit.
 func TestSubstringsDoNotPinMemory(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	e := New(Options{Memory: 16 << 20})
 	for _, part := range []string{
 		`s:sub(1, 2)`, `s:match("^..")`, `s:match("^(..)")`, `struct.unpack("c2", s)`, `struct.unpack("s", "ab\0" .. s)`,

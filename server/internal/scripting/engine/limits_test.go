@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // greedy are scripts that would take all memory. Each must end with an error.
@@ -51,6 +53,7 @@ var greedy = map[string]string{
 
 // TestScriptMemoryLimit checks that scripts that exceed the memory limit fail, and that the process stays small.
 func TestScriptMemoryLimit(t *testing.T) {
+	testenv.CheckOnly(t, "it computes for seconds")
 	const limit = 16 << 20
 	e := New(Options{Memory: limit})
 	var before, after runtime.MemStats
@@ -230,6 +233,7 @@ func TestConcurrentScriptYields(t *testing.T) {
 
 // TestLongReplies checks that a long reply allocates about its own size, and an oversized one very little.
 func TestLongReplies(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	const limit = 64 << 20
 	e := New(Options{Memory: limit})
 	for _, pieces := range []int{40, 100} {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/test/oracle"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // basicCaller is a Caller that supports only PING and ECHO.
@@ -49,6 +50,7 @@ func sameReply(want, got []byte) bool {
 
 // TestScriptsLikeRedis compares the replies to each line of testdata/scripts.lua, byte for byte.
 func TestScriptsLikeRedis(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	file, err := os.ReadFile("testdata/scripts.lua")
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // counting loads a library whose function counts its calls, runs code, and returns the count. The code sees args, and
@@ -99,6 +101,7 @@ func TestWhichCallsDiscardTheState(t *testing.T) {
 
 // TestRetainedMemoryIsCounted: the pool counts at least what a library holds, and the limit holds over many calls.
 func TestRetainedMemoryIsCounted(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	heap := func() int {
 		var stats runtime.MemStats
 		runtime.GC()

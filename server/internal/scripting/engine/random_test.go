@@ -128,6 +128,7 @@ func (w *writer) script() string {
 
 // TestRandomScripts compares the replies to random scripts. Most of them are errors, whose texts name variables.
 func TestRandomScripts(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	c, err := oracle.Dial(oracle.StartRedis(t))
 	if err != nil {
 		t.Fatal(err)

@@ -9,16 +9,19 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
 
 // TestOneHugeScriptAtATime checks that huge scripts are compiled one at a time, since each needs up to 100 times its
 // size.
 func TestOneHugeScriptAtATime(t *testing.T) {
+	testenv.SkipUnderRace(t, "it spends its time in the Lua compiler")
+	testenv.CheckOnly(t, "it takes a second or so")
 	for _, byDigest := range []bool{false, true} {
 		n, since := newNodes(t, "a").list["a"], clock.Mono()
 		var texts [][]byte
-		for i := range 6 {
+		for i := range testenv.Iterations(6, 3) {
 			text := fmt.Appendf(nil, "local a = %d %s", i, strings.Repeat("if a < 2 then a = a + 1 end ", 8000))
 			if texts = append(texts, text); byDigest {
 				n.sources.put(digestOf(text), source{text: string(text)})

@@ -4,11 +4,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestEvalDoesNotCrowdOutLoad checks that many distinct EVAL scripts neither evict loaded scripts nor block SCRIPT
 // LOAD.
 func TestEvalDoesNotCrowdOutLoad(t *testing.T) {
+	testenv.SkipUnderRace(t, "it spends its time in the Lua compiler")
+	testenv.CheckOnly(t, "it takes a second or so")
 	n := New(Options{})
 	first, err := n.Load([]byte("return 'first'"))
 	if err != nil {

@@ -93,6 +93,8 @@ func (l *lifetime) run(t *testing.T) {
 
 // Power fails at every disk operation in turn. The journal then has a prefix with all that was released, and goes on.
 func TestPowerCutAtEveryOperation(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests run the same goroutines")
+	testenv.CheckOnly(t, "it computes for seconds")
 	rng := testenv.Rand(t)
 	for _, policy := range []journal.Policy{journal.Always, journal.EverySecond, journal.Never} {
 		for at, ended := 1, false; !ended && !t.Failed(); at++ {

@@ -13,6 +13,7 @@ import (
 // TestMemoryFallsUnderWriteLoad lowers maxmemory to a third. Writes of any size must proceed during eviction, while
 // usage never grows and eventually reaches the limit.
 func TestMemoryFallsUnderWriteLoad(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, size := range []int{10, 16_000, 200_000} {
 		ks := store.New(store.Options{Hash: ring.HashKey{1, 2}.Func()})

@@ -29,6 +29,7 @@ func (w *syncPair) mustRun(format string, args ...any) {
 // withBacklog returns a pair whose replica has a backlog of large collections, and the unstarted worker.
 func withBacklog(t *testing.T) (w *syncPair, work []func()) {
 	t.Helper()
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	w = newSyncPair(t)
 	w.to.host.Go = func(fn func()) { work = append(work, fn) }
 	w.finish()
@@ -60,7 +61,7 @@ func withBacklog(t *testing.T) (w *syncPair, work []func()) {
 
 // A slot with a backlog serves no reads. After a promotion, commands and full syncs wait for the backlog.
 func TestBacklog(t *testing.T) {
-	testenv.SkipUnderRace(t, "it takes many seconds there")
+	testenv.CheckOnly(t, "it takes a second or so")
 	w, work := withBacklog(t)
 	if by, _ := w.to.Confirmed(w.slot); by != "" {
 		t.Error("a replica that is behind may be read")
@@ -80,17 +81,17 @@ func TestBacklog(t *testing.T) {
 	}
 	next.to.host.Go = func(func()) { t.Error("a full sync has a backlog") }
 	next.finish()
-	if want, got := w.contents(w.from), w.contents(next.to); !maps.Equal(want, got) {
+	want := w.contents(w.from)
+	if got := w.contents(next.to); !maps.Equal(want, got) {
 		t.Errorf("the replica of the replica differs; it has %d of %d keys", len(got), len(want))
 	}
-	if want, got := w.contents(w.from), w.contents(w.to); !maps.Equal(want, got) {
+	if got := w.contents(w.to); !maps.Equal(want, got) {
 		t.Errorf("the replica differs; it has %d of %d keys", len(got), len(want))
 	}
 }
 
 // Clearing a slot drops its backlog, and a backlog beyond the limit makes the slot diverge.
 func TestBacklogEnds(t *testing.T) {
-	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	w, work := withBacklog(t)
 	w.to.backlogs.bytes.Add(maxBacklogs)
 	w.mustRun("SET k v")
@@ -107,7 +108,7 @@ func TestBacklogEnds(t *testing.T) {
 
 // A replica must refuse an unknown effect before it queues and acknowledges it, or a promotion would lose writes.
 func TestBacklogTakesOnlyKnownEffects(t *testing.T) {
-	testenv.SkipUnderRace(t, "it runs on one goroutine")
+	testenv.CheckOnly(t, "it takes a second or so")
 	w, _ := withBacklog(t)
 	w.from.host.Keyspace.LockSlot(w.slot)
 	w.from.Effect(w.slot, 0, [][]byte{[]byte("OF-A-LATER-VERSION"), []byte("k")})
@@ -119,6 +120,7 @@ func TestBacklogTakesOnlyKnownEffects(t *testing.T) {
 
 // At shutdown, a slot with only a backlog counts as having data, since it may be the last replica.
 func TestBacklogCountsAsData(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	w, work := withBacklog(t)
 	w.target.Lock(w.slot)
 	w.to.host.Keyspace.FlushSlot(w.slot) // as if the collections had come from other slots
@@ -138,7 +140,7 @@ func TestBacklogCountsAsData(t *testing.T) {
 
 // If a queued effect fails, the slot diverges but the other effects are still applied.
 func TestBacklogContinuesAfterRejection(t *testing.T) {
-	testenv.SkipUnderRace(t, "it takes many seconds there")
+	testenv.CheckOnly(t, "it takes a second or so")
 	w, work := withBacklog(t)
 	w.mustRun("SET later v")
 	w.exchange()
@@ -153,6 +155,7 @@ func TestBacklogContinuesAfterRejection(t *testing.T) {
 
 // A new primary releases the latch while it builds a large collection from an in-doubt record.
 func TestRedoReleasesLatch(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	w, _ := withBacklog(t)
 	effect := w.to.backlogs.at(w.slot).effects[0].args
 	fresh := newSyncPair(t)
@@ -174,7 +177,7 @@ func TestRedoReleasesLatch(t *testing.T) {
 
 // If the backlog of a promoted replica fails, replicas that matched its position must get a full sync.
 func TestBacklogFailsAtNewPrimary(t *testing.T) {
-	testenv.SkipUnderRace(t, "it takes many seconds there")
+	testenv.CheckOnly(t, "it takes a second or so")
 	w, work := withBacklog(t)
 	payload := w.to.backlogs.at(w.slot).effects[0].args[3]
 	payload[len(payload)-1]++ // corrupt the checksum; lack of memory has the same result
@@ -196,7 +199,7 @@ func TestBacklogFailsAtNewPrimary(t *testing.T) {
 
 // The effects queued behind a large collection are limited by Options.Buffer.
 func TestBacklogIsBounded(t *testing.T) {
-	testenv.SkipUnderRace(t, "it runs on one goroutine")
+	testenv.CheckOnly(t, "it takes a second or so")
 	w, _ := withBacklog(t)
 	const size = 128 << 10
 	w.to.opt.Buffer = 20 * size
@@ -212,7 +215,7 @@ func TestBacklogIsBounded(t *testing.T) {
 
 // The limit may refuse a prepare record on arrival, but never after it was acknowledged.
 func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
-	testenv.SkipUnderRace(t, "it runs on one goroutine")
+	testenv.CheckOnly(t, "it takes a second or so")
 	w, work := withBacklog(t)
 	w.from.host.Cluster, w.from.host.Transactions = fixedLevelCluster{level: 6}, 6
 	log := w.from.Log()
@@ -242,7 +245,6 @@ func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
 // A long prepare record stays in its receive buffer, because copying would stall the loop. A reusable buffer is copied
 // once.
 func TestLongPrepareRecordIsNotCopied(t *testing.T) {
-	testenv.SkipUnderRace(t, "it takes many seconds there")
 	testenv.CheckOnly(t, "it takes a second or more")
 	for _, gathered := range []bool{true, false} {
 		w, work := withBacklog(t)
@@ -282,6 +284,7 @@ func TestLongPrepareRecordIsNotCopied(t *testing.T) {
 
 // The empty prepare record of a slot that was only read must not pin the receive buffer.
 func TestEmptyPrepareRecordPinsNoBuffer(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	w, _ := withBacklog(t)
 	w.from.host.Cluster, w.from.host.Transactions = fixedLevelCluster{level: 6}, 6
 	tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Locks: []txn.SlotLock{{Slot: w.slot, Term: 1}}}
@@ -300,6 +303,7 @@ func TestEmptyPrepareRecordPinsNoBuffer(t *testing.T) {
 
 // A replica acknowledges a long removal at once, and leaves most of it to a worker.
 func TestLongRemovalIsQueued(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	var pairs strings.Builder
 	for i := range 20_000 {
 		fmt.Fprint(&pairs, " ", i, " m", i)
@@ -324,6 +328,7 @@ func TestLongRemovalIsQueued(t *testing.T) {
 
 // The write that starts a backlog may exceed the replica buffer, as it may on the primary.
 func TestLongRemovalExceedsBuffer(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	var members strings.Builder
 	for i := range 20_000 {
 		fmt.Fprint(&members, " m", i)

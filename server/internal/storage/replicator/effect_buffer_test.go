@@ -240,6 +240,7 @@ func (k *replicatedKeyspace) checkAtomic(args []string) (frames int) {
 
 // Wherever the stream ends, a replica has all of a command's effects in a slot or none.
 func TestEffectGroupsAreAtomic(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	for _, proxied := range []bool{false, true} {
 		k := newReplicatedKeyspace(t, 1<<30)
 		several := func(line string) {
@@ -275,6 +276,7 @@ func TestEffectGroupsAreAtomic(t *testing.T) {
 
 // Like TestEffectGroupsAreAtomic, with random commands on one or more slots.
 func TestRandomEffectGroupsAreAtomic(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	seed := testenv.Seed(t)
 	gen := oracle.NewGen(seed, oracle.Options{Families: []oracle.Family{

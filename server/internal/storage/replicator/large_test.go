@@ -98,6 +98,7 @@ func TestLargeCollectionEmptied(t *testing.T) {
 
 // A list used as a queue is sent in chunks, and rolled-back effects leave no trace.
 func TestLargeListsThatChange(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const largeFrom = 16 << 10
 	ends := []string{"LPUSH list a b c", "RPUSH list d e f", "LPOP list", "RPOP list", "LPOP list 2", "RPOP list 2", "LMOVE list list RIGHT LEFT", "PEXPIREAT list 5000000000000"}

@@ -41,6 +41,7 @@ func (k *replicatedKeyspace) slotsOf(args []string) (slots []uint16) {
 
 // Random transactions commit or abort, and the replica applies nothing while they are in doubt.
 func TestRandomTransactions(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 2))

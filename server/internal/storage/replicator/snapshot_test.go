@@ -363,6 +363,7 @@ func (m *journalModel) check() {
 
 // A journal loads what memory has, on a primary and on a replica, whatever happens between the steps of its snapshot.
 func TestJournalMatchesMemory(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	happened := map[string]int{}
 	for seed := range testenv.Seeds(t, testenv.Iterations(100, 2)) {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -149,17 +150,25 @@ func (w *syncPair) finish() {
 	w.t.Fatalf("the sync does not end: %+v; lost: %v", w.stream.sender.State(), w.target.diverged)
 }
 
+// joinBulks concatenates strings, each with its length. For large collections it is much faster than quoting them.
+func joinBulks(all []string) string {
+	var w resp.Writer
+	for _, s := range all {
+		w.BulkString(s)
+	}
+	return string(w.B)
+}
+
 // bulks parses an array of bulk strings.
 func bulks(reply string) (all []string) {
 	_, reply, _ = strings.Cut(reply, "\r\n")
 	for reply != "" {
-		var n int
-		if _, err := fmt.Sscanf(reply, "$%d", &n); err != nil {
+		header, rest, _ := strings.Cut(reply, "\r\n")
+		n, err := strconv.Atoi(strings.TrimPrefix(header, "$"))
+		if err != nil {
 			panic(err)
 		}
-		_, reply, _ = strings.Cut(reply, "\r\n")
-		all = append(all, reply[:n])
-		reply = reply[n+2:]
+		all, reply = append(all, rest[:n]), rest[n+2:]
 	}
 	return all
 }
@@ -193,13 +202,13 @@ func (w *syncPair) contents(at *Replicator) map[string]string {
 			case "+set\r\n":
 				members := bulks(run("SMEMBERS", key))
 				slices.Sort(members)
-				text += fmt.Sprintf("%q", members)
+				text += joinBulks(members)
 			case "+zset\r\n":
 				text += run("ZRANGE", key, "0", "-1", "WITHSCORES")
 			case "+hash\r\n":
 				fields := slices.Collect(slices.Chunk(bulks(run("HGETALL", key)), 2))
 				slices.SortFunc(fields, slices.Compare)
-				text += fmt.Sprintf("%q", fields)
+				text += joinBulks(slices.Concat(fields...))
 				var times strings.Builder
 				for _, f := range fields {
 					times.WriteString(run("HPEXPIRETIME", key, "FIELDS", "1", f[0]))
@@ -218,6 +227,7 @@ func (w *syncPair) contents(at *Replicator) map[string]string {
 
 // A full sync finishes with identical data, whatever commands run meanwhile.
 func TestWritesDuringScan(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	t.Run("whole", func(t *testing.T) { testWritesDuringScan(t, 0) })
 	t.Run("in chunks", func(t *testing.T) { testWritesDuringScan(t, 100) })
 }
@@ -382,6 +392,7 @@ func TestFailedEffectForcesSync(t *testing.T) {
 
 // Large collections are sent in chunks, and the sync ends with identical data even if they keep changing.
 func TestLargeCollectionsInChunks(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const largeFrom = 64 << 10
 	w := syncPairFrom(t, nil, largeFrom)

@@ -14,6 +14,7 @@ import (
 
 // Borrowed and copied arguments give the same bytes in the stream.
 func TestZeroCopyEffects(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	testenv.Property(t, 100, func(t *rapid.T) {
 		var copied, zeroCopy effectBuffer
 		var id writeid.ID

@@ -261,6 +261,7 @@ func holdBound() time.Duration {
 
 // TestMaintenanceStepsAreShort checks that maintenance holds the latch only briefly, even for a large slot.
 func TestMaintenanceStepsAreShort(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	keys := 200_000
 	if raceEnabled {

@@ -95,6 +95,7 @@ func (f *flood) run(writes int, at func(i int) int64) {
 
 // TestConcurrentFlood checks that memory stays within 2% of the limit, and that the effects reproduce the keyspace.
 func TestConcurrentFlood(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	limit, writes := int64(2<<20), 800 // the writes total three times the limit
 	if testenv.Soak() {
 		limit, writes = 16<<20, 20_000
@@ -144,6 +145,7 @@ func TestConcurrentFloodRefused(t *testing.T) {
 
 // TestFairness checks that a key's chance of eviction does not depend on the size of its slot.
 func TestFairness(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	rounds, perRound := 400, 100
 	ks := newKeyspace(Options{Hash: goodHash, Random: testenv.Rand(t)})

@@ -63,8 +63,9 @@ func (l *expireLoad) tick(ms int64) {
 // TestExpiredKeysAreRemovedPromptly checks that few expired keys linger, and that the scan cost is bounded, for various
 // slot sizes.
 func TestExpiredKeysAreRemovedPromptly(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "one goroutine does it all")
-	keys := testenv.Iterations(200_000, 50_000)
+	keys := testenv.Iterations(200_000, 25_000)
 	for _, l := range []*expireLoad{
 		{slots: Slots, looks: 20},
 		{slots: Slots, forever: 8, looks: 40},

@@ -101,6 +101,7 @@ func TestMaximumExpiry(t *testing.T) {
 
 // TestExpireSliceBudget checks that a slice stops soon after its budget, and that the next one resumes.
 func TestExpireSliceBudget(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	ks := newKeyspace(Options{Hash: hash})
 	const n = 200_000

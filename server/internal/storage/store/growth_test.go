@@ -54,11 +54,13 @@ func planned(t *testing.T, usual, short, share uint64) plan {
 //
 //	RINGCACHE_KEYS=20000000 go test ./server/internal/storage/store -run 'TestGrowthLatency$' -v -timeout 30m
 func TestGrowthLatency(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	measureGrowth(t, planned(t, 1_000_000, 200_000, 1), anySlot)
 }
 
 // TestGrowthLatencyOneSlot is TestGrowthLatency with all keys in one slot, and a quarter of sizeVariable.
 func TestGrowthLatencyOneSlot(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	measureGrowth(t, planned(t, 1_000_000, 200_000, 4), sameSlot)
 }
 

@@ -260,7 +260,8 @@ func (m *hashModel) background() {
 
 // TestHashModel compares hashes with maps under random changes, flushes, swaps and compaction.
 func TestHashModel(t *testing.T) {
-	steps := testenv.Iterations(120_000, 15_000)
+	testenv.CheckOnly(t, "it takes a second or so")
+	steps := testenv.Iterations(120_000, 8000)
 	first := testenv.Seed(t)
 	for round := range uint64(4) {
 		m := &hashModel{

@@ -42,6 +42,7 @@ func numbered(i, size int) []byte {
 
 // TestListGroups: lists of very many chunks, cut at both ends and in the middle.
 func TestListGroups(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const n, size = 3000, 12
 	for _, limit := range []int{1, 3, 100} {

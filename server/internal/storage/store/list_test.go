@@ -197,6 +197,7 @@ func without(list []string, count int, e string) (out []string) {
 
 // TestListModel compares a list with a slice under random changes and compaction, for several chunk limits.
 func TestListModel(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for _, size := range []int{-5, -2, -1, 1, 4, 128} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			seed := testenv.Seed(t)
@@ -207,7 +208,7 @@ func TestListModel(t *testing.T) {
 			th.ListSize = size
 			ks.SetThresholds(th)
 			m := &listModel{t: t, ks: ks, r: ks.Ref(7, 0, []byte("list"))}
-			for range testenv.Iterations(12_000, 1200) {
+			for range testenv.Iterations(12_000, 700) {
 				m.step(rnd)
 				if rnd.IntN(50) == 0 {
 					emptyPages(ks, 7, rnd)

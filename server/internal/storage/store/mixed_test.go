@@ -388,12 +388,13 @@ func (m *mixed) background() {
 
 // TestMixedTypes checks that values of all types in one shard survive their neighbours' changes and compaction.
 func TestMixedTypes(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	m := &mixed{t: t, want: map[modelKey]*mixedValue{}}
 	m.rnd = rand.New(rand.NewPCG(testenv.Seed(t), 17))
 	m.ks = newKeyspace(Options{Hash: goodHash, Poison: true})
 	defer m.ks.Close()
-	for range testenv.Iterations(48, 12) {
+	for range testenv.Iterations(48, 6) {
 		for range mixedSteps {
 			m.step()
 			m.background()

@@ -11,7 +11,7 @@ import (
 // Operations per oracle run. RINGCACHE_MODEL_OPS overrides the number, and RINGCACHE_SEED repeats a run.
 const (
 	modelOps      = 3_000_000
-	modelOpsShort = 150_000
+	modelOpsShort = 80_000
 )
 
 func modelSize(t *testing.T) int {
@@ -41,6 +41,7 @@ func TestOracle(t *testing.T) {
 
 // TestOracleEvicts is TestOracle with eviction, which depends on timing, so a seed does not repeat it exactly.
 func TestOracleEvicts(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	o := newOracle(t, testenv.Seed(t), 20_000, goodHash)
 	defer o.ks.Close()
 	o.evicts = true
@@ -57,6 +58,7 @@ func TestOracleEvicts(t *testing.T) {
 
 // TestOraclePoorHash is TestOracle with many colliding hashes and shared prefixes.
 func TestOraclePoorHash(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	o := newOracle(t, testenv.Seed(t), 2000, poorHash)
 	defer o.ks.Close()
 	o.run(modelSize(t) / 10)

@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestFreedItemsPanic checks that using a stale Item panics, wherever its entry was in its page.
 func TestFreedItemsPanic(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	long := strings.Repeat("v", 60_000)
 	for name, change := range map[string]func(ks *Keyspace, r Ref, it Item){
 		"Delete":    func(ks *Keyspace, r Ref, it Item) { ks.Delete(r, it) },

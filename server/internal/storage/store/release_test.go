@@ -5,10 +5,13 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestFlushIsLazy checks that a flush hides a slot's keys in constant time, and frees their memory incrementally.
 func TestFlushIsLazy(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	sizes := []int{2_000, 200_000}

@@ -45,6 +45,7 @@ func chiSquareZ(counts map[string]int, members, draws int) float64 {
 
 // TestRandomMembersAreFair checks that draws are uniform, even from dictionaries that deletes have left lopsided.
 func TestRandomMembersAreFair(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	ks := newKeyspace(Options{Hash: goodHash, Random: rnd})
@@ -123,14 +124,12 @@ func TestRandomMembersAreFair(t *testing.T) {
 
 // TestPopIsFair: of a set in each form every member is popped equally often, whether few are popped or nearly all.
 func TestPopIsFair(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	seed := testenv.Seed(t)
 	ks := newKeyspace(Options{Hash: goodHash, Random: rand.New(rand.NewPCG(seed, 0))})
 	defer ks.Close()
 	const members = 40
-	rounds := 5000
-	if raceEnabled {
-		rounds = 500
-	}
+	rounds := testenv.Iterations(5000, 2000)
 	for _, form := range []Encoding{EncIntset, EncListpack, EncHashtable} {
 		for _, n := range []int{1, 3, 20, 38} {
 			counts := map[string]int{}
@@ -160,6 +159,7 @@ func TestPopIsFair(t *testing.T) {
 
 // TestSetScanGuarantee checks that a scan sees each stable member exactly once, despite resizing and compaction.
 func TestSetScanGuarantee(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	testenv.Property(t, 100, func(t *rapid.T) {
 		ks := newKeyspace(Options{Hash: hash, Poison: true})
 		defer ks.Close()
@@ -203,6 +203,7 @@ func TestSetScanGuarantee(t *testing.T) {
 
 // TestSetIsReleasedInSteps checks that deleting or discarding a huge set holds the latch only briefly per step.
 func TestSetIsReleasedInSteps(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	members := 1_000_000 // freeing these at once would take 30 times the step limit

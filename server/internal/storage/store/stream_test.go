@@ -236,6 +236,7 @@ func (m *streamModel) compare(s *Stream, w *modelStream) {
 
 // TestStreamModel compares streams with a model under random changes and compaction.
 func TestStreamModel(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	steps := testenv.Iterations(30_000, 6000)
 	for seed := range testenv.Seeds(t, 3) {
 		ks := newKeyspace(Options{Hash: goodHash, Poison: true})
@@ -293,6 +294,7 @@ func forceCompaction(ks *Keyspace) {
 
 // TestStreamRelease checks that a large stream with a large group is freed incrementally.
 func TestStreamRelease(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	const entries = 200_000
 	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()

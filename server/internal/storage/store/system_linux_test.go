@@ -1,7 +1,9 @@
 package store
 
 import (
+	"bytes"
 	"os"
+	"slices"
 	"time"
 	"unsafe"
 
@@ -22,9 +24,11 @@ func residentPages(m []byte) (n int, err error) {
 			uintptr(unsafe.Pointer(&vec[0]))); errno != 0 {
 			return 0, errno
 		}
-		for v := vec[:(len(piece)+own-1)/own]; len(v) > 0; {
-			page := v[:min(len(v), osPage/own)]
-			v = v[len(page):]
+		flags := vec[:(len(piece)+own-1)/own]
+		if bytes.Count(flags, []byte{0}) == len(flags) {
+			continue // most of a mapping is untouched
+		}
+		for page := range slices.Chunk(flags, osPage/own) {
 			some := byte(0)
 			for _, b := range page {
 				some |= b

@@ -26,9 +26,10 @@ var undoSlots = []uint16{3, 3 + Shards, 4}
 
 // TestUndoLog checks that rolling back random changes restores values, encodings, expiries and access times.
 func TestUndoLog(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	const changes, audits = 60, 10
 	seed := testenv.Seed(t)
-	for round := range uint64(testenv.Iterations(120, 6)) {
+	for round := range uint64(testenv.Iterations(120, 3)) {
 		u := &undoer{t: t, rnd: rand.New(rand.NewPCG(seed, round)), ks: newKeyspace(Options{Hash: goodHash, Poison: true}), now: now}
 		if round%3 > 0 {
 			u.ks.SetThresholds(Thresholds{

@@ -303,6 +303,7 @@ func (m *zsetModel) store(i int) {
 
 // TestZsetModel compares sorted sets with maps under random changes and compaction.
 func TestZsetModel(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
 	for _, tc := range []struct{ sets, names, entries, ops int }{
 		{3, 40, 128, 20_000}, {3, 400, 8, 20_000}, {2, 3000, 128, 40_000}, {3, 20, 0, 20_000},
 	} {

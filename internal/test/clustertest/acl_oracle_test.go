@@ -97,7 +97,6 @@ func (p *aclPair) lists(line string) (want, got []string) {
 // TestOracleACL compares users, verdicts and error texts with Redis 7.2, through each of three nodes.
 // docs/reference/acl.md lists the intended differences.
 func TestOracleACL(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	redis := testenv.TargetRedisServer(t)
 	c := Start(t, Options{})
@@ -118,7 +117,7 @@ func TestOracleACL(t *testing.T) {
 	dryRun := aclArgs("ACL DRYRUN u")
 	commands := slices.Sorted(maps.Keys(arities))
 	turn, denied := 0, 0
-	for round := 0; round < testenv.Iterations(1000, 60) && !t.Failed(); round++ {
+	for round := 0; round < testenv.Iterations(1000, 30) && !t.Failed(); round++ {
 		admin.same(round, aclArgs("ACL SETUSER u", gen.Rules(names)...))
 		for node := range c.Nodes {
 			admin.same(node, aclArgs("ACL GETUSER u"))

@@ -71,8 +71,6 @@ func anyOf(rnd *rand.Rand, choices string) string {
 
 // TestNewerAdminCommands compares a cluster, through each node, with a single Redis 8 or Valkey 9.
 func TestNewerAdminCommands(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	redis8, valkey := testenv.Redis8.Start(t), testenv.Valkey9.Start(t)
 	c := startConnected(t)
@@ -97,7 +95,7 @@ func maskProfile(reply string) string {
 
 func compareHotKeys(t *testing.T, twins []twinClient) {
 	rnd := testenv.Rand(t)
-	for range testenv.Iterations(20000, 800) {
+	for range testenv.Iterations(20000, 400) {
 		line := "HOTKEYS " + anyOf(rnd, "GET,GET,GET,get,STOP,STOP,RESET,GET x,nosuch,START,START METRICS,START COUNT 1")
 		switch rnd.IntN(4) {
 		case 0:
@@ -128,7 +126,7 @@ func compareCommandLog(t *testing.T, twins []twinClient) {
 			twin.same(t, line, nil)
 		}
 	}
-	for range testenv.Iterations(20000, 600) {
+	for range testenv.Iterations(20000, 300) {
 		line := "COMMANDLOG " + anyOf(rnd, "GET -1,GET 2,get 10,GET 0,GET -2,GET x,GET,LEN,LEN,RESET,nosuch") + " " + anyOf(rnd, "slow,large-request,LARGE-REPLY,x")
 		if rnd.IntN(2) == 0 {
 			words := strings.NewReplacer("key", fmt.Sprint("k", rnd.IntN(8)), "value", strings.Repeat("v", rnd.IntN(8000)))
@@ -178,7 +176,7 @@ func compareClientFilters(t *testing.T, c *connectedCluster, valkey string) {
 		}
 		return text
 	}
-	for range testenv.Iterations(100, 12) {
+	for range testenv.Iterations(100, 6) {
 		twins := c.twins(t, valkey)
 		var ourIDs, theirIDs []string
 		for _, twin := range twins {

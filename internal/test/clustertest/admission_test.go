@@ -8,8 +8,6 @@ import (
 
 // TestClientPortClosedUntilJoined: a node refuses clients while it cannot join, and accepts them once it has.
 func TestClientPortClosedUntilJoined(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	first := NewNode(t, "--cluster-secret", "the right one")
 	first.Start()

@@ -21,6 +21,9 @@ import (
 // adviceTimeout limits the wait for advice. Detecting growth or slow commands takes 20 seconds.
 const adviceTimeout = 3 * time.Minute
 
+// advicePoll is the polling interval. Each poll starts a process.
+const advicePoll = time.Second
+
 // viewAt runs cachectl with -o json, decodes the output into view, and returns the exit code.
 func viewAt(t *testing.T, n *Node, view any, args ...string) (code int) {
 	t.Helper()
@@ -39,7 +42,11 @@ func viewAt(t *testing.T, n *Node, view any, args ...string) (code int) {
 func awaitAdvice(t *testing.T, through *Node, kind string, about *Node) (a client.Advice) {
 	t.Helper()
 	began := time.Now()
+	tick, asked := time.Tick(advicePoll), 0
 	if !poll(adviceTimeout, func() bool {
+		if asked++; asked > 1 {
+			<-tick
+		}
 		a = client.Advice{}
 		viewAt(t, through, &a, "advise")
 		for _, one := range a.Advice {
@@ -107,7 +114,6 @@ func nodeOfKey(t *testing.T, c *Cluster, key string) *Node {
 
 func adviceCluster(t *testing.T, args ...string) *Cluster {
 	t.Helper()
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Args: args})
 	c.WaitBalanced()
@@ -115,7 +121,6 @@ func adviceCluster(t *testing.T, args ...string) *Cluster {
 }
 
 func TestAdviceMemoryGrows(t *testing.T) {
-	checkOnly(t)
 	c := adviceCluster(t, "--maxmemory", "256mb")
 	value := strings.Repeat("x", 1000)
 	sendEvenly(t, c.Nodes[0], 600, func(i int) []any { return []any{"SET", fmt.Sprint("key:", i), value} })

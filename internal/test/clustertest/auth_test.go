@@ -20,8 +20,6 @@ import (
 // A node that is reachable from other machines without a password serves, but warns in its log and in CLUSTER STATUS. A
 // password clears the warning, even at runtime. A cluster secret does not.
 func TestUnprotectedNodeWarns(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	n := NewNode(t, "--bind", "0.0.0.0", "--cluster-announce-ip", "127.0.0.1", "--cluster-secret", "s")
 	n.Start()
@@ -75,7 +73,6 @@ func busRequiresAuth(t *testing.T, n *Node) bool {
 
 // With --requirepass, the bus requires authentication from the start.
 func TestPasswordGuardsTheBus(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	n := NewNode(t, "--requirepass", "p")
 	n.Start()

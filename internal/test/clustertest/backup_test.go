@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -22,10 +23,9 @@ const backupKeys = 50_000
 // TestBackupUnderFaults takes one backup after the other, while clients transfer amounts, a node joins, slots move, and
 // a node is killed. Each backup must have the right sum, and every transfer that was acknowledged before it began.
 func TestBackupUnderFaults(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
+	parallel(t)
 	testenv.Tool(t, string(testenv.Redis7))
-	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
+	c := Start(t, Options{})
 	entry, fill := c.Nodes[0], filler{backupKeys}
 	fill.fill(t, entry)
 	var accounts []string
@@ -38,11 +38,14 @@ func TestBackupUnderFaults(t *testing.T) {
 	defer running.Wait()
 	defer stop()
 	var transfers, finished atomic.Int64
-	seed := testenv.Seed(t)
+	seed, pace := testenv.Seed(t), 10*time.Millisecond
+	if measured() {
+		pace = time.Microsecond
+	}
 	for i, way := range transferMethods {
 		cl, rng := c.Nodes[i%2].Client(), rand.New(rand.NewPCG(seed, uint64(i)))
 		running.Go(func() {
-			for ctx.Err() == nil {
+			for tick := time.Tick(pace); ctx.Err() == nil; <-tick {
 				if way.do(ctx, cl, "any", accounts[rng.IntN(bankAccounts)], accounts[rng.IntN(bankAccounts)], 1+rng.Int64N(100)) == nil {
 					transfers.Add(1)
 				}
@@ -113,7 +116,7 @@ func TestBackupUnderFaults(t *testing.T) {
 		})
 		last = b.path
 	}
-	for _, nodes := range []int{1, 5} {
+	for _, nodes := range []int{5, 1}[:testenv.Iterations(2, 1)] {
 		t.Run("restore to "+strconv.Itoa(nodes), func(t *testing.T) {
 			target := Start(t, Options{Nodes: nodes}).Nodes[0]
 			if out, err := cachectl(t, target, "restore", "--verify", last); err != nil {
@@ -129,8 +132,6 @@ func TestBackupUnderFaults(t *testing.T) {
 
 // TestBackupRights uses TLS and standalone mode, with the rules that docs/howto/backup.md lists.
 func TestBackupRights(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	certs := testenv.NewCerts(t, "127.0.0.1")
 	n := Start(t, Options{Nodes: 2, TLS: certs, Args: []string{"--client-mode", "standalone"}}).Nodes[0]

@@ -11,8 +11,6 @@ import (
 // Workers block on queues whose primary is then killed, and disconnect. Their commands must not consume later jobs,
 // whether or not they had reached that primary.
 func TestJobsOutliveTheirWorkers(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	const jobs, timeout = 40, time.Minute
 	c := Start(t, Options{})

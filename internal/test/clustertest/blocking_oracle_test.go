@@ -16,8 +16,6 @@ const waitClients = 12
 // TestBlockingOracle compares blocking commands with redis-server: which client wakes, when, and with what reply. It
 // sends one command at a time, so that both see the same order.
 func TestBlockingOracle(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	compareBlocking(t, func(seed uint64) (blockingGenerator, []string) {
 		return oracle.NewBlockingGen(seed, "{a}", "{b}", "{c}", "{d}"), nil
@@ -26,8 +24,6 @@ func TestBlockingOracle(t *testing.T) {
 
 // The same comparison, for commands that block on keys of several nodes.
 func TestCrossSlotBlockingOracle(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	compareBlocking(t, func(seed uint64) (blockingGenerator, []string) {
 		gen := oracle.NewCrossSlotGen(seed, "{a}", "{b}", "{c}", "{d}")
@@ -72,7 +68,7 @@ func compareBlocking(t *testing.T, commands func(seed uint64) (blockingGenerator
 				must(t, w.watches[0], strings.Fields(line)...)
 				must(t, model, strings.Fields(line)...)
 			}
-			steps := testenv.Iterations(10_000, 1000)
+			steps := testenv.Iterations(10_000, 500)
 			for range steps {
 				w.step()
 			}
@@ -159,7 +155,7 @@ func (w *blockingComparison) awaitBlocked(i int, args [][]byte) {
 	}
 	waiting := []byte("id=" + w.ids[i] + " ")
 	Eventually(w.t, readyTimeout, fmt.Sprintf("client %d to wait after\n  %s", i, strings.Join(w.before, "\n  ")), func() bool {
-		list, err := watch.Do([]byte("CLIENT"), []byte("LIST"))
+		list, err := watch.Do([]byte("CLIENT"), []byte("LIST"), []byte("ID"), []byte(w.ids[i]))
 		if err != nil {
 			w.t.Fatal(err)
 		}

@@ -19,9 +19,12 @@ var built struct {
 }
 
 // Binary returns the path of cached. It builds cached and cachectl once per test binary, with the race detector if the
-// test uses it. [Main] removes them.
+// test uses it. [Main] removes them. Below the check tier it skips a test, but not a benchmark.
 func Binary(t testing.TB) string {
 	t.Helper()
+	if _, isTest := t.(*testing.T); isTest {
+		testenv.CheckOnly(t, "it builds and runs real processes")
+	}
 	built.Lock()
 	defer built.Unlock()
 	if built.failed != "" {

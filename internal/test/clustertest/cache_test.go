@@ -90,6 +90,14 @@ func (u *cacheUsers) repeat(key string, pace time.Duration, read func(context.Co
 	})
 }
 
+// cacheReadPace returns the think time of a reader, which is shorter than that of any writer.
+func cacheReadPace() time.Duration {
+	if measured() {
+		return 5 * time.Millisecond
+	}
+	return 15 * time.Millisecond
+}
+
 func (u *cacheUsers) useSet(key string) {
 	truth := new(atomic.Int64)
 	u.truth[key] = truth
@@ -101,7 +109,7 @@ func (u *cacheUsers) useSet(key string) {
 		value, err := u.writer.Get(ctx, key)
 		return value, n, err
 	})
-	u.repeat(key, 5*time.Millisecond, func(ctx context.Context) (string, int64, error) {
+	u.repeat(key, cacheReadPace(), func(ctx context.Context) (string, int64, error) {
 		value, err := u.reader.Get(ctx, key)
 		return value, 0, err
 	})
@@ -120,7 +128,7 @@ func (u *cacheUsers) useFetch(key string) {
 		value, err := u.writer.Fetch(ctx, key, time.Hour, load)
 		return value, n, err
 	})
-	u.repeat(key, 5*time.Millisecond, func(ctx context.Context) (string, int64, error) {
+	u.repeat(key, cacheReadPace(), func(ctx context.Context) (string, int64, error) {
 		value, err := u.reader.Fetch(ctx, key, time.Hour, load)
 		return value, 0, err
 	})
@@ -158,16 +166,12 @@ func (u *cacheUsers) end() {
 
 // The node that the caches use is killed, paused or shut down. `make soak` applies each fault to each node.
 func TestCacheOutlivesNodes(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	outliveNodes(t, Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}}), client.CacheOptions{}, testenv.Iterations(9, 3))
 }
 
 // The same holds over TLS, for the user of docs/security.md, who logs in by certificate.
 func TestCacheOutlivesTLSNodes(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	certs := testenv.NewCerts(t)
 	c := Start(t, Options{TLS: certs, Args: []string{"--node-timeout", FailoverTimeout, "--tls-cluster", "yes", "--tls-auth-clients-user", "CN"}})
@@ -207,7 +211,6 @@ func outliveNodes(t *testing.T, c *Cluster, o client.CacheOptions, rounds int) {
 
 // The scripts of a cache work on real nodes, also with long values, in another database, and when memory is full.
 func TestCacheOnFullNodes(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	c, ctx := Start(t, Options{Args: []string{"--maxmemory", "64mb", "--maxmemory-policy", "noeviction"}}), t.Context()
 	cache := openCache(t, client.CacheOptions{DB: 5, Timeout: replyTimeout}, c.Nodes[0].Addr())
@@ -301,12 +304,10 @@ func (f *fetcher) expect(t *testing.T, line string) {
 }
 
 func TestFetchLoadsOnce(t *testing.T) {
-	checkOnly(t)
 	if addr := os.Getenv(fetcherVariable); addr != "" {
 		runFetcher(t, addr)
 		return
 	}
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{})
 	ctx, look := t.Context(), c.Nodes[0].Client()

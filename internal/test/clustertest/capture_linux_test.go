@@ -102,8 +102,6 @@ func shows(traffic []byte, text string) bool {
 // With tls-cluster yes and port 0, the network shows no key, value or password. The run without TLS proves that the
 // capture would find each of them.
 func TestTrafficIsEncrypted(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	for _, mode := range []string{"no", "yes"} {
 		t.Run("tls-cluster="+mode, func(t *testing.T) {

@@ -19,8 +19,6 @@ import (
 // TestLibrariesCache checks client-side caching in rueidis, go-redis and, if installed, redis-py. Each must get local
 // hits and see changes, also after a key's primary is killed.
 func TestLibrariesCache(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	ctx := context.Background()
 	c := Start(t, Options{Nodes: 3, Args: []string{"--node-timeout", FailoverTimeout}})

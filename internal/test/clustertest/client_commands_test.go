@@ -24,8 +24,6 @@ func startBlocked(t *testing.T, n *Node, watch *redis.Client, args ...any) (id i
 }
 
 func TestClientsOfCluster(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	c := startConnected(t)
 	ctx := t.Context()
@@ -34,7 +32,9 @@ func TestClientsOfCluster(t *testing.T) {
 		const crowd = 300 // with these long names, the list needs several RPC pages
 		long := strings.Repeat("<", 4000)
 		for range crowd {
-			mustDo(t, c.Nodes[1].Client(oneConn(long), func(o *redis.Options) { o.ReadBufferSize, o.WriteBufferSize = 512, 512 }), "ping")
+			cl := c.Nodes[1].Client(oneConn(long), func(o *redis.Options) { o.ReadBufferSize, o.WriteBufferSize = 512, 512 })
+			defer cl.Close() // or every later CLIENT LIST would take megabytes
+			mustDo(t, cl, "ping")
 		}
 		ids := map[int64]bool{}
 		for _, cl := range c.via {
@@ -175,8 +175,6 @@ func TestClientsOfCluster(t *testing.T) {
 
 // A node that was down misses CLIENT PAUSE and UNPAUSE, so it must fetch the state when it returns.
 func TestPauseReachesNodeThatWasDown(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	c := startConnected(t, "--node-timeout", FailoverTimeout)
 	without := func(args ...any) {

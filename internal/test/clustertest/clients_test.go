@@ -16,10 +16,29 @@ import (
 // clientKeys is how many keys the tests with client libraries write: enough to reach every node many times.
 const clientKeys = 500
 
-func TestGoRedisPlain(t *testing.T) {
-	skipUnderRace(t)
+// TestClients runs the Go client libraries and Redis's tools against one cluster, which is empty for each of them.
+func TestClients(t *testing.T) {
 	parallel(t)
 	c := Start(t, Options{})
+	for _, step := range []struct {
+		name string
+		run  func(*testing.T, *Cluster)
+	}{
+		{"key listing", checkKeyListing},
+		{"go-redis", checkGoRedisPlain},
+		{"go-redis cluster", checkGoRedisCluster},
+		{"rueidis", checkRueidis},
+		{"redis-cli", checkRedisCLI},
+		{"redis-benchmark", checkRedisBenchmark},
+	} {
+		t.Run(step.name, func(t *testing.T) {
+			mustDo(t, c.Nodes[0].Client(), "flushall")
+			step.run(t, c)
+		})
+	}
+}
+
+func checkGoRedisPlain(t *testing.T, c *Cluster) {
 	ctx := context.Background()
 	for proto := 2; proto <= 3; proto++ {
 		for i, n := range c.Nodes {
@@ -42,10 +61,7 @@ func TestGoRedisPlain(t *testing.T) {
 	}
 }
 
-func TestGoRedisCluster(t *testing.T) {
-	skipUnderRace(t)
-	parallel(t)
-	c := Start(t, Options{})
+func checkGoRedisCluster(t *testing.T, c *Cluster) {
 	ctx := context.Background()
 	cc := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{c.Nodes[1].Addr()}, ReadTimeout: replyTimeout})
 	defer cc.Close()
@@ -126,10 +142,7 @@ func exerciseGoRedis(ctx context.Context, t *testing.T, c redis.UniversalClient,
 	}
 }
 
-func TestRueidis(t *testing.T) {
-	skipUnderRace(t)
-	parallel(t)
-	c := Start(t, Options{})
+func checkRueidis(t *testing.T, c *Cluster) {
 	ctx := context.Background()
 	for name, opt := range map[string]rueidis.ClientOption{
 		"plain":   {InitAddress: []string{c.Nodes[2].Addr()}, ForceSingleClient: true},
@@ -166,7 +179,6 @@ func TestRueidis(t *testing.T) {
 }
 
 func TestUnixSocket(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	path := t.TempDir() + "/s"
 	n := NewNode(t, "--unixsocket", path)

@@ -104,7 +104,6 @@ func setClock(t *testing.T, n *Node, ahead time.Duration) {
 
 // A wrong wall clock must not lose data: leases use monotonic clocks, and only the primary's clock expires keys.
 func TestFaultClock(t *testing.T) {
-	skipUnderRace(t)
 	longRunOnly(t, "it compiles everything anew")
 	program := settableClocks(t)
 	f := newHarness(t, 1)

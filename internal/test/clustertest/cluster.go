@@ -34,6 +34,7 @@ const (
 	slowestPoll  = 100 * time.Millisecond // maximum polling interval
 	hold         = "30s"                  // value of --hold; outlasts stalls of the test machine
 	maxLogBytes  = 256 << 10              // bytes of a node's log kept for a failing test
+	statusBuffer = 2 << 10                // bytes per buffer of a client that lives for one poll
 )
 
 // Node timeouts. All nodes of a cluster need the same.
@@ -315,7 +316,10 @@ type NodeStatus struct {
 
 // Status asks the node for its view of the cluster.
 func (n *Node) Status(ctx context.Context) (*Status, error) {
-	c := redis.NewClient(&redis.Options{Addr: n.Addr(), TLSConfig: n.TLSConfig(), MaxRetries: -1, DialTimeout: 5 * time.Second, ReadTimeout: 5 * time.Second, Password: n.password()})
+	c := redis.NewClient(&redis.Options{
+		Addr: n.Addr(), TLSConfig: n.TLSConfig(), MaxRetries: -1, DialTimeout: 5 * time.Second, ReadTimeout: 5 * time.Second,
+		Password: n.password(), Protocol: 2, DisableIdentity: true, ReadBufferSize: statusBuffer, WriteBufferSize: statusBuffer,
+	})
 	defer c.Close()
 	text, err := c.Do(ctx, "CLUSTER", "STATUS").Text()
 	if err != nil {
@@ -420,7 +424,7 @@ func Eventually(t testing.TB, timeout time.Duration, what string, ok func() bool
 
 // poll retries ok with backoff, because most conditions cost the nodes CPU time.
 func poll(timeout time.Duration, ok func() bool) bool {
-	for began := time.Now(); !ok(); time.Sleep(min(time.Since(began)/4, slowestPoll)) {
+	for began := time.Now(); !ok(); time.Sleep(min(time.Since(began)/2, slowestPoll)) {
 		if time.Since(began) > timeout {
 			return false
 		}

@@ -91,7 +91,6 @@ const maxDelay = 5 * time.Millisecond
 // Deleting, overwriting, expiring or flushing a large collection must not delay other clients, even in the same slot.
 // An idle period serves as the baseline.
 func TestFreeingLargeCollections(t *testing.T) {
-	skipUnderRace(t)
 	longRunOnly(t, "it measures delays")
 	n, c := startSingle(t)
 	ctx := context.Background()

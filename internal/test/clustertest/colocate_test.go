@@ -14,9 +14,7 @@ import (
 
 // Keys that transactions use together move to one primary within seconds.
 func TestAutoColocate(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	c := Start(t, Options{})
 	ctx, cl := context.Background(), c.Nodes[0].Client()
 	keys := []string{keyOnPrimary(t, c, c.Nodes[0]), keyOnPrimary(t, c, c.Nodes[1]), "queue:id", "queue:events", "queue:meta"}

@@ -8,8 +8,6 @@ import (
 
 // A process started on a copy of a running node's directory exits with a clear error, and leaves the node unharmed.
 func TestCopiedDirectory(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Nodes: 1})
 	n := c.Nodes[0]

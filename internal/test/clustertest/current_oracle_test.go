@@ -29,7 +29,6 @@ var currentSuites = []currentSuite{
 // TestOracleCurrent compares random commands with Redis 8 and Valkey 9, through each of three nodes and in both
 // protocols: alone, in transactions and in scripts. It compares replies, keyspace events, and every replica.
 func TestOracleCurrent(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	events := []string{"--notify-keyspace-events", "KEAmn"}
 	c := Start(t, Options{Args: append([]string{"--replicas", "2", "--auto-colocate", "no"}, events...)})
@@ -47,7 +46,7 @@ func TestOracleCurrent(t *testing.T) {
 							gotEvents:  listenForEvents(t, c.Nodes[(i+1)%len(c.Nodes)].Addr(), "__key*"),
 						}
 						gen := oracle.NewGen(seed, oracle.Options{Families: []oracle.Family{suite.family}, CrossSlot: true})
-						x.runMixed(gen, testenv.Iterations(2000, 100))
+						x.runMixed(gen, testenv.Iterations(2000, 50))
 						for _, replica := range c.Nodes {
 							x.got = connect(t, replica.Addr(), proto)
 							x.compareLocalState(gen.Keys(), suite.state)

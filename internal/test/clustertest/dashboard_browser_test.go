@@ -17,7 +17,7 @@ import (
 )
 
 // browserPoll is the polling interval. Each poll costs the browser a few milliseconds.
-const browserPoll = 100 * time.Millisecond
+const browserPoll = 200 * time.Millisecond
 
 // WebDriver key codes.
 const (

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,8 +29,6 @@ type dashboardTest struct {
 
 // TestDashboard drives the dashboard in a browser. The subtests share both, and must leave them usable.
 func TestDashboard(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	w := dashboardTest{browser: startBrowser(t), c: &Cluster{t: t, args: []string{"--cluster-secret", "a secret of this test's nodes"}}}
 	for range 3 {
@@ -221,9 +220,13 @@ func (w dashboardTest) checkLayouts(name string, tabs ...string) {
 		w.section(tab)
 		w.until(`!text("main").includes("Loading")`)
 		w.must(`!/NaN|undefined|Infinity/.test(text("body"))`)
-		for _, width := range []int{390, 1440} {
+		for i, width := range []int{390, 1440} {
 			w.devtools("Emulation.setDeviceMetricsOverride", object{"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": width < 1000})
-			for _, scheme := range []string{"dark", "light"} {
+			schemes := []string{"dark", "light"}
+			if !testenv.Soak() && os.Getenv("RINGCACHE_SCREENSHOTS") == "" {
+				schemes = schemes[i : i+1] // a theme changes only colors
+			}
+			for _, scheme := range schemes {
 				w.devtools("Emulation.setEmulatedMedia", object{"features": []object{{"name": "prefers-color-scheme", "value": scheme}}})
 				w.until(`(`+isDark+`) === args[0] && innerWidth === args[1]`, scheme == "dark", width)
 				w.screenshot(fmt.Sprintf("%s-%s-%d-%s", name, strings.ToLower(tab), width, scheme))

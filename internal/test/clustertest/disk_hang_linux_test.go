@@ -20,7 +20,6 @@ var hang = fault{
 
 // Healthy nodes keep serving while other nodes' disks hang or their processes are killed.
 func TestFaultHangingDisk(t *testing.T) {
-	skipUnderRace(t)
 	longRunOnly(t, "it needs disks of its own")
 	seed := testenv.Seed(t)
 	workloads, opt := chooseWorkloads(seed)

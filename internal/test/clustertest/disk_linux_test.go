@@ -19,9 +19,7 @@ const diskBytes = "8m"
 // One node's disk is full while a join needs Raft commits. That node may exit, but must log the cause and must not
 // block the others, even as leader. It recovers once space is freed.
 func TestFaultFullDisk(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	if os.Geteuid() != 0 {
 		testenv.SkipUnprivileged(t, "root, to mount a small disk")
 	}

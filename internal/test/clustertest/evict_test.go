@@ -13,8 +13,6 @@ import (
 
 // CONFIG SET of the memory settings takes effect immediately.
 func TestMaxMemorySettings(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	const limit = 1 << 20
 	n, c := startSingle(t, "--maxmemory", strconv.Itoa(limit), "--maxmemory-policy", "volatile-ttl")

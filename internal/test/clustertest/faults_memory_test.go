@@ -29,8 +29,6 @@ var (
 
 // TestFaultFullMemory injects handoffs, crashes and restarts while all nodes are evicting.
 func TestFaultFullMemory(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	seed := testenv.Seed(t)
 	f := startHarnessWith(t, Options{Args: []string{"--maxmemory", fullMemory, "--maxmemory-policy", fullPolicy}}, false, seed)

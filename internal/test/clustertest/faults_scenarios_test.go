@@ -50,7 +50,6 @@ const briefFault = 3 * time.Second
 // TestFaults injects each kind of fault once, alternating between the leader and a follower.
 func TestFaults(t *testing.T) {
 	parallel(t)
-	testenv.SkipUnderRace(t, "TestFaultSchedule runs there")
 	faults := []*fault{&kill, &restart, &stop}
 	partitions := canPartition(t)
 	if partitions {

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -103,6 +104,7 @@ type faultHarness struct {
 	next        *incident           // set by prepare
 	allowOOM    bool                // OOM errors are expected
 	busy        bool                // disables the pause limits
+	throttled   atomic.Bool         // see throttle
 	incidents   []*incident         // during the current load
 	past        []*incident         // during earlier loads
 	finalValues []map[string]string // final values of each earlier load
@@ -170,8 +172,9 @@ func (f *faultHarness) others(n *Node) []*Node {
 func (f *faultHarness) startLoad() {
 	f.t.Helper()
 	f.loads++
+	clients, keys := loadSize()
 	f.load = StartLoad(f.t, LoadOptions{
-		Clients: faultClients + faultClients/perVictim, Prefix: fmt.Sprintf("load%d", f.loads), Seed: f.seed + uint64(f.loads), Via: f.c.Nodes,
+		Clients: clients, Keys: keys, Prefix: fmt.Sprintf("load%d", f.loads), Seed: f.seed + uint64(f.loads), Via: f.c.Nodes,
 		Pace: loadPace(),
 	})
 	for _, d := range f.workloads {
@@ -185,6 +188,15 @@ func loadPace() time.Duration {
 		return 10 * time.Millisecond
 	}
 	return 30 * time.Millisecond
+}
+
+// loadSize returns the number of clients, and of keys per kind. The light load has fewer keys too, so that clients meet
+// on a key as often.
+func loadSize() (clients, keys int) {
+	if measured() {
+		return faultClients + faultClients/perVictim, 100
+	}
+	return 2 * (perVictim + 1), 50
 }
 
 // victim returns the leader, or the follower with the most primary slots.

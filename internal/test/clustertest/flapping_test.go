@@ -15,8 +15,6 @@ import (
 // A flapping node does not get its slots back immediately, and the leader logs that. No key is lost, and a restart ends
 // the probation.
 func TestFlappingNode(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	ctx := context.Background()

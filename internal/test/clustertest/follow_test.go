@@ -109,7 +109,7 @@ func followedLibrary(name string, result int) string {
 
 // The node that cachectl is connected to dies, which is the harder case: it is a primary and a replica too.
 func TestFollowRedisCluster(t *testing.T) {
-	testenv.CheckOnly(t, "it runs two clusters, and waits for a failover")
+	parallel(t)
 	source := startFollowedCluster(t, testenv.Redis8)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	c.WaitBalanced()
@@ -164,7 +164,7 @@ func TestFollowRedisCluster(t *testing.T) {
 }
 
 func TestFollow(t *testing.T) {
-	testenv.CheckOnly(t, "it runs many imports")
+	parallel(t)
 	c := Start(t, Options{})
 	c.WaitBalanced()
 	node, rounds := c.Nodes[0], testenv.Iterations(25, 1)

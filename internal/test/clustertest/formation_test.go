@@ -13,8 +13,6 @@ import (
 
 // TestEqualArgumentsFormOneCluster starts five nodes in random order, some together and some one by one.
 func TestEqualArgumentsFormOneCluster(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	rng := testenv.Rand(t)
 	for round := range testenv.Iterations(20, 2) {
@@ -47,8 +45,6 @@ func TestEqualArgumentsFormOneCluster(t *testing.T) {
 // TestFirstNodeWithoutDirectory restarts the node that has no --join with an empty directory. It normally joins. On a
 // machine so busy that the invitation is late, it must exit.
 func TestFirstNodeWithoutDirectory(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout, "--requirepass", "secret"}})
 	c.WaitBalanced()

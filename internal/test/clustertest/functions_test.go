@@ -41,7 +41,6 @@ func checkFunctions(t *testing.T, nodes []*Node, want map[string]string) {
 
 // TestFunctionsAreDurable loads libraries concurrently, and finds them on a new node and after all nodes have crashed.
 func TestFunctionsAreDurable(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
 	c := &Cluster{t: t}
 	add := func(args ...string) *Node {

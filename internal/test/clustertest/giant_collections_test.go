@@ -34,7 +34,6 @@ type giantCluster struct {
 
 func startGiantCluster(t *testing.T, kind string) *giantCluster {
 	t.Helper()
-	skipUnderRace(t)
 	if kind != "set" && kind != "list" {
 		testenv.SoakOnly(t, "sets and lists take the same code paths")
 	}
@@ -101,7 +100,7 @@ func (g *giantCluster) withBackgroundWrites(what string, nodes []*Node, fn func(
 	for k, n := range append(slices.Clone(nodes), nodes[0]) {
 		c := n.Client()
 		wg.Go(func() {
-			tick := time.NewTicker(2 * time.Millisecond)
+			tick := time.NewTicker(loadPace() / 5)
 			defer tick.Stop()
 			for i := 0; !over.Load(); i++ {
 				key := strconv.Itoa(i % 50_000)
@@ -177,8 +176,7 @@ var sizeCommands = map[string]string{"set": "SCARD", "hash": "HLEN", "zset": "ZC
 // Building a very large collection, locally or across nodes, must not cost any node its lease, slots or in-sync status.
 // Other clients keep running, and the collection survives an immediate failover.
 func TestGiantCollections(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
+	parallel(t)
 	for _, kind := range collectionKinds[:4] {
 		t.Run(kind.name, func(t *testing.T) {
 			g, ctx := startGiantCluster(t, kind.name), context.Background()
@@ -269,8 +267,7 @@ func (g *giantCluster) awaitReplica(key string) {
 
 // A restarted node syncs a very large collection while clients change it. No other node loses a lease or a stream.
 func TestGiantCollectionsAreSynced(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
+	parallel(t)
 	removes := map[string]string{"set": "SREM", "hash": "HDEL", "zset": "ZREM"}
 	for _, kind := range collectionKinds[:4] {
 		t.Run(kind.name, func(t *testing.T) {

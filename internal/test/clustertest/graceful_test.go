@@ -48,9 +48,7 @@ func (d *deliveries) check(n int64) (missing, repeated int) {
 // TestGracefulRestartsLoseNothing restarts two of three nodes in turn. A producer, stream readers and subscribers use
 // the node that stays; blocking workers use all nodes. Every acknowledged job, entry, message and event arrives once.
 func TestGracefulRestartsLoseNothing(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	c := Start(t, Options{Args: []string{"--notify-keyspace-events", "E$", "--auto-colocate", "no"}})
 	c.WaitHealthy()
 	stays := c.Nodes[0].Client()

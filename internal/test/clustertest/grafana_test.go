@@ -12,8 +12,6 @@ import (
 
 // promtool evaluates the queries of Grafana's health panels on the metrics of clusters with and without a quorum.
 func TestGrafanaHealthPanels(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	type object = map[string]any
 	type node struct{ scraped, serving, up, down, unknown int }

@@ -12,7 +12,7 @@ import (
 
 // Imports each server's RDB file with random data of every type and encoding. Replicas must have all of it too.
 func TestImportFormats(t *testing.T) {
-	testenv.CheckOnly(t, "starts three clusters")
+	parallel(t)
 	for _, server := range []testenv.Server{testenv.Redis7, testenv.Redis8, testenv.Valkey9} {
 		t.Run(string(server), func(t *testing.T) {
 			parallel(t) // most of the time is spent waiting for elections

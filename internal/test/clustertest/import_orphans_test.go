@@ -8,7 +8,7 @@ import (
 
 // A slot migration that was abandoned leaves keys on a primary that does not serve their slot.
 func TestImportSkipsOrphanedKeys(t *testing.T) {
-	testenv.CheckOnly(t, "it runs a Redis Cluster")
+	parallel(t)
 	const slotOfB = "3300"
 	source, node := startFollowedCluster(t, testenv.Redis7, "--enable-debug-command", "local"), Start(t, Options{Nodes: 1}).Nodes[0]
 	owner, other, target := source[0], source[1], dialFollowed(t, node.Addr())

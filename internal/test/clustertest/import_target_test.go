@@ -17,7 +17,7 @@ func TestImportFailsIfTargetRestartsFromJournal(t *testing.T) {
 }
 
 func importAcrossKill(t *testing.T, wantError string, flags ...string) {
-	testenv.CheckOnly(t, "it kills a node")
+	parallel(t)
 	const key, end = "\xfc\x00\x00\x00\x00\x00\x04\x00\x00" + "\x00\x01k\x01v", "\xff" // with a TTL
 	node, path := Start(t, Options{Nodes: 1, Args: flags}).Nodes[0], filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
@@ -39,7 +39,7 @@ func importAcrossKill(t *testing.T, wantError string, flags ...string) {
 }
 
 func TestCutOverFailsIfSlotsAreLost(t *testing.T) {
-	testenv.CheckOnly(t, "it kills a node")
+	parallel(t)
 	source, c := startFollowed(t, testenv.Redis7, "--repl-diskless-sync", "no"), Start(t, Options{Args: []string{"--replicas", "0"}})
 	c.WaitBalanced()
 	f := startFollower(t, c.Nodes[0], source.url(), "--follow")
@@ -57,7 +57,7 @@ func TestCutOverFailsIfSlotsAreLost(t *testing.T) {
 }
 
 func TestImportWhereOnlyAnotherNodeEvicts(t *testing.T) {
-	testenv.CheckOnly(t, "it runs real processes")
+	parallel(t)
 	source, c := startFollowed(t, testenv.Redis7), Start(t, Options{Nodes: 1, Args: []string{"--replicas", "0"}})
 	evicting := c.Add("--maxmemory-policy", "allkeys-lru")
 	c.WaitBalanced()

@@ -12,8 +12,6 @@ import (
 
 // A node that cannot join exits, and says what to do.
 func TestJoinErrorsSayWhatToDo(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	fails := func(n *Node, want string, args ...string) {
 		t.Helper()

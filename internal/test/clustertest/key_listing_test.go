@@ -28,18 +28,17 @@ type keyListing struct {
 	lists [][]string
 }
 
-// startWithKeys starts three nodes and writes listedKeys keys, each with its name as its value.
-func startWithKeys(t *testing.T) (c *Cluster, keys []string) {
+// writeListedKeys writes listedKeys keys, each with its name as its value.
+func writeListedKeys(t *testing.T, c *Cluster) (keys []string) {
 	t.Helper()
-	c = Start(t, Options{})
 	c.WaitBalanced()
+	mset := []any{"mset"}
 	for i := range listedKeys {
-		keys = append(keys, fmt.Sprintf("once:%03d", i))
-		if err := c.Nodes[i%3].Client().Set(context.Background(), keys[i], keys[i], 0).Err(); err != nil {
-			t.Fatal(err)
-		}
+		key := fmt.Sprintf("once:%03d", i)
+		keys, mset = append(keys, key), append(mset, key, key)
 	}
-	return c, keys
+	mustDo(t, c.Nodes[0].Client(), mset...)
+	return keys
 }
 
 // findsOnce retries until a client finds every key exactly once. A slot that moves during an attempt, as may happen on
@@ -63,11 +62,8 @@ func findsOnce(t *testing.T, who string, want []string, ask func() (keyListing, 
 }
 
 // Cluster-aware clients find every key once by asking each primary. Other clients find all keys through any node.
-func TestKeyListingHasNoDuplicates(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
-	parallel(t)
-	c, want := startWithKeys(t)
+func checkKeyListing(t *testing.T, c *Cluster) {
+	want := writeListedKeys(t, c)
 	ctx := context.Background()
 	finds := func(who string, ask func() (keyListing, error)) {
 		t.Helper()
@@ -155,17 +151,18 @@ func keysAt(ctx context.Context, cl *redis.Client) (keyListing, error) {
 	return keyListing{size, [][]string{listed, walked}}, errors.Join(err, lerr, it.Err())
 }
 
-// TestClientLibraries is TestKeyListingHasNoDuplicates for libraries in other languages, which also read every key.
+// TestClientLibraries is checkKeyListing for libraries in other languages, which also read every key.
 func TestClientLibraries(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
 	dir := testenv.Clients(t)
-	c, want := startWithKeys(t)
-	for _, library := range []string{"ioredis", "node-redis", "redis-py", "phpredis"} {
+	c := Start(t, Options{})
+	want := writeListedKeys(t, c)
+	for first, library := range []string{"ioredis", "node-redis", "redis-py", "phpredis"} {
 		for _, mode := range []string{"cluster", "plain"} {
-			for i, n := range c.Nodes {
+			for turn := range testenv.Iterations(len(c.Nodes), 1) {
+				i := (first + turn) % len(c.Nodes)
 				findsOnce(t, fmt.Sprintf("%s (%s) by node %d", library, mode, i), want, func() (keyListing, error) {
-					return runLibrary(filepath.Join(dir, library), mode, n)
+					return runLibrary(filepath.Join(dir, library), mode, c.Nodes[i])
 				})
 				if t.Failed() {
 					return

@@ -13,8 +13,6 @@ import (
 
 // Commands on the whole keyspace, both reads and writes, see every key exactly once during a rebalance or failover.
 func TestKeyspaceCommandsWhileSlotsMove(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	const keys = 3000
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})

@@ -19,7 +19,6 @@ import (
 )
 
 func TestLoneNode(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	n := NewNode(t)
 	n.Start()
@@ -37,8 +36,6 @@ func TestLoneNode(t *testing.T) {
 
 // A node keeps its ID across a restart on another address, and across a restart of the whole cluster.
 func TestRestart(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
@@ -97,8 +94,6 @@ func writeThroughAll(ctx context.Context, t *testing.T, c *Cluster, prefix strin
 
 // A node without a quorum rejects all keys with CLUSTERDOWN.
 func TestMinority(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	ctx := context.Background()
@@ -152,7 +147,6 @@ func stateOf(st *Status, n *Node) string {
 // A node hangs with requests in flight, and later dies. Replicas must answer those requests, no acknowledged write may
 // be lost, and the node must resync when it returns.
 func TestReplicaTakesOver(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	ctx := context.Background()
@@ -209,8 +203,6 @@ func TestReplicaTakesOver(t *testing.T) {
 
 // A node without replicas dies with requests in flight. They are held until it returns, empty.
 func TestPeerDies(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Args: []string{"--replicas", "0", "--node-timeout", FailoverTimeout}})
 	ctx := context.Background()
@@ -284,8 +276,6 @@ func keyOnPrimary(t *testing.T, c *Cluster, n *Node) string {
 
 // TestTwoClustersNeverMerge: a node with the state of one cluster refuses to join another.
 func TestTwoClustersNeverMerge(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	a := Start(t, Options{Nodes: 1})
 	b := Start(t, Options{Nodes: 1})
@@ -302,8 +292,6 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 
 // The bus rejects and logs peers with a wrong secret or protocol.
 func TestBusRejectsUnauthenticated(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Nodes: 2, Args: []string{"--cluster-secret", "the right one"}})
 	outsider := NewNode(t, "--join", c.Nodes[0].Addr(), "--cluster-secret", "another")

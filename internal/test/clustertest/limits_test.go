@@ -50,7 +50,6 @@ const (
 
 // TestIdleConnections: 10,000 connections that have each been used once cost less than 4 KB each.
 func TestIdleConnections(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
 	if testenv.Race {
 		t.Skip("the race detector's shadow memory is not what is measured")
@@ -87,7 +86,6 @@ func TestIdleConnections(t *testing.T) {
 }
 
 func TestMaxClients(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	n, _ := startSingle(t, "--maxclients", "3") // one is the client of startSingle
 	for range 2 {
@@ -99,8 +97,6 @@ func TestMaxClients(t *testing.T) {
 }
 
 func TestIdleTimeout(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	n, admin := startSingle(t)
 	nc := dial(t, n)
@@ -119,8 +115,6 @@ func TestIdleTimeout(t *testing.T) {
 
 // A client that never reads its replies is disconnected, without affecting others.
 func TestOutputLimit(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	n, c := startSingle(t)
 	ctx := context.Background()
@@ -146,7 +140,6 @@ func TestOutputLimit(t *testing.T) {
 
 // Connections that close in the middle of a request are cleaned up.
 func TestVanishedClients(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	n, c := startSingle(t)
 	for i := range 200 {
@@ -166,7 +159,6 @@ func TestVanishedClients(t *testing.T) {
 }
 
 func TestProtocolErrors(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	n, c := startSingle(t)
 	for in, want := range map[string]string{
@@ -194,7 +186,6 @@ func TestProtocolErrors(t *testing.T) {
 
 // Unauthenticated clients have lower protocol limits.
 func TestBeforeLogin(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	n := NewNode(t, "--requirepass", "secret")
 	n.Start()

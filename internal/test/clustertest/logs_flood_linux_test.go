@@ -42,9 +42,7 @@ func anonymousKB(t *testing.T, n *Node) (kb int) {
 // A flood of warnings must not grow the node or the peer that backs up its log, nor evict an earlier warning. The
 // baseline is taken after a tenth of the flood, when the log buffers are full.
 func TestLogFloodKeepsMemory(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	const each, mostKB = 200, 8 << 10
 	lines := testenv.Iterations(1_000_000, 200_000) // keeping a line would take 150 bytes
 	c := Start(t, Options{Nodes: 2})

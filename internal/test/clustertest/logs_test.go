@@ -58,7 +58,6 @@ func awaitBackedUp(t *testing.T, peer, of *Node, text string) {
 // cachectl shows a killed node's last warnings, also after its restart, without secrets or escape sequences. `logs -f`
 // fails over from that node to another, and shows each line once.
 func TestLogsOfKilledNode(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	const password = "hunter2"
 	c := Start(t, Options{Args: []string{"--requirepass", password}})
@@ -108,8 +107,6 @@ func TestLogsOfKilledNode(t *testing.T) {
 
 // A node that shuts down without a quorum exits with an error, which the surviving node can show.
 func TestLogsShowExitError(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	// An exiting node waits only briefly for its peers, which occasionally fails on a busy machine.
 	const tries = 3
@@ -133,8 +130,6 @@ func TestLogsShowExitError(t *testing.T) {
 
 // Go's crash output appears in the merged log after the restart.
 func TestLogsShowCrash(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Nodes: 1})
 	n := c.Nodes[0]
@@ -150,8 +145,6 @@ func TestLogsShowCrash(t *testing.T) {
 // A failover produces only a few log lines in the whole cluster, in causal order.
 func TestFailoverLogIsShortAndOrdered(t *testing.T) {
 	parallel(t)
-	checkOnly(t)
-	skipUnderRace(t)
 	for _, leader := range []bool{true, false} {
 		t.Run(fmt.Sprint("leader=", leader), func(t *testing.T) {
 			story, want := failoverStory(t, leader)

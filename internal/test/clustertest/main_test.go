@@ -10,7 +10,7 @@ import (
 )
 
 // testsPerCPU is more than one because the tests mostly wait.
-const testsPerCPU = 2
+const testsPerCPU = 3
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -31,17 +31,4 @@ func parallel(t *testing.T) {
 	if !testenv.Race && !measured() {
 		t.Parallel()
 	}
-}
-
-// checkOnly leaves a test to `make check`. `make test` keeps a few quick process tests for each area.
-func checkOnly(t *testing.T) {
-	t.Helper()
-	testenv.CheckOnly(t, "real processes make it take seconds")
-}
-
-// skipUnderRace skips a test under the race detector, which makes a cluster ten times slower. The most concurrent tests
-// still run there: the random schedule, reply order, and the server's in-process tests.
-func skipUnderRace(t *testing.T) {
-	t.Helper()
-	testenv.SkipUnderRace(t, "the random schedule and server's own tests look for races in clusters")
 }

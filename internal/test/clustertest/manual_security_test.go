@@ -42,8 +42,6 @@ $ cli node GET app:greeting
 
 // TestManualSecurity runs docs/security.md, and then uses its cluster.
 func TestManualSecurity(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	testenv.Tool(t, "redis-cli")
 	testenv.Tool(t, "openssl")
 	parallel(t)

@@ -19,8 +19,6 @@ import (
 
 // TestManual runs the commands of the README and the tutorial in a shell, and compares their output with the page's.
 func TestManual(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	testenv.Tool(t, "redis-cli")
 	parallel(t)
 	for _, name := range []string{"README.md", "docs/tutorial.md"} {

@@ -14,9 +14,7 @@ import (
 
 // A transaction over thousands of slots is atomic for concurrent readers.
 func TestTransactionOverManySlots(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
 	var wg sync.WaitGroup

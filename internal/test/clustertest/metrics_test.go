@@ -40,7 +40,6 @@ func scrape(t *testing.T, n *Node) (text string, values map[string]float64) {
 
 // The cluster counts each command once. Metric names pass promtool, and no user data leaks.
 func TestMetrics(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{HTTP: true})
 	ctx := t.Context()
@@ -169,8 +168,6 @@ func TestHTTPPortTaken(t *testing.T) {
 
 // More idle HTTP connections than the open-file limit must not block health checks or reduce the client limit.
 func TestSilentHTTPClients(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	const files = 512
 	n := NewNode(t)

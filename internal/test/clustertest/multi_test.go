@@ -15,8 +15,6 @@ import (
 
 // TestTransactionsAsRedis compares random transactions with redis-server, on one node and on three.
 func TestTransactionsAsRedis(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	redis := oracle.StartRedis(t)
 	for _, nodes := range []int{1, 3} {

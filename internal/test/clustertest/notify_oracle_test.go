@@ -17,8 +17,6 @@ import (
 // TestEventsAsRedis compares keyspace notifications with redis-server, for random commands sent directly, in
 // transactions and in scripts. The subscriber and the sender use different nodes.
 func TestEventsAsRedis(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	redis := oracle.StartRedis(t, "--notify-keyspace-events", "KEAmn")
 	for _, nodes := range []int{1, 3} {

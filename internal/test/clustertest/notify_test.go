@@ -53,8 +53,6 @@ func anyWords(line string) (args []any) {
 
 // TestEventsOfCommands covers the events that cannot be compared with Redis 7.0.
 func TestEventsOfCommands(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	for _, nodes := range []int{1, 3} {
 		c := Start(t, Options{Nodes: nodes, Args: []string{"--" + notifySetting, "EAn"}})
@@ -132,8 +130,6 @@ func TestEventsOfCommands(t *testing.T) {
 
 // Each evicted key produces exactly one event.
 func TestEventsOfEviction(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Args: []string{"--" + notifySetting, "Ee$", "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"}})
 	c.WaitBalanced()
@@ -159,8 +155,6 @@ func TestEventsOfEviction(t *testing.T) {
 
 // Replication and handoffs emit no events, and a new primary emits each event of its keys once.
 func TestEventsWhileSlotsMove(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	c.WaitBalanced()
@@ -196,8 +190,6 @@ func TestEventsWhileSlotsMove(t *testing.T) {
 
 // notify-keyspace-events is a cluster-wide setting.
 func TestEventsSetting(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	c.WaitBalanced()

@@ -12,7 +12,6 @@ import (
 // TestOracleOneNode and TestOracleCluster compare random commands with redis-server, in RESP2 and RESP3. oracle.Compare
 // ignores nondeterminism, and docs/reference/data.md lists the intended differences.
 func TestOracleOneNode(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	redis := oracle.StartRedis(t)
 	c := Start(t, Options{Nodes: 1})
@@ -21,8 +20,6 @@ func TestOracleOneNode(t *testing.T) {
 }
 
 func TestOracleCluster(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	redis := oracle.StartRedis(t)
 	c := Start(t, Options{})
@@ -59,7 +56,7 @@ func compareThrough(t *testing.T, redisAddr, addr string) {
 			oracle.Strings, oracle.Keys, oracle.Database, oracle.Hashes, oracle.Lists, oracle.Sets, oracle.Zsets, oracle.Bits, oracle.Geo, oracle.Streams,
 			oracle.Sort, oracle.Select,
 		}})
-		for step := range testenv.Iterations(10_000, 1000) {
+		for step := range testenv.Iterations(10_000, 400) {
 			args := gen.Next()
 			w, err := want.Do(args...)
 			if err != nil {

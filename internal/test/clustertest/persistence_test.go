@@ -97,8 +97,6 @@ func (c *Cluster) startAll(order ...int) {
 
 // TestKillAllNodes kills all nodes at once under transfers and plain writes, while their journals are compacted.
 func TestKillAllNodes(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	for fsync, mayLose := range map[string]time.Duration{"always": 0, "everysec": lossWindow} {
 		t.Run(fsync, func(t *testing.T) {
@@ -129,8 +127,6 @@ func TestKillAllNodes(t *testing.T) {
 
 // A graceful shutdown of all nodes loses nothing, even if the journals are never synced before.
 func TestStopAndStartAllNodes(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, faultOptions(Options{Args: []string{"--appendonly", "yes", "--appendfsync", "no"}}))
 	c.WaitHealthy()

@@ -48,9 +48,7 @@ var (
 // A pipeline gets the same replies as from redis-server while other clients' transactions lock its slots, so that its
 // commands are constantly held and retried. Every fourth round adds a handoff.
 func TestPipelinesUnderContention(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	testenv.SkipUnderRace(t, "package server holds requests there")
 	model := dialPipeline(t, oracle.StartRedis(t))
 	seed := testenv.Seed(t)
 	// a machine stall must not cause BUSY errors

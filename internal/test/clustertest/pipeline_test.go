@@ -30,7 +30,6 @@ const (
 // forwarded, split, blocking, cluster-wide and connection commands, and clients half-close at random points.
 // RINGCACHE_FAULTS_FOR extends the run, and RINGCACHE_SEED repeats its choices.
 func TestPipelines(t *testing.T) {
-	skipUnderRace(t)
 	if os.Getenv("RINGCACHE_FAULTS_FOR") == "" {
 		longRunOnly(t, "what it finds takes minutes")
 	}

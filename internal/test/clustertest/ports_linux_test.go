@@ -13,8 +13,6 @@ import (
 
 // A node whose client port is held by an outgoing connection does not join until it can bind the port.
 func TestPortBeforeCluster(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	c := Start(t, Options{Nodes: 1})
 	server, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(testenv.FreePort(t)))

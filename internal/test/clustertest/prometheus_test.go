@@ -36,8 +36,7 @@ func textOf(t *testing.T, path string) string {
 }
 
 func TestAlertRules(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
+	testenv.CheckOnly(t, "promtool takes seconds")
 	parallel(t)
 	textOf(t, sampleConfig) // so that go test knows that the result depends on it
 	tool(t, "", "promtool", "check", "config", "--lint-fatal", sampleConfig)
@@ -102,8 +101,6 @@ func panelQueries(t *testing.T, titles ...string) (queries []string) {
 // A real Prometheus scrapes three password-protected nodes. Every Grafana query and alert metric has data, and killing
 // a node raises alerts.
 func TestPrometheus(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	testenv.Tool(t, "prometheus")
 	const password = "a sécret: with blanks"

@@ -169,36 +169,31 @@ func rueidisSubscribes(ctx context.Context, h *libraryInbox, cluster bool, subsc
 	})
 }
 
-func TestGoLibrariesSubscribe(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
-	parallel(t)
-	subscribeAcrossRestarts(t, map[string]subscribingLibrary{"go-redis": goRedisSubscribes, "rueidis": rueidisSubscribes})
-}
-
-// TestLibrariesSubscribe runs the programs in testdata/clients, which print the kind and text of each message.
+// TestLibrariesSubscribe runs the Go libraries, and the programs in testdata/clients, which print the kind and text of
+// each message.
 func TestLibrariesSubscribe(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	dir := testenv.Clients(t)
-	libraries := map[string]subscribingLibrary{}
-	for _, name := range []string{"ioredis", "node-redis", "redis-py"} {
-		libraries[name] = func(ctx context.Context, h *libraryInbox, cluster bool, subscriber, publisher *Node) error {
-			cmd := testenv.CommandContext(ctx, filepath.Join(dir, name+"-channels"), modeOf(cluster), h.name, subscriber.host, strconv.Itoa(subscriber.Port), strconv.Itoa(publisher.Port))
-			cmd.Stderr = &h.log
-			out, err := cmd.StdoutPipe()
-			if err == nil {
-				err = cmd.Start()
+	libraries := map[string]subscribingLibrary{"go-redis": goRedisSubscribes, "rueidis": rueidisSubscribes}
+	t.Run("find the programs", func(t *testing.T) { // if it skips, the Go libraries still run
+		dir := testenv.Clients(t)
+		for _, name := range []string{"ioredis", "node-redis", "redis-py"} {
+			libraries[name] = func(ctx context.Context, h *libraryInbox, cluster bool, subscriber, publisher *Node) error {
+				cmd := testenv.CommandContext(ctx, filepath.Join(dir, name+"-channels"), modeOf(cluster), h.name, subscriber.host, strconv.Itoa(subscriber.Port), strconv.Itoa(publisher.Port))
+				cmd.Stderr = &h.log
+				out, err := cmd.StdoutPipe()
+				if err == nil {
+					err = cmd.Start()
+				}
+				if err != nil {
+					return err
+				}
+				for lines := bufio.NewScanner(out); lines.Scan(); {
+					kind, text, _ := strings.Cut(lines.Text(), " ")
+					h.record(kind, text)
+				}
+				return cmd.Wait()
 			}
-			if err != nil {
-				return err
-			}
-			for lines := bufio.NewScanner(out); lines.Scan(); {
-				kind, text, _ := strings.Cut(lines.Text(), " ")
-				h.record(kind, text)
-			}
-			return cmd.Wait()
 		}
-	}
+	})
 	subscribeAcrossRestarts(t, libraries)
 }

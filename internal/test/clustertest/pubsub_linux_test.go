@@ -34,8 +34,6 @@ func bytesReceived(t *testing.T, n *Node) (sum int) {
 // A message crosses the network once to the node with its subscribers, and not to other nodes. The test then partitions
 // that node in one direction.
 func TestMessagesOnTheNetwork(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c, w := StartInNamespaces(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	primary, listening, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
@@ -78,8 +76,6 @@ func TestMessagesOnTheNetwork(t *testing.T) {
 // A subscriber that does not read is disconnected at the hard limit, or after a time above the soft limit. Memory stays
 // bounded, and another subscriber misses nothing.
 func TestSubscriberThatDoesNotRead(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	const limit = 24 << 20
 	for name, limits := range map[string]string{"hard": fmt.Sprint("pubsub ", limit, " 0 0"), "soft": fmt.Sprint("pubsub 0 ", limit/2, " 1")} {
 		t.Run(name, func(t *testing.T) {
@@ -143,8 +139,6 @@ func TestLatencyWithStalledSubscribers(t *testing.T) {
 
 // TestManyChannels measures memory and the cost of PUBLISH with very many channels and patterns.
 func TestManyChannels(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	channels, patterns := 30_000, 10_000
 	if testenv.Soak() {
 		channels, patterns = 1_000_000, 100_000
@@ -210,8 +204,6 @@ func TestManyChannels(t *testing.T) {
 
 // Large and small messages keep their order across nodes, and subscribers share the memory of a large one.
 func TestLongMessages(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Nodes: 2})
 	channel, publisher := keyOnPrimary(t, c, c.Nodes[1]), newRawClient(t, c.Nodes[0])

@@ -121,6 +121,10 @@ func (b *broadcast) addPublisher(n *Node, mayDie bool) {
 	c, s, id := newRawClient(b.t, n), &sender{mayDie: mayDie}, len(b.senders)
 	b.senders = append(b.senders, s)
 	rng := rand.New(rand.NewPCG(testenv.Seed(b.t), uint64(id)))
+	pace := 10 * time.Millisecond
+	if measured() {
+		pace = time.Millisecond
+	}
 	b.sending.Go(func() {
 		for !b.ending.Load() {
 			var raw []byte
@@ -143,7 +147,7 @@ func (b *broadcast) addPublisher(n *Node, mayDie bool) {
 				}
 				s.answered.Add(1)
 			}
-			time.Sleep(time.Millisecond) // leave CPU time for the nodes
+			time.Sleep(pace) // leave CPU time for the nodes
 		}
 	})
 }
@@ -217,12 +221,10 @@ func awaitSubscribers(t *testing.T, nodes []*Node, channel string, want int64) {
 
 // During a rolling restart, clients of the other nodes lose and reorder no messages.
 func TestMessagesInRollingRestart(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{})
 	c.WaitBalanced()
-	for i, n := range c.Nodes {
+	for i, n := range c.Nodes[:testenv.Iterations(3, 2)] {
 		t.Run(fmt.Sprint("node ", i), func(t *testing.T) {
 			b := broadcastExcept(t, c, n)
 			n.Stop()
@@ -236,8 +238,6 @@ func TestMessagesInRollingRestart(t *testing.T) {
 
 // Messages stay complete and ordered while a node joins, is rebalanced, drained and removed.
 func TestMessagesWhileSlotsMove(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	c := Start(t, Options{Args: []string{"--threads", "4"}})
 	fillKeys(t, c.Nodes[0])
@@ -256,7 +256,6 @@ func TestMessagesWhileSlotsMove(t *testing.T) {
 // Messages stay complete and ordered when several loops write to one encrypted connection, and when a change of the
 // bus's policy closes the plaintext connections.
 func TestMessagesOverTLS(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
 	c := Start(t, Options{Args: append(testenv.NewCerts(t).Flags(), "--threads", "4")})
 	c.WaitBalanced()
@@ -273,8 +272,6 @@ func TestMessagesOverTLS(t *testing.T) {
 // When a node dies or hangs, messages from other nodes' clients are retried without duplicates. A dead node's
 // publishers lose only unacknowledged messages. A hung node's subscribers resume with it.
 func TestMessagesInFailover(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	c.WaitBalanced()

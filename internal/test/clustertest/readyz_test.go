@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // awaitHTTP waits until a path answers with a status, and with a body that contains text.
@@ -26,8 +28,6 @@ func awaitHTTP(t *testing.T, n *Node, path string, want int, text string) {
 // A rolling restart that is gated on /readyz loses no writes, even with SIGKILL, which allows no handoff. The test
 // polls either the restarted node or another one, whose map is initially stale.
 func TestRollingRestartByReadyz(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{HTTP: true, Args: []string{"--node-timeout", FailoverTimeout}})
 	fillKeys(t, c.Nodes[0])
@@ -37,7 +37,7 @@ func TestRollingRestartByReadyz(t *testing.T) {
 		end func(*Node)
 		ask int // offset of the polled node from the restarted one
 	}{{(*Node).Stop, 0}, {(*Node).Kill, 0}, {(*Node).Kill, 1}} {
-		for i, n := range c.Nodes {
+		for i, n := range c.Nodes[:testenv.Iterations(3, 2)] { // some slots have no other copy than on these two
 			round.end(n)
 			n.Start()
 			awaitHTTP(t, c.Nodes[(i+round.ask)%len(c.Nodes)], "/readyz", http.StatusOK, "")
@@ -52,13 +52,11 @@ func TestRollingRestartByReadyz(t *testing.T) {
 		t.Errorf("keys that cannot be read: %v", result.Unread)
 	}
 	checkKeys(t, c.Nodes[0])
-	t.Logf("%d operations during 9 restarts", len(result.Ops))
+	t.Logf("%d operations during the restarts", len(result.Ops))
 }
 
 // TestReadyzReportsReason checks the reasons that /readyz gives as nodes fail one by one.
 func TestReadyzReportsReason(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	const no = http.StatusServiceUnavailable
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
@@ -93,8 +91,6 @@ func TestReadyzReportsReason(t *testing.T) {
 // Before joining, a node passes /healthz and serves /metrics, but is not ready. After its removal it exits, unless
 // a supervisor would restart it.
 func TestReadyzOutsideACluster(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	first := NewNode(t)
 	n := NewNode(t, "--join", first.Addr())

@@ -21,6 +21,7 @@ import (
 const (
 	moveKeys      = 100_000
 	moveKeysShort = 20_000
+	moveKeysRace  = 5000
 	moveValue     = 100 // bytes per value
 	moveBatch     = 500 // keys per pipeline
 	moveBefore    = 3 * time.Second
@@ -39,7 +40,7 @@ func keysToMove(t *testing.T) int {
 		return n
 	}
 	if !testenv.Soak() {
-		return moveKeysShort
+		return testenv.ShortUnderRace(moveKeysShort, moveKeysRace)
 	}
 	return moveKeys
 }
@@ -145,17 +146,22 @@ func outputBytes(t *testing.T, c *Cluster) (n int64) {
 
 // TestRebalanceUnderLoad adds a fourth node and moves slots to it under load.
 func TestRebalanceUnderLoad(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
+	f, opt := newHarness(t, 1), faultOptions(Options{})
 	if testenv.Race {
-		t.Skip("planning takes longer under the race detector, with four nodes and their clients on one machine, than is waited for; TestRebalanceBlocked moves slots there")
+		opt = Options{} // planning would outlast the short node timeout
 	}
-	f := startHarness(t, false, 1)
+	f.c = Start(t, opt)
+	observe := func() { // collects latencies to compare with those of the move
+		if f.load.AwaitFlowing(t); measured() {
+			time.Sleep(moveBefore)
+		}
+	}
 	fill := filler{keysToMove(t)}
 	fill.fill(t, f.c.Nodes[0])
 	f.startLoad()
 	before := f.load.Now()
-	time.Sleep(moveBefore)
+	observe()
 	joined := f.load.Now()
 	f.c.Add()
 	f.c.WaitHealthy()
@@ -173,7 +179,7 @@ func TestRebalanceUnderLoad(t *testing.T) {
 	}
 	to := f.load.Now()
 	sent = outputBytes(t, f.c) - sent
-	time.Sleep(moveBefore)
+	observe()
 	t.Logf("%s", out)
 	after := f.load.Now()
 	ops := f.load.Result().Ops
@@ -224,8 +230,6 @@ func (f *faultHarness) awaitBalanced() {
 
 // Blocked commands follow their slot to its new primary.
 func TestRebalanceBlocked(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
@@ -266,8 +270,12 @@ func TestRebalanceBlocked(t *testing.T) {
 	if out, err := cachectl(t, c.Nodes[2], "rebalance", "--wait"); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	var pushers []*redis.Client
+	for _, n := range c.Nodes {
+		pushers = append(pushers, n.Client())
+	}
 	for i := range lists {
-		if err := c.Nodes[i%4].Client().RPush(ctx, key(i), key(i)).Err(); err != nil {
+		if err := pushers[i%4].RPush(ctx, key(i), key(i)).Err(); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -11,9 +11,7 @@ import (
 // After three of five nodes are lost for good, `cachectl recover` turns the other two into a working cluster. They hold
 // replicas of all slots, so no key is lost.
 func TestRecover(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	c := Start(t, Options{Nodes: 5, Args: []string{"--replicas", "3", "--node-timeout", FailoverTimeout}})
 	fillKeys(t, c.Nodes[0])
 	c.WaitHealthy()

@@ -14,8 +14,6 @@ import (
 // Two nodes that replicate each other evict the oldest keys of both, although all cold keys start on one primary. No
 // write may fail, even when maxmemory is lowered on one node at a time.
 func TestRemoteEviction(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	cluster := Start(t, Options{Nodes: 2, Args: []string{"--replicas", "1", "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"}})
 	cluster.WaitHealthy()

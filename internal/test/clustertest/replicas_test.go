@@ -7,8 +7,6 @@ import (
 
 // CONFIG SET replicas on one node changes the replica count of all slots, and every node reports the new value.
 func TestClusterReplicaCount(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()

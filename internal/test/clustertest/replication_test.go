@@ -56,8 +56,6 @@ var slaveLine = regexp.MustCompile(`^ip=127\.0\.0\.1,port=(\d+),state=online,off
 
 // INFO replication, ROLE and the CLUSTER commands report the actual replicas and replication streams.
 func TestReplicationShown(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := startWithStandby(t)
 	ctx := context.Background()
@@ -179,8 +177,6 @@ func TestReplicationShown(t *testing.T) {
 
 // WAIT works through any node and with each --acks value. It honors its timeout and does not count a hung replica.
 func TestWaitForReplicas(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	for _, acks := range []string{"in-sync", "primary"} {
 		t.Run(acks, func(t *testing.T) {
@@ -272,8 +268,6 @@ func replicaOf(t *testing.T, c *Cluster, key string) *Node {
 
 // With min-replicas-to-write, writes fail until enough replicas are in sync.
 func TestMinReplicas(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := &Cluster{t: t}
 	n := c.Add("--min-replicas-to-write", "1")
@@ -321,8 +315,6 @@ func forwarded(t *testing.T, cl *redis.Client) int {
 
 // After READONLY, a replica serves reads locally, without modifying its data.
 func TestReadOnly(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
@@ -408,8 +400,6 @@ func TestReadOnly(t *testing.T) {
 
 // A replica that was paused while its primary accepted writes must not serve stale reads.
 func TestReadOnlyAfterAStop(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
@@ -451,7 +441,6 @@ func TestReadOnlyAfterAStop(t *testing.T) {
 
 // A handoff causes no errors and no lost or duplicated increments. A drain survives a restart, until it is undone.
 func TestHandoverAndDrain(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{})
 	c.WaitBalanced()

@@ -104,8 +104,6 @@ func firstSecret(t *testing.T, flags ...string) rotation {
 // Each rotation runs under write load without an error, a lost write, a failover or a full sync, and locks out the
 // old credentials. A node that is down meanwhile waits until it has the new ones.
 func TestRotation(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	for name, prepare := range rotations {
 		for _, down := range []bool{false, true} {
@@ -179,8 +177,6 @@ func runRotation(t *testing.T, rot rotation, down bool) {
 // With tls-cluster optional and several secrets, nodes work with those of 0.2.0. So a rolling upgrade can be the first
 // step of both rotations.
 func TestRotationDuringUpgrade(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	old := NewNode(t, "--cluster-secret-file", fileWith(t, "old secret\r\n"))
 	old.program = buildRelease(t, release020)

@@ -12,8 +12,6 @@ import (
 // The first node, which has no --join, is removed while it hangs, and rejoins. Then three nodes remove themselves at
 // once, and do not rejoin.
 func TestScalingWithoutOperator(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{Nodes: 4, Args: []string{"--node-timeout", FailoverTimeout, "--auto-remove-after", "4s"}})
 	first, last := c.Nodes[0], c.Nodes[3]

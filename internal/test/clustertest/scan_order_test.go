@@ -18,8 +18,6 @@ const (
 // The key hash is seeded with a per-cluster secret. It is the same on all nodes and across restarts, so any node can
 // continue a SCAN.
 func TestKeyHashIsClusterWide(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	ctx := context.Background()
 	c := Start(t, Options{})

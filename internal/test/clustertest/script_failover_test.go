@@ -11,8 +11,6 @@ import (
 // Some clients send a script once per connection, and then only its SHA1 digest. That must still work after the primary
 // that ran the script has died.
 func TestScriptOutlivesPrimary(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	c := Start(t, Options{Nodes: 3})
 	c.WaitHealthy()

@@ -9,8 +9,6 @@ import (
 
 // A node fetches a script that another node has run, regardless of earlier failed lookups.
 func TestSearchForScripts(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	c := Start(t, Options{Nodes: 3})
 	ctx, client, other := t.Context(), c.Nodes[0].Client(), c.Nodes[1].Client()

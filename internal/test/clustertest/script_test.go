@@ -27,8 +27,6 @@ return replies`
 
 // TestScriptsAsRedis compares random scripts with redis-server, on one node and on three.
 func TestScriptsAsRedis(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	redis := oracle.StartRedis(t)
 	for _, nodes := range []int{1, 3} {

@@ -10,7 +10,6 @@ import (
 
 // A node erases secrets from its command line, which all local users can read.
 func TestSecretsInProcessList(t *testing.T) {
-	skipUnderRace(t)
 	parallel(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("other systems do not let a process do that")

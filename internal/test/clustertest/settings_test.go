@@ -7,8 +7,6 @@ import (
 
 // TestClusterWideSettings checks which nodes CONFIG SET changes at each port, and that later nodes get the value.
 func TestClusterWideSettings(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	const policy = "maxmemory-policy"
 	c := startConnected(t, "--"+policy, "allkeys-lru")

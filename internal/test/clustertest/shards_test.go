@@ -19,8 +19,6 @@ import (
 // TestShardPortsAsRedisCluster sends the commands of fanOuts to every primary of a Redis Cluster and to every shard
 // port, in turn and all at once. Both must give the result that the row names.
 func TestShardPortsAsRedisCluster(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	theirs := startRedisCluster(t) // it takes two seconds to serve, while our nodes start
 	c := Start(t, Options{Args: []string{"--auto-colocate", "no"}})

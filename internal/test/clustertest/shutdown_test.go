@@ -10,16 +10,23 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-// stopKeys is enough keys to populate most slots.
-const stopKeys = 20_000
+// stopKeys returns enough keys to populate thousands of slots, and in `make soak` most of them.
+func stopKeys() int {
+	if testenv.Soak() {
+		return 20_000
+	}
+	return 4000
+}
 
 // fillKeys writes stopKeys keys through n.
 func fillKeys(t *testing.T, n *Node) {
 	t.Helper()
 	cl := n.Client()
-	for first := 0; first < stopKeys; first += 1000 {
+	for first := 0; first < stopKeys(); first += 1000 {
 		if _, err := cl.Pipelined(context.Background(), func(p redis.Pipeliner) error {
 			for i := first; i < first+1000; i++ {
 				p.Set(context.Background(), "key:"+strconv.Itoa(i), i, 0)
@@ -36,7 +43,7 @@ func checkKeys(t *testing.T, n *Node) {
 	t.Helper()
 	cl := n.Client()
 	lost := 0
-	for first := 0; first < stopKeys; first += 1000 {
+	for first := 0; first < stopKeys(); first += 1000 {
 		keys := make([]string, 1000)
 		for i := range keys {
 			keys[i] = "key:" + strconv.Itoa(first+i)
@@ -52,16 +59,14 @@ func checkKeys(t *testing.T, n *Node) {
 		}
 	}
 	if lost > 0 {
-		t.Fatalf("%d of %d keys are lost", lost, stopKeys)
+		t.Fatalf("%d of %d keys are lost", lost, stopKeys())
 	}
 }
 
 // A graceful rolling restart loses no data, even without replicas, and even if each node is stopped as soon as the
 // previous one answers PING.
 func TestRollingRestart(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	for _, replicas := range []string{"0", "1"} {
 		t.Run("replicas "+replicas, func(t *testing.T) {
 			c := Start(t, Options{Args: []string{"--replicas", replicas}})
@@ -80,9 +85,7 @@ func TestRollingRestart(t *testing.T) {
 // When two of three nodes shut down together, the third receives all data. When all shut down, none waits for a
 // successor.
 func TestTwoStopAtOnce(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	c := Start(t, Options{})
 	c.WaitHealthy()
 	fillKeys(t, c.Nodes[0])
@@ -107,9 +110,7 @@ func TestTwoStopAtOnce(t *testing.T) {
 
 // One of two nodes shuts down while the other is restarting and not yet listening. It must wait, and lose no data.
 func TestStopWhilePeerRestarts(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	c := Start(t, Options{Nodes: 2})
 	c.WaitHealthy()
 	fillKeys(t, c.Nodes[0])

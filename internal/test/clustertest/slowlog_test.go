@@ -72,8 +72,6 @@ func slowEntries(t *testing.T, cl *redis.Client, prefix string) []redis.SlowLog 
 }
 
 func TestSlowLogOfCluster(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	c := startConnected(t)
 	ctx, a, b := t.Context(), c.keys[1], c.keys[2]
@@ -114,6 +112,7 @@ func TestSlowLogOfCluster(t *testing.T) {
 		}
 	})
 	t.Run("each way to run", func(t *testing.T) {
+		mustDo(t, c.via[0], "slowlog", "reset") // each check reads the whole log
 		big, other := "{"+a+"}big", "{"+b+"}big"
 		fill := []any{"sadd", big}
 		for i := range 100000 {
@@ -232,8 +231,6 @@ func TestSlowLogOfCluster(t *testing.T) {
 // INFO in a script stays local, because waiting for a hung node would keep the script's slots locked. In MULTI it can
 // query other nodes, because the locks have been released by then.
 func TestScriptAsksNoOtherNode(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	c := startConnected(t)
 	const call = "cmdstat_strlen:"

@@ -16,8 +16,6 @@ import (
 
 // TestStandaloneMode uses a cluster with --client-mode standalone through client libraries and tools.
 func TestStandaloneMode(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	c := Start(t, Options{HTTP: true, Args: []string{"--client-mode", "standalone", "--maxmemory", "100mb"}})
 	c.WaitBalanced()

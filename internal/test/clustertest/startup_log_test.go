@@ -4,16 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestHealthyStartLogsNoWarnings starts a cluster, stops it as a whole, and starts it again. No node logs a warning
 // while it starts, and the lines name nodes by their addresses.
 func TestHealthyStartLogsNoWarnings(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	testenv.SkipUnderRace(t, "nodes that start ten times as slowly may say that they wait for each other")
 	c := Start(t, Options{})
 	quiet := func(when string) {
 		t.Helper()

@@ -15,12 +15,11 @@ import (
 
 // TestTLSClientPrograms uses mutual TLS and a certificate that is valid for localhost, but not for its address.
 func TestTLSClientPrograms(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	const name = "Localhost" // redis-py replaces the lowercase name with its address
 	ctx, certs := t.Context(), testenv.NewCerts(t, "localhost")
-	c, keys := startWithKeys(t)
+	c := Start(t, Options{})
+	keys := writeListedKeys(t, c)
 	first := testenv.FreePorts(t, len(c.Nodes))
 	for i, n := range c.Nodes {
 		if err := n.Client().Do(ctx, "config", "set", "tls-port", first+i, "port", 0,

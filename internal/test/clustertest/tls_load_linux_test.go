@@ -98,25 +98,37 @@ func startHandshakeLoad(t testing.TB, target tlsTarget) *handshakeLoad {
 	ctx, cancel := context.WithCancel(t.Context())
 	load := &handshakeLoad{stop: func() { cancel(); wg.Wait() }}
 	t.Cleanup(load.stop)
+	// Stalled connections open one at a time, also after the server's timeout. Hundreds of ClientHellos at once would
+	// queue for the CPU ahead of new clients, on a busy machine for longer than a handshake may take.
+	var opening sync.Mutex
+	stall := func(halves int) (nc net.Conn, err error) {
+		opening.Lock()
+		defer opening.Unlock()
+		if nc, err = new(net.Dialer).DialContext(ctx, "tcp", target.addr); err != nil {
+			return nil, err
+		}
+		nc.(*net.TCPConn).SetLinger(0) // leaves no port in TIME_WAIT
+		context.AfterFunc(ctx, func() { nc.Close() })
+		if nc.Write(hello[:n*halves/2]); halves == 2 {
+			nc.Read(make([]byte, 1)) // the server has done its computation
+		}
+		return nc, nil
+	}
 	for i := range stalledHandshakes {
 		open := make(chan struct{})
 		wg.Go(func() {
 			opened := sync.OnceFunc(func() { close(open) })
 			defer opened()
 			for ctx.Err() == nil { // reconnects after the server's timeout
-				nc, err := net.Dial("tcp", target.addr)
+				nc, err := stall(i % 3)
 				if err != nil {
-					t.Error(err)
+					if ctx.Err() == nil {
+						t.Error(err)
+					}
 					return
-				}
-				nc.(*net.TCPConn).SetLinger(0) // leaves no port in TIME_WAIT
-				stop := context.AfterFunc(ctx, func() { nc.Close() })
-				if nc.Write(hello[:n*(i%3)/2]); i%3 == 2 {
-					nc.Read(make([]byte, 1)) // the server has done its computation
 				}
 				opened()
 				io.Copy(io.Discard, nc)
-				stop()
 				nc.Close()
 			}
 		})
@@ -147,9 +159,7 @@ func startHandshakeLoad(t testing.TB, target tlsTarget) *handshakeLoad {
 // TestTLSHandshakeLoad checks that stalled and frequent handshakes cause no failover, and that both established and new
 // clients are served. BenchmarkSecurity measures the throughput.
 func TestTLSHandshakeLoad(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	c, target := startWithTLSPort(t, 3)
 	nc, err := target.dial()
 	if err != nil {
@@ -171,7 +181,6 @@ func TestTLSHandshakeLoad(t *testing.T) {
 
 // TestTLSHandshakesLeaveDescriptors checks that stalled handshakes cannot use up a low open file limit.
 func TestTLSHandshakesLeaveDescriptors(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
 	target, flags := newTLSTarget(t)
 	n := NewNode(t, flags...)
@@ -198,7 +207,6 @@ func TestTLSHandshakesLeaveDescriptors(t *testing.T) {
 // TestTLSSlowReader has a reply that waits for a replica, zero-copy values and a full socket meet on one connection.
 // Then it checks that the output limit applies to a client that never reads.
 func TestTLSSlowReader(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
 	c, target := startWithTLSPort(t, 2)
 	key, admin := keyOnPrimary(t, c, c.Nodes[0]), c.Nodes[0].Client()

@@ -112,8 +112,6 @@ func (m *tlsMove) finish(extra ...string) {
 }
 
 func TestMoveToTLSByConfigSet(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	for _, live := range []int{3, 2} {
 		t.Run(fmt.Sprint(live, " of 3 nodes"), func(t *testing.T) {
@@ -144,8 +142,6 @@ func TestMoveToTLSByConfigSet(t *testing.T) {
 
 // The second round of restarts changes every node's address and bus port.
 func TestMoveToTLSByRestart(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	for nodes, live := range map[int]int{3: 3, 5: 4} {
 		t.Run(fmt.Sprintf("%d of %d nodes", live, nodes), func(t *testing.T) {

@@ -28,12 +28,8 @@ func tool(t *testing.T, input, name string, args ...string) string {
 	return string(out)
 }
 
-func TestRedisCLI(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
-	parallel(t)
+func checkRedisCLI(t *testing.T, c *Cluster) {
 	testenv.Tool(t, "redis-cli")
-	c := Start(t, Options{})
 	port := func(i int) string { return strconv.Itoa(c.Nodes[i].Port) }
 	cli := func(i int, input string, args ...string) string {
 		t.Helper()
@@ -46,15 +42,16 @@ func TestRedisCLI(t *testing.T) {
 		}
 	}
 	// Plain, cluster-aware and RESP3, each key through each node.
-	for i := range 30 {
+	count := testenv.Iterations(30, 6)
+	for i := range count {
 		key, value := fmt.Sprintf("cli:%d", i), strconv.Itoa(i)
 		expect("SET", cli(i%3, "", "SET", key, value), "OK\n")
 		expect("GET", cli((i+1)%3, "", "GET", key), value+"\n")
 		expect("-c GET", cli((i+2)%3, "", "-c", "GET", key), value+"\n")
 		expect("-3 GET", cli(i%3, "", "-3", "GET", key), value+"\n")
 	}
-	expect("-c DBSIZE", cli(1, "", "-c", "DBSIZE"), "30\n")
-	expect("DBSIZE", cli(2, "", "DBSIZE"), "30\n")
+	expect("-c DBSIZE", cli(1, "", "-c", "DBSIZE"), fmt.Sprintln(count))
+	expect("DBSIZE", cli(2, "", "DBSIZE"), fmt.Sprintln(count))
 	// Another database.
 	expect("-n 5 SET", cli(0, "", "-n", "5", "SET", "five", "5"), "OK\n")
 	expect("-n 5 GET", cli(1, "", "-n", "5", "GET", "five"), "5\n")
@@ -63,13 +60,13 @@ func TestRedisCLI(t *testing.T) {
 	// --scan finds each key once.
 	for i := range 3 {
 		keys := strings.Fields(cli(i, "", "--scan", "--pattern", "cli:*"))
-		if len(keys) != 30 {
+		if len(keys) != count {
 			t.Fatalf("--scan found %d keys: %v", len(keys), keys)
 		}
 	}
 	// Mass insertion.
 	var in strings.Builder
-	const mass = 20_000
+	mass := testenv.Iterations(20_000, 1500)
 	for i := range mass {
 		key := "mass:" + strconv.Itoa(i)
 		fmt.Fprintf(&in, "*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$5\r\nvalue\r\n", len(key), key)
@@ -77,8 +74,8 @@ func TestRedisCLI(t *testing.T) {
 	if out := cli(1, in.String(), "--pipe"); !strings.Contains(out, fmt.Sprintf("errors: 0, replies: %d", mass)) {
 		t.Fatalf("--pipe printed %q", out)
 	}
-	expect("DBSIZE", cli(2, "", "DBSIZE"), strconv.Itoa(mass+30)+"\n")
-	if out := cli(0, "", "--bigkeys"); !strings.Contains(out, fmt.Sprintf("Sampled %d keys", mass+30)) {
+	expect("DBSIZE", cli(2, "", "DBSIZE"), strconv.Itoa(mass+count)+"\n")
+	if out := cli(0, "", "--bigkeys"); !strings.Contains(out, fmt.Sprintf("Sampled %d keys", mass+count)) {
 		t.Fatalf("--bigkeys printed %q", out)
 	}
 	if out := cli(0, "", "--cluster", "check", c.Nodes[1].Addr()); !strings.Contains(out, "All 16384 slots covered") {
@@ -91,28 +88,24 @@ func TestRedisCLI(t *testing.T) {
 	}
 }
 
-func TestRedisBenchmark(t *testing.T) {
-	checkOnly(t)
-	parallel(t)
-	skipUnderRace(t)
+func checkRedisBenchmark(t *testing.T, c *Cluster) {
 	testenv.Tool(t, "redis-benchmark")
-	c := Start(t, Options{})
 	for _, run := range []struct {
-		requests int
-		args     []string
+		soak, usual int // requests; each connection gets a full pipeline
+		args        []string
 	}{
-		{20_000, []string{"-c", "50", "-P", "1"}},
-		{100_000, []string{"-c", "50", "-P", "16"}},
-		{100_000, []string{"-c", "50", "-P", "100"}},
-		{50_000, []string{"-c", "1000", "-P", "4"}},
-		{20_000, []string{"-c", "1", "-P", "100"}},
-		{50_000, []string{"-c", "50", "-P", "16", "-3"}},
-		{60_000, []string{"-c", "60", "-P", "16", "--cluster"}},
+		{20_000, 500, []string{"-c", "50", "-P", "1"}},
+		{100_000, 1600, []string{"-c", "50", "-P", "16"}},
+		{100_000, 5000, []string{"-c", "50", "-P", "100"}},
+		{50_000, 4000, []string{"-c", "1000", "-P", "4"}},
+		{20_000, 500, []string{"-c", "1", "-P", "100"}},
+		{50_000, 1600, []string{"-c", "50", "-P", "16", "-3"}},
+		{60_000, 2000, []string{"-c", "60", "-P", "16", "--cluster"}},
 	} {
 		t.Run(strings.Join(run.args, " "), func(t *testing.T) {
 			args := append([]string{
 				"-p", strconv.Itoa(c.Nodes[1].Port), "-t", "set,get,incr,mset,ping", "-r", "10000", "--csv",
-				"-n", strconv.Itoa(testenv.Iterations(run.requests, run.requests/10)),
+				"-n", strconv.Itoa(testenv.Iterations(run.soak, run.usual)),
 			}, run.args...)
 			if args[len(args)-1] == "--cluster" {
 				args[3] = "set,get,incr" // --cluster does not add hash tags to the keys of MSET

@@ -30,8 +30,6 @@ const (
 //
 // RINGCACHE_FAULTS_FOR sets the duration.
 func TestNoStaleRead(t *testing.T) {
-	skipUnderRace(t)
-	checkOnly(t)
 	parallel(t)
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))

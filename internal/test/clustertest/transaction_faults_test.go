@@ -14,7 +14,7 @@ import (
 // duration, and the seed also selects the node options.
 func TestAtomicityUnderFaults(t *testing.T) {
 	if testenv.Duration(t, 0) == 0 {
-		longRunOnly(t, "nodes die under the same workloads in TestSpreadTransfers")
+		longRunOnly(t, "nodes die under the same workloads in TestTransfers")
 	}
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))

@@ -17,7 +17,6 @@ import (
 // TestTransactionOverNodes runs a transaction with keys of all nodes through each of them.
 func TestTransactionOverNodes(t *testing.T) {
 	parallel(t)
-	skipUnderRace(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
 	keys := []string{"a", "b", "c", "d", "e", "f"}
@@ -123,9 +122,7 @@ func (x *transfersOverNodes) stop() {
 
 // TestTransfersOverNodes moves amounts between accounts of different nodes while a node is drained and comes back.
 func TestTransfersOverNodes(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	c := Start(t, Options{})
 	x := newTransfers(t, 30)
 	began := time.Now()

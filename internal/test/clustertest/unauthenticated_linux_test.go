@@ -252,9 +252,7 @@ func measureP99(t *testing.T, n *Node, look time.Duration) time.Duration {
 
 // Unauthenticated connections beyond the client limit must not lock out other clients or nodes, or use much memory.
 func TestUnauthenticatedFlood(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	c := startWithFileLimit(t, 700)
 	measureUnderFlood(t, c, 400, time.Second/2)
 }

@@ -30,8 +30,6 @@ var upgrade = fault{name: "upgrade", graceful: true}
 // TestUpgrade does a rolling upgrade from each release under load, gated on `cachectl wait` and reusing the data
 // directories. No data may be lost, and clients that move away in time see no errors.
 func TestUpgrade(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
 	parallel(t)
 	for _, c := range []struct {
 		from, name string
@@ -87,6 +85,7 @@ func upgradeTransactionsFrom(t *testing.T, former string) {
 		other := f.others(n)[0].Client()
 		f.runs[0].awaitTransfers(other)
 		end()
+		defer f.throttle()()
 		f.runs[0].awaitTransfers(other)
 		n.program = program
 		n.Start()

@@ -66,13 +66,12 @@ func writeUsersFile(t *testing.T, path, text string) {
 }
 
 func TestUsersAreClusterWide(t *testing.T) {
-	testenv.CheckOnly(t, "restarts real processes")
 	parallel(t)
 	c := Start(t, Options{})
 	a, b := c.Nodes[0], c.Nodes[1]
 
 	// Concurrent changes all count, and each holds on another node as soon as it is answered.
-	const rounds = 5
+	rounds := testenv.ShortUnderRace(5, 2)
 	expectAs(a, "", "ACL SETUSER app on >app-pw +exists", "OK")
 	var wg sync.WaitGroup
 	for i, n := range c.Nodes {
@@ -134,7 +133,6 @@ func TestUsersAreClusterWide(t *testing.T) {
 
 // Nodes with an ACL file are never open, and the manual's way back in works.
 func TestACLFileAndLockout(t *testing.T) {
-	testenv.CheckOnly(t, "restarts real processes")
 	parallel(t)
 	path := filepath.Join(t.TempDir(), "users.acl")
 	text := "user default off\nuser " + adminRules + "\n"
@@ -166,7 +164,6 @@ func TestACLFileAndLockout(t *testing.T) {
 
 // A node that reaches all but the leader misses DELUSER, and must not serve or forward that user's commands.
 func TestDeleteUserDuringPartition(t *testing.T) {
-	testenv.CheckOnly(t, "waits for a lease to expire")
 	parallel(t)
 	c, network := StartInNamespaces(t, Options{Args: []string{"--node-timeout", FailoverTimeout, "--hold", "200ms"}})
 	awaitAs(c.Nodes[0], "", "ACL SETUSER app on >app-pw ~* &* +@all", "OK")

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func clusterView[V any](t *testing.T, c *redis.Client, name, query string) (v V) {
@@ -46,7 +44,6 @@ func scanBigKeys(t *testing.T, c *redis.Client) bigKeysScan {
 }
 
 func TestViews(t *testing.T) {
-	testenv.CheckOnly(t, "waits for samples and a failover")
 	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	c.WaitBalanced()

@@ -11,8 +11,7 @@ import (
 // TestWaitAOFAfterCrash keeps connections to one node while another crashes, perhaps before it has journaled their
 // writes. WAITAOF may confirm them only if a replica had them in memory.
 func TestWaitAOFAfterCrash(t *testing.T) {
-	checkOnly(t)
-	skipUnderRace(t)
+	parallel(t)
 	for flags, survives := range map[string]bool{"--replicas 0": false, "--acks primary": false, "--acks in-sync": true} {
 		t.Run(flags, func(t *testing.T) {
 			c := Start(t, Options{Args: strings.Fields("--appendonly yes --appendfsync no --node-timeout " + FailoverTimeout + " " + flags)})

@@ -131,35 +131,26 @@ func (w *workloadRun) awaitTransfers(cl *redis.Client) {
 	})
 }
 
-// TestTransfers kills nodes during accountsWorkload.
+// TestTransfers kills nodes during the transaction workloads, in one slot and across slots.
 func TestTransfers(t *testing.T) {
-	checkOnly(t)
-	transfer(t, accountsWorkload)
-}
-
-// TestSpreadTransfers kills nodes during the cross-slot transaction workloads.
-func TestSpreadTransfers(t *testing.T) {
-	checkOnly(t)
-	transfer(t, spreadWorkload, transactionWorkloads()[1:]...)
-}
-
-func transfer(t *testing.T, d workload, others ...workload) {
-	t.Helper()
 	parallel(t)
-	skipUnderRace(t)
 	c := Start(t, faultOptions(Options{}))
 	f := &faultHarness{t: t, c: c, seed: testenv.Seed(t)}
-	w := startWorkload(f, d)
-	for _, other := range others {
+	w, oneSlot := startWorkload(f, spreadWorkload), startWorkload(f, accountsWorkload)
+	defer oneSlot.finish()
+	for _, other := range transactionWorkloads()[1:] {
 		defer startWorkload(f, other).finish()
 	}
 	for i := range accountKills {
 		n, other := c.Nodes[i%len(c.Nodes)], c.Nodes[(i+1)%len(c.Nodes)].Client()
 		w.awaitTransfers(other)
 		n.Kill()
+		resume := f.throttle()
 		w.awaitTransfers(other)
+		oneSlot.awaitTransfers(other)
 		n.Start()
 		c.WaitHealthy()
+		resume()
 	}
 	w.finish()
 }

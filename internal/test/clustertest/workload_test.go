@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,11 +49,14 @@ type workloadRun struct {
 	stop    chan struct{}
 	running sync.WaitGroup
 	check   func()
+
+	throttled *atomic.Bool // shared by all workloads of a harness
 }
 
 // startWorkload starts a workload with clients on all nodes.
 func startWorkload(f *faultHarness, d workload) *workloadRun {
 	w := &workloadRun{t: f.t, key: fmt.Sprintf("{%s%d}", d.name, f.loads), seed: f.seed + uint64(f.loads), nodes: f.c.Nodes, stop: make(chan struct{})}
+	w.throttled = &f.throttled
 	if d.spread {
 		w.key = strings.Trim(w.key, "{}") + "-"
 	}
@@ -91,17 +95,33 @@ func (w *workloadRun) stopped() bool {
 	}
 }
 
+// throttledPace is the think time of a throttled workload's clients.
+const throttledPace = 100 * time.Millisecond
+
+// throttle slows the workloads until resume is called, so that they do not take all CPUs while a test waits for a
+// recovery. Faults should strike at full speed, when requests are in flight. Long runs are never throttled.
+func (f *faultHarness) throttle() (resume func()) {
+	f.throttled.Store(!measured())
+	return func() {
+		f.throttled.Store(false)
+		<-time.After(throttledPace) // all clients have woken up
+	}
+}
+
 // client starts a goroutine that repeats step on random nodes. It pauses briefly after a step that returns false.
 func (w *workloadRun) client(id int, step func(rng *rand.Rand, cl *redis.Client) bool) {
 	rng := rand.New(rand.NewPCG(w.seed, uint64(id)))
 	w.running.Go(func() {
 		for !w.stopped() {
-			if step(rng, w.clients[rng.IntN(len(w.clients))]) {
+			ok, pause := step(rng, w.clients[rng.IntN(len(w.clients))]), loadRetryAfter
+			if w.throttled.Load() {
+				pause = throttledPace
+			} else if ok {
 				continue
 			}
 			select {
 			case <-w.stop:
-			case <-time.After(loadRetryAfter):
+			case <-time.After(pause):
 			}
 		}
 	})

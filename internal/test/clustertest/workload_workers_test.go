@@ -95,9 +95,7 @@ var workersWorkload = workload{name: "workers", spread: true, start: func(w *wor
 
 // TestWorkers kills and drains nodes during workersWorkload.
 func TestWorkers(t *testing.T) {
-	checkOnly(t)
 	parallel(t)
-	skipUnderRace(t)
 	c := Start(t, faultOptions(Options{}))
 	w := startWorkload(&faultHarness{t: t, c: c, seed: testenv.Seed(t)}, workersWorkload)
 	move := func(order string, n *Node) {
@@ -119,7 +117,7 @@ func TestWorkers(t *testing.T) {
 			return false
 		})
 	}
-	for i := range workerKills {
+	for i := range testenv.Iterations(workerKills, 2) {
 		n := c.Nodes[i%len(c.Nodes)]
 		n.Kill()
 		c.WaitStatus(c.Nodes[(i+1)%len(c.Nodes)], "the slots to be served", func(st *Status) bool { return st.Slots.Unserved == 0 })

@@ -86,13 +86,29 @@ func (c *Conn) do(args ...[]byte) ([]byte, error) {
 	return c.receive()
 }
 
-func (c *Conn) send(args [][]byte) error {
+// Load runs commands as one pipeline, without version emulation, and discards their replies.
+func (c *Conn) Load(commands [][][]byte) error {
+	if err := c.send(commands...); err != nil {
+		return err
+	}
+	for range commands {
+		if _, err := c.receive(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Conn) send(commands ...[][]byte) error {
 	if err := c.nc.SetWriteDeadline(time.Now().Add(requestTimeout)); err != nil {
 		return err
 	}
-	p := fmt.Appendf(nil, "*%d\r\n", len(args))
-	for _, a := range args {
-		p = fmt.Appendf(p, "$%d\r\n%s\r\n", len(a), a)
+	var p []byte
+	for _, args := range commands {
+		p = fmt.Appendf(p, "*%d\r\n", len(args))
+		for _, a := range args {
+			p = fmt.Appendf(p, "$%d\r\n%s\r\n", len(a), a)
+		}
 	}
 	_, err := c.nc.Write(p)
 	return err

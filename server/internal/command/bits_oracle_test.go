@@ -9,6 +9,7 @@ import (
 
 // TestBitsOracle runs random commands on bits here and on redis-server.
 func TestBitsOracle(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	addr := redisoracle.StartRedis(t)
 	for _, tc := range []struct {
 		name         string

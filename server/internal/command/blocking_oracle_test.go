@@ -13,7 +13,8 @@ import (
 // Runs random blocking commands and writes here and on redis-server. Both must serve the same clients in the same
 // order.
 func TestBlockingOracle(t *testing.T) {
-	steps := testenv.Iterations(20_000, 2500)
+	testenv.CheckOnly(t, "it takes a second or more")
+	steps := testenv.Iterations(20_000, 1500)
 	for _, proto := range []int{2, 3} {
 		t.Run(fmt.Sprint("RESP", proto), func(t *testing.T) { compareBlocking(t, proto, steps) })
 	}

@@ -123,6 +123,7 @@ func (f *fullShard) change() {
 
 // In a full shard every command must succeed or fail cleanly, also on a smaller replica. Deletes must always work.
 func TestFullShardRandomCommands(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	seed := testenv.Seed(t)
 	const arena, commands = 24 << 20, 40_000
 	f := newFullShard(t, seed, arena)
@@ -229,6 +230,7 @@ func TestCapacityForManyKeys(t *testing.T) {
 
 // The capacity estimate of XREADGROUP and XAUTOCLAIM depends on the entries delivered, not on the stream's length.
 func TestReadgroupOfLongStream(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	const entries = 130_000 // too many to be pending in this shard
 	f := newFullShard(t, 1, 8<<20)
 	for range entries {
@@ -262,6 +264,7 @@ func TestReadgroupOfLongStream(t *testing.T) {
 
 // SUNION and SDIFF must work in a shard that has no capacity for a temporary set.
 func TestReadsInFullShard(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	f := newFullShard(t, 1, 4<<20)
 	f.text("SADD few other")
 	f.text("SADD fewer another")

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -43,6 +44,7 @@ func TestOffloadedCopyOfFlushedKey(t *testing.T) {
 // A worker's finished copy must not count twice against shard capacity. If the destination expires and so invalidates
 // the copy, capacity must be checked again.
 func TestOffloadedCopyCapacity(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	for _, expires := range []bool{false, true} {
 		sink := new(recorder)
 		cl := newCluster(1)

@@ -95,6 +95,7 @@ func TestRestoreClampsValkeyFieldExpiry(t *testing.T) {
 
 // Strings of 16378 and 2097146 bytes have two listpack encodings. Older nodes know only that of Redis 7.
 func TestRestoreBothBacklens(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	for _, program := range []testenv.Server{testenv.Redis7, testenv.Redis8, testenv.Valkey9} {
 		server := startValidating(t, program, "--hash-max-listpack-value", "3mb", "--zset-max-listpack-value", "3mb",
 			"--list-max-listpack-size", "-5")

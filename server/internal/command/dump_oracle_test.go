@@ -34,6 +34,7 @@ func (s *redisSession) run(line ...[]byte) []byte {
 
 // Round-trips strings of all encodings through redis-server. Uncompressed payloads must be identical.
 func TestDumpAsRedis(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	redis, cl := startRedis(t), newCluster(1)
 	compressed := 0
 	for _, value := range valuesToDump() {
@@ -132,11 +133,12 @@ func withFutureVersion(payload []byte) []byte {
 // whatever Redis rejects, we must reject with the same error. Redis also accepts values that end early or run into the
 // footer.
 func TestCorruptPayloadsAsRedis(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	redis, cl := startRedis(t), newCluster(1)
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	taken, refused := 0, 0
-	for range 5000 {
+	for range testenv.Iterations(5000, 2000) {
 		p := payloadOf([]string{"x", "-77", "1000000", strings.Repeat("value ", 1+rng.IntN(40)), noise(rng.IntN(80))}[rng.IntN(5)])
 		p = p[1 : len(p)-10]
 		for range 1 + rng.IntN(2) {

@@ -56,9 +56,10 @@ func TestOutOfMemoryAsRedis(t *testing.T) {
 			if _, err := redis.Do(words("HELLO " + strconv.Itoa(proto))...); err != nil {
 				t.Fatal(err)
 			}
+			cl := newCluster(1)
 			for _, line := range overLimit {
-				cl := newCluster(1)
-				cl.proto, cl.db = proto, 9
+				cl.proto, cl.db, cl.nodes[0].Node = proto, 9, nil
+				cl.text("FLUSHALL")
 				cl.text("SET there already")
 				cl.db = 0
 				cl.nodes[0].Node = &limitNode{limit: 1}

@@ -9,11 +9,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestOnlyInvokeCallsHandlers keeps a single path to the handlers, so that a rule added there holds for every
 // command. Other code may set the handler of a row or compare it with nil, but not read it.
 func TestOnlyInvokeCallsHandlers(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	var readers []string
 	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {

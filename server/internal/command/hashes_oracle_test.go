@@ -26,7 +26,7 @@ func TestHashesOracle(t *testing.T) {
 			cl := newCluster(tc.nodes)
 			setHashThresholds(t, addr, cl, tc.entries, tc.max)
 			seed := testenv.Seed(t)
-			steps := testenv.Iterations(30_000, 2000)
+			steps := testenv.Iterations(30_000, 1200)
 			g := redisoracle.NewGen(seed, redisoracle.Options{
 				Families: []redisoracle.Family{redisoracle.Hashes}, CrossSlot: tc.nodes == 1,
 			})

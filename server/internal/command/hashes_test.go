@@ -138,11 +138,13 @@ func TestHashMemory(t *testing.T) {
 	for _, fields := range []int{10, 12, 513, 10_000} {
 		cl := newCluster(1)
 		redis.do("DEL k")
+		var lines [][][]byte
 		for i := range fields {
 			set := args("HSET", "k", fmt.Sprintf("member:%06d", i), fmt.Sprintf("value:%06d", i))
-			redis.run(set...)
+			lines = append(lines, set)
 			cl.do(set...)
 		}
+		redis.runAll(lines)
 		usage := args("MEMORY", "USAGE", "k", "SAMPLES", 0)
 		theirs, _ := resp.ParseInt(redis.run(usage...))
 		c := cl.nodes[0]

@@ -24,11 +24,12 @@ func withHLLSparse(cl *cluster, most int) {
 
 // Compares random HyperLogLog commands with redis-server, for several values of hll-sparse-max-bytes.
 func TestHLLOracle(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	for _, tc := range []struct{ nodes, proto, most int }{{1, 2, 3000}, {1, 3, 200}, {3, 2, 0}, {3, 3, 15000}} {
 		t.Run(fmt.Sprintf("%d nodes, RESP%d, %d bytes", tc.nodes, tc.proto, tc.most), func(t *testing.T) {
 			addr := redisoracle.StartRedis(t, "--hll-sparse-max-bytes", strconv.Itoa(tc.most))
 			seed := testenv.Seed(t)
-			steps := testenv.Iterations(10_000, 1000)
+			steps := testenv.Iterations(10_000, 500)
 			g := redisoracle.NewGen(seed, redisoracle.Options{
 				Families: []redisoracle.Family{redisoracle.HLLs}, CrossSlot: tc.nodes == 1,
 			})
@@ -64,7 +65,7 @@ func TestHLLBytesAsRedis(t *testing.T) {
 			}
 		}
 	}
-	for n := 1; n < 1_000_000; n *= 2 {
+	for n := 1; n < testenv.Iterations(1_000_000, 100_000); n *= 2 {
 		key := "many" + strconv.Itoa(n)
 		for left := n; left > 0; left -= 10_000 {
 			line := args("PFADD", key)
@@ -77,7 +78,7 @@ func TestHLLBytesAsRedis(t *testing.T) {
 		same(args("PFMERGE", "all", key, "k0"))
 		same(args("PFCOUNT", "all", key))
 	}
-	for range 300 { // arbitrary register values
+	for range testenv.Iterations(300, 60) { // arbitrary register values
 		b := make([]byte, hll.DenseLen)
 		copy(b, "HYLL")
 		b[15] = 0x80

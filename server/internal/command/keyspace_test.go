@@ -142,6 +142,9 @@ func TestCrossSlot(t *testing.T) {
 	if n, _, _ := resp.ParseArray([]byte(cl.text("KEYS *"))); n != 20 {
 		t.Errorf("KEYS answers %d keys", n)
 	}
+	for _, c := range cl.nodes {
+		c.CoveredSlots = coveredSlots(c) // each draw would otherwise ask for the primary of every slot
+	}
 	count := map[string]int{}
 	const draws = 4000
 	for range draws {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -87,6 +88,7 @@ func BenchmarkLists(b *testing.B) {
 
 // A list must use no more memory than in Redis, except when its last chunk just crosses a block size.
 func TestListMemory(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	redis := startRedis(t)
 	for _, n := range []int{1, 10, 100, 500, 600, 1000, 10_000, 100_000} {
 		for _, left := range []string{"LPUSH", "RPUSH"} {

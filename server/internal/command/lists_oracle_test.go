@@ -27,7 +27,7 @@ func TestListsOracle(t *testing.T) {
 				c.KS.SetThresholds(th)
 			}
 			seed := testenv.Seed(t)
-			steps := testenv.Iterations(30_000, 2000)
+			steps := testenv.Iterations(30_000, 1200)
 			g := redisoracle.NewGen(seed, redisoracle.Options{
 				Families: []redisoracle.Family{redisoracle.Lists}, CrossSlot: tc.nodes == 1,
 			})

@@ -5,10 +5,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // Offloaded commands must give the same replies as inline ones.
 func TestOffloadedReads(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	const n = OffloadThreshold + 100
 	cl := newCluster(1)
 	fill := func(verb, key string, element func(i int) string) {

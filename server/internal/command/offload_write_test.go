@@ -5,10 +5,13 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // An offloaded write must store the same result as an inline one, even if its keys change meanwhile.
 func TestOffloadedWrites(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	const n = OffloadThreshold + 100
 	cl := newCluster(1)
 	var list, set, set2, ints, places strings.Builder
@@ -74,7 +77,7 @@ func TestOffloadedWrites(t *testing.T) {
 		}
 		return cl.text("OBJECT ENCODING "+key) + cl.text("PEXPIRETIME "+key) + cl.text("DUMP "+key)
 	}
-	for _, tc := range []struct{ line, change string }{
+	for i, tc := range []struct{ line, change string }{
 		{"SORT {s}l STORE {s}out", "LPUSH {s}l 5"},
 		{"SORT {s}l ALPHA DESC LIMIT 3 9000 GET # STORE {s}out", "LPOP {s}l"},
 		{"SORT {s}l STORE {s}l2", "RPUSH {s}l 77"},
@@ -115,10 +118,13 @@ func TestOffloadedWrites(t *testing.T) {
 				t.Errorf("%s, %s: offloaded %d times, not %d", tc.line, how, offloads, times)
 			}
 		}
-		got, offloads := run(tc.line)
-		same("undisturbed", got, offloads, 1)
-		got, offloads = run(tc.line, tc.change)
+		got, offloads := run(tc.line, tc.change)
 		same("disturbed once", got, offloads, 2)
+		if i%5 != 4 && i > 0 && !testenv.Soak() { // that run had both a disturbed and an undisturbed attempt
+			continue
+		}
+		got, offloads = run(tc.line)
+		same("undisturbed", got, offloads, 1)
 		got, offloads = run(tc.line, "SET {s}x 1", "SET {s}x 2")
 		same("disturbed always", got, offloads, MaxJobAttempts)
 	}

@@ -127,6 +127,7 @@ func TestPackedBordersOnRedis(t *testing.T) {
 
 // Applies the same random edits to a list here and on Redis.
 func TestPackedListOnRedis(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	pp := newPackedPair(t)
 	for range 1500 {
 		var did []string
@@ -168,6 +169,7 @@ func TestPackedListOnRedis(t *testing.T) {
 
 // Applies the same random edits to a hash here and on Redis, which must also be able to restore our listpack.
 func TestPackedHashOnRedis(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	pp := newPackedPair(t)
 	for i := range 1500 {
 		field, value := pp.text(), pp.text()

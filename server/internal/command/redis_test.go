@@ -52,3 +52,11 @@ func splitArgs(tb testing.TB, text string) [][]byte {
 	}
 	return args
 }
+
+// runAll runs commands as one pipeline, and discards their replies.
+func (s *redisSession) runAll(lines [][][]byte) {
+	s.tb.Helper()
+	if err := s.conn.Load(lines); err != nil {
+		s.tb.Fatal(err)
+	}
+}

@@ -4,10 +4,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // Naming one long value many times must be rejected. Many distinct values, or a few repeats, must succeed.
 func TestRepeatsAreBounded(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	const longReply = 8 << 20
 	cl := newCluster(1)
 	cl.setLimits(func(l *Limits) { l.LongReply = longReply })

@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // Naming one large key thousands of times must be rejected. A few repeats, or repeats of a small key, must succeed.
 func TestRepeatedWorkIsBounded(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	const members, times = 10_000, 1000
 	cl := newCluster(1)
 	set, zset, sketch := "SADD s", "ZADD z", "PFADD h"

@@ -178,6 +178,7 @@ var familiesOf = map[string][]redisoracle.Family{
 
 // Replaying effects must reproduce all keys, values, encodings and expiries. Every write command must be covered.
 func TestEffectsReplay(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	const commands, most = 1500, 400
 	rounds := uint64(testenv.Iterations(48, 6))
 	seed := testenv.Seed(t)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -23,6 +24,7 @@ func (cl *cluster) runArgs(args ...string) string {
 
 // An offloaded RESTORE must give the same result as an inline one, whatever happens to the slot meanwhile.
 func TestOffloadedRestore(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	cl := newCluster(1)
 	c := cl.nodes[0]
 	var members, pairs strings.Builder

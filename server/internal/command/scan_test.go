@@ -43,6 +43,7 @@ func scanAll(t testing.TB, cl *cluster, options string, between func()) map[stri
 
 // SCAN must return each stable key exactly once while other keys come and go, on one to four nodes.
 func TestScanGuarantee(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	testenv.Property(t, 100, func(rt *rapid.T) {
 		cl := newCluster(rapid.IntRange(1, 4).Draw(rt, "nodes"))
 		stay := rapid.IntRange(0, 300).Draw(rt, "stay")

@@ -82,11 +82,13 @@ func TestSetMemory(t *testing.T) {
 		member  string
 		members int
 	}{{"member:%06d", 10}, {"member:%06d", 10_000}, {"%d", 10}, {"%d", 10_000}} {
+		var lines [][][]byte
 		for i := range tc.members {
 			line := args("SADD", "key:000001", fmt.Sprintf(tc.member, i))
-			redis.run(line...)
+			lines = append(lines, line)
 			cl.do(line...)
 		}
+		redis.runAll(lines)
 		usage := string(redis.run(args("MEMORY", "USAGE", "key:000001", "SAMPLES", 0)...))
 		theirs, err := strconv.Atoi(strings.Trim(usage, ":\r\n"))
 		if err != nil {

@@ -24,6 +24,7 @@ type setRun struct {
 // Compares random set commands with redis-server, resynchronizing after SPOP. Against Redis 7.0, encodings are compared
 // only with set-max-listpack-entries 0.
 func TestSetsAsRedis(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	sets := []redisoracle.Family{redisoracle.Sets, redisoracle.Sets, redisoracle.Pops, redisoracle.Keys, redisoracle.Keys}
 	for _, tc := range []struct {
 		name        string

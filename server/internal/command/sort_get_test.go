@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // Duplicate elements or GET patterns must not amplify SORT's reply or stored list. Data returned once may have any
 // size.
 func TestSortGetIsBounded(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	const longReply = 4 << 20
 	const many = 12
 	cl := newCluster(1)

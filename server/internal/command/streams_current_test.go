@@ -19,6 +19,7 @@ import (
 
 // Random commands must answer as in Redis 8, also after the two servers have restored a DUMP of either.
 func TestStreamsAsRedis8(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	conn, err := redisoracle.Dial(testenv.Redis8.Start(t, "--stream-node-max-entries", "3"))
 	if err != nil {
 		t.Fatal(err)

@@ -44,6 +44,7 @@ func streamContents(it store.Item) string {
 
 // A replica must keep the same stream nodes as its primary under approximate trimming.
 func TestStreamEffectsInSmallNodes(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	steps := testenv.Iterations(100_000, 8000)
 	cl, follower := newCluster(1), replica(1)
 	for _, c := range []*Ctx{cl.nodes[0], follower} {

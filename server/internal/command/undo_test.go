@@ -27,12 +27,14 @@ var tinyThresholds = store.Thresholds{
 type undoWorkload struct {
 	*workload
 	changed map[*Row]int // number of calls per row that changed something
+	wanted  []*Row       // write commands that have changed nothing in earlier rounds
 }
 
 // A rollback must restore all keys, emit no effects, and leak no memory. Every write command must be covered.
 func TestUndo(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	const transactions, most = 50, 300
-	rounds := uint64(testenv.Iterations(48, 3))
+	rounds := uint64(testenv.Iterations(200, 24))
 	seed := testenv.Seed(t)
 	changed := map[*Row]int{}
 	var missing []*Row
@@ -44,7 +46,7 @@ func TestUndo(t *testing.T) {
 			}
 			more = append(more, redisoracle.Strings) // any extra family stops the frequent flushes
 		}
-		u := &undoWorkload{workload: runWorkload(t, seed+round, 100, false, more...), changed: changed}
+		u := &undoWorkload{workload: runWorkload(t, seed+round, 100, false, more...), changed: changed, wanted: missing}
 		u.ctx.KS.SetThresholds([]store.Thresholds{store.DefaultThresholds, tinyThresholds, tinyThresholds}[round%3])
 		for range transactions {
 			u.transaction()
@@ -57,6 +59,7 @@ func TestUndo(t *testing.T) {
 				missing = append(missing, row)
 			}
 		}
+		t.Logf("round %d: %d commands have changed nothing yet", round, len(missing))
 	}
 	for _, row := range missing {
 		t.Errorf("seed %d: no %s changed anything: have internal/test/oracle make it, so that its rollback is tested", seed, strings.ToUpper(row.FullName()))
@@ -70,7 +73,7 @@ func (u *undoWorkload) transaction() {
 	undoLog := new(UndoLog)
 	u.ctx.UndoLog = undoLog
 	for range 1 + u.rnd.IntN(12) {
-		args := u.vary(u.command())
+		args := u.vary(u.preferWanted())
 		req := queued(args, u.database())
 		if req == nil {
 			continue
@@ -104,6 +107,22 @@ func (u *undoWorkload) transaction() {
 	if !commit {
 		u.sink.effects = u.sink.effects[:had]
 	}
+}
+
+// preferWanted is like command, but half of the time it looks for a wanted command. Some commands so rarely change
+// anything that unbiased draws would need many more rounds.
+func (u *undoWorkload) preferWanted() [][]byte {
+	const draws = 100
+	if len(u.wanted) > 0 && u.rnd.IntN(2) == 0 {
+		for range draws {
+			for _, args := range [][][]byte{u.gen.Next(), u.extra()} {
+				if row := testTable.Lookup(args); slices.Contains(u.wanted, row) && u.changed[row] == 0 {
+					return args
+				}
+			}
+		}
+	}
+	return u.command()
 }
 
 // command returns a random command: a generated one, one from extra, or one on a long string.

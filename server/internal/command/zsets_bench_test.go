@@ -101,11 +101,13 @@ func TestZsetMemoryAsRedis(t *testing.T) {
 	redis, c := startRedis(t), newCluster(1).nodes[0]
 	for _, n := range []int{10, 129, 1000, 10_000} {
 		key := fmt.Sprint("z", n)
+		var lines [][][]byte
 		for i := range n {
 			line := args("ZADD", key, strconv.FormatFloat(rng.Float64()*1e6, 'g', -1, 64), fmt.Sprintf("member:%06d", i))
-			redis.run(line...)
+			lines = append(lines, line)
 			runSet(c, line)
 		}
+		redis.runAll(lines)
 		theirs, _ := strconv.Atoi(strings.TrimSpace(string(redis.run(args("MEMORY", "USAGE", key, "SAMPLES", 0)...)[1:])))
 		r := c.KS.Ref(testSlot([]byte(key)), 0, []byte(key))
 		ours := c.KS.Lookup(r, testNow, store.Expired).Size()

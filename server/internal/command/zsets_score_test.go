@@ -11,6 +11,7 @@ import (
 
 // Valid and malformed numbers must parse as in Redis, both as scores and as range bounds.
 func TestScoresAsRedis(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	redis, cl := startRedis(t), newCluster(1)
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -18,7 +19,7 @@ func TestScoresAsRedis(t *testing.T) {
 		1e-320 1e-400 + - -- inf -inf Infinity INF nan nan(1) 0x 0X1F 0xfp3 0x.8 0x1.8p-1 0x1p 0x1p-2000 p p5 x _ 1_0 a ( [ 2.2250738585072011e-308
 		179769313486231580793728971405303415079934132710037826936173778980444968292764750946649017977587207096330286416692887910946555547851940402630657488671505820681908902000708383676273854845817711531764475730270069855571366959622842914819860834936475292719074168444365510704342711559699508093042880`)
 	pieces = append(pieces, "", " ", "\t", "\x00", "\n")
-	for range testenv.Iterations(6000, 1500) {
+	for range testenv.Iterations(6000, 600) {
 		var text strings.Builder
 		for range 1 + rng.IntN(3) {
 			text.WriteString(pieces[rng.IntN(len(pieces))])

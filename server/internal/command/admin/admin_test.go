@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/resp"
@@ -308,6 +309,7 @@ func TestManyArguments(t *testing.T) {
 // TestDescriptionsAreBounded checks that a request is rejected if it repeats a command or client for megabytes of
 // reply. A few repeats and unknown names are fine.
 func TestDescriptionsAreBounded(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	a := newAdmin(t)
 	for _, name := range []string{"COMMAND DOCS client", "COMMAND INFO client", "CLIENT LIST ID 8"} {
 		begin, again := name[:strings.LastIndexByte(name, ' ')], name[strings.LastIndexByte(name, ' '):]

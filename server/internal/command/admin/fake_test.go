@@ -271,7 +271,7 @@ func newAdmin(tb testing.TB) *admin {
 				}
 				return 0
 			},
-			Owned: func(uint16) bool { return true }, Node: node, Table: all.NewTable(Rows()), Scripts: testScripts,
+			Owned: func(uint16) bool { return true }, Node: node, Table: testTable, Scripts: testScripts,
 		},
 		Call: command.Call{Conn: conn},
 	}

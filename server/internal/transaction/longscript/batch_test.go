@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -109,6 +110,7 @@ func TestShortScriptsRunInline(t *testing.T) {
 }
 
 func TestLoopsShareRoundTrips(t *testing.T) {
+	testenv.SkipUnderRace(t, "it takes seconds there")
 	synctest.Test(t, func(t *testing.T) {
 		run := newTracer(t, strings.NewReplacer())
 		for _, loop := range []string{

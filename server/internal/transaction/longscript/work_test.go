@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -157,6 +158,8 @@ func driveWith(t *testing.T, table *command.Table, n *registry.Registry, step fu
 
 // The write limit also applies to repeated writes of one key, because primaries buffer them all.
 func TestEndlessWrites(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
+	testenv.SkipUnderRace(t, "it takes seconds there")
 	source := `local s = ("x"):rep(2^20) for i = 1, 300 do redis.pcall("set", "k", s) end`
 	if reply, undo := drive(t, registry.New(registry.Options{}), func() {}, []string{"EVAL", source, "0"}); !undo || !strings.Contains(reply, "wrote more") {
 		t.Errorf("got %q, and undo is %v", reply, undo)

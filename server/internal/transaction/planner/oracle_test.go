@@ -18,6 +18,7 @@ import (
 
 // TestOracle compares random commands and transactions on one to three primaries with redis-server.
 func TestOracle(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	addr := oracle.StartRedis(t)
 	families := []oracle.Family{
@@ -50,7 +51,7 @@ func TestOracle(t *testing.T) {
 					c.KS.SetThresholds(th)
 				}
 			}
-			compare(t, s, addr, oracle.NewGen(seed, oracle.Options{Families: tc.families, CrossSlot: true}), rand.New(rand.NewPCG(seed, 1)), testenv.Iterations(8000, 1000))
+			compare(t, s, addr, oracle.NewGen(seed, oracle.Options{Families: tc.families, CrossSlot: true}), rand.New(rand.NewPCG(seed, 1)), testenv.Iterations(8000, 600))
 		})
 	}
 }

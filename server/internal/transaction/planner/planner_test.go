@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/resp"
@@ -191,6 +192,7 @@ func TestLongDependencyChain(t *testing.T) {
 
 // TestManySlots: a request may read and change keys in any number of slots.
 func TestManySlots(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	s := three(t)
 	line := func(name string, n int) string {
 		for i := range n {
@@ -230,6 +232,7 @@ func TestComposedCommandStats(t *testing.T) {
 
 // The cost per key does not grow with the number of keys.
 func TestManyKeys(t *testing.T) {
+	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	s := three(t)
 	for _, name := range []string{"MSETNX", "PFMERGE", "SUNIONSTORE", "DEL"} {
 		args := words(name)

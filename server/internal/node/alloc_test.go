@@ -7,11 +7,14 @@ package node_test
 import (
 	"runtime"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // TestNoAllocationPerRequest checks that local and forwarded requests do not allocate in a steady state. The slack
 // covers the nodes' periodic work, and is less than one allocation per round.
 func TestNoAllocationPerRequest(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	for _, test := range []struct {
 		name    string
 		nodes   int

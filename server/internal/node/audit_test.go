@@ -11,6 +11,7 @@ import (
 
 // Each action is logged once in the whole cluster, however many nodes take part.
 func TestOperatorActionsAreLogged(t *testing.T) {
+	nodetest.SkipHeavy(t)
 	log := new(nodetest.LogBuffer)
 	nodes := nodetest.StartWith(t, 3, 3, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		for _, nd := range nodes {

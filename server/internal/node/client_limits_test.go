@@ -52,7 +52,7 @@ func TestVirtualIdleTimeout(t *testing.T) {
 
 // TestSlowReaderIsNotIdle checks that the idle timeout spares a client that is still reading a long reply.
 func TestSlowReaderIsNotIdle(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	settings := nodetest.DefaultSettings()
 	settings.OutputHard, settings.Timeout = 0, time.Hour
 	nd := nodetest.StartPartial(t, 1, 1, 1, settings)[0]
@@ -102,6 +102,7 @@ func TestMaxClients(t *testing.T) {
 }
 
 func TestClientListAndKill(t *testing.T) {
+	nodetest.Raced(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	a, b, c := nd.Client(t), nd.Client(t), nd.Client(t)

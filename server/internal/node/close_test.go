@@ -13,6 +13,7 @@ import (
 
 // TestCloseEndsAcceptedConnections checks that no bus connection stays open, whether it arrives before or after Close.
 func TestCloseEndsAcceptedConnections(t *testing.T) {
+	nodetest.Raced(t)
 	nd := nodetest.Start(t, 1, 1)[0]
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

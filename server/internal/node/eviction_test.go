@@ -12,6 +12,7 @@ import (
 // TestEvictsInTheBackground lowers maxmemory on an idle node. It must evict only from its primary slots, and INFO must
 // show it.
 func TestEvictsInTheBackground(t *testing.T) {
+	nodetest.Raced(t)
 	settings := nodetest.DefaultSettings()
 	settings.Policy = "allkeys-lru"
 	nd := nodetest.StartPartial(t, 2, 2, 1, settings)[0]

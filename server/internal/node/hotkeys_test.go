@@ -16,7 +16,6 @@ import (
 // TestHotKeysOfCluster checks that under a Zipf load, the nodes report the hottest keys with rates within their stated
 // error.
 func TestHotKeysOfCluster(t *testing.T) {
-	testenv.SkipUnderRace(t, "what it measures has no more goroutines than other tests")
 	const nodes, top, pipeline, rounds, population = 3, 3, 64, 600, 10000
 	list := nodetest.Start(t, nodes, 2)
 	clients := make([]*nodetest.Client, nodes)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
-	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -44,7 +43,6 @@ func startFull(t *testing.T, limit int64, policy store.Policy) (*nodetest.Node, 
 // limit, and no request may fail.
 func TestLargeAfterSmall(t *testing.T) {
 	nodetest.SkipHeavy(t)
-	testenv.SkipUnderRace(t, "what it measures has no more goroutines than other tests")
 	const limit, size = 64 << 20, 400_000
 	nd, c := startFull(t, limit, store.AllKeysLRU)
 	other := nd.Client(t)
@@ -66,7 +64,7 @@ func TestLargeAfterSmall(t *testing.T) {
 // TestValueLargerThanMaxMemory checks that such a value is accepted while keys are evictable. Otherwise writes must
 // fail rather than wait forever.
 func TestValueLargerThanMaxMemory(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	const limit = 8 << 20
 	nd, c := startFull(t, limit, store.AllKeysLRU)
 	c.Send(nodetest.Encode("SET", "huge", strings.Repeat("z", limit)))
@@ -87,7 +85,6 @@ func TestValueLargerThanMaxMemory(t *testing.T) {
 // TestLargeWriteOnNodeFullOfReplicas checks that remote eviction frees memory, and that the write proceeds if it
 // cannot.
 func TestLargeWriteOnNodeFullOfReplicas(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	const limit, size = 16 << 20, 4 << 20
 	var helps atomic.Bool
 	settings := nodetest.DefaultSettings()

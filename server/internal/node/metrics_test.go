@@ -33,6 +33,7 @@ func TestReadingsOverReset(t *testing.T) {
 // TestReadingDuringFullSync checks that a replica slot counts only once in sync, so that its memory is not taken for
 // growth.
 func TestReadingDuringFullSync(t *testing.T) {
+	nodetest.Raced(t)
 	nd := nodetest.StartWith(t, 2, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		s := &nodes[0].CurrentMap.Slots[1]
 		s.Replicas[0], s.ReplicaCount = 0, 1

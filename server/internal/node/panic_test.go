@@ -21,6 +21,7 @@ const panicEnv = "RINGCACHE_TEST_PANICS"
 // TestPanicChild runs the node for the tests below in a child process. It prints its addresses, and runs until EOF on
 // stdin.
 func TestPanicChild(t *testing.T) {
+	nodetest.Raced(t)
 	if os.Getenv(panicEnv) == "" {
 		return // not started as a child
 	}

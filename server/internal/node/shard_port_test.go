@@ -82,7 +82,6 @@ func TestShardPort(t *testing.T) {
 
 // TestClusterManager checks that only a connection that starts like redis-cli --cluster gets a node-local DBSIZE.
 func TestClusterManager(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 2, 1)
 	nodes[0].Client(t).Want("SET "+nodetest.KeyOn(1, 2, "there")+" v", "+OK|")
 	c := nodes[0].Client(t)

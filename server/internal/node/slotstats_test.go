@@ -14,6 +14,7 @@ import (
 
 // TestSlotStats checks that a command is counted only on its slot's primary, whichever node received it.
 func TestSlotStats(t *testing.T) {
+	nodetest.Raced(t)
 	const nodes = 3
 	list := nodetest.Start(t, nodes, 2)
 	c := list[0].Client(t)
@@ -84,7 +85,7 @@ func TestSlotStatsOfSeveralSlots(t *testing.T) {
 // TestSlotStatsTime checks that CPU time goes to the right slot when expensive and cheap commands arrive together.
 // Preemption adds time to a sample, so it compares each slot's lowest figure from ten nodes.
 func TestSlotStatsTime(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	const nodes, elements, rounds, least = 10, 2000, 50, 5
 	var costlyTimes, cheapTimes []uint64
 	for range nodes {

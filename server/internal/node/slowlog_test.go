@@ -112,6 +112,7 @@ func TestPauseHonorsScriptFlagsInTransactions(t *testing.T) {
 
 // TestPauseAwaitsTransactions has a primary that never replies, so CLIENT PAUSE must wait its full second.
 func TestPauseAwaitsTransactions(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	links := nodes[1].FakePeer(t)
 	peer := nodetest.AcceptPeer(t, links)

@@ -2,15 +2,17 @@ package node_test
 
 import (
 	"math"
+	"net"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
-	"github.com/ringcache/ringcache/internal/test/clustertest"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/command/all"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
@@ -19,18 +21,16 @@ import (
 func TestTimingIsCheap(t *testing.T) {
 	testenv.SoakOnly(t, "it measures CPU time")
 	const depth, requests, mostPercent = 16, 1_000_000, 2
-	n := clustertest.Start(t, clustertest.Options{Nodes: 1, Args: []string{"--threads", "1"}}).Nodes[0]
-	cl := n.Client()
-	used := func() (seconds float64) {
-		info := cl.InfoMap(t.Context(), "cpu").Val()["CPU"]
-		for _, field := range []string{"used_cpu_sys", "used_cpu_user"} {
-			s, _ := strconv.ParseFloat(info[field], 64)
-			seconds += s
+	_, port, _ := net.SplitHostPort(nodetest.Start(t, 1, 1)[0].Addr)
+	used := func() (seconds float64) { // by this process, in which only the node is busy
+		var usage syscall.Rusage
+		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+			t.Fatal(err)
 		}
-		return seconds
+		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano()).Seconds()
 	}
 	before := used()
-	load := testenv.Command(testenv.Tool(t, "redis-benchmark"), "-p", strconv.Itoa(n.Port), "-t", "set,get", "-P", strconv.Itoa(depth), "-d", "32", "-r", "100000", "-n", strconv.Itoa(requests/2), "-q")
+	load := testenv.Command(testenv.Tool(t, "redis-benchmark"), "-p", port, "-t", "set,get", "-P", strconv.Itoa(depth), "-d", "32", "-r", "100000", "-n", strconv.Itoa(requests/2), "-q")
 	if out, err := load.CombinedOutput(); err != nil {
 		t.Fatalf("redis-benchmark: %v\n%s", err, out)
 	}

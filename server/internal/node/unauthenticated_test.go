@@ -26,6 +26,7 @@ func countUnauthenticated(n *nodetest.Node) (count int) {
 
 // TestUnauthenticatedClientsAreEvicted checks that at maxclients a new client displaces only an unauthenticated one.
 func TestUnauthenticatedClientsAreEvicted(t *testing.T) {
+	nodetest.Raced(t)
 	const maxClients = 8
 	set := passwordSettings()
 	set.MaxClients = maxClients

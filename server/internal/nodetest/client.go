@@ -76,7 +76,15 @@ func (n *Node) TrackingClient(tb testing.TB, options string) *Client {
 func (c *Client) Send(raw ...string) {
 	c.TB.Helper()
 	c.Conn.SetWriteDeadline(time.Now().Add(Timeout))
-	if _, err := c.Conn.Write([]byte(strings.Join(raw, ""))); err != nil {
+	size := 0
+	for _, part := range raw {
+		size += len(part)
+	}
+	all := make([]byte, 0, size)
+	for _, part := range raw {
+		all = append(all, part...)
+	}
+	if _, err := c.Conn.Write(all); err != nil {
 		c.TB.Fatal(err)
 	}
 }
@@ -95,7 +103,7 @@ func (c *Client) Reply() string {
 func (c *Client) TryReply() (string, error) {
 	c.Conn.SetReadDeadline(time.Now().Add(Timeout))
 	raw, err := readReply(c.Reader, nil)
-	return strings.ReplaceAll(string(raw), "\r\n", "|"), err
+	return withBars(raw), err
 }
 
 // ReadLine reads one line of a reply.

@@ -56,6 +56,7 @@ func StartWithNodeTimeout(tb testing.TB, n, real, loops int, settings node.Setti
 // StartWith is like [StartPartial], but calls ready before any node runs.
 func StartWith(tb testing.TB, n, real, loops int, settings node.Settings, ready func([]*Node)) []*Node {
 	tb.Helper()
+	skipUnlessRaced(tb)
 	nodes := make([]*Node, n)
 	m := ring.NewMap()
 	m.Epoch, m.ClusterID, m.HashKey = 1, "test", ring.HashKey{1, 2}
@@ -81,12 +82,27 @@ func StartWith(tb testing.TB, n, real, loops int, settings node.Settings, ready 
 	for _, nd := range nodes[:real] {
 		nd.Serve(tb, loops, settings)
 	}
+	tb.Cleanup(func() { announceLeaving(nodes) }) // runs before the nodes stop
 	for _, nd := range nodes[:real] {
 		nd.WaitForPeers(tb, real)
 	}
 	// A peer that refused the first dial counts as gone, and subscriptions would not wait for it.
 	WaitForBrokers(tb, slices.DeleteFunc(slices.Clone(nodes[:real]), func(nd *Node) bool { return !nd.Broker.Supported() }))
 	return nodes
+}
+
+// announceLeaving tells each node that all nodes are leaving. A node that loses a connection unexpectedly schedules a
+// warning some node timeouts later, and that timer would keep the stopped node in memory for the rest of the run.
+func announceLeaving(nodes []*Node) {
+	view := &control.View{Nodes: map[ring.NodeID]control.NodeView{}}
+	for _, nd := range nodes {
+		view.Nodes[nd.ID] = control.NodeView{State: control.StateUp, Leaving: true}
+	}
+	for _, nd := range nodes {
+		nd.Mu.Lock()
+		nd.CurrentView = view
+		nd.Mu.Unlock()
+	}
 }
 
 // Serve starts the node.

@@ -6,5 +6,6 @@
 // internal/test/clustertest.
 //
 // Only tests may import this package, and it must not contain scenarios; those are under e2e. Everything that it starts
-// is stopped by the test's cleanup, and every wait fails the test after [Timeout].
+// is stopped by the test's cleanup, and every wait fails the test after [Timeout]. Under the race detector, only the
+// tests that call [Raced] run.
 package nodetest

@@ -18,6 +18,7 @@ import (
 // runs these tests with -tags front_portable. With epoll they run in real time, and only in `make soak`.
 func InVirtualTime(t *testing.T, fn func(*testing.T)) {
 	t.Helper()
+	skipUnlessRaced(t)
 	if !netloop.Portable {
 		testenv.SoakOnly(t, "with -tags front_portable it runs in virtual time")
 		fn(t)

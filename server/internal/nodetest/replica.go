@@ -46,13 +46,12 @@ func StartReplicated(t *testing.T) []*Node {
 			SetReplica(m, uint16(slot), ring.Index(slot%3), ring.Index((slot+1)%3))
 		}
 	})
+	slot := uint16(0) // the first one whose replica is not known to be live
 	WaitFor(t, "the replicas to sync", func() bool {
-		for slot := range uint16(ring.Slots) {
-			if !nodes[slot%3].ReplicaIsLive(nodes[(slot+1)%3], slot) {
-				return false
-			}
+		for slot < ring.Slots && nodes[slot%3].ReplicaIsLive(nodes[(slot+1)%3], slot) {
+			slot++
 		}
-		return true
+		return slot == ring.Slots
 	})
 	return nodes
 }

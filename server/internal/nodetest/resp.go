@@ -2,8 +2,10 @@ package nodetest
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -12,10 +14,18 @@ import (
 
 // Encode returns a request in RESP.
 func Encode(args ...string) string {
+	const framing = 16 // bytes around an argument, at most
+	size := framing
+	for _, a := range args {
+		size += len(a) + framing
+	}
 	var b strings.Builder
+	b.Grow(size) // a large value is copied only once
 	fmt.Fprintf(&b, "*%d\r\n", len(args))
 	for _, a := range args {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
+		fmt.Fprintf(&b, "$%d\r\n", len(a))
+		b.WriteString(a)
+		b.WriteString("\r\n")
 	}
 	return b.String()
 }
@@ -44,14 +54,9 @@ func readReply(rd *bufio.Reader, buf []byte) ([]byte, error) {
 	switch line[0] {
 	case '$', '=', '!':
 		if n >= 0 {
-			text := make([]byte, n+2)
-			for at := 0; at < len(text); {
-				k, err := rd.Read(text[at:])
-				if at += k; err != nil {
-					return append(buf, text[:at]...), err
-				}
-			}
-			buf = append(buf, text...)
+			buf = slices.Grow(buf, n+2)
+			k, err := ReadFull(rd, buf[len(buf):][:n+2])
+			return buf[:len(buf)+k], err
 		}
 	case '%':
 		n *= 2
@@ -64,6 +69,21 @@ func readReply(rd *bufio.Reader, buf []byte) ([]byte, error) {
 		}
 	}
 	return buf, nil
+}
+
+// withBars returns raw with "|" in place of each line ending.
+func withBars(raw []byte) string {
+	var b strings.Builder
+	b.Grow(len(raw))
+	for {
+		line, rest, found := bytes.Cut(raw, []byte("\r\n"))
+		b.Write(line)
+		if !found {
+			return b.String()
+		}
+		b.WriteByte('|')
+		raw = rest
+	}
 }
 
 // ReadFull fills b from rd.

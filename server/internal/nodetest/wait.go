@@ -7,26 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // Timeout bounds every wait in a test. No passing test waits for it to expire.
 const Timeout = 60 * time.Second
-
-// SkipSlowUnderRace leaves the race-detector run of a test to `make soak`. It marks tests with large values or with all
-// slots, which take seconds there. The stress tests and one test of each family still run in `make race`.
-func SkipSlowUnderRace(t *testing.T) {
-	t.Helper()
-	testenv.SkipUnderRace(t, "it takes seconds there")
-}
-
-// SkipHeavy leaves a test that takes a second or more to `make check`, and its race-detector run to `make soak`.
-func SkipHeavy(t *testing.T) {
-	t.Helper()
-	testenv.CheckOnly(t, "it takes a second or more")
-	SkipSlowUnderRace(t)
-}
 
 // WaitFor polls until cond holds, and fails the test after [Timeout].
 func WaitFor(tb testing.TB, what string, cond func() bool) {

@@ -97,7 +97,6 @@ func probes() []probe {
 // TestShortcutsMatchTry runs every shortcut in every mode. A shortcut must be taken in exactly the modes that it
 // declares, and must have the same effects as Session.try. The reference run adds a mode that no shortcut knows.
 func TestShortcutsMatchTry(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	f, probes := newFixture(t), probes()
 	var entered session.ModeSet
 	takenIn := map[session.ModeSet]session.ModeSet{} // by the shortcut's declaration

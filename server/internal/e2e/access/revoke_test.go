@@ -31,6 +31,7 @@ func TestRevokedBeforeExec(t *testing.T) {
 }
 
 func TestRevokedWhileBlocked(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 3, 2)
 	throughEach(t, nodes, func(t *testing.T, nd *nodetest.Node, admin *nodetest.Client) {
 		kept, lost := key(0, "ok-kept"), key(0, "ok-lost")
@@ -57,6 +58,7 @@ func TestRevokedWhileBlocked(t *testing.T) {
 }
 
 func TestRevokedWhileSubscribed(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 2))
 	throughEach(t, nodes, func(t *testing.T, nd *nodetest.Node, admin *nodetest.Client) {
 		var losers []*nodetest.Client
@@ -125,6 +127,7 @@ func startWithFakePrimary(t *testing.T) ([]*nodetest.Node, *nodetest.Client, *no
 }
 
 func TestRevokedBeforeARetry(t *testing.T) {
+	nodetest.Raced(t)
 	nodes, c, link := startWithFakePrimary(t)
 	c.Send(nodetest.Cmd("GET "+key(2, "ok-a")), nodetest.Cmd("MGET "+key(0, "ok")+" "+key(2, "ok-b")), nodetest.Cmd("SET "+key(2, "ok-c")+" v"))
 	for range 3 {

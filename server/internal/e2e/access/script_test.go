@@ -47,6 +47,7 @@ func TestScriptTouchesAForbiddenKey(t *testing.T) {
 }
 
 func TestScriptKeepsItsUserAfterAFailover(t *testing.T) {
+	nodetest.Raced(t)
 	for to := range ring.Index(2) { // the client's own node, and another
 		nodes, c, link := startWithFakePrimary(t)
 		c.Send(nodetest.Eval(trespass, key(2, "ok")))

@@ -238,6 +238,7 @@ func TestBlockedRepliesOff(t *testing.T) {
 }
 
 func TestUnblock(t *testing.T) {
+	nodetest.Raced(t)
 	forEachCluster(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
 		primary, key := nodes[len(nodes)-1], lastKey(nodes, "k")
 		for i := range 3 {
@@ -271,6 +272,7 @@ func TestUnblock(t *testing.T) {
 }
 
 func TestBlockedClientDisconnects(t *testing.T) {
+	nodetest.Raced(t)
 	behind := map[string]string{
 		"nothing": "", "commands": strings.Repeat(nodetest.Cmd("PING"), 10), "many": strings.Repeat(nodetest.Cmd("PING"), 8000),
 	}
@@ -327,6 +329,7 @@ func TestBlockedStatistics(t *testing.T) {
 // TestVirtualBlockedFollowsSlot checks that blocked commands move to a slot's new primary with their remaining
 // timeouts.
 func TestVirtualBlockedFollowsSlot(t *testing.T) {
+	nodetest.Raced(t)
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 3, 1)
 		key := nodetest.KeyOn(2, 3, "k")

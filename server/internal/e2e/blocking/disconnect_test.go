@@ -64,7 +64,7 @@ var disconnects = map[string]func(c *nodetest.Client){
 // TestDisconnectedWorkerTakesNoJob disconnects a worker during a failover, and then pushes a job. The job must remain,
 // wherever the worker's command was waiting.
 func TestDisconnectedWorkerTakesNoJob(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	for how, leave := range disconnects {
 		for _, sent := range []bool{true, false} { // whether the command reached the primary before it died
 			for _, take := range []string{"TAKE far 0", "TAKE far 100", "TAKEMOVE far far2 0", "GETDEL far", "DBSIZE; GETDEL far", "DBSIZE; TAKE far 0"} {
@@ -112,7 +112,6 @@ func TestDisconnectedWorkerTakesNoJob(t *testing.T) {
 // TestBegunWritesAreFinished checks that a multi-slot write is resent after a lost link even if its client has
 // disconnected, so that it is not left half done. Single-slot requests are not resent.
 func TestBegunWritesAreFinished(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	far2 := nodetest.KeyOn(1, 2, "more")
 	for _, test := range []struct {

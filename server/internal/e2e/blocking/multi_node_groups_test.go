@@ -16,6 +16,8 @@ import (
 // TestMultiNodeConsumerGroup has one group read streams on three nodes while entries are added. Each entry must be
 // delivered exactly once, and no consumer may stay blocked while an entry is undelivered.
 func TestMultiNodeConsumerGroup(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	nodetest.Raced(t)
 	entries := testenv.Iterations(6000, 1000)
 	seed := testenv.Seed(t)
 	nodes, keys := startWithKeyPerNode(t)

@@ -12,7 +12,6 @@ import (
 
 // TestMultiNodeKeyLimit checks the limit on keys in a multi-node blocking command. It does not apply within one slot.
 func TestMultiNodeKeyLimit(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nodes, _ := startWithKeyPerNode(t)
 	c := nodes[0].Client(t)
 	names := func(prefix string, n int) string {

@@ -12,7 +12,6 @@ import (
 // TestMultiNodeMoveKeepsOrder checks that BLMOVE, which runs as a transaction, does not overtake earlier pipelined
 // commands.
 func TestMultiNodeMoveKeepsOrder(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	const pushes = 2000
 	nodes, keys := startWithKeyPerNode(t)
 	c, src, dst := nodes[0].Client(t), keys[0], keys[1]

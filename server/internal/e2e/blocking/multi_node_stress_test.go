@@ -18,6 +18,8 @@ import (
 // TestMultiNodeStress pops from lists on three nodes amid pushes, timeouts, disconnects, unblocks and slot moves. Each
 // element must be popped once, in push order, unless it was lost with a disconnected worker.
 func TestMultiNodeStress(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	nodetest.Raced(t)
 	for _, moving := range []bool{false, true} {
 		t.Run(fmt.Sprint("moving slots ", moving), func(t *testing.T) { stressMultiNode(t, moving) })
 	}

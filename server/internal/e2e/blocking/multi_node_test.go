@@ -193,6 +193,7 @@ func TestVirtualMultiNodeCancel(t *testing.T) {
 
 // TestMultiNodeSlotMoves moves slots under a blocked command, so that its keys have one primary, then several.
 func TestMultiNodeSlotMoves(t *testing.T) {
+	nodetest.Raced(t)
 	nodes, keys := startWithKeyPerNode(t)
 	c, w := nodes[0].Client(t), nodes[2].Client(t)
 	move := func(key string, to int) {
@@ -359,6 +360,7 @@ func TestMultiNodeWithFakePrimary(t *testing.T) {
 // TestMultiNodeAfterLinkLoss splits a command's keys over two nodes after its primary is lost. If the command had
 // already been served, the client must get that reply.
 func TestMultiNodeAfterLinkLoss(t *testing.T) {
+	nodetest.Raced(t)
 	for _, served := range []bool{true, false} {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 		peer := nodetest.AwaitPeer(t, nd, links, nodes[1])

@@ -19,6 +19,7 @@ import (
 // TestBlockedStress has clients on three nodes take a few keys amid writes, timeouts, disconnects, unblocks and slot
 // moves. Each value must be taken once, still exist, or have been lost with a disconnected client.
 func TestBlockedStress(t *testing.T) {
+	nodetest.Raced(t)
 	for _, moving := range []bool{false, true} {
 		t.Run(fmt.Sprint("moving slots ", moving), func(t *testing.T) { stressBlocked(t, moving) })
 	}
@@ -142,6 +143,7 @@ func stressBlocked(t *testing.T, moving bool) {
 // TestBlockedWakesUp checks that no wake-up is lost: clients block without a timeout while keys are set with NX and
 // slots move, and every key must be taken.
 func TestBlockedWakesUp(t *testing.T) {
+	nodetest.Raced(t)
 	rounds := testenv.Iterations(400, 100)
 	nodes := nodetest.Start(t, 3, 2)
 	keys := []string{nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b"), nodetest.KeyOn(2, 3, "c")}

@@ -91,6 +91,7 @@ func TestNoMessageInPlaceOfReply(t *testing.T) {
 // TestNoReplyOvertakesPush switches to RESP2 while a push is queued behind slow replies. The push must come before the
 // reply to the switch, or the client would mistake it for its next reply.
 func TestNoReplyOvertakesPush(t *testing.T) {
+	nodetest.Raced(t)
 	for line, reply := range map[string]string{"RESET": "+RESET|", "HELLO 2": "*14|"} {
 		t.Run(line, func(t *testing.T) {
 			nodes := nodetest.Start(t, 2, 1)
@@ -158,7 +159,7 @@ func TestMonitorHidesPasswords(t *testing.T) {
 // TestPublishBehindTransaction checks that PUBLISH does not overtake an earlier transaction's message in the same slot,
 // even if the primary has not yet learned of the commit.
 func TestPublishBehindTransaction(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	nodes := nodetest.StartReplicated(t)
 	a := nodetest.KeyOn(1, 3, "a")
 	b := "{" + a + "}b"

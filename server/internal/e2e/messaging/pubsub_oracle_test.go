@@ -132,7 +132,7 @@ func sameAsRedis(t *testing.T, redis string, nodes []*nodetest.Node, steps dialo
 }
 
 func TestChannelsAsRedis(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	redis := oracle.StartRedis(t)
 	for kind, nodes := range map[string][]*nodetest.Node{"without replicas": nodetest.Start(t, 3, 2), "with replicas": nodetest.StartReplicated(t)} {
 		for name, steps := range channelDialogs {

@@ -19,6 +19,7 @@ import (
 
 // TestTransactionKeepsOrderOfMessages publishes to many slots of one primary, which learn of the commit in any order.
 func TestTransactionKeepsOrderOfMessages(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.StartReplicated(t)
 	var channels, lines []string
 	for i := range 20 {
@@ -49,7 +50,7 @@ func TestTransactionKeepsOrderOfMessages(t *testing.T) {
 
 // TestRetriedTransactionsPublishOnce has transactions and scripts conflict, so that they restart repeatedly.
 func TestRetriedTransactionsPublishOnce(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	const each = 30
 	nodes := nodetest.StartReplicated(t)
 	counter, sibling, far, channel := nodetest.KeyOn(0, 3, "n"), nodetest.KeyOn(0, 3, "m"), nodetest.KeyOn(1, 3, "far"), nodetest.KeyOn(2, 3, "ch")
@@ -102,6 +103,7 @@ func TestRetriedTransactionsPublishOnce(t *testing.T) {
 // TestSubscribeInMultiMissesNothing reads a counter and subscribes in one transaction, while another client counts and
 // publishes.
 func TestSubscribeInMultiMissesNothing(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 3, 2)
 	key, done := nodetest.KeyOn(1, 3, "n"), make(chan struct{})
 	writer := nodes[1].Client(t)
@@ -164,6 +166,7 @@ func TestSubscriberInRESP3(t *testing.T) {
 // TestSubscriberLeaves checks that PUBLISH stops counting a client once RESET or QUIT replies, or soon after a
 // half-close.
 func TestSubscriberLeaves(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 3, 2)
 	channel, publisher := nodetest.KeyOn(0, 3, "ch"), nodes[0].Client(t)
 	for i := range 30 {
@@ -282,7 +285,7 @@ func TestLimitsOfChannelCommands(t *testing.T) {
 
 // TestScriptPublishesTooMuch checks that a script's buffered messages are limited, so that they cannot exhaust memory.
 func TestScriptPublishesTooMuch(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	set := nodetest.DefaultSettings()
 	set.Subscribers.Hard = 1 << 20
 	nd := nodetest.StartPartial(t, 1, 1, 1, set)[0]
@@ -316,7 +319,6 @@ func TestKilledScriptPublishesNothing(t *testing.T) {
 
 // TestMonitorShowsScriptsOnce runs scripts inline, in a group commit, and restarted as long-running scripts.
 func TestMonitorShowsScriptsOnce(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
 	a, near, far := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "near"), nodetest.KeyOn(1, 3, "far")
 	monitors := []*nodetest.Client{nodes[0].Monitor(t), nodes[2].Monitor(t), nodes[2].Monitor(t), nodes[2].Monitor(t)}
@@ -342,6 +344,7 @@ func TestMonitorShowsScriptsOnce(t *testing.T) {
 
 // TestMonitorShowsHeldCommandOnce has a command wait for the end of a pause, and then for the lease.
 func TestMonitorShowsHeldCommandOnce(t *testing.T) {
+	nodetest.Raced(t)
 	nd := nodetest.Start(t, 1, 1)[0]
 	m, admin, c := nd.Monitor(t), nd.Client(t), nd.Client(t)
 	admin.Want("CLIENT PAUSE 1000000 WRITE", "+OK|")
@@ -360,7 +363,6 @@ func TestMonitorShowsHeldCommandOnce(t *testing.T) {
 }
 
 func TestMonitorTruncates(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nd := nodetest.Start(t, 1, 1)[0]
 	m, c := nd.Monitor(t), nd.Client(t)
 	long := strings.Repeat("v", command.MaxMonitorCallBytes+100)
@@ -389,7 +391,6 @@ func TestMonitorTruncates(t *testing.T) {
 
 // TestMonitorThatDoesNotRead checks that such a monitor is disconnected at its output buffer limit.
 func TestMonitorThatDoesNotRead(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	set := nodetest.DefaultSettings()
 	set.OutputHard, set.Subscribers.Hard = 1<<20, 1<<20
 	nd := nodetest.StartPartial(t, 1, 1, 2, set)[0]

@@ -63,7 +63,6 @@ var trackingDialogs = map[string]dialog{
 }
 
 func TestTrackingAsRedis(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	redis := oracle.StartRedis(t)
 	withoutHello := func(s string) string {
 		if strings.HasPrefix(s, "a HELLO") {
@@ -104,6 +103,8 @@ func TestVirtualTrackingOfExpiry(t *testing.T) {
 // TestInvalidationFollowsOldValue races a write with a read. If the read gets the old value, an invalidation must
 // follow.
 func TestInvalidationFollowsOldValue(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	nodetest.Raced(t)
 	nodes := nodetest.StartReplicated(t)
 	key, far := nodetest.KeyOn(1, 3, "k"), nodetest.KeyOn(2, 3, "far")
 	for _, read := range [][]string{{"GET " + key}, {"MGET " + far + " " + key}, {"MULTI", "GET " + far, "GET " + key, "EXEC"}} {
@@ -217,6 +218,7 @@ func TestFlushInvalidatesOnce(t *testing.T) {
 }
 
 func TestTrackingFollowsTheMap(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 3, 1)
 	moves, stays := nodetest.KeyOn(1, 3, "moves"), nodetest.KeyOn(1, 3, "stays")
 	c, all := nodes[0].TrackingClient(t, ""), nodes[0].TrackingClient(t, "BCAST")
@@ -254,6 +256,7 @@ func TestTrackingWithoutLease(t *testing.T) {
 }
 
 func TestTrackingLosesANode(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 2, 1)
 	c, all := nodes[0].TrackingClient(t, ""), nodes[0].TrackingClient(t, "BCAST")
 	nodes[1].Close()
@@ -324,6 +327,7 @@ func TestTrackingBeginsInMulti(t *testing.T) {
 }
 
 func TestRedirectAndClientList(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 2, 2)
 	key, target, w := nodetest.KeyOn(1, 2, "k"), nodes[0].Client(t), nodes[0].Client(t)
 	id := strings.Trim(target.Do("CLIENT ID"), ":|")

@@ -54,6 +54,7 @@ const (
 )
 
 func TestConcurrentWrite(t *testing.T) {
+	nodetest.Raced(t)
 	for _, nd := range nodetest.StartReplicated(t) {
 		c, other := nd.Client(t), nd.Client(t)
 		for _, tc := range []struct{ write, reply, left string }{
@@ -121,6 +122,7 @@ func TestConcurrentGroupChange(t *testing.T) {
 }
 
 func TestFailover(t *testing.T) {
+	nodetest.Raced(t)
 	for _, tc := range []struct{ meanwhile, reply, left string }{{"GET k", "+OK|", "$-1|"}, {"SET k new", changed, "$3|new|"}} {
 		primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), "k")
 		c := replica.Client(t)

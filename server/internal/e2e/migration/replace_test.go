@@ -28,6 +28,7 @@ func relayed(t *testing.T, c, target *nodetest.Client, rest, word string, meanwh
 
 // A slow call must not overwrite the newer value that another call has moved, and whose only copy is on the target.
 func TestTwoClientsReplace(t *testing.T) {
+	nodetest.SkipHeavy(t)
 	t.Parallel()
 	nodes := nodetest.StartReplicated(t)
 	for name, start := range map[string]func(*testing.T) *nodetest.Client{

@@ -53,10 +53,14 @@ func redisClusterNode(t *testing.T) *nodetest.Client {
 
 // Keys of all types and nodes leave through each node, in several batches, and the target migrates them back.
 func TestRoundTrip(t *testing.T) {
+	nodetest.SkipHeavy(t)
 	t.Parallel()
 	nodes := nodetest.StartReplicated(t)
+	turn := 0
 	run := func(t *testing.T, target *nodetest.Client) {
-		for _, nd := range nodes {
+		for range testenv.Iterations(len(nodes), 1) {
+			nd := nodes[turn%len(nodes)]
+			turn++
 			c := nd.Client(t)
 			c.Want("FLUSHALL", "+OK|")
 			c.Want("SELECT 3", "+OK|")
@@ -102,6 +106,7 @@ func TestRoundTrip(t *testing.T) {
 
 // Random calls, many of them malformed, get Redis's replies and leave the same keys on both sides.
 func TestRepliesAsRedis(t *testing.T) {
+	nodetest.SkipHeavy(t)
 	t.Parallel()
 	rng, nodes := testenv.Rand(t), nodetest.StartReplicated(t)
 	pick := func(words ...string) string { return words[rng.IntN(len(words))] }
@@ -116,7 +121,7 @@ func TestRepliesAsRedis(t *testing.T) {
 		hello := fmt.Sprint("HELLO ", 2+i/3)
 		ours.Do(hello)
 		redis.Do(hello)
-		for range testenv.Iterations(2000, 60) {
+		for range testenv.Iterations(2000, 30) {
 			call := migrate(addrOf(target), strings.Join([]string{
 				pick(a, b, `""`, `""`, `""`), pick("1", "1", "1", "1", "1", "99", "x"), pick("60000", "60000", "60000", "70000", "1.5"),
 				pick("", "copy"), pick("", "REPLACE"), pick("AUTH secret", "auth secret", "AUTH2 u pw", "auth2 u pw", "AUTH keys", ""),

@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
 func TestSaveCommandsCoverAllNodes(t *testing.T) {
+	nodetest.SkipHeavy(t)
 	parallel(t)
 	nodes := startCluster(t, 3)
 	c := dial(t, nodes[1].addr())
@@ -90,6 +92,8 @@ func TestWaitAOFWaitsForSyncs(t *testing.T) {
 }
 
 func TestWaitAOFCountsPrimaryAndReplicaSeparately(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	testenv.SkipUnderRace(t, "a node takes seconds to start there")
 	parallel(t)
 	nodes := startCluster(t, 2, "appendonly", "yes", "appendfsync", "no")
 	c := dial(t, nodes[0].addr())
@@ -112,6 +116,8 @@ func TestWaitAOFCountsPrimaryAndReplicaSeparately(t *testing.T) {
 }
 
 func TestWaitAOFEndsWhenAppendOnlyIsTurnedOff(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	testenv.SkipUnderRace(t, "a node takes seconds to start there")
 	parallel(t)
 	nd := startCluster(t, 1, "appendonly", "yes")[0]
 	c, waiter, reply := dial(t, nd.addr()), dial(t, nd.addr()), make(chan string, 1)

@@ -7,10 +7,13 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
 func TestFailedJournalIsShown(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	testenv.SkipUnderRace(t, "a node takes seconds to start there")
 	parallel(t)
 	nd := startCluster(t, 1, "appendonly", "yes")[0]
 	c := dial(t, nd.addr())
@@ -46,6 +49,8 @@ func restartAndWait(nd *node) conn {
 }
 
 func TestLoadingIsShown(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	testenv.SkipUnderRace(t, "a node takes seconds to start there")
 	parallel(t)
 	nodes := startCluster(t, 1, "appendonly", "yes", "hold", "100ms")
 	nd := nodes[0]
@@ -81,6 +86,8 @@ func killedAfterWrite(t *testing.T) *node {
 }
 
 func TestDamageIsShownAfterRecovery(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	testenv.SkipUnderRace(t, "a node takes seconds to start there")
 	parallel(t)
 	nd := killedAfterWrite(t)
 	files, err := filepath.Glob(filepath.Join(string(nd.disk.Dir), "*"))
@@ -111,6 +118,7 @@ func TestDamageIsShownAfterRecovery(t *testing.T) {
 }
 
 func TestTornEndIsShown(t *testing.T) {
+	testenv.SkipUnderRace(t, "a node takes seconds to start there")
 	parallel(t)
 	nd := killedAfterWrite(t)
 	files, err := filepath.Glob(filepath.Join(string(nd.disk.Dir), "*.segment"))

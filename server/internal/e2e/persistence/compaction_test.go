@@ -17,6 +17,7 @@ func (n *node) diskBytes() (bytes int64) {
 }
 
 func TestVirtualJournalSizeUnderOverwrites(t *testing.T) {
+	checkOnly(t)
 	run(t, 1, settings{"auto-aof-rewrite-min-size": "1mb"}, func(c *cluster) {
 		n, lines := c.nodes[0], bulkWrites("key")
 		n.disk.SetSyncTime(10 * time.Millisecond) // so that samples see the old segments beside a whole snapshot

@@ -167,22 +167,22 @@ func TestVirtualPowerCuts(t *testing.T) {
 		nodes, replicas int
 		fsync           string
 	}{
-		{3, 1, "always"},
-		{3, 1, "everysec"},
 		{1, 0, "always"},
 		{1, 0, "everysec"},
+		{3, 1, "always"},
+		{3, 1, "everysec"},
 		{3, 0, "always"},
-		{3, 0, "everysec"},
 		{4, 2, "always"},
+		{3, 0, "everysec"},
 		{4, 2, "everysec"},
 		{4, 1, "always"},
 		{4, 1, "everysec"},
 	}
 	for i, shape := range shapes {
 		t.Run(fmt.Sprintf("%d nodes, %d replicas, %s", shape.nodes, shape.replicas, shape.fsync), func(t *testing.T) {
-			if i >= 8 {
-				testenv.SoakOnly(t, "it resembles other cases")
-			} else if i >= 4 {
+			if i >= 6 {
+				testenv.SoakOnly(t, "the cases above have each number of replicas and each policy")
+			} else if i >= 2 {
 				testenv.CheckOnly(t, "it takes a second or more")
 			}
 			set := settings{"replicas": strconv.Itoa(shape.replicas), "appendfsync": shape.fsync, "auto-aof-rewrite-min-size": "1"}

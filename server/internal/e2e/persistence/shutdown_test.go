@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // Nodes stop one after the other, each handing its slots and its vote to the rest. The first one starts first.
@@ -13,6 +15,9 @@ func TestVirtualShutdownInSequence(t *testing.T) {
 	checkOnly(t)
 	for _, shape := range []struct{ nodes, replicas int }{{2, 1}, {3, 0}, {5, 2}} {
 		t.Run(fmt.Sprintf("%d nodes, %d replicas", shape.nodes, shape.replicas), func(t *testing.T) {
+			if shape.nodes > 3 {
+				testenv.SoakOnly(t, "the smaller clusters stop in the same way")
+			}
 			run(t, shape.nodes, settings{"replicas": strconv.Itoa(shape.replicas), "appendfsync": "no"}, func(c *cluster) {
 				b := startBank(c, "bank")
 				defer b.stop()
@@ -58,6 +63,7 @@ func (n *node) failAfterWrite(line string) {
 }
 
 func TestVirtualShutdownBeforeRepair(t *testing.T) {
+	checkOnly(t)
 	run(t, 1, nil, func(c *cluster) {
 		n := c.nodes[0]
 		n.failAfterWrite("SET key v")
@@ -69,6 +75,7 @@ func TestVirtualShutdownBeforeRepair(t *testing.T) {
 
 // A new journal does not wait for the next retry of the one that has failed.
 func TestVirtualAppendOnlyOffAndOnAfterFailure(t *testing.T) {
+	checkOnly(t)
 	run(t, 1, nil, func(c *cluster) {
 		n := c.nodes[0]
 		n.failAfterWrite("SET key v")
@@ -133,6 +140,7 @@ func TestVirtualShutdownWithHandoffNeedsNoJournal(t *testing.T) {
 
 // The node has no keys to hand off, but its journal still has the deleted ones.
 func TestVirtualShutdownOfEmptyNodeBeforeRepair(t *testing.T) {
+	checkOnly(t)
 	run(t, 1, nil, func(c *cluster) {
 		n := c.nodes[0]
 		n.want("+OK|", "SET key v")

@@ -20,6 +20,7 @@ func startWithBacklog(t *testing.T) (nd *nodetest.Node, resume func()) {
 
 // TestBacklogHoldsCommandsOnItsSlot: commands that name a slot instead of keys see all acknowledged writes, too.
 func TestBacklogHoldsCommandsOnItsSlot(t *testing.T) {
+	nodetest.Raced(t)
 	nd, resume := startWithBacklog(t)
 	count, few, many := nd.Client(t), nd.Client(t), nd.Client(t)
 	count.Send(nodetest.Cmd(fmt.Sprint("CLUSTER COUNTKEYSINSLOT ", nodetest.SlotOf("{a}"))))
@@ -55,7 +56,6 @@ func TestVirtualBacklogOutlastsHold(t *testing.T) {
 // TestBacklogCausesNoBusyRetry checks that a transaction on a slot with a backlog waits, rather than bouncing between
 // its loop and the driver.
 func TestBacklogCausesNoBusyRetry(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nd, resume := startWithBacklog(t)
 	nodetest.ChangeMap([]*nodetest.Node{nd}, func(m *ring.Map) { // a cluster with replicas
 		e := &m.Slots[nodetest.SlotOf("{c}")]

@@ -13,6 +13,7 @@ import (
 // TestBarrier checks that replies on a slot, and the same client's later replies, wait for the replica, while others do
 // not.
 func TestBarrier(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 2, 1)
 	keys := nodetest.KeysOnFirstNode(2)
 	key, other := keys[0], keys[1]
@@ -84,6 +85,7 @@ func TestBarrierOnlyDelaysDataCommands(t *testing.T) {
 
 // TestBarrierOnDeposedPrimary checks that replies still waiting when the slot moves away are never sent.
 func TestBarrierOnDeposedPrimary(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeysOnFirstNode(1)[0]
 	f := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))

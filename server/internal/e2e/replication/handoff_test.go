@@ -14,6 +14,7 @@ import (
 )
 
 func TestHandoffOfAnEmptySlot(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 2, 2)
 	key := nodetest.KeyOn(0, 2, "k")
 	slot := nodetest.SlotOf(key)
@@ -182,6 +183,7 @@ func TestVirtualNoMember(t *testing.T) {
 // TestMapsChangeUnderLoad moves empty slots between three nodes under pipelined INCRs. No client may see a duplicate, a
 // gap or an error.
 func TestMapsChangeUnderLoad(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 3, 2)
 	stop := make(chan struct{})
 	var load sync.WaitGroup

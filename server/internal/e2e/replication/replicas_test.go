@@ -133,6 +133,7 @@ func TestLocalChangeOnReplicaIsReported(t *testing.T) {
 
 // TestReplicaIsRemoved checks that removing a node releases the replies that wait for its acknowledgements.
 func TestReplicaIsRemoved(t *testing.T) {
+	nodetest.Raced(t)
 	key := nodetest.KeyOn(0, 2, "k")
 	slot := nodetest.SlotOf(key)
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)

@@ -41,6 +41,7 @@ func TestWaitArguments(t *testing.T) {
 
 // TestWait checks that WAIT covers exactly the client's own writes, local and forwarded.
 func TestWait(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.StartPartial(t, 3, 3, 2, nodetest.AsyncSettings())
 	near, far := nodetest.KeyOn(0, 3, "near"), nodetest.KeyOn(1, 3, "far")
 	here, there := nodetest.NewFakeReplica(5, 5), nodetest.NewFakeReplica(7, 7)

@@ -45,7 +45,6 @@ func startForwardingChain(t *testing.T, key string) (nodes []*nodetest.Node, thi
 // TestReadRetriedDespiteOthersWrite kills the primary after an intermediate node has forwarded a read and another
 // client's write. The reader does not pipeline, so it must get no error.
 func TestReadRetriedDespiteOthersWrite(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	key, other, near := nodetest.KeyOn(1, 3, "key"), nodetest.KeyOn(1, 3, "other"), nodetest.KeyOn(0, 3, "near")
 	for _, tc := range []struct {
 		name string

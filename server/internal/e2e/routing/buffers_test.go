@@ -42,11 +42,13 @@ func (x *exchange) run(t *testing.T, c *nodetest.Client) {
 
 // Local, forwarded and held replies of all sizes share the loop's buffers, and must not overwrite each other.
 func TestPooledBuffersKeepReplies(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	nodetest.Raced(t)
 	nodes, rng := nodetest.StartReplicated(t), testenv.Rand(t)
 	var clients sync.WaitGroup
 	for client := range 2 * len(nodes) {
 		var x exchange
-		for i := range 60 {
+		for i := range testenv.Iterations(60, 32) {
 			key, size := fmt.Sprint(client, ":", i), rng.IntN(1<<rng.IntN(20))
 			value := strings.Repeat(key+" ", size/len(key))
 			x.set(key, value)
@@ -65,7 +67,7 @@ func TestPooledBuffersKeepReplies(t *testing.T) {
 
 // Values of some kilobytes pass through forwarding and replication without becoming garbage.
 func TestMediumValuesAreNotAllocated(t *testing.T) {
-	testenv.SkipUnderRace(t, "sync.Pool drops items at random")
+	nodetest.SkipHeavy(t)
 	if netloop.Portable {
 		t.Skip("the portable transport copies every read")
 	}

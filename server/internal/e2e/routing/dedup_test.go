@@ -14,6 +14,7 @@ import (
 
 // TestAppliedOnce checks deduplication with a fake node that resends its writes.
 func TestAppliedOnce(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
 	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nd), ConnID: 1}

@@ -34,7 +34,7 @@ func TestPipelineKeepsPaceWithItsClient(t *testing.T) {
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	const size = 64 << 10
-	n := testenv.ShortUnderRace(1500, 400) // more than fits in the output limit
+	n := testenv.Iterations(1500, 400) // more than fits in the output limit
 	for _, half := range []bool{false, true} {
 		c := nd.Client(t)
 		c.Send(nodetest.Encode("SET", near, strings.Repeat("x", size)))
@@ -69,7 +69,7 @@ func TestPipelineKeepsPaceWithItsClient(t *testing.T) {
 // TestPipelineToAnotherNodeKeepsPace checks that forwarding is throttled so that a slow reader stays under its output
 // limit.
 func TestPipelineToAnotherNodeKeepsPace(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	settings := nodetest.DefaultSettings()
 	settings.OutputHard = 64 << 20
 	nd, links, nodes := nodetest.StartWithFakePeer(t, settings)
@@ -126,7 +126,7 @@ func TestClientThatSendsAllFirst(t *testing.T) {
 
 // TestClientThatHangs checks that the output buffer stays bounded for a client that reads none of its large replies.
 func TestClientThatHangs(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	nd := nodetest.StartPartial(t, 1, 1, 1, nodetest.DefaultSettings())[0]
 	c := nd.Client(t)
 	const n, size = 200, 1 << 20

@@ -32,6 +32,7 @@ func TestIncrementalReplySurvivesSlotLock(t *testing.T) {
 // TestIncrementalReplyKeepsOrder retries a client's held long read and write. A transaction locks the slot after the
 // read starts, so both are held again. The read must not see the write.
 func TestIncrementalReplyKeepsOrder(t *testing.T) {
+	nodetest.Raced(t)
 	nd := nodetest.Start(t, 1, 1)[0]
 	l, c, between, full := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
 	between.OnGone = func() { nodetest.SetSlotLocked(nd, "list", true) }

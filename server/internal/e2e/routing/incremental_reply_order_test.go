@@ -42,7 +42,6 @@ func peerOf(t *testing.T, nd *nodetest.Node, p *nodetest.PeerConn) (peer *sessio
 // TestForwardedWriteWaitsForIncrementalRead has a peer send a long read and a write. The slot is locked when the read
 // should finish, but free when the write runs.
 func TestForwardedWriteWaitsForIncrementalRead(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	for attempts := 1; attempts <= 3; attempts++ {
 		t.Run(fmt.Sprint(attempts), func(t *testing.T) {
 			nodes, key := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings()), nodetest.KeyOn(0, 2, "list")
@@ -69,7 +68,6 @@ func TestForwardedWriteWaitsForIncrementalRead(t *testing.T) {
 
 // TestLargeWriteWaitsForIncrementalRead is like the previous test, for a write with a pre-sent value.
 func TestLargeWriteWaitsForIncrementalRead(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	for attempts := 1; attempts <= 3; attempts++ {
 		t.Run(fmt.Sprint(attempts), func(t *testing.T) {
 			nd := nodetest.Start(t, 1, 1)[0]
@@ -93,7 +91,6 @@ func TestLargeWriteWaitsForIncrementalRead(t *testing.T) {
 // TestIncrementalReadSurvivesHandoff starts a handoff around a write that follows a long read of unreplicated data. No
 // request may fail.
 func TestIncrementalReadSurvivesHandoff(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	for _, early := range []bool{true, false} {
 		t.Run(fmt.Sprint("early=", early), func(t *testing.T) {
 			key := nodetest.KeyOn(0, 2, "list")

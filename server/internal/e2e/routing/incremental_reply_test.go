@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -29,7 +28,6 @@ func fillHash(c *nodetest.Client, key string, n int) {
 
 // TestOthersAreServedBetweenSteps checks that a PING is answered during a local or forwarded read of a large hash.
 func TestOthersAreServedBetweenSteps(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(max(2, runtime.GOMAXPROCS(0)))) // a busy loop never yields to the test
 	nodes := nodetest.Start(t, 2, 1)
 	key, other := nodetest.KeyOn(0, 2, "h"), nodes[0].Client(t)
@@ -59,7 +57,6 @@ func TestOthersAreServedBetweenSteps(t *testing.T) {
 // TestIncrementalReplyIsIsolated modifies a large hash during a read, from the same pipeline and from another client.
 func TestIncrementalReplyIsIsolated(t *testing.T) {
 	nodetest.SkipHeavy(t)
-	testenv.SkipUnderRace(t, "each loop does its steps by itself")
 	nodes := nodetest.Start(t, 2, 2)
 	key, other := nodetest.KeyOn(0, 2, "h"), nodes[0].Client(t)
 	const size = 20000
@@ -101,7 +98,6 @@ func TestIncrementalReplyIsIsolated(t *testing.T) {
 
 // TestSlotMovesBetweenSteps moves and empties a slot during a read. The reply must be complete, or the new primary's.
 func TestSlotMovesBetweenSteps(t *testing.T) {
-	testenv.SkipUnderRace(t, "each loop does its steps by itself")
 	nodes := nodetest.Start(t, 2, 1)
 	key, ks := nodetest.KeyOn(0, 2, "h"), nodes[0].Options.Keyspace
 	c := nodes[0].Client(t)
@@ -162,7 +158,7 @@ func TestVirtualStepsGetFairShare(t *testing.T) {
 
 // TestReadsAreMonotonic pipelines HGETALL and HLEN while fields are added. HLEN must not see an older state.
 func TestReadsAreMonotonic(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	nodes := nodetest.Start(t, 2, 2)
 	key := nodetest.KeyOn(0, 2, "h")
 	fillHash(nodes[0].Client(t), key, 20000)

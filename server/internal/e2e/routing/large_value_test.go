@@ -30,7 +30,7 @@ func holdsValue(n *nodetest.Node, key, letter string) (size int, same bool) {
 
 // TestLongValues checks that large values behave like small ones through any node, replicate, and keep pipeline order.
 func TestLongValues(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	key := nodetest.KeyOn(0, 2, "large")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
 	for _, through := range []*nodetest.Node{primary, replica} {
@@ -84,7 +84,6 @@ func TestLongValues(t *testing.T) {
 // TestLongValueArrives checks that a partly received value is invisible, blocks no client, and is discarded on
 // disconnect.
 func TestLongValueArrives(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	key := nodetest.KeyOn(0, 2, "large")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
 	slow, other := primary.Client(t), primary.Client(t)
@@ -110,7 +109,6 @@ func TestLongValueArrives(t *testing.T) {
 // TestForwardedLongValueArrives checks that a forwarded value is stored and replicated while it is still arriving, and
 // discarded if the link breaks.
 func TestForwardedLongValueArrives(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	key := nodetest.KeyOn(0, 2, "large")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
 	pieces := func(request string) (out []byte) {
@@ -155,7 +153,6 @@ func TestForwardedLongValueArrives(t *testing.T) {
 
 // TestLongNames checks that a long command name or key is not treated as a value.
 func TestLongNames(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), nodetest.KeyOn(0, 2, "large"))
 	for _, through := range []*nodetest.Node{primary, replica} {
 		c := through.Client(t)
@@ -168,7 +165,6 @@ func TestLongNames(t *testing.T) {
 
 // TestIncompleteLongValues checks that announced but unsent bytes use no memory on any node, and no worker permits.
 func TestIncompleteLongValues(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	key := nodetest.KeyOn(0, 2, "large")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
 	const announced, sent = 100 << 20, 512 << 10
@@ -191,7 +187,6 @@ func TestIncompleteLongValues(t *testing.T) {
 
 // TestLongValueBehindATransaction checks that a large write does not overtake the client's distributed transaction.
 func TestLongValueBehindATransaction(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nd, _, _ := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings()) // the other node never answers
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	c := nd.Client(t)

@@ -71,6 +71,7 @@ func TestOneLinkPerPeerWithoutForwarding(t *testing.T) {
 
 // TestRequestsDuringFirstDial checks that buffered requests run once and in order, however the dial ends.
 func TestRequestsDuringFirstDial(t *testing.T) {
+	nodetest.Raced(t)
 	takeSlots := func(m *ring.Map) {
 		for s := range m.Slots {
 			m.Slots[s].Primary, m.Slots[s].Epoch = 0, m.Epoch

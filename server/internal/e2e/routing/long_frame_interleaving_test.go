@@ -47,6 +47,7 @@ func (p otherSink) Requester(tag uint32) request.ID { return request.ID{Sink: p,
 // TestLongRequestIsNotStarved checks that a long request is sent although another client sends a short one in every
 // batch.
 func TestLongRequestIsNotStarved(t *testing.T) {
+	nodetest.Raced(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	l, key := nd.Loops[0], nodetest.KeyOn(1, 2, "key")

@@ -9,7 +9,7 @@ import (
 
 // TestLongPartIsNotKept checks that a loop frees a large buffer used to split an MSET, which maxmemory does not count.
 func TestLongPartIsNotKept(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	const size = 32 << 20
 	nodes := nodetest.Start(t, 2, 1)
 	c, near, far := nodes[0].Client(t), nodetest.KeyOn(0, 2, "near"), nodetest.KeyOn(1, 2, "far")

@@ -10,7 +10,7 @@ import (
 
 // An MGET of very many keys leaves the event loops free, and keeps its position in a pipeline.
 func TestLongRead(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	const size = 40000
 	var pairs, keys, want strings.Builder
 	for i := 100000; i < 100000+size; i++ {
@@ -40,7 +40,7 @@ func TestLongRead(t *testing.T) {
 
 // Only an MGET may have over 1,048,576 arguments, also when it is forwarded or takes the ordinary path.
 func TestLongReadExceedsArgumentLimit(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	const keys = 1 << 20
 	nodes, key := nodetest.Start(t, 2, 1), nodetest.KeyOn(1, 2, "k")
 	args := strings.Repeat(strings.TrimPrefix(nodetest.Cmd(key), "*1\r\n"), keys)

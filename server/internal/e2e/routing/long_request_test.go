@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -11,18 +12,22 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// longerThanBuffers exceeds what the kernel buffers for a connection whose peer does not read.
-const longerThanBuffers = 80 << 20
+// longerThanBuffers exceeds what the kernel buffers for a connection whose peer has not read: the send buffer,
+// which Linux limits to 4 MB by default, and a receive buffer that grows only with reading.
+const longerThanBuffers = 32 << 20
+
+// longerThanLink also exceeds a receive buffer that has grown, and the bytes that a link may have in flight.
+const longerThanLink = 80 << 20
 
 // TestRequestsOvertakeLongOnes checks that another client's request overtakes one that fills the link. The same
 // client's next request waits for its reply.
 func TestRequestsOvertakeLongOnes(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	key, other := nodetest.KeyOn(1, 2, "large"), nodetest.KeyOn(1, 2, "other")
 	sender, bystander := nd.Client(t), nd.Client(t)
-	set := nodetest.Encode("SET", key, strings.Repeat("v", longerThanBuffers))
+	set := nodetest.Encode("SET", key, strings.Repeat("v", longerThanLink))
 	go sender.Send(set, nodetest.Cmd("GET "+key))
 	nodetest.WaitFor(t, "the first to be in flight", func() bool { return nd.Count(stats.InFlight) == 1 })
 	bystander.Send(nodetest.Cmd("GET " + other))
@@ -59,7 +64,7 @@ func TestRepliesOvertakeLongOnes(t *testing.T) {
 	if id, reply := in.ReadReply(); id != 2 || reply != "$1\r\no\r\n" {
 		t.Errorf("the first reply is to request %d, and begins with %.40q", id, reply)
 	}
-	if id, reply := in.ReadReply(); id != 1 || len(reply) != len(value)+len("$83886080\r\n\r\n") {
+	if id, reply := in.ReadReply(); id != 1 || len(reply) != len(value)+len(fmt.Sprintf("$%d\r\n\r\n", len(value))) {
 		t.Errorf("the second reply is to request %d, and has %d bytes", id, len(reply))
 	}
 }
@@ -67,11 +72,11 @@ func TestRepliesOvertakeLongOnes(t *testing.T) {
 // TestLongRequestOutlivesItsLink checks that a long request and interleaved short ones are resent after the link
 // breaks.
 func TestLongRequestOutlivesItsLink(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	sender, bystander := nd.Client(t), nd.Client(t)
-	set, other := nodetest.Encode("SET", nodetest.KeyOn(1, 2, "large"), strings.Repeat("v", longerThanBuffers)), nodetest.KeyOn(1, 2, "other")
+	set, other := nodetest.Encode("SET", nodetest.KeyOn(1, 2, "large"), strings.Repeat("v", longerThanLink)), nodetest.KeyOn(1, 2, "other")
 	sender.Send(set)
 	nodetest.WaitFor(t, "it to be in flight", func() bool { return nd.Count(stats.InFlight) == 1 })
 	bystander.Send(nodetest.Cmd("INCR " + other))
@@ -91,7 +96,6 @@ func TestLongRequestOutlivesItsLink(t *testing.T) {
 
 // TestLongWritesUseSeparateIDs checks that a long write does not hold back the deduplication watermark of short ones.
 func TestLongWritesUseSeparateIDs(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	sender, bystander := nd.Client(t), nd.Client(t)

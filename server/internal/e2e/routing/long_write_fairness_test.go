@@ -5,17 +5,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
 // TestLongWritesDoNotBlockLoop checks that many PINGs are answered during another client's large SORT STORE or BITOP.
 func TestLongWritesDoNotBlockLoop(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	nd := nodetest.Start(t, 1, 1)[0]
 	c, other := nd.Client(t), nd.Client(t)
 	const step = 10_000
-	steps := testenv.ShortUnderRace(20, 5)
+	const steps = 20
 	for i := range steps {
 		var list strings.Builder
 		for j := range step {
@@ -23,7 +22,7 @@ func TestLongWritesDoNotBlockLoop(t *testing.T) {
 		}
 		c.Want("RPUSH l"+list.String(), fmt.Sprint(":", step*(i+1), "|"))
 	}
-	long := testenv.ShortUnderRace(32, 8) << 20
+	const long = 32 << 20
 	for _, key := range []string{"{s}a", "{s}b"} {
 		c.Want(fmt.Sprint("SETBIT ", key, " ", 8*long-1, " 1"), ":0|")
 	}

@@ -66,6 +66,7 @@ func TestTransactionWaitsForForwardedCommand(t *testing.T) {
 // TestFailoverKeepsOrder fails two keys over to two nodes, which resend their clients' pipelines. Each coordinates the
 // other's transactions.
 func TestFailoverKeepsOrder(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 3, 1)
 	var keys [2][2]string
 	var lists [2]nodetest.Pipeline

@@ -97,6 +97,7 @@ func TestNoTouchSurvivesRetries(t *testing.T) {
 // TestNoTouchInTransactions checks that CLIENT NO-TOUCH holds for every key of a distributed transaction or script,
 // whether or not the client's node is the coordinator. While a node is too old for that, the requests still succeed.
 func TestNoTouchInTransactions(t *testing.T) {
+	nodetest.SkipHeavy(t)
 	settings := nodetest.DefaultSettings()
 	settings.Policy = "allkeys-lfu"
 	policy, err := store.ParsePolicy(settings.Policy)

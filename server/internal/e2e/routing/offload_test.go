@@ -14,7 +14,6 @@ import (
 
 // TestLargeWorkIsOffloaded sorts and searches large keys through both nodes, and modifies them in the same pipeline.
 func TestLargeWorkIsOffloaded(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 2, 1)
 	key, other := "", "" // keys on the first and the second node
 	for i := 0; key == "" || other == ""; i++ {
@@ -69,6 +68,7 @@ func TestLargeWorkIsOffloaded(t *testing.T) {
 // TestLargeCopyIsOffloaded copies a large hash, and modifies it in the same pipeline. A worker makes the copy, except
 // for older nodes, which forward the next command without waiting.
 func TestLargeCopyIsOffloaded(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeyOn(0, 2, "h")
 	to := "{" + key + "}copy"
@@ -162,6 +162,7 @@ func TestNothingOvertakesLongWrites(t *testing.T) {
 // TestOffloadedWriteOutlivesClient checks that an offloaded write runs on the new primary if its client has
 // disconnected and its keys have moved.
 func TestOffloadedWriteOutlivesClient(t *testing.T) {
+	nodetest.Raced(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c := nd.Client(t)

@@ -24,6 +24,7 @@ import (
 )
 
 func TestLostLink(t *testing.T) {
+	nodetest.Raced(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c := nd.Client(t)
@@ -81,7 +82,6 @@ func TestLostLink(t *testing.T) {
 // TestWritesAreResent checks that unanswered writes are resent in order on a new link, flagged as retries if the peer
 // may have read them.
 func TestWritesAreResent(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	nd.SetLevel(5) // at this protocol level, commands are forwarded without waiting for long writes
@@ -280,7 +280,6 @@ func pauseForLoopback(*testing.T, *nodetest.Node, *node.LoopComponents) bool {
 }
 
 func TestOversizedFrameFailsOnlyItsRequest(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	settings := nodetest.DefaultSettings()
 	settings.MaxFrame = 64 << 10
 	nodes := nodetest.StartPartial(t, 2, 2, 1, settings)
@@ -351,7 +350,7 @@ func TestFullLink(t *testing.T) {
 
 // TestFullLinkByBytes fills a link with a few large values, and checks that their buffers are freed afterwards.
 func TestFullLinkByBytes(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far := nodetest.KeyOn(1, 2, "far")
@@ -467,6 +466,7 @@ func TestVirtualLostDial(t *testing.T) {
 
 // TestNodeLeaves checks that the link to a removed node is closed, and its requests go to the new primary.
 func TestNodeLeaves(t *testing.T) {
+	nodetest.Raced(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c := nd.Client(t)

@@ -22,6 +22,7 @@ var randomFor = flag.Duration("random.for", 1500*time.Millisecond, "how long Tes
 // TestRandomPipelines sends random pipelines through all nodes while maps change and links break. Each client checks
 // every reply against a model of its keys, which exposes lost, duplicated or reordered replies and writes.
 func TestRandomPipelines(t *testing.T) {
+	nodetest.Raced(t)
 	seed := testenv.Seed(t)
 	nodes := nodetest.Start(t, 3, 2)
 	stop := make(chan struct{})

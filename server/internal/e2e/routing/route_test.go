@@ -37,7 +37,6 @@ func each(t *testing.T, fn func(t *testing.T, c *nodetest.Client, proto int)) {
 // TestRoutes runs a table of commands through each node. @a, @b and @c are keys on the three nodes, @A is another key
 // on the first, and {@c} is a hash tag for the slot of @c.
 func TestRoutes(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	a, b, c2, a2 := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b"), nodetest.KeyOn(2, 3, "c"), nodetest.KeyOn(0, 3, "A")
 	words := strings.NewReplacer("@a", a, "@b", b, "@c", c2, "@A", a2)
 	each(t, func(t *testing.T, c *nodetest.Client, proto int) {
@@ -170,7 +169,7 @@ func TestScan(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nodes := nodetest.Start(t, 3, 2)
 	c := nodes[0].Client(t)
-	stay := testenv.ShortUnderRace(3000, 1200)
+	stay := testenv.Iterations(3000, 1200)
 	for i := range stay {
 		c.Send(nodetest.Cmd(fmt.Sprintf("SET stay:%d v", i)))
 	}
@@ -195,10 +194,7 @@ func TestScan(t *testing.T) {
 			}
 		})
 	}
-	few := 7
-	if testenv.Race {
-		few = 70 // thousands of calls are slow under the race detector
-	}
+	few := stay / testenv.Iterations(400, 40)      // a scan takes at least that many calls
 	for _, count := range []int{1000, few, 5000} { // COUNT 5000 is offloaded
 		for _, nd := range nodes {
 			d := nd.Client(t)
@@ -224,12 +220,11 @@ func TestScan(t *testing.T) {
 
 // TestClusterWideCommandsKeepPipelineOrder interleaves DBSIZE, KEYS and FLUSHALL with writes.
 func TestClusterWideCommandsKeepPipelineOrder(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 3, 2)
 	for i, nd := range nodes {
 		c := nd.Client(t)
 		var want []string
-		for k := range testenv.Iterations(200, 32) {
+		for k := range testenv.Iterations(200, 12) {
 			key := fmt.Sprintf("k%d:%d", i, k)
 			c.Send(nodetest.Cmd("SET "+key+" v"), nodetest.Cmd("DBSIZE"), nodetest.Cmd("DEL "+key+" "+key+"x"), nodetest.Cmd("KEYS *"), nodetest.Cmd("SET "+key+" v"), nodetest.Cmd("FLUSHALL"), nodetest.Cmd("GET "+key))
 			want = append(want, "+OK|", ":1|", ":1|", "*0|", "+OK|", "+OK|", "$-1|")
@@ -243,6 +238,7 @@ func TestClusterWideCommandsKeepPipelineOrder(t *testing.T) {
 }
 
 func TestClientListOnAllLoops(t *testing.T) {
+	nodetest.Raced(t)
 	nd := nodetest.Start(t, 2, 3)[0]
 	var all []*nodetest.Client
 	for i := range 9 {

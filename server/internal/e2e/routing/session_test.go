@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
-	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/session"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -225,7 +224,6 @@ func TestFullReplyWindowResumes(t *testing.T) {
 // TestRepliesBehindALateOneAreBounded checks that finished replies queued behind a forwarded request use bounded
 // memory.
 func TestRepliesBehindALateOneAreBounded(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
@@ -262,17 +260,16 @@ func TestRepliesBehindALateOneAreBounded(t *testing.T) {
 // TestSerializingCommandsBoundInput checks that a pipeline of commands that run one at a time is read no faster than it
 // runs.
 func TestSerializingCommandsBoundInput(t *testing.T) {
-	nodetest.SkipHeavy(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c := nd.Client(t)
-	n := testenv.ShortUnderRace(20_000, 2000)
-	request := nodetest.Cmd("DBSIZE")
+	const n = 500
+	request := "DBSIZE" + strings.Repeat(" ", 1000) + "\r\n" // padded, so that few requests exceed the limit below
 	go c.Send(strings.Repeat(request, n))
 	most := 0
 	for i := range n {
 		h, _ := peer.ReadRequest()
-		if i%64 == 0 {
+		if i%4 == 0 {
 			nodetest.OnLoop(t, nd.Loops[0], func() {
 				nd.Loops[0].Events.Each(func(fc *netloop.Conn) {
 					if s, ok := fc.User.(*session.Session); ok {
@@ -312,6 +309,7 @@ func TestOneEpochAtATime(t *testing.T) {
 
 // TestHalfClosedClient checks that a client that half-closes after its last command gets all its replies.
 func TestHalfClosedClient(t *testing.T) {
+	nodetest.SkipHeavy(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")

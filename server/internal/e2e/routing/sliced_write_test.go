@@ -15,7 +15,7 @@ import (
 
 // Long removals, local and forwarded, keep their position in a pipeline, and survive a failover.
 func TestSlicedWrites(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	const size, part = 72000, 17000
 	key := nodetest.KeyOn(0, 2, "k")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
@@ -77,6 +77,8 @@ func TestSlicedWrites(t *testing.T) {
 
 // The driver interleaves the slices of two removals, so the shorter one ends first.
 func TestSlicedWriteYieldsDriver(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	nodetest.Raced(t)
 	nd := nodetest.Start(t, 1, 1)[0]
 	c, l, replies := nd.Client(t), nd.Loops[0], nodetest.NewReplyCollector()
 	c.Do("RPUSH long" + strings.Repeat(" abcd", 300_000))
@@ -94,7 +96,7 @@ func TestSlicedWriteYieldsDriver(t *testing.T) {
 
 // The payload of a RESTORE and the effects of an SPOP cross the replication stream once, pre-sent or not.
 func TestLongEffectsAreSentOnce(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	key := nodetest.KeyOn(0, 2, "k")
 	add := []string{"SADD", key}
 	for i := range 18000 {

@@ -14,6 +14,7 @@ import (
 )
 
 func TestSlowCommandsLeaveTheLoopFree(t *testing.T) {
+	nodetest.Raced(t)
 	nd := nodetest.Start(t, 1, 1)[0]
 	a, b := nd.Client(t), nd.Client(t)
 	a.Send(nodetest.Cmd("TOIL k"), nodetest.Cmd("PING after"))

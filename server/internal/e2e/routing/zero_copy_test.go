@@ -93,7 +93,7 @@ func TestLongRepliesKeepTheirOrder(t *testing.T) {
 // TestLongRepliesThatWaitForReplicas checks that the zero-copy replies waiting for a replica are limited, since each
 // write to a pinned string copies it. Releasing them all at once must not trip the client's output limit.
 func TestLongRepliesThatWaitForReplicas(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	const pairs, size = 24, 4 << 20
 	key := nodetest.KeyOn(0, 2, "large")
 	for name, c := range map[string]struct{ through, most int }{

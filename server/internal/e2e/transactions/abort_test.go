@@ -27,6 +27,7 @@ func waitUnlocked(t *testing.T, nodes []*nodetest.Node) {
 
 // TestKillInTransaction checks that SCRIPT KILL rolls back the enclosing transaction, and that EXEC reports the abort.
 func TestKillInTransaction(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 2, 1)
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
 	c, admin := nodes[0].Client(t), nodes[0].Client(t)
@@ -40,6 +41,7 @@ func TestKillInTransaction(t *testing.T) {
 
 // TestKillWhileScriptWaits kills a script that is only waiting for a participant.
 func TestKillWhileScriptWaits(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
 	c, admin := nodes[0].Client(t), nodes[0].Client(t)
@@ -191,7 +193,6 @@ func TestKillOfRetry(t *testing.T) {
 // TestRetryLacksReplicas has the coordinator's death violate min-replicas-to-write. A committed transaction must get
 // its reply, and any other must have no effect.
 func TestRetryLacksReplicas(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	for name, second := range map[string]string{"commands": nodetest.Cmd("INCR to"), "script": nodetest.Eval("return redis.call('incr', KEYS[1])", "to")} {
 		for _, prepared := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, " ", prepared), func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -44,7 +45,7 @@ func TestAllKeysBetweenTransactions(t *testing.T) {
 			}
 		})
 	}
-	for round := range 40 {
+	for round := range testenv.Iterations(40, 10) {
 		c := nodes[round%2].Client(t)
 		c.Want("DBSIZE", ":"+strconv.Itoa(fillers+1)+"|")
 		for _, line := range []string{"KEYS *s*", "SCAN 0 COUNT 100000 MATCH *s*"} {

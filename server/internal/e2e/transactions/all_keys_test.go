@@ -38,7 +38,6 @@ func TestManyKeysCommandsInOneTransaction(t *testing.T) {
 // TestLongReplyWithScript checks that a transaction with a script refuses reads once its reply is too long, but still
 // writes.
 func TestLongReplyWithScript(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	c := startWithLongReply(t, 1500)[0].Client(t)
 	c.Want("SET "+strings.Repeat("k", 1000)+" 1", "+OK|")
 	reply := c.Multi("EVAL return(1) 0", "KEYS *", "KEYS *", "KEYS *", "INCR n")
@@ -49,7 +48,7 @@ func TestLongReplyWithScript(t *testing.T) {
 
 // TestKeysBetweenWrites checks that whole-keyspace commands in a transaction see exactly the writes before them.
 func TestKeysBetweenWrites(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	c := nodetest.Start(t, 3, 1)[1].Client(t)
 	c.WantMulti("*13|*0|*0|+OK|*1|$1|a|:1|$1|a|*1|$1|a|+OK|*0|:0|+OK|:1|:0|",
 		"KEYS *", "KEYS *", "SET a 1", "KEYS *", "DBSIZE", "RANDOMKEY", "KEYS a", "SELECT 1", "KEYS *", "DBSIZE", "SELECT 0", "DEL a", "DBSIZE")

@@ -84,7 +84,6 @@ func TestFlushAllIsAtomicInFailover(t *testing.T) {
 // TestBatchWithLongReplyInManySlots kills the primary before it replies to a group commit. The request must apply once,
 // but its long reply may be lost.
 func TestBatchWithLongReplyInManySlots(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	p := startPair(t)
 	c, long := p.nodes[1].Client(t), strings.Repeat("x", 400<<10)
 	c.Want("SET long "+long, "+OK|")
@@ -125,7 +124,6 @@ func startEndlessScript(t *testing.T, nd *nodetest.Node, key string) (kill func(
 
 // TestAllSlotsBehindScript checks that other commands run while a transaction on all slots waits for a script.
 func TestAllSlotsBehindScript(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
 	kill := startEndlessScript(t, nodes[0], keyIn(1000, 2000, 2))
 	wide, other := nodes[1].Client(t), nodes[1].Client(t)
@@ -165,7 +163,6 @@ func TestVirtualAllSlotsWithSilentPrimary(t *testing.T) {
 // TestScriptEndsBeforeItHasItsSlots checks that a script that declares many keys and calls nothing leaves no slot
 // locked.
 func TestScriptEndsBeforeItHasItsSlots(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartWith(t, 3, 3, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		for _, nd := range nodes {
 			nd.NodeTimeout = 100 * nodetest.Timeout

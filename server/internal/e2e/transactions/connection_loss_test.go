@@ -350,6 +350,7 @@ func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int, atomicMu
 // TestHandoffWaitsForLastEntry has a slot discard a transaction's outcome just before its release. The successor must
 // get that log entry too, or the two would diverge and need a full sync.
 func TestHandoffWaitsForLastEntry(t *testing.T) {
+	nodetest.Raced(t)
 	nodes, proxies := startProxied(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	nd, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[0].Client(t)
 	c.Want("MSET from 5 to 5", "+OK|")
@@ -409,6 +410,7 @@ func TestNoPrepareBeforeReplicasAreVerified(t *testing.T) {
 // TestDeposedDriverServesNothing gives a deposed node a lease for a map that its transaction driver has not seen yet. A
 // coordinator with an old map must not read stale values from it.
 func TestDeposedDriverServesNothing(t *testing.T) {
+	nodetest.Raced(t)
 	nodes, _ := startProxied(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	old, c := nodes[0], nodes[2].Client(t)
 	c.Want("SET from 5", "+OK|")

@@ -14,6 +14,7 @@ import (
 // TestPipelineOverNodes pipelines distributed transactions and plain commands. Those that share a key must run in
 // order.
 func TestPipelineOverNodes(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 3, 2)
 	for i, nd := range nodes {
 		a, b, c := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b"), nodetest.KeyOn(2, 3, "c")
@@ -44,7 +45,7 @@ func TestPipelineOverNodes(t *testing.T) {
 
 // TestTransactionsNeedNoTimers checks that conflicting transactions on three nodes finish without any tick or timeout.
 func TestTransactionsNeedNoTimers(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	nodes := nodetest.StartReplicated(t)
 	var wg sync.WaitGroup
 	for i := range 6 {
@@ -68,6 +69,7 @@ func TestTransactionsNeedNoTimers(t *testing.T) {
 
 // TestTransactionsWakeWaiters checks that distributed transactions wake blocked XREAD, BLPOP and XREADGROUP commands.
 func TestTransactionsWakeWaiters(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 3, 2)
 	stream, list, other := nodetest.KeyOn(0, 3, "stream"), nodetest.KeyOn(1, 3, "list"), nodetest.KeyOn(2, 3, "other")
 	writer, reader := nodes[2].Client(t), nodes[1].Client(t)
@@ -96,6 +98,7 @@ func TestTransactionsWakeWaiters(t *testing.T) {
 
 // TestAllKeysDuringTransactions runs whole-keyspace commands while transactions lock the same slots continuously.
 func TestAllKeysDuringTransactions(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.StartReplicated(t)
 	var writers sync.WaitGroup
 	var over atomic.Bool

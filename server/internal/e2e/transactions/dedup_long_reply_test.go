@@ -11,7 +11,7 @@ import (
 // TestLongReplyInManySlotsIsKept kills the primary before it replies to a transaction, group-committed or not. The
 // client must still get the full reply.
 func TestLongReplyInManySlotsIsKept(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	for _, n := range []int{60, 200} {
 		p := startPair(t)
 		c, long := p.nodes[1].Client(t), strings.Repeat("x", 400<<10)

@@ -100,6 +100,7 @@ func (sc *stalledCluster) wasLong(source string) bool {
 // TestGroupCommitIsOneTransaction checks that requests queued for the same slots share one round trip to the replicas.
 // If the primary dies before it replies, each must apply once.
 func TestGroupCommitIsOneTransaction(t *testing.T) {
+	nodetest.Raced(t)
 	for _, frames := range []int{4, 5} { // three for the first transaction, then the group's ID and its prepare record
 		j, clients := sendBatch(t, frames)
 		// on a busy machine a script can be too slow for the group
@@ -199,7 +200,6 @@ func TestGroupCommitLosesSlot(t *testing.T) {
 
 // TestGroupCommitsDoNotStarveOthers pushes and pops on slots that group commits keep busy, without ticks or timeouts.
 func TestGroupCommitsDoNotStarveOthers(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
 	from, to := nodetest.KeyOn(0, 3, "from"), nodetest.KeyOn(0, 3, "to")
 	over := make(chan struct{})
@@ -244,6 +244,7 @@ func TestWaiterGetsReplicas(t *testing.T) {
 // TestGroupCommitBehindScript has one request need a slot that a script holds. It must get BUSY, and not delay the
 // other.
 func TestGroupCommitBehindScript(t *testing.T) {
+	nodetest.SkipHeavy(t)
 	// slots are locked in order, so waiting for the lowest holds no other
 	held := keyIn(0, min(nodetest.SlotOf("from"), nodetest.SlotOf("to")), 3)
 	j := startStalledWithTimeout(t, 2*time.Second, func(j *stalledCluster) { t.Cleanup(startEndlessScript(t, j.nodes[0], held)) })

@@ -41,6 +41,7 @@ const moveLeft, moveRight = "LMOVE from to LEFT RIGHT", "RPOPLPUSH from to"
 
 // A group's replies and effects equal those of its members in sequence on one slot.
 func TestCrossNodeGroupIsSerial(t *testing.T) {
+	nodetest.Raced(t)
 	requests := []string{
 		moveLeft, moveLeft, moveRight, moveRight, "MULTI,LPUSH from x,INCR to,EXEC", moveLeft, moveLeft, moveLeft, moveLeft,
 		"MULTI,RPUSH from y,SET to text,EXEC", moveLeft, moveLeft, "MULTI,DEL from,TYPE to,EXEC", moveLeft, moveLeft,

@@ -15,7 +15,7 @@ import (
 
 // TestMultiAllKeys runs whole-keyspace commands in transactions and scripts, on one node and on three with replicas.
 func TestMultiAllKeys(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	for _, nd := range []*nodetest.Node{nodetest.Start(t, 1, 2)[0], nodetest.StartReplicated(t)[1]} {
 		c := nd.Client(t)
 		a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(2, 3, "b")
@@ -41,7 +41,7 @@ func TestMultiAllKeys(t *testing.T) {
 
 // TestMultiSeesAllKeysAtOnce checks that DBSIZE in a transaction is constant while keys are renamed across nodes.
 func TestMultiSeesAllKeysAtOnce(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	const movers = 4
 	nodes := nodetest.Start(t, 3, 2)
 	var wg sync.WaitGroup
@@ -66,6 +66,7 @@ func TestMultiSeesAllKeysAtOnce(t *testing.T) {
 // TestBusy has a script lock a remote slot. Other requests must get BUSY after busy-reply-threshold, not --hold.
 // Killing the script rolls it back.
 func TestBusy(t *testing.T) {
+	nodetest.Raced(t)
 	settings := nodetest.DefaultSettings()
 	settings.BusyAfter = 10
 	nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 2, settings)
@@ -97,7 +98,6 @@ func TestBusy(t *testing.T) {
 // TestNotBusyBeforeThreshold runs a script beyond --hold and --node-timeout while it uses only one of its slots. Its
 // clock must stay frozen, and waiting requests must succeed afterwards.
 func TestNotBusyBeforeThreshold(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	testenv.CheckOnly(t, "a script spins for longer than the timeouts")
 	settings := nodetest.DefaultSettings()
 	settings.Hold = 3 * time.Second

@@ -138,6 +138,7 @@ func TestMultiOfNewNode(t *testing.T) {
 
 // TestWatch has watched keys change in all ways, through each of two nodes.
 func TestWatch(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 2, 2)
 	a := "{" + nodetest.KeyOn(0, 2, "tag") + "}a"
 	b := strings.TrimSuffix(a, "a") + "b"
@@ -194,6 +195,7 @@ func TestWatchMovedSlot(t *testing.T) {
 
 // TestMultiIsolated moves amounts between accounts in several slots of one node, while others add them up.
 func TestMultiIsolated(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 2, 2)
 	const accounts = 5
 	var keys []string

@@ -11,7 +11,6 @@ import (
 // TestOffloadedWorkIsNotStarved locks the slot whenever offloaded work returns. The command must still finish in one of
 // the gaps between transactions.
 func TestOffloadedWorkIsNotStarved(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	const turns = 3
 	for _, line := range []string{"LRANGE {t}list 0 -1", "COPY {t}list {t}copy", "SORT {t}list ALPHA STORE {t}sorted", "BITOP NOT {t}not {t}long"} {
 		t.Run(strings.Fields(line)[0], func(t *testing.T) {

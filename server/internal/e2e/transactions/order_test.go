@@ -16,7 +16,6 @@ func farScript(key, far string) string {
 // TestEscalatedScriptKeepsOrder has the primary discover that a script needs a transaction, after the client's node has
 // forwarded later commands.
 func TestEscalatedScriptKeepsOrder(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
 	for via := range nodes {
 		for primary := range 2 {

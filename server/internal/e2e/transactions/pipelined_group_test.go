@@ -118,7 +118,6 @@ func TestLongRepliesInPipelineGroup(t *testing.T) {
 
 // TestPipelineGroupLosesSlot moves a slot while a pipelined group is queued for it.
 func TestPipelineGroupLosesSlot(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	for via := range 3 {
 		j := startStalled(t, func(*stalledCluster) {})
 		c := j.sendPipeline(via, repeatPipeline(10, transferLines...))
@@ -169,6 +168,7 @@ func TestPipelineGroupOfHalfClosedClient(t *testing.T) {
 // TestPipelineGroupServesWaiters checks that a blocked client gets a pushed element before a later member can remove
 // it.
 func TestPipelineGroupServesWaiters(t *testing.T) {
+	nodetest.Raced(t)
 	nodes, _ := startProxied(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	push := []string{"MULTI", "INCR from", "RPUSH {to}l x", "EXEC"}
 	for _, lines := range [][]string{

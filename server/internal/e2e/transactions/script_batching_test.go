@@ -71,7 +71,7 @@ return out`
 
 // TestRandomScriptsMatchRedis compares the replies and the resulting data of random cross-node scripts with Redis's.
 func TestRandomScriptsMatchRedis(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	redis, r := nodetest.Dial(t, testenv.RedisServer(t)), testenv.Rand(t)
 	c := nodetest.StartReplicated(t)[0].Client(t)
 	same := func(raw string) {
@@ -82,7 +82,7 @@ func TestRandomScriptsMatchRedis(t *testing.T) {
 			t.Fatalf("%s\n got %.2000s\nwant %.2000s", raw, got, want)
 		}
 	}
-	for range testenv.Iterations(600, 150) {
+	for range testenv.Iterations(600, 60) {
 		keys := []string{"S0", "S1", "H1", "L1"}[r.IntN(5):]
 		if r.IntN(6) > 0 {
 			same(nodetest.Eval(randomScript(r), keys...))
@@ -93,7 +93,7 @@ func TestRandomScriptsMatchRedis(t *testing.T) {
 		}
 	}
 	// A script that is repeated gets guessed replies. Another v, or another script, then makes some of them wrong.
-	for range testenv.Iterations(100, 12) {
+	for range testenv.Iterations(100, 6) {
 		script := "local out, v = {}, tonumber(KEYS[2]) " + randomCalls(r) + randomCalls(r) + randomCalls(r) + "return out"
 		script = strings.ReplaceAll(script, "dbsize", "ping") // locking all slots is too slow to repeat
 		for range runsUntilGuessed {

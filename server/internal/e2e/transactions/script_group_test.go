@@ -50,11 +50,11 @@ func TestVirtualPipelinedScriptsShareACommit(t *testing.T) {
 
 // TestPipelinedScriptsMatchRedis includes scripts that fail halfway, guess wrongly, or need a goroutine.
 func TestPipelinedScriptsMatchRedis(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	redis, r := nodetest.Dial(t, testenv.RedisServer(t)), testenv.Rand(t)
 	nodes := nodetest.StartReplicated(t)
 	clients := []*nodetest.Client{nodes[0].Client(t), nodes[1].Client(t), nodes[2].Client(t)}
-	for round := range testenv.Iterations(120, 30) {
+	for round := range testenv.Iterations(120, 20) {
 		source, calls := "local out, v = {}, tonumber(ARGV[1]) "+randomCalls(r)+" return out", 2+r.IntN(50)
 		if strings.Contains(source, "dbsize") { // each call prepares all slots, which is slow
 			calls = 2

@@ -10,7 +10,6 @@ import (
 // TestOnlyOwnWriteLetsScriptBeyondMaxMemory checks that a full primary rejects a script's first write, even after a
 // PUBLISH or after other writes in its transaction.
 func TestOnlyOwnWriteLetsScriptBeyondMaxMemory(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	const set = "return redis.call('set', KEYS[1], 'new')"
 	nd := nodetest.Start(t, 1, 1)[0]
 	c := nd.Client(t)
@@ -46,7 +45,7 @@ func TestOnlyOwnWriteLetsScriptBeyondMaxMemory(t *testing.T) {
 // TestMemoryIsCheckedOncePerTransaction checks that a primary that admitted a transaction's first write admits its
 // script too.
 func TestMemoryIsCheckedOncePerTransaction(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	for _, pause := range []string{"", tooLongForLoop} {
 		settings := nodetest.DefaultSettings()
 		settings.MaxMemory, settings.Policy = 8<<20, "noeviction"

@@ -42,7 +42,6 @@ const tooLongForLoop = "for i = 1, 3000000 do end "
 // TestOOMReplyIsSameForLongScripts checks that a full primary replies alike to inline and long-running scripts, since a
 // busy machine can make any script long.
 func TestOOMReplyIsSameForLongScripts(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	const allowOOM = "#!lua flags=allow-oom\n"
 	nodes := nodetest.Start(t, 2, 1)
 	k := nodetest.KeyOn(1, 2, "k")

@@ -105,7 +105,6 @@ func TestWaitCountsUndeclaredKeys(t *testing.T) {
 // TestUndeclaredKeyNeedsReplicas: min-replicas-to-write holds for a key that a script has not declared, however long
 // the script takes.
 func TestUndeclaredKeyNeedsReplicas(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	settings := nodetest.DefaultSettings()
 	settings.MinReplicas = 1
 	copied, key := nodetest.KeyOn(0, 2, "copied"), nodetest.KeyOn(0, 2, "k")

@@ -12,7 +12,7 @@ import (
 // TestUndeclaredKeysKeepOrder pipelines increments of one key, alternately by INCR and by a script that does not
 // declare it, for every placement of the keys.
 func TestUndeclaredKeysKeepOrder(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	const source = "return redis.call('INCR', ARGV[1])"
 	for _, nodes := range [][]*nodetest.Node{nodetest.Start(t, 3, 1), nodetest.StartReplicated(t)} {
 		var sum string
@@ -96,6 +96,7 @@ func TestConfinedScriptsArePipelined(t *testing.T) {
 
 // TestCrossNodeScriptsArePipelined checks that only scripts with a common slot wait for each other.
 func TestCrossNodeScriptsArePipelined(t *testing.T) {
+	nodetest.Raced(t)
 	nodes := nodetest.Start(t, 3, 1)
 	call := func(first, second string) []string {
 		const source = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
@@ -119,7 +120,6 @@ func TestCrossNodeScriptsArePipelined(t *testing.T) {
 
 // TestLongScriptKeepsOrder has the primary discover that a script is long after later commands were forwarded.
 func TestLongScriptKeepsOrder(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeyOn(1, 2, "n")
 	var p nodetest.Pipeline

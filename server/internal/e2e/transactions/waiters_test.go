@@ -12,6 +12,7 @@ import (
 // TestWaitersRunBeforeNextCommand checks that a blocked client gets a pushed element before the pusher's next command
 // can remove it, whichever of the two is a transaction.
 func TestWaitersRunBeforeNextCommand(t *testing.T) {
+	nodetest.SkipHeavy(t)
 	pushes := []string{"RPUSH {to}l x", "LMOVE {from}l {to}l LEFT RIGHT", "MULTI,INCR from,RPUSH {to}l x,EXEC"}
 	removals := []string{"LPOP {to}l", "LMOVE {to}l {from}l LEFT RIGHT", "MULTI,INCR from,DEL {to}l,EXEC"}
 	for _, loops := range []int{1, 3} {
@@ -81,6 +82,7 @@ func TestWaitersRunBeforeQueuedTransaction(t *testing.T) {
 // TestWaitersTurnSkipsBusyLoop checks that a slot is unlocked once its blocked commands have run, although an unrelated
 // event loop hangs. KEYS makes the transaction take slot locks on a single node.
 func TestWaitersTurnSkipsBusyLoop(t *testing.T) {
+	nodetest.SkipHeavy(t)
 	nd := nodetest.Start(t, 1, 4)[0]
 	c, waiter := nd.Client(t), nd.Client(t)
 	c.Want("PING", "+PONG|")

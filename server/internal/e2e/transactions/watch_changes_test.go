@@ -121,7 +121,7 @@ func (w *watchFixture) remove(work func(nd *nodetest.Node)) {
 // TestWatchMissesNothing changes a watched key by expiry, eviction, flushes, failovers and indirect writes. It tries
 // reads, writes and scripts, in one slot, on one primary and on two.
 func TestWatchMissesNothing(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	nodes := nodetest.StartReplicated(t)
 	key := nodetest.KeyOn(0, 3, "watched")
 	turn := 0

@@ -31,7 +31,7 @@ func TestWatchIgnoresForwardedNoOps(t *testing.T) {
 // TestWatchUnderContention has transactions restart over a shared counter. Their watched keys share a slot, but each is
 // written only by its own client, so none may abort.
 func TestWatchUnderContention(t *testing.T) {
-	nodetest.SkipSlowUnderRace(t)
+	nodetest.SkipHeavy(t)
 	nodes := nodetest.StartReplicated(t)
 	tag, counter := "{"+nodetest.KeyOn(0, 3, "own")+"}", nodetest.KeyOn(1, 3, "counter")
 	clients := make([]*nodetest.Client, 9)

@@ -66,7 +66,7 @@ func benchmarkHandshakeLoad(b *testing.B) {
 	runTrials(25*time.Second, func() {
 		client.round(1, time.Second/4) // the node closes the previous trial's connections
 		before := client.round(1, time.Second).opsPerSecond
-		load := startHandshakeLoad(b, target)
+		load := startHandshakeLoad(b, target, stalledHandshakes)
 		defer load.stop()
 		began := time.Now()
 		quiet, ratios = append(quiet, before), append(ratios, client.round(1, 2*time.Second).opsPerSecond/before)

@@ -78,16 +78,16 @@ func expectExchange(nc net.Conn, requests, replies string) error {
 	return nil
 }
 
-// handshakeLoad keeps stalledHandshakes connections stalled, and runs handshakesPerSecond full handshakes.
+// handshakeLoad keeps connections stalled, and runs handshakesPerSecond full handshakes.
 type handshakeLoad struct {
 	completed atomic.Int64
 	stop      func()
 }
 
 // startHandshakeLoad returns once all stalled connections are open. They send none, half or all of a ClientHello.
-func startHandshakeLoad(t testing.TB, target tlsTarget) *handshakeLoad {
+func startHandshakeLoad(t testing.TB, target tlsTarget, stalled int) *handshakeLoad {
 	t.Helper()
-	raiseFileLimit(t, 2*stalledHandshakes)
+	raiseFileLimit(t, 2*uint64(stalled))
 	a, b := net.Pipe()
 	go tls.Client(b, &tls.Config{ServerName: "localhost"}).Handshake()
 	hello := make([]byte, 16<<10)
@@ -114,7 +114,7 @@ func startHandshakeLoad(t testing.TB, target tlsTarget) *handshakeLoad {
 		}
 		return nc, nil
 	}
-	for i := range stalledHandshakes {
+	for i := range stalled {
 		open := make(chan struct{})
 		wg.Go(func() {
 			opened := sync.OnceFunc(func() { close(open) })
@@ -167,7 +167,7 @@ func TestTLSHandshakeLoad(t *testing.T) {
 	}
 	defer nc.Close()
 	memory := rss(t, c.Nodes[0].PID())
-	load, writes := startHandshakeLoad(t, target), 0
+	load, writes := startHandshakeLoad(t, target, testenv.Iterations(stalledHandshakes, 300)), 0
 	Eventually(t, readyTimeout, "handshakes for longer than the node timeout", func() bool {
 		writes++
 		if err := expectExchange(nc, "INCR k"+strconv.Itoa(writes)+"\r\n", ":1\r\n"); err != nil {

@@ -29,6 +29,12 @@ func (s *Session) Idle() bool { return !s.blocked() && s.out.empty() && s.inputB
 // HalfClose marks the client as one that has stopped sending, but is known to read.
 func (s *Session) HalfClose() { s.hangup.shut, s.hangup.stillReads = true, true }
 
+// LogOut makes the client unauthenticated. It keeps its input limits, so that long requests reach the shortcuts.
+func (s *Session) LogOut() {
+	s.authed = false
+	s.setUser(s.caller.User)
+}
+
 // RaiseFence puts the session behind a fence that does not expire.
 func (s *Session) RaiseFence() {
 	s.subs.fence = s.mgr.shared.fences.raise(s.c.RemoteIP(), s.mgr.loop.Mono()+24*time.Hour)

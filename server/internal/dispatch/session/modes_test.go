@@ -29,7 +29,8 @@ type modeRow struct {
 	after        string         // and after it
 	enter, leave func(*fixture) // run on the event loop
 	monitored    bool
-	once         bool     // the mode ends after one command, so later ones may take any shortcut
+	password     bool     // the default user needs one
+	firstOnly    bool     // a probe's later commands may take another shortcut: the mode ends, or MULTI is refused
 	holds        bool     // commands may be parked until leave
 	declined     []string // prefixes of the probes that a shortcut's own check must leave to try
 }
@@ -42,12 +43,14 @@ func modeRows() []modeRow {
 		{name: "none"},
 		{name: "upgrading", enter: level(feature.Redis8 - 1), leave: level(feature.Current), declined: []string{"long SET IFEQ"}},
 		{name: "paused", enter: pause(command.PauseAll), leave: pause(command.NoPause), holds: true},
+		{name: "writes paused", enter: pause(command.PauseWrites), leave: pause(command.NoPause), holds: true},
 		{name: "monitored", monitored: true},
 		{name: "some rights", before: "AUTH some x"},
 		{name: "no rights", before: "AUTH none x", declined: []string{"long SET", "group"}},
+		{name: "unauthenticated", password: true, enter: func(f *fixture) { f.s.LogOut() }, firstOnly: true, declined: []string{"long SET"}},
 		{name: "readonly", before: "READONLY"},
 		{name: "muted", before: "CLIENT REPLY OFF"},
-		{name: "muted once", before: "CLIENT REPLY SKIP", once: true},
+		{name: "muted once", before: "CLIENT REPLY SKIP", firstOnly: true},
 		{name: "hung up", enter: func(f *fixture) { f.s.HalfClose() }},
 		{name: "fence raised", enter: raise, leave: lower, holds: true, declined: []string{"long SET", "group"}},
 		{name: "fence lowered", enter: func(f *fixture) { raise(f); lower(f) }},
@@ -83,8 +86,10 @@ func probes() []probe {
 	return []probe{
 		short("GET", session.SimpleModes, "GET {local}k"),
 		short("GET forwarded", session.SimpleModes, "GET {remote}k"),
+		short("SET", session.SimpleModes, "SET {local}k newer"),
 		short("SET forwarded", session.SimpleModes, "SET {remote}k newer"),
 		short("SET IFEQ", session.SimpleModes, "SET {local}k newer IFEQ old"),
+		longSet("long SET", "{local}k", "KEEPTTL"),
 		longSet("long SET forwarded", "{remote}k", "GET"),
 		longSet("long SET IFEQ", "{local}k", "IFEQ old"),
 		{"long MGET", session.LongReadModes, 1, [][]byte{mget[:len(mget)-1], mget[len(mget)-1:]}},
@@ -108,8 +113,8 @@ func TestShortcutsMatchTry(t *testing.T) {
 				t.Errorf("%s: the shortcut was taken in an unknown mode", name)
 			}
 			declined := slices.ContainsFunc(row.declined, func(prefix string) bool { return strings.HasPrefix(p.name, prefix) })
-			expected, modeLasts := got.modes&^p.handled == 0 && !declined, !row.once || p.commands == 1
-			if modeLasts && got.shortcut != expected {
+			expected, attributable := got.modes&^p.handled == 0 && !declined, !row.firstOnly || p.commands == 1
+			if attributable && got.shortcut != expected {
 				t.Errorf("%s: shortcut taken: %v, want %v", name, got.shortcut, expected)
 			}
 			for what, effect := range want.effects {
@@ -172,11 +177,7 @@ func newFixture(t *testing.T) *fixture {
 		}
 		users = users.With(user)
 	}
-	for _, nd := range nodes {
-		if err := nd.InstallUsers(t.Context(), users, true); err != nil {
-			t.Fatal(err)
-		}
-	}
+	f.install(users)
 
 	// A replica serves reads once a ping has echoed its acknowledgement. No ping is due yet, so force one.
 	stream := nodes[1].Replicator.Replicas(nodes[1].Map())[0].(interface{ PingEarly(time.Duration) })
@@ -194,6 +195,14 @@ func newFixture(t *testing.T) *fixture {
 	return f
 }
 
+func (f *fixture) install(users *acl.Users) {
+	for _, nd := range f.nodes {
+		if err := nd.InstallUsers(f.t.Context(), users, true); err != nil {
+			f.t.Fatal(err)
+		}
+	}
+}
+
 // outcome is what one run of a probe has shown.
 type outcome struct {
 	modes    session.ModeSet
@@ -207,6 +216,10 @@ func (f *fixture) run(row modeRow, p probe, unknownMode bool) (o outcome) {
 	c := f.connect()
 	defer c.Conn.Close()
 	f.send(row.before)
+	if row.password {
+		defer f.install(f.nodes[0].Settings.Load().Users)
+		f.install(acl.FromPassword("secret"))
+	}
 	var monitor *nodetest.Client
 	if row.monitored {
 		monitor = f.nodes[0].Monitor(f.t)

@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/ringcache/ringcache/server"
-	_ "github.com/ringcache/ringcache/server/servertest" // must compile here too
+	"github.com/ringcache/ringcache/server/servertest"
 )
 
 const keys = 100
@@ -25,7 +25,7 @@ func main() {
 	for range 3 {
 		node, err := server.Start(ctx, server.Config{
 			Port: server.FreePort, Join: addrs, Threads: 1, Logger: logger,
-			Settings: map[string]string{"hold": "2m"}, // the test machine may be overloaded
+			Settings: servertest.Settings(), // the test machine may be overloaded
 		})
 		check(err)
 		check(node.WaitReady(ctx))

@@ -86,7 +86,7 @@ func (j *importJob) openFile(path string) (err error) {
 	case err != nil:
 		return err
 	case j.flags.Verify && !j.file.Rewindable():
-		return fmt.Errorf("--verify cannot read %s twice: import it, and then pass it again with --verify-only", j.file)
+		return fmt.Errorf("--verify cannot read %s twice: load it, and then pass it to cachectl import --verify-only", j.file)
 	}
 	j.report.Source, j.report.Method = j.file.String(), methodFile
 	return nil

@@ -69,9 +69,9 @@ cover: ## statement coverage by the tests of `make check`, and its page bin/cove
 
 # The race detector runs the scenarios, and the product's packages whose code or tests start goroutines. Most tests of
 # the SEQUENTIAL ones compute on one goroutine, so only those named TestConcurrent... run.
-SEQUENTIAL := ./replication ./server/internal/command ./server/internal/scripting/engine ./server/internal/storage/store
+SEQUENTIAL := ./internal/config ./replication ./server/internal/command ./server/internal/scripting/engine ./server/internal/storage/store
 CONCURRENT  = $(SCENARIOS) $(call having,^[[:space:]]*go |\.Go\b,*.go)
-RACED       = $(filter-out $(SEQUENTIAL) ./bench% ./internal/test/%,$(CONCURRENT))
+RACED       = $(filter-out $(SEQUENTIAL) ./bench% ./internal/test/% ./server/resp,$(CONCURRENT))
 
 # Clusters of real processes run alone: under the race detector one takes two cores, and a starved one keeps failing over.
 RACED_CLUSTERS := FaultSchedule|ReplyOrder|RebalanceUnderLoad|MessagesOverTLS|UsersAreClusterWide

@@ -27,10 +27,10 @@ dist: ## build the release archives, deb and rpm into dist; needs GoReleaser
 
 # These targets compile alike, so they share the build cache, also between clones. They need no C compiler, no profile
 # and no debug information; vet is one of the linters. The Redis client libraries, which only tests use, are large, and
-# compile much faster without optimization.
+# compile much faster without optimization. The compiler saves a quarter of its time by collecting garbage only at 1 GiB.
 QUICK := run test race checkptr fuzz cover lint soak deploy-test
 $(QUICK): export CGO_ENABLED := 0
-$(QUICK): export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false
+$(QUICK): export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 test race fuzz cover lint: export GOFLAGS += '-gcflags=github.com/redis/...=-dwarf=false -N -l'
 
 # Runs `go test` once for each list of arguments after a `--`, and prints one report.
@@ -48,16 +48,17 @@ having = $(sort $(patsubst %/,./%,$(dir $(shell grep -rlE '$(1)' --include='$(2)
 PROCESSES := ./internal/test/clustertest
 SCENARIOS  = $(call having,internal/nodetest",*_test.go)
 
-# All tests of real processes belong to `make check`, so `make test` does not compile them.
-LEFT_OUT = $(if $(filter check soak,$(RINGCACHE_TEST_TIER)),,$(PROCESSES))
-
 # The longest packages start first. Four run at a time, because tests of clusters mostly wait.
-TESTED  = $(PROCESSES) $(SCENARIOS) ./server/internal/command ./ring/control $(call having,^package,*_test.go)
-ALL     = -timeout 20m -p 4 $(filter-out $(LEFT_OUT),$(TESTED))
+ALL     = -timeout 20m -p 4 $(PROCESSES) $(SCENARIOS) ./server/internal/command ./ring/control $(call having,^package,*_test.go)
 VIRTUAL = -p 4 -tags front_portable -run '^TestVirtual' $(call having,^func TestVirtual,*_test.go)
 
+# Real processes and nodes in virtual time need further builds of the server, so only the higher tiers compile their tests.
 test: ## run the quick tests, which every change must pass
-	@$(REPORT) -budget $(BUDGET) -- $(TESTFLAGS) $(ALL) -- $(TESTFLAGS) $(VIRTUAL)
+ifeq ($(filter check soak,$(RINGCACHE_TEST_TIER)),)
+	@$(REPORT) -budget $(BUDGET) -- $(TESTFLAGS) $(filter-out $(PROCESSES),$(ALL))
+else
+	@$(REPORT) -- $(TESTFLAGS) $(ALL) -- $(TESTFLAGS) $(VIRTUAL)
+endif
 
 cover: export RINGCACHE_TEST_TIER ?= check
 cover: ## statement coverage by the tests of `make check`, and its page bin/cover.html
@@ -79,7 +80,7 @@ RACED_CLUSTERS := FaultSchedule|ReplyOrder|RebalanceUnderLoad|MessagesOverTLS|Us
 race: export RINGCACHE_TEST_TIER ?= check
 race: ## run the concurrent tests under the race detector, which needs a C compiler
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 $(RACED) \
-		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) -- $(TESTFLAGS) -race $(VIRTUAL) \
+		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) \
 		-- $(TESTFLAGS) -race -timeout 20m -run '^Test($(RACED_CLUSTERS))$$' $(PROCESSES)
 
 checkptr: ## run the tests of the store, which manages its own memory, with the compiler's pointer checks
@@ -115,13 +116,13 @@ bench-compare: $(TOOLS)/benchstat ## compare the stages of a request with those 
 	@.ci/compare "$(BASE)" '$(STAGE)' $(COUNT) $(BENCHTIME)
 	@$(TOOLS)/benchstat base=bin/compare/base.txt now=bin/compare/now.txt
 
-check: ## all that CI runs: build, test, lint, race, checkptr, fuzz; prints the time of each
+check: ## all that CI runs: test, lint, race, checkptr, fuzz; prints the time of each
 	@.ci/check
 
 soak: export RINGCACHE_TEST_TIER := soak
-soak: ## the long, random and timed runs: for a night on a quiet machine
+soak: build ## the long, random and timed runs: for a night on a quiet machine
 	$(REPORT) -- -count=1 -timeout 3h -p 1 ./... -- -count=1 -timeout 1h $(VIRTUAL) -- -count=1 -tags front_portable ./server/internal/netloop
-	CGO_ENABLED=1 $(REPORT) -- -count=1 -timeout 3h -p 1 -race ./...
+	CGO_ENABLED=1 $(REPORT) -- -count=1 -timeout 3h -p 1 -race ./... -- -count=1 -timeout 3h -race $(VIRTUAL)
 	.ci/fuzz 60s
 
 deploy-test: ## test the image, packages, Compose file, unit and chart; needs root and the tools in CONTRIBUTING.md
@@ -130,11 +131,12 @@ deploy-test: ## test the image, packages, Compose file, unit and chart; needs ro
 clients: ## install client libraries of other languages under bin, for `make check`
 	.ci/clients
 
-lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can compile it, and the types of the page
+lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can compile it, the compiler's profile, and the dashboard's types
 	@unformatted=$$($(TOOLS)/gofumpt -l $$(git ls-files -co --exclude-standard '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "not formatted (make fmt):"; echo "$$unformatted"; exit 1; fi
-	$(TOOLS)/golangci-lint run ./...
-	$(TOOLS)/foreign darwin
+	GOGC=200 $(TOOLS)/golangci-lint run ./...
+	GOGC=200 $(TOOLS)/foreign darwin
+	go tool preprofile -i cmd/cached/default.pgo >/dev/null
 	npx --yes --package typescript@5.9.3 tsc -p server/internal/observe/dashboard
 
 fmt: $(TOOLS)/gofumpt ## format the source

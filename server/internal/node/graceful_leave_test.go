@@ -17,7 +17,6 @@ func notQuick() bool { return false }
 
 // TestVirtualLeave checks that Leave waits for the leader's permission, unless the node is empty or alone.
 func TestVirtualLeave(t *testing.T) {
-	nodetest.Raced(t)
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 2, 1)
 		nd := nodes[0]

@@ -14,7 +14,7 @@ import (
 // InVirtualTime runs a test of timeouts in virtual time, on an in-memory network. The test's name must begin with
 // TestVirtual.
 //
-// An event loop that waits in epoll would stop the virtual clock, so this needs the portable transport: `make test`
+// An event loop that waits in epoll would stop the virtual clock, so this needs the portable transport: `make check`
 // runs these tests with -tags front_portable. With epoll they run in real time, and only in `make soak`.
 func InVirtualTime(t *testing.T, fn func(*testing.T)) {
 	t.Helper()

@@ -329,7 +329,6 @@ func TestBlockedStatistics(t *testing.T) {
 // TestVirtualBlockedFollowsSlot checks that blocked commands move to a slot's new primary with their remaining
 // timeouts.
 func TestVirtualBlockedFollowsSlot(t *testing.T) {
-	nodetest.Raced(t)
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 3, 1)
 		key := nodetest.KeyOn(2, 3, "k")

@@ -89,7 +89,6 @@ func TestVirtualLongValueWaitsForFence(t *testing.T) {
 // TestVirtualFenceEndsWithConfirmation has a RESP3 client share one connection for subscriptions and other commands.
 // Once the subscription is confirmed, neither that client nor another one waits for a fence to expire.
 func TestVirtualFenceEndsWithConfirmation(t *testing.T) {
-	nodetest.Raced(t)
 	key := nodetest.KeyOn(0, 2, "key")
 	for name, writes := range map[string][]string{
 		"reads follow":           {nodetest.Cmd("SUBSCRIBE ch"), nodetest.Cmd("GET " + key), nodetest.Cmd("GET " + key)},

@@ -13,7 +13,6 @@ import (
 // TestVirtualFailoverDuringLongCommand promotes a node while a long command occupies its transaction driver. A slot
 // with a backlog must stay locked until that is applied.
 func TestVirtualFailoverDuringLongCommand(t *testing.T) {
-	nodetest.Raced(t)
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		var long *nodetest.Client
 		var own []string // keys of three slots

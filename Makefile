@@ -30,7 +30,8 @@ dist: ## build the release archives, deb and rpm into dist; needs GoReleaser
 # compile much faster without optimization. The compiler saves a quarter of its time by collecting garbage only at 1 GiB.
 QUICK := run test race checkptr fuzz cover lint soak deploy-test
 $(QUICK): export CGO_ENABLED := 0
-$(QUICK): export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
+$(QUICK): export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false
+$(filter-out deploy-test,$(QUICK)): export GOFLAGS += '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 test race fuzz cover lint: export GOFLAGS += '-gcflags=github.com/redis/...=-dwarf=false -N -l'
 
 # Runs `go test` once for each list of arguments after a `--`, and prints one report.
@@ -70,9 +71,10 @@ cover: ## statement coverage by the tests of `make check`, and its page bin/cove
 
 # The race detector runs the scenarios, and the product's packages whose code or tests start goroutines. Most tests of
 # the SEQUENTIAL ones compute on one goroutine, so only those named TestConcurrent... run.
-SEQUENTIAL := ./internal/config ./replication ./server/internal/command ./server/internal/scripting/engine ./server/internal/storage/store
+SEQUENTIAL := ./internal/config ./replication ./server/resp ./server/internal/command \
+	./server/internal/scripting/engine ./server/internal/storage/store
 CONCURRENT  = $(SCENARIOS) $(call having,^[[:space:]]*go |\.Go\b,*.go)
-RACED       = $(filter-out $(SEQUENTIAL) ./bench% ./internal/test/% ./server/resp,$(CONCURRENT))
+RACED       = $(filter-out $(SEQUENTIAL) ./bench% ./internal/test/%,$(CONCURRENT))
 
 # Clusters of real processes run alone: under the race detector one takes two cores, and a starved one keeps failing over.
 RACED_CLUSTERS := FaultSchedule|ReplyOrder|RebalanceUnderLoad|MessagesOverTLS|UsersAreClusterWide

@@ -4,12 +4,9 @@ import (
 	"fmt"
 	"os"
 	"testing"
-
-	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 func TestBackupToStdoutByName(t *testing.T) {
-	testenv.SkipUnderRace(t, "shorter tests run the same goroutines")
 	cluster := startTarget(t)
 	cluster.do("SET k v")
 	r, w, err := os.Pipe()

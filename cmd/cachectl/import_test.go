@@ -213,7 +213,6 @@ func TestImportFromServer(t *testing.T) {
 
 func TestImportModeEnds(t *testing.T) {
 	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
-	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
 	source, target := startSource(t), startTarget(t)
 	source.do("RPUSH a 1")
 	ctx, interrupt := context.WithTimeout(t.Context(), 2*time.Minute)

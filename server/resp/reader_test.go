@@ -455,7 +455,7 @@ func TestReaderArgsDoNotOverlap(t *testing.T) {
 	}
 }
 
-func TestReadersShareThePools(t *testing.T) {
+func TestConcurrentReadersShareThePools(t *testing.T) {
 	var wg sync.WaitGroup
 	for g := range 4 {
 		wg.Go(func() {

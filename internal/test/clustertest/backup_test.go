@@ -38,7 +38,7 @@ func TestBackupUnderFaults(t *testing.T) {
 	defer running.Wait()
 	defer stop()
 	var transfers, finished atomic.Int64
-	seed, pace := testenv.Seed(t), 10*time.Millisecond
+	seed, pace := testenv.Seed(t), time.Millisecond
 	if measured() {
 		pace = time.Microsecond
 	}

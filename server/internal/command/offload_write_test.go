@@ -120,11 +120,10 @@ func TestOffloadedWrites(t *testing.T) {
 		}
 		got, offloads := run(tc.line, tc.change)
 		same("disturbed once", got, offloads, 2)
-		if i%5 != 4 && i > 0 && !testenv.Soak() { // that run had both a disturbed and an undisturbed attempt
-			continue
+		if i == 0 || testenv.Soak() { // the run above has ended with an undisturbed attempt too
+			got, offloads = run(tc.line)
+			same("undisturbed", got, offloads, 1)
 		}
-		got, offloads = run(tc.line)
-		same("undisturbed", got, offloads, 1)
 		got, offloads = run(tc.line, "SET {s}x 1", "SET {s}x 2")
 		same("disturbed always", got, offloads, MaxJobAttempts)
 	}

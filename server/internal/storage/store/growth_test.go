@@ -52,7 +52,7 @@ func planned(t *testing.T, usual, short, share uint64) plan {
 // TestGrowthLatency sets new keys one after the other, from none to all, then old ones at random, and times each SET
 // inside the keyspace: lock, hash, look-up and set.
 //
-//	RINGCACHE_KEYS=20000000 go test ./server/internal/storage/store -run 'TestGrowthLatency$' -v -timeout 30m
+//	RINGCACHE_TEST_TIER=soak RINGCACHE_KEYS=20000000 go test -run 'TestGrowthLatency$' -v -timeout 30m
 func TestGrowthLatency(t *testing.T) {
 	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	measureGrowth(t, planned(t, 1_000_000, 200_000, 1), anySlot)

@@ -49,22 +49,26 @@ having = $(sort $(patsubst %/,./%,$(dir $(shell grep -rlE '$(1)' --include='$(2)
 PROCESSES := ./internal/test/clustertest
 SCENARIOS  = $(call having,internal/nodetest",*_test.go)
 
-# The longest packages start first. Four run at a time, because tests of clusters mostly wait.
-ALL     = -timeout 20m -p 4 $(PROCESSES) $(SCENARIOS) ./server/internal/command ./ring/control $(call having,^package,*_test.go)
-VIRTUAL = -p 4 -tags front_portable -run '^TestVirtual' $(call having,^func TestVirtual,*_test.go)
+# The runs of `go test`. The longest packages start first, and four run at a time, because tests of clusters often wait.
+# Real processes run after the others, which would starve their nodes.
+TESTED     = $(SCENARIOS) ./server/internal/command ./ring/control $(call having,^package,*_test.go)
+IN_PROCESS = -timeout 20m -p 4 $(filter-out $(PROCESSES),$(TESTED))
+VIRTUAL    = -p 4 -tags front_portable -run '^TestVirtual' $(call having,^func TestVirtual,*_test.go)
+CLUSTERS   = -timeout 20m $(PROCESSES)
 
-# Real processes and nodes in virtual time need further builds of the server, so only the higher tiers compile their tests.
+# VIRTUAL and CLUSTERS need further builds of the server, so only the higher tiers compile them.
 test: ## run the quick tests, which every change must pass
 ifeq ($(filter check soak,$(RINGCACHE_TEST_TIER)),)
-	@$(REPORT) -budget $(BUDGET) -- $(TESTFLAGS) $(filter-out $(PROCESSES),$(ALL))
+	@$(REPORT) -budget $(BUDGET) -- $(TESTFLAGS) $(IN_PROCESS)
 else
-	@$(REPORT) -- $(TESTFLAGS) $(ALL) -- $(TESTFLAGS) $(VIRTUAL)
+	@$(REPORT) -- $(TESTFLAGS) $(IN_PROCESS) -- $(TESTFLAGS) $(VIRTUAL) -- $(TESTFLAGS) $(CLUSTERS)
 endif
 
+# CLUSTERS is left out, because its nodes are other processes, whose statements are not counted.
 cover: export RINGCACHE_TEST_TIER ?= check
 cover: ## statement coverage by the tests of `make check`, and its page bin/cover.html
 	@mkdir -p bin
-	@$(REPORT) -- -coverpkg ./... -coverprofile bin/cover.out $(ALL) ./... -- -coverpkg ./... -coverprofile bin/virtual.out $(VIRTUAL)
+	@$(REPORT) -- -coverpkg ./... -coverprofile bin/cover.out $(IN_PROCESS) -- -coverpkg ./... -coverprofile bin/virtual.out $(VIRTUAL)
 	@grep -v -e '^mode:' -e poll_portable.go bin/virtual.out >>bin/cover.out
 	@go tool cover -html bin/cover.out -o bin/cover.html
 	@go tool cover -func bin/cover.out | tail -1
@@ -83,7 +87,7 @@ race: export RINGCACHE_TEST_TIER ?= check
 race: ## run the concurrent tests under the race detector, which needs a C compiler
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(REPORT) -- $(TESTFLAGS) -race -timeout 20m -p 3 $(RACED) \
 		-- $(TESTFLAGS) -race -run '^TestConcurrent' $(SEQUENTIAL) \
-		-- $(TESTFLAGS) -race -timeout 20m -run '^Test($(RACED_CLUSTERS))$$' $(PROCESSES)
+		-- $(TESTFLAGS) -race -run '^Test($(RACED_CLUSTERS))$$' $(CLUSTERS)
 
 checkptr: ## run the tests of the store, which manages its own memory, with the compiler's pointer checks
 	@$(REPORT) -- $(TESTFLAGS) -gcflags=-d=checkptr ./server/internal/storage/store

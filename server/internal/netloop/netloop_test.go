@@ -18,7 +18,7 @@ import (
 
 // TestEcho echoes random data, written in random pieces, for many concurrent clients.
 func TestEcho(t *testing.T) {
-	clients, size := testenv.Iterations(2000, 100), 20_000
+	clients, size := 2*testenv.Iterations(1000, 50), 20_000 // equally many for both loops
 	var open atomic.Int64
 	h := &funcs{data: echo, close: func(*Conn, error) { open.Add(-1) }}
 	g, addr := start(t, Options{NewConn: func(*Conn) Handler { open.Add(1); return h }})

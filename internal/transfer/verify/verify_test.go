@@ -293,6 +293,7 @@ func TestKeyJoinSpills(t *testing.T) {
 
 // A node that has lost its quorum still accepts connections.
 func TestAvoidsNodeWithoutQuorum(t *testing.T) {
+	testenv.CheckOnly(t, "it waits for seconds in real time")
 	isolated, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer isolated.Close()

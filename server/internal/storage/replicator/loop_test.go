@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
@@ -175,6 +176,7 @@ var keyInSlot0 = func() string {
 
 // A stream redials if the event loop cannot adopt its connection, for example for lack of file descriptors.
 func TestLostStreamDial(t *testing.T) {
+	testenv.CheckOnly(t, "it waits for seconds in real time")
 	var dials atomic.Int32
 	startPair(t, 1, func(next bus.Dialer) bus.Dialer {
 		return func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {

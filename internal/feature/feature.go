@@ -9,7 +9,7 @@
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
-const Current = 16
+const Current = 17
 
 // Each constant is the lowest level at which every node supports the feature.
 const (
@@ -79,4 +79,8 @@ const (
 
 	// Journal: nodes can keep their slots on disk, acknowledge what is synced, and take part in a backup.
 	Journal = 16
+
+	// PartialFailures: primaries keep a silent replica in sync until it misses a write, and report it as unconfirmed.
+	// Nodes probe their links, and a persistent cluster stops without dismantling itself.
+	PartialFailures = 17
 )

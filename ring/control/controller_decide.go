@@ -53,6 +53,7 @@ type Liveness struct {
 	ExitApproved time.Duration // how long the node had been leaving when it was allowed to exit, or 0
 	Failures     int           // recent failures of this process; see controller_probation.go
 	Probation    bool          // the node fails too often to get primary slots back yet
+	Degraded     bool          // the node is drained because of bad links; see controller_links.go
 
 	number uint64 // sequence number of the last request
 }

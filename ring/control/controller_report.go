@@ -70,6 +70,9 @@ type Report struct {
 	Synced       map[ring.NodeID]SlotSet `json:"synced,omitempty"`
 	Incarnations map[ring.NodeID]uint64  `json:"incarnations,omitempty"`
 	Behind       map[ring.NodeID]SlotSet `json:"behind,omitempty"`
+	// Unconfirmed holds the replicas that lag, do not answer, or have unverified slots. They may be in sync, but no
+	// other copy is discarded on their account. The report is about the map at CopiesEpoch.
+	Unconfirmed map[ring.NodeID]bool `json:"unconfirmed,omitempty"`
 
 	Version string `json:"version,omitempty"` // of the program; empty from versions before 0.3.0
 
@@ -124,7 +127,7 @@ type Report struct {
 }
 
 func (r *Report) validate() error {
-	if len(r.Synced) > ring.MaxNodes || len(r.Behind) > ring.MaxNodes || len(r.Incarnations) > ring.MaxNodes {
+	if max(len(r.Synced), len(r.Behind), len(r.Incarnations), len(r.Unconfirmed)) > ring.MaxNodes {
 		return fmt.Errorf("%w: more than %d nodes", errReport, ring.MaxNodes)
 	}
 	if len(r.Meetings) > maxSlotPairs {
@@ -157,6 +160,9 @@ func (r *Report) validate() error {
 // changedFrom reports whether r differs from before. A report that requests slot changes always counts as changed.
 func (r *Report) changedFrom(before *Report) bool {
 	if len(r.Synced)+len(r.Behind)+len(r.Released)+len(r.Refused) > 0 || !bytes.Equal(r.NonEmpty, before.NonEmpty) {
+		return true
+	}
+	if r.CopiesEpoch != before.CopiesEpoch || !maps.Equal(r.Unconfirmed, before.Unconfirmed) {
 		return true
 	}
 	if (r.Replicas == nil) != (before.Replicas == nil) || r.Replicas != nil && *r.Replicas != *before.Replicas {
@@ -212,6 +218,9 @@ type NodeView struct {
 	// controller_probation.go.
 	Failures  int  `json:"lapses,omitempty"`
 	Probation bool `json:"probation,omitempty"`
+
+	// Degraded means that the node is drained because of bad links; see controller_links.go. A new leader inherits it.
+	Degraded bool `json:"degraded,omitempty"`
 
 	// Gaining means that the node is getting its share of primaries in several steps. A new leader inherits it.
 	Gaining bool `json:"gaining,omitempty"`

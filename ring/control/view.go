@@ -33,6 +33,9 @@ type View struct {
 
 	Waiting Waiting `json:"waiting,omitzero"`
 
+	// NoRoom counts the slots that lack a replica because no node has the memory for it; see controller_room.go.
+	NoRoom int `json:"no_room,omitempty"`
+
 	// NoQuorumSince is when this node lost contact with a quorum, in Unix ms, or 0. If set, the view is stale.
 	NoQuorumSince int64 `json:"-"`
 
@@ -42,7 +45,7 @@ type View struct {
 // sameAs reports whether two views from the same leader have equal content.
 func (v *View) sameAs(o *View) bool {
 	return v.Epoch == o.Epoch && v.Level == o.Level && v.ShardPorts == o.ShardPorts && v.SoleVoter == o.SoleVoter && *v.Replicas == *o.Replicas &&
-		v.Placing == o.Placing && v.Loss == o.Loss && v.Waiting.equal(&o.Waiting) && maps.Equal(v.Nodes, o.Nodes)
+		v.Placing == o.Placing && v.Loss == o.Loss && v.NoRoom == o.NoRoom && v.Waiting.equal(&o.Waiting) && maps.Equal(v.Nodes, o.Nodes)
 }
 
 // StateOf returns the state of node id as seen from self. Without a quorum, other nodes are StateUnknown.

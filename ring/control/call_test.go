@@ -77,6 +77,7 @@ func TestCalls(t *testing.T) {
 
 func FuzzLeaseRequest(f *testing.F) {
 	f.Add([]byte(`{"node":{}}`))
+	f.Add([]byte(`{"report":{"links":{"ab":"cut","cd":"lossy"}}}`))
 	f.Add([]byte(`{"node":{"Incarnation":3},"number":1,"term":2,"report":{"synced":{"ab":"AQI="},"incarnations":{"ab":1}}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var req leaseRequest

@@ -22,6 +22,7 @@
 // Goroutines, in addition to those of Raft, gossip and the bus:
 //
 //	leaseClient.run      renews the lease
+//	linkProber.run       probes one suspect peer
 //	watchLeadership      runs the leader, with at most one voter change and one placement query at a time
 //	dispatch             delivers new maps to subscribers
 //	Catalog.deliver      delivers new settings, users and functions to subscribers
@@ -137,6 +138,8 @@ type Plane struct {
 	keyManager keyManager
 	fromRaft   atomic.Bool // a map has come from Raft, so Raft has state
 
+	nextTransfer atomic.Int64 // Mono time before which this node ignores Decision.TransferTo
+
 	ready       chan struct{}
 	readyOnce   sync.Once
 	removed     chan struct{} // closed when the cluster has removed this node
@@ -168,6 +171,7 @@ type Plane struct {
 	session     clusterSession
 	recovery    recoveryManager
 	lease       leaseClient
+	links       linkProber
 	peers       addressBook
 }
 
@@ -232,6 +236,7 @@ func newPlane(cfg Config) (*Plane, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lease.init(n)
+	n.links.init(n)
 	n.catalog.init(n)
 	n.invitations.init(n)
 	n.discovery.plane = n

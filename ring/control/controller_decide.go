@@ -42,20 +42,23 @@ func leaseDuration(nodeTimeout time.Duration) time.Duration { return nodeTimeout
 
 // Liveness is what the leader knows of one node.
 type Liveness struct {
-	LastRequest  time.Duration // Mono time of the last lease request in this term
-	FirstRequest time.Duration // Mono time of the first lease request of this process in this term
-	GrantedUntil time.Duration // Mono time at which the last lease from this leader expires, or 0
-	GossipDead   bool          // hint: gossip considers the node dead
-	Unreachable  bool          // hint: a probe has failed to connect since the last request
-	Advertised   *ring.Node    // the node's own description of itself; nil before its first request
-	Report       *Report       // the latest report; nil before the first request
-	Demoted      uint64        // the incarnation that Plane.Failover demoted, or 0
-	ExitApproved time.Duration // how long the node had been leaving when it was allowed to exit, or 0
-	Failures     int           // recent failures of this process; see controller_probation.go
-	Probation    bool          // the node fails too often to get primary slots back yet
-	Degraded     bool          // the node is drained because of bad links; see controller_links.go
+	LastRequest   time.Duration // Mono time of the last lease request in this term
+	FirstRequest  time.Duration // Mono time of the first lease request of this process in this term
+	GrantedUntil  time.Duration // Mono time at which the last lease from this leader expires, or 0
+	GossipDead    bool          // hint: gossip considers the node dead
+	Unreachable   bool          // hint: a probe has failed to connect since the last request
+	Advertised    *ring.Node    // the node's own description of itself; nil before its first request
+	Report        *Report       // the latest report; nil before the first request
+	Demoted       uint64        // the incarnation that Plane.Failover demoted, or 0
+	ExitApproved  time.Duration // how long the node had been leaving when it was allowed to exit, or 0
+	Failures      int           // recent failures of this process; see controller_probation.go
+	Probation     bool          // the node fails too often to get primary slots back yet
+	Degraded      bool          // the node is drained because of bad links; see controller_degraded.go
+	Degradations  int           // how often the node has been degraded recently
+	DegradedSince time.Duration // Mono time at which this leader set or inherited Degraded
 
-	number uint64 // sequence number of the last request
+	number     uint64 // sequence number of the last request
+	linksStale bool   // reports on the node's links may date from before its return, or from before this term
 }
 
 // mayExit reports whether the node is leaving and has been allowed to exit.
@@ -135,6 +138,8 @@ type Decision struct {
 	Changes  []ring.Change
 	Voter    *VoterChange
 	StepDown bool // transfer leadership to another node
+	// TransferTo is a voter with better links than the leader, which should take over, or "".
+	TransferTo ring.NodeID
 	// Fenced lists the primaries with a failed journal that must get no lease, so that their slots can fail over.
 	Fenced []ring.NodeID
 
@@ -152,7 +157,7 @@ type Decision struct {
 func Decide(s State) Decision {
 	p := s.newPass()
 	defer p.free()
-	d := Decision{Voter: s.nextVoterChange(), StepDown: s.stepsDown()}
+	d := Decision{Voter: s.nextVoterChange(), StepDown: s.stepsDown(), TransferTo: p.betterLeader()}
 	d.Changes, d.resets = p.nodeAndSlotChanges()
 	d.Fenced = p.fenced
 	d.Changes = append(append(d.Changes, p.endRebalance()...), s.reconcileReplicaCount()...)

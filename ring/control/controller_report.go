@@ -55,7 +55,7 @@ func (s SlotSet) validate() error {
 }
 
 // Report is the status that a node sends with each lease request. The server fills it in (Config.Report), except for
-// Disk, Replicas, Settings, NodeFlags, Demoted, MayExit, Epoch, Released and Refused.
+// Disk, Replicas, Settings, NodeFlags, Demoted, MayExit, Epoch, Released, Refused and Links.
 type Report struct {
 	PID         int     `json:"pid"`
 	Keys        int64   `json:"keys"`         // keys in primary slots
@@ -73,6 +73,11 @@ type Report struct {
 	// Unconfirmed holds the replicas that lag, do not answer, or have unverified slots. They may be in sync, but no
 	// other copy is discarded on their account. The report is about the map at CopiesEpoch.
 	Unconfirmed map[ring.NodeID]bool `json:"unconfirmed,omitempty"`
+
+	// Suspects lists the peers to which the server's traffic lags or fails, so that the control plane probes them.
+	Suspects []ring.NodeID `json:"-"`
+	// Links has the state of the link to each peer that this node probes; see linkprobe.go.
+	Links map[ring.NodeID]LinkState `json:"links,omitempty"`
 
 	Version string `json:"version,omitempty"` // of the program; empty from versions before 0.3.0
 
@@ -148,7 +153,7 @@ func (r *Report) validate() error {
 	if r.ShardPort != 0 && !validPort(r.ShardPort) {
 		return fmt.Errorf("%w: port %d", errReport, r.ShardPort)
 	}
-	err := errors.Join(r.NonEmpty.validate(), r.Released.validate(), r.Refused.validate(), r.Journal.validate())
+	err := errors.Join(r.NonEmpty.validate(), r.Released.validate(), r.Refused.validate(), r.Journal.validate(), validateLinks(r.Links))
 	for _, sets := range []map[ring.NodeID]SlotSet{r.Synced, r.Behind} {
 		for _, s := range sets {
 			err = errors.Join(err, s.validate())
@@ -162,7 +167,7 @@ func (r *Report) changedFrom(before *Report) bool {
 	if len(r.Synced)+len(r.Behind)+len(r.Released)+len(r.Refused) > 0 || !bytes.Equal(r.NonEmpty, before.NonEmpty) {
 		return true
 	}
-	if r.CopiesEpoch != before.CopiesEpoch || !maps.Equal(r.Unconfirmed, before.Unconfirmed) {
+	if r.CopiesEpoch != before.CopiesEpoch || !maps.Equal(r.Unconfirmed, before.Unconfirmed) || !maps.Equal(r.Links, before.Links) {
 		return true
 	}
 	if (r.Replicas == nil) != (before.Replicas == nil) || r.Replicas != nil && *r.Replicas != *before.Replicas {
@@ -219,8 +224,12 @@ type NodeView struct {
 	Failures  int  `json:"lapses,omitempty"`
 	Probation bool `json:"probation,omitempty"`
 
-	// Degraded means that the node is drained because of bad links; see controller_links.go. A new leader inherits it.
-	Degraded bool `json:"degraded,omitempty"`
+	// Degraded means that the node is drained because of bad links, and Degradations counts how often it has been
+	// recently; see controller_degraded.go. A new leader inherits both.
+	Degraded     bool `json:"degraded,omitempty"`
+	Degradations int  `json:"degradations,omitempty"`
+	// Cut means that the node is degraded, and has no working link to some live node.
+	Cut bool `json:"cut,omitempty"`
 
 	// Gaining means that the node is getting its share of primaries in several steps. A new leader inherits it.
 	Gaining bool `json:"gaining,omitempty"`

@@ -132,6 +132,7 @@ type pass struct {
 	pinned          *ring.SlotSet // empty slots that stay to avoid fragmenting the map, or nil
 	moving          rebalanceState
 	blocks          blocks
+	links           linkSet // nil until cut needs it
 	restore         restorePlan
 	fenced          []ring.NodeID // see Decision.Fenced
 	unsettled       bool

@@ -44,6 +44,7 @@ func (s *State) describeNodes(before map[ring.NodeID]NodeView, sameTerm, missedL
 		}
 		nv.Voter, nv.Underloaded = s.Voters[n.ID], underloaded[i]
 		nv.Failures, nv.Probation = s.Nodes[n.ID].Failures, s.Nodes[n.ID].Probation
+		nv.Degraded, nv.Degradations = s.Nodes[n.ID].Degraded, s.Nodes[n.ID].Degradations
 		if toHandOver != nil {
 			nv.ToHandOver = toHandOver[i]
 		}

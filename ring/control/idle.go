@@ -14,6 +14,9 @@ func (l *leadership) isIdle(s *State, d *Decision) bool {
 	if deciding || batching || moving {
 		return false
 	}
+	if l.transferAt != 0 || l.mu.links.pickedSince != 0 {
+		return false
+	}
 	if l.voterBusy.Load() || l.plans.busy() || s.Now-s.LeaderSince < s.NodeTimeout {
 		return false
 	}

@@ -58,6 +58,7 @@ type leadership struct {
 		wire            []byte             // cached encoding of the map at wireEpoch
 		wireEpoch       uint64
 		flaps           flapTracker
+		links           linkTracker // only the control loop modifies it
 		loads           loadTurns
 		lastRestore     time.Duration // the latest Liveness.FirstRequest of a node with a journal to offer
 		fenced          []ring.NodeID // Decision.Fenced
@@ -69,6 +70,7 @@ type leadership struct {
 	placement     placement        // where slots should go; control loop only
 	batchUntil    time.Duration    // Mono time until which replica changes are batched; control loop only
 	nextHandoffs  time.Duration    // State.NextHandoffs; control loop only
+	transferAt    time.Duration    // Mono time at which Decision.TransferTo is due, or 0; control loop only
 	syncTimer     <-chan time.Time // fires when batched sync reports are due; control loop only
 	handoffTimer  <-chan time.Time // fires when batched handoff replies are due; control loop only
 	voterBusy     atomic.Bool
@@ -81,6 +83,7 @@ type leadership struct {
 	changeLog     changeLog // logs map changes; guarded by proposing
 	healthLog     healthLog // logs node failures; control loop only
 	waitLog       waitLog   // logs waiting slots and failed journals; control loop only
+	linkLog       linkLog   // logs bad links; control loop only
 
 	probes map[ring.NodeID]nodeProbe // last TCP probe of each node; control loop only
 	probed chan probeResult
@@ -137,6 +140,7 @@ func (l *leadership) controlLoop() {
 	}
 	l.mu.Lock()
 	l.mu.flaps.inherit(n.View().Nodes, n.Map(), Mono())
+	l.mu.links.inherit(n.View().Nodes, n.Map(), Mono())
 	l.mu.Unlock()
 	l.healthLog.inherit(n.View())
 	s := l.currentState()
@@ -155,6 +159,7 @@ func (l *leadership) controlLoop() {
 	for {
 		d, s := l.step()
 		l.broadcastCommit(background.Go)
+		l.transferTo(d.TransferTo, &s, background.Go)
 		if d.Voter != nil && l.voterBusy.CompareAndSwap(false, true) {
 			background.Go(func() {
 				defer l.voterBusy.Store(false)
@@ -264,6 +269,8 @@ func (l *leadership) step() (Decision, State) {
 	s.Now, s.Nodes = Mono(), l.liveness()
 	probations := l.mu.flaps.update(&s)
 	l.mu.flaps.fill(s.Nodes)
+	degradations := l.mu.links.update(&s)
+	l.mu.links.fill(s.Nodes)
 	batchDelay := syncBatchDelay
 	if s.Map.Rebalance.Running() {
 		batchDelay = rebalanceBatchDelay
@@ -284,6 +291,7 @@ func (l *leadership) step() (Decision, State) {
 	l.healthLog.update(l.plane.log, &s)
 	l.waitLog.update(l.plane.log, &s, l.view.Load())
 	logProbations(l.plane.log, probations)
+	l.linkLog.update(l.plane.log, s.Map, l.view.Load(), degradations)
 
 	if len(d.Changes) > 0 && l.ctx.Err() == nil {
 		if _, err := l.commit(d.Changes); err != nil {
@@ -415,6 +423,7 @@ func (l *leadership) liveness() map[ring.NodeID]Liveness {
 		out[id] = c
 	}
 	l.mu.flaps.fill(out)
+	l.mu.links.fill(out)
 	return out
 }
 

@@ -378,6 +378,7 @@ func (lc *leaseClient) report() Report {
 	r.Leaving = r.Leaving || lc.plane.departures.leaving.Load()
 	r.MayExit = lc.plane.departures.mayExit.Load()
 	r.Demoted = lc.plane.demoted.Load()
+	r.Links = lc.plane.links.report(r.Suspects)
 	if r.CopiesEpoch == 0 {
 		r.CopiesEpoch = epoch
 	}

@@ -73,6 +73,7 @@ func (pl *Plane) startSession() error {
 		Peers:       pl.peers.peerAddrs,
 		Belongs:     func(id ring.NodeID) bool { return pl.Map().IndexOf(id) != ring.None },
 		Hint:        pl.onGossipEvent,
+		Suspect:     pl.links.suspect,
 		Logger:      pl.log,
 	})
 	if err != nil {

@@ -36,6 +36,10 @@ type View struct {
 	// NoRoom counts the slots that lack a replica because no node has the memory for it; see controller_room.go.
 	NoRoom int `json:"no_room,omitempty"`
 
+	// BadLinks lists the first of BadLinkCount bad links, whether or not a node is degraded for them.
+	BadLinks     []BadLink `json:"bad_links,omitempty"`
+	BadLinkCount int       `json:"bad_link_count,omitempty"`
+
 	// NoQuorumSince is when this node lost contact with a quorum, in Unix ms, or 0. If set, the view is stale.
 	NoQuorumSince int64 `json:"-"`
 
@@ -44,6 +48,9 @@ type View struct {
 
 // sameAs reports whether two views from the same leader have equal content.
 func (v *View) sameAs(o *View) bool {
+	if v.BadLinkCount != o.BadLinkCount || !slices.Equal(v.BadLinks, o.BadLinks) {
+		return false
+	}
 	return v.Epoch == o.Epoch && v.Level == o.Level && v.ShardPorts == o.ShardPorts && v.SoleVoter == o.SoleVoter && *v.Replicas == *o.Replicas &&
 		v.Placing == o.Placing && v.Loss == o.Loss && v.NoRoom == o.NoRoom && v.Waiting.equal(&o.Waiting) && maps.Equal(v.Nodes, o.Nodes)
 }
@@ -75,6 +82,7 @@ func (l *leadership) buildView(s *State) *View {
 	sameTerm := before.Term == l.term
 	v.Nodes, v.Waiting = s.describeNodes(before.Nodes, sameTerm, !sameTerm && before.MayMissLoss(s.Map))
 	v.Loss, v.SoleVoter = before.Loss, s.soleVoter()
+	v.BadLinks, v.BadLinkCount = s.describeLinks(v.Nodes)
 	l.plane.levels.fillView(v)
 	return v
 }

@@ -32,6 +32,8 @@ const (
 	rejoinFanout = 3
 	// A leaving node sends a ping every NodeTimeout/leavePingDivisor.
 	leavePingDivisor = 200
+	// A dial, which takes at least two round trips, is slow after NodeTimeout/slowDialDivisor.
+	slowDialDivisor = 5
 )
 
 // State is a node's liveness according to gossip.
@@ -70,6 +72,7 @@ type Config struct {
 	Peers       func() []string        // bus addresses of expected members; called on each rejoin
 	Belongs     func(ring.NodeID) bool // optional: reports cluster members, which are always admitted; must not block
 	Hint        func(Event)            // optional: called serially from one goroutine; must not block for long
+	Suspect     func(ring.NodeID)      // optional: called when a dial to a node is slow or fails; must not block
 	Logger      *slog.Logger
 }
 
@@ -114,6 +117,7 @@ func Start(cfg Config) (*List, error) {
 	if err != nil {
 		return nil, err
 	}
+	tr.suspect, tr.slowDial = cfg.Suspect, cfg.NodeTimeout/slowDialDivisor
 	l := &List{cfg: cfg, log: cfg.Logger, tr: tr, events: make(chan Event, eventQueue)}
 	l.mu.table = map[ring.NodeID]Member{}
 	l.mu.meta = meta

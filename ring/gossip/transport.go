@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/ring"
 )
 
 const (
@@ -40,6 +41,9 @@ type transport struct {
 	cancel    context.CancelFunc
 	once      sync.Once
 	wg        sync.WaitGroup
+
+	suspect  func(ring.NodeID) // Config.Suspect
+	slowDial time.Duration
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
@@ -184,8 +188,16 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
+	// memberlist dials a node whose direct ping has failed. It hides that failure if other nodes reach the node.
+	suspect := func() {
+		if t.suspect != nil {
+			t.suspect(ring.NodeID(a.Name))
+		}
+	}
+	defer time.AfterFunc(t.slowDial, suspect).Stop()
 	nc, _, err := bus.Dial(ctx, a.Addr, bus.KindGossip, t.bus.Identity(), a.Name)
 	if err != nil {
+		suspect()
 		return nil, err
 	}
 	return t.stream(nc, true)

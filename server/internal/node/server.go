@@ -170,6 +170,7 @@ type Server struct {
 	clusterView   *clusterview.Collector
 	backups       *backupstream.Manager
 	snapshots     snapshotRequests
+	cut           cutWatch
 	onReportAcked func() // called when the leader acknowledges a report
 	runID         string // 40 hex digits, new at each start
 	started       time.Time
@@ -345,9 +346,10 @@ func (s *Server) Close() {
 	s.clusterView.Close()
 }
 
-// Report adds the state of this node's replicas to r, and whether the node is ready to take over slots.
+// Report adds the state of this node's replicas and links to r, and whether the node is ready to take over slots.
 func (s *Server) Report(r *control.Report) {
 	s.replicator.Report(r)
+	r.Suspects = append(r.Suspects, s.proxy.TakeSuspects()...)
 	r.Warming = s.broker.Warming()
 }
 
@@ -366,6 +368,7 @@ func (s *Server) ReportAcked(r control.Report) {
 		}
 	}
 	s.onReportAcked()
+	s.disconnectIfCut()
 	if s.opt.Keyspace.HadNewStreams() { // an older node could not become their replica
 		s.executor.Scripts.PreventDowngrade()
 	}

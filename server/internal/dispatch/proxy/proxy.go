@@ -73,6 +73,9 @@ func (px *Proxy) Check(now time.Duration, sendBack func(ring.NodeID)) {
 			sendBack(l.id)
 		}
 		l.wasDown = down
+		if !down && l.suspect(now) {
+			px.shared.suspects.Store(l.id, nil)
+		}
 		l.check(now, view.Nodes[l.id].State)
 	}
 }

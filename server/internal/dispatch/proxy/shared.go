@@ -29,7 +29,8 @@ type Shared struct {
 	// KeptLinks is how many of the node's links stay connected while unused, but at least one per peer.
 	KeptLinks int
 
-	peers sync.Map // ring.NodeID to *Peer; small, and never shrinks
+	peers    sync.Map // ring.NodeID to *Peer; small, and never shrinks
+	suspects sync.Map // set of ring.NodeID; see TakeSuspects
 }
 
 func (sh *Shared) failureLog() control.ConnLogger {

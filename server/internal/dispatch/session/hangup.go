@@ -35,6 +35,7 @@ type hangup struct {
 	endOffset  int64         // output offset written when the hangup was seen
 	stillReads bool          // the client has received replies since the hangup, so it only half-closed
 	resuming   bool          // Session.resume is running buffered commands
+	byServer   bool          // Manager.DisconnectClients has ended the session
 }
 
 // seen reports whether the client has stopped sending.
@@ -153,14 +154,20 @@ func (s *Session) finish() {
 	}
 }
 
-// EndSessions begins a graceful shutdown. No further command is run, and blocked commands are withdrawn. A
-// connection closes once it has its outstanding replies, among them an element that was popped for it a moment ago.
+// EndSessions begins a graceful shutdown: it disconnects the clients, and refuses new ones.
 func (mgr *Manager) EndSessions() {
 	mgr.shuttingDown = true
+	mgr.DisconnectClients()
+}
+
+// DisconnectClients ends the current sessions. No further command is run, and blocked commands are withdrawn. A
+// connection closes once it has its outstanding replies, among them an element that was popped for it a moment ago.
+func (mgr *Manager) DisconnectClients() {
 	for _, s := range mgr.waiting(wait.Unavailable, wait.Order, wait.Paused) {
 		s.parked.unpark()
 	}
 	mgr.eachSession(func(s *Session) {
+		s.hangup.byServer = true
 		s.finish()
 		if s.hangup.withdrawBlocked(); s.serial && s.lastIsKeyless() {
 			s.c.CloseAfterFlush() // SHUTDOWN, for example, is never answered
@@ -219,10 +226,10 @@ func (w withdrawalSink) Complete(tag uint32, reply []byte) {
 	}
 }
 
-// NeedsOutcome implements request.OutcomeSink. In a graceful shutdown the client is still there, so it must get an
+// NeedsOutcome implements request.OutcomeSink. A client that the server disconnects is still there, so it must get an
 // element that a failed primary has popped for it.
 func (w withdrawalSink) NeedsOutcome() bool {
-	return w.s.mgr.shuttingDown && !w.s.closed && !w.s.hangup.seen()
+	return w.s.hangup.byServer && !w.s.closed && !w.s.hangup.seen()
 }
 
 func (w withdrawalSink) Gone() bool { return w.s.closed }
@@ -239,7 +246,7 @@ func (s *Session) CheckHeld(row *command.Row, args [][]byte, tag uint32) router.
 	case row == nil:
 		return router.Present
 	case s.closing && row.MayBlock(args):
-		return router.Absent // graceful shutdown; see Manager.EndSessions
+		return router.Absent // see Manager.DisconnectClients
 	case !s.hangup.seen():
 		return router.Present
 	case row.MayBlock(args) || row.Consumes(args) && tag+1 == s.out.tail:

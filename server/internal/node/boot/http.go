@@ -69,6 +69,7 @@ func healthState(ctx context.Context, w runningNode) health.State {
 	s := health.State{
 		Self: string(self), Listening: w.server.HasListened(), Stopping: ctx.Err() != nil || view.Nodes[self].Leaving,
 		Leased: control.Mono() < w.control.LeaseUntil(), Status: new(client.Status), Journal: w.server.Journal(),
+		Degraded: view.Nodes[self].Degraded,
 		// older nodes have no scripts to sync
 		SyncingScripts: w.control.Level() >= feature.Scripts && !w.server.HasScripts(),
 	}

@@ -30,13 +30,14 @@ type State struct {
 	Stopping       bool
 	Removed        bool
 	Leased         bool
+	Degraded       bool                 // the node is drained because of bad links
 	SyncingScripts bool                 // the node has yet to fetch the cluster's scripts and functions
 	Journal        client.JournalStatus // this node's; Status lacks it until the node has a cluster map
 	Leaving        int                  // number of nodes that the leader reports as stopping
 	Status         *client.Status       // must be read after Leased: a lease comes with a newer map
 }
 
-// NotServing says why clients should not be sent to this node, or returns "".
+// NotServing says why this node cannot serve clients, or returns "".
 func (s *State) NotServing() string {
 	switch {
 	case s.Removed:
@@ -113,6 +114,9 @@ func (c *Checker) Node() (reasons []string) {
 	s := c.state()
 	if why := s.NotServing(); why != "" {
 		return []string{why}
+	}
+	if s.Degraded { // the node still serves, so this alone does not fail the other checks
+		return []string{"this node is degraded: its links to other nodes are cut or slow"}
 	}
 	return nil
 }

@@ -52,6 +52,7 @@ func TestChecker(t *testing.T) {
 		forNode bool // the node itself does not serve
 	}{
 		"all is well":             {other: "true"},
+		"degraded":                {change: func(s *State) { s.Degraded = true }, other: "true", forNode: true},
 		"a handoff":               {change: func(s *State) { s.Status.Slots.Migrating = 1 }, other: "true"},
 		"a drained node":          {change: func(s *State) { s.Status.Nodes[1].State = client.StateDraining }, other: "true"},
 		"an older node":           {other: "older true"},

@@ -22,6 +22,9 @@ func (rep *Replicator) each(fn func(*outStream)) {
 func (rep *Replicator) Report(r *control.Report) {
 	r.CopiesEpoch = rep.epoch.Load() // read first, so that the streams' map is at least as new
 	rep.each(func(f *outStream) {
+		if f.sender.Suspect() {
+			r.Suspects = append(r.Suspects, f.id)
+		}
 		synced, behind, n := f.sender.Report()
 		if r.Numbers == nil {
 			r.Numbers = map[ring.NodeID]uint64{}

@@ -1,0 +1,67 @@
+package control
+
+import (
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// transferEvery is the minimum time between a node's attempts to carry out Decision.TransferTo, in NodeTimeouts. Each
+// may pause leases and map changes.
+const transferEvery = 10
+
+// transferTo carries out Decision.TransferTo in the background. It first waits for two lease renewals, which bring the
+// next leader the view with the degraded nodes.
+func (l *leadership) transferTo(to ring.NodeID, s *State, spawn func(func())) {
+	if to == "" && !s.Nodes[s.Self].Degraded {
+		l.transferAt = 0
+		return
+	}
+	if l.transferAt == 0 {
+		l.transferAt = s.Now + 2*renewInterval(s.NodeTimeout)
+	}
+	due := s.Now >= max(l.transferAt, time.Duration(l.plane.nextTransfer.Load()))
+	if to == "" || !due || !l.voterBusy.CompareAndSwap(false, true) {
+		return
+	}
+	l.plane.nextTransfer.Store(int64(s.Now + transferEvery*s.NodeTimeout))
+	l.plane.log.Warn("the leader has bad links: transferring leadership", "to", addrIn(s.Map, to))
+	spawn(func() {
+		defer l.voterBusy.Store(false)
+		err := l.cons.futures.do(l.ctx, func() raft.Future {
+			return l.cons.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to))
+		})
+		if err != nil && l.ctx.Err() == nil {
+			l.plane.log.Warn("could not transfer leadership", "err", err)
+		}
+	})
+}
+
+// linkLog logs bad links and degraded nodes on the leader.
+type linkLog struct {
+	logged []BadLink
+}
+
+// update must be called without locks held, because logging may be slow.
+func (ll *linkLog) update(log *slog.Logger, m *ring.Map, v *View, events []degradedEvent) {
+	for _, link := range v.BadLinks {
+		if !slices.Contains(ll.logged, link) {
+			log.Warn("a link between two nodes is bad: check the network", "node", addrIn(m, link.A), "peer", addrIn(m, link.B), "state", string(link.State))
+		}
+	}
+	if len(v.BadLinks) == 0 && len(ll.logged) > 0 {
+		log.Info("no bad link between live nodes is left")
+	}
+	ll.logged = v.BadLinks
+	for _, e := range events {
+		if e.recovery == 0 {
+			log.Info("a degraded node is back in service", "node", e.addr)
+		} else {
+			log.Warn("a node is degraded: it is drained until its links are good again", "node", e.addr, "good_for", e.recovery)
+		}
+	}
+}

@@ -32,7 +32,7 @@ Make sure that the missing nodes are stopped, not just unreachable, or you will 
 returns, it is refused; if it was started with --join, it joins as a new, empty node. A two-node cluster needs this command only
 after losing the node that "cachectl status" warns about.
 
-With appendonly, slots can also wait in a cluster that has a quorum: their nodes are down, or their journals are damaged. This
+Slots can also wait in a cluster that has a quorum: their nodes are down, or their journals are damaged. This
 command then gives up on the missing copies. Each slot goes on with its newest remaining copy, or restarts empty. No node is excluded.
 
     cachectl -a 127.0.0.1:7001 recover --dry-run

@@ -55,7 +55,8 @@ func parseWith(args []string, env envReader, description, version string, stdout
 		kong.Resolvers(given),
 		kong.KindMapper(reflect.Int, mapper), kong.KindMapper(reflect.String, mapper), kong.KindMapper(reflect.Slice, mapper),
 		kong.TypeMapper(reflect.TypeFor[Size](), mapper), kong.TypeMapper(reflect.TypeFor[Duration](), mapper),
-		kong.TypeMapper(reflect.TypeFor[Grace](), mapper), kong.TypeMapper(reflect.TypeFor[SizeOrPercent](), mapper),
+		kong.TypeMapper(reflect.TypeFor[Grace](), mapper), kong.TypeMapper(reflect.TypeFor[AutoGrace](), mapper),
+		kong.TypeMapper(reflect.TypeFor[SizeOrPercent](), mapper),
 		kong.TypeMapper(reflect.TypeFor[YesNo](), mapper), kong.TypeMapper(reflect.TypeFor[Perm](), mapper),
 		kong.TypeMapper(reflect.TypeFor[OutputLimits](), mapper), kong.TypeMapper(reflect.TypeFor[Events](), mapper),
 	)

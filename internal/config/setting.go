@@ -229,6 +229,8 @@ func (s *setting) parseType(cur reflect.Value, text string) (any, error) {
 		return s.checkRange(int64(d), func(n int64, _ int) string { return Duration(n).String() })
 	case Grace:
 		return ParseGrace(text)
+	case AutoGrace:
+		return parseAutoGrace(text)
 	case SizeOrPercent:
 		return parseSizeOrPercent(text)
 	case YesNo:

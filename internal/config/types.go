@@ -47,6 +47,31 @@ func (g Grace) String() string {
 // Std returns g as a time.Duration, which is negative for Never.
 func (g Grace) Std() time.Duration { return time.Duration(g) }
 
+// AutoGrace is a Grace, or 0 for "auto".
+type AutoGrace Grace
+
+func parseAutoGrace(text string) (AutoGrace, error) {
+	if strings.EqualFold(text, "auto") {
+		return 0, nil
+	}
+	g, err := ParseGrace(text)
+	if err != nil {
+		return 0, errAutoGrace
+	}
+	return AutoGrace(g), nil
+}
+
+// String formats g as it is written in a setting.
+func (g AutoGrace) String() string {
+	if g == 0 {
+		return "auto"
+	}
+	return Grace(g).String()
+}
+
+// Std returns g as a time.Duration, which is 0 for "auto" and negative for "never".
+func (g AutoGrace) Std() time.Duration { return time.Duration(g) }
+
 // YesNo is a boolean written as yes or no. It is not a bool so that its flag takes a value: --name no.
 type YesNo uint8
 
@@ -99,6 +124,7 @@ var (
 	errInteger      = errors.New("argument couldn't be parsed into an integer")
 	errYesNo        = errors.New("argument must be 'yes' or 'no'")
 	errDuration     = errors.New("argument must be a duration such as 500ms or 5s")
+	errAutoGrace    = errors.New("argument must be a duration above 0, such as 30s, or auto, or never")
 	errGrace        = errors.New("argument must be a duration above 0, such as 30s, or never")
 	errWholeSeconds = errors.New("argument must be a whole number of seconds")
 	errShape        = errors.New("argument has an invalid format")

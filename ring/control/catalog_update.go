@@ -152,7 +152,7 @@ func (c *Catalog) commit(ctx context.Context, decide func(*leadership) ([]ring.C
 	if err == nil && len(changes) > 0 {
 		// No slot moves, so the lease floor stays, and leases are renewed while a large entry replicates.
 		next := c.plane.Map().Epoch + 1
-		if _, err = l.commit(changes); err != nil {
+		if _, err = l.commit(nil, changes); err != nil {
 			l.mu.Lock()
 			l.mu.floor = max(l.mu.floor, next) // makes clearFloor resolve the outcome
 			l.mu.Unlock()

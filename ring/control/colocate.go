@@ -56,7 +56,7 @@ func (l *leadership) autoColocate(s *State, spawn func(func())) {
 // beginColocation proposes a rebalance that colocates slots, if any need to move.
 func (l *leadership) beginColocation(ctx context.Context) error {
 	s := l.currentState()
-	costs, known := l.costs(ctx, &s)
+	costs, known := l.costs(ctx, &s, l.plane.log.Warn)
 	want, moves, err := s.planColocation(costs, known)
 	if want == nil {
 		return err

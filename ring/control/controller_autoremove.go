@@ -13,7 +13,7 @@ type removal struct {
 }
 
 // autoRemoval returns the next removal under --auto-remove-after, or nil. It is a pure function. It is stricter than
-// State.remove, because no operator has confirmed that the node is gone: the node must have no current data at all.
+// State.remove, because no operator has confirmed that the node is gone: every slot of the node must be served by another.
 func (s *State) autoRemoval() *removal {
 	if s.AutoRemoveAfter <= 0 {
 		return nil
@@ -25,7 +25,7 @@ func (s *State) autoRemoval() *removal {
 		}
 		p := s.newFacts()
 		reason := p.removalReason(ring.Index(i))
-		if reason == "" || p.counts[i].Primaries+p.counts[i].InSync > 0 {
+		if reason == "" || !p.servedWithout(ring.Index(i)) {
 			continue
 		}
 		if changes, err := s.remove(n.ID); err == nil {
@@ -33,6 +33,17 @@ func (s *State) autoRemoval() *removal {
 		}
 	}
 	return nil
+}
+
+// servedWithout reports whether every slot of which the dead node at has a copy has a primary that is certainly alive.
+func (p *pass) servedWithout(at ring.Index) bool {
+	for i := range p.Map.Slots {
+		slot := &p.Map.Slots[i]
+		if slot.Primary == at || slot.ReplicaAt(at) >= 0 && !p.nodes[slot.Primary].fresh {
+			return false
+		}
+	}
+	return true
 }
 
 // removalReason says why the dead node at should be removed, or returns "" if it should stay.

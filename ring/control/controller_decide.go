@@ -17,6 +17,8 @@ import (
 //	controller_repair.go     update the in-sync set; add or drop replicas
 //	controller_handoff.go    move empty slots, and the slots of leaving nodes
 //	controller_rebalance.go  carry out the rebalance in the map
+//
+// controller_discard.go decides whether a step may discard a copy, and controller_room.go whether a new one fits.
 
 const (
 	// freshFor is how long after its last lease request a node is trusted to be alive when data depends on it, in
@@ -31,9 +33,6 @@ const (
 	// partition must not trigger full syncs.
 	repairAfter = 3
 )
-
-// DefaultLostSlotsAfter is how long slots wait for the last node that may have their data.
-const DefaultLostSlotsAfter = 30 * time.Second
 
 func renewInterval(nodeTimeout time.Duration) time.Duration { return nodeTimeout / 4 }
 
@@ -87,6 +86,8 @@ type State struct {
 	NextHandoffs time.Duration
 	// LostSlotsAfter is how long a slot waits for the last node that may have its data; negative means forever.
 	LostSlotsAfter time.Duration
+	// LostSlotsAuto means that LostSlotsAfter empties only disposable slots; see controller_silence.go.
+	LostSlotsAuto bool
 	// AutoRemoveAfter is Config.AutoRemoveAfter.
 	AutoRemoveAfter time.Duration
 	// AcceptLoss means that an operator has told the waiting slots to go on with what there is; see
@@ -110,6 +111,8 @@ type State struct {
 	// Movable is the set of slots that may move to their target while empty; nil means all. The others stay with their
 	// non-empty neighbours.
 	Movable *ring.SlotSet
+	// Costs has the recent sizes of those slots for which they are known. It may be nil.
+	Costs *[ring.Slots]ring.Cost
 	// HandoffSince returns the epoch at which a slot's handoff began, or a later one.
 	HandoffSince func(slot int) uint64
 	// ReplicasSince, if set, returns the epoch at which a slot's replica set last changed, or a later one.
@@ -149,6 +152,8 @@ type Decision struct {
 	spreadDone      bool // primaries need no more evening out
 	unsettled       bool // a change of primary is pending, so placement should be computed after it
 	underReplicated bool // slots lack replicas that only nodes outside the target could take
+	noRoom          int  // View.NoRoom
+	needsCosts      bool // State.Costs should be kept current
 
 	gaining []bool // NodeView.Gaining by node index; nil if unchanged
 }
@@ -159,7 +164,7 @@ func Decide(s State) Decision {
 	defer p.free()
 	d := Decision{Voter: s.nextVoterChange(), StepDown: s.stepsDown(), TransferTo: p.betterLeader()}
 	d.Changes, d.resets = p.nodeAndSlotChanges()
-	d.Fenced = p.fenced
+	d.Fenced, d.noRoom, d.needsCosts = p.fenced, p.noRoom, p.needsCosts()
 	d.Changes = append(append(d.Changes, p.endRebalance()...), s.reconcileReplicaCount()...)
 	d.Changes = append(d.Changes, s.reconcileSettings()...)
 	d.Changes = append(d.Changes, s.endOverrides()...)

@@ -11,9 +11,9 @@ import (
 //   - If an in-sync replica is serving, it is promoted immediately, and the other replicas stay in sync.
 //   - If all nodes with the data are silent, the slot waits for the first to return. If the primary has restarted, a
 //     silent replica is promoted in advance.
-//   - If all of them have restarted, or have been silent for LostSlotsAfter, the slot restarts empty on a serving node.
-//     With appendonly, silence never suffices, and controller_restart.go decides the slots of nodes that return with a
-//     journal.
+//   - If all of them have restarted, the slot restarts empty on a serving node.
+//
+// controller_restart.go decides the slots that wait, and those of nodes that return with a journal.
 //
 // A silent primary is replaced only by a node seen very recently (nodeFacts.fresh), because a crashed replica looks
 // healthy for most of a NodeTimeout, and the primary may yet return. One gap remains: the successor may crash up to 3/8
@@ -26,8 +26,7 @@ import (
 // A primary whose journal has failed refuses writes, so it is replaced like a silent one (pass.fence). Such a node is
 // promoted only if the primary has restarted, because its memory may then be the only complete copy.
 //
-// The old primary does not become a replica, because it may have unreplicated writes. Repair may re-add it with a full
-// sync.
+// The old primary becomes a replica that is out of sync. It may have unreplicated writes, so it needs a full sync.
 
 // chooseSuccessors fills p.successors for all slots at once, so that the new primaries are spread over the nodes.
 func (p *pass) chooseSuccessors() {
@@ -46,6 +45,9 @@ func (p *pass) chooseSuccessors() {
 		restarted := func(f *nodeFacts) bool { return f.restarted }
 		p.choose(restarted, func(f *nodeFacts) bool { return !f.restarted && f.state != StateDown })
 		p.choose(restarted, func(f *nodeFacts) bool { return !f.restarted })
+	}
+	if vacating {
+		p.avoidCutLinks()
 	}
 }
 
@@ -96,27 +98,22 @@ func (p *pass) promote(i int, slot *ring.Slot, step *slotStep) {
 	p.excludeRestarted(slot, step)
 	if successor := p.successors[i]; successor != ring.None {
 		step.primary = successor
+		p.keepDeposed(slot, step)
 		return
 	}
 	if !primary.restarted {
-		last := primary.lastSeen
-		for _, r := range slot.Copies() {
+		// A replica that is still alive may be promoted after its next lease request.
+		p.unsettled = p.unsettled || slices.ContainsFunc(slot.Copies(), func(r ring.Index) bool {
 			f := &p.nodes[r]
-			if !slot.IsInSync(r) || f.restarted {
-				continue
-			}
-			if f.state != StateDown && !f.mayExit {
-				p.unsettled = true
-				return // this replica may be promoted after its next lease request
-			}
-			last = max(last, f.lastSeen)
-		}
-		if p.LostSlotsAfter < 0 || p.appendOnly() || p.Now-last <= p.LostSlotsAfter {
-			return
-		}
+			return slot.IsInSync(r) && !f.restarted && f.state != StateDown && !f.mayExit
+		})
+		return
+	}
+	if !p.mayEmpty(i, slot) {
+		return
 	}
 	to := p.lightest(i, func(r ring.Index) bool { return p.nodes[r].healthy })
-	if primary.restarted && primary.state.Serving() {
+	if primary.state.Serving() {
 		to = slot.Primary // the primary is back, as empty as any other node
 		if i > 0 && p.Map.Slots[i-1].Primary == slot.Primary && p.successors[i-1] != ring.None && p.nodes[p.successors[i-1]].healthy {
 			to = p.successors[i-1] // keep adjacent slots on one node

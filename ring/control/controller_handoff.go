@@ -26,7 +26,7 @@ func (p *pass) advanceHandoff(i int, slot *ring.Slot, step *slotStep) {
 	switch {
 	case !primary.state.Serving(), !next.state.Serving(), next.restarted, next.journalFailed, step.markOutOfSync.has(slot.Next):
 		step.clearNext = true
-	case fresh && primary.report.Refused.Has(number):
+	case p.cut(slot.Primary, slot.Next), fresh && primary.report.Refused.Has(number):
 		step.clearNext = true
 	case !fresh || !primary.report.Released.Has(number) || step.markInSync.has(slot.Next):
 		// The slot is not released yet, or the target is in sync only as of the next map.
@@ -68,6 +68,9 @@ func (p *pass) beginHandoff(i int, slot *ring.Slot, step *slotStep) bool {
 	case p.goalOf(i) == nil && p.TargetPrimary != nil && p.TargetPrimary[i] != slot.Primary && p.movable(i, primary.report):
 		if to = p.TargetPrimary[i]; to == ring.None || p.nodes[to].vacating || p.nodes[to].demoted {
 			return false // the placement predates that node's removal, drain or demotion
+		}
+		if p.cut(slot.Primary, to) {
+			return false
 		}
 		if p.Replicas > 0 && !slot.IsInSync(to) {
 			// Make the target a replica first. Otherwise new writes would briefly be unreplicated, and if the target

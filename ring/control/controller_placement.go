@@ -39,7 +39,7 @@ type placement struct {
 type placementNode struct {
 	member      ring.Member
 	drains      bool
-	present     bool // alive, reporting, not leaving, and without a failed journal
+	present     bool // alive, reporting, neither leaving nor degraded, and without a failed journal
 	onProbation bool
 }
 
@@ -114,7 +114,8 @@ func (p *pass) placementNodes() []placementNode {
 	nodes := make([]placementNode, len(p.nodes))
 	for i := range nodes {
 		n, f := &p.Map.Nodes[i], &p.nodes[i]
-		nodes[i] = placementNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, n.Draining, f.present && !f.leaving && !f.journalFailed, f.probation}
+		present := f.present && !f.leaving && !f.journalFailed && !f.degraded
+		nodes[i] = placementNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, n.Draining, present, f.probation}
 	}
 	return nodes
 }
@@ -156,7 +157,8 @@ func (p *pass) awaitsPrimary(slot *ring.Slot) bool {
 	if slot.Primary == ring.None {
 		return false
 	}
-	return p.nodes[slot.Primary].report.Epoch < slot.Epoch || slot.InSync != 1<<slot.ReplicaCount-1
+	syncing := func(r ring.Index) bool { return !slot.IsInSync(r) && p.keepsReplicas(r) }
+	return p.nodes[slot.Primary].report.Epoch < slot.Epoch || slices.ContainsFunc(slot.Copies(), syncing)
 }
 
 // holderInFlux reports whether a node that holds slots is leaving, or is down and may return soon.

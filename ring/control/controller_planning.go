@@ -30,7 +30,7 @@ func (s *State) planRebalance(costs *[ring.Slots]ring.Cost, all bool) (*ring.Map
 	p := s.newFacts()
 	goal := ring.Goal{
 		Replicas: s.Replicas, Free: p.empty(),
-		Exclude: func(i ring.Index) bool { return !p.nodes[i].present || p.nodes[i].leaving },
+		Exclude: func(i ring.Index) bool { return !p.nodes[i].present || p.nodes[i].leaving || p.nodes[i].degraded },
 	}
 	limits, limited := p.limits()
 	switch {

@@ -107,7 +107,7 @@ func (p *pass) spreadStep(give []float64) []ring.Change {
 func (p *pass) nodesQuiescent() bool {
 	for i := range p.nodes {
 		f := &p.nodes[i]
-		drained := p.Map.Nodes[i].Draining && f.healthy && !f.leaving
+		drained := f.draining && f.healthy && !f.leaving
 		if f.warming || !p.placeable(ring.Index(i)) && !f.absent && !drained {
 			return false
 		}
@@ -130,7 +130,7 @@ func (p *pass) quiescent() bool {
 			return false
 		}
 		for k, r := range slot.Copies() {
-			if slot.InSync>>k&1 == 0 && !p.nodes[r].absent {
+			if slot.InSync>>k&1 == 0 && p.keepsReplicas(r) {
 				return false
 			}
 		}
@@ -161,7 +161,7 @@ func (p *pass) countPrimaries() *primaryCounts {
 		e.has[slot.Primary]++
 		held[slot.Primary]++
 		for k, r := range slot.Copies() {
-			if slot.InSync>>k&1 == 1 {
+			if slot.InSync>>k&1 == 1 && !p.cut(slot.Primary, r) {
 				held[r]++
 				e.ready[int(slot.Primary)*n+int(r)]++
 			}

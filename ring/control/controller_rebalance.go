@@ -70,7 +70,7 @@ func (p *pass) readGoals() {
 		from := &r.Goals[i]
 		slot := &p.Map.Slots[from.Slot]
 		g := &mv.goals[from.Slot]
-		if g.reached = from.Met(slot, place, p.Replicas) && !p.hasDrainingExtra(slot, from, place); g.reached || slot.Primary == ring.None || !p.reachable(from, place) {
+		if g.reached = p.reached(slot, from, place); g.reached || slot.Primary == ring.None || !p.reachable(from, place) {
 			continue
 		}
 		*g = goal{active: true, handoffCost: uint8(p.handoffCost(from.Slot)), primary: place[from.Primary], replicas: noReplicas, bytes: from.Bytes}
@@ -91,13 +91,22 @@ func (p *pass) readGoals() {
 	}
 }
 
+// reached reports whether the rebalance has nothing left to do for a slot. If too few nodes are available to supersede
+// the replicas outside the goal, those stay.
+func (p *pass) reached(slot *ring.Slot, g *ring.SlotGoal, place []ring.Index) bool {
+	if int(g.ReplicaCount) < p.possibleReplicas && p.eligibleNodes(slot) < p.possibleReplicas {
+		return g.Met(slot, place, ring.MaxReplicas)
+	}
+	return g.Met(slot, place, p.Replicas) && !p.hasDrainingExtra(slot, g, place)
+}
+
 // hasDrainingExtra reports whether a draining node holds a replica that is not part of the goal.
 func (p *pass) hasDrainingExtra(slot *ring.Slot, g *ring.SlotGoal, place []ring.Index) bool {
 	if int(g.ReplicaCount) >= p.Replicas {
 		return false // the slot has only the goal's replicas
 	}
 	for _, r := range slot.Copies() {
-		if p.Map.Nodes[r].Draining && !slices.ContainsFunc(g.Copies(), func(c ring.Index) bool { return place[c] == r }) {
+		if p.nodes[r].draining && !slices.ContainsFunc(g.Copies(), func(c ring.Index) bool { return place[c] == r }) {
 			return true
 		}
 	}
@@ -201,7 +210,7 @@ func (p *pass) replicaSetFull(slot *ring.Slot, g *goal) bool {
 }
 
 // dropNonGoalReplicas drops the other replicas once the goal's are in sync. If the replica count exceeds the goal's,
-// some stay, in-sync ones first. Replicas on draining nodes go only when enough in-sync ones exist elsewhere. It
+// some stay, in-sync ones first. None goes until enough in-sync ones exist on nodes that stay. It
 // returns false if repair must add replicas.
 func (p *pass) dropNonGoalReplicas(slot *ring.Slot, g *goal, step *slotStep) bool {
 	complete := g.replicas.len()
@@ -210,7 +219,7 @@ func (p *pass) dropNonGoalReplicas(slot *ring.Slot, g *goal, step *slotStep) boo
 		for _, r := range slot.Copies() {
 			is := slot.IsInSync(r) && !step.markOutOfSync.has(r) && p.nodes[r].healthy
 			switch {
-			case g.replicas.has(r), is != first, p.Map.Nodes[r].Draining:
+			case g.replicas.has(r), is != first, p.nodes[r].draining:
 			case others == 0:
 				step.dropReplica(r)
 			default:
@@ -221,19 +230,23 @@ func (p *pass) dropNonGoalReplicas(slot *ring.Slot, g *goal, step *slotStep) boo
 			}
 		}
 	}
-	enough := complete >= p.Replicas || complete >= p.eligibleNodes(slot)
+	enough := complete >= p.possibleReplicas
+	if !enough {
+		step.drop = noReplicas
+		return false
+	}
 	for _, r := range slot.Copies() {
-		if enough && p.Map.Nodes[r].Draining && !g.replicas.has(r) {
+		if p.nodes[r].draining && !g.replicas.has(r) {
 			step.dropReplica(r)
 		}
 	}
-	return enough && (step.drop.len() > 0 || p.usableReplicas(slot, step) >= p.Replicas)
+	return step.drop.len() > 0 || p.usableReplicas(slot, step) >= p.Replicas
 }
 
 // eligibleNodes returns how many nodes could hold a replica of the slot, including briefly silent ones.
 func (p *pass) eligibleNodes(slot *ring.Slot) (n int) {
 	for i := range p.nodes {
-		if f := &p.nodes[i]; ring.Index(i) != slot.Primary && !f.absent && !f.leaving && !p.Map.Nodes[i].Draining {
+		if f := &p.nodes[i]; ring.Index(i) != slot.Primary && !f.absent && !f.leaving && !f.draining {
 			n++
 		}
 	}

@@ -46,7 +46,7 @@ func reduceToSurvivors(m *ring.Map, survivors map[ring.NodeID]uint64, restoring 
 	var p Recovery
 	base := *m
 	base.Epoch, base.ClusterID = m.Epoch+recoveryEpochGap, ""
-	pass := &pass{State: &State{Map: &base}}
+	pass := &pass{State: &State{Map: &base, AcceptLoss: true}}
 
 	gone := make([]bool, len(base.Nodes))
 	var changes, removed []ring.Change
@@ -56,8 +56,10 @@ func reduceToSurvivors(m *ring.Map, survivors map[ring.NodeID]uint64, restoring 
 		restores := now > n.Incarnation && slices.Contains(restoring, n.ID)
 		gone[i] = !answers || now != n.Incarnation && !restores
 		p.Nodes = append(p.Nodes, RecoveryNode{ID: n.ID, Addr: n.Addr, Answers: answers, Empty: answers && gone[i], Restoring: restores})
+		pass.nodes = append(pass.nodes, nodeFacts{report: noReport, restarted: answers && gone[i]})
 		switch {
 		case !answers:
+			pass.nodes[i].state = StateDown
 			removed = append(removed, ring.RemoveNode{ID: n.ID})
 		case gone[i] && now > n.Incarnation:
 			changes = append(changes, ring.UpdateNode{ID: n.ID, Addr: n.Addr, Bus: n.Bus, Weight: n.Weight, Zone: n.Zone, Incarnation: now})
@@ -105,6 +107,9 @@ func reduceToSurvivors(m *ring.Map, survivors map[ring.NodeID]uint64, restoring 
 	}
 	p.Where = slotsText(lost)
 	changes = append(append(changes, pass.setSlots(&steps)...), removed...)
+	if err := pass.checkDiscards(changes); err != nil {
+		return Recovery{}, nil, err
+	}
 	next, err := base.Apply(changes...)
 	if err != nil {
 		return Recovery{}, nil, err

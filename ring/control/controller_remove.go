@@ -11,7 +11,8 @@ import (
 var (
 	errHoldsSlots     = errors.New("the node still holds slots: drain it first")
 	errTooFewReplicas = errors.New("the node's slots have too few replicas on other nodes: wait for them to sync, and first remove any nodes that are permanently down")
-	errPrimary        = errors.New("no other node can take over this node's slots: restart the nodes that are down, or wait until --lost-slots-after has passed (with appendonly, run cachectl recover)")
+	errPrimary        = errors.New("no other node can take over this node's slots: restart the nodes that are down, or give up their keys with cachectl recover")
+	errFailingOver    = errors.New("the node's slots are failing over: try again in a moment")
 	errLastNode       = errors.New("cannot remove the last node of a cluster: stop its process instead")
 	errRemovedVoter   = errors.New("a previous removal is still in progress: try again in a moment")
 )
@@ -39,20 +40,20 @@ func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
 		slot := &s.Map.Slots[i]
 		switch {
 		case slot.Primary == at && p.nodes[at].state == StateDown:
-			return nil, fmt.Errorf("%w (slot %d)", errPrimary, i)
+			return nil, p.stillNeeded(i)
 		case slot.Primary == at:
 			return nil, errHoldsSlots
 		case slot.Next != at && slot.ReplicaAt(at) < 0:
 			continue
 		}
 		held++
-		spared = spared && p.canSpare(slot, at)
 		step := newStep(slot)
 		step.drop.add(at)
 		step.clearNext = slot.Next == at
+		spared = spared && p.canSpare(slot, &step)
 		// If the primary is down or restoring, this replica may have the last of the data.
 		if primary := &p.nodes[slot.Primary]; slot.IsInSync(at) && (!primary.present || primary.restoring) {
-			return nil, fmt.Errorf("%w (slot %d)", errPrimary, i)
+			return nil, p.stillNeeded(i)
 		}
 		steps.add(step, uint16(i))
 	}
@@ -65,24 +66,22 @@ func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
 	return append(p.setSlots(&steps), ring.RemoveNode{ID: id}), nil
 }
 
-// canSpare reports whether a slot has as many in-sync replicas as it can have without the draining node at. Down and
-// restarting nodes count as possible holders, because they may return.
-func (p *pass) canSpare(slot *ring.Slot, at ring.Index) bool {
-	complete, places := 0, 0
-	for i := range p.Map.Nodes {
-		if !p.Map.Nodes[i].Draining {
-			places++
-		}
+// stillNeeded returns the error for the removal of a node that may have the last copy of slot i. It names a recovery
+// only if the slot waits, because a recovery is refused otherwise.
+func (p *pass) stillNeeded(i int) error {
+	if p.planRestore(); p.restore.slots.Has(uint16(i)) {
+		return fmt.Errorf("%w (slot %d)", errPrimary, i)
 	}
-	for _, r := range slot.Copies() {
-		if r != at && slot.IsInSync(r) && p.placeable(r) {
-			complete++
-		}
-	}
-	return p.nodes[slot.Primary].fresh && p.placeable(slot.Primary) && complete >= min(p.Replicas, places-1)
+	return errFailingOver
+}
+
+// canSpare reports whether a slot has as many dependable replicas as it can have after step, which drops a draining
+// node. Down and restarting nodes count as possible holders, because they may return.
+func (p *pass) canSpare(slot *ring.Slot, step *slotStep) bool {
+	return p.nodes[slot.Primary].fresh && p.placeable(slot.Primary) && p.dependableReplicas(slot, step) >= p.possibleReplicas
 }
 
 // mayRetryRemoval reports whether the reason for which a removal was refused may pass by itself.
 func mayRetryRemoval(err error) bool {
-	return errors.Is(err, errPrimary) || errors.Is(err, errTooFewReplicas) || errors.Is(err, errRemovedVoter)
+	return errors.Is(err, errPrimary) || errors.Is(err, errFailingOver) || errors.Is(err, errTooFewReplicas) || errors.Is(err, errRemovedVoter)
 }

@@ -25,8 +25,8 @@ func (p *pass) updateInSync(i int, slot *ring.Slot, step *slotStep) {
 			if slotsFor(primary.behind, r).Has(uint16(i)) {
 				step.markOutOfSync.add(r)
 			}
-		case p.BatchReplicaChanges && slot.Next != r, !present, p.nodes[r].restarted, p.nodes[r].absent, p.nodes[r].journalFailed:
-			// The change is deferred, the data is lost, or the replica is about to be dropped.
+		case p.BatchReplicaChanges && slot.Next != r, !present, p.nodes[r].restarted, p.nodes[r].journalFailed:
+			// The change is deferred, the data is lost, or the replica cannot make writes durable.
 		case slotsFor(primary.synced, r).Has(uint16(i)):
 			step.markInSync.add(r)
 		}
@@ -36,36 +36,31 @@ func (p *pass) updateInSync(i int, slot *ring.Slot, step *slotStep) {
 // repair adds missing replicas and drops surplus ones. It relocates replicas only for empty slots, where that is free:
 // it adds one at the target node, and drops another once the new one is in sync.
 //
-// A replica counts unless its node is draining or absent. An in-sync replica is dropped only if enough others remain.
+// A replica counts unless its node is draining or absent. Such a replica stays listed until it is superseded.
 func (p *pass) repair(i int, slot *ring.Slot, step *slotStep) {
-	have, complete, drained, coming := 0, 0, 0, false
+	have, coming := 0, false
 	primary, places := &p.nodes[slot.Primary], p.replicaTargets(i, slot)
 	for _, r := range slot.Copies() {
-		f := &p.nodes[r]
-		inSync := slot.IsInSync(r) && !step.markOutOfSync.has(r)
-		switch {
-		case f.absent && !inSync:
-			step.drop.add(r)
-			continue
-		case f.absent:
-			continue // the primary will report it as behind
-		case p.Map.Nodes[r].Draining:
-			drained++
+		if !p.keepsReplicas(r) {
 			continue
 		}
 		have++
-		if inSync && f.healthy && !f.journalFailed {
-			complete++
+		inSync := slot.IsInSync(r) && !step.markOutOfSync.has(r)
+		if syncing := !inSync && p.nodes[r].healthy && !p.cut(slot.Primary, r); syncing {
+			nextPrimary := p.TargetPrimary != nil && p.TargetPrimary[i] == r && p.movable(i, primary.report)
+			coming = coming || nextPrimary || places.has(r)
 		}
-		coming = coming || !inSync && f.healthy && (places.has(r) || p.TargetPrimary != nil && p.TargetPrimary[i] == r && p.movable(i, primary.report))
 	}
 	switch {
 	case p.TargetReplicas == nil:
 	case p.addReplicas(i, slot, step, have, places):
-	case have+drained > p.Replicas && complete >= p.Replicas && !coming:
+	case int(slot.ReplicaCount) > p.Replicas && !coming && p.dependableReplicas(slot, step) >= p.Replicas:
 		p.trimReplicas(i, slot, step, places)
 	}
 }
+
+// keepsReplicas reports whether the replicas on node r need no replacement.
+func (p *pass) keepsReplicas(r ring.Index) bool { return !p.nodes[r].absent && !p.nodes[r].draining }
 
 // wants reports whether the target placement has a replica of slot i on node r.
 func (p *pass) wants(i int, r ring.Index) bool {
@@ -96,40 +91,73 @@ func (p *pass) replicaTargets(i int, slot *ring.Slot) replicaSet {
 func (p *pass) addReplicas(i int, slot *ring.Slot, step *slotStep, have int, places replicaSet) bool {
 	primary := &p.nodes[slot.Primary]
 	empty := p.TargetPrimary != nil && primary.report.Epoch >= slot.Epoch && p.movable(i, primary.report)
-	stays := func(r ring.Index) bool { return !p.Map.Nodes[r].Draining }
-	// If the replica set is full and another replica is needed, evict one on a draining node.
-	fits := func() bool {
-		return int(slot.ReplicaCount)-step.drop.len()+step.add.len() < ring.MaxReplicas || have < p.Replicas && p.evictReplica(slot, stays, step)
-	}
-	pending := 0 // target nodes that may be available soon
-	for k, r := range places {
-		if r == ring.None || r == slot.Primary || slot.ReplicaAt(r) >= 0 || have >= p.Replicas && (!empty || k >= p.Replicas) {
-			continue
-		}
-		if !p.placeable(r) {
-			if p.nodes[r].present && !p.nodes[r].leaving && !p.nodes[r].journalFailed {
-				pending++
+	pending, noRoom := 0, false // pending counts the target nodes that may be available later
+	add := func(target ring.Index) {
+		r := target
+		if !empty || p.cut(slot.Primary, r) {
+			if have >= p.Replicas {
+				return
 			}
-			continue
+			if r = p.replicaNode(i, slot, step, target, have); r == ring.None {
+				pending, noRoom = pending+1, noRoom || !p.hasRoom(i, target)
+				return
+			}
 		}
-		if !fits() {
-			break
-		}
-		step.add.add(r)
-		have++
-	}
-	if have < p.Replicas && p.TargetPrimary != nil && p.TargetPrimary[i] != ring.None && (p.nodes[p.TargetPrimary[i]].demoted || p.TargetIsCurrent && pending == 0) {
-		// The target primary will not get the slot: it is demoted, or the slot has keys by now or is pinned. The
-		// placement names no other node for the missing replica, so use that node.
-		if r := p.TargetPrimary[i]; r != slot.Primary && slot.ReplicaAt(r) < 0 && p.placeable(r) && fits() {
-			step.add.add(r)
+		// If the replica set is full and another replica is needed, evict one that does not count.
+		full := int(slot.ReplicaCount)-step.drop.len()+step.add.len() >= ring.MaxReplicas
+		if !full || have < p.Replicas && p.evictReplica(slot, p.keepsReplicas, step) {
+			p.addCopy(i, r, step)
 			have++
+		}
+	}
+	for k, r := range places {
+		wanted := have < p.Replicas || empty && k < p.Replicas
+		switch {
+		case r == ring.None || !wanted || step.holds(slot, r):
+		case p.placeable(r):
+			add(r)
+		case p.nodes[r].present && !p.nodes[r].leaving && !p.nodes[r].journalFailed:
+			pending++
+		}
+	}
+	if have < p.Replicas && p.TargetPrimary != nil && p.TargetPrimary[i] != ring.None {
+		// The target primary will not get the slot if it is demoted, or the slot has keys by now or is pinned. The
+		// placement names no other node for the missing replica then, so use that node.
+		r := p.TargetPrimary[i]
+		passedOver := p.nodes[r].demoted || p.TargetIsCurrent && pending == 0
+		if passedOver && !step.holds(slot, r) && p.placeable(r) {
+			add(r)
 		}
 	}
 	if have+pending < p.Replicas && p.hasSpareNode(slot, step) {
 		p.underReplicated = true
 	}
+	if noRoom && have < p.Replicas {
+		p.noRoom++
+	}
 	return step.add.len() > 0
+}
+
+// replicaNode returns the node for a missing replica of slot i, or ring.None. That is target, unless it is full or cut
+// off from the primary. have counts the slot's usable replicas: without any, one in its own zone is better than none.
+func (p *pass) replicaNode(i int, slot *ring.Slot, step *slotStep, target ring.Index, have int) ring.Index {
+	free := func(r ring.Index) bool { return p.placeable(r) && !step.holds(slot, r) && !p.cut(slot.Primary, r) }
+	fits := func(r ring.Index) bool { return free(r) && p.hasRoom(i, r) }
+	if fits(target) {
+		return target
+	}
+	asSafe := func(r ring.Index) bool {
+		return fits(r) && (!p.sharesZone(slot, step, r) || p.sharesZone(slot, step, target))
+	}
+	switch {
+	case p.anyNode(asSafe):
+		return p.lightest(i, asSafe)
+	case p.budget().mayEvict && free(target):
+		return target
+	case have == 0 && p.anyNode(fits):
+		return p.lightest(i, fits)
+	}
+	return ring.None
 }
 
 // hasSpareNode reports whether any node could take one more replica of the slot.
@@ -161,7 +189,7 @@ func (p *pass) trimReplicas(i int, slot *ring.Slot, step *slotStep, places repli
 	}
 	keep := make([]ring.Index, 0, ring.MaxReplicas)
 	for _, r := range slot.Copies() {
-		if !slot.IsInSync(r) || step.markOutOfSync.has(r) || !p.nodes[r].healthy || p.nodes[r].journalFailed || p.Map.Nodes[r].Draining {
+		if !p.dependable(slot, r, step) {
 			continue
 		}
 		at := slices.IndexFunc(keep, func(k ring.Index) bool { return better(r, k) })
@@ -172,7 +200,8 @@ func (p *pass) trimReplicas(i int, slot *ring.Slot, step *slotStep, places repli
 	}
 	keep = keep[:p.Replicas]
 	for _, r := range slot.Copies() {
-		if !slices.Contains(keep, r) && (!p.nodes[r].journalFailed || !slot.IsInSync(r)) {
+		justFailed := p.nodes[r].journalFailed && !p.nodes[r].absent && slot.IsInSync(r)
+		if !slices.Contains(keep, r) && !justFailed {
 			step.drop.add(r)
 			p.counts[r].Replicas--
 		}

@@ -90,6 +90,8 @@ type Report struct {
 	Journal JournalReport `json:"journal,omitzero"`
 
 	MemoryLimit int64 `json:"memory_limit,omitempty"` // bytes that keys may use; 0 means no limit
+	// EvictsAnyKey means that maxmemory-policy is one of allkeys-*. It is nil from older versions.
+	EvictsAnyKey *bool `json:"evicts_any_key,omitempty"`
 
 	// Meetings lists the slot pairs that share transactions whose first slot is on this node.
 	Meetings []ring.Meeting `json:"meetings,omitempty"`

@@ -17,6 +17,8 @@ import (
 //     gives each slot to its newest good copy in a new term, and raises the incarnations.
 //   - A slot without a good copy waits for its silent members without a time limit. If it has none, the batch waits for
 //     an operator (State.AcceptLoss).
+//
+// A slot whose members are all silent waits too, with or without journals, unless controller_silence.go gives it up.
 
 // verdict is what can be done with a waiting slot.
 type verdict uint8
@@ -28,7 +30,7 @@ const (
 	verdictAwait                   // only silent members may have a good copy
 	verdictDamaged                 // no member has a good copy
 	verdictSalvaged                // with AcceptLoss: a damaged or outdated copy wins
-	verdictLost                    // with AcceptLoss: the slot restarts empty
+	verdictLost                    // with AcceptLoss, or if it is disposable: the slot restarts empty
 )
 
 // waitingSlot is a slot that the usual rules must leave alone.
@@ -85,8 +87,10 @@ func members(slot *ring.Slot, buf *[ring.MaxReplicas + 1]ring.Index) []ring.Inde
 
 // planRestore finds and judges the waiting slots. It must be called at most once per pass.
 func (p *pass) planRestore() {
-	durable := p.appendOnly()
-	if !slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.restoring || durable && f.failing }) {
+	mayWait := func(r ring.Index) bool {
+		return p.nodes[r].restoring || p.nodes[r].failing && p.counts[r].Primaries > 0
+	}
+	if !p.anyNode(mayWait) {
 		return
 	}
 	plan, n := &p.restore, len(p.nodes)
@@ -101,7 +105,7 @@ func (p *pass) planRestore() {
 		switch {
 		case p.needsJournal(set):
 			p.judge(&w, slot, set)
-		case durable && p.stranded(set):
+		case p.stranded(set):
 			p.judgeStranded(&w, slot, set)
 		default:
 			continue
@@ -181,7 +185,7 @@ func (p *pass) judge(w *waitingSlot, slot *ring.Slot, set []ring.Index) {
 	pending, silent, unwritten := false, false, ring.None
 	for _, m := range set {
 		switch f := &p.nodes[m]; {
-		case f.restarted && !f.restoring:
+		case f.lostData():
 		case p.givenUp(m):
 			silent, p.restore.silent[m] = true, true
 		case f.offer == nil:
@@ -248,10 +252,11 @@ func (p *pass) judgeStranded(w *waitingSlot, slot *ring.Slot, set []ring.Index) 
 	}
 	p.excludeRestarted(slot, &w.step)
 	switch {
-	case !p.AcceptLoss:
+	case !p.AcceptLoss && !p.mayEmpty(int(w.slot), slot):
 		w.verdict = verdictAwait
 	case survivor != ring.None:
 		w.verdict, w.step.primary = verdictRestore, survivor
+		p.keepDeposed(slot, &w.step)
 	default:
 		p.abandon(w, slot)
 	}
@@ -278,6 +283,7 @@ func (p *pass) keepMembers(slot *ring.Slot, set []ring.Index, keep func(*nodeFac
 func (p *pass) restoreFrom(i uint16, slot *ring.Slot, set []ring.Index, winner candidate, good bool) slotStep {
 	step := newStep(slot)
 	step.primary = winner.node
+	p.keepDeposed(slot, &step)
 	for _, m := range set {
 		f := &p.nodes[m]
 		equal := good && f.offer != nil && f.offerTrusted && f.offer.at(int(i)) == winner.SlotOffer
@@ -328,7 +334,11 @@ func (p *pass) restoreChanges() (resets, others []ring.Change) {
 			steps.add(w.step, w.slot)
 		}
 	}
-	return p.setSlots(&resetSteps), append(p.setSlots(&steps), p.recordRollback()...)
+	others = p.setSlots(&steps)
+	if len(p.restore.waiting) > 0 && (p.appendOnly() || p.anyRestoring()) {
+		others = append(others, p.recordRollback()...)
+	}
+	return p.setSlots(&resetSteps), others
 }
 
 // rollbackSetting is the entry of the map's settings that holds RollbackEpoch. No flag or command sets it.

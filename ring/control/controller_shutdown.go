@@ -56,31 +56,3 @@ func slotNeedsNode(slot *ring.Slot, at ring.Index, stays []bool) bool {
 	}
 	return true
 }
-
-// evacuate ensures that a slot whose primary is vacating has a replica on a remaining node, and reports success.
-func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
-	stays := p.placeable
-	if p.nodes[slot.Primary].leaving { // even a draining node is better than none
-		stays = func(r ring.Index) bool { return p.nodes[r].healthy && !p.nodes[r].leaving && !p.nodes[r].journalFailed }
-	}
-	worst := ring.None // the replica to evict if the set is full, preferably one out of sync
-	for _, r := range slot.Copies() {
-		switch {
-		case step.drop.has(r):
-		case stays(r):
-			return true
-		case worst == ring.None || !slot.IsInSync(r):
-			worst = r
-		}
-	}
-	to := p.lightest(i, func(r ring.Index) bool { return r != slot.Primary && stays(r) })
-	if to == ring.None {
-		return false
-	}
-	if int(slot.ReplicaCount)-step.drop.len() >= ring.MaxReplicas {
-		step.dropReplica(worst)
-	}
-	step.add.add(to)
-	p.counts[to].Primaries++ // count the future primary, so that later slots are spread evenly
-	return true
-}

@@ -67,6 +67,11 @@ func (s *slotStep) dropReplica(r ring.Index) {
 	s.markInSync = s.markInSync.without(r)
 }
 
+// holds reports whether r has a role in the slot, or gets one in this step.
+func (s *slotStep) holds(slot *ring.Slot, r ring.Index) bool {
+	return r == slot.Primary || slot.ReplicaAt(r) >= 0 || s.add.has(r)
+}
+
 // nodeFacts is what a pass knows about one node.
 type nodeFacts struct {
 	state     NodeState
@@ -78,6 +83,8 @@ type nodeFacts struct {
 	fresh     bool          // healthy, and has not missed a lease renewal
 	leaving   bool          // shutting down
 	mayExit   bool          // allowed to exit, so it may disappear at any moment
+	degraded  bool          // has bad links; see controller_degraded.go
+	draining  bool          // degraded, or drained by an operator
 	vacating  bool          // leaving or draining, so its slots should be handed off
 	failing   bool          // restarted, or down with all leases expired, so its slots must fail over
 	demoted   bool          // after Plane.Failover, only a rebalance gives it primary slots
@@ -91,9 +98,14 @@ type nodeFacts struct {
 	offerTrusted  bool          // the offer is neither damaged nor outdated
 	journalFailed bool          // has its memory, but cannot make writes durable
 
+	silenceJudged, disposable bool // the cached result of pass.disposable
+
 	// Report.Synced and Report.Behind by replica index, or nil. synced omits replicas with the wrong incarnation.
 	synced, behind []SlotSet
 }
+
+// lostData reports whether the node has restarted without a journal.
+func (f *nodeFacts) lostData() bool { return f.restarted && !f.restoring }
 
 func slotsFor(sets []SlotSet, r ring.Index) SlotSet {
 	if sets == nil {
@@ -123,20 +135,23 @@ func (f *nodeFacts) readSyncState(m *ring.Map) {
 // pass is one scan of all slots by the controller.
 type pass struct {
 	*State
-	nodes           []nodeFacts
-	counts          []ring.Count // slots per node, including this pass's assignments
-	placeableCount  int
-	successors      []ring.Index  // next primary of each slot; nil if no node needs a successor
-	allHealthy      bool          // every node is healthy, and none is leaving or draining
-	fullReplicas    int           // replicas per slot when all nodes are healthy
-	pinned          *ring.SlotSet // empty slots that stay to avoid fragmenting the map, or nil
-	moving          rebalanceState
-	blocks          blocks
-	links           linkSet // nil until cut needs it
-	restore         restorePlan
-	fenced          []ring.NodeID // see Decision.Fenced
-	unsettled       bool
-	underReplicated bool
+	nodes            []nodeFacts
+	counts           []ring.Count // slots per node, including this pass's assignments
+	placeableCount   int
+	successors       []ring.Index  // next primary of each slot; nil if no node needs a successor
+	allHealthy       bool          // every node is healthy, and none is leaving or draining
+	fullReplicas     int           // replicas per slot when all nodes are healthy
+	possibleReplicas int           // like fullReplicas, but without the nodes that an operator drains
+	pinned           *ring.SlotSet // empty slots that stay to avoid fragmenting the map, or nil
+	moving           rebalanceState
+	blocks           blocks
+	restore          restorePlan
+	fenced           []ring.NodeID // see Decision.Fenced
+	unsettled        bool
+	underReplicated  bool
+	memory           memoryBudget
+	noRoom           int
+	links            linkSet // nil until cut needs it
 }
 
 func (s *State) newPass() *pass {
@@ -158,6 +173,7 @@ var noReport = new(Report)
 func (s *State) newFacts() *pass {
 	p := &pass{State: s, nodes: make([]nodeFacts, len(s.Map.Nodes)), counts: s.Map.Counts(), allHealthy: true}
 	p.fullReplicas = min(s.Replicas, len(p.nodes)-1)
+	staying := 0
 	for i := range p.nodes {
 		n, f := &s.Map.Nodes[i], &p.nodes[i]
 		l := s.Nodes[n.ID]
@@ -173,7 +189,8 @@ func (s *State) newFacts() *pass {
 		f.leaving = f.present && l.Report.Leaving
 		f.warming = f.present && l.Report.Warming
 		f.mayExit = f.present && l.mayExit()
-		f.vacating = f.present && (l.Report.Leaving || n.Draining)
+		f.degraded, f.draining = l.Degraded, l.Degraded || n.Draining
+		f.vacating = f.present && (l.Report.Leaving || f.draining)
 		f.failing = f.restarted || f.state == StateDown && s.MayPromote(n.ID)
 		f.probation = l.Probation
 		f.demoted = f.probation || l.Demoted != 0 && l.Demoted == n.Incarnation || f.present && l.Report.Demoted
@@ -184,13 +201,27 @@ func (s *State) newFacts() *pass {
 		} else {
 			p.allHealthy = false
 		}
+		if !n.Draining {
+			staying++
+		}
 	}
+	p.possibleReplicas = min(s.Replicas, max(0, staying-1))
 	return p
 }
 
 // placeable reports whether node i may receive slots.
 func (p *pass) placeable(i ring.Index) bool {
 	return p.nodes[i].healthy && !p.nodes[i].vacating && !p.nodes[i].journalFailed
+}
+
+// anyNode reports whether some node matches.
+func (p *pass) anyNode(matches func(ring.Index) bool) bool {
+	for i := range p.nodes {
+		if matches(ring.Index(i)) {
+			return true
+		}
+	}
+	return false
 }
 
 // slots returns the changes for all slots.
@@ -250,12 +281,18 @@ func (p *pass) step(i int, slot *ring.Slot) slotStep {
 		p.advanceHandoff(i, slot, &step)
 	case p.beginHandoff(i, slot, &step):
 	case !primary.healthy:
-	case (primary.leaving || primary.vacating && p.Replicas == 0) && p.evacuate(i, slot, &step):
+	case p.needsEvacuation(primary) && p.evacuate(i, slot, &step):
 	case p.goalOf(i) == nil || !p.advance(slot, p.goalOf(i), &step):
 		p.repair(i, slot, &step)
 	}
 	if step.next != ring.None && p.nodes[step.next].warming {
 		step.next, p.unsettled = ring.None, true
+	}
+	if step.next != ring.None && p.cut(slot.Primary, step.next) {
+		step.next = ring.None
+	}
+	if step.drop != noReplicas && !p.allows(i, slot, &step) {
+		step.drop, step.add = noReplicas, noReplicas // the new replicas may have needed the places of the old
 	}
 	return step
 }

@@ -11,13 +11,14 @@ import (
 // maxWaitingNodes limits each list of nodes in Waiting.
 const maxWaitingNodes = 16
 
-// Waiting describes the slots that are not served because their data is on the disks of restarted or silent nodes.
+// Waiting describes the slots that are not served because only restarted or silent nodes have their data.
 type Waiting struct {
 	Slots   int           `json:"slots"`
 	Ranges  string        `json:"ranges"`            // the first of them, like "0-5,9-9,..."
 	Loading []ring.NodeID `json:"loading,omitempty"` // the first nodes that they wait for, and that load a journal
 	Silent  []ring.NodeID `json:"silent,omitempty"`  // the first nodes that they wait for, and that do not report
-	// Stranded counts the slots of which only silent nodes may have a good copy. They wait without a time limit.
+	// Stranded counts the slots of which only silent nodes may have a good copy. They wait without a time limit,
+	// unless Config.LostSlotsAfter empties them.
 	Stranded int `json:"stranded,omitempty"`
 	// Damaged counts the slots of which no node has a good copy. They make all others wait for cachectl recover.
 	Damaged int `json:"damaged,omitempty"`

@@ -191,6 +191,9 @@ func (s *script) run(args []string) ([]string, error) {
 	case "run":
 		d := Decide(s.State)
 		out := show(d)
+		if err := s.mayDiscard(d.Changes); err != nil {
+			return nil, err
+		}
 		if len(d.Changes) > 0 {
 			if err := s.apply(d.Changes...); err != nil {
 				return nil, err

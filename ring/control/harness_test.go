@@ -118,6 +118,7 @@ func (x *testNode) start() error {
 	cfg := Config{
 		Self: ring.Node{Addr: x.addr(), Bus: addrOf(x.port + BusOffset), Weight: 1},
 		Dir:  d, Join: x.join, NodeTimeout: testTimeout, Bus: b, Logger: log, Report: x.report,
+		LostSlotsAfter: DefaultLostSlotsAfter,
 	}
 	if x.tune != nil {
 		x.tune(&cfg)

@@ -80,6 +80,7 @@ type leadership struct {
 	autoBusy      atomic.Bool // an automatic rebalance is being started
 	colocator     colocator
 	plans         planner
+	sizes         slotSizes
 	changeLog     changeLog // logs map changes; guarded by proposing
 	healthLog     healthLog // logs node failures; control loop only
 	waitLog       waitLog   // logs waiting slots and failed journals; control loop only
@@ -182,6 +183,7 @@ func (l *leadership) controlLoop() {
 			})
 		}
 		l.probe(&s, background.Go)
+		l.refreshSizes(&s, &d, background.Go)
 		l.autoRemove(&s)
 		l.autoRebalance(&s, background.Go)
 		l.autoColocate(&s, background.Go)
@@ -294,7 +296,7 @@ func (l *leadership) step() (Decision, State) {
 	l.linkLog.update(l.plane.log, s.Map, l.view.Load(), degradations)
 
 	if len(d.Changes) > 0 && l.ctx.Err() == nil {
-		if _, err := l.commit(d.Changes); err != nil {
+		if _, err := l.commit(&s, d.Changes); err != nil {
 			l.plane.log.Debug("a proposal failed", "err", err)
 		} else {
 			l.changeLog.record(l.plane.log, &s, d.Changes[d.resets:])
@@ -315,7 +317,8 @@ func (l *leadership) currentState() State {
 		Wall:        time.Now().UnixMilli(),
 		LeaderSince: l.since, NodeTimeout: l.plane.cfg.NodeTimeout, Self: l.plane.Self(),
 		ReplicasFlag: l.plane.cfg.Replicas, Flags: l.plane.cfg.Settings, NodeFlags: l.plane.cfg.NodeFlags,
-		Level: l.plane.levels.lowest(l.plane.Map()), MinSpreadSlots: minSpreadSlots, LostSlotsAfter: l.plane.cfg.LostSlotsAfter,
+		Level: l.plane.levels.lowest(l.plane.Map()), MinSpreadSlots: minSpreadSlots, Costs: l.sizes.costs.Load(),
+		LostSlotsAfter: cmp.Or(l.plane.cfg.LostSlotsAfter, DefaultLostSlotsAfter), LostSlotsAuto: l.plane.cfg.LostSlotsAfter == 0,
 		Map: l.plane.Map(), Voters: l.servers(),
 		AutoRemoveAfter: l.plane.cfg.AutoRemoveAfter, LastView: cmp.Or(l.view.Load(), l.plane.View()).Nodes,
 		HandoffSince:  func(slot int) uint64 { return l.mu.since[slot] },
@@ -355,12 +358,22 @@ func (l *leadership) proposeLocked(changes []ring.Change) (*ring.Map, error) {
 	l.mu.Lock()
 	l.mu.floor = l.plane.Map().Epoch + 1
 	l.mu.Unlock()
-	return l.commit(changes)
+	if !slices.ContainsFunc(changes, discards) {
+		return l.commit(nil, changes)
+	}
+	s := l.currentState()
+	return l.commit(&s, changes)
 }
 
 // commit proposes a batch and waits for the result. The caller must hold l.proposing and, unless the batch changes
-// only the catalogue, have raised l.mu.floor.
-func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
+// only the catalogue, have raised l.mu.floor. s is the state for which the batch was decided; it may be nil if the
+// batch discards nothing.
+func (l *leadership) commit(s *State, changes []ring.Change) (*ring.Map, error) {
+	if err := s.mayDiscard(changes); err != nil {
+		l.plane.log.Error("refused to change the cluster map", "err", err)
+		l.resetFloor()
+		return nil, err
+	}
 	data, err := ring.EncodeChanges(changes)
 	if err != nil {
 		l.resetFloor()

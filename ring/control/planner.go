@@ -141,7 +141,7 @@ func (l *leadership) computePlan(d *planJob) error {
 	if err != nil {
 		return err
 	}
-	costs, all := l.costs(l.ctx, &s)
+	costs, all := l.costs(l.ctx, &s, l.plane.log.Warn)
 	want, moves, err := s.planRebalance(costs, all)
 	if err != nil {
 		return err

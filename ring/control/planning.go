@@ -194,8 +194,8 @@ type slotCosts struct {
 	Ops   []float64 `json:"ops"`
 }
 
-// costs collects slot costs from all healthy nodes, and reports whether every live primary replied.
-func (l *leadership) costs(ctx context.Context, s *State) (all *[ring.Slots]ring.Cost, known bool) {
+// costs collects slot costs from all healthy nodes, and reports whether every live primary replied. It logs the others.
+func (l *leadership) costs(ctx context.Context, s *State, log func(string, ...any)) (all *[ring.Slots]ring.Cost, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, costsTimeout)
 	defer cancel()
 	all = new([ring.Slots]ring.Cost)
@@ -211,7 +211,7 @@ func (l *leadership) costs(ctx context.Context, s *State) (all *[ring.Slots]ring
 		asked.Go(func() {
 			c, err := Call[slotCosts](ctx, l.plane, id, "costs", struct{}{})
 			if err != nil || len(c.Keys) != len(c.Slots) || len(c.Bytes) != len(c.Slots) || len(c.Ops) != len(c.Slots) {
-				l.plane.log.Warn("could not get a node's slot costs", "node", id, "err", err)
+				log("could not get a node's slot costs", "node", id, "err", err)
 				return
 			}
 			mu.Lock()

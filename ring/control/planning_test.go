@@ -174,7 +174,7 @@ func TestRemoveRules(t *testing.T) {
 	}
 	s.Now += time.Minute
 	up(s, "b")
-	if _, err := s.remove(id("a")); !errors.Is(err, errPrimary) {
+	if _, err := s.remove(id("a")); !errors.Is(err, errFailingOver) {
 		t.Errorf("a, which is primary and down: %v", err)
 	}
 	s.Now += time.Minute

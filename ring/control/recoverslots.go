@@ -38,7 +38,7 @@ func (pl *Plane) handleRecoverSlots(ctx context.Context, _ bus.Peer, req recover
 	if err != nil || req.Plan == "" {
 		return r, err
 	}
-	if _, err := l.commit(changes); err != nil {
+	if _, err := l.commit(&s, changes); err != nil {
 		return Recovery{}, l.redirectIfNotLeader(err)
 	}
 	pl.log.Warn("an operator has ended the wait for journals", "count", r.Waiting, "lost", r.Lost, "may_lack_writes", r.Salvaged)

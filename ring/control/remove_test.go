@@ -136,7 +136,7 @@ func TestDrainAndRemove(t *testing.T) {
 
 // isTransient reports whether a refused removal is worth retrying.
 func isTransient(err error) bool {
-	return slices.ContainsFunc([]error{errIsLeader, errPrimary, errTooFewReplicas}, func(e error) bool { return strings.Contains(err.Error(), e.Error()) })
+	return slices.ContainsFunc([]error{errIsLeader, errPrimary, errFailingOver, errTooFewReplicas}, func(e error) bool { return strings.Contains(err.Error(), e.Error()) })
 }
 
 // TestRemovedVoterStops checks that the quorum survives if a removed voter stops while another voter is down.

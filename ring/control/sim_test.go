@@ -182,7 +182,7 @@ func (s *sim) step() error {
 		}
 	}
 	if len(d.Changes) > 0 {
-		if err := errors.Join(s.check(d.Changes), s.checkEmptied(d.Changes, d.resets)); err != nil {
+		if err := errors.Join(s.mayDiscard(d.Changes), s.check(d.Changes), s.checkEmptied(d.Changes, d.resets)); err != nil {
 			return err
 		}
 		if err := s.commit(d.Changes...); err != nil {

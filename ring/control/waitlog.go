@@ -40,7 +40,7 @@ func (wl *waitLog) logWaiting(log *slog.Logger, s *State, w *Waiting) {
 	case w.equal(&wl.logged):
 		return
 	case w.Slots == 0:
-		log.Info("no slot waits for a journal any more")
+		log.Info("no slot waits for its data any more")
 	case stuck && s.Now >= wl.nextError:
 		wl.nextError = s.Now + waitLogInterval
 		log.Error("slots have no good copy and are not served", "count", w.Slots, "slots", w.Ranges, "reason", w.Reason(s.Map))

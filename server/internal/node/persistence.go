@@ -43,7 +43,7 @@ func (s *Server) loading() bool {
 		return true
 	}
 	view := s.opt.Cluster.View()
-	return view.Waiting.Slots > 0 && view.NoQuorumSince == 0
+	return view.Waiting.Slots > 0 && view.NoQuorumSince == 0 && (*node)(s).AppendOnly()
 }
 
 // ownJournal returns this node's journal, which the leader's view shows only later, or not at all.

@@ -14,6 +14,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -376,10 +377,10 @@ func report(s *node.Server, c *config.Config) control.Report {
 	if s == nil {
 		return control.Report{PID: os.Getpid(), MemoryLimit: int64(c.MaxMemory), Warming: true}
 	}
-	load := s.Load()
+	load, evictsAnyKey := s.Load(), strings.HasPrefix(c.MaxMemoryPolicy, "allkeys-")
 	r := control.Report{
 		PID: os.Getpid(), Keys: load.Keys, MemoryBytes: load.MemoryBytes, OpsPerSec: load.OpsPerSec, NonEmpty: s.NonEmpty(),
-		MemoryLimit: int64(c.MaxMemory), Meetings: s.CoAccesses(),
+		MemoryLimit: int64(c.MaxMemory), EvictsAnyKey: &evictsAnyKey, Meetings: s.CoAccesses(),
 	}
 	s.Report(&r)
 	return r

@@ -1,0 +1,78 @@
+package control
+
+import (
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// needsEvacuation reports whether a primary's slots must get a successor that repair might not give them.
+func (p *pass) needsEvacuation(primary *nodeFacts) bool {
+	return primary.leaving || primary.degraded || primary.vacating && p.Replicas == 0
+}
+
+// evacuate ensures that a slot whose primary is vacating has a replica to which it can be handed off, and reports
+// success. If the links to all its replicas are cut, the slot moves through a third node.
+func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
+	leaving := p.nodes[slot.Primary].leaving
+	stays := func(r ring.Index) bool {
+		f := &p.nodes[r]
+		lastResort := leaving && f.healthy && !f.leaving && !f.journalFailed // a draining node is better than none
+		return (p.placeable(r) || lastResort) && r != slot.Primary && !p.cut(slot.Primary, r)
+	}
+	worst := ring.None // the replica to evict if the set is full, preferably one out of sync
+	for _, r := range slot.Copies() {
+		switch {
+		case step.drop.has(r):
+		case stays(r):
+			return true
+		case worst == ring.None || !slot.IsInSync(r):
+			worst = r
+		}
+	}
+	fits := func(r ring.Index) bool { return stays(r) && p.hasRoom(i, r) }
+	to := p.lightestAcrossZones(i, slot, step, fits)
+	if to == ring.None && (p.mustMove(slot.Primary) || p.budget().mayEvict) {
+		to = p.lightestAcrossZones(i, slot, step, stays)
+	}
+	if to == ring.None {
+		if p.Replicas == 0 && p.anyNode(stays) {
+			p.noRoom++ // repair counts the others
+		}
+		return false
+	}
+	if int(slot.ReplicaCount)-step.drop.len() >= ring.MaxReplicas {
+		step.dropReplica(worst)
+	}
+	p.addCopy(i, to, step)
+	p.counts[to].Primaries++ // count the future primary, so that later slots are spread evenly
+	return true
+}
+
+// mustMove reports whether the slots of a vacating primary would be lost, or stay behind a cut link, if it kept them.
+func (p *pass) mustMove(primary ring.Index) bool {
+	f := &p.nodes[primary]
+	if f.leaving {
+		keptOnDisk := p.Level >= feature.PartialFailures && p.appendOnly() && f.report.Journal.State == JournalOK
+		return !keptOnDisk
+	}
+	return f.degraded && p.anyNode(func(r ring.Index) bool { return p.cut(primary, r) })
+}
+
+// avoidCutLinks replaces the successors that their live primaries cannot reach, since a handoff needs that link.
+func (p *pass) avoidCutLinks() {
+	for i, to := range p.successors {
+		slot := &p.Map.Slots[i]
+		if to == ring.None || !p.cut(slot.Primary, to) {
+			continue
+		}
+		if primary := &p.nodes[slot.Primary]; !primary.healthy || primary.journalFailed {
+			continue // a failover does not
+		}
+		p.successors[i] = ring.None
+		for _, r := range slot.Copies() {
+			if slot.IsInSync(r) && p.placeable(r) && !p.cut(slot.Primary, r) {
+				p.successors[i] = r
+			}
+		}
+	}
+}

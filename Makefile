@@ -34,6 +34,9 @@ $(QUICK): export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=fals
 $(filter-out deploy-test,$(QUICK)): export GOFLAGS += '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 test race fuzz cover lint: export GOFLAGS += '-gcflags=github.com/redis/...=-dwarf=false -N -l'
 
+# Tests save a sixth of their CPU time by collecting garbage less often. Nodes that are processes keep the default.
+test race checkptr fuzz cover: export GOGC := 400
+
 # Runs `go test` once for each list of arguments after a `--`, and prints one report.
 REPORT := go run ./internal/test/testenv/report
 

@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"flag"
+	"os"
 	"runtime"
 	"strconv"
 	"testing"
@@ -13,6 +14,7 @@ import (
 const testsPerCPU = 3
 
 func TestMain(m *testing.M) {
+	os.Unsetenv("GOGC") // the Makefile sets it for the tests, and not for the nodes whose memory they check
 	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })

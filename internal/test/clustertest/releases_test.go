@@ -35,10 +35,11 @@ func buildRelease(t testing.TB, commit string) string {
 	}
 	source := t.TempDir()
 	archive := filepath.Join(source, "source.tar")
+	const noInlining = "-gcflags=./...=-dwarf=false -l" // saves a quarter of the time
 	for _, args := range [][]string{
 		{"git", "-C", root, "archive", "--output", archive, commit},
 		{"tar", "-x", "-f", archive, "-C", source},
-		{"go", "build", "-C", source, "-pgo=off", "-trimpath", "-ldflags=-s -w", "-o", program, "./cmd/cached"},
+		{"go", "build", "-C", source, "-pgo=off", "-trimpath", noInlining, "-ldflags=-s -w", "-o", program, "./cmd/cached"},
 	} {
 		if out, err := testenv.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)

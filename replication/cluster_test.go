@@ -49,6 +49,8 @@ type testCluster struct {
 	m           *ring.Map
 	reportsMaps bool // replicas send Map frames
 	older       bool // replicas do not support transaction frames
+	lazy        bool // result of SenderOptions.LazyInSync
+	misses      int  // calls of SenderOptions.OnMiss
 
 	gained func(n *testNode, slot uint16, c txn.SlotState) // if set, called on promotion
 }
@@ -108,6 +110,7 @@ func (c *testCluster) sender(n, to *testNode) {
 	n.out[to.id] = &testLink{to: to, s: NewSender(SenderOptions{
 		Self: n.id, Peer: to.id, Incarnation: n.incarnation, Buffer: n.buffer, NodeTimeout: testTimeout,
 		Source: n.ks, Positions: n.pos, Dedup: n.req, Transactions: func() bool { return !c.older },
+		LazyInSync: func() bool { return c.lazy }, OnMiss: func() { c.misses++ },
 	})}
 }
 

@@ -254,6 +254,7 @@ func (s *Sender) Tick(now time.Duration) {
 	if s.mu.sampleAt == 0 && s.mu.buf.len() > 0 {
 		s.mu.sample, s.mu.sampleAt = now, s.mu.buf.end
 	}
+	s.expireBacklog(now)
 	s.mu.buf.shrink()
 	s.retryRefused()
 	s.retryDeferred()

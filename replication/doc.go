@@ -23,7 +23,8 @@
 // A reply is held until each required replica has acknowledged the slot's last effect (Sender.Waits, Last, Acked). A
 // replica is required if it is in sync by the cluster map, or has been or is about to be reported so. While its data is
 // not known to match, the slot is unverified: acknowledgements prove nothing, so even reads of that slot wait. A
-// replica that skips an effect must report that before it acknowledges, or a deposed primary would lose writes.
+// replica that skips an effect must report that before it acknowledges, or a deposed primary would lose writes. A
+// replica that does not respond stays in sync until it misses something (lagging.go).
 //
 // # Distributed transactions
 //

@@ -91,5 +91,5 @@ func (s *Sender) RequestSync() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.control(frameSync, 0)
-	return s.mu.buf.end
+	return s.markWritten()
 }

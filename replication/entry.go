@@ -86,11 +86,11 @@ func (s *Sender) AppendEntry(slot uint16, e *txn.Entry, applied int) {
 	if at.Term != c.sentTerm && !at.Partial() {
 		s.sendTerm(slot, c, at.Term)
 	}
-	s.put(head)
-	s.putZeroCopy(effects)
+	s.mu.buf.append(head)
+	s.appendZeroCopy(effects)
 	s.mu.lastTxn = lastTxn
 	s.mu.buf.markGroup(max(size, applied))
-	c.last.Store(s.mu.buf.end)
+	c.last.Store(s.markWritten())
 }
 
 // appendTxnState encodes a slot's transaction state for a full sync, if the replica supports it. The slot must not be

@@ -13,7 +13,7 @@ func (s *Sender) Report() (synced, behind *ring.SlotSet, number uint64) {
 	defer s.mu.Unlock()
 	s.mu.report++
 	if s.lagging() {
-		return nil, cloneOrNil(&s.mu.synced), s.mu.report
+		return nil, cloneOrNil(s.missed()), s.mu.report
 	}
 	for slot := range s.mu.caughtUp.All() {
 		s.slots.at(slot).claim = s.mu.report
@@ -42,9 +42,6 @@ func (s *Sender) lacksMap() bool {
 	return s.mu.conn == connStream && s.mu.peerEpoch != 0 && s.mu.peerEpoch < s.mu.awaited
 }
 
-// lagging reports whether the replica must leave the in-sync set of all slots.
-func (s *Sender) lagging() bool { return s.mu.silent || s.mu.refused || s.mu.overflowed }
-
 func cloneOrNil(set *ring.SlotSet) *ring.SlotSet {
 	if set.Empty() {
 		return nil
@@ -61,15 +58,20 @@ const reportInterval = 100 * time.Millisecond
 func (s *Sender) NeedsReport() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.mu.reportDirty {
+	changed := s.confirmationChanged()
+	return s.slotsNeedReport() || changed
+}
+
+func (s *Sender) slotsNeedReport() bool {
+	lagging := s.lagging()
+	if !s.mu.reportDirty && !lagging { // the result of missed changes without notice
 		return false
 	}
-	lagging := s.lagging()
 	wait := s.mu.now/reportInterval == s.mu.reportedAt/reportInterval
 	if wait && !lagging && s.mu.counts[tallyUnverified] == 0 {
 		return false // nothing is urgent; reportDirty stays set
 	}
-	urgent := !s.mu.diverged.Empty() || lagging && !s.mu.synced.Empty()
+	urgent := !s.mu.diverged.Empty() || lagging && !s.missed().Empty()
 	later := !urgent && (!lagging && !s.mu.caughtUp.Empty() || s.retractsClaim())
 	if urgent || later && !wait {
 		s.mu.reportedAt = s.mu.now
@@ -136,7 +138,7 @@ func (s *Sender) State() SenderState {
 		Connected: s.mu.conn == connStream, Since: s.mu.since, LastContact: s.mu.lastContact, Incarnation: s.mu.incarnation,
 		End: s.mu.buf.end, Acked: s.acked(), LagBytes: s.mu.buf.len(), Lag: s.mu.lag,
 		Live: s.mu.counts[tallyLive], Waiting: s.mu.counts[tallyDiverged], Required: s.mu.counts[tallyWaits],
-		Behind: s.mu.silent || s.mu.refused || s.mu.overflowed,
+		Behind: s.lagging(),
 	}
 	if s.mu.sampleAt != 0 {
 		st.Lag = max(st.Lag, s.mu.now-s.mu.sample)

@@ -54,7 +54,7 @@ func TestNeedsReport(t *testing.T) {
 	c.inSync = true
 	s.changed(1, c)
 	s.mu.Unlock()
-	if s.NeedsReport() {
+	if s.ReportUnconfirmed() || s.NeedsReport() {
 		t.Error("told again at once")
 	}
 	at(time.Second + 2*reportInterval)
@@ -80,7 +80,7 @@ func TestNeedsReport(t *testing.T) {
 	_, _, number := s.Report()
 	s.ReportAcked(number)
 	at(time.Second + 6*reportInterval)
-	if s.NeedsReport() {
+	if s.ReportUnconfirmed() || s.NeedsReport() {
 		t.Error("a retracted claim needs a report")
 	}
 }

@@ -44,6 +44,12 @@ type SenderOptions struct {
 	Mutable func(p []byte) bool
 	// RepliesNeedDisk, if set, reports whether Acked must equal Durable. It must not take a lock.
 	RepliesNeedDisk func() bool
+	// LazyInSync, if set, reports whether an unresponsive replica may stay in sync until it misses something. It must
+	// not take a lock.
+	LazyInSync func() bool
+	// OnMiss, if set, is called when an unresponsive replica misses its first write, whose reply waits for a Report. It
+	// must not block.
+	OnMiss func()
 }
 
 // Sender is the primary's end of the replication stream to one replica. It outlives connections.
@@ -53,12 +59,14 @@ type SenderOptions struct {
 type Sender struct {
 	opt           SenderOptions
 	slots         pages[senderSlot]
-	end           atomic.Uint64
+	written       atomic.Uint64 // result of Written
+	otherEnd      atomic.Uint64 // end offset of the last frame that written ignores
 	ackedOffset   atomic.Uint64 // result of Acked, readable without the mutex
 	durableOffset atomic.Uint64 // and that of Durable
 	unverified    atomic.Int64  // slots whose replies wait for a replica not known to match
 	verified      atomic.Uint64 // how often a slot has stopped being unverified
 	needsSync     atomic.Bool   // Sync has work to do
+	unresponsive  atomic.Bool
 	full          atomic.Uint64
 	resumed       atomic.Uint64
 
@@ -92,6 +100,8 @@ type Sender struct {
 		awaitedAt                time.Duration // when awaited was set
 		overflowed               bool          // the buffer overflowed, and nothing was acknowledged since
 		healthy                  bool          // the replica is connected and responsive
+		confirmed                bool          // what the leader was told last, or is about to be
+		neededAt                 time.Duration // when the backlog was last of use; see expireBacklog
 
 		giant    int // size of one unacknowledged huge effect, which is exempt from Buffer
 		giantEnd uint64
@@ -99,6 +109,7 @@ type Sender struct {
 		counts [tallies]int
 		// Report's sets are maintained incrementally, because scanning all slots is too slow.
 		synced, diverged ring.SlotSet // slots in sync by the map, and those of them that need a full sync
+		unmatched        ring.SlotSet // in sync by the map, but unverified
 		caughtUp         ring.SlotSet // caught up, but not yet in sync by the map
 		claimed          ring.SlotSet // slots reported as synced, on which the leader may still act
 
@@ -221,7 +232,7 @@ func (s *Sender) Last(slot uint16) uint64 {
 }
 
 // End returns the stream's end offset, which never decreases. It takes no lock.
-func (s *Sender) End() uint64 { return s.end.Load() }
+func (s *Sender) End() uint64 { return max(s.written.Load(), s.otherEnd.Load()) }
 
 // Acked returns the offset up to which the stream was acknowledged or discarded by a reset, or MaxUint64 if no slot
 // waits for the replica. A reply may be sent if Acked has reached its slot's Last, and Unverified is false afterwards.
@@ -269,27 +280,32 @@ func (s *Sender) AppendWith(slot uint16, effects, rest []byte) {
 				s.sendTerm(slot, c, at.Term)
 			}
 			if len(rest) == 0 && size < zeroCopyMin {
-				s.put(effects)
+				s.mu.buf.append(effects)
 			} else {
-				s.putZeroCopy(effects, rest)
+				s.appendZeroCopy(effects, rest)
 				s.mu.buf.markGroup(size)
 			}
-			c.last.Store(s.mu.buf.end)
+			c.last.Store(s.markWritten())
 			return
 		}
 		s.overflow()
 	}
 }
 
-// put copies p to the stream.
+// put copies frames to the stream on which no reply depends.
 func (s *Sender) put(p []byte) {
-	s.mu.used = true
 	s.mu.buf.append(p)
-	s.end.Store(s.mu.buf.end)
+	s.markEnd()
 }
 
-// putZeroCopy is like put, but borrows the parts that are long and immutable.
-func (s *Sender) putZeroCopy(parts ...[]byte) {
+// markEnd advances End, but not Written.
+func (s *Sender) markEnd() {
+	s.mu.used = true
+	s.otherEnd.Store(s.mu.buf.end)
+}
+
+// appendZeroCopy appends parts, and borrows those that are long and immutable. markEnd or markWritten must follow.
+func (s *Sender) appendZeroCopy(parts ...[]byte) {
 	for _, p := range parts {
 		if len(p) < zeroCopyMin || s.opt.Mutable != nil && s.opt.Mutable(p) {
 			s.mu.buf.append(p)
@@ -297,8 +313,6 @@ func (s *Sender) putZeroCopy(parts ...[]byte) {
 			s.mu.buf.appendZeroCopy(p)
 		}
 	}
-	s.mu.used = true
-	s.end.Store(s.mu.buf.end)
 }
 
 func (s *Sender) control(t frameType, slot uint16, numbers ...uint64) {
@@ -354,7 +368,7 @@ func (s *Sender) reset() {
 	s.resetPreSent()
 	s.mu.syncing, s.mu.hint = -1, 0
 	for slot, c := range s.slots.all() {
-		if c.state != slotNone {
+		if c.state != slotNone && c.state != slotDetached {
 			c.state = slotDetached
 			s.changed(slot, c)
 		}

@@ -20,6 +20,7 @@ import (
 //   - Equal positions imply equal data, and the zero position implies no data.
 //   - An in-sync replica is never cleared for a full sync.
 //   - No write is applied twice.
+//   - No reply waits for a lagging replica that is not reported.
 //   - Stream offsets never decrease.
 //
 // Finally all faults are healed, and all replicas must be in sync and identical.
@@ -75,7 +76,7 @@ func newSim(t testing.TB, seed uint64) *sim {
 		txns: map[uint16]*simTxn{}, decided: map[txn.ID]bool{},
 	}
 	s.gained = s.inherit
-	s.reportsMaps = seed%2 == 0
+	s.reportsMaps, s.lazy = seed%2 == 0, true
 	for i, slot := range s.slots {
 		n := s.nodes[i%3]
 		s.commit(ring.SetSlots{Slots: one(slot), Primary: n.id})
@@ -323,6 +324,7 @@ func (s *sim) step() {
 		s.stray()
 	case k < 99:
 		s.advance(testTimeout / 10)
+		s.lazy = s.steps%8 != 0 // the protocol level drops now and then
 	case s.r.IntN(6) == 0:
 		s.crash()
 	}
@@ -369,11 +371,27 @@ func (s *sim) check() {
 	}
 	for _, n := range s.nodes {
 		for _, l := range n.out {
+			s.checkReported(l.s)
 			if end := l.s.End(); end < s.ends[l.s] {
 				s.t.Fatal("an end goes back")
 			} else {
 				s.ends[l.s] = end
 			}
+		}
+	}
+}
+
+// checkReported checks that the next report releases each reply that waits for a lagging replica: it retracts all
+// claims, and must name the slots that are in sync.
+func (s *sim) checkReported(to *Sender) {
+	if !to.lagging() {
+		return
+	}
+	_, behind, _ := to.Report()
+	for slot := range to.mu.synced.All() {
+		waits := max(to.Last(slot), to.Written()) > min(to.Acked(), to.Durable()) || to.Unverified(slot)
+		if waits && (!behind.Has(slot) || !to.NeedsReport()) {
+			s.t.Fatalf("slot %d waits for a replica that is not reported", slot)
 		}
 	}
 }

@@ -161,12 +161,14 @@ func (s *Sender) changed(slot uint16, c *senderSlot) {
 func (s *Sender) updateReportSets(slot uint16, c *senderSlot) {
 	s.mu.synced.Set(slot, c.inSync)
 	s.mu.diverged.Set(slot, c.inSync && c.state == slotDiverged)
+	s.mu.unmatched.Set(slot, c.inSync && c.state != slotLive)
 	s.mu.caughtUp.Set(slot, !c.inSync && c.tracking && c.settled)
 	s.mu.claimed.Set(slot, c.claim != 0)
 }
 
 func (s *Sender) updateHealthy() {
 	s.mu.reportDirty = true
+	s.unresponsive.Store(s.mu.silent || s.mu.refused)
 	healthy := s.mu.conn == connStream && s.mu.broken == nil && !s.mu.silent
 	if healthy == s.mu.healthy {
 		return

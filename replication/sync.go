@@ -259,7 +259,8 @@ func (s *Sender) scan(slot uint16, budget int) (sent int) {
 		s.overflow()
 	default:
 		s.mu.deferred.since = 0
-		s.putZeroCopy(out) // safe: recycle never reuses a buffer long enough to be borrowed
+		s.appendZeroCopy(out) // safe: recycle never reuses a buffer long enough to be borrowed
+		s.markEnd()
 		s.mu.buf.markGroup(len(out))
 		s.mu.pace.sent(s.mu.buf.end, s.mu.now)
 		c.cursor = next

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"math/bits"
 	"slices"
 	"time"
 
@@ -11,13 +10,15 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
 // replicationStats describes the outbound and inbound replication streams, for INFO and ROLE.
 func (s *Server) replicationStats() stats.ReplicationStats {
 	m, now := s.opt.Cluster.Map(), clock.Mono()
-	r := stats.ReplicationStats{KeptAtMost: int64(s.replicator.Options().Buffer), MinReplicas: s.settings.Load().MinReplicas, Good: s.minInSync(m)}
-	r.Offset, r.MinInSync = int64(s.replicator.Offset()), m.MinInSync()
+	good := s.replicator.GoodReplicas(m)
+	r := stats.ReplicationStats{KeptAtMost: int64(s.replicator.Options().Buffer), MinReplicas: s.settings.Load().MinReplicas, Good: s.leastOfOwnSlots(m, good)}
+	r.Offset, r.MinInSync = int64(s.replicator.Offset()), good.Least()
 	for id, state := range s.replicator.OutStreams() {
 		r.Kept += int64(state.LagBytes)
 		n := m.Node(m.IndexOf(id))
@@ -53,12 +54,12 @@ func (s *Server) replicationStats() stats.ReplicationStats {
 
 func seconds(d time.Duration) int64 { return int64(max(0, d) / time.Second) }
 
-// minInSync returns the lowest in-sync replica count among this node's primary slots, or 0 if it has none.
-func (s *Server) minInSync(m *ring.Map) int {
+// leastOfOwnSlots returns the lowest count of good replicas among this node's primary slots, or 0 if it has none.
+func (s *Server) leastOfOwnSlots(m *ring.Map, good *replicator.GoodReplicas) int {
 	self, least := m.IndexOf(s.opt.Self.ID), ring.MaxReplicas+1
 	for slot := range m.Slots {
 		if e := &m.Slots[slot]; e.Primary == self && self != ring.None {
-			least = min(least, bits.OnesCount8(e.InSync))
+			least = min(least, good.Of(uint16(slot)))
 		}
 	}
 	if least > ring.MaxReplicas {

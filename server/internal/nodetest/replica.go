@@ -151,8 +151,8 @@ type FakeReplica struct {
 // Last implements replicator.Replica.
 func (f *FakeReplica) Last(uint16) uint64 { return f.LastSeq.Load() }
 
-// End implements replicator.Replica.
-func (f *FakeReplica) End() uint64 { return f.LastSeq.Load() }
+// Written implements replicator.Replica.
+func (f *FakeReplica) Written() uint64 { return f.LastSeq.Load() }
 
 // Acked implements replicator.Replica.
 func (f *FakeReplica) Acked() uint64 { return f.AckedSeq.Load() }
@@ -162,6 +162,9 @@ func (f *FakeReplica) Waits(uint16) bool { return f.InSync.Load() }
 
 // Live implements replicator.Replica.
 func (f *FakeReplica) Live(uint16) bool { return f.InSync.Load() && !f.IsDark.Load() }
+
+// Unresponsive implements replicator.Replica.
+func (f *FakeReplica) Unresponsive() bool { return false }
 
 // Unverified implements replicator.Replica.
 func (f *FakeReplica) Unverified(uint16) bool { return f.IsDark.Load() }

@@ -24,15 +24,18 @@ func (e *Executor) Acked(slots iter.Seq[uint16], upTo []byte) (least int64, ends
 		if end, ok := offsetOf(upTo, e.view.Map.ID(ring.Index(i))); ok {
 			need[i] = end
 		}
-		ends = binary.LittleEndian.AppendUint64(append(ends, e.view.Map.ID(ring.Index(i))...), f.End())
+		ends = binary.LittleEndian.AppendUint64(append(ends, e.view.Map.ID(ring.Index(i))...), f.Written())
 	}
 	least, _ = e.leastReplicas(slots, func(slot uint16, i ring.Index, f replicator.Replica) bool {
 		acked := f.Acked() // must be read before the replica's state below
-		inSync := f.Waits(slot) && f.Live(slot)
+		inSync := f.Waits(slot) && f.Live(slot) && !f.Unresponsive()
 		return inSync && acked != math.MaxUint64 && acked >= min(need[i], f.Last(slot))
 	})
 	return least, ends
 }
+
+// GoodReplicas returns the lowest number of responsive in-sync replicas of any slot in the cluster.
+func (e *Executor) GoodReplicas() int64 { return int64(e.repl.GoodReplicas().Least()) }
 
 // leastReplicas returns the lowest number of caught-up replicas of those slots that have their primary here. It fails
 // if a slot is pending: the streams may then use an older map, and its writes may not have reached them or the journal.

@@ -1,7 +1,6 @@
 package executor
 
 import (
-	"math/bits"
 	"sync/atomic"
 	"time"
 
@@ -216,19 +215,20 @@ func (e *Executor) WriteGuard() command.WriteGuard {
 type writeLimits struct {
 	m           *ring.Map
 	self        ring.Index
+	good        *replicator.GoodReplicas
 	minReplicas int
 	diskFailed  bool
 }
 
 func (e *Executor) writeLimits() writeLimits {
-	return writeLimits{e.view.Map, e.view.Self, e.view.Settings.MinReplicas, e.view.Journal == journal.Failed}
+	return writeLimits{e.view.Map, e.view.Self, e.repl.GoodReplicas(), e.view.Settings.MinReplicas, e.view.Journal == journal.Failed}
 }
 
 func (w writeLimits) refusal(slot uint16) string {
-	switch s := &w.m.Slots[slot]; {
-	case w.diskFailed && s.Primary == w.self:
+	switch {
+	case w.diskFailed && w.m.Slots[slot].Primary == w.self:
 		return resp.ErrDiskFailed
-	case bits.OnesCount8(s.InSync) < w.minReplicas:
+	case w.good.Of(slot) < w.minReplicas:
 		return resp.ErrNoReplicas
 	}
 	return ""

@@ -64,7 +64,7 @@ const fewNodes = 6
 // allAcked reports whether the replicas are known to have everything, so that no slot needs to be checked.
 func (e *Executor) allAcked() bool {
 	return len(e.repl.Replicas) <= fewNodes && !slices.ContainsFunc(e.repl.Replicas, func(f replicator.Replica) bool {
-		return f != nil && (f.End() > f.Acked() || f.AnyUnverified())
+		return f != nil && (f.Written() > f.Acked() || f.AnyUnverified())
 	})
 }
 
@@ -93,7 +93,7 @@ func (e *Executor) needsAcksOfMany(of *ring.SlotSet) bool {
 		if f == nil {
 			continue
 		}
-		if end := f.End(); end > f.Acked() || f.AnyUnverified() {
+		if end := f.Written(); end > f.Acked() || f.AnyUnverified() {
 			e.Barrier.require(f, end)
 			wait = true
 		}

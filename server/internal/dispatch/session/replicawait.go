@@ -207,7 +207,7 @@ func (w *replicaWait) poll() {
 		all.fill()
 		w.pollPrimaries(&all)
 	default:
-		w.round.replicas = int64(mgr.view.Map.MinInSync()) // without writes, every in-sync replica counts
+		w.round.replicas = mgr.exec.GoodReplicas() // without writes, all of them count
 	}
 	w.answered()
 }
@@ -218,7 +218,7 @@ func (s *Session) knownAcked(ask *command.ReplicaWait) int64 {
 	if ask.Disk || s.mgr.view.Settings.AcksPrimary && !s.wrote.empty() {
 		return 0
 	}
-	return int64(s.mgr.view.Map.MinInSync())
+	return s.mgr.exec.GoodReplicas()
 }
 
 func (w *replicaWait) pollPrimaries(wrote *slotGroups) {

@@ -123,7 +123,7 @@ type ReplicationStats struct {
 	Sources     []SourceStats
 	MinReplicas int // min-replicas-to-write
 	Good        int // fewest in-sync replicas of any of this node's primary slots
-	MinInSync   int // fewest in-sync replicas of any slot in the cluster
+	MinInSync   int // fewest responsive in-sync replicas of any slot in the cluster
 }
 
 // ReplicaStats describes a connected replica of this node.

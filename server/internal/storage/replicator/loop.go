@@ -22,7 +22,8 @@ type Loop struct {
 	ev             EventLoop
 	usage          *stats.Counters
 	acked          func()
-	m              *ring.Map // the map that Replicas is indexed by
+	m              *ring.Map     // the map that Replicas is indexed by
+	good           *GoodReplicas // cached, or nil
 	lastEarlyPing  time.Duration
 	inStreams      map[*inStream]struct{}
 	borrowed       atomic.Pointer[borrowed] // request memory that streams need not copy; see ShareRequest
@@ -42,13 +43,14 @@ type EventLoop interface {
 // Replica is what the replication barrier needs of an outgoing stream. [replication.Sender] documents the methods.
 type Replica interface {
 	Last(slot uint16) uint64
-	End() uint64
+	Written() uint64
 	Acked() uint64
 	Waits(slot uint16) bool
 	Unverified(slot uint16) bool // call Acked first; its result does not count for an unverified slot
 	AnyUnverified() bool
 	VerifiedCount() uint64
 	Live(slot uint16) bool
+	Unresponsive() bool
 }
 
 // AddLoop registers an event loop, which must happen before the first map. The loop calls acked when a replica or the
@@ -60,7 +62,7 @@ func (rep *Replicator) AddLoop(l *Loop, ev EventLoop, u *stats.Counters, acked f
 }
 
 // SetMap rebuilds Replicas for m.
-func (l *Loop) SetMap(m *ring.Map) { l.m, l.Replicas = m, l.rep.Replicas(m) }
+func (l *Loop) SetMap(m *ring.Map) { l.m, l.Replicas, l.good = m, l.rep.Replicas(m), nil }
 
 // Accept takes over a stream that a primary has opened. Any goroutine may call it.
 func (l *Loop) Accept(nc net.Conn, from ring.NodeID) {

@@ -64,6 +64,7 @@ func newOutStream(c *Replicator, id ring.NodeID) *outStream {
 		Self: c.opt.Self, Peer: id, Incarnation: c.opt.Incarnation, Buffer: c.opt.Buffer, NodeTimeout: c.opt.NodeTimeout,
 		Source: f.source, Stride: store.Shards, Positions: &c.positions, Dedup: &c.dedup,
 		Transactions: c.supportsTransactions, HasBacklog: c.backlogs.has, Mutable: c.isMutable, RepliesNeedDisk: c.repliesNeedDisk,
+		LazyInSync: c.lazyInSync, OnMiss: func() { c.host.Cluster.Kick() },
 	})
 	return f
 }
@@ -217,6 +218,7 @@ func (s *outStream) Close(_ *netloop.Conn, err error) {
 	s.sender.Closed(s.l.ev.Mono(), false)
 	s.sender.AbortPreSends()
 	s.runPreSendCallbacks()
+	s.reportIfNeeded()
 	s.dial()
 }
 

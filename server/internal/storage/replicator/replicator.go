@@ -9,6 +9,7 @@ import (
 	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/prefetch"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
@@ -240,6 +241,11 @@ func supportsLevel(cluster Cluster, level int) bool {
 
 func (rep *Replicator) supportsTransactions() bool {
 	return rep.host.Transactions > 0 && supportsLevel(rep.host.Cluster, rep.host.Transactions)
+}
+
+// lazyInSync reports whether every possible leader replaces a replica that is absent but in sync.
+func (rep *Replicator) lazyInSync() bool {
+	return supportsLevel(rep.host.Cluster, feature.PartialFailures)
 }
 
 // Confirmed returns the primary that a replica slot follows, and the clock.Mono time as of which the slot is known to

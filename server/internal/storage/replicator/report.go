@@ -20,7 +20,8 @@ func (rep *Replicator) each(fn func(*outStream)) {
 
 // Report adds the state of this node's replicas to a report for the leader.
 func (rep *Replicator) Report(r *control.Report) {
-	r.CopiesEpoch = rep.epoch.Load() // read first, so that the streams' map is at least as new
+	// Read the epoch first, so that the streams' map is at least as new. 0 would stand for the node's newest map.
+	r.CopiesEpoch = max(1, rep.epoch.Load())
 	rep.each(func(f *outStream) {
 		if f.sender.Suspect() {
 			r.Suspects = append(r.Suspects, f.id)
@@ -30,6 +31,12 @@ func (rep *Replicator) Report(r *control.Report) {
 			r.Numbers = map[ring.NodeID]uint64{}
 		}
 		r.Numbers[f.id] = n
+		if f.sender.ReportUnconfirmed() {
+			if r.Unconfirmed == nil {
+				r.Unconfirmed = map[ring.NodeID]bool{}
+			}
+			r.Unconfirmed[f.id] = true
+		}
 		if synced != nil {
 			if r.Synced == nil {
 				r.Synced = map[ring.NodeID]control.SlotSet{}

@@ -29,6 +29,7 @@ type slotTxnState struct {
 
 	prepared  []byte // on a primary: the effects of SlotState.Tail
 	suspended bool   // they are rolled back until the outcome; see Positions.Suspend
+	deposed   bool   // the slot was in doubt when this node lost it, and needs a full sync
 
 	storage txn.StateStorage
 }
@@ -119,7 +120,7 @@ func (p *Positions) Promote(slot uint16, resetTerm uint64) txn.SlotState {
 	if !t.primary {
 		p.txn.tails.Add(-int64(t.bytes))
 	}
-	t.primary, t.withholding, t.changed, t.Tail = true, false, false, nil
+	t.primary, t.withholding, t.changed, t.deposed, t.Tail = true, false, false, false, nil
 	for _, e := range c.Tail {
 		if e.Kind != txn.EntryPrepare {
 			t.prepared = longcopy.Append(t.prepared, e.Data)
@@ -171,11 +172,18 @@ func (p *Positions) SetResetTerm(slot uint16, term uint64) {
 	}
 }
 
-// Demote records that this node is no longer the slot's primary. If the slot has uncommitted changes, Demote returns
-// the result of Invalidate.
+// Demote records that this node is no longer the slot's primary. A suspended slot buffers its prepare record like a
+// replica, so it stays a whole copy. If the keys have uncommitted changes, Demote returns the result of Invalidate.
 func (p *Positions) Demote(slot uint16) (followed uint32) {
 	t := p.slots[slot].txnState
 	if t == nil || !t.primary || p.becomeReplica(slot) { // the slot may already follow its new primary
+		return 0
+	}
+	if t.suspended {
+		t.Tail[0].Data, t.bytes = t.prepared, len(t.prepared)+tailEntry
+		p.txn.tails.Add(int64(t.bytes))
+		t.primary, t.withholding, t.changed, t.suspended = false, false, false, false
+		t.prepared, t.deposed = nil, true
 		return 0
 	}
 	p.dropTxnState(slot)
@@ -199,7 +207,7 @@ func (p *Positions) becomeReplica(slot uint16) bool {
 	switch {
 	case t == nil:
 		return true
-	case p.hasUncommitted(slot):
+	case p.hasUncommitted(slot), t.deposed:
 		return false
 	}
 	t.primary, t.withholding = false, false

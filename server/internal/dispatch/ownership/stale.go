@@ -8,12 +8,6 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// storesSlot reports whether a node is the primary or a replica of slot.
-func storesSlot(m *ring.Map, self ring.Index, slot uint16) bool {
-	e := &m.Slots[slot]
-	return self != ring.None && (e.Primary == self || e.ReplicaAt(self) >= 0)
-}
-
 // dropState tracks the deletion of keys in slots that have moved to other nodes. Only DropStale uses the plain fields.
 type dropState struct {
 	applied    atomic.Pointer[ring.Map] // the last cluster map that ApplyMap completed
@@ -32,16 +26,13 @@ const dropClockStride = 256
 
 // DropStale empties slots that now belong to other nodes, for about budget, and reports whether work remains. Emptying
 // a thousand slots at once would delay the next cluster map by tens of milliseconds.
-//
-// A newer map may have given a slot back, and the event loops may have written to it. So DropStale checks the newest
-// map under the slot's latch, which keeps writes out until the slot is empty.
 func (mgr *Manager) DropStale(budget time.Duration) (more bool) {
 	d := &mgr.drops
 	m := d.applied.Load()
 	if m == nil {
 		return false
 	}
-	ks, self, began := mgr.Keyspace, m.IndexOf(mgr.Self), clock.Mono()
+	self, began := m.IndexOf(mgr.Self), clock.Mono()
 	if m != d.m {
 		changed := ring.EverySlot()
 		if d.m != nil && began-d.fullScanAt < dropFullScanInterval {
@@ -58,15 +49,9 @@ func (mgr *Manager) DropStale(budget time.Duration) (more bool) {
 			return true
 		}
 		d.todo.Remove(slot)
-		if m.Slots[slot].Primary == ring.None || storesSlot(m, self, slot) || mgr.Replicator.Blank(slot) {
-			continue
+		if mgr.Replicator.DropUnlisted(m, self, slot) {
+			visited = dropClockStride - 1 // read the clock in the next iteration
 		}
-		ks.LockSlot(slot)
-		if now := mgr.Cluster.Map(); now == m || !storesSlot(now, now.IndexOf(mgr.Self), slot) {
-			mgr.Replicator.ClearSlot(slot)
-		}
-		ks.UnlockSlot(slot)
-		visited = dropClockStride - 1 // read the clock in the next iteration
 	}
 	d.done.Store(m.Epoch)
 	return false

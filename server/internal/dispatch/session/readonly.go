@@ -10,7 +10,7 @@ import (
 //
 // After READONLY, a read is served from this node's replica, instead of the primary, if:
 //   - this node has a lease, so its cluster map is recent;
-//   - the replica is fully synced, and follows the slot's primary in that map;
+//   - the replica is in sync, and follows the slot's primary in that map;
 //   - the primary has echoed an acknowledgement that this node sent at most one lease duration ago.
 //
 // So staleness is bounded by the lease duration, even on a node that was suspended or partitioned. That requires
@@ -43,7 +43,7 @@ func (s *Session) tryReplicaRead(row *command.Row, args [][]byte) bool {
 	for _, slot := range slots {
 		if mgr.view.Local(slot) {
 			local = append(local, slot)
-		} else if mgr.view.Map.Slots[slot].ReplicaAt(mgr.view.Self) < 0 {
+		} else if !mgr.view.Map.Slots[slot].IsInSync(mgr.view.Self) {
 			return false
 		}
 	}

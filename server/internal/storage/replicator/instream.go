@@ -270,10 +270,4 @@ func (t *target) Load(slot uint16, db int, counts bool, images []byte) error {
 
 func (t *target) Reserve(slot uint16, keys int) { t.ctx.KS.Reserve(slot, keys) }
 
-func (t *target) Clear(slot uint16) {
-	t.ctx.KS.FlushSlot(slot)
-	t.rep.gaps.forget(slot)
-	t.rep.backlogs.drop(slot)
-}
-
 func (t *target) PrefetchKeys(keys []replication.Key) { t.ahead.prefetch(t.ctx.KS, keys) }

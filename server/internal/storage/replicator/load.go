@@ -94,11 +94,3 @@ func (rep *Replicator) SlotOffer(slot uint16) control.SlotOffer {
 	}
 	return control.SlotOffer{Whole: true, Term: max(at.Term, rep.positions.ResetTerm(slot)), Seq: at.Seq}
 }
-
-// Unload returns a slot to its state in a new process.
-func (rep *Replicator) Unload(slot uint16) {
-	rep.host.Keyspace.LockSlot(slot)
-	defer rep.host.Keyspace.UnlockSlot(slot)
-	rep.ClearSlot(slot)
-	rep.positions.SetResetTerm(slot, 0)
-}

@@ -116,23 +116,6 @@ func (rep *Replicator) SetMap(m *ring.Map) {
 // AppliedEpoch returns the epoch of the last completed SetMap.
 func (rep *Replicator) AppliedEpoch() uint64 { return rep.epoch.Load() }
 
-// clearFreshSlots empties the slots that the map has just assigned to this node after their data was lost. The
-// journal must then be synced, or a restart could bring back an older copy of a slot that has been served since.
-func (rep *Replicator) clearFreshSlots(o *routes, changed *ring.SlotSet) (cleared bool) {
-	for slot := range changed.All() {
-		e := &o.m.Slots[slot]
-		if !e.Fresh || e.Primary != o.self || o.self == ring.None || e.Epoch <= rep.epoch.Load() {
-			continue
-		}
-		rep.host.Keyspace.LockSlot(slot)
-		rep.ClearSlot(slot)
-		rep.positions.SetResetTerm(slot, e.Epoch)
-		rep.host.Keyspace.UnlockSlot(slot)
-		cleared = true
-	}
-	return cleared
-}
-
 // sharesSlot reports whether m starts to replicate or hand off a slot that only this node has. The journal must then be
 // synced. Without replicas, a transaction within one node is atomic only because its records share a block, so no other
 // disk may get one of its slots first.

@@ -216,15 +216,6 @@ func (rep *Replicator) Blank(slot uint16) bool {
 	return rep.positions.Get(slot) == replication.Position{}
 }
 
-// ClearSlot removes a slot's keys and replication state. The caller must hold the slot's latch.
-func (rep *Replicator) ClearSlot(slot uint16) {
-	rep.host.Keyspace.FlushSlot(slot)
-	rep.positions.Clear(slot)
-	rep.dedup.Forget(slot)
-	rep.gaps.forget(slot)
-	rep.backlogs.drop(slot)
-}
-
 // StampOf returns a version that changes whenever the slot does. The caller must hold the slot's latch.
 func (rep *Replicator) StampOf(slot uint16) command.Stamp {
 	at := rep.positions.Get(slot)

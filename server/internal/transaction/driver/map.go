@@ -61,6 +61,9 @@ func (d *Driver) lose(slot uint16) {
 		if d.store.locked.Has(slot) {
 			d.opt.Keyspace.TxnLock(slot) // also against blocked commands whose turn it was
 		}
+		if d.opt.Log.Suspend(slot) { // the keys remain as a stale copy, which must have no undecided changes
+			d.store.undoLog.RollbackKeys(&d.store.ctx, slot)
+		}
 		d.store.undoLog.Abandon(slot) // the next primary resolves a prepared transaction
 		d.opt.Log.Demote(slot)
 	})

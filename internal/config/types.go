@@ -81,6 +81,12 @@ const (
 	Yes YesNo = 1
 )
 
+// The values of Config.AutoRebalance, other than "no".
+const (
+	RebalanceAlways   = "yes"
+	RebalanceReturned = "returned"
+)
+
 // SizeOrPercent is a Size or, if negative, a percentage of maxmemory, written as 5%.
 type SizeOrPercent int64
 

@@ -9,7 +9,8 @@ import (
 )
 
 // With --auto-rebalance, the leader starts a rebalance when all nodes have been healthy for a while and the slots are
-// unevenly distributed. It ignores draining and long-absent nodes, because they may stay in the map forever.
+// unevenly distributed. It ignores draining and long-absent nodes, because they may stay in the map forever. With
+// the value returned, only the shares of owed nodes count; see controller_owed.go.
 
 const (
 	// autoRebalanceDelay is how long the imbalance must last, because nodes are often added in groups.
@@ -33,11 +34,19 @@ type autoRebalancer struct {
 
 func (a *autoRebalancer) due(s *State) bool {
 	p := s.newFacts()
+	needed := p.uneven
+	if s.RebalanceReturned {
+		if !p.anyNode(p.hasReturned) {
+			*a = autoRebalancer{}
+			return false
+		}
+		needed = p.owesShare
+	}
 	among := p.balanceInputs()
 	if !slices.Equal(among, a.nodes) {
 		a.nodes = nil
 	}
-	if s.Map.Rebalance.Running() || a.done(s.Map) || !p.steady() || !p.uneven() {
+	if s.Map.Rebalance.Running() || a.done(s.Map) || !p.steady() || !needed() {
 		a.since = 0
 		return false
 	}
@@ -100,6 +109,11 @@ func (p *pass) steady() bool {
 	return true
 }
 
+// nonEmptyTolerance returns how far a node may be from its share of the non-empty slots.
+func nonEmptyTolerance(share float64) float64 {
+	return max(minImbalanceSlots, minImbalanceRatio*share, minImbalanceSigmas*math.Sqrt(share))
+}
+
 // uneven reports whether any node is far from its share of all slots, or of the non-empty ones: empty slots
 // move by themselves, so a new node may have its share of slots, but no keys. The cluster must be steady.
 func (p *pass) uneven() bool {
@@ -122,7 +136,7 @@ func (p *pass) uneven() bool {
 			return true
 		}
 		share *= allNonEmpty / ring.Slots
-		if math.Abs(nonEmpty[i]-share) > max(minImbalanceSlots, minImbalanceRatio*share, minImbalanceSigmas*math.Sqrt(share)) {
+		if math.Abs(nonEmpty[i]-share) > nonEmptyTolerance(share) {
 			return true
 		}
 	}

@@ -90,6 +90,10 @@ type State struct {
 	LostSlotsAuto bool
 	// AutoRemoveAfter is Config.AutoRemoveAfter.
 	AutoRemoveAfter time.Duration
+	// RebalanceReturned means that nodes which go missing are owed their share; see controller_owed.go.
+	RebalanceReturned bool
+	// OwedSettled means that the returned nodes get no more: their rebalance is done, canceled, or would move nothing.
+	OwedSettled bool
 	// AcceptLoss means that an operator has told the waiting slots to go on with what there is; see
 	// controller_restart.go.
 	AcceptLoss bool
@@ -156,6 +160,7 @@ type Decision struct {
 	needsCosts      bool // State.Costs should be kept current
 
 	gaining []bool // NodeView.Gaining by node index; nil if unchanged
+	owed    []bool // NodeView.Owed, likewise
 }
 
 // Decide computes the leader's next actions. It is a pure function.
@@ -170,6 +175,7 @@ func Decide(s State) Decision {
 	d.Changes = append(d.Changes, s.endOverrides()...)
 	d.unsettled, d.underReplicated, d.placing = p.unsettled, p.underReplicated, p.placing(len(d.Changes) > 0 || p.unsettled)
 	p.spreadPrimaries(&d)
+	p.trackOwed(&d)
 	return d
 }
 

@@ -1,9 +1,6 @@
 package control
 
-import (
-	"github.com/ringcache/ringcache/internal/feature"
-	"github.com/ringcache/ringcache/ring"
-)
+import "github.com/ringcache/ringcache/ring"
 
 // needsEvacuation reports whether a primary's slots must get a successor that repair might not give them.
 func (p *pass) needsEvacuation(primary *nodeFacts) bool {
@@ -52,8 +49,7 @@ func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
 func (p *pass) mustMove(primary ring.Index) bool {
 	f := &p.nodes[primary]
 	if f.leaving {
-		keptOnDisk := p.Level >= feature.PartialFailures && p.appendOnly() && f.report.Journal.State == JournalOK
-		return !keptOnDisk
+		return !p.leavesOnDisk(primary)
 	}
 	return f.degraded && p.anyNode(func(r ring.Index) bool { return p.cut(primary, r) })
 }

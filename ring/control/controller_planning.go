@@ -28,37 +28,48 @@ func (s *State) liveNodes() (present, healthy []bool) {
 // planRebalance returns the balanced map, and the moves that lead to it. all says that costs covers every live primary.
 func (s *State) planRebalance(costs *[ring.Slots]ring.Cost, all bool) (*ring.Map, *ring.MovePlan, error) {
 	p := s.newFacts()
+	want, err := p.balancedMap(costs, all, func(ring.Index) bool { return false })
+	if err != nil {
+		return nil, nil, err
+	}
+	moves, err := ring.Plan(s.Map, want, costs)
+	if err != nil {
+		return nil, nil, err
+	}
+	limits, _ := p.limits()
+	if i := moves.Overfull(limits); i != ring.None {
+		return nil, nil, fmt.Errorf("%w: node %s would hold %dMB, but its maxmemory is %dMB; add a node, or raise maxmemory", errNoCapacity,
+			s.Map.Nodes[i].Addr, moves.Nodes[i].After.Memory>>20, limits[i]>>20)
+	}
+	return want, moves, nil
+}
+
+// balancedMap returns the target of a rebalance among the available nodes, except those that match omit.
+func (p *pass) balancedMap(costs *[ring.Slots]ring.Cost, all bool, omit func(ring.Index) bool) (*ring.Map, error) {
+	unfit := func(f *nodeFacts) bool { return !f.present || f.leaving || f.degraded }
 	goal := ring.Goal{
-		Replicas: s.Replicas, Free: p.empty(),
-		Exclude: func(i ring.Index) bool { return !p.nodes[i].present || p.nodes[i].leaving || p.nodes[i].degraded },
+		Replicas: p.Replicas, Free: p.empty(),
+		Exclude: func(i ring.Index) bool { return unfit(&p.nodes[i]) || omit(i) },
 	}
 	limits, limited := p.limits()
 	switch {
 	case all:
 		goal.Costs, goal.Limits = costs, limits // partial costs would make a silent node look empty
 	case limited:
-		return nil, nil, errCostsUnknown
+		return nil, errCostsUnknown
 	}
-	want, err := ring.Target(s.Map, goal)
+	want, err := ring.Target(p.Map, goal)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if all {
-		colocation := p.colocationInput(s, costs, math.MaxInt64)
-		ring.Keep(s.Map, want, colocation)
+		colocation := p.colocationInput(p.State, costs, math.MaxInt64)
+		ring.Keep(p.Map, want, colocation)
 		if better := ring.Gather(want, colocation); better != nil {
 			want = better
 		}
 	}
-	moves, err := ring.Plan(s.Map, want, costs)
-	if err != nil {
-		return nil, nil, err
-	}
-	if i := moves.Overfull(limits); i != ring.None {
-		return nil, nil, fmt.Errorf("%w: node %s would hold %dMB, but its maxmemory is %dMB; add a node, or raise maxmemory", errNoCapacity,
-			s.Map.Nodes[i].Addr, moves.Nodes[i].After.Memory>>20, limits[i]>>20)
-	}
-	return want, moves, nil
+	return want, nil
 }
 
 // limits returns each node's memory limit in bytes (0 for none), and whether any node has one.

@@ -236,6 +236,9 @@ type NodeView struct {
 	// Gaining means that the node is getting its share of primaries in several steps. A new leader inherits it.
 	Gaining bool `json:"gaining,omitempty"`
 
+	// Owed means that the node is or was missing, and will get its share back automatically. A new leader inherits it.
+	Owed bool `json:"owed,omitempty"`
+
 	Level int `json:"level,omitempty"` // last known protocol level; 0 if the leader predates levels
 
 	// Leaders before version 0.3.0 leave the fields below empty.

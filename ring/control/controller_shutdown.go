@@ -1,19 +1,56 @@
 package control
 
 import (
+	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 )
 
-type leavingReply struct {
-	Left       int `json:"left"`   // slots that still need the node
-	Successors int `json:"takers"` // healthy nodes that are not leaving
+// A leaving node cannot know whether the others will stop next. Without persistence, it hands off everything, even its
+// vote. With persistence, that would pile all keys and the only vote on the last node. So it hands off what fits,
+// leaves the rest in its journal, and keeps its vote if fewer than three voters would remain.
 
-	VoteNeeded bool `json:"votes,omitempty"` // the remaining voters would have no quorum
+const (
+	// goneAfter is how many NodeTimeouts a leaving node waits for peers that may only be restarting.
+	goneAfter = 3
+	// Bounds on goneAfter: a restart's duration does not depend on NodeTimeout, and shutdown has its own timeout.
+	minGoneAfter = 3 * time.Second
+	maxGoneAfter = 8 * time.Second
+)
+
+// restartGrace returns goneAfter as a duration.
+func restartGrace(nodeTimeout time.Duration) time.Duration {
+	return max(minGoneAfter, min(goneAfter*nodeTimeout, maxGoneAfter))
+}
+
+type leavingReply struct {
+	Left       int `json:"left"`              // slots that still need the node
+	Successors int `json:"takers"`            // healthy nodes that are not leaving
+	OnDisk     int `json:"on_disk,omitempty"` // slots that no other node can take, and that stay in the node's journal
+
+	VoteNeeded bool `json:"votes,omitempty"`      // the remaining voters would have no quorum
+	KeepsVote  bool `json:"keeps_vote,omitempty"` // the voters will not change on that account
 }
 
 func (r *leavingReply) mayExit() bool { return r.Left == 0 && !r.VoteNeeded }
+
+// persistent reports whether shutdowns may rely on journals.
+func (s *State) persistent() bool { return s.Level >= feature.PartialFailures && s.appendOnly() }
+
+// leavesOnDisk reports whether node i is leaving, and its journal will keep what it does not hand off.
+func (p *pass) leavesOnDisk(i ring.Index) bool {
+	f := &p.nodes[i]
+	return f.leaving && !f.restarted && f.report.Journal.State == JournalOK && p.persistent()
+}
+
+// stopping reports whether all live nodes are leaving with their journals. The slots then stay as they are: a failover
+// or a smaller in-sync set would only disqualify the journals of the nodes that happen to exit first.
+func (p *pass) stopping() bool {
+	needsChanges := func(i ring.Index) bool { return p.nodes[i].restarted || p.nodes[i].present && !p.leavesOnDisk(i) }
+	return p.anyNode(p.leavesOnDisk) && !p.anyNode(needsChanges)
+}
 
 // departure computes what would be lost if node id, which began to leave at since, exited now.
 func (s *State) departure(id ring.NodeID, since time.Duration) (r leavingReply) {
@@ -26,16 +63,68 @@ func (s *State) departure(id ring.NodeID, since time.Duration) (r leavingReply) 
 			stays[i] = f.fresh && s.Nodes[s.Map.Nodes[i].ID].LastRequest >= since
 		}
 	}
-	r.VoteNeeded = r.Successors > 0 && s.Voters[id] && s.neededForQuorum(id, false)
-	if at == ring.None {
-		return r // a node that was just removed may still have its vote
+	waited := s.Now-since >= restartGrace(s.NodeTimeout)
+	if s.Voters[id] && s.neededForQuorum(id, false) && (r.Successors > 0 || p.othersNeedQuorum(at)) {
+		r.KeepsVote = at != ring.None && s.keepsVote()
+		r.VoteNeeded = !r.KeepsVote || !waited
 	}
-	for i := range s.Map.Slots {
-		if !p.nodes[at].leaving || slotNeedsNode(&s.Map.Slots[i], at, stays) {
-			r.Left++
-		}
+	switch {
+	case at == ring.None: // a node that was just removed may still have its vote
+	case !p.nodes[at].leaving:
+		r.Left = ring.Slots
+	default:
+		r.Left, r.OnDisk = p.slotsLeft(at, stays, waited)
 	}
 	return r
+}
+
+// othersNeedQuorum reports whether a node other than at stays. A voter counts even if it is briefly down.
+func (p *pass) othersNeedQuorum(at ring.Index) bool {
+	return p.anyNode(func(i ring.Index) bool {
+		f := &p.nodes[i]
+		alive := f.present || p.Voters[p.Map.ID(i)] && !f.absent
+		return i != at && alive && !f.report.Leaving
+	})
+}
+
+// slotsLeft counts the slots for which the leaving node at must wait, and those that stay in its journal. None stays
+// there until the node has waited for restarting peers.
+func (p *pass) slotsLeft(at ring.Index, stays []bool, waited bool) (left, onDisk int) {
+	durable := p.leavesOnDisk(at)
+	var takers []ring.Index // includes nodes that are briefly silent
+	for i := range p.nodes {
+		f := &p.nodes[i]
+		if unfit := f.leaving || f.restoring || f.journalFailed; !unfit && f.state != StateDown {
+			takers = append(takers, ring.Index(i))
+		}
+	}
+	for i := range p.Map.Slots {
+		switch slot := &p.Map.Slots[i]; {
+		case !slotNeedsNode(slot, at, stays):
+			if durable && p.awaitsConfirmation(slot, at, stays) {
+				left++
+			}
+		case durable && waited && !p.canMove(i, slot, takers):
+			onDisk++
+		default:
+			left++
+		}
+	}
+	return left, onDisk
+}
+
+// awaitsConfirmation reports whether replica at would leave the in-sync set if it exited now, even without writes.
+func (p *pass) awaitsConfirmation(slot *ring.Slot, at ring.Index, stays []bool) bool {
+	attached := slot.IsInSync(at) && stays[slot.Primary] && !p.cut(slot.Primary, at)
+	return attached && !p.confirmed(slot, at)
+}
+
+// canMove reports whether one of takers has slot i, is getting it, or has room for it.
+func (p *pass) canMove(i int, slot *ring.Slot, takers []ring.Index) bool {
+	return slices.ContainsFunc(takers, func(r ring.Index) bool {
+		holds := r == slot.Primary || r == slot.Next || slot.ReplicaAt(r) >= 0
+		return (holds || p.hasRoom(i, r)) && !p.cut(slot.Primary, r)
+	})
 }
 
 // slotNeedsNode reports whether node at is the slot's primary or handoff target, or an in-sync replica of a slot that

@@ -226,6 +226,9 @@ func (p *pass) anyNode(matches func(ring.Index) bool) bool {
 
 // slots returns the changes for all slots.
 func (p *pass) slots() []ring.Change {
+	if p.stopping() {
+		return nil
+	}
 	var steps stepGroups
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]

@@ -13,6 +13,9 @@ const (
 	// voterGrace is how many NodeTimeouts a voter must be silent before it is replaced. A restart or a brief partition
 	// must not change the voters.
 	voterGrace = 30
+	// minPersistentVoters is how many voters the shutdowns in a persistent cluster leave, so that it can start again
+	// without any one disk.
+	minPersistentVoters = 3
 )
 
 // voterCount returns how many of n nodes should vote. The result is odd, because one more voter would tolerate no more
@@ -28,9 +31,10 @@ func voterCount(n int) int {
 // shouldYieldVote reports whether n should not be a voter, for one of these reasons:
 //   - It is draining, and another node stays.
 //   - It is leaving, and the other voters have no quorum without it. Otherwise a restart should not change the voters.
+//     See keepsVote for the exception.
 //   - It is leaving, and is not a voter now.
 func (s *State) shouldYieldVote(n *ring.Node) bool {
-	if s.isLeaving(n) && (!s.Voters[n.ID] || s.neededForQuorum(n.ID, true)) {
+	if s.isLeaving(n) && (!s.Voters[n.ID] || s.yieldsToExit(n.ID)) {
 		return true
 	}
 	if !n.Draining {
@@ -44,6 +48,63 @@ func (s *State) shouldYieldVote(n *ring.Node) bool {
 	return false
 }
 
+// yieldsToExit reports whether the voters must change before the leaving voter id exits.
+func (s *State) yieldsToExit(id ring.NodeID) bool {
+	return s.neededForQuorum(id, true) && !s.keepsVote()
+}
+
+// keepsVote reports whether a leaving voter takes the quorum with it, because too few nodes stay for a quorum of
+// fewestVoters.
+func (s *State) keepsVote() bool {
+	fewest, stay := s.fewestVoters(), 0
+	for i := range s.Map.Nodes {
+		if n := &s.Map.Nodes[i]; !n.Draining && !s.isLeaving(n) && s.StateOf(n) != StateDown {
+			stay++
+		}
+	}
+	return fewest > 1 && stay <= fewest/2
+}
+
+// fewestVoters returns the number below which the voters must not be reduced now.
+func (s *State) fewestVoters() int {
+	leaves := func(n ring.Node) bool { return s.Voters[n.ID] && s.isLeaving(&n) }
+	if s.persistent() && s.votes() >= minPersistentVoters && slices.ContainsFunc(s.Map.Nodes, leaves) {
+		return minPersistentVoters
+	}
+	return 1
+}
+
+// votes returns the number of voters.
+func (s *State) votes() (n int) {
+	for _, votes := range s.Voters {
+		if votes {
+			n++
+		}
+	}
+	return n
+}
+
+// mayDemote reports whether the voters other than id have a quorum that is not about to exit. Raft uses a configuration
+// before it is committed, so after a demotion without one, not even the return of id would restore the quorum.
+func (s *State) mayDemote(id ring.NodeID) bool {
+	alive := 0
+	for other, votes := range s.Voters {
+		if votes && other != id && s.voteDependable(other) {
+			alive++
+		}
+	}
+	return alive > (s.votes()-1)/2
+}
+
+func (s *State) voteDependable(id ring.NodeID) bool {
+	n, l := s.Map.Node(s.Map.IndexOf(id)), s.Nodes[id]
+	if n == nil || id == s.Self {
+		return !l.mayExit() // a removed node runs until it has lost its vote
+	}
+	// An earlier leader may have allowed a leaving node to exit.
+	return !s.mayBeGone(n) && (!s.isLeaving(n) || s.heardRecently(&l))
+}
+
 func (s *State) isLeaving(n *ring.Node) bool {
 	r := s.Nodes[n.ID].Report
 	return r != nil && r.Leaving
@@ -52,19 +113,14 @@ func (s *State) isLeaving(n *ring.Node) bool {
 // neededForQuorum reports whether the other voters would lack a quorum if id exited now. If unheard is set, voters that
 // have not yet reported to this leader count as alive.
 func (s *State) neededForQuorum(id ring.NodeID, unheard bool) bool {
-	votes, others := 0, 0
-	for _, v := range s.Voters {
-		if v {
-			votes++
-		}
-	}
+	others := 0
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
 		if s.Voters[n.ID] && n.ID != id && !s.mayBeGone(n) && (unheard || s.Nodes[n.ID].Report != nil) {
 			others++
 		}
 	}
-	return others <= votes/2
+	return others <= s.votes()/2
 }
 
 // mayBeGone reports whether a node is down or has been allowed to exit.
@@ -76,7 +132,7 @@ func (s *State) mayBeGone(n *ring.Node) bool {
 // exitBlockedByVote reports whether a leaving node cannot exit until the voters change.
 func (s *State) exitBlockedByVote() bool {
 	for i := range s.Map.Nodes {
-		if n := &s.Map.Nodes[i]; s.Voters[n.ID] && s.isLeaving(n) && !s.mayBeGone(n) && s.neededForQuorum(n.ID, true) {
+		if n := &s.Map.Nodes[i]; s.Voters[n.ID] && s.isLeaving(n) && !s.mayBeGone(n) && s.yieldsToExit(n.ID) {
 			return true
 		}
 	}
@@ -98,9 +154,18 @@ func (s *State) isPair() bool {
 	return there == 2
 }
 
-// nextVoterChange returns the next Raft membership change, or nil. Promotions come before demotions. A voter that is
-// silent for voterGrace is demoted if a healthy node can replace it, or if the rest then tolerate more failures.
+// nextVoterChange returns the next Raft membership change, or nil.
 func (s *State) nextVoterChange() *VoterChange {
+	c := s.wantedVoterChange()
+	if c != nil && c.Op == DemoteVoter && !s.mayDemote(c.Node) {
+		return nil
+	}
+	return c
+}
+
+// wantedVoterChange returns the next step towards the ideal voters. Promotions come before demotions. A voter that is
+// silent for voterGrace is demoted if a healthy node can replace it, or if the rest then tolerate more failures.
+func (s *State) wantedVoterChange() *VoterChange {
 	if l := s.Nodes[s.Self]; l.mayExit() {
 		return nil // the leader may exit mid-change, leaving too few voters to commit it
 	}
@@ -132,7 +197,8 @@ func (s *State) nextVoterChange() *VoterChange {
 			heard++
 		}
 	}
-	want, keep := max(voterCount(heard), 1), max(voterCount(stay), 1)
+	fewest := s.fewestVoters()
+	want, keep := max(voterCount(heard), fewest), max(voterCount(stay), fewest)
 	stays, helps := 0, false // voters that keep their vote; whether a draining voter is still useful
 	var voters, lost, spare []*ring.Node
 	for i := range s.Map.Nodes {
@@ -170,8 +236,38 @@ func (s *State) nextVoterChange() *VoterChange {
 		if n := s.voterToDemote(voters); n != nil {
 			return &VoterChange{DemoteVoter, n.ID}
 		}
+	case len(voters) == keep:
+		return s.spreadVoters(voters, spare)
 	}
 	return nil
+}
+
+// spreadVoters promotes a spare whose zone has at least two voters fewer than another. That leaves one voter too many,
+// which voterToDemote takes from the fullest zone.
+func (s *State) spreadVoters(voters, spare []*ring.Node) *VoterChange {
+	unsteady := func(n *ring.Node) bool {
+		l := s.Nodes[n.ID]
+		fresh := l.Report != nil && s.heardRecently(&l)
+		troubled := l.Degraded || l.Probation || s.restarted(n)
+		return !fresh || troubled || s.isLeaving(n)
+	}
+	next := bestSpare(slices.DeleteFunc(spare, unsteady), voters)
+	if next == nil || slices.ContainsFunc(voters, unsteady) {
+		return nil
+	}
+	inZone := countByZone(voters)
+	if slices.ContainsFunc(voters, func(v *ring.Node) bool { return inZone[v.Zone] >= inZone[next.Zone]+2 }) {
+		return &VoterChange{AddVoter, next.ID}
+	}
+	return nil
+}
+
+func countByZone(nodes []*ring.Node) map[string]int {
+	inZone := map[string]int{}
+	for _, n := range nodes {
+		inZone[n.Zone]++
+	}
+	return inZone
 }
 
 // drainingVoteUseful reports whether n is draining, but neither down nor leaving.
@@ -240,10 +336,7 @@ func (s *State) longSilent(id ring.NodeID) bool {
 
 // bestSpare returns the node to promote to voter: the lowest ID in the zone with the fewest voters.
 func bestSpare(spare, voters []*ring.Node) *ring.Node {
-	inZone := map[string]int{}
-	for _, v := range voters {
-		inZone[v.Zone]++
-	}
+	inZone := countByZone(voters)
 	if len(spare) == 0 {
 		return nil
 	}
@@ -255,10 +348,7 @@ func bestSpare(spare, voters []*ring.Node) *ring.Node {
 // voterToDemote picks a surplus voter other than the leader. It prefers one that is unhealthy, then one that may exit,
 // then one that should yield its vote, then one in the zone with the most voters.
 func (s *State) voterToDemote(voters []*ring.Node) *ring.Node {
-	inZone := map[string]int{}
-	for _, v := range voters {
-		inZone[v.Zone]++
-	}
+	inZone := countByZone(voters)
 	rank := func(n *ring.Node) int {
 		switch {
 		case n.ID == s.Self:

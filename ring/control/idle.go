@@ -51,6 +51,7 @@ func (l *leadership) stillIdle(now time.Duration) bool {
 func (l *leadership) publishView(s *State, d *Decision) {
 	v, before := l.buildView(s), l.view.Load()
 	d.markGaining(s, v.Nodes)
+	d.markOwed(s, v.Nodes)
 	v.Placing, v.NoRoom = l.placement.pending(s, d), d.noRoom
 	v.Loss.add(d.Changes[d.resets:], s.Wall)
 	if before != nil {

@@ -76,6 +76,7 @@ type leadership struct {
 	voterBusy     atomic.Bool
 	replicas      replicaCount
 	notifiedIndex uint64 // last commit index broadcast to followers; control loop only
+	returns       shareReturns
 	auto          autoRebalancer
 	autoBusy      atomic.Bool // an automatic rebalance is being started
 	colocator     colocator
@@ -265,6 +266,7 @@ func (l *leadership) step() (Decision, State) {
 	s := l.currentState()
 	l.placement.fill(&s)
 	s.Spread = s.Spread && !l.plans.busy()
+	s.OwedSettled = l.returns.settled.Swap(false) || l.auto.done(s.Map)
 
 	l.mu.Lock()
 	l.mu.reportsChanged = false
@@ -329,6 +331,7 @@ func (l *leadership) currentState() State {
 	l.trackSlotChanges(s.Map)
 	s.Now, s.Nodes = Mono(), l.liveness()
 	s.Replicas = l.replicas.choose(&s)
+	s.RebalanceReturned = l.plane.cfg.RebalanceReturned && !l.plane.cfg.AutoRebalance
 	return s
 }
 
@@ -475,33 +478,4 @@ func (l *leadership) addNode(node ring.Node, level int) (*ring.Map, error) {
 		l.mu.nodes[node.ID] = &Liveness{LastRequest: Mono()}
 	}
 	return m, err
-}
-
-// changeVoter applies one Raft membership change. The node ID stands in for the address; see addressProvider.
-func (l *leadership) changeVoter(c VoterChange) {
-	id, at, timeout := raft.ServerID(c.Node), raft.ServerAddress(c.Node), l.plane.cfg.NodeTimeout
-	if c.Op == AddVoter && !l.acceptsRaftConn(c.Node) {
-		return // the controller will retry
-	}
-	err := l.cons.futures.do(context.Background(), func() raft.Future {
-		switch c.Op {
-		case AddVoter:
-			return l.cons.AddVoter(id, at, 0, timeout)
-		case AddNonvoter:
-			return l.cons.AddNonvoter(id, at, 0, timeout)
-		case DemoteVoter:
-			return l.cons.DemoteVoter(id, 0, timeout)
-		default:
-			return l.cons.RemoveServer(id, 0, timeout)
-		}
-	})
-	if c.Op == RemoveServer {
-		l.cons.trans.wake(id)
-	}
-	if err != nil {
-		l.plane.log.Debug("could not change the voters", "op", string(c.Op), "node", c.Node, "err", err)
-		return
-	}
-	l.plane.log.Info("the voters changed", "op", string(c.Op), "node", c.Node)
-	signal(l.events)
 }

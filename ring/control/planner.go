@@ -30,6 +30,7 @@ var errPlanning = errors.New("the plan is still being computed; try again in a m
 // planJob is one computation of a plan. The fields after done are set before it is closed.
 type planJob struct {
 	began      time.Duration // Mono time; also identifies the job to callers that poll
+	returned   bool          // planRequest.returned
 	done       chan struct{}
 	finishedAt time.Duration // Mono time
 	from       *ring.Map     // the map that the plan is based on; nil on error
@@ -55,7 +56,7 @@ func (l *leadership) awaitPlan(ctx context.Context, req *planRequest) (*planJob,
 	late := time.NewTimer(wait)
 	defer late.Stop()
 	for {
-		d, mine := l.plans.getOrStart(l)
+		d, mine := l.plans.getOrStart(l, req.returned)
 		mine = mine || d.began == req.Begun
 		select {
 		case <-d.done:
@@ -69,7 +70,7 @@ func (l *leadership) awaitPlan(ctx context.Context, req *planRequest) (*planJob,
 			}
 			return d, errPlanning
 		}
-		if mine || d.err == nil && planStillValid(d.from, l.plane.Map()) {
+		if usable := d.err == nil && d.returned == req.returned; mine || usable && planStillValid(d.from, l.plane.Map()) {
 			return d, nil
 		}
 		l.plans.forget(d)
@@ -95,13 +96,13 @@ func (j *planJob) finished() bool {
 func (j *planJob) expired() bool { return j.finished() && Mono()-j.finishedAt > planTTL }
 
 // getOrStart returns the current job, or starts one and sets mine.
-func (p *planner) getOrStart(l *leadership) (d *planJob, mine bool) {
+func (p *planner) getOrStart(l *leadership, returned bool) (d *planJob, mine bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.current != nil && !p.current.expired() {
 		return p.current, false
 	}
-	d = &planJob{done: make(chan struct{}), began: Mono()}
+	d = &planJob{done: make(chan struct{}), began: Mono(), returned: returned}
 	p.current = d
 	l.plane.spawn(func(context.Context) {
 		d.err = l.computePlan(d)
@@ -142,7 +143,11 @@ func (l *leadership) computePlan(d *planJob) error {
 		return err
 	}
 	costs, all := l.costs(l.ctx, &s, l.plane.log.Warn)
-	want, moves, err := s.planRebalance(costs, all)
+	plan := s.planRebalance
+	if d.returned {
+		plan = s.planReturn
+	}
+	want, moves, err := plan(costs, all)
 	if err != nil {
 		return err
 	}

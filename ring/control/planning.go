@@ -61,6 +61,8 @@ type planRequest struct {
 	RebalanceRequest
 	Wait  time.Duration `json:"wait,omitempty"`  // long-poll timeout, at most planPoll; 0 if the caller does not poll
 	Begun time.Duration `json:"begun,omitempty"` // planReply.Begun from the previous poll
+
+	returned bool // plan with State.planReturn
 }
 
 type planReply struct {
@@ -88,8 +90,8 @@ func (pl *Plane) CancelRebalance(ctx context.Context) error {
 
 // handleCancel serves CancelRebalance on the leader.
 func (pl *Plane) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (struct{}, error) {
-	r := pl.Map().Rebalance
-	if pl.lead.Load() == nil {
+	r, l := pl.Map().Rebalance, pl.lead.Load()
+	if l == nil {
 		return struct{}{}, pl.notLeader()
 	}
 	if !r.Running() {
@@ -97,6 +99,9 @@ func (pl *Plane) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (stru
 		return struct{}{}, fmt.Errorf("%w: none is under way", ring.ErrRebalance)
 	}
 	_, err := pl.Propose(ctx, ring.EndRebalance{ID: r.ID, Cancelled: true, At: time.Now().UnixMilli()})
+	if err == nil {
+		l.returns.settled.Store(true)
+	}
 	return struct{}{}, err
 }
 
@@ -115,6 +120,9 @@ func (pl *Plane) handleRebalance(ctx context.Context, _ bus.Peer, req planReques
 // beginRebalance plans a rebalance and starts it, unless req is a dry run.
 func (l *leadership) beginRebalance(ctx context.Context, req planRequest) (planReply, error) {
 	n := l.plane
+	if err := l.yieldToOperator(&req); err != nil {
+		return planReply{}, err
+	}
 	if n.Map().Rebalance.Running() && !req.DryRun {
 		return planReply{}, fmt.Errorf("%w: one is already running", ring.ErrRebalance)
 	}
@@ -132,6 +140,9 @@ func (l *leadership) beginRebalance(ctx context.Context, req planRequest) (planR
 	plan := describe(d.from, d.moves)
 	if req.DryRun || len(d.moves.Moves) == 0 {
 		return planReply{RebalancePlan: plan}, nil
+	}
+	if err := l.yieldToOperator(&req); err != nil { // one may have started during the planning
+		return planReply{}, err
 	}
 	begin := ring.NewRebalance(d.want, d.moves.Moves, func(slot uint16) int64 { return d.costs[slot].Bytes }, req.Rate, time.Now().UnixMilli())
 	m, err := n.Propose(ctx, ring.StartRebalance{Rebalance: begin})
@@ -248,24 +259,4 @@ func (pl *Plane) handleCosts(context.Context, bus.Peer, struct{}) (c slotCosts, 
 		c.Keys, c.Bytes, c.Ops = append(c.Keys, costs[i].Keys), append(c.Bytes, costs[i].Bytes), append(c.Ops, costs[i].Ops)
 	}
 	return c, nil
-}
-
-// autoRebalance starts a rebalance in the background if one is due.
-func (l *leadership) autoRebalance(s *State, spawn func(func())) {
-	if !l.plane.cfg.AutoRebalance || l.autoBusy.Load() || !l.auto.due(s) {
-		return
-	}
-	l.autoBusy.Store(true)
-	spawn(func() {
-		defer l.autoBusy.Store(false)
-		ctx, cancel := context.WithTimeout(l.ctx, autoRebalanceInterval)
-		defer cancel()
-		reply, err := l.beginRebalance(ctx, planRequest{Wait: planPoll})
-		for err == nil && reply.Begun != 0 {
-			reply, err = l.beginRebalance(ctx, planRequest{Wait: planPoll, Begun: reply.Begun})
-		}
-		if err != nil && ctx.Err() == nil {
-			l.plane.log.Warn("could not start an automatic rebalance", "err", err)
-		}
-	})
 }

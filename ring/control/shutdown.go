@@ -19,15 +19,9 @@ import (
 //   - The leader decides, because only it has the newest map. It counts only nodes seen very recently and since the
 //     shutdown began, because a node that just died or restarted still appears to have its replicas.
 //   - If all other nodes are leaving or gone, none can take the data. There may be no leader, so the node asks them.
+//   - A node with a journal may leave slots behind; see controller_shutdown.go.
 
-const (
-	// goneAfter is how many NodeTimeouts a peer must refuse connections to count as gone rather than restarting.
-	goneAfter = 3
-	// Bounds on goneAfter: a restart's duration does not depend on NodeTimeout, and shutdown has its own timeout.
-	minGoneAfter         = 3 * time.Second
-	maxGoneAfter         = 8 * time.Second
-	maxConcurrentNotices = 64
-)
+const maxConcurrentNotices = 64
 
 // Departure is the progress of a graceful shutdown.
 type Departure struct {
@@ -35,6 +29,9 @@ type Departure struct {
 	Alone         bool // no other node could take the data
 	Left          int  // slots that would be lost or briefly unavailable; -1 if unknown
 	HasSuccessors bool // other nodes can take those slots now
+	OnDisk        int  // slots that fit on no other node, and are unavailable until this one returns with its journal
+	YieldingVote  bool // the voters are changing, so an exit now could leave the others without a quorum
+	NoQuorum      bool // the node has had no leader for longer than an election takes
 }
 
 // leavingRequest asks the leader whether a node may exit.
@@ -81,8 +78,8 @@ func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 		// An older leader hands off slots that have replicas, but creates no new replicas.
 		v := pl.View().Nodes[pl.Self()]
 		return Departure{Safe: v.Leaving && v.ToHandOver == 0, Left: v.ToHandOver, HasSuccessors: true}
-	case err == nil && r.Left == 0:
-		return Departure{Safe: r.mayExit(), HasSuccessors: true}
+	case err == nil && r.mayExit():
+		return Departure{Safe: true, HasSuccessors: true, OnDisk: r.OnDisk}
 	case err != nil:
 		pl.log.Debug("could not ask the leader for permission to exit", "err", err)
 		r.Left = -1
@@ -91,7 +88,10 @@ func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 	if alone {
 		pl.announceLeaving(ctx, since, true)
 	}
-	return Departure{Alone: alone, Left: r.Left, HasSuccessors: r.Successors > 0}
+	return Departure{
+		Alone: alone, Left: r.Left, HasSuccessors: r.Successors > 0, OnDisk: r.OnDisk, YieldingVote: r.VoteNeeded && !r.KeepsVote,
+		NoQuorum: err != nil && pl.View().noQuorumFor() >= restartGrace(pl.cfg.NodeTimeout),
+	}
 }
 
 // CancelDeparture aborts a graceful shutdown. Slots that were already handed off do not move back.
@@ -156,7 +156,7 @@ func (d *departures) isGone(id ring.NodeID, answer error, now, since, nodeTimeou
 		d.gone[id] = now
 	}
 	told, left := d.announced[id]
-	return left && told >= since || now-first >= max(minGoneAfter, min(goneAfter*nodeTimeout, maxGoneAfter))
+	return left && told >= since || now-first >= restartGrace(nodeTimeout)
 }
 
 // recordLeaving records a peer's leave notice, and reports whether it is the first within nodeTimeout.

@@ -161,3 +161,32 @@ func TestRemovedVotersGoInTurn(t *testing.T) {
 		t.Errorf("when c has no vote, the removal of b got %v", err)
 	}
 }
+
+func TestVotersSpreadOverZones(t *testing.T) {
+	const six = "; voters a b c d e -f; time 500ms; up "
+	for commands, want := range map[string]string{
+		"map a:zone=x b:zone=x c:zone=x d:zone=y e:zone=y f:zone=z" + six + "a b c d e f": "acdef",
+		"map a:zone=x b:zone=x c:zone=x d:zone=y e:zone=y f:zone=z" + six + "a b c d f":   "abcde",
+		"map a:zone=x b:zone=x c:zone=x d:zone=y e:zone=y f:zone=y" + six + "a b c d e f": "abcde",
+		"map a:zone=x b:zone=x c:zone=y d:zone=z; voters a b c -d; up a b c d":            "acd",
+	} {
+		if got := newScript().play(t, commands).settledVoters(t); got != want {
+			t.Errorf("%s: the voters are %s, not %s", commands, got, want)
+		}
+	}
+}
+
+// A stopped node must not end up as one of two voters, however the others flap.
+func TestFlappingDuringShutdownKeepsQuorum(t *testing.T) {
+	s := newScript().play(t, "map a b c; voters a b c; up a b c; time 1s; asks a; asks c leaving")
+	s.Nodes[id("c")].Report.MayExit = true
+	for _, commands := range []string{"asks a", "time 5s; asks a"} {
+		if c := s.play(t, commands).nextVoterChange(); c != nil {
+			t.Errorf("%s: while b is silent, and c may have exited: %v", commands, c)
+		}
+	}
+	s = newScript().play(t, "map a b c; voters a -b c; leads c; up a b c; time 1s; asks c leaving")
+	if r := s.departure(id("c"), 0); r.mayExit() {
+		t.Errorf("one of two voters may exit while the other is briefly silent: %+v", r)
+	}
+}

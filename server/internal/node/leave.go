@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -14,6 +15,9 @@ const (
 	drainPollInterval = 5 * time.Millisecond
 	// departPollInterval is how often a leaving node asks whether it may stop. Each query costs the leader about 1 ms.
 	departPollInterval = 20 * time.Millisecond
+	// leaseLapse is how long an empty node that loses its lease while leaving still waits for the leader, which may
+	// be in the middle of moving its vote.
+	leaseLapse = 3 * time.Second
 )
 
 // Leave hands over the data that only this node has. It returns when that is done and other nodes have stopped
@@ -25,8 +29,12 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 	tick := time.NewTicker(departPollInterval)
 	defer tick.Stop()
 	last := control.Departure{Left: -1}
+	var leasedAt time.Time
 	for {
-		if alone := len(s.opt.Cluster.Map().Nodes) < 2; alone || !s.leased() && s.empty() {
+		if s.leased() {
+			leasedAt = time.Now()
+		}
+		if alone := len(s.opt.Cluster.Map().Nodes) < 2; alone || time.Since(leasedAt) > leaseLapse && s.empty() {
 			return control.Departure{Safe: s.empty(), Alone: alone}
 		}
 		d := s.opt.Cluster.Depart(ctx, since)
@@ -34,13 +42,16 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 			last = d
 		}
 		v := s.opt.Cluster.View().Nodes[s.opt.Self.ID]
+		d.Alone = d.Alone || d.NoQuorum && s.Journal().State == client.JournalOK
+		// If no leader has answered (Left < 0), keep running: an election may need this node's vote.
+		stranded := !d.Safe && !d.HasSuccessors && d.Left >= 0
 		switch {
-		case d.Alone, !d.Safe && !d.HasSuccessors && d.Left >= 0 && s.empty():
-			// If no leader has answered (Left < 0), keep running: an election may need this node's vote.
+		case last.YieldingVote && !d.Alone:
+		case d.Alone, stranded && s.empty():
 			d.Safe = s.empty()
 			return d
 		case d.Safe, v.Leaving && v.ToHandOver == 0 && quick():
-			if s.linger(ctx); quick() || !s.replicator.HasOrphanedReplica(s.opt.Cluster.Map()) && s.handOverFunctions(ctx) {
+			if s.linger(ctx); quick() || s.leavesNothing(ctx, d) {
 				return d
 			}
 			last = control.Departure{Left: -1} // the leader's answer may predate the loss of a replication stream
@@ -51,6 +62,12 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 		case <-tick.C:
 		}
 	}
+}
+
+// leavesNothing checks what the leader cannot know: that no replica has just lost its primary, unless the journal is
+// relied on anyway, and that other nodes have the functions.
+func (s *Server) leavesNothing(ctx context.Context, d control.Departure) bool {
+	return (d.OnDisk > 0 || !s.replicator.HasOrphanedReplica(s.opt.Cluster.Map())) && s.handOverFunctions(ctx)
 }
 
 // CancelLeave cancels a graceful shutdown.

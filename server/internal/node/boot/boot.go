@@ -191,9 +191,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	ctl, err := control.Start(control.Config{
 		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeFlags: nodeFlags(&cfg),
 		NodeTimeout: cfg.NodeTimeout.Std(), Bus: listener, Logger: log,
-		LostSlotsAfter: cfg.LostAfter.Std(), AutoRebalance: cfg.AutoRebalance == config.Yes,
+		LostSlotsAfter: cfg.LostAfter.Std(), AutoRebalance: cfg.AutoRebalance == config.RebalanceAlways,
 		AutoColocate: cfg.AutoColocate == config.Yes, BootstrapExpect: cfg.BootstrapExpect,
-		AutoRemoveAfter: cfg.AutoRemoveAfter.Std(),
+		AutoRemoveAfter: cfg.AutoRemoveAfter.Std(), RebalanceReturned: cfg.AutoRebalance == config.RebalanceReturned,
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
 			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname

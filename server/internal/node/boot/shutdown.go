@@ -183,7 +183,8 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	if !d.Alone && ctl.Resign(ctx) && d.Safe {
 		d = srv.Leave(ctx, began, s.isQuick) // confirm with the new leader, which has newer state
 	}
-	needsJournal := d.Alone || !d.Safe && d.Left != 0 // even without keys, because the journal may lack their deletion
+	unfinished := !d.Safe && d.Left != 0
+	needsJournal := d.Alone || d.OnDisk > 0 || unfinished // even without keys, because the journal may lack their deletion
 	if needsJournal {
 		s.journal.Complete(ctx)
 	}
@@ -198,6 +199,8 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 		risk = "keys may be unavailable until this node returns"
 	}
 	switch {
+	case d.Safe && d.OnDisk > 0:
+		log.Warn("slots that no other node can take are unavailable until this node returns", "slots", d.OnDisk)
 	case s.forced.Err() != nil, d.Safe:
 	case d.Alone:
 		log.Info("no other node can take over the data")

@@ -67,6 +67,7 @@ type grammar struct {
 	Drain     drainCmd     `cmd:"" group:"Change the cluster:" help:"Move all primary and replica slots off a node."`
 	Remove    removeCmd    `cmd:"" group:"Change the cluster:" help:"Remove a drained or dead node from the cluster."`
 	Recover   recoverCmd   `cmd:"" group:"Change the cluster:" help:"Restore service after a permanent loss of quorum."`
+	Stop      stopCmd      `cmd:"" group:"Change the cluster:" help:"Shut down all nodes together."`
 	Prestop   prestopCmd   `cmd:"" group:"Change the cluster:" help:"Drain and remove a Kubernetes pod's node on scale-down."`
 
 	Certificates certCmd       `cmd:"" name:"cert" group:"Other commands:" help:"Create or renew a CA, and node and client certificates."`

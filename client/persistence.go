@@ -4,6 +4,11 @@ package client
 type Persistence struct {
 	AppendOnly  bool   `json:"appendonly"`
 	AppendFsync string `json:"appendfsync"` // "always", "everysec" or "no"
+
+	// Pending says why a node's flag appendonly yes has no effect, and what to do. Otherwise it is empty.
+	Pending string `json:"pending,omitempty"`
+	// Rollout means that the flag only waits for a rolling upgrade to end.
+	Rollout bool `json:"rollout,omitempty"`
 }
 
 // The values of JournalStatus.State. It is empty for a node without a journal.
@@ -44,7 +49,10 @@ func (s *Status) Journals(state string) (n int) {
 	return n
 }
 
-// journalsSettled reports whether no slot waits for a journal, and all journals of live nodes work.
+// journalsSettled reports whether no slot waits for a journal, and all requested journals of live nodes work.
 func (s *Status) journalsSettled() bool {
+	if s.Persistence.Pending != "" && !s.Persistence.Rollout {
+		return false
+	}
 	return s.Waiting.Slots == 0 && s.Journals(JournalOK)+s.Journals("") == s.Alive()
 }

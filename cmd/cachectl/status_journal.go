@@ -88,5 +88,8 @@ func journalSummary(s *client.Status) (text string) {
 	if w := s.Waiting; w.Slots > 0 {
 		text += fmt.Sprintf("; %d slots wait to be restored from disk: %s", w.Slots, plain(w.Reason))
 	}
+	if why := s.Persistence.Pending; why != "" {
+		text += "; " + plain(why)
+	}
 	return text
 }

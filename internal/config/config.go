@@ -57,6 +57,8 @@ type Config struct {
 	Notes []Note `kong:"-"` // messages from parsing, to be logged
 	// HTTPDisabled distinguishes an explicit http-port 0 from the default, for `cached local`.
 	HTTPDisabled bool `kong:"-"`
+	// NoAppendOnly distinguishes an explicit appendonly no, which may delete journals, from the default.
+	NoAppendOnly bool `kong:"-"`
 	// FileSecrets is the content of --cluster-secret-file; see ClusterSecrets.
 	FileSecrets []string `kong:"-"`
 	// StartedAt is set once the node runs; see Base.

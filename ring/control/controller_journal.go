@@ -31,6 +31,9 @@ type JournalReport struct {
 
 	FailedFor time.Duration `json:"failed_for,omitempty"` // how long the state has been JournalFailed
 	Offer     *Offer        `json:"offer,omitempty"`      // set in the state JournalLoaded
+
+	// WasOn means that this process has had appendonly on. If it is off now, that decision is newer than its flag.
+	WasOn bool `json:"was_on,omitempty"`
 }
 
 // Offer lists the slots that a restarted node has loaded from its journal. It is immutable.

@@ -88,6 +88,8 @@ type Report struct {
 	Disk string `json:"disk,omitempty"` // describes a problem with the data directory's disk, if any
 
 	Journal JournalReport `json:"journal,omitzero"`
+	// NoAppendOnly means that the node was started with an explicit appendonly no, which Settings omits as a default.
+	NoAppendOnly bool `json:"no_appendonly,omitempty"`
 
 	MemoryLimit int64 `json:"memory_limit,omitempty"` // bytes that keys may use; 0 means no limit
 	// EvictsAnyKey means that maxmemory-policy is one of allkeys-*. It is nil from older versions.
@@ -173,6 +175,9 @@ func (r *Report) changedFrom(before *Report) bool {
 		return true
 	}
 	if (r.Replicas == nil) != (before.Replicas == nil) || r.Replicas != nil && *r.Replicas != *before.Replicas {
+		return true
+	}
+	if r.NoAppendOnly != before.NoAppendOnly {
 		return true
 	}
 	return r.PID != before.PID || r.Keys != before.Keys || r.MemoryBytes != before.MemoryBytes || r.OpsPerSec != before.OpsPerSec ||

@@ -3,7 +3,6 @@ package control
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
@@ -339,30 +338,6 @@ func (p *pass) restoreChanges() (resets, others []ring.Change) {
 		others = append(others, p.recordRollback()...)
 	}
 	return p.setSlots(&resetSteps), others
-}
-
-// rollbackSetting is the entry of the map's settings that holds RollbackEpoch. No flag or command sets it.
-const rollbackSetting = "rollback-epoch"
-
-// RollbackEpoch returns the last epoch that restored slots from journals which may lack acknowledged writes, or 0.
-func RollbackEpoch(m *ring.Map) uint64 {
-	set, _ := m.Setting(rollbackSetting)
-	epoch, _ := strconv.ParseUint(set.Value, 10, 64)
-	return epoch
-}
-
-// recordRollback updates RollbackEpoch in the batch that restores the slots, so that no map has them without it.
-func (p *pass) recordRollback() []ring.Change {
-	fsync, _ := p.Map.Setting(appendFsyncSetting)
-	mayLackWrites := func(w waitingSlot) bool {
-		return w.verdict == verdictSalvaged || w.verdict != verdictAwait && fsync.Value != "always"
-	}
-	_, found := p.Map.Setting(rollbackSetting)
-	full := !found && len(p.Map.Settings) == ring.MaxSettings
-	if full || p.restore.blocked || !slices.ContainsFunc(p.restore.waiting, mayLackWrites) {
-		return nil
-	}
-	return []ring.Change{ring.SetSetting{Setting: ring.Setting{Name: rollbackSetting, Value: strconv.FormatUint(p.Map.Epoch+1, 10)}}}
 }
 
 // readJournal fills in the facts about the journal of node n.

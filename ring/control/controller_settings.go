@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
@@ -16,7 +17,8 @@ import (
 //   - While the flags differ, the map keeps its value, or stores the default if it has none.
 //   - SetSetting stores a value regardless of the flags.
 //
-// So a cluster that never uses a setting keeps a map that older versions can read.
+// So a cluster that never uses a setting keeps a map that older versions can read. The flag appendonly differs; see
+// controller_appendonly.go.
 
 const importModeSetting, appendOnlySetting = "import-mode", "appendonly"
 
@@ -58,28 +60,40 @@ func validateFlags(flags map[string]string) error {
 	return nil
 }
 
-// flags returns the flags of all nodes that have reported.
-func (s *State) flags() (heard []map[string]string) {
+// flagsExpireAfter is how long a member must be silent before the flags of the others apply without it.
+const flagsExpireAfter = 30 * time.Second
+
+// longGone reports whether a member is down, and has been replaced or silent for flagsExpireAfter.
+func (s *State) longGone(n *ring.Node) bool {
+	silent := s.Now - max(s.Nodes[n.ID].LastRequest, s.LeaderSince)
+	return s.StateOf(n) == StateDown && (s.LastView[n.ID].ReplacedBy != "" || silent > flagsExpireAfter)
+}
+
+// flagReports returns the reports of the members whose flags count, and how many of those have yet to report. Even the
+// leader's flags count only with its report, which also says whether it has a journal to restore.
+func (s *State) flagReports() (heard []*Report, unheard int) {
 	for i := range s.Map.Nodes {
-		id := s.Map.Nodes[i].ID
-		if r := s.Nodes[id].Report; id == s.Self {
-			heard = append(heard, s.Flags)
-		} else if r != nil {
-			heard = append(heard, r.Settings)
+		n := &s.Map.Nodes[i]
+		switch r := s.Nodes[n.ID].Report; {
+		case s.longGone(n):
+		case r == nil:
+			unheard++
+		default:
+			heard = append(heard, r)
 		}
 	}
-	return heard
+	return heard, unheard
 }
 
 // reconcileSettings returns the changes to stored settings that the nodes' flags require.
-func (s *State) reconcileSettings() (changes []ring.Change) {
-	if s.Level < feature.ClusterSettings {
+func (s *State) reconcileSettings() []ring.Change {
+	heard, unheard := s.flagReports()
+	if s.Level < feature.ClusterSettings || len(heard) == 0 {
 		return nil
 	}
-	heard := s.flags()
 	var names []string
-	for _, flags := range heard {
-		names = slices.AppendSeq(names, maps.Keys(flags))
+	for _, r := range heard {
+		names = slices.AppendSeq(names, maps.Keys(r.Settings))
 	}
 	for _, set := range s.Map.Settings {
 		if !strings.HasPrefix(set.Name, overridePrefix) {
@@ -87,26 +101,40 @@ func (s *State) reconcileSettings() (changes []ring.Change) {
 		}
 	}
 	slices.Sort(names)
-	capacity := ring.MaxSettings - len(s.Map.Settings)
+	var changed []ring.Setting
 	for _, name := range slices.Compact(names) {
-		was, found := s.Map.Setting(name)
-		differ := slices.ContainsFunc(heard, func(flags map[string]string) bool { return flags[name] != heard[0][name] })
-		now := ring.Setting{Name: name}
-		enough := len(heard) == len(s.Map.Nodes) || !found && slices.Contains(journalSettings, name)
-		switch {
-		case !found && capacity == 0:
-			continue
-		case found && name == appendOnlySetting && s.anyRestoring():
-			continue // a restart without the flag must not lose the keys
-		case differ && !found:
-		case !differ && len(heard) > 0 && enough && heard[0][name] != was.Own && s.Level >= settingLevel(name, heard[0][name]):
-			now.Value, now.Own = heard[0][name], heard[0][name]
-		default:
-			continue
+		if next, change := s.nextSetting(name, heard, unheard); change {
+			changed = append(changed, next)
 		}
-		if changes = append(changes, ring.SetSetting{Setting: now}); !found {
+	}
+	return s.storeSettings(changed...)
+}
+
+// nextSetting reports whether the flags change a stored setting, and to what.
+func (s *State) nextSetting(name string, heard []*Report, unheard int) (next ring.Setting, change bool) {
+	if name == appendOnlySetting {
+		return s.nextAppendOnly()
+	}
+	was, found := s.Map.Setting(name)
+	flag := heard[0].Settings[name]
+	if slices.ContainsFunc(heard, func(r *Report) bool { return r.Settings[name] != flag }) {
+		return ring.Setting{Name: name}, !found
+	}
+	enough := unheard == 0 || !found && slices.Contains(journalSettings, name)
+	return ring.Setting{Name: name, Value: flag, Own: flag}, enough && flag != was.Own && s.Level >= settingLevel(name, flag)
+}
+
+// storeSettings returns the changes that store settings, except for new ones that do not fit into the map.
+func (s *State) storeSettings(settings ...ring.Setting) (changes []ring.Change) {
+	capacity := ring.MaxSettings - len(s.Map.Settings)
+	for _, set := range settings {
+		if _, found := s.Map.Setting(set.Name); !found {
+			if capacity == 0 {
+				continue
+			}
 			capacity--
 		}
+		changes = append(changes, ring.SetSetting{Setting: set})
 	}
 	return changes
 }

@@ -205,7 +205,8 @@ func TestJournalSettingsNeedTheirLevel(t *testing.T) {
 		{appendFsyncSetting, "always", feature.Journal - 1, false},
 		{appendFsyncSetting, "everysec", feature.Journal - 1, true},
 	} {
-		s.Flags, s.Level = map[string]string{c.name: c.value}, c.level
+		s.Level = c.level
+		s.Nodes = map[ring.NodeID]Liveness{id("a"): {LastRequest: s.Now, Report: &Report{Settings: map[string]string{c.name: c.value}}}}
 		if changes := s.reconcileSettings(); len(changes) > 0 != c.stored {
 			t.Errorf("%+v: %v", c, changes)
 		}

@@ -27,6 +27,7 @@ func TestReconcileSettings(t *testing.T) {
 		{"old nodes", feature.ClusterSettings - 1, []string{"x", "x"}, nil, nil},
 		{"one has one", feature.ClusterSettings, []string{"", "x"}, nil, has("", "")},
 		{"one is not heard", feature.ClusterSettings, []string{"x", silent}, nil, nil},
+		{"the leader has not reported", feature.ClusterSettings, []string{silent}, has("x", "x"), nil},
 		{"CONFIG SET outlasts flags", feature.ClusterSettings, []string{"x", "x"}, has("y", "x"), nil},
 		{"a rolling restart is under way", feature.ClusterSettings, []string{"z", "x"}, has("y", "x"), nil},
 		{"it has ended", feature.ClusterSettings, []string{"z", "z"}, has("y", "x"), has("z", "z")},
@@ -40,9 +41,7 @@ func TestReconcileSettings(t *testing.T) {
 			if flag != "" {
 				r.Settings = map[string]string{"s": flag}
 			}
-			if i == 0 {
-				s.Flags = r.Settings
-			} else if flag != silent {
+			if flag != silent {
 				s.Nodes[id] = Liveness{Report: r}
 			}
 		}

@@ -29,6 +29,11 @@ type View struct {
 	// Placing means that empty slots may still move, as they do after a node joins. A key written now pins its slot.
 	Placing bool `json:"placing,omitempty"`
 
+	// PersistencePending says why the flag appendonly yes of a live node has no effect, and what to do, or is "".
+	// PersistenceRollout means that it only waits for a rolling upgrade to end.
+	PersistencePending string `json:"persistence_pending,omitempty"`
+	PersistenceRollout bool   `json:"persistence_rollout,omitempty"`
+
 	Loss Loss `json:"loss,omitzero"`
 
 	Waiting Waiting `json:"waiting,omitzero"`
@@ -48,7 +53,7 @@ type View struct {
 
 // sameAs reports whether two views from the same leader have equal content.
 func (v *View) sameAs(o *View) bool {
-	if v.BadLinkCount != o.BadLinkCount || !slices.Equal(v.BadLinks, o.BadLinks) {
+	if v.BadLinkCount != o.BadLinkCount || !slices.Equal(v.BadLinks, o.BadLinks) || v.PersistencePending != o.PersistencePending {
 		return false
 	}
 	return v.Epoch == o.Epoch && v.Level == o.Level && v.ShardPorts == o.ShardPorts && v.SoleVoter == o.SoleVoter && *v.Replicas == *o.Replicas &&
@@ -84,6 +89,7 @@ func (l *leadership) buildView(s *State) *View {
 	v.Loss, v.SoleVoter = before.Loss, s.soleVoter()
 	v.BadLinks, v.BadLinkCount = s.describeLinks(v.Nodes)
 	l.plane.levels.fillView(v)
+	v.PersistencePending, v.PersistenceRollout = s.pendingPersistence()
 	return v
 }
 

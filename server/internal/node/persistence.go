@@ -60,7 +60,11 @@ func (s *Server) persistenceSettings() client.Persistence {
 		return client.Persistence{}
 	}
 	c := s.opt.PersistenceConfig()
-	return client.Persistence{AppendOnly: c.On, AppendFsync: c.AppendFsync()}
+	p := client.Persistence{AppendOnly: c.On, AppendFsync: c.AppendFsync()}
+	if v := s.opt.Cluster.View(); !c.On {
+		p.Pending, p.Rollout = v.PersistencePending, v.PersistenceRollout
+	}
+	return p
 }
 
 // journalStatus converts a node's report. A journal that is still off with appendonly is about to start.

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
 )
 
 // health returns the verdict on st that cachectl and the dashboard show. See countSlots for orphaned.
@@ -118,9 +119,11 @@ func (c *clusterState) dataLoss(st *client.Status, orphaned int) []string {
 		since, down, async = min(since, n.DownSince), true, async || v.AcksPrimary
 		certain = certain && !v.Outage.Incomplete && v.Version != "" // older nodes do not report their --acks
 	}
-	switch loss := c.view.Loss; {
+	switch loss, bypass := c.view.Loss, control.LastBypass(c.m); {
 	case loss.Slots > 0 && loss.At >= since:
 		return []string{fmt.Sprintf("the keys of %d slots were lost %s ago", loss.Slots, c.age(loss.At))}
+	case bypass.Slots > 0 && bypass.At >= since:
+		return []string{fmt.Sprintf("writes may be lost: %d slots were restored %s ago from copies that may be outdated", bypass.Slots, c.age(bypass.At))}
 	case async:
 		return []string{"recent writes may be lost (--acks primary)"}
 	case !down || !certain || c.view.MayMissLoss(c.m):

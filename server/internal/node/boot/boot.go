@@ -198,7 +198,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			r := report(srv.Load(), settings.Load())
 			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname
 			r.Bus, r.Journal = *security.state.Load(), disk.Report()
-			r.OpenBus = openBus(&identity)
+			r.OpenBus, r.NoAppendOnly = openBus(&identity), cfg.NoAppendOnly
 			clients.report(&r, settings.Load())
 			r.Open = settings.Load().Exposed() && access.Unprotected()
 			r.OpenBus = r.OpenBus || access.HasUsers() && settings.Load().BusExposed()

@@ -60,7 +60,8 @@ type Manager struct {
 	state   atomic.Uint32 // the journal.State that onChange has seen last
 
 	admitted atomic.Bool
-	loading  *loading // nil if there is nothing to load; immutable
+	wasOn    atomic.Bool // this process has turned the journal on
+	loading  *loading    // nil if there is nothing to load; immutable
 
 	mu struct {
 		sync.Mutex // leaf lock
@@ -155,6 +156,7 @@ func (m *Manager) Report() (r control.JournalReport) {
 	if m.Restoring() {
 		return m.loading.report()
 	}
+	r.WasOn = m.wasOn.Load()
 	switch status := m.journal.Status(); status.State {
 	case journal.Off:
 	case journal.Starting:

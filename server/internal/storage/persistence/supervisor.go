@@ -145,6 +145,7 @@ func (s *supervisor) logState(status *journal.Status) {
 
 func (s *supervisor) startRecording() {
 	if s.recorder == nil {
+		s.wasOn.Store(true)
 		s.recorder = s.Replicator.Record(s.journal)
 	}
 }

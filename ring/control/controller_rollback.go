@@ -1,0 +1,120 @@
+package control
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// The batch that restores slots also records what they may lack, so that no map has them without that record. It uses
+// these entries of the map's settings, which no flag or command sets.
+const (
+	rollbackSetting = "rollback-epoch"    // see RollbackEpoch
+	bypassSetting   = "bypass"            // see LastBypass
+	bypassedSetting = "bypassed-journals" // incarnations in ascending order; see JournalSuperseded
+)
+
+// maxBypassed is how many incarnations fit into a setting. A full list also stands for all lower incarnations.
+const maxBypassed = ring.MaxSettingValue / len("18446744073709551615 ")
+
+// RollbackEpoch returns the last epoch that restored slots from journals which may lack acknowledged writes, or 0.
+func RollbackEpoch(m *ring.Map) uint64 {
+	set, _ := m.Setting(rollbackSetting)
+	epoch, _ := strconv.ParseUint(set.Value, 10, 64)
+	return epoch
+}
+
+// LastBypass describes the last restore that may have lost even synced writes, because it went on without a silent
+// member, or with a damaged or outdated copy. It is zero if there was none.
+func LastBypass(m *ring.Map) Loss {
+	if n := settingNumbers(m, bypassSetting); len(n) >= 2 {
+		return Loss{At: int64(n[0]), Slots: int(min(n[1], ring.Slots))}
+	}
+	return Loss{}
+}
+
+// JournalSuperseded reports whether a node that m admits may replace or delete the journal that these incarnations have
+// used. Otherwise the cluster has gone on without that journal, which may have writes that no other copy has.
+func JournalSuperseded(m *ring.Map, incarnations []uint64) bool {
+	if _, found := m.Setting(appendOnlySetting); !found {
+		return false // the map is older than the journal, or that of another cluster
+	}
+	bypassed := settingNumbers(m, bypassedSetting)
+	return !slices.ContainsFunc(incarnations, func(i uint64) bool {
+		return slices.Contains(bypassed, i) || len(bypassed) >= maxBypassed && i < bypassed[0]
+	})
+}
+
+// recordRollback returns the record of the waiting slots that this pass restores.
+func (p *pass) recordRollback() []ring.Change {
+	if set, _ := p.Map.Setting(appendOnlySetting); set.Value == "" || p.restore.blocked {
+		return nil
+	}
+	var buf [ring.MaxReplicas + 1]ring.Index
+	restored, doubtful, lost := 0, 0, 0
+	for k := range p.restore.waiting {
+		w := &p.restore.waiting[k]
+		bypasses := slices.ContainsFunc(members(&p.Map.Slots[w.slot], &buf), func(m ring.Index) bool { return p.restore.silent[m] })
+		switch {
+		case w.verdict == verdictAwait:
+		case w.verdict == verdictLost:
+			lost++ // View.Loss reports it
+		case w.verdict == verdictSalvaged, bypasses:
+			doubtful++
+		default:
+			restored++
+		}
+	}
+	if doubtful+lost > 0 {
+		return p.rollbackChanges(doubtful)
+	}
+	if fsync, _ := p.Map.Setting(appendFsyncSetting); restored > 0 && fsync.Value != "always" {
+		return p.storeSettings(numbersSetting(rollbackSetting, p.Map.Epoch+1))
+	}
+	return nil
+}
+
+// rollbackChanges records that the cluster goes on without the nodes that are down, and that so many slots may lack
+// writes.
+func (s *State) rollbackChanges(slots int) []ring.Change {
+	if s.Level < feature.ClusterSettings {
+		return nil
+	}
+	bypassed := settingNumbers(s.Map, bypassedSetting)
+	for i := range s.Map.Nodes {
+		if n := &s.Map.Nodes[i]; s.StateOf(n) == StateDown {
+			bypassed = append(bypassed, n.Incarnation)
+		}
+	}
+	slices.Sort(bypassed)
+	bypassed = slices.Compact(bypassed)
+	record := []ring.Setting{
+		numbersSetting(rollbackSetting, s.Map.Epoch+1),
+		numbersSetting(bypassedSetting, bypassed[max(0, len(bypassed)-maxBypassed):]...),
+	}
+	if slots > 0 {
+		record = append(record, numbersSetting(bypassSetting, uint64(s.Wall), uint64(slots)))
+	}
+	return s.storeSettings(record...)
+}
+
+func numbersSetting(name string, numbers ...uint64) ring.Setting {
+	words := make([]string, len(numbers))
+	for i, n := range numbers {
+		words[i] = strconv.FormatUint(n, 10)
+	}
+	return ring.Setting{Name: name, Value: strings.Join(words, " ")}
+}
+
+func settingNumbers(m *ring.Map, name string) (numbers []uint64) {
+	set, _ := m.Setting(name)
+	for word := range strings.FieldsSeq(set.Value) {
+		if n, err := strconv.ParseUint(word, 10, 64); err == nil {
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers
+}

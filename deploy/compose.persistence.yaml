@@ -1,5 +1,5 @@
 # Adds persistence and backups to compose.yaml. Each node's journal is in its volume, which `down -v` deletes.
-# Pass this file to every later `up`: once all nodes have started without it, they delete their journals.
+# Pass this file to every later `up`. Without it, the journals stay on, but the other settings below are reset.
 #
 #   docker compose -f deploy/compose.yaml -f deploy/compose.persistence.yaml up -d --wait
 #

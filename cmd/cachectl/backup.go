@@ -36,7 +36,7 @@ func (c *backupCmd) Validate() error {
 	return nil
 }
 
-// backupReport is the output of backup with -o json, also after a failure.
+// backupReport is the output of backup and export with -o json, also after a failure.
 type backupReport struct {
 	OK       bool     `json:"ok"`
 	Error    string   `json:"error,omitempty"`
@@ -48,25 +48,45 @@ type backupReport struct {
 	backup.Result
 }
 
+func (r *backupReport) contents() string {
+	return contentsText(&transfer.Counts{Totals: transfer.Totals{Keys: r.Keys, Bytes: r.Bytes}, Functions: r.Functions})
+}
+
+// warner returns a function that records and prints a warning.
+func (r *backupReport) warner(e *env) func(error) {
+	return func(err error) {
+		if r.Warnings = append(r.Warnings, errorText(err)); !e.json || r.File != transfer.Stdin {
+			fmt.Fprintln(e.stderr, "cachectl:", plain(errorText(err)))
+		}
+	}
+}
+
 func (c *backupCmd) Run(e *env) error {
+	return writeRDB(e, &c.File, c.write, func(r *backupReport) string {
+		return fmt.Sprintf("Backed up %s as of %s in %.1f s, in RDB version %d.", r.contents(), r.Time.Format(time.RFC3339), r.Seconds, r.RDBVersion)
+	})
+}
+
+// writeRDB runs a command that writes an RDB file, and prints its report. It changes a name of standard output to "-".
+func writeRDB(e *env, file *string, write func(*env, io.Writer, *backupReport) error, success func(*backupReport) string) error {
 	if !signal.Ignored(syscall.SIGHUP) { // a closed terminal must not leave a partial file
 		ctx, stop := signal.NotifyContext(e.ctx, syscall.SIGHUP)
 		defer stop()
 		e.ctx = ctx
 	}
 	data := e.stdout
-	if isOpenAs(c.File, data) { // such as /dev/stdout, where the report would follow the RDB
-		c.File = transfer.Stdin
+	if isOpenAs(*file, data) { // such as /dev/stdout, where the report would follow the RDB
+		*file = transfer.Stdin
 	}
-	if c.File == transfer.Stdin {
+	if *file == transfer.Stdin {
 		if e.tty {
 			return errors.New("standard output is a terminal: redirect it, or name a file")
 		}
 		e.stdout = e.stderr
 	}
 	defer limitGarbage()()
-	r, start := backupReport{File: c.File}, time.Now()
-	err := c.write(e, data, &r)
+	r, start := backupReport{File: *file}, time.Now()
+	err := write(e, data, &r)
 	r.OK, r.Seconds = err == nil, math.Round(time.Since(start).Seconds()*1000)/1000
 	if err != nil {
 		r.Error = errorText(err)
@@ -75,9 +95,7 @@ func (c *backupCmd) Run(e *env) error {
 	case e.json:
 		return cmp.Or(err, e.writeJSON(r))
 	case err == nil:
-		contents := transfer.Counts{Totals: transfer.Totals{Keys: r.Keys, Bytes: r.Bytes}, Functions: r.Functions}
-		fmt.Fprintf(e.stdout, "Backed up %s as of %s in %.1f s, in RDB version %d.\n",
-			contentsText(&contents), r.Time.Format(time.RFC3339), r.Seconds, r.RDBVersion)
+		fmt.Fprintln(e.stdout, success(&r))
 	}
 	return err
 }
@@ -91,11 +109,7 @@ func (c *backupCmd) write(e *env, stdout io.Writer, r *backupReport) error {
 	if err != nil {
 		return err
 	}
-	b := &backup.Backup{Target: transfer.NewTarget(e.addr, e.login, status), SpoolDir: cmp.Or(c.SpoolDir, out.dir), Warn: func(err error) {
-		if r.Warnings = append(r.Warnings, errorText(err)); !e.json || c.File != transfer.Stdin {
-			fmt.Fprintln(e.stderr, "cachectl:", plain(errorText(err)))
-		}
-	}}
+	b := &backup.Backup{Target: transfer.NewTarget(e.addr, e.login, status), SpoolDir: cmp.Or(c.SpoolDir, out.dir), Warn: r.warner(e)}
 	defer b.Close()
 	stop := e.showProgressText(func(time.Duration) (keyProgress, string) {
 		p := b.Progress()

@@ -60,6 +60,7 @@ type grammar struct {
 
 	Backup  backupCmd  `cmd:"" group:"Back up and restore:" help:"Write the whole cluster to one RDB file, at one point in time."`
 	Restore restoreCmd `cmd:"" group:"Back up and restore:" help:"Load a backup into a cluster of any size."`
+	Export  exportCmd  `cmd:"" group:"Back up and restore:" help:"Write the journals of stopped nodes to an RDB file."`
 
 	Import    importCmd    `cmd:"" group:"Change the cluster:" help:"Import an RDB file, or the data of a running Redis."`
 	Rebalance rebalanceCmd `cmd:"" group:"Change the cluster:" help:"Move slots to even out the load on the nodes."`
@@ -130,7 +131,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 		tty:      tty,
 		terminal: screen,
 	}
-	if chosen.Selected().Name != "cert" { // it needs no node, and RINGCACHE_CACERT may not exist yet
+	if name := chosen.Selected().Name; name != "cert" && name != "export" { // they need no node, and RINGCACHE_CACERT may not exist yet
 		u, err := g.target(stderr)
 		if err != nil {
 			return fail(stderr, exitUsage, err)

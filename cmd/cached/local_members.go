@@ -34,7 +34,7 @@ func (l *local) hint() (text string) {
 		switch {
 		case err != nil || cluster == "" || ours == "":
 		case started && cluster != ours:
-			text += fmt.Sprintf("; %s belongs to another cluster: delete that directory to let its node join this one", dir)
+			text += fmt.Sprintf("; %s belongs to another cluster, and may hold its keys: move it out of %s to let its node join this one", dir, l.dir)
 		case !started && cluster == ours:
 			text += fmt.Sprintf("; the cluster also has %s, which may be needed for a quorum: raise --nodes to start it", filepath.Base(dir))
 		}

@@ -2,7 +2,7 @@ package control
 
 import "errors"
 
-var errRejoinInterrupted = errors.New("this node was removed from its cluster, and has not rejoined yet: start it with --join, or with an empty --dir to form a new cluster")
+var errRejoinInterrupted = errors.New("this node was removed from its cluster, and has not rejoined yet: start it with --join, or with another --dir to form a new cluster")
 
 // autoRemove removes a dead node if that is due in seen, and still is in the current state.
 func (l *leadership) autoRemove(seen *State) {

@@ -258,7 +258,7 @@ func (pl *Plane) start() error {
 	}
 	if pl.dir.phase() == phaseRemoved {
 		if len(pl.cfg.Join) == 0 {
-			return fmt.Errorf("%w %s: start it with --join to rejoin, or with an empty --dir to form a new cluster", ErrRemoved, pl.dir.ClusterID())
+			return fmt.Errorf("%w %s: start it with --join to rejoin, or with another --dir to form a new cluster", ErrRemoved, pl.dir.ClusterID())
 		}
 		if err := pl.dir.clearClusterState(); err != nil {
 			return err

@@ -103,7 +103,7 @@ func (d *Dir) CheckDuplicate(ctx context.Context, id bus.Identity, join []string
 }
 
 func (d *Dir) duplicateError(addr string) error {
-	return fmt.Errorf("%w: node %s is at bus address %s. To add a node, use an empty --dir; to use %s, stop the other process first",
+	return fmt.Errorf("%w: node %s is at bus address %s. To add a node, use another --dir; to use %s, stop the other process first",
 		ErrDuplicateNode, d.NodeID().Short(), addr, d.path)
 }
 
@@ -158,7 +158,7 @@ func (l *leadership) staleIncarnationReply(ctx context.Context, later *ring.Node
 		return l.duplicateReply(later.Bus, req)
 	}
 	if req.Level < feature.DuplicateNodeReply {
-		return leaseReply{}, fmt.Errorf("the data directory of node %s is a stale copy: start the node with an empty --dir and --join", later.ID.Short())
+		return leaseReply{}, fmt.Errorf("the data directory of node %s is a stale copy: start the node with another --dir and --join", later.ID.Short())
 	}
 	return leaseReply{Term: l.term, LaterIncarnation: later.Incarnation}, nil
 }

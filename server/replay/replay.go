@@ -1,5 +1,5 @@
-// Package replay turns the records of backup streams into keys. It applies them to a scratch keyspace with the code
-// that loads a node's journal.
+// Package replay turns the records of backup streams and journals into keys. It applies them to a scratch keyspace with
+// the code that loads a node's journal.
 //
 // The package exists because cachectl cannot import server/internal. It is not a stable API.
 package replay

@@ -48,9 +48,9 @@ tls:
   # A name in the certificate, which cachectl and Prometheus verify. Default: SERVICE.NAMESPACE.svc.
   serverName: ""
 
-# Keeps the keys on the pods' volumes, so that they survive a restart of all pods. Turning it off deletes the journals.
+# Keeps the keys on the pods' volumes, so that they survive a restart of all pods.
 persistence:
-  enabled: false
+  enabled: null  # true turns it on; false turns it off, and deletes the journals; null changes nothing
   appendfsync: everysec  # always, everysec or "no"
 
 # A CronJob that runs `cachectl backup`. It keeps one file, ringcache.rdb. It works without persistence too.

@@ -41,6 +41,7 @@ func TestChartValues(t *testing.T) {
 		`persistence.enabled=true,persistence.appendfsync=false`:   `"--appendfsync=no"`,
 		`persistence.enabled=true,volume.enabled=false`:            "needs volume.enabled",
 		`persistence.enabled=true,resources.limits.memory="1.5Gi"`: "set volume.size",
+		`persistence.enabled=false`:                                `"--appendonly=no"`,
 		`settings.appendonly=true`:                                 "use the value persistence.enabled",
 		`backup.enabled=true`:                                      `claimName: "ringcache-backup"`,
 		`backup.enabled=true,backup.existingClaim="mine"`:          `claimName: "mine"`,

@@ -37,19 +37,21 @@ func (b *Backup) convert(ctx context.Context, point *pointInTime, r *Result) (er
 		if err := b.spool.replay(ctx, partition, point.marks, scratch); err != nil {
 			return fmt.Errorf("replay the spool: %w", err)
 		}
-		err := scratch.Dump(point.now, func(key replay.Key) error {
-			if r.Keys = b.keys.Add(1); key.ExpireAt != 0 {
-				r.WithTTL++
-			}
-			return b.body.addKey(key)
-		})
-		if err != nil {
+		if err := scratch.Dump(point.now, func(key replay.Key) error { return b.addKey(key, r) }); err != nil {
 			return err
 		}
 		b.replayed.Add(1)
 	}
 	r.RDBVersion = int(b.body.version)
 	return b.body.common.file.Flush()
+}
+
+// addKey adds a key to the body, and counts it in r.
+func (b *Backup) addKey(key replay.Key, r *Result) error {
+	if r.Keys = b.keys.Add(1); key.ExpireAt != 0 {
+		r.WithTTL++
+	}
+	return b.body.addKey(key)
 }
 
 // redis88Version is the RDB version that no server before Redis 8.8 reads.

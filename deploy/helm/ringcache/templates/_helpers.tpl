@@ -53,6 +53,8 @@ labels:
 {{- if (.Values.persistence).enabled }}
   {{- $_ := set $all "appendonly" "yes" }}
   {{- $_ := set $all "appendfsync" (include "ringcache.scalar" (dig "appendfsync" "everysec" .Values.persistence)) }}
+{{- else if kindIs "bool" (.Values.persistence).enabled }}
+  {{- $_ := set $all "appendonly" "no" }}
 {{- end }}
 {{- range $name, $value := .Values.settings }}
   {{- $_ := set $all $name (include "ringcache.scalar" $value) }}

@@ -311,6 +311,8 @@ func TestVirtualJournalOutlivesAppendOnly(t *testing.T) {
 		n.disk.Hang()
 		n.want("+OK|", "CONFIG SET appendonly no")
 		n.awaitReply("+OK|", "SET key new")
+		c.awaitHealthy()
+		delete(n.settings, "appendonly")
 		c.restartAll()
 		n.want(":0|", "EXISTS key")
 	})

@@ -321,6 +321,7 @@ func TestVirtualAppendOnlyAtRunTime(t *testing.T) {
 	})
 }
 
+// An omitted flag leaves the journals alone. An explicit no deletes them, once their keys are in memory.
 func TestVirtualRestartWithoutTheFlag(t *testing.T) {
 	checkOnly(t)
 	run(t, 3, settings{"appendfsync": "always"}, func(c *cluster) {
@@ -328,6 +329,11 @@ func TestVirtualRestartWithoutTheFlag(t *testing.T) {
 		for _, n := range c.nodes {
 			delete(n.settings, "appendonly")
 			n.disk.SetReadTime(time.Second)
+		}
+		c.restartAll()
+		pause(lossWindow)
+		for _, n := range c.nodes {
+			n.settings["appendonly"] = "no"
 		}
 		c.restartAll()
 		c.await("no journal", func() bool { return len(c.nodes[0].segments()) == 0 })

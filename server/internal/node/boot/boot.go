@@ -68,6 +68,9 @@ func Run(ctx, aborted context.Context, o Options) (err error) {
 			break
 		}
 	}
+	if errors.Is(err, control.ErrDirState) {
+		err = withDamageAdvice(err, &o.Config)
+	}
 	if err != nil && !o.QuietFailure {
 		log.Error("the node is exiting", "err", err)
 	}

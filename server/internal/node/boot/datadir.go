@@ -3,6 +3,7 @@ package boot
 import (
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 
 	"github.com/ringcache/ringcache/internal/config"
@@ -17,6 +18,15 @@ func openDataDir(log *slog.Logger, cfg *config.Config) (*control.Dir, error) {
 		}
 	}
 	return control.OpenDir(cfg.DataDir())
+}
+
+// withDamageAdvice says how to go on after a control.ErrDirState.
+func withDamageAdvice(damage error, cfg *config.Config) error {
+	advice := "To replace this node, start it with another --dir and --join"
+	if files, _ := os.ReadDir(journalPath(cfg.DataDir())); len(files) > 0 {
+		advice += fmt.Sprintf(". Keep this directory, which has keys: `cachectl export keys.rdb %s` saves them for `cachectl restore`", cfg.DataDir())
+	}
+	return fmt.Errorf("%w. %s", damage, advice)
 }
 
 // checkDefaultDir keeps a TLS node from losing its identity and its users. The default directory, path, is named after

@@ -11,16 +11,16 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/persistence"
 )
 
-// journalDir is the journal's directory within the data directory.
-const journalDir = "journal"
+func journalPath(dataDir string) string { return filepath.Join(dataDir, journal.DirName) }
 
 func openJournal(o *Options, log *slog.Logger, cfg *config.Config, dir *control.Dir) (*persistence.Manager, error) {
-	path, fs := filepath.Join(dir.Path(), journalDir), o.JournalFS
+	path, fs := journalPath(dir.Path()), o.JournalFS
 	if fs == nil {
 		fs = journal.Dir(path)
 	}
 	m, err := persistence.Open(persistence.Options{
 		FS: fs, Self: dir.NodeID(), Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Std(), MaxBuffered: int(cfg.ReplicaBuffer), Logger: log,
+		NewMember: dir.ClusterID() == "",
 	})
 	if err != nil {
 		return nil, fmt.Errorf("cannot open %s: %w", path, err)

@@ -6,6 +6,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/advice"
 	"github.com/ringcache/ringcache/server/internal/observe/doctor"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
 )
 
 // recordResources starts recording resource usage, and registers the resources, advice and doctor views.
@@ -26,6 +27,7 @@ func recordResources(w runningNode) (stop func()) {
 	doctor.Register(w.topics, doctor.Source{
 		Node: w.server.Node(), Root: root, OpenFiles: w.server.OpenFiles(), Capacity: capacity,
 		WantedClients: func() int { return w.settings.Load().MaxClients },
+		JournalsAside: journal.Dir(journalPath(w.settings.Load().DataDir())).ListAside,
 	})
 	return recorder.Stop
 }

@@ -56,7 +56,9 @@ type Node struct {
 	Policy        string
 	Rejected      uint64 // connections refused by maxclients
 	TLS           stats.TLS
-	JournalDamage string // what loading the journal has found, or ""
+	JournalDamage string   // what loading the journal has found, or ""
+	JournalsAside []string // paths of the latest journals that were set aside
+	AsideBytes    int64    // the size of all of them
 
 	Addr  string          `json:"-"`
 	Clock resources.Clock `json:"-"`

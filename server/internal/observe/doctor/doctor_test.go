@@ -49,6 +49,7 @@ func TestExamine(t *testing.T) {
 				f.Status.Persistence.AppendOnly, f.Nodes[0].DiskTotal, f.Nodes[1].DiskTotal, f.Nodes[2].DiskTotal = true, 3<<30, 1<<30, 1<<30
 			}, []string{"problem journal [c] The disk has", "note journal [b] The disk has"},
 		},
+		"set aside":     {func(f *Facts) { f.Nodes[1].JournalsAside = []string{"/x"} }, []string{"note journal [b] Journals were set aside"}},
 		"waiting slots": {func(f *Facts) { f.Status.Waiting.Slots, f.Status.Slots.Unserved = 3, 3 }, []string{"problem slots [] 3 slots wait"}},
 		"certificates": {
 			func(f *Facts) {

@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
@@ -10,6 +11,11 @@ import (
 
 // diskFactor is how many times a node's data its journal can take, at the end of a compaction.
 const diskFactor = 3
+
+// maxAside limits Node.JournalsAside.
+const maxAside = 16
+
+const asideAction = "They may have keys that the cluster lacks: `cachectl export FILE DIR` saves those. Then move them off the disk, which no node does."
 
 func journalsText(f *Facts) string {
 	if p := f.Status.Persistence; p.AppendOnly {
@@ -36,6 +42,9 @@ func journals(f *Facts) (list []Finding) {
 	return slices.Concat(list,
 		f.checkNodes(Problem, "Check the disk, and replace the node if the disk is at fault. A restart clears this finding.", func(n *Node) string {
 			return textIf(n.JournalDamage != "", "The journal was damaged when the node started: %q.", n.JournalDamage)
+		}),
+		f.checkNodes(Note, asideAction, func(n *Node) string {
+			return textIf(len(n.JournalsAside) > 0, "Journals were set aside, and take %s: %s.", humanize.Bytes(n.AsideBytes), strings.Join(n.JournalsAside, ", "))
 		}),
 		f.checkNodes(Problem, "Enlarge the disk.", func(n *Node) string {
 			return textIf(tooSmall(n, n.MemoryUsed), "The disk has %s, and the journal can take three times the data, which is %s.", humanize.Bytes(n.DiskTotal), humanize.Bytes(n.MemoryUsed))

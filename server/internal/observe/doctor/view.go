@@ -31,6 +31,7 @@ type Source struct {
 	OpenFiles     int64
 	Capacity      func() resources.Capacity
 	WantedClients func() int
+	JournalsAside func() (paths []string, bytes int64)
 }
 
 // Register installs the "doctor" view and its RPC handler.
@@ -38,10 +39,11 @@ func Register(reg *rpc.Registry, self Source) {
 	rpc.HandleTopic(reg, name, func(context.Context, ring.NodeID, struct{}) (Node, error) {
 		st := self.Node.Stats()
 		mode, _ := fs.ReadFile(self.Root, "proc/sys/vm/overcommit_memory") // the file exists only on Linux
+		aside, asideBytes := self.JournalsAside()
 		return Node{
 			Capacity: self.Capacity(), Version: st.Version, OpenFiles: self.OpenFiles, WantedClients: self.WantedClients(), TLS: st.TLS,
 			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,
-			JournalDamage: st.Persistence.Loading.Damage,
+			JournalDamage: st.Persistence.Loading.Damage, JournalsAside: aside[max(0, len(aside)-maxAside):], AsideBytes: asideBytes,
 		}, nil
 	})
 	rpc.HandleView(reg, name, func(ctx context.Context, _ struct{}) (View, error) {

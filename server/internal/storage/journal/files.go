@@ -1,8 +1,6 @@
 package journal
 
 import (
-	"errors"
-	"io/fs"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -14,13 +12,15 @@ type files struct {
 	node         string
 	incarnation  uint64
 	segmentBytes int64
+	onSetAside   func(path string, why Reason)
 
 	stored   []segment // the segments in the manifest, as far as its last write is known to have succeeded
 	segments []segment // those that the records in memory continue; the last one is being written
 	attached bool      // segments are in the manifest; otherwise they wait for their snapshot to be committed
 	snapshot int       // index in segments at which the latest snapshot begins
 	last     uint64    // the highest segment number in use
-	// obsolete is set from TurnOff until the stored journal is deleted. It lacks writes, but a restart would trust it.
+	preserve Reason    // why the stored journal has yet to be set aside, or ""
+	// obsolete is set until the stored journal is deleted. It is foreign, or lacks the writes since TurnOff.
 	obsolete atomic.Bool
 
 	current    File
@@ -118,6 +118,7 @@ func (f *files) writeManifest() error {
 		return err
 	}
 	f.stored = slices.Clone(f.segments)
+	f.unmarkGarbage()
 	return nil
 }
 
@@ -141,6 +142,11 @@ func (f *files) beginSnapshot(gap bool) error {
 			return err
 		}
 	}
+	if len(f.stored) == 0 {
+		if err := f.markGarbage(); err != nil {
+			return err
+		}
+	}
 	f.snapshot = len(f.segments)
 	return f.nextSegment()
 }
@@ -152,48 +158,4 @@ func (f *files) commitSnapshot() error {
 	}
 	f.segments, f.snapshot, f.attached = f.segments[f.snapshot:], 0, true
 	return f.writeManifest()
-}
-
-// garbage returns the segment files that are not in use, and recounts the size of the others.
-func (f *files) garbage() ([]string, error) {
-	names, err := f.dir.List()
-	used, total := map[uint64]bool{}, f.unsynced()
-	for _, s := range slices.Concat(f.segments, f.stored) {
-		if !used[s.Number] {
-			used[s.Number], total = true, total+s.Bytes
-		}
-	}
-	f.total.Store(total)
-	return slices.DeleteFunc(names, func(name string) bool {
-		number, ok := segmentNumber(name)
-		return !ok || used[number]
-	}), err
-}
-
-func (f *files) removeGarbage() error {
-	names, err := f.garbage()
-	return errors.Join(err, removeAll(f.dir, names))
-}
-
-func removeAll(dir FS, names []string) (err error) {
-	for _, name := range names {
-		if failure := dir.Remove(name); !errors.Is(failure, fs.ErrNotExist) {
-			err = errors.Join(err, failure)
-		}
-	}
-	return err
-}
-
-// remove deletes the journal, the manifest first.
-func (f *files) remove() error {
-	err := f.dir.Remove(manifestName)
-	if err == nil || errors.Is(err, fs.ErrNotExist) && f.stored != nil { // an earlier attempt may have failed to sync
-		err = f.dir.Sync()
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	f.stored = nil
-	f.obsolete.Store(false)
-	return f.detach()
 }

@@ -17,6 +17,8 @@ type FS interface {
 	Create(name string) (File, error)
 	Rename(from, to string) error
 	Remove(name string) error
+	// SetAside durably keeps the named files elsewhere too, out of reach of the other methods, and returns where.
+	SetAside(names []string, why Reason) (path string, err error)
 	// Sync makes the earlier calls of Create, Rename and Remove durable.
 	Sync() error
 }
@@ -30,6 +32,9 @@ type File interface {
 	Preallocate(n int) error
 	Sync() error
 }
+
+// DirName is the name of the journal's directory within a data directory.
+const DirName = "journal"
 
 // Dir is an [FS] in the operating system's file system. Only its owner can read it.
 type Dir string

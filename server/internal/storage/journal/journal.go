@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,7 +36,8 @@ const (
 // Options configure a [Journal].
 type Options struct {
 	FS          FS
-	Node        string // the journal of another node is ignored, and replaced
+	Node        string // the journal of another node is set aside
+	NewMember   bool   // the node is in no cluster yet, so any journal is set aside
 	Incarnation uint64
 	MaxBuffered int           // bytes that may wait for the disk, besides the longest record; more fail the journal
 	HangAfter   time.Duration // how long one call of FS may take before the journal counts as failed
@@ -44,6 +46,8 @@ type Options struct {
 	// OnChange is called when the state has changed, or Released has advanced for a waiter. It must not block, and may
 	// be called under the journal's lock.
 	OnChange func()
+	// OnSetAside, if not nil, is told where a journal has been set aside.
+	OnSetAside func(path string, why Reason)
 }
 
 // Journal is a node's log on disk. It is safe for concurrent use. Its offsets count appended bytes, never decrease, and
@@ -92,8 +96,9 @@ type Journal struct {
 func Open(opt Options) (*Journal, error) {
 	j := &Journal{opt: opt, disk: progressFS{FS: opt.FS}, wake: make(chan struct{}, 1), exited: make(chan struct{})}
 	j.files = files{dir: &j.disk, node: opt.Node, incarnation: opt.Incarnation, segmentBytes: cmp.Or(opt.SegmentBytes, 64<<20)}
+	j.files.onSetAside = opt.OnSetAside
 	var err error
-	if j.stored, j.damage, err = j.files.open(); err != nil {
+	if j.stored, j.damage, err = j.files.open(opt.NewMember); err != nil {
 		return nil, err
 	}
 	j.timer = time.AfterFunc(time.Hour, j.wakeWriter)
@@ -213,7 +218,12 @@ func (j *Journal) do(ctx context.Context, prepare func() (func() error, error)) 
 	j.mu.Lock()
 	run, err := prepare()
 	if err == nil {
-		j.mu.enqueue(operation{run: run, done: done})
+		j.mu.enqueue(operation{done: done, run: func() error {
+			if err := j.files.setAside(); err != nil {
+				return fmt.Errorf("cannot set the previous journal aside: %w", err)
+			}
+			return run()
+		}})
 	}
 	j.mu.Unlock()
 	if err != nil {

@@ -30,6 +30,8 @@ var ErrNewerFormat = errors.New("the journal has a newer format")
 // ErrDamaged is wrapped by the errors for data that was synced, and is now missing or wrong.
 var ErrDamaged = errors.New("the journal is damaged")
 
+var errNoManifest = fmt.Errorf("%w: %s is missing", ErrDamaged, manifestName)
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // manifest lists the segments that form the journal. Other segments are garbage. It is replaced atomically.
@@ -54,6 +56,21 @@ func (s *segment) name() string { return fmt.Sprintf(segmentPattern, s.Number) }
 func segmentNumber(name string) (number uint64, ok bool) {
 	_, err := fmt.Sscanf(name, segmentPattern, &number)
 	return number, err == nil && name == fmt.Sprintf(segmentPattern, number)
+}
+
+func isSegment(name string) bool {
+	_, ok := segmentNumber(name)
+	return ok
+}
+
+// segmentsAmong returns the segments that are named, in order, with only their numbers.
+func segmentsAmong(names []string) (found []segment) {
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		if number, ok := segmentNumber(name); ok {
+			found = append(found, segment{Number: number})
+		}
+	}
+	return found
 }
 
 // addIncarnation keeps the first, which is the one that the cluster map is known to have had, and the latest.

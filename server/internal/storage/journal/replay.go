@@ -18,29 +18,31 @@ type Stored struct {
 
 // open reads the manifest, and adds this process to it. It returns nil if the node has no journal. damage says why a
 // journal that exists cannot be read.
-func (f *files) open() (stored *Stored, damage, err error) {
+func (f *files) open(newMember bool) (stored *Stored, damage, err error) {
 	names, err := f.dir.List()
 	if err != nil {
 		return nil, nil, err
 	}
-	var found []segment
-	for _, name := range names {
-		if number, ok := segmentNumber(name); ok {
-			f.last, found = max(f.last, number), append(found, segment{Number: number})
-		}
+	found := segmentsAmong(names)
+	for _, s := range found {
+		f.last = max(f.last, s.Number)
 	}
-	if !slices.Contains(names, manifestName) {
+	m, err := manifest{}, errNoManifest
+	if slices.Contains(names, manifestName) {
+		m, err = readManifest(f.dir)
+	} else if len(found) == 0 || slices.Contains(names, garbageMarker) {
 		return nil, nil, nil
 	}
-	m, err := readManifest(f.dir)
-	switch {
-	case errors.Is(err, ErrDamaged):
-		f.stored = found
-		return &Stored{}, err, nil
-	case err != nil:
+	switch damaged := errors.Is(err, ErrDamaged); {
+	case err != nil && !damaged:
 		return nil, nil, err
-	case m.Node != f.node: // the cluster has removed that node, and this one joins as a new one
-		return nil, nil, nil
+	case newMember, !damaged && m.Node != f.node:
+		f.preserve = Foreign
+		f.obsolete.Store(true)
+		return nil, nil, f.setAside() // at once, because the node is not new at its next start
+	case damaged:
+		f.stored, f.preserve = found, Damaged
+		return &Stored{}, err, nil
 	}
 	m.addIncarnation(f.incarnation)
 	f.stored, stored = m.Segments, &Stored{Incarnations: m.Incarnations}
@@ -83,7 +85,7 @@ func (f *files) replay(apply func(records []byte, read int64) error) (torn int64
 	for i := 0; i < len(f.stored) && err == nil && r.stopped == nil; i++ {
 		s := &f.stored[i]
 		if torn, err = r.segment(f.dir, s, i == len(f.stored)-1); err != nil {
-			err = fmt.Errorf("%w: %s: %w", ErrDamaged, s.name(), err)
+			f.preserve, err = Damaged, fmt.Errorf("%w: %s: %w", ErrDamaged, s.name(), err)
 		}
 	}
 	if r.flush(); r.stopped != nil {
@@ -106,7 +108,7 @@ func (r *replayer) segment(dir FS, s *segment, last bool) (torn int64, err error
 	if !last {
 		size = min(size, s.Bytes)
 	}
-	end, err := r.blocks(io.NewSectionReader(file, 0, size), s.Salt)
+	end, err := r.blocks(file, s.Salt, 0, size)
 	if err != nil || r.stopped != nil {
 		return 0, err
 	}
@@ -117,7 +119,7 @@ func (r *replayer) segment(dir FS, s *segment, last bool) (torn int64, err error
 		}
 	}
 	if synced {
-		return 0, fmt.Errorf("the block at offset %d is missing or has a wrong checksum", end)
+		return 0, badBlockError(end)
 	}
 	if last { // after a process was killed, the page cache may have more than the disk
 		s.Bytes, err = end, file.Sync()
@@ -125,13 +127,17 @@ func (r *replayer) segment(dir FS, s *segment, last bool) (torn int64, err error
 	return torn, err
 }
 
-// blocks replays the valid blocks at the start of in, and returns their end.
-func (r *replayer) blocks(in *io.SectionReader, salt uint32) (end int64, err error) {
-	rd := bufio.NewReaderSize(in, 64<<10)
-	for r.stopped == nil {
+func badBlockError(offset int64) error {
+	return fmt.Errorf("the block at offset %d is missing or has a wrong checksum", offset)
+}
+
+// blocks replays the consecutive valid blocks between the offsets start and limit, and returns their end.
+func (r *replayer) blocks(file File, salt uint32, start, limit int64) (end int64, err error) {
+	rd := bufio.NewReaderSize(io.NewSectionReader(file, start, limit-start), 64<<10)
+	for end = start; r.stopped == nil; {
 		p, err := rd.Peek(blockHeaderSize)
 		h, ok := parseBlockHeader(p, salt, end)
-		if !ok || h.length > uint64(in.Size()-end-blockHeaderSize) {
+		if !ok || h.length > uint64(limit-end-blockHeaderSize) {
 			return end, unlessEOF(err)
 		}
 		_, _ = rd.Discard(blockHeaderSize)

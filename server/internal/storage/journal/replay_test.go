@@ -87,10 +87,7 @@ func TestMissingAndShortFiles(t *testing.T) {
 			}
 			n, torn, err := stored(t, diskWith(changed))
 			ok := errors.Is(err, journal.ErrDamaged)
-			switch {
-			case name == manifest && size < 0: // as after a power cut in the first snapshot
-				ok = err == nil && n == 0
-			case name == segmentName(3) && size >= 0: // nothing says how long it was
+			if name == segmentName(3) && size >= 0 { // nothing says how long it was
 				ok = err == nil && n <= all && torn <= int64(size)
 			}
 			if !ok {
@@ -151,16 +148,6 @@ func TestNewerFormatIsRefused(t *testing.T) {
 	}
 }
 
-func TestJournalOfAnotherNodeIsIgnored(t *testing.T) {
-	files, _ := sample(t)
-	opt := options(diskWith(files))
-	opt.Node = "another"
-	c := open(t, opt, journal.Always)
-	if err := c.close(); c.Stored() != nil || err != nil {
-		t.Errorf("found %+v: %v", c.Stored(), err)
-	}
-}
-
 // FuzzReplay reads a manifest and two segments. The manifest gets a valid checksum, or no mutation would pass it.
 func FuzzReplay(f *testing.F) {
 	var seed [3][]byte
@@ -172,7 +159,11 @@ func FuzzReplay(f *testing.F) {
 	}
 	f.Add(string(seed[0][:bytes.LastIndex(seed[0], []byte("crc32c"))]), seed[1], seed[2])
 	f.Fuzz(func(t *testing.T, text string, first, second []byte) {
-		j, err := journal.Open(options(diskWith(map[string][]byte{manifest: withChecksum(text), segmentName(1): first, segmentName(2): second})))
+		disk := diskWith(map[string][]byte{manifest: withChecksum(text), segmentName(1): first, segmentName(2): second})
+		if _, err := journal.Salvage(disk.Mount(), func([]byte) error { return nil }); err != nil && !errors.Is(err, journal.ErrNewerFormat) {
+			t.Fatal(err)
+		}
+		j, err := journal.Open(options(disk))
 		if err != nil {
 			if !errors.Is(err, journal.ErrNewerFormat) {
 				t.Fatal(err)

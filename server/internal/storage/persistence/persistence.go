@@ -30,6 +30,7 @@ type Config struct {
 type Options struct {
 	FS          journal.FS
 	Self        ring.NodeID
+	NewMember   bool // see journal.Options
 	Incarnation uint64
 	NodeTimeout time.Duration
 	MaxBuffered int // see journal.Options
@@ -78,7 +79,10 @@ func Open(opt Options) (*Manager, error) {
 	var err error
 	m.journal, err = journal.Open(journal.Options{
 		FS: opt.FS, Node: string(opt.Self), Incarnation: opt.Incarnation, MaxBuffered: opt.MaxBuffered,
-		HangAfter: hangTimeouts * opt.NodeTimeout, OnChange: m.onChange,
+		HangAfter: hangTimeouts * opt.NodeTimeout, OnChange: m.onChange, NewMember: opt.NewMember,
+		OnSetAside: func(path string, why journal.Reason) {
+			opt.Logger.Warn("a journal is set aside, because it may have keys that the cluster lacks; cachectl export reads them", "path", path, "reason", why)
+		},
 	})
 	if err != nil {
 		return nil, err

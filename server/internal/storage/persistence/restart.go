@@ -62,6 +62,7 @@ func (m *Manager) Admit(cluster *ring.Map) bool {
 	}
 	s := &supervisor{Manager: m, Host: m.host.Load()}
 	s.resumes = m.loading != nil && m.endLoading(cluster, self)
+	m.preserveUnlessSuperseded(cluster)
 	m.admitted.Store(true)
 	s.start()
 	return true
@@ -86,6 +87,17 @@ func (m *Manager) endLoading(cluster *ring.Map, self ring.Index) bool {
 		}
 	}
 	return false
+}
+
+// preserveUnlessSuperseded has the stored journal set aside if it may have writes that the cluster goes on without.
+func (m *Manager) preserveUnlessSuperseded(cluster *ring.Map) {
+	switch l := m.loading; {
+	case l == nil:
+	case l.problem != nil:
+		m.journal.Preserve(journal.Damaged)
+	case !control.JournalSuperseded(cluster, l.stored.Incarnations):
+		m.journal.Preserve(journal.Bypassed)
+	}
 }
 
 // progressInterval is how often loading logs its progress.

@@ -140,7 +140,7 @@ export function askUndrain(node) {
 
 /** @param {Member} node */
 export function askRemove(node) {
-  const text = "The node leaves the cluster permanently. To add it again, start it with an empty data directory and `--join`.";
+  const text = "The node leaves the cluster permanently. To add it again, start it with `--join`.";
   confirm(`Remove ${node.addr}?`, text, "Remove", async () => {
     await ask("remove", actionTimeout, { node: node.id });
     forgetHandover(node.id);

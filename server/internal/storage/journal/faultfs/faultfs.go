@@ -51,6 +51,7 @@ type Disk struct {
 	rng          *rand.Rand
 	dir, durable map[string]*inode
 	unsynced     []dirChange
+	aside        map[journal.Reason]map[string][]byte
 	cuts         int // mounts from before the last power cut fail
 
 	cutIn        int // operations until a power cut; 0 means none
@@ -207,6 +208,12 @@ func (d *Disk) Files() map[string][]byte {
 	return files
 }
 
+// Aside returns the files that were last set aside for a reason, or nil. They must not be modified.
+func (d *Disk) Aside(why journal.Reason) (files map[string][]byte) {
+	d.locked(func() { files = d.aside[why] })
+	return files
+}
+
 // SetFiles durably replaces all files. No process may be using the disk.
 func (d *Disk) SetFiles(files map[string][]byte) {
 	d.locked(func() {
@@ -297,6 +304,22 @@ func (m mount) Rename(from, to string) error {
 
 func (m mount) Remove(name string) error {
 	return m.change(func() error { return m.changeDir(dirChange{remove: name}) })
+}
+
+func (m mount) SetAside(names []string, why journal.Reason) (string, error) {
+	return string(why), m.sync(func() error {
+		if m.full {
+			return syscall.ENOSPC
+		}
+		if m.aside == nil {
+			m.aside = map[journal.Reason]map[string][]byte{}
+		}
+		m.aside[why] = map[string][]byte{}
+		for _, name := range names {
+			m.aside[why][name] = bytes.Clone(m.dir[name].content())
+		}
+		return nil
+	})
 }
 
 func (m mount) Sync() error {

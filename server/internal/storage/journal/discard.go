@@ -1,0 +1,121 @@
+package journal
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+)
+
+// This file has all deletions. A journal deletes what its own snapshot has superseded, and everything at TurnOff. If
+// the files of an earlier process may have the only copy of a write, they are set aside before any operation runs.
+//
+// Segments without a manifest are damage. An unfinished first snapshot and an unfinished deletion leave such segments
+// too, so both write garbageMarker first. Beside a manifest, the marker means nothing.
+const garbageMarker = "GARBAGE"
+
+// Reason says why a journal is set aside.
+type Reason string
+
+// The reasons.
+const (
+	Damaged  Reason = "damaged"
+	Foreign  Reason = "foreign"  // it belongs to another node ID, or to another cluster
+	Bypassed Reason = "bypassed" // the cluster has gone on without it
+)
+
+// Preserve has the stored journal set aside before it changes. Until that succeeds, all operations fail. Preserve must
+// follow Replay, and precede the first operation. Damage that Open or Replay has found needs no such call.
+func (j *Journal) Preserve(why Reason) { j.files.preserve = why }
+
+// setAside sets the stored journal aside, if that is due. The files also stay in place, so that a crash before the next
+// snapshot finds them again.
+func (f *files) setAside() error {
+	if f.preserve == "" {
+		return nil
+	}
+	names, err := f.dir.List()
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(names, isSegment) {
+		names = slices.DeleteFunc(names, func(name string) bool { return name != manifestName && !isSegment(name) })
+		path, err := f.dir.SetAside(names, f.preserve)
+		if err != nil {
+			return err
+		}
+		if f.onSetAside != nil {
+			f.onSetAside(path, f.preserve)
+		}
+	}
+	f.preserve = ""
+	return nil
+}
+
+// markGarbage durably writes garbageMarker.
+func (f *files) markGarbage() error {
+	file, err := f.dir.Create(garbageMarker)
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Close(), f.dir.Sync())
+}
+
+// unmarkGarbage may fail, or be undone by a crash: each later manifest repeats it.
+func (f *files) unmarkGarbage() { _ = f.dir.Remove(garbageMarker) }
+
+// remove deletes the journal.
+func (f *files) remove() error {
+	names, err := f.dir.List()
+	switch {
+	case err != nil:
+	case slices.Contains(names, manifestName):
+		err = errors.Join(f.dir.Rename(manifestName, garbageMarker), f.dir.Sync()) // works on a full disk
+	case slices.Contains(names, garbageMarker):
+		err = f.dir.Sync() // an earlier attempt may have failed to
+	case slices.ContainsFunc(names, isSegment):
+		err = f.markGarbage()
+	}
+	if err != nil {
+		return err
+	}
+	f.stored = nil
+	f.obsolete.Store(false)
+	if err := f.detach(); err != nil || len(names) == 0 {
+		return err
+	}
+	if err := f.dir.Sync(); err != nil { // no segment may outlast the marker
+		return err
+	}
+	f.unmarkGarbage()
+	return nil
+}
+
+// garbage returns the segment files that are not in use, and recounts the size of the others.
+func (f *files) garbage() ([]string, error) {
+	names, err := f.dir.List()
+	used, total := map[uint64]bool{}, f.unsynced()
+	for _, s := range slices.Concat(f.segments, f.stored) {
+		if !used[s.Number] {
+			used[s.Number], total = true, total+s.Bytes
+		}
+	}
+	f.total.Store(total)
+	return slices.DeleteFunc(names, func(name string) bool {
+		number, ok := segmentNumber(name)
+		return !ok || used[number]
+	}), err
+}
+
+func (f *files) removeGarbage() error {
+	names, err := f.garbage()
+	return errors.Join(err, removeAll(f.dir, names))
+}
+
+func removeAll(dir FS, names []string) (err error) {
+	for _, name := range names {
+		if failure := dir.Remove(name); !errors.Is(failure, fs.ErrNotExist) {
+			err = errors.Join(err, failure)
+		}
+	}
+	return err
+}

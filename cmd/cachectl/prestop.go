@@ -12,12 +12,6 @@ import (
 	"github.com/ringcache/ringcache/internal/kube"
 )
 
-// The API server gets at most 17 s in all. The Helm chart's grace period allows for that.
-const (
-	kubeAttempts   = 3
-	kubeRetryDelay = time.Second
-)
-
 type prestopCmd struct {
 	Pod            string        `env:"POD_NAME" placeholder:"NAME" help:"Name of this pod."`
 	ServiceAccount string        `default:"/var/run/secrets/kubernetes.io/serviceaccount" placeholder:"DIR" help:"Directory with the pod's API credentials."`
@@ -66,20 +60,5 @@ func (p *prestopCmd) scaledAway(ctx context.Context) (leaving bool, err error) {
 		return false, errors.New("KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT or POD_NAME is not set; run this command in a pod")
 	}
 	pod := kube.Pod{Name: p.Pod, Server: net.JoinHostPort(host, port), Account: os.DirFS(p.ServiceAccount)}
-	wait := p.Delay
-	for range kubeAttempts {
-		select {
-		case <-ctx.Done():
-			return false, ctx.Err()
-		case <-time.After(wait):
-		}
-		attempt, cancel := context.WithTimeout(ctx, requestTimeout)
-		leaving, err = pod.ScaledAway(attempt)
-		cancel()
-		if !errors.Is(err, kube.ErrUnavailable) {
-			break
-		}
-		wait = kubeRetryDelay
-	}
-	return leaving, err
+	return kube.Retry(ctx, p.Delay, pod.ScaledAway)
 }

@@ -1,5 +1,5 @@
-// Package kube lets a pod of a StatefulSet ask the Kubernetes API server whether it is being scaled away. That takes
-// one GET request, which does not justify a dependency on client-go.
+// Package kube lets a pod of a StatefulSet ask the Kubernetes API server for its zone, and whether it is being scaled
+// away. Each takes one GET request, which does not justify a dependency on client-go.
 package kube
 
 import (
@@ -42,23 +42,28 @@ func (p Pod) ScaledAway(ctx context.Context) (bool, error) {
 		return false, fmt.Errorf("pod name %q is not of the form STATEFULSET-ORDINAL", p.Name)
 	}
 	ordinal, _ := strconv.ParseInt(match[2], 10, 64) // at most nine digits
-	body, err := p.getStatefulSet(ctx, match[1])
+	var namespace string
+	if err := p.read("namespace", &namespace); err != nil {
+		return false, err
+	}
+	body, err := p.get(ctx, "StatefulSet", "/apis/apps/v1/namespaces/"+namespace+"/statefulsets/", match[1])
 	if err != nil {
 		return false, err
 	}
 	return excludes(body, match[1], ordinal)
 }
 
-func (p Pod) getStatefulSet(ctx context.Context, name string) ([]byte, error) {
-	var token, namespace, ca string
-	if err := cmp.Or(p.read("token", &token), p.read("namespace", &namespace), p.read("ca.crt", &ca)); err != nil {
-		return nil, fmt.Errorf("cannot read the service account (%w): set automountServiceAccountToken", err)
+// get returns the JSON of one object. collection is the URL path up to its name.
+func (p Pod) get(ctx context.Context, kind, collection, name string) ([]byte, error) {
+	var token, ca string
+	if err := cmp.Or(p.read("token", &token), p.read("ca.crt", &ca)); err != nil {
+		return nil, err
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM([]byte(ca)) {
 		return nil, errors.New("the service account's ca.crt contains no certificate")
 	}
-	target := url.URL{Scheme: "https", Host: p.Server, Path: "/apis/apps/v1/namespaces/" + namespace + "/statefulsets/" + name}
+	target := url.URL{Scheme: "https", Host: p.Server, Path: collection + name}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target.String(), http.NoBody)
 	if err != nil {
 		return nil, err
@@ -78,19 +83,22 @@ func (p Pod) getStatefulSet(ctx context.Context, name string) ([]byte, error) {
 	case code == http.StatusTooManyRequests, code >= http.StatusInternalServerError:
 		return nil, fmt.Errorf("%w: HTTP status %d", ErrUnavailable, code)
 	default:
-		return nil, fmt.Errorf("HTTP status %d for StatefulSet %s: check that it exists, and that the service account may get it", code, name)
+		return nil, fmt.Errorf("HTTP status %d for %s %s: check that it exists, and that the service account may get it", code, kind, name)
 	}
 }
 
 func (p Pod) read(name string, text *string) error {
 	f, err := p.Account.Open(name)
 	if err != nil {
-		return err
+		return fmt.Errorf("cannot read the service account (%w): set automountServiceAccountToken", err)
 	}
 	defer f.Close()
 	data, err := readLimited(f)
+	if err != nil {
+		return fmt.Errorf("cannot read the service account's %s: %w", name, err)
+	}
 	*text = strings.TrimSpace(string(data))
-	return err
+	return nil
 }
 
 func readLimited(r io.Reader) ([]byte, error) {

@@ -11,6 +11,24 @@ import (
 	"testing/fstest"
 )
 
+// mockAPI starts an API server that expects requests for one path.
+func mockAPI(t *testing.T, path string, status int, body string) (addr string, account fstest.MapFS) {
+	t.Helper()
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != path || r.Header.Get("Authorization") != "Bearer abc" {
+			t.Errorf("unexpected request: %v %v", r.URL, r.Header)
+		}
+		w.WriteHeader(cmp.Or(status, http.StatusOK))
+		fmt.Fprint(w, body)
+	}))
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String(), fstest.MapFS{
+		"token":     {Data: []byte("abc\n")},
+		"namespace": {Data: []byte("shop")},
+		"ca.crt":    {Data: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})},
+	}
+}
+
 func statefulSet(metadata, spec string) string {
 	return `{"kind":"StatefulSet","metadata":{"name":"my-cache"` + metadata + `},"spec":{` + spec + `}}`
 }
@@ -38,21 +56,9 @@ func TestScaledAway(t *testing.T) {
 		"no ordinal":    {pod: "my-cache-x7k2p", err: "STATEFULSET-ORDINAL"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if r.URL.Path != "/apis/apps/v1/namespaces/shop/statefulsets/my-cache" || r.Header.Get("Authorization") != "Bearer abc" {
-					t.Errorf("unexpected request: %v %v", r.URL, r.Header)
-				}
-				w.WriteHeader(cmp.Or(c.status, http.StatusOK))
-				fmt.Fprint(w, c.body)
-			}))
-			defer server.Close()
-			account := fstest.MapFS{
-				"token":     {Data: []byte("abc\n")},
-				"namespace": {Data: []byte("shop")},
-				"ca.crt":    {Data: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})},
-			}
+			server, account := mockAPI(t, "/apis/apps/v1/namespaces/shop/statefulsets/my-cache", c.status, c.body)
 			delete(account, c.missing)
-			got, err := Pod{Name: cmp.Or(c.pod, "my-cache-3"), Server: server.Listener.Addr().String(), Account: account}.ScaledAway(t.Context())
+			got, err := Pod{Name: cmp.Or(c.pod, "my-cache-3"), Server: server, Account: account}.ScaledAway(t.Context())
 			if got != c.want || !strings.Contains(fmt.Sprint(err), cmp.Or(c.err, "<nil>")) {
 				t.Errorf("got %v, %v; want %v, %q", got, err, c.want, c.err)
 			}
@@ -66,6 +72,37 @@ func FuzzExcludes(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte, ordinal int64) {
 		if gone, err := excludes(body, "my-cache", ordinal); gone && (err != nil || ordinal <= 0) {
 			t.Errorf("pod %d is scaled away, with error %v", ordinal, err)
+		}
+	})
+}
+
+const eastNode = `{"kind":"Node","metadata":{"name":"n1","labels":{"topology.kubernetes.io/zone":"east"}}}`
+
+func TestZone(t *testing.T) {
+	for name, c := range map[string]struct {
+		node, body, want, err string
+		status                int
+	}{
+		"label":        {body: eastNode, want: "east"},
+		"no label":     {body: strings.Replace(eastNode, "/zone", "/region", 1)},
+		"bad label":    {body: strings.Replace(eastNode, "east", "a b", 1), err: "invalid value"},
+		"other object": {body: strings.Replace(eastNode, "n1", "n2", 1), err: "does not describe"},
+		"forbidden":    {status: http.StatusForbidden, err: "403 for Node n1"},
+		"bad name":     {node: "n1/status", err: "not the name"},
+	} {
+		server, account := mockAPI(t, "/api/v1/nodes/n1", c.status, c.body)
+		got, err := Pod{Server: server, Account: account}.Zone(t.Context(), cmp.Or(c.node, "n1"))
+		if got != c.want || !strings.Contains(fmt.Sprint(err), cmp.Or(c.err, "<nil>")) {
+			t.Errorf("%s: got %q, %v; want %q, %q", name, got, err, c.want, c.err)
+		}
+	}
+}
+
+func FuzzZoneOf(f *testing.F) {
+	f.Add([]byte(eastNode))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		if zone, err := zoneOf(body, "n1"); zone != "" && (err != nil || len(zone) > 63) {
+			t.Errorf("zone %q, with error %v", zone, err)
 		}
 	})
 }

@@ -88,7 +88,7 @@ serviceAccount:
   name: ""
   annotations: {}
 rbac:
-  # Lets the pods read their own StatefulSet, to tell a scale-down from a restart.
+  # Lets the pods read their own StatefulSet, to tell a scale-down from a restart, and nodes if zoneSource is node.
   create: true
 
 podDisruptionBudget:
@@ -102,10 +102,17 @@ serviceMonitor:
   basicAuthSecret: ""  # a Secret with the username and password of a user with +info; default: the default user
   clientCertSecret: ""  # a Secret with tls.crt and tls.key, for settings.tls-auth-clients
 
+# Where a pod finds its zone, the label topology.kubernetes.io/zone:
+#   pod   on the pod itself, to which Kubernetes 1.35 and later copy it
+#   node  on its Kubernetes node, which needs a ClusterRole that may get nodes
+#   none  nowhere
+# Default: pod, or node before Kubernetes 1.35. A running release keeps its source.
+zoneSource: ""
+
 # soft prefers one pod per machine, hard requires it, none sets no rule. affinity.podAntiAffinity takes precedence.
 antiAffinity: soft
 affinity: {}
-topologySpreadConstraints: []
+topologySpreadConstraints: []  # default: prefer an even spread over zones, unless zoneSource is none
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

@@ -35,6 +35,7 @@ func TestChartCluster(t *testing.T) {
 	t.Run("recover", func(t *testing.T) {
 		chartRecover(installChart(api.namespace(t), "volume.enabled=false", "settings.replicas=2"))
 	})
+	t.Run("zones", func(t *testing.T) { chartZones(api.namespace(t)) })
 	t.Run("secure", func(t *testing.T) { chartSecure(api.namespace(t)) })
 	t.Run("enable-tls", func(t *testing.T) { chartEnableTLS(installChart(api.namespace(t))) })
 	t.Run("outage", func(t *testing.T) { chartOutage(installChart(api.namespace(t))) })

@@ -36,6 +36,11 @@ func TestChartValues(t *testing.T) {
 		`auth.existingSecret="mine"`:   `secretName: "mine"`,
 		`serviceMonitor.enabled=true`:  `credentials: {name: "ringcache", key: password}`,
 
+		`zoneSource="pod"`:  "metadata.labels['topology.kubernetes.io/zone']",
+		`zoneSource="node"`: "kind: ClusterRoleBinding",
+
+		`extraEnv=[{"name":"RINGCACHE_ZONE"}]`: "zone-source: values",
+
 		`persistence.enabled=true`:                                 `storage: "3Gi"`,
 		`persistence.enabled=true,nodes=5`:                         "whenDeleted: Retain",
 		`persistence.enabled=true,persistence.appendfsync=false`:   `"--appendfsync=no"`,

@@ -157,7 +157,7 @@ func (p *kubePod) commandLine() (env, argv []string) {
 	for _, v := range p.spec.Containers[0].Env {
 		switch from := v.ValueFrom; {
 		case from.FieldRef != nil:
-			v.Value = map[string]string{"metadata.name": p.meta.Name, "status.podIP": p.ip}[from.FieldRef.FieldPath]
+			v.Value = map[string]string{"metadata.name": p.meta.Name, "spec.nodeName": p.machineOf(p.meta.Name), "status.podIP": p.ip}[from.FieldRef.FieldPath]
 		case from.ConfigMapKeyRef != nil:
 			v.Value = p.configMap(from.ConfigMapKeyRef.Name)[from.ConfigMapKeyRef.Key]
 		}

@@ -109,8 +109,11 @@ func (k *kubelet) schedule(name string, spec *kubePodSpec) bool {
 			}
 		}
 	}
-	return k.core(http.MethodPost, "pods/"+name+"/binding", fmt.Sprintf(`{"metadata":{"name":%q},"target":{"name":"node"}}`, name), nil) == nil
+	return k.core(http.MethodPost, "pods/"+name+"/binding", fmt.Sprintf(`{"metadata":{"name":%q},"target":{"name":%q}}`, name, k.machineOf(name)), nil) == nil
 }
+
+// machineOf returns the name of the Kubernetes node that runs a pod.
+func (n *kubeNamespace) machineOf(pod string) string { return n.name + "-" + pod }
 
 // pod returns the newest pod with this name, UID or IP address, or nil.
 func (k *kubelet) pod(key string) *kubePod {

@@ -141,3 +141,19 @@ preferredDuringSchedulingIgnoredDuringExecution:
     podAffinityTerm: {{ toJson $term }}
 {{- end }}
 {{- end }}
+
+{{/*
+The effective zoneSource, or "values" if the user sets the zone. An upgrade never turns zones on by itself: its user may
+lack the right to create a ClusterRole, and volumes may pin the pods to uneven zones.
+*/}}
+{{- define "ringcache.zoneSource" -}}
+{{- $own := hasKey (.Values.settings | default dict) "zone" }}
+{{- range .Values.extraEnv }}{{ $own = or $own (eq .name "RINGCACHE_ZONE") }}{{ end }}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "ringcache.name" .) }}
+{{- if $own }}values
+{{- else if .Values.zoneSource }}{{ .Values.zoneSource }}
+{{- else if $live }}{{ dig "metadata" "annotations" "ringcache/zone-source" "none" $live | replace "values" "none" }}
+{{- else if semverCompare ">=1.35.0-0" .Capabilities.KubeVersion.Version }}pod
+{{- else }}node
+{{- end }}
+{{- end }}

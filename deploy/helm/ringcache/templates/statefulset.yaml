@@ -4,6 +4,7 @@
 {{- $stop := .Values.termination }}
 {{- $tls := (.Values.tls).existingSecret }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty $tls) }}
+{{- $zoneSource := include "ringcache.zoneSource" . }}
 {{- $affinity := deepCopy (.Values.affinity | default dict) }}
 {{- if and (ne .Values.antiAffinity "none") (not $affinity.podAntiAffinity) }}
   {{- $_ := set $affinity "podAntiAffinity" (include "ringcache.antiAffinity" . | fromYaml) }}
@@ -15,6 +16,7 @@ metadata:
   annotations:
     ringcache/node-timeout: {{ .Values.nodeTimeout | quote }}
     ringcache/tls-cluster: {{ include "ringcache.tlsCluster" . | quote }}
+    ringcache/zone-source: {{ $zoneSource }}
 spec:
   replicas: {{ .Values.nodes }}
   serviceName: {{ $name }}-headless
@@ -45,6 +47,15 @@ spec:
       {{- if $value }}
       {{- dict $field $value | toYaml | nindent 6 }}
       {{- end }}
+      {{- end }}
+      {{- if and (has $zoneSource (list "pod" "node")) (not .Values.topologySpreadConstraints) }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "ringcache.selector" . | nindent 14 }}
       {{- end }}
       containers:
         - name: ringcache
@@ -80,6 +91,15 @@ spec:
             - name: POD_IP
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}
+            {{- if eq $zoneSource "pod" }}
+            - name: RINGCACHE_ZONE
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            {{- else if eq $zoneSource "node" }}
+            - name: RINGCACHE_KUBERNETES_NODE  # not a flag, which an older image would reject
+              valueFrom:
+                fieldRef: {fieldPath: spec.nodeName}
+            {{- end }}
             - name: RINGCACHE_BOOTSTRAP_EXPECT
               valueFrom:
                 configMapKeyRef: {name: {{ $name }}, key: bootstrap-expect}

@@ -61,6 +61,7 @@ func Run(ctx, aborted context.Context, o Options) (err error) {
 	handler := newNodeLog(&o)
 	log := slog.New(handler)
 	o.Config.Log(log)
+	resolveZone(ctx, log, &o.Config)
 	for starts := 0; starts < maxStarts; starts++ {
 		if err = runNode(ctx, aborted, &o, handler); errors.Is(err, errAutoRemoved) {
 			starts = 0 // every long partition may end like this

@@ -1,0 +1,48 @@
+package kube
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+)
+
+const zoneLabel = "topology.kubernetes.io/zone"
+
+var (
+	nodeName   = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{0,252}$`)
+	labelValue = regexp.MustCompile(`^[A-Za-z0-9._-]{0,63}$`)
+)
+
+// Zone returns the zone label of a Kubernetes node, or "" if the node has none.
+func (p Pod) Zone(ctx context.Context, node string) (string, error) {
+	if !nodeName.MatchString(node) {
+		return "", fmt.Errorf("%.300q is not the name of a Kubernetes node", node)
+	}
+	body, err := p.get(ctx, "Node", "/api/v1/nodes/", node)
+	if err != nil {
+		return "", err
+	}
+	return zoneOf(body, node)
+}
+
+func zoneOf(body []byte, name string) (string, error) {
+	var node struct {
+		Kind     string `json:"kind"`
+		Metadata struct {
+			Name   string            `json:"name"`
+			Labels map[string]string `json:"labels"`
+		} `json:"metadata"`
+	}
+	if err := json.Unmarshal(body, &node); err != nil {
+		return "", fmt.Errorf("invalid reply from the Kubernetes API server: %w", err)
+	}
+	if node.Kind != "Node" || node.Metadata.Name != name {
+		return "", fmt.Errorf("the reply from the Kubernetes API server does not describe Node %s", name)
+	}
+	zone := node.Metadata.Labels[zoneLabel]
+	if !labelValue.MatchString(zone) {
+		return "", fmt.Errorf("the label %s of Node %s has the invalid value %.100q", zoneLabel, name, zone)
+	}
+	return zone, nil
+}

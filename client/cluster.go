@@ -26,6 +26,10 @@ type Status struct {
 
 	// Health is the queried node's verdict. It is zero from nodes older than 0.3.0.
 	Health Health `json:"health,omitzero"`
+	// Problems has at most one entry of each kind. It is empty without a quorum, and from nodes up to 0.3.0.
+	Problems []Problem `json:"problems,omitempty"`
+	// ShortOfMemory counts the under-replicated slots for whose replicas no node has the memory.
+	ShortOfMemory int `json:"short_of_memory,omitempty"`
 	// Rebalance is the progress of the running rebalance. It is zero if none runs.
 	Rebalance RunningRebalance `json:"rebalance,omitzero"`
 	// Placing means that empty slots are still being distributed, as they are after a node joins.
@@ -34,7 +38,7 @@ type Status struct {
 	Persistence Persistence `json:"persistence,omitzero"`
 	// Restoring means that the queried node has restarted, and does not serve the slots of its journal yet.
 	Restoring bool `json:"restoring,omitempty"`
-	// Waiting is zero unless slots wait to be restored from disk. They also count as unserved.
+	// Waiting is zero unless slots wait for a node or journal with their data. They also count as unserved.
 	Waiting WaitingSlots `json:"waiting,omitzero"`
 	// LastLoss is when (Unix ms) slots last lost their keys and restarted empty, or 0 if the cluster knows of no loss.
 	LastLoss int64 `json:"last_loss,omitempty"`
@@ -50,8 +54,8 @@ type Status struct {
 
 // The values of Health.State.
 const (
-	HealthHealthy  = "healthy"  // every node is up, and every slot is served and fully replicated
-	HealthDegraded = "degraded" // every slot is served, but a node, a replica, a disk or a journal is not in order
+	HealthHealthy  = "healthy"  // every node is up, every slot is served and fully replicated, and there is no Problem
+	HealthDegraded = "degraded" // every slot is served, but a node, replica, disk or journal is faulty, or there is a Problem
 	HealthDown     = "down"     // some or all slots are not served
 )
 
@@ -118,6 +122,9 @@ type NodeStatus struct {
 	Underloaded  bool   `json:"underloaded,omitempty"` // it has far fewer slots than its share; a rebalance fixes that
 	ReplacedBy   string `json:"replaced_by,omitempty"` // ID of the node that has taken the place of this dead one
 
+	Degraded bool `json:"degraded,omitempty"`       // the cluster drains it because of bad links
+	Level    int  `json:"protocol_level,omitempty"` // last known; the cluster uses the lowest of all members
+
 	Bus     *BusStatus    `json:"bus,omitempty"`
 	Journal JournalStatus `json:"journal,omitzero"`
 }
@@ -169,6 +176,9 @@ func (s *Status) Settled(nodes int) bool {
 		nodes = max(s.Expected(), 1)
 	}
 	c, alive := s.Slots, s.Alive()
+	if s.HasProblem(ProblemLinkCut) {
+		alive-- // as with a node that is down, stopping another one could cost the quorum
+	}
 	for _, n := range s.Nodes {
 		if n.Alive() && n.PID == 0 && n.PrimarySlots+n.ReplicaSlots == 0 {
 			alive-- // just joined: it has not reported yet and accepts no clients

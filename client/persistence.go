@@ -30,7 +30,7 @@ type JournalStatus struct {
 // Restoring reports whether the node has restarted, and does not serve the slots of its journal yet.
 func (j JournalStatus) Restoring() bool { return j.State == JournalLoading || j.State == JournalLoaded }
 
-// WaitingSlots describes the slots that are not served until they are restored from disk.
+// WaitingSlots describes the slots that are not served until a node with their data returns or restores them.
 type WaitingSlots struct {
 	Slots  int    `json:"slots"`
 	Ranges string `json:"ranges"` // the first of them, like "0-5,9-9,..."

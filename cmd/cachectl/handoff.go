@@ -188,7 +188,7 @@ func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h clie
 	replicas := node.ReplicaSlots
 	show, end := e.handoffProgress(node, h.Stuck, all, all && canMoveReplicas(before, node.ID))
 	defer end()
-	for quiet := 0; ; {
+	for quiet, why := 0, ""; ; {
 		s, err := e.status(ctx)
 		if err == nil {
 			n, err := findNode(s, node.ID)
@@ -200,7 +200,7 @@ func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h clie
 			if s.Slots.Migrating > 0 || s.Epoch == before.Epoch && h.Handed > 0 || n.ReplicaSlots != replicas || n.PrimarySlots != left {
 				quiet = 0
 			}
-			left, replicas = n.PrimarySlots, n.ReplicaSlots
+			left, replicas, why = n.PrimarySlots, n.ReplicaSlots, obstacles(s)
 			switch {
 			case all && n.State == client.StateUp && quiet < idlePolls: // the status does not show the drain yet
 			case all && left <= h.Stuck && (replicas == 0 || !canMoveReplicas(s, n.ID)):
@@ -216,7 +216,7 @@ func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h clie
 				return nil, now, e.ctx.Err()
 			}
 			return nil, now, fmt.Errorf("timed out after %s: %s still has %s; follow the progress with `cachectl status --watch`",
-				timeout, node.Addr, slotCounts(left, replicas))
+				timeout, node.Addr, slotCounts(left, replicas)+why)
 		}
 	}
 }
@@ -225,7 +225,7 @@ func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h clie
 func canMoveReplicas(s *client.Status, id string) bool {
 	able := 0
 	for _, n := range s.Nodes {
-		if n.ID != id && n.Alive() && n.State != client.StateDraining {
+		if draining := n.State == client.StateDraining || n.Degraded; n.ID != id && n.Alive() && !draining {
 			able++
 		}
 	}

@@ -139,5 +139,5 @@ func (e *env) advanceRemoval(id string) error {
 	case n.PrimarySlots == 0 && (n.ReplicaSlots == 0 || !canMoveReplicas(s, id)):
 		return e.remove(id)
 	}
-	return fmt.Errorf("%s still has %s", n.Addr, slotCounts(n.PrimarySlots, n.ReplicaSlots))
+	return fmt.Errorf("%s still has %s", n.Addr, slotCounts(n.PrimarySlots, n.ReplicaSlots)+obstacles(s))
 }

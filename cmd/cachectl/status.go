@@ -5,13 +5,15 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/humanize"
 )
 
 type statusCmd struct{ watchFlags }
 
 func (*statusCmd) Help() string {
 	return `The first line gives the cluster's health and the reason. "healthy": all nodes are up, and all slots are served and fully
-replicated. "degraded": all slots are served, but a node, a replica or a disk has failed, or a journal is not "ok".
+replicated. "degraded": all slots are served, but a node, a replica or a disk has failed, a journal is not "ok", or there is a
+problem such as a bad link, a node without its share of the slots, or a zone that holds the quorum. Remedies follow the table.
 "down": some slots are not served. The exit code is 0 in all three cases; in scripts, test for readiness with "cachectl wait".
 
 The epoch is the version of the cluster map, and the leader is the node that coordinates changes to it. PRIMARY and REPLICA count
@@ -115,8 +117,11 @@ func statusNotes(s *client.Status) (notes []string) {
 			"Restart or reconnect the other nodes. If they are permanently lost, run `cachectl recover`.")
 	case r.Slots > 0:
 		notes = append(notes, fmt.Sprintf("A rebalance is running: %d of %d slots moved. Follow it with `cachectl rebalance status --wait`.", r.SlotsDone, r.Slots))
-	default:
+	case !s.HasProblem(client.ProblemUnevenSlots): // version 0.3.0 reports no problems
 		about("Too few slots on %s. Run `cachectl rebalance` to even out the load.", func(n client.NodeStatus) bool { return n.Underloaded })
+	}
+	for _, p := range s.Problems {
+		notes = append(notes, humanize.Sentence(p.Text)+" "+p.Action)
 	}
 	notes = append(notes, journalNotes(s)...)
 	if s.ImportMode {
@@ -145,6 +150,8 @@ func unreachable(n client.NodeStatus) bool {
 // stateOf returns a node's state as one word.
 func stateOf(n client.NodeStatus) painted {
 	switch {
+	case n.Degraded && n.Alive() && n.State != client.StateDraining:
+		return painted{"degraded", yellow}
 	case n.State == client.StateUp:
 		return painted{n.State, green}
 	case n.ReplacedBy != "":

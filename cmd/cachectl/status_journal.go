@@ -44,9 +44,9 @@ func journalNotes(s *client.Status) (notes []string) {
 	if w := s.Waiting; w.Slots > 0 {
 		next := "Follow the progress with `cachectl wait`."
 		if w.Stuck > 0 {
-			next = "No timeout ends this wait. `cachectl recover --dry-run` shows what going on without the missing copies would lose."
+			next = "`cachectl recover --dry-run` shows what going on without the missing copies would lose."
 		}
-		notes = append(notes, fmt.Sprintf("Waiting to be restored from disk: slots %s. Requests for them get LOADING. %s", strings.ReplaceAll(w.Ranges, ",", ", "), next))
+		notes = append(notes, fmt.Sprintf("Waiting for their data: slots %s. Requests for them fail. %s", strings.ReplaceAll(w.Ranges, ",", ", "), next))
 	}
 	var starting []string
 	for i := range s.Nodes {
@@ -85,8 +85,8 @@ func journalSummary(s *client.Status) (text string) {
 			text += fmt.Sprintf(", journal %s on %s", state, plain(few(nodes)))
 		}
 	}
-	if w := s.Waiting; w.Slots > 0 {
-		text += fmt.Sprintf("; %d slots wait to be restored from disk: %s", w.Slots, plain(w.Reason))
+	if s.Waiting.Slots > 0 {
+		text += "; " + plain(s.WaitingText())
 	}
 	if why := s.Persistence.Pending; why != "" {
 		text += "; " + plain(why)

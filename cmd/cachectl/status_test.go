@@ -83,3 +83,11 @@ func TestHealthOfOldNode(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusAndWaitShowProblems(t *testing.T) {
+	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"slots":{"assigned":16384},
+"problems":[{"kind":"link-cut","text":"a link is cut","action":"Repair it."}],
+"nodes":[{"id":"a","addr":"10.0.0.8:1","state":"up","pid":1,"degraded":true}]}`)}})
+	expect(t, n, "status", "10.0.0.8:1 degraded", "A link is cut. Repair it.")
+	expect(t, n, "wait --timeout 0", "not ready", "; a link is cut")
+}

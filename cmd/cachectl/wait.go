@@ -21,7 +21,7 @@ type waitCmd struct {
 func (*waitCmd) Help() string {
 	return `Exits with 0 once the nodes are up, all 16384 slots are served and fully replicated, and no slot is migrating. With appendonly,
 all journals must work too. On timeout, it prints what is missing and exits with 1. Use it after starting a cluster, and between the
-steps of a rolling restart.
+steps of a rolling restart. A cut link counts as a node that is down. Slow links, uneven slots and zones do not delay it.
 
     cachectl wait --nodes 3 --timeout 1m`
 }
@@ -128,7 +128,18 @@ func (w *waitCmd) notReadyError(e *env, last *client.Status, lastErr error) erro
 	case last == nil:
 		return fmt.Errorf("%s: timed out waiting for %s", when, e.addr)
 	}
-	return fmt.Errorf("%s: %s", when, summary(last, w.Nodes))
+	return fmt.Errorf("%s: %s", when, summary(last, w.Nodes)+obstacles(last))
+}
+
+// obstacles returns the problems that keep slots from moving or being replicated, each after a semicolon.
+func obstacles(s *client.Status) (text string) {
+	for _, p := range s.Problems {
+		switch p.Kind {
+		case client.ProblemLinkCut, client.ProblemReplicaStalled, client.ProblemReplicaMemory:
+			text += "; " + plain(p.Text)
+		}
+	}
+	return text
 }
 
 // summary describes the cluster in one line. want is the expected number of nodes; 0 means all.

@@ -59,6 +59,87 @@ groups:
           summary: "Under-replicated slots in {{ $labels.job }}: {{ $value }}."
           description: Another node failure can lose data. Run cachectl status.
 
+      - alert: RingcacheLinkCut
+        expr: max by (job) (ringcache_cluster_problems{kind="link-cut"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Live nodes of {{ $labels.job }} cannot reach each other."
+          description: cachectl status names the links. Check routes, firewalls, certificates and the cluster secret.
+
+      - alert: RingcacheLinkSlow
+        expr: max by (job) (ringcache_cluster_problems{kind="link-slow"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A link between nodes of {{ $labels.job }} is slow."
+          description: cachectl status names the links. Check the network and the nodes' load, or raise node-timeout.
+
+      - alert: RingcacheNodeDegraded
+        expr: max by (job) (ringcache_cluster_problems{kind="node-degraded"}) == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node of {{ $labels.job }} is drained because of bad links."
+          description: cachectl status names the node. Repair its network, or replace it.
+
+      - alert: RingcacheReplicaStalled
+        expr: max by (job) (ringcache_cluster_problems{kind="replica-stalled"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Replicas in {{ $labels.job }} do not follow their primaries."
+          description: cachectl status names the nodes. Check their CPU usage, disks and network.
+
+      - alert: RingcacheNoMemoryForReplicas
+        expr: max by (job) (ringcache_cluster_problems{kind="replica-memory"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No node of {{ $labels.job }} has the memory for the missing replicas."
+          description: Bring back the missing nodes, raise maxmemory, or add a node.
+
+      - alert: RingcacheSlotsUneven
+        expr: max by (job) (ringcache_cluster_problems{kind="uneven-slots"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node of {{ $labels.job }} has far less than its share of the slots."
+          description: Run cachectl rebalance.
+
+      - alert: RingcacheZoneHoldsQuorum
+        expr: max by (job) (ringcache_cluster_problems{kind="zone-quorum"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The failure of one zone would stop {{ $labels.job }}."
+          description: Spread the nodes evenly over at least three zones.
+
+      - alert: RingcacheZoneMissing
+        expr: max by (job) (ringcache_cluster_problems{kind="zone-missing"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Only some nodes of {{ $labels.job }} have a zone."
+          description: cachectl status names the others. Restart them with a zone.
+
+      - alert: RingcachePersistenceNotInEffect
+        expr: max by (job) (ringcache_cluster_problems{kind="persistence"}) == 1
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Persistence is requested in {{ $labels.job }}, but no key is on disk."
+          description: Start all nodes with appendonly yes. cachectl status names what is in the way.
+
       # A node that evicts is expected to be full. A volatile-* policy evicts only keys with a TTL.
       - alert: RingcacheMemoryNearlyFull
         expr: |
@@ -180,7 +261,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Slots waiting to be restored from disk in {{ $labels.job }}: {{ $value }}."
+          summary: "Slots waiting for their data in {{ $labels.job }}: {{ $value }}."
           description: cachectl status shows which nodes are loading or missing.
 
       - alert: RingcacheSlotsStuck
@@ -190,7 +271,7 @@ groups:
           severity: critical
         annotations:
           summary: "Slots without a good copy in {{ $labels.job }}: {{ $value }}."
-          description: They wait without a time limit. Start the missing nodes, or run cachectl recover.
+          description: Requests for their keys fail. Start the missing nodes, or run cachectl recover.
 
       - alert: RingcacheCommandsSlow
         expr: |

@@ -491,7 +491,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: "ringcache"}
             exp_annotations:
-              summary: "Slots waiting to be restored from disk in ringcache: 16384."
+              summary: "Slots waiting for their data in ringcache: 16384."
               description: cachectl status shows which nodes are loading or missing.
 
   - name: "SlotsStuck: slots that need an operator"
@@ -506,4 +506,139 @@ tests:
           - exp_labels: {severity: critical, job: "ringcache"}
             exp_annotations:
               summary: "Slots without a good copy in ringcache: 5."
-              description: They wait without a time limit. Start the missing nodes, or run cachectl recover.
+              description: Requests for their keys fail. Start the missing nodes, or run cachectl recover.
+
+  - name: "LinkCut: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="link-cut"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="link-cut"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheLinkCut, eval_time: 1m, exp_alerts: []}
+      - alertname: RingcacheLinkCut
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Live nodes of ringcache cannot reach each other."
+              description: cachectl status names the links. Check routes, firewalls, certificates and the cluster secret.
+
+  - name: "LinkSlow: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="link-slow"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="link-slow"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheLinkSlow, eval_time: 5m, exp_alerts: []}
+      - alertname: RingcacheLinkSlow
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "A link between nodes of ringcache is slow."
+              description: cachectl status names the links. Check the network and the nodes' load, or raise node-timeout.
+
+  - name: "NodeDegraded: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="node-degraded"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="node-degraded"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheNodeDegraded, eval_time: 10m, exp_alerts: []}
+      - alertname: RingcacheNodeDegraded
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "A node of ringcache is drained because of bad links."
+              description: cachectl status names the node. Repair its network, or replace it.
+
+  - name: "ReplicaStalled: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="replica-stalled"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="replica-stalled"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheReplicaStalled, eval_time: 5m, exp_alerts: []}
+      - alertname: RingcacheReplicaStalled
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Replicas in ringcache do not follow their primaries."
+              description: cachectl status names the nodes. Check their CPU usage, disks and network.
+
+  - name: "NoMemoryForReplicas: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="replica-memory"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="replica-memory"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheNoMemoryForReplicas, eval_time: 5m, exp_alerts: []}
+      - alertname: RingcacheNoMemoryForReplicas
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "No node of ringcache has the memory for the missing replicas."
+              description: Bring back the missing nodes, raise maxmemory, or add a node.
+
+  - name: "SlotsUneven: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="uneven-slots"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="uneven-slots"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheSlotsUneven, eval_time: 15m, exp_alerts: []}
+      - alertname: RingcacheSlotsUneven
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "A node of ringcache has far less than its share of the slots."
+              description: Run cachectl rebalance.
+
+  - name: "ZoneHoldsQuorum: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="zone-quorum"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="zone-quorum"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheZoneHoldsQuorum, eval_time: 15m, exp_alerts: []}
+      - alertname: RingcacheZoneHoldsQuorum
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "The failure of one zone would stop ringcache."
+              description: Spread the nodes evenly over at least three zones.
+
+  - name: "ZoneMissing: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="zone-missing"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="zone-missing"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheZoneMissing, eval_time: 15m, exp_alerts: []}
+      - alertname: RingcacheZoneMissing
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Only some nodes of ringcache have a zone."
+              description: cachectl status names the others. Restart them with a zone.
+
+  - name: "PersistenceNotInEffect: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="persistence"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="persistence"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcachePersistenceNotInEffect, eval_time: 15m, exp_alerts: []}
+      - alertname: RingcachePersistenceNotInEffect
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: "ringcache"}
+            exp_annotations:
+              summary: "Persistence is requested in ringcache, but no key is on disk."
+              description: Start all nodes with appendonly yes. cachectl status names what is in the way.

@@ -62,3 +62,11 @@ func ShortList(items []string) string {
 	}
 	return strings.Join(items, ", ")
 }
+
+// Sentence capitalizes a phrase that begins with an ASCII letter, and ends it with a period.
+func Sentence(phrase string) string {
+	if phrase != "" && 'a' <= phrase[0] && phrase[0] <= 'z' {
+		phrase = strings.ToUpper(phrase[:1]) + phrase[1:]
+	}
+	return phrase + "."
+}

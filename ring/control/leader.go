@@ -80,6 +80,7 @@ type leadership struct {
 	auto          autoRebalancer
 	autoBusy      atomic.Bool // an automatic rebalance is being started
 	colocator     colocator
+	stalls        stallTracker // control loop only
 	plans         planner
 	sizes         slotSizes
 	changeLog     changeLog // logs map changes; guarded by proposing

@@ -34,6 +34,9 @@ type View struct {
 	PersistencePending string `json:"persistence_pending,omitempty"`
 	PersistenceRollout bool   `json:"persistence_rollout,omitempty"`
 
+	// Stalled lists, by primary, the live replicas that have stayed in Report.Unconfirmed; see unresponsive.go.
+	Stalled map[ring.NodeID][]ring.NodeID `json:"stalled,omitempty"`
+
 	Loss Loss `json:"loss,omitzero"`
 
 	Waiting Waiting `json:"waiting,omitzero"`
@@ -54,6 +57,9 @@ type View struct {
 // sameAs reports whether two views from the same leader have equal content.
 func (v *View) sameAs(o *View) bool {
 	if v.BadLinkCount != o.BadLinkCount || !slices.Equal(v.BadLinks, o.BadLinks) || v.PersistencePending != o.PersistencePending {
+		return false
+	}
+	if !maps.EqualFunc(v.Stalled, o.Stalled, slices.Equal) {
 		return false
 	}
 	return v.Epoch == o.Epoch && v.Level == o.Level && v.ShardPorts == o.ShardPorts && v.SoleVoter == o.SoleVoter && *v.Replicas == *o.Replicas &&
@@ -90,6 +96,7 @@ func (l *leadership) buildView(s *State) *View {
 	v.BadLinks, v.BadLinkCount = s.describeLinks(v.Nodes)
 	l.plane.levels.fillView(v)
 	v.PersistencePending, v.PersistenceRollout = s.pendingPersistence()
+	v.Stalled = l.stalls.update(s, v.Nodes, before.Stalled)
 	return v
 }
 

@@ -63,7 +63,7 @@ func TestDashboard(t *testing.T) {
 			w.open("about:blank")
 			w.consoleErrors() // discard errors from the previous subtest
 			w.open(w.page(0))
-			w.shows("#health", "Healthy")
+			w.showsNoFailure()
 			step.run(w)
 			if all := w.consoleErrors(); len(all) > 0 {
 				t.Errorf("the console has %q", all)
@@ -498,7 +498,8 @@ func (w dashboardTest) showsFailures() {
 	w.shows("#trouble", "The node that serves this dashboard has not responded")
 	w.must(`$$(".node button").every((button) => button.disabled)`)
 	w.c.Nodes[0].Start()
-	w.until(`text("#trouble") === "" && $$('.node[data-state="up"]').length === 3`)
+	w.showsNoFailure()
+	w.until(`$$('.node[data-state="up"]').length === 3`)
 }
 
 func (w dashboardTest) removesNode() {
@@ -511,5 +512,11 @@ func (w dashboardTest) removesNode() {
 	w.shows(".totals"+named("Replication"), "In sync")
 	w.click("dialog .primary", "Remove")
 	w.shows(".summary", "2 of 2 up")
-	w.shows("#health", "Healthy")
+	w.showsNoFailure()
+}
+
+// showsNoFailure waits until the cluster is healthy, or only lacks the rebalance after a failover.
+func (w dashboardTest) showsNoFailure() {
+	w.until(`text("#health").includes("Healthy") && text("#trouble") === "" ||
+		/nodes up; too few slots on [^;]+;.* served and replicated[^]*cachectl rebalance/.test(text("#trouble"))`)
 }

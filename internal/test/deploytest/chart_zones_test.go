@@ -25,7 +25,7 @@ func chartZones(n *kubeNamespace) {
 	n.helm("zoneSource=node")
 	r.settle(3)
 	out, err := r.pod("ringcache-0").command(n.t.Context(), "cachectl", "status", "-o", "json").CombinedOutput()
-	for _, want := range []string{`"east"`, `"west"`, r.pod("ringcache-2").addr("redis") + " has no zone"} {
+	for _, want := range []string{`"east"`, `"west"`, "no zone is set on " + r.pod("ringcache-2").addr("redis")} {
 		if !strings.Contains(string(out), want) {
 			n.t.Errorf("the status lacks %s: %v: %s", want, err, out)
 		}

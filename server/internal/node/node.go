@@ -218,7 +218,7 @@ func (n *node) Topology() *admin.Topology {
 	if self == ring.None {
 		return t // the map's slots refer to nodes that are not listed
 	}
-	ranges := slotRanges(m)
+	ranges := slotRanges(m, view)
 	t.Slots = ranges[:0]
 	for i := range ranges {
 		r := &ranges[i]
@@ -232,8 +232,9 @@ func (n *node) Topology() *admin.Topology {
 	return t
 }
 
-// slotRanges merges adjacent slots that have the same primary, replicas and in-sync set.
-func slotRanges(m *ring.Map) (out []admin.SlotRange) {
+// slotRanges merges adjacent slots that have the same primary, replicas and in-sync set. It omits replicas that are
+// down, and lists unresponsive ones as lagging, although the map may have both in sync.
+func slotRanges(m *ring.Map, view *control.View) (out []admin.SlotRange) {
 	var last *ring.Slot
 	for slot := range m.Slots {
 		e := &m.Slots[slot]
@@ -244,9 +245,9 @@ func slotRanges(m *ring.Map) (out []admin.SlotRange) {
 		last = e
 		r := admin.SlotRange{Start: uint16(slot), End: uint16(slot), Primary: int(e.Primary)}
 		for _, c := range e.Copies() {
-			if e.IsInSync(c) {
+			if e.IsInSync(c) && view.Responsive(m.ID(e.Primary), m.ID(c)) {
 				r.Replicas = append(r.Replicas, int(c))
-			} else {
+			} else if view.Nodes[m.ID(c)].State != control.StateDown {
 				r.Lagging = append(r.Lagging, int(c))
 			}
 		}

@@ -64,6 +64,8 @@ func (c *clusterState) status() *client.Status {
 		st.Nodes[i].Underloaded = settled && c.view.Nodes[c.m.Nodes[i].ID].Underloaded
 	}
 	slices.SortStableFunc(st.Nodes, func(a, b client.NodeStatus) int { return compareAddrs(a.Addr, b.Addr) })
+	st.ShortOfMemory = min(c.view.NoRoom, st.Slots.UnderReplicated)
+	st.Problems = c.problems(st)
 	st.Health = c.health(st, orphaned)
 	return st
 }
@@ -74,6 +76,7 @@ func (c *clusterState) nodeStatus(n *ring.Node, count ring.Count) client.NodeSta
 		ID: string(n.ID), Addr: n.Addr, Hostname: v.Hostname, ShardAddr: addrAt(n, v.ShardPort), State: string(state), PID: v.PID, Version: v.Version,
 		Leader: c.view.Leads(n.ID), Voter: v.Voter, Weight: n.Weight, Zone: n.Zone, PrimarySlots: count.Primaries, ReplicaSlots: count.Replicas,
 		Drained: state == control.StateDraining && count == ring.Count{}, Disk: v.Disk, Open: v.Open, OpenBus: v.OpenBus,
+		Degraded: v.Degraded, Level: v.Level,
 	}
 	st.TLSAddr, st.TLSShardAddr, st.TLSOnly = addrAt(n, v.TLSPorts.Port), addrAt(n, v.TLSPorts.ShardPort), v.TLSPorts.Only
 	if v.State == control.StateDown {
@@ -103,33 +106,31 @@ func (c *clusterState) nodeStatus(n *ring.Node, count ring.Count) client.NodeSta
 func (c *clusterState) countSlots() (n client.SlotCounts, orphaned int) {
 	down, eligible := make([]bool, len(c.m.Nodes)), 0
 	for i := range c.m.Nodes {
-		state := c.view.StateOf(c.m.Nodes[i].ID, c.self)
-		if down[i] = state == control.StateDown; state != control.StateDraining && c.view.Nodes[c.m.Nodes[i].ID].ReplacedBy == "" {
+		v, state := c.view.Nodes[c.m.Nodes[i].ID], c.view.StateOf(c.m.Nodes[i].ID, c.self)
+		down[i] = state == control.StateDown
+		if draining := state == control.StateDraining || v.Degraded && !down[i]; !draining && v.ReplacedBy == "" {
 			eligible++
 		}
 	}
-	for i := range c.m.Slots {
-		slot, inSync := &c.m.Slots[i], 0
-		if slot.Primary == ring.None {
-			n.Unserved++
+	for _, r := range slotRanges(c.m, c.view) {
+		size := int(r.End-r.Start) + 1
+		if r.Primary < 0 {
+			n.Unserved += size
 			continue
 		}
-		n.Assigned++
-		for k, r := range slot.Copies() {
-			if slot.InSync>>k&1 == 1 && !down[r] {
-				inSync++
-			}
+		n.Assigned += size
+		if len(r.Replicas) < min(c.replicas, eligible-1) {
+			n.UnderReplicated += size
 		}
-		if inSync < min(c.replicas, eligible-1) {
-			n.UnderReplicated++
+		if !c.leased || down[r.Primary] {
+			n.Unserved += size
 		}
-		if !c.leased || down[slot.Primary] {
-			n.Unserved++
+		if down[r.Primary] && len(r.Replicas) == 0 {
+			orphaned += size
 		}
-		if down[slot.Primary] && inSync == 0 {
-			orphaned++
-		}
-		if slot.Next != ring.None {
+	}
+	for i := range c.m.Slots {
+		if slot := &c.m.Slots[i]; slot.Primary != ring.None && slot.Next != ring.None {
 			n.Migrating++
 		}
 	}

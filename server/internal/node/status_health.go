@@ -22,7 +22,7 @@ func (c *clusterState) health(st *client.Status, orphaned int) client.Health {
 	case st.UnknownSince != 0:
 		return down(fmt.Sprintf("this node has had no quorum for %s, and serves no keys", c.age(st.UnknownSince)))
 	case !c.leased && st.Waiting.Slots > 0:
-		return down(waitingText(st))
+		return down(st.WaitingText())
 	case !c.leased && c.journal.State.Restoring():
 		return down("this node is restoring its slots from its journal, and serves no keys")
 	case !c.leased:
@@ -32,11 +32,14 @@ func (c *clusterState) health(st *client.Status, orphaned int) client.Health {
 	switch {
 	case st.Slots.Unserved > 0:
 		state = client.HealthDown
-	case len(facts) == 0 && st.Slots.UnderReplicated == 0:
+	case len(facts) == 0 && len(st.Problems) == 0 && st.Slots.UnderReplicated == 0:
 		state = client.HealthHealthy
 	}
 	if len(facts) == 0 {
 		facts = []string{fmt.Sprintf("%d of %d nodes up", st.Alive(), len(st.Nodes))}
+	}
+	for _, p := range st.Problems {
+		facts = append(facts, p.Text)
 	}
 	facts = append(append(facts, c.dataLoss(st, orphaned)...), slotsText(st, orphaned))
 	return client.Health{State: state, Reason: strings.Join(facts, "; ")}
@@ -134,10 +137,6 @@ func (c *clusterState) dataLoss(st *client.Status, orphaned int) []string {
 	return []string{"data is safe"}
 }
 
-func waitingText(st *client.Status) string {
-	return fmt.Sprintf("%d slots wait to be restored from disk: %s", st.Waiting.Slots, st.Waiting.Reason)
-}
-
 func slotsText(st *client.Status, orphaned int) string {
 	unreplicated := true
 	for i := range st.Nodes {
@@ -145,7 +144,7 @@ func slotsText(st *client.Status, orphaned int) string {
 	}
 	switch n := st.Slots; {
 	case st.Waiting.Slots > 0:
-		return waitingText(st)
+		return st.WaitingText()
 	case orphaned > 0 && st.Persistence.AppendOnly:
 		return fmt.Sprintf("%d slots are not served, and %d have no in-sync replica: they wait until their nodes return", n.Unserved, orphaned)
 	case orphaned > 0:

@@ -58,7 +58,7 @@ func TestHealthVerdicts(t *testing.T) {
 			c.persistence.AppendOnly, c.journal.State = true, control.JournalOK
 			c.view.Nodes["b"] = control.NodeView{State: control.StateUp, Journal: control.JournalStatus{State: control.JournalFailed}}
 		},
-		"down: 10.0.0.8:7000 has been down for 42 s; 1 slots wait to be restored from disk: no contact with 10.0.0.8:7000": func(c *clusterState) {
+		"down: 10.0.0.8:7000 has been down for 42 s; 1 slots wait for the nodes that have their keys: no contact with 10.0.0.8:7000": func(c *clusterState) {
 			c.view.Nodes["c"], c.view.Waiting = dead, control.Waiting{Slots: 1, Silent: []ring.NodeID{"c"}}
 		},
 		"down: this node has a journal, and needs a quorum to restore its slots: start the other nodes": func(c *clusterState) {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/keys"
@@ -19,8 +20,12 @@ func (s *Server) Table() *command.Table { return s.opt.Table }
 
 // KeySource returns the node's keys, for the "key" and "bigkeys" views.
 func (s *Server) KeySource() *keys.Source {
-	return &keys.Source{Keyspace: s.opt.Keyspace, Map: s.opt.Cluster.Map, Leased: s.leased, Primary: func(slot uint16) bool {
-		m := s.opt.Cluster.Map()
-		return m.ID(m.Slots[slot].Primary) == s.opt.Self.ID && m.Slots[slot].Epoch <= s.replicator.AppliedEpoch()
-	}}
+	return &keys.Source{
+		Keyspace: s.opt.Keyspace, Map: s.opt.Cluster.Map, Leased: s.leased,
+		Primary: func(slot uint16) bool {
+			m := s.opt.Cluster.Map()
+			return m.ID(m.Slots[slot].Primary) == s.opt.Self.ID && m.Slots[slot].Epoch <= s.replicator.AppliedEpoch()
+		},
+		Responsive: func(primary, replica ring.NodeID) bool { return s.opt.Cluster.View().Responsive(primary, replica) },
+	}
 }

@@ -121,5 +121,5 @@ type SlotRange struct {
 	Start, End uint16 // inclusive
 	Primary    int    // index into Topology.Nodes; -1 = none
 	Replicas   []int  // in-sync replicas, as ascending indexes into Topology.Nodes
-	Lagging    []int  // replicas that are still syncing, ascending
+	Lagging    []int  // live replicas that are still syncing or do not follow the primary, ascending
 }

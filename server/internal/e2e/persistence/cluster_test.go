@@ -197,8 +197,11 @@ func (c *cluster) awaitHealthy() {
 	c.await("a healthy cluster", func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *node) bool {
 			s := n.status()
+			// Only a rebalance evens out the slots after a restart.
+			onlyUneven := len(s.Problems) == 1 && s.HasProblem(client.ProblemUnevenSlots) && s.Settled(len(c.nodes))
+			healthy := s.Health.State == client.HealthHealthy || onlyUneven
 			return len(s.Nodes) != len(c.nodes) || s.Placing || s.Slots.Unserved+s.Slots.Migrating > 0 ||
-				s.Health.State != client.HealthHealthy || !strings.HasPrefix(n.do("DBSIZE"), ":")
+				!healthy || !strings.HasPrefix(n.do("DBSIZE"), ":")
 		})
 	})
 }

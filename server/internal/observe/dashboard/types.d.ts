@@ -10,13 +10,14 @@ interface View { missing: MissingNode[] }
 interface Member {
   id: string; addr: string; state: string; leader: boolean; zone: string; weight: number;
   primary_slots: number; replica_slots: number; keys: number; memory_bytes: number; ops_per_sec: number;
-  disk?: string; open?: boolean; version?: string; uptime_s?: number; drained?: boolean;
+  disk?: string; open?: boolean; version?: string; uptime_s?: number; drained?: boolean; degraded?: boolean;
   journal?: { state: string; percent?: number; problem?: string };
 }
 
 interface Cluster {
   epoch: number; unknown_since?: number; replicas: number; nodes: Member[];
   health: { state: "healthy" | "degraded" | "down"; reason: string };
+  problems?: { kind: string; text: string; action: string }[];
   slots: { assigned: number; unserved: number; under_replicated: number; migrating: number };
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -72,6 +73,7 @@ func Examine(f *Facts) (all []Finding) {
 		okText string
 	}{
 		{"nodes", nodes, fmt.Sprintf("All %d nodes respond.", len(f.Nodes))},
+		{"links", func(*Facts) []Finding { return nil }, "No node reports a cut or slow link."},
 		{"slots", slots, "All slots are served and fully replicated."},
 		{"zones", zones, "Each slot's primary and replicas are spread across zones."},
 		{"versions", versions, "All responding nodes run the same version."},
@@ -84,7 +86,7 @@ func Examine(f *Facts) (all []Finding) {
 		{"tls", certificates, "No TLS certificate expires within 30 days."},
 		{"passwords", passwords, "No node accepts remote connections without a password."},
 	} {
-		found := check.run(f)
+		found := withProblems(check.run(f), f, check.name)
 		if len(found) == 0 {
 			found = []Finding{{Result: OK, Text: check.okText}}
 		}
@@ -151,8 +153,7 @@ func importMode(f *Facts) []Finding {
 func slots(f *Facts) []Finding {
 	switch s := f.Status.Slots; {
 	case f.Status.Waiting.Slots > 0:
-		w := f.Status.Waiting
-		return []Finding{{Result: Problem, Text: fmt.Sprintf("%d slots wait to be restored from disk: %s.", w.Slots, w.Reason), Action: "See `cachectl status`."}}
+		return []Finding{{Result: Problem, Text: f.Status.WaitingText() + ".", Action: "See `cachectl status`."}}
 	case s.Unserved > 0:
 		return []Finding{{Result: Problem, Text: fmt.Sprintf("%d slots are not served.", s.Unserved), Action: "Restart the nodes that are not up in `cachectl status`."}}
 	case s.UnderReplicated > 0:
@@ -206,7 +207,33 @@ func zones(f *Facts) []Finding {
 	return nil
 }
 
-func versions(f *Facts) []Finding {
+func versions(f *Facts) []Finding { return append(mixedVersions(f), heldLevel(f)...) }
+
+// heldLevel looks for dead members that keep the cluster below the protocol level of all others.
+func heldLevel(f *Facts) (list []Finding) {
+	var live []int
+	for i := range f.Status.Nodes {
+		if n := &f.Status.Nodes[i]; n.State != client.StateDown {
+			live = append(live, n.Level)
+		}
+	}
+	if len(live) == 0 {
+		return nil
+	}
+	possible := slices.Min(live)
+	for i := range f.Status.Nodes {
+		if n := &f.Status.Nodes[i]; n.Level > 0 && n.Level < possible {
+			list = append(list, Finding{
+				Result: Problem, Nodes: []string{n.Addr},
+				Text:   fmt.Sprintf("This dead member holds the protocol level at %d instead of %d, so newer features stay off.", n.Level, possible),
+				Action: fmt.Sprintf("Upgrade and start the node, or run `cachectl remove %s`.", ring.NodeID(n.ID).Short()),
+			})
+		}
+	}
+	return list
+}
+
+func mixedVersions(f *Facts) []Finding {
 	by := map[string][]string{}
 	for i := range f.Nodes {
 		by[f.Nodes[i].Version] = append(by[f.Nodes[i].Version], f.Nodes[i].Addr)
@@ -283,7 +310,7 @@ func overcommit(f *Facts) []Finding {
 
 func memory(f *Facts) []Finding {
 	type machine struct{ nodes, limits int64 }
-	machines, gains := map[string]machine{}, f.growthAfterNodeLoss()
+	machines := map[string]machine{}
 	for i := range f.Nodes {
 		n := &f.Nodes[i]
 		m := machines[n.MachineAt(n.Addr)]
@@ -303,45 +330,8 @@ func memory(f *Facts) []Finding {
 			return textIf(m.nodes > 1 && m.limits > n.MemoryMachine/5*4,
 				"The %d nodes on this host have a combined maxmemory of %s, and the host has %s.", m.nodes, humanize.Bytes(m.limits), humanize.Bytes(n.MemoryMachine))
 		}),
-		f.checkNodes(Problem, "Raise `maxmemory`, or add a node.", func(n *Node) string {
-			after := n.MemoryUsed + gains[n.Addr]
-			return textIf(gains[n.Addr] > 0 && n.MemoryLimit > 0 && n.Policy == "noeviction" && after > n.MemoryLimit,
-				"If another node fails, this one needs %s and will reject writes: maxmemory is %s.", humanize.Bytes(after), humanize.Bytes(n.MemoryLimit))
-		}),
+		headroom(f),
 	)
-}
-
-// growthAfterNodeLoss returns, by address, the most bytes a node would take over if one other node were lost. The
-// survivors split the data by weight. If each zone holds one copy of each slot, the data stays in its zone.
-func (f *Facts) growthAfterNodeLoss() map[string]int64 {
-	staying := slices.DeleteFunc(slices.Clone(f.Status.Nodes), func(n client.NodeStatus) bool { return n.State == client.StateDraining })
-	// Replicas are rebuilt only if enough nodes remain to hold them.
-	if len(f.Nodes) != len(f.Status.Nodes) || f.Status.Replicas == 0 || len(staying) <= f.Status.Replicas+1 {
-		return nil
-	}
-	weight := func(n *client.NodeStatus) int64 { return int64(max(1, n.Weight)) }
-	gains, used, inZone, all := map[string]int64{}, map[string]int64{}, map[string]int64{}, int64(0)
-	for i := range f.Nodes {
-		used[f.Nodes[i].Addr] = f.Nodes[i].MemoryUsed
-	}
-	for i := range staying {
-		inZone[staying[i].Zone] += weight(&staying[i])
-		all += weight(&staying[i])
-	}
-	for i := range staying {
-		lost := &staying[i]
-		left := inZone[lost.Zone] - weight(lost)
-		local := left > 0 && len(inZone) == f.Status.Replicas+1
-		if !local {
-			left = all - weight(lost)
-		}
-		for j := range staying {
-			if n := &staying[j]; i != j && (!local || n.Zone == lost.Zone) {
-				gains[n.Addr] = max(gains[n.Addr], used[lost.Addr]*weight(n)/left)
-			}
-		}
-	}
-	return gains
 }
 
 func disk(f *Facts) (list []Finding) {

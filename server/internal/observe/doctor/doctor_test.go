@@ -83,12 +83,31 @@ func TestExamine(t *testing.T) {
 		"one zone":                    {inZone("east"), []string{"note zones"}},
 		"no maxmemory":                {func(f *Facts) { f.Nodes[0].MemoryLimit = 0 }, []string{"note memory [a]"}},
 		"maxmemory too high":          {func(f *Facts) { f.Nodes[0].MemoryLimit = 1 << 30 }, []string{"problem memory [a] maxmemory is 1GB of 1GB"}},
-		"no capacity for a loss":      {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20; inZone("")(f) }, []string{"problem memory [c] If another node fails, this one needs 500MB"}},
+		"no capacity for a loss":      {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20; inZone("")(f) }, []string{"problem memory [c] If another node fails, this node needs 500MB"}},
 		"replicas stay in their zone": {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20 }, nil},
-		"no capacity in the zone":     {func(f *Facts) { f.Nodes[0].MemoryLimit = 350 << 20 }, []string{"problem memory [a] If another node fails, this one needs 400MB"}},
+		"no capacity in the zone":     {func(f *Facts) { f.Nodes[0].MemoryLimit = 350 << 20 }, []string{"problem memory [a] If another node fails, this node needs 400MB"}},
+		"no margin for a repair":      {func(f *Facts) { f.Nodes[0].MemoryLimit = 430 << 20 }, []string{"problem memory [a] If another node fails"}},
+		"no capacity for a zone's loss": {
+			func(f *Facts) {
+				f.Status.Nodes = append(f.Status.Nodes, client.NodeStatus{Addr: "d", State: client.StateUp, Zone: "north"})
+				f.Nodes = append(f.Nodes, f.Nodes[2])
+				f.Nodes[3].Addr, f.Nodes[3].MemoryLimit = "d", 620<<20
+			}, []string{"problem memory [d] If another zone fails, this node needs 600MB"},
+		},
+		"a dead node of an old version": {
+			func(f *Facts) {
+				n := f.Status.Nodes
+				n[0].State, n[0].Level, n[1].Level, n[2].Level = client.StateDown, 16, 17, 17
+			}, []string{"problem versions [a] This dead member holds the protocol level at 16"},
+		},
+		"problems of the status": {
+			func(f *Facts) {
+				f.Status.Problems = []client.Problem{{Kind: client.ProblemZoneQuorum, Text: "zone east"}, {Kind: client.ProblemLinkCut, Text: "cut", Action: "Fix it."}}
+			}, []string{"problem links [] Cut.", "note zones [] Zone east."},
+		},
 		"a light node takes little": {
 			func(f *Facts) {
-				f.Nodes[2].MemoryLimit, f.Status.Nodes[0].Weight, f.Status.Nodes[1].Weight = 450<<20, 9, 9
+				f.Nodes[2].MemoryLimit, f.Status.Nodes[0].Weight, f.Status.Nodes[1].Weight = 480<<20, 9, 9
 				inZone("")(f)
 			}, nil,
 		},

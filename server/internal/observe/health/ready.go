@@ -78,7 +78,7 @@ func (s *State) reasons() (list []string) {
 	add(s.Status.Expected()-s.Status.Alive(), "nodes that are not up")
 	add(s.Leaving, "nodes that are shutting down")
 	add(s.Status.Slots.Unserved, "unserved slots")
-	add(s.Status.Waiting.Slots, "slots that wait to be restored from disk")
+	add(s.Status.Waiting.Slots, "slots that wait for their data")
 	add(s.Status.Slots.UnderReplicated, "under-replicated slots")
 	add(s.Status.Journals(client.JournalStarting), "nodes whose keys are not on disk yet")
 	return list
@@ -123,13 +123,17 @@ func (c *Checker) Node() (reasons []string) {
 
 // Cluster returns the reasons, if any, not to restart the next node yet.
 func (c *Checker) Cluster(ctx context.Context) (reasons []string) {
-	if s := c.state(); s.NotServing() == "" && s.Status.Journals(client.JournalFailed) > 0 {
+	s := c.state()
+	if s.NotServing() == "" && s.Status.Journals(client.JournalFailed) > 0 {
 		return append(s.reasons(), fmt.Sprintf("nodes whose journal has failed: %d", s.Status.Journals(client.JournalFailed)))
+	}
+	if s.Status.HasProblem(client.ProblemLinkCut) {
+		return append(s.reasons(), "a link between nodes is cut")
 	}
 	return c.allReady(ctx)
 }
 
-// allReady is like Cluster, but ignores failed journals.
+// allReady is like Cluster, but ignores failed journals and cut links.
 func (c *Checker) allReady(ctx context.Context) (reasons []string) {
 	s := c.state()
 	if len(s.reasons()) > 0 {

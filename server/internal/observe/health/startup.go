@@ -29,6 +29,11 @@ func (c *Checker) Startup(ctx context.Context) (reasons []string) {
 	if len(present.Nodes) == len(s.Status.Nodes) {
 		return c.allReady(ctx)
 	}
+	// Only the absent members or an operator can help these slots.
+	stuck := present.Waiting.Stuck
+	present.Waiting.Slots -= stuck
+	present.Slots.Unserved -= stuck
+	present.Slots.UnderReplicated -= min(present.Slots.UnderReplicated, stuck+present.ShortOfMemory)
 	if len(present.Nodes) <= present.Replicas {
 		present.Slots.UnderReplicated = 0 // too few nodes remain, so waiting would not help
 	}

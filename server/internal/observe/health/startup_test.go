@@ -30,6 +30,10 @@ func TestStartup(t *testing.T) {
 		expect("")
 		s.Status.Slots.UnderReplicated = 1
 		expect("under-replicated slots: 1")
+		s.Status.ShortOfMemory = 1
+		expect("")
+		s.Status.Waiting, s.Status.Slots = client.WaitingSlots{Slots: 2, Stuck: 2}, client.SlotCounts{Unserved: 2, UnderReplicated: 4}
+		expect("under-replicated slots: 1")
 		s.Status.Replicas = 1
 		expect("")
 	})

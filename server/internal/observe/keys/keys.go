@@ -25,6 +25,8 @@ type Source struct {
 	Leased   func() bool
 	// Primary reports whether this node is the slot's primary and has its data. It is called under the slot's latch.
 	Primary func(slot uint16) bool
+	// Responsive reports whether a replica is alive and follows its primary.
+	Responsive func(primary, replica ring.NodeID) bool
 }
 
 // read runs fn under the slot's latch once no transaction locks the slot, so that fn sees no write that may still roll

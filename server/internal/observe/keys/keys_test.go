@@ -25,13 +25,14 @@ type testNode struct {
 func newTestNode(tb testing.TB) *testNode {
 	tb.Helper()
 	m := ring.NewMap()
-	m.Nodes = []ring.Node{{ID: "a", Addr: "a:1"}, {ID: "b", Addr: "b:1"}, {ID: "c", Addr: "c:1"}}
+	m.Nodes = []ring.Node{{ID: "a", Addr: "a:1"}, {ID: "b", Addr: "b:1"}, {ID: "c", Addr: "c:1"}, {ID: "dead", Addr: "d:1"}}
 	for i := range m.Slots {
-		m.Slots[i] = ring.Slot{Replicas: [ring.MaxReplicas]ring.Index{1, 2}, ReplicaCount: 2, InSync: 1}
+		m.Slots[i] = ring.Slot{Replicas: [ring.MaxReplicas]ring.Index{1, 2, 3}, ReplicaCount: 3, InSync: 0b101}
 	}
 	n := &testNode{Keyspace: store.New(store.Options{Hash: ring.Hash}), reg: rpc.NewRegistry(rpc.Member{ID: "a", Addr: "a:1"}, nil)}
 	replica := ring.SlotOf([]byte("replica"))
-	src := &Source{n.Keyspace, func() *ring.Map { return m }, func() bool { return true }, func(slot uint16) bool { return slot != replica }}
+	responsive := func(_, id ring.NodeID) bool { return id != "dead" }
+	src := &Source{n.Keyspace, func() *ring.Map { return m }, func() bool { return true }, func(slot uint16) bool { return slot != replica }, responsive}
 	RegisterLoad(n.reg, &fakeSlotSource{})
 	RegisterLookup(n.reg, src)
 	n.stop = RegisterBigKeys(n.reg, src)

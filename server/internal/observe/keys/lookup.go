@@ -65,16 +65,17 @@ type keyView struct {
 // RegisterLookup installs the "key" view and its RPC handler.
 func RegisterLookup(reg *rpc.Registry, src *Source) {
 	rpc.HandleTopic(reg, "key", func(_ context.Context, _ ring.NodeID, q keyQuery) (keyInfo, error) { return src.inspect(q) })
-	rpc.HandleView(reg, "key", func(ctx context.Context, q keyQuery) (keyView, error) { return lookUp(ctx, reg, src.Map(), q) })
+	rpc.HandleView(reg, "key", func(ctx context.Context, q keyQuery) (keyView, error) { return lookUp(ctx, reg, src, q) })
 }
 
 // lookUp asks the key's primary.
-func lookUp(ctx context.Context, reg *rpc.Registry, m *ring.Map, q keyQuery) (keyView, error) {
+func lookUp(ctx context.Context, reg *rpc.Registry, src *Source, q keyQuery) (keyView, error) {
 	key, err := q.parse()
 	if err != nil {
 		return keyView{}, err
 	}
 	v := keyView{Key: escape(key), DB: q.DB, Slot: ring.SlotOf(key), Replicas: []string{}, Missing: []rpc.MissingNode{}}
+	m := src.Map()
 	slot, members := &m.Slots[v.Slot], reg.Members()
 	primary := slices.IndexFunc(members, func(n rpc.Member) bool { return n.ID == m.ID(slot.Primary) })
 	if primary < 0 {
@@ -82,7 +83,7 @@ func lookUp(ctx context.Context, reg *rpc.Registry, m *ring.Map, q keyQuery) (ke
 	}
 	v.Primary = members[primary].Addr
 	for _, i := range slot.Copies() {
-		if slot.IsInSync(i) {
+		if slot.IsInSync(i) && src.Responsive(m.ID(slot.Primary), m.ID(i)) {
 			v.Replicas = append(v.Replicas, m.Node(i).Addr)
 		}
 	}

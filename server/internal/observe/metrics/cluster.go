@@ -31,6 +31,12 @@ func replicationFamilies() []family {
 	}
 }
 
+// problemKinds lists the series of cluster_problems. Each has an alert in deploy/prometheus.
+var problemKinds = []string{
+	client.ProblemLinkCut, client.ProblemLinkSlow, client.ProblemNodeDegraded, client.ProblemReplicaStalled, client.ProblemReplicaMemory,
+	client.ProblemUnevenSlots, client.ProblemZoneQuorum, client.ProblemZoneMissing, client.ProblemPersistence,
+}
+
 // clusterFamilies returns cluster-wide metrics. Every node exports them, so they must not be summed over nodes.
 func clusterFamilies() []family {
 	return []family{
@@ -47,10 +53,18 @@ func clusterFamilies() []family {
 				add(float64(counts[state]), state)
 			}
 		}),
+		gauge("cluster_healthy", "1 if cachectl status on this node says healthy.", func(s *Snapshot) float64 {
+			return boolValue(s.Cluster.Health.State == client.HealthHealthy)
+		}),
+		gauges("cluster_problems", "1 while cachectl status reports a problem of this kind. A node without a quorum reports none.", []string{"kind"}, func(s *Snapshot, add adder) {
+			for _, kind := range problemKinds {
+				add(boolValue(s.Cluster.HasProblem(kind)), kind)
+			}
+		}),
 		gauge("cluster_slots_unserved", "Slots without a serving primary. A node without a lease reports all slots.", func(s *Snapshot) int { return s.Cluster.Slots.Unserved }),
-		gauge("cluster_slots_waiting", "Unserved slots that wait to be restored from disk.", func(s *Snapshot) int { return s.Cluster.Waiting.Slots }),
+		gauge("cluster_slots_waiting", "Unserved slots that wait for a node with their data to return, or to load its journal.", func(s *Snapshot) int { return s.Cluster.Waiting.Slots }),
 		gauge("cluster_slots_stuck", "Waiting slots without a good copy on a running node. They need an operator.", func(s *Snapshot) int { return s.Cluster.Waiting.Stuck }),
-		gauge("cluster_slots_under_replicated", "Slots with fewer in-sync replicas than are configured and possible.", func(s *Snapshot) int { return s.Cluster.Slots.UnderReplicated }),
+		gauge("cluster_slots_under_replicated", "Slots with fewer responsive in-sync replicas than are configured and possible.", func(s *Snapshot) int { return s.Cluster.Slots.UnderReplicated }),
 		gauge("cluster_slots_migrating", "Slots being handed off to another primary.", func(s *Snapshot) int { return s.Cluster.Slots.Migrating }),
 		gauge("rebalance_running", "1 while a rebalance is running.", func(s *Snapshot) float64 { return boolValue(s.Rebalance.State == "running") }),
 		gauge("rebalance_planned_slots", "Slots that the latest rebalance planned to move.", func(s *Snapshot) int { return s.Rebalance.Slots }),

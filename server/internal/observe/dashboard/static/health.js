@@ -35,6 +35,7 @@ export function problems(status, queries) {
   return [
     health.state !== "healthy" && h("p.note.verdict", { class: health.state === "degraded" ? "warn" : "bad" },
       withCode(sentence(health.reason)),
+      (status.cluster.problems ?? []).map((p) => h("small", {}, withCode(p.action))),
       Boolean(unknown_since) && h("small", {}, withCode("Actions are disabled. Start the missing nodes or repair the network. If the nodes are lost, see `cachectl recover`."))),
     !unknown_since && partialData(queries),
   ];

@@ -20,7 +20,7 @@ export const nodeRows = () => members().map((m) => {
 });
 
 /** @param {Row} m */
-const stateOf = (m) => (m.drained ? "drained" : m.state);
+const stateOf = (m) => (m.drained ? "drained" : m.degraded && m.state === "up" ? "degraded" : m.state);
 
 /** Describes a journal that is neither off nor in order. @param {Row} m */
 function journalNote({ journal }) {
@@ -31,7 +31,7 @@ function journalNote({ journal }) {
 }
 
 /** Sorts the nodes that need attention first, so that they are among the rows shown. @param {Row} m */
-const urgency = (m) => `${!alive(m) ? 0 : m.state !== "up" || m.disk || journalNote(m) ? 1 : 2} ${stateOf(m)}`;
+const urgency = (m) => `${!alive(m) ? 0 : stateOf(m) !== "up" || m.disk || journalNote(m) ? 1 : 2} ${stateOf(m)}`;
 
 /** @param {Row} m */
 function name(m) {
@@ -67,7 +67,7 @@ const nodeTable = table({
   limit: shownRows,
   columns: [
     { name: "Node", style: "address", value: (m) => m.addr, cell: name },
-    { name: "State", value: urgency, cell: (m) => h("span.badge", { "data-state": m.state }, stateOf(m)) },
+    { name: "State", value: urgency, cell: (m) => h("span.badge", { "data-state": stateOf(m) === "degraded" ? "warning" : m.state }, stateOf(m)) },
     { name: "Version", value: (m) => m.version ?? "", cell: (m) => h("span.version", { title: m.version }, m.version ?? "–") },
     numeric("Uptime", (m) => (alive(m) && m.uptime_s) || NaN, duration),
     numeric("Ops/s", (m) => measures.ops.of(m.now), count),

@@ -67,7 +67,7 @@ function handoverBanner(task, { cluster, now_ms }) {
   const { before, drain, stuck } = task;
   const node = cluster.nodes.find((m) => m.id === before.id && m.state !== "down");
   // A drained node keeps its replicas if too few other nodes can take them.
-  const able = cluster.nodes.filter((m) => m !== node && m.state !== "down" && m.state !== "draining").length;
+  const able = cluster.nodes.filter((m) => m !== node && m.state !== "down" && m.state !== "draining" && !m.degraded).length;
   const toLeave = (/** @type {Member} */ m) => Math.max(0, m.primary_slots - stuck) + (drain && able > cluster.replicas ? m.replica_slots : 0);
   if (task.left !== 0) { // slots may still leave after a stall
     const left = node ? toLeave(node) : 0;

@@ -1,0 +1,41 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+)
+
+// The values of Problem.Kind. Later versions may add more.
+const (
+	ProblemLinkCut        = "link-cut"        // two live nodes cannot reach each other
+	ProblemLinkSlow       = "link-slow"       // the round trip between two nodes is too long for node-timeout
+	ProblemNodeDegraded   = "node-degraded"   // the cluster drains a node because of its links
+	ProblemReplicaStalled = "replica-stalled" // a live replica does not follow its primary
+	ProblemReplicaMemory  = "replica-memory"  // no node has the memory for missing replicas
+	ProblemUnevenSlots    = "uneven-slots"    // a member has far less than its share of the slots
+	ProblemZoneQuorum     = "zone-quorum"     // the failure of one of several zones would cost the quorum
+	ProblemZoneMissing    = "zone-missing"    // only some nodes have a zone
+	ProblemPersistence    = "persistence"     // appendonly is requested, but not in effect
+)
+
+// Problem is a condition that needs attention even if all nodes are up. A cluster that has one is not HealthHealthy.
+type Problem struct {
+	Kind   string   `json:"kind"`
+	Nodes  []string `json:"nodes,omitempty"` // addresses of the affected nodes
+	Text   string   `json:"text"`            // a phrase for people, as in Health.Reason
+	Action string   `json:"action"`          // the remedy, in sentences
+}
+
+// HasProblem reports whether the cluster has a problem of this kind.
+func (s *Status) HasProblem(kind string) bool {
+	return slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Kind == kind })
+}
+
+// WaitingText describes s.Waiting in a phrase for people.
+func (s *Status) WaitingText() string {
+	what := "for the nodes that have their keys"
+	if s.Persistence.AppendOnly {
+		what = "to be restored from disk"
+	}
+	return fmt.Sprintf("%d slots wait %s: %s", s.Waiting.Slots, what, s.Waiting.Reason)
+}

@@ -9,4 +9,7 @@ type BusStatus struct {
 	CAs     []string `json:"cas,omitempty"`    // the start of the SHA-256 fingerprint of each trusted CA
 	Issuer  string   `json:"issuer,omitempty"` // the entry of CAs that the node's certificate chains to
 	Error   string   `json:"error,omitempty"`  // a file that cannot be reloaded, or a recently rejected certificate
+
+	// WaitingFor says what keeps the node from completing a CA rotation. Until then it also trusts the previous CA.
+	WaitingFor string `json:"waiting_for,omitempty"`
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/ringcache/ringcache/client"
@@ -44,11 +46,29 @@ func busRows(nodes []client.NodeStatus) (rows [][]any) {
 	return rows
 }
 
+// rotationWaits returns a paragraph for each thing that a CA rotation is waiting for.
+func rotationWaits(nodes []client.NodeStatus) (texts []string) {
+	addrs := map[string][]string{}
+	for _, n := range nodes {
+		if n.Bus != nil && n.Bus.WaitingFor != "" {
+			addrs[n.Bus.WaitingFor] = append(addrs[n.Bus.WaitingFor], n.Addr)
+		}
+	}
+	for _, what := range slices.Sorted(maps.Keys(addrs)) {
+		texts = append(texts, fmt.Sprintf("The CA rotation on %s is waiting for %s. The previous CA stays trusted until then. "+
+			"Give every node the new certificate files.", few(addrs[what]), what))
+	}
+	return texts
+}
+
 // showBus prints the nodes' steps in the rotations of the cluster secret, the CA and tls-cluster.
 func (e *env) showBus(s *client.Status) {
 	if rows := busRows(s.Nodes); rows != nil {
 		fmt.Fprintln(e.stdout)
 		e.table([]any{"secrets", "tls-cluster", "trusted", "issuer", "nodes"}, rows)
+	}
+	for _, text := range rotationWaits(s.Nodes) {
+		fmt.Fprintf(e.stdout, "\n%s\n", e.paragraph(0, plain(text)))
 	}
 	for _, n := range s.Nodes {
 		if n.Bus != nil && n.Bus.Error != "" {

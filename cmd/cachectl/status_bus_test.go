@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/client"
@@ -22,5 +23,13 @@ func TestBusRows(t *testing.T) {
 		if got := fmt.Sprint(busRows(nodes)); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
+	}
+}
+
+func TestRotationWaits(t *testing.T) {
+	waits := &client.BusStatus{WaitingFor: "c to answer"}
+	got := rotationWaits([]client.NodeStatus{{Addr: "a", Bus: waits}, {Addr: "b", Bus: waits}, {Addr: "c"}})
+	if len(got) != 1 || !strings.Contains(got[0], "b is waiting for c to answer.") {
+		t.Errorf("got %q", got)
 	}
 }

@@ -28,7 +28,7 @@ func policyOf(tb testing.TB, mode TLSMode, certs *testenv.Certs, secrets ...stri
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return Policy{Secrets: secrets, TLS: mode, Server: src.BusServer(), Client: src.BusClient(), CAs: src.CAs()}
+	return Policy{Secrets: secrets, TLS: mode, Server: src.Bus().Server, Client: src.Bus().Client, CAs: src.Bus().CAs}
 }
 
 func guarded(node string, p Policy) Identity {

@@ -1,11 +1,8 @@
 package tlsconf
 
 import (
-	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
-	"fmt"
 	"time"
 )
 
@@ -15,7 +12,8 @@ type configs struct {
 	material  *material
 	summaries []Summary
 
-	clients, http, busServer, busClient *tls.Config
+	clients, http, outgoing *tls.Config
+	bus                     *Bus
 }
 
 func newConfigs(o Options, m *material, now func() time.Time) (*configs, error) {
@@ -34,7 +32,11 @@ func newConfigs(o Options, m *material, now func() time.Time) (*configs, error) 
 	if c.http.ClientAuth == tls.RequireAndVerifyClientCert {
 		c.http.ClientAuth = tls.VerifyClientCertIfGiven
 	}
-	return c, c.setBus(base)
+	if c.bus, err = newBus(base, m, o.Bus); err != nil {
+		return nil, err
+	}
+	c.outgoing = c.bus.Client
+	return c, nil
 }
 
 func (c *configs) forClients(base *tls.Config, now func() time.Time) *tls.Config {
@@ -72,54 +74,6 @@ func limitSessions(conf *tls.Config, timeout time.Duration, now func() time.Time
 			return nil, err // a full handshake follows
 		}
 		return s, nil
-	}
-}
-
-func (c *configs) setBus(base *tls.Config) (err error) {
-	m := c.material
-	server := m.server
-	if server == nil {
-		if c.options.Bus && len(m.cas) > 0 {
-			return errors.New("tls-cluster with a CA needs a certificate from that CA: set tls-cert-file and tls-key-file")
-		}
-		if server, err = selfSigned(); err != nil {
-			return err
-		}
-	}
-	client := cmp.Or(m.client, server)
-	c.busServer, c.busClient = base.Clone(), base.Clone()
-	c.busServer.Certificates, c.busServer.SessionTicketsDisabled = []tls.Certificate{*server}, true
-	c.busClient.GetClientCertificate = always(client)
-	c.busClient.InsecureSkipVerify = true // VerifyConnection checks the chain, without a host name
-	if len(m.cas) == 0 {
-		return nil
-	}
-	roots := poolOf(m.cas)
-	c.busServer.ClientAuth = tls.RequireAnyClientCert
-	// A node may dial with its server certificate, even if the CA has not marked that for clients.
-	c.busServer.VerifyConnection = chainVerifier(roots, x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth)
-	c.busClient.VerifyConnection = chainVerifier(roots, x509.ExtKeyUsageServerAuth)
-	if !c.options.Bus {
-		return nil
-	}
-	// A CA rotation in the wrong order would partition the node.
-	if err := cmp.Or(
-		c.busClient.VerifyConnection(tls.ConnectionState{PeerCertificates: chainOf(server)}),
-		c.busServer.VerifyConnection(tls.ConnectionState{PeerCertificates: chainOf(client)}),
-	); err != nil {
-		return fmt.Errorf("tls-cluster needs a node certificate that is valid for the configured CA: %w", err)
-	}
-	return nil
-}
-
-func chainVerifier(roots *x509.CertPool, usages ...x509.ExtKeyUsage) func(tls.ConnectionState) error {
-	return func(cs tls.ConnectionState) error {
-		chain := cs.PeerCertificates
-		if len(chain) == 0 {
-			return errors.New("the peer sent no certificate")
-		}
-		_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: poolOf(chain[1:]), KeyUsages: usages})
-		return err
 	}
 }
 

@@ -5,7 +5,6 @@ package tlsconf
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -62,23 +61,23 @@ func (s *Source) Clients() *tls.Config { return s.cur.Load().clients }
 // HTTP is like Clients, but never requires a certificate, because health probes have none. The handler must check it.
 func (s *Source) HTTP() *tls.Config { return s.cur.Load().http }
 
-// BusServer returns the configuration for accepting bus connections. It verifies the peer's chain if a CA is set.
-func (s *Source) BusServer() *tls.Config { return s.cur.Load().busServer }
+// Bus returns the configuration of the cluster bus.
+func (s *Source) Bus() *Bus { return s.cur.Load().bus }
 
-// BusClient is like BusServer, for dialing. It verifies no host name: the bus handshake authenticates the node.
-func (s *Source) BusClient() *tls.Config { return s.cur.Load().busClient }
+// Outgoing is like Bus().Client, for servers outside the cluster. It follows the files without a rotation.
+func (s *Source) Outgoing() *tls.Config { return s.cur.Load().outgoing }
 
 // Certificates describes the certificates in use, with at most one entry for each role.
 func (s *Source) Certificates() []Summary { return s.cur.Load().summaries }
 
-// CAs returns the trusted CA certificates.
-func (s *Source) CAs() []*x509.Certificate { return s.cur.Load().material.cas }
-
-// Chain returns the node's certificate and its intermediates, or nil if none is configured.
-func (s *Source) Chain() []*x509.Certificate { return chainOf(s.cur.Load().material.server) }
-
 // Err returns why the files on disk are not the ones in use, or nil.
-func (s *Source) Err() error { return *s.err.Load() }
+func (s *Source) Err() error {
+	err := *s.err.Load()
+	if b := s.Bus(); err == nil && b.Stage != Settled && s.now().Sub(b.since) > overdueAfter {
+		return errOverdue
+	}
+	return err
+}
 
 // Update switches to o, and reads the files again. After an error, nothing has changed.
 func (s *Source) Update(o Options) error {
@@ -117,6 +116,11 @@ func (s *Source) load(o Options) (changed bool, err error) {
 	next, err := newConfigs(o, m, s.now)
 	if err != nil {
 		return false, err
+	}
+	if old != nil && old.options.Bus && o.Bus {
+		if next.bus, err = next.bus.succeed(old.bus, s.now()); err != nil {
+			return false, err
+		}
 	}
 	s.cur.Store(next)
 	return true, nil

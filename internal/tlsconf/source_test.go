@@ -81,7 +81,7 @@ func TestVerification(t *testing.T) {
 	sources := []*Source{must(NewSource(o)), must(NewSource(foreign)), must(NewSource(Options{Bus: true}))}
 	for i, server := range sources {
 		for k, client := range sources {
-			if _, err := handshake(server.BusServer(), client.BusClient()); (err == nil) != (i == k) {
+			if _, err := handshake(server.Bus().Server, client.Bus().Client); (err == nil) != (i == k) {
 				t.Errorf("bus from %d to %d: %v", k, i, err)
 			}
 		}
@@ -112,7 +112,7 @@ func TestWatchKeepsTheLastGoodFiles(t *testing.T) {
 			check(node.Write(o.Pair.CertFile, o.Pair.KeyFile))
 			write(o.CAFile, ca.CertPEM)
 			tick()
-			if s.Err() != nil || !s.Chain()[0].Equal(node.TLS.Leaf) {
+			if s.Err() != nil || !s.Bus().Server.Certificates[0].Leaf.Equal(node.TLS.Leaf) {
 				t.Errorf("after %q: not reloaded: %v", want, s.Err())
 			}
 		}
@@ -170,7 +170,7 @@ func TestCADir(t *testing.T) {
 	o.CAFile, o.CADir = "", filepath.Dir(o.CAFile)
 	check(os.Symlink("ca", o.CADir+"/0123abcd.0"))
 	check(os.Symlink("removed", o.CADir+"/0123abcd.1"))
-	if cas := must(NewSource(o)).CAs(); len(cas) != 1 || !cas[0].Equal(ca.TLS.Leaf) {
+	if cas := must(NewSource(o)).Bus().CAs; len(cas) != 1 || !cas[0].Equal(ca.TLS.Leaf) {
 		t.Errorf("got %d CAs, want only the linked one", len(cas))
 	}
 }

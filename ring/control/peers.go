@@ -78,6 +78,25 @@ func (b *addressBook) peerAddrs() []string {
 	return out
 }
 
+// OtherMembers returns the client addresses of the other members. A restarted node may have no current map until there
+// is a quorum, so without a lease the result includes the peers file, with short IDs in place of addresses.
+func (pl *Plane) OtherMembers() map[ring.NodeID]string {
+	members := map[ring.NodeID]string{}
+	if pl.LeaseUntil() <= Mono() {
+		pl.peers.Lock()
+		for id := range pl.peers.bus {
+			members[id] = id.Short()
+		}
+		pl.peers.Unlock()
+	}
+	m := pl.Map()
+	for i := range m.Nodes {
+		members[m.Nodes[i].ID] = m.Nodes[i].Addr
+	}
+	delete(members, pl.Self())
+	return members
+}
+
 func (pl *Plane) onGossipEvent(e gossip.Event) {
 	signal(pl.peers.stale)
 	if l := pl.lead.Load(); l != nil {

@@ -75,6 +75,24 @@ var rotations = map[string]func(*testing.T) rotation{
 			done: func(b *client.BusStatus) bool { return slices.Equal(b.CAs, []string{b.Issuer}) },
 		}
 	},
+	"CA in one step": func(t *testing.T) rotation {
+		old, next := testenv.NewCerts(t), testenv.NewCerts(t)
+		flags := []string{"--cluster-secret", "the secret", "--tls-cluster", "yes"}
+		return rotation{
+			before: slices.Concat(flags, old.Flags()), after: slices.Concat(flags, next.Flags()), revoked: busPolicyWith(t, old, "the secret"),
+			steps: func(r *rotating) {
+				files := []any{"tls-ca-cert-file", next.CAFile, "tls-cert-file", next.CertFile, "tls-key-file", next.KeyFile}
+				mustDo(t, r.clients[0], append([]any{"config", "set"}, files...)...)
+				Eventually(t, readyTimeout, "the status to name a node with the old files", func() bool {
+					return slices.ContainsFunc(r.status().Nodes, func(n client.NodeStatus) bool {
+						return n.Bus != nil && strings.Contains(n.Bus.WaitingFor, r.live[1].Addr())
+					})
+				})
+				r.set(files...)
+			},
+			done: func(b *client.BusStatus) bool { return slices.Equal(b.CAs, []string{b.Issuer}) },
+		}
+	},
 	"TLS": func(*testing.T) rotation {
 		return rotation{
 			before: []string{"--cluster-secret", "the secret"}, after: []string{"--cluster-secret", "the secret", "--tls-cluster", "yes"},

@@ -7,7 +7,7 @@ func (s *Server) migrationTLS(host string) *tls.Config {
 	if set := s.opt.Config.Get("tls-cluster"); s.opt.Certificates == nil || len(set) == 0 || set[0][1] != "yes" {
 		return nil
 	}
-	conf := s.opt.Certificates.BusClient().Clone()
+	conf := s.opt.Certificates.Outgoing().Clone()
 	conf.ServerName = host
 	if conf.VerifyConnection == nil { // without a CA the bus relies on its secret, but a target needs the system's CAs
 		conf.InsecureSkipVerify = false

@@ -89,7 +89,7 @@ func (c *clusterState) nodeStatus(n *ring.Node, count ring.Count) client.NodeSta
 		st.Keys, st.MemoryBytes, st.OpsPerSec = v.Keys, v.MemoryBytes, float64(v.OpsPerSec)
 		st.Journal = journalStatus(v.Journal, c.persistence.AppendOnly)
 		if b := v.Bus; b.TLS != "" {
-			st.Bus = &client.BusStatus{Secrets: strings.Fields(b.Secrets), TLS: b.TLS, CAs: strings.Fields(b.CAs), Issuer: b.Issuer, Error: b.Error}
+			st.Bus = &client.BusStatus{Secrets: strings.Fields(b.Secrets), TLS: b.TLS, CAs: strings.Fields(b.CAs), Issuer: b.Issuer, Error: b.Error, WaitingFor: b.WaitingFor}
 		}
 		if v.Version != "" { // older nodes may have no start time
 			st.UptimeSec = max(1, int64(c.now.Sub(control.StartTime(n)).Seconds()))

@@ -230,6 +230,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		return err
 	}
 	peers.control.Store(ctl)
+	security.attach(ctl)
 	handler.names.follow(ctl.Map)
 	conf := clusterConfig{settings, ctl, log, access}
 	conf.follow()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
 	"log/slog"
 	"slices"
@@ -27,7 +26,6 @@ const (
 	busPollEvery = time.Second
 
 	secretLabelBytes = 2 // enough to tell a few secrets apart
-	caLabelBytes     = 4
 )
 
 var tlsModes = map[string]bus.TLSMode{"no": bus.TLSOff, "optional": bus.TLSOptional, "yes": bus.TLSRequired}
@@ -45,11 +43,16 @@ type busSecurity struct {
 	fileErr  atomic.Pointer[string]           // why the secret file is not in use, or ""
 	lastRead []string                         // result of the previous pollFile, which owns it
 
+	control  atomic.Pointer[control.Plane] // nil until attach
+	rotation caRotation                    // owned by rotate
+
 	// mu serializes apply. It comes after the settings' lock.
 	mu struct {
 		sync.Mutex
 		policy  bus.Policy
-		certErr bool // a rejected certificate has been logged
+		certs   *tlsconf.Bus // the source of policy's TLS fields
+		waiting string       // what the CA rotation waits for
+		certErr bool         // a rejected certificate has been logged
 	}
 }
 
@@ -77,6 +80,7 @@ func (b *busSecurity) start() (stop func()) {
 			case <-ticks:
 				b.pollFile()
 				b.apply()
+				b.rotate(ctx)
 			}
 		}
 	})
@@ -109,22 +113,18 @@ func (b *busSecurity) apply() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	cfg, before, state := b.settings.Load(), b.mu.policy, *b.state.Load()
-	p := bus.Policy{
-		Secrets: cfg.ClusterSecrets(), TLS: tlsModes[cfg.BusTLS()],
-		Server: b.certs.BusServer(), Client: b.certs.BusClient(), CAs: b.certs.CAs(),
-	}
-	if p.Server != b.certs.BusServer() { // a reload came in between; the next poll gets a consistent set
-		p.Server, p.Client, p.CAs = cmp.Or(before.Server, p.Server), cmp.Or(before.Client, p.Client), before.CAs
-	}
+	certs := b.certs.Bus()
+	p := bus.Policy{Secrets: cfg.ClusterSecrets(), TLS: tlsModes[cfg.BusTLS()], Server: certs.Server, Client: certs.Client, CAs: certs.CAs}
 	newSecrets := !slices.Equal(p.Secrets, before.Secrets)
-	if newSecrets || p.TLS != before.TLS || p.Server != before.Server {
-		b.mu.policy = p
+	if newSecrets || p.TLS != before.TLS || certs != b.mu.certs {
+		b.mu.policy, b.mu.certs = p, certs
 		if closed := b.guard.Set(p); closed > 0 || newSecrets {
 			b.log.Info("the cluster bus has new credentials", "secrets", len(p.Secrets), "tls_cluster", cfg.BusTLS(), "closed_connections", closed)
 		}
 		state = control.BusState{TLS: cfg.BusTLS()}
 		if p.TLS != bus.TLSOff {
-			state.CAs, state.Issuer = caLabels(p.CAs, b.certs.Chain())
+			trusted, issuer := certs.Labels()
+			state.CAs, state.Issuer = strings.Join(trusted, " "), issuer
 		}
 	}
 	certErr := b.guard.CertError(time.Now())
@@ -136,6 +136,7 @@ func (b *busSecurity) apply() {
 	if err := b.certs.Err(); err != nil && p.TLS != bus.TLSOff {
 		state.Error = cmp.Or(state.Error, err.Error())
 	}
+	state.WaitingFor = b.mu.waiting
 	b.state.Store(&state)
 }
 
@@ -162,18 +163,4 @@ func secretLabels(secrets []string, key *ring.HashKey) string {
 		}
 	}
 	return strings.Join(labels, " ")
-}
-
-// caLabels names the trusted CAs, and the one that has signed chain.
-func caLabels(cas, chain []*x509.Certificate) (trusted, issuer string) {
-	labels := make([]string, len(cas))
-	for i, ca := range cas {
-		sum := sha256.Sum256(ca.Raw)
-		labels[i] = hex.EncodeToString(sum[:caLabelBytes])
-		if slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return c.Equal(ca) || c.CheckSignatureFrom(ca) == nil }) {
-			issuer = labels[i]
-		}
-	}
-	slices.Sort(labels)
-	return strings.Join(slices.Compact(labels), " "), issuer
 }

@@ -40,6 +40,7 @@ func busSecurity(f *Facts) (list []Finding) {
 			continue
 		}
 		list = addFinding(list, Problem, n.Addr, textIf(n.Bus.Error != "", "The cluster bus reports: %s.", n.Bus.Error), "Check the node's secret and certificate files.")
+		list = addFinding(list, Note, n.Addr, textIf(n.Bus.WaitingFor != "", "The CA rotation is waiting for %s.", n.Bus.WaitingFor), "Give every node the new certificate files.")
 		list = addFinding(list, Note, n.Addr, textIf(len(n.Bus.Secrets) > 1, "More than one cluster secret is accepted."), "Finish the rotation by removing the old secret.")
 		list = addFinding(list, Note, n.Addr, textIf(n.Bus.TLS == "optional", "The cluster bus still accepts plain connections."), "Once no node has tls-cluster no, set it to yes.")
 	}

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -257,7 +258,8 @@ func (l *Listener) admit(h hello) (func(net.Conn, Peer), error) {
 // logRefusal logs a refused connection, with at most one warning per logInterval. Refusals that are normal while nodes
 // start, stop and turn on TLS are logged at debug level.
 func (l *Listener) logRefusal(from string, err error) {
-	if errors.Is(err, ErrKind) || errors.Is(err, errNoHello) || errors.Is(err, ErrSelf) || errors.Is(err, errNoTLS) {
+	normal := []error{ErrKind, errNoHello, ErrSelf, errNoTLS, errMembershipQuery}
+	if slices.ContainsFunc(normal, func(e error) bool { return errors.Is(err, e) }) {
 		l.log.Debug("bus connection refused", "from", from, "err", err)
 		return
 	}

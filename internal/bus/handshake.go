@@ -68,6 +68,7 @@ const (
 	statusKind
 	statusHandshake
 	statusSelf
+	statusMember // answers a membership query
 )
 
 var statusErrors = map[status]error{
@@ -283,6 +284,9 @@ func serverHandshake(nc net.Conn, id Identity, check func(hello) error) (hello, 
 			refuse(nc, err)
 		}
 		return h, credential{}, err
+	}
+	if h.Kind == kindMembership {
+		return h, credential{}, answerMembership(nc, &h, id.ClusterID())
 	}
 	c := challenge{Auth: h.Auth}
 	if _, err := rand.Read(c.Nonce[:]); err != nil {

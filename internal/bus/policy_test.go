@@ -241,10 +241,7 @@ func (c *recordedConn) Write(p []byte) (int, error) { c.out = append(c.out, p...
 func (c *recordedConn) Close() error                { return nil }
 
 func FuzzNegotiate(f *testing.F) {
-	reading := func(p []byte) *recordedConn {
-		return &recordedConn{dialConn: dialConn{loopConn{Reader: bytes.NewReader(p)}}}
-	}
-	policy, client := policyOf(f, TLSOptional, nil, "a", "b"), reading(nil)
+	policy, client := policyOf(f, TLSOptional, nil, "a", "b"), replying(nil)
 	_ = tls.Client(client, policy.Client).Handshake()
 	for mode := range byte(TLSRequired + 1) {
 		f.Add(client.out, mode)
@@ -255,12 +252,12 @@ func FuzzNegotiate(f *testing.F) {
 		p.TLS = TLSMode(mode) % (TLSRequired + 1)
 		l := &Listener{id: guarded("a", p), tls: tlsconn.NewAcceptor(tlsconn.AcceptorOptions{})}
 		defer l.tls.Close()
-		if nc, _, err := l.negotiate(reading(in), &p); err == nil {
+		if nc, _, err := l.negotiate(replying(in), &p); err == nil {
 			if _, _, err := serverHandshake(nc, l.id, func(hello) error { return nil }); err == nil || p.TLS == TLSRequired {
 				t.Fatal("the listener accepts fixed bytes")
 			}
 		}
-		if _, err := clientHandshakeTLS(tlsconn.Client(reading(in), p.Client), KindRaft, l.id, []byte("a")); err == nil {
+		if _, err := clientHandshakeTLS(tlsconn.Client(replying(in), p.Client), KindRaft, l.id, []byte("a")); err == nil {
 			t.Fatal("the dialer accepts fixed bytes")
 		}
 	})

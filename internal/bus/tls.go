@@ -67,8 +67,12 @@ func (l *Listener) negotiate(socket net.Conn, p *Policy) (handshake, established
 		}
 		return c, c, nil
 	case p.TLS == TLSRequired:
-		if _, _, err := readHello(plain); err != nil {
+		h, _, err := readHello(plain)
+		if err != nil {
 			return nil, nil, err
+		}
+		if h.Kind == kindMembership {
+			return nil, nil, answerMembership(socket, &h, l.id.ClusterID())
 		}
 		refuse(socket, errNeedsTLS)
 		return nil, nil, errNeedsTLS
@@ -89,9 +93,12 @@ func clientHandshakeTLS(c *tlsconn.Conn, k Kind, id Identity, key []byte) (peer 
 	}
 	op, isOp := errors.AsType[*net.OpError](err)
 	alert := isOp && op.Op == "remote error"
+	reply, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
-	case errors.As(err, new(tls.RecordHeaderError)):
+	case notTLS && status(reply.RecordHeader[0]) == statusSecret:
 		return peer, tlsError{errNoTLS}
+	case notTLS:
+		return peer, tlsError{ErrNotBus}
 	case isOp && !alert, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed):
 		return peer, tlsError{fmt.Errorf("TLS handshake, which nodes before 0.3.0 do not support: %w", err)}
 	case alert, tlsErr != nil:

@@ -3,12 +3,14 @@ package control
 import (
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -26,13 +28,9 @@ var ErrRefused = errors.New("the cluster secret must be the same on all nodes, o
 // peerProbe is the result of the "answers" RPC to one bus address.
 type peerProbe struct {
 	locateReply
-	addr string
-	err  error
-}
-
-// refused reports whether the peer has a different secret or an incompatible version. Its cluster is unknown.
-func (p *peerProbe) refused() bool {
-	return errors.Is(p.err, bus.ErrSecret) || errors.Is(p.err, bus.ErrVersion)
+	addr    string
+	err     error
+	refused bool // the peer may be a member, and has other credentials or an incompatible version
 }
 
 // serves reports whether the peer holds a lease in the given cluster; "" matches any cluster.
@@ -42,17 +40,30 @@ func (p *peerProbe) serves(cluster string) bool {
 
 // probePeers queries all addresses in parallel. Unless duplicateOf is "", the peers also look for a running process
 // with that node ID.
-func probePeers(ctx context.Context, c *rpc.Endpoint, addrs []string, duplicateOf ring.NodeID) []peerProbe {
+func (d *Dir) probePeers(ctx context.Context, c *rpc.Endpoint, id bus.Identity, addrs []string, duplicateOf ring.NodeID) []peerProbe {
 	addrs = slices.Compact(slices.Sorted(slices.Values(addrs)))
 	probes := make([]peerProbe, len(addrs))
-	probe := func(ctx context.Context, addr string) (reply locateReply, err error) {
-		err = c.Call(ctx, addr, "", "answers", locateRequest{duplicateOf}, &reply)
-		return reply, err
+	probe := func(limited context.Context, addr string) (p peerProbe, err error) {
+		err = c.Call(limited, addr, "", "answers", locateRequest{duplicateOf}, &p.locateReply)
+		p.refused = errors.Is(err, bus.ErrVersion) || errors.Is(err, bus.ErrSecret) && d.mayBeMember(ctx, addr, id)
+		return p, err
 	}
-	rpc.Broadcast(ctx, addrs, rpc.Limits{Timeout: peerProbeTimeout}, probe, func(i int, reply locateReply, err error) {
-		probes[i] = peerProbe{reply, addrs[i], err}
+	rpc.Broadcast(ctx, addrs, rpc.Limits{Timeout: peerProbeTimeout}, probe, func(i int, p peerProbe, err error) {
+		p.addr, p.err = addrs[i], err
+		probes[i] = p
 	})
 	return probes
+}
+
+// mayBeMember reports whether the process that has refused this node at addr may belong to its cluster. A node that is
+// too old to say so may be a member only if the cluster had such nodes.
+func (d *Dir) mayBeMember(ctx context.Context, addr string, id bus.Identity) bool {
+	if answer := bus.QueryMembership(ctx, addr, id); answer != bus.MaybeMember {
+		return answer == bus.Member
+	}
+	var levels map[ring.NodeID]int
+	_, err := d.read(levelsFile, &levels)
+	return err != nil || len(levels) == 0 || slices.Min(slices.Collect(maps.Values(levels))) < feature.PartialFailures
 }
 
 // AwaitAdmission returns true once the node may report itself as started: it has had a lease, or its cluster is down. A
@@ -88,8 +99,8 @@ func (pl *Plane) awaitClusterDown(ctx context.Context) bool {
 		if cluster := pl.dir.ClusterID(); cluster != "" {
 			addrs := slices.Compact(slices.Sorted(slices.Values(pl.peers.peerAddrs())))
 			rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-			probes := probePeers(ctx, pl.calls, addrs[:min(len(addrs), maxProbedPeers)], "")
-			running := slices.IndexFunc(probes, func(p peerProbe) bool { return p.serves(cluster) || p.refused() })
+			probes := pl.dir.probePeers(ctx, pl.calls, pl.bus.Identity(), addrs[:min(len(addrs), maxProbedPeers)], "")
+			running := slices.IndexFunc(probes, func(p peerProbe) bool { return p.serves(cluster) || p.refused })
 			if running < 0 || pl.restoring() && pl.View().Waiting.Slots > 0 {
 				return ctx.Err() == nil
 			}

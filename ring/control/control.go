@@ -182,8 +182,8 @@ type Plane struct {
 //   - A new node without Join bootstraps a cluster, unless a member invites it within inviteWait.
 //   - A new node with Join retries until it is accepted, and bootstraps only with BootstrapExpect. Otherwise, if
 //     Join lists only the node itself, it fails later with ErrJoinsItself; see Failed.
-//   - A member rejoins its cluster, and Join only helps to find peers. Start returns ErrOtherCluster if a listed node
-//     belongs to a different cluster.
+//   - A member rejoins its cluster, and Join only helps to find peers. Start may return ErrOtherCluster if Join
+//     leads to a different cluster; see checkJoin.
 //   - A removed node with Join starts as a new node. Without Join, Start returns ErrRemoved rather than bootstrap.
 func Start(cfg Config) (*Plane, error) {
 	n, err := newPlane(cfg)

@@ -83,6 +83,8 @@ type Report struct {
 
 	Hostname string `json:"hostname,omitempty"` // announced to clients; nodes never dial it
 
+	HasJoin bool `json:"has_join,omitempty"` // the node was started with --join; see invite.go
+
 	AcksPrimary bool `json:"acks_primary,omitempty"` // the node acknowledges writes before replicas have them
 
 	Disk string `json:"disk,omitempty"` // describes a problem with the data directory's disk, if any
@@ -258,6 +260,8 @@ type NodeView struct {
 	Journal JournalStatus `json:"journal,omitzero"` // from the node's latest report
 
 	TLSPorts TLSPorts `json:"tls_ports,omitzero"` // last known Report.TLSPorts
+
+	HasJoin bool `json:"has_join,omitempty"` // last known Report.HasJoin
 
 	// ReplacedBy is the node that has taken the place of this dead one; see controller_replacement.go.
 	ReplacedBy ring.NodeID `json:"replaced_by,omitempty"`

@@ -29,13 +29,13 @@ func (s *State) describeNodes(before map[ring.NodeID]NodeView, sameTerm, missedL
 		was := before[n.ID]
 		if r := s.Nodes[n.ID].Report; r != nil {
 			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
-			nv.Bus = r.Bus.clipped()
+			nv.Bus, nv.HasJoin = r.Bus.clipped(), r.HasJoin
 			nv.Open, nv.OpenBus, nv.ShardPort, nv.Hostname = r.Open, r.OpenBus, r.ShardPort, r.Hostname
 			nv.Version, nv.AcksPrimary = r.Version[:min(len(r.Version), maxVersionText)], r.AcksPrimary
 			nv.TLSPorts, nv.Journal = r.TLSPorts, r.Journal.clipped()
 		} else {
 			nv.ShardPort, nv.Hostname, nv.Version, nv.AcksPrimary = was.ShardPort, was.Hostname, was.Version, was.AcksPrimary
-			nv.TLSPorts = was.TLSPorts
+			nv.TLSPorts, nv.HasJoin = was.TLSPorts, was.HasJoin
 		}
 		if p.nodes[i].report == noReport || !nv.State.Serving() {
 			nv.Outage = cmp.Or(was.Outage, Outage{Since: s.Wall - (s.Now - p.nodes[i].lastSeen).Milliseconds()})

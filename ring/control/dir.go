@@ -30,6 +30,7 @@ const (
 	shardsFile       = "shards.json"  // last known shard ports
 	hostnamesFile    = "hosts.json"   // last known hostnames
 	tlsPortsFile     = "tls.json"     // last known TLS ports
+	joinersFile      = "joiners.json" // the members that last ran with --join
 	keysFile         = "keys.json"    // the shared keys that authenticate bus connections
 	predecessorsFile = "former.json"  // clusters that this one has replaced; see recovery_successor.go
 	recoveryMapFile  = "anew.json"    // initial map of a recovered cluster
@@ -66,6 +67,8 @@ type nodeState struct {
 	ID          ring.NodeID `json:"id"`
 	Incarnation uint64      `json:"incarnation"`   // identifies the latest start of the process
 	Bus         string      `json:"bus,omitempty"` // last advertised bus address
+
+	PreviousBus string `json:"previous_bus,omitempty"` // the address before Bus
 
 	// Level is the protocol level of the version that wrote the file. A level 1 version drops the field.
 	Level int `json:"level,omitempty"`
@@ -203,7 +206,7 @@ func (d *Dir) saveBusAddr(addr string) error {
 	if d.node.Bus == addr {
 		return nil
 	}
-	d.node.Bus = addr
+	d.node.Bus, d.node.PreviousBus = addr, d.node.Bus
 	return d.write(nodeFile, d.node)
 }
 
@@ -288,7 +291,7 @@ func (d *Dir) setCluster(cs clusterState) error {
 
 // clearClusterState deletes a removed node's cluster state. The phase changes last, so a crash repeats the cleanup.
 func (d *Dir) clearClusterState() error {
-	for _, name := range []string{raftFile, snapDir, peersFile, levelsFile, shardsFile, hostnamesFile, tlsPortsFile, predecessorsFile, recoveryMapFile} {
+	for _, name := range []string{raftFile, snapDir, peersFile, levelsFile, shardsFile, hostnamesFile, tlsPortsFile, joinersFile, predecessorsFile, recoveryMapFile} {
 		if err := os.RemoveAll(filepath.Join(d.path, name)); err != nil {
 			return fmt.Errorf("data directory: %w", err)
 		}

@@ -54,7 +54,7 @@ var ErrNodeTimeout = errors.New("the node timeout must be the same on all nodes"
 // node's ID. It must be called before this process listens on the bus. If no peer replies, the node may start.
 //
 // It returns ErrNodeTimeout if a serving member has a different nodeTimeout (0 matches any), and ErrRefused if no
-// serving member accepts this node and most members reject its secret.
+// serving member accepts this node and most members reject its secret. Other processes at their addresses do not count.
 func (d *Dir) CheckDuplicate(ctx context.Context, id bus.Identity, join []string, nodeTimeout time.Duration) error {
 	var addrs []string
 	peers := map[ring.NodeID]string{}
@@ -80,14 +80,14 @@ func (d *Dir) CheckDuplicate(ctx context.Context, id bus.Identity, join []string
 	defer c.Close()
 	var other, reason error
 	served, refusals := false, 0
-	for _, p := range probePeers(ctx, c, addrs, d.NodeID()) {
+	for _, p := range d.probePeers(ctx, c, id, addrs, d.NodeID()) {
 		switch {
 		case errors.Is(p.err, bus.ErrSelf):
 			return d.duplicateError(p.addr)
 		case p.Bus != "":
 			return d.duplicateError(p.Bus)
 		case p.addr == d.node.Bus: // a node of any cluster may have the old address by now
-		case p.refused() && slices.Contains(members, p.addr):
+		case p.refused && slices.Contains(members, p.addr):
 			refusals, reason = refusals+1, p.err
 		case p.serves(d.ClusterID()):
 			served = true

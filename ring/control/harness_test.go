@@ -158,7 +158,7 @@ func (x *testNode) follow(m *ring.Map) {
 func (x *testNode) report() Report {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r := Report{PID: x.port, Keys: int64(len(x.keys))}
+	r := Report{PID: x.port, Keys: int64(len(x.keys)), HasJoin: len(x.join) > 0}
 	for slot := range x.keys {
 		r.NonEmpty.Add(slot)
 	}

@@ -20,8 +20,14 @@ import (
 // The node that created a cluster usually has no --join. If it restarts without its data directory, it would create a
 // second, empty cluster at the address that clients use. So members send invitations to the address of each missing
 // member, and a new node listens for one before it bootstraps. If an invitation comes late, the node exits instead.
+//
+// If the missing member had --join, its replacement will too, and a node without one is unrelated. Such invitations
+// have their own RPC, because version 0.3.0 would ignore a field that says so.
 
 const (
+	inviteCall       = "invite"
+	inviteJoinerCall = "invite-joiner"
+
 	// inviteWait is how long a new node listens before it bootstraps. It spans two invitations.
 	inviteWait  = 250 * time.Millisecond
 	inviteEvery = 100 * time.Millisecond
@@ -68,7 +74,10 @@ func (in *invitations) init(pl *Plane) {
 // listen starts to accept invitations.
 func (in *invitations) listen() {
 	in.listenUntil = Mono() + inviteWait
-	rpc.HandleOpen(in.plane.calls, "invite", in.handle)
+	rpc.HandleOpen(in.plane.calls, inviteCall, in.handle)
+	if len(in.plane.cfg.Join) > 0 {
+		rpc.HandleOpen(in.plane.calls, inviteJoinerCall, in.handle)
+	}
 }
 
 // await waits until the node has listened for inviteWait, and reports whether an invitation is pending.
@@ -132,15 +141,19 @@ func (in *invitations) run(ctx context.Context) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	for {
-		addrs, often := in.missing()
-		for _, addr := range addrs { // at most maxProbedPeers * peerProbeTimeout / inviteEvery calls are in flight
+		members, often := in.missing()
+		for _, n := range members { // at most maxProbedPeers * peerProbeTimeout / inviteEvery calls are in flight
+			call := inviteCall
+			if pl.View().Nodes[n.ID].HasJoin {
+				call = inviteJoinerCall
+			}
 			sending.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, peerProbeTimeout)
 				defer cancel()
-				_ = calls.Call(ctx, addr, "", "invite", invitation{pl.dir.ClusterID(), pl.cfg.Self.Addr, pl.cfg.Join}, &struct{}{})
+				_ = calls.Call(ctx, n.Bus, "", call, invitation{pl.dir.ClusterID(), pl.cfg.Self.Addr, pl.cfg.Join}, &struct{}{})
 			})
 		}
-		if len(addrs) == 0 {
+		if len(members) == 0 {
 			calls.CloseIdle()
 		} else {
 			select {
@@ -160,9 +173,9 @@ func (in *invitations) run(ctx context.Context) {
 	}
 }
 
-// missing returns the bus addresses of some missing members, and whether to invite them frequently. To bound the
+// missing returns some missing members, and whether to invite them frequently. To bound the
 // traffic in a large cluster, only its voters invite.
-func (in *invitations) missing() (addrs []string, often bool) {
+func (in *invitations) missing() (members []*ring.Node, often bool) {
 	pl := in.plane
 	m, view := pl.Map(), pl.View()
 	in.mu.Lock()
@@ -182,9 +195,9 @@ func (in *invitations) missing() (addrs []string, often bool) {
 	// Once the leader knows of an outage, its frequent invitations suffice.
 	responsible := pl.lead.Load() != nil || view.NoQuorumSince != 0
 	for _, i := range rand.Perm(len(m.Nodes)) {
-		if n := &m.Nodes[i]; !inUse[n.Bus] && len(addrs) < maxProbedPeers {
-			addrs, often = append(addrs, n.Bus), often || responsible || view.Nodes[n.ID].Outage.Since == 0
+		if n := &m.Nodes[i]; !inUse[n.Bus] && len(members) < maxProbedPeers {
+			members, often = append(members, n), often || responsible || view.Nodes[n.ID].Outage.Since == 0
 		}
 	}
-	return addrs, often
+	return members, often
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -74,6 +75,10 @@ func (b *addressBook) peerAddrs() []string {
 		if addr, err := busAddrOf(client); err == nil && addr != b.plane.cfg.Self.Bus {
 			out = append(out, addr)
 		}
+	}
+	// If two members have swapped addresses, all of the above may lead each to itself.
+	if previous := b.plane.dir.node.PreviousBus; previous != "" && slices.Contains(out, b.plane.cfg.Self.Bus) {
+		out = append(out, previous)
 	}
 	return out
 }

@@ -16,7 +16,7 @@ import (
 // may be shared. Errors only cause a warning, because some file systems have no permissions.
 func (d *Dir) restrictPermissions(log *slog.Logger) {
 	errs := []error{os.MkdirAll(filepath.Join(d.path, snapDir), 0o700)}
-	for _, name := range []string{lockFile, nodeFile, clusterFile, peersFile, levelsFile, shardsFile, hostnamesFile, tlsPortsFile, keysFile, predecessorsFile, recoveryMapFile, divergedFile, raftFile, snapDir} {
+	for _, name := range []string{lockFile, nodeFile, clusterFile, peersFile, levelsFile, shardsFile, hostnamesFile, tlsPortsFile, joinersFile, keysFile, predecessorsFile, recoveryMapFile, divergedFile, raftFile, snapDir} {
 		errs = append(errs, restrictTree(filepath.Join(d.path, name)))
 	}
 	if err := errors.Join(errs...); err != nil {

@@ -54,11 +54,13 @@ func TLSPortOf(path string) int {
 }
 
 // shardPorts persists all nodes' shard ports, TLS ports and hostnames, so that a starting node can advertise them
-// before it reaches the leader. Some clients ask only once.
+// before it reaches the leader. Some clients ask only once. It also persists NodeView.HasJoin, which a missing member
+// cannot report after a full restart.
 type shardPorts struct {
 	saved atomic.Pointer[map[ring.NodeID]int]
 	names atomic.Pointer[map[ring.NodeID]string]
 	tls   atomic.Pointer[map[ring.NodeID]TLSPorts]
+	joins atomic.Pointer[map[ring.NodeID]bool]
 }
 
 // load seeds the node's first View with the saved ports and hostnames.
@@ -95,14 +97,25 @@ func (p *shardPorts) load(n *Plane) error {
 			v.Nodes[id] = node
 		}
 	}
+	joins := map[ring.NodeID]bool{}
+	if _, err := n.dir.read(joinersFile, &joins); err != nil {
+		return err
+	}
+	p.joins.Store(&joins)
+	for id, hasJoin := range joins {
+		node := v.Nodes[id]
+		node.HasJoin = hasJoin
+		v.Nodes[id] = node
+	}
 	n.view.Store(v)
 	return nil
 }
 
 // changed reports whether v differs from the saved state.
 func (p *shardPorts) changed(n *Plane, v *View) bool {
-	return v.ShardPorts && !n.dir.AdvertisesShardPorts() || !maps.Equal(v.shardPorts(), *p.saved.Load()) ||
-		!maps.Equal(v.hostnames(), *p.names.Load()) || !maps.Equal(v.tlsPorts(), *p.tls.Load())
+	samePorts := maps.Equal(v.shardPorts(), *p.saved.Load()) && maps.Equal(v.tlsPorts(), *p.tls.Load())
+	same := samePorts && maps.Equal(v.hostnames(), *p.names.Load()) && maps.Equal(v.joiners(), *p.joins.Load())
+	return !same || v.ShardPorts && !n.dir.AdvertisesShardPorts()
 }
 
 // save persists the ports and hostnames in the current View. A node that joined with an older version learns here
@@ -118,7 +131,7 @@ func (p *shardPorts) save(n *Plane) error {
 		}
 	}
 	return errors.Join(saveChanged(n.dir, shardsFile, &p.saved, v.shardPorts()), saveChanged(n.dir, hostnamesFile, &p.names, v.hostnames()),
-		saveChanged(n.dir, tlsPortsFile, &p.tls, v.tlsPorts()))
+		saveChanged(n.dir, tlsPortsFile, &p.tls, v.tlsPorts()), saveChanged(n.dir, joinersFile, &p.joins, v.joiners()))
 }
 
 // saveChanged writes now to the file, unless it equals saved.
@@ -143,6 +156,10 @@ func (v *View) hostnames() map[ring.NodeID]string {
 
 func (v *View) tlsPorts() map[ring.NodeID]TLSPorts {
 	return nonZeroByNode(v, func(n NodeView) TLSPorts { return n.TLSPorts })
+}
+
+func (v *View) joiners() map[ring.NodeID]bool {
+	return nonZeroByNode(v, func(n NodeView) bool { return n.HasJoin })
 }
 
 func nonZeroByNode[V comparable](v *View, field func(NodeView) V) map[ring.NodeID]V {

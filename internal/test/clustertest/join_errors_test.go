@@ -34,7 +34,7 @@ func TestJoinErrorsSayWhatToDo(t *testing.T) {
 	n.Start()
 	ctl(n, "wait")
 	n.Stop()
-	fails(n, "delete the data directory "+n.Dir, "--join", member.Addr())
+	fails(n, "to which the data directory "+n.Dir+" belongs", "--join", member.Addr())
 
 	ctl(member, "drain", founder.Addr())
 	founder.Stop()

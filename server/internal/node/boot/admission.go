@@ -50,7 +50,7 @@ func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus
 		case errors.Is(err, control.ErrNodeTimeout):
 			log.Error("waiting until the nodes with another --node-timeout have stopped; if the change is unintended, restart this node with their value", "err", err)
 		default:
-			log.Error("waiting until the nodes with another cluster secret or password have stopped; if the change is unintended, restart this node with their value", "err", err)
+			log.Error("waiting until the nodes with another cluster secret, password or CA have changed it or stopped; if the change is unintended, restart this node with their value", "err", err)
 		}
 		select {
 		case <-ctx.Done():

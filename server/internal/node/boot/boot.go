@@ -52,6 +52,8 @@ type Options struct {
 	// Both are called again after the node has restarted itself.
 	Serving func(Addrs)
 	Ready   func()
+
+	hasJoin bool // the user has set Config.Join, which an automatic rejoin also does
 }
 
 // Run runs a node until it stops. The end of ctx begins a graceful shutdown. The end of aborted, from which ctx must be
@@ -62,6 +64,7 @@ func Run(ctx, aborted context.Context, o Options) (err error) {
 	log := slog.New(handler)
 	o.Config.Log(log)
 	resolveZone(ctx, log, &o.Config)
+	o.hasJoin = len(o.Config.Join) > 0
 	for starts := 0; starts < maxStarts; starts++ {
 		if err = runNode(ctx, aborted, &o, handler); errors.Is(err, errAutoRemoved) {
 			starts = 0 // every long partition may end like this
@@ -203,6 +206,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname
 			r.Bus, r.Journal = *security.state.Load(), disk.Report()
 			r.OpenBus, r.NoAppendOnly = openBus(&identity), cfg.NoAppendOnly
+			r.HasJoin = o.hasJoin
 			clients.report(&r, settings.Load())
 			r.Open = settings.Load().Exposed() && access.Unprotected()
 			r.OpenBus = r.OpenBus || access.HasUsers() && settings.Load().BusExposed()

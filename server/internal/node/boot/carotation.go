@@ -169,8 +169,11 @@ func surveyMembers(ctx context.Context, ctl *control.Plane, members map[ring.Nod
 	ids, view, proposal := slices.Collect(maps.Keys(members)), ctl.View(), certs.Proposal()
 	ask := func(ctx context.Context, id ring.NodeID) (tlsconf.Needs, error) {
 		reply, err := control.Call[tlsconf.Reply](ctx, ctl, id, rotationCall, proposal)
-		_, unsupported := errors.AsType[*rpc.RemoteError](err)
-		if reported := view.Nodes[id].Bus; unsupported && reported.TLS != "" {
+		switch reported := view.Nodes[id].Bus; {
+		case !errors.Is(err, rpc.ErrUnknownCall), reported.TLS == "":
+		case tlsModes[reported.TLS] == bus.TLSOff:
+			return tlsconf.Needs{}, nil
+		default:
 			return certs.NeedsOfLabels(strings.Fields(reported.CAs), reported.Issuer), nil
 		}
 		return certs.NeedsOf(reply), err

@@ -126,6 +126,12 @@ func (sm *StateMachine) InProgress(request writeid.ID) bool {
 	return request.Origin != 0 && sm.requests[requestKey(request)] != nil
 }
 
+// Preparing reports whether the request's transaction is being prepared, so that only its slots can still abort it.
+func (sm *StateMachine) Preparing(request writeid.ID) bool {
+	r := sm.requests[requestKey(request)]
+	return r != nil && r.preparing
+}
+
 // GiveUp is like Withdraw, but spares a script that makes progress, and a transaction that waits for a script.
 func (sm *StateMachine) GiveUp(request writeid.ID) bool {
 	r := sm.requests[requestKey(request)]

@@ -152,6 +152,7 @@ func (l *loop) tick() {
 		l.ev.SlowTicks()
 	}
 	l.stats.Tick(now, l.view.Map, l.view.Self)
+	l.executor.ExpireBarriers(now)
 	l.router.ExpireHeld(now)
 	l.sessions.ExpireParked(now)
 	l.proxy.Check(now, l.router.SendBack)

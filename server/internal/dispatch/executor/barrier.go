@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
@@ -38,12 +39,14 @@ type ackTarget struct {
 // Barrier holds the replies of one batch until the replicas have acknowledged what they depend on.
 type Barrier struct {
 	targets       []ackTarget
-	journal       uint64       // offset that the journal must release, or 0
-	slots         []uint16     // slots of the keyed commands whose replies are held, with duplicates
-	wideSlots     ring.SlotSet // slots that held commands without a key list may have accessed
-	wide          bool         // wideSlots is in use
-	deposed       bool         // a command ran on a slot that this node had already lost
-	m             *ring.Map    // newest map in which this node was confirmed as primary of the slots
+	journal       uint64        // offset that the journal must release, or 0
+	slots         []uint16      // slots of the keyed commands whose replies are held, with duplicates
+	wideSlots     ring.SlotSet  // slots that held commands without a key list may have accessed
+	wide          bool          // wideSlots is in use
+	deposed       bool          // a command ran on a slot that this node had already lost
+	m             *ring.Map     // newest map in which this node was confirmed as primary of the slots
+	stalledAt     time.Duration // monotonic: when it was first found to depend on the leader, or 0
+	expired       bool          // see ExpireBarriers
 	outputs       []output
 	ends          []int64 // per output: the offset up to which it is held
 	pending       []heldPending
@@ -218,7 +221,7 @@ func (e *Executor) OpenBarriers() {
 }
 
 // mayOpen reports whether b has nothing left to wait for. lost means that this node has lost one of its slots,
-// or its journal.
+// or its journal, or that b has timed out.
 func (e *Executor) mayOpen(b *Barrier) (ok, lost bool) {
 	ok = true
 	if j := e.shared.Ownership.Replicator.Journal(); b.journal != 0 && j.Released() < b.journal {
@@ -237,7 +240,7 @@ func (e *Executor) mayOpen(b *Barrier) (ok, lost bool) {
 	if b.deposed || e.deposed(b) { // checked last: the map changes before acknowledgements become meaningless
 		return true, true
 	}
-	return ok, false
+	return ok || b.expired, !ok && b.expired
 }
 
 // anyUnverified reports whether replica f is not yet known to match this node in some slot of b.
@@ -293,15 +296,19 @@ func (e *Executor) openBarrier(b *Barrier) {
 	}
 }
 
-// failBarrier drops the replies of b, whose outcome now depends on the new primary.
+// failBarrier drops the replies of b, whose outcome is unknown.
 func (e *Executor) failBarrier(b *Barrier) {
-	e.shared.Logger.Warn("closing connections with unacknowledged replies: their slots have a new primary, or the disk has failed", "clients", len(b.outputs)+len(b.pending),
-		"owed", len(b.replies), "slots", len(b.slots), "epoch", b.m.Epoch, "now", e.shared.Map().Epoch)
+	cause, text := errAckTimeout, errNotAcknowledged
+	if !b.expired { // ExpireBarriers logs once for many barriers
+		cause, text = errDeposed, errOutcomeUnknown
+		e.shared.Logger.Warn("closing connections with unacknowledged replies: their slots have a new primary, or the disk has failed", "clients", len(b.outputs)+len(b.pending),
+			"owed", len(b.replies), "slots", len(b.slots), "epoch", b.m.Epoch, "now", e.shared.Map().Epoch)
+	}
 	for i, o := range b.outputs {
-		o.BarrierOpened(b.ends[i], errDeposed)
+		o.BarrierOpened(b.ends[i], cause)
 	}
 	for _, p := range b.pending {
-		p.out.PendingReady(p.pos, errDeposed)
+		p.out.PendingReady(p.pos, cause)
 	}
 	for _, o := range b.replies {
 		if o.zeroCopy != nil {
@@ -311,12 +318,12 @@ func (e *Executor) failBarrier(b *Barrier) {
 		switch peer := request.PeerOf(o.sink); {
 		case o.sink.Gone():
 		case peer != nil:
-			peer.Disconnect(errDeposed) // the peer retries on the new primary, with the same write IDs
+			peer.Disconnect(cause) // the peer retries on the new primary, with the same write IDs
 		case o.zeroCopy != nil && isClient: // a read: disconnect, as for a short reply
-			client.Disconnect(errDeposed)
-		case b.redoPart(o.sink, o.tag, e.shared.Map()):
+			client.Disconnect(cause)
+		case !b.expired && b.redoPart(o.sink, o.tag, e.shared.Map()):
 		default:
-			request.Fail(o.sink, o.tag, errOutcomeUnknown)
+			request.Fail(o.sink, o.tag, text)
 		}
 	}
 }
@@ -346,7 +353,7 @@ func (b *Barrier) reset() {
 	if b.wide {
 		b.wideSlots, b.wide = ring.SlotSet{}, false
 	}
-	b.bytes, b.zeroCopyBytes = nil, 0
+	b.bytes, b.zeroCopyBytes, b.stalledAt, b.expired = nil, 0, 0, false
 }
 
 // UnackedSlots returns the slots that have a reply at a barrier.

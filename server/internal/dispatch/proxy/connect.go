@@ -47,6 +47,7 @@ var (
 	// ErrPeerDown closes the connections to a node that the cluster has marked down.
 	ErrPeerDown     = errors.New("the node is marked down")
 	errUnresponsive = errors.New("the node's host is not responding")
+	errNoReply      = errors.New("the node does not reply, and this node has no lease")
 	errUnused       = errors.New("the link is unused")
 )
 
@@ -221,6 +222,8 @@ func (l *Link) check(now time.Duration, peer control.NodeState) {
 		l.Disconnect(ErrPeerDown)
 	case l.silent():
 		l.Disconnect(errUnresponsive)
+	case busy && l.timedOut(now):
+		l.Disconnect(errNoReply)
 	case busy:
 	case unused > CloseUnusedAfter && l.proxy.dialsOnDemand():
 		l.Disconnect(errUnused)

@@ -45,10 +45,10 @@ type Link struct {
 	state linkState
 	early []byte // while waking: the first output of the coming connection
 
-	loss    control.DeferredWarning // log warning about the loss of the last connection
-	wasDown bool                    // the peer was marked down at the last Check
-	downAt  time.Duration           // monotonic: since when the peer is unreachable; 0 = no failure
-	connSeq uint16                  // sequence number of this connection on its loop, modulo 2^16
+	loss         control.DeferredWarning // log warning about the loss of the last connection
+	markedDownAt time.Duration           // monotonic: since when Check finds the peer marked down; 0 = it is not
+	downAt       time.Duration           // monotonic: since when the peer is unreachable; 0 = no failure
+	connSeq      uint16                  // sequence number of this connection on its loop, modulo 2^16
 
 	calls         []call
 	free          uint32 // head of the free list in calls, as index + 1; 0 = empty
@@ -290,7 +290,8 @@ func (l *Link) retryAll(written uint64) {
 		if deadline == 0 {
 			deadline = first
 		} else if b := l.waitOf(&f); f.blocking && b != nil {
-			deadline += now - b.since // time spent blocked does not count as held
+			// Time spent blocked does not count as held. But a peer that is down only holds requests.
+			deadline += max(0, cmp.Or(l.markedDownAt, now)-b.since)
 		}
 		f.id.Retry = f.id.Retry || f.end <= written && f.id.Origin != 0
 		f.sink = l.proxy.req.RetrySink(f.sink, f.id, f.chunk.buf[f.off:f.off+f.n])

@@ -68,12 +68,13 @@ func (px *Proxy) SetNodes(m *ring.Map) {
 func (px *Proxy) Check(now time.Duration, sendBack func(ring.NodeID)) {
 	view := px.shared.View()
 	for _, l := range px.links {
-		down := view.Nodes[l.id].State == control.StateDown
-		if down && !l.wasDown {
+		if view.Nodes[l.id].State != control.StateDown {
+			l.markedDownAt = 0
+		} else if l.markedDownAt == 0 {
+			l.markedDownAt = now
 			sendBack(l.id)
 		}
-		l.wasDown = down
-		if !down && l.suspect(now) {
+		if l.markedDownAt == 0 && l.suspect(now) {
 			px.shared.suspects.Store(l.id, nil)
 		}
 		l.check(now, view.Nodes[l.id].State)
@@ -96,6 +97,14 @@ func (l *Link) silent() bool {
 		return l.ch.Silent(0, false)
 	}
 	return l.ch.Silent(l.c.Silence())
+}
+
+// timedOut reports whether the peer has sent nothing for too long while this node has no lease. There may then be no
+// leader to mark a hung peer down.
+func (l *Link) timedOut(now time.Duration) bool {
+	v := l.proxy.view
+	silence := min(l.ch.Uptime(), now-max(v.LeaseLostAt, l.lastRecv, l.busySince))
+	return !v.Leased && silence > request.InFlightTimeout(v.Settings.Hold, l.proxy.shared.Timeout)
 }
 
 // DeposedSilenceDivisor divides the node timeout to give how long a peer without slots may be silent with requests in

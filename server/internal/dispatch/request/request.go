@@ -171,6 +171,11 @@ const (
 // the receiver would close the link and disrupt all other requests on it.
 func MaxFrame(s *settings.Set) int { return cmp.Or(s.MaxFrame, bus.MaxPayload) }
 
+// InFlightTimeout returns how long a request that may have run waits during an outage, before its outcome is reported
+// as unknown. It exceeds --hold, so that a definite error from another node arrives first, and so that a failover can
+// finish even with --hold 0.
+func InFlightTimeout(hold, nodeTimeout time.Duration) time.Duration { return hold + nodeTimeout }
+
 // Error replies for requests that fail between nodes. Released nodes recognize the three ErrLost replies by their exact
 // texts, and the Go client recognizes ErrQueueFull by its first words, so these must not change.
 const (

@@ -25,7 +25,8 @@ const scriptGrace = time.Second
 // cluster-wide command, or nil.
 func (rt *Router) Overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline *time.Duration, now time.Duration) bool {
 	if !rt.view.Leased {
-		return now >= *deadline
+		// A peer's request gets its full time, because the peer's lease suggests that this node's is about to return.
+		return now >= *deadline || hops == 0 && rt.memberLostLease() && rt.HoldExpired(rt.view.LeaseLostAt)
 	}
 	if h := rt.lockHolder(raw, cover); h.IsBusy() {
 		rt.busyAt = now
@@ -92,8 +93,13 @@ func (rt *Router) ExpireHeld(now time.Duration) {
 		}
 	}
 	for _, h := range over { // done last, because a sink may cancel or add held requests
-		rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, request.ErrorReply(rt.holdError(h.r.ID, h.r.Raw, h.r.Cover)))
+		rt.timeOut(&h.r)
 	}
+}
+
+// timeOut fails a request whose deadline has passed.
+func (rt *Router) timeOut(r *request.Request) {
+	rt.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(rt.holdError(r.ID, r.Raw, r.Cover)))
 }
 
 // allServed reports whether every slot is served by this node or by a connected peer.

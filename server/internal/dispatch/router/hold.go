@@ -45,8 +45,13 @@ func (rt *Router) HoldExpired(downSince time.Duration) bool {
 // mayHold reports whether a request of n bytes can be kept within MaxHeldBytes.
 func (rt *Router) mayHold(n int) bool { return rt.heldBytes[proxy.SizeClass(n)]+n <= MaxHeldBytes }
 
-// Hold implements request.Holder.
+// Hold implements request.Holder. A request that returns after its deadline fails here: if its link reconnects within
+// a tick each time, ExpireHeld never sees it.
 func (rt *Router) Hold(r *request.Request, deadline time.Duration) {
+	if rt.loop.Mono() > deadline {
+		rt.timeOut(r)
+		return
+	}
 	if rt.heldBytes[proxy.SizeClass(len(r.Raw))] >= cmp.Or(rt.view.Settings.MaxHeld, heldLimit) {
 		text := rt.holdError(r.ID, r.Raw, r.Cover)
 		unserved := text == resp.ErrSlotNotServed || text == resp.ErrLoading && rt.view.Leased

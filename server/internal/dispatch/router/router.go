@@ -122,18 +122,20 @@ func (rt *Router) outageStart(slot uint16) time.Duration {
 	return downSince
 }
 
+// memberLostLease reports whether this node lacks a lease although it is neither starting nor removed.
+func (rt *Router) memberLostLease() bool {
+	return !rt.view.Leased && rt.view.LeaseLostAt > 0 && rt.view.Self != ring.None
+}
+
 // usableLink returns the link to node i if requests may be forwarded on it. Otherwise it returns nil and the start of
 // the outage.
 //
-// A member that has lost its lease forwards nothing: only a leader declares a hung peer down, so the request could wait
-// without limit. A starting or removed node still forwards, because its lack of a lease is no sign of a lost quorum,
-// unless its users may be out of date.
+// A member that has lost its lease forwards nothing: only a leader declares a hung peer down, so a write could end with
+// an unknown outcome. A starting or removed node still forwards, because its lack of a lease is no sign of a lost
+// quorum, unless its users may be out of date.
 func (rt *Router) usableLink(i ring.Index) (_ *proxy.Link, downSince time.Duration) {
-	if v := rt.view; !v.Leased {
-		memberLostLease := v.LeaseLostAt > 0 && v.Self != ring.None
-		if memberLostLease || v.Settings.ClusterUsers {
-			return nil, v.LeaseLostAt
-		}
+	if v := rt.view; !v.Leased && (rt.memberLostLease() || v.Settings.ClusterUsers) {
+		return nil, v.LeaseLostAt
 	}
 	k := rt.proxy.At(i)
 	if k.Down() {

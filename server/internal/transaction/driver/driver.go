@@ -167,6 +167,7 @@ func (d *Driver) runRound(w *round) {
 		d.ticked = now
 		d.txn.Tick(d.protocolTime(now))
 		d.failTimedOut(now)
+		d.failInDoubt(now)
 		d.sendBackEarly()
 		d.expireGroups(now, true)
 		d.expireCross(now)

@@ -16,12 +16,13 @@ import (
 
 // groupCommit runs several requests on local slots in sequence, as one transaction. It is a txn.Work with one step.
 type groupCommit struct {
-	driver  *Driver
-	id      writeid.ID
-	members []*pendingRequest
-	slots   []uint16      // ascending once started
-	since   time.Duration // start time; 0 while members are being collected
-	cross   *txn.Group    // the work of several cross-node members, which do not use the fields below
+	driver      *Driver
+	id          writeid.ID
+	members     []*pendingRequest
+	slots       []uint16      // ascending once started
+	since       time.Duration // start time; 0 while members are being collected
+	preparingAt time.Duration // see failInDoubt
+	cross       *txn.Group    // the work of several cross-node members, which do not use the fields below
 
 	issued bool   // Next has returned the group's only step in this attempt
 	ran    int    // members processed in this attempt

@@ -60,6 +60,7 @@ type pendingRequest struct {
 	work        txn.Work   // nil for a member of a local group commit
 	id          writeid.ID // the ID passed to the state machine
 	since       time.Duration
+	preparingAt time.Duration // see failInDoubt
 	submittedAt clock.Ticks
 	reply       []byte
 	done        bool              // if false, the request must be retried

@@ -309,6 +309,7 @@ type NodeStatus struct {
 	ID, Addr, State string
 	PID             int
 	Leader          bool
+	Degraded        bool
 	PrimarySlots    int   `json:"primary_slots"`
 	ReplicaSlots    int   `json:"replica_slots"`
 	Keys            int64 `json:"keys"`

@@ -34,6 +34,9 @@ func TestFaultSchedule(t *testing.T) {
 	f := startHarnessWith(t, opt, partitions, seed)
 	if measured() {
 		faults = append(faults, &rolling)
+		if partitions {
+			faults = append(faults, partialFaults(t)...)
+		}
 	}
 	f.workloads = append(workloads, longValues(t)...)
 	f.schedule(faults, seed, randomDuration)
@@ -84,6 +87,9 @@ func (f *faultHarness) schedule(faults []*fault, seed uint64, lasting func(*rand
 		f.startLoad()
 		for over := time.Now().Add(min(scheduleLoad, time.Until(end))); time.Now().Before(over); {
 			what, lasts := faults[rng.IntN(len(faults))], lasting(rng)
+			if what.partial { // some end before a node is drained, some meanwhile, and some afterwards
+				lasts += time.Duration(rng.Int64N(int64(partialPause)))
+			}
 			victim := f.c.Nodes[rng.IntN(len(f.c.Nodes))]
 			if rng.IntN(leaderEvery) == 0 {
 				victim = f.victim(true)

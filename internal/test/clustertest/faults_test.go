@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -23,6 +24,7 @@ const (
 	worstPauseLeader   = 2 * time.Second         // if the leader fails, because its successor waits for one lease
 	medianPause        = time.Second             // median of the worst pauses over all repetitions
 	gracefulPause      = 200 * time.Millisecond  // for a graceful shutdown
+	partialPause       = 10 * time.Second        // under one lasting cut or one slow node
 )
 
 // busySlack multiplies the pause limits in `make soak`, where other tests share the CPUs. It does not apply with
@@ -47,6 +49,7 @@ const (
 type fault struct {
 	name        string
 	partition   bool // needs a Network
+	partial     bool // the victim may keep its lease, so that only draining a node helps
 	graceful    bool // the victim's clients move away beforehand
 	transparent bool // the victim's clients get the same guarantees as all others
 	affectsAll  bool // clients of all nodes may see errors and pauses
@@ -84,6 +87,7 @@ func heal(f *faultHarness, _ *Node) { f.net.Heal() }
 type incident struct {
 	fault    *fault
 	victim   *Node
+	peer     *Node // the other end of a cut link, whose clients count as the victim's; or nil
 	leader   bool
 	primary  int // the victim's primary slots
 	from, to time.Duration
@@ -175,11 +179,21 @@ func (f *faultHarness) startLoad() {
 	clients, keys := loadSize()
 	f.load = StartLoad(f.t, LoadOptions{
 		Clients: clients, Keys: keys, Prefix: fmt.Sprintf("load%d", f.loads), Seed: f.seed + uint64(f.loads), Via: f.c.Nodes,
-		Pace: loadPace(),
+		Pace: cmp.Or(requestedPace(f.t), loadPace()),
 	})
 	for _, d := range f.workloads {
 		f.runs = append(f.runs, startWorkload(f, d))
 	}
+}
+
+// requestedPace returns the think time that RINGCACHE_PACE sets for all clients, or 0.
+func requestedPace(t *testing.T) time.Duration {
+	t.Helper()
+	pace, err := time.ParseDuration(cmp.Or(os.Getenv("RINGCACHE_PACE"), "0"))
+	if err != nil {
+		t.Fatalf("RINGCACHE_PACE: %v", err)
+	}
+	return pace
 }
 
 // loadPace returns the clients' think time. A lighter load suffices if pauses are not measured.
@@ -361,7 +375,8 @@ func (f *faultHarness) recordPause(p Pause) {
 // affected reports whether a fault excuses errors and pauses of n's clients in the given interval.
 func (f *faultHarness) affected(n *Node, from, to time.Duration) bool {
 	return slices.ContainsFunc(f.incidents, func(tr *incident) bool {
-		return (tr.victim == n && !tr.fault.transparent || tr.fault.affectsAll) && from <= tr.to && to >= tr.from
+		hit := (tr.victim == n || tr.peer == n) && !tr.fault.transparent
+		return (hit || tr.fault.affectsAll) && from <= tr.to && to >= tr.from
 	})
 }
 
@@ -371,7 +386,9 @@ func (f *faultHarness) finish() {
 	f.checkFinalValues()
 	var worst []time.Duration
 	for _, tr := range f.past {
-		worst = append(worst, tr.worst.To-tr.worst.From)
+		if !tr.fault.partial {
+			worst = append(worst, tr.worst.To-tr.worst.From)
+		}
 	}
 	slices.Sort(worst)
 	f.t.Logf("seed %d: %d answered, %d unknown; this process stalled for %v at most", f.seed, f.acked, f.unknown, f.stalled.Round(time.Millisecond))
@@ -418,6 +435,8 @@ func (tr *incident) bound() time.Duration {
 	switch {
 	case tr.fault.graceful || tr.fault.transparent:
 		return gracefulPause
+	case tr.fault.partial:
+		return partialPause
 	case tr.leader:
 		return worstPauseLeader
 	default:

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/clustertest/delayline"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
@@ -23,21 +24,23 @@ import (
 // firewall does not apply. Veth pairs connect it to each node's namespace and to the host, where the clients run.
 //
 // Nodes have static ARP tables. To partition one direction, Network points an entry at an unused MAC address, so
-// packets are dropped silently. That needs only the ip tool, and no packet filter.
+// packets are dropped silently. To delay one direction, it points the entry at a [delayline.Line]. That needs only the
+// ip tool, and neither a packet filter nor netem.
 type Network struct {
 	t          testing.TB
 	name       string // prefix of interface and namespace names; contains the PID
 	prefix     netip.Prefix
 	hosts      []*Node
-	namespaces []string // removed on cleanup
+	namespaces []string        // removed on cleanup
+	delays     *delayline.Line // nil until the first delay
 }
 
 const (
-	maxHosts     = 10 // the subnet has 14 usable addresses
-	subnetBits   = 28
-	nodePort     = 7000 // all nodes can use one port, since each has its own IP address
-	blackholeMAC = "02:72:63:ff:ff:ff"
-	spacePrefix  = "rct"
+	maxHosts    = 10 // the subnet has 14 usable addresses
+	subnetBits  = 28
+	nodePort    = 7000 // all nodes can use one port, since each has its own IP address
+	noHost      = 0xff // frames to its MAC address are lost
+	spacePrefix = "rct"
 )
 
 // subnets is the range reserved for network benchmarks (RFC 2544).
@@ -84,7 +87,7 @@ func NewNetwork(t testing.TB, nodes int) *Network {
 func (w *Network) addHost(sw string, i, nodes int) {
 	w.t.Helper()
 	space, port := w.addNamespace(strconv.Itoa(i)), "port"+strconv.Itoa(i)
-	w.ip("-n", sw, "link", "add", port, "type", "veth", "peer", "name", "eth0", "address", mac(i), "netns", space)
+	w.ip("-n", sw, "link", "add", port, "type", "veth", "peer", "name", "eth0", "address", mac(i).String(), "netns", space)
 	w.ip("-n", sw, "link", "set", port, "master", "switch", "up")
 	w.ip("-n", space, "addr", "add", netip.PrefixFrom(w.addr(i), subnetBits).String(), "dev", "eth0")
 	w.ip("-n", space, "link", "set", "lo", "up")
@@ -129,6 +132,9 @@ func StartInNamespaces(t testing.TB, opt Options) (*Cluster, *Network) {
 			args = append([]string{"--join", c.Nodes[0].Addr()}, args...)
 		}
 		n := w.NewNode(args...)
+		if opt.HTTP {
+			n.UseHTTP()
+		}
 		c.Nodes = append(c.Nodes, n)
 		n.Start()
 	}
@@ -139,7 +145,7 @@ func StartInNamespaces(t testing.TB, opt Options) (*Cluster, *Network) {
 // CutOneWay drops all packets from one node to another.
 func (w *Network) CutOneWay(from, to *Node) {
 	w.t.Helper()
-	w.neighbour(w.index(from), w.index(to), blackholeMAC)
+	w.neighbour(w.index(from), w.index(to), mac(noHost))
 }
 
 // Cut drops all packets between two nodes.
@@ -165,7 +171,7 @@ func (w *Network) Unplug(n *Node) {
 	w.link(n, "down")
 }
 
-// Heal removes all partitions and brings all links up.
+// Heal removes all partitions and delays, and brings all links up.
 func (w *Network) Heal() {
 	w.t.Helper()
 	for i, n := range w.hosts {
@@ -181,32 +187,55 @@ func (w *Network) Heal() {
 	}
 }
 
-// Delay adds latency d to a node's outgoing packets; 0 removes it. It skips the test if the kernel lacks netem.
-func (w *Network) Delay(n *Node, d time.Duration) {
+// DelayOneWay makes all packets from one node to another take d. It replaces an earlier cut or delay in that direction.
+func (w *Network) DelayOneWay(from, to *Node, d time.Duration) {
 	w.t.Helper()
-	testenv.Tool(w.t, "tc")
-	space := w.namespaceOf(w.index(n))
-	if d == 0 {
-		w.run("tc", "-n", space, "qdisc", "del", "dev", "eth0", "root")
-		return
+	if w.delays == nil {
+		var name string
+		w.delays, name = openDelayLine(w.t)
+		w.ip("link", "set", name, "netns", w.name+"s")
+		w.ip("-n", w.name+"s", "link", "set", name, "master", "switch", "up")
 	}
-	w.shape(n, "netem", "delay", strconv.FormatInt(d.Microseconds(), 10)+"us")
+	w.neighbour(w.index(from), w.index(to), w.delays.Detour(mac(w.index(to)), d))
+}
+
+// Delay adds rtt to the round-trip time between n and each other node. Clients are not affected.
+func (w *Network) Delay(n *Node, rtt time.Duration) {
+	w.t.Helper()
+	for _, m := range w.hosts {
+		if m != nil && m != n {
+			w.DelayOneWay(n, m, rtt/2)
+			w.DelayOneWay(m, n, rtt/2)
+		}
+	}
+}
+
+// openDelayLine returns a line that is closed when the test ends, and the name of its device. It skips the test if the
+// system offers no TAP devices.
+func openDelayLine(t testing.TB) (_ *delayline.Line, name string) {
+	t.Helper()
+	name = fmt.Sprintf("%s%d-%d", spacePrefix, os.Getpid(), networks.Add(1))
+	line, err := delayline.Open(name)
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, os.ErrPermission) {
+		testenv.SkipUnprivileged(t, "access to /dev/net/tun, to delay packets")
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = line.Close() })
+	return line, name
 }
 
 // Throttle limits a node's total outgoing bandwidth, in MB/s. It skips the test if the kernel lacks tbf.
 func (w *Network) Throttle(n *Node, megabytes int) {
 	w.t.Helper()
 	testenv.Tool(w.t, "tc")
-	w.shape(n, "tbf", "rate", strconv.Itoa(8*megabytes)+"mbit", "burst", "256kb", "latency", "50ms")
-}
-
-// shape installs a queueing discipline on the node's interface.
-func (w *Network) shape(n *Node, kind string, how ...string) {
-	w.t.Helper()
-	args := append([]string{"-n", w.namespaceOf(w.index(n)), "qdisc", "replace", "dev", "eth0", "root", kind}, how...)
+	args := []string{
+		"-n", w.namespaceOf(w.index(n)), "qdisc", "replace", "dev", "eth0", "root",
+		"tbf", "rate", strconv.Itoa(8*megabytes) + "mbit", "burst", "256kb", "latency", "50ms",
+	}
 	if out, err := testenv.Command("tc", args...).CombinedOutput(); err != nil {
 		if strings.Contains(string(out), "qdisc kind is unknown") {
-			w.t.Skipf("this kernel has no %s, which slows packets down", kind)
+			w.t.Skip("this kernel has no tbf, which limits bandwidth")
 		}
 		w.t.Fatalf("tc %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
@@ -217,8 +246,8 @@ func (w *Network) link(n *Node, state string) {
 	w.ip("-n", w.name+"s", "link", "set", "port"+strconv.Itoa(w.index(n)), state)
 }
 
-func (w *Network) neighbour(at, of int, address string) {
-	w.ip("-n", w.namespaceOf(at), "neigh", "replace", w.addr(of).String(), "lladdr", address, "nud", "permanent", "dev", "eth0")
+func (w *Network) neighbour(at, of int, address net.HardwareAddr) {
+	w.ip("-n", w.namespaceOf(at), "neigh", "replace", w.addr(of).String(), "lladdr", address.String(), "nud", "permanent", "dev", "eth0")
 }
 
 func (w *Network) index(n *Node) int {
@@ -241,7 +270,7 @@ func (w *Network) addr(i int) netip.Addr {
 }
 
 // mac returns the MAC address of node i, which is unique only within its network.
-func mac(i int) string { return fmt.Sprintf("02:72:63:00:00:%02x", i) }
+func mac(i int) net.HardwareAddr { return net.HardwareAddr{0x02, 0x72, 0x63, 0, 0, byte(i)} }
 
 func (w *Network) namespaceOf(i int) string { return w.name + strconv.Itoa(i) }
 

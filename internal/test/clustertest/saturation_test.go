@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
@@ -45,5 +46,34 @@ func TestSteadyUnderLoad(t *testing.T) {
 	}
 	if after.Leader != before.Leader || after.Epoch != before.Epoch {
 		t.Errorf("leader %s at epoch %d before, %s at %d after", before.Leader, before.Epoch, after.Leader, after.Epoch)
+	}
+}
+
+// Clients that saturate the CPUs must not make links look bad. RINGCACHE_FAULTS_FOR sets the duration.
+func TestSaturationDrainsNoNode(t *testing.T) {
+	longRunOnly(t, "it takes all CPUs for ten minutes")
+	if testenv.Race {
+		t.Skip("the race detector makes the nodes slow")
+	}
+	bench := testenv.Tool(t, "redis-benchmark")
+	c := Start(t, Options{Args: []string{"--node-timeout", defaultNodeTimeout}})
+	ended := make(chan error, len(c.Nodes))
+	for _, n := range c.Nodes {
+		cmd := testenv.CommandContext(t.Context(), bench, "-p", strconv.Itoa(n.Port), "-t", "set,get", "-n", "1000000", "-c", "50", "-P", "100", "-r", "100000", "-l")
+		go func() { ended <- cmd.Run() }()
+	}
+	for over := time.After(testenv.Duration(t, 10*time.Minute)); ; {
+		select {
+		case <-over:
+			return
+		case err := <-ended:
+			t.Fatalf("redis-benchmark ended early: %v", err)
+		case <-time.After(time.Second): // a node stays degraded for at least ten node timeouts
+		}
+		for _, m := range c.WaitStatus(c.Nodes[0], "a leader", func(st *Status) bool { return st.Leader != "" }).Nodes {
+			if m.Degraded {
+				t.Fatalf("%s is degraded", m.Addr)
+			}
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,12 +112,13 @@ func (f *faultHarness) throttle() (resume func()) {
 // client starts a goroutine that repeats step on random nodes. It pauses briefly after a step that returns false.
 func (w *workloadRun) client(id int, step func(rng *rand.Rand, cl *redis.Client) bool) {
 	rng := rand.New(rand.NewPCG(w.seed, uint64(id)))
+	pace := requestedPace(w.t)
 	w.running.Go(func() {
 		for !w.stopped() {
-			ok, pause := step(rng, w.clients[rng.IntN(len(w.clients))]), loadRetryAfter
+			ok, pause := step(rng, w.clients[rng.IntN(len(w.clients))]), cmp.Or(pace, loadRetryAfter)
 			if w.throttled.Load() {
 				pause = throttledPace
-			} else if ok {
+			} else if ok && pace == 0 {
 				continue
 			}
 			select {

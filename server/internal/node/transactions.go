@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -39,16 +40,20 @@ func (s *Server) newTransactionDriver() *driver.Driver {
 	})
 }
 
-// primariesReachable reports whether every slot's primary is serving and connected to this node.
+// primariesReachable reports whether every slot's primary is serving, and connected to this node and to the others.
 func (s *Server) primariesReachable() bool {
 	m, view, served := s.opt.Cluster.Map(), s.opt.Cluster.View(), 0
+	primaries := map[ring.NodeID]bool{}
 	for i, count := range m.Counts() {
 		id := m.Nodes[i].ID
 		if view.Nodes[id].State.Serving() && (id == s.opt.Self.ID || s.proxy.Peer(id).Links.Load() > 0) {
 			served += count.Primaries
+			primaries[id] = count.Primaries > 0
 		}
 	}
-	return served == ring.Slots
+	return served == ring.Slots && !slices.ContainsFunc(view.BadLinks, func(l control.BadLink) bool {
+		return l.State != control.LinkSlow && primaries[l.A] && primaries[l.B]
+	})
 }
 
 // AcceptTransactions serves a peer's connection for transaction messages (bus kind 'T', after the handshake).

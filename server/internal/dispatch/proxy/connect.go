@@ -47,7 +47,7 @@ var (
 	// ErrPeerDown closes the connections to a node that the cluster has marked down.
 	ErrPeerDown     = errors.New("the node is marked down")
 	errUnresponsive = errors.New("the node's host is not responding")
-	errNoReply      = errors.New("the node does not reply, and this node has no lease")
+	errNoReply      = errors.New("the node has not replied in time")
 	errUnused       = errors.New("the link is unused")
 )
 

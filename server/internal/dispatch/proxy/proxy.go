@@ -99,12 +99,21 @@ func (l *Link) silent() bool {
 	return l.ch.Silent(l.c.Silence())
 }
 
-// timedOut reports whether the peer has sent nothing for too long while this node has no lease. There may then be no
-// leader to mark a hung peer down.
+// timedOut reports whether the peer has sent nothing for too long during an outage in which no leader may mark it down:
+// this node has no lease, or the link is cut. A cut that strikes after a request has arrived does not make it silent.
 func (l *Link) timedOut(now time.Duration) bool {
 	v := l.proxy.view
 	silence := min(l.ch.Uptime(), now-max(v.LeaseLostAt, l.lastRecv, l.busySince))
-	return !v.Leased && silence > request.InFlightTimeout(v.Settings.Hold, l.proxy.shared.Timeout)
+	return silence > request.InFlightTimeout(v.Settings.Hold, l.proxy.shared.Timeout) && (!v.Leased || l.isCut())
+}
+
+// isCut reports whether the leader lists the link as cut.
+func (l *Link) isCut() bool {
+	self := l.proxy.view.Map.ID(l.proxy.view.Self)
+	return slices.ContainsFunc(l.proxy.shared.View().BadLinks, func(bad control.BadLink) bool {
+		ends := []ring.NodeID{bad.A, bad.B}
+		return bad.State == control.LinkCut && slices.Contains(ends, self) && slices.Contains(ends, l.id)
+	})
 }
 
 // DeposedSilenceDivisor divides the node timeout to give how long a peer without slots may be silent with requests in

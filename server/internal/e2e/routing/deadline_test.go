@@ -70,3 +70,18 @@ func TestVirtualForwardedRequestsTimeOutWithoutQuorum(t *testing.T) {
 		wantDeadlines(t, nd, func() { nd.SetLease(0) })
 	})
 }
+
+// A link is cut after a request has crossed it, so that TCP has nothing to retransmit. Both ends keep their slots.
+func TestVirtualForwardedRequestTimesOutOnCutLink(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nd, links, nodes := nodetest.StartWithFakePeerTimeout(t, control.DefaultNodeTimeout, nodetest.DefaultSettings())
+		peer, c, line := nodetest.AwaitPeer(t, nd, links, nodes[1]), nd.Client(t), "INCR "+nodetest.KeyOn(1, 2, "far")
+		nd.SetHold(time.Second)
+		c.Send(nodetest.Cmd(line))
+		peer.Expect(line)
+		nd.SetView(func(v *control.View) {
+			v.BadLinks = []control.BadLink{{A: nd.ID, B: nodes[1].ID, State: control.LinkCut}}
+		})
+		c.WantReply("-" + request.ErrLostWrite + "|")
+	})
+}

@@ -91,7 +91,9 @@ func TestVirtualInDoubtTransactionTimesOut(t *testing.T) {
 					t.Fatalf("got %q in a healthy cluster", got)
 				case <-time.After(5 * shortHold):
 				}
-				nodes[0].SetView(func(v *control.View) { v.Nodes[nodes[2].ID] = control.NodeView{State: control.StateDown} })
+				nodes[0].SetView(func(v *control.View) {
+					v.BadLinks = []control.BadLink{{A: nodes[1].ID, B: nodes[2].ID, State: control.LinkCut}}
+				})
 				for range tc.requests {
 					replies.Want(t, "-"+request.ErrLostWrite+"\r\n")
 				}

@@ -100,3 +100,13 @@ func TestBypassedJournals(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptiedSlotsBypassStaleJournals(t *testing.T) {
+	t.Parallel()
+	p := &pass{State: stateWithFlags("yLL?", feature.Current)}
+	p.Map.Settings = []ring.Setting{{Name: appendOnlySetting, Value: "yes"}}
+	changes := p.withEmptiedRecorded([]ring.Change{ring.SetSlots{Force: true, Drop: []ring.NodeID{"1", "3"}}})
+	if last, _ := changes[len(changes)-1].(ring.SetSetting); last.Setting != numbersSetting(bypassedSetting, 2, 4) {
+		t.Errorf("the changes are %+v", changes)
+	}
+}

@@ -184,7 +184,7 @@ func Decide(s State) Decision {
 func (p *pass) nodeAndSlotChanges() (changes []ring.Change, resets int) {
 	p.planRestore()
 	harmless, restored := p.restoreChanges()
-	return slices.Concat(harmless, p.nodeUpdates(), restored, p.slots()), len(harmless)
+	return slices.Concat(harmless, p.nodeUpdates(), restored, p.withEmptiedRecorded(p.slots())), len(harmless)
 }
 
 // heardRecently reports whether a node can be trusted to be alive when data depends on it.

@@ -77,15 +77,32 @@ func (p *pass) recordRollback() []ring.Change {
 	return nil
 }
 
-// rollbackChanges records that the cluster goes on without the nodes that are down, and that so many slots may lack
-// writes.
-func (s *State) rollbackChanges(slots int) []ring.Change {
+// withEmptiedRecorded adds a record to failovers that empty slots because their members have lost their journals. The
+// journals of the out-of-sync replicas that they drop are then the last copies.
+func (p *pass) withEmptiedRecorded(failovers []ring.Change) []ring.Change {
+	var dropped []ring.NodeID
+	for _, c := range failovers {
+		if set, ok := c.(ring.SetSlots); ok && set.Force {
+			dropped = append(dropped, set.Drop...)
+		}
+	}
+	if set, _ := p.Map.Setting(appendOnlySetting); set.Value == "" || len(dropped) == 0 {
+		return failovers
+	}
+	return append(failovers, p.rollbackChanges(0, dropped...)...)
+}
+
+// rollbackChanges records that so many slots may lack writes, and that the cluster goes on without the journals of the
+// nodes that are down, and of the dropped ones that are restoring or have yet to report.
+func (s *State) rollbackChanges(slots int, dropped ...ring.NodeID) []ring.Change {
 	if s.Level < feature.ClusterSettings {
 		return nil
 	}
 	bypassed := settingNumbers(s.Map, bypassedSetting)
 	for i := range s.Map.Nodes {
-		if n := &s.Map.Nodes[i]; s.StateOf(n) == StateDown {
+		n := &s.Map.Nodes[i]
+		onDisk := s.restoring(n) || s.Nodes[n.ID].Report == nil
+		if s.StateOf(n) == StateDown || onDisk && slices.Contains(dropped, n.ID) {
 			bypassed = append(bypassed, n.Incarnation)
 		}
 	}

@@ -131,7 +131,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 		tty:      tty,
 		terminal: screen,
 	}
-	if name := chosen.Selected().Name; name != "cert" && name != "export" { // they need no node, and RINGCACHE_CACERT may not exist yet
+	// These two commands need no node, and RINGCACHE_CACERT may not exist yet.
+	if name := chosen.Selected().Name; name != "cert" && name != "export" {
 		u, err := g.target(stderr)
 		if err != nil {
 			return fail(stderr, exitUsage, err)

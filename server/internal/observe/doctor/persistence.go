@@ -15,7 +15,7 @@ const diskFactor = 3
 // maxAside limits Node.JournalsAside.
 const maxAside = 16
 
-const asideAction = "They may have keys that the cluster lacks: `cachectl export FILE DIR` saves those. Then move them off the disk, which no node does."
+const asideAction = "They may have keys that the cluster lacks: `cachectl export FILE DIR` saves those. Then move the directories off the disk, because no node deletes them."
 
 func journalsText(f *Facts) string {
 	if p := f.Status.Persistence; p.AppendOnly {

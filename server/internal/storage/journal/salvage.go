@@ -14,8 +14,8 @@ import (
 // ErrNoJournal means that a directory has no segments.
 var ErrNoJournal = errors.New("the directory has no journal")
 
-// Salvage passes the records in dir to apply, whichever node has written them, and changes nothing. It skips damage, and
-// works without a manifest. damage describes the first that it has met: records may then be missing anywhere.
+// Salvage passes the records in dir to apply, whichever node has written them, and changes nothing. It skips damage,
+// and works without a manifest. damage describes the first that it has met: records may then be missing anywhere.
 func Salvage(dir FS, apply func(records []byte) error) (damage, err error) {
 	names, err := dir.List()
 	if err != nil {

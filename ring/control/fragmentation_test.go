@@ -167,8 +167,10 @@ func TestFailoverWaitsForNeighbours(t *testing.T) {
 		if err != nil || all != (h.Stuck == 0) {
 			t.Fatalf("%+v, %v", h, err)
 		}
-		if err := s.apply(changes...); err != nil {
-			t.Fatal(err)
+		if h.Slots > 0 {
+			if err := s.apply(changes...); err != nil {
+				t.Fatal(err)
+			}
 		}
 		s.nodes[id("a")].demoted = true
 		runUnfragmented(t, s, 10*time.Second)

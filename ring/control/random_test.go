@@ -32,6 +32,7 @@ func TestRandomFaults(t *testing.T) {
 			r.Fatal(err)
 		}
 		s.LostSlotsAfter = rapid.SampledFrom([]time.Duration{-1, 0, 3 * time.Second, DefaultLostSlotsAfter}).Draw(r, "lost after")
+		s.Level -= rapid.SampledFrom([]int{0, 0, 1}).Draw(r, "levels behind")
 		s.gossip = rapid.SampledFrom([]time.Duration{0, time.Second, 3 * time.Second}).Draw(r, "gossip")
 		defer func() {
 			if r.Failed() {
@@ -60,6 +61,9 @@ func TestRandomFaults(t *testing.T) {
 				continue
 			case "replicas":
 				s.Replicas = rapid.IntRange(0, 2).Draw(r, "replicas")
+				continue
+			case "idle":
+				s.idle = !s.idle
 				continue
 			case "slow leader":
 				s.slow = rapid.IntRange(2, 6).Draw(r, "for")
@@ -111,7 +115,7 @@ func TestRandomFaults(t *testing.T) {
 
 // possible returns the events that can happen to n now.
 func possible(s *sim, n *simNode) []string {
-	events := []string{"slow leader", "slow node", "cut", "rebalance", "cancel", "replicas", "drain"}
+	events := []string{"slow leader", "slow node", "cut", "rebalance", "cancel", "replicas", "drain", "idle"}
 	if n.partitioned {
 		events[2] = "heal"
 	}

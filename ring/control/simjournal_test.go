@@ -76,8 +76,8 @@ func (s *sim) settle() (unsettled error) {
 
 // loseTail makes a stopped node's journal lack the writes that were never acknowledged.
 func (s *sim) loseTail(n *simNode) {
-	for slot, write := range n.data {
-		if acked := s.acked[slot]; acked > 0 && write > acked && s.terms[write-1] == s.terms[acked-1] {
+	for slot, acked := range s.acked {
+		if write := n.data[slot]; acked > 0 && write > acked && s.terms[write-1] == s.terms[acked-1] {
 			n.data[slot] = acked
 		}
 	}
@@ -86,29 +86,29 @@ func (s *sim) loseTail(n *simNode) {
 // damage makes a stopped node's journal end before its first write.
 func (s *sim) damage(n *simNode) {
 	n.damaged = true
-	clear(n.data)
+	n.erase()
 }
 
 // outdate replaces a stopped node's journal with one that none of its recent processes has used.
 func (s *sim) outdate(n *simNode) {
 	n.incarnations = nil
-	clear(n.data)
+	n.erase()
 }
 
 // boot starts a process that takes loading to read its journal, if it has one.
 func (s *sim) boot(n *simNode, loading time.Duration) {
-	data, heldAt := n.data, n.heldAt
+	data, keyed, heldAt := n.data, n.keyed, n.heldAt
 	n.start(s.Map)
 	n.offer, n.loadedAt, n.startEpoch, n.failedAt = nil, s.Now+loading, s.Map.Epoch, 0
 	if !n.exists {
 		n.damaged, n.incarnations = false, nil
 		return
 	}
-	n.data, n.heldAt = data, heldAt
+	n.data, n.keyed, n.heldAt = data, keyed, heldAt
 	n.offer = &Offer{Incarnations: slices.Clone(n.incarnations), Damaged: n.damaged}
 	for i := range ring.Slots {
 		o := SlotOffer{Whole: true, Term: n.seenMap.Slots[i].Epoch}
-		if slices.Contains(s.slots, uint16(i)) {
+		if data[i] > 0 || slices.Contains(s.slots, uint16(i)) {
 			if o.Term, o.Seq = heldAt[uint16(i)], uint64(data[uint16(i)]); o.Seq > 0 {
 				o.Term = max(o.Term, s.terms[o.Seq-1])
 			}
@@ -126,9 +126,11 @@ func (s *sim) admit(n *simNode) {
 		return
 	}
 	if n.offer != nil && s.Now < n.loadedAt {
-		clear(n.data)
+		n.erase()
 	}
-	n.exists, n.damaged, n.offer, n.incarnations, n.seenMap = true, false, nil, []uint64{n.inc}, n.m
+	set, found := n.m.Setting(appendOnlySetting)
+	keeps := !found || set.Value != "" // turning appendonly off deletes the journal
+	n.exists, n.damaged, n.offer, n.incarnations, n.seenMap = keeps, false, nil, []uint64{n.inc}, n.m
 }
 
 func (s *sim) journalOf(n *simNode) (r JournalReport) {
@@ -154,7 +156,7 @@ func (s *sim) checkEmptied(changes []ring.Change, resets int) error {
 		if !s.journals || !ok || !set.Force {
 			continue
 		}
-		for _, slot := range s.slots {
+		for slot := range uint16(ring.Slots) {
 			if s.acked[slot] == 0 || !slices.ContainsFunc(set.Slots, func(r ring.SlotRange) bool { return r.Start <= slot && slot <= r.End }) {
 				continue
 			}

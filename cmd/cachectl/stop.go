@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -38,7 +39,8 @@ type stopCmd struct {
 
 func (*stopCmd) Help() string {
 	return `Connects to every node, pauses writes for at most 10 s, and sends SHUTDOWN to all nodes at once. With appendonly, each node
-keeps its slots on disk. Without it, or if a journal is incomplete, keys are lost, so the command asks for confirmation.
+keeps its slots on disk. Without it, or if a journal is incomplete, keys are lost, so the command asks for confirmation. It returns
+when all client ports are closed; the processes exit within a few seconds.
 
 Nothing is stopped if a node that is up cannot be reached. Other unreachable nodes are listed and skipped. If the command is
 interrupted, run it again. Kubernetes and Docker's restart policies start a stopped node again, so stop the containers there instead.
@@ -68,9 +70,10 @@ type stopTarget struct {
 	Result string `json:"result"`
 	Error  string `json:"error,omitempty"`
 
-	alive bool
-	via   string       // the address to dial
-	conn  *client.Conn // nil if the node was not reached
+	alive  bool         // the cluster has recently heard from it
+	serves bool         // it is up, and not restoring
+	via    string       // the address to dial
+	conn   *client.Conn // nil if the node was not reached
 }
 
 func (c *stopCmd) Run(e *env) error {
@@ -109,7 +112,10 @@ func (c *stopCmd) stop(e *env, r *stopReport) error {
 	}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		r.Nodes = append(r.Nodes, &stopTarget{ID: n.ID, Addr: n.Addr, Result: stopUntouched, alive: n.State != client.StateDown && n.State != client.StateUnknown, via: e.dialAddr(n)})
+		r.Nodes = append(r.Nodes, &stopTarget{
+			ID: n.ID, Addr: n.Addr, Result: stopUntouched, via: e.dialAddr(n),
+			alive: n.Alive() || n.State == client.StateSuspect, serves: n.Alive() && !n.Journal.Restoring(),
+		})
 	}
 	err = forEachTarget(r.Nodes, func(n *stopTarget) error { return n.connect(e) })
 	var reached []*stopTarget
@@ -149,19 +155,28 @@ func stopRisk(s *client.Status) string {
 func (c *stopCmd) shutDown(e *env, nodes []*stopTarget) error {
 	ctx, cancel := context.WithTimeout(e.ctx, c.Timeout)
 	defer cancel()
-	_, err := nodes[0].conn.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(stopPause.Milliseconds(), 10), "WRITE")
-	switch reply := errorReply(err); {
-	case strings.HasPrefix(reply, "NOPERM"):
+	if err := pauseWrites(ctx, e, nodes); err != nil {
 		return err
-	case err != nil && reply == "":
-		err = fmt.Errorf("no node was stopped: %w", e.explainNetwork(nodes[0].via, err))
-	default: // a pause that some node has not confirmed must not keep a damaged cluster from stopping
-		err = forEachTarget(nodes, func(n *stopTarget) error { return n.shutDown(ctx, e) })
 	}
+	err := forEachTarget(nodes, func(n *stopTarget) error { return n.shutDown(ctx, e) })
 	if err != nil {
 		resumeWrites(e, nodes)
 	}
 	return err
+}
+
+// pauseWrites pauses the cluster through one node. A pause that some node does not confirm is no error, or a damaged
+// cluster could not be stopped.
+func pauseWrites(ctx context.Context, e *env, nodes []*stopTarget) error {
+	i := slices.IndexFunc(nodes, func(n *stopTarget) bool { return n.serves })
+	if i < 0 {
+		return nil
+	}
+	_, err := nodes[i].conn.Do(ctx, "CLIENT", "PAUSE", strconv.FormatInt(stopPause.Milliseconds(), 10), "WRITE")
+	if reply := errorReply(err); err == nil || reply != "" && !strings.HasPrefix(reply, "NOPERM") {
+		return nil
+	}
+	return fmt.Errorf("no node was stopped: %w", e.explainNetwork(nodes[i].via, err))
 }
 
 // resumeWrites tries to end the pause early on the nodes that still run.

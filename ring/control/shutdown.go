@@ -78,8 +78,10 @@ func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 		// An older leader hands off slots that have replicas, but creates no new replicas.
 		v := pl.View().Nodes[pl.Self()]
 		return Departure{Safe: v.Leaving && v.ToHandOver == 0, Left: v.ToHandOver, HasSuccessors: true}
+	case err == nil && r.mayExit() && r.OnDisk > 0:
+		return Departure{Safe: true, Alone: r.Successors == 0, OnDisk: r.OnDisk}
 	case err == nil && r.mayExit():
-		return Departure{Safe: true, HasSuccessors: true, OnDisk: r.OnDisk}
+		return Departure{Safe: true, HasSuccessors: true}
 	case err != nil:
 		pl.log.Debug("could not ask the leader for permission to exit", "err", err)
 		r.Left = -1

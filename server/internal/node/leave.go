@@ -67,6 +67,9 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 // leavesNothing checks what the leader cannot know: that no replica has just lost its primary, unless the journal is
 // relied on anyway, and that other nodes have the functions.
 func (s *Server) leavesNothing(ctx context.Context, d control.Departure) bool {
+	if s.Journal().Restoring() {
+		return true // the node has served nothing, and has no replication streams yet
+	}
 	return (d.OnDisk > 0 || !s.replicator.HasOrphanedReplica(s.opt.Cluster.Map())) && s.handOverFunctions(ctx)
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-// Nodes stop one after the other, each handing its slots and its vote to the rest. The first one starts first.
+// Nodes stop one after the other, each handing its slots to the rest. The first one starts first.
 func TestVirtualShutdownInSequence(t *testing.T) {
 	checkOnly(t)
 	for _, shape := range []struct{ nodes, replicas int }{{2, 1}, {3, 0}, {5, 2}} {
@@ -37,6 +37,26 @@ func TestVirtualShutdownInSequence(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Without a quorum, a node exits cleanly, both after serving and while it waits to restore its slots.
+func TestVirtualShutdownWithoutQuorum(t *testing.T) {
+	checkOnly(t)
+	run(t, 3, settings{"replicas": "2"}, func(c *cluster) {
+		first := c.nodes[0]
+		first.want("+OK|", "SET key v")
+		for _, n := range c.nodes {
+			n.shutDown()
+		}
+		first.start()
+		pause(2 * time.Second)
+		first.shutDown()
+		for _, n := range c.nodes {
+			n.start()
+		}
+		c.awaitHealthy()
+		first.want(bulk("v"), "GET key")
+	})
 }
 
 func TestVirtualShutdownDuringFirstSnapshot(t *testing.T) {

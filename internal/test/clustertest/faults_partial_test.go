@@ -10,6 +10,10 @@ import (
 )
 
 const (
+	// partialKeys fills most slots. Empty ones move without a rebalance.
+	partialKeys = 20_000
+	// probeInterval keeps readiness probes from costing more than the load.
+	probeInterval = 500 * time.Millisecond
 	// slowRTT makes a node's links slow, but lets it keep its lease, with either node timeout of the fault tests.
 	slowRTT = 250 * time.Millisecond
 	// secondCutAfter is long enough for replicas to leave the in-sync set, and too short to rebuild them elsewhere.
@@ -81,11 +85,14 @@ func TestPartialFailures(t *testing.T) {
 			}
 			f := startHarnessWith(t, opt, true, load.Seed)
 			load.Via = f.c.Nodes
+			cold := filler{partialKeys}
+			cold.fill(t, f.c.Nodes[0])
 			f.load = StartLoad(t, load)
 			leader, began := f.victim(true), f.load.Now()
 			tc.begin(f.net, leader, f.others(leader)[0], f.others(leader)[1])
 
 			ready := f.awaitDrained()
+			t.Logf("a node was drained after %.1f s", (f.load.Now() - began).Seconds())
 			f.load.SetNodes(ready...)
 			f.load.AwaitFlowing(t)
 			res := f.load.Result(ready...)
@@ -102,16 +109,22 @@ func TestPartialFailures(t *testing.T) {
 			}
 
 			f.net.Heal()
-			f.c.WaitReady()
 			Eventually(t, readyTimeout, "all nodes to be ready", func() bool { return len(f.readyNodes()) == len(f.c.Nodes) })
+			f.c.WaitReady()
+			cold.check(t, leader)
+			for _, v := range f.load.Result(leader).Check() {
+				t.Errorf("after healing: %v", v)
+			}
+			// Not even a write of unknown outcome may arrive this late.
 			f.finalValues = append(f.finalValues, res.Final)
 			f.checkFinalValues()
 		})
 	}
 }
 
-// readyNodes returns the nodes to which a load balancer would send clients.
+// readyNodes returns the nodes to which a load balancer would send clients after its next probe.
 func (f *faultHarness) readyNodes() []*Node {
+	<-time.After(probeInterval)
 	return slices.DeleteFunc(slices.Clone(f.c.Nodes), func(n *Node) bool {
 		status, _ := n.Get("/readyz?scope=node")
 		return status != http.StatusOK

@@ -219,6 +219,15 @@ func (c *Conn) Close(err error) {
 	c.loop.dead = append(c.loop.dead, c)
 }
 
+// Abort is like Close, but also discards the output that the kernel has not delivered. After Close, the kernel keeps
+// retransmitting that for a minute or more.
+func (c *Conn) Abort(err error) {
+	if !c.closed {
+		c.sock.resetOnClose()
+		c.Close(err)
+	}
+}
+
 // fail closes the connection after an I/O error, unless the peer has reset it and a [ResetHandler] keeps it open.
 // err is io.EOF if an earlier system call has consumed the socket's error.
 func (c *Conn) fail(err error) {

@@ -94,6 +94,12 @@ func (c *Conn) Acked() (upTo int64, ok bool) { return 0, false }
 // Silence always returns false on this transport.
 func (c *Conn) Silence() (d time.Duration, awaitingAck bool) { return 0, false }
 
+func (s *sock) resetOnClose() {
+	if tcp, ok := s.nc.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0)
+	}
+}
+
 // lastWrites waits up to lastWriteTime for the writes in flight.
 func (p *poller) lastWrites(l *Loop) {
 	deadline := time.Now().Add(lastWriteTime)

@@ -72,3 +72,7 @@ func (s *sock) discardInput(buf []byte) {
 		}
 	}
 }
+
+func (s *sock) resetOnClose() {
+	_ = unix.SetsockoptLinger(int(s.fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
+}

@@ -177,12 +177,16 @@ func (l *Link) markDown() {
 	}
 }
 
-// Disconnect takes the link down.
+// Disconnect takes the link down. Requests that have not reached the peer are discarded. Otherwise a write that timed
+// out in a partition would arrive when that heals, and overwrite newer values.
 func (l *Link) Disconnect(err error) {
-	if l.c != nil {
-		l.c.Close(err)
-	} else {
+	switch {
+	case l.c == nil:
 		l.markDown()
+	case l.inflight+l.blocking > 0:
+		l.c.Abort(err)
+	default:
+		l.c.Close(err)
 	}
 }
 

@@ -245,7 +245,9 @@ func (s *faultSim) doNodes(command string, nodes []*simNode) (err error) {
 		case "start":
 			if !n.runs {
 				n.inc = max(n.inc, uint64(s.Wall)<<randomBits)
-				s.boot(n, s.NodeTimeout/2)
+				if s.boot(n, s.NodeTimeout/2); s.leader == n {
+					s.leader = nil
+				}
 			}
 		case "wipe":
 			n.exists = false

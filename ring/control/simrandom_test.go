@@ -95,6 +95,11 @@ func (w *scheduleWriter) lastingFault() {
 		w.add(w.pick("lead "+w.shuffled()[:1], "syncs 5s", "write"))
 		w.badLinks(nodes)
 	}
+	if n := w.shuffled()[:1]; w.rng.IntN(3) == 0 {
+		w.add(w.pick("shutdown", "crash"), n)
+		w.pause()
+		w.add("start", n)
+	}
 	w.add("stable; heal; converges")
 }
 

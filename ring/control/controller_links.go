@@ -130,12 +130,17 @@ func (s *State) badLinks() linkSet {
 	return links
 }
 
-// cut reports whether the link between two live nodes is cut, in either direction.
+// cut reports whether the link between two live nodes is cut, in either direction. If a is degraded, it suffices that a
+// reaches b: a primary opens its own streams, so it can hand off its slots through a firewall that lets nobody in.
 func (p *pass) cut(a, b ring.Index) bool {
 	if p.links == nil {
 		p.links = p.badLinks()
 	}
-	return len(p.links) > 0 && p.links[pairOf(a, b)].broken()
+	if len(p.links) == 0 || !p.links[pairOf(a, b)].broken() {
+		return false
+	}
+	from := &p.nodes[a]
+	return !from.degraded || !from.report.Links[p.Map.ID(b)].works()
 }
 
 // answers reports whether the node answers the probes of any other, even if only by rejecting its certificate. Keys may

@@ -16,6 +16,7 @@ import (
 //   - Suspects: peers to which replication, forwarding or gossip lags or fails. Gossip visits every peer in turn, so it
 //     also finds a cut that no client has run into.
 //   - Down and degraded nodes, if this node is one of their witnesses.
+//   - The other ends of this node's bad links, if it is degraded. They may work in this direction.
 //
 // Probing goes on until the link is good and neither end is degraded, because draining ends the traffic that raised
 // the suspicion.
@@ -93,6 +94,11 @@ func (lp *linkProber) report(suspects []ring.NodeID) (links map[ring.NodeID]Link
 func (lp *linkProber) scan(m *ring.Map, v *View, self ring.NodeID) (add []ring.NodeID) {
 	defer clear(lp.suspects)
 	at, own, downProbed := m.IndexOf(self), v.Nodes[self], 0
+	for _, link := range v.BadLinks {
+		if own.Degraded && (link.A == self || link.B == self) {
+			lp.suspects[link.A], lp.suspects[link.B] = true, true
+		}
+	}
 	for distance := 1; at != ring.None && distance < len(m.Nodes); distance++ {
 		id := m.Nodes[(int(at)+distance)%len(m.Nodes)].ID
 		node, peer := v.Nodes[id], lp.probed[id]

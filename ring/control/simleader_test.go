@@ -174,6 +174,7 @@ func (s *sim) publish(d *Decision) {
 	s.view = View{Nodes: map[ring.NodeID]NodeView{}}
 	if s.unattended {
 		s.view.Nodes, s.view.Waiting = s.describeNodes(s.LastView, true, false)
+		s.view.BadLinks, _ = s.describeLinks(s.view.Nodes)
 	}
 	d.markGaining(&s.State, s.view.Nodes)
 	d.markOwed(&s.State, s.view.Nodes)

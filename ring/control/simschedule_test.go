@@ -28,6 +28,7 @@ var faultSchedules = []faultSchedule{
 	{"rolling restart of a full cache", "abc full=98 policy=allkeys-lru; shutdown c; start c; converges; shutdown b; start b; converges; intact"},
 	{"successor falls silent", "abcde; idle; syncs 10s; stop e; run 1500ms; stop cd; cont e; run 5s; crash d; kept"},
 	{"firewall rejects connections", "abcde; refuse abc de; refuse de abc; run 40s; heal; serves 5s; intact"},
+	{"firewall lets nobody in", "abc; refuse ab c; serves 10s; intact"},
 	{"upgrade during a cut", "abcd old=d; cut b c; run 5s; shutdown d; upgrade d; serves 10s; stable; intact"},
 }
 

@@ -56,8 +56,9 @@ type Liveness struct {
 	Degradations  int           // how often the node has been degraded recently
 	DegradedSince time.Duration // Mono time at which this leader set or inherited Degraded
 
-	number     uint64 // sequence number of the last request
-	linksStale bool   // reports on the node's links may date from before its return, or from before this term
+	owed       []ring.NodeID // leaseRequest.Owed of the first request
+	number     uint64        // sequence number of the last request
+	linksStale bool          // reports on the node's links may date from before its return, or from before this term
 }
 
 // mayExit reports whether the node is leaving and has been allowed to exit.

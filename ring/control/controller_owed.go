@@ -10,11 +10,19 @@ import (
 // A node whose slots were rebuilt elsewhere returns as empty as a new one. To tell them apart, the leader marks a node
 // as owed its share when it goes missing. Under --auto-rebalance returned, only that mark starts a rebalance.
 //
-// The mark is in the view, which a new leader inherits. With appendonly, keys outlive a restart of all nodes, so the
-// map has it too. Other clusters do without, because the first setting in a map locks version 0.1.0 out for good.
+// The mark is in the view, which a new leader inherits. A leader that has just restarted has no view, so the nodes also
+// pass theirs on. With appendonly, keys outlive a restart of all nodes, so the map has the mark too. Other clusters do
+// without, because the first setting in a map locks version 0.1.0 out for good.
 
 // owedSetting lists the short IDs of the owed nodes, as many as fit.
 const owedSetting = "owed"
+
+const (
+	// maxInheritedOwed limits the marks that a node passes on to a new leader.
+	maxInheritedOwed = 128
+	// inheritOwedFor is for how many NodeTimeouts those marks count. By then they are in the leader's own view.
+	inheritOwedFor = 3
+)
 
 // returnHeadroom is the part of a node's memory limit that planReturn leaves free, because sizes are estimates.
 const returnHeadroom = 0.05
@@ -83,7 +91,28 @@ func (p *pass) owedNodes() []bool {
 			owed[i] = !newcomer[i]
 		}
 	}
+	p.inheritOwed(owed)
 	return owed
+}
+
+// inheritOwed adds the marks that nodes have just brought from an earlier leader.
+func (p *pass) inheritOwed(owed []bool) {
+	for _, l := range p.Nodes {
+		if p.Now-l.FirstRequest > inheritOwedFor*p.NodeTimeout {
+			continue
+		}
+		for _, id := range l.owed {
+			if at := p.Map.IndexOf(id); at != ring.None && !p.Map.Nodes[at].Draining {
+				owed[at] = true
+			}
+		}
+	}
+}
+
+// owedIn returns the first maxInheritedOwed nodes that a view marks as owed.
+func owedIn(nodes map[ring.NodeID]NodeView) []ring.NodeID {
+	ids := slices.DeleteFunc(sortedIDs(nodes), func(id ring.NodeID) bool { return !nodes[id].Owed })
+	return ids[:min(len(ids), maxInheritedOwed)]
 }
 
 // markOwed sets NodeView.Owed in the nodes of the view that follows d.

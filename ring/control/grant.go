@@ -179,6 +179,9 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 	}
 	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > l.plane.cfg.NodeTimeout*freshFor/8 || r.Leaving != v.Report.Leaving ||
 		len(r.Behind) > 0
+	if v.Advertised == nil || v.Advertised.Incarnation != req.Node.Incarnation {
+		v.owed = slices.Clone(req.Owed[:min(len(req.Owed), maxInheritedOwed)])
+	}
 	changed = l.recordJournal(v, received, &req) || changed
 	l.mu.reportsChanged = l.mu.reportsChanged || v.Report == nil || r.changedFrom(v.Report)
 	v.LastRequest, v.Advertised, v.Report, v.number, v.Unreachable = received, &req.Node, r, req.Number, false

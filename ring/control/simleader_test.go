@@ -78,7 +78,7 @@ func (s *sim) grant(n *simNode, q *simRequest) {
 	says.Incarnation, says.Addr = n.inc, cmp.Or(n.addr, says.Addr)
 	l := s.Nodes[n.id]
 	if l.Advertised == nil || l.Advertised.Incarnation != n.inc {
-		l.FirstRequest = s.Now
+		l.FirstRequest, l.owed = s.Now, owedIn(n.view.Nodes)
 	}
 	if r := q.report; len(r.Synced)+len(r.Behind)+len(r.Released) > 0 {
 		s.active = s.Now

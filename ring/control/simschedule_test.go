@@ -18,7 +18,7 @@ var faultSchedules = []faultSchedule{
 	{"stop in turn", "abcde journals full=60; idle; shutdown a; shutdown b; shutdown c; shutdown d; shutdown e; dispensable; wipe e; start abcde; serves 10s; intact"},
 	{"stop at once", "abc journals sparse; idle; leave c; run 125ms; shutdown ab; run 5s; dispensable; wipe a; start abc; serves 10s; intact"},
 	{"full cache misses a node", "abc full=98 policy=allkeys-lru; crash c; run 15s; start c; converges; intact"},
-	{"node returns after a crash", "abc; crash c; run 8s; start c; converges; intact"},
+	{"node returns to a restarted leader", "abc; crash c; run 8s; crash a; start a; run 3s; start c; converges; intact"},
 	{"nodes join zone by zone", "123456789 zones=xxxyyyzzz; converges; crash 123; serves 5s; intact"},
 	{"zone loss", "abcde zones=xxyyz full=70; crash ab; stable; intact"},
 	{"replica exits before a trim", "abcd; idle; syncs 2s; drain d; run 1500ms; shutdown c; run 1s; intact"},
@@ -37,6 +37,7 @@ var soakSchedules = []faultSchedule{
 	{"links fail in turn under writes", "abc; cut c b; run 3s; cut c a; run 35s; heal; converges; intact"},
 	{"one-way cut", "abcd; refuse b c; serves 10s; stable; intact"},
 	{"stop of three in turn", "abc journals; idle; shutdown c; shutdown b; shutdown a; dispensable; wipe a; start abc; serves 10s; intact"},
+	{"node returns after a crash", "abc; crash c; run 8s; start c; converges; intact"},
 	{"lasting cut", "abc; cut b c; serves 10s; stable; heal; converges; intact"},
 }
 

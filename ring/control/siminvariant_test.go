@@ -116,10 +116,10 @@ func (s *sim) checkDiscards(before *ring.Map) {
 				continue
 			}
 			inv := invSuperseded
-			switch left := s.copiesLeft(slot); {
+			switch left, staying := s.copiesLeft(slot); {
 			case left == 0:
 				inv = invLastCopy
-			case left > min(s.Replicas, s.eligibleNodes(is.Primary)), was.ReplicaCount == ring.MaxReplicas:
+			case staying > min(s.Replicas, s.eligibleNodes(is.Primary)), was.ReplicaCount == ring.MaxReplicas:
 				continue
 			case at == was.Primary && s.Level < feature.PartialFailures:
 				continue // a deposed primary stays listed only from that level on
@@ -130,16 +130,19 @@ func (s *sim) checkDiscards(before *ring.Map) {
 	}
 }
 
-// copiesLeft counts the members that have the slot and stay, or that crashed or began to leave too recently for
-// the leader to know.
-func (s *sim) copiesLeft(slot uint16) (copies int) {
+// copiesLeft counts the members that have the slot, and those of them that run and stay. It ignores a crash or a
+// shutdown that is too recent for the leader to know.
+func (s *sim) copiesLeft(slot uint16) (copies, staying int) {
 	for _, n := range s.membersOf(slot) {
 		leaves := n.leaving && s.Now-n.since > s.NodeTimeout/2
-		if n.runs && !leaves && s.complete(n, slot) || s.Now-n.crashed <= s.NodeTimeout/2 {
+		switch has := s.complete(n, slot); {
+		case s.Now-n.crashed <= s.NodeTimeout/2, has && n.runs && !leaves:
+			copies, staying = copies+1, staying+1
+		case has:
 			copies++
 		}
 	}
-	return copies
+	return copies, staying
 }
 
 // checkReplies checks that a primary that keeps its lease stops waiting for an unresponsive replica.
@@ -230,6 +233,9 @@ func (s *sim) checkService() error {
 		return errors.New("no node is ready")
 	}
 	reachable := func(n *simNode) bool {
+		if s.dials(s.leader, n) && !s.dials(n, s.leader) {
+			return false // only n sees this fault, and it cannot report it
+		}
 		return slices.ContainsFunc(ready, func(o *simNode) bool { return s.dials(n, o) && s.dials(o, n) })
 	}
 	works := s.fast

@@ -190,13 +190,17 @@ func (c *degradedChoice) blame() []int {
 
 func (c *degradedChoice) cover(links linkSet, blame []int) (cover linkCover) {
 	peers, uncovered := make([][]ring.Index, len(c.records)), make([]int, len(c.records))
-	for pair := range links {
+	exempt := make([]bool, len(c.records)) // stale reports degrade no further node
+	for pair, state := range links {
 		for k, end := range pair {
+			if r := c.records[end]; state.broken() && r.stale && !r.degraded {
+				exempt[end] = true
+			}
 			peers[end] = append(peers[end], pair[1-k])
 			uncovered[end]++
 		}
 	}
-	for worst := c.worst(uncovered, blame); worst != ring.None; worst = c.worst(uncovered, blame) {
+	for worst := worstNode(uncovered, blame, exempt); worst != ring.None; worst = worstNode(uncovered, blame, exempt) {
 		broken := false
 		for _, peer := range peers[worst] {
 			if uncovered[peer] > 0 {
@@ -212,11 +216,11 @@ func (c *degradedChoice) cover(links linkSet, blame []int) (cover linkCover) {
 	return cover
 }
 
-// worst returns the node with the most uncovered links, or ring.None. Stale reports degrade no further node.
-func (c *degradedChoice) worst(uncovered, blame []int) ring.Index {
+// worstNode returns the node with the most uncovered links, or ring.None.
+func worstNode(uncovered, blame []int, exempt []bool) ring.Index {
 	worst, most := ring.None, 0
 	for i, n := range uncovered {
-		if r := c.records[i]; n == 0 || r.stale && !r.degraded {
+		if n == 0 || exempt[i] {
 			continue
 		}
 		if n > most || n == most && blame[i] > blame[worst] {

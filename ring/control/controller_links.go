@@ -121,10 +121,10 @@ func (s *State) badLinks() linkSet {
 		return links
 	}
 	alive := s.aliveByTestimony()
-	maps.DeleteFunc(links, func(pair nodePair, _ LinkState) bool {
+	maps.DeleteFunc(links, func(pair nodePair, state LinkState) bool {
 		a, b := s.Nodes[s.Map.ID(pair[0])], s.Nodes[s.Map.ID(pair[1])]
 		known := a.Degraded || b.Degraded
-		mayBeStale := a.linksStale || b.linksStale
+		mayBeStale := state.broken() && (a.linksStale || b.linksStale) // an absent node does not look slow
 		return !alive[pair[0]] || !alive[pair[1]] || mayBeStale && !known
 	})
 	return links
@@ -201,12 +201,12 @@ func (s *State) awaitedNodes() []bool {
 	return awaited
 }
 
-// betterLeader returns the voter that should take over, or "". A leader gives way if it is degraded, or if slots wait
-// for a degraded node that only others reach. Raft's own choice would ignore the links.
+// betterLeader returns the voter that should take over, or "". A leader gives way if it is degraded or too slow, or if
+// slots wait for a degraded node that only others reach. Raft's own choice would ignore the links.
 func (p *pass) betterLeader() ring.NodeID {
 	needed := p.awaitedBehindCut()
-	degraded := p.Nodes[p.Self].Degraded
-	if !degraded && len(needed) == 0 {
+	unfit := p.Nodes[p.Self].Degraded || p.starvesVoters()
+	if !unfit && len(needed) == 0 {
 		return ""
 	}
 	best, bestReach, bestCuts := ring.None, 0, 0
@@ -229,10 +229,25 @@ func (p *pass) betterLeader() ring.NodeID {
 			best, bestReach, bestCuts = voter, reach, cuts
 		}
 	}
-	if !degraded && bestReach == 0 {
+	if !unfit && bestReach == 0 {
 		return ""
 	}
 	return p.Map.ID(best)
+}
+
+// starvesVoters reports whether the leader's links are so slow that a majority of the voters gets no leases. Raft's
+// heartbeats need fewer round trips, so no election follows. With most nodes silent, the leader may never be degraded.
+func (p *pass) starvesVoters() bool {
+	links, _ := p.recentLinks(p.Self, p.NodeTimeout)
+	voters, starved := 0, 0
+	for i := range p.nodes {
+		if id := p.Map.Nodes[i].ID; p.Voters[id] {
+			if voters++; links[id] == LinkSlow && !p.nodes[i].state.Serving() {
+				starved++
+			}
+		}
+	}
+	return starved > voters/2
 }
 
 // awaitedBehindCut returns the degraded nodes that slots wait for, and whose link to the leader is cut.
@@ -253,13 +268,15 @@ func (p *pass) awaitedBehindCut() (ids []ring.NodeID) {
 	return ids
 }
 
-// mayLead reports whether node i is another voter that is fit to lead.
+// mayLead reports whether node i is another voter that is fit to lead. Over a slow link, only probes may get through.
 func (p *pass) mayLead(i ring.Index) bool {
 	id, f := p.Map.ID(i), &p.nodes[i]
 	if id == p.Self || !p.Voters[id] {
 		return false
 	}
 	l := p.Nodes[id]
-	impaired := l.Degraded || f.leaving || f.report.Disk != ""
-	return f.present && p.heardRecently(&l) && !impaired
+	impaired := l.Degraded || f.report.Leaving || f.report.Disk != ""
+	links, _ := p.recentLinks(p.Self, p.NodeTimeout)
+	reachable := f.present && p.heardRecently(&l) || links[id] == LinkSlow
+	return reachable && !impaired
 }

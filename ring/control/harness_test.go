@@ -53,6 +53,7 @@ func runVirtualRaced(t *testing.T, fn func(*testing.T)) {
 // testNode is a control plane with its bus and a fake server, which only tracks the slots that hold keys.
 type testNode struct {
 	identify func(*Dir) bus.Identity // if nil, the identity uses testSecret
+	network  bus.Network             // if nil, testNet
 	t        *testing.T
 	dir      string
 	port     int // client port; nothing listens there
@@ -103,7 +104,9 @@ func (x *testNode) start() error {
 	if x.identify != nil {
 		id = x.identify(d)
 	}
-	id.Network = testNet
+	if id.Network = x.network; id.Network == nil {
+		id.Network = testNet
+	}
 	if !x.skipDuplicateCheck {
 		if err := d.CheckDuplicate(context.Background(), id, x.join, 0); err != nil {
 			_ = d.Close()

@@ -22,7 +22,7 @@ import (
 // the suspicion.
 
 const (
-	// maxProbedLinks limits the peers that a node probes at a time. Nodes that are down get at most half of that.
+	// maxProbedLinks limits the peers that a node probes at a time. Non-voters that are down get at most half of that.
 	maxProbedLinks = 64
 	// witnessCount is how many nodes probe a down or degraded node, besides the voters.
 	witnessCount = 8
@@ -72,7 +72,11 @@ func (lp *linkProber) report(suspects []ring.NodeID) (links map[ring.NodeID]Link
 	defer lp.mu.Unlock()
 	if now >= lp.nextScan { // a node may report hundreds of times a second
 		lp.nextScan = now + renewInterval(unit)/2
-		for _, id := range lp.scan(lp.plane.Map(), lp.plane.View(), lp.plane.Self()) {
+		view := lp.plane.View()
+		if l := lp.plane.lead.Load(); l != nil {
+			view = l.view.Load() // a leader with slow links may get no lease itself, and thus no view
+		}
+		for _, id := range lp.scan(lp.plane.Map(), view, lp.plane.Self()) {
 			ctx, stop := context.WithCancel(lp.plane.session.ctx)
 			peer := &probedPeer{wanted: true, stop: stop}
 			lp.probed[id] = peer
@@ -106,7 +110,8 @@ func (lp *linkProber) scan(m *ring.Map, v *View, self ring.NodeID) (add []ring.N
 		recovering := peer != nil && (node.Degraded || own.Degraded)
 		wanted := lp.suspects[id] || recovering || witness && node.Degraded
 		if node.State == StateDown { // every node suspects it
-			if wanted = (witness || recovering) && downProbed < maxProbedLinks/2; wanted {
+			fits := node.Voter || downProbed < maxProbedLinks/2
+			if wanted = (witness || recovering) && fits; wanted {
 				downProbed++
 			} else if peer != nil {
 				peer.stop()

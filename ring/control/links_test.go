@@ -86,6 +86,7 @@ func TestDegradedChoice(t *testing.T) {
 		{name: "a tie spares the leader", nodes: "abc", silent: "c", links: "ac:cut bc:good", degraded: "c", reported: 1},
 		{name: "but first a holder", nodes: "abc", silent: "c", holder: "c", links: "ac:cut bc:good", degraded: "a", transferTo: "b", reported: 1},
 		{name: "a bad leader", nodes: "abcde", silent: "bc", links: "ab:cut ac:cut db:good dc:good", degraded: "a", transferTo: "d", reported: 2},
+		{name: "a slow leader", nodes: "abc", silent: "bc", links: "ab:slow ac:slow", degraded: "a", transferTo: "b", reported: 2},
 		{name: "a degraded holder", nodes: "abcde", silent: "e", holder: "e", links: "ae:cut be:cut de:good", degraded: "e", transferTo: "d", reported: 2},
 		{name: "half the members", nodes: "abcd", silent: "d", links: "bc:cut", reported: 1},
 		{name: "two members", nodes: "ab", links: "ab:slow", reported: 1},
@@ -144,6 +145,18 @@ func TestFurtherLinksCorrectTheChoice(t *testing.T) {
 	s.expect(1, "bc:slow", "")
 	s.expect(2, "bc:slow", "b")
 	s.expect(3, "bc:slow ac:slow", "c")
+}
+
+// In a large cluster, the leader probes too few of the silent nodes to know that they are alive.
+func TestSlowLeaderGivesWayWithoutBeingDegraded(t *testing.T) {
+	s := newLinkScene(t, "abcdef")
+	s.Voters = map[ring.NodeID]bool{id("a"): true, id("b"): true, id("c"): true}
+	s.silent = "bcdef"
+	s.expect(3, "", "")
+	s.expect(3, "ab:slow ac:slow", "")
+	if to := s.newFacts().betterLeader(); to != id("b") {
+		t.Errorf("leadership goes to %q", to)
+	}
 }
 
 func TestReturningNodeIsNotDegraded(t *testing.T) {

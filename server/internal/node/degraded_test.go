@@ -12,9 +12,10 @@ import (
 func TestVirtualCutNodeDisconnectsClientsOnce(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 1, 1)[0]
+		self := nd.Map().ID(0)
 		degrade := func(cut bool) {
 			nd.SetView(func(v *control.View) {
-				v.Nodes[nd.Map().ID(0)] = control.NodeView{State: control.StateUp, Degraded: true, Cut: cut}
+				v.Nodes[self] = control.NodeView{State: control.StateUp, Degraded: true, Cut: cut}
 			})
 			for range 14 {
 				nd.ReportAcked(control.Report{})

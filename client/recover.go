@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -19,6 +20,11 @@ type Recovery struct {
 	Waiting       int    `json:"waiting_slots"`
 	Salvaged      int    `json:"salvaged_slots"` // waiting slots that go on with a damaged or outdated copy
 	SalvagedWhere string `json:"salvaged"`       // those slots, as ranges
+
+	// WithStale is an alternative plan. It rolls slots back to the newest copy of an out-of-sync replica where this plan
+	// would lose more. It is nil if a node runs a version that cannot do so.
+	WithStale *Recovery `json:"with_stale,omitempty"`
+	Stale     int       `json:"stale_slots"` // salvaged slots that roll back to such a copy
 
 	Raw []byte `json:"-"` // original JSON
 }
@@ -57,8 +63,14 @@ func (c *Conn) recovery(ctx context.Context, args ...string) (*Recovery, error) 
 		return nil, err
 	}
 	r := &Recovery{Raw: []byte(text)}
-	if err := json.Unmarshal(r.Raw, r); err != nil {
+	var raw struct {
+		WithStale json.RawMessage `json:"with_stale"`
+	}
+	if err := cmp.Or(json.Unmarshal(r.Raw, r), json.Unmarshal(r.Raw, &raw)); err != nil {
 		return nil, fmt.Errorf("CLUSTER RECOVER: %w", err)
+	}
+	if r.WithStale != nil {
+		r.WithStale.Raw = raw.WithStale
 	}
 	return r, nil
 }

@@ -25,7 +25,8 @@ func entryNode(t *testing.T, other string) *node {
 		"STATUS":                 {fmt.Sprintf(status, "up", 9), fmt.Sprintf(status, "draining", 0)},
 		"REBALANCE START RATE 0": {`{"id":1,"slots":1,"nodes":[{"addr":"OTHER","before":{"slots":5},"after":{"slots":4}}]}`},
 		"REBALANCE STATUS":       {`{"id":1,"state":"done"}`},
-		"RECOVER PLAN":           {`{"plan":"p","nodes":[{"addr":"OTHER","answers":true}]}`},
+		"RECOVER PLAN":           {`{"plan":"p","with_stale":{"plan":"s","salvaged_slots":2,"stale_slots":2},"nodes":[{"addr":"OTHER","answers":true}]}`},
+		"RECOVER START s":        {`{"cluster":"rolled-back"}`},
 		"RECOVER START p":        {`{}`},
 		"VIEW advice null":       {`{"limits":[{"node":"OTHER","resource":"processor"}]}`},
 		"VIEW doctor null":       {`{"findings":[{"nodes":["OTHER"]}]}`},
@@ -61,6 +62,8 @@ func TestEveryCommandUsesOneAddress(t *testing.T) {
 		"failover bbbb": nil, "drain bbbb": nil, "drain --undo bbbb": nil, "remove bbbb": nil, "recover --yes": nil,
 		"rebalance status": nil, "rebalance cancel": nil, "completion bash": nil, "version": nil, "ping": nil, "help": nil,
 
+		"recover --dry-run":          {"2 slots have stale copies"},
+		"recover --use-stale --yes":  {"2 of them roll back", "rolled-back"},
 		"advise":                     {" CPU "},
 		"rebalance start --wait":     {" RECEIVES\n", " 5->4 "},
 		"top":                        {"healthy: ", "\ntotal 90.0% 10 - 7µs 50B 200B 25% 0 - - ", partial},

@@ -19,8 +19,9 @@ import (
 const recoverTimeout = 20 * time.Second
 
 type recoverCmd struct {
-	DryRun bool `help:"Show what would be kept and lost, without changing anything."`
-	Yes    bool `help:"Skip the confirmation prompt."`
+	DryRun   bool `help:"Show what would be kept and lost, without changing anything."`
+	UseStale bool `help:"Roll slots back to their newest stale copy instead of emptying them."`
+	Yes      bool `help:"Skip the confirmation prompt."`
 }
 
 func (*recoverCmd) Help() string {
@@ -35,6 +36,9 @@ after losing the node that "cachectl status" warns about.
 Slots can also wait in a cluster that has a quorum: their nodes are down, or their journals are damaged. This
 command then gives up on the missing copies. Each slot goes on with its newest remaining copy, or restarts empty. No node is excluded.
 
+A replica that is out of sync may still have a stale copy of a lost slot. With --use-stale, the slot goes on with the newest such
+copy. It lacks the later writes, so deleted keys can return, and transactions can be incomplete.
+
     cachectl -a 127.0.0.1:7001 recover --dry-run
     cachectl -a 127.0.0.1:7001 recover`
 }
@@ -48,6 +52,11 @@ func (r *recoverCmd) Run(e *env) error {
 	})
 	if err != nil {
 		return err
+	}
+	if r.UseStale {
+		if plan = plan.WithStale; plan == nil {
+			return errors.New("a node runs a version that does not support --use-stale; nothing was changed")
+		}
 	}
 	if r.DryRun {
 		return e.print(plan.Raw, func() { e.showRecovery(plan) })
@@ -106,11 +115,18 @@ func (e *env) showRecovery(r *client.Recovery) {
 		rows[i] = []any{n.Addr, state, timeText(n.Since), n.PrimarySlots}
 	}
 	fmt.Fprintf(e.stdout, "nodes   %d of %d reachable\nslots   %d kept, %d lost", answer, len(r.Nodes), client.TotalSlots-r.Lost, r.Lost)
-	if r.Lost > 0 {
+	if r.Lost > 0 && r.Stale > 0 {
+		fmt.Fprintf(e.stdout, ": %s\nkeys    unknown: the lost slots include those that never had keys", fewRanges(r.Where))
+	} else if r.Lost > 0 {
 		fmt.Fprintf(e.stdout, ": %s\nkeys    about %.3g%% lost, if keys are spread evenly over the slots", fewRanges(r.Where), 100*float64(r.Lost)/client.TotalSlots)
 	}
 	if r.Salvaged > 0 {
 		fmt.Fprintf(e.stdout, "\ndamage  %d kept slots may lack writes: %s", r.Salvaged, fewRanges(r.SalvagedWhere))
+	}
+	if r.Stale > 0 {
+		fmt.Fprintf(e.stdout, "\nstale   %d of them roll back to a stale copy", r.Stale)
+	} else if r.WithStale != nil && r.WithStale.Stale > 0 {
+		fmt.Fprintf(e.stdout, "\nstale   %d slots have stale copies, which this plan discards; --use-stale keeps them", r.WithStale.Stale)
 	}
 	fmt.Fprint(e.stdout, "\n\n")
 	e.table([]any{"node", "action", "data-as-of", "primary"}, rows)

@@ -89,6 +89,10 @@ type Config struct {
 	// Costs, if set, returns the size and load of this node's primary slots for a rebalance. It may be slow.
 	Costs func() *[ring.Slots]ring.Cost
 
+	// Positions, if set, describes all slots on this node like Offer.Slots, for a recovery. It returns nil while a
+	// journal is loading, and may be slow.
+	Positions func() []byte
+
 	// BootstrapExpect, if not 0, lets new nodes form a cluster once Join leads to so many of them; see formation.go.
 	BootstrapExpect int
 
@@ -303,6 +307,7 @@ func (pl *Plane) start() error {
 	rpc.Handle(pl.calls, "witness", pl.recovery.handleStatus)
 	rpc.Handle(pl.calls, "promise", pl.recovery.handlePromise)
 	rpc.Handle(pl.calls, "recover-slots", pl.handleRecoverSlots)
+	rpc.Handle(pl.calls, "positions", pl.handlePositions)
 	rpc.HandleOpen(pl.calls, "discover", pl.discovery.handleDiscover)
 	pl.invitations.listen()
 	pl.bus.Handle(bus.KindControl, pl.calls.Serve)

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ringcache/ringcache/ring"
 )
@@ -20,9 +21,15 @@ var errStillLoading = errors.New("nodes are still loading their journals, or hav
 
 // recoverSlots returns the plan and the changes that end all waits. The first resets changes lose nothing.
 func (s State) recoverSlots() (r Recovery, changes []ring.Change, resets int, err error) {
+	return s.recoverSlotsFrom(nil)
+}
+
+// recoverSlotsFrom is recoverSlots with the stale copies that it may use, or nil.
+func (s State) recoverSlotsFrom(stale staleCopies) (r Recovery, changes []ring.Change, resets int, err error) {
 	s.AcceptLoss = true
 	p := s.newPass()
 	defer p.free()
+	p.restore.stale = stale
 	changes, resets = p.nodeAndSlotChanges()
 	switch {
 	case len(p.restore.waiting) == 0:
@@ -30,6 +37,11 @@ func (s State) recoverSlots() (r Recovery, changes []ring.Change, resets int, er
 	case p.restore.blocked:
 		return r, nil, 0, errStillLoading
 	}
+	var admit []ring.Change
+	if admit, r.Stale = p.admitStale(); r.Stale > 0 && !s.appendOnly() { // otherwise the batch has that record already
+		changes = append(changes, s.rollbackChanges(r.Stale)...)
+	}
+	changes = slices.Insert(changes, resets, admit...)
 	next, err := s.Map.Apply(changes...)
 	if err != nil {
 		return r, nil, 0, err
@@ -46,7 +58,7 @@ func (s State) recoverSlots() (r Recovery, changes []ring.Change, resets int, er
 	}
 	r.Waiting, r.Where, r.SalvagedWhere = len(p.restore.waiting), slotsText(lost), slotsText(salvaged)
 	h := sha256.New()
-	fmt.Fprintln(h, s.Map.ClusterID, r.Waiting, r.Where, r.SalvagedWhere)
+	fmt.Fprintln(h, s.Map.ClusterID, r.Waiting, r.Where, r.SalvagedWhere, r.Stale)
 	for i, count := range next.Counts() {
 		n, f := &s.Map.Nodes[i], &p.nodes[i]
 		r.Nodes = append(r.Nodes, RecoveryNode{ID: n.ID, Addr: n.Addr, Answers: f.present, Restoring: f.restoring, PrimarySlots: count.Primaries})

@@ -20,6 +20,11 @@ type Recovery struct {
 	// Salvaged counts the waiting slots that go on with a damaged or outdated copy, which may lack writes.
 	Salvaged      int    `json:"salvaged_slots,omitempty"`
 	SalvagedWhere string `json:"salvaged,omitempty"` // those slots, as ranges
+
+	// WithStale is the alternative plan that also uses stale copies, or nil if an older node may have some. Its Stale
+	// counts the salvaged slots that roll back to such a copy.
+	WithStale *Recovery `json:"with_stale,omitempty"`
+	Stale     int       `json:"stale_slots,omitempty"`
 }
 
 // RecoveryNode is one node of the old cluster.

@@ -28,7 +28,7 @@ const (
 	verdictReset                   // the slot had just restarted empty, and does so again
 	verdictAwait                   // only silent members may have a good copy
 	verdictDamaged                 // no member has a good copy
-	verdictSalvaged                // with AcceptLoss: a damaged or outdated copy wins
+	verdictSalvaged                // with AcceptLoss: a damaged, outdated or stale copy wins
 	verdictLost                    // with AcceptLoss, or if it is disposable: the slot restarts empty
 )
 
@@ -38,6 +38,7 @@ type waitingSlot struct {
 	verdict verdict
 	step    slotStep // the slot's part of the batch
 	brief   bool     // a member with its memory is expected to renew its lease in a moment
+	stale   bool     // step promotes a stale copy
 }
 
 // restorePlan is the state of all waiting slots.
@@ -45,6 +46,7 @@ type restorePlan struct {
 	waiting []waitingSlot
 	slots   ring.SlotSet // the slots in waiting
 	blocked bool         // the batch cannot be committed yet
+	stale   staleCopies  // nil unless an operator has asked for them
 	// By node index, or nil if no slot waits: the nodes that keep their incarnation, and those that slots wait for.
 	held, loading, silent []bool
 }
@@ -109,6 +111,7 @@ func (p *pass) planRestore() {
 		default:
 			continue
 		}
+		p.preferStale(&w, slot, set)
 		plan.waiting = append(plan.waiting, w)
 		plan.slots.Add(w.slot)
 		plan.blocked = plan.blocked || w.verdict == verdictPending || w.verdict == verdictDamaged
@@ -126,6 +129,7 @@ func (p *pass) planRestore() {
 			plan.held[m] = plan.held[m] || p.nodes[m].restoring && !leaves
 		}
 	}
+	p.holdForStaleCopies()
 }
 
 // needsJournal reports whether a member is restoring, and no member is known to have outlived its old process. A member
@@ -137,7 +141,12 @@ func (p *pass) needsJournal(set []ring.Index) bool {
 			restoring, since = true, max(since, f.firstSeen)
 		}
 	}
-	return restoring && !slices.ContainsFunc(set, func(m ring.Index) bool {
+	return restoring && !p.anyOutlived(set, since)
+}
+
+// anyOutlived reports whether a node in set has its memory, and has been heard from after the Mono time since.
+func (p *pass) anyOutlived(set []ring.Index, since time.Duration) bool {
+	return slices.ContainsFunc(set, func(m ring.Index) bool {
 		f := &p.nodes[m]
 		return !f.restarted && f.present && f.lastSeen > since
 	})
@@ -300,7 +309,7 @@ func (p *pass) restoreFrom(i uint16, slot *ring.Slot, set []ring.Index, winner c
 
 // abandon restarts a slot empty on a node that will have a lease after the batch.
 func (p *pass) abandon(w *waitingSlot, slot *ring.Slot) {
-	to := p.lightest(int(w.slot), func(r ring.Index) bool { return p.nodes[r].healthy || p.nodes[r].offer != nil })
+	to := p.lightest(int(w.slot), p.leasedAfterBatch)
 	if to == ring.None {
 		w.verdict = verdictPending
 		return

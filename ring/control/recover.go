@@ -135,6 +135,7 @@ type recoveryPlan struct {
 	survivors  map[ring.NodeID]uint64 // incarnation of each node that replied
 	abandoned  []string               // bus addresses of the other nodes
 	next       *ring.Map              // the new map, still without a cluster ID
+	withStale  *recoveryPlan          // the plan of Recovery.WithStale, or nil
 }
 
 // PlanRecovery returns what Recover would do now.
@@ -215,7 +216,7 @@ func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
 			node.Since = since[node.ID]
 		}
 	}
-	return p, nil
+	return p, rm.addStalePlan(ctx, p, m, restoring)
 }
 
 // collectStatus polls the nodes of m that are not yet in asked.
@@ -268,7 +269,7 @@ func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64, restoring ..
 // fingerprint returns a short hash of the plan's inputs.
 func (p *recoveryPlan) fingerprint(m *ring.Map) string {
 	h := sha256.New()
-	fmt.Fprintln(h, m.ClusterID, m.Epoch)
+	fmt.Fprintln(h, m.ClusterID, m.Epoch, p.SalvagedWhere)
 	for _, id := range slices.Sorted(maps.Keys(p.survivors)) {
 		fmt.Fprintln(h, id, p.survivors[id])
 	}
@@ -339,6 +340,9 @@ func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	if err != nil {
 		return Recovery{}, err
 	}
+	if p.withStale != nil && p.withStale.Plan == plan {
+		p = p.withStale
+	}
 	if p.Plan != plan {
 		return Recovery{}, errPlanChanged
 	}
@@ -379,7 +383,7 @@ func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 			return Recovery{}, fmt.Errorf("the recovered cluster %s has started, but is not serving yet: %w", r.cluster, ctx.Err())
 		}
 	}
-	p.Done = r.cluster
+	p.Done, p.WithStale = r.cluster, nil
 	return p.Recovery, nil
 }
 

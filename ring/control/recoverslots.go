@@ -26,6 +26,11 @@ func (pl *Plane) handleRecoverSlots(ctx context.Context, _ bus.Peer, req recover
 	if l == nil {
 		return Recovery{}, pl.notLeader()
 	}
+	view := pl.View()
+	positions, err := pl.collectPositions(ctx, pl.Map(), func(id ring.NodeID) bool { return view.Nodes[id].State == StateDown })
+	if err != nil {
+		return Recovery{}, err
+	}
 	l.proposing.Lock()
 	defer l.proposing.Unlock()
 	if err := ctx.Err(); err != nil {
@@ -34,14 +39,14 @@ func (pl *Plane) handleRecoverSlots(ctx context.Context, _ bus.Peer, req recover
 	l.clearFloor()
 	s := l.currentState()
 	s.AcceptLoss = true
-	r, changes, resets, err := l.prepareRecovery(&s, req.Plan)
+	r, changes, resets, err := l.prepareRecovery(&s, req.Plan, positions)
 	if err != nil || req.Plan == "" {
 		return r, err
 	}
 	if _, err := l.commit(&s, changes); err != nil {
 		return Recovery{}, l.redirectIfNotLeader(err)
 	}
-	pl.log.Warn("an operator has ended the wait for journals", "count", r.Waiting, "lost", r.Lost, "may_lack_writes", r.Salvaged)
+	pl.log.Warn("an operator has ended the wait for journals", "count", r.Waiting, "lost", r.Lost, "may_lack_writes", r.Salvaged, "stale", r.Stale)
 	l.changeLog.record(pl.log, &s, changes[resets:])
 	r.Done = s.Map.ClusterID
 	return r, nil
@@ -49,11 +54,11 @@ func (pl *Plane) handleRecoverSlots(ctx context.Context, _ bus.Peer, req recover
 
 // prepareRecovery plans a recovery of the waiting slots. If plan names it, prepareRecovery also publishes the loss and
 // raises the floor, under the same lock, so that a node which has been given up gets no lease in between.
-func (l *leadership) prepareRecovery(s *State, plan string) (r Recovery, changes []ring.Change, resets int, err error) {
+func (l *leadership) prepareRecovery(s *State, plan string, positions map[ring.NodeID]slotPositions) (r Recovery, changes []ring.Change, resets int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.Now, s.Nodes = Mono(), l.liveness()
-	if r, changes, resets, err = s.recoverSlots(); err != nil || plan == "" {
+	if r, changes, resets, err = s.chooseRecovery(plan, positions); err != nil || plan == "" {
 		return r, nil, 0, err
 	}
 	if plan != r.Plan {

@@ -219,6 +219,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			}
 			return new([ring.Slots]ring.Cost)
 		},
+		Positions: disk.Positions,
 		OnReportAcked: func(r control.Report) {
 			disk.Check() // the cluster's protocol level may have risen
 			if s := srv.Load(); s != nil {

@@ -82,7 +82,7 @@ func (m *Manager) endLoading(cluster *ring.Map, self ring.Index) bool {
 		m.opt.Logger.Info("other nodes have this node's slots, so it starts a new journal")
 	}
 	for slot := range uint16(ring.Slots) {
-		if s := &cluster.Slots[slot]; l.offer == nil || s.Primary != self && !s.IsInSync(self) {
+		if s := &cluster.Slots[slot]; l.offer == nil || s.Primary != self && s.ReplicaAt(self) < 0 {
 			m.host.Load().Replicator.Unload(slot)
 		}
 	}
@@ -98,6 +98,18 @@ func (m *Manager) preserveUnlessSuperseded(cluster *ring.Map) {
 	case !control.JournalSuperseded(cluster, l.stored.Incarnations):
 		m.journal.Preserve(journal.Bypassed)
 	}
+}
+
+// Positions implements control.Config.Positions.
+func (m *Manager) Positions() (slots []byte) {
+	h := m.host.Load()
+	if h == nil || m.Restoring() && m.loading.report().Offer == nil {
+		return nil
+	}
+	for slot := range uint16(ring.Slots) {
+		slots = control.AppendSlotOffer(slots, h.Replicator.StaleOffer(slot))
+	}
+	return slots
 }
 
 // progressInterval is how often loading logs its progress.

@@ -84,7 +84,7 @@ func (t *loadTarget) FinishSync(slot uint16) error {
 
 func (t *loadTarget) Diverged(slot uint16, why error) { t.failed[slot] = why }
 
-// SlotOffer returns the version of a slot that a Loader has restored.
+// SlotOffer returns the version of this node's copy of a slot.
 func (rep *Replicator) SlotOffer(slot uint16) control.SlotOffer {
 	rep.host.Keyspace.LockSlot(slot)
 	defer rep.host.Keyspace.UnlockSlot(slot)
@@ -93,4 +93,15 @@ func (rep *Replicator) SlotOffer(slot uint16) control.SlotOffer {
 		return control.SlotOffer{}
 	}
 	return control.SlotOffer{Whole: true, Term: max(at.Term, rep.positions.ResetTerm(slot)), Seq: at.Seq}
+}
+
+// StaleOffer is SlotOffer for a copy that is out of sync. Such a replica learns of a reset before a full sync replaces
+// its keys, so only the term of its last effect counts.
+func (rep *Replicator) StaleOffer(slot uint16) control.SlotOffer {
+	rep.host.Keyspace.LockSlot(slot)
+	defer rep.host.Keyspace.UnlockSlot(slot)
+	if at := rep.positions.Get(slot); !at.Partial() && at.Term >= rep.positions.ResetTerm(slot) {
+		return control.SlotOffer{Whole: true, Term: at.Term, Seq: at.Seq}
+	}
+	return control.SlotOffer{}
 }

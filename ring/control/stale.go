@@ -1,0 +1,82 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// This file collects the positions of stale copies for a recovery; see controller_stale.go.
+
+func (pl *Plane) handlePositions(context.Context, bus.Peer, struct{}) (slotPositions, error) {
+	r := slotPositions{Incarnation: pl.dir.Incarnation()}
+	if pl.cfg.Positions != nil {
+		r.Slots = pl.cfg.Positions()
+		r.Loading = r.Slots == nil
+	}
+	return r, nil
+}
+
+// collectPositions asks the out-of-sync replicas in m, except those that are gone. It returns nil if one runs an older
+// version. One that does not answer is an error, because a recovery would discard its copies unseen.
+func (pl *Plane) collectPositions(ctx context.Context, m *ring.Map, gone func(ring.NodeID) bool) (map[ring.NodeID]slotPositions, error) {
+	ids := slices.DeleteFunc(outOfSyncNodes(m), gone)
+	ask := func(ctx context.Context, id ring.NodeID) (slotPositions, error) {
+		return Call[slotPositions](ctx, pl, id, "positions", struct{}{})
+	}
+	positions, older := map[ring.NodeID]slotPositions{}, false
+	var bad error
+	rpc.Broadcast(ctx, ids, rpc.Limits{Timeout: statusTimeout}, ask, func(i int, has slotPositions, err error) {
+		switch {
+		case errors.Is(err, rpc.ErrUnknownCall):
+			older = true
+		case err != nil:
+			bad = fmt.Errorf("node %s may have stale copies, but does not answer (%w): try again, or stop it", addrIn(m, ids[i]), err)
+		default:
+			positions[ids[i]] = has
+		}
+	})
+	if older {
+		positions = nil
+	}
+	return positions, bad
+}
+
+// addStalePlan gives p, a plan for m, the alternative that uses the survivors' stale copies.
+func (rm *recoveryManager) addStalePlan(ctx context.Context, p *recoveryPlan, m *ring.Map, restoring []ring.NodeID) error {
+	alive := map[ring.NodeID]uint64{}
+	for _, n := range p.Nodes {
+		if n.Answers && !n.Empty {
+			alive[n.ID] = p.survivors[n.ID]
+		}
+	}
+	positions, err := rm.plane.collectPositions(ctx, m, func(id ring.NodeID) bool { return alive[id] == 0 })
+	if err != nil || positions == nil {
+		return err
+	}
+	changes, slots := admitStaleSurvivors(m, p.next, readStaleCopies(m, alive, positions))
+	_, count := rangesText(slots)
+	if count > 0 {
+		s := State{Map: m, Level: rm.plane.levels.lowest(m), Wall: time.Now().UnixMilli()}
+		if m, err = m.Apply(append(changes, s.rollbackChanges(count)...)...); err != nil {
+			return err
+		}
+	}
+	stale, err := newRecoveryPlan(m, p.survivors, restoring...)
+	if err != nil {
+		return err
+	}
+	stale.oldCluster, stale.Stale, stale.Salvaged, stale.SalvagedWhere = p.oldCluster, count, count, slotsText(slots)
+	stale.Plan = stale.fingerprint(m)
+	for i := range stale.Nodes {
+		stale.Nodes[i].Since = p.Nodes[i].Since
+	}
+	p.withStale, p.WithStale = stale, &stale.Recovery
+	return nil
+}

@@ -62,14 +62,14 @@ func (g *GoodReplicas) Least() int {
 }
 
 func (g *GoodReplicas) allRespond() bool {
-	return !slices.Contains(g.down, true) && !slices.ContainsFunc(g.streams, unresponsive)
+	return len(g.view.Stalled) == 0 && !slices.Contains(g.down, true) && !slices.ContainsFunc(g.streams, unresponsive)
 }
 
 func (g *GoodReplicas) responds(primary, replica ring.Index) bool {
 	if primary == g.self {
 		return !g.down[replica] && !unresponsive(g.streams[replica])
 	}
-	return !g.down[replica]
+	return !g.down[replica] && !slices.Contains(g.view.Stalled[g.m.ID(primary)], g.m.ID(replica))
 }
 
 func unresponsive(r Replica) bool { return r != nil && r.Unresponsive() }

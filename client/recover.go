@@ -21,8 +21,8 @@ type Recovery struct {
 	Salvaged      int    `json:"salvaged_slots"` // waiting slots that go on with a damaged or outdated copy
 	SalvagedWhere string `json:"salvaged"`       // those slots, as ranges
 
-	// WithStale is an alternative plan. It rolls slots back to the newest copy of an out-of-sync replica where this plan
-	// would lose more. It is nil if a node runs a version that cannot do so.
+	// WithStale is an alternative plan. It rolls slots back to the newest copy of an out-of-sync replica where this
+	// plan would lose more. It is nil if a node runs a version that cannot do so.
 	WithStale *Recovery `json:"with_stale,omitempty"`
 	Stale     int       `json:"stale_slots"` // salvaged slots that roll back to such a copy
 

@@ -55,7 +55,7 @@ type Status struct {
 // The values of Health.State.
 const (
 	HealthHealthy  = "healthy"  // every node is up, every slot is served and fully replicated, and there is no Problem
-	HealthDegraded = "degraded" // every slot is served, but a node, replica, disk or journal is faulty, or there is a Problem
+	HealthDegraded = "degraded" // every slot is served, but a node, replica, disk or journal is faulty, or see Problems
 	HealthDown     = "down"     // some or all slots are not served
 )
 

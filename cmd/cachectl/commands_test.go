@@ -89,6 +89,7 @@ func TestEveryCommandUsesOneAddress(t *testing.T) {
 	commands["backup"] = nil  // it needs real nodes, and dials them only for long streams: see TestBackupRoundTrip
 	commands["cert"] = nil    // it connects to no node
 	commands["export"] = nil  // it only reads files
+	commands["stop"] = nil    // it must reach every node, and stops none otherwise
 	for _, cmd := range model(t).Leaves(false) {
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(commands)), func(args string) bool { return strings.HasPrefix(args, cmd.Path()) }) {
 			t.Errorf("add %q to this test", cmd.Path())

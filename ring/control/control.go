@@ -106,8 +106,8 @@ type Config struct {
 	AutoColocate bool
 
 	// LostSlotsAfter is how long slots wait for the last node that may have their data before they restart empty. 0
-	// means DefaultLostSlotsAfter if the nodes may evict any key (Report.EvictsAnyKey), and otherwise until that node is
-	// known to be gone. A negative value means forever. The leader's value applies.
+	// means DefaultLostSlotsAfter if the nodes may evict any key (Report.EvictsAnyKey), and otherwise until that node
+	// is known to be gone. A negative value means forever. The leader's value applies.
 	LostSlotsAfter time.Duration
 
 	// OnReportAcked, if set, is called with each report that the leader has accepted. By then this node holds a lease,

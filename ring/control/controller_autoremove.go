@@ -13,7 +13,8 @@ type removal struct {
 }
 
 // autoRemoval returns the next removal under --auto-remove-after, or nil. It is a pure function. It is stricter than
-// State.remove, because no operator has confirmed that the node is gone: every slot of the node must be served by another.
+// State.remove, because no operator has confirmed that the node is gone: every slot of the node must be served by
+// another.
 func (s *State) autoRemoval() *removal {
 	if s.AutoRemoveAfter <= 0 {
 		return nil

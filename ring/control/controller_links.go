@@ -99,7 +99,8 @@ func (s *State) eachLink(fn func(from, to ring.Index, state LinkState)) {
 	}
 }
 
-// aliveByTestimony returns, by node index, whether the node reports to the leader or has a working link to one that does.
+// aliveByTestimony returns, by node index, whether the node reports to the leader or has a working link to one that
+// does.
 func (s *State) aliveByTestimony() []bool {
 	alive := make([]bool, len(s.Map.Nodes))
 	for i := range alive {

@@ -7,8 +7,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// A node accepts replicas beyond its memory limit, and then evicts keys or refuses writes. So repair adds a replica only
-// where it fits, and leaves the other slots under-replicated. There are two exceptions:
+// A node accepts replicas beyond its memory limit, and then evicts keys or refuses writes. So repair adds a replica
+// only where it fits, and leaves the other slots under-replicated. There are two exceptions:
 //   - A slot that would otherwise be lost, or stay behind a cut link, moves anyway; see controller_evacuate.go.
 //   - A cache that may evict any key is always full. It evicts for repair, unless a missing node may yet bring its
 //     memory back.

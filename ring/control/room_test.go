@@ -6,8 +6,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// TestRepairNeedsRoom loses the replicas of 100 slots of 10 KB each. The node that could take them is half full, and has
-// a limit of 1,000 KB.
+// TestRepairNeedsRoom loses the replicas of 100 slots of 10 KB each. The node that could take them is half full, and
+// has a limit of 1,000 KB.
 func TestRepairNeedsRoom(t *testing.T) {
 	const missing, removed = "map a b c; hold 0-99 a c+; ", "map a b; "
 	for what, test := range map[string]struct {

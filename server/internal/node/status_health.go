@@ -122,11 +122,16 @@ func (c *clusterState) dataLoss(st *client.Status, orphaned int) []string {
 		since, down, async = min(since, n.DownSince), true, async || v.AcksPrimary
 		certain = certain && !v.Outage.Incomplete && v.Version != "" // older nodes do not report their --acks
 	}
-	switch loss, bypass := c.view.Loss, control.LastBypass(c.m); {
-	case loss.Slots > 0 && loss.At >= since:
-		return []string{fmt.Sprintf("the keys of %d slots were lost %s ago", loss.Slots, c.age(loss.At))}
-	case bypass.Slots > 0 && bypass.At >= since:
-		return []string{fmt.Sprintf("writes may be lost: %d slots were restored %s ago from copies that may be outdated", bypass.Slots, c.age(bypass.At))}
+	var losses []string
+	if loss := c.view.Loss; loss.Slots > 0 && loss.At >= since {
+		losses = append(losses, fmt.Sprintf("the keys of %d slots were lost %s ago", loss.Slots, c.age(loss.At)))
+	}
+	if bypass := control.LastBypass(c.m); bypass.Slots > 0 && bypass.At >= since {
+		losses = append(losses, fmt.Sprintf("writes may be lost: %d slots were restored %s ago from copies that may be outdated", bypass.Slots, c.age(bypass.At)))
+	}
+	switch {
+	case len(losses) > 0:
+		return losses
 	case async:
 		return []string{"recent writes may be lost (--acks primary)"}
 	case !down || !certain || c.view.MayMissLoss(c.m):

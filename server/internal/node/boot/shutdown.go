@@ -184,7 +184,7 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 		d = srv.Leave(ctx, began, s.isQuick) // confirm with the new leader, which has newer state
 	}
 	unfinished := !d.Safe && d.Left != 0
-	needsJournal := d.Alone || d.OnDisk > 0 || unfinished // even without keys, because the journal may lack their deletion
+	needsJournal := d.Alone || d.OnDisk > 0 || unfinished // even without keys: the journal may lack their deletion
 	if needsJournal {
 		s.journal.Complete(ctx)
 	}

@@ -37,8 +37,21 @@ func (l *leadership) transferTo(to ring.NodeID, s *State, spawn func(func())) {
 		})
 		if err != nil && l.ctx.Err() == nil {
 			l.plane.log.Warn("could not transfer leadership", "err", err)
+			l.abdicate()
 		}
 	})
+}
+
+// abdicate stops the heartbeats until Raft steps down. Unlike a transfer, that needs no new connection, whose
+// handshake may time out on a slow link. If the others lack a quorum, this node still votes.
+func (l *leadership) abdicate() {
+	l.plane.log.Warn("stepping down as leader, so that the others hold an election")
+	l.cons.trans.abdicating.Store(true)
+	defer l.cons.trans.abdicating.Store(false)
+	select {
+	case <-l.ctx.Done():
+	case <-time.After(l.plane.cfg.NodeTimeout):
+	}
 }
 
 // linkLog logs bad links and degraded nodes on the leader.

@@ -132,3 +132,16 @@ func TestLeaderWithCutLinksGivesWay(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedTransferForcesElection(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		old := leading(nodes...).node.lead.Load()
+		s := old.currentState()
+		// A second leadership value keeps the test off the control loop's fields. The target is no member.
+		l := &leadership{plane: old.plane, cons: old.cons, ctx: old.ctx, transferAt: 1}
+		l.transferTo(id("f"), &s, func(transfer func()) { transfer() })
+		wait(t, "a later term", func() bool { return nodes[0].node.View().Term > old.term })
+		settled(t, nodes...)
+	})
+}

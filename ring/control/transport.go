@@ -37,6 +37,7 @@ type ackTransport struct {
 	failed      func() error // returns the node's fatal error, if any
 	onHeartbeat func()
 	silent      atomic.Bool // suppresses AppendEntries to force an election; see watchLeadership
+	abdicating  atomic.Bool // does the same for leadership.abdicate
 
 	acked chan struct{} // capacity 1: wakes leadership.awaitQuorum
 
@@ -78,6 +79,10 @@ func (t *ackTransport) isMute() bool {
 	return t.mu.muted
 }
 
+func (t *ackTransport) suppressesEntries() bool {
+	return t.isMute() || t.silent.Load() || t.abdicating.Load()
+}
+
 // ackedWithin reports whether a peer has acknowledged a request sent less than within ago.
 func (t *ackTransport) ackedWithin(id raft.ServerID, within time.Duration) bool {
 	t.mu.Lock()
@@ -114,7 +119,7 @@ func (t *ackTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, ar
 	}
 	sent := Mono()
 	err := retryOnStaleConn(func() error {
-		if t.isMute() || t.silent.Load() {
+		if t.suppressesEntries() {
 			return errMute
 		}
 		return t.NetworkTransport.AppendEntries(id, at, args, resp)
@@ -192,7 +197,7 @@ const maxRepeatInterval = 250 * time.Millisecond
 func (t *ackTransport) repeatEvery() time.Duration { return min(maxRepeatInterval, t.nodeTimeout/4) }
 
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if p.t.isMute() || p.t.silent.Load() {
+	if p.t.suppressesEntries() {
 		return nil, errMute
 	}
 	now := Mono()

@@ -51,7 +51,10 @@ func (p *pass) mustMove(primary ring.Index) bool {
 	if f.leaving {
 		return !p.leavesOnDisk(primary)
 	}
-	return f.degraded && p.anyNode(func(r ring.Index) bool { return p.cut(primary, r) || p.cut(r, primary) })
+	return f.degraded && p.anyNode(func(r ring.Index) bool {
+		justReturned := p.Nodes[p.Map.ID(r)].linksStale // its absence may still be reported as a cut
+		return !justReturned && (p.cut(primary, r) || p.cut(r, primary))
+	})
 }
 
 // avoidCutLinks replaces the successors that their live primaries cannot reach, since a handoff needs that link.

@@ -29,6 +29,7 @@ var faultSchedules = []faultSchedule{
 	{"successor falls silent", "abcde; idle; syncs 10s; stop e; run 1500ms; stop cd; cont e; run 5s; crash d; kept"},
 	{"firewall rejects connections", "abcde; refuse abc de; refuse de abc; run 40s; heal; serves 5s; intact"},
 	{"firewall lets nobody in", "abc; refuse ab c; serves 10s; intact"},
+	{"node returns beside a slow one", "abcde full=95; delay d abce 150ms; run 8s; crash e; run 5s; start e; run 2s"},
 	{"upgrade during a cut", "abcd old=d; cut b c; run 5s; shutdown d; upgrade d; serves 10s; stable; intact"},
 }
 

@@ -96,7 +96,7 @@ func (p *pass) fence(i int, slot *ring.Slot) bool {
 func (p *pass) promote(i int, slot *ring.Slot, step *slotStep) {
 	primary := &p.nodes[slot.Primary]
 	p.excludeRestarted(slot, step)
-	if successor := p.successors[i]; successor != ring.None {
+	if successor := p.successors[i]; successor != ring.None && !p.futileFailover(i, slot, successor) {
 		step.primary = successor
 		p.keepDeposed(slot, step)
 		return

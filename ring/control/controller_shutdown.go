@@ -90,14 +90,7 @@ func (p *pass) othersNeedQuorum(at ring.Index) bool {
 // slotsLeft counts the slots for which the leaving node at must wait, and those that stay in its journal. None stays
 // there until the node has waited for restarting peers.
 func (p *pass) slotsLeft(at ring.Index, stays []bool, waited bool) (left, onDisk int) {
-	durable := p.leavesOnDisk(at)
-	var takers []ring.Index // includes nodes that are briefly silent
-	for i := range p.nodes {
-		f := &p.nodes[i]
-		if unfit := f.leaving || f.restoring || f.journalFailed; !unfit && f.state != StateDown {
-			takers = append(takers, ring.Index(i))
-		}
-	}
+	durable, takers := p.leavesOnDisk(at), p.takers()
 	for i := range p.Map.Slots {
 		switch slot := &p.Map.Slots[i]; {
 		case !slotNeedsNode(slot, at, stays):
@@ -111,6 +104,25 @@ func (p *pass) slotsLeft(at ring.Index, stays []bool, waited bool) (left, onDisk
 		}
 	}
 	return left, onDisk
+}
+
+// takers returns the nodes that could take over a leaving node's slots, including those that are briefly silent.
+func (p *pass) takers() (nodes []ring.Index) {
+	for i := range p.nodes {
+		f := &p.nodes[i]
+		if unfit := f.leaving || f.restoring || f.journalFailed; !unfit && f.state != StateDown {
+			nodes = append(nodes, ring.Index(i))
+		}
+	}
+	return nodes
+}
+
+// futileFailover reports whether a silent primary's successor is about to exit with slot i in its journal. Promoting it
+// would only disqualify the primary's journal.
+func (p *pass) futileFailover(i int, slot *ring.Slot, successor ring.Index) bool {
+	primary := &p.nodes[slot.Primary]
+	silent := primary.state == StateDown && !primary.restarted
+	return silent && p.leavesOnDisk(successor) && !p.canMove(i, slot, p.takers())
 }
 
 // awaitsConfirmation reports whether replica at would leave the in-sync set if it exited now, even without writes.

@@ -16,6 +16,7 @@ var faultSchedules = []faultSchedule{
 	{"certificates reload in turn", "abc policy=allkeys-lru; distrust c b; run 2s; distrust c a; run 40s; heal; serves 5s; intact"},
 	{"restart without appendonly", "abc journals; crash abc; unflag; start abc; run 5s; crash abc; start abc; serves 5s; intact"},
 	{"stop in turn", "abcde journals full=60; idle; shutdown a; shutdown b; shutdown c; shutdown d; shutdown e; dispensable; wipe e; start abcde; serves 10s; intact"},
+	{"stop of most nodes", "abcde journals full=80; idle; shutdown ace; shutdown bd; dispensable"},
 	{"stop at once", "abc journals sparse; idle; leave c; run 125ms; shutdown ab; run 5s; dispensable; wipe a; start abc; serves 10s; intact"},
 	{"full cache misses a node", "abc full=98 policy=allkeys-lru; crash c; run 15s; start c; converges; intact"},
 	{"node returns to a restarted leader", "abc; crash c; run 8s; crash a; start a; run 3s; start c; converges; intact"},

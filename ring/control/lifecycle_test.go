@@ -72,7 +72,10 @@ func newLifecycle(seed uint64) (*lifecycle, error) {
 		return nil, err
 	}
 	l.sim = s
-	l.ReplicasFlag, l.Level, l.MinSpreadSlots = l.replicasFlag, feature.ReplicaCount, minSpreadSlots
+	l.ReplicasFlag, l.Level, l.MinSpreadSlots = l.replicasFlag, simLevel, minSpreadSlots
+	if seed%4 == 0 {
+		l.Level = feature.ReplicaCount
+	}
 	l.gossip = []time.Duration{0, time.Second, 3 * time.Second}[l.rng.IntN(3)]
 	l.AutoRemoveAfter = []time.Duration{0, 4 * time.Second, 20 * time.Second}[seed%3]
 	l.slots = nil

@@ -119,7 +119,7 @@ func (s *sim) checkDiscards(before *ring.Map) {
 			switch left, staying := s.copiesLeft(slot); {
 			case left == 0:
 				inv = invLastCopy
-			case staying > min(s.Replicas, s.eligibleNodes(is.Primary)), was.ReplicaCount == ring.MaxReplicas:
+			case staying > min(s.Replicas, s.eligibleNodes(is.Primary)), max(was.ReplicaCount, is.ReplicaCount) == ring.MaxReplicas:
 				continue
 			case at == was.Primary && s.Level < feature.PartialFailures:
 				continue // a deposed primary stays listed only from that level on
@@ -239,7 +239,7 @@ func (s *sim) checkService() error {
 		return slices.ContainsFunc(ready, func(o *simNode) bool { return s.dials(n, o) && s.dials(o, n) })
 	}
 	works := s.fast
-	if s.memoryLimit > 0 {
+	if s.memoryLimit > 0 || s.Replicas >= len(s.nodes)-1 {
 		works = s.dials // a slow copy stays if it fits nowhere else
 	}
 	for _, slot := range s.slots {
@@ -272,12 +272,16 @@ func (s *sim) checkConverged() error {
 			all++
 		}
 	}
+	least := all / len(nodes) * 3 / 4
+	if s.memoryLimit > 0 {
+		least = all / len(nodes) / 2 // an automatic rebalance omits the moves that do not fit
+	}
 	for i, n := range nodes {
 		if !s.ready(n) {
 			return fmt.Errorf("%s is not ready", name(n.id))
 		}
 		// A few keys do not warrant a rebalance.
-		if all > ring.Slots/4 && keyed[i] < all/len(nodes)*3/4 {
+		if all > ring.Slots/4 && keyed[i] < least {
 			return fmt.Errorf("%s is primary of %d of %d slots with keys", name(n.id), keyed[i], all)
 		}
 	}

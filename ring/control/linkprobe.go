@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -74,7 +75,7 @@ func (lp *linkProber) report(suspects []ring.NodeID) (links map[ring.NodeID]Link
 		lp.nextScan = now + renewInterval(unit)/2
 		view := lp.plane.View()
 		if l := lp.plane.lead.Load(); l != nil {
-			view = l.view.Load() // a leader with slow links may get no lease itself, and thus no view
+			view = cmp.Or(l.view.Load(), view) // a leader with slow links may get no lease itself, and thus no view
 		}
 		for _, id := range lp.scan(lp.plane.Map(), view, lp.plane.Self()) {
 			ctx, stop := context.WithCancel(lp.plane.session.ctx)

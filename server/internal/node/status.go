@@ -22,6 +22,8 @@ type clusterState struct {
 	replicas int // configured replicas per slot
 	now      time.Time
 
+	unlinked map[ring.NodeID]bool // the peers to which this node has no link
+
 	persistence client.Persistence
 	journal     control.JournalStatus // this node's
 }
@@ -31,6 +33,7 @@ func (s *Server) statusJSON() []byte {
 	c := s.opt.Cluster
 	state := clusterState{self: s.opt.Self.ID, m: c.Map(), view: c.View(), leased: s.leased(), replicas: c.Replicas(), now: time.Now()}
 	state.persistence, state.journal = s.persistenceSettings(), s.ownJournal()
+	state.unlinked = s.unlinkedPeers(state.m)
 	st := state.status()
 	st.ImportMode = s.opt.Keyspace.ImportMode()
 	text, err := json.Marshal(st)
@@ -38,6 +41,16 @@ func (s *Server) statusJSON() []byte {
 		return []byte("{}") // unreachable: the type always marshals
 	}
 	return text
+}
+
+func (s *Server) unlinkedPeers(m *ring.Map) map[ring.NodeID]bool {
+	unlinked := map[ring.NodeID]bool{}
+	for i := range m.Nodes {
+		if id := m.Nodes[i].ID; id != s.opt.Self.ID && s.proxy.Peer(id).Links.Load() == 0 {
+			unlinked[id] = true
+		}
+	}
+	return unlinked
 }
 
 func (c *clusterState) status() *client.Status {
@@ -112,6 +125,7 @@ func (c *clusterState) countSlots() (n client.SlotCounts, orphaned int) {
 			eligible++
 		}
 	}
+	exited := c.mayHaveExited()
 	for _, r := range slotRanges(c.m, c.view) {
 		size := int(r.End-r.Start) + 1
 		if r.Primary < 0 {
@@ -119,7 +133,13 @@ func (c *clusterState) countSlots() (n client.SlotCounts, orphaned int) {
 			continue
 		}
 		n.Assigned += size
-		if len(r.Replicas) < min(c.replicas, eligible-1) {
+		replicas := 0
+		for _, i := range r.Replicas {
+			if !exited[i] {
+				replicas++
+			}
+		}
+		if replicas < min(c.replicas, eligible-1) {
 			n.UnderReplicated += size
 		}
 		if !c.leased || down[r.Primary] {
@@ -135,6 +155,20 @@ func (c *clusterState) countSlots() (n client.SlotCounts, orphaned int) {
 		}
 	}
 	return n, orphaned
+}
+
+// mayHaveExited marks, by index, the nodes without primary slots whose process may have just ended. Their replicas stay
+// in sync, and no read fails. So until the leader notices, nothing else keeps a rolling restart from stopping the next
+// node.
+func (c *clusterState) mayHaveExited() []bool {
+	exited := make([]bool, len(c.m.Nodes))
+	for i, count := range c.m.Counts() {
+		id := c.m.Nodes[i].ID
+		v := c.view.Nodes[id]
+		vanished := c.unlinked[id] && !v.Cut
+		exited[i] = count.Primaries == 0 && (v.Leaving || vanished)
+	}
+	return exited
 }
 
 // compareAddrs orders IP addresses and their ports numerically, and host names alphabetically before them.

@@ -84,3 +84,24 @@ func TestUnresponsiveReplicasAreNotAdvertised(t *testing.T) {
 	c.view.Stalled, c.view.Nodes["b"] = nil, control.NodeView{State: control.StateDown}
 	expect("[] []", ring.Slots)
 }
+
+// A node with only replicas has exited, and the leader still lists it as up. A rolling restart must not proceed.
+func TestExitedReplicaDoesNotCount(t *testing.T) {
+	for name, test := range map[string]struct {
+		view            control.NodeView
+		unlinked        bool
+		underReplicated int
+	}{
+		"running":            {},
+		"stopped":            {view: control.NodeView{Leaving: true}, underReplicated: ring.Slots},
+		"killed":             {unlinked: true, underReplicated: ring.Slots},
+		"behind a known cut": {view: control.NodeView{Degraded: true, Cut: true}, unlinked: true},
+	} {
+		c := threeNodes()
+		test.view.State = control.StateUp
+		c.view.Nodes["b"], c.unlinked = test.view, map[ring.NodeID]bool{"b": test.unlinked}
+		if n := c.status().Slots.UnderReplicated; n != test.underReplicated {
+			t.Errorf("%s: %d slots are under-replicated, want %d", name, n, test.underReplicated)
+		}
+	}
+}

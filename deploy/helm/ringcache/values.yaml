@@ -69,7 +69,7 @@ volume:
   size: ""  # default: 1Gi, or with persistence three times resources.limits.memory
   storageClass: ""  # default: the cluster's default class
   whenScaled: Retain
-  whenDeleted: ""  # default: Delete, or with persistence Retain
+  whenDeleted: ""  # default: Delete, or with persistence Retain; omitting persistence.enabled keeps a Retain
 
 # The pod's grace period is the sum of these, plus a margin.
 termination:

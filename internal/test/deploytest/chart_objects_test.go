@@ -117,4 +117,9 @@ func chartObjects(n *kubeNamespace) {
 	if !reflect.DeepEqual(secret, n.secret("ringcache")) {
 		t.Error("reinstalling changed the credentials")
 	}
+	n.helm("persistence.enabled=true")
+	kubeRun(t, "helm", "upgrade", "--reset-values", "-n", n.name, "ringcache", chartDir, chartImage)
+	if policy := n.kubectl("get statefulset/ringcache -o jsonpath={.spec.persistentVolumeClaimRetentionPolicy.whenDeleted}"); policy != "Retain" {
+		t.Errorf("after omitting persistence.enabled, whenDeleted is %s", policy)
+	}
 }

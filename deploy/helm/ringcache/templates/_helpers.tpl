@@ -73,6 +73,17 @@ labels:
 {{- end }}
 {{- end }}
 
+{{/* Omitting persistence.enabled keeps the journals, so it also keeps the policy that protects their volumes. */}}
+{{- define "ringcache.defaultWhenDeleted" -}}
+{{- $name := include "ringcache.name" . }}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- if kindIs "bool" (.Values.persistence).enabled }}{{ ternary "Retain" "Delete" .Values.persistence.enabled }}
+{{- else if $live }}{{ dig "spec" "persistentVolumeClaimRetentionPolicy" "whenDeleted" "Retain" $live }}
+{{- else if lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) }}Retain
+{{- else }}Delete
+{{- end }}
+{{- end }}
+
 {{- define "ringcache.tlsCluster" -}}
 {{ include "ringcache.settings" . | fromJson | dig "tls-cluster" "no" }}
 {{- end }}

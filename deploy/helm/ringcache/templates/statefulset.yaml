@@ -188,7 +188,7 @@ spec:
   {{- if .Values.volume.enabled }}
   persistentVolumeClaimRetentionPolicy:
     whenScaled: {{ .Values.volume.whenScaled }}
-    whenDeleted: {{ .Values.volume.whenDeleted | default (ternary "Delete" "Retain" (empty (.Values.persistence).enabled)) }}
+    whenDeleted: {{ .Values.volume.whenDeleted | default (include "ringcache.defaultWhenDeleted" .) }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -7,7 +7,7 @@ type Persistence struct {
 
 	// Pending says why a node's flag appendonly yes has no effect, and what to do. Otherwise it is empty.
 	Pending string `json:"pending,omitempty"`
-	// Rollout means that the flag only waits for a rolling upgrade to end.
+	// Rollout means that the flag only waits for a rolling upgrade or restart to end.
 	Rollout bool `json:"rollout,omitempty"`
 }
 

@@ -45,6 +45,7 @@ func TestAppendOnlyFlags(t *testing.T) {
 		members   string
 		was, want string // Value/Own
 		pending   string
+		rollout   bool
 		level     int
 	}{
 		{members: "---", was: "yes/yes", want: "yes/yes"},
@@ -58,8 +59,8 @@ func TestAppendOnlyFlags(t *testing.T) {
 		{members: "yyR", was: "/", want: "yes/yes"},
 		{members: "yyS", was: "/", want: "yes/yes"},
 		{members: "yy?", was: "/", want: "/", pending: "not all nodes"},
-		{members: "yyn", was: "/", want: "/", pending: "appendonly no"},
-		{members: "yy-", was: "/", want: "/", pending: "upgrade", level: feature.PartialFailures - 1},
+		{members: "yyn", was: "/", want: "/", pending: "appendonly no", rollout: true},
+		{members: "yy-", was: "/", want: "/", pending: "upgrade", rollout: true, level: feature.PartialFailures - 1},
 		{members: "WWW", was: "/yes", want: "/yes"},
 		{members: "WWy", was: "/yes", want: "/yes", pending: "has turned it off"},
 		{members: "---", was: "/yes", want: "/"},
@@ -74,7 +75,7 @@ func TestAppendOnlyFlags(t *testing.T) {
 			t.Errorf("%+v: the setting is %+v", tc, got)
 		}
 		why, rollout := s.pendingPersistence()
-		if !strings.Contains(why, tc.pending) || (why == "") != (tc.pending == "") || rollout != (tc.level != 0) {
+		if !strings.Contains(why, tc.pending) || (why == "") != (tc.pending == "") || rollout != tc.rollout {
 			t.Errorf("%+v: pending %q, rollout %v", tc, why, rollout)
 		}
 	}

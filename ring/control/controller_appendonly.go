@@ -66,7 +66,7 @@ func (s *State) pendingPersistence() (why string, rollout bool) {
 		return "", false
 	}
 	awaitsUpgrade := func(n ring.Node) bool { return !s.longGone(&n) && s.LastView[n.ID].Level < feature.PartialFailures }
-	const prefix, remedy = "appendonly yes is not in effect: ", " (run `CONFIG SET appendonly yes`)"
+	const prefix = "appendonly yes is not in effect: "
 	switch v := s.appendOnlyVotes(); {
 	case set.Own != "":
 		return prefix + "CONFIG SET has turned it off (run `CONFIG SET appendonly yes`, or remove the flag)", false
@@ -75,7 +75,7 @@ func (s *State) pendingPersistence() (why string, rollout bool) {
 	case v.needsUpgrade(s.Level):
 		return prefix + "a dead node has an older version (run `cachectl remove` for it)", false
 	case v.no > 0:
-		return prefix + "some nodes have appendonly no" + remedy, false
+		return prefix + "some nodes have appendonly no (restart them with yes, or run `CONFIG SET appendonly yes`)", true
 	}
-	return prefix + "not all nodes have reported their flags" + remedy, false
+	return prefix + "not all nodes have reported their flags (run `CONFIG SET appendonly yes`)", false
 }

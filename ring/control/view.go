@@ -30,7 +30,7 @@ type View struct {
 	Placing bool `json:"placing,omitempty"`
 
 	// PersistencePending says why the flag appendonly yes of a live node has no effect, and what to do, or is "".
-	// PersistenceRollout means that it only waits for a rolling upgrade to end.
+	// PersistenceRollout means that it only waits for a rolling upgrade or restart to end.
 	PersistencePending string `json:"persistence_pending,omitempty"`
 	PersistenceRollout bool   `json:"persistence_rollout,omitempty"`
 

@@ -169,7 +169,9 @@ func Decide(s State) Decision {
 	p := s.newPass()
 	defer p.free()
 	d := Decision{Voter: s.nextVoterChange(), StepDown: s.stepsDown(), TransferTo: p.betterLeader()}
-	d.Changes, d.resets = p.nodeAndSlotChanges()
+	if d.Changes, d.resets = p.nodeAndSlotChanges(); len(d.Changes) == 0 { // otherwise they may record a bypass
+		d.Changes = append(d.Changes, s.endBypasses()...)
+	}
 	d.Fenced, d.noRoom, d.needsCosts = p.fenced, p.noRoom, p.needsCosts()
 	d.Changes = append(append(d.Changes, p.endRebalance()...), s.reconcileReplicaCount()...)
 	d.Changes = append(d.Changes, s.reconcileSettings()...)

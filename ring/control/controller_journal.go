@@ -34,6 +34,8 @@ type JournalReport struct {
 
 	// WasOn means that this process has had appendonly on. If it is off now, that decision is newer than its flag.
 	WasOn bool `json:"was_on,omitempty"`
+	// SetAside means that the map lists this process's journal as bypassed, and the node has set it aside.
+	SetAside bool `json:"set_aside,omitempty"`
 }
 
 // Offer lists the slots that a restarted node has loaded from its journal. It is immutable.

@@ -47,7 +47,7 @@ const recoveryEpochGap = 1000
 // A slot keeps a surviving primary, or else promotes an in-sync replica, or else restarts empty. A survivor whose
 // incarnation differs from the map's has no data, unless it is restoring. Then it keeps its roles and its old
 // incarnation, and the new cluster's controller decides on its journal.
-func reduceToSurvivors(m *ring.Map, survivors map[ring.NodeID]uint64, restoring []ring.NodeID) (Recovery, *ring.Map, error) {
+func reduceToSurvivors(m *ring.Map, survivors map[ring.NodeID]uint64, restoring []ring.NodeID, wall int64) (Recovery, *ring.Map, error) {
 	var p Recovery
 	base := *m
 	base.Epoch, base.ClusterID = m.Epoch+recoveryEpochGap, ""
@@ -111,7 +111,7 @@ func reduceToSurvivors(m *ring.Map, survivors map[ring.NodeID]uint64, restoring 
 		}
 	}
 	p.Where = slotsText(lost)
-	changes = append(append(changes, pass.setSlots(&steps)...), removed...)
+	changes = slices.Concat(changes, pass.setSlots(&steps), removed, recordRecovery(&base, p.Nodes, wall))
 	if err := pass.checkDiscards(changes); err != nil {
 		return Recovery{}, nil, err
 	}

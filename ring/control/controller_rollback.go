@@ -48,6 +48,64 @@ func JournalSuperseded(m *ring.Map, incarnations []uint64) bool {
 	})
 }
 
+// JournalBypassed reports whether m lists the journal of a running process as bypassed.
+func JournalBypassed(m *ring.Map, incarnation uint64) bool {
+	return slices.Contains(settingNumbers(m, bypassedSetting), incarnation)
+}
+
+// endBypasses unlists the running nodes that have set their journals aside, so that they do not repeat that at their
+// next start. A full list stays, because it stands for more.
+func (s *State) endBypasses() []ring.Change {
+	bypassed := settingNumbers(s.Map, bypassedSetting)
+	listed := len(bypassed)
+	if listed == 0 || listed >= maxBypassed {
+		return nil
+	}
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		if r := s.Nodes[n.ID].Report; r != nil && r.Journal.SetAside && s.StateOf(n).Serving() {
+			bypassed = slices.DeleteFunc(bypassed, func(incarnation uint64) bool { return incarnation == n.Incarnation })
+		}
+	}
+	if len(bypassed) == listed {
+		return nil
+	}
+	return s.storeSettings(numbersSetting(bypassedSetting, bypassed...))
+}
+
+// recordRecovery returns the record of a recovery without a quorum. Slots that only restarted survivors have may lack
+// writes that an abandoned member has. A survivor's stale journal may be the last copy of a lost slot.
+func recordRecovery(m *ring.Map, nodes []RecoveryNode, wall int64) []ring.Change {
+	if set, _ := m.Setting(appendOnlySetting); set.Value == "" {
+		return nil
+	}
+	abandoned := func(i ring.Index) bool { return !nodes[i].Answers }
+	restoring := func(i ring.Index) bool { return nodes[i].Restoring }
+	running := func(i ring.Index) bool { return nodes[i].Answers && !nodes[i].Empty && !nodes[i].Restoring }
+	var buf [ring.MaxReplicas + 1]ring.Index
+	var stale []ring.NodeID
+	doubtful := 0
+	for i := range m.Slots {
+		slot := &m.Slots[i]
+		switch set := members(slot, &buf); {
+		case slot.Primary == ring.None, slices.ContainsFunc(set, running):
+		case !slices.ContainsFunc(set, restoring):
+			for _, r := range slot.Copies() {
+				if restoring(r) && !slices.Contains(stale, m.ID(r)) {
+					stale = append(stale, m.ID(r))
+				}
+			}
+		case slices.ContainsFunc(set, abandoned):
+			doubtful++
+		}
+	}
+	if doubtful+len(stale) == 0 {
+		return nil
+	}
+	s := State{Map: m, Level: feature.Journal, Wall: wall} // appendonly needs that level
+	return s.rollbackChanges(doubtful, stale...)
+}
+
 // recordRollback returns the record of the waiting slots that this pass restores.
 func (p *pass) recordRollback() []ring.Change {
 	if set, _ := p.Map.Setting(appendOnlySetting); set.Value == "" || p.restore.blocked {

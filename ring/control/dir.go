@@ -94,6 +94,8 @@ type Dir struct {
 	node nodeState
 	keys keyring
 
+	formerID ring.NodeID // see FormerNodeID
+
 	cluster      atomic.Pointer[clusterState] // atomic, because every bus handshake reads it
 	predecessors atomic.Pointer[[]predecessor]
 	clusterMu    sync.Mutex             // serializes changes of cluster; lock before mu
@@ -177,7 +179,7 @@ func (d *Dir) load() error {
 	case !isID(string(d.node.ID)):
 		return fmt.Errorf("%w: %s: node id %.50q", ErrDirState, nodeFile, d.node.ID)
 	case cs.Phase == phaseRemoved:
-		d.node.ID = ring.NewNodeID()
+		d.formerID, d.node.ID = d.node.ID, ring.NewNodeID()
 	}
 	if d.node.Level == 0 {
 		if err := d.keys.stopEnforcing(); err != nil {
@@ -222,6 +224,9 @@ func ClusterOf(path string) (string, error) {
 
 // NodeID returns the node's ID, which is stable until the node is removed from its cluster.
 func (d *Dir) NodeID() ring.NodeID { return d.node.ID }
+
+// FormerNodeID returns the ID that OpenDir has replaced because the node was removed, or "".
+func (d *Dir) FormerNodeID() ring.NodeID { return d.formerID }
 
 // ClusterID returns the ID of the node's cluster, or "" if it has none yet.
 func (d *Dir) ClusterID() string { return d.cluster.Load().ID }

@@ -252,7 +252,7 @@ func (rm *recoveryManager) collectStatus(ctx context.Context, m *ring.Map, asked
 
 // newRecoveryPlan plans a cluster of the survivors, of which some may be restoring from their journals.
 func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64, restoring ...ring.NodeID) (*recoveryPlan, error) {
-	recovery, next, err := reduceToSurvivors(m, survivors, restoring)
+	recovery, next, err := reduceToSurvivors(m, survivors, restoring, time.Now().UnixMilli())
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ func openJournal(o *Options, log *slog.Logger, cfg *config.Config, dir *control.
 	}
 	m, err := persistence.Open(persistence.Options{
 		FS: fs, Self: dir.NodeID(), Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Std(), MaxBuffered: int(cfg.ReplicaBuffer), Logger: log,
-		NewMember: dir.ClusterID() == "",
+		Cluster: dir.ClusterID(), FormerSelf: dir.FormerNodeID(),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("cannot open %s: %w", path, err)

@@ -16,8 +16,8 @@ const (
 	asideTemp = "aside.new"
 )
 
-// SetAside implements FS with hard links, which take no time and no space. That is safe because no process writes to
-// the files of an earlier one. The path depends only on the files, so a crash loop sets them aside once.
+// SetAside implements FS with hard links, which take no time and no space. That is safe because later records go to
+// a new segment. The path depends only on the files, so a crash loop sets them aside once.
 func (d Dir) SetAside(names []string, why Reason) (path string, err error) {
 	var written time.Time
 	for _, name := range names {

@@ -1,7 +1,9 @@
 package journal
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 )
@@ -26,6 +28,46 @@ const (
 // Preserve has the stored journal set aside before it changes. Until that succeeds, all operations fail. Preserve must
 // follow Replay, and precede the first operation. Damage that Open or Replay has found needs no such call.
 func (j *Journal) Preserve(why Reason) { j.files.preserve = why }
+
+// PreserveRunning has a journal that is in use set aside as Bypassed, with the records that were appended until now. It
+// does not wait for the disk.
+func (j *Journal) PreserveRunning() {
+	defer j.wakeWriter()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.files.bypassed.Store(true)
+	if j.mu.recording { // otherwise the files do not change before the next operation
+		j.mu.enqueue(operation{run: j.files.afterSetAside(j.files.nextSegment)})
+	}
+}
+
+// Preserving reports whether PreserveRunning has yet to take effect.
+func (j *Journal) Preserving() bool { return j.files.bypassed.Load() }
+
+// DiscardFormer has the journal of Options.FormerNode deleted rather than set aside, if it is superseded. It must
+// precede the first operation.
+func (j *Journal) DiscardFormer(superseded func(incarnations []uint64) bool) {
+	if len(j.files.former) > 0 && superseded(j.files.former) {
+		j.files.preserve = ""
+	}
+}
+
+// afterSetAside returns an operation that calls run once nothing remains to be set aside.
+func (f *files) afterSetAside(run func() error) func() error {
+	return func() error {
+		bypassed := f.bypassed.Load()
+		if bypassed {
+			f.preserve = cmp.Or(f.preserve, Bypassed)
+		}
+		if err := f.setAside(); err != nil {
+			return fmt.Errorf("cannot set the previous journal aside: %w", err)
+		}
+		if bypassed {
+			f.bypassed.Store(false)
+		}
+		return run()
+	}
+}
 
 // setAside sets the stored journal aside, if that is due. The files also stay in place, so that a crash before the next
 // snapshot finds them again.

@@ -20,6 +20,9 @@ type files struct {
 	snapshot int       // index in segments at which the latest snapshot begins
 	last     uint64    // the highest segment number in use
 	preserve Reason    // why the stored journal has yet to be set aside, or ""
+	former   []uint64  // the incarnations of the stored journal, if it is that of Options.FormerNode
+	// bypassed is set from PreserveRunning until the journal has been set aside.
+	bypassed atomic.Bool
 	// obsolete is set until the stored journal is deleted. It is foreign, or lacks the writes since TurnOff.
 	obsolete atomic.Bool
 

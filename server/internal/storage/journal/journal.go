@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,6 +36,7 @@ const (
 type Options struct {
 	FS          FS
 	Node        string // the journal of another node is set aside
+	FormerNode  string // the ID that the node had until its removal, or ""; see DiscardFormer
 	NewMember   bool   // the node is in no cluster yet, so any journal is set aside
 	Incarnation uint64
 	MaxBuffered int           // bytes that may wait for the disk, besides the longest record; more fail the journal
@@ -98,7 +98,7 @@ func Open(opt Options) (*Journal, error) {
 	j.files = files{dir: &j.disk, node: opt.Node, incarnation: opt.Incarnation, segmentBytes: cmp.Or(opt.SegmentBytes, 64<<20)}
 	j.files.onSetAside = opt.OnSetAside
 	var err error
-	if j.stored, j.damage, err = j.files.open(opt.NewMember); err != nil {
+	if j.stored, j.damage, err = j.files.open(opt.NewMember, opt.FormerNode); err != nil {
 		return nil, err
 	}
 	j.timer = time.AfterFunc(time.Hour, j.wakeWriter)
@@ -218,12 +218,7 @@ func (j *Journal) do(ctx context.Context, prepare func() (func() error, error)) 
 	j.mu.Lock()
 	run, err := prepare()
 	if err == nil {
-		j.mu.enqueue(operation{done: done, run: func() error {
-			if err := j.files.setAside(); err != nil {
-				return fmt.Errorf("cannot set the previous journal aside: %w", err)
-			}
-			return run()
-		}})
+		j.mu.enqueue(operation{done: done, run: j.files.afterSetAside(run)})
 	}
 	j.mu.Unlock()
 	if err != nil {

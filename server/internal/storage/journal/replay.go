@@ -18,7 +18,7 @@ type Stored struct {
 
 // open reads the manifest, and adds this process to it. It returns nil if the node has no journal. damage says why a
 // journal that exists cannot be read.
-func (f *files) open(newMember bool) (stored *Stored, damage, err error) {
+func (f *files) open(newMember bool, formerNode string) (stored *Stored, damage, err error) {
 	names, err := f.dir.List()
 	if err != nil {
 		return nil, nil, err
@@ -36,6 +36,10 @@ func (f *files) open(newMember bool) (stored *Stored, damage, err error) {
 	switch damaged := errors.Is(err, ErrDamaged); {
 	case err != nil && !damaged:
 		return nil, nil, err
+	case !damaged && formerNode != "" && m.Node == formerNode:
+		f.preserve, f.former = Foreign, m.Incarnations
+		f.obsolete.Store(true)
+		return nil, nil, nil
 	case newMember, !damaged && m.Node != f.node:
 		f.preserve = Foreign
 		f.obsolete.Store(true)

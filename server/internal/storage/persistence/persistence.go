@@ -30,7 +30,8 @@ type Config struct {
 type Options struct {
 	FS          journal.FS
 	Self        ring.NodeID
-	NewMember   bool // see journal.Options
+	Cluster     string      // the ID of the cluster that the node is in, or was removed from; "" for a new node
+	FormerSelf  ring.NodeID // the ID that the node had until its removal, or ""
 	Incarnation uint64
 	NodeTimeout time.Duration
 	MaxBuffered int // see journal.Options
@@ -61,6 +62,7 @@ type Manager struct {
 	state   atomic.Uint32 // the journal.State that onChange has seen last
 
 	admitted atomic.Bool
+	bypassed atomic.Bool // the map lists this process's journal as bypassed
 	wasOn    atomic.Bool // this process has turned the journal on
 	loading  *loading    // nil if there is nothing to load; immutable
 
@@ -79,7 +81,7 @@ func Open(opt Options) (*Manager, error) {
 	var err error
 	m.journal, err = journal.Open(journal.Options{
 		FS: opt.FS, Node: string(opt.Self), Incarnation: opt.Incarnation, MaxBuffered: opt.MaxBuffered,
-		HangAfter: hangTimeouts * opt.NodeTimeout, OnChange: m.onChange, NewMember: opt.NewMember,
+		HangAfter: hangTimeouts * opt.NodeTimeout, OnChange: m.onChange, NewMember: opt.Cluster == "", FormerNode: string(opt.FormerSelf),
 		OnSetAside: func(path string, why journal.Reason) {
 			opt.Logger.Warn("a journal is set aside, because it may have keys that the cluster lacks; cachectl export reads them", "path", path, "reason", why)
 		},
@@ -160,7 +162,7 @@ func (m *Manager) Report() (r control.JournalReport) {
 	if m.Restoring() {
 		return m.loading.report()
 	}
-	r.WasOn = m.wasOn.Load()
+	r.WasOn, r.SetAside = m.wasOn.Load(), m.bypassed.Load() && !m.journal.Preserving()
 	switch status := m.journal.Status(); status.State {
 	case journal.Off:
 	case journal.Starting:

@@ -48,6 +48,7 @@ func (l *loading) report() (r control.JournalReport) {
 // accept writes to slots that it has offered. The leader commits that map once it has decided on all of them.
 func (m *Manager) Admit(cluster *ring.Map) bool {
 	if m.admitted.Load() {
+		m.preserveIfBypassed(cluster)
 		return true
 	}
 	self := cluster.IndexOf(m.opt.Self)
@@ -93,11 +94,24 @@ func (m *Manager) endLoading(cluster *ring.Map, self ring.Index) bool {
 func (m *Manager) preserveUnlessSuperseded(cluster *ring.Map) {
 	switch l := m.loading; {
 	case l == nil:
+		m.journal.DiscardFormer(func(incarnations []uint64) bool {
+			return cluster.ClusterID == m.opt.Cluster && control.JournalSuperseded(cluster, incarnations)
+		})
 	case l.problem != nil:
 		m.journal.Preserve(journal.Damaged)
 	case !control.JournalSuperseded(cluster, l.stored.Incarnations):
 		m.journal.Preserve(journal.Bypassed)
 	}
+}
+
+// preserveIfBypassed has the journal set aside if the cluster has gone on without it while this process was
+// unreachable. That must precede the deletions and full syncs that the map causes.
+func (m *Manager) preserveIfBypassed(cluster *ring.Map) {
+	bypassed := control.JournalBypassed(cluster, m.opt.Incarnation)
+	if bypassed && !m.bypassed.Load() && m.wasOn.Load() {
+		m.journal.PreserveRunning()
+	}
+	m.bypassed.Store(bypassed)
 }
 
 // Positions implements control.Config.Positions.

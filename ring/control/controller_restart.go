@@ -96,6 +96,7 @@ func (p *pass) planRestore() {
 	}
 	plan, n := &p.restore, len(p.nodes)
 	plan.held, plan.loading, plan.silent = make([]bool, n), make([]bool, n), make([]bool, n)
+	needsConsent := p.endangerStaleCopies()
 	var buf [ring.MaxReplicas + 1]ring.Index
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
@@ -108,6 +109,10 @@ func (p *pass) planRestore() {
 			p.judge(&w, slot, set)
 		case p.stranded(set):
 			p.judgeStranded(&w, slot, set)
+		case needsConsent[slot.Primary] && p.allLostData(set):
+			if w.verdict = verdictDamaged; p.AcceptLoss {
+				w.verdict, w.step = verdictLost, restartEmpty(slot, slot.Primary)
+			}
 		default:
 			continue
 		}
@@ -126,7 +131,7 @@ func (p *pass) planRestore() {
 		}
 		for _, m := range members(slot, &buf) {
 			leaves := w.step.markOutOfSync.has(m) || m == slot.Primary && w.step.primary != ring.None && !w.step.markInSync.has(m)
-			plan.held[m] = plan.held[m] || p.nodes[m].restoring && !leaves
+			plan.held[m] = plan.held[m] || p.nodes[m].restarted && !leaves
 		}
 	}
 	p.holdForStaleCopies()
@@ -270,7 +275,7 @@ func (p *pass) judgeStranded(w *waitingSlot, slot *ring.Slot, set []ring.Index) 
 	}
 }
 
-// keepMembers returns the step that leaves a waiting slot with the members that match keep, of which there must be one.
+// keepMembers returns the step that leaves a waiting slot with the members that match keep, or else with its primary.
 // If the primary does not match, another member is promoted in advance, preferably a silent one.
 func (p *pass) keepMembers(slot *ring.Slot, set []ring.Index, keep func(*nodeFacts) bool) slotStep {
 	step, replace := newStep(slot), !keep(&p.nodes[slot.Primary])

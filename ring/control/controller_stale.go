@@ -81,6 +81,33 @@ func (p *pass) holdForStaleCopies() {
 	}
 }
 
+// endangerStaleCopies returns, by node index, the primaries whose admission would erase the last copy of a slot: all
+// members have restarted without their journals, and a running node may have a stale copy. A missing journal then
+// counts as a damaged one. Nodes that do not run set their journals aside; see withEmptiedRecorded.
+func (p *pass) endangerStaleCopies() []bool {
+	primaries := make([]bool, len(p.nodes))
+	if !p.appendOnly() {
+		return primaries
+	}
+	var buf [ring.MaxReplicas + 1]ring.Index
+	for i := range p.Map.Slots {
+		slot := &p.Map.Slots[i]
+		mayHaveKeys := func(r ring.Index) bool {
+			f := &p.nodes[r]
+			unheard := f.report == noReport && f.state != StateDown
+			return unheard || !f.restarted && f.report.NonEmpty.Has(uint16(i))
+		}
+		if slot.Primary != ring.None && p.allLostData(members(slot, &buf)) && slices.ContainsFunc(slot.Copies(), mayHaveKeys) {
+			primaries[slot.Primary] = true
+		}
+	}
+	return primaries
+}
+
+func (p *pass) allLostData(set []ring.Index) bool {
+	return !slices.ContainsFunc(set, func(m ring.Index) bool { return !p.nodes[m].lostData() })
+}
+
 // chooseRecovery returns the result of recoverSlots with its alternative, or only the alternative if plan names it.
 // There is none if positions is nil.
 func (s State) chooseRecovery(plan string, positions map[ring.NodeID]slotPositions) (r Recovery, changes []ring.Change, resets int, err error) {

@@ -123,3 +123,24 @@ func TestRemoveNamesRecoveryThatWorks(t *testing.T) {
 		t.Errorf("after the recovery: %v", err)
 	}
 }
+
+func TestMissingJournalSparesStaleCopy(t *testing.T) {
+	s := currentScript(t, "map a b c; hold 0-1 c b-; up a; asks b nonempty=0; asks c inc=2").withJournals(t)
+	if got := showSlot(s.play(t, "run").Map, 0); got != "c b- fresh" || !s.restarted(s.Map.Node(s.node("c"))) {
+		t.Fatalf("the slot is %q, or its primary is admitted", got)
+	}
+	if d := Decide(s.State); len(d.Changes) > 0 {
+		t.Errorf("while the slots wait: %v", show(d))
+	}
+	if r, _, _, err := s.recoverSlots(); err != nil || r.Lost != 2 {
+		t.Errorf("without stale copies: %+v, %v", r, err)
+	}
+	slots := AppendSlotOffer(AppendSlotOffer(nil, SlotOffer{Whole: true, Term: s.Map.Epoch, Seq: 1}), SlotOffer{})
+	r, changes, _, err := s.recoverSlotsWithStale(map[ring.NodeID]slotPositions{id("b"): {Incarnation: 1, Slots: slots}})
+	if err = errors.Join(err, s.mayDiscard(changes), s.apply(changes...)); err != nil || r.Stale != 1 {
+		t.Fatalf("with stale copies: %+v, %v", r, err)
+	}
+	if got := showSlot(s.Map, 0); got != "b c-" || s.restarted(s.Map.Node(s.node("c"))) {
+		t.Errorf("the slot is %q, or its old primary is not admitted", got)
+	}
+}

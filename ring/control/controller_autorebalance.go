@@ -9,7 +9,7 @@ import (
 )
 
 // With --auto-rebalance, the leader starts a rebalance when all nodes have been healthy for a while and the slots are
-// unevenly distributed. It ignores draining and long-absent nodes, because they may stay in the map forever. With
+// unevenly distributed. It ignores draining, degraded and long-absent nodes, because they may stay so forever. With
 // the value returned, only the shares of owed nodes count; see controller_owed.go.
 
 const (
@@ -94,7 +94,7 @@ func (p *pass) steady() bool {
 	}
 	for i := range p.nodes {
 		f := &p.nodes[i]
-		if f.absent || p.Map.Nodes[i].Draining {
+		if f.absent || f.draining {
 			continue
 		}
 		if f.demoted || !p.placeable(ring.Index(i)) {

@@ -10,12 +10,7 @@ func (p *pass) needsEvacuation(primary *nodeFacts) bool {
 // evacuate ensures that a slot whose primary is vacating has a replica to which it can be handed off, and reports
 // success. If the links to all its replicas are cut, the slot moves through a third node.
 func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
-	leaving := p.nodes[slot.Primary].leaving
-	stays := func(r ring.Index) bool {
-		f := &p.nodes[r]
-		lastResort := leaving && f.healthy && !f.leaving && !f.journalFailed // a draining node is better than none
-		return (p.placeable(r) || lastResort) && r != slot.Primary && !p.cut(slot.Primary, r)
-	}
+	stays := func(r ring.Index) bool { return p.maySucceed(slot.Primary, r) }
 	worst := ring.None // the replica to evict if the set is full, preferably one out of sync
 	for _, r := range slot.Copies() {
 		switch {
@@ -45,6 +40,13 @@ func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
 	return true
 }
 
+// maySucceed reports whether a vacating primary may hand off slots to node r.
+func (p *pass) maySucceed(primary, r ring.Index) bool {
+	f := &p.nodes[r]
+	lastResort := p.nodes[primary].leaving && f.healthy && !f.leaving && !f.journalFailed // a draining node is better than none
+	return (p.placeable(r) || lastResort) && r != primary && !p.cut(primary, r)
+}
+
 // mustMove reports whether the slots of a vacating primary would be lost, or stay behind a cut link, if it kept them.
 func (p *pass) mustMove(primary ring.Index) bool {
 	f := &p.nodes[primary]
@@ -69,7 +71,8 @@ func (p *pass) avoidCutLinks() {
 		}
 		p.successors[i] = ring.None
 		for _, r := range slot.Copies() {
-			if slot.IsInSync(r) && p.placeable(r) && !p.cut(slot.Primary, r) {
+			preferred := p.successors[i] == ring.None || p.placeable(r)
+			if preferred && slot.IsInSync(r) && p.maySucceed(slot.Primary, r) {
 				p.successors[i] = r
 			}
 		}

@@ -276,7 +276,7 @@ func (p *pass) mayLead(i ring.Index) bool {
 		return false
 	}
 	l := p.Nodes[id]
-	impaired := l.Degraded || f.report.Leaving || f.report.Disk != ""
+	impaired := f.draining || f.report.Leaving || f.report.Disk != ""
 	links, _ := p.recentLinks(p.Self, p.NodeTimeout)
 	reachable := f.present && p.heardRecently(&l) || links[id] == LinkSlow
 	return reachable && !impaired

@@ -45,8 +45,7 @@ func (p *pass) repair(i int, slot *ring.Slot, step *slotStep) {
 			continue
 		}
 		have++
-		inSync := slot.IsInSync(r) && !step.markOutOfSync.has(r)
-		if syncing := !inSync && p.nodes[r].healthy && !p.cut(slot.Primary, r); syncing {
+		if soonDependable := p.placeable(r) && !p.dependable(slot, r, step) && !p.cut(slot.Primary, r); soonDependable {
 			nextPrimary := p.TargetPrimary != nil && p.TargetPrimary[i] == r && p.movable(i, primary.report)
 			coming = coming || nextPrimary || places.has(r)
 		}
@@ -149,12 +148,13 @@ func (p *pass) replicaNode(i int, slot *ring.Slot, step *slotStep, target ring.I
 	asSafe := func(r ring.Index) bool {
 		return fits(r) && (!p.sharesZone(slot, step, r) || p.sharesZone(slot, step, target))
 	}
+	mayFit := p.mayFitAnywhere(i) // spares a full cluster a scan of all nodes for each slot
 	switch {
-	case p.anyNode(asSafe):
+	case mayFit && p.anyNode(asSafe):
 		return p.lightest(i, asSafe)
 	case p.budget().mayEvict && free(target):
 		return target
-	case have == 0 && p.anyNode(fits):
+	case mayFit && have == 0 && p.anyNode(fits):
 		return p.lightest(i, fits)
 	}
 	return ring.None

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -25,6 +26,7 @@ const (
 type memoryBudget struct {
 	free     []int64 // bytes, for nodes that have a limit; nil until first needed
 	meanSize []int64 // mean size of the non-empty slots on a node
+	mostFree int64   // no placeable node has room for a larger slot; -1 if all are full
 	mayEvict bool    // repair may exceed free
 }
 
@@ -57,9 +59,17 @@ func (p *pass) budget() *memoryBudget {
 			fill, b.mayEvict = fillWhileMissing, b.mayEvict && away > evictForRepairAfter
 		}
 	}
+	b.mostFree = -1
 	for i, bytes := range p.bytesInTransit() {
 		r := p.nodes[i].report
 		b.free[i] = int64(fill*float64(r.MemoryLimit)) - r.MemoryBytes - bytes
+		switch {
+		case !p.placeable(ring.Index(i)):
+		case r.MemoryLimit <= 0:
+			b.mostFree = math.MaxInt64
+		case b.free[i] >= r.MemoryLimit/minFreeDivisor:
+			b.mostFree = max(b.mostFree, b.free[i])
+		}
 	}
 	return b
 }
@@ -100,6 +110,12 @@ func (p *pass) hasRoom(i int, r ring.Index) bool {
 	}
 	free := p.budget().free[r]
 	return free >= max(p.slotSize(i), limit/minFreeDivisor)
+}
+
+// mayFitAnywhere reports whether any placeable node had room for slot i when the pass began.
+func (p *pass) mayFitAnywhere(i int) bool {
+	b := p.budget()
+	return p.slotSize(i) <= b.mostFree
 }
 
 // minFreeDivisor gives the part of its limit below which a node's free memory counts as none.

@@ -65,10 +65,17 @@ func (s *State) keepsVote() bool {
 	return fewest > 1 && stay <= fewest/2
 }
 
-// fewestVoters returns the number below which the voters must not be reduced now.
+// fewestVoters returns the number below which the voters must not be reduced now. An operator who has drained all nodes
+// but one means that node to go on alone.
 func (s *State) fewestVoters() int {
+	undrained := 0
+	for i := range s.Map.Nodes {
+		if !s.Map.Nodes[i].Draining {
+			undrained++
+		}
+	}
 	leaves := func(n ring.Node) bool { return s.Voters[n.ID] && s.isLeaving(&n) }
-	if s.persistent() && s.votes() >= minPersistentVoters && slices.ContainsFunc(s.Map.Nodes, leaves) {
+	if s.persistent() && undrained > 1 && s.votes() >= minPersistentVoters && slices.ContainsFunc(s.Map.Nodes, leaves) {
 		return minPersistentVoters
 	}
 	return 1

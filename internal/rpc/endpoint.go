@@ -93,9 +93,10 @@ type Endpoint struct {
 	mu struct {
 		sync.Mutex
 		handlers map[string]handlerFunc
-		open     map[string]bool       // names that a node without a cluster may call
-		served   map[net.Conn]struct{} // incoming connections
-		idle     map[string][]net.Conn // pooled outgoing connections, by address and node ID
+		open     map[string]bool               // names that a node without a cluster may call
+		served   map[net.Conn]struct{}         // incoming connections
+		idle     map[string][]net.Conn         // pooled outgoing connections, by address and node ID
+		redials  map[string]context.CancelFunc // dials in the background, with the keys of idle
 		closed   bool
 	}
 }
@@ -107,6 +108,7 @@ func NewEndpoint(ctx context.Context, id bus.Identity, log *slog.Logger) *Endpoi
 	e.mu.open = map[string]bool{}
 	e.mu.served = map[net.Conn]struct{}{}
 	e.mu.idle = map[string][]net.Conn{}
+	e.mu.redials = map[string]context.CancelFunc{}
 	return e
 }
 
@@ -227,8 +229,13 @@ func (e *Endpoint) Call(ctx context.Context, addr string, want ring.NodeID, name
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	key := addr + "/" + string(want)
+	defer func() {
+		if deadline, _ := ctx.Deadline(); !time.Now().Before(deadline) {
+			e.redial(key, addr, want)
+		}
+	}()
 	if nc := e.takeIdle(key); nc != nil {
-		err, answered := e.roundTrip(ctx, nc, key, name, body, resp)
+		answered, err := e.roundTrip(ctx, nc, key, name, body, resp)
 		if answered || ctx.Err() != nil {
 			return err
 		}
@@ -237,12 +244,12 @@ func (e *Endpoint) Call(ctx context.Context, addr string, want ring.NodeID, name
 	if err != nil {
 		return err
 	}
-	err, _ = e.roundTrip(ctx, bus.WithRawSyscalls(nc), key, name, body, resp)
+	_, err = e.roundTrip(ctx, bus.WithRawSyscalls(nc), key, name, body, resp)
 	return err
 }
 
 // roundTrip makes one call on nc, then pools or closes nc. answered reports whether a complete reply arrived.
-func (e *Endpoint) roundTrip(ctx context.Context, nc net.Conn, key, name string, body []byte, resp any) (err error, answered bool) { //nolint:revive // the error is the result; answered says about what
+func (e *Endpoint) roundTrip(ctx context.Context, nc net.Conn, key, name string, body []byte, resp any) (answered bool, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	var code callCode
 	var reply []byte
@@ -255,7 +262,7 @@ func (e *Endpoint) roundTrip(ctx context.Context, nc net.Conn, key, name string,
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}
-		return fmt.Errorf("RPC %s: %w", name, err), false
+		return false, fmt.Errorf("RPC %s: %w", name, err)
 	}
 	if clean {
 		e.putIdle(key, nc)
@@ -265,19 +272,19 @@ func (e *Endpoint) roundTrip(ctx context.Context, nc net.Conn, key, name string,
 	switch code {
 	case callOK:
 		if err := json.Unmarshal(reply, resp); err != nil {
-			return fmt.Errorf("%w: reply to %s: %w", ErrMalformedCall, name, err), true
+			return true, fmt.Errorf("%w: reply to %s: %w", ErrMalformedCall, name, err)
 		}
-		return nil, true
+		return true, nil
 	case callNotLeader:
 		notLeader := &NotLeaderError{}
 		if err := json.Unmarshal(reply, &notLeader.Leader); err != nil {
-			return fmt.Errorf("%w: reply to %s: %w", ErrMalformedCall, name, err), true
+			return true, fmt.Errorf("%w: reply to %s: %w", ErrMalformedCall, name, err)
 		}
-		return notLeader, true
+		return true, notLeader
 	case callUnknown:
-		return fmt.Errorf("%w: %s", ErrUnknownCall, name), true
+		return true, fmt.Errorf("%w: %s", ErrUnknownCall, name)
 	}
-	return &RemoteError{Text: string(reply)}, true
+	return true, &RemoteError{Text: string(reply)}
 }
 
 func (e *Endpoint) takeIdle(key string) net.Conn {
@@ -316,6 +323,9 @@ func (e *Endpoint) CloseIdle() {
 		}
 	}
 	clear(e.mu.idle)
+	for _, cancel := range e.mu.redials {
+		cancel()
+	}
 }
 
 // CloseConns closes the incoming and the pooled connections, for example when the node moves to another cluster.

@@ -44,8 +44,12 @@ func (s *Server) newTransactionDriver() *driver.Driver {
 func (s *Server) primariesReachable() bool {
 	m, view, served := s.opt.Cluster.Map(), s.opt.Cluster.View(), 0
 	primaries := map[ring.NodeID]bool{}
+	mapIsStuck := view.Nodes[view.Leader].Disk != ""
 	for i, count := range m.Counts() {
 		id := m.Nodes[i].ID
+		if mapIsStuck && count.InSync > 0 && view.Nodes[id].State == control.StateDown {
+			return false // its primaries wait for it
+		}
 		if view.Nodes[id].State.Serving() && (id == s.opt.Self.ID || s.proxy.Peer(id).Links.Load() > 0) {
 			served += count.Primaries
 			primaries[id] = count.Primaries > 0

@@ -35,10 +35,10 @@ func (p *pass) silentTooLong(n *ring.Node, silent time.Duration) bool {
 		return p.LostSlotsAfter >= 0 && silent > p.LostSlotsAfter
 	case silent <= p.LostSlotsAfter:
 		return false
-	case p.AutoRemoveAfter > 0 && silent >= p.AutoRemoveAfter:
-		return true
 	case p.answers(n.ID):
 		return p.evictsAnyKey() && silent > answeringLostAfter
+	case p.AutoRemoveAfter > 0 && silent >= p.AutoRemoveAfter:
+		return true
 	}
 	by := p.endpointTakenBy(n)
 	return p.evictsAnyKey() || by != "" && p.Now-p.Nodes[by].FirstRequest > p.LostSlotsAfter

@@ -86,14 +86,15 @@ func TestSilenceEmptiesOnlyDisposableSlots(t *testing.T) {
 		adjust func(*script)
 		after  time.Duration
 	}{
-		"noeviction":     {func(*script) {}, never},
-		"allkeys":        {cache, 31 * time.Second},
-		"a live holder":  {answers, 11 * time.Minute},
-		"mixed policies": {func(s *script) { cache(s); s.Nodes[id("b")].Report.EvictsAnyKey = new(bool) }, never},
-		"appendonly":     {func(s *script) { cache(s); s.Map.Settings = []ring.Setting{{Name: appendOnlySetting, Value: "yes"}} }, never},
-		"explicit":       {func(s *script) { s.LostSlotsAuto = false }, 31 * time.Second},
-		"replaced":       {func(s *script) { s.play(t, "takes d c") }, 31 * time.Second},
-		"auto-removed":   {func(s *script) { s.AutoRemoveAfter = 5 * time.Minute }, 9 * time.Minute},
+		"noeviction":                    {func(*script) {}, never},
+		"allkeys":                       {cache, 31 * time.Second},
+		"a live holder":                 {answers, 11 * time.Minute},
+		"mixed policies":                {func(s *script) { cache(s); s.Nodes[id("b")].Report.EvictsAnyKey = new(bool) }, never},
+		"appendonly":                    {func(s *script) { cache(s); s.Map.Settings = []ring.Setting{{Name: appendOnlySetting, Value: "yes"}} }, never},
+		"alive, though due for removal": {func(s *script) { answers(s); s.reportEviction(false); s.AutoRemoveAfter = time.Minute }, never},
+		"explicit":                      {func(s *script) { s.LostSlotsAuto = false }, 31 * time.Second},
+		"replaced":                      {func(s *script) { s.play(t, "takes d c") }, 31 * time.Second},
+		"auto-removed":                  {func(s *script) { s.AutoRemoveAfter = 5 * time.Minute }, 9 * time.Minute},
 	} {
 		s := currentScript(t, "map a b c d; hold 7 c")
 		for _, s.Now = range []time.Duration{29 * time.Second, 31 * time.Second, 9 * time.Minute, 11 * time.Minute, 24 * time.Hour} {

@@ -80,6 +80,7 @@ func TestPartialFailures(t *testing.T) {
 				longRunOnly(t, "the controller's simulation has this fault")
 			}
 			opt, load := Options{HTTP: true}, LoadOptions{Clients: 6, Keys: 50, Pace: 50 * time.Millisecond, Prefix: "load", Seed: testenv.Seed(t)}
+			opt.Args = []string{"--hold", "10s"} // ends before clients give up, so that no request outlives the load
 			if measured() {
 				opt.Args, load.Clients = []string{"--hold", faultHold}, faultClients
 			}

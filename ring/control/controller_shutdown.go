@@ -90,14 +90,14 @@ func (p *pass) othersNeedQuorum(at ring.Index) bool {
 // slotsLeft counts the slots for which the leaving node at must wait, and those that stay in its journal. None stays
 // there until the node has waited for restarting peers.
 func (p *pass) slotsLeft(at ring.Index, stays []bool, waited bool) (left, onDisk int) {
-	durable, takers := p.leavesOnDisk(at), p.takers()
+	durable, candidates := p.leavesOnDisk(at), p.candidates()
 	for i := range p.Map.Slots {
 		switch slot := &p.Map.Slots[i]; {
 		case !slotNeedsNode(slot, at, stays):
 			if durable && p.awaitsConfirmation(slot, at, stays) {
 				left++
 			}
-		case durable && waited && !p.canMove(i, slot, takers):
+		case durable && waited && !p.canMove(i, slot, candidates):
 			onDisk++
 		default:
 			left++
@@ -106,8 +106,8 @@ func (p *pass) slotsLeft(at ring.Index, stays []bool, waited bool) (left, onDisk
 	return left, onDisk
 }
 
-// takers returns the nodes that could take over a leaving node's slots, including those that are briefly silent.
-func (p *pass) takers() (nodes []ring.Index) {
+// candidates returns the nodes that could take over a leaving node's slots, including those that are briefly silent.
+func (p *pass) candidates() (nodes []ring.Index) {
 	for i := range p.nodes {
 		f := &p.nodes[i]
 		if unfit := f.leaving || f.restoring || f.journalFailed; !unfit && f.state != StateDown {
@@ -122,7 +122,7 @@ func (p *pass) takers() (nodes []ring.Index) {
 func (p *pass) futileFailover(i int, slot *ring.Slot, successor ring.Index) bool {
 	primary := &p.nodes[slot.Primary]
 	silent := primary.state == StateDown && !primary.restarted
-	return silent && p.leavesOnDisk(successor) && !p.canMove(i, slot, p.takers())
+	return silent && p.leavesOnDisk(successor) && !p.canMove(i, slot, p.candidates())
 }
 
 // awaitsConfirmation reports whether replica at would leave the in-sync set if it exited now, even without writes.
@@ -131,9 +131,9 @@ func (p *pass) awaitsConfirmation(slot *ring.Slot, at ring.Index, stays []bool) 
 	return attached && !p.confirmed(slot, at)
 }
 
-// canMove reports whether one of takers has slot i, is getting it, or has room for it.
-func (p *pass) canMove(i int, slot *ring.Slot, takers []ring.Index) bool {
-	return slices.ContainsFunc(takers, func(r ring.Index) bool {
+// canMove reports whether one of candidates has slot i, is getting it, or has room for it.
+func (p *pass) canMove(i int, slot *ring.Slot, candidates []ring.Index) bool {
+	return slices.ContainsFunc(candidates, func(r ring.Index) bool {
 		holds := r == slot.Primary || r == slot.Next || slot.ReplicaAt(r) >= 0
 		return (holds || p.hasRoom(i, r)) && !p.cut(slot.Primary, r)
 	})

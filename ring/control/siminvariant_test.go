@@ -247,7 +247,8 @@ func (s *sim) checkService() error {
 		if !slices.ContainsFunc(holders, reachable) {
 			continue
 		}
-		primary, problem := holders[0], ""
+		primary := holders[0]
+		var problem string
 		switch {
 		case primary.lease <= s.Now || s.Map.Slots[slot].Next != ring.None:
 			problem = "is not served"

@@ -106,7 +106,7 @@ func (p *Planner) putScratch(d *scratch) {
 		ks.FlushSlot(slot)
 		ks.UnlockSlot(slot)
 	}
-	for ks.MaintainSlice(maintenanceSlice) { //nolint:revive // it does the work
+	for ks.MaintainSlice(maintenanceSlice) { // the call does the work
 	}
 	d.ctx.Args, d.ctx.Out, d.ctx.HasImage = nil, resp.Writer{}, nil
 	d.changes, d.used, d.bytes = nil, d.used[:0], 0

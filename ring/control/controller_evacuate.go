@@ -43,7 +43,8 @@ func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
 // maySucceed reports whether a vacating primary may hand off slots to node r.
 func (p *pass) maySucceed(primary, r ring.Index) bool {
 	f := &p.nodes[r]
-	lastResort := p.nodes[primary].leaving && f.healthy && !f.leaving && !f.journalFailed // a draining node is better than none
+	// For a leaving primary, a draining node is better than none.
+	lastResort := p.nodes[primary].leaving && f.healthy && !f.leaving && !f.journalFailed
 	return (p.placeable(r) || lastResort) && r != primary && !p.cut(primary, r)
 }
 

@@ -153,7 +153,8 @@ func (p *pass) withEmptiedRecorded(failovers []ring.Change) []ring.Change {
 // rollbackChanges records that so many slots may lack writes, and that the cluster goes on without the journals of the
 // nodes that are down, and of the dropped ones that are restoring or have yet to report.
 func (s *State) rollbackChanges(slots int, dropped ...ring.NodeID) []ring.Change {
-	if s.Level < feature.ClusterSettings {
+	// A silent member whose level is not known lowers s.Level. It can read settings if the map already has some.
+	if s.Level < feature.ClusterSettings && len(s.Map.Settings) == 0 {
 		return nil
 	}
 	bypassed := settingNumbers(s.Map, bypassedSetting)

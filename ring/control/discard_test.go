@@ -145,3 +145,12 @@ func TestMissingJournalSparesStaleCopy(t *testing.T) {
 		t.Errorf("the slot is %q, or its old primary is not admitted", got)
 	}
 }
+
+// A leader that has started from an old disk may not know the level of the member that it bypasses.
+func TestBypassIsRecordedAtUnknownLevel(t *testing.T) {
+	s := currentScript(t, "map a b c; time 1m; up a b")
+	s.Level, s.Map.Settings = feature.Baseline, []ring.Setting{{Name: appendOnlySetting, Value: "yes"}}
+	if err := s.apply(s.rollbackChanges(7)...); err != nil || LastBypass(s.Map).Slots != 7 {
+		t.Errorf("the map records %+v: %v", LastBypass(s.Map), err)
+	}
+}

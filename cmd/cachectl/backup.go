@@ -17,24 +17,36 @@ import (
 )
 
 type backupCmd struct {
-	File     string `arg:"" predictor:"file" help:"The RDB file to write, or - for standard output."`
-	SpoolDir string `placeholder:"DIR" predictor:"file" help:"Directory for temporary files. Default: that of the file; with -, the temporary directory."`
+	File string `arg:"" predictor:"file" help:"The RDB file to write, or - for standard output."`
+
+	Keep        *int   `placeholder:"N" help:"Keep N backups: the newest as FILE, and older ones as FILE.TIME."`
+	AllowShrink bool   `help:"Replace the file even if the new one has no keys, or under a tenth of its data."`
+	SpoolDir    string `placeholder:"DIR" predictor:"file" help:"Directory for temporary files. Default: that of the file; with -, the temporary directory."`
 }
 
 func (*backupCmd) Help() string {
 	return `Writes all databases, TTLs and functions while clients keep working. The file also loads in redis-server. An older
-file of that name is replaced only by a complete backup. With -, the report goes to standard error.
+file of that name is replaced only by a complete backup, and not by an empty or far smaller one. With -, the report goes
+to standard error.
 
-    cachectl backup cache.rdb
+    cachectl backup cache.rdb --keep 7
     cachectl backup - | gzip > cache.rdb.gz`
 }
 
 func (c *backupCmd) Validate() error {
-	if c.File == "" {
+	switch {
+	case c.File == "":
 		return errors.New("name the file to write, or - for standard output")
+	case c.Keep == nil:
+	case *c.Keep < 1 || *c.Keep > maxKeep:
+		return fmt.Errorf("--keep must be from 1 to %d", maxKeep)
+	case c.File == transfer.Stdin:
+		return errKeepNeedsFile
 	}
 	return nil
 }
+
+var errKeepNeedsFile = errors.New("--keep needs a regular file")
 
 // backupReport is the output of backup and export with -o json, also after a failure.
 type backupReport struct {
@@ -105,6 +117,13 @@ func (c *backupCmd) write(e *env, stdout io.Writer, r *backupReport) error {
 	if err != nil {
 		return err
 	}
+	policy := replacePolicy{allowShrink: c.AllowShrink}
+	if c.Keep != nil {
+		if out.stream != nil {
+			return errKeepNeedsFile
+		}
+		policy.keep = *c.Keep
+	}
 	status, err := e.status(e.ctx)
 	if err != nil {
 		return err
@@ -126,10 +145,7 @@ func (c *backupCmd) write(e *env, stdout io.Writer, r *backupReport) error {
 	} else if err != nil {
 		return err
 	}
-	return out.write(func(w io.Writer) (err error) {
-		r.Bytes, err = b.WriteTo(contextWriter{e.ctx, w})
-		return err
-	})
+	return policy.save(e, out, b, r)
 }
 
 // contextWriter fails once ctx has ended.

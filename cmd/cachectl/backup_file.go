@@ -8,20 +8,27 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/transfer"
 )
 
-// backupFile is where a backup goes.
+const (
+	partialPattern = ".ringcache-backup-*.partial"
+	// abandonedAfter is how long after its last write a partial file counts as that of a killed backup.
+	abandonedAfter = time.Hour
+)
+
+// backupFile is where a backup goes: a regular file, or else a stream.
 type backupFile struct {
-	dir   string // "" unless it is a regular file
-	write func(content func(io.Writer) error) error
+	path, dir string
+	stream    func(content func(io.Writer) error) error
 }
 
 // findBackupFile checks the destination before the cluster does any work.
 func findBackupFile(path string, stdout io.Writer) (backupFile, error) {
 	if path == transfer.Stdin {
-		return backupFile{write: func(content func(io.Writer) error) error { return content(stdout) }}, nil
+		return backupFile{stream: func(content func(io.Writer) error) error { return content(stdout) }}, nil
 	}
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -30,18 +37,29 @@ func findBackupFile(path string, stdout io.Writer) (backupFile, error) {
 	case info.IsDir():
 		return backupFile{}, fmt.Errorf("%s is a directory: name a file", path)
 	case !info.Mode().IsRegular(): // a pipe or a device must not be replaced
-		return backupFile{write: func(content func(io.Writer) error) error { return writeInPlace(path, content) }}, nil
+		return backupFile{stream: func(content func(io.Writer) error) error { return writeInPlace(path, content) }}, nil
 	default:
 		if path, err = filepath.EvalSymlinks(path); err != nil {
 			return backupFile{}, err
 		}
 	}
+	removeAbandoned(filepath.Dir(path))
 	probe, err := createPartial(path)
 	if err != nil {
 		return backupFile{}, err
 	}
-	out := backupFile{dir: filepath.Dir(path), write: func(content func(io.Writer) error) error { return writeAtomically(path, content) }}
-	return out, cmp.Or(probe.Close(), os.Remove(probe.Name()))
+	return backupFile{path: path, dir: filepath.Dir(path)}, cmp.Or(probe.Close(), os.Remove(probe.Name()))
+}
+
+// removeAbandoned deletes the partial files of killed backups, as far as it may.
+func removeAbandoned(dir string) {
+	names, _ := fs.Glob(os.DirFS(dir), partialPattern) // the pattern is valid
+	for _, name := range names {
+		path := filepath.Join(dir, name)
+		if info, err := os.Lstat(path); err == nil && time.Since(info.ModTime()) > abandonedAfter {
+			_ = os.Remove(path)
+		}
+	}
 }
 
 // isOpenAs reports whether path names the pipe or device behind stdout.
@@ -63,31 +81,48 @@ func writeInPlace(path string, content func(io.Writer) error) error {
 	return cmp.Or(content(f), f.Close())
 }
 
-// createPartial creates a file with mode 0600 beside path.
+// createPartial creates a file with mode 0600 in the directory of path.
 func createPartial(path string) (*os.File, error) {
-	f, err := os.CreateTemp(filepath.Dir(path), ".ringcache-backup-*.partial")
+	f, err := os.CreateTemp(filepath.Dir(path), partialPattern)
 	if failure, ok := errors.AsType[*fs.PathError](err); ok {
 		return nil, fmt.Errorf("cannot write %s: %w", path, failure.Err)
 	}
 	return f, err
 }
 
-// writeAtomically replaces path once the content is complete and synced.
-func writeAtomically(path string, content func(io.Writer) error) error {
+// writePartial returns the name of a complete and synced file that can replace path.
+func writePartial(path string, content func(io.Writer) error) (string, error) {
 	f, err := createPartial(path)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if err = content(f); err == nil {
 		err = f.Sync()
 	}
-	if err = cmp.Or(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
+	if err = cmp.Or(err, f.Close()); err != nil {
 		_ = os.Remove(f.Name())
+	}
+	return f.Name(), err
+}
+
+// writeAtomically replaces path once the content is complete and synced.
+func writeAtomically(path string, content func(io.Writer) error) error {
+	partial, err := writePartial(path, content)
+	if err != nil {
 		return err
 	}
+	defer os.Remove(partial)
+	return renameDurably(partial, path)
+}
+
+func renameDurably(from, to string) error {
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return syncDirOf(to)
+}
+
+func syncDirOf(path string) error {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ type exportCmd struct {
 	Dirs []string `arg:"" name:"dir" predictor:"file" help:"Data directories of stopped nodes, or journals that were set aside. All must be of one cluster."`
 
 	SkipDamaged bool   `help:"Read past damage. Keys may then be missing or outdated."`
+	AllowShrink bool   `help:"Replace the file even if the new one has no keys, or under a tenth of its data."`
 	SpoolDir    string `placeholder:"DIR" predictor:"file" help:"Directory for temporary files. Default: that of the file; with -, the temporary directory."`
 }
 
@@ -41,8 +42,5 @@ func (c *exportCmd) write(e *env, stdout io.Writer, r *backupReport) error {
 	if r.Result, err = b.Export(e.ctx, c.Dirs, c.SkipDamaged); err != nil {
 		return err
 	}
-	return out.write(func(w io.Writer) (err error) {
-		r.Bytes, err = b.WriteTo(contextWriter{e.ctx, w})
-		return err
-	})
+	return replacePolicy{allowShrink: c.AllowShrink}.save(e, out, b, r)
 }

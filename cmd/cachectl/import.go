@@ -18,10 +18,10 @@ import (
 type importCmd struct {
 	Source string `arg:"" predictor:"file" help:"An RDB file, plain or gzipped; - for standard input; or a URL redis[s]://[USER[:PASSWORD]@]HOST[:PORT][/DB] of a server, or of any node of a Redis Cluster."`
 
-	DryRun     bool `xor:"check,follow" help:"Write nothing. Report keys, types, the memory needed, and what cannot be imported."`
+	DryRun     bool `xor:"dry" help:"Only run the checks. Report keys, types, the memory needed, and what cannot be imported."`
 	Follow     bool `xor:"follow,skip" help:"After the snapshot, apply the source's writes until the cut-over."`
 	Verify     bool `xor:"check" help:"After the import, compare every value and TTL with the source."`
-	VerifyOnly bool `xor:"check,follow" help:"Compare without importing."`
+	VerifyOnly bool `xor:"check,follow,dry" help:"Compare without importing."`
 	Merge      bool `xor:"existing" help:"Allow a target that has keys. Imported keys overwrite those of the same name."`
 	Replace    bool `xor:"existing" help:"First delete all keys and functions of the target; with --db, only the keys of those databases."`
 
@@ -31,10 +31,9 @@ type importCmd struct {
 	SkipUnsupported bool     `xor:"skip" help:"Report keys that cannot be imported, such as those of modules, instead of stopping."`
 	Rate            rate     `placeholder:"MB/s" help:"Limit on the snapshot data written per second, in MB or as a size such as 500KB. Default: unlimited."`
 
-	Method     string      `enum:"auto,psync,scan" default:"auto" placeholder:"auto|psync|scan" help:"How to read a server. The default, auto, uses SCAN if PSYNC is refused."`
-	SpoolDir   string      `placeholder:"DIR" predictor:"file" help:"Directory for data received by PSYNC and not yet written. Default: the temporary directory."`
-	SpoolLimit byteSize    `default:"16gb" placeholder:"SIZE" help:"Limit on that data, per source server. Default: 16gb."`
-	Login      sourceLogin `embed:"" prefix:"source-"`
+	Method string      `enum:"auto,psync,scan" default:"auto" placeholder:"auto|psync|scan" help:"How to read a server. The default, auto, uses SCAN if PSYNC is refused."`
+	Login  sourceLogin `embed:"" prefix:"source-"`
+	preflightFlags
 }
 
 func (*importCmd) Help() string {

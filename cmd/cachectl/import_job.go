@@ -30,6 +30,7 @@ type importJob struct {
 	settings   transfer.Settings
 	evicts     bool                // a full target would evict keys instead of refusing writes
 	ownsMode   bool                // this job must turn import-mode off
+	fillsCache bool                // the preflight has accepted that it evicts some imported keys
 	generation transfer.Generation // before the first write
 
 	file    *transfer.File // nil if the source is servers
@@ -49,7 +50,7 @@ func (j *importJob) run() error {
 	case j.flags.VerifyOnly:
 		err = j.verify()
 	case j.flags.DryRun:
-		err = j.dryRun()
+		err = j.preflight()
 	default:
 		if err := j.importAll(); err != nil || !j.flags.Verify {
 			return err
@@ -92,7 +93,7 @@ func (j *importJob) explain(err error) error {
 	case key.Reply == nil && j.flags.Follow:
 		advice = " (--dry-run lists such keys; leave them out with --exclude)"
 	case key.Reply == nil:
-		advice = " (--dry-run lists such keys; leave them out with --exclude or --skip-unsupported)"
+		advice = " (--dry-run lists such keys; leave them out with --skip-unsupported, or import --exclude)"
 	case strings.HasPrefix(errorReply(err), "OOM"):
 		advice = " (the target is full: raise maxmemory or add nodes; --dry-run shows the memory needed)"
 	}
@@ -104,53 +105,6 @@ func (j *importJob) newImport() *transfer.Import {
 		Filter: j.filter, MaxPayload: j.settings.MaxPayload, KeepExpired: j.flags.Follow,
 		SkipUnsupported: j.flags.SkipUnsupported || j.flags.DryRun,
 	}
-}
-
-// dryRun fails if the same command without --dry-run is expected to fail.
-func (j *importJob) dryRun() error {
-	sources, err := j.startSnapshot()
-	if err != nil {
-		return err
-	}
-	counts, err := j.runImport("read", j.newImport(), sources...)
-	if j.report.Counts = &counts; err != nil {
-		return fmt.Errorf("%w; %s had been read", err, counted(int(counts.Keys), "key"))
-	}
-	if n := counts.Skipped.Unsupported; n > 0 && !j.flags.SkipUnsupported {
-		err = fmt.Errorf("%s cannot be imported; see --exclude and --skip-unsupported", counted(int(n), "key"))
-	}
-	if j.target != nil {
-		err = cmp.Or(err, j.checkCapacity(counts.Memory), j.checkEmpty())
-	}
-	j.showDryRun()
-	return err
-}
-
-func (j *importJob) checkCapacity(bytes int64) (err error) {
-	j.report.Nodes, err = j.target.Memory(j.ctx, bytes)
-	slices.SortFunc(j.report.Nodes, func(a, b transfer.NodeMemory) int { return compareAddrs(a.Addr, b.Addr) })
-	for i := range j.report.Nodes {
-		n := &j.report.Nodes[i]
-		if j.flags.Replace && len(j.filter.Databases) == 0 {
-			n.Used = 0
-		}
-		if !n.Fits() && err == nil {
-			err = fmt.Errorf("the data does not fit: %s would need about %s, and has %s; raise maxmemory or add nodes",
-				n.Addr, bytesText(n.Used+n.Needed), bytesText(n.Limit()))
-		}
-	}
-	return err
-}
-
-func (j *importJob) checkEmpty() error {
-	if j.flags.Merge || j.flags.Replace {
-		return nil
-	}
-	keys, err := j.target.Keys(j.ctx, j.filter)
-	if keys > 0 {
-		return fmt.Errorf("the target already has %s: add --merge to keep its data, or --replace to delete it", counted(int(keys), "key"))
-	}
-	return err
 }
 
 // importAll imports, and restores the target's settings. Its error says what state the target is in.
@@ -176,16 +130,10 @@ func (j *importJob) importAll() error {
 
 // copyData imports the snapshot and, with --follow, the writes after it.
 func (j *importJob) copyData() error {
-	if err := j.checkEmpty(); err != nil {
+	if err := j.preflight(); err != nil {
 		return err
 	}
-	if (j.flags.Replace || j.flags.Merge) && j.file != nil && j.file.Rewindable() { // the checksum is at the file's end
-		_, err := j.runImport("checked", j.newImport(), j.file)
-		if err = cmp.Or(err, j.file.Rewind()); err != nil {
-			return err
-		}
-	}
-	sources, err := j.startSnapshot()
+	sources, err := j.snapshot(false)
 	if err != nil {
 		return err
 	}
@@ -224,11 +172,11 @@ func (j *importJob) prepareTarget(ctx context.Context) (err error) {
 	if j.generation, err = j.target.Generation(ctx); err != nil {
 		return err
 	}
-	nodes, err := j.target.Memory(ctx, 0)
+	nodes, err := j.target.Memory(ctx)
 	if err != nil {
 		return err
 	}
-	j.evicts = slices.ContainsFunc(nodes, func(n transfer.NodeMemory) bool {
+	j.evicts = !j.fillsCache && slices.ContainsFunc(nodes, func(n transfer.NodeMemory) bool {
 		return n.MaxMemory > 0 && cmp.Or(n.Policy, j.settings.Policy) != "noeviction"
 	})
 	switch shared := j.flags.Merge || len(j.filter.Databases) > 0; {
@@ -284,7 +232,7 @@ func (j *importJob) checkNoEviction() error {
 	case <-j.ctx.Done():
 	case <-time.After(memoryReportDelay):
 	}
-	nodes, err := j.target.Memory(j.ctx, 0)
+	nodes, err := j.target.Memory(j.ctx)
 	for _, n := range nodes {
 		if n.MaxMemory > 0 && n.Used > n.MaxMemory {
 			return fmt.Errorf("the target is full: %s uses %s with a maxmemory of %s, and will evict keys",

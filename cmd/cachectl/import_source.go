@@ -85,8 +85,6 @@ func (j *importJob) openFile(path string) (err error) {
 		return errors.New("the source is neither an existing file nor a URL; for a server, write redis://HOST:PORT")
 	case err != nil:
 		return err
-	case j.flags.Verify && !j.file.Rewindable():
-		return fmt.Errorf("--verify cannot read %s twice: load it, and then pass it to cachectl import --verify-only", j.file)
 	}
 	j.report.Source, j.report.Method = j.file.String(), methodFile
 	return nil
@@ -107,15 +105,40 @@ func explainSource(server endpoint.Endpoint, err error) error {
 	return err
 }
 
-// startSnapshot returns one snapshot for each file or server.
-func (j *importJob) startSnapshot() (sources []transfer.Source, err error) {
-	if j.file != nil {
+// snapshot returns one snapshot for each file or server, from its beginning. again says that another call may follow.
+func (j *importJob) snapshot(again bool) ([]transfer.Source, error) {
+	spool := transfer.Spool{Dir: j.flags.SpoolDir, Limit: int64(j.flags.SpoolLimit)}
+	switch {
+	case j.file != nil && j.file.Rewindable():
+		return []transfer.Source{j.file}, j.file.Rewind()
+	case j.file != nil:
+		if again || j.flags.Verify && !j.flags.DryRun {
+			spooled, err := spool.CopyFile(j.ctx, j.file)
+			if err != nil {
+				return nil, err
+			}
+			_ = j.file.Close()
+			j.file = spooled
+		}
 		return []transfer.Source{j.file}, nil
+	case j.session != nil:
+		err := j.session.Rewind()
+		return j.session.Sources(), err
 	}
-	if c := j.flags; c.Method != methodScan {
+	sources, err := j.startSnapshot()
+	if j.session != nil && again {
+		err = j.session.Spool(spool)
+	}
+	return sources, err
+}
+
+// startSnapshot begins to read the servers.
+func (j *importJob) startSnapshot() (sources []transfer.Source, err error) {
+	rescan := len(j.scans) > 0
+	if c := j.flags; c.Method != methodScan && !rescan {
 		j.report.Method = methodPSync
 		j.say("Requesting a snapshot from %s.", counted(len(j.servers.Shards), "server"))
-		j.session, err = follow.Start(j.ctx, j.servers, psync.Options{Follow: c.Follow, SpoolDir: c.SpoolDir, SpoolBytes: int64(c.SpoolLimit)})
+		j.session, err = follow.Start(j.ctx, j.servers, psync.Options{Follow: c.Follow && !c.DryRun, SpoolDir: c.SpoolDir, SpoolBytes: int64(c.SpoolLimit)})
 		switch {
 		case err == nil:
 			return j.session.Sources(), nil
@@ -132,7 +155,7 @@ func (j *importJob) startSnapshot() (sources []transfer.Source, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if s.Warning != nil {
+		if s.Warning != nil && !rescan {
 			j.warn("%v", s.Warning)
 		}
 		j.scans, sources = append(j.scans, s), append(sources, s)

@@ -93,8 +93,8 @@ func TestImportUsage(t *testing.T) {
 	n := startNode(t, nil)
 	url := "redis://u:secret@" + n.addr
 	for _, args := range []string{
-		"", "f --merge --replace", "f --follow", "f --source-user u", "f --db 16", "f --rate 0", "f --dry-run --verify",
-		"f --verify-only --replace", url + "/1 --db 2", url + "/x", url + " --follow --method scan", url + " --follow --dry-run",
+		"", "f --merge --replace", "f --follow", "f --source-user u", "f --db 16", "f --rate 0", "f --dry-run --verify-only",
+		"f --verify-only --replace", url + "/1 --db 2", url + "/x", url + " --follow --method scan", url + " --skip-check all",
 		url + " --source-cert c", url + " --spool-limit 0", "f " + url, url + " --source-pass=secret",
 	} {
 		out := call(t, false, strings.Fields("-a "+n.addr+" import "+args)...)
@@ -150,6 +150,8 @@ func TestImportBadFiles(t *testing.T) {
 		target.imports(file+" --merge", want, "nothing was imported", "exit 1")
 		target.replies("MGET a", "old")
 		target.do("FLUSHALL")
+		target.imports(file, want, "nothing was imported", "exit 1")
+		file += " --skip-check data"
 		target.imports(file, want, "imported so far: 1 key", "exit 1")
 		target.do("FLUSHALL")
 		if r := target.report(file); r.Keys != 1 || !strings.Contains(r.Error, want) {
@@ -173,7 +175,7 @@ func TestImportFullTarget(t *testing.T) {
 		target.do("CONFIG SET maxmemory 3mb")
 		target.do("CONFIG SET maxmemory-policy", policy)
 		target.imports(file+" --replace --dry-run", "does not fit", "exit 1")
-		r := target.report(file + " --replace")
+		r := target.report(file + " --replace --skip-check memory")
 		if !strings.Contains(r.Error, "the target is full") || r.FailedKey == nil || !r.Flushed {
 			t.Errorf("%s: %+v", policy, r)
 		}
@@ -233,7 +235,7 @@ func TestImportModeEnds(t *testing.T) {
 	target.do("CONFIG SET import-mode yes") // as after SIGKILL, or during another import
 	target.imports(rdbPath(t, rdbEnd)+" --merge", "stays on", "exit 0")
 	target.replies("CONFIG GET import-mode", "import-mode", "yes")
-	target.imports(rdbPath(t, rdbEnd)+" --replace", "exit 0")
+	target.imports(rdbPath(t, rdbEnd)+" --replace --skip-check empty", "exit 0")
 	target.replies("CONFIG GET import-mode", "import-mode", "no")
 }
 

@@ -33,6 +33,8 @@ type Import struct {
 	// Prepare, if set, runs before the first write, once every source has delivered data or has ended properly, or
 	// one has delivered a large value.
 	Prepare func(context.Context) error
+	// Inspector, if set, checks what a dry run would import.
+	Inspector Inspector
 
 	counts    counter
 	libraries libraries
@@ -97,8 +99,7 @@ func (im *Import) copyFrom(ctx context.Context, r *reader, q *batcher) (err erro
 		case e.Kind == rdbfile.Function:
 			err = im.loadLibrary(ctx, string(e.Value))
 		case im.Target == nil:
-			info := infoOf(e)
-			im.counts.update(func(c *Counts) { c.addKey(e.DB, &info) })
+			err = im.inspect(ctx, e)
 		default:
 			err = q.add(ctx, e)
 		}
@@ -190,6 +191,8 @@ func (im *Import) loadLibrary(ctx context.Context, code string) error {
 	isNew, err := im.libraries.add(header, code)
 	if isNew && im.Target != nil {
 		err = im.Target.Write(ctx, 0, "FUNCTION", "LOAD", "REPLACE", code)
+	} else if isNew && im.Inspector != nil {
+		err = im.Inspector.Library(ctx, code)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot import the function library %.*q: %w", maxNameBytes, header, err)

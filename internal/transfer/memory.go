@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/slots"
 )
 
 // The memory model of the store, in bytes. TestMemoryEstimate compares it with real nodes.
@@ -51,6 +50,10 @@ type NodeMemory struct {
 	MaxMemory int64  `json:"maxmemory"`    // 0 for no limit
 	Machine   int64  `json:"machine_bytes"`
 	Policy    string `json:"-"` // maxmemory-policy; "" if unknown
+
+	ID          string `json:"-"`
+	Tolerance   int64  `json:"-"` // by which the data may exceed the limit
+	JournalFree int64  `json:"-"` // free disk space; 0 if unknown, or without persistence
 }
 
 // Limit returns maxmemory or, without one, the memory of the machine or container. It is 0 if unknown.
@@ -62,11 +65,10 @@ func (n NodeMemory) Limit() int64 {
 }
 
 // Fits reports whether the node stays within its limit.
-func (n NodeMemory) Fits() bool { return n.Limit() == 0 || n.Used+n.Needed <= n.Limit() }
+func (n NodeMemory) Fits() bool { return n.Limit() == 0 || n.Used+n.Needed <= n.Limit()+n.Tolerance }
 
-// Memory returns the memory of the nodes that answer. It spreads bytes of new keys evenly over the slots, and adds
-// their replicas.
-func (t *Target) Memory(ctx context.Context, bytes int64) (nodes []NodeMemory, err error) {
+// Memory returns the memory of the nodes that answer. Needed and Tolerance are 0.
+func (t *Target) Memory(ctx context.Context) (nodes []NodeMemory, err error) {
 	var status *client.Status
 	var resources *client.Resources
 	err = t.withConn(ctx, func(ctx context.Context, c *client.Conn) (err error) {
@@ -78,21 +80,22 @@ func (t *Target) Memory(ctx context.Context, bytes int64) (nodes []NodeMemory, e
 	if err != nil {
 		return nil, fmt.Errorf("read the target's memory use: %w", err)
 	}
-	return nodeMemory(status, resources, bytes), nil
+	return nodeMemory(status, resources), nil
 }
 
 // nodeMemory prefers a node's own sample to the status, whose load figures lag in large clusters.
-func nodeMemory(status *client.Status, resources *client.Resources, bytes int64) (nodes []NodeMemory) {
+func nodeMemory(status *client.Status, resources *client.Resources) (nodes []NodeMemory) {
 	for _, r := range resources.Nodes {
 		if i := slices.IndexFunc(status.Nodes, func(n client.NodeStatus) bool { return n.ID == r.ID }); i >= 0 {
 			n := status.Nodes[i]
+			m := NodeMemory{ID: n.ID, Addr: n.Addr, Used: n.MemoryBytes, MaxMemory: r.MemoryLimit, Machine: r.MemoryMachine, Policy: r.MemoryPolicy}
 			if len(r.Samples) > 0 {
-				n.MemoryBytes = r.Samples[len(r.Samples)-1].MemoryUsed
+				last := &r.Samples[len(r.Samples)-1]
+				if m.Used = last.MemoryUsed; status.Persistence.AppendOnly {
+					m.JournalFree = last.DiskFree
+				}
 			}
-			nodes = append(nodes, NodeMemory{
-				Addr: n.Addr, Used: n.MemoryBytes, Needed: bytes * int64(n.PrimarySlots+n.ReplicaSlots) / slots.Count,
-				MaxMemory: r.MemoryLimit, Machine: r.MemoryMachine, Policy: r.MemoryPolicy,
-			})
+			nodes = append(nodes, m)
 		}
 	}
 	return nodes

@@ -5,7 +5,7 @@
 // are sent again when a node fails. A dry run reads the same sources, and only counts.
 //
 // The subpackages read RDB files (rdbfile), connect to a source server (endpoint), take its snapshot (psync, scan),
-// apply its later writes (follow), and compare both sides (verify).
+// check that an import can succeed (preflight), apply later writes (follow), and compare both sides (verify).
 package transfer
 
 import (

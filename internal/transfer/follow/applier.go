@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	checkpointPrefix = "ringcache:import:"
+	// CheckpointPrefix begins the names of the keys that Session.Run adds to the target.
+	CheckpointPrefix = "ringcache:import:"
 
 	// cleanupTimeout bounds the removal of the checkpoint after a failure, when the target may be down.
 	cleanupTimeout = 5 * time.Second
@@ -50,7 +51,7 @@ type applier struct {
 // newApplier puts the checkpoint into one of the shard's slots, so that shards never wait for each other's slot locks.
 func newApplier(target Dialer, own endpoint.Shard, counts *counts) *applier {
 	for {
-		key := checkpointPrefix + rand.Text()
+		key := CheckpointPrefix + rand.Text()
 		if own.Serves([]byte(key)) {
 			return &applier{target: peer{dial: target}, checkpoint: key, counts: counts}
 		}

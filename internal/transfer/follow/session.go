@@ -78,6 +78,7 @@ func (s *Session) each(fn func(*shard) error) error {
 func (s *Session) Close() {
 	s.fail(nil)
 	s.monitors.Wait()
+	s.freeSnapshots()
 	for _, sh := range s.shards {
 		if sh.replica != nil {
 			sh.replica.Close()
@@ -98,6 +99,7 @@ func (s *Session) Sources() []transfer.Source {
 // import-mode. Run returns nil once the target has everything that the source had when cutOver was closed.
 func (s *Session) Run(o Options, cutOver <-chan struct{}) error {
 	defer s.Close()
+	s.freeSnapshots()
 	target := &peer{dial: o.Target.Dialer()}
 	commands, err := loadCommands(s.ctx, target)
 	target.close()

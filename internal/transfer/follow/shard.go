@@ -27,6 +27,7 @@ type shard struct {
 	wasPrimary bool
 	replica    *psync.Replica
 	snapshot   *snapshot
+	spooled    *transfer.File // nil before Session.Spool
 	counts     counts
 }
 

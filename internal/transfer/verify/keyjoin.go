@@ -73,6 +73,19 @@ func (j *keyJoin) spill(p *partition) (err error) {
 	return nil
 }
 
+// CheckStorage fails if the search for extra keys among that many may need temporary files, and cannot create them.
+func CheckStorage(keys int64) error {
+	const longKeyBytes = 256
+	if keys < partitions*spillBytes/longKeyBytes {
+		return nil
+	}
+	f, err := os.CreateTemp("", "cachectl-verify-")
+	if err != nil {
+		return storageError(err)
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
+}
+
 func storageError(err error) error {
 	return fmt.Errorf("temporary list of keys (TMPDIR selects its directory): %w", err)
 }

@@ -1,41 +1,38 @@
 package command
 
 import (
+	"encoding/binary"
+	"math"
 	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
-// ChunkEncoder encodes a large collection for a replica in chunks. A [KeyEncoder] would hold the latch too long, and
-// its output might not fit in a frame. The first chunk is a RESTORE with the large encoding, and the others are
-// ordinary commands that add elements. If the collection changes between chunks, the transfer may have to restart: see
-// Follow.
+// ChunkEncoder copies a large collection in chunks while it changes. A [KeyEncoder] would hold the latch too long, and
+// buffer the whole value.
+//
+// The copy grows under a staging key, which clients' effects do not name, and is renamed at the end. The encoder turns
+// the edits of a [store.Cursor] into effects on that key. It uses only effects that earlier releases apply, so journals
+// and backup streams keep their format. The caller must hold the collection's latch.
 type ChunkEncoder struct {
-	object    store.Object // nil before the first chunk
-	restarted bool
-	hashOrder bool   // chunks are in the order of the members' hashes
-	sent      int    // elements sent, for ordered collections
-	surplus   int    // extra elements at the tail of the replica's list: see Follow
-	cursor    uint64 // next hash to scan, if hashOrder is set
+	opt     ChunkOptions
+	cursor  *store.Cursor
+	created bool // the staging key has got its first effect
 
-	num      [24]byte
-	payload  []byte
-	args     [][]byte
-	elements [][]byte // the current chunk; for a hash, alternating fields and values
-	scores   []float64
-	expiries []int64 // expiry of each hash field
-	size     int     // bytes of the elements
+	payload     []byte
+	args, items [][]byte
 }
 
-var zaddName = []byte("ZADD")
-
-// maxChunkElements limits a chunk. Hash fields and values count separately.
-const maxChunkElements = 1 << 14
-
-// chunkScanCount is about how many elements are scanned between checks of the chunk's size.
-const chunkScanCount = 16
+// ChunkOptions configure a [ChunkEncoder].
+type ChunkOptions struct {
+	store.CursorOptions
+	Staging []byte // an unused key of the collection's slot
+	// MaxPending is the number of a stream's pending entries up to which they all go into the first chunk.
+	MaxPending int
+	// Emit receives the effects. It must not retain args.
+	Emit func(args [][]byte)
+}
 
 // IsChunkable reports whether the item is a large collection or, if streams is set, a stream. Stream chunks need
 // protocol level 2, because they must preserve node boundaries: trimming removes whole nodes.
@@ -43,187 +40,172 @@ func IsChunkable(it store.Item, streams bool) bool {
 	return it.Object() != nil && it.Encoding() != store.EncListpackEx && (streams || it.Type() != store.TypeStream)
 }
 
-// Restart starts the collection over. A sorted set is then sent in hash order. Score order loads faster, but a score
-// update can move a member into the range that was already sent.
-func (ce *ChunkEncoder) Restart() { *ce = ChunkEncoder{restarted: ce.object != nil || ce.restarted} }
+// NewChunkEncoder starts the copy of a chunkable item. Next must follow before the latch is released.
+func NewChunkEncoder(it store.Item, opt ChunkOptions) *ChunkEncoder {
+	return &ChunkEncoder{opt: opt, cursor: store.OpenCursor(it.Object(), opt.CursorOptions)}
+}
 
-// Continues reports whether the transfer began with this very value, and not with an earlier value of the key.
+// Continues reports whether the copy can go on, and the item has its collection, under whichever key.
 func (ce *ChunkEncoder) Continues(it store.Item) bool {
-	return ce.object != nil && ce.object == it.Object()
+	return it.Exists() && it.Object() != nil && it.Object() == ce.cursor.Object()
 }
 
-// Next emits the effects of the next chunk, of about the given size and at least one element, and reports whether it
-// was the last. The item must be chunkable, and the caller must hold its latch. Emitted arguments are valid only during
-// the callback.
-func (ce *ChunkEncoder) Next(it store.Item, bytes int, emit func(args [][]byte)) (done bool) {
-	var code rdb.Type
-	var verb []byte
-	switch it.Type() {
+// Abort ends an incomplete copy, and reports whether its changes had exceeded CursorOptions.MaxBytes.
+func (ce *ChunkEncoder) Abort() (overflowed bool) {
+	ce.cursor.Close()
+	ce.emit("DEL")
+	return ce.cursor.Overflowed()
+}
+
+// Patch emits the oldest change to the part that has been sent. It returns false if there is none.
+func (ce *ChunkEncoder) Patch() bool {
+	e, ok := ce.cursor.Pop()
+	if !ok {
+		return false
+	}
+	ce.items = e.AppendItems(ce.items[:0])
+	switch o := ce.cursor.Object(); o.Type() {
 	case store.TypeStream:
-		return ce.stream(it, bytes, emit)
+		ce.editStream(o.(*store.Stream), &e.EditOp) //nolint:forcetypeassert // as its type says
 	case store.TypeList:
-		code, verb = rdb.TypeList, rpushName
-		ce.popSurplus(it, emit)
-		if done = ce.list(it, bytes); len(ce.elements) == 0 {
-			return done // all unsent elements have been removed
-		}
-	case store.TypeSet:
-		code, verb = rdb.TypeSet, saddName
-		done = ce.set(it, bytes)
-	case store.TypeZset:
-		code, verb = rdb.TypeZset2, zaddName
-		done = ce.zset(it, bytes)
+		ce.editList(&e.EditOp)
 	default:
-		code, verb = rdb.TypeHash, hsetName
-		done = ce.hash(it, bytes)
+		ce.editMembers(o.Type(), &e.EditOp)
 	}
-	if ce.object != nil {
-		emit(ce.nextEffect(it, verb))
-	} else {
-		emit(ce.firstEffect(it, code))
-		ce.object, ce.hashOrder = it.Object(), it.Type() != store.TypeList && (ce.restarted || it.Type() != store.TypeZset)
-	}
-	for i, at := range ce.expiries {
-		if at != 0 {
-			emit(append(ce.args[:0], hpexpireatName, it.Key(), strconv.AppendInt(ce.num[:0], at, 10), fieldsName, one, ce.elements[2*i]))
-		}
-	}
-	// The replica's partial value may have become empty, and lost its TTL.
-	if at := it.ExpireAt(); done && ce.hashOrder && at != 0 {
-		emit(append(ce.args[:0], pexpireatName, it.Key(), strconv.AppendInt(ce.num[:0], at, 10)))
-	}
-	clear(ce.elements)
-	clear(ce.args[:cap(ce.args)])
-	ce.elements, ce.scores, ce.expiries, ce.size = ce.elements[:0], ce.scores[:0], ce.expiries[:0], 0
-	return done
+	clear(ce.items)
+	return true
 }
 
-func (ce *ChunkEncoder) firstEffect(it store.Item, code rdb.Type) [][]byte {
-	n := len(ce.elements)
-	if code == rdb.TypeHash {
+// Next emits a chunk of about the given size, after any remaining patches. If the chunk was the last, Next replaces
+// the item's key with the copy, and returns true.
+func (ce *ChunkEncoder) Next(it store.Item, bytes int) (done bool) {
+	if it.Type() == store.TypeStream && !ce.created {
+		ce.createStream(asStream(it))
+	}
+	for ce.Patch() {
+	}
+	done = ce.cursor.Advance(bytes)
+	for ce.Patch() {
+	}
+	if !done {
+		ce.emit("PEXPIREAT", stagingExpiry) // again, since a patch may have emptied the key
+		return false
+	}
+	if it.Type() == store.TypeStream {
+		ce.finishStream(asStream(it))
+	}
+	if at := it.ExpireAt(); at == 0 {
+		ce.emit("PERSIST")
+	} else {
+		ce.emit("PEXPIREAT", decimalArg(at))
+	}
+	ce.opt.Emit([][]byte{delName, it.Key()}) // unlike RENAME, this voids the effects that have failed on the key
+	ce.emit("RENAME", it.Key())
+	ce.cursor.Close()
+	return true
+}
+
+// stagingExpiry is long past. Replicas and loaders expire nothing, but an incomplete replica that is promoted by force
+// hides the staging key, and deletes it.
+var stagingExpiry = []byte("1")
+
+func decimalArg(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
+
+// emit emits a command on the staging key.
+func (ce *ChunkEncoder) emit(name string, args ...[]byte) {
+	ce.args = append(append(ce.args[:0], []byte(name), ce.opt.Staging), args...)
+	ce.opt.Emit(ce.args)
+	clear(ce.args)
+}
+
+// restore emits a RESTORE of a serialized value, which may be in ce.payload.
+func (ce *ChunkEncoder) restore(value []byte, options ...[]byte) {
+	ce.payload, ce.created = rdb.AppendFooter(value, 0), true
+	ce.emit("RESTORE", append([][]byte{stagingExpiry, ce.payload, absttlName}, options...)...)
+	if cap(ce.payload) > maxKeptPayload {
+		ce.payload = nil
+	}
+}
+
+// add adds ce.items to the copy. The first items create it, with the large encoding.
+func (ce *ChunkEncoder) add(name string, code rdb.Type) {
+	if !ce.created {
+		ce.restore(appendItems(ce.payload[:0], code, ce.items), replaceName, largeName)
+		return
+	}
+	if code == rdb.TypeZset2 {
+		ce.payload = ce.payload[:0]
+		for i := 0; i < len(ce.items); i += 2 {
+			from := len(ce.payload)
+			ce.payload = strconv.AppendFloat(ce.payload, itemScore(ce.items[i]), 'g', -1, 64)
+			ce.items[i] = ce.payload[from:]
+		}
+	}
+	ce.emit(name, ce.items...)
+}
+
+func itemScore(item []byte) float64 { return math.Float64frombits(binary.LittleEndian.Uint64(item)) }
+
+// appendItems serializes the items of a store.EditAdd as a collection.
+func appendItems(dst []byte, code rdb.Type, items [][]byte) []byte {
+	n := len(items)
+	if code == rdb.TypeHash || code == rdb.TypeZset2 {
 		n /= 2
 	}
-	b := rdb.AppendLength(rdb.AppendType(ce.payload[:0], code), uint64(n))
-	for i, e := range ce.elements {
-		if b = rdb.AppendString(b, e); code == rdb.TypeZset2 {
-			b = rdb.AppendFloat64(b, ce.scores[i])
+	dst = rdb.AppendLength(rdb.AppendType(dst, code), uint64(n))
+	for i, item := range items {
+		if code != rdb.TypeZset2 {
+			dst = rdb.AppendString(dst, item)
+		} else if i%2 == 1 {
+			dst = rdb.AppendFloat64(rdb.AppendString(dst, item), itemScore(items[i-1]))
 		}
 	}
-	ce.payload = rdb.AppendFooter(b, 0)
-	ce.args = append(ce.args[:0], restoreName, it.Key(), strconv.AppendInt(ce.num[:0], it.ExpireAt(), 10), ce.payload, replaceName, absttlName, largeName)
-	return ce.args
+	return dst
 }
 
-func (ce *ChunkEncoder) nextEffect(it store.Item, verb []byte) [][]byte {
-	ce.args = append(ce.args[:0], verb, it.Key())
-	for i, e := range ce.elements {
-		if len(ce.scores) > 0 {
-			ce.args = append(ce.args, strconv.AppendFloat(nil, ce.scores[i], 'g', -1, 64))
+func (ce *ChunkEncoder) editList(e *store.EditOp) {
+	switch e.Kind {
+	case store.EditPushHead:
+		ce.emit("LPUSH", ce.items...)
+	case store.EditKeepRange:
+		ce.emit("LTRIM", decimalArg(e.Index), decimalArg(e.Count))
+	case store.EditSet:
+		ce.emit("LSET", decimalArg(e.Index), ce.items[0])
+	case store.EditInsertBefore:
+		ce.emit("LINSERT", []byte("BEFORE"), ce.items[0], ce.items[1])
+	case store.EditInsertAfter:
+		ce.emit("LINSERT", []byte("AFTER"), ce.items[0], ce.items[1])
+	case store.EditRemoveEqual:
+		ce.emit("LREM", decimalArg(e.Count), []byte(e.Name))
+	default:
+		ce.add("RPUSH", rdb.TypeList)
+	}
+}
+
+// memberCommands has the effects that edit a set, sorted set or hash.
+var memberCommands = map[store.Type]struct {
+	add, remove string
+	code        rdb.Type
+}{
+	store.TypeSet:  {"SADD", "SREM", rdb.TypeSet},
+	store.TypeZset: {"ZADD", "ZREM", rdb.TypeZset2},
+	store.TypeHash: {"HSET", "HDEL", rdb.TypeHash},
+}
+
+func (ce *ChunkEncoder) editMembers(typ store.Type, e *store.EditOp) {
+	switch commands := memberCommands[typ]; e.Kind {
+	case store.EditRemove:
+		ce.emit(commands.remove, ce.items...)
+	case store.EditRemoveRanks:
+		ce.emit("ZREMRANGEBYRANK", decimalArg(e.Index), decimalArg(e.Index+e.Count-1))
+	default:
+		ce.add(commands.add, commands.code)
+	}
+	if e.Time != 0 {
+		args := [][]byte{decimalArg(e.Time), fieldsName, decimalArg(int64(len(ce.items) / 2))}
+		for i := 0; i < len(ce.items); i += 2 {
+			args = append(args, ce.items[i])
 		}
-		ce.args = append(ce.args, e)
+		ce.emit("HPEXPIREAT", args...)
 	}
-	return ce.args
-}
-
-func (ce *ChunkEncoder) add(e store.Element) {
-	text := e.Str
-	if e.IsInt {
-		text = e.Append(nil)
-	}
-	ce.elements = append(ce.elements, text)
-	ce.size += len(text)
-}
-
-func (ce *ChunkEncoder) full(bytes int) bool {
-	return ce.size >= bytes || len(ce.elements) >= maxChunkElements
-}
-
-func (ce *ChunkEncoder) list(it store.Item, bytes int) (done bool) {
-	l := store.ListOf(it)
-	l.Scan(ce.sent, l.Len()-ce.sent, func(e store.Element) bool {
-		ce.add(e)
-		ce.sent++
-		return !ce.full(bytes)
-	})
-	return ce.sent == l.Len()
-}
-
-func (ce *ChunkEncoder) zset(it store.Item, bytes int) (done bool) {
-	s := store.ScoresOf(it)
-	if ce.restarted {
-		for !done && !ce.full(bytes) {
-			ce.cursor, done = s.Scan(ce.cursor, chunkScanCount, func(e store.Element, score float64) {
-				ce.add(e)
-				ce.scores = append(ce.scores, score)
-			})
-		}
-		return done
-	}
-	members := s.Range(ce.sent, s.Len()-ce.sent, false)
-	for !ce.full(bytes) {
-		e, score, ok := members.Next()
-		if !ok {
-			break
-		}
-		ce.add(e)
-		ce.scores = append(ce.scores, score)
-		ce.sent++
-	}
-	return ce.sent == s.Len()
-}
-
-func (ce *ChunkEncoder) set(it store.Item, bytes int) (done bool) {
-	m := store.MembersOf(it)
-	for !done && !ce.full(bytes) {
-		ce.cursor, done = m.Scan(ce.cursor, chunkScanCount, ce.add)
-	}
-	return done
-}
-
-func (ce *ChunkEncoder) hash(it store.Item, bytes int) (done bool) {
-	h := it.Hash()
-	for !done && !ce.full(bytes) {
-		ce.cursor, done = h.ScanExpiry(ce.cursor, chunkScanCount, func(field, val store.Element, at int64) {
-			ce.add(field)
-			ce.add(val)
-			ce.expiries = append(ce.expiries, at)
-		})
-	}
-	return done
-}
-
-var extendName = []byte("EXTEND")
-
-// stream implements Next for streams. The first chunk has all groups and IIDs, and some nodes. Later ones add nodes.
-func (ce *ChunkEncoder) stream(it store.Item, bytes int, emit func(args [][]byte)) (done bool) {
-	s := asStream(it)
-	from := ce.sent
-	for size := 0; ce.sent < s.Nodes() && (ce.sent == from || size < bytes); ce.sent++ {
-		_, node := s.Node(ce.sent)
-		size += len(node)
-	}
-	code, groups, last := streamFormat(s, rdb.TypeStreamListpacks3), s.Groups(), replaceName
-	if ce.object != nil {
-		code, groups, last = rdb.TypeStreamListpacks3, nil, extendName
-	}
-	ce.payload = rdb.AppendFooter(encodeNodes(ce.payload[:0], code, s, nodeRange(from, ce.sent), groups), 0)
-	ce.object = it.Object()
-	emit(append(ce.args[:0], restoreName, it.Key(), strconv.AppendInt(ce.num[:0], it.ExpireAt(), 10), ce.payload, absttlName, last))
-	return ce.sent == s.Nodes()
-}
-
-// extendStream appends the nodes of a chunk to an existing stream.
-func extendStream(c *Ctx, r store.Ref, it store.Item, val restored) {
-	more, isStream := val.(restoredStream)
-	if !isStream || !it.Exists() || it.Type() != store.TypeStream {
-		c.Out.Error(resp.ErrWrongType)
-		return
-	}
-	s := asStream(it)
-	if !s.Extend(more.StreamData) {
-		c.Out.Error(errAddSmaller)
-		return
-	}
-	s.SyncUsage(r)
-	c.Out.OK()
 }

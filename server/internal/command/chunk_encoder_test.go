@@ -11,6 +11,12 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
+// testChunkEncoder returns an encoder for an item in the slot of "k".
+func testChunkEncoder(it store.Item, emit func([][]byte)) *ChunkEncoder {
+	cursor := store.CursorOptions{Wanted: func() bool { return true }}
+	return NewChunkEncoder(it, ChunkOptions{CursorOptions: cursor, Staging: []byte("{k}staging"), Emit: emit})
+}
+
 // A replica must get the same contents and encoding for any chunk size.
 func TestChunkEncoder(t *testing.T) {
 	cl := newCluster(1)
@@ -37,17 +43,18 @@ func TestChunkEncoder(t *testing.T) {
 			if !IsChunkable(it, true) || IsChunkable(it, false) != (it.Type() != store.TypeStream) {
 				t.Fatalf("%s is not chunkable", it.Key())
 			}
-			var p ChunkEncoder
-			for n, done := 0, false; !done; n++ {
-				done = p.Next(it, bytes, func(args [][]byte) {
-					to.Out = resp.Writer{}
-					if !to.Apply(slot, 0, args) || resp.IsError(to.Out.B) {
-						t.Fatalf("%.100q: %s", args, to.Out.B)
-					}
-					if first := n == 0 && string(args[0]) == "RESTORE"; OverwritesKey(args) != first {
-						t.Errorf("%.60q overwrites its key: %v", args, !first)
-					}
-				})
+			first := true
+			ce := testChunkEncoder(it, func(args [][]byte) {
+				to.Out = resp.Writer{}
+				if !to.Apply(slot, 0, args) || resp.IsError(to.Out.B) {
+					t.Fatalf("%.100q: %s", args, to.Out.B)
+				}
+				if want := first || string(args[0]) == "DEL"; OverwritesKey(args) != want {
+					t.Errorf("%.60q overwrites its key: %v", args, !want)
+				}
+				first = false
+			})
+			for n := 0; !ce.Next(it, bytes); n++ {
 				if n > 1000 {
 					t.Fatalf("%s does not end", it.Key())
 				}

@@ -76,7 +76,7 @@ func expireRows() []*Row {
 			History: [][2]string{
 				{"7.0.0", "Accepts `NX`, `XX`, `GT` and `LT`."},
 			},
-			Edit: editExpiry, Fn: keyPexpireat,
+			Fn: keyPexpireat,
 		},
 		{
 			Name: "expiretime", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -134,7 +134,7 @@ func expireRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0),
 			},
-			Edit: editExpiry, Fn: keyPersist,
+			Fn: keyPersist,
 		},
 	}
 }

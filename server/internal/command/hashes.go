@@ -21,7 +21,7 @@ func hashBasicRows() []*Row {
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params:     []Param{KeyParam("key", 0), pair},
 			History:    [][2]string{{"4.0.0", "Accepts multiple fields."}},
-			Edit:       editMembers, Fn: hashHset,
+			Fn:         hashHset,
 		},
 		{
 			Name: "hmset", Arity: -4, Flags: Write | DenyOOM | Fast, Since: "2.0.0",
@@ -30,14 +30,14 @@ func hashBasicRows() []*Row {
 			Deprecated: Deprecation{Since: "4.0.0", By: "`HSET`"},
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params:     []Param{KeyParam("key", 0), pair},
-			Edit:       editMembers, Fn: hashHmset,
+			Fn:         hashHmset,
 		},
 		{
 			Name: "hsetnx", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Sets a hash field if it does not exist.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyInsert, 1)},
 			Params:  []Param{KeyParam("key", 0), StrParam("field"), StrParam("value")},
-			Edit:    editMembers, Fn: hashHsetnx,
+			Fn:      hashHsetnx,
 		},
 		{
 			Name: "hdel", Arity: -3, Flags: Write | Fast | reclaims, Since: "2.0.0",
@@ -53,14 +53,14 @@ func hashBasicRows() []*Row {
 			Summary: "Increments a hash field by an integer. A missing field counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params:  []Param{KeyParam("key", 0), StrParam("field"), IntParam("increment")},
-			Edit:    editMembers, Fn: hashHincrby,
+			Fn:      hashHincrby,
 		},
 		{
 			Name: "hincrbyfloat", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.6.0", Complexity: "O(1)",
 			Summary: "Increments a hash field by a floating-point number. A missing field counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params:  []Param{KeyParam("key", 0), StrParam("field"), TypedParam("increment", TypeDouble)},
-			Edit:    editMembers, Fn: hashHincrbyfloat,
+			Fn:      hashHincrbyfloat,
 		},
 	}
 }

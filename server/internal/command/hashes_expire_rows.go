@@ -30,15 +30,13 @@ func hashExpireRows() []*Row {
 			Params: []Param{KeyParam("key", 0), fields}, Fn: fn,
 		}
 	}
-	pexpireat := expire("hpexpireat", "Sets hash fields to expire at a Unix time in milliseconds.",
-		TypedParam("unix-time-milliseconds", TypeUnixTime), hashHpexpireat)
-	pexpireat.Edit = editMembers
 	rows := []*Row{
 		expire("hexpire", "Sets the TTL of hash fields in seconds.", IntParam("seconds"), hashHexpire),
 		expire("hpexpire", "Sets the TTL of hash fields in milliseconds.", IntParam("milliseconds"), hashHpexpire),
 		expire("hexpireat", "Sets hash fields to expire at a Unix time in seconds.",
 			TypedParam("unix-time-seconds", TypeUnixTime), hashHexpireat),
-		pexpireat,
+		expire("hpexpireat", "Sets hash fields to expire at a Unix time in milliseconds.",
+			TypedParam("unix-time-milliseconds", TypeUnixTime), hashHpexpireat),
 		look("httl", "Returns the remaining TTL of hash fields in seconds.", hashHttl),
 		look("hpttl", "Returns the remaining TTL of hash fields in milliseconds.", hashHpttl),
 		look("hexpiretime", "Returns the expiry of hash fields as a Unix time in seconds.", hashHexpiretime),

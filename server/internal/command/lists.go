@@ -16,7 +16,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Accepts multiple elements."},
 			},
-			Edit: editPushHead, addsAt: 1, Fn: listLpush,
+			addsAt: 1, Fn: listLpush,
 		},
 		{
 			Name: "rpush", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -32,7 +32,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Accepts multiple elements."},
 			},
-			Edit: editPushTail, addsAt: 1, Fn: listRpush,
+			addsAt: 1, Fn: listRpush,
 		},
 		{
 			Name: "lpushx", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -48,7 +48,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"4.0.0", "Accepts multiple elements."},
 			},
-			Edit: editPushHead, Fn: listLpushx,
+			Fn: listLpushx,
 		},
 		{
 			Name: "rpushx", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -64,7 +64,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"4.0.0", "Accepts multiple elements."},
 			},
-			Edit: editPushTail, Fn: listRpushx,
+			Fn: listRpushx,
 		},
 		{
 			Name: "lpop", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -80,7 +80,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"6.2.0", "Accepts `count`."},
 			},
-			Edit: editPopHead, Fn: listLpop,
+			Fn: listLpop,
 		},
 		{
 			Name: "rpop", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -96,7 +96,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"6.2.0", "Accepts `count`."},
 			},
-			Edit: editPopTail, Fn: listRpop,
+			Fn: listRpop,
 		},
 		{
 			Name: "llen", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -194,7 +194,7 @@ func listRows() []*Row {
 				IntParam("start"),
 				IntParam("stop"),
 			},
-			Edit: editTrim, Fn: listLtrim,
+			Fn: listLtrim,
 		},
 		{
 			Name: "lpos", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1,

@@ -47,13 +47,6 @@ const (
 
 	editDeleteKeys
 	editDeleteFields
-	editMembers // changes each named member of a hash, set or sorted set independently of the others
-	editExpiry  // changes only the key's expiry time
-	editPushHead
-	editPushTail
-	editPopHead
-	editPopTail
-	editTrim
 )
 
 // RequestedEffect reports whether a call of r asked for the effect. A deletion that it did not ask for is an expiry or

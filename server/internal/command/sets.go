@@ -18,7 +18,7 @@ func setRows() []*Row {
 				{"2.4.0", "Accepts multiple members."},
 			},
 			Note: "Small sets use the `listpack` encoding, as in Redis 7.2. Set `set-max-listpack-entries` to 0 for the encodings of 7.0.",
-			Edit: editMembers, Fn: setAdd,
+			Fn:   setAdd,
 		},
 		{
 			Name: "srem", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
@@ -32,7 +32,7 @@ func setRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Accepts multiple members."},
 			},
-			Edit: editMembers, Fn: setRemove,
+			Fn: setRemove,
 		},
 		{
 			Name: "sismember", Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},

@@ -167,8 +167,8 @@ func TestStreamOldestFormat(t *testing.T) {
 		}
 		cl.text("DEL l")
 		cl.sinks[0].effects = nil
-		for ce, done := new(ChunkEncoder), false; !done; {
-			done = ce.Next(item("k"), 1, func(args [][]byte) { cl.sinks[0].Effect(testSlot([]byte("k")), 0, args) })
+		ce := testChunkEncoder(item("k"), func(args [][]byte) { cl.sinks[0].Effect(testSlot([]byte("k")), 0, args) })
+		for !ce.Next(item("k"), 1) {
 		}
 		wantSameOnReplica(t, cl)
 	}

@@ -48,12 +48,12 @@ func encodeStream(dst []byte, it store.Item) []byte {
 func AppendStream(dst []byte, it store.Item, oldest rdb.Type) []byte {
 	s := asStream(it)
 	nodes := slices.DeleteFunc(nodeRange(0, s.Nodes()), func(i int) bool { return s.NodeLive(i) == 0 })
-	return encodeNodes(dst, streamFormat(s, oldest), s, nodes, s.Groups())
+	return encodeNodes(dst, streamFormat(s, oldest), s, nodes)
 }
 
 func exactStream(dst []byte, it store.Item) []byte {
 	s := asStream(it)
-	return encodeNodes(dst, streamFormat(s, rdb.TypeStreamListpacks3), s, nodeRange(0, s.Nodes()), s.Groups())
+	return encodeNodes(dst, streamFormat(s, rdb.TypeStreamListpacks3), s, nodeRange(0, s.Nodes()))
 }
 
 // nodeRange returns the indexes in [from, to).
@@ -65,8 +65,13 @@ func nodeRange(from, to int) []int {
 	return nodes
 }
 
-// encodeNodes serializes a stream with only the given nodes and groups.
-func encodeNodes(dst []byte, code rdb.Type, s *store.Stream, nodes []int, groups []*store.StreamGroup) []byte {
+// encodeNodes serializes a stream with only the given nodes.
+func encodeNodes(dst []byte, code rdb.Type, s *store.Stream, nodes []int) []byte {
+	return encodeGroups(encodeEntries(dst, code, s, nodes), code, s, encodeGroup)
+}
+
+// encodeEntries appends the part of a stream that precedes its groups, with only the given nodes.
+func encodeEntries(dst []byte, code rdb.Type, s *store.Stream, nodes []int) []byte {
 	length := 0
 	dst = rdb.AppendType(dst, code)
 	dst = rdb.AppendLength(dst, uint64(len(nodes)))
@@ -81,10 +86,14 @@ func encodeNodes(dst []byte, code rdb.Type, s *store.Stream, nodes []int, groups
 	dst = appendIDLengths(dst, s.LastID())
 	dst = appendIDLengths(dst, s.FirstID())
 	dst = appendIDLengths(dst, s.MaxDeletedID())
-	dst = rdb.AppendLength(dst, s.Added())
-	dst = rdb.AppendLength(dst, uint64(len(groups)))
-	for _, g := range groups {
-		dst = encodeGroup(dst, code, g)
+	return rdb.AppendLength(dst, s.Added())
+}
+
+// encodeGroups appends the rest of a stream: its groups and IIDs.
+func encodeGroups(dst []byte, code rdb.Type, s *store.Stream, group func([]byte, rdb.Type, *store.StreamGroup) []byte) []byte {
+	dst = rdb.AppendLength(dst, uint64(len(s.Groups())))
+	for _, g := range s.Groups() {
+		dst = group(dst, code, g)
 	}
 	if code >= rdb.TypeStreamListpacks4 {
 		dst = encodeIdmp(dst, s.Idmp(), s.Producers())

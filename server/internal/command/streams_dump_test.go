@@ -205,7 +205,7 @@ func FuzzRestoreStream(f *testing.F) {
 	}
 	for _, line := range []string{"XADD k IDMP p i * f v", "XADD k IDMPAUTO p * f v", "XNACK k g FAIL IDS 2 8-1 7-1"} {
 		seeds.text(line)
-		f.Add(encodeNodes(nil, streamFormat(s, rdb.TypeStreamListpacks2), s, nodeRange(0, s.Nodes()), s.Groups()))
+		f.Add(encodeNodes(nil, streamFormat(s, rdb.TypeStreamListpacks2), s, nodeRange(0, s.Nodes())))
 	}
 	f.Add([]byte("\x13\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"))
 	cl := newCluster(1)

@@ -29,7 +29,7 @@ func zsetMemberRows() []*Row {
 				{"3.0.2", "Accepts `XX`, `NX`, `CH` and `INCR`."},
 				{"6.2.0", "Accepts `GT` and `LT`."},
 			},
-			Edit: editMembers, addsAt: 1, Fn: zsetAdd,
+			addsAt: 1, Fn: zsetAdd,
 		},
 		{
 			Name: "zincrby", Arity: 4, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
@@ -42,7 +42,7 @@ func zsetMemberRows() []*Row {
 				IntParam("increment"),
 				StrParam("member"),
 			},
-			Edit: editMembers, addsAt: 1, Fn: zsetIncrby,
+			addsAt: 1, Fn: zsetIncrby,
 		},
 		{
 			Name: "zrem", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
@@ -57,7 +57,7 @@ func zsetMemberRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Accepts multiple members."},
 			},
-			Edit: editMembers, Fn: zsetRemove,
+			Fn: zsetRemove,
 		},
 		{
 			Name: "zscore", Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},

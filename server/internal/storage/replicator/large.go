@@ -2,77 +2,219 @@ package replicator
 
 import (
 	"cmp"
+	"crypto/rand"
 	"slices"
+	"strconv"
+	"sync/atomic"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// A full sync sends a large collection in chunks, over several steps. Per-member changes may interleave: the replica
-// applies them to the members that it has, and gets the others later in their new state. So may list pushes and pops.
-// Any other effect restarts the collection.
+// A scan sends a large collection in chunks, over several steps, to a staging key: see [command.ChunkEncoder]. The
+// receiver still applies clients' effects to the real key. What they build there is meaningless, so each step deletes
+// it. A copy belongs to the collection and not to its key, and so continues after a RENAME.
 
-// largeFrom is the size in bytes from which a collection is sent in chunks.
-const largeFrom = 4 << 20
-
+// Sizes in bytes.
 const (
-	// largeTries is the number of restarts after which a collection is sent without releasing the latch in between.
-	largeTries = 3
-	// largeChunk is the approximate chunk size in bytes once largeTries is exceeded.
+	// largeFrom is the size from which a collection is sent in chunks.
+	largeFrom = 4 << 20
+	// largeChunk is the approximate limit of a chunk.
 	largeChunk = 64 << 10
+	// pendingCost is what a pending entry counts towards largeFrom. Beyond that, they are sent in chunks too.
+	pendingCost = 256
+
+	// A copy starts over if its unsent patches exceed minPatchBytes and the collection's size divided by patchDivisor.
+	// The limit then doubles, so that bursts of writes cannot starve the copy.
+	minPatchBytes, patchDivisor = 16 << 20, 16
+
+	// A copy must outrun the writes, or it would never reach the end of a queue. So each byte written to its slot earns
+	// it creditFactor bytes beyond the budgets of its steps. A write to another key counts up to largeChunk.
+	creditFactor, creditPerArg = 2, 8
+	// A step spends creditStep, or the credit divided by creditDivisor if that is more.
+	creditStep, creditDivisor = 512 << 10, 8
+	// maxLargeStep limits the patches and chunks of a step.
+	maxLargeStep = 8 << 20
 )
 
-// largeKey is a large collection that the scan has reached but not fully sent.
-type largeKey struct {
-	at     touchedKey
-	chunks command.ChunkEncoder
-	tries  int
+// largeKeys is the state of the large collections in the scan of one slot.
+type largeKeys struct {
+	queue   []touchedKey          // reached by the scan, but not complete on the receiver
+	copied  map[store.Object]bool // complete on the receiver, where effects keep them current
+	running *largeCopy            // or nil
+	staging []byte                // see stagingKey
+
+	credit    int // see creditFactor
+	overflows int // see minPatchBytes
 }
 
-func (s *source) isLarge(it store.Item) bool {
-	return it.Object() != nil && it.Size() > cmp.Or(s.largeFrom, largeFrom) && command.IsChunkable(it, s.canChunkStreams())
+// largeCopy is a collection that is partly sent.
+type largeCopy struct {
+	*command.ChunkEncoder
+	db        int
+	out       []byte      // the output of the current step
+	abandoned atomic.Bool // may be set without the slot's latch
+}
+
+func (l *largeKeys) abandon() {
+	if l.running != nil {
+		l.running.abandoned.Store(true)
+	}
+}
+
+func (l *largeKeys) markCopied(it store.Item) {
+	if l.copied == nil {
+		l.copied = map[store.Object]bool{}
+	}
+	l.copied[it.Object()] = true
+}
+
+// dequeue removes a key from the queue, and reports whether it was there.
+func (l *largeKeys) dequeue(at touchedKey) bool {
+	i := slices.Index(l.queue, at)
+	if i >= 0 {
+		l.queue = slices.Delete(l.queue, i, i+1)
+	}
+	return i >= 0
+}
+
+// earn adds the credit for an effect on a key.
+func (l *largeKeys) earn(at touchedKey, args [][]byte) {
+	if len(l.queue) == 0 {
+		return
+	}
+	n := 0
+	for _, arg := range args {
+		n += len(arg) + creditPerArg
+	}
+	if n > largeChunk && !slices.Contains(l.queue, at) {
+		n = largeChunk
+	}
+	l.credit += creditFactor * n
 }
 
 // streamChunksLevel is the protocol level from which Redis streams can be sent in chunks.
 const streamChunksLevel = 2
 
-func (s *source) canChunkStreams() bool { return supportsLevel(s.cluster, streamChunksLevel) }
-
-func (s *source) queueLarge(db int, key []byte) {
-	at := touchedKey{db, string(key)}
-	if !s.restartLarge(at) {
-		s.large = append(s.large, &largeKey{at: at})
-	}
-}
-
-// restartLarge restarts the transfer of a key, and reports whether it is a queued large collection.
-func (s *source) restartLarge(at touchedKey) bool {
-	i := slices.IndexFunc(s.large, func(k *largeKey) bool { return k.at == at })
-	if i < 0 {
+func (s *source) isLarge(it store.Item) bool {
+	if it.Object() == nil || it.Size() <= cmp.Or(s.largeFrom, largeFrom) {
 		return false
 	}
-	s.large[i].chunks.Restart()
-	return true
+	return command.IsChunkable(it, s.stream == nil || supportsLevel(s.cluster, streamChunksLevel))
 }
 
-// survives reports whether key is a queued large collection whose transfer can continue after an effect.
-func (s *source) survives(db int, key []byte, row *command.Row, args [][]byte) bool {
-	i := slices.IndexFunc(s.large, func(k *largeKey) bool { return k.at.db == db && k.at.key == string(key) })
-	return i >= 0 && s.large[i].chunks.Follow(row, args)
-}
-
-// rolledBack notifies a slot's full syncs and snapshots that effects were rolled back, because list transfers have
-// already accounted for them. The caller must hold the slot's latch.
-func (rep *Replicator) rolledBack(slot uint16) {
-	o := rep.out.Load()
-	if o == nil {
-		return
+// stagingKey returns a key of the slot that nobody else uses. That includes the other scans, since a replica may take a
+// snapshot of the staging key of its full sync.
+func (s *source) stagingKey() []byte {
+	if s.large.staging == nil {
+		tag := []byte("0")
+		for n := int64(1); ring.SlotOf(tag) != s.slot; n++ {
+			tag = strconv.AppendInt(tag[:0], n, 10)
+		}
+		s.large.staging = []byte("ringcache-staging:{" + string(tag) + "}" + rand.Text()[:16])
 	}
-	for _, f := range o.streamsOf(slot) {
-		if f.sender.Syncing(slot) {
-			f.source.rolledBack()
+	return s.large.staging
+}
+
+func (s *source) appendEffect(dst []byte, db int, args ...[]byte) []byte {
+	return replication.AppendEffect(dst, s.slot, db, args, writeid.ID{}, nil)
+}
+
+// queueLarge queues a collection, unless the receiver has it.
+func (s *source) queueLarge(dst []byte, db int, it store.Item) []byte {
+	key := it.Key()
+	if s.large.copied[it.Object()] {
+		// The collection may have been renamed to a key with a gap, which only a DEL fills.
+		staging := append(slices.Clip(s.stagingKey()), '+')
+		dst = s.appendEffect(s.appendEffect(dst, db, renameName, key, staging), db, delName, key)
+		return s.appendEffect(s.appendEffect(dst, db, renameName, staging, key), db, delName, staging)
+	}
+	if at := (touchedKey{db, string(key)}); !slices.Contains(s.large.queue, at) {
+		s.large.queue = append(s.large.queue, at)
+	}
+	return s.appendEffect(dst, db, delName, key)
+}
+
+// resumeLarge moves the key of the running copy to the front of the queue, or aborts the copy if it has none.
+func (s *source) resumeLarge(dst []byte) []byte {
+	l, c := &s.large, s.large.running
+	if c == nil {
+		return dst
+	}
+	i := slices.IndexFunc(l.queue, func(at touchedKey) bool {
+		it := s.lookup(at)
+		return at.db == c.db && c.Continues(it) && s.isLarge(it)
+	})
+	if i >= 0 && !c.abandoned.Load() {
+		l.queue[0], l.queue[i] = l.queue[i], l.queue[0]
+		return dst
+	}
+	if c.out, l.running = dst, nil; c.Abort() {
+		l.overflows++
+	}
+	return c.out
+}
+
+func (s *source) startLarge(db int, it store.Item) *largeCopy {
+	c, slot := &largeCopy{db: db}, s.slot
+	c.ChunkEncoder = command.NewChunkEncoder(it, command.ChunkOptions{
+		CursorOptions: store.CursorOptions{
+			MaxBytes: max(minPatchBytes, it.Size()/patchDivisor) << s.large.overflows,
+			Wanted:   func() bool { return !c.abandoned.Load() && (s.stream == nil || s.stream.sender.Syncing(slot)) },
+		},
+		Staging:    s.stagingKey(),
+		MaxPending: cmp.Or(s.largeFrom, largeFrom) / pendingCost,
+		Emit:       func(args [][]byte) { c.out = s.appendEffect(c.out, db, args...) },
+	})
+	return c
+}
+
+// sendLarge takes a step in the first queued collection: its patches, and chunks for the budget and some credit.
+func (s *source) sendLarge(dst []byte, budget int) []byte {
+	l := &s.large
+	at := l.queue[0]
+	it := s.lookup(at)
+	if l.running == nil {
+		if !it.Exists() || !s.isLarge(it) {
+			if l.dequeue(at); it.Exists() {
+				dst = s.append(dst, at.db, it)
+			}
+			return dst
+		}
+		l.running = s.startLarge(at.db, it)
+	}
+	c, limit := l.running, len(dst)+maxLargeStep
+	for c.out = dst; len(c.out) < limit && c.Patch(); {
+	}
+	patches, sent, done := len(c.out)-len(dst), 0, false
+	credit := min(l.credit, max(creditStep, l.credit/creditDivisor))
+	for !done && sent < budget+credit && len(c.out) < limit {
+		chunk := min(largeChunk, budget+credit-sent)
+		done, sent = c.Next(it, chunk), sent+chunk
+	}
+	spent := max(0, sent-budget)
+	l.credit -= spent
+	s.unmetered.Add(int64(patches + spent))
+	if done {
+		l.dequeue(at)
+		l.markCopied(it)
+		l.running, l.credit = nil, 0
+	}
+	dst, c.out = c.out, nil
+	return dst
+}
+
+// rolledBack notifies a slot's full syncs and snapshots that effects were rolled back, which their receivers never get.
+// The caller must hold the slot's latch.
+func (rep *Replicator) rolledBack(slot uint16) {
+	if o := rep.out.Load(); o != nil {
+		for _, f := range o.streamsOf(slot) {
+			if f.sender.Syncing(slot) {
+				f.source.rolledBack()
+			}
 		}
 	}
 	for _, s := range rep.snapshots.all() {
@@ -85,39 +227,5 @@ func (rep *Replicator) rolledBack(slot uint16) {
 func (s *source) rolledBack() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, k := range s.large {
-		k.chunks.RolledBack()
-	}
-}
-
-// sendLarge appends about budget bytes of the queued large collections.
-func (s *source) sendLarge(slot uint16, dst []byte, budget int) []byte {
-	for begin := len(dst); len(s.large) > 0 && len(dst)-begin < budget; {
-		k := s.large[0]
-		it := s.ks.Lookup(s.ks.Ref(slot, k.at.db, []byte(k.at.key)), 0, store.Expired)
-		if !it.Exists() || !command.IsChunkable(it, s.canChunkStreams()) {
-			s.large = s.large[1:]
-			if it.Exists() {
-				dst = s.append(dst, slot, k.at.db, it)
-			}
-			continue
-		}
-		if !k.chunks.Continues(it) {
-			k.chunks.Restart()
-			k.tries++
-		}
-		done, chunkSize := false, budget
-		if k.tries > largeTries {
-			chunkSize = largeChunk
-		}
-		for !done && (len(dst)-begin < budget || k.tries > largeTries) {
-			done = k.chunks.Next(it, chunkSize, func(args [][]byte) {
-				dst = replication.AppendEffect(dst, slot, k.at.db, args, writeid.ID{}, nil)
-			})
-		}
-		if done {
-			s.large = s.large[1:]
-		}
-	}
-	return dst
+	s.undone = true
 }

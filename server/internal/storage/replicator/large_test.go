@@ -82,7 +82,7 @@ func TestLargeCollectionEmptied(t *testing.T) {
 		for range 6 {
 			w.exchange()
 		}
-		if !w.stream.sender.Syncing(w.slot) || len(w.stream.source.large) != 1 {
+		if !w.stream.sender.Syncing(w.slot) || len(w.stream.source.large.queue) != 1 {
 			t.Fatal("the set is not under way")
 		}
 		add("SREM", 0, 990)
@@ -123,16 +123,7 @@ func TestLargeListsThatChange(t *testing.T) {
 			switch {
 			case steps < 30 || !sender.Syncing(w.slot):
 			case line == "rolled back":
-				dedup := w.from.NewDedup(nil)
-				dedup.BufferEffects(w.from.host.Keyspace.SetOf(w.slot))
-				w.mustRun("LPUSH list x")
-				w.mustRun("RPUSH list y")
-				w.mustRun("LREM list 1 x")
-				w.mustRun("LREM list -1 y")
-				// the two LREMs simulate the undo log, which emits no effects
-				w.stream.source.touched[touchedKey{0, "list"}] = changedResumable
-				dedup.TruncateEffects(0)
-				dedup.FlushEffects()
+				w.rollBack("LPUSH list x", "RPUSH list y")
 			default:
 				w.do(bytes.Fields([]byte(line))...)
 			}
@@ -140,7 +131,7 @@ func TestLargeListsThatChange(t *testing.T) {
 		if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
 			t.Fatalf("seed %d: the replica differs (-primary +replica):\n%.2000s", seed, diff)
 		}
-		if seed%2 == 0 && most > 4<<10 {
+		if most > 4<<10 {
 			t.Fatalf("seed %d: one step sent %d bytes", seed, most)
 		}
 	}

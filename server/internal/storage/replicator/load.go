@@ -13,6 +13,7 @@ import (
 
 // Loader restores a node's slots from records, on several goroutines. The replicator must have no map and no recorder.
 type Loader struct {
+	ks      *store.Keyspace
 	workers []*loadTarget
 }
 
@@ -25,7 +26,7 @@ type loadTarget struct {
 
 // NewLoader returns a loader with that many workers. wants selects the slots to load; nil means all.
 func (rep *Replicator) NewLoader(workers int, wants func(slot uint16) bool) *Loader {
-	l := &Loader{}
+	l := &Loader{ks: rep.host.Keyspace}
 	for i := range workers {
 		t := &loadTarget{target: newTarget(rep), failed: map[uint16]error{}}
 		t.loader = replication.NewLoader(replication.LoaderOptions{
@@ -49,6 +50,8 @@ func (l *Loader) Load(records []byte) error {
 		wg.Go(func() { errs[i] = t.loader.Load(records) })
 	}
 	wg.Wait()
+	for l.ks.ReleaseSlice(time.Second) { // nothing else frees the collections that the records delete
+	}
 	return cmp.Or(errs...)
 }
 

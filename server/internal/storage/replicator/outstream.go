@@ -60,6 +60,7 @@ func newOutStream(c *Replicator, id ring.NodeID) *outStream {
 		Post:  func(fn func()) { c.post(f.l, fn) },
 	})
 	f.source = c.newSource()
+	f.source.stream = f
 	f.sender = replication.NewSender(replication.SenderOptions{
 		Self: c.opt.Self, Peer: id, Incarnation: c.opt.Incarnation, Buffer: c.opt.Buffer, NodeTimeout: c.opt.NodeTimeout,
 		Source: f.source, Stride: store.Shards, Positions: &c.positions, Dedup: &c.dedup,
@@ -144,7 +145,7 @@ func (s *outStream) advanceSync() {
 	if slice := s.rep.throttle.allowed(syncSlice, now); slice > 0 {
 		var sent int
 		sent, more = s.sender.Sync(now, slice)
-		s.rep.throttle.spend(sent)
+		s.rep.throttle.spend(max(0, sent-int(s.source.unmetered.Swap(0))))
 	} else {
 		more = s.sender.Attach(now, attachSlice)
 	}

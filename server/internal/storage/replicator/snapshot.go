@@ -73,6 +73,7 @@ func (rep *Replicator) Snapshot(ctx context.Context, to *replication.Recorder, p
 	s.slot.Store(-1)
 	rep.snapshots.toggle(s)
 	defer rep.snapshots.toggle(s)
+	defer s.source.close()
 	to.BeginSnapshot()
 	var yield clock.Yielder
 	stalled := false // a slot has taken no step for a node timeout, so others may be in the same transaction

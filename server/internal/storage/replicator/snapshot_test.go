@@ -195,12 +195,17 @@ func (m *journalModel) latched(rep *Replicator, fn func()) {
 	fn()
 }
 
-// advanceTxn begins, prepares, suspends or ends a transaction.
+// advanceTxn is moveTxn for a caller of check.
 func (m *journalModel) advanceTxn() {
-	log, slot, tx := m.from.Log(), m.slot, m.open
-	if tx == nil {
+	if m.open == nil {
 		m.before = m.contents(m.from)
 	}
+	m.moveTxn()
+}
+
+// moveTxn begins, prepares, suspends or ends a transaction.
+func (m *journalModel) moveTxn() {
+	log, slot, tx := m.from.Log(), m.slot, m.open
 	m.from.host.Keyspace.LockSlot(slot)
 	defer m.from.host.Keyspace.UnlockSlot(slot)
 	switch p := m.rng.IntN(4); {

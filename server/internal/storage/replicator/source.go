@@ -3,8 +3,8 @@ package replicator
 import (
 	"bytes"
 	"sync"
+	"sync/atomic"
 
-	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -14,17 +14,21 @@ import (
 type source struct {
 	ks      *store.Keyspace
 	cluster Cluster
+	stream  *outStream // nil for a snapshot
 	encoder command.KeyEncoder
 
 	largeFrom int // copy of Options.largeFrom
+
+	// unmetered counts the bytes that Scan has added to keep up with writes. Like those, they have no rate limit.
+	unmetered atomic.Int64
 
 	// mu guards the fields below: an effect on a slot whose scan was abandoned may race with the next slot's scan.
 	mu      sync.Mutex
 	slot    uint16                   // the slot being scanned
 	touched map[touchedKey]keyChange // keys changed since the last call of Scan
 	images  int                      // offset of the last Images frame in Scan's output, or -1
-	large   []*largeKey              // queue of collections to send in chunks
-	args    [2][]byte
+	undone  bool                     // some of the effects in touched were rolled back
+	large   largeKeys
 	pos     []int // scratch for key positions
 }
 
@@ -39,14 +43,11 @@ type touchedKey struct {
 	key string
 }
 
-// keyChange classifies the changes to a key. The highest value wins.
-type keyChange uint8
-
-const (
-	changedResumable keyChange = iota + 1 // the chunked transfer of the key can continue
-	changed
-	changedByOthers // the value depends on other keys, so it must be resent
-)
+// keyChange describes the effects on a key.
+type keyChange struct {
+	byOthers bool // the value depends on other keys, so it must be resent
+	replaced bool // the effects alone determine the value
+}
 
 // maxTouched limits the keys changed between two calls of Scan. Beyond it, the full sync restarts.
 const maxTouched = 1 << 16
@@ -56,6 +57,7 @@ const _ = uint(replication.MaxImage - store.MaxImage)
 
 var (
 	swapdbName = []byte("SWAPDB")
+	renameName = []byte("RENAME")
 	delName    = []byte("DEL")
 )
 
@@ -79,23 +81,30 @@ func restartsScan(row *command.Row, args [][]byte) bool {
 func (s *source) record(slot uint16, db int, row *command.Row, args [][]byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if row.ApplyFn != nil || s.slot != slot {
-		return true // FLUSHALL or FLUSHDB, which name no keys, or the slot is no longer being scanned
+	if s.slot != slot {
+		return true // the scan of that slot was abandoned
+	}
+	if row.ApplyFn != nil { // FLUSHALL or FLUSHDB, which name no keys
+		if _, all := command.Flushes(args); s.large.running != nil && (all || s.large.running.db == db) {
+			s.large.abandon() // the receiver loses the staging key
+		}
+		return true
 	}
 	pos, err := row.KeyPositions(args, s.pos[:0])
 	if err != nil || len(s.touched) >= maxTouched {
 		return false
 	}
-	how := changed
-	switch {
-	case len(pos) > 1:
-		how = changedByOthers
-	case len(pos) == 1 && s.survives(db, args[pos[0]], row, args):
-		how = changedResumable
-	}
+	renamesReplaced := row.Edit == command.EditRename && s.touched[touchedKey{db, string(args[1])}].replaced
 	for _, i := range pos {
 		t := touchedKey{db, string(args[i])}
-		s.touched[t] = max(s.touched[t], how)
+		how := s.touched[t]
+		if len(pos) > 1 {
+			how = keyChange{byOthers: true, replaced: renamesReplaced}
+		} else if command.OverwritesKey(args) {
+			how.replaced = true
+		}
+		s.touched[t] = how
+		s.large.earn(t, args)
 	}
 	if s.pos = pos; cap(pos) > maxKeptPositions {
 		s.pos = nil
@@ -114,9 +123,17 @@ func (s *source) Unlock(slot uint16) { s.ks.UnlockSlot(slot) }
 func (s *source) BeginScan(slot uint16) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.slot, s.large = slot, nil
+	s.large.abandon()
+	s.slot, s.large = slot, largeKeys{}
 	clear(s.touched)
 	return s.ks.SlotLen(slot, 0)
+}
+
+// close abandons the scan.
+func (s *source) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.large.abandon()
 }
 
 // scanStep is how many items are visited between checks of the budget.
@@ -130,26 +147,26 @@ func (s *source) Scan(slot uint16, cursor uint64, dst []byte, budget int) (out [
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.images = -1
-	dst = s.reconcile(slot, dst)
+	dst = s.resumeLarge(s.reconcile(dst))
 	begin := len(dst)
 	db, from := int(cursor%store.Databases), cursor-cursor%store.Databases
 	if cursor == scannedAll {
 		db = store.Databases
 	}
 	for {
-		if len(s.large) > 0 {
-			dst = s.sendLarge(slot, dst, max(1, budget-(len(dst)-begin)))
+		if len(s.large.queue) > 0 {
+			dst = s.sendLarge(dst, max(1, budget-(len(dst)-begin)))
 		}
 		switch {
-		case db == store.Databases && len(s.large) == 0:
+		case db == store.Databases && len(s.large.queue) == 0:
 			return dst, 0, true
 		case db == store.Databases:
 			return dst, scannedAll, false
-		case len(dst)-begin >= budget || len(s.large) > 0:
+		case len(dst)-begin >= budget || len(s.large.queue) > 0:
 			return dst, from | uint64(db), false
 		}
 		var through bool
-		from, through = s.ks.Walk(slot, db, from, scanStep, 0, func(it store.Item) { dst = s.append(dst, slot, db, it) })
+		from, through = s.ks.Walk(slot, db, from, scanStep, 0, func(it store.Item) { dst = s.append(dst, db, it) })
 		if through {
 			db, from = db+1, 0
 		}
@@ -157,36 +174,38 @@ func (s *source) Scan(slot uint16, cursor uint64, dst []byte, budget int) (out [
 }
 
 // append encodes a key as its raw bytes in the store, or else as commands. It only queues a large collection.
-func (s *source) append(dst []byte, slot uint16, db int, it store.Item) []byte {
+func (s *source) append(dst []byte, db int, it store.Item) []byte {
 	if image := it.Image(); image != nil {
-		dst, s.images = replication.AppendImage(dst, s.images, slot, db, s.ks.TracksLFU(), image)
+		dst, s.images = replication.AppendImage(dst, s.images, s.slot, db, s.ks.TracksLFU(), image)
 		return dst
 	}
 	if s.isLarge(it) {
-		s.queueLarge(db, it.Key())
-		return dst
+		return s.queueLarge(dst, db, it)
 	}
-	s.encoder.Emit(it, func(args [][]byte) {
-		dst = replication.AppendEffect(dst, slot, db, args, writeid.ID{}, nil)
-	})
+	s.encoder.Emit(it, func(args [][]byte) { dst = s.appendEffect(dst, db, args...) })
 	return dst
 }
 
+func (s *source) lookup(at touchedKey) store.Item {
+	return s.ks.Lookup(s.ks.Ref(s.slot, at.db, []byte(at.key)), 0, store.Expired)
+}
+
 // reconcile appends the corrections that the replica needs for the keys touched since the last step.
-func (s *source) reconcile(slot uint16, dst []byte) []byte {
+func (s *source) reconcile(dst []byte) []byte {
 	for t, how := range s.touched {
-		key := []byte(t.key)
-		switch it := s.ks.Lookup(s.ks.Ref(slot, t.db, key), 0, store.Expired); {
-		case !it.Exists():
-			s.restartLarge(t)
-			s.args = [2][]byte{delName, key}
-			dst = replication.AppendEffect(dst, slot, t.db, s.args[:], writeid.ID{}, nil)
-		case how == changedResumable:
-		case s.restartLarge(t): // a large collection, whose chunked transfer starts over
-		case how == changedByOthers:
-			dst = s.append(dst, slot, t.db, it)
+		it, queued := s.lookup(t), s.large.dequeue(t)
+		if !it.Exists() {
+			dst = s.appendEffect(dst, t.db, delName, []byte(t.key))
+			continue
+		}
+		if how.replaced && !s.undone && s.isLarge(it) {
+			s.large.markCopied(it)
+		}
+		if queued || how.byOthers {
+			dst = s.append(dst, t.db, it)
 		}
 	}
 	clear(s.touched)
+	s.undone = false
 	return dst
 }

@@ -34,6 +34,7 @@ func (d *Dict) Find(hash uint64, key []byte) Item {
 // Put sets a member's value and expiry (unix ms, 0 = none). The item must come from Find. val may alias another item.
 func (d *Dict) Put(hash uint64, it Item, key, val []byte, at int64) Item {
 	v := value{layout: layoutOf(len(key), len(val), 0, expiryFlag(at)), bytes: val, at: at}
+	d.report(func(c *Cursor) { c.putMember(hash, key, val, at) })
 	if d.log != nil {
 		d.log.recordMember(it, key)
 	}
@@ -69,6 +70,7 @@ func (d *Dict) updateVolatile(was, at int64) {
 
 // Delete removes a member that Find returned.
 func (d *Dict) Delete(hash uint64, it Item) {
+	d.report(func(c *Cursor) { c.deleteMember(hash, it) })
 	if d.log != nil {
 		d.log.recordMember(it, it.Key())
 	}
@@ -88,6 +90,7 @@ func (d *Dict) SetExpire(hash uint64, it Item, at int64) Item {
 	if d.log != nil {
 		d.log.recordMember(it, it.Key())
 	}
+	d.report(func(c *Cursor) { c.putMember(hash, it.Key(), it.e.stored(), at) })
 	d.updateVolatile(it.e.expiry(), at)
 	it.e.putExpiry(at)
 	return it

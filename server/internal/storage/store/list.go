@@ -173,6 +173,9 @@ func (l *List) Push(left bool, elems ...[]byte) {
 	if l.q.log != nil {
 		l.q.log.recordPush(left, len(elems))
 	}
+	if left {
+		l.q.report(func(c *Cursor) { c.pushHead(elems) })
+	}
 	for _, e := range elems {
 		l.q.push(left, packText(e), limit)
 	}
@@ -258,6 +261,7 @@ func (l *List) Set(i int, elem []byte) {
 		if l.q.log != nil {
 			l.q.log.recordElement(undoSet, i, p.At(pos).Append(nil))
 		}
+		l.q.report(func(c *Cursor) { c.setElement(i, elem) })
 		l.q.replace(at, pos, e, limit)
 		l.q.syncUsage(l.r)
 		return
@@ -290,6 +294,7 @@ func (l *List) Insert(before bool, pivot, elem []byte) bool {
 		l.spliceSmall(pos, 0, e)
 		return true
 	}
+	l.q.report(func(c *Cursor) { c.insert(l.q.index(at, pos), before, pivot, elem) })
 	if !before {
 		pos = l.q.packed(at).after(pos)
 	}
@@ -333,6 +338,7 @@ func (l *List) RemoveAfter(skip, count int, elem []byte) (removed int) {
 		if l.q.log != nil {
 			l.recordRemove(back, skip, most, elem)
 		}
+		l.q.report(func(c *Cursor) { c.removeEqual(l.q.matches(back, skip, most, elem), back, elem) })
 		removed = l.q.remove(back, skip, most, elem, l.ks.listLimit())
 		l.q.syncUsage(l.r)
 		return removed

@@ -82,6 +82,7 @@ func (q *quicklist) join(at chunkPos, elements []byte, count int, limit listLimi
 
 // cut removes n elements from an end. n must not exceed the length.
 func (q *quicklist) cut(left bool, n int) {
+	q.report(func(c *Cursor) { c.cut(q, left, n) })
 	n -= q.cutGroups(left, n)
 	if q.log != nil && n > 0 {
 		q.log.recordCut(q, left, n)

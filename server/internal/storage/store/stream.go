@@ -124,6 +124,7 @@ func (s *Stream) Append(id StreamID, pairs [][]byte, buf []byte) []byte {
 			s.log.recordStream(streamChange{kind: undoNewNode, id: id})
 		}
 	} else {
+		s.report(func(c *Cursor) { c.reopenLastNode(s) })
 		buf = s.extend(&s.nodes[len(s.nodes)-1], id, pairs, buf[:0], limit)
 	}
 	s.length++
@@ -207,6 +208,7 @@ func (s *Stream) push(n streamNode) {
 
 // dropNodes removes nodes [i, j).
 func (s *Stream) dropNodes(i, j int) {
+	s.report(func(c *Cursor) { c.dropNodes(s, i, j) })
 	if s.log != nil {
 		s.log.recordDropNodes(s, i, j)
 	} else {
@@ -251,6 +253,7 @@ func (s *Stream) Delete(id StreamID) bool {
 	if !it.Next() {
 		return false
 	}
+	s.report(func(c *Cursor) { c.deleteEntry(s, id) })
 	if n := &s.nodes[it.node]; n.live == 1 {
 		s.dropNodes(it.node, it.node+1)
 	} else {

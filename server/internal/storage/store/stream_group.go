@@ -105,6 +105,7 @@ func (s *Stream) AddGroup(name []byte, last StreamID, read int64) *StreamGroup {
 	g := &StreamGroup{Name: string(name), Last: last, Read: read, s: s}
 	s.groups = slices.Insert(s.groups, i, g)
 	s.account(groupBytes + len(name))
+	s.report(func(c *Cursor) { c.push(EditOp{Kind: EditAddGroup, Group: g.Name}) })
 	if s.log != nil {
 		s.log.recordStream(streamChange{kind: undoNewGroup, group: g.Name})
 	}
@@ -113,6 +114,7 @@ func (s *Stream) AddGroup(name []byte, last StreamID, read int64) *StreamGroup {
 
 // DeleteGroup removes a group with its consumers and pending entries.
 func (s *Stream) DeleteGroup(g *StreamGroup) {
+	s.report(func(c *Cursor) { c.push(EditOp{Kind: EditDeleteGroup, Group: g.Name}) })
 	if s.log != nil {
 		s.log.recordDeleteGroup(g)
 	}
@@ -190,6 +192,7 @@ func (g *StreamGroup) AddConsumer(name []byte, seen int64) *StreamConsumer {
 	i, _ := g.consumerAt(name)
 	g.sorted = slices.Insert(g.sorted, i, c)
 	g.s.account(consumerBytes + len(name))
+	g.s.report(func(to *Cursor) { to.push(EditOp{Kind: EditAddConsumer, Group: g.Name, Name: c.Name}) })
 	if g.s.log != nil {
 		g.s.log.recordStream(streamChange{kind: undoNewConsumer, group: g.Name, consumer: c.Name})
 	}
@@ -198,6 +201,7 @@ func (g *StreamGroup) AddConsumer(name []byte, seen int64) *StreamConsumer {
 
 // DeleteConsumer removes a consumer with its pending entries.
 func (g *StreamGroup) DeleteConsumer(c *StreamConsumer) {
+	g.s.report(func(to *Cursor) { to.push(EditOp{Kind: EditDeleteConsumer, Group: g.Name, Name: c.Name}) })
 	if g.s.log != nil {
 		g.s.log.recordDeleteConsumer(g, c)
 	}
@@ -246,6 +250,7 @@ func (g *StreamGroup) Deliver(id StreamID, c *StreamConsumer, time, count int64)
 
 // setPending adds or replaces a record.
 func (g *StreamGroup) setPending(to pending) {
+	g.s.report(func(c *Cursor) { c.setPending(g, to) })
 	if g.s.log != nil {
 		g.s.log.recordPending(g, to.id)
 	}
@@ -294,6 +299,7 @@ func (g *StreamGroup) Ack(id StreamID) bool {
 	if g.s.log != nil {
 		g.s.log.recordPending(g, id)
 	}
+	g.s.report(func(c *Cursor) { c.batchID(EditOp{Kind: EditAck, Group: g.Name}, id) })
 	g.unassign(*g.pending.at(&g.s.allocator, at))
 	g.cutPending(at)
 	return true

@@ -104,6 +104,7 @@ func (s *Stream) ConfigureIdmp(to IdmpConfig) bool {
 		return false
 	}
 	s.idmp.IdmpConfig = to
+	s.report(func(c *Cursor) { c.push(EditOp{Kind: EditConfigureIdmp, Time: to.Seconds, Count: to.Size}) })
 	s.noteNewState()
 	if t := s.iids; t != nil {
 		s.setIIDs(nil)
@@ -146,10 +147,14 @@ func (s *Stream) LookupIID(pid, iid []byte) (StreamID, bool) {
 }
 
 // CountDuplicate counts an entry that was refused because its IID is known.
-func (s *Stream) CountDuplicate() { s.idmp.Duplicates++ }
+func (s *Stream) CountDuplicate() {
+	s.idmp.Duplicates++
+	s.report(func(c *Cursor) { c.push(EditOp{Kind: EditCountDuplicate}) })
+}
 
 // RecordIID remembers that a producer has added entry under iid. It replaces an earlier record of iid.
 func (s *Stream) RecordIID(pid, iid []byte, entry StreamID) {
+	s.report(func(c *Cursor) { c.recordIID(s, pid, iid, entry) })
 	p := s.producer(pid)
 	if p == nil {
 		p = &producer{name: string(pid), records: make(map[string]*iidRecord)}
@@ -235,6 +240,9 @@ func (s *Stream) ExpireIIDs(pid []byte, now int64) (removed bool) {
 	for n := 0; n < expireIIDBatch && s.iids != nil && s.iidExpired(s.iids.byAge[0].first, now); n++ {
 		s.unlinkIID(s.iids.byAge[0], s.iids.byAge[0].first)
 		removed = true
+	}
+	if removed {
+		s.report(func(c *Cursor) { c.push(EditOp{Kind: EditExpireIIDs, Group: string(pid), Time: now}) })
 	}
 	return removed
 }

@@ -92,6 +92,7 @@ func (s *Stream) trimNode(n *streamNode, t *Trim) (removed int64, last StreamID)
 			if s.log != nil && removed == 0 {
 				s.log.recordNode(s, n)
 			}
+			s.report(func(c *Cursor) { c.deleteEntry(s, e.id) })
 			last = e.id
 			next += Pos(s.setNodeInt(n, pos, e.flags|entryDeleted))
 			p = Packed(n.data.data(&s.allocator))

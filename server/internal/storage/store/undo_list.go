@@ -226,7 +226,7 @@ const copyRatio = 64
 func (l *List) recordRemove(back bool, skip, most int, elem []byte) {
 	l.q.log.rotate()
 	all := l.q.matches(back, skip, most, elem)
-	if len(all) > copyRatio && len(all)*copyRatio > l.q.n {
+	if len(all) > copyRatio && len(all)*copyRatio > l.q.n && l.q.cursors == nil { // a cursor would have to start over
 		if o, ok := l.ks.CopyObject(l.it, l.r.Slot); ok {
 			l.it = l.ks.SetObject(l.r, l.it, o, l.it.ExpireAt(), l.now)
 			l.q = o.(*quicklist) //nolint:forcetypeassert // a copy is of the same type

@@ -64,6 +64,7 @@ func beginObjectUndo(n *UndoLog, o Object) {
 		panic("store: a collection is in an undo log twice")
 	}
 	p.log = &objectUndo{log: n}
+	p.report((*Cursor).checkpoint)
 	switch o := o.(type) {
 	case *hashTable:
 		p.log.small, p.log.latest = o.small, o.latest
@@ -104,6 +105,13 @@ func rollBackObject(o Object) bool {
 	if !l.retained {
 		return false
 	}
+	p := allocatorOf(o)
+	cursors := p.cursors
+	for c := cursors; c != nil; c = c.next {
+		c.rollBack()
+	}
+	p.cursors = nil // they must not see the inverse changes
+	defer func() { p.cursors = cursors }()
 	switch o := o.(type) {
 	case *quicklist:
 		l.undoList(o)

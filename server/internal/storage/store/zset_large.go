@@ -23,6 +23,7 @@ func scoreIn(val []byte) float64 { return math.Float64frombits(binary.LittleEndi
 
 // put sets a member's score. The item must come from Find.
 func (z *largeZset) put(hash uint64, it Item, member []byte, f float64) {
+	z.report(func(c *Cursor) { c.putScored(it, member, f) })
 	var val [scoreLen]byte
 	binary.LittleEndian.PutUint64(val[:], math.Float64bits(f))
 	if !it.Exists() {
@@ -50,6 +51,7 @@ func (z *largeZset) seekMember(it Item, path *rankPath) (rank int) {
 
 // drop removes a member that Find returned.
 func (z *largeZset) drop(hash uint64, it Item) {
+	z.report(func(c *Cursor) { c.dropScored(it) })
 	var path rankPath
 	z.seekMember(it, &path)
 	z.cut(&path)
@@ -58,6 +60,7 @@ func (z *largeZset) drop(hash uint64, it Item) {
 
 // dropRanks removes n members, starting at rank.
 func (z *largeZset) dropRanks(rank, n int) {
+	z.report(func(c *Cursor) { c.dropRanks(z, rank, n) })
 	for range n {
 		var path rankPath
 		z.seekRank(rank, &path)

@@ -146,7 +146,9 @@ func TestProcessList(t *testing.T) {
 	}
 	const again = "RINGCACHE_TEST_PROCESS_LIST"
 	if os.Getenv(again) == "" {
-		cmd := testenv.Command(os.Args[0], "-test.run=TestProcessList$", "-test.v", "--", "--requirepass", "hunter2", "--port=1", "--cluster-secret=hunter3", "--pass", "hunter4",
+		cmd := testenv.Command(os.Args[0], "-test.run=TestProcessList$", "-test.v", "--",
+			"--masterauth", "masterauth", "--pass", "--pass", "hunter1", "--pass=--pass",
+			"--requirepass", "hunter2", "--port=1", "--cluster-secret=hunter3", "--pass", "hunter4",
 			"--pass", "--port", "--pass", "pass")
 		cmd.Env = append(os.Environ(), again+"=1")
 		out, err := cmd.CombinedOutput()
@@ -162,6 +164,9 @@ func TestProcessList(t *testing.T) {
 	list, err := os.ReadFile("/proc/self/cmdline")
 	if err != nil {
 		t.Fatal(err)
+	}
+	if !strings.Contains(strings.ReplaceAll(string(list), "\x00", " "), " --masterauth ********** --pass ****** ******* --pass=****** ") {
+		t.Errorf("the process list shows %q", list)
 	}
 	if s := string(list); !strings.HasSuffix(s, "\x00--requirepass\x00*******\x00--port=1\x00--cluster-secret=*******\x00--pass\x00*******\x00--pass\x00******\x00--pass\x00****\x00") {
 		t.Errorf("the process list shows %q", s)

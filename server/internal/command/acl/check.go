@@ -99,6 +99,27 @@ func (s *selector) allowsChannel(name []byte, isPattern bool, budget *int) bool 
 	return matchAny(s.channels, name, 0, budget)
 }
 
+// AllowsAllKeys reports whether a selector has the pattern *, with any kind of access.
+func (u *User) AllowsAllKeys() bool {
+	for i := range u.selectors {
+		if s := &u.selectors[i]; s.allKeys || indexOf(s.keys, "*") >= 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// AllowsKey reports whether any selector permits some access to a key, whatever its commands.
+func (u *User) AllowsKey(key []byte) bool {
+	budget := maxSteps
+	for i := range u.selectors {
+		if s := &u.selectors[i]; s.allKeys || matchAny(s.keys, key, 0, &budget) {
+			return true
+		}
+	}
+	return false
+}
+
 // AllowsChannel reports whether any selector permits a channel, whatever its commands. A pattern must equal one of the
 // user's.
 func (u *User) AllowsChannel(name []byte, isPattern bool) bool {

@@ -77,6 +77,13 @@ func (q invalidations) Push(p []byte) {
 	}
 }
 
+func (q invalidations) KeyFilter() func(key []byte) bool {
+	if user := q.s.caller.User; !user.AllowsAllKeys() {
+		return user.AllowsKey
+	}
+	return nil
+}
+
 func (q invalidations) closeIfWithheld() {
 	if _, ok := q.s.mgr.withheld[q.s]; ok {
 		q.s.c.Close(errUnconfirmedRights)

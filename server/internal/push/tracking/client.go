@@ -20,6 +20,8 @@ type Conn interface {
 	PushAhead(p []byte)
 	// Subscribes reports whether the client subscribes to a channel or pattern.
 	Subscribes() bool
+	// KeyFilter returns a function that reports whether the user may access a key, or nil if it may access all.
+	KeyFilter() func(key []byte) bool
 	// PendingEnd returns the sequence number after the last pending reply, optionally counting a blocked command's.
 	PendingEnd(includeBlocked bool) (end uint32)
 	// PendingStart returns the sequence number of the first pending reply. It advances as replies are sent.

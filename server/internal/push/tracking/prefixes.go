@@ -131,7 +131,7 @@ func (p *prefixes) collect(ev *broker.Event) bool {
 	return true
 }
 
-// broadcast sends each client of g one invalidation for all buffered changes.
+// broadcast sends each client of g one invalidation for the buffered changes of the keys that it may access.
 func (cs *Clients) broadcast(g *group) {
 	changes := g.changes
 	g.changes = nil
@@ -140,8 +140,11 @@ func (cs *Clients) broadcast(g *group) {
 	message := appendKeys(nil, all...)
 	for c := range g.clients {
 		keys, encoded := all, message
-		if c.NoLoop {
+		if allowed := c.conn.KeyFilter(); c.NoLoop || allowed != nil {
 			keys = cs.keysFor(c, changes)
+			if allowed != nil {
+				keys = slices.DeleteFunc(keys, func(key string) bool { return !allowed([]byte(key)) })
+			}
 			encoded = appendKeys(nil, keys...)
 		}
 		if len(keys) > 0 {

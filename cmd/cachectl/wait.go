@@ -76,13 +76,16 @@ func (w *waitCmd) Run(e *env) error {
 	}
 }
 
-// probePrimaries reads from every primary. A node that just died or restarted empty looks healthy until its lease
-// expires, but reads of its slots wait until the queried node has the new cluster map. RANDOMKEY is used because,
-// unlike DBSIZE, it covers all slots even on the shard ports that CLUSTER NODES lists.
+// probePrimaries has the queried node contact every primary, because one that has just died or restarted empty looks
+// healthy until its lease expires. Nodes up to 0.3.0 lack PROBE, and get a read of all slots instead: RANDOMKEY, since
+// DBSIZE covers only one node on a shard port.
 func (e *env) probePrimaries(ctx context.Context) error {
 	return e.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
 		began := time.Now()
-		_, err := c.Do(ctx, "RANDOMKEY")
+		_, err := c.Do(ctx, "CLUSTER", "STATUS", "PROBE")
+		if strings.HasPrefix(errorReply(err), "ERR wrong number of arguments") || unsupported(err) {
+			_, err = c.Do(ctx, "RANDOMKEY")
+		}
 		switch {
 		case !timedOut(err):
 			return err

@@ -38,6 +38,17 @@ func TestWaitAsksAllPrimaries(t *testing.T) {
 	}
 }
 
+func TestWaitProbe(t *testing.T) {
+	for reply, want := range map[string]string{
+		statusReady: "exit 0",
+		"-CLUSTERDOWN a primary is not responding\r\n":                    "a primary is not responding",
+		"-ERR wrong number of arguments for 'cluster|status' command\r\n": "randomkey (NOPERM)",
+	} {
+		n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, "CLUSTER STATUS PROBE": {reply}, "RANDOMKEY": {"-NOPERM randomkey\r\n"}})
+		expect(t, n, "wait --timeout 0", want)
+	}
+}
+
 // If the queried node replies but another primary does not, the error says so.
 func TestWaitSaysWhoIsSilent(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, "RANDOMKEY": {""}})

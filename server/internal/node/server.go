@@ -64,6 +64,9 @@ type Cluster interface {
 	// serving the released slots. It keeps serving the refused ones, because it holds keys in them.
 	ReplyToHandoffs(epoch uint64, released, refused []uint16)
 
+	// IsCurrentIncarnation asks a node whether it has a lease, and is the process that this node's map lists.
+	IsCurrentIncarnation(ctx context.Context, id ring.NodeID) (bool, error)
+
 	Depart(ctx context.Context, since time.Duration) control.Departure
 	CancelDeparture()
 

@@ -172,13 +172,26 @@ func clusterRows() []*command.Row {
 			Deprecated: command.Deprecation{Since: "7.0.0", By: "`CLUSTER SHARDS`"}, Fn: clusterSlots,
 		},
 		{
-			Name: "status", Arity: 2, Flags: command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
+			Name: "status", Arity: -2, Flags: command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
 			Since: "0.1.0", Complexity: "O(N) for N nodes",
 			Tips: []string{"nondeterministic_output"}, Summary: "Returns the cluster's health and the state of each node as JSON.",
-			Note: "Used by `cachectl status`.",
-			Fn:   func(c *command.Ctx) { c.Out.Bulk(nodeOf(c).StatusJSON()) },
+			Params: []command.Param{command.TokenParam("probe", "PROBE").Opt()},
+			Note:   "Used by `cachectl status` and `wait`. `PROBE` first contacts every primary, and fails with `CLUSTERDOWN` unless all confirm their leases within 4 s.",
+			Fn:     clusterStatus,
 		},
 	}))))}
+}
+
+func clusterStatus(c *command.Ctx) {
+	probe := len(c.Args) == 3 && is(c.Args[2], "probe")
+	switch {
+	case len(c.Args) > 2 && !probe:
+		c.Out.Error(resp.ErrSyntax)
+	case probe && !nodeOf(c).ProbePrimaries():
+		c.Out.Error("CLUSTERDOWN a primary is not responding")
+	default:
+		c.Out.Bulk(nodeOf(c).StatusJSON())
+	}
 }
 
 func clusterRebalance(c *command.Ctx) {

@@ -80,6 +80,8 @@ const (
 	// Journal: nodes can keep their slots on disk, acknowledge what is synced, and take part in a backup.
 	Journal = 16
 
+	// ObservedLoad: a restarted node can ask another for the load that it has recorded of the members.
+	ObservedLoad = 17
 	// PartialFailures: primaries keep a silent replica in sync until it misses a write, and report it as unconfirmed.
 	// Nodes probe their links, and a persistent cluster stops without dismantling itself.
 	PartialFailures = 17

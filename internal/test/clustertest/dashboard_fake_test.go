@@ -28,6 +28,7 @@ func fakeSamples(node int) (samples []object) {
 		s := object{"time_ms": fakeNow - age*1000, "ops": 100 * load, "memory_used": 512 << 20, "p99_us": 10 * load, "cpu": load / 100, "clients": 10, "evicted": 2, "refused": 0}
 		if node != fakeOld {
 			s["hits"], s["misses"], s["expired"], s["errors"], s["repl_lag_bytes"] = 90*load, 100, 3, 1, 1024
+			s["stall_us"] = 0
 		}
 		samples = append(samples, s)
 	}
@@ -136,6 +137,11 @@ func (w dashboardTest) showsManyNodes() {
 	w.press(".42:")
 	w.until(`$$(".node").length === 1`)
 	w.screenshot("50-nodes-compared")
+
+	// The second sample is what a peer has observed of a restarted node.
+	w.must(`(import("./measures.js").then((module) => (window.loaded = module)), true)`)
+	w.until(`window.loaded`)
+	w.must(`["slots", "clients"].map((name) => loaded.measures[name].of([{cpu: 1, slots: 2, clients: 3}, {slots: 4}])).join() === "6,NaN"`)
 }
 
 func (w dashboardTest) sorts() {

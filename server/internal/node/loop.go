@@ -1,6 +1,8 @@
 package node
 
 import (
+	"sync/atomic"
+
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
@@ -34,6 +36,8 @@ type loop struct {
 	channels   pubsub.Subscriptions
 	tracking   tracking.Clients
 	sessions   session.Manager
+
+	stall atomic.Int64 // nanoseconds; see recordStall
 }
 
 func newLoop(s *Server, ev *netloop.Loop) *loop {
@@ -152,6 +156,7 @@ func (l *loop) tick() {
 		l.ev.SlowTicks()
 	}
 	l.stats.Tick(now, l.view.Map, l.view.Self)
+	l.recordStall(now)
 	l.executor.ExpireBarriers(now)
 	l.router.ExpireHeld(now)
 	l.sessions.ExpireParked(now)

@@ -19,7 +19,7 @@ func (s *Server) Reading() resources.Reading {
 	r := resources.Reading{
 		Wall: time.Now(), Mono: clock.Mono(), CPU: process.CPUUser + process.CPUSystem, Ops: uint64(counts[stats.Executed]),
 		NetIn: uint64(counts[stats.BytesIn] + counts[stats.ReplIn]), NetOut: uint64(counts[stats.BytesOut] + counts[stats.ReplOut]),
-		Resettable: resources.Resettable{Resets: resets},
+		Resettable: resources.Resettable{Resets: resets}, Stall: s.takeStall(),
 		MemoryUsed: load.MemoryBytes, MemoryResident: process.Resident, Keys: load.Keys, Clients: int(s.sessions.Clients()),
 	}
 	for _, stream := range s.replicator.OutStreams() {
@@ -61,11 +61,13 @@ func (s *Server) Resettable() (r resources.Resettable) {
 func (s *Server) Peers() map[ring.NodeID]*resources.PeerSample {
 	m, view, leased := s.opt.Cluster.Map(), s.opt.Cluster.View(), s.leased()
 	peers := make(map[ring.NodeID]*resources.PeerSample, len(m.Nodes))
-	for i := range m.Nodes {
+	for i, held := range m.Counts() {
 		id := m.Nodes[i].ID
 		peers[id] = nil
 		if v := view.Nodes[id]; leased && v.PID != 0 && v.State != control.StateDown && v.State != control.StateSuspect {
-			peers[id] = &resources.PeerSample{MemoryUsed: v.MemoryBytes, Keys: v.Keys, Ops: float32(v.OpsPerSec)}
+			peers[id] = &resources.PeerSample{
+				MemoryUsed: v.MemoryBytes, Keys: v.Keys, Ops: float32(v.OpsPerSec), Slots: int16(held.Primaries + held.InSync),
+			}
 		}
 	}
 	delete(peers, s.opt.Self.ID)

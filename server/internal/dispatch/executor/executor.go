@@ -53,6 +53,8 @@ type Executor struct {
 	reads     incrementalReads
 	Lookahead Lookahead
 	timing    timing
+
+	sampled barrierSample
 }
 
 // BeginBatch sets the time and the write guard for the commands of a batch.

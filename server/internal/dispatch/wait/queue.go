@@ -89,3 +89,16 @@ func Owners[T any](q *Queue, of ...Reason) []T {
 	}
 	return owners
 }
+
+// LongestHold returns the age of the oldest request that waits for its slot to be served, or 0.
+func (q *Queue) LongestHold(now time.Duration) (age time.Duration) {
+	for _, why := range []Reason{Resent, Held, Unavailable} {
+		l := q.list(why)
+		for e := l.next; e != l; e = e.next {
+			if e.Why == why {
+				age = max(age, now-e.Since)
+			}
+		}
+	}
+	return age
+}

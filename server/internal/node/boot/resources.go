@@ -19,7 +19,7 @@ func recordResources(w runningNode) (stop func()) {
 		_, c.DiskTotal = disk.Space()
 		return c
 	}
-	resources.Register(w.topics, recorder, capacity)
+	resources.Register(w.topics, recorder, capacity, w.control.Level)
 	advice.Register(w.topics, advice.Source{
 		Node: w.server.Node(), Recorder: recorder, Capacity: capacity, AwaitLoops: w.server.AwaitLoops,
 		KeyRateShare: w.server.KeyRateShare, KeySamples: w.server.KeySamples,

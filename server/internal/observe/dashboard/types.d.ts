@@ -26,17 +26,17 @@ interface Rebalance {
   slots: number; slots_done: number; bytes: number; bytes_done: number; began_ms: number; elapsed_ms: number;
 }
 
-interface Status { self: string; now_ms: number; password: boolean; users: boolean; user?: string; cluster: Cluster; rebalance: Rebalance }
+interface Status { self: string; now_ms: number; password: boolean; users: boolean; user?: string; certificate_user?: string; cluster: Cluster; rebalance: Rebalance }
 
 interface Share { slots: number; total_bytes: number }
 interface Plan { id: number; slots: number; bytes: number; nodes: { addr: string; before: Share; after: Share }[] }
 
-// A sample observed by another node has only the required fields, and one from an older node lacks some others.
+// A sample observed by another node has only the required fields and slots, and one from an older node lacks some others.
 interface Sample {
   time_ms: number; ops: number; keys: number; memory_used: number;
   cpu?: number; memory_resident?: number; net_in?: number; net_out?: number; disk_free?: number; p50_us?: number; p99_us?: number;
   clients?: number; slots?: number; evicted?: number; refused?: number;
-  hits?: number; misses?: number; expired?: number; errors?: number; repl_lag_bytes?: number;
+  hits?: number; misses?: number; expired?: number; errors?: number; repl_lag_bytes?: number; stall_us?: number;
 }
 
 interface NodeSamples { node: string; samples: Sample[] }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Resolution and retention of each history tier: 648 samples of 112 bytes each.
+// Resolution and retention of each history tier: 648 samples of 124 bytes each.
 const (
 	FineStep, FineSpan     = 5 * time.Second, 15 * time.Minute
 	MediumStep, MediumSpan = time.Minute, 3 * time.Hour
@@ -28,7 +28,7 @@ const maxClockJump = time.Second
 // tier holds the samples of one resolution. They come from raw readings, because percentiles cannot be averaged.
 type tier struct {
 	step    time.Duration
-	from    Reading  // the reading at the start of the unfinished sample
+	from    interval
 	samples []Sample // oldest first; the oldest is dropped at cap(samples)
 }
 
@@ -39,14 +39,14 @@ type History struct {
 	last  Reading
 
 	newest     []Sample // the most recent sample; empty until there is one
-	newestFrom Reading  // the reading from which the next value of newest is computed
+	newestFrom interval // the interval from which the next value of newest is computed
 }
 
 // NewHistory begins a history with a first reading.
 func NewHistory(first *Reading) *History {
-	h := &History{last: *first, newestFrom: *first}
+	h := &History{last: *first, newestFrom: interval{Reading: *first}}
 	for i, span := range tierSpans {
-		h.tiers[i] = tier{step: Step(span), from: *first, samples: make([]Sample, 0, span/Step(span))}
+		h.tiers[i] = tier{step: Step(span), from: h.newestFrom, samples: make([]Sample, 0, span/Step(span))}
 	}
 	return h
 }
@@ -68,18 +68,20 @@ func (h *History) Add(r *Reading) {
 		h.shift(set)
 	}
 	h.last = *r
+	h.newestFrom.longestStall = max(h.newestFrom.longestStall, r.Stall)
 	if r.Mono-h.newestFrom.Mono >= minSampleSpan {
-		h.newest, h.newestFrom = append(h.newest[:0], sampleBetween(&h.newestFrom, r)), *r
+		h.newest, h.newestFrom = append(h.newest[:0], sampleBetween(&h.newestFrom, r)), interval{Reading: *r}
 	}
 	for i := range h.tiers {
 		t := &h.tiers[i]
+		t.from.longestStall = max(t.from.longestStall, r.Stall)
 		if r.Mono-t.from.Mono < minSampleSpan || r.Wall.Truncate(t.step).Equal(t.from.Wall.Truncate(t.step)) {
 			continue
 		}
 		if len(t.samples) == cap(t.samples) {
 			t.samples = slices.Delete(t.samples, 0, 1)
 		}
-		t.samples, t.from = append(t.samples, sampleBetween(&t.from, r)), *r
+		t.samples, t.from = append(t.samples, sampleBetween(&t.from, r)), interval{Reading: *r}
 	}
 }
 

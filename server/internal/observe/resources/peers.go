@@ -14,8 +14,9 @@ type PeerSample struct {
 	MemoryUsed int64   `json:"memory_used"`
 	Keys       int64   `json:"keys"`
 	Ops        float32 `json:"ops"`
+	Slots      int16   `json:"slots"`
 
-	readings int32 // the number of readings of which Ops is the mean
+	readings int16 // the number of readings of which Ops is the mean
 }
 
 // peerHistories keeps the load of the other members, because a node's own history ends with its process. It has the

@@ -92,17 +92,5 @@ func (r *Recorder) Samples(span time.Duration) []Sample {
 	return r.mu.history.Samples(span)
 }
 
-// observed returns what this node has recorded of another node within span, before that node's own samples begin.
-func (r *Recorder) observed(id ring.NodeID, span time.Duration, own []Sample) []PeerSample {
-	now := time.Now()
-	before := now.UnixMilli() + 1
-	if len(own) > 0 {
-		before = time.UnixMilli(own[0].TimeMilli).Truncate(FineStep).UnixMilli()
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.mu.peers.samples(id, now, span, before)
-}
-
 // readEvery is the minimum interval between on-demand readings.
 const readEvery = minSampleSpan / 10

@@ -41,7 +41,7 @@ func TestHistoryOfTwoDays(t *testing.T) {
 		for i, s := range list {
 			at := end - time.Duration(len(list)-1-i)*Step(span)
 			want := Sample{TimeMilli: midnight.Add(at).UnixMilli(), MemoryUsed: int64(at.Seconds()), CPU: 0.5, NetIn: 10, NetOut: 20, Ops: 1000, P50: 3, P99: 768}
-			if want.CacheSample = s.CacheSample; s != want || *s.CacheSample != (CacheSample{900, 100, 3, 2, 64}) {
+			if want.CacheSample = s.CacheSample; s != want || *s.CacheSample != (CacheSample{900, 100, 3, 2, 64, s.Stall}) {
 				t.Fatalf("%v: sample %d is %+v, want %+v", span, i, s, want)
 			}
 		}
@@ -50,8 +50,28 @@ func TestHistoryOfTwoDays(t *testing.T) {
 	for i := range h.tiers {
 		size += uintptr(cap(h.tiers[i].samples)) * (unsafe.Sizeof(Sample{}) + unsafe.Sizeof(CacheSample{}))
 	}
-	if t.Logf("a history takes %d bytes", size); size > 75<<10 {
+	if t.Logf("a history takes %d bytes", size); size > 80<<10 {
 		t.Error("that is more than the manual says")
+	}
+}
+
+// A stall shows in one sample of each tier, whichever reading has reported it.
+func TestHistoryKeepsLongestStall(t *testing.T) {
+	h := NewHistory(steady(0))
+	stalls := map[time.Duration]time.Duration{61 * time.Second: 1900 * time.Millisecond, 62 * time.Second: time.Second}
+	for at := time.Second; at <= 2*CoarseStep; at += time.Second {
+		r := steady(at)
+		r.Stall = stalls[at]
+		h.Add(r)
+	}
+	for _, span := range tierSpans {
+		var sum float32
+		for _, s := range h.Samples(span) {
+			sum += *s.Stall
+		}
+		if sum != 1.9e6 {
+			t.Errorf("%v: the stalls add up to %v µs", span, sum)
+		}
 	}
 }
 
@@ -182,7 +202,7 @@ func FuzzView(f *testing.F) {
 	all := rpc.NewRegistry(rpc.Member{ID: "a", Addr: "a:1"}, nil)
 	r := Record(&fake{began: time.Now()}, NewDisk(f.TempDir()))
 	f.Cleanup(r.Stop)
-	Register(all, r, func() Capacity { return Capacity{Processors: 2} })
+	Register(all, r, func() Capacity { return Capacity{Processors: 2} }, func() int { return 0 })
 	f.Fuzz(func(t *testing.T, query string) {
 		text, err := all.View(t.Context(), name, []byte(query))
 		if errors.Is(err, rpc.ErrQuery) {

@@ -27,6 +27,8 @@ type Reading struct {
 	ReplLag                              int64 // bytes that replicas have not acknowledged
 	Clients                              int
 	Slots                                int // slots held as primary or in-sync replica
+
+	Stall time.Duration // the longest wait of a request since the previous reading
 }
 
 // Resettable holds the counters that CONFIG RESETSTAT clears. A [Recorder] makes them monotonic.
@@ -86,9 +88,17 @@ type CacheSample struct {
 	Expired float32 `json:"expired"`
 	Errors  float32 `json:"errors"`
 	ReplLag int64   `json:"repl_lag_bytes"`
+
+	Stall *float32 `json:"stall_us,omitempty"` // the longest wait of a request; nil from nodes up to 0.3.0
 }
 
-func sampleBetween(from, to *Reading) Sample {
+// interval is the unfinished step of a sample.
+type interval struct {
+	Reading                    // at its start
+	longestStall time.Duration // of the later readings
+}
+
+func sampleBetween(from *interval, to *Reading) Sample {
 	seconds := (to.Mono - from.Mono).Seconds()
 	rate := func(before, now uint64) float32 { return rounded(float64(now-min(before, now))/seconds, 100) }
 	var step Resettable
@@ -101,6 +111,7 @@ func sampleBetween(from, to *Reading) Sample {
 		P50: rounded(quantile(&step.Latency, 0.5), 10), P99: rounded(quantile(&step.Latency, 0.99), 10),
 		CacheSample: &CacheSample{
 			Hits: rate(0, step.Hits), Misses: rate(0, step.Misses), Expired: rate(0, step.Expired), Errors: rate(0, step.Errors), ReplLag: to.ReplLag,
+			Stall: new(float32(from.longestStall.Round(time.Millisecond).Microseconds())),
 		},
 	}
 }

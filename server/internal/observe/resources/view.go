@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -55,7 +56,7 @@ type View struct {
 	Observed []ObservedNode `json:"observed,omitempty"`
 }
 
-// ObservedNode is what the queried node has recorded of another node.
+// ObservedNode is what one node has recorded of another.
 type ObservedNode struct {
 	ID      string       `json:"id"`
 	Node    string       `json:"node"`
@@ -66,9 +67,12 @@ func (q Query) span() time.Duration {
 	return time.Duration(min(max(q.Span, 0), int64(CoarseSpan/time.Second))) * time.Second
 }
 
-// Register installs the "resources" view and the RPC handlers of this package.
-func Register(reg *rpc.Registry, r *Recorder, capacity func() Capacity) {
+// Register installs the "resources" view and the RPC handlers of this package. level returns the protocol level.
+func Register(reg *rpc.Registry, r *Recorder, capacity func() Capacity, level func() int) {
 	registerClock(reg)
+	rpc.HandleTopic(reg, observedTopic, func(_ context.Context, _ ring.NodeID, q gapsQuery) (observations, error) {
+		return r.observed(q), nil
+	})
 	rpc.HandleTopic(reg, name, func(_ context.Context, _ ring.NodeID, q Query) (Node, error) {
 		return Node{Capacity: capacity(), Samples: r.Samples(q.span())}, nil
 	})
@@ -78,9 +82,10 @@ func Register(reg *rpc.Registry, r *Recorder, capacity func() Capacity) {
 		}
 		results := rpc.AskAll[Node](ctx, reg, name, q)
 		v := View{Step: int64(Step(q.span()) / time.Second), Nodes: []Node{}, Missing: rpc.Missing(results)}
+		observed := r.fillGaps(ctx, reg, q, results, level() >= feature.ObservedLoad)
 		for i := range results {
 			s := &results[i]
-			if samples := r.observed(s.ID, q.span(), s.Value.Samples); len(samples) > 0 {
+			if samples := observed[s.ID]; len(samples) > 0 {
 				v.Observed = append(v.Observed, ObservedNode{string(s.ID), s.Addr, samples})
 			}
 			if s.Err == nil {

@@ -5,7 +5,7 @@ const kept = new Map();
 
 /**
  * Completes a response, first with the samples that this browser tab has fetched before, then with the few fields that
- * the serving node has observed of its peers.
+ * the nodes have observed of each other.
  * @param {Resources} response
  * @param {number} span the time range in seconds
  * @param {number} now Unix ms

@@ -22,8 +22,13 @@ const over = (field, combine) => (/** @type {Sample[]} */ samples) => {
   return values.length > 0 ? combine(values) : NaN;
 };
 
-/** @param {keyof Sample} field */
-const summed = (field) => ({ total: "Total", of: over(field, sum) });
+/** Reports whether a field was lost with its node's history. Only a node's own samples have cpu. @param {Sample} s @param {keyof Sample} field */
+const lost = (s, field) => s.cpu === undefined && s[field] === undefined;
+
+/** A total is unknown if one node's share is lost. @param {keyof Sample} field */
+const summed = (field) => ({
+  total: "Total", of: (/** @type {Sample[]} */ samples) => (samples.some((s) => lost(s, field)) ? NaN : over(field, sum)(samples)),
+});
 
 /** Percentiles cannot be added up. An idle node reports 0. @param {keyof Sample} field */
 const latency = (field) => ({
@@ -39,6 +44,10 @@ export const measures = {
   hitRate: { title: "Hit rate", note: "of key reads", total: "Cluster", lowIsBad: true, format: percent, of: (s) => hits(s) / (hits(s) + misses(s)) },
   p99: { title: "p99 latency", ...latency("p99_us") },
   p50: { title: "Median latency", ...latency("p50_us") },
+  stall: {
+    title: "Stall latency", note: "longest wait for a primary or replica", total: "Slowest node", extreme: true, format: micros,
+    of: over("stall_us", (v) => Math.max(...v)),
+  },
   memory: { title: "Memory", note: "used, replicas included", format: bytes, ...summed("memory_used") },
   keys: { title: "Keys", note: "on primaries", format: count, ...summed("keys") },
   evicted: { title: "Evictions", note: "keys", format: rate, ...summed("evicted") },

@@ -79,7 +79,7 @@ export const overview = {
       tiles(rows, cluster),
       !cluster.unknown_since && advice(),
       nodes(rows, status),
-      charts([measures.ops, measures.hitRate, measures.p99, measures.memory, measures.evicted, measures.lag]),
+      charts([measures.ops, measures.hitRate, measures.p99, measures.stall, measures.memory, measures.evicted]),
       card("Slots", migrating > 0 && h("span.faint", {}, `${some(migrating, "slot")} migrating`), h("div.compact", {}, slotMap(cluster, "primary"))),
     ];
   },

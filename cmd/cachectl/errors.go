@@ -82,6 +82,26 @@ func explainUnsupported(addr string, err error) error {
 	return err
 }
 
+// explainKeyDenial names the ACL rule that a subcommand lacks, which the node's reply does not. For views it advises a
+// selector, because a plain %R~* would apply to all the user's commands, and some of those may return values.
+func explainKeyDenial(subcommand string, err error) error {
+	if errorReply(err) != "NOPERM No permissions to access a key" {
+		return err
+	}
+	var reveals, rule string
+	switch subcommand {
+	case "logs", "advise", "hotkeys", "bigkeys":
+		reveals, rule = "name", "(+cluster|view %R~*)"
+	case "key":
+		reveals, rule = "value", "(+cluster|view +get %R~*)"
+	case "backup":
+		reveals, rule = "value", "%R~*"
+	default:
+		return err
+	}
+	return fmt.Errorf("this command can reveal the %s of any key (NOPERM): choose another user with --user, or add the rule '%s' with ACL SETUSER", reveals, rule)
+}
+
 // explainNetwork rewords a failure to talk to addr. It returns other errors unchanged.
 func (e *env) explainNetwork(addr string, err error) error {
 	var op *net.OpError

@@ -146,7 +146,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 		err = out.failed()
 	}
 	if err != nil {
-		return fail(stderr, exitFailed, err)
+		return fail(stderr, exitFailed, explainKeyDenial(chosen.Selected().Name, err))
 	}
 	return exitDone
 }

@@ -61,11 +61,15 @@ func rotationWaits(nodes []client.NodeStatus) (texts []string) {
 	return texts
 }
 
+const busLegend = "These fingerprints identify the cluster secrets (SECRETS), the trusted CAs (TRUSTED), and the CA of a " +
+	"node's certificate (ISSUER). Nodes differ during a rotation."
+
 // showBus prints the nodes' steps in the rotations of the cluster secret, the CA and tls-cluster.
 func (e *env) showBus(s *client.Status) {
 	if rows := busRows(s.Nodes); rows != nil {
 		fmt.Fprintln(e.stdout)
 		e.table([]any{"secrets", "tls-cluster", "trusted", "issuer", "nodes"}, rows)
+		fmt.Fprintf(e.stdout, "\n%s\n", e.paragraph(0, busLegend))
 	}
 	for _, text := range rotationWaits(s.Nodes) {
 		fmt.Fprintf(e.stdout, "\n%s\n", e.paragraph(0, plain(text)))

@@ -33,3 +33,8 @@ func TestRotationWaits(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestBusLegend(t *testing.T) {
+	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"nodes":[{"addr":"a:1","state":"up","bus":{"secrets":["aa"]}}]}`)}})
+	expect(t, n, "status", "SECRETS TLS-CLUSTER", "These fingerprints")
+}

@@ -12,8 +12,12 @@ rule_files:
 
 scrape_configs:
   - job_name: ringcache
-    # If the nodes have a password:
-    # authorization:
-    #   credentials_file: /etc/prometheus/ringcache-password
+    # If clients must log in, use a user that has only +info, or "monitor" from docs/security.md. With a password:
+    # basic_auth:
+    #   username: monitor
+    #   password_file: /etc/prometheus/ringcache-password
+    # With http-tls and a certificate:
+    # scheme: https
+    # tls_config: {ca_file: ca.crt, cert_file: monitor.crt, key_file: monitor.key}
     static_configs:
       - targets: ["127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002"] # each node, never a load balancer

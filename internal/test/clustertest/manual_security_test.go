@@ -26,14 +26,14 @@ $ cannot 'cli app' 'CONFIG SET timeout 0' 'PUBLISH other x' 'ACL LIST'
 $ cannot 'ctl app' 'drain 7002' 'failover 7002' 'remove 7002' rebalance hotkeys logs
 $ cli app PUBLISH app:events x
 (integer) 0
-$ can monitor ping status nodes '--user monitor status'
+$ can monitor ping status nodes 'wait --timeout 2m' '--user monitor status'
 $ ctl monitor --user admin status >/dev/null || echo refused
 refused
 $ cannot 'ctl monitor' logs hotkeys 'key app:greeting' 'drain 7002'
 $ cannot 'cli operator' 'GET app:greeting' 'ACL SETUSER x' 'CONFIG SET timeout 0' MONITOR
 $ cannot 'ctl operator' 'key app:greeting' logs hotkeys
 $ can operator 'wait --timeout 2m' top slots 'rebalance --dry-run' 'remove --drain 7002'
-$ cli admin ACL SETUSER operator '%R~*' +get
+$ cli admin ACL SETUSER operator '(+cluster|view +get %R~*)'
 OK
 $ can operator logs advise hotkeys 'key app:greeting'
 $ cli node GET app:greeting

@@ -53,7 +53,10 @@ func TestAlertRules(t *testing.T) {
 func scrapeCluster(t *testing.T, c *Cluster, password string) *testenv.Prometheus {
 	t.Helper()
 	dir := t.TempDir()
-	changes := []string{"15s", "500ms", "# authorization", "authorization", "#   credentials_file: /etc/prometheus/", "  credentials_file: "}
+	changes := []string{
+		"15s", "500ms", "# basic_auth", "basic_auth",
+		"#   username: monitor", "  username: default", "#   password_file: /etc/prometheus/", "  password_file: ",
+	}
 	for i, n := range c.Nodes {
 		changes = append(changes, "127.0.0.1:"+strconv.Itoa(8000+i), n.HTTPAddr())
 	}

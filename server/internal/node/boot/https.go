@@ -36,7 +36,7 @@ func (l httpsListener) Accept() (net.Conn, error) {
 }
 
 // requireTLS enforces http-tls and tls-auth-clients for each request, because a connection may be older than these
-// settings, and because health probes have no certificate.
+// settings, and because health probes have no certificate. It also applies tls-auth-clients-user.
 func requireTLS(settings *config.Store, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		refuse := func(why string) {
@@ -50,6 +50,8 @@ func requireTLS(settings *config.Store, next http.Handler) http.Handler {
 			refuse("this port now requires TLS: use https")
 		case c.RequiresClientCert() && !hasCertificate(r):
 			refuse("a client certificate is required: present one, or set tls-auth-clients to optional")
+		case c.LoginByCertificate() && hasCertificate(r):
+			next.ServeHTTP(w, httpd.WithCertificateUser(r, r.TLS.VerifiedChains[0][0].Subject.CommonName))
 		default:
 			next.ServeHTTP(w, r)
 		}
@@ -60,7 +62,7 @@ func hasCertificate(r *http.Request) bool { return r.TLS != nil && len(r.TLS.Ver
 
 // addrsOpenTo returns the client addresses that the sender of r could use, so that HTTP does not bypass mutual TLS.
 func addrsOpenTo(c *config.Config, r *http.Request) []string {
-	if c.TLSOnly() && (!c.RequiresClientCert() || hasCertificate(r) && !c.LoginByCertificate()) {
+	if c.TLSOnly() && (!c.RequiresClientCert() || hasCertificate(r)) {
 		return c.ForTLS().ListenAddrs()
 	}
 	return c.ListenAddrs()

@@ -38,7 +38,7 @@ func (s *Service) Login(name, password, addr string) (httpd.Identity, bool) {
 func (s *Service) Valid(id httpd.Identity) bool {
 	user := s.Users().Get(id.User)
 	if id.PasswordHash == "" {
-		return user != nil && user.Enabled() && user.NoPass()
+		return user != nil && user.Enabled() && (id.ByCertificate || user.NoPass())
 	}
 	return user.CheckHash(acl.Hash([]byte(id.PasswordHash))) && !user.NoPass()
 }
@@ -50,6 +50,9 @@ func (s *Service) Authorize(user, addr string, args ...string) error {
 		return nil
 	}
 	s.logHTTP(d, user, addr)
+	if d.Reason == acl.ReasonKey && args[0] == "cluster" {
+		return errors.New("this view can reveal key names, so user " + user + " needs the ACL rule (+cluster|view %R~*)")
+	}
 	return errors.New(d.Explain(user))
 }
 

@@ -10,7 +10,7 @@ import (
 // caller is the sender of an API request.
 type caller struct {
 	httpd.Identity
-	loggedIn bool // if false, it is the default user, who needs no password
+	loggedIn bool // the request has a login session
 }
 
 // userEndpoint is an endpoint that needs a user.
@@ -29,7 +29,7 @@ func (h *Handler) requireUser(commands func(*http.Request) [][]string, next user
 		}
 		var c caller
 		if c.Identity, c.loggedIn = h.sessions.use(h.secretsOf(r), time.Now()); !c.loggedIn {
-			c.Identity = httpd.Anonymous()
+			c.Identity = httpd.ConnIdentity(access, r)
 		}
 		if !access.Valid(c.Identity) {
 			return nil, httpErrorf(http.StatusUnauthorized, "log in first")
@@ -45,7 +45,7 @@ func (h *Handler) requireUser(commands func(*http.Request) [][]string, next user
 
 // viewCommands returns the commands that a GET request stands for.
 func viewCommands(r *http.Request) [][]string {
-	view := []string{"cluster", "view", r.PathValue("name")}
+	view := []string{"cluster", "view", viewOf(r.PathValue("name"))}
 	switch r.PathValue("name") {
 	case "status":
 		return [][]string{{"cluster", "status"}}

@@ -45,24 +45,32 @@ func (q viewRequest) encode() (query []byte, cacheKey string) {
 
 var bigKeysRequest = viewRequest{"bigkeys", map[string]any{"count": shownKeys}, time.Second / 2}
 
+// viewOf returns the view that an API endpoint shows, and whose permissions it therefore needs.
+func viewOf(endpoint string) string {
+	if endpoint == "now" || endpoint == "history" {
+		return "resources"
+	}
+	return endpoint
+}
+
 // viewRequestFor translates a request for the named API endpoint into a viewRequest.
 func (h *Handler) viewRequestFor(name string, r *http.Request, c caller) (viewRequest, error) {
-	params := r.URL.Query()
+	view, params := viewOf(name), r.URL.Query()
 	switch name {
 	case "now":
-		return viewRequest{"resources", map[string]any{"span_s": 0}, time.Second}, nil
+		return viewRequest{view, map[string]any{"span_s": 0}, time.Second}, nil
 	case "history":
 		span := params.Get("span")
 		if spans[span] == 0 {
 			return viewRequest{}, httpErrorf(http.StatusBadRequest, "span must be 300, 3600, 21600 or 86400 seconds")
 		}
-		return viewRequest{"resources", map[string]any{"span_s": json.Number(span)}, spans[span]}, nil
+		return viewRequest{view, map[string]any{"span_s": json.Number(span)}, spans[span]}, nil
 	case "slots":
-		return viewRequest{"slots", map[string]any{}, time.Second / 2}, nil
+		return viewRequest{view, map[string]any{}, time.Second / 2}, nil
 	case "slotload":
-		return viewRequest{"slotload", map[string]any{}, 4 * time.Second}, nil
+		return viewRequest{view, map[string]any{}, 4 * time.Second}, nil
 	case "hotkeys":
-		return viewRequest{"hotkeys", map[string]any{"count": shownKeys}, 2 * time.Second}, nil
+		return viewRequest{view, map[string]any{"count": shownKeys}, 2 * time.Second}, nil
 	case "bigkeys":
 		return bigKeysRequest, nil
 	case "key":
@@ -70,15 +78,15 @@ func (h *Handler) viewRequestFor(name string, r *http.Request, c caller) (viewRe
 		if err != nil || !params.Has("key") {
 			return viewRequest{}, httpErrorf(http.StatusBadRequest, "key is required, and db must be a number")
 		}
-		return viewRequest{"key", map[string]any{"key": rpc.Escape(params.Get("key")), "db": db, "hide_values": !h.mayReadValues(r, c)}, 0}, nil
+		return viewRequest{view, map[string]any{"key": rpc.Escape(params.Get("key")), "db": db, "hide_values": !h.mayReadValues(r, c)}, 0}, nil
 	case "events", "commands":
-		return viewRequest{name, map[string]any{}, 2 * time.Second}, nil
+		return viewRequest{view, map[string]any{}, 2 * time.Second}, nil
 	case "advice":
-		return viewRequest{"advice", map[string]any{}, 10 * time.Second}, nil
+		return viewRequest{view, map[string]any{}, 10 * time.Second}, nil
 	case "slowlog":
-		return viewRequest{"slowlog", map[string]any{"count": shownSlow, "hide_values": !h.mayReadValues(r, c)}, 2 * time.Second}, nil
+		return viewRequest{view, map[string]any{"count": shownSlow, "hide_values": !h.mayReadValues(r, c)}, 2 * time.Second}, nil
 	case "clients":
-		return viewRequest{"clients", map[string]any{"count": shownClients}, 4 * time.Second}, nil
+		return viewRequest{view, map[string]any{"count": shownClients}, 4 * time.Second}, nil
 	case "logs":
 		level, node := params.Get("level"), params.Get("node")
 		if !slices.Contains(levels, level) {
@@ -87,7 +95,7 @@ func (h *Handler) viewRequestFor(name string, r *http.Request, c caller) (viewRe
 		if node != "" && !slices.ContainsFunc(h.opt.Views.Members(), func(m rpc.Member) bool { return m.Addr == node }) {
 			return viewRequest{}, httpErrorf(http.StatusBadRequest, "node must be the address of a cluster member")
 		}
-		return viewRequest{"logs", map[string]any{"level": level, "node": node, "limit": shownLines}, time.Second}, nil
+		return viewRequest{view, map[string]any{"level": level, "node": node, "limit": shownLines}, time.Second}, nil
 	}
 	return viewRequest{}, httpErrorf(http.StatusNotFound, "unknown endpoint")
 }
@@ -97,11 +105,15 @@ func (h *Handler) handleView(_ http.ResponseWriter, r *http.Request, c caller) (
 	name := r.PathValue("name")
 	if name == "status" {
 		status, err := h.cache.get(r.Context(), name, time.Second/2, h.status)
-		if err != nil || !c.loggedIn {
+		if err != nil || !c.loggedIn && !c.ByCertificate {
 			return status, err
 		}
+		field := `{"user":`
+		if c.ByCertificate {
+			field = `{"certificate_user":`
+		}
 		user, _ := json.Marshal(c.User) // a string always marshals
-		return slices.Concat([]byte(`{"user":`), user, []byte(","), status[1:]), nil
+		return slices.Concat([]byte(field), user, []byte(","), status[1:]), nil
 	}
 	q, err := h.viewRequestFor(name, r, c)
 	if err != nil {

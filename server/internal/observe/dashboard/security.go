@@ -13,7 +13,8 @@ const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 
 	"frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 // csrfHeader is sent with every API request. Another site could set it only after a CORS preflight, which this server
-// never approves. After login, its value is the session token.
+// never approves. After login, its value is the session token. A login by certificate has no token, and relies on the
+// preflight.
 const csrfHeader = "X-Ringcache-Page"
 
 // setSecurityHeaders forbids other sites to frame or embed the response, or to keep a handle to its window.
@@ -46,11 +47,11 @@ func requireSameOrigin(next endpoint) http.Handler {
 	})
 }
 
-// mayReadValues reports whether the sender of r, which has passed requireUser, could also read values with GET. With a
-// password, the sender knows it. Without one, the client port must listen at the address that r arrived at: --http-bind
-// may expose the dashboard to a network that cannot reach the keys.
+// mayReadValues reports whether the sender of r, which has passed requireUser, could also read values with GET. A
+// password or a user's certificate suffices. Without one, the client port must listen at the address that r arrived
+// at: --http-bind may expose the dashboard to a network that cannot reach the keys.
 func (h *Handler) mayReadValues(r *http.Request, c caller) bool {
-	if c.PasswordHash != "" {
+	if c.PasswordHash != "" || c.ByCertificate {
 		return true
 	}
 	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)

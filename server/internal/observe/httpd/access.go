@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net"
 	"net/http"
@@ -12,8 +13,9 @@ import (
 
 // Identity is what a login has proved.
 type Identity struct {
-	User         string
-	PasswordHash string // empty if the user needed no password
+	User          string
+	PasswordHash  string // empty if the user needed no password
+	ByCertificate bool   // the client's certificate names the user
 }
 
 // DefaultUser is the user of requests that name none.
@@ -21,6 +23,25 @@ const DefaultUser = "default"
 
 // Anonymous returns the identity of a request without credentials.
 func Anonymous() Identity { return Identity{User: DefaultUser} }
+
+type certificateUserKey struct{}
+
+// WithCertificateUser returns a copy of r that carries the user name from its verified client certificate.
+func WithCertificateUser(r *http.Request, name string) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), certificateUserKey{}, name))
+}
+
+// ConnIdentity returns the identity of a request without a password. As on the client port, that is the enabled user
+// that its certificate names, or else the default user. Nothing is cached, so a revocation affects open connections.
+//
+// Browsers also present a certificate in requests that other sites cause, so it says nothing about the origin.
+func ConnIdentity(access Access, r *http.Request) Identity {
+	name, _ := r.Context().Value(certificateUserKey{}).(string)
+	if id := (Identity{User: name, ByCertificate: true}); name != "" && access.Valid(id) {
+		return id
+	}
+	return Anonymous()
+}
 
 // Access applies the ACL users to HTTP requests. Refusals go to the ACL log, under the client's address addr.
 type Access interface {

@@ -79,7 +79,7 @@ func (rt *Routes) metrics(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "host name not allowed: add it to --http-hosts", http.StatusForbidden)
 		return
 	}
-	id := Anonymous()
+	id := ConnIdentity(rt.Access, r)
 	ok, wait := rt.Access.Valid(id), 0
 	if user, password, given := credentials(r); given && (!ok || rt.Access.HasUsers()) {
 		ok, wait = rt.Limiter.Try(w, r, func() (correct bool) {

@@ -62,6 +62,7 @@ function draw() {
   render(byId("tools"), [
     h("button.quiet", { id: "theme", "aria-label": `Theme: ${theme()}`, title: "Change the theme", onclick: nextTheme }, h("i.half"), h("span", {}, theme())),
     status?.user !== undefined && h("button.quiet", { id: "logout", title: `Logged in as ${status.user}`, onclick: logOut }, "Log out"),
+    status?.certificate_user !== undefined && h("span.faint", { title: "Logged in by certificate" }, status.certificate_user),
     status?.users && status.user === undefined && h("button.quiet", { id: "switch", onclick: () => reset(true) }, "Log in"),
   ]);
   render(byId("trouble"), problems(status, section.queries()));

@@ -96,13 +96,14 @@ func TestPreflightOfMemory(t *testing.T) {
 }
 
 func TestPreflightOfTargetRights(t *testing.T) {
+	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
 	target := startTarget(t)
 	file := rdbPath(t, rdbLibrary("redis.register_function('f', function() end)"), rdbString("a", "1"), rdbString("b", "1"), rdbEnd)
 	args := "--user u --pass secret restore --replace --verify " + file
 	for rules, want := range map[string]string{
 		"~* -restore": "'restore'", "~* -flushall": "'flushall'", "~* -function|flush": "'function|flush'",
-		"~* -function|load": "'function|load'", "~* -dump": "'dump'", "~* -scan": "'scan'",
+		"~* -function|load": "'function|load'", "~* -dump": "'dump'", "~* -scan -multi": "'scan'",
 		"~a": `RESTORE "b"`, "~a %W~b": `PEXPIRETIME "b"`,
 	} {
 		target.do("ACL SETUSER u reset on >secret +@all " + rules)

@@ -35,14 +35,15 @@ func neededBy(phase string, err error) error {
 
 // CheckTarget probes the commands of all phases. Unless the user may access all keys, CheckKeys must follow.
 func (p Plan) CheckTarget(ctx context.Context, target *scan.Conn) (allKeys bool, err error) {
-	key, checkpoint, someDatabases := unusedKey(), follow.CheckpointPrefix+unusedKey(), len(p.Filter.Databases) > 0
+	if err := p.checkFlush(ctx, target); err != nil {
+		return false, neededBy("--replace", err)
+	}
+	key, checkpoint := unusedKey(), follow.CheckpointPrefix+unusedKey()
 	for _, phase := range []struct {
 		name     string
 		planned  bool
 		requests [][]string
 	}{
-		{"--replace", p.Replace && someDatabases, [][]string{{"FLUSHDB", badSyntax}}},
-		{"--replace", p.Replace && !someDatabases, [][]string{{"FLUSHALL", badSyntax}, {"FUNCTION", "FLUSH", badSyntax}}},
 		{"--follow", p.Follow, [][]string{
 			{"COMMAND"}, {"GET", checkpoint}, {"SET", checkpoint, "", badSyntax}, {"DEL", checkpoint}, {"WATCH", checkpoint}, {"MULTI"}, {"EXEC"},
 		}},
@@ -67,6 +68,16 @@ func (p Plan) CheckTarget(ctx context.Context, target *scan.Conn) (allKeys bool,
 	return err == nil, err
 }
 
+func (p Plan) checkFlush(ctx context.Context, target *scan.Conn) error {
+	switch {
+	case !p.Replace:
+		return nil
+	case len(p.Filter.Databases) > 0:
+		return target.ProbeQueued(ctx, 0, []string{"FLUSHDB", badSyntax})
+	}
+	return target.ProbeQueued(ctx, 0, []string{"FLUSHALL", badSyntax}, []string{"FUNCTION", "FLUSH", badSyntax})
+}
+
 // CheckKeys probes the access to keys of the target.
 func (p Plan) CheckKeys(ctx context.Context, target *scan.Conn, keys []string) error {
 	if err := target.Probe(ctx, 0, forEach(keys, "RESTORE", "0", "", badSyntax)...); err != nil || !p.Verify {
@@ -77,7 +88,7 @@ func (p Plan) CheckKeys(ctx context.Context, target *scan.Conn, keys []string) e
 
 // CheckFunctions probes the right to load function libraries.
 func CheckFunctions(ctx context.Context, target *scan.Conn) error {
-	return neededBy("the import of functions", target.Probe(ctx, 0, []string{"FUNCTION", "LOAD", badSyntax, ""}))
+	return neededBy("the import of functions", target.ProbeQueued(ctx, 0, []string{"FUNCTION", "LOAD", badSyntax, ""}))
 }
 
 // CheckSource probes the commands of the phases after the snapshot. With Verify, it returns the number of keys.

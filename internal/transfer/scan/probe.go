@@ -19,6 +19,24 @@ var (
 // checks rights first. A denied command is reported before a denied key.
 func (c *Conn) Probe(ctx context.Context, db int, requests ...[]string) error {
 	replies, err := c.pipeline(ctx, db, requests...)
+	if err != nil {
+		return err
+	}
+	return c.denial(requests, replies)
+}
+
+// ProbeQueued is Probe within a transaction that it abandons, which keeps the requests out of the audit log. They must
+// still be harmless, because they run if MULTI is refused.
+func (c *Conn) ProbeQueued(ctx context.Context, db int, requests ...[]string) error {
+	defer c.Close()
+	replies, err := c.pipeline(ctx, db, append([][]string{{"MULTI"}}, requests...)...)
+	if err != nil {
+		return err
+	}
+	return c.denial(requests, replies[1:])
+}
+
+func (c *Conn) denial(requests [][]string, replies []client.Value) (err error) {
 	for i, reply := range replies {
 		denied, request := strings.Contains(reply.Str, "NOPERM "), requests[i]
 		switch {

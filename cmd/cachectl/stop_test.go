@@ -14,7 +14,7 @@ func TestStop(t *testing.T) {
 		args     string
 		volatile bool
 		second   string              // overrides fields in the status of the second node
-		stranger bool                // another node has the second node's address
+		foreign  bool                // another node has the second node's address
 		replies  map[string][]string // overrides replies of both nodes
 		want     string
 		exit     int
@@ -26,8 +26,8 @@ func TestStop(t *testing.T) {
 		"unconfirmed JSON":  {args: "-o json", volatile: true, want: `"ok":false`, exit: 1},
 		"confirmed":         {args: "--yes", volatile: true, want: "stopped", stops: 2},
 		"failed journal":    {second: `,"journal":{"state":"failed"}`, want: "may lose keys", exit: 1},
-		"live but missed":   {stranger: true, want: "no node was stopped", exit: 1},
-		"address reused":    {stranger: true, second: `,"state":"down"`, want: "unreachable", stops: 1},
+		"live but missed":   {foreign: true, want: "no node was stopped", exit: 1},
+		"address reused":    {foreign: true, second: `,"state":"down"`, want: "unreachable", stops: 1},
 		"may not pause":     {replies: map[string][]string{pause: {denied}}, want: "NOPERM", exit: 1},
 		"pause unconfirmed": {replies: map[string][]string{pause: {"-ERR not confirmed\r\n"}}, stops: 2},
 		"may not stop":      {replies: map[string][]string{"SHUTDOWN": {denied, denied}}, want: "NOPERM", exit: 1, stops: 2, resumes: 1},
@@ -44,7 +44,7 @@ func TestStop(t *testing.T) {
 				return startNode(t, replies)
 			}
 			first, second := []string{bulk(idA)}, bulk(idB)
-			if c.stranger {
+			if c.foreign {
 				first, second = append(first, bulk(idA)), bulk(idC)
 			}
 			a, b := start(first...), start(second)

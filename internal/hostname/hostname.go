@@ -11,7 +11,7 @@ const MaxLen = 255
 
 const alphabet = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-."
 
-//nolint:staticcheck,revive // Redis's error texts
+//nolint:staticcheck // Redis's error texts
 var (
 	errLength    = errors.New("Hostnames must be less than 256 characters")
 	errCharacter = errors.New("Hostnames may only contain alphanumeric characters, hyphens or dots")

@@ -5,19 +5,20 @@ import (
 	"testing"
 )
 
-// TestStrangerAtOldAddress restarts a cluster elsewhere, while a node with another secret has a member's old address.
-func TestStrangerAtOldAddress(t *testing.T) {
+// TestForeignNodeAtOldAddress restarts a cluster elsewhere, while a node with another secret has a member's old
+// address.
+func TestForeignNodeAtOldAddress(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
-		nodes, stranger := formWithPeers(t, 2), newTestNode(t)
-		stranger.port, stranger.identify = nodes[0].port, withOtherSecret
+		nodes, foreign := formWithPeers(t, 2), newTestNode(t)
+		foreign.port, foreign.identify = nodes[0].port, withOtherSecret
 		for _, x := range nodes {
 			x.kill()
 			x.port = testNet.FreePort()
 		}
-		stranger.mustStart()
+		foreign.mustStart()
 		nodes[1].join = []string{nodes[0].addr()}
 		if !nodes[1].mustStart().admitted() {
-			t.Error("the stranger keeps the client port closed")
+			t.Error("the foreign node keeps the client port closed")
 		}
 		ready(t, nodes[0].mustStart(), nodes[1])
 	})

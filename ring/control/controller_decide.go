@@ -18,7 +18,7 @@ import (
 //	controller_handoff.go    move empty slots, and the slots of leaving nodes
 //	controller_rebalance.go  carry out the rebalance in the map
 //
-// controller_discard.go decides whether a step may discard a copy, and controller_room.go whether a new one fits.
+// controller_discard.go decides whether a step may discard a copy, and controller_capacity.go whether a new one fits.
 
 const (
 	// freshFor is how long after its last lease request a node is trusted to be alive when data depends on it, in
@@ -157,7 +157,7 @@ type Decision struct {
 	spreadDone      bool // primaries need no more evening out
 	unsettled       bool // a change of primary is pending, so placement should be computed after it
 	underReplicated bool // slots lack replicas that only nodes outside the target could take
-	noRoom          int  // View.NoRoom
+	noCapacity      int  // View.NoCapacity
 	needsCosts      bool // State.Costs should be kept current
 
 	gaining []bool // NodeView.Gaining by node index; nil if unchanged
@@ -172,7 +172,7 @@ func Decide(s State) Decision {
 	if d.Changes, d.resets = p.nodeAndSlotChanges(); len(d.Changes) == 0 { // otherwise they may record a bypass
 		d.Changes = append(d.Changes, s.endBypasses()...)
 	}
-	d.Fenced, d.noRoom, d.needsCosts = p.fenced, p.noRoom, p.needsCosts()
+	d.Fenced, d.noCapacity, d.needsCosts = p.fenced, p.noCapacity, p.needsCosts()
 	d.Changes = append(append(d.Changes, p.endRebalance()...), s.reconcileReplicaCount()...)
 	d.Changes = append(d.Changes, s.reconcileSettings()...)
 	d.Changes = append(d.Changes, s.endOverrides()...)

@@ -21,14 +21,14 @@ func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
 			worst = r
 		}
 	}
-	fits := func(r ring.Index) bool { return stays(r) && p.hasRoom(i, r) }
+	fits := func(r ring.Index) bool { return stays(r) && p.hasCapacity(i, r) }
 	to := p.lightestAcrossZones(i, slot, step, fits)
 	if to == ring.None && (p.mustMove(slot.Primary) || p.budget().mayEvict) {
 		to = p.lightestAcrossZones(i, slot, step, stays)
 	}
 	if to == ring.None {
 		if p.Replicas == 0 && p.anyNode(stays) {
-			p.noRoom++ // repair counts the others
+			p.noCapacity++ // repair counts the others
 		}
 		return false
 	}

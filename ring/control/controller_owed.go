@@ -18,7 +18,7 @@ import (
 const owedSetting = "owed"
 
 const (
-	// maxInheritedOwed limits the marks that a node passes on to a new leader.
+	// maxInheritedOwed limits the marks that a node sends to a new leader.
 	maxInheritedOwed = 128
 	// inheritOwedFor is for how many NodeTimeouts those marks count. By then they are in the leader's own view.
 	inheritOwedFor = 3

@@ -13,8 +13,8 @@ import (
 //   - Drop the other replicas once all of the goal's nodes are in sync.
 //
 // A slot never has fewer in-sync replicas than before. The next step follows from the map alone, so a new leader can
-// resume. A goal is abandoned if one of its nodes is draining, leaving, gone or cut off from the slot's primary, or if
-// the rebalance is canceled. Repair then drops surplus replicas.
+// resume. A goal is abandoned if one of its nodes is draining, leaving, gone or partitioned from the slot's primary, or
+// if the rebalance is canceled. Repair then drops surplus replicas.
 
 const (
 	// maxReceiving is the number of slots that may be syncing to one node.
@@ -135,7 +135,8 @@ func (p *pass) reachable(g *ring.SlotGoal, place []ring.Index) bool {
 	primary := p.Map.Slots[g.Slot].Primary
 	detours := p.nodes[primary].degraded // evacuate moves the slot around the cut
 	ok := func(i ring.Index) bool {
-		return i != ring.None && !p.nodes[i].absent && !p.nodes[i].vacating && (detours || !p.cut(primary, i))
+		takesSlots := i != ring.None && !p.nodes[i].absent && !p.nodes[i].vacating
+		return takesSlots && (detours || !p.cut(primary, i))
 	}
 	for _, c := range g.Copies() {
 		if !ok(place[c]) {

@@ -90,7 +90,7 @@ func (p *pass) replicaTargets(i int, slot *ring.Slot) replicaSet {
 func (p *pass) addReplicas(i int, slot *ring.Slot, step *slotStep, have int, places replicaSet) bool {
 	primary := &p.nodes[slot.Primary]
 	empty := p.TargetPrimary != nil && primary.report.Epoch >= slot.Epoch && p.movable(i, primary.report)
-	pending, noRoom := 0, false // pending counts the target nodes that may be available later
+	pending, noCapacity := 0, false // pending counts the target nodes that may be available later
 	add := func(target ring.Index) {
 		r := target
 		if !empty || p.cut(slot.Primary, r) {
@@ -98,7 +98,7 @@ func (p *pass) addReplicas(i int, slot *ring.Slot, step *slotStep, have int, pla
 				return
 			}
 			if r = p.replicaNode(i, slot, step, target, have); r == ring.None {
-				pending, noRoom = pending+1, noRoom || !p.hasRoom(i, target)
+				pending, noCapacity = pending+1, noCapacity || !p.hasCapacity(i, target)
 				return
 			}
 		}
@@ -131,8 +131,8 @@ func (p *pass) addReplicas(i int, slot *ring.Slot, step *slotStep, have int, pla
 	if have+pending < p.Replicas && p.hasSpareNode(slot, step) {
 		p.underReplicated = true
 	}
-	if noRoom && have < p.Replicas {
-		p.noRoom++
+	if noCapacity && have < p.Replicas {
+		p.noCapacity++
 	}
 	return step.add.len() > 0
 }
@@ -141,7 +141,7 @@ func (p *pass) addReplicas(i int, slot *ring.Slot, step *slotStep, have int, pla
 // off from the primary. have counts the slot's usable replicas: without any, one in its own zone is better than none.
 func (p *pass) replicaNode(i int, slot *ring.Slot, step *slotStep, target ring.Index, have int) ring.Index {
 	free := func(r ring.Index) bool { return p.placeable(r) && !step.holds(slot, r) && !p.cut(slot.Primary, r) }
-	fits := func(r ring.Index) bool { return free(r) && p.hasRoom(i, r) }
+	fits := func(r ring.Index) bool { return free(r) && p.hasCapacity(i, r) }
 	if fits(target) {
 		return target
 	}

@@ -131,11 +131,11 @@ func (p *pass) awaitsConfirmation(slot *ring.Slot, at ring.Index, stays []bool) 
 	return attached && !p.confirmed(slot, at)
 }
 
-// canMove reports whether one of candidates has slot i, is getting it, or has room for it.
+// canMove reports whether one of candidates has slot i, is getting it, or has capacity for it.
 func (p *pass) canMove(i int, slot *ring.Slot, candidates []ring.Index) bool {
 	return slices.ContainsFunc(candidates, func(r ring.Index) bool {
 		holds := r == slot.Primary || r == slot.Next || slot.ReplicaAt(r) >= 0
-		return (holds || p.hasRoom(i, r)) && !p.cut(slot.Primary, r)
+		return (holds || p.hasCapacity(i, r)) && !p.cut(slot.Primary, r)
 	})
 }
 

@@ -150,7 +150,7 @@ type pass struct {
 	unsettled        bool
 	underReplicated  bool
 	memory           memoryBudget
-	noRoom           int
+	noCapacity       int
 	links            linkSet // nil until cut needs it
 }
 

@@ -52,7 +52,7 @@ func (l *leadership) publishView(s *State, d *Decision) {
 	v, before := l.buildView(s), l.view.Load()
 	d.markGaining(s, v.Nodes)
 	d.markOwed(s, v.Nodes)
-	v.Placing, v.NoRoom = l.placement.pending(s, d), d.noRoom
+	v.Placing, v.NoCapacity = l.placement.pending(s, d), d.noCapacity
 	v.Loss.add(d.Changes[d.resets:], s.Wall)
 	if before != nil {
 		if l.mu.loads.holdBack(v, before, s); v.sameAs(before) {

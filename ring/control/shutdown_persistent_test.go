@@ -66,7 +66,7 @@ func TestSlotsThatDoNotFitStayOnDisk(t *testing.T) {
 	a, b := s.Nodes[id("a")].Report, s.Nodes[id("b")].Report
 	a.MemoryBytes, b.MemoryLimit = 1<<30, 1<<30
 	if r := s.departure(id("a"), 0); r.Left != ring.Slots {
-		t.Errorf("while b has room: %+v", r)
+		t.Errorf("while b has capacity: %+v", r)
 	}
 	b.MemoryBytes = b.MemoryLimit
 	if r := s.departure(id("a"), s.Now); r.mayExit() {

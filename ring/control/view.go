@@ -41,8 +41,9 @@ type View struct {
 
 	Waiting Waiting `json:"waiting,omitzero"`
 
-	// NoRoom counts the slots that lack a replica because no node has the memory for it; see controller_room.go.
-	NoRoom int `json:"no_room,omitempty"`
+	// NoCapacity counts the slots that lack a replica because no node has the memory for it; see
+	// controller_capacity.go.
+	NoCapacity int `json:"no_capacity,omitempty"`
 
 	// BadLinks lists the first of BadLinkCount bad links, whether or not a node is degraded for them.
 	BadLinks     []BadLink `json:"bad_links,omitempty"`
@@ -56,14 +57,17 @@ type View struct {
 
 // sameAs reports whether two views from the same leader have equal content.
 func (v *View) sameAs(o *View) bool {
-	if v.BadLinkCount != o.BadLinkCount || !slices.Equal(v.BadLinks, o.BadLinks) || v.PersistencePending != o.PersistencePending {
-		return false
-	}
-	if !maps.EqualFunc(v.Stalled, o.Stalled, slices.Equal) {
-		return false
-	}
-	return v.Epoch == o.Epoch && v.Level == o.Level && v.ShardPorts == o.ShardPorts && v.SoleVoter == o.SoleVoter && *v.Replicas == *o.Replicas &&
-		v.Placing == o.Placing && v.Loss == o.Loss && v.NoRoom == o.NoRoom && v.Waiting.equal(&o.Waiting) && maps.Equal(v.Nodes, o.Nodes)
+	samePlacement := v.Epoch == o.Epoch && *v.Replicas == *o.Replicas && v.Placing == o.Placing
+	sameFeatures := v.Level == o.Level && v.ShardPorts == o.ShardPorts && v.PersistencePending == o.PersistencePending
+	sameMembers := v.SoleVoter == o.SoleVoter && maps.Equal(v.Nodes, o.Nodes)
+	return samePlacement && sameFeatures && sameMembers && v.sameProblems(o)
+}
+
+// sameProblems reports whether two views show the same problems of links and slots.
+func (v *View) sameProblems(o *View) bool {
+	sameLinks := v.BadLinkCount == o.BadLinkCount && slices.Equal(v.BadLinks, o.BadLinks)
+	sameSlots := v.Loss == o.Loss && v.NoCapacity == o.NoCapacity && v.Waiting.equal(&o.Waiting)
+	return sameLinks && sameSlots && maps.EqualFunc(v.Stalled, o.Stalled, slices.Equal)
 }
 
 // StateOf returns the state of node id as seen from self. Without a quorum, other nodes are StateUnknown.

@@ -77,7 +77,7 @@ func (c *clusterState) status() *client.Status {
 		st.Nodes[i].Underloaded = settled && c.view.Nodes[c.m.Nodes[i].ID].Underloaded
 	}
 	slices.SortStableFunc(st.Nodes, func(a, b client.NodeStatus) int { return compareAddrs(a.Addr, b.Addr) })
-	st.ShortOfMemory = min(c.view.NoRoom, st.Slots.UnderReplicated)
+	st.ShortOfMemory = min(c.view.NoCapacity, st.Slots.UnderReplicated)
 	st.Problems = c.problems(st)
 	st.Health = c.health(st, orphaned)
 	return st

@@ -106,14 +106,14 @@ func (c *clusterState) stalledReplicas(st *client.Status) client.Problem {
 
 // shortOfMemory also covers fully replicated slots that cannot leave a draining node.
 func (c *clusterState) shortOfMemory(st *client.Status) client.Problem {
-	if c.view.NoRoom == 0 {
+	if c.view.NoCapacity == 0 {
 		return client.Problem{}
 	}
 	action := "Raise `maxmemory`, or add a node."
 	if slices.ContainsFunc(st.Nodes, func(n client.NodeStatus) bool { return n.ReplacedBy == "" && (n.Degraded || !n.Alive()) }) {
 		action = "Bring back the missing nodes, raise `maxmemory`, or add a node. While a member is missing, new replicas fill a node only to 90%."
 	}
-	text := fmt.Sprintf("no node has the memory for new replicas of %d slots", c.view.NoRoom)
+	text := fmt.Sprintf("no node has the memory for new replicas of %d slots", c.view.NoCapacity)
 	return client.Problem{Kind: client.ProblemReplicaMemory, Text: text, Action: action}
 }
 

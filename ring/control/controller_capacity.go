@@ -26,7 +26,7 @@ const (
 type memoryBudget struct {
 	free     []int64 // bytes, for nodes that have a limit; nil until first needed
 	meanSize []int64 // mean size of the non-empty slots on a node
-	mostFree int64   // no placeable node has room for a larger slot; -1 if all are full
+	mostFree int64   // no placeable node has capacity for a larger slot; -1 if all are full
 	mayEvict bool    // repair may exceed free
 }
 
@@ -101,9 +101,9 @@ func (p *pass) slotSize(i int) int64 {
 	return p.memory.meanSize[primary]
 }
 
-// hasRoom reports whether a new copy of slot i fits on node r. Even an empty slot needs some free memory, or a
+// hasCapacity reports whether a new copy of slot i fits on node r. Even an empty slot needs some free memory, or a
 // full node would get the scattered empty slots, which fragments the map.
-func (p *pass) hasRoom(i int, r ring.Index) bool {
+func (p *pass) hasCapacity(i int, r ring.Index) bool {
 	limit := p.nodes[r].report.MemoryLimit
 	if limit <= 0 {
 		return true
@@ -112,7 +112,7 @@ func (p *pass) hasRoom(i int, r ring.Index) bool {
 	return free >= max(p.slotSize(i), limit/minFreeDivisor)
 }
 
-// mayFitAnywhere reports whether any placeable node had room for slot i when the pass began.
+// mayFitAnywhere reports whether any placeable node had capacity for slot i when the pass began.
 func (p *pass) mayFitAnywhere(i int) bool {
 	b := p.budget()
 	return p.slotSize(i) <= b.mostFree

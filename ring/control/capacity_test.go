@@ -6,9 +6,9 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// TestRepairNeedsRoom loses the replicas of 100 slots of 10 KB each. The node that could take them is half full, and
-// has a limit of 1,000 KB.
-func TestRepairNeedsRoom(t *testing.T) {
+// TestRepairNeedsCapacity loses the replicas of 100 slots of 10 KB each. The node that could take them is half full,
+// and has a limit of 1,000 KB.
+func TestRepairNeedsCapacity(t *testing.T) {
 	const missing, removed = "map a b c; hold 0-99 a c+; ", "map a b; "
 	for what, test := range map[string]struct {
 		commands     string
@@ -31,13 +31,13 @@ func TestRepairNeedsRoom(t *testing.T) {
 			s.Costs = &[ring.Slots]ring.Cost{0: {Bytes: 300e3}}
 		}
 		s.play(t, "run; run") // the second pass must count the syncs that the first began
-		if got, noRoom := s.Map.Counts()[s.node("b")].Replicas, Decide(s.State).noRoom; got != test.want || noRoom != 100-test.want {
-			t.Errorf("%s: %d replicas are added, and %d lack room; want %d", what, got, noRoom, test.want)
+		if got, noCapacity := s.Map.Counts()[s.node("b")].Replicas, Decide(s.State).noCapacity; got != test.want || noCapacity != 100-test.want {
+			t.Errorf("%s: %d replicas are added, and %d lack capacity; want %d", what, got, noCapacity, test.want)
 		}
 	}
 }
 
-func TestRepairPrefersAnotherZoneWithRoom(t *testing.T) {
+func TestRepairPrefersAnotherZoneWithCapacity(t *testing.T) {
 	for full, want := range map[string]string{"": "a c-", "c": "a d-", "cd": "a b-", "bcd": "a"} {
 		s := currentScript(t, "map a:zone=x b:zone=x c:zone=y d:zone=y; want 7=a:c; up b c d; asks a nonempty=7")
 		for _, n := range full {

@@ -41,7 +41,7 @@ func Listen(ctx context.Context, log *slog.Logger, addr string, listen func() er
 		if err == nil || !errors.Is(err, syscall.EADDRINUSE) {
 			return err
 		}
-		switch holder, known := portHolder(os.DirFS("/"), Of(addr)); {
+		switch holder, known := portHolder(os.DirFS("/"), addr); {
 		case !known:
 			return err
 		case holder == "":
@@ -86,9 +86,11 @@ func Of(addr string) uint16 {
 	return uint16(port)
 }
 
-// portHolder returns the outgoing connection that holds port as "LOCAL to REMOTE", or "" if there is none. known is
-// false if a server listens on the port, or if /proc under root is unreadable.
-func portHolder(root fs.FS, port uint16) (holder string, known bool) {
+// portHolder returns the outgoing connection that holds addr as "LOCAL to REMOTE", or "" if there is none. known is
+// false if a server listens there, or if /proc under root is unreadable.
+func portHolder(root fs.FS, addr string) (holder string, known bool) {
+	port := Of(addr)
+	wanted, _ := netip.ParseAddrPort(addr)
 	for _, file := range []string{"proc/self/net/tcp", "proc/self/net/tcp6"} {
 		table, err := fs.ReadFile(root, file)
 		if err != nil {
@@ -101,7 +103,7 @@ func portHolder(root fs.FS, port uint16) (holder string, known bool) {
 				continue
 			}
 			local, ok := parseProcAddr(fields[1])
-			if !ok || local.Port() != port {
+			if !ok || local.Port() != port || distinct(local.Addr(), wanted.Addr()) {
 				continue
 			}
 			const listening = "0A"
@@ -114,6 +116,12 @@ func portHolder(root fs.FS, port uint16) (holder string, known bool) {
 		}
 	}
 	return holder, known
+}
+
+// distinct reports whether sockets at a and b can have the same port. A wildcard or an unknown address overlaps all.
+func distinct(a, b netip.Addr) bool {
+	specific := func(ip netip.Addr) bool { return ip.IsValid() && !ip.IsUnspecified() }
+	return specific(a) && specific(b) && a.Unmap().WithZone("") != b.Unmap().WithZone("")
 }
 
 // parseProcAddr parses an address in /proc/net/tcp: native-endian hexadecimal words, a colon and the port.
@@ -148,7 +156,7 @@ func Available(addr string) bool {
 func AvailableTCP(addr string) bool {
 	t, err := net.Listen("tcp", addr)
 	if err != nil {
-		holder, _ := portHolder(os.DirFS("/"), Of(addr))
+		holder, _ := portHolder(os.DirFS("/"), addr)
 		return !errors.Is(err, syscall.EADDRINUSE) || holder != ""
 	}
 	return t.Close() == nil

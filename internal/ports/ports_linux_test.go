@@ -73,7 +73,7 @@ func TestPortHolder(t *testing.T) {
 		" 0: 0100007F:9C40 00000000:0000 0A 0\n":                                                                   "?",
 		" 0: 0100007F:9C40 x:y 01\n 1: 0100007:9C40 : 01\n 2: :9C40 : 0A\n 3: 01:9C40 : 0A\n 4: 0100007F9C40 : 0A": "",
 	} {
-		holder, known := portHolder(fstest.MapFS{"proc/self/net/tcp": {Data: []byte(table)}}, 40000)
+		holder, known := portHolder(fstest.MapFS{"proc/self/net/tcp": {Data: []byte(table)}}, ":40000")
 		if !known {
 			holder = "?"
 		}
@@ -81,7 +81,21 @@ func TestPortHolder(t *testing.T) {
 			t.Errorf("%q: %q, want %q", table, holder, want)
 		}
 	}
-	if _, known := portHolder(fstest.MapFS{}, 40000); known {
+	if _, known := portHolder(fstest.MapFS{}, ":40000"); known {
 		t.Error("a system without tables knows who has a port")
+	}
+}
+
+// Sockets at other local addresses may have the same port, and are not in the way.
+func TestPortHolderAmongAddresses(t *testing.T) {
+	root := fstest.MapFS{"proc/self/net/tcp": {Data: []byte(
+		" 0: 0100007F:9C40 0100007F:1F90 01\n 1: 0200007F:9C40 0100007F:1F91 06\n 2: 0300007F:9C40 00000000:0000 0A\n")}}
+	if holder, known := portHolder(root, "127.0.0.1:40000"); !known || holder != "127.0.0.1:40000 to 127.0.0.1:8080" {
+		t.Errorf("the holder is %q, known: %v", holder, known)
+	}
+	for _, addr := range []string{"127.0.0.3:40000", "0.0.0.0:40000", "localhost:40000"} {
+		if holder, known := portHolder(root, addr); known {
+			t.Errorf("%s: the holder is %q, although a server listens", addr, holder)
+		}
 	}
 }

@@ -118,7 +118,7 @@ func TestFaultClock(t *testing.T) {
 		f.c.Nodes = append(f.c.Nodes, n)
 		n.Start()
 	}
-	f.c.WaitReady()
+	f.c.waitFormed()
 	clockJumps(f)
 	clockOfReplica(t, f.c)
 }

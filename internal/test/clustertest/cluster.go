@@ -348,15 +348,8 @@ func (c *Cluster) WaitReady() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
 		c.WaitStatus(n, "the cluster to be ready", func(st *Status) bool {
-			if len(st.Nodes) != len(c.Nodes) || st.Slots.Assigned != 16384 || st.Slots.Unserved+st.Slots.Migrating+st.Slots.UnderReplicated > 0 {
-				return false
-			}
-			for _, m := range st.Nodes {
-				if m.State != "up" || m.PrimarySlots < 16384/len(c.Nodes)/2 {
-					return false
-				}
-			}
-			return true
+			lacksShare := func(m NodeStatus) bool { return m.PrimarySlots < 16384/len(c.Nodes)/2 }
+			return isHealthy(st, len(c.Nodes)) && !slices.ContainsFunc(st.Nodes, lacksShare)
 		})
 	}
 }

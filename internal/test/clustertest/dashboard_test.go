@@ -36,7 +36,7 @@ func TestDashboard(t *testing.T) {
 		w.ports = append(w.ports, port)
 		w.c.Add("--http-port", port, "--http-hosts", "allowed.test", "--maxmemory", "256mb")
 	}
-	w.c.WaitReady()
+	w.c.waitFormed()
 	filler{40_000}.fill(t, w.c.Nodes[0])
 
 	for _, step := range []struct {

@@ -35,7 +35,7 @@ func TestFaultHangingDisk(t *testing.T) {
 		f.c.Nodes = append(f.c.Nodes, n)
 		n.Start()
 	}
-	f.c.WaitReady()
+	f.c.waitFormed()
 	f.workloads = workloads
 	f.schedule([]*fault{&hang, &hang, &kill}, seed, randomDuration)
 }

@@ -40,7 +40,7 @@ func TestFaultFullDisk(t *testing.T) {
 				f.c.Nodes = append(f.c.Nodes, n)
 				n.Start()
 			}
-			f.c.WaitReady()
+			f.c.waitFormed()
 			f.c.WaitStatus(small, "the leader to be who founded the cluster", func(st *Status) bool {
 				for _, m := range st.Nodes {
 					if m.Addr == small.Addr() {

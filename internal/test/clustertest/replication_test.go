@@ -38,17 +38,21 @@ func startWithStandby(t *testing.T) *Cluster {
 	c.Add()
 	c.Add()
 	c.Add("--weight", "0")
-	c.WaitStatus(c.Nodes[0], "the standby to have replicas", func(st *Status) bool {
-		if len(st.Nodes) != 3 || st.Slots.Unserved+st.Slots.Migrating+st.Slots.UnderReplicated > 0 {
-			return false
-		}
+	// Between two steps of the placement, the cluster looks healthy while some slots have a surplus replica.
+	settled := func(st *Status) bool {
+		replicas := 0
 		for _, n := range st.Nodes {
 			if (n.Addr == c.Nodes[2].Addr()) != (n.PrimarySlots == 0) || n.ReplicaSlots == 0 {
 				return false
 			}
+			replicas += n.ReplicaSlots
 		}
-		return true
-	})
+		moving := st.Placing || st.Slots.Unserved+st.Slots.Migrating+st.Slots.UnderReplicated > 0
+		return len(st.Nodes) == 3 && !moving && replicas == 16384
+	}
+	for _, n := range c.Nodes {
+		c.WaitStatus(n, "the standby to have replicas", settled)
+	}
 	return c
 }
 
@@ -92,7 +96,6 @@ func TestReplicationShown(t *testing.T) {
 		t.Errorf("ROLE of a standby: %v, %v", role, err)
 	}
 
-	// slots may have moved a moment ago
 	Eventually(t, readyTimeout, "replicas to be where they should be", func() bool {
 		for _, n := range c.Nodes {
 			shards, err := n.Client().ClusterShards(ctx).Result()

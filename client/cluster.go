@@ -21,6 +21,8 @@ type Status struct {
 	Needed string `json:"needed,omitempty"`
 	// ImportMode is true while the setting import-mode suspends expiry and eviction.
 	ImportMode bool `json:"import_mode,omitempty"`
+	// ImportLeases is the number of imports and restores whose leases suspend eviction.
+	ImportLeases int `json:"import_leases,omitempty"`
 	// Replicas is the configured number of replicas per slot.
 	Replicas int `json:"replicas"`
 

@@ -16,6 +16,7 @@ const (
 	ProblemZoneQuorum     = "zone-quorum"     // the failure of one of several zones would cost the quorum
 	ProblemZoneMissing    = "zone-missing"    // only some nodes have a zone
 	ProblemPersistence    = "persistence"     // appendonly is requested, but not in effect
+	ProblemImportMode     = "import-mode"     // the setting import-mode suspends expiry and eviction
 )
 
 // Problem is a condition that needs attention even if all nodes are up. A cluster that has one is not HealthHealthy.

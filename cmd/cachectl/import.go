@@ -97,7 +97,7 @@ func (c *importCmd) Validate() error {
 }
 
 func (c *importCmd) Run(e *env) error {
-	// A closed terminal or pipe must not end the process while the target is in import-mode.
+	// A closed terminal or pipe must not end the process before it has restored eviction and expiry on the target.
 	signal.Ignore(syscall.SIGPIPE)
 	if !signal.Ignored(syscall.SIGHUP) {
 		ctx, stop := signal.NotifyContext(e.ctx, syscall.SIGHUP)

@@ -33,6 +33,9 @@ type importJob struct {
 	fillsCache bool                // the preflight has accepted that it evicts some imported keys
 	generation transfer.Generation // before the first write
 
+	lease *transfer.Lease         // nil if none is needed or granted
+	abort context.CancelCauseFunc // ends ctx during importAll
+
 	file    *transfer.File // nil if the source is servers
 	servers endpoint.Topology
 	session *follow.Session // nil unless they are read by PSYNC
@@ -82,6 +85,8 @@ func (j *importJob) explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(context.Cause(j.ctx), transfer.ErrLeaseLost):
+		return errors.New(context.Cause(j.ctx).Error())
 	case j.ctx.Err() != nil:
 		return errors.New("interrupted")
 	case !ok:
@@ -110,22 +115,20 @@ func (j *importJob) newImport() *transfer.Import {
 // importAll imports, and restores the target's settings. Its error says what state the target is in.
 func (j *importJob) importAll() error {
 	j.report.Counts = new(transfer.Counts)
-	err := j.explain(j.copyData())
-	if err != nil {
+	outer := j.ctx
+	j.ctx, j.abort = context.WithCancelCause(outer)
+	defer func() {
+		j.abort(nil)
+		j.ctx = outer
+	}()
+	err := j.copyData()
+	if err == nil && j.lease != nil {
+		err = j.lease.Renew(j.ctx)
+	}
+	if err = j.explain(err); err != nil {
 		err = fmt.Errorf("%w; %s", err, j.report.soFar())
 	}
-	if !j.ownsMode {
-		return err
-	}
-	failure := j.target.SetImportMode(context.WithoutCancel(j.ctx), false)
-	if failure == nil {
-		return err
-	}
-	text := "keys do not expire until you run `CONFIG SET import-mode no` on the target: " + failure.Error()
-	if err != nil {
-		text = err.Error() + "; " + text
-	}
-	return errors.New(text)
+	return j.unprotectKeys(err)
 }
 
 // copyData imports the snapshot and, with --follow, the writes after it.
@@ -179,17 +182,8 @@ func (j *importJob) prepareTarget(ctx context.Context) (err error) {
 	j.evicts = !j.fillsCache && slices.ContainsFunc(nodes, func(n transfer.NodeMemory) bool {
 		return n.MaxMemory > 0 && cmp.Or(n.Policy, j.settings.Policy) != "noeviction"
 	})
-	switch shared := j.flags.Merge || len(j.filter.Databases) > 0; {
-	case j.settings.ImportMode && shared:
-		j.warn("import-mode was already on, perhaps for another import, and stays on; keys expire again after `CONFIG SET import-mode no`")
-	case j.settings.ImportMode: // left by an import that was killed
-		j.ownsMode = true
-	case j.flags.Follow || j.evicts:
-		// If this request were abandoned, it could take effect after the one that reverts it.
-		err := j.target.SetImportMode(context.WithoutCancel(ctx), true)
-		if j.ownsMode = !transfer.Refused(err); err != nil {
-			return err
-		}
+	if err := j.protectKeys(ctx); err != nil {
+		return err
 	}
 	if !j.flags.Replace || ctx.Err() != nil {
 		return ctx.Err()
@@ -223,7 +217,7 @@ func (j *importJob) checkKeyCount() error {
 	return err
 }
 
-// checkNoEviction fails if a node will evict when import-mode ends. A replica accepts writes beyond its maxmemory.
+// checkNoEviction fails if a node will evict when the import ends. A replica accepts writes beyond its maxmemory.
 func (j *importJob) checkNoEviction() error {
 	if !j.evicts {
 		return nil

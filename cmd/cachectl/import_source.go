@@ -141,6 +141,9 @@ func (j *importJob) startSnapshot() (sources []transfer.Source, err error) {
 		j.session, err = follow.Start(j.ctx, j.servers, psync.Options{Follow: c.Follow && !c.DryRun, SpoolDir: c.SpoolDir, SpoolBytes: int64(c.SpoolLimit)})
 		switch {
 		case err == nil:
+			for _, text := range j.session.Warnings() {
+				j.warn("%s", text)
+			}
 			return j.session.Sources(), nil
 		case !errors.Is(err, psync.ErrForbidden) || c.Method == methodPSync:
 			return nil, err

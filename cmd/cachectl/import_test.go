@@ -182,7 +182,9 @@ func TestImportFullTarget(t *testing.T) {
 		if keys := target.do("DBSIZE").Int; policy == "noeviction" && (keys < r.Keys || keys > r.Keys+r.InDoubt) {
 			t.Errorf("the target has %d keys: %s", keys, r.Error)
 		}
-		target.replies("CONFIG GET import-mode", "import-mode", "no")
+		if info := target.do("INFO ringcache").Str; !strings.Contains(info, "import_mode:0\r\nimport_lease:0") {
+			t.Errorf("eviction is still suspended:\n%s", info)
+		}
 	}
 }
 
@@ -225,12 +227,18 @@ func TestImportModeEnds(t *testing.T) {
 		code <- run(ctx, []string{"-a", target.addr, "import", "redis://" + source.addr, "--follow"}, &out, &out, false)
 	}()
 	target.replies("BLPOP a 100", "a", "1")
-	target.replies("CONFIG GET import-mode", "import-mode", "yes")
+	wantInfo := func(want string) {
+		t.Helper()
+		if info := target.do("INFO ringcache").Str; !strings.Contains(info, want) {
+			t.Errorf("no %q in\n%s", want, info)
+		}
+	}
+	wantInfo("import_mode:0\r\nimport_lease:1")
 	interrupt()
 	if <-code != exitFailed || !strings.Contains(out.String(), "interrupted; imported so far") {
 		t.Error(&out)
 	}
-	target.replies("CONFIG GET import-mode", "import-mode", "no")
+	wantInfo("import_mode:0\r\nimport_lease:0")
 
 	target.do("CONFIG SET import-mode yes") // as after SIGKILL, or during another import
 	target.imports(rdbPath(t, rdbEnd)+" --merge", "stays on", "exit 0")

@@ -124,7 +124,10 @@ func statusNotes(s *client.Status) (notes []string) {
 		notes = append(notes, humanize.Sentence(p.Text)+" "+p.Action)
 	}
 	notes = append(notes, journalNotes(s)...)
-	if s.ImportMode {
+	if s.ImportLeases > 0 {
+		notes = append(notes, "An import or restore holds a lease: until it ends, a full node refuses writes instead of evicting keys.")
+	}
+	if s.ImportMode && !s.HasProblem(client.ProblemImportMode) {
 		notes = append(notes, "Import mode is on: no key expires or is evicted. Unless an import is running, send `CONFIG SET import-mode no` to any node.")
 	}
 	about("No slots are assigned to %s because of a drain, even after a restart. Run `cachectl drain --undo NODE` or `cachectl remove NODE`.",

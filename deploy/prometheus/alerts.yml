@@ -131,6 +131,15 @@ groups:
           summary: "Only some nodes of {{ $labels.job }} have a zone."
           description: cachectl status names the others. Restart them with a zone.
 
+      - alert: RingcacheImportModeOn
+        expr: max by (job) (ringcache_cluster_problems{kind="import-mode"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No key of {{ $labels.job }} expires or is evicted."
+          description: Unless an import is running, send CONFIG SET import-mode no to any node.
+
       - alert: RingcachePersistenceNotInEffect
         expr: max by (job) (ringcache_cluster_problems{kind="persistence"}) == 1
         for: 15m

@@ -628,6 +628,21 @@ tests:
               summary: "Only some nodes of ringcache have a zone."
               description: cachectl status names the others. Restart them with a zone.
 
+  - name: "ImportModeOn: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="import-mode"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="import-mode"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheImportModeOn, eval_time: 5m, exp_alerts: []}
+      - alertname: RingcacheImportModeOn
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "No key of ringcache expires or is evicted."
+              description: Unless an import is running, send CONFIG SET import-mode no to any node.
+
   - name: "PersistenceNotInEffect: one alert for the cluster"
     interval: 1m
     input_series:

@@ -86,6 +86,10 @@ const (
 	FlagGone  uint8 = 1 << 1 // cancel: the client disconnected, so count no error; older nodes ignore it
 )
 
+// DBImporter is a flag in a request's Header.DB, because Header.Flags is full: the client has set CLIENT IMPORT-SOURCE.
+// It requires feature.ImportLeases.
+const DBImporter uint8 = 1 << 7
+
 // ErrFrame is wrapped by all errors about malformed frames.
 var ErrFrame = errors.New("malformed bus frame")
 
@@ -162,7 +166,7 @@ func (h *Header) Parse(p []byte) (ok bool, err error) {
 		return false, fmt.Errorf("%w: cancel frame with %d bytes of payload", ErrFrame, h.Bytes)
 	case h.Type == FrameClientQuery && h.Bytes > 0, h.Type == FrameClient && h.Bytes > 2*maxClientPart+1:
 		return false, fmt.Errorf("%w: client frame with %d bytes of payload", ErrFrame, h.Bytes)
-	case h.Slot >= slots.Count || h.DB >= 16:
+	case h.Slot >= slots.Count || h.DB&^DBImporter >= 16:
 		return false, fmt.Errorf("%w: slot %d, database %d", ErrFrame, h.Slot, h.DB)
 	}
 	return true, nil

@@ -85,4 +85,6 @@ const (
 	// PartialFailures: primaries keep a silent replica in sync until it misses a write, and report it as unconfirmed.
 	// Nodes probe their links, and a persistent cluster stops without dismantling itself.
 	PartialFailures = 17
+	// ImportLeases: nodes honor the leases of imports, and a forwarded request or a step can be an importer's.
+	ImportLeases = 17
 )

@@ -26,7 +26,7 @@ type Import struct {
 	MaxPayload int64 // see Settings; 0 means MaxValueBytes
 
 	// KeepExpired also sends keys whose TTL has passed, because a later write of the source may extend it. The target
-	// must be in import-mode.
+	// must keep overdue keys; see Target.Lease.
 	KeepExpired bool
 	// SkipUnsupported counts keys that cannot be imported, instead of failing with a KeyError.
 	SkipUnsupported bool

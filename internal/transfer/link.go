@@ -61,11 +61,11 @@ func (l *link) connect(ctx context.Context) error {
 	l.unwatch = context.AfterFunc(ctx, func() { closeSocket(conn) })
 	if auth := e.AuthCommand(); auth != nil {
 		// If the probe got in without a password although AUTH is refused, its certificate names the user.
-		if err := l.call(auth...); e.Password != "" || !Refused(err) {
+		if err := l.call(auth...); err != nil && (e.Password != "" || !Refused(err)) {
 			return err
 		}
 	}
-	return nil
+	return l.target.announceImporter(l.call)
 }
 
 func (l *link) close() {

@@ -34,6 +34,8 @@ type Target struct {
 	nodes   []node         // the given address, then the announced ones
 	current atomic.Int32   // index in nodes
 	timeout time.Duration  // of one attempt in withConn
+
+	importer atomic.Bool // a Lease keeps overdue keys
 }
 
 // node is one way into the target.
@@ -128,7 +130,13 @@ func (t *Target) dialNode(ctx context.Context, n node) (*client.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := n.probe(ctx, c); err != nil {
+	if err = n.probe(ctx, c); err == nil {
+		err = t.announceImporter(func(args ...string) error {
+			_, err := c.Do(ctx, args...)
+			return err
+		})
+	}
+	if err != nil {
 		_ = c.Close()
 		return nil, err
 	}

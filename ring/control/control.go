@@ -298,6 +298,7 @@ func (pl *Plane) start() error {
 	rpc.Handle(pl.calls, "costs", pl.handleCosts)
 	rpc.Handle(pl.calls, "replicas", pl.handleReplicas)
 	rpc.Handle(pl.calls, "setting", pl.handleSetting)
+	rpc.Handle(pl.calls, "import-lease", pl.handleImportLease)
 	rpc.Handle(pl.calls, "overrides", pl.handleOverrides)
 	rpc.Handle(pl.calls, "followed", pl.catalog.handleConfirm)
 	rpc.Handle(pl.calls, "catalog-update", pl.catalog.handleUpdate)

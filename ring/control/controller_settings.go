@@ -42,6 +42,9 @@ func settingLevel(name, value string) int {
 	if name == importModeSetting && value != "" {
 		return feature.ImportMode
 	}
+	if name == importLeasesSetting && value != "" {
+		return feature.ImportLeases
+	}
 	if value != "" && (name == appendOnlySetting || name == appendFsyncSetting && value != defaultAppendFsync) {
 		return feature.Journal
 	}

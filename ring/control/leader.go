@@ -42,6 +42,8 @@ type leadership struct {
 
 	// proposing ensures that at most one proposal is in flight. Lock it before mu.
 	proposing slowLock
+	// importRenewals has the Mono time at which each import last renewed its lease. proposing guards it.
+	importRenewals map[string]time.Duration
 
 	// mu guards the controller's inputs.
 	mu struct {
@@ -186,6 +188,7 @@ func (l *leadership) controlLoop() {
 		}
 		l.probe(&s, background.Go)
 		l.refreshSizes(&s, &d, background.Go)
+		l.expireImportLeases()
 		l.autoRemove(&s)
 		l.autoRebalance(&s, background.Go)
 		l.autoColocate(&s, background.Go)

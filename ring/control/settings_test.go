@@ -82,6 +82,18 @@ func TestImportModeKeepsOldNodesOut(t *testing.T) {
 	}
 }
 
+func TestImportLeaseKeepsOldNodesOut(t *testing.T) {
+	t.Parallel()
+	n, m := &Plane{}, ring.NewMap()
+	n.cur.Store(m)
+	for value, want := range map[string]error{"a 1 1000 0\n": errTooOld, "": nil} {
+		m.Settings = []ring.Setting{{Name: importLeasesSetting, Value: value}}
+		if err := n.checkCanReadMap(feature.ImportLeases - 1); !errors.Is(err, want) {
+			t.Errorf("with the leases %q: %v", value, err)
+		}
+	}
+}
+
 // TestImportModeFlagAmongOldNodes checks that the flag has no effect where the map cannot hold the setting.
 func TestImportModeFlagAmongOldNodes(t *testing.T) {
 	t.Parallel()

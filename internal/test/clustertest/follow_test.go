@@ -21,6 +21,8 @@ import (
 type follower struct {
 	t                *testing.T
 	cmd              *exec.Cmd
+	observer         *Node // the node that catchUp asks
+	markers          int
 	following, ended chan struct{}
 	output           strings.Builder // complete once ended is closed
 }
@@ -28,7 +30,7 @@ type follower struct {
 func startFollower(t *testing.T, target *Node, args ...string) *follower {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	f := &follower{t: t, following: make(chan struct{}), ended: make(chan struct{})}
+	f := &follower{t: t, observer: target, following: make(chan struct{}), ended: make(chan struct{})}
 	f.cmd = testenv.CommandContext(ctx, Tool(t, "cachectl"), append([]string{"-a", target.Addr(), "import"}, args...)...)
 	out, _ := f.cmd.StdoutPipe()
 	f.cmd.Stderr = f.cmd.Stdout
@@ -75,16 +77,21 @@ func (f *follower) awaitFollowing() {
 // catchUp waits until the target has what the source has now.
 func (f *follower) catchUp(source ...followedServer) {
 	f.t.Helper()
+	target := dialFollowed(f.t, f.observer.Addr())
 	for _, s := range source {
-		s.must("FUNCTION LOAD REPLACE", followedLibrary("marker", 0)) // a write for WAIT that any shard accepts
-		Eventually(f.t, followTimeout, "the importer's acknowledgement", func() bool {
+		f.markers++
+		marker := "marker" + strconv.Itoa(f.markers)
+		s.must("FUNCTION LOAD", followedLibrary(marker, 0)) // a write that any shard accepts
+		Eventually(f.t, followTimeout, "the marker on the target", func() bool {
 			select {
 			case <-f.ended:
 				f.t.Fatalf("cachectl has ended:\n%s", &f.output)
 			default:
 			}
-			return s.must("WAIT 1 500").Int > 0
+			found, _ := target.Do(f.t.Context(), "FUNCTION", "LIST", "LIBRARYNAME", marker)
+			return len(found.Elems) > 0
 		})
+		s.must("FUNCTION DELETE", marker)
 	}
 }
 
@@ -117,6 +124,7 @@ func TestFollowRedisCluster(t *testing.T) {
 	w := startSourceWriter(t, source...)
 	w.run(rounds)
 	f := startFollower(t, c.Nodes[0], source[1].url(), "--follow", "--verify")
+	f.observer = c.Nodes[1]
 	w.run(rounds)
 	f.awaitFollowing()
 	for _, s := range source {
@@ -233,9 +241,12 @@ func TestFollow(t *testing.T) {
 		f.cutOver()
 
 		f = followAndVerify(t, node, primary.url())
-		host, port, _ = net.SplitHostPort(replica.addr)
-		primary.must("FAILOVER TO", host, port)
+		write()
+		f.catchUp(primary)
+		primary.await("INFO replication", "port=0,state=online,offset=1,")
+		primary.must("FAILOVER")
 		f.wantExit(1, "no longer a primary")
+		replica.await("INFO replication", "role:master")
 	})
 
 	t.Run("an error or Ctrl-C leaves only the data", func(t *testing.T) {
@@ -251,14 +262,24 @@ func TestFollow(t *testing.T) {
 			f.catchUp(source)
 			stop(f)
 			f.wantExit(1, text)
-			if keys, mode := target.must("KEYS *").Elems, target.must("CONFIG GET import-mode").Elems[1].Str; len(keys) != 1 || mode != "no" {
-				t.Errorf("%s: the target has %v, and import-mode %s", text, keys, mode)
+			if keys, info := target.must("KEYS *").Elems, target.must("INFO ringcache").Str; len(keys) != 1 || !strings.Contains(info, "import_mode:0\r\nimport_lease:0") {
+				t.Errorf("%s: the target has %v, and\n%s", text, keys, info)
 			}
 		}
 	})
 
+	t.Run("the source does not wait for the import to shut down", func(t *testing.T) {
+		source := startFollowed(t, testenv.Redis7, "--repl-diskless-sync", "no", "--shutdown-timeout", "1000")
+		f := followAndVerify(t, node, source.url())
+		_, _ = source.Do(t.Context(), "SHUTDOWN") // succeeds by closing the connection
+		f.wantExit(1, "the source is shutting down")
+		f.wantExit(1, "accepts FAILOVER during the import")
+	})
+
 	t.Run("import mode is turned off", func(t *testing.T) {
 		source, target := startFollowed(t, testenv.Redis7, "--repl-diskless-sync", "no"), dialFollowed(t, node.Addr())
+		target.must("ACL SETUSER default -client|import-lease") // older nodes refuse it too
+		defer target.must("ACL SETUSER default +@all")
 		f := followAndVerify(t, node, source.url())
 		target.must("CONFIG SET import-mode no") // as another import does when it ends
 		f.cmd.Process.Signal(syscall.SIGUSR1)
@@ -292,6 +313,7 @@ func TestFollowPastFrozenNode(t *testing.T) {
 	}
 	source.must("EVAL", write, "0", strconv.Itoa(keys))
 	f := startFollower(t, c.Nodes[0], source.url(), "--follow", "--verify")
+	f.observer = c.Nodes[1]
 	awaitKeys(keys / 10)
 	c.Nodes[0].Signal(syscall.SIGSTOP)
 	source.must("EVAL", write, "0", strconv.Itoa(keys))

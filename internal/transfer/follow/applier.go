@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/importlease"
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
 	"github.com/ringcache/ringcache/internal/transfer/psync"
@@ -24,7 +25,8 @@ const (
 	cleanupTimeout = 5 * time.Second
 )
 
-var errCheckpoint = errors.New("the target was flushed, has lost writes, or its import-mode was turned off")
+var errCheckpoint = errors.New("the target was flushed, has lost writes, or has expired keys because the import's lease ran out " +
+	"or import-mode was turned off")
 
 // applier writes one shard's batches to the target, each exactly once.
 //
@@ -38,13 +40,14 @@ var errCheckpoint = errors.New("the target was flushed, has lost writes, or its 
 // After any failure the applier starts over on another connection. If GET returns n, the batch has committed. If an
 // earlier attempt is still under way, both watch the key that both write, and only one commits.
 //
-// The checkpoint is always overdue, so it exists only in import-mode. If other keys could expire, the import fails, and
-// a killed import's checkpoint expires when the mode ends.
+// The checkpoint is always overdue, so it exists only while the target keeps overdue keys. If other keys could expire,
+// the import fails, and a killed import's checkpoint expires with its lease.
 type applier struct {
 	target     peer
 	functions  *transfer.Target // for their changes, which no checkpoint guards
 	checkpoint string           // a key of database 0
 	committed  int64            // its value; it does not exist at 0
+	watermark  int64            // its expiry in unix ms, which the lease's watermark must not exceed
 	counts     *counts
 }
 
@@ -53,7 +56,7 @@ func newApplier(target Dialer, own endpoint.Shard, counts *counts) *applier {
 	for {
 		key := CheckpointPrefix + rand.Text()
 		if own.Serves([]byte(key)) {
-			return &applier{target: peer{dial: target}, checkpoint: key, counts: counts}
+			return &applier{target: peer{dial: target}, checkpoint: key, watermark: importlease.KeepAll, counts: counts}
 		}
 	}
 }
@@ -160,7 +163,7 @@ func (a *applier) transaction(commands []psync.Command, checkpoint string) [][]s
 	if db != 0 {
 		requests = append(requests, selectDB(0))
 	}
-	return append(requests, []string{"SET", a.checkpoint, checkpoint, "PXAT", "1"}, []string{"EXEC"})
+	return append(requests, []string{"SET", a.checkpoint, checkpoint, "PXAT", strconv.FormatInt(a.watermark, 10)}, []string{"EXEC"})
 }
 
 func selectDB(db int) []string { return []string{"SELECT", strconv.Itoa(db)} }

@@ -95,8 +95,8 @@ func (s *Session) Sources() []transfer.Source {
 	return sources
 }
 
-// Run applies the source's writes, and then closes the session. The target must have all snapshots, and be in
-// import-mode. Run returns nil once the target has everything that the source had when cutOver was closed.
+// Run applies the source's writes, and then closes the session. The target must have all snapshots, and keep
+// overdue keys. Run returns nil once the target has everything that the source had when cutOver was closed.
 func (s *Session) Run(o Options, cutOver <-chan struct{}) error {
 	defer s.Close()
 	s.freeSnapshots()

@@ -29,6 +29,10 @@ type shard struct {
 	snapshot   *snapshot
 	spooled    *transfer.File // nil before Session.Spool
 	counts     counts
+	watermark  watermark
+
+	readsConfig bool // the user may run CONFIG GET
+	warnings    []string
 }
 
 // counts are the numbers of commands in a Status.
@@ -41,7 +45,9 @@ func (sh *shard) start(ctx context.Context, o psync.Options) error {
 	defer source.close()
 	var info map[string]string
 	err := source.retry(ctx, func(ctx context.Context, c *client.Conn) (err error) {
-		info, err = endpoint.Info(ctx, c, "default")
+		if info, err = endpoint.Info(ctx, c, "default"); err == nil {
+			sh.inspect(ctx, c, info, o.Follow)
+		}
 		return err
 	})
 	if err != nil {
@@ -74,7 +80,7 @@ func (sh *shard) monitor(ctx context.Context) error {
 // probe returns the shard's current offset, and checks that the stream up to there has all writes to the shard's keys.
 func (sh *shard) probe(ctx context.Context, source *peer) (offset int64, err error) {
 	err = source.retry(ctx, func(ctx context.Context, c *client.Conn) error {
-		info, err := endpoint.Info(ctx, c, "replication")
+		info, err := endpoint.Info(ctx, c, "default")
 		if err == nil {
 			err = sh.Check(ctx, c)
 		}
@@ -93,7 +99,11 @@ func (sh *shard) probe(ctx context.Context, source *peer) (offset int64, err err
 		if offset, err = strconv.ParseInt(info["master_repl_offset"], 10, 64); err != nil {
 			return transfer.Permanent(errors.New("the source's INFO has no master_repl_offset"))
 		}
+		if err := harm(info, sh.minReplicas(ctx, c, info)); err != nil {
+			return transfer.Permanent(err)
+		}
 		sh.replica.Observe(offset)
+		sh.watermark.observe(info, offset, time.Now())
 		return nil
 	})
 	return offset, err
@@ -119,10 +129,14 @@ func (sh *shard) follow(ctx context.Context, t *translator, a *applier, cutOver 
 
 	source := &peer{dial: sh.Dial}
 	defer source.close()
+	tick := time.NewTicker(monitorInterval)
+	defer tick.Stop()
 	for stopAt := int64(math.MaxInt64); err == nil && (last.end < stopAt || last.inTransaction); {
 		select {
 		case <-ctx.Done():
 			err = ctx.Err()
+		case <-tick.C:
+			err = sh.watermark.advance(ctx, a, last.end)
 		case <-cutOver:
 			cutOver = nil
 			stopAt, err = sh.probe(ctx, source)
@@ -130,7 +144,7 @@ func (sh *shard) follow(ctx context.Context, t *translator, a *applier, cutOver 
 			if err = a.apply(ctx, last.commands); err == nil {
 				clear(last.commands) // frees a large argument
 				sh.counts.filtered.Add(last.filtered)
-				sh.replica.Acknowledge(last.end)
+				sh.replica.Applied(last.end)
 				err = last.err
 			}
 		}

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,7 +21,12 @@ const (
 	// DefaultSpoolBytes is the default of Options.SpoolBytes.
 	DefaultSpoolBytes = 16 << 30
 
-	ackInterval       = time.Second
+	// ackOffset is all that is ever acknowledged. A source counts a replica that has acknowledged a write for WAIT,
+	// and FAILOVER promotes the first whose offset equals the source's. That can be 0, but no command ends at 1.
+	ackOffset = "1"
+
+	// ackInterval is well below the lowest repl-timeout. After a diskless transfer, a source may ignore the first ACK.
+	ackInterval       = 250 * time.Millisecond
 	reconnectInterval = 250 * time.Millisecond
 	reconnectTimeout  = 30 * time.Second
 )
@@ -53,7 +57,6 @@ type Replica struct {
 	received   atomic.Int64 // the offset up to which the stream is spooled
 	reconnects atomic.Int64
 	offsets    offsets
-	ackDue     chan struct{}
 }
 
 // Start requests a snapshot, and returns when the source has begun to make it. The replica runs until ctx ends or Close
@@ -63,7 +66,7 @@ func Start(ctx context.Context, server Server, o Options) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Replica{server: server, follow: o.Follow, spool: spool, done: make(chan struct{}), ackDue: make(chan struct{}, 1)}
+	r := &Replica{server: server, follow: o.Follow, spool: spool, done: make(chan struct{})}
 	ctx, r.cancel = context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { spool.close(context.Cause(ctx)) })
 	l, err := r.connect(ctx, func(l *link) (id string, err error) {
@@ -104,7 +107,7 @@ func (r *Replica) Stream(db int) (*Stream, error) {
 		return nil, err
 	}
 	r.spool.clearMark()
-	r.Acknowledge(r.start)
+	r.Applied(r.start)
 	return NewStream(r.spool, r.start, db), nil
 }
 
@@ -117,15 +120,8 @@ func (r *Replica) Received() int64 { return r.received.Load() }
 // Reconnects counts the partial resynchronizations.
 func (r *Replica) Reconnects() int64 { return r.reconnects.Load() }
 
-// Acknowledge reports that the target has everything up to offset. Only that is acknowledged to the source, so that its
-// WAIT does not count data that is merely spooled.
-func (r *Replica) Acknowledge(offset int64) {
-	r.offsets.apply(offset)
-	select {
-	case r.ackDue <- struct{}{}:
-	default:
-	}
-}
+// Applied reports that the target has everything up to offset.
+func (r *Replica) Applied(offset int64) { r.offsets.apply(offset) }
 
 // Observe reports that the source has reached offset, so that Lag includes what has not arrived yet.
 func (r *Replica) Observe(offset int64) { r.offsets.observe(offset, time.Now()) }
@@ -177,7 +173,7 @@ func (r *Replica) receive(ctx context.Context, l *link) error {
 func (r *Replica) receiveStream(l *link) error {
 	stop := make(chan struct{})
 	var acks sync.WaitGroup
-	acks.Go(func() { r.sendAcks(l, stop) })
+	acks.Go(func() { sendAcks(l, stop) })
 	defer acks.Wait()
 	defer close(stop)
 	defer l.close()
@@ -194,14 +190,13 @@ func (r *Replica) receiveStream(l *link) error {
 	}
 }
 
-// sendAcks also keeps the link alive. After a diskless transfer, the source sends nothing before the first ACK.
-func (r *Replica) sendAcks(l *link, stop <-chan struct{}) {
+// sendAcks keeps the link alive. After a diskless transfer, the source sends nothing before the first ACK.
+func sendAcks(l *link, stop <-chan struct{}) {
 	tick := time.NewTicker(ackInterval)
 	defer tick.Stop()
-	for l.send("REPLCONF", "ACK", strconv.FormatInt(r.Lag().Applied, 10)) == nil {
+	for l.send("REPLCONF", "ACK", ackOffset) == nil {
 		select {
 		case <-tick.C:
-		case <-r.ackDue:
 		case <-stop:
 			return
 		}

@@ -63,12 +63,12 @@ func start(t *testing.T, dialogues ...[]string) (*Replica, error) {
 }
 
 func afterSnapshot(rest ...string) []string {
-	return append([]string{"> PSYNC ? -1", "< \n+FULLRESYNC one 100\r\n" + diskless, "> REPLCONF ACK 0"}, rest...)
+	return append([]string{"> PSYNC ? -1", "< \n+FULLRESYNC one 100\r\n" + diskless, "> REPLCONF ACK 1"}, rest...)
 }
 
-func TestAcknowledgesOnlyWhatIsApplied(t *testing.T) {
+func TestAcknowledgesNoWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := start(t, afterSnapshot("< "+encode("DEL a"), "> REPLCONF ACK 0", "> REPLCONF ACK 100", "> REPLCONF ACK 120", "hang"))
+		r, _ := start(t, afterSnapshot("< "+encode("DEL a"), "> REPLCONF ACK 1", "> REPLCONF ACK 1", "hang"))
 		defer r.Close()
 		<-time.After(ackInterval * 3 / 2)
 		s, _ := r.Stream(0)
@@ -77,7 +77,8 @@ func TestAcknowledgesOnlyWhatIsApplied(t *testing.T) {
 		if got, want := r.Lag(), (Lag{100, 20, ackInterval * 3 / 2}); got != want {
 			t.Errorf("lag %v, want %v", got, want)
 		}
-		r.Acknowledge(s.Offset())
+		r.Applied(s.Offset())
+		<-time.After(ackInterval)
 		synctest.Wait()
 		if got := r.Lag(); got != (Lag{Applied: 120}) {
 			t.Errorf("lag %v after catching up", got)

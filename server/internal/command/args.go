@@ -76,7 +76,9 @@ func invalidExpiry(c *Ctx) bool {
 
 // alreadyExpired reports whether the expiry time has passed. It is always false on a replica, which waits for the
 // primary's DEL.
-func alreadyExpired(c *Ctx, at int64) bool { return at <= c.KS.ExpiryClock(c.Now) && !c.Applying() }
+func alreadyExpired(c *Ctx, at int64) bool {
+	return at <= c.KS.ExpiryClock(c.Now) && !c.ignoresExpiry()
+}
 
 // MaxString is the longest string value in bytes: Redis's proto-max-bulk-len.
 const MaxString = 512 << 20

@@ -23,12 +23,14 @@ type callerFlags struct {
 	Atomic  bool // the request runs as its [Row.AtomicVariant]; set by the router, and not needed in steps
 
 	ExtendedInfo bool // the client's library takes all fields of XINFO STREAM: see showsExtendedInfo
+	Importer     bool // CLIENT IMPORT-SOURCE: the client sees the overdue keys that an import lease keeps
 }
 
 // The flags for the fields of Caller in the trailer of a plan, which also has stepSpeculative.
 const (
 	stepNoTouch      = 1
 	stepExtendedInfo = 4
+	stepImporter     = 8
 )
 
 // SetCaller makes the queue a step of a distributed transaction that runs for caller. The database and RESP version are
@@ -40,12 +42,17 @@ func (q *Queue) SetCaller(caller Caller) {
 	if caller.ExtendedInfo {
 		q.trailer |= stepExtendedInfo
 	}
+	if caller.Importer {
+		q.trailer |= stepImporter
+	}
 }
 
 // StepCaller decodes what [Queue.SetCaller] has added to the request with these arguments.
 func StepCaller(args [][]byte) Caller {
 	_, flags := cutTrailer(args[len(args)-1])
-	return Caller{Proto: 2, callerFlags: callerFlags{NoTouch: flags&stepNoTouch != 0, ExtendedInfo: flags&stepExtendedInfo != 0}}
+	return Caller{Proto: 2, callerFlags: callerFlags{
+		NoTouch: flags&stepNoTouch != 0, ExtendedInfo: flags&stepExtendedInfo != 0, Importer: flags&stepImporter != 0,
+	}}
 }
 
 // cutTrailer splits a plan into its commands and the caller's flags. The trailer is a byte of flags followed by a zero.

@@ -169,6 +169,7 @@ type Conn interface {
 	SetCapa(letters string)
 	SetNoEvict(on bool)
 	SetNoTouch(on bool)
+	SetImporter(on bool)
 	CloseAfterReply()
 	Reset() // resets the session state for RESET
 	Info() ClientInfo

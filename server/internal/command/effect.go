@@ -89,7 +89,7 @@ func (c *Ctx) Ref(i int) store.Ref {
 	return c.KS.Ref(slot, c.DB, c.Args[i])
 }
 
-// lookupMode adjusts m for CLIENT NO-TOUCH and for replicas.
+// lookupMode adjusts m for CLIENT NO-TOUCH, for replicas and for imports.
 func (c *Ctx) lookupMode(m store.Mode) store.Mode {
 	if c.NoTouch {
 		m &^= store.Touch
@@ -100,7 +100,7 @@ func (c *Ctx) lookupMode(m store.Mode) store.Mode {
 	if c.Applying() {
 		m = m&^store.Count | store.Expired
 	}
-	return m
+	return m | c.overdueMode()
 }
 
 // LookupRead looks up a key for reading. It updates the LRU/LFU data and the hit statistics.

@@ -291,7 +291,7 @@ func fieldTimes(c *Ctx, unit expiryUnit) {
 			c.Out.Int(fieldNoExpiry)
 		default:
 			if unit.relative() {
-				at = max(at-c.Now, 0) // overdue in import mode
+				at = max(at-c.Now, 0) // overdue during an import
 			}
 			if unit.seconds() {
 				at = (at + 999) / 1000

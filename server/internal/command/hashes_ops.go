@@ -15,7 +15,7 @@ func hashToRead(c *Ctx) (h store.Hash, ok bool) {
 	if RejectWrongType(c, it, store.TypeHash) {
 		return h, false
 	}
-	return c.KS.Hash(r, it, c.Now, c.Applying()), true
+	return c.KS.Hash(r, it, c.Now, c.ignoresExpiry()), true
 }
 
 // hashToChange is hashToRead for writing. It also deletes some expired fields.
@@ -25,7 +25,7 @@ func hashToChange(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 	if RejectWrongType(c, it, store.TypeHash) {
 		return r, h, false
 	}
-	h = c.KS.Hash(r, it, c.Now, c.Applying())
+	h = c.KS.Hash(r, it, c.Now, c.ignoresExpiry())
 	h.ExpireFields()
 	return r, h, true
 }

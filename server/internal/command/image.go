@@ -37,7 +37,7 @@ func replyImage(c *Ctx) {
 	case len(c.Args) == 2 || quiet:
 		emitImage(c, r, it, each)
 	case it.Type() == store.TypeHash:
-		h := c.KS.Hash(r, it, c.Now, false)
+		h := c.KS.Hash(r, it, c.Now, c.importing())
 		if val, ok := h.Get(c.Args[2]); ok {
 			each(hsetName, r.Key(), c.Args[2], val.Append(nil))
 		}

@@ -72,7 +72,7 @@ func randomKey(c *Ctx, slot int) (key []byte) {
 	if c.deferIfLocked(uint16(slot)) {
 		return nil
 	}
-	if it := c.KS.Random(uint16(slot), c.DB, c.Now); it.Exists() {
+	if it := c.KS.Random(uint16(slot), c.DB, c.walkClock()); it.Exists() {
 		key = append([]byte{}, it.Key()...)
 	}
 	return key

@@ -128,7 +128,7 @@ func (l *LongRead) refresh(c *Ctx, slot uint16, worker bool) bool {
 		if n == s.seen {
 			it, s.seen = c.LookupRead(r), n+1
 		} else {
-			it = c.KS.Lookup(r, c.Now, 0)
+			it = c.KS.Lookup(r, c.Now, c.overdueMode())
 		}
 		if !it.Exists() || it.Type() != store.TypeString {
 			out.Null()

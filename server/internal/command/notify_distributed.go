@@ -47,7 +47,7 @@ func emitRequestedEvents(c *Ctx) {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}
-	was := c.KS.Lookup(r, c.Now, 0)
+	was := c.KS.Lookup(r, c.Now, c.overdueMode())
 	switch renames := row.Edit == EditRename || row.Edit == EditRenameNX; {
 	case renames && emptied:
 		Notify(c, store.EventGeneric, "rename_from", r)

@@ -183,7 +183,7 @@ func (b *builtValue) create(c *Ctx, r store.Ref, it store.Item, at int64) store.
 
 // storeBuilt overwrites the key with b, and replies with the number of members.
 func storeBuilt(c *Ctx, r store.Ref, b *builtValue) {
-	NotifyStore(c, c.Row, r, c.KS.Lookup(r, c.Now, 0), false)
+	NotifyStore(c, c.Row, r, c.KS.Lookup(r, c.Now, c.overdueMode()), false)
 	putBuilt(c, r, b, 0)
 	c.Out.Int(int64(b.members))
 }

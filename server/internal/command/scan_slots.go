@@ -44,7 +44,7 @@ type slotWalk struct {
 func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item)) (next uint64, seen int, done bool) {
 	c := w.c
 	step := func(keys int) {
-		from, done = c.KS.Walk(slot, c.DB, from, min(keys, want-seen), c.Now, func(it store.Item) {
+		from, done = c.KS.Walk(slot, c.DB, from, min(keys, want-seen), c.walkClock(), func(it store.Item) {
 			fn(it)
 			seen++
 		})

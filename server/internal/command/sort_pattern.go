@@ -68,7 +68,7 @@ func (s *sorter) lookupPattern(c *Ctx, p *sortPattern, elem []byte) (val store.E
 	switch it := c.LookupRead(r); {
 	case !it.Exists():
 	case p.field != nil && it.Type() == store.TypeHash:
-		h := c.KS.Hash(r, it, c.Now, c.Applying())
+		h := c.KS.Hash(r, it, c.Now, c.ignoresExpiry())
 		return h.Get(p.field)
 	case p.field == nil && it.Type() == store.TypeString:
 		return store.Element{Str: it.Value()}, true

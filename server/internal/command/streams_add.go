@@ -129,7 +129,8 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 // explicitIDArg parses argument i as the ID of XADD. Only replication streams, also those that an import replays,
 // combine it with IDMP.
 func explicitIDArg(c *Ctx, o *addArgs, i int) (ok bool) {
-	if o.id, o.autoSeq, ok = newID(c, i); ok && o.pid != nil && !c.Applying() && !c.KS.ImportMode() {
+	replicated := c.Applying() || c.importing() || c.KS.ImportMode()
+	if o.id, o.autoSeq, ok = newID(c, i); ok && o.pid != nil && !replicated {
 		c.Out.Error(errIdmpExplicit)
 		return false
 	}

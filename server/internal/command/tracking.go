@@ -53,7 +53,7 @@ func TrackRequest(dst []byte, args [][]byte, key string, by []byte) ([]byte, [][
 }
 
 func trackKey(c *Ctx) {
-	c.KS.Lookup(c.Ref(1), c.Now, 0) // expire the key now, or the read would do so and end the tracking
+	c.KS.Lookup(c.Ref(1), c.Now, c.overdueMode()) // expire the key now, or the read would do so and end the tracking
 	if n, ok := c.Node.(TrackingNode); ok && n.Tracking().Mark(c.Slot, c.Args[1], c.Args[2]) {
 		c.Out.OK()
 	} else {

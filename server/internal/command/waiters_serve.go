@@ -172,7 +172,7 @@ func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 		c.Waiters.dropIfEmpty(q)
 		return nil, true
 	}
-	it := c.KS.Lookup(q.ref, c.Now, 0)
+	it := c.KS.Lookup(q.ref, c.Now, store.Reader)
 	for {
 		if !it.Exists() && q.deleteWaiters == 0 || it.Exists() && q.deleteWaiters == 0 && q.types[it.Type()] == 0 {
 			q.cursor = nil // no waiter matches, so skip the possibly long scan

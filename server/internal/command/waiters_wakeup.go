@@ -55,7 +55,7 @@ func wakePassive(c *Ctx, w *Waiter) bool {
 		return false
 	}
 	q := w.nodes[0].q
-	it := c.KS.Lookup(q.ref, c.Now, 0)
+	it := c.KS.Lookup(q.ref, c.Now, store.Reader)
 	if !it.Exists() || it.Type() != w.typ || q.fullyReserved(it) {
 		return false
 	}

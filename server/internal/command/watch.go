@@ -86,6 +86,9 @@ func watchKeys(c *Ctx) {
 
 // expireIfNeeded deletes the key, or its hash fields, if they have expired.
 func expireIfNeeded(c *Ctx, r store.Ref) {
+	if c.importing() {
+		return
+	}
 	saveKeyForUndo(c, r)
 	setUndoLogging(c, r.Slot, true)
 	defer setUndoLogging(c, r.Slot, false)

@@ -24,6 +24,7 @@ type clusterState struct {
 
 	unlinked map[ring.NodeID]bool // the peers to which this node has no link
 
+	importMode  bool
 	persistence client.Persistence
 	journal     control.JournalStatus // this node's
 }
@@ -34,8 +35,8 @@ func (s *Server) statusJSON() []byte {
 	state := clusterState{self: s.opt.Self.ID, m: c.Map(), view: c.View(), leased: s.leased(), replicas: c.Replicas(), now: time.Now()}
 	state.persistence, state.journal = s.persistenceSettings(), s.ownJournal()
 	state.unlinked = s.unlinkedPeers(state.m)
+	state.importMode = s.opt.Keyspace.ImportMode()
 	st := state.status()
-	st.ImportMode = s.opt.Keyspace.ImportMode()
 	text, err := json.Marshal(st)
 	if err != nil {
 		return []byte("{}") // unreachable: the type always marshals
@@ -78,6 +79,7 @@ func (c *clusterState) status() *client.Status {
 	}
 	slices.SortStableFunc(st.Nodes, func(a, b client.NodeStatus) int { return compareAddrs(a.Addr, b.Addr) })
 	st.ShortOfMemory = min(c.view.NoCapacity, st.Slots.UnderReplicated)
+	st.ImportMode, st.ImportLeases = c.importMode, len(control.ImportLeases(c.m))
 	st.Problems = c.problems(st)
 	st.Health = c.health(st, orphaned)
 	return st

@@ -19,7 +19,7 @@ func (c *clusterState) problems(st *client.Status) []client.Problem {
 	}
 	return slices.DeleteFunc([]client.Problem{
 		c.cutLinks(st), c.slowLinks(st), degradedNodes(st), c.stalledReplicas(st), c.shortOfMemory(st),
-		pendingPersistence(st), c.unevenSlots(st), zoneProblem(st),
+		pendingPersistence(st), importModeOn(st), c.unevenSlots(st), zoneProblem(st),
 	}, func(p client.Problem) bool { return p.Kind == "" })
 }
 
@@ -122,6 +122,16 @@ func pendingPersistence(st *client.Status) client.Problem {
 		return client.Problem{}
 	}
 	return client.Problem{Kind: client.ProblemPersistence, Text: st.Persistence.Pending, Action: "Until then, do not stop all nodes: no key is on disk."}
+}
+
+func importModeOn(st *client.Status) client.Problem {
+	if !st.ImportMode {
+		return client.Problem{}
+	}
+	return client.Problem{
+		Kind: client.ProblemImportMode, Text: "import mode is on: no key expires or is evicted",
+		Action: "Unless an import is running, send `CONFIG SET import-mode no` to any node.",
+	}
 }
 
 func (c *clusterState) unevenSlots(st *client.Status) client.Problem {

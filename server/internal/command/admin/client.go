@@ -111,6 +111,8 @@ func clientRow() *command.Row {
 		unblockRow(admin),
 		pauseRow(admin),
 		unpauseRow(admin),
+		importLeaseRow(admin),
+		importSourceRow(admin, onOff),
 		{
 			Name: "no-evict", Arity: 3, Flags: admin, Since: "7.0.0", Complexity: "O(1)", Params: onOff,
 			Summary: "Sets the `e` flag in `CLIENT LIST`. It has no other effect, because ringcache does not evict clients.",

@@ -43,6 +43,7 @@ func (f *fakeConn) SetReadOnly(on bool)              { f.readOnly = on }
 func (f *fakeConn) SetAsking()                       { f.asking = true }
 func (f *fakeConn) SetCapa(letters string)           { f.info.Capa = letters }
 func (f *fakeConn) SetNoEvict(on bool)               { f.info.NoEvict = on }
+func (f *fakeConn) SetImporter(bool)                 {}
 func (f *fakeConn) SetNoTouch(on bool)               { f.info.NoTouch = on }
 func (f *fakeConn) CloseAfterReply()                 { f.closing = true }
 func (f *fakeConn) Info() command.ClientInfo         { return f.info }

@@ -360,6 +360,7 @@ func infoRingcache(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.uint("term", s.Term)
 	w.flag("at_shard_port", command.AtShardPort(c))
 	w.flag("import_mode", c.KS.ImportMode())
+	w.flag("import_lease", c.KS.ImportHold() != 0)
 	leader := ""
 	for i := range t.Nodes {
 		if t.Nodes[i].Leader {

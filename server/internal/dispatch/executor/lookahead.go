@@ -65,7 +65,7 @@ func (a *Lookahead) Frames(p []byte) []Decoded {
 			break
 		}
 		plain := h.Type == bus.FrameRequest && h.Flags&(bus.FlagPart|bus.FlagSlots) == 0
-		if !plain || n > 0 && int(h.DB) != db {
+		if !plain || n > 0 && int(h.DB&^bus.DBImporter) != db {
 			break
 		}
 		d := &a.decoded[n]
@@ -74,7 +74,7 @@ func (a *Lookahead) Frames(p []byte) []Decoded {
 			d.reset()
 			break
 		}
-		p, db = p[bus.HeaderSize+int(h.Bytes):], int(h.DB)
+		p, db = p[bus.HeaderSize+int(h.Bytes):], int(h.DB&^bus.DBImporter)
 		a.route(d, table.LookupInternal(d.Args))
 	}
 	a.prefetch(a.decoded[:n], db)

@@ -160,6 +160,9 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 	}
 	ck.refs++
 	h := &bus.Header{Type: bus.FrameRequest, Flags: r.FrameFlags(), DB: uint8(r.DB), Hops: r.Hops + 1}
+	if r.Importer && l.proxy.KnowsImporters() {
+		h.DB |= bus.DBImporter
+	}
 	h.Bytes, h.ID, h.Slot, h.Epoch = uint32(size), id, slot, l.proxy.view.Map.Epoch
 	if userSize > 0 {
 		h.Type = bus.FrameUserRequest

@@ -128,7 +128,8 @@ type Request struct {
 
 // CallerOf decodes the caller of a forwarded request, except for its user, which is in the payload.
 func CallerOf(h *bus.Header) command.Caller {
-	c := command.Caller{DB: int(h.DB), Proto: 2}
+	c := command.Caller{DB: int(h.DB &^ bus.DBImporter), Proto: 2}
+	c.Importer = h.DB&bus.DBImporter != 0
 	c.NoTouch = h.Flags&bus.FlagNoTouch != 0
 	c.Atomic = h.Flags&bus.FlagAtomic != 0
 	c.ExtendedInfo = h.Flags&bus.FlagExtendedInfo != 0
@@ -138,7 +139,7 @@ func CallerOf(h *bus.Header) command.Caller {
 	return c
 }
 
-// FrameFlags encodes the caller, except for its user and database, for the header that forwards r.
+// FrameFlags encodes the caller, except for its user and what Header.DB holds, for the header that forwards r.
 func (r *Request) FrameFlags() (flags uint8) {
 	if r.Proto == 3 {
 		flags |= bus.FlagProto3

@@ -87,6 +87,7 @@ func (rt *Router) stepCaller(r *request.Request) command.Caller {
 	caller := r.Caller
 	caller.NoTouch = caller.NoTouch && rt.exec.Level() >= feature.StepCaller
 	caller.ExtendedInfo = caller.ExtendedInfo && rt.exec.Level() >= feature.Redis8
+	caller.Importer = caller.Importer && rt.proxy.KnowsImporters()
 	return caller
 }
 

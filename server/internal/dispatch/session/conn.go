@@ -88,6 +88,9 @@ func (s *Session) SetNoEvict(on bool) { s.setFlag(flagNoEvict, on) }
 // SetNoTouch implements CLIENT NO-TOUCH.
 func (s *Session) SetNoTouch(on bool) { s.caller.NoTouch = on }
 
+// SetImporter implements CLIENT IMPORT-SOURCE.
+func (s *Session) SetImporter(on bool) { s.caller.Importer = on }
+
 // Reset restores the state of a new connection. multiState.transact has already ended any transaction.
 func (s *Session) Reset() {
 	s.caller, s.flags = command.Caller{Proto: s.caller.Proto}, s.flags&(flagShard|flagUnsynced|flagMayHaveLost)
@@ -226,6 +229,7 @@ func (w *workerConn) SetReplyMode(m command.ReplyMode) { w.post(func() { w.s.Set
 func (w *workerConn) SetReadOnly(on bool)              { w.post(func() { w.s.SetReadOnly(on) }) }
 func (w *workerConn) SetAsking()                       {}
 func (w *workerConn) SetNoEvict(on bool)               { w.post(func() { w.s.SetNoEvict(on) }) }
+func (w *workerConn) SetImporter(on bool)              { w.post(func() { w.s.SetImporter(on) }) }
 func (w *workerConn) SetNoTouch(on bool)               { w.post(func() { w.s.SetNoTouch(on) }) }
 func (w *workerConn) CloseAfterReply()                 { w.post(func() { w.s.closing = true }) }
 func (w *workerConn) Reset()                           { w.post(w.s.Reset) }

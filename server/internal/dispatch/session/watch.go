@@ -48,6 +48,7 @@ func (tx *multiState) watch(args [][]byte) delay {
 	raw := command.WatchRequest(nil, w.keys, false)
 	parsed, _ := s.mgr.req.Parse(raw)
 	r := request.Request{Row: s.mgr.req.Lookup(parsed), Args: parsed, Raw: raw, Caller: command.Caller{DB: s.caller.DB, Proto: 2}, Sink: w, Tag: s.ReserveReply()}
+	r.Importer = s.caller.Importer
 	d := s.delayFor(s.mgr.router.Dispatch(&r))
 	s.serial = d.why == wait.None && !s.out.empty()
 	return d

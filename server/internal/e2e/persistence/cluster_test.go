@@ -197,9 +197,12 @@ func (c *cluster) awaitHealthy() {
 	c.await("a healthy cluster", func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *node) bool {
 			s := n.status()
-			// Only a rebalance evens out the slots after a restart.
-			onlyUneven := len(s.Problems) == 1 && s.HasProblem(client.ProblemUnevenSlots) && s.Settled(len(c.nodes))
-			healthy := s.Health.State == client.HealthHealthy || onlyUneven
+			// Only a rebalance evens out the slots after a restart, and only a test turns import-mode on.
+			unexpected := func(p client.Problem) bool {
+				return p.Kind != client.ProblemUnevenSlots && p.Kind != client.ProblemImportMode
+			}
+			onlyExpected := len(s.Problems) > 0 && !slices.ContainsFunc(s.Problems, unexpected) && s.Settled(len(c.nodes))
+			healthy := s.Health.State == client.HealthHealthy || onlyExpected
 			return len(s.Nodes) != len(c.nodes) || s.Placing || s.Slots.Unserved+s.Slots.Migrating > 0 ||
 				!healthy || !strings.HasPrefix(n.do("DBSIZE"), ":")
 		})

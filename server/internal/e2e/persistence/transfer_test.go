@@ -156,7 +156,7 @@ func (c *cluster) scriptedSource(file []byte, stream string) endpoint.Topology {
 			case strings.Contains(request, "|ACK|"):
 				continue
 			case strings.Contains(request, "|INFO|"):
-				info := fmt.Sprint("role:master\r\nmaster_repl_offset:", len(stream))
+				info := fmt.Sprint("role:master\r\nmaster_repl_offset:", len(stream), "\r\nserver_time_usec:", time.Now().UnixMicro())
 				reply = fmt.Sprintf("$%d\r\n%s\r\n", len(info), info)
 			case strings.Contains(request, "|PSYNC|"):
 				reply = fmt.Sprintf("+FULLRESYNC id 0\r\n$%d\r\n%s%s", len(file), file, stream)

@@ -239,8 +239,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	handler.names.follow(ctl.Map)
 	conf := clusterConfig{settings, ctl, log, access}
 	conf.follow()
-	// This takes latches, so it cannot be part of tune, which runs under the lock of the settings.
-	ctl.Catalog().Subscribe(func(control.Snapshot) { keyspace.SetImportMode(ctl.ImportMode()) })
+	followImports(ctl, keyspace)
 	defer func() {
 		bounded, cancel := context.WithTimeout(aborted, leaveTimeout)
 		defer cancel()

@@ -140,16 +140,6 @@ func nodes(f *Facts) (list []Finding) {
 	return list
 }
 
-func importMode(f *Facts) []Finding {
-	if !f.Status.ImportMode {
-		return nil
-	}
-	return []Finding{{
-		Result: Problem, Text: "Import mode is on: no key expires or is evicted.",
-		Action: "Unless an import is running, send `CONFIG SET import-mode no` to any node.",
-	}}
-}
-
 func slots(f *Facts) []Finding {
 	switch s := f.Status.Slots; {
 	case f.Status.Waiting.Slots > 0:
@@ -317,7 +307,6 @@ func memory(f *Facts) []Finding {
 		machines[n.MachineAt(n.Addr)] = machine{m.nodes + 1, m.limits + min(n.MemoryLimit, n.MemoryMachine)}
 	}
 	return slices.Concat(
-		importMode(f),
 		f.checkNodes(Note, "Set `maxmemory`.", func(n *Node) string {
 			return textIf(n.MemoryLimit == 0, "maxmemory is not set, so data can use all system memory.")
 		}),

@@ -13,7 +13,7 @@ func classify(kind string) (check, result string) {
 	switch kind {
 	case client.ProblemLinkCut, client.ProblemLinkSlow, client.ProblemNodeDegraded, client.ProblemReplicaStalled:
 		return "links", Problem
-	case client.ProblemReplicaMemory:
+	case client.ProblemReplicaMemory, client.ProblemImportMode:
 		return "memory", Problem
 	case client.ProblemPersistence:
 		return "journal", Problem

@@ -34,7 +34,7 @@ func replicationFamilies() []family {
 // problemKinds lists the series of cluster_problems. Each has an alert in deploy/prometheus.
 var problemKinds = []string{
 	client.ProblemLinkCut, client.ProblemLinkSlow, client.ProblemNodeDegraded, client.ProblemReplicaStalled, client.ProblemReplicaMemory,
-	client.ProblemUnevenSlots, client.ProblemZoneQuorum, client.ProblemZoneMissing, client.ProblemPersistence,
+	client.ProblemUnevenSlots, client.ProblemZoneQuorum, client.ProblemZoneMissing, client.ProblemPersistence, client.ProblemImportMode,
 }
 
 // clusterFamilies returns cluster-wide metrics. Every node exports them, so they must not be summed over nodes.

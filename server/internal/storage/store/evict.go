@@ -73,10 +73,10 @@ func (ks *Keyspace) SetEviction(p Policy, samples int) {
 	ks.eviction.backoffUntil.Store(0)
 }
 
-// Eviction returns the policy in effect, and the number of samples. Initially and in import mode, it is NoEviction.
+// Eviction returns the policy in effect, and the number of samples. Initially and during imports, it is NoEviction.
 func (ks *Keyspace) Eviction() (p Policy, samples int) {
 	v := ks.eviction.setting.Load()
-	if !ks.ImportMode() {
+	if !ks.ImportMode() && ks.ImportHold() == 0 {
 		p = Policy(v >> 32)
 	}
 	return p, int(v & (1<<32 - 1))

@@ -65,7 +65,7 @@ func (e *evictor) evict(c *candidate, mayRequeue bool) int64 {
 	ks, db := e.ks, int(c.db)
 	ks.LockSlot(c.slot)
 	defer ks.UnlockSlot(c.slot)
-	if !ks.mayDrop(c.slot) {
+	if ks.ImportHold() != 0 || !ks.mayDrop(c.slot) {
 		return 0
 	}
 	e.hash, e.found = c.hash, Item{}

@@ -211,7 +211,7 @@ func (ks *Keyspace) ExpireSlice(now int64, budget time.Duration, owned func(slot
 	}
 	defer x.Unlock()
 	ks.updateMaxLag(x, now)
-	return ks.expireRound(x, ks.ExpiryClock(now), budget, owned)
+	return ks.expireRound(x, ks.reclaimClock(now), budget, owned)
 }
 
 // ExpireIn is ExpireSlice for one slot. While another call is running, it does nothing and returns true.
@@ -221,7 +221,7 @@ func (ks *Keyspace) ExpireIn(slot uint16, now int64, budget time.Duration) (more
 		return true
 	}
 	defer x.Unlock()
-	now = ks.ExpiryClock(now)
+	now = ks.reclaimClock(now)
 	sh, start := ks.shardOf(slot), time.Now()
 	ks.expireFieldsInCleanup(sh, now, budget/fieldExpireDivisor)
 	more = sh.fieldsDue.Load() <= now+fieldExpireRetry // also counts hashes postponed by fieldExpireRetry
@@ -293,7 +293,7 @@ func (ks *Keyspace) expireSlot(x *expirer, slot uint16, now int64, start time.Ti
 			ks.LockSlot(slot)
 			ours := ks.mayDrop(slot)
 			if ours {
-				n, finished = ks.expireStep(x, slot, now)
+				n, finished = ks.expireStep(x, slot, ks.reclaimClock(now)) // a hold may have begun
 			}
 			ks.UnlockSlot(slot)
 			if !ours { // an unfinished pass resumes when keys may be removed again

@@ -7,7 +7,7 @@ import "time"
 // eviction. It reports whether more may have expired. If nothing has expired, it reads no keys.
 func (ks *Keyspace) expireUrgently(now, limit int64, budget time.Duration, owned func(slot uint16) bool) (more bool) {
 	x := &ks.eviction
-	now = ks.ExpiryClock(now)
+	now = ks.reclaimClock(now)
 	if x.noneExpiredAt.Load() == now || !ks.anyExpired(now, owned) {
 		x.noneExpiredAt.Store(now)
 		return false

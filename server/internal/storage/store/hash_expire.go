@@ -185,7 +185,7 @@ func (ks *Keyspace) expireFieldsSlice(now int64, budget time.Duration, owned fun
 	start := time.Now()
 	for range Shards {
 		sh := &ks.shards[x.fieldShard]
-		for sh.fieldsDue.Load() < now {
+		for sh.fieldsDue.Load() < ks.reclaimClock(now) {
 			sh.mu.Lock()
 			ks.expireFieldsStep(sh, now, owned, nil)
 			sh.mu.Unlock()
@@ -224,6 +224,7 @@ func (ks *Keyspace) expireFieldsInCleanup(sh *shard, now int64, budget time.Dura
 // postponed because a transaction has locked their slot. The caller must hold the latch.
 func (ks *Keyspace) expireFieldsStep(sh *shard, now int64, owned func(slot uint16) bool, kept *[]uint32) {
 	x := &sh.mu.dueHashes
+	now = ks.reclaimClock(now) // a hold may have begun
 	for look := 0; look < fieldExpireHashes && len(x.heap) > 0 && x.heap[0].at < now; look++ {
 		t := sh.mu.objects.get(x.heap[0].object).(*hashTable) //nolint:forcetypeassert // the heap holds only hashes
 		if soonest := t.soonest(); soonest >= now {

@@ -4,8 +4,7 @@ package store
 // sends its own expirations and evictions as deletions. So the keyspace removes nothing by itself. Expiries are stored
 // as usual, but compared with a clock that stands at 0, and the eviction policy is NoEviction.
 //
-// Overdue keys are visible to all clients. Hiding them from all but the importer, as Valkey does, would need a flag in
-// every forwarded request and transaction step, and other clients could then overwrite a key that they cannot see.
+// Overdue keys are visible to all clients. An [ImportHold] shows them only to importers.
 
 // SetImportMode suspends or resumes expiry and eviction. The caller must hold no latch.
 func (ks *Keyspace) SetImportMode(on bool) {

@@ -168,10 +168,12 @@ type Mode uint8
 
 // Bits of a Mode.
 const (
-	Touch   Mode = 1 << iota // the key counts as accessed now
-	Count                    // hits and misses are counted
-	Hide                     // hide an expired key but keep it: a replica waits for the primary's DEL
-	Expired                  // return expired keys too, for applying a primary's effects
+	Touch    Mode = 1 << iota // the key counts as accessed now
+	Count                     // hits and misses are counted
+	Hide                      // hide an expired key but keep it: a replica waits for the primary's DEL
+	Expired                   // return expired keys too, for applying a primary's effects
+	Importer                  // like Expired, but only while the keyspace KeepsOverdue
+	Reader                    // like Hide, but only while the keyspace KeepsOverdue
 )
 
 // Lookup finds a key. If it is absent, the item's Exists returns false. Unless mode says otherwise, Lookup deletes an
@@ -183,11 +185,8 @@ func (ks *Keyspace) Lookup(r Ref, now int64, mode Mode) Item {
 		if at := d.tables[r.Slot].find(&sh.mu.pool, r.Hash, r.Key()); at != 0 {
 			it.r, it.e = at, entry{sh.mu.pool.at(at)}
 			if it.e.flags()&flagExpiry != 0 && mode&Expired == 0 {
-				if when := it.e.expiry(); when != 0 && when < now && !ks.ImportMode() {
-					if mode&Hide == 0 {
-						ks.expire(r.Slot, r.DB, r.Hash, it)
-					}
-					it = Item{sh: sh}
+				if when := it.e.expiry(); when != 0 && when < now {
+					it = ks.lookupOverdue(r, it, mode)
 				}
 			}
 		}
@@ -203,4 +202,18 @@ func (ks *Keyspace) Lookup(r Ref, now int64, mode Mode) Item {
 		ks.touch(it.e, now)
 	}
 	return it
+}
+
+// lookupOverdue returns the result of Lookup for an item whose TTL has passed.
+func (ks *Keyspace) lookupOverdue(r Ref, it Item, mode Mode) Item {
+	if !ks.KeepsOverdue() {
+		mode &^= Importer | Reader
+	}
+	if mode&Importer != 0 || ks.ImportMode() {
+		return it
+	}
+	if mode&(Hide|Reader) == 0 {
+		ks.expire(r.Slot, r.DB, r.Hash, it)
+	}
+	return Item{sh: it.sh}
 }

@@ -64,6 +64,9 @@ type Keyspace struct {
 	dueSlots     bitmap              // slots whose due is not 0: those with a key that expires
 	maxExpiryLag atomic.Int64        // copy of expirer.maxLag, in ms
 
+	importHold   atomic.Int64 // an ImportHold; written under all latches
+	keepsOverdue atomic.Bool  // derived from importHold
+
 	coarseMem  atomic.Int64 // approximates MemoryUsed to within Shards*memFlush bytes
 	trackLFU   atomic.Bool
 	importMode atomic.Bool  // written under all latches

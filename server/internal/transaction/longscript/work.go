@@ -56,6 +56,7 @@ type Work struct {
 func (r *Runner) New(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) *Work {
 	caller.ExtendedInfo = false // scripts read the replies, not the client's library
 	w := &Work{runner: r, row: row, slots: slots, exec: row.IsTransaction(), caller: caller, plain: r.CanPeek == nil || !r.CanPeek()}
+	w.plain = w.plain || caller.Importer // predictions would miss overdue keys
 	if w.exec {
 		w.list, _ = r.Planner.Table.Plan(nil, args)
 	} else {

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ringcache/ringcache/internal/transfer"
+)
+
+// protectKeys keeps the target from evicting imported keys and, with --follow, from expiring them before the source.
+func (j *importJob) protectKeys(ctx context.Context) (err error) {
+	if shared := j.flags.Merge || len(j.filter.Databases) > 0; j.settings.ImportMode && shared {
+		j.warn("import-mode was already on, perhaps for another import, and stays on; keys expire again after `CONFIG SET import-mode no`")
+	} else {
+		j.ownsMode = j.settings.ImportMode // left by an import that was killed
+	}
+	var watermark func() int64
+	if j.flags.Follow {
+		watermark = j.session.Watermark
+	} else if !j.evicts {
+		return nil
+	}
+	ctx = context.WithoutCancel(ctx) // an abandoned request could take effect after the one that reverts it
+	switch j.lease, err = j.target.Lease(ctx, watermark, j.abort); {
+	case !errors.Is(err, transfer.ErrNoLeases):
+		return err
+	case j.settings.ImportMode:
+		return nil
+	}
+	j.warn("%v; using import-mode, in which no client's keys expire; if cachectl is killed, run `CONFIG SET import-mode no`", err)
+	err = j.target.SetImportMode(ctx, true)
+	j.ownsMode = !transfer.Refused(err)
+	return err
+}
+
+// unprotectKeys reverts protectKeys, and adds a failure to err, the outcome of the import.
+func (j *importJob) unprotectKeys(err error) error {
+	if j.lease != nil {
+		if failure := j.lease.Release(j.ctx); failure != nil {
+			j.warn("the lease on the target was not released, and ends by itself within %s: %v", transfer.LeaseDuration, failure)
+		}
+	}
+	if !j.ownsMode {
+		return err
+	}
+	failure := j.target.SetImportMode(context.WithoutCancel(j.ctx), false)
+	if failure == nil {
+		return err
+	}
+	text := "keys do not expire until you run `CONFIG SET import-mode no` on the target: " + failure.Error()
+	if err != nil {
+		text = err.Error() + "; " + text
+	}
+	return errors.New(text)
+}

@@ -83,7 +83,7 @@ func (e *env) probePrimaries(ctx context.Context) error {
 	return e.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
 		began := time.Now()
 		_, err := c.Do(ctx, "CLUSTER", "STATUS", "PROBE")
-		if strings.HasPrefix(errorReply(err), "ERR wrong number of arguments") || unsupported(err) {
+		if strings.HasPrefix(errorReply(err), "ERR ") {
 			_, err = c.Do(ctx, "RANDOMKEY")
 		}
 		switch {

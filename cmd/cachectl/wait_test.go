@@ -40,6 +40,7 @@ func TestWaitAsksAllPrimaries(t *testing.T) {
 
 func TestWaitProbe(t *testing.T) {
 	for reply, want := range map[string]string{
+		"-ERR unavailable until all nodes are upgraded\r\n": "randomkey (NOPERM)",
 		statusReady: "exit 0",
 		"-CLUSTERDOWN a primary is not responding\r\n":                    "a primary is not responding",
 		"-ERR wrong number of arguments for 'cluster|status' command\r\n": "randomkey (NOPERM)",

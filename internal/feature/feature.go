@@ -82,6 +82,8 @@ const (
 
 	// ObservedLoad: a restarted node can ask another for the load that it has recorded of the members.
 	ObservedLoad = 17
+	// LeaseProbe: a node can ask for another's lease and incarnation without its cluster map.
+	LeaseProbe = 17
 	// PartialFailures: primaries keep a silent replica in sync until it misses a write, and report it as unconfirmed.
 	// Nodes probe their links, and a persistent cluster stops without dismantling itself.
 	PartialFailures = 17

@@ -76,7 +76,10 @@ func (s *nodeStatus) newer(m *ring.Map, voters []ring.NodeID) (*ring.Map, []ring
 	return m, voters
 }
 
-func (rm *recoveryManager) handleStatus(context.Context, bus.Peer, struct{}) (nodeStatus, error) {
+func (rm *recoveryManager) handleStatus(_ context.Context, _ bus.Peer, q statusQuery) (nodeStatus, error) {
+	if q.LeaseOnly {
+		return nodeStatus{Incarnation: rm.plane.dir.Incarnation(), Leased: rm.plane.LeaseUntil() > Mono()}, nil
+	}
 	m := rm.plane.mapForRecovery()
 	b, err := marshalWithoutCatalog(m)
 	return nodeStatus{

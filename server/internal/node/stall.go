@@ -6,7 +6,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
-// recordStall notes how long the loop's oldest request has waited for a primary, a replica or the journal. Sampling
+// recordStall stores how long the loop's oldest request has waited for a primary, a replica or the journal. Sampling
 // the queues at each tick costs requests nothing, but cannot measure waits that are shorter than a tick.
 func (l *loop) recordStall(now time.Duration) {
 	stall := max(l.req.Queue.LongestHold(now), l.proxy.LongestSilence(now), l.executor.SampleBarrierWait(now))

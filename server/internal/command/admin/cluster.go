@@ -3,6 +3,7 @@ package admin
 import (
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -187,6 +188,8 @@ func clusterStatus(c *command.Ctx) {
 	switch {
 	case len(c.Args) > 2 && !probe:
 		c.Out.Error(resp.ErrSyntax)
+	case probe && c.Node.Level() < feature.Users: // 0.1.0 cannot answer, and without users anyone may read keys instead
+		c.Out.Error(c.Row.UpgradeError())
 	case probe && !nodeOf(c).ProbePrimaries():
 		c.Out.Error("CLUSTERDOWN a primary is not responding")
 	default:

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -37,8 +38,11 @@ func TestVirtualStallIsMeasured(t *testing.T) {
 
 func TestVirtualStatusProbe(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
-		c := nodetest.Start(t, 2, 1)[0].Client(t)
+		nd := nodetest.Start(t, 2, 1)[0]
+		c := nd.Client(t)
 		c.Want("CLUSTER STATUS PROBE", "-CLUSTERDOWN a primary is not responding|")
 		c.Want("CLUSTER STATUS PROBE x", "-ERR syntax error|")
+		nd.SetLevel(feature.Baseline)
+		c.Want("CLUSTER STATUS PROBE", "-ERR this 'cluster|status' command is unavailable until all nodes are upgraded|")
 	})
 }

@@ -12,14 +12,18 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/loglimit"
 )
 
 const (
-	// HandshakeTimeout limits an accepted connection's handshake, including its waits for CPU time.
+	// HandshakeTimeout limits an accepted connection's handshake, apart from its waits for CPU time.
 	HandshakeTimeout = 10 * time.Second
+
+	// maxHandshakeAge limits a handshake including those waits.
+	maxHandshakeAge = time.Minute
 
 	// MaxHandshakes limits the handshakes in progress. Each has a descriptor and a goroutine. It is high
 	// enough for many connection pools that reconnect at once.
@@ -42,10 +46,11 @@ const (
 )
 
 var (
-	errTimeout  = errors.New("the handshake timed out")
-	errEvicted  = errors.New("too many handshakes are in progress")
-	errTooLarge = errors.New("the handshake is larger than 64KB")
-	errNoConfig = errors.New("no certificate is loaded")
+	errTimeout   = errors.New("the handshake timed out")
+	errAbandoned = errors.New("the connection ended while its handshake waited for CPU time")
+	errEvicted   = errors.New("too many handshakes are in progress")
+	errTooLarge  = errors.New("the handshake is larger than 64KB")
+	errNoConfig  = errors.New("no certificate is loaded")
 )
 
 // AcceptorOptions configures an Acceptor. The zero value is valid.
@@ -60,7 +65,7 @@ type Stats struct {
 	Pending   int64 // in progress now
 	Completed int64
 	Failed    int64 // rejected by either side, or not TLS
-	TimedOut  int64
+	TimedOut  int64 // on either side
 	Evicted   int64 // closed to stay within the limits on number and memory
 }
 
@@ -68,17 +73,17 @@ type Stats struct {
 // limit it evicts a handshake instead of refusing the new one, so that stalled clients cannot lock others out.
 type Acceptor struct {
 	opts    AcceptorOptions
-	permits chan struct{} // has an element for each handshake that is computing
 	wg      sync.WaitGroup
 	running atomic.Int64 // goroutines in wg
 	logs    [failureKinds]loglimit.Limiter
 
-	// mu also guards each handshake's input, and each source's count. Only contexts are locked under it.
+	// mu also guards each source's count. Only contexts are locked under it.
 	mu struct {
 		sync.Mutex
 		pending []*handshake // oldest first
 		sources map[netip.Prefix]*source
 		input   int // sum over pending
+		permits permits
 		stats   Stats
 		closed  bool
 	}
@@ -95,15 +100,27 @@ type handshake struct {
 	acceptor *Acceptor
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	source   *source     // nil once removed from the pending ones
-	input    int         // bytes read
-	active   atomic.Bool // has a permit or waits for one, rather than for the peer
+	accepted time.Time
+	granted  chan struct{} // signals a permit to the queued handshake; capacity 1
+
+	// Only the handshake's goroutine uses these fields.
+	raw      syscall.RawConn // nil if the socket has no descriptor
+	timeout  *time.Timer     // nil if the caller sets the socket's deadline
+	deadline time.Time       // of timeout
+
+	// Acceptor.mu guards these fields.
+	source   *source // nil once removed from the pending ones
+	input    int     // bytes read
+	reads    int
+	answered time.Time // when the server last sent messages
+	phase    phase
 }
 
 // NewAcceptor returns an Acceptor. It starts no goroutine.
 func NewAcceptor(opts AcceptorOptions) *Acceptor {
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
-	a := &Acceptor{opts: opts, permits: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/procsPerPermit))}
+	a := &Acceptor{opts: opts}
+	a.mu.permits.free = max(1, runtime.GOMAXPROCS(0)/procsPerPermit)
 	a.mu.sources = map[netip.Prefix]*source{}
 	return a
 }
@@ -134,10 +151,11 @@ func (a *Acceptor) start(from netip.Prefix, run func(*handshake)) bool {
 	if a.mu.closed {
 		return false
 	}
-	for len(a.mu.pending) >= limit {
-		a.evict((*handshake).crowding)
+	now := time.Now()
+	for stalledBefore := now.Add(-stalledAfter); len(a.mu.pending) >= limit; {
+		a.evict(func(h *handshake) int { return h.crowding(stalledBefore) })
 	}
-	h := &handshake{acceptor: a, source: a.mu.sources[from]}
+	h := &handshake{acceptor: a, source: a.mu.sources[from], accepted: now, granted: make(chan struct{}, 1)}
 	h.ctx, h.cancel = context.WithCancelCause(context.Background())
 	if h.source == nil {
 		h.source = &source{prefix: from}
@@ -187,7 +205,7 @@ func (a *Acceptor) finish(h *handshake, nc net.Conn, err error) {
 	switch stats := &a.mu.stats; {
 	case err == nil:
 		stats.Completed++
-	case errors.Is(err, errTimeout):
+	case errors.Is(err, errTimeout), errors.Is(err, errAbandoned):
 		stats.TimedOut++
 	case errors.Is(err, errEvicted):
 		stats.Evicted++
@@ -230,49 +248,20 @@ func (h *handshake) run(nc net.Conn, config *tls.Config) (*Conn, error) {
 	if config == nil {
 		return nil, errNoConfig
 	}
-	defer time.AfterFunc(HandshakeTimeout, func() { h.cancel(errTimeout) }).Stop()
+	h.deadline, h.timeout = time.Now().Add(HandshakeTimeout), time.AfterFunc(HandshakeTimeout, h.expire)
+	defer h.timeout.Stop()
 	c := Server(nc, config)
-	c.codec.transport.limits = h
-	return c, c.HandshakeContext(h.ctx)
+	return c, h.establish(c)
 }
 
-// crowding ranks h for eviction: first by how many handshakes its source has, then by whether it waits for the peer.
-func (h *handshake) crowding() int {
-	if h.active.Load() {
-		return 2 * h.source.count
-	}
-	return 2*h.source.count + 1
+// establish runs the handshake of c within the Acceptor's limits.
+func (h *handshake) establish(c *Conn) error {
+	defer time.AfterFunc(maxHandshakeAge, h.expire).Stop()
+	c.codec.transport.limits, h.raw = h, c.raw
+	return c.HandshakeContext(h.ctx)
 }
 
-// compute accounts for n bytes of input, and waits for a permit to process them.
-func (h *handshake) compute(n int) error {
-	a := h.acceptor
-	a.mu.Lock()
-	if h.input += n; h.source != nil {
-		for a.mu.input += n; a.mu.input > maxTotalInput; {
-			a.evict(func(h *handshake) int { return h.input })
-		}
-	}
-	a.mu.Unlock()
-	if h.input > maxHandshakeInput {
-		return errTooLarge
-	}
-	h.active.Store(true)
-	select {
-	case a.permits <- struct{}{}:
-		return nil
-	case <-h.ctx.Done():
-		h.active.Store(false)
-		return context.Cause(h.ctx)
-	}
-}
-
-// awaitPeer returns the permit, if h has one. It precedes all I/O, so that a stalled peer holds none.
-func (h *handshake) awaitPeer() {
-	if h.active.Swap(false) {
-		<-h.acceptor.permits
-	}
-}
+func (h *handshake) expire() { h.cancel(errTimeout) }
 
 func sourceOf(addr net.Addr) netip.Prefix {
 	tcp, ok := addr.(*net.TCPAddr)

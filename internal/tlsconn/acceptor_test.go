@@ -33,8 +33,8 @@ func withAcceptor(t *testing.T, maxPending int, test func(*fixture)) {
 			MaxPending: func() int { return maxPending }, NotTLSReply: "use TLS", Logger: slog.New(slog.NewTextHandler(&f.log, nil)),
 		})
 		test(f)
-		if f.Close(); len(f.permits)+len(f.mu.pending)+len(f.mu.sources)+f.mu.input != 0 {
-			t.Errorf("after Close: %d permits, %d handshakes, %d bytes", len(f.permits), len(f.mu.pending), f.mu.input)
+		if f.Close(); f.heldPermits()+len(f.mu.pending)+len(f.mu.sources)+f.mu.input != 0 {
+			t.Errorf("after Close: %d permits, %d handshakes, %d bytes", f.heldPermits(), len(f.mu.pending), f.mu.input)
 		}
 	})
 }
@@ -91,7 +91,7 @@ func TestStalledHandshakes(t *testing.T) {
 			go io.Copy(io.Discard, nc)
 			synctest.Wait()
 		}
-		if f.expect(Stats{Pending: 8, Evicted: 13}); len(f.permits) != 0 {
+		if f.expect(Stats{Pending: 8, Evicted: 13}); f.heldPermits() != 0 {
 			f.t.Error("a stalled handshake holds a permit")
 		}
 		if !f.served(f.dial(1)) || !f.served(slow) {
@@ -106,7 +106,7 @@ func TestStalledHandshakes(t *testing.T) {
 func TestFewHandshakesCompute(t *testing.T) {
 	withAcceptor(t, MaxHandshakes, func(f *fixture) {
 		var computing atomic.Int64
-		proceed, permits := make(chan struct{}), int64(cap(f.permits))
+		proceed, permits := make(chan struct{}), int64(allPermits())
 		f.server.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 			computing.Add(1)
 			<-proceed

@@ -40,6 +40,8 @@ func classify(err error) (_ failureKind, hint string) {
 	switch text := err.Error(); { // crypto/tls has no types for most errors
 	case errors.Is(err, errTimeout), errors.Is(err, errEvicted):
 		return stalled, "clients stall in the handshake, or connect too often: use connection pools"
+	case errors.Is(err, errAbandoned):
+		return stalled, "clients connect faster than the node can sign: use connection pools, an ECDSA key, or more CPUs"
 	case strings.Contains(text, "provide a certificate"):
 		return noCertificate, "give the client a certificate (--cert, --key), or set tls-auth-clients to no"
 	case strings.Contains(text, "remote error"), strings.Contains(text, "bad record MAC"), errors.Is(err, io.EOF):

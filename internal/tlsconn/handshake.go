@@ -7,8 +7,7 @@ import "net"
 func (a *Acceptor) Handshake(c *Conn) error {
 	done := make(chan error, 1)
 	if !a.start(sourceOf(c.RemoteAddr()), func(h *handshake) {
-		c.codec.transport.limits = h
-		err := c.HandshakeContext(h.ctx)
+		err := h.establish(c)
 		h.cancel(nil)
 		a.mu.Lock()
 		a.remove(h)

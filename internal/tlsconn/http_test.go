@@ -39,7 +39,7 @@ func (f *fixture) dialHTTP() net.Conn {
 func TestFewHTTPHandshakesCompute(t *testing.T) {
 	withAcceptor(t, MaxHandshakes, func(f *fixture) {
 		var computing, served atomic.Int64
-		proceed, permits := make(chan struct{}), int64(cap(f.permits))
+		proceed, permits := make(chan struct{}), int64(allPermits())
 		f.server.SessionTicketsDisabled = true // a pipe has no buffer for them
 		f.server.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 			computing.Add(1)

@@ -69,10 +69,11 @@ func (t *transport) readSocket(p []byte) (int, error) {
 
 // sendFlight writes the queued handshake messages.
 func (t *transport) sendFlight() (err error) {
+	out := t.swap(nil)
 	if t.limits != nil {
-		t.limits.awaitPeer()
+		t.limits.awaitPeer(len(out) > 0)
 	}
-	if out := t.swap(nil); len(out) > 0 {
+	if len(out) > 0 {
 		_, err = t.Conn.Write(out)
 	}
 	return err

@@ -130,6 +130,7 @@ func excludes(body []byte, name string, ordinal int64) (bool, error) {
 	if set.Kind != "StatefulSet" || set.Metadata.Name != name || set.Spec.Replicas == nil {
 		return false, fmt.Errorf("the reply from the Kubernetes API server does not describe StatefulSet %s", name)
 	}
-	replicas := int64(*set.Spec.Replicas)
-	return set.Metadata.Deleted == "" && replicas > 0 && ordinal >= int64(set.Spec.Ordinals.Start)+replicas, nil
+	first, replicas := int64(set.Spec.Ordinals.Start), int64(*set.Spec.Replicas)
+	wanted := first <= ordinal && ordinal < first+replicas
+	return set.Metadata.Deleted == "" && replicas > 0 && !wanted, nil
 }

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"cmp"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"net/http"
@@ -45,6 +46,8 @@ func TestScaledAway(t *testing.T) {
 		"scale to zero": {body: statefulSet("", `"replicas":0`)},
 		"deletion":      {body: statefulSet(`,"deletionTimestamp":"2026-01-01T00:00:00Z"`, `"replicas":3`)},
 		"start ordinal": {body: statefulSet("", `"replicas":3,"ordinals":{"start":1}`)},
+		"first ordinal": {body: statefulSet("", `"replicas":3,"ordinals":{"start":3}`)},
+		"below start":   {body: statefulSet("", `"replicas":3,"ordinals":{"start":4}`), want: true},
 		"no replicas":   {body: statefulSet("", ""), err: "does not describe"},
 		"other object":  {body: strings.Replace(three, "my-", "", 1), err: "does not describe"},
 		"negative":      {body: statefulSet("", `"replicas":-1`), err: "invalid reply"},
@@ -70,7 +73,11 @@ func FuzzExcludes(f *testing.F) {
 	f.Add([]byte(statefulSet("", `"replicas":3`)), int64(3))
 	f.Add([]byte(statefulSet("", `"replicas":4294967295,"ordinals":{"start":1}`)), int64(0))
 	f.Fuzz(func(t *testing.T, body []byte, ordinal int64) {
-		if gone, err := excludes(body, "my-cache", ordinal); gone && (err != nil || ordinal <= 0) {
+		var set struct {
+			Spec struct{ Ordinals struct{ Start int64 } }
+		}
+		_ = json.Unmarshal(body, &set)
+		if gone, err := excludes(body, "my-cache", ordinal); gone && (err != nil || ordinal == set.Spec.Ordinals.Start) {
 			t.Errorf("pod %d is scaled away, with error %v", ordinal, err)
 		}
 	})

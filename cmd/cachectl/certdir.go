@@ -1,11 +1,7 @@
 package main
 
 import (
-	"crypto/x509"
-	"encoding/pem"
-	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,8 +9,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/tlsconf"
 )
-
-const maxCertFile = 1 << 20 // bytes
 
 // certDir is a directory of NAME.crt and NAME.key files.
 type certDir string
@@ -41,11 +35,11 @@ func (d certDir) signedBy(ca *tlsconf.Cert) (jobs []certJob, err error) {
 		if !ok || !entry.Type().IsRegular() {
 			continue
 		}
-		old, err := readCertificate(d.cert(name))
+		chain, err := tlsconf.ReadChain(d.cert(name))
 		if err != nil {
-			return nil, fmt.Errorf("cannot renew %s: %w; fix or remove the file", d.cert(name), err)
+			return nil, fmt.Errorf("cannot renew %w; fix or remove the file", err)
 		}
-		if !old.IsCA && old.CheckSignatureFrom(ca.TLS.Leaf) == nil {
+		if old := chain[0]; !old.IsCA && old.CheckSignatureFrom(ca.TLS.Leaf) == nil {
 			jobs = append(jobs, certJob{name: name, request: tlsconf.Request{Name: old.Subject.CommonName, Hosts: hostsOf(old)}})
 		}
 	}
@@ -53,23 +47,6 @@ func (d certDir) signedBy(ca *tlsconf.Cert) (jobs []certJob, err error) {
 		return nil, fmt.Errorf("%s has no certificate that its CA has signed; give host names or --client", d)
 	}
 	return jobs, nil
-}
-
-func readCertificate(path string) (*x509.Certificate, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxCertFile))
-	if err != nil {
-		return nil, err
-	}
-	block, _ := pem.Decode(text)
-	if block == nil {
-		return nil, errors.New("not a PEM file")
-	}
-	return x509.ParseCertificate(block.Bytes)
 }
 
 // write stores a key and its certificate. Both are staged first, so that a full disk leaves the old pair intact.

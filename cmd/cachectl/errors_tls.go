@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 
 	"github.com/ringcache/ringcache/client"
@@ -20,8 +21,7 @@ func certificateHint(addr string, err error) string {
 	)
 	switch {
 	case errors.As(err, &name):
-		return fmt.Sprintf("the certificate of %s is valid for [%s], not for %s; use one of these names in -a or --sni",
-			addr, strings.Join(hostsOf(name.Certificate), ", "), name.Host)
+		return hostnameHint(addr, name, "--sni")
 	case errors.As(err, new(x509.UnknownAuthorityError)), errors.As(err, new(x509.SystemRootsError)):
 		return "the certificate of " + addr + " is signed by an unknown CA; give the cluster's CA with --cacert or RINGCACHE_CACERT"
 	case errors.As(err, &invalid):
@@ -36,6 +36,21 @@ func certificateHint(addr string, err error) string {
 		return addr + " refused the TLS connection (" + alert + "); check that --cert and --key give an unexpired client certificate from a CA that it trusts"
 	}
 	return ""
+}
+
+// quotableName matches the common names that are safe to paste into a shell between single quotes.
+var quotableName = regexp.MustCompile(`^[\pL\pN*][\pL\pN *.,:@/()_-]{0,252}$`)
+
+// hostnameHint explains a certificate that does not list the expected host. flag is the one that sets that name.
+func hostnameHint(addr string, err x509.HostnameError, flag string) string {
+	switch hosts, name := hostsOf(err.Certificate), err.Certificate.Subject.CommonName; {
+	case len(hosts) > 0:
+		return fmt.Sprintf("the certificate of %s is valid for [%s], not for %s; use one of these names in the address or in %s",
+			addr, strings.Join(hosts, ", "), err.Host, flag)
+	case quotableName.MatchString(name):
+		return fmt.Sprintf("the certificate of %s lists no hosts; to verify its common name instead, add %s '%s'", addr, flag, name)
+	}
+	return fmt.Sprintf("the certificate of %s lists no hosts; reissue it with a subjectAltName for %s", addr, err.Host)
 }
 
 // tlsHint explains a failure to establish TLS. It returns "" for other errors.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -92,6 +93,9 @@ func (j *importJob) openFile(path string) (err error) {
 
 // explainSource names the flags that may fix a failure to log in to the source.
 func explainSource(server endpoint.Endpoint, err error) error {
+	if name, ok := errors.AsType[x509.HostnameError](err); ok {
+		return errors.New(hostnameHint(server.Addr, name, "--source-sni"))
+	}
 	switch reply := errorReply(err); {
 	case err == nil:
 		return nil

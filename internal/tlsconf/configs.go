@@ -8,9 +8,9 @@ import (
 
 // configs is an immutable snapshot of a Source.
 type configs struct {
-	options   Options
-	material  *material
-	summaries []Summary
+	options  Options
+	material *material
+	expiries *expiries
 
 	clients, http, outgoing *tls.Config
 	bus                     *Bus
@@ -27,7 +27,7 @@ func newConfigs(o Options, m *material, now func() time.Time) (*configs, error) 
 	if err != nil {
 		return nil, err
 	}
-	c := &configs{options: o, material: m, summaries: m.summaries()}
+	c := &configs{options: o, material: m, expiries: newExpiries(m, now())}
 	c.clients, c.http = c.forClients(base, now), c.forClients(base, now)
 	if c.http.ClientAuth == tls.RequireAndVerifyClientCert {
 		c.http.ClientAuth = tls.VerifyClientCertIfGiven
@@ -45,6 +45,7 @@ func (c *configs) forClients(base *tls.Config, now func() time.Time) *tls.Config
 		conf.Certificates = []tls.Certificate{*c.material.server}
 	}
 	conf.ClientCAs = poolOf(c.material.cas) // never nil, which would trust the system's CAs
+	conf.VerifyConnection = c.expiries.recordClient
 	switch c.options.AuthClients {
 	case AuthNo:
 	case AuthOptional:
@@ -86,7 +87,7 @@ func always(cert *tls.Certificate) func(*tls.CertificateRequestInfo) (*tls.Certi
 type ClientOptions struct {
 	CAFile, CADir     string // default: the system's CAs
 	CertFile, KeyFile string
-	ServerName        string // default: the dialed host
+	ServerName        string // may be the common name of a certificate without hosts; default: the dialed host
 	Insecure          bool   // do not verify the server
 }
 
@@ -94,12 +95,15 @@ type ClientOptions struct {
 func Client(o ClientOptions) (*tls.Config, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: o.ServerName}
 	conf.InsecureSkipVerify = o.Insecure
-	m, err := readMaterial(&Options{CAFile: o.CAFile, CADir: o.CADir, ClientPair: KeyPair{CertFile: o.CertFile, KeyFile: o.KeyFile}})
+	m, err := readMaterial(&Options{CAFile: o.CAFile, CADir: o.CADir, ClientPair: KeyPair{CertFile: o.CertFile, KeyFile: o.KeyFile}}, time.Now())
 	if err != nil {
 		return nil, err
 	}
 	if len(m.cas) > 0 {
 		conf.RootCAs = poolOf(m.cas)
+	}
+	if o.ServerName != "" && !o.Insecure {
+		acceptCommonName(conf)
 	}
 	if m.client != nil {
 		conf.GetClientCertificate = always(m.client)

@@ -19,14 +19,13 @@ const (
 	maxFileBytes = 4 << 20 // many times a system's CA bundle
 	maxCAFiles   = 4096    // entries of a CA directory
 
+	pemBegin  = "-----BEGIN "
 	certBlock = "CERTIFICATE"
 	keyBlock  = "PRIVATE KEY"
 )
 
-var (
-	errNoCertificate = errors.New("no PEM certificate found")
-	errPassphrase    = errors.New("cannot decrypt the key: the passphrase is missing or wrong, or the cipher is not supported")
-)
+var errPassphrase = errors.New("cannot decrypt the key: the passphrase is missing or wrong, or the cipher is not supported; " +
+	"`openssl pkey -in FILE -out new.key` removes the encryption")
 
 // KeyPair names the PEM files of a certificate chain and its private key. They may be the same file.
 type KeyPair struct {
@@ -40,16 +39,20 @@ func (p KeyPair) load() (*tls.Certificate, error) {
 	if p.CertFile == "" || p.KeyFile == "" {
 		return nil, fmt.Errorf("only %s is given: set both a certificate file and a key file", p.CertFile+p.KeyFile)
 	}
-	certPEM, err := readFile(p.CertFile)
+	chain, err := ReadChain(p.CertFile)
 	if err != nil {
 		return nil, err
+	}
+	if kind := chain[0].PublicKeyAlgorithm; kind == x509.UnknownPublicKeyAlgorithm || kind == x509.DSA {
+		return nil, fmt.Errorf("%s has an unsupported type of key, such as RSA-PSS, Ed448 or DSA: %s", p.CertFile, keyAdvice)
+	}
+	var certPEM []byte
+	for _, cert := range chain {
+		certPEM = append(certPEM, pem.EncodeToMemory(&pem.Block{Type: certBlock, Bytes: cert.Raw})...)
 	}
 	keyPEM, err := readFile(p.KeyFile)
 	if err != nil {
 		return nil, err
-	}
-	if _, err := parseCertificates(certPEM); err != nil {
-		return nil, fmt.Errorf("%s: %w", p.CertFile, err)
 	}
 	if keyPEM, err = decryptKey(keyPEM, p.Passphrase); err != nil {
 		return nil, fmt.Errorf("%s: %w", p.KeyFile, err)
@@ -91,72 +94,49 @@ func decryptKey(data []byte, passphrase string) (plain []byte, err error) {
 	return pem.EncodeToMemory(block), nil
 }
 
-// parseCertificates rejects a damaged block, which pem.Decode would skip: the file may be half written.
-func parseCertificates(data []byte) (certs []*x509.Certificate, err error) {
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != certBlock {
-			continue
-		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, err
-		}
-		certs = append(certs, cert)
-	}
-	switch {
-	case len(certs) != bytes.Count(data, []byte("-----BEGIN "+certBlock+"-")):
-		return nil, errors.New("a PEM certificate is truncated or damaged")
-	case len(certs) == 0:
-		return nil, errNoCertificate
-	}
-	return certs, nil
-}
-
-func readCertificates(path string) ([]*x509.Certificate, error) {
-	data, err := readFile(path)
-	if err != nil {
-		return nil, err
-	}
-	certs, err := parseCertificates(data)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return certs, nil
-}
-
-// readCAs returns the certificates in file and dir. Each may be "", but must otherwise hold a certificate.
-func readCAs(file, dir string) (cas []*x509.Certificate, err error) {
+// readCAs returns the certificates in file and dir. Each may be "", but must otherwise hold a certificate. Unsupported
+// certificates are an error only if there is no other, because a bundle has many that nobody uses.
+func readCAs(file, dir string) (cas certFile, err error) {
 	if file != "" {
-		cas, err = readCertificates(file)
+		err = cas.read(file)
 	}
-	if err != nil || dir == "" {
-		return cas, err
+	if err == nil && dir != "" {
+		err = cas.readDir(dir)
 	}
+	if err == nil && len(cas.certs) == 0 && len(cas.unsupported) > 0 {
+		err = fmt.Errorf("no usable CA: %w: use another CA (cachectl cert creates one)", cas.unsupported[0])
+	}
+	return cas, err
+}
+
+// readDir adds the certificates of a CA directory to f.
+func (f *certFile) readDir(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if len(entries) > maxCAFiles {
-		return nil, fmt.Errorf("%s has more than %d files", dir, maxCAFiles)
+		return fmt.Errorf("%s has more than %d files", dir, maxCAFiles)
 	}
-	fromFile := len(cas)
+	found := false
 	for _, e := range entries {
 		// OpenSSL trusts only these names. Other files, such as a retired CA, must not become trusted here.
 		if hashed, _ := filepath.Match(strings.Repeat("[0-9a-f]", 8)+".[0-9]", e.Name()); !hashed {
 			continue
 		}
-		certs, err := readCertificates(filepath.Join(dir, e.Name()))
+		err := f.read(filepath.Join(dir, e.Name()))
 		if err != nil && !errors.Is(err, os.ErrNotExist) { // a removed CA leaves its link behind
-			return nil, err
+			return err
 		}
-		cas = append(cas, certs...)
+		found = found || err == nil
 	}
-	if len(cas) == fromFile {
-		return nil, fmt.Errorf("%s has no CA certificate with a hashed name: run openssl rehash on it", dir)
+	if !found {
+		return fmt.Errorf("%s has no CA certificate with a hashed name: run openssl rehash on it", dir)
 	}
-	return cas, nil
+	return nil
 }
 
+// readFile returns a PEM file without byte-order marks. Concatenated files can have one before each block.
 func readFile(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -170,5 +150,5 @@ func readFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	data, err := io.ReadAll(io.LimitReader(f, info.Size()))
-	return data, errors.Join(err, f.Close())
+	return bytes.ReplaceAll(data, []byte("\ufeff"+pemBegin), []byte(pemBegin)), errors.Join(err, f.Close())
 }

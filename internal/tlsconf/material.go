@@ -12,9 +12,10 @@ import (
 type material struct {
 	server, client *tls.Certificate
 	cas            []*x509.Certificate
+	skippedCAs     []error
 }
 
-func readMaterial(o *Options) (m *material, err error) {
+func readMaterial(o *Options, now time.Time) (m *material, err error) {
 	m = new(material)
 	if o.Pair.isSet() {
 		if m.server, err = o.Pair.load(); err != nil {
@@ -26,13 +27,24 @@ func readMaterial(o *Options) (m *material, err error) {
 			return nil, err
 		}
 	}
-	m.cas, err = readCAs(o.CAFile, o.CADir)
-	return m, err
+	cas, err := readCAs(o.CAFile, o.CADir)
+	if err != nil {
+		return nil, err
+	}
+	m.cas, m.skippedCAs = cas.certs, cas.unsupported
+	completeChain(m.server, m.cas, now)
+	completeChain(m.client, m.cas, now)
+	return m, nil
 }
 
 func (m *material) equal(other *material) bool {
-	same := func(a, b []*x509.Certificate) bool { return slices.EqualFunc(a, b, (*x509.Certificate).Equal) }
-	return same(chainOf(m.server), chainOf(other.server)) && same(chainOf(m.client), chainOf(other.client)) && same(m.cas, other.cas)
+	samePairs := sameCerts(chainOf(m.server), chainOf(other.server)) && sameCerts(chainOf(m.client), chainOf(other.client))
+	return samePairs && sameCerts(m.cas, other.cas) && len(m.skippedCAs) == len(other.skippedCAs)
+}
+
+// sameCerts also compares the key usages, which applyTrustSettings may have changed.
+func sameCerts(a, b []*x509.Certificate) bool {
+	return slices.EqualFunc(a, b, func(a, b *x509.Certificate) bool { return a.Equal(b) && slices.Equal(a.ExtKeyUsage, b.ExtKeyUsage) })
 }
 
 // checkReplaces refuses to replace a certificate with one that has expired or is not valid yet.
@@ -48,28 +60,6 @@ func (m *material) checkReplaces(old *material, now time.Time) error {
 	}
 	return nil
 }
-
-// Summary describes a certificate for monitoring.
-type Summary struct {
-	Role     string // server, client or ca
-	Serial   string // hexadecimal
-	NotAfter time.Time
-}
-
-// summaries reports the first expiry in each chain, and among the CAs.
-func (m *material) summaries() (out []Summary) {
-	add := func(role string, certs []*x509.Certificate) {
-		if len(certs) > 0 {
-			out = append(out, Summary{role, fmt.Sprintf("%X", certs[0].SerialNumber.Bytes()), slices.MinFunc(certs, byExpiry).NotAfter})
-		}
-	}
-	add("server", chainOf(m.server))
-	add("client", chainOf(m.client))
-	add("ca", slices.SortedFunc(slices.Values(m.cas), byExpiry))
-	return out
-}
-
-func byExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
 
 // chainOf returns the certificates of cert, which may be nil. KeyPair.load has checked that they parse.
 func chainOf(cert *tls.Certificate) []*x509.Certificate {

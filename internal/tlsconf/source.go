@@ -68,7 +68,7 @@ func (s *Source) Bus() *Bus { return s.cur.Load().bus }
 func (s *Source) Outgoing() *tls.Config { return s.cur.Load().outgoing }
 
 // Certificates describes the certificates in use, with at most one entry for each role.
-func (s *Source) Certificates() []Summary { return s.cur.Load().summaries }
+func (s *Source) Certificates() []Summary { return s.cur.Load().expiries.summaries() }
 
 // Err returns why the files on disk are not the ones in use, or nil.
 func (s *Source) Err() error {
@@ -100,7 +100,7 @@ func (s *Source) Reload() (changed bool, err error) {
 }
 
 func (s *Source) load(o Options) (changed bool, err error) {
-	m, err := readMaterial(&o)
+	m, err := readMaterial(&o, s.now())
 	if err != nil {
 		return false, err
 	}
@@ -122,6 +122,9 @@ func (s *Source) load(o Options) (changed bool, err error) {
 			return false, err
 		}
 	}
+	if old != nil {
+		next.expiries.inherit(old.expiries)
+	}
 	s.cur.Store(next)
 	return true, nil
 }
@@ -130,7 +133,12 @@ func (s *Source) load(o Options) (changed bool, err error) {
 func (s *Source) Watch(ctx context.Context, log *slog.Logger) {
 	tick := time.NewTicker(ReloadInterval)
 	defer tick.Stop()
+	var logged *material
 	for {
+		if m := s.cur.Load().material; m != logged && len(m.skippedCAs) > 0 {
+			log.Warn("some CA certificates are not trusted; replace them if they are in use", "count", len(m.skippedCAs), "first", m.skippedCAs[0])
+			logged = m
+		}
 		select {
 		case <-ctx.Done():
 			return

@@ -205,12 +205,16 @@ func TestCiphers(t *testing.T) {
 func FuzzInputs(f *testing.F) {
 	ca := must(NewCA("CA", 0))
 	f.Add("TLSv1.2", "ALL:!AES+aRSA@STRENGTH", append(ca.CertPEM, ca.KeyPEM...))
+	f.Add("", "", withTrust(ca, nil, nil))
 	f.Fuzz(func(t *testing.T, protocols, ciphers string, file []byte) {
 		if c, err := baseConfig(protocols, ciphers); err == nil && (c.MinVersion < tls.VersionTLS12 || len(c.CipherSuites) == 0) {
 			t.Errorf("version %x, suites %v", c.MinVersion, c.CipherSuites)
 		}
-		if certs, err := parseCertificates(file); err == nil && len(certs) == 0 {
+		if got, err := parseCertificates(file); err == nil && len(got.certs)+len(got.unsupported) == 0 {
 			t.Error("no certificate and no error")
+		}
+		if cert := new(x509.Certificate); applyTrustSettings(cert, file) == nil && len(cert.ExtKeyUsage) == 0 {
+			t.Error("trust settings allow every purpose")
 		}
 		if key, err := decryptKey(file, "sesame"); err != nil && key != nil {
 			t.Error("both a key and an error")

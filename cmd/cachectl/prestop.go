@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
@@ -16,13 +17,14 @@ type prestopCmd struct {
 	Pod            string        `env:"POD_NAME" placeholder:"NAME" help:"Name of this pod."`
 	ServiceAccount string        `default:"/var/run/secrets/kubernetes.io/serviceaccount" placeholder:"DIR" help:"Directory with the pod's API credentials."`
 	Delay          time.Duration `default:"5s" help:"Time to wait first, so that Services stop sending new connections to the pod."`
-	Timeout        time.Duration `default:"10m" help:"Maximum time to wait for the drain."`
+	Timeout        time.Duration `default:"10m" help:"Maximum time to wait for the drain, or for nodes that are down."`
 }
 
 func (*prestopCmd) Help() string {
 	return `This is the Helm chart's preStop hook. It reads the pod's StatefulSet from the Kubernetes API server. If the pod is being scaled
 away, it acts like "cachectl remove --drain" on the node that it is connected to. It changes nothing if the pod is restarting, if all pods
-are stopping, or if it cannot read the StatefulSet.`
+are stopping, or if it cannot read the StatefulSet. In a rolling update, it first waits for other nodes that are down, until they
+have been down for --timeout.`
 }
 
 func (p *prestopCmd) Validate() error {
@@ -33,8 +35,11 @@ func (p *prestopCmd) Validate() error {
 }
 
 func (p *prestopCmd) Run(e *env) error {
-	leaving, err := p.scaledAway(e.ctx)
-	switch {
+	reason, err := p.stopReason(e.ctx)
+	if reason == kube.RollingUpdate {
+		p.awaitAbsentNodes(e)
+	}
+	switch leaving := reason == kube.ScaleDown; {
 	case err != nil:
 		return fmt.Errorf("cannot tell a scale-down from a restart, so the node stays a member: %w", err)
 	case !leaving && e.json:
@@ -53,12 +58,36 @@ func (p *prestopCmd) Run(e *env) error {
 	return (&removeCmd{Node: id.Str, Drain: true, Timeout: p.Timeout}).Run(e)
 }
 
-// scaledAway asks the API server, after the delay.
-func (p *prestopCmd) scaledAway(ctx context.Context) (leaving bool, err error) {
+// awaitAbsentNodes delays a restart that could end the quorum. Under podManagementPolicy Parallel, Kubernetes starts a
+// rolling update even while a pod with a lower ordinal is down. A node that does not answer is not worth keeping up.
+func (p *prestopCmd) awaitAbsentNodes(e *env) {
+	ctx, cancel := context.WithTimeout(e.ctx, p.Timeout)
+	defer cancel()
+	for {
+		if s, err := e.status(ctx); err != nil || !expectsReturn(s, time.Now().Add(-p.Timeout)) {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pollInterval):
+		}
+	}
+}
+
+// expectsReturn reports whether a member has gone down after the given time, and has not been replaced.
+func expectsReturn(s *client.Status, after time.Time) bool {
+	return slices.ContainsFunc(s.Nodes, func(n client.NodeStatus) bool {
+		return !n.Alive() && n.ReplacedBy == "" && n.DownSince > after.UnixMilli()
+	})
+}
+
+// stopReason asks the API server, after the delay.
+func (p *prestopCmd) stopReason(ctx context.Context) (kube.StopReason, error) {
 	host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
 	if host == "" || port == "" || p.Pod == "" {
-		return false, errors.New("KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT or POD_NAME is not set; run this command in a pod")
+		return kube.Other, errors.New("KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT or POD_NAME is not set; run this command in a pod")
 	}
 	pod := kube.Pod{Name: p.Pod, Server: net.JoinHostPort(host, port), Account: os.DirFS(p.ServiceAccount)}
-	return kube.Retry(ctx, p.Delay, pod.ScaledAway)
+	return kube.Retry(ctx, p.Delay, pod.StopReason)
 }

@@ -10,15 +10,18 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 func TestPrestop(t *testing.T) {
 	var failNext atomic.Int32
+	var revision atomic.Int32
 	api := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if code := failNext.Swap(0); code != 0 {
 			w.WriteHeader(int(code))
 		}
-		fmt.Fprint(w, `{"kind":"StatefulSet","metadata":{"name":"cache"},"spec":{"replicas":1}}`)
+		fmt.Fprintf(w, `{"kind":"StatefulSet","metadata":{"name":"cache"},"spec":{"replicas":1},
+			"status":{"currentRevision":"0","updateRevision":"%d"}}`, revision.Load())
 	}))
 	defer api.Close()
 	host, port := splitAddress(api.Listener.Addr().String())
@@ -51,6 +54,18 @@ func TestPrestop(t *testing.T) {
 		got := call(t, false, "-a", n.addr, "prestop", "--delay=0s", "--service-account", account)
 		if !strings.Contains(got, c.want) || c.want != removed && n.conns.Load() > 0 {
 			t.Errorf("%+v: %d connections to the node, and:\n%s", c, n.conns.Load(), got)
+		}
+	}
+
+	revision.Store(1)
+	down := func(since time.Duration, replacedBy string) string {
+		return bulk(fmt.Sprintf(`{"nodes":[{"state":"down","down_since":%d,"replaced_by":%q}]}`, time.Now().Add(-since).UnixMilli(), replacedBy))
+	}
+	for _, last := range []string{primaryOf(0, 9, 0), down(time.Hour, ""), down(0, idB), "-ERR broken\r\n"} {
+		n := startNode(t, map[string][]string{"CLUSTER STATUS": {down(0, ""), last}})
+		got := call(t, false, "-a", n.addr, "prestop", "--pod=cache-0", "--delay=0s", "--service-account", account)
+		if polls := n.conns.Load(); polls != 2 || !strings.Contains(got, "stays a member\n--- stderr\n--- exit 0") {
+			t.Errorf("in a rolling update, until %q: %d polls, and:\n%s", last, polls, got)
 		}
 	}
 }

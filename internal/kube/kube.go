@@ -1,5 +1,5 @@
-// Package kube lets a pod of a StatefulSet ask the Kubernetes API server for its zone, and whether it is being scaled
-// away. Each takes one GET request, which does not justify a dependency on client-go.
+// Package kube lets a pod of a StatefulSet ask the Kubernetes API server for its zone, and why it is being
+// stopped. Each takes one GET request, which does not justify a dependency on client-go.
 package kube
 
 import (
@@ -34,23 +34,32 @@ type Pod struct {
 	Account fs.FS  // the service account's files: token, namespace and ca.crt
 }
 
-// ScaledAway reports whether the StatefulSet continues without this pod. It returns false if the pod will be recreated,
-// or if all pods are stopping.
-func (p Pod) ScaledAway(ctx context.Context) (bool, error) {
+// StopReason says why a pod is being stopped.
+type StopReason int
+
+// The reasons that a StatefulSet reveals.
+const (
+	Other         StopReason = iota // the pod will be recreated, or all pods are stopping
+	ScaleDown                       // the StatefulSet continues without the pod
+	RollingUpdate                   // the pod will be recreated, and an update is in progress
+)
+
+// StopReason reads the pod's StatefulSet.
+func (p Pod) StopReason(ctx context.Context) (StopReason, error) {
 	match := podName.FindStringSubmatch(p.Name)
 	if match == nil {
-		return false, fmt.Errorf("pod name %q is not of the form STATEFULSET-ORDINAL", p.Name)
+		return Other, fmt.Errorf("pod name %q is not of the form STATEFULSET-ORDINAL", p.Name)
 	}
 	ordinal, _ := strconv.ParseInt(match[2], 10, 64) // at most nine digits
 	var namespace string
 	if err := p.read("namespace", &namespace); err != nil {
-		return false, err
+		return Other, err
 	}
 	body, err := p.get(ctx, "StatefulSet", "/apis/apps/v1/namespaces/"+namespace+"/statefulsets/", match[1])
 	if err != nil {
-		return false, err
+		return Other, err
 	}
-	return excludes(body, match[1], ordinal)
+	return stopReason(body, match[1], ordinal)
 }
 
 // get returns the JSON of one object. collection is the URL path up to its name.
@@ -109,8 +118,8 @@ func readLimited(r io.Reader) ([]byte, error) {
 	return data, err
 }
 
-// excludes reports whether body is the named StatefulSet, and wants some pods, but not the one with this ordinal.
-func excludes(body []byte, name string, ordinal int64) (bool, error) {
+// stopReason evaluates body, which must be the named StatefulSet, for the pod with this ordinal.
+func stopReason(body []byte, name string, ordinal int64) (StopReason, error) {
 	var set struct {
 		Kind     string `json:"kind"`
 		Metadata struct {
@@ -123,14 +132,24 @@ func excludes(body []byte, name string, ordinal int64) (bool, error) {
 				Start uint32 `json:"start"`
 			} `json:"ordinals"`
 		} `json:"spec"`
+		Status struct {
+			Current string `json:"currentRevision"`
+			Update  string `json:"updateRevision"`
+		} `json:"status"`
 	}
 	if err := json.Unmarshal(body, &set); err != nil {
-		return false, fmt.Errorf("invalid reply from the Kubernetes API server: %w", err)
+		return Other, fmt.Errorf("invalid reply from the Kubernetes API server: %w", err)
 	}
 	if set.Kind != "StatefulSet" || set.Metadata.Name != name || set.Spec.Replicas == nil {
-		return false, fmt.Errorf("the reply from the Kubernetes API server does not describe StatefulSet %s", name)
+		return Other, fmt.Errorf("the reply from the Kubernetes API server does not describe StatefulSet %s", name)
 	}
 	first, replicas := int64(set.Spec.Ordinals.Start), int64(*set.Spec.Replicas)
-	wanted := first <= ordinal && ordinal < first+replicas
-	return set.Metadata.Deleted == "" && replicas > 0 && !wanted, nil
+	switch {
+	case set.Metadata.Deleted != "", replicas == 0:
+	case ordinal < first, ordinal >= first+replicas:
+		return ScaleDown, nil
+	case set.Status.Current != set.Status.Update:
+		return RollingUpdate, nil
+	}
+	return Other, nil
 }

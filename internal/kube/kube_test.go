@@ -34,20 +34,24 @@ func statefulSet(metadata, spec string) string {
 	return `{"kind":"StatefulSet","metadata":{"name":"my-cache"` + metadata + `},"spec":{` + spec + `}}`
 }
 
-func TestScaledAway(t *testing.T) {
+func TestStopReason(t *testing.T) {
 	three := statefulSet("", `"replicas":3`)
+	const updating = `},"status":{"currentRevision":"a","updateRevision":"b"`
 	for name, c := range map[string]struct {
 		pod, body, missing, err string
 		status                  int
-		want                    bool
+		want                    StopReason
 	}{
-		"scale-down":    {body: three, want: true},
+		"scale-down":    {body: three, want: ScaleDown},
 		"restart":       {pod: "my-cache-2", body: three},
 		"scale to zero": {body: statefulSet("", `"replicas":0`)},
 		"deletion":      {body: statefulSet(`,"deletionTimestamp":"2026-01-01T00:00:00Z"`, `"replicas":3`)},
 		"start ordinal": {body: statefulSet("", `"replicas":3,"ordinals":{"start":1}`)},
 		"first ordinal": {body: statefulSet("", `"replicas":3,"ordinals":{"start":3}`)},
-		"below start":   {body: statefulSet("", `"replicas":3,"ordinals":{"start":4}`), want: true},
+		"below start":   {body: statefulSet("", `"replicas":3,"ordinals":{"start":4}`), want: ScaleDown},
+		"update":        {body: statefulSet("", `"replicas":4`+updating), want: RollingUpdate},
+		"update, fewer": {body: statefulSet("", `"replicas":3`+updating), want: ScaleDown},
+		"update, none":  {body: statefulSet("", `"replicas":0`+updating)},
 		"no replicas":   {body: statefulSet("", ""), err: "does not describe"},
 		"other object":  {body: strings.Replace(three, "my-", "", 1), err: "does not describe"},
 		"negative":      {body: statefulSet("", `"replicas":-1`), err: "invalid reply"},
@@ -61,7 +65,7 @@ func TestScaledAway(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			server, account := mockAPI(t, "/apis/apps/v1/namespaces/shop/statefulsets/my-cache", c.status, c.body)
 			delete(account, c.missing)
-			got, err := Pod{Name: cmp.Or(c.pod, "my-cache-3"), Server: server, Account: account}.ScaledAway(t.Context())
+			got, err := Pod{Name: cmp.Or(c.pod, "my-cache-3"), Server: server, Account: account}.StopReason(t.Context())
 			if got != c.want || !strings.Contains(fmt.Sprint(err), cmp.Or(c.err, "<nil>")) {
 				t.Errorf("got %v, %v; want %v, %q", got, err, c.want, c.err)
 			}
@@ -69,7 +73,7 @@ func TestScaledAway(t *testing.T) {
 	}
 }
 
-func FuzzExcludes(f *testing.F) {
+func FuzzStopReason(f *testing.F) {
 	f.Add([]byte(statefulSet("", `"replicas":3`)), int64(3))
 	f.Add([]byte(statefulSet("", `"replicas":4294967295,"ordinals":{"start":1}`)), int64(0))
 	f.Fuzz(func(t *testing.T, body []byte, ordinal int64) {
@@ -77,7 +81,7 @@ func FuzzExcludes(f *testing.F) {
 			Spec struct{ Ordinals struct{ Start int64 } }
 		}
 		_ = json.Unmarshal(body, &set)
-		if gone, err := excludes(body, "my-cache", ordinal); gone && (err != nil || ordinal == set.Spec.Ordinals.Start) {
+		if reason, err := stopReason(body, "my-cache", ordinal); reason == ScaleDown && (err != nil || ordinal == set.Spec.Ordinals.Start) {
 			t.Errorf("pod %d is scaled away, with error %v", ordinal, err)
 		}
 	})

@@ -17,12 +17,14 @@ services:
   node2: *persistent
   node3: *persistent
 
-  # The file is replaced only by a complete backup. With compose.secure.yaml, add cachectl's TLS and login variables.
+  # Older backups are ringcache.rdb.TIME. With compose.secure.yaml, add cachectl's TLS and login variables.
   backup:
     profiles: [backup]
     build: ..
     entrypoint: [cachectl, --addr=node1:7000]
-    command: [backup, /data/ringcache.rdb]
+    command: [backup, /data/ringcache.rdb, "--keep=${BACKUP_KEEP:-7}"]
+    environment:
+      TMPDIR: /data # for `run --rm backup restore ringcache.rdb --verify`
     volumes: ["backups:/data"]
     healthcheck: {disable: true}
     read_only: true

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 
+	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
 )
 
@@ -36,6 +37,9 @@ func (c *restoreCmd) Validate() error {
 }
 
 func (c *restoreCmd) Run(e *env) error {
+	if err := refuseDirectory(c.File); err != nil && c.File != transfer.Stdin {
+		return err
+	}
 	return (&importCmd{
 		Source: c.File, DryRun: c.DryRun, Verify: c.Verify, Merge: c.Merge, Replace: c.Replace, Rate: c.Rate, Method: methodAuto,
 		SkipUnsupported: c.SkipUnsupported, preflightFlags: c.preflightFlags,

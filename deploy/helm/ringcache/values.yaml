@@ -53,12 +53,13 @@ persistence:
   enabled: null  # true turns it on; false turns it off, and deletes the journals; null changes nothing
   appendfsync: everysec  # always, everysec or "no"
 
-# A CronJob that runs `cachectl backup`. It keeps one file, ringcache.rdb. It works without persistence too.
+# A CronJob that runs `cachectl backup`. It works without persistence too.
 backup:
   enabled: false
   schedule: "0 3 * * *"
+  keep: 3  # the newest as ringcache.rdb, and older ones as ringcache.rdb.TIME
   existingClaim: ""  # default: the chart creates a claim, which `helm uninstall` keeps
-  size: 10Gi  # for the old file, the new one and temporary files: three times the cluster's data
+  size: 10Gi  # keep + 2 times the cluster's data, which includes temporary files
   storageClass: ""
   resources: {}
 
@@ -69,12 +70,12 @@ volume:
   size: ""  # default: 1Gi, or with persistence three times resources.limits.memory
   storageClass: ""  # default: the cluster's default class
   whenScaled: Retain
-  whenDeleted: ""  # default: Delete, or with persistence Retain; omitting persistence.enabled keeps a Retain
+  whenDeleted: ""  # default: Retain if the volumes may hold journals, and otherwise Delete
 
 # The pod's grace period is the sum of these, plus a margin.
 termination:
   delaySeconds: 5  # keep serving until the Service has stopped sending new connections
-  drainSeconds: 600  # limit for moving the keys away on scale-down
+  drainSeconds: 600  # limit for moving the keys away on scale-down, and for waiting for other pods in a rolling update
   shutdownSeconds: 120  # limit for the handoff on any other stop
 
 service:

@@ -38,6 +38,7 @@ func TestChartCluster(t *testing.T) {
 	t.Run("zones", func(t *testing.T) { chartZones(api.namespace(t)) })
 	t.Run("secure", func(t *testing.T) { chartSecure(api.namespace(t)) })
 	t.Run("enable-tls", func(t *testing.T) { chartEnableTLS(installChart(api.namespace(t))) })
+	t.Run("persistence", func(t *testing.T) { chartPersistence(installChart(api.namespace(t), "backup.enabled=true")) })
 	t.Run("outage", func(t *testing.T) { chartOutage(installChart(api.namespace(t))) })
 }
 

@@ -51,6 +51,12 @@ func TestChartValues(t *testing.T) {
 		`backup.enabled=true`:                                      `claimName: "ringcache-backup"`,
 		`backup.enabled=true,backup.existingClaim="mine"`:          `claimName: "mine"`,
 
+		`persistence.enabled=null`:             "whenDeleted: Retain",
+		`persistence.enabled=false,nodes=5`:    "whenDeleted: Delete",
+		`backup.enabled=true,backup.keep=null`: "ringcache.rdb, --keep=3]",
+		`backup.enabled=true,backup.keep=1`:    "ringcache.rdb]",
+		`backup.enabled=true,backup.keep=0`:    "schema",
+
 		`settings.tls-port=7000`:                       "use the value tls.existingSecret",
 		`auth.aclSecret="a",auth.enabled=false`:        "need auth.enabled",
 		secure + `tls.serverName="cache"`:              `serverName: "cache"`,
@@ -117,7 +123,8 @@ func chartObjects(n *kubeNamespace) {
 	if !reflect.DeepEqual(secret, n.secret("ringcache")) {
 		t.Error("reinstalling changed the credentials")
 	}
-	n.helm("persistence.enabled=true")
+	n.helm("persistence.enabled=true", "volume.size=1Gi")
+	contains(t, kubeRun(t, "helm", n.helmArgs("volume.size=")...), "WARNING: new pods get volumes of 1Gi")
 	kubeRun(t, "helm", "upgrade", "--reset-values", "-n", n.name, "ringcache", chartDir, chartImage)
 	if policy := n.kubectl("get statefulset/ringcache -o jsonpath={.spec.persistentVolumeClaimRetentionPolicy.whenDeleted}"); policy != "Retain" {
 		t.Errorf("after omitting persistence.enabled, whenDeleted is %s", policy)

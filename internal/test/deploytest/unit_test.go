@@ -113,10 +113,5 @@ func TestBackupUnits(t *testing.T) {
 	if user := setting("User"); user != unitSetting(t, "User") {
 		t.Errorf("the packages create no user %q", user)
 	}
-	// systemd expands a single $ or % itself.
-	command := regexp.MustCompile(`[$%](.)`).ReplaceAllString(setting("ExecStart"), "$1")
-	args := sh(t, strings.Replace(command, "/usr/bin/cachectl", "echo", 1))
-	if want := `^backup /var/lib/` + setting("StateDirectory") + `/ringcache-[1-7]\.rdb$`; !regexp.MustCompile(want).MatchString(args) {
-		t.Errorf("cachectl gets the arguments %q, want %s", args, want)
-	}
+	contains(t, setting("ExecStart"), "/usr/bin/cachectl backup /var/lib/"+setting("StateDirectory")+"/ringcache.rdb --keep=7")
 }

@@ -62,28 +62,6 @@ labels:
 {{- toJson $all }}
 {{- end }}
 
-{{/* The size in a running StatefulSet cannot change. A journal takes up to three times the node's data. */}}
-{{- define "ringcache.defaultVolumeSize" -}}
-{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "ringcache.name" .) }}
-{{- $claims := dig "spec" "volumeClaimTemplates" list $live }}
-{{- $memory := toString ((.Values.resources).limits).memory }}
-{{- if $claims }}{{ (first $claims).spec.resources.requests.storage }}
-{{- else if not (.Values.persistence).enabled }}1Gi
-{{- else if regexMatch "^[0-9]+[MGT]i?$" $memory }}{{ mul 3 (regexFind "^[0-9]+" $memory | atoi) }}{{ regexFind "[MGT]i?$" $memory }}
-{{- end }}
-{{- end }}
-
-{{/* Omitting persistence.enabled keeps the journals, so it also keeps the policy that protects their volumes. */}}
-{{- define "ringcache.defaultWhenDeleted" -}}
-{{- $name := include "ringcache.name" . }}
-{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- if kindIs "bool" (.Values.persistence).enabled }}{{ ternary "Retain" "Delete" .Values.persistence.enabled }}
-{{- else if $live }}{{ dig "spec" "persistentVolumeClaimRetentionPolicy" "whenDeleted" "Retain" $live }}
-{{- else if lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) }}Retain
-{{- else }}Delete
-{{- end }}
-{{- end }}
-
 {{- define "ringcache.tlsCluster" -}}
 {{ include "ringcache.settings" . | fromJson | dig "tls-cluster" "no" }}
 {{- end }}
@@ -127,6 +105,7 @@ labels:
 {{- if and $persistent (not .Values.volume.size) (not (include "ringcache.defaultVolumeSize" .)) }}
   {{- fail "set volume.size to three times maxmemory" }}
 {{- end }}
+{{- include "ringcache.validateVolumeSize" . }}
 {{- if and (or .Values.auth.aclSecret .Values.auth.user) (not .Values.auth.enabled) }}
   {{- fail "auth.aclSecret and auth.user need auth.enabled" }}
 {{- end }}

@@ -1,0 +1,82 @@
+{{- define "ringcache.backupName" -}}
+{{ include "ringcache.name" . | trunc 45 | trimSuffix "-" }}-backup
+{{- end }}
+
+{{/* The template of a pod that runs cachectl on the backup claim. Takes a list of the root context and the arguments. */}}
+{{- define "ringcache.backupPod" -}}
+{{- $arguments := last . }}
+{{- with first . }}
+{{- $backup := .Values.backup }}
+{{- $service := include "ringcache.name" . }}
+{{- $tls := (.Values.tls).existingSecret -}}
+metadata:
+  # Not the nodes' labels: the Services would list this pod, and new nodes would wait for it.
+  labels:
+    app.kubernetes.io/name: ringcache-backup
+    app.kubernetes.io/instance: {{ .Release.Name | quote }}
+spec:
+  restartPolicy: Never
+  automountServiceAccountToken: false
+  enableServiceLinks: false
+  {{- $optional := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
+  {{- range $field, $value := merge $optional (dict "securityContext" .Values.podSecurityContext) }}
+  {{- if $value }}
+  {{- dict $field $value | toYaml | nindent 2 }}
+  {{- end }}
+  {{- end }}
+  containers:
+    - name: backup
+      image: {{ include "ringcache.image" . | quote }}
+      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      command: [cachectl, {{ $arguments }}]
+      workingDir: /data
+      env:
+        - {name: RINGCACHE_ADDR, value: "{{ $service }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:{{ .Values.service.port }}"}
+        {{- if .Values.auth.enabled }}
+        - {name: RINGCACHE_REQUIREPASS_FILE, value: /etc/ringcache/password}
+        {{- end }}
+        {{- with .Values.auth.user }}
+        - {name: RINGCACHE_USER, value: {{ quote . }}}
+        {{- end }}
+        {{- if $tls }}
+        - {name: RINGCACHE_CACERT, value: /etc/ringcache-tls/ca.crt}
+        - {name: RINGCACHE_CERT, value: /etc/ringcache-tls/tls.crt}
+        - {name: RINGCACHE_KEY, value: /etc/ringcache-tls/tls.key}
+        - {name: RINGCACHE_SNI, value: {{ include "ringcache.serverName" . | quote }}}
+        {{- end }}
+      terminationMessagePolicy: FallbackToLogsOnError
+      {{- with $backup.resources }}
+      resources:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      securityContext:
+        {{- toYaml .Values.securityContext | nindent 8 }}
+      volumeMounts:
+        - {name: backups, mountPath: /data}
+        - {name: tmp, mountPath: /tmp}
+        {{- if .Values.auth.enabled }}
+        - {name: credentials, mountPath: /etc/ringcache, readOnly: true}
+        {{- end }}
+        {{- if $tls }}
+        - {name: tls, mountPath: /etc/ringcache-tls, readOnly: true}
+        {{- end }}
+  volumes:
+    - {name: tmp, emptyDir: {}}
+    - name: backups
+      persistentVolumeClaim: {claimName: {{ $backup.existingClaim | default (include "ringcache.backupName" .) | quote }}}
+    {{- if .Values.auth.enabled }}
+    - name: credentials
+      secret:
+        secretName: {{ include "ringcache.secret" . | quote }}
+        defaultMode: 288  # 0440
+        items: [{key: password, path: password}]
+    {{- end }}
+    {{- with $tls }}
+    - name: tls
+      secret:
+        secretName: {{ quote . }}
+        defaultMode: 288
+        items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
+    {{- end }}
+{{- end }}
+{{- end }}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/tlsconf"
 )
 
 // certificateHint explains why either side rejected the other's certificate. It returns "" for other errors.
@@ -23,7 +24,8 @@ func certificateHint(addr string, err error) string {
 	case errors.As(err, &name):
 		return hostnameHint(addr, name, "--sni")
 	case errors.As(err, new(x509.UnknownAuthorityError)), errors.As(err, new(x509.SystemRootsError)):
-		return "the certificate of " + addr + " is signed by an unknown CA; give the cluster's CA with --cacert or RINGCACHE_CACERT"
+		return "the certificate of " + addr + " is signed by an unknown CA; give the cluster's CA with --cacert or RINGCACHE_CACERT" +
+			tlsconf.SignatureAdvice(err)
 	case errors.As(err, &invalid):
 		return fmt.Sprintf("the certificate of %s is invalid: %s; replace it, or check this machine's clock", addr, strings.TrimPrefix(invalid.Err.Error(), "x509: "))
 	case !errors.As(err, &op) || op.Op != "remote error": // crypto/tls has no exported type for a received alert

@@ -31,7 +31,7 @@ func newBus(base *tls.Config, m *material, inUse bool) (*Bus, error) {
 			return nil, errors.New("tls-cluster with a CA needs a certificate from that CA: set tls-cert-file and tls-key-file")
 		}
 		if err := m.chains().verify(m.cas); err != nil {
-			return nil, fmt.Errorf("tls-cluster needs a node certificate that is valid for the configured CA: %w", err)
+			return nil, fmt.Errorf("tls-cluster needs a node certificate that is valid for the configured CA: %w%s", err, SignatureAdvice(err))
 		}
 	}
 	files := *m

@@ -22,7 +22,7 @@ var (
 	certBlocks = []string{certBlock, trustedBlock, "X509 " + certBlock}
 
 	errNoCertificate = errors.New("no PEM certificate found: convert a DER file with `openssl x509 -inform DER -in FILE -out new.pem`, " +
-		"or a PKCS #12 file with `openssl pkcs12 -nodes -in FILE -out new.pem`")
+		"or a PKCS12 file with `openssl pkcs12 -nodes -in FILE -out new.pem`")
 	errDamaged = errors.New("a PEM certificate is truncated or damaged: each needs its BEGIN and END markers on lines of their own")
 )
 

@@ -19,7 +19,7 @@ func authority(name string, validFor time.Duration, parent *Cert) *Cert {
 
 // withOID returns c as PEM, with the encoding of one object identifier replaced.
 func withOID(c *Cert, from, to string) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: certBlock, Bytes: bytes.Replace(c.TLS.Leaf.Raw, []byte(from), []byte(to), 1)})
+	return pem.EncodeToMemory(&pem.Block{Type: certBlock, Bytes: bytes.ReplaceAll(c.TLS.Leaf.Raw, []byte(from), []byte(to))})
 }
 
 func withUnknownCurve(c *Cert) []byte {
@@ -76,6 +76,7 @@ func TestRefusedFilesGetAdvice(t *testing.T) {
 		{node.TLS.Leaf.Raw, ca.CertPEM, "openssl x509 -inform DER"},
 		{withUnknownCurve(node), ca.CertPEM, "openssl genpkey"},
 		{withOID(node, "\x2a\x86\x48\xce\x3d\x02\x01", "\x2a\x86\x48\xce\x3d\x02\x7f"), ca.CertPEM, "RSA-PSS"},
+		{withOID(node, "\x2a\x86\x48\xce\x3d\x04\x03\x02", "\x2a\x86\x48\xce\x3d\x04\x03\x7f"), ca.CertPEM, "signature is not supported"},
 		{node.CertPEM, withUnknownCurve(ca), "no usable CA"},
 		{node.CertPEM, slices.Concat(ca.CertPEM, withTrust(ca, nil, nil)[:100]), "truncated"},
 	} {

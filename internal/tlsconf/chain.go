@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"slices"
 	"time"
 )
@@ -44,8 +45,22 @@ func pathToRoot(cert *x509.Certificate, cas []*x509.Certificate, now time.Time) 
 	return path
 }
 
+// signedBy grants no trust, so matching key IDs suffice. Clients may support signatures that crypto/x509 does not.
 func signedBy(cert, ca *x509.Certificate) bool {
-	return bytes.Equal(cert.RawIssuer, ca.RawSubject) && cert.CheckSignatureFrom(ca) == nil
+	sameKeyID := len(ca.SubjectKeyId) > 0 && bytes.Equal(cert.AuthorityKeyId, ca.SubjectKeyId)
+	return bytes.Equal(cert.RawIssuer, ca.RawSubject) && (sameKeyID || cert.CheckSignatureFrom(ca) == nil)
+}
+
+// SignatureAdvice returns a clause to append to err, if that blames an unknown CA for a signature that crypto/x509 may
+// be unable to check. Otherwise it returns "".
+func SignatureAdvice(err error) string {
+	doubtful := []x509.SignatureAlgorithm{
+		x509.UnknownSignatureAlgorithm, x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.SHA256WithRSAPSS, x509.SHA384WithRSAPSS, x509.SHA512WithRSAPSS,
+	}
+	if unknown, _ := errors.AsType[x509.UnknownAuthorityError](err); unknown.Cert == nil || !slices.Contains(doubtful, unknown.Cert.SignatureAlgorithm) {
+		return ""
+	}
+	return "; if the CA is right, its signature is not supported: have an RSA or ECDSA CA sign the certificate with SHA-256, and without PSS"
 }
 
 // isRoot compares names and key IDs, because crypto/x509 cannot check the SHA-1 signatures of old roots.

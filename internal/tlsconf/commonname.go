@@ -27,7 +27,8 @@ func verifyServer(chain []*x509.Certificate, roots *x509.CertPool, name string) 
 		opts.DNSName = name
 	}
 	paths, err := leaf.Verify(opts)
-	if byCommonName && slices.ContainsFunc(slices.Concat(paths...), constrainsHosts) { // Verify applies those only to SANs
+	// Verify applies name constraints only to subject alternative names.
+	if byCommonName && slices.ContainsFunc(slices.Concat(paths...), constrainsHosts) {
 		return x509.CertificateInvalidError{Cert: leaf, Reason: x509.NameConstraintsWithoutSANs}
 	}
 	return err

@@ -82,7 +82,7 @@ func (e *expiries) recordClient(cs tls.ConnectionState) error {
 	return nil
 }
 
-// summaries reports the first expiry in each chain, and among the CAs in use. If none is, it reports the last to expire.
+// summaries reports the first expiry in each chain, and among the CAs in use. The last to expire always counts.
 func (e *expiries) summaries() []Summary {
 	if e.last == nil {
 		return e.chains

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// HandshakeTimeout limits an accepted connection's handshake, apart from its waits for CPU time.
+	// HandshakeTimeout limits an accepted connection's handshake, excluding its waits for CPU time.
 	HandshakeTimeout = 10 * time.Second
 
 	// maxHandshakeAge limits a handshake including those waits.

@@ -124,7 +124,7 @@ func chartObjects(n *kubeNamespace) {
 		t.Error("reinstalling changed the credentials")
 	}
 	n.helm("persistence.enabled=true", "volume.size=1Gi")
-	contains(t, kubeRun(t, "helm", n.helmArgs("volume.size=")...), "WARNING: new pods get volumes of 1Gi")
+	kubeContains(t, kubeRun(t, "helm", n.helmArgs("volume.size=")...), "WARNING: new pods get volumes of 1Gi")
 	kubeRun(t, "helm", "upgrade", "--reset-values", "-n", n.name, "ringcache", chartDir, chartImage)
 	if policy := n.kubectl("get statefulset/ringcache -o jsonpath={.spec.persistentVolumeClaimRetentionPolicy.whenDeleted}"); policy != "Retain" {
 		t.Errorf("after omitting persistence.enabled, whenDeleted is %s", policy)

@@ -15,10 +15,10 @@ func chartPersistence(r *chartRelease) {
 	t := r.t
 	before, _ := r.settle(3)
 	out, _ := testenv.Command("helm", r.helmArgs("persistence.enabled=true")...).CombinedOutput()
-	contains(t, string(out), "volumes of 1Gi, and persistence needs 3Gi")
+	kubeContains(t, string(out), "volumes of 1Gi, and persistence needs 3Gi")
 	r.kubectl("delete statefulset ringcache --cascade=orphan")
 	r.helm("persistence.enabled=true", "zoneSource=node")
-	contains(t, r.kubectl("get statefulset/ringcache -o jsonpath={.spec.volumeClaimTemplates}"), `"3Gi"`)
+	kubeContains(t, r.kubectl("get statefulset/ringcache -o jsonpath={.spec.volumeClaimTemplates}"), `"3Gi"`)
 	after, _ := r.settle(3)
 	r.wantKept(before, after, 3)
 	chartRestoreJob(r.kubeNamespace)
@@ -50,5 +50,5 @@ func chartRestoreJob(n *kubeNamespace) {
 	path := n.t.TempDir() + "/job.yaml"
 	kubeWrite(n.t, path, strings.Replace(n.configMap("ringcache-backup")["job"], "ARGUMENTS", "restore, ringcache.rdb, --replace", 1))
 	command := n.kubectl("create --warnings-as-errors -f " + path + " -o jsonpath={.spec.template.spec.containers[0].command}")
-	contains(n.t, command, `["cachectl","restore","ringcache.rdb","--replace"]`)
+	kubeContains(n.t, command, `["cachectl","restore","ringcache.rdb","--replace"]`)
 }

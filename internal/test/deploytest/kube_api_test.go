@@ -67,6 +67,13 @@ func kubeRun(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
+func kubeContains(t *testing.T, got, want string) {
+	t.Helper()
+	if !strings.Contains(got, want) {
+		t.Fatalf("want %q in:\n%s", want, got)
+	}
+}
+
 func kubeWrite(t *testing.T, path, text string) {
 	t.Helper()
 	kubeMust(t, os.MkdirAll(filepath.Dir(path), 0o755))

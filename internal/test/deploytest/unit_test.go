@@ -105,7 +105,8 @@ func TestUnit(t *testing.T) {
 func TestBackupUnits(t *testing.T) {
 	const unit = "deploy/systemd/ringcache-backup"
 	// An unknown setting only causes a warning.
-	if out := sh(t, `systemd-analyze verify --recursive-errors=no $1.service $1.timer 2>&1`, unit); out != "" {
+	const verify = `cp $1.* $2; sed -i s,/usr/bin/cachectl,/bin/true, $2/*; systemd-analyze verify --recursive-errors=no $2/* 2>&1`
+	if out := sh(t, verify, unit, t.TempDir()); out != "" {
 		t.Error(out)
 	}
 	sh(t, `grep -x WantedBy=timers.target $1.timer`, unit)

@@ -175,6 +175,9 @@ func (d *Dir) load() error {
 	case !found && cs.ID != "":
 		return fmt.Errorf("%w: %s has a cluster id, but %s is missing", ErrDirState, d.path, nodeFile)
 	case !found:
+		if err := syncParents(d.path, syncDir); err != nil {
+			return fmt.Errorf("data directory: %w", err)
+		}
 		d.node.ID = ring.NewNodeID()
 	case !isID(string(d.node.ID)):
 		return fmt.Errorf("%w: %s: node id %.50q", ErrDirState, nodeFile, d.node.ID)

@@ -67,7 +67,7 @@ func (s *Sender) Closed(now time.Duration, refused bool) {
 	s.mu.conn, s.mu.broken, s.mu.refused = connClosed, nil, refused
 	s.mu.control = s.mu.control[:0]
 	s.updateHealthy()
-	s.updateNeedsSync()
+	s.setBackpressure(NoBackpressure)
 }
 
 // Broken returns why the connection must be closed, or nil. The caller then calls Closed and reconnects.
@@ -95,8 +95,8 @@ func (s *Sender) Receive(p []byte, now time.Duration) (rest []byte, err error) {
 			return p, err
 		}
 		p = after
-		if h.typ == frameAck && h.info == infoPingRequest {
-			continue
+		if h.typ == frameAck && h.info == infoPingRequest || h.typ == framePressure {
+			continue // unsolicited, so the replica may not hear this node
 		}
 		s.mu.lastContact = s.mu.now
 		if s.mu.silent {
@@ -115,6 +115,9 @@ func (s *Sender) handleFrame(h header, body []byte) error {
 		return s.handleAck(number(body, 0), h.info == 0)
 	case s.mu.conn == connStream && h.typ == frameSynced:
 		return s.handleSynced(number(body, 0))
+	case s.mu.conn == connStream && h.typ == framePressure:
+		s.setBackpressure(Backpressure(h.info))
+		return nil
 	case s.mu.conn == connStream && h.typ == frameDiverged:
 		if offset := number(body, 0); offset > s.mu.sent {
 			return fmt.Errorf("%w: slot %d is reported diverged at %d, and %d was sent", ErrOrder, h.slot, offset, s.mu.sent)
@@ -262,7 +265,7 @@ func (s *Sender) Tick(now time.Duration) {
 }
 
 func (s *Sender) updateIdle(now time.Duration) {
-	if s.mu.used || s.mu.conn != connStream {
+	if s.mu.used || s.mu.conn != connStream || s.Backpressure() == PauseWrites {
 		if s.mu.idle {
 			s.mu.lastContact = max(s.mu.lastContact, now) // no response was due while idle
 		}

@@ -15,8 +15,8 @@ import (
 //	0       4      5      6      8
 //	| bytes | type | info | slot | payload ...
 //
-// The replica sends Welcome, Ack, Synced, Map and Diverged. The primary's frames count in the stream offset, except
-// Hello and Start. Numbers take eight bytes unless noted.
+// The replica sends Welcome, Ack, Synced, Pressure, Map and Diverged. The primary's frames count in the stream offset,
+// except Hello and Start. Numbers take eight bytes unless noted.
 //
 //	Hello      info = version; incarnation, stream ID, first buffered offset, end offset, connection number
 //	Start      stream ID, offset of the next byte
@@ -40,6 +40,7 @@ import (
 //	Welcome    info = version; incarnation, last stream ID (0 = none), its offset
 //	Ack        applied offset; info = 1 marks a request for pings, and 2 says that a Synced frame will follow
 //	Synced     offset up to which the replica's journal has what needs the disk
+//	Pressure   info = Backpressure
 //	Map        the replica's map epoch
 //	Diverged   offset from which the replica no longer applies the slot's effects
 
@@ -89,6 +90,7 @@ const (
 	framePreSentEnd
 	frameSync
 	frameSynced
+	framePressure
 )
 
 // frames lists each type's name, payload limits and direction.
@@ -121,6 +123,7 @@ var frames = [...]struct {
 	framePreSentEnd: {name: "end of a pre-sent value", min: 8, max: 8},
 	frameSync:       {name: "request to sync"},
 	frameSynced:     {name: "synced offset", min: 8, max: 8, byReplica: true},
+	framePressure:   {name: "backpressure", byReplica: true},
 }
 
 func (t frameType) String() string {

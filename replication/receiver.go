@@ -71,7 +71,8 @@ type Receiver struct {
 	started    bool
 	waiting    atomic.Bool
 
-	reportedEpoch     uint64 // last map epoch sent to the primary, or 0
+	reportedEpoch     uint64       // last map epoch sent to the primary, or 0
+	backpressure      Backpressure // last sent to the primary
 	lastAckAt         time.Duration
 	lastPingRequestAt time.Duration
 	sampled           uint64        // last offset added to sent; initially the connection's start offset

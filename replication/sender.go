@@ -67,6 +67,7 @@ type Sender struct {
 	verified      atomic.Uint64 // how often a slot has stopped being unverified
 	needsSync     atomic.Bool   // Sync has work to do
 	unresponsive  atomic.Bool
+	backpressure  atomic.Uint32
 	full          atomic.Uint64
 	resumed       atomic.Uint64
 

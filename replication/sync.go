@@ -45,6 +45,9 @@ func (s *Sender) canAttach() bool {
 
 // windowOpen reports whether a sync may send more. One step may always be in flight, so writes cannot starve it.
 func (s *Sender) windowOpen() bool {
+	if s.Backpressure() != NoBackpressure {
+		return false
+	}
 	n := s.mu.buf.len()
 	diskLags := s.mu.durable < s.mu.pace.end && s.acked() > s.mu.durable+uint64(s.opt.Buffer/syncLagDivisor)
 	return n < s.opt.Buffer/2 && (n < s.mu.pace.window || s.mu.pace.measure == 0) && !diskLags

@@ -89,4 +89,6 @@ const (
 	PartialFailures = 17
 	// ImportLeases: nodes honor the leases of imports, and a forwarded request or a step can be an importer's.
 	ImportLeases = 17
+	// JournalBackpressure: a replica whose journal is short of space can ask its primaries to hold writes.
+	JournalBackpressure = 17
 )

@@ -63,6 +63,7 @@ const (
 	ErrLoading      = "LOADING Redis is loading the dataset in memory"
 	ErrBusyKey      = "BUSYKEY Target key name already exists."
 	ErrDiskFailed   = "MISCONF Errors writing to the AOF file: the disk of this key's primary has failed. See cachectl status."
+	ErrDiskFull     = "MISCONF Errors writing to the AOF file: the disk of this key's primary is full. Delete or flush keys, or free up space."
 	ErrNoReplicas   = "NOREPLICAS Not enough good replicas to write."
 	ErrExecAbort    = "EXECABORT Transaction discarded because of previous errors."
 	ErrNestedMulti  = "ERR MULTI calls can not be nested"

@@ -132,7 +132,7 @@ func (c *Ctx) runHandler(row *Row) {
 // runPart runs an AllPrimaries command on this node's slots. The handler takes its own latches.
 func (c *Ctx) runPart(row *Row) {
 	if c.WriteGuard != nil && row.Has(Write) {
-		if refusal := c.slotsRefusal(c.Owned); refusal != "" {
+		if refusal := c.slotsRefusal(row, c.Owned); refusal != "" {
 			c.Out.Error(refusal)
 			return
 		}

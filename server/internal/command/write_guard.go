@@ -8,16 +8,16 @@ import (
 )
 
 // WriteGuard returns the error for a write to a slot, or "". It enforces min-replicas-to-write, and stops writes while
-// the disk has failed. A nil guard allows all writes.
-type WriteGuard func(slot uint16) (refusal string)
+// the disk has failed or is full. row is nil for a script as a whole. A nil guard allows all writes.
+type WriteGuard func(row *Row, slot uint16) (refusal string)
 
 // Refusal returns the error of the first slot that has one.
-func (g WriteGuard) Refusal(slots iter.Seq[uint16]) string {
+func (g WriteGuard) Refusal(row *Row, slots iter.Seq[uint16]) string {
 	if g == nil {
 		return ""
 	}
 	for slot := range slots {
-		if refusal := g(slot); refusal != "" {
+		if refusal := g(row, slot); refusal != "" {
 			return refusal
 		}
 	}
@@ -39,22 +39,22 @@ func (c *Ctx) keysRefusal(row *Row) string {
 	case c.WriteGuard == nil:
 		return ""
 	case row.Route == AllPrimaries:
-		return c.slotsRefusal(func(uint16) bool { return true })
+		return c.slotsRefusal(row, func(uint16) bool { return true })
 	}
 	var buf [8]int
 	pos, _ := row.KeyPositions(c.Args, buf[:0]) // execution reports an error
 	for _, i := range pos {
-		if refusal := c.WriteGuard(c.SlotOf(c.Args[i])); refusal != "" {
+		if refusal := c.WriteGuard(row, c.SlotOf(c.Args[i])); refusal != "" {
 			return refusal
 		}
 	}
 	return ""
 }
 
-func (c *Ctx) slotsRefusal(selected func(slot uint16) bool) string {
+func (c *Ctx) slotsRefusal(row *Row, selected func(slot uint16) bool) string {
 	for slot := range uint16(store.Slots) {
-		if selected(slot) && c.WriteGuard(slot) != "" {
-			return c.WriteGuard(slot)
+		if selected(slot) && c.WriteGuard(row, slot) != "" {
+			return c.WriteGuard(row, slot)
 		}
 	}
 	return ""
@@ -65,5 +65,5 @@ func scriptRefusal(c *Ctx) string {
 	if c.WriteGuard == nil {
 		return ""
 	}
-	return c.WriteGuard.Refusal(slices.Values(c.latchedSlots))
+	return c.WriteGuard.Refusal(nil, slices.Values(c.latchedSlots))
 }

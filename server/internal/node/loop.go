@@ -89,6 +89,7 @@ func (l *loop) batchStart() {
 // batchEnd resumes the work that the batch has unblocked, before output is flushed.
 func (l *loop) batchEnd() {
 	l.req.Wake = l.view.RecheckPending(false) || l.req.Wake
+	l.req.Wake = l.replicator.RetryThrottled() || l.req.Wake
 	l.executor.ContinueReads()
 	l.executor.OpenBarriers()
 	l.broker.Work()

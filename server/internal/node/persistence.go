@@ -85,11 +85,14 @@ func (n *node) persistence(changes uint64) stats.Persistence {
 	if m == nil {
 		return p
 	}
-	j, loaded := m.Journal().Status(), m.Loaded()
+	j, loaded := m.Status(), m.Loaded()
 	p.Enabled, p.Problem = n.AppendOnly(), errorText(j.Problem)
 	p.State = n.srv().Journal().State
 	p.Bytes, p.Buffered, p.Unsynced = j.Bytes, int64(j.Buffered), j.Unsynced
 	p.Appended, p.Syncs, p.SyncTime, p.Delays, p.Failures = j.Appended, j.Syncs, j.SyncTime, j.Delays, j.Failures
+	if p.Throttled = j.Throttled; p.Enabled { // the disk is measured only then
+		p.AsideBytes = j.Aside
+	}
 	p.Loading = stats.JournalLoading{Active: m.Restoring(), Bytes: loaded.Bytes, Read: loaded.Read, Torn: loaded.Torn, Damage: errorText(loaded.Damage)}
 	if loaded.Done {
 		p.Loading.Read = loaded.Bytes

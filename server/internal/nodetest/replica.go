@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
@@ -165,6 +166,9 @@ func (f *FakeReplica) Live(uint16) bool { return f.InSync.Load() && !f.IsDark.Lo
 
 // Unresponsive implements replicator.Replica.
 func (f *FakeReplica) Unresponsive() bool { return false }
+
+// Backpressure implements replicator.Replica.
+func (f *FakeReplica) Backpressure() replication.Backpressure { return replication.NoBackpressure }
 
 // Unverified implements replicator.Replica.
 func (f *FakeReplica) Unverified(uint16) bool { return f.IsDark.Load() }

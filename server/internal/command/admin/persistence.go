@@ -170,6 +170,8 @@ func infoPersistence(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 		w.int("aof_buffer_length", p.Buffered)
 		w.int("aof_pending_bio_fsync", 0)
 		w.uint("aof_delayed_fsync", p.Delays)
+		w.int("aof_throttled_ms", p.Throttled.Milliseconds())
+		w.int("aof_set_aside_size", p.AsideBytes)
 	}
 	if p.Loading.Active {
 		infoLoading(w, &p.Loading, s.StartMilli)

@@ -60,7 +60,8 @@ type Executor struct {
 // BeginBatch sets the time and the write guard for the commands of a batch.
 func (e *Executor) BeginBatch() {
 	e.Ctx.Now = e.loop.Now()
-	if e.Ctx.WriteGuard = nil; e.view.Settings.MinReplicas > 0 || e.view.Journal == journal.Failed {
+	diskRefuses := e.view.Journal == journal.Failed || e.view.Pressure&journal.RefuseGrowth != 0
+	if e.Ctx.WriteGuard = nil; e.view.Settings.MinReplicas > 0 || diskRefuses {
 		e.Ctx.WriteGuard = e.writeGuard
 	}
 }
@@ -220,16 +221,28 @@ type writeLimits struct {
 	good        *replicator.GoodReplicas
 	minReplicas int
 	diskFailed  bool
+	pressure    journal.Pressure
 }
 
 func (e *Executor) writeLimits() writeLimits {
-	return writeLimits{e.view.Map, e.view.Self, e.repl.GoodReplicas(), e.view.Settings.MinReplicas, e.view.Journal == journal.Failed}
+	return writeLimits{e.view.Map, e.view.Self, e.repl.GoodReplicas(), e.view.Settings.MinReplicas, e.view.Journal == journal.Failed, e.view.Pressure}
 }
 
-func (w writeLimits) refusal(slot uint16) string {
+// lacksSpace reports whether the disk is too full for a command. Those that are allowed at maxmemory are the way out.
+func (w writeLimits) lacksSpace(row *command.Row) bool {
+	if w.pressure&journal.RefuseGrowth == 0 {
+		return false
+	}
+	mayGrow := row == nil || row.Has(command.DenyOOM) || row.AllSlots()
+	return mayGrow || w.pressure&journal.RefuseKeys != 0 && row.Route != command.AllPrimaries
+}
+
+func (w writeLimits) refusal(row *command.Row, slot uint16) string {
 	switch {
 	case w.diskFailed && w.m.Slots[slot].Primary == w.self:
 		return resp.ErrDiskFailed
+	case w.lacksSpace(row) && w.m.Slots[slot].Primary == w.self:
+		return resp.ErrDiskFull
 	case w.good.Of(slot) < w.minReplicas:
 		return resp.ErrNoReplicas
 	}

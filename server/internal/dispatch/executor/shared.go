@@ -78,7 +78,7 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 	e.shared, e.loop, e.counters, e.req, e.repl, e.view, e.proxy, e.router = sh, deps.Loop, deps.Counters, deps.Request, deps.Replication, deps.View, deps.Proxy, deps.Router
 	e.Barrier, e.broker = &Barrier{}, deps.Broker
 	e.dedup = sh.Ownership.Replicator.NewDedup(nil)
-	e.writeGuard = func(slot uint16) string { return e.writeLimits().refusal(slot) }
+	e.writeGuard = func(row *command.Row, slot uint16) string { return e.writeLimits().refusal(row, slot) }
 	e.readable, e.Lookahead.e = e.isReadable, e
 
 	env := command.Env{

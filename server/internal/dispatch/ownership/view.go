@@ -28,6 +28,7 @@ type View struct {
 	Leased     bool       // the node's lease is valid
 	NoReplicas bool       // no slot of this node has a replica
 	Journal    journal.State
+	Pressure   journal.Pressure
 	Settings   *settings.Set
 
 	LeaseLostAt time.Duration
@@ -71,7 +72,7 @@ func (v *View) BeginBatch() (regained bool) {
 	v.Settings = v.mgr.Settings.Load()
 	serving := v.loop.Mono() < v.mgr.Cluster.LeaseUntil()
 	if j := v.mgr.Replicator.Journal(); j != nil {
-		v.Journal = j.State()
+		v.Journal, v.Pressure = j.State(), j.Pressure()
 		serving = serving && !v.mgr.awaitsFailover()
 	}
 	switch {
@@ -215,9 +216,9 @@ const (
 // RepliesAtOnce reports whether no reply of this node has to wait, for a replica or for the journal.
 func (v *View) RepliesAtOnce() bool { return v.NoReplicas && v.Journal == journal.Off }
 
-// JournalFull reports whether writes must wait until a working disk has caught up.
-func (v *View) JournalFull() bool {
-	return v.Journal != journal.Off && v.Journal != journal.Failed && v.mgr.Replicator.Journal().Full()
+// JournalFull reports whether writes to slots must wait until a working disk, or a compaction, has caught up.
+func (v *View) JournalFull(slots []uint16) bool {
+	return v.Journal != journal.Off && v.Journal != journal.Failed && v.repl.MustThrottle(slots, v.Pressure)
 }
 
 // Replicated reports whether a slot that this node serves has replicas, or is journaled. Its replies may have to wait.

@@ -7,10 +7,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// WaitsForCapacity reports whether a write of n bytes must wait for eviction to free memory, or for the disk.
-func (rt *Router) WaitsForCapacity(row *command.Row, n int) bool {
+// WaitsForCapacity reports whether a write of n bytes to slots must wait for eviction to free memory, or for a disk.
+func (rt *Router) WaitsForCapacity(row *command.Row, n int, slots ...uint16) bool {
 	limit := rt.view.Settings.MaxMemory
-	if row.Has(command.Write) && rt.view.JournalFull() {
+	if row.Has(command.Write) && rt.view.JournalFull(slots) {
 		rt.journalFullAt = rt.loop.Mono()
 	} else if limit <= 0 || !row.Has(command.DenyOOM) || !rt.shared.Memory.MustWait(limit, int64(n)) {
 		return false
@@ -20,7 +20,7 @@ func (rt *Router) WaitsForCapacity(row *command.Row, n int) bool {
 
 // MustDelay reports whether a write of that size must wait although this node serves its slot.
 func (rt *Router) MustDelay(row *command.Row, slot uint16, hops uint8, bytes int) bool {
-	return rt.HeldBefore(slot, hops) || rt.WaitsForCapacity(row, bytes)
+	return rt.HeldBefore(slot, hops) || rt.WaitsForCapacity(row, bytes, slot)
 }
 
 // lacksMemory reports whether raw is a write that does not fit within maxmemory.

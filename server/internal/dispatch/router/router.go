@@ -214,7 +214,7 @@ func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince tim
 	r.Slots, rt.slotBuf = slots, slots
 	forwarded := len(slots) > 0 && one && rt.view.Map.Slots[r.Slots[0]].Primary != rt.view.Self
 	switch {
-	case !forwarded && rt.mayHold(len(r.Raw)) && rt.WaitsForCapacity(r.Row, len(r.Raw)):
+	case !forwarded && rt.mayHold(len(r.Raw)) && rt.WaitsForCapacity(r.Row, len(r.Raw), slots...):
 		return request.MustHold, 0 // instead of failing with OOM, or overflowing the journal
 	case r.Row.AllSlots():
 		return rt.withAllSlots(r, pos)
@@ -325,7 +325,7 @@ func (rt *Router) rejectWrite(r *request.Request, slots iter.Seq[uint16]) bool {
 	if r.ID.Retry || !rt.isGuarded(r) {
 		return false
 	}
-	refusal := rt.exec.Ctx.WriteGuard.Refusal(slots)
+	refusal := rt.exec.Ctx.WriteGuard.Refusal(r.Row, slots)
 	if refusal != "" {
 		request.Fail(r.Sink, r.Tag, refusal)
 	}

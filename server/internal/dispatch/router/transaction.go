@@ -98,10 +98,10 @@ func (rt *Router) writeRefusal(r *request.Request) string {
 	}
 	if r.Row.AllSlots() {
 		if writes, _ := rt.shared.Table.KeyspaceWideTraits(r.Args); writes {
-			return rt.exec.Ctx.WriteGuard.Refusal(ring.EverySlot().All())
+			return rt.exec.Ctx.WriteGuard.Refusal(r.Row, ring.EverySlot().All())
 		}
 	}
-	return rt.exec.Ctx.WriteGuard.Refusal(slices.Values(r.Slots))
+	return rt.exec.Ctx.WriteGuard.Refusal(r.Row, slices.Values(r.Slots))
 }
 
 // needsID reports whether r is a local client's write that has no write ID yet.

@@ -174,7 +174,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 		return delay{why: wait.Unavailable}
 	}
 	if mgr.view.Local(slot) {
-		if mgr.router.WaitsForCapacity(row, len(raw)) {
+		if mgr.router.WaitsForCapacity(row, len(raw), slot) {
 			return delay{why: wait.Unavailable}
 		}
 		zeroCopy := len(raw) >= replicator.ZeroCopyMin && row.Has(command.Write) && s.rd.Give(raw)

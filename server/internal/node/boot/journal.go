@@ -34,6 +34,6 @@ var fsyncPolicies = map[string]journal.Policy{"everysec": journal.EverySecond, "
 func journalConfig(ctl *control.Plane, c *config.Config) persistence.Config {
 	return persistence.Config{
 		On: ctl.AppendOnly(), Policy: fsyncPolicies[ctl.Setting("appendfsync")],
-		RewritePercent: c.AutoAOFRewritePercentage, RewriteMinSize: int64(c.AutoAOFRewriteMinSize),
+		RewritePercent: c.AutoAOFRewritePercentage, RewriteMinSize: int64(c.AutoAOFRewriteMinSize), MaxMemory: int64(c.MaxMemory),
 	}
 }

@@ -27,6 +27,10 @@ func journalFamilies() []family {
 			return s.Persistence.Unsynced.Seconds()
 		}),
 		counter("journal_delays_total", "Times that replies began to wait because the disk lagged.", func(s *Snapshot) uint64 { return s.Persistence.Delays }),
+		counter("journal_throttled_seconds_total", "Time for which new writes were held, to keep the journal within its size limit and its disk.", func(s *Snapshot) float64 {
+			return s.Persistence.Throttled.Seconds()
+		}),
+		gauge("journal_set_aside_bytes", "Size of the journals that were set aside, while appendonly is on.", func(s *Snapshot) int64 { return s.Persistence.AsideBytes }),
 		counter("journal_failures_total", "Disk errors and buffer overflows that have failed the journal.", func(s *Snapshot) uint64 { return s.Persistence.Failures }),
 		gauge("journal_torn_bytes", "Size of the unsynced end that this process has left out when it loaded its journal.", func(s *Snapshot) float64 { return float64(s.Persistence.Loading.Torn) }),
 		gauge("journal_damaged", "1 if this process has found damage when it loaded its journal.", func(s *Snapshot) float64 { return boolValue(s.Persistence.Loading.Damage != "") }),

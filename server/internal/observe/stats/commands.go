@@ -129,7 +129,8 @@ func (s *CommandStats) countError(row *command.Row, reply []byte) (ran bool) {
 		return true
 	}
 	s.group.Errors.Record(reply)
-	if isReply(reply, resp.ErrOOM) || isReply(reply, resp.ErrNoReplicas) || isReply(reply, resp.ErrDiskFailed) {
+	byDisk := isReply(reply, resp.ErrDiskFailed) || isReply(reply, resp.ErrDiskFull)
+	if isReply(reply, resp.ErrOOM) || isReply(reply, resp.ErrNoReplicas) || byDisk {
 		c.Calls--
 		c.Rejected++
 		return false

@@ -20,6 +20,8 @@ type Persistence struct {
 	SyncTime         time.Duration
 	Delays           uint64 // how often replies began to wait for a slow disk
 	Failures         uint64
+	Throttled        time.Duration // how long writes were held for a compaction
+	AsideBytes       int64         // of the journals that were set aside
 
 	Loading   JournalLoading
 	Snapshots JournalSnapshots
@@ -61,6 +63,8 @@ func (p *Persistence) Add(o *Persistence) {
 	p.SyncTime += o.SyncTime
 	p.Delays += o.Delays
 	p.Failures += o.Failures
+	p.Throttled += o.Throttled
+	p.AsideBytes += o.AsideBytes
 	p.Loading.add(&o.Loading)
 	p.Snapshots.add(&o.Snapshots)
 }

@@ -110,6 +110,9 @@ func (j *Journal) Commit(n int) {
 		}
 		mu.block, mu.bytes = mu.block[:len(mu.block)+n], mu.bytes+n
 		mu.counters.Appended += uint64(n)
+		if mu.counters.Appended >= mu.checkAt {
+			j.checkQuota()
+		}
 		if mu.bytes > min(lagBytes, j.opt.MaxBuffered/4) {
 			j.beginLag()
 			j.mayBeFull.Store(mu.bytes > j.opt.MaxBuffered/2)

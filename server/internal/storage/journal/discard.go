@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// This file has all deletions. A journal deletes what its own snapshot has superseded, and everything at TurnOff. If
-// the files of an earlier process may have the only copy of a write, they are set aside before any operation runs.
+// This file has all deletions. A journal deletes what its own snapshot or other nodes' copies have superseded, and
+// everything at TurnOff. Files that may have the only copy of a write are set aside before any operation runs.
 //
 // Segments without a manifest are damage. An unfinished first snapshot and an unfinished deletion leave such segments
 // too, so both write garbageMarker first. Beside a manifest, the marker means nothing.
@@ -51,6 +51,10 @@ func (j *Journal) DiscardFormer(superseded func(incarnations []uint64) bool) {
 		j.files.preserve = ""
 	}
 }
+
+// DiscardSuperseded has the next BeginSnapshot delete a failed journal first, to make space. Other nodes' copies must
+// have superseded all its slots. What is due to be set aside still is.
+func (j *Journal) DiscardSuperseded() { j.files.obsolete.Store(true) }
 
 // afterSetAside returns an operation that calls run once nothing remains to be set aside.
 func (f *files) afterSetAside(run func() error) func() error {

@@ -23,7 +23,7 @@ type files struct {
 	former   []uint64  // the incarnations of the stored journal, if it is that of Options.FormerNode
 	// bypassed is set from PreserveRunning until the journal has been set aside.
 	bypassed atomic.Bool
-	// obsolete is set until the stored journal is deleted. It is foreign, or lacks the writes since TurnOff.
+	// obsolete is set until the stored journal is deleted. It is foreign or superseded, or was turned off.
 	obsolete atomic.Bool
 
 	current    File
@@ -31,12 +31,19 @@ type files struct {
 	zeros      int64 // preallocated bytes that follow them
 	shortSyncs int   // consecutive syncs of less than shortSyncBytes
 	total      atomic.Int64
+	space      spaceGauge
+
+	checkpoint checkpoint
+	progress   atomic.Uint32 // that of checkpoint, for other goroutines
 }
 
 func (f *files) head() *segment { return &f.segments[len(f.segments)-1] }
 
 // write appends a block, whose header it fills in.
 func (f *files) write(block []byte) error {
+	if err := f.takeSpace(int64(len(block))); err != nil {
+		return err
+	}
 	if f.written >= f.segmentBytes {
 		if err := f.nextSegment(); err != nil {
 			return err
@@ -115,7 +122,7 @@ func (f *files) closeSegment() {
 
 // writeManifest makes f.segments the journal. If it fails, either manifest may be the one that survives a crash.
 func (f *files) writeManifest() error {
-	m := manifest{Node: f.node, Incarnations: []uint64{f.incarnation}, Segments: f.segments}
+	m := manifest{Node: f.node, Incarnations: []uint64{f.incarnation}, Segments: f.segments, Checkpoint: f.checkpoint}
 	if err := m.write(f.dir); err != nil {
 		f.stored = append(f.stored, f.segments...)
 		return err
@@ -151,6 +158,7 @@ func (f *files) beginSnapshot(gap bool) error {
 		}
 	}
 	f.snapshot = len(f.segments)
+	f.setCheckpoint(checkpoint{})
 	return f.nextSegment()
 }
 
@@ -160,5 +168,6 @@ func (f *files) commitSnapshot() error {
 		return err
 	}
 	f.segments, f.snapshot, f.attached = f.segments[f.snapshot:], 0, true
+	f.setCheckpoint(checkpoint{})
 	return f.writeManifest()
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // FS is the directory of a journal. Tests use one that loses unsynced data.
@@ -19,6 +20,10 @@ type FS interface {
 	Remove(name string) error
 	// SetAside durably keeps the named files elsewhere too, out of reach of the other methods, and returns where.
 	SetAside(names []string, why Reason) (path string, err error)
+	// ListAside returns where journals were set aside, and their total size.
+	ListAside() (paths []string, bytes int64)
+	// Space returns the free and total bytes of the disk, or zeros if they are unknown.
+	Space() (free, total int64)
 	// Sync makes the earlier calls of Create, Rename and Remove durable.
 	Sync() error
 }
@@ -77,6 +82,16 @@ func (d Dir) Rename(from, to string) error { return os.Rename(d.path(from), d.pa
 
 // Remove implements FS.
 func (d Dir) Remove(name string) error { return os.Remove(d.path(name)) }
+
+// Space implements FS.
+func (d Dir) Space() (free, total int64) {
+	var st syscall.Statfs_t
+	if syscall.Statfs(string(d), &st) != nil {
+		return 0, 0
+	}
+	const most = 1 << 60 // network file systems report up to 8 EB, which would overflow sums
+	return int64(min(st.Bavail*uint64(st.Bsize), most)), int64(min(st.Blocks*uint64(st.Bsize), most))
+}
 
 // Sync implements FS.
 func (d Dir) Sync() error {

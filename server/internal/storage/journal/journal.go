@@ -43,9 +43,11 @@ type Options struct {
 	HangAfter   time.Duration // how long one call of FS may take before the journal counts as failed
 	// SegmentBytes is the size from which a new segment begins. 0 means 64 MB.
 	SegmentBytes int64
-	// OnChange is called when the state has changed, or Released has advanced for a waiter. It must not block, and may
-	// be called under the journal's lock.
+	// OnChange is called when the state or the pressure has changed, or Released has advanced for a waiter. It must not
+	// block, and may be called under the journal's lock.
 	OnChange func()
+	// OnQuota, if not nil, is called in the same way when the quota of SetPressure is due for renewal.
+	OnQuota func()
 	// OnSetAside, if not nil, is told where a journal has been set aside.
 	OnSetAside func(path string, why Reason)
 }
@@ -63,6 +65,7 @@ type Journal struct {
 	policy                        atomic.Uint32
 	needed, replyNeeded, released atomic.Uint64
 	mayBeFull                     atomic.Bool // see Full
+	pressure                      atomic.Uint32
 
 	wake      chan struct{} // wakes the writer; capacity 1
 	timer     *time.Timer   // wakes it for records that nobody waits for
@@ -88,6 +91,9 @@ type Journal struct {
 		busySince   time.Duration // when the writer's current operation began, or 0
 		sealed      bool          // a block follows the last sync
 
+		quota, checkAt uint64        // values of counters.Appended; see checkQuota
+		pressureAt     time.Duration // when the pressure last changed
+
 		counters Counters
 	}
 }
@@ -103,7 +109,7 @@ func Open(opt Options) (*Journal, error) {
 	}
 	j.timer = time.AfterFunc(time.Hour, j.wakeWriter)
 	j.timer.Stop()
-	j.mu.sealed = true
+	j.mu.sealed, j.mu.quota, j.mu.checkAt = true, NoQuota, NoQuota
 	go j.runWriter()
 	return j, nil
 }
@@ -132,7 +138,7 @@ func (j *Journal) Resume(ctx context.Context) error {
 			if err := f.nextSegment(); err != nil {
 				return err
 			}
-			return f.removeGarbage()
+			return cmp.Or(f.removeGarbage(), f.measure())
 		}, nil
 	})
 }
@@ -145,7 +151,7 @@ func (j *Journal) BeginSnapshot(ctx context.Context) error {
 		if j.mu.recording = true; j.mu.mode == Off {
 			j.setMode(Starting)
 		}
-		return func() error { return j.files.beginSnapshot(gap) }, nil
+		return func() error { return cmp.Or(j.files.beginSnapshot(gap), j.files.measure()) }, nil
 	})
 }
 
@@ -184,6 +190,7 @@ func (j *Journal) CommitSnapshot(ctx context.Context) error {
 	}()
 	select {
 	case <-removed:
+		_ = j.do(ctx, func() (func() error, error) { return j.files.measure, nil }) // the next round does so too
 	case <-ctx.Done(): // the disk may hang
 	}
 	return nil
@@ -313,16 +320,18 @@ func (j *Journal) Policy() Policy { return Policy(j.policy.Load()) }
 
 // Counters count what a journal has done since it was opened.
 type Counters struct {
-	Appended uint64        // bytes
-	Syncs    uint64        // of segments
-	SyncTime time.Duration // total
-	Delays   uint64        // how often replies began to wait for a slow disk
-	Failures uint64
+	Appended  uint64        // bytes
+	Syncs     uint64        // of segments
+	SyncTime  time.Duration // total
+	Delays    uint64        // how often replies began to wait for a slow disk
+	Failures  uint64
+	Throttled time.Duration // total time under HoldWrites
 }
 
 // Status describes a journal.
 type Status struct {
 	Counters
+	Space
 
 	State      State
 	Problem    error         // why the state is Failed
@@ -331,6 +340,8 @@ type Status struct {
 	Bytes      int64         // on disk
 	Buffered   int           // bytes in memory
 	Unsynced   time.Duration // age of the oldest record that is not synced, or 0
+	Pressure   Pressure
+	Checkpoint uint16 // progress of an unfinished compaction, or 0
 }
 
 // Status returns the current status.
@@ -339,6 +350,10 @@ func (j *Journal) Status() Status {
 	defer j.mu.Unlock()
 	now := clock.Mono()
 	s := Status{Counters: j.mu.counters, State: j.State(), Incomplete: j.mu.mode == Failed, Bytes: j.files.total.Load(), Buffered: j.mu.bytes}
+	s.Space, s.Pressure, s.Checkpoint = j.files.space.load(), j.Pressure(), uint16(j.files.progress.Load())
+	if s.Pressure&HoldWrites != 0 {
+		s.Throttled += now - j.mu.pressureAt
+	}
 	if s.State == Failed {
 		s.Problem, s.FailedFor = cmp.Or(j.mu.problem, errHangs), now-j.mu.failedAt
 	}

@@ -36,9 +36,10 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // manifest lists the segments that form the journal. Other segments are garbage. It is replaced atomically.
 type manifest struct {
-	Node         string    `json:"node"`
-	Incarnations []uint64  `json:"incarnations"` // see Stored.Incarnations
-	Segments     []segment `json:"segments"`     // the first starts with a snapshot
+	Node         string     `json:"node"`
+	Incarnations []uint64   `json:"incarnations"` // see Stored.Incarnations
+	Segments     []segment  `json:"segments"`     // the first starts with a snapshot
+	Checkpoint   checkpoint `json:"checkpoint,omitzero"`
 }
 
 type segment struct {

@@ -49,6 +49,9 @@ func (f *files) open(newMember bool, formerNode string) (stored *Stored, damage,
 		return &Stored{}, err, nil
 	}
 	m.addIncarnation(f.incarnation)
+	if m.Checkpoint.index(m.Segments) >= 0 {
+		f.setCheckpoint(m.Checkpoint)
+	}
 	f.stored, stored = m.Segments, &Stored{Incarnations: m.Incarnations}
 	for i := range m.Segments {
 		f.last = max(f.last, m.Segments[i].Number)

@@ -64,6 +64,9 @@ func (j *Journal) take(r *round) {
 }
 
 func (j *Journal) runRound(r *round) {
+	if r.at >= j.files.space.freeDue && !r.last {
+		_ = j.onDisk(r, j.files.measure, func() {})
+	}
 	for i := range r.queue {
 		op := &r.queue[i]
 		if op.run != nil {

@@ -24,6 +24,7 @@ type Config struct {
 	Policy         journal.Policy
 	RewritePercent int   // auto-aof-rewrite-percentage; 0 means no automatic compaction
 	RewriteMinSize int64 // auto-aof-rewrite-min-size, in bytes
+	MaxMemory      int64 // bytes, or 0
 }
 
 // Options configure a [Manager].
@@ -61,10 +62,11 @@ type Manager struct {
 	wake    chan struct{} // wakes the supervisor; capacity 1
 	state   atomic.Uint32 // the journal.State that onChange has seen last
 
-	admitted atomic.Bool
-	bypassed atomic.Bool // the map lists this process's journal as bypassed
-	wasOn    atomic.Bool // this process has turned the journal on
-	loading  *loading    // nil if there is nothing to load; immutable
+	admitted  atomic.Bool
+	bypassed  atomic.Bool  // the map lists this process's journal as bypassed
+	wasOn     atomic.Bool  // this process has turned the journal on
+	fullSince atomic.Int64 // monotonic: since when the journal is full, or 0
+	loading   *loading     // nil if there is nothing to load; immutable
 
 	mu struct {
 		sync.Mutex // leaf lock
@@ -82,6 +84,7 @@ func Open(opt Options) (*Manager, error) {
 	m.journal, err = journal.Open(journal.Options{
 		FS: opt.FS, Node: string(opt.Self), Incarnation: opt.Incarnation, MaxBuffered: opt.MaxBuffered,
 		HangAfter: hangTimeouts * opt.NodeTimeout, OnChange: m.onChange, NewMember: opt.Cluster == "", FormerNode: string(opt.FormerSelf),
+		OnQuota: m.Check,
 		OnSetAside: func(path string, why journal.Reason) {
 			opt.Logger.Warn("a journal is set aside, because it may have keys that the cluster lacks; cachectl export reads them", "path", path, "reason", why)
 		},
@@ -163,7 +166,7 @@ func (m *Manager) Report() (r control.JournalReport) {
 		return m.loading.report()
 	}
 	r.WasOn, r.SetAside = m.wasOn.Load(), m.bypassed.Load() && !m.journal.Preserving()
-	switch status := m.journal.Status(); status.State {
+	switch status := m.Status(); status.State {
 	case journal.Off:
 	case journal.Starting:
 		r.State = control.JournalStarting

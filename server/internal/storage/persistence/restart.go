@@ -62,6 +62,7 @@ func (m *Manager) Admit(cluster *ring.Map) bool {
 		return m.loading == nil
 	}
 	s := &supervisor{Manager: m, Host: m.host.Load()}
+	s.space.budget.timeout = m.opt.NodeTimeout
 	s.resumes = m.loading != nil && m.endLoading(cluster, self)
 	m.preserveUnlessSuperseded(cluster)
 	m.admitted.Store(true)

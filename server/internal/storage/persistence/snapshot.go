@@ -103,18 +103,34 @@ func (s *supervisor) snapshot(ctx context.Context) error {
 }
 
 func (s *supervisor) writeSnapshot(ctx context.Context) error {
-	if err := s.journal.BeginSnapshot(ctx); err != nil {
+	plan, fits := s.planSnapshot()
+	if !fits {
+		if plan = (snapshotPlan{}); !s.makeSpace() {
+			return errNoSpace
+		}
+	}
+	begin := s.journal.BeginSnapshot
+	if plan.from > 0 {
+		begin = s.journal.ResumeSnapshot
+	}
+	// The first call covers the wait for the disk, and the second sees what begin has deleted and measured.
+	beginRun := func(b *budget, u *usage) { b.beginRun(u, plan.skipped) }
+	s.regulate(beginRun)
+	defer s.regulate(func(b *budget, _ *usage) { b.run = nil })
+	if err := begin(ctx); err != nil {
 		return err
 	}
+	s.regulate(beginRun)
 	s.startRecording()
-	p := pacer{supervisor: s, ctx: ctx, before: s.journal.Status().Counters, since: time.Now()}
-	if err := s.Replicator.Snapshot(ctx, s.recorder, p.pace); err != nil {
+	p := pacer{supervisor: s, ctx: ctx, before: s.journal.Status().Counters, since: time.Now(), slot: -1}
+	if err := s.Replicator.SnapshotFrom(ctx, s.recorder, plan.from, p.pace); err != nil {
 		return err
 	}
 	if err := s.journal.CommitSnapshot(ctx); err != nil {
 		return err
 	}
-	s.sizes = sizes{keys: p.bytes, base: s.journal.Status().Bytes, memory: s.Keyspace.MemoryUsed()}
+	keys := max(min(p.bytes, p.memory), p.bytes-p.repeated)
+	s.regulate(func(b *budget, u *usage) { b.sizes, b.run = sizes{keys: keys, base: u.Bytes, memory: p.memory}, nil })
 	return nil
 }
 
@@ -127,6 +143,9 @@ const (
 	writesDivisor = 4
 	// maxRest limits a rest, since the time of a step may include a wait for a transaction.
 	maxRest = 5 * time.Millisecond
+	// largeSlot is the memory, in bytes, from which a slot may have a collection that is copied in chunks. Such a copy
+	// repeats the writes to it, which must count neither as progress nor as data.
+	largeSlot = 4 << 20
 )
 
 // pacer keeps a snapshot from taking the processor and the disk away from clients.
@@ -137,19 +156,49 @@ type pacer struct {
 	before         journal.Counters // at the start
 	bytes, checked int64            // of keys: so far, and at the last check
 	since          time.Time        // the last check
+	checkpointed   int64            // bytes at the last checkpoint
+	writes         int64            // other bytes appended, at the last check
+	repeated       int64            // those of writes that bytes may include too; see largeSlot
+
+	slot         int       // being copied
+	large        bool      // it has more than largeSlot
+	memory       int64     // of the slots so far, when each was reached
+	blockedSince time.Time // zero if the last step made progress
+	stalled      bool      // see snapshotRun
+}
+
+// advance notes a step, and reports whether a stall has begun or ended.
+func (p *pacer) advance(slot uint16, bytes int) (changed bool) {
+	blocked := bytes == 0 && p.slot == int(slot)
+	if p.bytes += int64(bytes); p.slot != int(slot) {
+		memory := p.slotMemory(slot)
+		p.slot, p.large, p.memory = int(slot), memory > largeSlot, p.memory+memory
+	}
+	if !blocked {
+		p.blockedSince = time.Time{}
+	} else if p.blockedSince.IsZero() {
+		p.blockedSince = time.Now()
+	}
+	was := p.stalled
+	p.stalled = blocked && time.Since(p.blockedSince) >= p.opt.NodeTimeout
+	return p.stalled != was
 }
 
 var errAborted = errors.New("the journal has failed during the snapshot")
 
 func (p *pacer) pace(slot uint16, bytes int) error {
-	if p.bytes += int64(bytes); p.bytes-p.checked < paceBytes {
+	if changed := p.advance(slot, bytes); !changed && p.bytes-p.checked < paceBytes {
 		return nil
+	}
+	if err := p.account(); err != nil {
+		return err
 	}
 	p.mu.Lock()
 	p.mu.snapshots.Percent = 100 * int(slot) / ring.Slots
 	p.mu.Unlock()
 	status := p.journal.Status()
-	if writes := int64(status.Appended-p.before.Appended) - p.bytes; writes < p.bytes/writesDivisor {
+	throttles := status.Throttled > p.before.Throttled
+	if writes := int64(status.Appended-p.before.Appended) - p.bytes; writes < p.bytes/writesDivisor && !throttles {
 		time.Sleep(min(time.Since(p.since), maxRest))
 	}
 	limit := min(maxQueued, p.opt.MaxBuffered/4)
@@ -173,11 +222,21 @@ func (p *pacer) mustHurry(status *journal.Status) bool {
 type sizes struct {
 	keys   int64 // its own records
 	base   int64 // the journal at its end, which also has the writes during it
-	memory int64 // used by the keys at that time
+	memory int64 // used by the keys that it copied
 }
 
 // minCalibration is the memory from which the ratio of a snapshot's size to it counts.
 const minCalibration = 1 << 20
+
+// estimate returns the bytes of keys in a snapshot of that much memory.
+func (z *sizes) estimate(memory int64) int64 {
+	if z.memory < minCalibration {
+		return memory
+	}
+	// A snapshot may be large for other reasons than its keys, so a high ratio does not count for new ones.
+	ratio, added := float64(z.keys)/float64(z.memory), max(0, memory-z.memory)
+	return int64(float64(memory-added)*ratio + float64(added)*min(ratio, 1))
+}
 
 // compactionDue reports whether a journal of that size must be compacted. It has the old records until the next
 // snapshot is complete. So compaction starts early enough to keep both within 2 + RewritePercent/100 times the keys.
@@ -185,12 +244,7 @@ func (z *sizes) compactionDue(config Config, size, memory int64) bool {
 	if config.RewritePercent == 0 || size < config.RewriteMinSize {
 		return false
 	}
-	keys, growth := float64(memory), float64(config.RewritePercent)/100
-	if z.memory >= minCalibration {
-		// A snapshot may be large for other reasons than its keys, so a high ratio does not count for new ones.
-		ratio, added := float64(z.keys)/float64(z.memory), float64(max(0, memory-z.memory))
-		keys = (keys-added)*ratio + added*min(ratio, 1)
-	}
+	keys, growth := float64(z.estimate(memory)), float64(config.RewritePercent)/100
 	const early = 0.45 // leaves space for the writes during the snapshot
 	grown := float64(size-z.base) >= growth*float64(z.base)/8 || memory < z.memory/2
 	return grown && float64(size) >= keys*(1+early*growth)

@@ -2,6 +2,8 @@ package persistence
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
@@ -21,15 +23,19 @@ type supervisor struct {
 	*Manager
 	*Host
 
-	resumes bool // the stored journal can be continued
-	settled bool // the journal has been turned on or off since the start, and the last job has not failed
-	logged  journal.State
-	retryAt time.Duration
-	retry   time.Duration
+	resumes   bool // the stored journal can be continued
+	settled   bool // the journal has been turned on or off since the start, and the last job has not failed
+	logged    journal.State
+	retryAt   time.Duration
+	retry     time.Duration
+	measureAt time.Duration // see idleMeasureInterval
 
-	// The running job owns these fields.
-	recorder *replication.Recorder // nil while the journal is off
-	sizes    sizes
+	recorder *replication.Recorder // nil while the journal is off; only the running job uses it
+
+	space struct {
+		sync.Mutex // precedes the journal's lock
+		budget     budget
+	}
 }
 
 // job is work of the supervisor that waits for the disk.
@@ -59,6 +65,7 @@ func (s *supervisor) run(ready chan struct{}) {
 			<-running.done //nolint:errcheck // it was cancelled
 			running = nil
 		}
+		s.checkSpace()
 		status := s.journal.Status()
 		s.logState(&status)
 		if running == nil && s.Context.Err() == nil {
@@ -104,8 +111,7 @@ func (s *supervisor) nextJob(config Config, status *journal.Status) *job {
 		work = s.snapshot
 	case clock.Mono() < s.retryAt:
 		return nil
-	case status.State == journal.Starting, status.Incomplete,
-		status.State == journal.OK && s.sizes.compactionDue(config, status.Bytes, s.Keyspace.MemoryUsed()):
+	case status.State == journal.Starting, status.Incomplete, status.State == journal.OK && s.shouldCompact():
 		work = s.snapshot
 	default:
 		return nil
@@ -121,6 +127,9 @@ func (s *supervisor) jobEnded(err error) {
 	if err == nil {
 		s.retry, s.retryAt = 0, 0
 		return
+	}
+	if errors.Is(err, errNoSpace) && s.journal.State() == journal.OK {
+		return // the next compaction starts as soon as it fits
 	}
 	s.retry = min(max(2*s.retry, minRetry), maxRetry)
 	s.retryAt, s.settled = clock.Mono()+s.retry, false

@@ -23,6 +23,20 @@ func unlisted(e *ring.Slot, self ring.Index) bool {
 	return e.Primary != ring.None && (self == ring.None || e.Primary != self && e.ReplicaAt(self) < 0)
 }
 
+// HoldsNoSlot reports whether this node is a member, and the map gives all slots to others.
+func (rep *Replicator) HoldsNoSlot() bool {
+	m, self := rep.Map()
+	if self == ring.None || m.Epoch != rep.host.Cluster.Map().Epoch {
+		return false
+	}
+	for slot := range m.Slots {
+		if !unlisted(&m.Slots[slot], self) {
+			return false
+		}
+	}
+	return true
+}
+
 // DropUnlisted deletes a slot that m gives to other nodes, and reports whether it did. self is this node's index in m.
 //
 // A newer map may have given the slot back, and the event loops may have written to it. So DropUnlisted checks the

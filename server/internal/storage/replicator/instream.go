@@ -24,11 +24,11 @@ type inStream struct {
 	to     *target
 	r      *replication.Receiver
 	unread []byte // received bytes: an incomplete frame, or frames that wait for a newer cluster map
-	deaf   bool   // input was discarded because the journal had failed
+	deaf   bool   // input was discarded because the journal could not take it
 }
 
 func (in *inStream) Data(_ *netloop.Conn, p []byte) {
-	if in.deaf = in.deaf || in.l.rep.JournalFailed(); in.deaf {
+	if in.deaf = in.deaf || in.l.rep.ignoresStreams(); in.deaf {
 		return // the primary times out, and takes this node out of the in-sync sets
 	}
 	in.l.usage.SuspendTiming()

@@ -35,6 +35,10 @@ func (l *Loop) onJournal() {
 	l.journalPosted.Store(false)
 	for in := range l.inStreams {
 		in.reportSynced()
+		in.reportBackpressure()
+	}
+	if l.throttled && !l.rep.underPressure(journal.HoldWrites) {
+		l.throttled, l.retryThrottled = false, true
 	}
 	l.acked()
 }

@@ -306,6 +306,9 @@ func (l *Log) Promoting(slot uint16) bool {
 // DiskFailed reports whether no entry can become durable, because the journal has failed. It needs no latch.
 func (l *Log) DiskFailed() bool { return l.rep.JournalFailed() }
 
+// DiskFull reports whether writes that may add data are refused. It needs no latch.
+func (l *Log) DiskFull() bool { return l.rep.underPressure(journal.RefuseGrowth) }
+
 // HasBacklog reports whether a slot has unapplied effects. It needs no latch.
 func (l *Log) HasBacklog(slot uint16) bool { return l.rep.backlogs.has(slot) }
 

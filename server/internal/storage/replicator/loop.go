@@ -29,6 +29,8 @@ type Loop struct {
 	borrowed       atomic.Pointer[borrowed] // request memory that streams need not copy; see ShareRequest
 	journalPosted  atomic.Bool              // a call of onJournal is queued
 	journalChanged func()                   // onJournal, bound once
+	throttled      bool                     // a write has had to wait since the last onJournal
+	retryThrottled bool
 }
 
 // EventLoop is the part of *netloop.Loop that the replicator uses.
@@ -51,6 +53,7 @@ type Replica interface {
 	VerifiedCount() uint64
 	Live(slot uint16) bool
 	Unresponsive() bool
+	Backpressure() replication.Backpressure
 }
 
 // AddLoop registers an event loop, which must happen before the first map. The loop calls acked when a replica or the
@@ -103,7 +106,8 @@ func (l *Loop) Tick() {
 		in.reportUnfollowed()
 		in.requestPings(now)
 		in.reportSynced() // in case that the loop's queue was full
-		if in.deaf && !l.rep.JournalFailed() {
+		in.reportBackpressure()
+		if in.deaf && !l.rep.ignoresStreams() {
 			in.c.Close(nil) // the primary reconnects, and resends what was discarded
 		}
 	}

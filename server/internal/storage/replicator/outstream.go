@@ -27,6 +27,7 @@ type outStream struct {
 	posted atomic.Bool // a pump is queued on the loop
 
 	full, resumed uint64 // results of sender.Syncs already added to the stats
+	paused        bool   // counted in Replicator.pausedStreams
 
 	conn *netloop.Conn           // nil while disconnected
 	in   []byte                  // incomplete frame
@@ -195,6 +196,7 @@ func (s *outStream) Data(c *netloop.Conn, p []byte) {
 		return
 	}
 	s.in = bus.KeepRest(s.in, rest)
+	s.noteBackpressure()
 	if s.sender.Acked() != before || s.sender.Durable() != durable || s.sender.VerifiedCount() != verified {
 		s.l.acked()
 	}
@@ -217,6 +219,7 @@ func (s *outStream) Close(_ *netloop.Conn, err error) {
 		s.loss = control.ConnLogger{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: s.rep.opt.NodeTimeout}.Warn("stream to a replica lost", s.id, err)
 	}
 	s.sender.Closed(s.l.ev.Mono(), false)
+	s.noteBackpressure()
 	s.sender.AbortPreSends()
 	s.runPreSendCallbacks()
 	s.reportIfNeeded()

@@ -38,6 +38,8 @@ type Replicator struct {
 	own   atomic.Pointer[primarySlotsCache] // cached result of PrimarySlots
 	epoch atomic.Uint64                     // epoch of the last completed SetMap
 
+	pausedStreams atomic.Int32 // outgoing streams whose replica asks to pause writes
+
 	mu struct {
 		sync.Mutex // leaf lock
 		streams    map[ring.NodeID]*outStream

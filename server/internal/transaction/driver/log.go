@@ -29,4 +29,5 @@ type Log interface {
 	Prefetch(slot uint16)
 	Flush()
 	DiskFailed() bool
+	DiskFull() bool
 }

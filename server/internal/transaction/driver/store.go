@@ -185,6 +185,9 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	if row == nil || !row.IsTransaction() || !s.keysWithin(row, args, slots) {
 		return request.ErrorReply(errInvalidStep), txn.Failed
 	}
+	if row.Has(command.DenyOOM) && s.driver.opt.Log.DiskFull() {
+		return request.ErrorReply(resp.ErrDiskFull), txn.Failed
+	}
 	if !s.isShort(slots, args, row.AllSlots() || c.Table.HasUnboundedWork(args)) {
 		return nil, txn.Deferred
 	}

@@ -130,7 +130,7 @@ func TestWatched(t *testing.T) {
 func TestRefused(t *testing.T) {
 	s := three(t)
 	s.want("SET "+a+" 1", "+OK|")
-	s.ctx[s.primary(slotOf(b))].WriteGuard = func(uint16) string { return resp.ErrNoReplicas }
+	s.ctx[s.primary(slotOf(b))].WriteGuard = func(*command.Row, uint16) string { return resp.ErrNoReplicas }
 	s.want("RENAME "+a+" "+b, "-NOREPLICAS Not enough good replicas to write.|")
 	if !s.undo {
 		t.Error("not rolled back")

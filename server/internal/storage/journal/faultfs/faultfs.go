@@ -135,12 +135,14 @@ func (d *Disk) SetFull(full bool) { d.locked(func() { d.full = full }) }
 // SetCapacity makes the disk full for writes that would take its files beyond that many bytes.
 func (d *Disk) SetCapacity(bytes int) { d.locked(func() { d.capacity = bytes }) }
 
-func (d *Disk) fits(n int) bool {
+func (d *Disk) used() (n int) {
 	for _, f := range d.dir {
 		n += len(f.data)
 	}
-	return !d.full && (d.capacity == 0 || n <= d.capacity)
+	return n
 }
+
+func (d *Disk) fits(n int) bool { return !d.full && (d.capacity == 0 || d.used()+n <= d.capacity) }
 
 // SetReadOnly makes all changes and syncs fail with EROFS, or work again.
 func (d *Disk) SetReadOnly(readOnly bool) { d.locked(func() { d.readOnly = readOnly }) }
@@ -320,6 +322,24 @@ func (m mount) SetAside(names []string, why journal.Reason) (string, error) {
 		}
 		return nil
 	})
+}
+
+func (m mount) ListAside() (paths []string, size int64) {
+	m.locked(func() {
+		for why, files := range m.aside {
+			paths = append(paths, string(why))
+			for _, data := range files {
+				size += int64(len(data))
+			}
+		}
+	})
+	return paths, size
+}
+
+// Space ignores SetFull, which is like a quota that the free space does not show.
+func (m mount) Space() (free, total int64) {
+	m.locked(func() { free, total = int64(max(0, m.capacity-m.used())), int64(m.capacity) })
+	return free, total
 }
 
 func (m mount) Sync() error {

@@ -1,0 +1,82 @@
+package replicator
+
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
+)
+
+func (rep *Replicator) underPressure(p journal.Pressure) bool {
+	return rep.opt.Journal != nil && rep.opt.Journal.Pressure()&p != 0
+}
+
+// ignoresStreams reports whether the journal cannot take the effects of other nodes.
+func (rep *Replicator) ignoresStreams() bool {
+	return rep.JournalFailed() || rep.underPressure(journal.IgnoreStreams)
+}
+
+// backpressure returns what this node asks of its primaries.
+func (rep *Replicator) backpressure() replication.Backpressure {
+	switch {
+	case !rep.underPressure(journal.HoldWrites | journal.HoldSyncs), !supportsLevel(rep.host.Cluster, feature.JournalBackpressure):
+		return replication.NoBackpressure
+	case rep.underPressure(journal.HoldWrites):
+		return replication.PauseWrites
+	}
+	return replication.PauseSyncs
+}
+
+func (in *inStream) reportBackpressure() {
+	b := in.l.rep.backpressure()
+	if b == in.r.Backpressure() || in.c.Closed() || in.deaf {
+		return
+	}
+	in.c.Reserve(responseReserve)
+	in.c.Out = in.r.ReportBackpressure(in.c.Out, b)
+	in.c.Dirty()
+}
+
+// noteBackpressure keeps Replicator.pausedStreams current, and wakes the writes that have waited for the replica.
+func (s *outStream) noteBackpressure() {
+	paused := s.sender.Backpressure() == replication.PauseWrites
+	if paused == s.paused {
+		return
+	}
+	if s.paused = paused; paused {
+		s.rep.pausedStreams.Add(1)
+		return
+	}
+	s.rep.pausedStreams.Add(-1)
+	s.rep.JournalChanged()
+}
+
+// MustThrottle reports whether a new write to slots must wait for the journal of this node, which must have one, or
+// of another node that has these slots. guarded are the measures that the caller's write guard enforces.
+func (l *Loop) MustThrottle(slots []uint16, guarded journal.Pressure) bool {
+	j := l.rep.opt.Journal
+	holding := journal.HoldWrites | journal.RefuseGrowth&^guarded // the guard of the next batch refuses the write
+	waitsHere := j.Pressure()&holding != 0 || j.Full()
+	if !waitsHere && (l.rep.pausedStreams.Load() == 0 || !slices.ContainsFunc(slots, l.slotPaused)) {
+		return false
+	}
+	l.throttled = true
+	return true
+}
+
+// slotPaused also checks the primary, which is another node for some slots of a transaction.
+func (l *Loop) slotPaused(slot uint16) bool {
+	paused := func(i ring.Index) bool {
+		return i != ring.None && l.Replicas[i] != nil && l.Replicas[i].Backpressure() == replication.PauseWrites
+	}
+	e := &l.m.Slots[slot]
+	return paused(e.Primary) || slices.ContainsFunc(e.Copies(), paused)
+}
+
+// RetryThrottled reports, once, that the writes for which MustThrottle was true are worth a retry.
+func (l *Loop) RetryThrottled() (retry bool) {
+	retry, l.retryThrottled = l.retryThrottled, false
+	return retry
+}

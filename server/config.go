@@ -42,8 +42,8 @@ type Config struct {
 	// Set Dir if the node is to return as the same member.
 	Dir string
 
-	// Password is what clients must send with AUTH: the requirepass setting. It applies until ACL changes the default
-	// user. For other users, set "aclfile" in Settings.
+	// Password is what clients must send with AUTH: the requirepass setting. To start without one on a Dir that
+	// had one, set "requirepass" to "" in Settings. For other users, set "aclfile" in Settings.
 	Password string
 	// ClusterSecret authenticates the nodes to each other. All nodes of a cluster need the same.
 	ClusterSecret string

@@ -59,6 +59,8 @@ type Config struct {
 	HTTPDisabled bool `kong:"-"`
 	// NoAppendOnly distinguishes an explicit appendonly no, which may delete journals, from the default.
 	NoAppendOnly bool `kong:"-"`
+	// NoPassword distinguishes an explicit empty requirepass, which may open a node, from the default.
+	NoPassword bool `kong:"-"`
 	// FileSecrets is the content of --cluster-secret-file; see ClusterSecrets.
 	FileSecrets []string `kong:"-"`
 	// StartedAt is set once the node runs; see Base.
@@ -124,9 +126,9 @@ type Config struct {
 	IdmpMaxSize   int  `name:"stream-idmp-maxsize" group:"encodings" default:"100" range:"1 10000" conf:"clusterwide" help:"Maximum number of idempotent IDs that a new stream remembers per producer. XCFGSET overrides it."`
 	HLLSparse     Size `name:"hll-sparse-max-bytes" group:"encodings" default:"3000" range:"0 16mb" conf:"clusterwide" help:"Maximum size of a HyperLogLog with the sparse encoding, in bytes."`
 
-	RequirePass       string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password of the default user, until ACL changes that user. Prefer --requirepass-file: flags are briefly visible in the process list."`
+	RequirePass       string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password of the default user. To remove it, set it to an empty string. Prefer --requirepass-file: flags are briefly visible in the process list."`
 	RequirePassFile   string `name:"requirepass-file" group:"security" default:"" conf:"immutable,common" placeholder:"FILE" help:"Read the client password from FILE at startup."`
-	ACLFile           string `name:"aclfile" group:"security" default:"" conf:"immutable" placeholder:"FILE" help:"Read ACL users from FILE. They apply if the cluster has no users yet, on ACL LOAD, or when all nodes start with the same changed file. A relative path starts at --dir, if that is set."`
+	ACLFile           string `name:"aclfile" group:"security" default:"" conf:"immutable" placeholder:"FILE" help:"Read ACL users from FILE. A restart applies the edits of the file, and ACL LOAD replaces all users. A relative path starts at --dir, if that is set."`
 	ACLPubsubDefault  string `name:"acl-pubsub-default" group:"security" default:"resetchannels" enum:"allchannels,resetchannels" conf:"clusterwide" help:"Channels that a new ACL user may use: allchannels, or resetchannels for none."`
 	ACLLogMaxLen      int    `name:"acllog-max-len" group:"security" default:"128" conf:"clusterwide" help:"Maximum number of entries in ACL LOG."`
 	ClusterSecret     string `name:"cluster-secret" group:"security" default:"" conf:"immutable,secret" placeholder:"SECRET" help:"Secret that authenticates nodes to each other and encrypts gossip. Must be the same on all nodes. Prefer --cluster-secret-file."`

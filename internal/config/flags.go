@@ -93,6 +93,7 @@ func parseWith(args []string, env envReader, description, version string, stdout
 	cli.Notes = slices.Concat(given.notes, cli.Notes, cli.noEffectNotes(given.names(args)))
 	cli.HTTPDisabled = cli.HTTPPort == 0 && slices.Contains(given.names(args), "http-port")
 	cli.NoAppendOnly = cli.AppendOnly != Yes && slices.Contains(given.names(args), "appendonly")
+	cli.NoPassword = cli.RequirePass == "" && slices.Contains(given.names(args), "requirepass")
 	return cli.Config, false, nil
 }
 

@@ -145,6 +145,9 @@ func (c *Config) SecretFlags() ([]string, error) {
 		return nil, fmt.Errorf("--cluster-secret-file: only one node could read %s: put several secrets into a regular file", c.ClusterSecretFile)
 	}
 	flags := []string{"--requirepass=" + c.RequirePass, "--requirepass-file=", "--cluster-secret=" + secret, "--cluster-secret-file=" + file}
+	if c.RequirePass == "" && !c.NoPassword {
+		flags = flags[1:] // an omitted password must not become an explicit empty one
+	}
 	if c.TLSKeyFilePass+c.TLSClientKeyFilePass != "" {
 		flags = append(flags, "--tls-key-file-pass="+c.TLSKeyFilePass, "--tls-client-key-file-pass="+c.TLSClientKeyFilePass)
 	}

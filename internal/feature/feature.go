@@ -91,4 +91,6 @@ const (
 	ImportLeases = 17
 	// JournalBackpressure: a replica whose journal is short of space can ask its primaries to hold writes.
 	JournalBackpressure = 17
+	// FileEdits: the catalogue records the lines of ACL files, and nodes apply only the edits of those lines.
+	FileEdits = 17
 )

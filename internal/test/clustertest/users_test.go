@@ -141,17 +141,13 @@ func TestACLFileAndLockout(t *testing.T) {
 	for range 3 {
 		awaitClosed(c.Add(), "NOAUTH")
 	}
-	writeUsersFile(t, path, text+"user app on >app-pw ~* +get +set\n")
+	text += "user app on >app-pw ~* +get +set\n"
+	writeUsersFile(t, path, text)
 	expectAs(c.Nodes[1], adminLogin, "ACL LOAD", "OK")
 	expectAs(c.Nodes[2], "app:app-pw", "SET k kept", "OK")
 	expectAs(c.Nodes[0], adminLogin, "ACL DELUSER admin", "1")
 
-	stored, err := os.ReadFile(filepath.Join(c.Nodes[0].Dir, "cluster-users"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, lines, _ := strings.Cut(string(stored), "\nuser ")
-	writeUsersFile(t, path, "user "+lines+"user rescue on >new-pw ~* &* +@all\n")
+	writeUsersFile(t, path, text+"user rescue on >new-pw ~* &* +@all\n")
 	for _, n := range c.Nodes {
 		Eventually(t, readyTimeout, "readiness", func() bool { _, body := n.Get("/readyz"); return body == "ready\n" })
 		n.Stop()

@@ -78,6 +78,9 @@ spec:
             - --tls-ca-cert-file=/etc/ringcache-tls/ca.crt
             - --http-tls=yes
             {{- end }}
+            {{- if not .Values.auth.enabled }}
+            - --requirepass=
+            {{- end }}
             {{- if .Values.auth.aclSecret }}
             - --aclfile=/etc/ringcache-acl/users.acl
             {{- end }}

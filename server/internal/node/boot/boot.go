@@ -53,7 +53,8 @@ type Options struct {
 	Serving func(Addrs)
 	Ready   func()
 
-	hasJoin bool // the user has set Config.Join, which an automatic rejoin also does
+	hasJoin  bool   // the user has set Config.Join, which an automatic rejoin also does
+	password string // Config.RequirePass before any CONFIG SET
 }
 
 // Run runs a node until it stops. The end of ctx begins a graceful shutdown. The end of aborted, from which ctx must be
@@ -64,7 +65,7 @@ func Run(ctx, aborted context.Context, o Options) (err error) {
 	log := slog.New(handler)
 	o.Config.Log(log)
 	resolveZone(ctx, log, &o.Config)
-	o.hasJoin = len(o.Config.Join) > 0
+	o.hasJoin, o.password = len(o.Config.Join) > 0, o.Config.RequirePass
 	for starts := 0; starts < maxStarts; starts++ {
 		if err = runNode(ctx, aborted, &o, handler); errors.Is(err, errAutoRemoved) {
 			starts = 0 // every long partition may end like this
@@ -126,7 +127,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	}
 	log = log.With("self", self.Addr)
 	table := all.NewTable(admin.Rows())
-	access, err := openUsers(&cfg, settings, dir, table, log)
+	access, err := openUsers(o, settings, dir, table, log)
 	if err != nil {
 		return errors.Join(err, dir.Close())
 	}

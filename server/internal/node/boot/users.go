@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
-	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -17,9 +16,12 @@ import (
 
 const passwordSetting = "requirepass"
 
-// openUsers reads the node's users. cfg differs from settings in that its Dir has no default.
-func openUsers(cfg *config.Config, settings *config.Store, dir *control.Dir, table *command.Table, log *slog.Logger) (*users.Service, error) {
-	opt := users.Options{Settings: settings, ClusterID: dir.ClusterID, Table: table, Log: log}
+// openUsers reads the node's users. o.Config differs from settings in that its Dir has no default.
+func openUsers(o *Options, settings *config.Store, dir *control.Dir, table *command.Table, log *slog.Logger) (*users.Service, error) {
+	cfg := &o.Config
+	opt := users.Options{
+		Settings: settings, ClusterID: dir.ClusterID, NodeID: dir.NodeID(), Password: o.password, Table: table, Log: log,
+	}
 	if cfg.ACLFile != "" {
 		opt.ACLPath = cfg.Path(cfg.ACLFile)
 	}
@@ -28,11 +30,7 @@ func openUsers(cfg *config.Config, settings *config.Store, dir *control.Dir, tab
 
 // startUsers gives the server its users, and keeps them up to date.
 func startUsers(ctx context.Context, u *users.Service, s *node.Server, ctl *control.Plane, topics *rpc.Registry) (stop func()) {
-	u.Start(users.Cluster{
-		Catalog: ctl.Catalog(), Server: s, RPC: topics,
-		Leads:    func() bool { return ctl.View().Leader == ctl.Self() },
-		Upgraded: func() bool { return ctl.Level() >= feature.Users },
-	})
+	u.Start(users.Cluster{Catalog: ctl.Catalog(), Server: s, RPC: topics, Level: ctl.Level})
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { u.Run(ctx) })
@@ -42,11 +40,11 @@ func startUsers(ctx context.Context, u *users.Service, s *node.Server, ctl *cont
 	}
 }
 
-// awaitUsers spares clients LOADING errors from a new node that was admitted during an election. It does not wait
-// for a cluster that is down.
+// awaitUsers spares clients LOADING errors from a new node that was admitted during an election, and WRONGPASS for a
+// password that is new in the files. It does not wait for a cluster that is down.
 func awaitUsers(ctx context.Context, u *users.Service, nodeTimeout time.Duration) {
 	select {
-	case <-u.Installed():
+	case <-u.Ready():
 	case <-ctx.Done():
 	case <-time.After(nodeTimeout):
 	}

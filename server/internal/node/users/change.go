@@ -10,40 +10,27 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 )
 
-// filesEntry names the catalogue entry for section.files. No user can have a name with a space.
-const filesEntry = "acl files"
-
-// section is a mutable copy of the catalogue's users.
-type section struct {
-	rules ruleSet
-	files []string // digests of the ACL files that a restart must not apply again, oldest first
+// update changes the users of the cluster, and returns when all nodes that serve use them. change runs again if
+// another update comes first. The edits of this node's files come before it. An error is a reply.
+func (s *Service) update(ctx context.Context, change func(*section) error) error {
+	return s.updateAgreed(ctx, nil, change)
 }
 
-func sectionOf(stored *ring.Section) *section {
-	rules := stored.Entries()
-	files := strings.Fields(rules[filesEntry])
-	delete(rules, filesEntry)
-	return &section{rules, files}
-}
-
-// update changes the users of the cluster, and returns when all nodes that serve use them. edit runs again if another
-// change comes first. A cluster without users starts from this node's ACL file. An error is a reply.
-func (s *Service) update(ctx context.Context, edit func(*section) error) error {
+// updateAgreed is like update, and also applies the edits in doubt whose votes are agreed.
+func (s *Service) updateAgreed(ctx context.Context, agreed map[string]bool, change func(*section) error) error {
 	err := s.cluster.Catalog.Update(ctx, ring.KindUser, func(stored *ring.Section) (map[string]string, error) {
-		sec := sectionOf(stored)
-		if file := s.file.Load(); stored.Version() == 0 {
-			sec.load(file)
-		}
-		if err := edit(sec); err != nil {
+		sec := s.withEdits(stored, agreed)
+		if err := change(sec); err != nil {
 			return nil, err
 		}
 		if len(sec.rules) > 0 && s.opt.Settings.Load().BusExposed() {
 			return nil, ErrNeedsSecret
 		}
-		if len(sec.files) > 0 {
-			sec.rules[filesEntry] = strings.Join(sec.files, " ")
+		if sec.version == 0 && len(sec.rules) == 0 && len(sec.digests) == 0 {
+			return sec.rules, nil // requirepass alone does not give the cluster users
 		}
-		return sec.rules, nil
+		sec.applied.prune()
+		return sec.entries(), nil
 	})
 	if err != nil && !strings.HasPrefix(err.Error(), "ERR ") {
 		return fmt.Errorf("ERR %w", err)
@@ -66,6 +53,9 @@ func (s *Service) Users() *acl.Users {
 // SetUser implements ACL SETUSER.
 func (s *Service) SetUser(ctx context.Context, name string, rules []string) error {
 	return s.update(ctx, func(sec *section) error {
+		if l := s.local.Load(); name == acl.DefaultName && sec.rules[name] == "" {
+			sec.setLine(passwordLine, l.files.password, l.author) // the stored user starts from this node's requirepass
+		}
 		user, err := s.userToEdit(sec, name)
 		if err == nil {
 			user, err = s.parser().Apply(user, rules)

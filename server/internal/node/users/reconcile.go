@@ -2,117 +2,214 @@ package users
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
-	"github.com/ringcache/ringcache/server/internal/command/acl"
 )
 
 const (
-	topicFile      = "acl-file" // asks for the digest of a node's ACL file
+	topicEdits     = "acl-edits" // asks for the votes of a node's edits
 	reconcileEvery = time.Second
-	maxDigests     = 256 // most ACL files that the cluster remembers
+	// slowTicks is the number of ticks between checks of a difference that has lasted that long.
+	slowTicks      = 10
+	maxLoggedNames = 20
 )
 
-// load replaces the users with those of file. The default user stays unless the file has one: Redis resets it, which
-// opens the server to everybody.
-func (sec *section) load(file *aclFile) {
-	maps.DeleteFunc(sec.rules, func(name, _ string) bool { return name != acl.DefaultName })
-	maps.Copy(sec.rules, file.rules)
-	sec.remember(file)
-}
+var errOtherVersion = errors.New("this node has another version of the users")
 
-// remember keeps a restart with file from undoing later changes.
-func (sec *section) remember(file *aclFile) {
-	if len(file.rules) == 0 {
-		return // such a file is never applied at startup
-	}
-	sec.files = append(slices.DeleteFunc(sec.files, func(d string) bool { return d == file.digest }), file.digest)
-	if len(sec.files) > maxDigests {
-		sec.files = slices.Delete(sec.files, 1, 2) // the first is the one that other nodes most likely still have
-	}
-}
-
-func (s *Service) handleFileQueries() {
-	rpc.HandleTopic(s.cluster.RPC, topicFile, func(context.Context, ring.NodeID, struct{}) (string, error) {
-		return s.file.Load().digest, nil
-	})
-}
-
-// Run applies the node's ACL file when that is due, and retries a failed write of the state file, until ctx ends.
+// Run reconciles the node's files with the cluster, and retries a failed write of the state file, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	ticks, tick := clock.NewTicker(reconcileEvery)
 	defer tick.Stop()
-	for logged := ""; ; {
+	for logged, age, level := "", 0, 0; ; age++ {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticks:
+		case <-s.wake:
+			age = 0
 		}
 		_ = s.save() // confirm has logged the first failure
-		if why := s.Reconcile(ctx); why != "" && why != logged && ctx.Err() == nil {
-			s.opt.Log.Warn("the users in this node's files are not the cluster's yet", "reason", why)
-			logged = why
+		if age > slowTicks && age%slowTicks != 0 && s.cluster.Level() == level {
+			continue
 		}
+		level = s.cluster.Level()
+		why := s.Reconcile(ctx)
+		if why != "" && why != logged && ctx.Err() == nil {
+			s.opt.Log.Warn("this node's files differ from those that the cluster has applied", "reason", why)
+		}
+		logged = why
 	}
 }
 
-// Reconcile applies the ACL file if the cluster has never had users, or if all nodes have the same new file. It
-// returns the reason if a new file must wait.
-func (s *Service) Reconcile(ctx context.Context) (waiting string) {
+// Reconcile applies the edits of the node's files that are due. If the files still differ from those that the cluster
+// has applied, it returns the reason.
+func (s *Service) Reconcile(ctx context.Context) (differs string) {
 	s.fileOps.Lock()
 	defer s.fileOps.Unlock()
-	file, snap := s.file.Load(), s.cluster.Catalog.Snapshot()
-	if len(file.rules) == 0 || !snap.Current {
+	snap := s.cluster.Catalog.Snapshot()
+	if idle := s.idle && s.idleAt == snap.Users.Version(); idle || !snap.Current || !s.Known() {
 		return ""
 	}
-	seen := sectionOf(snap.Users).files
-	at := slices.Index(seen, file.digest)
-	edit := func(*section) error { return nil } // update itself fills an empty catalogue
-	switch {
-	case snap.Users.Version() == 0 && !s.cluster.Upgraded():
-		return "they apply only on this node until all nodes are upgraded"
-	case snap.Users.Version() == 0:
-	case at == 0, at > 0 && at < len(seen)-1:
-		return ""
-	case s.cluster.Leads() && s.allHave(ctx, file):
-		edit = func(sec *section) error {
-			if slices.Equal(sec.files, seen) { // otherwise an ACL LOAD or SAVE has come in between
-				if at < 0 {
-					sec.load(file)
-				}
-				sec.files = []string{file.digest} // so that a rollback to an earlier file counts as new
-			}
-			return nil
+	err := s.commitEdits(ctx, snap.Users)
+	stored := s.cluster.Catalog.Snapshot().Users
+	sec, l := s.prepare(stored)
+	if sec.version > 0 && s.keepsRecord(stored) {
+		l = l.settle(sec, s.onDisk())
+	}
+	err = errors.Join(err, s.setLocal(l))
+	s.markReady()
+	s.reconciled = true
+	if differs = s.difference(sec, l); err != nil {
+		differs = err.Error()
+	}
+	s.idle, s.idleAt = differs == "" && s.keepsRecord(stored), snap.Users.Version()
+	return differs
+}
+
+// keepsRecord reports whether the cluster may store a record, without which it applies no edits.
+func (s *Service) keepsRecord(stored *ring.Section) bool {
+	return s.cluster.Level() >= feature.FileEdits || sectionOf(stored).applied.exists()
+}
+
+// prepare returns the inputs of the rule.
+func (s *Service) prepare(stored *ring.Section) (*section, local) {
+	sec := sectionOf(stored)
+	l := s.local.Load().align(sec, s.opt.ClusterID())
+	sec.adopt(l)
+	return sec, l
+}
+
+// withEdits returns the stored users with this node's edits that are due. A cluster without users starts from the
+// node's files.
+func (s *Service) withEdits(stored *ring.Section, agreed map[string]bool) *section {
+	sec, l := s.prepare(stored)
+	applied := sec.applied
+	sec.applied = record{}
+	if sec.version == 0 {
+		maps.Copy(sec.rules, l.files.rules)
+		sec.remember(l.files, l.author)
+	}
+	if s.keepsRecord(stored) {
+		sec.applied = applied
+		sec.apply(l, agreed)
+	}
+	return sec
+}
+
+func (s *Service) commitEdits(ctx context.Context, stored *ring.Section) error {
+	sec, l := s.prepare(stored)
+	if !s.reconciled {
+		l.started = sec.version
+	}
+	var agreed map[string]bool
+	edits := l.edits(sec)
+	if s.keepsRecord(stored) && slices.ContainsFunc(edits, func(e edit) bool { return e.inDoubt }) {
+		_ = s.setLocal(l) // this node answers the poll too
+		l, agreed = l.tally(edits, s.poll(ctx, sec.version))
+	}
+	_ = s.setLocal(l) // a full disk must not delay a revocation; Reconcile tries again, and reports the error
+	if sec.version == 0 && (len(l.files.rules) == 0 || s.cluster.Level() < feature.Users) {
+		return nil
+	}
+	next := s.withEdits(stored, agreed)
+	if maps.Equal(next.entries(), stored.Entries()) {
+		return nil
+	}
+	if err := s.updateAgreed(ctx, agreed, func(*section) error { return nil }); err != nil {
+		return err
+	}
+	s.logChanges(sec.rules, next.rules)
+	return nil
+}
+
+func (s *Service) logChanges(old, now ruleSet) {
+	changed := slices.DeleteFunc(userNames(now), func(name string) bool { return old[name] == now[name] })
+	if deleted := without(userNames(old), userNames(now)); len(changed)+len(deleted) > 0 {
+		s.opt.Log.Info("the cluster has applied this node's files", "changed", listNames(changed), "deleted", listNames(deleted))
+	}
+}
+
+// onDisk returns the present content of the files, or nil if that is unknown. Only an ACL file can be read again.
+func (s *Service) onDisk() *files {
+	if s.opt.ACLPath == "" && s.reconciled {
+		return nil
+	}
+	if s.opt.ACLPath != "" {
+		if info, err := os.Stat(s.opt.ACLPath); err != nil || !info.Mode().IsRegular() {
+			return nil // reading a pipe again could block
 		}
-	case at < 0:
-		return "they apply when all nodes have started with the same ones, or on ACL LOAD"
-	default:
-		return ""
 	}
-	if err := s.update(ctx, edit); err != nil {
-		return err.Error()
+	f, _ := s.readFiles() // ACL LOAD and the next start report an invalid file
+	if f != nil && s.reconciled {
+		f.password = ""
 	}
-	if at < 0 && slices.Contains(sectionOf(s.cluster.Catalog.Snapshot().Users).files, file.digest) {
-		s.opt.Log.Info("the cluster has loaded the users in this node's files", "users", len(file.rules))
+	return f
+}
+
+// difference says how the node's files differ from the cluster's record, or returns "".
+func (s *Service) difference(sec *section, l local) string {
+	var waiting []string
+	for _, e := range l.edits(sec) {
+		waiting = append(waiting, e.name)
+	}
+	outdated := slices.DeleteFunc(l.names(sec), func(name string) bool {
+		return name == passwordLine || l.files.text(name) == sec.applied.lines[name].text
+	})
+	switch {
+	case sec.version == 0 && len(l.files.rules) > 0:
+		return "its users apply only on this node until all nodes are upgraded"
+	case len(waiting) > 0 && s.cluster.Level() < feature.FileEdits:
+		return "the changes to " + listNames(waiting) + " apply when all nodes are upgraded, or on ACL LOAD"
+	case len(waiting) > 0:
+		return "they may be stale, so the changes to " + listNames(waiting) +
+			" apply when all members have started with them, or on ACL LOAD"
+	case len(outdated) > 0:
+		return "another node has changed " + listNames(outdated) + ": update this node's files, or apply them with ACL LOAD"
+	case l.files.omitsUsers(l.read) && l.read.hasUsers():
+		return "the node has started without its ACL file or config file, whose users remain"
 	}
 	return ""
 }
 
-// allHave reports whether all nodes that are up have file, and are a majority. Waiting for a lost node would leave no
-// way in for an operator who is locked out, and so cannot remove that node.
-func (s *Service) allHave(ctx context.Context, file *aclFile) bool {
-	all, same := rpc.AskAll[string](ctx, s.cluster.RPC, topicFile, struct{}{}), 0
-	for _, res := range all {
-		if res.Err == nil && res.Value == file.digest {
-			same++
-		} else if !res.Down {
-			return false
-		}
+func listNames(names []string) string {
+	shown := slices.Clone(names[:min(len(names), maxLoggedNames)])
+	if at := slices.Index(shown, passwordLine); at >= 0 {
+		shown[at] = "requirepass"
 	}
-	return 2*same > len(all)
+	if more := len(names) - len(shown); more > 0 {
+		return fmt.Sprint(shown, " and ", more, " more")
+	}
+	return fmt.Sprint(shown)
+}
+
+// poll asks all members for their edits of a version of the users.
+func (s *Service) poll(ctx context.Context, version uint64) (ballots []ballot) {
+	for _, res := range rpc.AskAll[map[string]bool](ctx, s.cluster.RPC, topicEdits, version) {
+		ballots = append(ballots, ballot{res.Err == nil, res.Down, res.Value})
+	}
+	return ballots
+}
+
+func (s *Service) handlePolls() {
+	rpc.HandleTopic(s.cluster.RPC, topicEdits, func(_ context.Context, _ ring.NodeID, version uint64) (map[string]bool, error) {
+		snap := s.cluster.Catalog.Snapshot()
+		if !snap.Current || snap.Users.Version() != version {
+			return nil, errOtherVersion
+		}
+		votes := map[string]bool{}
+		sec, l := s.prepare(snap.Users)
+		for _, e := range l.edits(sec) {
+			votes[e.vote] = !e.outdated
+		}
+		return votes, nil
+	})
 }

@@ -40,7 +40,9 @@ type Server interface {
 type Options struct {
 	Settings  *config.Store
 	ClusterID func() string // "" until the node has created or found its cluster
-	ACLPath   string        // of aclfile, or ""
+	NodeID    ring.NodeID
+	Password  string // requirepass as the process has read it, whatever CONFIG SET has done since
+	ACLPath   string // of aclfile, or ""
 	Table     *command.Table
 	Log       *slog.Logger
 }
@@ -50,8 +52,7 @@ type Cluster struct {
 	Catalog Catalog
 	Server  Server // must have started with its users unknown
 	RPC     *rpc.Registry
-	// Leads reports whether this node is the leader, and Upgraded whether all members support users.
-	Leads, Upgraded func() bool
+	Level   func() int // the protocol level that all members support
 }
 
 // Service manages the users of one node. It is safe for concurrent use.
@@ -60,11 +61,21 @@ type Service struct {
 	cluster Cluster
 	own     *acl.Users // from the ACL file and requirepass at startup
 
-	file      atomic.Pointer[aclFile] // as last read or written; empty if the node has none
-	fileOps   sync.Mutex              // serializes ACL LOAD, ACL SAVE and applying the file
-	state     atomic.Pointer[state]   // nil while the users are unknown
-	installed atomic.Pointer[view]    // likewise
-	known     chan struct{}           // closed when installed is first set
+	writeFile func(path, text string) error // replaceFile, except in tests
+
+	local     atomic.Pointer[local]
+	stored    atomic.Pointer[ring.Section] // of state; nil while that is from the state file
+	state     atomic.Pointer[state]        // nil while the users are unknown
+	installed atomic.Pointer[view]         // likewise
+	wake      chan struct{}                // capacity 1: there is a new snapshot
+	ready     chan struct{}                // see Ready
+	markReady func()
+
+	fileOps    sync.Mutex // serializes ACL LOAD, ACL SAVE and Reconcile; guards writes of local, and the fields below
+	reconciled bool       // Reconcile has run with a quorum
+	unsaved    bool       // the record file is outdated
+	idle       bool       // Reconcile has nothing to do while the users have the version idleAt
+	idleAt     uint64
 
 	installing sync.Mutex // serializes install, and guards hooks
 	hooks      []func()
@@ -85,13 +96,16 @@ type view struct {
 var ErrNeedsSecret = errors.New("ACL users need a cluster secret, because the cluster bus is reachable from other machines: set --cluster-secret-file on all nodes")
 
 // Open reads the node's ACL file and state file. Call it before the node joins a cluster.
-func Open(opt Options) (*Service, error) {
-	s := &Service{opt: opt, known: make(chan struct{})}
-	file, err := s.readACLFile()
+func Open(opt Options) (*Service, error) { return open(opt, replaceFile) }
+
+func open(opt Options, writeFile func(path, text string) error) (*Service, error) {
+	s := &Service{opt: opt, writeFile: writeFile, wake: make(chan struct{}, 1), ready: make(chan struct{})}
+	s.markReady = sync.OnceFunc(func() { close(s.ready) })
+	file, err := s.readFiles()
 	if err != nil {
 		return nil, err
 	}
-	s.file.Store(file)
+	s.restoreLocal(file)
 	s.own = s.compile(&view{rules: file.rules, password: opt.Settings.Load().RequirePass}, nil)
 	if err := s.restore(); err != nil {
 		return nil, err
@@ -99,6 +113,9 @@ func Open(opt Options) (*Service, error) {
 	s.state.Store(s.saved)
 	if opt.Settings.Load().BusExposed() && s.needsSecret() {
 		return nil, ErrNeedsSecret
+	}
+	if err := s.checkOmitted(); err != nil {
+		return nil, err
 	}
 	opt.Settings.BeforeSet(func(now *config.Config, _ []string) error {
 		if now.BusExposed() && !opt.Settings.Load().BusExposed() && s.needsSecret() {
@@ -111,12 +128,14 @@ func Open(opt Options) (*Service, error) {
 
 func (s *Service) needsSecret() bool {
 	st := s.state.Load()
-	return len(s.file.Load().rules) > 0 || st != nil && len(st.rules) > 0
+	return len(s.local.Load().files.rules) > 0 || st != nil && len(st.rules) > 0
 }
 
-func (s *Service) statePath() string {
-	return filepath.Join(s.opt.Settings.Load().DataDir(), stateFile)
+func (s *Service) dataPath(name string) string {
+	return filepath.Join(s.opt.Settings.Load().DataDir(), name)
 }
+
+func (s *Service) statePath() string { return s.dataPath(stateFile) }
 
 // restore sets s.saved from the state file, unless the users are unknown.
 func (s *Service) restore() error {
@@ -149,10 +168,16 @@ func (s *Service) restore() error {
 // Start installs the users, and keeps them up to date until the server closes.
 func (s *Service) Start(c Cluster) {
 	s.cluster = c
-	s.handleFileQueries()
+	s.handlePolls()
 	s.handleLogQueries()
 	c.Catalog.Subscribe(s.confirm)
+	required := s.opt.Password != ""
+	s.markPassword(required)
 	s.opt.Settings.Watch(func(now *config.Config) {
+		if next := s.opt.Password != "" && now.RequirePass != ""; next != required {
+			required = next
+			s.markPassword(required)
+		}
 		c.Server.ACLLog().SetMaxLen(now.ACLLogMaxLen)
 		if v := s.installed.Load(); v == nil || v.password != now.RequirePass {
 			s.install()
@@ -160,8 +185,8 @@ func (s *Service) Start(c Cluster) {
 	})
 }
 
-// Installed is closed once the node knows its users.
-func (s *Service) Installed() <-chan struct{} { return s.known }
+// Ready is closed once the node knows its users, and has tried to apply the edits of its files.
+func (s *Service) Ready() <-chan struct{} { return s.ready }
 
 // Watch calls fn after each change of the users, and at once if they are known. Calls are serial.
 func (s *Service) Watch(fn func()) {
@@ -176,6 +201,12 @@ func (s *Service) Watch(fn func()) {
 // confirm puts a snapshot into effect. Until one is current, Raft may be replaying old entries, so only versions that
 // are known to be newer count.
 func (s *Service) confirm(snap control.Snapshot) {
+	defer func() {
+		select {
+		case s.wake <- struct{}{}:
+		default:
+		}
+	}()
 	old := s.state.Load()
 	next := &state{cluster: s.opt.ClusterID(), version: snap.Users.Version(), rules: sectionOf(snap.Users).rules}
 	switch {
@@ -183,10 +214,14 @@ func (s *Service) confirm(snap control.Snapshot) {
 		return
 	case old == nil:
 	case next.version == old.version && (old.cluster == next.cluster || old.cluster == "") && maps.Equal(next.rules, old.rules):
+		if s.stored.Swap(snap.Users) == nil && next.version > 0 {
+			s.install() // the record shows which edits the cluster has applied
+		}
 		return
 	case next.version < old.version:
 		s.opt.Log.Warn("the cluster's users are older than this node's, as after a recovery or a restored backup; check ACL LIST")
 	}
+	s.stored.Store(snap.Users)
 	s.state.Store(next)
 	s.install()
 	if err := s.save(); err != nil {
@@ -202,7 +237,7 @@ func (s *Service) save() error {
 	if st == s.saved {
 		return nil
 	}
-	err := replaceFile(s.statePath(), st.encode())
+	err := s.writeFile(s.statePath(), st.encode())
 	if err == nil {
 		s.saved = st
 	} else if st.version > 0 {
@@ -211,14 +246,15 @@ func (s *Service) save() error {
 	return err
 }
 
-// withFileDefault returns a copy of rules. If they lack the default user, it has that of the ACL file.
-func (s *Service) withFileDefault(rules ruleSet) ruleSet {
-	all := ruleSet{}
-	if text, ok := s.file.Load().rules[acl.DefaultName]; ok {
-		all[acl.DefaultName] = text
+// enforced returns the users that the node goes by, and whether it has edits that wait.
+func (s *Service) enforced(st *state) (rules ruleSet, waiting bool) {
+	sec, l := &section{version: st.version, rules: st.rules}, *s.local.Load()
+	if stored := s.stored.Load(); stored != nil {
+		sec, l = s.prepare(stored)
+	} else { // without the cluster's record, no edit is known to be applied
+		l = l.align(sec, st.cluster)
 	}
-	maps.Copy(all, rules)
-	return all
+	return l.enforced(sec), len(l.edits(sec)) > 0
 }
 
 // install makes the event loops go by the current state, ACL file and requirepass.
@@ -229,17 +265,15 @@ func (s *Service) install() {
 	if st == nil {
 		return
 	}
-	v := &view{rules: s.withFileDefault(st.rules), password: s.opt.Settings.Load().RequirePass, clusterWide: st.version > 0}
-	if !v.clusterWide {
-		v.rules = s.file.Load().rules
-	}
+	rules, waiting := s.enforced(st)
+	v := &view{rules: rules, password: s.opt.Settings.Load().RequirePass, clusterWide: st.version > 0}
 	v.users = s.compile(v, old)
 	s.installed.Store(v)
 	_ = s.cluster.Server.InstallUsers(context.Background(), v.users, v.clusterWide) // fails only at shutdown
-	if old == nil {
-		close(s.known)
+	if old == nil && !waiting {
+		s.markReady()
 		if user := v.users.Default(); v.password != "" && (user.NoPass() || !user.CheckPassword(v.password)) {
-			s.opt.Log.Warn("requirepass does not apply to clients, because ACL defines the default user; change that with ACL SETUSER")
+			s.opt.Log.Warn("requirepass is not a password of the default user, which ACL defines; change that with CONFIG SET requirepass")
 		}
 	}
 	for _, hook := range s.hooks {

@@ -9,9 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
@@ -23,12 +25,13 @@ import (
 
 // testCluster is a catalogue that commits at once, and an RPC network.
 type testCluster struct {
-	t       *testing.T
-	table   *command.Table
-	m       *ring.Map
-	history []*ring.Section
-	nodes   []*testNode
-	mixed   bool // some node is too old for users
+	t        *testing.T
+	table    *command.Table
+	m        *ring.Map
+	history  []*ring.Section
+	nodes    []*testNode
+	level    int
+	onCommit func()
 }
 
 // testNode is a node's catalogue and server.
@@ -38,11 +41,15 @@ type testNode struct {
 	id        ring.NodeID
 	cfg       config.Config
 	clusterID string
-	down      bool
+	down      bool // stopped, or without a quorum
+	noACLFile bool
+	diskFull  bool
 	snap      control.Snapshot
 	deliver   func(control.Snapshot)
 	enforced  *acl.Users
 }
+
+var testTable = sync.OnceValue(func() *command.Table { return all.NewTable(admin.Rows()) })
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -53,7 +60,7 @@ func must(t *testing.T, err error) {
 
 // newCluster starts nodes that all have an ACL file with the given text.
 func newCluster(t *testing.T, nodes int, text string) *testCluster {
-	c := &testCluster{t: t, table: all.NewTable(admin.Rows()), m: ring.NewMap()}
+	c := &testCluster{t: t, table: testTable(), m: ring.NewMap(), level: feature.Current}
 	for i := range nodes {
 		n := &testNode{c: c, id: ring.NodeID(fmt.Sprint(i)), cfg: config.Default(), clusterID: "c"}
 		n.cfg.Dir = t.TempDir()
@@ -89,7 +96,7 @@ func (n *testNode) InstallUsers(_ context.Context, users *acl.Users, _ bool) err
 
 func (n *testNode) Update(_ context.Context, kind ring.Kind, edit func(*ring.Section) (map[string]string, error)) error {
 	c := n.c
-	if c.mixed {
+	if c.level < feature.Users {
 		return control.ErrNoCatalog
 	}
 	_, _ = edit(c.m.Catalog[kind]) // as if another update had come first
@@ -105,7 +112,12 @@ func (n *testNode) Update(_ context.Context, kind ring.Kind, edit func(*ring.Sec
 	must(c.t, err)
 	c.history = append(c.history, c.m.Catalog[kind])
 	for _, n := range c.nodes {
-		n.lease()
+		if !n.down {
+			n.lease()
+		}
+	}
+	if c.onCommit != nil {
+		c.onCommit()
 	}
 	return nil
 }
@@ -119,19 +131,32 @@ func (n *testNode) aclPath() string { return filepath.Join(n.cfg.Dir, "users.acl
 
 func (n *testNode) write(path, text string) { must(n.c.t, os.WriteFile(path, []byte(text), 0o600)) }
 
+func (n *testNode) writeUnsynced(path, text string) error {
+	if n.diskFull {
+		return errors.New("the disk is full")
+	}
+	_ = os.Remove(path) // some file systems sync a file that is overwritten
+	return os.WriteFile(path, []byte(text), 0o600)
+}
+
 // start starts the node without a quorum.
 func (n *testNode) start() error {
-	s, err := Open(Options{
-		Settings: config.NewStore(n.cfg), ClusterID: func() string { return n.clusterID }, ACLPath: n.aclPath(),
+	opt := Options{
+		Settings: config.NewStore(n.cfg), ClusterID: func() string { return n.clusterID },
 		Table: n.c.table, Log: slog.New(slog.DiscardHandler),
-	})
+	}
+	opt.NodeID, opt.Password = ring.NodeID(n.cfg.Dir), n.cfg.RequirePass
+	if !n.noACLFile {
+		opt.ACLPath = n.aclPath()
+	}
+	s, err := open(opt, n.writeUnsynced)
 	if err != nil {
 		return err
 	}
 	n.Service, n.snap, n.enforced = s, control.Snapshot{}, nil
 	s.Start(Cluster{
 		Catalog: n, Server: n, RPC: rpc.NewRegistry(rpc.Member{ID: n.id}, n.c),
-		Leads: func() bool { return n.id == "0" }, Upgraded: func() bool { return !n.c.mixed },
+		Level: func() int { return n.c.level },
 	})
 	return nil
 }
@@ -139,10 +164,29 @@ func (n *testNode) start() error {
 func (n *testNode) restartWith(text string) {
 	n.write(n.aclPath(), text)
 	must(n.c.t, n.start())
+	n.connect()
+}
+
+// connect gives a started node its quorum.
+func (n *testNode) connect() {
+	n.down, n.clusterID = false, "c"
 	n.lease()
-	for _, n := range n.c.nodes {
-		n.Reconcile(n.c.t.Context())
+	n.c.tick()
+}
+
+func (c *testCluster) tick() {
+	for range 2 {
+		for _, n := range c.nodes {
+			if !n.down {
+				n.Reconcile(c.t.Context())
+			}
+		}
 	}
+}
+
+// wipe makes the node a new one.
+func (n *testNode) wipe() {
+	n.cfg.Dir, n.clusterID, n.cfg.Join = n.c.t.TempDir(), "", []string{"127.0.0.1:7000"}
 }
 
 func (n *testNode) set(name, rules string) {
@@ -204,6 +248,7 @@ func TestRestart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newCluster(t, 1, "").nodes[0]
+			n.writeFile = replaceFile
 			n.set("a", "on")
 			n.set("b\xff", "on")
 			n.set("default", "off")
@@ -224,37 +269,36 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-func TestFileAppliesWhenAllHaveIt(t *testing.T) {
+func TestRollingRestarts(t *testing.T) {
 	const first, second = "user default off\nuser a on", "user b on"
 	c := newCluster(t, 3, first)
 	a := c.nodes[0]
-	roll := func(text, during, after string) {
+	roll := func(text, want string) {
 		t.Helper()
 		for _, n := range c.nodes {
 			if !n.down {
-				a.expect(during)
 				n.restartWith(text)
+				a.expect(want)
 			}
 		}
-		a.expect(after)
 	}
 	a.set("x", "on")
-	roll("# the same users\r\n"+first, "a x", "a x")
-	roll("", "a x", "a x")
-	roll(second, "a x", "b")
-	roll(first, "b", "a")
+	roll("# the same users\r\n"+first, "a x")
+	roll("", "x")
+	roll(second, "b x")
+	roll(first, "a x")
 
 	// A file that was loaded or saved does not undo later changes.
 	a.write(a.aclPath(), second)
 	must(t, a.Load(t.Context()))
 	a.set("b", "off")
-	roll(second, "", "")
+	roll(second, "")
 	a.set("y", "on >p (+get ~k)")
 	must(t, a.Save(t.Context()))
 	saved, err := readFile(a.aclPath())
 	must(t, err)
 	a.set("y", "off")
-	roll(saved, "", "")
+	roll(saved, "")
 
 	a.write(a.aclPath(), "user z on\nuser broken +nosuch")
 	if err := a.Load(t.Context()); err == nil || !strings.Contains(err.Error(), "line 2: rule 1") {
@@ -264,21 +308,22 @@ func TestFileAppliesWhenAllHaveIt(t *testing.T) {
 		t.Error("a node has started with an invalid file")
 	}
 	c.nodes[2].down = true
-	roll(first, "", "a")
+	roll(first, "a")
 }
 
 func TestFileClosesItsNode(t *testing.T) {
 	const text = "user default off\nuser a on"
 	c := newCluster(t, 2, "")
-	c.mixed = true
+	c.level = feature.Users - 1
 	c.nodes[1].restartWith(text)
 	c.nodes[1].expect("a")
 	c.nodes[0].expect("default")
-	c.mixed = false
+	c.level = feature.Current
 	c.nodes[1].set("b", "on") // comes before Reconcile, and must not lose the file's users
 	c.nodes[0].expect("a b")
 
 	c = newCluster(t, 2, "user b on")
+	c.nodes[1].wipe()
 	c.nodes[1].restartWith(text)
 	c.nodes[1].expect("b")
 }
@@ -337,11 +382,22 @@ func TestUnprotected(t *testing.T) {
 func FuzzFiles(f *testing.F) {
 	f.Add("# c\r\nuser a on >p ~k* (+get %R~\xff)\n\nuser default off")
 	f.Add((&state{"c", 7, ruleSet{"a": "on"}}).encode())
+	f.Add(encodeRecordFile("c", record{lines: map[string]line{"a": {text: "on"}}}))
 	f.Fuzz(func(t *testing.T, text string) {
 		_, _ = decodeState(text)
+		_, _, _ = decodeRecordFile(text)
 		file, err := parseACLFile(acl.Parser{}, text)
 		if err != nil {
 			return
+		}
+		read := local{files: file}.align(&section{}, "c").read
+		if _, got, err := decodeRecordFile(encodeRecordFile("c", read)); err != nil || !got.equal(read) {
+			t.Errorf("the record %v became %v: %v", read, got, err)
+		}
+		for _, rules := range file.rules {
+			if got := split(rules).join(); got != rules && len(rules) < acl.MaxRules {
+				t.Errorf("splitting and joining %q gives %q", rules, got)
+			}
 		}
 		again, err := parseACLFile(acl.Parser{AllChannels: true}, formatLines(file.rules))
 		must(t, err)

@@ -15,8 +15,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// The state file holds the users that the node has last confirmed. Its user lines are those of an ACL file, so that an
-// operator who is locked out can start from them:
+// The state file holds the users that the node has last confirmed. Its user lines are those of an ACL file:
 //
 //	ringcache-users 1 SHA256-OF-THE-REST
 //	CLUSTER-ID VERSION

@@ -7,6 +7,7 @@ import (
 
 func TestRemovalWithoutFileDescriptors(t *testing.T) {
 	n := newCluster(t, 1, "").nodes[0]
+	n.writeFile = replaceFile
 	n.set("a", "on")
 	var limit syscall.Rlimit
 	must(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit))

@@ -1,0 +1,276 @@
+package users
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ringcache/ringcache/server/internal/command/acl"
+)
+
+// This file is the rule for files and stored users, as pure functions. docs/internals/users.md gives the reasons.
+//
+// An edit is the difference between a line in a node's files and the version that the node has last read. The cluster
+// applies each edit once, and changes nothing else. An edit is in doubt if the node has not read the cluster's last
+// version of that line, because its files may then be stale. Such an edit waits until the nodes agree on it. While an
+// edit waits, for whatever reason, its node refuses what the edit removes.
+
+// local is what a node knows about its own files. It is immutable.
+type local struct {
+	files   *files
+	read    record
+	cluster string // to which read belongs
+	author  string // "NODE.PROCESS"
+	started uint64 // version of the users when this process first had a quorum
+	joining bool   // the node had no cluster when it started
+}
+
+// edit is a line that the cluster has yet to apply.
+type edit struct {
+	name, text string
+	inDoubt    bool
+	outdated   bool   // the line is unchanged, but the node has started with it after the cluster applied another
+	vote       string // equal on all nodes that ask for the same change
+}
+
+// names returns the lines that the files define or delete. An omitted setting does neither.
+func (l local) names(sec *section) (names []string) {
+	if l.files.password != "" {
+		names = append(names, passwordLine)
+	}
+	if l.files.omitsUsers(l.read) {
+		return names
+	}
+	return append(names, userNames(l.files.rules, l.read, sec.applied)...)
+}
+
+// align returns l with a complete record for the cluster of sec.
+func (l local) align(sec *section, cluster string) local {
+	if l.cluster != cluster {
+		l.cluster, l.read = cluster, record{}
+	}
+	if !l.read.exists() || sec.version == 0 {
+		l.read = l.firstRecord(sec)
+	}
+	l.read = l.read.clone()
+	if rank := slices.Index(sec.digests, l.files.digest) + 1; rank > 0 && rank == len(sec.digests) && !sec.applied.exists() {
+		for _, name := range userNames(l.files.rules, l.read) { // a node has loaded this file during an upgrade
+			l.read.lines[name] = line{text: l.files.rules[name], revision: uint64(rank)}
+		}
+	}
+	node, _, _ := strings.Cut(l.author, ".")
+	for name, applied := range sec.applied.lines {
+		// An earlier process of this node may have been killed between the commit and the write of its record.
+		if applied.author != l.author && strings.HasPrefix(applied.author, node+".") {
+			l.read.lines[name] = line{text: applied.text, revision: applied.revision}
+		}
+	}
+	return l
+}
+
+// firstRecord returns the record of a node that is new, or that comes from a version without records.
+func (l local) firstRecord(sec *section) record {
+	rank := uint64(slices.Index(sec.digests, l.files.digest) + 1)
+	isNew := l.joining && sec.applied.exists()
+	if sec.version == 0 {
+		rank = 1
+	} else if isNew {
+		rank = 0
+	}
+	l.read = record{map[string]line{}, l.files.source == fromConfig && (len(l.files.rules) > 0 || sec.applied.inConfig)}
+	for _, name := range l.names(sec) {
+		switch text := l.files.text(name); {
+		case name != passwordLine && rank > 0 && text == "":
+		case name != passwordLine:
+			l.read.lines[name] = line{text: text, revision: rank, initial: rank == 0 || sec.version == 0}
+		case isNew:
+			l.read.lines[name] = line{text: text, initial: true}
+		case !wideOpen(sec.rules[acl.DefaultName]): // otherwise requirepass counts as added
+			l.read.lines[name] = line{text: text, revision: 1}
+		}
+	}
+	return l.read
+}
+
+// edits returns the edits of an aligned node.
+func (l local) edits(sec *section) (edits []edit) {
+	for _, name := range l.names(sec) {
+		text, read, applied := l.files.text(name), l.read.lines[name], sec.applied.lines[name]
+		if sec.applied.exists() && text == applied.text {
+			continue
+		}
+		hasEffect := name != passwordLine || sec.rules[acl.DefaultName] != ""
+		startedSince := hasEffect && applied.author != "" && applied.revision < firstRevision+l.started
+		edited := read.isEditedTo(text)
+		if !edited && !startedSince {
+			continue
+		}
+		vote := fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendln(nil, name, applied.revision, text)))
+		edits = append(edits, edit{name, text, hasEffect && !read.is(applied), !edited, vote})
+	}
+	return edits
+}
+
+func (l line) isEditedTo(text string) bool { return l.initial || l.text != text }
+
+// is reports whether a node's line is the version that the cluster has applied.
+func (l line) is(applied line) bool {
+	sameRevision := l.revision == applied.revision || applied.revision < firstRevision
+	return !l.initial && l.text == applied.text && sameRevision
+}
+
+// adopt completes the cluster's record with the lines that a node has from before there was one.
+func (sec *section) adopt(l local) {
+	sec.applied = sec.applied.clone()
+	for name, read := range l.read.lines {
+		wasApplied := !read.initial || sec.version == 0
+		if wasApplied && sec.applied.lines[name].revision < read.revision && read.revision < firstRevision {
+			sec.applied.lines[name] = line{text: read.text, revision: read.revision}
+			if name != passwordLine {
+				sec.applied.inConfig = l.read.inConfig
+			}
+		}
+	}
+}
+
+// apply applies those edits of an aligned node that are not in doubt, or whose votes are agreed.
+func (sec *section) apply(l local, agreed map[string]bool) {
+	oldFileUnknown := len(sec.digests) > 0 && !sec.applied.hasUsers()
+	for _, e := range l.edits(sec) {
+		if e.inDoubt && !agreed[e.vote] {
+			continue
+		}
+		applyLine(sec.rules, l.files, e.name, sec.applied.lines[e.name].text, merge)
+		sec.setLine(e.name, e.text, l.author)
+		if e.name == passwordLine {
+			continue
+		}
+		sec.applied.inConfig = l.files.source == fromConfig
+		if oldFileUnknown && e.inDoubt {
+			oldFileUnknown = false
+			sec.disableUnlisted(l.files)
+		}
+	}
+}
+
+// disableUnlisted turns off the users that f lacks. Version 0.3.0 has not recorded which of them came from a file.
+func (sec *section) disableUnlisted(f *files) {
+	for name, text := range sec.rules {
+		if f.rules[name] == "" && name != acl.DefaultName {
+			sec.rules[name] = decode(text + " off").Text()
+		}
+	}
+}
+
+// applyLine changes rules for a line that was old, and is now as in f. combine is merge or restrict.
+func applyLine(rules ruleSet, f *files, name, old string, combine func(stored, old, now string) string) {
+	now, stored := f.text(name), rules[acl.DefaultName]
+	switch {
+	case name == passwordLine:
+		// A line can give the default user a password that has nothing to do with requirepass.
+		followsSetting := f.rules[acl.DefaultName] == "" || slices.Contains(split(stored).passwords, old)
+		if stored == "" || !followsSetting {
+			return
+		}
+		name, old, now = acl.DefaultName, stored, withPassword(stored, now)
+	case name != acl.DefaultName || now != "":
+	case stored == "" || old == "":
+		return
+	case f.password != "":
+		now = withPassword(acl.DefaultUser("").Text(), f.password)
+	case needsNoPassword(old):
+		return
+	default: // Redis would open the default user to everybody
+		now = withPassword(old, "")
+	}
+	if rules[name] = combine(rules[name], old, now); rules[name] == "" {
+		delete(rules, name)
+	}
+}
+
+// enforced returns the users that an aligned node goes by: the stored ones, without what its waiting edits remove.
+func (l local) enforced(sec *section) ruleSet {
+	if sec.version == 0 {
+		return l.files.rules
+	}
+	rules := maps.Clone(sec.rules)
+	for _, e := range l.edits(sec) {
+		stored, ofDefault := rules[acl.DefaultName], e.name == passwordLine || e.name == acl.DefaultName
+		if old := l.read.lines[e.name].text; old != e.text {
+			applyLine(rules, l.files, e.name, old, restrict)
+		} else if ofDefault && wideOpen(stored) { // a new node must not be open against its own files
+			applyLine(rules, l.files, e.name, stored, merge)
+		}
+	}
+	return l.files.withDefault(rules)
+}
+
+// settle returns an aligned l after it has accounted for the lines that the cluster has applied. onDisk, unless nil,
+// is the present content of the files.
+func (l local) settle(sec *section, onDisk *files) local {
+	f := *l.files
+	f.rules, l.read = maps.Clone(f.rules), l.read.clone()
+	for _, name := range l.names(sec) {
+		applied := sec.applied.lines[name]
+		editApplied := l.read.lines[name].isEditedTo(f.text(name)) && f.text(name) == applied.text
+		switch {
+		case onDisk != nil && onDisk.text(name) == applied.text, editApplied && applied.author == l.author:
+			l.read.lines[name] = line{text: applied.text, revision: applied.revision}
+		case editApplied: // the files may have changed since they were read, yet before the cluster applied this version
+			l.read.lines[name] = line{text: applied.text}
+		default:
+			continue
+		}
+		if l.read.lines[name] == (line{}) {
+			delete(l.read.lines, name)
+		}
+		if delete(f.rules, name); name != passwordLine && applied.text != "" {
+			f.rules[name], l.read.inConfig = applied.text, f.source == fromConfig
+		}
+	}
+	l.files = &f
+	return l
+}
+
+// ballot is a member's answer to the question which edits it has.
+type ballot struct {
+	answered, down bool
+	votes          map[string]bool // false for an outdated line
+}
+
+// tally returns the agreed votes, and l with the disputed ones marked. All members must share a vote. A minority that
+// is down is ignored only if the line is new on all others, and was never disputed. Otherwise stale files would win
+// when the node with the current ones stops.
+func (l local) tally(edits []edit, ballots []ballot) (local, map[string]bool) {
+	agreed, shared, edited := map[string]bool{}, map[string]int{}, map[string]int{}
+	answered, down := 0, 0
+	for _, b := range ballots {
+		if b.answered {
+			answered++
+		} else if b.down {
+			down++
+		}
+		for vote, isEdited := range b.votes {
+			if shared[vote]++; isEdited {
+				edited[vote]++
+			}
+		}
+	}
+	allRunningAnswered := answered+down == len(ballots) && answered > down
+	l.read = l.read.clone()
+	for _, e := range edits {
+		switch read := l.read.lines[e.name]; {
+		case shared[e.vote] == len(ballots):
+			agreed[e.vote] = true
+		case e.outdated:
+		case edited[e.vote] < answered:
+			read.disputed = e.vote
+			l.read.lines[e.name] = read
+		case allRunningAnswered && read.disputed != e.vote:
+			agreed[e.vote] = true
+		}
+	}
+	return l, agreed
+}

@@ -218,7 +218,7 @@ func (l local) settle(sec *section, onDisk *files) local {
 		switch {
 		case onDisk != nil && onDisk.text(name) == applied.text, editApplied && applied.author == l.author:
 			l.read.lines[name] = line{text: applied.text, revision: applied.revision}
-		case editApplied: // the files may have changed since they were read, yet before the cluster applied this version
+		case editApplied: // the files on disk may now be older than this version
 			l.read.lines[name] = line{text: applied.text}
 		default:
 			continue

@@ -64,7 +64,7 @@ func (sec *section) remember(f *files, author string) {
 	if !sec.applied.exists() && len(f.rules) > 0 {
 		sec.digests = append(slices.DeleteFunc(sec.digests, func(d string) bool { return d == f.digest }), f.digest)
 		if len(sec.digests) > maxDigests {
-			sec.digests = slices.Delete(sec.digests, 1, 2) // the first is the one that other nodes most likely still have
+			sec.digests = slices.Delete(sec.digests, 1, 2) // other nodes most likely still have the first
 		}
 	}
 	for _, name := range userNames(f.rules, sec.applied) {

@@ -89,7 +89,8 @@ const (
 	PartialFailures = 17
 	// ImportLeases: nodes honor the leases of imports, and a forwarded request or a step can be an importer's.
 	ImportLeases = 17
-	// JournalBackpressure: a replica whose journal is short of space can ask its primaries to hold writes.
+	// JournalBackpressure: a replica whose journal is short of space, or whose backup stream lags, can
+	// ask its primaries to hold writes.
 	JournalBackpressure = 17
 	// FileEdits: the catalogue records the lines of ACL files, and nodes apply only the edits of those lines.
 	FileEdits = 17

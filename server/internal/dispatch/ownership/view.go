@@ -31,6 +31,8 @@ type View struct {
 	Pressure   journal.Pressure
 	Settings   *settings.Set
 
+	mayThrottle bool // spares most nodes the checks of MustThrottle
+
 	LeaseLostAt time.Duration
 	unleased    atomic.Bool // the last batch had no lease; see [Manager.WakeUnleased]
 
@@ -75,6 +77,7 @@ func (v *View) BeginBatch() (regained bool) {
 		v.Journal, v.Pressure = j.State(), j.Pressure()
 		serving = serving && !v.mgr.awaitsFailover()
 	}
+	v.mayThrottle = v.Journal != journal.Failed && (v.Journal != journal.Off || v.mgr.Replicator.MayThrottle())
 	switch {
 	case serving && !v.Leased:
 		regained = true
@@ -216,9 +219,9 @@ const (
 // RepliesAtOnce reports whether no reply of this node has to wait, for a replica or for the journal.
 func (v *View) RepliesAtOnce() bool { return v.NoReplicas && v.Journal == journal.Off }
 
-// JournalFull reports whether writes to slots must wait until a working disk, or a compaction, has caught up.
-func (v *View) JournalFull(slots []uint16) bool {
-	return v.Journal != journal.Off && v.Journal != journal.Failed && v.repl.MustThrottle(slots, v.Pressure)
+// MustThrottle reports whether writes to slots must wait until a working disk, a compaction or a backup has caught up.
+func (v *View) MustThrottle(slots []uint16) bool {
+	return v.mayThrottle && v.repl.MustThrottle(slots, v.Pressure)
 }
 
 // Replicated reports whether a slot that this node serves has replicas, or is journaled. Its replies may have to wait.

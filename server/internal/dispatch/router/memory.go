@@ -10,7 +10,7 @@ import (
 // WaitsForCapacity reports whether a write of n bytes to slots must wait for eviction to free memory, or for a disk.
 func (rt *Router) WaitsForCapacity(row *command.Row, n int, slots ...uint16) bool {
 	limit := rt.view.Settings.MaxMemory
-	if row.Has(command.Write) && rt.view.JournalFull(slots) {
+	if row.Has(command.Write) && rt.view.MustThrottle(slots) {
 		rt.journalFullAt = rt.loop.Mono()
 	} else if limit <= 0 || !row.Has(command.DenyOOM) || !rt.shared.Memory.MustWait(limit, int64(n)) {
 		return false

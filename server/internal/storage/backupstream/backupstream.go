@@ -27,13 +27,6 @@ const (
 	pollTimeout = 20 * time.Millisecond
 	// checkInterval is how often a stream without a running snapshot checks whether it has failed.
 	checkInterval = 100 * time.Millisecond
-
-	// paceBytes is how much the stream grows between two rests of a snapshot.
-	paceBytes = 128 << 10
-	// maxRest limits a rest, since the time of a step may include a wait for a transaction.
-	maxRest = 5 * time.Millisecond
-	// maxUnreadBytes is how far a snapshot gets ahead of its reader. The rest of the buffer is for clients' writes.
-	maxUnreadBytes = 4 * maxReadBytes
 )
 
 // Errors of [Manager].
@@ -46,6 +39,8 @@ var (
 type Source interface {
 	Record(sink replication.Sink) *replication.Recorder
 	Snapshot(ctx context.Context, to *replication.Recorder, pace func(slot uint16, bytes int) error) error
+	// HoldWrites adds or removes a reason for new writes to wait. It must not block.
+	HoldWrites(hold bool)
 }
 
 // Options configure a [Manager].
@@ -101,7 +96,7 @@ func (m *Manager) Open(id ID) error {
 		old.stop()
 	}
 	ctx, cancel := context.WithCancel(m.opt.Context)
-	s := &stream{id: id, buffer: newBuffer(limit), cancel: cancel, idle: time.AfterFunc(IdleTimeout, func() { m.Close(id) })}
+	s := &stream{id: id, buffer: newBuffer(limit, m.opt.Source.HoldWrites), cancel: cancel, idle: time.AfterFunc(IdleTimeout, func() { m.Close(id) })}
 	m.mu.streams[id.Backup] = s
 	m.opt.Go(func() { s.run(ctx, m.opt.Source) })
 	return nil
@@ -172,7 +167,7 @@ func (s *stream) run(ctx context.Context, source Source) {
 		s.snapshot.Store(ring.Slots)
 	}
 	for err == nil {
-		_, err = s.rest(ctx, checkInterval)
+		err = s.rest(ctx, checkInterval)
 	}
 	if ctx.Err() != nil {
 		err = ErrNoStream
@@ -180,37 +175,13 @@ func (s *stream) run(ctx context.Context, source Source) {
 	s.buffer.Fail(err)
 }
 
-// rest sleeps, and then returns the stream's unacknowledged bytes.
-func (s *stream) rest(ctx context.Context, d time.Duration) (unread int64, err error) {
+// rest sleeps, and then returns why the stream has ended, or nil.
+func (s *stream) rest(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
-		return 0, ctx.Err()
+		return ctx.Err()
 	case <-time.After(d):
 	}
-	_, unread, err = s.buffer.state()
-	return unread, err
-}
-
-// pacer makes a snapshot rest twice as long as it works, since sending its records takes CPU time too, and makes it
-// wait for its reader. It measures the stream, not the keys: after a transaction over all slots, the outcomes that the
-// slots keep exceed the buffer by themselves.
-type pacer struct {
-	*stream
-	ctx    context.Context
-	offset int64     // of the stream, at the last rest
-	since  time.Time // the last rest
-}
-
-func (p *pacer) pace(slot uint16, _ int) error {
-	p.snapshot.Store(int32(slot))
-	end, _, err := p.buffer.state()
-	if err != nil || end-p.offset < paceBytes {
-		return err
-	}
-	unread, err := p.rest(p.ctx, min(2*time.Since(p.since), maxRest))
-	for err == nil && unread > maxUnreadBytes {
-		unread, err = p.rest(p.ctx, maxRest)
-	}
-	p.offset, p.since = end, time.Now()
+	_, _, err := s.buffer.state()
 	return err
 }

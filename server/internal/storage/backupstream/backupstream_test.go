@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +22,7 @@ func write(b *buffer, p []byte) {
 }
 
 func TestBufferReturnsWhatWasWritten(t *testing.T) {
-	rng, b := testenv.Rand(t), newBuffer(minBufferBytes)
+	rng, b := testenv.Rand(t), newBuffer(minBufferBytes, func(bool) {})
 	var written, read []byte
 	for i := 0; i < 300 || len(read) < len(written); i++ {
 		if i < 300 && rng.IntN(3) > 0 {
@@ -44,7 +45,7 @@ func TestBufferReturnsWhatWasWritten(t *testing.T) {
 }
 
 func TestBufferIsBounded(t *testing.T) {
-	b := newBuffer(2 * blockBytes)
+	b := newBuffer(2*blockBytes, func(bool) {})
 	for _, size := range []int{blockBytes, 10 * blockBytes, blockBytes} {
 		write(b, make([]byte, size))
 	}
@@ -58,8 +59,13 @@ func TestBufferIsBounded(t *testing.T) {
 	}
 }
 
-// fakeSource has slotBytes in each slot. Like transaction state, they do not count as keys.
-type fakeSource struct{ positions replication.Positions }
+// fakeSource has slotBytes in each slot.
+type fakeSource struct {
+	positions replication.Positions
+	held      atomic.Bool
+}
+
+func (f *fakeSource) HoldWrites(hold bool) { f.held.Store(hold) }
 
 const slotBytes = 1 << 10
 
@@ -71,7 +77,7 @@ func (f *fakeSource) Snapshot(_ context.Context, to *replication.Recorder, pace 
 	keys := make([]byte, slotBytes)
 	for slot := range uint16(ring.Slots) {
 		to.SlotKeys(slot, keys)
-		if err := pace(slot, 0); err != nil {
+		if err := pace(slot, slotBytes); err != nil {
 			return err
 		}
 	}
@@ -113,6 +119,38 @@ func TestSnapshotWaitsForItsReader(t *testing.T) {
 		source.positions.FailRecorders(replication.ErrTooLong)
 		if _, _, ok := m.Mark("b"); ok {
 			t.Fatal("a mark after a lost change")
+		}
+	})
+}
+
+// saturate writes until writes are held, or the stream has failed.
+func (f *fakeSource) saturate(b *buffer) {
+	frames := make([]byte, 60<<10)
+	for _, _, err := b.state(); err == nil && !f.held.Load(); _, _, err = b.state() {
+		f.positions.RecordFrames(0, frames, nil)
+	}
+}
+
+func TestSnapshotEndsUnderSaturatingWrites(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
+		id := ID{"b", 1}
+		_ = m.Open(id)
+		synctest.Wait()
+		b := m.find("b").buffer
+		for offset, copied := int64(0), 0; copied < ring.Slots; <-time.After(4 * maxRest) {
+			source.saturate(b)
+			pieces, n, err := m.Read(id, offset)
+			if err != nil || offset > 4*ring.Slots*slotBytes {
+				t.Fatalf("%d slots are copied after %d bytes: %v", n, offset, err)
+			}
+			for _, piece := range pieces {
+				offset += int64(len(piece))
+			}
+			copied = n
+		}
+		source.saturate(b)
+		if <-time.After(stallTimeout + 2*checkInterval); source.held.Load() {
+			t.Fatal("writes wait for a reader that has stopped")
 		}
 	})
 }

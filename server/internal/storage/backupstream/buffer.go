@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 )
 
 const (
@@ -11,27 +12,54 @@ const (
 	blockBytes = 256 << 10
 	// maxReadBytes limits the result of a read. In base64, it must fit rpc.MaxReplySize.
 	maxReadBytes = 1 << 20
+	// stallTimeout is how long writes wait for a reader that acknowledges nothing. It may have been killed.
+	stallTimeout = time.Second
 )
 
 var errOverflow = errors.New("the backup has fallen too far behind the writes")
 
 // buffer holds the records that the reader has not acknowledged. It implements replication.Sink, and never waits for
 // the reader. Blocks are not reused, so the result of a read stays valid without a copy.
+//
+// While it is half full, it holds new writes, so that they slow down to the pace of the reader.
 type buffer struct {
-	limit  int           // bytes of blocks, not counting the longest, so that a value of any size fits
-	filled chan struct{} // a block is full, or the buffer has failed; capacity 1
+	limit      int           // bytes of blocks, not counting the longest, so that a value of any size fits
+	filled     chan struct{} // a block is full, or the buffer has failed; capacity 1
+	holdWrites func(bool)
 
 	mu struct {
-		sync.Mutex // leaf lock
+		sync.Mutex // precedes only the queues of event loops
 		blocks     [][]byte
 		allocated  int   // capacity of the blocks
+		longest    int   // capacity of the longest block when the last was added
 		base       int64 // offset of the first block
 		acked, end int64
 		err        error
+		ackedAt    time.Time // when acked last advanced
+		holding    bool
 	}
 }
 
-func newBuffer(limit int) *buffer { return &buffer{limit: limit, filled: make(chan struct{}, 1)} }
+func newBuffer(limit int, holdWrites func(bool)) *buffer {
+	b := &buffer{limit: limit, filled: make(chan struct{}, 1), holdWrites: holdWrites}
+	b.mu.ackedAt = time.Now()
+	return b
+}
+
+// updateHold starts or stops holding writes. The caller must hold the lock.
+func (b *buffer) updateHold() {
+	if hold := b.mu.allocated-b.mu.longest > b.limit/2 && time.Since(b.mu.ackedAt) < stallTimeout; hold != b.mu.holding {
+		b.mu.holding = hold
+		b.holdWrites(hold)
+	}
+}
+
+// nearlyFull reports whether the remaining space must be left to the writes that are under way.
+func (b *buffer) nearlyFull() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.mu.allocated > b.limit/2+maxUnreadBytes
+}
 
 // Reserve implements replication.Sink.
 func (b *buffer) Reserve(n int) []byte {
@@ -55,6 +83,8 @@ func (b *buffer) Reserve(n int) []byte {
 	}
 	block := make([]byte, 0, size)
 	b.mu.blocks, b.mu.allocated = append(b.mu.blocks, block), b.mu.allocated+size
+	b.mu.longest = longest
+	b.updateHold()
 	return block
 }
 
@@ -77,6 +107,7 @@ func (b *buffer) Fail(why error) {
 func (b *buffer) failLocked(why error) {
 	if b.mu.err == nil {
 		b.mu.err, b.mu.blocks, b.mu.allocated = why, nil, 0
+		b.updateHold()
 		b.signal()
 	}
 }
@@ -88,10 +119,12 @@ func (b *buffer) signal() {
 	}
 }
 
-// state returns the offset after the last record, and how many bytes before it are unacknowledged.
+// state returns the offset after the last record, and how many bytes before it are unacknowledged. It also notices a
+// stalled reader, so it must be called regularly.
 func (b *buffer) state() (end, unread int64, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.updateHold()
 	return b.mu.end, b.mu.end - b.mu.acked, b.mu.err
 }
 
@@ -105,7 +138,9 @@ func (b *buffer) read(offset int64) (pieces [][]byte, size int, err error) {
 	case offset < b.mu.acked || offset > b.mu.end:
 		return nil, 0, fmt.Errorf("offset %d is not between %d and %d", offset, b.mu.acked, b.mu.end)
 	}
-	b.mu.acked = offset
+	if offset > b.mu.acked {
+		b.mu.acked, b.mu.ackedAt = offset, time.Now()
+	}
 	for len(b.mu.blocks) > 0 {
 		first := b.mu.blocks[0]
 		if offset < b.mu.base+int64(len(first)) || len(b.mu.blocks) == 1 && cap(first) == blockBytes {
@@ -114,6 +149,7 @@ func (b *buffer) read(offset int64) (pieces [][]byte, size int, err error) {
 		b.mu.base, b.mu.allocated = b.mu.base+int64(len(first)), b.mu.allocated-cap(first)
 		b.mu.blocks[0], b.mu.blocks = nil, b.mu.blocks[1:]
 	}
+	b.updateHold()
 	skip := int(offset - b.mu.base)
 	for _, block := range b.mu.blocks {
 		if piece := block[skip:min(len(block), skip+maxReadBytes-size)]; len(piece) > 0 {

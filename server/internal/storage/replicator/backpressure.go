@@ -13,6 +13,10 @@ func (rep *Replicator) underPressure(p journal.Pressure) bool {
 	return rep.opt.Journal != nil && rep.opt.Journal.Pressure()&p != 0
 }
 
+func (rep *Replicator) holdsWrites() bool {
+	return rep.holds.Load() > 0 || rep.underPressure(journal.HoldWrites)
+}
+
 // ignoresStreams reports whether the journal cannot take the effects of other nodes.
 func (rep *Replicator) ignoresStreams() bool {
 	return rep.JournalFailed() || rep.underPressure(journal.IgnoreStreams)
@@ -20,10 +24,10 @@ func (rep *Replicator) ignoresStreams() bool {
 
 // backpressure returns what this node asks of its primaries.
 func (rep *Replicator) backpressure() replication.Backpressure {
-	switch {
-	case !rep.underPressure(journal.HoldWrites | journal.HoldSyncs), !supportsLevel(rep.host.Cluster, feature.JournalBackpressure):
+	switch holds := rep.holdsWrites(); {
+	case !holds && !rep.underPressure(journal.HoldSyncs), !supportsLevel(rep.host.Cluster, feature.JournalBackpressure):
 		return replication.NoBackpressure
-	case rep.underPressure(journal.HoldWrites):
+	case holds:
 		return replication.PauseWrites
 	}
 	return replication.PauseSyncs
@@ -53,12 +57,19 @@ func (s *outStream) noteBackpressure() {
 	s.rep.JournalChanged()
 }
 
-// MustThrottle reports whether a new write to slots must wait for the journal of this node, which must have one, or
-// of another node that has these slots. guarded are the measures that the caller's write guard enforces.
+// MayThrottle reports whether a node without a journal needs to call MustThrottle, because a backup is running.
+func (rep *Replicator) MayThrottle() bool {
+	return rep.positions.Recording() || rep.pausedStreams.Load() > 0
+}
+
+// MustThrottle reports whether a new write to slots must wait for the journal or a backup of this node, or of another
+// node that has these slots. guarded are the measures that the caller's write guard enforces.
 func (l *Loop) MustThrottle(slots []uint16, guarded journal.Pressure) bool {
-	j := l.rep.opt.Journal
-	holding := journal.HoldWrites | journal.RefuseGrowth&^guarded // the guard of the next batch refuses the write
-	waitsHere := j.Pressure()&holding != 0 || j.Full()
+	waitsHere := l.rep.holds.Load() > 0
+	if j := l.rep.opt.Journal; j != nil && j.State() != journal.Off {
+		holding := journal.HoldWrites | journal.RefuseGrowth&^guarded // the guard of the next batch refuses the write
+		waitsHere = waitsHere || j.Pressure()&holding != 0 || j.Full()
+	}
 	if !waitsHere && (l.rep.pausedStreams.Load() == 0 || !slices.ContainsFunc(slots, l.slotPaused)) {
 		return false
 	}
@@ -79,4 +90,14 @@ func (l *Loop) slotPaused(slot uint16) bool {
 func (l *Loop) RetryThrottled() (retry bool) {
 	retry, l.retryThrottled = l.retryThrottled, false
 	return retry
+}
+
+// HoldWrites adds or removes a reason for new writes to wait, here and on this node's primaries. It does not block.
+func (rep *Replicator) HoldWrites(hold bool) {
+	if hold {
+		rep.holds.Add(1)
+	} else {
+		rep.holds.Add(-1)
+	}
+	rep.JournalChanged()
 }

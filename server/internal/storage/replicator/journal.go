@@ -37,7 +37,7 @@ func (l *Loop) onJournal() {
 		in.reportSynced()
 		in.reportBackpressure()
 	}
-	if l.throttled && !l.rep.underPressure(journal.HoldWrites) {
+	if l.throttled && !l.rep.holdsWrites() {
 		l.throttled, l.retryThrottled = false, true
 	}
 	l.acked()

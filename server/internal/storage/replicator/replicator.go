@@ -39,6 +39,7 @@ type Replicator struct {
 	epoch atomic.Uint64                     // epoch of the last completed SetMap
 
 	pausedStreams atomic.Int32 // outgoing streams whose replica asks to pause writes
+	holds         atomic.Int32 // see HoldWrites
 
 	mu struct {
 		sync.Mutex // leaf lock

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -34,9 +33,7 @@ func TestUnprotectedNodeWarns(t *testing.T) {
 		return st.Nodes[0].Open, true
 	}
 	Eventually(t, readyTimeout, "the status to show an open node", func() bool { is, _ := open(); return is })
-	if !strings.Contains(n.Log(), "set a password with requirepass") {
-		t.Error("the log does not say which setting helps")
-	}
+	n.waitLog("set a password with requirepass")
 	if err := n.Client().ConfigSet(t.Context(), "requirepass", "p").Err(); err != nil {
 		t.Fatal(err)
 	}

@@ -35,6 +35,7 @@ const (
 	hold         = "30s"                  // value of --hold; outlasts stalls of the test machine
 	maxLogBytes  = 256 << 10              // bytes of a node's log kept for a failing test
 	statusBuffer = 2 << 10                // bytes per buffer of a client that lives for one poll
+	maxVoters    = 5                      // nodes that vote in a large cluster
 )
 
 // Node timeouts. All nodes of a cluster need the same.
@@ -103,13 +104,30 @@ func Start(t testing.TB, opt Options) *Cluster {
 func (c *Cluster) waitFormed() {
 	c.t.Helper()
 	c.WaitReady()
-	placed := c.WaitStatus(c.Nodes[0], "the slots to be placed", func(st *Status) bool {
-		return !st.Placing || isBalanced(st, len(c.Nodes)) // Placing lags by up to one lease renewal
-	})
+	placed := c.WaitStatus(c.Nodes[0], "the cluster to be formed", isFormed)
 	for _, n := range c.Nodes[1:] {
 		c.WaitStatus(n, "the final map", func(st *Status) bool { return st.Epoch >= placed.Epoch })
 	}
 }
+
+// isFormed reports whether a new cluster has placed its slots, and has the voters and journals to survive a crash.
+func isFormed(st *Status) bool {
+	voters := 0
+	for _, m := range st.Nodes {
+		if m.Journal.State == "starting" {
+			return false
+		}
+		if m.Voter {
+			voters++
+		}
+	}
+	mayFail := (min(len(st.Nodes), maxVoters) - 1) / 2
+	return isPlaced(st) && voters > 2*mayFail
+}
+
+// isPlaced reports whether empty slots have stopped moving. Placing lags by up to one lease renewal, which a single
+// node need not wait for.
+func isPlaced(st *Status) bool { return !st.Placing || len(st.Nodes) == 1 }
 
 // Add starts a node with extra flags, which joins through the first node. It does not wait for the join.
 func (c *Cluster) Add(args ...string) *Node {
@@ -183,6 +201,12 @@ func (n *Node) Start(extra ...string) {
 
 // Log returns the tail of the process's output.
 func (n *Node) Log() string { return n.log.String() }
+
+// waitLog waits until the process has logged text. A line may arrive after the reply to the request that caused it.
+func (n *Node) waitLog(text string) {
+	n.t.Helper()
+	Eventually(n.t, readyTimeout, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(n.Log(), text) })
+}
 
 // PID returns the ID of the most recently started process.
 func (n *Node) PID() int {
@@ -309,7 +333,9 @@ type NodeStatus struct {
 	ID, Addr, State string
 	PID             int
 	Leader          bool
+	Voter           bool
 	Degraded        bool
+	Journal         struct{ State string }
 	PrimarySlots    int   `json:"primary_slots"`
 	ReplicaSlots    int   `json:"replica_slots"`
 	Keys            int64 `json:"keys"`
@@ -346,27 +372,44 @@ func (n *Node) password() string {
 // WaitReady waits until every node sees a healthy cluster in which each node has at least half its share of slots.
 func (c *Cluster) WaitReady() {
 	c.t.Helper()
-	for _, n := range c.Nodes {
-		c.WaitStatus(n, "the cluster to be ready", func(st *Status) bool {
-			lacksShare := func(m NodeStatus) bool { return m.PrimarySlots < 16384/len(c.Nodes)/2 }
-			return isHealthy(st, len(c.Nodes)) && !slices.ContainsFunc(st.Nodes, lacksShare)
-		})
-	}
+	c.waitAll(c.Nodes, "the cluster to be ready", func(st *Status) bool {
+		lacksShare := func(m NodeStatus) bool { return m.PrimarySlots < 16384/len(c.Nodes)/2 }
+		return isHealthy(st, len(c.Nodes)) && !slices.ContainsFunc(st.Nodes, lacksShare)
+	})
 }
 
 // WaitHealthy waits until every node is up and every slot is served and fully replicated, regardless of balance.
 func (c *Cluster) WaitHealthy() {
 	c.t.Helper()
-	for _, n := range c.Nodes {
-		c.WaitStatus(n, "the cluster to be healthy", func(st *Status) bool { return isHealthy(st, len(c.Nodes)) })
-	}
+	c.waitAll(c.Nodes, "the cluster to be healthy", func(st *Status) bool { return isHealthy(st, len(c.Nodes)) })
 }
 
-// WaitBalanced waits until the cluster is healthy, primaries are evenly spread, and surplus replicas are gone. Empty
-// slots keep moving briefly after the cluster has become healthy.
+// WaitBalanced waits until every node sees a healthy cluster in which primaries are evenly spread, and surplus replicas
+// are gone. Empty slots keep moving briefly after the cluster has become healthy.
 func (c *Cluster) WaitBalanced() *Status {
 	c.t.Helper()
-	return c.WaitStatus(c.Nodes[0], "a leader, and even shares", func(st *Status) bool { return isBalanced(st, len(c.Nodes)) })
+	balanced := func(st *Status) bool { return isBalanced(st, len(c.Nodes)) }
+	c.WaitStatus(c.Nodes[0], "the slots to be placed", func(st *Status) bool { return balanced(st) && isPlaced(st) })
+	return c.waitAll(c.Nodes, "a leader, and even shares", balanced)
+}
+
+// waitAll waits until the status of each node fits, and returns the newest one. A node may have answered from a map
+// that predates a restart, so those with older maps must catch up and fit again.
+func (c *Cluster) waitAll(nodes []*Node, what string, fits func(*Status) bool) (newest *Status) {
+	c.t.Helper()
+	epochs := make([]uint64, len(nodes))
+	for i, n := range nodes {
+		st := c.WaitStatus(n, what, fits)
+		if epochs[i] = st.Epoch; newest == nil || st.Epoch > newest.Epoch {
+			newest = st
+		}
+	}
+	for i, n := range nodes {
+		if epochs[i] < newest.Epoch {
+			c.WaitStatus(n, what, func(st *Status) bool { return st.Epoch >= newest.Epoch && fits(st) })
+		}
+	}
+	return newest
 }
 
 func isBalanced(st *Status, nodes int) bool {

@@ -307,6 +307,7 @@ func TestGiantCollectionsAreSynced(t *testing.T) {
 				since = ready // until then, primaries may replace their streams to the new process
 			}
 			g.expectNoWarnings(rest, since)
+			g.WaitHealthy() // holders asks a node whose map may not have the replica in sync yet
 			have := g.holders(key)
 			have[0].Kill()
 			if n, err := longTimeoutClient(have[1]).Do(ctx, sizeCommands[kind.name], key).Int(); n != g.members {

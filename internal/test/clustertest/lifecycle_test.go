@@ -283,7 +283,7 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 	n.Stop()
 	n.SetArgs("--join", a.Nodes[0].Addr())
 	n.Start()
-	Eventually(t, readyTimeout, "a clear refusal", func() bool { return strings.Contains(n.Log(), "the process has ended") })
+	Eventually(t, readyTimeout, "a clear refusal", func() bool { return !n.running() })
 	if !strings.Contains(n.Log(), "cluster") {
 		t.Fatalf("no clear refusal in its log:\n%s", n.Log())
 	}

@@ -153,9 +153,7 @@ func TestVanishedClients(t *testing.T) {
 	Eventually(t, readyTimeout, "one client to be left", func() bool {
 		return strings.Contains(c.Info(context.Background(), "clients").Val(), "connected_clients:1\r\n")
 	})
-	if !strings.Contains(n.Log(), "in the middle of a request") {
-		t.Error("no log line about a client that went away")
-	}
+	n.waitLog("in the middle of a request")
 }
 
 func TestProtocolErrors(t *testing.T) {
@@ -176,9 +174,7 @@ func TestProtocolErrors(t *testing.T) {
 			t.Errorf("%.30q: the connection was not closed: %v", in, err)
 		}
 	}
-	if !strings.Contains(n.Log(), "protocol error") {
-		t.Error("no log line about a protocol error")
-	}
+	n.waitLog("protocol error")
 	if err := c.Ping(context.Background()).Err(); err != nil {
 		t.Fatal(err)
 	}

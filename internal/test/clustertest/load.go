@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	loadDialTimeout  = time.Second
+	loadDialTimeout  = 10 * time.Second      // outlasts stalls of the test machine
 	loadReplyTimeout = 30 * time.Second      // should exceed --hold, so that the node replies first
 	loadDrain        = 8 * time.Second       // how long Stop waits for in-flight requests; should exceed --hold
 	loadRetryAfter   = 10 * time.Millisecond // delay after an error

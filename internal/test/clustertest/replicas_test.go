@@ -22,9 +22,10 @@ func TestClusterReplicaCount(t *testing.T) {
 			return replicas == 16384*int(want[0]-'0') && isHealthy(st, len(c.Nodes))
 		})
 		for _, n := range c.Nodes {
-			if got := n.Client().ConfigGet(ctx, "replicas").Val()["replicas"]; got != want {
-				t.Errorf("%s says %s replicas, not %s", n.Addr(), got, want)
-			}
+			cl := n.Client()
+			Eventually(t, readyTimeout, n.Addr()+" to report "+want+" replicas", func() bool {
+				return cl.ConfigGet(ctx, "replicas").Val()["replicas"] == want
+			})
 		}
 	}
 	if err := c.Nodes[0].Client().ConfigSet(ctx, "replicas", "5").Err(); err == nil {

@@ -50,9 +50,7 @@ func startWithStandby(t *testing.T) *Cluster {
 		moving := st.Placing || st.Slots.Unserved+st.Slots.Migrating+st.Slots.UnderReplicated > 0
 		return len(st.Nodes) == 3 && !moving && replicas == 16384
 	}
-	for _, n := range c.Nodes {
-		c.WaitStatus(n, "the standby to have replicas", settled)
-	}
+	c.waitAll(c.Nodes, "the standby to have replicas", settled)
 	return c
 }
 
@@ -289,7 +287,7 @@ func TestMinReplicas(t *testing.T) {
 	}
 	c.Add("--min-replicas-to-write", "1")
 	Eventually(t, readyTimeout, "a write with a replica in sync", func() bool { return cl.Set(ctx, "k", "v", 0).Err() == nil })
-	c.WaitHealthy()
+	c.WaitBalanced()
 	if got := infoOf(t, cl, "replication")["min_slaves_good_slaves"]; got != "1" {
 		t.Errorf("min_slaves_good_slaves:%s", got)
 	}

@@ -144,8 +144,8 @@ func runRotation(t *testing.T, rot rotation, down bool) {
 	if down {
 		absent.Stop()
 		r.live = c.Nodes[:2]
-		c.WaitStatus(c.Nodes[0], "two nodes to have all slots", func(st *Status) bool {
-			return st.Slots.UnderReplicated+st.Slots.Migrating == 0 && slices.ContainsFunc(st.Nodes, func(n NodeStatus) bool {
+		c.waitAll(r.live, "two nodes to have all slots", func(st *Status) bool {
+			return isPlaced(st) && st.Slots.UnderReplicated+st.Slots.Migrating == 0 && slices.ContainsFunc(st.Nodes, func(n NodeStatus) bool {
 				return n.State == "down" && n.PrimarySlots+n.ReplicaSlots == 0
 			})
 		})

@@ -11,6 +11,7 @@ import (
 
 // A node's Raft store is damaged, and later its journal too. The advice in each error gets the keys back.
 func TestExportFromDamagedDirectory(t *testing.T) {
+	parallel(t)
 	n := NewNode(t, "--appendonly", "yes")
 	cachectl := func(succeeds bool, want string, args ...string) {
 		t.Helper()

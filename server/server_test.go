@@ -95,12 +95,12 @@ func TestConfigReachesTheNode(t *testing.T) {
 	}
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+node.HTTPAddr()+"/readyz", nil)
 	must(t, err)
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-	must(t, err)
-	resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		t.Errorf("/readyz: %s", resp.Status)
-	}
+	awaitCondition(t, "/readyz to succeed", func() bool { // it also waits for the sync of scripts
+		resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+		must(t, err)
+		resp.Body.Close()
+		return resp.StatusCode == http.StatusOK
+	})
 
 	must(t, node.Close())
 	if _, err := os.Stat(got["dir"]); !errors.Is(err, os.ErrNotExist) {

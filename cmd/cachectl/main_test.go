@@ -269,12 +269,7 @@ func TestPassword(t *testing.T) {
 }
 
 func TestNoNode(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("RINGCACHE_ADDR", l.Addr().String())
-	l.Close()
+	t.Setenv("RINGCACHE_ADDR", "127.0.0.1:"+strconv.Itoa(testenv.FreePort(t)))
 	for _, args := range []string{"status", "wait --timeout 1s"} {
 		got := call(t, false, strings.Fields(args)...)
 		if !strings.Contains(got, "connection refused; check") || strings.Contains(got, "dial") || strings.Count(got, "\n") != 3 || !strings.HasSuffix(got, "exit 1\n") {

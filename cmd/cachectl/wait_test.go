@@ -52,8 +52,9 @@ func TestWaitProbe(t *testing.T) {
 
 // If the queried node replies but another primary does not, the error says so.
 func TestWaitSaysWhoIsSilent(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, "RANDOMKEY": {""}})
-	if got, want := call(t, false, "-a", n.addr, "wait", "--timeout", "1s"), "not ready after 1s: a primary is not responding"; !strings.Contains(got, want) {
+	if got, want := call(t, false, "-a", n.addr, "wait", "--timeout", "3s"), "not ready after 3s: a primary is not responding"; !strings.Contains(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	startTimeout = 2 * time.Minute // generous, because test machines are often overloaded
-	pollInterval = 10 * time.Millisecond
+	startTimeout = 2 * time.Minute       // generous, because test machines are often overloaded
+	pollInterval = 50 * time.Millisecond // a status scans all slots, which is slow under the race detector
 )
 
 // Settings returns the defaults of a cluster's nodes. A node that a test adds with [server.Start] needs them too.

@@ -103,7 +103,7 @@ func TestWaitAOFCountsPrimaryAndReplicaSeparately(t *testing.T) {
 	for _, nd := range nodes {
 		open := nd.disk.syncs.shut(t)
 		c.want("SET k v", "OK")
-		nodetest.WaitFor(t, "the other disk", func() bool {
+		waitFor(t, "the other disk", func() bool {
 			reply := c.do("WAITAOF 1 1 100")
 			replies = append(replies, reply)
 			return reply != "[0 0]"

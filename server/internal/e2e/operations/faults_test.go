@@ -37,14 +37,14 @@ func TestFailedJournalIsShown(t *testing.T) {
 	nd.disk.full.Store(false)
 	c.await("SAVE", "OK")
 	c.want("INFO persistence", "aof_last_write_status:ok", "rdb_last_bgsave_status:ok")
-	nodetest.WaitFor(t, "health", func() bool { return nd.status().Health.State == client.HealthHealthy })
+	waitFor(t, "health", func() bool { return nd.status().Health.State == client.HealthHealthy })
 }
 
 // restartAndWait restarts a node that is alone, and returns once its slots wait.
 func restartAndWait(nd *node) conn {
 	nd.start()
 	nd.awaitServing()
-	nodetest.WaitFor(nd.t, "waiting slots", func() bool { return nd.status().Waiting.Slots == client.TotalSlots })
+	waitFor(nd.t, "waiting slots", func() bool { return nd.status().Waiting.Slots == client.TotalSlots })
 	return dial(nd.t, nd.addr())
 }
 
@@ -99,10 +99,10 @@ func TestDamageIsShownAfterRecovery(t *testing.T) {
 	}
 
 	c := restartAndWait(nd)
-	nodetest.WaitFor(t, "stuck slots", func() bool { return nd.status().Waiting.Stuck > 0 })
+	waitFor(t, "stuck slots", func() bool { return nd.status().Waiting.Stuck > 0 })
 	nd.awaitHealth("cachectl recover")
 	nd.awaitPage("/readyz", "no good copy")
-	nodetest.WaitFor(t, "a recovery", func() bool {
+	waitFor(t, "a recovery", func() bool {
 		plan, err := c.PlanRecovery(t.Context())
 		if err == nil {
 			_, err = c.Recover(t.Context(), plan.Plan)

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/config"
@@ -136,9 +137,20 @@ func startCluster(t *testing.T, n int, settings ...string) (nodes []*node) {
 	return nodes
 }
 
+// waitFor is [nodetest.WaitFor] with backoff. A status scans all slots, so constant polling would starve the nodes.
+func waitFor(t *testing.T, what string, cond func() bool) {
+	t.Helper()
+	const slowestPoll = 200 * time.Millisecond
+	began := time.Now()
+	nodetest.WaitFor(t, what, func() bool {
+		<-time.After(min(time.Since(began)/2, slowestPoll))
+		return cond()
+	})
+}
+
 func awaitSettled(nodes []*node) {
 	for _, nd := range nodes {
-		nodetest.WaitFor(nd.t, "a settled cluster", func() bool { return nd.status().Settled(len(nodes)) })
+		waitFor(nd.t, "a settled cluster", func() bool { return nd.status().Settled(len(nodes)) })
 	}
 }
 
@@ -222,7 +234,7 @@ func await(t *testing.T, what string, read func() string, parts ...string) {
 			t.Logf("last reply from %s: %q", what, got)
 		}
 	}()
-	nodetest.WaitFor(t, fmt.Sprintf("%q from %s", parts, what), func() bool {
+	waitFor(t, fmt.Sprintf("%q from %s", parts, what), func() bool {
 		got = read()
 		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(got, part) })
 	})

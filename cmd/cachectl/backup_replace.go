@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
@@ -97,7 +98,7 @@ func countFile(ctx context.Context, path string) (transfer.Counts, error) {
 		return transfer.Counts{}, err
 	}
 	defer f.Close()
-	im := transfer.Import{SkipUnsupported: true}
+	im := transfer.Import{SkipUnsupported: true, SpoolDir: filepath.Dir(path)}
 	err = im.Run(ctx, f)
 	return im.Counts(), err
 }

@@ -107,7 +107,7 @@ func (j *importJob) explain(err error) error {
 
 func (j *importJob) newImport() *transfer.Import {
 	return &transfer.Import{
-		Filter: j.filter, MaxPayload: j.settings.MaxPayload, KeepExpired: j.flags.Follow,
+		Filter: j.filter, MaxPayload: j.settings.MaxPayload, SpoolDir: j.flags.SpoolDir, KeepExpired: j.flags.Follow,
 		SkipUnsupported: j.flags.SkipUnsupported || j.flags.DryRun,
 	}
 }

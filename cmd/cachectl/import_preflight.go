@@ -149,8 +149,12 @@ func (c *importChecks) checkContents(counts *transfer.Counts) error {
 	case deletesKeys && !bringsKeys && !f.skips(skipEmpty):
 		return fmt.Errorf("the source has no keys to import (%d expired, %d filtered), so --replace would only delete the target's %s; "+
 			"to allow that, add --skip-check empty", counts.Skipped.Expired, counts.Skipped.Filtered, counted(int(c.targetKeys), "key"))
-	case counts.Functions > 0 && c.target != nil && !f.skips(skipRights):
-		return preflight.CheckFunctions(c.ctx, c.conn)
+	case c.target == nil || f.skips(skipRights):
+		return nil
+	case counts.Functions > 0:
+		if err := preflight.CheckFunctions(c.ctx, c.conn); err != nil {
+			return err
+		}
 	}
-	return nil
+	return c.plan.CheckPieces(c.ctx, c.conn, counts.SplitTypes)
 }

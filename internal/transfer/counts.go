@@ -22,6 +22,9 @@ type Counts struct {
 	Types     map[string]Totals `json:"types"`
 	Databases map[int]int64     `json:"databases"` // keys
 
+	// SplitTypes lists the types of the values that are too large for RESTORE.
+	SplitTypes []string `json:"-"`
+
 	// InDoubt counts keys that were sent, but not answered when the import failed.
 	InDoubt int64 `json:"keys_in_doubt"`
 	// Unresponsive lists the target's nodes that may still apply keys, and so overwrite later writes, if they resume.
@@ -109,7 +112,7 @@ func (c *counter) snapshot() (s Counts) {
 		s = *c
 		s.Types, s.Databases = maps.Clone(c.Types), maps.Clone(c.Databases)
 		s.Problems, s.Modules = slices.Clone(c.Problems), slices.Clone(c.Modules)
-		s.Unresponsive = slices.Clone(c.Unresponsive)
+		s.Unresponsive, s.SplitTypes = slices.Clone(c.Unresponsive), slices.Clone(c.SplitTypes)
 	})
 	return s
 }

@@ -22,8 +22,9 @@ const maxFunctionBytes = 2 << 20
 type Import struct {
 	Target     *Target // nil for a dry run, which counts what would be imported
 	Filter     Filter
-	Rate       int64 // bytes of names and serialized values per second; 0 for no limit
-	MaxPayload int64 // see Settings; 0 means MaxValueBytes
+	Rate       int64  // bytes of names and serialized values per second; 0 for no limit
+	MaxPayload int64  // see Settings; 0 means MaxValueBytes
+	SpoolDir   string // holds a large value; "" for the system's temporary directory
 
 	// KeepExpired also sends keys whose TTL has passed, because a later write of the source may extend it. The target
 	// must keep overdue keys; see Target.Lease.
@@ -53,8 +54,14 @@ func (im *Import) Run(ctx context.Context, sources ...Source) error {
 
 	readers := make([]reader, len(sources))
 	for i, p := range NewPermits(len(sources)) {
+		p.Buffer.Dir = im.SpoolDir
 		readers[i] = reader{Source: sources[i], permit: p}
 	}
+	defer func() {
+		for i := range readers {
+			readers[i].permit.Release()
+		}
+	}()
 	for i := range readers {
 		if err := im.advance(reading, &readers[i]); err != nil {
 			return err
@@ -100,6 +107,8 @@ func (im *Import) copyFrom(ctx context.Context, r *reader, q *batcher) (err erro
 			err = im.loadLibrary(ctx, string(e.Value))
 		case im.Target == nil:
 			err = im.inspect(ctx, e)
+		case im.inPieces(e):
+			err = im.copyInPieces(ctx, e, q)
 		default:
 			err = q.add(ctx, e)
 		}
@@ -152,6 +161,8 @@ func (im *Import) admit(e *Entry) (bool, error) {
 		im.counts.update(func(c *Counts) { c.Skipped.Empty++ })
 	case e.ExpireAt != 0 && !im.KeepExpired && e.ExpireAt < time.Now().UnixMilli():
 		im.counts.update(func(c *Counts) { c.Skipped.Expired++ })
+	case e.SpoolErr != nil:
+		return false, e.SpoolErr
 	default:
 		reason := im.obstacle(e)
 		if reason == "" {
@@ -172,18 +183,13 @@ func (im *Import) admit(e *Entry) (bool, error) {
 
 // obstacle returns why the target cannot hold a key, or "".
 func (im *Import) obstacle(e *Entry) string {
-	switch size := int64(max(e.Payload.Len(), len(e.Key))); {
+	switch {
 	case e.Kind == rdbfile.Unsupported:
 		return fmt.Sprintf("its type is %s; %s", e.Type, e.Reason)
 	case e.DB >= Databases:
 		return fmt.Sprintf("the target has only the databases 0 to %d", Databases-1)
-	case max(size, e.Size) > MaxValueBytes:
-		return fmt.Sprintf("its %s exceed the limit of %s for RESTORE", humanize.Bytes(max(size, e.Size)), humanize.Bytes(MaxValueBytes))
-	case im.MaxPayload > 0 && size > im.MaxPayload:
-		return fmt.Sprintf("its %s exceed the target's proto-max-bulk-len or client-query-buffer-limit of %s",
-			humanize.Bytes(size), humanize.Bytes(im.MaxPayload))
 	}
-	return ""
+	return im.sizeObstacle(e)
 }
 
 func (im *Import) loadLibrary(ctx context.Context, code string) error {

@@ -68,6 +68,17 @@ func (l *link) connect(ctx context.Context) error {
 	return l.target.announceImporter(l.call)
 }
 
+// DialSocket connects to any node and logs in, for a caller that speaks the protocol itself.
+func (t *Target) DialSocket(ctx context.Context) (net.Conn, error) {
+	l := link{target: t}
+	if err := l.connect(ctx); err != nil {
+		l.close()
+		return nil, err
+	}
+	l.unwatch()
+	return l.conn, nil
+}
+
 func (l *link) close() {
 	if l.conn != nil {
 		l.unwatch()
@@ -130,7 +141,7 @@ func (l *link) write(chunks ...[]byte) error {
 		}
 		size += len(chunk)
 	}
-	return l.conn.SetReadDeadline(time.Now().Add(queryTimeout + time.Duration(size/slowestBytesPerSecond)*time.Second))
+	return l.conn.SetReadDeadline(time.Now().Add(queryTimeout + transferTime(int64(size))))
 }
 
 // readOK reads one reply. Unless the error is a *client.ServerError, the connection is unusable.

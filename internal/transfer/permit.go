@@ -3,6 +3,8 @@ package transfer
 import (
 	"context"
 	"runtime/debug"
+
+	"github.com/ringcache/ringcache/internal/spill"
 )
 
 const (
@@ -18,6 +20,9 @@ const (
 // Permit bounds the memory of concurrent sources: only one of them at a time may hold more than its share. Each source
 // has its own Permit, which is not safe for concurrent use. A nil Permit sets no limit.
 type Permit struct {
+	// Buffer holds the source's current value if that is large. Release empties it.
+	Buffer spill.Buffer
+
 	token        chan struct{} // of all sources
 	share, bytes int64
 }
@@ -52,13 +57,15 @@ func (p *Permit) Held() bool { return p != nil && p.bytes > p.share }
 
 // Release gives up all reserved bytes. The caller must keep no reference to them.
 func (p *Permit) Release() {
-	if p.Held() {
+	if p == nil {
+		return
+	}
+	if p.Buffer.Reset(); p.Held() {
+		p.Buffer.B = nil
 		FreeIfLarge(p.bytes)
 		<-p.token
 	}
-	if p != nil {
-		p.bytes = 0
-	}
+	p.bytes = 0
 }
 
 // FreeIfLarge releases the memory of unused values, before or after one of that many bytes.

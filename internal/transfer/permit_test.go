@@ -17,6 +17,7 @@ func largeFirstKey() Source {
 func TestOneLargeValueAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		permits, holder := NewPermits(3), largeFirstKey()
+		defer permits[2].Release()
 		holder.Next(t.Context(), permits[0])
 		ctx, cancel := context.WithCancel(t.Context())
 		results := make(chan error, 2)

@@ -2,7 +2,8 @@
 //
 // A [Source] yields keys as DUMP payloads. [Import] sends them undecoded to a [Target] with RESTORE ... REPLACE ABSTTL.
 // That command is idempotent, and a snapshot's keys are independent of each other, so batches travel concurrently and
-// are sent again when a node fails. A dry run reads the same sources, and only counts.
+// are sent again when a node fails. A large value is sent in pieces instead (upload.go, and package split). A dry run
+// reads the same sources, and only counts.
 //
 // The subpackages read RDB files (rdbfile), connect to a source server (endpoint), take its snapshot (psync, scan),
 // check that an import can succeed (preflight), apply later writes (follow), and compare both sides (verify).
@@ -13,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"math"
 	"sync/atomic"
 
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
@@ -49,7 +51,7 @@ type Stream struct {
 func NewStream(name string, r io.Reader, size int64) *Stream {
 	s := &Stream{name: name, size: size, input: meteredReader{r: r}}
 	s.rdb = rdbfile.NewReader(bufio.NewReaderSize(&s.input, readBufferBytes))
-	s.rdb.MaxPayload = MaxValueBytes
+	s.rdb.MaxPayload = math.MaxInt64
 	return s
 }
 
@@ -70,7 +72,9 @@ func (s *Stream) Next(ctx context.Context, p *Permit) (*Entry, error) {
 	if p.Held() {
 		s.rdb.FreePayload()
 	}
-	p.Release()
+	if p.Release(); p != nil {
+		s.rdb.SpillTo(&p.Buffer)
+	}
 	s.input.ctx, s.input.permit = ctx, p //nolint:fatcontext // replaces the context, and derives none
 	e, err := s.rdb.Next()
 	s.offset.Store(s.rdb.Offset())

@@ -17,16 +17,19 @@ const Databases = 16
 // MaxValueBytes is the most that RESTORE decodes, whatever the target's settings are.
 const MaxValueBytes = 512 << 20
 
+// maxArgumentBytes is the longest argument that nodes forward and replicate, whatever the target's settings are.
+const maxArgumentBytes = 1<<30 - 1<<20
+
 // Settings are those of the target's settings that affect an import.
 type Settings struct {
-	MaxPayload int64  // bytes of one serialized value
+	MaxPayload int64  // bytes of one argument
 	Policy     string // maxmemory-policy of one node; the others' flags may differ
 	ImportMode bool
 }
 
 // Settings reads the target's settings.
 func (t *Target) Settings(ctx context.Context) (Settings, error) {
-	s := Settings{MaxPayload: MaxValueBytes}
+	s := Settings{MaxPayload: maxArgumentBytes}
 	reply, err := t.Do(ctx, "CONFIG", "GET", "maxmemory-policy", "import-mode", "proto-max-bulk-len", "client-query-buffer-limit")
 	if err != nil {
 		return s, fmt.Errorf("read the target's settings: %w", err)

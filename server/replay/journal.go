@@ -18,13 +18,16 @@ var ErrDamaged = journal.ErrDamaged
 type Journals struct {
 	// Dirs are data directories, or directories of journals.
 	Dirs []string
+	// SpoolDir is as in [Keyspace].
+	SpoolDir string
 	// Warn reports that writes may be missing. If it returns an error, Dump stops with that.
 	Warn func(error) error
 }
 
-// Dump is [Keyspace.Dump] for the newest copy of each slot. It holds the keys of one journal in memory at a time.
+// Dump is [Keyspace.Dump] for the newest copy of each slot. It holds the keys of one journal at a time.
 func (j *Journals) Dump(ctx context.Context, now int64, emit func(Key) error) error {
 	k := New()
+	k.SpoolDir = j.SpoolDir
 	defer k.Close()
 	chosen, err := j.chooseCopies(ctx, k)
 	if err != nil {

@@ -6,31 +6,33 @@ package replay
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"hash/maphash"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/slots"
-	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/internal/spill"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 const (
 	// walkKeys is about how many key names Dump holds at a time.
 	walkKeys = 256
-	// trailerBytes follow the value in a reply of DUMP: version, checksum and line end.
-	trailerBytes = 2 + 8 + 2
+	// trimEvery is the number of random accesses between two checks of the resident memory. Each may map 64 KB.
+	trimEvery = 128
 	// maintainBudget is the time for freeing deleted values after each Load.
 	maintainBudget = 10 * time.Millisecond
 )
 
 // Keyspace is a scratch keyspace. It is not safe for concurrent use.
 type Keyspace struct {
+	// SpoolDir has the temporary files that hold all but the first megabytes of keys. "" is the system's directory.
+	SpoolDir string
+
+	spill   spill.File
 	table   *command.Table
 	ks      *store.Keyspace
 	rep     *replicator.Replicator
@@ -44,8 +46,15 @@ func New() *Keyspace { return &Keyspace{table: all.NewTable(nil)} }
 // Reset empties the keyspace, and prepares it for some streams. Each supplies its own set of slots.
 func (k *Keyspace) Reset(streams []slots.Set) {
 	k.Close()
-	seed := maphash.MakeSeed()
-	k.ks = store.New(store.Options{Hash: func(key []byte) uint64 { return maphash.Bytes(seed, key) }})
+	seed, calls := maphash.MakeSeed(), 0
+	hash := func(key []byte) uint64 { // the store calls it for each key, field or member that it accesses
+		if calls++; calls%trimEvery == 0 {
+			k.spill.Trim()
+		}
+		return maphash.Bytes(seed, key)
+	}
+	k.spill.Dir = k.SpoolDir
+	k.ks = store.New(store.Options{Hash: hash, Spill: k.spill.Back})
 	k.rep = replicator.New(replicator.Options{})
 	k.rep.Attach(replicator.Host{Keyspace: k.ks, Table: k.table})
 	k.loaders, k.wanted = nil, slots.Set{}
@@ -58,6 +67,7 @@ func (k *Keyspace) Reset(streams []slots.Set) {
 // Close frees the keys.
 func (k *Keyspace) Close() {
 	if k.ks != nil {
+		k.spill.Close()
 		k.ks.Close()
 		k.ks = nil
 	}
@@ -102,7 +112,11 @@ type Key struct {
 // Dump passes all keys to emit, ordered by database, without the keys and hash fields that have expired at now (Unix
 // milliseconds). emit must not retain the slices. Dump must follow Finish.
 func (k *Keyspace) Dump(now int64, emit func(Key) error) error {
-	d := dumper{ctx: command.NewCtx(command.Env{KS: k.ks, SlotOf: ring.SlotOf, Table: k.table}), row: k.table.LookupName("dump"), now: now}
+	d := dumper{ks: k.ks, spill: &k.spill, now: now}
+	for i := range d.buffers {
+		d.buffers[i].Dir = k.SpoolDir
+	}
+	defer d.reset()
 	var keys []Key
 	for db := range store.Databases {
 		for slot := range k.wanted.All() {
@@ -122,60 +136,71 @@ func (k *Keyspace) Dump(now int64, emit func(Key) error) error {
 	return nil
 }
 
-// dumper runs DUMP.
+// dumper serializes keys.
 type dumper struct {
-	ctx  command.Ctx
-	row  *command.Row
-	now  int64
-	args [2][]byte
+	spill   *spill.File
+	ks      *store.Keyspace
+	now     int64
+	buffers [3]spill.Buffer // for the encodings of one value
+	used    int
+}
+
+func (d *dumper) reset() {
+	for ; d.used > 0; d.used-- {
+		d.buffers[d.used-1].Reset()
+	}
+}
+
+// buffer returns an empty slice whose capacity usually suffices for an encoding of the item. It is valid until reset.
+func (d *dumper) buffer(it store.Item) ([]byte, error) {
+	const headerBytes = 64
+	b := &d.buffers[d.used]
+	d.used++
+	err := b.Grow(it.Size() + it.Size()/8 + headerBytes)
+	return b.B, err
 }
 
 func (d *dumper) dump(slot uint16, keys []Key, emit func(Key) error) error {
-	d.args[0] = []byte(d.row.Name)
 	for _, key := range keys {
-		typ, exists := d.expireFields(slot, key)
-		if !exists {
-			continue
+		err := d.serialize(slot, &key)
+		if err == nil && key.Value != nil {
+			err = emit(key)
 		}
-		d.args[1] = key.Name
-		d.ctx.Load(command.Caller{DB: key.DB, Proto: 2}, nil, d.args[:], slot, d.ctx.Out.B[:0])
-		d.ctx.Now = d.now
-		outcome := d.ctx.Execute(d.row)
-		_, body, _ := bytes.Cut(d.ctx.Out.B, []byte("\r\n"))
-		if outcome != command.Done || resp.IsError(d.ctx.Out.B) || len(body) <= trailerBytes {
-			return fmt.Errorf("%w %.100q: %.100q", errDump, key.Name, d.ctx.Out.B)
-		}
-		if key.Value = body[:len(body)-trailerBytes]; typ == store.TypeStream {
-			ks := d.ctx.KS
-			ks.LockSlot(slot)
-			key.Redis88, key.NeedsRedis88 = streamForRedis88(ks.Lookup(ks.Ref(slot, key.DB, key.Name), d.now, 0), key.Value)
-			ks.UnlockSlot(slot)
-		}
-		if err := emit(key); err != nil {
+		if d.reset(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-var errDump = errors.New("cannot serialize the key")
-
-// expireFields removes a hash's expired fields, which DUMP would include. It reports whether the key still exists.
-func (d *dumper) expireFields(slot uint16, key Key) (typ store.Type, exists bool) {
-	ks := d.ctx.KS
-	ks.LockSlot(slot)
-	defer ks.UnlockSlot(slot)
-	ref := ks.Ref(slot, key.DB, key.Name)
-	it := ks.Lookup(ref, d.now, 0)
+// serialize sets the key's value, unless all of it has expired.
+func (d *dumper) serialize(slot uint16, key *Key) error {
+	d.ks.LockSlot(slot)
+	defer d.ks.UnlockSlot(slot)
+	it := d.unexpired(d.ks.Ref(slot, key.DB, key.Name))
 	if !it.Exists() {
-		return typ, false
-	} else if it.Type() != store.TypeHash {
-		return it.Type(), true
+		return nil
 	}
-	h := ks.Hash(ref, it, d.now, false)
+	dst, err := d.buffer(it)
+	if err != nil {
+		return err
+	}
+	if key.Value = command.AppendDump(dst, it, trimEvery, d.spill.Trim); it.Type() == store.TypeStream {
+		return d.streamForRedis88(it, key)
+	}
+	return nil
+}
+
+// unexpired looks a key up. It first removes a hash's expired fields, which its encoding would include.
+func (d *dumper) unexpired(ref store.Ref) store.Item {
+	it := d.ks.Lookup(ref, d.now, 0)
+	if !it.Exists() || it.Type() != store.TypeHash {
+		return it
+	}
+	h := d.ks.Hash(ref, it, d.now, false)
 	for before := -1; h.Exists() && h.Volatile() > 0 && h.Stored() != before; {
 		before = h.Stored()
 		h.ExpireFields()
 	}
-	return store.TypeHash, h.Exists()
+	return d.ks.Lookup(ref, d.now, 0)
 }

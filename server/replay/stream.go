@@ -1,7 +1,6 @@
 package replay
 
 import (
-	"bytes"
 	"encoding/binary"
 	"math"
 
@@ -10,24 +9,27 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// streamForRedis88 returns a stream's value for Redis 8.8, or nil if that is the one that DUMP has returned. required
-// says that Redis 8.8 would crash on the latter.
+// streamForRedis88 sets Redis88 and NeedsRedis88 of a stream, whose Value is that of DUMP.
 //
 // DUMP prefers the type of Redis 7.0, which lacks the consumers' active times. And for strings of three lengths, Redis
 // 8.8 expects a shorter backlen than Redis 7 does: see [store.IsBacklenAmbiguous]. Other types can avoid listpacks.
-func streamForRedis88(it store.Item, dumped []byte) (value []byte, required bool) {
-	value = command.AppendStream(nil, it, rdb.TypeStreamListpacks3)
-	if short := shortenNodes(value); short != nil {
-		return short, true
-	} else if bytes.Equal(value[1:], dumped[1:]) { // without consumers, the two types agree
-		return nil, false
+func (d *dumper) streamForRedis88(it store.Item, key *Key) error {
+	dst, err := d.buffer(it)
+	if err != nil {
+		return err
 	}
-	return value, false
+	value := command.AppendStream(dst, it, rdb.TypeStreamListpacks3)
+	short, err := d.shortenNodes(it, value)
+	if short != nil {
+		key.Redis88, key.NeedsRedis88 = short, true
+	} else if len(value) != len(key.Value) { // without consumers, the two types agree
+		key.Redis88 = value
+	}
+	return err
 }
 
-// shortenNodes applies shortenBacklens to the nodes of a valid stream. It returns nil if that changes none.
-func shortenNodes(value []byte) []byte {
-	var out []byte
+// shortenNodes applies shortenBacklens to the nodes of a stream's value. It returns nil if that changes none.
+func (d *dumper) shortenNodes(it store.Item, value []byte) (out []byte, _ error) {
 	r, copied := rdb.NewReader(value[1:], math.MaxInt), 0
 	nodes, _ := r.Length()
 	for range nodes {
@@ -35,17 +37,24 @@ func shortenNodes(value []byte) []byte {
 		start := len(value) - r.Remaining()
 		node, err := r.String(nil)
 		if err != nil {
-			return nil
+			return nil, err
 		}
-		if short := shortenBacklens(node); short != nil {
-			out = rdb.AppendString(append(out, value[copied:start]...), short)
-			copied = len(value) - r.Remaining()
+		short := shortenBacklens(node)
+		if short == nil {
+			continue
 		}
+		if out == nil {
+			if out, err = d.buffer(it); err != nil {
+				return nil, err
+			}
+		}
+		out = rdb.AppendString(append(out, value[copied:start]...), short)
+		copied = len(value) - r.Remaining()
 	}
-	if out == nil {
-		return nil
+	if out != nil {
+		out = append(out, value[copied:]...)
 	}
-	return append(out, value[copied:]...)
+	return out, nil
 }
 
 // shortenBacklens returns a copy of a listpack without the leading zeros of backlens, or nil if it has none.

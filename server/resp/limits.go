@@ -29,8 +29,9 @@ const (
 	// has at most 23 bytes, so for those the limit only decides which error is returned.
 	maxHeaderBytes = 64 << 10
 
-	// maxLength caps Bulk and Buffer, so that sums of lengths cannot overflow.
-	maxLength = math.MaxInt / 4
+	// maxLength caps Bulk and Buffer, so that sums of lengths cannot overflow. The store keeps the lengths of keys and
+	// elements in 32 bits, with their headers.
+	maxLength = min(math.MaxInt/4, 1<<32-1<<20)
 
 	// maxCount is the largest number of arguments that Redis's header can announce (INT_MAX).
 	maxCount = math.MaxInt32

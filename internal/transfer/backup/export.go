@@ -14,7 +14,7 @@ func (b *Backup) Export(ctx context.Context, dirs []string, skipDamaged bool) (r
 	if b.body, err = newRDBBody(b.SpoolDir); err != nil {
 		return r, err
 	}
-	journals := replay.Journals{Dirs: dirs, Warn: func(err error) error {
+	journals := replay.Journals{Dirs: dirs, SpoolDir: b.SpoolDir, Warn: func(err error) error {
 		if errors.Is(err, replay.ErrDamaged) && !skipDamaged {
 			return fmt.Errorf("%w; --skip-damaged exports the rest, in which keys may be missing or outdated", err)
 		}

@@ -32,6 +32,7 @@ func (b *Backup) convert(ctx context.Context, point *pointInTime, r *Result) (er
 		return fmt.Errorf("read the functions: %w", err)
 	}
 	scratch := replay.New()
+	scratch.SpoolDir = b.SpoolDir
 	defer scratch.Close()
 	for partition := range partitions {
 		if err := b.spool.replay(ctx, partition, point.marks, scratch); err != nil {

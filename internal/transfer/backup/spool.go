@@ -12,12 +12,13 @@ import (
 	"sync"
 
 	"github.com/ringcache/ringcache/internal/slots"
+	"github.com/ringcache/ringcache/internal/spill"
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/server/replay"
 )
 
 const (
-	// partitions is the number of spool files. The keys of one must fit into memory.
+	// partitions is the number of spool files. The keys of one are replayed together.
 	partitions     = 64
 	partitionSlots = slots.Count / partitions
 
@@ -59,10 +60,11 @@ func (t *tempFile) close() { _ = t.file.Close() }
 type spool struct {
 	mu    sync.Mutex // for writes to the files
 	files []*tempFile
+	dir   string
 }
 
 func newSpool(dir string) (*spool, error) {
-	s := new(spool)
+	s := &spool{dir: dir}
 	for range partitions {
 		f, err := newTempFile(dir)
 		if err != nil {
@@ -85,22 +87,27 @@ type spoolWriter struct {
 	spool    *spool
 	stream   int64
 	splitter *replication.Splitter
-	offset   int64  // after the last whole record
-	partial  []byte // the start of the next one; it grows only with the bytes that arrive
+	offset   int64        // after the last whole record
+	partial  spill.Buffer // the start of the next one; it grows only with the bytes that arrive
 }
 
 func (s *spool) newWriter(stream int64) *spoolWriter {
-	return &spoolWriter{spool: s, stream: stream, splitter: replication.NewSplitter(partitions)}
+	return &spoolWriter{spool: s, stream: stream, splitter: replication.NewSplitter(partitions), partial: spill.Buffer{Dir: s.dir}}
 }
 
-func (w *spoolWriter) received() int64 { return w.offset + int64(len(w.partial)) }
+func (w *spoolWriter) close() { w.partial.Reset() }
+
+func (w *spoolWriter) received() int64 { return w.offset + int64(len(w.partial.B)) }
 
 // add spools the next bytes of the stream.
 func (w *spoolWriter) add(piece string) error {
-	w.partial = append(w.partial, piece...)
+	if err := w.partial.Grow(len(piece)); err != nil {
+		return err
+	}
+	w.partial.B = append(w.partial.B, piece...)
 	w.spool.mu.Lock()
 	defer w.spool.mu.Unlock()
-	used, err := w.splitter.Split(w.partial, func(partition int, record []byte, end int) error {
+	used, err := w.splitter.Split(w.partial.B, func(partition int, record []byte, end int) error {
 		f := w.spool.files[partition]
 		header := binary.AppendUvarint(f.AvailableBuffer(), uint64(w.stream))
 		header = binary.AppendUvarint(binary.AppendUvarint(header, uint64(w.offset)+uint64(end)), uint64(len(record)))
@@ -110,9 +117,11 @@ func (w *spoolWriter) add(piece string) error {
 	})
 	switch w.offset += int64(used); {
 	case used > 2*loadBytes: // do not keep the memory of a large value
-		w.partial = slices.Clone(w.partial[used:])
+		rest := slices.Clone(w.partial.B[used:])
+		w.partial.Reset()
+		w.partial.B = rest
 	case used > 0:
-		w.partial = append(w.partial[:0], w.partial[used:]...)
+		w.partial.B = append(w.partial.B[:0], w.partial.B[used:]...)
 	}
 	return err
 }
@@ -124,7 +133,7 @@ func (s *spool) replay(ctx context.Context, partition int, marks []mark, into *r
 	type source struct {
 		index   int
 		end     uint64
-		records []byte
+		records spill.Buffer
 	}
 	sources := map[uint64]*source{}
 	for i := range marks {
@@ -134,14 +143,14 @@ func (s *spool) replay(ctx context.Context, partition int, marks []mark, into *r
 			set.Set(slot, marks[i].slots.Has(slot))
 		}
 		if !set.Empty() {
-			sources[uint64(marks[i].stream)] = &source{index: len(wanted), end: uint64(marks[i].offset)}
+			sources[uint64(marks[i].stream)] = &source{index: len(wanted), end: uint64(marks[i].offset), records: spill.Buffer{Dir: s.dir}}
 			wanted = append(wanted, set)
 		}
 	}
 	into.Reset(wanted)
 	load := func(from *source) error {
-		defer func() { from.records = from.records[:0] }()
-		return errors.Join(ctx.Err(), into.Load(from.index, from.records))
+		defer from.records.Reset()
+		return errors.Join(ctx.Err(), into.Load(from.index, from.records.B))
 	}
 	r, err := s.files[partition].rewind()
 	for err == nil {
@@ -155,9 +164,7 @@ func (s *spool) replay(ctx context.Context, partition int, marks []mark, into *r
 			_, err = r.Discard(length)
 			continue
 		}
-		at := len(from.records)
-		from.records = slices.Grow(from.records, length)[:at+length]
-		if _, err = io.ReadFull(r, from.records[at:]); err == nil && len(from.records) >= loadBytes {
+		if err = appendRecord(&from.records, r, length); err == nil && len(from.records.B) >= loadBytes {
 			err = load(from)
 		}
 	}
@@ -170,6 +177,19 @@ func (s *spool) replay(ctx context.Context, partition int, marks []mark, into *r
 		}
 	}
 	return into.Finish()
+}
+
+// appendRecord reads length bytes into b. After an error, b is empty.
+func appendRecord(b *spill.Buffer, r io.Reader, length int) error {
+	at, err := len(b.B), b.Grow(length)
+	if err == nil {
+		b.B = b.B[:at+length]
+		_, err = io.ReadFull(r, b.B[at:])
+	}
+	if err != nil {
+		b.Reset()
+	}
+	return err
 }
 
 var errSpoolEnd = errors.New("end of the spool")

@@ -73,6 +73,7 @@ func (s *stream) read(ctx context.Context) error {
 	}
 	var direct *directDial
 	w := s.backup.spool.newWriter(s.number)
+	defer w.close()
 	for ctx.Err() == nil {
 		reply, err := s.request(ctx, "BACKUP-READ", strconv.FormatInt(w.received(), 10))
 		if err != nil {

@@ -8,12 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-const (
-	// maxDecodedBytes bounds all strings of a value together.
-	maxDecodedBytes = 16 << 30
-	// maxTextBytes is the longest text that is held as a whole. It exceeds every number and HyperLogLog.
-	maxTextBytes = 64 << 10
-)
+// maxTextBytes is the longest text that is held as a whole. It exceeds every number and HyperLogLog.
+const maxTextBytes = 64 << 10
 
 // decoder reads a payload into a digest. After its first error, all reads return zero values.
 type decoder struct {
@@ -24,7 +20,7 @@ type decoder struct {
 
 // Of returns the digest of a DUMP payload. It fails if the payload is malformed, or of a type that ringcache lacks.
 func Of(payload []byte) (Digest, error) {
-	in, err := rdb.Open(payload, min(maxDecodedBytes, math.MaxInt))
+	in, err := rdb.Open(payload, math.MaxInt)
 	if err != nil {
 		return Digest{}, err
 	}

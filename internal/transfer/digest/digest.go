@@ -8,6 +8,8 @@ package digest
 import (
 	"hash/maphash"
 	"math"
+	"math/bits"
+	"time"
 )
 
 // Aspect is a part of a value that is compared separately.
@@ -24,10 +26,11 @@ const (
 
 	// Redis does not replicate all changes of the remaining aspects.
 
-	Consumers   // their names, but not their idle times
-	Deliveries  // the delivery counts and times of pending entries
-	EntriesRead // of each group
-	IDMPLimits  // which default to settings of the server
+	Consumers     // their names, but not their idle times
+	Deliveries    // the delivery counts of pending entries
+	DeliveryTimes // and their times
+	EntriesRead   // of each group
+	IDMPLimits    // which default to settings of the server
 	aspects
 )
 
@@ -38,18 +41,44 @@ func (a Aspect) Replicated() bool { return a < Consumers }
 func (a Aspect) String() string {
 	return [aspects]string{
 		"contents", "field TTLs", "last IDs", "entries-added or max-deleted-entry-id", "consumer groups", "pending entries",
-		"consumers", "delivery counts or times", "entries-read counters", "IDMP limits",
+		"consumers", "delivery counts", "delivery times", "entries-read counters", "IDMP limits",
 	}[a]
 }
 
 // Digest summarizes a value.
 type Digest struct {
-	Type   string // as TYPE replies
-	Length int64  // in elements, or for a string in bytes
+	Type    string // as TYPE replies
+	Length  int64  // in elements, or for a string in bytes
+	Untimed bool   // set by the caller if the payload's DeliveryTimes are inexact
 
 	sums      [aspects]uint64
 	uncounted bool            // the format lacks Counters and EntriesRead
 	volatile  []volatileField // not in sums, because the time of the comparison decides whether they count
+
+	// Beyond maxVolatile, fields are added up by the end of the interval in which they expire.
+	intervals map[int64]fieldSums
+	expiring  int64 // fields with a TTL
+	latest    int64 // their last expiry
+}
+
+// maxVolatile is how many fields with a TTL a digest keeps individually.
+const maxVolatile = 1 << 16
+
+type fieldSums struct{ content, ttls uint64 }
+
+func (s fieldSums) plus(f volatileField) fieldSums {
+	return fieldSums{s.content + f.hash, s.ttls + mix(f.hash, uint64(f.expireAt))}
+}
+
+var started = time.Now().UnixMilli()
+
+// intervalEnd rounds a time up, by at most 1/2048 of its distance from the start of the process. So there are few
+// intervals, and those around the time of a comparison are short.
+func intervalEnd(at int64) int64 {
+	const precision, farFuture = 12, 1 << 60
+	distance := min(at, farFuture) - started
+	step := int64(1) << max(0, bits.Len64(uint64(max(distance, -distance)))-precision)
+	return started + (distance+step-1)&-step
 }
 
 type volatileField struct {
@@ -58,22 +87,26 @@ type volatileField struct {
 }
 
 // Bytes returns the memory that the digest refers to.
-func (d *Digest) Bytes() int { return 16 * cap(d.volatile) }
+func (d *Digest) Bytes() int { return 16*cap(d.volatile) + 48*len(d.intervals) }
 
 // ExpireAt returns when the last field of a hash expires, in unix ms, or 0 if the value never becomes empty that way.
-func (d *Digest) ExpireAt() (at int64) {
-	if int64(len(d.volatile)) == d.Length {
-		for _, f := range d.volatile {
-			at = max(at, f.expireAt)
-		}
+func (d *Digest) ExpireAt() int64 {
+	if d.expiring == d.Length {
+		return d.latest
 	}
-	return at
+	return 0
 }
 
 // Compare returns the most significant aspect in which two values of one type differ. It ignores the hash fields that
 // have expired by now, in unix ms.
 func Compare(a, b *Digest, now int64) (first Aspect, differ bool) {
+	if a.intervals != nil || b.intervals != nil {
+		now = intervalEnd(now)
+	}
 	x, y := a.sumsAt(now), b.sumsAt(now)
+	if a.Untimed || b.Untimed {
+		x[DeliveryTimes] = y[DeliveryTimes]
+	}
 	if a.uncounted || b.uncounted {
 		x[Counters], x[EntriesRead] = y[Counters], y[EntriesRead]
 	}
@@ -87,11 +120,17 @@ func Compare(a, b *Digest, now int64) (first Aspect, differ bool) {
 
 func (d *Digest) sumsAt(now int64) [aspects]uint64 {
 	sums := d.sums
-	for _, f := range d.volatile {
-		if f.expireAt > now {
-			sums[Content] += f.hash
-			sums[FieldTTLs] += mix(f.hash, uint64(f.expireAt))
+	add := func(expireAt int64, s fieldSums) {
+		if expireAt > now {
+			sums[Content] += s.content
+			sums[FieldTTLs] += s.ttls
 		}
+	}
+	for _, f := range d.volatile {
+		add(f.expireAt, fieldSums{}.plus(f))
+	}
+	for end, s := range d.intervals {
+		add(end, s)
 	}
 	return sums
 }
@@ -125,6 +164,15 @@ func (d *Digest) addField(name, value uint64, expireAt int64) {
 		d.addUnordered(mix(name, value))
 		return
 	}
-	d.Length++
-	d.volatile = append(d.volatile, volatileField{mix(name, value), expireAt})
+	d.Length, d.expiring, d.latest = d.Length+1, d.expiring+1, max(d.latest, expireAt)
+	f := volatileField{mix(name, value), expireAt}
+	if len(d.volatile) < maxVolatile {
+		d.volatile = append(d.volatile, f)
+		return
+	}
+	if d.intervals == nil {
+		d.intervals = map[int64]fieldSums{}
+	}
+	end := intervalEnd(expireAt)
+	d.intervals[end] = d.intervals[end].plus(f)
 }

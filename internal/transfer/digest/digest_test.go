@@ -98,3 +98,25 @@ func FuzzOf(f *testing.F) {
 		}
 	})
 }
+
+// Which fields a digest keeps individually depends on their order.
+func TestManyFieldTTLs(t *testing.T) {
+	const fields = 3 * maxVolatile
+	var a, b Digest
+	for i := range int64(fields) {
+		a.addField(uint64(i), 0, started+i)
+		if j := fields - 1 - i; j > 9000 { // the others have expired
+			b.addField(uint64(j), 0, started+j)
+		}
+	}
+	for now, want := range map[int64]bool{8000: true, 9001: false, 100_001: false} {
+		if _, differ := Compare(&a, &b, started+now); differ != want {
+			t.Errorf("after %d ms: differ = %v", now, differ)
+		}
+	}
+	a.addField(1, 1, started+1e9)
+	b.addField(1, 1, started+1e9+1)
+	if aspect, _ := Compare(&a, &b, started+9001); aspect != FieldTTLs || a.Bytes() > 2<<20 {
+		t.Errorf("the %s differ; %d bytes", aspect, a.Bytes())
+	}
+}

@@ -74,7 +74,8 @@ func (d *decoder) group(t rdb.Type) {
 	for range d.each {
 		entry := mix(group, d.rawID())
 		d.sums[Pending] += entry
-		d.sums[Deliveries] += mix(entry, mix(uint64(d.time()), d.number()))
+		d.sums[DeliveryTimes] += mix(entry, uint64(d.time()))
+		d.sums[Deliveries] += mix(entry, d.number())
 	}
 	for range d.each {
 		consumer := mix(group, d.hash())

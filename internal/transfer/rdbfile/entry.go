@@ -37,6 +37,7 @@ type Entry struct {
 	Idle     int64 // LRU idle time in seconds, or -1
 	Freq     int64 // LFU counter, or -1
 	Payload  Payload
+	SpoolErr error // why a large key has no Payload, which matters only if the key is wanted
 	Elements int64 // of a collection; 0 if they are inside listpacks or the like
 	Size     int64 // of the value's strings and listpacks after decompression, in bytes
 }

@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/spill"
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
@@ -13,7 +14,7 @@ import (
 const chunkSize = 1 << 20
 
 // Payload is the argument of RESTORE, in chunks of up to 1 MB. A value's size is known only at its end, and a single
-// slice would hold a large value twice while it grows.
+// slice would hold a large value twice while it grows. A payload in a [spill.Buffer] is one chunk of any size.
 type Payload [][]byte
 
 // Len returns the payload's size in bytes.
@@ -66,6 +67,9 @@ func (p Payload) WriteTo(w io.Writer) (total int64, err error) {
 type payloadBuffer struct {
 	chunks Payload
 	last   int // index of the chunk being filled
+
+	spill *spill.Buffer // takes over the chunks of a large payload, unless nil
+	err   error         // of spill
 }
 
 // begin starts a payload of the given type.
@@ -73,7 +77,7 @@ func (b *payloadBuffer) begin(t rdb.Type) {
 	if b.chunks == nil {
 		b.chunks = Payload{nil} // the first chunk grows on demand
 	}
-	b.last, b.chunks[0] = 0, rdb.AppendType(b.chunks[0][:0], t)
+	b.err, b.last, b.chunks[0] = nil, 0, rdb.AppendType(b.chunks[0][:0], t)
 }
 
 func (b *payloadBuffer) write(p []byte) {
@@ -82,6 +86,10 @@ func (b *payloadBuffer) write(p []byte) {
 		b.chunks[b.last] = append(b.chunks[b.last], p[:n]...)
 		if p = p[n:]; len(p) == 0 {
 			return
+		}
+		if b.spill != nil && (b.last+1)*chunkSize > spill.HeapBytes {
+			b.spillChunks()
+			continue
 		}
 		if b.last++; b.last == len(b.chunks) {
 			b.chunks = append(b.chunks, nil)
@@ -93,17 +101,37 @@ func (b *payloadBuffer) write(p []byte) {
 	}
 }
 
+func (b *payloadBuffer) spillChunks() {
+	used := b.chunks[:b.last+1]
+	if b.err == nil {
+		b.err = b.spill.Grow(used.Len())
+	}
+	if b.err == nil {
+		b.spill.B = used.AppendTo(b.spill.B)
+	}
+	b.last, b.chunks[0] = 0, b.chunks[0][:0]
+}
+
+func (b *payloadBuffer) spilled() bool { return b.spill != nil && len(b.spill.B) > 0 }
+
 // payloadOverhead is the size of a payload's type, version and checksum, in bytes.
 const payloadOverhead = 1 + 2 + 8
 
-// finish appends the footer, and returns the payload.
+// finish appends the footer, and returns the payload, which is incomplete if b.err is set.
 func (b *payloadBuffer) finish(version uint16) Payload {
 	var word [8]byte
 	b.write(binary.LittleEndian.AppendUint16(word[:0], version))
 	var crc uint64
+	if b.spilled() {
+		crc = rdb.Checksum(0, b.spill.B)
+	}
 	for _, chunk := range b.chunks[:b.last+1] {
 		crc = rdb.Checksum(crc, chunk)
 	}
 	b.write(binary.LittleEndian.AppendUint64(word[:0], crc))
+	if b.spilled() {
+		b.spillChunks()
+		return Payload{b.spill.B}
+	}
 	return b.chunks[: b.last+1 : b.last+1]
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/ringcache/ringcache/internal/slots"
+	"github.com/ringcache/ringcache/internal/spill"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/rdb"
 )
@@ -100,7 +101,12 @@ func (r *Reader) Next() (*Entry, error) {
 }
 
 // FreePayload invalidates the last entry, and drops the memory that later payloads would reuse.
-func (r *Reader) FreePayload() { r.entry.Payload, r.payload = nil, payloadBuffer{} }
+func (r *Reader) FreePayload() {
+	r.entry.Payload, r.payload = nil, payloadBuffer{spill: r.payload.spill}
+}
+
+// SpillTo makes large payloads go to b. The caller must reset b before each call of Next.
+func (r *Reader) SpillTo(b *spill.Buffer) { r.payload.spill = b }
 
 // CheckEnd returns an [*Error] if the input continues after Next has returned io.EOF.
 func (r *Reader) CheckEnd() error {
@@ -273,5 +279,8 @@ func (r *Reader) readKey(e *Entry, t rdb.Type) {
 		e.Payload = r.payload.finish(rdb.ValkeyVersion)
 	default:
 		e.Payload = r.payload.finish(t.FooterVersion())
+	}
+	if e.Payload != nil && r.payload.err != nil {
+		e.Payload, e.SpoolErr = nil, r.payload.err
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,6 +38,9 @@ type Conn struct {
 	dial     func(context.Context) (*client.Conn, error)
 	isTarget bool // a ringcache cluster, whose cursors survive a failover and whose sizes are exact
 
+	dialSocket func(context.Context) (net.Conn, error) // for a large reply
+	auth       []string                                // logs such a socket in, if it needs that
+
 	conn *client.Conn
 	db   int // selected on conn
 
@@ -44,11 +48,13 @@ type Conn struct {
 }
 
 // ToSource returns a Conn that never reconnects, because the cursors of Redis do not survive a restart or failover.
-func ToSource(e endpoint.Endpoint) *Conn { return &Conn{name: "source " + e.String(), dial: e.Dial} }
+func ToSource(e endpoint.Endpoint) *Conn {
+	return &Conn{name: "source " + e.String(), dial: e.Dial, dialSocket: e.DialSocket, auth: e.AuthCommand()}
+}
 
 // ToTarget returns a Conn that continues at another node if one fails.
 func ToTarget(t *transfer.Target) *Conn {
-	return &Conn{name: "target", dial: t.Dialer(), isTarget: true}
+	return &Conn{name: "target", dial: t.Dialer(), dialSocket: t.DialSocket, isTarget: true}
 }
 
 // Close closes the connection.
@@ -61,21 +67,29 @@ func (c *Conn) Close() {
 
 // pipeline runs requests in a database. The replies may be errors, but not transient ones.
 func (c *Conn) pipeline(ctx context.Context, db int, requests ...[]string) (replies []client.Value, err error) {
-	attempt := func() (err error) {
+	err = c.retry(ctx, func() (err error) {
 		if replies, err = c.roundTrip(ctx, db, requests); err != nil {
 			c.Close()
 		}
+		if errors.Is(err, client.ErrProtocol) { // such as a reply that is too large
+			return transfer.Permanent(err)
+		}
 		return err
-	}
+	})
+	return replies, err
+}
+
+// retry repeats a failed attempt only at the target.
+func (c *Conn) retry(ctx context.Context, attempt func() error) (err error) {
 	if c.isTarget {
 		err = transfer.Retry(ctx, attempt)
 	} else {
 		err = attempt()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", c.name, err)
+		return fmt.Errorf("%s: %w", c.name, err)
 	}
-	return replies, nil
+	return nil
 }
 
 func (c *Conn) roundTrip(ctx context.Context, db int, requests [][]string) (replies []client.Value, err error) {

@@ -3,11 +3,13 @@ package scan
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 	"unsafe"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/spill"
 	"github.com/ringcache/ringcache/internal/transfer"
 )
 
@@ -18,6 +20,9 @@ const (
 
 	// unsizedKeys is the length of a pipeline if the server does not reveal the sizes of values.
 	unsizedKeys = 16
+
+	// Replies of PTTL and its relatives.
+	noExpiry, noKey = -1, -2
 )
 
 // Value is the state of one key.
@@ -25,6 +30,9 @@ type Value struct {
 	Key      string
 	Payload  []byte // of DUMP; nil if the key does not exist
 	ExpireAt int64  // unix ms, or 0 for none
+	Paged    bool   // Payload was built from range commands, so a stream's times are inexact
+
+	exists bool
 }
 
 // Values reads a list of keys in pipelines of bounded size.
@@ -40,7 +48,7 @@ type Values struct {
 // Done reports whether all values have been returned.
 func (v *Values) Done() bool { return len(v.Keys)+len(v.ready) == 0 }
 
-// Next returns the value of the next key, and reserves it from p. It must not be called after Done.
+// Next returns the value of the next key, which is valid until p is released. It must not be called after Done.
 func (v *Values) Next(ctx context.Context, c *Conn, p *transfer.Permit) (next Value, err error) {
 	if len(v.ready) == 0 {
 		n, err := v.plan(ctx, c)
@@ -50,8 +58,15 @@ func (v *Values) Next(ctx context.Context, c *Conn, p *transfer.Permit) (next Va
 		if err := p.Reserve(ctx, v.sizes[0]); err != nil { // a large value is first, and alone
 			return Value{}, err
 		}
-		transfer.FreeIfLarge(v.sizes[0])
-		if v.ready, err = c.dump(ctx, v.DB, v.Keys[:n]); err != nil {
+		if v.sizes[0] > spill.HeapBytes && p != nil {
+			v.ready, err = c.readLarge(ctx, v.DB, v.Keys[0], v.sizes[0], &p.Buffer)
+		} else if v.ready, err = c.read(ctx, v.DB, v.Keys[:n], true); errors.Is(err, client.ErrProtocol) && p != nil {
+			for i := range n { // a value may be far larger than its estimate
+				v.sizes[i] = spill.HeapBytes + 1
+			}
+			return v.Next(ctx, c, p)
+		}
+		if err != nil {
 			return Value{}, err
 		}
 		v.Keys, v.sizes, v.exact = v.Keys[n:], v.sizes[n:], max(v.exact-n, 0)
@@ -108,15 +123,18 @@ func (c *Conn) sizes(ctx context.Context, db int, keys []string, options ...stri
 	return sizes, err
 }
 
-// dump reads keys in one pipeline. A key that either of its commands misses counts as absent.
-func (c *Conn) dump(ctx context.Context, db int, keys []string) ([]Value, error) {
-	const noExpiry, noKey = -1, -2
+// read reads the expiries of keys in one pipeline, and with dump also their payloads. A key that either of its commands
+// misses counts as absent.
+func (c *Conn) read(ctx context.Context, db int, keys []string, dump bool) ([]Value, error) {
 	requests := make([][]string, 0, 3*len(keys))
 	for _, key := range keys {
+		if dump {
+			requests = append(requests, []string{"DUMP", key})
+		}
 		if c.noDeadlines { // each key has its own TIME, because a DUMP can take long
-			requests = append(requests, []string{"DUMP", key}, []string{"PTTL", key}, []string{"TIME"})
+			requests = append(requests, []string{"PTTL", key}, []string{"TIME"})
 		} else {
-			requests = append(requests, []string{"DUMP", key}, []string{"PEXPIRETIME", key})
+			requests = append(requests, []string{"PEXPIRETIME", key})
 		}
 	}
 	replies, err := c.pipeline(ctx, db, requests...)
@@ -125,24 +143,29 @@ func (c *Conn) dump(ctx context.Context, db int, keys []string) ([]Value, error)
 	}
 	values, perKey, received := make([]Value, len(keys)), len(replies)/len(keys), time.Now()
 	for i, key := range keys {
-		payload, expiry := replies[i*perKey], replies[i*perKey+1]
+		payload, rest := client.Value{}, replies[i*perKey:]
+		if dump {
+			payload, rest = rest[0], rest[1:]
+		}
+		expiry := rest[0]
 		values[i].Key = key
 		switch {
 		case expiry.Kind == client.KindError && !c.noDeadlines:
 			c.noDeadlines = true
-			return c.dump(ctx, db, keys)
+			return c.read(ctx, db, keys, dump)
 		case expiry.Kind != client.KindInt, !payload.IsNull() && (payload.Kind != client.KindBulk || payload.Str == ""):
 			return nil, fmt.Errorf("%s: key %.200q: %w", c.name, key, cmp.Or(payload.Err(), expiry.Err(), client.ErrProtocol))
-		case payload.IsNull(), expiry.Int == noKey:
+		case dump && payload.IsNull(), expiry.Int == noKey:
 			continue
 		case expiry.Int == noExpiry:
 		case c.noDeadlines:
-			values[i].ExpireAt = parseTime(replies[i*perKey+2], received).UnixMilli() + expiry.Int
+			values[i].ExpireAt = parseTime(rest[1], received).UnixMilli() + expiry.Int
 		default:
 			values[i].ExpireAt = expiry.Int
 		}
-		// A copy could take 512 MB, and nothing else refers to the string.
-		values[i].Payload = unsafe.Slice(unsafe.StringData(payload.Str), len(payload.Str))
+		if values[i].exists = true; dump { // a copy could take 512 MB, and nothing else refers to the string
+			values[i].Payload = unsafe.Slice(unsafe.StringData(payload.Str), len(payload.Str))
+		}
 	}
 	return values, nil
 }

@@ -34,6 +34,7 @@ const (
 type Options struct {
 	Filter     transfer.Filter // applies to the keys of both sides
 	AllowExtra bool            // the target may have additional keys and libraries, as after a merge
+	SpoolDir   string          // holds a large value; "" for the system's temporary directory
 	// SkipUnsupported ignores keys of types that ringcache lacks. Otherwise they count as missing.
 	SkipUnsupported bool
 	// Progress, if not nil, is called after each batch with the number of keys compared, and with the sum of the
@@ -46,6 +47,7 @@ type verifier struct {
 	report  Report
 	sources []transfer.Source
 	target  *scan.Conn
+	permit  *transfer.Permit // holds the current value of either side
 
 	live          bool            // the target may have followed the source's replication stream
 	skipFunctions bool            // the source hides its libraries
@@ -106,6 +108,9 @@ func (v *verifier) note(format string, args ...any) {
 func (v *verifier) run(ctx context.Context) error {
 	defer v.target.Close()
 	defer v.join.close()
+	v.permit = transfer.NewPermits(1)[0]
+	v.permit.Buffer.Dir = v.SpoolDir
+	defer v.permit.Release()
 	if err := v.readClock(ctx, v.target); err != nil {
 		return err
 	}
@@ -155,7 +160,7 @@ func (v *verifier) readSource(ctx context.Context, s transfer.Source) error {
 		}
 	}
 	for ctx.Err() == nil {
-		e, err := s.Next(ctx, nil)
+		e, err := s.Next(ctx, v.permit)
 		if err == io.EOF { //nolint:errorlint // a wrapped EOF is a broken connection
 			return v.flush(ctx)
 		} else if err != nil {
@@ -181,10 +186,10 @@ func (v *verifier) addEntry(ctx context.Context, e *transfer.Entry) (err error) 
 		return nil
 	case !v.Filter.Key(e.DB, e.Key), v.SkipUnsupported && e.DB >= transfer.Databases:
 		return nil
+	case e.SpoolErr != nil:
+		return e.SpoolErr
 	case e.Kind == rdbfile.Key:
-		payload := e.Payload.Take()
-		e.Payload = nil
-		if source.Digest, err = digestAndFree(payload); err != nil {
+		if source.Digest, err = digest.Of(e.Payload.Take()); err != nil {
 			return fmt.Errorf("key %.200q of the source: %w", e.Key, err)
 		}
 	case e.Kind != rdbfile.Unsupported, v.SkipUnsupported:
@@ -204,12 +209,6 @@ func (v *verifier) addEntry(ctx context.Context, e *transfer.Entry) (err error) 
 	return v.enqueue(ctx, e.DB, key, source)
 }
 
-// digestAndFree frees a large payload before the next value is read. The caller must keep no reference to it.
-func digestAndFree(payload []byte) (digest.Digest, error) {
-	defer transfer.FreeIfLarge(int64(len(payload)))
-	return digest.Of(payload)
-}
-
 // enqueue schedules the comparison of a key.
 func (v *verifier) enqueue(ctx context.Context, db int, key string, source state) error {
 	b := &v.batch
@@ -227,16 +226,18 @@ func (v *verifier) enqueue(ctx context.Context, db int, key string, source state
 func (v *verifier) flush(ctx context.Context) error {
 	b := &v.batch
 	for i := range b.source {
-		value, err := b.Next(ctx, v.target, nil)
+		v.permit.Release()
+		value, err := b.Next(ctx, v.target, v.permit)
 		if err != nil {
 			return err
 		}
 		target := state{expireAt: value.ExpireAt}
 		if value.Payload != nil {
-			if target.Digest, err = digestAndFree(value.Payload); err != nil {
+			if target.Digest, err = digest.Of(value.Payload); err != nil {
 				return fmt.Errorf("key %.200q of the target: %w", value.Key, err)
 			}
 		}
+		target.Untimed = value.Paged
 		v.compare(b.DB, value.Key, &b.source[i], &target, v.now())
 	}
 	clear(b.source)

@@ -87,6 +87,20 @@ func (d *incrementalDump) step(dst []byte, it store.Item, members int) (_ []byte
 	return dst, false
 }
 
+// AppendDump appends the payload of DUMP without its footer. For a large collection other than a stream, it calls
+// between after each batch of elements. The caller must hold the latch.
+func AppendDump(dst []byte, it store.Item, batch int, between func()) []byte {
+	const footerBytes = 10
+	if largeCollectionLen(it) == 0 {
+		return appendValue(dst, it)
+	}
+	var d incrementalDump
+	for done := false; !done; between() {
+		dst, done = d.step(dst, it, batch)
+	}
+	return dst[:len(dst)-footerBytes]
+}
+
 func dumpIncrementally(c *Ctx, it store.Item) bool {
 	n := largeCollectionLen(it)
 	if n == 0 {

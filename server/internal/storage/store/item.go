@@ -7,7 +7,7 @@ import (
 	"unsafe"
 )
 
-// MaxKey is the longest key in bytes (the reader of requests bounds arguments to 512 MB).
+// MaxKey is the longest key in bytes. The reader of requests refuses longer arguments, whatever the settings are.
 const MaxKey = math.MaxUint32
 
 // Ref names a key and carries its hash, so that one command hashes once.

@@ -85,7 +85,7 @@ func (l *large) adviseHugePages(p unsafe.Pointer, c, n int) {
 
 // addRegion reserves a region and splits it into free blocks of class c.
 func (l *large) addRegion(c int) {
-	region := l.maps.reserve(max(largeRegion, 1<<c))
+	region := l.maps.reserve(max(l.maps.regionBytes(), 1<<c))
 	if err := l.maps.commit(region); err != nil {
 		panic(err)
 	}

@@ -56,7 +56,8 @@ func (s *system) roundUp(n int) int { return (n + s.page - 1) &^ (s.page - 1) }
 // mappings tracks a keyspace's address space. It is separate so that a runtime cleanup can unmap an unclosed keyspace.
 type mappings struct {
 	system
-	resident atomic.Int64 // resident bytes of pool pages and large blocks
+	resident atomic.Int64   // resident bytes of pool pages and large blocks
+	spill    func(m []byte) // see Options.Spill
 
 	mu struct { // acquired after a latch or large.mu; no other lock is acquired under it
 		sync.Mutex
@@ -86,6 +87,26 @@ func (m *mappings) tryReserve(n int) ([]byte, error) {
 	}
 	m.mu.all = append(m.mu.all, b)
 	return b, nil
+}
+
+// spillBytes is how much memory a keyspace uses before it calls Options.Spill.
+const spillBytes = 24 << 20
+
+func (m *mappings) commit(b []byte) error {
+	err := m.system.commit(b)
+	if err == nil && m.spill != nil && m.resident.Load()+int64(len(b)) > spillBytes {
+		m.spill(b)
+	}
+	return err
+}
+
+// regionBytes returns the least size of a region of large blocks: a power of two. A region either spills or does not,
+// and then takes all of its size on disk, so with Options.Spill the regions start small.
+func (m *mappings) regionBytes() int {
+	if m.spill == nil {
+		return largeRegion
+	}
+	return min(largeRegion, 1<<m.largeClass(int(m.resident.Load()/32)))
 }
 
 func (m *mappings) close() {

@@ -39,6 +39,10 @@ type Options struct {
 	// Random, if not nil, makes sampling and LFU counters repeatable. For tests: all shards share it without a lock.
 	Random *rand.Rand
 
+	// Spill, if not nil, gets each new range of memory once the keyspace is large, and may map a file over it. It is
+	// for a scratch keyspace that one goroutine uses at a time.
+	Spill func(m []byte)
+
 	system *system // replaces the OS's memory calls in tests; nil otherwise
 }
 
@@ -132,7 +136,7 @@ func New(o Options) *Keyspace {
 	if o.Hash == nil {
 		panic("store: Options.Hash is nil")
 	}
-	ks := &Keyspace{hash: o.Hash, sink: o.Sink, maps: &mappings{system: *cmp.Or(o.system, realSystem())}, rand: randSource{o.Random}}
+	ks := &Keyspace{hash: o.Hash, sink: o.Sink, maps: &mappings{system: *cmp.Or(o.system, realSystem()), spill: o.Spill}, rand: randSource{o.Random}}
 	poison := o.Poison || raceEnabled
 	ks.large.maps, ks.large.poison = ks.maps, poison
 	for i := range ks.shards {

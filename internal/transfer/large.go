@@ -1,0 +1,82 @@
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/humanize"
+	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
+	"github.com/ringcache/ringcache/internal/transfer/split"
+)
+
+const (
+	// wholeBytes is the size of the largest collection for which one RESTORE is preferred. The target holds such a
+	// value several times while it decodes and replicates it.
+	wholeBytes = 32 << 20
+	// restoreOverhead bounds the bytes of a RESTORE request apart from its key and payload.
+	restoreOverhead = 256
+)
+
+func (im *Import) maxArgument() int64 { return cmp.Or(im.MaxPayload, MaxValueBytes) }
+
+// fitsRestore reports whether the target accepts a key as one RESTORE.
+func (im *Import) fitsRestore(e *Entry) bool {
+	return e.Size <= MaxValueBytes && int64(e.Payload.Len()) <= min(im.maxArgument(), MaxValueBytes)
+}
+
+// inPieces reports whether a key should be sent in pieces.
+func (im *Import) inPieces(e *Entry) bool {
+	size := int64(e.Payload.Len())
+	largeCollection := e.Type != "string" && max(size, e.Size) > wholeBytes
+	return largeCollection || !im.fitsRestore(e) || size+int64(len(e.Key))+restoreOverhead > im.maxArgument()
+}
+
+// sizeObstacle returns why a key can be sent neither whole nor in pieces, or "".
+func (im *Import) sizeObstacle(e *Entry) string {
+	if int64(len(e.Key)) > im.maxArgument() {
+		return "its name exceeds the target's proto-max-bulk-len or client-query-buffer-limit of " + humanize.Bytes(im.maxArgument())
+	}
+	if !im.fitsRestore(e) {
+		if err := split.Commands(flatPayload(e), "", im.maxArgument(), func([]string) error { return nil }); err != nil {
+			return err.Error()
+		}
+		im.counts.update(func(c *Counts) {
+			if !slices.Contains(c.SplitTypes, e.Type) {
+				c.SplitTypes = append(c.SplitTypes, e.Type)
+			}
+		})
+	}
+	return ""
+}
+
+func flatPayload(e *Entry) []byte {
+	e.Payload = rdbfile.Payload{e.Payload.Take()}
+	return e.Payload[0]
+}
+
+// copyInPieces imports one key, and waits for the result.
+func (im *Import) copyInPieces(ctx context.Context, e *Entry, q *batcher) error {
+	u := upload{entry: e, limit: im.maxArgument(), writer: q.writer, target: im.Target}
+	err := u.run(ctx)
+	reply, isReply := errors.AsType[*client.ServerError](err)
+	// RESTORE needs fewer rights, cannot be evicted halfway, and may exceed maxmemory.
+	tryRestore := errors.Is(err, errIndivisible) || errors.Is(err, errStagingLost) || Refused(err)
+	switch {
+	case err == nil:
+		info := infoOf(e)
+		im.counts.update(func(c *Counts) { c.addKey(e.DB, &info) })
+		return nil
+	case tryRestore && im.fitsRestore(e):
+		return q.add(ctx, e)
+	case u.inDoubt:
+		im.counts.update(func(c *Counts) { c.InDoubt++ })
+	}
+	if isReply {
+		return &KeyError{newProblem(e.DB, e.Key, e.Offset, "the target replied: "+reply.Error()), reply}
+	}
+	return fmt.Errorf("cannot import %s%w", newProblem(e.DB, e.Key, e.Offset, ""), err)
+}

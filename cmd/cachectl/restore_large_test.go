@@ -1,8 +1,13 @@
 package main
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
+)
 
 func TestLargeValuesAreCheckedBeforeTheFlush(t *testing.T) {
+	testenv.CheckOnly(t, "it takes seconds")
 	target := startTarget(t)
 	target.do("CONFIG SET proto-max-bulk-len 1mb")
 	target.do("SET old 1")

@@ -111,6 +111,7 @@ func copyAndCompare(t *testing.T, source, target string) {
 }
 
 func TestEveryTypeInPiecesAndPages(t *testing.T) {
+	testenv.CheckOnly(t, "it takes seconds")
 	target := servertest.StartCluster(t, 1).Addr()
 	for _, server := range []testenv.Server{testenv.Redis8, testenv.Valkey9} {
 		t.Run(string(server), func(t *testing.T) {
@@ -158,6 +159,7 @@ func (c *faultyConn) Read(p []byte) (int, error) {
 }
 
 func TestPiecesAcrossFaults(t *testing.T) {
+	testenv.CheckOnly(t, "it takes seconds")
 	const elements = 1200 // three pieces
 	addr := servertest.StartCluster(t, 1).Addr()
 	do := connect(t, addr)

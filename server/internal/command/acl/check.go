@@ -109,6 +109,16 @@ func (u *User) AllowsAllKeys() bool {
 	return false
 }
 
+// AllowsSomeKeys reports whether a selector has a key pattern.
+func (u *User) AllowsSomeKeys() bool {
+	for i := range u.selectors {
+		if s := &u.selectors[i]; s.allKeys || len(s.keys) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // AllowsKey reports whether any selector permits some access to a key, whatever its commands.
 func (u *User) AllowsKey(key []byte) bool {
 	budget := maxSteps

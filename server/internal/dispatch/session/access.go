@@ -66,6 +66,9 @@ func (s *Session) login(user *acl.User, authed bool) {
 }
 
 func (s *Session) setUser(user *acl.User) {
+	if c := s.Tracker(); c != nil && user != s.caller.User {
+		c.UserChanged = true
+	}
 	s.caller.User, s.unrestricted = user, s.authed && user.Unrestricted()
 }
 

@@ -84,6 +84,8 @@ func (q invalidations) KeyFilter() func(key []byte) bool {
 	return nil
 }
 
+func (q invalidations) HasKeyAccess() bool { return q.s.caller.User.AllowsSomeKeys() }
+
 func (q invalidations) closeIfWithheld() {
 	if _, ok := q.s.mgr.withheld[q.s]; ok {
 		q.s.c.Close(errUnconfirmedRights)

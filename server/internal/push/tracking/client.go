@@ -22,6 +22,8 @@ type Conn interface {
 	Subscribes() bool
 	// KeyFilter returns a function that reports whether the user may access a key, or nil if it may access all.
 	KeyFilter() func(key []byte) bool
+	// HasKeyAccess reports whether the user may access any key.
+	HasKeyAccess() bool
 	// PendingEnd returns the sequence number after the last pending reply, optionally counting a blocked command's.
 	PendingEnd(includeBlocked bool) (end uint32)
 	// PendingStart returns the sequence number of the first pending reply. It advances as replies are sent.
@@ -43,6 +45,8 @@ type Client struct {
 	Mode
 	Caching bool // CLIENT CACHING applies to the next command
 	Broken  bool // an invalidation found the REDIRECT target gone
+
+	UserChanged bool // the client may have cached keys that its user cannot access now
 
 	conn         Conn                // nil once tracking is off
 	keys         int                 // number of keys tracked; valid only while generation is current

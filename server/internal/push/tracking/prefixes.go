@@ -141,16 +141,28 @@ func (cs *Clients) broadcast(g *group) {
 	for c := range g.clients {
 		keys, encoded := all, message
 		if allowed := c.conn.KeyFilter(); c.NoLoop || allowed != nil {
-			keys = cs.keysFor(c, changes)
-			if allowed != nil {
-				keys = slices.DeleteFunc(keys, func(key string) bool { return !allowed([]byte(key)) })
-			}
+			keys = cs.hideForbidden(c, cs.keysFor(c, changes), allowed)
 			encoded = appendKeys(nil, keys...)
 		}
 		if len(keys) > 0 {
 			cs.invalidate(c, encoded, c.blockingKeys != nil && slices.ContainsFunc(keys, func(key string) bool { _, ok := c.blockingKeys[key]; return ok }))
 		}
 	}
+}
+
+// hideForbidden returns the keys that c may be told of. If c may have cached one of the others, it invalidates
+// everything instead. A user without access to keys listens for connections of other users.
+func (cs *Clients) hideForbidden(c *Client, keys []string, allowed func(key []byte) bool) []string {
+	if allowed == nil {
+		return keys
+	}
+	visible := slices.DeleteFunc(keys, func(key string) bool { return !allowed([]byte(key)) })
+	if len(visible) < len(keys) && (c.UserChanged || !c.conn.HasKeyAccess()) {
+		c.UserChanged = false
+		cs.invalidateAll(c)
+		return nil
+	}
+	return visible
 }
 
 // keysFor returns the distinct keys of sorted changes, except c's own NOLOOP writes. c may be nil.

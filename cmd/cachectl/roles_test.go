@@ -149,6 +149,7 @@ func TestCertificateLoginOverHTTP(t *testing.T) {
 		t.Errorf("the value is hidden: %s", body)
 	}
 	want(http.StatusUnauthorized, "GET /metrics", "Authorization", "Bearer wrong")
+	want(http.StatusUnauthorized, "GET /api/key?key=other", "X-Forwarded-For", "192.0.2.1")
 
 	want(http.StatusMethodNotAllowed, "OPTIONS /api/bigkeys", "Origin", "https://other.example")
 	for _, request := range []string{"POST /api/bigkeys", "GET /api/status"} {
@@ -174,4 +175,6 @@ func TestCertificateLoginOverHTTP(t *testing.T) {
 			want(step.status, request)
 		}
 	}
+	n.administer("ACL SETUSER alice on")
+	want(http.StatusOK, "GET /metrics") // as default
 }

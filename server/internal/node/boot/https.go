@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/tlsconf"
@@ -50,7 +51,7 @@ func requireTLS(settings *config.Store, next http.Handler) http.Handler {
 			refuse("this port now requires TLS: use https")
 		case c.RequiresClientCert() && !hasCertificate(r):
 			refuse("a client certificate is required: present one, or set tls-auth-clients to optional")
-		case c.LoginByCertificate() && hasCertificate(r):
+		case c.LoginByCertificate() && hasCertificate(r) && !proxied(r):
 			next.ServeHTTP(w, httpd.WithCertificateUser(r, r.TLS.VerifiedChains[0][0].Subject.CommonName))
 		default:
 			next.ServeHTTP(w, r)
@@ -60,9 +61,19 @@ func requireTLS(settings *config.Store, next http.Handler) http.Handler {
 
 func hasCertificate(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }
 
+var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip"}
+
+// proxied reports whether r shows signs of a reverse proxy, whose certificate must not log in its visitors. By default
+// nginx adds no header, but uses HTTP/1.0. No browser does that, though a script that reads the metrics may.
+func proxied(r *http.Request) bool {
+	hasHeader := slices.ContainsFunc(proxyHeaders, func(name string) bool { return r.Header[name] != nil })
+	return hasHeader || !r.ProtoAtLeast(1, 1) && r.URL.Path != "/metrics"
+}
+
 // addrsOpenTo returns the client addresses that the sender of r could use, so that HTTP does not bypass mutual TLS.
 func addrsOpenTo(c *config.Config, r *http.Request) []string {
-	if c.TLSOnly() && (!c.RequiresClientCert() || hasCertificate(r)) {
+	certified := hasCertificate(r) && (!c.LoginByCertificate() || !proxied(r))
+	if c.TLSOnly() && (!c.RequiresClientCert() || certified) {
 		return c.ForTLS().ListenAddrs()
 	}
 	return c.ListenAddrs()

@@ -30,4 +30,6 @@ func TestHTTPFollowsTLSSettings(t *testing.T) {
 	check(http.StatusForbidden, 0, [2]string{"http-tls", "yes"})
 	r.TLS = &tls.ConnectionState{VerifiedChains: make([][]*x509.Certificate, 1)}
 	check(http.StatusNotFound, 1)
+	r.ProtoMinor = 0 // as from nginx
+	check(http.StatusNotFound, 0, [2]string{"tls-auth-clients-user", "CN"})
 }

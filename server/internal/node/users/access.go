@@ -73,7 +73,7 @@ func (s *Service) logHTTP(d acl.Denial, user, addr string) {
 	s.cluster.Server.ACLLog().Add(d, acl.TopLevel, user, (&command.ClientInfo{Addr: addr, Name: "http"}).Line())
 }
 
-// OpenTo reports whether a client without credentials may run a command.
+// OpenTo implements [httpd.Access].
 func (s *Service) OpenTo(args ...string) bool {
 	return s.Valid(httpd.Anonymous()) && !s.check(acl.DefaultName, args...).Denied()
 }

@@ -63,6 +63,7 @@ func (f *fake) Authorize(_, _ string, args ...string) error {
 
 func (f *fake) Known() bool                          { return true }
 func (f *fake) HasUsers() bool                       { return false }
+func (f *fake) OpenTo(...string) bool                { return f.password == "" }
 func (f *fake) Valid(id httpd.Identity) bool         { return id.PasswordHash == f.password }
 func (f *fake) StatusJSON() []byte                   { return []byte(`{"epoch":7}`) }
 func (f *fake) RebalanceStatus() []byte              { return []byte(`{}`) }

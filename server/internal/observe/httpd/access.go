@@ -56,6 +56,8 @@ type Access interface {
 	Valid(id Identity) bool
 	// Authorize returns an error unless user may run the command.
 	Authorize(user, addr string, args ...string) error
+	// OpenTo reports whether a client without credentials may run the command.
+	OpenTo(args ...string) bool
 }
 
 // ErrUsersUnknown is the response while [Access.Known] is false.

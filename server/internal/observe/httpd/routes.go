@@ -80,6 +80,9 @@ func (rt *Routes) metrics(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	id := ConnIdentity(rt.Access, r)
+	if id.ByCertificate && rt.Access.OpenTo("info") { // the certificate's user may have fewer rights
+		id = Anonymous()
+	}
 	ok, wait := rt.Access.Valid(id), 0
 	if user, password, given := credentials(r); given && (!ok || rt.Access.HasUsers()) {
 		ok, wait = rt.Limiter.Try(w, r, func() (correct bool) {

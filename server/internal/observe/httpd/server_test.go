@@ -24,6 +24,7 @@ type password string
 
 func (password) Known() bool                              { return true }
 func (password) HasUsers() bool                           { return false }
+func (p password) OpenTo(...string) bool                  { return p == "" }
 func (p password) Valid(Identity) bool                    { return p == "" }
 func (password) Authorize(_, _ string, _ ...string) error { return nil }
 func (p password) Login(user, given, _ string) (Identity, bool) {

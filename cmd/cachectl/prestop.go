@@ -35,9 +35,12 @@ func (p *prestopCmd) Validate() error {
 }
 
 func (p *prestopCmd) Run(e *env) error {
-	reason, err := p.stopReason(e.ctx)
+	reason, err := p.stopReason(e.ctx, p.Delay)
+	timeout := p.Timeout
 	if reason == kube.RollingUpdate {
-		p.awaitAbsentNodes(e)
+		began := time.Now()
+		reason = p.awaitAbsentNodes(e)
+		timeout = max(timeout-time.Since(began), time.Second) // the pod's grace period allows for one timeout
 	}
 	switch leaving := reason == kube.ScaleDown; {
 	case err != nil:
@@ -55,22 +58,23 @@ func (p *prestopCmd) Run(e *env) error {
 	}); err != nil {
 		return err
 	}
-	return (&removeCmd{Node: id.Str, Drain: true, Timeout: p.Timeout}).Run(e)
+	return (&removeCmd{Node: id.Str, Drain: true, Timeout: timeout}).Run(e)
 }
 
 // awaitAbsentNodes delays a restart that could end the quorum. Under podManagementPolicy Parallel, Kubernetes starts a
 // rolling update even while a pod with a lower ordinal is down. A node that does not answer is not worth keeping up.
-func (p *prestopCmd) awaitAbsentNodes(e *env) {
+// It returns the latest reason, because an uninstall or a scale-down ends the wait.
+func (p *prestopCmd) awaitAbsentNodes(e *env) kube.StopReason {
 	ctx, cancel := context.WithTimeout(e.ctx, p.Timeout)
 	defer cancel()
 	for {
 		if s, err := e.status(ctx); err != nil || !expectsReturn(s, time.Now().Add(-p.Timeout)) {
-			return
+			return kube.RollingUpdate
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pollInterval):
+		switch reason, err := p.stopReason(ctx, max(p.Delay, pollInterval)); {
+		case errors.Is(err, kube.ErrUnavailable):
+		case err != nil, reason == kube.Shutdown, reason == kube.ScaleDown:
+			return reason
 		}
 	}
 }
@@ -83,11 +87,11 @@ func expectsReturn(s *client.Status, after time.Time) bool {
 }
 
 // stopReason asks the API server, after the delay.
-func (p *prestopCmd) stopReason(ctx context.Context) (kube.StopReason, error) {
+func (p *prestopCmd) stopReason(ctx context.Context, delay time.Duration) (kube.StopReason, error) {
 	host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
 	if host == "" || port == "" || p.Pod == "" {
 		return kube.Other, errors.New("KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT or POD_NAME is not set; run this command in a pod")
 	}
 	pod := kube.Pod{Name: p.Pod, Server: net.JoinHostPort(host, port), Account: os.DirFS(p.ServiceAccount)}
-	return kube.Retry(ctx, p.Delay, pod.StopReason)
+	return kube.Retry(ctx, delay, pod.StopReason)
 }

@@ -14,11 +14,11 @@ import (
 )
 
 func TestPrestop(t *testing.T) {
-	var failNext atomic.Int32
 	var revision atomic.Int32
+	statuses := make(chan int, 2) // of the next responses
 	api := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if code := failNext.Swap(0); code != 0 {
-			w.WriteHeader(int(code))
+		if len(statuses) > 0 {
+			w.WriteHeader(<-statuses)
 		}
 		fmt.Fprintf(w, `{"kind":"StatefulSet","metadata":{"name":"cache"},"spec":{"replicas":1},
 			"status":{"currentRevision":"0","updateRevision":"%d"}}`, revision.Load())
@@ -37,7 +37,7 @@ func TestPrestop(t *testing.T) {
 	const removed = "127.0.0.1:7001 was removed from the cluster\n--- stderr\n--- exit 0"
 	for _, c := range []struct {
 		pod     string
-		failure int32
+		failure int
 		want    string
 	}{
 		{"cache-0", 0, "stays a member\n--- stderr\n--- exit 0"},
@@ -50,7 +50,9 @@ func TestPrestop(t *testing.T) {
 			"CLUSTER MYID": {bulk(idB)}, "CLUSTER STATUS": {primaryOf(0, 9, 0)}, "CLUSTER FORGET " + idB: {"+OK\r\n"},
 		})
 		t.Setenv("POD_NAME", c.pod)
-		failNext.Store(c.failure)
+		if c.failure != 0 {
+			statuses <- c.failure
+		}
 		got := call(t, false, "-a", n.addr, "prestop", "--delay=0s", "--service-account", account)
 		if !strings.Contains(got, c.want) || c.want != removed && n.conns.Load() > 0 {
 			t.Errorf("%+v: %d connections to the node, and:\n%s", c, n.conns.Load(), got)
@@ -67,5 +69,13 @@ func TestPrestop(t *testing.T) {
 		if polls := n.conns.Load(); polls != 2 || !strings.Contains(got, "stays a member\n--- stderr\n--- exit 0") {
 			t.Errorf("in a rolling update, until %q: %d polls, and:\n%s", last, polls, got)
 		}
+	}
+
+	statuses <- http.StatusOK
+	statuses <- http.StatusNotFound
+	n := startNode(t, map[string][]string{"CLUSTER STATUS": {down(0, ""), down(0, ""), primaryOf(0, 9, 0)}})
+	got := call(t, false, "-a", n.addr, "prestop", "--pod=cache-0", "--delay=0s", "--service-account", account)
+	if polls := n.conns.Load(); polls != 1 {
+		t.Errorf("after an uninstall: %d polls, and:\n%s", polls, got)
 	}
 }

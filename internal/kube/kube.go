@@ -39,9 +39,10 @@ type StopReason int
 
 // The reasons that a StatefulSet reveals.
 const (
-	Other         StopReason = iota // the pod will be recreated, or all pods are stopping
+	Other         StopReason = iota // the pod will be recreated
 	ScaleDown                       // the StatefulSet continues without the pod
 	RollingUpdate                   // the pod will be recreated, and an update is in progress
+	Shutdown                        // all pods are stopping
 )
 
 // StopReason reads the pod's StatefulSet.
@@ -146,6 +147,7 @@ func stopReason(body []byte, name string, ordinal int64) (StopReason, error) {
 	first, replicas := int64(set.Spec.Ordinals.Start), int64(*set.Spec.Replicas)
 	switch {
 	case set.Metadata.Deleted != "", replicas == 0:
+		return Shutdown, nil
 	case ordinal < first, ordinal >= first+replicas:
 		return ScaleDown, nil
 	case set.Status.Current != set.Status.Update:

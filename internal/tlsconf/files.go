@@ -77,7 +77,7 @@ func decryptKey(data []byte, passphrase string) (plain []byte, err error) {
 	}()
 	switch {
 	case block == nil:
-		return nil, errors.New("no PEM private key found")
+		return nil, errors.New("no PEM private key found: name the key's file, or convert a DER key with `openssl pkey -inform DER -in FILE -out new.key`")
 	case block.Type == "ENCRYPTED "+keyBlock:
 		key, err := pkcs8.ParsePKCS8PrivateKey(block.Bytes, []byte(passphrase))
 		if err != nil {

@@ -22,8 +22,9 @@ services:
     profiles: [backup]
     build: ..
     entrypoint: [cachectl, --addr=node1:7000]
-    command: [backup, /data/ringcache.rdb, "--keep=${BACKUP_KEEP:-7}"]
+    command: [backup, /data/ringcache.rdb]
     environment:
+      RINGCACHE_BACKUP_KEEP: ${BACKUP_KEEP:-7} # not --keep, which an older image would reject
       TMPDIR: /data # for `run --rm backup restore ringcache.rdb --verify`
     volumes: ["backups:/data"]
     healthcheck: {disable: true}

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"os"
 	"os/signal"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -19,7 +21,7 @@ import (
 type backupCmd struct {
 	File string `arg:"" predictor:"file" help:"The RDB file to write, or - for standard output."`
 
-	Keep        *int   `placeholder:"N" help:"Keep N backups: the newest as FILE, and older ones as FILE.TIME."`
+	Keep        *int   `placeholder:"N" help:"Keep N backups: the newest as FILE, and older ones as FILE.TIME. Default for a regular file: RINGCACHE_BACKUP_KEEP."`
 	AllowShrink bool   `help:"Replace the file even if the new one has no keys, or under a tenth of its data."`
 	SpoolDir    string `placeholder:"DIR" predictor:"file" help:"Directory for temporary files. Default: that of the file; with -, the temporary directory."`
 }
@@ -47,6 +49,26 @@ func (c *backupCmd) Validate() error {
 }
 
 var errKeepNeedsFile = errors.New("--keep needs a regular file")
+
+// keepVariable is for container schedules, whose image may be of a release that rejects --keep.
+const keepVariable = "RINGCACHE_BACKUP_KEEP"
+
+// generations returns the number of backups to keep, or 0 if none is set.
+func (c *backupCmd) generations(regularFile bool) (int, error) {
+	text := os.Getenv(keepVariable)
+	switch {
+	case c.Keep != nil && !regularFile:
+		return 0, errKeepNeedsFile
+	case c.Keep != nil:
+		return *c.Keep, nil
+	case text == "", !regularFile:
+		return 0, nil
+	}
+	if n, err := strconv.Atoi(text); err == nil && n >= 1 && n <= maxKeep {
+		return n, nil
+	}
+	return 0, fmt.Errorf("%s must be from 1 to %d", keepVariable, maxKeep)
+}
 
 // backupReport is the output of backup and export with -o json, also after a failure.
 type backupReport struct {
@@ -118,11 +140,8 @@ func (c *backupCmd) write(e *env, stdout io.Writer, r *backupReport) error {
 		return err
 	}
 	policy := replacePolicy{allowShrink: c.AllowShrink}
-	if c.Keep != nil {
-		if out.stream != nil {
-			return errKeepNeedsFile
-		}
-		policy.keep = *c.Keep
+	if policy.keep, err = c.generations(out.stream == nil); err != nil {
+		return err
 	}
 	status, err := e.status(e.ctx)
 	if err != nil {

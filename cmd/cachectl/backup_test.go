@@ -44,6 +44,21 @@ func olderBackup(t *testing.T) string {
 	return path
 }
 
+func TestKeepVariable(t *testing.T) {
+	for text, want := range map[string]int{"3": 3, "0": 0, "10001": 0, "x": 0} {
+		t.Setenv(keepVariable, text)
+		if n, err := new(backupCmd).generations(true); n != want || (err == nil) != (want > 0) {
+			t.Errorf("%s: got %d, %v", text, n, err)
+		}
+		if n, err := new(backupCmd).generations(false); n != 0 || err != nil {
+			t.Errorf("%s, for a pipe: got %d, %v", text, n, err)
+		}
+		if n, err := (&backupCmd{Keep: new(5)}).generations(true); n != 5 || err != nil {
+			t.Errorf("%s, with --keep 5: got %d, %v", text, n, err)
+		}
+	}
+}
+
 func TestBackupRoundTrip(t *testing.T) {
 	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
 	testenv.CheckOnly(t, "it copies data between servers for seconds")

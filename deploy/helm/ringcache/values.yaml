@@ -57,7 +57,7 @@ persistence:
 backup:
   enabled: false
   schedule: "0 3 * * *"
-  keep: 3  # the newest as ringcache.rdb, and older ones as ringcache.rdb.TIME
+  keep: null  # number of backups; default: that of the running CronJob, or else 3
   existingClaim: ""  # default: the chart creates a claim, which `helm uninstall` keeps
   size: 10Gi  # keep + 2 times the cluster's data, which includes temporary files
   storageClass: ""

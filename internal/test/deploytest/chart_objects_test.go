@@ -41,6 +41,9 @@ func TestChartValues(t *testing.T) {
 
 		`extraEnv=[{"name":"RINGCACHE_ZONE"}]`: "zone-source: values",
 
+		`auth.enabled=false`: "--requirepass=\n",
+		`auth.enabled=false,extraEnv=[{"name":"RINGCACHE_REQUIREPASS"}]`: "--shutdown-timeout=120s\n          env:",
+
 		`persistence.enabled=true`:                                 `storage: "3Gi"`,
 		`persistence.enabled=true,nodes=5`:                         "whenDeleted: Retain",
 		`persistence.enabled=true,persistence.appendfsync=false`:   `"--appendfsync=no"`,
@@ -53,8 +56,8 @@ func TestChartValues(t *testing.T) {
 
 		`persistence.enabled=null`:             "whenDeleted: Retain",
 		`persistence.enabled=false,nodes=5`:    "whenDeleted: Delete",
-		`backup.enabled=true,backup.keep=null`: "ringcache.rdb, --keep=3]",
-		`backup.enabled=true,backup.keep=1`:    "ringcache.rdb]",
+		`backup.enabled=true,backup.keep=null`: `BACKUP_KEEP, value: "3"`,
+		`backup.enabled=true,backup.keep=5`:    `BACKUP_KEEP, value: "5"`,
 		`backup.enabled=true,backup.keep=0`:    "schema",
 
 		`settings.tls-port=7000`:                       "use the value tls.existingSecret",
@@ -128,5 +131,14 @@ func chartObjects(n *kubeNamespace) {
 	kubeRun(t, "helm", "upgrade", "--reset-values", "-n", n.name, "ringcache", chartDir, chartImage)
 	if policy := n.kubectl("get statefulset/ringcache -o jsonpath={.spec.persistentVolumeClaimRetentionPolicy.whenDeleted}"); policy != "Retain" {
 		t.Errorf("after omitting persistence.enabled, whenDeleted is %s", policy)
+	}
+	for _, keep := range []string{"1", "5"} {
+		const getSchedule = "get cronjob/ringcache-backup -o jsonpath={.spec}"
+		n.helm("backup.enabled=true", "backup.keep="+keep)
+		before := n.kubectl(getSchedule)
+		kubeRun(t, "helm", "upgrade", "--reset-values", "-n", n.name, "ringcache", chartDir, chartImage, "--set=backup.enabled=true")
+		if after := n.kubectl(getSchedule); after != before {
+			t.Errorf("omitting backup.keep=%s changed the schedule to %s", keep, after)
+		}
 	}
 }

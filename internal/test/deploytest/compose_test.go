@@ -81,7 +81,8 @@ func TestComposePersistence(t *testing.T) {
 	}
 	wantOwnVolume("backup", dataDir) // the image's user can write nowhere else
 	backup := services["backup"]
-	contains(t, strings.Join(append(backup.Entrypoint, backup.Command...), " "), "cachectl --addr=node1:7000 backup "+dataDir+"/ringcache.rdb --keep=7")
+	contains(t, strings.Join(append(backup.Entrypoint, backup.Command...), " "), "cachectl --addr=node1:7000 backup "+dataDir+"/ringcache.rdb")
+	contains(t, backup.Environment["RINGCACHE_BACKUP_KEEP"], "7")
 }
 
 // publish forwards connections, as Docker's userland proxy does.

@@ -2,6 +2,18 @@
 {{ include "ringcache.name" . | trunc 45 | trimSuffix "-" }}-backup
 {{- end }}
 
+{{/* A running schedule keeps its number of generations, for which its claim was sized. */}}
+{{- define "ringcache.backupKeep" -}}
+{{- $keep := 3 }}
+{{- with lookup "batch/v1" "CronJob" .Release.Namespace (include "ringcache.backupName" .) }}
+  {{- $keep = 1 }}
+  {{- range (first .spec.jobTemplate.spec.template.spec.containers).env }}
+    {{- if eq .name "RINGCACHE_BACKUP_KEEP" }}{{ $keep = .value }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- .Values.backup.keep | default $keep | int }}
+{{- end }}
+
 {{/* The template of a pod that runs cachectl on the backup claim. Takes a list of the root context and the arguments. */}}
 {{- define "ringcache.backupPod" -}}
 {{- $arguments := last . }}
@@ -32,6 +44,10 @@ spec:
       workingDir: /data
       env:
         - {name: RINGCACHE_ADDR, value: "{{ $service }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:{{ .Values.service.port }}"}
+        {{- $keep := include "ringcache.backupKeep" . }}
+        {{- if ne $keep "1" }}
+        - {name: RINGCACHE_BACKUP_KEEP, value: {{ quote $keep }}}  # not --keep, which an older image would reject
+        {{- end }}
         {{- if .Values.auth.enabled }}
         - {name: RINGCACHE_REQUIREPASS_FILE, value: /etc/ringcache/password}
         {{- end }}

@@ -62,6 +62,13 @@ labels:
 {{- toJson $all }}
 {{- end }}
 
+{{/* Not empty if nothing can give the nodes a password, which the flag --requirepass= would override. */}}
+{{- define "ringcache.hasNoPassword" -}}
+{{- $given := or .Values.auth.enabled (hasKey (.Values.settings | default dict) "config") }}
+{{- range .Values.extraEnv }}{{ $given = or $given (regexMatch "^RINGCACHE_(REQUIREPASS|REQUIREPASS_FILE|CONFIG)$" .name) }}{{ end }}
+{{- if not $given }}true{{ end }}
+{{- end }}
+
 {{- define "ringcache.tlsCluster" -}}
 {{ include "ringcache.settings" . | fromJson | dig "tls-cluster" "no" }}
 {{- end }}

@@ -35,10 +35,7 @@ spec:
     spec:
       backoffLimit: 2
       template:
-        {{- /* The image of 0.3.0 has no --keep. */}}
-        {{- $keep := int ($backup.keep | default 3) }}
-        {{- $flags := ternary (printf ", --keep=%d" $keep) "" (gt $keep 1) }}
-        {{- include "ringcache.backupPod" (list . (print "backup, /data/ringcache.rdb" $flags)) | nindent 8 }}
+        {{- include "ringcache.backupPod" (list . "backup, /data/ringcache.rdb") | nindent 8 }}
 ---
 # The Job for a restore is only text, which an operator submits. So no upgrade, rollback or sync can run it.
 apiVersion: v1

@@ -78,7 +78,7 @@ spec:
             - --tls-ca-cert-file=/etc/ringcache-tls/ca.crt
             - --http-tls=yes
             {{- end }}
-            {{- if not .Values.auth.enabled }}
+            {{- if include "ringcache.hasNoPassword" . }}
             - --requirepass=
             {{- end }}
             {{- if .Values.auth.aclSecret }}

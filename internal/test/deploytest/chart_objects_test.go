@@ -42,7 +42,7 @@ func TestChartValues(t *testing.T) {
 		`extraEnv=[{"name":"RINGCACHE_ZONE"}]`: "zone-source: values",
 
 		`auth.enabled=false`: "--requirepass=\n",
-		`auth.enabled=false,extraEnv=[{"name":"RINGCACHE_REQUIREPASS"}]`: "--shutdown-timeout=120s\n          env:",
+		`auth.enabled=false,extraEnv=[{"name":"RINGCACHE_REQUIREPASS"}]`: "--shutdown-timeout=120s\n            - \"--auto-rebalance",
 
 		`persistence.enabled=true`:                                 `storage: "3Gi"`,
 		`persistence.enabled=true,nodes=5`:                         "whenDeleted: Retain",

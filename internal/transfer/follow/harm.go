@@ -16,18 +16,23 @@ var (
 	errShutdown = errors.New("the source is shutting down")
 	errFailover = errors.New("the source has paused writes for a FAILOVER, but has no replica that can take over: " +
 		"send it FAILOVER ABORT")
+	errFailoverAborted = errors.New("the source has no replica, and accepted a FAILOVER only because of the import: " +
+		"cachectl has aborted that failover")
 	errMinReplicas = errors.New("the source met its min-replicas-to-write only by counting the import as a replica: " +
 		"repair its replicas, and import again")
 )
 
-// replicas counts the entries of a source's INFO that are online. An import announces port 0.
+// importPort marks an import among the replicas in a source's INFO.
+const importPort = ",port=0,"
+
+// replicas counts the entries of a source's INFO that are online.
 func replicas(info map[string]string) (servers, imports int) {
 	for i := 0; ; i++ {
 		switch entry, ok := info["slave"+strconv.Itoa(i)]; {
 		case !ok:
 			return servers, imports
 		case !strings.Contains(entry, ",state=online"):
-		case strings.Contains(entry, ",port=0,"):
+		case strings.Contains(entry, importPort):
 			imports++
 		default:
 			servers++
@@ -54,6 +59,28 @@ func harm(info map[string]string, minReplicas int) error {
 		return errMinReplicas
 	}
 	return nil
+}
+
+// avoidHarm returns the error of harm. Without the import, a source that has had no replica would have refused a
+// FAILOVER. Disconnecting does not end its pause of writes, so avoidHarm aborts that failover, if the user may.
+func (sh *shard) avoidHarm(ctx context.Context, c *client.Conn, info map[string]string) error {
+	sh.noteReplicas(info)
+	err := harm(info, sh.minReplicas(ctx, c, info))
+	if errors.Is(err, errFailover) && !sh.hadReplica.Load() {
+		if _, refusal := c.Do(ctx, "FAILOVER", "ABORT"); refusal == nil {
+			return errFailoverAborted
+		}
+	}
+	return err
+}
+
+// noteReplicas sets hadReplica if a source's INFO lists a real replica, even one that is not online.
+func (sh *shard) noteReplicas(info map[string]string) {
+	for name, entry := range info {
+		if strings.HasPrefix(name, "slave") && strings.Contains(entry, ",port=") && !strings.Contains(entry, importPort) {
+			sh.hadReplica.Store(true)
+		}
+	}
 }
 
 // minReplicas returns the source's min-replicas-to-write, or 1 if the user may not read it.
@@ -91,9 +118,11 @@ func (sh *shard) inspect(ctx context.Context, c *client.Conn, info map[string]st
 	sh.readsConfig = limits != ""
 	warnIf(strings.Contains(strings.ReplaceAll(limits, "slave", "replica"), "replica 0 0 "),
 		"has no client-output-buffer-limit for replicas, so its memory grows while cachectl is paused or its spool is full")
+	sh.noteReplicas(info)
 	servers, _ := replicas(info)
 	warnIf(primary && servers == 0 && info["master_failover_state"] != "",
-		"has no replica, but accepts FAILOVER during the import, and then pauses writes until its TIMEOUT or FAILOVER ABORT")
+		"has no replica, but accepts FAILOVER during the import, and then pauses writes until FAILOVER ABORT, "+
+			"which cachectl sends if its user may")
 	_, required := goodReplicas(info)
 	warnIf(required && sh.readsConfig,
 		"counts cachectl toward min-replicas-to-write, so the import stops if too few other replicas remain")

@@ -31,7 +31,8 @@ type shard struct {
 	counts     counts
 	watermark  watermark
 
-	readsConfig bool // the user may run CONFIG GET
+	readsConfig bool        // the user may run CONFIG GET
+	hadReplica  atomic.Bool // a real one, at any time of the import
 	warnings    []string
 }
 
@@ -99,7 +100,7 @@ func (sh *shard) probe(ctx context.Context, source *peer) (offset int64, err err
 		if offset, err = strconv.ParseInt(info["master_repl_offset"], 10, 64); err != nil {
 			return transfer.Permanent(errors.New("the source's INFO has no master_repl_offset"))
 		}
-		if err := harm(info, sh.minReplicas(ctx, c, info)); err != nil {
+		if err := sh.avoidHarm(ctx, c, info); err != nil {
 			return transfer.Permanent(err)
 		}
 		sh.replica.Observe(offset)

@@ -21,10 +21,6 @@ const (
 	// DefaultSpoolBytes is the default of Options.SpoolBytes.
 	DefaultSpoolBytes = 16 << 30
 
-	// ackOffset is all that is ever acknowledged. A source counts a replica that has acknowledged a write for WAIT,
-	// and FAILOVER promotes the first whose offset equals the source's. That can be 0, but no command ends at 1.
-	ackOffset = "1"
-
 	// ackInterval is well below the lowest repl-timeout. After a diskless transfer, a source may ignore the first ACK.
 	ackInterval       = 250 * time.Millisecond
 	reconnectInterval = 250 * time.Millisecond
@@ -173,7 +169,7 @@ func (r *Replica) receive(ctx context.Context, l *link) error {
 func (r *Replica) receiveStream(l *link) error {
 	stop := make(chan struct{})
 	var acks sync.WaitGroup
-	acks.Go(func() { sendAcks(l, stop) })
+	acks.Go(func() { sendAcks(l, ackOffset(r.start), stop) })
 	defer acks.Wait()
 	defer close(stop)
 	defer l.close()
@@ -190,11 +186,21 @@ func (r *Replica) receiveStream(l *link) error {
 	}
 }
 
+// ackOffset returns all that is ever acknowledged of a stream that begins at start. A source counts a replica that has
+// acknowledged a write for WAIT, and FAILOVER promotes the first whose offset equals the source's. No command ends at
+// 1, but a stream can begin there: a source with an AOF counts one for each write before its first replica.
+func ackOffset(start int64) string {
+	if start == 1 {
+		return "0"
+	}
+	return "1"
+}
+
 // sendAcks keeps the link alive. After a diskless transfer, the source sends nothing before the first ACK.
-func sendAcks(l *link, stop <-chan struct{}) {
+func sendAcks(l *link, offset string, stop <-chan struct{}) {
 	tick := time.NewTicker(ackInterval)
 	defer tick.Stop()
-	for l.send("REPLCONF", "ACK", ackOffset) == nil {
+	for l.send("REPLCONF", "ACK", offset) == nil {
 		select {
 		case <-tick.C:
 		case <-stop:

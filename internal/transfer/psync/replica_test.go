@@ -66,6 +66,16 @@ func afterSnapshot(rest ...string) []string {
 	return append([]string{"> PSYNC ? -1", "< \n+FULLRESYNC one 100\r\n" + diskless, "> REPLCONF ACK 1"}, rest...)
 }
 
+func TestNeverAcknowledgesTheSourcesOffset(t *testing.T) {
+	for offset, ack := range map[string]string{"0": "1", "1": "0", "2": "1"} {
+		synctest.Test(t, func(t *testing.T) {
+			r, _ := start(t, []string{"> PSYNC ? -1", "< +FULLRESYNC one " + offset + "\r\n" + diskless, "> REPLCONF ACK " + ack, "hang"})
+			defer r.Close()
+			synctest.Wait()
+		})
+	}
+}
+
 func TestAcknowledgesNoWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := start(t, afterSnapshot("< "+encode("DEL a"), "> REPLCONF ACK 1", "> REPLCONF ACK 1", "hang"))

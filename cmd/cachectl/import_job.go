@@ -1,11 +1,9 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -29,6 +27,7 @@ type importJob struct {
 	target     *transfer.Target // nil in a dry run without a cluster
 	settings   transfer.Settings
 	evicts     bool                // a full target would evict keys instead of refusing writes
+	keepsKeys  bool                // the target has keys that the import does not flush
 	ownsMode   bool                // this job must turn import-mode off
 	fillsCache bool                // the preflight has accepted that it evicts some imported keys
 	generation transfer.Generation // before the first write
@@ -175,13 +174,6 @@ func (j *importJob) prepareTarget(ctx context.Context) (err error) {
 	if j.generation, err = j.target.Generation(ctx); err != nil {
 		return err
 	}
-	nodes, err := j.target.Memory(ctx)
-	if err != nil {
-		return err
-	}
-	j.evicts = !j.fillsCache && slices.ContainsFunc(nodes, func(n transfer.NodeMemory) bool {
-		return n.MaxMemory > 0 && cmp.Or(n.Policy, j.settings.Policy) != "noeviction"
-	})
 	if err := j.protectKeys(ctx); err != nil {
 		return err
 	}
@@ -218,6 +210,7 @@ func (j *importJob) checkKeyCount() error {
 }
 
 // checkNoEviction fails if a node will evict when the import ends. A replica accepts writes beyond its maxmemory.
+// If eviction was not suspended, it only warns.
 func (j *importJob) checkNoEviction() error {
 	if !j.evicts {
 		return nil
@@ -228,7 +221,12 @@ func (j *importJob) checkNoEviction() error {
 	}
 	nodes, err := j.target.Memory(j.ctx)
 	for _, n := range nodes {
-		if n.MaxMemory > 0 && n.Used > n.MaxMemory {
+		switch {
+		case n.MaxMemory == 0:
+		case !j.needsLease() && n.Used > n.MaxMemory-n.MaxMemory/overflowDivisor:
+			j.warn("%s uses %s with a maxmemory of %s, and may have evicted keys, including imported ones",
+				n.Addr, bytesText(n.Used), bytesText(n.MaxMemory))
+		case n.Used > n.MaxMemory:
 			return fmt.Errorf("the target is full: %s uses %s with a maxmemory of %s, and will evict keys",
 				n.Addr, bytesText(n.Used), bytesText(n.MaxMemory))
 		}

@@ -1,11 +1,35 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/transfer"
 )
+
+// needsLease reports whether the import suspends eviction. A cache that keeps keys may have other clients, whose writes
+// would then fail. Only --follow justifies that: it must not apply a write to a key that was evicted.
+func (j *importJob) needsLease() bool { return j.flags.Follow || j.evicts && !j.keepsKeys }
+
+// checkLease finds out whether the import needs a lease, and whether the user may take one.
+func (c *importChecks) checkLease() error {
+	nodes, err := c.target.Memory(c.ctx)
+	if err != nil {
+		return err
+	}
+	c.evicts = !c.fillsCache && slices.ContainsFunc(nodes, func(n transfer.NodeMemory) bool {
+		return n.MaxMemory > 0 && cmp.Or(n.Policy, c.settings.Policy) != "noeviction"
+	})
+	if c.evicts && c.keepsKeys && c.flags.Follow {
+		c.warn("the target evicts no keys until the cut-over, so a node that fills up refuses the writes of all clients")
+	}
+	if !c.needsLease() || c.flags.skips(skipRights) {
+		return nil
+	}
+	return c.plan.CheckLease(c.ctx, c.conn)
+}
 
 // protectKeys keeps the target from evicting imported keys and, with --follow, from expiring them before the source.
 func (j *importJob) protectKeys(ctx context.Context) (err error) {
@@ -14,11 +38,12 @@ func (j *importJob) protectKeys(ctx context.Context) (err error) {
 	} else {
 		j.ownsMode = j.settings.ImportMode // left by an import that was killed
 	}
+	if !j.needsLease() {
+		return nil
+	}
 	var watermark func() int64
 	if j.flags.Follow {
 		watermark = j.session.Watermark
-	} else if !j.evicts {
-		return nil
 	}
 	ctx = context.WithoutCancel(ctx) // an abandoned request could take effect after the one that reverts it
 	switch j.lease, err = j.target.Lease(ctx, watermark, j.abort); {

@@ -57,19 +57,34 @@ func (j *importJob) preflight() (err error) {
 	if err == nil && !f.DryRun {
 		err = c.checkUnused() // clients may have written meanwhile
 	}
+	if err == nil && j.target != nil {
+		err = c.checkLease()
+	}
 	return err
 }
 
 // readsAhead reports whether the whole source is checked first. For a pipe or a server, that takes disk space or a
-// second scan, which is worthwhile only if the target may have data to lose.
+// second scan, which is worthwhile only if the target may have data to lose. --verify spools a pipe anyway.
 func (c *importChecks) readsAhead() bool {
-	isFile := c.file != nil && c.file.Rewindable()
-	mayOverwrite := c.flags.Replace || c.flags.Merge
-	return !c.flags.skips(skipData) && (isFile || mayOverwrite)
+	isFile := c.file != nil && (c.file.Rewindable() || c.flags.Verify)
+	mayLoseKeys := c.flags.Replace || c.flags.Merge || c.keepsKeys
+	return !c.flags.skips(skipData) && (isFile || mayLoseKeys)
 }
 
-func (c *importChecks) checkUnused() (err error) {
-	if c.targetKeys, err = c.target.Keys(c.ctx, c.filter); c.targetKeys == 0 || c.flags.Merge || c.flags.Replace {
+// countTargetKeys sets targetKeys and keepsKeys.
+func (c *importChecks) countTargetKeys() (err error) {
+	c.targetKeys, err = c.target.Keys(c.ctx, c.filter)
+	all := c.targetKeys
+	if err == nil && len(c.filter.Databases) > 0 {
+		all, err = c.target.Keys(c.ctx, transfer.Filter{})
+	}
+	c.keepsKeys = all > c.targetKeys || all > 0 && !c.flags.Replace
+	return err
+}
+
+func (c *importChecks) checkUnused() error {
+	allowsKeys := c.flags.Merge || c.flags.Replace
+	if err := c.countTargetKeys(); err != nil || c.targetKeys == 0 || allowsKeys {
 		return err
 	}
 	return fmt.Errorf("the target already has %s: add --merge to keep its data, or --replace to delete it", counted(int(c.targetKeys), "key"))

@@ -64,6 +64,7 @@ func TestPreflightOfFormats(t *testing.T) {
 	}
 	target.runs("restore --replace --spool-limit 10 "+rdbPipe(t, key, rdbEnd), "--spool-limit", "exit 1")
 	target.runs("restore --replace --skip-check empty "+rdbPath(t, rdbEnd), "exit 0")
+	target.runs("restore --verify "+rdbPipe(t, key), "truncated", "nothing was imported", "exit 1")
 	target.runs("restore --verify --skip-unsupported "+rdbPipe(t, key, rdbModule, rdbEnd), "Verified 1 key", "exit 0")
 }
 
@@ -95,21 +96,32 @@ func TestPreflightOfMemory(t *testing.T) {
 	target.runs("restore --replace "+file, "may be evicted", "exit 0")
 }
 
+func TestMergeLeavesEvictionOn(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
+	testenv.CheckOnly(t, "it waits for the node's memory report")
+	target, file := startTarget(t), rdbPath(t, rdbValues("", 500, 8200), rdbEnd)
+	target.do("CONFIG SET maxmemory 3mb maxmemory-policy allkeys-lru")
+	target.refusesFirst("restore --merge "+file, "--skip-check memory")
+	target.runs("restore --merge --skip-check memory "+file, "Imported 500 keys", "exit 0")
+}
+
 func TestPreflightOfTargetRights(t *testing.T) {
 	testenv.CheckOnly(t, "it takes half a second, and shorter tests cover the basics")
 	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
 	target := startTarget(t)
 	file := rdbPath(t, rdbLibrary("redis.register_function('f', function() end)"), rdbString("a", "1"), rdbString("b", "1"), rdbEnd)
+	target.do("CONFIG SET maxmemory 100mb maxmemory-policy allkeys-lru")
 	args := "--user u --pass secret restore --replace --verify " + file
 	for rules, want := range map[string]string{
 		"~* -restore": "'restore'", "~* -flushall": "'flushall'", "~* -function|flush": "'function|flush'",
 		"~* -function|load": "'function|load'", "~* -dump": "'dump'", "~* -scan -multi": "'scan'",
-		"~a": `RESTORE "b"`, "~a %W~b": `PEXPIRETIME "b"`,
+		"~a": `RESTORE "b"`, "~a %W~b": `PEXPIRETIME "b"`, "~* -client": "'client|import-lease'",
 	} {
 		target.do("ACL SETUSER u reset on >secret +@all " + rules)
 		target.refusesFirst(args, want)
 	}
-	target.do("ACL SETUSER u reset on >secret +@all ~a ~b")
+	target.do("ACL SETUSER u reset on >secret +@all ~a ~b -client")
+	target.do("CONFIG SET maxmemory 0") // needs no lease
 	target.runs(args, "Verified 2 keys", "exit 0")
 }
 

@@ -30,11 +30,10 @@ func (c *importChecks) checkSpace(counts *transfer.Counts, usage *preflight.Usag
 	nodes := c.report.Nodes
 	slices.SortFunc(nodes, func(a, b transfer.NodeMemory) int { return compareAddrs(a.Addr, b.Addr) })
 	needed, err := c.target.ByNode(c.ctx, usage.BySlot())
-	stored, keysErr := c.target.Keys(c.ctx, transfer.Filter{})
-	if err = cmp.Or(err, keysErr); err != nil {
+	if err != nil {
 		return err
 	}
-	alone := stored == 0 || c.flags.Replace && (len(c.filter.Databases) == 0 || stored == c.targetKeys)
+	alone := !c.keepsKeys
 	for i := range nodes {
 		n := &nodes[i]
 		if n.Needed = needed[n.ID]; alone {
@@ -112,6 +111,8 @@ func (c *importChecks) noteFullNodes(nodes []transfer.NodeMemory, counts *transf
 			c.fillsCache = true
 			c.warn("the data fills %s (%s of %s), so some keys may be evicted, which --verify reports as missing; "+
 				"raise maxmemory to keep all", n.Addr, bytesText(n.Needed), bytesText(n.Limit()))
+		case c.evictsAny(&n, counts):
+			c.warn("the data fills %s (%s of %s), so some keys may be evicted", n.Addr, bytesText(n.Used+n.Needed), bytesText(n.Limit()))
 		default:
 			c.warn("the data fills %s (%s of %s), so the last keys may be refused", n.Addr, bytesText(n.Used+n.Needed), bytesText(n.Limit()))
 		}

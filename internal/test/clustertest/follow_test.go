@@ -276,11 +276,19 @@ func TestFollow(t *testing.T) {
 		f.wantExit(1, "accepts FAILOVER during the import")
 	})
 
+	t.Run("a FAILOVER without a replica is aborted", func(t *testing.T) {
+		source := startFollowed(t, testenv.Redis7, "--repl-diskless-sync", "no")
+		f := followAndVerify(t, node, source.url())
+		source.must("FAILOVER")
+		f.wantExit(1, "has aborted that failover")
+		source.must("SET a 1")
+	})
+
 	t.Run("import mode is turned off", func(t *testing.T) {
 		source, target := startFollowed(t, testenv.Redis7, "--repl-diskless-sync", "no"), dialFollowed(t, node.Addr())
 		target.must("ACL SETUSER default -client|import-lease") // older nodes refuse it too
 		defer target.must("ACL SETUSER default +@all")
-		f := followAndVerify(t, node, source.url())
+		f := followAndVerify(t, node, source.url(), "--skip-check", "rights")
 		target.must("CONFIG SET import-mode no") // as another import does when it ends
 		f.cmd.Process.Signal(syscall.SIGUSR1)
 		f.wantExit(1, "import-mode was turned off")

@@ -125,6 +125,21 @@ func (calls newCommands) checkAccepted(t *testing.T, nodes []*Node) {
 	mustDo(t, cl, "function", "load", serverLibrary)
 }
 
+// checkImportLeases checks that an upgraded node accepts the commands of import leases only after the last upgrade.
+func checkImportLeases(t *testing.T, n *Node, allUpgraded bool) {
+	t.Helper()
+	cl := n.Client()
+	for _, args := range [][]any{{"client", "import-lease", "a", 0, 0, 0}, {"client", "import-source", "off"}} {
+		Eventually(t, readyTimeout, fmt.Sprint("the expected reply to ", args), func() bool {
+			err := cl.Do(t.Context(), args...).Err()
+			if allUpgraded {
+				return err == nil
+			}
+			return strings.Contains(fmt.Sprint(err), "all nodes are upgraded")
+		})
+	}
+}
+
 // newStreamsExclude checks that 0.2.0 can neither join nor restart once a stream has state that it cannot hold.
 func newStreamsExclude(t *testing.T, former string) {
 	n := NewNode(t, "--node-timeout", FailoverTimeout)

@@ -129,7 +129,11 @@ func upgradeWithNewCommandsFrom(t *testing.T, former string) {
 // upgradePersistentFrom upgrades a cluster that has journals, a user and a function.
 func upgradePersistentFrom(t *testing.T, former string) {
 	f := startRelease(t, former, "--appendonly", "yes")
-	f.upgradeUnderLoad(fillCatalog(t, f.c.Nodes[0]))
+	checkCatalog, last := fillCatalog(t, f.c.Nodes[0]), f.c.Nodes[len(f.c.Nodes)-1]
+	f.upgradeUnderLoad(func(n *Node) {
+		checkCatalog(n)
+		checkImportLeases(t, n, n == last)
+	})
 }
 
 // loadJournalOf stops all nodes of a release before it upgrades them, so that keys can only come from their journals.

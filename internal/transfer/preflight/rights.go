@@ -86,6 +86,15 @@ func (p Plan) CheckKeys(ctx context.Context, target *scan.Conn, keys []string) e
 	return neededBy("--verify", probeReads(ctx, target, 0, keys))
 }
 
+// CheckLease probes the commands of a transfer.Lease. Nodes that do not know them pass.
+func (p Plan) CheckLease(ctx context.Context, target *scan.Conn) error {
+	requests := [][]string{{"CLIENT", "IMPORT-LEASE", badSyntax, "1", "0", "0"}}
+	if p.Follow {
+		requests = append(requests, []string{"CLIENT", "IMPORT-SOURCE", "OFF"})
+	}
+	return neededBy("the import's lease", target.ProbeQueued(ctx, 0, requests...))
+}
+
 // CheckFunctions probes the right to load function libraries.
 func CheckFunctions(ctx context.Context, target *scan.Conn) error {
 	return neededBy("the import of functions", target.ProbeQueued(ctx, 0, []string{"FUNCTION", "LOAD", badSyntax, ""}))

@@ -59,8 +59,9 @@ func TestBufferIsBounded(t *testing.T) {
 	}
 }
 
-// fakeSource has slotBytes in each slot.
+// fakeSource has step bytes in each slot.
 type fakeSource struct {
+	step      int
 	positions replication.Positions
 	held      atomic.Bool
 }
@@ -74,10 +75,10 @@ func (f *fakeSource) Record(sink replication.Sink) *replication.Recorder {
 }
 
 func (f *fakeSource) Snapshot(_ context.Context, to *replication.Recorder, pace func(uint16, int) error) error {
-	keys := make([]byte, slotBytes)
+	keys := make([]byte, f.step)
 	for slot := range uint16(ring.Slots) {
 		to.SlotKeys(slot, keys)
-		if err := pace(slot, slotBytes); err != nil {
+		if err := pace(slot, f.step); err != nil {
 			return err
 		}
 	}
@@ -90,7 +91,7 @@ func inVirtualTime(t *testing.T, test func(*testing.T, *Manager, *fakeSource)) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer running.Wait()
 		defer cancel()
-		source := new(fakeSource)
+		source := &fakeSource{step: slotBytes}
 		test(t, New(Options{Source: source, MemoryUsed: func() int64 { return 0 }, Context: ctx, Go: running.Go}), source)
 	})
 }

@@ -14,6 +14,9 @@ const (
 	maxReadBytes = 1 << 20
 	// stallTimeout is how long writes wait for a reader that acknowledges nothing. It may have been killed.
 	stallTimeout = time.Second
+	// minReadRate is the number of bytes that a reader must acknowledge for each further second that writes wait. A
+	// slower reader loses its stream, instead of imposing its pace on all clients.
+	minReadRate = 4 << 20
 )
 
 var errOverflow = errors.New("the backup has fallen too far behind the writes")
@@ -21,7 +24,7 @@ var errOverflow = errors.New("the backup has fallen too far behind the writes")
 // buffer holds the records that the reader has not acknowledged. It implements replication.Sink, and never waits for
 // the reader. Blocks are not reused, so the result of a read stays valid without a copy.
 //
-// While it is half full, it holds new writes, so that they slow down to the pace of the reader.
+// While it is half full, it holds new writes, so that they slow down to the pace of the reader: see minReadRate.
 type buffer struct {
 	limit      int           // bytes of blocks, not counting the longest, so that a value of any size fits
 	filled     chan struct{} // a block is full, or the buffer has failed; capacity 1
@@ -35,20 +38,26 @@ type buffer struct {
 		base       int64 // offset of the first block
 		acked, end int64
 		err        error
-		ackedAt    time.Time // when acked last advanced
 		holding    bool
+		holdBudget time.Duration // how much longer writes may wait, as of updatedAt
+		updatedAt  time.Time
 	}
 }
 
 func newBuffer(limit int, holdWrites func(bool)) *buffer {
 	b := &buffer{limit: limit, filled: make(chan struct{}, 1), holdWrites: holdWrites}
-	b.mu.ackedAt = time.Now()
+	b.mu.holdBudget = stallTimeout
 	return b
 }
 
 // updateHold starts or stops holding writes. The caller must hold the lock.
 func (b *buffer) updateHold() {
-	if hold := b.mu.allocated-b.mu.longest > b.limit/2 && time.Since(b.mu.ackedAt) < stallTimeout; hold != b.mu.holding {
+	now := time.Now()
+	if b.mu.holding {
+		b.mu.holdBudget -= now.Sub(b.mu.updatedAt)
+	}
+	b.mu.holdBudget, b.mu.updatedAt = min(b.mu.holdBudget, stallTimeout), now
+	if hold := b.mu.allocated-b.mu.longest > b.limit/2 && b.mu.holdBudget > 0; hold != b.mu.holding {
 		b.mu.holding = hold
 		b.holdWrites(hold)
 	}
@@ -58,7 +67,7 @@ func (b *buffer) updateHold() {
 func (b *buffer) nearlyFull() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.mu.allocated > b.limit/2+maxUnreadBytes
+	return b.mu.allocated > b.limit-maxUnreadBytes
 }
 
 // Reserve implements replication.Sink.
@@ -138,9 +147,8 @@ func (b *buffer) read(offset int64) (pieces [][]byte, size int, err error) {
 	case offset < b.mu.acked || offset > b.mu.end:
 		return nil, 0, fmt.Errorf("offset %d is not between %d and %d", offset, b.mu.acked, b.mu.end)
 	}
-	if offset > b.mu.acked {
-		b.mu.acked, b.mu.ackedAt = offset, time.Now()
-	}
+	b.mu.holdBudget += time.Duration(offset-b.mu.acked) * (time.Second / minReadRate)
+	b.mu.acked = offset
 	for len(b.mu.blocks) > 0 {
 		first := b.mu.blocks[0]
 		if offset < b.mu.base+int64(len(first)) || len(b.mu.blocks) == 1 && cap(first) == blockBytes {

@@ -14,49 +14,45 @@ const (
 	maxUnreadBytes = 4 * maxReadBytes
 )
 
-// pacer makes a snapshot rest twice as long as it works, since sending its records takes CPU time too, and makes it
-// wait for its reader. Neither applies while clients' writes have more than half of the stream, so they cannot starve
-// the snapshot.
+// pacer makes a snapshot rest twice as long as it works, since sending its records takes CPU time too, unless clients
+// write more than it does. While the reader lags, the snapshot records two bytes for every three that are read. With a
+// smaller share it might never reach the end of a growing collection, and the remainder keeps writes flowing.
 type pacer struct {
 	*stream
 	ctx context.Context
 
-	checked  progress   // at the last check
-	unread   []progress // the checks that the reader has not passed
-	recorded int64      // bytes of the snapshot
-	read     int64      // those that the reader has acknowledged
-	since    time.Time  // the last check
+	since    time.Time // the last check
+	end      int64     // of the stream, at the last check
+	recorded int64     // bytes of the snapshot since the last check
+	credit   int64     // bytes that the snapshot may record while the reader lags
+	acked    int64     // offset up to which the reader has earned credit
 }
-
-// progress is the size of the snapshot at an offset of the stream.
-type progress struct{ offset, recorded int64 }
 
 func (p *pacer) pace(slot uint16, bytes int) error {
 	p.snapshot.Store(int32(slot))
 	p.recorded += int64(bytes)
 	end, _, err := p.buffer.state()
-	own := p.recorded - p.checked.recorded
-	if err != nil || own < paceBytes {
+	if err != nil || p.recorded < paceBytes {
 		return err
 	}
-	if writes := end - p.checked.offset - own; writes < own {
+	if writes := end - p.end - p.recorded; writes < p.recorded {
 		err = p.rest(p.ctx, min(2*time.Since(p.since), maxRest))
 	}
-	p.checked = progress{end, p.recorded}
-	p.unread = append(p.unread, p.checked)
+	p.credit -= p.recorded
 	for err == nil && p.isAhead() {
 		err = p.rest(p.ctx, maxRest)
 	}
-	p.since = time.Now()
+	p.since, p.end, p.recorded = time.Now(), end, 0
 	return err
 }
 
-// isAhead reports whether the snapshot must wait for the reader.
+// isAhead updates the credit, and reports whether the snapshot must wait for the reader.
 func (p *pacer) isAhead() bool {
 	end, unread, _ := p.buffer.state()
-	for len(p.unread) > 0 && p.unread[0].offset <= end-unread {
-		p.read, p.unread = p.unread[0].recorded, p.unread[1:]
+	acked := end - unread
+	p.credit, p.acked = min(p.credit+(acked-p.acked)*2/3, maxUnreadBytes), acked
+	if unread <= maxUnreadBytes {
+		p.credit = 0
 	}
-	own := p.recorded - p.read
-	return own > max(maxUnreadBytes, unread-own) || p.buffer.nearlyFull()
+	return p.credit < 0 || p.buffer.nearlyFull()
 }

@@ -307,7 +307,7 @@ func FuzzReader(f *testing.F) {
 		_ = new(Entry).SetDump([]byte(withChecksum(data[min(len(data), headerSize):] + "\x0e\x00"))) // must not panic
 		want, wantErr := readAll(open(data))
 		got, err := readAll(NewReader(bufio.NewReaderSize(iotest.OneByteReader(strings.NewReader(data)), 16)))
-		if !reflect.DeepEqual(got, want) || fmt.Sprint(err) != fmt.Sprint(wantErr) {
+		if !reflect.DeepEqual(got, want) || fmt.Sprint(err) != fmt.Sprint(wantErr) { //nolint:govet // SpoolErr is nil for values this small
 			t.Fatalf("byte by byte: %v, %v; at once: %v, %v", got, err, want, wantErr)
 		}
 		for _, e := range got {
@@ -318,7 +318,7 @@ func FuzzReader(f *testing.F) {
 			if _, err := rdb.Open(p, 0); err != nil || data[e.Offset] != p[0] || !strings.Contains(data[e.Offset:], string(p[1:len(p)-10])) {
 				t.Fatalf("payload %q: %v", p, err)
 			}
-			if err := again.SetDump(p); err != nil || !reflect.DeepEqual(again, e) {
+			if err := again.SetDump(p); err != nil || !reflect.DeepEqual(again, e) { //nolint:govet // likewise
 				t.Fatalf("SetDump gives %v, %v; want %v", again, err, e)
 			}
 		}

@@ -17,7 +17,7 @@ const (
 	JournalLoaded   = "loaded"   // it has done so, and waits until the cluster has decided which copies to serve
 	JournalStarting = "starting" // the node writes its first snapshot; its keys are not on disk yet
 	JournalOK       = "ok"
-	JournalFailed   = "failed" // the disk has failed or hangs, so the node accepts no writes
+	JournalFailed   = "failed" // the disk is full, has failed or hangs, so the node accepts no new data
 )
 
 // JournalStatus describes the journal in which a node keeps its keys on disk.
@@ -25,7 +25,11 @@ type JournalStatus struct {
 	State   string `json:"state"`
 	Percent int    `json:"percent,omitempty"` // progress of JournalLoading
 	Problem string `json:"problem,omitempty"` // the cause of JournalFailed, or the damage of a JournalLoaded journal
+	Intact  bool   `json:"intact,omitempty"`  // in JournalFailed: the disk is full, but no write is missing
 }
+
+// Complete reports whether the journal has all of a running node's writes.
+func (j JournalStatus) Complete() bool { return j.State == JournalOK || j.Intact }
 
 // Restoring reports whether the node has restarted, and does not serve the slots of its journal yet.
 func (j JournalStatus) Restoring() bool { return j.State == JournalLoading || j.State == JournalLoaded }

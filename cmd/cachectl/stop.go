@@ -144,7 +144,7 @@ func stopRisk(s *client.Status) string {
 		return "persistence is off, so stopping loses all keys"
 	}
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.Alive() && n.Journal.State != client.JournalOK && !n.Journal.Restoring() {
+		if n := &s.Nodes[i]; n.Alive() && !n.Journal.Complete() && !n.Journal.Restoring() {
 			return "the journal of " + n.Addr + " is incomplete, so stopping may lose keys"
 		}
 	}

@@ -14,6 +14,7 @@ import (
 // only if it is superseded, or with consent:
 //   - A replica is superseded if the slot is empty, or keeps its primary and enough dependable replicas. A full replica
 //     set may also exchange one replica for another.
+//   - A stale copy that keeps a disk full is superseded by the primary's journal; see controller_full_disk.go.
 //   - An operator consents with recover or remove, and through the settings in controller_silence.go.
 //
 // The controller withholds the drops that this file refuses, and the leader checks every batch before it proposes it.
@@ -81,7 +82,9 @@ func (p *pass) allows(i int, slot *ring.Slot, step *slotStep) bool {
 	if step.force {
 		return p.mayEmpty(i, slot)
 	}
-	dropsData := slices.ContainsFunc(slot.Copies(), func(r ring.Index) bool { return step.drop.has(r) && !p.nodes[r].lostData() })
+	dropsData := slices.ContainsFunc(slot.Copies(), func(r ring.Index) bool {
+		return step.drop.has(r) && !p.nodes[r].lostData() && !p.keepsDiskFull(slot, r)
+	})
 	return !dropsData || p.superseded(i, slot, step)
 }
 

@@ -24,7 +24,8 @@ import (
 // primary could lose a slot to a node that then exits with it.
 //
 // A primary whose journal has failed refuses writes, so it is replaced like a silent one (pass.fence). Such a node is
-// promoted only if the primary has restarted, because its memory may then be the only complete copy.
+// promoted only if the primary has restarted, because its memory may then be the only complete copy. If its disk
+// is only full, it is also the last choice to succeed a silent primary, because it serves reads and deletions.
 //
 // The old primary becomes a replica that is out of sync. It may have unreplicated writes, so it needs a full sync.
 
@@ -41,6 +42,9 @@ func (p *pass) chooseSuccessors() {
 	p.chooseHealthy(vacating, hasData, func(f *nodeFacts) bool { return f.fresh && !f.journalFailed })
 	p.chooseHealthy(vacating, func(f *nodeFacts) bool { return !hasData(f) }, func(f *nodeFacts) bool { return f.healthy && !f.journalFailed })
 	if failing {
+		if p.anyNode(func(i ring.Index) bool { return p.nodes[i].onlyFull() }) {
+			p.chooseHealthy(vacating, func(f *nodeFacts) bool { return f.failing }, func(f *nodeFacts) bool { return f.fresh && f.onlyFull() })
+		}
 		// For restarted primaries, fall back to replicas whose health is uncertain.
 		restarted := func(f *nodeFacts) bool { return f.restarted }
 		p.choose(restarted, func(f *nodeFacts) bool { return !f.restarted && f.state != StateDown })

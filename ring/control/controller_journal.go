@@ -15,7 +15,7 @@ const (
 	JournalOff      JournalState = ""         // there is no journal
 	JournalStarting JournalState = "starting" // the first snapshot is being written; nothing is durable yet
 	JournalOK       JournalState = "ok"
-	JournalFailed   JournalState = "failed" // the disk has failed or hangs, so the journal lacks recent writes
+	JournalFailed   JournalState = "failed" // the disk is full, has failed or hangs
 )
 
 // JournalStatus describes a node's journal to operators.
@@ -23,7 +23,11 @@ type JournalStatus struct {
 	State   JournalState `json:"state,omitempty"`
 	Percent int          `json:"percent,omitempty"` // progress of JournalLoading
 	Problem string       `json:"problem,omitempty"` // why the journal has failed, or what damage loading has found
+	Intact  bool         `json:"intact,omitempty"`  // in JournalFailed: the disk is full, but no write is missing
 }
+
+// Complete reports whether the journal has all of a running node's writes.
+func (s JournalStatus) Complete() bool { return s.State == JournalOK || s.Intact }
 
 // JournalReport is what a node tells the leader about its journal.
 type JournalReport struct {
@@ -32,6 +36,8 @@ type JournalReport struct {
 	FailedFor time.Duration `json:"failed_for,omitempty"` // how long the state has been JournalFailed
 	Offer     *Offer        `json:"offer,omitempty"`      // set in the state JournalLoaded
 
+	// Full means that the disk has no space for a snapshot of the node's keys.
+	Full bool `json:"full,omitempty"`
 	// WasOn means that this process has had appendonly on. If it is off now, that decision is newer than its flag.
 	WasOn bool `json:"was_on,omitempty"`
 	// SetAside means that the map lists this process's journal as bypassed, and the node has set it aside.

@@ -55,6 +55,8 @@ func (p *pass) repair(i int, slot *ring.Slot, step *slotStep) {
 	case p.addReplicas(i, slot, step, have, places):
 	case int(slot.ReplicaCount) > p.Replicas && !coming && p.dependableReplicas(slot, step) >= p.Replicas:
 		p.trimReplicas(i, slot, step, places)
+	default:
+		p.freeFullDisks(slot, step)
 	}
 }
 

@@ -164,7 +164,7 @@ func (p *pass) stranded(set []ring.Index) bool {
 	}
 	return !slices.ContainsFunc(set[1:], func(m ring.Index) bool {
 		f := &p.nodes[m]
-		return !f.restarted && f.state != StateDown && !f.journalFailed
+		return !f.restarted && f.state != StateDown && (!f.journalFailed || f.onlyFull())
 	})
 }
 

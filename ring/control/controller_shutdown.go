@@ -42,7 +42,7 @@ func (s *State) persistent() bool { return s.Level >= feature.PartialFailures &&
 // leavesOnDisk reports whether node i is leaving, and its journal will keep what it does not hand off.
 func (p *pass) leavesOnDisk(i ring.Index) bool {
 	f := &p.nodes[i]
-	return f.leaving && !f.restarted && f.report.Journal.State == JournalOK && p.persistent()
+	return f.leaving && !f.restarted && f.report.Journal.Complete() && p.persistent()
 }
 
 // stopping reports whether all live nodes are leaving with their journals. The slots then stay as they are: a failover

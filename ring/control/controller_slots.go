@@ -96,7 +96,7 @@ type nodeFacts struct {
 	firstSeen     time.Duration // Liveness.FirstRequest
 	offer         *offerReader  // the slots of a restoring node that has loaded them and is alive, or nil
 	offerTrusted  bool          // the offer is neither damaged nor outdated
-	journalFailed bool          // has its memory, but cannot make writes durable
+	journalFailed bool          // has its memory, but its disk is full or has failed
 
 	silenceJudged, disposable bool // the cached result of pass.disposable
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -42,7 +41,7 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 			last = d
 		}
 		v := s.opt.Cluster.View().Nodes[s.opt.Self.ID]
-		d.Alone = d.Alone || d.NoQuorum && s.Journal().State == client.JournalOK
+		d.Alone = d.Alone || d.NoQuorum && s.Journal().Complete()
 		// If no leader has answered (Left < 0), keep running: an election may need this node's vote.
 		stranded := !d.Safe && !d.HasSuccessors && d.Left >= 0
 		switch {

@@ -34,7 +34,7 @@ func (n *node) AppendOnly() bool { return n.opt.Persistence != nil && n.opt.Pers
 
 // journalOK reports whether a node's journal works, according to the leader's latest view.
 func (s *Server) journalOK(id ring.NodeID) bool {
-	return s.opt.Cluster.View().Nodes[id].Journal.State == control.JournalOK
+	return s.opt.Cluster.View().Nodes[id].Journal.Complete()
 }
 
 // loading reports whether this node restores its slots from disk, or knows that slots wait for that.
@@ -72,7 +72,7 @@ func journalStatus(j control.JournalStatus, appendOnly bool) client.JournalStatu
 	if j.State == control.JournalOff && appendOnly {
 		j.State = control.JournalStarting
 	}
-	return client.JournalStatus{State: string(j.State), Percent: j.Percent, Problem: j.Problem}
+	return client.JournalStatus{State: string(j.State), Percent: j.Percent, Problem: j.Problem, Intact: j.Intact}
 }
 
 // Persistence implements clusterview.Local.

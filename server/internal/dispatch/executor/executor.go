@@ -230,11 +230,17 @@ func (e *Executor) writeLimits() writeLimits {
 
 // lacksSpace reports whether the disk is too full for a command. Those that are allowed at maxmemory are the way out.
 func (w writeLimits) lacksSpace(row *command.Row) bool {
-	if w.pressure&journal.RefuseGrowth == 0 {
+	switch {
+	case w.pressure&journal.RefuseGrowth == 0:
 		return false
+	case row == nil, row.Has(command.DenyOOM), row.AllSlots():
+		return true
+	case row.Route == command.AllPrimaries:
+		return false
+	case row.Has(command.FreesMemory) && !row.IsTransaction():
+		return w.pressure&journal.RefuseKeys != 0
 	}
-	mayGrow := row == nil || row.Has(command.DenyOOM) || row.AllSlots()
-	return mayGrow || w.pressure&journal.RefuseKeys != 0 && row.Route != command.AllPrimaries
+	return w.pressure&journal.RefuseUpdates != 0
 }
 
 func (w writeLimits) refusal(row *command.Row, slot uint16) string {

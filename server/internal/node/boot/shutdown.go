@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
@@ -195,7 +194,7 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	}
 	s.needsJournal = needsJournal
 	risk := "keys may be lost"
-	if srv.Journal().State == client.JournalOK {
+	if srv.Journal().Complete() {
 		risk = "keys may be unavailable until this node returns"
 	}
 	switch {

@@ -28,8 +28,11 @@ func journals(f *Facts) (list []Finding) {
 	for i := range f.Status.Nodes {
 		switch n := &f.Status.Nodes[i]; n.Journal.State {
 		case client.JournalFailed:
-			list = addFinding(list, Problem, n.Addr, fmt.Sprintf("The journal has failed: %q.", n.Journal.Problem),
-				"Free up space on the disk, or repair it. The node retries automatically. Do not restart it before that.")
+			action := "Free up space on the disk, or repair it. The node retries automatically. Do not restart it before that."
+			if n.Journal.Intact {
+				action = "Delete keys, or enlarge the disk. The journal has all writes, and the node recovers automatically."
+			}
+			list = addFinding(list, Problem, n.Addr, fmt.Sprintf("The journal has failed: %q.", n.Journal.Problem), action)
 		case client.JournalStarting:
 			list = addFinding(list, Note, n.Addr, "The first snapshot is being written, so the keys are not on disk yet.", "Run `cachectl wait`.")
 		case client.JournalLoading, client.JournalLoaded:

@@ -15,6 +15,7 @@ const (
 	HoldWrites    Pressure = 1 << iota // new writes and full syncs wait, here and on this node's primaries
 	HoldSyncs                          // incoming full syncs wait
 	RefuseGrowth                       // writes that may add data fail
+	RefuseUpdates                      // so do those that delete no whole keys, such as EXPIRE
 	RefuseKeys                         // all writes to keys fail, which leaves FLUSHALL and FLUSHDB
 	IgnoreStreams                      // the node stops following its primaries
 )

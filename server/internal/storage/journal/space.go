@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// The reserve is the disk's size divided by reserveDivisor, up to maxReserve bytes.
-	reserveDivisor, maxReserve = 32, 32 << 20
+	// The reserve is the disk's size divided by reserveDivisor, up to maxReserve bytes. More would not leave the space
+	// for a compaction on a disk of three times the data. A small disk gets twice that share, up to smallReserve.
+	reserveDivisor, smallReserve, maxReserve = 64, 2 << 20, 32 << 20
 	// The writer measures the free space, and the journals that were set aside, at most this often.
 	spaceInterval, asideInterval = 50 * time.Millisecond, 4 * time.Second
 )
@@ -23,6 +24,12 @@ type Space struct {
 	Free    int64
 	Reserve int64 // the part of Free that the journal leaves to Raft and a restart; 0 if Free is unknown
 	Aside   int64 // taken by the journals that were set aside
+}
+
+// ReserveOf returns Space.Reserve for a disk of that many bytes.
+func ReserveOf(total int64) int64 {
+	share := total / reserveDivisor
+	return min(max(share, smallReserve), 2*share, maxReserve)
 }
 
 // spaceGauge caches the Space. Only the writer measures it, because a disk can hang.
@@ -40,7 +47,7 @@ func (f *files) measure() error {
 	g, now := &f.space, clock.Mono()
 	free, total := f.dir.Space()
 	g.free.Store(free)
-	g.reserve.Store(min(total/reserveDivisor, maxReserve))
+	g.reserve.Store(ReserveOf(total))
 	if g.freeDue = now + spaceInterval; now >= g.asideDue {
 		_, bytes := f.dir.ListAside()
 		g.aside.Store(bytes)

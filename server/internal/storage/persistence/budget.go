@@ -161,6 +161,9 @@ func (b *budget) decide(u *usage) (p journal.Pressure, quota uint64) {
 	if refusing {
 		p |= journal.RefuseGrowth
 	}
+	if refusing && u.freeAbove(deleteReserves) < b.needed(u.memory)/2 { // the rest is kept for deletions
+		p |= journal.RefuseUpdates
+	}
 	if refusing && u.freeAbove(deleteReserves) < 0 {
 		p |= journal.RefuseKeys
 	}

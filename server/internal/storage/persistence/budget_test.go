@@ -81,7 +81,7 @@ func TestStalledCompactionReleasesWrites(t *testing.T) {
 }
 
 func TestStagesOfFullDisk(t *testing.T) {
-	const onlyFlush = journal.RefuseGrowth | journal.RefuseKeys
+	const onlyFlush = journal.RefuseGrowth | journal.RefuseUpdates | journal.RefuseKeys
 	m := newModel(0)
 	m.u.primary = false
 	for _, step := range []struct {
@@ -95,6 +95,7 @@ func TestStagesOfFullDisk(t *testing.T) {
 		{"refusing", 1, 119, 100, journal.RefuseGrowth, true, true},
 		{"barely enough", 1, 122, 100, journal.RefuseGrowth, true, true},
 		{"grown by a full sync", 1, 100, 101, journal.RefuseGrowth | journal.HoldSyncs, true, false},
+		{"filled by updates", 1, 60, 100, journal.RefuseGrowth | journal.RefuseUpdates, true, false},
 		{"filled by deletions", 1, 11, 90, onlyFlush, true, false},
 		{"filled by streams", 1, 7, 90, onlyFlush | journal.IgnoreStreams, true, false},
 		{"flushed", 1, 7, 0, onlyFlush | journal.IgnoreStreams, true, true},
@@ -111,6 +112,40 @@ func TestStagesOfFullDisk(t *testing.T) {
 		}
 		if step.memory == 100 && m.b.compactionDue(&m.u) {
 			t.Errorf("%s: a journal without garbage is compacted", step.name)
+		}
+	}
+}
+
+// The disk has three times the data, of which the file system takes an eighth. The journal is about to be compacted.
+func TestRecommendedDiskFitsCompaction(t *testing.T) {
+	for data := int64(64 * megabyte); data < 1<<40; data *= 2 {
+		disk, size := 3*data*7/8, data*145/100
+		var b budget
+		u := usage{Config: Config{RewritePercent: 100}, memory: data}
+		u.Bytes, u.Free, u.Reserve = size, disk-size, journal.ReserveOf(disk)
+		if !b.fits(&u, data) {
+			t.Errorf("%d MB cannot be compacted", data/megabyte)
+		}
+	}
+}
+
+// The copy of a large key repeats all writes to it. It must still end within the limit.
+func TestGreedyWritersOfLargeKey(t *testing.T) {
+	for disk, most := range map[int64]int64{1000 * megabyte: 300 * megabyte, 280 * megabyte: 268 * megabyte} {
+		m, p := newModel(disk), pacer{large: true}
+		m.add(45 * megabyte)
+		p.before = m.u.Counters
+		m.b.beginRun(&m.u, 0)
+		for copied := int64(0); copied < m.u.memory; {
+			_, grant := m.after(time.Millisecond)
+			writes := min(grant, megabyte)
+			step := max(paceBytes, writes) // the copy keeps up with the writes
+			m.add(step + 2*writes)
+			copied, p.bytes = copied+step, p.bytes+step+writes
+			m.b.run.written = p.progress(m.u.Appended)
+			if p.checked = p.bytes; m.b.run.written != copied || m.u.Bytes > most {
+				t.Fatalf("%d bytes count as %d; a disk of %d has a journal of %d", copied, m.b.run.written, disk, m.u.Bytes)
+			}
 		}
 	}
 }

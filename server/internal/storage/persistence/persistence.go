@@ -174,6 +174,8 @@ func (m *Manager) Report() (r control.JournalReport) {
 		r.State = control.JournalOK
 	case journal.Failed:
 		r.State, r.Problem, r.FailedFor = control.JournalFailed, status.Problem.Error(), status.FailedFor
+		r.Full = m.fullSince.Load() != 0
+		r.Intact = r.Full && m.journal.State() == journal.OK
 	}
 	return r
 }

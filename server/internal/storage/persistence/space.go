@@ -114,14 +114,20 @@ func (s *supervisor) slotMemory(slot uint16) int64 {
 	return s.Keyspace.SlotBytes(slot)
 }
 
+// progress returns the snapshot's bytes so far, without the writes that it repeats. appended is the journal's counter.
+func (p *pacer) progress(appended uint64) int64 {
+	writes := int64(appended-p.before.Appended) - p.bytes
+	if p.large {
+		p.repeated += min(writes-p.writes, (p.bytes-p.checked)/2)
+	}
+	p.writes = writes
+	return p.bytes - p.repeated
+}
+
 // account passes a snapshot's progress to the budget. It stops a compaction before that fills the disk.
 func (p *pacer) account() (err error) {
 	p.regulate(func(b *budget, u *usage) {
-		writes := int64(u.Appended-p.before.Appended) - p.bytes
-		if p.large {
-			p.repeated += min(writes-p.writes, (p.bytes-p.checked)/2)
-		}
-		p.writes, b.run.written, b.run.stalled = writes, p.bytes-p.repeated, p.stalled
+		b.run.written, b.run.stalled = p.progress(u.Appended), p.stalled
 		if u.State != journal.OK {
 			return
 		}

@@ -129,6 +129,9 @@ func (l *local) prepare() error {
 		}
 		n.settings = settings
 		n.args, n.env = config.SecretsToEnv(slices.Concat(common, own))
+		if settings.NoPassword {
+			n.args = append(n.args, "--requirepass=") // an empty variable confirms nothing
+		}
 		cluster, err := control.ClusterOf(n.dir)
 		if err != nil {
 			return err

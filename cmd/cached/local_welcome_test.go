@@ -2,11 +2,26 @@ package main
 
 import (
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/config"
 )
+
+func TestLocalForwardsAnEmptyPassword(t *testing.T) {
+	for flags, want := range map[string]bool{"--nodes 2": false, "--nodes 2 --requirepass=": true} {
+		l, err := prepared(t, flags)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range l.nodes {
+			if slices.Contains(n.args, "--requirepass=") != want {
+				t.Errorf("%s: a node gets %q", flags, n.args)
+			}
+		}
+	}
+}
 
 func TestLocalSettingsAndWelcome(t *testing.T) {
 	l, err := prepared(t, "--maxmemory 100mb --nodes 2 --bind 127.0.0.2 --requirepass=hunter2 -- --weight 3")

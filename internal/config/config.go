@@ -59,7 +59,7 @@ type Config struct {
 	HTTPDisabled bool `kong:"-"`
 	// NoAppendOnly distinguishes an explicit appendonly no, which may delete journals, from the default.
 	NoAppendOnly bool `kong:"-"`
-	// NoPassword distinguishes an explicit empty requirepass, which may open a node, from the default.
+	// NoPassword distinguishes an empty requirepass in a flag or file, which may open a node, from the default.
 	NoPassword bool `kong:"-"`
 	// FileSecrets is the content of --cluster-secret-file; see ClusterSecrets.
 	FileSecrets []string `kong:"-"`
@@ -126,7 +126,7 @@ type Config struct {
 	IdmpMaxSize   int  `name:"stream-idmp-maxsize" group:"encodings" default:"100" range:"1 10000" conf:"clusterwide" help:"Maximum number of idempotent IDs that a new stream remembers per producer. XCFGSET overrides it."`
 	HLLSparse     Size `name:"hll-sparse-max-bytes" group:"encodings" default:"3000" range:"0 16mb" conf:"clusterwide" help:"Maximum size of a HyperLogLog with the sparse encoding, in bytes."`
 
-	RequirePass       string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password of the default user. To remove it, set it to an empty string. Prefer --requirepass-file: flags are briefly visible in the process list."`
+	RequirePass       string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password of the default user. An empty flag removes it. Prefer --requirepass-file: flags are briefly visible in the process list."`
 	RequirePassFile   string `name:"requirepass-file" group:"security" default:"" conf:"immutable,common" placeholder:"FILE" help:"Read the client password from FILE at startup."`
 	ACLFile           string `name:"aclfile" group:"security" default:"" conf:"immutable" placeholder:"FILE" help:"Read ACL users from FILE. A restart applies the edits of the file, and ACL LOAD replaces all users. A relative path starts at --dir, if that is set."`
 	ACLPubsubDefault  string `name:"acl-pubsub-default" group:"security" default:"resetchannels" enum:"allchannels,resetchannels" conf:"clusterwide" help:"Channels that a new ACL user may use: allchannels, or resetchannels for none."`

@@ -93,7 +93,7 @@ func parseWith(args []string, env envReader, description, version string, stdout
 	cli.Notes = slices.Concat(given.notes, cli.Notes, cli.noEffectNotes(given.names(args)))
 	cli.HTTPDisabled = cli.HTTPPort == 0 && slices.Contains(given.names(args), "http-port")
 	cli.NoAppendOnly = cli.AppendOnly != Yes && slices.Contains(given.names(args), "appendonly")
-	cli.NoPassword = cli.RequirePass == "" && slices.Contains(given.names(args), "requirepass")
+	cli.NoPassword = cli.RequirePass == "" && (given.fileClearsPassword || slices.Contains(flagNames(args), "requirepass"))
 	return cli.Config, false, nil
 }
 
@@ -126,6 +126,9 @@ type sources struct {
 	notes  []Note
 
 	filePassword string // the requirepass of the file, even if something overrides it
+	// fileClearsPassword means that the file has an empty requirepass. An empty variable says nothing of the kind,
+	// because Compose and shells turn an unset variable into one.
+	fileClearsPassword bool
 }
 
 // readSources reads the environment, and the file that it or the command line names.
@@ -147,14 +150,18 @@ func readSources(args []string, env envReader) (*sources, error) {
 	if err != nil {
 		return new(sources), err
 	}
-	password := file["requirepass"]
+	password, named := file["requirepass"]
 	maps.Copy(file, values)
-	return &sources{file, append(notes, more...), password}, nil
+	return &sources{file, append(notes, more...), password, named && password == ""}, nil
 }
 
 // names returns the settings that were set in any source.
 func (r *sources) names(args []string) []string {
-	names := slices.Collect(maps.Keys(r.values))
+	return append(slices.Collect(maps.Keys(r.values)), flagNames(args)...)
+}
+
+// flagNames returns the settings that args set.
+func flagNames(args []string) (names []string) {
 	for _, a := range args {
 		name, _, _ := strings.Cut(a, "=")
 		if s := flagSetting(name); s != nil {

@@ -172,3 +172,14 @@ func TestProcessList(t *testing.T) {
 		t.Errorf("the process list shows %q", s)
 	}
 }
+
+func TestEmptyVariableDoesNotConfirmNoPassword(t *testing.T) {
+	t.Setenv("RINGCACHE_REQUIREPASS", "")
+	file := filepath.Join(t.TempDir(), "node.conf")
+	write(t, file, `requirepass ""`)
+	for _, args := range [][]string{nil, {"--requirepass", ""}, {"--requirepass="}, {"--config", file}} {
+		if c, _, err := Parse(args, "", "", &bytes.Buffer{}); err != nil || c.NoPassword != (args != nil) {
+			t.Errorf("%q: NoPassword is %v: %v", args, c.NoPassword, err)
+		}
+	}
+}

@@ -111,6 +111,9 @@ type NodeStatus struct {
 	Open         bool    `json:"open,omitempty"`       // reachable from other machines without a password
 	OpenBus      bool    `json:"open_bus,omitempty"`   // clients need a password, but the cluster bus does not
 
+	// UserEditsPending means that the node has started with users or a requirepass that the cluster has not applied.
+	UserEditsPending bool `json:"user_edits_pending,omitempty"`
+
 	// The fields below are zero if they are unknown, as from nodes older than 0.3.0.
 
 	TLSAddr      string `json:"tls_addr,omitempty"`       // address of the TLS port

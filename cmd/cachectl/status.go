@@ -142,6 +142,8 @@ func statusNotes(s *client.Status) (notes []string) {
 	about("Anyone who can reach %s can read and write all keys. Set a password with requirepass.", func(n client.NodeStatus) bool { return n.Open })
 	about("The password does not protect the cluster bus of %s. Set the same requirepass on all nodes, and upgrade old ones.",
 		func(n client.NodeStatus) bool { return n.OpenBus })
+	about("The cluster has not applied the users or requirepass of %s. Restart all nodes with the current files.",
+		func(n client.NodeStatus) bool { return n.UserEditsPending })
 	return notes
 }
 

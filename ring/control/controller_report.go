@@ -108,6 +108,9 @@ type Report struct {
 	Open     bool              `json:"open,omitempty"`     // remote clients can connect without a password
 	OpenBus  bool              `json:"open_bus,omitempty"` // clients need a password, but the bus does not
 
+	// UserEditsPending means that the node has started with users or a requirepass that the cluster has not applied.
+	UserEditsPending bool `json:"user_edits_pending,omitempty"`
+
 	Bus BusState `json:"bus,omitzero"`
 
 	ShardPort int `json:"shard_port,omitempty"` // client port that serves only this node's keys, or 0
@@ -179,7 +182,7 @@ func (r *Report) changedFrom(before *Report) bool {
 	if (r.Replicas == nil) != (before.Replicas == nil) || r.Replicas != nil && *r.Replicas != *before.Replicas {
 		return true
 	}
-	if r.NoAppendOnly != before.NoAppendOnly {
+	if r.NoAppendOnly != before.NoAppendOnly || r.UserEditsPending != before.UserEditsPending {
 		return true
 	}
 	return r.PID != before.PID || r.Keys != before.Keys || r.MemoryBytes != before.MemoryBytes || r.OpsPerSec != before.OpsPerSec ||
@@ -225,6 +228,9 @@ type NodeView struct {
 	OpenBus bool   `json:"open_bus,omitempty"` // clients need a password, but the bus does not
 	// ShardPort is Report.ShardPort. A new leader keeps the previous value until the node reports.
 	ShardPort int `json:"shard_port,omitempty"`
+
+	// UserEditsPending means that the node has started with users or a requirepass that the cluster has not applied.
+	UserEditsPending bool `json:"user_edits_pending,omitempty"`
 
 	Bus BusState `json:"bus,omitzero"`
 

@@ -31,6 +31,7 @@ func (s *State) describeNodes(before map[ring.NodeID]NodeView, sameTerm, missedL
 			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
 			nv.Bus, nv.HasJoin = r.Bus.clipped(), r.HasJoin
 			nv.Open, nv.OpenBus, nv.ShardPort, nv.Hostname = r.Open, r.OpenBus, r.ShardPort, r.Hostname
+			nv.UserEditsPending = r.UserEditsPending
 			nv.Version, nv.AcksPrimary = r.Version[:min(len(r.Version), maxVersionText)], r.AcksPrimary
 			nv.TLSPorts, nv.Journal = r.TLSPorts, r.Journal.clipped()
 		} else {

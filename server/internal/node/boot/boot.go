@@ -53,8 +53,9 @@ type Options struct {
 	Serving func(Addrs)
 	Ready   func()
 
-	hasJoin  bool   // the user has set Config.Join, which an automatic rejoin also does
-	password string // Config.RequirePass before any CONFIG SET
+	hasJoin   bool   // the user has set Config.Join, which an automatic rejoin also does
+	password  string // Config.RequirePass before any CONFIG SET
+	restarted bool   // the node has restarted itself, without reading Config again
 }
 
 // Run runs a node until it stops. The end of ctx begins a graceful shutdown. The end of aborted, from which ctx must be
@@ -72,6 +73,7 @@ func Run(ctx, aborted context.Context, o Options) (err error) {
 		} else if !shouldRestart(err) {
 			break
 		}
+		o.restarted = true
 	}
 	if errors.Is(err, control.ErrDirState) {
 		err = withDamageAdvice(err, &o.Config)
@@ -207,7 +209,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname
 			r.Bus, r.Journal = *security.state.Load(), disk.Report()
 			r.OpenBus, r.NoAppendOnly = openBus(&identity), cfg.NoAppendOnly
-			r.HasJoin = o.hasJoin
+			r.HasJoin, r.UserEditsPending = o.hasJoin, access.EditsPending()
 			clients.report(&r, settings.Load())
 			r.Open = settings.Load().Exposed() && access.Unprotected()
 			r.OpenBus = r.OpenBus || access.HasUsers() && settings.Load().BusExposed()

@@ -20,7 +20,8 @@ const passwordSetting = "requirepass"
 func openUsers(o *Options, settings *config.Store, dir *control.Dir, table *command.Table, log *slog.Logger) (*users.Service, error) {
 	cfg := &o.Config
 	opt := users.Options{
-		Settings: settings, ClusterID: dir.ClusterID, NodeID: dir.NodeID(), Password: o.password, Table: table, Log: log,
+		Settings: settings, ClusterID: dir.ClusterID, NodeID: dir.NodeID(), Table: table, Log: log,
+		Password: o.password, Restarted: o.restarted,
 	}
 	if cfg.ACLFile != "" {
 		opt.ACLPath = cfg.Path(cfg.ACLFile)

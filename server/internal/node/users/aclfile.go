@@ -31,6 +31,8 @@ type files struct {
 	// digest identifies the users as written. Canonical rules would differ between versions and settings, and an
 	// upgrade would then look like a changed file.
 	digest string
+
+	commands *acl.Commands // gives the rules their meaning
 }
 
 func (f *files) text(name string) string {
@@ -115,6 +117,7 @@ func (s *Service) readFiles() (f *files, err error) {
 
 // withSettings completes a new f. Redis saves an open default user unasked, so that line yields to requirepass.
 func (s *Service) withSettings(f *files) *files {
+	f.commands = s.opt.Table.ACL()
 	if s.opt.ACLPath != "" {
 		f.source = fromACLFile
 	} else if s.opt.Settings.Load().File != "" || len(f.rules) > 0 {

@@ -91,8 +91,11 @@ func (p parts) withoutRemoved(old, now parts) parts {
 	}
 }
 
+// combiner is merge or restrict.
+type combiner func(t *acl.Commands, stored, old, now string) string
+
 // merge returns the stored user after its line has changed from old to now. "" stands for no user, or no line.
-func merge(stored, old, now string) string {
+func merge(t *acl.Commands, stored, old, now string) string {
 	if stored == old || old == "" || now == "" {
 		return now
 	}
@@ -109,7 +112,32 @@ func merge(stored, old, now string) string {
 	p.patterns = append(p.patterns, without(n.patterns, o.patterns)...)
 	p.selectors = append(p.selectors, without(n.selectors, o.selectors)...)
 	p.commands = mergeCommands(s.commands, o.commands, n.commands)
-	return p.join()
+	return p.keepRevocations(t, s, o, n).join()
+}
+
+// keepRevocations returns the textual merge p without the rights of old that stored or now has revoked. A rule that
+// one of them has added may only be the remainder of a broader one.
+func (p parts) keepRevocations(t *acl.Commands, stored, old, now parts) parts {
+	if !slices.Equal(old.commands, now.commands) {
+		p.commands = t.MergeRules(old.commands, stored.commands, now.commands, p.commands)
+	}
+	selectorsConflict := len(without(old.selectors, slices.Concat(stored.selectors, now.selectors))) > 0
+	for _, side := range []parts{stored, now} {
+		lacking := without(p.patterns, side.patterns)
+		narrowed := covered(lacking, without(old.patterns, side.patterns), acl.MayCover)
+		p.patterns = without(p.patterns, without(narrowed, covered(narrowed, side.patterns, acl.Covers)))
+		if selectorsConflict {
+			p.selectors = without(p.selectors, without(p.selectors, side.selectors))
+		}
+	}
+	return p
+}
+
+// covered returns the patterns that one of outer covers.
+func covered(patterns, outer []string, covers func(outer, inner string) bool) []string {
+	return slices.DeleteFunc(slices.Clone(patterns), func(inner string) bool {
+		return !slices.ContainsFunc(outer, func(o string) bool { return covers(o, inner) })
+	})
 }
 
 // mergeCommands repeats on the new line what ACL SETUSER has done to the old one. Where they conflict, a denial wins.
@@ -126,20 +154,21 @@ func mergeCommands(stored, old, now []string) []string {
 }
 
 // restrict is like merge, but grants nothing.
-func restrict(stored, old, now string) string {
+func restrict(t *acl.Commands, stored, old, now string) string {
 	if stored == "" || now == "" {
 		return ""
 	}
 	if old == "" {
 		old = stored
 	}
-	o, n := split(old), split(now)
-	p := split(stored).withoutRemoved(o, n)
+	s, o, n := split(stored), split(old), split(now)
+	p := s.withoutRemoved(o, n)
+	p.patterns = slices.Concat(s.patterns, covered(without(n.patterns, s.patterns), s.patterns, acl.Covers))
 	p.commands = append(p.commands, denials(appended(o.commands, n.commands))...)
 	if len(without(n.passwords, append(o.passwords, "nopass"))) > 0 {
 		p.passwords = without(p.passwords, []string{"nopass"})
 	}
-	return p.join()
+	return p.keepRevocations(t, s, o, n).join()
 }
 
 // withPassword returns a user whose only password is the given hash rule. With "", no password is valid.

@@ -51,16 +51,18 @@ type modelNode struct {
 	onDisk, read int        // versions of the files
 	confirmed    modelFiles // the stored users when the node last had a quorum
 	waiting      bool       // running without a quorum
+	partitioned  bool       // a waiting node cannot reach the others
 }
 
 type model struct {
 	*testCluster
-	rng         *rand.Rand
-	members     []*modelNode
-	versions    []modelFiles
-	possible    [len(modelUsers)][]modelState
-	hasPassword bool
-	steps       []string
+	rng          *rand.Rand
+	members      []*modelNode
+	versions     []modelFiles
+	possible     [len(modelUsers)][]modelState
+	hasPassword  bool
+	partitionOps int // weight of partitions among the steps
+	steps        []string
 }
 
 func TestFilesAndCommandsInAnyOrder(t *testing.T) {
@@ -68,6 +70,36 @@ func TestFilesAndCommandsInAnyOrder(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runModel(t, seed) })
 	}
 	t.Run("a waiting edit is applied by another node", func(t *testing.T) { runModel(t, 51) })
+}
+
+// A node starts with a version, and gets the next on disk. It must not take the return of the first for its own.
+func TestFilesChangeBeforeTheQuorum(t *testing.T) {
+	for seed := range uint64(3) { // selects where the lines are
+		for _, startsWithEdit := range []bool{false, true} {
+			m := newModel(t, seed)
+			late, other, first := m.members[0], m.members[1], m.versions[0]
+			deploy := func(f modelFiles) {
+				m.versions = append(m.versions, f)
+				m.copyFiles(other, m.latest())
+				m.restart(other)
+				m.connect()
+			}
+			if startsWithEdit {
+				first = modelFiles{userExists | 4, userExists | 4}
+				deploy(first)
+				m.copyFiles(late, m.latest())
+			}
+			late.partitioned = true
+			m.restart(late)
+			deploy(modelFiles{userExists | 8, userExists | 8})
+			m.copyFiles(late, m.latest())
+			deploy(first)
+			late.partitioned = false
+			m.connect()
+			m.restart(late)
+			m.connect()
+		}
+	}
 }
 
 func runModel(t *testing.T, seed uint64) {
@@ -80,6 +112,9 @@ func runModel(t *testing.T, seed uint64) {
 
 func newModel(t *testing.T, seed uint64) *model {
 	m := &model{testCluster: newCluster(t, 3, ""), rng: rand.New(rand.NewPCG(seed, 0)), hasPassword: seed%3 > 0}
+	if seed%2 == 0 {
+		m.partitionOps = 3
+	}
 	first := modelFiles{userExists | 1, userExists | 2}
 	m.versions = []modelFiles{first}
 	for _, n := range m.nodes {
@@ -116,7 +151,14 @@ func (m *model) running() []*modelNode {
 
 func (m *model) step() {
 	n := m.members[m.rng.IntN(len(m.members))]
-	switch op := m.rng.IntN(20); {
+	switch op := m.rng.IntN(20 + m.partitionOps); {
+	case op >= 20:
+		n.partitioned = !n.partitioned
+		m.logf("%s is partitioned: %v", n.id, n.partitioned)
+		if n.partitioned {
+			m.restart(n)
+		}
+		m.connect()
 	case op < 5:
 		m.editFiles()
 	case op < 9:
@@ -160,8 +202,7 @@ func (m *model) editFiles() {
 	}
 	m.versions = append(m.versions, f)
 	for _, n := range m.members {
-		// Settings that change between a start and its quorum cannot be distinguished from a later edit.
-		if m.rng.IntN(4) > 0 && (!n.waiting || !m.hasPassword) {
+		if m.rng.IntN(4) > 0 {
 			m.copyFiles(n, m.latest())
 		}
 	}
@@ -206,7 +247,7 @@ func (m *model) replace(n *modelNode, version int) {
 
 // connect admits the nodes that have started, if there is a quorum.
 func (m *model) connect() {
-	waiting := slices.DeleteFunc(slices.Clone(m.members), func(n *modelNode) bool { return !n.waiting })
+	waiting := slices.DeleteFunc(slices.Clone(m.members), func(n *modelNode) bool { return !n.waiting || n.partitioned })
 	if len(waiting)+len(m.running()) < 2 {
 		return
 	}
@@ -221,7 +262,7 @@ func (m *model) connect() {
 func (m *model) rollOut() {
 	together, wiped := m.rng.IntN(2) == 0, m.rng.IntN(3)
 	for _, n := range m.members {
-		n.waiting = false
+		n.waiting, n.partitioned = false, false
 	}
 	for _, i := range m.rng.Perm(len(m.members)) {
 		if n := m.members[i]; m.rng.IntN(2) < wiped {

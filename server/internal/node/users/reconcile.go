@@ -66,6 +66,7 @@ func (s *Service) Reconcile(ctx context.Context) (differs string) {
 		l = l.settle(sec, s.onDisk())
 	}
 	err = errors.Join(err, s.setLocal(l))
+	s.pending.Store(sec.version > 0 && len(l.edits(sec)) > 0)
 	s.markReady()
 	s.reconciled = true
 	if differs = s.difference(sec, l); err != nil {
@@ -89,7 +90,7 @@ func (s *Service) prepare(stored *ring.Section) (*section, local) {
 }
 
 // withEdits returns the stored users with this node's edits that are due. A cluster without users starts from the
-// node's files.
+// node's files. agreed is nil unless a poll was counted, which also permits a record.
 func (s *Service) withEdits(stored *ring.Section, agreed map[string]bool) *section {
 	sec, l := s.prepare(stored)
 	applied := sec.applied
@@ -98,7 +99,7 @@ func (s *Service) withEdits(stored *ring.Section, agreed map[string]bool) *secti
 		maps.Copy(sec.rules, l.files.rules)
 		sec.remember(l.files, l.author)
 	}
-	if s.keepsRecord(stored) {
+	if s.keepsRecord(stored) || agreed != nil {
 		sec.applied = applied
 		sec.apply(l, agreed)
 	}
@@ -108,13 +109,17 @@ func (s *Service) withEdits(stored *ring.Section, agreed map[string]bool) *secti
 func (s *Service) commitEdits(ctx context.Context, stored *ring.Section) error {
 	sec, l := s.prepare(stored)
 	if !s.reconciled {
-		l.started = sec.version
+		l.started, l.known = sec.version, min(l.known, sec.version) // a recovery can lower the version
 	}
 	var agreed map[string]bool
 	edits := l.edits(sec)
-	if s.keepsRecord(stored) && slices.ContainsFunc(edits, func(e edit) bool { return e.inDoubt }) {
+	upgrading := sec.version > 0 && !s.keepsRecord(stored)
+	if slices.ContainsFunc(edits, func(e edit) bool { return upgrading || e.inDoubt && s.keepsRecord(stored) }) {
 		_ = s.setLocal(l) // this node answers the poll too
-		l, agreed = l.tally(edits, s.poll(ctx, sec.version))
+		// Only upgraded nodes answer. An old member that is dead must not keep an operator locked out.
+		if ballots := s.poll(ctx, sec.version); !upgrading || allRunningAnswered(ballots) {
+			l, agreed = l.tally(edits, ballots)
+		}
 	}
 	_ = s.setLocal(l) // a full disk must not delay a revocation; Reconcile tries again, and reports the error
 	if sec.version == 0 && (len(l.files.rules) == 0 || s.cluster.Level() < feature.Users) {
@@ -138,22 +143,17 @@ func (s *Service) logChanges(old, now ruleSet) {
 	}
 }
 
-// onDisk returns the present content of the files, or nil if that is unknown. Only an ACL file can be read again.
+// onDisk returns the present content of the ACL file, or nil if that is unknown.
 func (s *Service) onDisk() *files {
-	if s.opt.ACLPath == "" && s.reconciled {
-		return nil
-	}
-	if s.opt.ACLPath != "" {
-		if info, err := os.Stat(s.opt.ACLPath); err != nil || !info.Mode().IsRegular() {
-			return nil // reading a pipe again could block
-		}
+	if info, err := os.Stat(s.opt.ACLPath); err != nil || !info.Mode().IsRegular() {
+		return nil // reading a pipe again could block
 	}
 	f, _ := s.readFiles() // ACL LOAD and the next start report an invalid file
-	if f != nil && s.reconciled {
-		f.password = ""
-	}
 	return f
 }
+
+// EditsPending reports whether the node has started with lines that the cluster has not applied.
+func (s *Service) EditsPending() bool { return s.pending.Load() }
 
 // difference says how the node's files differ from the cluster's record, or returns "".
 func (s *Service) difference(sec *section, l local) string {
@@ -167,8 +167,8 @@ func (s *Service) difference(sec *section, l local) string {
 	switch {
 	case sec.version == 0 && len(l.files.rules) > 0:
 		return "its users apply only on this node until all nodes are upgraded"
-	case len(waiting) > 0 && s.cluster.Level() < feature.FileEdits:
-		return "the changes to " + listNames(waiting) + " apply when all nodes are upgraded, or on ACL LOAD"
+	case len(waiting) > 0 && !s.keepsRecord(s.cluster.Catalog.Snapshot().Users):
+		return "the changes to " + listNames(waiting) + " apply when all running nodes are upgraded, or on ACL LOAD"
 	case len(waiting) > 0:
 		return "they may be stale, so the changes to " + listNames(waiting) +
 			" apply when all members have started with them, or on ACL LOAD"

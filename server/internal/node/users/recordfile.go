@@ -38,8 +38,12 @@ func decodeRecordFile(text string) (cluster string, r record, err error) {
 func (s *Service) restoreLocal(f *files) {
 	author := fmt.Sprintf("%.6x.%.8s", sha256.Sum256([]byte(s.opt.NodeID)), rand.Text())
 	l := &local{files: f, author: author, joining: s.opt.ClusterID() == ""}
+	if s.saved != nil && !s.opt.Restarted {
+		l.known = s.saved.version
+	}
 	text, err := readFile(s.dataPath(recordFile))
 	if err == nil {
+		s.recorded = text
 		l.cluster, l.read, err = decodeRecordFile(text)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -57,11 +61,17 @@ func (s *Service) setLocal(l local) error {
 	if changed || !maps.Equal(old.files.rules, l.files.rules) {
 		s.install()
 	}
-	if !changed && !s.unsaved {
+	read := l.read.clone()
+	if l.files.password != "" && s.stored.Load().Version() == 0 {
+		read.lines[passwordLine] = line{initial: true} // a cluster without users has no need to store a hash
+	}
+	text := encodeRecordFile(l.cluster, read)
+	if text == s.recorded {
 		return nil
 	}
-	err := s.writeFile(s.dataPath(recordFile), encodeRecordFile(l.cluster, l.read))
-	if s.unsaved = err != nil; s.unsaved {
+	s.recorded = text
+	if err := s.writeFile(s.dataPath(recordFile), text); err != nil {
+		s.recorded = ""
 		if cause, ok := errors.AsType[*fs.PathError](err); ok {
 			err = cause.Err // the name of the temporary file would make each retry a new warning
 		}

@@ -23,6 +23,7 @@ type local struct {
 	read    record
 	cluster string // to which read belongs
 	author  string // "NODE.PROCESS"
+	known   uint64 // version of the users that the node had confirmed before it read its settings
 	started uint64 // version of the users when this process first had a quorum
 	joining bool   // the node had no cluster when it started
 }
@@ -164,8 +165,8 @@ func (sec *section) disableUnlisted(f *files) {
 	}
 }
 
-// applyLine changes rules for a line that was old, and is now as in f. combine is merge or restrict.
-func applyLine(rules ruleSet, f *files, name, old string, combine func(stored, old, now string) string) {
+// applyLine changes rules for a line that was old, and is now as in f.
+func applyLine(rules ruleSet, f *files, name, old string, combine combiner) {
 	now, stored := f.text(name), rules[acl.DefaultName]
 	switch {
 	case name == passwordLine:
@@ -185,7 +186,7 @@ func applyLine(rules ruleSet, f *files, name, old string, combine func(stored, o
 	default: // Redis would open the default user to everybody
 		now = withPassword(old, "")
 	}
-	if rules[name] = combine(rules[name], old, now); rules[name] == "" {
+	if rules[name] = combine(f.commands, rules[name], old, now); rules[name] == "" {
 		delete(rules, name)
 	}
 }
@@ -208,15 +209,17 @@ func (l local) enforced(sec *section) ruleSet {
 }
 
 // settle returns an aligned l after it has accounted for the lines that the cluster has applied. onDisk, unless nil,
-// is the present content of the files.
+// is the present content of the ACL file. The node copies a revision only if it has read the line since.
 func (l local) settle(sec *section, onDisk *files) local {
 	f := *l.files
 	f.rules, l.read = maps.Clone(f.rules), l.read.clone()
 	for _, name := range l.names(sec) {
 		applied := sec.applied.lines[name]
 		editApplied := l.read.lines[name].isEditedTo(f.text(name)) && f.text(name) == applied.text
+		readAtStart := f.text(name) == applied.text && applied.revision < firstRevision+l.known
+		readNow := onDisk != nil && name != passwordLine && onDisk.text(name) == applied.text
 		switch {
-		case onDisk != nil && onDisk.text(name) == applied.text, editApplied && applied.author == l.author:
+		case readAtStart, readNow, editApplied && applied.author == l.author:
 			l.read.lines[name] = line{text: applied.text, revision: applied.revision}
 		case editApplied: // the files on disk may now be older than this version
 			l.read.lines[name] = line{text: applied.text}
@@ -240,17 +243,21 @@ type ballot struct {
 	votes          map[string]bool // false for an outdated line
 }
 
+// allRunningAnswered reports whether all members have answered, except for a minority that is down.
+func allRunningAnswered(ballots []ballot) bool {
+	silent := slices.DeleteFunc(slices.Clone(ballots), func(b ballot) bool { return b.answered })
+	return 2*len(silent) < len(ballots) && !slices.ContainsFunc(silent, func(b ballot) bool { return !b.down })
+}
+
 // tally returns the agreed votes, and l with the disputed ones marked. All members must share a vote. A minority that
 // is down is ignored only if the line is new on all others, and was never disputed. Otherwise stale files would win
 // when the node with the current ones stops.
 func (l local) tally(edits []edit, ballots []ballot) (local, map[string]bool) {
 	agreed, shared, edited := map[string]bool{}, map[string]int{}, map[string]int{}
-	answered, down := 0, 0
+	answered := 0
 	for _, b := range ballots {
 		if b.answered {
 			answered++
-		} else if b.down {
-			down++
 		}
 		for vote, isEdited := range b.votes {
 			if shared[vote]++; isEdited {
@@ -258,7 +265,6 @@ func (l local) tally(edits []edit, ballots []ballot) (local, map[string]bool) {
 			}
 		}
 	}
-	allRunningAnswered := answered+down == len(ballots) && answered > down
 	l.read = l.read.clone()
 	for _, e := range edits {
 		switch read := l.read.lines[e.name]; {
@@ -268,7 +274,7 @@ func (l local) tally(edits []edit, ballots []ballot) (local, map[string]bool) {
 		case edited[e.vote] < answered:
 			read.disputed = e.vote
 			l.read.lines[e.name] = read
-		case allRunningAnswered && read.disputed != e.vote:
+		case allRunningAnswered(ballots) && read.disputed != e.vote:
 			agreed[e.vote] = true
 		}
 	}

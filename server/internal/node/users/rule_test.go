@@ -159,8 +159,8 @@ func TestRevertAfterKillOrFailedSave(t *testing.T) {
 }
 
 // releasedCluster returns stopped nodes with what version 0.3.0 stores for a file and a user x from ACL SETUSER.
-func releasedCluster(t *testing.T, text string) *testCluster {
-	c := newCluster(t, 2, "")
+func releasedCluster(t *testing.T, nodes int, text string) *testCluster {
+	c := newCluster(t, nodes, "")
 	f, err := parseACLFile(c.nodes[0].parser(), text)
 	must(t, err)
 	f.rules["x"], f.rules[filesEntry] = decode("on").Text(), f.digest
@@ -174,7 +174,7 @@ func releasedCluster(t *testing.T, text string) *testCluster {
 }
 
 func TestUpgradeOfStoredUsers(t *testing.T) {
-	c := releasedCluster(t, withB)
+	c := releasedCluster(t, 2, withB)
 	c.level = feature.FileEdits - 1
 	c.nodes[0].restartWith(withB)
 	c.nodes[0].restartWith(onlyA)
@@ -186,7 +186,7 @@ func TestUpgradeOfStoredUsers(t *testing.T) {
 	c.nodes[1].restartWith(withB)
 	c.nodes[1].expect("a default x")
 
-	c = releasedCluster(t, withB) // no upgraded node ever sees this file
+	c = releasedCluster(t, 2, withB) // no upgraded node ever sees this file
 	for _, n := range c.nodes {
 		n.restartWith(onlyA)
 	}
@@ -195,11 +195,62 @@ func TestUpgradeOfStoredUsers(t *testing.T) {
 		t.Error("a user of unknown origin was deleted instead of turned off")
 	}
 
-	n := releasedCluster(t, openDefault).nodes[0]
+	n := releasedCluster(t, 2, openDefault).nodes[0]
 	n.cfg.RequirePass = "new"
 	must(t, n.start())
 	n.expectPasswords("")
 	n.connect()
+	n.expectPasswords("new")
+}
+
+func TestDeadOldMemberBlocksNoEdit(t *testing.T) {
+	c := releasedCluster(t, 3, withB)
+	c.level = feature.FileEdits - 1
+	n, old := c.nodes[0], c.nodes[2]
+	for _, n := range c.nodes {
+		n.restartWith(withB)
+	}
+	old.released = true
+	n.restartWith(onlyA + "user rescue on")
+	c.nodes[1].expect("a b default x")
+	if !n.EditsPending() {
+		t.Error("the waiting edit is not reported")
+	}
+	old.down = true
+	c.tick()
+	c.nodes[1].expect("a default rescue x")
+	if n.EditsPending() {
+		t.Error("the applied edit is still reported")
+	}
+}
+
+func TestLoadDoesNotRenewAStalePassword(t *testing.T) {
+	c := newCluster(t, 2, onlyA)
+	restart := func(n *testNode, password string) {
+		n.cfg.RequirePass = password
+		n.restartWith(onlyA)
+	}
+	a, b := c.nodes[0], c.nodes[1]
+	restart(a, "old")
+	restart(b, "old")
+	a.set("default", "-flushall")
+	restart(a, "other")
+	restart(a, "old")
+	must(t, b.Load(t.Context()))
+	restart(b, "other")
+	a.expectPasswords("old")
+}
+
+func TestRequirepassAloneIsNotStored(t *testing.T) {
+	n := newCluster(t, 1, "").nodes[0]
+	n.cfg.RequirePass = "old"
+	n.restartWith("")
+	if text, err := readFile(n.dataPath(recordFile)); err != nil || strings.Contains(text, passwordRule("old")) {
+		t.Errorf("the record is %q: %v", text, err)
+	}
+	n.set("default", "-flushall") // the node is killed before it writes its record again
+	n.cfg.RequirePass = "new"
+	n.restartWith("")
 	n.expectPasswords("new")
 }
 

@@ -42,6 +42,7 @@ type Options struct {
 	ClusterID func() string // "" until the node has created or found its cluster
 	NodeID    ring.NodeID
 	Password  string // requirepass as the process has read it, whatever CONFIG SET has done since
+	Restarted bool   // the node has restarted within its process, so its settings may be older than its state file
 	ACLPath   string // of aclfile, or ""
 	Table     *command.Table
 	Log       *slog.Logger
@@ -67,13 +68,14 @@ type Service struct {
 	stored    atomic.Pointer[ring.Section] // of state; nil while that is from the state file
 	state     atomic.Pointer[state]        // nil while the users are unknown
 	installed atomic.Pointer[view]         // likewise
+	pending   atomic.Bool                  // see EditsPending
 	wake      chan struct{}                // capacity 1: there is a new snapshot
 	ready     chan struct{}                // see Ready
 	markReady func()
 
 	fileOps    sync.Mutex // serializes ACL LOAD, ACL SAVE and Reconcile; guards writes of local, and the fields below
 	reconciled bool       // Reconcile has run with a quorum
-	unsaved    bool       // the record file is outdated
+	recorded   string     // content of the record file, or "" if that is unknown
 	idle       bool       // Reconcile has nothing to do while the users have the version idleAt
 	idleAt     uint64
 
@@ -105,12 +107,12 @@ func open(opt Options, writeFile func(path, text string) error) (*Service, error
 	if err != nil {
 		return nil, err
 	}
-	s.restoreLocal(file)
 	s.own = s.compile(&view{rules: file.rules, password: opt.Settings.Load().RequirePass}, nil)
 	if err := s.restore(); err != nil {
 		return nil, err
 	}
 	s.state.Store(s.saved)
+	s.restoreLocal(file)
 	if opt.Settings.Load().BusExposed() && s.needsSecret() {
 		return nil, ErrNeedsSecret
 	}

@@ -44,6 +44,7 @@ type testNode struct {
 	down      bool // stopped, or without a quorum
 	noACLFile bool
 	diskFull  bool
+	released  bool // answers no poll, like version 0.3.0
 	snap      control.Snapshot
 	deliver   func(control.Snapshot)
 	enforced  *acl.Users
@@ -78,7 +79,11 @@ func (c *testCluster) Members() (all []rpc.Member) {
 }
 
 func (c *testCluster) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
-	return c.nodes[to[0]-'0'].cluster.RPC.Answer(ctx, "", q)
+	n := c.nodes[to[0]-'0']
+	if n.released {
+		return nil, errors.New("unknown topic")
+	}
+	return n.cluster.RPC.Answer(ctx, "", q)
 }
 
 func (n *testNode) Snapshot() control.Snapshot { return n.snap }

@@ -334,6 +334,9 @@ func passwords(f *Facts) (list []Finding) {
 	for _, n := range f.Status.Nodes {
 		list = addFinding(list, Problem, n.Addr, textIf(n.Open, "Remote clients can read and write all keys without a password."), "Set `requirepass`. If ACL defines the default user, give it a password or turn it off.")
 		list = addFinding(list, Problem, n.Addr, textIf(n.OpenBus, "The password does not protect the cluster bus."), "Upgrade all nodes and give them the same `requirepass`. ACL users need a cluster secret.")
+		list = addFinding(list, Problem, n.Addr,
+			textIf(n.UserEditsPending, "The cluster has not applied this node's users or `requirepass`."),
+			"Restart all nodes with the current files. The node's log names the users.")
 	}
 	return list
 }

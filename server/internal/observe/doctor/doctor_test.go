@@ -114,6 +114,7 @@ func TestExamine(t *testing.T) {
 		"nodes share a machine": {func(f *Facts) { f.Nodes[0].Addr, f.Nodes[1].Addr = "h:1", "h:2" }, []string{"note memory [h:1 h:2] The 2 nodes"}},
 		"a full cache":          {func(f *Facts) { f.Nodes[0].MemoryLimit, f.Nodes[0].Policy = 200<<20, "allkeys-lru" }, nil},
 		"disk":                  {func(f *Facts) { f.Status.Nodes[0].Disk = "full" }, []string{"problem disk [a]"}},
+		"user edits":            {func(f *Facts) { f.Status.Nodes[0].UserEditsPending = true }, []string{"problem passwords [a]"}},
 		"open":                  {func(f *Facts) { f.Status.Nodes[0].Open, f.Status.Nodes[1].OpenBus = true, true }, []string{"problem passwords [a]", "problem passwords [b]"}},
 	} {
 		f := healthy()

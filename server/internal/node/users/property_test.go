@@ -338,7 +338,12 @@ func (m *model) resetUsers(n *modelNode) {
 	m.versions = append(m.versions, read, latest)
 	n.read = m.latest() - 1
 	for u := 1; u < len(modelUsers); u++ {
-		m.possible[u] = []modelState{{latest[u], m.latest()}}
+		m.change(u, func(s modelState) modelState {
+			if m.versions[s.version][u] == latest[u] { // no edit, so one that is still in another node's file may apply
+				return modelState{latest[u], s.version}
+			}
+			return modelState{latest[u], m.latest()}
+		})
 	}
 }
 

@@ -110,6 +110,9 @@ func (s *Service) commitEdits(ctx context.Context, stored *ring.Section) error {
 	sec, l := s.prepare(stored)
 	if !s.reconciled {
 		l.started, l.known = sec.version, min(l.known, sec.version) // a recovery can lower the version
+		if sec.version > 0 && s.keepsRecord(stored) {
+			l = l.settle(sec, s.onDisk()) // drops the edits that were undone while the node waited for a quorum
+		}
 	}
 	var agreed map[string]bool
 	edits := l.edits(sec)

@@ -43,6 +43,15 @@ func TestEditWithoutQuorumOnlyRemoves(t *testing.T) {
 	n.expectPasswords("new")
 }
 
+func TestEditUndoneBeforeTheQuorum(t *testing.T) {
+	n := newCluster(t, 1, onlyA).nodes[0]
+	n.write(n.aclPath(), withB)
+	must(t, n.start())
+	n.write(n.aclPath(), onlyA)
+	n.connect()
+	n.expect("a default")
+}
+
 func TestRequirepassAndTheDefaultLine(t *testing.T) {
 	const own = "user default on >other"
 	for name, tc := range map[string]struct{ before, password, after, newPassword, want string }{

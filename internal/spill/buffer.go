@@ -11,7 +11,7 @@ import (
 const (
 	// HeapBytes is the size up to which a Buffer is ordinary memory.
 	HeapBytes = 8 << 20
-	// fallbackBytes is that size if no file can be written: the longest usual string, with its framing.
+	// fallbackBytes is that size if disk space is scarce: the longest usual string, with its framing.
 	fallbackBytes = 544 << 20
 )
 
@@ -32,7 +32,8 @@ func (b *Buffer) Grow(n int) error {
 		return nil
 	}
 	size := max(need, cap(b.B)+cap(b.B)/4)
-	if need > HeapBytes {
+	b.file.Dir = b.Dir
+	if need > fallbackBytes || need > HeapBytes && b.file.leavesSpace(int64(size)) {
 		err := b.remap(size)
 		if err == nil {
 			return nil
@@ -48,7 +49,7 @@ func (b *Buffer) Grow(n int) error {
 
 // remap makes B a mapping of the file, with a capacity of at least size bytes.
 func (b *Buffer) remap(size int) error {
-	b.file.Dir, size = b.Dir, max(size, int(b.file.size)+1)
+	size = max(size, int(b.file.size)+1)
 	if err := b.file.extend(int64(size)); err != nil {
 		return err
 	}

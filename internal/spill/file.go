@@ -7,7 +7,9 @@ package spill
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
+	"math"
 	"os"
 	"strconv"
 	"sync"
@@ -36,6 +38,8 @@ type File struct {
 	closed  chan struct{}
 	trimmer sync.WaitGroup
 
+	testFreeBytes int64 // replaces the free disk space, unless 0
+
 	mu     sync.Mutex // held while the trimmer uses ranges
 	ranges [][]byte
 }
@@ -44,7 +48,7 @@ type File struct {
 // The caller unmaps m, after Close.
 func (f *File) Back(m []byte) {
 	offset, addr, size := f.size, unsafe.Pointer(&m[0]), uintptr(len(m))
-	if f.extend(offset+int64(size)) != nil {
+	if end := offset + int64(size); !f.leavesSpace(end) || f.extend(end) != nil {
 		return
 	}
 	if _, err := unix.MmapPtr(int(f.file.Fd()), offset, addr, size, readWrite, unix.MAP_SHARED|unix.MAP_FIXED); err != nil {
@@ -63,6 +67,21 @@ func (f *File) setRanges(ranges ...[]byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.ranges = ranges
+}
+
+// leavesSpace reports whether the disk could still take two copies of the file after it has grown to size. Data that
+// can stay in memory must not take the space of a backup, which writes a stream twice.
+func (f *File) leavesSpace(size int64) bool {
+	return cmp.Or(f.testFreeBytes, freeBytes(cmp.Or(f.Dir, os.TempDir())))-(size-f.size) >= 2*size
+}
+
+// freeBytes returns a directory's available disk space, or no limit if that is unknown.
+func freeBytes(dir string) int64 {
+	var fs unix.Statfs_t
+	if unix.Statfs(dir, &fs) != nil || fs.Blocks == 0 {
+		return math.MaxInt64
+	}
+	return int64(min(fs.Bavail*uint64(fs.Bsize), math.MaxInt64))
 }
 
 // extend allocates disk space up to size.

@@ -55,3 +55,11 @@ func TestBackedMemoryIsInTheFile(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
+
+func TestScarceDiskSpaceIsLeftFree(t *testing.T) {
+	b := Buffer{Dir: t.TempDir(), file: File{testFreeBytes: 2 * HeapBytes}}
+	defer b.Reset()
+	if err := b.Grow(HeapBytes + 1); err != nil || b.mapped != nil {
+		t.Errorf("%d bytes are mapped; %v", len(b.mapped), err)
+	}
+}

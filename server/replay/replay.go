@@ -23,13 +23,16 @@ const (
 	walkKeys = 256
 	// trimEvery is the number of random accesses between two checks of the resident memory. Each may map 64 KB.
 	trimEvery = 128
+	// smallKeyBytes is the average size up to which keys stay in memory. In the file, each access to a key costs page
+	// faults, which take several times longer than all other work on a small one.
+	smallKeyBytes = 1 << 10
 	// maintainBudget is the time for freeing deleted values after each Load.
 	maintainBudget = 10 * time.Millisecond
 )
 
 // Keyspace is a scratch keyspace. It is not safe for concurrent use.
 type Keyspace struct {
-	// SpoolDir has the temporary files that hold all but the first megabytes of keys. "" is the system's directory.
+	// SpoolDir has the temporary files that hold large values. "" is the system's directory.
 	SpoolDir string
 
 	spill   spill.File
@@ -54,13 +57,20 @@ func (k *Keyspace) Reset(streams []slots.Set) {
 		return maphash.Bytes(seed, key)
 	}
 	k.spill.Dir = k.SpoolDir
-	k.ks = store.New(store.Options{Hash: hash, Spill: k.spill.Back})
+	k.ks = store.New(store.Options{Hash: hash, Spill: k.spillLargeValues})
 	k.rep = replicator.New(replicator.Options{})
 	k.rep.Attach(replicator.Host{Keyspace: k.ks, Table: k.table})
 	k.loaders, k.wanted = nil, slots.Set{}
 	for i := range streams {
 		k.loaders = append(k.loaders, k.rep.NewLoader(1, streams[i].Has))
 		k.wanted.AddAll(&streams[i])
+	}
+}
+
+// spillLargeValues backs new memory with the file, unless the number of keys explains the memory in use.
+func (k *Keyspace) spillLargeValues(m []byte) {
+	if k.ks.MemoryUsed()+int64(len(m)) > k.ks.Keys()*smallKeyBytes {
+		k.spill.Back(m)
 	}
 }
 

@@ -59,7 +59,7 @@ backup:
   schedule: "0 3 * * *"
   keep: null  # number of backups; default: that of the running CronJob, or else 3
   existingClaim: ""  # default: the chart creates a claim, which `helm uninstall` keeps
-  size: 10Gi  # keep + 2 times the cluster's data, which includes temporary files
+  size: 10Gi  # keep + 2 times the cluster's data, plus 5 times the largest value; that includes temporary files
   storageClass: ""
   resources: {}
 

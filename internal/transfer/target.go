@@ -18,6 +18,8 @@ const (
 	// RetryTimeout is how long a request to the target is repeated. It allows for an election and a failover.
 	RetryTimeout = time.Minute
 	retryPause   = 100 * time.Millisecond
+	// maxOutages allows for a rolling restart during one long operation, and ends one that fails each time.
+	maxOutages = 10
 
 	// queryTimeout bounds one attempt of a short request. A node may hold it during a failover.
 	queryTimeout = 20 * time.Second
@@ -226,14 +228,20 @@ func (e permanentError) Unwrap() error { return e.error }
 
 // Retry calls attempt until it succeeds, is refused, fails permanently, or has been failing for RetryTimeout.
 func Retry(ctx context.Context, attempt func() error) error {
+	return retryLong(ctx, func() (bool, error) { return false, attempt() })
+}
+
+// retryLong is Retry for attempts that may outlast RetryTimeout. The failure of one that has made progress is a new
+// outage, and restarts the timeout, up to maxOutages times.
+func retryLong(ctx context.Context, attempt func() (progressed bool, err error)) error {
 	var deadline time.Time
-	for {
-		err := attempt()
+	for outages := 0; ; {
+		progressed, err := attempt()
 		switch {
 		case err == nil || Refused(err) || errors.As(err, new(permanentError)):
 			return err
-		case deadline.IsZero():
-			deadline = time.Now().Add(RetryTimeout)
+		case deadline.IsZero(), progressed && outages < maxOutages:
+			deadline, outages = time.Now().Add(RetryTimeout), outages+1
 		case time.Now().After(deadline):
 			return err
 		}

@@ -67,7 +67,11 @@ func stagingName(key []byte) string {
 }
 
 func (u *upload) run(ctx context.Context) error {
-	err := Retry(ctx, func() error { return u.connected(ctx, u.attempt) })
+	err := retryLong(ctx, func() (progressed bool, err error) {
+		u.version = noKey
+		err = u.connected(ctx, u.attempt)
+		return u.version != noKey, err
+	})
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
 		defer cancel()
@@ -106,7 +110,7 @@ func (u *upload) attempt(ctx context.Context) (err error) {
 	if err := u.discard(ctx); err != nil {
 		return err
 	}
-	u.staging, u.version, u.commands, u.bytes = stagingName(u.entry.Key), noKey, nil, 0
+	u.staging, u.commands, u.bytes = stagingName(u.entry.Key), nil, 0
 	if u.entry.Type == "hash" { // this field keeps the key alive if all others expire
 		u.commands = [][]string{{"HSET", u.staging, u.staging, ""}}
 	}

@@ -44,6 +44,9 @@ type Conn struct {
 	conn *client.Conn
 	db   int // selected on conn
 
+	keepOpen  bool       // conn has cursors, and must outlast the server's idle timeout
+	keepalive *keepalive // uses conn between round trips, or is nil
+
 	noSizes, noDeadlines bool // the server has refused MEMORY USAGE, PEXPIRETIME
 }
 
@@ -59,6 +62,7 @@ func ToTarget(t *transfer.Target) *Conn {
 
 // Close closes the connection.
 func (c *Conn) Close() {
+	c.keepalive.abort()
 	if c.conn != nil {
 		_ = c.conn.Close()
 	}
@@ -99,6 +103,10 @@ func (c *Conn) roundTrip(ctx context.Context, db int, requests [][]string) (repl
 		if c.conn, err = c.dial(ctx); err != nil {
 			return nil, err
 		}
+	}
+	if c.keepOpen {
+		c.keepalive.stop(ctx)
+		defer func() { c.keepalive = startKeepalive(ctx, c.conn) }()
 	}
 	if db != c.db {
 		if _, err := c.conn.Do(ctx, "SELECT", strconv.Itoa(db)); err != nil {

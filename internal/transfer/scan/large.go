@@ -35,7 +35,9 @@ func (c *Conn) readLarge(ctx context.Context, db int, key string, size int64, bu
 	}
 	if paged {
 		err = readPages(ctx, c, db, key, buf)
-	} else {
+		paged = !transfer.Refused(err) // DUMP needs fewer rights, and its reply may be far smaller than size
+	}
+	if !paged {
 		err = c.retry(ctx, func() error { return c.dumpTo(ctx, db, key, buf) })
 	}
 	if err != nil {

@@ -39,6 +39,7 @@ func Open(ctx context.Context, shard endpoint.Shard, f transfer.Filter) (*Source
 		s.Close()
 		return nil, err
 	}
+	s.keepOpen = true
 	return s, nil
 }
 

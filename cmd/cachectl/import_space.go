@@ -85,9 +85,10 @@ func (c *importChecks) subtractReplaced(nodes []transfer.NodeMemory) (err error)
 	add := func(ctx context.Context, db int, keys []string) error {
 		return replaced.AddStored(ctx, c.conn, db, keys)
 	}
+	var merged transfer.Counts
 	switch {
 	case c.flags.Merge:
-		_, _, err = c.survey(add)
+		merged, _, err = c.survey(add)
 	case c.flags.Replace:
 		dbs := slices.Compact(slices.Sorted(slices.Values(c.filter.Databases)))
 		err = c.conn.EachPage(c.ctx, dbs, func(db int, keys []string) error { return add(c.ctx, db, keys) })
@@ -95,11 +96,18 @@ func (c *importChecks) subtractReplaced(nodes []transfer.NodeMemory) (err error)
 	if err != nil {
 		return err
 	}
-	freed, err := c.target.ByNode(c.ctx, replaced.BySlot())
-	for i := range nodes {
-		nodes[i].Used = max(0, nodes[i].Used-freed[nodes[i].ID])
+	// An old value stays until all pieces of the new one have arrived. Such values are sent one at a time.
+	old, overlap := replaced.BySlot(), new(transfer.SlotBytes)
+	for slot, bytes := range merged.LargestSplit {
+		overlap[slot] = min(bytes, old[slot])
 	}
-	return err
+	freed, err := c.target.ByNode(c.ctx, old)
+	held, heldErr := c.target.ByNode(c.ctx, overlap)
+	largest := slices.Max(overlap[:])
+	for i, n := range nodes {
+		nodes[i].Used = max(0, n.Used-freed[n.ID]) + min(held[n.ID], largest)
+	}
+	return cmp.Or(err, heldErr)
 }
 
 // noteFullNodes warns of what only just fits. alone means that the target will have only imported keys.

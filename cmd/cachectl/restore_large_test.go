@@ -20,4 +20,10 @@ func TestLargeValuesAreCheckedBeforeTheFlush(t *testing.T) {
 	target.replies("MGET old", "1")
 	target.do("ACL SETUSER default +append")
 	target.imports("--replace --verify "+path, "exit 0")
+
+	target.do("CONFIG SET maxmemory 1700kb") // for the old value or the new one, but not both
+	for target.report(path + " --merge --dry-run --skip-check memory").Nodes[0].Used < 1<<20 {
+		target.do("BLPOP absent 0.25") // until the node's next sample
+	}
+	target.imports("--merge "+path, "does not fit", "exit 1")
 }

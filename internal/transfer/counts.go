@@ -24,6 +24,8 @@ type Counts struct {
 
 	// SplitTypes lists the types of the values that are too large for RESTORE.
 	SplitTypes []string `json:"-"`
+	// LargestSplit is the memory of the largest such value in each slot, in bytes.
+	LargestSplit map[uint16]int64 `json:"-"`
 
 	// InDoubt counts keys that were sent, but not answered when the import failed.
 	InDoubt int64 `json:"keys_in_doubt"`
@@ -113,6 +115,7 @@ func (c *counter) snapshot() (s Counts) {
 		s.Types, s.Databases = maps.Clone(c.Types), maps.Clone(c.Databases)
 		s.Problems, s.Modules = slices.Clone(c.Problems), slices.Clone(c.Modules)
 		s.Unresponsive, s.SplitTypes = slices.Clone(c.Unresponsive), slices.Clone(c.SplitTypes)
+		s.LargestSplit = maps.Clone(c.LargestSplit)
 	})
 	return s
 }

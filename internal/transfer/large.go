@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 	"github.com/ringcache/ringcache/internal/transfer/split"
+	"github.com/ringcache/ringcache/ring"
 )
 
 const (
@@ -48,6 +49,11 @@ func (im *Import) sizeObstacle(e *Entry) string {
 			if !slices.Contains(c.SplitTypes, e.Type) {
 				c.SplitTypes = append(c.SplitTypes, e.Type)
 			}
+			if c.LargestSplit == nil {
+				c.LargestSplit = map[uint16]int64{}
+			}
+			slot := ring.SlotOf(e.Key)
+			c.LargestSplit[slot] = max(c.LargestSplit[slot], estimateMemory(e))
 		})
 	}
 	return ""

@@ -148,10 +148,15 @@ func (s *Service) Load(ctx context.Context) error {
 		old, loaded = sec.rules, sec
 		sec.rules = l.files.withDefault(sec.rules)
 		was := cmp.Or(sec.applied.lines[acl.DefaultName].text, l.files.rules[acl.DefaultName])
-		applyLine(sec.rules, &current, acl.DefaultName, was, merge)
+		settings := &current
+		if current.password == f.password { // CONFIG SET has not changed it
+			settings = sec.withoutStalePassword(current)
+		}
+		applyLine(sec.rules, settings, acl.DefaultName, was, merge)
 		maps.DeleteFunc(sec.rules, func(name, _ string) bool { return name != acl.DefaultName })
 		maps.Copy(sec.rules, f.rules)
 		sec.remember(f, l.author)
+		sec.reviseAll(l.author)
 		return nil
 	}); err != nil {
 		return err

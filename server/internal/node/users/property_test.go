@@ -338,12 +338,7 @@ func (m *model) resetUsers(n *modelNode) {
 	m.versions = append(m.versions, read, latest)
 	n.read = m.latest() - 1
 	for u := 1; u < len(modelUsers); u++ {
-		m.change(u, func(s modelState) modelState {
-			if m.versions[s.version][u] == latest[u] { // no edit, so one that is still in another node's file may apply
-				return modelState{latest[u], s.version}
-			}
-			return modelState{latest[u], m.latest()}
-		})
+		m.change(u, func(modelState) modelState { return modelState{latest[u], m.latest()} })
 	}
 }
 
@@ -369,13 +364,13 @@ func (m *model) advance(u int, s modelState, version int) modelState {
 }
 
 // reachable returns the states that a user may have by now. A version that a node has read may apply if it is newer
-// than the applied one. An older one needs all running nodes.
+// than the applied one. An older one needs all members.
 func (m *model) reachable(u int) []modelState {
 	states, running := m.possible[u], m.running()
 	for i := 0; i < len(states); i++ {
 		for _, n := range running {
 			differs := func(o *modelNode) bool { return m.versions[o.read][u] != m.versions[n.read][u] }
-			unanimous := len(running) >= 2 && !slices.ContainsFunc(running, differs)
+			unanimous := len(running) == len(m.members) && !slices.ContainsFunc(running, differs)
 			next := m.advance(u, states[i], n.read)
 			if (n.read > states[i].version || unanimous) && !slices.Contains(states, next) {
 				states = append(states, next)

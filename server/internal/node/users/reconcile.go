@@ -114,17 +114,16 @@ func (s *Service) commitEdits(ctx context.Context, stored *ring.Section) error {
 			l = l.settle(sec, s.onDisk()) // drops the edits that were undone while the node waited for a quorum
 		}
 	}
+	_ = s.setLocal(l) // a full disk must not delay a revocation; Reconcile tries again, and reports the error
 	var agreed map[string]bool
 	edits := l.edits(sec)
 	upgrading := sec.version > 0 && !s.keepsRecord(stored)
 	if slices.ContainsFunc(edits, func(e edit) bool { return upgrading || e.inDoubt && s.keepsRecord(stored) }) {
-		_ = s.setLocal(l) // this node answers the poll too
 		// Only upgraded nodes answer. An old member that is dead must not keep an operator locked out.
 		if ballots := s.poll(ctx, sec.version); !upgrading || allRunningAnswered(ballots) {
-			l, agreed = l.tally(edits, ballots)
+			agreed = tally(edits, ballots)
 		}
 	}
-	_ = s.setLocal(l) // a full disk must not delay a revocation; Reconcile tries again, and reports the error
 	if sec.version == 0 && (len(l.files.rules) == 0 || s.cluster.Level() < feature.Users) {
 		return nil
 	}
@@ -174,7 +173,7 @@ func (s *Service) difference(sec *section, l local) string {
 		return "the changes to " + listNames(waiting) + " apply when all running nodes are upgraded, or on ACL LOAD"
 	case len(waiting) > 0:
 		return "they may be stale, so the changes to " + listNames(waiting) +
-			" apply when all members have started with them, or on ACL LOAD"
+			" apply on ACL LOAD, or when all members have started with them and one has them as an edit"
 	case len(outdated) > 0:
 		return "another node has changed " + listNames(outdated) + ": update this node's files, or apply them with ACL LOAD"
 	case l.files.omitsUsers(l.read) && l.read.hasUsers():
@@ -211,7 +210,7 @@ func (s *Service) handlePolls() {
 		votes := map[string]bool{}
 		sec, l := s.prepare(snap.Users)
 		for _, e := range l.edits(sec) {
-			votes[e.vote] = !e.outdated
+			votes[e.vote] = !e.restores
 		}
 		return votes, nil
 	})

@@ -1,6 +1,7 @@
 package users
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -14,8 +15,8 @@ import (
 //
 // An edit is the difference between a line in a node's files and the version that the node has last read. The cluster
 // applies each edit once, and changes nothing else. An edit is in doubt if the node has not read the cluster's last
-// version of that line, because its files may then be stale. Such an edit waits until the nodes agree on it. While an
-// edit waits, for whatever reason, its node refuses what the edit removes.
+// version of that line, because its files may then be stale. Such an edit waits until all members agree on it. While
+// an edit waits, for whatever reason, its node refuses what the edit removes.
 
 // local is what a node knows about its own files. It is immutable.
 type local struct {
@@ -32,7 +33,7 @@ type local struct {
 type edit struct {
 	name, text string
 	inDoubt    bool
-	outdated   bool   // the line is unchanged, but the node has started with it after the cluster applied another
+	restores   bool   // the line is unchanged on this node, and may grant what a later version has revoked
 	vote       string // equal on all nodes that ask for the same change
 }
 
@@ -80,7 +81,8 @@ func (l local) firstRecord(sec *section) record {
 	} else if isNew {
 		rank = 0
 	}
-	l.read = record{map[string]line{}, l.files.source == fromConfig && (len(l.files.rules) > 0 || sec.applied.inConfig)}
+	inConfig := l.files.source == fromConfig && (len(l.files.rules) > 0 || sec.applied.inConfig)
+	l.read = record{lines: map[string]line{}, inConfig: inConfig}
 	for _, name := range l.names(sec) {
 		switch text := l.files.text(name); {
 		case name != passwordLine && rank > 0 && text == "":
@@ -98,7 +100,7 @@ func (l local) firstRecord(sec *section) record {
 // edits returns the edits of an aligned node.
 func (l local) edits(sec *section) (edits []edit) {
 	for _, name := range l.names(sec) {
-		text, read, applied := l.files.text(name), l.read.lines[name], sec.applied.lines[name]
+		text, read, applied := l.files.text(name), l.read.line(name), sec.applied.line(name)
 		if sec.applied.exists() && text == applied.text {
 			continue
 		}
@@ -109,9 +111,17 @@ func (l local) edits(sec *section) (edits []edit) {
 			continue
 		}
 		vote := fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendln(nil, name, applied.revision, text)))
-		edits = append(edits, edit{name, text, hasEffect && !read.is(applied), !edited, vote})
+		restores := !edited && l.files.mayGrant(name, applied.text)
+		edits = append(edits, edit{name, text, hasEffect && !read.is(applied), restores, vote})
 	}
 	return edits
+}
+
+// mayGrant reports whether a line of f may allow something that its version old does not.
+func (f *files) mayGrant(name, old string) bool {
+	now := f.text(name)
+	usesRequirepass := name == passwordLine || name == acl.DefaultName && now == ""
+	return usesRequirepass || restrict(f.commands, old, old, now) != now
 }
 
 func (l line) isEditedTo(text string) bool { return l.initial || l.text != text }
@@ -127,7 +137,7 @@ func (sec *section) adopt(l local) {
 	sec.applied = sec.applied.clone()
 	for name, read := range l.read.lines {
 		wasApplied := !read.initial || sec.version == 0
-		if wasApplied && sec.applied.lines[name].revision < read.revision && read.revision < firstRevision {
+		if wasApplied && sec.applied.line(name).revision < read.revision && read.revision < firstRevision {
 			sec.applied.lines[name] = line{text: read.text, revision: read.revision}
 			if name != passwordLine {
 				sec.applied.inConfig = l.read.inConfig
@@ -143,8 +153,9 @@ func (sec *section) apply(l local, agreed map[string]bool) {
 		if e.inDoubt && !agreed[e.vote] {
 			continue
 		}
-		applyLine(sec.rules, l.files, e.name, sec.applied.lines[e.name].text, merge)
+		old := sec.applied.lines[e.name].text
 		sec.setLine(e.name, e.text, l.author)
+		applyLine(sec.rules, sec.withoutStalePassword(*l.files), e.name, old, merge)
 		if e.name == passwordLine {
 			continue
 		}
@@ -213,8 +224,15 @@ func (l local) enforced(sec *section) ruleSet {
 func (l local) settle(sec *section, onDisk *files) local {
 	f := *l.files
 	f.rules, l.read = maps.Clone(f.rules), l.read.clone()
+	readSinceLoad := onDisk != nil || sec.applied.loaded < firstRevision+l.known
+	if readSinceLoad && l.read.loaded != sec.applied.loaded {
+		for _, name := range append(userNames(f.rules), userNames(cmp.Or(onDisk, &f).rules)...) {
+			l.read.lines[name] = l.read.line(name) // only the users that the files lack get the new revision
+		}
+		l.read.loaded = sec.applied.loaded
+	}
 	for _, name := range l.names(sec) {
-		applied := sec.applied.lines[name]
+		applied := sec.applied.line(name)
 		editApplied := l.read.lines[name].isEditedTo(f.text(name)) && f.text(name) == applied.text
 		readAtStart := f.text(name) == applied.text && applied.revision < firstRevision+l.known
 		readNow := onDisk != nil && name != passwordLine && onDisk.text(name) == applied.text
@@ -226,7 +244,7 @@ func (l local) settle(sec *section, onDisk *files) local {
 		default:
 			continue
 		}
-		if l.read.lines[name] == (line{}) {
+		if l.read.lines[name] == (line{revision: l.read.loaded}) {
 			delete(l.read.lines, name)
 		}
 		if delete(f.rules, name); name != passwordLine && applied.text != "" {
@@ -240,7 +258,7 @@ func (l local) settle(sec *section, onDisk *files) local {
 // ballot is a member's answer to the question which edits it has.
 type ballot struct {
 	answered, down bool
-	votes          map[string]bool // false for an outdated line
+	votes          map[string]bool // false if the edit restores a line
 }
 
 // allRunningAnswered reports whether all members have answered, except for a minority that is down.
@@ -249,34 +267,17 @@ func allRunningAnswered(ballots []ballot) bool {
 	return 2*len(silent) < len(ballots) && !slices.ContainsFunc(silent, func(b ballot) bool { return !b.down })
 }
 
-// tally returns the agreed votes, and l with the disputed ones marked. All members must share a vote. A minority that
-// is down is ignored only if the line is new on all others, and was never disputed. Otherwise stale files would win
-// when the node with the current ones stops.
-func (l local) tally(edits []edit, ballots []ballot) (local, map[string]bool) {
-	agreed, shared, edited := map[string]bool{}, map[string]int{}, map[string]int{}
-	answered := 0
-	for _, b := range ballots {
-		if b.answered {
-			answered++
-		}
-		for vote, isEdited := range b.votes {
-			if shared[vote]++; isEdited {
-				edited[vote]++
-			}
-		}
-	}
-	l.read = l.read.clone()
+// tally returns the votes that all members share, because one that is down may have the only current files. That
+// member may also have been removed, so unchanged files alone restore no access.
+func tally(edits []edit, ballots []ballot) map[string]bool {
+	agreed := map[string]bool{}
 	for _, e := range edits {
-		switch read := l.read.lines[e.name]; {
-		case shared[e.vote] == len(ballots):
-			agreed[e.vote] = true
-		case e.outdated:
-		case edited[e.vote] < answered:
-			read.disputed = e.vote
-			l.read.lines[e.name] = read
-		case allRunningAnswered(ballots) && read.disputed != e.vote:
-			agreed[e.vote] = true
+		unanimous, requested := true, false
+		for _, b := range ballots {
+			requests, shares := b.votes[e.vote]
+			unanimous, requested = unanimous && shares, requested || requests
 		}
+		agreed[e.vote] = unanimous && requested
 	}
-	return l, agreed
+	return agreed
 }

@@ -128,22 +128,30 @@ func TestStaleFilesDoNotWinWhenANodeStops(t *testing.T) {
 	}
 }
 
-func TestDeadMemberDelaysNoRemoval(t *testing.T) {
+func TestRemovalWithADeadMember(t *testing.T) {
 	for _, wipe := range []bool{false, true} {
 		c := newCluster(t, 3, onlyA)
 		for _, n := range c.nodes {
 			n.write(n.aclPath(), withB)
 		}
-		must(t, c.nodes[0].Load(t.Context()))
+		must(t, c.nodes[2].Load(t.Context()))
 		c.tick()
-		c.nodes[0].down = true
-		for _, n := range c.nodes[1:] {
+		c.nodes[2].down = true
+		for _, n := range c.nodes[:2] {
 			if wipe {
 				n.wipe()
 			}
 			n.restartWith(onlyA)
 		}
-		c.nodes[0].restartWith(withB)
+		if c.nodes[0].EditsPending() != wipe {
+			t.Errorf("the edit should be pending: %v", wipe)
+		}
+		if wipe { // the files of new nodes may be stale, so the edit waits until the member is removed
+			c.nodes = c.nodes[:2]
+			c.tick()
+		} else {
+			c.nodes[2].restartWith(withB)
+		}
 		c.nodes[0].expect("a default")
 	}
 }

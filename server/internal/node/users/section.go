@@ -43,7 +43,7 @@ func sectionOf(stored *ring.Section) *section {
 // entries is the inverse of sectionOf.
 func (sec *section) entries() map[string]string {
 	entries, words := maps.Clone(sec.rules), slices.Clone(sec.digests)
-	if len(sec.applied.lines) > 0 {
+	if len(sec.applied.lines) > 0 || sec.applied.loaded > 0 {
 		words = append(words, recordPrefix+base64.StdEncoding.EncodeToString([]byte(sec.applied.encode(sec.rules))))
 	}
 	if len(words) > 0 {
@@ -71,6 +71,25 @@ func (sec *section) remember(f *files, author string) {
 		sec.setLine(name, f.rules[name], author)
 	}
 	sec.applied.inConfig = f.source == fromConfig
+}
+
+// reviseAll gives every user a new revision, even one without a line, so that all earlier edits are in doubt.
+func (sec *section) reviseAll(author string) {
+	if !sec.applied.exists() {
+		return
+	}
+	sec.applied.loaded = firstRevision + sec.version
+	for _, name := range userNames(nil, sec.applied) {
+		sec.applied.lines[name] = line{text: sec.applied.lines[name].text, revision: sec.applied.loaded, author: author}
+	}
+}
+
+// withoutStalePassword returns f, whose requirepass admits nobody if the cluster has applied another.
+func (sec *section) withoutStalePassword(f files) *files {
+	if applied := sec.applied.lines[passwordLine].text; f.password != "" && applied != "" && f.password != applied {
+		f.password = "resetpass"
+	}
+	return &f
 }
 
 // userNames returns the sorted names of the users in rules and records.

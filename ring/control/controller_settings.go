@@ -22,6 +22,9 @@ import (
 
 const importModeSetting, appendOnlySetting = "import-mode", "appendonly"
 
+// importLeasesSetting holds the leases of imports; see importlease.go.
+const importLeasesSetting = "import-leases"
+
 const appendFsyncSetting, defaultAppendFsync = "appendfsync", "everysec"
 
 // journalSettings are stored as early as possible, because no node acts on its own flag for them.

@@ -14,8 +14,6 @@ import (
 // The map holds the leases of imports, so that they survive restarts, and end only by a commit. Renewals stay in the
 // leader's memory. A new leader counts from the start of its term, so no clocks are compared.
 
-const importLeasesSetting = "import-leases"
-
 // ImportLeases returns the leases that imports hold in m.
 func ImportLeases(m *ring.Map) importlease.Table {
 	s, _ := m.Setting(importLeasesSetting)

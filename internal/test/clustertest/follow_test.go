@@ -78,20 +78,24 @@ func (f *follower) awaitFollowing() {
 func (f *follower) catchUp(source ...followedServer) {
 	f.t.Helper()
 	target := dialFollowed(f.t, f.observer.Addr())
-	for _, s := range source {
-		f.markers++
-		marker := "marker" + strconv.Itoa(f.markers)
-		s.must("FUNCTION LOAD", followedLibrary(marker, 0)) // a write that any shard accepts
+	awaitLibraries := func(name string, want int) {
 		Eventually(f.t, followTimeout, "the marker on the target", func() bool {
 			select {
 			case <-f.ended:
 				f.t.Fatalf("cachectl has ended:\n%s", &f.output)
 			default:
 			}
-			found, _ := target.Do(f.t.Context(), "FUNCTION", "LIST", "LIBRARYNAME", marker)
-			return len(found.Elems) > 0
+			found, err := target.Do(f.t.Context(), "FUNCTION", "LIST", "LIBRARYNAME", name)
+			return err == nil && len(found.Elems) == want
 		})
+	}
+	for _, s := range source {
+		f.markers++
+		marker := "marker" + strconv.Itoa(f.markers)
+		s.must("FUNCTION LOAD", followedLibrary(marker, 0)) // a write that any shard accepts
+		awaitLibraries(marker, 1)
 		s.must("FUNCTION DELETE", marker)
+		awaitLibraries(marker, 0)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -45,8 +46,15 @@ func TestCutOverFailsIfSlotsAreLost(t *testing.T) {
 	f := startFollower(t, c.Nodes[0], source.url(), "--follow")
 	f.awaitFollowing()
 	f.catchUp(source)
-	checkpoint := dialFollowed(t, c.Nodes[0].Addr()).must("KEYS *").Elems[0].Str
-	victim := c.nodeWithout(checkpoint)
+	// The only key is the checkpoint, which KEYS does not show. It must survive, or its loss would end the import.
+	var victim *Node
+	c.WaitStatus(c.Nodes[0], "the checkpoint to be counted", func(st *Status) bool {
+		i := slices.IndexFunc(st.Nodes, func(n NodeStatus) bool { return n.Keys > 0 })
+		if victim = c.Nodes[1]; i >= 0 && st.Nodes[i].Addr == victim.Addr() {
+			victim = c.Nodes[2]
+		}
+		return i >= 0
+	})
 	victim.Kill()
 	victim.Start()
 	f.cmd.Process.Signal(syscall.SIGUSR1)

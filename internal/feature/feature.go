@@ -9,7 +9,7 @@
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
-const Current = 17
+const Current = 18
 
 // Each constant is the lowest level at which every node supports the feature.
 const (
@@ -94,4 +94,8 @@ const (
 	JournalBackpressure = 17
 	// FileEdits: the catalogue records the lines of ACL files, and nodes apply only the edits of those lines.
 	FileEdits = 17
+
+	// Batches: one request can carry several commands of a pipeline, a transaction can name its coordinator, and a
+	// cross-node group commit can contain reads and scripts.
+	Batches = 18
 )

@@ -45,7 +45,7 @@ func AppendPipelineGroup(dst []byte, args [][]byte, keys []int, members []byte) 
 
 // AllowedInPipelineGroup reports whether the command depends only on its keys, and so may appear in a group.
 func (r *Row) AllowedInPipelineGroup() bool {
-	return r.Queueable() && r.Flags&(NoMulti|Protected|PubSub|Blocking|StoresResult|scripted|sorts|pipelineGroup) == 0 && !r.IsInternal()
+	return r.Queueable() && r.Flags&(NoMulti|Protected|PubSub|Blocking|StoresResult|scripted|sorts|batch|pipelineGroup) == 0 && !r.IsInternal()
 }
 
 // CanJoinPipelineGroup reports whether a request is a write command or transaction that depends only on its keys.

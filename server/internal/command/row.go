@@ -79,6 +79,7 @@ const (
 	publishes          // publishes a message
 	pairedArgs         // keys and values alternate after the name
 	sorts              // may read keys that its BY and GET patterns name
+	batch              // the internal request that carries a batch
 	pipelineGroup      // the internal request that carries a pipelined group
 	sliced             // may remove many elements in slices
 	reclaims           // expiry and eviction are replicated as this command

@@ -206,6 +206,8 @@ type entry struct {
 	parent   *Row
 	atomic   *Row
 	subs     index // finds the rows of Row.Sub by name
+
+	replyData replyData
 }
 
 // Deprecation says since which version of Redis a command is deprecated, and by what it is replaced.

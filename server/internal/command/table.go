@@ -79,6 +79,7 @@ func (t *Table) add(r, parent *Row) {
 		r.keyed = keyMany
 	}
 	r.simple = r.keyed == keyOne && r.Route == ByKey && r.Flags&(ReadOnly|Write) != 0 && !r.Has(PubSub)
+	r.replyData = replyDataOf(r)
 	if r.KeyStep == 2 && r.LastKey == -1 {
 		r.Flags |= pairedArgs
 	}

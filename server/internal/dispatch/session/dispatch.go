@@ -216,7 +216,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 	if k.Full(len(raw)) {
 		return delay{why: wait.Busy}
 	}
-	r := &request.Request{Row: row, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply()}
+	r := &request.Request{Row: row, Raw: raw, Caller: s.caller, Sink: s, Tag: s.reserveReplyTo(row, args)}
 	if row.Has(command.Write) {
 		s.out.writes(r.Tag, slot)
 	}

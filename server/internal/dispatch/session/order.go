@@ -66,7 +66,7 @@ func (o *output) record(kind order.Kind, slots ...uint16) {
 
 // dispatch hands r to the router, and records the path that it took.
 func (s *Session) dispatch(r *request.Request, kind order.Kind) delay {
-	r.Sink, r.Tag, r.MayGroup = s, s.ReserveReply(), true
+	r.Sink, r.Tag, r.MayGroup = s, s.reserveReplyTo(r.Row, r.Args), true
 	row := r.Row
 	stores := row.Has(command.StoresResult) && !row.IsReadOnly(r.Args) // the primary may offload such a write
 	if d := s.delayFor(s.mgr.router.Dispatch(r)); d.why != wait.None {

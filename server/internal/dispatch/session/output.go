@@ -39,6 +39,7 @@ func (o *output) begin() []byte {
 	}
 	if o.last(s.mgr.exec.Barrier) == nil || s.pushes.endsWithPush() {
 		o.at(o.push()).done = true
+		o.exemptLast()
 		o.record(order.Local)
 	}
 	return s.mgr.req.Buffers.Get(netloop.MaxReply)
@@ -106,7 +107,7 @@ func (o *output) complete(pos uint32, reply []byte) {
 	}
 	s.mgr.counters.Count[stats.BytesOut] += int64(len(reply))
 	wasHalfFull := o.halfFull()
-	o.adjustWindow(len(reply), s.flow.unreadLimit()/2, wasHalfFull && pos == o.head)
+	o.adjustWindow(len(reply), s.flow.unreadLimit()/2, o.windowHalfFull() && pos == o.head)
 	if pos != o.head {
 		p.buf, p.done, p.mute = nil, true, false
 		p.append(s.mgr.req.Buffers, reply)
@@ -115,8 +116,7 @@ func (o *output) complete(pos uint32, reply []byte) {
 	}
 	s.c.Reserve(len(reply))
 	s.c.Out = longcopy.Append(s.c.Out, reply)
-	*p = pendingReply{}
-	o.head++
+	o.pop()
 	o.advance(wasHalfFull)
 }
 
@@ -189,8 +189,7 @@ func (o *output) advance(wasHalfFull bool) {
 		s.c.Out = longcopy.Append(s.c.Out, p.buf)
 		o.bytes -= len(p.buf)
 		s.mgr.req.Buffers.Put(p.buf)
-		*p = pendingReply{}
-		o.head++
+		o.pop()
 	}
 	s.c.Dirty()
 	o.checkOutput()
@@ -203,9 +202,28 @@ func (o *output) advance(wasHalfFull bool) {
 	}
 }
 
+// reserveReplyTo is ReserveReply for a request whose reply may be exempt from the window.
+func (s *Session) reserveReplyTo(row *command.Row, args [][]byte) uint32 {
+	pos := s.ReserveReply()
+	if pipelined := pos != s.out.head; pipelined && s.mgr.shared.Table.HasBoundedReply(row, args) {
+		s.out.exemptLast()
+	}
+	return pos
+}
+
+// exemptLast exempts the newest pending reply from the window, unless the output limits are so low that a burst of
+// short replies could exceed them.
+func (o *output) exemptLast() {
+	if o.s.flow.unreadLimit() >= MaxUnread {
+		o.at(o.tail - 1).exempt = true
+		o.exempt++
+	}
+}
+
 // cancelPending undoes the latest ReserveReply.
 func (o *output) cancelPending() {
 	o.tail--
+	o.clear(o.tail)
 	o.s.serial = false
 }
 

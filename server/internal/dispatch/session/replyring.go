@@ -13,7 +13,8 @@ import (
 const MaxPending = 8192
 
 // Peers reply at full speed however slowly the client reads. So the window of pending replies starts small, and adapts
-// to the reply size (see replyRing.adjustWindow).
+// to the reply size (see replyRing.adjustWindow). Replies of known or bounded size are exempt from the window, and
+// count only towards MaxPending.
 const (
 	initialWindow = 64  // pending replies allowed in a new session
 	restartWindow = 512 // largest window that carries over to the next pipeline
@@ -35,7 +36,8 @@ type pendingReply struct {
 	writes uint8  // writesSlot or writesMany for a remote write, otherwise 0
 	slots  uint32 // the written slot (writesSlot), or a slot mask (writesMany)
 
-	short [16]byte // backs buf for replies such as +OK, which saves a cache miss
+	exempt bool     // does not count towards the window
+	short  [15]byte // backs buf for replies such as +OK, which saves a cache miss
 }
 
 const pendingReplyBytes = int(unsafe.Sizeof(pendingReply{}))
@@ -53,7 +55,8 @@ type replyRing struct {
 	ring       []pendingReply
 	head, tail uint32 // wrapping counters; tail is one past the last
 	bytes      int    // size of the stored replies
-	window     int    // current limit of pending replies; at least 1
+	window     int    // current limit of the pending replies that are not exempt; at least 1
+	exempt     int    // number of exempt replies
 }
 
 // adjustWindow shrinks the window so that replies of this size fit in budget bytes, or else grows it if more is set.
@@ -76,9 +79,16 @@ func (q *replyRing) shrink() {
 
 func (q *replyRing) empty() bool { return q.head == q.tail }
 func (q *replyRing) len() int    { return int(q.tail - q.head) }
-func (q *replyRing) full() bool  { return q.len() >= q.window || q.bytes >= MaxPendingBytes }
 
-func (q *replyRing) halfFull() bool              { return q.len() > q.window/2 || q.bytes > MaxPendingBytes/2 }
+func (q *replyRing) full() bool {
+	return q.len()-q.exempt >= q.window || q.len() >= MaxPending || q.bytes >= MaxPendingBytes
+}
+
+func (q *replyRing) halfFull() bool {
+	return q.windowHalfFull() || q.len() > MaxPending/2 || q.bytes > MaxPendingBytes/2
+}
+
+func (q *replyRing) windowHalfFull() bool        { return q.len()-q.exempt > q.window/2 }
 func (q *replyRing) at(pos uint32) *pendingReply { return &q.ring[pos&uint32(len(q.ring)-1)] }
 
 // push appends a pending reply, and returns its position.
@@ -90,6 +100,20 @@ func (q *replyRing) push() uint32 {
 	q.tail++
 	*q.at(pos) = pendingReply{}
 	return pos
+}
+
+// pop removes the oldest pending reply.
+func (q *replyRing) pop() {
+	q.clear(q.head)
+	q.head++
+}
+
+func (q *replyRing) clear(pos uint32) {
+	p := q.at(pos)
+	if p.exempt {
+		q.exempt--
+	}
+	*p = pendingReply{}
 }
 
 func (q *replyRing) grow() {

@@ -159,7 +159,7 @@ func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) de
 	if s.out.mustWait(order.Publish, slot) {
 		return delay{why: wait.Order}
 	}
-	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply(), HeldAt: s.parked.heldSince()}
+	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.reserveReplyTo(row, args), HeldAt: s.parked.heldSince()}
 	d := s.delayFor(s.mgr.router.Dispatch(&r))
 	if d.why == wait.None {
 		s.out.record(order.Publish, slot)

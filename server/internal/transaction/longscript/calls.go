@@ -1,9 +1,6 @@
 package longscript
 
 import (
-	"bytes"
-	"slices"
-
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/transaction/planner"
@@ -97,22 +94,9 @@ func (c *call) batchable() bool {
 	return !c.Row.HasUnboundedWork() && !c.Row.Has(command.PubSub) && sizeOf(c.Args) <= maxBatchBytes
 }
 
-// deferrable reports whether the script may go on without the reply.
+// deferrable reports whether the script may go on without the reply. A batch cannot limit the size of returned data.
 func (c *call) deferrable() bool {
-	return c.unused && c.Row.Has(command.Write) && c.batchable() && !c.returnsData()
-}
-
-// returnsData reports whether the reply to a write may hold stored values. A batch cannot limit the size of those.
-func (c *call) returnsData() bool {
-	switch c.Row.Name {
-	case "incr", "incrby", "incrbyfloat", "increx", "decr", "decrby", "hincrby", "hincrbyfloat", "zincrby":
-		return false
-	case "set":
-		return slices.ContainsFunc(c.Args[3:], func(option []byte) bool { return len(option) >= 3 && bytes.EqualFold(option[:3], []byte("get")) })
-	case "xclaim", "xautoclaim": // their key specs do not say so
-		return true
-	}
-	return c.Row.Has(command.Write) && slices.ContainsFunc(c.Row.Specs, func(s command.KeySpec) bool { return s.Flags&command.KeyAccess != 0 })
+	return c.unused && c.Row.Has(command.Write) && c.batchable() && !c.Row.ReturnsData(c.Args)
 }
 
 // flush waits until the primaries have run the batch. It returns false if the attempt has ended.

@@ -56,7 +56,7 @@ func (a *attempt) guess(c *call) []byte {
 	if !confident {
 		return nil
 	}
-	if c.deferrable() || !c.batchable() || c.returnsData() {
+	if c.deferrable() || !c.batchable() || c.Row.ReturnsData(c.Args) {
 		return nil
 	}
 	a.batch.guesses, a.script.Speculative, a.w.unchecked = true, true, a.replay.log

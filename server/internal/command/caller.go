@@ -26,7 +26,7 @@ type callerFlags struct {
 	Importer     bool // CLIENT IMPORT-SOURCE: the client sees the overdue keys that an import lease keeps
 }
 
-// The flags for the fields of Caller in the trailer of a plan, which also has stepSpeculative.
+// The flags for the fields of Caller in the trailer of a plan, which also has stepSpeculative and namesCoordinator.
 const (
 	stepNoTouch      = 1
 	stepExtendedInfo = 4
@@ -59,6 +59,9 @@ func StepCaller(args [][]byte) Caller {
 // Without a trailer, a plan ends in an argument count, which is never zero.
 func cutTrailer(plan []byte) (commands []byte, flags uint8) {
 	if n := len(plan) - 2; n >= 0 && plan[n+1] == 0 {
+		if plan[n]&namesCoordinator != 0 {
+			return plan[:max(0, n-coordinatorBytes)], plan[n]
+		}
 		return plan[:n], plan[n]
 	}
 	return plan, 0

@@ -139,9 +139,10 @@ func (t *Table) plannedRow(p *planReader) *Row {
 
 var errPlan = errors.New("ERR malformed transaction request")
 
-// transactionKeys appends the positions of all keys, including watched ones. wide permits keyspace-wide commands.
+// transactionKeys appends the positions of all keys, including watched ones, with the coordinator's first. wide permits
+// keyspace-wide commands.
 func (t *Table) transactionKeys(args [][]byte, dst []int, wide bool) ([]int, error) {
-	p := readPlan(args)
+	p, first := readPlan(args), len(dst)
 	for p.next() {
 		if p.watched() {
 			dst = append(dst, p.at)
@@ -163,6 +164,12 @@ func (t *Table) transactionKeys(args [][]byte, dst []int, wide bool) ([]int, err
 	}
 	if p.malformed {
 		return dst, errPlan
+	}
+	if named := first + CoordinatorKey(args); named > first {
+		if named >= len(dst) {
+			return dst, errPlan
+		}
+		dst[first], dst[named] = dst[named], dst[first]
 	}
 	return dst, nil
 }

@@ -114,6 +114,8 @@ func FuzzTransaction(f *testing.F) {
 	f.Add([]byte("exec-reads k 0123456789abcdef MGET a b"), []byte("\x20\x02\x00\x03"))
 	f.Add([]byte("exec-writes DEL a FLUSHALL"), []byte("\x00\x02\x00\x01"))
 	f.Add([]byte("exec-writes DEL a"), []byte("\x00\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"))
+	f.Add([]byte("exec-writes DEL a b"), []byte("\x00\x03\x01\x00\x10\x00"))
+	f.Add([]byte("exec-writes"), []byte("\x10\x00"))
 	f.Fuzz(func(t *testing.T, line, plan []byte) {
 		args := append(bytes.Fields(line), plan)
 		if len(args) < 2 {

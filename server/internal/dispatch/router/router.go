@@ -36,6 +36,7 @@ type Shared struct {
 
 	planner     *planner.Planner
 	LongScripts *longscript.Runner
+	wideSenders senders
 }
 
 // Deps are the components of the same event loop that a Router uses.
@@ -96,6 +97,8 @@ type Router struct {
 	parts   splitScratch
 	slotBuf []uint16 // backs Request.Slots until the next dispatch
 	posBuf  []int    // likewise, for the indexes of the keys in Request.Args
+
+	recent recentSlots
 }
 
 // LinkTo returns the link to the primary of slot. If it is unusable or there is no remote primary, it returns nil and

@@ -24,6 +24,7 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 		return request.MustDrain, 0
 	}
 	rt.exec.ServeReady()
+	rt.nameCoordinator(r)
 	coordinator := r.Slots[0]
 	to := rt.view.Map.Slots[coordinator].Primary
 	staleMap := r.Epoch > rt.view.Map.Epoch || to != rt.view.Self && rt.needsNewerMap(r)

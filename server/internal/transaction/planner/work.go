@@ -41,7 +41,7 @@ type work struct {
 	allLocked bool        // the transaction had locked all slots before this work began
 	shares    *[][]uint16 // see SetAllLocked
 	caller    command.Caller
-	known     []uint16 // the slots of all keys, in their order
+	known     []uint16 // the slots of all keys, the coordinator's first
 	watched   []command.Planned
 	calls     []call
 
@@ -161,6 +161,9 @@ func (p *Planner) New(row *command.Row, args [][]byte, caller command.Caller, pr
 		wide := next.Row.Route == command.AllPrimaries || p.Table.NeedsUndeclaredKeys(next.Row, next.Args, ring.SlotOf)
 		w.calls = append(w.calls, call{Planned: next, slots: w.known[from:len(w.known):len(w.known)], wide: wide})
 	}
+	if w.exec {
+		w.leadWith(command.CoordinatorKey(args))
+	}
 	if row.AllSlots() {
 		w.known = slices.AppendSeq(slices.Clip(w.known), ring.EverySlot().All()) // known[0] remains the coordinator
 	}
@@ -168,6 +171,14 @@ func (p *Planner) New(row *command.Row, args [][]byte, caller command.Caller, pr
 		return nil, errors.New(resp.ErrInternal)
 	}
 	return w, nil
+}
+
+// leadWith makes the slot of the key with that index the coordinator's.
+func (w *work) leadWith(key int) {
+	if key > 0 && key < len(w.known) {
+		w.known = slices.Clone(w.known) // the calls keep the original
+		w.known[0], w.known[key] = w.known[key], w.known[0]
+	}
 }
 
 func (w *work) Slots() []uint16 { return w.known }

@@ -23,6 +23,8 @@ type message struct {
 
 // inbox is the receive buffer of a connection or packet socket, with its deadlines.
 type inbox struct {
+	latency time.Duration
+
 	mu              sync.Mutex // guards what follows
 	changed         sync.Cond
 	queue           []message
@@ -31,13 +33,13 @@ type inbox struct {
 	readBy, writeBy time.Time // zero for no deadline
 }
 
-func newInbox() *inbox {
-	b := &inbox{}
+func (n *Network) newInbox() *inbox {
+	b := &inbox{latency: Latency + n.ExtraLatency}
 	b.changed.L = &b.mu
 	return b
 }
 
-// put queues a copy of m, which arrives after Latency.
+// put queues a copy of m, which arrives after the latency.
 func (b *inbox) put(m message) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -47,7 +49,7 @@ func (b *inbox) put(m message) error {
 	case b.unread+len(m.data) > maxUnreadBytes:
 		return syscall.ENOBUFS
 	}
-	m.data, m.arrives = bytes.Clone(m.data), time.Now().Add(Latency)
+	m.data, m.arrives = bytes.Clone(m.data), time.Now().Add(b.latency)
 	b.queue, b.unread = append(b.queue, m), b.unread+len(m.data)
 	b.changed.Broadcast()
 	return nil

@@ -27,6 +27,9 @@ const (
 
 // Network is a set of listeners and packet sockets. The zero value is empty and ready for use.
 type Network struct {
+	// ExtraLatency is added to [Latency]. Set it before the first call of Dial or ListenPacket.
+	ExtraLatency time.Duration
+
 	mu        sync.Mutex // guards what follows
 	listeners map[netip.AddrPort]*listener
 	sockets   map[netip.AddrPort]*socket
@@ -82,7 +85,7 @@ func (n *Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	select {
 	case <-ctx.Done():
 		return nil, &net.OpError{Op: "dial", Net: "memnet", Err: ctx.Err()}
-	case <-time.After(2 * Latency):
+	case <-time.After(2 * (Latency + n.ExtraLatency)):
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -90,14 +93,14 @@ func (n *Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if l == nil || len(l.queue) == backlog {
 		return nil, &net.OpError{Op: "dial", Net: "memnet", Err: syscall.ECONNREFUSED}
 	}
-	from, here, there := netip.AddrPortFrom(to.Addr(), dialPort), newInbox(), newInbox()
+	from, here, there := netip.AddrPortFrom(to.Addr(), dialPort), n.newInbox(), n.newInbox()
 	l.queue <- &conn{inbox: there, peer: here, local: to, remote: from}
 	return &conn{inbox: here, peer: there, local: from, remote: to}, nil
 }
 
 // ListenPacket receives packets at addr.
 func (n *Network) ListenPacket(addr string) (net.PacketConn, error) {
-	s, err := bind(n, &n.sockets, addr, func(at netip.AddrPort) *socket { return &socket{inbox: newInbox(), net: n, at: at} })
+	s, err := bind(n, &n.sockets, addr, func(at netip.AddrPort) *socket { return &socket{inbox: n.newInbox(), net: n, at: at} })
 	if err != nil {
 		return nil, err
 	}

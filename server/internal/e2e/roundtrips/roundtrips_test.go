@@ -1,0 +1,169 @@
+//go:build front_portable
+
+package roundtrips
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+const (
+	countScript   = `return redis.call('INCRBY', KEYS[1], 1)`
+	derivedScript = `return redis.call('INCRBY', KEYS[1] .. '/hits', 1)`
+	ticketScript  = `local ticket = redis.call('INCR', KEYS[1]); redis.call('SET', KEYS[2], ticket); return ticket`
+	limiterScript = `
+redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', 40)
+redis.call('ZADD', KEYS[1], 100, 'request')
+return redis.call('ZCARD', KEYS[1])`
+	library = "#!lua name=counters\nredis.register_function('count', function(KEYS) " + countScript + " end)"
+)
+
+// row is a workload, and the most round trips that it may take. The Go scheduler orders the events of one instant, so
+// a figure can vary if requests compete. The limit of such a row must be far above the highest figure of many runs.
+type row struct {
+	name  string
+	limit float64
+	work  workload
+}
+
+// TestVirtualRoundTrips logs and limits the round trips of each row, including the one between client and node.
+func TestVirtualRoundTrips(t *testing.T) {
+	// The rows share a cluster, because starting it costs more than most of them. They are subtests of the outer test,
+	// because that of a synctest bubble cannot have any.
+	subtest := t.Run
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nodes := startNodes(t)
+		warmUp(newCluster(t, nodes))
+		for _, r := range slices.Concat(singleRows(), pipelineRows(), concurrentRows(), multiplexedRows(), queueRows()) {
+			subtest(r.name, func(t *testing.T) {
+				trips := float64(r.work(newCluster(t, nodes))) / float64(rtt)
+				t.Logf("%-36s %7.1f round trips, limit %g", r.name, trips, r.limit)
+				if trips > r.limit {
+					t.Error("too many round trips")
+				}
+			})
+		}
+	})
+}
+
+// warmUp loads the scripts, and makes each node open its connections for transactions.
+func warmUp(c *cluster) {
+	for i, nd := range c.nodes {
+		var load nodetest.Pipeline
+		for _, source := range []string{countScript, derivedScript, ticketScript, limiterScript, addJob, takeJob, finishJob} {
+			load.Add("$40|"+digest(source)+"|", "SCRIPT", "LOAD", source)
+		}
+		load.Add("$8|counters|", "FUNCTION", "LOAD", library)
+		load.Check(c.t, nd.Client(c.t), "loading scripts")
+		keys := []string{"$0", "$1", "$2", "$0", "$1"}[i:][:nodeCount]
+		c.connect(i).do(cmd("SUNIONSTORE "+strings.Join(keys, " "), ":0|"))
+	}
+}
+
+func singleRows() []row {
+	set, get := cmd("SET @ v", ok), cmd("GET @", null)
+	return []row{
+		{"single-connect", 4, handshake},
+		{"single-get-local", 1, once(cmd("GET $0", null))},
+		{"single-set-local", 2, once(cmd("SET $0 v", ok))},
+		{"single-get", 2, once(cmd("GET $1", null))},
+		{"single-set", 3, once(cmd("SET $1 v", ok))},
+		{"single-mget-100", 2, once(variadic("MGET", "@", 100, "*100|"+strings.Repeat(null, 100)))},
+		{"single-mset-100", 3, once(variadic("MSET", "@ v", 100, ok))},
+		{"single-multi-one-key", 3, once(cmd("INCR $1", one).then("EXPIRE $1 600", one).multi())},
+		{"single-multi-two-nodes", 4, once(cmd("INCR $1", one).then("INCR $2", one).multi())},
+		{"single-multi-100-sets", 3, once(set.times(100).multi())},
+		{"single-multi-100-gets", 3, once(get.times(100).multi())},
+		{"single-multi-1000-sets", 3, once(set.times(1000).multi())},
+		{"single-watch-one-key", 7, once(cmd("WATCH $1", ok), cmd("GET $1", null), cmd("SET $1 v", ok).multi())},
+		{"single-watch-two-nodes", 9, once(
+			cmd("WATCH $1 $2", ok), cmd("MGET $1 $2", "*2|"+null+null), cmd("SET $1 v", ok).then("SET $2 v", ok).multi())},
+		{"single-script-one-key", 3, once(evalsha(countScript, "1 $1", one))},
+		{"single-script-two-nodes", 4, once(evalsha(ticketScript, "2 $1 $2", one))},
+		{"single-brpop-blocked", 3, delivery("$1")},
+		{"single-brpop-3-lists-blocked", 4, delivery("$0 $2 $1")},
+		{"single-brpop-3-lists-ready", 4, once(cmd("BRPOP $0 $2 $1 0", popped)).after(cmd("LPUSH $1 job", one))},
+		{"scan", 645, scan},
+	}
+}
+
+func pipelineRows() []row {
+	const entryID = "$#|#-#|"
+	set, hset := cmd("SET @ v", ok), cmd("HSET @ f v", one)
+	return []row{
+		{"pipeline-1000-gets", 7, once(cmd("GET @", null).times(1000))},
+		{"pipeline-1000-sets", 13, once(set.times(1000))},
+		{"pipeline-10000-sets", 17, once(set.times(10_000))},
+		{"pipeline-hset-zadd", 730, once(hset.then("ZADD $1 1 @", one).times(500))},
+		{"pipeline-set-lpush", 730, once(set.then("LPUSH $1 @", ":N|").times(500))},
+		{"pipeline-set-publish", 915, once(set.then("PUBLISH $1 @", ":0|").times(500))},
+		{"pipeline-1000-lists", 1440, once(cmd("LPUSH @ v", one).times(1000)).leaves("DBSIZE", ":1000|")},
+		{"pipeline-100-channels", 75, once(cmd("PUBLISH @ v", ":0|").times(100))},
+		{"pipeline-100-channels-tagged", 4, once(cmd("PUBLISH $1@ v", ":0|").times(100))},
+		{"pipeline-500-streams", 728, once(cmd("XADD @ * f v", entryID).then("EXPIRE @ 600", one).times(500))},
+		{"pipeline-one-stream", 10, once(cmd("XADD $1 * f v", entryID).then("EXPIRE $1 600", one).times(500))},
+		{"pipeline-lmove", 442, once(cmd("LMOVE $1 $2 LEFT RIGHT", "$1|v|").times(100)).
+			after(variadic("LPUSH $1", "v", 100, ":100|")).leaves("LLEN $2", ":100|")},
+		{"pipeline-multis-one-key", 6, once(cmd("INCR @", one).then("EXPIRE @ 600", one).multi().times(100))},
+		{"pipeline-multis-two-keys", 14, once(set.then("SET @other v", ok).multi().times(100))},
+		{"pipeline-multis-index", 267, once(hset.then("SADD $1 @", one).multi().times(100))},
+		{"pipeline-scripts-incr", 5, once(evalsha(countScript, "1 @", one).times(100))},
+		{"pipeline-scripts-zadd", 149, once(evalsha(limiterScript, "1 @", one).times(100))},
+		{"pipeline-scripts-tagged", 222, once(evalsha(derivedScript, "1 $1@", one).times(100))},
+		{"pipeline-scripts-two-nodes", 143, once(evalsha(ticketScript, "2 $1 $2", ":N|").times(100))},
+		{"pipeline-functions", 149, once(cmd("FCALL count 1 @", one).times(100))},
+	}
+}
+
+func concurrentRows() []row {
+	const neighbor = "c" // a key of node 1, in another slot than $1
+	set, incr := cmd("SET @ v", ok), cmd("INCR $1", integer)
+	wide := set.times(100).multi()
+	counting := func(r request) workload { return clients(50, 8, r.numbered).leaves("GET $1", "$3|400|") }
+	return []row{
+		{"clients-incr", 3, counting(incr)},
+		{"clients-get-written-key", 4, clients(1, 20, cmd("GET $1", "$#|#|").numbered).during(10, incr).after(incr)},
+		{"clients-get-other-key", 3, clients(1, 20, cmd("GET $1", null).numbered).during(10, cmd("INCR "+neighbor, integer))},
+		{"clients-brpop", 5, clients(50, 4, cmd("BRPOP $0 $2 $1 0", popped).numbered).
+			after(variadic("LPUSH $1", "job", 300, ":300|")).leaves("LLEN $1", ":100|")},
+		{"clients-multi-same-keys", 7, counting(incr.then("INCR $2", integer).multi())},
+		{"clients-multi-shared-first", 17, counting(slices.Concat(incr, set).multi())},
+		{"clients-multi-shared-last", 21, counting(slices.Concat(set, incr).multi())},
+		{"clients-script-same-keys", 207, counting(evalsha(ticketScript, "2 $1 $2", integer))},
+		{"clients-script-colocated", 4, counting(evalsha(ticketScript, "2 $1 "+neighbor, integer))},
+		{"clients-script-shared-and-own", 165, counting(evalsha(ticketScript, "2 $1 @", integer))},
+		{"clients-multi-read-only", 82, clients(50, 6, readTenOfHundred)},
+		{"clients-10-wide-multis", 25, clients(10, 6, wide.numbered).leaves("DBSIZE", ":6000|")},
+		{"clients-50-wide-multis", 89, clients(50, 3, wide.numbered).leaves("DBSIZE", ":15000|")},
+		{"clients-wide-and-narrow-multis", 89, clients(50, 3, wide.numbered).during(20, set.times(2).multi())},
+		{"clients-pipelines-100-lists", 148, clients(50, 2, cmd("LPUSH @ v", one).times(100).numbered)},
+	}
+}
+
+func multiplexedRows() []row {
+	set, toQueue, toOwnList := cmd("SET @ v", ok), cmd("LPUSH $1 @", integer), cmd("LPUSH @list v", one)
+	return []row{
+		{"multiplexed-get-set", 4, callers(100, set, cmd("GET @", null))},
+		{"multiplexed-one-list", 68, callers(100, set, toQueue).leaves("LLEN $1", ":300|")},
+		{"multiplexed-many-lists", 92, callers(100, set, toOwnList)},
+		{"multiplexed-never-idle-one-list", 308, neverIdle(500, slices.Concat(set, toQueue)).leaves("LLEN $1", ":500|")},
+		{"multiplexed-never-idle-many-lists", 441, neverIdle(500, slices.Concat(set, toOwnList))},
+	}
+}
+
+func queueRows() []row {
+	const tagged, untagged jobQueue = "$1:", "jobs:"
+	return []row{
+		{"queue-tagged-add", 3, once(tagged.add(1))},
+		{"queue-tagged-life", 9, tagged.life},
+		{"queue-tagged-add-100", 222, once(tagged.add(100))},
+		{"queue-tagged-process-100", 254, tagged.process()},
+		{"queue-untagged-add", 4, once(untagged.add(1))},
+		{"queue-untagged-life", 19, untagged.life},
+		{"queue-untagged-add-100", 134, once(untagged.add(100))},
+		{"queue-untagged-process-100", 859, untagged.process()},
+	}
+}

@@ -51,6 +51,9 @@ type Script struct {
 	Replayable bool
 	Replays    SlowHint   // marked if replaying the script has taken too long
 	MaxCalls   func() int // the most commands that a run can call, or -1 if unknown
+
+	GroupPenalty atomic.Int32 // high if recent cross-node runs did not suit a group commit
+	OnlyRead     atomic.Bool  // the last cross-node run wrote nothing
 }
 
 // maxCountedSource is the longest source whose calls are counted, in bytes.

@@ -82,7 +82,7 @@ func (b *batch) keep(text []byte) []byte {
 }
 
 // steps returns one step per primary, or nil if the script has exceeded maxWritten.
-func (b *batch) steps(w *writes, client command.Caller, primaryOf func(slot uint16) int) []txn.Step {
+func (b *batch) steps(w *writes, client command.Caller, primaryOf func(slot uint16) int, speculative bool) []txn.Step {
 	shareOf := func(slot uint16) *share {
 		primary := primaryOf(slot)
 		at := slices.IndexFunc(b.shares, func(s *share) bool { return s.primary == primary })
@@ -130,10 +130,10 @@ func (b *batch) steps(w *writes, client command.Caller, primaryOf func(slot uint
 			s.queue.AddArgs(command.ReadOnly, args, b.db, 2, true)
 		}
 		slices.Sort(s.slots)
-		if s.queue.SetCaller(client); b.guesses {
+		if s.queue.SetCaller(client); speculative {
 			s.queue.SetSpeculative() // its statistics need a commit
 		}
-		steps[i] = txn.Step{Slots: slices.Compact(s.slots), Command: s.queue.Request(), Reads: !s.queue.Writes() && !b.guesses}
+		steps[i] = txn.Step{Slots: slices.Compact(s.slots), Command: s.queue.Request(), Reads: !s.queue.Writes() && !speculative}
 	}
 	return steps
 }

@@ -32,6 +32,12 @@ type trace struct {
 // In a synctest bubble the clock stands still, so no inline run exceeds its budget.
 func newTracer(t *testing.T, edit *strings.Replacer) func(source string, argv ...string) trace {
 	t.Helper()
+	return newTracerWith(t, edit, (*Work).Begin)
+}
+
+// newTracerWith is newTracer with the function that begins an attempt.
+func newTracerWith(t *testing.T, edit *strings.Replacer, begin func(*Work)) func(source string, argv ...string) trace {
+	t.Helper()
 	table, crc := all.NewTable(admin.Rows()), crc64.MakeTable(crc64.ECMA)
 	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return crc64.Checksum(key, crc) }})
 	t.Cleanup(ks.Close)
@@ -58,15 +64,18 @@ func newTracer(t *testing.T, edit *strings.Replacer) func(source string, argv ..
 			args = append(args, []byte(arg))
 		}
 		w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
-		w.Begin()
-		defer m.Scripts.End(w.running)
+		if begin(w); w.running != nil {
+			defer m.Scripts.End(w.running)
+		}
 		defer w.attempt.cancel(errInterrupted)
 		for results := [][]byte(nil); ; synctest.Wait() {
 			steps := w.Next(results)
 			switch results = nil; {
 			case len(steps) == 0:
-				reply, _ := w.Reply()
-				got.reply = strings.TrimSpace(string(reply))
+				reply, undo := w.Reply()
+				if got.reply = strings.TrimSpace(string(reply)); undo && w.attempt.shared {
+					got.reply = "evicted"
+				}
 				return got
 			case &steps[0] == &txn.Restart[0]:
 				got.reply = "restart"

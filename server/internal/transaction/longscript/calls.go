@@ -78,6 +78,9 @@ func (a *attempt) send(c *call) []byte {
 	if a.allLocked {
 		planner.SetAllLocked(plan, &a.shares)
 	}
+	if a.withholds {
+		planner.SetSpeculative(plan)
+	}
 	reply := a.await(plan, c)
 	a.allLocked = a.allLocked || c.Row.Route == command.AllPrimaries && !resp.IsError(reply)
 	return reply

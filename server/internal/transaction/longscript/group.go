@@ -75,13 +75,16 @@ func (g *Group) Next(results [][]byte) []txn.Step {
 		if g.current == nil {
 			g.start(&g.calls[len(g.finished)])
 		}
-		if steps := g.current.Next(results); len(steps) > 0 {
+		if steps := g.current.Next(results); len(steps) > 0 && len(steps[0].Slots) > 0 {
+			for i := range steps {
+				steps[i].Final = false // other scripts follow
+			}
 			return steps
 		}
 		reply, undo := g.current.Reply()
 		g.finished, g.replies = append(g.finished, g.current), append(g.replies, reply...)
 		g.endCurrent()
-		g.declined = undo || len(reply) > maxGroupReplies
+		g.declined = undo || g.finished[len(g.finished)-1].attempt.wrong || len(reply) > maxGroupReplies
 		g.ended = g.declined || len(g.finished) == len(g.calls) || g.overBudget()
 	}
 	return nil
@@ -102,8 +105,8 @@ func (g *Group) start(c *command.Planned) {
 		slots[i] = ring.SlotOf(c.Args[at])
 	}
 	w := g.runner.New(c.Row, c.Args, g.caller, slots)
-	g.current, w.WriteGuard, w.grouped = w, g.guard, true
-	w.Begin()
+	g.current, w.WriteGuard = w, g.guard
+	w.BeginShared()
 	w.SetTime(g.now)
 }
 

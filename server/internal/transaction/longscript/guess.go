@@ -73,6 +73,7 @@ func (a *attempt) learn() {
 	}
 	learning := a.w.runner.history.learn(r.log, gainOf(r.log, a.writes.any()))
 	a.w.script.Replays.Record(a.inline || learning)
+	a.w.script.OnlyRead.Store(!a.writes.any())
 	*r = replayLog{}
 }
 

@@ -71,7 +71,7 @@ func (a *attempt) record(c *call) bool {
 	if logFull || a.batch.full() || !isSimple(c.Row) {
 		return false
 	}
-	if a.w.grouped && c.Row.Has(command.PubSub) { // one commit does not order the messages of different channels
+	if !a.admit(c) {
 		return false
 	}
 	if r.log == nil {

@@ -29,24 +29,25 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 	for p := &a.pending; ; results = nil {
 		var steps []txn.Step
 		switch {
-		case a.w.grouped && (a.wrong || !a.inline):
-			a.abort(nil)
-			return nil
 		case a.wrong:
-			a.w.plain, a.w.guessedWrong = !a.batch.guesses, true
-			return txn.Restart
+			return a.restart()
 		case a.undo:
+			a.rate(evictionPenalty)
 			return nil
+		case a.shared && !a.inline:
+			a.abort(nil)
 		case p.flushes:
 			steps = a.nextOfBatch(results)
 		case p.plan != nil:
 			steps = a.nextOfPlan(results)
 		case a.ended:
+			a.rate(-1)
 			a.learn()
 			return nil
 		case a.inline:
 			a.runInline()
 		case a.replies == nil:
+			a.rate(evictionPenalty)
 			a.replies, a.cancelled = make(chan []byte, 1), make(chan struct{})
 			a.Unlock()
 			a.w.runner.Go(a.run)
@@ -61,7 +62,8 @@ func (a *attempt) next(results [][]byte) []txn.Step {
 		if len(steps) > 0 {
 			planFollows := p.flushes && p.plan != nil
 			for i := range steps {
-				steps[i].Final = p.final && !a.w.grouped && !planFollows
+				steps[i].Final = p.final && !planFollows
+				steps[i].Reads = steps[i].Reads && !a.withholds
 			}
 			return steps
 		}
@@ -78,7 +80,7 @@ func (a *attempt) nextOfBatch(results [][]byte) []txn.Step {
 		}
 		return nil
 	}
-	steps := a.batch.steps(&a.writes, a.w.caller, a.w.runner.Primary)
+	steps := a.batch.steps(&a.writes, a.w.caller, a.w.runner.Primary, a.withholds || a.batch.guesses)
 	if steps == nil {
 		a.abort(errorReply(a.w.row.Refusal(errWritten)))
 	}

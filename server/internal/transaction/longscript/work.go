@@ -45,7 +45,6 @@ type Work struct {
 	running *registry.Running
 	script  *engine.Script // set if attempts start inline
 	plain   bool           // the script runs on a goroutine, and waits for each call
-	grouped bool           // the script is a member of a Group, so it gives up unless it succeeds inline
 	heavy   bool
 
 	guessedWrong bool   // later attempts guess no replies
@@ -80,16 +79,21 @@ var (
 
 // Begin implements txn.Work. It restarts the script.
 func (w *Work) Begin() {
-	if w.attempt != nil {
-		w.attempt.cancel(errRestarted)
-	}
-	r := &attempt{w: w, plain: w.plain, inline: !w.plain && w.script != nil && !w.script.Replays.IsLong()}
-	r.script = command.LongScript{Script: w.script, Stopper: &r.stopper, Slots: w.slots}
-	w.attempt = r
+	a := w.newAttempt(!w.plain && w.script != nil && !w.script.Replays.IsLong())
 	if w.running == nil {
 		w.running = w.runner.Scripts.Begin(w.firstScript())
 	}
-	w.running.Attempt(&r.stopper)
+	w.running.Attempt(&a.stopper)
+}
+
+func (w *Work) newAttempt(inline bool) *attempt {
+	if w.attempt != nil {
+		w.attempt.cancel(errRestarted)
+	}
+	a := &attempt{w: w, plain: w.plain, inline: inline}
+	a.script = command.LongScript{Script: w.script, Stopper: &a.stopper, Slots: w.slots}
+	w.attempt = a
+	return a
 }
 
 // SetTime implements txn.Timed.
@@ -150,6 +154,7 @@ type attempt struct {
 	replies   chan []byte   // replies to the script's commands; nil without a goroutine
 	cancelled chan struct{} // closed by cancel; nil without a goroutine
 	once      sync.Once
+	membership
 
 	// These fields belong to the script until it is done.
 	script    command.LongScript
@@ -223,8 +228,10 @@ func (a *attempt) end(reply []byte, undo bool) {
 		return
 	}
 	a.ended, a.reply, a.undo = true, reply, undo
-	if why := a.w.running.Killed(); why != nil {
-		a.reply, a.undo = a.w.killed(reply, why), true
+	if !a.shared {
+		if why := a.w.running.Killed(); why != nil {
+			a.reply, a.undo = a.w.killed(reply, why), true
+		}
 	}
 	if !a.undo {
 		a.wrong = a.replay.at < len(a.replay.log)

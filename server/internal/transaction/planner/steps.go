@@ -50,10 +50,19 @@ func (w *work) Next(results [][]byte) []txn.Step {
 	for i := range w.steps {
 		s := &w.steps[i]
 		slices.Sort(s.slots)
-		s.queue.SetCaller(w.caller)
+		if s.queue.SetCaller(w.caller); w.speculative {
+			s.queue.SetSpeculative()
+		}
 		list = append(list, txn.Step{Slots: slices.Compact(s.slots), Command: s.queue.Request(), Reads: !s.queue.Writes(), Final: final})
 	}
 	return list
+}
+
+// SetSpeculative makes the primaries count the commands of a work from [Planner.New] only when they commit.
+func SetSpeculative(plan txn.Work) {
+	if w, ok := plan.(*work); ok {
+		w.speculative = true
+	}
 }
 
 // isFinal reports whether the current steps end the transaction. The call of a script, which has no ID, does not. With

@@ -45,6 +45,8 @@ type work struct {
 	watched   []command.Planned
 	calls     []call
 
+	speculative bool // see SetSpeculative
+
 	first   int // index of the first unfinished call
 	replied int // reply bytes of calls[:first]
 	seen    keyspaceInfo

@@ -48,6 +48,7 @@ func isLater(steps []Step) bool { return len(steps) == 1 && len(steps[0].Slots) 
 // coordinator is the coordinator's state of one transaction.
 type coordinator struct {
 	id         ID
+	previous   ID // the last attempt, whose local slots may be about to be unlocked
 	request    writeid.ID
 	work       Work
 	coordSlot  uint16
@@ -71,6 +72,7 @@ type coordinator struct {
 	unvalidated   *smallMap[uint16, struct{}] // slots of a read-only transaction that are not validated yet
 	resendAt      time.Duration
 	window        lockWindow
+	progress      progress
 	yield         yieldState
 	clock         attemptClock
 	lastKeepalive time.Duration
@@ -94,6 +96,7 @@ type round struct {
 	sent    []bool
 	results [][]byte // nil until the command has answered
 	left    int      // commands that have not answered
+	queued  bool     // a lock was granted too late for its step, which is resent once all slots are locked
 }
 
 // Begin starts a transaction with this node as coordinator. Retries of a request must have the same ID, and are ignored
@@ -108,14 +111,20 @@ func (sm *StateMachine) Begin(request writeid.ID, work Work) bool {
 		return true
 	}
 	r := &coordinator{request: request, work: work, coordSlot: coordSlot, term: sm.m.Slots[coordSlot].Epoch}
-	r.slots, r.yield.arrival = append(r.inline.slots[:0], work.Slots()...), sm.last
-	slices.Sort(r.slots)
-	r.slots = slices.Compact(r.slots)
-	r.declared = len(r.slots)
+	r.yield.arrival = sm.last
+	r.declareSlots()
 	r.locks.list, r.requested.list, r.lastStep.list, r.sent = r.inline.locks[:0], r.inline.requested[:0], r.inline.lastStep[:0], r.inline.sent[:0]
 	sm.begin(r)
 	sm.drain()
 	return true
+}
+
+// declareSlots sets the transaction's slots to those that its work declares.
+func (c *coordinator) declareSlots() {
+	c.slots = append(c.inline.slots[:0], c.work.Slots()...)
+	slices.Sort(c.slots)
+	c.slots = slices.Compact(c.slots)
+	c.declared = len(c.slots)
 }
 
 // requestKey identifies a request. It omits Low, which may differ in a retry.
@@ -175,7 +184,7 @@ func (c *coordinator) needsKeepalives() bool { return c.executing() && c.unvalid
 
 // add registers r under a new attempt ID.
 func (sm *StateMachine) add(r *coordinator) {
-	r.id = ID{sm.opt.Origin, sm.nextNumber()}
+	r.previous, r.id = r.id, ID{sm.opt.Origin, sm.nextNumber()}
 	sm.coordinators[r.id], sm.requests[requestKey(r.request)] = r, r
 	sm.heavy.weigh(r, 0)
 }
@@ -194,7 +203,7 @@ func (sm *StateMachine) begin(r *coordinator) {
 	r.locks.clear()
 	r.requested.clear()
 	r.lastStep.clear()
-	r.unvalidated = nil
+	r.unvalidated, r.queued = nil, false
 	r.cursor, r.window, r.yield.stalls, r.lastKeepalive = 0, lockWindow{}, 0, sm.now
 	r.first, r.batch, r.results, r.left, r.suspended, r.writes, r.preparing, r.backingOff = 1, nil, nil, 0, false, false, false, false
 	sm.add(r)
@@ -223,6 +232,10 @@ func (sm *StateMachine) release(r *coordinator) {
 // retry starts a new attempt. If later is set, it first waits one resend interval, in which the map may change.
 func (sm *StateMachine) retry(r *coordinator, later bool) {
 	sm.release(r)
+	if _, ok := r.work.(*Group); ok && isRestart(r.batch) { // it may have dropped members, and reruns only a few times
+		r.declareSlots()
+		r.progress = progress{count: r.progress.count + 1}
+	}
 	if r.tries++; !later {
 		sm.begin(r)
 		return
@@ -287,6 +300,9 @@ func (sm *StateMachine) advance(r *coordinator) {
 			sm.lockNew(r, known)
 		}
 	}
+	if r.queued = r.queued && !all; r.queued {
+		return
+	}
 	for i, step := range r.batch {
 		if r.sent[i] || r.results[i] != nil || slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !r.hasAsked(slot) }) {
 			continue
@@ -312,6 +328,7 @@ func (c *coordinator) hasAsked(slot uint16) bool { return c.has(slot) || c.reque
 func (c *coordinator) addLock(lock SlotLock) {
 	c.locks.put(lock.Slot, lock)
 	c.yield.stalls = 0
+	c.progress.reach(&c.progress.locks, c.locks.len())
 }
 
 func (c *coordinator) has(slot uint16) bool { return c.locks.has(slot) }
@@ -347,6 +364,7 @@ func (sm *StateMachine) finish(r *coordinator) {
 	if r.reply = reply; len(reply)*r.locks.len() > maxReplies && !isList(reply) {
 		t.Reply = nil
 	}
+	t.indexReplies()
 	r.preparing = true
 	for _, p := range t.Locks {
 		if !r.shortcuts.prepared.has(p.Slot) {
@@ -400,9 +418,8 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 			return
 		}
 		r.addLock(m.Lock)
-		for i, step := range r.batch {
-			// Steps that arrived while the lock request was queued have not run, so resend them.
-			r.sent[i] = r.sent[i] && (!m.Wait || !slices.Contains(step.Slots, m.Slot))
+		if i := r.lastStep.get(m.Slot) - r.first; m.Wait && i >= 0 {
+			r.sent[i], r.queued = false, true // a step that arrived while the lock request was queued has not run
 		}
 		sm.advance(r)
 	case MsgConflict:
@@ -424,6 +441,7 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 				r.results[i] = longcopy.Append([]byte{}, m.Result) // a long local result is immutable, and slow to copy
 			}
 			sm.heavy.weigh(r, len(m.Result))
+			r.progress.reach(&r.progress.step, r.first+len(r.batch)-r.left)
 			if r.left--; r.left == 0 {
 				sm.advance(r)
 			}
@@ -454,7 +472,7 @@ func (sm *StateMachine) resend(r *coordinator) {
 	default:
 		sm.sendKeepalives(r)
 		r.requested.clear()
-		r.cursor, r.shortcuts.localOnly = 0, false
+		r.cursor, r.shortcuts.localOnly, r.queued = 0, false, false
 		clear(r.sent)
 		sm.advance(r)
 	}

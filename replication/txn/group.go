@@ -3,47 +3,64 @@ package txn
 import (
 	"slices"
 
-	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
 // Group is a [Work] that runs several requests as one transaction, with the same results as if they ran in sequence.
-// They share the locks, the prepare records, and one message per participant and round. It needs Options.OneRound.
+// They share the locks, the prepare records, and one message per participant and round. A group with steps on other
+// nodes needs Options.OneRound.
 //
-// A member starts once the earlier members with a common slot have issued their final steps. The whole group is rolled
-// back if a member requests a rollback, returns [Later], has run before, or gets long results.
+// A request is one work, or a batch of works of which any prefix may commit. These works are the group's members. A
+// member is evicted if it requests a rollback, returns [Later], has run before, or gets long results. The others then
+// commit without it. A request that has neither run nor been evicted may join another group.
 type Group struct {
-	primary func(slot uint16) int
-	slots   []uint16
-	members []member
+	primary  func(slot uint16) int
+	stop     func() bool // see StopWhen; may be nil
+	batches  bool        // see EnableBatches
+	slots    []uint16    // of the members that may still run; the first one never changes
+	requests []groupRequest
+	members  []member
+	limit    int        // members from this index on do not start
+	reruns   int        // rollbacks that members have caused
+	crashed  writeid.ID // the request that has made a participant call StateMachine.Fail
 
 	groupAttempt
+
+	inline struct { // avoids allocations for a group of one
+		slots    [4]uint16
+		requests [1]groupRequest
+		members  [1]member
+		parts    [1]part
+	}
 }
 
-type groupAttempt struct {
-	rounds  int
-	bytes   int         // size of the commands and results
-	parts   [][]*[]byte // by step of the current round: where the results of its parts go
-	failed  bool
-	crashed writeid.ID // the member that has made a participant call StateMachine.Fail
+// groupRequest is what one call of Add or AddBatch has added.
+type groupRequest struct {
+	id         writeid.ID
+	slot       uint16                        // where a retry looks for the reply
+	join       func(replies [][]byte) []byte // nil unless the request is a batch
+	first, end int                           // its works in Group.members; a cut lowers end
+	evicted    bool
+	empty      bool // the batch's first work was evicted, so it is answered with an empty prefix
+	ran        bool
+	reply      []byte
 }
 
+func (r *groupRequest) isBatch() bool { return r.join != nil }
+
+// member is a work of a request, or else the lookup that precedes the works.
+//
+// A participant looks for a request's recorded reply in the slots of each of its steps. A batch or script may have no
+// step in the slot that holds the record, so it begins with a lookup: an empty step in that slot.
 type member struct {
-	id      writeid.ID
-	work    Work
-	state   memberState
-	results [][]byte
-	reply   []byte
+	work      Work // nil for a lookup
+	request   int  // index in Group.requests
+	script    bool // the work may use undeclared slots
+	dropped   bool // the member has left the group
+	restarted bool // the work has returned Restart
+
+	memberAttempt
 }
-
-type memberState uint8
-
-const (
-	memberWaits memberState = iota
-	memberRuns
-	memberEnds // its final steps are in flight
-	memberDone
-)
 
 // Follower is a [Work] that can predict the writes of the previous member of a [Group].
 type Follower interface {
@@ -52,158 +69,100 @@ type Follower interface {
 	Follow(previous Work) bool
 }
 
-const (
-	// No member starts after this many rounds, or bytes of commands and results.
-	groupStartRounds, groupStartBytes = 16, 256 << 10
-	// maxGroupResult limits the result of a step, and the reply list, in bytes. It is below replication.MaxReply.
-	maxGroupResult = 768 << 10
-)
+// Sharer is a [Work] that runs differently as a member of a [Group], which calls BeginShared instead of Begin.
+type Sharer interface{ BeginShared() }
+
+// MaxGroupSlots is the number of slots that a [Group] should not exceed. Beyond it, a retry locks them more slowly.
+const MaxGroupSlots = 2048
 
 // NewGroup returns an empty group. primary identifies the primary of a slot.
-func NewGroup(primary func(slot uint16) int) *Group { return &Group{primary: primary} }
-
-// Add appends a request. Its work must use only the slots that it declares.
-func (g *Group) Add(request writeid.ID, work Work) {
-	g.members, g.slots = append(g.members, member{id: request, work: work}), append(g.slots, work.Slots()...)
+func NewGroup(primary func(slot uint16) int) *Group {
+	g := &Group{primary: primary}
+	g.slots, g.requests, g.members = g.inline.slots[:0], g.inline.requests[:0], g.inline.members[:0]
+	g.parts = g.inline.parts[:0]
+	return g
 }
 
-// Failed reports whether the finished group was rolled back, so that its members need their own transactions.
-func (g *Group) Failed() bool { return g.failed }
+// EnableBatches says that all nodes report the status of each member's step. Otherwise a refusal by another node
+// evicts all members with a step there.
+func (g *Group) EnableBatches() { g.batches = true }
 
-// Crashed reports whether member i has crashed a participant.
-func (g *Group) Crashed(i int) bool { return g.members[i].id == g.crashed }
+// StopWhen sets a budget: once stop returns true, no further member starts. The first one always does.
+func (g *Group) StopWhen(stop func() bool) { g.stop = stop }
 
-// ReplyOf returns the reply to member i of a finished group, and whether the member has run.
+// Add appends a request. Only a [Scripted] work may use slots that it does not declare. The reply is recorded unless
+// all steps are read-only, and a retry must look for it in the work's first slot.
+func (g *Group) Add(request writeid.ID, work Work) {
+	g.add(groupRequest{id: request, slot: work.Slots()[0]}, work)
+}
+
+// AddBatch appends a request whose works run in order, until the first that is evicted or exceeds a limit. join builds
+// the reply from those of that prefix, which may be empty. The reply is always recorded in coordinatorSlot.
+func (g *Group) AddBatch(request writeid.ID, coordinatorSlot uint16, works []Work, join func(replies [][]byte) []byte) {
+	g.add(groupRequest{id: request, slot: coordinatorSlot, join: join, empty: len(works) == 0}, works...)
+}
+
+func (g *Group) add(r groupRequest, works ...Work) {
+	if r.isBatch() || isScript(works[0]) {
+		g.members, g.slots = append(g.members, member{request: len(g.requests)}), append(g.slots, r.slot)
+	}
+	r.first, r.end = len(g.members), len(g.members)+len(works)
+	for _, w := range works {
+		g.members = append(g.members, member{work: w, request: len(g.requests), script: isScript(w)})
+		g.slots = append(g.slots, w.Slots()...)
+	}
+	g.requests, g.limit = append(g.requests, r), r.end
+}
+
+func isScript(w Work) bool {
+	s, ok := w.(Scripted)
+	if ok {
+		_, ok = s.Script()
+	}
+	return ok
+}
+
+// Failed reports whether the finished group has evicted a request.
+func (g *Group) Failed() bool {
+	return slices.ContainsFunc(g.requests, func(r groupRequest) bool { return r.evicted })
+}
+
+// Evicted reports whether request i of a finished group needs its own transaction. An evicted batch may have run
+// before, so that transaction must only find its reply, or record an empty one.
+func (g *Group) Evicted(i int) bool { return g.requests[i].evicted }
+
+// Crashed reports whether request i has crashed a participant.
+func (g *Group) Crashed(i int) bool { return g.requests[i].id == g.crashed }
+
+// ReplyOf returns the reply to request i of a finished group, and whether the request has run.
 func (g *Group) ReplyOf(i int) (reply []byte, ran bool) {
-	return g.members[i].reply, !g.failed && g.members[i].state == memberDone
+	return g.requests[i].reply, g.requests[i].ran
+}
+
+// Prefix returns how many works of request i have run in a finished group.
+func (g *Group) Prefix(i int) int { return len(g.prefix(&g.requests[i])) }
+
+// prefix returns the works of a request that the current attempt has started, and not dropped.
+func (g *Group) prefix(r *groupRequest) []member {
+	return g.members[r.first:max(r.first, min(r.end, g.next))]
 }
 
 // Slots implements Work.
 func (g *Group) Slots() []uint16 { return g.slots }
 
-// Begin implements Work.
+// Begin implements Work. A member's work begins only when it is about to start.
 func (g *Group) Begin() {
-	g.groupAttempt = groupAttempt{}
+	g.groupAttempt = groupAttempt{parts: g.parts[:0]}
 	for i := range g.members {
-		m := &g.members[i]
-		m.state, m.results = memberWaits, nil
-		m.work.Begin()
+		g.members[i].memberAttempt = memberAttempt{}
+	}
+	for i := range g.requests {
+		g.requests[i].ran, g.requests[i].reply = false, nil
 	}
 }
 
 // SetTime implements Timed.
-func (g *Group) SetTime(unixMillis int64) {
-	for i := range g.members {
-		SetTime(g.members[i].work, unixMillis)
-	}
-}
-
-// Next implements Work.
-func (g *Group) Next(results [][]byte) (steps []Step) {
-	for i, parts := range g.parts {
-		g.distribute(results[i], parts)
-	}
-	g.parts = nil
-	g.rounds++
-	var busy slots.Set // slots on which earlier members may issue more steps
-	var started Work   // the previous member, if it has started in this round
-	for i := 0; i < len(g.members) && !g.failed; i++ {
-		m := &g.members[i]
-		if m.state != memberWaits {
-			started = nil
-		} else if g.mayStart(m.work, started, &busy) {
-			m.state, started = memberRuns, m.work
-		} else {
-			break
-		}
-		if steps = g.advance(m, steps); m.state == memberRuns {
-			for _, slot := range m.work.Slots() {
-				busy.Add(slot)
-			}
-		}
-	}
-	if g.failed {
-		g.parts = nil
-		return nil
-	}
-	for i := range steps {
-		slices.Sort(steps[i].Slots)
-		steps[i].Slots = slices.Compact(steps[i].Slots)
-	}
-	return steps
-}
-
-func (g *Group) mayStart(w, previous Work, busy *slots.Set) bool {
-	if g.rounds > groupStartRounds || g.bytes > groupStartBytes {
-		return false
-	}
-	if !slices.ContainsFunc(w.Slots(), busy.Has) {
-		return true
-	}
-	f, ok := w.(Follower)
-	if !ok || previous == nil {
-		return false
-	}
-	return slices.Equal(w.Slots(), previous.Slots()) && f.Follow(previous)
-}
-
-// advance merges a member's next steps into those of the round.
-func (g *Group) advance(m *member, steps []Step) []Step {
-	if m.state == memberDone {
-		return steps
-	}
-	next := m.work.Next(m.results)
-	switch {
-	case len(next) == 0:
-		m.state = memberDone
-		m.reply, g.failed = m.work.Reply()
-		return steps
-	case len(next[0].Slots) == 0 || m.state == memberEnds:
-		g.failed = true
-		return steps
-	case !slices.ContainsFunc(next, func(s Step) bool { return !s.Final }):
-		m.state = memberEnds
-	}
-	m.results = make([][]byte, len(next))
-	for i := range next {
-		part, primary := &next[i], g.primary(next[i].Slots[0])
-		at := slices.IndexFunc(steps, func(s Step) bool { return g.primary(s.Slots[0]) == primary })
-		if at < 0 {
-			at = len(steps)
-			steps, g.parts = append(steps, Step{Command: []byte{groupPrefix}, Reads: true}), append(g.parts, nil)
-		}
-		s := &steps[at]
-		s.Slots, s.Command, s.Reads = append(s.Slots, part.Slots...), appendPart(s.Command, m.id, part), s.Reads && part.Reads
-		g.parts[at] = append(g.parts[at], &m.results[i])
-		g.bytes += len(part.Command)
-	}
-	return steps
-}
-
-// distribute splits the result of a step into those of its parts.
-func (g *Group) distribute(result []byte, parts []*[]byte) {
-	g.bytes += len(result)
-	d := decoder{p: result}
-	switch d.byte() {
-	case groupRan:
-		for _, to := range parts {
-			*to = d.bytes()
-		}
-		g.failed = g.failed || d.err != nil
-	case groupCrashed:
-		g.failed, g.crashed = true, d.request()
-	default:
-		g.failed = true
-	}
-}
+func (g *Group) SetTime(unixMillis int64) { g.time = unixMillis }
 
 // Reply implements Work. It returns a reply list.
-func (g *Group) Reply() (list []byte, undo bool) {
-	for i := range g.members {
-		if reply, ran := g.ReplyOf(i); ran {
-			list = AppendReply(list, g.members[i].id, g.members[i].work.Slots(), reply)
-			g.failed = len(list) > maxGroupResult
-		}
-	}
-	return list, g.failed
-}
+func (g *Group) Reply() (list []byte, undo bool) { return g.list, !g.commits }

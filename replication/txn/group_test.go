@@ -20,6 +20,9 @@ func (n *simNode) beginGroup() bool {
 			g.Add(r.id, &simWork{r: r})
 		}
 	}
+	if n.s.r.IntN(2) == 0 {
+		g.EnableBatches()
+	}
 	if len(g.members) == 0 {
 		return false
 	}
@@ -28,10 +31,10 @@ func (n *simNode) beginGroup() bool {
 }
 
 func (s *sim) groupEnded(g *Group) {
-	for i := range g.members {
+	for i := range g.requests {
 		if reply, ran := g.ReplyOf(i); ran {
 			s.count.grouped++
-			s.replied(g.members[i].id, string(reply))
+			s.replied(g.requests[i].id, string(reply))
 		}
 	}
 }
@@ -116,7 +119,7 @@ func TestGroupInterrupted(t *testing.T) {
 			n.n.RunDeferred()
 			g.run()
 			if got := g.groups[0]; got.Failed() == (event == "deferred") || got.Crashed(0) || got.Crashed(1) != (event == "crash") {
-				t.Errorf("failed: %v, crashed: %v", got.failed, got.crashed)
+				t.Errorf("failed: %v, crashed: %v", got.Failed(), got.crashed)
 			}
 			g.end()
 		})
@@ -125,7 +128,7 @@ func TestGroupInterrupted(t *testing.T) {
 
 // No part runs outside the locked slots, and no result makes the coordinator panic.
 func FuzzGroupStep(f *testing.F) {
-	f.Add(appendPart(nil, writeid.ID{Origin: 1, Number: 1}, &Step{Slots: []uint16{3}, Command: []byte("read 3")}))
+	f.Add(appendPart(nil, writeid.ID{Origin: 1, Number: 1}, 0, part{Step: &Step{Slots: []uint16{3}, Command: []byte("read 3")}})[1:])
 	n := newSimAt(f, 1, 4, 0, threePrimaries).nodes[0]
 	f.Fuzz(func(t *testing.T, data []byte) {
 		n.n.opt.Store = hookedStore{n, func(slots []uint16, command []byte) ([]byte, RunStatus) {
@@ -135,7 +138,6 @@ func FuzzGroupStep(f *testing.F) {
 			return command, Succeeded
 		}}
 		n.n.runParts(&groupProgress{rest: data}, []uint16{3})
-		new(Group).distribute(data, []*[]byte{new([]byte), new([]byte)})
 	})
 }
 

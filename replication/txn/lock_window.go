@@ -8,18 +8,21 @@ import "slices"
 // only other running work holds, such as a script permit.
 //
 // Locking thousands of slots one by one would take seconds, so a later attempt try-locks a window of slots at once. If
-// one of them conflicts, it releases the higher ones and queues for that one.
+// one of them conflicts, it releases the higher ones and queues for that one. The window has all remaining slots,
+// unless they are very many or keep conflicting. It then starts small and grows, so that few locks are taken in vain.
 
 // lockWindow is the range of slots that a transaction has requested last.
 type lockWindow struct {
 	from, to int             // indexes into coordinator.slots; all slots before from are locked
 	pending  map[uint16]bool // slots of the window with no response yet
 	waits    bool            // the window is a single slot, for which the transaction queues
+	requests int             // lock requests in all windows of the attempt
 }
 
 const (
-	fewSlots     = 3 // up to this many slots are locked one by one
-	windowGrowth = 4 // the next window is this many times the slots that the last one locked
+	fewSlots       = 3 // up to this many slots are locked one by one
+	windowGrowth   = 4 // the next window is this many times the slots that the last one locked
+	maxFullWindows = 8 // windows start small once an attempt has requested each slot this often on average
 )
 
 // usesWindow reports whether the transaction locks by windows, which it does only before its first command.
@@ -97,11 +100,16 @@ func (sm *StateMachine) lockNextWindow(r *coordinator) bool {
 		if next == len(r.slots) {
 			return true
 		}
+		r.progress.reach(&r.progress.lockedPrefix, next)
 		size := windowGrowth * (next - a.from)
-		if a.waits = next < a.to || next == 0; a.waits {
+		if len(r.slots) <= MaxGroupSlots && a.requests < maxFullWindows*len(r.slots) {
+			size = sm.beforeConflict(r, r.slots[next:])
+		}
+		if a.waits = next < a.to || size == 0; a.waits {
 			size, r.yield.reserves = 1, r.yield.reserves || r.holdsMany()
 		}
-		a.from, a.to, a.pending = next, min(next+size, len(r.slots)), map[uint16]bool{}
+		a.from, a.to = next, min(next+size, len(r.slots))
+		a.pending, a.requests = make(map[uint16]bool, a.to-a.from), a.requests+a.to-a.from
 		for _, slot := range r.slots[a.from:a.to] {
 			a.pending[slot] = true
 		}
@@ -115,6 +123,17 @@ func (sm *StateMachine) lockNextWindow(r *coordinator) bool {
 		}
 	}
 	return false
+}
+
+// beforeConflict returns how many of the slots precede the first that another transaction has locked on this node.
+// Requests for the others would be in vain.
+func (sm *StateMachine) beforeConflict(r *coordinator, slots []uint16) int {
+	for i, slot := range slots {
+		if s := sm.slots.Get(slot); s != nil && s.lockedBy != nil && s.lockedBy.id != r.previous {
+			return i
+		}
+	}
+	return len(slots)
 }
 
 // handleWindowResponse processes a lock response, and reports whether the message needs no further handling.

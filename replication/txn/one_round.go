@@ -174,12 +174,12 @@ func (sm *StateMachine) prepareEarly(m *Message) {
 	}
 }
 
-// handleDuplicate ends a transaction whose request has already run. A slot that prepared early does not know the
-// reply, so the coordinator's slot is asked first.
+// handleDuplicate ends a transaction whose request has already run. Other slots may not know the reply, so
+// the coordinator's slot is asked first.
 func (sm *StateMachine) handleDuplicate(r *coordinator, m *Message) {
 	reply, done := sm.opt.Store.LookupReply(r.coordSlot, r.request)
 	if !done {
-		if s := sm.slot(r.coordSlot); s == nil || s.inDoubt != nil && requestKey(s.inDoubt.txn.Request) == requestKey(r.request) {
+		if s := sm.slot(r.coordSlot); s == nil || s.inDoubt != nil && s.inDoubt.txn.records(r.request, r.coordSlot) {
 			sm.retry(r, true)
 			return
 		}

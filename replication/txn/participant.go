@@ -238,7 +238,7 @@ func (sm *StateMachine) handleRun(m *Message) {
 	}
 	switch {
 	case fresh == len(m.Slots):
-		sm.running = runningStep{m.ID, m.From, first.lock, m.Step, m.Sequence, m.Time, m.Age, m.Txn != nil, writeid.ID{}}
+		sm.running = runningStep{m.ID, m.From, first.lock, m.Step, m.Sequence, m.Time, m.Age, m.Txn != nil, runningPart{}}
 		result, status := sm.runStep(m)
 		sm.running = runningStep{}
 		if status == Deferred {
@@ -296,8 +296,8 @@ type runningStep struct {
 	step      int
 	sequence  uint64
 	time, age int64
-	final     bool       // the attempt has no later step
-	member    writeid.ID // in a group's step, the request whose part runs
+	final     bool // the attempt has no later step
+	part      runningPart
 }
 
 // Running returns the transaction whose step Store.Run is executing.
@@ -314,8 +314,8 @@ func (sm *StateMachine) HoldsLock(id ID, slot uint16) bool {
 func (sm *StateMachine) Fail(result []byte) (request writeid.ID, here bool) {
 	m := sm.running
 	if m.from != sm.opt.Self {
-		if m.member.Origin != 0 {
-			result = m.member.Append([]byte{groupCrashed})
+		if m.part.request.Origin != 0 {
+			result = m.part.request.Append([]byte{groupCrashed})
 		}
 		if m.from != "" {
 			sm.send(Message{Kind: MsgResult, To: m.from, ID: m.id, Slot: m.lock.Slot, Lock: m.lock, Step: m.step, Sequence: m.sequence, Result: result})
@@ -326,7 +326,7 @@ func (sm *StateMachine) Fail(result []byte) (request writeid.ID, here bool) {
 	if r == nil {
 		return request, false
 	}
-	return cmp.Or(m.member, r.request), true
+	return cmp.Or(m.part.request, r.request), true
 }
 
 // isHeld reports whether the slot is unprepared, and has the lock and the last step that the coordinator expects.

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 )
@@ -31,6 +32,10 @@ func (t *Txn) Replies(slot uint16, fn func(id writeid.ID, slot uint16, reply []b
 		fn(t.Request, slot, t.Reply)
 		return
 	}
+	if t.replies != nil && t.replies.size == len(t.Reply) {
+		t.replies.each(t.Reply, slot, fn)
+		return
+	}
 	for d := (decoder{p: t.Reply[1:]}); len(d.p) > 0; {
 		id, slots, reply := d.request(), d.items(2), d.bytes()
 		for ; d.err == nil && len(slots) > 0; slots = slots[2:] {
@@ -39,5 +44,43 @@ func (t *Txn) Replies(slot uint16, fn func(id writeid.ID, slot uint16, reply []b
 				break
 			}
 		}
+	}
+}
+
+// records reports whether the transaction records a request in the slot.
+func (t *Txn) records(request writeid.ID, slot uint16) (found bool) {
+	t.Replies(slot, func(id writeid.ID, _ uint16, _ []byte) { found = found || requestKey(id) == requestKey(request) })
+	return found
+}
+
+// replyIndex finds the elements of a reply list by slot. Without it, each slot would scan the whole list.
+type replyIndex struct {
+	size    int      // of the list
+	entries []uint64 // ascending: a slot in the high half, and the offset of an element in the low half
+}
+
+// indexReplies builds the index if it pays off. It must be called before the descriptor is shared.
+func (t *Txn) indexReplies() {
+	if len(t.Locks) <= maxLinearKeys || !isList(t.Reply) {
+		return
+	}
+	entries := make([]uint64, 0, len(t.Locks))
+	for d := (decoder{p: t.Reply[1:]}); len(d.p) > 0; {
+		offset := uint64(len(t.Reply) - len(d.p))
+		_, slots, _ := d.request(), d.items(2), d.bytes()
+		for ; d.err == nil && len(slots) > 0; slots = slots[2:] {
+			entries = append(entries, uint64(binary.LittleEndian.Uint16(slots))<<32|offset)
+		}
+	}
+	slices.Sort(entries)
+	t.replies = &replyIndex{len(t.Reply), slices.Compact(entries)}
+}
+
+func (x *replyIndex) each(list []byte, slot uint16, fn func(id writeid.ID, slot uint16, reply []byte)) {
+	at, _ := slices.BinarySearch(x.entries, uint64(slot)<<32)
+	for ; at < len(x.entries) && x.entries[at]>>32 == uint64(slot); at++ {
+		d := decoder{p: list[uint32(x.entries[at]):]}
+		id, _, reply := d.request(), d.items(2), d.bytes()
+		fn(id, slot, reply)
 	}
 }

@@ -2,7 +2,9 @@ package txn
 
 import (
 	"iter"
+	"slices"
 
+	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
@@ -85,6 +87,10 @@ func (sm *StateMachine) reportUndeclared(r *coordinator) {
 	if len(r.slots) == r.declared || sm.opt.Scripts == nil {
 		return
 	}
+	if g, ok := r.work.(*Group); ok {
+		g.reportUndeclared(sm.opt.Scripts)
+		return
+	}
 	sm.opt.Scripts.Undeclared(r.work.Slots(), func(yield func(uint16) bool) {
 		for _, step := range r.lastStep.list {
 			if !yield(step.key) {
@@ -92,4 +98,20 @@ func (sm *StateMachine) reportUndeclared(r *coordinator) {
 			}
 		}
 	})
+}
+
+// reportUndeclared reports each script separately, because the slots of different members are unrelated.
+func (g *Group) reportUndeclared(to Scripts) {
+	for i := range g.members {
+		m := &g.members[i]
+		if !m.script || m.dropped || declares(m.work, []Step{{Slots: m.used}}) {
+			continue
+		}
+		var seen slots.Set
+		to.Undeclared(m.work.Slots(), slices.Values(slices.DeleteFunc(slices.Clone(m.used), func(slot uint16) bool {
+			repeated := seen.Has(slot)
+			seen.Add(slot)
+			return repeated
+		})))
+	}
 }

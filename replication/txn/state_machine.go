@@ -19,7 +19,7 @@ type Store interface {
 	// Commit releases the slot's savepoint, and records the reply for deduplication. It reports whether the
 	// transaction has woken blocked commands. No lock is then granted until the store calls StateMachine.EndTurn.
 	Commit(slot uint16, t *Txn) (woke bool)
-	// Run executes a command on locked slots, and returns its result.
+	// Run executes a command on locked slots, and returns its result. It must not retain slots.
 	Run(slots []uint16, command []byte) ([]byte, RunStatus)
 	// Effects returns the slot's encoded effects since its savepoint.
 	Effects(slot uint16) []byte
@@ -54,6 +54,13 @@ const (
 	Failed
 	// Deferred means that the command has not run, and waits for [StateMachine.RunDeferred].
 	Deferred
+	// Declined evicts a member of a [Group] whose command has changed nothing. Like the next two statuses, it is valid
+	// only in a group, and cuts the member's batch.
+	Declined
+	// Spoiled evicts a member whose command may have changed something, so the group is rolled back and rerun.
+	Spoiled
+	// EndsBatch means that the command has run, and that no later member of its batch may commit.
+	EndsBatch
 )
 
 // Options configure a [StateMachine].
@@ -99,9 +106,10 @@ type StateMachine struct {
 	last         uint64 // last attempt or grant number
 	inbox        []Message
 	running      runningStep
-	dirty        []*slot // slots that need processSlot
-	spare        []*slot // reusable buffer for dirty
-	unused       []*slot // free list
+	partSlots    []uint16 // scratch for runParts
+	dirty        []*slot  // slots that need processSlot
+	spare        []*slot  // reusable buffer for dirty
+	unused       []*slot  // free list
 
 	slots slots.Table[*slot] // slots that this node is primary of
 }

@@ -31,6 +31,8 @@ type Txn struct {
 	Locks   []SlotLock // all slots, even if only read: first the coordinator's, then the others in ascending order
 	Request writeid.ID // the client's write ID, for deduplication; may be zero
 	Reply   []byte     // the client's reply, or all replies of a group commit; see Replies
+
+	replies *replyIndex // set if Reply is the reply list of many slots
 }
 
 // newTxn returns a descriptor with zeroed locks. The common case of two slots takes one allocation.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
@@ -136,12 +137,11 @@ func (d *decoder) slot() uint16 {
 	return uint16(n)
 }
 
-func (d *decoder) slots() (list []uint16) {
-	if n := d.count(1); n > 0 {
-		list = make([]uint16, n)
-	}
-	for i := range list {
-		list[i] = d.slot()
+func (d *decoder) appendSlots(list []uint16) []uint16 {
+	n := d.count(1)
+	list = slices.Grow(list, n)
+	for range n {
+		list = append(list, d.slot())
 	}
 	return list
 }
@@ -204,6 +204,7 @@ func (d *decoder) txn() *Txn {
 		}
 	}
 	t.Request, t.Reply = d.request(), d.bytes()
+	t.indexReplies()
 	return t
 }
 
@@ -232,7 +233,7 @@ func ParseMessage(p []byte, lastTxn *Txn) (Message, error) {
 	m.Epoch, m.ID, m.Slot, m.Step = w.number(), ID{w.number(), w.number()}, w.slot(), int(w.number()&(1<<31-1))
 	m.Source, m.Lock, m.Request = w.lock(), w.lock(), w.request()
 	m.Reply, m.Command, m.Result = w.bytes(), w.bytes(), w.bytes()
-	m.Slots = w.slots()
+	m.Slots = w.appendSlots(nil)
 	switch known := flags&wireSameTxn != 0; {
 	case flags&wireTxn != 0 && !known:
 		m.Txn = w.txn()

@@ -35,7 +35,7 @@ func TestMessagesOnTheWire(t *testing.T) {
 	for _, m := range someMessages() {
 		p := AppendMessage(nil, &m, nil)
 		got, err := ParseMessage(p, nil)
-		if diff := cmp.Diff(m, got, cmpopts.EquateEmpty()); err != nil || diff != "" {
+		if diff := cmp.Diff(m, got, cmpopts.EquateEmpty(), cmpopts.IgnoreUnexported(Txn{})); err != nil || diff != "" {
 			t.Fatalf("%v: %s", err, diff)
 		}
 		for n := range p {
@@ -74,7 +74,7 @@ func FuzzMessage(f *testing.F) {
 			return
 		}
 		again, err := ParseMessage(AppendMessage(nil, &m, nil), nil)
-		if diff := cmp.Diff(m, again, cmpopts.EquateEmpty()); err != nil || diff != "" {
+		if diff := cmp.Diff(m, again, cmpopts.EquateEmpty(), cmpopts.IgnoreUnexported(Txn{})); err != nil || diff != "" {
 			t.Fatalf("%v: %s", err, diff)
 		}
 		s := newSimAt(t, 1, 2, 1, map[uint16][]int{3: {0, 1}, 4: {1, 0}})

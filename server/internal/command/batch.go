@@ -43,8 +43,7 @@ var errBatch = errors.New("ERR malformed batch request")
 func (t *Table) batchRow() *Row {
 	return &Row{
 		Name: batchName, entry: entry{fullName: batchName, keyed: keyMany, number: t.Len()}, Group: "generic",
-		Arity: -4, Flags: Write | FreesMemory | MovableKeys | batch, Keys: batchKeys,
-		Fn: func(c *Ctx) { c.Out.Raw(EmptyBatchReply) },
+		Arity: -4, Flags: Write | FreesMemory | MovableKeys | batch, Keys: batchKeys, Fn: runBatch,
 	}
 }
 
@@ -100,7 +99,7 @@ func (t *Table) CanJoinBatch(row *Row, args [][]byte) bool {
 	case row.RunsScript():
 		n, ok := store.ParseInt(args[2])
 		return ok && n > 0 && n <= int64(len(args)-3)
-	case !row.DependsOnlyOnKeys() || row.Has(SelfLock) || row.IsSlow(args):
+	case !row.DependsOnlyOnKeys() || row.IsSlow(args):
 		return false
 	case row.number == t.Len(): // a request between nodes
 		return false
@@ -292,6 +291,22 @@ func (p *BatchParser) splitArgs(raw []byte) [][]byte {
 		return nil
 	}
 	return slices.Clip(p.args[first:])
+}
+
+// BatchScripts calls fn with the first two arguments of each script or function call in a batch. It is cheaper than
+// [BatchParser.Parse], and validates nothing else. fn must not retain the slice.
+func (t *Table) BatchScripts(args [][]byte, fn func(row *Row, args [][]byte)) {
+	_, members, _ := cutBatch(args) // a malformed batch has no members
+	var call [][]byte
+	for _, raw := range members {
+		_, rest, _ := resp.ParseArray(raw)
+		name, rest, _ := resp.CutArg(rest)
+		if row := t.index.find(name); row != nil && row.RunsScript() {
+			script, _, _ := resp.CutArg(rest)
+			call = append(call[:0], name, script)
+			fn(row, call)
+		}
+	}
 }
 
 // SplitBatchReply appends the replies of the members that ran to dst. It returns false if the reply is not that of a

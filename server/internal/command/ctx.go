@@ -53,6 +53,9 @@ type Env struct {
 	// HasImage is set if KS holds only copies of keys fetched from other nodes (see image.go). It reports whether the
 	// key or hash field that a SORT pattern names has been fetched. If one has not, the reply is meaningless.
 	HasImage func(key, field []byte) bool
+
+	// MemberRan is called after each member of a batch, under its latch, while the Ctx still holds the member's call.
+	MemberRan func(m *BatchMember, reply []byte, took time.Duration)
 }
 
 // Call is the request that a [Ctx] executes.
@@ -111,6 +114,7 @@ type Ctx struct {
 	scores       []float64        // scratch: scores of ZADD
 	Scratch      []byte           // a buffer in which any handler may build a value; its contents last for one call
 	stream       streamScratch
+	batch        batchState
 }
 
 // NewCtx returns a Ctx for one goroutine.

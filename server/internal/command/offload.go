@@ -49,6 +49,10 @@ func replyZeroCopy(c *Ctx, it store.Item) bool {
 	if !it.Pinnable() || !worthOffloading(c, OffloadThreshold) || c.Request.Origin != 0 {
 		return false
 	}
+	if c.batch.active { // the job only cuts the batch
+		c.job = new(Job)
+		return true
+	}
 	val, unpin := c.KS.Pin(it)
 	var head resp.Writer
 	head.BulkHead(len(val))

@@ -96,7 +96,7 @@ func (r *Row) ChangesSubscriptions() bool { return r.Op >= opChannels }
 // MustWaitToPublish reports whether a transaction or script may publish while the broker is not ready. Such a request
 // must wait before it starts, since it cannot wait later.
 func (c *Ctx) MustWaitToPublish(row *Row, args [][]byte) bool {
-	if !row.Has(scripted) && !row.IsTransaction() {
+	if row.Flags&(scripted|batch) == 0 && !row.IsTransaction() {
 		return false
 	}
 	to := c.Node.Broker()
@@ -107,6 +107,10 @@ func (c *Ctx) MustWaitToPublish(row *Row, args [][]byte) bool {
 func mayPublish(c *Ctx, row *Row, args [][]byte) bool {
 	var source string
 	switch {
+	case row.IsBatch():
+		may := false
+		c.Table.BatchScripts(args, func(row *Row, args [][]byte) { may = may || mayPublish(c, row, args) })
+		return may
 	case row.IsTransaction():
 		for p := readPlan(args); p.next(); {
 			if row := c.Table.Lookup(p.args); !p.watched() && row != nil && mayPublish(c, row, p.args) {

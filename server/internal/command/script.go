@@ -87,7 +87,8 @@ func eval(c *Ctx) {
 		c.Out.Error(OneLine(err.Error()))
 		return
 	}
-	if !c.nested() && s.IsLong() || c.txnScripts.overBudget() {
+	// A batch neither uses nor sets the hint, or one preempted run would cost many calls a round trip each.
+	if alone := !c.nested() && !c.batch.active; alone && s.IsLong() || c.txnScripts.overBudget() {
 		c.needsTxn = true
 		return
 	}
@@ -97,7 +98,7 @@ func eval(c *Ctx) {
 	}
 	outer := enterScriptMode(c)
 	reply := c.Scripts.Run(outer.out.B, s, &r.request)
-	if endScript(c, r, &outer, reply) {
+	if endScript(c, r, &outer, reply) && !c.batch.active {
 		s.MarkLong()
 	}
 }

@@ -26,8 +26,8 @@ func (g WriteGuard) Refusal(row *Row, slots iter.Seq[uint16]) string {
 
 // writeRefusal returns the guard's error for the loaded call, if it writes.
 func (c *Ctx) writeRefusal(row *Row) string {
-	// Scripts are checked when they write.
-	if c.WriteGuard == nil || !row.Has(Write) || row.Has(scripted) || c.Table.IsReadOnlyTransaction(row, c.Args) {
+	// Scripts are checked when they write, and a batch is declined instead.
+	if c.WriteGuard == nil || row.Flags&(Write|scripted|batch) != Write || c.Table.IsReadOnlyTransaction(row, c.Args) {
 		return ""
 	}
 	return c.keysRefusal(row)

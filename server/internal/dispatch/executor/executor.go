@@ -147,7 +147,12 @@ func (e *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 		c.Request.AtOrigin = e.dedup.Conn == nil
 	}
 	e.requester = requester{request.ID{Sink: r.Sink, Tag: r.Tag}, r.Hops, r.WastedOffloads, r.OwnsRaw && e.MayPreSend(r.Row, len(r.Raw))}
-	outcome := e.Execute(r.Row, len(r.Raw))
+	var outcome command.Outcome
+	if r.Row.IsBatch() {
+		outcome = e.executeBatch(r.Row)
+	} else {
+		outcome = e.Execute(r.Row, len(r.Raw))
+	}
 	c.Request = command.RequestID{}
 	if c.Prepared != nil {
 		c.Prepared = nil // the sink may run commands of its own

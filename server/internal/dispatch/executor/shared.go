@@ -89,7 +89,7 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 	env.Dedup, env.Owned = sh.Ownership.Replicator.NewDedup(nil), e.view.Local
 	e.blocked.ctx = command.NewCtx(env)
 
-	env.Dedup, env.Owned = e.dedup, e.view.Owned
+	env.Dedup, env.Owned, env.MemberRan = e.dedup, e.view.Owned, e.recordMember
 	env.ReserveOffload, env.StampOf, env.Scripts, env.Serves = e.tryOffload, sh.Ownership.Replicator.StampOf, sh.Scripts, e.scriptMayAccess
 	env.MayRestart = func() bool { return sh.Level() >= feature.Scripts }
 	env.SkipHints = func() bool { return sh.Level() >= feature.OneRound }

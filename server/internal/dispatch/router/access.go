@@ -29,7 +29,7 @@ func (rt *Router) waitsForUsers(r *request.Request) bool {
 // did. A split write that may be partly applied is completed instead.
 func (rt *Router) rejectRevoked(r *request.Request) bool {
 	sink, ok := r.Sink.(request.Rechecker)
-	if !ok || r.Row == nil {
+	if !ok || r.Row == nil || r.Row.IsBatch() { // a batch that was held on its client's node runs nothing
 		return false
 	}
 	mayBePartlyApplied := r.ID.Retry && r.Row.Split != command.NoSplit && !r.Atomic

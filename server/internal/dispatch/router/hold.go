@@ -66,12 +66,21 @@ func (rt *Router) Hold(r *request.Request, deadline time.Duration) {
 		Raw: longcopy.Append(nil, r.Raw), Caller: r.Caller, Hops: r.Hops, Part: r.Part, Cover: r.Cover,
 		Epoch: r.Epoch, Sink: r.Sink, Tag: r.Tag, ID: r.ID, WastedOffloads: r.WastedOffloads,
 	}}
-	h.slots = rt.req.Slots(h.r.Raw)
+	h.slots = rt.orderedSlots(h.r.Raw)
 	if r.Exclusive {
 		rt.enqueue(h, wait.Resent)
 	} else {
 		rt.enqueue(h, wait.Held)
 	}
+}
+
+// orderedSlots returns the slots whose later requests wait behind a held request. A batch has none, because its client
+// sends nothing on its slots until it is answered, and it must not delay other clients of so many slots.
+func (rt *Router) orderedSlots(raw []byte) []uint16 {
+	if row, args := rt.req.Command(raw); row != nil && !row.IsBatch() {
+		return rt.req.AppendSlots(nil, row, args)
+	}
+	return nil
 }
 
 // DispatchOrHold routes a request that no session can park.

@@ -194,6 +194,9 @@ func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince tim
 		request.Fail(r.Sink, r.Tag, err.Error())
 		return request.Finished, 0
 	}
+	if r.Row.IsBatch() || r.Row.IsPipelineGroup() {
+		return rt.routeBatch(r, pos)
+	}
 	routed := pos
 	if r.Row.AllSlots() {
 		routed = nil // its keys do not say where it runs

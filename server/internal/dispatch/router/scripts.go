@@ -47,6 +47,10 @@ func (rt *Router) allScripts(r *request.Request, is func(*command.Row, [][]byte)
 		return true
 	case r.Row.RunsScript():
 		return is(r.Row, r.Args)
+	case r.Row.IsBatch():
+		all := true
+		rt.shared.Table.BatchScripts(r.Args, func(row *command.Row, args [][]byte) { all = is(row, args) && all })
+		return all
 	case !r.Row.IsTransaction() || !rt.shared.Table.HasScripts(r.Args):
 		return true
 	}

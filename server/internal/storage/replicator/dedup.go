@@ -58,6 +58,8 @@ func (d *Dedup) Before(c *command.Ctx, slots []uint16) bool {
 	case d.Conn != nil && d.Conn.stale.Load():
 		c.Out.Error(ErrStaleDuplicate)
 		return true
+	case c.Row.IsBatch() && d.replayReply(c, slots): // its retry may have come first, through another node
+		return true
 	}
 	d.all = append(d.all[:0], slots...)
 	for _, slot := range slots {
@@ -244,6 +246,9 @@ func (d *Dedup) After(c *command.Ctx, reply []byte) {
 			c.EmitNoOps(slots)
 			d.buf.noOps = false
 		}
+	}
+	if len(reply) > replication.MaxReply && c.Row.IsBatch() {
+		reply = request.WithoutLastReply(reply)
 	}
 	d.flush(id, reply)
 }

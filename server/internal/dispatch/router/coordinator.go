@@ -57,7 +57,7 @@ func (rt *Router) nameCoordinator(r *request.Request) {
 		return
 	}
 	c, ok := r.Sink.Requester(r.Tag).Sink.(interface{ ID() uint64 })
-	if !ok || !fitsGroup(r) || command.CoordinatorKey(r.Args) != 0 {
+	if !ok || !rt.fitsGroup(r) || command.CoordinatorKey(r.Args) != 0 {
 		return
 	}
 	if at := rt.ChooseCoordinator(c.ID(), r.Slots); at != 0 && rt.shared.Table.CanJoinBatch(r.Row, r.Args) {

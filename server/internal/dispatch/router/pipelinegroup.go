@@ -12,7 +12,7 @@ import (
 
 // groupPipeline lets the session extend r to a pipelined group.
 func (rt *Router) groupPipeline(r *request.Request) {
-	mayLead := r.MayGroup && len(r.Slots) <= driver.MaxGroupSlots
+	mayLead := r.MayGroup && len(r.Slots) <= driver.MaxGroupSlots(feature.PipelinedGroups)
 	if c, ok := r.Sink.(client); ok && mayLead && rt.gainsFromGroup(r) {
 		led := *r // passing r itself to an interface would make every request escape to the heap
 		c.GroupPipeline(&led, r.Slots, driver.MaxGroupRequest)

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
+	"github.com/ringcache/ringcache/server/internal/transaction/longscript"
 )
 
 // runTransaction runs r as a distributed transaction on its coordinator, the primary of r.Slots[0].
@@ -75,7 +76,7 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 			return request.Finished, 0
 		}
 	}
-	if rt.prepareForDriver(r); rt.mayShareTransaction(r) {
+	if rt.prepareForDriver(r); rt.mayShareTransaction(r, work) {
 		rt.txns.BeginShared(r, work)
 	} else {
 		rt.txns.Begin(r, work)
@@ -124,22 +125,29 @@ func (rt *Router) prepareForDriver(r *request.Request) {
 }
 
 // fitsGroup reports whether r is a first attempt, and small enough for a group commit.
-func fitsGroup(r *request.Request) bool {
-	return !r.ID.Retry && len(r.Raw) <= driver.MaxGroupRequest && len(r.Slots) <= driver.MaxGroupSlots
+func (rt *Router) fitsGroup(r *request.Request) bool {
+	return !r.ID.Retry && len(r.Raw) <= driver.MaxGroupRequest && len(r.Slots) <= driver.MaxGroupSlots(rt.exec.Level())
 }
 
 // mayShareTransaction reports whether r may join a cross-node group commit.
-func (rt *Router) mayShareTransaction(r *request.Request) bool {
-	if r.ID.Origin == 0 || !fitsGroup(r) {
+func (rt *Router) mayShareTransaction(r *request.Request, work txn.Work) bool {
+	script, isScript := work.(*longscript.Work)
+	switch level := rt.exec.Level(); {
+	case !rt.fitsGroup(r), r.ID.Origin == 0 && !r.Row.Has(command.ReadOnly):
 		return false
+	case isScript:
+		return level >= feature.Batches && !rt.hasOnePrimary(r.Slots) && script.MayShare()
+	case r.Row.IsTransaction() && r.Row.Has(command.ReadOnly):
+		return level >= feature.Batches && rt.shared.Table.CanJoinBatch(r.Row, r.Args)
+	default:
+		return level >= feature.OneRound && rt.shared.Table.CanJoinPipelineGroup(r.Row, r.Args)
 	}
-	return rt.exec.Level() >= feature.OneRound && rt.shared.Table.CanJoinPipelineGroup(r.Row, r.Args)
 }
 
 // mayGroupCommit reports whether r may share a transaction with others: it is a small multi-slot write, all local.
 func (rt *Router) mayGroupCommit(r *request.Request) bool {
 	remote := func(slot uint16) bool { return !rt.view.Local(slot) }
-	if !fitsGroup(r) || slices.ContainsFunc(r.Slots, remote) {
+	if !rt.fitsGroup(r) || slices.ContainsFunc(r.Slots, remote) {
 		return false
 	}
 	if !rt.exec.NeedsTransaction(r.Row, r.Args, r.Slots) || rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) {

@@ -98,6 +98,7 @@ type driver struct {
 	adopted       *ring.Map    // the state machine's map; lags m without a lease
 	incoming      *ring.Map    // map of the last BeforeMap: m or its successor
 	checked       [2]*ring.Map // last m and newest map that mayServe accepted
+	roundStart    time.Duration
 	ticked        time.Duration
 	tick          bool // this round runs the protocol's timers
 }
@@ -145,7 +146,7 @@ func (d *Driver) runRound(w *round) {
 		fn()
 	}
 	now := clock.Mono()
-	d.store.ctx.Now = time.Now().UnixMilli()
+	d.roundStart, d.store.ctx.Now = now, time.Now().UnixMilli()
 	d.endedTurns, d.resumed, d.awaited = append(d.endedTurns, w.endedTurns...), append(d.resumed, w.resumed...), append(d.awaited, w.awaited...)
 	if !d.mayServe() {
 		d.sendBack(w.requests)

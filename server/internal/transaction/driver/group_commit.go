@@ -22,6 +22,8 @@ type groupCommit struct {
 	slots       []uint16      // ascending once started
 	since       time.Duration // start time; 0 while members are being collected
 	preparingAt time.Duration // see failInDoubt
+	progress    int           // the last result of txn.StateMachine.Progress
+	progressAt  time.Duration // when that changed
 	cross       *txn.Group    // the work of several cross-node members, which do not use the fields below
 
 	issued bool   // Next has returned the group's only step in this attempt

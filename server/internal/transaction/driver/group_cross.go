@@ -4,11 +4,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 )
 
-// Cross-node writes have their own groupQueue. Its members are also in Driver.requests, so a retry shares the fate of
+// Cross-node requests have their own groupQueue. Its members are also in Driver.requests, so a retry shares the fate of
 // the original. A group of one runs as a plain transaction, which can commit in one round.
 
 // beginCross starts a group of cross-node requests.
@@ -18,11 +21,24 @@ func (d *Driver) beginCross(g *groupCommit) {
 		d.begin(m.id, m.work)
 		return
 	}
-	g.cross = txn.NewGroup(d.Primary)
+	if g.cross = txn.NewGroup(d.Primary); d.opt.Level() >= feature.Batches {
+		g.cross.EnableBatches()
+	}
 	for _, m := range g.members {
 		g.cross.Add(m.id, m.work)
+		d.limitScripts(g.cross, m.work)
 	}
 	d.begin(g.id, g.cross)
+}
+
+// maxScriptsTime is how far into a round a group may start cross-node scripts, each of which can take 2 ms.
+const maxScriptsTime = 10 * time.Millisecond
+
+// limitScripts gives a group a time budget if its member is a cross-node script.
+func (d *Driver) limitScripts(g *txn.Group, member txn.Work) {
+	if _, ok := member.(txn.Scripted); ok {
+		g.StopWhen(func() bool { return clock.Mono()-d.roundStart > maxScriptsTime })
+	}
 }
 
 // endCross completes the members that ran, and requeues the others. If ok is false, the event loops retry them all.
@@ -34,7 +50,7 @@ func (d *Driver) endCross(g *groupCommit, ok bool) {
 			d.complete(m.id, request.ErrorReply(m.r.Row.Refusal(d.opt.ErrPanicked)), true)
 		case ran || !ok:
 			d.complete(m.id, reply, ok)
-		case g.cross.Failed():
+		case g.cross.Evicted(i):
 			d.cross.alone = append(d.cross.alone, m)
 		default:
 			again = append(again, m)
@@ -43,32 +59,41 @@ func (d *Driver) endCross(g *groupCommit, ok bool) {
 	d.cross.end(g, again)
 }
 
-// expireCross stops slow groups from delaying requests that may not need the slot that they wait for.
+// expireCross stops stalled groups from delaying requests that may not need the slot that they wait for.
 //
 // Members with identical slots stay together until half of --hold has passed. Apart they would only lengthen the lock
 // queue, so that the next group is slow too, and a busy slot would never return to group commit.
 func (d *Driver) expireCross(now time.Duration) {
 	q, hold := &d.cross, d.opt.Hold()
 	timeout := min(d.opt.NodeTimeout, hold) / groupWaitDivisor
+	maxWait := hold / 2
 	for _, g := range q.running {
-		switch age := now - g.since; {
-		case age <= timeout:
-		case g.cross == nil, age <= hold/2 && g.uniform(): // the members stay together
-			q.unblock(g)
-		case d.txn.Withdraw(g.id):
-			q.alone = append(q.alone, g.members...)
-			q.end(g, nil)
-		default:
-			q.unblock(g)
+		if progress := d.txn.Progress(g.id); progress != g.progress {
+			g.progress, g.progressAt = progress, now
 		}
+		young := now-g.since <= hold/2
+		if young && now-g.progressAt <= timeout {
+			continue
+		}
+		maxWait = 2 * timeout
+		if staysTogether := g.cross == nil || young && g.uniform(); staysTogether || !d.txn.Withdraw(g.id) {
+			q.unblock(g)
+			continue
+		}
+		q.alone = append(q.alone, g.members...)
+		q.end(g, nil)
 	}
-	q.alone = append(q.alone, q.takeOlder(now-2*timeout)...)
+	q.alone = append(q.alone, q.takeOlder(now-maxWait)...)
 }
 
 // uniform reports whether each member uses all slots of the group.
 func (g *groupCommit) uniform() bool {
 	return !slices.ContainsFunc(g.members, func(m *pendingRequest) bool {
-		return slices.ContainsFunc(g.slots, func(slot uint16) bool { return !slices.Contains(m.slots, slot) })
+		var used slots.Set
+		for _, slot := range m.slots {
+			used.Add(slot)
+		}
+		return used.Len() < len(g.slots)
 	})
 }
 

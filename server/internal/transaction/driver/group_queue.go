@@ -5,8 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/replication/txn"
 )
 
 // groupQueue forms group commits. A transaction holds its locks for a round trip to the replicas, so requests for the
@@ -22,11 +24,21 @@ type groupQueue struct {
 
 const (
 	maxGroupMembers = 256
-	// MaxGroupSlots limits a group commit's slots, and MaxGroupRequest the bytes of each member.
-	MaxGroupSlots, MaxGroupRequest = 64, 64 << 10
+	// MaxGroupRequest limits the bytes of a group's member.
+	MaxGroupRequest = 64 << 10
+	// legacyGroupSlots limits a group's slots while some node needs time quadratic in their number.
+	legacyGroupSlots = 64
 	// A request waits at most NodeTimeout/groupWaitDivisor, since a handoff or a script may block its group.
 	groupWaitDivisor = 8
 )
+
+// MaxGroupSlots returns the limit of a group commit's slots at a protocol level.
+func MaxGroupSlots(level int) int {
+	if level < feature.Batches {
+		return legacyGroupSlots
+	}
+	return txn.MaxGroupSlots
+}
 
 // due reports whether a group may be able to start.
 func (q *groupQueue) due() bool { return q.seen < len(q.waiting) || len(q.alone) > 0 }
@@ -45,9 +57,9 @@ func (d *Driver) startGroups(l *groupQueue, now time.Duration) {
 		l.wanted = slots.Set{}
 	}
 	var made []*groupCommit
-	rest := l.waiting[:l.seen]
+	rest, maxSlots := l.waiting[:l.seen], MaxGroupSlots(d.opt.Level())
 	for _, m := range l.waiting[l.seen:] {
-		b, ok := l.groupFor(m)
+		b, ok := l.groupFor(m, maxSlots)
 		if !ok {
 			for _, slot := range m.slots {
 				l.wanted.Add(slot)
@@ -69,7 +81,7 @@ func (d *Driver) startGroups(l *groupQueue, now time.Duration) {
 			continue
 		}
 		slices.Sort(b.slots)
-		b.id, b.since = d.newLocalID(), now
+		b.id, b.since, b.progressAt = d.newLocalID(), now, now
 		l.running[b.id.Number] = b
 		if l == &d.cross {
 			d.beginCross(b)
@@ -81,7 +93,7 @@ func (d *Driver) startGroups(l *groupQueue, now time.Duration) {
 
 // groupFor merges the unstarted groups that share slots with m, and returns the result or nil. ok is false if m must
 // wait.
-func (q *groupQueue) groupFor(m *pendingRequest) (b *groupCommit, ok bool) {
+func (q *groupQueue) groupFor(m *pendingRequest, maxSlots int) (b *groupCommit, ok bool) {
 	for _, slot := range m.slots {
 		if other := q.bySlot.Get(slot); q.wanted.Has(slot) || other != nil && other.since != 0 {
 			return nil, false
@@ -94,14 +106,17 @@ func (q *groupQueue) groupFor(m *pendingRequest) (b *groupCommit, ok bool) {
 			more++
 		case b == nil || other == b:
 			b = other
-		case len(b.members)+len(other.members) >= maxGroupMembers || len(b.slots)+len(other.slots) > MaxGroupSlots:
+		case len(b.members)+len(other.members) >= maxGroupMembers || len(b.slots)+len(other.slots) > maxSlots:
 			return nil, false
 		default:
+			if len(other.slots) > len(b.slots) { // moving the larger group each time would be quadratic
+				b, other = other, b
+			}
 			q.add(b, other.slots, other.members...)
 			other.members = nil
 		}
 	}
-	return b, b == nil || len(b.members) < maxGroupMembers && len(b.slots)+more <= MaxGroupSlots
+	return b, b == nil || len(b.members) < maxGroupMembers && len(b.slots)+more <= maxSlots
 }
 
 func (q *groupQueue) add(b *groupCommit, slots []uint16, members ...*pendingRequest) {

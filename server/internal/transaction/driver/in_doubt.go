@@ -33,7 +33,7 @@ func (d *Driver) failInDoubt(now time.Duration) {
 		if timedOut(g.id, &g.preparingAt) {
 			d.txn.Cancel(g.id)
 			for _, m := range g.members {
-				d.complete(m.id, unknown, true)
+				d.complete(m.id, unknown, m.r.ID.Origin != 0) // a read can be retried
 			}
 			d.cross.end(g, nil)
 		}

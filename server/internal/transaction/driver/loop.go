@@ -81,8 +81,8 @@ func (l *Loop) Full() bool { return l.inFlight >= MaxInFlight/len(l.driver.loops
 // Begin runs work with this node as coordinator, and completes r with the reply. It copies what it needs of r.
 func (l *Loop) Begin(r *request.Request, work txn.Work) { l.submit(r, &pendingRequest{work: work}) }
 
-// BeginShared is like Begin, but work may share a transaction with others. r must be a write with an ID, be no retry,
-// depend only on its keys, and fit the group limits.
+// BeginShared is like Begin, but work may share a transaction with others. r must be no retry, have an ID unless it
+// only reads, and fit the group limits.
 func (l *Loop) BeginShared(r *request.Request, work txn.Work) {
 	l.submit(r, &pendingRequest{work: work, slots: work.Slots()})
 }

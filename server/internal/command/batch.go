@@ -95,13 +95,13 @@ func (t *Table) CanJoinBatch(row *Row, args [][]byte) bool {
 	case row == nil || !row.ArityOK(len(args)) || row.Has(allSlots):
 		return false
 	case row.IsTransaction():
-		return row.Name != internalNames[execResult] && t.isPlainTransaction(args)
+		return t.isPlainTransaction(args)
 	case row.RunsScript():
 		n, ok := store.ParseInt(args[2])
 		return ok && n > 0 && n <= int64(len(args)-3)
 	case !row.DependsOnlyOnKeys() || row.IsSlow(args):
 		return false
-	case row.number == t.Len(): // a request between nodes
+	case t.index.find(args[0]) == nil: // a request between nodes
 		return false
 	case row.OneKey():
 		return true

@@ -3,8 +3,8 @@ package txn
 // Eviction.
 //
 // A member that cannot commit with its group is dropped, together with the rest of its batch. Undo logs are per slot,
-// so if a dropped member may have written, the attempt is rolled back, and the others run again. All failures of a round
-// share that rerun.
+// so if a dropped member may have written, the attempt is rolled back, and the others run again. All failures of a
+// round share that rerun.
 
 const (
 	// After maxFullReruns, a rerun omits the members after the one that has caused it. Members that fail in different
@@ -32,8 +32,6 @@ func (g *Group) handleFailures(failures []partFailure) {
 		case f.status == partDuplicate:
 			g.evictRequest(r)
 		case m.dropped:
-		case f.status == partEndsBatch:
-			g.cut(r, f.member+1)
 		case f.status == partSkipped && m.work != nil:
 			g.postpone(f.member)
 		default:

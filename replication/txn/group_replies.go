@@ -23,7 +23,7 @@ func (g *Group) collectReplies() {
 		if g.commits = true; r.isBatch() {
 			g.recordBatch(r, prefix)
 		} else if r.reply = prefix[0].reply; prefix[0].writes > 0 {
-			g.record(r, prefix[0].work.Slots())
+			g.record(r, prefix[0].allSlots())
 		}
 	}
 }
@@ -36,7 +36,7 @@ func (g *Group) limitReplies() (size int) {
 		if m.dropped || m.work == nil || !recorded {
 			continue
 		}
-		own := 2*partOverhead + 2*len(m.work.Slots()) + len(m.reply)
+		own := 2*partOverhead + 2*(len(m.work.Slots())+len(m.used)) + len(m.reply)
 		if size += own; size <= maxGroupResult {
 			continue
 		}
@@ -50,10 +50,20 @@ func (g *Group) limitReplies() (size int) {
 	return size
 }
 
+// allSlots returns the slots that the member has declared or used.
+func (m *member) allSlots() []uint16 {
+	if len(m.used) == 0 {
+		return m.work.Slots()
+	}
+	list := slices.Concat(m.work.Slots(), m.used)
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
 func (g *Group) recordBatch(r *groupRequest, prefix []member) {
 	replies, slots := make([][]byte, len(prefix)), append(make([]uint16, 0, 1+len(prefix)), r.slot)
 	for i := range prefix {
-		replies[i], slots = prefix[i].reply, append(slots, prefix[i].work.Slots()...)
+		replies[i], slots = prefix[i].reply, append(slots, prefix[i].allSlots()...)
 	}
 	r.reply = r.join(replies)
 	slices.Sort(slots)

@@ -26,7 +26,6 @@ type partStatus uint8
 
 const (
 	partRan       partStatus = iota
-	partEndsBatch            // see EndsBatch
 	partDeclined             // see Declined
 	partDuplicate            // it has not run, because its request has a recorded reply
 	partSkipped              // it has not run, because its batch is cut or the step's result is long
@@ -171,8 +170,6 @@ func (sm *StateMachine) runPart(p *groupProgress, slots []uint16, command []byte
 		return nil, partSpoiled, false
 	case len(result) > maxPartResult && !p.legacy:
 		return nil, partTooLong, false
-	case status == EndsBatch:
-		return result, partEndsBatch, false
 	default:
 		return result, partRan, status == Deferred
 	}

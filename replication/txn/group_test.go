@@ -15,22 +15,30 @@ const groupOrigin = 1 << 20
 func (n *simNode) beginGroup() bool {
 	g := NewGroup(func(slot uint16) int { return int(n.m.Slots[slot].Primary) })
 	for _, c := range n.s.clients {
-		if r := c.now; r != nil && len(r.slots) > 1 && !r.undeclared && !r.grouped && (len(g.members) > 0 || n.n.slot(r.slots[0]) != nil) {
-			r.grouped = true
-			g.Add(r.id, &simWork{r: r})
+		if r := c.now; r != nil && n.s.mayJoin(r) && (len(g.members) > 0 || n.n.slot(r.slots[0]) != nil) {
+			n.addToGroup(g, r)
 		}
-	}
-	if n.s.r.IntN(2) == 0 {
-		g.EnableBatches()
 	}
 	if len(g.members) == 0 {
 		return false
+	}
+	if n.s.batches {
+		g.EnableBatches()
+	}
+	if r := n.s.lateBatch(); r != nil {
+		n.addToGroup(g, r)
 	}
 	n.s.groups = append(n.s.groups, g)
 	return n.n.Begin(writeid.ID{Origin: groupOrigin, Number: uint64(len(n.s.groups))}, g)
 }
 
+func (s *sim) mayJoin(r *request) bool {
+	supported := s.batches || !r.undeclared
+	return supported && len(r.slots) > 1 && !r.grouped
+}
+
 func (s *sim) groupEnded(g *Group) {
+	s.count.reruns += g.reruns
 	for i := range g.requests {
 		if reply, ran := g.ReplyOf(i); ran {
 			s.count.grouped++
@@ -129,6 +137,7 @@ func TestGroupInterrupted(t *testing.T) {
 // No part runs outside the locked slots, and no result makes the coordinator panic.
 func FuzzGroupStep(f *testing.F) {
 	f.Add(appendPart(nil, writeid.ID{Origin: 1, Number: 1}, 0, part{Step: &Step{Slots: []uint16{3}, Command: []byte("read 3")}})[1:])
+	f.Add([]byte{groupRan, byte(partRan), 0, byte(partSkipped), 0})
 	n := newSimAt(f, 1, 4, 0, threePrimaries).nodes[0]
 	f.Fuzz(func(t *testing.T, data []byte) {
 		n.n.opt.Store = hookedStore{n, func(slots []uint16, command []byte) ([]byte, RunStatus) {
@@ -137,7 +146,17 @@ func FuzzGroupStep(f *testing.F) {
 			}
 			return command, Succeeded
 		}}
-		n.n.runParts(&groupProgress{rest: data}, []uint16{3})
+		for _, legacy := range []bool{false, true} {
+			n.n.runParts(&groupProgress{rest: data, legacy: legacy}, []uint16{3})
+			g := NewGroup(halfOf)
+			g.batches = !legacy
+			g.AddBatch(costID, 0, []Work{inSequence("write", remoteSlot), inSequence("write", 0)}, joinReplies)
+			g.Add(writeid.ID{Origin: 1}, inSequence("write", remoteSlot, 0))
+			g.Begin()
+			for steps := g.Next(nil); len(steps) > 0 && !isRestart(steps); {
+				steps = g.Next([][]byte{data, data})
+			}
+		}
 	})
 }
 

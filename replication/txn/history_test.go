@@ -79,6 +79,9 @@ func (s *sim) checkHistory() {
 	for _, r := range all {
 		s.checkRequest(g, r, logs, resetTerm)
 	}
+	for _, r := range s.answered {
+		s.checkBatch(g, r, logs)
+	}
 	if len(s.lost) == 0 {
 		if sum != 0 {
 			s.t.Fatalf("the accounts have %d too much", sum)

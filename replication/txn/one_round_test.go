@@ -35,16 +35,21 @@ func TestOneRound(t *testing.T) {
 // Each message of a transaction is lost, late or duplicated, and each node crashes at each message.
 func TestFaultAtEveryStep(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or so")
-	shapes := map[string][]any{
-		"writes": {3, writes, 4, writes, 5, writes},
-		"move":   {3, []string{"log", "pop"}, 4, []string{"log", "put"}},
+	shapes := map[string]func(*scenario){
+		"writes": func(g *scenario) { g.submit(0, false, 3, writes, 4, writes, 5, writes) },
+		"move":   func(g *scenario) { g.submit(0, false, 3, pops, 4, puts) },
+		"batch": func(g *scenario) { // it is cut after two members, and rerun
+			g.batches = true
+			g.queueBatch(g.member(4, writes), g.script(3, pops, 4, puts), g.member(4, writes).with(declined), g.member(3, pushes))
+			g.runGroup()
+		},
 	}
-	for shape, work := range shapes {
+	for shape, submit := range shapes {
 		for _, fault := range []string{"lost", "late", "duplicated", "crash0", "crash1", "crash2", "crash3"} {
 			for step, reached := 0, true; reached; step++ {
 				reached = false
 				t.Run(fmt.Sprint(shape, "/", fault, "/", step), func(t *testing.T) {
-					reached = faultAt(t, fault, step, func(g *scenario) { g.submit(0, false, work...) })
+					reached = faultAt(t, fault, step, submit)
 				})
 			}
 		}

@@ -30,14 +30,17 @@ func TestReplies(t *testing.T) {
 	}
 }
 
-// Decoding any reply list yields no more bytes than it has.
+// Decoding any reply list yields no more bytes than it has, and the same with an index.
 func FuzzReplies(f *testing.F) {
 	f.Add(someReplies(), uint16(3))
 	f.Fuzz(func(t *testing.T, list []byte, slot uint16) {
-		found := 0
-		(&Txn{Reply: list}).Replies(slot, func(_ writeid.ID, _ uint16, reply []byte) { found += len(reply) })
-		if found > len(list) {
-			t.Fatalf("%d bytes of replies in a list of %d", found, len(list))
+		var scanned, indexed []byte
+		txn := &Txn{Reply: list, Locks: make([]SlotLock, maxLinearKeys+1)}
+		txn.Replies(slot, func(_ writeid.ID, _ uint16, reply []byte) { scanned = append(scanned, reply...) })
+		txn.indexReplies()
+		txn.Replies(slot, func(_ writeid.ID, _ uint16, reply []byte) { indexed = append(indexed, reply...) })
+		if len(scanned) > len(list) || string(scanned) != string(indexed) {
+			t.Fatalf("a list of %d bytes has the replies %q, and %q with an index", len(list), scanned, indexed)
 		}
 	})
 }

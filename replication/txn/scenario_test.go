@@ -62,7 +62,13 @@ func (g *scenario) wait(d time.Duration) {
 
 // submit sends a request, given as pairs of a slot and its commands.
 func (g *scenario) submit(client int, undeclared bool, work ...any) *request {
-	c := g.clients[client]
+	r := g.clients[client].build(undeclared, work...)
+	g.clients[client].now = r
+	g.resend(client)
+	return r
+}
+
+func (c *client) build(undeclared bool, work ...any) *request {
 	r := c.next()
 	r.undeclared = undeclared
 	for i := 0; i < len(work); i += 2 {
@@ -82,8 +88,6 @@ func (g *scenario) submit(client int, undeclared bool, work ...any) *request {
 		}
 		r.slots, r.commands = append(r.slots, slot), append(r.commands, command)
 	}
-	c.now = r
-	g.resend(client)
 	return r
 }
 

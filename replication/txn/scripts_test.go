@@ -21,6 +21,9 @@ func (n *simNode) checkSent(m *Message) {
 	if !n.n.oneRound() && (m.Kind == MsgReserve || m.Time != 0 || m.Age != 0) {
 		n.s.t.Fatalf("an old node may get %+v", m)
 	}
+	if !n.s.batches && len(m.Command) > 0 && m.Command[0] == groupPrefix {
+		n.s.t.Fatalf("a node without batches may get %+v", m)
+	}
 	if r := n.n.coordinators[m.ID]; m.Kind == MsgLock && m.Wait &&
 		(r.started() || slices.ContainsFunc(r.slots, func(slot uint16) bool { return slot > m.Slot && r.has(slot) })) {
 		n.s.t.Fatalf("queueing for slot %d may deadlock", m.Slot)

@@ -27,11 +27,13 @@ type sim struct {
 	nodes       []*simNode
 	slots       []uint16
 	replicas    int
-	moves       bool // enables handoffs
-	quiet       bool // disables faults
-	dropReplies bool // drops all replies to clients
-	oldNodes    bool // nodes do not begin one-round commits
-	oneRound    bool // enables one-round commit
+	moves       bool       // enables handoffs
+	quiet       bool       // disables faults
+	dropReplies bool       // drops all replies to clients
+	oldNodes    bool       // nodes do not begin one-round commits
+	oneRound    bool       // enables one-round commit
+	batches     bool       // enables batches, and scripts in groups
+	answered    []*request // batches with a reply
 	busyAfter   time.Duration
 	net         []Message
 	past        map[uint16][]Message // by slot: recent messages, delivered or lost
@@ -40,7 +42,7 @@ type sim struct {
 	groups      []*Group       // by the number of their write ID, from 1
 	lost        map[uint16]int // step at which each slot last lost its data
 	pace        struct{ net, streams, leader, maps, clock int }
-	count       struct{ undone, syncs, handoffs, failovers, lost, crashes, grouped int }
+	count       struct{ undone, syncs, handoffs, failovers, lost, crashes, grouped, batched, reruns int }
 }
 
 // newSim assigns primaries and replicas round-robin.
@@ -347,7 +349,7 @@ func simulate(t *testing.T, seed uint64, steps int) {
 	t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 		clients := []int{5, 2, 5, 1, 5}[seed%5] // with many, most first attempts conflict, and take no shortcuts
 		s := newSim(t, seed, 3+int(seed%2), int(seed/2%3), clients)
-		s.oneRound = true
+		s.oneRound, s.batches = true, seed%7 < 5
 		for i := range steps {
 			s.oldNodes = (uint64(i/1000)+seed)%3 == 0 // alternates during the run
 			s.step()

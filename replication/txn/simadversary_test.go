@@ -79,6 +79,9 @@ func (a *adversary) schedule() {
 
 // submit sends a client's request again, or a new one. A request may return to its slots in later rounds.
 func (a *adversary) submit(c *client) *request {
+	if c.now == nil && a.batches && !a.oneIn(4) {
+		c.now = a.drawBatch(c)
+	}
 	if c.now == nil {
 		r := c.next()
 		r.undeclared, r.merged = a.oneIn(8), !a.oneIn(8)
@@ -228,7 +231,8 @@ func TestAdversarialSchedules(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.Iterations(1000, 60)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			a := newAdversary(t, seed)
-			for range 50 { // they share a cluster, whose maps are expensive to build
+			for i := range 60 { // they share a cluster, whose maps are expensive to build
+				a.batches = i >= 50
 				a.schedule()
 			}
 			a.checkHistory()

@@ -28,6 +28,8 @@ type request struct {
 	undeclared bool // reveals its slots one by one, like a script
 	merged     bool // the commands of a round that have the same primary form one step
 	grouped    bool // has been a member of a group
+	trouble    trouble
+	members    []*request // of a batch, whose slots begin with its coordinator's
 	began      int
 	ended      int
 	reply      string
@@ -44,8 +46,8 @@ func (c *client) next() *request {
 	return &request{id: writeid.ID{Origin: c.id, Number: c.number}, token: fmt.Sprint("t", c.id, ".", c.number), began: c.s.steps}
 }
 
-// draw returns a random request.
-func (s *sim) draw(c *client) *request {
+// drawPlain returns a random request.
+func (s *sim) drawPlain(c *client) *request {
 	r := c.next()
 	slots := slices.Clone(s.slots)
 	s.r.Shuffle(len(slots), func(i, j int) { slots[i], slots[j] = slots[j], slots[i] })
@@ -99,6 +101,10 @@ func (c *client) send() {
 	if !n.up || !n.leased || n.n.slot(coordSlot) == nil {
 		return
 	}
+	if r.members != nil {
+		n.sendBatch(r)
+		return
+	}
 	if len(r.slots) == 1 {
 		if _, done := n.LookupReply(coordSlot, r.id); done || !r.blocking || s.steps > r.began+blockSteps || len(n.slots[coordSlot].list) > 0 {
 			n.single(r.id, coordSlot, r.commands[0])
@@ -123,7 +129,12 @@ func (s *sim) replied(id writeid.ID, reply string) {
 		s.t.Fatalf("the reply to %s is lost, although its coordinator's slot is not", c.now.token)
 	}
 	c.now.reply, c.now.ended = reply, s.steps
-	c.history = append(c.history, c.now)
+	if c.now.members == nil {
+		c.history = append(c.history, c.now)
+	} else {
+		c.history, s.answered = append(c.history, c.now.ranMembers()...), append(s.answered, c.now)
+		s.count.batched += len(c.now.ranMembers())
+	}
 	c.now = nil
 }
 

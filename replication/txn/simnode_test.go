@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
@@ -156,7 +157,12 @@ func (n *simNode) Commit(slot uint16, t *Txn) (woke bool) {
 // Run defers some steps, and reports some as failed, as a server may.
 func (n *simNode) Run(slots []uint16, command []byte) ([]byte, RunStatus) {
 	n.clock.times = append(n.clock.times, n.n.StepTime())
+	if rest, ok := bytes.CutPrefix(command, []byte(spoiled)); ok {
+		return n.execute(slots, rest), Spoiled
+	}
 	switch {
+	case bytes.HasPrefix(command, []byte(declined)):
+		return nil, Declined
 	case n.s.quiet || n.s.r.IntN(8) > 0:
 		return n.execute(slots, command), Succeeded
 	case n.s.r.IntN(2) == 0:

@@ -54,13 +54,11 @@ const (
 	Failed
 	// Deferred means that the command has not run, and waits for [StateMachine.RunDeferred].
 	Deferred
-	// Declined evicts a member of a [Group] whose command has changed nothing. Like the next two statuses, it is valid
-	// only in a group, and cuts the member's batch.
+	// Declined evicts a member of a [Group] whose command has changed nothing. Like Spoiled, it is valid only in a
+	// group, and cuts the member's batch.
 	Declined
 	// Spoiled evicts a member whose command may have changed something, so the group is rolled back and rerun.
 	Spoiled
-	// EndsBatch means that the command has run, and that no later member of its batch may commit.
-	EndsBatch
 )
 
 // Options configure a [StateMachine].

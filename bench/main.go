@@ -26,6 +26,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
 type options struct {
@@ -34,6 +35,7 @@ type options struct {
 	threads                            int
 	pipelines, sizes, clients          []int
 	tests, subjects                    []string
+	rtt                                time.Duration
 }
 
 const exitUsage = 2
@@ -42,6 +44,8 @@ const usage = `Usage: bench [SUBCOMMAND] [flags]
 
   report    measure a fixed suite, and generate docs/benchmarks.md (make bench)
   render    generate that page again from the saved results
+  compare   the workloads of that page, against another build
+  network   pipelines and transactions with a round-trip time of 1 ms
   ratios    CPU time against another build, and of transactions and scripts
   memory    resident memory per key, also after deletion
   journal   compaction, backup and loading, with appendonly
@@ -55,8 +59,11 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := mainErr(ctx, os.Args[1:])
 	stop()
+	var reported exitStatusError
 	switch {
 	case err == nil || errors.Is(err, flag.ErrHelp):
+	case errors.As(err, &reported):
+		os.Exit(int(reported))
 	case errors.Is(err, errUsage):
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(exitUsage)
@@ -82,6 +89,12 @@ func mainErr(ctx context.Context, args []string) error {
 			return subcommand(ctx, args[1:], parseImport, runImport)
 		case "journal":
 			return subcommand(ctx, args[1:], parseJournal, runJournal)
+		case "compare":
+			return subcommand(ctx, args[1:], parseCompare, runCompare)
+		case "network":
+			return subcommand(ctx, args[1:], parseNetwork, func(ctx context.Context, o *networkOptions, stdout, stderr io.Writer) error {
+				return o.withRTT(ctx, func() error { return runNetwork(ctx, o, stdout, stderr) })
+			})
 		case "ratios":
 			return subcommand(ctx, args[1:], parseRatios, runRatios)
 		}
@@ -90,7 +103,7 @@ func mainErr(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	return run(ctx, o, args, os.Stdout, os.Stderr)
+	return o.withRTT(ctx, func() error { return run(ctx, o, args, os.Stdout, os.Stderr) })
 }
 
 func subcommand[O any](ctx context.Context, args []string, parse func([]string, io.Writer) (*O, error),
@@ -158,6 +171,7 @@ func parseSpeed(args []string, stderr io.Writer) (*options, error) {
 	fs.StringVar(&o.serverCPUs, "server-cpus", "", "`list` of CPUs for all servers, as for taskset -c; start bench on the others")
 	o.addProgramFlags(fs)
 	o.addSecurityFlags(fs)
+	fs.DurationVar(&o.rtt, "rtt", 0, rttUsage)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}

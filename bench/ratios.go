@@ -24,13 +24,15 @@ type ratioOptions struct {
 
 // cpuRatio compares the CPU time per request of two workloads, or of one workload on two servers.
 type cpuRatio struct {
-	name   string
-	sides  [2]ratioSide // numerator and denominator
-	depth  int
-	rounds int // in each trial
+	name    string
+	sides   [2]ratioSide // numerator and denominator
+	depth   int
+	clients int
+	rounds  int // in each trial
 
 	micros [2][]float64 // by side and trial
 	values []float64    // by trial
+	speeds []float64    // ratio of the throughputs, by trial
 	err    error
 }
 
@@ -48,7 +50,9 @@ const (
 // show the smallest differences, and so have the most rounds.
 func cpuRatios() (list []*cpuRatio) {
 	add := func(name string, depth, rounds int, a, b ratioSide) {
-		list = append(list, &cpuRatio{name: name, sides: [2]ratioSide{a, b}, depth: depth, rounds: rounds})
+		list = append(list, &cpuRatio{
+			name: name, sides: [2]ratioSide{a, b}, depth: depth, clients: ratioClients, rounds: rounds,
+		})
 	}
 	three := func(w *ratioWorkload) ratioSide { return ratioSide{ratioCluster, w} }
 	one := func(w *ratioWorkload) ratioSide { return ratioSide{subjectNode, w} }
@@ -61,6 +65,19 @@ func cpuRatios() (list []*cpuRatio) {
 		for _, depth := range []int{1, 16} {
 			add("single/"+w.name, depth, 8, one(w), ratioSide{ratioBase + subjectNode, w})
 		}
+	}
+	group := func(w *ratioWorkload, clients int, depths ...int) {
+		for _, depth := range depths {
+			add(fmt.Sprintf("group/%s, %d conn", w.name, clients), depth, 3, three(w), ratioSide{ratioBase + ratioCluster, w})
+			list[len(list)-1].clients = clients
+		}
+	}
+	for _, clients := range []int{1, ratioClients} {
+		group(&pushWork, clients, 4, 16, 100)
+		group(&enqueueWork, clients, 1, 16)
+		group(&moveWork, clients, 1, 16)
+		group(&twoKeyScript, clients, 1, 16)
+		group(&multiWork, clients, 1, 16)
 	}
 	add("txn/two-key script : one-key", 1, 3, three(&twoKeyScript), three(&oneKeyScript))
 	add("txn/two-key script : one-key", 16, 3, three(&twoKeyScript), three(&oneKeyScript))
@@ -81,8 +98,8 @@ func parseRatios(args []string, stderr io.Writer) (*ratioOptions, error) {
 	fs.IntVar(&o.keys, "keys", 100_000, "number of distinct keys")
 	fs.DurationVar(&o.span, "span", 120*time.Millisecond, "approximate duration of one measurement")
 	fs.StringVar(&o.cached, "cached", "", "`path` of the cached binary to measure (default: build this tree)")
-	fs.StringVar(&o.base, "base", "HEAD", "git `revision`, or path of a cached binary, for the base/ and single/ ratios")
-	run := fs.String("run", "", "measure only the ratios that match this `regexp`, such as base/, txn/, bulk/ or LMOVE")
+	fs.StringVar(&o.base, "base", "HEAD", "git `revision`, or path of a cached binary, for base/, single/ and group/")
+	run := fs.String("run", "", "measure only the ratios that match this `regexp`, such as base/, group/, txn/, bulk/ or LMOVE")
 	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
@@ -116,11 +133,12 @@ func runRatios(ctx context.Context, o *ratioOptions, stdout, stderr io.Writer) e
 		o.runTrial(ctx, dir, stderr)
 	}
 	fmt.Fprintf(stdout, "CPU time of all servers per request; %d keys; geometric means with 95%% confidence intervals\n\n", o.keys)
-	fmt.Fprintln(stdout, "| name | pipeline | µs | against µs | ratio | interval |\n|---|---|---|---|---|---|")
+	fmt.Fprintln(stdout, "| name | pipeline | µs | against µs | ratio | interval | ops/s ratio |\n|---|---|---|---|---|---|---|")
 	for _, r := range o.ratios {
 		mean, low, high := confidenceInterval(r.values)
-		fmt.Fprintf(stdout, "| %-30s | %2d | %9s | %8s | %7s | %s to %s |\n", r.name, r.depth, formatCell(median(r.micros[0]), 1),
-			formatCell(median(r.micros[1]), 1), formatCell(mean, 3), formatCell(low, 3), formatCell(high, 3))
+		fmt.Fprintf(stdout, "| %-30s | %3d | %9s | %8s | %7s | %s to %s | %s |\n", r.name, r.depth, formatCell(median(r.micros[0]), 1),
+			formatCell(median(r.micros[1]), 1), formatCell(mean, 3), formatCell(low, 3), formatCell(high, 3),
+			formatCell(median(r.speeds), 2))
 		err = errors.Join(err, r.err)
 	}
 	return errors.Join(err, ctx.Err())

@@ -88,9 +88,9 @@ func (p *ratioServers) stop() {
 // compare measures the two sides of r alternately, and records the medians over the rounds.
 func (p *ratioServers) compare(ctx context.Context, r *cpuRatio) error {
 	var (
-		micros [2][]float64
-		rates  [2]float64 // requests per second in the previous round
-		ratios []float64
+		micros         [2][]float64
+		rates          [2]float64 // requests per second in the previous round
+		ratios, speeds []float64
 	)
 	warmup := 1 // this round also finds the rates
 	if r.sides[0].work.request == nil {
@@ -104,23 +104,23 @@ func (p *ratioServers) compare(ctx context.Context, r *cpuRatio) error {
 				return err
 			}
 			s.round = uint64(round)
-			requests := max(int(rates[i]*p.options.span.Seconds()), minPipelines*ratioClients*r.depth)
-			m, err := s.measure(ctx, r.sides[i].work, r.depth, requests)
+			requests := max(int(rates[i]*p.options.span.Seconds()), minPipelines*r.clients*r.depth)
+			m, err := s.measure(ctx, r.sides[i].work, r.clients, r.depth, requests)
 			if err != nil {
 				return fmt.Errorf("%s: %w", r.sides[i].server, err)
 			}
 			micros[i], rates[i] = append(micros[i], m.cpuMicro), m.rps
 		}
-		ratios = append(ratios, micros[0][round]/micros[1][round])
+		ratios, speeds = append(ratios, micros[0][round]/micros[1][round]), append(speeds, rates[0]/rates[1])
 	}
-	r.values = append(r.values, median(ratios[warmup:]))
+	r.values, r.speeds = append(r.values, median(ratios[warmup:])), append(r.speeds, median(speeds[warmup:]))
 	for i := range micros {
 		r.micros[i] = append(r.micros[i], median(micros[i][warmup:]))
 	}
 	return nil
 }
 
-func (s *ratioServer) measure(ctx context.Context, w *ratioWorkload, depth, requests int) (m measurement, err error) {
+func (s *ratioServer) measure(ctx context.Context, w *ratioWorkload, clients, depth, requests int) (m measurement, err error) {
 	if err := s.prepare(ctx, w, requests); err != nil {
 		return m, err
 	}
@@ -132,7 +132,7 @@ func (s *ratioServer) measure(ctx context.Context, w *ratioWorkload, depth, requ
 		requests, err = 1, s.runBulkScript(ctx)
 	} else {
 		m, err = driveClosed(ctx, &load.Options{
-			Addrs: []string{addr(s.port)}, Conns: ratioClients, Reply: readReplies(max(w.replies, 1)),
+			Addrs: []string{addr(s.port)}, Conns: clients, Reply: readReplies(max(w.replies, 1)),
 			Request: func(b []byte, i uint64) []byte { return w.request(s, b, mix(s.sent+i)) },
 		}, &point{depth: depth}, requests)
 	}

@@ -49,8 +49,8 @@ func TestConfidenceInterval(t *testing.T) {
 }
 
 func TestParseRatios(t *testing.T) {
-	if o, err := parseRatios([]string{"-run", "LMOVE"}, io.Discard); err != nil || len(o.ratios) != 1 {
-		t.Errorf("-run LMOVE gave %+v, %v", o, err)
+	if o, err := parseRatios([]string{"-run", "txn/LMOVE"}, io.Discard); err != nil || len(o.ratios) != 1 {
+		t.Errorf("-run txn/LMOVE gave %+v, %v", o, err)
 	}
 	for _, bad := range []string{"-trials 0", "-rounds -1", "-keys 0", "-span 0s", "-run (", "-run nothing", "more"} {
 		if o, err := parseRatios(strings.Fields(bad), io.Discard); !errors.Is(err, errUsage) {

@@ -42,16 +42,27 @@ var oneKeyScript = ratioWorkload{
 }
 
 var twoKeyScript = ratioWorkload{
-	script: "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])",
+	name: "two-key script", script: "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])",
 	request: func(s *ratioServer, b []byte, r uint64) []byte {
 		b = append(append(b, "*5\r\n$7\r\nEVALSHA\r\n$40\r\n"...), s.sha...)
 		return s.counters.appendArg(s.counters.appendArg(append(b, "\r\n$1\r\n2\r\n"...), r), mix(r))
 	},
 }
 
+// pushWork pushes to many lists. In a pipeline, each push depends on the previous one.
+var pushWork = ratioWorkload{name: "LPUSH", request: func(s *ratioServer, b []byte, r uint64) []byte {
+	return append(s.lists.appendArg(append(b, "*3\r\n$5\r\nLPUSH\r\n"...), r), "$3\r\njob\r\n"...)
+}}
+
+// enqueueWork stores a job, and pushes to the queue that all clients share. Its primary rotates with each round.
+var enqueueWork = ratioWorkload{name: "SET+LPUSH", replies: 2, request: func(s *ratioServer, b []byte, r uint64) []byte {
+	return pushWork.request(s, setWork.request(s, b, r), s.lists.on(s.round, 1))
+}}
+
 // moveWork has all clients move elements between the same two lists, on different primaries. The pair rotates with each
 // round, so that the clients' node has the source, the destination, and neither.
 var moveWork = ratioWorkload{
+	name: "LMOVE",
 	prepare: func(ctx context.Context, s *ratioServer, requests int) error {
 		source := string(s.lists.appendKey(nil, s.lists.on(s.round, 0)))
 		_, err := query(ctx, s.port, append([]string{"RPUSH", source}, slices.Repeat([]string{"job"}, requests)...)...)
@@ -64,7 +75,7 @@ var moveWork = ratioWorkload{
 }
 
 // multiWork is a transaction with SET and GET on one primary, and INCR on another.
-var multiWork = ratioWorkload{replies: transactionReplies, request: func(s *ratioServer, b []byte, r uint64) []byte {
+var multiWork = ratioWorkload{name: "MULTI", replies: transactionReplies, request: func(s *ratioServer, b []byte, r uint64) []byte {
 	first, second := r%3, r%3+1+r%2
 	key := s.values.on(first, r/6)
 	b = s.values.appendGet(s.values.appendSet(append(b, "*1\r\n$5\r\nMULTI\r\n"...), key), key)

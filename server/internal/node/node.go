@@ -316,6 +316,7 @@ func (n *node) Stats() stats.Snapshot {
 		MaxMemory: set.MaxMemory, EvictionPolicy: set.Policy,
 		Connections: sum(stats.Connections), RejectedConnections: sum(stats.Rejected), Commands: total, OpsPerSec: ops,
 		NetIn: sum(stats.BytesIn), NetOut: sum(stats.BytesOut), InKBps: in, OutKBps: out, Reads: sum(stats.Reads), Writes: sum(stats.Writes),
+		Backlogged: sum(stats.Backlogged), SentBatches: sum(stats.SentBatches), Batched: sum(stats.Batched),
 		Forwarded: sum(stats.Forwarded), Served: sum(stats.Served), Held: sum(stats.Held), InFlight: int(sum(stats.InFlight)), LeasesLost: sum(stats.LeasesLost),
 		Rebalance: rebalanceOf(n.opt.Cluster.Map(), time.Now().UnixMilli()),
 		ReplIn:    sum(stats.ReplIn), ReplOut: sum(stats.ReplOut), SyncFull: sum(stats.SyncFull), SyncPartial: sum(stats.SyncPartial),

@@ -2,6 +2,7 @@
 //
 // Requests for one slot normally take one path, which is FIFO, so a session sends them without waiting. A request must
 // wait only if it could overtake an earlier one that it has to follow. [Conflict] decides that from their footprints.
+// A [Pipeline] has the requests in flight, and a [Backlog] those that wait.
 package order
 
 import "slices"

@@ -92,7 +92,7 @@ func TestPipelineCoversModel(t *testing.T) {
 			inFlight = slices.Delete(inFlight, i, i+1)
 		}
 		if len(inFlight) == 0 {
-			p.Reset(epoch)
+			p.Reset(epoch, tag)
 		}
 		for _, earlier := range inFlight {
 			if mayReorder(earlier, c) || Conflict(earlier.Footprint, c.Footprint) {

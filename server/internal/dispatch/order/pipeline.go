@@ -1,48 +1,96 @@
 package order
 
-import "slices"
+import (
+	"math/bits"
+	"slices"
+)
 
 // maxTxns limits a client's unanswered distributed transactions, because they are searched linearly.
 const maxTxns = 64
 
-// Pipeline has the footprints of a client's unanswered requests. Transactions are kept one by one. Other requests are
-// merged into one footprint per kind, and count until the next Reset, so the cost does not grow with the depth.
+// Before reports whether reply position a precedes b. Positions wrap around.
+func Before(a, b uint32) bool { return int32(a-b) < 0 }
+
+// Pipeline has the footprints of requests in flight, by their reply positions. Transactions are kept one by one. Of the
+// other kinds, only the newest conflicting request matters, so the cost does not grow with the depth.
 type Pipeline struct {
 	Epoch uint64 // of the cluster map that routed the requests
 
 	txns    []txn
-	present kindSet
-	spread  kindSet       // kinds whose requests have no common first slot
-	first   [kinds]uint16 // the common first slot of the other kinds
+	oldest  uint32  // all requests before this position are answered
+	present kindSet // kinds for which slot and newest are valid
+	spread  kindSet // kinds for which other is valid
+
+	slot   [kinds]uint16 // first slot of the newest request
+	newest [kinds]uint32 // its position
+	other  [kinds]uint32 // position of the newest request that has another first slot, or none
 }
 
 type txn struct {
-	tag   uint32
+	pos   uint32
 	slots []uint16
 }
 
-// Reset starts a new pipeline, after all requests have been answered.
-func (p *Pipeline) Reset(epoch uint64) { p.Epoch, p.present, p.spread = epoch, 0, 0 }
-
-// Add records a request that was dispatched.
-func (p *Pipeline) Add(tag uint32, f Footprint) {
-	switch {
-	case f.Kind == Txn:
-		p.txns = append(p.txns, txn{tag, slices.Clone(f.Slots[:min(len(f.Slots), maxCompared+1)])})
-	case len(f.Slots) == 0 || p.present.has(f.Kind) && p.first[f.Kind] != f.Slots[0]:
-		p.spread |= 1 << f.Kind
-	default:
-		p.first[f.Kind] = f.Slots[0]
-	}
-	p.present |= 1 << f.Kind
+// Reset forgets all requests. Further ones have positions from next on.
+func (p *Pipeline) Reset(epoch uint64, next uint32) {
+	p.Epoch, p.oldest, p.present, p.spread, p.txns = epoch, next, 0, 0, p.txns[:0]
 }
 
+// Add records a request that was dispatched. Positions must ascend.
+func (p *Pipeline) Add(pos uint32, f Footprint) {
+	k := f.Kind
+	switch {
+	case k == Txn:
+		p.txns = append(p.txns, txn{pos, slices.Clone(f.Slots[:min(len(f.Slots), maxCompared+1)])})
+	case len(f.Slots) == 0:
+		p.other[k], p.spread = pos, p.spread|1<<k
+	case p.present.has(k) && p.slot[k] != f.Slots[0]:
+		p.other[k], p.spread, p.slot[k] = p.newest[k], p.spread|1<<k, f.Slots[0]
+	default:
+		p.slot[k] = f.Slots[0]
+	}
+	p.newest[k] = pos
+	p.present |= 1 << k
+}
+
+// Forget drops the requests before the oldest unanswered one. The pending replies have the positions [head, tail), and
+// unanswered reports whether one of them belongs to this pipeline, now or later, and has not arrived.
+func (p *Pipeline) Forget(head, tail uint32, unanswered func(pos uint32) bool) {
+	// Unlike Before, a test of the range is safe for positions of any age.
+	if p.oldest-head > tail-head {
+		p.oldest = head
+	}
+	for p.oldest != tail && !unanswered(p.oldest) {
+		p.oldest++
+	}
+	for set := p.present &^ (1 << Txn); set != 0; set &= set - 1 {
+		k := set.first()
+		if p.newest[k]-p.oldest >= tail-p.oldest {
+			p.present &^= 1 << k
+		}
+		if !p.present.has(k) || p.other[k]-p.oldest >= tail-p.oldest {
+			p.spread &^= 1 << k
+		}
+	}
+}
+
+func (s kindSet) first() Kind { return Kind(bits.TrailingZeros16(uint16(s))) }
+
 // EndTxn removes a transaction that was answered.
-func (p *Pipeline) EndTxn(tag uint32) {
-	if p.txns = slices.DeleteFunc(p.txns, func(t txn) bool { return t.tag == tag }); len(p.txns) == 0 {
+func (p *Pipeline) EndTxn(pos uint32) {
+	if p.txns = slices.DeleteFunc(p.txns, func(t txn) bool { return t.pos == pos }); len(p.txns) == 0 {
 		p.present &^= 1 << Txn
 	}
 }
+
+// Empty reports whether all requests are forgotten.
+func (p *Pipeline) Empty() bool { return p.present == 0 }
+
+// Has reports whether a request of kind k is not forgotten yet.
+func (p *Pipeline) Has(k Kind) bool { return p.present.has(k) }
+
+// AnsweredBefore reports whether Forget has found all requests before pos answered.
+func (p *Pipeline) AnsweredBefore(pos uint32) bool { return !Before(p.oldest, pos) }
 
 // MayDelay reports whether Delays is true for any footprint of kind k. If not, the caller need not hash its keys.
 func (p *Pipeline) MayDelay(k Kind, epoch uint64) bool {
@@ -52,28 +100,32 @@ func (p *Pipeline) MayDelay(k Kind, epoch uint64) bool {
 
 // Delays reports whether the next request, routed by the map of that epoch, must wait. A new map may change any path.
 func (p *Pipeline) Delays(f Footprint, epoch uint64) bool {
-	if epoch != p.Epoch && f.Kind != Local {
-		return true
-	}
-	for k := range kinds {
-		if k == Txn || !p.present.has(k) {
-			continue
-		}
-		earlier := Footprint{Kind: k}
-		if !p.spread.has(k) {
-			earlier.Slots = p.first[k : k+1]
-		}
-		if Conflict(earlier, f) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(p.txns, func(t txn) bool { return Conflict(Footprint{Txn, t.slots}, f) })
+	return epoch != p.Epoch && f.Kind != Local || p.conflictsEnd(f) != p.oldest
 }
 
-// TxnsDelay reports whether the transaction with that tag, which may be a retry, must wait for other transactions.
-func (p *Pipeline) TxnsDelay(tag uint32, slots []uint16) bool {
+// conflictsEnd returns the position after the newest request that f conflicts with, or p.oldest if there is none.
+func (p *Pipeline) conflictsEnd(f Footprint) uint32 {
+	var n uint32 // counted from p.oldest
+	for set := p.present &^ (1 << Txn); set != 0; set &= set - 1 {
+		switch k := set.first(); {
+		case Conflict(Footprint{k, p.slot[k : k+1]}, f):
+			n = max(n, p.newest[k]+1-p.oldest)
+		case p.spread.has(k) && Conflict(Footprint{Kind: k}, f):
+			n = max(n, p.other[k]+1-p.oldest)
+		}
+	}
+	for _, t := range slices.Backward(p.txns) {
+		if Conflict(Footprint{Txn, t.slots}, f) {
+			return p.oldest + max(n, t.pos+1-p.oldest)
+		}
+	}
+	return p.oldest + n
+}
+
+// TxnsDelay reports whether the transaction at pos, which may be a retry, must wait for earlier transactions.
+func (p *Pipeline) TxnsDelay(pos uint32, slots []uint16) bool {
 	for _, t := range p.txns {
-		if t.tag == tag {
+		if !Before(t.pos, pos) {
 			return false // the later ones were checked against it
 		}
 		if Conflict(Footprint{Txn, t.slots}, Footprint{Txn, slots}) {

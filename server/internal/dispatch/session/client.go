@@ -2,6 +2,7 @@ package session
 
 import (
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
@@ -35,10 +36,22 @@ func (s *Session) WorkerConn() command.Conn {
 }
 
 // Serialize makes the next command wait until all earlier ones are answered, unless they are already.
-func (s *Session) Serialize() { s.serial = !s.out.empty() }
+func (s *Session) Serialize() {
+	if b := s.backlog; b != nil && b.draining {
+		b.serialized = true
+		return
+	}
+	s.serial = !s.out.empty()
+}
 
-// IsLast reports whether tag is the client's latest request, or the client has disconnected.
-func (s *Session) IsLast(tag uint32) bool { return s.closed || tag+1 == s.out.tail }
+// IsLast reports whether no later request of the client can reach the keys of the one with that tag before it is
+// answered, provided that Serialize is called now. That includes a client that has disconnected.
+func (s *Session) IsLast(tag uint32) bool {
+	if s.closed || tag+1 == s.out.tail {
+		return true
+	}
+	return s.out.unanswered(tag) && s.out.at(tag).kind == order.Undeclared
+}
 
 // Disconnect closes the connection.
 func (s *Session) Disconnect(err error) { s.c.Close(err) }

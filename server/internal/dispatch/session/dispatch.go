@@ -24,7 +24,7 @@ func (s *Session) trySimple(d *executor.Decoded, raw []byte) delay {
 	}
 	kind := s.mgr.kindOf(row, d.Args)
 	if s.out.mayWait(kind) && s.out.mustWait(kind, d.Hint.Slot) {
-		return delay{why: wait.Order}
+		return s.postpone(row, d.Args, raw, kind)
 	}
 	return s.tryOneKey(row, d.Args, raw, d.Hint.Slot, kind)
 }
@@ -84,7 +84,7 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 		return delay{}
 	}
 	if !request.SeesKeys(row) && !row.IsSlow(args) {
-		if row.Has(command.WaitsForReplicas) && s.out.mustWait(order.Alone) {
+		if s.keylessMustWait(row) {
 			return delay{why: wait.Order}
 		}
 		if row.Has(command.NoQueue) {
@@ -99,8 +99,8 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 		return delay{}
 	}
 	kind := mgr.kindOf(row, args)
-	if s.out.mayWait(kind) && s.out.mustWait(kind, mgr.slotsOf(row, args)...) {
-		return delay{why: wait.Order}
+	if s.keyedMustWait(row, args, kind) {
+		return s.postpone(row, args, raw, kind)
 	}
 	mayUseReplica := s.flags&flagReadOnly != 0 && s.txn.multi == nil && !s.subs.tracks()
 	if mayUseReplica && isReplicaRead(row, args) && s.tryReplicaRead(row, args) {

@@ -126,7 +126,7 @@ func (fc *flowControl) idleSince(now int64) int64 {
 
 // CheckThrottled resumes the throttled sessions and peers that may continue.
 func (mgr *Manager) CheckThrottled() {
-	for _, s := range mgr.waiting(wait.SlowClient) {
+	for _, s := range wait.Owners[*Session](&mgr.req.Queue, wait.SlowClient) {
 		s.flow.check()
 	}
 	for _, pr := range wait.Owners[*Peer](&mgr.req.Queue, wait.SlowPeer) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
@@ -104,7 +105,13 @@ func (s *Session) OnReset(_ *netloop.Conn, unread bool) bool {
 	stalled := s.flow.throttled() || s.parked.Why == wait.Paused || s.hasBlockedCommand()
 	mayRun := s.authed && !s.closing && !stalled
 	abandoned := !s.mgr.view.Leased || s.hangup.endEpoch != s.mgr.view.Map.Epoch || s.subs.tracks()
-	stay := hasCommands && mayRun && !abandoned
+	hasWork := hasCommands && mayRun || s.backlog != nil
+	stay := hasWork && !abandoned && !s.hasBlockedCommand()
+	if stay && !mayRun { // only the backlog runs, because later commands have overtaken it
+		s.parked.unpark()
+		s.finish()
+	}
+	s.backlog.schedule()
 	s.mgr.anyReset = s.mgr.anyReset || stay
 	return stay
 }
@@ -160,13 +167,12 @@ func (mgr *Manager) EndSessions() {
 	mgr.DisconnectClients()
 }
 
-// DisconnectClients ends the current sessions. No further command is run, and blocked commands are withdrawn. A
-// connection closes once it has its outstanding replies, among them an element that was popped for it a moment ago.
+// DisconnectClients ends the current sessions. Backlogs drain, but no further command is run, and blocked commands are
+// withdrawn. A connection closes once it has its outstanding replies, among them an element that was just popped.
 func (mgr *Manager) DisconnectClients() {
-	for _, s := range mgr.waiting(wait.Unavailable, wait.Order, wait.Paused) {
-		s.parked.unpark()
-	}
 	mgr.eachSession(func(s *Session) {
+		s.parked.unpark()
+		s.backlog.schedule()
 		s.hangup.byServer = true
 		s.finish()
 		if s.hangup.withdrawBlocked(); s.serial && s.lastIsKeyless() {
@@ -193,6 +199,8 @@ func (s *Session) Withdrawn(tag uint32) {
 		s.out.bytes -= len(p.buf)
 		p.mute, p.buf = true, p.buf[:0]
 	}
+	s.parked.unpark()
+	s.backlog.dropFrom(tag)
 	s.Complete(tag, nil)
 }
 
@@ -249,11 +257,31 @@ func (s *Session) CheckHeld(row *command.Row, args [][]byte, tag uint32) router.
 		return router.Absent // see Manager.DisconnectClients
 	case !s.hangup.seen():
 		return router.Present
-	case row.MayBlock(args) || row.Consumes(args) && tag+1 == s.out.tail:
-		if who := s.hangup.presence(); who != router.Unknown || tag != s.out.head || s.c.Produced() > s.hangup.endOffset {
-			return who
-		}
-		return router.Absent // no other reply could show that the client still reads
+	case row.MayBlock(args) || row.Consumes(args) && s.endsPipeline(tag):
+		return s.hangup.presenceAt(tag)
 	}
 	return router.Present
+}
+
+// endsPipeline reports whether all requests after the one with that tag can be dropped, since none has been dispatched.
+func (s *Session) endsPipeline(tag uint32) bool {
+	if tag+1 == s.out.tail {
+		return true
+	}
+	if s.hasBacklog() && order.Before(s.backlog.Entries()[0].Pos, tag) {
+		return false
+	}
+	next := tag + 1
+	for next != s.out.tail && s.backlog.holds(next) {
+		next++
+	}
+	return next == s.out.tail || s.IsLast(tag)
+}
+
+// presenceAt is presence for a request that has a pending reply.
+func (h *hangup) presenceAt(tag uint32) router.Presence {
+	if who := h.presence(); who != router.Unknown || tag != h.s.out.head || h.s.c.Produced() > h.endOffset {
+		return who
+	}
+	return router.Absent // no other reply could show that the client still reads
 }

@@ -48,6 +48,9 @@ type Manager struct {
 
 	monitors monitorList
 
+	readyBacklogs []*Session // sessions whose backlogs are scheduled
+	spareBacklogs []*backlog
+
 	withheld    map[*Session]withheldOutput // see withhold.go
 	unconfirmed bool                        // a session may have flagUnconfirmed
 	awaitsMarks bool                        // a session is parked until primaries confirm that they track its keys
@@ -129,14 +132,14 @@ func (mgr *Manager) ScheduleWakeup() {
 	mgr.loop.WakeAt(at)
 }
 
-// Parked returns the number of sessions whose next command cannot run yet.
+// Parked returns the number of sessions and backlogs whose next command cannot run yet.
 func (mgr *Manager) Parked() int { return mgr.req.Queue.Len(wait.Unavailable, wait.Busy, wait.Order) }
 
 // Ordering returns how many of the parked sessions only wait for their own earlier commands.
 func (mgr *Manager) Ordering() int { return mgr.req.Queue.Len(wait.Order) }
 
 // HasReady reports whether RunReady has sessions to resume.
-func (mgr *Manager) HasReady() bool { return len(mgr.ready) > 0 }
+func (mgr *Manager) HasReady() bool { return len(mgr.ready)+len(mgr.readyBacklogs) > 0 }
 
 // Stalled returns the number of peers that are paused because they do not read their replies, and the unread bytes.
 func (mgr *Manager) Stalled() (peers, bytes int) {

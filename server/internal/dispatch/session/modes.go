@@ -87,6 +87,11 @@ const (
 	// longInput.execSkimmed runs a long MGET without parsing its keys. The router checks the protocol level.
 	longReadModes = modeUpgrading | modeMuted | modeHungUp | modeWatching
 
+	// The backlog dispatches requests some time after they have passed try. It checks rights, pauses and hangups again.
+	// It is not for clients that get pushes, whose order depends on when a command runs.
+	backlogModes = modeRestricted | modeUpgrading | modeFenced | modeMonitored |
+		modeReadOnly | modeMuted | modeHungUp | modeMulti | modeWatching | modePush
+
 	// Session.GroupPipeline sends further writes along with one that has passed try, and so has waited for the fences.
 	// It checks the rights and the protocol level of each.
 	groupModes = modeRestricted | modeUpgrading | modeFenced | modeReadOnly

@@ -269,10 +269,12 @@ func (tx *multiState) execute(row *command.Row) delay {
 	if kind == order.Write && m.queue.Pushes() {
 		kind = order.Push
 	}
-	if s.out.mayWait(kind) && s.out.mustWait(kind, s.mgr.slotsOf(r.Row, r.Args)...) {
-		return delay{why: wait.Order}
+	var d delay
+	if s.keyedMustWait(r.Row, r.Args, kind) {
+		d = s.postpone(r.Row, r.Args, r.Raw, kind)
+	} else {
+		d = s.dispatch(&r, kind)
 	}
-	d := s.dispatch(&r, kind)
 	if d.why == wait.None {
 		tx.endMulti()
 	}

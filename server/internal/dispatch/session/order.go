@@ -1,6 +1,8 @@
 package session
 
 import (
+	"time"
+
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
@@ -36,14 +38,65 @@ func (mgr *Manager) kindOf(row *command.Row, args [][]byte) order.Kind {
 	return order.Read
 }
 
+// unanswered reports whether pos is a pending reply that has not arrived, or waits for replicas.
+func (q *replyRing) unanswered(pos uint32) bool { return pos-q.head < q.tail-q.head && !q.at(pos).done }
+
+// forgetAnswered brings the footprints up to date. That is done on demand, so that GET and SET do not pay for it.
+func (o *output) forgetAnswered() {
+	o.inFlight.Forget(o.head, o.tail, func(pos uint32) bool { return !o.at(pos).done && !o.at(pos).postponed })
+	if b := o.s.backlog; b != nil {
+		b.Sent.Forget(o.head, o.tail, func(pos uint32) bool { return !o.at(pos).done && o.at(pos).postponed })
+	}
+}
+
 // mustWait reports whether the next request conflicts with an unanswered one. No slots means any slot.
 func (o *output) mustWait(kind order.Kind, slots ...uint16) bool {
-	return !o.empty() && o.inFlight.Delays(order.Footprint{Kind: kind, Slots: slots}, o.s.mgr.view.Map.Epoch)
+	if o.empty() || kind == order.Alone {
+		return !o.empty()
+	}
+	o.forgetAnswered()
+	f, epoch, b := order.Footprint{Kind: kind, Slots: slots}, o.s.mgr.view.Map.Epoch, o.s.backlog
+	return b != nil && b.Delays(f, epoch) || o.inFlight.Delays(f, epoch)
 }
 
 // mayWait is a cheap precondition of mustWait, which spares most commands the call of slotsOf.
 func (o *output) mayWait(kind order.Kind) bool {
-	return !o.empty() && o.inFlight.MayDelay(kind, o.s.mgr.view.Map.Epoch)
+	return !o.empty() && (o.s.backlog != nil || o.inFlight.MayDelay(kind, o.s.mgr.view.Map.Epoch))
+}
+
+// awaits reports whether a request of that kind, which was not postponed, may be unanswered.
+func (o *output) awaits(kind order.Kind) bool {
+	if o.empty() || !o.inFlight.Has(kind) {
+		return false
+	}
+	o.forgetAnswered()
+	return o.inFlight.Has(kind)
+}
+
+// keyedMustWait is mustWait for a request with keys.
+func (s *Session) keyedMustWait(row *command.Row, args [][]byte, kind order.Kind) bool {
+	if !s.out.mayWait(kind) {
+		return false
+	}
+	return s.hasBacklog() && !mayOvertakeBacklog(row) || s.out.mustWait(kind, s.mgr.slotsOf(row, args)...)
+}
+
+// mayOvertakeBacklog reports whether a command goes straight to the primaries of its keys, and depends on nothing else.
+// EVALSHA, for example, may need the script that a postponed EVAL loads.
+func mayOvertakeBacklog(row *command.Row) bool {
+	return row.Flags&(command.Blocking|command.MovableKeys) == 0 && (row.OneKey() || row.Split != command.NoSplit)
+}
+
+// keylessMustWait is mustWait for a command that the session runs itself.
+func (s *Session) keylessMustWait(row *command.Row) bool {
+	if row.Has(command.WaitsForReplicas) {
+		return s.out.mustWait(order.Alone)
+	}
+	if s.backlog == nil && !s.out.awaits(order.Undeclared) {
+		return false
+	}
+	delimitsMulti := row.Op == command.OpMulti || row.Op == command.OpExec
+	return !delimitsMulti && row.Op != command.OpPing
 }
 
 // slotsOf returns the slots of a request's keys in scratch space, or none if they are unknown.
@@ -64,13 +117,33 @@ func (o *output) record(kind order.Kind, slots ...uint16) {
 	}
 }
 
-// dispatch hands r to the router, and records the path that it took.
+// dispatch hands the session's newest request to the router, and records the path that it took.
 func (s *Session) dispatch(r *request.Request, kind order.Kind) delay {
-	r.Sink, r.Tag, r.MayGroup = s, s.reserveReplyTo(r.Row, r.Args), true
+	row, raw := r.Row, r.Raw
+	r.Sink, r.Tag, r.MayGroup = s, s.reserveReplyTo(row, r.Args), s.backlog == nil
+	took, v, downSince := s.route(r, kind)
+	d := s.delayFor(v, downSince)
+	switch {
+	case d.why == wait.Order:
+		if args, ok := s.mgr.req.Parse(raw); ok { // the router may have reused the memory of r.Args
+			return s.postpone(row, args, raw, kind)
+		}
+	case d.why != wait.None:
+	case r.Row.IsPipelineGroup(), took.Kind == order.Undeclared && !s.usesBacklog(row):
+		s.Serialize()
+	default:
+		s.out.record(took.Kind, took.Slots...)
+	}
+	return d
+}
+
+// route hands r to the router. With the verdict Finished, it returns the footprint of the path that r took. That is
+// Undeclared if no later request may be dispatched until r is answered.
+func (s *Session) route(r *request.Request, kind order.Kind) (_ order.Footprint, _ request.Verdict, downSince time.Duration) {
 	row := r.Row
 	stores := row.Has(command.StoresResult) && !row.IsReadOnly(r.Args) // the primary may offload such a write
-	if d := s.delayFor(s.mgr.router.Dispatch(r)); d.why != wait.None {
-		return d
+	if v, downSince := s.mgr.router.Dispatch(r); v != request.Finished {
+		return order.Footprint{}, v, downSince
 	}
 	multiCall := row.RunsScript() || row.IsTransaction()
 	compound := multiCall && row.Has(command.Write)
@@ -78,29 +151,29 @@ func (s *Session) dispatch(r *request.Request, kind order.Kind) delay {
 		s.WroteAny() // the written slots are unknown, so WAIT must check all
 	}
 	ranHere := !r.Sent && (compound || kind == order.Undeclared)
+	took := order.Footprint{Kind: order.Undeclared}
 	switch {
-	case s.out.empty():
-	case s.out.at(r.Tag).done, ranHere: // at most the reply still waits
-		s.out.record(order.Local)
-	case kind == order.Undeclared, r.Row.IsPipelineGroup(): // its footprint is unknown
-		s.Serialize()
+	case !s.out.unanswered(r.Tag), ranHere: // at most the reply still waits
+		took.Kind = order.Local
+	case kind == order.Undeclared:
 	case r.Sent && stores: // later commands could overtake an offloaded write
-		s.Serialize()
 	case r.Serial && !multiCall: // a single command has become a distributed transaction
-		s.Serialize()
 	case r.Serial:
-		s.out.record(order.Txn, r.Slots...)
+		took = order.Footprint{Kind: order.Txn, Slots: r.Slots}
 	case row.Split != command.NoSplit && len(r.Slots) > 1:
-		s.out.record(kind)
+		took.Kind = kind
 	default:
-		s.out.record(kind, r.Slots...)
+		took = order.Footprint{Kind: kind, Slots: r.Slots}
 	}
-	return delay{}
+	return took, request.Finished, 0
 }
 
 // endTxn forgets an answered transaction, and retries a command that may have waited only for it.
 func (o *output) endTxn(tag uint32) {
-	if o.inFlight.EndTxn(tag); o.s.parked.Why == wait.Order {
+	if b := o.s.backlog; b != nil {
+		b.Sent.EndTxn(tag)
+	}
+	if o.inFlight.EndTxn(tag); o.s.parked.Why == wait.Order && !o.s.hasBacklog() {
 		o.s.mgr.enqueue(o.s)
 	}
 }
@@ -113,10 +186,13 @@ func (s *Session) MayBeginTxn(tag uint32, slots []uint16) bool {
 	}
 	for pos := s.out.head; pos != tag; pos++ {
 		p := s.out.at(pos)
-		inFlight := !p.done && p.barrier == nil
+		inFlight := !p.done && p.barrier == nil && !s.backlog.holds(pos) // a request overtakes only independent entries
 		if inFlight && p.kind != order.Txn && order.Conflict(order.Footprint{Kind: p.kind}, order.Footprint{Kind: order.Txn}) {
 			return false
 		}
+	}
+	if s.backlog != nil && s.backlog.Sent.TxnsDelay(tag, slots) {
+		return false
 	}
 	return !s.out.inFlight.TxnsDelay(tag, slots)
 }

@@ -20,7 +20,7 @@ type output struct {
 	s *Session
 	replyRing
 
-	inFlight  order.Pipeline    // footprints of the pending replies; stale while the ring is empty
+	inFlight  order.Pipeline    // footprints of the requests that were not postponed; stale while the ring is empty
 	barrier   *executor.Barrier // replication barrier of the current batch, if it holds this output
 	barriers  int32             // number of barriers that hold this output
 	softSince int64             // unix ms: when the output exceeded the soft limit; 0 = within it
@@ -93,7 +93,7 @@ func (o *output) complete(pos uint32, reply []byte) {
 		return
 	}
 	p := o.at(pos)
-	if p.kind == order.Txn {
+	if s.backlog.schedule(); p.kind == order.Txn {
 		o.endTxn(pos)
 	}
 	if s.flags&(flagWakes|flagAction|flagRevoked) != 0 {
@@ -165,6 +165,7 @@ func (o *output) PendingReady(pos uint32, lost error) {
 	}
 	p := o.at(pos)
 	p.done, p.barrier = true, nil
+	o.s.backlog.schedule()
 	if pos == o.head {
 		o.advance(o.halfFull())
 	}

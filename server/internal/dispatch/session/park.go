@@ -29,6 +29,28 @@ func (s *Session) delayFor(v request.Verdict, downSince time.Duration) delay {
 
 var parkReasons = [...]wait.Reason{request.MustHold: wait.Unavailable, request.LinkFull: wait.Busy, request.MustDrain: wait.Order}
 
+// failsAtOnce reports whether a request whose slot is unavailable has no reason to wait.
+func (mgr *Manager) failsAtOnce(d delay, raw []byte) bool {
+	return mgr.router.HoldExpired(d.downSince) || mgr.router.Busy(raw)
+}
+
+// waiter is a parked command, or the first entry of a backlog.
+type waiter interface {
+	retry()
+	// expire fails the request if it has timed out.
+	expire(now time.Duration)
+}
+
+// await puts the entry of w into the wait queue. Its deadline starts when its slot is first unavailable.
+func (mgr *Manager) await(e *wait.Entry, w waiter, d delay) {
+	if e.Why == wait.None || d.why == wait.Paused {
+		e.Deadline = 0
+	}
+	if mgr.req.Queue.Put(e, w, d.why); d.why == wait.Unavailable && e.Deadline == 0 {
+		e.Since, e.Deadline = mgr.loop.Mono(), mgr.router.HoldUntil(d.downSince)
+	}
+}
+
 // parkedCommand keeps the next command of a session while it cannot run, and retries it.
 type parkedCommand struct {
 	wait.Entry
@@ -39,17 +61,10 @@ type parkedCommand struct {
 // park saves a command for a retry. The session runs nothing else meanwhile.
 func (pc *parkedCommand) park(raw []byte, d delay) {
 	s := pc.s
-	first := pc.Why == wait.None
-	if s.mgr.req.Queue.Put(&pc.Entry, s, d.why); first || d.why == wait.Paused {
-		pc.Deadline = 0
-	}
-	if first {
+	if pc.Why == wait.None {
 		pc.raw = s.mgr.req.Buffers.Append(nil, raw)
 	}
-	if d.why == wait.Unavailable && pc.Deadline == 0 {
-		pc.Since = s.mgr.loop.Mono()
-		pc.Deadline = s.mgr.router.HoldUntil(d.downSince)
-	}
+	s.mgr.await(&pc.Entry, pc, d)
 	if s.hangup.seen() {
 		pc.leavePause()
 	}
@@ -102,8 +117,11 @@ func (pc *parkedCommand) retry() {
 	pc.unpark()
 }
 
-// unpark discards the parked command, and schedules the session to resume.
+// unpark discards the parked command, if there is one, and schedules the session to resume.
 func (pc *parkedCommand) unpark() {
+	if pc.Why == wait.None {
+		return
+	}
 	pc.s.mgr.req.Buffers.Put(pc.raw)
 	pc.s.mgr.req.Queue.Remove(&pc.Entry)
 	pc.raw = nil
@@ -118,8 +136,9 @@ func (mgr *Manager) enqueue(s *Session) {
 	}
 }
 
-// RunReady resumes the scheduled sessions.
+// RunReady resumes the scheduled backlogs and sessions.
 func (mgr *Manager) RunReady() {
+	mgr.drainScheduled()
 	n := len(mgr.ready)
 	for i := range n {
 		s := mgr.ready[i]
@@ -134,23 +153,28 @@ func (mgr *Manager) RunReady() {
 
 // Unpark retries, in FIFO order, the sessions that wait for a wake-up.
 func (mgr *Manager) Unpark() {
-	for _, s := range mgr.waiting(wait.Unavailable) {
-		s.parked.retry()
+	for _, w := range mgr.waiting(wait.Unavailable) {
+		w.retry()
 	}
 }
 
-func (mgr *Manager) waiting(why ...wait.Reason) []*Session {
-	return wait.Owners[*Session](&mgr.req.Queue, why...)
+func (mgr *Manager) waiting(why wait.Reason) []waiter {
+	return wait.Owners[waiter](&mgr.req.Queue, why)
 }
 
-// ExpireParked fails the parked commands that have timed out.
+// ExpireParked fails the parked and postponed commands that have timed out.
 func (mgr *Manager) ExpireParked(now time.Duration) {
-	for _, s := range mgr.waiting(wait.Unavailable) {
-		if s.parked.Why == wait.Unavailable && mgr.router.Overdue(s.txn.effectiveRequest(s.parked.raw), nil, 0, &s.parked.Deadline, now) {
-			s.parked.refuse(s.parked.raw)
-			s.afterCommand(s.replyMode)
-			s.parked.unpark()
-		}
+	for _, w := range mgr.waiting(wait.Unavailable) {
+		w.expire(now)
+	}
+}
+
+func (pc *parkedCommand) expire(now time.Duration) {
+	s := pc.s
+	if pc.Why == wait.Unavailable && s.mgr.router.Overdue(s.txn.effectiveRequest(pc.raw), nil, 0, &pc.Deadline, now) {
+		pc.refuse(pc.raw)
+		s.afterCommand(s.replyMode)
+		pc.unpark()
 	}
 }
 

@@ -20,8 +20,8 @@ func (mgr *Manager) SetPause(what command.Pause) {
 	}
 	mgr.pause = what
 	mgr.modes.set(modePaused, what != command.NoPause)
-	for _, s := range mgr.waiting(wait.Paused) {
-		s.parked.retry()
+	for _, w := range mgr.waiting(wait.Paused) {
+		w.retry()
 	}
 }
 
@@ -34,6 +34,8 @@ func (pc *parkedCommand) pauseReason(row *command.Row, args [][]byte) wait.Reaso
 	switch {
 	case row.Flags&(command.NoAuth|command.PauseExempt) != 0:
 		return wait.None
+	case s.hasBacklog(): // a session counts as paused only once
+		return wait.Order
 	case s.mgr.pause == command.PauseAll:
 		return wait.Paused
 	case s.txn.inMulti() && row.Op == command.OpExec:
@@ -76,6 +78,7 @@ func (tx *multiState) execPauseReason() wait.Reason {
 
 // leavePause ends a paused session after its client hung up. As in Redis, the command does not run.
 func (pc *parkedCommand) leavePause() {
+	pc.s.backlog.schedule()
 	if pc.Why == wait.Paused {
 		pc.unpark()
 		pc.s.finish()
@@ -85,7 +88,7 @@ func (pc *parkedCommand) leavePause() {
 // lastIsKeyless reports whether the last command uses no keys, or contains CLIENT PAUSE, which must not await itself.
 func (s *Session) lastIsKeyless() bool {
 	switch {
-	case s.row == nil:
+	case s.row == nil, s.backlog != nil:
 		return false
 	case s.row.Op == command.OpExec:
 		return s.txn.multi != nil && s.txn.multi.pauses
@@ -93,8 +96,8 @@ func (s *Session) lastIsKeyless() bool {
 	return !request.SeesKeys(s.row) && !s.row.MayWrite()
 }
 
-// InFlight snapshots the unanswered keyed requests, except blocked ones. The returned function, which must also run on
-// the event loop, reports whether any of them is still unanswered.
+// InFlight snapshots the unanswered keyed requests, except blocked and paused ones. The returned function, which must
+// also run on the event loop, reports whether any of them is still unanswered.
 func (mgr *Manager) InFlight() (still func() bool) {
 	type pending struct {
 		s    *Session
@@ -109,7 +112,9 @@ func (mgr *Manager) InFlight() (still func() bool) {
 		list = append(list, pending{s, tail})
 	})
 	return func() bool {
-		list = slices.DeleteFunc(list, func(o pending) bool { return o.s.closed || int32(o.tail-o.s.out.head) <= 0 })
+		list = slices.DeleteFunc(list, func(o pending) bool {
+			return o.s.closed || int32(o.tail-o.s.out.head) <= 0 || o.s.backlog.pausedBefore(o.tail)
+		})
 		return len(list) > 0
 	}
 }

@@ -36,8 +36,9 @@ type pendingReply struct {
 	writes uint8  // writesSlot or writesMany for a remote write, otherwise 0
 	slots  uint32 // the written slot (writesSlot), or a slot mask (writesMany)
 
-	exempt bool     // does not count towards the window
-	short  [15]byte // backs buf for replies such as +OK, which saves a cache miss
+	exempt    bool     // does not count towards the window
+	postponed bool     // the request has joined the backlog
+	short     [14]byte // backs buf for replies such as +OK, which saves a cache miss
 }
 
 const pendingReplyBytes = int(unsafe.Sizeof(pendingReply{}))

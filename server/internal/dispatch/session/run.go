@@ -114,7 +114,7 @@ func (s *Session) exec(row *command.Row, args [][]byte, raw []byte) {
 
 // conclude follows the first attempt of a command, which returned d. mode is the reply mode that it began in.
 func (s *Session) conclude(d delay, raw []byte, mode command.ReplyMode) {
-	if d.why == wait.Unavailable && (s.mgr.router.HoldExpired(d.downSince) || s.mgr.router.Busy(s.txn.effectiveRequest(raw))) {
+	if d.why == wait.Unavailable && s.mgr.failsAtOnce(d, s.txn.effectiveRequest(raw)) {
 		s.parked.refuse(raw)
 	} else if d.why != wait.None {
 		s.parked.park(raw, d)

@@ -3,9 +3,10 @@
 // try, under the rules in modes.go.
 //
 // A [Session] dispatches a client's commands one at a time, and sends the replies in request order, even if they arrive
-// out of order (replyring.go). A command that cannot run yet is parked (park.go), and later ones stay in the input
-// buffer or the socket. Memory per client is bounded by the configured limits, however much the client sends or leaves
-// unread (flow.go, unauthenticated.go).
+// out of order (replyring.go). A request that must wait for earlier ones joins the backlog (backlog.go). Any other
+// command that cannot run yet is parked (park.go), and later ones stay in the input buffer or the socket. Memory per
+// client is bounded by the configured limits, however much the client sends or leaves unread (flow.go,
+// unauthenticated.go).
 //
 // A [Peer] is the connection of another node. Its requests have IDs, so replies may be sent in any order.
 package session
@@ -29,6 +30,7 @@ type Session struct {
 	c   *netloop.Conn
 	rd  resp.Reader
 
+	backlog *backlog // nil unless a postponed request is unanswered
 	out     output
 	pushes  pushQueue
 	txn     multiState
@@ -125,6 +127,7 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	} else {
 		s.run()
 		s.mgr.exec.Lookahead.Release()
+		s.backlog.drainIfScheduled()
 	}
 	// The replies to a pipeline come from several nodes, and should share one write. They never wait for a later read.
 	beganPipeline := idle && !s.out.empty() && !s.serial
@@ -156,6 +159,7 @@ func (s *Session) blocked() bool {
 // resume runs the buffered commands, and reads the socket again only when they are done. Otherwise each waiting command
 // of a pipeline would admit another read, and the buffer would grow without bound.
 func (s *Session) resume() {
+	s.backlog.schedule() // flow control may have stopped it
 	if s.closed || s.awaitsCommand() || s.out.halfFull() {
 		s.subs.settleFences() // do not delay other clients, or this one, while the session cannot run
 		return
@@ -178,7 +182,7 @@ func (s *Session) awaitsCommand() bool { return s.parked.Why != wait.None || s.s
 // ReserveReply appends a pending reply, and returns its position for use as the request's tag.
 func (s *Session) ReserveReply() uint32 {
 	if s.out.empty() {
-		s.out.inFlight.Reset(s.mgr.view.Map.Epoch)
+		s.out.inFlight.Reset(s.mgr.view.Map.Epoch, s.out.tail)
 	}
 	pos := s.out.push()
 	s.out.at(pos).mute = s.replyMode != command.ReplyOn
@@ -191,6 +195,7 @@ func (s *Session) Complete(pos uint32, reply []byte) { s.out.complete(pos, reply
 // drained is called when no reply is pending any more.
 func (s *Session) drained() {
 	s.out.shrink()
+	s.closeBacklog()
 	switch {
 	case s.closing:
 		s.c.CloseAfterFlush()
@@ -259,6 +264,7 @@ func (s *Session) Close(_ *netloop.Conn, err error) {
 		}
 	}
 	s.out.replyRing, s.out.inFlight = replyRing{}, order.Pipeline{}
+	s.closeBacklog()
 	s.mgr.req.Queue.Remove(&s.parked.Entry)
 	s.mgr.req.Queue.Remove(&s.flow.waiting)
 }

@@ -46,6 +46,14 @@ func (sb *subscriptions) ensureState() *pushState {
 // fail over individually.
 const localChannels = ring.Slots
 
+// channelPath returns the slot for the footprint of a PUBLISH to a channel in slot.
+func (mgr *Manager) channelPath(slot uint16) uint16 {
+	if mgr.view.Map.Slots[slot].Primary == mgr.view.Self {
+		return localChannels
+	}
+	return slot
+}
+
 // subscribed reports whether the client has a subscription.
 func (sb *subscriptions) subscribed() bool { return sb.state != nil && sb.state.subscriber.Any() }
 
@@ -64,7 +72,7 @@ func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) 
 		sb.s.c.Watch(kind != 0 && !sb.ensureState().fences.flood) // a SUBSCRIBE must not be overtaken; see fence.go
 	}
 	switch {
-	case kind == 0 && sb.s.out.mustWait(order.Local):
+	case kind == 0 && sb.s.out.awaits(order.Subscribe):
 		// Wait until the subscription is confirmed: this command may cause a message that the client must get.
 		return delay{why: wait.Order}, true
 	case endsSubscriptions(row):
@@ -152,12 +160,9 @@ func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) de
 		s.fail(row, command.ErrLongMessage)
 		return delay{}
 	}
-	slot := ring.SlotOf(args[1])
-	if s.mgr.view.Map.Slots[slot].Primary == s.mgr.view.Self {
-		slot = localChannels
-	}
+	slot := s.mgr.channelPath(ring.SlotOf(args[1]))
 	if s.out.mustWait(order.Publish, slot) {
-		return delay{why: wait.Order}
+		return s.postpone(row, args, raw, order.Publish)
 	}
 	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.reserveReplyTo(row, args), HeldAt: s.parked.heldSince()}
 	d := s.delayFor(s.mgr.router.Dispatch(&r))

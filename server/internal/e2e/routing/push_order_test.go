@@ -109,7 +109,7 @@ func TestWaitingPushesSurviveClose(t *testing.T) {
 		c := nodes[0].Client(t)
 		nodes[1].SetLease(0)
 		c.Send(strings.Repeat("PING\r\nINCR "+data+"\r\n"+push, 5))
-		nodetest.WaitForHeld(t, nodes[1], 1, 0)
+		nodetest.WaitForHeld(t, nodes[1], 5, 0)
 		c.Conn.Close()
 		nodes[1].SetLease(1 << 62)
 		nodetest.WaitFor(t, "all pushes", func() bool { return other.Do("LLEN "+queue) == ":5|" })
@@ -151,7 +151,7 @@ func TestCommandsAfterReset(t *testing.T) {
 		"all":           {between: "INCR " + data + "\r\n", length: ":2|"},
 		"pop":           {between: "LPOP " + queue + "\r\n", length: ":1|"},
 		"blocking":      {between: "BLPOP " + queue + " 0\r\n", length: ":1|"},
-		"large replies": {between: "SETRANGE " + large + " 100000 a\r\n" + strings.Repeat("GET "+large+"\r\n", 50), length: ":1|"},
+		"large replies": {between: "SETRANGE " + large + " 100000 a\r\nECHO parks\r\n" + strings.Repeat("GET "+large+"\r\n", 50), length: ":1|"},
 		"killed":        {kill: true, length: ":0|"},
 		"tracking":      {tracks: true, length: ":0|"},
 		"no lease":      {before: loseLease, length: ":0|"},
@@ -188,7 +188,7 @@ func TestCommandsAfterReset(t *testing.T) {
 			nodes[1].SetLease(0)
 			c.Send("PING\r\nINCR " + data + "\r\n" + push + test.between + push)
 			c.WantReply("+PONG|") // a waiting push delays no earlier reply
-			nodetest.WaitForHeld(t, nodes[1], 1, 0)
+			nodetest.WaitForHeld(t, nodes[1], 1+int64(strings.Count(test.between, data)), 0)
 			cause(test.before)
 			resetClient(t, nd, c)
 			cause(test.after)

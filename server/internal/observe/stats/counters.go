@@ -31,6 +31,9 @@ const (
 	SyncFull                     // slots sent to replicas by full sync
 	SyncPartial                  // replication streams resumed from their offset
 	Batches                      // event loop iterations that did work
+	Backlogged                   // requests that have joined a backlog
+	SentBatches                  // batches that sessions have sent
+	Batched                      // requests that have run in them
 	firstGauge
 )
 

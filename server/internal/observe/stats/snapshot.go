@@ -66,6 +66,9 @@ type Snapshot struct {
 	ReplIn, ReplOut     uint64  // replication traffic in bytes
 	Reads, Writes       uint64  // read and write calls on client connections
 	Batches             uint64  // event loop iterations that did work
+	Backlogged          uint64  // requests that have joined a backlog
+	SentBatches         uint64  // batches that sessions have sent
+	Batched             uint64  // requests that have run in them
 	Forwarded           uint64  // requests forwarded to their primaries
 	Served              uint64  // requests that other nodes forwarded to this one
 	Held                uint64  // requests that had to wait until their slot was served

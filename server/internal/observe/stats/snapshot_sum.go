@@ -88,6 +88,9 @@ func (s *Snapshot) addCounters(o *Snapshot) {
 	s.Reads += o.Reads
 	s.Writes += o.Writes
 	s.Batches += o.Batches
+	s.Backlogged += o.Backlogged
+	s.SentBatches += o.SentBatches
+	s.Batched += o.Batched
 	s.Forwarded += o.Forwarded
 	s.Served += o.Served
 	s.Held += o.Held

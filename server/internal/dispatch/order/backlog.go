@@ -17,16 +17,20 @@ type Backlog[T any] struct {
 	byKind   [kinds]int
 	bySlot   map[uint16]int32
 	barriers int
+
+	wave Pipeline // the entries since the last predicted stall
 }
 
 // Entry is a request in a Backlog. Unlike in a Pipeline, its footprint lists the slots of all its parts.
 type Entry[T any] struct {
 	Footprint
+	Traits
 	Request T
 	Pos     uint32 // of its reply
 	Barrier bool   // no request may overtake it
 
-	after uint32 // the direct requests before this position must be answered first
+	stalls bool
+	after  uint32 // the direct requests before this position must be answered first
 }
 
 // Entries returns the waiting requests, oldest first. The slice is valid until the backlog changes.
@@ -67,6 +71,7 @@ func (b *Backlog[T]) sentDelays(f Footprint, epoch uint64) bool {
 // Add appends the client's newest request, and retains its slots.
 func (b *Backlog[T]) Add(e Entry[T], direct *Pipeline) {
 	e.after, e.Barrier = direct.conflictsEnd(e.Footprint), e.Barrier || len(e.Slots) == 0
+	e.stalls = b.predictStall(&e)
 	if b.front > b.Len() {
 		b.entries, b.front = slices.Delete(b.entries, 0, b.front), 0
 	}

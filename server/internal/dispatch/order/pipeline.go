@@ -89,6 +89,9 @@ func (p *Pipeline) Empty() bool { return p.present == 0 }
 // Has reports whether a request of kind k is not forgotten yet.
 func (p *Pipeline) Has(k Kind) bool { return p.present.has(k) }
 
+// Oldest returns the position before which Forget has found all requests answered.
+func (p *Pipeline) Oldest() uint32 { return p.oldest }
+
 // AnsweredBefore reports whether Forget has found all requests before pos answered.
 func (p *Pipeline) AnsweredBefore(pos uint32) bool { return !Before(p.oldest, pos) }
 

@@ -63,7 +63,8 @@ type Link struct {
 	in            bus.FrameBuffer
 	lastRecv      time.Duration // monotonic: when data last arrived; 0 = never on this connection
 	busySince     time.Duration // monotonic: when inflight last rose from zero
-	starved       [2]bool       // per SizeClass: a request waits for capacity
+	distance      distance
+	starved       [2]bool // per SizeClass: a request waits for capacity
 }
 
 // call is a forwarded request that has no reply yet.
@@ -204,6 +205,9 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 		if l.inflight == 0 {
 			l.busySince = l.proxy.loop.Mono()
 		}
+		if l.distance.call == 0 {
+			l.distance.call, l.distance.sentAt = id, l.proxy.loop.Mono()
+		}
 		l.inflight++
 		l.bytes[SizeClass(size)] += size
 	}
@@ -248,6 +252,9 @@ func appendHead(dst []byte, h *bus.Header, r *request.Request) []byte {
 // drop releases a call, whose id may then be reused.
 func (l *Link) drop(id uint32) {
 	f := &l.calls[id-1]
+	if id == l.distance.call {
+		l.distance.call = 0
+	}
 	l.proxy.inFlight--
 	l.release(f.chunk)
 	if f.blocking {

@@ -78,6 +78,9 @@ func (l *Link) handleFrames(p []byte) ([]byte, error) {
 		case string(payload) == lostRead && l.retryLostRead(h.ID):
 		case f.blocking && l.retryForOutcome(h.ID, payload):
 		default:
+			if h.ID == l.distance.call {
+				l.distance.answered(l.lastRecv)
+			}
 			sink, tag, id := f.sink, f.tag, f.id
 			l.drop(h.ID)
 			l.proxy.Finish(sink, tag, id, payload)

@@ -119,7 +119,6 @@ type Request struct {
 	Sent    bool              // handed to another component, which will release ID
 	Serial  bool              // the client's next command could overtake this one, so it must wait
 
-	MayGroup  bool // comes directly from its session, so it may start a pipelined group
 	Exclusive bool // later requests for its slots wait for its reply, even across a retry
 
 	HeldAt   time.Duration // monotonic: when it was first held or parked; 0 = not held

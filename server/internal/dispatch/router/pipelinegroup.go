@@ -3,30 +3,10 @@ package router
 import (
 	"slices"
 
-	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
-	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
-
-// groupPipeline lets the session extend r to a pipelined group.
-func (rt *Router) groupPipeline(r *request.Request) {
-	mayLead := r.MayGroup && len(r.Slots) <= driver.MaxGroupSlots(feature.PipelinedGroups)
-	if c, ok := r.Sink.(client); ok && mayLead && rt.gainsFromGroup(r) {
-		led := *r // passing r itself to an interface would make every request escape to the heap
-		c.GroupPipeline(&led, r.Slots, driver.MaxGroupRequest)
-		*r = led
-	}
-}
-
-// gainsFromGroup reports whether r is a cross-node script, or another write that qualifies for a local group commit.
-func (rt *Router) gainsFromGroup(r *request.Request) bool {
-	if r.Row.IsGroupableScript() {
-		return rt.exec.Level() >= feature.OneRound && !rt.hasOnePrimary(r.Slots)
-	}
-	return rt.exec.Level() >= feature.PipelinedGroups && rt.hasOnePrimary(r.Slots) && rt.exec.NeedsTransaction(r.Row, r.Args, r.Slots)
-}
 
 // groupWork returns the work for a pipelined group that cannot join a local group commit.
 func (rt *Router) groupWork(r *request.Request) txn.Work {

@@ -357,8 +357,6 @@ type client interface {
 	ShardScoped() bool
 	// MayBeginTxn reports whether a distributed transaction on slots can start without overtaking earlier requests.
 	MayBeginTxn(tag uint32, slots []uint16) bool
-	// GroupPipeline may replace r with a pipelined group of r and the next commands on the same slots.
-	GroupPipeline(r *request.Request, slots []uint16, maxBytes int)
 	// WakeAtReply makes the event loop retry held requests when the client's next reply arrives.
 	WakeAtReply()
 	// CheckHeld returns whether a held request should run (Present), wait (Unknown) or be withdrawn (Absent).

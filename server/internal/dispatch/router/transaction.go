@@ -40,7 +40,6 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 			return request.LinkFull, 0
 		}
 		rt.cacheScripts(r)
-		rt.groupPipeline(r)
 		r.Serial, r.Exclusive = true, rt.mayBeOvertaken(r) && !r.Row.MayBlock(r.Args)
 		rt.proxy.At(to).Send(r, coordinator)
 		return request.Finished, 0
@@ -54,7 +53,7 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 	if !rt.ready(r) {
 		return request.MustHold, 0
 	}
-	if rt.groupPipeline(r); rt.mayGroupCommit(r) {
+	if rt.mayGroupCommit(r) {
 		rt.prepareForDriver(r)
 		rt.txns.Join(r, r.Slots, rt.exec.WriteGuard())
 		return request.Finished, 0

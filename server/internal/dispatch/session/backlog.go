@@ -14,7 +14,8 @@ import (
 // The backlog.
 //
 // A request that has passed Session.try, but must wait for earlier ones, reserves its reply and joins the backlog. The
-// session goes on reading, and independent commands overtake it. backlog_drain.go dispatches the entries in order.
+// session goes on reading, and independent commands overtake it. backlog_drain.go dispatches the entries in order,
+// and backlog_batch.go combines those that would wait for each other.
 //
 // Commands that may change the session, such as SELECT, AUTH or QUIT, park until the backlog is answered. So entries
 // need no copy of that state.
@@ -37,6 +38,7 @@ type backlog struct {
 	bytes   int        // size of the entries' requests
 	raws    arena[byte]
 	slots   arena[uint16]
+	batch   batchState
 
 	scheduled  bool // in Manager.readyBacklogs
 	draining   bool // drain is running
@@ -122,6 +124,7 @@ func (s *Session) postpone(row *command.Row, args [][]byte, raw []byte, kind ord
 		e.Request.consumes = row.Consumes(args)
 	}
 	e.Barrier = e.Request.consumes // so that withdrawing it leaves no gap in the pipeline
+	e.Traits = s.mgr.traitsOf(row, args, e.Footprint)
 	s.out.forgetAnswered()
 	b.Add(e, &s.out.inFlight)
 	b.bytes += len(raw)
@@ -132,7 +135,11 @@ func (s *Session) postpone(row *command.Row, args [][]byte, raw []byte, kind ord
 
 // pop removes the first entry.
 func (b *backlog) pop() {
-	b.bytes -= len(b.Entries()[0].Request.raw)
+	e := &b.Entries()[0]
+	if e.Batchable && b.s.backoff.singly > 0 {
+		b.s.backoff.singly--
+	}
+	b.bytes -= len(e.Request.raw)
 	b.waiting.Deadline = 0
 	b.Pop()
 }
@@ -164,6 +171,7 @@ func (s *Session) openBacklog(pos uint32) {
 		s.backlog = new(backlog)
 	}
 	s.backlog.s = s
+	mgr.shared.backlogs.Add(1)
 	s.backlog.Sent.Reset(mgr.view.Map.Epoch, pos)
 }
 
@@ -174,6 +182,7 @@ func (s *Session) closeBacklog() {
 		return
 	}
 	s.backlog = nil
+	mgr.shared.backlogs.Add(-1)
 	mgr.req.Queue.Remove(&b.waiting)
 	if b.Len() == 0 && b.Cap() <= maxSpareEntries && len(mgr.spareBacklogs) < maxSpareBacklogs {
 		*b = backlog{Backlog: b.Backlog, raws: b.raws, slots: b.slots}

@@ -68,7 +68,11 @@ func (b *backlog) dispatchReady() delay {
 			return delay{why: wait.Order}
 		}
 		s.out.forgetAnswered()
-		if d := b.tryFirst(); d.why != wait.None {
+		d, batched := b.tryBatch()
+		if !batched {
+			d = b.tryFirst()
+		}
+		if d.why != wait.None {
 			return d
 		}
 		paced := b.Len() > 0 && !s.c.WasReset()

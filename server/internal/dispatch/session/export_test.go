@@ -1,6 +1,10 @@
 package session
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
 
 // Private names for the tests of package session_test. Those tests cannot be in this package, because nodetest imports
 // it. All methods must be called on the event loop.
@@ -12,8 +16,7 @@ const (
 	SimpleModes    = simpleModes
 	LongValueModes = longValueModes
 	LongReadModes  = longReadModes
-	GroupModes     = groupModes
-	ExecGroupModes = execGroupModes
+	BacklogModes   = backlogModes
 )
 
 func (s *Session) Modes() ModeSet { return s.modes() }
@@ -22,6 +25,8 @@ func (s *Session) Modes() ModeSet { return s.modes() }
 func (mgr *Manager) SetUnknownMode(on bool) { mgr.modes.set(allModes+1, on) }
 
 func (mgr *Manager) Tried() int { return mgr.tried }
+
+func (mgr *Manager) Backlogged() int64 { return mgr.counters.Count[stats.Backlogged] }
 
 // Idle reports whether all input has run and is answered.
 func (s *Session) Idle() bool { return !s.blocked() && s.out.empty() && s.inputBytes() == 0 }

@@ -50,6 +50,9 @@ type Manager struct {
 
 	readyBacklogs []*Session // sessions whose backlogs are scheduled
 	spareBacklogs []*backlog
+	batchBuilder  command.BatchBuilder
+	batchMembers  []backlogEntry // scratch: the answered members of a batch
+	batchReplies  [][]byte       // scratch: their replies
 
 	withheld    map[*Session]withheldOutput // see withhold.go
 	unconfirmed bool                        // a session may have flagUnconfirmed

@@ -91,13 +91,6 @@ const (
 	// It is not for clients that get pushes, whose order depends on when a command runs.
 	backlogModes = modeRestricted | modeUpgrading | modeFenced | modeMonitored |
 		modeReadOnly | modeMuted | modeHungUp | modeMulti | modeWatching | modePush
-
-	// Session.GroupPipeline sends further writes along with one that has passed try, and so has waited for the fences.
-	// It checks the rights and the protocol level of each.
-	groupModes = modeRestricted | modeUpgrading | modeFenced | modeReadOnly
-
-	// If a group begins with EXEC, that ends MULTI and WATCH before the other members run.
-	execGroupModes = groupModes | modeMulti | modeWatching
 )
 
 // mayShortcut reports whether a shortcut that handles the given modes may run the session's next command.

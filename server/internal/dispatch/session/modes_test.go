@@ -44,19 +44,20 @@ func modeRows() []modeRow {
 		{name: "upgrading", enter: level(feature.Redis8 - 1), leave: level(feature.Current), declined: []string{"long SET IFEQ"}},
 		{name: "paused", enter: pause(command.PauseAll), leave: pause(command.NoPause), holds: true},
 		{name: "writes paused", enter: pause(command.PauseWrites), leave: pause(command.NoPause), holds: true},
-		{name: "monitored", monitored: true},
+		{name: "monitored", monitored: true, declined: []string{"batch of transactions"}},
 		{name: "some rights", before: "AUTH some x"},
-		{name: "no rights", before: "AUTH none x", declined: []string{"long SET", "group"}},
+		{name: "no rights", before: "AUTH none x", declined: []string{"long SET", "batch"}},
 		{name: "unauthenticated", password: true, enter: func(f *fixture) { f.s.LogOut() }, firstOnly: true, declined: []string{"long SET"}},
 		{name: "readonly", before: "READONLY"},
 		{name: "muted", before: "CLIENT REPLY OFF"},
 		{name: "muted once", before: "CLIENT REPLY SKIP", firstOnly: true},
 		{name: "hung up", enter: func(f *fixture) { f.s.HalfClose() }},
-		{name: "fence raised", enter: raise, leave: lower, holds: true, declined: []string{"long SET", "group"}},
+		{name: "fence raised", enter: raise, leave: lower, holds: true, declined: []string{"long SET", "batch"}},
 		{name: "fence lowered", enter: func(f *fixture) { raise(f); lower(f) }},
-		{name: "multi", before: "MULTI", after: "EXEC"},
+		{name: "multi", before: "MULTI", after: "EXEC", declined: []string{"batch of moves"}},
 		{name: "watching", before: "WATCH {local}list", after: "MULTI; EXEC"},
-		{name: "RESP3 subscriber", before: "HELLO 3; SUBSCRIBE channel"},
+		{name: "RESP3 subscriber", before: "HELLO 3; SUBSCRIBE channel", declined: []string{"batch"}},
+		{name: "former subscriber", before: "SUBSCRIBE channel; UNSUBSCRIBE"},
 		{name: "RESP2 subscriber", before: "SUBSCRIBE channel"},
 		{name: "monitor", before: "MONITOR"},
 		{name: "tracking", before: "HELLO 3; CLIENT TRACKING ON; GET {local}k"},
@@ -94,8 +95,8 @@ func probes() []probe {
 		longSet("long SET IFEQ", "{local}k", "IFEQ old"),
 		{"long MGET", session.LongReadModes, 1, [][]byte{mget[:len(mget)-1], mget[len(mget)-1:]}},
 		// LMOVE is forbidden to the user "some", and DELIFEQ is too new during an upgrade.
-		short("group", session.GroupModes, move+move+"LMOVE {local}list {other}list LEFT LEFT; "+transfer),
-		short("group of transactions", session.ExecGroupModes, transfer+";"+transfer+"; MULTI; DELIFEQ {local}k old; LPOP {other}list; EXEC"),
+		short("batch of moves", session.BacklogModes, move+move+"LMOVE {local}list {other}list LEFT LEFT; "+transfer),
+		short("batch of transactions", session.BacklogModes, transfer+";"+transfer+"; MULTI; DELIFEQ {local}k old; LPOP {other}list; EXEC"),
 	}
 }
 
@@ -206,7 +207,7 @@ func (f *fixture) install(users *acl.Users) {
 // outcome is what one run of a probe has shown.
 type outcome struct {
 	modes    session.ModeSet
-	shortcut bool // some command bypassed try
+	shortcut bool // some command bypassed try, or joined the backlog
 	effects  map[string]string
 }
 
@@ -226,12 +227,13 @@ func (f *fixture) run(row modeRow, p probe, unknownMode bool) (o outcome) {
 		defer monitor.Conn.Close()
 	}
 	before, tried, held := f.counters(), 0, false
+	var backlogged int64
 	f.onLoop(func() {
 		if row.enter != nil {
 			row.enter(f)
 		}
 		f.mgr.SetUnknownMode(unknownMode)
-		o.modes, tried = f.s.Modes(), f.mgr.Tried()
+		o.modes, tried, backlogged = f.s.Modes(), f.mgr.Tried(), f.mgr.Backlogged()
 		for _, read := range p.reads {
 			f.input = append(f.input[:0], read...) // the session may change its input
 			f.s.Data(nil, f.input)
@@ -242,7 +244,7 @@ func (f *fixture) run(row modeRow, p probe, unknownMode bool) (o outcome) {
 		f.awaitIdle()
 	}
 	f.onLoop(func() {
-		o.shortcut = !held && f.mgr.Tried()-tried < p.commands
+		o.shortcut = !held && (f.mgr.Tried()-tried < p.commands || f.mgr.Backlogged() > backlogged)
 		if row.leave != nil {
 			row.leave(f)
 		}

@@ -120,8 +120,10 @@ func (o *output) record(kind order.Kind, slots ...uint16) {
 // dispatch hands the session's newest request to the router, and records the path that it took.
 func (s *Session) dispatch(r *request.Request, kind order.Kind) delay {
 	row, raw := r.Row, r.Raw
-	r.Sink, r.Tag, r.MayGroup = s, s.reserveReplyTo(row, r.Args), s.backlog == nil
+	s.setFlag(flagMayLeadBatch, s.mayLeadBatch(r))
+	r.Sink, r.Tag = s, s.reserveReplyTo(row, r.Args)
 	took, v, downSince := s.route(r, kind)
+	s.setFlag(flagMayLeadBatch, false)
 	d := s.delayFor(v, downSince)
 	switch {
 	case d.why == wait.Order:
@@ -129,7 +131,7 @@ func (s *Session) dispatch(r *request.Request, kind order.Kind) delay {
 			return s.postpone(row, args, raw, kind)
 		}
 	case d.why != wait.None:
-	case r.Row.IsPipelineGroup(), took.Kind == order.Undeclared && !s.usesBacklog(row):
+	case took.Kind == order.Undeclared && !s.usesBacklog(row):
 		s.Serialize()
 	default:
 		s.out.record(took.Kind, took.Slots...)
@@ -182,6 +184,9 @@ func (o *output) endTxn(tag uint32) {
 // retry from the middle of the pipeline, so the merged footprints, which include later requests, do not apply.
 func (s *Session) MayBeginTxn(tag uint32, slots []uint16) bool {
 	if s.closed { // a job has outlived its client, whose pipeline is gone; the request is held, and then dropped
+		return false
+	}
+	if s.leadsBatch(tag, slots) {
 		return false
 	}
 	for pos := s.out.head; pos != tag; pos++ {

@@ -35,7 +35,6 @@ func (s *Session) run() {
 			if args == nil || r.late && r.withdraw(args, raw) {
 				return
 			}
-			unread := s.rd.Buffered()
 			exec.StartAt(ended)
 			if s.long.value != nil {
 				s.long.execLong(args, raw)
@@ -43,9 +42,7 @@ func (s *Session) run() {
 				exec.Ctx.Hint = &d.Hint
 				s.exec(row, args, raw)
 			}
-			if r.checkModes(); s.rd.Buffered() != unread { // a pipelined group took the next requests
-				ahead = ahead[:1]
-			}
+			r.checkModes()
 		}
 		exec.Ctx.Hint = nil
 		if ended = exec.Ended(); s.c.FlushIfLarge(flushAt) {

@@ -55,8 +55,8 @@ type Session struct {
 	waitTag      uint32     // tag of the last command that blocked
 	wrote        slotGroups // slots written, for WAIT
 
-	unrestricted bool  // authenticated as a user who may do everything, so admit can be skipped
-	ungrouped    uint8 // scripts that must still run alone after a declined pipelined group
+	unrestricted bool // authenticated as a user who may do everything, so admit can be skipped
+	backoff      batchBackoff
 
 	created int64 // unix ms
 	row     *command.Row
@@ -76,15 +76,16 @@ type sessionFlags uint16
 const (
 	flagReadOnly sessionFlags = 1 << iota
 	flagNoEvict
-	flagShard       // commands such as DBSIZE cover only this node's slots
-	flagSawInfo     // the client opened with INFO; see detectClusterCLI
-	flagWakes       // retry the held requests at this session's next reply
-	flagAction      // the next reply ends details.action
-	flagAwaitsUsers // the client connected before the node knew the users
-	flagUnconfirmed // the client logged in while the node's users may have been out of date
-	flagRevoked     // details.blocking is being cancelled, because its user has lost a right
-	flagUnsynced    // the client has written since WAITAOF last confirmed its writes
-	flagMayHaveLost // a failure may have lost one of those writes
+	flagShard        // commands such as DBSIZE cover only this node's slots
+	flagSawInfo      // the client opened with INFO; see detectClusterCLI
+	flagWakes        // retry the held requests at this session's next reply
+	flagAction       // the next reply ends details.action
+	flagAwaitsUsers  // the client connected before the node knew the users
+	flagUnconfirmed  // the client logged in while the node's users may have been out of date
+	flagRevoked      // details.blocking is being cancelled, because its user has lost a right
+	flagUnsynced     // the client has written since WAITAOF last confirmed its writes
+	flagMayHaveLost  // a failure may have lost one of those writes
+	flagMayLeadBatch // the request being routed has passed mayLeadBatch
 )
 
 type sessionInfo struct {

@@ -51,11 +51,12 @@ type Shared struct {
 	SlowLog      *slowlog.Log
 	WakeAll      func() // makes every loop retry its parked commands; never blocks
 
-	clients atomic.Int64
-	ids     serial.Source
-	unauth  unauthList
-	fences  fences
-	audit   audit.Log
+	clients  atomic.Int64
+	backlogs atomic.Int64 // sessions that have one
+	ids      serial.Source
+	unauth   unauthList
+	fences   fences
+	audit    audit.Log
 
 	// Log lines that clients can cause, each at its own limited rate.
 	logProtocol, logDisconnect, logIdle, logOutputLimit, logBrowser, logAuthFailure, logUnauth, logMaxClients loglimit.Limiter

@@ -1,0 +1,130 @@
+package order
+
+import "slices"
+
+// Which entries of a backlog leave as one batch.
+//
+// An entry stalls if it would have to wait for the entries before it, were they sent singly. A batch saves the stalls
+// of its members. With one slot it costs nothing more. With several it locks them, which only transactions do anyway.
+
+const (
+	// maxMembersPerStall keeps a few stalls from drawing many independent requests into a batch.
+	maxMembersPerStall = 16
+	// maxSkippedSlots limits the slots of the publishes that a batch overtakes, because they are searched linearly.
+	maxSkippedSlots = 16
+)
+
+// Traits is what batching needs to know of an entry. Path and Locks are predictions, which affect only speed.
+type Traits struct {
+	Batchable  bool
+	MayPublish bool // it is a script, and so must not overtake a Publish
+	Locks      bool // it is a distributed transaction
+	Path       Kind // its kind once it is in flight
+}
+
+// predictStall reports whether e, the next entry, stalls.
+func (b *Backlog[T]) predictStall(e *Entry[T]) bool {
+	w, first := &b.wave, b.Len() == 0
+	stalls := !first && (w.Delays(e.Footprint, 0) || e.Locks && w.Delays(Footprint{Txn, e.Slots}, 0))
+	if first || stalls || len(w.txns) == maxTxns {
+		w.Reset(0, e.Pos)
+	}
+	w.Add(e.Pos, Footprint{e.Path, e.Slots})
+	return stalls
+}
+
+// BatchLimits restricts the result of [Backlog.PlanBatch].
+type BatchLimits struct {
+	Members int
+	End     uint32 // all members precede this position
+	// MinStalls is how many stalls between different slots justify locks for requests that need none; 0 = never.
+	MinStalls int
+}
+
+// PlanBatch returns the length of the longest prefix of the entries that is worth a batch, or 0. The publishes in that
+// prefix are not members. They stay in the backlog, because a commit would reorder the messages of different nodes.
+//
+// The batch may leave once Sent is empty, and the direct requests before its last member are answered.
+func (b *Backlog[T]) PlanBatch(limits BatchLimits) (n int) {
+	var t batchTally
+	skipped, stalled := make([]uint16, 0, maxSkippedSlots), false
+	entries := b.Entries()
+	for i := range min(len(entries), 2*limits.Members) {
+		e := &entries[i]
+		if e.Kind == Publish && i > 0 && len(skipped) < maxSkippedSlots {
+			if !slices.Contains(skipped, e.Slots[0]) {
+				skipped = append(skipped, e.Slots[0])
+			}
+			stalled = stalled || e.stalls
+			continue
+		}
+		followsPublish := len(skipped) > 0 && (e.MayPublish || mayShare(skipped, e.Slots))
+		if !e.Batchable || followsPublish || !Before(e.Pos, limits.End) {
+			break
+		}
+		t.add(e.Slots, e.Locks, stalled || e.stalls)
+		if stalled = false; t.pays(limits) {
+			n = i + 1
+		}
+		if t.members == limits.Members || t.hopeless(limits) {
+			break
+		}
+	}
+	return n
+}
+
+// batchTally sums up the candidates for a batch.
+type batchTally struct {
+	members, txns int
+	stalls        int
+	crossStalls   int    // those that batches of one slot would not save
+	slot          uint16 // of the previous member
+	spread        bool   // the members have several slots
+}
+
+func (t *batchTally) add(slots []uint16, locks, stalls bool) {
+	if t.members++; t.members == 1 {
+		t.slot, stalls = slots[0], false
+	}
+	crosses := slices.ContainsFunc(slots, func(slot uint16) bool { return slot != t.slot })
+	t.slot, t.spread = slots[0], t.spread || crosses
+	if locks {
+		t.txns++
+	}
+	if stalls {
+		t.stalls++
+	}
+	if stalls && crosses {
+		t.crossStalls++
+	}
+}
+
+func (t *batchTally) pays(limits BatchLimits) bool {
+	addsFewLocks := !t.spread || t.members <= 2*t.txns
+	worthLocks := limits.MinStalls > 0 && t.crossStalls >= limits.MinStalls
+	return t.members <= t.stalls*maxMembersPerStall && (addsFewLocks || worthLocks)
+}
+
+// hopeless ends a search that is unlikely to succeed, because it is repeated for each entry that leaves singly.
+func (t *batchTally) hopeless(limits BatchLimits) bool {
+	needsLocks := t.spread && t.members > 2*(t.txns+1)
+	return t.members >= (t.stalls+1)*maxMembersPerStall || needsLocks && limits.MinStalls == 0
+}
+
+// PopMembers removes the first n entries that are not publishes, and appends them to dst.
+func (b *Backlog[T]) PopMembers(dst []Entry[T], n int) []Entry[T] {
+	entries, kept := b.Entries(), 0
+	for i := 0; i < n+kept; i++ {
+		if e := &entries[i]; e.Kind == Publish {
+			entries[kept] = *e
+			kept++
+		} else {
+			b.count(e, -1)
+			dst = append(dst, *e)
+		}
+	}
+	copy(entries[n:], entries[:kept])
+	clear(entries[:n])
+	b.front += n
+	return dst
+}

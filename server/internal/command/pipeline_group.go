@@ -1,7 +1,6 @@
 package command
 
 import (
-	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -70,55 +69,3 @@ const MaxGroupedScripts = 16
 
 // IsGroupableScript reports whether the command is EVAL or EVALSHA.
 func (r *Row) IsGroupableScript() bool { return r.RunsScript() && r.Has(Write) && !r.CallsFunction() }
-
-// GroupedScripts returns copies of the script calls that a pipeline group starts with, or nil for any other request.
-func (t *Table) GroupedScripts(row *Row, args [][]byte) (calls []Planned) {
-	if !row.IsPipelineGroup() {
-		return nil
-	}
-	var rd resp.Reader
-	defer rd.Release()
-	for rd.Feed(args[len(args)-1]); len(calls) < MaxGroupedScripts; {
-		cmd, ok, _ := rd.Next() // a parse error ends the group
-		if !ok {
-			break
-		}
-		member := t.Lookup(cmd.Args)
-		if member == nil || !member.IsGroupableScript() || !member.ArityOK(len(cmd.Args)) {
-			break
-		}
-		calls = append(calls, Planned{Row: member, Args: CloneArgs(cmd.Args)})
-	}
-	return calls
-}
-
-// TouchesBlockedKeys reports whether a request adds elements to a key that has blocked commands (feeds), and whether it
-// accesses such a key in any other way (uses). The caller must hold no latch.
-func (c *Ctx) TouchesBlockedKeys(row *Row, args [][]byte, db int) (feeds, uses bool) {
-	if c.Waiters == nil || c.Waiters.Len() == 0 {
-		return false, false
-	}
-	if row.IsTransaction() {
-		for p := readPlan(args); p.next(); {
-			f, u := c.TouchesBlockedKeys(c.Table.Lookup(p.args), p.args, int(p.info&planDB))
-			feeds, uses = feeds || f, uses || u
-		}
-		return feeds, uses
-	}
-	pos, _ := row.KeyPositions(args, c.pos[:0]) // a call with invalid keys touches nothing
-	for _, i := range pos {
-		if hasWaiters(c, db, args[i]) {
-			adds := i == int(row.addsAt)
-			feeds, uses = feeds || adds, uses || !adds
-		}
-	}
-	return feeds, uses
-}
-
-func hasWaiters(c *Ctx, db int, key []byte) bool {
-	slot := c.SlotOf(key)
-	c.KS.LockSlot(slot)
-	defer c.KS.UnlockSlot(slot)
-	q := c.Waiters.shards[slot%store.Shards].queues[waitKey{db, string(key)}]
-	return q != nil && q.head != nil
-}

@@ -157,16 +157,18 @@ func publishOnCommit(c *Ctx, slot uint16, ev *broker.Event) (clients int) {
 	}
 	if clients = to.CountReceivers(ev.Kind, ev.Name); clients > 0 {
 		c.UndoLog.messages.add(to, slot, ev)
+		c.UndoLog.messages.published++
 	}
 	return clients
 }
 
 // pendingMessages holds the pub/sub messages of commands that may still be rolled back.
 type pendingMessages struct {
-	broker *broker.Broker
-	bySlot map[uint16][]pendingMessage
-	count  int // messages ever added, which gives each its seq
-	bytes  int
+	broker    *broker.Broker
+	bySlot    map[uint16][]pendingMessage
+	count     int // messages ever added, which gives each its seq
+	published int // those of them that are not keyspace events
+	bytes     int
 }
 
 type pendingMessage struct {
@@ -215,6 +217,9 @@ func sortBySeq(list []pendingMessage) []pendingMessage {
 
 // MessageCount returns the number of messages ever buffered in the log.
 func (u *UndoLog) MessageCount() int { return u.messages.count }
+
+// PublishCount is like MessageCount, without keyspace events.
+func (u *UndoLog) PublishCount() int { return u.messages.published }
 
 // HasMessages reports whether the slot has buffered messages.
 func (u *UndoLog) HasMessages(slot uint16) bool { return len(u.messages.bySlot[slot]) > 0 }

@@ -1,6 +1,10 @@
 package command
 
-import "github.com/ringcache/ringcache/server/internal/storage/store"
+import (
+	"math"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
 
 // pointDiscount is how many times less a key weighs if a command uses only the elements that it names. The worst case
 // is then one huge element, and copying bytes is that much faster than visiting small elements.
@@ -9,26 +13,28 @@ const pointDiscount = 64
 // TouchesAtMost reports whether the commands of a transaction visit at most about limit bytes of stored data. It takes
 // the latches itself, so the result holds only for slots that the caller has locked.
 func TouchesAtMost(c *Ctx, args [][]byte, limit int) bool {
-	var buf [8]int
 	for p := readPlan(args); limit >= 0 && p.next(); {
-		if p.watched() {
-			continue
+		if !p.watched() {
+			limit -= TouchedBytes(c, c.Table.plannedRow(&p), p.args, int(p.info&planDB))
 		}
-		row := c.Table.plannedRow(&p)
-		if row == nil || row.Keys != nil { // such as SORT, which may read keys that it does not name
-			return false
-		}
-		pos, _ := row.KeyPositions(p.args, buf[:0]) // only row.Keys can fail
-		size := 0
-		for _, at := range pos {
-			size += keySize(c, int(p.info&planDB), p.args[at])
-		}
-		if isPointAccess(row, p.args) {
-			size /= pointDiscount
-		}
-		limit -= size
 	}
 	return limit >= 0
+}
+
+// TouchedBytes is the estimate of [TouchesAtMost] for one command, or math.MaxInt if there is none.
+func TouchedBytes(c *Ctx, row *Row, args [][]byte, db int) (size int) {
+	if row == nil || row.Keys != nil { // such as SORT, which may read keys that it does not name
+		return math.MaxInt
+	}
+	var buf [8]int
+	pos, _ := row.KeyPositions(args, buf[:0]) // only row.Keys can fail
+	for _, at := range pos {
+		size += keySize(c, db, args[at])
+	}
+	if IsPointAccess(row, args) {
+		size /= pointDiscount
+	}
+	return size
 }
 
 func keySize(c *Ctx, db int, key []byte) int {
@@ -41,8 +47,8 @@ func keySize(c *Ctx, db int, key []byte) int {
 	return 0
 }
 
-// isPointAccess reports whether a call uses only a few elements of its keys.
-func isPointAccess(row *Row, args [][]byte) bool {
+// IsPointAccess reports whether a call uses only a few elements of its keys.
+func IsPointAccess(row *Row, args [][]byte) bool {
 	switch row.Name {
 	case "lindex", "lmove", "rpoplpush":
 		return true

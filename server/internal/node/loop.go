@@ -54,7 +54,10 @@ func newLoop(s *Server, ev *netloop.Loop) *loop {
 	s.executor.AddLoop(&l.executor, executor.Deps{
 		Loop: ev, Counters: &l.stats, Request: &l.req, Replication: &l.replicator, View: &l.view, Proxy: &l.proxy, Router: &l.router, Broker: &l.broker,
 	})
-	s.driver.AddLoop(&l.txns, driver.LoopOptions{Loop: ev, Complete: l.router.FinishTransaction, Hold: l.router.Requeue, Ran: l.executor.RecordTransaction})
+	s.driver.AddLoop(&l.txns, driver.LoopOptions{
+		Loop: ev, Counters: &l.stats, WriteGuard: l.executor.WriteGuard,
+		Complete: l.router.FinishTransaction, Hold: l.router.Requeue, Ran: l.executor.RecordTransaction,
+	})
 	s.router.AddLoop(&l.router, router.Deps{
 		Loop: ev, Counters: &l.stats, Request: &l.req, View: &l.view, Proxy: &l.proxy, Executor: &l.executor, Driver: &l.txns,
 	})

@@ -7,7 +7,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // timing times every command, so that the slow log misses none. A clock read is 1% of a pipelined request, so
@@ -116,14 +115,7 @@ func (e *Executor) lastRequester() request.ID {
 // RecordTransaction records a distributed transaction or long-running script as a whole. Its commands and their errors
 // were counted where they ran.
 func (e *Executor) RecordTransaction(r *request.Request, took time.Duration, reply []byte) {
-	if r.Row.IsPipelineGroup() { // each script that ran gets an equal share of the time
-		ran, rest, _ := resp.ParseArray(reply)
-		calls := e.shared.Table.GroupedScripts(r.Row, request.Parse(r.Raw))
-		for _, c := range calls[:min(max(ran, 0), len(calls))] {
-			member := request.Request{Row: c.Row, Raw: resp.AppendCommand(nil, c.Args), Sink: r.Sink, Tag: r.Tag}
-			reply, rest = resp.CutReply(rest)
-			e.RecordTransaction(&member, took/time.Duration(ran), reply)
-		}
+	if r.Row.IsBatch() || r.Row.IsPipelineGroup() { // only their members count
 		return
 	}
 	if r.Row.RunsScript() || r.Row.IsTransaction() {

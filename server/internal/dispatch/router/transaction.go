@@ -15,12 +15,6 @@ import (
 
 // runTransaction runs r as a distributed transaction on its coordinator, the primary of r.Slots[0].
 func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSince time.Duration) {
-	newGroup := r.Row.IsPipelineGroup() && !r.ID.Retry
-	// The client may have left while its group was held, and a refusal may not apply to all members.
-	if newGroup && (r.Deadline != 0 || rt.writeRefusal(r) != "") {
-		r.Sink.Complete(r.Tag, command.EmptyGroupReply)
-		return request.Finished, 0
-	}
 	if c, ok := r.Sink.(client); ok && !c.MayBeginTxn(r.Tag, r.Slots) {
 		return request.MustDrain, 0
 	}
@@ -55,25 +49,16 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 	}
 	if rt.mayGroupCommit(r) {
 		rt.prepareForDriver(r)
-		rt.txns.Join(r, r.Slots, rt.exec.WriteGuard())
+		rt.txns.Join(r)
 		return request.Finished, 0
 	}
 	var work txn.Work
-	switch {
-	case r.Row.IsPipelineGroup():
-		work = rt.groupWork(r)
-	case r.ID.Retry && rt.writeRefusal(r) != "":
+	var err error
+	if r.ID.Retry && rt.writeRefusal(r) != "" {
 		work = decline(r, request.ErrorReply(rt.writeRefusal(r)))
-	case rt.req.CallsScripts(r):
-		script := rt.shared.LongScripts.New(r.Row, command.CloneArgs(r.Args), rt.stepCaller(r), slices.Clone(r.Slots))
-		script.WriteGuard = rt.exec.WriteGuard() // a retry that already ran still gets its recorded reply
-		work = script
-	default:
-		var err error
-		if work, err = rt.shared.planner.New(r.Row, command.CloneArgs(r.Args), rt.stepCaller(r), rt.txns.Primary); err != nil {
-			request.Fail(r.Sink, r.Tag, err.Error())
-			return request.Finished, 0
-		}
+	} else if work, err = rt.newWork(r.Row, command.CloneArgs(r.Args), rt.stepCaller(r), r.Slots); err != nil {
+		request.Fail(r.Sink, r.Tag, err.Error())
+		return request.Finished, 0
 	}
 	if rt.prepareForDriver(r); rt.mayShareTransaction(r, work) {
 		rt.txns.BeginShared(r, work)
@@ -81,6 +66,16 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 		rt.txns.Begin(r, work)
 	}
 	return request.Finished, 0
+}
+
+// newWork returns the work that runs a call in steps on its primaries. It retains args. The error is for the client.
+func (rt *Router) newWork(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) (txn.Work, error) {
+	if !rt.shared.Table.CallsScripts(row, args) {
+		return rt.shared.planner.New(row, args, caller, rt.txns.Primary)
+	}
+	script := rt.shared.LongScripts.New(row, args, caller, slices.Clone(slots))
+	script.WriteGuard = rt.exec.WriteGuard() // a retry that already ran still gets its recorded reply
+	return script, nil
 }
 
 // stepCaller returns the caller for the steps of r's transaction, without the flags that an older node would reject.

@@ -72,35 +72,36 @@ type Driver struct {
 
 // driver is the state that belongs to whoever runs the current round.
 type driver struct {
-	txn           *txn.StateMachine
-	store         txnStore
-	groups, cross groupQueue // of writes with only local slots, and of the others
-	progress      progress
-	m             *ring.Map
-	own           ring.SlotSet                   // slots that this node is primary of
-	promoting     ring.SlotSet                   // new primary slots that cannot run transactions yet
-	anyPromoting  bool                           // promoting may be non-empty
-	released      ring.SlotSet                   // slots given up for a handoff that is still pending
-	early         []*pendingRequest              // requests whose first slot is in promoting
-	resetTerms    map[uint16]uint64              // by slot: the last term in which it restarted empty, if any
-	requests      map[requestKey]*pendingRequest // all but the members of local group commits
-	number        uint64                         // last number issued by newLocalID
-	origin        uint64                         // writeid.ID.Origin of the IDs from newLocalID
-	urgentAcks    slots.Table[ackWait]           // slots whose replication a client waits for
-	lazyAcks      slots.Table[ackWait]           // slots with unreplicated entries that no client waits for
-	lazyPollAt    int                            // length of lazyAcks at which to poll it
-	turns         map[uint16]*turn               // slots reserved for commands outside transactions
-	newTurns      []*turn                        // entries of turns not yet announced to the event loops
-	endedTurns    []*turn                        // from round; this and the next two accumulate while there is no lease
-	awaited       []uint16
-	resumed       []writeid.ID
-	peers         map[ring.NodeID]*peer
-	adopted       *ring.Map    // the state machine's map; lags m without a lease
-	incoming      *ring.Map    // map of the last BeforeMap: m or its successor
-	checked       [2]*ring.Map // last m and newest map that mayServe accepted
-	roundStart    time.Duration
-	ticked        time.Duration
-	tick          bool // this round runs the protocol's timers
+	txn          *txn.StateMachine
+	store        txnStore
+	groups       groupQueue
+	primary      func(slot uint16) int // Driver.Primary, bound once
+	progress     progress
+	m            *ring.Map
+	own          ring.SlotSet                   // slots that this node is primary of
+	promoting    ring.SlotSet                   // new primary slots that cannot run transactions yet
+	anyPromoting bool                           // promoting may be non-empty
+	released     ring.SlotSet                   // slots given up for a handoff that is still pending
+	early        []*pendingRequest              // requests whose first slot is in promoting
+	resetTerms   map[uint16]uint64              // by slot: the last term in which it restarted empty, if any
+	requests     map[requestKey]*pendingRequest // unfinished requests, including the members of groups
+	number       uint64                         // last number issued by newLocalID
+	origin       uint64                         // writeid.ID.Origin of the IDs from newLocalID
+	urgentAcks   slots.Table[ackWait]           // slots whose replication a client waits for
+	lazyAcks     slots.Table[ackWait]           // slots with unreplicated entries that no client waits for
+	lazyPollAt   int                            // length of lazyAcks at which to poll it
+	turns        map[uint16]*turn               // slots reserved for commands outside transactions
+	newTurns     []*turn                        // entries of turns not yet announced to the event loops
+	endedTurns   []*turn                        // from round; this and the next two accumulate while there is no lease
+	awaited      []uint16
+	resumed      []writeid.ID
+	peers        map[ring.NodeID]*peer
+	adopted      *ring.Map    // the state machine's map; lags m without a lease
+	incoming     *ring.Map    // map of the last BeforeMap: m or its successor
+	checked      [2]*ring.Map // last m and newest map that mayServe accepted
+	roundStart   time.Duration
+	ticked       time.Duration
+	tick         bool // this round runs the protocol's timers
 }
 
 // New returns a driver without slots.
@@ -116,7 +117,8 @@ func New(opt Options) *Driver {
 func (d *Driver) Start() {
 	d.store.ctx.Waiters = d.opt.Waiters()
 	env := d.store.ctx.Env
-	env.Scripts, env.Serves = d.opt.Scripts(), noSlot // in a group commit, scripts may use only declared slots
+	env.Scripts = d.opt.Scripts()
+	env.Serves = func(uint16) bool { return false } // a script that runs whole may use only its declared slots
 	d.store.groupCtx = command.NewCtx(env)
 	d.opt.Go(d.drive)
 }
@@ -146,13 +148,12 @@ func (d *Driver) runRound(w *round) {
 		fn()
 	}
 	now := clock.Mono()
-	d.roundStart, d.store.ctx.Now = now, time.Now().UnixMilli()
+	d.roundStart, d.store.wholeTime, d.store.ctx.Now = now, 0, time.Now().UnixMilli()
 	d.endedTurns, d.resumed, d.awaited = append(d.endedTurns, w.endedTurns...), append(d.resumed, w.resumed...), append(d.awaited, w.awaited...)
 	if !d.mayServe() {
 		d.sendBack(w.requests)
 		d.sendBackEarly()
 		d.cancelTimedOut(now)
-		d.expireGroups(now, false)
 		d.finish()
 		return
 	}
@@ -170,8 +171,7 @@ func (d *Driver) runRound(w *round) {
 		d.failTimedOut(now)
 		d.failInDoubt(now)
 		d.sendBackEarly()
-		d.expireGroups(now, true)
-		d.expireCross(now)
+		d.expireGroups(now)
 	}
 	if w.acked || d.tick {
 		d.pollAcks()
@@ -186,15 +186,14 @@ func (d *Driver) runRound(w *round) {
 	for _, b := range w.requests {
 		d.start(b, now)
 	}
-	d.startGroups(&d.groups, now)
-	d.startGroups(&d.cross, now)
+	d.startGroups(now)
 	for _, id := range d.resumed {
 		d.txn.Resume(id)
 	}
 	d.requestTurns(d.awaited)
 	d.endTurns(d.endedTurns)
 	d.endedTurns, d.resumed, d.awaited = nil, nil, nil
-	if d.groups.due() || d.cross.due() { // a group has ended; start the next in a new round, for fairness
+	if d.groups.due() { // a group has ended; start the next in a new round, for fairness
 		d.queue.pending.Store(true)
 	}
 	d.publishProgress()
@@ -217,10 +216,7 @@ func (d *Driver) lookAhead(w *round) {
 		}
 	}
 	for _, b := range w.requests {
-		list := b.slots
-		if b.work != nil {
-			list = b.work.Slots()
-		}
+		list := b.declared()
 		for _, slot := range list[:min(len(list), prefetchSlots)] {
 			ask(slot)
 		}

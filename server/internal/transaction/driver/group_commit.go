@@ -1,35 +1,31 @@
 package driver
 
 import (
-	"encoding/binary"
 	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
-	"github.com/ringcache/ringcache/server/internal/observe/stats"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
-// groupCommit runs several requests on local slots in sequence, as one transaction. It is a txn.Work with one step.
+// groupCommit is a set of requests that share a transaction. They are also in Driver.requests, so a retry shares the
+// fate of the original.
 type groupCommit struct {
-	driver      *Driver
 	id          writeid.ID
 	members     []*pendingRequest
-	slots       []uint16      // ascending once started
+	works       int           // like len(members), but a batch counts each of its own
+	slots       []uint16      // distinct
+	work        *txn.Group    // nil if the only member runs as a plain transaction
 	since       time.Duration // start time; 0 while members are being collected
-	preparingAt time.Duration // see failInDoubt
 	progress    int           // the last result of txn.StateMachine.Progress
 	progressAt  time.Duration // when that changed
-	cross       *txn.Group    // the work of several cross-node members, which do not use the fields below
-
-	issued bool   // Next has returned the group's only step in this attempt
-	ran    int    // members processed in this attempt
-	undo   bool   // the attempt must be rolled back
-	list   []byte // reply list for the prepare records
+	preparingAt time.Duration // see failInDoubt
+	busy        bool          // the group has given up, because a long-running script holds one of its slots
 
 	inline struct { // avoids allocations for a group of one
 		members [1]*pendingRequest
@@ -37,137 +33,157 @@ type groupCommit struct {
 	}
 }
 
-// Reply limits in bytes. Their sum stays below replication.MaxReply.
 const (
-	maxGroupReplies = 128 << 10 // once a group's replies exceed this, its other requests wait for the next group
-	maxKeptReply    = 768 << 10 // a longer reply is not kept for retries
+	// A group without progress for NodeTimeout/groupWaitDivisor is stalled, for example by a handoff or a script.
+	groupWaitDivisor = 8
+	// maxScriptsTime is how far into a round a group may start cross-node scripts, each of which can take 2 ms.
+	maxScriptsTime = 10 * time.Millisecond
 )
 
-// groupPrefix is the first byte of a group commit's step, followed by the group's number. No RESP request starts so.
-const groupPrefix = 0
-
-func (g *groupCommit) Slots() []uint16 { return g.slots }
-
-func (g *groupCommit) Begin() { g.issued, g.ran, g.undo, g.list = false, 0, true, nil }
-
-func (g *groupCommit) Next([][]byte) []txn.Step {
-	if g.issued {
-		return nil
+// startGroups starts the requests that have left their groups, and the groups whose slots are free.
+func (d *Driver) startGroups(now time.Duration) {
+	q := &d.groups
+	alone := q.alone
+	q.alone = nil
+	for _, m := range alone {
+		d.begin(m.id, m.work)
 	}
-	g.issued = true
-	if g.driver.opt.Log.DiskFailed() || slices.ContainsFunc(g.slots, func(slot uint16) bool { return !g.driver.own.Has(slot) }) {
-		for _, m := range g.members {
-			m.alone = true
-		}
-		return nil
+	if !q.due() {
+		return
 	}
-	return []txn.Step{{Slots: g.slots, Command: binary.AppendUvarint([]byte{groupPrefix}, g.id.Number)}}
+	for _, g := range q.form(MaxGroupSlots(d.opt.Level())) {
+		g.id, g.since, g.progressAt = d.newLocalID(), now, now
+		q.running[g.id.Number] = g
+		d.beginGroup(g)
+	}
 }
 
-func (g *groupCommit) Reply() (reply []byte, undo bool) { return g.list, g.undo }
-
-// groupOf returns the group commit whose step is raw, or nil.
-func (s *txnStore) groupOf(slots []uint16, raw []byte) *groupCommit {
-	if len(raw) == 0 || raw[0] != groupPrefix {
-		return nil
+func (d *Driver) beginGroup(g *groupCommit) {
+	if m := g.members[0]; len(g.members) == 1 && m.mayRunAlone() { // a plain transaction can commit in one round
+		m.group = g
+		d.begin(m.id, m.work)
+		return
 	}
-	number, _ := binary.Uvarint(raw[1:])
-	if b := s.driver.groups.running[number]; b != nil && slices.Equal(slots, b.slots) {
-		return b
+	if g.work = txn.NewGroup(d.primary); d.opt.Level() >= feature.Batches {
+		g.work.EnableBatches()
 	}
-	return nil
-}
-
-// run executes the members. If a script has written and then cannot finish here, the whole group is rolled back.
-func (g *groupCommit) run(k *txnStore) {
-	c, spoiled := &k.groupCtx, false
-	c.Now, c.Out.B = k.ctx.Now, nil
+	scripts := false
 	for _, m := range g.members {
-		if spoiled || len(g.list) > maxGroupReplies {
-			break
+		if b := m.batch; b != nil {
+			g.work.AddBatch(m.id, m.slots[0], b.works, b.join)
+			scripts = scripts || slices.ContainsFunc(b.works, isScripted)
+		} else {
+			g.work.Add(m.id, m.work)
+			scripts = scripts || isScripted(m.work)
 		}
-		if g.ran++; m.alone { // an earlier attempt found that m needs its own transaction
-			continue
-		}
-		var done bool
-		if m.reply, done = k.LookupReply(m.slots[0], m.r.ID.ID); done { // a duplicate of m has already run
-			continue
-		}
-		script, before := m.r.Row.RunsScript(), 0
-		if script {
-			before = k.changeCount(m.slots)
-		}
-		start := len(c.Out.B)
-		if m.alone = k.runMember(m) == command.NeedsTransaction; m.alone {
-			spoiled = !script || k.changeCount(m.slots) != before
-			continue
-		}
-		m.reply = slices.Clip(c.Out.B[start:])
-		kept := m.reply
-		if len(kept) > maxKeptReply {
-			if kept = nil; m.r.Row.IsPipelineGroup() {
-				kept = withoutLast(m.reply)
+	}
+	if scripts {
+		g.work.StopWhen(func() bool { return clock.Mono()-d.roundStart > maxScriptsTime })
+	}
+	d.begin(g.id, g.work)
+}
+
+func isScripted(w txn.Work) bool {
+	_, ok := w.(txn.Scripted)
+	return ok
+}
+
+func (d *Driver) groupByID(id writeid.ID) *groupCommit {
+	if id.Origin != d.origin {
+		return nil
+	}
+	return d.groups.running[id.Number]
+}
+
+// endGroup completes the members that ran, and requeues the others. If ok is false, the outcome may be unknown.
+func (d *Driver) endGroup(g *groupCommit, ok bool) {
+	var again []*pendingRequest
+	for i, m := range g.members {
+		switch reply, ran := g.work.ReplyOf(i); {
+		case g.work.Crashed(i):
+			d.complete(m.id, request.ErrorReply(m.r.Row.Refusal(d.opt.ErrPanicked)), true)
+		case g.busy:
+			d.dismiss(m)
+		case !ok, g.work.Evicted(i) && m.batch != nil: // the retry looks for a recorded reply
+			d.complete(m.id, nil, false)
+		case ran:
+			if m.batch != nil {
+				m.batch.commit()
 			}
-		}
-		g.list = txn.AppendReply(g.list, m.r.ID.ID, m.slots, kept)
-	}
-	if g.undo = spoiled || len(g.list) == 0; spoiled {
-		g.ran = 0
-	}
-	c.Out.B, c.Args = nil, nil
-}
-
-// changeCount returns a number that grows whenever the transaction changes these slots or publishes an event.
-func (s *txnStore) changeCount(slots []uint16) int {
-	n := s.undoLog.MessageCount()
-	for _, slot := range slots {
-		n += len(s.Effects(slot))
-	}
-	return n
-}
-
-// runMember runs a request as an event loop would.
-func (s *txnStore) runMember(m *pendingRequest) command.Outcome {
-	switch args, ok := s.rd.Parse(m.r.Raw); {
-	case !ok:
-		s.groupCtx.Out.Error(resp.ErrInternal)
-		return command.Done
-	case m.r.Row.IsPipelineGroup():
-		return s.runPipelineGroup(m, args[len(args)-1])
-	default:
-		return s.runCall(m, m.r.Row, args)
-	}
-}
-
-func (s *txnStore) runCall(m *pendingRequest, row *command.Row, args [][]byte) command.Outcome {
-	c, r, st := &s.groupCtx, &m.r, s.driver.opt.Stats
-	c.Load(r.Caller, nil, args, m.slots[0], c.Out.B)
-	c.WriteGuard = m.guard
-	done := false
-	defer func() {
-		if !done {
-			s.driver.opt.Panicked(s.driver.runner.loop, c, request.ID{Sink: r.Sink, Tag: r.Tag})
-		}
-	}()
-	start := len(c.Out.B)
-	st.SuppressSlowLog(false)
-	st.Begin(row)
-	began := clock.Tick()
-	outcome := c.Execute(row)
-	done = true
-	if took := clock.Tick().Since(began); outcome != command.Done {
-		st.UndoBegin(row)
-	} else {
-		st.Ran(row, args, c.Out.B[start:], took)
-		if out := len(c.Out.B) - start; st.WantsCost(len(r.Raw) + out) {
-			st.RecordCost(stats.CostOf(row, args, out, took))
+			d.complete(m.id, reply, true)
+		case g.work.Evicted(i):
+			d.dismiss(m)
+		default:
+			again = append(again, m)
 		}
 	}
-	st.SuppressSlowLog(true)
-	if by := st.TakeSlowClient(); by != nil {
-		m.slow = append(m.slow, by)
-	}
-	return outcome
+	d.groups.end(g, again)
 }
 
-func noSlot(uint16) bool { return false }
+// dismiss takes requests that have not run out of group commit.
+func (d *Driver) dismiss(list ...*pendingRequest) {
+	for _, m := range list {
+		switch {
+		case m.mayRunAlone():
+			d.groups.alone = append(d.groups.alone, m)
+		case m.batch != nil: // most of its members may not need the slot that it would wait for
+			d.complete(m.id, command.EmptyBatchReply, true)
+		default: // the router gives a retry its own transaction
+			d.complete(m.id, nil, false)
+		}
+	}
+}
+
+// expireGroups stops stalled groups from delaying requests that may not need the slot that they wait for. Groups that
+// make progress, and the requests behind them, have half of --hold.
+//
+// So have cross-node members with identical slots. Separately they would only lengthen the lock queue, so that the next
+// group stalls too, and a busy slot would never return to group commit.
+func (d *Driver) expireGroups(now time.Duration) {
+	q, hold := &d.groups, d.opt.Hold()
+	timeout, maxWait := min(d.opt.NodeTimeout, hold)/groupWaitDivisor, hold/2
+	for _, g := range q.running {
+		if progress := d.txn.Progress(g.id); progress != g.progress {
+			g.progress, g.progressAt = progress, now
+		}
+		young := now-g.since <= hold/2
+		if young && now-g.progressAt <= timeout {
+			continue
+		}
+		maxWait = 2 * timeout
+		if staysTogether := g.work == nil || young && g.uniform(); staysTogether || !d.txn.Withdraw(g.id) {
+			q.unblock(g)
+			continue
+		}
+		d.dismiss(g.members...)
+		q.end(g, nil)
+	}
+	d.dismiss(q.takeOlder(now - maxWait)...)
+}
+
+// uniform reports whether each member is a cross-node request that uses all slots of the group.
+func (g *groupCommit) uniform() bool {
+	return !slices.ContainsFunc(g.members, func(m *pendingRequest) bool {
+		var used slots.Set
+		for _, slot := range m.slots {
+			used.Add(slot)
+		}
+		return !m.mayRunAlone() || used.Len() < len(g.slots)
+	})
+}
+
+// cancelGroups returns the waiting requests and timed-out groups to their event loops, while the node has no lease.
+func (d *Driver) cancelGroups(now, hold time.Duration) {
+	q, late := &d.groups, func(m *pendingRequest) bool { return now-m.since > hold }
+	for _, g := range q.running {
+		if g.work != nil && slices.ContainsFunc(g.members, late) {
+			d.txn.Cancel(g.id)
+			d.endGroup(g, false)
+		}
+	}
+	d.dismiss(q.waiting...)
+	for _, m := range q.alone {
+		d.complete(m.id, nil, false)
+	}
+	q.alone, q.waiting, q.seen = nil, nil, 0
+}

@@ -1,13 +1,11 @@
 package driver
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/slots"
-	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 )
 
@@ -23,13 +21,12 @@ type groupQueue struct {
 }
 
 const (
-	maxGroupMembers = 256
+	// maxGroupMembers limits a group's requests, and maxGroupWorks these together with the members of its batches.
+	maxGroupMembers, maxGroupWorks = 256, 4096
 	// MaxGroupRequest limits the bytes of a group's member.
 	MaxGroupRequest = 64 << 10
 	// legacyGroupSlots limits a group's slots while some node needs time quadratic in their number.
 	legacyGroupSlots = 64
-	// A request waits at most NodeTimeout/groupWaitDivisor, since a handoff or a script may block its group.
-	groupWaitDivisor = 8
 )
 
 // MaxGroupSlots returns the limit of a group commit's slots at a protocol level.
@@ -43,52 +40,31 @@ func MaxGroupSlots(level int) int {
 // due reports whether a group may be able to start.
 func (q *groupQueue) due() bool { return q.seen < len(q.waiting) || len(q.alone) > 0 }
 
-// startGroups groups and starts the waiting requests whose slots are free.
-func (d *Driver) startGroups(l *groupQueue, now time.Duration) {
-	alone := l.alone
-	l.alone = nil
-	for _, m := range alone {
-		d.begin(m.id, m.work)
+// form takes the waiting requests whose slots are free, and returns their groups. The caller must start these.
+func (q *groupQueue) form(maxSlots int) (made []*groupCommit) {
+	if q.seen == 0 {
+		q.wanted = slots.Set{}
 	}
-	if !l.due() {
-		return
-	}
-	if l.seen == 0 {
-		l.wanted = slots.Set{}
-	}
-	var made []*groupCommit
-	rest, maxSlots := l.waiting[:l.seen], MaxGroupSlots(d.opt.Level())
-	for _, m := range l.waiting[l.seen:] {
-		b, ok := l.groupFor(m, maxSlots)
+	rest := q.waiting[:q.seen]
+	for _, m := range q.waiting[q.seen:] {
+		b, ok := q.groupFor(m, maxSlots)
 		if !ok {
 			for _, slot := range m.slots {
-				l.wanted.Add(slot)
+				q.wanted.Add(slot)
 			}
 			rest = append(rest, m)
 			continue
 		}
 		if b == nil {
-			b = &groupCommit{driver: d}
+			b = new(groupCommit)
 			b.members, b.slots = b.inline.members[:0], b.inline.slots[:0]
 			made = append(made, b)
 		}
-		l.add(b, m.slots, m)
+		q.add(b, m.slots, m)
 	}
-	clear(l.waiting[len(rest):])
-	l.waiting, l.seen = rest, len(rest)
-	for _, b := range made {
-		if len(b.members) == 0 { // merged into another group
-			continue
-		}
-		slices.Sort(b.slots)
-		b.id, b.since, b.progressAt = d.newLocalID(), now, now
-		l.running[b.id.Number] = b
-		if l == &d.cross {
-			d.beginCross(b)
-		} else {
-			d.begin(b.id, b)
-		}
-	}
+	clear(q.waiting[len(rest):])
+	q.waiting, q.seen = rest, len(rest)
+	return slices.DeleteFunc(made, func(b *groupCommit) bool { return len(b.members) == 0 }) // merged into another group
 }
 
 // groupFor merges the unstarted groups that share slots with m, and returns the result or nil. ok is false if m must
@@ -106,7 +82,7 @@ func (q *groupQueue) groupFor(m *pendingRequest, maxSlots int) (b *groupCommit, 
 			more++
 		case b == nil || other == b:
 			b = other
-		case len(b.members)+len(other.members) >= maxGroupMembers || len(b.slots)+len(other.slots) > maxSlots:
+		case !b.fits(len(other.members)+1, other.works, maxSlots-len(other.slots)):
 			return nil, false
 		default:
 			if len(other.slots) > len(b.slots) { // moving the larger group each time would be quadratic
@@ -116,34 +92,24 @@ func (q *groupQueue) groupFor(m *pendingRequest, maxSlots int) (b *groupCommit, 
 			other.members = nil
 		}
 	}
-	return b, b == nil || len(b.members) < maxGroupMembers && len(b.slots)+more <= maxSlots
+	return b, b == nil || b.fits(1, m.works(), maxSlots-more)
+}
+
+// fits reports whether the group can take that many more members and works, and has at most maxSlots.
+func (g *groupCommit) fits(members, works, maxSlots int) bool {
+	return len(g.members)+members <= maxGroupMembers && g.works+works <= maxGroupWorks && len(g.slots) <= maxSlots
 }
 
 func (q *groupQueue) add(b *groupCommit, slots []uint16, members ...*pendingRequest) {
-	b.members = append(b.members, members...)
+	for _, m := range members {
+		b.members, b.works = append(b.members, m), b.works+m.works()
+	}
 	for _, slot := range slots {
 		if q.bySlot.Get(slot) != b {
 			q.bySlot.Put(slot, b)
 			b.slots = append(b.slots, slot)
 		}
 	}
-}
-
-// endGroup completes the requests that ran, and requeues the others. If ok is false, the event loops retry them all.
-func (d *Driver) endGroup(b *groupCommit, ok bool) {
-	if b.cross != nil {
-		d.endCross(b, ok)
-		return
-	}
-	var again []*pendingRequest
-	for i, m := range b.members {
-		if done := ok && !m.alone; done && i >= b.ran {
-			again = append(again, m)
-		} else {
-			m.finish(m.reply, done)
-		}
-	}
-	d.groups.end(b, again)
 }
 
 // end frees a group's slots, and puts the members in again at the head of the queue.
@@ -161,28 +127,6 @@ func (q *groupQueue) unblock(b *groupCommit) {
 		}
 	}
 	q.seen = 0
-}
-
-func (d *Driver) groupByID(id writeid.ID) *groupCommit {
-	if id.Origin != d.origin {
-		return nil
-	}
-	return cmp.Or(d.groups.running[id.Number], d.cross.running[id.Number])
-}
-
-// expireGroups sends back requests that have waited too long. A preparing group continues, unless the lease is lost.
-func (d *Driver) expireGroups(now time.Duration, leased bool) {
-	l, timeout := &d.groups, d.opt.NodeTimeout/groupWaitDivisor
-	for _, b := range l.running {
-		switch {
-		case leased && now-b.since > timeout && d.txn.Withdraw(b.id):
-			d.endGroup(b, false)
-		case !leased && now-b.since > d.opt.Hold():
-			d.sendBack(b.members)
-			b.members = nil
-		}
-	}
-	d.sendBack(l.takeOlder(now - timeout))
 }
 
 // takeOlder removes and returns the waiting requests that arrived before a time.

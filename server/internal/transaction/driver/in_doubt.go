@@ -29,21 +29,13 @@ func (d *Driver) failInDoubt(now time.Duration) {
 			d.complete(b.id, unknown, true)
 		}
 	}
-	for _, g := range d.cross.running {
+	for _, g := range d.groups.running {
 		if timedOut(g.id, &g.preparingAt) {
 			d.txn.Cancel(g.id)
 			for _, m := range g.members {
 				d.complete(m.id, unknown, m.r.ID.Origin != 0) // a read can be retried
 			}
-			d.cross.end(g, nil)
-		}
-	}
-	for _, g := range d.groups.running {
-		if len(g.members) > 0 && timedOut(g.id, &g.preparingAt) {
-			for _, m := range g.members {
-				m.finish(unknown, true)
-			}
-			g.members = nil
+			d.groups.end(g, nil)
 		}
 	}
 }

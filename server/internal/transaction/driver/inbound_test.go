@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/replication/txn"
+	"github.com/ringcache/ringcache/server/internal/command"
 )
 
 func framed(list ...txn.Message) (b []byte) {
@@ -20,7 +21,8 @@ func framed(list ...txn.Message) (b []byte) {
 
 // readAll delivers bytes in reads of the given sizes plus one.
 func readAll(d *Driver, all, sizes []byte) (_ []txn.Message, err error) {
-	in := &inbound{loop: &Loop{driver: d, willPoll: true}, from: "other"}
+	opt := LoopOptions{WriteGuard: func() command.WriteGuard { return nil }}
+	in := &inbound{loop: &Loop{driver: d, opt: opt, willPoll: true}, from: "other"}
 	for len(all) > 0 && err == nil {
 		n := len(all)
 		if len(sizes) > 0 {

@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,9 +39,11 @@ type Loop struct {
 
 // LoopOptions are the callbacks of a [Loop] into its event loop.
 type LoopOptions struct {
-	Loop     *netloop.Loop
-	Complete func(r *request.Request, reply []byte)
-	Hold     func(r *request.Request) // holds a request for a retry
+	Loop       *netloop.Loop
+	Counters   *stats.Counters
+	WriteGuard func() command.WriteGuard // returns a snapshot that any goroutine may use
+	Complete   func(r *request.Request, reply []byte)
+	Hold       func(r *request.Request) // holds a request for a retry
 	// Ran records a request's duration, including all waits.
 	Ran func(r *request.Request, took time.Duration, reply []byte)
 }
@@ -57,7 +58,7 @@ func (d *Driver) AddLoop(l *Loop, opt LoopOptions) {
 type pendingRequest struct {
 	l           *Loop
 	r           request.Request
-	work        txn.Work   // nil for a member of a local group commit
+	work        txn.Work   // nil for a batch
 	id          writeid.ID // the ID passed to the state machine
 	since       time.Duration
 	preparingAt time.Duration // see failInDoubt
@@ -67,12 +68,29 @@ type pendingRequest struct {
 	duplicates  []*pendingRequest // later requests with the same ID, which get the same reply
 
 	// The remaining fields are for members of group commits.
-	slots     []uint16     // sorted and unique, unless work is set
-	group     *groupCommit // the cross-node group of which this is the only member
-	guard     command.WriteGuard
-	unbounded bool              // see command.Row.HasUnboundedWork
-	alone     bool              // the request needs its own transaction
-	slow      []*slowlog.Client // slow log entries whose client must be filled in
+	slots []uint16 // the coordinator's first; they may repeat
+	batch *batch
+	group *groupCommit      // the group of which this is the only member, if it runs as a plain transaction
+	slow  []*slowlog.Client // slow log entries whose client must be filled in
+}
+
+// mayRunAlone reports whether the request's work can be a transaction of its own.
+func (b *pendingRequest) mayRunAlone() bool { return b.batch == nil && !isWhole(b.work) }
+
+// declared returns the slots known in advance, the coordinator's first.
+func (b *pendingRequest) declared() []uint16 {
+	if b.slots != nil {
+		return b.slots
+	}
+	return b.work.Slots()
+}
+
+// works returns how many works the request adds to a group.
+func (b *pendingRequest) works() int {
+	if b.batch != nil {
+		return len(b.batch.works)
+	}
+	return 1
 }
 
 // Full reports whether this loop has reached its share of MaxInFlight.
@@ -88,12 +106,16 @@ func (l *Loop) BeginShared(r *request.Request, work txn.Work) {
 }
 
 // Join submits a write for group commit. The write must have an ID, be no retry, have only local slots, and fit the
-// group limits. If it cannot run in a group, it is held for a retry. guard may forbid scripts to write.
-func (l *Loop) Join(r *request.Request, slots []uint16, guard command.WriteGuard) {
-	own := slices.Clone(slots)
-	slices.Sort(own)
-	unbounded := r.Row.HasUnboundedWork() || r.Row.IsTransaction() && l.driver.opt.Table.HasUnboundedWork(r.Args)
-	l.submit(r, &pendingRequest{slots: slices.Compact(own), guard: guard, unbounded: unbounded})
+// group limits. If it cannot run in a group, it is held for a retry.
+func (l *Loop) Join(r *request.Request) {
+	m := new(struct { // one allocation
+		request pendingRequest
+		work    wholeWork
+		slots   [4]uint16
+	})
+	m.work = l.driver.newWholeWork(append(m.slots[:0], r.Slots...), localStep, false)
+	m.request.work, m.request.slots = &m.work, m.work.Slots()
+	l.submit(r, &m.request)
 }
 
 func (l *Loop) submit(r *request.Request, b *pendingRequest) {
@@ -101,7 +123,7 @@ func (l *Loop) submit(r *request.Request, b *pendingRequest) {
 	b.r.Args, b.r.Slots, b.r.Raw = nil, nil, longcopy.Append(nil, r.Raw)
 	r.Sent = true
 	l.inFlight++
-	long := len(r.Raw) > shortStepBytes || b.work != nil && len(b.work.Slots()) > shortRoundSlots
+	long := len(r.Raw) > shortStepBytes || len(b.declared()) > shortRoundSlots
 	l.put(func(w *round) { w.requests, w.long = append(w.requests, b), w.long || long })
 }
 
@@ -150,8 +172,10 @@ func (l *Loop) Poll() (wake bool) {
 			request.Identify(request.ID{Sink: b.r.Sink, Tag: b.r.Tag}, by.Identify)
 		}
 		if b.done {
-			if b.work != nil {
+			if b.mayRunAlone() {
 				l.opt.Ran(&b.r, clock.Tick().Since(b.submittedAt), b.reply)
+			} else if b.batch != nil && b.batch.committed {
+				l.recordBatch(b, clock.Tick().Since(b.submittedAt))
 			}
 			l.opt.Complete(&b.r, b.reply)
 			continue

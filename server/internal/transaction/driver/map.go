@@ -15,7 +15,7 @@ func (d *Driver) init() {
 	d.m = ring.NewMap()
 	d.adopted, d.incoming = d.m, d.m
 	d.resetTerms, d.requests, d.turns, d.peers = map[uint16]uint64{}, map[requestKey]*pendingRequest{}, map[uint16]*turn{}, map[ring.NodeID]*peer{}
-	d.groups.running, d.cross.running = map[uint64]*groupCommit{}, map[uint64]*groupCommit{}
+	d.groups.running, d.primary = map[uint64]*groupCommit{}, d.Primary
 	d.store.init(d)
 	d.txn = txn.New(txn.Options{
 		Self: d.opt.Self, Origin: rand.Uint64() | 1, NodeTimeout: d.opt.NodeTimeout, Store: &d.store, Scripts: (*scriptHooks)(d),

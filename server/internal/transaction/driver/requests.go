@@ -18,29 +18,26 @@ func keyOf(id writeid.ID) requestKey { return requestKey{id.Origin, id.Number} }
 
 // start begins a request's transaction, or queues it. Duplicates of a request share one transaction.
 func (d *Driver) start(b *pendingRequest, now time.Duration) {
-	if b.since = now; b.work == nil {
-		d.groups.waiting = append(d.groups.waiting, b)
-		return
-	}
-	if d.anyPromoting && d.promoting.Has(b.work.Slots()[0]) {
+	if b.since = now; d.anyPromoting && d.promoting.Has(b.declared()[0]) {
 		d.early = append(d.early, b)
 		return
 	}
 	if b.id = b.r.ID.ID; b.id.Origin == 0 {
 		b.id = d.newLocalID()
 	}
-	if w, ok := b.work.(IDSetter); ok {
-		w.SetID(b.id)
-	}
+	setID(b.work, b.id)
 	if first := d.requests[keyOf(b.id)]; first != nil {
 		first.duplicates = append(first.duplicates, b)
 		return
 	}
 	d.requests[keyOf(b.id)] = b
-	if b.slots != nil && !d.txn.InProgress(b.id) { // a cancelled duplicate may still complete the request
-		d.cross.waiting = append(d.cross.waiting, b)
-	} else {
+	switch {
+	case b.slots != nil && !d.txn.InProgress(b.id): // a cancelled duplicate may still complete the request
+		d.groups.waiting = append(d.groups.waiting, b)
+	case b.mayRunAlone():
 		d.begin(b.id, b.work)
+	default:
+		d.complete(b.id, nil, false)
 	}
 }
 
@@ -68,7 +65,7 @@ func (d *Driver) complete(id writeid.ID, reply []byte, ok bool) {
 	}
 	delete(d.requests, keyOf(id))
 	if first.group != nil {
-		d.cross.end(first.group, nil)
+		d.groups.end(first.group, nil)
 	}
 	first.finish(reply, ok)
 	for _, b := range first.duplicates {
@@ -101,17 +98,11 @@ func (d *Driver) sendBackEarly() {
 func (d *Driver) failTimedOut(now time.Duration) {
 	hold := d.opt.Hold()
 	for _, b := range d.requests {
-		if b.mayDecline() && now-b.since > min(d.opt.NodeTimeout, hold)/groupWaitDivisor && d.txn.Withdraw(b.id) {
-			d.complete(b.id, command.EmptyGroupReply, true)
-		} else if now-max(b.since, d.LastActivity()) > hold && d.txn.GiveUp(b.id) {
+		if now-max(b.since, d.LastActivity()) > hold && d.txn.GiveUp(b.id) {
 			d.complete(b.id, request.ErrorReply(b.timeoutError()), true)
 		}
 	}
 }
-
-// mayDecline reports whether the request is the first attempt of a pipelined group. That is declined instead of waiting
-// or failing for a slot, which most members may not need.
-func (b *pendingRequest) mayDecline() bool { return b.r.Row.IsPipelineGroup() && !b.r.ID.Retry }
 
 // timeoutError returns the error for a timed-out request. For a retry, an earlier attempt may still be in doubt.
 func (b *pendingRequest) timeoutError() string {
@@ -122,7 +113,7 @@ func (b *pendingRequest) timeoutError() string {
 }
 
 // panicked replies to the command that is crashing this node, so that no retry crashes the next primary too.
-func (d *Driver) panicked() {
+func (d *Driver) panicked(c *command.Ctx) {
 	var by request.ID
 	id, here := d.txn.Fail(request.ErrorReply(d.opt.ErrPanicked))
 	if b := d.requests[keyOf(id)]; here && b != nil {
@@ -134,13 +125,13 @@ func (d *Driver) panicked() {
 	for _, p := range d.peers {
 		p.flush(true)
 	}
-	d.opt.Panicked(d.runner.loop, &d.store.ctx, by)
+	d.opt.Panicked(d.runner.loop, c, by)
 }
 
 // cancelTimedOut returns timed-out requests to their event loops, which fail them, while the node has no lease.
 func (d *Driver) cancelTimedOut(now time.Duration) {
 	hold := d.opt.Hold()
-	d.cancelCross(now, hold)
+	d.cancelGroups(now, hold)
 	for _, b := range d.requests {
 		if now-b.since > hold {
 			d.txn.Cancel(b.id)

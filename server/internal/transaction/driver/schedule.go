@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // The driver works in rounds, one at a time. An event loop that has queued input runs the round itself at the end of
@@ -38,15 +39,17 @@ type queue struct {
 	mu struct {
 		sync.Mutex // leaf lock, also taken under slot latches
 		round
+		guard command.WriteGuard // of the event loop that has last added input
 	}
 }
 
 // runner says who runs the current round. Its mutex guards all of the driver's state. Event loops only try to take it.
 type runner struct {
 	sync.Mutex
-	loop  *netloop.Loop // nil for the goroutine
-	round round         // the round's input; empty between rounds
-	armed bool          // the goroutine's timer is set
+	loop     *netloop.Loop   // nil for the goroutine
+	counters *stats.Counters // of loop, unless that is nil
+	round    round           // the round's input; empty between rounds
+	armed    bool            // the goroutine's timer is set
 }
 
 // round is the input of one iteration of the driver.
@@ -98,7 +101,11 @@ func (d *Driver) put(add func(w *round)) {
 
 // put calls add on the next round's input, and makes sure that this loop calls Poll soon.
 func (l *Loop) put(add func(w *round)) {
-	l.driver.queue.add(add)
+	q, guard := &l.driver.queue, l.opt.WriteGuard()
+	q.add(func(w *round) {
+		q.mu.guard = guard
+		add(w)
+	})
 	l.schedulePoll()
 }
 
@@ -118,6 +125,7 @@ func (l *Loop) runRound() {
 	if l.willPoll = false; !d.queue.pending.Load() || !d.runner.TryLock() {
 		return
 	}
+	d.runner.counters = l.opt.Counters
 	ran := d.takeAndRun(l.ev)
 	handOver := !ran || d.txn.HasDeferred()
 	d.runner.Unlock()
@@ -138,6 +146,7 @@ func (d *Driver) takeAndRun(l *netloop.Loop) bool {
 		return false
 	}
 	r.round, q.mu.round = q.mu.round, r.round
+	d.store.groupCtx.WriteGuard = q.mu.guard
 	q.pending.Store(false)
 	q.mu.Unlock()
 	r.loop = l
@@ -209,22 +218,30 @@ func (d *Driver) busy() bool {
 	if !d.tick || d.txn.Busy() {
 		return true
 	}
-	waiting := len(d.requests) + len(d.early) + len(d.turns) + len(d.groups.waiting)
+	waiting := len(d.requests) + len(d.early) + len(d.turns)
 	return d.lazyAcks.Len() > 0 || d.anyPromoting || waiting > 0
 }
 
-// isShort reports whether a step on these slots may run in the current round. The work of most commands is bounded by
-// the size of their slots. In large slots it depends on the step's commands, args, which a group commit does not know.
-func (s *txnStore) isShort(slots []uint16, args [][]byte, unbounded bool) bool {
+// isShort reports whether a call on these slots may run in the current round.
+func (s *txnStore) isShort(slots []uint16, row *command.Row, args [][]byte, db int) bool {
 	if s.driver.runner.loop == nil {
 		return true
 	}
+	unbounded := row.HasUnboundedWork() || row.IsTransaction() && s.ctx.Table.HasUnboundedWork(args)
+	return !unbounded && !row.AllSlots() && s.visitsAtMost(slots, row, args, db, shortStepBytes)
+}
+
+// visitsAtMost reports whether a call visits at most about limit bytes. The size of its slots usually suffices to tell.
+func (s *txnStore) visitsAtMost(slots []uint16, row *command.Row, args [][]byte, db, limit int) bool {
 	var bytes int64
 	for _, slot := range slots {
 		s.withLatch(slot, func() { bytes += s.ctx.KS.SlotBytes(slot) })
 	}
-	if unbounded {
-		return false
+	switch {
+	case bytes <= int64(limit):
+		return true
+	case row.IsTransaction():
+		return command.TouchesAtMost(&s.ctx, args, limit)
 	}
-	return bytes <= shortStepBytes || args != nil && command.TouchesAtMost(&s.ctx, args, shortStepBytes)
+	return command.TouchedBytes(&s.ctx, row, args, db) <= limit
 }

@@ -27,9 +27,9 @@ func (sh *scriptHooks) Undeclared(declared []uint16, used iter.Seq[uint16]) {
 // BusyReply returns nil for a group commit. Its members are retried singly, because some may not need the slot.
 func (sh *scriptHooks) BusyReply(id writeid.ID, h txn.Holder) []byte {
 	w := resp.Writer{}
-	if b := sh.requests[keyOf(id)]; b != nil && b.mayDecline() {
-		w.Raw(command.EmptyGroupReply)
-	} else if b != nil {
+	if g := (*Driver)(sh).groupByID(id); g != nil {
+		g.busy = true
+	} else if b := sh.requests[keyOf(id)]; b != nil {
 		w.Error(BusyError(b.r.Row, h))
 	}
 	return w.B

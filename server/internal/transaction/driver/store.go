@@ -3,6 +3,7 @@ package driver
 import (
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/slots"
@@ -19,7 +20,8 @@ type txnStore struct {
 	driver    *Driver
 	ctx       command.Ctx
 	undoLog   command.UndoLog
-	groupCtx  command.Ctx // context for members of group commits
+	groupCtx  command.Ctx   // context for whole members of group commits
+	wholeTime time.Duration // their run time in this round
 	rd        request.Reader
 	pos       []int                  // scratch for key positions
 	locked    slots.Table[bool]      // slots locked in the keyspace; true while effects are withheld
@@ -170,12 +172,8 @@ const initialResultCap = 64
 func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	defer s.trackEvents(slots, s.undoLog.MessageCount())
 	s.driver.progress.made = true
-	if g := s.groupOf(slots, raw); g != nil {
-		if !s.isShort(slots, nil, slices.ContainsFunc(g.members, func(m *pendingRequest) bool { return m.unbounded })) {
-			return nil, txn.Deferred
-		}
-		s.driver.withHeartbeat(func() { g.run(s) })
-		return nil, txn.Succeeded
+	if len(raw) > 0 && raw[0] == wholePrefix {
+		return s.runWhole(slots, raw)
 	}
 	c := &s.ctx
 	if s.driver.opt.Log.DiskFailed() { // even a slot that is only read may need a prepare record
@@ -188,7 +186,10 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	if row.Has(command.DenyOOM) && s.driver.opt.Log.DiskFull() {
 		return request.ErrorReply(resp.ErrDiskFull), txn.Failed
 	}
-	if !s.isShort(slots, args, row.AllSlots() || c.Table.HasUnboundedWork(args)) {
+	if begun := s.paused[slots[0]] != nil; !begun && (s.overtakesWaiter(slots, row, args, 0) || s.missesExpiredKey(slots)) {
+		return nil, txn.Declined
+	}
+	if !s.isShort(slots, row, args, 0) {
 		return nil, txn.Deferred
 	}
 	c.Out = resp.Writer{Proto: 2, B: make([]byte, 0, initialResultCap)}
@@ -199,7 +200,7 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	done := false
 	defer func() {
 		if !done {
-			s.driver.panicked()
+			s.driver.panicked(c)
 		}
 	}()
 	now := c.Now

@@ -8,15 +8,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 )
 
-// groupWork returns the work for a pipelined group that cannot join a local group commit.
-func (rt *Router) groupWork(r *request.Request) txn.Work {
-	calls := rt.shared.Table.GroupedScripts(r.Row, r.Args)
-	if r.ID.Retry || calls == nil || !calls[0].Row.ScriptReady(rt.exec.Ctx.Scripts, calls[0].Args, r.HeldAt, rt.view.LeaseLostAt) {
-		return decline(r, command.EmptyGroupReply)
-	}
-	return rt.shared.LongScripts.NewGroup(calls, rt.stepCaller(r), rt.exec.WriteGuard(), slices.Clone(r.Slots))
-}
-
 // declinedWork stands in for a retried request that must not run now. If the request already ran, deduplication returns
 // its original reply. Otherwise reply is recorded, so that a duplicate still in flight has no effect.
 type declinedWork struct {

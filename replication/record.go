@@ -90,8 +90,7 @@ type Recorder struct {
 
 	txn struct {
 		sync.Mutex // precedes the sink's lock
-		// last is compared by identity: the slots of a transaction may have descriptors with and without its reply.
-		last *txn.Txn
+		last       *txn.Txn
 	}
 }
 
@@ -210,7 +209,7 @@ func (r *Recorder) writeEntry(slot uint16, e *txn.Entry) {
 	defer r.txn.Unlock()
 	var scratch [256]byte
 	var known txn.ID
-	if e.Txn != nil && e.Txn == r.txn.last {
+	if sameDescriptor(e.Txn, r.txn.last) {
 		known = e.Txn.ID
 	}
 	frames, _ := appendEntry(scratch[:0], slot, e, known)
@@ -219,6 +218,16 @@ func (r *Recorder) writeEntry(slot uint16, e *txn.Entry) {
 		frames, r.txn.last = frames[n:], e.Txn
 	}
 	r.write(recordChange, slot, frames, e.Data)
+}
+
+// sameDescriptor reports whether a and b, which may be nil, have the same encoding. The descriptors of a transaction
+// differ only in whether they have its request and reply. A node gets a copy from each stream, and their prepare
+// records interleave, so comparing pointers would repeat thousands of locks for each slot.
+func sameDescriptor(a, b *txn.Txn) bool {
+	if a == nil || b == nil {
+		return false
+	}
+	return a.ID == b.ID && a.Request == b.Request && len(a.Reply) == len(b.Reply)
 }
 
 // BeginSnapshot must precede the first BeginSlot of a snapshot, and follow whatever makes the sink start anew.

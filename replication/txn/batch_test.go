@@ -46,7 +46,7 @@ func TestBatchSchedules(t *testing.T) {
 	}{
 		{"a write waits for a move to its slot", []*request{m(5, pops, 4, puts), m(4, writes)}, 2, 0},
 		{"a buffered step precedes later ones", []*request{m(4, writes), m(3, pops, 4, puts), m(4, pops, 5, puts)}, 3, 0},
-		{"a script waits for all earlier members", []*request{m(5, pops, 4, puts), script(3, writes, 4, writes)}, 2, 0},
+		{"a script waits for all earlier members", []*request{m(5, reads, 5, reads, 4, puts), script(3, writes, 4, writes)}, 2, 0},
 		{"all members wait for a script", []*request{script(3, writes, 5, writes, 4, writes), m(4, writes)}, 2, 0},
 		{"one node refuses, another has run a later push", []*request{m(4, writes), m(5, writes), m(4, writes).with(declined), m(5, pushes)}, 2, 1},
 		{"one node refuses half of a member", []*request{m(3, writes), m(4, writes, 5, writes).with(declined)}, 1, 1},
@@ -62,8 +62,8 @@ func TestBatchSchedules(t *testing.T) {
 		if !g.ended(r) || !g.ended(other) {
 			t.Fatalf("%s: the replies are %q and %q", c.name, r.reply, other.reply)
 		}
-		if group.Prefix(0) != c.prefix || group.reruns != c.reruns {
-			t.Errorf("%s: %d members ran after %d reruns, want %d after %d", c.name, group.Prefix(0), group.reruns, c.prefix, c.reruns)
+		if n := len(r.ranMembers()); n != c.prefix || group.reruns != c.reruns {
+			t.Errorf("%s: %d members ran after %d reruns, want %d after %d", c.name, n, group.reruns, c.prefix, c.reruns)
 		}
 	}
 	g.end()
@@ -102,8 +102,12 @@ func TestEmptyReplyStopsLateBatch(t *testing.T) {
 	for _, retried := range []bool{true, false} {
 		m := g.member(4, writes, 5, writes).with(undeclaring)
 		r := g.queueBatch(m)
-		r.grouped = retried
-		if g.resend(0); !g.ended(r) || len(r.ranMembers()) > 0 {
+		if r.grouped = retried; retried {
+			g.resend(0)
+		} else {
+			g.runGroup()
+		}
+		if !g.ended(r) || len(r.ranMembers()) > 0 {
 			t.Fatalf("the reply is %q", r.reply)
 		}
 		g.clients[0].now, r.grouped, m.trouble = r, false, ""
@@ -113,6 +117,18 @@ func TestEmptyReplyStopsLateBatch(t *testing.T) {
 		g.clients[0].now = nil
 	}
 	g.end()
+}
+
+// The coordinator's slot has lost the record of a batch. A duplicate must not report that no member has run.
+func TestDuplicateBatchAfterDataLoss(t *testing.T) {
+	g := newBatches(t, threePrimaries)
+	r := g.queueBatch(g.member(4, writes))
+	g.dropReplies = true
+	g.runGroup()
+	clear(g.nodes[0].slots[3].done)
+	if r.grouped = false; !g.runGroup().Evicted(0) {
+		t.Error("the duplicate is answered")
+	}
 }
 
 // Only the coordinator's slot has a wide request's reply. It is in doubt when the retry finds another slot committed.

@@ -107,6 +107,7 @@ func (g *Group) add(r groupRequest, works ...Work) {
 		g.members, g.slots = append(g.members, member{request: len(g.requests)}), append(g.slots, r.slot)
 	}
 	r.first, r.end = len(g.members), len(g.members)+len(works)
+	g.members = slices.Grow(g.members, len(works))
 	for _, w := range works {
 		g.members = append(g.members, member{work: w, request: len(g.requests), script: isScript(w)})
 		g.slots = append(g.slots, w.Slots()...)
@@ -138,9 +139,6 @@ func (g *Group) Crashed(i int) bool { return g.requests[i].id == g.crashed }
 func (g *Group) ReplyOf(i int) (reply []byte, ran bool) {
 	return g.requests[i].reply, g.requests[i].ran
 }
-
-// Prefix returns how many works of request i have run in a finished group.
-func (g *Group) Prefix(i int) int { return len(g.prefix(&g.requests[i])) }
 
 // prefix returns the works of a request that the current attempt has started, and not dropped.
 func (g *Group) prefix(r *groupRequest) []member {

@@ -25,7 +25,7 @@ const (
 
 	scanCount   = 10    // default COUNT
 	scanSlow    = 1000  // a larger COUNT runs on a worker; this many keys take about 100 us
-	scanSamples = 128   // slots sampled to estimate this node's share
+	scanSamples = 128   // slots of a range that are sampled to estimate this node's share
 	scanStride  = 10127 // sampling stride: coprime to the slot count, and near its golden section
 )
 
@@ -105,25 +105,55 @@ func (o *scanOptions) matches(it store.Item) bool {
 // ownsSlot reports whether this node is the primary of slot.
 func ownsSlot(c *Ctx, slot int) bool { return c.Owned == nil || c.Owned(uint16(slot)) }
 
-// scanShare returns this node's share of the count n, at least 1, estimated by sampling which slots it owns.
+// scanShare divides COUNT among the primaries, without communication. A node's share is its fraction of the slots
+// between the cursor and the slot that it has reached. So all nodes stop at about the same position, whether their
+// slots are contiguous or interleaved.
+type scanShare struct {
+	count      int64
+	least      int64 // see leastShare
+	first, end int   // the range of slots that has been counted
+	owned      int   // this node's slots in that range
+}
+
+// leastShare returns this node's share of n by its fraction of all slots. It applies wherever the cursor is, so that a
+// large COUNT covers a small database in one call, even if hash tags concentrate its keys.
 //
-// A part with too few slots to sample gets all of n. It usually consists of deferred, locked slots, and under
-// back-to-back transactions every call would otherwise advance by only one key.
-func scanShare(c *Ctx, n int64) int {
-	n = min(n, math.MaxInt32)
+// A part with too few slots to sample gets all of n. It usually consists of deferred, locked slots.
+func leastShare(c *Ctx, n int64) int64 {
 	if c.OnlyPart {
-		return int(n)
+		return n
 	}
-	owned := int64(0)
-	for i := range scanSamples {
-		if ownsSlot(c, i*scanStride%store.Slots) {
+	owned := int64(countOwned(c, 0, store.Slots))
+	if owned <= store.Slots/scanSamples {
+		return n
+	}
+	return (n*owned + store.Slots - 1) / store.Slots
+}
+
+// upTo returns how many keys this node may scan from the cursor to the end of slot, which it owns. That is at least 1.
+func (s *scanShare) upTo(c *Ctx, slot int) int {
+	if s.least == s.count {
+		return int(s.count)
+	}
+	s.owned += countOwned(c, s.end, slot) + 1
+	s.end = slot + 1
+	span := int64(s.end - s.first)
+	return int(max(s.least, (s.count*int64(s.owned)+span-1)/span))
+}
+
+// countOwned returns the number of this node's slots in [from, to). For a long range it is an estimate.
+func countOwned(c *Ctx, from, to int) int {
+	owned, n := 0, to-from
+	for i := range min(n, scanSamples) {
+		offset := i
+		if n > scanSamples {
+			offset = i * scanStride % store.Slots * n / store.Slots
+		}
+		if ownsSlot(c, from+offset) {
 			owned++
 		}
 	}
-	if owned <= 1 {
-		return int(n)
-	}
-	return int(max(1, (n*owned+scanSamples-1)/scanSamples))
+	return owned * max(n, scanSamples) / scanSamples
 }
 
 // scanPart replies with [frontier, position, key, position, key, ...] for this node.
@@ -132,44 +162,51 @@ func scanPart(c *Ctx) {
 	if !ok {
 		return
 	}
-	elements := 1
-	frontier := uint64(scanEnd)
 	body := c.Out
 	body.B = nil
+	frontier, keys := uint64(scanEnd), 0
 	if o.cursor < scanEnd {
-		want, w := scanShare(c, o.count), slotWalk{c: c}
-		slot, from := nextSlot(c, int(o.cursor>>scanHashBits)), uint64(0)
-		if slot == int(o.cursor>>scanHashBits) {
-			from = o.cursor << (64 - scanHashBits)
-		}
-		for ; slot < store.Slots && want > 0; slot, from = nextSlot(c, slot+1), 0 {
-			frontier = uint64(slot+1) << scanHashBits
-			bytes, before := len(body.B), elements
-			next, seen, done := w.walk(uint16(slot), from, want, func(it store.Item) {
-				if o.matches(it) {
-					body.Int(int64(position(slot, c.KS.HashOf(it))))
-					body.Bulk(it.Key())
-					elements += 2
-				}
-			})
-			if !w.resultValid(slot) {
-				body.B, elements = body.B[:bytes], before
-			}
-			if want -= seen; !done {
-				frontier = position(slot, next)
-				break
-			}
-			if !growBudget(c, replyCopies*len(body.B)) {
-				want = 0 // out of memory budget; the next call continues
-			}
-		}
-		if slot == store.Slots {
-			frontier = scanEnd
-		}
+		frontier, keys = o.scanSlots(c, &body)
 	}
-	c.Out.Array(elements)
+	c.Out.Array(1 + 2*keys)
 	c.Out.Int(int64(frontier))
 	c.Out.Raw(body.B)
+}
+
+// scanSlots scans this node's share, and appends the position and name of each matching key to body.
+func (o *scanOptions) scanSlots(c *Ctx, body *resp.Writer) (frontier uint64, keys int) {
+	first, scanned, w := int(o.cursor>>scanHashBits), 0, slotWalk{c: c}
+	share := scanShare{count: min(o.count, math.MaxInt32), first: first, end: first}
+	share.least = leastShare(c, share.count)
+	hasBudget := true
+	for slot := nextSlot(c, first); slot < store.Slots; slot = nextSlot(c, slot+1) {
+		want := share.upTo(c, slot) - scanned
+		if want <= 0 || !hasBudget {
+			return position(slot, 0), keys
+		}
+		if !ownsSlot(c, slot) { // asked again, because resultValid refers to the last slot that was asked for
+			continue
+		}
+		from, bytes, before := uint64(0), len(body.B), keys
+		if slot == first {
+			from = o.cursor << (64 - scanHashBits)
+		}
+		next, seen, done := w.walk(uint16(slot), from, want, func(it store.Item) {
+			if o.matches(it) {
+				body.Int(int64(position(slot, c.KS.HashOf(it))))
+				body.Bulk(it.Key())
+				keys++
+			}
+		})
+		if !w.resultValid(slot) {
+			body.B, keys = body.B[:bytes], before
+		}
+		if scanned += seen; !done {
+			return position(slot, next), keys
+		}
+		hasBudget = growBudget(c, replyCopies*len(body.B))
+	}
+	return scanEnd, keys
 }
 
 func position(slot int, hash uint64) uint64 {

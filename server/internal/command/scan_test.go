@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"fmt"
 	"strconv"
 	"testing"
@@ -156,8 +157,34 @@ func FuzzJoins(f *testing.F) {
 func TestScanShareOfBusySlot(t *testing.T) {
 	for _, busy := range []uint16{scanStride, scanStride + 1} {
 		c := Ctx{Env: Env{Owned: func(slot uint16) bool { return slot == busy }}}
-		if got := scanShare(&c, 1000); got != 1000 {
+		if got := leastShare(&c, 1000); got != 1000 {
 			t.Errorf("slot %d: %d keys of 1000", busy, got)
+		}
+	}
+}
+
+// Calls must return about COUNT keys, and the primaries send at most twice that, however long their slot ranges are.
+func TestScanCountOnRanges(t *testing.T) {
+	const nodes, keys, count = 6, 20_000, 500
+	cl, row := newCluster(1), testTable.Lookup([][]byte{[]byte("scan")})
+	for i := range keys {
+		cl.text(fmt.Sprintf("SET key%d v", i))
+	}
+	for _, length := range []int{1, 16, 300, 2731} {
+		calls, sent := 0, 0
+		for cursor := uint64(0); cursor < scanEnd; calls++ {
+			args := bytes.Fields(fmt.Appendf(nil, "SCAN %d COUNT %d", cursor, count))
+			cursor = scanEnd
+			for node := range nodes {
+				cl.nodes[0].Owned = func(slot uint16) bool { return int(slot)/length%nodes == node }
+				part := cl.on(0, args, func(c *Ctx) { c.Execute(row) })
+				frontier, _, _ := scanHead(part)
+				cursor, sent = min(cursor, frontier), sent+bytes.Count(part, []byte("key"))
+			}
+		}
+		t.Logf("ranges of %d slots: %d calls, %d keys sent", length, calls, sent)
+		if calls > keys/count*3/2 || sent < keys || sent > keys*2 {
+			t.Fail()
 		}
 	}
 }

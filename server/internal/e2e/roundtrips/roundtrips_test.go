@@ -86,7 +86,7 @@ func singleRows() []row {
 		{"single-brpop-blocked", 3, delivery("$1")},
 		{"single-brpop-3-lists-blocked", 4, delivery("$0 $2 $1")},
 		{"single-brpop-3-lists-ready", 4, once(cmd("BRPOP $0 $2 $1 0", popped)).after(cmd("LPUSH $1 job", one))},
-		{"scan", 645, scan},
+		{"scan", 220, scan},
 	}
 }
 

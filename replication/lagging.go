@@ -11,7 +11,7 @@ import (
 // unverified slot, and both make the Sender report the replica. So no reply waits without end.
 //
 // One missed write counts for all slots of the stream. Otherwise the first write to each slot would stall all
-// replication barriers for a map change.
+// barriers of this replica for a map change.
 
 // keepBacklog is for how many node timeouts a stream buffers writes for a lagging replica that no reply waits for.
 const keepBacklog = 5

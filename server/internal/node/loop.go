@@ -121,7 +121,7 @@ func (l *loop) batchEnd() {
 		l.ev.Post(noop) // continue in the next batch, so that other connections are not starved
 	}
 	l.sessions.ResumeUnauthenticated()
-	l.executor.CloseBarrier()
+	l.executor.CloseBarriers()
 	l.replicator.Send()
 	if len(l.srv.loops) > 1 && l.executor.AwaitAcks() {
 		l.ev.Post(noop)

@@ -21,9 +21,8 @@ import (
 //
 // With appendfsync always, or while the disk lags, replies also wait for this node's journal.
 //
-// Each event loop batch has one barrier, and barriers open in order. So acknowledgements are checked once per batch,
-// and a client's replies stay in order. In exchange, a slow replica delays unrelated replies until it leaves the
-// in-sync set.
+// Each event loop batch has one barrier per replica set, so acknowledgements are checked once per batch, and a slow
+// replica delays only the replies that depend on it (barrier_queue.go). Sessions keep their own replies in order.
 //
 // A barrier opens when each replica has acknowledged or left the in-sync set, provided that this node is still the
 // primary in the same slot epoch. After a failover the new primary still acknowledges our stream, but ignores writes to
@@ -36,33 +35,31 @@ type ackTarget struct {
 	end     uint64
 }
 
-// Barrier holds the replies of one batch until the replicas have acknowledged what they depend on.
-type Barrier struct {
-	targets       []ackTarget
-	journal       uint64        // offset that the journal must release, or 0
-	slots         []uint16      // slots of the keyed commands whose replies are held, with duplicates
-	wideSlots     ring.SlotSet  // slots that held commands without a key list may have accessed
-	wide          bool          // wideSlots is in use
-	deposed       bool          // a command ran on a slot that this node had already lost
-	m             *ring.Map     // newest map in which this node was confirmed as primary of the slots
-	stalledAt     time.Duration // monotonic: when it was first found to depend on the leader, or 0
-	expired       bool          // see ExpireBarriers
-	outputs       []output
-	ends          []int64 // per output: the offset up to which it is held
-	pending       []heldPending
-	replies       []heldReply
-	bytes         []byte // backing store of replies, from the loop's pool
-	zeroCopyBytes int    // total size of the zero-copy replies
+// barrier holds replies of one batch until the replicas have acknowledged what they depend on.
+type barrier struct {
+	dependencies
+	m          *ring.Map     // newest map in which this node was confirmed as primary of the slots
+	stalledAt  time.Duration // monotonic: when it was first found to depend on the leader, or 0
+	expired    bool          // see ExpireBarriers
+	outputs    []heldOutput
+	pending    []heldPending
+	replies    []heldReply
+	bytes      []byte // backing store of replies, from the loop's pool
+	replyBytes int    // total size of replies, including the zero-copy ones
 }
 
-// output is a client connection whose replies barriers can hold. Everything after a held reply is held too.
+// output is a client connection whose replies barriers can hold. Its barriers may open in any order.
 type output interface {
-	// BarrierClosed returns the current end offset, up to which the batch's barrier holds the output.
-	BarrierClosed() (end int64)
-	// BarrierOpened releases the output up to end (all of it, if no barrier remains), or closes it if lost is set.
-	BarrierOpened(end int64, lost error)
-	// PendingReady releases the pending reply at pos, or closes the connection if lost is set.
+	// BarrierOpened ends one hold on the output from that offset on, or closes the connection if lost is set.
+	BarrierOpened(from int64, lost error)
+	// PendingReady ends one hold on the pending reply at pos, or closes the connection if lost is set.
 	PendingReady(pos uint32, lost error)
+}
+
+// heldOutput is a connection's output from an offset on.
+type heldOutput struct {
+	out  output
+	from int64
 }
 
 // joiner is a ReplySink that merges the parts of a multi-node command.
@@ -78,12 +75,12 @@ type heldPending struct {
 	pos uint32
 }
 
-// heldReply is a reply for a sink, stored in Barrier.bytes[begin:end].
+// heldReply is a reply for a sink, stored in barrier.bytes[begin:end].
 type heldReply struct {
 	sink       request.ReplySink
 	tag        uint32
 	begin, end int
-	zeroCopy   *longcopy.Borrowed // if not nil, used instead of Barrier.bytes
+	zeroCopy   *longcopy.Borrowed // if not nil, used instead of barrier.bytes
 }
 
 // errDeposed closes the connections of clients whose replies wait for replicas that now follow another primary.
@@ -93,26 +90,47 @@ var errDeposed = errors.New("the slot's primary changed before a write was ackno
 // The Go client matches "may or may not have been done".
 const errOutcomeUnknown = "ERR the key's primary changed before its replicas acknowledged: the write may or may not have been done"
 
-func (b *Barrier) empty() bool {
-	return len(b.outputs) == 0 && len(b.pending) == 0 && len(b.replies) == 0
-}
-
-func (b *Barrier) replyBytes() int { return len(b.bytes) + b.zeroCopyBytes }
-
-// require makes the barrier wait until a replica has acknowledged the offset end.
-func (b *Barrier) require(of replicator.Replica, end uint64) {
-	for i := range b.targets {
-		if n := &b.targets[i]; n.replica == of {
-			n.end = max(n.end, end)
-			return
-		}
+// HoldOutput makes o wait, from that offset on, for what NeedsAcks has found. It reports whether that is a new hold,
+// which a call of BarrierOpened will end.
+func (e *Executor) HoldOutput(o output, from int64) bool {
+	b := e.takeBarrier()
+	if n := len(b.outputs); n > 0 && b.outputs[n-1] == (heldOutput{o, from}) {
+		return false
 	}
-	b.targets = append(b.targets, ackTarget{of, end})
+	b.outputs = append(b.outputs, heldOutput{o, from})
+	return true
 }
 
-// HoldReply copies reply, and delivers it when the current barrier opens.
+// HoldPending is like HoldOutput for the pending reply at pos. PendingReady ends the hold.
+func (e *Executor) HoldPending(o output, pos uint32) bool {
+	b := e.takeBarrier()
+	if n := len(b.pending); n > 0 && b.pending[n-1] == (heldPending{o, pos}) {
+		return false
+	}
+	b.pending = append(b.pending, heldPending{o, pos})
+	return true
+}
+
+// HoldNothing forgets what NeedsAcks has found, for a reply that is dropped.
+func (e *Executor) HoldNothing() { e.needs.reset() }
+
+// barrierFor is takeBarrier for a reply of that size to a sink.
+//
+// The replies to relayed requests share one queue. A relaying node does not remember answered writes, so it could
+// retry a read whose reply a later write has overtaken.
+func (e *Executor) barrierFor(sink request.ReplySink, tag uint32, size int) *barrier {
+	if e.requester.hops > 1 && e.requester.ID == (request.ID{Sink: sink, Tag: tag}) {
+		e.needs.replicas = anyReplicas
+	}
+	b := e.takeBarrier()
+	b.replyBytes += size
+	e.barriers.bytes += size
+	return b
+}
+
+// HoldReply copies reply, and delivers it when what NeedsAcks has found is acknowledged.
 func (e *Executor) HoldReply(sink request.ReplySink, tag uint32, reply []byte) {
-	b := e.Barrier
+	b := e.barrierFor(sink, tag, len(reply))
 	b.replies = append(b.replies, heldReply{})
 	r := &b.replies[len(b.replies)-1] // filled in place, which is faster than copying a literal
 	r.sink, r.tag, r.begin, r.end = sink, tag, len(b.bytes), len(b.bytes)+len(reply)
@@ -125,8 +143,8 @@ func (e *Executor) HoldReply(sink request.ReplySink, tag uint32, reply []byte) {
 // HeldReplyBytes, which throttles peers, and a local client's next command waits for it.
 func (e *Executor) deliverZeroCopy(sink request.ReplySink, tag uint32, reply *longcopy.Borrowed) {
 	if slot := e.Ctx.Slot; e.view.Replicated(slot) && e.NeedsAcks(slot) {
-		e.Barrier.replies = append(e.Barrier.replies, heldReply{sink: sink, tag: tag, zeroCopy: reply})
-		e.Barrier.zeroCopyBytes += reply.Len()
+		b := e.barrierFor(sink, tag, reply.Len())
+		b.replies = append(b.replies, heldReply{sink: sink, tag: tag, zeroCopy: reply})
 		if c, ok := sink.(localClient); ok {
 			c.Serialize()
 		}
@@ -146,83 +164,12 @@ func (e *Executor) deliver(sink request.ReplySink, tag uint32, reply []byte) {
 
 // HeldReplyBytes returns the size of the replies that are stored in barriers or are being built incrementally.
 func (e *Executor) HeldReplyBytes() int {
-	return e.barrierBytes + e.Barrier.replyBytes() + e.reads.bytes()
-}
-
-// CloseBarrier queues the barrier of this batch, and starts a new one.
-func (e *Executor) CloseBarrier() {
-	b := e.Barrier
-	if b.empty() {
-		b.reset()
-		return
-	}
-	b.m = e.view.Map
-	for _, o := range b.outputs {
-		b.ends = append(b.ends, o.BarrierClosed())
-	}
-	e.barriers = append(e.barriers, b)
-	e.barrierBytes += b.replyBytes()
-	e.barrierCount.Store(int32(len(e.barriers)))
-	e.Barrier = e.spareBarriers.get()
-}
-
-type barrierPool []*Barrier
-
-func (p *barrierPool) put(b *Barrier) {
-	if b.reset(); len(*p) < maxSpareBarriers {
-		*p = append(*p, b)
-	}
-}
-
-func (p *barrierPool) get() *Barrier {
-	if n := len(*p); n > 0 {
-		b := (*p)[n-1]
-		*p = (*p)[:n-1]
-		return b
-	}
-	return &Barrier{}
-}
-
-const maxSpareBarriers = 16
-
-// Barriers returns the number of queued barriers. It is safe for concurrent use.
-func (e *Executor) Barriers() int { return int(e.barrierCount.Load()) }
-
-// Hold registers an output to be released when the barrier opens.
-func (b *Barrier) Hold(o output) { b.outputs = append(b.outputs, o) }
-
-// HoldPending registers the pending reply at pos to be released when the barrier opens.
-func (b *Barrier) HoldPending(o output, pos uint32) {
-	b.pending = append(b.pending, heldPending{o, pos})
-}
-
-// OpenBarriers releases the replies of queued barriers, up to the first one that must still wait.
-func (e *Executor) OpenBarriers() {
-	n := 0
-	for ; n < len(e.barriers); n++ {
-		b := e.barriers[n]
-		ok, lost := e.mayOpen(b)
-		if !ok {
-			break
-		}
-		e.barrierBytes -= b.replyBytes()
-		if lost {
-			e.failBarrier(b)
-		} else {
-			e.openBarrier(b)
-		}
-		e.req.Buffers.Put(b.bytes)
-		e.spareBarriers.put(b)
-	}
-	if n > 0 {
-		e.barriers = slices.Delete(e.barriers, 0, n)
-		e.barrierCount.Store(int32(len(e.barriers)))
-	}
+	return e.barriers.bytes + e.reads.bytes()
 }
 
 // mayOpen reports whether b has nothing left to wait for. lost means that this node has lost one of its slots,
 // or its journal, or that b has timed out.
-func (e *Executor) mayOpen(b *Barrier) (ok, lost bool) {
+func (e *Executor) mayOpen(b *barrier) (ok, lost bool) {
 	ok = true
 	if j := e.shared.Ownership.Replicator.Journal(); b.journal != 0 && j.Released() < b.journal {
 		if ok = false; j.State() == journal.Failed {
@@ -244,11 +191,11 @@ func (e *Executor) mayOpen(b *Barrier) (ok, lost bool) {
 }
 
 // anyUnverified reports whether replica f is not yet known to match this node in some slot of b.
-func anyUnverified(f replicator.Replica, b *Barrier) bool {
+func anyUnverified(f replicator.Replica, b *barrier) bool {
 	return f.AnyUnverified() && b.anySlot(f.Unverified)
 }
 
-func (b *Barrier) anySlot(ok func(slot uint16) bool) bool {
+func (b *barrier) anySlot(ok func(slot uint16) bool) bool {
 	if slices.ContainsFunc(b.slots, ok) {
 		return true
 	}
@@ -264,7 +211,7 @@ func (b *Barrier) anySlot(ok func(slot uint16) bool) bool {
 
 // deposed reports whether this node has lost a slot of b since the commands ran. It uses the newest cluster map rather
 // than the batch's, because the replicator does.
-func (e *Executor) deposed(b *Barrier) bool {
+func (e *Executor) deposed(b *barrier) bool {
 	now := e.shared.Map()
 	if now == b.m {
 		return false
@@ -277,9 +224,9 @@ func (e *Executor) deposed(b *Barrier) bool {
 	return false
 }
 
-func (e *Executor) openBarrier(b *Barrier) {
-	for i, o := range b.outputs {
-		o.BarrierOpened(b.ends[i], nil)
+func (e *Executor) openBarrier(b *barrier) {
+	for _, o := range b.outputs {
+		o.out.BarrierOpened(o.from, nil)
 	}
 	for _, p := range b.pending {
 		p.out.PendingReady(p.pos, nil)
@@ -297,15 +244,15 @@ func (e *Executor) openBarrier(b *Barrier) {
 }
 
 // failBarrier drops the replies of b, whose outcome is unknown.
-func (e *Executor) failBarrier(b *Barrier) {
+func (e *Executor) failBarrier(b *barrier) {
 	cause, text := errAckTimeout, errNotAcknowledged
 	if !b.expired { // ExpireBarriers logs once for many barriers
 		cause, text = errDeposed, errOutcomeUnknown
 		e.shared.Logger.Warn("closing connections with unacknowledged replies: their slots have a new primary, or the disk has failed", "clients", len(b.outputs)+len(b.pending),
 			"owed", len(b.replies), "slots", len(b.slots), "epoch", b.m.Epoch, "now", e.shared.Map().Epoch)
 	}
-	for i, o := range b.outputs {
-		o.BarrierOpened(b.ends[i], cause)
+	for _, o := range b.outputs {
+		o.out.BarrierOpened(o.from, cause)
 	}
 	for _, p := range b.pending {
 		p.out.PendingReady(p.pos, cause)
@@ -330,12 +277,12 @@ func (e *Executor) failBarrier(b *Barrier) {
 
 // redoPart retries this node's part of a cluster-wide write on the current primaries, which deduplicate it. It reports
 // whether that was possible.
-func (b *Barrier) redoPart(sink request.ReplySink, part uint32, now *ring.Map) bool {
+func (b *barrier) redoPart(sink request.ReplySink, part uint32, now *ring.Map) bool {
 	all, ok := sink.(joiner)
 	return ok && all.Redo(part, b.allSlots(), now)
 }
 
-func (b *Barrier) allSlots() *ring.SlotSet {
+func (b *barrier) allSlots() *ring.SlotSet {
 	set := b.wideSlots
 	for _, slot := range b.slots {
 		set.Add(slot)
@@ -343,26 +290,11 @@ func (b *Barrier) allSlots() *ring.SlotSet {
 	return &set
 }
 
-func (b *Barrier) reset() {
-	clear(b.targets)
+func (b *barrier) reset() {
+	b.dependencies.reset()
 	clear(b.outputs)
 	clear(b.pending)
 	clear(b.replies)
-	b.targets, b.outputs, b.pending, b.replies = b.targets[:0], b.outputs[:0], b.pending[:0], b.replies[:0]
-	b.slots, b.ends, b.deposed, b.m, b.journal = b.slots[:0], b.ends[:0], false, nil, 0
-	if b.wide {
-		b.wideSlots, b.wide = ring.SlotSet{}, false
-	}
-	b.bytes, b.zeroCopyBytes, b.stalledAt, b.expired = nil, 0, 0, false
-}
-
-// UnackedSlots returns the slots that have a reply at a barrier.
-func (e *Executor) UnackedSlots() *ring.SlotSet {
-	e.takeServed() // the replies of served waiters count too
-	e.OpenBarriers()
-	set := e.Barrier.allSlots()
-	for _, b := range e.barriers {
-		set.AddAll(b.allSlots())
-	}
-	return set
+	b.outputs, b.pending, b.replies = b.outputs[:0], b.pending[:0], b.replies[:0]
+	b.m, b.bytes, b.replyBytes, b.stalledAt, b.expired = nil, nil, 0, 0, false
 }

@@ -21,18 +21,20 @@ const errNotAcknowledged = "ERR a replica did not acknowledge in time: the write
 
 // ExpireBarriers fails the barriers that have depended on the leader for too long.
 func (e *Executor) ExpireBarriers(now time.Duration) {
-	if len(e.barriers) == 0 {
+	if e.Barriers() == 0 {
 		return
 	}
 	timeout := request.InFlightTimeout(e.view.Settings.Hold, e.shared.Ownership.Replicator.Options().NodeTimeout)
 	expired := 0
-	for _, b := range e.barriers {
-		if b.expired || e.view.Leased && !b.awaitsUnresponsive() {
-			continue
-		}
-		if b.stalledAt = cmp.Or(b.stalledAt, now); now-b.stalledAt > timeout {
-			b.expired = true
-			expired++
+	for _, q := range e.barriers.queues {
+		for _, b := range q.waiting {
+			if b.expired || e.view.Leased && !b.awaitsUnresponsive() {
+				continue
+			}
+			if b.stalledAt = cmp.Or(b.stalledAt, now); now-b.stalledAt > timeout {
+				b.expired = true
+				expired++
+			}
 		}
 	}
 	if expired > 0 {
@@ -42,6 +44,6 @@ func (e *Executor) ExpireBarriers(now time.Duration) {
 	}
 }
 
-func (b *Barrier) awaitsUnresponsive() bool {
+func (b *barrier) awaitsUnresponsive() bool {
 	return slices.ContainsFunc(b.targets, func(t ackTarget) bool { return t.replica.Unresponsive() && b.anySlot(t.replica.Waits) })
 }

@@ -267,7 +267,7 @@ func (e *Executor) needsAcksServed(s servedWaiter) (wait bool) {
 	for _, slot := range s.w.Slots {
 		wait = e.NeedsAcks(slot) || wait
 		if s.m.ID(s.m.Slots[slot].Primary) != self || lostSlot(s.m, now, self, slot) {
-			e.Barrier.deposed, wait = true, true
+			e.needs.deposed, wait = true, true
 		}
 	}
 	return wait

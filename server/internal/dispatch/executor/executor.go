@@ -1,7 +1,6 @@
 package executor
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
@@ -42,19 +41,15 @@ type Executor struct {
 	readable   func(slot uint16) bool // the method value of isReadable, cached to avoid allocations
 	freshSince time.Duration          // monotonic: replica reads need a stream confirmed after this
 
-	Barrier       *Barrier     // collects this batch's replies that must wait for replicas
-	barriers      []*Barrier   // barriers of earlier batches that are still waiting, oldest first
-	barrierCount  atomic.Int32 // len(barriers), for other goroutines
-	barrierBytes  int          // size of the replies in barriers
-	spareBarriers barrierPool
-	awaited       awaited // valid while there are barriers
+	barriers barrierQueues
+	awaited  awaited // valid while there are barriers
 
 	blocked   blockedState
 	reads     incrementalReads
 	Lookahead Lookahead
 	timing    timing
 
-	sampled barrierSample
+	needs dependencies // of the current reply, from NeedsAcks until it is held
 }
 
 // BeginBatch sets the time and the write guard for the commands of a batch.

@@ -12,7 +12,50 @@ import (
 
 // This file decides which replies must wait at a replication barrier; see barrier.go.
 
-// needsJournal reports whether a reply must wait for the journal, and adds that to the current barrier. A batch that
+// dependencies is what a reply waits for, or all replies of a barrier.
+type dependencies struct {
+	targets   []ackTarget
+	replicas  replicaSet   // of a reply's slots, whether or not they lag; selects its queue
+	journal   uint64       // offset that the journal must release, or 0
+	slots     []uint16     // slots of keyed commands, with duplicates
+	deposed   bool         // a command ran on a slot that this node had already lost
+	wide      bool         // wideSlots is in use
+	wideSlots ring.SlotSet // slots that commands without a key list may have accessed
+}
+
+// require adds that a replica must acknowledge the offset end.
+func (d *dependencies) require(of replicator.Replica, end uint64) {
+	for i := range d.targets {
+		if t := &d.targets[i]; t.replica == of {
+			t.end = max(t.end, end)
+			return
+		}
+	}
+	d.targets = append(d.targets, ackTarget{of, end})
+}
+
+func (d *dependencies) add(more *dependencies) {
+	for _, t := range more.targets {
+		d.require(t.replica, t.end)
+	}
+	d.slots = append(d.slots, more.slots...)
+	d.journal, d.deposed = max(d.journal, more.journal), d.deposed || more.deposed
+	if more.wide {
+		d.wideSlots.AddAll(&more.wideSlots)
+		d.wide = true
+	}
+}
+
+func (d *dependencies) reset() {
+	clear(d.targets)
+	d.targets, d.slots = d.targets[:0], d.slots[:0]
+	d.replicas, d.journal, d.deposed = 0, 0, false
+	if d.wide {
+		d.wideSlots, d.wide = ring.SlotSet{}, false
+	}
+}
+
+// needsJournal reports whether a reply must wait for the journal, and adds that to its dependencies. A batch that
 // began with a failed journal runs no writes, so its replies need not wait.
 func (e *Executor) needsJournal() bool {
 	if e.view.Journal == journal.Off || e.view.Journal == journal.Failed {
@@ -23,19 +66,21 @@ func (e *Executor) needsJournal() bool {
 	if needed <= j.Released() {
 		return false
 	}
-	e.Barrier.journal = needed
+	e.needs.journal = needed
 	return true
 }
 
 // NeedsAcks reports whether the reply to a command that just ran on slot must wait for replicas or the journal. If so,
-// it adds them to the current barrier.
+// it adds them to the reply's dependencies. After the calls for all its slots, and before any other command runs, such
+// a reply needs one call of HoldReply, HoldOutput, HoldPending or HoldNothing.
 func (e *Executor) NeedsAcks(slot uint16) bool {
 	wait := e.needsJournal()
 	if e.view.Settings.AcksPrimary || e.view.NoReplicas {
 		return wait
 	}
 	var replicas []ring.Index
-	if !e.allAcked() {
+	var set replicaSet
+	if wait || !e.allAcked() {
 		replicas = e.view.Map.Slots[slot].Copies()
 	}
 	for _, i := range replicas {
@@ -43,17 +88,19 @@ func (e *Executor) NeedsAcks(slot uint16) bool {
 		if f == nil || !f.Waits(slot) {
 			continue
 		}
+		set.add(i)
 		if end := f.Last(slot); end > f.Acked() || f.Unverified(slot) {
-			e.Barrier.require(f, end)
+			e.needs.require(f, end)
 			wait = true
 		}
 	}
 	// The loop above may have found nothing to wait for only because a newer map took the slot away mid-batch.
 	if now := e.shared.Map(); now != e.view.Map && lostSlot(e.view.Map, now, e.shared.Ownership.Self, slot) {
-		e.Barrier.deposed, wait = true, true
+		e.needs.deposed, wait = true, true
 	}
 	if wait {
-		e.Barrier.slots = append(e.Barrier.slots, slot)
+		e.needs.replicas |= set
+		e.needs.slots = append(e.needs.slots, slot)
 	}
 	return wait
 }
@@ -94,7 +141,7 @@ func (e *Executor) needsAcksOfMany(of *ring.SlotSet) bool {
 			continue
 		}
 		if end := f.Written(); end > f.Acked() || f.AnyUnverified() {
-			e.Barrier.require(f, end)
+			e.needs.require(f, end)
 			wait = true
 		}
 	}
@@ -108,11 +155,11 @@ func (e *Executor) needsAcksOfMany(of *ring.SlotSet) bool {
 		e.view.RemoveUnserved(of)
 	}
 	if now != e.view.Map && anyLost(e.view.Map, now, e.shared.Ownership.Self, of) { // a slot was lost mid-batch
-		e.Barrier.deposed, wait = true, true
+		e.needs.deposed, wait = true, true
 	}
 	if wait {
-		e.Barrier.wideSlots.AddAll(of)
-		e.Barrier.wide = true
+		e.needs.wideSlots.AddAll(of)
+		e.needs.wide, e.needs.replicas = true, anyReplicas
 	}
 	return wait
 }

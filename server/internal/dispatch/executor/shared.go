@@ -76,7 +76,7 @@ type Deps struct {
 // AddLoop initializes the Executor of an event loop.
 func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 	e.shared, e.loop, e.counters, e.req, e.repl, e.view, e.proxy, e.router = sh, deps.Loop, deps.Counters, deps.Request, deps.Replication, deps.View, deps.Proxy, deps.Router
-	e.Barrier, e.broker = &Barrier{}, deps.Broker
+	e.broker = deps.Broker
 	e.dedup = sh.Ownership.Replicator.NewDedup(nil)
 	e.writeGuard = func(row *command.Row, slot uint16) string { return e.writeLimits().refusal(row, slot) }
 	e.readable, e.Lookahead.e = e.isReadable, e

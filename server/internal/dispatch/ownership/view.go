@@ -172,7 +172,7 @@ func (v *View) countVerified() (n uint64) {
 }
 
 // unverified reports whether slot has an in-sync replica that is not yet known to match this node, as after a handoff.
-// Requests for the slot are held. If they ran, they would delay all later replies, because barriers open in order.
+// Requests for the slot are held. If they ran, they would delay all later replies that wait for that replica.
 func (v *View) unverified(slot uint16) bool {
 	if v.Settings.AcksPrimary {
 		return false

@@ -111,7 +111,7 @@ func (mgr *Manager) CheckSessions() {
 
 // expectsOutput reports whether the client waits for a reply or for messages, and so is not idle.
 func (s *Session) expectsOutput() bool {
-	awaitsReply := s.parked.Why != wait.None || !s.out.empty() || s.out.barriers != 0
+	awaitsReply := s.parked.Why != wait.None || !s.out.empty() || s.out.held()
 	return awaitsReply || s.subs.subscribed() || s.monitor.active()
 }
 

@@ -191,7 +191,7 @@ func (s *Session) MayBeginTxn(tag uint32, slots []uint16) bool {
 	}
 	for pos := s.out.head; pos != tag; pos++ {
 		p := s.out.at(pos)
-		inFlight := !p.done && p.barrier == nil && !s.backlog.holds(pos) // a request overtakes only independent entries
+		inFlight := !p.done && p.barriers == 0 && !s.backlog.holds(pos) // a request overtakes only independent entries
 		if inFlight && p.kind != order.Txn && order.Conflict(order.Footprint{Kind: p.kind}, order.Footprint{Kind: order.Txn}) {
 			return false
 		}

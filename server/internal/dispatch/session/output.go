@@ -5,7 +5,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -15,15 +14,14 @@ import (
 // output writes the replies of a session to its connection in request order, and enforces the output buffer limits.
 //
 // A local reply goes straight into the connection's buffer if no earlier reply is pending. Otherwise it waits in the
-// ring. A reply that depends on unacknowledged writes also waits for the replication barrier of its batch.
+// ring. A reply that depends on unacknowledged writes also waits for a replication barrier (hold.go).
 type output struct {
 	s *Session
 	replyRing
 
-	inFlight  order.Pipeline    // footprints of the requests that were not postponed; stale while the ring is empty
-	barrier   *executor.Barrier // replication barrier of the current batch, if it holds this output
-	barriers  int32             // number of barriers that hold this output
-	softSince int64             // unix ms: when the output exceeded the soft limit; 0 = within it
+	inFlight  order.Pipeline // footprints of the requests that were not postponed; stale while the ring is empty
+	holds     []hold         // ascending by offset; the first one has a holder
+	softSince int64          // unix ms: when the output exceeded the soft limit; 0 = within it
 }
 
 // minReplyCapacity is the buffer space ensured before a reply is written, in bytes. Most replies fit.
@@ -37,7 +35,7 @@ func (o *output) begin() []byte {
 		s.c.Reserve(minReplyCapacity)
 		return s.c.Out
 	}
-	if o.last(s.mgr.exec.Barrier) == nil || s.pushes.endsWithPush() {
+	if o.last(s.mgr.exec.Batch()) == nil || s.pushes.endsWithPush() {
 		o.at(o.push()).done = true
 		o.exemptLast()
 		o.record(order.Local)
@@ -60,30 +58,13 @@ func (o *output) commit(b []byte, start int, mute bool) {
 		return
 	}
 	o.bytes += len(b)
-	p, pool := o.last(o.s.mgr.exec.Barrier), o.s.mgr.req.Buffers
+	p, pool := o.last(o.s.mgr.exec.Batch()), o.s.mgr.req.Buffers
 	if cap(p.buf) == 0 && len(b) > netloop.MaxReply { // too long to copy
 		p.buf = b
 		return
 	}
 	p.append(pool, b)
 	pool.Put(b)
-}
-
-// endHeld is end for a reply that must wait for this batch's replication barrier.
-func (o *output) endHeld(b []byte, start int) {
-	if o.s.replyMode != command.ReplyOn {
-		o.end(b, start)
-		return
-	}
-	g := o.s.mgr.exec.Barrier
-	if o.empty() {
-		o.s.c.Hold(o.s.c.Produced()) // c.Out ends where the reply begins
-		o.holdBy(g)
-	} else if p := o.last(g); p.done {
-		p.done, p.barrier = false, g
-		g.HoldPending(o, o.tail-1)
-	}
-	o.end(b, start)
 }
 
 // complete fills the pending reply at pos.
@@ -118,57 +99,6 @@ func (o *output) complete(pos uint32, reply []byte) {
 	s.c.Out = longcopy.Append(s.c.Out, reply)
 	o.pop()
 	o.advance(wasHalfFull)
-}
-
-func (o *output) holdBy(g *executor.Barrier) {
-	if o.barrier == g {
-		return
-	}
-	o.barrier = g
-	o.barriers++
-	g.Hold(o)
-}
-
-// BarrierClosed returns the current end offset, up to which the batch's barrier holds the output.
-func (o *output) BarrierClosed() (end int64) {
-	o.barrier = nil
-	return o.s.c.Produced()
-}
-
-// BarrierOpened releases the output up to end (all of it, if no barrier remains), or closes it if lost is set.
-func (o *output) BarrierOpened(end int64, lost error) {
-	s := o.s
-	o.barriers--
-	switch {
-	case lost != nil:
-		s.c.Close(lost)
-	case s.closed:
-	case o.barriers > 0:
-		if w, ok := s.mgr.withheld[s]; ok {
-			s.c.Release(min(end, w.from))
-			s.c.Hold(w.from) // Release ends the hold if the first message is still queued
-		} else {
-			s.c.Release(end)
-		}
-	default:
-		s.c.Release(s.c.Produced())
-	}
-}
-
-// PendingReady releases the pending reply at pos, or closes the connection if lost is set.
-func (o *output) PendingReady(pos uint32, lost error) {
-	if lost != nil {
-		o.s.c.Close(lost)
-	}
-	if lost != nil || o.s.closed {
-		return
-	}
-	p := o.at(pos)
-	p.done, p.barrier = true, nil
-	o.s.backlog.schedule()
-	if pos == o.head {
-		o.advance(o.halfFull())
-	}
 }
 
 // advance moves the complete replies at the head of the ring to the connection.

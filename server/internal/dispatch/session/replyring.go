@@ -5,7 +5,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bufpool"
 	"github.com/ringcache/ringcache/internal/longcopy"
-	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 )
 
@@ -28,8 +27,9 @@ const MaxPendingBytes = 4 << 20
 type pendingReply struct {
 	zeroCopy *longcopy.Borrowed // a large reply that precedes buf; usually nil
 	buf      []byte
-	barrier  *executor.Barrier // set while buf is complete but waits for replicas; never dereferenced
-	done     bool              // buf is complete and may be sent
+	barriers int32  // number of holds by replication barriers; buf is complete if there are any
+	batch    uint32 // the event loop batch of those barriers
+	done     bool   // buf is complete and may be sent
 	kind     order.Kind
 	mute     bool // CLIENT REPLY OFF or SKIP: the reply is dropped when it comes
 
@@ -126,12 +126,13 @@ func (q *replyRing) grow() {
 	q.ring = ring
 }
 
-// last returns the last pending reply if a local reply may be appended to it (it is done, or waits for g), or nil.
-func (q *replyRing) last(g *executor.Barrier) *pendingReply {
+// last returns the last pending reply if a local reply may be appended to it (it is done, or held by batch), or nil.
+func (q *replyRing) last(batch uint32) *pendingReply {
 	if q.empty() {
 		return nil
 	}
-	if p := q.at(q.tail - 1); (p.done || p.barrier == g) && !p.mute {
+	p := q.at(q.tail - 1)
+	if sameBatch := p.barriers > 0 && p.batch == batch; (p.done || sameBatch) && !p.mute {
 		return p
 	}
 	return nil

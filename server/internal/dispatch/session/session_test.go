@@ -82,7 +82,7 @@ func TestAnsweredWritesAtBarrier(t *testing.T) {
 	if w := q.answeredWrites(); w.Last(slot) != 1 {
 		t.Error("an answered write does not count")
 	}
-	q.at(write).done, q.at(write).barrier = false, &executor.Barrier{} // as endHeld does
+	q.at(write).done, q.at(write).barriers = false, 1 // as endHeld does
 	if w := q.answeredWrites(); w.Last(slot) != 1 {
 		t.Error("an answered write does not count while its pending reply waits at a barrier")
 	}

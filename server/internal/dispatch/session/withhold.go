@@ -12,7 +12,7 @@ import (
 // lines. So it withholds a connection's output from the first of them on, which preserves the order of pushes and
 // replies. A new lease releases the output. The connection closes if its user has changed, or after --hold.
 
-// withheldOutput describes the output of a session that waits for a lease. It counts as one of output.barriers.
+// withheldOutput describes the output of a session that waits for a lease. It has one of output.holds.
 type withheldOutput struct {
 	from int64     // offset of the first withheld byte
 	user *acl.User // the user at that time; the client may since have unsubscribed or switched users
@@ -35,15 +35,12 @@ func (mgr *Manager) withhold(s *Session) {
 		mgr.withheld = map[*Session]withheldOutput{}
 	}
 	mgr.withheld[s] = withheldOutput{s.c.Produced(), s.caller.User}
-	s.c.Hold(s.c.Produced())
-	s.out.barriers++
+	s.out.addHold(s.c.Produced())
 }
 
 func (mgr *Manager) releaseWithheld() {
-	for s := range mgr.withheld {
-		if s.out.barriers--; s.out.barriers == 0 && !s.c.Closed() { // otherwise a replication barrier releases it
-			s.c.Release(s.c.Produced())
-		}
+	for s, w := range mgr.withheld {
+		s.out.endHold(w.from)
 	}
 	mgr.withheld = nil
 }

@@ -32,8 +32,8 @@ func (q *replyRing) answeredWrites() (w proxy.AnsweredWrites) {
 		switch {
 		case p.writes == writesMany:
 			w.AddMany(p.slots, at)
-		case p.writes == writesSlot && (p.done || p.barrier != nil):
-			// If barrier is set, the write was answered too: only local replies appended to it are still waiting.
+		case p.writes == writesSlot && (p.done || p.barriers > 0):
+			// At a barrier, the write was answered too: only local replies appended to it are still waiting.
 			w.Add(uint16(p.slots), at)
 		}
 	}

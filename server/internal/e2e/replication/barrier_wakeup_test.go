@@ -16,7 +16,7 @@ func TestOnlyAwaitedAcksWakeALoop(t *testing.T) {
 	l, sink := nodes[0].Loops[0], nodetest.NewReplyCollector()
 	nodetest.OnLoop(t, l, func() {
 		l.Router.Dispatch(sink.NewRequest(l, "GET "+key))
-		l.Executor.CloseBarrier()
+		l.Executor.CloseBarriers()
 		l.Executor.AwaitAcks()
 		for acked := uint64(8); acked <= 11; acked++ {
 			replica.AckedSeq.Store(acked)

@@ -71,6 +71,7 @@ func singleRows() []row {
 		{"single-set-local", 2, once(cmd("SET $0 v", ok))},
 		{"single-get", 2, once(cmd("GET $1", null))},
 		{"single-set", 3, once(cmd("SET $1 v", ok))},
+		{"single-set-slow-third-node", 4, unrelatedWrites},
 		{"single-mget-100", 2, once(variadic("MGET", "@", 100, "*100|"+strings.Repeat(null, 100)))},
 		{"single-mset-100", 3, once(variadic("MSET", "@ v", 100, ok))},
 		{"single-multi-one-key", 3, once(cmd("INCR $1", one).then("EXPIRE $1 600", one).multi())},
@@ -95,8 +96,8 @@ func pipelineRows() []row {
 	set, hset := cmd("SET @ v", ok), cmd("HSET @ f v", one)
 	return []row{
 		{"pipeline-1000-gets", 7, once(cmd("GET @", null).times(1000))},
-		{"pipeline-1000-sets", 13, once(set.times(1000))},
-		{"pipeline-10000-sets", 17, once(set.times(10_000))},
+		{"pipeline-1000-sets", 4, once(set.times(1000))},
+		{"pipeline-10000-sets", 8, once(set.times(10_000))},
 		{"pipeline-hset-zadd", 730, once(hset.then("ZADD $1 1 @", one).times(500))},
 		{"pipeline-set-lpush", 730, once(set.then("LPUSH $1 @", ":N|").times(500))},
 		{"pipeline-set-publish", 915, once(set.then("PUBLISH $1 @", ":0|").times(500))},
@@ -104,10 +105,10 @@ func pipelineRows() []row {
 		{"pipeline-100-channels", 75, once(cmd("PUBLISH @ v", ":0|").times(100))},
 		{"pipeline-100-channels-tagged", 4, once(cmd("PUBLISH $1@ v", ":0|").times(100))},
 		{"pipeline-500-streams", 728, once(cmd("XADD @ * f v", entryID).then("EXPIRE @ 600", one).times(500))},
-		{"pipeline-one-stream", 10, once(cmd("XADD $1 * f v", entryID).then("EXPIRE $1 600", one).times(500))},
+		{"pipeline-one-stream", 4, once(cmd("XADD $1 * f v", entryID).then("EXPIRE $1 600", one).times(500))},
 		{"pipeline-lmove", 442, once(cmd("LMOVE $1 $2 LEFT RIGHT", "$1|v|").times(100)).
 			after(variadic("LPUSH $1", "v", 100, ":100|")).leaves("LLEN $2", ":100|")},
-		{"pipeline-multis-one-key", 6, once(cmd("INCR @", one).then("EXPIRE @ 600", one).multi().times(100))},
+		{"pipeline-multis-one-key", 4, once(cmd("INCR @", one).then("EXPIRE @ 600", one).multi().times(100))},
 		{"pipeline-multis-two-keys", 14, once(set.then("SET @other v", ok).multi().times(100))},
 		{"pipeline-multis-index", 267, once(hset.then("SADD $1 @", one).multi().times(100))},
 		{"pipeline-scripts-incr", 5, once(evalsha(countScript, "1 @", one).times(100))},

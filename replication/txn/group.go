@@ -83,6 +83,15 @@ func NewGroup(primary func(slot uint16) int) *Group {
 	return g
 }
 
+// Grow allocates memory for that many more requests, with that many works in all.
+func (g *Group) Grow(requests, works int) {
+	g.requests, g.slots = slices.Grow(g.requests, requests), slices.Grow(g.slots, 2*works)
+	if works > requests {
+		works += requests // the lookups of batches
+	}
+	g.members = slices.Grow(g.members, works)
+}
+
 // EnableBatches says that all nodes report the status of each member's step. Otherwise a refusal by another node
 // evicts all members with a step there.
 func (g *Group) EnableBatches() { g.batches = true }
@@ -107,7 +116,6 @@ func (g *Group) add(r groupRequest, works ...Work) {
 		g.members, g.slots = append(g.members, member{request: len(g.requests)}), append(g.slots, r.slot)
 	}
 	r.first, r.end = len(g.members), len(g.members)+len(works)
-	g.members = slices.Grow(g.members, len(works))
 	for _, w := range works {
 		g.members = append(g.members, member{work: w, request: len(g.requests), script: isScript(w)})
 		g.slots = append(g.slots, w.Slots()...)

@@ -79,6 +79,7 @@ func halfOf(slot uint16) int { return int(slot / remoteSlot) }
 func groupOf(works ...*fixedWork) *Group {
 	g := NewGroup(halfOf)
 	g.EnableBatches()
+	g.Grow(len(works), len(works))
 	for i, w := range works {
 		g.Add(writeid.ID{Origin: 1, Number: uint64(i)}, w)
 	}

@@ -199,6 +199,9 @@ func (sm *StateMachine) markDirty(number uint16) {
 // manyMessages is the number of messages that takes a node milliseconds to process.
 const manyMessages = 1 << 10
 
+// maxKeptInbox is the capacity up to which a busy node reuses its inbox. It suffices for the widest group.
+const maxKeptInbox = 4 * MaxGroupSlots
+
 // drain processes local messages and dirty slots until none are left. Whenever manyMessages have been queued, it first
 // sends what it has for other nodes. They would otherwise wait idly, and on a busy machine their locks could expire.
 func (sm *StateMachine) drain() {
@@ -210,7 +213,7 @@ func (sm *StateMachine) drain() {
 			}
 			sm.dispatch(&sm.inbox[i])
 		}
-		if clear(sm.inbox); cap(sm.inbox) > manyMessages {
+		if clear(sm.inbox); cap(sm.inbox) > maxKeptInbox {
 			sm.inbox = nil
 		}
 		sm.inbox = sm.inbox[:0]
@@ -299,7 +302,7 @@ func (sm *StateMachine) Acked(slot uint16) {
 // Tick advances the clock, resends messages and expires locks.
 func (sm *StateMachine) Tick(now time.Duration) {
 	if sm.now = now; sm.slots.Len() == 0 {
-		sm.unused = nil
+		sm.unused, sm.inbox = nil, nil
 	}
 	ids := sm.sortedIDs()
 	sm.tickReservations(ids)

@@ -67,6 +67,7 @@ func (d *Driver) beginGroup(g *groupCommit) {
 	if g.work = txn.NewGroup(d.primary); d.opt.Level() >= feature.Batches {
 		g.work.EnableBatches()
 	}
+	g.work.Grow(len(g.members), g.works)
 	scripts := false
 	for _, m := range g.members {
 		if b := m.batch; b != nil {

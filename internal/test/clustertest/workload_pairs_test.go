@@ -21,7 +21,7 @@ type pair struct {
 	unknown int64 // unacknowledged increments that have not become visible
 }
 
-// pairsWorkload pipelines transactions on the same two keys, which form pipelined groups if the keys share a primary.
+// pairsWorkload pipelines transactions on the same two keys, which form batches if the keys share a primary.
 // Each pair has a single writer, so every reply is predictable.
 var pairsWorkload = workload{name: "pairs", spread: true, start: func(w *workloadRun) func() {
 	var tried attempts

@@ -82,10 +82,10 @@ var standInKeys = sync.OnceValue(func() *[ring.Slots][2]byte {
 	return keys
 })
 
-// DependsOnlyOnKeys reports whether the row is a plain command that uses nothing but the keys that it names.
-func (r *Row) DependsOnlyOnKeys() bool {
-	const excluded = NoMulti | Protected | PubSub | Blocking | StoresResult | scripted | sorts | batch | pipelineGroup
-	return r.Queueable() && r.Flags&excluded == 0 && !r.IsInternal()
+// dependsOnlyOnKeys reports whether the row is a plain command that uses nothing but the keys that it names.
+func (r *Row) dependsOnlyOnKeys() bool {
+	const excluded = NoMulti | Protected | PubSub | Blocking | StoresResult | scripted | sorts
+	return r.Queueable() && r.Flags&excluded == 0
 }
 
 // CanJoinBatch reports whether a request may be a member of a batch: it has keys, and is a command that depends only on
@@ -99,7 +99,7 @@ func (t *Table) CanJoinBatch(row *Row, args [][]byte) bool {
 	case row.RunsScript():
 		n, ok := store.ParseInt(args[2])
 		return ok && n > 0 && n <= int64(len(args)-3)
-	case !row.DependsOnlyOnKeys() || row.IsSlow(args):
+	case !row.dependsOnlyOnKeys() || row.IsSlow(args):
 		return false
 	case t.index.find(args[0]) == nil: // a request between nodes
 		return false
@@ -123,7 +123,7 @@ func (t *Table) isPlainTransaction(args [][]byte) bool {
 		if p.watched() || p.generated() || row == nil {
 			return false
 		}
-		if !row.DependsOnlyOnKeys() || !row.ArityOK(len(p.args)) {
+		if !row.dependsOnlyOnKeys() || !row.ArityOK(len(p.args)) {
 			return false
 		}
 		keyed = keyed || row.OneKey() || hasKeys(row, p.args)

@@ -80,7 +80,7 @@ const (
 	pairedArgs         // keys and values alternate after the name
 	sorts              // may read keys that its BY and GET patterns name
 	batch              // the internal request that carries a batch
-	pipelineGroup      // the internal request that carries a pipelined group
+	legacyBatch        // an older node's counterpart of a batch
 	sliced             // may remove many elements in slices
 	reclaims           // expiry and eviction are replicated as this command
 	overwritesFirstKey // replaces its first key, although its key spec, as in Redis, says that it also reads it

@@ -52,7 +52,7 @@ func newTable(rows []*Row) *Table {
 	}
 	t.internal = t.index
 	if t.index.find([]byte("exec")) != nil { // tables in tests may lack EXEC
-		t.internal = newIndex(append(append(t.internalRows(), t.passiveWaitRow(), t.trackRow(), t.batchRow(), t.pipelineGroupRow()), t.rows...))
+		t.internal = newIndex(append(append(t.internalRows(), t.passiveWaitRow(), t.trackRow(), t.batchRow(), t.legacyBatchRow()), t.rows...))
 	}
 	return t
 }

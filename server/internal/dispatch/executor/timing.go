@@ -115,7 +115,7 @@ func (e *Executor) lastRequester() request.ID {
 // RecordTransaction records a distributed transaction or long-running script as a whole. Its commands and their errors
 // were counted where they ran.
 func (e *Executor) RecordTransaction(r *request.Request, took time.Duration, reply []byte) {
-	if r.Row.IsBatch() || r.Row.IsPipelineGroup() { // only their members count
+	if r.Row.IsBatch() || r.Row.IsLegacyBatch() { // only their members count
 		return
 	}
 	if r.Row.RunsScript() || r.Row.IsTransaction() {

@@ -167,9 +167,9 @@ func (px *Proxy) userSize(r *request.Request) (size int, refusal string) {
 	return 0, ""
 }
 
-// mayCallScripts reports whether r calls scripts. A pipelined group counts as doing so once all nodes support users.
+// mayCallScripts reports whether r calls scripts. Every batch counts as doing so.
 func (px *Proxy) mayCallScripts(r *request.Request) bool {
-	return px.req.CallsScripts(r) || r.Row.IsBatch() || r.Row.IsPipelineGroup() && px.shared.Level() >= feature.Users
+	return px.req.CallsScripts(r) || r.Row.IsBatch()
 }
 
 // At returns the link to the node with that index in the cluster map, or nil for this node.

@@ -31,7 +31,7 @@ func (rt *Router) MayBatch(slots []uint16) bool {
 	return len(slots) == 1 || !slices.ContainsFunc(slots, lacksReplica) || rt.hasOnePrimary(slots)
 }
 
-// routeBatch dispatches a batch, or an older node's pipelined group, whose keys are at pos.
+// routeBatch dispatches a batch or a legacy batch whose keys are at pos.
 func (rt *Router) routeBatch(r *request.Request, pos []int) (_ request.Verdict, downSince time.Duration) {
 	r.Slots = rt.slotBuf[:0]
 	for _, i := range pos {
@@ -59,7 +59,7 @@ func (rt *Router) routeBatch(r *request.Request, pos []int) (_ request.Verdict, 
 // mayStartBatch reports whether this node may run or forward the first attempt of a batch.
 func (rt *Router) mayStartBatch(r *request.Request) bool {
 	switch {
-	case !r.Row.IsBatch():
+	case r.Row.IsLegacyBatch():
 		return false
 	case r.Hops > 0: // a relayed request would count as a retry
 		return r.ID.Origin != 0 && rt.view.Local(r.Slots[0])
@@ -103,7 +103,7 @@ func (rt *Router) coordinateBatch(r *request.Request) request.Verdict {
 // waits until a recorded reply is replicated, and the driver until a transaction in doubt is decided.
 func (rt *Router) resolveBatch(r *request.Request) (_ request.Verdict, downSince time.Duration) {
 	slot, oneSlot := r.Slots[0], len(r.Slots) == 1
-	if r.Row.IsBatch() { // an older node may look for the refusal of its pipelined group in any of its slots
+	if r.Row.IsBatch() { // an older node may look for the refusal of a legacy batch in any of its slots
 		r.Slots = r.Slots[:1]
 	}
 	switch {

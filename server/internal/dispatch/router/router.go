@@ -194,7 +194,7 @@ func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince tim
 		request.Fail(r.Sink, r.Tag, err.Error())
 		return request.Finished, 0
 	}
-	if r.Row.IsBatch() || r.Row.IsPipelineGroup() {
+	if r.Row.IsBatch() || r.Row.IsLegacyBatch() {
 		return rt.routeBatch(r, pos)
 	}
 	routed := pos

@@ -134,7 +134,7 @@ func (rt *Router) mayShareTransaction(r *request.Request, work txn.Work) bool {
 	case r.Row.IsTransaction() && r.Row.Has(command.ReadOnly):
 		return level >= feature.Batches && rt.shared.Table.CanJoinBatch(r.Row, r.Args)
 	default:
-		return level >= feature.OneRound && rt.shared.Table.CanJoinPipelineGroup(r.Row, r.Args)
+		return level >= feature.OneRound && r.Row.Has(command.Write) && rt.shared.Table.CanJoinBatch(r.Row, r.Args)
 	}
 }
 

@@ -40,7 +40,7 @@ func TestNewOptionIsRefusedOnEveryPath(t *testing.T) {
 			t.Errorf("a script in a transaction: %s", got)
 		}
 
-		leader := nodetest.Cmd("MSETNX " + a + " 1 " + b + " 1") // begins a pipelined group
+		leader := nodetest.Cmd("MSETNX " + a + " 1 " + b + " 1") // begins a batch
 		c.Send(leader + leader + set + leader)
 		for _, reply := range []string{":0|", ":0|", "-" + tooNew + "|", ":0|"} {
 			c.WantReply(reply)
@@ -70,11 +70,11 @@ func TestPrimaryRefusesForwardedOption(t *testing.T) {
 	refused("script", do(c, nodetest.Eval(script)))
 	refused("script across nodes", do(c, nodetest.Eval(script, b, a)))
 
-	leader := nodetest.Cmd("RENAME " + a + " " + b) // begins a pipelined group
+	leader := nodetest.Cmd("RENAME " + a + " " + b) // begins a batch
 	c.Send(leader + leader + nodetest.Cmd(add) + leader)
 	c.WantReply("-ERR no such key|")
 	c.WantReply("-ERR no such key|")
-	refused("pipelined group", c.Reply())
+	refused("batch", c.Reply())
 	c.WantReply("-ERR no such key|")
 	c.Want("EXISTS "+a+" "+b, ":0|")
 }

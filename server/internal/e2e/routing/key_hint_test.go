@@ -21,7 +21,7 @@ func TestKeyHintsInReusedBuffers(t *testing.T) {
 			var p nodetest.Pipeline
 			for range length {
 				switch shape {
-				case 1: // a pipelined group consumes requests that have hints
+				case 1: // a batch consumes requests that have hints
 					p.AddMulti("*2|:1|:1|", []string{"INCR", next()}, []string{"INCR", next()})
 				case 2:
 					p.Add(":1|", "EVAL", "return redis.call('incr', KEYS[1])", "1", next())

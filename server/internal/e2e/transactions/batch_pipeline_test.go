@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/test/testenv"
-	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -46,10 +46,10 @@ func (sc *stalledCluster) sendPipeline(via int, raw string) *nodetest.Client {
 	return c
 }
 
-// TestPipelineGroupIsOneRequest checks that pipelined transactions on the same slots are forwarded as one request, if
+// TestBatchIsOneRequest checks that pipelined transactions on the same slots are forwarded as one request, if
 // the protocol level allows it.
-func TestPipelineGroupIsOneRequest(t *testing.T) {
-	for level, requests := range map[int]int64{8: 20, 9: 1} {
+func TestBatchIsOneRequest(t *testing.T) {
+	for level, requests := range map[int]int64{feature.Batches - 1: 20, feature.Batches: 1} {
 		nodes, _ := startProxied(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 		for _, nd := range nodes {
 			nd.SetLevel(level)
@@ -67,9 +67,9 @@ func TestPipelineGroupIsOneRequest(t *testing.T) {
 	}
 }
 
-// TestPipelineGroupAppliesOnce kills the primary before it replies. Replicated or not, each member must apply once, in
+// TestBatchAppliesOnce kills the primary before it replies. Replicated or not, each member must apply once, in
 // order.
-func TestPipelineGroupAppliesOnce(t *testing.T) {
+func TestBatchAppliesOnce(t *testing.T) {
 	for _, frames := range []int{4, 5} { // as in TestGroupCommitIsOneTransaction
 		for via := 1; via < 3; via++ {
 			j := startStalled(t, func(*stalledCluster) {})
@@ -85,8 +85,8 @@ func TestPipelineGroupAppliesOnce(t *testing.T) {
 	}
 }
 
-// TestLongRepliesInPipelineGroup checks that a group ends at a long reply, and that a failover loses only that reply.
-func TestLongRepliesInPipelineGroup(t *testing.T) {
+// TestLongRepliesInBatch checks that a batch ends before a long reply, so that a failover loses no reply.
+func TestLongRepliesInBatch(t *testing.T) {
 	long := strings.Repeat("x", 2<<20)
 	for _, dies := range []bool{false, true} {
 		j := startStalled(t, func(*stalledCluster) {})
@@ -106,9 +106,6 @@ func TestLongRepliesInPipelineGroup(t *testing.T) {
 		wantTransfers(c, 2)
 		for i := 103; i <= 104; i++ {
 			want := fmt.Sprintf("*2|$%d|%s|:%d|", len(long), long, i)
-			if dies && i == 103 {
-				want = "-" + request.ErrLostReply + "|"
-			}
 			if got := c.ExecReply(2); got != want {
 				t.Errorf("dies=%v: reply %d has %d bytes that end with %q", dies, i, len(got), got[max(0, len(got)-40):])
 			}
@@ -116,8 +113,8 @@ func TestLongRepliesInPipelineGroup(t *testing.T) {
 	}
 }
 
-// TestPipelineGroupLosesSlot moves a slot while a pipelined group is queued for it.
-func TestPipelineGroupLosesSlot(t *testing.T) {
+// TestBatchLosesSlot moves a slot while a batch is queued for it.
+func TestBatchLosesSlot(t *testing.T) {
 	for via := range 3 {
 		j := startStalled(t, func(*stalledCluster) {})
 		c := j.sendPipeline(via, repeatPipeline(10, transferLines...))
@@ -130,8 +127,8 @@ func TestPipelineGroupLosesSlot(t *testing.T) {
 	}
 }
 
-// TestWatchWithPipelineGroup checks that a watched transaction is not grouped unchecked with the write before it.
-func TestWatchWithPipelineGroup(t *testing.T) {
+// TestWatchWithBatch checks that a watched transaction is not batched unchecked with the write before it.
+func TestWatchWithBatch(t *testing.T) {
 	nodes, _ := startProxied(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	for _, nd := range nodes {
 		c := nd.Client(t)
@@ -145,29 +142,65 @@ func TestWatchWithPipelineGroup(t *testing.T) {
 	}
 }
 
-// TestPipelineGroupOfHalfClosedClient checks that a group still runs if the primary holds it and returns it unexecuted.
-func TestPipelineGroupOfHalfClosedClient(t *testing.T) {
-	j := startStalled(t, func(j *stalledCluster) { j.first.Want("RPUSH {from}l a b c", ":3|") })
-	held := func(n int64) {
-		nodetest.WaitFor(t, "the primary to hold a request", func() bool { return j.nodes[0].Count(stats.Held) >= n })
-	}
-	before, c := j.nodes[0].Count(stats.Held), j.nodes[1].Client(t)
-	j.nodes[1].Client(t).Send(nodetest.Cmd("GET from"))
-	held(before + 1)
-	c.Send(repeatPipeline(3, "LMPOP 2 {from}l {to}l LEFT"))
-	held(before + 2)
+// TestBatchOfHalfClosedClient checks that the members of a declined batch still run after the client's EOF.
+func TestBatchOfHalfClosedClient(t *testing.T) {
+	c, primary, _, keys := startWithFakePrimary(t)
+	pop := "LMPOP 2 " + keys + " LEFT"
+	c.Send(repeatPipeline(2, pop))
+	h, _ := readBatch(primary)
 	c.Conn.(*net.TCPConn).CloseWrite()
 	c.Silent() // let the node see the EOF
-	j.proxies[0].allow(-1)
-	for _, element := range []string{"a", "b", "c"} {
-		c.WantReply("*2|$7|{from}l|*1|$1|" + element + "|")
+	primary.SendReply(h.ID, "*0\r\n")
+	for range 2 {
+		primary.SendReply(primary.Expect(pop).ID, "*-1\r\n")
+		c.WantReply("*-1|")
 	}
 	c.WantClosed()
 }
 
-// TestPipelineGroupServesWaiters checks that a blocked client gets a pushed element before a later member can remove
+// startWithFakePrimary returns a client, and two keys in different slots of a fake node.
+func startWithFakePrimary(t *testing.T) (_ *nodetest.Client, _ *nodetest.PeerConn, _ <-chan *nodetest.PeerConn, keys string) {
+	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+	primary := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	from, to := nodetest.KeyOn(1, 2, "from"), nodetest.KeyOn(1, 2, "to")
+	nodetest.ChangeMap(nodes[:1], func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(to), 1, 0) })
+	c := nd.Client(t)
+	c.Want("PING", "+PONG|") // the next command sees the new map
+	return c, primary, links, from + " " + to
+}
+
+func readBatch(primary *nodetest.PeerConn) (bus.Header, string) {
+	primary.TB.Helper()
+	h, raw := primary.ReadRequest()
+	if !strings.Contains(raw, "exec-batch") {
+		primary.TB.Fatalf("%q is no batch", raw)
+	}
+	return h, raw
+}
+
+// TestBatchIsResentUnchanged checks that a retry has the same ID and bytes, although more commands have arrived.
+func TestBatchIsResentUnchanged(t *testing.T) {
+	c, primary, links, keys := startWithFakePrimary(t)
+	c.Send(repeatPipeline(1, "SMOVE "+keys+" a", "SMOVE "+keys+" b"))
+	_, first := readBatch(primary)
+	id := primary.LastID
+	c.Send(nodetest.Cmd("SMOVE " + keys + " c"))
+	primary.Conn.Close()
+	primary = nodetest.AcceptPeer(t, links)
+	h, again := readBatch(primary)
+	if again != first || primary.LastID != id || h.Flags&bus.FlagRetry == 0 {
+		t.Errorf("the retry is %q, with the ID %v and flags %#x", again, primary.LastID, h.Flags)
+	}
+	primary.SendReply(h.ID, "*1\r\n:1\r\n")
+	c.WantReply(":1|")
+	if primary.Expect("SMOVE " + keys + " b"); primary.LastID.Number == id.Number {
+		t.Error("a member that was cut has the ID of its batch")
+	}
+}
+
+// TestBatchServesWaiters checks that a blocked client gets a pushed element before a later member can remove
 // it.
-func TestPipelineGroupServesWaiters(t *testing.T) {
+func TestBatchServesWaiters(t *testing.T) {
 	nodetest.Raced(t)
 	nodes, _ := startProxied(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	push := []string{"MULTI", "INCR from", "RPUSH {to}l x", "EXEC"}
@@ -189,8 +222,8 @@ func TestPipelineGroupServesWaiters(t *testing.T) {
 	}
 }
 
-// TestPushesStayInPipelineGroup checks that a pipeline that only pushes is one request, even if a worker is blocked.
-func TestPushesStayInPipelineGroup(t *testing.T) {
+// TestPushesStayInBatch checks that a pipeline that only pushes is one request, even if a worker is blocked.
+func TestPushesStayInBatch(t *testing.T) {
 	nodes, _ := startProxied(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	c := nodes[1].Client(t)
 	nodes[0].Client(t).Block(t, nodes[0], 1, "BRPOP to 0")
@@ -203,15 +236,11 @@ func TestPushesStayInPipelineGroup(t *testing.T) {
 	}
 }
 
-// TestPipelineGroupWithLostReply checks that all members report an unknown outcome, since some may not have run.
-func TestPipelineGroupWithLostReply(t *testing.T) {
-	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
-	primary := nodetest.AwaitPeer(t, nd, links, nodes[1])
-	from, to := nodetest.KeyOn(1, 2, "from"), nodetest.KeyOn(1, 2, "to")
-	nodetest.ChangeMap(nodes[:1], func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(to), 1, 0) })
-	c := nd.Client(t)
-	c.Send(repeatPipeline(2, "SMOVE "+from+" "+to+" a"))
-	h, _ := primary.ReadRequest()
+// TestBatchWithLostReply checks that all members report an unknown outcome, since some may not have run.
+func TestBatchWithLostReply(t *testing.T) {
+	c, primary, _, keys := startWithFakePrimary(t)
+	c.Send(repeatPipeline(2, "SMOVE "+keys+" a"))
+	h, _ := readBatch(primary)
 	primary.SendReply(h.ID, "-"+request.ErrLostReply+"\r\n")
 	for range 2 {
 		c.WantReply("-" + request.ErrLostWrite + "|")
@@ -251,9 +280,9 @@ func randomPipeline(rng *rand.Rand) (lines []string) {
 	return append(lines, "DISCARD", "UNWATCH", "SELECT 0")
 }
 
-// TestPipelineGroupsChangeNoReply compares random pipelines with the same commands sent singly, including rejected
+// TestBatchesChangeNoReply compares random pipelines with the same commands sent singly, including rejected
 // writes.
-func TestPipelineGroupsChangeNoReply(t *testing.T) {
+func TestBatchesChangeNoReply(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	full, lacking := nodetest.DefaultSettings(), nodetest.DefaultSettings()
 	full.MaxMemory, full.Policy = 1, "noeviction"
@@ -287,24 +316,4 @@ func TestPipelineGroupsChangeNoReply(t *testing.T) {
 			}
 		}
 	}
-}
-
-// FuzzPipelineGroup checks that a pipelined group with arbitrary contents gets exactly one reply.
-func FuzzPipelineGroup(f *testing.F) {
-	for _, seed := range []string{"", "x", "*1\r\n", nodetest.Cmd("RENAME from to"), repeatPipeline(3, "COPY from to", "INCR far"), nodetest.Cmd("EXEC"), nodetest.Cmd("exec-convoy from to x"), nodetest.Cmd("BLPOP from to 0")} {
-		f.Add([]byte(seed))
-	}
-	nodes, _ := startProxied(f, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
-	var number uint64
-	f.Fuzz(func(t *testing.T, members []byte) {
-		number++
-		id := writeid.ID{Origin: 7, Number: number, Low: number}.Append(nil)
-		in := nodes[1].DialPeer(t, nodes[0])
-		in.Conn.Write([]byte(nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameRequest, Flags: bus.FlagWriteID, Hops: 1, Epoch: 1}, string(id)+nodetest.Encode("exec-convoy", "from", "to", string(members)))))
-		_, reply := in.ReadReply()
-		if n, rest, err := nodetest.CountReplies([]byte(reply)); n != 1 || len(rest) > 0 || err != nil || reply[0] != '*' {
-			t.Errorf("%q is not one array", reply)
-		}
-		nodes[0].Client(t).Want("EXISTS far", ":0|")
-	})
 }

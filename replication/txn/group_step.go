@@ -43,7 +43,7 @@ const (
 	maxGroupResult = 768 << 10
 	// maxPartResult limits the result of a part. No part starts after groupStartBytes of results.
 	maxPartResult = maxGroupResult - groupStartBytes
-	// partOverhead is what a part, or an element of a reply list, usually needs apart from its slots and payload.
+	// partOverhead is what a part, or an element of a reply list, usually needs on top of its slots and payload.
 	partOverhead = writeid.Size + 8
 )
 

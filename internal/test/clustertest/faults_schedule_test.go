@@ -38,7 +38,8 @@ func TestFaultSchedule(t *testing.T) {
 			faults = append(faults, partialFaults(t)...)
 		}
 	}
-	f.workloads = append(workloads, longValues(t)...)
+	f.addLatency()
+	f.workloads = append(append(workloads, deepPipelinesWorkload), longValues(t)...)
 	f.schedule(faults, seed, randomDuration)
 }
 
@@ -96,6 +97,7 @@ func (f *faultHarness) schedule(faults []*fault, seed uint64, lasting func(*rand
 			}
 			f.inject(what, victim, lasts)
 		}
+		f.awaitBatches()
 		f.checkLoad()
 	}
 	f.finish()

@@ -268,6 +268,7 @@ func (f *faultHarness) injectPrepared(lasts time.Duration) {
 			tr.leader, tr.primary = m.Leader, m.PrimarySlots
 		}
 	}
+	f.alertWorkloads()
 	tr.from = f.load.Now()
 	f.incidents = append(f.incidents, tr)
 	f.logf("%s of %s (leader: %v, %d primaries)", tr.fault.name, tr.victim.Addr(), tr.leader, tr.primary)

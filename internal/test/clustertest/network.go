@@ -27,6 +27,9 @@ import (
 // packets are dropped silently. To delay one direction, it points the entry at a [delayline.Line]. That needs only the
 // ip tool, and neither a packet filter nor netem.
 type Network struct {
+	// RTT is the round-trip time that [Network.Heal] gives all links between nodes.
+	RTT time.Duration
+
 	t          testing.TB
 	name       string // prefix of interface and namespace names; contains the PID
 	prefix     netip.Prefix
@@ -171,7 +174,7 @@ func (w *Network) Unplug(n *Node) {
 	w.link(n, "down")
 }
 
-// Heal removes all partitions and delays, and brings all links up.
+// Heal removes all partitions, resets all delays to RTT, and brings all links up.
 func (w *Network) Heal() {
 	w.t.Helper()
 	for i, n := range w.hosts {
@@ -179,8 +182,12 @@ func (w *Network) Heal() {
 			continue
 		}
 		w.link(n, "up")
-		for j := range w.hosts {
-			if j != i {
+		for j, m := range w.hosts {
+			switch {
+			case j == i:
+			case m != nil && w.RTT > 0:
+				w.DelayOneWay(n, m, w.RTT/2)
+			default:
 				w.neighbour(i, j, mac(j))
 			}
 		}

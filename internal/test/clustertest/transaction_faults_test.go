@@ -27,7 +27,7 @@ func TestAtomicityUnderFaults(t *testing.T) {
 	if seed%3 == 0 { // gives a dead node's slots several possible successors
 		opt.Args = []string{"--replicas", "2"}
 	}
-	workloads := append(transactionWorkloads(), announceWorkload, loopsWorkload, scriptGroupsWorkload)
+	workloads := append(transactionWorkloads(), announceWorkload, loopsWorkload, scriptGroupsWorkload, deepPipelinesWorkload)
 	if seed%2 == 0 { // contended keys stay on different primaries
 		opt.Args = append(opt.Args, "--auto-colocate", "no")
 	}
@@ -36,6 +36,7 @@ func TestAtomicityUnderFaults(t *testing.T) {
 	}
 	f := startHarnessWith(t, opt, partitions, seed)
 	f.busy, f.workloads = true, workloads
+	f.addLatency()
 	f.schedule(faults, seed, randomDuration)
 }
 

@@ -43,7 +43,7 @@ func TestUpgrade(t *testing.T) {
 		{release020, "downgrade", downgradeTo},
 		{release020, "streams", newStreamsExclude},
 		{release030, "load", upgradePersistentFrom},
-		{release030, "transactions", upgradeTransactionsFrom},
+		{release030, "transactions", upgradePipelinesFrom},
 		{release030, "journal", loadJournalOf},
 	} {
 		t.Run(c.from[:8]+"/"+c.name, func(t *testing.T) {
@@ -71,12 +71,22 @@ func startRelease(t *testing.T, former string, flags ...string) *faultHarness {
 	return f
 }
 
-// upgradeTransactionsFrom upgrades while every node, old or new, coordinates cross-node transactions. None may be lost,
-// duplicated or partly applied. Long runs also crash an old and a new node of each mixed cluster.
 func upgradeTransactionsFrom(t *testing.T, former string) {
+	upgradeWithWorkloads(t, former, transactionWorkloads())
+}
+
+// upgradePipelinesFrom adds deep pipelines. Old nodes send pipelined groups, and new ones end up sending batches.
+func upgradePipelinesFrom(t *testing.T, former string) {
+	upgradeWithWorkloads(t, former, append(transactionWorkloads(), deepPipelinesWorkload))
+}
+
+// upgradeWithWorkloads upgrades while every node, old or new, coordinates cross-node transactions. None may be lost,
+// duplicated or partly applied. Long runs also crash an old and a new node of each mixed cluster.
+func upgradeWithWorkloads(t *testing.T, former string, workloads []workload) {
 	f := startRelease(t, former, "--auto-colocate", "no")
 	f.c.WaitHealthy()
-	for _, d := range transactionWorkloads() {
+	f.workloads = workloads
+	for _, d := range workloads {
 		w := startWorkload(f, d)
 		defer w.finish()
 		f.runs = append(f.runs, w)
@@ -84,6 +94,7 @@ func upgradeTransactionsFrom(t *testing.T, former string) {
 	bounce := func(n *Node, end func(), program string) {
 		other := f.others(n)[0].Client()
 		f.runs[0].awaitTransfers(other)
+		f.alertWorkloads()
 		end()
 		defer f.throttle()()
 		f.runs[0].awaitTransfers(other)
@@ -107,6 +118,8 @@ func upgradeTransactionsFrom(t *testing.T, former string) {
 			bounce(last, last.Kill, former)
 		}
 	}
+	defer f.throttle()()
+	f.awaitBatches()
 }
 
 // upgradeWithNewCommandsFrom upgrades from a release that has neither newCalls nor the journal. Both must be refused

@@ -51,7 +51,8 @@ type workloadRun struct {
 	running sync.WaitGroup
 	check   func()
 
-	throttled *atomic.Bool // shared by all workloads of a harness
+	beforeFault func()       // optional; called just before each fault
+	throttled   *atomic.Bool // shared by all workloads of a harness
 }
 
 // startWorkload starts a workload with clients on all nodes.

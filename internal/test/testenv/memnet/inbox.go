@@ -23,12 +23,12 @@ type message struct {
 
 // inbox is the receive buffer of a connection or packet socket, with its deadlines.
 type inbox struct {
-	latency time.Duration
-
 	mu              sync.Mutex // guards what follows
 	changed         sync.Cond
 	queue           []message
 	unread          int // bytes in queue
+	latency         time.Duration
+	stalledUntil    time.Time // see Stall
 	closed          bool
 	readBy, writeBy time.Time // zero for no deadline
 }
@@ -49,7 +49,7 @@ func (b *inbox) put(m message) error {
 	case b.unread+len(m.data) > maxUnreadBytes:
 		return syscall.ENOBUFS
 	}
-	m.data, m.arrives = bytes.Clone(m.data), time.Now().Add(b.latency)
+	m.data, m.arrives = bytes.Clone(m.data), time.Now().Add(max(b.latency, time.Until(b.stalledUntil)))
 	b.queue, b.unread = append(b.queue, m), b.unread+len(m.data)
 	b.changed.Broadcast()
 	return nil

@@ -44,6 +44,7 @@ type settings map[string]string
 type cluster struct {
 	t     *testing.T
 	net   *memnet.Network
+	links *links
 	rng   *rand.Rand
 	nodes []*node
 	log   logBuffer
@@ -65,11 +66,17 @@ type node struct {
 // run calls test with a healthy cluster of n nodes. appendonly is on, unless set says otherwise.
 func run(t *testing.T, n int, set settings, test func(*cluster)) {
 	t.Helper()
+	runWithRTT(t, 2*memnet.Latency, n, set, test)
+}
+
+// runWithRTT is run with that round-trip time between the nodes.
+func runWithRTT(t *testing.T, rtt time.Duration, n int, set settings, test func(*cluster)) {
+	t.Helper()
 	if !netloop.Portable {
 		t.Skip("virtual time needs -tags front_portable")
 	}
 	testenv.SkipUnderRace(t, "a node takes seconds to start there")
-	c := &cluster{t: t, rng: testenv.Rand(t)}
+	c := &cluster{t: t, rng: testenv.Rand(t), links: newLinks(rtt)}
 	for i := range n {
 		port := strconv.Itoa(testenv.FreePort(t)) // a node probes its real port before it uses the network
 		own := settings{
@@ -109,10 +116,10 @@ func (n *node) start() {
 	aborted, abort := context.WithCancel(context.Background())
 	stopped, stop := context.WithCancel(aborted)
 	done, nothing := make(chan error, 1), func(*slog.Logger) func() { return func() {} }
-	n.nic, n.stop, n.abort, n.done = &nic{Network: n.c.net}, stop, abort, done
+	n.nic, n.stop, n.abort, n.done = &nic{Network: n.c.net, node: n}, stop, abort, done
 	opt := boot.Options{
 		Options: process.Options{
-			Config: cfg, Version: version.String(), Loops: 1, LogLevel: new(slog.LevelVar), FlushLog: func() {},
+			Config: cfg, Version: version.String(), Loops: max(1, cfg.Threads), LogLevel: new(slog.LevelVar), FlushLog: func() {},
 			OnBusOpen: nothing, OnStarted: func(*slog.Logger) {}, OnServing: nothing,
 			OnKeyspace: func(func() int64) func() { return func() {} },
 		},
@@ -331,16 +338,20 @@ func (c *cluster) keyOn(name string, nodes ...*node) string {
 // nic is a process's access to the network. Once it is down, the process sends nothing more.
 type nic struct {
 	*memnet.Network
+	node *node
 	down atomic.Bool
 }
 
 var errDown = errors.New("the machine has lost power")
+
+func (n *nic) towards(addr string) direction { return direction{n.node, n.node.c.nodeAt(addr)} }
 
 func (n *nic) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	nc, err := n.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
+	n.node.c.links.add(nc, n.towards(addr))
 	return nicConn{nc, n}, nil
 }
 
@@ -379,13 +390,18 @@ func (c nicConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+func (c nicConn) Close() error {
+	c.nic.node.c.links.remove(c.Conn)
+	return c.Conn.Close()
+}
+
 type nicSocket struct {
 	net.PacketConn
 	nic *nic
 }
 
 func (s nicSocket) WriteTo(p []byte, to net.Addr) (int, error) {
-	if s.nic.down.Load() {
+	if s.nic.down.Load() || s.nic.node.c.links.isCut(s.nic.towards(to.String())) {
 		return len(p), nil
 	}
 	return s.PacketConn.WriteTo(p, to)

@@ -203,13 +203,12 @@ func powerCuts(c *cluster, count int, fsync string) {
 			return !at.Before(w.sent) && !at.After(w.acked.Add(lossWindow))
 		})
 	}
-	upTo := func(d time.Duration) time.Duration { return time.Duration(c.rng.Int64N(int64(d))) }
 	var previous *bank
 	acked := 0
 	for len(cuts) < count {
 		b := startBank(c, fmt.Sprint("cut", len(cuts)))
 		defer b.stop()
-		if pause(upTo(300 * time.Millisecond)); fsync == "everysec" && c.rng.IntN(2) == 0 {
+		if pause(c.upTo(300 * time.Millisecond)); fsync == "everysec" && c.rng.IntN(2) == 0 {
 			pause(lossWindow)
 		}
 		b.burst()
@@ -222,10 +221,10 @@ func powerCuts(c *cluster, count int, fsync string) {
 			cuts = append(cuts, time.Now())
 			cutPower(victims...)
 			for _, n := range victims {
-				pause(upTo([]time.Duration{time.Millisecond, 300 * time.Millisecond, 2 * time.Second}[c.rng.IntN(3)]))
+				pause(c.upTo([]time.Duration{time.Millisecond, 300 * time.Millisecond, 2 * time.Second}[c.rng.IntN(3)]))
 				n.start()
 			}
-			pause(upTo(2 * time.Second))
+			pause(c.upTo(2 * time.Second))
 		}
 		b.stop()
 		c.awaitHealthy()

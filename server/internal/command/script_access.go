@@ -12,6 +12,9 @@ type scriptAccess struct {
 	denials []acl.Denial // not logged yet, because the script may be restarted; bounded by its time budget
 }
 
+// NamedUser returns a Caller.User that has only a name. A script looks up its rights by that name.
+func NamedUser(name []byte) *acl.User { return acl.NewUser(string(name)) }
+
 // resolveUser looks up the current rights of the script's caller, and reports whether there is such a user.
 func (r *scriptRun) resolveUser() bool {
 	if r.c.Node == nil { // a bare keyspace, which has no users

@@ -1,12 +1,15 @@
 package access
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -44,6 +47,28 @@ func TestScriptTouchesAForbiddenKey(t *testing.T) {
 		c.Send(nodetest.Eval("local f = redis.acl_check_cmd return {f('get', 'ok'), f('get', 'no'), f('publish', 'no', 1), f('get')}", k))
 		c.WantReply("*4|:1|$-1|$-1|$-1|")
 	})
+}
+
+// Node 0 coordinates a batch, and node 1 runs its script.
+func TestBatchedScriptKeepsItsUser(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	grant(t, nodes, "+@all ~ok*")
+	link, k, number := nodes[2].DialPeer(t, nodes[0]), key(1, "ok"), uint64(0)
+	var reply string
+	nodetest.WaitFor(t, "the script to run within its budget", func() bool {
+		number++
+		var b command.BatchBuilder
+		b.Add([]byte(nodetest.Eval(fmt.Sprint(trespass, " -- ", number), k)), []uint16{0, nodetest.SlotOf(k)})
+		payload := b.Append(bus.AppendUser(writeid.ID{Origin: 7, Number: number, Low: number}.Append(nil), "app"), 0)
+		h := bus.Header{Type: bus.FrameUserRequest, Flags: bus.FlagWriteID, ID: 1, Hops: 1, Epoch: 1, Bytes: uint32(len(payload))}
+		if _, err := link.Conn.Write(append(bus.AppendHeader(nil, h), payload...)); err != nil {
+			t.Fatal(err)
+		}
+		_, reply = link.ReadReply()
+		return reply != string(command.EmptyBatchReply)
+	})
+	wantIn(t, reply, "*1\r\n"+scriptNoKey)
+	login(t, nodes[2]).Want("GET "+k, "$1|1|")
 }
 
 func TestScriptKeepsItsUserAfterAFailover(t *testing.T) {

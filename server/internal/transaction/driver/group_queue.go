@@ -64,7 +64,7 @@ func (q *groupQueue) form(maxSlots int) (made []*groupCommit) {
 	}
 	clear(q.waiting[len(rest):])
 	q.waiting, q.seen = rest, len(rest)
-	return slices.DeleteFunc(made, func(b *groupCommit) bool { return len(b.members) == 0 }) // merged into another group
+	return slices.DeleteFunc(made, func(b *groupCommit) bool { return len(b.members) == 0 }) // merged into others
 }
 
 // groupFor merges the unstarted groups that share slots with m, and returns the result or nil. ok is false if m must

@@ -6,7 +6,6 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -89,7 +88,7 @@ func appendWholeStep(dst []byte, r *request.Request, m *command.BatchMember) []b
 	return append(dst, m.Raw...)
 }
 
-// cutWholeStep decodes what appendWholeStep has appended. The user is only a name, by which a script finds its rights.
+// cutWholeStep decodes what appendWholeStep has appended.
 func cutWholeStep(step []byte) (caller command.Caller, raw []byte, ok bool) {
 	if len(step) < wholeHeaderSize {
 		return caller, nil, false
@@ -98,7 +97,7 @@ func cutWholeStep(step []byte) (caller command.Caller, raw []byte, ok bool) {
 	if step[1] == byte(bus.FrameUserRequest) {
 		var name []byte
 		name, raw, ok = bus.CutUser(raw)
-		caller.User = acl.NewUser(string(name))
+		caller.User = command.NamedUser(name)
 	}
 	return caller, raw, ok && caller.DB < store.Databases
 }

@@ -17,8 +17,8 @@ import (
 const (
 	// maxWholeTime is how long a round keeps starting whole members. The others wait for the next round.
 	maxWholeTime = 5 * time.Millisecond
-	// maxBatchedVisit is how many bytes of stored data a batched command may read. Alone, it does so incrementally or on
-	// a worker.
+	// maxBatchedVisit is how many bytes of stored data a batched command may read. Alone, it does so incrementally or
+	// on a worker.
 	maxBatchedVisit = 4 << 20
 	// maxKeptOutput is the capacity in bytes up to which the reply buffer is reused.
 	maxKeptOutput = 64 << 10

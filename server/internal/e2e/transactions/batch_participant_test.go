@@ -1,0 +1,67 @@
+package transactions
+
+import (
+	"context"
+	"crypto/sha1"
+	"fmt"
+	"testing"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/scripting/registry"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// In these tests node 0 coordinates a batch, and node 1 runs the members that use "to".
+
+func TestParticipantGuardsBatchedWrites(t *testing.T) {
+	bc := startBatchCluster(t, batchLayouts[1])
+	bc.nodes[1].ChangeSettings(func(s *node.Settings) { s.MinReplicas = 2 })
+	bc.settle()
+	refused := "-" + resp.ErrNoReplicas + "|"
+	bc.wantPrefix([]string{"INCR from", "INCR to", "EVAL return(redis.pcall('INCR',KEYS[1])) 1 to", "GET to"},
+		":1|", refused, refused, "$-1|")
+}
+
+// NOSCRIPT would be wrong while another node may have the script.
+func TestParticipantLacksBatchedScript(t *testing.T) {
+	bc := &batchCluster{tb: t, nodes: nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
+		nodes[1].QueryScripts = func(context.Context, ring.NodeID, *registry.Request) (*registry.Response, error) {
+			return new(registry.Response), nil
+		}
+	})}
+	nodetest.ChangeMap(bc.nodes, func(m *ring.Map) {
+		for i, key := range []string{"from", "to"} {
+			m.Slots[nodetest.SlotOf(key)] = ring.Slot{Primary: ring.Index(i), Next: ring.None, Epoch: m.Epoch}
+		}
+	})
+	const source = "return(7)"
+	bc.nodes[0].Executor.Scripts.Learn([]byte(source))
+	members := []string{"INCR from", fmt.Sprintf("EVALSHA %x 1 to", sha1.Sum([]byte(source))), "INCR from"}
+	bc.wantPrefix(members, ":1|")
+	bc.nodes[1].Executor.Scripts.Learn([]byte(source))
+	bc.wantPrefix(members[1:], ":7|", ":2|")
+}
+
+func TestParticipantLetsBlockedClientsGoFirst(t *testing.T) {
+	bc := startBatchCluster(t, batchLayouts[1])
+	for _, taker := range []string{"LPOP to", "LMOVE to from LEFT LEFT", "EVAL return(redis.call('LPOP',KEYS[2])) 2 from to"} {
+		nodetest.WaitForWaiters(t, bc.nodes[1], 0)
+		bc.client.Block(t, bc.nodes[1], 1, "BLPOP to 0")
+		bc.wantPrefix([]string{"RPUSH to x", "RPUSH to y", taker, "RPUSH from z"}, ":1|", ":2|")
+		bc.client.WantReply("*2|$2|to|$1|x|")
+		bc.client.Want("DEL from to", ":1|")
+	}
+}
+
+// A read-only transaction sees the members before it in its group, and none after it.
+func TestReadOnlyMembersOfGroup(t *testing.T) {
+	j := startStalledAcross(t, nil)
+	const read, write = "MULTI,GET {from}n,GET {to}n,EXEC", "MULTI,INCR {from}n,INCR {to}n,EXEC"
+	clients := j.queueAll(read, write, read, write, read)
+	j.proxies[0].allow(-1)
+	for i, want := range []string{"*2|$1|1|$1|1|", "*2|:2|:2|", "*2|$1|2|$1|2|", "*2|:3|:3|", "*2|$1|3|$1|3|"} {
+		clients[i].WantReply(want)
+	}
+}

@@ -10,8 +10,9 @@ import (
 
 const (
 	maxSnapshots = 4  // of one pipeline
+	jobKeys      = 3  // written by announce
 	maxPops      = 32 // in one pipeline of a worker
-	abandonEvery = 5 // pipelines of a producer, on average
+	abandonEvery = 5  // pipelines of a producer, on average
 )
 
 // errDone ends a connection that has not failed.
@@ -35,6 +36,16 @@ func (r *Run) produce(g *generator, c *conn) error {
 		return r.abandon(g, c, ops)
 	}
 	return r.roundTrip(c, ops)
+}
+
+// announce sends one job, whose data is spread over the nodes. Nothing else delays its push, and a worker is waiting.
+func (r *Run) announce(g *generator, c *conn) error {
+	defer r.pause()
+	var writes []access
+	for range jobKeys {
+		writes = append(writes, g.write(value, quietTag+1+g.IntN(allTags)))
+	}
+	return r.roundTrip(c, singly(append(writes, g.write(queue, quietTag))...))
 }
 
 // multiplex acts as many callers that share a connection: it sends more whenever some replies have arrived.
@@ -105,6 +116,10 @@ func (r *Run) readsOf(ops []*op) (reads []access) {
 	return reads
 }
 
+func (r *Run) worker(tag int) step {
+	return func(g *generator, c *conn) error { return r.work(g.object(queue, tag), c) }
+}
+
 // work blocks for a job, takes those behind it, and reads their data.
 func (r *Run) work(q object, c *conn) error {
 	for pops := [][]string{{"BRPOPLPUSH", q.key(), q.doneKey(), "0.2"}}; ; {
@@ -123,7 +138,7 @@ func (r *Run) work(q object, c *conn) error {
 	}
 }
 
-// announced records that jobs or messages have arrived, and returns the operations that wrote their data.
+// announced records that jobs or messages have arrived, and returns the operations that may have written their data.
 func (r *Run) announced(ids []int) (data []*op) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -134,10 +149,7 @@ func (r *Run) announced(ids []int) (data []*op) {
 		} else if o.writes(queue) {
 			r.t.Errorf("doubled: a second worker got %v", o)
 		}
-		if o.form == plain {
-			o = r.h.ops[max(id-1, 0)]
-		}
-		data = append(data, o)
+		data = append(data, r.h.ops[max(id-jobKeys, 0):id+1]...)
 	}
 	return data
 }

@@ -66,12 +66,12 @@ func Start(t testing.TB, opt Options) *Run {
 	if !eventually(r.subscribed.Load) {
 		t.Error("no node confirms a subscription")
 	}
-	steps := []step{r.observe, r.readPublished, r.multiplex}
+	steps := []step{r.observe, r.readPublished, r.multiplex, r.announce, r.announce, r.worker(quietTag)}
 	for range producers {
 		steps = append(steps, r.produce)
 	}
 	for tag := range queues {
-		steps = append(steps, func(g *generator, c *conn) error { return r.work(g.object(queue, tag), c) })
+		steps = append(steps, r.worker(tag))
 	}
 	for i, s := range steps {
 		r.clients.Go(func() { r.repeat(1+i, s) })

@@ -8,11 +8,12 @@ import (
 )
 
 const (
-	hotTags  = 4   // on which all clients meet
-	allTags  = 200 // including the hot ones
-	queues   = 2   // on the first tags
-	channels = 3   // on the first tags
-	maxWidth = 40  // commands of a wide transaction
+	hotTags  = 4       // on which all clients meet
+	allTags  = 200     // including the hot ones
+	queues   = 2       // on the first tags
+	channels = 3       // on the first tags
+	quietTag = allTags // has a further queue, which no transaction locks
+	maxWidth = 40      // commands of a wide transaction
 )
 
 // generator makes the operations of one client.

@@ -35,15 +35,15 @@ var pipelineFaults = []pipelineFault{
 			pause(burstTime)
 		}
 	}},
-	{"stall", pipeload.NoFaults, func(c *cluster, a, b *node, burst func()) {
-		for range 2 { // too short for any timeout, but the other links overtake this one
+	{"stall", pipeload.NoFaults, func(c *cluster, _, _ *node, burst func()) {
+		for range testenv.Iterations(40, 10) { // too short for any timeout, but the other links overtake this one
+			a, b := c.randomPair()
+			c.links.cut(a, b, burstTime/2)
 			burst()
-			c.links.cut(a, b, burstTime)
-			pause(2 * burstTime)
 		}
 	}},
 	{"reset", pipeload.AnyFaults, func(c *cluster, a, b *node, burst func()) {
-		for range 3 {
+		for range testenv.Iterations(12, 3) {
 			burst()
 			c.links.cut(b, a, 3*zoneRTT) // requests run, and their replies are lost
 			pause(c.upTo(3 * zoneRTT))
@@ -58,8 +58,13 @@ var pipelineFaults = []pipelineFault{
 		a.do("CLUSTER HANDOVER " + id)
 		burst()
 	}},
-	{"kill", pipeload.AnyFaults, func(c *cluster, a, _ *node, burst func()) {
+	{"kill", pipeload.AnyFaults, func(c *cluster, a, b *node, burst func()) {
 		burst()
+		c.links.cut(a, b, 5*zoneRTT) // b misses the last messages, which the other nodes get
+		pause(c.upTo(5 * zoneRTT))
+		a.nic.down.Store(true)
+		c.links.reset(a, b)
+		c.links.reset(b, a)
 		cutPower(a)
 		pause(c.outage())
 		burst()
@@ -115,6 +120,11 @@ var quickFaults = []string{"stall", "reset", "kill", "shutdown", "cut"}
 
 func (c *cluster) upTo(d time.Duration) time.Duration { return time.Duration(c.rng.Int64N(int64(d))) }
 
+func (c *cluster) randomPair() (a, b *node) {
+	order := c.rng.Perm(len(c.nodes))
+	return c.nodes[order[0]], c.nodes[order[1]]
+}
+
 // outage returns a time that may be unnoticed, about one lease, or beyond the deadline of a request.
 func (c *cluster) outage() time.Duration {
 	return c.upTo([]time.Duration{300 * time.Millisecond, 2 * time.Second, 8 * time.Second}[c.rng.IntN(testenv.Iterations(3, 2))])
@@ -154,8 +164,7 @@ func TestVirtualPipelinesUnderFaults(t *testing.T) {
 
 func (c *cluster) runPipelines(fault pipelineFault) {
 	c.spreadSlots()
-	order := c.rng.Perm(len(c.nodes))
-	a, b := c.nodes[order[0]], c.nodes[order[1]]
+	a, b := c.randomPair()
 	fmt.Fprintf(&c.log, "time=%s FAULT %s of %s, with %s\n", time.Now().Format(time.RFC3339Nano), fault.name, a.addr, b.addr)
 	load := pipeload.Start(c.t, pipeload.Options{
 		Nodes: len(c.nodes), Dial: c.dialNode, Prefix: fault.name, Seed: c.rng.Uint64(), Faults: fault.class,

@@ -91,6 +91,9 @@ func (c *Conn) TryWriteFrom(*Loop, []byte) int { return 0 }
 // Acked always returns false on this transport.
 func (c *Conn) Acked() (upTo int64, ok bool) { return 0, false }
 
+// MinRTT always returns false on this transport.
+func (c *Conn) MinRTT() (_ time.Duration, ok bool) { return 0, false }
+
 // Silence always returns false on this transport.
 func (c *Conn) Silence() (d time.Duration, awaitingAck bool) { return 0, false }
 

@@ -37,3 +37,16 @@ func (c *Conn) Silence() (d time.Duration, awaitingAck bool) {
 	}
 	return time.Duration(info.Last_ack_recv) * time.Millisecond, info.Unacked > 0 || info.Probes > 1
 }
+
+// MinRTT returns the shortest round trip that TCP has measured in the last minutes, or false if that is unknown. It
+// does not depend on how busy either process is.
+func (c *Conn) MinRTT() (_ time.Duration, ok bool) {
+	if c.closed || c.isUnix {
+		return 0, false
+	}
+	info, err := unix.GetsockoptTCPInfo(int(c.sock.fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return 0, false
+	}
+	return time.Duration(info.Min_rtt) * time.Microsecond, info.Min_rtt > 0
+}

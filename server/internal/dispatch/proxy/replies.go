@@ -78,8 +78,8 @@ func (l *Link) handleFrames(p []byte) ([]byte, error) {
 		case string(payload) == lostRead && l.retryLostRead(h.ID):
 		case f.blocking && l.retryForOutcome(h.ID, payload):
 		default:
-			if h.ID == l.distance.call {
-				l.distance.answered(l.lastRecv)
+			if h.ID == l.distance.call && l.c != nil {
+				l.distance.answered(l.lastRecv, l.c)
 			}
 			sink, tag, id := f.sink, f.tag, f.id
 			l.drop(h.ID)

@@ -129,7 +129,9 @@ func (b *backlog) mayBatch() bool {
 	switch {
 	case b.Len() < 2, !first.Batchable, s.backoff.singly > 0:
 		return false
-	case s.mgr.pause != command.NoPause, first.Request.admitted != s.caller.User: // the oldest entry has the oldest rights
+	case s.mgr.pause != command.NoPause:
+		return false
+	case first.Request.admitted != s.caller.User: // the oldest entry has the oldest rights
 		return false
 	}
 	return s.mgr.router.MayBatch(first.Slots[:1])

@@ -110,7 +110,10 @@ func TestCrossNodeScriptsArePipelined(t *testing.T) {
 	p.Add(":4|", call("d", "y")...)
 	c := nodes[0].Client(t)
 	nodes[1].SetLease(0)
-	c.Send(p.Commands...)
+	c.Send(p.Commands[:2]...) // with the others, they would form a batch
+	nodetest.WaitForHeld(t, nodes[1], 2, 0)
+	c.Send(p.Commands[2:]...)
+	nodetest.WaitForHeld(t, nodes[0], 0, 1)
 	nodetest.WaitForHeld(t, nodes[1], 2, 0)
 	nodes[1].SetLease(1 << 62)
 	for _, reply := range p.Replies {

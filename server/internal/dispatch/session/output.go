@@ -138,6 +138,8 @@ func (s *Session) reserveReplyTo(row *command.Row, args [][]byte) uint32 {
 	pos := s.ReserveReply()
 	if pipelined := pos != s.out.head; pipelined && s.mgr.shared.Table.HasBoundedReply(row, args) {
 		s.out.exemptLast()
+	} else if row.RunsScript() && s.out.window == initialWindow && s.flow.unreadLimit() >= MaxUnread {
+		s.out.window = scriptWindow
 	}
 	return pos
 }

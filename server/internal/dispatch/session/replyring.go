@@ -16,6 +16,7 @@ const MaxPending = 8192
 // count only towards MaxPending.
 const (
 	initialWindow = 64  // pending replies allowed in a new session
+	scriptWindow  = 128 // replaces initialWindow for scripts, whose replies are mostly short
 	restartWindow = 512 // largest window that carries over to the next pipeline
 )
 

@@ -111,7 +111,7 @@ func pipelineRows() []row {
 		{"pipeline-multis-one-key", 4, once(cmd("INCR @", one).then("EXPIRE @ 600", one).multi().times(100))},
 		{"pipeline-multis-two-keys", 14, once(set.then("SET @other v", ok).multi().times(100))},
 		{"pipeline-multis-index", 267, once(hset.then("SADD $1 @", one).multi().times(100))},
-		{"pipeline-scripts-incr", 5, once(evalsha(countScript, "1 @", one).times(100))},
+		{"pipeline-scripts-incr", 4, once(evalsha(countScript, "1 @", one).times(100))},
 		{"pipeline-scripts-zadd", 149, once(evalsha(limiterScript, "1 @", one).times(100))},
 		{"pipeline-scripts-tagged", 222, once(evalsha(derivedScript, "1 $1@", one).times(100))},
 		{"pipeline-scripts-two-nodes", 143, once(evalsha(ticketScript, "2 $1 $2", ":N|").times(100))},

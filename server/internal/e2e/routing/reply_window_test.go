@@ -26,7 +26,7 @@ func TestBoundedRepliesBypassWindow(t *testing.T) {
 		{"SET KEY v GET", 0, window},
 		{"LPOP KEY", 0, window},
 		{"HGETDEL KEY FIELDS 1 f", 0, window},
-		{"EVAL return 1 KEY", 0, window},
+		{"EVAL return 1 KEY", 0, 2 * window},
 		{"MULTI;INCR KEY;GET KEY;EXEC", 0, window},
 		{"SET KEY v", 16 << 10, window},
 	} {

@@ -13,12 +13,10 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
-	"github.com/ringcache/ringcache/server/internal/transaction/planner"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -73,7 +71,7 @@ func newGroupNode(tb testing.TB) *groupNode {
 	return n
 }
 
-// submit queues a batch at a time. A command that starts with "!" runs in steps, like a cross-node member.
+// submit queues a batch at a time. A command that starts with "!" gets the step of a cross-node member.
 func (n *groupNode) submit(now time.Duration, lines ...string) *pendingRequest {
 	n.lastID++
 	r := &request.Request{Caller: command.Caller{Proto: 2}}
@@ -84,8 +82,10 @@ func (n *groupNode) submit(now time.Duration, lines ...string) *pendingRequest {
 		m.Args = bytes.Fields([]byte(strings.TrimPrefix(line, "!")))
 		m.Row, m.Raw, m.Slots = n.opt.Table.Lookup(m.Args), resp.AppendCommand(nil, m.Args), []uint16{ring.SlotOf(m.Args[1])}
 		if r.Slots = append(r.Slots, m.Slots...); line[0] == '!' {
-			p := &planner.Planner{Table: n.opt.Table, Keyspace: n.opt.Keyspace}
-			works[i], _ = p.New(m.Row, m.Args, r.Caller, n.Primary) // the keys are valid
+			var q command.Queue
+			q.AddArgs(m.Row.Flags, m.Args, 0, 2, false)
+			w := n.newWholeWork(m.Slots, q.Request(), true)
+			works[i] = &w
 		}
 	}
 	n.loop.JoinBatch(r, members, works)
@@ -121,7 +121,7 @@ func TestWholeMemberUsesPrimaryClock(t *testing.T) {
 
 	// The key is alive at the group's time, so a member that uses that time must not find it deleted.
 	n.time, n.store.ctx.Now = 1000, 1900
-	n.want(t, "*2|$-1|$-1|", "GET a", "!GET b", "!GET a")
+	n.want(t, "*2|$-1|*1|$-1|", "GET a", "!GET b", "!GET a")
 }
 
 func TestBatchIsCutBeforeLongCommand(t *testing.T) {
@@ -181,7 +181,7 @@ func TestGroupLimits(t *testing.T) {
 }
 
 func TestWholeStepKeepsCaller(t *testing.T) {
-	r := &request.Request{Caller: command.Caller{User: acl.NewUser("ann"), DB: 15, Proto: 3}}
+	r := &request.Request{Caller: command.Caller{User: command.NamedUser([]byte("ann")), DB: 15, Proto: 3}}
 	r.NoTouch, r.ExtendedInfo, r.Importer = true, true, true
 	m := &command.BatchMember{Row: all.NewTable(nil).Lookup([][]byte{[]byte("FCALL")}), Raw: []byte("request")}
 	got, raw, ok := cutWholeStep(appendWholeStep(nil, r, m))
@@ -195,7 +195,7 @@ func TestWholeStepKeepsCaller(t *testing.T) {
 
 func FuzzWholeStep(f *testing.F) {
 	m := &command.BatchMember{Row: all.NewTable(nil).Lookup([][]byte{[]byte("EVAL")}), Raw: []byte("request")}
-	for _, caller := range []command.Caller{{}, {DB: 16}, {User: acl.NewUser("ann")}} {
+	for _, caller := range []command.Caller{{}, {DB: 16}, {User: command.NamedUser([]byte("ann"))}} {
 		step := appendWholeStep(nil, &request.Request{Caller: caller}, m)
 		f.Add(step)
 		f.Add(step[:len(step)/3])

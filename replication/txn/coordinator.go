@@ -307,6 +307,10 @@ func (sm *StateMachine) advance(r *coordinator) {
 		if r.sent[i] || r.results[i] != nil || slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !r.hasAsked(slot) }) {
 			continue
 		}
+		if sm.needsLegacyStep(r, &step) {
+			sm.retry(r, true)
+			return
+		}
 		r.sent[i] = true
 		sm.send(r.runMessage(i))
 	}
@@ -442,7 +446,7 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 			}
 			sm.heavy.weigh(r, len(m.Result))
 			r.progress.reach(&r.progress.step, r.first+len(r.batch)-r.left)
-			if r.left--; r.left == 0 {
+			if r.left--; r.left == 0 || r.queued { // the result may have brought the last locks
 				sm.advance(r)
 			}
 		}

@@ -60,6 +60,13 @@ func appendPart(dst []byte, id writeid.ID, index int, p part) []byte {
 	return appendBytes(appendSlots(dst, p.Slots), p.Command)
 }
 
+// needsLegacyStep reports whether a group's local step has to go to another node, which may not know its format.
+func (sm *StateMachine) needsLegacyStep(r *coordinator, step *Step) bool {
+	g, ok := r.work.(*Group)
+	legacy := ok && !g.batches
+	return legacy && step.Command[0] == groupPrefix && !sm.isLocal(step.Slots[0])
+}
+
 // partResult reads the result of a part. A missing or malformed one counts as partSpoiled.
 func (d *decoder) partResult(legacy bool) (status partStatus, result []byte) {
 	if !legacy {

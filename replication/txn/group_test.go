@@ -174,3 +174,15 @@ func TestDeferredStepIsQueuedOnce(t *testing.T) {
 		t.Errorf("%d steps are deferred", len(n.n.deferred))
 	}
 }
+
+// A local step is resent after its slot has moved to a node without batches. checkSent examines the messages.
+func TestLocalStepStaysLocal(t *testing.T) {
+	g := newOneRound(t, map[uint16][]int{3: {0, 3}, 4: {0, 1}})
+	g.queue(0, 4, writes, 3, writes)
+	n := g.nodes[0]
+	n.n.opt.Store = hookedStore{n, func([]uint16, []byte) ([]byte, RunStatus) { return nil, Deferred }}
+	g.runGroup()
+	(&adversary{sim: g.sim}).depose(3)
+	n.n.opt.Store = n
+	g.end()
+}

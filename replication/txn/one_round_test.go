@@ -193,3 +193,17 @@ func TestSeparatePrepareAfterAbort(t *testing.T) {
 	}
 	g.end()
 }
+
+// One participant grants its lock after the step has arrived. The other's result then brings the last lock.
+func TestQueuedLockNeedsNoTimer(t *testing.T) {
+	g := newOneRound(t, threePrimaries)
+	g.hold = func(m Message) bool { return m.Kind == MsgResult }
+	g.nodes[1].n.slot(4).commandsTurn = true
+	r := g.submit(0, false, 3, writes, 4, writes, 5, writes)
+	g.nodes[1].n.EndTurn(4)
+	g.run()
+	g.hold = func(Message) bool { return false }
+	if g.run(); !g.ended(r) {
+		t.Error("the step waits for the resend interval")
+	}
+}

@@ -198,6 +198,25 @@ func TestBatchIsResentUnchanged(t *testing.T) {
 	}
 }
 
+// TestBatchFollowsHeldWrite checks that no batch of pushes leaves while an earlier write waits on its primary.
+func TestBatchFollowsHeldWrite(t *testing.T) {
+	j := startStalled(t, func(*stalledCluster) {})
+	lists := []string{nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")}
+	c := j.nodes[1].Client(t)
+	c.Send(nodetest.Cmd("SET from job") + repeatPipeline(20, "RPUSH "+lists[0]+" from", "RPUSH "+lists[1]+" from"))
+	nodetest.WaitFor(t, "the pushes to wait", func() bool { return j.nodes[1].Count(stats.Backlogged) == 40 })
+	j.nodes[1].Client(t).Want("LLEN "+lists[0], ":0|")
+	if n := j.nodes[1].Count(stats.SentBatches); n != 0 {
+		t.Errorf("%d batches have left", n)
+	}
+	j.proxies[0].allow(-1)
+	c.WantReply("+OK|")
+	for i := range 40 {
+		c.WantReply(fmt.Sprintf(":%d|", 1+i/2))
+	}
+	nodetest.WaitFor(t, "a batch to be counted", func() bool { return j.nodes[1].Count(stats.SentBatches) > 0 })
+}
+
 // TestBatchServesWaiters checks that a blocked client gets a pushed element before a later member can remove
 // it.
 func TestBatchServesWaiters(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -196,7 +197,7 @@ func (bc *batchCluster) settle() {
 	}
 }
 
-// Only a prefix commits: a member that lacks memory takes the later ones with it, wherever they have run.
+// Only a prefix commits: a member that lacks memory rolls back the later ones, wherever they have run.
 func TestBatchIsCutAtMaxMemory(t *testing.T) {
 	eachBatchKind(t, func(_ *testing.T, bc *batchCluster, _ layout, key string) {
 		bc.client.Want("MSET from 1 {from}old 1", "+OK|")
@@ -280,6 +281,30 @@ func TestOneSlotBatchWaitsForSlotLock(t *testing.T) {
 	}
 }
 
+// Neither a batch nor its retry is answered before the replica has it.
+func TestOneSlotBatchWaitsForReplica(t *testing.T) {
+	bc := startBatchCluster(t, layouts[0])
+	bc.client.Want("SET from 0", "+OK|")
+	bc.proxies[0].allow(0)
+	bc.number++
+	bc.send(0, 0, bc.encode("INCR from"))
+	bc.send(0, bus.FlagRetry, bc.encode("INCR from"))
+	bc.number++
+	bc.want(0, 0, nodetest.Cmd("SET "+nodetest.KeyOn(0, 3, "unreplicated")+" 1"), "+OK|")
+	bc.proxies[0].allow(-1)
+	if got := bc.reply(0) + bc.reply(0); got != "*1|:1|*1|:1|" {
+		t.Errorf("got %q", got)
+	}
+}
+
+// A long script is compiled in the background first. An unknown one fails only its own member.
+func TestOneSlotBatchWithMissingScripts(t *testing.T) {
+	long := nodetest.Eval("return 1 --"+strings.Repeat("x", 4<<10), "from")
+	members := []string{long, "EVALSHA " + strings.Repeat("0", 40) + " 1 from", "FCALL f 1 from", "INCR from"}
+	startBatchCluster(t, layouts[0]).wantPrefix(members,
+		":1|", "-NOSCRIPT No matching script. Please use EVAL.|", "-ERR Function not found|", ":1|")
+}
+
 // A retry that waits for its coordinator must not delay other clients of its slots.
 func TestHeldBatchDelaysNobody(t *testing.T) {
 	bc := startBatchCluster(t, batchLayouts[1])
@@ -296,9 +321,14 @@ func TestBatchIsObservedAsItsMembers(t *testing.T) {
 	bc := startBatchCluster(t, layouts[0])
 	tracker := nodetest.WaitForBrokers(t, bc.nodes)[1].TrackingClient(t, "")
 	tracker.Want("GET from", "_|")
+	bc.nodes[0].SetNotifications("K$")
+	sub := bc.nodes[0].Subscriber(t, "__keyspace@0__:from")
 	monitor := bc.nodes[0].Monitor(t)
 	bc.wantPrefix([]string{incrByEval + "from", "DECR from", "LLEN from"}, ":1|", ":0|", "-"+resp.ErrWrongType+"|")
 	tracker.WantReply(">2|$10|invalidate|*1|$4|from|")
+	for range 2 {
+		sub.WantReply(nodetest.Push("*", "message", "__keyspace@0__:from", "incrby"))
+	}
 	if line := monitor.Reply(); !strings.Contains(line, `lua] "INCR" "from"`) {
 		t.Errorf("MONITOR shows %q", line)
 	}
@@ -307,6 +337,17 @@ func TestBatchIsObservedAsItsMembers(t *testing.T) {
 		nodetest.WaitFor(t, "one call of "+name, func() bool {
 			return strings.Contains(c.Do("INFO commandstats"), "cmdstat_"+name+":calls=1,")
 		})
+	}
+	log := bc.nodes[0].SlowLog
+	log.Apply(slowlog.Settings{MaxLen: [slowlog.Kinds]int{slowlog.Slow: 10}, EventThreshold: slowlog.Never})
+	bc.number++
+	bc.send(0, 0, bc.encode("STRLEN from"))
+	bc.reply(0) // the question for the entry's client
+	bc.links[0].Conn.Close()
+	if list := log.Before(slowlog.Slow, slowlog.Newest, 10); !slices.ContainsFunc(list, func(e slowlog.Entry) bool {
+		return string(e.Args[0]) == "STRLEN"
+	}) {
+		t.Errorf("the slow log has %v", list)
 	}
 }
 

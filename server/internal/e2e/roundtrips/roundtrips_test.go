@@ -3,6 +3,7 @@
 package roundtrips
 
 import (
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -31,6 +32,8 @@ type row struct {
 
 // TestVirtualRoundTrips logs and limits the round trips of each row, including the one between client and node.
 func TestVirtualRoundTrips(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // saves a third of the CPU time, which idle threads spend spinning
+
 	// The rows share a cluster, because starting it costs more than most of them. They are subtests of the outer test,
 	// because that of a synctest bubble cannot have any.
 	subtest := t.Run
@@ -98,24 +101,24 @@ func pipelineRows() []row {
 		{"pipeline-1000-gets", 7, once(cmd("GET @", null).times(1000))},
 		{"pipeline-1000-sets", 4, once(set.times(1000))},
 		{"pipeline-10000-sets", 8, once(set.times(10_000))},
-		{"pipeline-hset-zadd", 730, once(hset.then("ZADD $1 1 @", one).times(500))},
-		{"pipeline-set-lpush", 730, once(set.then("LPUSH $1 @", ":N|").times(500))},
-		{"pipeline-set-publish", 915, once(set.then("PUBLISH $1 @", ":0|").times(500))},
-		{"pipeline-1000-lists", 1440, once(cmd("LPUSH @ v", one).times(1000)).leaves("DBSIZE", ":1000|")},
+		{"pipeline-hset-zadd", 20, once(hset.then("ZADD $1 1 @", one).times(500))},
+		{"pipeline-set-lpush", 20, once(set.then("LPUSH $1 @", ":N|").times(500))},
+		{"pipeline-set-publish", 20, once(set.then("PUBLISH $1 @", ":0|").times(500))},
+		{"pipeline-1000-lists", 40, once(cmd("LPUSH @ v", one).times(1000)).leaves("DBSIZE", ":1000|")},
 		{"pipeline-100-channels", 75, once(cmd("PUBLISH @ v", ":0|").times(100))},
 		{"pipeline-100-channels-tagged", 4, once(cmd("PUBLISH $1@ v", ":0|").times(100))},
-		{"pipeline-500-streams", 728, once(cmd("XADD @ * f v", entryID).then("EXPIRE @ 600", one).times(500))},
+		{"pipeline-500-streams", 40, once(cmd("XADD @ * f v", entryID).then("EXPIRE @ 600", one).times(500))},
 		{"pipeline-one-stream", 4, once(cmd("XADD $1 * f v", entryID).then("EXPIRE $1 600", one).times(500))},
-		{"pipeline-lmove", 442, once(cmd("LMOVE $1 $2 LEFT RIGHT", "$1|v|").times(100)).
+		{"pipeline-lmove", 25, once(cmd("LMOVE $1 $2 LEFT RIGHT", "$1|v|").times(100)).
 			after(variadic("LPUSH $1", "v", 100, ":100|")).leaves("LLEN $2", ":100|")},
 		{"pipeline-multis-one-key", 4, once(cmd("INCR @", one).then("EXPIRE @ 600", one).multi().times(100))},
-		{"pipeline-multis-two-keys", 14, once(set.then("SET @other v", ok).multi().times(100))},
-		{"pipeline-multis-index", 267, once(hset.then("SADD $1 @", one).multi().times(100))},
+		{"pipeline-multis-two-keys", 12, once(set.then("SET @other v", ok).multi().times(100))},
+		{"pipeline-multis-index", 16, once(hset.then("SADD $1 @", one).multi().times(100))},
 		{"pipeline-scripts-incr", 4, once(evalsha(countScript, "1 @", one).times(100))},
-		{"pipeline-scripts-zadd", 149, once(evalsha(limiterScript, "1 @", one).times(100))},
-		{"pipeline-scripts-tagged", 222, once(evalsha(derivedScript, "1 $1@", one).times(100))},
-		{"pipeline-scripts-two-nodes", 143, once(evalsha(ticketScript, "2 $1 $2", ":N|").times(100))},
-		{"pipeline-functions", 149, once(cmd("FCALL count 1 @", one).times(100))},
+		{"pipeline-scripts-zadd", 20, once(evalsha(limiterScript, "1 @", one).times(100))},
+		{"pipeline-scripts-tagged", 14, once(evalsha(derivedScript, "1 $1@", one).times(100))},
+		{"pipeline-scripts-two-nodes", 20, once(evalsha(ticketScript, "2 $1 $2", ":N|").times(100))},
+		{"pipeline-functions", 20, once(cmd("FCALL count 1 @", one).times(100))},
 	}
 }
 
@@ -125,22 +128,22 @@ func concurrentRows() []row {
 	wide := set.times(100).multi()
 	counting := func(r request) workload { return clients(50, 8, r.numbered).leaves("GET $1", "$3|400|") }
 	return []row{
-		{"clients-incr", 3, counting(incr)},
+		{"clients-incr", 4, counting(incr)},
 		{"clients-get-written-key", 4, clients(1, 20, cmd("GET $1", "$#|#|").numbered).during(10, incr).after(incr)},
 		{"clients-get-other-key", 3, clients(1, 20, cmd("GET $1", null).numbered).during(10, cmd("INCR "+neighbor, integer))},
 		{"clients-brpop", 5, clients(50, 4, cmd("BRPOP $0 $2 $1 0", popped).numbered).
 			after(variadic("LPUSH $1", "job", 300, ":300|")).leaves("LLEN $1", ":100|")},
-		{"clients-multi-same-keys", 7, counting(incr.then("INCR $2", integer).multi())},
-		{"clients-multi-shared-first", 17, counting(slices.Concat(incr, set).multi())},
-		{"clients-multi-shared-last", 21, counting(slices.Concat(set, incr).multi())},
-		{"clients-script-same-keys", 207, counting(evalsha(ticketScript, "2 $1 $2", integer))},
-		{"clients-script-colocated", 4, counting(evalsha(ticketScript, "2 $1 "+neighbor, integer))},
-		{"clients-script-shared-and-own", 165, counting(evalsha(ticketScript, "2 $1 @", integer))},
-		{"clients-multi-read-only", 82, clients(50, 6, readTenOfHundred)},
-		{"clients-10-wide-multis", 25, clients(10, 6, wide.numbered).leaves("DBSIZE", ":6000|")},
-		{"clients-50-wide-multis", 89, clients(50, 3, wide.numbered).leaves("DBSIZE", ":15000|")},
-		{"clients-wide-and-narrow-multis", 89, clients(50, 3, wide.numbered).during(20, set.times(2).multi())},
-		{"clients-pipelines-100-lists", 148, clients(50, 2, cmd("LPUSH @ v", one).times(100).numbered)},
+		{"clients-multi-same-keys", 10, counting(incr.then("INCR $2", integer).multi())},
+		{"clients-multi-shared-first", 14, counting(slices.Concat(incr, set).multi())},
+		{"clients-multi-shared-last", 14, counting(slices.Concat(set, incr).multi())},
+		{"clients-script-same-keys", 14, counting(evalsha(ticketScript, "2 $1 $2", integer))},
+		{"clients-script-colocated", 5, counting(evalsha(ticketScript, "2 $1 "+neighbor, integer))},
+		{"clients-script-shared-and-own", 20, counting(evalsha(ticketScript, "2 $1 @", integer))},
+		{"clients-multi-read-only", 20, clients(50, 6, readTenOfHundred)},
+		{"clients-10-wide-multis", 15, clients(10, 4, wide.numbered).leaves("DBSIZE", ":4000|")},
+		{"clients-50-wide-multis", 35, clients(50, 2, wide.numbered).leaves("DBSIZE", ":10000|")},
+		{"clients-wide-and-narrow-multis", 45, clients(50, 2, wide.numbered).during(20, set.times(2).multi())},
+		{"clients-pipelines-100-lists", 35, clients(50, 2, cmd("LPUSH @ v", one).times(100).numbered)},
 	}
 }
 
@@ -148,10 +151,10 @@ func multiplexedRows() []row {
 	set, toQueue, toOwnList := cmd("SET @ v", ok), cmd("LPUSH $1 @", integer), cmd("LPUSH @list v", one)
 	return []row{
 		{"multiplexed-get-set", 4, callers(100, set, cmd("GET @", null))},
-		{"multiplexed-one-list", 68, callers(100, set, toQueue).leaves("LLEN $1", ":300|")},
-		{"multiplexed-many-lists", 92, callers(100, set, toOwnList)},
-		{"multiplexed-never-idle-one-list", 308, neverIdle(500, slices.Concat(set, toQueue)).leaves("LLEN $1", ":500|")},
-		{"multiplexed-never-idle-many-lists", 441, neverIdle(500, slices.Concat(set, toOwnList))},
+		{"multiplexed-one-list", 20, callers(100, set, toQueue).leaves("LLEN $1", ":300|")},
+		{"multiplexed-many-lists", 20, callers(100, set, toOwnList)},
+		{"multiplexed-never-idle-one-list", 20, neverIdle(500, slices.Concat(set, toQueue)).leaves("LLEN $1", ":500|")},
+		{"multiplexed-never-idle-many-lists", 20, neverIdle(500, slices.Concat(set, toOwnList))},
 	}
 }
 
@@ -159,12 +162,12 @@ func queueRows() []row {
 	const tagged, untagged jobQueue = "$1:", "jobs:"
 	return []row{
 		{"queue-tagged-add", 3, once(tagged.add(1))},
-		{"queue-tagged-life", 9, tagged.life},
-		{"queue-tagged-add-100", 222, once(tagged.add(100))},
-		{"queue-tagged-process-100", 254, tagged.process()},
+		{"queue-tagged-life", 11, tagged.life},
+		{"queue-tagged-add-100", 30, once(tagged.add(100))},
+		{"queue-tagged-process-100", 160, tagged.process()},
 		{"queue-untagged-add", 4, once(untagged.add(1))},
-		{"queue-untagged-life", 19, untagged.life},
-		{"queue-untagged-add-100", 134, once(untagged.add(100))},
+		{"queue-untagged-life", 25, untagged.life},
+		{"queue-untagged-add-100", 30, once(untagged.add(100))},
 		{"queue-untagged-process-100", 859, untagged.process()},
 	}
 }

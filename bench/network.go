@@ -63,7 +63,7 @@ func runNetwork(ctx context.Context, o *networkOptions, stdout, stderr io.Writer
 			for _, w := range o.workloads {
 				ms, err := o.measureLatency(ctx, s, &w)
 				if err != nil {
-					return fmt.Errorf("%s: %w", w.name, err)
+					return fmt.Errorf("%s: %w", w.name, cmp.Or(context.Cause(ctx), err))
 				}
 				k := [2]string{w.name, s.name}
 				millis[k] = append(millis[k], ms)

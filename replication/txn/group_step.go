@@ -80,11 +80,39 @@ func (d *decoder) partResult(legacy bool) (status partStatus, result []byte) {
 
 // groupProgress is the state of a group's step, which the store may defer at any part. The step's branches share it.
 type groupProgress struct {
-	step   int
-	legacy bool
-	rest   []byte     // the parts that have not run
-	cut    writeid.ID // the last request whose further parts are skipped
-	result []byte
+	step    int
+	legacy  bool
+	rest    []byte     // the parts that have not run
+	cut     writeid.ID // the last request whose further parts are skipped
+	result  []byte
+	lookups replyLookups
+}
+
+// replyLookups remembers a few locked slots that have no reply for a request, since the parts of a batch repeat them.
+type replyLookups struct {
+	request writeid.ID
+	slots   [4]uint16
+	n       int
+}
+
+// find reports whether one of the slots has a recorded reply for the request.
+func (l *replyLookups) find(store Store, request writeid.ID, slots []uint16) bool {
+	if request != l.request {
+		*l = replyLookups{request: request}
+	}
+	for _, slot := range slots {
+		if slices.Contains(l.slots[:l.n], slot) {
+			continue
+		}
+		if _, done := store.LookupReply(slot, request); done {
+			return true
+		}
+		if l.n < len(l.slots) {
+			l.slots[l.n] = slot
+			l.n++
+		}
+	}
+	return false
 }
 
 // runningPart identifies the part of a group's step that Store.Run is executing.
@@ -162,10 +190,8 @@ func (sm *StateMachine) runPart(p *groupProgress, slots []uint16, command []byte
 	if cut := id.Origin != 0 && id == p.cut; len(command) > 0 && (full || cut) {
 		return nil, partSkipped, false
 	}
-	for _, slot := range slots {
-		if _, done := sm.opt.Store.LookupReply(slot, id); done {
-			return nil, partDuplicate, false
-		}
+	if p.lookups.find(sm.opt.Store, id, slots) {
+		return nil, partDuplicate, false
 	}
 	if len(command) == 0 {
 		return nil, partRan, false

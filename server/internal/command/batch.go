@@ -103,8 +103,8 @@ func (t *Table) CanJoinBatch(row *Row, args [][]byte) bool {
 		return false
 	case t.index.find(args[0]) == nil: // a request between nodes
 		return false
-	case row.OneKey():
-		return true
+	case row.OneKey(), row.Keys == nil && row.Split == NoSplit && !row.MayBeAtomic:
+		return row.FirstKey < len(args)
 	}
 	pos, err := row.KeyPositions(args, nil)
 	if err != nil || len(pos) == 0 {
@@ -233,7 +233,9 @@ func (p *BatchParser) Parse(t *Table, args [][]byte) ([]BatchMember, error) {
 		}
 		declared.Add(slot)
 	}
+	const usualArgs, usualKeys = 5, 2 // of a member
 	p.members = slices.Grow(p.members, len(members))
+	p.args, p.slots = slices.Grow(p.args, usualArgs*len(members)), slices.Grow(p.slots, usualKeys*len(members))
 	size := 0
 	for _, raw := range members {
 		if size += len(raw); size > MaxBatchBytes || !p.addMember(t, raw, &declared) {

@@ -22,18 +22,19 @@ type batch struct {
 // JoinBatch submits the first attempt of a batch for group commit, and retains members and works. works has the work
 // of each cross-node member, and nil for one that runs whole on its primary.
 func (l *Loop) JoinBatch(r *request.Request, members []command.BatchMember, works []txn.Work) {
-	whole, steps := make([]wholeWork, len(works)), make([]byte, 0, len(r.Raw))
+	p := &pendingRequest{slots: slices.Clone(r.Slots), batch: &batch{members: members, works: works}}
+	whole := make([]wholeWork, len(works))
 	for i, w := range works {
 		if w != nil {
 			setID(w, r.ID.ID)
 			continue
 		}
-		m, start := &members[i], len(steps)
-		steps = appendWholeStep(steps, r, m)
-		whole[i] = l.driver.newWholeWork(m.Slots, steps[start:], m.Row.Has(command.ReadOnly))
-		works[i] = &whole[i]
+		m := &members[i]
+		whole[i] = l.driver.newWholeWork(m.Slots, m.Row.Has(command.ReadOnly))
+		whole[i].parent, whole[i].index = p, int32(i)
+		works[i], m.Slots = &whole[i], whole[i].Slots()
 	}
-	l.submit(r, &pendingRequest{slots: slices.Clone(r.Slots), batch: &batch{members: members, works: works}})
+	l.submit(r, p)
 }
 
 func setID(w txn.Work, id writeid.ID) {
@@ -45,7 +46,11 @@ func setID(w txn.Work, id writeid.ID) {
 // join returns the batch's reply, given those of a prefix of its members.
 func (b *batch) join(replies [][]byte) []byte {
 	b.replies = replies
-	var w resp.Writer
+	size := len("*256\r\n")
+	for _, reply := range replies {
+		size += len(reply)
+	}
+	w := resp.Writer{B: make([]byte, 0, size)}
 	w.Array(len(replies))
 	for _, reply := range replies {
 		w.Raw(reply)

@@ -148,7 +148,8 @@ func (d *Driver) runRound(w *round) {
 		fn()
 	}
 	now := clock.Mono()
-	d.roundStart, d.store.wholeTime, d.store.ctx.Now = now, 0, time.Now().UnixMilli()
+	d.roundStart, d.store.ctx.Now = now, time.Now().UnixMilli()
+	d.store.wholeTime, d.store.small = 0, d.store.small[:0]
 	d.endedTurns, d.resumed, d.awaited = append(d.endedTurns, w.endedTurns...), append(d.resumed, w.resumed...), append(d.awaited, w.awaited...)
 	if !d.mayServe() {
 		d.sendBack(w.requests)

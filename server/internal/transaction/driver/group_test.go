@@ -71,6 +71,18 @@ func newGroupNode(tb testing.TB) *groupNode {
 	return n
 }
 
+// stepWork has one step with the given command.
+type stepWork struct {
+	wholeWork
+	command []byte
+}
+
+func (w *stepWork) Next(results [][]byte) []txn.Step {
+	steps := w.wholeWork.Next(results)
+	w.step[0].Command = w.command
+	return steps
+}
+
 // submit queues a batch at a time. A command that starts with "!" gets the step of a cross-node member.
 func (n *groupNode) submit(now time.Duration, lines ...string) *pendingRequest {
 	n.lastID++
@@ -84,8 +96,7 @@ func (n *groupNode) submit(now time.Duration, lines ...string) *pendingRequest {
 		if r.Slots = append(r.Slots, m.Slots...); line[0] == '!' {
 			var q command.Queue
 			q.AddArgs(m.Row.Flags, m.Args, 0, 2, false)
-			w := n.newWholeWork(m.Slots, q.Request(), true)
-			works[i] = &w
+			works[i] = &stepWork{n.newWholeWork(m.Slots, true), q.Request()}
 		}
 	}
 	n.loop.JoinBatch(r, members, works)
@@ -102,7 +113,7 @@ func (n *groupNode) await(p *pendingRequest) string {
 		n.store.wholeTime = 0
 		n.txn.RunDeferred()
 	}
-	n.loop.out, n.store.ended = nil, nil
+	n.loop.out, n.store.ended, n.store.small = nil, nil, nil
 	return strings.ReplaceAll(string(p.reply), "\r\n", "|")
 }
 

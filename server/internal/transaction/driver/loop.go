@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -113,8 +114,11 @@ func (l *Loop) Join(r *request.Request) {
 		work    wholeWork
 		slots   [4]uint16
 	})
-	m.work = l.driver.newWholeWork(append(m.slots[:0], r.Slots...), localStep, false)
-	m.request.work, m.request.slots = &m.work, m.work.Slots()
+	m.work = l.driver.newWholeWork(append(m.slots[:0], r.Slots...), false)
+	slots := m.work.Slots()
+	at := slices.Index(slots, r.Slots[0]) // a retry looks for the reply there, so it must come first
+	slots[0], slots[at] = slots[at], slots[0]
+	m.request.work, m.request.slots = &m.work, slots
 	l.submit(r, &m.request)
 }
 

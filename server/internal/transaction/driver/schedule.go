@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -233,11 +234,17 @@ func (s *txnStore) isShort(slots []uint16, row *command.Row, args [][]byte, db i
 
 // visitsAtMost reports whether a call visits at most about limit bytes. The size of its slots usually suffices to tell.
 func (s *txnStore) visitsAtMost(slots []uint16, row *command.Row, args [][]byte, db, limit int) bool {
+	if slices.Equal(slots, s.small) {
+		return true
+	}
 	var bytes int64
 	for _, slot := range slots {
 		s.withLatch(slot, func() { bytes += s.ctx.KS.SlotBytes(slot) })
 	}
 	switch {
+	case bytes <= shortStepBytes/2:
+		s.small = append(s.small[:0], slots...)
+		return true
 	case bytes <= int64(limit):
 		return true
 	case row.IsTransaction():

@@ -11,12 +11,12 @@ import (
 )
 
 // A member of a group whose keys have one primary runs there whole, as it would on an event loop. So even a script
-// takes a single step, and later members need not wait for its result. The step of a batch's member is
+// takes a single step, and later members need not wait for its result. A step for another node is
 //
 //	wholePrefix | frame type | frame flags | database | user, for bus.FrameUserRequest | request
 //
-// with the caller encoded as in a forwarded request. Any other whole member runs on its coordinator, which has the
-// request, so its step is only the prefix.
+// with the caller encoded as in a forwarded request. Only members of batches run there. The coordinator has the
+// request, so its own steps are only the prefix.
 const (
 	wholePrefix     = 0 // starts no RESP request
 	wholeHeaderSize = 4
@@ -27,20 +27,18 @@ var localStep = []byte{wholePrefix}
 // wholeWork is the txn.Work of a whole member. It runs only in a txn.Group.
 type wholeWork struct {
 	driver *Driver
+	parent *pendingRequest // the member's batch, if any
 	step   [1]txn.Step
+	index  int32 // in that batch
 	issued bool
 	reply  []byte
 }
 
-// newWholeWork returns the work for a step. It reorders and retains slots.
-func (d *Driver) newWholeWork(slots []uint16, step []byte, reads bool) wholeWork {
-	if first := slots[0]; len(slots) > 1 {
-		slices.Sort(slots)
-		slots = slices.Compact(slots)
-		at, _ := slices.BinarySearch(slots, first)
-		slots[0], slots[at] = first, slots[0]
-	}
-	return wholeWork{driver: d, step: [1]txn.Step{{Slots: slots, Command: step, Reads: reads, Final: true}}}
+// newWholeWork returns the work for a member. It sorts and retains slots.
+func (d *Driver) newWholeWork(slots []uint16, reads bool) wholeWork {
+	slices.Sort(slots)
+	slots = slices.Compact(slots)
+	return wholeWork{driver: d, step: [1]txn.Step{{Slots: slots, Reads: reads, Final: true}}}
 }
 
 func isWhole(w txn.Work) bool {
@@ -56,19 +54,22 @@ func (w *wholeWork) Next(results [][]byte) []txn.Step {
 	if len(results) > 0 {
 		w.reply = results[0]
 	}
-	if w.issued || slices.ContainsFunc(w.Slots(), w.hasMoved) {
+	d, slots := w.driver, w.Slots()
+	remote := func(slot uint16) bool { return !d.own.Has(slot) }
+	elsewhere := func(slot uint16) bool { return d.Primary(slot) != d.Primary(slots[0]) }
+	switch {
+	case w.issued:
 		return nil
+	case !slices.ContainsFunc(slots, remote):
+		w.step[0].Command = localStep
+	case w.parent == nil || slices.ContainsFunc(slots, elsewhere): // a slot has moved
+		return nil
+	default:
+		m := &w.parent.batch.members[w.index]
+		w.step[0].Command = appendWholeStep(make([]byte, 0, wholeHeaderSize+len(m.Raw)), &w.parent.r, m)
 	}
 	w.issued = true
 	return w.step[:]
-}
-
-// hasMoved reports whether a slot has left the node on which the step must run.
-func (w *wholeWork) hasMoved(slot uint16) bool {
-	if len(w.step[0].Command) == len(localStep) {
-		return !w.driver.own.Has(slot)
-	}
-	return w.driver.Primary(slot) != w.driver.Primary(w.Slots()[0])
 }
 
 // Reply asks for the member's eviction unless it has run.

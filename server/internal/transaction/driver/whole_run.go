@@ -65,18 +65,20 @@ func (s *txnStore) runWhole(slots []uint16, step []byte) ([]byte, txn.RunStatus)
 func (s *txnStore) decodeWhole(m *wholeCall, slots []uint16, step []byte) (ok bool) {
 	id, index := s.driver.txn.RunningPart()
 	m.Slots, m.batched, m.request = slots, index >= 0, s.driver.requests[keyOf(id)]
-	if m.batched {
+	switch p := m.request; {
+	case len(step) > len(localStep):
 		m.caller, m.Raw, ok = cutWholeStep(step)
 		m.Row, m.Args = s.rd.Command(m.Raw)
 		return ok && s.ctx.Table.CanJoinBatch(m.Row, m.Args) && s.declares(m)
-	}
-	p := m.request
-	if p == nil || !isWhole(p.work) || !slices.Equal(slots, p.slots) { // the request may have been cancelled
+	case p == nil: // the request was cancelled, or its slots have moved here
 		return false
+	case m.batched && p.batch != nil && index < len(p.batch.members):
+		m.BatchMember, m.caller, ok = p.batch.members[index], p.r.Caller, true
+	case isWhole(p.work):
+		m.Row, m.Raw, m.Slots, m.caller = p.r.Row, p.r.Raw, p.slots, p.r.Caller
+		m.Args, ok = s.rd.Parse(m.Raw)
 	}
-	m.Row, m.Raw, m.caller = p.r.Row, p.r.Raw, p.r.Caller
-	m.Args, ok = s.rd.Parse(m.Raw)
-	return ok
+	return ok && slices.Equal(slots, m.Slots)
 }
 
 // declares reports whether the member's keys are in the slots of its step.

@@ -22,7 +22,7 @@ type txnStore struct {
 	undoLog   command.UndoLog
 	groupCtx  command.Ctx   // context for whole members of group commits
 	wholeTime time.Duration // their run time in this round
-	small     []uint16      // slots that visitsAtMost has found small in this round; most members of a group repeat them
+	small     []uint16      // slots that visitsAtMost has found small in this round
 	rd        request.Reader
 	pos       []int                  // scratch for key positions
 	locked    slots.Table[bool]      // slots locked in the keyspace; true while effects are withheld

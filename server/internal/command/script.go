@@ -88,7 +88,8 @@ func eval(c *Ctx) {
 		return
 	}
 	// A batch neither uses nor sets the hint, or one preempted run would cost many calls a round trip each.
-	if alone := !c.nested() && !c.batch.active; alone && s.IsLong() || c.txnScripts.overBudget() {
+	batched := c.batch.active || c.Batched
+	if alone := !c.nested() && !batched; alone && s.IsLong() || c.txnScripts.overBudget() {
 		c.needsTxn = true
 		return
 	}
@@ -98,7 +99,7 @@ func eval(c *Ctx) {
 	}
 	outer := enterScriptMode(c)
 	reply := c.Scripts.Run(outer.out.B, s, &r.request)
-	if endScript(c, r, &outer, reply) && !c.batch.active {
+	if endScript(c, r, &outer, reply) && !batched {
 		s.MarkLong()
 	}
 }

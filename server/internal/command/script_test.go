@@ -242,3 +242,22 @@ func TestScriptsAreRecognized(t *testing.T) {
 		}
 	}
 }
+
+// A run may exceed its budget only because it was preempted, which must not cut the following batches too.
+func TestBatchedScriptIsNotMarkedLong(t *testing.T) {
+	cl := newCluster(1)
+	c, row := cl.nodes[0], testTable.LookupName("eval")
+	c.Scripts = registry.New(registry.Options{})
+	args := [][]byte{[]byte("EVAL"), []byte("while true do end"), []byte("1"), []byte("a")}
+	for _, batched := range []bool{true, false} {
+		c.Batched = batched
+		cl.on(0, args, func(c *Ctx) { c.Execute(row) })
+		s, err := findScript(c.Scripts, row, args, c.Scripts.Script)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.IsLong() == batched {
+			t.Errorf("batched and marked as long: both %v", batched)
+		}
+	}
+}

@@ -27,10 +27,10 @@ func scriptPipeline(source string, calls int) string {
 func TestVirtualPipelinedScriptsShareACommit(t *testing.T) {
 	const count = "redis.call('incr', KEYS[1]) %s return redis.call('incr', KEYS[2])"
 	for code, requests := range map[string]int64{
-		"": 2,
-		// A declined group, its 16 members, and a second group.
-		"if ARGV[1] == '5' then redis.call('publish', 'c', 1) end": 18,
-		"if ARGV[1] == '16' then redis.call('dbsize') end":         18,
+		"": 1,
+		// A batch that is cut, the next call alone, and a second batch.
+		"if ARGV[1] == '5' then redis.call('publish', 'c', 1) end": 3,
+		"if ARGV[1] == '16' then redis.call('dbsize') end":         3,
 	} {
 		nodetest.InVirtualTime(t, func(t *testing.T) {
 			via := nodetest.WaitForBrokers(t, nodetest.StartReplicated(t))[2]

@@ -139,7 +139,7 @@ func (s *txnStore) changeCount(slots []uint16) int {
 func (s *txnStore) executeWhole(m *wholeCall) (ran bool) {
 	c, st, published := &s.groupCtx, s.driver.opt.Stats, s.undoLog.PublishCount()
 	c.Load(m.caller, nil, m.Args, m.Slots[0], c.Out.B[:0])
-	if c.Now, c.MayRestart = s.ctx.Now, nil; m.batched {
+	if c.Now, c.MayRestart, c.Batched = s.ctx.Now, nil, m.batched; m.batched {
 		c.MayRestart = func() bool { return true }
 	}
 	done := false

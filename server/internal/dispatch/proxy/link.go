@@ -210,6 +210,7 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 		}
 		l.inflight++
 		l.bytes[SizeClass(size)] += size
+		l.proxy.bytes += size
 	}
 
 	l.proxy.counters.Count[stats.Forwarded]++
@@ -266,6 +267,7 @@ func (l *Link) drop(id uint32) {
 	} else {
 		l.inflight--
 		l.bytes[SizeClass(f.n)] -= f.n
+		l.proxy.bytes -= f.n
 	}
 	if f.relay != nil {
 		l.proxy.endRelay(f)

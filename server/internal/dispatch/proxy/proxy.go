@@ -30,6 +30,7 @@ type Proxy struct {
 	ids    [2]idAllocator // write IDs: short-lived and long-lived
 
 	inFlight int                             // unanswered requests over all links
+	bytes    int                             // size of those requests, except blocking ones
 	relayed  map[request.OrderKey]relayCount // unanswered requests that later ones may wait for
 }
 
@@ -177,6 +178,11 @@ func (px *Proxy) At(i ring.Index) *Link { return px.byNode[i] }
 
 // InFlight returns the number of unanswered requests over all links.
 func (px *Proxy) InFlight() int { return px.inFlight }
+
+// Congested reports whether the unanswered requests of all links would take a quarter of one link's capacity.
+func (px *Proxy) Congested() bool {
+	return px.inFlight >= MaxInflight/4 || px.bytes >= maxInflightBytes/4
+}
 
 // Len returns the number of links, including those that are down.
 func (px *Proxy) Len() int { return len(px.links) }

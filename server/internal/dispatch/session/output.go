@@ -133,10 +133,12 @@ func (o *output) advance(wasHalfFull bool) {
 	}
 }
 
-// reserveReplyTo is ReserveReply for a request whose reply may be exempt from the window.
+// reserveReplyTo is ReserveReply for a request whose reply may be exempt from the window. None is while the links are
+// congested, or a few pipelines that wait for a slow replica would fill a link, and stop all its other clients.
 func (s *Session) reserveReplyTo(row *command.Row, args [][]byte) uint32 {
 	pos := s.ReserveReply()
-	if pipelined := pos != s.out.head; pipelined && s.mgr.shared.Table.HasBoundedReply(row, args) {
+	pipelined := pos != s.out.head
+	if pipelined && !s.mgr.proxy.Congested() && s.mgr.shared.Table.HasBoundedReply(row, args) {
 		s.out.exemptLast()
 	} else if row.RunsScript() && s.out.window == initialWindow && s.flow.unreadLimit() >= MaxUnread {
 		s.out.window = scriptWindow

@@ -9,9 +9,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
+const initialWindow = 64
+
 // TestBoundedRepliesBypassWindow counts the requests that a new connection forwards before any is answered.
 func TestBoundedRepliesBypassWindow(t *testing.T) {
-	const window = 64
 	for _, tt := range []struct {
 		commands    string
 		outputLimit int
@@ -22,13 +23,13 @@ func TestBoundedRepliesBypassWindow(t *testing.T) {
 		{"XADD KEY * f v", 0, session.MaxPending},
 		{"PUBLISH KEY m", 0, session.MaxPending},
 		{"MULTI;INCR KEY;EXPIRE KEY 9;EXEC", 0, session.MaxPending / 2}, // QUEUED is a pending reply too
-		{"GET KEY;SET KEY v", 0, 2*window - 1},
-		{"SET KEY v GET", 0, window},
-		{"LPOP KEY", 0, window},
-		{"HGETDEL KEY FIELDS 1 f", 0, window},
-		{"EVAL return 1 KEY", 0, 2 * window},
-		{"MULTI;INCR KEY;GET KEY;EXEC", 0, window},
-		{"SET KEY v", 16 << 10, window},
+		{"GET KEY;SET KEY v", 0, 2*initialWindow - 1},
+		{"SET KEY v GET", 0, initialWindow},
+		{"LPOP KEY", 0, initialWindow},
+		{"HGETDEL KEY FIELDS 1 f", 0, initialWindow},
+		{"EVAL return 1 KEY", 0, 2 * initialWindow},
+		{"MULTI;INCR KEY;GET KEY;EXEC", 0, initialWindow},
+		{"SET KEY v", 16 << 10, initialWindow},
 	} {
 		t.Run(tt.commands, func(t *testing.T) {
 			set := nodetest.DefaultSettings()
@@ -54,6 +55,44 @@ func TestBoundedRepliesBypassWindow(t *testing.T) {
 				h, _ := peer.ReadRequest()
 				peer.SendReply(h.ID, ":1\r\n")
 			}
+		})
+	}
+}
+
+// TestStalledPipelinesLeaveLinkCapacity checks that writes fall back to the window long before they fill a link.
+func TestStalledPipelinesLeaveLinkCapacity(t *testing.T) {
+	for name, tt := range map[string]struct{ clients, depth, size int }{
+		"requests": {2, session.MaxPending, 1},
+		"bytes":    {1, 512, 32 << 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+			peer, l := nodetest.AwaitPeer(t, nd, links, nodes[1]), nd.Loops[0]
+			inFlight := 0
+			await := func(what string, ok func() bool) {
+				nodetest.WaitFor(t, what, func() bool {
+					nodetest.OnLoop(t, l, func() { inFlight = l.Proxy.InFlight() })
+					return ok()
+				})
+			}
+			send := func(depth, size, forwarded int) {
+				want := inFlight + forwarded
+				set := nodetest.Cmd("SET " + nodetest.KeyOn(1, 2, "far") + " " + strings.Repeat("v", size))
+				nd.Client(t).Send(strings.Repeat(set, depth))
+				if await("the requests", func() bool { return inFlight >= want }); inFlight != want {
+					t.Fatalf("%d requests are in flight, want %d", inFlight, want)
+				}
+			}
+			for range tt.clients {
+				send(tt.depth, tt.size, tt.depth)
+			}
+			send(initialWindow+1, 1, initialWindow)
+			for range inFlight + 1 {
+				h, _ := peer.ReadRequest()
+				peer.SendReply(h.ID, "+OK\r\n")
+			}
+			await("the replies", func() bool { return inFlight == 0 })
+			send(initialWindow+1, 1, initialWindow+1)
 		})
 	}
 }

@@ -166,6 +166,9 @@ func (r *Run) subscribe(g *generator, c *conn) error {
 			return err
 		}
 	}
+	r.mu.Lock()
+	first := len(r.h.ops) // earlier messages may also have reached the previous connection
+	r.mu.Unlock()
 	r.subscribed.Store(true)
 	for {
 		message, err := c.read()
@@ -174,7 +177,7 @@ func (r *Run) subscribe(g *generator, c *conn) error {
 		} else if err != nil {
 			return err
 		}
-		ids := idsIn(message)
+		ids := slices.DeleteFunc(idsIn(message), func(id int) bool { return id < first })
 		r.mu.Lock()
 		r.h.messages = append(r.h.messages, ids...)
 		r.mu.Unlock()

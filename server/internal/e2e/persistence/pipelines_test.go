@@ -219,10 +219,11 @@ func (c *cluster) wantBatches() {
 // TestVirtualPipelineEqualsSerial compares random pipelines with the same requests sent one by one.
 func TestVirtualPipelineEqualsSerial(t *testing.T) {
 	checkOnly(t)
+	all := testenv.Seeds(t, testenv.Iterations(500, 8))
 	seeds := make(chan uint64) // from outside virtual time, in which RINGCACHE_FAULTS_FOR would pass too soon
 	go func() {
 		defer close(seeds)
-		for seed := range testenv.Seeds(t, testenv.Iterations(500, 8)) {
+		for seed := range all {
 			select {
 			case seeds <- seed:
 			case <-t.Context().Done():

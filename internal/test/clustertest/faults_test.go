@@ -189,11 +189,17 @@ func (f *faultHarness) startLoad() {
 // requestedPace returns the think time that RINGCACHE_PACE sets for all clients, or 0.
 func requestedPace(t *testing.T) time.Duration {
 	t.Helper()
-	pace, err := time.ParseDuration(cmp.Or(os.Getenv("RINGCACHE_PACE"), "0"))
+	return durationVariable(t, "RINGCACHE_PACE")
+}
+
+// durationVariable returns the duration in an environment variable, or 0.
+func durationVariable(t *testing.T, name string) time.Duration {
+	t.Helper()
+	d, err := time.ParseDuration(cmp.Or(os.Getenv(name), "0"))
 	if err != nil {
-		t.Fatalf("RINGCACHE_PACE: %v", err)
+		t.Fatalf("%s: %v", name, err)
 	}
-	return pace
+	return d
 }
 
 // loadPace returns the clients' think time. A lighter load suffices if pauses are not measured.

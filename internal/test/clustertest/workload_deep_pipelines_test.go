@@ -11,12 +11,8 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-const (
-	// zoneRTT leaves the event loops idle while a pipeline waits, so that they also batch commands across slots.
-	zoneRTT = time.Millisecond
-	// pipelineBurst is how long the clients of deepPipelinesWorkload do not pause when a fault begins.
-	pipelineBurst = 100 * time.Millisecond
-)
+// pipelineBurst is how long the clients of deepPipelinesWorkload do not pause when a fault begins.
+const pipelineBurst = 100 * time.Millisecond
 
 // deepPipelinesWorkload runs the pipelines of package pipeload, whose order is guaranteed since 0.3.0.
 var deepPipelinesWorkload = workload{name: "deep", spread: true, start: func(w *workloadRun) func() {
@@ -75,14 +71,17 @@ func (f *faultHarness) alertWorkloads() {
 	}
 }
 
-// addLatency gives all links a round-trip time of zoneRTT in a long run. A skipped subtest says why it cannot.
+// addLatency gives all links the round-trip time that RINGCACHE_RTT sets, so that nodes batch more commands across
+// slots. It is optional because this process then relays every packet: if it is short of CPU time, all links fail.
 func (f *faultHarness) addLatency() {
-	if f.net == nil || !measured() {
+	f.t.Helper()
+	rtt := durationVariable(f.t, "RINGCACHE_RTT")
+	if rtt == 0 {
 		return
 	}
-	f.t.Run("latency", func(t *testing.T) {
-		openDelayLine(t)
-		f.net.RTT = zoneRTT
-	})
+	if f.net == nil {
+		f.t.Fatal("RINGCACHE_RTT needs network namespaces")
+	}
+	f.net.RTT = rtt
 	f.net.Heal()
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // idDigits is the width of an ID, which is fixed so that a string's length counts its writes.
@@ -164,7 +166,7 @@ func (f form) eval(commands [][]string) []string {
 		b.WriteString("), ")
 	}
 	if b.WriteString("} "); f == slowScript { // exceeds its time on the event loop after it has written
-		b.WriteString("for i = 1, 200000 do end ")
+		fmt.Fprintf(&b, "for i = 1, %d do end ", testenv.ShortUnderRace(200_000, 20_000))
 	}
 	return slices.Concat([]string{"EVAL", b.String() + "return replies", strconv.Itoa(len(keys))}, keys, args)
 }

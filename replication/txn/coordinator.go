@@ -232,9 +232,11 @@ func (sm *StateMachine) release(r *coordinator) {
 // retry starts a new attempt. If later is set, it first waits one resend interval, in which the map may change.
 func (sm *StateMachine) retry(r *coordinator, later bool) {
 	sm.release(r)
-	if _, ok := r.work.(*Group); ok && isRestart(r.batch) { // it may have dropped members, and reruns only a few times
+	if g, ok := r.work.(*Group); ok && isRestart(r.batch) { // it may have dropped members, and reruns only a few times
 		r.declareSlots()
 		r.progress = progress{count: r.progress.count + 1}
+	} else if ok && g.finished { // see unlockUnused
+		r.declareSlots()
 	}
 	if r.tries++; !later {
 		sm.begin(r)
@@ -346,6 +348,7 @@ const maxReplies = 256 << 20
 func (sm *StateMachine) finish(r *coordinator) {
 	reply, undo := r.work.Reply()
 	sm.reportUndeclared(r)
+	sm.unlockUnused(r)
 	switch {
 	case r.shortcuts.txn != nil && (undo || slices.ContainsFunc(r.shortcuts.txn.Locks, func(l SlotLock) bool { return l != r.lockOf(l.Slot) })):
 		sm.retry(r, false) // the next attempt gets its locks only once the early prepare records are rolled back

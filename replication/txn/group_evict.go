@@ -1,5 +1,11 @@
 package txn
 
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/internal/slots"
+)
+
 // Eviction.
 //
 // A member that cannot commit with its group is dropped, together with the rest of its batch. Undo logs are per slot,
@@ -104,4 +110,30 @@ func (g *Group) prepareRerun() bool {
 		}
 	}
 	return len(g.slots) > 1
+}
+
+// unlockUnused releases the slots that a finished group has locked only for members that have not run. Their primary
+// has had no step to refuse, and may be unable to prepare. A slot with a step stays, because its lock fences that step.
+func (sm *StateMachine) unlockUnused(r *coordinator) {
+	g, ok := r.work.(*Group)
+	if !ok || r.lastStep.len() == len(r.slots) {
+		return
+	}
+	var needed slots.Set
+	needed.Add(r.coordSlot)
+	for i := range g.members[:g.next] {
+		if m := &g.members[i]; !m.dropped && m.work != nil {
+			for _, slot := range m.work.Slots() {
+				needed.Add(slot)
+			}
+		}
+	}
+	r.slots = slices.DeleteFunc(r.slots, func(slot uint16) bool {
+		if needed.Has(slot) || r.lastStep.has(slot) {
+			return false
+		}
+		r.locks.delete(slot)
+		sm.send(Message{Kind: MsgUnlock, ID: r.id, Slot: slot})
+		return true
+	})
 }

@@ -345,3 +345,25 @@ func TestVirtualFailedDeletionIsRetried(t *testing.T) {
 		})
 	}
 }
+
+// A group must not prepare on a failed disk for a member that has left it, or has not started. It would stay in doubt.
+func TestVirtualGroupAvoidsFailedDisk(t *testing.T) {
+	checkOnly(t)
+	run(t, 3, settings{"replicas": "0", "appendfsync": "always"}, func(c *cluster) {
+		n, failed := c.nodes[0], c.nodes[1]
+		from, to, stuck := c.keyOn("from", n), c.keyOn("to", c.nodes[2]), c.keyOn("stuck", failed)
+		failed.disk.SetFull(true)
+		failed.do("SADD " + stuck + " x")
+		for _, moves := range []int{2, 40} {
+			var lines []string
+			for i := range moves {
+				n.want(":1|", fmt.Sprint("SADD ", from, " ", i))
+				lines = append(lines, fmt.Sprint("SMOVE ", from, " ", to, " ", i))
+			}
+			if got := n.do(append(lines, "SMOVE "+stuck+" "+to+" x")...); got != misconf {
+				c.t.Errorf("after %d moves: got %q", moves, got)
+			}
+			n.want(fmt.Sprintf(":%d|", moves), "SCARD "+to)
+		}
+	})
+}

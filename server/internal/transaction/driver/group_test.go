@@ -217,3 +217,20 @@ func FuzzWholeStep(f *testing.F) {
 		}
 	})
 }
+
+// failedLog has a failed disk, and lists the slots that prepare nevertheless.
+type failedLog struct {
+	instantLog
+	prepared ring.SlotSet
+}
+
+func (*failedLog) DiskFailed() bool                  { return true }
+func (l *failedLog) Append(slot uint16, _ txn.Entry) { l.prepared.Add(slot) }
+
+func TestRefusedMemberDoesNotPrepareOnFailedDisk(t *testing.T) {
+	n, log := newGroupNode(t), new(failedLog)
+	n.opt.Log = log
+	if n.want(t, "*0|", "INCR a", "INCR b"); log.prepared.Has(ring.SlotOf([]byte("b"))) {
+		t.Error("the slot of a refused member has a prepare record")
+	}
+}

@@ -173,13 +173,16 @@ const initialResultCap = 64
 func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	defer s.trackEvents(slots, s.undoLog.MessageCount())
 	s.driver.progress.made = true
+	if s.driver.opt.Log.DiskFailed() { // even a slot that is only read may need a prepare record
+		if id, _ := s.driver.txn.RunningPart(); id.Origin != 0 {
+			return nil, txn.Spoiled // only a rerun takes these slots out of the group
+		}
+		return request.ErrorReply(resp.ErrDiskFailed), txn.Failed
+	}
 	if len(raw) > 0 && raw[0] == wholePrefix {
 		return s.runWhole(slots, raw)
 	}
 	c := &s.ctx
-	if s.driver.opt.Log.DiskFailed() { // even a slot that is only read may need a prepare record
-		return request.ErrorReply(resp.ErrDiskFailed), txn.Failed
-	}
 	row, args := s.rd.Command(raw)
 	if row == nil || !row.IsTransaction() || !s.keysWithin(row, args, slots) {
 		return request.ErrorReply(errInvalidStep), txn.Failed

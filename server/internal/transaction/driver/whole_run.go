@@ -35,7 +35,7 @@ type wholeCall struct {
 // runWhole is Run for the step of a wholeWork. The result is valid until the next call.
 func (s *txnStore) runWhole(slots []uint16, step []byte) ([]byte, txn.RunStatus) {
 	var m wholeCall
-	if !s.decodeWhole(&m, slots, step) || s.driver.opt.Log.DiskFailed() || m.batched && !s.mayRunBatched(&m) {
+	if !s.decodeWhole(&m, slots, step) || m.batched && !s.mayRunBatched(&m) {
 		return nil, txn.Declined
 	}
 	if s.wholeTime > maxWholeTime || !s.isShort(slots, m.Row, m.Args, m.caller.DB) {

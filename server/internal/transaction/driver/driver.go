@@ -86,6 +86,7 @@ type driver struct {
 	resetTerms   map[uint16]uint64              // by slot: the last term in which it restarted empty, if any
 	requests     map[requestKey]*pendingRequest // unfinished requests, including the members of groups
 	number       uint64                         // last number issued by newLocalID
+	low          uint64                         // at most the lowest of those numbers that is in use
 	origin       uint64                         // writeid.ID.Origin of the IDs from newLocalID
 	urgentAcks   slots.Table[ackWait]           // slots whose replication a client waits for
 	lazyAcks     slots.Table[ackWait]           // slots with unreplicated entries that no client waits for
@@ -169,6 +170,7 @@ func (d *Driver) runRound(w *round) {
 	if d.tick = d.runner.loop == nil && now >= d.ticked+d.opt.NodeTimeout/tickDivisor; d.tick {
 		d.ticked = now
 		d.txn.Tick(d.protocolTime(now))
+		d.advanceLow()
 		d.failTimedOut(now)
 		d.failInDoubt(now)
 		d.sendBackEarly()

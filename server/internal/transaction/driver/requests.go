@@ -50,7 +50,20 @@ func (d *Driver) begin(id writeid.ID, work txn.Work) {
 // newLocalID returns an ID for a transaction whose request has none.
 func (d *Driver) newLocalID() writeid.ID {
 	d.number++
-	return writeid.ID{Origin: d.origin, Number: d.number, Low: d.number}
+	return writeid.ID{Origin: d.origin, Number: d.number, Low: d.low}
+}
+
+// advanceLow updates the watermark of local IDs. Other nodes record them like any write ID, and refuse those below it.
+func (d *Driver) advanceLow() {
+	d.low = d.number + 1
+	for key := range d.requests {
+		if key.origin == d.origin {
+			d.low = min(d.low, key.number)
+		}
+	}
+	for number := range d.groups.running {
+		d.low = min(d.low, number)
+	}
 }
 
 // complete finishes all requests with an ID. If ok is false, their event loops retry them.

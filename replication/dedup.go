@@ -21,6 +21,9 @@ const (
 	keptRecords = 1 << 12
 	// maxRecordBytes limits an origin's reply bytes. Beyond it, the oldest records lose their replies.
 	maxRecordBytes = 16 << 20
+	// maxPinnedBytes of the very oldest replies are kept nevertheless. Records accumulate because the oldest request is
+	// unanswered, so it and its neighbors are the ones that will be retried.
+	maxPinnedBytes = 4 << 20
 	// inlineReply is the size up to which a reply, such as +OK or an integer, is stored without an allocation.
 	inlineReply = 16
 	// A transaction has a record per slot. To save memory, records at most sharedWithin apart in the queue share one
@@ -51,16 +54,17 @@ func (t *DedupTable) shard(origin uint64) *dedupShard { return &t.shards[origin>
 
 // origin queues the records of one issuer of write IDs in arrival order, which is roughly the order of their numbers.
 type origin struct {
-	id    uint64
-	index recordIndex
-	ring  []record // circular buffer; its length is a power of two
-	first int
-	n     int
-	bytes int // total size of the replies that are not stored inline
-	bare  int // number of leading records known to have no long reply
-	used  uint64
-	low   uint64 // highest Low seen; the origin has the replies to all lower numbers
-	lost  droppedSet
+	id     uint64
+	index  recordIndex
+	ring   []record // circular buffer; its length is a power of two
+	first  int
+	n      int
+	bytes  int // total size of the replies that are neither inline nor pinned
+	pinned int // total size of the pinned replies
+	bare   int // number of leading records known to have no long reply, or a pinned one
+	used   uint64
+	low    uint64 // highest Low seen; the origin has the replies to all lower numbers
+	lost   droppedSet
 }
 
 type record struct {
@@ -70,6 +74,7 @@ type record struct {
 	size       uint8 // bytes used in inline, if long is nil
 	hasReply   bool  // false if the reply was dropped
 	shared     bool  // a later record points to the same reply, and counts its bytes
+	pinned     bool  // see maxPinnedBytes
 	inline     [inlineReply]byte
 	long       []byte
 }
@@ -86,16 +91,19 @@ func (r *record) reply() []byte {
 
 // release removes the long reply of a record.
 func (o *origin) release(r *record) {
-	if !r.shared {
+	if r.pinned {
+		o.pinned -= len(r.long)
+	} else if !r.shared {
 		o.bytes -= len(r.long)
 	}
-	r.long, r.shared = nil, false
+	r.long, r.shared, r.pinned = nil, false, false
 }
 
 // share returns a recent record's identical reply, or nil. The caller's record then accounts for its bytes.
 func (o *origin) share(number uint64, reply []byte) []byte {
 	for i := o.n - 1; len(reply) >= sharedReply && i >= max(0, o.n-sharedWithin); i-- {
-		if r := o.at(i); r.number == number && !r.shared && bytes.Equal(r.long, reply) {
+		r := o.at(i)
+		if counted := !r.shared && !r.pinned; counted && r.number == number && bytes.Equal(r.long, reply) {
 			r.shared = true
 			o.bytes -= len(r.long)
 			return r.long
@@ -185,11 +193,15 @@ func (o *origin) pop() {
 	o.bare = max(0, o.bare-1)
 }
 
+// dropOldestLongReply drops or pins the oldest long reply that is not pinned.
 func (o *origin) dropOldestLongReply() {
 	for ; o.bare < o.n; o.bare++ {
-		if r := o.at(o.bare); r.long != nil {
+		if r := o.at(o.bare); r.long != nil && !r.pinned {
+			long := r.long
 			o.release(r)
-			r.hasReply = false
+			if r.hasReply = o.pinned+len(long) <= maxPinnedBytes; r.hasReply {
+				r.long, r.pinned, o.pinned = long, true, o.pinned+len(long)
+			}
 			return
 		}
 	}

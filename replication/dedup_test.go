@@ -33,3 +33,24 @@ func TestRecordsShareReply(t *testing.T) {
 		t.Errorf("%d bytes were counted, and %d are left", kept, o.bytes)
 	}
 }
+
+// A batch waits for a failover, while its event loop keeps sending others with long replies.
+func TestOldestReplySurvivesLaterOnes(t *testing.T) {
+	var q DedupTable
+	id := func(number uint64) writeid.ID { return writeid.ID{Origin: 1, Number: number, Low: 1} }
+	const last = 2 * maxRecordBytes / MaxReply
+	long := make([]byte, MaxReply)
+	for number := range uint64(last) {
+		q.Record(id(1+number), 0, long)
+		q.Record(id(1+number), 1, long)
+	}
+	for number, want := range map[uint64]int{1: MaxReply, last / 2: 0, last: MaxReply} {
+		if reply, status := q.Lookup(id(number), 0); status != Applied || len(reply) != want {
+			t.Errorf("write %d has the status %d and %d bytes of reply, want %d", number, status, len(reply), want)
+		}
+	}
+	q.Record(writeid.ID{Origin: 1, Number: last + 1, Low: last + 1}, 0, nil)
+	if o := q.shard(1).mu.origins[1]; o.bytes != 0 || o.pinned != 0 {
+		t.Errorf("%d bytes and %d pinned ones are left", o.bytes, o.pinned)
+	}
+}

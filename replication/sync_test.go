@@ -232,11 +232,12 @@ func TestDedupTable(t *testing.T) {
 	}
 	check(id(1, 109, 1), 5, "", false)
 	check(id(1, 110, 1), 5, "+OK", true)
-	for n := range uint64(maxRecordBytes/MaxReply + 1) {
+	const pinned = maxPinnedBytes / MaxReply
+	for n := range uint64(pinned + maxRecordBytes/MaxReply + 1) {
 		q.Record(id(3, n, 0), 5, make([]byte, MaxReply))
 	}
-	check(id(3, 0, 0), 5, "", true) // still counts as applied without its reply
-	if reply, a := q.Lookup(id(3, 1, 0), 5); a != Applied || len(reply) != MaxReply {
+	check(id(3, pinned, 0), 5, "", true) // still counts as applied without its reply
+	if reply, a := q.Lookup(id(3, pinned+1, 0), 5); a != Applied || len(reply) != MaxReply {
 		t.Error("more is forgotten than must be")
 	}
 	for n := range uint64(maxOrigins) {

@@ -17,7 +17,7 @@ import (
 // Commands of one pipeline that must run in order would take a round trip each. So the client's node sends them as the
 // members of one request, with one write ID and one Caller:
 //
-//	name | number of slots | a key for each slot | the RESP request of each member
+//	name | epoch | number of slots | a key for each slot | the RESP request of each member
 //
 // The keys are stand-ins that only declare the slots, so that routing and deduplication work as for any command. The
 // primary of the first slot runs any prefix of the members, and returns an array of their replies.
@@ -32,7 +32,7 @@ const (
 )
 
 // batchFirstKey is the position of the key that declares the coordinator's slot.
-const batchFirstKey = 2
+const batchFirstKey = 3
 
 // EmptyBatchReply is the reply to a batch of which no member ran.
 var EmptyBatchReply = []byte("*0\r\n")
@@ -43,7 +43,7 @@ var errBatch = errors.New("ERR malformed batch request")
 func (t *Table) batchRow() *Row {
 	return &Row{
 		Name: batchName, entry: entry{fullName: batchName, keyed: keyMany, number: t.Len()}, Group: "generic",
-		Arity: -4, Flags: Write | FreesMemory | MovableKeys | batch, Keys: batchKeys, Fn: runBatch,
+		Arity: -5, Flags: Write | FreesMemory | MovableKeys | batch, Keys: batchKeys, Fn: runBatch,
 	}
 }
 
@@ -53,7 +53,7 @@ func (r *Row) IsBatch() bool { return r.Has(batch) }
 // cutBatch splits the arguments of a batch, which have passed the arity check.
 func cutBatch(args [][]byte) (keys, members [][]byte, err error) {
 	rest := args[batchFirstKey:]
-	n, ok := store.ParseInt(args[1])
+	n, ok := store.ParseInt(args[2])
 	if !ok || n < 1 || n > int64(min(MaxBatchSlots, len(rest)-1)) {
 		return nil, nil, errBatch
 	}
@@ -61,6 +61,14 @@ func cutBatch(args [][]byte) (keys, members [][]byte, err error) {
 		return nil, nil, errBatch
 	}
 	return rest[:n], rest[n:], nil
+}
+
+// BatchEpoch returns the epoch of the cluster map under which a batch was first sent, or 0 if it is malformed.
+func BatchEpoch(args [][]byte) uint64 {
+	if epoch, ok := store.ParseInt(args[1]); ok && epoch > 0 {
+		return uint64(epoch)
+	}
+	return 0
 }
 
 func batchKeys(args [][]byte, dst []int) ([]int, error) {
@@ -133,6 +141,8 @@ func (t *Table) isPlainTransaction(args [][]byte) bool {
 
 // BatchBuilder encodes a batch. The zero value is empty.
 type BatchBuilder struct {
+	Epoch uint64 // see BatchEpoch
+
 	members  [][]byte
 	bytes    int
 	slots    []uint16
@@ -180,6 +190,7 @@ func (b *BatchBuilder) Append(dst []byte, coordinator uint16) []byte {
 	w := resp.Writer{B: slices.Grow(dst, len(batchName)+b.bytes+framing*(1+args))}
 	w.Array(args)
 	w.BulkString(batchName)
+	w.BulkString(strconv.FormatUint(b.Epoch, 10))
 	w.BulkString(strconv.Itoa(len(b.slots)))
 	w.Bulk(keys[coordinator][:])
 	for _, slot := range b.slots {

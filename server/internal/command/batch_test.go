@@ -35,7 +35,7 @@ var batchMembership = map[string]bool{
 	"SORT a": false, "SUNIONSTORE a b": false, "LCS a b": false, "PUBLISH a m": false, "LMPOP 9 a LEFT": false,
 	"EVAL s 0": false, "EVAL s 2 a": false, "EVAL s -1": false, "WATCH a": false, "WATCH a;GET a;": false,
 	"EVAL s 1 a;": false, "PUBLISH a m;": false, "LMPOP 9 a LEFT;": false, "GET a;DBSIZE;": false,
-	"exec-batch 1 a x": false, "exec-convoy a x": false, "exec-image a": false, "track-key a x": false,
+	"exec-batch 0 1 a x": false, "exec-convoy a x": false, "exec-image a": false, "track-key a x": false,
 	"exec-result GET a \x00\x02": false,
 }
 
@@ -59,13 +59,16 @@ func TestEverySlotHasStandInKey(t *testing.T) {
 func TestBatchRoundTrip(t *testing.T) {
 	a, b := ring.SlotOf([]byte("a")), ring.SlotOf([]byte("b"))
 	lines, slots := []string{"GET a", "INCR a;DEL a b;", "EVAL s 1 b"}, [][]uint16{{a}, {a, a, b}, {b}}
-	var builder BatchBuilder
+	builder := BatchBuilder{Epoch: 7}
 	for i, line := range lines {
 		builder.Add(memberOf(line), slots[i])
 	}
 	args := new(BatchParser).splitArgs(builder.Append(nil, b))
 	if pos, _ := testTable.LookupInternal(args).KeyPositions(args, nil); len(pos) != 2 || ring.SlotOf(args[pos[0]]) != b {
 		t.Errorf("%q does not declare two slots, the coordinator's first", args)
+	}
+	if epoch := BatchEpoch(args); epoch != builder.Epoch {
+		t.Errorf("the epoch is %d", epoch)
 	}
 	members, err := new(BatchParser).Parse(testTable, args)
 	if len(members) != len(lines) {
@@ -115,7 +118,7 @@ func TestMalformedBatches(t *testing.T) {
 		"too many bytes":   {"1", "a", long, long},
 		"too many slots":   append(wide, get),
 	} {
-		args := [][]byte{[]byte(batchName)}
+		args := [][]byte{[]byte(batchName), []byte("0")}
 		for _, arg := range rest {
 			args = append(args, []byte(arg))
 		}
@@ -133,7 +136,7 @@ func FuzzBatchParser(f *testing.F) {
 	f.Add([]byte("1"), memberOf("GET a"), []byte("*9\r\n$4\r\nEVAL\r\n"))
 	var parser BatchParser
 	f.Fuzz(func(t *testing.T, count, keyOrMember, member []byte) {
-		args := [][]byte{[]byte(batchName), count, []byte("a"), keyOrMember, member}
+		args := [][]byte{[]byte(batchName), count, count, []byte("a"), keyOrMember, member}
 		scripts := 0
 		testTable.BatchScripts(args, func(*Row, [][]byte) { scripts++ })
 		members, err := parser.Parse(testTable, args)

@@ -19,6 +19,7 @@ import (
 //
 // A retry has the same ID and bytes, and follows the coordinator's slot. There it finds the recorded reply, or records
 // an empty one. That stops a first attempt that is still in flight, before its members are resent under new IDs.
+// If the slot has restarted empty meanwhile, the retry also asks the other slots.
 
 // MayBatch reports whether requests for these distinct slots may share a batch now. A batch of several slots locks
 // them, and if a primary fails meanwhile, all stay locked until its slots have a new one. So each needs an in-sync
@@ -103,6 +104,7 @@ func (rt *Router) coordinateBatch(r *request.Request) request.Verdict {
 // waits until a recorded reply is replicated, and the driver until a transaction in doubt is decided.
 func (rt *Router) resolveBatch(r *request.Request) (_ request.Verdict, downSince time.Duration) {
 	slot, oneSlot := r.Slots[0], len(r.Slots) == 1
+	others := r.Slots[1:]
 	if r.Row.IsBatch() { // an older node may look for the refusal of a legacy batch in any of its slots
 		r.Slots = r.Slots[:1]
 	}
@@ -116,6 +118,11 @@ func (rt *Router) resolveBatch(r *request.Request) (_ request.Verdict, downSince
 	case rt.txns.Full():
 		return request.LinkFull, 0
 	}
-	rt.txns.Begin(r, decline(r, command.EmptyBatchReply))
+	work := decline(r, command.EmptyBatchReply)
+	if r.Row.IsBatch() {
+		sentIn := command.BatchEpoch(r.Args)
+		work.others, work.lostRecords = slices.Clone(others), func() bool { return rt.txns.ResetTerm(slot) > sentIn }
+	}
+	rt.txns.Begin(r, work)
 	return request.Finished, 0
 }

@@ -173,6 +173,7 @@ func (b *backlog) sendBatch(entries []backlogEntry) bool {
 		return false
 	}
 	r := request.Request{Caller: s.caller, Sink: batchSink{s}, Tag: entries[0].Pos, OwnsRaw: true}
+	builder.Epoch = mgr.view.Map.Epoch
 	r.Raw = builder.Append(nil, b.coordinator(entries, builder.Slots()))
 	r.Row, r.Args = mgr.req.Command(r.Raw)
 	b.batch.members = members

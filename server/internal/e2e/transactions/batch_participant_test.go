@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -64,4 +65,18 @@ func TestReadOnlyMembersOfGroup(t *testing.T) {
 	for i, want := range []string{"*2|$1|1|$1|1|", "*2|:2|:2|", "*2|$1|2|$1|2|", "*2|:3|:3|", "*2|$1|3|$1|3|"} {
 		clients[i].WantReply(want)
 	}
+}
+
+// The coordinator's slot restarts empty. An empty reply would make the members run twice in the other slots.
+func TestRetriedBatchOutlivesCoordinatorSlot(t *testing.T) {
+	bc := startBatchCluster(t, batchLayouts[1])
+	raw := bc.encode("INCR to", "INCR from")
+	reply := bc.run(raw)
+	bc.client.Want("GET to", "$1|1|")
+	nodetest.ChangeMap(bc.nodes, func(m *ring.Map) {
+		m.Slots[nodetest.SlotOf("from")] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch, Fresh: true}
+	})
+	bc.want(2, bus.FlagRetry, raw, reply)
+	bc.number++
+	bc.want(2, bus.FlagRetry, raw, declined)
 }

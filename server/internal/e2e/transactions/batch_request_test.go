@@ -368,7 +368,7 @@ func TestLegacyBatchIsDeclined(t *testing.T) {
 func FuzzBatchRequest(f *testing.F) {
 	seeds := []string{"", "x", "*1\r\n"}
 	for _, line := range []string{
-		"SMOVE from to a", "INCR from", "INCR far", "EXEC", "exec-batch 1 from x", "BLPOP from 0", "EVALSHA x 1 from",
+		"SMOVE from to a", "INCR from", "INCR far", "EXEC", "exec-batch 0 1 from x", "BLPOP from 0", "EVALSHA x 1 from",
 		"EVAL redis.call('INCR','far') 1 from",
 	} {
 		seeds = append(seeds, nodetest.Cmd(line))
@@ -381,7 +381,7 @@ func FuzzBatchRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, member string) {
 		in := nodes[1].DialPeer(t, nodes[0])
 		for _, args := range [][]string{
-			{"exec-batch", "1", "from"}, {"exec-batch", "2", "from", "to"}, {"exec-convoy", "from", "to"},
+			{"exec-batch", "0", "1", "from"}, {"exec-batch", "0", "2", "from", "to"}, {"exec-convoy", "from", "to"},
 		} {
 			number++
 			h := bus.Header{ID: 1, Hops: 1, Epoch: 1}

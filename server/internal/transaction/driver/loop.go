@@ -217,6 +217,9 @@ func (l *Loop) Stats() *stats.CommandStats { return l.driver.opt.Stats }
 // Primary calls [Driver.Primary], on behalf of a txn.Work passed to Begin.
 func (l *Loop) Primary(slot uint16) int { return l.driver.Primary(slot) }
 
+// ResetTerm returns the last term in which a local slot has restarted empty, or 0. Only a txn.Work may call it.
+func (l *Loop) ResetTerm(slot uint16) uint64 { return l.driver.resetTerms[slot] }
+
 // Active reports whether a transaction holds a slot lock on this node.
 func (l *Loop) Active() bool { return l.driver.active.Load() }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha1"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -50,7 +51,11 @@ func TestParticipantLetsBlockedClientsGoFirst(t *testing.T) {
 	for _, taker := range []string{"LPOP to", "LMOVE to from LEFT LEFT", "EVAL return(redis.call('LPOP',KEYS[2])) 2 from to"} {
 		nodetest.WaitForWaiters(t, bc.nodes[1], 0)
 		bc.client.Block(t, bc.nodes[1], 1, "BLPOP to 0")
-		bc.wantPrefix([]string{"RPUSH to x", "RPUSH to y", taker, "RPUSH from z"}, ":1|", ":2|")
+		if strings.HasPrefix(taker, "EVAL") { // the time budget for scripts may end the group between two pushes
+			bc.wantPrefix([]string{"RPUSH to x y", taker, "RPUSH from z"}, ":2|")
+		} else {
+			bc.wantPrefix([]string{"RPUSH to x", "RPUSH to y", taker, "RPUSH from z"}, ":1|", ":2|")
+		}
 		bc.client.WantReply("*2|$2|to|$1|x|")
 		bc.client.Want("DEL from to", ":1|")
 	}

@@ -114,6 +114,7 @@ func (o *origin) share(number uint64, reply []byte) []byte {
 
 // Record stores the reply to a write that was applied to a slot. A reply that is empty or exceeds MaxReply only records
 // that the write ran. A primary calls Record and Sender.Append under one hold of the slot's latch.
+// A later record of the same write and slot replaces this one.
 func (t *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
 	if t == nil || id.Origin == 0 {
 		return

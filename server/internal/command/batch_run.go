@@ -9,14 +9,19 @@ import (
 
 // Batches of one slot.
 //
-// These run on the primary's event loop under one hold of the latch, and replicate atomically with their reply. Each
-// member behaves as if it had come alone. The batch is cut before a member that needs more than that, such as a worker
-// or another slot, and the client's node resends the rest.
+// These run on the primary's event loop under the slot's latch, and replicate atomically with their reply. Each member
+// behaves as if it had come alone. The batch is cut before a member that needs more than that, such as a worker or
+// another slot, and the client's node resends the rest.
+//
+// After a member that wakes a blocked client, the batch pauses: it records its prefix and releases the latch, as for a
+// cut. Once that client is served, the batch resumes, and records the longer prefix under the same write ID.
 
 // Limits beyond which no further member starts.
 const (
 	batchTime       = 5 * time.Millisecond
 	batchReplyBytes = 128 << 10
+	// batchPausedBytes limits the replies that a batch records at all its pauses, which grow quadratically.
+	batchPausedBytes = 512 << 10
 	// batchExcessBytes is how far a batch may exceed maxmemory, since it cannot evict under the latch. A full cache is
 	// always at that limit, and would otherwise run only one member of each batch.
 	batchExcessBytes = 256 << 10
@@ -25,20 +30,62 @@ const (
 // batchState belongs to a Ctx that runs batches.
 type batchState struct {
 	parser BatchParser
-	active bool
+	active bool // a member is running
+	batchProgress
+}
+
+// batchProgress is the state of the running batch.
+type batchProgress struct {
+	members []BatchMember
+	ran     int
+	began   time.Time
+	paused  bool
+	replies []byte // of the members before the last pause
+}
+
+// ExecuteBatch is Execute for a batch. At each pause it calls serveReady, which serves the waiters in c.Ready and
+// reports whether it could.
+func (c *Ctx) ExecuteBatch(row *Row, serveReady func() bool) Outcome {
+	b, start := &c.batch, len(c.Out.B)
+	outcome := c.Execute(row)
+	for recorded := 0; b.paused && recorded <= batchPausedBytes && serveReady(); recorded += len(b.replies) {
+		ran := b.ran
+		b.paused, c.Out.B = false, c.Out.B[:start]
+		if c.Execute(row); b.ran == ran { // a slot lock, a retry or a refusal has ended the batch at its pause
+			c.Out.B = append(c.Out.B[:start], b.replies...)
+			c.Out.InsertArray(start, ran)
+		}
+	}
+	b.parser.Release()
+	b.batchProgress = batchProgress{}
+	return outcome
+}
+
+// ResumesBatch reports whether the request is a batch that has already recorded a prefix.
+func (c *Ctx) ResumesBatch() bool { return c.batch.ran > 0 }
+
+// ExecuteMember is Execute for a member of a group commit, which may belong to a batch of several slots.
+func (c *Ctx) ExecuteMember(row *Row, batched bool) Outcome {
+	c.batch.active = batched
+	outcome := c.Execute(row)
+	c.batch.active = false
+	return outcome
 }
 
 // runBatch is the handler of a batch. A retry runs nothing, so deduplication records that the batch was declined.
 func runBatch(c *Ctx) {
-	if c.Request.Retry || len(c.latchedSlots) != 1 || scriptRefusal(c) != "" {
-		c.Out.Raw(EmptyBatchReply)
+	b, start := &c.batch, len(c.Out.B)
+	if c.Out.Raw(b.replies); c.Request.Retry || len(c.latchedSlots) != 1 || scriptRefusal(c) != "" {
+		c.Out.InsertArray(start, b.ran)
 		return
 	}
-	defer c.batch.parser.Release()
-	members, err := c.batch.parser.Parse(c.Table, c.Args)
-	if err != nil {
-		c.Out.Error(err.Error())
-		return
+	if !c.ResumesBatch() {
+		members, err := b.parser.Parse(c.Table, c.Args)
+		if err != nil {
+			c.Out.Error(err.Error())
+			return
+		}
+		b.members, b.began = members, time.Now()
 	}
 	bufferEffects(c, c.latches)
 	call, slots, buffered, serves, reserve := c.Call, c.latchedSlots, c.eff.buffered, c.Serves, c.ReserveOffload
@@ -46,31 +93,33 @@ func runBatch(c *Ctx) {
 	c.Request, c.ReserveOffload = RequestID{}, func(int64) bool { return true }
 	c.batch.active, c.Serves = true, func(uint16) bool { return false }
 
-	start := len(c.Out.B)
-	c.Out.InsertArray(start, runMembers(c, members))
+	runMembers(c, start)
+	c.Out.InsertArray(start, b.ran)
 
 	c.Call, c.latchedSlots, c.eff.buffered, c.Serves, c.ReserveOffload = call, slots, buffered, serves, reserve
 	c.batch.active = false
 	c.resetEffects(c.Row)
 }
 
-// runMembers runs a prefix of members, and returns its length.
-func runMembers(c *Ctx, members []BatchMember) int {
-	start, began, now := len(c.Out.B), time.Now(), clock.Tick()
-	for i := range members {
-		m, replyAt, from := &members[i], len(c.Out.B), now
+// runMembers runs members until the batch ends, is cut or pauses. Their replies begin at c.Out.B[start].
+func runMembers(c *Ctx, start int) {
+	for b, now := &c.batch, clock.Tick(); ; {
+		m, replyAt, from := &b.members[b.ran], len(c.Out.B), now
 		if lacksMemory(c, m.Row) || !runMember(c, m) {
 			c.Out.B = c.Out.B[:replyAt]
-			return i
+			return
 		}
 		if now = clock.Tick(); c.MemberRan != nil {
 			c.MemberRan(m, c.Out.B[replyAt:], now.Since(from))
 		}
-		if len(c.Out.B)-start > batchReplyBytes || time.Since(began) > batchTime || wokeWaiter(c) {
-			return i + 1
+		if b.ran++; b.ran == len(b.members) || len(c.Out.B)-start > batchReplyBytes || time.Since(b.began) > batchTime {
+			return
+		}
+		if b.paused = wokeWaiter(c); b.paused {
+			b.replies = append(b.replies[:0], c.Out.B[start:]...)
+			return
 		}
 	}
-	return len(members)
 }
 
 // runMember reports whether the member ran. Otherwise it has changed nothing.

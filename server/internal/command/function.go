@@ -28,7 +28,9 @@ func callFunction(c *Ctx) {
 		return
 	}
 	// Transactions also skip known slow functions, because interrupting one discards its library's Lua state.
-	if (!c.nested() || c.txnScripts.active) && fn.IsLong() || c.txnScripts.overBudget() {
+	// A batch neither uses nor sets the hint: see eval.
+	usesHint := (!c.nested() || c.txnScripts.active) && !c.batch.active
+	if usesHint && fn.IsLong() || c.txnScripts.overBudget() {
 		c.needsTxn = true
 		return
 	}
@@ -38,7 +40,7 @@ func callFunction(c *Ctx) {
 	}
 	outer := enterScriptMode(c)
 	reply := c.Scripts.Call(outer.out.B, fn, &r.request)
-	if endScript(c, r, &outer, reply) {
+	if endScript(c, r, &outer, reply) && !c.batch.active {
 		fn.MarkLong()
 	}
 }

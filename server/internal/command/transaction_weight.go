@@ -52,7 +52,7 @@ func IsPointAccess(row *Row, args [][]byte) bool {
 	switch row.Name {
 	case "lindex", "lmove", "rpoplpush":
 		return true
-	case "hmget", "hgetex", "xclaim", "xautoclaim", "move", "renamenx": // fast, but may return or move much
+	case "get", "mget", "hmget", "hgetex", "xclaim", "xautoclaim", "move", "renamenx": // fast, but may copy much
 		return false
 	}
 	return row.Has(Fast) && (!row.Has(sliced) || len(args) == 2)

@@ -12,7 +12,11 @@ func (e *Executor) executeBatch(row *command.Row) command.Outcome {
 	e.timing.from, e.timing.ended = 0, 0
 	e.ServeReady()
 	e.running = row
-	outcome := e.Ctx.Execute(row)
+	outcome := e.Ctx.ExecuteBatch(row, func() bool {
+		e.takeReady(&e.Ctx)
+		e.ServeReady()
+		return e.mayServeWaiters()
+	})
 	e.running = nil
 	e.identifySlowClient(e.requester.ID)
 	e.takeReady(&e.Ctx)

@@ -60,13 +60,13 @@ func (rt *Router) routeBatch(r *request.Request, pos []int) (_ request.Verdict, 
 // mayStartBatch reports whether this node may run or forward the first attempt of a batch.
 func (rt *Router) mayStartBatch(r *request.Request) bool {
 	switch {
-	case r.Row.IsLegacyBatch():
+	case r.Row.IsLegacyBatch(), !rt.allServed(slices.Values(r.Slots)):
 		return false
 	case r.Hops > 0: // a relayed request would count as a retry
 		return r.ID.Origin != 0 && rt.view.Local(r.Slots[0])
 	}
 	wasHeld := r.Deadline != 0 // its user may have lost rights since
-	return !wasHeld && rt.allServed(slices.Values(r.Slots))
+	return !wasHeld
 }
 
 // declineBatch answers the first attempt of a batch without running a member.
@@ -95,6 +95,7 @@ func (rt *Router) coordinateBatch(r *request.Request) request.Verdict {
 		request.Fail(r.Sink, r.Tag, err.Error())
 		return request.Finished
 	}
+	rt.cacheScripts(r)
 	rt.exec.ServeReady()
 	rt.beginBatch(r, members)
 	return request.Finished

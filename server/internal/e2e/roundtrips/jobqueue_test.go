@@ -59,6 +59,19 @@ func (q jobQueue) life(c *cluster) time.Duration {
 	return timed(wg.Wait)
 }
 
+// addForIdle adds 100 jobs, each of which wakes a blocked worker until none is left.
+func (q jobQueue) addForIdle(workers int) workload {
+	return func(c *cluster) time.Duration {
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for _, worker := range c.connectAll(workers) {
+			wg.Go(func() { worker.do(cmd("BZPOPMIN "+string(q)+"marker 2", "*3|...")) })
+		}
+		settle()
+		return once(q.add(100))(c)
+	}
+}
+
 // process has a worker finish 100 jobs on one connection. It takes up to 50 jobs one by one, and each starts a chain
 // in which finishing a job takes the next.
 func (q jobQueue) process() workload {

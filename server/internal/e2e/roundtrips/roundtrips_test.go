@@ -164,10 +164,12 @@ func queueRows() []row {
 		{"queue-tagged-add", 3, once(tagged.add(1))},
 		{"queue-tagged-life", 11, tagged.life},
 		{"queue-tagged-add-100", 30, once(tagged.add(100))},
+		{"queue-tagged-add-100-idle-workers", 30, tagged.addForIdle(50)},
 		{"queue-tagged-process-100", 160, tagged.process()},
 		{"queue-untagged-add", 4, once(untagged.add(1))},
 		{"queue-untagged-life", 25, untagged.life},
 		{"queue-untagged-add-100", 30, once(untagged.add(100))},
+		{"queue-untagged-add-100-idle-workers", 100, untagged.addForIdle(4)},
 		{"queue-untagged-process-100", 859, untagged.process()},
 	}
 }

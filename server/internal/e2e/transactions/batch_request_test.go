@@ -233,9 +233,13 @@ func TestBatchLetsBlockedClientsGoFirst(t *testing.T) {
 		} {
 			nodetest.WaitForWaiters(t, bc.nodes[0], 0)
 			bc.client.Block(t, bc.nodes[0], 1, "BLPOP from 0")
-			bc.wantPrefix(append(members, "INCR "+key), ":1|")
+			want, deleted := []string{":1|"}, ":0|"
+			if nodetest.SlotOf(key) == nodetest.SlotOf("from") { // the batch resumes once the client is served
+				want, deleted = []string{":1|", "$-1|", ":1|"}, ":1|"
+			}
+			bc.wantPrefix(append(members, "INCR "+key), want...)
 			bc.client.WantReply("*2|$4|from|$1|x|")
-			bc.client.Want("EXISTS "+key, ":0|")
+			bc.client.Want("DEL "+key, deleted)
 		}
 	})
 }

@@ -26,6 +26,7 @@ type Dedup struct {
 	all           []uint16 // the command's slots, ascending; empty after BeforeSlot
 	partlyApplied bool     // an earlier attempt was applied to some of the slots
 	args          [][]byte // reused buffer for the remaining arguments of a partly applied MSET
+	batchRetries  uint64   // Replicator.batchRetries when the running batch began
 
 	seen *ring.SlotSet // slots in which a cluster-wide command has already run, or nil
 }
@@ -47,6 +48,8 @@ const (
 func (d *Dedup) Before(c *command.Ctx, slots []uint16) bool {
 	d.startRequest(c)
 	switch {
+	case c.Row.IsBatch() && !d.admitBatch(c):
+		return true
 	case c.Request.Retry:
 		if d.replayReply(c, slots) {
 			return true
@@ -58,7 +61,7 @@ func (d *Dedup) Before(c *command.Ctx, slots []uint16) bool {
 	case d.Conn != nil && d.Conn.stale.Load():
 		c.Out.Error(ErrStaleDuplicate)
 		return true
-	case c.Row.IsBatch() && d.replayReply(c, slots): // its retry may have come first, through another node
+	case c.Row.IsBatch() && !c.ResumesBatch() && d.replayReply(c, slots): // its retry may have come first
 		return true
 	}
 	d.all = append(d.all[:0], slots...)
@@ -67,6 +70,20 @@ func (d *Dedup) Before(c *command.Ctx, slots []uint16) bool {
 	}
 	d.SetWriter(c)
 	return false
+}
+
+// admitBatch returns false if a paused batch must not resume. A retry on another event loop may have read its prefix,
+// and the client's node then resends the other members. Retries are rare, so those of all batches count.
+func (d *Dedup) admitBatch(c *command.Ctx) bool {
+	switch retries := &d.repl.batchRetries; {
+	case c.Request.Retry:
+		retries.Add(1)
+	case c.ResumesBatch():
+		return d.batchRetries == retries.Load()
+	default:
+		d.batchRetries = retries.Load()
+	}
+	return true
 }
 
 // ConnReplaced returns the flag that is set when the request's connection is superseded, or nil.

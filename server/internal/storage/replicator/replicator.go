@@ -34,6 +34,8 @@ type Replicator struct {
 	disk      replication.Disk // Options.Journal, unless that is nil
 	snapshots snapshotList
 
+	batchRetries atomic.Uint64 // retries of one-slot batches, each counted under its slot's latch
+
 	out   atomic.Pointer[routes]
 	own   atomic.Pointer[primarySlotsCache] // cached result of PrimarySlots
 	epoch atomic.Uint64                     // epoch of the last completed SetMap

@@ -151,7 +151,7 @@ func (s *txnStore) executeWhole(m *wholeCall) (ran bool) {
 	st.SuppressSlowLog(false)
 	st.Begin(m.Row)
 	began := clock.Tick()
-	ran, done = c.Execute(m.Row) == command.Done, true
+	ran, done = c.ExecuteMember(m.Row, m.batched) == command.Done, true
 	took := clock.Tick().Since(began)
 	s.wholeTime += took
 	// Each node publishes at its own commit, which would reorder a pipeline's messages.

@@ -8,8 +8,8 @@ import "slices"
 // of its members. With one slot it costs nothing more. With several it locks them, which only transactions do anyway.
 
 const (
-	// maxMembersPerStall keeps a few stalls from drawing many independent requests into a batch.
-	maxMembersPerStall = 16
+	// A stall justifies at least minMembersPerStall members; see BatchLimits.membersPerStall.
+	minMembersPerStall = 16
 	// maxSkippedSlots limits the slots of the publishes that a batch overtakes, because they are searched linearly.
 	maxSkippedSlots = 16
 )
@@ -41,12 +41,20 @@ type BatchLimits struct {
 	MinStalls int
 }
 
+// membersPerStall returns how many members one stall justifies. A full batch with MinStalls always pays.
+func (l BatchLimits) membersPerStall() int {
+	if l.MinStalls == 0 {
+		return minMembersPerStall
+	}
+	return max(minMembersPerStall, l.Members/l.MinStalls)
+}
+
 // PlanBatch returns the length of the longest prefix of the entries that is worth a batch, or 0. The publishes in that
 // prefix are not members. They stay in the backlog, because a commit would reorder the messages of different nodes.
 //
 // The batch may leave once Sent is empty, and the direct requests before its last member are answered.
 func (b *Backlog[T]) PlanBatch(limits BatchLimits) (n int) {
-	var t batchTally
+	t := batchTally{perStall: limits.membersPerStall()}
 	skipped, stalled := make([]uint16, 0, maxSkippedSlots), false
 	entries := b.Entries()
 	for i := range min(len(entries), 2*limits.Members) {
@@ -75,6 +83,8 @@ func (b *Backlog[T]) PlanBatch(limits BatchLimits) (n int) {
 
 // batchTally sums up the candidates for a batch.
 type batchTally struct {
+	perStall int // members that one stall justifies
+
 	members, txns int
 	stalls        int
 	crossStalls   int    // those that batches of one slot would not save
@@ -102,13 +112,13 @@ func (t *batchTally) add(slots []uint16, locks, stalls bool) {
 func (t *batchTally) pays(limits BatchLimits) bool {
 	addsFewLocks := !t.spread || t.members <= 2*t.txns
 	worthLocks := limits.MinStalls > 0 && t.crossStalls >= limits.MinStalls
-	return t.members <= t.stalls*maxMembersPerStall && (addsFewLocks || worthLocks)
+	return t.members <= t.stalls*t.perStall && (addsFewLocks || worthLocks)
 }
 
 // hopeless ends a search that is unlikely to succeed, because it is repeated for each entry that leaves singly.
 func (t *batchTally) hopeless(limits BatchLimits) bool {
 	needsLocks := t.spread && t.members > 2*(t.txns+1)
-	return t.members >= (t.stalls+1)*maxMembersPerStall || needsLocks && limits.MinStalls == 0
+	return t.members >= (t.stalls+1)*t.perStall || needsLocks && limits.MinStalls == 0
 }
 
 // PopMembers removes the first n entries that are not publishes, and appends them to dst.

@@ -51,7 +51,8 @@ func TestPlanBatch(t *testing.T) {
 		{"P1 M9 P2 M9 P3 M9", 2, 5},
 		{"P1 P2 M9 P9", 1, 2},
 		{"S1 S1 M9 S1", 1, 2},
-		{"S1" + strings.Repeat(" W1", 20), 1, maxMembersPerStall},
+		{"S1" + strings.Repeat(" W1", 20), 2, minMembersPerStall},
+		{strings.Repeat("P1 ", 20) + "P2", 1, 21},
 		{strings.Repeat("P1 P2 ", 20), 1, 32},
 	} {
 		if got := backlogOf(test.entries).PlanBatch(BatchLimits{Members: 32, End: 100, MinStalls: test.minStalls}); got != test.want {

@@ -1,40 +1,49 @@
 package proxy
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
-// A peer is distant if the network, and not CPU time, dominates a round trip to it. Load only ever lengthens a round
-// trip, so one fast reply outweighs any number of slow ones. Saturated nodes may never reply fast, so TCP's own
-// measurement counts too, where the transport has it.
+// Load only ever lengthens a round trip, so the fastest recent reply estimates the network's share. Saturated nodes may
+// never reply fast, so TCP's own measurement counts too, where the transport has it.
 const (
-	nearRoundTrip  = 400 * time.Microsecond // above loopback's, below that of a replicated write between zones
-	nearFor        = time.Minute            // how long a fast reply counts
-	minSlowSamples = 3                      // the first replies on a connection are slow anywhere
+	samplePeriod = time.Minute // a reply counts in its period and in the next
+	minSamples   = 3           // the first replies on a connection are slow anywhere
+	// minTCPEstimate limits the trust in TCP, which sees only the first hop if a local proxy relays the connection.
+	minTCPEstimate = 120 * time.Microsecond
 )
 
 // distance times one request of a link at a time.
 type distance struct {
-	call      uint32        // ID of that request; 0 = none
-	slow      int           // slow replies since the last fast one
-	sentAt    time.Duration // monotonic
-	nearUntil time.Duration // monotonic
+	call   uint32        // ID of that request; 0 = none
+	sentAt time.Duration // monotonic
+
+	samples           int           // in this period
+	periodEnd         time.Duration // monotonic
+	fastest, previous time.Duration // of this period and the one before; 0 = none
 }
 
 // answered records the reply to the timed request.
 func (d *distance) answered(now time.Duration, conn interface{ MinRTT() (time.Duration, bool) }) {
-	took := now - d.sentAt
-	if d.slow == minSlowSamples-1 { // only then, because it takes a system call
+	took := max(now-d.sentAt, 1)
+	if d.samples >= minSamples && now >= d.periodEnd {
+		d.samples, d.fastest, d.previous = 0, 0, d.fastest
+	}
+	if d.samples++; d.samples == minSamples {
+		d.periodEnd = now + samplePeriod
 		if rtt, ok := conn.MinRTT(); ok {
-			took = min(took, 2*rtt) // to the primary, and from there to its replica
+			took = min(took, max(2*rtt, minTCPEstimate)) // to the primary, and from there to its replica
 		}
 	}
-	if took < nearRoundTrip {
-		d.slow, d.nearUntil = 0, now+nearFor
-	} else if now >= d.nearUntil {
-		d.slow = min(d.slow+1, minSlowSamples)
-	}
+	d.fastest = min(cmp.Or(d.fastest, took), took)
 }
 
-func (d *distance) far() bool { return d.slow == minSlowSamples }
-
-// Distant reports whether saving round trips to the peer is worth additional CPU time.
-func (l *Link) Distant() bool { return l.distance.far() }
+// RoundTrip estimates how long the peer takes to reply when neither node is busy. It returns 0 if that is unknown.
+func (l *Link) RoundTrip() time.Duration {
+	d := &l.distance
+	if d.samples < minSamples {
+		return d.previous
+	}
+	return min(d.fastest, cmp.Or(d.previous, d.fastest))
+}

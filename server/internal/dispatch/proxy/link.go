@@ -206,7 +206,7 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 			l.busySince = l.proxy.loop.Mono()
 		}
 		if l.distance.call == 0 {
-			l.distance.call, l.distance.sentAt = id, l.proxy.loop.Mono()
+			l.distance.call, l.distance.sentAt = id, clock.Mono()
 		}
 		l.inflight++
 		l.bytes[SizeClass(size)] += size

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -79,7 +80,7 @@ func (l *Link) handleFrames(p []byte) ([]byte, error) {
 		case f.blocking && l.retryForOutcome(h.ID, payload):
 		default:
 			if h.ID == l.distance.call && l.c != nil {
-				l.distance.answered(l.lastRecv, l.c)
+				l.distance.answered(clock.Mono(), l.c) // the reply may have arrived long after the batch began
 			}
 			sink, tag, id := f.sink, f.tag, f.id
 			l.drop(h.ID)

@@ -79,6 +79,9 @@ func (s *Session) usesBacklog(row *command.Row) bool {
 	if !s.mayShortcut(backlogModes) || s.subs.subscribed() {
 		return false
 	}
+	if s.subs.tracks() && !s.subs.state.mayRunLater() {
+		return false
+	}
 	// Monitors should see the commands of a script before the client's next command.
 	return !row.Has(command.Blocking) && (!row.RunsScript() || !s.mgr.monitored())
 }
@@ -182,6 +185,7 @@ func (s *Session) closeBacklog() {
 		return
 	}
 	s.backlog = nil
+	mgr.anyReset = mgr.anyReset || s.c.WasReset() // CloseReset may have spared the session
 	mgr.shared.backlogs.Add(-1)
 	mgr.req.Queue.Remove(&b.waiting)
 	if b.Len() == 0 && b.Cap() <= maxSpareEntries && len(mgr.spareBacklogs) < maxSpareBacklogs {

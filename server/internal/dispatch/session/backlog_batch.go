@@ -2,6 +2,7 @@ package session
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
@@ -18,9 +19,12 @@ import (
 // Slot locks cost CPU time, the more so the more clients compete for them. So commands that need no locks share a
 // batch across slots only if that saves enough stalls.
 const (
-	minStallsDistant = 4  // if the primary is distant; a batch takes as long as about three stalls
-	minStallsNear    = 16 // otherwise, and only while the node has at most maxNearBacklogs
-	maxNearBacklogs  = 2  // more clients keep the node busy during each other's stalls
+	distantRoundTrip = 400 * time.Microsecond
+	minStallsDistant = 4  // if the primary is that distant; a batch takes as long as about three stalls
+	minStallsNear    = 16 // otherwise, unless so many backlogs exist that they keep the node busy during a stall
+
+	busyPerBacklog = 15 * time.Microsecond // the CPU time of a request that is forwarded singly
+	fewBacklogs    = 2                     // so many never keep a node busy
 )
 
 // batchState is the progress of a backlog's next batch.
@@ -143,15 +147,19 @@ func (b *backlog) minStalls() int {
 	if b.batch.refusedEpoch == mgr.view.Map.Epoch {
 		return 0
 	}
+	var roundTrip time.Duration
 	for i := range min(b.Len(), minStallsNear) {
 		if e := &b.Entries()[i]; e.Batchable && !mgr.view.Local(e.Slots[0]) {
-			if k, _ := mgr.router.LinkTo(e.Slots[0]); k != nil && k.Distant() {
-				return minStallsDistant
+			if k, _ := mgr.router.LinkTo(e.Slots[0]); k != nil {
+				roundTrip = k.RoundTrip()
 			}
 			break
 		}
 	}
-	if mgr.shared.backlogs.Load() > maxNearBacklogs {
+	switch {
+	case roundTrip >= distantRoundTrip:
+		return minStallsDistant
+	case int(mgr.shared.backlogs.Load()) > max(fewBacklogs, int(roundTrip/busyPerBacklog)):
 		return 0
 	}
 	return minStallsNear
@@ -176,6 +184,9 @@ func (b *backlog) sendBatch(entries []backlogEntry) bool {
 	builder.Epoch = mgr.view.Map.Epoch
 	r.Raw = builder.Append(nil, b.coordinator(entries, builder.Slots()))
 	r.Row, r.Args = mgr.req.Command(r.Raw)
+	for i := range entries {
+		s.noteWrites(&entries[i])
+	}
 	b.batch.members = members
 	if v, _ := mgr.router.Dispatch(&r); v != request.Finished {
 		b.batch.members, s.backoff.singly = 0, 1
@@ -240,7 +251,6 @@ func (k batchSink) Complete(_ uint32, reply []byte) {
 	for i := range members {
 		e := &members[i]
 		b.bytes -= len(e.Request.raw)
-		s.noteWrites(e)
 		switch {
 		case s.c.WasReset():
 			s.Complete(e.Pos, nil)
@@ -255,7 +265,7 @@ func (k batchSink) Complete(_ uint32, reply []byte) {
 	mgr.batchMembers, mgr.batchReplies = members, replies
 }
 
-// noteWrites records for WAIT what a member of a batch may have written.
+// noteWrites records what a member of a batch may write. WAITAOF must also learn of a failover before the reply.
 func (s *Session) noteWrites(e *backlogEntry) {
 	switch {
 	case !e.Request.row.Has(command.Write):

@@ -132,7 +132,7 @@ func (b *backlog) tryFirst() delay {
 // presence returns whether e should run (Present), wait (Unknown) or be withdrawn (Absent); see hangup.go.
 func (b *backlog) presence(e *backlogEntry, paused bool) router.Presence {
 	h := &b.s.hangup
-	if paused && (h.seen() || h.byServer) {
+	if paused && (h.gaveUp || h.byServer) {
 		return router.Absent
 	}
 	if b.late() && e.Request.consumes {
@@ -165,15 +165,13 @@ func (b *backlog) dispatchFirst(f order.Footprint) delay {
 	if b.pop(); !s.out.unanswered(r.Tag) {
 		return delay{}
 	}
-	switch oneKeyWrite := r.Row.OneKey() && r.Row.Has(command.Write); {
+	switch {
 	case b.serialized:
 		took = order.Footprint{Kind: order.Undeclared}
 	case f.Kind == order.Publish:
 		took = f
-	case oneKeyWrite && r.Sent:
+	case r.Row.OneKey() && r.Row.Has(command.Write) && r.Sent:
 		s.out.writes(r.Tag, f.Slots[0])
-	case oneKeyWrite: // it has run, and its reply waits for the replicas
-		took = order.Footprint{Kind: order.Local}
 	}
 	s.out.at(r.Tag).kind, b.Sent.Epoch = took.Kind, s.mgr.view.Map.Epoch
 	b.Sent.Add(r.Tag, took)

@@ -160,6 +160,7 @@ func (s *Session) State() State {
 func (s *Session) Backdate(by time.Duration) {
 	s.flow.active -= by.Milliseconds()
 	s.flow.progressAt -= by
+	s.out.headSince -= by
 	if s.unauth != nil {
 		s.unauth.since -= by.Milliseconds()
 	}

@@ -35,6 +35,7 @@ type hangup struct {
 	endEpoch   uint64        // epoch of the cluster map at the hangup, or of the requests then in flight
 	endOffset  int64         // output offset written when the hangup was seen
 	stillReads bool          // the client has received replies since the hangup, so it only half-closed
+	gaveUp     bool          // the client hung up after waiting for a reply, or is a cache, which has a short timeout
 	resuming   bool          // Session.resume is running buffered commands
 	byServer   bool          // Manager.DisconnectClients has ended the session
 }
@@ -97,14 +98,16 @@ func (s *Session) OnHalfClose(*netloop.Conn) {
 // run its commands by then, so those that still wait here run too, up to the first that blocks or consumes data.
 //
 // But a client also resets a connection to abandon its requests, which must not overwrite its newer writes. That is
-// likely if they have waited for a lease or a failover, or if the client is a cache, which has a short timeout.
+// likely if they have waited for a lease or a failover, or if the client is a cache, which has a short timeout. See
+// hangup.owesBacklog for the exception.
 func (s *Session) OnReset(_ *netloop.Conn, unread bool) bool {
 	s.hangup.noteEnd()
 	s.hangup.shut, s.hangup.stillReads = true, false
 	hasCommands := unread || s.rd.Buffered() > 0 || s.parked.Why != wait.None
 	stalled := s.flow.throttled() || s.parked.Why == wait.Paused || s.hasBlockedCommand()
 	mayRun := s.authed && !s.closing && !stalled
-	abandoned := !s.mgr.view.Leased || s.hangup.endEpoch != s.mgr.view.Map.Epoch || s.subs.tracks()
+	disrupted := !s.mgr.view.Leased || s.hangup.endEpoch != s.mgr.view.Map.Epoch
+	abandoned := disrupted && !s.hangup.owesBacklog() || s.subs.tracks()
 	hasWork := hasCommands && mayRun || s.backlog != nil
 	stay := hasWork && !abandoned && !s.hasBlockedCommand()
 	if stay && !mayRun { // only the backlog runs, because later commands have overtaken it
@@ -116,6 +119,13 @@ func (s *Session) OnReset(_ *netloop.Conn, unread bool) bool {
 	return stay
 }
 
+// minClientTimeout is how long a client must have waited for a reply before its hangup counts as a timeout.
+const minClientTimeout = 50 * time.Millisecond
+
+// owesBacklog reports whether the session outlives a map change or the lease after a reset. A client that never waited
+// for its replies will not retry, and commands that overtook its backlog may have run.
+func (h *hangup) owesBacklog() bool { return h.s.backlog != nil && !h.gaveUp }
+
 // CloseReset closes the sessions that OnReset has kept open. Call it when the cluster map changes or the lease lapses.
 func (mgr *Manager) CloseReset() {
 	if !mgr.anyReset {
@@ -123,7 +133,7 @@ func (mgr *Manager) CloseReset() {
 	}
 	mgr.anyReset = false
 	mgr.eachSession(func(s *Session) {
-		if s.c.WasReset() {
+		if s.c.WasReset() && !s.hangup.owesBacklog() {
 			s.c.CloseAfterFlush() // does not wait after a reset
 		}
 	})
@@ -137,6 +147,7 @@ func (h *hangup) noteEnd() {
 	h.endAt, h.endEpoch, h.endOffset = s.mgr.loop.Mono(), s.mgr.view.Map.Epoch, s.c.Written()
 	if !s.out.empty() {
 		h.endEpoch = s.out.inFlight.Epoch
+		h.gaveUp = h.endAt-s.out.headSince >= minClientTimeout || s.subs.tracks()
 	}
 }
 

@@ -88,9 +88,9 @@ const (
 	longReadModes = modeUpgrading | modeMuted | modeHungUp | modeWatching
 
 	// The backlog dispatches requests some time after they have passed try. It checks rights, pauses and hangups again.
-	// It is not for clients that get pushes, whose order depends on when a command runs.
+	// Session.usesBacklog excludes the commands whose pushes depend on when they run.
 	backlogModes = modeRestricted | modeUpgrading | modeFenced | modeMonitored |
-		modeReadOnly | modeMuted | modeHungUp | modeMulti | modeWatching | modePush
+		modeReadOnly | modeMuted | modeHungUp | modeMulti | modeWatching | modePush | modeTracking
 )
 
 // mayShortcut reports whether a shortcut that handles the given modes may run the session's next command.

@@ -152,7 +152,11 @@ func (s *Session) route(r *request.Request, kind order.Kind) (_ order.Footprint,
 	if compound && kind == order.Undeclared {
 		s.WroteAny() // the written slots are unknown, so WAIT must check all
 	}
-	ranHere := !r.Sent && (compound || kind == order.Undeclared)
+	inParts := row.Split != command.NoSplit && len(r.Slots) > 1
+	mayRunLater := inParts || r.Serial || row.Has(command.Blocking)
+	directWrite := row.Has(command.Write) && !mayRunLater
+	runsAtOnce := compound || directWrite || kind == order.Undeclared
+	ranHere := !r.Sent && runsAtOnce
 	took := order.Footprint{Kind: order.Undeclared}
 	switch {
 	case !s.out.unanswered(r.Tag), ranHere: // at most the reply still waits
@@ -162,7 +166,7 @@ func (s *Session) route(r *request.Request, kind order.Kind) (_ order.Footprint,
 	case r.Serial && !multiCall: // a single command has become a distributed transaction
 	case r.Serial:
 		took = order.Footprint{Kind: order.Txn, Slots: r.Slots}
-	case row.Split != command.NoSplit && len(r.Slots) > 1:
+	case inParts:
 		took.Kind = kind
 	default:
 		took = order.Footprint{Kind: kind, Slots: r.Slots}

@@ -2,6 +2,7 @@ package session
 
 import (
 	"log/slog"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -21,6 +22,7 @@ type output struct {
 
 	inFlight  order.Pipeline // footprints of the requests that were not postponed; stale while the ring is empty
 	holds     []hold         // ascending by offset; the first one has a holder
+	headSince time.Duration  // monotonic: when the oldest pending reply became the oldest
 	softSince int64          // unix ms: when the output exceeded the soft limit; 0 = within it
 }
 
@@ -104,6 +106,7 @@ func (o *output) complete(pos uint32, reply []byte) {
 // advance moves the complete replies at the head of the ring to the connection.
 func (o *output) advance(wasHalfFull bool) {
 	s := o.s
+	o.headSince = s.mgr.loop.Mono()
 	for {
 		if len(s.pushes.list) > 0 {
 			s.pushes.flushReady()

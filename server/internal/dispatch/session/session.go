@@ -184,6 +184,7 @@ func (s *Session) awaitsCommand() bool { return s.parked.Why != wait.None || s.s
 func (s *Session) ReserveReply() uint32 {
 	if s.out.empty() {
 		s.out.inFlight.Reset(s.mgr.view.Map.Epoch, s.out.tail)
+		s.out.headSince = s.mgr.loop.Mono()
 	}
 	pos := s.out.push()
 	s.out.at(pos).mute = s.replyMode != command.ReplyOn

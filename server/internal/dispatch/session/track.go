@@ -203,6 +203,10 @@ func (t *tracker) tryTracked(named *command.Row, args [][]byte, raw []byte) dela
 	return d
 }
 
+// mayRunLater reports whether the current command may join the backlog. A read that the client may cache must follow
+// its marks directly, and NOLOOP needs the ID of each write.
+func (t *tracker) mayRunLater() bool { return len(t.reads) == 0 && !t.client.NoLoop }
+
 // mayWriteKeys reports whether the current command or transaction has keys, and may change them.
 func (t *tracker) mayWriteKeys(row *command.Row) bool {
 	mayWrite := row.Has(command.Write) || row.RunsScript() || t.s.txn.inMulti()
@@ -237,7 +241,7 @@ func (t *tracker) noteKeys(row *command.Row, args [][]byte) {
 		written := writes && (n == 0 || row.Split != command.NoSplit)
 		if t.slots = append(t.slots, slot); reads {
 			t.reads = append(t.reads, usedKey{string(args[i]), slot})
-		} else if written && len(args[i]) <= tracking.MaxKey && !s.mgr.view.Local(slot) {
+		} else if written && len(args[i]) <= tracking.MaxKey {
 			t.writes = append(t.writes, usedKey{string(args[i]), slot})
 		}
 	}
@@ -322,7 +326,9 @@ func (t *tracker) sentKeys(row *command.Row) {
 		mgr.tracking.AfterRead(t.client, key.name, key.slot, mgr.view.Leased)
 	}
 	for _, key := range t.writes {
-		mgr.tracking.AfterRemoteWrite(t.client, key.name, key.slot)
+		if runsLater := !mgr.view.Local(key.slot) || t.s.hasBacklog(); runsLater {
+			mgr.tracking.AfterRemoteWrite(t.client, key.name, key.slot)
+		}
 	}
 	t.forgetKeys()
 }

@@ -32,10 +32,10 @@ func primaryOf(slot uint16) ring.Index { return ring.Index(int(slot) * nodeCount
 func replicaOf(slot uint16) ring.Index { return (primaryOf(slot) + 1 + ring.Index(slot%2)) % nodeCount }
 
 // startNodes starts a cluster in which each slot has an in-sync replica.
-func startNodes(t *testing.T) []*nodetest.Node {
+func startNodes(t *testing.T, roundTrip time.Duration) []*nodetest.Node {
 	t.Helper()
 	nodes := nodetest.StartWith(t, nodeCount, nodeCount, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
-		nodes[0].Network.(*memnet.Network).ExtraLatency = rtt/2 - memnet.Latency
+		nodes[0].Network.(*memnet.Network).ExtraLatency = roundTrip/2 - memnet.Latency
 		for _, nd := range nodes {
 			nd.Replicate = true
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
@@ -38,7 +39,7 @@ func TestVirtualRoundTrips(t *testing.T) {
 	// because that of a synctest bubble cannot have any.
 	subtest := t.Run
 	nodetest.InVirtualTime(t, func(t *testing.T) {
-		nodes := startNodes(t)
+		nodes := startNodes(t, rtt)
 		warmUp(newCluster(t, nodes))
 		for _, r := range slices.Concat(singleRows(), pipelineRows(), concurrentRows(), multiplexedRows(), queueRows()) {
 			subtest(r.name, func(t *testing.T) {
@@ -48,6 +49,20 @@ func TestVirtualRoundTrips(t *testing.T) {
 					t.Error("too many round trips")
 				}
 			})
+		}
+	})
+}
+
+// Within a zone, a few clients per node still leave it idle while they wait, so their pushes must travel in batches.
+func TestVirtualRoundTripsInOneZone(t *testing.T) {
+	const zoneRTT, limit = 300 * time.Microsecond, 50
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, startNodes(t, zoneRTT))
+		warmUp(c)
+		clients(nodeCount, 20, cmd("GET @", null).numbered)(c) // reads take one round trip between nodes
+		trips := clients(15, 2, cmd("LPUSH @ v", one).times(100).numbered)(c) / zoneRTT
+		if t.Logf("%d round trips, limit %d", trips, limit); trips > limit {
+			t.Error("too many round trips")
 		}
 	})
 }
@@ -105,6 +120,10 @@ func pipelineRows() []row {
 		{"pipeline-set-lpush", 20, once(set.then("LPUSH $1 @", ":N|").times(500))},
 		{"pipeline-set-publish", 20, once(set.then("PUBLISH $1 @", ":0|").times(500))},
 		{"pipeline-1000-lists", 40, once(cmd("LPUSH @ v", one).times(1000)).leaves("DBSIZE", ":1000|")},
+		{"pipeline-50-lists-20-each", 30, once(slices.Repeat(cmd("LPUSH @ v", integer), 20).times(50))},
+		{"pipeline-tracking", 20, once(cmd("CLIENT TRACKING ON", ok), set.then("LPUSH $1 @", ":N|").times(100))},
+		{"pipeline-lmove-local", 10, once(cmd("LPUSH $0 v", one).then("LMOVE $0 $0done LEFT LEFT", "$1|v|").
+			then("LPUSH b v", ":N|").times(50))}, // b is in another slot of node 0
 		{"pipeline-100-channels", 75, once(cmd("PUBLISH @ v", ":0|").times(100))},
 		{"pipeline-100-channels-tagged", 4, once(cmd("PUBLISH $1@ v", ":0|").times(100))},
 		{"pipeline-500-streams", 40, once(cmd("XADD @ * f v", entryID).then("EXPIRE @ 600", one).times(500))},

@@ -108,6 +108,58 @@ func TestBacklogDrainsWhenSessionEnds(t *testing.T) {
 	}
 }
 
+// A client that has timed out may have written newer values since. One that never waited relies on all its commands.
+func TestBacklogAfterResetAndFailover(t *testing.T) {
+	for timedOut, want := range map[bool]string{false: ":3|", true: ":1|"} {
+		r := newBacklogRig(t)
+		r.send("INCR $a; LPUSH $b x; INCR $c")
+		r.expect("INCR $a")
+		setWaited(t, r.nd, timedOut)
+		resetClient(t, r.nd, r.c)
+		nodetest.ChangeMap([]*nodetest.Node{r.nd}, func(m *ring.Map) {
+			s := &m.Slots[nodetest.SlotOf(rigKeys.Replace("$a"))]
+			s.Primary, s.Epoch = 0, m.Epoch
+		})
+		r.other.Want("PING", "+PONG|")
+		r.peer.Conn.Close()
+		nodetest.WaitFor(t, "the session to end", func() bool { return r.nd.Sessions.Clients() == 1 })
+		r.other.Want(rigKeys.Replace("EXISTS $a $b $c"), want)
+	}
+}
+
+func TestBacklogOfClosedClientOutlastsPause(t *testing.T) {
+	r := newBacklogRig(t)
+	r.send("INCR $a; LPUSH $d x")
+	first := r.expect("INCR $a")
+	setWaited(t, r.nd, false)
+	resetClient(t, r.nd, r.c)
+	r.nd.OnLoops(func(l *node.LoopComponents) { l.Sessions.SetPause(command.PauseWrites) })
+	r.answer(first)
+	nodetest.WaitFor(t, "the backlog to pause", func() (paused bool) {
+		r.nd.OnLoops(func(l *node.LoopComponents) { paused = paused || l.Sessions.Paused() == 1 })
+		return paused
+	})
+	r.nd.OnLoops(func(l *node.LoopComponents) { l.Sessions.SetPause(command.NoPause) })
+	r.answer(r.expect("LPUSH $d x"))
+}
+
+// The invalidation for a client's own write directly follows the reply, and a later read is tracked again.
+func TestBacklogOfTrackingClient(t *testing.T) {
+	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+	r := &backlogRig{T: t, nd: nodes[0], c: nodes[0].Client(t), other: nodes[0].Client(t)}
+	key := rigKeys.Replace("$b")
+	invalidation := fmt.Sprintf(">2|$10|invalidate|*1|$%d|%s", len(key), key)
+	r.c.Do("HELLO 3")
+	r.c.Want("CLIENT TRACKING ON", "+OK|")
+	r.c.Want("LLEN "+key, ":0|")
+	r.send("INCR $a; LPUSH $b x; PING")
+	r.wantReplies(":1 :1 " + invalidation + " +PONG")
+	nodetest.WaitFor(t, "the counter", func() bool { return r.nd.Count(stats.Backlogged) == 1 })
+	r.c.Want("LLEN "+key, ":1|")
+	r.other.Want("DEL "+key, ":1|")
+	r.wantReplies(invalidation)
+}
+
 func TestBacklogRechecksPauseAndRights(t *testing.T) {
 	r := newBacklogRig(t)
 	r.send("INCR $a; LPUSH $b x; RPUSH $b x")

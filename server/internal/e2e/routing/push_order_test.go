@@ -127,6 +127,16 @@ func resetClient(t *testing.T, nd *nodetest.Node, c *nodetest.Client) {
 	})
 }
 
+// setWaited determines whether the node's clients have waited long for their pending replies.
+func setWaited(t *testing.T, nd *nodetest.Node, long bool) {
+	t.Helper()
+	by := -time.Hour
+	if long {
+		by = time.Second
+	}
+	nodetest.OnSessions(t, nd, func(s *session.Session) { s.Backdate(by) })
+}
+
 // TestCommandsAfterReset resets a connection whose push waits, and checks which of its commands still run.
 func TestCommandsAfterReset(t *testing.T) {
 	data, queue := nodetest.KeyOn(1, 2, "data"), nodetest.KeyOn(0, 2, "queue")
@@ -146,6 +156,7 @@ func TestCommandsAfterReset(t *testing.T) {
 	for name, test := range map[string]struct {
 		between, length string
 		kill, tracks    bool
+		prompt          bool  // the client has not waited for a reply
 		before, after   event // relative to the reset
 	}{
 		"all":           {between: "INCR " + data + "\r\n", length: ":2|"},
@@ -158,6 +169,9 @@ func TestCommandsAfterReset(t *testing.T) {
 		"lease lost":    {after: loseLease, length: ":0|"},
 		"paused":        {after: pause, length: ":0|"},
 		"user deleted":  {after: setUsers(acl.FromPassword("")), length: ":0|"},
+
+		"prompt, no lease":   {prompt: true, before: loseLease, length: ":2|"},
+		"prompt, lease lost": {prompt: true, after: loseLease, length: ":2|"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
@@ -189,6 +203,7 @@ func TestCommandsAfterReset(t *testing.T) {
 			c.Send("PING\r\nINCR " + data + "\r\n" + push + test.between + push)
 			c.WantReply("+PONG|") // a waiting push delays no earlier reply
 			nodetest.WaitForHeld(t, nodes[1], 1+int64(strings.Count(test.between, data)), 0)
+			setWaited(t, nd, !test.prompt)
 			cause(test.before)
 			resetClient(t, nd, c)
 			cause(test.after)

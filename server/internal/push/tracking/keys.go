@@ -169,8 +169,8 @@ func (cs *Clients) AfterRead(c *Client, name string, slot uint16, leased bool) {
 	}
 }
 
-// AfterRemoteWrite is called when c writes a key on another node. If c has read the key, it gets the invalidation right
-// after the reply, since the primary's event could arrive later.
+// AfterRemoteWrite is called when c writes a key on another node, or from its backlog. If c has read the key, it gets
+// the invalidation right after the reply, since the primary's event could arrive later.
 func (cs *Clients) AfterRemoteWrite(c *Client, name string, slot uint16) {
 	if k := cs.keys.find(slot, name); k != nil && k.has(c) {
 		cs.keys.remove(k, c)

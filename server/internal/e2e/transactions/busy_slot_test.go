@@ -14,7 +14,7 @@ import (
 // TestKeysExpireBetweenTransactions checks that expiry and eviction run in a slot that is locked back to back.
 func TestKeysExpireBetweenTransactions(t *testing.T) {
 	// The test creates the key despite the slot lock, so the script needs a call whose reply is never predicted.
-	const keys, untilThere = 100, "while not redis.call('dump', KEYS[1]) do end return 1"
+	const keys, untilThere = 100, "while not redis.call('dump', KEYS[1]) do end return redis.call('del', KEYS[1])"
 	for _, why := range []string{"expiry", "eviction"} {
 		t.Run(why, func(t *testing.T) {
 			settings, expireAt := nodetest.DefaultSettings(), int64(1)
@@ -31,21 +31,23 @@ func TestKeysExpireBetweenTransactions(t *testing.T) {
 				nd.Keyspace.Set(nd.Keyspace.Ref(slot, 0, []byte(tag+name)), store.Item{}, make([]byte, size), at, 0)
 			}
 			first, second := nd.Client(t), nd.Client(t)
-			first.Send(nodetest.Eval(untilThere, tag+"first", nodetest.KeyOn(1, 2, "far")))
+			first.Send(nodetest.Eval(untilThere, tag+"token", nodetest.KeyOn(1, 2, "far")))
 			nodetest.WaitFor(t, "the first script to have the slot", func() bool {
 				nd.Keyspace.LockSlot(slot)
 				defer nd.Keyspace.UnlockSlot(slot)
 				return nd.Keyspace.Holder(slot) != 0
 			})
-			second.Send(nodetest.Eval(untilThere, tag+"second", nodetest.KeyOn(1, 2, "far")))
+			second.Send(nodetest.Eval(untilThere, tag+"token", nodetest.KeyOn(1, 2, "far")))
 			for i := range keys {
 				put(fmt.Sprint(i), 20_000, expireAt)
 			}
 			nodetest.WaitFor(t, "the slot to be passed over", func() bool { return nd.Keyspace.CleanupSkips() > 0 })
-			put("first", 1, 0)
+			put("token", 1, 0)
+			// The scripts swap places if the first one's transaction has had to retry.
+			nodetest.WaitFor(t, "a script to end", func() bool { return !first.Silent() || !second.Silent() })
+			nodetest.WaitFor(t, "keys to go", func() bool { return nd.Keyspace.SlotKeys(slot) < keys })
+			put("token", 1, 0)
 			first.WantReply(":1|")
-			nodetest.WaitFor(t, "keys to go", func() bool { return nd.Keyspace.SlotKeys(slot) <= keys })
-			put("second", 1, 0)
 			second.WantReply(":1|")
 		})
 	}

@@ -64,3 +64,21 @@ func FuzzSkim(f *testing.F) {
 		}
 	})
 }
+
+// The shortcuts of parseBulkHeader accept only what parseHeader does.
+func TestParseBulkHeader(t *testing.T) {
+	const alphabet = "019/:-\r\n"
+	p := []byte("$....\r\n")
+	for n := range 1 << 12 {
+		for i := range 4 {
+			p[1+i] = alphabet[n>>(3*i)&7]
+		}
+		want, ok := parseHeader(p)
+		if !ok {
+			want = replyHeader{text: -1}
+		}
+		if start, length := parseBulkHeader(p); start != want.end || length != want.text {
+			t.Errorf("%q: got %d, %d, want %d, %d", p, start, length, want.end, want.text)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -244,7 +245,9 @@ func (p *BatchParser) Parse(t *Table, args [][]byte) ([]BatchMember, error) {
 		}
 		declared.Add(slot)
 	}
-	const usualArgs, usualKeys = 5, 2 // of a member
+	const usualKeys, maxUsualArgs = 2, 16 // of a member
+	usualArgs, _, _ := resp.ParseArray(members[0])
+	usualArgs = min(usualArgs, maxUsualArgs)
 	p.members = slices.Grow(p.members, len(members))
 	p.args, p.slots = slices.Grow(p.args, usualArgs*len(members)), slices.Grow(p.slots, usualKeys*len(members))
 	size := 0
@@ -311,13 +314,19 @@ func (p *BatchParser) splitArgs(raw []byte) [][]byte {
 func (t *Table) BatchScripts(args [][]byte, fn func(row *Row, args [][]byte)) {
 	_, members, _ := cutBatch(args) // a malformed batch has no members
 	var call [][]byte
+	var plain []byte // the last member that is no script, up to the end of its name
 	for _, raw := range members {
+		if plain != nil && bytes.HasPrefix(raw, plain) {
+			continue
+		}
 		_, rest, _ := resp.ParseArray(raw)
 		name, rest, _ := resp.CutArg(rest)
 		if row := t.index.find(name); row != nil && row.RunsScript() {
 			script, _, _ := resp.CutArg(rest)
 			call = append(call[:0], name, script)
 			fn(row, call)
+		} else if name != nil {
+			plain = raw[:len(raw)-len(rest)]
 		}
 	}
 }

@@ -15,7 +15,7 @@ type Backlog[T any] struct {
 	front   int // index of the first entry
 
 	byKind   [kinds]int
-	bySlot   map[uint16]int32
+	bySlot   map[uint16]int32 // of the indexed entries, which precede the others
 	barriers int
 
 	wave Pipeline // the entries since the last predicted stall
@@ -29,8 +29,9 @@ type Entry[T any] struct {
 	Pos     uint32 // of its reply
 	Barrier bool   // no request may overtake it
 
-	stalls bool
-	after  uint32 // the direct requests before this position must be answered first
+	stalls  bool
+	indexed bool   // it counts in Backlog.bySlot
+	after   uint32 // the direct requests before this position must be answered first
 }
 
 // Entries returns the waiting requests, oldest first. The slice is valid until the backlog changes.
@@ -61,7 +62,21 @@ func (b *Backlog[T]) Delays(f Footprint, epoch uint64) bool {
 			return true
 		}
 	}
+	b.indexSlots()
 	return slices.ContainsFunc(f.Slots, func(slot uint16) bool { return b.bySlot[slot] > 0 })
+}
+
+// indexSlots adds the new entries to bySlot. That is done on demand, because in most pipelines nothing may overtake.
+func (b *Backlog[T]) indexSlots() {
+	if b.bySlot == nil {
+		b.bySlot = map[uint16]int32{}
+	}
+	for i := len(b.entries) - 1; i >= b.front && !b.entries[i].indexed; i-- {
+		b.entries[i].indexed = true
+		for _, slot := range b.entries[i].Slots {
+			b.bySlot[slot]++
+		}
+	}
 }
 
 func (b *Backlog[T]) sentDelays(f Footprint, epoch uint64) bool {
@@ -75,21 +90,22 @@ func (b *Backlog[T]) Add(e Entry[T], direct *Pipeline) {
 	if b.front > b.Len() {
 		b.entries, b.front = slices.Delete(b.entries, 0, b.front), 0
 	}
-	if b.bySlot == nil {
-		b.bySlot = map[uint16]int32{}
-	}
 	b.entries = append(b.entries, e)
-	b.count(&e, +1)
+	if b.byKind[e.Kind]++; e.Barrier {
+		b.barriers++
+	}
 }
 
-func (b *Backlog[T]) count(e *Entry[T], delta int) {
-	b.byKind[e.Kind] += delta
-	if e.Barrier {
-		b.barriers += delta
+// uncount removes an entry from the counts.
+func (b *Backlog[T]) uncount(e *Entry[T]) {
+	if b.byKind[e.Kind]--; e.Barrier {
+		b.barriers--
+	}
+	if !e.indexed {
 		return
 	}
 	for _, slot := range e.Slots {
-		if n := b.bySlot[slot] + int32(delta); n > 0 {
+		if n := b.bySlot[slot] - 1; n > 0 {
 			b.bySlot[slot] = n
 		} else {
 			delete(b.bySlot, slot)
@@ -109,7 +125,7 @@ func (b *Backlog[T]) Ready(f Footprint, direct *Pipeline, epoch uint64) bool {
 
 // Pop removes the first entry.
 func (b *Backlog[T]) Pop() {
-	b.count(&b.entries[b.front], -1)
+	b.uncount(&b.entries[b.front])
 	b.entries[b.front] = Entry[T]{}
 	b.front++
 }

@@ -129,7 +129,7 @@ func (b *Backlog[T]) PopMembers(dst []Entry[T], n int) []Entry[T] {
 			entries[kept] = *e
 			kept++
 		} else {
-			b.count(e, -1)
+			b.uncount(e)
 			dst = append(dst, *e)
 		}
 	}

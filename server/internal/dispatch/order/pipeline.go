@@ -41,7 +41,9 @@ func (p *Pipeline) Add(pos uint32, f Footprint) {
 	k := f.Kind
 	switch {
 	case k == Txn:
-		p.txns = append(p.txns, txn{pos, slices.Clone(f.Slots[:min(len(f.Slots), maxCompared+1)])})
+		n := len(p.txns)
+		p.txns = slices.Grow(p.txns, 1)[:n+1] // Reset leaves lists of slots to reuse
+		p.txns[n] = txn{pos, append(p.txns[n].slots[:0], f.Slots[:min(len(f.Slots), maxCompared+1)]...)}
 	case len(f.Slots) == 0:
 		p.other[k], p.spread = pos, p.spread|1<<k
 	case p.present.has(k) && p.slot[k] != f.Slots[0]:

@@ -124,7 +124,9 @@ func (l *Loop) Join(r *request.Request) {
 
 func (l *Loop) submit(r *request.Request, b *pendingRequest) {
 	b.l, b.r, b.submittedAt = l, *r, clock.Tick()
-	b.r.Args, b.r.Slots, b.r.Raw = nil, nil, longcopy.Append(nil, r.Raw)
+	if b.r.Args, b.r.Slots = nil, nil; b.batch == nil || !r.OwnsRaw {
+		b.r.Raw = longcopy.Append(nil, r.Raw)
+	}
 	r.Sent = true
 	l.inFlight++
 	long := len(r.Raw) > shortStepBytes || len(b.declared()) > shortRoundSlots

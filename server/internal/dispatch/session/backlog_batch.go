@@ -198,11 +198,14 @@ func (b *backlog) sendBatch(entries []backlogEntry) bool {
 
 // addMembers adds entries to a batch, except publishes, and returns the prefix that it has covered.
 func (b *backlog) addMembers(builder *command.BatchBuilder, entries []backlogEntry) []backlogEntry {
-	late := b.late()
+	late, crowded := b.late(), b.s.mgr.shared.backlogs.Load() > maxBacklogsMixingMoves
 	for i := range entries {
 		e := &entries[i]
 		if e.Kind == order.Publish {
 			continue
+		}
+		if crowded && i > 0 && mixesMoves(&entries[i-1], e, b.s.mgr.spansNodes) {
+			return entries[:i]
 		}
 		if late && e.Request.consumes || !builder.Add(e.Request.raw, e.Slots) {
 			return entries[:i]

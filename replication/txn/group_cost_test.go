@@ -270,7 +270,7 @@ func BenchmarkGroup(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				s.nodes[0].Begin(costID, groupOf(c.works...))
-				for i := 0; i < len(s.net); i++ { // it grows meanwhile
+				for i := 0; i < len(s.net); i++ { //nolint:intrange // it grows meanwhile
 					s.nodes[s.net[i].To[len(s.net[i].To)-1]-'1'].Receive(&s.net[i])
 				}
 				s.net = s.net[:0]

@@ -124,7 +124,7 @@ func (t *batchTally) hopeless(limits BatchLimits) bool {
 // PopMembers removes the first n entries that are not publishes, and appends them to dst.
 func (b *Backlog[T]) PopMembers(dst []Entry[T], n int) []Entry[T] {
 	entries, kept := b.Entries(), 0
-	for i := 0; i < n+kept; i++ {
+	for i := 0; i < n+kept; i++ { //nolint:intrange // kept grows meanwhile
 		if e := &entries[i]; e.Kind == Publish {
 			entries[kept] = *e
 			kept++

@@ -149,19 +149,19 @@ func TestBatchIsCutBeforeLongCommand(t *testing.T) {
 
 // A round that has used up its time defers whole members. Here that holds a group up.
 func TestGroupIsWithdrawnWithoutProgress(t *testing.T) {
-	for _, tc := range []struct{ progressUntil, withdrawnAt time.Duration }{{1, 3}, {10, 12}, {100, 21}} {
+	for _, tc := range []struct{ progressUntil, withdrawnAt int }{{1, 3}, {10, 12}, {100, 21}} {
 		n := newGroupNode(t) // a group is stalled after an hour, and has 20 in all
 		n.store.wholeTime = time.Hour
 		running, waiting := n.submit(1, "INCR a", "INCR b"), n.submit(1, "INCR b", "INCR c")
 		g := n.groups.bySlot.Get(running.slots[0])
-		for hour := time.Duration(1); hour <= tc.withdrawnAt; hour++ {
+		for hour := 1; hour <= tc.withdrawnAt; hour++ {
 			if running.done || waiting.done {
 				t.Fatalf("%+v: a batch was declined before hour %d", tc, hour)
 			}
 			if hour <= tc.progressUntil {
 				g.progress = -1
 			}
-			n.expireGroups(hour * time.Hour)
+			n.expireGroups(time.Duration(hour) * time.Hour)
 		}
 		if got := n.await(running) + n.await(waiting); got != "*0|*0|" {
 			t.Errorf("%+v: got %q", tc, got)

@@ -81,12 +81,12 @@ func TestKillEvictedScript(t *testing.T) {
 	clients := j.queueScripts("repeat--[[]]until(false);")
 	other := j.queueAll("MULTI,INCR from,INCR to,EXEC")[0]
 	j.proxies[0].allow(-1)
-	other.WantReply("*2|:1|:1|")
 	c := j.nodes[0].Client(t)
 	nodetest.WaitFor(t, "the script to run alone", func() bool { return c.Do("SCRIPT KILL") == "+OK|" })
 	if got := clients[0].Reply(); !strings.Contains(got, "killed") {
 		t.Errorf("got %q", got)
 	}
+	other.WantReply("*2|:1|:1|") // it follows the script if the group has run out of time
 	c.Want("MGET from to", "*2|$1|1|$1|1|")
 }
 

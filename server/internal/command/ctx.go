@@ -36,7 +36,6 @@ type Env struct {
 	// all its work inline.
 	ReserveOffload func(bytes int64) bool
 	MayRestart     func() bool // reports whether a long write may restart as a transaction: see sliced.go
-	Batched        bool        // the transaction driver runs the command as a member of a batch
 	SkipHints      func() bool // reports whether all nodes know the effects of a sliced LREM
 	Pause          func() bool // called between slices, without latches; false means that a rollback follows
 

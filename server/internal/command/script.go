@@ -88,7 +88,7 @@ func eval(c *Ctx) {
 		return
 	}
 	// A batch neither uses nor sets the hint, or one preempted run would cost many calls a round trip each.
-	batched := c.batch.active || c.Batched
+	batched := c.batch.active
 	if alone := !c.nested() && !batched; alone && s.IsLong() || c.txnScripts.overBudget() {
 		c.needsTxn = true
 		return

@@ -250,8 +250,7 @@ func TestBatchedScriptIsNotMarkedLong(t *testing.T) {
 	c.Scripts = registry.New(registry.Options{})
 	args := [][]byte{[]byte("EVAL"), []byte("while true do end"), []byte("1"), []byte("a")}
 	for _, batched := range []bool{true, false} {
-		c.Batched = batched
-		cl.on(0, args, func(c *Ctx) { c.Execute(row) })
+		cl.on(0, args, func(c *Ctx) { c.ExecuteMember(row, batched) })
 		s, err := findScript(c.Scripts, row, args, c.Scripts.Script)
 		if err != nil {
 			t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha1"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -84,4 +86,26 @@ func TestRetriedBatchOutlivesCoordinatorSlot(t *testing.T) {
 	bc.want(2, bus.FlagRetry, raw, reply)
 	bc.number++
 	bc.want(2, bus.FlagRetry, raw, declined)
+}
+
+// A member counts on its primary, whether an event loop runs it or, for a long value, the driver's goroutine.
+func TestVirtualBatchedCommandsCountAsLoad(t *testing.T) {
+	const batches, members = 12, 250 // enough for the sampling of hot keys
+	for _, length := range []int{1, 300_000} {
+		nodetest.InVirtualTime(t, func(t *testing.T) {
+			bc := startBatchCluster(t, batchLayouts[1])
+			bc.client.Do(fmt.Sprint("SETRANGE to ", length, " x"))
+			for range batches {
+				bc.wantPrefix(slices.Repeat([]string{"BITCOUNT to 0 0"}, members), slices.Repeat([]string{":0|"}, members)...)
+			}
+			nd := bc.nodes[1]
+			nodetest.WaitFor(t, "the members to count", func() bool { return nd.Count(stats.Executed) > batches*members })
+			if got := nd.SlotStats()[nodetest.SlotOf("to")].Ops; got <= batches*members {
+				t.Errorf("the slot has %d operations", got)
+			}
+			if hot := nd.HotKeys(2); len(hot) != 1 || string(hot[0].Key) != "to" {
+				t.Errorf("the hot keys are %+v", hot)
+			}
+		})
+	}
 }

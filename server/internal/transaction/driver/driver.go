@@ -236,6 +236,7 @@ func (d *Driver) finish() {
 	}
 	d.store.urgent = false
 	d.opt.Stats.Publish()
+	d.flushTally()
 	for _, l := range d.loops {
 		l.flush()
 	}

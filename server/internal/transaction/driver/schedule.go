@@ -49,6 +49,7 @@ type runner struct {
 	sync.Mutex
 	loop     *netloop.Loop   // nil for the goroutine
 	counters *stats.Counters // of loop, unless that is nil
+	tally    stats.Tally     // the batched commands that the round has run
 	round    round           // the round's input; empty between rounds
 	armed    bool            // the goroutine's timer is set
 }

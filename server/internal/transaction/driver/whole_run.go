@@ -139,7 +139,7 @@ func (s *txnStore) changeCount(slots []uint16) int {
 func (s *txnStore) executeWhole(m *wholeCall) (ran bool) {
 	c, st, published := &s.groupCtx, s.driver.opt.Stats, s.undoLog.PublishCount()
 	c.Load(m.caller, nil, m.Args, m.Slots[0], c.Out.B[:0])
-	if c.Now, c.MayRestart, c.Batched = s.ctx.Now, nil, m.batched; m.batched {
+	if c.Now, c.MayRestart = s.ctx.Now, nil; m.batched {
 		c.MayRestart = func() bool { return true }
 	}
 	done := false
@@ -177,15 +177,27 @@ func isOutOfMemory(reply []byte) bool {
 	return resp.IsError(reply) && bytes.HasPrefix(bytes.TrimPrefix(reply[1:], []byte(command.ExecAborted)), []byte("OOM "))
 }
 
-// recordWhole adds the member that has just run to the statistics. Only event loops count by slot and key.
+// recordWhole adds the member that has just run to the statistics.
 func (s *txnStore) recordWhole(m *wholeCall, took time.Duration) {
 	c, st := &s.groupCtx, s.driver.opt.Stats
 	st.Ran(m.Row, m.Args, c.Out.B, took)
 	if st.WantsCost(len(m.Raw) + len(c.Out.B)) {
 		st.RecordCost(stats.CostOf(m.Row, m.Args, len(c.Out.B), took))
 	}
-	if r := &s.driver.runner; m.batched && r.loop != nil {
-		r.counters.Count[stats.Executed]++
-		r.counters.RecordCommand(c, m.Row, len(m.Raw), len(c.Out.B), int(took))
+	if m.batched {
+		s.driver.runner.tally.Record(&m.BatchMember, m.caller.DB, len(c.Out.B), took)
+	}
+}
+
+// flushTally hands the round's batched commands to an event loop, because only those count ops/s, slots and hot keys.
+func (d *Driver) flushTally() {
+	switch r := &d.runner; {
+	case r.tally.Empty():
+	case r.loop != nil:
+		r.counters.AddTally(&r.tally)
+	default:
+		l, tally := d.loops[0], r.tally
+		r.tally = stats.Tally{}
+		l.ev.Post(func() { l.opt.Counters.AddTally(&tally) }) // a full queue drops the counts
 	}
 }

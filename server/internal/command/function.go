@@ -40,8 +40,8 @@ func callFunction(c *Ctx) {
 	}
 	outer := enterScriptMode(c)
 	reply := c.Scripts.Call(outer.out.B, fn, &r.request)
-	if endScript(c, r, &outer, reply) && !c.batch.active {
-		fn.MarkLong()
+	if slow := endScript(c, r, &outer, reply); !c.batch.active {
+		fn.Backoff(slow)
 	}
 }
 

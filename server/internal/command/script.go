@@ -99,8 +99,8 @@ func eval(c *Ctx) {
 	}
 	outer := enterScriptMode(c)
 	reply := c.Scripts.Run(outer.out.B, s, &r.request)
-	if endScript(c, r, &outer, reply) && !batched {
-		s.MarkLong()
+	if slow := endScript(c, r, &outer, reply); !batched {
+		s.Backoff(slow)
 	}
 }
 

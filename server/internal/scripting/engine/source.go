@@ -61,8 +61,9 @@ const maxCountedSource = 2 << 10
 
 // SlowHint remembers that a script or function has recently been too slow for an event loop.
 type SlowHint struct {
-	left   atomic.Int32
-	failed atomic.Int64 // slow runs in a row that were passed to Record
+	left    atomic.Int32
+	penalty atomic.Int32 // see Backoff
+	failed  atomic.Int64 // slow runs in a row that were passed to Record
 }
 
 // longRuns is how many runs avoid the event loop before it is tried again.
@@ -70,6 +71,19 @@ const longRuns = 32
 
 // MarkLong records that a run was too slow for an event loop.
 func (h *SlowHint) MarkLong() { h.left.Store(longRuns) }
+
+// Backoff records whether a run on an event loop has exceeded its budget. Each run that avoids the event loop costs a
+// pipeline a round trip, and one slow run may merely have been preempted. So only repeated ones lead to longRuns.
+func (h *SlowHint) Backoff(slow bool) {
+	switch penalty := h.penalty.Load(); {
+	case slow:
+		penalty = min(4*penalty+4, longRuns)
+		h.penalty.Store(penalty)
+		h.left.Store(penalty)
+	case penalty > 0:
+		h.penalty.Store(penalty - 1)
+	}
+}
 
 // toleratedRuns is how many slow runs in a row Record ignores. On a busy machine, many are merely preempted.
 const toleratedRuns = 7

@@ -36,6 +36,7 @@ type backlog struct {
 
 	waiting wait.Entry // queued while the first entry cannot be dispatched
 	bytes   int        // size of the entries' requests
+	held    int        // size of the replies that entries have left at replication barriers since Sent was empty
 	raws    arena[byte]
 	slots   arena[uint16]
 	batch   batchState

@@ -64,10 +64,12 @@ func (b *backlog) dispatchReady() delay {
 	s := b.s
 	start, flushAt := s.c.Produced(), s.flow.flushThreshold()
 	for b.Len() > 0 {
+		if s.out.forgetAnswered(); b.Sent.Empty() {
+			b.held = 0
+		}
 		if s.c.Closed() || b.outputFull() {
 			return delay{why: wait.Order}
 		}
-		s.out.forgetAnswered()
 		d, batched := b.tryBatch()
 		if !batched {
 			d = b.tryFirst()
@@ -88,6 +90,9 @@ func (b *backlog) dispatchReady() delay {
 // outputFull reports whether the session has so many unsent replies that the first entry must not add another.
 func (b *backlog) outputFull() bool {
 	s := b.s
+	if b.held > s.flow.unreadLimit()/2 { // a barrier releases them all at once
+		return true
+	}
 	if s.c.WasReset() { // the replies are dropped
 		return false
 	}
@@ -157,7 +162,9 @@ func (b *backlog) dispatchFirst(f order.Footprint) delay {
 	p := s.out.at(r.Tag)
 	p.kind, p.mute = order.Undeclared, p.mute || s.c.WasReset() // the kind satisfies IsLast
 	b.serialized = false
+	held := s.mgr.exec.HeldReplyBytes()
 	took, v, downSince := s.route(&r, f.Kind)
+	b.held += max(0, s.mgr.exec.HeldReplyBytes()-held)
 	if v != request.Finished {
 		s.out.at(r.Tag).writes, s.out.at(r.Tag).slots = 0, 0
 		return delay{parkReasons[v], downSince}

@@ -242,6 +242,31 @@ func TestBacklogBoundsUnsentReplies(t *testing.T) {
 	}
 }
 
+// The replies of local entries wait at a replication barrier, where the session's buffers do not count them.
+func TestBacklogBoundsRepliesAtBarriers(t *testing.T) {
+	const size, reads = 200_000, 60
+	r := newBacklogRig(t)
+	r.other.Do(rigKeys.Replace(fmt.Sprint("SETRANGE {$b}large ", size-1, " x")))
+	replica := nodetest.WithFakeReplica(t, []*nodetest.Node{r.nd}, nodetest.SlotOf(rigKeys.Replace("$b")))
+	acked := replica.LastSeq.Add(1)
+	r.send("INCR $a; LPUSH $b x" + strings.Repeat("; GET {$b}large", reads))
+	r.answer(r.expect("INCR $a"))
+	r.wantReplies(":1")
+	r.nd.OnLoops(func(l *node.LoopComponents) {
+		if n := l.Executor.HeldReplyBytes(); n == 0 || n > session.MaxUnread {
+			t.Errorf("%d bytes of replies wait", n)
+		}
+	})
+	replica.AckedSeq.Store(acked)
+	r.nd.Ownership.WakeAll()
+	r.wantReplies(":1")
+	for range reads {
+		if got := r.c.Reply(); len(got) < size {
+			t.Fatalf("GET got %.50q", got)
+		}
+	}
+}
+
 func TestRestOfBatchReturnsToBacklog(t *testing.T) {
 	const calls = 12
 	r := newBacklogRig(t)

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -108,4 +109,46 @@ func TestVirtualBatchedCommandsCountAsLoad(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Eviction skips the slots that a batch has locked, so the batch must not go on filling them.
+func TestBatchIsCutWhenEvictionFallsBehind(t *testing.T) {
+	const size, limit, members = 1_000_000, 2_500_000, 12
+	for name, member := range map[string]func(key, offset string) string{
+		"command": func(key, offset string) string { return "SETRANGE " + key + " " + offset + " x" },
+		"cross-node": func(key, offset string) string {
+			return nodetest.Encode("exec-fills", "INCR", "from", "SETRANGE", key, offset, "x", "\x00\x02\x00\x04")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bc := startBatchCluster(t, batchLayouts[1])
+			bc.nodes[1].Keyspace.SetEviction(store.AllKeysRandom, 5)
+			bc.nodes[1].ChangeSettings(func(s *node.Settings) { s.MaxMemory, s.Policy = limit, "allkeys-random" })
+			bc.settle()
+			var list []string
+			for i := range members {
+				list = append(list, member(fmt.Sprint("{to}", i), fmt.Sprint(size-1)))
+			}
+			reply := bc.run(bc.encode(list...))
+			if ran := strings.Count(reply, fmt.Sprint(size)); ran == 0 || ran > limit/size+1 {
+				t.Errorf("%d values fit: %q", ran, reply)
+			}
+		})
+	}
+}
+
+// A coordinator learns only of the disks of its own replicas.
+func TestParticipantThrottlesBatchedWrites(t *testing.T) {
+	bc := &batchCluster{tb: t, nodes: nodetest.Start(t, 2, 1)}
+	nodetest.ChangeMap(bc.nodes, func(m *ring.Map) {
+		for i, key := range []string{"from", "to"} {
+			m.Slots[nodetest.SlotOf(key)] = ring.Slot{Primary: ring.Index(i), Next: ring.None, Epoch: m.Epoch}
+		}
+	})
+	repl := bc.nodes[1].Executor.Ownership.Replicator
+	repl.HoldWrites(true)
+	members := []string{"INCR from", "GET to", "INCR to", "INCR from"}
+	bc.wantPrefix(members, ":1|", "$-1|")
+	repl.HoldWrites(false)
+	bc.wantPrefix(members[2:], ":1|", ":2|")
 }

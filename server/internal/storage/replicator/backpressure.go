@@ -86,6 +86,19 @@ func (l *Loop) slotPaused(slot uint16) bool {
 	return paused(e.Primary) || slices.ContainsFunc(e.Copies(), paused)
 }
 
+// MustThrottle is like [Loop.MustThrottle] for slots of this node, but schedules no retry. It needs no latch.
+func (l *Log) MustThrottle(slots []uint16) bool {
+	rep := l.rep
+	if j := rep.opt.Journal; rep.holds.Load() > 0 || j != nil && j.State() != journal.Off && (rep.holdsWrites() || j.Full()) {
+		return true
+	}
+	paused := func(f *outStream) bool { return f.sender.Backpressure() == replication.PauseWrites }
+	return rep.pausedStreams.Load() > 0 && slices.ContainsFunc(slots, func(slot uint16) bool {
+		o, ok := rep.isPrimary(slot)
+		return ok && slices.ContainsFunc(o.streamsOf(slot), paused)
+	})
+}
+
 // RetryThrottled reports, once, that the writes for which MustThrottle was true are worth a retry.
 func (l *Loop) RetryThrottled() (retry bool) {
 	retry, l.retryThrottled = l.retryThrottled, false

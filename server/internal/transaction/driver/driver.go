@@ -49,6 +49,8 @@ type Options struct {
 	Waiters        func() *command.Waiters                      // blocked commands; called once by Start
 	Scripts        func() *registry.Registry                    // called once by Start
 	RemoteEviction func() bool                                  // the remote eviction hook of command.Env
+	// MustAwaitEviction reports whether a write of that size must wait for memory to be freed.
+	MustAwaitEviction func(bytes int) bool
 	// CatchUp runs the expiry and eviction that a slot missed while it was locked.
 	CatchUp func(slot uint16) (more bool)
 

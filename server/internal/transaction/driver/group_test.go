@@ -32,6 +32,7 @@ func (instantLog) ReplicatedIndex(uint16) uint64                 { return 0 }
 func (instantLog) LookupReply(uint16, writeid.ID) ([]byte, bool) { return nil, false }
 func (instantLog) DiskFailed() bool                              { return false }
 func (instantLog) DiskFull() bool                                { return false }
+func (instantLog) MustThrottle([]uint16) bool                    { return false }
 
 // groupNode is a driver that has all slots, and whose rounds the test runs.
 type groupNode struct {
@@ -57,6 +58,7 @@ func newGroupNode(tb testing.TB) *groupNode {
 	n := &groupNode{time: 1000, Driver: New(Options{
 		Self: self, NodeTimeout: 8 * time.Hour, Keyspace: ks, Table: table, Stats: stats.NewStatsGroup(table).NewLoop(),
 		Log: instantLog{}, Level: func() int { return feature.Batches }, Hold: func() time.Duration { return 40 * time.Hour },
+		MustAwaitEviction: func(int) bool { return false },
 	})}
 	n.m, n.own, n.loop.willPoll = m, *ring.EverySlot(), true
 	n.store.ctx.Now, n.store.ctx.Waiters = n.time, command.NewWaiters(ks, command.DefaultWaitLimits)

@@ -30,4 +30,5 @@ type Log interface {
 	Flush()
 	DiskFailed() bool
 	DiskFull() bool
+	MustThrottle(slots []uint16) bool
 }

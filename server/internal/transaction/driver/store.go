@@ -190,7 +190,8 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	if row.Has(command.DenyOOM) && s.driver.opt.Log.DiskFull() {
 		return request.ErrorReply(resp.ErrDiskFull), txn.Failed
 	}
-	if begun := s.paused[slots[0]] != nil; !begun && (s.overtakesWaiter(slots, row, args, 0) || s.missesExpiredKey(slots)) {
+	begun := s.paused[slots[0]] != nil
+	if !begun && (s.overtakesWaiter(slots, row, args, 0) || s.missesExpiredKey(slots) || s.lacksCapacity(slots, row, len(raw))) {
 		return nil, txn.Declined
 	}
 	if !s.isShort(slots, row, args, 0) {

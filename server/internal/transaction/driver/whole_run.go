@@ -89,7 +89,7 @@ func (s *txnStore) declares(m *wholeCall) bool {
 // mayRunBatched reports whether a batch's member needs nothing that only an event loop can do or wait for.
 func (s *txnStore) mayRunBatched(m *wholeCall) bool {
 	switch c, row := &s.groupCtx, m.Row; {
-	case s.overtakesWaiter(m.Slots, row, m.Args, m.caller.DB):
+	case s.overtakesWaiter(m.Slots, row, m.Args, m.caller.DB), s.lacksCapacity(m.Slots, row, len(m.Raw)):
 		return false
 	case row.RunsScript(): // ScriptReady starts to fetch a missing script
 		return row.ScriptReady(c.Scripts, m.Args, 0, s.driver.roundStart) && !c.MustWaitToPublish(row, m.Args)
@@ -98,6 +98,16 @@ func (s *txnStore) mayRunBatched(m *wholeCall) bool {
 	default:
 		return !row.HasUnboundedWork() && s.visitsAtMost(m.Slots, row, m.Args, m.caller.DB, maxBatchedVisit)
 	}
+}
+
+// lacksCapacity reports whether the running step belongs to a batch, and would alone wait for a disk or for eviction.
+// The coordinator has checked only its own node, before any member ran, and eviction skips the batch's slots.
+func (s *txnStore) lacksCapacity(slots []uint16, row *command.Row, bytes int) bool {
+	if _, index := s.driver.txn.RunningPart(); index < 0 || !row.Has(command.Write) {
+		return false
+	}
+	allocates := row.Has(command.DenyOOM) || row.RunsScript()
+	return s.driver.opt.Log.MustThrottle(slots) || allocates && s.driver.opt.MustAwaitEviction(bytes)
 }
 
 // overtakesWaiter reports whether the running step could take or see what an earlier member of its batch has added for

@@ -37,13 +37,20 @@ func ReplyLen(p []byte) (n int, ok bool, err error) {
 	return s.Scan(p)
 }
 
-// CutReply splits off the reply at the start of p. Both results are nil if it is incomplete or malformed.
+// CutReply splits off the reply at the start of p. Both results are nil if it is incomplete or malformed. Unlike
+// [ReplyLen], it accepts any depth, because a script may nest its reply thousands of times.
 func CutReply(p []byte) (reply, rest []byte) {
-	n, ok, err := ReplyLen(p)
-	if !ok || err != nil {
-		return nil, nil
+	var s ReplyScanner
+	for left := int64(1); left > 0; {
+		h, ok, _ := s.next(p)
+		if !ok {
+			return nil, nil
+		}
+		if left += int64(h.elements); h.kind != '|' {
+			left--
+		}
 	}
-	return p[:n:n], p[n:]
+	return p[:s.pos:s.pos], p[s.pos:]
 }
 
 // Scan is like [ReplyLen], but resumes where the last call stopped. p must begin with the bytes of that call.
@@ -52,21 +59,10 @@ func (s *ReplyScanner) Scan(p []byte) (n int, ok bool, err error) {
 		s.depth, s.left[0] = 1, 1
 	}
 	for {
-		h, ok, err := s.header(p)
-		if err != nil || !ok {
+		h, ok, err := s.next(p)
+		if !ok {
 			return 0, false, err
 		}
-		end := h.end
-		if h.text >= 0 {
-			end += h.text + 2
-			if end > len(p) {
-				return 0, false, nil
-			}
-			if p[end-2] != '\r' || p[end-1] != '\n' {
-				return 0, false, ErrReply
-			}
-		}
-		s.pos, s.line = end, 0
 		if h.kind != '|' { // an attribute does not count as an element
 			s.left[s.depth-1]--
 		}
@@ -85,6 +81,25 @@ func (s *ReplyScanner) Scan(p []byte) (n int, ok bool, err error) {
 			return n, true, nil
 		}
 	}
+}
+
+// next consumes the header at s.pos and its string, if both are complete and valid.
+func (s *ReplyScanner) next(p []byte) (h replyHeader, ok bool, err error) {
+	if h, ok, err = s.header(p); !ok {
+		return h, false, err
+	}
+	end := h.end
+	if h.text >= 0 {
+		end += h.text + 2
+		if end > len(p) {
+			return h, false, nil
+		}
+		if p[end-2] != '\r' || p[end-1] != '\n' {
+			return h, false, ErrReply
+		}
+	}
+	s.pos, s.line = end, 0
+	return h, true, nil
 }
 
 // replyHeader is the first line of a reply.

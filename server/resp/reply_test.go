@@ -194,6 +194,11 @@ func TestCutReply(t *testing.T) {
 	if reply, rest := CutReply(append(first, ":1\r\n"...)); string(reply) != "*2\r\n$3\r\nGET\r\n$0\r\n\r\n" || string(rest) != ":1\r\n" {
 		t.Errorf("cut into %q and %q", reply, rest)
 	}
+	for _, in := range append(wholeReplies, strings.Repeat("*2\r\n:1\r\n", 10*MaxReplyDepth)+":1\r\n") {
+		if reply, rest := CutReply([]byte(in + "+next\r\n")); string(reply) != in || string(rest) != "+next\r\n" {
+			t.Errorf("%.60q was cut into %.60q and %.60q", in, reply, rest)
+		}
+	}
 	for _, bad := range [][]byte{nil, first[:len(first)-1], []byte("?\r\n")} {
 		if reply, rest := CutReply(bad); reply != nil || rest != nil {
 			t.Errorf("%q was cut into %q and %q", bad, reply, rest)

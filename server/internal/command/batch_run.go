@@ -82,7 +82,7 @@ func runBatch(c *Ctx) {
 	if !c.ResumesBatch() {
 		members, err := b.parser.Parse(c.Table, c.Args)
 		if err != nil {
-			c.Out.Error(err.Error())
+			c.Out.Raw(EmptyBatchReply)
 			return
 		}
 		b.members, b.began = members, time.Now()

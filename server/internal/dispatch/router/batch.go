@@ -92,8 +92,7 @@ func (rt *Router) coordinateBatch(r *request.Request) request.Verdict {
 	var parser command.BatchParser // the driver keeps the members
 	members, err := parser.Parse(rt.shared.Table, r.Args)
 	if err != nil {
-		request.Fail(r.Sink, r.Tag, err.Error())
-		return request.Finished
+		return declineBatch(r)
 	}
 	rt.cacheScripts(r)
 	rt.exec.ServeReady()

@@ -34,3 +34,11 @@ func TestBatchWithDeeplyNestedReply(t *testing.T) {
 		})
 	})
 }
+
+// Redis does not check the byte after the '\r' of a header, but the parser of batches does.
+func TestBatchWithIrregularHeader(t *testing.T) {
+	eachBatchKind(t, func(_ *testing.T, bc *batchCluster, _ layout, key string) {
+		raw := nodetest.Eval("return redis.call('INCR', KEYS[1]..'n')", "{from}", key)
+		bc.wantBatched(strings.Replace(raw, "\r\n", "\r\r", 1), func(call int) string { return fmt.Sprintf(":%d|", call) })
+	})
+}

@@ -74,7 +74,7 @@ func (q *replyRing) adjustWindow(reply, budget int, more bool) {
 // shrink frees a large ring and caps the window, once the ring is empty.
 func (q *replyRing) shrink() {
 	if len(q.ring) > maxIdleRing {
-		*q = replyRing{window: q.window}
+		*q = replyRing{head: q.head, tail: q.tail, window: q.window} // Manager.InFlight may remember a position
 	}
 	q.window = min(q.window, restartWindow)
 }

@@ -267,6 +267,24 @@ func TestBacklogBoundsRepliesAtBarriers(t *testing.T) {
 	}
 }
 
+// CLIENT PAUSE remembers reply positions, which must stay valid when a session frees the ring of a deep pipeline.
+func TestPauseSeesEndOfDeepPipeline(t *testing.T) {
+	const depth = 100
+	r := newBacklogRig(t)
+	r.send("INCR $a" + strings.Repeat("; INCR $a", depth-1))
+	var inFlight func() bool
+	r.nd.OnLoops(func(l *node.LoopComponents) { inFlight = l.Sessions.InFlight() })
+	for range depth {
+		r.answer(r.expect("INCR $a"))
+	}
+	r.wantReplies(strings.Repeat(":1 ", depth))
+	r.nd.OnLoops(func(*node.LoopComponents) {
+		if inFlight() {
+			t.Error("answered requests count as in flight")
+		}
+	})
+}
+
 func TestRestOfBatchReturnsToBacklog(t *testing.T) {
 	const calls = 12
 	r := newBacklogRig(t)

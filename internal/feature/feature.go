@@ -9,7 +9,7 @@
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
-const Current = 18
+const Current = 19
 
 // Each constant is the lowest level at which every node supports the feature.
 const (
@@ -98,4 +98,9 @@ const (
 	// Batches: one request can carry several commands of a pipeline, a transaction can name its coordinator, and a
 	// cross-node group commit can contain reads and scripts.
 	Batches = 18
+
+	// DensityEviction: nodes know the policies that evict by hit density, and their access metadata.
+	DensityEviction = 19
+	// AccessHints: primaries tell their replicas which keys are read.
+	AccessHints = 19
 )

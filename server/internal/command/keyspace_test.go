@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -189,7 +190,7 @@ func TestOutOfMemory(t *testing.T) {
 
 func TestLFU(t *testing.T) {
 	cl := newCluster(1)
-	cl.nodes[0].KS.TrackLFU(true)
+	cl.nodes[0].KS.SetAccessMode(store.AccessLFU)
 	cl.text("SET k v")
 	wantReply(t, cl, "OBJECT FREQ k", ":5")
 	wantReply(t, cl, "OBJECT IDLETIME k", "-"+errNoLRU)

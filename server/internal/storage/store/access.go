@@ -3,8 +3,8 @@ package store
 import "math"
 
 // Each entry has 24 bits of access metadata for OBJECT IDLETIME, OBJECT FREQ and eviction. As in Redis, they hold:
-//   - By default, the last access time in unix seconds, modulo 2^24 (194 days).
-//   - With TrackLFU, a logarithmic counter in the low 8 bits (Morris, "Counting large numbers of events in small
+//   - With AccessLRU, the last access time in unix seconds, modulo 2^24 (194 days).
+//   - With AccessLFU, a logarithmic counter in the low 8 bits (Morris, "Counting large numbers of events in small
 //     registers", 1978). It starts at lfuInit and grows with probability 1/((counter-lfuInit)*factor+1), so at factor
 //     10, 255 means about a million accesses. The upper 16 bits hold unix minutes modulo 2^16 (45 days), from which the
 //     counter decays. These are wall-clock minutes, or else a key used twice a minute would never decay.
@@ -27,16 +27,31 @@ func (ks *Keyspace) SetLFU(logFactor, decayMinutes int) {
 
 const accessMask = 1<<24 - 1
 
-// TrackLFU selects whether keys record their access frequency (on) or last access time. It needs no latch.
-func (ks *Keyspace) TrackLFU(on bool) { ks.trackLFU.Store(on) }
+// AccessMode is the meaning of the access metadata. Its values are sent to other nodes.
+type AccessMode uint8
+
+// The access modes.
+const (
+	AccessLRU     AccessMode = iota // the last access time
+	AccessLFU                       // a logarithmic counter, and the time from which it decays
+	AccessDensity                   // the last access time, and a small count
+)
+
+// SetAccessMode selects what keys record. It needs no latch.
+func (ks *Keyspace) SetAccessMode(m AccessMode) { ks.accessMode.Store(uint32(m)) }
+
+// AccessMode returns what keys record. It needs no latch.
+func (ks *Keyspace) AccessMode() AccessMode { return AccessMode(ks.accessMode.Load()) }
 
 // TracksLFU reports whether keys record their access frequency.
-func (ks *Keyspace) TracksLFU() bool { return ks.trackLFU.Load() }
+func (ks *Keyspace) TracksLFU() bool { return ks.AccessMode() == AccessLFU }
 
-// Idle returns the seconds since the item's last access. It is meaningless with TrackLFU.
-func (it Item) Idle(now int64) int64 {
+// Idle returns the seconds since the item's last access. It is meaningless with AccessLFU.
+func (it Item) Idle(now int64) int64 { return lruIdle(it.e.access(), now) }
+
+func lruIdle(a uint32, now int64) int64 {
 	// A clock that was set back a little must not make a key look half a year old.
-	if d := int64(uint32(now/1000)-it.e.access()) & accessMask; d < accessMask-maxSkew {
+	if d := int64(uint32(now/1000)-a) & accessMask; d < accessMask-maxSkew {
 		return d
 	}
 	return 0
@@ -45,22 +60,19 @@ func (it Item) Idle(now int64) int64 {
 // maxSkew is the largest backward clock jump that is tolerated, in seconds.
 const maxSkew = 24 * 3600
 
-// Freq returns the item's logarithmic access counter, decayed up to now. It is meaningful only with TrackLFU.
+// Freq returns the item's logarithmic access counter, decayed up to now. It is meaningful only with AccessLFU.
 func (ks *Keyspace) Freq(it Item, now int64) int { return int(ks.decayed(it.e.access(), now)) }
 
-// lastUse returns the item's last access time in unix seconds. With TrackLFU the resolution is one minute.
-func (ks *Keyspace) lastUse(it Item, now int64) int64 {
-	if ks.trackLFU.Load() {
-		return (now/60_000 - int64(lfuAge(it.e.access(), now))) * 60
+// lastUse returns the last access time in the metadata a, in unix seconds. With AccessLFU the resolution is one minute.
+func (ks *Keyspace) lastUse(a uint32, now int64) int64 {
+	if ks.TracksLFU() {
+		return (now/60_000 - int64(lfuAge(a, now))) * 60
 	}
-	return now/1000 - it.Idle(now)
+	return now/1000 - lruIdle(a, now)
 }
 
-// Touch records an access to an item that was looked up without the Touch mode. The caller must hold the latch.
-func (ks *Keyspace) Touch(it Item, now int64) { ks.touch(it.e, now) }
-
 func (ks *Keyspace) initialAccess(now int64) uint32 {
-	if ks.trackLFU.Load() {
+	if ks.TracksLFU() {
 		return lfuAccess(lfuInit, now)
 	}
 	return uint32(now/1000) & accessMask
@@ -72,8 +84,15 @@ func lfuAccess(counter uint8, now int64) uint32 {
 
 func (ks *Keyspace) touch(e entry, now int64) {
 	was := e.access()
+	if a := ks.touched(was, now); a != was { // skipping an unchanged value keeps the cache line clean
+		e.setAccess(a)
+	}
+}
+
+// touched returns the metadata that follows was after an access.
+func (ks *Keyspace) touched(was uint32, now int64) uint32 {
 	a := uint32(now/1000) & accessMask
-	if ks.trackLFU.Load() {
+	if ks.TracksLFU() {
 		n := ks.decayed(was, now)
 		if n < 255 {
 			base := max(0, int64(n)-lfuInit)
@@ -83,9 +102,7 @@ func (ks *Keyspace) touch(e entry, now int64) {
 		}
 		a = lfuAccess(n, now)
 	}
-	if a != was { // skipping an unchanged value keeps the cache line clean
-		e.setAccess(a)
-	}
+	return a
 }
 
 // lfuAge returns the minutes since the counter in a was last updated.
@@ -105,7 +122,7 @@ func (ks *Keyspace) decayed(a uint32, now int64) uint8 {
 	return uint8(max(0, int64(uint8(a))-int64(lfuAge(a, now))/decay))
 }
 
-// SetAccess sets an item's idle time or, with TrackLFU, its access counter (0 to 255). It ignores negative values, and
+// SetAccess sets an item's idle time or, with AccessLFU, its access counter (0 to 255). It ignores negative values, and
 // the argument of the other mode. The caller must hold the latch.
 func (ks *Keyspace) SetAccess(it Item, idleSec int64, freq int, now int64) {
 	switch {

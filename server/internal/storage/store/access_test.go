@@ -7,9 +7,10 @@ import (
 
 func TestSetAccess(t *testing.T) {
 	const now = int64(1_750_000_000_000)
-	for _, lfu := range []bool{false, true} {
+	for _, mode := range []AccessMode{AccessLRU, AccessLFU} {
+		lfu := mode == AccessLFU
 		ks := newKeyspace(Options{Hash: func(key []byte) uint64 { return uint64(len(key)) }})
-		ks.TrackLFU(lfu)
+		ks.SetAccessMode(mode)
 		ks.LockSlot(7)
 		r := ks.Ref(7, 0, []byte("k"))
 		it := ks.Set(r, Item{}, []byte("v"), 0, now)

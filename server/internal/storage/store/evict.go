@@ -65,10 +65,10 @@ type eviction struct {
 
 func (x *eviction) clock() time.Duration { return time.Since(x.start) }
 
-// SetEviction sets the policy, the samples per eviction (clamped to 1..1024), and TrackLFU to match. It needs no latch.
+// SetEviction sets the policy, the samples per eviction (clamped to 1..1024), and the access mode. It needs no latch.
 func (ks *Keyspace) SetEviction(p Policy, samples int) {
 	samples = max(1, min(samples, maxSamples))
-	ks.TrackLFU(p.LFU())
+	ks.SetAccessMode(p.AccessMode())
 	ks.eviction.setting.Store(uint64(p)<<32 | uint64(samples))
 	ks.eviction.backoffUntil.Store(0)
 }

@@ -24,21 +24,25 @@ func (e *evictor) consider(it Item) {
 
 // rank returns an item's eviction rank, lowest first, or false if it is not evictable. The caller must hold the latch.
 func (e *evictor) rank(it Item) (rank int64, ok bool) {
-	at := it.ExpireAt()
+	return e.ks.evictionRank(e.policy, it.e.access(), it.Size(), it.ExpireAt(), e.now)
+}
+
+// evictionRank is evictor.rank for a key with that access metadata, size in bytes and expiry.
+func (ks *Keyspace) evictionRank(p Policy, access uint32, _ int, at, now int64) (rank int64, ok bool) {
 	switch {
-	case at != 0 && at < e.now:
+	case at != 0 && at < now:
 		return math.MinInt64, true // already expired
-	case at == 0 && e.policy.Volatile():
+	case at == 0 && p.Volatile():
 		return 0, false
-	case e.policy == VolatileTTL:
+	case p == VolatileTTL:
 		return at, true
-	case e.policy.random():
-		return int64(e.ks.rand.uint64() >> 1), true
+	case p.random():
+		return int64(ks.rand.uint64() >> 1), true
 	}
-	used := e.ks.lastUse(it, e.now)
-	if e.policy.LFU() {
+	used := ks.lastUse(access, now)
+	if p.LFU() {
 		// Most keys of a large keyspace share the lowest few counts, so break ties by last access.
-		return int64(e.ks.Freq(it, e.now))<<48 | used&(1<<48-1), true
+		return int64(ks.decayed(access, now))<<48 | used&(1<<48-1), true
 	}
 	return used, true
 }

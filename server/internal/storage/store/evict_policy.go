@@ -43,6 +43,14 @@ func (p Policy) String() string {
 // LFU reports whether the policy ranks keys by access frequency.
 func (p Policy) LFU() bool { return p == AllKeysLFU || p == VolatileLFU }
 
+// AccessMode returns what keys must record for the policy.
+func (p Policy) AccessMode() AccessMode {
+	if p.LFU() {
+		return AccessLFU
+	}
+	return AccessLRU
+}
+
 // Volatile reports whether the policy evicts only keys with an expiry.
 func (p Policy) Volatile() bool { return p >= VolatileLRU }
 

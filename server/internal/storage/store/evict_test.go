@@ -375,7 +375,7 @@ func TestEvictBudget(t *testing.T) {
 
 func TestSetLFU(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
-	ks.TrackLFU(true)
+	ks.SetAccessMode(AccessLFU)
 	r := put(ks, 1, 0, "k", 0)
 	it := ks.Lookup(r, now, 0)
 	ks.SetLFU(0, 3)

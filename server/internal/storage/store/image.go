@@ -65,7 +65,7 @@ func (ks *Keyspace) Load(slot uint16, db int, p []byte, lfu bool, now int64, bel
 	if set := ks.SetOf(slot); !ks.HasAmpleCapacity(set) && !ks.HasCapacity(set, imageExpansion*len(p)) {
 		return ErrFull
 	}
-	sameAccess := lfu == ks.trackLFU.Load()
+	sameAccess := lfu == ks.TracksLFU()
 	bytes, keys := 0, int32(0)
 	account := func() { // updates the slot's counters once for many keys
 		if keys > 0 {

@@ -15,7 +15,7 @@ func TestLoad(t *testing.T) {
 	defer from.Close()
 	defer to.Close()
 	defer counts.Close()
-	counts.TrackLFU(true)
+	counts.SetAccessMode(AccessLFU)
 	const at, idle = now + 5000, 77
 	var images []byte
 	keys := map[string]string{"a": "", "b": "-17", "c": "text", string(make([]byte, 300)): string(make([]byte, 400)), "": "123456789012"}

@@ -199,7 +199,7 @@ func (ks *Keyspace) Lookup(r Ref, now int64, mode Mode) Item {
 		}
 	}
 	if it.r != 0 && mode&Touch != 0 {
-		ks.touch(it.e, now)
+		ks.touchRead(r, it, now)
 	}
 	return it
 }

@@ -71,13 +71,14 @@ type Keyspace struct {
 	importHold   atomic.Int64 // an ImportHold; written under all latches
 	keepsOverdue atomic.Bool  // derived from importHold
 
-	coarseMem  atomic.Int64 // approximates MemoryUsed to within Shards*memFlush bytes
-	trackLFU   atomic.Bool
-	importMode atomic.Bool  // written under all latches
-	lfuFactor  atomic.Int64 // lfu-log-factor
-	lfuDecay   atomic.Int64 // lfu-decay-time in minutes; 0 = no decay
+	coarseMem  atomic.Int64  // approximates MemoryUsed to within Shards*memFlush bytes
+	accessMode atomic.Uint32 // an AccessMode
+	importMode atomic.Bool   // written under all latches
+	lfuFactor  atomic.Int64  // lfu-log-factor
+	lfuDecay   atomic.Int64  // lfu-decay-time in minutes; 0 = no decay
 	thresholds atomic.Pointer[Thresholds]
 	eviction   eviction
+	hints      accessHints
 	expirer    expirer
 	maintainer maintainer
 	rand       randSource

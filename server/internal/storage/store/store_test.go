@@ -180,7 +180,7 @@ func TestAccess(t *testing.T) {
 	if it = ks.Lookup(r, now+90_000, Touch); it.Idle(now+91_500) != 1 {
 		t.Errorf("idle for %d s, want 1", it.Idle(now+91_500))
 	}
-	ks.TrackLFU(true)
+	ks.SetAccessMode(AccessLFU)
 	for range 1000 {
 		ks.Touch(it, now+90_000)
 	}

@@ -49,14 +49,15 @@ func New(opt Options) *Manager {
 const SliceBudget = time.Millisecond
 
 // Slice expires and evicts keys for about SliceBudget, and reports whether work remains. It brings memory back under
-// the limit even without writes, for example after the limit is lowered.
+// the limit even without writes, for example after the limit is lowered. It also keeps the access metadata current.
 func (mgr *Manager) Slice(now int64) (more bool) {
+	sweeping := mgr.opt.Keyspace.SweepSlice(now, SliceBudget)
 	if !mgr.opt.Leased() {
-		return false
+		return sweeping
 	}
 	own := mgr.opt.PrimarySlots()
 	_, more = mgr.opt.Keyspace.ExpireSlice(now, SliceBudget, own)
-	return mgr.opt.Keyspace.Evict(now, mgr.opt.Limit(), command.EvictBudget, own) == store.EvictMore || more
+	return mgr.opt.Keyspace.Evict(now, mgr.opt.Limit(), command.EvictBudget, own) == store.EvictMore || more || sweeping
 }
 
 // Reclaim frees unused memory for about SliceBudget, and reports whether work remains. moving means slots are moving.

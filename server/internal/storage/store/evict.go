@@ -13,7 +13,9 @@ import (
 // https://redis.io/docs/latest/develop/reference/eviction/#approximated-lru-algorithm
 //
 // A candidate may have changed since it was sampled, so it is ranked again under its latch, and goes back to the pool
-// if it is no longer the best. Ranks use absolute times, so they do not change as time passes.
+// if it is no longer the best. The ranks of Redis's policies use absolute times, so they do not change as time passes.
+// Densities fall with time, so a candidate's rank may be too high. That only delays its eviction until it is sampled
+// again, and never evicts a key early.
 //
 // Random policies evict the best of several random ranks, because sampling neighbours in hash order favours keys that
 // follow a wide gap. If a volatile policy has too few keys to sample, see volatileScanner.
@@ -60,12 +62,36 @@ type eviction struct {
 	scanner          volatileScanner
 	evictors         [evictors]evictor
 	evictedBytes     atomic.Int64
+	victimIdle       atomic.Int64 // moving average of the victims' idle time, in 1/victimIdleUnit seconds
+	victims          atomic.Int64 // keys in that average, up to about victimWindow
 	remote           remoteEvictor
 }
 
 func (x *eviction) clock() time.Duration { return time.Since(x.start) }
 
-// SetEviction sets the policy, the samples per eviction (clamped to 1..1024), and the access mode. It needs no latch.
+const (
+	victimWindow   = 256     // victims that the moving average covers
+	victimIdleUnit = 1 << 16 // fixed-point scale, so that small differences do not round to zero
+)
+
+// recordVictim adds an evicted key to the moving average. A concurrent update may be lost, which is harmless.
+func (x *eviction) recordVictim(idleSec int64) {
+	n, mean := x.victims.Load(), x.victimIdle.Load()
+	if n < victimWindow {
+		n = x.victims.Add(1)
+	}
+	x.victimIdle.Store(mean + (idleSec*victimIdleUnit-mean)/n)
+}
+
+// VictimIdle returns the mean idle time of the last few hundred evicted keys, or false if none has been evicted. It
+// needs no latch.
+func (ks *Keyspace) VictimIdle() (mean time.Duration, ok bool) {
+	x := &ks.eviction
+	return time.Duration(x.victimIdle.Load()) * (time.Second / victimIdleUnit), x.victims.Load() > 0
+}
+
+// SetEviction sets the policy, maxmemory-samples (clamped to 1..1024), and the access mode. The caller must hold no
+// latch.
 func (ks *Keyspace) SetEviction(p Policy, samples int) {
 	samples = max(1, min(samples, maxSamples))
 	ks.SetAccessMode(p.AccessMode())
@@ -203,6 +229,9 @@ type evictor struct {
 func (e *evictor) begin(ks *Keyspace, p Policy, samples int, now int64, at, until time.Duration, owned func(slot uint16) bool) {
 	if e.ks == nil {
 		e.ks, e.scanner, e.considerFn, e.matchFn, e.ceiling = ks, &ks.eviction.scanner, e.consider, e.match, math.MaxInt64
+	}
+	if p.density() {
+		samples *= densitySampleFactor
 	}
 	if p != e.policy || samples != e.samples {
 		e.policy, e.samples = p, samples

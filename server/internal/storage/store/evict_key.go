@@ -28,7 +28,7 @@ func (e *evictor) rank(it Item) (rank int64, ok bool) {
 }
 
 // evictionRank is evictor.rank for a key with that access metadata, size in bytes and expiry.
-func (ks *Keyspace) evictionRank(p Policy, access uint32, _ int, at, now int64) (rank int64, ok bool) {
+func (ks *Keyspace) evictionRank(p Policy, access uint32, size int, at, now int64) (rank int64, ok bool) {
 	switch {
 	case at != 0 && at < now:
 		return math.MinInt64, true // already expired
@@ -38,6 +38,8 @@ func (ks *Keyspace) evictionRank(p Policy, access uint32, _ int, at, now int64) 
 		return at, true
 	case p.random():
 		return int64(ks.rand.uint64() >> 1), true
+	case p.density():
+		return densityRank(access, size, now), true
 	}
 	used := ks.lastUse(access, now)
 	if p.LFU() {
@@ -96,6 +98,7 @@ func (e *evictor) evict(c *candidate, mayRequeue bool) int64 {
 		ks.Lookup(r, e.now, 0) // Lookup deletes the key, which counts as expired rather than evicted
 	} else {
 		ks.eviction.evicted.Add(1)
+		ks.eviction.recordVictim(e.now/1000 - ks.lastUse(it.e.access(), e.now))
 		ks.event(EventEvicted, "evicted", c.slot, db, it)
 		ks.deleteWithEffect(c.slot, db, c.hash, it)
 	}

@@ -5,24 +5,27 @@ import "fmt"
 // Policy is a maxmemory-policy: https://redis.io/docs/latest/develop/reference/eviction/
 type Policy uint8
 
-// The policies.
+// The policies. The last two are not in Redis: see evict_density.go.
 const (
-	NoEviction     Policy = iota // evicts nothing; writes that need memory fail
-	AllKeysLRU                   // evicts the least recently used key
-	AllKeysLFU                   // evicts the least frequently used key
-	AllKeysRandom                // evicts a random key
-	VolatileLRU                  // evicts the least recently used key with an expiry
-	VolatileLFU                  // evicts the least frequently used key with an expiry
-	VolatileRandom               // evicts a random key with an expiry
-	VolatileTTL                  // evicts the key that expires soonest
+	NoEviction      Policy = iota // evicts nothing; writes that need memory fail
+	AllKeysLRU                    // evicts the least recently used key
+	AllKeysLFU                    // evicts the least frequently used key
+	AllKeysRandom                 // evicts a random key
+	VolatileLRU                   // evicts the least recently used key with an expiry
+	VolatileLFU                   // evicts the least frequently used key with an expiry
+	VolatileRandom                // evicts a random key with an expiry
+	VolatileTTL                   // evicts the key that expires soonest
+	AllKeysDensity                // evicts the key with the fewest expected hits per byte
+	VolatileDensity               // evicts the key with an expiry that has the fewest expected hits per byte
 )
 
 var policyNames = [...]string{
 	NoEviction: "noeviction", AllKeysLRU: "allkeys-lru", AllKeysLFU: "allkeys-lfu", AllKeysRandom: "allkeys-random",
 	VolatileLRU: "volatile-lru", VolatileLFU: "volatile-lfu", VolatileRandom: "volatile-random", VolatileTTL: "volatile-ttl",
+	AllKeysDensity: "allkeys-density", VolatileDensity: "volatile-density",
 }
 
-// ParsePolicy reads Redis's name of a policy.
+// ParsePolicy reads the name of a policy.
 func ParsePolicy(name string) (Policy, error) {
 	for p, s := range policyNames {
 		if s == name {
@@ -32,7 +35,7 @@ func ParsePolicy(name string) (Policy, error) {
 	return NoEviction, fmt.Errorf("unknown eviction policy %q", name)
 }
 
-// String returns Redis's name for the policy.
+// String returns the policy's name.
 func (p Policy) String() string {
 	if int(p) < len(policyNames) {
 		return policyNames[p]
@@ -45,13 +48,18 @@ func (p Policy) LFU() bool { return p == AllKeysLFU || p == VolatileLFU }
 
 // AccessMode returns what keys must record for the policy.
 func (p Policy) AccessMode() AccessMode {
-	if p.LFU() {
+	switch {
+	case p.LFU():
 		return AccessLFU
+	case p.density():
+		return AccessDensity
 	}
 	return AccessLRU
 }
 
 // Volatile reports whether the policy evicts only keys with an expiry.
-func (p Policy) Volatile() bool { return p >= VolatileLRU }
+func (p Policy) Volatile() bool { return p >= VolatileLRU && p != AllKeysDensity }
+
+func (p Policy) density() bool { return p == AllKeysDensity || p == VolatileDensity }
 
 func (p Policy) random() bool { return p == AllKeysRandom || p == VolatileRandom }

@@ -127,8 +127,9 @@ func (r *RemoteEviction) ceilings(p Policy, now int64) (older, even int64) {
 		return math.MinInt64, math.MaxInt64
 	}
 	even = r.Rank
-	if skew := (now - r.Now) / 1000; p != VolatileTTL && even >= 0 && even < math.MaxInt64-maxSkew && max(skew, -skew) < maxSkew {
-		even += skew // the low bits of these ranks are unix seconds
+	isTime := p != VolatileTTL && !p.density() // the rank's low bits are unix seconds on the requester's clock
+	if skew := (now - r.Now) / 1000; isTime && even >= 0 && even < math.MaxInt64-maxSkew && max(skew, -skew) < maxSkew {
+		even += skew
 	}
 	return max(even, math.MinInt64+1) - 1, even
 }

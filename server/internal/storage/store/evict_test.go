@@ -12,7 +12,7 @@ import (
 )
 
 // evicting lists the policies that evict. The first three cover the most distinct code paths.
-var evicting = []Policy{AllKeysLRU, VolatileLFU, VolatileTTL, AllKeysLFU, AllKeysRandom, VolatileLRU, VolatileRandom}
+var evicting = []Policy{AllKeysLRU, VolatileLFU, VolatileTTL, AllKeysLFU, AllKeysRandom, VolatileLRU, VolatileRandom, AllKeysDensity, VolatileDensity}
 
 // long is a time budget that never runs out.
 const long = time.Hour
@@ -41,17 +41,17 @@ func evictBytes(ks *Keyspace, n, at int64) EvictResult {
 }
 
 func TestPolicyNames(t *testing.T) {
-	for p := NoEviction; p <= VolatileTTL; p++ {
+	for p := NoEviction; p <= VolatileDensity; p++ {
 		if got, err := ParsePolicy(p.String()); got != p || err != nil {
 			t.Errorf("%v is read as %v, %v", p, got, err)
 		}
 	}
-	for _, name := range []string{"", "lru", "ALLKEYS-LRU", "Policy(8)"} {
+	for _, name := range []string{"", "lru", "ALLKEYS-LRU", "Policy(10)"} {
 		if p, err := ParsePolicy(name); err == nil {
 			t.Errorf("%q is read as %v", name, p)
 		}
 	}
-	if s := (VolatileTTL + 1).String(); s != "Policy(8)" {
+	if s := (VolatileDensity + 1).String(); s != "Policy(10)" {
 		t.Errorf("an unknown policy is called %q", s)
 	}
 }
@@ -113,7 +113,7 @@ func TestPool(t *testing.T) {
 
 // TestNothingToEvict checks that Evict removes nothing and returns EvictNothing when no key is evictable.
 func TestNothingToEvict(t *testing.T) {
-	for p := NoEviction; p <= VolatileTTL; p++ {
+	for p := NoEviction; p <= VolatileDensity; p++ {
 		ks := newKeyspace(Options{Hash: hash})
 		ks.SetEviction(p, 5)
 		if got := ks.Evict(now, 1, long, nil); got != EvictDone {

@@ -71,14 +71,15 @@ type Keyspace struct {
 	importHold   atomic.Int64 // an ImportHold; written under all latches
 	keepsOverdue atomic.Bool  // derived from importHold
 
-	coarseMem  atomic.Int64  // approximates MemoryUsed to within Shards*memFlush bytes
-	accessMode atomic.Uint32 // an AccessMode
-	importMode atomic.Bool   // written under all latches
-	lfuFactor  atomic.Int64  // lfu-log-factor
-	lfuDecay   atomic.Int64  // lfu-decay-time in minutes; 0 = no decay
+	coarseMem  atomic.Int64 // approximates MemoryUsed to within Shards*memFlush bytes
+	accessMode accessState
+	importMode atomic.Bool  // written under all latches
+	lfuFactor  atomic.Int64 // lfu-log-factor
+	lfuDecay   atomic.Int64 // lfu-decay-time in minutes; 0 = no decay
 	thresholds atomic.Pointer[Thresholds]
 	eviction   eviction
 	hints      accessHints
+	sweeper    sweeper
 	expirer    expirer
 	maintainer maintainer
 	rand       randSource
@@ -128,8 +129,9 @@ type shard struct {
 	mem      atomic.Int64            // this shard's share of MemoryUsed, in bytes; changed under mu
 	volatile [Databases]atomic.Int32 // keys with an expiry; changed under mu
 
-	fieldsDue atomic.Int64 // when to next check for expired hash fields, unix ms; changed under mu
-	_         [200]byte    // to an odd number of cache lines, so that the latches use different cache sets
+	fieldsDue  atomic.Int64 // when to next check for expired hash fields, unix ms; changed under mu
+	accessMode *accessState // the keyspace's, for Item.Idle
+	_          [192]byte    // to an odd number of cache lines, so that the latches use different cache sets
 }
 
 // New returns an empty keyspace.
@@ -143,6 +145,7 @@ func New(o Options) *Keyspace {
 	for i := range ks.shards {
 		pool := &ks.shards[i].mu.pool
 		ks.shards[i].fieldsDue.Store(never)
+		ks.shards[i].accessMode = &ks.accessMode
 		pool.maps, pool.poison, pool.color, pool.limit = ks.maps, poison, uint32(i), maxPages
 		if o.Arena > 0 {
 			pool.limit = o.Arena / pageSize

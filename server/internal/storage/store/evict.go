@@ -46,6 +46,13 @@ const (
 	maxKeptKey          = 64 << 10
 )
 
+// A large cache evicts in batches, which overlap more cache misses and spare most writes the fixed cost of a call.
+const (
+	minBatchedLimit = 16 << 20 // bytes
+	batchSlack      = 2 << 10  // bytes freed beyond the limit, for the next writes
+	batchEvictions  = 4        // evictions whose samples are taken together; the pool must stay mostly full
+)
+
 // defaultSamples is Redis's maxmemory-samples.
 const defaultSamples = 5
 
@@ -198,6 +205,7 @@ type evictor struct {
 	best    candidates
 	sampler slotSampler
 	scanner *volatileScanner
+	sampled int // further evictions whose samples the pool has had already
 
 	// State of the current call.
 	ks      *Keyspace
@@ -216,19 +224,15 @@ type evictor struct {
 	db   int
 	seen int // evictable items found
 
-	// State of the candidate being evicted.
-	hash  uint64
-	found Item
-
-	considerFn, matchFn func(Item) // bound once, so that passing them allocates nothing
-	key                 []byte     // scratch buffer for the victim's key
-	_                   [128]byte  // avoids false sharing
+	considerFn func(Item) // bound once, so that passing it allocates nothing
+	key        []byte     // scratch buffer for the victim's key
+	_          [128]byte  // avoids false sharing
 }
 
 // begin prepares e for a call. It drops the candidates if the policy or the number of samples has changed.
 func (e *evictor) begin(ks *Keyspace, p Policy, samples int, now int64, at, until time.Duration, owned func(slot uint16) bool) {
 	if e.ks == nil {
-		e.ks, e.scanner, e.considerFn, e.matchFn, e.ceiling = ks, &ks.eviction.scanner, e.consider, e.match, math.MaxInt64
+		e.ks, e.scanner, e.considerFn, e.ceiling = ks, &ks.eviction.scanner, e.consider, math.MaxInt64
 	}
 	if p.density() {
 		samples *= densitySampleFactor
@@ -237,31 +241,40 @@ func (e *evictor) begin(ks *Keyspace, p Policy, samples int, now int64, at, unti
 		e.policy, e.samples = p, samples
 		e.best.n, e.sampler.left = 0, 0
 	}
+	if now/1000 != e.now/1000 { // many candidates may have been used since
+		e.sampled = 0
+	}
 	e.now, e.at, e.until, e.owned, e.evicted, e.freed = now, at, until, owned, 0, 0
 }
 
 // run evicts until memory is within limit.
 func (e *evictor) run(limit int64) EvictResult {
+	target, batch := limit, 1
+	if limit >= minBatchedLimit && e.samples <= maxRun {
+		target, batch = limit-batchSlack, batchEvictions
+	}
 	for {
-		over := e.ks.MemoryUsed() - limit
+		over := e.ks.MemoryUsed() - target
 		if over <= 0 {
 			return EvictDone
 		}
 		// Estimating the freed bytes avoids most sums over all shards. The estimate omits the table that is freed with
 		// a slot's last key, so it is corrected every sumEvery evictions.
 		for tries := 0; over > 0 && tries < sumEvery; tries++ {
-			if result := e.fillPool(); result != EvictDone {
+			if e.sampled > 0 && e.best.n > poolSize/2 {
+				e.sampled--
+			} else if result := e.fillPool(batch); result != EvictDone {
 				return e.end(result, limit)
 			}
 			over -= e.evictBest()
 		}
 		if e.timedOut() {
-			return EvictMore
+			return e.end(EvictMore, limit)
 		}
 	}
 }
 
-// end returns the result of a call that found no more keys. A write that evicted at least one key is not refused.
+// end returns the result of a call that ran out of keys or time. A write that evicted at least one key is not refused.
 func (e *evictor) end(result EvictResult, limit int64) EvictResult {
 	switch {
 	case !e.ks.OverMemory(limit):
@@ -274,8 +287,8 @@ func (e *evictor) end(result EvictResult, limit int64) EvictResult {
 
 func (e *evictor) timedOut() bool { return e.ks.eviction.clock() >= e.until }
 
-// fillPool samples keys for one eviction. It returns EvictDone if the pool may hold a candidate.
-func (e *evictor) fillPool() EvictResult {
+// fillPool samples keys for that many evictions. It returns EvictDone if the pool may hold a candidate.
+func (e *evictor) fillPool(evictions int) EvictResult {
 	if !e.sampler.fresh(e.at) {
 		e.sampler.rebuild(e.ks, e.policy.Volatile(), e.samples, e.owned, e.at)
 		if e.sampler.total() == 0 {
@@ -289,19 +302,16 @@ func (e *evictor) fillPool() EvictResult {
 		}
 		return e.scanVolatile()
 	}
-	e.seen = 0
-	visits := 2*e.samples + 1 // extra visits, since a slot may have too few keys or be empty by now
+	e.seen, e.sampled = 0, evictions-1
+	samples := evictions * e.samples
+	visits := 2*samples + 1 // extra visits, since a slot may have too few keys or be empty by now
 	if e.policy.Volatile() {
 		visits = min(visits, maxSampledKeys/e.sampler.run)
 	}
-	for ; e.seen < e.samples && visits > 0 && e.sampler.left > 0; visits-- {
-		slot, db, ok := e.sampler.draw(e.ks)
-		if !ok || e.owned != nil && !e.owned(slot) {
-			e.sampler.missed()
-			continue
-		}
-		e.sampleSlot(slot, db)
+	for e.seen < samples && visits > 0 && e.sampler.left > 0 {
+		visits -= e.sampleSlots(samples, visits)
 	}
+	e.sampler.left -= evictions
 	if e.best.n == 0 && e.policy.Volatile() {
 		return e.scanVolatile()
 	}

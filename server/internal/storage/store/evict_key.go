@@ -1,13 +1,39 @@
 package store
 
-import "math"
+import (
+	"math"
+	"unsafe"
 
-// sampleSlot considers a run of adjacent items, starting at a random position in a slot.
-func (e *evictor) sampleSlot(slot uint16, db int) {
-	e.slot, e.db = slot, db
-	e.ks.LockSlot(slot)
-	e.ks.sample(slot, db, e.ks.rand.uint64(), e.sampler.run, e.considerFn)
-	e.ks.UnlockSlot(slot)
+	"github.com/ringcache/ringcache/internal/prefetch"
+)
+
+// sampleSlots draws enough slots for the missing samples, but at most limit, and returns the number of draws. In each
+// slot it considers a run of adjacent items from a random position.
+func (e *evictor) sampleSlots(samples, limit int) (drawn int) {
+	var scratch [maxDraws]prefetchKey
+	ks, draws := e.ks, scratch[:0]
+	for keys := e.seen; keys < samples && drawn < min(limit, maxDraws) && e.sampler.left > 0; drawn++ {
+		slot, db, ok := e.sampler.draw(ks, drawn > 0)
+		if !ok || e.owned != nil && !e.owned(slot) {
+			e.sampler.missed()
+			continue
+		}
+		if d := ks.dbs[db].Load(); d != nil {
+			prefetch.Line(unsafe.Pointer(&d.tables[slot]))
+		}
+		draws = append(draws, prefetchKey{hash: ks.rand.uint64(), slot: slot, db: uint8(db)})
+		keys += min(ks.SlotLen(slot, db), e.sampler.run)
+	}
+	if len(draws) > 1 {
+		ks.prefetchSamples(draws)
+	}
+	for _, d := range draws {
+		e.slot, e.db = d.slot, int(d.db)
+		ks.LockSlot(e.slot)
+		ks.sample(e.slot, e.db, d.hash, e.sampler.run, e.considerFn)
+		ks.UnlockSlot(e.slot)
+	}
+	return drawn
 }
 
 // consider adds an item to the eviction candidates if it ranks low enough. The caller must hold the latch.
@@ -24,7 +50,11 @@ func (e *evictor) consider(it Item) {
 
 // rank returns an item's eviction rank, lowest first, or false if it is not evictable. The caller must hold the latch.
 func (e *evictor) rank(it Item) (rank int64, ok bool) {
-	return e.ks.evictionRank(e.policy, it.e.access(), it.Size(), it.ExpireAt(), e.now)
+	size := 0
+	if e.policy.density() { // the size costs another cache miss
+		size = it.Size()
+	}
+	return e.ks.evictionRank(e.policy, it.e.access(), size, it.ExpireAt(), e.now)
 }
 
 // evictionRank is evictor.rank for a key with that access metadata, size in bytes and expiry.
@@ -74,10 +104,8 @@ func (e *evictor) evict(c *candidate, mayRequeue bool) int64 {
 	if ks.ImportHold() != 0 || !ks.mayDrop(c.slot) {
 		return 0
 	}
-	e.hash, e.found = c.hash, Item{}
-	ks.Walk(c.slot, db, c.hash, 1, 0, e.matchFn) // all items with that hash share the first bucket walked
-	it := e.found
-	if e.found = (Item{}); !it.Exists() {
+	it := ks.findHash(c.slot, db, c.hash)
+	if !it.Exists() {
 		return 0
 	}
 	rank, ok := e.rank(it)
@@ -106,11 +134,4 @@ func (e *evictor) evict(c *candidate, mayRequeue bool) int64 {
 		e.key = nil
 	}
 	return max(size, 1)
-}
-
-// match finds the item with the candidate's hash.
-func (e *evictor) match(it Item) {
-	if !e.found.Exists() && e.ks.hash(it.Key()) == e.hash {
-		e.found = it
-	}
 }

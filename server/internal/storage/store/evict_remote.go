@@ -58,7 +58,7 @@ func (ks *Keyspace) NextVictimRank(now int64, owned func(slot uint16) bool) (ran
 	e.begin(ks, p, min(samples, remoteEvictSamples), now, at, at+time.Millisecond, owned)
 	defer e.reset()
 	for range victimRankTries {
-		if e.fillPool() == EvictNothing {
+		if e.fillPool(1) == EvictNothing {
 			break
 		}
 	}
@@ -107,7 +107,7 @@ func (ks *Keyspace) EvictForReplica(now int64, r *RemoteEviction, budget time.Du
 func (r *remoteEvictor) free(n, ceiling int64) (freed int64, more bool) {
 	r.ceiling = ceiling
 	for misses := 0; freed < n && misses < remoteEvictTries; misses++ {
-		if result := r.fillPool(); result != EvictDone {
+		if result := r.fillPool(1); result != EvictDone {
 			return freed, result == EvictMore
 		}
 		if got := r.evictBest(); got > 0 {

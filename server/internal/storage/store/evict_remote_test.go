@@ -60,7 +60,13 @@ func (w *replicaPair) evictRemotely() {
 // TestRemoteEviction checks that the pair evicts the coldest keys overall, although one is primary for all of them.
 func TestRemoteEviction(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
-	w := newReplicaPair(AllKeysLRU, 2<<20)
+	for _, p := range []Policy{AllKeysLRU, AllKeysDensity} {
+		t.Run(p.String(), func(t *testing.T) { testRemoteEviction(t, p) })
+	}
+}
+
+func testRemoteEviction(t *testing.T, p Policy) {
+	w := newReplicaPair(p, 2<<20)
 	for i := range 10_000 {
 		w.set(2, fmt.Sprint("old", i))
 		w.at += 5
@@ -121,7 +127,7 @@ func TestRemoteEvictionBounds(t *testing.T) {
 		if freed := ask(RemoteEviction{Older: 10_000, Rank: math.MaxInt64}); !p.random() && (freed < 10_000 || freed > 11_000) {
 			t.Errorf("%v: %d bytes of 10000 were evicted for a requester without victims", p, freed)
 		}
-		other := RemoteEviction{Older: 1 << 30, Rank: math.MaxInt64, Now: now + 1e6, Policy: (p + 1) % (VolatileTTL + 1)}
+		other := RemoteEviction{Older: 1 << 30, Rank: math.MaxInt64, Now: now + 1e6, Policy: (p + 1) % (VolatileDensity + 1)}
 		if got := ks.EvictForReplica(now+1e6, &other, long, even); got != (RemoteEvictionResult{}) {
 			t.Errorf("%v: %+v went by the ranks of another policy", p, got)
 		}

@@ -1,7 +1,7 @@
 package store
 
 import (
-	"sort"
+	"slices"
 	"time"
 )
 
@@ -13,21 +13,23 @@ import (
 
 // These constants decide when a slotSampler rebuilds its slot weights.
 const (
-	minDraws      = 64              // minimum draws between rebuilds
-	keysPerDraw   = 8               // rebuild when an eighth of the keys may have changed
-	missCost      = minDraws / 4    // drawing an empty slot counts as this many draws
-	samplerMaxAge = 1 * time.Second // rebuild after this long, even if there were few draws
+	minEvictions    = 64               // minimum evictions between rebuilds
+	keysPerEviction = 8                // rebuild when an eighth of the keys may have changed
+	missCost        = minEvictions / 4 // drawing an empty slot counts as this many evictions
+	samplerMaxAge   = 1 * time.Second  // rebuild after this long, even if there were few evictions
 )
 
 // slotSampler draws slots and databases, weighted by key count.
 type slotSampler struct {
-	slots []uint16 // non-empty owned slots
-	ends  []uint64 // inclusive prefix sums of the slots' weights
-	dbs   []int    // databases that hold evictable keys
-	run   int      // items sampled per draw
-	rare  bool     // fewer than one key in maxSampledKeys is evictable, so sampling is useless
-	left  int      // draws until the next rebuild
-	until time.Duration
+	slots  []uint16 // non-empty owned slots
+	ends   []uint64 // inclusive prefix sums of the slots' weights
+	dbs    []int    // databases that hold evictable keys
+	run    int      // items sampled per draw
+	rare   bool     // fewer than one key in maxSampledKeys is evictable, so sampling is useless
+	left   int      // evictions until the next rebuild
+	sparse bool     // nearly all slots have at most run keys, and none has many
+	at     uint64   // the last draw, below the total weight
+	until  time.Duration
 }
 
 func (s *slotSampler) fresh(at time.Duration) bool { return s.left > 0 && at < s.until }
@@ -61,7 +63,7 @@ func (s *slotSampler) rebuild(ks *Keyspace, volatileOnly bool, samples int, owne
 		s.run = int(max(int64(s.run), min(maxRun, int64(s.run)*keys/volatileKeys)))
 		s.rare = volatileKeys*maxSampledKeys < keys
 	}
-	sum := uint64(0)
+	var sum, heaviest uint64
 	for slot := ks.NextNonEmpty(0); slot < Slots; slot = ks.NextNonEmpty(slot + 1) {
 		if owned != nil && !owned(uint16(slot)) {
 			continue
@@ -72,9 +74,11 @@ func (s *slotSampler) rebuild(ks *Keyspace, volatileOnly bool, samples int, owne
 		}
 		if sum > before {
 			s.slots, s.ends = append(s.slots, uint16(slot)), append(s.ends, sum)
+			heaviest = max(heaviest, sum-before)
 		}
 	}
-	s.left = int(min(max(keys/keysPerDraw, minDraws), Slots))
+	s.left = int(min(max(keys/keysPerEviction, minEvictions), Slots))
+	s.sparse = sum <= uint64(len(s.slots)*s.run)*9/8 && heaviest <= uint64(4*s.run)
 	s.until = at + samplerMaxAge
 }
 
@@ -85,11 +89,15 @@ func (s *slotSampler) weight(ks *Keyspace, slot uint16, db int) uint64 {
 	return 0
 }
 
-// draw returns a random slot and database, or false if the one drawn has become empty.
-func (s *slotSampler) draw(ks *Keyspace) (slot uint16, db int, ok bool) {
-	s.left--
-	r := ks.rand.uint64N(s.total())
-	slot = s.slots[sort.Search(len(s.ends)-1, func(i int) bool { return s.ends[i] > r })]
+// draw returns a random slot and database, or false if the one drawn has become empty. If slots are sparse, a
+// draw that continues a sample takes the next slot, which is as likely as any other and saves cache misses.
+func (s *slotSampler) draw(ks *Keyspace, continues bool) (slot uint16, db int, ok bool) {
+	if continues && s.sparse {
+		s.at = (s.at + uint64(s.run)) % s.total()
+	} else {
+		s.at = ks.rand.uint64N(s.total())
+	}
+	slot = s.slots[s.search(s.at)]
 	if len(s.dbs) == 1 {
 		return slot, s.dbs[0], ks.SlotLen(slot, s.dbs[0]) > 0
 	}
@@ -100,7 +108,7 @@ func (s *slotSampler) draw(ks *Keyspace) (slot uint16, db int, ok bool) {
 	if sum == 0 {
 		return slot, 0, false
 	}
-	r = ks.rand.uint64N(sum)
+	r := ks.rand.uint64N(sum)
 	for _, db := range s.dbs {
 		w := s.weight(ks, slot, db)
 		if r < w {
@@ -109,6 +117,22 @@ func (s *slotSampler) draw(ks *Keyspace) (slot uint16, db int, ok bool) {
 		r -= w
 	}
 	return slot, 0, false // keys were deleted concurrently
+}
+
+// search returns the index of the first prefix sum above r, which must be below the total. Slots usually weigh about
+// the same, so it starts where r would be if they did, and widens the range as needed.
+func (s *slotSampler) search(r uint64) int {
+	last := len(s.ends) - 1
+	lo := min(last, int(float64(r)/float64(s.total())*float64(len(s.ends))))
+	hi := lo
+	for step := 4; lo > 0 && s.ends[lo-1] > r; step *= 4 {
+		lo, hi = max(0, lo-step), lo-1
+	}
+	for step := 4; s.ends[hi] <= r; step *= 4 {
+		lo, hi = hi+1, min(last, hi+step)
+	}
+	i, _ := slices.BinarySearch(s.ends[lo:hi], r+1)
+	return lo + i
 }
 
 // missed records a failed draw, which brings the next rebuild forward.

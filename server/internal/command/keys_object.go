@@ -1,5 +1,7 @@
 package command
 
+import "github.com/ringcache/ringcache/server/internal/storage/store"
+
 // Errors of OBJECT FREQ and OBJECT IDLETIME under the wrong eviction policy.
 const (
 	errNoLFU = "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching " +
@@ -20,7 +22,7 @@ func objectFreq(c *Ctx) {
 	switch it := c.inspect(c.Ref(2)); {
 	case !it.Exists():
 		c.Out.Null()
-	case !c.KS.TracksLFU():
+	case c.KS.AccessMode() == store.AccessLRU:
 		c.Out.Error(errNoLFU)
 	default:
 		c.Out.Int(int64(c.KS.Freq(it, c.Now)))

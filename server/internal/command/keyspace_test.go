@@ -196,6 +196,17 @@ func TestLFU(t *testing.T) {
 	wantReply(t, cl, "OBJECT IDLETIME k", "-"+errNoLRU)
 }
 
+func TestDensityReportsIdleTimeAndCount(t *testing.T) {
+	cl := newCluster(1)
+	cl.nodes[0].KS.SetAccessMode(store.AccessDensity)
+	cl.text("SET k v")
+	cl.now += 1000
+	cl.text("GET k")
+	cl.now += 3000
+	wantReply(t, cl, "OBJECT FREQ k", ":2")
+	wantReply(t, cl, "OBJECT IDLETIME k", ":3")
+}
+
 // INFO reports this counter as rdb_changes_since_last_save.
 func TestChangesAreCounted(t *testing.T) {
 	cl := newCluster(1)

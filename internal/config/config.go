@@ -63,6 +63,9 @@ type Config struct {
 	NoPassword bool `kong:"-"`
 	// FileSecrets is the content of --cluster-secret-file; see ClusterSecrets.
 	FileSecrets []string `kong:"-"`
+	// DensityUnavailable is set while the cluster has nodes of an older version; see Policy.
+	DensityUnavailable bool `kong:"-"`
+
 	// StartedAt is set once the node runs; see Base.
 	StartedAt BasePort `kong:"-"`
 	// UserLines holds the config file's user lines, in the syntax of an ACL file. It contains password hashes.
@@ -100,12 +103,13 @@ type Config struct {
 	Zone            string    `name:"zone" group:"cluster" default:"" conf:"immutable" placeholder:"NAME" help:"Failure domain, such as a rack or an availability zone. A slot's primary and replicas are placed in different zones where possible."`
 	KubernetesNode  string    `name:"kubernetes-node" group:"cluster" default:"" conf:"immutable" placeholder:"NAME" help:"The Kubernetes node that runs this pod. If --zone is empty, that node's label topology.kubernetes.io/zone is the zone. The pod's service account must be allowed to get nodes."`
 
-	MaxMemory        Size   `name:"maxmemory" group:"memory" default:"0" conf:"common,percent" help:"Memory limit for this node's keys, including its replicas: a size such as 512mb, or a share of the container's or machine's memory such as 75%. 0 means no limit."`
-	MaxMemoryPolicy  string `name:"maxmemory-policy" group:"memory" default:"noeviction" enum:"volatile-lru,volatile-lfu,volatile-random,volatile-ttl,allkeys-lru,allkeys-lfu,allkeys-random,noeviction" conf:"clusterwide,common" placeholder:"POLICY" help:"What to evict at the memory limit: any key (allkeys-lru, -lfu or -random), or only keys with a TTL (volatile-lru, -lfu, -random or -ttl). With noeviction, writes fail instead."`
-	MaxMemorySamples int    `name:"maxmemory-samples" group:"memory" default:"5" range:"1 2147483647" conf:"clusterwide" help:"Number of keys sampled for each eviction."`
-	LFULogFactor     int    `name:"lfu-log-factor" group:"memory" default:"10" range:"0 2147483647" conf:"clusterwide" help:"Logarithmic factor of the LFU counter. With a higher value, the counter grows more slowly."`
-	LFUDecayTime     int    `name:"lfu-decay-time" group:"memory" default:"1" range:"0 2147483647" conf:"clusterwide" help:"Idle minutes after which a key's LFU counter drops by one. 0 disables decay."`
-	ImportMode       YesNo  `name:"import-mode" group:"memory" default:"no" conf:"shared" placeholder:"yes|no" help:"Suspend expiry and eviction in the whole cluster, while an import applies another server's writes and deletions. Keys stay readable after their TTL, and writes to a full node fail. The cluster counts as degraded meanwhile. cachectl import takes a lease instead, once all nodes are upgraded."`
+	MaxMemory         Size   `name:"maxmemory" group:"memory" default:"0" conf:"common,percent" help:"Memory limit for this node's keys, including its replicas: a size such as 512mb, or a share of the container's or machine's memory such as 75%. 0 means no limit."`
+	MaxMemoryPolicy   string `name:"maxmemory-policy" group:"memory" default:"noeviction" enum:"volatile-lru,volatile-lfu,volatile-random,volatile-ttl,allkeys-lru,allkeys-lfu,allkeys-random,noeviction,volatile-density,allkeys-density" conf:"clusterwide,common" placeholder:"POLICY" help:"What to evict at the memory limit: any key (allkeys-density, -lru, -lfu or -random), or only keys with a TTL (volatile-density, -lru, -lfu, -random or -ttl). With noeviction, writes fail instead. Density usually has the fewest misses."`
+	MaxMemorySamples  int    `name:"maxmemory-samples" group:"memory" default:"5" range:"1 2147483647" conf:"clusterwide" help:"Number of keys sampled for each eviction. The density policies sample twice as many."`
+	NewClusterDensity YesNo  `name:"new-cluster-density" group:"memory" default:"no" conf:"immutable" placeholder:"yes|no" help:"Read maxmemory-policy allkeys-lru as allkeys-density, but only in a cluster that was created with this setting. So one config file can serve new clusters, and leave the policy of older ones unchanged."`
+	LFULogFactor      int    `name:"lfu-log-factor" group:"memory" default:"10" range:"0 2147483647" conf:"clusterwide" help:"Logarithmic factor of the LFU counter. With a higher value, the counter grows more slowly."`
+	LFUDecayTime      int    `name:"lfu-decay-time" group:"memory" default:"1" range:"0 2147483647" conf:"clusterwide" help:"Idle minutes after which a key's LFU counter drops by one. 0 disables decay."`
+	ImportMode        YesNo  `name:"import-mode" group:"memory" default:"no" conf:"shared" placeholder:"yes|no" help:"Suspend expiry and eviction in the whole cluster, while an import applies another server's writes and deletions. Keys stay readable after their TTL, and writes to a full node fail. The cluster counts as degraded meanwhile. cachectl import takes a lease instead, once all nodes are upgraded."`
 
 	AppendOnly               YesNo  `name:"appendonly" group:"persistence" default:"no" conf:"shared,common" placeholder:"yes|no" help:"Keep a journal of all writes in --dir, so that keys survive a restart of the whole cluster. Turning it off deletes the journals; omitting it does not."`
 	AppendFsync              string `name:"appendfsync" group:"persistence" default:"everysec" enum:"everysec,always,no" conf:"shared" placeholder:"always|everysec|no" help:"When the journal is synced. A power failure loses no acknowledged write with always, and at most two seconds of them with everysec. With no, the operating system decides."`

@@ -42,7 +42,7 @@ func TestSetErrors(t *testing.T) {
 		{pairs("maxmemory-clients", "x%"), failed("maxmemory-clients", "argument must be a memory or percent value: for example 256mb or 5%")},
 		{pairs("maxmemory-clients", "101%"), failed("maxmemory-clients", "percentage argument must be less or equal to 100")},
 		{pairs("maxmemory-policy", "foo"), failed("maxmemory-policy", "argument(s) must be one of the following: volatile-lru, volatile-lfu, "+
-			"volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction")},
+			"volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction, volatile-density, allkeys-density")},
 		{pairs("loglevel", "foo"), failed("loglevel", "argument(s) must be one of the following: debug, verbose, notice, warning, nothing")},
 		{pairs("maxclients", "abc"), failed("maxclients", "argument couldn't be parsed into an integer: use a whole number, such as 10000")},
 		{pairs("maxclients", "0"), failed("maxclients", "argument must be between 1 and 4294967295 inclusive")},

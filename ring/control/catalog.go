@@ -63,8 +63,8 @@ func (c *Catalog) Snapshot() Snapshot {
 	return c.latest
 }
 
-// Subscribe calls fn with the current snapshot before it returns, and again after each change of a setting, a section
-// or Snapshot.Current. Calls are in order and never concurrent, and may skip or repeat a snapshot.
+// Subscribe calls fn with the current snapshot before it returns, and again after each change of a setting, a section,
+// Plane.Level or Snapshot.Current. Calls are in order and never concurrent, and may skip or repeat a snapshot.
 //
 // By returning, fn confirms that the snapshot is in effect. The node's lease is not renewed meanwhile, so fn must take
 // well under half a NodeTimeout, and must not wait for a lease or an update.
@@ -114,6 +114,14 @@ func (c *Catalog) deliver(ctx context.Context) {
 		c.notifyLocked()
 		c.plane.pub.Unlock()
 	}
+}
+
+// levelChanged runs the subscribers again, so that they act on Plane.Level before the node renews its lease.
+func (c *Catalog) levelChanged() {
+	c.plane.pub.Lock()
+	defer c.plane.pub.Unlock()
+	c.latest.number++
+	signal(c.wake)
 }
 
 // markCurrent notes that the node has the map of a granted lease, and returns the number of the snapshot to confirm.

@@ -96,6 +96,9 @@ type Config struct {
 	// BootstrapExpect, if not 0, lets new nodes form a cluster once Join leads to so many of them; see formation.go.
 	BootstrapExpect int
 
+	// NewClusterDensity is recorded if this node creates the cluster; see CreatedWithDensity.
+	NewClusterDensity bool
+
 	// AutoRebalance rebalances slots that have been uneven for a while. The leader's value applies.
 	AutoRebalance bool
 	// RebalanceReturned, without AutoRebalance, rebalances only to give a node that was missing its share back.
@@ -300,6 +303,7 @@ func (pl *Plane) start() error {
 	rpc.Handle(pl.calls, "setting", pl.handleSetting)
 	rpc.Handle(pl.calls, "import-lease", pl.handleImportLease)
 	rpc.Handle(pl.calls, "overrides", pl.handleOverrides)
+	rpc.Handle(pl.calls, densityOverridesCall, pl.handleOverrides)
 	rpc.Handle(pl.calls, "followed", pl.catalog.handleConfirm)
 	rpc.Handle(pl.calls, "catalog-update", pl.catalog.handleUpdate)
 	rpc.Handle(pl.calls, "catalog-section", pl.catalog.handleSection)

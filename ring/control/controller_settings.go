@@ -22,6 +22,9 @@ import (
 
 const importModeSetting, appendOnlySetting = "import-mode", "appendonly"
 
+// A value of policySetting with densitySuffix needs feature.DensityEviction.
+const policySetting, densitySuffix = "maxmemory-policy", "-density"
+
 // importLeasesSetting holds the leases of imports; see importlease.go.
 const importLeasesSetting = "import-leases"
 
@@ -44,6 +47,9 @@ func firstSettings(flags map[string]string) (changes []ring.Change) {
 func settingLevel(name, value string) int {
 	if name == importModeSetting && value != "" {
 		return feature.ImportMode
+	}
+	if name == overridePrefix+policySetting && strings.HasSuffix(value, densitySuffix) {
+		return feature.DensityEviction
 	}
 	if name == importLeasesSetting && value != "" {
 		return feature.ImportLeases

@@ -258,6 +258,9 @@ func (l *leadership) bootstrap() error {
 		ring.AddNode{Node: self},
 		ring.SetSlots{Slots: []ring.SlotRange{{Start: 0, End: ring.Slots - 1}}, Primary: self.ID},
 	}
+	if l.plane.cfg.NewClusterDensity {
+		changes = append(changes, ring.SetSetting{Setting: ring.Setting{Name: createdWithDensitySetting, Value: "yes"}})
+	}
 	_, err := l.propose(append(changes, firstSettings(l.plane.cfg.Settings)...)...)
 	return err
 }

@@ -335,8 +335,12 @@ func (lc *leaseClient) applyReply(ctx context.Context, asked time.Duration, jump
 	}
 	if reply.View != nil && !reply.SameView {
 		lc.plane.view.Store(reply.View)
+		level := lc.plane.Level()
 		if lc.plane.levels.applyView(reply.View, reply.View.Leader == lc.plane.Self()) || lc.plane.shards.changed(lc.plane, reply.View) {
 			signal(lc.plane.peers.stale)
+		}
+		if lc.plane.Level() != level {
+			lc.plane.catalog.levelChanged()
 		}
 	}
 	if reply.Removed && lc.plane.markRemoved(reply.Epoch, reply.AutoRemoves && lc.wasAway()) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -21,6 +22,9 @@ func (pl *Plane) checkCanReadMap(level int) error {
 	}
 	for _, s := range pl.Map().Settings {
 		if level < settingLevel(s.Name, s.Value) {
+			if name, ok := strings.CutPrefix(s.Name, overridePrefix); ok {
+				s.Name, s.Value = name, OverrideIn(pl.Map(), name).Value
+			}
 			return fmt.Errorf("%w, because %s is set to %s", errTooOld, s.Name, s.Value)
 		}
 	}

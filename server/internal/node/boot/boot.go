@@ -202,7 +202,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeFlags: nodeFlags(&cfg),
 		NodeTimeout: cfg.NodeTimeout.Std(), Bus: listener, Logger: log,
 		LostSlotsAfter: cfg.LostAfter.Std(), AutoRebalance: cfg.AutoRebalance == config.RebalanceAlways,
-		AutoColocate: cfg.AutoColocate == config.Yes, BootstrapExpect: cfg.BootstrapExpect,
+		AutoColocate: cfg.AutoColocate == config.Yes, BootstrapExpect: cfg.BootstrapExpect, NewClusterDensity: cfg.WantsDensity(),
 		AutoRemoveAfter: cfg.AutoRemoveAfter.Std(), RebalanceReturned: cfg.AutoRebalance == config.RebalanceReturned,
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
@@ -407,7 +407,7 @@ func clientSettings(c *config.Config) node.Settings {
 		MaxClients: c.MaxClients, Timeout: c.Timeout.Std(), KeepAlive: c.TCPKeepAlive.Std(), Hold: c.Hold.Std(), BatchDelay: c.BatchDelay.Std(),
 		QueryBuffer: int(c.QueryBufferLimit), MaxBulk: int(c.ProtoMaxBulkLen), OutputHard: int(normal.Hard), OutputSoft: int(normal.Soft),
 		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),
-		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.MaxMemoryPolicy, MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),
+		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.Policy(), MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),
 		TrackedKeys: c.TrackedKeys, Standalone: c.ClientMode == config.ClientModeStandalone, Hostname: c.Hostname, EndpointType: c.EndpointType,
 		AtomicMultiKey: c.AtomicMultiKey == config.Yes,
 		Subscribers:    node.Limit{Hard: int(subscribers.Hard), Soft: int(subscribers.Soft), SoftFor: time.Duration(subscribers.SoftSeconds) * time.Second},
@@ -417,7 +417,7 @@ func clientSettings(c *config.Config) node.Settings {
 // tune applies the settings of encodings and eviction to the keyspace. It fails only if config accepts a policy that
 // store does not know.
 func tune(ks *store.Keyspace, c *config.Config) error {
-	policy, err := store.ParsePolicy(c.MaxMemoryPolicy)
+	policy, err := store.ParsePolicy(c.Policy())
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node/users"
@@ -80,6 +81,8 @@ func (c clusterConfig) set(pairs [][2]string, allNodes bool) (localOnly bool, er
 		switch current, clusterWide := config.ClusterWideName(name); {
 		case clusterWide && allNodes:
 			overrides[current], wide = now.ClusterWide()[current], append(wide, pair)
+		case name == config.PolicySetting && now.Policy() != now.MaxMemoryPolicy:
+			err = control.ErrNoDensity
 		case name == passwordSetting && aclDefault:
 			// The store needs it too, for a bus without a secret. The catalogue has its own timeout.
 			err, own = c.users.SetDefaultPassword(context.WithoutCancel(ctx), now.RequirePass), append(own, pair)
@@ -137,7 +140,13 @@ func sharedFlags(c *config.Config) map[string]string {
 func (c clusterConfig) follow() {
 	log := c.log
 	follow := followOverrides(c.Store, log)
-	c.ctl.Catalog().Subscribe(func(control.Snapshot) { follow(c.ctl.Map()) })
+	c.ctl.Catalog().Subscribe(func(s control.Snapshot) {
+		follow(c.ctl.Map())
+		// The level is unknown until the first lease. A journal that is loaded before then must keep its counts.
+		if note, changed := c.SetDensityUnavailable(s.Current && c.ctl.Level() < feature.DensityEviction); changed {
+			log.Log(context.Background(), note.Level, note.Text)
+		}
+	})
 	flags := c.Load().Shared()
 	applied := maps.Clone(flags)
 	c.ctl.Catalog().Subscribe(func(control.Snapshot) {
@@ -165,17 +174,20 @@ func (c clusterConfig) follow() {
 // the node's flag when that override ends. It applies only changes, so a local CONFIG SET at the shard port lasts.
 func followOverrides(store *config.Store, log *slog.Logger) func(*ring.Map) {
 	flags, defaults := store.Load().ClusterWide(), new(config.Default()).ClusterWide()
-	applied := map[string]control.Override{}
+	applied, wantsDensity := map[string]control.Override{}, store.Load().WantsDensity()
 	return func(m *ring.Map) {
 		var pairs [][2]string
 		for name, flag := range flags {
 			o := control.OverrideIn(m, name)
+			if name == config.PolicySetting && o.Epoch == 0 && wantsDensity && control.CreatedWithDensity(m) {
+				o.Value = "allkeys-density"
+			}
 			if o == applied[name] {
 				continue
 			}
 			applied[name] = o
 			if o.Epoch == 0 {
-				o.Value = flag
+				o.Value = cmp.Or(o.Value, flag)
 			}
 			pair := [2]string{name, o.Value}
 			switch _, err := store.Check([][2]string{pair}); {
@@ -183,7 +195,7 @@ func followOverrides(store *config.Store, log *slog.Logger) func(*ring.Map) {
 				log.Error("this node cannot apply a cluster setting", "setting", name, "value", o.Value, "err", err)
 				continue
 			case o.Value == store.Get(name)[0][1]:
-			case flag != defaults[name] && flag != o.Value:
+			case o.Epoch != 0 && flag != defaults[name] && flag != o.Value:
 				log.Warn("CONFIG SET overrides a flag of this node, until all nodes have the same new flag", "setting", name, "value", o.Value, "flag", flag)
 			default:
 				log.Info("a cluster setting has changed", "setting", name, "value", o.Value)

@@ -33,3 +33,25 @@ func TestFollowOverrides(t *testing.T) {
 		}
 	}
 }
+
+// TestNewClusterDensity checks that the setting replaces only the flag allkeys-lru, and only in a new cluster.
+func TestNewClusterDensity(t *testing.T) {
+	created := ring.Setting{Name: "created-with-density", Value: "yes"}
+	for _, c := range []struct {
+		flag, want string
+		stored     []ring.Setting
+	}{
+		{"allkeys-lru", "allkeys-lru", nil},
+		{"allkeys-lru", "allkeys-density", []ring.Setting{created}},
+		{"noeviction", "noeviction", []ring.Setting{created}},
+		{"allkeys-lru", "allkeys-lru", []ring.Setting{created, {Name: "override:maxmemory-policy", Value: "5:allkeys-lru"}}},
+	} {
+		cfg := config.Default()
+		cfg.MaxMemoryPolicy, cfg.NewClusterDensity = c.flag, config.Yes
+		store := config.NewStore(cfg)
+		followOverrides(store, slog.New(slog.DiscardHandler))(&ring.Map{Settings: c.stored})
+		if got := store.Load().Policy(); got != c.want {
+			t.Errorf("%s with %v: the policy is %s, want %s", c.flag, c.stored, got, c.want)
+		}
+	}
+}

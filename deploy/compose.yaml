@@ -6,6 +6,10 @@
 # compose.secure.yaml adds TLS and users, and compose.persistence.yaml adds persistence and backups.
 name: ringcache
 
+x-environment: &environment
+  # A new cluster uses allkeys-density in place of allkeys-lru, and one on older volumes keeps its policy.
+  RINGCACHE_NEW_CLUSTER_DENSITY: "yes" # not a flag, which an older image would reject
+
 x-node: &node
   build: ..
   command:
@@ -28,6 +32,7 @@ services:
   node1:
     <<: *node
     environment:
+      <<: *environment
       RINGCACHE_PORT: "7000"
     ports: ["127.0.0.1:7000:7000", "127.0.0.1:12500:12500", "127.0.0.1:8000:8000"]
     volumes: ["node1:/data"]
@@ -35,6 +40,7 @@ services:
   node2:
     <<: *node
     environment:
+      <<: *environment
       RINGCACHE_PORT: "7001"
     ports: ["127.0.0.1:7001:7001", "127.0.0.1:12501:12501", "127.0.0.1:8001:8000"]
     volumes: ["node2:/data"]
@@ -42,6 +48,7 @@ services:
   node3:
     <<: *node
     environment:
+      <<: *environment
       RINGCACHE_PORT: "7002"
     ports: ["127.0.0.1:7002:7002", "127.0.0.1:12502:12502", "127.0.0.1:8002:8000"]
     volumes: ["node3:/data"]

@@ -28,7 +28,8 @@ autoRemoveAfter: 5m
 settings:
   replicas: 1
   auto-rebalance: true
-  maxmemory-policy: allkeys-lru
+  # auto is allkeys-density, or allkeys-lru in a cluster that was created without auto, as by an older chart.
+  maxmemory-policy: auto
 extraEnv: []
 
 auth:

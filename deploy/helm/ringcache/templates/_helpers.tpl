@@ -59,7 +59,15 @@ labels:
 {{- range $name, $value := .Values.settings }}
   {{- $_ := set $all $name (include "ringcache.scalar" $value) }}
 {{- end }}
+{{- if include "ringcache.autoPolicy" . }}
+  {{- $_ := set $all "maxmemory-policy" "allkeys-lru" }}
+{{- end }}
 {{- toJson $all }}
+{{- end }}
+
+{{/* Not empty if the nodes choose the policy. Unlike a lookup of the running release, that also works with Argo CD. */}}
+{{- define "ringcache.autoPolicy" -}}
+{{- if eq (toString (get (.Values.settings | default dict) "maxmemory-policy")) "auto" }}true{{ end }}
 {{- end }}
 
 {{/* Not empty if nothing can give the nodes a password, which the flag --requirepass= would override. */}}

@@ -103,6 +103,10 @@ spec:
               valueFrom:
                 fieldRef: {fieldPath: spec.nodeName}
             {{- end }}
+            {{- if include "ringcache.autoPolicy" . }}
+            - name: RINGCACHE_NEW_CLUSTER_DENSITY  # not a flag, which an older image would reject
+              value: "yes"
+            {{- end }}
             - name: RINGCACHE_BOOTSTRAP_EXPECT
               valueFrom:
                 configMapKeyRef: {name: {{ $name }}, key: bootstrap-expect}

@@ -126,7 +126,14 @@ func (c *Ctx) inspect(r store.Ref) store.Item {
 
 // LookupWrite looks up a key that is about to be modified.
 func (c *Ctx) LookupWrite(r store.Ref) store.Item {
-	return c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch))
+	return c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch|store.Modify))
+}
+
+// lookupReadWrite is LookupRead for a key that is about to be modified.
+func (c *Ctx) lookupReadWrite(r store.Ref) store.Item {
+	it := c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch|store.Count|store.Modify))
+	notifyMiss(c, r, it)
+	return it
 }
 
 // set stores a string with the expiry at (Unix milliseconds, 0 for none).

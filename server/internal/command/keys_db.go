@@ -139,6 +139,7 @@ func flushallPart(c *Ctx) {
 				c.Emit(slot, c.DB, flushallName)
 			}
 		})
+		c.KS.FlushForecast(store.AnyDB)
 	}
 }
 
@@ -149,6 +150,7 @@ func flushdbPart(c *Ctx) {
 				c.Emit(slot, c.DB, flushdbName)
 			}
 		})
+		c.KS.FlushForecast(c.DB)
 	}
 }
 
@@ -201,6 +203,7 @@ func swapdbPart(c *Ctx) {
 			c.Emit(slot, c.DB, c.Args...)
 		}
 	})
+	c.KS.SwapForecast(a, b)
 }
 
 func swapdbApply(c *Ctx) {

@@ -86,7 +86,7 @@ func stringSet(c *Ctx) {
 	}
 	var it store.Item
 	if o.get {
-		it = c.LookupRead(r)
+		it = c.lookupReadWrite(r)
 	} else {
 		it = c.LookupWrite(r)
 	}
@@ -144,7 +144,7 @@ func stringGetex(c *Ctx) {
 		return
 	}
 	r := c.Ref(1)
-	it := c.LookupRead(r)
+	it := c.lookupReadWrite(r)
 	if !it.Exists() {
 		c.Out.Null()
 		return
@@ -175,7 +175,7 @@ func stringGetex(c *Ctx) {
 
 func stringGetdel(c *Ctx) {
 	r := c.Ref(1)
-	it := c.LookupRead(r)
+	it := c.lookupReadWrite(r)
 	if replyValue(c, it) && it.Exists() {
 		c.Del(r, it)
 		NotifyDel(c, r)
@@ -184,7 +184,7 @@ func stringGetdel(c *Ctx) {
 
 func stringGetset(c *Ctx) {
 	r := c.Ref(1)
-	it := c.LookupRead(r)
+	it := c.lookupReadWrite(r)
 	if replyValue(c, it) {
 		putString(c, r, it, c.Args[2], 0)
 	}

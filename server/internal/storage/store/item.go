@@ -174,6 +174,7 @@ const (
 	Expired                   // return expired keys too, for applying a primary's effects
 	Importer                  // like Expired, but only while the keyspace KeepsOverdue
 	Reader                    // like Hide, but only while the keyspace KeepsOverdue
+	Modify                    // a client's command may change or delete the key before the latch is released
 )
 
 // Lookup finds a key. If it is absent, the item's Exists returns false. Unless mode says otherwise, Lookup deletes an
@@ -200,6 +201,9 @@ func (ks *Keyspace) Lookup(r Ref, now int64, mode Mode) Item {
 	}
 	if it.r != 0 && mode&Touch != 0 {
 		ks.touchRead(r, it, now)
+	}
+	if ks.forecast.samples(r.Hash) {
+		ks.sampleLookup(r, it, now, mode)
 	}
 	return it
 }

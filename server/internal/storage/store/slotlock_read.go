@@ -11,7 +11,7 @@ import (
 // Keyspace-wide commands must not observe a transaction that may still roll back, not even as an empty slot. A running
 // transaction holds the slot's lock or its latch. So a count is valid only under the latch of an unlocked slot.
 
-// AnyDB stands for all databases in [Keyspace.NextUsed].
+// AnyDB stands for all databases in [Keyspace.NextUsed] and [Keyspace.FlushForecast].
 const AnyDB = -1
 
 // NextUsed returns the first slot at or after from with keys in db, or Slots. With orLocked it also stops at locked

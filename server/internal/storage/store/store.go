@@ -81,6 +81,7 @@ type Keyspace struct {
 	hints      accessHints
 	sweeper    sweeper
 	expirer    expirer
+	forecast   forecaster
 	maintainer maintainer
 	rand       randSource
 
@@ -114,6 +115,7 @@ type shard struct {
 		misses     uint64
 		changes    uint64 // effects emitted
 		watched    bool   // whether the Watcher is notified of changes in this shard
+		unsettled  bool   // whether the forecast has yet to learn the result of a write
 		pool       pool
 		flushedMem int64  // the part of mem that coarseMem includes
 		expired    uint64 // keys that expired
@@ -216,7 +218,7 @@ func (ks *Keyspace) TryLock(set LockSet) bool {
 // Unlock releases the latches of set.
 func (ks *Keyspace) Unlock(set LockSet) {
 	for s := uint64(set); s != 0; s &= s - 1 {
-		ks.shards[bits.TrailingZeros64(s)].mu.Unlock()
+		ks.UnlockSlot(uint16(bits.TrailingZeros64(s)))
 	}
 }
 
@@ -224,7 +226,13 @@ func (ks *Keyspace) Unlock(set LockSet) {
 func (ks *Keyspace) LockSlot(slot uint16) { ks.shards[slot%Shards].mu.Lock() }
 
 // UnlockSlot releases the latch of slot's shard.
-func (ks *Keyspace) UnlockSlot(slot uint16) { ks.shards[slot%Shards].mu.Unlock() }
+func (ks *Keyspace) UnlockSlot(slot uint16) {
+	sh := ks.shardOf(slot)
+	if sh.mu.unsettled {
+		ks.settleWrites(slot % Shards)
+	}
+	sh.mu.Unlock()
+}
 
 // HasSink reports whether the keyspace has a [Sink].
 func (ks *Keyspace) HasSink() bool { return ks.sink != nil }

@@ -82,8 +82,23 @@ type Advice struct {
 		ReachedSeconds int64   `json:"reached_in_s"` // forecast time until Limit is reached; 0 without steady growth
 		Text           string  `json:"text"`
 	} `json:"limits"` // the resource closest to exhaustion first
-	Missing []Silent `json:"missing"`
-	Raw     []byte   `json:"-"` // original JSON
+	Forecast *Forecast `json:"forecast"` // nil if the queried node is too old
+	Missing  []Silent  `json:"missing"`
+	Raw      []byte    `json:"-"` // original JSON
+}
+
+// Forecast is the cluster's hit rate at half, once, twice and four times its memory.
+type Forecast struct {
+	Status        string  `json:"status"` // ready, warming-up, too-little-data, no-maxmemory, no-eviction or incomplete
+	Text          string  `json:"text"`   // why there are no points
+	WindowSeconds int64   `json:"window_s"`
+	ReadsPerSec   float64 `json:"reads_per_sec"`
+	Points        []struct {
+		Factor      float64 `json:"factor"` // multiple of each node's maxmemory
+		MemoryBytes int64   `json:"memory_bytes"`
+		HitRate     float64 `json:"hit_rate"` // from 0 to 1
+		AtLeast     bool    `json:"at_least"` // a cache of this size would still be filling up
+	} `json:"points"` // empty unless Status is ready
 }
 
 // Advise returns capacity and balance advice. It takes about a second.

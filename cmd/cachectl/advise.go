@@ -15,6 +15,8 @@ func (*adviseCmd) Help() string {
 	return `Reports hot keys, uneven load, slow nodes, and the limits (memory, CPU, connections) that the cluster is approaching. Each
 recommendation lists the measurements behind it. Forecasts need 20 seconds of uptime. The exit code is 0 regardless of the advice.
 
+If the cluster evicts keys at maxmemory, it also forecasts the hit rate at half, twice and four times the memory.
+
     cachectl advise -o json | jq '.advice[] | select(.severity != "info")'`
 }
 
@@ -46,6 +48,29 @@ func (*adviseCmd) Run(e *env) error {
 			head := fmt.Sprintf("  %-7s %4s  ", plain(strings.Replace(l.Resource, "processor", "CPU", 1)), humanize.Percent(l.Share))
 			fmt.Fprintln(e.stdout, head+e.paragraph(len(head), text))
 		}
+		e.showForecast(a.Forecast)
 		e.showMissing(a.Missing)
 	})
+}
+
+// showForecast prints the hit-rate forecast, if the node knows of one.
+func (e *env) showForecast(f *client.Forecast) {
+	if f == nil {
+		return
+	}
+	if len(f.Points) == 0 {
+		fmt.Fprintf(e.stdout, "\n%s\n", e.paragraph(0, "No hit rate forecast. "+f.Text))
+		return
+	}
+	fmt.Fprintf(e.stdout, "\nHit rate by memory, forecast from the last %s:\n", humanize.Duration(time.Duration(f.WindowSeconds)*time.Second))
+	for _, p := range f.Points {
+		size, note := fmt.Sprintf("%gx", p.Factor), ""
+		if p.Factor == 1 {
+			size = "now"
+		}
+		if p.AtLeast {
+			note = " or more"
+		}
+		fmt.Fprintf(e.stdout, "  %-4s %7s  %5.1f%%%s\n", size, humanize.Bytes(p.MemoryBytes), 100*p.HitRate, note)
+	}
 }

@@ -31,7 +31,9 @@ func viewNode(t *testing.T) *node {
 		"CLUSTER VIEW advice null": {bulk(`{"advice":[{"severity":"warning","kind":"hot-key","node":"a:1","title":"The key \u001b[2J\u009b is hot",
 "figures":["It gets 27000 ops/s: 45% of the 60000 of the whole cluster, which is much.","It is in slot 7."],
 "action":"Split this key into several with different names, or else run ` + "`cachectl rebalance --wait`" + `."}],
-"limits":[{"resource":"memory","node":"a:1","share":0.39,"reached_in_s":2500,"text":"400MB of 1GB (maxmemory)"}],"missing":[]}`)},
+"limits":[{"resource":"memory","node":"a:1","share":0.39,"reached_in_s":2500,"text":"400MB of 1GB (maxmemory)"}],
+"forecast":{"status":"ready","window_s":900,"points":[{"factor":0.5,"memory_bytes":536870912,"hit_rate":0.612},{"factor":1,"memory_bytes":1073741824,"hit_rate":0.75},
+{"factor":2,"memory_bytes":2147483648,"hit_rate":0.78},{"factor":4,"memory_bytes":4294967296,"hit_rate":0.8,"at_least":true}]},"missing":[]}`)},
 		"CLUSTER VIEW doctor null": {bulk(`{"findings":[{"check":"clocks","result":"ok","nodes":[],"text":"Fine."},{"check":"open-files","result":"problem",
 "nodes":["a:1","b\u001b:1"],"text":"The limit of 1024 open files allows 600 clients, and maxclients is 10000.","action":"Raise it."}],"missing":[]}`)},
 	})

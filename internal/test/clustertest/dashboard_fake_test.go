@@ -75,7 +75,12 @@ func fakeReplies() map[string]object {
 		"advice": {"missing": missing, "advice": []object{
 			{"severity": "warning", "kind": "node-down", "title": dead + " is down", "figures": []string{}, "action": "Start it."},
 			{"severity": "info", "kind": "hot-key", "title": "The key " + markup + " is hot", "figures": []string{}, "action": "Split it."},
-		}},
+		}, "forecast": object{"status": "ready", "window_s": 900, "points": []object{
+			{"factor": 0.5, "memory_bytes": 49 << 29, "hit_rate": 0.83},
+			{"factor": 1, "memory_bytes": 49 << 30, "hit_rate": 0.959},
+			{"factor": 2, "memory_bytes": 98 << 30, "hit_rate": 0.965},
+			{"factor": 4, "memory_bytes": 196 << 30, "hit_rate": 0.97, "at_least": true},
+		}}},
 	}
 }
 
@@ -117,6 +122,9 @@ func (w dashboardTest) showsManyNodes() {
 	}
 	w.must(`$$(".note").length === 1 && $$(".advice").length === 1 && text(".advice").includes(args[0])`, markup)
 	w.must(`$$(".node").length === 10 && $(".node").dataset.state === "down"`)
+
+	w.must(`$$(".forecast b").map((b) => b.innerText).join() === "83%,95.9%,96.5%,≥ 97%"`)
+	w.shows(".forecast .ticks", "49GB (now)")
 
 	chart := labelled("Throughput")
 	w.shows(chart+" .sum", "124k")

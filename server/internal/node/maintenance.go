@@ -43,16 +43,25 @@ func (s *Server) maintain() {
 			more.Reset(slicePause)
 		}
 	}
+	var forecastAt time.Time
+	forecast := func() {
+		forecastAt = time.Now()
+		s.opt.Keyspace.UpdateForecast(forecastAt.UnixMilli(), s.settings.Load().MaxMemory, s.replicator.PrimarySlots())
+	}
 	for {
 		select {
 		case <-s.ctx.Done():
 			return
 		case <-s.newLimit:
 			slice()
+			forecast()
 		case <-s.memory.MemoryNeeded():
 			s.memory.FreeMemory(s.ctx)
 		case <-rounds:
 			slice()
+			if time.Since(forecastAt) >= store.ForecastInterval {
+				forecast()
+			}
 		case <-more.C:
 			slice()
 		}

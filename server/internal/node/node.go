@@ -313,7 +313,7 @@ func (n *node) Stats() stats.Snapshot {
 		BlockedClients: int(sum(stats.Blocked)), TimedClients: int(sum(stats.BlockedTimed)), HeldRequests: int(sum(stats.Parked) - sum(stats.Ordering) + sum(stats.Holding)),
 		Memory: memory, MemoryUsed: memory.Used, MemoryPeak: s.stats.Peak(), MemoryRSS: process.Resident, MemorySystem: machine.Memory,
 		GoHeapInUse: process.HeapUsed, GoHeapSys: process.HeapSize, ClientBuffers: counts[stats.ClientBytes], LinkBuffers: counts[stats.LinkBytes],
-		MaxMemory: set.MaxMemory, EvictionPolicy: set.Policy,
+		MaxMemory: set.MaxMemory, EvictionPolicy: set.Policy, Forecast: ks.Forecast(),
 		Connections: sum(stats.Connections), RejectedConnections: sum(stats.Rejected), Commands: total, OpsPerSec: ops,
 		NetIn: sum(stats.BytesIn), NetOut: sum(stats.BytesOut), InKBps: in, OutKBps: out, Reads: sum(stats.Reads), Writes: sum(stats.Writes),
 		Backlogged: sum(stats.Backlogged), SentBatches: sum(stats.SentBatches), Batched: sum(stats.Batched),

@@ -14,6 +14,7 @@ import (
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 // Severity says how urgent a piece of advice is.
@@ -76,6 +77,8 @@ type NodeStats struct {
 	Evicts   bool // at maxmemory the node evicts keys instead of rejecting writes
 	Volatile bool // its policy evicts only keys with a TTL
 
+	Forecast *store.Forecast // nil from older nodes
+
 	Now    resources.Sample // latest sample
 	Recent Recent
 	Growth struct{ Memory, Processor, Clients Trend }
@@ -102,7 +105,7 @@ type Slot struct {
 // Evaluate applies all rules and returns the advice, most urgent first. The result is never nil.
 func Evaluate(c *Cluster) []Advice {
 	all := []Advice{}
-	for _, rule := range []func(*Cluster) []Advice{unreachableNodes, memory, hotSpots, slowNodes, processor, clients, unevenSlots, unevenLoad, unevenMemory, unevenClients, disk} {
+	for _, rule := range []func(*Cluster) []Advice{unreachableNodes, memory, hitRate, hotSpots, slowNodes, processor, clients, unevenSlots, unevenLoad, unevenMemory, unevenClients, disk} {
 		all = append(all, rule(c)...)
 	}
 	slices.SortStableFunc(all, func(a, b Advice) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })

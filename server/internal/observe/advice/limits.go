@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/humanize"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 const (
@@ -135,6 +136,11 @@ func memory(c *Cluster) []Advice {
 		case n.MemoryLimit > 0 && n.Now.MemoryUsed > n.MemoryLimit/2 && max(n.Recent.Refused, float64(n.Now.Refused)) > 0:
 			a.Severity, a.Title = Critical, n.Addr+" is out of memory and rejects writes"
 			a.Figures = append(a.Figures, fmt.Sprintf("OOM errors: %.1f per second.", max(n.Recent.Refused, float64(n.Now.Refused))))
+			cause, remedy := n.policyAdvice()
+			if cause != "" {
+				a.Figures = append(a.Figures, cause)
+			}
+			a.Action = remedy
 		case evicts && l.Share >= nearlyFull:
 			return nil, 0
 		case l.within(soon):
@@ -153,12 +159,33 @@ func memory(c *Cluster) []Advice {
 		default:
 			return nil, 0
 		}
-		a.Action = c.memoryAction(n)
+		a.Action += c.memoryAction(n)
 		if a.Severity == Info {
 			a.Action = "Act only if you want to avoid evictions. " + a.Action
 		}
 		return a, l.urgency()
 	})
+}
+
+// policyAdvice explains the part of the eviction policy in n's OOM errors. remedy is empty, or ends with a space.
+func (n *Node) policyAdvice() (cause, remedy string) {
+	const evictAny = "run `CONFIG SET maxmemory-policy allkeys-density` (or `allkeys-lru`)"
+	const orElse = ". To keep all keys, add memory instead. "
+	policy := "The eviction policy is " + n.MemoryPolicy
+	switch {
+	case n.MemoryPolicy == "": // an older node
+		return "", ""
+	case n.MemoryPolicy == store.NoEviction.String():
+		return policy + ", so no key is evicted.", "If this is a cache, " + evictAny + orElse
+	case n.Volatile:
+		return policy + ", which evicts only keys with a TTL.", "If this is a cache, give more keys a TTL, or " + evictAny + orElse
+	}
+	return policy + ", but eviction does not free enough memory.", ""
+}
+
+// memoryBudget returns the highest maxmemory that n's machine allows.
+func (c *Cluster) memoryBudget(n *Node) int64 {
+	return int64(keysShare*float64(n.MemoryMachine)) / int64(c.nodesOnMachine(n))
 }
 
 const addNode = "add a node and run `cachectl rebalance`"
@@ -171,7 +198,7 @@ func (c *Cluster) memoryAction(n *Node) string {
 		shared = fmt.Sprintf(", shared by %d nodes", sharers)
 	}
 	machine := "The host has " + humanize.Bytes(n.MemoryMachine) + shared + "."
-	budget := int64(keysShare*float64(n.MemoryMachine)) / int64(sharers)
+	budget := c.memoryBudget(n)
 	switch {
 	case !c.Partial && c.shareRatio(n, slotBytes) >= overloadRatio && n.hasLargeSlot():
 		return splitSlot(n)

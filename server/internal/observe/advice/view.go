@@ -39,9 +39,10 @@ const (
 
 // View is the response of the "advice" view.
 type View struct {
-	Advice  []Advice          `json:"advice"`
-	Limits  []Limit           `json:"limits"`
-	Missing []rpc.MissingNode `json:"missing"`
+	Advice   []Advice          `json:"advice"`
+	Limits   []Limit           `json:"limits"`
+	Forecast Forecast          `json:"forecast"`
+	Missing  []rpc.MissingNode `json:"missing"`
 }
 
 // Source gives access to the local node.
@@ -69,7 +70,7 @@ func Register(reg *rpc.Registry, self Source) {
 			return View{}, fmt.Errorf("reading the status: %w", err)
 		}
 		c.addStatus(&status)
-		return View{Advice: Evaluate(c), Limits: Limits(c), Missing: missing}, nil
+		return View{Advice: Evaluate(c), Limits: Limits(c), Forecast: HitRateForecast(c), Missing: missing}, nil
 	})
 }
 
@@ -149,8 +150,9 @@ func stalled(ctx context.Context, awaitLoops func()) float64 {
 }
 
 func (s Source) nodeStats() NodeStats {
-	f := NodeStats{Capacity: s.Capacity()}
-	f.Evicts, f.Volatile = evicts(s.Node.Stats())
+	own := s.Node.Stats()
+	f := NodeStats{Capacity: s.Capacity(), Forecast: own.Forecast}
+	f.Evicts, f.Volatile = evicts(own)
 	if newest := s.Recorder.Samples(0); len(newest) > 0 {
 		f.Now = newest[0]
 	}

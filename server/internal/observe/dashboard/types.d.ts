@@ -58,6 +58,8 @@ interface ClusterEvent { time_ms: number; kind: string; node: string; text: stri
 interface CommandStats { name: string; calls: number; usec: number; failed: number }
 interface HotKey { key: string; cut: boolean; length: number; slot: number; db: number; node: string; ops_per_sec: number }
 interface Advice { severity: string; kind: string; node: string; title: string; figures: string[]; action: string }
+interface ForecastPoint { factor: number; memory_bytes: number; hit_rate: number; at_least: boolean }
+interface Forecast { status: string; text?: string; window_s?: number; points: ForecastPoint[] }
 interface SlowEntry { id: number; time_ms: number; micros: number; args: string[]; client_addr: string; client_name: string; node: string }
 interface ClientInfo { id: number; node: string; addr: string; name: string; lib: string; age_s: number; idle_s: number; last_command: string }
 interface LogLine { time_us: number; node: string; level: string; message: string; attrs: [string, string][] }
@@ -73,7 +75,7 @@ interface Answers {
   key: KeyInfo;
   bigkeys: View & { state: "none" | "running" | "done"; scanned: number; total: number; started_ms: number; keys: BigKey[] };
   hotkeys: View & { keys: HotKey[] };
-  advice: View & { advice: Advice[] };
+  advice: View & { advice: Advice[]; forecast?: Forecast };
   slowlog: View & { entries: SlowEntry[] };
   clients: View & { total: number; clients: ClientInfo[] };
   logs: View & { lines: LogLine[] };

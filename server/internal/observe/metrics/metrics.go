@@ -94,6 +94,7 @@ func groups() []group {
 	return []group{
 		{"Errors", errorFamilies()},
 		{"Memory and keys", memoryFamilies()},
+		{"Hit-rate forecast", forecastFamilies()},
 		{"Clients and network", clientFamilies()},
 		{"TLS", tlsFamilies()},
 		{"Node", nodeFamilies()},

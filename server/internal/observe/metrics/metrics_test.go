@@ -16,6 +16,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 func idle(table *command.Table) *Snapshot {
@@ -42,6 +43,7 @@ func TestValues(t *testing.T) {
 	s.Rebalance = stats.RebalanceStatus{State: "running", Slots: 9, SlotsDone: 4}
 	s.Databases[3].Keys, s.Evicted, s.OverLimitMilli = 5, 6, 1500
 	s.Cluster.Nodes = []client.NodeStatus{{State: client.StateDown}, {}}
+	s.Forecast = &store.Forecast{Status: store.ForecastReady, Reads: 8, Misses: [4]float64{6, 4, 2, 1}}
 	text := scrape(t, Handler(table, func() *Snapshot { return s }))
 	for _, want := range []string{
 		`command_duration_seconds_bucket{command="get",le="1e-06"} 1`, `command_duration_seconds_bucket{command="get",le="6.4e-05"} 1`,
@@ -50,6 +52,8 @@ func TestValues(t *testing.T) {
 		`replication_lag_bytes{replica="[::1]:7001"} 40`, `replication_copying{replica="[::1]:7001"} 1`,
 		`rebalance_running 1`, `rebalance_planned_slots 9`, `rebalance_moved_slots 4`,
 		`keys{db="0"} 0`, `keys{db="3"} 5`, `keys_evicted_total 6`, `memory_over_limit_seconds_total 1.5`,
+		`forecast_status_info{status="ready"} 1`, `forecast_hit_ratio{memory_factor="0.5"} 0.25`, `forecast_hit_ratio{memory_factor="2"} 0.75`,
+		`forecast_reads_per_second{memory_factor="2"} 8`,
 		`cluster_nodes{state="down"} 1`, `cluster_nodes{state="unknown"} 1`, `errors_total{code="OOM"} 0`,
 	} {
 		if !strings.Contains(text, "\nringcache_"+want+"\n") {

@@ -52,6 +52,7 @@ type Snapshot struct {
 	LinkBuffers    int64        // bytes waiting on bus connections
 	MaxMemory      int64        // bytes, 0 = no limit
 	EvictionPolicy string
+	Forecast       *store.Forecast // of this node's hit rate, also in cluster totals; nil from older nodes
 
 	Connections         uint64 // client connections accepted
 	RejectedConnections uint64 // client connections refused by maxclients

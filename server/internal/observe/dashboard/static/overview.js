@@ -1,7 +1,8 @@
-// The Overview tab: key figures, advice, nodes, the main charts and the slot map.
+// The Overview tab: key figures, advice, nodes, the main charts, the hit-rate forecast and the slot map.
 
 import { chartQueries, charts } from "./chart.js";
 import { h } from "./dom.js";
+import { forecast } from "./forecast.js";
 import { bytes, orDash, percent, some } from "./format.js";
 import { measures, sum } from "./measures.js";
 import { nodeRows, nodes } from "./nodes.js";
@@ -80,6 +81,7 @@ export const overview = {
       !cluster.unknown_since && advice(),
       nodes(rows, status),
       charts([measures.ops, measures.hitRate, measures.p99, measures.stall, measures.memory, measures.evicted]),
+      !cluster.unknown_since && forecast(),
       card("Slots", migrating > 0 && h("span.faint", {}, `${some(migrating, "slot")} migrating`), h("div.compact", {}, slotMap(cluster, "primary"))),
     ];
   },

@@ -83,7 +83,7 @@ type forecaster struct {
 	threshold atomic.Uint64
 	_         [64]byte
 
-	writes [Shards][]sampledWrite // each guarded by its shard's latch
+	writes [Shards]sampledWrites // each guarded by its shard's latch
 	latest atomic.Pointer[Forecast]
 
 	mu struct {

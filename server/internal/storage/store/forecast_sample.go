@@ -12,7 +12,17 @@ type sampledWrite struct {
 	db      uint8
 	existed bool
 	expiry  int64 // before the write
+	nameEnd int   // in sampledWrites.names
 }
+
+// sampledWrites are the writes of a shard that the shadows have yet to see.
+type sampledWrites struct {
+	list  []sampledWrite
+	names []byte // the keys' names, one after the other
+}
+
+// maxKeptNames is the largest sampledWrites.names that is reused, in bytes.
+const maxKeptNames = 4 << 10
 
 func (f *forecaster) samples(hash uint64) bool { return uint64(uint32(hash)) < f.threshold.Load() }
 
@@ -37,35 +47,37 @@ func (ks *Keyspace) sampleLookup(r Ref, it Item, now int64, mode Mode) {
 		f.mu.Unlock()
 	}
 	if mode&Modify != 0 {
-		if len(f.writes[shard]) == maxSampledWrites {
+		writes := &f.writes[shard]
+		if len(writes.list) == maxSampledWrites {
 			ks.settleWrites(shard)
 		}
-		w := sampledWrite{hash: r.Hash, now: now, slot: r.Slot, db: uint8(r.DB), existed: it.Exists()}
+		writes.names = append(writes.names, r.Key()...)
+		w := sampledWrite{hash: r.Hash, now: now, slot: r.Slot, db: uint8(r.DB), existed: it.Exists(), nameEnd: len(writes.names)}
 		if w.existed {
 			w.expiry = it.ExpireAt()
 		}
-		f.writes[shard], it.sh.mu.unsettled = append(f.writes[shard], w), true
+		writes.list, it.sh.mu.unsettled = append(writes.list, w), true
 	}
 }
 
 // settleWrites passes the results of a shard's sampled writes to the shadows. The caller must hold the latch.
 func (ks *Keyspace) settleWrites(shard uint16) {
 	f := &ks.forecast
-	for i := range f.writes[shard] {
-		w := &f.writes[shard][i]
-		var found Item
-		ks.Walk(w.slot, int(w.db), w.hash, 1, 0, func(it Item) { // all items with that hash share the first bucket
-			if !found.Exists() && ks.hash(it.Key()) == w.hash {
-				found = it
-			}
-		})
+	writes, nameStart := &f.writes[shard], 0
+	for i := range writes.list {
+		w := &writes.list[i]
+		found := ks.Lookup(NewRef(w.slot, int(w.db), w.hash, writes.names[nameStart:w.nameEnd]), w.now, Expired)
+		nameStart = w.nameEnd
 		f.mu.Lock()
 		if f.samples(w.hash) {
 			f.mu.write(w, found)
 		}
 		f.mu.Unlock()
 	}
-	f.writes[shard], ks.shards[shard].mu.unsettled = f.writes[shard][:0], false
+	writes.list, writes.names, ks.shards[shard].mu.unsettled = writes.list[:0], writes.names[:0], false
+	if cap(writes.names) > maxKeptNames {
+		writes.names = nil
+	}
 }
 
 // FlushForecast tells the forecast that a database, or AnyDB, was flushed. FlushSlotDB cannot do that, because the

@@ -10,8 +10,12 @@ const (
 	loadPeriod    = 10_000       // ms
 	busyThreshold = allKeys / 64 // load lowers the rate no further: its cost is now a small part of each request's
 
-	// A higher rate needs a new sample. That is worth it if sparseFactor times the rate would have stayed within half
-	// of both bounds for sparsePeriod.
+	// A sample of ampleKeys is still accurate when halved, so lightAccesses per loadPeriod are enough to halve it.
+	ampleKeys     = 4096
+	lightAccesses = 5000
+
+	// A higher rate needs a new sample. That is worth it if, for sparsePeriod, sparseFactor times the rate would have
+	// stayed within ampleKeys and half of maxAccesses.
 	sparseFactor = 4
 	sparsePeriod = 600_000 // ms
 )
@@ -99,7 +103,7 @@ func (s *sample) rate() float64 { return float64(s.ks.forecast.threshold.Load())
 
 // tooSparse reports whether the sample should start again at a higher rate.
 func (s *sample) tooSparse(now int64) bool {
-	if s.rate() == 1 || 2*sparseFactor*len(s.index) > maxShadowKeys || 2*sparseFactor*s.accesses > maxAccesses {
+	if s.rate() == 1 || sparseFactor*len(s.index) > ampleKeys || 2*sparseFactor*s.accesses > maxAccesses {
 		s.denseAt = now
 	}
 	s.advancePeriod(now)
@@ -112,6 +116,11 @@ func (s *sample) advancePeriod(now int64) {
 	}
 }
 
+// busy reports whether the sample takes more CPU time than its accuracy is worth.
+func (s *sample) busy() bool {
+	return s.accesses > maxAccesses || s.accesses > lightAccesses && len(s.index) >= ampleKeys
+}
+
 // enforceBounds counts an access, and lowers the sampling rate if the sample is too large or too busy.
 func (s *sample) enforceBounds(now int64) {
 	s.advancePeriod(now)
@@ -120,7 +129,7 @@ func (s *sample) enforceBounds(now int64) {
 	switch threshold := f.threshold.Load(); {
 	case len(s.index) >= maxShadowKeys:
 		f.threshold.Store(max(1, threshold*7/8))
-	case s.accesses > maxAccesses && threshold > busyThreshold:
+	case threshold > busyThreshold && s.busy():
 		f.threshold.Store(max(busyThreshold, threshold/2))
 		s.accesses, s.periodFrom = 0, now
 	default:

@@ -340,11 +340,17 @@ func TestForecastIsBounded(t *testing.T) {
 	c := newAppCache(t, AllKeysLRU, 1<<40)
 	c.size = func(int) int { return 1 }
 	f, key := &c.ks.forecast, 0
-	c.run(15, 4000, func() { key++; c.set(key) })
+	c.run(150, 400, func() { key++; c.set(key) })
 	if n := len(f.mu.keys); n > maxShadowKeys || len(f.mu.index) < maxShadowKeys*3/4 {
 		t.Errorf("%d of %d keys are sampled, in %d entries", len(f.mu.index), key, n)
 	}
 
+	c.run(1, 40_000, func() { key++; c.set(key) })
+	if n := len(f.mu.index); n >= maxShadowKeys*3/4 {
+		t.Errorf("under some load, %d keys are sampled", n)
+	}
+
+	c.ks.FlushForecast(AnyDB)
 	f.threshold.Store(2 * busyThreshold)
 	for key = 0; !f.samples(c.ref(key).Hash); {
 		key++

@@ -58,7 +58,8 @@ func noForecast(status store.ForecastStatus, addr string) Forecast {
 
 // HitRateForecast combines the forecasts of all primaries, weighted by their reads.
 func HitRateForecast(c *Cluster) Forecast {
-	if c.Partial || c.Slots.Unserved > 0 {
+	tooOld := func(n Node) bool { return n.PrimarySlots > 0 && n.Forecast == nil }
+	if c.Partial || c.Slots.Unserved > 0 || slices.ContainsFunc(c.Nodes, tooOld) {
 		return noForecast(forecastIncomplete, "")
 	}
 	var (
@@ -74,8 +75,6 @@ func HitRateForecast(c *Cluster) Forecast {
 		}
 		switch f := n.Forecast; {
 		case n.PrimarySlots == 0:
-		case f == nil:
-			return noForecast(forecastIncomplete, n.Addr)
 		case f.Status == store.ForecastLittleData:
 			unsampled, sparse = unsampled+f.Reads, n.Addr
 		case f.Status != store.ForecastReady:

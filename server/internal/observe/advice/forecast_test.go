@@ -35,6 +35,7 @@ func TestHitRateAdvice(t *testing.T) {
 		"still filling":     {both(thrashing, func(_ *Cluster, _, b *Node) { b.Forecast.Filling[2] = true }), "ready", "to at least 98.0%"},
 		"small host":        {both(thrashing, func(_ *Cluster, _, b *Node) { b.MemoryMachine = 2 * gb }), "ready", "Add nodes|that of b has too little"},
 		"old node":          {both(thrashing, func(_ *Cluster, _, b *Node) { b.Forecast = nil }), "incomplete", ""},
+		"old and warming":   {both(withStatus(store.ForecastWarming, 0), func(c *Cluster, _, _ *Node) { c.Nodes[2].Forecast = nil }), "incomplete", ""},
 		"old standby":       {both(thrashing, func(_ *Cluster, _, b *Node) { b.Forecast, b.PrimarySlots = nil, 0 }), "ready", "4GB instead of 2GB"},
 		"silent node":       {both(thrashing, func(c *Cluster, _, _ *Node) { c.Partial = true }), "incomplete", ""},
 		"unknown status":    {withStatus("new", 0), "incomplete", ""},

@@ -1,5 +1,5 @@
-// Package chart renders grids of horizontal bar charts as SVG, with one scale per panel. Charts follow the browser's
-// color scheme and paint their own background, so they are legible on any page.
+// Package chart renders grids of bar charts and line charts as SVG, with one scale per panel. Charts follow the
+// browser's color scheme and paint their own background, so they are legible on any page.
 package chart
 
 import (
@@ -61,12 +61,7 @@ func (c *Chart) SVG() []byte {
 	width := 2*margin + nameWidth + columns*panelWidth + max(columns-1, 0)*panelGap
 	height := margin + headHeight + len(c.Lines)*lineHeight
 	var b strings.Builder
-	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %d %d" role="img" aria-label="%s">`+"\n",
-		width, height, width, height, html.EscapeString(c.Title))
-	fmt.Fprintf(&b, "<style>%s</style>\n", style)
-	fmt.Fprintf(&b, `<rect class="g" width="%d" height="%d"/>`+"\n", width, height)
-	text(&b, "t", margin, margin+14, c.Title)
-	text(&b, "n", margin, margin+34, c.Note)
+	begin(&b, width, height, style, c.Title, c.Note)
 	for i, line := range c.Lines {
 		top := margin + headHeight + i*lineHeight
 		for k, bar := range c.Bars {
@@ -82,6 +77,16 @@ func (c *Chart) SVG() []byte {
 	}
 	b.WriteString("</svg>\n")
 	return []byte(b.String())
+}
+
+// begin writes the opening tag, the background and the heading.
+func begin(b *strings.Builder, width, height int, css, title, note string) {
+	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %d %d" role="img" aria-label="%s">`+"\n",
+		width, height, width, height, html.EscapeString(title))
+	fmt.Fprintf(b, "<style>%s</style>\n", css)
+	fmt.Fprintf(b, `<rect class="g" width="%d" height="%d"/>`+"\n", width, height)
+	text(b, "t", margin, margin+14, title)
+	text(b, "n", margin, margin+34, note)
 }
 
 func (c *Chart) panel(b *strings.Builder, p *Panel, x, y int) {

@@ -24,7 +24,34 @@ func TestSVG(t *testing.T) {
 			{{"SET, pipeline 1", []float64{0.25, 0.1, math.NaN()}}},
 		},
 	}
-	got := c.SVG()
+	compareGolden(t, c.SVG(), "testdata/chart.svg")
+}
+
+func TestCurves(t *testing.T) {
+	curves := [][]Point{{{16, 40}, {64, 21.5}}, {{20, 45}, {100, 0}}, nil}
+	c := Curves{
+		Title: "Misses & memory", Note: "a < b", Series: []Series{{Name: "ours"}, {"theirs", 1, 1}, {"gone", 2, 2}},
+		Rows: [][]Plot{{{Title: "zipf", XUnit: "MB", YUnit: "%", Ticks: LogTicks(curves, 2, Number), Curves: curves}}},
+	}
+	compareGolden(t, c.SVG(), "testdata/curves.svg")
+}
+
+func TestLogTicks(t *testing.T) {
+	for span, want := range map[[2]float64]string{
+		{1000, 1e6}: "1000 10k 100k 1M", {99, 101}: "10 100 1000", {100, 100}: "100 1000",
+	} {
+		var got []string
+		for _, tick := range LogTicks([][]Point{{{X: span[0]}}, {{X: span[1]}}}, 10, Number) {
+			got = append(got, tick.Label)
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%v: %v, want %s", span, got, want)
+		}
+	}
+}
+
+func compareGolden(t *testing.T, got []byte, file string) {
+	t.Helper()
 	for d := xml.NewDecoder(strings.NewReader(string(got))); ; {
 		if _, err := d.Token(); errors.Is(err, io.EOF) {
 			break
@@ -32,7 +59,6 @@ func TestSVG(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const file = "testdata/chart.svg"
 	if *update {
 		if err := os.WriteFile(file, got, 0o644); err != nil {
 			t.Fatal(err)

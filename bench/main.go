@@ -48,6 +48,8 @@ const usage = `Usage: bench [SUBCOMMAND] [flags]
   network   pipelines and transactions with a round-trip time of 1 ms
   ratios    CPU time against another build, and of transactions and scripts
   memory    resident memory per key, also after deletion
+  sizes     resident memory against value size, as a chart
+  replay    misses against memory, for a trace file or a generated load, as a chart
   journal   compaction, backup and loading, with appendonly
   import    time and memory of cachectl import, and of RedisShake
 
@@ -85,6 +87,10 @@ func mainErr(ctx context.Context, args []string) error {
 			return subcommand(ctx, args[1:], parseRender, runRender)
 		case "memory":
 			return subcommand(ctx, args[1:], parseMemory, runMemory)
+		case "sizes":
+			return subcommand(ctx, args[1:], parseSizes, runSizes)
+		case "replay":
+			return subcommand(ctx, args[1:], parseReplay, runReplay)
 		case "import":
 			return subcommand(ctx, args[1:], parseImport, runImport)
 		case "journal":

@@ -128,7 +128,8 @@ func (s *subject) startProxy(ctx context.Context) error {
 // memcachedMemory is in MB. The default of 64 would cause evictions.
 const memcachedMemory = "8192"
 
-func (s *subject) startMemcached(ctx context.Context) error {
+// startMemcached starts a memcached with extra arguments, which override the usual ones, and waits until it responds.
+func (s *subject) startMemcached(ctx context.Context, more ...string) error {
 	if err := s.requireProgram("memcached"); err != nil {
 		return err
 	}
@@ -137,7 +138,7 @@ func (s *subject) startMemcached(ctx context.Context) error {
 	if os.Geteuid() == 0 {
 		args = append(args, "-u", "nobody") // memcached refuses to run as root
 	}
-	if err := s.start("memcached", args...); err != nil {
+	if err := s.start("memcached", append(args, more...)...); err != nil {
 		return err
 	}
 	s.ports = []int{s.port}

@@ -15,24 +15,29 @@ import (
 const (
 	softLimitInterval = 200 * time.Millisecond // up to half as long again; see clock.Every
 	cgroupInterval    = 5 * time.Second        // between reads of the container's limit, which take a dozen files
-	minHeapGrowth     = 16 << 20               // bytes that the heap may always grow between two collections
+
+	// Between two collections, the heap may always grow by minHeapGrowth bytes, or by that share of a small container.
+	minHeapGrowth, heapGrowthDivisor = 16 << 20, 16
+	// The executable and socket buffers count towards the limit too. They get a tenth of it, or minReserve bytes.
+	minReserve, reserveDivisor = 48 << 20, 10
 )
 
 // memoryUsage is the input of the Go runtime's soft memory limit, in bytes.
 type memoryUsage struct {
 	limit    int64 // of the container or machine; 0 = unknown
-	offHeap  int64 // the keyspace, which the runtime does not count
+	offHeap  int64 // what the keyspace has or may soon have, which the runtime does not count
 	live     int64 // heap objects that survived the last collection
 	overhead int64 // runtime memory that a collection does not free: stacks, metadata and fragmentation
 }
 
-// softLimit returns what the keyspace leaves of 90% of the memory. The other 10% are for the executable and socket
-// buffers. The heap may always grow by a quarter, because a limit near its live size makes the GC run continuously.
+// softLimit returns the memory that the keyspace and the reserve leave. The heap may always grow by a quarter, because
+// a limit near its live size makes the GC run continuously.
 func (u memoryUsage) softLimit() int64 {
 	if u.limit == 0 {
 		return math.MaxInt64
 	}
-	return max(u.limit/10*9-u.offHeap, u.overhead+u.live+max(u.live/4, minHeapGrowth))
+	reserve, growth := max(u.limit/reserveDivisor, minReserve), min(u.limit/heapGrowthDivisor, minHeapGrowth)
+	return max(u.limit-reserve-u.offHeap, u.overhead+u.live+max(u.live/4, growth))
 }
 
 func readMemoryUsage(limit, offHeap int64) memoryUsage {

@@ -18,6 +18,8 @@ func TestSoftLimit(t *testing.T) {
 		{limit: 1000 * mb, offHeap: 750 * mb, live: 10 * mb}:                    150 * mb,
 		{limit: 1000 * mb, offHeap: 2000 * mb, live: 10 * mb, overhead: 4 * mb}: 30 * mb,
 		{limit: 1000 * mb, offHeap: 750 * mb, live: 200 * mb}:                   250 * mb,
+		{limit: 256 * mb, offHeap: 128 * mb, live: 10 * mb}:                     80 * mb,
+		{limit: 64 * mb, offHeap: 16 * mb, live: 8 * mb, overhead: 4 * mb}:      16 * mb,
 	} {
 		if got := u.softLimit(); got != want {
 			t.Errorf("%+v: %d, want %d", u, got, want)
@@ -28,7 +30,7 @@ func TestSoftLimit(t *testing.T) {
 func TestSoftLimitFollowsKeyspace(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
 	memory := cgroup.Current().Memory
-	for env, want := range map[string]int64{"": memory/10*9 - memory/4, "off": math.MaxInt64} {
+	for env, want := range map[string]int64{"": memory - memory/10 - memory/4, "off": math.MaxInt64} {
 		t.Setenv("GOMEMLIMIT", env)
 		synctest.Test(t, func(t *testing.T) {
 			var offHeap atomic.Int64

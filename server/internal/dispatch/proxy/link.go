@@ -33,7 +33,19 @@ import (
 const (
 	MaxInflight      = 64 << 10 // unanswered requests
 	maxInflightBytes = 64 << 20 // unanswered bytes per SizeClass; a single request may exceed the limit
+
+	// With less than 2 GB, the byte limit is this share of the memory. A request in flight has several copies, here and
+	// on its primary and replica.
+	inflightDivisor = 32
 )
+
+// linkBytes returns the limit of a link's unanswered bytes per SizeClass.
+func (px *Proxy) linkBytes() int {
+	if memory := px.view.Settings.Memory; memory > 0 {
+		return int(min(maxInflightBytes, memory/inflightDivisor))
+	}
+	return maxInflightBytes
+}
 
 // Link multiplexes one event loop's requests to one peer. The requests of a batch are sent in one write. Replies arrive
 // in any order, and are matched by ID.
@@ -92,7 +104,7 @@ type call struct {
 // Large requests have their own byte budget, so that they do not block small ones.
 func (l *Link) Full(size int) bool {
 	kind := SizeClass(size)
-	if l.inflight < MaxInflight && l.bytes[kind] < maxInflightBytes {
+	if l.inflight < MaxInflight && l.bytes[kind] < l.proxy.linkBytes() {
 		return false
 	}
 	l.starved[kind] = true
@@ -275,7 +287,7 @@ func (l *Link) drop(id uint32) {
 	*f = call{}
 	f.next, l.free = l.free, id
 	for kind, starved := range l.starved {
-		if starved && l.inflight <= MaxInflight/2 && l.bytes[kind] <= maxInflightBytes/2 {
+		if starved && l.inflight <= MaxInflight/2 && l.bytes[kind] <= l.proxy.linkBytes()/2 {
 			l.starved[kind] = false
 			l.proxy.req.Wake = true
 		}

@@ -181,7 +181,7 @@ func (px *Proxy) InFlight() int { return px.inFlight }
 
 // Congested reports whether the unanswered requests of all links would take a quarter of one link's capacity.
 func (px *Proxy) Congested() bool {
-	return px.inFlight >= MaxInflight/4 || px.bytes >= maxInflightBytes/4
+	return px.inFlight >= MaxInflight/4 || px.bytes >= px.linkBytes()/4
 }
 
 // Len returns the number of links, including those that are down.

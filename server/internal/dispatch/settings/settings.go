@@ -34,6 +34,9 @@ type Set struct {
 	Policy        string        // maxmemory-policy, for display only; the keyspace has its own copy
 	Debug         string        // who may run DEBUG: "yes", "no", or "local" (the default)
 
+	// Memory is what the process may use, in bytes; 0 = unknown. Little of it lowers the limit of forwarded requests.
+	Memory int64
+
 	AtomicMultiKey bool // commands such as MSET run as transactions instead of being split
 
 	// These limits are in bytes, and no flag sets them. Zero selects the default; tests use smaller values.

@@ -195,7 +195,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	if err := reserveAddressSpace(log, keyspace); err != nil {
 		return errors.Join(err, dir.Close())
 	}
-	defer o.OnKeyspace(keyspace.Footprint)()
+	// Keys can fill maxmemory faster than the heap gives memory back.
+	defer o.OnKeyspace(func() int64 { return max(keyspace.Footprint(), int64(settings.Load().MaxMemory)) })()
 
 	var warn busWarning
 	ctl, err := control.Start(control.Config{
@@ -409,8 +410,8 @@ func clientSettings(c *config.Config) node.Settings {
 		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),
 		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.Policy(), MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),
 		TrackedKeys: c.TrackedKeys, Standalone: c.ClientMode == config.ClientModeStandalone, Hostname: c.Hostname, EndpointType: c.EndpointType,
-		AtomicMultiKey: c.AtomicMultiKey == config.Yes,
-		Subscribers:    node.Limit{Hard: int(subscribers.Hard), Soft: int(subscribers.Soft), SoftFor: time.Duration(subscribers.SoftSeconds) * time.Second},
+		AtomicMultiKey: c.AtomicMultiKey == config.Yes, Memory: cgroup.Current().Memory,
+		Subscribers: node.Limit{Hard: int(subscribers.Hard), Soft: int(subscribers.Soft), SoftFor: time.Duration(subscribers.SoftSeconds) * time.Second},
 	}
 }
 

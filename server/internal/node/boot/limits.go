@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/humanize"
+	"github.com/ringcache/ringcache/internal/sizing"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -31,11 +32,11 @@ func checkMemory(log *slog.Logger, memory int64) error {
 	return nil
 }
 
-// warnMaxMemory warns if maxmemory has changed to over 80% of memory, where cachectl doctor also reports it.
+// warnMaxMemory warns if maxmemory has changed to a value that cachectl doctor also reports as too high.
 func warnMaxMemory(log *slog.Logger, old, now config.Size, memory int64) {
-	if now != old && memory > 0 && int64(now) > memory-memory/5 {
+	if now != old && sizing.TooHigh(int64(now), memory) {
 		log.Warn("maxmemory is too high for the container or machine, so the node may be killed as it fills: set maxmemory to 75% or less",
-			"maxmemory", humanize.Bytes(int64(now)), "memory", humanize.Bytes(memory))
+			"maxmemory", humanize.Bytes(int64(now)), "memory", humanize.Bytes(memory), "advised", humanize.Bytes(sizing.Advised(memory)))
 	}
 }
 

@@ -18,6 +18,8 @@ func TestMemoryChecks(t *testing.T) {
 		"tiny":            {memory: 8 << 20, refused: true},
 		"low":             {memory: 32 << 20, warned: true},
 		"80%":             {memory: 1 << 30, now: 1 << 30 * 80 / 100},
+		"75% of little":   {memory: 256 << 20, now: 192 << 20, warned: true},
+		"allowance left":  {memory: 256 << 20, now: 128 << 20},
 		"above the limit": {memory: 1 << 30, now: 2 << 30, warned: true},
 		"unchanged":       {memory: 1 << 30, old: 2 << 30, now: 2 << 30},
 	} {

@@ -127,6 +127,9 @@ func (l *local) prepare() error {
 			common = slices.Concat(plain, secrets)
 			httpPort = settings.HTTPPort // the port may also come from node flags, the environment or a file
 		}
+		if lacksMaxMemory(&settings) {
+			own = append(own, "--maxmemory=0") // the welcome warns once, instead of every node
+		}
 		n.settings = settings
 		n.args, n.env = config.SecretsToEnv(slices.Concat(common, own))
 		if settings.NoPassword {

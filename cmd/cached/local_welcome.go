@@ -49,6 +49,9 @@ func (l *local) welcome() string {
 	}
 	fmt.Fprintf(&b, "  %s -p %s set greeting hello\n  %s -p %s get greeting\n  %s status\n\n", cli, first.port, cli, last.port, ctl)
 
+	if lacksMaxMemory(&first.settings) {
+		b.WriteString("Without --maxmemory, " + noLimitAdvice + ".\n")
+	}
 	if l.cfg.Dir == "" {
 		fmt.Fprintf(&b, "Cluster state is in %s, and is deleted on exit.\n", l.dir)
 	} else {

@@ -55,6 +55,8 @@ const ClientModeStandalone = "standalone"
 // Config holds every setting of a node. Once shared it is immutable: Store publishes a new one for each change.
 type Config struct {
 	Notes []Note `kong:"-"` // messages from parsing, to be logged
+	// GivenLimits names the explicit ones of the memory limits whose absence cached acts on; see givenLimits.
+	GivenLimits []string `kong:"-"`
 	// HTTPDisabled distinguishes an explicit http-port 0 from the default, for `cached local`.
 	HTTPDisabled bool `kong:"-"`
 	// NoAppendOnly distinguishes an explicit appendonly no, which may delete journals, from the default.

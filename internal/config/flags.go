@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/ringcache/ringcache/internal/cgroup"
 )
 
 // Parse reads and validates the settings from args (without the program name), the environment and the config file. For
@@ -91,6 +93,8 @@ func parseWith(args []string, env envReader, description, version string, stdout
 		return Config{}, false, HideValues(err, args)
 	}
 	cli.Notes = slices.Concat(given.notes, cli.Notes, cli.noEffectNotes(given.names(args)))
+	cli.Notes = append(cli.Notes, percentNotes(cgroup.Current().Memory, given.text(args, "maxmemory"))...)
+	cli.GivenLimits = givenLimits(given.names(args))
 	cli.HTTPDisabled = cli.HTTPPort == 0 && slices.Contains(given.names(args), "http-port")
 	cli.NoAppendOnly = cli.AppendOnly != Yes && slices.Contains(given.names(args), "appendonly")
 	cli.NoPassword = cli.RequirePass == "" && (given.fileClearsPassword || slices.Contains(flagNames(args), "requirepass"))

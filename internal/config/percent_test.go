@@ -5,7 +5,9 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/cgroup"
@@ -53,5 +55,31 @@ func TestMaxMemoryPercent(t *testing.T) {
 	}
 	if set.Set(pairs("proto-max-bulk-len", "50%")) == nil {
 		t.Error("another size accepts a percentage")
+	}
+}
+
+func TestPercentLeavesAllowance(t *testing.T) {
+	for _, c := range []struct {
+		memoryMB int64
+		text     string
+		wantMB   Size
+		note     string
+	}{
+		{256, "75%", 128, "maxmemory is 128MB instead of 75% of 256MB"},
+		{256, "50%", 128, ""},
+		{512, "75%", 384, ""},
+		{1024, "100%", 896, "the other 128MB"},
+	} {
+		got, err := fitPercent(c.memoryMB<<20, c.text)
+		notes := percentNotes(c.memoryMB<<20, c.text)
+		if err != nil || got != c.wantMB<<20 || (len(notes) == 0) != (c.note == "") || c.note != "" && !strings.Contains(notes[0].Text, c.note) {
+			t.Errorf("%+v: %d, %v, %v", c, got, notes, err)
+		}
+	}
+	if notes := percentNotes(64<<20, "99"); notes != nil {
+		t.Errorf("a size: %v", notes)
+	}
+	if c := parse(t, "--maxmemory", "100%"); len(c.Notes) != 1 || !slices.Equal(c.GivenLimits, []string{"maxmemory"}) {
+		t.Errorf("notes %v, given %v", c.Notes, c.GivenLimits)
 	}
 }

@@ -206,7 +206,7 @@ func (s *setting) parseType(cur reflect.Value, text string) (any, error) {
 		return s.checkRange(n, strconv.FormatInt)
 	case Size:
 		if s.percent && strings.HasSuffix(text, "%") {
-			return percentOf(cgroup.Current().Memory, text)
+			return fitPercent(cgroup.Current().Memory, text)
 		}
 		n, err := ParseSize(text)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/glob"
 )
 
@@ -139,6 +140,9 @@ func (st *Store) Set(pairs [][2]string) error {
 		return setError(names[0], strings.Join(strings.Fields(err.Error()), " "))
 	}
 	now.Notes = now.noEffectNotes(st.markNoted(chosen))
+	if i := slices.Index(names, "maxmemory"); i >= 0 {
+		now.Notes = append(now.Notes, percentNotes(cgroup.Current().Memory, pairs[i][1])...)
+	}
 	st.publish(old, now)
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 // while it starts, and the lines name nodes by their addresses.
 func TestHealthyStartLogsNoWarnings(t *testing.T) {
 	parallel(t)
-	c := Start(t, Options{})
+	c := Start(t, Options{Args: []string{"--maxmemory", "64mb"}})
 	quiet := func(when string) {
 		t.Helper()
 		for _, n := range c.Nodes {
@@ -33,4 +33,19 @@ func TestHealthyStartLogsNoWarnings(t *testing.T) {
 	}
 	c.WaitReady()
 	quiet("the second start")
+}
+
+// TestNodeWithoutMaxMemoryWarnsOnce also checks that CONFIG SET does not repeat the warning.
+func TestNodeWithoutMaxMemoryWarnsOnce(t *testing.T) {
+	parallel(t)
+	n := Start(t, Options{Nodes: 1}).Nodes[0]
+	for _, setting := range [][2]string{{"maxmemory-policy", "allkeys-lru"}, {"maxmemory", "100%"}} {
+		if err := n.Client().ConfigSet(t.Context(), setting[0], setting[1]).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.waitLog("instead of 100% of")
+	if got := strings.Count(n.Log(), `level=WARN msg="maxmemory is not set`); got != 1 {
+		t.Errorf("%d warnings", got)
+	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
+	"github.com/ringcache/ringcache/internal/sizing"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
@@ -310,8 +311,8 @@ func memory(f *Facts) []Finding {
 		f.checkNodes(Note, "Set `maxmemory`.", func(n *Node) string {
 			return textIf(n.MemoryLimit == 0, "maxmemory is not set, so data can use all system memory.")
 		}),
-		f.checkNodes(Problem, "Lower `maxmemory` to 75% of system memory.", func(n *Node) string {
-			return textIf(n.MemoryMachine > 0 && n.MemoryLimit > n.MemoryMachine-n.MemoryMachine/5,
+		f.checkNodes(Problem, "Set `maxmemory` to `75%`, which also leaves enough of a small container.", func(n *Node) string {
+			return textIf(sizing.TooHigh(n.MemoryLimit, n.MemoryMachine),
 				"maxmemory is %s of %s system memory, which leaves too little for buffers.", humanize.Bytes(n.MemoryLimit), humanize.Bytes(n.MemoryMachine))
 		}),
 		f.checkNodes(Note, "Lower `maxmemory`, unless each node has a container with that much memory.", func(n *Node) string {

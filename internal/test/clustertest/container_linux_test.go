@@ -1,0 +1,167 @@
+package clustertest
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
+)
+
+// newMemoryGroup creates a cgroup without swap below the test's own, so that the limits of that one still apply.
+func newMemoryGroup(t *testing.T, limitMB int) (dir string) {
+	t.Helper()
+	text, _ := os.ReadFile("/proc/self/cgroup")
+	var parent, limitFile, swapFile string
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimSpace(line)
+		if _, path, ok := strings.Cut(line, ":memory:"); ok {
+			parent, limitFile, swapFile = "/sys/fs/cgroup/memory"+path, "memory.limit_in_bytes", "memory.swappiness"
+		} else if path, ok := strings.CutPrefix(line, "0::"); ok && parent == "" {
+			parent, limitFile, swapFile = "/sys/fs/cgroup"+path, "memory.max", "memory.swap.max"
+		}
+	}
+	if _, err := os.Stat(filepath.Join(parent, "cgroup.procs")); err != nil {
+		testenv.SkipUnprivileged(t, "a memory cgroup: "+err.Error())
+	}
+	dir, err := os.MkdirTemp(parent, "ringcache-test-")
+	if err == nil {
+		t.Cleanup(func() { Eventually(t, stopTimeout, "an empty cgroup", func() bool { return os.Remove(dir) == nil }) })
+		err = os.WriteFile(filepath.Join(dir, limitFile), []byte(strconv.Itoa(limitMB<<20)), 0)
+	}
+	if err != nil {
+		testenv.SkipUnprivileged(t, "a memory cgroup: "+err.Error())
+	}
+	os.WriteFile(filepath.Join(dir, swapFile), []byte("0"), 0) // missing without swap accounting
+	return dir
+}
+
+// peakResident returns the node's highest resident memory, including the executable, as /proc prints it.
+func peakResident(n *Node) string {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
+	_, peak, _ := strings.Cut(string(status), "VmHWM:")
+	peak, _, _ = strings.Cut(peak, "\n")
+	return strings.TrimSpace(peak)
+}
+
+// enterCgroup is a script with the arguments CGROUP EXECUTABLE COPY ARGS. A cgroup pays only for the file pages that it
+// brings into memory, so each node runs its own copy.
+const enterCgroup = `echo $$ >"$0/cgroup.procs" && cp "$1" "$2" && sync "$2" && shift && exec "$@"`
+
+// startInContainers starts a cluster whose nodes each have a cgroup and follow the sizing advice.
+func startInContainers(t *testing.T, nodes, limitMB int) *Cluster {
+	t.Helper()
+	c, programs := &Cluster{t: t}, t.TempDir()
+	for i := range nodes {
+		group, args := newMemoryGroup(t, limitMB), []string{"--maxmemory", "75%", "--maxmemory-policy", "allkeys-lru"}
+		if i > 0 {
+			args = append(args, "--join", c.Nodes[0].Addr())
+		}
+		n := NewNode(t, args...)
+		n.launch, n.program = []string{"sh", "-c", enterCgroup, group, Binary(t)}, filepath.Join(programs, fmt.Sprint("cached", i))
+		n.Start()
+		c.Nodes = append(c.Nodes, n)
+	}
+	c.waitFormed()
+	return c
+}
+
+// overfill has 50 clients of one node write twice what the cluster holds, and read as much. Each pipelines depth pairs.
+func overfill(t *testing.T, c *Cluster, valueBytes, depth int) {
+	t.Helper()
+	const clients = 50
+	client := c.Nodes[0].Client(func(o *redis.Options) { o.PoolSize = clients })
+	maxMemory, err := strconv.Atoi(client.ConfigGet(t.Context(), "maxmemory").Val()["maxmemory"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	total, value, seed := max(2, len(c.Nodes))*maxMemory, make([]byte, valueBytes), testenv.Seed(t)
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	var wg sync.WaitGroup
+	for id := range clients {
+		wg.Go(func() {
+			random := rand.New(rand.NewPCG(seed, uint64(id)))
+			for written := 0; written < total/clients/(valueBytes+32) && ctx.Err() == nil; {
+				pipe := client.Pipeline()
+				for range depth {
+					written++
+					pipe.Set(ctx, fmt.Sprint("key:", id, ":", written), value, 0)
+					pipe.Get(ctx, fmt.Sprint("key:", id, ":", 1+random.IntN(written)))
+				}
+				replies, _ := pipe.Exec(ctx)
+				for _, reply := range replies {
+					if err := reply.Err(); err != nil && err != redis.Nil {
+						cancel(err)
+					}
+				}
+			}
+		})
+	}
+	wg.Wait()
+	if err := context.Cause(ctx); err != nil {
+		t.Errorf("a request failed: %v", err)
+	}
+}
+
+// TestSmallContainers overfills nodes in memory cgroups. The kernel must kill none, and no request may fail.
+func TestSmallContainers(t *testing.T) {
+	testenv.SoakOnly(t, "it writes gigabytes")
+	for _, size := range []struct{ limitMB, valueBytes, depth int }{
+		{64, 100, 16}, {128, 10_000, 1}, {256, 500_000, 1}, {256, 100_000, 16}, {512, 500_000, 1},
+	} {
+		for _, nodes := range []int{1, 3} {
+			t.Run(fmt.Sprintf("%dMB/%dB/%dnodes", size.limitMB, size.valueBytes, nodes), func(t *testing.T) {
+				c := startInContainers(t, nodes, size.limitMB)
+				overfill(t, c, size.valueBytes, size.depth)
+				for i, n := range c.Nodes {
+					if !n.running() {
+						t.Fatalf("node %d was killed", i)
+					}
+					info := n.Client().InfoMap(t.Context(), "memory", "stats").Val()
+					t.Logf("node %d: maxmemory %s, peak %s", i, info["Memory"]["maxmemory_human"], peakResident(n))
+					if info["Stats"]["evicted_keys"] == "0" {
+						t.Errorf("node %d was never full", i)
+					}
+				}
+				c.WaitHealthy()
+			})
+		}
+	}
+}
+
+// TestSmallContainerSurvivesBadClients sends a full node an endless request, and requests whose replies nobody reads.
+func TestSmallContainerSurvivesBadClients(t *testing.T) {
+	testenv.SoakOnly(t, "it fills a node")
+	const limitMB = 256
+	c := startInContainers(t, 1, limitMB)
+	n := c.Nodes[0]
+	overfill(t, c, 100_000, 1)
+	chunk := strings.Repeat("x", 10_000)
+	for name, input := range map[string]struct{ first, repeated string }{
+		"endless request": {"*1000000\r\n$5\r\nRPUSH\r\n", "$10000\r\n" + chunk + "\r\n"},
+		"unread replies":  {"", "ECHO " + chunk + "\r\n"},
+	} {
+		conn, err := n.dial(t.Context(), "tcp", n.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = conn.Write([]byte(input.first))
+		for sent := 0; err == nil && sent < 2*limitMB<<20; sent += len(input.repeated) {
+			_, err = conn.Write([]byte(input.repeated))
+		}
+		conn.Close()
+		if ping := n.Client().Ping(t.Context()).Err(); err == nil || ping != nil {
+			t.Fatalf("%s: the client got %v, and another one %v", name, err, ping)
+		}
+	}
+	t.Logf("peak %s", peakResident(n))
+}

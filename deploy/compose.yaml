@@ -20,7 +20,7 @@ x-node: &node
     - --cluster-announce-hostname=localhost
     - --cluster-preferred-endpoint-type=hostname
     - --http-port=8000
-    - --maxmemory=256mb
+    - --maxmemory=256mb # a mem_limit must be 384m or more
     - --maxmemory-policy=allkeys-lru
   restart: unless-stopped
   stop_grace_period: 30s # must exceed shutdown-timeout (25 s), during which a node hands off its keys

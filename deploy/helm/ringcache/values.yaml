@@ -17,6 +17,7 @@ resources:
   limits:
     memory: 1Gi
 # Memory for each node's keys and replicas: a percentage of resources.limits.memory, or a size such as 512mb.
+# A percentage is lowered if it would leave less than 128 MB.
 maxmemory: 70%
 
 # How long a node may be unreachable before its slots fail over. It cannot change while pods run.

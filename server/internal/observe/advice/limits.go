@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/humanize"
+	"github.com/ringcache/ringcache/internal/sizing"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -16,7 +17,6 @@ const (
 	saturated   = 0.85           // CPU utilization above which requests queue up
 	soon        = 24 * time.Hour // growth that reaches a limit within this time is a warning
 	verySoon    = 10 * time.Minute
-	keysShare   = 0.75     // fraction of the machine's memory that keys may use
 	minDiskFree = 64 << 20 // bytes that should be free: the data directory takes a few megabytes
 )
 
@@ -185,7 +185,7 @@ func (n *Node) policyAdvice() (cause, remedy string) {
 
 // memoryBudget returns the highest maxmemory that n's machine allows.
 func (c *Cluster) memoryBudget(n *Node) int64 {
-	return int64(keysShare*float64(n.MemoryMachine)) / int64(c.nodesOnMachine(n))
+	return sizing.Advised(n.MemoryMachine / int64(c.nodesOnMachine(n)))
 }
 
 const addNode = "add a node and run `cachectl rebalance`"

@@ -37,6 +37,10 @@
 // them (record.go). A replica with a journal acknowledges twice: when it has applied the stream, and when the journal
 // has synced what needs the disk (durable.go).
 //
+// # Access hints
+//
+// A stream also tells the replica which keys are read, unless it is busy (hints.go).
+//
 // # Deduplication
 //
 // The effect of a forwarded write carries its write ID and reply. Primary and replica store both in a DedupTable, so a

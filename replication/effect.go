@@ -14,6 +14,7 @@ const (
 	infoDB      = 0x0f
 	infoRequest = 0x10 // the effect carries a write ID and a reply
 	infoMore    = 0x20 // the next effect belongs to the same atomic group
+	infoDensity = 0x20 // the keys in an Images frame carry AccessDensity instead of LRU times
 	infoCounts  = 0x40 // the keys in an Images frame carry LFU counters instead of LRU times
 	infoSwapped = 0x40 // in an Effect frame, PayloadArg has changed places with the last argument
 	infoPreSent = 0x80 // the last argument was sent ahead, and is replaced by its ID

@@ -37,6 +37,7 @@ import (
 //	PreSentEnd ID of a pre-sent value that no further effect uses
 //	Ping       last acknowledged offset that the primary has received
 //	Sync       asks the replica to sync its journal
+//	Hints      info = access mode and flag; the primary's clock, and the access metadata of keys (hints.go)
 //	Welcome    info = version; incarnation, last stream ID (0 = none), its offset
 //	Ack        applied offset; info = 1 marks a request for pings, and 2 says that a Synced frame will follow
 //	Synced     offset up to which the replica's journal has what needs the disk
@@ -91,6 +92,7 @@ const (
 	frameSync
 	frameSynced
 	framePressure
+	frameHints
 )
 
 // frames lists each type's name, payload limits and direction.
@@ -124,6 +126,7 @@ var frames = [...]struct {
 	frameSync:       {name: "request to sync"},
 	frameSynced:     {name: "synced offset", min: 8, max: 8, byReplica: true},
 	framePressure:   {name: "backpressure", byReplica: true},
+	frameHints:      {name: "access hints", min: 8, max: 8 + maxHints*hintSize},
 }
 
 func (t frameType) String() string {

@@ -40,6 +40,8 @@ func FuzzReceiver(f *testing.F) {
 	synced = append(synced, "ok"...)
 	synced = AppendEffect(synced, 3, 0, words("RPUSH", "k", "v"), writeid.ID{}, nil)
 	synced, _ = AppendImage(synced, -1, 3, 1, true, []byte("SET k v\n"))
+	synced, _ = AppendDensityImage(synced, -1, 3, 1, []byte("SET d v\n"))
+	synced = AppendHints(synced, HintHeader{Now: 9, Mode: AccessDensity, Copied: true}, []AccessHint{{Hash: 1, Access: 2, Slot: 3, DB: 1}})
 	f.Add(appendFrame(synced, frameSyncEnd, 0, 3, 3, 9), 200)
 	run := AppendEffect(AppendEffect(nil, 3, 0, words("SET", "a", "1"), writeid.ID{}, nil), 3, 0, words("DEL", "b"), writeid.ID{}, nil)
 	Chain(run)

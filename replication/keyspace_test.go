@@ -25,6 +25,7 @@ type keyspace struct {
 	syncErr  error             // result of FinishSync
 	lost     []string          // arguments of Diverged
 	buffers  []*testBuffer
+	hints    []AccessHint // arguments of ApplyHints
 }
 
 type testSlot struct {
@@ -134,6 +135,14 @@ func (k *keyspace) Apply(slot uint16, db int, args [][]byte, _ bool) error {
 	}
 	return k.held(slot).apply(db, words)
 }
+
+func (k *keyspace) ApplyHints(_ HintHeader, hints []AccessHint) { k.hints = append(k.hints, hints...) }
+
+func (k *keyspace) LoadDensity(slot uint16, db int, images []byte) error {
+	return k.Load(slot, db, false, images)
+}
+
+func (*keyspace) DensityToLRU([]byte) {}
 
 // Load reads images that are SET commands, one per line.
 func (k *keyspace) Load(slot uint16, db int, _ bool, images []byte) error {

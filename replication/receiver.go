@@ -82,6 +82,7 @@ type Receiver struct {
 	scanned           int           // bytes of an incomplete group that scan has already covered
 	args              [][]byte
 	keys              [maxLookahead]Key // reused buffer of lookAhead
+	hints             []AccessHint      // reused buffer of handleHints
 	decided           txn.Txn           // reused for the ID in each Outcome frame
 }
 
@@ -306,6 +307,8 @@ func (r *Receiver) handleFrame(h header, body, p, out []byte) (n int, outNow []b
 	case frameSync:
 		r.requireSync()
 		return n, out, nil
+	case frameHints:
+		return n, out, r.handleHints(h, body)
 	case framePreSent:
 		return n, out, r.handlePreSent(h, body)
 	case framePreSentEnd:

@@ -25,10 +25,8 @@ func keyExists(c *Ctx) { countKeys(c, c.peek) }
 
 func keyTouch(c *Ctx) {
 	countKeys(c, func(r store.Ref) store.Item {
-		it := c.peek(r)
-		if it.Exists() {
-			c.KS.Touch(it, c.Now) // TOUCH overrides CLIENT NO-TOUCH
-		}
+		it := c.KS.Lookup(r, c.Now, c.lookupMode(store.Count)|store.Touch) // TOUCH overrides CLIENT NO-TOUCH
+		notifyMiss(c, r, it)
 		return it
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -136,6 +137,7 @@ type target struct {
 	rep       *Replicator
 	ctx       command.Ctx
 	ahead     keysAhead
+	clockLead int64        // ms by which this node's clock was ahead of the primary's at the last hints
 	bulk      int          // bulk effects since Lock
 	immutable []byte       // the input being processed, if Retain may point into it instead of copying
 	diverged  []divergence // slots in which an effect failed; logged once no lock is held
@@ -260,7 +262,15 @@ func (in *inStream) logDivergences() {
 }
 
 func (t *target) Load(slot uint16, db int, counts bool, images []byte) error {
-	return t.ctx.KS.Load(slot, db, images, counts, t.ctx.Now, func(key []byte) bool {
+	if counts {
+		return t.load(slot, db, store.AccessLFU, images)
+	}
+	return t.load(slot, db, store.AccessLRU, images)
+}
+
+func (t *target) load(slot uint16, db int, mode store.AccessMode, images []byte) error {
+	origin := store.AccessOrigin{Mode: mode, ClockLead: t.clockLead}
+	return t.ctx.KS.Load(slot, db, images, origin, t.ctx.Now, func(key []byte) bool {
 		if t.rep.gaps.n.Load() > 0 {
 			t.rep.gaps.fill(slot, gap{db, string(key)})
 		}

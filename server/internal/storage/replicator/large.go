@@ -128,6 +128,7 @@ func (s *source) queueLarge(dst []byte, db int, it store.Item) []byte {
 	key := it.Key()
 	if s.large.copied[it.Object()] {
 		// The collection may have been renamed to a key with a gap, which only a DEL fills.
+		s.noteAccess(db, it)
 		staging := append(slices.Clip(s.stagingKey()), '+')
 		dst = s.appendEffect(s.appendEffect(dst, db, renameName, key, staging), db, delName, key)
 		return s.appendEffect(s.appendEffect(dst, db, renameName, staging, key), db, delName, staging)
@@ -201,6 +202,7 @@ func (s *source) sendLarge(dst []byte, budget int) []byte {
 	if done {
 		l.dequeue(at)
 		l.markCopied(it)
+		s.noteAccess(at.db, it)
 		l.running, l.credit = nil, 0
 	}
 	dst, c.out = c.out, nil

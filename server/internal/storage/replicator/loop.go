@@ -111,6 +111,7 @@ func (l *Loop) Tick() {
 			in.c.Close(nil) // the primary reconnects, and resends what was discarded
 		}
 	}
+	l.rep.sendHints(now, time.Now().UnixMilli())
 	l.rep.each(func(f *outStream) {
 		if f.l != l {
 			return
@@ -131,14 +132,14 @@ func (l *Loop) Tick() {
 	})
 }
 
-// Idle reports whether all streams of this loop are connected and idle.
+// Idle reports whether all streams of this loop are connected and idle, and no hints wait.
 func (l *Loop) Idle() bool {
 	for in := range l.inStreams {
 		if in.r.Waiting() || in.r.HasUnfollowed() || in.deaf {
 			return false
 		}
 	}
-	idle := true
+	idle := !l.rep.host.Keyspace.HasHints()
 	l.rep.each(func(f *outStream) {
 		idle = idle && (f.l != l || f.conn != nil && f.sender.Idle())
 	})

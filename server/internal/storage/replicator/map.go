@@ -97,6 +97,7 @@ func (rep *Replicator) SetMap(m *ring.Map) {
 	o.all = all
 	for slot := range changed.All() {
 		o.update(slot, rep.streamTo)
+		rep.host.Keyspace.SetHinted(slot, len(o.streamsOf(slot)) > 0)
 	}
 	// Publish the routes before any stream attaches a slot. An effect in between would be counted but not sent.
 	rep.out.Store(o)

@@ -24,7 +24,8 @@ type outStream struct {
 	sender *replication.Sender
 	source *source
 	ch     *bus.Channel
-	posted atomic.Bool // a pump is queued on the loop
+	posted atomic.Bool              // a pump is queued on the loop
+	hints  []replication.AccessHint // scratch of sendHints, on any loop
 
 	full, resumed uint64 // results of sender.Syncs already added to the stats
 	paused        bool   // counted in Replicator.pausedStreams

@@ -53,6 +53,7 @@ type Replicator struct {
 	throttle throttle
 	gaps     gaps
 	backlogs backlogs
+	hints    hintSender
 
 	buffers [store.Shards]*effectBuffer // by shard, under its latch: the running command's buffer, or nil
 	watched [store.Shards]*watchedKeys  // WATCH tables by shard, under its latch; nil if empty
@@ -71,6 +72,7 @@ type Options struct {
 	Journal *journal.Journal
 
 	largeFrom int // if not 0, overrides the size from which a full sync sends a collection in chunks
+	freeHints int // if not 0, overrides that constant
 }
 
 // Cluster is the replicator's view of the control plane.
@@ -88,6 +90,9 @@ type Host struct {
 	Cluster  Cluster
 	Logger   *slog.Logger
 	Tracking *tracking.Tracker // notified of changed keys; may be nil
+
+	// MaxMemory, if set, returns the node's memory limit. While that is 0, the node saves the cost of access hints.
+	MaxMemory func() int64
 
 	Context    context.Context   // ends when the node closes
 	Go         func(func())      // starts a goroutine that the node waits for when it closes

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/ringcache/ringcache/replication"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -16,6 +17,7 @@ type source struct {
 	cluster Cluster
 	stream  *outStream // nil for a snapshot
 	encoder command.KeyEncoder
+	now     func() time.Time
 
 	largeFrom int // copy of Options.largeFrom
 
@@ -29,11 +31,12 @@ type source struct {
 	images  int                      // offset of the last Images frame in Scan's output, or -1
 	undone  bool                     // some of the effects in touched were rolled back
 	large   largeKeys
+	access  scanAccess
 	pos     []int // scratch for key positions
 }
 
 func (rep *Replicator) newSource() *source {
-	return &source{ks: rep.host.Keyspace, largeFrom: rep.opt.largeFrom, cluster: rep.host.Cluster, touched: map[touchedKey]keyChange{}}
+	return &source{ks: rep.host.Keyspace, largeFrom: rep.opt.largeFrom, cluster: rep.host.Cluster, now: time.Now, touched: map[touchedKey]keyChange{}}
 }
 
 // touchedKey is a key that an effect changed during a scan. The incomplete replica may get a different result: a
@@ -147,6 +150,12 @@ func (s *source) Scan(slot uint16, cursor uint64, dst []byte, budget int) (out [
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.images = -1
+	s.beginAccess()
+	dst, next, done = s.scan(slot, cursor, dst, budget)
+	return s.endAccess(dst), next, done
+}
+
+func (s *source) scan(slot uint16, cursor uint64, dst []byte, budget int) (out []byte, next uint64, done bool) {
 	dst = s.resumeLarge(s.reconcile(dst))
 	begin := len(dst)
 	db, from := int(cursor%store.Databases), cursor-cursor%store.Databases
@@ -176,13 +185,13 @@ func (s *source) Scan(slot uint16, cursor uint64, dst []byte, budget int) (out [
 // append encodes a key as its raw bytes in the store, or else as commands. It only queues a large collection.
 func (s *source) append(dst []byte, db int, it store.Item) []byte {
 	if image := it.Image(); image != nil {
-		dst, s.images = replication.AppendImage(dst, s.images, s.slot, db, s.ks.TracksLFU(), image)
-		return dst
+		return s.appendImage(dst, db, image)
 	}
 	if s.isLarge(it) {
 		return s.queueLarge(dst, db, it)
 	}
 	s.encoder.Emit(it, func(args [][]byte) { dst = s.appendEffect(dst, db, args...) })
+	s.noteAccess(db, it)
 	return dst
 }
 

@@ -36,6 +36,7 @@ type syncPair struct {
 	target   *target
 	receiver *replication.Receiver
 	rest     []byte
+	clock    func() int64 // the replica's, in Unix ms
 }
 
 // fixedLevelCluster is a Cluster that only reports a protocol level.
@@ -54,7 +55,7 @@ func (w *syncPair) promoted() *syncPair { return syncPairFrom(w.t, w, w.from.opt
 // syncPairFrom returns a pair whose primary is the replica of before, if that is not nil.
 func syncPairFrom(t testing.TB, before *syncPair, largeFrom int) *syncPair {
 	const slot = 7
-	w := &syncPair{t: t, slot: slot, now: time.Hour}
+	w := &syncPair{t: t, slot: slot, now: time.Hour, clock: func() int64 { return time.Now().UnixMilli() }}
 	m := ring.NewMap()
 	m.Epoch, m.HashKey = 1, ring.HashKey{1, 2}
 	if before != nil {
@@ -70,7 +71,7 @@ func syncPairFrom(t testing.TB, before *syncPair, largeFrom int) *syncPair {
 	one := func([]byte) uint16 { return slot }
 	serve := func(id ring.NodeID) *Replicator {
 		c := New(Options{Self: id, Incarnation: 1, NodeTimeout: time.Hour, Buffer: 64 << 20, largeFrom: largeFrom})
-		ks := store.New(store.Options{Hash: m.HashKey.Func(), Sink: c})
+		ks := store.New(store.Options{Hash: m.HashKey.Func(), Sink: c, Random: rand.New(rand.NewPCG(1, 2))})
 		c.Attach(Host{Context: context.Background(), Keyspace: ks, Table: table, Cluster: fixedLevelCluster{level: 2}, Logger: slog.New(slog.DiscardHandler), OnFullSync: func(int64) {}})
 		c.AddLoop(new(Loop), nil, nil, nil)
 		return c
@@ -126,7 +127,7 @@ func (w *syncPair) exchange() {
 		sender.Sync(w.now, 1)
 	}
 	for sender.Pending() > 0 {
-		w.target.ctx.Now = time.Now().UnixMilli()
+		w.target.ctx.Now = w.clock()
 		rest, out, err := w.receiver.Receive(append(w.rest, sender.Take(nil, 1<<20)...), nil, w.now)
 		if err != nil {
 			w.t.Fatal(err)

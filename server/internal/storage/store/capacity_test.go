@@ -54,7 +54,7 @@ func TestLoadOfFullShard(t *testing.T) {
 				r := from.Ref(slot, 0, fmt.Appendf(nil, "key:%d:%d", i, j))
 				images = append(images, from.Set(r, Item{}, []byte("0123456789012345678901234567890123456789"), 0, now).Image()...)
 			}
-			if refused = to.Load(slot, 0, images, false, now, anyKey); refused == nil {
+			if refused = to.Load(slot, 0, images, AccessOrigin{}, now, anyKey); refused == nil {
 				loaded += 500
 			}
 		}

@@ -53,19 +53,31 @@ func parseImage(p []byte) (im image, err error) {
 	return im, nil
 }
 
+// DensityImagesToLRU converts the access metadata of concatenated images from AccessDensity to AccessLRU, in place. It
+// keeps the idle times, and stops at a malformed image.
+func DensityImagesToLRU(p []byte, now int64) {
+	for im, err := parseImage(p); err == nil; im, err = parseImage(p) {
+		e := entry{unsafe.Pointer(&p[0])}
+		idle, _ := densityFields(e.access(), now)
+		e.setAccess(lruAccess(idle, now))
+		p = p[im.size:]
+	}
+}
+
 // imageExpansion bounds the ratio of an image's pool usage, including the index, to its length.
 const imageExpansion = 4
 
-// Load adds the concatenated images in p to a slot, replacing existing keys, and emits no effect. lfu is the source's
-// TracksLFU; if ours differs, the keys count as just accessed. belongs reports whether a key hashes to the slot. After
-// ErrImage, the images before the bad one have been added; after ErrFull, none has. The caller must hold the latch.
-func (ks *Keyspace) Load(slot uint16, db int, p []byte, lfu bool, now int64, belongs func(key []byte) bool) error {
+// Load adds the concatenated images in p to a slot, replacing existing keys, and emits no effect. It converts their
+// access metadata to the local mode and clock. belongs reports whether a key hashes to the slot. After ErrImage, the
+// images before the bad one have been added; after ErrFull, none has. The caller must hold the latch.
+func (ks *Keyspace) Load(slot uint16, db int, p []byte, from AccessOrigin, now int64, belongs func(key []byte) bool) error {
 	sh, d := ks.shardOf(slot), ks.database(db)
 	t, pool := &d.tables[slot], &sh.mu.pool
 	if set := ks.SetOf(slot); !ks.HasAmpleCapacity(set) && !ks.HasCapacity(set, imageExpansion*len(p)) {
 		return ErrFull
 	}
-	sameAccess := lfu == ks.TracksLFU()
+	shift := from.shift()
+	sameAccess := from.Mode == ks.AccessMode() && shift == 0
 	bytes, keys := 0, int32(0)
 	account := func() { // updates the slot's counters once for many keys
 		if keys > 0 {
@@ -93,7 +105,7 @@ func (ks *Keyspace) Load(slot uint16, db int, p []byte, lfu bool, now int64, bel
 		e := entry{pool.at(r)}
 		copy(bytesAt(e.p, im.size), p)
 		if !sameAccess {
-			e.setAccess(ks.initialAccess(now))
+			e.setAccess(ks.convertAccess((e.access()+shift)&accessMask, from.Mode, now))
 		}
 		bytes += classSize(class) + t.insert(ks, pool, hash, r)
 		keys++

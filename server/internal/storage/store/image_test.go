@@ -27,7 +27,7 @@ func TestLoad(t *testing.T) {
 	}
 	for _, ks := range []*Keyspace{to, counts} {
 		for range 2 { // the second load overwrites
-			if err := ks.Load(7, 3, images, false, now, anyKey); err != nil {
+			if err := ks.Load(7, 3, images, AccessOrigin{}, now, anyKey); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -47,7 +47,7 @@ func TestLoad(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if err := to.Load(7, 3, images, false, now, func(key []byte) bool { return len(key) != 1 }); !errors.Is(err, ErrImage) {
+	if err := to.Load(7, 3, images, AccessOrigin{}, now, func(key []byte) bool { return len(key) != 1 }); !errors.Is(err, ErrImage) {
 		t.Errorf("keys of another slot are accepted: %v", err)
 	}
 }
@@ -68,7 +68,7 @@ func FuzzLoad(f *testing.F) {
 	f.Fuzz(func(t *testing.T, p []byte) {
 		ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 		defer ks.Close()
-		err := ks.Load(5, 1, bytes.Clone(p), false, now, anyKey)
+		err := ks.Load(5, 1, bytes.Clone(p), AccessOrigin{}, now, anyKey)
 		if auditErr := ks.audit(); auditErr != nil {
 			t.Fatal(auditErr)
 		}
@@ -123,7 +123,7 @@ func BenchmarkCopySlot(b *testing.B) {
 	}
 	b.Run("images", func(b *testing.B) {
 		copies(b, func() {
-			if err := to.Load(1, 0, images, false, now, anyKey); err != nil {
+			if err := to.Load(1, 0, images, AccessOrigin{}, now, anyKey); err != nil {
 				b.Fatal(err)
 			}
 		})

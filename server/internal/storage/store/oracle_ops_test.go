@@ -218,7 +218,7 @@ func (o *oracle) load(p *modelTable) {
 	o.ks.UnlockSlot(p.slot)
 	o.ks.LockSlot(q.slot)
 	defer o.ks.UnlockSlot(q.slot)
-	if err := o.ks.Load(q.slot, q.db, images, false, o.now, func([]byte) bool { return true }); err != nil {
+	if err := o.ks.Load(q.slot, q.db, images, AccessOrigin{}, o.now, func([]byte) bool { return true }); err != nil {
 		o.fail("loading %d keys: %v", len(ids), err)
 	}
 	for i, id := range ids {

@@ -12,7 +12,8 @@ import (
 // Large blocks hold values that exceed the pools' 16 KB. Each reserves a power of two of address space, of which only
 // the written part is resident, so a value can grow in place. Address space is reserved in regions and is never
 // unmapped or split: there are 2^47 bytes of it, and no class needs more than twice the machine's memory. A freed block
-// stays resident until purge, so rewriting a value repeatedly costs no system calls.
+// stays resident until purge, so rewriting a value repeatedly costs no system calls. A block is never resident beyond
+// its length, rounded up to OS pages, so the memory that is counted is the memory that is taken.
 
 const (
 	minLarge    = 15       // log2 of the smallest block, 32 KB
@@ -53,18 +54,52 @@ func (l *large) alloc(n int) unsafe.Pointer {
 	if c > maxLarge {
 		panic("store: value exceeds the largest block")
 	}
+	b := l.take(c, l.maps.largeSize(n))
+	l.trim(b.p, n, b.touched)
+	l.adviseHugePages(b.p, c, n)
+	if l.poison && b.touched > 0 {
+		fill(bytesAt(b.p, n), poisonNew)
+	}
+	return b.p
+}
+
+// Changing a block's resident length costs a system call, which takes as long as copying 50 KB. So a value up to
+// 1<<maxMatched bytes looks for a free block of exactly its length, and each such class may collect spare blocks to
+// choose from, until the next purge.
+const (
+	maxMatched  = 16      // log2 of the largest block that is matched by length
+	spareBytes  = 1 << 20 // address space of a class's spare blocks
+	matchWindow = 64      // how many of the most recently freed blocks are searched
+)
+
+// suits reports whether a value of n bytes should overwrite one of was bytes in a block of class c.
+func (s *system) suits(c, was, n int) bool {
+	return c == s.largeClass(n) && (c > maxMatched || s.largeSize(was) == s.largeSize(n))
+}
+
+// nearest returns the index of a recently freed block whose resident length is nearest to size.
+func nearest(dirty []block, size int) int {
+	distance := func(i int) int { return max(dirty[i].touched-size, size-dirty[i].touched) }
+	best := len(dirty) - 1
+	for i := best - 1; i >= max(0, len(dirty)-matchWindow) && distance(best) > 0; i-- {
+		if distance(i) < distance(best) {
+			best = i
+		}
+	}
+	return best
+}
+
+// take removes a free block of class c from its list, for size resident bytes.
+func (l *large) take(c, size int) block {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if free := &l.mu.dirty[c]; len(*free) > 0 {
-		b := (*free)[len(*free)-1]
-		*free = (*free)[:len(*free)-1]
-		l.mu.nDirty -= b.touched
-		l.trim(b.p, n, b.touched)
-		l.adviseHugePages(b.p, c, n)
-		if l.poison {
-			fill(bytesAt(b.p, n), poisonNew)
+	if dirty := l.mu.dirty[c]; len(dirty) > 0 {
+		i := nearest(dirty, size)
+		if b := dirty[i]; b.touched == size || c > maxMatched || len(dirty)<<c >= spareBytes {
+			l.mu.dirty[c] = slices.Delete(dirty, i, i+1)
+			l.mu.nDirty -= b.touched
+			return b
 		}
-		return b.p
 	}
 	free := &l.mu.clean[c]
 	if len(*free) == 0 {
@@ -72,9 +107,7 @@ func (l *large) alloc(n int) unsafe.Pointer {
 	}
 	b := (*free)[len(*free)-1]
 	*free = (*free)[:len(*free)-1]
-	l.maps.resident.Add(int64(l.maps.largeSize(n)))
-	l.adviseHugePages(b.p, c, n)
-	return b.p
+	return b
 }
 
 func (l *large) adviseHugePages(p unsafe.Pointer, c, n int) {
@@ -94,16 +127,22 @@ func (l *large) addRegion(c int) {
 	}
 }
 
-// trimStep is the granularity at which a block's unused tail is released. Less is not worth a system call, and no OS
-// that Go supports has larger pages. A block is never resident beyond its length rounded up to trimStep.
-const trimStep = 64 << 10
-
-// trim accounts for a block's length changing from was to n, and returns the unused tail to the OS.
+// trim accounts for a block's length changing from was to n. It returns the unused tail to the OS, or prefaults the new
+// pages, unless the block is long enough for a staged value, whose bytes may never arrive.
 func (l *large) trim(p unsafe.Pointer, n, was int) {
-	l.maps.resident.Add(int64(l.maps.largeSize(n) - l.maps.largeSize(was)))
-	n, was = (n+trimStep-1)&^(trimStep-1), (was+trimStep-1)&^(trimStep-1)
-	if was > n {
-		l.maps.decommit(bytesAt(unsafe.Add(p, n), was-n))
+	n, was = l.maps.largeSize(n), l.maps.largeSize(was)
+	if n == was {
+		return
+	}
+	l.maps.resident.Add(int64(n - was))
+	if n < was {
+		tail := bytesAt(unsafe.Add(p, n), was-n)
+		if was > 1<<(hugeClass-1) { // a huge page would make the tail resident again
+			l.maps.smallPages(tail)
+		}
+		l.maps.decommit(tail)
+	} else if n < minStagedLen && n-was > l.maps.page {
+		l.maps.populate(bytesAt(unsafe.Add(p, was), n-was))
 	}
 }
 
@@ -156,12 +195,12 @@ func (l *large) purgeOld(age time.Duration) (more bool) {
 				}
 			}
 			b := &l.mu.dirty[c][i]
-			// Release a long block piecewise from its end, including what a longer value left resident.
+			// Release a long block piecewise from its end.
 			piece := min(b.touched, purgeBytes)
 			b.touched -= piece
 			l.mu.nDirty -= piece
 			l.maps.resident.Add(-int64(piece))
-			victim, class = block{p: unsafe.Add(b.p, b.touched), touched: min(piece+trimStep, 1<<c-b.touched)}, c
+			victim, class = block{p: unsafe.Add(b.p, b.touched), touched: piece}, c
 			if b.touched > 0 {
 				l.maps.decommit(bytesAt(victim.p, victim.touched))
 				victim.p = nil

@@ -18,7 +18,7 @@ func (l *large) residentIn(t *testing.T) int {
 	return n
 }
 
-// TestLargeBlocks checks that blocks keep their content when resized, that accounting is close to the resident memory,
+// TestLargeBlocks checks that blocks keep their content when resized, that accounting covers the resident memory,
 // and that purged blocks are not resident.
 func TestLargeBlocks(t *testing.T) {
 	type held struct {
@@ -65,7 +65,7 @@ func TestLargeBlocks(t *testing.T) {
 			check(b)
 			m := 1<<(b.class-1) + 1 + rnd.IntN(1<<(b.class-1)-1)
 			if rnd.IntN(2) == 0 {
-				m = max(b.n-rnd.IntN(trimStep), 1<<(b.class-1)+1)
+				m = max(b.n-rnd.IntN(maxOSPage), 1<<(b.class-1)+1)
 			}
 			l.trim(b.p, m, b.n)
 			b.n = m
@@ -80,12 +80,9 @@ func TestLargeBlocks(t *testing.T) {
 		if i%100 == 0 {
 			most := l.mu.nDirty
 			for _, b := range blocks {
-				most += testSystem.largeSize(b.n) + trimStep
+				most += testSystem.largeSize(b.n)
 			}
-			for _, free := range l.mu.dirty {
-				most += len(free) * trimStep
-			}
-			if n := l.residentIn(t); n > most {
+			if n := l.residentIn(t); n > most || most != int(l.maps.resident.Load()) {
 				t.Fatalf("step %d: %d bytes resident, at most %d count", i, n, most)
 			}
 		}
@@ -136,6 +133,25 @@ func TestLargePurgeInSteps(t *testing.T) {
 	}
 }
 
+// TestLargeOverwritesRarelyCallTheSystem checks that values of random lengths mostly find a free block that fits.
+func TestLargeOverwritesRarelyCallTheSystem(t *testing.T) {
+	const keys, writes = 100, 5000
+	ks, rnd := newKeyspace(Options{Hash: hash}), rand.New(rand.NewPCG(1, 2))
+	defer ks.Close()
+	calls, value := 0, make([]byte, 32_000)
+	ks.maps.madvise = func(b []byte, advice int) error {
+		calls++
+		return testSystem.madvise(b, advice)
+	}
+	for range writes {
+		r := ks.Ref(1, 0, []byte{byte(rnd.IntN(keys))})
+		ks.Set(r, ks.Lookup(r, now, 0), value[:17_000+rnd.IntN(15_000)], 0, now)
+	}
+	if calls > writes/10 {
+		t.Errorf("%d system calls for %d writes", calls, writes)
+	}
+}
+
 // TestLargeValueInPlace checks that small resizes rarely move a value, zero the new bytes, and adjust memory usage.
 func TestLargeValueInPlace(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash, Poison: true})
@@ -146,7 +162,7 @@ func TestLargeValueInPlace(t *testing.T) {
 	var last *byte
 	for n := 600_000; n > 20_000; n -= 10_000 {
 		val := ks.Lookup(r, now, 0).Value()
-		if n%20_000 == 0 {
+		if n%20_000 == 0 || n <= 1<<maxMatched { // Set gives a shorter value a block of its length
 			_, val = ks.Resize(r, ks.Lookup(r, now, 0), n, now)
 		} else {
 			val = ks.Set(r, ks.Lookup(r, now, 0), val[:n], 0, now).Value()
@@ -161,7 +177,7 @@ func TestLargeValueInPlace(t *testing.T) {
 		for ks.large.purge() { // release the value's former blocks
 		}
 		used, there := int(ks.MemoryUsed()), residentOf(t, ks)
-		if used < len(val) || used > len(val)+osPage+200 || there > used+trimStep+8*pageSize {
+		if used < len(val) || used > len(val)+osPage+200 || there > used+max(osPage, 8*pageSize) {
 			t.Fatalf("%d bytes used, %d resident for a value of %d", used, there, len(val))
 		}
 	}

@@ -23,7 +23,7 @@ func (s *system) hugePages(block []byte, n int) {
 	from := int(-uintptr(unsafe.Pointer(&block[0])) & (hugePage - 1))
 	upTo := from + (n-from)&^(hugePage-1)
 	_ = s.madvise(block[from:upTo], unix.MADV_HUGEPAGE) // fails if the kernel has no huge pages
-	s.smallPages(block[upTo:min(upTo+hugePage, len(block))])
+	s.smallPages(block[upTo:])
 }
 
 // noPopulate is set if the kernel lacks MADV_POPULATE_WRITE (before Linux 5.14).

@@ -18,6 +18,8 @@ import (
 
 const pageVariable = "RINGCACHE_PAGE"
 
+const maxOSPage = 64 << 10 // bytes; no OS that Go supports has larger pages
+
 // testSystem is the system of this package's tests, and osPage is its page size.
 var (
 	testSystem = newTestSystem(osPage)
@@ -30,8 +32,8 @@ func testPageSize() int {
 		return own
 	}
 	n, err := strconv.Atoi(text)
-	if err != nil || n < own || n > trimStep || n&(n-1) != 0 {
-		panic(fmt.Sprintf("%s=%s: a power of two from %d to %d is wanted", pageVariable, text, own, trimStep))
+	if err != nil || n < own || n > maxOSPage || n&(n-1) != 0 {
+		panic(fmt.Sprintf("%s=%s: a power of two from %d to %d is wanted", pageVariable, text, own, maxOSPage))
 	}
 	return n
 }
@@ -54,7 +56,7 @@ func newKeyspace(o Options) *Keyspace {
 func NewOnTestSystem(o Options) *Keyspace { return newKeyspace(o) }
 
 // pageSizeTests selects the tests that TestPagesOfOtherSystems reruns: those that map and release memory.
-const pageSizeTests = "^(TestPool.*|TestLarge.*|TestCompaction.*|TestMaintenanceReleasesAllMemory|TestFullShard|TestFootprint|TestOracle|TestUnusedSizeClassesReleaseMemory|TestLastPages)$"
+const pageSizeTests = "^(TestPool.*|TestMedium.*|TestLarge.*|TestCompaction.*|TestMaintenanceReleasesAllMemory|TestFullShard|TestFootprint.*|TestOracle|TestUnusedSizeClassesReleaseMemory|TestLastPages)$"
 
 // TestPagesOfOtherSystems checks that the engine works with OS pages of 16 and 64 KB.
 func TestPagesOfOtherSystems(t *testing.T) {

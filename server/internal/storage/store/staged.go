@@ -75,7 +75,7 @@ func (s *StagedValue) Discard() {
 	if !s.unregister() {
 		return
 	}
-	if at := (s.written + trimStep - 1) &^ (trimStep - 1); at < s.n { // pages of an older value may be resident
+	if at := s.ks.maps.roundUp(s.written); at < s.n { // pages of an older value may be resident
 		s.ks.maps.decommit(bytesAt(unsafe.Add(s.p, at), s.ks.maps.roundUp(s.n-at)))
 	}
 	s.ks.large.free(s.p, s.class, s.written)

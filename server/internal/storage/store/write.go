@@ -244,7 +244,7 @@ func (ks *Keyspace) fits(it Item, l *layout) bool {
 	if f&formMask == formLarge {
 		p, _, class := it.e.large()
 		// The block must not be overwritten while a rollback or a zero-copy reader may need it.
-		return class == ks.maps.largeClass(l.external) && it.sh.mu.undo == nil && !ks.large.isPinned(p)
+		return ks.maps.suits(class, it.e.externalLen(), l.external) && it.sh.mu.undo == nil && !ks.large.isPinned(p)
 	}
 	size := l.size
 	if f&flagExpiry > l.flags&flagExpiry {

@@ -50,14 +50,10 @@ func (a *allocator) blockSize(r ref) int { return classSize(a.sh.mu.pool.classAt
 // evacuate moves a block if compaction is emptying its page, and returns the block's current ref.
 func (a *allocator) evacuate(r ref) ref {
 	p := &a.sh.mu.pool
-	if p.pages[r.page()].state != pageMarked {
+	if !p.mustMove(r) {
 		return r
 	}
-	class := p.classAt(r)
-	to := p.alloc(class)
-	copy(bytesAt(p.at(to), classSize(class)), bytesAt(p.at(r), classSize(class)))
-	p.free(r)
-	return to
+	return p.move(r)
 }
 
 // span is a resizable byte buffer in a pool block or, above maxBlock, in a large block. The zero span is empty.

@@ -261,17 +261,30 @@ func (p *pool) audit() error {
 			return err
 		}
 	}
-	live, used := 0, 0
+	live, err := p.auditMedium()
+	if err != nil {
+		return err
+	}
+	used := 0
 	for i := range p.pages {
 		pg := &p.pages[i]
 		if i < p.roundToOSPages(1+int(p.color%colors)) {
 			continue
 		}
 		name := chained[uint32(i)]
+		if pg.class == mediumPage {
+			if name != "" || pg.used == 0 {
+				return fmt.Errorf("the medium page %d with %d units is in the chain %q", i, pg.used, name)
+			}
+			used++
+			continue
+		}
 		switch pg.state {
-		case pageFree:
-			if want := p.auditFree(i); !slices.Contains(want, name) {
-				return fmt.Errorf("the free page %d is in the chain %q, should be in one of %q", i, name, want)
+		case pageUnlisted:
+			return fmt.Errorf("page %d is in no list", i)
+		case pageFree, pageDirty, pageClean:
+			if want := p.auditFree(i); want != name {
+				return fmt.Errorf("the free page %d is in the chain %q, should be in %q", i, name, want)
 			}
 			continue
 		case pageRun:
@@ -302,16 +315,16 @@ func (p *pool) audit() error {
 	return nil
 }
 
-// auditFree returns the lists that a free page may be in. In a wholly free OS page, only the first page is listed.
-func (p *pool) auditFree(n int) []string {
+// auditFree returns the list that a free page must be in. In a wholly free OS page, only the first page is listed.
+func (p *pool) auditFree(n int) string {
 	first := n &^ (p.pagesPerOSPage() - 1)
 	for i := range p.pagesPerOSPage() {
-		if p.pages[first+i].state != pageFree {
-			return []string{"stranded"}
+		if p.pages[first+i].state >= pageUsed {
+			return "stranded"
 		}
 	}
 	if n != first {
-		return []string{""}
+		return ""
 	}
-	return []string{"dirty", "clean"}
+	return map[pageState]string{pageDirty: "dirty", pageClean: "clean"}[p.pages[n].state]
 }

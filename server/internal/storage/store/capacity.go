@@ -65,7 +65,7 @@ func (ks *Keyspace) HasLittleData(set LockSet) bool {
 func (ks *Keyspace) HasCapacity(set LockSet, n int) bool {
 	for s := uint64(set); s != 0; s &= s - 1 {
 		p := &ks.shards[bits.TrailingZeros64(s)].mu.pool
-		if p.freePages()-p.limit/reserveDivisor < n/pageSize+numClasses { // each size class may need a new page
+		if p.freePages()-p.limit/reserveDivisor < n/pageSize+smallClasses+2 { // each kind of page may need a new one
 			return false
 		}
 	}
@@ -78,10 +78,10 @@ const memberOverhead = 128
 // BlocksFor returns an upper bound on the pool bytes for a key, value or member of n bytes.
 func BlocksFor(n int) int {
 	switch {
-	case n <= stepsUntil: // size classes in this range waste at most an eighth
+	case n <= maxSmall: // size classes in this range waste at most an eighth
 		return n + n/8 + memberOverhead
-	case n <= maxBlock:
-		return 2*n + memberOverhead
+	case n <= maxBlock: // without adjacent free pages, a block of half a page takes a whole one
+		return 2*n + n/8 + memberOverhead
 	default: // stored in a large block, outside the pool
 		return memberOverhead
 	}

@@ -10,15 +10,16 @@ import (
 // OS. A compaction run starts when a shard has enough free space. In each size class it marks the emptiest pages whose
 // contents fit into the other pages. Nothing is allocated in marked pages. The run then walks the shard's tables in
 // hash order, a few segments per latch hold, followed by all Objects, and moves every block out of marked pages.
-// Because the walk starts from the tables, entries need no back references.
+// Because the walk starts from the tables, entries need no back references. For medium pages, see medium_compact.go.
 
 const (
-	compactDivisor = 16  // compaction starts when it could free 1/16 of a shard's pages
+	compactDivisor = 24  // compaction starts when it could free 1/24 of a shard's pages
 	compactGrowing = 32  // compactDivisor for a shard that is larger than ever: it will not refill its pages
 	compactMin     = 4   // minimum number of pages that a run must be able to free
 	compactSlack   = 32  // 1/32 of the blocks in the remaining pages is left free
 	compactLevels  = 16  // number of fill levels by which pages are ranked
-	compactEntries = 128 // minimum entries per latch hold: tens of microseconds if all move
+	compactEntries = 128 // budget per latch hold, in entries visited: tens of microseconds if all move
+	evacuateUnit   = 256 // bytes moved that cost as much of the budget as one entry
 	maintainSteps  = 8   // steps in one shard before moving on to the next
 )
 
@@ -26,39 +27,52 @@ const (
 // saved position is valid only while the same table or Object is there.
 type compaction struct {
 	running  bool
+	osPages  bool // the goal is to empty whole OS pages: see markOSPages
+	medium   bool // medium pages are marked
 	db       int
 	slot     int    // index among the shard's slots
 	object   int    // index among the shard's Objects, which follow the tables
 	from     uint64 // resume position in the table or Object; 0 = its start
 	current  Object // the Object that from refers to, or nil
-	osPages  bool   // the goal is to empty whole OS pages: see markOSPages
 	idleLive int    // bytes in use when compaction was last found not worthwhile
+	idleHeld int    // pool.held at that time, or at the start of the run
 }
 
-// excess returns how many pages compaction could free.
+// isSlab reports whether the page holds blocks of one class.
+func (pg *page) isSlab() bool { return pg.state == pageUsed && pg.class != mediumPage }
+
+// excess returns how many slabs compaction could free.
 func (p *pool) excess() int {
 	var used, pages [numClasses]int
 	for i := range p.pages {
-		if pg := &p.pages[i]; pg.state == pageUsed || pg.state == pageMarked {
+		if pg := &p.pages[i]; pg.isSlab() {
 			used[pg.class] += int(pg.used)
 			pages[pg.class]++
 		}
 	}
 	n := 0
 	for c := range used {
-		per := int(classes.blocks[c])
-		n += max(0, pages[c]-(used[c]+used[c]/compactSlack+per-1)/per) // a full class is left as it is
+		n += max(0, pages[c]-slabsFor(c, used[c])) // a full class is left as it is
 	}
 	return n
 }
 
-// mark marks the pages to be emptied, and reports whether there are any.
+// slabsFor returns how many slabs compaction leaves for the given number of blocks of class c.
+func slabsFor(c, blocks int) int {
+	if blocks == 0 {
+		return 0
+	}
+	per := int(classes.blocks[c])
+	return (blocks + blocks/compactSlack + per - 1) / per
+}
+
+// mark marks the slabs to be emptied, and reports whether there are any.
 func (p *pool) mark() bool {
 	// Count pages by class and fill level.
 	var levels [numClasses][compactLevels]uint32
 	var used [numClasses]int
 	for i := range p.pages {
-		if pg := &p.pages[i]; pg.state == pageUsed {
+		if pg := &p.pages[i]; pg.isSlab() {
 			levels[pg.class][pg.level()]++
 			used[pg.class] += int(pg.used)
 		}
@@ -66,8 +80,7 @@ func (p *pool) mark() bool {
 	// Keep the fullest pages until they can hold all blocks: every page above a fill level, and some at that level.
 	var degree, keep [numClasses]int
 	for c := range levels {
-		per := int(classes.blocks[c])
-		need := (used[c] + used[c]/compactSlack + per - 1) / per
+		need := slabsFor(c, used[c])
 		for l := compactLevels - 1; l >= 0 && need > 0; l-- {
 			degree[c], keep[c] = l, need
 			need -= int(levels[c][l])
@@ -76,7 +89,7 @@ func (p *pool) mark() bool {
 	found := false
 	for i := range p.pages {
 		pg := &p.pages[i]
-		if pg.state != pageUsed || pg.level() > degree[pg.class] {
+		if !pg.isSlab() || pg.level() > degree[pg.class] {
 			continue
 		}
 		if pg.level() == degree[pg.class] {
@@ -100,6 +113,7 @@ func (pg *page) level() int {
 
 // unmark ends a compaction run, and makes the pages that could not be emptied usable again.
 func (p *pool) unmark() {
+	p.unparkHoles()
 	for i := range p.pages {
 		if pg := &p.pages[i]; pg.state == pageMarked {
 			if pg.markedFree() {
@@ -115,33 +129,73 @@ func (p *pool) unmark() {
 	}
 }
 
+// mustMove reports whether a block lies in a marked page, even in part.
+func (p *pool) mustMove(r ref) bool {
+	if pg := &p.pages[r.page()]; pg.class != mediumPage {
+		return pg.state == pageMarked
+	}
+	at := uint32(r&refMask) - 1
+	return p.touchesMarked(at, at+unitsOf(p.tagAt(at).class))
+}
+
+// move copies a block to a new one, which it returns, and frees the old.
+func (p *pool) move(r ref) ref {
+	class := p.classAt(r)
+	to := p.alloc(class)
+	copy(bytesAt(p.at(to), classSize(class)), bytesAt(p.at(r), classSize(class)))
+	p.free(r)
+	return to
+}
+
+// held returns the number of pages that cannot be returned to the OS without compaction.
+func (p *pool) held() int { return p.nUsed + p.nStranded }
+
+// start begins a run if one is worthwhile, and reports whether it did.
+func (c *compaction) start(p *pool) bool {
+	divisor := compactDivisor
+	if p.live > p.peak {
+		divisor = compactGrowing
+	}
+	// In a full cache the bytes in use stay the same, and only the pages show that sizes have shifted.
+	changed := max(p.live-c.idleLive, c.idleLive-p.live, (p.held()-c.idleHeld)*pageSize)
+	if changed < compactMin*pageSize/2+p.live/divisor/4 {
+		return false
+	}
+	p.peak = max(p.peak, p.live)
+	*c = compaction{idleLive: p.live, idleHeld: p.held()}
+	if slabs, medium := p.excess(), p.mediumExcess(); slabs+medium >= max(compactMin, p.nUsed/divisor) {
+		c.medium = medium >= slabs/2 && p.markMedium(medium)
+		c.running = p.mark() || c.medium
+	}
+	if !c.running {
+		c.osPages = p.markOSPages()
+		c.running = c.osPages
+	}
+	return c.running
+}
+
+// finish ends a run, and reports whether another may follow at once.
+func (c *compaction) finish(p *pool) (more bool) {
+	p.unmark()
+	if c.medium && p.held() < c.idleHeld { // one run does not close all holes, so go on while runs free pages
+		*c = compaction{}
+		return true
+	}
+	again := !c.osPages && p.markOSPages()
+	*c = compaction{running: again, osPages: again, idleLive: p.live, idleHeld: p.held()}
+	return again
+}
+
 // compact does one step of a shard's compaction, and reports whether work remains. The caller must hold the latch.
 func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 	c, p := &sh.mu.compaction, &sh.mu.pool
-	if !c.running {
-		divisor := compactDivisor
-		if p.live > p.peak {
-			divisor = compactGrowing
-		}
-		if changed := p.live - c.idleLive; max(changed, -changed) < compactMin*pageSize/2+p.live/divisor/4 {
-			return false
-		}
-		p.peak = max(p.peak, p.live)
-		n := p.excess()
-		byClass := n >= compactMin && n >= p.nUsed/divisor && p.mark()
-		if !byClass && !p.markOSPages() {
-			c.idleLive = p.live
-			return false
-		}
-		*c = compaction{running: true, osPages: !byClass}
+	if !c.running && !c.start(p) {
+		return false
 	}
 	for budget := compactEntries; budget > 0; {
 		// End the run when everything was visited, or when too few free pages are left to move blocks into.
 		if c.db == Databases && c.object == len(sh.mu.objects.all) || p.freePages() < p.limit/reserveDivisor/2 {
-			p.unmark()
-			again := !c.osPages && p.markOSPages()
-			*c = compaction{running: again, osPages: again, idleLive: p.live}
-			return again
+			return c.finish(p)
 		}
 		if c.db == Databases {
 			budget -= c.evacuateObject(sh.mu.objects.all[c.object], budget)
@@ -190,26 +244,21 @@ func (c *compaction) evacuateObject(o Object, budget int) (n int) {
 	return n + 1
 }
 
-// evacuate moves the segment for hash, and its entries, out of marked pages. It returns the number of entries visited
-// and the first hash of the next segment, or 0. It calls moved, if not nil, for each entry that moves.
+// evacuate moves the segment for hash, and its entries, out of marked pages. It returns the budget it used, and the
+// first hash of the next segment, or 0. It calls moved, if not nil, for each entry that moves.
 func (t *table) evacuate(p *pool, hash uint64, moved func(from, to ref)) (n int, next uint64) {
 	s := *t.canonical(hash)
-	if s.n*bucketSize <= maxBlock && p.pages[s.at.page()].state == pageMarked {
-		to := p.alloc(p.classAt(s.at))
-		copy(bytesAt(p.at(to), int(s.n)*bucketSize), bytesAt(p.at(s.at), int(s.n)*bucketSize))
-		p.free(s.at)
-		s.at = to
+	if s.n*bucketSize <= maxBlock && p.mustMove(s.at) {
+		s.at = p.move(s.at)
 		t.put(hash, s)
 	}
 	for i := range s.n {
 		b := s.bucket(p, i)
 		for u := b.used; u != 0; u &= u - 1 {
 			w := &b.refs[bits.TrailingZeros16(u)]
-			if r := ref(*w & refMask); p.pages[r.page()].state == pageMarked {
-				class := p.classAt(r)
-				to := p.alloc(class)
-				copy(bytesAt(p.at(to), classSize(class)), bytesAt(p.at(r), classSize(class)))
-				p.free(r)
+			if r := ref(*w & refMask); p.mustMove(r) {
+				to := p.move(r)
+				n += classSize(p.classAt(to)) / evacuateUnit
 				*w = *w&^refMask | uint32(to)
 				if moved != nil {
 					moved(r, to)
@@ -218,9 +267,9 @@ func (t *table) evacuate(p *pool, hash uint64, moved func(from, to ref)) (n int,
 		}
 	}
 	if s.depth == 0 {
-		return int(s.used), 0
+		return n + int(s.used), 0
 	}
-	return int(s.used), (hash>>(64-s.depth) + 1) << (64 - s.depth)
+	return n + int(s.used), (hash>>(64-s.depth) + 1) << (64 - s.depth)
 }
 
 // maintainer is the state of MaintainSlice and ReleaseSlice.

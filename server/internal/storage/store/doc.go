@@ -19,7 +19,8 @@
 //	v by hash prefix                      ^                                +------------------------------------+
 //	+----+----+----+----+                 |                                | flags access lengths | key | value |
 //	| 00 | 01 | 10 | 11 |-----------------+                                +------------------------------------+
-//	+---- directory ----+                                                   values above 16 KB: large blocks
+//	+---- directory ----+                                                   above 1 KB: medium blocks, across pages
+//	                                                                        values above 16 KB: large blocks
 //
 // A lookup touches the table, the directory if there is one, one bucket and the entry: three or four cache lines. The
 // overhead for a 17-byte key with a 32-byte value, in bytes:
@@ -29,10 +30,10 @@
 //	pools    partly used pages, page descriptors, directories, tables                  2 to 4
 //	total                                                                              15 to 19
 //
-// From the bottom up: memory.go, class.go, pool.go, ospage.go and large.go are the allocator; segment.go, table.go and
-// find.go the index; entry.go, item.go and write.go keys and values. Small collections use packed.go (listpack) and
-// intset.go, large ones dict.go and quicklist.go. expire.go and evict.go remove keys, compact.go and object.go reclaim
-// memory, and undo.go rolls commands back.
+// From the bottom up: memory.go, class.go, pool.go, medium.go, ospage.go and large.go are the allocator; segment.go,
+// table.go and find.go the index; entry.go, item.go and write.go keys and values. Small collections use packed.go
+// (listpack) and intset.go, large ones dict.go and quicklist.go. expire.go and evict.go remove keys, compact.go and
+// object.go reclaim memory, and undo.go rolls commands back.
 //
 // # Iteration
 //

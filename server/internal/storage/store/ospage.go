@@ -1,13 +1,14 @@
 package store
 
 // Some systems have 64 KB pages, which hold four pool pages, and memory can only be released in whole OS pages. If OS
-// pages are at most 16 KB, a pool page counts as one OS page, and the code in this file has no effect.
+// pages are at most 16 KB, a pool page counts as one OS page, and no page stays stranded.
 //
 // A completely free OS page is on the dirty or clean list, represented by its first pool page. Free pool pages in a
 // partly used OS page are stranded: they stay resident, so they are reused first, for any class.
 //
 // Compaction by size class leaves stranded pages. So a second run moves the contents of the emptiest OS pages into the
 // stranded pages of others. The free pages of an OS page that is being emptied are marked, and in no list.
+// Pages stranded beside medium pages are left to markMedium.
 
 // pagesPerOSPage returns the number of pool pages per OS page: a power of two.
 func (p *pool) pagesPerOSPage() int { return max(1, p.maps.page/pageSize) }
@@ -17,25 +18,24 @@ func (p *pool) roundToOSPages(n int) int {
 	return (n + p.pagesPerOSPage() - 1) &^ (p.pagesPerOSPage() - 1)
 }
 
-// splitOSPage puts all but the first pool page of a free OS page on the stranded list, and returns pagesPerOSPage.
+// firstOfOSPage returns the first pool page of the OS page that holds pool page n.
+func (p *pool) firstOfOSPage(n uint32) uint32 { return n &^ uint32(p.pagesPerOSPage()-1) }
+
+// splitOSPage puts the pool pages of a free OS page on the stranded list, lowest first, and returns their number.
 func (p *pool) splitOSPage(first uint32) int {
 	n := p.pagesPerOSPage()
-	p.addStranded(int(first)+1, int(first)+n)
-	return n
-}
-
-// addStranded puts pages [from, to) on the stranded list, lowest first.
-func (p *pool) addStranded(from, to int) {
-	for n := to - 1; n >= from; n-- {
-		p.link(&p.stranded, uint32(n))
-		p.nStranded++
+	p.pages[first].state = pageFree
+	for i := n - 1; i >= 0; i-- {
+		p.link(&p.stranded, first+uint32(i))
 	}
+	p.nStranded += n
+	return n
 }
 
 // releaseInOSPage strands the just-freed page n or, if its whole OS page is now free, moves that to the dirty list.
 func (p *pool) releaseInOSPage(n uint32, marked bool) {
 	size := uint32(p.pagesPerOSPage())
-	first := n &^ (size - 1)
+	first := p.firstOfOSPage(n)
 	osPage := p.pages[first : first+size]
 	p.nStranded++
 	for i := range osPage {
@@ -56,12 +56,13 @@ func (p *pool) releaseInOSPage(n uint32, marked bool) {
 		osPage[i] = page{state: pageFree}
 	}
 	p.nStranded -= int(size)
-	p.link(&p.dirty, first)
-	p.nDirty += int(size)
+	p.linkDirty(first)
 }
 
 // markedFree reports whether a page is free, but unusable until its OS page is empty or the compaction run ends.
-func (pg *page) markedFree() bool { return pg.state == pageMarked && pg.used == 0 }
+func (pg *page) markedFree() bool {
+	return pg.state == pageMarked && pg.used == 0 && pg.class != mediumPage // an empty medium page is yet to be released
+}
 
 // markOSPages marks the OS pages that are worth emptying into stranded pages, and reports whether there are any.
 func (p *pool) markOSPages() bool {
@@ -83,13 +84,13 @@ func (p *pool) markOSPages() bool {
 	return found
 }
 
-// usedOf returns the pool pages in use in an OS page, or 0 if it cannot be emptied or is already marked.
+// usedOf returns the slabs in an OS page, or 0 if any is marked or is not a slab.
 func (p *pool) usedOf(first, size int) (n int) {
 	for i := range size {
-		switch p.pages[first+i].state {
-		case pageUsed:
+		switch pg := &p.pages[first+i]; {
+		case pg.isSlab():
 			n++
-		case pageMarked, pageRun:
+		case pg.state >= pageUsed:
 			return 0
 		}
 	}

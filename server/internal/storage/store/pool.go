@@ -1,16 +1,18 @@
 package store
 
 import (
+	"cmp"
 	"slices"
 	"unsafe"
 )
 
-// A pool is a shard's slab allocator. It splits an arena of address space into 16 KB pages, each holding blocks of one
-// size class. Page descriptors live outside the arena, so free pages need not be touched. A ref is a block's offset in
-// the arena in units of 8 bytes. Page 0 is never used, so ref 0 is nil.
+// A pool is a shard's allocator. It splits an arena of address space into 16 KB pages. A page is a slab, which holds
+// blocks of one size class, or holds medium blocks (medium.go). Page descriptors live outside the arena, so free pages
+// need not be touched. A ref is a block's offset in the arena in units of 8 bytes. Page 0 is never used, so ref 0 is
+// nil.
 //
-// The first two bytes of a free block hold the offset of the page's next free block. That is a multiple of 8, so a free
-// block never looks like a valid entry. Pages with free blocks are linked by class. An emptied page goes on the dirty
+// The first two bytes of a slab's free block hold the offset of its next free block. That is a multiple of 8, so a free
+// block never looks like a valid entry. Slabs with free blocks are linked by class. An emptied page goes on the dirty
 // list and is reused first. [Keyspace.MaintainSlice] returns dirty pages to the OS, which makes them clean. For OS
 // pages above 16 KB, see ospage.go.
 
@@ -33,18 +35,21 @@ func (r ref) page() uint32 { return uint32(r&refMask) / pageUnits }
 type pageState uint8
 
 const (
-	pageFree   pageState = iota // on the dirty, clean or stranded list
-	pageUsed                    // holds blocks of its class
-	pageMarked                  // being emptied by compaction, so not allocated from; see also markedFree
-	pageRun                     // belongs to a multi-page block: see allocRun
+	pageFree     pageState = iota // on the stranded list, or in a free OS page, whose first page has one of the next states
+	pageDirty                     // on the dirty list
+	pageClean                     // on the clean list
+	pageUnlisted                  // on its way from the dirty to the clean list, or never to be used
+	pageUsed                      // holds blocks
+	pageMarked                    // being emptied by compaction, so not allocated from; see also markedFree
+	pageRun                       // belongs to a multi-page block: see allocRun
 )
 
 // page is the 16-byte descriptor of a page.
 type page struct {
-	class      uint8
+	class      uint8 // of a slab's blocks, or mediumPage
 	state      pageState
-	used       uint16 // blocks in use
-	free       uint16 // byte offset of the first block on the free list, or noBlock
+	used       uint16 // blocks in use; in a medium page, units in use
+	free       uint16 // byte offset of the first block on the free list, or noBlock; in a medium page, see holeBefore
 	bump       uint16 // index of the next never-used block, which wraps around; used when the free list is empty
 	next, prev uint32 // links in the list of the class, or of free pages; 0 = none
 }
@@ -61,7 +66,7 @@ type pool struct {
 	maps      *mappings
 	committed uint32 // pages of the arena that are mapped read-write
 
-	partial  [numClasses]uint32 // per class, the list of pages with free blocks
+	partial  [numClasses]uint32 // per class, the list of slabs with free blocks
 	filled   [numClasses]uint8  // pages of each class that have been full, up to populateFrom
 	dirty    uint32             // list of free pages that are still resident
 	clean    uint32             // list of free pages that were returned to the OS
@@ -72,6 +77,9 @@ type pool struct {
 	peak                      int // the highest live that compaction has seen
 	poison                    bool
 	color                     uint32 // the shard's index, for cache coloring
+
+	holes mediumHoles
+	_     [56]byte // keeps a shard at an odd number of cache lines
 }
 
 // Cache coloring: each arena starts at a different page, and each page at a different block, so that the first blocks
@@ -83,12 +91,20 @@ const (
 
 func (p *pool) at(r ref) unsafe.Pointer { return unsafe.Add(p.base, uintptr(r&refMask)*unit) }
 
-func (p *pool) classAt(r ref) uint8 { return p.pages[r.page()].class }
+func (p *pool) classAt(r ref) uint8 {
+	if c := p.pages[r.page()].class; c != mediumPage {
+		return c
+	}
+	return (*tag)(p.at(r - 1)).class
+}
 
 // alloc returns an uninitialized block of class c.
 func (p *pool) alloc(c uint8) ref {
 	n := p.partial[c]
 	if n == 0 {
+		if isMedium(c) {
+			return p.allocMedium(c)
+		}
 		n = p.newPage(c)
 	}
 	pg := &p.pages[n]
@@ -121,6 +137,10 @@ func (p *pool) free(r ref) {
 	n := r.page()
 	pg := &p.pages[n]
 	c := pg.class
+	if c == mediumPage {
+		p.freeMedium(r)
+		return
+	}
 	at := p.at(r)
 	if p.poison {
 		if pg.state != pageUsed && pg.state != pageMarked || *(*byte)(unsafe.Add(at, 2)) == poisonFreed && p.poisoned(r, classSize(c)) {
@@ -153,35 +173,57 @@ func (p *pool) checkPoison(r ref, size int) {
 	}
 }
 
-// newPage takes a page for blocks of class c and links it into the class's chain.
+// newPage takes a page as a slab of class c, and links it into the class's chain.
 func (p *pool) newPage(c uint8) uint32 {
-	n := p.dirty
-	switch {
-	case p.stranded != 0:
-		n = p.stranded
-		p.unlink(&p.stranded, n)
-		p.nStranded--
-	case n != 0:
-		p.unlink(&p.dirty, n)
-		p.nDirty -= p.splitOSPage(n)
-	case p.clean != 0:
-		n = p.clean
-		p.unlink(&p.clean, n)
-		pages := p.splitOSPage(n)
-		p.nClean -= pages
-		p.maps.resident.Add(int64(pages) * pageSize)
-		p.populate(n, c)
-	case p.nStranded != 0 && len(p.pages)+p.pagesPerOSPage() > p.limit:
-		p.unmark() // the only free pages left are marked by compaction
-		return p.newPage(c)
-	default:
-		n = p.extend(1)
-		p.populate(n, c)
-	}
+	n := p.anyFreePage()
+	p.take(n, c)
 	p.pages[n] = page{class: c, state: pageUsed, free: noBlock, bump: uint16((p.color + n) * colorStride % uint32(classes.blocks[c]))}
-	p.nUsed++
 	p.link(&p.partial[c], n)
 	return n
+}
+
+// anyFreePage returns an available page, and prefers a resident one.
+func (p *pool) anyFreePage() uint32 {
+	if n := cmp.Or(p.stranded, p.dirty, p.clean); n != 0 {
+		return n
+	}
+	if p.nStranded != 0 && len(p.pages)+p.pagesPerOSPage() > p.limit {
+		p.unmark() // the only free pages left are marked by compaction
+		return p.stranded
+	}
+	return p.grow(1)
+}
+
+// available reports whether page n can be taken.
+func (p *pool) available(n uint32) bool {
+	if int(n) >= len(p.pages) {
+		return false
+	}
+	switch p.pages[p.firstOfOSPage(n)].state {
+	case pageDirty, pageClean:
+		return true
+	case pageUnlisted:
+		return false
+	}
+	return p.pages[n].state == pageFree
+}
+
+// take removes the available page n from the free lists, for blocks of class c. The caller sets its descriptor.
+func (p *pool) take(n uint32, c uint8) {
+	switch first := p.firstOfOSPage(n); p.pages[first].state {
+	case pageDirty:
+		p.unlink(&p.dirty, first)
+		p.nDirty -= p.splitOSPage(first)
+	case pageClean:
+		p.unlink(&p.clean, first)
+		pages := p.splitOSPage(first)
+		p.nClean -= pages
+		p.maps.resident.Add(int64(pages) * pageSize) // counted now, as they are about to be touched
+		p.populate(n, c)
+	}
+	p.unlink(&p.stranded, n)
+	p.nStranded--
+	p.nUsed++
 }
 
 // populateFrom is how many pages of a class must fill up before its new pages are prefaulted, which takes an eighth of
@@ -194,14 +236,18 @@ func (p *pool) populate(n uint32, c uint8) {
 	}
 }
 
-// extend takes n contiguous never-used pages, and returns the first. The rest of their last OS page is stranded.
-func (p *pool) extend(n int) uint32 {
+// grow adds at least n contiguous never-used pages to the clean list, and returns the first. The last heads the list,
+// so that slabs and a run of medium pages use them from opposite ends.
+func (p *pool) grow(n int) uint32 {
 	if p.base == nil {
 		if p.arena == nil { // see Keyspace.MapArenas
 			p.arena = p.maps.reserve(arenaSize)
 		}
 		p.base = unsafe.Pointer(&p.arena[0])
 		p.pages = make([]page, p.roundToOSPages(1+int(p.color%colors))) // skipped pages, including page 0
+		for i := range p.pages {
+			p.pages[i].state = pageUnlisted
+		}
 	}
 	first := len(p.pages)
 	end := first + p.roundToOSPages(n)
@@ -215,20 +261,21 @@ func (p *pool) extend(n int) uint32 {
 		}
 		p.committed = uint32(upto)
 	}
-	p.maps.resident.Add(int64(end-first) * pageSize) // counted now, as they are about to be touched
 	p.pages = slices.Grow(p.pages, end-first)[:end]
 	clear(p.pages[first:])
-	p.addStranded(first+n, end)
+	for at := first; at < end; at += p.pagesPerOSPage() {
+		p.linkClean(uint32(at))
+	}
 	return uint32(first)
 }
 
 // allocRun returns n contiguous never-used pages, for an oversized segment. Once freed they are ordinary pages.
 func (p *pool) allocRun(n int) ref {
-	first := p.extend(n)
-	for i := range n {
-		p.pages[int(first)+i] = page{state: pageRun}
+	first := p.grow(n)
+	for i := range uint32(n) {
+		p.take(first+i, numClasses-1)
+		p.pages[first+i] = page{state: pageRun}
 	}
-	p.nUsed += n
 	p.live += n * pageSize
 	return ref(first * pageUnits)
 }
@@ -252,8 +299,20 @@ func (p *pool) release(n uint32) {
 		p.releaseInOSPage(n, marked)
 		return
 	}
-	p.link(&p.dirty, n)
-	p.nDirty++
+	p.linkDirty(n)
+}
+
+// linkDirty puts a free OS page on the dirty list, by its first pool page.
+func (p *pool) linkDirty(first uint32) {
+	p.pages[first].state = pageDirty
+	p.link(&p.dirty, first)
+	p.nDirty += p.pagesPerOSPage()
+}
+
+func (p *pool) linkClean(first uint32) {
+	p.pages[first].state = pageClean
+	p.link(&p.clean, first)
+	p.nClean += p.pagesPerOSPage()
 }
 
 // memory returns the bytes of n pages, starting at page first.
@@ -300,6 +359,7 @@ func (p *pool) takeDirty() (batch purgeList, more bool) {
 	batch.n = max(0, min((p.nDirty-keep)/perOSPage, purgeBatch))
 	for i := range batch.n {
 		batch.first[i] = p.dirty
+		p.pages[p.dirty].state = pageUnlisted
 		p.unlink(&p.dirty, p.dirty)
 	}
 	p.nDirty -= batch.n * perOSPage
@@ -323,9 +383,7 @@ func (p *pool) decommit(batch *purgeList) {
 // addClean puts a decommitted batch on the clean list.
 func (p *pool) addClean(batch *purgeList) {
 	for i := batch.n - 1; i >= 0; i-- { // lowest page at the head, to keep usage dense
-		p.link(&p.clean, batch.first[i])
+		p.linkClean(batch.first[i])
 	}
-	n := batch.n * p.pagesPerOSPage()
-	p.nClean += n
-	p.maps.resident.Add(-int64(n) * pageSize)
+	p.maps.resident.Add(-int64(batch.n*p.pagesPerOSPage()) * pageSize)
 }

@@ -14,18 +14,18 @@ func TestClassesFit(t *testing.T) {
 			t.Fatalf("%d bytes go into blocks of %d, which is not the least that fits", n, size)
 		}
 		waste := size - n
-		if n <= smallStep && waste >= unit || n > smallStep && n <= stepsUntil && waste*perDouble > n {
+		if n <= smallStep && waste >= unit || n > smallStep && waste*smallPerDouble > n || n > maxSmall && waste*mediumPerDouble > n {
 			t.Fatalf("%d bytes waste %d in a block of %d", n, waste, size)
 		}
-		if int(classes.blocks[c]) != pageSize/size || size%unit != 0 {
+		if !isMedium(c) && int(classes.blocks[c]) != pageSize/size || size%unit != 0 {
 			t.Fatalf("a page holds %d blocks of %d", classes.blocks[c], size)
 		}
-		if n > stepsUntil && pageSize-size*int(classes.blocks[c]) >= unit*int(classes.blocks[c]) {
-			t.Fatalf("blocks of %d leave %d bytes of a page", size, pageSize%size)
+		if isMedium(c) && unitsOf(c) > pageUnits {
+			t.Fatalf("a block of %d and its tag do not fit in a page", size)
 		}
 	}
 	for _, n := range segmentSteps { // every segment size must be a size class
-		if bytes := int(n) * bucketSize; classSize(classOf(bytes)) != bytes {
+		if bytes := int(n) * bucketSize; classSize(classOf(bytes)) != bytes || isMedium(classOf(bytes)) {
 			t.Errorf("a segment of %d buckets, %d bytes, lies in a block of %d", n, bytes, classSize(classOf(bytes)))
 		}
 	}

@@ -250,9 +250,6 @@ func (q *quicklist) Release(budget int) (done bool) {
 	return len(q.groups) == 0
 }
 
-// evacuateUnit is how many moved bytes cost one unit of Evacuate's budget.
-const evacuateUnit = 256
-
 // Evacuate implements Object. The cursor is a group index, with a chunk index in the low bits.
 func (q *quicklist) Evacuate(from uint64, budget int) (looked int, next uint64) {
 	const shift = 8

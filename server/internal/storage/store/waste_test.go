@@ -42,6 +42,34 @@ func TestPoolWaste(t *testing.T) {
 	}
 }
 
+// TestFootprintOfGrowingHashes adds one field at a time to all hashes in turn, so each passes through many classes.
+func TestFootprintOfGrowingHashes(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or so")
+	testenv.SkipUnderRace(t, "one goroutine does it all")
+	const total, elementOverhead = 256 << 20 / Shards, 2
+	for _, shape := range [][2]int{{30, 60}, {125, 60}, {280, 10}} {
+		ks, value := newKeyspace(Options{Hash: goodHash}), make([]byte, shape[1])
+		packed := shape[0] * (len("f0000000") + len(value) + 2*elementOverhead)
+		keys := make([]Ref, total/packed)
+		for i := range keys {
+			keys[i] = ks.Ref(uint16(i%(Slots/Shards)*Shards), 0, fmt.Appendf(nil, "key:%d", i))
+		}
+		for field := range shape[0] {
+			name := fmt.Appendf(nil, "f%07d", field)
+			for _, r := range keys {
+				h := ks.Hash(r, ks.Lookup(r, now, 0), now, false)
+				h.Set(name, value, 0)
+			}
+		}
+		maintainAll(ks)
+		t.Logf("%d fields of %d bytes: %.3f times their listpacks", shape[0], shape[1], float64(ks.Footprint())/total)
+		if ks.Footprint() > int64(total*11/10+strandedSlack) {
+			t.Errorf("%d fields of %d bytes: the footprint is %d for %d", shape[0], shape[1], ks.Footprint(), total)
+		}
+		ks.Close()
+	}
+}
+
 // churn is a cache of one shard, which evicts at random.
 type churn struct {
 	ks    *Keyspace

@@ -3,8 +3,10 @@ package command
 import (
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -12,7 +14,7 @@ import (
 
 // Each round writes more keys than fit, runs a command, and reads the keys. Four times the memory would hold them all,
 // so the forecast shows whether the command reached the keys that the real cache had evicted. If not, the hit rate
-// is off by 0.3 or more.
+// is off by 0.2 or more. Otherwise only the random choice of victims moves it, by about 0.03.
 func TestCommandsReachTheForecast(t *testing.T) {
 	const keys, limit = 200, 64 << 10
 	var all slots.Set
@@ -25,10 +27,11 @@ func TestCommandsReachTheForecast(t *testing.T) {
 	} {
 		cl := newCluster(1)
 		c := cl.nodes[0]
-		c.Node = &limitNode{limit: limit}
+		c.KS = store.New(store.Options{Hash: testHash, Sink: cl.sinks[0], Random: rand.New(rand.NewPCG(1, 2))})
 		c.KS.SetEviction(store.AllKeysLRU, 5)
 		each := func(line string) {
 			for key := range keys {
+				c.KS.Evict(cl.now, limit, time.Hour, nil) // a command's own eviction has a wall-clock budget
 				cl.text(strings.Replace(line, "KEY", fmt.Sprint("{a}", key), 1))
 				if !strings.Contains(line, "KEY") {
 					return
@@ -42,7 +45,7 @@ func TestCommandsReachTheForecast(t *testing.T) {
 			each("GET KEY")
 		}
 		f := c.KS.Forecast()
-		if got := f.HitRate(store.ForecastQuadruple); f.Status != store.ForecastReady || math.Abs(got-want) > 0.2 {
+		if got := f.HitRate(store.ForecastQuadruple); f.Status != store.ForecastReady || math.Abs(got-want) > 0.1 {
 			t.Errorf("with %s, the hit rate is %.2f, want %g: %+v", line, got, want, f)
 		}
 	}

@@ -118,7 +118,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 // runNode runs a node that owns this process, until the node stops or ctx ends.
 func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStderr bool) error {
 	noteMissingMaxMemory(cfg)
-	fitBuffers(cfg, containerMemory())
+	fitReplicaBuffer(cfg, containerMemory())
 	threads := loops(cfg, processors(cgroup.Current()))
 	runtime.GOMAXPROCS(threads + spareProcs)
 	node, err := server.Start(ctx, server.Config{Logger: newLogger(*cfg, out), Process: &process.Options{

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/config"
@@ -13,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/internal/sizing"
 )
 
-// An embedded node gets neither the warning nor the defaults of this file: its program decides how memory is shared.
+// An embedded node gets neither the warning nor the default of this file: its program decides how memory is shared.
 
 // noLimitAdvice follows the statement that maxmemory is not set.
 const noLimitAdvice = "keys can take all memory, until the kernel kills the process"
@@ -32,26 +31,14 @@ func noteMissingMaxMemory(cfg *config.Config) {
 // containerMemory returns the memory limit of the process's cgroups in bytes, or 0 if there is none.
 func containerMemory() int64 { return cgroup.Machine{}.Within(os.DirFS("/")).Memory }
 
-// fitBuffers lowers the default buffer limits for a container of the given size. Otherwise one slow client or replica
-// could get the node killed before it reaches its limit.
-func fitBuffers(cfg *config.Config, memory int64) {
-	most := config.Size(sizing.Buffer(memory))
-	if memory == 0 || most >= config.Default().QueryBufferLimit { // the highest of the defaults
+// fitReplicaBuffer lowers the default replica-buffer for a container of the given size. Otherwise one slow replica or
+// disk could get the node killed. The clients' limits stay, because lower ones would refuse large requests and replies.
+func fitReplicaBuffer(cfg *config.Config, memory int64) {
+	most := config.Size(sizing.ReplicaBuffer(memory))
+	if memory == 0 || most >= cfg.ReplicaBuffer || slices.Contains(cfg.GivenLimits, "replica-buffer") {
 		return
 	}
-	var lowered []string
-	lower := func(name string, limits ...*config.Size) {
-		for _, limit := range limits {
-			if !slices.Contains(cfg.GivenLimits, name) && (*limit == 0 || *limit > most) {
-				*limit, lowered = most, append(lowered, name)
-			}
-		}
-	}
-	lower("client-query-buffer-limit", &cfg.QueryBufferLimit)
-	lower("client-output-buffer-limit", &cfg.OutputLimits[config.ClassNormal].Hard, &cfg.OutputLimits[config.ClassPubSub].Hard)
-	lower("replica-buffer", &cfg.ReplicaBuffer)
-	if len(lowered) > 0 {
-		cfg.Notes = append(cfg.Notes, config.Note{Level: slog.LevelInfo, Text: fmt.Sprintf("with a memory limit of %s, these settings default to %s: %s",
-			humanize.Bytes(memory), humanize.Bytes(int64(most)), strings.Join(slices.Compact(lowered), ", "))})
-	}
+	cfg.ReplicaBuffer = most
+	cfg.Notes = append(cfg.Notes, config.Note{Level: slog.LevelInfo, Text: fmt.Sprintf(
+		"with a memory limit of %s, replica-buffer defaults to %s", humanize.Bytes(memory), humanize.Bytes(int64(most)))})
 }

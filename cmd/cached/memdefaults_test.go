@@ -33,28 +33,25 @@ func TestLocalWarnsOnceAboutMaxMemory(t *testing.T) {
 	}
 }
 
-func TestFitBuffers(t *testing.T) {
+func TestFitReplicaBuffer(t *testing.T) {
 	for _, c := range []struct {
 		memoryMB int64
 		given    map[string]string
-		wantMB   [4]config.Size // input, output, output of subscribers, replica
+		wantMB   config.Size
 	}{
-		{0, nil, [4]config.Size{1024, 0, 32, 256}},
-		{8192, nil, [4]config.Size{1024, 0, 32, 256}},
-		{4096, nil, [4]config.Size{512, 512, 32, 256}},
-		{128, nil, [4]config.Size{16, 16, 16, 16}},
-		{32, nil, [4]config.Size{8, 8, 8, 8}},
-		{128, map[string]string{"replica-buffer": "256mb", "client-output-buffer-limit": "normal 0 0 0"}, [4]config.Size{16, 0, 32, 256}},
+		{0, nil, 256},
+		{2048, nil, 256},
+		{128, nil, 16},
+		{32, nil, 8},
+		{128, map[string]string{"replica-buffer": "256mb"}, 256},
 	} {
 		cfg, err := config.FromValues(c.given)
 		if err != nil {
 			t.Fatal(err)
 		}
-		fitBuffers(&cfg, c.memoryMB<<20)
-		out := cfg.OutputLimits
-		got := [4]config.Size{cfg.QueryBufferLimit >> 20, out[config.ClassNormal].Hard >> 20, out[config.ClassPubSub].Hard >> 20, cfg.ReplicaBuffer >> 20}
-		if got != c.wantMB || (len(cfg.Notes) == 1) != (got[0] < 1024) {
-			t.Errorf("%+v: %v, notes %v", c, got, cfg.Notes)
+		fitReplicaBuffer(&cfg, c.memoryMB<<20)
+		if got := cfg.ReplicaBuffer >> 20; got != c.wantMB || (len(cfg.Notes) == 1) != (got < 256) {
+			t.Errorf("%+v: %d MB, notes %v", c, got, cfg.Notes)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func (r *sources) text(args []string, name string) string {
 
 // givenLimits returns those of names that cached would otherwise warn about, or fit to its container.
 func givenLimits(names []string) (given []string) {
-	for _, name := range []string{"maxmemory", "replica-buffer", "client-query-buffer-limit", "client-output-buffer-limit"} {
+	for _, name := range []string{"maxmemory", "replica-buffer"} {
 		if slices.Contains(names, name) {
 			given = append(given, name)
 		}

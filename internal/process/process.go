@@ -24,8 +24,8 @@ type Options struct {
 
 	// OnBusOpen runs once the node holds its data directory and bus port. undo runs before it releases the port.
 	OnBusOpen func(log *slog.Logger) (undo func())
-	// OnKeyspace runs once the keyspace exists. offHeap returns its resident bytes outside the Go heap, or maxmemory
-	// if that is more.
+	// OnKeyspace runs once the keyspace exists. offHeap returns its resident bytes outside the Go heap, or as much
+	// as it may soon have.
 	OnKeyspace func(offHeap func() int64) (undo func())
 	// OnStarted runs once the node's components are running, before the node joins its cluster.
 	OnStarted func(log *slog.Logger)

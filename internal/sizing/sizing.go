@@ -13,9 +13,7 @@ const (
 	// Where Allowance would leave less to the keys, they get this share, and the node cannot take heavy traffic.
 	leastShareDivisor = 4
 
-	bufferDivisor = 8
-	// minBuffer is twice the unread output that throttles a client, so that one that reads is not disconnected.
-	minBuffer = 8 << 20
+	bufferDivisor, minBuffer = 8, 8 << 20
 )
 
 // Ceiling returns the highest maxmemory that leaves Allowance. It is never below a quarter of the memory.
@@ -30,5 +28,5 @@ func TooHigh(maxMemory, memory int64) bool {
 	return memory > 0 && maxMemory > min(memory-memory/5, Ceiling(memory))
 }
 
-// Buffer returns how much one client's or one replica's buffer may hold by default.
-func Buffer(memory int64) int64 { return max(minBuffer, memory/bufferDivisor) }
+// ReplicaBuffer returns the highest default of replica-buffer.
+func ReplicaBuffer(memory int64) int64 { return max(minBuffer, memory/bufferDivisor) }

@@ -24,6 +24,7 @@ import (
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/ports"
 	"github.com/ringcache/ringcache/internal/process"
+	"github.com/ringcache/ringcache/internal/sizing"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
@@ -195,8 +196,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	if err := reserveAddressSpace(log, keyspace); err != nil {
 		return errors.Join(err, dir.Close())
 	}
-	// Keys can fill maxmemory faster than the heap gives memory back.
-	defer o.OnKeyspace(func() int64 { return max(keyspace.Footprint(), int64(settings.Load().MaxMemory)) })()
+	// Keys can fill maxmemory faster than the heap gives memory back. A maxmemory that cannot fit must not starve it.
+	advised := sizing.Advised(cgroup.Current().Memory)
+	defer o.OnKeyspace(func() int64 { return max(keyspace.Footprint(), min(int64(settings.Load().MaxMemory), advised)) })()
 
 	var warn busWarning
 	ctl, err := control.Start(control.Config{

@@ -244,3 +244,20 @@ func TestSlotSearch(t *testing.T) {
 		}
 	}
 }
+
+// TestSwitchFromLFU covers all times at which LFU's metadata, read as density's, lies in the future. Keys must age all
+// the same, or unused ones would displace every new key for up to a day.
+func TestSwitchFromLFU(t *testing.T) {
+	ks := seededCache(t, AllKeysLFU)
+	for hour := range int64(4 * 24) {
+		at := now + hour*3600_000
+		ks.SetEviction(AllKeysLFU, defaultSamples)
+		r := setSized(ks, "k", int(hour), 10, at)
+		ks.SetEviction(AllKeysDensity, defaultSamples)
+		for ks.SweepSlice(at, long) {
+		}
+		if idle := ks.Lookup(r, at, 0).Idle(at + 60_000); idle < 60 {
+			t.Errorf("hour %d: a minute after the switch, an unused key is idle for %d s", hour, idle)
+		}
+	}
+}

@@ -39,7 +39,7 @@ func (ks *Keyspace) SweepSlice(now int64, budget time.Duration) (more bool) {
 		switch idle, count := densityFields(it.e.access(), now); {
 		case mode == AccessLRU:
 			it.e.setAccess(lruAccess(idle, now))
-		case idle > maxDensityIdle:
+		case densityAccess(idle, count, now) != it.e.access(): // too old, or in the future as after AccessLFU
 			it.e.setAccess(densityAccess(idle, count, now))
 		}
 	}

@@ -8,6 +8,8 @@ import "slices"
 const (
 	groupPages  = 16 // pages per group; a multiple of any OS page
 	groupLevels = 32 // fill levels by which groups are ranked; a group at the top level is left as it is
+
+	markDivisor = 8 // a run marks at most about 1/8 of a shard's pages
 )
 
 // mediumExcess returns how many pages the gaps between medium blocks add up to.
@@ -46,8 +48,10 @@ func (p *pool) eachGroup(fn func(group []page, pages, level int)) {
 }
 
 // markMedium marks about want medium pages in the emptiest groups, and reports whether it marked any. The holes of the
-// other groups may be too short for the blocks that move, so a run can briefly take as many new pages.
+// other groups may be too short for the blocks that move, so a run can briefly take as many new pages. It
+// therefore marks few enough to keep resident memory nearly level, and to be able to finish in a nearly full arena.
 func (p *pool) markMedium(want int) (found bool) {
+	want = min(want, p.nUsed/markDivisor+1, p.freePages()/2)
 	var levels [groupLevels]int
 	p.eachGroup(func(_ []page, pages, level int) { levels[level] += pages })
 	last := 0 // groups below this level are marked, and want pages at it

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // auditMedium checks the tags, holes and bins of a pool, and returns the bytes of its medium blocks.
@@ -149,5 +151,53 @@ func TestMediumCompaction(t *testing.T) {
 			}
 		}
 		ks.Close()
+	}
+}
+
+// leaveShortHoles fills a slot until done, and deletes every other value. No remaining value fits in a hole.
+func leaveShortHoles(ks *Keyspace, slot uint16, done func() bool) {
+	ref := func(i int) Ref { return ks.Ref(slot, 0, fmt.Appendf(nil, "key:%d", i)) }
+	value, keys := make([]byte, 1500), 0
+	for ; !done(); keys += 2 {
+		ks.Set(ref(keys), Item{}, value[:1100], 0, now)
+		ks.Set(ref(keys+1), Item{}, value, 0, now)
+	}
+	for i := 0; i < keys; i += 2 {
+		ks.Delete(ref(i), ks.Lookup(ref(i), now, 0))
+	}
+}
+
+// TestMediumCompactionInFullShard checks that compaction makes a full shard writable again, and meanwhile leaves the
+// pages that a primary's effects need.
+func TestMediumCompactionInFullShard(t *testing.T) {
+	testenv.SkipUnderRace(t, "one goroutine does it all")
+	const slot = 9
+	ks := newKeyspace(Options{Hash: goodHash, Arena: 32 << 20})
+	defer ks.Close()
+	set, refused := ks.SetOf(slot), false
+	leaveShortHoles(ks, slot, func() bool { return ks.Full(set) })
+	for ks.maintain(slot % Shards) {
+		refused = refused || !ks.HasCapacity(set, 0)
+	}
+	if p := &ks.shardOf(slot).mu.pool; refused || p.nUsed*pageSize > p.live*11/10 {
+		t.Errorf("%d of %d pages hold %d of data; out of capacity meanwhile: %v", p.nUsed, p.limit, p.live/pageSize, refused)
+	}
+	if err := ks.audit(); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestMediumCompactionPeak checks that compaction needs little extra memory, since a container has little to spare.
+func TestMediumCompactionPeak(t *testing.T) {
+	testenv.SkipUnderRace(t, "one goroutine does it all")
+	const slot, total = 9, 16 << 20
+	ks, peak := newKeyspace(Options{Hash: goodHash}), int64(0)
+	defer ks.Close()
+	leaveShortHoles(ks, slot, func() bool { return ks.Footprint() >= total })
+	for ks.maintain(slot % Shards) {
+		peak = max(peak, ks.Footprint())
+	}
+	if peak > total*9/8 || ks.Footprint() > ks.MemoryUsed()*11/10+int64(strandedSlack) {
+		t.Errorf("the footprint went from %d over %d to %d, for %d of data", total, peak, ks.Footprint(), ks.MemoryUsed())
 	}
 }

@@ -158,7 +158,7 @@ func (c *compaction) start(p *pool) bool {
 	}
 	// In a full cache the bytes in use stay the same, and only the pages show that sizes have shifted.
 	changed := max(p.live-c.idleLive, c.idleLive-p.live, (p.held()-c.idleHeld)*pageSize)
-	if changed < compactMin*pageSize/2+p.live/divisor/4 {
+	if changed < compactMin*pageSize/2+p.live/divisor/8 {
 		return false
 	}
 	p.peak = max(p.peak, p.live)

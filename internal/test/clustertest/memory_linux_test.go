@@ -179,8 +179,15 @@ func TestMemoryUnderChurn(t *testing.T) {
 	}
 	full := write(limitMB, 300, 500)
 	for _, sizes := range [][2]float64{
-		{4000, 6000}, {17_000, 130_000}, {8200, 12_000}, {700, 1400}, {8300, 8300}, {1000, 16_000}, {100, 1 << 20},
-		{12_000, 20_000}, {100, 4000},
+		{4000, 6000},
+		{17_000, 130_000},
+		{8200, 12_000},
+		{700, 1400},
+		{8300, 8300},
+		{1000, 16_000},
+		{100, 1 << 20},
+		{12_000, 20_000},
+		{100, 4000},
 	} {
 		added := write(2*limitMB, sizes[0], sizes[1]) - full
 		if t.Logf("sizes %v: %.0f MB %+.1f%% of maxmemory", sizes, full, 100*added/limitMB); added > limitMB/10.0 {

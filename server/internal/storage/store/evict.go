@@ -60,6 +60,7 @@ const defaultSamples = 5
 type eviction struct {
 	start            time.Time     // origin of the monotonic nanosecond times below
 	setting          atomic.Uint64 // the policy in the upper 32 bits, samples in the lower
+	byRecency        atomic.Bool   // LRU has won the duel with density; written under the forecast's mutex
 	evicted          atomic.Uint64 // total keys evicted
 	backoffUntil     atomic.Int64  // no eviction before this time, after a failed search; negative during a search
 	nextUrgentExpiry atomic.Int64  // until then, evict without first looking for expired keys
@@ -106,8 +107,17 @@ func (ks *Keyspace) SetEviction(p Policy, samples int) {
 	ks.eviction.backoffUntil.Store(0)
 }
 
-// Eviction returns the policy in effect, and the number of samples. Initially and during imports, it is NoEviction.
+// Eviction returns the policy that picks the victims, and the number of samples. Initially and during imports, it is
+// NoEviction. A density policy is replaced by LRU while that has fewer misses.
 func (ks *Keyspace) Eviction() (p Policy, samples int) {
+	if p, samples = ks.evictionSetting(); ks.eviction.byRecency.Load() {
+		p = p.withoutDensity()
+	}
+	return p, samples
+}
+
+// evictionSetting is Eviction without the replacement by LRU.
+func (ks *Keyspace) evictionSetting() (p Policy, samples int) {
 	v := ks.eviction.setting.Load()
 	if !ks.ImportMode() && ks.ImportHold() == 0 {
 		p = Policy(v >> 32)

@@ -62,4 +62,16 @@ func (p Policy) Volatile() bool { return p >= VolatileLRU && p != AllKeysDensity
 
 func (p Policy) density() bool { return p == AllKeysDensity || p == VolatileDensity }
 
+// withoutDensity returns the LRU policy for the keys of a density policy, and any other policy unchanged.
+func (p Policy) withoutDensity() Policy {
+	switch p {
+	case AllKeysDensity:
+		return AllKeysLRU
+	case VolatileDensity:
+		return VolatileLRU
+	default:
+		return p
+	}
+}
+
 func (p Policy) random() bool { return p == AllKeysRandom || p == VolatileRandom }

@@ -47,35 +47,29 @@ func (l sessionLoad) generate(seed uint64, sigma float64) (requests []sessionReq
 // sessionMisses replays requests with memory for a multiple of the active sessions. It returns the misses, and those of
 // them that were not a session's first request.
 func sessionMisses(p Policy, multiple float64, requests []sessionRequest, sizes []int) (misses, lost float64) {
-	ks := newKeyspace(Options{Hash: goodHash, Random: rand.New(rand.NewPCG(1, 7))})
+	ks := newReplayedCache(p)
 	defer ks.Close()
-	ks.SetEviction(p, defaultSamples)
 	refs, zeros, total := make([]Ref, len(sizes)), make([]byte, slices.Max(sizes)), 0
 	for id, size := range sizes {
 		refs[id] = ks.Ref(uint16(id%sessionSlots), 0, fmt.Appendf(nil, "%0*d", traceKeyLen, id))
 		total += traceKeyLen + size
 	}
-	limit := int64(multiple * float64(total) / sessionSpans)
+	ks.limit = int64(multiple * float64(total) / sessionSpans)
 	for i, r := range requests {
-		if ks.Lookup(refs[r.id], r.at, Touch).Exists() {
-			continue
-		}
-		if i >= len(requests)/2 {
+		if !ks.fetch(refs[r.id], zeros[:sizes[r.id]], r.at) && i >= len(requests)/2 {
 			if misses++; !r.first {
 				lost++
 			}
 		}
-		ks.Evict(r.at, limit, long, nil)
-		ks.Set(refs[r.id], Item{}, zeros[:sizes[r.id]], 0, r.at)
 	}
 	return misses, lost
 }
 
-// TestSessionMisses prints the figures of docs/internals/eviction.md with -v, and keeps the loss from growing.
+// TestSessionMisses checks a load on which the density ranking alone has up to 1.6 times the misses of LRU.
 func TestSessionMisses(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	testenv.CheckOnly(t, "it takes seconds")
-	const worst = 1.75 // of density's misses, relative to LRU's
+	const worst = 1.05 // of density's misses, relative to LRU's
 	for _, l := range []sessionLoad{{"short", 5, 30}, {"web", 20, 30}} {
 		for _, sigma := range []float64{0, 1} {
 			requests, sizes := l.generate(1, sigma)
@@ -91,4 +85,38 @@ func TestSessionMisses(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestRankingFollowsLoad checks that a node changes to LRU for sessions, and back for steady popularity.
+func TestRankingFollowsLoad(t *testing.T) {
+	testenv.SkipUnderRace(t, "one goroutine does it all")
+	ks, value := newReplayedCache(AllKeysDensity), make([]byte, 1000)
+	defer ks.Close()
+	ks.limit = int64(3 * activeSessions / 2 * len(value))
+	fetch := func(id int, at int64) { ks.fetch(ks.Ref(uint16(id%sessionSlots), 0, fmt.Append(nil, id)), value, at) }
+	check := func(when string, want Policy) {
+		t.Helper()
+		if got, _ := ks.Eviction(); got != want {
+			t.Fatalf("%s, the node evicts by %v, want %v", when, got, want)
+		}
+		for i, c := range ks.forecast.mu.shadows {
+			for pos, id := range c.evictable {
+				if k := &ks.forecast.mu.keys[id]; !k.heldBy(i) || int(k.in[i].pos) != pos || len(c.evictable) != c.keys {
+					t.Fatalf("%s, shadow %d lists %+v at %d", when, i, k, pos)
+				}
+			}
+		}
+	}
+	requests, _ := sessionLoad{"short", 5, 30}.generate(1, 0)
+	requests = requests[:len(requests)/4]
+	for _, r := range requests {
+		fetch(int(r.id), r.at)
+	}
+	check("after sessions", AllKeysLRU)
+
+	z, start := newZipf(20*activeSessions, 0.99, rand.New(rand.NewPCG(1, 9))), requests[len(requests)-1].at
+	for i := range int64(20_000) {
+		fetch(activeSessions*sessionSpans+z.next(), start+50*i)
+	}
+	check("after steady reads", AllKeysDensity)
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
@@ -89,12 +90,45 @@ func loadTrace(t *testing.T, path string) *readTrace {
 	return tr
 }
 
+// replayedCache is a keyspace behind a cache-aside client.
+type replayedCache struct {
+	*Keyspace
+	limit, updateAt int64
+	primary         slots.Set
+}
+
+func newReplayedCache(p Policy) *replayedCache {
+	c := &replayedCache{Keyspace: newKeyspace(Options{Hash: goodHash, Random: rand.New(rand.NewPCG(1, 7))})}
+	c.SetEviction(p, defaultSamples)
+	for slot := range uint16(Slots) {
+		c.primary.Add(slot)
+	}
+	return c
+}
+
+// fetch reads a key, stores it after a miss, and reports whether it was a hit.
+func (c *replayedCache) fetch(r Ref, value []byte, at int64) bool {
+	if c.AccessMode() == AccessDensity && at >= c.updateAt { // other policies do not depend on the shadows
+		c.UpdateForecast(at, c.limit, &c.primary)
+		c.updateAt = at + ForecastInterval.Milliseconds()
+	}
+	c.LockSlot(r.Slot)
+	hit := c.Lookup(r, at, Touch|Count).Exists()
+	c.UnlockSlot(r.Slot)
+	if !hit {
+		c.Evict(at, c.limit, long, nil)
+		c.LockSlot(r.Slot)
+		c.Set(r, c.Lookup(r, at, Touch|Modify), value, 0, at)
+		c.UnlockSlot(r.Slot)
+	}
+	return hit
+}
+
 // missRatio replays the trace with memory for a share of its keys and values, and does not count the first fifth. If
 // equalSize is not 0, it replaces all sizes.
 func (tr *readTrace) missRatio(p Policy, share float64, equalSize int) float64 {
-	ks := newKeyspace(Options{Hash: goodHash, Random: rand.New(rand.NewPCG(1, 7))})
+	ks := newReplayedCache(p)
 	defer ks.Close()
-	ks.SetEviction(p, defaultSamples)
 	refs, values, footprint := make([]Ref, len(tr.sizes)), make([][]byte, len(tr.sizes)), 0
 	zeros := make([]byte, traceMaxValue)
 	for id, size := range tr.sizes {
@@ -105,17 +139,12 @@ func (tr *readTrace) missRatio(p Policy, share float64, equalSize int) float64 {
 		refs[id], values[id] = ks.Ref(uint16(goodHash(key)%Slots), 0, key), zeros[:size]
 		footprint += traceKeyLen + size
 	}
-	limit, warmup, misses := int64(share*float64(footprint)), len(tr.reads)/5, 0
+	warmup, misses := len(tr.reads)/5, 0
+	ks.limit = int64(share * float64(footprint))
 	for i, id := range tr.reads {
-		at := now + int64(i)*traceMillis/int64(len(tr.reads))
-		if ks.Lookup(refs[id], at, Touch).Exists() {
-			continue
-		}
-		if i >= warmup {
+		if !ks.fetch(refs[id], values[id], now+int64(i)*traceMillis/int64(len(tr.reads))) && i >= warmup {
 			misses++
 		}
-		ks.Evict(at, limit, long, nil)
-		ks.Set(refs[id], Item{}, values[id], 0, at)
 	}
 	return float64(misses) / float64(len(tr.reads)-warmup)
 }

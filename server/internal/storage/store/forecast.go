@@ -127,13 +127,13 @@ func (ks *Keyspace) Forecast() *Forecast {
 // computes the forecast. Calls must not overlap, and the caller must hold no latch.
 func (ks *Keyspace) UpdateForecast(now, limit int64, primary *slots.Set) {
 	f := &ks.forecast
-	policy, _ := ks.Eviction()
+	policy, _ := ks.evictionSetting()
 	switch {
 	case limit <= 0:
-		f.turnOff(ForecastNoLimit)
+		ks.stopForecast(ForecastNoLimit)
 		return
 	case policy == NoEviction:
-		f.turnOff(ForecastNoEviction)
+		ks.stopForecast(ForecastNoEviction)
 		return
 	}
 	moved, resized := *primary != f.primary, limit != f.limit
@@ -155,7 +155,7 @@ func (ks *Keyspace) UpdateForecast(now, limit int64, primary *slots.Set) {
 	case s.tooSparse(now):
 		s.reset(ks, policy, f.threshold.Load()*sparseFactor, now)
 	default:
-		reset = false
+		reset = s.settleDuel()
 	}
 	f.limit, f.primary = limit, *primary
 	if moved {
@@ -165,7 +165,7 @@ func (ks *Keyspace) UpdateForecast(now, limit int64, primary *slots.Set) {
 	s.resize(f.capacity(), now)
 
 	current := checkpoint{at: now, real: f.real, sampleCounts: s.counts}
-	for i := range s.shadows {
+	for i := range current.bytes {
 		current.bytes[i] = float64(s.shadows[i].bytes) / s.rate()
 	}
 	if clockSetBack := now < f.began.at; reset || moved || resized || clockSetBack {
@@ -174,11 +174,13 @@ func (ks *Keyspace) UpdateForecast(now, limit int64, primary *slots.Set) {
 	f.latest.Store(f.evaluate(&current, s.rate() == 1 || s.shadows[ForecastCurrent].keys >= minShadowKeys))
 }
 
-// turnOff stops sampling, and frees the shadows.
-func (f *forecaster) turnOff(why ForecastStatus) {
+// stopForecast stops sampling, and frees the shadows.
+func (ks *Keyspace) stopForecast(why ForecastStatus) {
+	f := &ks.forecast
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.threshold.Store(0)
+	ks.eviction.byRecency.Store(false)
 	f.mu.sample, f.history, f.limit = sample{}, nil, 0
 	if was := f.latest.Load(); was == nil || was.Status != why {
 		f.latest.Store(&Forecast{Status: why})

@@ -32,11 +32,12 @@ const (
 
 // sample holds the sampled keys, and the shadow caches that share them.
 type sample struct {
-	ks       *Keyspace
-	policy   Policy
-	capacity float64 // bytes of the real cache
-	shadows  [shadows]shadow
-	counts   sampleCounts
+	ks        *Keyspace
+	policy    Policy
+	capacity  float64  // bytes of the real cache
+	shadows   []shadow // indexed like ForecastFactors; under a density policy, also rivalShadow
+	rivalLead int      // hits by which rivalShadow leads the shadow of the current size
+	counts    sampleCounts
 
 	keys  []sampledKey
 	free  []int32          // unused indexes of keys
@@ -52,9 +53,9 @@ type sample struct {
 // sampleCounts are the cumulative counters of a sample.
 type sampleCounts struct {
 	reads         uint64
-	misses        [shadows]float64 // scaled up to all keys
-	replicaMisses float64          // real misses of READONLY clients in replica slots, scaled likewise
-	evictions     [shadows]float64 // scaled likewise
+	misses        [shadows + 1]float64 // scaled up to all keys
+	replicaMisses float64              // real misses of READONLY clients in replica slots, scaled likewise
+	evictions     [shadows + 1]float64 // scaled likewise
 }
 
 // shadow is a simulated cache.
@@ -75,7 +76,7 @@ type sampledKey struct {
 	db       uint8
 	held     uint8 // a bit for each shadow that holds the key
 	hit      uint8 // a bit for each shadow that held it at missedAt
-	in       [shadows]shadowEntry
+	in       [shadows + 1]shadowEntry
 }
 
 // shadowEntry is the state of a key in one shadow.
@@ -91,7 +92,13 @@ func (k *sampledKey) heldBy(shadow int) bool { return k.held>>shadow&1 != 0 }
 
 // reset empties the sample, and sets its threshold.
 func (s *sample) reset(ks *Keyspace, p Policy, threshold uint64, now int64) {
-	*s = sample{ks: ks, policy: p, index: map[uint64]int32{}, periodFrom: now, denseAt: now}
+	if p != s.policy {
+		ks.eviction.byRecency.Store(false)
+	}
+	*s = sample{ks: ks, policy: p, shadows: make([]shadow, shadows), index: map[uint64]int32{}, periodFrom: now, denseAt: now}
+	if p.density() {
+		s.shadows = append(s.shadows, shadow{})
+	}
 	for db := range s.dbs {
 		s.dbs[db] = uint8(db)
 	}
@@ -156,13 +163,16 @@ func (s *sample) read(r Ref, it Item, now int64, touch bool) {
 	}
 	k := &s.keys[id]
 	s.expireKey(id, now)
+	if s.policy.density() {
+		s.scoreRead(k)
+	}
 	k.hit = 0
 	if it.Exists() {
 		s.setSize(k, it)
 	} else {
 		k.hit, k.missedAt = k.held, now
 	}
-	for i := range shadows {
+	for i := range s.shadows {
 		if k.heldBy(i) {
 			if touch {
 				k.in[i].access = s.ks.touched(k.in[i].access, now)
@@ -205,7 +215,7 @@ func (s *sample) write(w *sampledWrite, it Item) {
 	if w.now-k.missedAt > refillWithin {
 		k.hit = 0
 	}
-	for i := range shadows {
+	for i := range s.shadows {
 		switch e := &k.in[i]; {
 		case !k.heldBy(i):
 			s.insert(i, id, expiry, w.now)
@@ -289,7 +299,7 @@ func (s *sample) releaseIfUnheld(id int32) {
 
 // remove takes a key out of the sample.
 func (s *sample) remove(id int32) {
-	for i := range shadows {
+	for i := range s.shadows {
 		if s.keys[id].heldBy(i) {
 			s.drop(i, id)
 		}
@@ -308,7 +318,7 @@ func (s *sample) removeIf(match func(*sampledKey) bool) {
 // expireKey takes a key out of the shadows in which it has expired, and reports whether it has an expiry in another.
 func (s *sample) expireKey(id int32, now int64) (expires bool) {
 	k := &s.keys[id]
-	for i := range shadows {
+	for i := range s.shadows {
 		switch at := k.in[i].expiry; {
 		case at == 0 || !k.heldBy(i):
 		case at < now:
@@ -337,7 +347,7 @@ func (s *sample) expire(now int64) {
 // resize sets the capacity of the real cache, in bytes.
 func (s *sample) resize(capacity float64, now int64) {
 	s.capacity = capacity
-	for i := range shadows {
+	for i := range s.shadows {
 		s.evict(i, now)
 	}
 }
@@ -348,13 +358,16 @@ const maxShadowEvictions = 256
 // evict shrinks a shadow to its capacity, as far as the policy allows.
 func (s *sample) evict(shadow int, now int64) {
 	c := &s.shadows[shadow]
-	limit := s.capacity * s.rate() * ForecastFactors()[shadow]
+	limit, ranking := s.capacity*s.rate(), s.ranking(shadow)
+	if shadow != rivalShadow {
+		limit *= ForecastFactors()[shadow]
+	}
 	for n := 0; n < maxShadowEvictions && float64(c.bytes) > limit && len(c.evictable) > 0; n++ {
 		victim, lowest := int32(-1), int64(0)
 		for range shadowSamples {
 			id := c.evictable[s.ks.rand.intN(len(c.evictable))]
 			k := &s.keys[id]
-			rank, _ := s.ks.evictionRank(s.policy, k.in[shadow].access, int(k.size), k.in[shadow].expiry, now)
+			rank, _ := s.ks.evictionRank(ranking, k.in[shadow].access, int(k.size), k.in[shadow].expiry, now)
 			if victim < 0 || rank < lowest {
 				victim, lowest = id, rank
 			}

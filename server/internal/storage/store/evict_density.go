@@ -36,9 +36,9 @@ func densityFields(a uint32, now int64) (idle int64, count int) {
 }
 
 // The count misses all but one hit per second, and a large collection is costly to rebuild. So size must not condemn a
-// key that is in use. For a second after an access, a key counts as minRankedSize bytes, and then as rankedSizePerSecond
-// more with each idle second, up to its size. Keys that were used once get this grace only above maxUnprovenSize, or a
-// scan would displace the keys that are read every few seconds.
+// key that is in use. For a second after an access, a key counts as minRankedSize bytes, and then as
+// rankedSizePerSecond more with each idle second, up to its size. Keys that were used once get this grace only above
+// maxUnprovenSize, or a scan would displace the keys that are read every few seconds.
 //
 // Rejected: a fixed cap. Even at 64 KB, a collection that is read all the time loses against keys of 100 bytes that
 // were never read, and a lower cap keeps an abandoned collection for too long.

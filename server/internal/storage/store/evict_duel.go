@@ -1,9 +1,9 @@
 package store
 
-// Density assumes that a key with many uses will have more. Sessions break that rule, and LRU then has far fewer misses.
+// Density assumes that a key with many uses will have more. Sessions break that rule, and LRU then has fewer misses.
 // So under a density policy the forecast runs one more shadow of the current size, which evicts by the ranking that is
 // not in use, and the node changes to that ranking if it has more hits. This is set dueling (Qureshi et al., "Adaptive
-// Insertion Policies for High Performance Caching", 2007). The access metadata serves both rankings, and stays as it is.
+// Insertion Policies for High Performance Caching", 2007). The access metadata serves both rankings.
 
 // rivalShadow is the index of that shadow.
 const rivalShadow = shadows

@@ -61,7 +61,8 @@ func (p *pool) releaseInOSPage(n uint32, marked bool) {
 
 // markedFree reports whether a page is free, but unusable until its OS page is empty or the compaction run ends.
 func (pg *page) markedFree() bool {
-	return pg.state == pageMarked && pg.used == 0 && pg.class != mediumPage // an empty medium page is yet to be released
+	// An empty medium page is yet to be released.
+	return pg.state == pageMarked && pg.used == 0 && pg.class != mediumPage
 }
 
 // markOSPages marks the OS pages that are worth emptying into stranded pages, and reports whether there are any.

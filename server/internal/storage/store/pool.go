@@ -35,7 +35,7 @@ func (r ref) page() uint32 { return uint32(r&refMask) / pageUnits }
 type pageState uint8
 
 const (
-	pageFree     pageState = iota // on the stranded list, or in a free OS page, whose first page has one of the next states
+	pageFree     pageState = iota // on the stranded list, or in a free OS page whose first page has a state below
 	pageDirty                     // on the dirty list
 	pageClean                     // on the clean list
 	pageUnlisted                  // on its way from the dirty to the clean list, or never to be used

@@ -90,11 +90,11 @@ type cacheConfig struct {
 }
 
 func (c cacheConfig) flags() (flags []string) {
-	switch {
-	case c.server == subjectMemcached:
+	switch c.server {
+	case subjectMemcached:
 		// The default limit of an item is 1 MB including its key.
 		return []string{"-I", "2m", "-m", cmp.Or(strings.TrimLeft(strconv.Itoa(c.memoryMB), "0"), memcachedMemory)}
-	case c.server == subjectNode:
+	case subjectNode:
 		flags = threadFlags(1)
 	}
 	if c.policy != "" {

@@ -160,6 +160,19 @@ func (b *browser) fail(what, condition string, args []any) {
 	b.t.Fatalf("%s %s %q\nthe console has %q\nthe page shows:\n%.4000s", what, condition, args, b.console(), page)
 }
 
+// aim is a function that prepares the click on an element. A card that arrives meanwhile can move the element away from
+// the pointer. The page then ignores the click, and window.aimedAt stays set.
+const aim = `((e) => {
+	window.guardClick ??= (click) => {
+		if (window.aimedAt?.contains(click.target)) window.aimedAt = null;
+		if (window.aimedAt) click.preventDefault(), click.stopImmediatePropagation();
+	};
+	window.addEventListener("click", window.guardClick, true);
+	e?.scrollIntoView({block: "center"});
+	window.aimedAt = e?.matches("option") ? null : e; // the driver selects an option without the pointer
+	return e;
+})`
+
 // click waits for an enabled element that matches selector and contains text, and clicks it.
 func (b *browser) click(selector, text string) {
 	b.t.Helper()
@@ -167,10 +180,13 @@ func (b *browser) click(selector, text string) {
 	for end := time.Now().Add(replyTimeout); ; {
 		b.until(find, selector, text)
 		var element map[string]string
-		b.eval(&element, `((e) => (e?.scrollIntoView({block: "center"}), e))(`+find+`)`, selector, text)
+		b.eval(&element, aim+`(`+find+`)`, selector, text)
 		err := fmt.Errorf("%s with %q has gone", selector, text)
 		for _, id := range element {
 			err = b.try(http.MethodPost, "/element/"+id+"/click", object{}, nil)
+		}
+		if err == nil && b.is(`window.aimedAt`) {
+			err = fmt.Errorf("the click has missed %s with %q", selector, text)
 		}
 		if err == nil {
 			return

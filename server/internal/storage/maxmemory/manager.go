@@ -70,15 +70,24 @@ func (mgr *Manager) Reclaim(moving bool) (more bool) {
 // movingPause is the minimum interval between compaction slices while slots move, since more will soon be freed.
 const movingPause = time.Second
 
+// restAfter is how long after its last eviction a cache counts as at rest.
+const restAfter = 500 * time.Millisecond
+
 // reclaimer is the state of Reclaim.
 type reclaimer struct {
-	at   time.Duration // monotonic time when compaction last ran
-	more bool          // whether work remained after that run
+	evicted    int64         // Keyspace.EvictedBytes at the last call
+	churnUntil time.Duration // monotonic
+	at         time.Duration // monotonic time when compaction last ran
+	more       bool          // whether work remained after that run
 }
 
 // slice implements Reclaim. While slots move it mostly just frees dropped data, whose memory incoming slots may need.
 // Compaction would only have to be repeated.
 func (r *reclaimer) slice(ks *store.Keyspace, moving bool, now time.Duration) (more bool) {
+	if evicted := ks.EvictedBytes(); evicted != r.evicted {
+		r.evicted, r.churnUntil = evicted, now+restAfter
+	}
+	ks.SetChurning(now < r.churnUntil)
 	if moving && now-r.at < movingPause {
 		return ks.ReleaseSlice(SliceBudget) || r.more
 	}

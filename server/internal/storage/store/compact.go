@@ -3,6 +3,7 @@ package store
 import (
 	"math/bits"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,6 +16,7 @@ import (
 const (
 	compactDivisor = 24  // compaction starts when it could free 1/24 of a shard's pages
 	compactGrowing = 32  // compactDivisor for a shard that is larger than ever: it will not refill its pages
+	compactChurned = 8   // under churn, medium holes count only from 1/8 of the pages on: see SetChurning
 	compactMin     = 4   // minimum number of pages that a run must be able to free
 	compactSlack   = 32  // 1/32 of the blocks in the remaining pages is left free
 	compactLevels  = 16  // number of fill levels by which pages are ranked
@@ -29,6 +31,7 @@ type compaction struct {
 	running  bool
 	osPages  bool // the goal is to empty whole OS pages: see markOSPages
 	medium   bool // medium pages are marked
+	deferred bool // medium holes were left alone because of churn
 	db       int
 	slot     int    // index among the shard's slots
 	object   int    // index among the shard's Objects, which follow the tables
@@ -151,20 +154,24 @@ func (p *pool) move(r ref) ref {
 func (p *pool) held() int { return p.nUsed + p.nStranded }
 
 // start begins a run if one is worthwhile, and reports whether it did.
-func (c *compaction) start(p *pool) bool {
+func (c *compaction) start(p *pool, churning bool) bool {
 	divisor := compactDivisor
 	if p.live > p.peak {
 		divisor = compactGrowing
 	}
 	// In a full cache the bytes in use stay the same, and only the pages show that sizes have shifted.
 	changed := max(p.live-c.idleLive, c.idleLive-p.live, (p.held()-c.idleHeld)*pageSize)
-	if changed < compactMin*pageSize/2+p.live/divisor/8 {
+	if rested := c.deferred && !churning; !rested && changed < compactMin*pageSize/2+p.live/divisor/8 {
 		return false
 	}
 	p.peak = max(p.peak, p.live)
 	*c = compaction{idleLive: p.live, idleHeld: p.held()}
-	if slabs, medium := p.excess(), p.mediumExcess(); slabs+medium >= max(compactMin, p.nUsed/divisor) {
-		c.medium = medium >= slabs/2 && p.markMedium(medium)
+	slabs, medium := p.excess(), p.mediumExcess()
+	if churning && medium > 0 && medium < p.nUsed/compactChurned {
+		medium, c.deferred = 0, true
+	}
+	if slabs+medium >= max(compactMin, p.nUsed/divisor) {
+		c.medium = !c.deferred && medium >= slabs/2 && p.markMedium(medium)
 		c.running = p.mark() || c.medium
 	}
 	if !c.running {
@@ -182,14 +189,14 @@ func (c *compaction) finish(p *pool) (more bool) {
 		return true
 	}
 	again := !c.osPages && p.markOSPages()
-	*c = compaction{running: again, osPages: again, idleLive: p.live, idleHeld: p.held()}
+	*c = compaction{running: again, osPages: again, deferred: c.deferred, idleLive: p.live, idleHeld: p.held()}
 	return again
 }
 
 // compact does one step of a shard's compaction, and reports whether work remains. The caller must hold the latch.
 func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 	c, p := &sh.mu.compaction, &sh.mu.pool
-	if !c.running && !c.start(p) {
+	if !c.running && !c.start(p, ks.maintainer.churning.Load()) {
 		return false
 	}
 	for budget := compactEntries; budget > 0; {
@@ -277,7 +284,13 @@ type maintainer struct {
 	sync.Mutex       // guards the fields below; acquired before any latch
 	shard        int // next shard for MaintainSlice
 	releaseShard int // next shard for ReleaseSlice
+
+	churning atomic.Bool // needs no lock
 }
+
+// SetChurning says whether values are being replaced all the time. Compaction then tolerates more holes between medium
+// blocks, because closed ones would reopen at once, and it would never end. It needs no latch.
+func (ks *Keyspace) SetChurning(on bool) { ks.maintainer.churning.Store(on) }
 
 // MaintainSlice frees flushed tables and deleted collections, compacts pages, and returns free pages to the OS. It runs
 // for about budget, holds a latch for tens of microseconds at a time, and reports whether work remains. It does nothing

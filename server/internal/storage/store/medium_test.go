@@ -201,3 +201,28 @@ func TestMediumCompactionPeak(t *testing.T) {
 		t.Errorf("the footprint went from %d over %d to %d, for %d of data", total, peak, ks.Footprint(), ks.MemoryUsed())
 	}
 }
+
+// TestChurnDefersMediumCompaction checks that a few holes stay under churn, and are closed at rest without any write.
+func TestChurnDefersMediumCompaction(t *testing.T) {
+	testenv.SkipUnderRace(t, "one goroutine does it all")
+	const slot, keys = 9, 2000
+	ks, value := newKeyspace(Options{Hash: goodHash}), make([]byte, 5000)
+	defer ks.Close()
+	ref := func(i int) Ref { return ks.Ref(slot, 0, []byte{byte(i), byte(i >> 8)}) }
+	for i := range keys {
+		ks.Set(ref(i), Item{}, value, 0, now)
+	}
+	for i := 0; i < keys; i += 12 {
+		ks.Delete(ref(i), ks.Lookup(ref(i), now, 0))
+	}
+	p := &ks.shardOf(slot).mu.pool
+	before := p.nUsed
+	ks.SetChurning(true)
+	if maintainAll(ks); p.nUsed < before-compactMin {
+		t.Errorf("under churn, %d pages became %d", before, p.nUsed)
+	}
+	ks.SetChurning(false)
+	if maintainAll(ks); p.nUsed > before-before/compactDivisor/2 {
+		t.Errorf("at rest, %d pages became %d", before, p.nUsed)
+	}
+}

@@ -79,6 +79,18 @@ func cpuRatios() (list []*cpuRatio) {
 		group(&twoKeyScript, clients, 1, 16)
 		group(&multiWork, clients, 1, 16)
 	}
+	for _, w := range []*ratioWorkload{limited(getWork), limited(setWork)} {
+		for _, depth := range []int{1, 16} {
+			add("maxmemory/"+w.name+", 1 node", depth, 8, one(w), ratioSide{ratioBase + subjectNode, w})
+			add("maxmemory/"+w.name+", 3 nodes", depth, 8, three(w), ratioSide{ratioBase + ratioCluster, w})
+		}
+	}
+	for _, size := range []int{100, 10_000} {
+		lru := evictingSet(size, policyLRU)
+		for _, w := range []*ratioWorkload{lru, evictingSet(size, policyDensity)} {
+			add("evict/"+w.name+" : Valkey", 16, 8, one(w), ratioSide{subjectValkey, lru})
+		}
+	}
 	add("txn/two-key script : one-key", 1, 3, three(&twoKeyScript), three(&oneKeyScript))
 	add("txn/two-key script : one-key", 16, 3, three(&twoKeyScript), three(&oneKeyScript))
 	add("txn/LMOVE : SET", 1, 3, three(&moveWork), three(&setWork))
@@ -98,8 +110,8 @@ func parseRatios(args []string, stderr io.Writer) (*ratioOptions, error) {
 	fs.IntVar(&o.keys, "keys", 100_000, "number of distinct keys")
 	fs.DurationVar(&o.span, "span", 120*time.Millisecond, "approximate duration of one measurement")
 	fs.StringVar(&o.cached, "cached", "", "`path` of the cached binary to measure (default: build this tree)")
-	fs.StringVar(&o.base, "base", "HEAD", "git `revision`, or path of a cached binary, for base/, single/ and group/")
-	run := fs.String("run", "", "measure only the ratios that match this `regexp`, such as base/, group/, txn/, bulk/ or LMOVE")
+	fs.StringVar(&o.base, "base", "HEAD", "git `revision`, or path of a cached binary, for base/, single/, group/ and maxmemory/")
+	run := fs.String("run", "", "measure only the ratios that match this `regexp`, such as base/, evict/, txn/, bulk/ or LMOVE")
 	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err

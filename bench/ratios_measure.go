@@ -51,8 +51,12 @@ func (f *keyFamily) appendArg(b []byte, i uint64) []byte {
 	return append(f.appendKey(appendBulkHead(b, f.keyLen), i%f.keys), '\r', '\n')
 }
 
-func (p *ratioServers) get(ctx context.Context, server string) (s *ratioServer, err error) {
-	if s = p.running[server]; s != nil {
+func (p *ratioServers) get(ctx context.Context, side ratioSide) (s *ratioServer, err error) {
+	server, id := side.server, side.server
+	if side.work.policy != "" {
+		id += " " + side.work.name
+	}
+	if s = p.running[id]; s != nil {
 		return s, nil
 	}
 	name, isBase := strings.CutPrefix(server, ratioBase)
@@ -65,7 +69,10 @@ func (p *ratioServers) get(ctx context.Context, server string) (s *ratioServer, 
 	if s.subject, err = p.options.startSubject(ctx, p.dir, name, 0); err != nil {
 		return nil, err
 	}
-	p.running[server] = s
+	p.running[id] = s
+	if side.work.policy != "" {
+		err = s.limitMemory(ctx, side.work.policy)
+	}
 	for i, f := range []*keyFamily{&s.values, &s.counters, &s.lists} {
 		f.dataset = &dataset{keys: uint64(p.options.keys), keyLen: benchKeyLen + i, valueLen: 32}
 		if err == nil && isRingcache(name) {
@@ -73,6 +80,16 @@ func (p *ratioServers) get(ctx context.Context, server string) (s *ratioServer, 
 		}
 	}
 	return s, err
+}
+
+func (s *ratioServer) limitMemory(ctx context.Context, policy string) error {
+	for _, port := range s.ports {
+		_, err := query(ctx, port, "CONFIG", "SET", "maxmemory", strconv.Itoa(ratioMaxMemory), "maxmemory-policy", policy)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *ratioServers) stop() {
@@ -99,7 +116,7 @@ func (p *ratioServers) compare(ctx context.Context, r *cpuRatio) error {
 	for round := range warmup + cmp.Or(p.options.rounds, r.rounds) {
 		for turn := range 2 {
 			i := (len(r.values) + round + turn) % 2
-			s, err := p.get(ctx, r.sides[i].server)
+			s, err := p.get(ctx, r.sides[i])
 			if err != nil {
 				return err
 			}

@@ -17,6 +17,7 @@ func TestRatios(t *testing.T) {
 	pattern, want := "base/[GS]ET", 4
 	if testenv.Soak() {
 		testenv.Tool(t, "redis-server")
+		testenv.Tool(t, "valkey-server")
 		pattern, want = ".", len(cpuRatios())
 	}
 	o, err := parseRatios(strings.Fields("-trials 1 -rounds 1 -keys 3000 -span 1ms -run "+pattern), t.Output())

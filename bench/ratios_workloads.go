@@ -2,14 +2,18 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"math"
 	"slices"
+	"strings"
 )
 
 // ratioWorkload is a kind of request that `bench ratios` measures.
 type ratioWorkload struct {
 	name    string
 	script  string
-	replies int // for each request; 0 means 1
+	replies int    // for each request; 0 means 1
+	policy  string // if set, the workload has servers of its own, with this policy and ratioMaxMemory
 	prepare func(ctx context.Context, s *ratioServer, requests int) error
 	// request appends a request whose keys follow from the random number r. It is nil for a bulk script, which runs
 	// once, gets the number of keys as its argument, and returns how many it has found.
@@ -23,6 +27,34 @@ var getWork = ratioWorkload{name: "GET", request: func(s *ratioServer, b []byte,
 var setWork = ratioWorkload{name: "SET", request: func(s *ratioServer, b []byte, r uint64) []byte {
 	return s.values.appendSet(b, r%s.values.keys)
 }}
+
+const ratioMaxMemory = 128 << 20 // bytes
+
+// limited returns w on servers that have a maxmemory, and so track accesses, but need not evict.
+func limited(w ratioWorkload) *ratioWorkload {
+	w.policy = policyLRU
+	return &w
+}
+
+// evictingSet writes new keys with values of size bytes to a full cache.
+func evictingSet(size int, policy string) *ratioWorkload {
+	keys := dataset{keyLen: minKeyLen(math.MaxUint64)}
+	value := append(appendBulkHead(nil, size), strings.Repeat("v", size)+"\r\n"...)
+	request := func(b []byte, r uint64) []byte {
+		b = keys.appendKey(appendBulkHead(append(b, "*3\r\n$3\r\nSET\r\n"...), keys.keyLen), r)
+		return append(append(b, '\r', '\n'), value...)
+	}
+	return &ratioWorkload{
+		name: fmt.Sprintf("%d B, %s", size, policy), policy: policy,
+		request: func(_ *ratioServer, b []byte, r uint64) []byte { return request(b, r) },
+		prepare: func(ctx context.Context, s *ratioServer, _ int) (err error) {
+			if s.sent == 0 {
+				_, err = send(ctx, addr(s.port), uint64(2*ratioMaxMemory/(keys.keyLen+size)), "+OK\r\n", request)
+			}
+			return err
+		},
+	}
+}
 
 var msetWork = ratioWorkload{name: "MSET", request: func(s *ratioServer, b []byte, r uint64) []byte {
 	b = append(b, "*21\r\n$4\r\nMSET\r\n"...)

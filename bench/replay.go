@@ -17,6 +17,7 @@ import (
 
 const (
 	policyDensity = "allkeys-density" // only ringcache has it
+	policyLRU     = "allkeys-lru"
 
 	defaultReplayRequests = 150_000
 	maxReplayServers      = 100 // at once: ports and memory are finite
@@ -27,7 +28,7 @@ const (
 )
 
 // replayPolicies are the policies that evict keys without a TTL. The index is the policy's dash pattern in charts.
-var replayPolicies = []string{policyDensity, "allkeys-lru", "allkeys-lfu", "allkeys-random"}
+var replayPolicies = []string{policyDensity, policyLRU, "allkeys-lfu", "allkeys-random"}
 
 var generatedLoads = map[string]trace.Load{"zipf": {}, "zipf-scan": {Scans: true}, "zipf-shift": {Shifts: true}}
 

@@ -120,7 +120,12 @@ func (r *Receiver) handleHints(h header, body []byte) error {
 	r.hints = hints[:0]
 	for _, hint := range hints {
 		f := r.in.mu.slots.at(hint.Slot)
-		if f != nil && (f.state == followLive && !from.Copied || f.state == followSync && r.in.accepts(hint.Slot, f.term)) {
+		if f == nil {
+			continue
+		}
+		liveRead := f.state == followLive && !from.Copied
+		syncing := f.state == followSync && r.in.accepts(hint.Slot, f.term)
+		if liveRead || syncing {
 			r.hints = append(r.hints, hint)
 		}
 	}

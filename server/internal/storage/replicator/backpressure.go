@@ -88,8 +88,10 @@ func (l *Loop) slotPaused(slot uint16) bool {
 
 // MustThrottle is like [Loop.MustThrottle] for slots of this node, but schedules no retry. It needs no latch.
 func (l *Log) MustThrottle(slots []uint16) bool {
-	rep := l.rep
-	if j := rep.opt.Journal; rep.holds.Load() > 0 || j != nil && j.State() != journal.Off && (rep.holdsWrites() || j.Full()) {
+	rep, j := l.rep, l.rep.opt.Journal
+	journaling := j != nil && j.State() != journal.Off
+	waitsForJournal := journaling && (rep.underPressure(journal.HoldWrites) || j.Full())
+	if rep.holds.Load() > 0 || waitsForJournal {
 		return true
 	}
 	paused := func(f *outStream) bool { return f.sender.Backpressure() == replication.PauseWrites }

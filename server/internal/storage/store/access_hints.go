@@ -62,10 +62,6 @@ type hintQueue struct {
 	_     [31]byte   // to a cache line
 }
 
-// Touch records an access to an item that was looked up without the Touch mode. Replicas do not learn of it. The caller
-// must hold the latch.
-func (ks *Keyspace) Touch(it Item, now int64) { ks.touch(it.e, now) }
-
 // touchRead records the access of a lookup.
 func (ks *Keyspace) touchRead(r Ref, it Item, now int64) {
 	was := it.e.access()

@@ -36,12 +36,12 @@ func TestDensityMetadata(t *testing.T) {
 			t.Errorf("after %d ms: idle for %d s with count %d, want %d and %d", at-now, it.Idle(at), ks.Freq(it, at), idle, count)
 		}
 	}
-	ks.Touch(it, now)
+	ks.touch(it.e, now)
 	want(now+5000, 5, 1)
 	for s := range int64(20) {
 		at := now + (s+1)*1000
-		ks.Touch(it, at)
-		ks.Touch(it, at)
+		ks.touch(it.e, at)
+		ks.touch(it.e, at)
 		want(at, 0, min(int(s)+2, maxCount))
 		want(at-maxSkew*1000, 0, min(int(s)+2, maxCount)) // a clock that was set back
 	}

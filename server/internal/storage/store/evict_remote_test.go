@@ -104,7 +104,7 @@ func TestRemoteEvictionBounds(t *testing.T) {
 		for i := range 1000 {
 			r := put(ks, spread(i), 0, fmt.Sprint("k", i), now+1e6)
 			ks.LockSlot(r.Slot)
-			ks.Touch(ks.Lookup(r, now, 0), now+1e6)
+			ks.touch(ks.Lookup(r, now, 0).e, now+1e6)
 			ks.UnlockSlot(r.Slot)
 		}
 		even := primarySlots(0)

@@ -207,10 +207,10 @@ func TestEvictOrder(t *testing.T) {
 			it := ks.Lookup(refs[i], now, 0)
 			if p.LFU() {
 				for range i * 240 / n {
-					ks.Touch(it, now)
+					ks.touch(it.e, now)
 				}
 			} else {
-				ks.Touch(it, now+int64(i)*1000)
+				ks.touch(it.e, now+int64(i)*1000)
 			}
 			ks.UnlockSlot(refs[i].Slot)
 		}
@@ -243,7 +243,7 @@ func TestUsedSinceSampled(t *testing.T) {
 	}
 	touch := func(r Ref, at int64) {
 		ks.LockSlot(5)
-		ks.Touch(ks.Lookup(r, now, 0), at)
+		ks.touch(ks.Lookup(r, now, 0).e, at)
 		ks.UnlockSlot(5)
 	}
 	for i, r := range refs {
@@ -380,7 +380,7 @@ func TestSetLFU(t *testing.T) {
 	it := ks.Lookup(r, now, 0)
 	ks.SetLFU(0, 3)
 	for range 50 {
-		ks.Touch(it, now)
+		ks.touch(it.e, now)
 	}
 	if f := ks.Freq(it, now); f != lfuInit+50 {
 		t.Errorf("with a factor of 0 the counter is %d after 50 accesses", f)
@@ -394,7 +394,7 @@ func TestSetLFU(t *testing.T) {
 		t.Error("the counter decays though it must not")
 	}
 	for range 1000 {
-		ks.Touch(it, now)
+		ks.touch(it.e, now)
 	}
 	if f := ks.Freq(it, now); f > lfuInit+51 {
 		t.Errorf("with the highest factor the counter is %d", f)
@@ -410,7 +410,7 @@ func TestStaleCandidate(t *testing.T) {
 	e.best.put(candidate{rank: now/1000 - 100, hash: used.Hash, slot: 5}) // a stale rank: the key has been used since
 	e.best.put(candidate{rank: now/1000 - 50, hash: idle.Hash, slot: 5})
 	ks.LockSlot(5)
-	ks.Touch(ks.Lookup(idle, now, 0), now-50_000)
+	ks.touch(ks.Lookup(idle, now, 0).e, now-50_000)
 	ks.UnlockSlot(5)
 	if freed := e.evictBest(); freed <= 0 || !exists(ks, used) || exists(ks, idle) {
 		t.Errorf("%d bytes freed; the used key is there: %v, the idle one: %v", freed, exists(ks, used), exists(ks, idle))

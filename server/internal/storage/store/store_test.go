@@ -182,7 +182,7 @@ func TestAccess(t *testing.T) {
 	}
 	ks.SetAccessMode(AccessLFU)
 	for range 1000 {
-		ks.Touch(it, now+90_000)
+		ks.touch(it.e, now+90_000)
 	}
 	if f := ks.Freq(it, now+90_000); f < 10 || f > 30 {
 		t.Errorf("frequency %d after 1000 accesses, want about 18", f)

@@ -173,7 +173,7 @@ func (ks *Keyspace) evict(now, limit int64, at, until time.Duration, owned func(
 		if !e.mu.TryLock() {
 			continue
 		}
-		e.begin(ks, p, samples, now, at, until, owned)
+		e.begin(ks, p, samples, now, until, owned)
 		result := e.run(limit)
 		x.evictedBytes.Add(e.freed)
 		e.owned = nil
@@ -222,7 +222,6 @@ type evictor struct {
 	policy  Policy
 	samples int
 	now     int64
-	at      time.Duration
 	until   time.Duration
 	owned   func(slot uint16) bool
 	ceiling int64 // keys with a higher rank are not evicted
@@ -240,7 +239,7 @@ type evictor struct {
 }
 
 // begin prepares e for a call. It drops the candidates if the policy or the number of samples has changed.
-func (e *evictor) begin(ks *Keyspace, p Policy, samples int, now int64, at, until time.Duration, owned func(slot uint16) bool) {
+func (e *evictor) begin(ks *Keyspace, p Policy, samples int, now int64, until time.Duration, owned func(slot uint16) bool) {
 	if e.ks == nil {
 		e.ks, e.scanner, e.considerFn, e.ceiling = ks, &ks.eviction.scanner, e.consider, math.MaxInt64
 	}
@@ -254,7 +253,7 @@ func (e *evictor) begin(ks *Keyspace, p Policy, samples int, now int64, at, unti
 	if now/1000 != e.now/1000 { // many candidates may have been used since
 		e.sampled = 0
 	}
-	e.now, e.at, e.until, e.owned, e.evicted, e.freed = now, at, until, owned, 0, 0
+	e.now, e.until, e.owned, e.evicted, e.freed = now, until, owned, 0, 0
 }
 
 // run evicts until memory is within limit.
@@ -299,8 +298,8 @@ func (e *evictor) timedOut() bool { return e.ks.eviction.clock() >= e.until }
 
 // fillPool samples keys for that many evictions. It returns EvictDone if the pool may hold a candidate.
 func (e *evictor) fillPool(evictions int) EvictResult {
-	if !e.sampler.fresh(e.at) {
-		e.sampler.rebuild(e.ks, e.policy.Volatile(), e.samples, e.owned, e.at)
+	if !e.sampler.fresh(e.now) {
+		e.sampler.rebuild(e.ks, e.policy.Volatile(), e.samples, e.owned, e.now)
 		if e.sampler.total() == 0 {
 			e.sampler.left, e.best.n = 0, 0
 			return EvictNothing // this node is primary for no keys

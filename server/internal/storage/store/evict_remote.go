@@ -54,8 +54,7 @@ func (ks *Keyspace) NextVictimRank(now int64, owned func(slot uint16) bool) (ran
 	e := &ks.eviction.remote
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	at := ks.eviction.clock()
-	e.begin(ks, p, min(samples, remoteEvictSamples), now, at, at+time.Millisecond, owned)
+	e.begin(ks, p, min(samples, remoteEvictSamples), now, ks.eviction.clock()+time.Millisecond, owned)
 	defer e.reset()
 	for range victimRankTries {
 		if e.fillPool(1) == EvictNothing {
@@ -86,8 +85,7 @@ func (ks *Keyspace) EvictForReplica(now int64, r *RemoteEviction, budget time.Du
 	e := &ks.eviction.remote
 	e.mu.Lock() // may block for milliseconds while another replica is served
 	defer e.mu.Unlock()
-	at := ks.eviction.clock()
-	e.begin(ks, p, min(samples, remoteEvictSamples), now, at, at+budget, owned)
+	e.begin(ks, p, min(samples, remoteEvictSamples), now, ks.eviction.clock()+budget, owned)
 	e.scanner = e.scannerFor(r.Requester)
 	defer e.reset()
 	older, even := r.ceilings(p, now)

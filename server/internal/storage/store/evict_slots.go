@@ -1,9 +1,6 @@
 package store
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // Slots differ in size, especially with hash tags, but every key should be equally likely to be sampled. A sample is a
 // run of neighbours, so it includes a given key of an n-key slot with probability min(1, run/n). Slots are therefore
@@ -16,7 +13,7 @@ const (
 	minEvictions    = 64               // minimum evictions between rebuilds
 	keysPerEviction = 8                // rebuild when an eighth of the keys may have changed
 	missCost        = minEvictions / 4 // drawing an empty slot counts as this many evictions
-	samplerMaxAge   = 1 * time.Second  // rebuild after this long, even if there were few evictions
+	samplerMaxAge   = 1000             // rebuild after this many ms, even if there were few evictions
 )
 
 // slotSampler draws slots and databases, weighted by key count.
@@ -29,10 +26,13 @@ type slotSampler struct {
 	left   int      // evictions until the next rebuild
 	sparse bool     // nearly all slots have at most run keys, and none has many
 	at     uint64   // the last draw, below the total weight
-	until  time.Duration
+	built  int64    // time of the last rebuild, in unix ms
 }
 
-func (s *slotSampler) fresh(at time.Duration) bool { return s.left > 0 && at < s.until }
+// fresh reports whether the weights may still be used. A clock that is set back ages them too.
+func (s *slotSampler) fresh(now int64) bool {
+	return s.left > 0 && max(now-s.built, s.built-now) < samplerMaxAge
+}
 
 // total returns the weight of all slots; 0 means there is nothing to draw.
 func (s *slotSampler) total() uint64 {
@@ -44,7 +44,7 @@ func (s *slotSampler) total() uint64 {
 
 // rebuild recomputes the weights of the owned slots. For volatile policies it considers only databases with volatile
 // keys, and picks a run length that is expected to contain the requested number of samples.
-func (s *slotSampler) rebuild(ks *Keyspace, volatileOnly bool, samples int, owned func(slot uint16) bool, at time.Duration) {
+func (s *slotSampler) rebuild(ks *Keyspace, volatileOnly bool, samples int, owned func(slot uint16) bool, now int64) {
 	s.slots, s.ends, s.dbs = s.slots[:0], s.ends[:0], s.dbs[:0]
 	var keys, volatileKeys int64
 	for db := range Databases {
@@ -79,7 +79,7 @@ func (s *slotSampler) rebuild(ks *Keyspace, volatileOnly bool, samples int, owne
 	}
 	s.left = int(min(max(keys/keysPerEviction, minEvictions), Slots))
 	s.sparse = sum <= uint64(len(s.slots)*s.run)*9/8 && heaviest <= uint64(4*s.run)
-	s.until = at + samplerMaxAge
+	s.built = now
 }
 
 func (s *slotSampler) weight(ks *Keyspace, slot uint16, db int) uint64 {

@@ -406,7 +406,7 @@ func TestStaleCandidate(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	used, idle := put(ks, 5, 0, "used", 0), put(ks, 5, 0, "idle", 0)
 	e := &ks.eviction.evictors[0]
-	e.begin(ks, AllKeysLRU, 5, now, 0, long, nil)
+	e.begin(ks, AllKeysLRU, 5, now, long, nil)
 	e.best.put(candidate{rank: now/1000 - 100, hash: used.Hash, slot: 5}) // a stale rank: the key has been used since
 	e.best.put(candidate{rank: now/1000 - 50, hash: idle.Hash, slot: 5})
 	ks.LockSlot(5)

@@ -8,22 +8,26 @@ package store
 // rivalShadow is the index of that shadow.
 const rivalShadow = shadows
 
-// A change of ranking replaces a part of the cache, at a miss for each key. So the lead that wins grows with the keys
-// of a shadow. A higher lead makes a cache with ample memory lose sessions for longer.
+// A change of ranking replaces a part of the cache, at a miss for each key. So the lead that wins grows with the
+// evictable keys of a shadow. A higher lead makes a cache with ample memory lose sessions for longer.
 const (
 	winningLeadDivisor = 16
 	minWinningLead     = 64 // hits; a smaller lead may be chance
 )
 
 // scoreRead updates the rival's lead for a read of k. The lead does not go below 0, so that a long past does not delay
-// a change (Page's CUSUM test).
+// a change (Page's CUSUM test). A key scores once until it is stored again, or a client that polls one key would decide
+// the duel.
 func (s *sample) scoreRead(k *sampledKey) {
-	switch current, rival := k.heldBy(ForecastCurrent), k.heldBy(rivalShadow); {
-	case rival && !current:
+	switch rival := k.heldBy(rivalShadow); {
+	case k.scored || rival == k.heldBy(ForecastCurrent):
+		return
+	case rival:
 		s.rivalLead++
-	case current && !rival:
+	default:
 		s.rivalLead = max(0, s.rivalLead-1)
 	}
+	k.scored = true
 }
 
 // ranking returns the policy by which a shadow picks its victims.
@@ -37,7 +41,7 @@ func (s *sample) ranking(shadow int) Policy {
 // settleDuel changes the node's ranking if the rival has won, and reports whether it has. The two shadows then trade
 // places, so that each goes on with the ranking that filled it.
 func (s *sample) settleDuel() bool {
-	if s.rivalLead < max(s.shadows[ForecastCurrent].keys/winningLeadDivisor, minWinningLead) {
+	if s.rivalLead < max(len(s.shadows[ForecastCurrent].evictable)/winningLeadDivisor, minWinningLead) {
 		return false
 	}
 	const a, b = ForecastCurrent, rivalShadow

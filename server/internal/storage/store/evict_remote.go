@@ -12,7 +12,7 @@ type RemoteEviction struct {
 	Even      int64  // bytes to free even from keys that rank equal: these slots' share of the requester's evictions
 	Rank      int64  // rank of the requester's own next victim; see NextVictimRank
 	Now       int64  // the requester's clock, unix ms
-	Policy    Policy // the requester's policy; if ours differs, ranks are not comparable and only Even applies
+	Policy    Policy // the requester's policy; if ours differs, see Keyspace.remoteCeilings
 	Requester string // node name; scan state is per requester, because each replicates different slots
 }
 
@@ -51,6 +51,11 @@ func (ks *Keyspace) NextVictimRank(now int64, owned func(slot uint16) bool) (ran
 	if p == NoEviction || p.Volatile() && !ks.anyVolatile() {
 		return math.MaxInt64
 	}
+	return ks.lowestRank(p, samples, now, owned)
+}
+
+// lowestRank is NextVictimRank for a given policy.
+func (ks *Keyspace) lowestRank(p Policy, samples int, now int64, owned func(slot uint16) bool) int64 {
 	e := &ks.eviction.remote
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -82,13 +87,13 @@ func (ks *Keyspace) EvictForReplica(now int64, r *RemoteEviction, budget time.Du
 	if p == NoEviction || p.Volatile() && !ks.anyVolatile() {
 		return done
 	}
+	older, even := ks.remoteCeilings(r, p, samples, now, owned)
 	e := &ks.eviction.remote
 	e.mu.Lock() // may block for milliseconds while another replica is served
 	defer e.mu.Unlock()
 	e.begin(ks, p, min(samples, remoteEvictSamples), now, ks.eviction.clock()+budget, owned)
 	e.scanner = e.scannerFor(r.Requester)
 	defer e.reset()
-	older, even := r.ceilings(p, now)
 	if older > math.MinInt64 {
 		done.Older, done.More = e.free(r.Older, older)
 	}
@@ -117,6 +122,22 @@ func (r *remoteEvictor) free(n, ceiling int64) (freed int64, more bool) {
 		}
 	}
 	return freed, false
+}
+
+// remoteCeilings is r.ceilings, but also covers two nodes of which only one has fallen back from density to LRU. The
+// victims then go in this node's order, which suits its load. The requester's ranking only decides whether any key is
+// cold enough.
+func (ks *Keyspace) remoteCeilings(r *RemoteEviction, p Policy, samples int, now int64, owned func(slot uint16) bool) (older, even int64) {
+	if p == r.Policy || p.withoutDensity() != r.Policy.withoutDensity() {
+		return r.ceilings(p, now)
+	}
+	switch _, ceiling := r.ceilings(r.Policy, now); {
+	case r.Rank == math.MaxInt64: // the requester has no victim, so every key is colder
+		return math.MaxInt64, math.MaxInt64
+	case ks.lowestRank(r.Policy, samples, now, owned) > ceiling:
+		return math.MinInt64, math.MinInt64
+	}
+	return math.MinInt64, math.MaxInt64
 }
 
 // ceilings returns the highest evictable ranks for Older and Even, adjusted to the local clock. MinInt64 means none.

@@ -76,6 +76,7 @@ type sampledKey struct {
 	db       uint8
 	held     uint8 // a bit for each shadow that holds the key
 	hit      uint8 // a bit for each shadow that held it at missedAt
+	scored   bool  // a read has counted in the duel since a shadow last inserted the key
 	in       [shadows + 1]shadowEntry
 }
 
@@ -259,6 +260,7 @@ func (s *sample) setSize(k *sampledKey, it Item) {
 // insert adds a key to a shadow. Like the real cache, it evicts before the write.
 func (s *sample) insert(shadow int, id int32, expiry, now int64) {
 	s.evict(shadow, now)
+	s.keys[id].scored = false
 	s.hold(shadow, id, expiry, s.ks.initialAccess(now))
 }
 

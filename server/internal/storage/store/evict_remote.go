@@ -12,7 +12,7 @@ type RemoteEviction struct {
 	Even      int64  // bytes to free even from keys that rank equal: these slots' share of the requester's evictions
 	Rank      int64  // rank of the requester's own next victim; see NextVictimRank
 	Now       int64  // the requester's clock, unix ms
-	Policy    Policy // the requester's policy; if ours differs, see Keyspace.remoteCeilings
+	Policy    Policy // the requester's policy; if ours differs, see remoteEvictor.ceilingsFor
 	Requester string // node name; scan state is per requester, because each replicates different slots
 }
 
@@ -51,25 +51,25 @@ func (ks *Keyspace) NextVictimRank(now int64, owned func(slot uint16) bool) (ran
 	if p == NoEviction || p.Volatile() && !ks.anyVolatile() {
 		return math.MaxInt64
 	}
-	return ks.lowestRank(p, samples, now, owned)
-}
-
-// lowestRank is NextVictimRank for a given policy.
-func (ks *Keyspace) lowestRank(p Policy, samples int, now int64, owned func(slot uint16) bool) int64 {
 	e := &ks.eviction.remote
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.begin(ks, p, min(samples, remoteEvictSamples), now, ks.eviction.clock()+time.Millisecond, owned)
 	defer e.reset()
+	return e.lowestRank()
+}
+
+// lowestRank samples keys, and returns their lowest rank, or MaxInt64 if none is evictable.
+func (r *remoteEvictor) lowestRank() int64 {
 	for range victimRankTries {
-		if e.fillPool(1) == EvictNothing {
+		if r.fillPool(1) == EvictNothing {
 			break
 		}
 	}
-	if e.best.n == 0 {
+	if r.best.n == 0 {
 		return math.MaxInt64
 	}
-	return e.best.items[e.best.n-1].rank
+	return r.best.items[r.best.n-1].rank
 }
 
 // RemoteEvictionResult is the outcome of a [RemoteEviction].
@@ -87,13 +87,13 @@ func (ks *Keyspace) EvictForReplica(now int64, r *RemoteEviction, budget time.Du
 	if p == NoEviction || p.Volatile() && !ks.anyVolatile() {
 		return done
 	}
-	older, even := ks.remoteCeilings(r, p, samples, now, owned)
 	e := &ks.eviction.remote
 	e.mu.Lock() // may block for milliseconds while another replica is served
 	defer e.mu.Unlock()
 	e.begin(ks, p, min(samples, remoteEvictSamples), now, ks.eviction.clock()+budget, owned)
 	e.scanner = e.scannerFor(r.Requester)
 	defer e.reset()
+	older, even := e.ceilingsFor(r)
 	if older > math.MinInt64 {
 		done.Older, done.More = e.free(r.Older, older)
 	}
@@ -124,17 +124,21 @@ func (r *remoteEvictor) free(n, ceiling int64) (freed int64, more bool) {
 	return freed, false
 }
 
-// remoteCeilings is r.ceilings, but also covers two nodes of which only one has fallen back from density to LRU. The
+// ceilingsFor is req.ceilings, but also covers two nodes of which only one has fallen back from density to LRU. The
 // victims then go in this node's order, which suits its load. The requester's ranking only decides whether any key is
 // cold enough.
-func (ks *Keyspace) remoteCeilings(r *RemoteEviction, p Policy, samples int, now int64, owned func(slot uint16) bool) (older, even int64) {
-	if p == r.Policy || p.withoutDensity() != r.Policy.withoutDensity() {
-		return r.ceilings(p, now)
+func (r *remoteEvictor) ceilingsFor(req *RemoteEviction) (older, even int64) {
+	own := r.policy
+	if own == req.Policy || own.withoutDensity() != req.Policy.withoutDensity() {
+		return req.ceilings(own, r.now)
 	}
-	switch _, ceiling := r.ceilings(r.Policy, now); {
-	case r.Rank == math.MaxInt64: // the requester has no victim, so every key is colder
+	if req.Rank == math.MaxInt64 { // the requester has no victim, so every key is colder
 		return math.MaxInt64, math.MaxInt64
-	case ks.lowestRank(r.Policy, samples, now, owned) > ceiling:
+	}
+	r.policy = req.Policy
+	lowest := r.lowestRank()
+	r.policy, r.best.n = own, 0
+	if _, ceiling := req.ceilings(req.Policy, r.now); lowest > ceiling {
 		return math.MinInt64, math.MinInt64
 	}
 	return math.MinInt64, math.MaxInt64

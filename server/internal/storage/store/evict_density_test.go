@@ -261,3 +261,19 @@ func TestSwitchFromLFU(t *testing.T) {
 		}
 	}
 }
+
+// TestSamplerAgesByCallersClock checks that the slot weights do not depend on the wall clock, or replays would vary.
+func TestSamplerAgesByCallersClock(t *testing.T) {
+	for _, step := range []int64{samplerMaxAge, -samplerMaxAge} {
+		ks := seededCache(t, AllKeysLRU)
+		for i := range 100 {
+			setSized(ks, "k", i, 10, now)
+		}
+		for _, c := range []struct{ at, built int64 }{{now, now}, {now + step/2, now}, {now + step, now + step}} {
+			evictBytes(ks, 1, c.at)
+			if got := ks.eviction.evictors[0].sampler.built; got != c.built {
+				t.Errorf("after %d ms, the weights are from %d ms, want %d", c.at-now, got-now, c.built-now)
+			}
+		}
+	}
+}

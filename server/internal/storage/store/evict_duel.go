@@ -8,8 +8,8 @@ package store
 // rivalShadow is the index of that shadow.
 const rivalShadow = shadows
 
-// A change of ranking replaces a part of the cache, at a miss for each key. So the lead that wins grows with the
-// evictable keys of a shadow. A higher lead makes a cache with ample memory lose sessions for longer.
+// A change of ranking must fetch the keys that only the rival holds, at a miss for each. So the lead that wins grows
+// with their number. A higher lead makes a cache with ample memory lose sessions for longer.
 const (
 	winningLeadDivisor = 16
 	minWinningLead     = 64 // hits; a smaller lead may be chance
@@ -38,10 +38,20 @@ func (s *sample) ranking(shadow int) Policy {
 	return s.policy
 }
 
+// keysToFetch returns the number of keys that only the rival holds.
+func (s *sample) keysToFetch() (n int) {
+	for _, id := range s.shadows[rivalShadow].evictable {
+		if !s.keys[id].heldBy(ForecastCurrent) {
+			n++
+		}
+	}
+	return n
+}
+
 // settleDuel changes the node's ranking if the rival has won, and reports whether it has. The two shadows then trade
 // places, so that each goes on with the ranking that filled it.
 func (s *sample) settleDuel() bool {
-	if s.rivalLead < max(len(s.shadows[ForecastCurrent].evictable)/winningLeadDivisor, minWinningLead) {
+	if s.rivalLead < minWinningLead || s.rivalLead < s.keysToFetch()/winningLeadDivisor {
 		return false
 	}
 	const a, b = ForecastCurrent, rivalShadow

@@ -6,10 +6,13 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -138,30 +141,97 @@ func TestSmallContainers(t *testing.T) {
 	}
 }
 
-// TestSmallContainerSurvivesBadClients sends a full node an endless request, and requests whose replies nobody reads.
+// badClient sends first, and then repeated without end. It reads nothing.
+type badClient struct{ name, first, repeated string }
+
+// run returns an error unless the node disconnects the client before it has sent most bytes.
+func (b badClient) run(ctx context.Context, n *Node, most int) error {
+	conn, err := n.dial(ctx, "tcp", n.Addr())
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_, err = conn.Write([]byte(b.first))
+	for sent, repeated := 0, []byte(b.repeated); err == nil && sent < most; sent += len(repeated) {
+		_, err = conn.Write(repeated)
+	}
+	if err == nil {
+		return fmt.Errorf("%s: the client is still connected", b.name)
+	}
+	return nil
+}
+
+// runBadClients runs the clients at once. Meanwhile, a good client with values of 2 MB must get no error.
+func runBadClients(t *testing.T, n *Node, most int, clients ...badClient) {
+	t.Helper()
+	var running atomic.Int32
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, b := range clients {
+		running.Add(1)
+		wg.Go(func() {
+			defer running.Add(-1)
+			if err := b.run(t.Context(), n, most); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	good, value := n.Client(func(o *redis.Options) { o.MaxRetries = -1 }), strings.Repeat("g", 2<<20)
+	for last := false; !last; {
+		last = running.Load() == 0
+		if got, err := good.Echo(t.Context(), value).Result(); got != value {
+			t.Fatalf("beside %d bad clients (%s), a good one got %v", len(clients), clients[0].name, err)
+		}
+	}
+}
+
+// TestSmallContainerSurvivesBadClients sends an empty and a full node endless requests, and requests whose replies
+// nobody reads: from one client, from eight alike, and of all kinds at once.
 func TestSmallContainerSurvivesBadClients(t *testing.T) {
 	testenv.SoakOnly(t, "it fills a node")
 	const limitMB = 256
-	c := startInContainers(t, 1, limitMB)
+	c, chunk := startInContainers(t, 1, limitMB), strings.Repeat("x", 10_000)
+	kinds := []badClient{
+		{"endless request", "*1000000\r\n$5\r\nRPUSH\r\n", "$10000\r\n" + chunk + "\r\n"},
+		{"unread replies", "", "ECHO " + chunk + "\r\n"},
+		{"endless transaction", "MULTI\r\n", "ECHO " + chunk + "\r\n"},
+		{"huge argument", "*2\r\n$4\r\nECHO\r\n$200000000\r\n", chunk},
+		{"huge value", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$500000000\r\n", chunk},
+	}
 	n := c.Nodes[0]
-	overfill(t, c, 100_000, 1)
-	chunk := strings.Repeat("x", 10_000)
-	for name, input := range map[string]struct{ first, repeated string }{
-		"endless request": {"*1000000\r\n$5\r\nRPUSH\r\n", "$10000\r\n" + chunk + "\r\n"},
-		"unread replies":  {"", "ECHO " + chunk + "\r\n"},
-	} {
-		conn, err := n.dial(t.Context(), "tcp", n.Addr())
-		if err != nil {
-			t.Fatal(err)
+	for _, state := range []string{"empty", "full"} {
+		for _, b := range kinds {
+			runBadClients(t, n, 2*limitMB<<20, b)
+			runBadClients(t, n, 2*limitMB<<20, slices.Repeat([]badClient{b}, 8)...)
 		}
-		_, err = conn.Write([]byte(input.first))
-		for sent := 0; err == nil && sent < 2*limitMB<<20; sent += len(input.repeated) {
-			_, err = conn.Write([]byte(input.repeated))
-		}
-		conn.Close()
-		if ping := n.Client().Ping(t.Context()).Err(); err == nil || ping != nil {
-			t.Fatalf("%s: the client got %v, and another one %v", name, err, ping)
-		}
+		runBadClients(t, n, 2*limitMB<<20, slices.Concat(kinds, kinds)...)
+		t.Logf("%s: peak %s", state, peakResident(n))
+		overfill(t, c, 100_000, 1)
+	}
+	n.waitLog("its buffers do not fit into the node's free memory")
+}
+
+// TestSmallContainerServesLargeRequests checks that one client may use the memory that an empty node has free.
+func TestSmallContainerServesLargeRequests(t *testing.T) {
+	testenv.SoakOnly(t, "it sends hundreds of megabytes")
+	n, ctx := startInContainers(t, 1, 256).Nodes[0], t.Context()
+	client := n.Client(func(o *redis.Options) { o.MaxRetries, o.ReadTimeout, o.WriteTimeout = -1, time.Minute, time.Minute })
+	value := strings.Repeat("x", 120<<20)
+	if got, err := client.Echo(ctx, value[:60<<20]).Result(); got != value[:60<<20] {
+		t.Fatalf("ECHO of 60 MB: %v", err)
+	}
+	pipe := client.Pipeline()
+	for range 5000 {
+		pipe.Echo(ctx, value[:10_000])
+	}
+	if _, err := pipe.Exec(ctx); err != nil {
+		t.Fatalf("a pipeline of 50 MB that is sent before any reply is read: %v", err)
+	}
+	if err := client.Set(ctx, "k", value, 0).Err(); err != nil {
+		t.Fatalf("SET of 120 MB: %v", err)
+	}
+	if got, err := client.Get(ctx, "k").Result(); got != value {
+		t.Fatalf("GET of 120 MB: %v", err)
 	}
 	t.Logf("peak %s", peakResident(n))
 }

@@ -223,7 +223,7 @@ func New(opt Options) (*Server, error) {
 		self := opt.Cluster.View().Nodes[opt.Self.ID]
 		return self.ShardPort != 0 || self.TLSPorts.ShardPort != 0
 	}
-	s.sessions.WakeAll, s.sessions.ACLLog = s.ownership.WakeAll, acl.NewLog()
+	s.sessions.WakeAll, s.sessions.ACLLog, s.sessions.Memory = s.ownership.WakeAll, acl.NewLog(), processMemory{}
 	s.sessions.Go, s.sessions.Migrations = s.wg.Go, migrate.NewRunner(s.migrationTLS)
 	s.sessions.LogMaxClients()
 	s.proxy.Context, s.proxy.Go, s.proxy.Dial, s.proxy.View = s.ctx, s.wg.Go, opt.Dial, opt.Cluster.View

@@ -198,7 +198,7 @@ const sessionBytes = 768
 
 // memory returns the approximate size of the session, in bytes.
 func (s *Session) memory() int {
-	n := sessionBytes + s.inputBytes() + s.c.Backlog() + s.out.bytes + cap(s.out.ring)*pendingReplyBytes + s.txn.multi.bytes() + s.pushes.bytes
+	n := sessionBytes + s.bufferedBytes() + cap(s.out.ring)*pendingReplyBytes
 	if s.subs.state != nil {
 		n += s.subs.state.subscriber.Bytes()
 	}

@@ -49,3 +49,12 @@ func (s *Session) LowerFence() {
 	s.mgr.shared.fences.lower(s.c.RemoteIP(), s.subs.fence)
 	s.mgr.req.Wake = true
 }
+
+const ErrNoMemoryReply = errNoMemoryReply
+
+// Guarded returns the number of sessions with large buffers, and their headroom. Any goroutine may call it.
+func (sh *Shared) Guarded() (sessions int, headroom int64) {
+	sh.guard.mu.Lock()
+	defer sh.guard.mu.Unlock()
+	return len(sh.guard.sessions), sh.guard.headroom
+}

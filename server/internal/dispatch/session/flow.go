@@ -14,7 +14,7 @@ import (
 //
 // Some clients send everything before they read, so input is still buffered, up to maxInputWhileThrottled. Beyond that
 // such a client would deadlock. So if it reads nothing for StallTimeout, its allowance grows at each check until it
-// reads or exceeds its output limit. A client that is not stuck sending gets no such increase.
+// reads, or exceeds its output limit or the free memory. A client that is not stuck sending gets no such increase.
 
 // flowControl pauses a session whose client does not read its replies, and tracks when the client was last active.
 type flowControl struct {
@@ -67,6 +67,9 @@ func (fc *flowControl) flushThreshold() int { return min(netloop.LargeOutput, fc
 // pace reports whether the session may continue after producing much output. start is the offset where this run began.
 func (fc *flowControl) pace(start int64) bool {
 	s := fc.s
+	if !s.checkMemory() {
+		return false
+	}
 	if n := s.c.Backlog(); n > fc.unreadLimit() {
 		if s.c.WasReset() { // the client will never catch up
 			s.finish()
@@ -137,6 +140,7 @@ func (mgr *Manager) CheckThrottled() {
 // Drained implements netloop.Handler.
 func (s *Session) Drained(*netloop.Conn) {
 	s.flow.raisedLimit = 0
+	s.checkMemory()
 	s.flow.check()
 }
 

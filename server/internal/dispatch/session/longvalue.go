@@ -159,6 +159,15 @@ func (s *Session) inputBytes() int {
 	return n
 }
 
+// releaseInput drops the input that has not run.
+func (s *Session) releaseInput() {
+	s.rd.Release()
+	if s.long.value != nil {
+		s.long.value.Discard()
+		s.long.value = nil
+	}
+}
+
 // forwardedValue is a large value for a key on another node.
 type forwardedValue struct {
 	*longcopy.ChunkBuffer

@@ -79,9 +79,11 @@ const (
 	sweepTicks    = 10   // ticks per complete scan
 )
 
-// CheckSessions advances the sweep that enforces the idle timeout, AuthTimeout and the soft output limit.
+// CheckSessions advances the sweep that enforces the idle timeout, AuthTimeout, the soft output limit and the
+// memoryGuard.
 func (mgr *Manager) CheckSessions() {
 	mgr.expireWithheld()
+	mgr.shared.collectGarbage()
 	now, w, n := mgr.loop.Now(), &mgr.sweep, &mgr.counters.Count
 	idleAfter := mgr.view.Settings.Timeout.Milliseconds()
 	w.at = mgr.loop.EachInRange(w.at, max(sweepSessions, mgr.loop.Conns()/sweepTicks), func(c *netloop.Conn) {
@@ -101,6 +103,7 @@ func (mgr *Manager) CheckSessions() {
 			s.unauth.disconnect(errAuthTimeout)
 		default:
 			s.out.checkOutput()
+			s.recheckMemory() // the keys may have grown
 		}
 	})
 	if w.at == 0 {

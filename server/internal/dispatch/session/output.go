@@ -165,7 +165,8 @@ func (o *output) cancelPending() {
 	o.s.serial = false
 }
 
-// checkLimits disconnects the client and returns false if adding more bytes violates its output limits.
+// checkLimits disconnects the client and returns false if adding more bytes violates its output limits, or if
+// memory is short.
 func (o *output) checkLimits(more int) bool {
 	s := o.s
 	set := s.mgr.view.Settings
@@ -177,6 +178,9 @@ func (o *output) checkLimits(more int) bool {
 	n := s.c.Backlog() + more
 	if limit.Hard > 0 && n > limit.Hard {
 		o.closeOverLimit(n)
+		return false
+	}
+	if s.c.Backlog()+s.pushes.bytes >= memoryStep && !s.checkMemory() {
 		return false
 	}
 	if limit.Soft == 0 || n <= limit.Soft {

@@ -6,7 +6,7 @@
 // out of order (replyring.go). A request that must wait for earlier ones joins the backlog (backlog.go). Any other
 // command that cannot run yet is parked (park.go), and later ones stay in the input buffer or the socket. Memory per
 // client is bounded by the configured limits, however much the client sends or leaves unread (flow.go,
-// unauthenticated.go).
+// unauthenticated.go), and that of all clients by the free memory (memoryguard.go).
 //
 // A [Peer] is the connection of another node. Its requests have IDs, so replies may be sent in any order.
 package session
@@ -57,6 +57,7 @@ type Session struct {
 
 	unrestricted bool // authenticated as a user who may do everything, so admit can be skipped
 	backoff      batchBackoff
+	checkedSteps int32 // bufferSteps at the last check; not 0 while the memoryGuard tracks the session
 
 	created int64 // unix ms
 	row     *command.Row
@@ -115,6 +116,7 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	s.flow.active = s.mgr.loop.Now()
 	if s.long.value != nil {
 		if p = s.long.value.Add(p); len(p) == 0 {
+			s.checkMemory()
 			return
 		}
 	}
@@ -135,6 +137,9 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	s.c.Cork(beganPipeline && s.mgr.view.Settings.BatchDelay > 0)
 	s.mgr.counters.ChargeTime()
 	s.rd.Keep()
+	if !s.checkMemory() {
+		return
+	}
 	s.long.receive()
 	s.c.ReadLong(s.long.value != nil || s.rd.Coming() >= netloop.LongInput && s.unauth == nil)
 	if s.unauth != nil {
@@ -171,6 +176,7 @@ func (s *Session) resume() {
 	s.hangup.resuming = false
 	s.subs.settleFences()
 	s.rd.Keep()
+	s.checkMemory()
 	if !s.blocked() && !s.queued {
 		s.c.Resume()
 	}
@@ -254,11 +260,8 @@ func (s *Session) Close(_ *netloop.Conn, err error) {
 	if n := s.inputBytes(); n > 0 && err != nil && !s.closing {
 		s.logLimited(&s.mgr.shared.logDisconnect, slog.LevelInfo, "a client disconnected in the middle of a request", slog.Int("bytes", n), slog.Any("err", err))
 	}
-	s.rd.Release()
-	if s.long.value != nil {
-		s.long.value.Discard()
-		s.long.value = nil
-	}
+	s.releaseInput()
+	s.forgetBuffers()
 	for pos := s.out.head; pos != s.out.tail; pos++ {
 		p := s.out.at(pos)
 		if s.mgr.req.Buffers.Put(p.buf); p.zeroCopy != nil {

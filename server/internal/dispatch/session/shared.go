@@ -47,6 +47,7 @@ type Shared struct {
 	HasShardPort func() bool          // whether this node advertises a shard port
 	Level        func() int           // the protocol level that all nodes speak
 	NodeIndex    func() int           // this node's index in the cluster map, for client IDs
+	Memory       Memory
 	ACLLog       *acl.Log
 	SlowLog      *slowlog.Log
 	WakeAll      func() // makes every loop retry its parked commands; never blocks
@@ -56,10 +57,11 @@ type Shared struct {
 	ids      serial.Source
 	unauth   unauthList
 	fences   fences
+	guard    memoryGuard
 	audit    audit.Log
 
 	// Log lines that clients can cause, each at its own limited rate.
-	logProtocol, logDisconnect, logIdle, logOutputLimit, logBrowser, logAuthFailure, logUnauth, logMaxClients loglimit.Limiter
+	logProtocol, logDisconnect, logIdle, logOutputLimit, logMemory, logBrowser, logAuthFailure, logUnauth, logMaxClients loglimit.Limiter
 }
 
 // Deps are the components of the same event loop that a Manager uses.

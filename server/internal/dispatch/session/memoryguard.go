@@ -1,0 +1,200 @@
+package session
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+)
+
+// Protection of the process's memory from clients' buffers.
+//
+// The configured limits apply to one client, and by default exceed a small container. Lower ones would refuse large
+// requests while memory is free. So a session with large buffers compares them with the memory that is free now. That
+// must suffice to copy each contiguous buffer once, because growing or running it does so. If it does not, the client
+// with the largest buffers is disconnected.
+
+// Memory measures the memory of the process. It is safe for concurrent use.
+type Memory interface {
+	// Read returns how many bytes the process can use without being killed, and how many of them are free.
+	Read() (usable, free int64)
+	// Collect returns garbage to the operating system. It blocks for a garbage collection.
+	Collect()
+}
+
+const (
+	// memoryStep is the size, in bytes, from which a session's buffers are large. They are checked again at each multiple.
+	memoryStep = 1 << 20
+	// argBytes is the size of an entry in a request's list of arguments.
+	argBytes = 24
+
+	// A reading that leaves ampleMemory bytes is reused for ampleFor, because it costs system calls.
+	ampleMemory = 512 << 20
+	ampleFor    = 10 * time.Millisecond
+
+	errNoMemoryReply = "ERR the request does not fit into the free memory of this node, closing the connection"
+)
+
+var errNoMemory = errors.New("the client's buffers do not fit into the free memory")
+
+// demand describes the buffers of a session, in bytes.
+type demand struct {
+	held      int64 // all buffers
+	growing   int64 // contiguous buffers that are still to be copied
+	reply     int64 // a large, complete reply; it needs no copy, but another client may ask for one like it
+	announced int64 // length of the argument that is arriving
+}
+
+// memoryGuard tracks the sessions with large buffers, of all event loops.
+type memoryGuard struct {
+	garbage atomic.Bool // a session has released buffers that are large compared with the free memory
+
+	mu       sync.Mutex // guards the fields below; no other lock is acquired under it
+	sessions map[*Session]demand
+	headroom int64 // sum of growing and reply over sessions
+
+	usable, free int64         // the last reading
+	readAt       time.Duration // monotonic
+}
+
+// record replaces the demand of s. The zero demand removes s. The caller must hold mu.
+func (g *memoryGuard) record(s *Session, d demand) {
+	old := g.sessions[s]
+	g.headroom += d.growing + d.reply - old.growing - old.reply
+	if d == (demand{}) {
+		delete(g.sessions, s)
+		return
+	}
+	if g.sessions == nil {
+		g.sessions = map[*Session]demand{}
+	}
+	g.sessions[s] = d
+}
+
+func (g *memoryGuard) forget(s *Session) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.sessions[s].held > g.free/2 {
+		g.garbage.Store(true)
+	}
+	g.record(s, demand{})
+}
+
+// collectGarbage frees large released buffers in the background. The runtime would not do so before the keys need the
+// memory, because storing keys allocates nothing on its heap.
+func (sh *Shared) collectGarbage() {
+	if sh.guard.garbage.Swap(false) {
+		sh.Go(sh.Memory.Collect)
+	}
+}
+
+// judge records the demand of s, and returns the session that should give way, or nil if there is enough memory.
+func (g *memoryGuard) judge(s *Session, d demand, mem Memory, now time.Duration) *Session {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.record(s, d)
+	if now-g.readAt < ampleFor && g.free-g.headroom-d.announced > ampleMemory {
+		return nil
+	}
+	for collected := false; ; collected = true {
+		g.usable, g.free = mem.Read()
+		g.readAt = now
+		if d.announced > g.usable { // refused before it evicts keys
+			return s
+		}
+		if g.free >= g.headroom-d.reply {
+			return nil
+		}
+		if largest := g.largest(s); largest != s && g.free >= d.growing {
+			return largest
+		}
+		if collected {
+			return s
+		}
+		mem.Collect()
+	}
+}
+
+// largest returns the session that holds the most, or s in a tie. The caller must hold mu.
+func (g *memoryGuard) largest(s *Session) *Session {
+	most := g.sessions[s].held
+	for other, d := range g.sessions {
+		if d.held > most {
+			s, most = other, d.held
+		}
+	}
+	return s
+}
+
+// bufferedBytes returns the size of the session's requests, transaction and replies.
+func (s *Session) bufferedBytes() int {
+	return s.inputBytes() + len(s.rd.Begun())*argBytes + s.txn.multi.bytes() + s.c.Backlog() + s.out.bytes + s.pushes.bytes
+}
+
+func (s *Session) demand() demand {
+	d := demand{held: int64(s.bufferedBytes()), announced: int64(s.rd.Coming())}
+	if n := s.rd.Buffered() + len(s.rd.Begun())*argBytes + s.txn.multi.bytes(); n > memoryStep {
+		d.growing = int64(n)
+	}
+	if n := int64(len(s.c.Out)); s.flow.raisedLimit > 0 {
+		d.growing += n
+	} else if min(n, int64(s.c.Backlog())) > 2*MaxUnread { // more than a pipeline of ordinary replies leaves
+		d.reply = n
+	}
+	return d
+}
+
+func (s *Session) bufferSteps() int32 { return int32((s.bufferedBytes() + s.rd.Coming()) / memoryStep) }
+
+// checkMemory must follow a change of the session's buffers. It returns false if it has disconnected the client. It
+// must not be called during the session's own command, unless output is unsent.
+func (s *Session) checkMemory() bool { return s.bufferSteps() == s.checkedSteps || s.recheckMemory() }
+
+// recheckMemory is checkMemory for when the free memory may have changed too.
+func (s *Session) recheckMemory() bool {
+	if s.c.Closed() {
+		return false
+	}
+	steps := s.bufferSteps()
+	if steps == 0 {
+		s.forgetBuffers()
+		return true
+	}
+	s.checkedSteps = steps
+	sh, d := s.mgr.shared, s.demand()
+	switch victim := sh.guard.judge(s, d, sh.Memory, s.mgr.loop.Mono()); victim {
+	case nil:
+	case s:
+		s.closeForMemory(d)
+		return false
+	default:
+		victim.mgr.loop.Post(func() { victim.recheckMemory() }) // if that fails, CheckSessions does it
+	}
+	return true
+}
+
+// closeForMemory disconnects the client. It gets an error only if that would be its next reply.
+func (s *Session) closeForMemory(d demand) {
+	s.logLimited(&s.mgr.shared.logMemory, slog.LevelWarn, "closing a client: its buffers do not fit into the node's free memory",
+		slog.Int64("bytes", d.held), slog.Int("unread_bytes", s.c.Backlog()), slog.Int64("announced_bytes", d.announced))
+	if s.blocked() || !s.out.empty() || s.c.Backlog() > 0 {
+		s.closing = true
+		s.c.Close(errNoMemory)
+		return
+	}
+	s.releaseInput() // now, because the flush may take seconds
+	s.txn.discard()
+	s.forgetBuffers()
+	s.out.reply(request.ErrorReply(errNoMemoryReply))
+	s.finish()
+}
+
+func (s *Session) forgetBuffers() {
+	if s.checkedSteps != 0 {
+		s.checkedSteps = 0
+		s.mgr.shared.guard.forget(s)
+	}
+}

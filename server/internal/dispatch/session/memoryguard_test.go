@@ -1,0 +1,175 @@
+package session_test
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/dispatch/session"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+const (
+	mb           = 1 << 20
+	usableMemory = 100 * mb
+	noMemory     = "-" + session.ErrNoMemoryReply + "|"
+)
+
+// fakeMemory is a process whose free memory the test sets.
+type fakeMemory struct{ free, garbage, collections atomic.Int64 }
+
+func (m *fakeMemory) Read() (usable, free int64) {
+	return usableMemory, m.free.Load() - m.garbage.Load()
+}
+
+func (m *fakeMemory) Collect() {
+	m.garbage.Store(0)
+	m.collections.Add(1)
+}
+
+func startWithFree(t *testing.T, free int64) (*nodetest.Node, *fakeMemory) {
+	t.Helper()
+	nd, mem := nodetest.Start(t, 1, 1)[0], new(fakeMemory)
+	mem.free.Store(free)
+	nodetest.OnLoop(t, nd.Loops[0], func() { nd.Sessions.Memory = mem })
+	return nd, mem
+}
+
+func eachSession(t *testing.T, nd *nodetest.Node, fn func(*session.Session)) {
+	t.Helper()
+	nodetest.OnLoop(t, nd.Loops[0], func() {
+		nd.Loops[0].Events.Each(func(c *netloop.Conn) { fn(c.User.(*session.Session)) })
+	})
+}
+
+// beginRequest sends an EXISTS that lacks its last key, and waits until the node holds its size bytes.
+func beginRequest(t *testing.T, nd *nodetest.Node, size int) *nodetest.Client {
+	t.Helper()
+	c, raw := nd.Client(t), fmt.Sprintf("*3\r\n$6\r\nEXISTS\r\n$%d\r\n%s\r\n", size, strings.Repeat("x", size))
+	c.Send(raw)
+	nodetest.WaitFor(t, "the request to be buffered", func() (found bool) {
+		eachSession(t, nd, func(s *session.Session) { found = found || s.State().Input == len(raw) })
+		return found
+	})
+	return c
+}
+
+const lastKey = "$1\r\nk\r\n"
+
+// flood repeats a request until the node closes the connection, which it must do before it has got most bytes.
+func flood(t *testing.T, c *nodetest.Client, repeated string, most int, between func()) {
+	t.Helper()
+	done := make(chan error)
+	go func() {
+		var err error
+		for sent := 0; err == nil && sent < most; sent += len(repeated) {
+			_, err = c.Conn.Write([]byte(repeated))
+		}
+		done <- err
+	}()
+	nodetest.WaitFor(t, "the end of the flood", func() bool {
+		select {
+		case err := <-done:
+			if err == nil {
+				t.Error("the client is still connected")
+			}
+			return true
+		default:
+			between()
+			return false
+		}
+	})
+}
+
+func TestEndlessInputEndsAtFreeMemory(t *testing.T) {
+	value := strings.Repeat("x", 10_000)
+	for name, input := range map[string]struct{ first, repeated string }{
+		"arguments":      {"*1000000\r\n$5\r\nRPUSH\r\n", "$10000\r\n" + value + "\r\n"},
+		"one argument":   {"*2\r\n$4\r\nECHO\r\n$90000000\r\n", value},
+		"transaction":    {nodetest.Cmd("MULTI"), nodetest.Encode("SET", "k", value)},
+		"unread replies": {"", nodetest.Encode("ECHO", value)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nd, _ := startWithFree(t, 2*mb)
+			c := nd.Client(t)
+			c.Send(input.first)
+			flood(t, c, input.repeated, 80*mb, func() {
+				eachSession(t, nd, func(s *session.Session) { s.Backdate(session.StallTimeout) })
+			})
+			nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
+			if sessions, headroom := nd.Sessions.Guarded(); sessions != 0 || headroom != 0 {
+				t.Errorf("%d sessions still claim %d bytes", sessions, headroom)
+			}
+		})
+	}
+}
+
+func TestLargeRequestUsesFreeMemory(t *testing.T) {
+	nd, mem := startWithFree(t, 4*mb)
+	mem.garbage.Store(4 * mb)
+	for range 2 { // the first request must give its share back
+		c := beginRequest(t, nd, 3*mb)
+		c.Send(lastKey)
+		c.WantReply(":0|")
+	}
+}
+
+func TestValueAndReplyNeedNoCopy(t *testing.T) {
+	nd, _ := startWithFree(t, 2*mb)
+	c, value := nd.Client(t), strings.Repeat("x", 10*mb)
+	c.Send(nodetest.Encode("SET", "k", value))
+	c.WantReply("+OK|")
+	if got := c.Do("GET k"); !strings.Contains(got, value) {
+		t.Errorf("a reply of %d bytes", len(got))
+	}
+}
+
+func TestAnnouncedValueCannotFit(t *testing.T) {
+	nd, _ := startWithFree(t, usableMemory)
+	c := nd.Client(t)
+	c.Send(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n", usableMemory+1))
+	c.WantReply(noMemory)
+	c.WantClosed()
+}
+
+func TestLargestClientGivesWay(t *testing.T) {
+	nd, _ := startWithFree(t, 5*mb)
+	largest := beginRequest(t, nd, 4*mb)
+	smaller := beginRequest(t, nd, 3*mb)
+	largest.WantReply(noMemory)
+	smaller.Send(lastKey)
+	smaller.WantReply(":0|")
+}
+
+func TestIdleClientGivesWayToKeys(t *testing.T) {
+	nd, mem := startWithFree(t, 5*mb)
+	c, small := beginRequest(t, nd, 2*mb), beginRequest(t, nd, mb/2)
+	mem.free.Store(-1)
+	c.WantReply(noMemory)
+	nodetest.WaitFor(t, "a collection before the disconnect, and one after it", func() bool { return mem.collections.Load() >= 2 })
+	small.Send(lastKey)
+	small.WantReply(":0|")
+}
+
+func TestSubscriberEndsAtFreeMemory(t *testing.T) {
+	nd, _ := startWithFree(t, -1)
+	nd.Subscriber(t, "news")
+	c, publish := nd.Client(t), nodetest.Encode("PUBLISH", "news", strings.Repeat("x", 100_000))
+	for range 800 {
+		if c.Send(publish); c.Reply() == ":0|" {
+			return
+		}
+	}
+	t.Error("the subscriber is still connected")
+}
+
+// TestArgumentListCountsAsMemory sends 600 KB, for which the node needs a list of 2.4 MB.
+func TestArgumentListCountsAsMemory(t *testing.T) {
+	nd, _ := startWithFree(t, mb)
+	c := nd.Client(t)
+	c.Want("PING", "+PONG|")
+	_, _ = c.Conn.Write([]byte("*1000000\r\n$5\r\nRPUSH\r\n" + strings.Repeat("$0\r\n\r\n", 100_000))) // the node may close first
+	nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
+}

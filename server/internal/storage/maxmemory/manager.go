@@ -70,24 +70,29 @@ func (mgr *Manager) Reclaim(moving bool) (more bool) {
 // movingPause is the minimum interval between compaction slices while slots move, since more will soon be freed.
 const movingPause = time.Second
 
-// restAfter is how long after its last eviction a cache counts as at rest.
-const restAfter = 500 * time.Millisecond
+// A keyspace churns while it frees churnBytes of medium blocks per churnWindow, whether by eviction, overwrites, expiry
+// or a primary's deletes. Below that rate, closing the holes as they open takes under 1% of a core.
+const (
+	churnBytes  = 512 << 10
+	churnWindow = 250 * time.Millisecond
+)
 
 // reclaimer is the state of Reclaim.
 type reclaimer struct {
-	evicted    int64         // Keyspace.EvictedBytes at the last call
-	churnUntil time.Duration // monotonic
-	at         time.Duration // monotonic time when compaction last ran
-	more       bool          // whether work remained after that run
+	window time.Duration // monotonic time when the current churn window began
+	freed  int64         // Keyspace.MediumFreed at that time
+	at     time.Duration // monotonic time when compaction last ran
+	more   bool          // whether work remained after that run
 }
 
 // slice implements Reclaim. While slots move it mostly just frees dropped data, whose memory incoming slots may need.
 // Compaction would only have to be repeated.
 func (r *reclaimer) slice(ks *store.Keyspace, moving bool, now time.Duration) (more bool) {
-	if evicted := ks.EvictedBytes(); evicted != r.evicted {
-		r.evicted, r.churnUntil = evicted, now+restAfter
+	freed := ks.MediumFreed()
+	if churning := freed-r.freed >= churnBytes; churning || now-r.window >= churnWindow {
+		r.window, r.freed = now, freed
+		ks.SetChurning(churning)
 	}
-	ks.SetChurning(now < r.churnUntil)
 	if moving && now-r.at < movingPause {
 		return ks.ReleaseSlice(SliceBudget) || r.more
 	}

@@ -23,6 +23,10 @@ const (
 	compactEntries = 128 // budget per latch hold, in entries visited: tens of microseconds if all move
 	evacuateUnit   = 256 // bytes moved that cost as much of the budget as one entry
 	maintainSteps  = 8   // steps in one shard before moving on to the next
+
+	// A run frees its pages only near its end, and may take new ones first. If all shards ran at once, resident memory
+	// would rise until the last moment. With only one, that shard's clients would have to compete for its latch.
+	maxRuns = 4 // shards that are compacted at a time
 )
 
 // compaction is the state of a shard's run. Between steps, a slot may be emptied or an Object's handle reused, so a
@@ -30,8 +34,7 @@ const (
 type compaction struct {
 	running  bool
 	osPages  bool // the goal is to empty whole OS pages: see markOSPages
-	medium   bool // medium pages are marked
-	deferred bool // medium holes were left alone because of churn
+	churned  bool // churn has been seen since the shard was last examined at rest
 	db       int
 	slot     int    // index among the shard's slots
 	object   int    // index among the shard's Objects, which follow the tables
@@ -147,6 +150,9 @@ func (p *pool) move(r ref) ref {
 	to := p.alloc(class)
 	copy(bytesAt(p.at(to), classSize(class)), bytesAt(p.at(r), classSize(class)))
 	p.free(r)
+	if isMedium(class) {
+		p.mediumFreed.Add(-int64(classSize(class))) // a move is not churn
+	}
 	return to
 }
 
@@ -161,18 +167,19 @@ func (c *compaction) start(p *pool, churning bool) bool {
 	}
 	// In a full cache the bytes in use stay the same, and only the pages show that sizes have shifted.
 	changed := max(p.live-c.idleLive, c.idleLive-p.live, (p.held()-c.idleHeld)*pageSize)
-	if rested := c.deferred && !churning; !rested && changed < compactMin*pageSize/2+p.live/divisor/8 {
+	if rested := c.churned && !churning; !rested && changed < compactMin*pageSize/2+p.live/divisor/8 {
 		return false
 	}
-	p.peak = max(p.peak, p.live)
-	*c = compaction{idleLive: p.live, idleHeld: p.held()}
+	*c = compaction{churned: churning, idleLive: p.live, idleHeld: p.held()}
 	slabs, medium := p.excess(), p.mediumExcess()
-	if churning && medium > 0 && medium < p.nUsed/compactChurned {
-		medium, c.deferred = 0, true
+	if !churning {
+		p.peak = max(p.peak, p.live)
+	} else if medium < p.nUsed/compactChurned {
+		medium = 0
 	}
 	if slabs+medium >= max(compactMin, p.nUsed/divisor) {
-		c.medium = !c.deferred && medium >= slabs/2 && p.markMedium(medium)
-		c.running = p.mark() || c.medium
+		marked := medium >= slabs/2 && p.markMedium(medium)
+		c.running = p.mark() || marked
 	}
 	if !c.running {
 		c.osPages = p.markOSPages()
@@ -181,28 +188,35 @@ func (c *compaction) start(p *pool, churning bool) bool {
 	return c.running
 }
 
-// finish ends a run, and reports whether another may follow at once.
-func (c *compaction) finish(p *pool) (more bool) {
+// finish ends a run. One for OS pages may follow at once.
+func (c *compaction) finish(p *pool) {
 	p.unmark()
-	if c.medium && p.held() < c.idleHeld { // one run does not close all holes, so go on while runs free pages
+	if p.held() < c.idleHeld { // one run does not close all gaps, so go on while runs free pages
 		*c = compaction{}
-		return true
+		return
 	}
 	again := !c.osPages && p.markOSPages()
-	*c = compaction{running: again, osPages: again, deferred: c.deferred, idleLive: p.live, idleHeld: p.held()}
-	return again
+	*c = compaction{running: again, osPages: again, churned: c.churned, idleLive: p.live, idleHeld: p.held()}
 }
 
 // compact does one step of a shard's compaction, and reports whether work remains. The caller must hold the latch.
 func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
-	c, p := &sh.mu.compaction, &sh.mu.pool
-	if !c.running && !c.start(p, ks.maintainer.churning.Load()) {
-		return false
+	c, p, m := &sh.mu.compaction, &sh.mu.pool, &ks.maintainer
+	churning := m.churning.Load()
+	c.churned = c.churned || churning
+	if !c.running {
+		if bits.OnesCount64(m.runs.Load()) >= maxRuns || !c.start(p, churning) {
+			return false
+		}
+		m.runs.Or(1 << index)
 	}
 	for budget := compactEntries; budget > 0; {
 		// End the run when everything was visited, or when too few free pages are left to move blocks into.
 		if c.db == Databases && c.object == len(sh.mu.objects.all) || p.freePages() < p.limit/reserveDivisor/2 {
-			return c.finish(p)
+			if c.finish(p); !c.running {
+				m.runs.And(^(uint64(1) << index))
+			}
+			return true // this shard may need another run, and others may be waiting for theirs
 		}
 		if c.db == Databases {
 			budget -= c.evacuateObject(sh.mu.objects.all[c.object], budget)
@@ -285,10 +299,20 @@ type maintainer struct {
 	shard        int // next shard for MaintainSlice
 	releaseShard int // next shard for ReleaseSlice
 
-	churning atomic.Bool // needs no lock
+	// These need no lock.
+	churning atomic.Bool
+	runs     atomic.Uint64 // a bit for each shard in which a run is under way
 }
 
-// SetChurning says whether values are being replaced all the time. Compaction then tolerates more holes between medium
+// MediumFreed returns the total bytes of medium blocks that were freed other than by compaction. It needs no latch.
+func (ks *Keyspace) MediumFreed() (n int64) {
+	for i := range ks.shards {
+		n += ks.shards[i].mu.pool.mediumFreed.Load()
+	}
+	return n
+}
+
+// SetChurning says whether [Keyspace.MediumFreed] is rising fast. Compaction then tolerates more holes between medium
 // blocks, because closed ones would reopen at once, and it would never end. It needs no latch.
 func (ks *Keyspace) SetChurning(on bool) { ks.maintainer.churning.Store(on) }
 
@@ -319,11 +343,13 @@ func (ks *Keyspace) maintainSlice(budget, keep time.Duration) (more bool) {
 			}
 		} else {
 			for range maintainSteps {
+				runs := m.runs.Load()
 				if !ks.maintain(m.shard) {
 					break
 				}
 				quiet = 0 // freed pages may now need returning to the OS
-				if time.Since(start) >= budget {
+				// After a run, the other shards get their turn before this one starts another.
+				if ended := m.runs.Load() < runs; ended || time.Since(start) >= budget {
 					break
 				}
 			}
@@ -348,10 +374,12 @@ func (ks *Keyspace) maintainStep(index int) (free purgeList, more bool) {
 	sh := &ks.shards[index]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if ks.release(sh) || ks.compact(index, sh) {
+	if ks.release(sh) {
 		return free, true
 	}
-	return sh.mu.pool.takeDirty()
+	compacting := ks.compact(index, sh)
+	free, more = sh.mu.pool.takeDirty()
+	return free, more || compacting
 }
 
 // purgePages returns the memory of free pages to the OS.

@@ -98,6 +98,7 @@ func (p *pool) freeMedium(r ref) {
 	p.countUsed(at, to, -1)
 	p.addFree(from, end)
 	p.live -= classSize(c)
+	p.mediumFreed.Add(int64(classSize(c)))
 }
 
 // countUsed adds (sign 1) or subtracts (sign -1) a block in the descriptors of its one or two pages.

@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"slices"
+	"sync/atomic"
 	"unsafe"
 )
 
@@ -74,12 +75,13 @@ type pool struct {
 
 	nDirty, nClean, nStranded int // number of free pages of each kind
 	live                      int // bytes of blocks in use
-	peak                      int // the highest live that compaction has seen
+	peak                      int // the highest live that compaction has seen at rest
 	poison                    bool
 	color                     uint32 // the shard's index, for cache coloring
 
-	holes mediumHoles
-	_     [56]byte // keeps a shard at an odd number of cache lines
+	holes       mediumHoles
+	mediumFreed atomic.Int64 // see Keyspace.MediumFreed
+	_           [48]byte     // keeps a shard at an odd number of cache lines
 }
 
 // Cache coloring: each arena starts at a different page, and each page at a different block, so that the first blocks

@@ -177,12 +177,16 @@ func runBadClients(t *testing.T, n *Node, most int, clients ...badClient) {
 		})
 	}
 	good, value := n.Client(func(o *redis.Options) { o.MaxRetries = -1 }), strings.Repeat("g", 2<<20)
+	began, slowest := time.Now(), time.Duration(0)
 	for last := false; !last; {
 		last = running.Load() == 0
+		sent := time.Now()
 		if got, err := good.Echo(t.Context(), value).Result(); got != value {
 			t.Fatalf("beside %d bad clients (%s), a good one got %v", len(clients), clients[0].name, err)
 		}
+		slowest = max(slowest, time.Since(sent))
 	}
+	t.Logf("%d clients (%s): gone after %v, slowest good request %v", len(clients), clients[0].name, time.Since(began), slowest)
 }
 
 // TestSmallContainerSurvivesBadClients sends an empty and a full node endless requests, and requests whose replies
@@ -196,18 +200,25 @@ func TestSmallContainerSurvivesBadClients(t *testing.T) {
 		{"unread replies", "", "ECHO " + chunk + "\r\n"},
 		{"endless transaction", "MULTI\r\n", "ECHO " + chunk + "\r\n"},
 		{"huge argument", "*2\r\n$4\r\nECHO\r\n$200000000\r\n", chunk},
-		{"huge value", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$500000000\r\n", chunk},
+		{"huge value", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$200000000\r\n", chunk},
+		{"impossible value", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$500000000\r\n", chunk},
 	}
 	n := c.Nodes[0]
-	for _, state := range []string{"empty", "full"} {
-		for _, b := range kinds {
-			runBadClients(t, n, 2*limitMB<<20, b)
-			runBadClients(t, n, 2*limitMB<<20, slices.Repeat([]badClient{b}, 8)...)
+	for _, full := range []bool{false, true} {
+		run := func(clients ...badClient) {
+			if full && n.Client().DBSize(t.Context()).Val() < 1000 { // a huge value evicts keys
+				t.Logf("filling the node, which has %d keys", n.Client().DBSize(t.Context()).Val())
+				overfill(t, c, 100_000, 1)
+			}
+			runBadClients(t, n, 2*limitMB<<20, clients...)
 		}
-		runBadClients(t, n, 2*limitMB<<20, slices.Concat(kinds, kinds)...)
-		t.Logf("%s: peak %s", state, peakResident(n))
-		overfill(t, c, 100_000, 1)
+		for _, b := range kinds {
+			run(b)
+			run(slices.Repeat([]badClient{b}, 8)...)
+		}
+		run(slices.Concat(kinds, kinds)...)
 	}
+	t.Logf("peak %s", peakResident(n))
 	n.waitLog("its buffers do not fit into the node's free memory")
 }
 

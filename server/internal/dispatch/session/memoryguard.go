@@ -19,7 +19,7 @@ import (
 
 // Memory measures the memory of the process. It is safe for concurrent use.
 type Memory interface {
-	// Read returns how many bytes the process can use without being killed, and how many of them are free.
+	// Read returns how many bytes the process can use with a safe reserve, and how many of them are free.
 	Read() (usable, free int64)
 	// Collect returns garbage to the operating system. It blocks for a garbage collection.
 	Collect()
@@ -30,6 +30,10 @@ const (
 	memoryStep = 1 << 20
 	// argBytes is the size of an entry in a request's list of arguments.
 	argBytes = 24
+
+	// A session that holds less than this share of the usable memory may exceed that by as much. So it is still served
+	// when larger ones have taken everything.
+	slackDivisor = 32
 
 	// A reading that leaves ampleMemory bytes is reused for ampleFor, because it costs system calls.
 	ampleMemory = 512 << 20
@@ -105,10 +109,14 @@ func (g *memoryGuard) judge(s *Session, d demand, mem Memory, now time.Duration)
 		if d.announced > g.usable { // refused before it evicts keys
 			return s
 		}
-		if g.free >= g.headroom-d.reply {
+		free := g.free
+		if slack := g.usable / slackDivisor; d.held < slack {
+			free += slack
+		}
+		if free >= g.headroom-d.reply {
 			return nil
 		}
-		if largest := g.largest(s); largest != s && g.free >= d.growing {
+		if largest := g.largest(s); largest != s && free >= d.growing {
 			return largest
 		}
 		if collected {

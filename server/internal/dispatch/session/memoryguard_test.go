@@ -107,10 +107,10 @@ func TestEndlessInputEndsAtFreeMemory(t *testing.T) {
 }
 
 func TestLargeRequestUsesFreeMemory(t *testing.T) {
-	nd, mem := startWithFree(t, 4*mb)
-	mem.garbage.Store(4 * mb)
+	nd, mem := startWithFree(t, 5*mb)
+	mem.garbage.Store(5 * mb)
 	for range 2 { // the first request must give its share back
-		c := beginRequest(t, nd, 3*mb)
+		c := beginRequest(t, nd, 4*mb)
 		c.Send(lastKey)
 		c.WantReply(":0|")
 	}
@@ -135,9 +135,9 @@ func TestAnnouncedValueCannotFit(t *testing.T) {
 }
 
 func TestLargestClientGivesWay(t *testing.T) {
-	nd, _ := startWithFree(t, 5*mb)
-	largest := beginRequest(t, nd, 4*mb)
-	smaller := beginRequest(t, nd, 3*mb)
+	nd, _ := startWithFree(t, 7*mb)
+	largest := beginRequest(t, nd, 6*mb)
+	smaller := beginRequest(t, nd, 4*mb)
 	largest.WantReply(noMemory)
 	smaller.Send(lastKey)
 	smaller.WantReply(":0|")
@@ -145,7 +145,7 @@ func TestLargestClientGivesWay(t *testing.T) {
 
 func TestIdleClientGivesWayToKeys(t *testing.T) {
 	nd, mem := startWithFree(t, 5*mb)
-	c, small := beginRequest(t, nd, 2*mb), beginRequest(t, nd, mb/2)
+	c, small := beginRequest(t, nd, 4*mb), beginRequest(t, nd, 2*mb)
 	mem.free.Store(-1)
 	c.WantReply(noMemory)
 	nodetest.WaitFor(t, "a collection before the disconnect, and one after it", func() bool { return mem.collections.Load() >= 2 })
@@ -165,11 +165,11 @@ func TestSubscriberEndsAtFreeMemory(t *testing.T) {
 	t.Error("the subscriber is still connected")
 }
 
-// TestArgumentListCountsAsMemory sends 600 KB, for which the node needs a list of 2.4 MB.
+// TestArgumentListCountsAsMemory sends 1.2 MB, for which the node needs a list of 4.8 MB.
 func TestArgumentListCountsAsMemory(t *testing.T) {
-	nd, _ := startWithFree(t, mb)
+	nd, _ := startWithFree(t, 2*mb)
 	c := nd.Client(t)
 	c.Want("PING", "+PONG|")
-	_, _ = c.Conn.Write([]byte("*1000000\r\n$5\r\nRPUSH\r\n" + strings.Repeat("$0\r\n\r\n", 100_000))) // the node may close first
+	_, _ = c.Conn.Write([]byte("*1000000\r\n$5\r\nRPUSH\r\n" + strings.Repeat("$0\r\n\r\n", 200_000))) // the node may close first
 	nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
 }

@@ -26,7 +26,7 @@ type Memory interface {
 }
 
 const (
-	// memoryStep is the size, in bytes, from which a session's buffers are large. They are checked again at each multiple.
+	// memoryStep is the size in bytes from which a session's buffers are large. Each multiple causes a check.
 	memoryStep = 1 << 20
 	// argBytes is the size of an entry in a request's list of arguments.
 	argBytes = 24

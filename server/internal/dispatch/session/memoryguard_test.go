@@ -170,6 +170,7 @@ func TestArgumentListCountsAsMemory(t *testing.T) {
 	nd, _ := startWithFree(t, 2*mb)
 	c := nd.Client(t)
 	c.Want("PING", "+PONG|")
-	_, _ = c.Conn.Write([]byte("*1000000\r\n$5\r\nRPUSH\r\n" + strings.Repeat("$0\r\n\r\n", 200_000))) // the node may close first
+	// The write fails if the node closes first.
+	_, _ = c.Conn.Write([]byte("*1000000\r\n$5\r\nRPUSH\r\n" + strings.Repeat("$0\r\n\r\n", 200_000)))
 	nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
 }

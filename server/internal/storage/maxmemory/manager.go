@@ -73,8 +73,8 @@ const movingPause = time.Second
 // A keyspace churns while it frees churnBytes of medium blocks per churnWindow, whether by eviction, overwrites, expiry
 // or a primary's deletes. Below that rate, closing the holes as they open takes under 1% of a core.
 const (
-	churnBytes  = 512 << 10
-	churnWindow = 250 * time.Millisecond
+	churnBytes  = 400 << 10
+	churnWindow = 200 * time.Millisecond
 )
 
 // reclaimer is the state of Reclaim.

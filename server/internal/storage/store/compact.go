@@ -17,6 +17,7 @@ const (
 	compactDivisor = 24  // compaction starts when it could free 1/24 of a shard's pages
 	compactGrowing = 32  // compactDivisor for a shard that is larger than ever: it will not refill its pages
 	compactChurned = 8   // under churn, medium holes count only from 1/8 of the pages on: see SetChurning
+	compactSettled = 48  // compactDivisor for the runs that follow churn
 	compactMin     = 4   // minimum number of pages that a run must be able to free
 	compactSlack   = 32  // 1/32 of the blocks in the remaining pages is left free
 	compactLevels  = 16  // number of fill levels by which pages are ranked
@@ -35,6 +36,7 @@ type compaction struct {
 	running  bool
 	osPages  bool // the goal is to empty whole OS pages: see markOSPages
 	churned  bool // churn has been seen since the shard was last examined at rest
+	settling bool // churn has ended, and runs go on until compactSettled is reached
 	db       int
 	slot     int    // index among the shard's slots
 	object   int    // index among the shard's Objects, which follow the tables
@@ -161,13 +163,15 @@ func (p *pool) held() int { return p.nUsed + p.nStranded }
 
 // start begins a run if one is worthwhile, and reports whether it did.
 func (c *compaction) start(p *pool, churning bool) bool {
-	divisor := compactDivisor
-	if p.live > p.peak {
+	settling, divisor := !churning && (c.churned || c.settling), compactDivisor
+	if settling {
+		divisor = compactSettled
+	} else if p.live > p.peak {
 		divisor = compactGrowing
 	}
 	// In a full cache the bytes in use stay the same, and only the pages show that sizes have shifted.
 	changed := max(p.live-c.idleLive, c.idleLive-p.live, (p.held()-c.idleHeld)*pageSize)
-	if rested := c.churned && !churning; !rested && changed < compactMin*pageSize/2+p.live/divisor/8 {
+	if !settling && changed < compactMin*pageSize/2+p.live/divisor/8 {
 		return false
 	}
 	*c = compaction{churned: churning, idleLive: p.live, idleHeld: p.held()}
@@ -185,6 +189,7 @@ func (c *compaction) start(p *pool, churning bool) bool {
 		c.osPages = p.markOSPages()
 		c.running = c.osPages
 	}
+	c.settling = settling && c.running
 	return c.running
 }
 
@@ -192,7 +197,7 @@ func (c *compaction) start(p *pool, churning bool) bool {
 func (c *compaction) finish(p *pool) {
 	p.unmark()
 	if p.held() < c.idleHeld { // one run does not close all gaps, so go on while runs free pages
-		*c = compaction{}
+		*c = compaction{churned: c.churned, settling: c.settling}
 		return
 	}
 	again := !c.osPages && p.markOSPages()
@@ -203,7 +208,11 @@ func (c *compaction) finish(p *pool) {
 func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 	c, p, m := &sh.mu.compaction, &sh.mu.pool, &ks.maintainer
 	churning := m.churning.Load()
-	c.churned = c.churned || churning
+	if churning {
+		c.churned = true
+	} else if c.churned || c.settling {
+		p.purgeAll = true // the writes that would have reused the free pages have ended
+	}
 	if !c.running {
 		if bits.OnesCount64(m.runs.Load()) >= maxRuns || !c.start(p, churning) {
 			return false

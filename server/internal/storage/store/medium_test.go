@@ -225,4 +225,7 @@ func TestChurnDefersMediumCompaction(t *testing.T) {
 	if maintainAll(ks); p.nUsed > before-before/compactDivisor/2 {
 		t.Errorf("at rest, %d pages became %d", before, p.nUsed)
 	}
+	if p.nDirty != 0 {
+		t.Errorf("at rest, %d free pages are resident", p.nDirty)
+	}
 }

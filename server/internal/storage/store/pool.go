@@ -77,6 +77,7 @@ type pool struct {
 	live                      int // bytes of blocks in use
 	peak                      int // the highest live that compaction has seen at rest
 	poison                    bool
+	purgeAll                  bool   // takeDirty keeps no pages for reuse, until none is left
 	color                     uint32 // the shard's index, for cache coloring
 
 	holes       mediumHoles
@@ -358,6 +359,9 @@ type purgeList struct {
 // takeDirty removes a batch from the dirty list, for decommit and addClean, and reports whether more remain.
 func (p *pool) takeDirty() (batch purgeList, more bool) {
 	keep, perOSPage := p.nUsed/keepDirtyDivisor, p.pagesPerOSPage()
+	if p.purgeAll {
+		keep = 0
+	}
 	batch.n = max(0, min((p.nDirty-keep)/perOSPage, purgeBatch))
 	for i := range batch.n {
 		batch.first[i] = p.dirty
@@ -365,6 +369,7 @@ func (p *pool) takeDirty() (batch purgeList, more bool) {
 		p.unlink(&p.dirty, p.dirty)
 	}
 	p.nDirty -= batch.n * perOSPage
+	p.purgeAll = p.purgeAll && p.nDirty > 0
 	slices.Sort(batch.first[:batch.n])
 	return batch, p.nDirty-keep >= perOSPage
 }

@@ -193,8 +193,14 @@ func runBadClients(t *testing.T, n *Node, most int, clients ...badClient) {
 // nobody reads: from one client, from eight alike, and of all kinds at once.
 func TestSmallContainerSurvivesBadClients(t *testing.T) {
 	testenv.SoakOnly(t, "it fills a node")
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes, "nodes"), func(t *testing.T) { surviveBadClients(t, nodes) })
+	}
+}
+
+func surviveBadClients(t *testing.T, nodes int) {
 	const limitMB = 256
-	c, chunk := startInContainers(t, 1, limitMB), strings.Repeat("x", 10_000)
+	c, chunk := startInContainers(t, nodes, limitMB), strings.Repeat("x", 10_000)
 	kinds := []badClient{
 		{"endless request", "*1000000\r\n$5\r\nRPUSH\r\n", "$10000\r\n" + chunk + "\r\n"},
 		{"unread replies", "", "ECHO " + chunk + "\r\n"},
@@ -206,8 +212,8 @@ func TestSmallContainerSurvivesBadClients(t *testing.T) {
 	n := c.Nodes[0]
 	for _, full := range []bool{false, true} {
 		run := func(clients ...badClient) {
-			if full && n.Client().DBSize(t.Context()).Val() < 1000 { // a huge value evicts keys
-				t.Logf("filling the node, which has %d keys", n.Client().DBSize(t.Context()).Val())
+			if keys := n.Client().DBSize(t.Context()).Val(); full && keys < 1000 { // a huge value evicts keys
+				t.Logf("filling the cluster, which has %d keys", keys)
 				overfill(t, c, 100_000, 1)
 			}
 			runBadClients(t, n, 2*limitMB<<20, clients...)
@@ -218,7 +224,12 @@ func TestSmallContainerSurvivesBadClients(t *testing.T) {
 		}
 		run(slices.Concat(kinds, kinds)...)
 	}
-	t.Logf("peak %s", peakResident(n))
+	for i, n := range c.Nodes {
+		if !n.running() {
+			t.Fatalf("node %d was killed", i)
+		}
+		t.Logf("node %d: peak %s", i, peakResident(n))
+	}
 	n.waitLog("its buffers do not fit into the node's free memory")
 }
 

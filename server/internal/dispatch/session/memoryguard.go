@@ -31,8 +31,8 @@ const (
 	// argBytes is the size of an entry in a request's list of arguments.
 	argBytes = 24
 
-	// A session that holds less than this share of the usable memory may exceed that by as much. So it is still served
-	// when larger ones have taken everything.
+	// A session that holds less than this share of the usable memory may exceed that by as much. It is never
+	// disconnected before a session that holds more than this share.
 	slackDivisor = 32
 
 	// A reading that leaves ampleMemory bytes is reused for ampleFor, because it costs system calls.
@@ -109,14 +109,16 @@ func (g *memoryGuard) judge(s *Session, d demand, mem Memory, now time.Duration)
 		if d.announced > g.usable { // refused before it evicts keys
 			return s
 		}
-		free := g.free
-		if slack := g.usable / slackDivisor; d.held < slack {
+		free, slack := g.free, g.usable/slackDivisor
+		if d.held < slack {
 			free += slack
 		}
 		if free >= g.headroom-d.reply {
 			return nil
 		}
-		if largest := g.largest(s); largest != s && free >= d.growing {
+		largest := g.largest(s)
+		outweighed := d.held < slack && g.sessions[largest].held >= slack
+		if largest != s && (outweighed || free >= d.growing) {
 			return largest
 		}
 		if collected {

@@ -67,6 +67,10 @@ func (mgr *Manager) Reclaim(moving bool) (more bool) {
 	return more
 }
 
+// Churning reports whether Reclaim has put off compaction until churn ends, and so must be called again soon. It must
+// not be called concurrently with Reclaim.
+func (mgr *Manager) Churning() bool { return mgr.reclaimer.churning }
+
 // movingPause is the minimum interval between compaction slices while slots move, since more will soon be freed.
 const movingPause = time.Second
 
@@ -79,10 +83,11 @@ const (
 
 // reclaimer is the state of Reclaim.
 type reclaimer struct {
-	window time.Duration // monotonic time when the current churn window began
-	freed  int64         // Keyspace.MediumFreed at that time
-	at     time.Duration // monotonic time when compaction last ran
-	more   bool          // whether work remained after that run
+	churning bool
+	window   time.Duration // monotonic time when the current churn window began
+	freed    int64         // Keyspace.MediumFreed at that time
+	at       time.Duration // monotonic time when compaction last ran
+	more     bool          // whether work remained after that run
 }
 
 // slice implements Reclaim. While slots move it mostly just frees dropped data, whose memory incoming slots may need.
@@ -90,7 +95,7 @@ type reclaimer struct {
 func (r *reclaimer) slice(ks *store.Keyspace, moving bool, now time.Duration) (more bool) {
 	freed := ks.MediumFreed()
 	if churning := freed-r.freed >= churnBytes; churning || now-r.window >= churnWindow {
-		r.window, r.freed = now, freed
+		r.churning, r.window, r.freed = churning, now, freed
 		ks.SetChurning(churning)
 	}
 	if moving && now-r.at < movingPause {

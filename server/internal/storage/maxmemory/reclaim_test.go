@@ -56,11 +56,11 @@ func TestOverwritesAreChurn(t *testing.T) {
 		}
 		return compacted
 	}
-	if n := run(10, keys); n != 0 {
-		t.Errorf("under churn, compaction freed %d bytes", n)
+	if n := run(10, keys); n != 0 || !r.churning {
+		t.Errorf("under churn, compaction freed %d bytes; churning: %v", n, r.churning)
 	}
-	if n := run(4, 2); n <= 0 {
-		t.Errorf("nearly at rest, compaction freed %d bytes", n)
+	if n := run(4, 2); n <= 0 || r.churning {
+		t.Errorf("nearly at rest, compaction freed %d bytes; churning: %v", n, r.churning)
 	}
 }
 

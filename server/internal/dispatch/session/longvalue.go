@@ -49,7 +49,8 @@ func (in *longInput) receive() {
 	switch {
 	case row == nil, !s.permits(row, append(slices.Clip(s.rd.Begun()), nil)): // never stage a forbidden value
 	case s.mgr.view.RemotePrimary(slot) >= 0:
-		in.value = &forwardedValue{longcopy.NewChunkBuffer(s.rd.Coming()), len(s.rd.Begun())}
+		returns := s.mgr.view.Map.Slots[slot].ReplicaAt(s.mgr.view.Self) >= 0
+		in.value = &forwardedValue{longcopy.NewChunkBuffer(s.rd.Coming()), len(s.rd.Begun()), returns}
 		in.value.Add(s.rd.Divert())
 	default:
 		if b := s.mgr.receiveInPlace(&s.rd, row, slot, 0); b != nil {
@@ -171,7 +172,8 @@ func (s *Session) releaseInput() {
 // forwardedValue is a large value for a key on another node.
 type forwardedValue struct {
 	*longcopy.ChunkBuffer
-	at int // index of the value in the arguments
+	at      int  // index of the value in the arguments
+	returns bool // this node is a replica of the key, so it will receive a copy
 }
 
 func (v *forwardedValue) Assemble(args [][]byte) []byte { return v.request(args).AppendTo(nil) }

@@ -149,6 +149,9 @@ func (s *Session) demand() demand {
 	if n := s.rd.Buffered() + len(s.rd.Begun())*argBytes + s.txn.multi.bytes(); n > memoryStep {
 		d.growing = int64(n)
 	}
+	if v, ok := s.long.value.(*forwardedValue); ok && v.returns {
+		d.growing += int64(v.Received())
+	}
 	if n := int64(len(s.c.Out)); s.flow.raisedLimit > 0 {
 		d.growing += n
 	} else if min(n, int64(s.c.Backlog())) > 2*MaxUnread { // more than a pipeline of ordinary replies leaves

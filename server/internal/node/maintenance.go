@@ -17,6 +17,9 @@ import (
 const (
 	maintenanceInterval = stats.SampleEvery
 	slicePause          = 4 * time.Millisecond
+	// churnPause bounds the wait for the next slice under churn. Rounds follow Raft's heartbeats, which are rare with a
+	// long --node-timeout, so the end of churn would be noticed seconds late.
+	churnPause = maintenanceInterval * 3 / 2
 	// emptyRounds multiplies the interval while the keyspace is empty.
 	emptyRounds = 10
 )
@@ -41,6 +44,8 @@ func (s *Server) maintain() {
 	slice := func() {
 		if s.maintenanceStep(time.Now().UnixMilli()) {
 			more.Reset(slicePause)
+		} else if s.memory.Churning() {
+			more.Reset(churnPause)
 		}
 	}
 	var forecastAt time.Time

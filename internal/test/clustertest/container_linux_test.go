@@ -206,6 +206,7 @@ func surviveBadClients(t *testing.T, nodes int) {
 		{"unread replies", "", "ECHO " + chunk + "\r\n"},
 		{"endless transaction", "MULTI\r\n", "ECHO " + chunk + "\r\n"},
 		{"huge argument", "*2\r\n$4\r\nECHO\r\n$200000000\r\n", chunk},
+		{"value near maxmemory", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$120000000\r\n", chunk},
 		{"huge value", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$200000000\r\n", chunk},
 		{"impossible value", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$500000000\r\n", chunk},
 	}

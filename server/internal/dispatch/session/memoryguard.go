@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // Protection of the process's memory from clients' buffers.
@@ -50,6 +51,14 @@ type demand struct {
 	growing   int64 // contiguous buffers that are still to be copied
 	reply     int64 // a large, complete reply; it needs no copy, but another client may ask for one like it
 	announced int64 // length of the argument that is arriving
+	maxMemory int64 // the node's limit for keys; 0 = none
+}
+
+// oversized reports whether the announced argument cannot be served safely. Above half of the usable memory, it cannot
+// be copied, so it can only be stored. Above maxmemory too, it would evict all keys, and could exhaust the memory of a
+// primary or replica, where no client's buffers are checked.
+func (d demand) oversized(usable int64) bool {
+	return d.announced > usable || d.maxMemory > 0 && d.announced > max(usable/2, d.maxMemory)
 }
 
 // memoryGuard tracks the sessions with large buffers, of all event loops.
@@ -106,7 +115,7 @@ func (g *memoryGuard) judge(s *Session, d demand, mem Memory, now time.Duration)
 	for collected := false; ; collected = true {
 		g.usable, g.free = mem.Read()
 		g.readAt = now
-		if d.announced > g.usable { // refused before it evicts keys
+		if d.oversized(g.usable) { // refused before it evicts keys
 			return s
 		}
 		free, slack := g.free, g.usable/slackDivisor
@@ -145,7 +154,7 @@ func (s *Session) bufferedBytes() int {
 }
 
 func (s *Session) demand() demand {
-	d := demand{held: int64(s.bufferedBytes()), announced: int64(s.rd.Coming())}
+	d := demand{held: int64(s.bufferedBytes()), announced: int64(s.rd.Coming()), maxMemory: s.mgr.view.Settings.MaxMemory}
 	if n := s.rd.Buffered() + len(s.rd.Begun())*argBytes + s.txn.multi.bytes(); n > memoryStep {
 		d.growing = int64(n)
 	}
@@ -191,6 +200,7 @@ func (s *Session) recheckMemory() bool {
 
 // closeForMemory disconnects the client. It gets an error only if that would be its next reply.
 func (s *Session) closeForMemory(d demand) {
+	s.mgr.counters.Count[stats.EvictedClients]++
 	s.logLimited(&s.mgr.shared.logMemory, slog.LevelWarn, "closing a client: its buffers do not fit into the node's free memory",
 		slog.Int64("bytes", d.held), slog.Int("unread_bytes", s.c.Backlog()), slog.Int64("announced_bytes", d.announced))
 	if s.blocked() || !s.out.empty() || s.c.Backlog() > 0 {

@@ -134,6 +134,23 @@ func TestAnnouncedValueCannotFit(t *testing.T) {
 	c.WantClosed()
 }
 
+func TestValueAboveMaxMemory(t *testing.T) {
+	settings, mem := nodetest.DefaultSettings(), new(fakeMemory)
+	settings.MaxMemory = mb
+	mem.free.Store(usableMemory)
+	nd := nodetest.StartPartial(t, 1, 1, 1, settings)[0]
+	nodetest.OnLoop(t, nd.Loops[0], func() { nd.Sessions.Memory = mem })
+	c := nd.Client(t)
+	c.Send(nodetest.Encode("EXISTS", strings.Repeat("x", 2*mb)))
+	c.WantReply(":0|")
+	c.Send(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n", usableMemory/2+1))
+	c.WantReply(noMemory)
+	c.WantClosed()
+	if info := nd.Client(t).Do("INFO stats"); !strings.Contains(info, "evicted_clients:1") {
+		t.Errorf("the client is not counted in %s", info)
+	}
+}
+
 func TestLargestClientGivesWay(t *testing.T) {
 	nd, _ := startWithFree(t, 7*mb)
 	largest := beginRequest(t, nd, 6*mb)

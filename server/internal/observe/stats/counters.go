@@ -25,6 +25,7 @@ const (
 	Held                         // requests that had to wait until their slot was served
 	Connections                  // connections accepted
 	Rejected                     // connections refused by maxclients
+	EvictedClients               // clients disconnected because memory was short
 	ProtocolErrors               // connections closed after a protocol error
 	ReplIn                       // bytes of effects and syncs from primaries
 	ReplOut                      // bytes of effects and syncs to replicas

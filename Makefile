@@ -110,6 +110,8 @@ pgo: ## measure what the compiler is to optimize for: cmd/cached/default.pgo, wh
 		-subjects ringcache-1,ringcache-1@acl,ringcache-3-proxied,ringcache-3-aware
 	GOFLAGS=-trimpath RINGCACHE_CPU_PROFILE=$(CURDIR)/bin/pgo/%p go run ./bench -rounds 1 -memory-keys 0 -requests 500000 \
 		-pipeline 16 -tests multi,script,multi-apart -subjects ringcache-1,ringcache-3-proxied
+	GOFLAGS=-trimpath RINGCACHE_CPU_PROFILE=$(CURDIR)/bin/pgo/%p RINGCACHE_MAXMEMORY=32mb RINGCACHE_MAXMEMORY_POLICY=allkeys-density \
+		go run ./bench -rounds 1 -memory-keys 0 -requests 2000000 -pipeline 16 -keys 1000000 -subjects ringcache-1,ringcache-3-proxied
 	go tool pprof -proto -ignore lockSlow bin/pgo/* >cmd/cached/default.pgo
 
 microbench: ## run the Go benchmarks

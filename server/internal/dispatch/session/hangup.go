@@ -157,7 +157,7 @@ func (h *hangup) closeIfDone() {
 	if !h.eof || h.resuming {
 		return
 	}
-	willResume := s.awaitsCommand() || s.flow.throttled() || s.queued
+	willResume := s.awaitsCommand() || s.flow.throttled() || s.queued || s.awaitsGC
 	if !willResume && s.out.empty() {
 		s.c.CloseAfterFlush()
 	}

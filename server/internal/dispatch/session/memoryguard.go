@@ -1,8 +1,11 @@
 package session
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +20,9 @@ import (
 // requests while memory is free. So a session with large buffers compares them with the memory that is free now. That
 // must suffice to copy each contiguous buffer once, because growing or running it does so. If it does not, the client
 // with the largest buffers is disconnected.
+//
+// Garbage is collected first. That can take seconds in a large program that embeds the node, so it happens in the
+// background, and only the sessions that lack memory wait for it.
 
 // Memory measures the memory of the process. It is safe for concurrent use.
 type Memory interface {
@@ -33,7 +39,8 @@ const (
 	argBytes = 24
 
 	// A session that holds less than this share of the usable memory may exceed that by as much. It is never
-	// disconnected before a session that holds more than this share.
+	// disconnected before a session that holds more than this share. Sessions that together hold less are never
+	// disconnected: they are not why memory is short.
 	slackDivisor = 32
 
 	// A reading that leaves ampleMemory bytes is reused for ampleFor, because it costs system calls.
@@ -67,7 +74,13 @@ type memoryGuard struct {
 
 	mu       sync.Mutex // guards the fields below; no other lock is acquired under it
 	sessions map[*Session]demand
+	held     int64 // sum of held over sessions
 	headroom int64 // sum of growing and reply over sessions
+
+	waiting       map[*Session]int // the number of the collection that each session needs
+	collections   int              // how many have ended
+	collecting    bool
+	afterEviction int // the number of the first collection that frees the buffers of the last disconnected client
 
 	usable, free int64         // the last reading
 	readAt       time.Duration // monotonic
@@ -76,13 +89,14 @@ type memoryGuard struct {
 // record replaces the demand of s. The zero demand removes s. The caller must hold mu.
 func (g *memoryGuard) record(s *Session, d demand) {
 	old := g.sessions[s]
+	g.held += d.held - old.held
 	g.headroom += d.growing + d.reply - old.growing - old.reply
 	if d == (demand{}) {
 		delete(g.sessions, s)
 		return
 	}
 	if g.sessions == nil {
-		g.sessions = map[*Session]demand{}
+		g.sessions, g.waiting = map[*Session]demand{}, map[*Session]int{}
 	}
 	g.sessions[s] = d
 }
@@ -94,47 +108,84 @@ func (g *memoryGuard) forget(s *Session) {
 		g.garbage.Store(true)
 	}
 	g.record(s, demand{})
+	delete(g.waiting, s)
 }
 
-// collectGarbage frees large released buffers in the background. The runtime would not do so before the keys need the
-// memory, because storing keys allocates nothing on its heap.
+// collectGarbage frees large released buffers. The runtime would not do so before the keys need the memory, because
+// storing keys allocates nothing on its heap.
 func (sh *Shared) collectGarbage() {
-	if sh.guard.garbage.Swap(false) {
-		sh.Go(sh.Memory.Collect)
+	if sh.guard.garbage.Load() {
+		sh.collect()
 	}
 }
 
-// judge records the demand of s, and returns the session that should give way, or nil if there is enough memory.
-func (g *memoryGuard) judge(s *Session, d demand, mem Memory, now time.Duration) *Session {
+// collect starts a collection in the background, unless one is running. At its end, the waiting sessions check again.
+func (sh *Shared) collect() {
+	g, mem := &sh.guard, sh.Memory
+	g.mu.Lock()
+	running := g.collecting
+	g.collecting = true
+	g.mu.Unlock()
+	if running {
+		return
+	}
+	g.garbage.Store(false)
+	sh.Go(func() {
+		mem.Collect()
+		g.mu.Lock()
+		g.collections++
+		g.collecting = false
+		waiting := slices.Collect(maps.Keys(g.waiting))
+		g.mu.Unlock()
+		for _, s := range waiting {
+			s.postRecheck()
+		}
+	})
+}
+
+// nextCollection returns the number of the first collection that has not begun. The caller must hold mu.
+func (g *memoryGuard) nextCollection() int {
+	if g.collecting {
+		return g.collections + 2
+	}
+	return g.collections + 1
+}
+
+// judge records the demand of s, and returns the session that should give way, or nil if there is enough memory. wait
+// means that only a collection can tell.
+func (g *memoryGuard) judge(s *Session, d demand, mem Memory, now time.Duration) (victim *Session, wait bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.record(s, d)
+	needs := cmp.Or(g.waiting[s], g.nextCollection())
+	delete(g.waiting, s)
 	if now-g.readAt < ampleFor && g.free-g.headroom-d.announced > ampleMemory {
-		return nil
+		return nil, false
 	}
-	for collected := false; ; collected = true {
-		g.usable, g.free = mem.Read()
-		g.readAt = now
-		if d.oversized(g.usable) { // refused before it evicts keys
-			return s
-		}
-		free, slack := g.free, g.usable/slackDivisor
-		if d.held < slack {
-			free += slack
-		}
-		if free >= g.headroom-d.reply {
-			return nil
-		}
-		largest := g.largest(s)
-		outweighed := d.held < slack && g.sessions[largest].held >= slack
-		if largest != s && (outweighed || free >= d.growing) {
-			return largest
-		}
-		if collected {
-			return s
-		}
-		mem.Collect()
+	g.usable, g.free = mem.Read()
+	g.readAt = now
+	if d.oversized(g.usable) { // refused before it evicts keys
+		return s, false
 	}
+	slack, borrowed := g.usable/slackDivisor, int64(0)
+	if d.held < slack {
+		borrowed = slack
+	}
+	if g.held < slack || g.free >= g.headroom-d.reply-borrowed {
+		return nil, false
+	}
+	largest := g.largest(s)
+	outweighed := d.held < slack && g.sessions[largest].held >= slack
+	if largest != s && (outweighed || g.free >= d.growing-borrowed) {
+		if !g.collecting || g.collections >= needs {
+			return largest, false
+		} // s must not grow while the verdict on the largest waits
+	} else if g.collections >= max(needs, g.afterEviction) {
+		g.afterEviction = g.nextCollection()
+		return s, false
+	}
+	g.waiting[s] = needs
+	return nil, true
 }
 
 // largest returns the session that holds the most, or s in a tie. The caller must hold mu.
@@ -180,6 +231,10 @@ func (s *Session) recheckMemory() bool {
 	if s.c.Closed() {
 		return false
 	}
+	if s.awaitsGC {
+		s.awaitsGC = false
+		s.mgr.enqueue(s) // harmless if it has to wait on
+	}
 	steps := s.bufferSteps()
 	if steps == 0 {
 		s.forgetBuffers()
@@ -187,16 +242,21 @@ func (s *Session) recheckMemory() bool {
 	}
 	s.checkedSteps = steps
 	sh, d := s.mgr.shared, s.demand()
-	switch victim := sh.guard.judge(s, d, sh.Memory, s.mgr.loop.Mono()); victim {
-	case nil:
-	case s:
+	switch victim, wait := sh.guard.judge(s, d, sh.Memory, s.mgr.loop.Mono()); {
+	case wait:
+		s.awaitsGC = true
+		sh.collect()
+	case victim == s:
 		s.closeForMemory(d)
 		return false
-	default:
-		victim.mgr.loop.Post(func() { victim.recheckMemory() }) // if that fails, CheckSessions does it
+	case victim != nil:
+		victim.postRecheck()
 	}
 	return true
 }
+
+// postRecheck has the session's loop call recheckMemory. If that fails, CheckSessions does. Any goroutine may call it.
+func (s *Session) postRecheck() { s.mgr.loop.Post(func() { s.recheckMemory() }) }
 
 // closeForMemory disconnects the client. It gets an error only if that would be its next reply.
 func (s *Session) closeForMemory(d demand) {

@@ -2,7 +2,10 @@ package session_test
 
 import (
 	"fmt"
+	"math"
+	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -31,10 +34,16 @@ func (m *fakeMemory) Collect() {
 
 func startWithFree(t *testing.T, free int64) (*nodetest.Node, *fakeMemory) {
 	t.Helper()
-	nd, mem := nodetest.Start(t, 1, 1)[0], new(fakeMemory)
+	mem := new(fakeMemory)
 	mem.free.Store(free)
+	return startWithMemory(t, mem), mem
+}
+
+func startWithMemory(t *testing.T, mem session.Memory) *nodetest.Node {
+	t.Helper()
+	nd := nodetest.Start(t, 1, 1)[0]
 	nodetest.OnLoop(t, nd.Loops[0], func() { nd.Sessions.Memory = mem })
-	return nd, mem
+	return nd
 }
 
 func eachSession(t *testing.T, nd *nodetest.Node, fn func(*session.Session)) {
@@ -190,4 +199,76 @@ func TestArgumentListCountsAsMemory(t *testing.T) {
 	// The write fails if the node closes first.
 	_, _ = c.Conn.Write([]byte("*1000000\r\n$5\r\nRPUSH\r\n" + strings.Repeat("$0\r\n\r\n", 200_000)))
 	nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
+}
+
+// unknownMemory is a system that does not report its memory, such as Windows.
+type unknownMemory struct{}
+
+func (unknownMemory) Read() (usable, free int64) { return math.MaxInt64, math.MaxInt64 }
+func (unknownMemory) Collect()                   {}
+
+func TestUnknownMemoryIsNoLimit(t *testing.T) {
+	c := startWithMemory(t, unknownMemory{}).Client(t)
+	c.Send(nodetest.Encode("EXISTS", strings.Repeat("x", 2*mb)))
+	c.WantReply(":0|")
+}
+
+// TestKeysAloneCostNoClient has keys, or the program that embeds the node, take the reserve. With swap, that can last.
+func TestKeysAloneCostNoClient(t *testing.T) {
+	nd, _ := startWithFree(t, -10*mb)
+	c := nd.Client(t)
+	c.Send(nodetest.Encode("EXISTS", strings.Repeat("x", 2*mb)))
+	c.WantReply(":0|")
+}
+
+// slowMemory is a process whose collections last until the test calls finish.
+type slowMemory struct {
+	fakeMemory
+	begun    atomic.Int64
+	finished chan struct{}
+}
+
+func (m *slowMemory) Collect() {
+	m.begun.Add(1)
+	<-m.finished
+	m.fakeMemory.Collect()
+}
+
+// TestCollectionDelaysOnlyItsClient has a client that half-closes after its request, which must still be answered.
+func TestCollectionDelaysOnlyItsClient(t *testing.T) {
+	for name, tc := range map[string]struct{ command, reply string }{
+		"request": {"EXISTS", ":0|"},
+		"value":   {"SET", "+OK|"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem := &slowMemory{finished: make(chan struct{})}
+			mem.free.Store(20 * mb)
+			mem.garbage.Store(30 * mb)
+			nd, finish := startWithMemory(t, mem), sync.OnceFunc(func() { close(mem.finished) })
+			large := nd.Client(t)
+			var sender sync.WaitGroup
+			defer sender.Wait()
+			defer finish()
+			sender.Go(func() {
+				if _, err := large.Conn.Write([]byte(nodetest.Encode(tc.command, "k", strings.Repeat("x", 8*mb)))); err != nil {
+					t.Error(err)
+				}
+				_ = large.Conn.(*net.TCPConn).CloseWrite() // the reply shows any failure
+			})
+			nodetest.WaitFor(t, "a collection", func() bool { return mem.begun.Load() > 0 })
+			for other, i := nd.Client(t), 0; i < 200; i++ { // each round trip lets the loop read again
+				other.Want("PING", "+PONG|")
+			}
+			eachSession(t, nd, func(s *session.Session) {
+				if n := s.Info().QBuf; n > 6*mb {
+					t.Errorf("the client has sent %d bytes during the collection", n)
+				}
+			})
+			if n := mem.begun.Load(); n != 1 {
+				t.Errorf("%d collections run at once", n)
+			}
+			finish()
+			large.WantReply(tc.reply)
+		})
+	}
 }

@@ -51,6 +51,7 @@ type Session struct {
 	closing      bool // no further command is read: QUIT, or a protocol error
 	serial       bool // the next command waits for all pending replies
 	queued       bool // in Manager.ready
+	awaitsGC     bool // memory is short, and a garbage collection may free enough
 	flags        sessionFlags
 	waitTag      uint32     // tag of the last command that blocked
 	wrote        slotGroups // slots written, for WAIT
@@ -116,7 +117,9 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	s.flow.active = s.mgr.loop.Now()
 	if s.long.value != nil {
 		if p = s.long.value.Add(p); len(p) == 0 {
-			s.checkMemory()
+			if s.checkMemory(); s.awaitsGC {
+				s.c.Pause()
+			}
 			return
 		}
 	}
@@ -159,7 +162,7 @@ func (s *Session) readsWhileBlocked() bool {
 
 // blocked reports whether the next command has to wait for something.
 func (s *Session) blocked() bool {
-	return s.parked.Why != wait.None || s.serial || s.closing || s.flow.throttled() || s.closed || s.c.Closed() || s.out.full()
+	return s.parked.Why != wait.None || s.serial || s.closing || s.awaitsGC || s.flow.throttled() || s.closed || s.c.Closed() || s.out.full()
 }
 
 // resume runs the buffered commands, and reads the socket again only when they are done. Otherwise each waiting command

@@ -212,7 +212,7 @@ func surviveBadClients(t *testing.T, nodes int) {
 	}
 	n := c.Nodes[0]
 	for _, full := range []bool{false, true} {
-		run := func(clients ...badClient) {
+		run := func(t *testing.T, clients ...badClient) {
 			if keys := n.Client().DBSize(t.Context()).Val(); full && keys < 1000 { // a huge value evicts keys
 				t.Logf("filling the cluster, which has %d keys", keys)
 				overfill(t, c, 100_000, 1)
@@ -220,10 +220,12 @@ func surviveBadClients(t *testing.T, nodes int) {
 			runBadClients(t, n, 2*limitMB<<20, clients...)
 		}
 		for _, b := range kinds {
-			run(b)
-			run(slices.Repeat([]badClient{b}, 8)...)
+			t.Run(b.name, func(t *testing.T) {
+				run(t, b)
+				run(t, slices.Repeat([]badClient{b}, 8)...)
+			})
 		}
-		run(slices.Concat(kinds, kinds)...)
+		t.Run("mixed", func(t *testing.T) { run(t, slices.Concat(kinds, kinds)...) })
 	}
 	for i, n := range c.Nodes {
 		if !n.running() {

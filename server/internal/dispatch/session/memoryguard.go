@@ -63,7 +63,7 @@ type demand struct {
 
 // oversized reports whether the announced argument cannot be served safely. Above half of the usable memory, it cannot
 // be copied, so it can only be stored. Above maxmemory too, it would evict all keys, and could exhaust the memory of a
-// primary or replica, where no client's buffers are checked.
+// replica, which cannot refuse it.
 func (d demand) oversized(usable int64) bool {
 	return d.announced > usable || d.maxMemory > 0 && d.announced > max(usable/2, d.maxMemory)
 }

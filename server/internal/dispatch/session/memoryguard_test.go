@@ -160,6 +160,19 @@ func TestValueAboveMaxMemory(t *testing.T) {
 	}
 }
 
+func TestForwardedValueCannotFit(t *testing.T) {
+	nodes, mem := nodetest.Start(t, 2, 1), new(fakeMemory)
+	nodetest.OnLoop(t, nodes[1].Loops[0], func() { nodes[1].Sessions.Memory = mem })
+	c, key := nodes[0].Client(t), nodetest.KeyOn(1, 2, "k")
+	set := nodetest.Encode("SET", key, strings.Repeat("x", 5*mb))
+	c.Send(set + nodetest.Encode("EXISTS", key))
+	c.WantReply("-OOM the request does not fit into the free memory of its key's primary|")
+	c.WantReply(":0|")
+	mem.free.Store(6 * mb)
+	c.Send(set)
+	c.WantReply("+OK|")
+}
+
 func TestLargestClientGivesWay(t *testing.T) {
 	nd, _ := startWithFree(t, 7*mb)
 	largest := beginRequest(t, nd, 6*mb)

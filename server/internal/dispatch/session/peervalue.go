@@ -19,9 +19,14 @@ type peerLongRequest struct {
 	long *executor.PreSend
 }
 
-// receive returns a sink for a large frame that carries a value for a local key, or nil for any other frame.
+// receive returns a sink for a large frame that does not fit into memory, or carries a value for a local key. For any
+// other frame it returns nil.
 func (pr *Peer) receive(h bus.Header, begun []byte) bus.Sink {
-	_, raw, ok := request.CutID(&h, begun)
+	id, raw, ok := request.CutID(&h, begun)
+	mayRefuse := ok && h.Type.IsRequest() && !id.Retry // an error would hide that a retried write has run
+	if mayRefuse && !pr.mgr.shared.fitsForwarded(int64(h.Bytes)) {
+		return refusedRequest{pr, h.ID}
+	}
 	plain := h.Type == bus.FrameRequest && h.Flags&(bus.FlagPart|bus.FlagSlots) == 0
 	if !ok || !plain || h.Bytes < replicator.ZeroCopyMin {
 		return nil
@@ -63,3 +68,34 @@ func (lr *peerLongRequest) Drop() {
 	lr.long.Discard()
 	lr.rd.Release()
 }
+
+const errNoMemoryOnPrimary = "OOM the request does not fit into the free memory of its key's primary"
+
+// fitsForwarded reports whether there is memory for a forwarded request. The forwarding node has checked only its own:
+// see memoryguard.go.
+func (sh *Shared) fitsForwarded(bytes int64) bool {
+	if bytes < memoryStep {
+		return true
+	}
+	usable, free := sh.Memory.Read()
+	if bytes <= max(free, usable/slackDivisor) {
+		return true
+	}
+	sh.collect() // it may fit when the client tries again
+	return false
+}
+
+// refusedRequest discards a forwarded request, and then replies with an error.
+type refusedRequest struct {
+	peer *Peer
+	id   uint32
+}
+
+func (r refusedRequest) Add(_ []byte, last bool) error {
+	if last {
+		request.Fail(r.peer, r.id, errNoMemoryOnPrimary)
+	}
+	return nil
+}
+
+func (refusedRequest) Drop() {}

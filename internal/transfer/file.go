@@ -2,21 +2,19 @@ package transfer
 
 import (
 	"bufio"
-	"compress/gzip"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"sync/atomic"
+
+	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 )
 
 // Stdin is the path that stands for the standard input.
 const Stdin = "-"
 
-const gzipMagic = "\x1f\x8b"
-
-// File is a Source that reads an RDB file, which may be gzipped.
+// File is a Source that reads an RDB file, which may be compressed.
 type File struct {
 	name   string
 	size   int64 // 0 for a pipe
@@ -44,7 +42,7 @@ func OpenFile(path string) (*File, error) {
 func (f *File) Next(ctx context.Context, p *Permit) (*Entry, error) {
 	f.input.ctx = ctx //nolint:fatcontext // replaces the context, and derives none
 	if f.stream == nil {
-		r, err := decompress(bufio.NewReaderSize(&f.input, readBufferBytes))
+		r, err := rdbfile.Decompress(bufio.NewReaderSize(&f.input, readBufferBytes))
 		if err != nil {
 			return nil, err
 		}
@@ -52,26 +50,11 @@ func (f *File) Next(ctx context.Context, p *Permit) (*Entry, error) {
 	}
 	e, err := f.stream.Next(ctx, p)
 	if errors.Is(err, io.EOF) {
-		if err := f.stream.rdb.CheckEnd(); err != nil { // this also reaches gzip's checksum
+		if err := f.stream.rdb.CheckEnd(); err != nil { // this also reaches the checksum of a compressed file
 			return nil, err
 		}
 	}
 	return e, err
-}
-
-func decompress(r *bufio.Reader) (io.Reader, error) {
-	magic, err := r.Peek(len(gzipMagic))
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	if string(magic) != gzipMagic {
-		return r, nil
-	}
-	unzipped, err := gzip.NewReader(r)
-	if err != nil {
-		return nil, fmt.Errorf("the gzip header is truncated or corrupt: %w", err)
-	}
-	return unzipped, nil
 }
 
 // Rewindable reports whether the file can be read more than once.

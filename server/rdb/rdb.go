@@ -18,11 +18,11 @@ import (
 	"fmt"
 )
 
-// RDB versions. New versions only add types and never change existing ones, so all are read the same way.
+// RDB versions. Newer ones are read as far as [CheckCode] knows their types.
 const (
 	Version       = 10 // default for writing: Redis 7.0's, which later Redis and Valkey also read
-	MaxVersion    = 14 // highest Redis version accepted: 7.2 and Valkey 8 write 11, 7.4 12, 8.6 13, and 8.8 14
-	ValkeyVersion = 80 // also accepted: Valkey 9.0 starts its own numbering here
+	MaxVersion    = 14 // highest Redis version written: 7.2 and Valkey 8 write 11, 7.4 12, 8.6 13, and 8.8 14
+	ValkeyVersion = 80 // Valkey 9.0 starts its own numbering here
 )
 
 // Read errors. Errors in a value wrap ErrFormat.
@@ -34,7 +34,6 @@ var (
 	errLength   = fmt.Errorf("%w: invalid length", ErrFormat)
 	errEncoding = fmt.Errorf("%w: unknown string encoding", ErrFormat)
 	errLZF      = fmt.Errorf("%w: corrupt compressed data", ErrFormat)
-	errType     = fmt.Errorf("%w: unsupported Valkey-specific type", ErrFormat)
 	errLimit    = fmt.Errorf("%w: size limit exceeded", ErrFormat)
 	errNumber   = fmt.Errorf("%w: invalid number", ErrFormat)
 	errMetadata = fmt.Errorf("%w: key metadata that needs its module", ErrFormat)
@@ -80,7 +79,9 @@ func body(payload []byte) ([]byte, error) {
 	}
 	version := binary.LittleEndian.Uint16(payload[end:])
 	crc := binary.LittleEndian.Uint64(payload[end+versionLen:])
-	if version > MaxVersion && version != ValkeyVersion || crc != Checksum(0, payload[:end+versionLen]) {
+	// Redis 8.10 replicates HIMPORT SET as a RESTORE whose payload has no checksum.
+	unsigned := crc == 0 && version > MaxVersion && !IsValkey(version)
+	if version > lastVersion || !unsigned && crc != Checksum(0, payload[:end+versionLen]) {
 		return nil, ErrFooter
 	}
 	return payload[:end], nil

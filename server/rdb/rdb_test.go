@@ -192,7 +192,7 @@ func TestFooter(t *testing.T) {
 	for version := range 1 << 16 {
 		p := append(bytes.Clone(payload[:3]), byte(version), byte(version>>8))
 		p = appendChecksum(p)
-		if _, err := Open(p, 10); (err == nil) != (version <= 14 || version == 80) {
+		if _, err := Open(p, 10); (err == nil) != (version <= 999) {
 			t.Fatalf("version %d: %v", version, err)
 		}
 	}

@@ -28,13 +28,13 @@ func Open(payload []byte, limit int) (Reader, error) {
 // NewReader returns a reader for encoded data that has no footer, such as a part of an RDB file. limit is as in [Open].
 func NewReader(data []byte, limit int) Reader { return Reader{p: data, budget: limit} }
 
-// Valkey reports whether the payload has [ValkeyVersion], which gives type 22 the meaning [TypeValkeyHash].
-func (r *Reader) Valkey() bool { return r.version == ValkeyVersion }
+// Valkey reports whether the payload has a version of Valkey, which gives type 22 the meaning [TypeValkeyHash].
+func (r *Reader) Valkey() bool { return IsValkey(r.version) }
 
 // Remaining returns the number of unread bytes, which is 0 after a complete value.
 func (r *Reader) Remaining() int { return len(r.p) }
 
-// Type reads the payload's type byte. In a Valkey payload, it rejects the types that Valkey 9.1 does not define.
+// Type reads the payload's type byte. It returns an [*UnknownError] for one that could be mistaken for another.
 // It skips key metadata that its module has marked as optional, as a Redis without that module does.
 func (r *Reader) Type() (Type, error) {
 	if err := r.skipKeyMetadata(); err != nil {
@@ -44,10 +44,14 @@ func (r *Reader) Type() (Type, error) {
 	if err != nil {
 		return 0, err
 	}
-	if t := Type(b[0]); !r.Valkey() || t <= TypeValkeyHash {
-		return t, nil
+	t := Type(b[0])
+	if r.Valkey() && t > TypeValkeyHash { // callers would take it for a type of Redis
+		return 0, &UnknownError{Version: r.version, Code: t}
 	}
-	return 0, errType
+	if IsNewer(r.version) {
+		err = CheckCode(r.version, t)
+	}
+	return t, err
 }
 
 // Length reads a length, without checking it against the remaining input: see Count.

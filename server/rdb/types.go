@@ -40,10 +40,21 @@ const (
 	TypeStreamListpacks4    Type = 26 // adds the state of XADD IDMP; Redis 8.6
 	TypeStreamListpacks5    Type = 27 // adds the entries that XNACK released; Redis 8.8
 	TypeArray               Type = 28 // Redis 8.8
+
+	TypeHashTemplateListpack    Type = 29 // field names, then a listpack of an ID and the values; Redis 8.10
+	TypeHashTemplateListpackRef Type = 30 // a listpack of a template's ID and the values; only in files
+	TypeHashTemplateArray       Type = 31 // field names, then the values
+	TypeHashTemplateArrayRef    Type = 32 // a template's ID, then the values; only in files
+	TypeBitmap                  Type = 33 // a length, then a compressed bitmap; Redis 8.12
+	TypeSetListpackEx           Type = 34 // the earliest expiry, then a listpack of members and expiries; likewise
+	TypeSetMetadata             Type = 35 // the earliest expiry, a count, then relative expiries and members; likewise
 )
 
 // TypeValkeyHash is the meaning of type 22 in [ValkeyVersion]: a count, then fields, values and expiries (-1 for none).
 const TypeValkeyHash Type = 22
+
+// TypeValkeyPathHash is the meaning of type 23 since Valkey 9.2: a count, then paths, each with a [TypeHash].
+const TypeValkeyPathHash Type = 23
 
 // FooterVersion returns the version for the footer of a payload of the Redis type t: [Version], or for a type of Redis
 // 7.4 and later the version that introduced it. Servers refuse a version above their own, whatever the type.

@@ -25,7 +25,7 @@ const (
 
 	// valkeyVersion is the newest Valkey whose RDB format is known. Valkey picks the format by its replica's version,
 	// and aborts the transfer at a value that the format cannot express.
-	valkeyVersion = "9.1.0"
+	valkeyVersion = "9.2.0"
 )
 
 // ErrForbidden is wrapped when the source does not offer PSYNC, or not to this user.
@@ -103,7 +103,7 @@ func readLine(in *bufio.Reader) (string, error) {
 }
 
 // handshake logs in, and announces this replica. It announces no separate RDB channel, so the source uses this
-// connection for both the snapshot and the stream.
+// connection for both the snapshot and the stream. Nor does it announce a codec, so Valkey compresses neither.
 func (l *link) handshake(auth []string, follow bool) error {
 	if auth != nil {
 		if _, err := l.do(auth...); err != nil {

@@ -1,8 +1,9 @@
-// Package rdbfile reads the RDB files of Redis up to 8.8 and Valkey up to 9.1 as a stream of entries.
+// Package rdbfile reads the RDB files of Redis and Valkey as a stream of entries, as far as it knows their types.
 //
-// It does not decode values. It finds where each one ends, and wraps its bytes as a payload for RESTORE, which
-// validates the contents. The input is untrusted: memory grows with the bytes that have arrived, never with a declared
-// length. A file's checksum is at its end, so entries are yielded before it is verified.
+// It decodes no values but hashes with templates. It finds where each one ends, and wraps its bytes as a payload for
+// RESTORE, which validates the contents. No payload has a version for which [rdb.IsNewer] holds. The input is
+// untrusted: memory grows with the bytes that have arrived, never with a declared length. A file's checksum is at its
+// end, so entries are yielded before it is verified.
 package rdbfile
 
 import (
@@ -40,6 +41,7 @@ type Entry struct {
 	SpoolErr error // why a large key has no Payload, which matters only if the key is wanted
 	Elements int64 // of a collection; 0 if they are inside listpacks or the like
 	Size     int64 // of the value's strings and listpacks after decompression, in bytes
+	Untimed  bool  // Payload was built from commands, so a stream's times are inexact
 }
 
 // Causes of an [Error], other than errors of the underlying reader.

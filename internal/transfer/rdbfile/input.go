@@ -43,16 +43,33 @@ func (in *input) corrupt(format string, args ...any) {
 	in.fail(fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...)))
 }
 
+// check fails if a decoder has found the data invalid.
+func (in *input) check(err error) {
+	if err != nil {
+		in.corrupt("%v", err)
+	}
+}
+
+// unknown fails with an error of [rdb.CheckCode]. In a version whose codes are all known, that suggests damage.
+func (in *input) unknown(version uint16, err error) {
+	cause := ErrCorrupt
+	if rdb.IsNewer(version) {
+		cause = ErrUnsupported
+	}
+	in.fail(fmt.Errorf("%w: %w; %s", cause, err, adviceUnknown))
+}
+
+const adviceUnknown = "to copy such data with ordinary commands, import from a running server that has it, " +
+	"with --method scan and its writers stopped"
+
 // startCapture copies the bytes read from now on to b, unless they turn out to exceed limit.
 func (in *input) startCapture(b *payloadBuffer, limit int64) {
 	in.capture, in.captureFrom, in.captureEnd = b, in.pos, in.offset()+min(limit, math.MaxInt64-in.offset())
 }
 
-// endCapture reports whether all bytes since startCapture were captured.
-func (in *input) endCapture() (complete bool) {
+func (in *input) endCapture() {
 	in.flushCapture()
-	complete, in.capture = in.capture != nil, nil
-	return complete
+	in.capture = nil
 }
 
 func (in *input) flushCapture() {
@@ -227,4 +244,17 @@ func (in *input) appendBytes(dst []byte, n uint64) []byte {
 		dst, n = append(dst, p...), n-uint64(len(p))
 	}
 	return dst
+}
+
+// decoded is an input as an rdbconv.Input.
+type decoded struct{ in *input }
+
+func (d decoded) Length() (uint64, error) {
+	n := d.in.length()
+	return n, d.in.err
+}
+
+func (d decoded) String(buf []byte) ([]byte, error) {
+	buf = d.in.text(buf)
+	return buf, d.in.err
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ringcache/ringcache/internal/rdbconv"
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/internal/spill"
 	"github.com/ringcache/ringcache/ring"
@@ -40,13 +41,15 @@ const (
 	DefaultMaxPayload = math.MaxInt32
 )
 
-// Reader reads the entries of one RDB file. Its memory use is that of the largest key and value so far.
+// Reader reads the entries of one RDB file. Its memory use is that of the largest key and value so far,
+// and of the file's hash templates.
 type Reader struct {
 	// MaxPayload is the size of the largest payload, in bytes. A larger value is yielded as [Unsupported].
 	MaxPayload int64
 
 	in        input
-	version   int
+	version   uint16
+	templates rdbconv.Templates
 	db        int
 	pending   attributes
 	importing *slots.Set // nil unless the file is from a Valkey node that was importing slots
@@ -72,9 +75,9 @@ func NewReader(src *bufio.Reader) *Reader {
 func (r *Reader) Offset() int64 { return r.in.offset() }
 
 // Version returns the file's RDB version, or 0 before the first call of Next.
-func (r *Reader) Version() int { return r.version }
+func (r *Reader) Version() int { return int(r.version) }
 
-func (r *Reader) valkey() bool { return r.version == rdb.ValkeyVersion }
+func (r *Reader) valkey() bool { return rdb.IsValkey(r.version) }
 
 // Next returns the next entry, or io.EOF once the checksum is verified. Any other error is an [*Error], and final.
 func (r *Reader) Next() (*Entry, error) {
@@ -131,30 +134,39 @@ func startsAOF(b byte) bool { return b == '*' || b == '#' }
 
 func (r *Reader) readHeader() {
 	header := string(r.in.take(headerSize))
-	digits, lowest, highest := "", uint64(1), uint64(rdb.MaxVersion)
+	digits, valkey := strings.CutPrefix(header, "VALKEY")
 	if rest, ok := strings.CutPrefix(header, "REDIS"); ok {
 		digits = rest
-	} else if rest, ok := strings.CutPrefix(header, "VALKEY"); ok {
-		digits, lowest, highest = rest, rdb.ValkeyVersion, rdb.ValkeyVersion
+	} else if !valkey {
+		digits = ""
 	}
 	switch version, err := strconv.ParseUint(digits, 10, 16); {
 	case startsAOF(header[0]):
 		r.in.fail(fmt.Errorf("%w: %s", ErrNotRDB, adviceAOF))
 	case err != nil:
 		r.in.fail(fmt.Errorf("%w: it starts with %q", ErrNotRDB, header))
-	case version < lowest || version > highest:
-		r.in.fail(versionError(version))
+	case version == 0 || valkey != rdb.IsValkey(uint16(version)):
+		r.in.fail(fmt.Errorf("%w %d: the header %q fits neither Redis nor Valkey", ErrVersion, version, header))
 	default:
-		r.version = int(version)
+		r.version = uint16(version)
 	}
 }
 
 // readRecord reads one record, and reports whether it has filled in e.
 func (r *Reader) readRecord(e *Entry) (found bool) {
 	in := &r.in
-	switch op := rdb.Type(in.readByte()); {
+	op := rdb.Type(in.readByte())
+	if err := rdb.CheckCode(r.version, op); err != nil {
+		e.Key = r.keyOfUnknown(op)
+		in.err = nil // the unknown code is the cause, also if no key follows
+		in.unknown(r.version, err)
+		return false
+	}
+	switch {
 	case r.readState(op):
 		return false
+	case op == rdb.OpcodeNoEvict:
+		e.Kind, e.Type = ModuleAux, "BLESS (protection from eviction)"
 	case op == opAux:
 		r.key, r.value = in.text(r.key), in.text(r.value)
 		e.Kind, e.Key, e.Value = Aux, r.key, r.value
@@ -181,6 +193,19 @@ func (r *Reader) readRecord(e *Entry) (found bool) {
 	return true
 }
 
+// keyOfUnknown returns the key after an unknown code, or nil if that is not a type. Servers number their types upwards
+// from 0, and their opcodes downwards from 255.
+func (r *Reader) keyOfUnknown(code rdb.Type) []byte {
+	const lastType = 63
+	if code > lastType {
+		return nil
+	}
+	if r.key = r.in.text(r.key); r.in.err != nil {
+		return nil
+	}
+	return r.key
+}
+
 // readState reads a record that only changes the reader's state. It returns false if op starts another kind.
 func (r *Reader) readState(op rdb.Type) bool {
 	switch in := &r.in; op {
@@ -198,6 +223,8 @@ func (r *Reader) readState(op rdb.Type) bool {
 			in.corrupt("database number %d", db)
 		}
 		r.db = int(db)
+	case rdb.OpcodeHashTemplate:
+		in.check(r.templates.Read(decoded{in}))
 	case opFlashLRU:
 		in.skipLengths(1)
 	case opResizeDB:
@@ -255,32 +282,55 @@ func (r *Reader) readSlotImport() {
 
 func (r *Reader) readKey(e *Entry, t rdb.Type) {
 	in := &r.in
-	l := layoutOf(in, t, r.valkey())
 	if r.key = in.text(r.key); in.err != nil {
 		return
 	}
 	e.Key, e.ExpireAt, e.Idle, e.Freq = r.key, r.pending.expireAt, r.pending.idle, r.pending.freq
 	r.pending = noAttributes
 
-	start := r.Offset()
-	if l.unsupported == "" {
-		r.payload.begin(t)
-		in.startCapture(&r.payload, r.MaxPayload-payloadOverhead)
+	var size int64
+	if rdbconv.IsTemplateHash(t) {
+		t, size = rdb.TypeHash, r.convertHash(e, t)
+	} else {
+		size = r.captureValue(e, t)
 	}
-	l.describe(in, e)
-	switch complete := in.endCapture(); {
-	case e.Kind != Key:
-	case !complete:
-		size := r.Offset() - start + payloadOverhead
+	switch {
+	case e.Kind != Key || in.err != nil:
+	case size > r.MaxPayload:
 		e.Kind, e.Reason = Unsupported, fmt.Sprintf("the value has %d bytes, and the limit is %d", size, r.MaxPayload)
 	case r.importing != nil && r.importing.Has(ring.SlotOf(e.Key)):
 		e.Kind, e.Reason = Unsupported, "its slot was still being migrated from another node"
-	case l == &valkeyHash:
-		e.Payload = r.payload.finish(rdb.ValkeyVersion)
 	default:
-		e.Payload = r.payload.finish(t.FooterVersion())
+		e.Payload = r.payload.finish(rdbconv.FooterVersion(r.version, t))
 	}
 	if e.Payload != nil && r.payload.err != nil {
 		e.Payload, e.SpoolErr = nil, r.payload.err
 	}
+}
+
+// captureValue reads a value into r.payload unchanged. It returns the payload's size. Above MaxPayload, the payload
+// is incomplete.
+func (r *Reader) captureValue(e *Entry, t rdb.Type) (size int64) {
+	start, l := r.Offset(), layoutOf(t, r.version)
+	if l.unsupported == "" {
+		r.payload.begin(t)
+		r.in.startCapture(&r.payload, r.MaxPayload-payloadOverhead)
+	}
+	l.describe(&r.in, e)
+	r.in.endCapture()
+	return r.Offset() - start + payloadOverhead
+}
+
+// convertHash is captureValue for a hash with a template, which becomes an ordinary one.
+func (r *Reader) convertHash(e *Entry, t rdb.Type) (size int64) {
+	size = payloadOverhead
+	r.payload.begin(rdb.TypeHash)
+	fields, bytes, err := r.templates.ReadHash(decoded{&r.in}, t, func(p []byte) {
+		if size += int64(len(p)); size <= r.MaxPayload {
+			r.payload.write(p)
+		}
+	})
+	r.in.check(err)
+	e.Kind, e.Type, e.Elements, e.Size = Key, "hash", int64(fields), int64(bytes)
+	return size
 }

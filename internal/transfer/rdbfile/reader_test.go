@@ -13,6 +13,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/ringcache/ringcache/internal/rdbconv"
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
@@ -144,9 +145,9 @@ var invalidFiles = []struct {
 	{"<html>\x1b[2J", ErrNotRDB, `it starts with "<html>\x1b[2"`},
 	{"REDIS+009\xff", ErrNotRDB, "starts with"},
 	{"*2\r\n$6\r\nSELECT\r\n", ErrNotRDB, "append-only file"},
-	{"REDIS0015\xff", ErrVersion, "version 15"},
+	{"REDIS0000\xff", ErrVersion, "version 0"},
 	{"REDIS0080\xff", ErrVersion, "version 80"},
-	{"VALKEY081\xff", ErrVersion, "version 81"},
+	{"VALKEY079\xff", ErrVersion, "version 79"},
 	{redisFile(aKey) + "*1\r\n", ErrTrailing, "append-only file"},
 	{redisFile(aKey) + "\x00", ErrTrailing, "offset 23"},
 	{strings.Replace(redisFile(aKey), "v", "w", 1), ErrChecksum, "offset 23"},
@@ -286,7 +287,7 @@ func TestSetDump(t *testing.T) {
 		"":                                 ErrTruncated,
 		withChecksum("\x00\x05v\x0a\x00"):  ErrTruncated,
 		withChecksum("\x00\x01vv\x0a\x00"): ErrCorrupt,
-		withChecksum("\x00\x01v\x0f\x00"):  ErrVersion,
+		withChecksum("\x28\x01v\x0f\x00"):  rdb.ErrFormat,
 		"\xf3\x00\x00\x00\x0e\x00checksum": ErrChecksum,
 	} {
 		if err := e.SetDump([]byte(dump)); !errors.Is(err, want) {
@@ -303,8 +304,12 @@ func FuzzReader(f *testing.F) {
 	for _, c := range invalidFiles {
 		f.Add(c.data)
 	}
+	f.Add(newerRedisFile)
+	f.Add(newerValkeyFile)
 	f.Fuzz(func(t *testing.T, data string) {
-		_ = new(Entry).SetDump([]byte(withChecksum(data[min(len(data), headerSize):] + "\x0e\x00"))) // must not panic
+		for _, version := range []string{"\x0e\x00", "\x11\x00", "\x51\x00"} {
+			_ = new(Entry).SetDump([]byte(withChecksum(data[min(len(data), headerSize):] + version))) // must not panic
+		}
 		want, wantErr := readAll(open(data))
 		got, err := readAll(NewReader(bufio.NewReaderSize(iotest.OneByteReader(strings.NewReader(data)), 16)))
 		if !reflect.DeepEqual(got, want) || fmt.Sprint(err) != fmt.Sprint(wantErr) { //nolint:govet // SpoolErr is nil for values this small
@@ -315,7 +320,8 @@ func FuzzReader(f *testing.F) {
 				continue
 			}
 			p, again := e.Payload[0], e
-			if _, err := rdb.Open(p, 0); err != nil || data[e.Offset] != p[0] || !strings.Contains(data[e.Offset:], string(p[1:len(p)-10])) {
+			copied := data[e.Offset] == p[0] && strings.Contains(data[e.Offset:], string(p[1:len(p)-10]))
+			if _, err := rdb.Open(p, 0); err != nil || !copied && !rdbconv.IsTemplateHash(rdb.Type(data[e.Offset])) {
 				t.Fatalf("payload %q: %v", p, err)
 			}
 			if err := again.SetDump(p); err != nil || !reflect.DeepEqual(again, e) { //nolint:govet // likewise

@@ -10,13 +10,13 @@ type layout struct {
 	skip func(in *input) (empty bool)
 }
 
-// layoutOf returns the layout of type t. It fails the input if there is none.
-func layoutOf(in *input, t rdb.Type, valkey bool) *layout {
-	switch {
+// layoutOf returns the layout of a type that has passed [rdb.CheckCode]. It has no skip if t is an opcode.
+func layoutOf(t rdb.Type, version uint16) *layout {
+	switch valkey := rdb.IsValkey(version); {
 	case valkey && t == rdb.TypeValkeyHash:
 		return &valkeyHash
-	case valkey && t > rdb.TypeValkeyHash, layouts[t].skip == nil:
-		in.corrupt("unknown value type or opcode %d", t)
+	case valkey && t == rdb.TypeValkeyPathHash:
+		return &valkeyPathHash
 	}
 	return &layouts[t]
 }
@@ -78,9 +78,18 @@ var layouts = [256]layout{
 	rdb.TypeArray:       {name: "array", skip: skipArray, unsupported: "arrays are not supported"},
 	rdb.TypeModule:      {skip: skipModuleValue, unsupported: noModules},
 	rdb.TypeModulePreGA: {name: "module", skip: refuseOpaqueValue, unsupported: noModules},
+
+	rdb.TypeBitmap:        {name: "bitmap", skip: skipBitmap, unsupported: "compressed bitmaps are not supported"},
+	rdb.TypeSetListpackEx: {name: "set", skip: afterTimestamp(packed(emptyListpack)), unsupported: noMemberTTLs},
+	rdb.TypeSetMetadata:   {name: "set", skip: afterTimestamp(counted(number, str)), unsupported: noMemberTTLs},
 }
 
-var valkeyHash = layout{name: "hash", skip: counted(str, str, word)}
+const noMemberTTLs = "TTLs of set members are not supported"
+
+var (
+	valkeyHash     = layout{name: "hash", skip: counted(str, str, word)}
+	valkeyPathHash = layout{name: "pathhash", skip: counted(str, hashFields), unsupported: "path hashes are not supported"}
+)
 
 // The parts of an element.
 
@@ -88,6 +97,8 @@ func str(in *input)      { in.skipString() }
 func number(in *input)   { in.length() }
 func word(in *input)     { in.skip(wordSize) }
 func streamID(in *input) { in.skip(streamIDSize) }
+
+func hashFields(in *input) { skipElements(in, str, str) }
 
 func textScore(in *input) {
 	const firstSpecial = 253 // NaN and the infinities have no text
@@ -179,6 +190,12 @@ func skipGroup(in *input, t rdb.Type) {
 	if t >= rdb.TypeStreamListpacks5 {
 		skipElements(in, streamID) // released by XNACK
 	}
+}
+
+func skipBitmap(in *input) (empty bool) {
+	number(in) // bytes of the equivalent string
+	str(in)
+	return false
 }
 
 func skipArray(in *input) (empty bool) {

@@ -183,23 +183,23 @@ func keyRestore(c *Ctx) {
 	if c.Applying() || c.eff.generated {
 		limit = math.MaxInt
 	}
-	val := restoredValue(c, c.Args[3], limit)
-	if val == nil || !checkRestoreCapacity(c, val) {
+	d := restoredValue(c, c.Args[3], limit)
+	if d.val == nil || !checkRestoreCapacity(c, d.val) {
 		return
 	}
 	if o.extend {
-		extendStream(c, r, it, val)
+		extendStream(c, r, it, d.val)
 		return
 	}
 	if at != 0 && !o.absTTL {
 		at += c.Now // as in Redis, an overflow counts as already expired
 	}
-	restoreKey(c, r, it, val, at, o)
+	restoreKey(c, r, it, d, at, o)
 	c.Out.OK()
 }
 
-// restoreKey replaces the key with val, and discards its old LRU/LFU data.
-func restoreKey(c *Ctx, r store.Ref, it store.Item, val restored, at int64, o restoreOptions) {
+// restoreKey replaces the key with d's value, and discards its old LRU/LFU data.
+func restoreKey(c *Ctx, r store.Ref, it store.Item, d decodedPayload, at int64, o restoreOptions) {
 	expired := at != 0 && alreadyExpired(c, at)
 	if it.Exists() {
 		if expired {
@@ -215,16 +215,16 @@ func restoreKey(c *Ctx, r store.Ref, it store.Item, val restored, at int64, o re
 		return
 	}
 	c.eff.large = o.large
-	it = val.create(c, r, it, at)
+	it = d.val.create(c, r, it, at)
 	c.eff.large = false
 	c.KS.SetAccess(it, o.idleSec, o.freq, c.Now)
 	// LRU/LFU data is local to each node, so IDLETIME and FREQ are not replicated.
 	NotifyNew(c, r)
 	Notify(c, store.EventGeneric, "restore", r)
 	expiry := strconv.AppendInt(c.eff.num[:0], at, 10)
-	switch s, ok := val.(restoredString); {
+	switch s, ok := d.val.(restoredString); {
 	case !ok || len(s) > maxRestoredAsSet:
-		emitRestore(c, r, expiry, c.Args[3], o.large)
+		emitRestore(c, r, expiry, d.payload, o.large)
 	case at == 0:
 		c.ReplicateAs(r.Slot, r.DB, setName, r.Key(), s)
 	default:
@@ -273,7 +273,7 @@ func dumpRows() []*Row {
 				{"5.0.0", "Accepts `ABSTTL`."},
 				{"5.0.0", "Accepts `IDLETIME` and `FREQ`."},
 			},
-			Note: "Accepts payloads from Redis up to 8.8 and Valkey up to 9.1, except arrays, vector sets and module types. " +
+			Note: "Accepts payloads of any Redis or Valkey version whose type it knows, but no arrays, vector sets or module types. " +
 				"Rejects trailing bytes after the value.",
 			Needs: If(feature.Redis8, func(args [][]byte) bool { return isRedis8Payload(args[3]) }),
 			Fn:    keyRestore,

@@ -126,10 +126,10 @@ func TestRestoreBothBacklens(t *testing.T) {
 
 func TestRestoreGatesNewPayloads(t *testing.T) {
 	cl := newCluster(1)
-	for _, version := range []uint16{9, 12, 13, 14, 80} {
+	for _, version := range []uint16{9, 12, 13, 14, 15, 80, 81} {
 		for _, codec := range dumpTypes {
 			for _, code := range codec.codes {
-				want := version == 13 || version == 14 || code > 21 && code != 24 && code != 25
+				want := version > 12 && version != 80 || code > 21 && code != 24 && code != 25
 				if got := restoreIsGated(cl, versioned(string(code)+"\x01\x01a", version)); got != want {
 					t.Errorf("type %d, version %d: gated = %v", code, version, got)
 				}
@@ -179,7 +179,7 @@ func FuzzRestoreNewFormats(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, value string) {
 		cl := newCluster(1)
-		for _, version := range []uint16{rdb.MaxVersion, rdb.ValkeyVersion} {
+		for _, version := range []uint16{rdb.MaxVersion, 17, rdb.ValkeyVersion, 81} {
 			payload := versioned(value, version)
 			isRedis8Payload(payload) // must not panic
 			cl.do(args("RESTORE", "k", 0, payload, "REPLACE")...)

@@ -122,9 +122,9 @@ func TestRestoreAsRedis(t *testing.T) {
 	}
 }
 
-// withFutureVersion returns the payload with an unknown RDB version and a valid checksum.
+// withFutureVersion returns the payload with a valid checksum, and version 1000, which no RDB file can state.
 func withFutureVersion(payload []byte) []byte {
-	p := append(slices.Clone(payload[:len(payload)-10]), 200, 0)
+	p := append(slices.Clone(payload[:len(payload)-10]), 0xe8, 0x03)
 	jones := crc64.MakeTable(0x95ac9329ac4bc9b5)
 	return binary.LittleEndian.AppendUint64(p, ^crc64.Update(^uint64(0), jones, p))
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // isRedis8Payload reports whether only nodes of the level feature.Redis8 can decode a payload. The effect of RESTORE
-// carries the client's payload unchanged, so an older replica would refuse what its primary has accepted. It runs only
-// during a rolling upgrade, and takes linear time.
+// carries the client's payload, at best converted for that level, so an older replica would refuse what its primary has
+// accepted. It runs only during a rolling upgrade, and takes linear time.
 func isRedis8Payload(payload []byte) bool {
 	const (
 		footerBytes   = 10
@@ -19,7 +19,7 @@ func isRedis8Payload(payload []byte) bool {
 	if end < 1 {
 		return false
 	}
-	if version := binary.LittleEndian.Uint16(payload[end:]); version > oldMaxVersion && version <= rdb.MaxVersion {
+	if version := binary.LittleEndian.Uint16(payload[end:]); version > oldMaxVersion && version != rdb.ValkeyVersion {
 		return true
 	}
 	// Errors are left for the handler to report: a payload that has one causes no effect.

@@ -1,10 +1,13 @@
 package command
 
 import (
+	"errors"
 	"math"
 	"runtime"
 
+	"github.com/ringcache/ringcache/internal/rdbconv"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/rdb"
 )
 
 // Decoding ten million members takes seconds, so a worker builds the value of a large RESTORE, and the event loop only
@@ -15,37 +18,64 @@ const payloadBytesPerElement = 16
 // payloadError is the error reply for a payload that failed to decode.
 type payloadError string
 
-// restoredValue decodes a payload whose strings may total limit bytes. It returns nil after an error reply, or if it
-// offloaded the work.
-func restoredValue(c *Ctx, payload []byte, limit int) restored {
+// decodedPayload is a value, and the payload that replicates it.
+type decodedPayload struct {
+	val     restored
+	payload []byte
+}
+
+// decodeAnyVersion is decodePayload, but first converts a payload of a newer RDB version. So replicas and journals get
+// only formats that older nodes read.
+func decodeAnyVersion(payload []byte, limit int) (d decodedPayload, errText string) {
+	var err error
+	d.payload, err = rdbconv.Payload(payload, limit)
+	switch unknown, isUnknown := errors.AsType[*rdb.UnknownError](err); {
+	case isUnknown:
+		return d, errDumpFormat + ": " + unknown.Error() + "; copy the key with ordinary commands, or with cachectl import --method scan"
+	case errors.Is(err, rdb.ErrFooter):
+		return d, errPayload
+	case err != nil:
+		return d, errDumpFormat
+	}
+	d.val, errText = decodePayload(d.payload, limit)
+	return d, errText
+}
+
+// restoredValue decodes a payload whose strings may total limit bytes. The result has no value after an error reply,
+// or if the work was offloaded.
+func restoredValue(c *Ctx, payload []byte, limit int) decodedPayload {
 	prepared := PreparedValue(c)
 	if prepared == nil {
 		if len(payload) >= longArgument && c.Prepared == nil && c.TryOffloadWrite(len(payload)/payloadBytesPerElement, 0, 0) {
 			slot := c.Slot // payload needs no copy: only requests that own their buffer are offloaded
 			offloadWriteFrom(c, func() keyVersions { return keyVersions{} }, func(c *Ctx) any { return buildPayload(c, slot, payload, limit) })
-			return nil
+			return decodedPayload{}
 		}
-		val, errText := decodePayload(payload, limit)
-		if prepared = val; errText != "" {
-			prepared = payloadError(errText)
+		d, errText := decodeAnyVersion(payload, limit)
+		if errText == "" {
+			return d
 		}
+		prepared = payloadError(errText)
 	}
-	if errText, ok := prepared.(payloadError); ok {
-		c.Out.Error(string(errText))
-		return nil
+	switch p := prepared.(type) {
+	case payloadError:
+		c.Out.Error(string(p))
+		return decodedPayload{}
+	case *builtValue:
+		return decodedPayload{p, p.payload}
 	}
-	return prepared.(restored)
+	return prepared.(decodedPayload)
 }
 
-// buildPayload decodes a payload and, if the collection is large, builds it for slot. It returns a [restored] or a
-// payloadError. If the shard is full, it returns the unbuilt value, and the handler reports the error.
+// buildPayload decodes a payload and, if the collection is large, builds it for slot. It returns a *builtValue, a
+// decodedPayload or a payloadError. If the shard is full, it leaves the value unbuilt, and the handler reports that.
 func buildPayload(c *Ctx, slot uint16, payload []byte, limit int) any {
-	val, errText := decodePayload(payload, limit)
+	d, errText := decodeAnyVersion(payload, limit)
 	if errText != "" {
 		return payloadError(errText)
 	}
 	var b *builtValue
-	switch v := val.(type) {
+	switch v := d.val.(type) {
 	case restoredList:
 		if c.KS.IsLargeList(len(v), v.bytes()/2) { // halved to discount the listpack headers
 			b = buildResult(c, slot, store.TypeList, len(v), func(i int) int { return 2 * len(v[i]) }, func(to *store.Builder, i int) { to.AddChunk(v[i]) })
@@ -66,9 +96,9 @@ func buildPayload(c *Ctx, slot uint16, payload []byte, limit int) any {
 		}
 	}
 	if b == nil {
-		return val
+		return d
 	}
-	b.payload = payload
+	b.payload = d.payload
 	return b
 }
 

@@ -68,6 +68,11 @@ func TestOffloadedRestore(t *testing.T) {
 		if reply := runOffloaded("SET {s}x 1", "RESTORE", "{s}to", "0", "x"+payload, "REPLACE"); reply != "-"+errPayload+"\r\n" {
 			t.Errorf("%.5s with a wrong checksum: %q", fill, reply)
 		}
+		newer := versioned(payload[:len(payload)-10], 15)
+		if reply := runOffloaded("SET {s}x 1", "RESTORE", "{s}newer", "0", string(newer), "REPLACE"); reply != "+OK\r\n" {
+			t.Errorf("%.5s of a newer version: %q", fill, reply)
+		}
+		wantNoNewerEffect(t, cl)
 		if want, got := dump(c.KS), replayed(t, cl.sinks[0].effects); !maps.Equal(want, got) {
 			t.Errorf("%.5s: a replica has something else", fill)
 		}

@@ -79,6 +79,11 @@ func (t *translator) rewrite(args []string) ([]string, error) {
 			return nil, endpoint.ErrTopology
 		}
 		args[0] = "RESTORE"
+		fallthrough
+	case "RESTORE": // also how Redis 8.10 replicates HIMPORT SET
+		if err := convertPayload(args); err != nil {
+			return nil, err
+		}
 	case "FUNCTION":
 		return t.rewriteFunction(args)
 	case "SET":

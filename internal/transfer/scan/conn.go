@@ -2,6 +2,7 @@
 // forbidden, but is not a snapshot: the result is exact only while nobody writes.
 //
 // Hosted services and old servers lack various commands, so all but SCAN, DUMP, PTTL and INFO have a fallback.
+// A value whose DUMP payload is unreadable is read with range commands.
 package scan
 
 import (

@@ -20,8 +20,8 @@ const (
 	pageElements = 2048
 )
 
-// pager builds the payload of a key of ringcache from range commands, because a node limits the size of a reply.
-// It relies on cursors that return each element once. After its first error, all replies are empty.
+// pager builds the payload of a key from range commands, if the reply of DUMP is too large or unreadable. After its
+// first error, all replies are empty.
 type pager struct {
 	ctx  context.Context
 	conn *Conn
@@ -32,14 +32,21 @@ type pager struct {
 
 	out   []byte // the end of the payload, which is not in buf yet
 	count int    // elements in the next page
+
+	seen *elementSet // nil if the server's cursors return each element once
 }
 
-// readPages leaves buf empty if the key does not exist.
+// readPages reads a large key of ringcache. It leaves buf empty if the key does not exist.
 func readPages(ctx context.Context, c *Conn, db int, key string, buf *spill.Buffer) error {
-	const footerBytes = 10
-	buf.Reset()
 	p := &pager{ctx: ctx, conn: c, db: db, key: key, buf: buf, count: 1}
-	exists := p.value(p.do("TYPE", key).Str)
+	return p.read()
+}
+
+func (p *pager) read() error {
+	const footerBytes = 10
+	buf := p.buf
+	buf.Reset()
+	exists := p.value(p.do("TYPE", p.key).Str)
 	p.flush()
 	if p.err = cmp.Or(p.err, buf.Grow(footerBytes)); p.err != nil || !exists {
 		buf.Reset()
@@ -113,15 +120,15 @@ func (p *pager) value(typ string) (exists bool) {
 	case "zset":
 		return write(rdb.TypeZset2, func() int { return p.byRank(p.scored, "ZRANGE", "WITHSCORES") })
 	case "set":
-		return write(rdb.TypeSet, func() int { return p.byCursor(p.members, "SSCAN") })
+		return write(rdb.TypeSet, func() int { return p.byCursor(p.members, "SSCAN", 1) })
 	case "hash": // this type has absolute expiry times
-		return write(rdb.TypeHashMetadataPreGA, func() int { return p.byCursor(p.fields, "HSCAN") })
+		return write(rdb.TypeHashMetadataPreGA, func() int { return p.byCursor(p.fields, "HSCAN", 2) })
 	case "stream":
 		p.stream()
 		return true
 	case "none":
 	default:
-		p.err = cmp.Or(p.err, client.ErrProtocol)
+		p.err = cmp.Or[error](p.err, foreignTypeError(typ))
 	}
 	return false
 }
@@ -148,10 +155,11 @@ func (p *pager) byRank(write func([]client.Value) int, verb string, options ...s
 	}
 }
 
-func (p *pager) byCursor(write func([]client.Value) int, verb string) (n int) {
+// byCursor pages through elements of width replies each.
+func (p *pager) byCursor(write func([]client.Value) int, verb string, width int) (n int) {
 	for cursor := "0"; ; {
 		page := p.tuple(p.page(func(count int) []string { return []string{verb, p.key, cursor, "COUNT", strconv.Itoa(count)} }), 2)
-		if n, cursor = n+write(page[1].Elems), page[0].Str; cursor == "0" || p.err != nil {
+		if n, cursor = n+write(p.seen.addNew(page[1].Elems, width)), page[0].Str; cursor == "0" || p.err != nil {
 			return n
 		}
 	}

@@ -30,6 +30,7 @@ type Source struct {
 	rejected  []string // the keys of the current page that are filtered or orphaned
 	values    Values   // its other keys
 	entry     transfer.Entry
+	fallback  fallback
 }
 
 // Open connects to a standalone server, or to one primary of a cluster. The caller must close the Source.
@@ -95,7 +96,11 @@ func (s *Source) Next(ctx context.Context, p *transfer.Permit) (*transfer.Entry,
 				return nil, err
 			}
 			if s.done.Add(1); v.Payload != nil { // otherwise it has expired or was deleted since the SCAN
-				return s.describe(v)
+				if exists, err := s.describe(ctx, v, p); err != nil {
+					return nil, fmt.Errorf("key %.200q: %w", v.Key, err)
+				} else if exists {
+					return e, nil
+				}
 			}
 		case len(s.cursors) > 0:
 			if err := s.nextPage(ctx); err != nil {
@@ -111,13 +116,13 @@ func (s *Source) Next(ctx context.Context, p *transfer.Permit) (*transfer.Entry,
 	}
 }
 
-func (s *Source) describe(v Value) (*transfer.Entry, error) {
+func (s *Source) describe(ctx context.Context, v Value, p *transfer.Permit) (exists bool, err error) {
 	e := &s.entry
-	e.Key, e.ExpireAt = []byte(v.Key), v.ExpireAt
+	e.Key, e.ExpireAt, e.Untimed = []byte(v.Key), v.ExpireAt, v.Paged
 	if err := e.SetDump(v.Payload); err != nil {
-		return nil, fmt.Errorf("key %.200q: %w", v.Key, err)
+		return s.readByCommands(ctx, p, err)
 	}
-	return e, nil
+	return true, nil
 }
 
 func (s *Source) nextPage(ctx context.Context) error {

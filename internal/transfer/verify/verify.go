@@ -162,6 +162,9 @@ func (v *verifier) readSource(ctx context.Context, s transfer.Source) error {
 	for ctx.Err() == nil {
 		e, err := s.Next(ctx, v.permit)
 		if err == io.EOF { //nolint:errorlint // a wrapped EOF is a broken connection
+			if isServer && server.FallbackNote() != "" {
+				v.note("%s Only what the commands show was compared.", server.FallbackNote())
+			}
 			return v.flush(ctx)
 		} else if err != nil {
 			return err
@@ -192,6 +195,7 @@ func (v *verifier) addEntry(ctx context.Context, e *transfer.Entry) (err error) 
 		if source.Digest, err = digest.Of(e.Payload.Take()); err != nil {
 			return fmt.Errorf("key %.200q of the source: %w", e.Key, err)
 		}
+		source.Untimed = e.Untimed
 	case e.Kind != rdbfile.Unsupported, v.SkipUnsupported:
 		return nil
 	}

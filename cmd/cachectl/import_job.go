@@ -149,6 +149,7 @@ func (j *importJob) copyData() error {
 	if err != nil {
 		return err
 	}
+	j.warnOfFallback(sources)
 	if err := j.checkNoLoss(); err != nil {
 		return err
 	}

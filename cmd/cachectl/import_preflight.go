@@ -151,6 +151,9 @@ func (c *importChecks) survey(onKeys func(context.Context, int, []string) error)
 	s.OnKeys, im.Inspector = onKeys, s
 	if counts, err = c.runImport("checked", im, sources...); err == nil {
 		usage, err = s.Finish(c.ctx)
+		if c.flags.DryRun {
+			c.warnOfFallback(sources)
+		}
 	}
 	return counts, usage, err
 }

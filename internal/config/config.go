@@ -57,6 +57,8 @@ type Config struct {
 	Notes []Note `kong:"-"` // messages from parsing, to be logged
 	// GivenLimits names the explicit ones of the memory limits whose absence cached acts on; see givenLimits.
 	GivenLimits []string `kong:"-"`
+	// Defaulted names the settings that RINGCACHE_DEFAULT_ variables have set; see IsDefaulted.
+	Defaulted []string `kong:"-"`
 	// HTTPDisabled distinguishes an explicit http-port 0 from the default, for `cached local`.
 	HTTPDisabled bool `kong:"-"`
 	// NoAppendOnly distinguishes an explicit appendonly no, which may delete journals, from the default.

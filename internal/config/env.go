@@ -33,17 +33,29 @@ func IsKubernetesServiceVar(name, value string) bool {
 	return strings.HasSuffix(name, "_PORT") && serviceAddress.MatchString(value)
 }
 
-// readEnv returns the settings in the environment, by name. It strips trailing newlines, which often come from files.
-func readEnv() (values map[string]string, notes []Note, err error) {
-	values = make(map[string]string)
+// environment holds the settings in the environment, by name.
+type environment struct {
+	values   map[string]string
+	defaults map[string]string // see defaultPrefix
+	notes    []Note
+}
+
+// readEnv reads the environment. It strips trailing newlines, which often come from files.
+func readEnv() (environment, error) {
+	values, defaults := make(map[string]string), make(map[string]string)
 	ours := make(map[string]bool)
 	var skipped []string
+	var notes []Note
 	for _, s := range settings() {
-		for _, name := range []string{s.alias, s.name} {
+		names := []string{s.name, defaultPrefix + s.name}
+		if s.alias != "" {
+			names = append([]string{s.alias, defaultPrefix + s.alias}, names...)
+		}
+		for _, name := range names {
 			v := envName(name)
-			ours[v] = name != ""
+			ours[v] = true
 			text, ok := os.LookupEnv(v)
-			if !ok || name == "" {
+			if !ok {
 				continue
 			}
 			if IsKubernetesServiceVar(v, text) {
@@ -52,11 +64,15 @@ func readEnv() (values map[string]string, notes []Note, err error) {
 			}
 			value := CutLineEnd(text)
 			if err := s.check(value); value == "" && text != "" {
-				return nil, nil, fmt.Errorf("--%s: %w (from the variable %s)", s.name, errEmptyLine, v)
+				return environment{}, fmt.Errorf("--%s: %w (from the variable %s)", s.name, errEmptyLine, v)
 			} else if err != nil {
-				return nil, nil, fmt.Errorf("--%s: %w (from the variable %s)", s.name, err, v)
+				return environment{}, fmt.Errorf("--%s: %w (from the variable %s)", s.name, err, v)
 			}
-			values[s.name] = value
+			if strings.HasPrefix(name, defaultPrefix) {
+				defaults[s.name] = value
+			} else {
+				values[s.name] = value
+			}
 		}
 	}
 	for _, pair := range os.Environ() {
@@ -74,5 +90,5 @@ func readEnv() (values map[string]string, notes []Note, err error) {
 		notes = append(notes, Note{slog.LevelInfo, "ignoring variables that Kubernetes sets to service addresses: " + strings.Join(skipped, ", ")})
 	}
 	slices.SortFunc(notes, func(a, b Note) int { return strings.Compare(a.Text, b.Text) })
-	return values, notes, nil
+	return environment{values, defaults, notes}, nil
 }

@@ -29,13 +29,13 @@ func FromValues(values map[string]string) (Config, error) {
 		}
 		args = append(args, "--"+name+"="+values[name])
 	}
-	noEnv := func() (map[string]string, []Note, error) { return nil, nil, nil }
+	noEnv := func() (environment, error) { return environment{}, nil }
 	c, _, err := parseWith(args, noEnv, "", "", io.Discard)
 	return c, err
 }
 
 // envReader returns the settings in the environment, by name.
-type envReader func() (map[string]string, []Note, error)
+type envReader func() (environment, error)
 
 func parseWith(args []string, env envReader, description, version string, stdout io.Writer) (c Config, done bool, err error) {
 	var cli struct {
@@ -70,6 +70,7 @@ func parseWith(args []string, env envReader, description, version string, stdout
 	if done {
 		return Config{}, true, nil
 	}
+	cli.markDefaulted(given.defaults)
 	cli.resolveBind()
 	if err == nil {
 		err = sourceErr
@@ -94,7 +95,7 @@ func parseWith(args []string, env envReader, description, version string, stdout
 	}
 	cli.Notes = slices.Concat(given.notes, cli.Notes, cli.noEffectNotes(given.names(args)))
 	cli.Notes = append(cli.Notes, percentNotes(cgroup.Current().Memory, given.text(args, "maxmemory"))...)
-	cli.GivenLimits = givenLimits(given.names(args))
+	cli.GivenLimits = givenLimits(append(given.names(args), cli.Defaulted...))
 	cli.HTTPDisabled = cli.HTTPPort == 0 && slices.Contains(given.names(args), "http-port")
 	cli.NoAppendOnly = cli.AppendOnly != Yes && slices.Contains(given.names(args), "appendonly")
 	cli.NoPassword = cli.RequirePass == "" && (given.fileClearsPassword || slices.Contains(flagNames(args), "requirepass"))
@@ -126,8 +127,7 @@ var mapper = kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value)
 
 // sources is a kong.Resolver for the environment and the config file.
 type sources struct {
-	values map[string]string
-	notes  []Note
+	environment // with the file's values and notes, and only the defaults that apply
 
 	filePassword string // the requirepass of the file, even if something overrides it
 	// fileClearsPassword means that the file has an empty requirepass. An empty variable says nothing of the kind,
@@ -137,26 +137,35 @@ type sources struct {
 
 // readSources reads the environment, and the file that it or the command line names.
 func readSources(args []string, env envReader) (*sources, error) {
-	values, notes, err := env()
+	e, err := env()
 	if err != nil {
 		return new(sources), err
 	}
-	path := values["config"]
+	r := &sources{environment: e}
+	path, named := e.values["config"]
+	if !named {
+		path = e.defaults["config"]
+	}
 	for _, a := range args {
 		if given, ok := strings.CutPrefix(a, "--config="); ok {
 			path = given
 		}
 	}
-	if path == "" {
-		return &sources{values: values, notes: notes}, nil
+	if path != "" {
+		file, more, err := readFile(path)
+		if err != nil {
+			return new(sources), err
+		}
+		r.filePassword, named = file["requirepass"]
+		r.fileClearsPassword = named && r.filePassword == ""
+		maps.Copy(file, e.values)
+		r.values, r.notes = file, append(e.notes, more...)
 	}
-	file, more, err := readFile(path)
-	if err != nil {
-		return new(sources), err
+	r.defaults = applicableDefaults(e.defaults, r.names(args))
+	if password, ok := r.defaults["requirepass"]; ok {
+		r.filePassword = password // it does not outrank the file's user lines
 	}
-	password, named := file["requirepass"]
-	maps.Copy(file, values)
-	return &sources{file, append(notes, more...), password, named && password == ""}, nil
+	return r, nil
 }
 
 // names returns the settings that were set in any source.
@@ -181,6 +190,9 @@ func (r *sources) Validate(*kong.Application) error { return nil }
 // Resolve returns the value of a flag that the command line does not have, or nil.
 func (r *sources) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 	if value, ok := r.values[flag.Name]; ok {
+		return value, nil
+	}
+	if value, ok := r.defaults[flag.Name]; ok {
 		return value, nil
 	}
 	return nil, nil //nolint:nilnil // kong's way to say that this resolver has no value

@@ -35,7 +35,7 @@ func (r *sources) text(args []string, name string) string {
 			return CutLineEnd(text)
 		}
 	}
-	return CutLineEnd(r.values[name])
+	return CutLineEnd(r.values[name] + r.defaults[name]) // at most one has it
 }
 
 // givenLimits returns those of names that cached would otherwise warn about, or fit to its container.

@@ -99,6 +99,9 @@ type Config struct {
 	// NewClusterDensity is recorded if this node creates the cluster; see CreatedWithDensity.
 	NewClusterDensity bool
 
+	// NewClusterSettings are stored if this node creates the cluster, unless Settings has them. They are not flags.
+	NewClusterSettings map[string]string
+
 	// AutoRebalance rebalances slots that have been uneven for a while. The leader's value applies.
 	AutoRebalance bool
 	// RebalanceReturned, without AutoRebalance, rebalances only to give a node that was missing its share back.

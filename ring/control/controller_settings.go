@@ -34,7 +34,16 @@ const appendFsyncSetting, defaultAppendFsync = "appendfsync", "everysec"
 var journalSettings = []string{appendFsyncSetting, appendOnlySetting}
 
 // firstSettings returns the settings of a new cluster's first map, so that its first write is already durable.
-func firstSettings(flags map[string]string) (changes []ring.Change) {
+func firstSettings(flags, defaults map[string]string) (changes []ring.Change) {
+	for _, name := range slices.Sorted(maps.Keys(defaults)) {
+		set := ring.Setting{Name: name, Value: defaults[name]} // without Own, it outlasts the absence of a flag
+		if name == appendOnlySetting {
+			set.Own = set.Value // an absent flag abstains anyway, and Own lets flags turn it off
+		}
+		if flags[name] == "" {
+			changes = append(changes, ring.SetSetting{Setting: set})
+		}
+	}
 	for _, name := range journalSettings {
 		if flag := flags[name]; flag != "" {
 			changes = append(changes, ring.SetSetting{Setting: ring.Setting{Name: name, Value: flag, Own: flag}})

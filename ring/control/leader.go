@@ -261,7 +261,7 @@ func (l *leadership) bootstrap() error {
 	if l.plane.cfg.NewClusterDensity {
 		changes = append(changes, ring.SetSetting{Setting: ring.Setting{Name: createdWithDensitySetting, Value: "yes"}})
 	}
-	_, err := l.propose(append(changes, firstSettings(l.plane.cfg.Settings)...)...)
+	_, err := l.propose(append(changes, firstSettings(l.plane.cfg.Settings, l.plane.cfg.NewClusterSettings)...)...)
 	return err
 }
 

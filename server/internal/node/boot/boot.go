@@ -203,7 +203,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	var warn busWarning
 	ctl, err := control.Start(control.Config{
 		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeFlags: nodeFlags(&cfg),
-		NodeTimeout: cfg.NodeTimeout.Std(), Bus: listener, Logger: log,
+		NewClusterSettings: sharedDefaults(&cfg),
+		NodeTimeout:        cfg.NodeTimeout.Std(), Bus: listener, Logger: log,
 		LostSlotsAfter: cfg.LostAfter.Std(), AutoRebalance: cfg.AutoRebalance == config.RebalanceAlways,
 		AutoColocate: cfg.AutoColocate == config.Yes, BootstrapExpect: cfg.BootstrapExpect, NewClusterDensity: cfg.WantsDensity(),
 		AutoRemoveAfter: cfg.AutoRemoveAfter.Std(), RebalanceReturned: cfg.AutoRebalance == config.RebalanceReturned,

@@ -120,7 +120,7 @@ func setFailed(name string, err error) error {
 func nodeFlags(c *config.Config) map[string]string {
 	defaults, flags := new(config.Default()).ClusterWide(), map[string]string{}
 	for name, value := range c.ClusterWide() {
-		if value != defaults[name] {
+		if value != defaults[name] && !c.IsDefaulted(name) {
 			flags[name] = value[:min(len(value), ring.MaxSettingValue)]
 		}
 	}
@@ -131,8 +131,15 @@ func nodeFlags(c *config.Config) map[string]string {
 // value in the cluster.
 func sharedFlags(c *config.Config) map[string]string {
 	flags := c.Shared()
-	maps.DeleteFunc(flags, func(_, value string) bool { return value == "" })
+	maps.DeleteFunc(flags, func(name, value string) bool { return value == "" || c.IsDefaulted(name) })
 	return flags
+}
+
+// sharedDefaults returns the values that sharedFlags omits because the operator has not chosen them.
+func sharedDefaults(c *config.Config) map[string]string {
+	defaults := c.Shared()
+	maps.DeleteFunc(defaults, func(name, value string) bool { return value == "" || !c.IsDefaulted(name) })
+	return defaults
 }
 
 // follow applies the cluster's agreed settings to the store. Call it before creating the server, so that the
@@ -160,7 +167,7 @@ func (c clusterConfig) follow() {
 			switch err := c.Store.Set([][2]string{{name, value}}); {
 			case err != nil:
 				log.Error("this node cannot apply a cluster setting", "setting", name, "value", value, "err", err)
-			case flag != "" && flag != value:
+			case flag != "" && flag != value && !c.Load().IsDefaulted(name):
 				log.Warn("a cluster setting differs from this node's flag; the flag applies once all nodes restart with a new value, and CONFIG SET changes it for all",
 					"setting", name, "value", value, "flag", flag)
 			default:
@@ -173,7 +180,7 @@ func (c clusterConfig) follow() {
 // followOverrides returns a cluster map callback that applies each cluster-wide CONFIG SET to the store, and restores
 // the node's flag when that override ends. It applies only changes, so a local CONFIG SET at the shard port lasts.
 func followOverrides(store *config.Store, log *slog.Logger) func(*ring.Map) {
-	flags, defaults := store.Load().ClusterWide(), new(config.Default()).ClusterWide()
+	flags, chosen := store.Load().ClusterWide(), nodeFlags(store.Load())
 	applied, wantsDensity := map[string]control.Override{}, store.Load().WantsDensity()
 	return func(m *ring.Map) {
 		var pairs [][2]string
@@ -190,12 +197,13 @@ func followOverrides(store *config.Store, log *slog.Logger) func(*ring.Map) {
 				o.Value = cmp.Or(o.Value, flag)
 			}
 			pair := [2]string{name, o.Value}
+			_, isChosen := chosen[name]
 			switch _, err := store.Check([][2]string{pair}); {
 			case err != nil: // the value may come from a node of a newer version
 				log.Error("this node cannot apply a cluster setting", "setting", name, "value", o.Value, "err", err)
 				continue
 			case o.Value == store.Get(name)[0][1]:
-			case o.Epoch != 0 && flag != defaults[name] && flag != o.Value:
+			case o.Epoch != 0 && isChosen && flag != o.Value:
 				log.Warn("CONFIG SET overrides a flag of this node, until all nodes have the same new flag", "setting", name, "value", o.Value, "flag", flag)
 			default:
 				log.Info("a cluster setting has changed", "setting", name, "value", o.Value)

@@ -112,6 +112,8 @@ func (l *local) prepare() error {
 			return errors.New("--cluster-announce-tls-port cannot be used with cached local, because each node needs its own port")
 		case settings.TLSPort != 0 && max(settings.TLSPort-settings.Port, settings.Port-settings.TLSPort) < l.cfg.Nodes:
 			return fmt.Errorf("--tls-port must be at least %d away from --port, because the other nodes use the next ports", l.cfg.Nodes)
+		case settings.ReadStdin:
+			return errors.New("only one node could read standard input: use a regular config file")
 		case len(settings.Join) > 0:
 			return errors.New("--join cannot be used with cached local, which creates its own cluster")
 		}

@@ -3,6 +3,9 @@ package config
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,24 +14,94 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-func TestJoinArgs(t *testing.T) {
-	for _, test := range []struct{ args, want []string }{
-		{[]string{"--port", "1", "--zone=a"}, []string{"--port=1", "--zone=a"}},
-		{[]string{"--list-max-ziplist-size", "-2"}, []string{"--list-max-listpack-size=-2"}},
-		{[]string{"--requirepass", "--x"}, []string{"--requirepass=--x"}},
-		{[]string{"--port", "--zone", "a"}, []string{"--port", "--zone=a"}},
-		{[]string{"--port"}, []string{"--port"}},
-		{[]string{"--port", "1", "--hold=1s", "--port", "2"}, []string{"--port=2", "--hold=1s"}},
-		{[]string{"--bind", "127.0.0.1", "-::1", "--save", "900", "1", "--save", "60", "5"}, []string{"--bind=127.0.0.1 -::1", "--save=900 1 60 5"}},
-		{[]string{"--save", "900 1", "--save", ""}, []string{"--save="}},
-		{[]string{"--nosuch", "1", "--port", "1", "stray"}, []string{"--nosuch", "1", "--port=1", "stray"}},
-		{[]string{"/etc/redis.conf", "--port", "1", "b.conf"}, []string{"--config=/etc/redis.conf", "--port=1", "b.conf"}},
-		{[]string{"-h", "--port", "1", "--", "--port", "2"}, []string{"-h", "--port=1", "--", "--port", "2"}},
+func TestArgumentForms(t *testing.T) {
+	for _, test := range []struct {
+		args []string
+		want string // the lines, sorted
+	}{
+		{[]string{"--port", "1", "--zone=a b"}, "port 1|zone a b"},
+		{[]string{"-port", "1", "-zone=a", "--HOLD", "1s", "--"}, "hold 1s|port 1|zone a"},
+		{[]string{"--list-max-ziplist-size", "-2"}, "list-max-listpack-size -2"},
+		{[]string{"--requirepass", "--x", "--zone", "-port"}, "requirepass --x|zone -port"},
+		{[]string{"--port", "x", "--hold=1s", "--port", "2\n"}, "hold 1s|port 2"},
+		{[]string{"--bind", "127.0.0.1", "-::1", "--save", "900", "1", "--save", "60", "5"}, "bind 127.0.0.1 -::1|save 900 1 60 5"},
+		{[]string{"--save", "900 1", "--save", ""}, "save "},
+		{[]string{"--save 900", "1", "--save", "--appendonly no"}, "appendonly no|save "},
+		{[]string{"--save"}, "save "},
+		{[]string{`--save ""`, `--requirepass "a=b c"`, "--primaryauth x"}, "masterauth x|requirepass a=b c|save "},
+		{[]string{"--user", "a", "on", "-save", "-config", "--user=b off"}, "user user a on -save -config\nuser b off"},
+		{[]string{"--replicaof", "NO", "ONE", "--loadmodule", "a.so", "x", "--lookahead", "8"}, "lookahead 8|replicaof "},
+		{[]string{"/etc/redis/main", "--zone", "-"}, "config /etc/redis/main|zone -"},
+		{[]string{"a.conf", "--config", "b"}, "config b"},
 	} {
-		if diff := cmp.Diff(test.want, joinArgs(test.args)); diff != "" {
-			t.Errorf("%q:\n%s", test.args, diff)
+		cl, err := readArgs(test.args)
+		if err != nil {
+			t.Errorf("%q: %v", test.args, err)
+			continue
+		}
+		var lines []string
+		for _, name := range slices.Sorted(maps.Keys(cl.values)) {
+			lines = append(lines, name+" "+cl.values[name])
+		}
+		if got := strings.Join(lines, "|"); got != test.want || cl.stdin {
+			t.Errorf("%q: %q, want %q", test.args, got, test.want)
 		}
 	}
+}
+
+func TestRefusedArguments(t *testing.T) {
+	for want, args := range map[string][]string{
+		"--requirepass: takes one value": {"--requirepass x --appendonly yes"},
+		"--requirepass: needs a value":   {"--requirepass ", "--appendonly yes"},
+		"--zone: unbalanced quotes":      {`--zone "a`},
+		"--rename-command: commands":     {"--rename-command", "FLUSHALL", ""},
+		"failover is built in":           {"--sentinel"},
+		"--include: open none":           {"--include", "none"},
+		"unexpected argument b.conf":     {"--port", "1", "b.conf"},
+		"unexpected argument --port":     {"--", "--port", "1"},
+		"at most 10000 arguments":        make([]string, maxFileLines+1),
+	} {
+		if _, err := load(args, environment{}, nil); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.40q: %v, want %s", args, err, want)
+		}
+	}
+}
+
+// The order is that of redis-server: the file, standard input, and then the flags with the files that they include.
+func TestOrderOfSources(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir+"/main", "port 1\nhz 1\nmaxclients 1\nzone a\nuser a on")
+	write(t, dir+"/more", "maxclients 3\nzone c")
+	args := []string{dir + "/main", "--maxclients 4", "--include", dir + "/more", "--zone", "d", "--user", "b", "on", "-"}
+	c, err := load(args, environment{}, strings.NewReader("hz 2\nmaxclients 2"))
+	if got := fmt.Sprintf("%d %d %d %s %q", c.Port, c.Hz, c.MaxClients, c.Zone, c.UserLines); err != nil || got != `1 2 3 d "user a on\nuser b on"` {
+		t.Errorf("%s: %v", got, err)
+	}
+	if c := parse(t, "--requirepass", "old", "--user", "default on >new ~* &* +@all"); c.UserLines == "" {
+		t.Error("requirepass outranks the flag for the default user")
+	}
+}
+
+// Whatever the arguments, the options cover each of them once, and an error never shows a password.
+func FuzzArgs(f *testing.F) {
+	for _, seed := range []string{"--port\x001", "--save\x00--user a on >p\x00-", "--maxmemory\x001\x00mb", "-zone='\x00--", "--user=\x00--bind"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if strings.Contains(strings.ToLower(text), include) || strings.Contains(text, "hunter2") {
+			t.Skip("it would read a file, or has the password elsewhere")
+		}
+		args, next := append([]string{"--requirepass hunter2"}, strings.Split(text, "\x00")...), 0
+		for _, o := range scanArgs(args) {
+			if o.from != next || o.to <= o.from {
+				t.Fatalf("option %+v after %d", o, next)
+			}
+			next = o.to
+		}
+		if _, err := readArgs(args); next != len(args) || err != nil && strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%d of %d arguments: %v", next, len(args), err)
+		}
+	})
 }
 
 // A value means the same as a flag, a variable and a file line, even if it starts with "-" or is a list.

@@ -24,8 +24,8 @@
 //	tell:"text"        for a setting without effect: the warning logged for a non-default value
 //	unit:"s"           a duration shown in whole seconds; a bare number means seconds
 //
-// Precedence is flag, environment, file, default. All sources share one parser, so they accept the same values and give
-// the same errors. A running node reads immutable snapshots, which CONFIG SET replaces atomically.
+// Precedence is flag, environment, file, default. Flags are read as lines of a file, so both accept the same values and
+// give the same errors. A running node reads immutable snapshots, which CONFIG SET replaces atomically.
 //
 // Secrets are never shown, because CONFIG GET output ends up in tickets. Every value that CONFIG GET shows parses back,
 // and writing back a secret's mask leaves the secret unchanged.
@@ -65,6 +65,10 @@ type Config struct {
 	NoAppendOnly bool `kong:"-"`
 	// NoPassword distinguishes an empty requirepass in a flag or file, which may open a node, from the default.
 	NoPassword bool `kong:"-"`
+	// ReadStdin means that standard input was read as a config file.
+	ReadStdin bool `kong:"-"`
+	// AskedDatabases is the value given for databases, if it exceeds the number that a node has.
+	AskedDatabases int `kong:"-"`
 	// FileSecrets is the content of --cluster-secret-file; see ClusterSecrets.
 	FileSecrets []string `kong:"-"`
 	// DensityUnavailable is set while the cluster has nodes of an older version; see Policy.
@@ -72,7 +76,7 @@ type Config struct {
 
 	// StartedAt is set once the node runs; see Base.
 	StartedAt BasePort `kong:"-"`
-	// UserLines holds the config file's user lines, in the syntax of an ACL file. It contains password hashes.
+	// UserLines holds the user lines of the config file and the flags, as in an ACL file, with password hashes.
 	UserLines string `kong:"-"`
 
 	Port           int    `name:"port" group:"net" default:"7000" range:"0 55535" conf:"common" help:"Client port. The node also uses this port + 5500 (shard port) and + 10000 (cluster bus, TCP and UDP). With 0, --tls-port takes its place, or a single node serves only --unixsocket. CONFIG SET can only close and reopen it."`
@@ -187,7 +191,7 @@ type Config struct {
 	RedisProcess     `why:"These are fixed, or left to the operating system or service manager."`
 
 	SlotStats YesNo  `name:"cluster-slot-stats-enabled" hidden:"" default:"yes" only:"yes" only-why:"slot statistics are always collected" help:"Always yes."`
-	ReplicaOf string `name:"replicaof" older:"slaveof" hidden:"" default:"" only:"" only-why:"replicas are placed automatically; add a node with --join" conf:"immutable" help:"Always empty."`
+	ReplicaOf string `name:"replicaof" older:"slaveof" hidden:"" default:"" only:"" only-why:"a node cannot be the replica of a given server; add a node to a cluster with --join, or follow a Redis server with cachectl import --follow" conf:"immutable,words" help:"Always empty."`
 }
 
 // defaults is built once; Default hands out copies.
@@ -326,7 +330,7 @@ func isLoopback(host string) bool {
 }
 
 // Check validates combinations of settings, such as protected mode, and returns a one-line error that says what to
-// change. It is not named Validate because kong would then call it too early.
+// change.
 func (c *Config) Check() error {
 	if len(c.Bind) == 0 {
 		return fmt.Errorf("--bind needs at least one address")

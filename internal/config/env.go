@@ -62,8 +62,11 @@ func readEnv() (environment, error) {
 				skipped = append(skipped, v)
 				continue
 			}
-			value := CutLineEnd(text)
-			if err := s.check(value); value == "" && text != "" {
+			value, differs := nearestValue(s, CutLineEnd(text))
+			if differs != "" {
+				notes = append(notes, Note{slog.LevelWarn, v + ": " + differs})
+			}
+			if err := s.check(value); CutLineEnd(text) == "" && text != "" {
 				return environment{}, fmt.Errorf("--%s: %w (from the variable %s)", s.name, errEmptyLine, v)
 			} else if err != nil {
 				return environment{}, fmt.Errorf("--%s: %w (from the variable %s)", s.name, err, v)

@@ -36,7 +36,7 @@ var refusedDirectives = map[string]string{
 
 // ignoredDirectives are unsupported redis.conf lines that are safe to skip, each with an optional warning.
 var ignoredDirectives = map[string]string{
-	"loadmodule":               "ignored, because modules are not supported",
+	"loadmodule":               "ignored, because modules are not supported: the module's commands do not exist",
 	"list-max-ziplist-entries": "",
 	"list-max-ziplist-value":   "",
 	"lua-replicate-commands":   "",
@@ -68,7 +68,7 @@ func ParseFile(text string) (lines []Line, notes []Note, err error) {
 		if row == "" || row[0] == '#' {
 			continue
 		}
-		l, warning, err := parseLine(row, len(errs) < maxFileErrors, rewritten)
+		l, warning, err := parseLine(row, lineContext{suggest: len(errs) < maxFileErrors, rewritten: rewritten})
 		if err != nil {
 			errs = append(errs, fmt.Sprintf("line %d: %s", number, err))
 			continue
@@ -87,9 +87,31 @@ func ParseFile(text string) (lines []Line, notes []Note, err error) {
 	return lines, notes, nil
 }
 
-// parseLine parses a line that is neither blank nor a comment. l.Name is empty if the line has no effect. suggest
-// enables spelling suggestions, which take a millisecond each. rewritten is set if the file has a rewriteMarker.
-func parseLine(row string, suggest, rewritten bool) (l Line, warning string, err error) {
+// lineContext says where a line comes from.
+type lineContext struct {
+	flag      bool // it is on the command line
+	rewritten bool // its file has a rewriteMarker
+	suggest   bool // errors may have spelling suggestions, which take a millisecond each
+}
+
+// directiveName returns the canonical form of a name that may begin a line, or "".
+func directiveName(name string) string {
+	name = strings.ToLower(name)
+	if s := lookup(cmp.Or(newerNames[name], name)); s != nil {
+		return s.name
+	}
+	_, ignored := ignoredDirectives[name]
+	if ignored || refusedDirectives[name] != "" || slices.Contains(newerIgnored, name) {
+		return name
+	}
+	if name == include || name == userLine {
+		return name
+	}
+	return ""
+}
+
+// parseLine parses a line of a file that is neither blank nor a comment.
+func parseLine(row string, in lineContext) (l Line, warning string, err error) {
 	if i := strings.IndexFunc(row, unicode.IsSpace); i > 0 { // accept any Unicode space after the name
 		row = row[:i] + " " + strings.TrimSpace(row[i:])
 	}
@@ -97,32 +119,34 @@ func parseLine(row string, suggest, rewritten bool) (l Line, warning string, err
 	if err != nil {
 		return l, "", err
 	}
-	name := strings.ToLower(words[0].text)
-	value := joinWords(words[1:])
-	name = cmp.Or(newerNames[name], name)
+	return parseWords(words, in)
+}
+
+// parseWords interprets a name and its values, from a file or the command line. l.Name is empty if the line has no
+// effect.
+func parseWords(words []word, in lineContext) (l Line, warning string, err error) {
+	name, value := directiveName(words[0].text), joinWords(words[1:])
 	s := lookup(name)
-	switch {
-	case name == userLine && len(words) > 1:
-		line, err := parseUser(words[1:], rewritten)
+	switch why, ignored := ignoredDirectives[name]; {
+	case name == "":
+		return l, "", unknownLine(words, in.suggest)
+	case len(words) == 1 && name != "save": // as in Redis, a bare save removes the rules
+		return l, "", fmt.Errorf("%s has no value", name)
+	case name == userLine:
+		line, err := parseUser(words[1:], in.rewritten)
 		return Line{Name: name, Value: line}, "", err
-	case s == nil && len(words) > 1 && slices.Contains(newerIgnored, name):
-		return Line{Name: name, Value: value}, ignoredWarning(name, value), nil
-	case refusedDirectives[name] != "" && len(words) > 1:
+	case refusedDirectives[name] != "":
 		return l, "", fmt.Errorf("%s: %s", name, refusedDirectives[name])
-	case s == nil && len(words) > 1 && name == include:
-		return Line{Name: name, Value: value}, "", nil
+	case ignored && why != "":
+		return l, name + ": " + why, nil
+	case ignored:
+		return l, "", nil
 	case s == nil:
-		if why, ok := ignoredDirectives[name]; ok && len(words) > 1 {
-			if why != "" {
-				why = name + ": " + why
-			}
-			return l, why, nil
-		}
-		return l, "", unknownLine(words, suggest)
-	case s.flagOnly:
-		return l, "", fmt.Errorf("%s is not allowed in a config file", s.name)
-	case len(words) == 1:
-		return l, "", fmt.Errorf("%s has no value", s.name)
+		return Line{Name: name, Value: value}, ignoredWarning(name, value), nil
+	case s.flagOnly && !in.flag:
+		return l, "", fmt.Errorf("%s is not allowed in a config file", name)
+	case s.hostname && !in.flag && s.check(value) != nil: // files of versions before 0.3.0 could have any text
+		return Line{Name: name}, name + ": ignored: " + s.check(value).Error(), nil
 	}
 	hint := s.lintValue(words[1:], value)
 	value, differs := nearestValue(s, value)

@@ -31,7 +31,7 @@ func TestParseFile(t *testing.T) {
 
 func TestParseFileErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"port 7000\nslaveof a 1":                 "line 2: replicaof: argument must be '': replicas are placed automatically; add a node with --join",
+		"port 7000\nslaveof a 1":                 "line 2: replicaof: argument must be '': " + lookup("replicaof").onlyWhy,
 		"port 7000\nnosuch a 1":                  "line 2: unknown setting 'nosuch'",
 		"appendonly maybe":                       "line 1: appendonly: argument must be 'yes' or 'no'",
 		"user bob '~a +@all'":                    "line 1: " + errUserSpace.Error(),
@@ -57,7 +57,7 @@ func TestParseFileErrors(t *testing.T) {
 		t.Errorf("many errors: %v", err)
 	}
 	for _, suggest := range []bool{true, false} { // suggestions are slow, so they can be turned off
-		if _, _, err := parseLine("maxmemroy 1gb", suggest, false); err == nil || strings.HasSuffix(err.Error(), "did you mean maxmemory?") != suggest {
+		if _, _, err := parseLine("maxmemroy 1gb", lineContext{suggest: suggest}); err == nil || strings.HasSuffix(err.Error(), "did you mean maxmemory?") != suggest {
 			t.Errorf("suggest %v: %v", suggest, err)
 		}
 	}
@@ -65,7 +65,7 @@ func TestParseFileErrors(t *testing.T) {
 	if err := os.WriteFile(big, make([]byte, maxFileBytes+1), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := readFile(big); err == nil || !strings.Contains(err.Error(), "at most 1048576 bytes") {
+	if _, err := readConfig(big, nil); err == nil || !strings.Contains(err.Error(), "at most 1048576 bytes") {
 		t.Errorf("a file over the limit: %v", err)
 	}
 }

@@ -1,15 +1,13 @@
 package config
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
-	"reflect"
+	"os"
 	"slices"
 	"strings"
-
-	"github.com/alecthomas/kong"
 
 	"github.com/ringcache/ringcache/internal/cgroup"
 )
@@ -17,183 +15,130 @@ import (
 // Parse reads and validates the settings from args (without the program name), the environment and the config file. For
 // --help and --version it prints to stdout and sets done. An error is a one-line usage error.
 func Parse(args []string, description, version string, stdout io.Writer) (c Config, done bool, err error) {
-	return parseWith(args, readEnv, description, version, stdout)
+	if flag := helpFlag(args); flag != "" {
+		return Config{}, true, printHelp(flag, description, version, stdout)
+	}
+	env, err := readEnv()
+	if err != nil {
+		return Config{}, false, err
+	}
+	c, err = load(args, env, os.Stdin)
+	return c, false, err
 }
 
 // FromValues is Parse for an embedded node: it takes the flags by name, and ignores the environment.
 func FromValues(values map[string]string) (Config, error) {
 	var args []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if flagSetting("--"+name) == nil {
+		if byName()[name] == nil {
 			return Config{}, fmt.Errorf("unknown setting %q", printable(name))
 		}
 		args = append(args, "--"+name+"="+values[name])
 	}
-	noEnv := func() (environment, error) { return environment{}, nil }
-	c, _, err := parseWith(args, noEnv, "", "", io.Discard)
-	return c, err
+	return load(args, environment{}, nil)
 }
 
-// envReader returns the settings in the environment, by name.
-type envReader func() (environment, error)
-
-func parseWith(args []string, env envReader, description, version string, stdout io.Writer) (c Config, done bool, err error) {
-	var cli struct {
-		Config
-
-		Version kong.VersionFlag `name:"version" help:"Show the version."`
-	}
-	args = joinArgs(args)
-	given, sourceErr := readSources(args, env)
-	parser, err := kong.New(&cli,
-		kong.Name("cached"),
-		kong.Description(description),
-		kong.Vars{"version": version},
-		kong.ExplicitGroups(groups),
-		kong.ConfigureHelp(kong.HelpOptions{WrapUpperBound: helpColumns, NoAppDescFormat: true}),
-		kong.ValueFormatter(flagHelp),
-		kong.Writers(stdout, stdout),
-		kong.Exit(func(int) { done = true }),
-		kong.Resolvers(given),
-		kong.KindMapper(reflect.Int, mapper), kong.KindMapper(reflect.String, mapper), kong.KindMapper(reflect.Slice, mapper),
-		kong.TypeMapper(reflect.TypeFor[Size](), mapper), kong.TypeMapper(reflect.TypeFor[Duration](), mapper),
-		kong.TypeMapper(reflect.TypeFor[Grace](), mapper), kong.TypeMapper(reflect.TypeFor[AutoGrace](), mapper),
-		kong.TypeMapper(reflect.TypeFor[SizeOrPercent](), mapper),
-		kong.TypeMapper(reflect.TypeFor[YesNo](), mapper), kong.TypeMapper(reflect.TypeFor[Perm](), mapper),
-		kong.TypeMapper(reflect.TypeFor[OutputLimits](), mapper), kong.TypeMapper(reflect.TypeFor[Events](), mapper),
-	)
+// load returns the validated settings of all sources. It reads stdin only if args ask for that.
+func load(args []string, env environment, stdin io.Reader) (Config, error) {
+	given, err := readSources(args, env, stdin)
 	if err != nil {
-		return Config{}, false, err
+		return Config{}, HideValues(err, args)
 	}
-	selectHelp(parser.Model, slices.Contains(args, "-h"))
-	_, err = parser.Parse(args)
-	if done {
-		return Config{}, true, nil
+	c := Default()
+	for _, s := range settings() {
+		if text, ok := given.text(s.name); ok {
+			v, err := s.parse(s.fieldOf(&c), text) // the built-in default completes a partial value
+			if err != nil {
+				return Config{}, fmt.Errorf("--%s: %w", s.name, err)
+			}
+			s.fieldOf(&c).Set(v)
+		}
 	}
-	cli.markDefaulted(given.defaults)
-	cli.resolveBind()
-	if err == nil {
-		err = sourceErr
+	c.markDefaulted(given.defaults)
+	if err := c.resolve(given); err != nil {
+		return Config{}, err
 	}
-	if err == nil {
-		err = cli.readSecrets()
-	}
-	if err == nil {
-		err = cli.resolveUsers(given.values[userLine], given.filePassword)
-	}
-	if err == nil {
-		err = cli.checkSocketGroup(given.values["unixsocketgroup"])
-	}
-	if err == nil {
-		err = cli.resolveSocketOnly()
-	}
-	if err == nil {
-		err = cli.Check()
-	}
-	if err != nil {
-		return Config{}, false, HideValues(err, args)
-	}
-	cli.Notes = slices.Concat(given.notes, cli.Notes, cli.noEffectNotes(given.names(args)))
-	cli.Notes = append(cli.Notes, percentNotes(cgroup.Current().Memory, given.text(args, "maxmemory"))...)
-	cli.GivenLimits = givenLimits(append(given.names(args), cli.Defaulted...))
-	cli.HTTPDisabled = cli.HTTPPort == 0 && slices.Contains(given.names(args), "http-port")
-	cli.NoAppendOnly = cli.AppendOnly != Yes && slices.Contains(given.names(args), "appendonly")
-	cli.NoPassword = cli.RequirePass == "" && (given.fileClearsPassword || slices.Contains(flagNames(args), "requirepass"))
-	return cli.Config, false, nil
+	names := slices.Collect(maps.Keys(given.values))
+	maxMemory, _ := given.text("maxmemory")
+	databases, _ := given.text("databases")
+	c.Notes = slices.Concat(given.notes, c.Notes, c.noEffectNotes(names), percentNotes(cgroup.Current().Memory, maxMemory))
+	c.noteDatabases(databases)
+	c.GivenLimits = givenLimits(append(names, c.Defaulted...))
+	c.HTTPDisabled = c.HTTPPort == 0 && slices.Contains(names, "http-port")
+	c.NoAppendOnly = c.AppendOnly != Yes && slices.Contains(names, "appendonly")
+	c.NoPassword = c.RequirePass == "" && given.clearsPassword
+	c.ReadStdin = given.stdin
+	return c, nil
 }
 
-// mapper makes kong use setting.parse, so that every source accepts the same values.
-var mapper = kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value) error {
-	token, err := ctx.Scan.PopValue("value")
-	if err != nil {
-		return errors.New("needs a value")
-	}
-	given := token.String()
-	text := CutLineEnd(given)
-	if text == "" && given != "" {
-		return errEmptyLine
-	}
-	s := lookup(ctx.Value.Name)
-	if s == nil {
-		return fmt.Errorf("unknown setting %s", ctx.Value.Name)
-	}
-	v, err := s.parse(s.fieldOf(defaults()), text) // the default completes a partial value
-	if err != nil {
+// resolve completes the settings that depend on others or on the machine, and validates the result.
+func (c *Config) resolve(given *sources) error {
+	c.resolveBind()
+	if err := c.readSecrets(); err != nil {
 		return err
 	}
-	target.Set(v)
-	return nil
-})
-
-// sources is a kong.Resolver for the environment and the config file.
-type sources struct {
-	environment // with the file's values and notes, and only the defaults that apply
-
-	filePassword string // the requirepass of the file, even if something overrides it
-	// fileClearsPassword means that the file has an empty requirepass. An empty variable says nothing of the kind,
-	// because Compose and shells turn an unset variable into one.
-	fileClearsPassword bool
+	if given.defaultUserIsFlag {
+		given.filePassword = c.RequirePass // no source outranks a flag
+	}
+	if err := cmp.Or(c.resolveUsers(given.values[userLine], given.filePassword), c.checkSocketGroup(given.values["unixsocketgroup"])); err != nil {
+		return err
+	}
+	if err := c.resolveSocketOnly(); err != nil {
+		return err
+	}
+	return c.Check()
 }
 
-// readSources reads the environment, and the file that it or the command line names.
-func readSources(args []string, env envReader) (*sources, error) {
-	e, err := env()
+// sources is the result of merging the flags, the environment and the config file.
+type sources struct {
+	environment // with the values and notes of all sources, and only the defaults that apply
+
+	stdin             bool
+	defaultUserIsFlag bool
+	filePassword      string // the requirepass of the file, even if something overrides it
+	// clearsPassword means that a flag or the file has an empty requirepass. An empty variable says no such thing,
+	// because Compose and shells turn an unset variable into one.
+	clearsPassword bool
+}
+
+// readSources reads the arguments, and the config file that they or the environment name.
+func readSources(args []string, env environment, stdin io.Reader) (*sources, error) {
+	flags, err := readArgs(args)
 	if err != nil {
-		return new(sources), err
+		return nil, err
 	}
-	r := &sources{environment: e}
-	path, named := e.values["config"]
-	if !named {
-		path = e.defaults["config"]
+	path, _ := firstValue(configFlag, flags.values, env.values, env.defaults)
+	if !flags.stdin {
+		stdin = nil
 	}
-	for _, a := range args {
-		if given, ok := strings.CutPrefix(a, "--config="); ok {
-			path = given
-		}
+	file, err := readConfig(path, stdin)
+	if err != nil {
+		return nil, err
 	}
-	if path != "" {
-		file, more, err := readFile(path)
-		if err != nil {
-			return new(sources), err
-		}
-		r.filePassword, named = file["requirepass"]
-		r.fileClearsPassword = named && r.filePassword == ""
-		maps.Copy(file, e.values)
-		r.values, r.notes = file, append(e.notes, more...)
+	r := &sources{stdin: flags.stdin, defaultUserIsFlag: strings.Contains("\n"+flags.values[userLine], "\nuser default ")}
+	r.values, r.notes = make(map[string]string), slices.Concat(env.notes, file.notes, flags.notes)
+	for _, values := range []map[string]string{file.values, env.values, flags.values} {
+		maps.Copy(r.values, values)
 	}
-	r.defaults = applicableDefaults(e.defaults, r.names(args))
-	if password, ok := r.defaults["requirepass"]; ok {
-		r.filePassword = password // it does not outrank the file's user lines
+	if file.values[userLine] != "" && flags.values[userLine] != "" {
+		r.values[userLine] = file.values[userLine] + "\n" + flags.values[userLine]
 	}
+	r.defaults = applicableDefaults(env.defaults, slices.Collect(maps.Keys(r.values)))
+	r.filePassword, _ = firstValue("requirepass", file.values, r.defaults) // a default does not outrank user lines
+	password, named := firstValue("requirepass", flags.values, file.values)
+	r.clearsPassword = named && password == ""
 	return r, nil
 }
 
-// names returns the settings that were set in any source.
-func (r *sources) names(args []string) []string {
-	return append(slices.Collect(maps.Keys(r.values)), flagNames(args)...)
-}
+// text returns the text that sets the named setting, if there is one.
+func (r *sources) text(name string) (string, bool) { return firstValue(name, r.values, r.defaults) }
 
-// flagNames returns the settings that args set.
-func flagNames(args []string) (names []string) {
-	for _, a := range args {
-		name, _, _ := strings.Cut(a, "=")
-		if s := flagSetting(name); s != nil {
-			names = append(names, s.name)
+// firstValue returns the named value from the first source that has it.
+func firstValue(name string, ranked ...map[string]string) (text string, ok bool) {
+	for _, values := range ranked {
+		if text, ok = values[name]; ok {
+			break
 		}
 	}
-	return names
-}
-
-// Validate is part of kong.Resolver: unknown names have been refused before.
-func (r *sources) Validate(*kong.Application) error { return nil }
-
-// Resolve returns the value of a flag that the command line does not have, or nil.
-func (r *sources) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
-	if value, ok := r.values[flag.Name]; ok {
-		return value, nil
-	}
-	if value, ok := r.defaults[flag.Name]; ok {
-		return value, nil
-	}
-	return nil, nil //nolint:nilnil // kong's way to say that this resolver has no value
+	return text, ok
 }

@@ -26,16 +26,28 @@ type fileReader struct {
 	files  int
 }
 
-// readFile returns the settings in the file at path. Repeated settings are merged by combine.
-func readFile(path string) (map[string]string, []Note, error) {
+// readConfig reads the file at path, unless that is "", and then stdin, unless that is nil.
+func readConfig(path string, stdin io.Reader) (*fileReader, error) {
 	r := &fileReader{values: make(map[string]string)}
-	if err := r.read(path, 0); err != nil {
-		return nil, nil, err
+	if path != "" {
+		if err := r.read(path, 0); err != nil {
+			return nil, err
+		}
 	}
-	if r.errs != nil {
-		return nil, nil, r.errs
+	if stdin != nil {
+		if err := r.readFrom(stdin, "standard input", 0); err != nil {
+			return nil, err
+		}
 	}
-	return r.values, r.notes, nil
+	return r, r.err()
+}
+
+// err returns the errors in single lines, or nil.
+func (r *fileReader) err() error {
+	if r.errs == nil {
+		return nil
+	}
+	return r.errs
 }
 
 // read reads one file. It returns file-level errors, and collects errors in single lines in r.errs.
@@ -47,8 +59,13 @@ func (r *fileReader) read(path string, depth int) error {
 	if err != nil {
 		return err
 	}
+	defer f.Close()
+	return r.readFrom(f, path, depth)
+}
+
+// readFrom is read for an open file.
+func (r *fileReader) readFrom(f io.Reader, path string, depth int) error {
 	b, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	f.Close()
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
@@ -75,19 +92,27 @@ func (r *fileReader) read(path string, depth int) error {
 			}
 			continue
 		}
-		if had, again := r.values[l.Name]; again {
-			if l.Name == "bind" {
-				r.notes = append(r.notes, Note{slog.LevelInfo, fmt.Sprintf("%s: line %d: bind replaces the addresses of an earlier line", path, l.Number)})
-			}
-			if s := lookup(l.Name); s != nil {
-				l.Value = s.combine(had, l.Value, false)
-			} else if l.Name == userLine {
-				l.Value = had + "\n" + l.Value
-			}
+		if _, again := r.values[l.Name]; again && l.Name == "bind" {
+			r.notes = append(r.notes, Note{slog.LevelInfo, fmt.Sprintf("%s: line %d: bind replaces the addresses of an earlier line", path, l.Number)})
 		}
-		r.values[l.Name] = l.Value
+		r.add(l, false)
 	}
 	return nil
+}
+
+// add records a line of a file, or a flag. As in Redis, an empty save removes the earlier rules.
+func (r *fileReader) add(l Line, flag bool) {
+	had, again := r.values[l.Name]
+	switch s := lookup(l.Name); {
+	case l.Name == "":
+		return
+	case !again, l.Name == "save" && l.Value == "":
+	case l.Name == userLine:
+		l.Value = had + "\n" + l.Value
+	case s != nil && s.accumulates(flag):
+		l.Value = strings.TrimSpace(had + " " + l.Value)
+	}
+	r.values[l.Name] = l.Value
 }
 
 // include reads the files that match name. As in Redis, a pattern may match nothing, and name is relative to an earlier

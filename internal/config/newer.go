@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// A config file may come from a Redis newer than 7.2, or from Valkey. Their settings are translated while the file is
-// read. They do not become flags, and CONFIG GET does not show them.
+// A config file or command line may come from a Redis newer than 7.2, or from Valkey. Their settings are translated
+// while they are read, and CONFIG GET does not show them.
 
 // newerNames maps the names that these servers use for a setting to its name here.
 var newerNames = map[string]string{
@@ -74,13 +74,9 @@ func nearestValue(s *setting, value string) (nearest, warning string) {
 		return slices.ContainsFunc(words, func(w string) bool { return slices.Contains(some, w) })
 	}
 	switch s.name {
-	case "cluster-announce-hostname": // versions before 0.3.0 accepted any text
-		if err := s.check(value); err != nil {
-			return "", "ignored: " + err.Error()
-		}
-	case "databases":
-		if n, err := parseInt(value); err == nil && n > s.max {
-			return s.defaultValue, "a node has " + s.defaultValue + " databases, and SELECT rejects higher numbers"
+	case "replicaof":
+		if slices.Equal(words, []string{"no", "one"}) {
+			return "", ""
 		}
 	case "io-threads":
 		if n, err := parseInt(value); err == nil && n > s.max {

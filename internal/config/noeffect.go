@@ -133,7 +133,7 @@ type RedisProcess struct {
 	OOMScoreAdj          string `name:"oom-score-adj" default:"no" enum:"no,yes,relative,absolute"`
 	ShutdownOnSIGINT     string `name:"shutdown-on-sigint" default:"default" shape:"^(default|save|nosave|now|force)( (save|nosave|now|force))*$" conf:"words" instead:"shutdown-timeout"`
 	ShutdownOnSIGTERM    string `name:"shutdown-on-sigterm" default:"default" shape:"^(default|save|nosave|now|force)( (save|nosave|now|force))*$" conf:"words" instead:"shutdown-timeout"`
-	Databases            int    `name:"databases" default:"16" range:"1 16" conf:"immutable,fixed"`
+	Databases            int    `name:"databases" default:"16" range:"1 2147483647" conf:"immutable,fixed"`
 	IOThreads            int    `name:"io-threads" default:"1" range:"1 128" conf:"immutable" instead:"threads"`
 	TCPBacklog           int    `name:"tcp-backlog" group:"clients" default:"511" range:"0 2147483647" conf:"immutable" help:"Ignored; accepted for compatibility with Redis."`
 	WatchdogPeriod       int    `name:"watchdog-period" default:"0" range:"0 2147483647" conf:"unlisted"`

@@ -28,16 +28,6 @@ func percentNotes(memory int64, text string) []Note {
 		humanize.Bytes(int64(fitted)), text, humanize.Bytes(memory), humanize.Bytes(memory-int64(fitted)))}}
 }
 
-// text returns the text that sets the named setting, or "".
-func (r *sources) text(args []string, name string) string {
-	for _, a := range args {
-		if text, ok := strings.CutPrefix(a, "--"+name+"="); ok {
-			return CutLineEnd(text)
-		}
-	}
-	return CutLineEnd(r.values[name] + r.defaults[name]) // at most one has it
-}
-
 // givenLimits returns those of names that cached would otherwise warn about, or fit to its container.
 func givenLimits(names []string) (given []string) {
 	for _, name := range []string{"maxmemory", "replica-buffer"} {

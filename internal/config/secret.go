@@ -118,23 +118,6 @@ func secretNames() (names []string) {
 	return names
 }
 
-// secretArgs calls found for each --NAME VALUE or --NAME=VALUE of a name in names, which occupies args[from:to].
-func secretArgs(args, names []string, found func(name, value string, from, to int)) {
-	for i := 0; i < len(args); i++ {
-		flag, value, joined := strings.Cut(args[i], "=")
-		for _, name := range names {
-			switch {
-			case flag != "--"+name:
-			case joined:
-				found(name, value, i, i+1)
-			case hasValue(args[i:]):
-				found(name, args[i+1], i, i+2)
-				i++
-			}
-		}
-	}
-}
-
 // SecretFlags returns flags that pass c's secrets to another process. They hold the values rather than file names,
 // because a file may be a pipe that cannot be read twice. A regular cluster secret file is named, to allow rotation.
 func (c *Config) SecretFlags() ([]string, error) {
@@ -157,17 +140,14 @@ func (c *Config) SecretFlags() ([]string, error) {
 // SecretsToEnv converts the secret and secret-file flags in args to environment variables. The caller must let these
 // override inherited variables, as the flags would have.
 func SecretsToEnv(args []string) (rest, env []string) {
-	names := secretNames()
-	for _, name := range secretNames() {
-		names = append(names, name+"-file")
+	for _, o := range scanArgs(args) {
+		if s := lookup(strings.TrimSuffix(o.name, "-file")); s != nil && s.secret && o.err == nil {
+			env = append(env, envName(o.name)+"="+joinWords(o.values))
+		} else {
+			rest = append(rest, args[o.from:o.to]...)
+		}
 	}
-	next := 0
-	secretArgs(args, names, func(name, value string, from, to int) {
-		rest = append(rest, args[next:from]...)
-		env = append(env, envName(name)+"="+value)
-		next = to
-	})
-	return append(rest, args[next:]...), env
+	return rest, env
 }
 
 // HideArgs returns a copy of os.Args, then masks secrets in the process list where the OS allows. names lists
@@ -179,19 +159,30 @@ func HideArgs(names ...string) []string {
 	}
 	names = append(secretNames(), names...)
 	for i, arg := range args {
-		flag, _, joined := strings.Cut(arg, "=")
+		flag, rest := cutFlag(arg)
 		switch name, isFlag := strings.CutPrefix(flag, "--"); {
-		case !isFlag || !slices.Contains(names, name):
-		case joined:
+		case !slices.Contains(names, flagName(arg)) && (!isFlag || !slices.Contains(names, name)):
+		case strings.Trim(rest, blanks) != "":
 			overwrite(os.Args[i][len(flag)+1:])
 		case i+1 < len(args):
 			overwrite(os.Args[i+1]) // even if it looks like a flag
+		}
+	}
+	for from := range args {
+		if flagName(args[from]) != userLine {
+			continue
+		}
+		for i := range scanOption(args[from:]).to {
+			if at := passwordRule.FindStringIndex(args[from+i]); at != nil {
+				overwrite(os.Args[from+i][at[1]:])
+			}
 		}
 	}
 	return args
 }
 
 var (
+	passwordRule = regexp.MustCompile(`(^|[\s="'])[><#!]`) // the start of an ACL rule for a password or its hash
 	unknownArg   = regexp.MustCompile(`^(unknown flag|unexpected argument|unexpected token|unexpected flag argument) `)
 	plainFlag    = regexp.MustCompile(`^unknown flag --?[a-z0-9-]+(, did you mean .*)?$`)
 	valueInError = regexp.MustCompile(`(?s)expected \w+ value but got .*`)
@@ -215,7 +206,7 @@ func HideValues(err error, args []string, names ...string) error {
 		return err
 	}
 	all := strings.ToLower(strings.Join(args, " "))
-	for _, name := range append(names, secretNames()...) {
+	for _, name := range slices.Concat(names, secretNames(), []string{"primaryauth"}) {
 		if strings.Contains(all, name) && (!plainFlag.MatchString(text) || strings.Contains(text, name)) {
 			return fmt.Errorf("an argument next to --%s is unknown (not shown, because it may be a secret): write --%s VALUE, in quotes if it contains spaces", name, name)
 		}

@@ -23,7 +23,8 @@ func TestErrorsHideSecrets(t *testing.T) {
 		{"--requirepass", "--port", "hunter2"},
 		{"--requirepass", "hunter2\nhunter2"},
 		{"--requirepass", "hunter2" + strings.Repeat("x", maxTextBytes)},
-		{"--requirepass hunter2"},
+		{"--requirepass my hunter2"},
+		{"--primaryauth", "my", "hunter2"},
 		{"--requirepasshunter2"},
 		{"--requirepas=hunter2"},
 		{"requirepass=hunter2"},
@@ -147,6 +148,7 @@ func TestProcessList(t *testing.T) {
 	const again = "RINGCACHE_TEST_PROCESS_LIST"
 	if os.Getenv(again) == "" {
 		cmd := testenv.Command(os.Args[0], "-test.run=TestProcessList$", "-test.v", "--",
+			"--requirepass hunter5", "--PrimaryAuth", "hunter6", "--user", "a", ">hunter7", "--user b >hunter8",
 			"--masterauth", "masterauth", "--pass", "--pass", "hunter1", "--pass=--pass",
 			"--requirepass", "hunter2", "--port=1", "--cluster-secret=hunter3", "--pass", "hunter4",
 			"--pass", "--port", "--pass", "pass")
@@ -165,7 +167,7 @@ func TestProcessList(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(strings.ReplaceAll(string(list), "\x00", " "), " --masterauth ********** --pass ****** ******* --pass=****** ") {
+	if strings.Contains(string(list), "hunter") || !strings.Contains(strings.ReplaceAll(string(list), "\x00", " "), " --masterauth ********** --pass ****** ******* --pass=****** ") {
 		t.Errorf("the process list shows %q", list)
 	}
 	if s := string(list); !strings.HasSuffix(s, "\x00--requirepass\x00*******\x00--port=1\x00--cluster-secret=*******\x00--pass\x00*******\x00--pass\x00******\x00--pass\x00****\x00") {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -161,6 +162,13 @@ func parseBound(s *setting, t reflect.Type, text string) int64 {
 
 func (s *setting) fieldOf(c *Config) reflect.Value {
 	return reflect.ValueOf(c).Elem().FieldByIndex(s.field)
+}
+
+func (s *setting) isSize() bool { return s.fieldOf(defaults()).Type() == reflect.TypeFor[Size]() }
+
+// accumulates reports whether repeats of the setting add up. Otherwise the last one wins, as for bind in a file.
+func (s *setting) accumulates(flag bool) bool {
+	return slices.Contains([]string{"client-output-buffer-limit", "join", "save"}, s.name) || flag && s.name == "bind"
 }
 
 // parse parses text, completing a partial value from cur. Errors use Redis's wording where it has one.

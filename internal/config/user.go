@@ -34,7 +34,7 @@ func parseUser(args []word, rewritten bool) (string, error) {
 			text = "!" + passwordHash(text[1:])
 		case text == "", strings.ContainsAny(text, "\t\n\v\f\r"), strings.Contains(text, " ") && (i == 0 || text[0] != '('):
 			return "", errUserSpace
-		case i > 0 && lower == "alldbs": // from Valkey; every user has all databases
+		case i > 0 && lower == "alldbs": // without effect; released versions omit it from their digest too
 			continue
 		case text[0] == '&', lower == "allchannels", lower == "resetchannels", lower == "reset":
 			channels = true

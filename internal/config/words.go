@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// blanks separate the words of a line.
+const blanks = " \t\r\n\v\f"
+
 var errQuotes = errors.New("unbalanced quotes")
 
 // word is an argument of a line. It is quoted if it began with a quote.
@@ -18,7 +21,7 @@ type word struct {
 func splitWords(line string) ([]word, error) {
 	var words []word
 	for {
-		line = strings.TrimLeft(line, " \t\r\n\v\f")
+		line = strings.TrimLeft(line, blanks)
 		if line == "" {
 			return words, nil
 		}
@@ -38,14 +41,14 @@ func nextArg(line string) (arg, rest string, err error) {
 	for i := 0; i < len(line); i++ {
 		c := line[i]
 		switch {
-		case quote == 0 && strings.IndexByte(" \t\r\n\v\f", c) >= 0:
+		case quote == 0 && strings.IndexByte(blanks, c) >= 0:
 			return string(b), line[i:], nil
 		case quote == 0 && (c == '"' || c == '\''):
 			quote = c
 		case quote == 0:
 			b = append(b, c)
 		case c == quote:
-			if i+1 < len(line) && strings.IndexByte(" \t\r\n\v\f", line[i+1]) < 0 {
+			if i+1 < len(line) && strings.IndexByte(blanks, line[i+1]) < 0 {
 				return "", "", errQuotes
 			}
 			return string(b), line[i+1:], nil

@@ -65,11 +65,12 @@ type Server string
 // The servers whose data ringcache imports, and whose commands it implements.
 const (
 	Redis7  Server = "redis-server"
+	Redis72 Server = "redis-server-" + TargetVersion
 	Redis8  Server = "redis-server-8.8"
 	Valkey9 Server = "valkey-server-9.1"
 )
 
-// Start is [RedisServer] for this release.
+// Start is [RedisServer] for this release. The first argument may be a config file.
 func (s Server) Start(t testing.TB, args ...string) (addr string) {
 	t.Helper()
 	return runRedis(t, Tool(t, string(s)), args)
@@ -92,6 +93,9 @@ func startRedis(t testing.TB, path string, args []string) (string, error) {
 	port := strconv.Itoa(FreePort(t))
 	addr := net.JoinHostPort("127.0.0.1", port)
 	base := []string{"--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", t.TempDir(), "--daemonize", "no"}
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		base, args = append([]string{args[0]}, base...), args[1:]
+	}
 	p, err := start(path, append(base, args...)...)
 	if err != nil {
 		return "", err

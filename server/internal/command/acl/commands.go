@@ -55,7 +55,7 @@ type Commands struct {
 // NewCommands takes ownership of the commands. Rules may also name those in unimplemented, to no effect.
 func NewCommands(all []*Command, unimplemented []string) *Commands {
 	t := &Commands{all: all, hasSub: map[string]bool{}}
-	names := slices.Clone(unimplemented)
+	names := slices.Concat(unimplemented, foreignCommands)
 	for i, c := range all {
 		c.table, c.index = t, uint(i)
 		names = append(names, c.Name)
@@ -73,7 +73,7 @@ func NewCommands(all []*Command, unimplemented []string) *Commands {
 
 // validate checks that a rule names something that exists.
 func (t *Commands) validate(r commandRule) error {
-	if _, known := t.hasSub[r.name]; known || r.category != 0 {
+	if _, known := t.hasSub[r.name]; known || r.category != 0 || isModuleCommand(r.name) {
 		return nil
 	}
 	bar := strings.LastIndexByte(r.name, '|')

@@ -23,7 +23,11 @@ func (s selector) clone() selector {
 
 // apply applies a non-empty rule. It checks names against known, unless that is nil.
 func (s *selector) apply(rule string, known *Commands) error {
-	switch lower(rule) {
+	word := lower(rule)
+	if noEffect, err := checkForeign(word); noEffect || err != nil {
+		return err
+	}
+	switch word {
 	case "allkeys", "~*":
 		s.allKeys, s.keys = true, nil
 	case "resetkeys":

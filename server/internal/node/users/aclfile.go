@@ -9,6 +9,7 @@ import (
 	"maps"
 	"path/filepath"
 	"strings"
+	"unicode"
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
@@ -79,14 +80,14 @@ func parseACLFile(p acl.Parser, text string) (*files, error) {
 		case len(words) == 0 || words[0][0] == '#':
 			continue
 		case len(words) < 2 || words[0] != "user":
-			return nil, fmt.Errorf("line %d should start with user keyword followed by the username", number)
+			return nil, fmt.Errorf("line %d should start with user keyword followed by the username%s", number, spaceHint(line))
 		case rules[words[1]] != "":
 			return nil, fmt.Errorf("line %d: Duplicate user found: merge its lines", number)
 		}
 		name := words[1]
 		user, err := p.Apply(p.NewUser(name), words[2:])
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %s", number, acl.LogText(err))
+			return nil, fmt.Errorf("line %d: %s%s", number, acl.LogText(err), spaceHint(line))
 		}
 		rules[name], written[name] = user.Text(), strings.Join(words[2:], " ")
 		if size += len(name) + len(rules[name]); len(rules) >= ring.MaxUsers || size > ring.MaxUserBytes {
@@ -96,13 +97,24 @@ func parseACLFile(p acl.Parser, text string) (*files, error) {
 	return &files{rules: rules, digest: digestOf(written)}, nil
 }
 
+// spaceHint names an invisible character that may be why a line is invalid, or returns "".
+func spaceHint(line string) string {
+	switch {
+	case strings.Contains(strings.TrimSpace(line), "\r"):
+		return " (a CR alone does not end a line: save the file with LF line ends)"
+	case strings.ContainsFunc(line, func(r rune) bool { return r > unicode.MaxASCII && unicode.IsSpace(r) }):
+		return " (the line contains a non-ASCII space: type a plain space)"
+	}
+	return ""
+}
+
 func digestOf(rules ruleSet) string {
 	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(formatLines(rules))))
 }
 
 // readFiles reads the node's files.
 func (s *Service) readFiles() (f *files, err error) {
-	where, text := "among the user lines of the config file", s.opt.Settings.Load().UserLines
+	where, text := "among the user lines of the config file and flags", s.opt.Settings.Load().UserLines
 	if s.opt.ACLPath != "" {
 		where = "aclfile " + s.opt.ACLPath
 		if text, err = readFile(s.opt.ACLPath); err != nil {
@@ -120,7 +132,7 @@ func (s *Service) withSettings(f *files) *files {
 	f.commands = s.opt.Table.ACL()
 	if s.opt.ACLPath != "" {
 		f.source = fromACLFile
-	} else if s.opt.Settings.Load().File != "" || len(f.rules) > 0 {
+	} else if cfg := s.opt.Settings.Load(); cfg.File != "" || cfg.ReadStdin || len(f.rules) > 0 {
 		f.source = fromConfig
 	}
 	if f.password = passwordRule(s.opt.Password); f.password != "" && wideOpen(f.rules[acl.DefaultName]) {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -157,4 +158,14 @@ func (st *Store) SetClusterSecrets(path string, secrets []string, serving bool) 
 	}
 	st.publish(old, &now)
 	return nil
+}
+
+// UseRandomClusterSecret publishes a secret that no other node has.
+func (st *Store) UseRandomClusterSecret() {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	old := st.cur.Load()
+	now := *old
+	now.ClusterSecret = rand.Text()
+	st.publish(old, &now)
 }

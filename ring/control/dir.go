@@ -240,6 +240,13 @@ func (d *Dir) Incarnation() uint64 { return d.node.Incarnation }
 // Path returns the directory's path.
 func (d *Dir) Path() string { return d.path }
 
+// HasPeers reports whether the node may have had other members when it last ran.
+func (d *Dir) HasPeers() bool {
+	var peers map[ring.NodeID]string
+	_, err := d.read(peersFile, &peers)
+	return err != nil || len(peers) > 0 || d.phase() == phaseJoining
+}
+
 // Close unlocks the directory. Plane.Stop calls it.
 func (d *Dir) Close() error { return d.lock.Close() }
 

@@ -2,6 +2,7 @@ package boot
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -26,7 +27,11 @@ func openUsers(o *Options, settings *config.Store, dir *control.Dir, table *comm
 	if cfg.ACLFile != "" {
 		opt.ACLPath = cfg.Path(cfg.ACLFile)
 	}
-	return users.Open(opt)
+	service, err := users.Open(opt)
+	if errors.Is(err, users.ErrNeedsSecret) && sealBus(settings, dir, log) {
+		return users.Open(opt)
+	}
+	return service, err
 }
 
 // startUsers gives the server its users, and keeps them up to date.

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -88,13 +89,21 @@ func selectDB(c *Ctx) {
 	switch {
 	case !ok:
 	case db < 0 || db >= store.Databases:
-		c.Out.Error(resp.ErrDBIndex)
+		c.Out.Error(selectError(c, db))
 	default:
 		if c.Conn != nil {
 			c.Conn.SetDB(db)
 		}
 		c.Out.OK()
 	}
+}
+
+// selectError returns the error for a database that does not exist. It is Redis's, unless Redis would have accepted db.
+func selectError(c *Ctx, db int) string {
+	if db < 0 || c.Node == nil || db >= c.Node.AskedDatabases() {
+		return resp.ErrDBIndex
+	}
+	return resp.ErrDBIndex + ": ringcache has only the databases 0 to " + strconv.Itoa(store.Databases-1) + ", whatever the setting databases says"
 }
 
 func timeOfDay(c *Ctx) {

@@ -214,6 +214,8 @@ type Node interface {
 	Broker() *broker.Broker
 	Level() int       // the protocol level that all nodes speak
 	MaxMemory() int64 // bytes, 0 = no limit
+	// AskedDatabases returns the setting databases if it exceeds store.Databases, and otherwise 0.
+	AskedDatabases() int
 	Users() *acl.Users
 	// ScriptUser returns the current rights of the user who sent a script, or nil if the script must not run. sender is
 	// nil if the request did not name a user.

@@ -170,6 +170,7 @@ type limitNode struct {
 }
 
 func (n *limitNode) ScriptUser(*acl.User) *acl.User { return acl.DefaultUser("") }
+func (n *limitNode) AskedDatabases() int            { return 0 }
 func (n *limitNode) MaxMemory() int64               { return n.limit }
 func (n *limitNode) Level() int                     { return feature.Current }
 func (n *limitNode) Broker() *broker.Broker         { return idleBroker }

@@ -126,6 +126,7 @@ func (n *node) UnblockClient(id uint64, asError bool) bool {
 
 func (n *node) ConfigSet(pairs [][2]string) error { return n.opt.Config.Set(pairs) }
 func (n *node) Standalone() bool                  { return n.settings.Load().Standalone }
+func (n *node) AskedDatabases() int               { return n.settings.Load().AskedDatabases }
 func (n *node) MaxMemory() int64                  { return n.settings.Load().MaxMemory }
 func (n *node) ShutdownAbort() bool               { return n.opt.AbortShutdown() }
 func (n *node) StatusJSON() []byte                { return n.srv().statusJSON() }

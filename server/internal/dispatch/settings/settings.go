@@ -37,6 +37,8 @@ type Set struct {
 	// Memory is what the process may use, in bytes; 0 = unknown. Little of it lowers the limit of forwarded requests.
 	Memory int64
 
+	AskedDatabases int // the setting databases, if it exceeds the number that a node has
+
 	AtomicMultiKey bool // commands such as MSET run as transactions instead of being split
 
 	// These limits are in bytes, and no flag sets them. Zero selects the default; tests use smaller values.

@@ -406,9 +406,10 @@ func report(s *node.Server, c *config.Config) control.Report {
 func clientSettings(c *config.Config) node.Settings {
 	normal, subscribers := c.OutputLimits[config.ClassNormal], c.OutputLimits[config.ClassPubSub]
 	return node.Settings{
-		Access:     node.Access{UsersUnknown: true}, // only the initial value; see startUsers
-		CertLogin:  c.LoginByCertificate(),
-		MaxClients: c.MaxClients, Timeout: c.Timeout.Std(), KeepAlive: c.TCPKeepAlive.Std(), Hold: c.Hold.Std(), BatchDelay: c.BatchDelay.Std(),
+		AskedDatabases: c.AskedDatabases,
+		Access:         node.Access{UsersUnknown: true}, // only the initial value; see startUsers
+		CertLogin:      c.LoginByCertificate(),
+		MaxClients:     c.MaxClients, Timeout: c.Timeout.Std(), KeepAlive: c.TCPKeepAlive.Std(), Hold: c.Hold.Std(), BatchDelay: c.BatchDelay.Std(),
 		QueryBuffer: int(c.QueryBufferLimit), MaxBulk: int(c.ProtoMaxBulkLen), OutputHard: int(normal.Hard), OutputSoft: int(normal.Soft),
 		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),
 		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.Policy(), MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),

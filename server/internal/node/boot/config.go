@@ -159,7 +159,7 @@ func (c clusterConfig) follow() {
 	c.ctl.Catalog().Subscribe(func(control.Snapshot) {
 		for name, flag := range flags {
 			value := c.ctl.Setting(name)
-			if value == applied[name] || c.ctl.Map().Epoch == 0 && c.Load().IsDefaulted(name) { // until a cluster decides
+			if value == applied[name] || c.ctl.Map().Epoch == 0 && c.Load().IsDefaulted(name) { // no cluster yet
 				continue
 			}
 			applied[name] = value

@@ -37,6 +37,10 @@ func isOpen(user *acl.User) bool { return user.Enabled() && user.NoPass() }
 
 // loginInitially sets the user of a new connection: the one that its certificate names, or the default user.
 func (s *Session) loginInitially() {
+	if s.inProcess() {
+		s.loginInProcess()
+		return
+	}
 	set := s.mgr.shared.Settings.Load()
 	user := set.Users.Default()
 	authed := isOpen(user)
@@ -105,7 +109,7 @@ func (s *Session) updateUser() {
 	switch user := set.Users.Get(s.User()); {
 	case s.flags&flagAwaitsUsers != 0:
 		s.loginInitially()
-	case user == before.User, s.c.Closed():
+	case user == before.User, s.c.Closed(), s.inProcess():
 	case user == nil, s.hasStaleLogin(user):
 		s.disconnectRevoked()
 	default:

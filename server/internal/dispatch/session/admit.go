@@ -69,7 +69,7 @@ func (s *Session) admit(row *command.Row, args [][]byte) bool {
 
 // Recheck implements request.Rechecker.
 func (s *Session) Recheck(caller command.Caller, raw []byte) string {
-	if caller.User == nil { // a request of the session itself
+	if caller.User == nil || s.inProcess() { // a request of the session or the node itself
 		return ""
 	}
 	user := s.mgr.userNamed([]byte(caller.User.Name())) // later commands of the pipeline may have switched users

@@ -93,7 +93,7 @@ func (s *Session) SetImporter(on bool) { s.caller.Importer = on }
 
 // Reset restores the state of a new connection. multiState.transact has already ended any transaction.
 func (s *Session) Reset() {
-	s.caller, s.flags = command.Caller{Proto: s.caller.Proto}, s.flags&(flagShard|flagUnsynced|flagMayHaveLost)
+	s.caller, s.flags = command.Caller{Proto: s.caller.Proto}, s.flags&(flagShard|flagUnsynced|flagMayHaveLost|flagInProcess)
 	s.subs.leaveChannels()
 	s.subs.stopTracking()
 	if s.replyMode != command.ReplySkip { // as in Redis, SKIP still applies to the reply to RESET

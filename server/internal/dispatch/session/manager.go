@@ -88,7 +88,7 @@ func (mgr *Manager) CheckSessions() {
 	idleAfter := mgr.view.Settings.Timeout.Milliseconds()
 	w.at = mgr.loop.EachInRange(w.at, max(sweepSessions, mgr.loop.Conns()/sweepTicks), func(c *netloop.Conn) {
 		s, ok := c.User.(*Session)
-		if !ok || s.closed {
+		if !ok || s.closed || s.inProcess() {
 			return
 		}
 		in, out := s.inputBytes(), s.c.Backlog()

@@ -169,6 +169,9 @@ func (o *output) cancelPending() {
 // memory is short.
 func (o *output) checkLimits(more int) bool {
 	s := o.s
+	if s.inProcess() {
+		return true
+	}
 	set := s.mgr.view.Settings
 	limit := settings.Limit{Hard: set.OutputHard, Soft: set.OutputSoft, SoftFor: set.OutputSoftFor}
 	more += s.pushes.bytes

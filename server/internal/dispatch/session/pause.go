@@ -32,7 +32,7 @@ func (mgr *Manager) Paused() int { return mgr.req.Queue.Len(wait.Paused) }
 func (pc *parkedCommand) pauseReason(row *command.Row, args [][]byte) wait.Reason {
 	s := pc.s
 	switch {
-	case row.Flags&(command.NoAuth|command.PauseExempt) != 0:
+	case row.Flags&(command.NoAuth|command.PauseExempt) != 0, s.inProcess():
 		return wait.None
 	case s.hasBacklog(): // a session counts as paused only once
 		return wait.Order

@@ -88,6 +88,7 @@ const (
 	flagUnsynced     // the client has written since WAITAOF last confirmed its writes
 	flagMayHaveLost  // a failure may have lost one of those writes
 	flagMayLeadBatch // the request being routed has passed mayLeadBatch
+	flagInProcess    // the client is the node itself; see inprocess.go
 )
 
 type sessionInfo struct {
@@ -107,6 +108,9 @@ func (s *Session) setLimits() {
 	set := s.mgr.shared.Settings.Load()
 	lim := resp.DefaultLimits
 	lim.Bulk, lim.Buffer, lim.SkimArgs = set.MaxBulk, set.QueryBuffer, command.MaxLongReadArgs
+	if s.inProcess() {
+		liftLimits(&lim)
+	}
 	s.rd.SetLimits(lim)
 }
 

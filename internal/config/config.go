@@ -63,6 +63,8 @@ type Config struct {
 	HTTPDisabled bool `kong:"-"`
 	// NoAppendOnly distinguishes an explicit appendonly no, which may delete journals, from the default.
 	NoAppendOnly bool `kong:"-"`
+	// NoSave distinguishes an explicit save "" from the default, and NamesRDB an explicit dbfilename.
+	NoSave, NamesRDB bool `kong:"-"`
 	// NoPassword distinguishes an empty requirepass in a flag or file, which may open a node, from the default.
 	NoPassword bool `kong:"-"`
 	// ReadStdin means that standard input was read as a config file.
@@ -124,6 +126,10 @@ type Config struct {
 	AutoAOFRewritePercentage int    `name:"auto-aof-rewrite-percentage" group:"persistence" default:"100" range:"0 2147483647" conf:"clusterwide" help:"How far obsolete records may grow the journal, in percent of the keys' size, until a compaction has ended. 0 means no automatic compaction."`
 	AutoAOFRewriteMinSize    Size   `name:"auto-aof-rewrite-min-size" group:"persistence" default:"64mb" conf:"clusterwide" help:"Size below which the journal is not compacted automatically."`
 
+	Save                   string `name:"save" group:"persistence" default:"" shape:"^([1-9][0-9]* [0-9]+( [1-9][0-9]* [0-9]+)*)?$" conf:"words" placeholder:"'SECONDS CHANGES ...'" help:"Redis's save rules. Any rule counts as appendonly yes, even next to appendonly no. If the file of --dbfilename exists, the rules also say when the node rewrites it."`
+	DBFilename             string `name:"dbfilename" group:"persistence" default:"dump.rdb" placeholder:"NAME" help:"The RDB file in --dir to which SAVE and BGSAVE write the whole cluster, if the file exists, or this setting or --save is given. CONFIG SET needs --enable-protected-configs."`
+	EnableProtectedConfigs string `name:"enable-protected-configs" group:"persistence" default:"no" enum:"no,yes,local" conf:"immutable" help:"Which clients may change dbfilename: none (no), all (yes), or those on this machine (local)."`
+
 	HashEntries   int  `name:"hash-max-listpack-entries" older:"hash-max-ziplist-entries" group:"encodings" default:"512" range:"0 2147483647" conf:"clusterwide" help:"Maximum number of fields in a hash with the compact encoding, which uses less memory."`
 	HashValue     Size `name:"hash-max-listpack-value" older:"hash-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Maximum length of a field or value in a compact hash, in bytes."`
 	ListSize      int  `name:"list-max-listpack-size" older:"list-max-ziplist-size" group:"encodings" default:"-2" range:"-2147483648 2147483647" conf:"clusterwide" help:"Maximum number of elements in one chunk of a list. -1 to -5 limit its size instead, to 4, 8, 16, 32 or 64 KB. Lower values act as -5."`
@@ -182,7 +188,7 @@ type Config struct {
 	Profile    string `name:"cpu-profile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write a CPU profile of the whole run to FILE, for go tool pprof. %p in the name becomes the client port."`
 	File       string `name:"config" group:"process" default:"" conf:"immutable,flagonly,common" placeholder:"FILE" help:"Read settings from FILE, in redis.conf format."`
 
-	RedisPersistence `why:"Persistence uses one journal for each node: see appendonly. For an RDB file, run cachectl backup."`
+	RedisPersistence `why:"Persistence uses one journal for each node: see appendonly. RDB files always have the same format."`
 	RedisReplication `why:"The cluster places and syncs replicas automatically."`
 	RedisCluster     `why:"Nodes use Raft and their own gossip, not the Redis Cluster protocol."`
 	RedisTLS         `why:"Go's TLS library chooses the cipher order and the TLS 1.3 ciphers, has no DHE, and needs no session cache."`
@@ -353,7 +359,7 @@ func (c *Config) Check() error {
 	if !isBareHost(c.AnnounceIP) {
 		return fmt.Errorf("--cluster-announce-ip %s: %w", c.AnnounceIP, errNotBareHost)
 	}
-	if err := cmp.Or(c.checkShardPort(), c.checkTLSPort()); err != nil {
+	if err := cmp.Or(c.checkShardPort(), c.checkTLSPort(), c.checkDBFilename()); err != nil {
 		return err
 	}
 	if c.BootstrapExpect > 1 && len(c.Join) == 0 {

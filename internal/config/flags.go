@@ -68,6 +68,7 @@ func load(args []string, env environment, stdin io.Reader) (Config, error) {
 	c.NoAppendOnly = c.AppendOnly != Yes && slices.Contains(names, "appendonly")
 	c.NoPassword = c.RequirePass == "" && given.clearsPassword
 	c.ReadStdin = given.stdin
+	c.resolveSave(names, given.values)
 	return c, nil
 }
 

@@ -17,7 +17,6 @@ type RedisPersistence struct {
 	AOFTimestampEnabled               YesNo  `name:"aof-timestamp-enabled" default:"no"`
 	AOFDisableAutoGC                  YesNo  `name:"aof-disable-auto-gc" default:"no" conf:"unlisted"`
 	ReplicaIgnoreDiskWriteErrors      YesNo  `name:"replica-ignore-disk-write-errors" default:"no"`
-	DBFilename                        string `name:"dbfilename" default:"dump.rdb"`
 	AppendFilename                    string `name:"appendfilename" default:"appendonly.aof" conf:"immutable"`
 	AppendDirname                     string `name:"appenddirname" default:"appendonlydir" conf:"immutable"`
 	AOFRewriteCPUs                    string `name:"aof_rewrite_cpulist" default:"" conf:"immutable"`
@@ -25,8 +24,6 @@ type RedisPersistence struct {
 	RDBKeySaveDelay                   int    `name:"rdb-key-save-delay" default:"0" range:"-2147483648 2147483647" conf:"unlisted"`
 	KeyLoadDelay                      int    `name:"key-load-delay" default:"0" range:"-2147483648 2147483647" conf:"unlisted"`
 	LoadingProcessEventsIntervalBytes int    `name:"loading-process-events-interval-bytes" default:"2097152" range:"1024 2147483647" conf:"unlisted"`
-	Save                              string `name:"save" default:"" shape:"^([1-9][0-9]* [0-9]+( [1-9][0-9]* [0-9]+)*)?$" tell:"ignored; to keep keys on disk, set appendonly yes, and for an RDB file, run cachectl backup" conf:"words"`
-	EnableProtectedConfigs            string `name:"enable-protected-configs" default:"no" enum:"no,yes,local" conf:"immutable"`
 }
 
 // RedisReplication holds Redis's replication settings.

@@ -26,8 +26,6 @@ func (c *Config) noEffectNotes(names []string) (notes []Note) {
 	for _, s := range settings() {
 		switch {
 		case s.noEffectReason == "" || !slices.Contains(names, s.name):
-		case s.name == "save" && c.AppendOnly == Yes: // the journal gives the protection that it asks for
-			list = append(list, s.name)
 		case s.warning != "" && s.format(s.fieldOf(c)) != s.defaultValue:
 			notes = append(notes, Note{slog.LevelWarn, s.name + " " + s.format(s.fieldOf(c)) + ": " + s.warning})
 		case s.instead != "":

@@ -11,7 +11,7 @@ import (
 )
 
 // differentFromRedis lists where CONFIG SET differs on purpose: the first three are fixed at startup, and dbfilename
-// accepts any name because the file is never written.
+// is protected only against a change.
 var differentFromRedis = []string{"bind", "dir", "port", "dbfilename"}
 
 // For every setting of redis-server, CONFIG SET with its current value succeeds or fails exactly as in Redis.

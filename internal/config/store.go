@@ -41,7 +41,7 @@ func (st *Store) Load() *Config { return st.cur.Load() }
 func (st *Store) CopyLocal(c *Config) {
 	now := st.Load()
 	c.ClusterSecret, c.FileSecrets = now.ClusterSecret, now.FileSecrets
-	c.StartedAt = now.StartedAt
+	c.StartedAt, c.NamesRDB = now.StartedAt, now.NamesRDB
 	for _, s := range settings() {
 		if !s.immutable && !s.atStart && !s.shared && !s.clusterWide && s.name != ReplicasSetting {
 			s.fieldOf(c).Set(s.fieldOf(now))
@@ -208,6 +208,11 @@ func (c *Config) with(chosen []*setting, pairs [][2]string) (*Config, error) {
 			return nil, setError(pairs[i][0], "can't set immutable config")
 		}
 		s.fieldOf(&now).Set(v)
+	}
+	if now.DBFilename != c.DBFilename {
+		if err := now.renameRDB(); err != nil {
+			return nil, err
+		}
 	}
 	if now.ClusterSecretFile != c.ClusterSecretFile {
 		if err := now.switchSecretFile(); err != nil {

@@ -213,7 +213,7 @@ func TestSetWithoutEffect(t *testing.T) {
 	}{
 		{pairs("hz", "20", "maxmemory", "1gb"), "ignoring Redis settings that have no effect in ringcache: hz"},
 		{pairs("hz", "30"), ""},
-		{pairs("save", "900 1"), "save 900 1: ignored; to keep keys on disk, set appendonly yes, and for an RDB file, run cachectl backup"},
+		{pairs("save", "900 1"), ""},
 		{pairs("slave-priority", "0", "cluster-node-timeout", "5000"), "ignoring Redis settings that have no effect in ringcache: replica-priority, cluster-node-timeout (see node-timeout)"},
 		{pairs("port", "7000", "dir", "ringcache-7000", "protected-mode", "no"), ""},
 	} {
@@ -230,16 +230,6 @@ func TestSetWithoutEffect(t *testing.T) {
 	}
 	if err := st.Set(pairs("port", "7001")); err == nil || !strings.HasSuffix(err.Error(), "can't set immutable config") {
 		t.Errorf("another port: %v", err)
-	}
-}
-
-func TestSaveWithAppendOnlyGetsNoWarning(t *testing.T) {
-	st := NewStore(Default())
-	if err := st.Set(pairs("save", "900 1", "appendonly", "yes")); err != nil {
-		t.Fatal(err)
-	}
-	if notes := st.Load().Notes; len(notes) != 1 || notes[0].Text != "ignoring Redis settings that have no effect in ringcache: save" {
-		t.Errorf("%+v", notes)
 	}
 }
 

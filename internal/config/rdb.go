@@ -1,0 +1,109 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Redis keeps its keys on disk through RDB files. Here the journal does that, so save rules turn it on. The RDB file
+// remains for backup jobs.
+
+// The names of the settings that decide on persistence.
+const (
+	SaveSetting       = "save"
+	AppendOnlySetting = "appendonly"
+	dbFilenameSetting = "dbfilename"
+)
+
+// redisSaveRules are the rules of a Redis 7 whose configuration has none.
+const redisSaveRules = "3600 1 300 100 60 10000"
+
+// SaveRule asks for an RDB file once both that time has passed and that many changes were made.
+type SaveRule struct {
+	After   time.Duration
+	Changes uint64
+}
+
+// SaveRules returns the rules of the setting save. Numbers saturate at about 68 years, and at 2^64-1 changes.
+func (c *Config) SaveRules() (rules []SaveRule) {
+	for words := strings.Fields(c.Save); len(words) >= 2; words = words[2:] {
+		seconds, _ := strconv.ParseInt(words[0], 10, 32) // the setting's shape allows only digits
+		changes, _ := strconv.ParseUint(words[1], 10, 64)
+		rules = append(rules, SaveRule{time.Duration(seconds) * time.Second, changes})
+	}
+	return rules
+}
+
+// WantsRDB reports whether the settings ask for an RDB file, even if none exists yet.
+func (c *Config) WantsRDB() bool { return c.Save != "" || c.NamesRDB }
+
+// resolveSave lets save rules turn the journal on. given names the settings of all sources, and values has their text.
+func (c *Config) resolveSave(given []string, values map[string]string) {
+	saysSave := slices.Contains(given, SaveSetting) || c.IsDefaulted(SaveSetting)
+	c.NoSave, c.NamesRDB = saysSave && c.Save == "", slices.Contains(given, dbFilenameSetting)
+	note := func(level slog.Level, text string) { c.Notes = append(c.Notes, Note{level, text}) }
+	switch {
+	case saysSave || c.File == "":
+	case values[dbFilenameSetting] != "": // as in the redis.conf that Redis ships
+		if c.Save = redisSaveRules; c.AppendOnly != Yes {
+			note(slog.LevelWarn, c.File+` has a dbfilename but no save line, so Redis's default rules apply, and keep the keys on disk: `+
+				`add 'appendonly yes' to confirm that, or 'save ""' for a cache without persistence`)
+		}
+	case c.AppendOnly != Yes && !isOwnFile(values):
+		note(slog.LevelWarn, c.File+` has no save line: Redis would keep the keys on disk by default, but here a restart of all nodes loses them: `+
+			`add 'appendonly yes' to keep them, or 'save ""' to confirm that`)
+	}
+	if c.Save != "" && c.AppendOnly != Yes {
+		c.AppendOnly, c.NoAppendOnly = Yes, false
+		note(slog.LevelInfo, "save rules ask for persistence, so they count as appendonly yes")
+	}
+}
+
+// isOwnFile reports whether a config file was written for ringcache, because it has what no Redis accepts.
+func isOwnFile(values map[string]string) bool {
+	has := func(name string) bool { return values[name] != "" }
+	return strings.HasSuffix(values["maxmemory"], "%") ||
+		slices.ContainsFunc([]string{"new-cluster-density", "join", "bootstrap-expect", "replicas", "cluster-secret", "cluster-secret-file", "http-port"}, has)
+}
+
+// SaveRulesFile marks the data directory of a node that has had save rules.
+const SaveRulesFile = "save-rules"
+
+// ownFiles are the names that a node uses in its data directory, besides hidden, .json and .tmp files.
+var ownFiles = []string{"lock", "raft.db", "snapshots", "journal", "cluster-users", "user-files", "password-required", SaveRulesFile}
+
+// checkDBFilename keeps SAVE from writing anywhere but to a file of its own in the data directory.
+func (c *Config) checkDBFilename() error {
+	name := strings.ToLower(c.DBFilename) // some file systems ignore case
+	if name == "" {
+		return nil
+	} else if strings.ContainsAny(name, `/\`) {
+		return errors.New("dbfilename can't be a path, just a filename")
+	}
+	reserved := name[0] == '.' || slices.Contains(ownFiles, name) || slices.Contains([]string{".json", ".tmp"}, filepath.Ext(name))
+	if reserved {
+		return fmt.Errorf("dbfilename %s is reserved for the node's own files", printable(c.DBFilename))
+	}
+	for _, s := range settings() {
+		isPath := strings.HasSuffix(s.name, "file") || s.name == "unixsocket" || s.name == "config"
+		if isPath && s.noEffectReason == "" && strings.EqualFold(filepath.Base(s.format(s.fieldOf(c))), name) {
+			return fmt.Errorf("dbfilename %s is also the name of the file of --%s", printable(c.DBFilename), s.name)
+		}
+	}
+	return nil
+}
+
+// renameRDB completes a CONFIG SET that has changed dbfilename. The command itself checks where its client is.
+func (c *Config) renameRDB() error {
+	if c.EnableProtectedConfigs == "no" {
+		return setError(dbFilenameSetting, "can't set protected config")
+	}
+	c.NamesRDB = true
+	return nil
+}

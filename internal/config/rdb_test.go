@@ -1,0 +1,67 @@
+package config
+
+import (
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestSaveRulesTurnTheJournalOn(t *testing.T) {
+	for _, tc := range []struct {
+		file    string
+		on, off bool // the node's vote on appendonly
+		warning string
+	}{
+		{file: "save 900 1", on: true},
+		{file: "save 900 1\nappendonly no", on: true},
+		{file: "save 900 1\nsave \"\""},
+		{file: "save \"\"\nappendonly no\ndbfilename dump.rdb", off: true},
+		{file: "appendonly yes", on: true},
+		{file: "appendonly yes\ndbfilename dump.rdb", on: true},
+		{file: "appendonly no\ndbfilename dump.rdb", on: true, warning: "Redis's default rules apply"},
+		{file: "maxmemory 1gb", warning: "a restart of all nodes loses them"},
+		{file: "appendonly no", off: true, warning: "a restart of all nodes loses them"},
+		{file: "appendonly no\nnew-cluster-density yes", off: true},
+	} {
+		c, err := parseText(t, tc.file)
+		if err != nil || (c.AppendOnly == Yes) != tc.on || c.NoAppendOnly != tc.off {
+			t.Errorf("%q: appendonly %v, explicit no %v: %v", tc.file, c.AppendOnly, c.NoAppendOnly, err)
+		}
+		if got := warnings(&c); !strings.Contains(got, tc.warning) || strings.Count(got, "\n") != min(1, len(tc.warning)) {
+			t.Errorf("%q: warnings %q", tc.file, got)
+		}
+	}
+	t.Setenv("RINGCACHE_SAVE", "60 5 99999999999 0")
+	c := parse(t, "--appendonly", "no")
+	if want := []SaveRule{{time.Minute, 5}, {(1<<31 - 1) * time.Second, 0}}; c.AppendOnly != Yes || !slices.Equal(c.SaveRules(), want) {
+		t.Errorf("appendonly %v, rules %v", c.AppendOnly, c.SaveRules())
+	}
+}
+
+func TestSampleConfigGetsNoWarningAboutSave(t *testing.T) {
+	c, _, err := Parse([]string{filepath.Join("..", "..", "deploy", "systemd", "ringcache.conf")}, "", "", io.Discard)
+	if err != nil || strings.Contains(warnings(&c), "save") || c.AppendOnly == Yes {
+		t.Errorf("appendonly %v, warnings %q: %v", c.AppendOnly, warnings(&c), err)
+	}
+}
+
+func TestDBFilenameIsAFileOfItsOwn(t *testing.T) {
+	open := NewStore(parse(t, "--enable-protected-configs", "yes", "--logfile", "node.log"))
+	for _, name := range []string{"../x.rdb", "/x.rdb", `a\b`, "..", "raft.db", "Node.JSON", "journal", "lock", "node.log", SaveRulesFile} {
+		if err := open.Set(pairs("dbfilename", name)); err == nil {
+			t.Errorf("CONFIG SET accepts %q", name)
+		}
+		if _, err := FromValues(map[string]string{"dbfilename": name, "logfile": "node.log"}); err == nil {
+			t.Errorf("the flag accepts %q", name)
+		}
+	}
+	if err := open.Set(pairs("dbfilename", "other.rdb")); err != nil || !open.Load().WantsRDB() {
+		t.Errorf("another name: %v", err)
+	}
+	if err := NewStore(Default()).Set(pairs("dbfilename", "other.rdb")); err == nil || !strings.HasSuffix(err.Error(), "can't set protected config") {
+		t.Errorf("by default: %v", err)
+	}
+}

@@ -34,6 +34,8 @@ const (
 type Keyspace struct {
 	// SpoolDir has the temporary files that hold large values. "" is the system's directory.
 	SpoolDir string
+	// MaxMemory, unless 0, is the bytes of keys above which further ones go to such a file, however small they are.
+	MaxMemory int64
 
 	spill   spill.File
 	table   *command.Table
@@ -69,7 +71,7 @@ func (k *Keyspace) Reset(streams []slots.Set) {
 
 // spillLargeValues backs new memory with the file, unless the number of keys explains the memory in use.
 func (k *Keyspace) spillLargeValues(m []byte) {
-	if k.ks.MemoryUsed()+int64(len(m)) > k.ks.Keys()*smallKeyBytes {
+	if used := k.ks.MemoryUsed() + int64(len(m)); used > k.ks.Keys()*smallKeyBytes || k.MaxMemory > 0 && used > k.MaxMemory {
 		k.spill.Back(m)
 	}
 }

@@ -36,6 +36,15 @@ type Backup struct {
 	// Warn reports a fault that the backup works around.
 	Warn func(error)
 
+	// The other exported fields are optional, and for a backup that runs inside a node.
+
+	// Node is the ID that WrittenBy finds in the file.
+	Node string
+	// CheckSpace is asked before that many bytes are written to SpoolDir. Its error ends the backup.
+	CheckSpace func(bytes int64) error
+	// ScratchBytes is the memory above which even small keys are replayed in a mapped file.
+	ScratchBytes int64
+
 	id      string
 	spool   *spool
 	relays  chan struct{} // see maxRelays
@@ -75,10 +84,10 @@ func (b *Backup) Progress() Progress {
 
 // Capture copies the cluster into the spool directory. When it returns, the nodes have no more work.
 func (b *Backup) Capture(ctx context.Context) (r Result, err error) {
-	if b.spool, err = newSpool(b.SpoolDir); err != nil {
+	if b.spool, err = newSpool(b.tempDir()); err != nil {
 		return r, err
 	}
-	if b.body, err = newRDBBody(b.SpoolDir); err != nil {
+	if b.body, err = newRDBBody(b.tempDir()); err != nil {
 		return r, err
 	}
 	point, err := b.record(ctx, &r)
@@ -88,6 +97,23 @@ func (b *Backup) Capture(ctx context.Context) (r Result, err error) {
 	r.Time = time.UnixMilli(point.now).UTC()
 	return r, b.convert(ctx, point, &r)
 }
+
+// CaptureFunctions is Capture for a file without keys.
+func (b *Backup) CaptureFunctions(ctx context.Context) (r Result, err error) {
+	if b.body, err = newRDBBody(b.tempDir()); err != nil {
+		return r, err
+	}
+	reply, err := b.Target.Do(ctx, "FUNCTION", "DUMP")
+	if err == nil {
+		r.Functions, err = b.body.addFunctions([]byte(reply.Str))
+	}
+	return r, err
+}
+
+func (b *Backup) tempDir() tempDir { return tempDir{b.SpoolDir, b.CheckSpace} }
+
+// Size returns the number of bytes that WriteTo is going to write.
+func (b *Backup) Size() int64 { return b.body.size() }
 
 // WriteTo writes the RDB file after a successful Capture.
 func (b *Backup) WriteTo(w io.Writer) (int64, error) { return b.body.writeFile(w) }

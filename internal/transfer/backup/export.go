@@ -11,7 +11,7 @@ import (
 
 // Export is Capture for the journals in dirs, and needs no Target. It refuses damage unless skipDamaged is set.
 func (b *Backup) Export(ctx context.Context, dirs []string, skipDamaged bool) (r Result, err error) {
-	if b.body, err = newRDBBody(b.SpoolDir); err != nil {
+	if b.body, err = newRDBBody(b.tempDir()); err != nil {
 		return r, err
 	}
 	journals := replay.Journals{Dirs: dirs, SpoolDir: b.SpoolDir, Warn: func(err error) error {

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -25,14 +26,41 @@ const (
 // footerBytes is the size of the version and the checksum that end a DUMP payload.
 const footerBytes = 10
 
+const (
+	// headerBytes is the size of the word REDIS and the version, and checksumBytes that of a file's end.
+	headerBytes, checksumBytes = 9, 8
+	// nodeField is the auxiliary field with Backup.Node. It is the first record.
+	nodeField = "ringcache-node"
+	// HeadBytes is how much of a file WrittenBy needs.
+	HeadBytes = 128
+)
+
+// WrittenBy returns the ID of the node whose SAVE has written the RDB file that starts with head, or "".
+func WrittenBy(head []byte) string {
+	field := rdb.AppendString([]byte{opAux}, []byte(nodeField))
+	rest, found := bytes.CutPrefix(head[min(len(head), headerBytes):], field)
+	if !found {
+		return ""
+	}
+	r := rdb.NewReader(rest, HeadBytes)
+	id, err := r.String(nil)
+	if err != nil {
+		return ""
+	}
+	return string(id)
+}
+
 // convert replays the spool into the body of the RDB file.
 func (b *Backup) convert(ctx context.Context, point *pointInTime, r *Result) (err error) {
+	if b.Node != "" {
+		b.body.addAux(nodeField, b.Node)
+	}
 	b.body.addAux("ctime", strconv.FormatInt(r.Time.Unix(), 10))
 	if r.Functions, err = b.body.addFunctions(point.functions); err != nil {
 		return fmt.Errorf("read the functions: %w", err)
 	}
 	scratch := replay.New()
-	scratch.SpoolDir = b.SpoolDir
+	scratch.SpoolDir, scratch.MaxMemory = b.SpoolDir, b.ScratchBytes
 	defer scratch.Close()
 	for partition := range partitions {
 		if err := b.spool.replay(ctx, partition, point.marks, scratch); err != nil {
@@ -77,7 +105,7 @@ type section struct {
 
 func (b *rdbBody) sections() []*section { return []*section{&b.common, &b.before88, &b.since88} }
 
-func newRDBBody(dir string) (b *rdbBody, err error) {
+func newRDBBody(dir tempDir) (b *rdbBody, err error) {
 	b = &rdbBody{version: rdb.Version}
 	for _, s := range b.sections() {
 		if s.file, err = newTempFile(dir); err != nil {
@@ -143,20 +171,29 @@ func (s *section) add(key replay.Key, value []byte) error {
 	return err
 }
 
+// last returns the records that follow the common ones.
+func (b *rdbBody) last() *tempFile {
+	if b.version >= redis88Version {
+		return b.since88.file
+	}
+	return b.before88.file
+}
+
+func (b *rdbBody) size() int64 {
+	return headerBytes + b.common.file.size() + b.last().size() + 1 + checksumBytes // 1 is opEOF
+}
+
 // writeFile writes the header, the records and the checksum.
 func (b *rdbBody) writeFile(w io.Writer) (int64, error) {
-	last := b.before88.file
-	if b.version >= redis88Version {
-		last = b.since88.file
-	}
-	_ = last.WriteByte(opEOF) // rewind returns the error
+	last := b.last()
 	common, err := b.common.file.rewind()
 	rest, restErr := last.rewind()
 	if err = cmp.Or(err, restErr); err != nil {
 		return 0, err
 	}
 	out := &checksumWriter{w: w}
-	if _, err = io.Copy(out, io.MultiReader(strings.NewReader(fmt.Sprintf("REDIS%04d", b.version)), common, rest)); err == nil {
+	header := strings.NewReader(fmt.Sprintf("REDIS%04d", b.version))
+	if _, err = io.Copy(out, io.MultiReader(header, common, rest, bytes.NewReader([]byte{opEOF}))); err == nil {
 		_, err = out.Write(binary.LittleEndian.AppendUint64(nil, out.crc))
 	}
 	return out.written, err

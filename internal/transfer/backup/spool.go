@@ -30,18 +30,47 @@ const (
 // tempFile is written once and then read. It has no name, so that not even a killed process leaves it behind.
 type tempFile struct {
 	*bufio.Writer
-	file *os.File
+	file    *os.File
+	flushed checkedWriter
 }
 
-func newTempFile(dir string) (*tempFile, error) {
-	f, err := os.CreateTemp(dir, ".ringcache-spool-*")
+// tempDir is where temporary files go.
+type tempDir struct {
+	path       string
+	checkSpace func(bytes int64) error // may be nil
+}
+
+// checkedWriter counts the bytes that it writes, and asks check first, unless that is nil.
+type checkedWriter struct {
+	w     io.Writer
+	check func(bytes int64) error
+	bytes int64
+}
+
+func (c *checkedWriter) Write(p []byte) (n int, err error) {
+	if c.check != nil {
+		err = c.check(int64(len(p)))
+	}
+	if err == nil {
+		n, err = c.w.Write(p)
+	}
+	c.bytes += int64(n)
+	return n, err
+}
+
+func (t *tempFile) size() int64 { return t.flushed.bytes + int64(t.Buffered()) }
+
+func newTempFile(dir tempDir) (*tempFile, error) {
+	f, err := os.CreateTemp(dir.path, ".ringcache-spool-*")
 	if err != nil {
 		return nil, err
 	}
 	if err := os.Remove(f.Name()); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &tempFile{bufio.NewWriterSize(f, fileBufferBytes), f}, nil
+	t := &tempFile{file: f, flushed: checkedWriter{w: f, check: dir.checkSpace}}
+	t.Writer = bufio.NewWriterSize(&t.flushed, fileBufferBytes)
+	return t, nil
 }
 
 func (t *tempFile) rewind() (*bufio.Reader, error) {
@@ -63,8 +92,8 @@ type spool struct {
 	dir   string
 }
 
-func newSpool(dir string) (*spool, error) {
-	s := &spool{dir: dir}
+func newSpool(dir tempDir) (*spool, error) {
+	s := &spool{dir: dir.path}
 	for range partitions {
 		f, err := newTempFile(dir)
 		if err != nil {

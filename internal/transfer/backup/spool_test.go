@@ -53,7 +53,7 @@ func (r *recording) run(commands ...string) {
 
 // replayed spools streams in pieces, and returns the payloads that the first one has at an offset and a time.
 func replayed(t *testing.T, scratch *replay.Keyspace, piece, offset int, now int64, streams ...[]byte) (map[string]string, error) {
-	s, err := newSpool(t.TempDir())
+	s, err := newSpool(tempDir{path: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -127,7 +127,7 @@ func indexRights(rows []*Row) *acl.Commands {
 
 // unimplemented are the commands of Redis 7.2 that have no row. Rules may name them, so that Redis's ACL files load.
 var unimplemented = []string{
-	"failover", "psync", "replconf", "replicaof", "slaveof", "sync",
+	"failover", "replicaof", "slaveof",
 	"cluster|addslots", "cluster|addslotsrange", "cluster|bumpepoch", "cluster|delslots", "cluster|delslotsrange",
 	"cluster|failover", "cluster|flushslots", "cluster|meet", "cluster|replicate", "cluster|reset", "cluster|saveconfig",
 	"cluster|set-config-epoch", "cluster|setslot", "module|load", "module|loadex", "module|unload",

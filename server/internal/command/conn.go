@@ -17,6 +17,9 @@ const ErrClusterDisabled = "ERR This instance has cluster support disabled"
 // ErrNoConn is the reply of a command that needs a connection, if another node or a script sent it.
 const ErrNoConn = "ERR this command needs a client connection"
 
+// RDBRequest is what REPLCONF has asked a later SYNC to send.
+type RDBRequest struct{ Wanted, FunctionsOnly bool }
+
 // connRows are the commands without keys that scripts and transactions commonly use. The rest of their groups is in
 // package admin.
 func connRows() []*Row {

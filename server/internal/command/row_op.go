@@ -23,6 +23,7 @@ const (
 	OpScan
 	OpMget
 	OpMigrate
+	OpSync
 	OpClient
 	OpClientCaching
 	OpClientPause

@@ -80,7 +80,7 @@ func (n *node) Persistence() stats.Persistence { return n.persistence(n.opt.Keys
 
 // persistence describes this node's journal, given the number of changes to the keyspace so far.
 func (n *node) persistence(changes uint64) stats.Persistence {
-	p := stats.Persistence{Snapshots: stats.JournalSnapshots{LastMilli: n.started.UnixMilli(), Changes: changes}}
+	p := stats.Persistence{Changes: changes, Snapshots: stats.JournalSnapshots{LastMilli: n.started.UnixMilli(), Changes: changes}}
 	m := n.opt.Persistence
 	if m == nil {
 		return p

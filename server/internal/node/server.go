@@ -46,6 +46,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/tracking"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/storage/backupstream"
+	"github.com/ringcache/ringcache/server/internal/storage/dumpfile"
 	"github.com/ringcache/ringcache/server/internal/storage/maxmemory"
 	"github.com/ringcache/ringcache/server/internal/storage/persistence"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
@@ -110,8 +111,10 @@ type Options struct {
 	// Persistence, if set, runs the journal of Replicator, as PersistenceConfig says.
 	Persistence       *persistence.Manager
 	PersistenceConfig func() persistence.Config
-	Cluster           Cluster
-	Dial              bus.Dialer
+	// RDBConfig returns the settings of the RDB file. If it is nil, there is none.
+	RDBConfig func() dumpfile.Config
+	Cluster   Cluster
+	Dial      bus.Dialer
 	// DialTransactions opens connections for distributed transactions. If nil, there are none.
 	DialTransactions bus.Dialer
 	// DialEvents opens connections for event streams. If nil, subscribers get only this node's events.
@@ -173,6 +176,7 @@ type Server struct {
 	clusterView   *clusterview.Collector
 	backups       *backupstream.Manager
 	snapshots     snapshotRequests
+	saver         *dumpfile.Saver
 	cut           cutWatch
 	onReportAcked func() // called when the leader acknowledges a report
 	runID         string // 40 hex digits, new at each start
@@ -225,6 +229,7 @@ func New(opt Options) (*Server, error) {
 	}
 	s.sessions.WakeAll, s.sessions.ACLLog, s.sessions.Memory = s.ownership.WakeAll, acl.NewLog(), processMemory{}
 	s.sessions.Go, s.sessions.Migrations = s.wg.Go, migrate.NewRunner(s.migrationTLS)
+	s.saver, s.sessions.StreamRDB = s.newSaver(), s.streamRDB
 	s.sessions.LogMaxClients()
 	s.proxy.Context, s.proxy.Go, s.proxy.Dial, s.proxy.View = s.ctx, s.wg.Go, opt.Dial, opt.Cluster.View
 	s.proxy.KeptLinks = opt.KeptLinks

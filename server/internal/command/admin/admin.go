@@ -15,7 +15,7 @@ import (
 
 // Rows returns new rows for all commands of this package, for all.NewTable.
 func Rows() []*command.Row {
-	rows := slices.Concat(connRows(), serverRows(), persistenceRows(), clusterRows(), introspectRows())
+	rows := slices.Concat(connRows(), serverRows(), persistenceRows(), syncRows(), clusterRows(), introspectRows())
 	return append(rows, pubsubRow(), monitorRow(), aclRow())
 }
 

@@ -2,6 +2,8 @@ package admin
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -13,6 +15,9 @@ import (
 
 // SAVE, BGSAVE and BGREWRITEAOF all compact the journals, by a snapshot from memory. Unlike in Redis, an automatic
 // compaction makes none of them fail: in a large cluster, one is nearly always running somewhere.
+//
+// On a node that uses an RDB file (rdbfile.go), SAVE also writes that. BGSAVE, LASTSAVE and the rdb_ fields of INFO are
+// then about the file alone, as in Redis.
 
 // SnapshotKind says which command requests a snapshot.
 type SnapshotKind uint8
@@ -36,19 +41,19 @@ const (
 
 func persistenceRows() []*command.Row {
 	const flags = command.Admin | command.NoScript | command.NoAsyncLoading | command.Slow | command.AllNodes
-	const note = "Needs `appendonly yes`, and writes no RDB file: see [persistence](persistence.md#commands)."
+	const note = "Needs `appendonly yes`, or an [RDB file](persistence.md#the-rdb-file), which has the whole cluster at either port."
 	needs := command.Always(feature.Journal)
 	peers := command.Fanout{QueriesPeersIf: func([][]byte, bool) bool { return true }}
 	return []*command.Row{
 		{
 			Name: "save", Arity: 1, Flags: flags | command.NoMulti | command.Management, Needs: needs, Action: command.LoggedAs("save", 1),
 			Group: "server", Since: "1.0.0", Complexity: "O(N) for N keys",
-			Summary: "Compacts the journals, and waits until they are synced, without blocking other clients.", Note: note,
+			Summary: "Writes the RDB file and compacts the journals, without blocking other clients.", Note: note,
 			Route: command.Local, Fanout: peers, Fn: save,
 		},
 		{
 			Name: "bgsave", Arity: -1, Flags: flags, Needs: needs, Action: command.LoggedAs("bgsave", 1),
-			Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Compacts the journals in the background.", Note: note,
+			Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Writes the RDB file in the background, or else compacts the journals.", Note: note,
 			History: [][2]string{{"3.2.2", "Accepts `SCHEDULE`."}},
 			Params:  []command.Param{command.TokenParam("schedule", "SCHEDULE").AddedIn("3.2.2").Opt()},
 			Route:   command.Local, Fanout: peers, Fn: bgsave,
@@ -61,9 +66,9 @@ func persistenceRows() []*command.Row {
 		{
 			Name: "lastsave", Arity: 1, Flags: command.Loading | command.Stale | command.Fast | command.Slow | command.AllNodes,
 			ACL: []string{"admin", "dangerous"}, Tips: []string{"nondeterministic_output"},
-			Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Returns the Unix time of the last compaction of the journal, in seconds.",
-			Note:  "Gives the oldest time of all nodes. Before a node's first compaction, and without `appendonly`, that is its start time.",
-			Route: command.Local, Fanout: peers, Fn: func(c *command.Ctx) { c.Out.Int(scopeOf(c).Persistence().Snapshots.LastMilli / 1000) },
+			Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Returns the Unix time of the last save, in seconds.",
+			Note:  "Is about this node's RDB file, or else gives the oldest of all nodes' last compactions. A node without either counts with its start time.",
+			Route: command.Local, Fanout: peers, Fn: lastsave,
 		},
 	}
 }
@@ -91,8 +96,36 @@ func requestSnapshot(c *command.Ctx, kind SnapshotKind, refusal, status string) 
 }
 
 func save(c *command.Ctx) {
-	p := scopeOf(c).Persistence()
-	requestSnapshot(c, SnapshotSave, snapshotRefusal(&p), "OK")
+	if err := saveAll(c, scopeOf(c)); err != nil {
+		c.Out.Error(command.OneLine(err.Error()))
+	} else {
+		c.Out.OK()
+	}
+}
+
+// saveAll writes the RDB file, and compacts the journals of a scope. A failure of one does not prevent the other.
+func saveAll(c *command.Ctx, scope Scope) (err error) {
+	p, file := scope.Persistence(), rdbFileOf(c)
+	if refusal := snapshotRefusal(&p); refusal != "" && (file == nil || p.Loading.Active) {
+		return errors.New(refusal)
+	}
+	if p.Enabled {
+		err = scope.Snapshot(SnapshotSave)
+	}
+	if file != nil {
+		if failed := file.SaveRDB(); failed != nil {
+			err = cmp.Or(err, fmt.Errorf("ERR %w", failed))
+		}
+	}
+	return err
+}
+
+func lastsave(c *command.Ctx) {
+	if file := rdbStatusOf(c, false); file.InUse {
+		c.Out.Int(file.Last.Unix())
+	} else {
+		c.Out.Int(scopeOf(c).Persistence().Snapshots.LastMilli / 1000)
+	}
 }
 
 func bgsave(c *command.Ctx) {
@@ -103,6 +136,14 @@ func bgsave(c *command.Ctx) {
 	}
 	p := scopeOf(c).Persistence()
 	busy, status := "", "Background saving started"
+	if file := rdbFileOf(c); file != nil && !p.Loading.Active {
+		if file.StartRDB() {
+			c.Out.Simple(status)
+		} else {
+			c.Out.Error(errSaving)
+		}
+		return
+	}
 	switch s := &p.Snapshots; {
 	case s.Saving:
 		busy = errSaving
@@ -126,11 +167,15 @@ func bgrewriteaof(c *command.Ctx) {
 	requestSnapshot(c, SnapshotRewrite, cmp.Or(snapshotRefusal(&p), busy), status)
 }
 
-// saveForShutdown implements the option SAVE of SHUTDOWN, and reports whether this node's keys are on disk.
-func saveForShutdown(c *command.Ctx) bool {
-	self := nodeOf(c).Scope(true)
-	p := self.Persistence()
-	return p.Loading.Active || p.Enabled && self.Snapshot(SnapshotSave) == nil
+// saveForShutdown implements the options SAVE and NOSAVE of SHUTDOWN. It returns false if SAVE has failed.
+func saveForShutdown(c *command.Ctx, o shutdownOptions) bool {
+	if self := nodeOf(c).Scope(true); o.save {
+		return self.Persistence().Loading.Active || saveAll(c, self) == nil
+	}
+	if file := rdbFileOf(c); file != nil {
+		file.PrepareShutdown(o.nosave)
+	}
+	return true
 }
 
 // infoNamesPersistence reports whether an INFO call names the section, which then covers the same nodes as BGSAVE.
@@ -147,13 +192,11 @@ func infoPersistence(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.title("Persistence")
 	w.flag("loading", p.Loading.Active)
 	w.int("async_loading", 0)
-	w.uint("rdb_changes_since_last_save", snap.Changes)
-	w.flag("rdb_bgsave_in_progress", snap.Running)
-	w.int("rdb_last_save_time", snap.LastMilli/1000)
-	w.status("rdb_last_bgsave_status", snap.LastFailed)
-	w.secondsIf("rdb_last_bgsave_time_sec", snap.Completed+snap.Failed > 0, snap.LastTook)
-	w.secondsIf("rdb_current_bgsave_time_sec", snap.Running, snap.RunningFor)
-	w.uint("rdb_saves", snap.Completed)
+	saves := *snap
+	if file := rdbStatusOf(c, !command.LocalOnly(c) && (infoNamesPersistence(c.Args) || isStandalone(c))); file.InUse {
+		saves = fileSnapshots(&file)
+	}
+	infoSaves(w, &saves)
 	w.int("rdb_last_cow_size", 0)
 	w.flag("aof_enabled", p.Enabled)
 	w.flag("aof_rewrite_in_progress", snap.Running)
@@ -176,6 +219,27 @@ func infoPersistence(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	if p.Loading.Active {
 		infoLoading(w, &p.Loading, s.StartMilli)
 	}
+}
+
+// fileSnapshots describes the saves of an RDB file as INFO needs them.
+func fileSnapshots(f *stats.RDBFile) stats.JournalSnapshots {
+	s := stats.JournalSnapshots{
+		Running: f.Running, RunningFor: f.RunningFor, Completed: f.Saves, LastTook: f.LastTook, LastMilli: f.Last.UnixMilli(), Changes: f.Changes,
+	}
+	if f.Problem != "" {
+		s.LastFailed, s.Failed = true, 1
+	}
+	return s
+}
+
+func infoSaves(w *infoWriter, snap *stats.JournalSnapshots) {
+	w.uint("rdb_changes_since_last_save", snap.Changes)
+	w.flag("rdb_bgsave_in_progress", snap.Running)
+	w.int("rdb_last_save_time", snap.LastMilli/1000)
+	w.status("rdb_last_bgsave_status", snap.LastFailed)
+	w.secondsIf("rdb_last_bgsave_time_sec", snap.Completed+snap.Failed > 0, snap.LastTook)
+	w.secondsIf("rdb_current_bgsave_time_sec", snap.Running, snap.RunningFor)
+	w.uint("rdb_saves", snap.Completed)
 }
 
 // infoLoading counts the time from the node's start, so the estimate is too high if the node has waited for a quorum.

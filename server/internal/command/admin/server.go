@@ -45,7 +45,7 @@ func serverRows() []*command.Row {
 				command.TokenParam("abort", "ABORT").AddedIn("7.0.0").Opt(),
 			},
 			Note: "Waits up to `--shutdown-timeout` until other nodes have all its data; `NOW` skips the wait. The journal is " +
-				"always synced. `SAVE` first compacts it, and fails if that does or without `appendonly`, unless you add `FORCE`.",
+				"always synced. `SAVE` first runs that command, and fails if that does, unless you add `FORCE`. See [the RDB file](persistence.md#the-rdb-file).",
 			Route: command.Local, SlowIf: func(args [][]byte) bool { return len(args) != 2 || !is(args[1], "abort") }, Fn: shutdown,
 		},
 	}
@@ -85,7 +85,7 @@ func shutdown(c *command.Ctx) {
 		c.Out.OK()
 	case o.abort:
 		c.Out.Error(errShutdownAbort)
-	case o.save && !saveForShutdown(c) && !o.force, nodeOf(c).Shutdown(o.now) != nil:
+	case !saveForShutdown(c, o) && !o.force, nodeOf(c).Shutdown(o.now) != nil:
 		c.Out.Error(errShutdownSave)
 	case c.Conn != nil:
 		c.Conn.CloseAfterReply()
@@ -169,6 +169,10 @@ func configSet(c *command.Ctx) {
 	pairs := make([][2]string, 0, len(args)/2)
 	for ; len(args) > 0; args = args[2:] {
 		pairs = append(pairs, [2]string{string(args[0]), string(args[1])})
+	}
+	if slices.ContainsFunc(pairs, func(pair [2]string) bool { return changesProtected(c, pair) }) {
+		c.Out.Error(errProtected)
+		return
 	}
 	command.ReplyOKOrError(c, scopeOf(c).ConfigSet(pairs))
 }

@@ -26,7 +26,7 @@ const maxQueuedActions = 64
 
 // describeAction returns the action that a call in database db performs, or nil.
 func (s *Session) describeAction(row *command.Row, args [][]byte, db int) *action {
-	if row.Action == nil {
+	if row.Action == nil || s.inProcess() {
 		return nil
 	}
 	what := row.Action(args)

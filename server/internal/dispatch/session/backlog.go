@@ -90,7 +90,7 @@ func (s *Session) usesBacklog(row *command.Row) bool {
 // mayPostpone reports whether a request of size bytes can join the backlog.
 func (s *Session) mayPostpone(row *command.Row, args [][]byte, size int) bool {
 	switch {
-	case !s.usesBacklog(row), row.Op == command.OpMigrate:
+	case !s.usesBacklog(row), row.Op == command.OpMigrate, row.Op == command.OpSync:
 		return false
 	case size > maxBacklogRequest, s.backlog != nil && s.backlog.bytes+size > maxBacklogBytes:
 		return false

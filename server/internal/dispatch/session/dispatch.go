@@ -113,6 +113,9 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 	if row.Op == command.OpMigrate {
 		return s.startMigration(row, raw)
 	}
+	if row.Op == command.OpSync && s.wantsRDB() {
+		return s.startSync(row)
+	}
 	alone := runsAlone(row, args)
 	if alone && s.out.mustWait(order.Alone) {
 		return delay{why: wait.Order}

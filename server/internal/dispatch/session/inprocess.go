@@ -15,11 +15,8 @@ import (
 // inProcessName is the name of such a session in CLIENT LIST.
 const inProcessName = "ringcache-internal"
 
-// NewInProcess creates the session of a connection whose other end the node itself holds, or returns nil to reject it.
+// NewInProcess creates the session of a connection whose other end the node itself holds, even after EndSessions.
 func (mgr *Manager) NewInProcess(c *netloop.Conn) netloop.Handler {
-	if mgr.shuttingDown {
-		return nil
-	}
 	sh := mgr.shared
 	sh.clients.Add(1)
 	s := newSession(mgr, c, sh.ids.Next(time.Now(), sh.NodeIndex()))

@@ -95,6 +95,7 @@ type sessionInfo struct {
 	name, libName, libVer string
 	capa                  string
 	blocking              blockingCommand
+	rdb                   command.RDBRequest
 	action                *action // the operator action in flight
 }
 

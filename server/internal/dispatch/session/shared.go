@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"math"
 	"strings"
@@ -51,6 +52,8 @@ type Shared struct {
 	ACLLog       *acl.Log
 	SlowLog      *slowlog.Log
 	WakeAll      func() // makes every loop retry its parked commands; never blocks
+	// StreamRDB takes a snapshot of the cluster, and calls send with its RDB file. It blocks.
+	StreamRDB func(ctx context.Context, functionsOnly bool, send func(size int64, file io.WriterTo) error) error
 
 	clients  atomic.Int64
 	backlogs atomic.Int64 // sessions that have one

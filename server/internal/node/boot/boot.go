@@ -124,6 +124,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	if err != nil {
 		return err
 	}
+	if err := rememberSaveRules(log, &cfg); err != nil {
+		return errors.Join(err, dir.Close())
+	}
 	self, err := selfNode(&cfg, dir.NodeID())
 	if err != nil {
 		return errors.Join(err, dir.Close())
@@ -266,7 +269,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		Dial: peers.dialer(bus.KindProxy), DialTransactions: peers.dialer(bus.KindTxn), DialEvents: peers.dialer(bus.KindEvents),
 		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
 		Stop: stopper.request, AbortShutdown: stopper.abort, Logger: log, RemoteEvict: remoteEvictionCaller(ctl),
-		CallScripts: scriptsCaller(ctl), RPC: all, UserStore: access, Certificates: certs,
+		CallScripts: scriptsCaller(ctl), RPC: all, UserStore: access, Certificates: certs, RDBConfig: rdbConfig(settings),
 		Info: node.Info{Version: o.Version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
 	})
 	if err != nil {
@@ -311,6 +314,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	}
 	if err == nil {
 		if admitted {
+			s.WatchRDB()
 			defer o.OnServing(log)()
 			o.Serving(clientAddrs(&cfg, self.Addr))
 		}
@@ -321,6 +325,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	clients.stop()
 	if aborted.Err() == nil {
 		s.CloseClients()
+	}
+	if admitted && err == nil && aborted.Err() == nil {
+		finishRDB(aborted, s, settings.Load())
 	}
 	switch {
 	case !errors.Is(err, control.ErrRemoved), errors.Is(err, errRemovedWhileRunning):

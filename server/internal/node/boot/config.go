@@ -69,6 +69,9 @@ func (c clusterConfig) set(pairs [][2]string, allNodes bool) (localOnly bool, er
 	if err != nil {
 		return false, err
 	}
+	if pairs, err = withSaveRules(pairs, now, c.ctl.AppendOnly()); err != nil {
+		return false, err
+	}
 	if c.users.HasUsers() && now.BusExposed() && !c.Load().BusExposed() {
 		return false, setFailed("cluster-secret-file", users.ErrNeedsSecret)
 	}

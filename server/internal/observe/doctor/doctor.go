@@ -61,6 +61,7 @@ type Node struct {
 	JournalDamage string   // what loading the journal has found, or ""
 	JournalsAside []string // paths of the latest journals that were set aside
 	AsideBytes    int64    // the size of all of them
+	RDB           stats.RDBFile
 
 	Addr  string          `json:"-"`
 	Clock resources.Clock `json:"-"`

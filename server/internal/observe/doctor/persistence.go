@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
@@ -42,7 +43,7 @@ func journals(f *Facts) (list []Finding) {
 	tooSmall := func(n *Node, data int64) bool {
 		return f.Status.Persistence.AppendOnly && n.DiskTotal > 0 && n.DiskTotal/diskFactor < data
 	}
-	return slices.Concat(list,
+	return slices.Concat(list, rdbFiles(f),
 		f.checkNodes(Problem, "Check the disk, and replace the node if the disk is at fault. A restart clears this finding.", func(n *Node) string {
 			return textIf(n.JournalDamage != "", "The journal was damaged when the node started: %q.", n.JournalDamage)
 		}),
@@ -55,6 +56,23 @@ func journals(f *Facts) (list []Finding) {
 		f.checkNodes(Note, "Enlarge the disk, or lower `maxmemory`.", func(n *Node) string {
 			return textIf(tooSmall(n, n.MemoryLimit) && !tooSmall(n, n.MemoryUsed),
 				"The disk has %s, and the journal can take three times maxmemory, which is %s.", humanize.Bytes(n.DiskTotal), humanize.Bytes(n.MemoryLimit))
+		}),
+	)
+}
+
+// rdbFiles checks that save rules take effect, and that no RDB file becomes stale unnoticed.
+func rdbFiles(f *Facts) []Finding {
+	p := f.Status.Persistence
+	return slices.Concat(
+		f.checkNodes(Problem, "Run `CONFIG SET appendonly yes`, or `CONFIG SET save \"\"` on these nodes.", func(n *Node) string {
+			return textIf(n.RDB.HasRules && !p.AppendOnly && p.Pending == "", "Save rules ask for persistence, but appendonly is off.")
+		}),
+		f.checkNodes(Problem, "Remove the cause, and run `BGSAVE` on these nodes.", func(n *Node) string {
+			return textIf(n.RDB.Problem != "", "The last save to %q has failed: %q.", n.RDB.Name, n.RDB.Problem)
+		}),
+		f.checkNodes(Note, "A backup job must run `BGSAVE` before it copies the file. Delete a file that nothing needs.", func(n *Node) string {
+			unattended := !n.RDB.Modified.IsZero() && !n.RDB.HasRules
+			return textIf(unattended, "%q is from %s, and no save rule keeps it current.", n.RDB.Name, n.RDB.Modified.UTC().Format(time.RFC3339))
 		}),
 	)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // name identifies both the view and its RPC topic.
@@ -40,10 +41,14 @@ func Register(reg *rpc.Registry, self Source) {
 		st := self.Node.Stats()
 		mode, _ := fs.ReadFile(self.Root, "proc/sys/vm/overcommit_memory") // the file exists only on Linux
 		aside, asideBytes := self.JournalsAside()
+		var rdb stats.RDBFile
+		if files, ok := self.Node.(admin.RDBFiles); ok {
+			rdb = files.RDBStatus(false)
+		}
 		return Node{
 			Capacity: self.Capacity(), Version: st.Version, OpenFiles: self.OpenFiles, WantedClients: self.WantedClients(), TLS: st.TLS,
 			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,
-			JournalDamage: st.Persistence.Loading.Damage, JournalsAside: aside[max(0, len(aside)-maxAside):], AsideBytes: asideBytes,
+			JournalDamage: st.Persistence.Loading.Damage, JournalsAside: aside[max(0, len(aside)-maxAside):], AsideBytes: asideBytes, RDB: rdb,
 		}, nil
 	})
 	rpc.HandleView(reg, name, func(ctx context.Context, _ struct{}) (View, error) {

@@ -23,8 +23,25 @@ type Persistence struct {
 	Throttled        time.Duration // how long writes were held for a compaction
 	AsideBytes       int64         // of the journals that were set aside
 
+	Changes uint64 // to the keyspace, since the node's start
+
 	Loading   JournalLoading
 	Snapshots JournalSnapshots
+}
+
+// RDBFile describes the file to which one node writes the whole cluster.
+type RDBFile struct {
+	Name     string
+	InUse    bool      // SAVE and BGSAVE write it
+	HasRules bool      // the node has save rules
+	Modified time.Time // zero if the file does not exist
+
+	Running              bool
+	RunningFor, LastTook time.Duration
+	Last                 time.Time // of the last successful save, or else of the node's start
+	Saves                uint64    // successful ones
+	Problem              string    // why the last save has failed, or ""
+	Changes              uint64    // to the keyspace, since the last successful save
 }
 
 // JournalLoading describes how a node has loaded the journal of its previous process.
@@ -65,6 +82,7 @@ func (p *Persistence) Add(o *Persistence) {
 	p.Failures += o.Failures
 	p.Throttled += o.Throttled
 	p.AsideBytes += o.AsideBytes
+	p.Changes += o.Changes
 	p.Loading.add(&o.Loading)
 	p.Snapshots.add(&o.Snapshots)
 }

@@ -1,0 +1,65 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/storage/dumpfile"
+)
+
+func rdbConfig(settings *config.Store) func() dumpfile.Config {
+	return func() dumpfile.Config {
+		c := settings.Load()
+		return dumpfile.Config{Dir: c.DataDir(), Name: c.DBFilename, Wanted: c.WantsRDB(), Rules: c.SaveRules()}
+	}
+}
+
+// finishRDB gives a last RDB file as long as a handover may take.
+func finishRDB(aborted context.Context, s *node.Server, c *config.Config) {
+	ctx, cancel := context.WithTimeout(aborted, max(c.ShutdownTimeout.Std(), leaveTimeout))
+	defer cancel()
+	s.FinishRDB(ctx)
+}
+
+// rememberSaveRules keeps a lost save line from deleting the journal. Next to save rules, appendonly no has not meant
+// "keep nothing", so it starts to mean that only with an explicit save "".
+func rememberSaveRules(log *slog.Logger, cfg *config.Config) error {
+	marker := filepath.Join(cfg.DataDir(), config.SaveRulesFile)
+	switch _, err := os.Stat(marker); {
+	case cfg.Save != "" && err != nil:
+		return os.WriteFile(marker, nil, 0o600)
+	case cfg.Save != "" || err != nil:
+	case cfg.NoSave:
+		return os.Remove(marker)
+	case cfg.NoAppendOnly:
+		cfg.NoAppendOnly = false
+		log.Warn(`appendonly no does not turn persistence off, because this node has had save rules: add 'save ""' to delete the journals`)
+	}
+	return nil
+}
+
+var errSaveRules = errors.New(`save rules keep the journal on: to delete it, run CONFIG SET save "" appendonly no`)
+
+// withSaveRules makes a CONFIG SET treat save rules as a config file does: they turn appendonly on, and outrank its no.
+// now has the settings that pairs would result in.
+func withSaveRules(pairs [][2]string, now *config.Config, journalOn bool) ([][2]string, error) {
+	sets := func(name string) func([2]string) bool {
+		return func(p [2]string) bool { return strings.EqualFold(p[0], name) }
+	}
+	switch {
+	case now.Save == "":
+	case slices.ContainsFunc(pairs, sets(config.SaveSetting)):
+		now.AppendOnly = config.Yes
+		return append(slices.DeleteFunc(slices.Clone(pairs), sets(config.AppendOnlySetting)), [2]string{config.AppendOnlySetting, "yes"}), nil
+	case journalOn && now.AppendOnly != config.Yes && slices.ContainsFunc(pairs, sets(config.AppendOnlySetting)):
+		return nil, setFailed(config.AppendOnlySetting, errSaveRules)
+	}
+	return pairs, nil
+}

@@ -1,0 +1,173 @@
+package dumpfile
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/transfer/backup"
+)
+
+const (
+	// partialName is the file that becomes the RDB file. No setting can have this name.
+	partialName = ".ringcache-save.partial"
+	// newFileMode is that of Redis's files, less the umask, because backup jobs often run as another user.
+	newFileMode = 0o644
+	// syncEvery is how many bytes are written between two syncs, so that the journal's syncs do not wait for more.
+	syncEvery = 8 << 20
+)
+
+// oldFile describes the file that a save replaces.
+type oldFile struct {
+	fs.FileInfo      // nil if there is none
+	own         bool // this node has written it
+}
+
+// inspect fails for a file that is no RDB file, because something else may need it.
+func inspect(path, node string) (old oldFile, err error) {
+	switch old.FileInfo, err = os.Stat(path); {
+	case errors.Is(err, fs.ErrNotExist):
+		return oldFile{}, nil
+	case err != nil:
+		return oldFile{}, err
+	case !old.Mode().IsRegular():
+		return oldFile{}, fmt.Errorf("%s is not a regular file: move it away, or change dbfilename", path)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return oldFile{}, err
+	}
+	defer f.Close()
+	head, err := io.ReadAll(io.LimitReader(f, backup.HeadBytes))
+	isRDB := len(head) == 0 || bytes.HasPrefix(head, []byte("REDIS")) || bytes.HasPrefix(head, []byte("VALKEY"))
+	if err == nil && !isRDB {
+		err = fmt.Errorf("%s is not an RDB file: move it away, or change dbfilename", path)
+	}
+	old.own = backup.WrittenBy(head) == node
+	return old, err
+}
+
+// mayBeLastCopy reports whether the old file must outlive a new one. A process's first file is far smaller if the node
+// has restarted without its keys.
+func (old oldFile) mayBeLastCopy(first bool, size, keys int64) bool {
+	if old.FileInfo == nil || old.Size() == 0 {
+		return false
+	}
+	shrinks := size < old.Size()/2 || keys == 0 && size < old.Size()
+	return !old.own || first && shrinks
+}
+
+// write replaces the file atomically with a new snapshot. first says that this process has written none yet.
+func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
+	if _, err := inspect(c.path(), s.opt.Node); err != nil { // before the cluster does any work
+		return err
+	}
+	b, result, err := s.capture(ctx, c.Dir, false)
+	if err != nil {
+		return err
+	}
+	defer b.Close()
+	partial, size := filepath.Join(c.Dir, partialName), b.Size()
+	defer os.Remove(partial)
+	if err := s.writePartial(ctx, partial, b); err != nil {
+		return err
+	}
+	old, err := inspect(c.path(), s.opt.Node)
+	if err == nil && old.FileInfo != nil {
+		_ = os.Chmod(partial, old.Mode().Perm()) // some file systems have no modes
+	}
+	switch {
+	case err != nil:
+	case old.mayBeLastCopy(first, size, result.Keys):
+		err = s.replaceAndKeep(partial, c.path(), old.ModTime())
+	default:
+		err = os.Rename(partial, c.path())
+	}
+	if err == nil {
+		err = syncDir(c.Dir)
+	}
+	if err == nil {
+		s.opt.Logger.Info("wrote the RDB file", "file", c.path(), "keys", result.Keys, "bytes", size)
+	}
+	return err
+}
+
+func (s *Saver) writePartial(ctx context.Context, path string, b *backup.Backup) error {
+	_ = os.Remove(path) // otherwise OpenFile fails
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, newFileMode)
+	if err != nil {
+		return err
+	}
+	check := func(bytes int64) error { return cmp.Or(ctx.Err(), b.CheckSpace(bytes)) }
+	if err = check(b.Size()); err == nil {
+		_, err = b.WriteTo(&syncingWriter{file: f, check: check})
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	return cmp.Or(err, f.Close())
+}
+
+type syncingWriter struct {
+	file     *os.File
+	check    func(bytes int64) error
+	unsynced int
+}
+
+func (w *syncingWriter) Write(p []byte) (n int, err error) {
+	if err = w.check(int64(len(p))); err != nil {
+		return 0, err
+	}
+	n, err = w.file.Write(p)
+	if w.unsynced += n; err == nil && w.unsynced >= syncEvery {
+		w.unsynced, err = 0, w.file.Sync()
+	}
+	return n, err
+}
+
+// replaceAndKeep renames partial to path, and gives the old file a name with the time of its last write.
+func (s *Saver) replaceAndKeep(partial, path string, written time.Time) error {
+	base := path + ".kept-" + written.UTC().Format("20060102T150405Z")
+	kept := base
+	for n := 2; exists(kept); n++ {
+		kept = fmt.Sprint(base, "-", n)
+	}
+	undo := func() { _ = os.Remove(kept) }
+	if os.Link(path, kept) != nil { // without a hard link, path is missing for a moment
+		if err := os.Rename(path, kept); err != nil {
+			return err
+		}
+		undo = func() { _ = os.Rename(kept, path) }
+	}
+	err := syncDir(filepath.Dir(path))
+	if err == nil {
+		err = os.Rename(partial, path)
+	}
+	if err != nil {
+		undo()
+		return err
+	}
+	s.opt.Logger.Warn("kept the old RDB file under another name, because it may have keys that the cluster lacks; "+
+		"load it with cachectl import, or delete it", "file", kept)
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(dir.Sync(), dir.Close())
+}

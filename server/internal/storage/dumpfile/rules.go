@@ -1,0 +1,110 @@
+package dumpfile
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/config"
+)
+
+const (
+	checkInterval = time.Second
+	// restFactor is how many times its own duration the rules wait after a save. Each one reads the whole cluster.
+	restFactor = 10
+	// retryAfter is the least time that the rules wait after a failure.
+	retryAfter = time.Minute
+)
+
+// Watch starts to apply the rules. Call it once the node has its keys, and no longer reads the file.
+func (s *Saver) Watch() {
+	c, _ := s.look()
+	if s.saving.acquire(s.requests) == nil {
+		_ = os.Remove(filepath.Join(c.Dir, partialName)) // of a killed process
+		s.saving.release()
+	}
+	old, _ := inspect(c.path(), s.opt.Node)
+	at := s.opt.Changes(false)
+	s.mu.Lock()
+	if s.status.Saves == 0 {
+		s.saved, s.unverified = changes{at, at}, old.own
+	}
+	s.mu.Unlock()
+	s.opt.Go(func() {
+		for pause(s.requests, checkInterval); s.requests.Err() == nil; pause(s.requests, checkInterval) {
+			if c, exists := s.look(); exists && s.due(c.Rules) {
+				s.refresh()
+			}
+		}
+	})
+}
+
+// due reports whether a rule asks for a save now.
+func (s *Saver) due(rules []config.SaveRule) bool {
+	s.mu.Lock()
+	status, rested := s.status, time.Since(s.ended)
+	s.mu.Unlock()
+	if rested < restFactor*status.LastTook || status.Problem != "" && rested < retryAfter {
+		return false
+	}
+	rules = slices.DeleteFunc(slices.Clone(rules), func(r config.SaveRule) bool { return time.Since(status.Last) < r.After })
+	if len(rules) == 0 || !s.opt.Serving() {
+		return false
+	}
+	changed := s.Status(true).Changes
+	if status.Saves == 0 { // nobody has counted the changes before this process
+		changed = max(changed, 1)
+	}
+	return slices.ContainsFunc(rules, func(r config.SaveRule) bool { return changed >= r.Changes })
+}
+
+// refresh saves for a rule, unless a command does.
+func (s *Saver) refresh() {
+	ctx, cancel := context.WithCancel(s.requests)
+	defer cancel()
+	s.mu.Lock()
+	idle := s.requested == 0
+	if idle {
+		s.cancelRefresh = cancel
+	}
+	s.mu.Unlock()
+	if idle {
+		_ = s.save(ctx, func() { s.cancelRefresh = nil }) // the log and Status have the error
+	}
+}
+
+// Outdated reports whether the rules are responsible for a file that lacks changes of this node.
+func (s *Saver) Outdated() bool {
+	c, exists := s.look()
+	s.mu.Lock()
+	unverified := s.unverified
+	s.mu.Unlock()
+	return exists && len(c.Rules) > 0 && (unverified || s.Status(false).Changes > 0)
+}
+
+// SkipFinalSave implements the option NOSAVE of SHUTDOWN.
+func (s *Saver) SkipFinalSave(skip bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.noFinalSave = skip
+}
+
+// Finish ends all saves. If the node is its cluster's only one, it then brings the rules' file up to date, as Redis
+// does. Other nodes do not, because a rolling restart would wait for a snapshot of the whole cluster at each node.
+func (s *Saver) Finish(ctx context.Context, alone bool) {
+	s.stop()
+	s.mu.Lock()
+	skip := s.noFinalSave
+	s.mu.Unlock()
+	switch {
+	case skip || !s.Outdated():
+	case alone && s.opt.Serving():
+		_ = s.save(ctx, func() {}) // the log has the error, and the journal the keys
+	default:
+		status := s.Status(false)
+		s.opt.Logger.Warn("the RDB file lacks the latest writes; SHUTDOWN SAVE or cachectl backup writes a current one",
+			"file", status.Name, "written", status.Modified)
+	}
+}

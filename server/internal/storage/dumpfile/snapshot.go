@@ -1,0 +1,80 @@
+package dumpfile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/humanize"
+	"github.com/ringcache/ringcache/internal/transfer"
+	"github.com/ringcache/ringcache/internal/transfer/backup"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
+)
+
+const (
+	// maxStreams limits the snapshots that wait for clients to read them. Each takes disk space.
+	maxStreams = 2
+	// keptReserves is how many of the journal's reserves stay free. With five, the journal would hold writes.
+	keptReserves = 6
+	// A snapshot's scratch keys take at most 1/scratchShare of the node's memory for keys, or else minScratchBytes.
+	// Further ones are in a mapped file.
+	scratchShare    = 16
+	minScratchBytes = 24 << 20
+)
+
+// capture takes a snapshot into temporary files in dir. The caller must close it, unless there is an error.
+func (s *Saver) capture(ctx context.Context, dir string, functionsOnly bool) (b *backup.Backup, r backup.Result, err error) {
+	if err := s.capturing.acquire(ctx); err != nil {
+		return nil, r, err
+	}
+	defer s.capturing.release()
+	memory, _ := s.opt.Memory()
+	b = &backup.Backup{
+		Target: transfer.NewTarget(s.opt.Addr, s.opt.Login, new(client.Status)), SpoolDir: dir, Node: s.opt.Node,
+		ScratchBytes: max(minScratchBytes, memory/scratchShare),
+		CheckSpace:   func(bytes int64) error { return s.checkSpace(dir, bytes) },
+		Warn:         func(err error) { s.opt.Logger.Warn("a snapshot for an RDB file is delayed", "err", err) },
+	}
+	if functionsOnly {
+		r, err = b.CaptureFunctions(ctx)
+	} else {
+		r, err = b.Capture(ctx)
+	}
+	if err != nil {
+		b.Close()
+		return nil, r, err
+	}
+	return b, r, nil
+}
+
+// checkSpace fails if writing that many bytes would leave too little for Raft, or for a compaction of the journal.
+func (s *Saver) checkSpace(dir string, bytes int64) error {
+	free, total := s.opt.Space(dir)
+	kept := journal.ReserveOf(total)
+	if memory, hasJournal := s.opt.Memory(); hasJournal {
+		kept = keptReserves*kept + memory
+	}
+	if total > 0 && free-bytes < kept {
+		return fmt.Errorf("no space left on the disk, where the node keeps %s free for its own files", humanize.Bytes(kept))
+	}
+	return nil
+}
+
+var errStreams = errors.New("too many clients are reading an RDB file from this node")
+
+// Stream takes a snapshot and passes it to send, for a client. The RDB file is not involved.
+func (s *Saver) Stream(ctx context.Context, functionsOnly bool, send func(*backup.Backup) error) error {
+	select {
+	case s.streaming <- struct{}{}:
+		defer s.streaming.release()
+	default:
+		return errStreams
+	}
+	b, _, err := s.capture(ctx, s.opt.Config().Dir, functionsOnly)
+	if err != nil {
+		return err
+	}
+	defer b.Close()
+	return send(b)
+}

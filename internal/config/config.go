@@ -65,6 +65,8 @@ type Config struct {
 	NoAppendOnly bool `kong:"-"`
 	// NoSave distinguishes an explicit save "" from the default, and NamesRDB an explicit dbfilename.
 	NoSave, NamesRDB bool `kong:"-"`
+	// OmitsSave means that a config file relies on Redis's default save rules; see SaveWarning.
+	OmitsSave bool `kong:"-"`
 	// NoPassword distinguishes an empty requirepass in a flag or file, which may open a node, from the default.
 	NoPassword bool `kong:"-"`
 	// ReadStdin means that standard input was read as a config file.

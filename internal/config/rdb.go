@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -47,22 +46,30 @@ func (c *Config) WantsRDB() bool { return c.Save != "" || c.NamesRDB }
 func (c *Config) resolveSave(given []string, values map[string]string) {
 	saysSave := slices.Contains(given, SaveSetting) || c.IsDefaulted(SaveSetting)
 	c.NoSave, c.NamesRDB = saysSave && c.Save == "", slices.Contains(given, dbFilenameSetting)
-	note := func(level slog.Level, text string) { c.Notes = append(c.Notes, Note{level, text}) }
-	switch {
-	case saysSave || c.File == "":
-	case values[dbFilenameSetting] != "": // as in the redis.conf that Redis ships
-		if c.Save = redisSaveRules; c.AppendOnly != Yes {
-			note(slog.LevelWarn, c.File+` has a dbfilename but no save line, so Redis's default rules apply, and keep the keys on disk: `+
-				`add 'appendonly yes' to confirm that, or 'save ""' for a cache without persistence`)
+	if hasFile := c.File != "" || c.ReadStdin; hasFile && !saysSave {
+		if values[dbFilenameSetting] != "" { // as in the redis.conf that Redis ships
+			c.Save = redisSaveRules
 		}
-	case c.AppendOnly != Yes && !isOwnFile(values):
-		note(slog.LevelWarn, c.File+` has no save line: Redis would keep the keys on disk by default, but here a restart of all nodes loses them: `+
-			`add 'appendonly yes' to keep them, or 'save ""' to confirm that`)
+		c.OmitsSave = c.AppendOnly != Yes && (c.Save != "" || !isOwnFile(values))
 	}
-	if c.Save != "" && c.AppendOnly != Yes {
+	if c.Save != "" {
 		c.AppendOnly, c.NoAppendOnly = Yes, false
-		note(slog.LevelInfo, "save rules ask for persistence, so they count as appendonly yes")
 	}
+}
+
+// SaveWarning returns the warning for a config file that relies on Redis's default save rules, or "". journalOn says
+// whether the cluster keeps journals, which it may do for other reasons.
+func (c *Config) SaveWarning(journalOn bool) string {
+	switch {
+	case !c.OmitsSave:
+	case c.Save != "":
+		return `the config file has a dbfilename but no save line, so Redis's default rules apply, and turn the journal on: ` +
+			`add appendonly yes to confirm that, or save '' for a cache without persistence`
+	case !journalOn:
+		return `the config file has no save line: Redis would keep the keys on disk by default, but here a restart of all nodes loses them: ` +
+			`add appendonly yes to keep them, or save '' to confirm that`
+	}
+	return ""
 }
 
 // isOwnFile reports whether a config file was written for ringcache, because it has what no Redis accepts.
@@ -76,7 +83,7 @@ func isOwnFile(values map[string]string) bool {
 const SaveRulesFile = "save-rules"
 
 // ownFiles are the names that a node uses in its data directory, besides hidden, .json and .tmp files.
-var ownFiles = []string{"lock", "raft.db", "snapshots", "journal", "cluster-users", "user-files", "password-required", SaveRulesFile}
+var ownFiles = []string{"lock", "raft.db", "snapshots", "journal", "cluster-users", "user-files", "password-required", "crash.txt", "last-crash.txt", SaveRulesFile}
 
 // checkDBFilename keeps SAVE from writing anywhere but to a file of its own in the data directory.
 func (c *Config) checkDBFilename() error {

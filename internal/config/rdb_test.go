@@ -30,7 +30,7 @@ func TestSaveRulesTurnTheJournalOn(t *testing.T) {
 		if err != nil || (c.AppendOnly == Yes) != tc.on || c.NoAppendOnly != tc.off {
 			t.Errorf("%q: appendonly %v, explicit no %v: %v", tc.file, c.AppendOnly, c.NoAppendOnly, err)
 		}
-		if got := warnings(&c); !strings.Contains(got, tc.warning) || strings.Count(got, "\n") != min(1, len(tc.warning)) {
+		if got := c.SaveWarning(tc.on); !strings.Contains(got, tc.warning) || (got == "") != (tc.warning == "") {
 			t.Errorf("%q: warnings %q", tc.file, got)
 		}
 	}
@@ -43,8 +43,8 @@ func TestSaveRulesTurnTheJournalOn(t *testing.T) {
 
 func TestSampleConfigGetsNoWarningAboutSave(t *testing.T) {
 	c, _, err := Parse([]string{filepath.Join("..", "..", "deploy", "systemd", "ringcache.conf")}, "", "", io.Discard)
-	if err != nil || strings.Contains(warnings(&c), "save") || c.AppendOnly == Yes {
-		t.Errorf("appendonly %v, warnings %q: %v", c.AppendOnly, warnings(&c), err)
+	if err != nil || c.SaveWarning(false) != "" || c.AppendOnly == Yes {
+		t.Errorf("appendonly %v, warnings %q: %v", c.AppendOnly, c.SaveWarning(false), err)
 	}
 }
 

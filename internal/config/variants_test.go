@@ -78,7 +78,7 @@ var sameFiles = map[string]string{
 	"times with units":              swap("timeout 300", "timeout 5m"),
 	"limits in two lines":           plainConf + "client-output-buffer-limit pubsub 32mb 8mb 60\n",
 	"commented settings":            plainConf + "# port 1\n#port 2\n\t# dir /tmp\n",
-	"old names and idle settings":   plainConf + "hash-max-ziplist-entries 512\nslave-read-only yes\nsave 900 1\nsave 300 10\n",
+	"old names and idle settings":   plainConf + "hash-max-ziplist-entries 512\nslave-read-only yes\n",
 }
 
 // wrongFiles are invalid or ambiguous. The message must name the cause and the line.
@@ -125,7 +125,7 @@ func TestFilesAsSaved(t *testing.T) {
 				t.Errorf("%s: %s", name, n.Text)
 			}
 		}
-		got.Notes, got.Save = nil, ""
+		got.Notes = nil
 		if diff := cmp.Diff(plain, got); diff != "" {
 			t.Errorf("%s:\n%s", name, diff)
 		}

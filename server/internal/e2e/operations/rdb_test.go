@@ -42,6 +42,7 @@ func (n *node) restart(shutdown string, settings map[string]string) conn {
 }
 
 func TestSaveRulesKeepTheJournal(t *testing.T) {
+	nodetest.SkipHeavy(t)
 	parallel(t)
 	nd := startCluster(t, 1, "save", "3600 1", "appendonly", "no")[0]
 	c := dial(t, nd.addr())

@@ -314,7 +314,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	}
 	if err == nil {
 		if admitted {
-			s.WatchRDB()
+			startRDB(log, s, &cfg, ctl.AppendOnly())
 			defer o.OnServing(log)()
 			o.Serving(clientAddrs(&cfg, self.Addr))
 		}

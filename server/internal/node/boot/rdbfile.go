@@ -21,6 +21,16 @@ func rdbConfig(settings *config.Store) func() dumpfile.Config {
 	}
 }
 
+// startRDB follows the node's admission, because only then does it know whether the cluster keeps journals.
+func startRDB(log *slog.Logger, s *node.Server, cfg *config.Config, journalOn bool) {
+	if text := cfg.SaveWarning(journalOn); text != "" {
+		log.Warn(text, "file", cfg.File)
+	} else if cfg.Save != "" {
+		log.Info("save rules count as appendonly yes")
+	}
+	s.WatchRDB()
+}
+
 // finishRDB gives a last RDB file as long as a handover may take.
 func finishRDB(aborted context.Context, s *node.Server, c *config.Config) {
 	ctx, cancel := context.WithTimeout(aborted, max(c.ShutdownTimeout.Std(), leaveTimeout))
@@ -40,7 +50,7 @@ func rememberSaveRules(log *slog.Logger, cfg *config.Config) error {
 		return os.Remove(marker)
 	case cfg.NoAppendOnly:
 		cfg.NoAppendOnly = false
-		log.Warn(`appendonly no does not turn persistence off, because this node has had save rules: add 'save ""' to delete the journals`)
+		log.Warn(`appendonly no does not turn persistence off, because this node has had save rules: add save '' to delete the journals`)
 	}
 	return nil
 }

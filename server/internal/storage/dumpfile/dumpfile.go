@@ -204,6 +204,9 @@ func (s *Saver) save(ctx context.Context, end func()) error {
 	case err == nil:
 		return nil
 	case canceled:
+		if s.requests.Err() != nil {
+			s.opt.Logger.Warn("the shutdown has interrupted a save; an existing RDB file is unchanged", "file", c.path())
+		}
 		return fmt.Errorf("could not write %s: this node is stopping", c.Name)
 	}
 	s.opt.Logger.Error("cannot write the RDB file; an existing one is out of date", "file", c.path(), "err", err)

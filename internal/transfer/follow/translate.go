@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
+	"github.com/ringcache/ringcache/internal/transfer/propagated"
 	"github.com/ringcache/ringcache/internal/transfer/psync"
 )
 
@@ -16,7 +14,6 @@ var (
 	errUnsupported = errors.New("ringcache has no such write command")
 	errShardFlush  = errors.New("it affects one shard of the source, but would affect all keys of the target")
 	errMergeFlush  = errors.New("with --merge or --db, it would also affect the target's own data")
-	errAmbiguous   = errors.New("KEEPTTL may be an option, or the value to compare with")
 	errScript      = errors.New("the source replicates scripts instead of their effects, " +
 		"as Redis 4 and older do unless a script calls redis.replicate_commands()")
 )
@@ -86,10 +83,6 @@ func (t *translator) rewrite(args []string) ([]string, error) {
 		}
 	case "FUNCTION":
 		return t.rewriteFunction(args)
-	case "SET":
-		return withoutComparison(args)
-	case "XADD", "XTRIM":
-		args = withoutTrimLimit(args)
 	case "PFCOUNT": // a read, but it caches its result in the value
 		return args, nil
 	}
@@ -97,7 +90,7 @@ func (t *translator) rewrite(args []string) ([]string, error) {
 	if !t.commands.lookup(args).write {
 		return nil, errUnsupported
 	}
-	return args, nil
+	return propagated.ForClient(args)
 }
 
 // rewriteFunction makes a change of functions idempotent. Each primary of a Redis Cluster has its own libraries, so
@@ -117,57 +110,4 @@ func (t *translator) rewriteFunction(args []string) ([]string, error) {
 		return []string{"FUNCTION", sub, args[2], "REPLACE"}, nil
 	}
 	return nil, errUnsupported
-}
-
-// withoutComparison reduces a SET with IFEQ or IFNE to its value and expiry. The comparison has held on the source, and
-// may arrive without its operand: a source that removes the option GET also removes an operand "get".
-func withoutComparison(args []string) ([]string, error) {
-	const options = 3
-	compares := func(arg string) bool { return strings.EqualFold(arg, "IFEQ") || strings.EqualFold(arg, "IFNE") }
-	if len(args) <= options || !slices.ContainsFunc(args[options:], compares) {
-		return args, nil
-	}
-	set := slices.Clone(args[:options])
-	for i := options; i < len(args); i++ {
-		switch word(args, i) {
-		case "KEEPTTL":
-			if i > options && compares(args[i-1]) {
-				return nil, errAmbiguous
-			}
-			set = append(set, args[i])
-		case "PXAT": // sources send no other form of expiry
-			if _, err := strconv.ParseInt(word(args, i+1), 10, 64); err == nil {
-				set = append(set, args[i:i+2]...)
-			}
-		}
-	}
-	return set, nil
-}
-
-// withoutTrimLimit removes the LIMIT of XADD or XTRIM. A source replaces approximate trimming by its exact result, but
-// leaves the LIMIT, which replicas ignore and which is a syntax error from a client.
-func withoutTrimLimit(args []string) []string {
-	for i := 2; i+1 < len(args); {
-		switch word(args, i) {
-		case "LIMIT":
-			args = slices.Delete(args, i, i+2)
-		case "NOMKSTREAM", "KEEPREF", "DELREF", "ACKED":
-			i++
-		case "MAXLEN", "MINID":
-			if args[i+1] == "~" {
-				return args
-			}
-			if args[i+1] == "=" {
-				i++
-			}
-			i += 2
-		case "IDMPAUTO":
-			i += 2
-		case "IDMP":
-			i += 3
-		default: // the entry's ID
-			return args
-		}
-	}
-	return args
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
+	"github.com/ringcache/ringcache/internal/transfer/propagated"
 	"github.com/ringcache/ringcache/internal/transfer/psync"
 )
 
@@ -50,7 +51,7 @@ func TestTranslate(t *testing.T) {
 		"SET a 1 IFEQ":                          "SET a 1",
 		"SET a 1 GET ifne PXAT PXAT 5":          "SET a 1 PXAT 5",
 		"SET a 1 IFEQ 0 KEEPTTL":                "SET a 1 KEEPTTL",
-		"SET a 1 IFEQ KEEPTTL":                  errAmbiguous,
+		"SET a 1 IFEQ KEEPTTL":                  propagated.ErrAmbiguous,
 		"PFCOUNT a":                             unchanged,
 		"FLUSHALL":                              unchanged,
 		"PUBLISH a b":                           dropped,

@@ -1,5 +1,5 @@
 // Package replay turns the records of backup streams and journals into keys. It applies them to a scratch keyspace with
-// the code that loads a node's journal.
+// the code that loads a node's journal. [Commands] does the same for Redis's append-only files.
 //
 // The package exists because cachectl cannot import server/internal. It is not a stable API.
 package replay
@@ -132,7 +132,7 @@ func (k *Keyspace) Dump(now int64, emit func(Key) error) error {
 	var keys []Key
 	for db := range store.Databases {
 		for slot := range k.wanted.All() {
-			for cursor, done := uint64(0), false; !done; {
+			for cursor, done := uint64(0), k.ks.SlotLen(slot, db) == 0; !done; {
 				keys = keys[:0]
 				k.ks.LockSlot(slot)
 				cursor, done = k.ks.Walk(slot, db, cursor, walkKeys, now, func(it store.Item) {

@@ -1,0 +1,93 @@
+package aof
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/ringcache/ringcache/internal/transfer/propagated"
+	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
+	"github.com/ringcache/ringcache/server/replay"
+)
+
+// adviceRewrite follows errors about commands. A snapshot has keys instead, which an import can skip.
+const adviceRewrite = "if the file is intact, load it into Redis, run SAVE there, and use that RDB file"
+
+// file is one append-only file: an optional RDB preamble, and commands.
+type file struct {
+	*os.File
+	preamble int64 // its size; 0 if there is none
+	end      int64 // of the commands to replay, even if a server appends more
+}
+
+// measurePreamble sets f.preamble, and verifies the preamble's checksum.
+func (f *file) measurePreamble(ctx context.Context) error {
+	if !hasPreamble(f) {
+		return nil
+	}
+	r := rdbfile.NewReader(bufio.NewReaderSize(io.NewSectionReader(f, 0, f.end), bufferBytes))
+	r.MaxPayload = 0 // keeps no value
+	for ctx.Err() == nil {
+		if _, err := r.Next(); err == io.EOF { //nolint:errorlint // only the plain EOF is the proper end
+			f.preamble = r.Offset()
+			return nil
+		} else if err != nil {
+			return fmt.Errorf("%s: %w", f.Name(), err)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// eachCommand passes the file's commands to run, in the form that a client may send. If the error wraps errTorn,
+// complete is the offset from which they must be left out.
+func (f *file) eachCommand(ctx context.Context, run func(r *reader, args [][]byte) error) (complete int64, err error) {
+	r := newReader(io.NewSectionReader(f, f.preamble, f.end-f.preamble), f.preamble)
+	for ctx.Err() == nil {
+		args, err := r.next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return f.end, nil
+		case errors.Is(err, errTorn):
+			return r.complete, fmt.Errorf("%s: offset %d: %w (%d bytes)", f.Name(), r.complete, err, f.end-r.complete)
+		case err != nil:
+			return 0, fmt.Errorf("%s: offset %d: %w", f.Name(), r.start, err)
+		}
+		name := args[0]
+		if r.db >= replay.Databases {
+			err = fmt.Errorf("ringcache has only the databases 0 to %d", replay.Databases-1)
+		} else if args, err = forClient(args); err == nil {
+			err = run(r, args)
+		}
+		if err != nil {
+			return 0, fmt.Errorf("%s: offset %d: cannot replay %.40q in database %d: %w; %s", f.Name(), r.start, name, r.db, err, adviceRewrite)
+		}
+	}
+	return 0, context.Cause(ctx)
+}
+
+func forClient(args [][]byte) ([][]byte, error) {
+	const plainArgs = 3 // a command without options needs no copy
+	if is(args[0], "restore-asking") {
+		args[0] = []byte("RESTORE")
+	}
+	if len(args) <= plainArgs {
+		return args, nil
+	}
+	words := []string{strings.ToUpper(string(args[0]))}
+	if !propagated.Differs(words[0]) {
+		return args, nil
+	}
+	for _, arg := range args[1:] {
+		words = append(words, string(arg))
+	}
+	words, err := propagated.ForClient(words)
+	args = args[:0]
+	for _, word := range words {
+		args = append(args, []byte(word))
+	}
+	return args, err
+}

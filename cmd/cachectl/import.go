@@ -16,7 +16,7 @@ import (
 )
 
 type importCmd struct {
-	Source string `arg:"" predictor:"file" help:"An RDB file, plain or gzipped; - for standard input; or a URL redis[s]://[USER[:PASSWORD]@]HOST[:PORT][/DB] of a server, or of any node of a Redis Cluster."`
+	Source string `arg:"" predictor:"file" help:"An RDB file, plain or gzipped; an append-only directory, manifest or file; - for standard input; or a URL redis[s]://[USER[:PASSWORD]@]HOST[:PORT][/DB] of a server, or of any node of a Redis Cluster."`
 
 	DryRun     bool `xor:"dry" help:"Only run the checks. Report keys, types, the memory needed, and what cannot be imported."`
 	Follow     bool `xor:"follow,skip" help:"After the snapshot, apply the source's writes until the cut-over."`
@@ -44,6 +44,7 @@ To cut over with --follow, stop the source's writers, and then type cutover or s
 
     cachectl import dump.rdb --dry-run
     cachectl import dump.rdb.gz --match 'session:*' --merge
+    cachectl import /var/lib/redis/appendonlydir --verify
     cachectl import redis://10.0.0.9:6379 --follow --verify`
 }
 

@@ -35,7 +35,7 @@ type importJob struct {
 	lease *transfer.Lease         // nil if none is needed or granted
 	abort context.CancelCauseFunc // ends ctx during importAll
 
-	file    *transfer.File // nil if the source is servers
+	file    sourceFile // nil if the source is servers
 	servers endpoint.Topology
 	session *follow.Session // nil unless they are read by PSYNC
 	scans   []*scan.Source

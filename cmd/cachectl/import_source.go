@@ -16,6 +16,7 @@ import (
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/tlsconf"
 	"github.com/ringcache/ringcache/internal/transfer"
+	"github.com/ringcache/ringcache/internal/transfer/aof"
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
 	"github.com/ringcache/ringcache/internal/transfer/follow"
 	"github.com/ringcache/ringcache/internal/transfer/psync"
@@ -76,19 +77,46 @@ func (j *importJob) openSource() error {
 	return explainSource(server, err)
 }
 
-func (j *importJob) openFile(path string) (err error) {
+func (j *importJob) openFile(path string) error {
 	if path == transfer.Stdin && term.IsTerminal(int(os.Stdin.Fd())) {
 		return errors.New("standard input is a terminal: pipe an RDB file into it, or name the file")
 	}
-	j.file, err = transfer.OpenFile(path)
+	file, err := j.openPath(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && strings.ContainsAny(path, ":@"): // not echoed: it may contain a password
 		return errors.New("the source is neither an existing file nor a URL; for a server, write redis://HOST:PORT")
 	case err != nil:
 		return err
 	}
-	j.report.Source, j.report.Method = j.file.String(), methodFile
+	j.file, j.report.Source, j.report.Method = file, file.String(), methodFile
 	return nil
+}
+
+// sourceFile is an RDB file, a pipe, or append-only files.
+type sourceFile interface {
+	transfer.Source
+	io.Closer
+	Rewindable() bool
+	Rewind() error
+}
+
+func (j *importJob) openPath(path string) (sourceFile, error) {
+	if path == transfer.Stdin {
+		return transfer.OpenFile(path)
+	}
+	switch files, err := aof.Find(path); {
+	case err != nil:
+		return nil, err
+	case files == nil:
+		return transfer.OpenFile(path)
+	default:
+		j.say("Reading %s.", counted(len(files), "append-only file"))
+		source, err := aof.Open(j.ctx, path, files, j.flags.SpoolDir)
+		if err == nil && source.TornTail != nil {
+			j.warn("%v; importing the writes before that, as Redis does with aof-load-truncated", source.TornTail)
+		}
+		return source, err
+	}
 }
 
 // explainSource names the flags that may fix a failure to log in to the source.
@@ -116,8 +144,9 @@ func (j *importJob) snapshot(again bool) ([]transfer.Source, error) {
 	case j.file != nil && j.file.Rewindable():
 		return []transfer.Source{j.file}, j.file.Rewind()
 	case j.file != nil:
-		if again || j.flags.Verify && !j.flags.DryRun {
-			spooled, err := spool.CopyFile(j.ctx, j.file)
+		readsTwice := again || j.flags.Verify && !j.flags.DryRun
+		if pipe, ok := j.file.(*transfer.File); ok && readsTwice {
+			spooled, err := spool.CopyFile(j.ctx, pipe)
 			if err != nil {
 				return nil, err
 			}

@@ -28,7 +28,8 @@ var streamDefaults = properties{
 // Equal fails the test unless both servers have the same function libraries, and the same keys with the same values,
 // expiry times and field expiry times. Of a stream, it compares all that the source reports in XINFO STREAM FULL, apart
 // from derived figures. It returns the number of keys and libraries of the source. Nobody may write meanwhile.
-func Equal(t testing.TB, source, target string) (compared int) {
+// It ignores the properties with the given names, such as "seen-time".
+func Equal(t testing.TB, source, target string, ignored ...string) (compared int) {
 	t.Helper()
 	want, got := contents(t, source), contents(t, target)
 	var differences []string
@@ -38,11 +39,12 @@ func Equal(t testing.TB, source, target string) (compared int) {
 			continue
 		}
 		for _, prop := range slices.Sorted(maps.Keys(props)) {
+			field := prop[strings.LastIndexByte(prop, '.')+1:]
 			value, ok := got[name][prop]
 			if !ok {
-				value, ok = streamDefaults[prop[strings.LastIndexByte(prop, '.')+1:]]
+				value, ok = streamDefaults[field]
 			}
-			if !ok || value != props[prop] {
+			if !ok || value != props[prop] && !slices.Contains(ignored, field) {
 				differences = append(differences, fmt.Sprintf("%s: %.80q is %.200q, want %.200q", name, prop, value, props[prop]))
 				break
 			}

@@ -126,8 +126,8 @@ func (r *Reader) CheckEnd() error {
 	return &Error{Offset: r.Offset(), Err: err}
 }
 
-const adviceAOF = "this looks like an append-only file, whose commands cannot be imported; load it into Redis, " +
-	"and import from that server"
+const adviceAOF = "this looks like an append-only file, which cannot be read from a pipe or with gzip; " +
+	"import it as a plain file whose name ends in .aof"
 
 // startsAOF reports whether b starts a command or an annotation.
 func startsAOF(b byte) bool { return b == '*' || b == '#' }

@@ -67,6 +67,9 @@ type Config struct {
 	NoSave, NamesRDB bool `kong:"-"`
 	// OmitsSave means that a config file relies on Redis's default save rules; see SaveWarning.
 	OmitsSave bool `kong:"-"`
+	// ChoseAOF and DeclinedAOF are an explicit appendonly yes and no, whatever save rules make of it. They tell which
+	// of its files Redis would load.
+	ChoseAOF, DeclinedAOF bool `kong:"-"`
 	// NoPassword distinguishes an empty requirepass in a flag or file, which may open a node, from the default.
 	NoPassword bool `kong:"-"`
 	// ReadStdin means that standard input was read as a config file.
@@ -131,6 +134,10 @@ type Config struct {
 	Save                   string `name:"save" group:"persistence" default:"" shape:"^([1-9][0-9]* [0-9]+( [1-9][0-9]* [0-9]+)*)?$" conf:"words" placeholder:"'SECONDS CHANGES ...'" help:"Redis's save rules. Any rule counts as appendonly yes, even next to appendonly no. If the file of --dbfilename exists, the rules also say when the node rewrites it."`
 	DBFilename             string `name:"dbfilename" group:"persistence" default:"dump.rdb" placeholder:"NAME" help:"The RDB file in --dir to which SAVE and BGSAVE write the whole cluster, if the file exists, or this setting or --save is given. CONFIG SET needs --enable-protected-configs."`
 	EnableProtectedConfigs string `name:"enable-protected-configs" group:"persistence" default:"no" enum:"no,yes,local" conf:"immutable" help:"Which clients may change dbfilename: none (no), all (yes), or those on this machine (local)."`
+
+	AppendDirname    string `name:"appenddirname" group:"persistence" default:"appendonlydir" conf:"immutable" placeholder:"NAME" help:"The directory in --dir with Redis's append-only files, which a new node without --join loads once."`
+	AppendFilename   string `name:"appendfilename" group:"persistence" default:"appendonly.aof" conf:"immutable" placeholder:"NAME" help:"The base name of those files, or the append-only file of Redis 6 in --dir."`
+	AOFLoadTruncated YesNo  `name:"aof-load-truncated" group:"persistence" default:"yes" help:"Whether a new node loads Redis's append-only files if the last one ends within a command or transaction. With no, it exits."`
 
 	HashEntries   int  `name:"hash-max-listpack-entries" older:"hash-max-ziplist-entries" group:"encodings" default:"512" range:"0 2147483647" conf:"clusterwide" help:"Maximum number of fields in a hash with the compact encoding, which uses less memory."`
 	HashValue     Size `name:"hash-max-listpack-value" older:"hash-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Maximum length of a field or value in a compact hash, in bytes."`

@@ -12,13 +12,10 @@ type RedisPersistence struct {
 	AOFRewriteIncrementalFsync        YesNo  `name:"aof-rewrite-incremental-fsync" default:"yes"`
 	NoAppendFsyncOnRewrite            YesNo  `name:"no-appendfsync-on-rewrite" default:"no"`
 	RDBSaveIncrementalFsync           YesNo  `name:"rdb-save-incremental-fsync" default:"yes"`
-	AOFLoadTruncated                  YesNo  `name:"aof-load-truncated" default:"yes"`
 	AOFUseRDBPreamble                 YesNo  `name:"aof-use-rdb-preamble" default:"yes"`
 	AOFTimestampEnabled               YesNo  `name:"aof-timestamp-enabled" default:"no"`
 	AOFDisableAutoGC                  YesNo  `name:"aof-disable-auto-gc" default:"no" conf:"unlisted"`
 	ReplicaIgnoreDiskWriteErrors      YesNo  `name:"replica-ignore-disk-write-errors" default:"no"`
-	AppendFilename                    string `name:"appendfilename" default:"appendonly.aof" conf:"immutable"`
-	AppendDirname                     string `name:"appenddirname" default:"appendonlydir" conf:"immutable"`
 	AOFRewriteCPUs                    string `name:"aof_rewrite_cpulist" default:"" conf:"immutable"`
 	BGSaveCPUs                        string `name:"bgsave_cpulist" default:"" conf:"immutable"`
 	RDBKeySaveDelay                   int    `name:"rdb-key-save-delay" default:"0" range:"-2147483648 2147483647" conf:"unlisted"`

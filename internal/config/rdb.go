@@ -46,6 +46,7 @@ func (c *Config) WantsRDB() bool { return c.Save != "" || c.NamesRDB }
 func (c *Config) resolveSave(given []string, values map[string]string) {
 	saysSave := slices.Contains(given, SaveSetting) || c.IsDefaulted(SaveSetting)
 	c.NoSave, c.NamesRDB = saysSave && c.Save == "", slices.Contains(given, dbFilenameSetting)
+	c.ChoseAOF, c.DeclinedAOF = c.AppendOnly == Yes, c.NoAppendOnly
 	if hasFile := c.File != "" || c.ReadStdin; hasFile && !saysSave {
 		if values[dbFilenameSetting] != "" { // as in the redis.conf that Redis ships
 			c.Save = redisSaveRules

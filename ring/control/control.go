@@ -93,6 +93,9 @@ type Config struct {
 	// journal is loading, and may be slow.
 	Positions func() []byte
 
+	// RefuseJoin, if set, returns why this node admits no other at present, or nil. The other node retries.
+	RefuseJoin func() error
+
 	// BootstrapExpect, if not 0, lets new nodes form a cluster once Join leads to so many of them; see formation.go.
 	BootstrapExpect int
 

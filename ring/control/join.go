@@ -123,6 +123,11 @@ func (pl *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (jo
 		}
 		return CallLeader[joinReply](ctx, pl, "join", req)
 	}
+	if pl.cfg.RefuseJoin != nil {
+		if err := pl.cfg.RefuseJoin(); err != nil {
+			return joinReply{}, err
+		}
+	}
 	if err := errors.Join(pl.checkTimeout(req.Timeout), pl.checkCanReadMap(req.Level)); err != nil {
 		return joinReply{}, err
 	}

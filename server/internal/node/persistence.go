@@ -37,14 +37,17 @@ func (s *Server) journalOK(id ring.NodeID) bool {
 	return s.opt.Cluster.View().Nodes[id].Journal.Complete()
 }
 
-// loading reports whether this node restores its slots from disk, or knows that slots wait for that.
+// loading reports whether this node restores its slots from disk or Redis's files, or knows that slots wait for that.
 func (s *Server) loading() bool {
-	if p := s.opt.Persistence; p != nil && p.Restoring() {
+	if p := s.opt.Persistence; p != nil && p.Restoring() || s.TakingOver() {
 		return true
 	}
 	view := s.opt.Cluster.View()
 	return view.Waiting.Slots > 0 && view.NoQuorumSince == 0 && (*node)(s).AppendOnly()
 }
+
+// TakingOver reports whether the node is loading Redis's files.
+func (s *Server) TakingOver() bool { return s.settings.Load().Loading }
 
 // ownJournal returns this node's journal, which the leader's view shows only later, or not at all.
 func (s *Server) ownJournal() control.JournalStatus {
@@ -94,6 +97,7 @@ func (n *node) persistence(changes uint64) stats.Persistence {
 		p.AsideBytes = j.Aside
 	}
 	p.Loading = stats.JournalLoading{Active: m.Restoring(), Bytes: loaded.Bytes, Read: loaded.Read, Torn: loaded.Torn, Damage: errorText(loaded.Damage)}
+	p.Loading.Active = p.Loading.Active || n.srv().TakingOver()
 	if loaded.Done {
 		p.Loading.Read = loaded.Bytes
 	}

@@ -73,7 +73,9 @@ func (s *Session) setUser(user *acl.User) {
 	if c := s.Tracker(); c != nil && user != s.caller.User {
 		c.UserChanged = true
 	}
-	s.caller.User, s.unrestricted = user, s.authed && user.Unrestricted()
+	loading := s.mgr.shared.Settings.Load().Loading && !s.inProcess()
+	s.setFlag(flagLoading, loading)
+	s.caller.User, s.unrestricted = user, s.authed && user.Unrestricted() && !loading
 }
 
 // ConfirmUsers is called when the node gains a lease, which proves that its users are up to date.

@@ -24,6 +24,8 @@ func (s *Session) check(user *acl.User, row *command.Row, args [][]byte) refusal
 	switch {
 	case s.flags&flagAwaitsUsers != 0 && row.Op != command.OpPing:
 		return refusal{text: errUsersUnknown}
+	case s.flags&flagLoading != 0 && !row.Has(command.Loading) && (s.authed || isOpen(user)):
+		return refusal{text: resp.ErrLoading}
 	case s.flags&flagAwaitsUsers != 0 && isOpen(user), row.Has(command.NoAuth):
 		return refusal{}
 	case !s.authed:
@@ -44,7 +46,10 @@ func (s *Session) permits(row *command.Row, args [][]byte) bool {
 
 // admit reports whether the client's next command may run. If not, it has sent the error.
 func (s *Session) admit(row *command.Row, args [][]byte) bool {
-	if s.authed && s.flags&flagAwaitsUsers == 0 && command.PlainlyAllowed(s.caller.User, row, args) {
+	if s.flags&flagLoading != 0 {
+		s.setUser(s.caller.User) // notices the end of the loading
+	}
+	if s.authed && s.flags&(flagAwaitsUsers|flagLoading) == 0 && command.PlainlyAllowed(s.caller.User, row, args) {
 		return true
 	}
 	if !s.authed && !row.Has(command.NoAuth) {

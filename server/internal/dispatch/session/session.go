@@ -83,6 +83,7 @@ const (
 	flagWakes        // retry the held requests at this session's next reply
 	flagAction       // the next reply ends details.action
 	flagAwaitsUsers  // the client connected before the node knew the users
+	flagLoading      // the node was loading Redis's files when the client last logged in or sent a command
 	flagUnconfirmed  // the client logged in while the node's users may have been out of date
 	flagRevoked      // details.blocking is being cancelled, because its user has lost a right
 	flagUnsynced     // the client has written since WAITAOF last confirmed its writes

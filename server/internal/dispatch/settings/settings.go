@@ -45,6 +45,9 @@ type Set struct {
 	MaxFrame           int // largest request or reply between nodes; see request.MaxFrame
 	MaxHeld            int // total size of an event loop's held requests, per size class
 	MaxUnauthenticated int // total size of the incomplete requests of all unauthenticated clients
+
+	// Loading is set while the node loads Redis's files. Clients get LOADING. It is never set again once it is cleared.
+	Loading bool
 }
 
 // Access says who may use the node.

@@ -69,7 +69,7 @@ func healthState(ctx context.Context, w runningNode) health.State {
 	s := health.State{
 		Self: string(self), Listening: w.server.HasListened(), Stopping: ctx.Err() != nil || view.Nodes[self].Leaving,
 		Leased: control.Mono() < w.control.LeaseUntil(), Status: new(client.Status), Journal: w.server.Journal(),
-		Degraded: view.Nodes[self].Degraded,
+		Degraded: view.Nodes[self].Degraded, TakingOver: w.server.TakingOver(),
 		// older nodes have no scripts to sync
 		SyncingScripts: w.control.Level() >= feature.Scripts && !w.server.HasScripts(),
 	}

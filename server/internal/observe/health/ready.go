@@ -31,6 +31,7 @@ type State struct {
 	Removed        bool
 	Leased         bool
 	Degraded       bool                 // the node is drained because of bad links
+	TakingOver     bool                 // the node is loading Redis's files
 	SyncingScripts bool                 // the node has yet to fetch the cluster's scripts and functions
 	Journal        client.JournalStatus // this node's; Status lacks it until the node has a cluster map
 	Leaving        int                  // number of nodes that the leader reports as stopping
@@ -44,6 +45,8 @@ func (s *State) NotServing() string {
 		return "this node has been removed from the cluster"
 	case s.Stopping:
 		return "this node is shutting down"
+	case s.TakingOver:
+		return "this node is loading Redis's files"
 	case s.Journal.State == client.JournalLoading && s.Status.Leader == "":
 		return "this node needs a quorum to restore its slots from its journal"
 	case s.Journal.State == client.JournalLoading:

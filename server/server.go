@@ -42,8 +42,8 @@ type Node struct {
 }
 
 // Start starts a node and returns once it accepts clients. A node that joins a running cluster accepts clients only
-// after the cluster has admitted it, and keeps trying until ctx ends. The caller must end the node with
-// [Node.Shutdown] or [Node.Close].
+// after the cluster has admitted it, and keeps trying until ctx ends. A new node that joins none first loads the files
+// that Redis has left in its directory. The caller must end the node with [Node.Shutdown] or [Node.Close].
 //
 // If ctx ends first, Start shuts the node down gracefully and returns the node's error, or else ctx.Err(). After Start
 // has returned, ctx has no effect. When Start fails, nothing is left to clean up.

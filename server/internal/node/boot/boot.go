@@ -76,6 +76,9 @@ func Run(ctx, aborted context.Context, o Options) (err error) {
 		}
 		o.restarted = true
 	}
+	if errors.Is(err, errTakeoverStopped) {
+		return nil
+	}
 	if errors.Is(err, control.ErrDirState) {
 		err = withDamageAdvice(err, &o.Config)
 	}
@@ -108,6 +111,7 @@ func shouldRestart(err error) bool {
 //   - the server, which follows the cluster map, and its bus handlers
 //   - monitoring: logs, resource history and the HTTP port
 //   - the client sockets, once the node has joined or found its cluster down (see admission.go)
+//   - the takeover of Redis's files, if the node is new (see takeover.go)
 func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err error) {
 	cfg, log, stopper := o.Config, slog.New(handler), newShutdown(ctx, aborted)
 	if err := checkMemory(log, cgroup.Current().Memory); err != nil {
@@ -132,6 +136,10 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		return errors.Join(err, dir.Close())
 	}
 	log = log.With("self", self.Addr)
+	takeover, err := planTakeover(log, &cfg, dir)
+	if err != nil {
+		return errors.Join(err, dir.Close())
+	}
 	table := all.NewTable(admin.Rows())
 	access, err := openUsers(o, settings, dir, table, log)
 	if err != nil {
@@ -229,7 +237,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			}
 			return new([ring.Slots]ring.Cost)
 		},
-		Positions: disk.Positions,
+		Positions: disk.Positions, RefuseJoin: takeover.refuseJoin,
 		OnReportAcked: func(r control.Report) {
 			disk.Check() // the cluster's protocol level may have risen
 			if s := srv.Load(); s != nil {
@@ -267,7 +275,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		Self: self, Loops: o.Loops, KeptLinks: keptLinks, Table: table, Keyspace: keyspace, Replicator: sink, Cluster: ctl,
 		Functions: functionCatalog{ctl}, Persistence: disk, PersistenceConfig: func() persistence.Config { return journalConfig(ctl, settings.Load()) },
 		Dial: peers.dialer(bus.KindProxy), DialTransactions: peers.dialer(bus.KindTxn), DialEvents: peers.dialer(bus.KindEvents),
-		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
+		Settings: takeover.clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
 		Stop: stopper.request, AbortShutdown: stopper.abort, Logger: log, RemoteEvict: remoteEvictionCaller(ctl),
 		CallScripts: scriptsCaller(ctl), RPC: all, UserStore: access, Certificates: certs, RDBConfig: rdbConfig(settings),
 		Info: node.Info{Version: o.Version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
@@ -283,7 +291,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		if err := tune(keyspace, now); err != nil {
 			log.Error("cannot apply the eviction settings", "err", err)
 		}
-		s.Apply(clientSettings(now))
+		takeover.apply(s, func() *config.Config { return now })
 		disk.Check()
 		s.SetNotifications(string(now.Notify))
 	})
@@ -304,13 +312,17 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	listener.Handle(bus.KindTxn, s.AcceptTransactions)
 	listener.Handle(bus.KindEvents, s.AcceptEvents)
 
-	stopMonitoring, err := runningNode{server: s, users: access, control: ctl, topics: all, settings: settings, log: log}.startMonitoring(ctx, o, handler)
+	running := runningNode{server: s, users: access, control: ctl, topics: all, settings: settings, log: log, redisFiles: takeover.unloaded}
+	stopMonitoring, err := running.startMonitoring(ctx, o, handler)
 	defer stopMonitoring()
 	admitted := err == nil && ctl.AwaitAdmission(ctx) // if false, shutdown.await returns the reason
 	if admitted {
 		security.serving.Store(true)
 		awaitUsers(ctx, access, cfg.NodeTimeout.Std())
 		err = clients.serve(ctx, s, o.Network, settings, log.With("loops", o.Loops, "version", o.Version))
+	}
+	if admitted && err == nil {
+		err = takeover.run(ctx, takeoverHost{s, ctl, disk, keyspace, settings, stopper.requested})
 	}
 	if err == nil {
 		if admitted {
@@ -319,7 +331,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			o.Serving(clientAddrs(&cfg, self.Addr))
 		}
 		err = stopper.await(ctx, o, s, ctl, settings, log)
-	} else {
+	} else if !errors.Is(err, errTakeoverStopped) { // such a node has nothing to hand over
 		err = errors.Join(err, stopper.leaveAfterError(s, ctl, cfg.ShutdownTimeout.Std(), log))
 	}
 	clients.stop()

@@ -24,6 +24,8 @@ type runningNode struct {
 	topics   *rpc.Registry
 	settings *config.Store
 	log      *slog.Logger
+
+	redisFiles []string // that the node does not load
 }
 
 // startMonitoring starts log sharing, the views and the HTTP port. stop must be called even after an error.

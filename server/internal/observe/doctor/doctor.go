@@ -62,6 +62,7 @@ type Node struct {
 	JournalsAside []string // paths of the latest journals that were set aside
 	AsideBytes    int64    // the size of all of them
 	RDB           stats.RDBFile
+	RedisFiles    []string // paths of Redis's files that the node has not loaded
 
 	Addr  string          `json:"-"`
 	Clock resources.Clock `json:"-"`

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,6 +34,7 @@ type Source struct {
 	Capacity      func() resources.Capacity
 	WantedClients func() int
 	JournalsAside func() (paths []string, bytes int64)
+	RedisFiles    []string // see [Node]; those that are gone are left out
 }
 
 // Register installs the "doctor" view and its RPC handler.
@@ -49,6 +51,10 @@ func Register(reg *rpc.Registry, self Source) {
 			Capacity: self.Capacity(), Version: st.Version, OpenFiles: self.OpenFiles, WantedClients: self.WantedClients(), TLS: st.TLS,
 			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,
 			JournalDamage: st.Persistence.Loading.Damage, JournalsAside: aside[max(0, len(aside)-maxAside):], AsideBytes: asideBytes, RDB: rdb,
+			RedisFiles: slices.DeleteFunc(slices.Clone(self.RedisFiles), func(path string) bool {
+				_, err := fs.Stat(self.Root, strings.TrimPrefix(path, "/"))
+				return err != nil
+			}),
 		}, nil
 	})
 	rpc.HandleView(reg, name, func(ctx context.Context, _ struct{}) (View, error) {

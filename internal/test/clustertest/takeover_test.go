@@ -1,0 +1,236 @@
+package clustertest
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/test/oracle/dataset"
+	"github.com/ringcache/ringcache/internal/test/testenv"
+)
+
+const notLoading = "not loading a file of Redis"
+
+func putFile(t *testing.T, path, content string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// redisFilesIn returns the contents of Redis's files by path.
+func redisFilesIn(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	if err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() && (strings.Contains(path, ".rdb") || strings.Contains(path, ".aof")) {
+			content, err := os.ReadFile(path)
+			files[path] = string(content)
+			return err
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+func awaitKeys(t *testing.T, n *Node) (keys int64) {
+	t.Helper()
+	c := n.Client()
+	Eventually(t, readyTimeout, "the node serves", func() bool {
+		var err error
+		keys, err = c.DBSize(t.Context()).Result()
+		return err == nil
+	})
+	return keys
+}
+
+// Debian's file has no save line and says appendonly no, so Redis keeps its keys only by its default rules.
+func TestTakeoverWithDebianConfig(t *testing.T) {
+	parallel(t)
+	original, err := os.ReadFile("/etc/redis/redis.conf")
+	if os.IsPermission(err) {
+		testenv.SkipUnprivileged(t, "reading /etc/redis/redis.conf")
+	} else if err != nil {
+		testenv.Missing(t, "/etc/redis/redis.conf")
+	}
+	for name, extra := range map[string][]string{"rdb": nil, "aof": {"--appendonly", "yes"}} {
+		t.Run(name, func(t *testing.T) {
+			parallel(t)
+			n, scratch, text := NewNode(t), t.TempDir(), string(original)
+			for setting, value := range map[string]string{
+				"port": strconv.Itoa(n.Port), "dir": n.Dir, "pidfile": filepath.Join(scratch, "pid"), "logfile": filepath.Join(scratch, "log"),
+			} {
+				text = regexp.MustCompile("(?m)^"+setting+" .*$").ReplaceAllLiteralString(text, setting+" "+value)
+			}
+			conf := filepath.Join(scratch, "redis.conf")
+			putFile(t, conf, text)
+			if err := os.MkdirAll(n.Dir, 0o700); err != nil {
+				t.Fatal(err)
+			}
+			addr := testenv.Redis7.Start(t, append([]string{"--dir", n.Dir, "--appendfsync", "always"}, extra...)...)
+			source := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1})
+			defer source.Close()
+			dataset.Fill(t, testenv.Redis7, addr, 2)
+			mustDo(t, source, "save")
+			var loadTimes []string // properties that a replay sets to its own time
+			if extra != nil {
+				mustDo(t, source, "set", "only in the append-only file", "1")
+				mustDo(t, source, "config", "set", "appendonly", "no")
+				// The files lack some state of streams, so compare with a Redis that has loaded them.
+				addr = testenv.Redis7.Start(t, "--dir", n.Dir, "--appendonly", "yes")
+				reloaded := redis.NewClient(&redis.Options{Addr: addr})
+				defer reloaded.Close()
+				Eventually(t, readyTimeout, "Redis has loaded", func() bool { return reloaded.Ping(t.Context()).Err() == nil })
+				loadTimes = []string{"seen-time", "active-time"}
+			}
+			before := redisFilesIn(t, n.Dir)
+
+			n.SetArgs(append([]string{"--config", conf}, extra...)...)
+			for i, end := range []func(){n.Kill, n.Stop, n.Kill} {
+				n.Start()
+				awaitKeys(t, n)
+				dataset.Equal(t, addr, n.Addr(), loadTimes...)
+				if i == 0 && !maps.Equal(before, redisFilesIn(t, n.Dir)) {
+					t.Error("the takeover has changed Redis's files")
+				}
+				if i == 1 {
+					mustDo(t, n.Client(), "save") // its file gets no warning either
+				}
+				end()
+			}
+			log, _ := os.ReadFile(filepath.Join(scratch, "log"))
+			if strings.Count(string(log), "loaded Redis's keys") != 1 || strings.Contains(string(log), notLoading) {
+				t.Errorf("the files were not loaded exactly once, and in silence afterwards:\n%s", log)
+			}
+		})
+	}
+}
+
+// rdbStrings returns the start of an RDB file with keys of 60 bytes each. rdbFileEnd completes it.
+func rdbStrings(prefix string, keys int) string {
+	var b strings.Builder
+	b.WriteString("REDIS0009")
+	for i := range keys {
+		fmt.Fprintf(&b, "\x00\x09%s%08d\x30%048d", prefix, i, i)
+	}
+	return b.String()
+}
+
+const rdbFileEnd = "\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+
+// A named pipe in the place of dump.rdb holds the node in the middle of the loading.
+func TestTakeoverIsNeverServedHalf(t *testing.T) {
+	parallel(t)
+	n := NewNode(t, "--appendonly", "yes", "--appendfsync", "always")
+	n.HTTPPort = testenv.FreePort(t)
+	path := filepath.Join(n.Dir, "dump.rdb")
+	putFile(t, path, "")
+	feed := func(content string) *os.File {
+		_ = os.Remove(path)
+		if err := syscall.Mkfifo(path, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		pipe, err := os.OpenFile(path, os.O_RDWR, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { pipe.Close() })
+		n.Start()
+		if _, err := pipe.WriteString(content); err != nil { // exceeds the pipe's buffer
+			t.Fatal(err)
+		}
+		return pipe
+	}
+	c := n.Client(func(o *redis.Options) { o.MaxRetries = -1 })
+	feed(rdbStrings("a", 5000))
+	Eventually(t, readyTimeout, "some keys are loaded", func() bool { return strings.Contains(c.Info(t.Context(), "keyspace").Val(), "db0:") })
+	n.Kill()
+	feed(rdbStrings("a", 5000))
+	_ = c.Shutdown(t.Context()) // it has no reply
+	n.awaitStop()
+
+	pipe := feed(rdbStrings("b", 3000))
+	for _, command := range [][]any{{"ping"}, {"get", "b00000000"}, {"set", "k", "v"}, {"save"}} {
+		if err := c.Do(t.Context(), command...).Err(); !redis.HasErrorPrefix(err, "LOADING") {
+			t.Errorf("%v: %v", command, err)
+		}
+	}
+	if info := c.Info(t.Context(), "persistence").Val(); !strings.Contains(info, "\nloading:1") {
+		t.Errorf("INFO:\n%s", info)
+	}
+	reply, err := http.Get(n.URL("/readyz?scope=node"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if reply.Body.Close(); reply.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("/readyz: %s", reply.Status)
+	}
+	other := NewNode(t, "--join", n.Addr())
+	putFile(t, filepath.Join(other.Dir, "dump.rdb"), rdbStrings("c", 1)+rdbFileEnd)
+	other.Start()
+	other.waitLog("admits other nodes afterwards")
+	if _, err := pipe.WriteString(rdbFileEnd); err != nil {
+		t.Fatal(err)
+	}
+	pipe.Close()
+	if keys := awaitKeys(t, other); keys != 3000 {
+		t.Errorf("%d keys", keys)
+	}
+	mustDo(t, c, "set", "k", "v") // on a connection that has seen LOADING
+	other.waitLog("cachectl import --merge '" + filepath.Join(other.Dir, "dump.rdb"))
+	out, _ := testenv.Command(Tool(t, "cachectl"), "-a", n.Addr(), "doctor").CombinedOutput() // it may find more
+	if !strings.Contains(string(out), filepath.Join(other.Dir, "dump.rdb")) {
+		t.Errorf("the doctor does not name the file:\n%s", out)
+	}
+}
+
+func TestTakeoverOfDamagedFiles(t *testing.T) {
+	parallel(t)
+	const keys = 40_000
+	n := NewNode(t, "--dbfilename", "old.rdb", "--aof-load-truncated", "no", "--maxmemory", "2mb", "--maxmemory-policy", "noeviction")
+	rdb, aof := filepath.Join(n.Dir, "old.rdb"), filepath.Join(n.Dir, "appendonly.aof")
+	fails := func(want string) {
+		t.Helper()
+		before := redisFilesIn(t, n.Dir)
+		n.Start()
+		n.waitLog(want)
+		if n.wait(); n.cmd.ProcessState.ExitCode() != 1 || !maps.Equal(before, redisFilesIn(t, n.Dir)) {
+			t.Errorf("%v, or the files have changed", n.cmd.ProcessState)
+		}
+	}
+	putFile(t, aof, "*2\r\n$3\r\nDEL")
+	fails("appendonly.aof: offset 0: the file ends in an incomplete command")
+	putFile(t, rdb, rdbStrings("a", 2000))
+	fails("old.rdb: offset 120009: truncated RDB data")
+
+	putFile(t, rdb, rdbStrings("b", keys)+rdbFileEnd)
+	n.Start()
+	if got := awaitKeys(t, n); got != keys {
+		t.Errorf("%d keys", got)
+	}
+	n.waitLog("exceed maxmemory")
+	n.waitLog(notLoading + ", because appendonly is not set to yes")
+	if err := n.Client().Set(t.Context(), "k", "v", 0).Err(); !redis.HasErrorPrefix(err, "OOM") {
+		t.Errorf("maxmemory does not apply afterwards: %v", err)
+	}
+	n.Kill()
+	n.Start("--appendonly", "no") // the takeover has turned the journal on, although nothing asks for it
+	if got := awaitKeys(t, n); got != keys || strings.Count(n.Log(), "loaded Redis's keys") != 1 {
+		t.Errorf("%d keys after a restart, or they were loaded twice", got)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -131,6 +132,8 @@ func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStder
 	}})
 	if err == ctx.Err() && err != nil { //nolint:errorlint // Start returns this very error after a clean stop
 		return nil //nolint:nilerr // a signal during startup is not a failure
+	} else if errors.Is(err, server.ErrStopped) { // nor is a SHUTDOWN during a takeover
+		return nil
 	} else if err != nil {
 		return err
 	}

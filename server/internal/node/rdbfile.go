@@ -22,9 +22,10 @@ func (s *Server) newSaver() *dumpfile.Saver {
 	}
 	return dumpfile.New(dumpfile.Options{
 		Config: config, Node: string(s.opt.Self.ID), Addr: InProcessAddr, Login: s.InProcess(), Changes: s.changes, Serving: s.servesAll,
-		Memory: func() (int64, bool) { return s.opt.Keyspace.MemoryUsed(), (*node)(s).AppendOnly() },
-		Space:  func(dir string) (free, total int64) { return journal.Dir(dir).Space() },
-		Logger: s.log, Context: s.ctx, Go: s.wg.Go,
+		Memory:     func() (int64, bool) { return s.opt.Keyspace.MemoryUsed(), (*node)(s).AppendOnly() },
+		Space:      func(dir string) (free, total int64) { return journal.Dir(dir).Space() },
+		FreeMemory: func() int64 { _, free := processMemory{}.Read(); return free },
+		Logger:     s.log, Context: s.ctx, Go: s.wg.Go,
 	})
 }
 

@@ -5,8 +5,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Of Redis's replication protocol, a node speaks only what `redis-cli --rdb` needs: REPLCONF rdb-only 1, and SYNC. A
-// replica never sends the former, so it is refused before it would discard its own keys for a file that no writes follow.
+// Of Redis's replication protocol, a node speaks only what `redis-cli --rdb` needs: REPLCONF rdb-only 1, and SYNC.
+// A replica never sends the former, so it is refused before it would discard its keys for a file that no writes follow.
 
 const errNoReplicas = "ERR ringcache cannot have Redis replicas: to copy its keys, load the file that 'redis-cli --rdb FILE' or 'cachectl backup FILE' writes"
 

@@ -121,7 +121,8 @@ func (t *rdbTransfer) Write(p []byte) (int, error) {
 	var last outcome
 	for progressAt := time.Now(); ; sleep(t.ctx, syncPoll) {
 		t.s.mgr.loop.PostWait(t.ctx, func() {
-			if s := t.s; s.closed || s.closing || !s.permits(t.row, t.args) {
+			s := t.s
+			if gone := s.closed || s.closing || s.c.WasReset(); gone || !s.permits(t.row, t.args) {
 				result <- outcome{ended: true}
 			} else {
 				result <- outcome{sent: s.sendPiece(piece), written: s.c.Written()}

@@ -36,10 +36,12 @@ type Options struct {
 	// Addr and Login lead to this node, with all rights.
 	Addr  string
 	Login client.Options
-	// Changes counts the changes to keys since the nodes have started, on this node or on all. Only the latter may block.
+	// Changes counts the changes to keys since the start, on this node or on all. Only the latter may block.
 	Changes func(cluster bool) uint64
 	// Memory returns the bytes of this node's keys, and whether its journal needs disk space for them.
 	Memory func() (bytes int64, journal bool)
+	// FreeMemory returns the bytes that the process may still take.
+	FreeMemory func() int64
 	// Space returns the free and total bytes of a directory's disk, or zeros.
 	Space func(dir string) (free, total int64)
 	// Serving reports whether the node has a lease, and knows of no slot that waits for its data.

@@ -17,9 +17,9 @@ const (
 	maxStreams = 2
 	// keptReserves is how many of the journal's reserves stay free. With five, the journal would hold writes.
 	keptReserves = 6
-	// A snapshot's scratch keys take at most 1/scratchShare of the node's memory for keys, or else minScratchBytes.
-	// Further ones are in a mapped file.
-	scratchShare    = 16
+	// A snapshot's scratch keys take at most 1/scratchShare of the free memory, or else minScratchBytes.
+	// Further ones are in a mapped file, which is several times slower.
+	scratchShare    = 4
 	minScratchBytes = 24 << 20
 )
 
@@ -29,10 +29,9 @@ func (s *Saver) capture(ctx context.Context, dir string, functionsOnly bool) (b 
 		return nil, r, err
 	}
 	defer s.capturing.release()
-	memory, _ := s.opt.Memory()
 	b = &backup.Backup{
 		Target: transfer.NewTarget(s.opt.Addr, s.opt.Login, new(client.Status)), SpoolDir: dir, Node: s.opt.Node,
-		ScratchBytes: max(minScratchBytes, memory/scratchShare),
+		ScratchBytes: max(minScratchBytes, s.opt.FreeMemory()/scratchShare),
 		CheckSpace:   func(bytes int64) error { return s.checkSpace(dir, bytes) },
 		Warn:         func(err error) { s.opt.Logger.Warn("a snapshot for an RDB file is delayed", "err", err) },
 	}

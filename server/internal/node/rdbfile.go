@@ -68,7 +68,7 @@ func (n *node) StartRDB() bool                       { return !errors.Is(n.saver
 // file at once.
 func (n *node) PrepareShutdown(noSave bool) {
 	n.saver.SkipFinalSave(noSave)
-	if s := n.srv(); !noSave && s.alone() && s.servesAll() && n.saver.Outdated() {
+	if maySave := !noSave && n.srv().alone() && n.srv().servesAll(); maySave && n.saver.Outdated() {
 		_ = n.saver.Save() // the log has the error, and the journal the keys
 	}
 }

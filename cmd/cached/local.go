@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,6 +97,9 @@ func (l *local) prepare() error {
 		if i > 0 && l.nodes[0].settings.TLSPort != 0 {
 			own = append(own, "--tls-port="+strconv.Itoa(l.nodes[0].settings.TLSPort+i))
 		}
+		if i > 0 {
+			own = append(own, sentinelFlags(&l.nodes[0].settings, i)...)
+		}
 		settings, done, err := config.Parse(slices.Concat(common, own, []string{"--join="}), "", "", io.Discard)
 		switch {
 		case err != nil && i == 0:
@@ -144,7 +148,7 @@ func (l *local) prepare() error {
 		n.fresh = cluster == ""
 		l.nodes = append(l.nodes, n)
 	}
-	return l.checkHTTPPorts()
+	return cmp.Or(l.checkHTTPPorts(), l.checkSentinelPorts())
 }
 
 // readableAgain rejects a config file that is a pipe or socket, because every node must read it.

@@ -31,6 +31,7 @@ const localDescription = `Run a cluster on this machine, for development and tes
 
   cached local
   cached local --nodes 5 --port 7100
+  cached local --sentinel-port 26379
   cached local --maxmemory 100mb --maxmemory-policy allkeys-lru
 
 Node settings (see cached --help), and all arguments after --, apply to every node.`

@@ -28,7 +28,8 @@ func (l *local) addDashboard(free func(port int) bool) {
 	for try := range dashboardTries {
 		offset := dashboardOffset + try*maxLocalNodes
 		fromTLS := l.nodes[0].settings.Port + offset - l.nodes[0].settings.TLSPort
-		if min(offset, max(fromTLS, -fromTLS)) < len(l.nodes) || slices.ContainsFunc(l.nodes, func(n *child) bool { return !free(n.settings.Port + offset) }) {
+		taken := func(n *child) bool { return l.isSentinelPort(n.settings.Port+offset) || !free(n.settings.Port+offset) }
+		if min(offset, max(fromTLS, -fromTLS)) < len(l.nodes) || slices.ContainsFunc(l.nodes, taken) {
 			continue
 		}
 		for _, n := range l.nodes {
@@ -60,7 +61,7 @@ func (l *local) checkHTTPPorts() error {
 	return nil
 }
 
-// portsFree returns an error if a client, shard, bus or HTTP address is in use.
+// portsFree returns an error if a client, shard, bus, sentinel or HTTP address is in use.
 func (l *local) portsFree() error {
 	var taken, flags []string
 	look := func(flag string, available func(string) bool, addrs []string) {
@@ -79,6 +80,12 @@ func (l *local) portsFree() error {
 			look("--port", ports.AvailableTCP, n.settings.AddrsAt(shard))
 		}
 		look("--tls-port", ports.AvailableTCP, n.settings.ForTLS().ListenAddrs())
+		if port := n.settings.SentinelPort; port != 0 {
+			look("--sentinel-port", ports.AvailableTCP, n.settings.AddrsAt(port))
+		}
+		if port := n.settings.SentinelTLSPort; port != 0 {
+			look("--sentinel-tls-port", ports.AvailableTCP, n.settings.AddrsAt(port))
+		}
 		addrs, _ := n.settings.HTTPAddrs() // prepare has already checked for this error
 		look("--http-port", ports.AvailableTCP, addrs)
 	}

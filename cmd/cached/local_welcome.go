@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"strings"
@@ -19,6 +20,9 @@ func (l *local) welcome() string {
 	}
 	if first.settings.TLSPort != 0 {
 		fmt.Fprintf(&b, "TLS ports start at %d.\n", first.settings.TLSPort)
+	}
+	if port := cmp.Or(first.settings.SentinelPort, first.settings.SentinelTLSPort); port != 0 {
+		fmt.Fprintf(&b, "Sentinel ports start at %d, with the master name %s.\n", port, first.settings.MasterNames()[0])
 	}
 	scheme := "http"
 	if first.settings.HTTPTLS == config.Yes {

@@ -31,7 +31,7 @@ const include = "include"
 // refusedDirectives are unsupported redis.conf lines that would be unsafe to ignore, so they prevent startup.
 var refusedDirectives = map[string]string{
 	"rename-command": "commands can't be renamed or removed",
-	"sentinel":       "Sentinel is not supported: failover is built in",
+	"sentinel":       "failover is built in, and any node can answer as a sentinel: see sentinel-port",
 }
 
 // ignoredDirectives are unsupported redis.conf lines that are safe to skip, each with an optional warning.

@@ -59,6 +59,9 @@ func load(args []string, env environment, stdin io.Reader) (Config, error) {
 		return Config{}, err
 	}
 	names := slices.Collect(maps.Keys(given.values))
+	if err := c.resolveSentinel(names); err != nil {
+		return Config{}, err
+	}
 	maxMemory, _ := given.text("maxmemory")
 	databases, _ := given.text("databases")
 	c.Notes = slices.Concat(given.notes, c.Notes, c.noEffectNotes(names), percentNotes(cgroup.Current().Memory, maxMemory))

@@ -17,6 +17,7 @@ var groups = []kong.Group{
 	{Key: "encodings", Title: "Encodings:"},
 	{Key: "security", Title: "Security:"},
 	{Key: "tls", Title: "TLS:"},
+	{Key: "sentinel", Title: "Sentinel:"},
 	{Key: "clients", Title: "Clients:"},
 	{Key: "latency", Title: "Slow log and latency:"},
 	{Key: "process", Title: "Process:"},

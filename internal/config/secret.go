@@ -14,10 +14,11 @@ import (
 // and out of error messages.
 
 // secretFiles pairs each secret with its --NAME-file setting.
-func (c *Config) secretFiles() [2]secretFile {
-	return [2]secretFile{
+func (c *Config) secretFiles() []secretFile {
+	return []secretFile{
 		{"requirepass", c.RequirePassFile, &c.RequirePass, c.loadPassword},
 		{"cluster-secret", c.ClusterSecretFile, &c.ClusterSecret, c.loadClusterSecrets},
+		{"sentinel-requirepass", c.SentinelPassFile, &c.SentinelPass, c.loadSentinelPassword},
 	}
 }
 
@@ -130,6 +131,9 @@ func (c *Config) SecretFlags() ([]string, error) {
 	flags := []string{"--requirepass=" + c.RequirePass, "--requirepass-file=", "--cluster-secret=" + secret, "--cluster-secret-file=" + file}
 	if c.RequirePass == "" && !c.NoPassword {
 		flags = flags[1:] // an omitted password must not become an explicit empty one
+	}
+	if c.SentinelPass != "" {
+		flags = append(flags, "--sentinel-requirepass="+c.SentinelPass, "--sentinel-requirepass-file=")
 	}
 	if c.TLSKeyFilePass+c.TLSClientKeyFilePass != "" {
 		flags = append(flags, "--tls-key-file-pass="+c.TLSKeyFilePass, "--tls-client-key-file-pass="+c.TLSClientKeyFilePass)

@@ -118,6 +118,7 @@ type Report struct {
 	ShardPortAssumed bool `json:"-"`
 
 	TLSPorts TLSPorts `json:"tls_ports,omitzero"`
+	Sentinel Sentinel `json:"sentinel,omitzero"`
 
 	Leaving bool `json:"leaving,omitempty"` // the node is shutting down, and its slots should be handed off
 	// Demoted means that Plane.Failover has moved the primary slots off this process.
@@ -182,7 +183,7 @@ func (r *Report) changedFrom(before *Report) bool {
 	if (r.Replicas == nil) != (before.Replicas == nil) || r.Replicas != nil && *r.Replicas != *before.Replicas {
 		return true
 	}
-	if r.NoAppendOnly != before.NoAppendOnly || r.UserEditsPending != before.UserEditsPending {
+	if r.NoAppendOnly != before.NoAppendOnly || r.UserEditsPending != before.UserEditsPending || r.Sentinel != before.Sentinel {
 		return true
 	}
 	return r.PID != before.PID || r.Keys != before.Keys || r.MemoryBytes != before.MemoryBytes || r.OpsPerSec != before.OpsPerSec ||
@@ -266,6 +267,7 @@ type NodeView struct {
 	Journal JournalStatus `json:"journal,omitzero"` // from the node's latest report
 
 	TLSPorts TLSPorts `json:"tls_ports,omitzero"` // last known Report.TLSPorts
+	Sentinel Sentinel `json:"sentinel,omitzero"`  // see sentinel.go
 
 	HasJoin bool `json:"has_join,omitempty"` // last known Report.HasJoin
 

@@ -334,6 +334,7 @@ func (lc *leaseClient) applyReply(ctx context.Context, asked time.Duration, jump
 		lc.warnSoleVoter(reply.View)
 	}
 	if reply.View != nil && !reply.SameView {
+		reply.View.inheritSentinels(lc.plane.View())
 		lc.plane.view.Store(reply.View)
 		level := lc.plane.Level()
 		if lc.plane.levels.applyView(reply.View, reply.View.Leader == lc.plane.Self()) || lc.plane.shards.changed(lc.plane, reply.View) {

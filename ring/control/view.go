@@ -49,6 +49,10 @@ type View struct {
 	BadLinks     []BadLink `json:"bad_links,omitempty"`
 	BadLinkCount int       `json:"bad_link_count,omitempty"`
 
+	// KnowsSentinels is false from leaders that ignore Report.Sentinel. LastRebalance is the ID of the map's rebalance.
+	KnowsSentinels bool   `json:"knows_sentinels,omitempty"`
+	LastRebalance  uint64 `json:"last_rebalance,omitempty"`
+
 	// NoQuorumSince is when this node lost contact with a quorum, in Unix ms, or 0. If set, the view is stale.
 	NoQuorumSince int64 `json:"-"`
 
@@ -98,6 +102,7 @@ func (l *leadership) buildView(s *State) *View {
 	v.Nodes, v.Waiting = s.describeNodes(before.Nodes, sameTerm, !sameTerm && before.MayMissLoss(s.Map))
 	v.Loss, v.SoleVoter = before.Loss, s.soleVoter()
 	v.BadLinks, v.BadLinkCount = s.describeLinks(v.Nodes)
+	s.describeSentinels(v, before)
 	l.plane.levels.fillView(v)
 	v.PersistencePending, v.PersistenceRollout = s.pendingPersistence()
 	v.Stalled = l.stalls.update(s, v.Nodes, before.Stalled)

@@ -1,0 +1,78 @@
+package sentinel
+
+import (
+	"maps"
+	"slices"
+)
+
+// event is a message of Sentinel's pub/sub.
+type event struct{ channel, text string }
+
+// change is a step between two topologies.
+type change struct{ from, to *Topology }
+
+// watch announces changes until the server closes.
+func (s *Server) watch() {
+	for {
+		refreshed := s.nextRefresh()
+		s.announce()
+		select {
+		case <-refreshed:
+		case <-s.ctx.Done():
+			return
+		}
+	}
+}
+
+// announce queues the latest change for all subscribers. A node without a lease may be wrong, and says nothing.
+func (s *Server) announce() {
+	s.announcing.Lock()
+	defer s.announcing.Unlock()
+	if (change{s.announced, s.opt.Cluster.Topology()}).removesLiveNode() {
+		s.sleep(s.opt.NodeTimeout / 2) // that node must first learn of it, and close its connections
+	}
+	ch := change{s.announced, s.opt.Cluster.Topology()}
+	if s.opt.Cluster.Unleased() > 0 {
+		return
+	}
+	if s.announced = ch.to; !ch.matters() {
+		return
+	}
+	s.mu.Lock()
+	maps.DeleteFunc(s.probes, func(id string, _ *probe) bool { return ch.to.find(id) == nil })
+	conns := slices.Collect(maps.Keys(s.conns))
+	s.mu.Unlock()
+	for _, c := range conns {
+		c.notify(ch)
+	}
+}
+
+func (ch change) removesLiveNode() bool {
+	return slices.ContainsFunc(ch.from.Others, func(n *Node) bool { return !n.Down && ch.to.find(n.ID) == nil })
+}
+
+// matters reports whether any subscriber may get an event.
+func (ch change) matters() bool {
+	same := func(a, b *Node) bool { return *a == *b }
+	return !slices.EqualFunc(ch.from.Masters[:], ch.to.Masters[:], same) || !slices.EqualFunc(ch.from.Others, ch.to.Others, same)
+}
+
+// events returns what a subscriber in a bucket learns of the change.
+func (ch change) events(names []string, bucket uint8, isTLS bool) (events []event) {
+	from, to := ch.from.Masters[bucket].clientAddr(isTLS), ch.to.Masters[bucket].clientAddr(isTLS)
+	if from != to {
+		for _, name := range names {
+			// node-redis misses the first event, and looks up the master after the second.
+			events = append(events, event{"+switch-master", name + " " + from + " " + to}, event{"+sdown", "master " + name + " " + from})
+		}
+	}
+	for _, n := range ch.to.listed(isTLS) {
+		if was := ch.from.find(n.ID); n.Down || was != nil && *was == *n {
+			continue
+		}
+		for _, name := range names {
+			events = append(events, event{"+sentinel", "sentinel " + n.ID + " " + n.Host + " " + n.Sentinel.like(isTLS) + " @ " + name + " " + to})
+		}
+	}
+	return events
+}

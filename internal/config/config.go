@@ -164,6 +164,7 @@ type Config struct {
 	EnableDebug       string `name:"enable-debug-command" group:"security" default:"local" enum:"no,yes,local" conf:"immutable" help:"Which clients may run DEBUG: none (no), all (yes), or those on this machine (local)."`
 
 	TLS
+	Sentinel
 
 	MaxClients       int          `name:"maxclients" group:"clients" default:"10000" range:"1 4294967295" help:"Maximum number of client connections."`
 	Timeout          Duration     `name:"timeout" group:"clients" default:"0" range:"0 2147483647" unit:"s" help:"Close a client connection after this many idle seconds. 0 disables the timeout."`

@@ -111,6 +111,7 @@ func shouldRestart(err error) bool {
 //   - the server, which follows the cluster map, and its bus handlers
 //   - monitoring: logs, resource history and the HTTP port
 //   - the client sockets, once the node has joined or found its cluster down (see admission.go)
+//   - the sentinel ports, which close after the client sockets
 //   - the takeover of Redis's files, if the node is new (see takeover.go)
 func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err error) {
 	cfg, log, stopper := o.Config, slog.New(handler), newShutdown(ctx, aborted)
@@ -161,6 +162,10 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		return errors.Join(err, dir.Close())
 	}
 	if err := awaitHTTPPort(ctx, log, &cfg); err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	sentinels, err := awaitSentinelPorts(ctx, log, settings, dir, self)
+	if err != nil {
 		return errors.Join(err, dir.Close())
 	}
 	var listener *bus.Listener
@@ -226,6 +231,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			r.OpenBus, r.NoAppendOnly = openBus(&identity), cfg.NoAppendOnly
 			r.HasJoin, r.UserEditsPending = o.hasJoin, access.EditsPending()
 			clients.report(&r, settings.Load())
+			r.Sentinel = sentinels.member.Report()
 			r.Open = settings.Load().Exposed() && access.Unprotected()
 			r.OpenBus = r.OpenBus || access.HasUsers() && settings.Load().BusExposed()
 			warn.check(log, r.OpenBus, time.Now())
@@ -240,6 +246,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		Positions: disk.Positions, RefuseJoin: takeover.refuseJoin,
 		OnReportAcked: func(r control.Report) {
 			disk.Check() // the cluster's protocol level may have risen
+			sentinels.refresh()
 			if s := srv.Load(); s != nil {
 				s.ReportAcked(r)
 			}
@@ -322,6 +329,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		err = clients.serve(ctx, s, o.Network, settings, log.With("loops", o.Loops, "version", o.Version))
 	}
 	if admitted && err == nil {
+		err = sentinels.serve(ctx, o, ctl, certs, log)
+	}
+	if admitted && err == nil {
 		err = takeover.run(ctx, takeoverHost{s, ctl, disk, keyspace, settings, stopper.requested})
 	}
 	if err == nil {
@@ -335,9 +345,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		err = errors.Join(err, stopper.leaveAfterError(s, ctl, cfg.ShutdownTimeout.Std(), log))
 	}
 	clients.stop()
-	if aborted.Err() == nil {
-		s.CloseClients()
-	}
+	sentinels.stop(aborted, s.CloseClients)
 	if admitted && err == nil && aborted.Err() == nil {
 		finishRDB(aborted, s, settings.Load())
 	}

@@ -25,7 +25,7 @@ var newerNames = map[string]string{
 // newerIgnored are the settings of Redis 7.4 to 8.8 and of Valkey up to 9.1 that have no effect, whatever their value.
 var newerIgnored = strings.Fields(`
 	active-defrag-cycle-us aof-load-corrupt-tail-max-size array-slice-size array-sparse-kmax array-sparse-kmin
-	availability-zone cluster-announce-client-ipv4 cluster-announce-client-ipv6 cluster-announce-client-port
+	cluster-announce-client-ipv4 cluster-announce-client-ipv6 cluster-announce-client-port
 	cluster-announce-client-tls-port cluster-blacklist-ttl cluster-compatibility-sample-ratio
 	cluster-config-save-behavior cluster-databases cluster-manual-failover-timeout cluster-message-gossip-perc
 	cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len
@@ -45,11 +45,8 @@ const newerEventLetters = "aocSTIV"
 
 // ignoredWarning returns a warning for the few newerIgnored settings that users may rely on, and otherwise "".
 func ignoredWarning(name, value string) string {
-	switch {
-	case name == "hide-user-data-from-log" && strings.EqualFold(value, "yes"):
+	if name == "hide-user-data-from-log" && strings.EqualFold(value, "yes") {
 		return name + " has no effect: the log may show a request that crashed the node, and what scripts log"
-	case name == "availability-zone" && value != "":
-		return name + " has no effect: see zone"
 	}
 	return ""
 }

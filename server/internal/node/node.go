@@ -125,6 +125,7 @@ func (n *node) UnblockClient(id uint64, asError bool) bool {
 }
 
 func (n *node) ConfigSet(pairs [][2]string) error { return n.opt.Config.Set(pairs) }
+func (n *node) Zone() string                      { return n.opt.Self.Zone }
 func (n *node) Standalone() bool                  { return n.settings.Load().Standalone }
 func (n *node) AskedDatabases() int               { return n.settings.Load().AskedDatabases }
 func (n *node) MaxMemory() int64                  { return n.settings.Load().MaxMemory }

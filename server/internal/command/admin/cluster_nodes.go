@@ -238,6 +238,9 @@ func (t *Topology) writeShardNode(c *command.Ctx, n *TopologyNode, role, health 
 	if n.TLS.Port != 0 && !n.TLS.Only {
 		fields++
 	}
+	if n.Zone != "" {
+		fields++
+	}
 	endpoint, _ := t.endpoint(n)
 	w.Map(fields)
 	w.BulkString("id")
@@ -264,6 +267,10 @@ func (t *Topology) writeShardNode(c *command.Ctx, n *TopologyNode, role, health 
 	w.Int(n.ReplOffset)
 	w.BulkString("health")
 	w.BulkString(health)
+	if n.Zone != "" {
+		w.BulkString("availability-zone")
+		w.BulkString(n.Zone)
+	}
 }
 
 func clusterLinks(c *command.Ctx) {

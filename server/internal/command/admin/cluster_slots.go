@@ -98,6 +98,9 @@ func (t *Topology) encodeNode(i int, replicas []int, proto int) []byte {
 	if n.Hostname != "" && t.EndpointType != endpointHostname {
 		metadata = append(metadata, "hostname", n.Hostname)
 	}
+	if n.Zone != "" {
+		metadata = append(metadata, "availability-zone", n.Zone)
+	}
 	if len(replicas) > 0 {
 		ids := make([]string, len(replicas))
 		for k, of := range replicas {

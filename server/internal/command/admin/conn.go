@@ -180,8 +180,12 @@ var hello = command.NeedsConn(func(c *command.Ctx) {
 
 // writeHello writes the reply to HELLO. Clients check server and version, so these have Redis's values.
 func writeHello(c *command.Ctx) {
-	w := &c.Out
-	w.Map(7)
+	w, zone := &c.Out, nodeOf(c).Zone()
+	if zone == "" {
+		w.Map(7)
+	} else {
+		w.Map(8)
+	}
 	w.BulkString("server")
 	w.BulkString("redis")
 	w.BulkString("version")
@@ -196,6 +200,10 @@ func writeHello(c *command.Ctx) {
 	w.BulkString("master")
 	w.BulkString("modules")
 	w.Array(0)
+	if zone != "" {
+		w.BulkString("availability_zone")
+		w.BulkString(zone)
+	}
 }
 
 // validName reports whether b is printable ASCII without spaces, which separate the fields of CLIENT LIST.

@@ -136,6 +136,7 @@ func (n *fakeNode) ScriptUser(*acl.User) *acl.User { return n.Users().Default() 
 func (n *fakeNode) Level() int                     { return feature.Current }
 func (n *fakeNode) ACLLog() *acl.Log               { return acl.NewLog() }
 
+func (n *fakeNode) Zone() string          { return n.config["zone"] }
 func (n *fakeNode) Standalone() bool      { return n.standalone }
 func (n *fakeNode) Stats() stats.Snapshot { n.mayWait(); return n.stats }
 func (n *fakeNode) Topology() *Topology   { n.mayWait(); return &n.topology }

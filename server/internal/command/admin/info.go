@@ -196,6 +196,7 @@ func infoServer(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.str("executable", s.Executable)
 	w.str("config_file", s.ConfigFile)
 	w.int("io_threads_active", 0)
+	w.str("availability_zone", nodeOf(c).Zone())
 	infoListeners(w, c, s)
 	w.int("event_loops", int64(s.Loops))
 }

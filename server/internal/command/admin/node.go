@@ -16,6 +16,7 @@ type Node interface {
 	ConfigGet(patterns []string) [][2]string
 	ConfigRewrite() error
 	Standalone() bool // reports whether --client-mode is standalone
+	Zone() string
 	Stats() stats.Snapshot
 	Topology() *Topology // never nil; includes at least this node
 	StatusJSON() []byte  // returns the reply to CLUSTER STATUS

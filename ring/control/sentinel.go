@@ -51,6 +51,8 @@ func (n *NodeView) ServesSentinelClients() bool { return n.Sentinel.Serving && n
 // masterRank orders the nodes for new clients; lower is better.
 func (n *NodeView) masterRank() int {
 	switch {
+	case n.Cut:
+		return 4
 	case n.Leaving, n.State == StateSuspect:
 		return 3
 	case n.Degraded, n.State == StateDraining:
@@ -117,14 +119,14 @@ func (v *View) SentinelMasters() (masters [SentinelBuckets]ring.NodeID) {
 	return masters
 }
 
-// pinBuckets sets the pins of nodes, which has none yet. A pin of before stays while its node serves, unless anew is
-// set. The other pins of before, and the used buckets, get a node.
+// pinBuckets sets the pins of nodes, which has none yet. A pin of before stays while its node serves and reaches all
+// others, unless anew is set. The other pins of before, and the used buckets, get a node.
 func pinBuckets(nodes, before map[ring.NodeID]NodeView, used BucketSet, anew bool) {
 	var kept BucketSet
 	for id, was := range before {
 		pins := was.Sentinel.Buckets
 		used.addAll(pins)
-		if n := nodes[id]; n.ServesSentinelClients() && !anew {
+		if n := nodes[id]; n.ServesSentinelClients() && !n.Cut && !anew {
 			n.Sentinel.Buckets = pins
 			nodes[id] = n
 			kept.addAll(pins)

@@ -59,7 +59,7 @@ func (c *conn) run(args []string) {
 	switch {
 	case len(args) != cmd.arity && (cmd.arity > 0 || len(args) < -cmd.arity):
 		c.wrongArity(name)
-	case !c.loggedIn && !cmd.beforeLogin:
+	case !c.loggedIn.Load() && !cmd.beforeLogin:
 		c.out.Error(resp.ErrNoAuth)
 	case c.onlyReceives() && !cmd.whileSubscribed:
 		c.out.Error("ERR Can't execute '" + name + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
@@ -124,7 +124,7 @@ func (c *conn) login(user, password string) bool {
 		c.out.Error(resp.ErrWrongPass)
 		return false
 	}
-	c.loggedIn = true
+	c.loggedIn.Store(true)
 	_ = c.nc.SetReadDeadline(time.Time{})
 	return true
 }
@@ -157,7 +157,7 @@ func (c *conn) hello(args []string) {
 	if !c.checkName(name) || credentials != nil && !c.login(credentials[0], credentials[1]) {
 		return
 	}
-	if !c.loggedIn {
+	if !c.loggedIn.Load() {
 		c.out.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> " +
 			"option can be used to authenticate the client and select the RESP protocol version at the same time")
 		return

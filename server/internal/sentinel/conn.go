@@ -18,6 +18,7 @@ type conn struct {
 	isTLS  bool
 	bucket uint8
 
+	loggedIn   atomic.Bool
 	subscribed atomic.Bool // the second goroutine runs
 	changes    chan change
 	done       chan struct{} // closed when no more commands run
@@ -26,21 +27,23 @@ type conn struct {
 	mu                 sync.Mutex // guards what follows, and writes to nc
 	out                resp.Writer
 	name               string
-	loggedIn, closing  bool
+	closing            bool
 	channels, patterns []string
 }
 
 func newConn(s *Server, nc net.Conn, id int64, isTLS bool) *conn {
-	return &conn{
-		s: s, nc: nc, id: id, isTLS: isTLS, bucket: bucketOf(nc.RemoteAddr()), loggedIn: s.opt.Settings().Password == "",
+	c := &conn{
+		s: s, nc: nc, id: id, isTLS: isTLS, bucket: bucketOf(nc.RemoteAddr()),
 		changes: make(chan change, maxQueued), done: make(chan struct{}), out: resp.Writer{Proto: 2},
 	}
+	c.loggedIn.Store(s.opt.Settings().Password == "")
+	return c
 }
 
 // serve runs the connection until it ends.
 func (c *conn) serve() {
 	defer c.nc.Close()
-	if !c.loggedIn {
+	if !c.loggedIn.Load() {
 		_ = c.nc.SetReadDeadline(time.Now().Add(loginTimeout))
 	}
 	defer context.AfterFunc(c.s.ctx, func() {

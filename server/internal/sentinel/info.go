@@ -30,8 +30,7 @@ func (c *conn) info(args []string) {
 	if wanted("sentinel") {
 		sections = append(sections, c.sentinelSection(t))
 	}
-	text := strings.ReplaceAll(strings.Join(sections, "\n"), "\n", "\r\n")
-	c.out.Verbatim("txt", text)
+	c.out.BulkString(strings.ReplaceAll(strings.Join(sections, "\n"), "\n", "\r\n"))
 }
 
 func (c *conn) sentinelSection(t *Topology) string {

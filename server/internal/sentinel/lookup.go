@@ -37,7 +37,7 @@ func (s *Server) lookup(bucket uint8) *Node {
 		refreshed := s.nextRefresh()
 		master, unleased := cluster.Topology().Masters[bucket], cluster.Unleased()
 		switch {
-		case unleased > patience, unleased > 0 && ctx.Err() != nil, s.ctx.Err() != nil:
+		case unleased > 0 && (unleased >= patience || ctx.Err() != nil), s.ctx.Err() != nil:
 			return nil
 		case ctx.Err() != nil:
 			return master

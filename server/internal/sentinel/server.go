@@ -100,7 +100,7 @@ func (s *Server) Serve(l net.Listener, config func() *tls.Config) {
 // admit starts serving nc, or refuses it.
 func (s *Server) admit(nc net.Conn, isTLS bool) {
 	s.mu.Lock()
-	if s.ctx.Err() == nil && len(s.conns) < s.opt.Settings().MaxClients {
+	if s.ctx.Err() == nil && (len(s.conns) < s.opt.Settings().MaxClients || s.evictLocked()) {
 		s.lastID++
 		c := newConn(s, nc, s.lastID, isTLS)
 		s.conns[c] = struct{}{}
@@ -119,6 +119,22 @@ func (s *Server) admit(nc net.Conn, isTLS bool) {
 		_, _ = nc.Write([]byte("-" + resp.ErrMaxClients + "\r\n"))
 	}
 	_ = nc.Close()
+}
+
+// evictLocked closes the oldest unauthenticated connection, so that idle ones cannot lock clients out. It reports
+// whether there was one.
+func (s *Server) evictLocked() bool {
+	var oldest *conn
+	for c := range s.conns {
+		if !c.loggedIn.Load() && (oldest == nil || c.id < oldest.id) {
+			oldest = c
+		}
+	}
+	if oldest != nil {
+		delete(s.conns, oldest)
+		_ = oldest.nc.Close()
+	}
+	return oldest != nil
 }
 
 // Refresh tells the server that the topology or the lease may have changed. It does not block.

@@ -42,7 +42,7 @@ func startSentinelCluster(t *testing.T) *sentinelCluster {
 	})
 	c.rdb = redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: "mymaster", SentinelAddrs: c.sentinels, SentinelPassword: "lookup", Password: "data",
-		ReadTimeout: time.Minute, DialTimeout: time.Minute, MaxRetries: 20,
+		ReadTimeout: time.Minute, DialTimeout: time.Minute, MaxRetries: 5, DialerRetries: 1,
 		PoolSize: 1 << 16, // after that many failed dials, go-redis starts a goroutine that outlives Close
 	})
 	t.Cleanup(func() { c.rdb.Close() })
@@ -121,6 +121,7 @@ func TestSentinelFailover(t *testing.T) {
 }
 
 func TestSentinelDrainAndShutdown(t *testing.T) {
+	testenv.CheckOnly(t, "moves a third of the slots")
 	t.Parallel()
 	ctx, c := t.Context(), startSentinelCluster(t)
 	master := c.master(t, -1)

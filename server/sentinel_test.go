@@ -16,7 +16,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server"
 	"github.com/ringcache/ringcache/server/servertest"
@@ -141,14 +140,10 @@ func TestSentinelDrainAndShutdown(t *testing.T) {
 	must(t, events.Close())
 
 	repeated := c.incrementDuring(t, 8, func() {
-		admin, err := client.Dial(ctx, c.Nodes[master].Addr(), client.Options{Password: "data"})
+		admin := connect(t, c.Nodes[master], "data")
+		id, err := admin.Do(ctx, "CLUSTER", "ADMIN", "MYID").Text()
 		must(t, err)
-		defer admin.Close()
-		status, err := admin.Status(ctx)
-		must(t, err)
-		at := slices.IndexFunc(status.Nodes, func(n client.NodeStatus) bool { return n.Addr == c.Nodes[master].Addr() })
-		_, err = admin.Drain(ctx, status.Nodes[at].ID)
-		must(t, err)
+		must(t, admin.Do(ctx, "CLUSTER", "DRAIN", id).Err())
 		if c.master(t, -1) != master {
 			t.Error("a drain moved the clients")
 		}

@@ -36,7 +36,7 @@ func (s *BucketSet) addAll(other BucketSet) {
 type Sentinel struct {
 	Port      uint16 `json:"port,omitempty"`
 	TLSPort   uint16 `json:"tls_port,omitempty"`
-	Serving   bool   `json:"serving,omitempty"`   // the node has opened its client ports, and has not closed its clients
+	Serving   bool   `json:"serving,omitempty"`   // the node's client ports or connections are open
 	Single    bool   `json:"single,omitempty"`    // sentinel-spread is no
 	Rebalance bool   `json:"rebalance,omitempty"` // sentinel-rebalance is yes
 

@@ -31,6 +31,7 @@ func TestClusterSlots(t *testing.T) {
 	a := newAdmin(t)
 	node := func(host string, port int64, id string) []any { return []any{host, port, id, []any{}} }
 	nodeA, nodeB, nodeC := node("10.0.0.1", 7000, idA), node("10.0.0.2", 7001, idB), node("10.0.0.3", 7002, idC)
+	nodeA[3] = []any{"availability-zone", "z1"}
 	want := []any{ // each node appears as a primary before it appears as a replica
 		[]any{int64(100), int64(100), nodeA, nodeC},
 		[]any{int64(101), int64(16000), nodeB, nodeA},
@@ -53,7 +54,7 @@ func TestClusterSlots(t *testing.T) {
 		t.Errorf("CLUSTER SLOTS with neighbours that differ in replicas that are not in sync (-want +got):\n%s", diff)
 	}
 	a.do("HELLO 3")
-	if reply := a.do("CLUSTER SLOTS"); strings.Count(reply, "%0\r\n") != 5 {
+	if reply := a.do("CLUSTER SLOTS"); strings.Count(reply, "%0\r\n") != 3 || strings.Count(reply, "%1\r\n") != 2 {
 		t.Errorf("in RESP3 the metadata of each node is a map: %q", reply)
 	}
 }

@@ -37,8 +37,10 @@ func (s *Server) lookup(bucket uint8) *Node {
 		refreshed := s.nextRefresh()
 		master, unleased := cluster.Topology().Masters[bucket], cluster.Unleased()
 		switch {
-		case unleased > 0 && (unleased >= patience || ctx.Err() != nil), s.ctx.Err() != nil:
+		case unleased > 0 && (unleased >= patience || ctx.Err() != nil):
 			return nil
+		case s.ctx.Err() != nil && master.ID == cluster.Topology().Self.ID:
+			return nil // this node is stopping, and knows no successor
 		case ctx.Err() != nil:
 			return master
 		case unleased > 0:

@@ -52,6 +52,12 @@ func TestLookups(t *testing.T) {
 		c.takes(time.Second, askAddr, "host-c 7002")
 		c.want("SENTINEL SENTINELS mymaster", "runid b flags s_down,sentinel,disconnected")
 	})
+	virtual(t, "own shutdown", func(t *testing.T, s *Server, f *fakeCluster) {
+		f.set("a", "")
+		f.unreachable.Store(new("a"))
+		time.AfterFunc(time.Second, func() { f.set("c", "a"); s.cancel() })
+		connect(t, s, false).takes(time.Second, askAddr, "host-c 7002")
+	})
 	virtual(t, "bad link", func(t *testing.T, s *Server, f *fakeCluster) {
 		f.unreachable.Store(new("b"))
 		var lookups sync.WaitGroup

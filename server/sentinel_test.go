@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -188,6 +190,7 @@ func TestSentinelTLS(t *testing.T) {
 func TestSentinelImpliesModeOnlyWhereSafe(t *testing.T) {
 	t.Parallel()
 	dir, port, sentinel := testenv.FastDir(t), testenv.FreePort(t), strconv.Itoa(testenv.FreePort(t))
+	must(t, os.MkdirAll(filepath.Join(dir, "sentinel", "left-by-redis"), 0o700))
 	implied := map[string]string{"sentinel-port": sentinel}
 	for i, step := range []struct {
 		settings map[string]string

@@ -86,6 +86,11 @@ func (s *Server) Capacity() resources.Capacity {
 // OpenFiles returns the process's open file limit, or 0 if unlimited.
 func (s *Server) OpenFiles() int64 { return s.sessions.Files }
 
+// MaxSentinelClients returns maxclients, reduced to the sentinel ports' share of the open file limit.
+func (s *Server) MaxSentinelClients() int {
+	return min(s.settings.Load().MaxClients, int(s.sessions.SentinelFiles(len(s.opt.Cluster.Map().Nodes))))
+}
+
 // AwaitLoops waits up to two seconds until each event loop has run a batch. It must not be called on a loop.
 func (s *Server) AwaitLoops() { s.onLoops(func(*loop) {}) }
 

@@ -138,6 +138,7 @@ type Options struct {
 	Info          Info
 
 	Certificates *tlsconf.Source // nil if the node never listens for TLS
+	HasSentinel  bool            // see [Server.MaxSentinelClients]
 
 	UserStore admin.UserStore // serves the ACL commands; optional
 }
@@ -223,6 +224,7 @@ func New(opt Options) (*Server, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.sessions.Context, s.sessions.Logger, s.sessions.Table, s.sessions.Replicator, s.sessions.Settings = s.ctx, s.log, opt.Table, s.replicator, &s.settings
 	s.sessions.Loops, s.sessions.Files, s.sessions.LeaseUntil = opt.Loops, openFileLimit(), opt.Cluster.LeaseUntil
+	s.sessions.HasSentinel = opt.HasSentinel
 	s.sessions.HasShardPort = func() bool {
 		self := opt.Cluster.View().Nodes[opt.Self.ID]
 		return self.ShardPort != 0 || self.TLSPorts.ShardPort != 0

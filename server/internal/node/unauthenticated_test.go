@@ -150,6 +150,15 @@ func TestFileDescriptorHeadroom(t *testing.T) {
 	}
 }
 
+// TestSentinelShareOfFiles checks that all ports together stay within the descriptors that clients get otherwise.
+func TestSentinelShareOfFiles(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	nodetest.OnLoop(t, nd.Loops[0], func() { nd.Sessions.Files, nd.Sessions.HasSentinel = 1024, true })
+	if clients, sentinel := nd.Sessions.MaxClients(1), nd.MaxSentinelClients(); clients != 480 || sentinel != 160 {
+		t.Errorf("capacity for %d clients and %d Sentinel clients", clients, sentinel)
+	}
+}
+
 // TestMoreClientsThanFiles checks that a maxclients above the open file limit is logged once.
 func TestMoreClientsThanFiles(t *testing.T) {
 	nd, log := startLogged(t, nodetest.DefaultSettings())

@@ -22,10 +22,7 @@ func (c *conn) info(args []string) {
 			s.opt.RedisVersion, s.opt.Version, t.Self.ID, t.Self.Sentinel.like(c.isTLS), time.Since(s.started)/time.Second))
 	}
 	if wanted("clients") {
-		s.mu.Lock()
-		clients := len(s.conns)
-		s.mu.Unlock()
-		sections = append(sections, fmt.Sprintf("# Clients\nconnected_clients:%d\nmaxclients:%d\n", clients, s.opt.Settings().MaxClients))
+		sections = append(sections, fmt.Sprintf("# Clients\nconnected_clients:%d\nmaxclients:%d\n", s.clients(), s.opt.Settings().MaxClients))
 	}
 	if wanted("sentinel") {
 		sections = append(sections, c.sentinelSection(t))

@@ -18,6 +18,9 @@ const (
 	// maxListed limits the reply to SENTINEL SENTINELS, because some clients connect to every sentinel in it.
 	maxListed = 32
 
+	// minHandshakes is how many TLS handshakes may run while clients have all connections.
+	minHandshakes = 16
+
 	loginTimeout = 10 * time.Second
 	writeTimeout = 10 * time.Second
 	closeTimeout = 100 * time.Millisecond // for the last output of a connection that the server closes

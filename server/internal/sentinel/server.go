@@ -64,7 +64,7 @@ func New(opt Options) *Server {
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.handshakes = tlsconn.NewAcceptor(tlsconn.AcceptorOptions{
-		MaxPending: func() int { return opt.Settings().MaxClients }, Logger: opt.Log,
+		MaxPending: func() int { return max(minHandshakes, opt.Settings().MaxClients-s.clients()) }, Logger: opt.Log,
 		NotTLSReply: "-ERR this sentinel port requires TLS\r\n",
 	})
 	s.wg.Go(s.watch)
@@ -95,6 +95,12 @@ func (s *Server) Serve(l net.Listener, config func() *tls.Config) {
 			}
 		}
 	})
+}
+
+func (s *Server) clients() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.conns)
 }
 
 // admit starts serving nc, or refuses it.

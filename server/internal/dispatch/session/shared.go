@@ -44,6 +44,7 @@ type Shared struct {
 	Settings     *atomic.Pointer[settings.Set]
 	Loops        int
 	Files        int64                // the process's open file limit; 0 = none
+	HasSentinel  bool                 // sentinel ports need a share of Files
 	LeaseUntil   func() time.Duration // returns when the node's lease expires, by clock.Mono
 	HasShardPort func() bool          // whether this node advertises a shard port
 	Level        func() int           // the protocol level that all nodes speak
@@ -99,6 +100,8 @@ const (
 	handshakeFiles = 16
 	// nodeFiles covers replication, events, Raft, gossip and RPCs with one peer. Proxy links add two per loop.
 	nodeFiles = 10
+	// sentinelShare is the divisor of the remaining descriptors that gives those of the sentinel ports.
+	sentinelShare = 4
 )
 
 // MaxClients returns maxclients, reduced to what the open file limit allows in a cluster of that size.
@@ -112,7 +115,19 @@ func (sh *Shared) MaxHandshakes(nodes int) int {
 }
 
 // clientFiles returns how many descriptors clients may use in a cluster of that size.
-func (sh *Shared) clientFiles(nodes int) int64 {
+func (sh *Shared) clientFiles(nodes int) int64 { return sh.spareFiles(nodes) - sh.SentinelFiles(nodes) }
+
+// SentinelFiles returns how many descriptors the sentinel ports may use. The share is fixed, because their clients may
+// need no password, and must not displace others.
+func (sh *Shared) SentinelFiles(nodes int) int64 {
+	if !sh.HasSentinel {
+		return 0
+	}
+	return sh.spareFiles(nodes) / sentinelShare
+}
+
+// spareFiles returns how many descriptors the node does not need for itself.
+func (sh *Shared) spareFiles(nodes int) int64 {
 	if sh.Files == 0 {
 		return math.MaxInt32
 	}

@@ -285,7 +285,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		Settings: takeover.clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
 		Stop: stopper.request, AbortShutdown: stopper.abort, Logger: log, RemoteEvict: remoteEvictionCaller(ctl),
 		CallScripts: scriptsCaller(ctl), RPC: all, UserStore: access, Certificates: certs, RDBConfig: rdbConfig(settings),
-		Info: node.Info{Version: o.Version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
+		HasSentinel: cfg.HasSentinel(),
+		Info:        node.Info{Version: o.Version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
 	})
 	if err != nil {
 		return err
@@ -329,7 +330,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		err = clients.serve(ctx, s, o.Network, settings, log.With("loops", o.Loops, "version", o.Version))
 	}
 	if admitted && err == nil {
-		err = sentinels.serve(ctx, o, ctl, certs, log)
+		err = sentinels.serve(ctx, o, s, ctl, certs, log)
 	}
 	if admitted && err == nil {
 		err = takeover.run(ctx, takeoverHost{s, ctl, disk, keyspace, settings, stopper.requested})

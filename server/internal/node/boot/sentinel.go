@@ -19,6 +19,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/sentinel"
 )
 
@@ -87,7 +88,7 @@ func checkImpliedMode(cfg *config.Config, dir *control.Dir) error {
 }
 
 // serve opens the ports. Call it once the client ports are open. The caller must call stop, even after an error.
-func (p *sentinelPorts) serve(ctx context.Context, o *Options, ctl *control.Plane, certs *tlsconf.Source, log *slog.Logger) error {
+func (p *sentinelPorts) serve(ctx context.Context, o *Options, srv *node.Server, ctl *control.Plane, certs *tlsconf.Source, log *slog.Logger) error {
 	cfg := p.settings.Load()
 	if !cfg.HasSentinel() {
 		return nil
@@ -98,7 +99,7 @@ func (p *sentinelPorts) serve(ctx context.Context, o *Options, ctl *control.Plan
 		RedisVersion: admin.CompatVersion, Version: o.Version,
 		Settings: func() sentinel.Settings {
 			now := p.settings.Load()
-			return sentinel.Settings{Password: now.SentinelPass, MaxClients: now.MaxClients, Hold: now.Hold.Std()}
+			return sentinel.Settings{Password: now.SentinelPass, MaxClients: srv.MaxSentinelClients(), Hold: now.Hold.Std()}
 		},
 	})
 	p.server.Store(s)

@@ -155,7 +155,9 @@ func (s *State) describeSentinels(v, before *View) {
 	var used BucketSet
 	anew, found := false, false
 	for id, n := range v.Nodes {
-		n.Sentinel = before.Nodes[id].Sentinel
+		was := before.Nodes[id]
+		n.Sentinel = was.Sentinel
+		n.Sentinel.Serving = was.ServesSentinelClients() // a new leader counts dead nodes as up at first
 		if r := s.Nodes[id].Report; r != nil {
 			n.Sentinel = r.Sentinel
 			used.addAll(r.Sentinel.Buckets)

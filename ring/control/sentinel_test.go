@@ -93,6 +93,25 @@ func TestSentinelPins(t *testing.T) {
 	}
 }
 
+func TestSentinelDeadNodeStaysUnusedAfterElection(t *testing.T) {
+	s := newSentinelSim("abc")
+	s.useAll("b")
+	s.nodes[sentinelID("a")] = NodeView{State: StateDown}
+	s.next()
+	s.nodes[sentinelID("a")] = NodeView{State: StateUp}
+	delete(s.state.Nodes, sentinelID("a"))
+	s.report("b").Serving = false
+	for range 2 {
+		if n := bucketsOf(s.next(), "a"); n != 0 {
+			t.Fatalf("the dead node has %d buckets", n)
+		}
+	}
+	s.start("a")
+	if s.next(); !s.view.Nodes[sentinelID("a")].Sentinel.Serving {
+		t.Error("the node does not serve after its return")
+	}
+}
+
 func TestSentinelSpread(t *testing.T) {
 	s := newSentinelSim("a")
 	s.report("a").Buckets.Add(7)

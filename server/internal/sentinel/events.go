@@ -32,7 +32,7 @@ func (s *Server) announce() {
 		s.sleep(s.opt.NodeTimeout / 2) // that node must first learn of it, and close its connections
 	}
 	ch := change{s.announced, s.opt.Cluster.Topology()}
-	if s.opt.Cluster.Unleased() > 0 {
+	if s.opt.Cluster.Unleased() > 0 || ch.to.Provisional {
 		return
 	}
 	if s.announced = ch.to; !ch.matters() {

@@ -35,15 +35,17 @@ func (s *Server) lookup(bucket uint8) *Node {
 	defer cancel()
 	for {
 		refreshed := s.nextRefresh()
-		master, unleased := cluster.Topology().Masters[bucket], cluster.Unleased()
+		expired, stopping := ctx.Err() != nil, s.ctx.Err() != nil // first, so that the topology has the successor
+		t, unleased := cluster.Topology(), cluster.Unleased()
+		master := t.Masters[bucket]
 		switch {
-		case unleased > 0 && (unleased >= patience || ctx.Err() != nil):
+		case unleased > 0 && (unleased >= patience || expired):
 			return nil
-		case s.ctx.Err() != nil && master.ID == cluster.Topology().Self.ID:
-			return nil // this node is stopping, and knows no successor
-		case ctx.Err() != nil:
+		case stopping && master.ID == t.Self.ID:
+			return nil // this node knows no successor
+		case expired:
 			return master
-		case unleased > 0:
+		case unleased > 0, t.Provisional:
 			select {
 			case <-refreshed:
 			case <-time.After(patience - unleased):

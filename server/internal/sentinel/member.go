@@ -60,10 +60,11 @@ func (m *Member) Attach(plane *control.Plane) {
 func (m *Member) answerProbe() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.accepting {
+	ok := m.accepting && m.Unleased() == 0
+	if ok {
 		m.lastProbe = time.Now()
 	}
-	return m.accepting
+	return ok
 }
 
 // HoldLookups makes all sentinels hold the lookups that would name this node. It returns when the clients of earlier
@@ -101,8 +102,18 @@ func (m *Member) Report() control.Sentinel {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return control.Sentinel{
-		Port: uint16(plain), TLSPort: uint16(tls), Serving: m.serving, Buckets: m.used,
+		Port: uint16(plain), TLSPort: uint16(tls), Serving: m.serving && m.hasHadLease(), Buckets: m.used,
 		Single: cfg.SentinelSpread != config.Yes, Rebalance: cfg.SentinelRebalance == config.Yes,
+	}
+}
+
+// hasHadLease is false while the node loads its journal, although its client ports may be open.
+func (m *Member) hasHadLease() bool {
+	select {
+	case <-m.plane.Ready():
+		return true
+	default:
+		return false
 	}
 }
 
@@ -165,6 +176,7 @@ func (in topologyInputs) build(self *ring.Node) *Topology {
 	for b, id := range in.view.SentinelMasters() {
 		if t.Masters[b] = t.find(string(id)); t.Masters[b] == nil {
 			t.Masters[b] = t.Self
+			t.Provisional = t.Provisional || in.view.KnowsSentinels || id != "" // an older leader assigns none
 		}
 	}
 	return t

@@ -76,6 +76,17 @@ func TestLookups(t *testing.T) {
 		time.AfterFunc(time.Second, func() { f.leaseEnded.Store(nil); s.Refresh() })
 		connect(t, s, false).takes(time.Second, "SENTINEL MASTERS", "ip host-b")
 	})
+	virtual(t, "unassigned", func(t *testing.T, s *Server, f *fakeCluster) {
+		subscriber := connect(t, s, false)
+		subscriber.want("SUBSCRIBE +switch-master", ":1")
+		synctest.Wait()
+		f.set("a", "")
+		f.Topology().Provisional = true
+		s.Refresh()
+		time.AfterFunc(time.Second, func() { f.set("c", "b"); s.Refresh() })
+		connect(t, s, false).takes(time.Second, askAddr, "host-c 7002")
+		subscriber.expect("mymaster host-b 7001 host-c 7002")
+	})
 	virtual(t, "minority", func(t *testing.T, s *Server, f *fakeCluster) {
 		f.leaseEnded.Store(new(time.Now()))
 		c := connect(t, s, false)

@@ -31,6 +31,8 @@ type Topology struct {
 	Others  []*Node // sorted by ID
 	Masters [control.SentinelBuckets]*Node
 	Epoch   uint64
+	// Provisional means that Self stands in for masters that the leader is about to assign.
+	Provisional bool
 }
 
 // Node is a node with a sentinel port.

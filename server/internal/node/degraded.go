@@ -39,13 +39,15 @@ func (w *cutWatch) due(self *control.NodeView, now time.Duration) bool {
 // node. Those that come back may stay, because they have no other address.
 func (s *Server) disconnectIfCut() {
 	self := s.opt.Cluster.View().Nodes[s.opt.Self.ID]
-	if !s.cut.due(&self, clock.Mono()) {
-		return
+	if s.cut.due(&self, clock.Mono()) {
+		s.wg.Go(func() { s.DisconnectClients("this node cannot reach all others") })
 	}
-	s.wg.Go(func() {
-		s.log.Warn("this node cannot reach all others: disconnecting its clients once", "clients", s.sessions.Clients())
-		for _, l := range s.loops {
-			s.post(l.ev, l.sessions.DisconnectClients)
-		}
-	})
+}
+
+// DisconnectClients closes the current clients' connections, and logs why. It must not be called on a loop.
+func (s *Server) DisconnectClients(why string) {
+	s.log.Warn(why+": disconnecting its clients once", "clients", s.sessions.Clients())
+	for _, l := range s.loops {
+		s.post(l.ev, l.sessions.DisconnectClients)
+	}
 }

@@ -3,6 +3,7 @@ package sentinel
 import (
 	"maps"
 	"slices"
+	"time"
 )
 
 // event is a message of Sentinel's pub/sub.
@@ -11,13 +12,21 @@ type event struct{ channel, text string }
 // change is a step between two topologies.
 type change struct{ from, to *Topology }
 
-// watch announces changes until the server closes.
+// watch announces changes until the server closes. If the node stays without a lease, watch disconnects its clients
+// once, so that they ask another sentinel: no error reply makes them do that. It counts waits instead of reading the
+// clock, so that a pause of the process is no outage.
 func (s *Server) watch() {
-	for {
+	for silent := 0; ; {
 		refreshed := s.nextRefresh()
 		s.announce()
 		select {
 		case <-refreshed:
+			silent = 0
+		case <-time.After(s.opt.NodeTimeout):
+			silent++
+			if cluster := s.opt.Cluster; silent == outageTimeouts+1 && cluster.Unleased() > 0 && len(cluster.Topology().Others) > 0 {
+				s.opt.DisconnectClients("this node has no quorum")
+			}
 		case <-s.ctx.Done():
 			return
 		}

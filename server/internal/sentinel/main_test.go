@@ -23,6 +23,7 @@ type fakeCluster struct {
 	leaseEnded  atomic.Pointer[time.Time]
 	unreachable atomic.Pointer[string]
 	probes      atomic.Int64
+	disconnects atomic.Int64
 }
 
 // set makes one node the master of all clients, and marks the nodes in down.
@@ -63,7 +64,8 @@ func start(tb testing.TB, password string) (*Server, *fakeCluster) {
 	f.set("b", "")
 	s := New(Options{
 		Cluster: f, Names: []string{"mymaster"}, NodeTimeout: time.Second, Log: slog.New(slog.DiscardHandler),
-		Settings: func() Settings { return Settings{Password: password, MaxClients: 3, Hold: 5 * time.Second} },
+		DisconnectClients: func(string) { f.disconnects.Add(1) },
+		Settings:          func() Settings { return Settings{Password: password, MaxClients: 3, Hold: 5 * time.Second} },
 	})
 	tb.Cleanup(s.Close)
 	return s, f

@@ -33,6 +33,9 @@ type Options struct {
 	NodeTimeout time.Duration
 	Log         *slog.Logger
 
+	// DisconnectClients closes the connections of the client ports, and logs why.
+	DisconnectClients func(why string)
+
 	RedisVersion, Version string // for HELLO and INFO
 }
 

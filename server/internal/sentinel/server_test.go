@@ -96,6 +96,23 @@ func TestLookups(t *testing.T) {
 	})
 }
 
+func TestClientsLeaveANodeWithoutQuorum(t *testing.T) {
+	virtual(t, "once for each long outage", func(t *testing.T, s *Server, f *fakeCluster) {
+		for _, step := range []struct {
+			outage time.Duration
+			total  int64
+		}{{3 * time.Second, 0}, {time.Minute, 1}, {3 * time.Second, 1}, {5 * time.Second, 2}} {
+			f.leaseEnded.Store(new(time.Now()))
+			<-time.After(step.outage)
+			f.leaseEnded.Store(nil)
+			s.Refresh()
+			if synctest.Wait(); f.disconnects.Load() != step.total {
+				t.Fatalf("%d disconnects after an outage of %v, want %d", f.disconnects.Load(), step.outage, step.total)
+			}
+		}
+	})
+}
+
 func TestEvents(t *testing.T) {
 	virtual(t, "failure and return", func(t *testing.T, s *Server, f *fakeCluster) {
 		plain, secure := connect(t, s, false), connect(t, s, true)

@@ -96,7 +96,7 @@ func (p *sentinelPorts) serve(ctx context.Context, o *Options, srv *node.Server,
 	p.member.Attach(ctl)
 	s := sentinel.New(sentinel.Options{
 		Cluster: p.member, Names: cfg.MasterNames(), NodeTimeout: cfg.NodeTimeout.Std(), Log: log,
-		RedisVersion: admin.CompatVersion, Version: o.Version,
+		RedisVersion: admin.CompatVersion, Version: o.Version, DisconnectClients: srv.DisconnectClients,
 		Settings: func() sentinel.Settings {
 			now := p.settings.Load()
 			return sentinel.Settings{Password: now.SentinelPass, MaxClients: srv.MaxSentinelClients(), Hold: now.Hold.Std()}

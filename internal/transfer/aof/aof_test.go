@@ -115,6 +115,19 @@ func TestReplay(t *testing.T) {
 	}
 }
 
+func TestCompressedBase(t *testing.T) {
+	// Valkey's envelope, and a Zstandard frame with one raw block.
+	base := "VCS\x01\x02\x00\x01\x28\xb5\x2f\xfd\x20" + string([]byte{byte(len(snapshot)), byte(len(snapshot)<<3&0xff | 1), byte(len(snapshot) >> 5), 0}) + snapshot
+	if got := load(t, base, encode("APPEND a x; DEL old")); got != "0:a=Ax 0:b=B" {
+		t.Error(got)
+	}
+	for _, damaged := range []string{base[:5], base[:len(base)-1], base + encode("DEL a")} {
+		if got := load(t, damaged, ""); !strings.HasPrefix(got, "f0: ") {
+			t.Errorf("%q: %s", damaged, got)
+		}
+	}
+}
+
 func TestEachFileStartsInDatabase0(t *testing.T) {
 	if got := load(t, encode("SELECT 1; SET a x"), "", encode("SET a y")); got != "0:a=y 1:a=x" {
 		t.Error(got)

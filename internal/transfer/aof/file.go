@@ -24,22 +24,43 @@ type file struct {
 	end      int64 // of the commands to replay, even if a server appends more
 }
 
-// measurePreamble sets f.preamble, and verifies the preamble's checksum.
+// contents returns the first size bytes of the file, decompressed if need be.
+func (f *file) contents(size int64) (r io.Reader, compressed bool, err error) {
+	raw := bufio.NewReaderSize(io.NewSectionReader(f, 0, size), bufferBytes)
+	if r, err = rdbfile.Decompress(raw); err != nil {
+		return nil, false, fmt.Errorf("%s: %w", f.Name(), err)
+	}
+	return r, r != io.Reader(raw), nil
+}
+
+// measurePreamble sets f.preamble, and verifies the preamble's checksum. A compressed one must fill its file.
 func (f *file) measurePreamble(ctx context.Context) error {
-	if !hasPreamble(f) {
+	if !rdbfile.HasMagic(f) {
 		return nil
 	}
-	r := rdbfile.NewReader(bufio.NewReaderSize(io.NewSectionReader(f, 0, f.end), bufferBytes))
-	r.MaxPayload = 0 // keeps no value
-	for ctx.Err() == nil {
-		if _, err := r.Next(); err == io.EOF { //nolint:errorlint // only the plain EOF is the proper end
-			f.preamble = r.Offset()
-			return nil
-		} else if err != nil {
-			return fmt.Errorf("%s: %w", f.Name(), err)
-		}
+	in, compressed, err := f.contents(f.end)
+	if err != nil {
+		return err
 	}
-	return context.Cause(ctx)
+	r := rdbfile.NewReader(bufio.NewReaderSize(in, bufferBytes))
+	r.MaxPayload = 0 // keeps no value
+	for err == nil {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		_, err = r.Next()
+	}
+	switch {
+	case err != io.EOF: //nolint:errorlint // only the plain EOF is the proper end
+	case compressed:
+		f.preamble, err = f.end, r.CheckEnd() // which reaches the checksum
+	default:
+		f.preamble, err = r.Offset(), nil
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.Name(), err)
+	}
+	return nil
 }
 
 // eachCommand passes the file's commands to run, in the form that a client may send. If the error wraps errTorn,

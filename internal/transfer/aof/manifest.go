@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 )
 
 const (
@@ -110,17 +112,10 @@ func hasCommands(path string) (bool, error) {
 	_, _ = f.ReadAt(first[:], 0) // a short or unreadable file fails later
 	_, _ = f.ReadAt(end[:], info.Size()-rdbEndBytes)
 	endsInCommand := end[0] != rdbEnd && bytes.HasSuffix(end[:], []byte("\r\n"))
-	if hasPreamble(f) || info.Size() == 0 {
+	if rdbfile.HasMagic(f) || info.Size() == 0 {
 		return strings.HasSuffix(path, ".aof") || endsInCommand, nil
 	}
 	return first[0] == '*' || first[0] == '#', nil
-}
-
-// hasPreamble reports whether a file starts in the RDB format.
-func hasPreamble(f io.ReaderAt) bool {
-	var magic [len("VALKEY")]byte
-	_, _ = f.ReadAt(magic[:], 0) // a short or unreadable file fails later
-	return bytes.HasPrefix(magic[:], []byte("REDIS")) || string(magic[:]) == "VALKEY"
 }
 
 // ReadManifest returns the paths of the files that a manifest lists, in the order of loading.

@@ -47,7 +47,7 @@ func Open(ctx context.Context, name string, paths []string, spoolDir string) (*S
 		_ = s.Close()
 		return nil, err
 	}
-	return s, s.Rewind()
+	return s, nil
 }
 
 func (s *Source) open(ctx context.Context, paths []string) error {
@@ -76,7 +76,7 @@ func (s *Source) open(ctx context.Context, paths []string) error {
 			return err
 		}
 	}
-	return nil
+	return s.Rewind()
 }
 
 // Next implements transfer.Source.
@@ -109,8 +109,8 @@ func (s *Source) nextOfBase(ctx context.Context, p *transfer.Permit) (*transfer.
 		if err != nil {
 			return nil, err
 		}
-		done, _ := s.base.Progress()
-		s.done.Store(done)
+		done, size := s.base.Progress()
+		s.done.Store(min(done, size)) // done counts decompressed bytes
 		isUsed := e.Kind == rdbfile.Key && e.DB < replay.Databases && s.used.has(e.Key)
 		switch {
 		case !isUsed && e.Kind != rdbfile.Function:
@@ -183,7 +183,11 @@ func (s *Source) Rewind() error {
 	s.endResults()
 	s.done.Store(0)
 	if f := s.files[0]; f.preamble > 0 {
-		s.base = transfer.NewStream(f.Name(), io.NewSectionReader(f, 0, f.preamble), f.preamble)
+		in, _, err := f.contents(f.preamble)
+		if err != nil {
+			return err
+		}
+		s.base = transfer.NewStream(f.Name(), in, f.preamble)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
@@ -31,6 +32,15 @@ const (
 )
 
 var errExpansion = errors.New("the file expands beyond the limit; if it is trusted, unpack it with: tail -c +8 FILE | zstd -d")
+
+// HasMagic reports whether a file starts as the RDB files of Redis and Valkey do, be they compressed or not.
+func HasMagic(f io.ReaderAt) bool {
+	var start [len("VALKEY")]byte
+	_, _ = f.ReadAt(start[:], 0) // a short or unreadable file has none
+	return slices.ContainsFunc([]string{"REDIS", "VALKEY", envelopeMagic}, func(magic string) bool {
+		return strings.HasPrefix(string(start[:]), magic)
+	})
+}
 
 // Decompress returns the contents of a file that is plain, gzipped or compressed by Valkey. A compressed file's own
 // checksum is verified at its end.

@@ -72,6 +72,9 @@ type nodeState struct {
 
 	// Level is the protocol level of the version that wrote the file. A level 1 version drops the field.
 	Level int `json:"level,omitempty"`
+
+	// Takeover is set when the node begins to load Redis's files. A version that cannot do so drops the field.
+	Takeover bool `json:"takeover,omitempty"`
 }
 
 type clusterState struct {
@@ -214,6 +217,15 @@ func (d *Dir) saveBusAddr(addr string) error {
 	d.node.Bus, d.node.PreviousBus = addr, d.node.Bus
 	return d.write(nodeFile, d.node)
 }
+
+// BeginTakeover records that the node is going to load Redis's files. It must precede [Start].
+func (d *Dir) BeginTakeover() error {
+	d.node.Takeover = true
+	return d.write(nodeFile, d.node)
+}
+
+// BeganTakeover reports whether BeginTakeover was called, and no version without it has run here since.
+func (d *Dir) BeganTakeover() bool { return d.node.Takeover }
 
 // ClusterOf returns the ID of the cluster that a data directory belongs to, or "" if a node started on it would
 // bootstrap or join one. The directory need not exist.

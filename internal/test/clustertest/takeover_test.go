@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -196,6 +197,88 @@ func TestTakeoverIsNeverServedHalf(t *testing.T) {
 	out, _ := testenv.Command(Tool(t, "cachectl"), "-a", n.Addr(), "doctor").CombinedOutput() // it may find more
 	if !strings.Contains(string(out), filepath.Join(other.Dir, "dump.rdb")) {
 		t.Errorf("the doctor does not name the file:\n%s", out)
+	}
+}
+
+// valkeyCompressed puts a short file into Valkey's envelope, as a Zstandard frame with one raw block.
+func valkeyCompressed(file string) string {
+	return "VCS\x01\x02\x00\x01\x28\xb5\x2f\xfd\x20" + string([]byte{byte(len(file)), byte(len(file)<<3 | 1), byte(len(file) >> 5), 0}) + file
+}
+
+func allRedisFiles(t *testing.T, n *Node) string {
+	t.Helper()
+	return strings.Join(slices.Collect(maps.Values(redisFilesIn(t, n.Dir))), "")
+}
+
+func TestRDBFileAfterTakeover(t *testing.T) {
+	parallel(t)
+	n := NewNode(t, "--save", "3600 1", "--appendfsync", "always")
+	path := filepath.Join(n.Dir, "dump.rdb")
+	putFile(t, path, valkeyCompressed(rdbStrings("a", 1)+rdbFileEnd))
+	start := func(wantKeys int64, wantWarnings int) {
+		t.Helper()
+		n.Start()
+		if keys, warnings := awaitKeys(t, n), strings.Count(n.Log(), notLoading); keys != wantKeys || warnings > wantWarnings {
+			t.Fatalf("%d keys, and %d warnings", keys, warnings)
+		}
+	}
+	start(1, 0)
+	mustDo(t, n.Client(), "set", "before the kill", "v")
+	n.Kill()
+	start(2, 0)
+	n.Stop()
+	backup := redisFilesIn(t, n.Dir)[path]
+	if !strings.Contains(backup, "before the kill") {
+		t.Fatal("a graceful shutdown has left Redis's file in place, although it lacks a write")
+	}
+
+	start(2, 0)
+	mustDo(t, n.Client(), "rename", "before the kill", "renamed after the backup")
+	n.Stop()
+	putFile(t, path, backup) // which restores a Redis
+	start(2, 1)
+	n.waitLog(notLoading)
+	mustDo(t, n.Client(), "save")
+	if !strings.Contains(allRedisFiles(t, n), "before the kill") {
+		t.Error("SAVE has erased a backup that was never loaded")
+	}
+	out, _ := testenv.Command(Tool(t, "cachectl"), "-a", n.Addr(), "doctor").CombinedOutput() // it may find more
+	if strings.Contains(string(out), "were not loaded") {
+		t.Errorf("the doctor advises to import the node's own file over newer keys:\n%s", out)
+	}
+}
+
+// Redis would load the file at each start, even with save "".
+func TestRestartWithoutJournalNamesTheFile(t *testing.T) {
+	parallel(t)
+	n := NewNode(t, "--save", "")
+	putFile(t, filepath.Join(n.Dir, "dump.rdb"), rdbStrings("a", 1)+rdbFileEnd)
+	n.Start()
+	awaitKeys(t, n)
+	mustDo(t, n.Client(), "save")
+	n.Stop()
+	n.Start()
+	n.waitLog("it restarts empty")
+}
+
+// A version without takeovers ignores an unfinished one, and serves clients.
+func TestTakeoverIsNotRepeatedAfterAnOlderVersion(t *testing.T) {
+	parallel(t)
+	n := NewNode(t, "--appendonly", "yes")
+	putFile(t, filepath.Join(n.Dir, "dump.rdb"), rdbStrings("a", 1)+rdbFileEnd)
+	n.Start()
+	awaitKeys(t, n)
+	mustDo(t, n.Client(), "set", "newer", "v")
+	n.Stop()
+	putFile(t, filepath.Join(n.Dir, "takeover.json"), `{"unfinished":true}`)
+	identity, err := os.ReadFile(filepath.Join(n.Dir, "node.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	putFile(t, filepath.Join(n.Dir, "node.json"), strings.Replace(string(identity), `"takeover"`, `"dropped"`, 1))
+	n.Start()
+	if keys := awaitKeys(t, n); keys != 2 {
+		t.Errorf("%d keys", keys)
 	}
 }
 

@@ -38,8 +38,6 @@ type Backup struct {
 
 	// The other exported fields are optional, and for a backup that runs inside a node.
 
-	// Node is the ID that WrittenBy finds in the file.
-	Node string
 	// CheckSpace is asked before that many bytes are written to SpoolDir. Its error ends the backup.
 	CheckSpace func(bytes int64) error
 	// ScratchBytes is the memory above which even small keys are replayed in a mapped file.

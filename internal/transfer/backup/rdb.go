@@ -26,35 +26,11 @@ const (
 // footerBytes is the size of the version and the checksum that end a DUMP payload.
 const footerBytes = 10
 
-const (
-	// headerBytes is the size of the word REDIS and the version, and checksumBytes that of a file's end.
-	headerBytes, checksumBytes = 9, 8
-	// nodeField is the auxiliary field with Backup.Node. It is the first record.
-	nodeField = "ringcache-node"
-	// HeadBytes is how much of a file WrittenBy needs.
-	HeadBytes = 128
-)
-
-// WrittenBy returns the ID of the node whose SAVE has written the RDB file that starts with head, or "".
-func WrittenBy(head []byte) string {
-	field := rdb.AppendString([]byte{opAux}, []byte(nodeField))
-	rest, found := bytes.CutPrefix(head[min(len(head), headerBytes):], field)
-	if !found {
-		return ""
-	}
-	r := rdb.NewReader(rest, HeadBytes)
-	id, err := r.String(nil)
-	if err != nil {
-		return ""
-	}
-	return string(id)
-}
+// headerBytes is the size of the word REDIS and the version, and checksumBytes that of a file's end.
+const headerBytes, checksumBytes = 9, 8
 
 // convert replays the spool into the body of the RDB file.
 func (b *Backup) convert(ctx context.Context, point *pointInTime, r *Result) (err error) {
-	if b.Node != "" {
-		b.body.addAux(nodeField, b.Node)
-	}
 	b.body.addAux("ctime", strconv.FormatInt(r.Time.Unix(), 10))
 	if r.Functions, err = b.body.addFunctions(point.functions); err != nil {
 		return fmt.Errorf("read the functions: %w", err)

@@ -6,33 +6,18 @@ import (
 	"testing"
 )
 
-func fileOfNode(t testing.TB, node string) []byte {
+func TestSizeIsKnownInAdvance(t *testing.T) {
 	body, err := newRDBBody(tempDir{path: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer body.close()
-	body.addAux(nodeField, node)
+	body.addAux("name", "value")
 	var file bytes.Buffer
 	size := body.size()
 	if n, err := body.writeFile(&file); err != nil || n != size {
 		t.Fatalf("wrote %d of %d bytes: %v", n, size, err)
 	}
-	return file.Bytes()
-}
-
-func FuzzWrittenBy(f *testing.F) {
-	file := fileOfNode(f, "node")
-	if got := WrittenBy(file); got != "node" {
-		f.Errorf("written by %q", got)
-	}
-	f.Add(file)
-	f.Add([]byte("REDIS0010\xfa\x09redis-ver"))
-	f.Fuzz(func(t *testing.T, head []byte) {
-		if id := WrittenBy(head); id != "" && !bytes.Contains(head, []byte(nodeField)) {
-			t.Errorf("written by %q", id)
-		}
-	})
 }
 
 func TestTempFileAsksForSpace(t *testing.T) {

@@ -21,7 +21,7 @@ func (s *Server) newSaver() *dumpfile.Saver {
 		config = func() dumpfile.Config { return dumpfile.Config{Dir: os.TempDir()} }
 	}
 	return dumpfile.New(dumpfile.Options{
-		Config: config, Node: string(s.opt.Self.ID), Addr: InProcessAddr, Login: s.InProcess(), Changes: s.changes, Serving: s.servesAll,
+		Config: config, Addr: InProcessAddr, Login: s.InProcess(), Changes: s.changes, Serving: s.servesAll,
 		Memory:     func() (int64, bool) { return s.opt.Keyspace.MemoryUsed(), (*node)(s).AppendOnly() },
 		Space:      func(dir string) (free, total int64) { return journal.Dir(dir).Space() },
 		FreeMemory: func() int64 { _, free := processMemory{}.Read(); return free },
@@ -48,7 +48,8 @@ func (s *Server) servesAll() bool {
 }
 
 // WatchRDB starts to keep an existing RDB file current, by the save rules. Until then only commands replace the file.
-func (s *Server) WatchRDB() { s.saver.Watch() }
+// mayBeStale says that the file may lack writes from before this start.
+func (s *Server) WatchRDB(mayBeStale bool) { s.saver.Watch(mayBeStale) }
 
 // FinishRDB ends the work on the RDB file at a graceful shutdown. It must follow CloseClients, so that a last file has
 // every acknowledged write.

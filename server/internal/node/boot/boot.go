@@ -320,7 +320,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	listener.Handle(bus.KindTxn, s.AcceptTransactions)
 	listener.Handle(bus.KindEvents, s.AcceptEvents)
 
-	running := runningNode{server: s, users: access, control: ctl, topics: all, settings: settings, log: log, redisFiles: takeover.unloaded}
+	running := runningNode{server: s, users: access, control: ctl, topics: all, settings: settings, log: log}
+	running.redisFiles, running.rdbPath = takeover.unloaded, takeover.rdbPath()
 	stopMonitoring, err := running.startMonitoring(ctx, o, handler)
 	defer stopMonitoring()
 	admitted := err == nil && ctl.AwaitAdmission(ctx) // if false, shutdown.await returns the reason
@@ -337,7 +338,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	}
 	if err == nil {
 		if admitted {
-			startRDB(log, s, &cfg, ctl.AppendOnly())
+			startRDB(log, s, &cfg, ctl.AppendOnly(), takeover.rdbMayBeStale())
 			defer o.OnServing(log)()
 			o.Serving(clientAddrs(&cfg, self.Addr))
 		}

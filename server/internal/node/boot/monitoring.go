@@ -26,6 +26,7 @@ type runningNode struct {
 	log      *slog.Logger
 
 	redisFiles []string // that the node does not load
+	rdbPath    string   // of the file that SAVE writes
 }
 
 // startMonitoring starts log sharing, the views and the HTTP port. stop must be called even after an error.

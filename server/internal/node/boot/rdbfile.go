@@ -22,13 +22,13 @@ func rdbConfig(settings *config.Store) func() dumpfile.Config {
 }
 
 // startRDB follows the node's admission, because only then does it know whether the cluster keeps journals.
-func startRDB(log *slog.Logger, s *node.Server, cfg *config.Config, journalOn bool) {
+func startRDB(log *slog.Logger, s *node.Server, cfg *config.Config, journalOn, mayBeStale bool) {
 	if text := cfg.SaveWarning(journalOn); text != "" {
 		log.Warn(text, "file", cfg.File)
 	} else if cfg.Save != "" {
 		log.Info("save rules count as appendonly yes")
 	}
-	s.WatchRDB()
+	s.WatchRDB(mayBeStale)
 }
 
 // finishRDB gives a last RDB file as long as a handover may take.

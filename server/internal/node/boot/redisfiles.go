@@ -13,7 +13,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/transfer/aof"
-	"github.com/ringcache/ringcache/internal/transfer/backup"
 )
 
 // redisFiles holds the paths of the files that Redis would load from a directory. "" means that there is none.
@@ -77,20 +76,6 @@ func (f redisFiles) fingerprint(path string) string {
 		}
 	}
 	return hex.EncodeToString(sum.Sum(nil))
-}
-
-// isOwnRDB reports whether a node's SAVE has written the file.
-func isOwnRDB(path string) bool {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return false
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	head, _ := io.ReadAll(io.LimitReader(f, backup.HeadBytes)) // an unreadable file gets the warning
-	return backup.WrittenBy(head) != ""
 }
 
 const (

@@ -27,7 +27,7 @@ func recordResources(w runningNode) (stop func()) {
 	doctor.Register(w.topics, doctor.Source{
 		Node: w.server.Node(), Root: root, OpenFiles: w.server.OpenFiles(), Capacity: capacity,
 		WantedClients: func() int { return w.settings.Load().MaxClients },
-		JournalsAside: journal.Dir(journalPath(w.settings.Load().DataDir())).ListAside, RedisFiles: w.redisFiles,
+		JournalsAside: journal.Dir(journalPath(w.settings.Load().DataDir())).ListAside, RedisFiles: w.redisFiles, RDBPath: w.rdbPath,
 	})
 	return recorder.Stop
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/ringcache/ringcache/internal/transfer/aof"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/storage/dumpfile"
 	"github.com/ringcache/ringcache/server/internal/storage/persistence"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -49,7 +50,8 @@ type takeover struct {
 	record takeoverRecord // as an earlier start has left it
 	source string         // the file to load, or ""
 
-	unloaded []string // the files that it has warned of
+	unloaded []string // the files that it has warned of, by absolute path
+	inMemory bool     // no journal and no other node has the keys of an earlier start
 
 	active   atomic.Bool
 	applying sync.Mutex // orders changes of the server's settings
@@ -74,20 +76,27 @@ func planTakeover(log *slog.Logger, cfg *config.Config, dir *control.Dir) (_ *ta
 	}
 	journals, _ := os.ReadDir(journalPath(t.dir))
 	hasState := dir.ClusterID() != "" || dir.FormerNodeID() != "" || len(journals) > 0
+	resumes := hasState && t.record.Unfinished && dir.BeganTakeover()
 	switch source := t.files.choose(cfg); {
-	case hasState && t.record.Unfinished, !hasState && len(cfg.Join) == 0 && source != "":
+	case resumes, !hasState && len(cfg.Join) == 0 && source != "":
 		t.source = source
 		t.active.Store(true)
-		err = takeoverRecord{Unfinished: true}.write(t.dir)
-	case t.record.Unfinished:
+		if err = dir.BeginTakeover(); err == nil {
+			err = takeoverRecord{Unfinished: true}.write(t.dir)
+		}
+	case t.record.Unfinished: // an older version may have served clients since, so the keys must stay
 		err = takeoverRecord{}.write(t.dir)
 	}
-	if hasState && !t.active.Load() {
-		t.warnUnloaded(t.files, "this node has run before")
-	} else if len(cfg.Join) > 0 && !t.active.Load() {
-		t.warnUnloaded(t.files, "this node joins a cluster")
-	} else {
+	switch alone := len(cfg.Join) == 0 && !dir.HasPeers(); {
+	case t.active.Load(), !hasState && alone:
 		t.warnUnloaded(t.others(), "appendonly is not set to yes")
+	case !hasState:
+		t.warnUnloaded(t.files, "this node joins a cluster")
+	case alone && len(journals) == 0:
+		t.inMemory = true
+		t.warnUnloaded(t.files, "this node has run before, and without appendonly yes it restarts empty")
+	default:
+		t.warnUnloaded(t.files, "this node has run before")
 	}
 	if cfg.Dir == "" {
 		t.warnUnloaded(findRedisFiles(cfg, "."), "--dir does not name the current directory")
@@ -103,19 +112,38 @@ func (t *takeover) others() redisFiles {
 	return redisFiles{aof: t.files.aof}
 }
 
-// warnUnloaded names the files, except those that the node has loaded or written.
+// warnUnloaded names the files, except those whose keys the cluster has had, and has kept across this start.
 func (t *takeover) warnUnloaded(f redisFiles, why string) {
 	for _, path := range []string{f.aof, f.rdb} {
-		if path == "" || slices.Contains(t.record.Loaded, f.fingerprint(path)) || path == f.rdb && isOwnRDB(path) {
+		if path == "" || !t.inMemory && t.hasHad(f, path) {
 			continue
 		}
-		if absolute, err := filepath.Abs(path); err == nil {
-			path = absolute
-		}
+		path = absolute(path)
 		t.unloaded = append(t.unloaded, path)
 		t.log.Warn("not loading a file of Redis, because "+why+"; import its keys with the command, or move the file away",
 			"file", path, "command", "cachectl import --merge '"+strings.ReplaceAll(path, "'", `'\''`)+"'")
 	}
+}
+
+// hasHad reports whether the node has loaded or written one of the files.
+func (t *takeover) hasHad(f redisFiles, path string) bool {
+	return slices.Contains(t.record.Loaded, f.fingerprint(path)) || dumpfile.IsLastSave(path)
+}
+
+// rdbPath returns the absolute path at which SAVE replaces a file.
+func (t *takeover) rdbPath() string { return absolute(filepath.Join(t.dir, t.cfg.DBFilename)) }
+
+// rdbMayBeStale reports whether the RDB file is an earlier state of the node's keys. One that was loaded just now is
+// current, and one that was never loaded is for the operator to import.
+func (t *takeover) rdbMayBeStale() bool {
+	return t.files.rdb != t.source && !slices.Contains(t.unloaded, t.rdbPath())
+}
+
+func absolute(path string) string {
+	if full, err := filepath.Abs(path); err == nil {
+		return full
+	}
+	return path
 }
 
 func (t *takeover) refuseJoin() error {

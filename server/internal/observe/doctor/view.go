@@ -35,6 +35,7 @@ type Source struct {
 	WantedClients func() int
 	JournalsAside func() (paths []string, bytes int64)
 	RedisFiles    []string // see [Node]; those that are gone are left out
+	RDBPath       string   // the one of RedisFiles, if any, that a save replaces
 }
 
 // Register installs the "doctor" view and its RPC handler.
@@ -53,7 +54,7 @@ func Register(reg *rpc.Registry, self Source) {
 			JournalDamage: st.Persistence.Loading.Damage, JournalsAside: aside[max(0, len(aside)-maxAside):], AsideBytes: asideBytes, RDB: rdb,
 			RedisFiles: slices.DeleteFunc(slices.Clone(self.RedisFiles), func(path string) bool {
 				_, err := fs.Stat(self.Root, strings.TrimPrefix(path, "/"))
-				return err != nil
+				return err != nil || path == self.RDBPath && rdb.Saves > 0
 			}),
 		}, nil
 	})

@@ -32,7 +32,6 @@ func (c *Config) path() string { return filepath.Join(c.Dir, c.Name) }
 // Options configure a [Saver]. All are required.
 type Options struct {
 	Config func() Config
-	Node   string // this node's ID
 	// Addr and Login lead to this node, with all rights.
 	Addr  string
 	Login client.Options

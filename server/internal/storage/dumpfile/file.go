@@ -13,11 +13,14 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/transfer/backup"
+	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 )
 
 const (
 	// partialName is the file that becomes the RDB file. No setting can have this name.
 	partialName = ".ringcache-save.partial"
+	// receiptName is the file that identifies the last RDB file that a save has written in its directory.
+	receiptName = "saved.json"
 	// newFileMode is that of Redis's files, less the umask, because backup jobs often run as another user.
 	newFileMode = 0o644
 	// syncEvery is how many bytes are written between two syncs, so that the journal's syncs do not wait for more.
@@ -27,11 +30,11 @@ const (
 // oldFile describes the file that a save replaces.
 type oldFile struct {
 	fs.FileInfo      // nil if there is none
-	own         bool // this node has written it
+	own         bool // see IsLastSave
 }
 
 // inspect fails for a file that is no RDB file, because something else may need it.
-func inspect(path, node string) (old oldFile, err error) {
+func inspect(path string) (old oldFile, err error) {
 	switch old.FileInfo, err = os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
 		return oldFile{}, nil
@@ -45,13 +48,43 @@ func inspect(path, node string) (old oldFile, err error) {
 		return oldFile{}, err
 	}
 	defer f.Close()
-	head, err := io.ReadAll(io.LimitReader(f, backup.HeadBytes))
-	isRDB := len(head) == 0 || bytes.HasPrefix(head, []byte("REDIS")) || bytes.HasPrefix(head, []byte("VALKEY"))
-	if err == nil && !isRDB {
-		err = fmt.Errorf("%s is not an RDB file: move it away, or change dbfilename", path)
+	if old.Size() > 0 && !rdbfile.HasMagic(f) {
+		return oldFile{}, fmt.Errorf("%s is not an RDB file: move it away, or change dbfilename", path)
 	}
-	old.own = backup.WrittenBy(head) == node
-	return old, err
+	old.own = IsLastSave(path)
+	return old, nil
+}
+
+// receiptOf identifies an RDB file by its size and its checksum.
+func receiptOf(path string) ([]byte, error) {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() { // opening a named pipe would block
+		return nil, cmp.Or(err, fs.ErrInvalid)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	var checksum [8]byte
+	_, err = f.ReadAt(checksum[:], info.Size()-int64(len(checksum)))
+	return fmt.Appendf(nil, `{"bytes":%d,"checksum":"%x"}`, info.Size(), checksum), err
+}
+
+// IsLastSave reports whether a file is the last one that a save has written in its directory. Any other has been put
+// there by Redis or an operator, even if it is a copy of an earlier save.
+func IsLastSave(path string) bool {
+	want, err := receiptOf(path)
+	if err != nil {
+		return false
+	}
+	f, err := os.Open(filepath.Join(filepath.Dir(path), receiptName))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	got, _ := io.ReadAll(io.LimitReader(f, int64(len(want))+1))
+	return bytes.Equal(got, want)
 }
 
 // mayBeLastCopy reports whether the old file must outlive a new one. A process's first file is far smaller if the node
@@ -66,7 +99,7 @@ func (old oldFile) mayBeLastCopy(first bool, size, keys int64) bool {
 
 // write replaces the file atomically with a new snapshot. first says that this process has written none yet.
 func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
-	if _, err := inspect(c.path(), s.opt.Node); err != nil { // before the cluster does any work
+	if _, err := inspect(c.path()); err != nil { // before the cluster does any work
 		return err
 	}
 	b, result, err := s.capture(ctx, c.Dir, false)
@@ -79,7 +112,12 @@ func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
 	if err := s.writePartial(ctx, partial, b); err != nil {
 		return err
 	}
-	old, err := inspect(c.path(), s.opt.Node)
+	receipt := filepath.Join(c.Dir, receiptName)
+	defer os.Remove(receipt + ".tmp")
+	if err := writeReceipt(receipt+".tmp", partial); err != nil {
+		return err
+	}
+	old, err := inspect(c.path())
 	if err == nil && old.FileInfo != nil {
 		_ = os.Chmod(partial, old.Mode().Perm()) // some file systems have no modes
 	}
@@ -90,13 +128,26 @@ func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
 	default:
 		err = os.Rename(partial, c.path())
 	}
-	if err == nil {
-		err = syncDir(c.Dir)
+	if err == nil { // a kill between the two renames only makes the next save keep one more file
+		err = cmp.Or(os.Rename(receipt+".tmp", receipt), syncDir(c.Dir))
 	}
 	if err == nil {
 		s.opt.Logger.Info("wrote the RDB file", "file", c.path(), "keys", result.Keys, "bytes", size)
 	}
 	return err
+}
+
+func writeReceipt(path, rdbPath string) error {
+	receipt, err := receiptOf(rdbPath)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(receipt)
+	return cmp.Or(err, f.Sync(), f.Close())
 }
 
 func (s *Saver) writePartial(ctx context.Context, path string, b *backup.Backup) error {

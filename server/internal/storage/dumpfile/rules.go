@@ -19,17 +19,17 @@ const (
 )
 
 // Watch starts to apply the rules. Call it once the node has its keys, and no longer reads the file.
-func (s *Saver) Watch() {
+// mayBeStale says that the file may lack writes from before this start.
+func (s *Saver) Watch(mayBeStale bool) {
 	c, _ := s.look()
 	if s.saving.acquire(s.requests) == nil {
 		_ = os.Remove(filepath.Join(c.Dir, partialName)) // of a killed process
 		s.saving.release()
 	}
-	old, _ := inspect(c.path(), s.opt.Node)
 	at := s.opt.Changes(false)
 	s.mu.Lock()
 	if s.status.Saves == 0 {
-		s.saved, s.unverified = changes{at, at}, old.own
+		s.saved, s.unverified = changes{at, at}, mayBeStale
 	}
 	s.mu.Unlock()
 	s.opt.Go(func() {

@@ -30,7 +30,7 @@ func (s *Saver) capture(ctx context.Context, dir string, functionsOnly bool) (b 
 	}
 	defer s.capturing.release()
 	b = &backup.Backup{
-		Target: transfer.NewTarget(s.opt.Addr, s.opt.Login, new(client.Status)), SpoolDir: dir, Node: s.opt.Node,
+		Target: transfer.NewTarget(s.opt.Addr, s.opt.Login, new(client.Status)), SpoolDir: dir,
 		ScratchBytes: max(minScratchBytes, s.opt.FreeMemory()/scratchShare),
 		CheckSpace:   func(bytes int64) error { return s.checkSpace(dir, bytes) },
 		Warn:         func(err error) { s.opt.Logger.Warn("a snapshot for an RDB file is delayed", "err", err) },

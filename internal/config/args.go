@@ -77,6 +77,8 @@ func scanOption(args []string) option {
 	several := s == nil && o.name != include || s != nil && s.words
 	if o.values, o.err = splitWords(rest); len(o.values) > 1 && !several {
 		o.err = errors.New("takes one value: quote a value that has spaces, and give each flag an argument of its own")
+	} else if several && slices.ContainsFunc(o.values, func(w word) bool { return !w.quoted && isFlag(w.text) }) {
+		o.err = errors.New("give each flag an argument of its own")
 	}
 	if strings.Trim(rest, blanks) == "" {
 		switch {
@@ -84,7 +86,7 @@ func scanOption(args []string) option {
 			o.values = []word{{"", true}}
 		case refusedDirectives[o.name] != "": // the refusal says more than a missing value would
 			o.values = []word{{"", true}}
-		case !hasValue(args):
+		case !hasValue(args, rest == "" && s != nil && s.secret):
 			o.err = errors.New("needs a value")
 			return o
 		default:
@@ -101,12 +103,17 @@ func scanOption(args []string) option {
 }
 
 // hasValue reports whether the flag args[0] is followed by a value. That may begin with dashes, unless it is a flag.
-func hasValue(args []string) bool {
+// A secret may be any text but the exact flag of a setting.
+func hasValue(args []string, secret bool) bool {
 	if len(args) < 2 || args[1] == endOfFlags {
 		return false
 	}
-	return !strings.HasPrefix(args[1], "--") || flagName(args[1]) == ""
+	flag, _, _ := strings.Cut(args[1], "=")
+	return !isFlag(args[1]) || secret && byName()[flag[len("--"):]] == nil
 }
+
+// isFlag reports whether arg begins with two dashes and the name of a setting or directive.
+func isFlag(arg string) bool { return strings.HasPrefix(arg, "--") && flagName(arg) != "" }
 
 // continuesValue reports whether args begins with a further word of a value, such as the ACL rule -config.
 func continuesValue(args []string) bool {
@@ -211,6 +218,9 @@ func unknownArgument(arg string) error {
 	flag, _ := cutFlag(arg)
 	name := strings.TrimLeft(flag, "-")
 	if name == "" || name == flag || flagName(arg) != "" {
+		if at := passwordRule.FindStringIndex(arg); at != nil {
+			arg = arg[:at[1]] + "..."
+		}
 		return errors.New("unexpected argument " + printable(arg))
 	}
 	near := suggestNames(name)

@@ -36,3 +36,16 @@ func TestDefaultSaveRulesAreNoChoice(t *testing.T) {
 		}
 	}
 }
+
+func TestUserLineOutranksDefaultPassword(t *testing.T) {
+	file := t.TempDir() + "/password"
+	write(t, file, "image")
+	for name, value := range map[string]string{"REQUIREPASS": "image", "REQUIREPASS_FILE": file} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("RINGCACHE_DEFAULT_"+name, value)
+			if c, err := parseText(t, "user default on >chosen ~* &* +@all"); err != nil || c.UserLines == "" {
+				t.Errorf("the line is dropped: %v", err)
+			}
+		})
+	}
+}

@@ -81,8 +81,8 @@ func (c *Config) resolve(given *sources) error {
 	if err := c.readSecrets(); err != nil {
 		return err
 	}
-	if given.defaultUserIsFlag {
-		given.filePassword = c.RequirePass // no source outranks a flag
+	if given.defaultUserIsFlag || c.IsDefaulted("requirepass") || c.IsDefaulted("requirepass-file") {
+		given.filePassword = c.RequirePass // no source outranks a flag, and a default outranks no user line
 	}
 	if err := cmp.Or(c.resolveUsers(given.values[userLine], given.filePassword), c.checkSocketGroup(given.values["unixsocketgroup"])); err != nil {
 		return err
@@ -128,7 +128,7 @@ func readSources(args []string, env environment, stdin io.Reader) (*sources, err
 		r.values[userLine] = file.values[userLine] + "\n" + flags.values[userLine]
 	}
 	r.defaults = applicableDefaults(env.defaults, slices.Collect(maps.Keys(r.values)))
-	r.filePassword, _ = firstValue("requirepass", file.values, r.defaults) // a default does not outrank user lines
+	r.filePassword = file.values["requirepass"]
 	password, named := firstValue("requirepass", flags.values, file.values)
 	r.clearsPassword = named && password == ""
 	return r, nil

@@ -164,8 +164,8 @@ func HideArgs(names ...string) []string {
 	names = append(secretNames(), names...)
 	for i, arg := range args {
 		flag, rest := cutFlag(arg)
-		switch name, isFlag := strings.CutPrefix(flag, "--"); {
-		case !slices.Contains(names, flagName(arg)) && (!isFlag || !slices.Contains(names, name)):
+		switch name, dashes := strings.CutPrefix(flag, "--"); {
+		case !slices.Contains(names, flagName(arg)) && (!dashes || !slices.Contains(names, name)):
 		case strings.Trim(rest, blanks) != "":
 			overwrite(os.Args[i][len(flag)+1:])
 		case i+1 < len(args):

@@ -61,7 +61,7 @@ func TestForeignACLRules(t *testing.T) {
 	ctx, rdb := t.Context(), connect(t, start(t, server.Config{Port: server.FreePort}), "")
 	must(t, rdb.ACLSetUser(ctx, "a", "alldbs", "+@all", "-@json", "-JSON.SET", "-vadd").Err())
 	// Older nodes would reject alldbs, and take -@json for -@all.
-	if got := rdb.ACLList(ctx).Val()[0]; got != "user a off sanitize-payload resetchannels +@all -json.set -vadd" {
+	if got := rdb.ACLList(ctx).Val()[0]; got != "user a off sanitize-payload resetchannels +@all -json.* -json.set -vadd" {
 		t.Error(got)
 	}
 	for _, rule := range []string{"db=0,1", "resetdbs", "(db=1 +get)"} {

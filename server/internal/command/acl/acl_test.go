@@ -131,6 +131,42 @@ func TestTextMeansTheSameInOtherVersions(t *testing.T) {
 	}
 }
 
+// Stored rules for a module's category take effect once a version has its commands, and never cover others.
+func TestModuleCategoriesSurviveUpgrades(t *testing.T) {
+	now, later := newParser("get@read"), newParser("get@read", "json.get@read", "json.set@write", "bf.add@write", "arget@read")
+	for rules, want := range map[string]string{
+		"+@all -@JSON":                 "get bf.add arget",
+		"+@all -@json +json.get":       "get json.get bf.add arget",
+		"+@all -@bloom -@array":        "get json.get json.set",
+		"+@json -@write":               "json.get",
+		"+@read -@json +@json -@array": "get json.get json.set",
+	} {
+		text := mustApply(t, now, rules).Text()
+		if stored := mustApply(t, now, text).Text(); stored != text {
+			t.Errorf("%q loads as %q", text, stored)
+		}
+		for category := range moduleCategories {
+			if strings.Contains(text, category) {
+				t.Errorf("older nodes would take %s in %q for all commands", category, text)
+			}
+		}
+		u, err := later.Decode("u", text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := allowedCommands(u, later); got != want {
+			t.Errorf("%s, stored as %q: allows %q, want %q", rules, text, got, want)
+		}
+	}
+}
+
+func TestMistypedSubcommandIsNoModuleCommand(t *testing.T) {
+	p := testParser()
+	if _, err := p.Apply(p.NewUser("u"), []string{"+@all", "-config.set"}); err == nil {
+		t.Error("-config.set is accepted, and forbids nothing")
+	}
+}
+
 func TestMatchingHasOneBudgetPerCall(t *testing.T) {
 	p := testParser()
 	u := mustApply(t, p, "+get ~*"+strings.Repeat("a", 1000)+"[b]")

@@ -73,7 +73,8 @@ func NewCommands(all []*Command, unimplemented []string) *Commands {
 
 // validate checks that a rule names something that exists.
 func (t *Commands) validate(r commandRule) error {
-	if _, known := t.hasSub[r.name]; known || r.category != 0 || isModuleCommand(r.name) {
+	isCategory := r.category != 0 || r.prefix != ""
+	if _, known := t.hasSub[r.name]; known || isCategory || t.isModuleCommand(r.name) {
 		return nil
 	}
 	bar := strings.LastIndexByte(r.name, '|')
@@ -99,6 +100,7 @@ type commandRule struct {
 	allow    bool
 	name     string   // "@read", "get", "config|get" or, with a first argument, "select|0"
 	category Category // 0 unless name is a known category
+	prefix   string   // of the covered commands, if name stands for one of moduleCategories
 }
 
 // covers reports whether the rule applies to a call of c with the given first argument.
@@ -106,6 +108,8 @@ func (r *commandRule) covers(c *Command, firstArg []byte) bool {
 	switch {
 	case r.category != 0:
 		return r.category&c.Categories != 0
+	case r.prefix != "":
+		return strings.HasPrefix(c.Name, r.prefix)
 	case strings.HasPrefix(r.name, "@"):
 		return !r.allow // a category of a later version may include any command, so fail closed
 	case within(c.Name, r.name):

@@ -2,7 +2,6 @@ package acl
 
 import (
 	"errors"
-	"slices"
 	"strings"
 )
 
@@ -16,25 +15,39 @@ var foreignCommands = strings.Fields(`
 	vsim clusterscan client|capa client|import-source cluster|cancelslotmigrations cluster|flushslot
 	cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|syncslots`)
 
-// foreignCategories have no command of ringcache. Rules that name one are not stored, because a node takes an unknown
-// category after '-' for all commands, and so older nodes would lock the user out.
-var foreignCategories = strings.Fields(`@array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk`)
+// moduleCategories maps the categories of missing commands to the names that rules store for them: the common prefix of
+// those commands, and '*'. Older nodes would take an unknown category after '-' for all commands, but preserve and
+// ignore such a name. It takes effect in a version that has the commands.
+var moduleCategories = map[string]string{
+	"@array": "ar*", "@bloom": "bf.*", "@cms": "cms.*", "@cuckoo": "cf.*", "@json": "json.*", "@search": "ft.*",
+	"@tdigest": "tdigest.*", "@timeseries": "ts.*", "@topk": "topk.*",
+}
 
 var errDatabases = errors.New("ringcache cannot restrict a user to some databases: use alldbs, and restrict keys or SELECT, as with -select +select|1")
 
-// isModuleCommand reports whether name has the form of a module's command, such as json.get.
-func isModuleCommand(name string) bool {
-	module, command, _ := strings.Cut(name, ".")
-	return module != "" && command != "" && module[0] != '@' && !strings.Contains(module, "|")
+// resolveModuleCategory completes a rule that names one of moduleCategories, in either spelling.
+func (r *commandRule) resolveModuleCategory() {
+	for category, stored := range moduleCategories {
+		if r.name == category || r.name == stored {
+			r.name, r.prefix = stored, strings.TrimSuffix(stored, "*")
+		}
+	}
 }
 
-// checkForeign reports whether a rule in lower case has no effect, or returns why ringcache cannot enforce it.
-func checkForeign(rule string) (noEffect bool, err error) {
-	switch {
-	case rule == "resetdbs", strings.HasPrefix(rule, "db="):
-		return false, errDatabases
-	case rule[0] == '+', rule[0] == '-':
-		return slices.Contains(foreignCategories, rule[1:]), nil
+// isModuleCommand reports whether name has the form of a module's command, such as json.get. config.set is rather a
+// mistake for config|set.
+func (t *Commands) isModuleCommand(name string) bool {
+	module, command, _ := strings.Cut(name, ".")
+	if _, isCommand := t.hasSub[module]; isCommand || command == "" {
+		return false
+	}
+	return module != "" && module[0] != '@' && !strings.Contains(module, "|")
+}
+
+// checkDatabases reports whether a rule in lower case is about databases, and returns an error if it restricts them.
+func checkDatabases(rule string) (found bool, err error) {
+	if rule == "resetdbs" || strings.HasPrefix(rule, "db=") {
+		return true, errDatabases
 	}
 	return rule == "alldbs", nil
 }

@@ -24,7 +24,7 @@ func (s selector) clone() selector {
 // apply applies a non-empty rule. It checks names against known, unless that is nil.
 func (s *selector) apply(rule string, known *Commands) error {
 	word := lower(rule)
-	if noEffect, err := checkForeign(word); noEffect || err != nil {
+	if found, err := checkDatabases(word); found {
 		return err
 	}
 	switch word {
@@ -97,6 +97,7 @@ func (s *selector) addChannels(text string) error {
 }
 
 func (s *selector) addCommands(r commandRule, known *Commands) error {
+	r.resolveModuleCategory()
 	if name, ok := strings.CutPrefix(r.name, "@"); ok {
 		r.category = CategoryNamed(name)
 	}

@@ -26,12 +26,15 @@ const (
 	maxZstdWindow = 128 << 20 // bytes; also the default limit of the reference decoder
 
 	// Zstandard output may exceed maxExpansion times the input by freeOutputBytes, which allows for some huge and
-	// empty bitmaps. The formats of gzip and LZ4 cannot expand that much.
+	// empty bitmaps. The formats of gzip and LZ4 cannot expand that much. Hash templates have the same limit.
 	maxExpansion    = 2048
 	freeOutputBytes = 8 << 30
 )
 
-var errExpansion = errors.New("the file expands beyond the limit; if it is trusted, unpack it with: tail -c +8 FILE | zstd -d")
+var (
+	errExpansion         = errors.New("the file expands beyond the limit; if it is trusted, unpack it with: tail -c +8 FILE | zstd -d")
+	errTemplateExpansion = errors.New("the file's hash templates expand beyond the limit; if it is trusted, import from a running server with --method scan")
+)
 
 // HasMagic reports whether a file starts as the RDB files of Redis and Valkey do, be they compressed or not.
 func HasMagic(f io.ReaderAt) bool {

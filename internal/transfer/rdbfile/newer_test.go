@@ -105,6 +105,16 @@ func TestBadTemplates(t *testing.T) {
 	}
 }
 
+func TestTemplatesCannotExpandWithoutLimit(t *testing.T) {
+	const nameBytes, keys = 1 << 20, 1 << 14 // 16 GB from a file of about 1 MB
+	template := "\xf2\x07\x01" + length(nameBytes) + strings.Repeat("n", nameBytes)
+	r := open(fileOf("REDIS0015", template+strings.Repeat("\x20\x01k\x07\x00", keys)))
+	r.MaxPayload = 20 // so that nothing is copied
+	if entries, err := readAll(r); !errors.Is(err, errTemplateExpansion) || len(entries) < freeOutputBytes/nameBytes {
+		t.Errorf("%d keys: %v", len(entries), err)
+	}
+}
+
 func TestSetNewerDump(t *testing.T) {
 	for from, want := range map[string][]byte{
 		string(dumpOf("\x00\x01v", 81)):                                        dumpOf("\x00\x01v", 10),

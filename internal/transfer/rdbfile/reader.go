@@ -50,6 +50,7 @@ type Reader struct {
 	in        input
 	version   uint16
 	templates rdbconv.Templates
+	converted int64 // bytes of all hashes that had a template
 	db        int
 	pending   attributes
 	importing *slots.Set // nil unless the file is from a Valkey node that was importing slots
@@ -331,6 +332,9 @@ func (r *Reader) convertHash(e *Entry, t rdb.Type) (size int64) {
 		}
 	})
 	r.in.check(err)
+	if r.converted += size; r.converted > freeOutputBytes+maxExpansion*r.Offset() {
+		r.in.fail(errTemplateExpansion)
+	}
 	e.Kind, e.Type, e.Elements, e.Size = Key, "hash", int64(fields), int64(bytes)
 	return size
 }

@@ -73,8 +73,10 @@ func TestFallbackReplies(t *testing.T) {
 	if err != nil || e.Kind != rdbfile.Unsupported || e.Type != `"gcra"` || !strings.Contains(e.Reason, "opcode 40") {
 		t.Errorf("a foreign type: %+v, %v", e, err)
 	}
-	if _, exists, err := describeUnknown(t, "+none "); exists || err != nil {
-		t.Errorf("a deleted key: %v, %v", exists, err)
+	for replies, want := range map[string]bool{"+none ": false, "+string + +none ": false, "+string + +string ": true} {
+		if _, exists, err := describeUnknown(t, replies); exists != want || err != nil {
+			t.Errorf("a deleted key or an empty string, %q: %v, %v", replies, exists, err)
+		}
 	}
 	if _, _, err := describeUnknown(t, "-NOPERM "); err == nil || !strings.Contains(err.Error(), "opcode 40") {
 		t.Errorf("a refused command: %v", err)

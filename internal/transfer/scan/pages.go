@@ -113,8 +113,8 @@ func (p *pager) value(typ string) (exists bool) {
 		return p.counted(body) > 0
 	}
 	switch typ {
-	case "string":
-		return write(rdb.TypeString, p.bytes)
+	case "string": // GETRANGE gives the same reply for an empty string as for a deleted key
+		return write(rdb.TypeString, p.bytes) || p.do("TYPE", p.key).Str == typ
 	case "list":
 		return write(rdb.TypeList, func() int { return p.byRank(p.members, "LRANGE") })
 	case "zset":

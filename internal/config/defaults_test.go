@@ -49,3 +49,11 @@ func TestUserLineOutranksDefaultPassword(t *testing.T) {
 		})
 	}
 }
+
+func TestEmptyVariableKeepsDefaultPassword(t *testing.T) {
+	t.Setenv("RINGCACHE_DEFAULT_REQUIREPASS", "example")
+	t.Setenv("RINGCACHE_REQUIREPASS", "")
+	if got := parse(t).RequirePass; got != "example" {
+		t.Errorf("the password is %q", got)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -76,6 +77,12 @@ func readEnv() (environment, error) {
 			} else {
 				values[s.name] = value
 			}
+		}
+	}
+	for name := range defaults {
+		// Compose and shells turn an unset variable into an empty one, which must not remove a default password.
+		if s := lookup(strings.TrimSuffix(name, "-file")); s != nil && s.secret {
+			maps.DeleteFunc(values, func(given, text string) bool { return text == "" && strings.TrimSuffix(given, "-file") == s.name })
 		}
 	}
 	for _, pair := range os.Environ() {

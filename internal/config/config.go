@@ -199,6 +199,8 @@ type Config struct {
 	File       string `name:"config" group:"process" default:"" conf:"immutable,flagonly,common" placeholder:"FILE" help:"Read settings from FILE, in redis.conf format."`
 
 	RedisPersistence `why:"Persistence uses one journal for each node: see appendonly. RDB files always have the same format."`
+	Container
+
 	RedisReplication `why:"The cluster places and syncs replicas automatically."`
 	RedisCluster     `why:"Nodes use Raft and their own gossip, not the Redis Cluster protocol."`
 	RedisTLS         `why:"Go's TLS library chooses the cipher order and the TLS 1.3 ciphers, has no DHE, and needs no session cache."`
@@ -301,7 +303,7 @@ func (c *Config) expectsRemotePeers() bool {
 			return true
 		}
 	}
-	return c.ClusterSecret != ""
+	return c.ClusterSecret != "" && !c.RandomSecret
 }
 
 // bestAddr returns the address most likely to be reachable, or "". It prefers IPv4, then private networks.

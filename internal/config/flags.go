@@ -90,6 +90,7 @@ func (c *Config) resolve(given *sources) error {
 	if err := c.resolveSocketOnly(); err != nil {
 		return err
 	}
+	c.resolveDropIn()
 	return c.Check()
 }
 

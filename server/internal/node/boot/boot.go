@@ -127,7 +127,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	defer stopReloading()
 	dir, err := openDataDir(log, &cfg)
 	if err != nil {
-		return err
+		return withAccessAdvice(err, cfg.DataDir())
 	}
 	if err := rememberSaveRules(log, &cfg); err != nil {
 		return errors.Join(err, dir.Close())
@@ -143,6 +143,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	}
 	table := all.NewTable(admin.Rows())
 	access, err := openUsers(o, settings, dir, table, log)
+	if err == nil {
+		err = checkProtectedMode(&cfg, access)
+	}
 	if err != nil {
 		return errors.Join(err, dir.Close())
 	}

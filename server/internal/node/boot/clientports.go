@@ -142,6 +142,7 @@ func (c *clientPorts) apply(ctx context.Context, cfg *config.Config, log *slog.L
 		}
 		c.applyShard(ctx, p, own)
 	}
+	writeAddressFile(log, cfg)
 	return nil
 }
 

@@ -36,7 +36,9 @@ func (n runningNode) startMonitoring(ctx context.Context, o *Options, handler *n
 	stopKeys, stopEvents := n.serveKeyViews(), n.recordEvents()
 	serveTopics(n.control, n.topics)
 	stopHTTP, err := serveHTTP(ctx, n)
+	stopReadyLine := n.logReadyLine(ctx)
 	return func() {
+		stopReadyLine()
 		if err == nil {
 			stopHTTP()
 		}

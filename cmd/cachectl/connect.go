@@ -60,7 +60,8 @@ func defaultPort(secure bool, stderr io.Writer) string {
 	if port := config.CutLineEnd(os.Getenv("RINGCACHE_TLS_PORT")); secure && isPort(port) {
 		return port
 	}
-	const variable, usual = "RINGCACHE_PORT", "7000"
+	const variable = "RINGCACHE_PORT"
+	usual := cmp.Or(config.CutLineEnd(os.Getenv("RINGCACHE_DEFAULT_PORT")), "7000")
 	port := config.CutLineEnd(os.Getenv(variable))
 	if config.IsKubernetesServiceVar(variable, port) {
 		fmt.Fprintf(stderr, "cachectl: ignoring %s, which Kubernetes set to a service address; using port %s\n", variable, usual)

@@ -88,6 +88,8 @@ type env struct {
 	tty    bool // stdout is a terminal: tables are fitted to its width
 	terminal
 
+	addrGiven bool // addr is not the default
+
 	cutOver context.Context // ends when an import is told to cut over; see armCutOver
 }
 
@@ -137,7 +139,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 		if err != nil {
 			return fail(stderr, exitUsage, err)
 		}
-		e.addr = u.Addr
+		e.addr, e.addrGiven = u.Addr, g.Addr != ""
 		if e.login, err = g.login(u, chosen); err != nil {
 			return fail(stderr, exitFailed, err)
 		}

@@ -49,7 +49,7 @@ Each flag is also an environment variable (--http-port is RINGCACHE_HTTP_PORT) a
 var logLevel slog.LevelVar
 
 func main() {
-	args := config.HideArgs()
+	args := cutOwnName(config.HideArgs())
 	ctx, stop := signal.NotifyContext(context.Background(), stopSignals(isLocal(args[1:]))...)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	os.Exit(run(ctx, args[1:], os.Stdout, os.Stderr))
@@ -94,6 +94,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case done:
 		return exitDone
 	}
+	if err := checkImageDir(&cfg, args, os.Getenv); err != nil {
+		return fail(stderr, exitFailed, err)
+	}
+	noteForeignVariables(&cfg, os.Getenv)
 	out, err := logTo(&cfg, stderr)
 	if err != nil {
 		return fail(stderr, exitFailed, err)

@@ -29,6 +29,14 @@ services:
   node3:
     environment: {<<: *settings, RINGCACHE_TLS_PORT: "7002"}
     volumes: [*secrets]
+  backup:
+    environment:
+      RINGCACHE_CACERT: /etc/ringcache/ca.crt
+      RINGCACHE_SNI: node1 # or it would look for the other nodes at their announced name, localhost
+      RINGCACHE_USER: admin # the service also restores
+      RINGCACHE_REQUIREPASS_FILE: /etc/ringcache/admin.password
+    volumes:
+      - {<<: *secrets, source: "${SECRETS_DIR:-./secrets}/backup"}
   prometheus:
     volumes:
       - ./compose/prometheus.secure.yml:/etc/prometheus/prometheus.yml:ro

@@ -3,7 +3,13 @@
 #   docker compose -f deploy/compose.yaml up -d --wait                # localhost:7000, dashboard at localhost:8000
 #   docker compose -f deploy/compose.yaml --profile monitoring up -d  # adds Grafana at localhost:3000
 #
-# compose.secure.yaml adds TLS and users, and compose.persistence.yaml adds persistence and backups.
+# Use Compose 2.29 or later. compose.secure.yaml adds TLS and users, compose.persistence.yaml adds persistence, and
+# compose.sentinel.yaml adds Sentinel.
+#
+# Compose has no scheduler. For a daily backup into the volume "backups", add this line to the host's crontab, with the
+# same -f options as for `up`:
+#
+#   0 3 * * * cd /path/to/ringcache && docker compose -f deploy/compose.yaml run --rm -T backup
 name: ringcache
 
 x-environment: &environment
@@ -15,10 +21,10 @@ x-node: &node
   command:
     - --bootstrap-expect=3
     - --join=node1:7000,node2:7001,node3:7002
-    # Cluster clients on the host reach each node at localhost, so each node has its own client and shard port.
-    # For cluster clients in this Compose network, delete the next two lines.
+    # Cluster and Sentinel clients on the host reach each node at localhost, so each node has its own ports.
+    # For such clients in this Compose network, set ENDPOINT_TYPE=ip.
     - --cluster-announce-hostname=localhost
-    - --cluster-preferred-endpoint-type=hostname
+    - --cluster-preferred-endpoint-type=${ENDPOINT_TYPE:-hostname}
     - --http-port=8000
     - --maxmemory=256mb # a mem_limit must be 384m or more
     - --maxmemory-policy=allkeys-lru
@@ -53,6 +59,21 @@ services:
     ports: ["127.0.0.1:7002:7002", "127.0.0.1:12502:12502", "127.0.0.1:8002:8000"]
     volumes: ["node3:/data"]
 
+  # Older backups are ringcache.rdb.TIME.
+  backup:
+    profiles: [backup]
+    build: ..
+    entrypoint: [cachectl, --addr=node1:7000]
+    command: [backup, /data/ringcache.rdb]
+    environment:
+      RINGCACHE_BACKUP_KEEP: ${BACKUP_KEEP:-7} # not --keep, which an older image would reject
+      TMPDIR: /data # for `run --rm backup restore ringcache.rdb --verify`
+    volumes: ["backups:/data"]
+    healthcheck: {disable: true}
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+
   prometheus:
     profiles: [monitoring]
     image: prom/prometheus:v3.5.0
@@ -80,3 +101,4 @@ volumes:
   node1:
   node2:
   node3:
+  backups:

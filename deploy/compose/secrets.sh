@@ -4,7 +4,7 @@
 set -eu
 umask 077
 dir=${SECRETS_DIR:-$(dirname "$0")/../secrets}
-mkdir -p "$dir/node" "$dir/prometheus"
+mkdir -p "$dir/node" "$dir/prometheus" "$dir/backup"
 chmod 700 "$dir"
 
 if [ -e "$dir/ca/node.crt" ]; then
@@ -26,6 +26,7 @@ user monitor on #$(digest monitor) +ping +info +cluster|status
 EOF
 cp ca/ca.crt ca/node.crt ca/node.key node
 cp ca/ca.crt monitor.password prometheus
+cp ca/ca.crt admin.password backup
 
 # The containers run as other users. On the host, the mode of the parent directory protects these files.
-chmod -R a+rX node prometheus
+chmod -R a+rX node prometheus backup

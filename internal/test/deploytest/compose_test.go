@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -71,7 +72,7 @@ func TestComposePersistence(t *testing.T) {
 		}
 		t.Errorf("%s has no volume of its own at %s", name, dir)
 	}
-	dataDir := sh(t, `grep -oP 'RINGCACHE_DIR=\K\S+' Dockerfile`)
+	dataDir := sh(t, `grep -oP 'RINGCACHE_DEFAULT_DIR=\K\S+' Dockerfile | uniq`)
 	for name, base := range composeServices(t) {
 		want := map[string]string{"RINGCACHE_APPENDONLY": "yes", "RINGCACHE_APPENDFSYNC": "everysec"}
 		if maps.Copy(want, base.Environment); !maps.Equal(services[name].Environment, want) {
@@ -118,6 +119,27 @@ type composeCluster struct {
 
 const composeReady = "bin/deploytest/cachectl wait --nodes 3"
 
+// mountComposeRoot builds a service's file system in /run/NAME.
+func mountComposeRoot(t *testing.T, name string, service composeService) {
+	sh(t, `mkdir -p /run/$1/{data,etc,proc,dev/shm}; chown 65532 /run/$1/{data,dev/shm}; cp bin/deploytest/* /run/$1
+		ln /run/hosts /run/$1/etc; mount -t proc proc /run/$1/proc`, name)
+	for _, v := range service.Volumes {
+		if v.Type == "bind" {
+			sh(t, `mkdir -p "$2"; mount --bind -o ro "$1" "$2"`, v.Source, "/run/"+name+v.Target)
+		}
+	}
+}
+
+// composeEnv returns the prefix that gives a command the environment of the default image and the service.
+func composeEnv(t *testing.T, service composeService) string {
+	command := `env -i PATH="$PATH" RINGCACHE_NODE_TIMEOUT=$RINGCACHE_NODE_TIMEOUT ` +
+		sh(t, `sed -n '/^FROM scratch/,$ s/^ENV \(PATH=[^ ]*\)\?//p' Dockerfile | tr '\n' ' '`)
+	for name, value := range service.Environment {
+		command += " " + name + "=" + value
+	}
+	return command
+}
+
 func newComposeCluster(t *testing.T, services map[string]composeService) composeCluster {
 	names := []string{"node1", "node2", "node3"}
 	var shift atomic.Int32
@@ -126,24 +148,14 @@ func newComposeCluster(t *testing.T, services map[string]composeService) compose
 		touch /run/hosts; mount --bind /run/hosts /etc/hosts`)
 	for i, name := range names {
 		sh(t, `ip netns add $1; ip link add $1 type veth peer name eth0 netns $1; ip link set $1 master br0 up
-			ip -n $1 link set lo up; ip -n $1 link set eth0 up
-			mkdir -p /run/$1/{data,etc,proc}; chown 65532 /run/$1/data; cp bin/deploytest/* /run/$1
-			ln /run/hosts /run/$1/etc; mount -t proc proc /run/$1/proc`, name)
-		for _, v := range services[name].Volumes {
-			if v.Type == "bind" {
-				sh(t, `mkdir -p "$2"; mount --bind -o ro "$1" "$2"`, v.Source, "/run/"+name+v.Target)
-			}
-		}
+			ip -n $1 link set lo up; ip -n $1 link set eth0 up`, name)
+		mountComposeRoot(t, name, services[name])
 		for _, p := range services[name].Ports {
 			publish(t, net.JoinHostPort(p.HostIP, p.Published), func() string { return net.JoinHostPort(ip(i), strconv.Itoa(p.Target)) })
 		}
 	}
 	exec := func(i int) string {
-		command := "env " + sh(t, `sed -n 's/^ENV PATH=[^ ]*//p' Dockerfile`)
-		for name, value := range services[names[i]].Environment {
-			command += " " + name + "=" + value
-		}
-		return command + fmt.Sprintf(` nsenter --net=/run/netns/%s chroot --userspec 65532:65532 /run/%[1]s `, names[i])
+		return composeEnv(t, services[names[i]]) + fmt.Sprintf(` nsenter --net=/run/netns/%s chroot --userspec 65532:65532 /run/%[1]s `, names[i])
 	}
 	start := func(i int) daemon {
 		return startDaemon(t, exec(i)+`/cached "$@"`, services[names[i]].Command...)
@@ -178,16 +190,23 @@ func TestComposeSecure(t *testing.T) {
 	sh(t, generate)
 	t.Setenv("RINGCACHE_ADDR", "rediss://admin:"+sh(t, "cat /run/secrets/admin.password")+"@localhost:7000")
 	t.Setenv("RINGCACHE_CACERT", "/run/secrets/ca/ca.crt")
-	services := composeServices(t, "-f", "deploy/compose.secure.yaml", "--profile", "monitoring")
+	services := composeServices(t, "-f", "deploy/compose.secure.yaml", "--profile", "monitoring", "--profile", "backup")
 	c := newComposeCluster(t, services)
 	nodes := c.up()
-	sh(t, "unset RINGCACHE_ADDR; "+c.exec(1)+"/cachectl ping")
+	sh(t, c.exec(1)+"/cachectl ping")
 	sh(t, generate)
 	checkScrapes(t, services["prometheus"])
 	await(t, `openssl s_client -connect localhost:7002 </dev/null | openssl x509 | cmp - /run/secrets/ca/node.crt`)
 	const cli = "redis-cli -p 12500 -c --tls --cacert $RINGCACHE_CACERT"
 	contains(t, sh(t, cli+" get a"), "NOAUTH")
 	contains(t, sh(t, `printf 'mset a 1\nincrby b 42\nflushall\n' | REDISCLI_AUTH=$(cat /run/secrets/app.password) `+cli+" --user app"), "OK", "42", "NOPERM")
+
+	backup := services["backup"]
+	mountComposeRoot(t, "backup", backup)
+	run := composeEnv(t, backup) + ` unshare --root /run/backup --wd /data --setuid 65532 --setgid 65532 /"$@"`
+	sh(t, run, append(backup.Entrypoint, backup.Command...)...)
+	sh(t, run, append(backup.Entrypoint, "restore", "ringcache.rdb", "--replace", "--verify")...)
+	contains(t, sh(t, "redis-check-rdb /run/backup/data/ringcache.rdb"), "2 keys read")
 	stop(t, nodes...)
 }
 
@@ -233,4 +252,32 @@ func TestComposeCluster(t *testing.T) {
 	nodes = c.up()
 	contains(t, sh(t, "redis-cli -p 7000 mset a 1 b 2 c 3"), "OK")
 	stop(t, nodes...)
+}
+
+func TestComposeSentinel(t *testing.T) {
+	if !sandbox(t, buildPrograms) {
+		return
+	}
+	c := newComposeCluster(t, composeServices(t, "-f", "deploy/compose.sentinel.yaml"))
+	nodes := c.up()
+	app := redis.NewFailoverClient(&redis.FailoverOptions{
+		MasterName: "mymaster", SentinelAddrs: []string{"localhost:26379", "localhost:26380", "localhost:26381"}, ReadTimeout: hangLimit,
+	})
+	defer app.Close()
+	must(t, app.Set(t.Context(), "key", "value", 0).Err())
+
+	// The addresses that the sentinels give must be published ones.
+	contains(t, sh(t, "redis-cli -p 26379 sentinel sentinels mymaster"), "ip\nlocalhost\nport\n26380", "ip\nlocalhost\nport\n26381")
+	const lookup = "redis-cli -p $1 sentinel get-master-addr-by-name mymaster | paste -sd :"
+	master := sh(t, lookup, "26379")
+	i := slices.Index([]string{"localhost:7000", "localhost:7001", "localhost:7002"}, master)
+	if i < 0 {
+		t.Fatalf("the master is at %s, which is not published", master)
+	}
+	stop(t, nodes[i])
+	await(t, lookup+" | grep localhost | grep -v $2", strconv.Itoa(26379+(i+1)%3), master)
+	if value, err := app.Get(t.Context(), "key").Result(); value != "value" {
+		t.Errorf("after the master has stopped: %q, %v", value, err)
+	}
+	stop(t, slices.Delete(nodes, i, i+1)...)
 }

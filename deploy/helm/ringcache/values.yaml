@@ -50,6 +50,12 @@ tls:
   # A name in the certificate, which cachectl and Prometheus verify. Default: SERVICE.NAMESPACE.svc.
   serverName: ""
 
+# Makes every pod a sentinel, on port 26379 of both Services, and sets client-mode standalone.
+sentinel:
+  enabled: false
+  masterName: mymaster
+  auth: false  # whether the sentinel port requires the clients' password too
+
 # Keeps the keys on the pods' volumes, so that they survive a restart of all pods.
 persistence:
   enabled: null  # true turns it on; false turns it off, and deletes the journals; null changes nothing

@@ -39,6 +39,9 @@ func TestChartCluster(t *testing.T) {
 	t.Run("secure", func(t *testing.T) { chartSecure(api.namespace(t)) })
 	t.Run("enable-tls", func(t *testing.T) { chartEnableTLS(installChart(api.namespace(t))) })
 	t.Run("persistence", func(t *testing.T) { chartPersistence(installChart(api.namespace(t), "backup.enabled=true")) })
+	t.Run("sentinel", func(t *testing.T) {
+		chartSentinel(installChart(api.namespace(t), "sentinel.enabled=true", "sentinel.auth=true"))
+	})
 	t.Run("outage", func(t *testing.T) { chartOutage(installChart(api.namespace(t))) })
 }
 

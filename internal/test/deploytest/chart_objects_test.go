@@ -60,6 +60,13 @@ func TestChartValues(t *testing.T) {
 		`backup.enabled=true,backup.keep=5`:    `BACKUP_KEEP, value: "5"`,
 		`backup.enabled=true,backup.keep=0`:    "schema",
 
+		`sentinel.enabled=true`:                                       "port: 26379, targetPort: sentinel",
+		`sentinel.enabled=true,sentinel.masterName="a"`:               `"--sentinel-master-names=a"`,
+		`sentinel.enabled=true,settings.client-mode="cluster"`:        "needs client-mode standalone",
+		`sentinel.enabled=true,sentinel.auth=true,auth.enabled=false`: "needs auth.enabled",
+		`settings.sentinel-port=26379`:                                "use the value sentinel.enabled",
+		secure + `sentinel.enabled=true`:                              `"--sentinel-tls-port=26379"`,
+
 		`settings.tls-port=7000`:                       "use the value tls.existingSecret",
 		`auth.aclSecret="a",auth.enabled=false`:        "need auth.enabled",
 		secure + `tls.serverName="cache"`:              `serverName: "cache"`,

@@ -44,11 +44,19 @@ labels:
 {{ .Values.tls.serverName | default (printf "%s.%s.svc" (include "ringcache.name" .) .Release.Namespace) }}
 {{- end }}
 
-{{/* The value settings as a JSON object of strings, with those for persistence and TLS. Certificates cannot list pod IPs. */}}
+{{/* The value settings as a JSON object of strings, with those for TLS, Sentinel and persistence. Certificates cannot list pod IPs. */}}
 {{- define "ringcache.settings" -}}
 {{- $all := dict }}
 {{- if (.Values.tls).existingSecret }}
   {{- $all = dict "tls-cluster" "yes" "tls-auth-clients" "no" "cluster-preferred-endpoint-type" "hostname" }}
+{{- end }}
+{{- if (.Values.sentinel).enabled }}
+  {{- $_ := set $all (ternary "sentinel-port" "sentinel-tls-port" (empty (.Values.tls).existingSecret)) "26379" }}
+  {{- $_ := set $all "sentinel-master-names" (.Values.sentinel.masterName | default "mymaster") }}
+  {{- $_ := set $all "client-mode" "standalone" }}
+  {{- if .Values.sentinel.auth }}
+    {{- $_ := set $all "sentinel-requirepass-file" "/etc/ringcache/password" }}
+  {{- end }}
 {{- end }}
 {{- if (.Values.persistence).enabled }}
   {{- $_ := set $all "appendonly" "yes" }}
@@ -101,6 +109,8 @@ labels:
   "requirepass" "auth.existingSecret" "requirepass-file" "auth.existingSecret"
   "aclfile" "auth.aclSecret" "user" "auth.aclSecret" "tls-port" "tls.existingSecret" "http-tls" "tls.existingSecret"
   "tls-cert-file" "tls.existingSecret" "tls-key-file" "tls.existingSecret" "tls-ca-cert-file" "tls.existingSecret"
+  "sentinel-port" "sentinel.enabled" "sentinel-tls-port" "sentinel.enabled" "sentinel-master-names" "sentinel.masterName"
+  "sentinel-requirepass" "sentinel.auth" "sentinel-requirepass-file" "sentinel.auth"
   "cluster-secret" "auth.existingSecret" "cluster-secret-file" "auth.existingSecret" }}
 {{- $fixed := list "bind" "dir" "join" "shard-port" "http-port" "http-bind" "cluster-announce-ip" "cluster-announce-port" "cluster-announce-hostname" }}
 {{- range $name, $_ := .Values.settings }}
@@ -123,6 +133,13 @@ labels:
 {{- include "ringcache.validateVolumeSize" . }}
 {{- if and (or .Values.auth.aclSecret .Values.auth.user) (not .Values.auth.enabled) }}
   {{- fail "auth.aclSecret and auth.user need auth.enabled" }}
+{{- end }}
+{{- if (.Values.sentinel).enabled }}
+  {{- if ne "standalone" (get (include "ringcache.settings" . | fromJson) "client-mode") }}
+    {{- fail "sentinel.enabled needs client-mode standalone: remove settings.client-mode" }}
+  {{- else if and .Values.sentinel.auth (not .Values.auth.enabled) }}
+    {{- fail "sentinel.auth needs auth.enabled" }}
+  {{- end }}
 {{- end }}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "ringcache.name" .) }}
 {{- $change := list (dig "metadata" "annotations" "ringcache/tls-cluster" "no" $live) (include "ringcache.tlsCluster" .) }}

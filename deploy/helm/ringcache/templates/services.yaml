@@ -12,6 +12,9 @@ spec:
     {{- include "ringcache.selector" . | nindent 4 }}
   ports:
     - {name: redis, port: {{ .Values.service.port }}, targetPort: redis}
+    {{- if (.Values.sentinel).enabled }}
+    - {name: sentinel, port: 26379, targetPort: sentinel}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -32,3 +35,6 @@ spec:
     - {name: shard, port: 12500, targetPort: shard}
     - {name: bus, port: 17000, targetPort: bus}
     - {name: http, port: 8000, targetPort: http}
+    {{- if (.Values.sentinel).enabled }}
+    - {name: sentinel, port: 26379, targetPort: sentinel}
+    {{- end }}

@@ -134,6 +134,9 @@ spec:
             - {name: shard, containerPort: 12500}
             - {name: bus, containerPort: 17000}  # also UDP; a second entry with this number would break patches
             - {name: http, containerPort: 8000}
+            {{- if (.Values.sentinel).enabled }}
+            - {name: sentinel, containerPort: 26379}
+            {{- end }}
           # Paces rolling updates and evictions: it succeeds once all slots are replicated again. It also succeeds
           # while the node restores waiting slots from its journal, so that its timeout never interrupts that.
           startupProbe:

@@ -121,6 +121,8 @@ func testRedisVolume(t *testing.T) {
 		contains(t, c.shell("redis-cli dbsize; redis-cli set new value"), want+"\nOK")
 		c.kill()
 	}
+	c.start(t).await("sh", "-c", "until redis-cli ping | grep PONG; do :; done; redis-cli info persistence >/dev/shm/info")
+	contains(t, c.shell("cat /dev/shm/info"), "\nloading:0")
 	if others := sh(t, "find $1 ! -uid 999", c.volume); others != "" {
 		t.Errorf("the user does not own %s", others)
 	}

@@ -243,9 +243,12 @@ func (rt *Router) DownError(raw []byte, cover *ring.SlotSet) string {
 	return rt.loadingOr(resp.ErrSlotNotServed)
 }
 
+// Loading reports whether slots are being restored from disk.
+func (rt *Router) Loading() bool { return rt.shared.Loading != nil && rt.shared.Loading() }
+
 // loadingOr returns Redis's LOADING error while slots are being restored from disk, and otherwise text.
 func (rt *Router) loadingOr(text string) string {
-	if rt.shared.Loading != nil && rt.shared.Loading() {
+	if rt.Loading() {
 		return resp.ErrLoading
 	}
 	return text

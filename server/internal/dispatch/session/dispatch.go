@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
+	"github.com/ringcache/ringcache/server/resp"
 )
 
 // trySimple is what remains of try for the first attempt of a simple command, while runState.plain is set.
@@ -72,6 +73,9 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 		return delay{}
 	case row.Has(command.ClusterOnly) && s.Standalone():
 		s.refuseCluster(row)
+		return delay{}
+	case row.Op == command.OpPing && s.failsPing():
+		s.reject(row, resp.ErrLoading)
 		return delay{}
 	}
 	if s.subs.state != nil || row.Has(command.PubSub) {

@@ -17,3 +17,8 @@ func (s *Session) refuseCluster(row *command.Row) {
 	s.txn.multi.queueReply(clusterDisabledReply)
 	s.txn.replyQueued()
 }
+
+// failsPing reports whether PING gets LOADING, as from a Redis that loads its keys.
+func (s *Session) failsPing() bool {
+	return s.mgr.view.Settings.DropIn && !s.inProcess() && s.mgr.router.Loading()
+}

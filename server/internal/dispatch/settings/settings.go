@@ -26,6 +26,7 @@ type Set struct {
 	BatchDelay    time.Duration // see netloop.Loop.SetBatchDelay
 	TrackedKeys   int           // limit of keys remembered for CLIENT TRACKING; 0 = no limit
 	Standalone    bool          // the client port answers as a single server: --client-mode standalone
+	DropIn        bool          // PING fails while the journal loads, as health checks for Redis expect
 	Hostname      string        // cluster-announce-hostname
 	EndpointType  string        // cluster-preferred-endpoint-type
 	AcksPrimary   bool          // replies do not wait for replicas: --acks primary

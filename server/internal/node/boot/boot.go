@@ -447,6 +447,7 @@ func clientSettings(c *config.Config) node.Settings {
 		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.Policy(), MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),
 		TrackedKeys: c.TrackedKeys, Standalone: c.ClientMode == config.ClientModeStandalone, Hostname: c.Hostname, EndpointType: c.EndpointType,
 		AtomicMultiKey: c.AtomicMultiKey == config.Yes, Memory: cgroup.Current().Memory,
+		DropIn:      c.DropIn == config.Yes,
 		Subscribers: node.Limit{Hard: int(subscribers.Hard), Soft: int(subscribers.Soft), SoftFor: time.Duration(subscribers.SoftSeconds) * time.Second},
 	}
 }

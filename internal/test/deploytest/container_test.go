@@ -16,8 +16,8 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-// buildTarget is a script that builds the Dockerfile's target $target, which may be empty, into bin/images. Quick builds
-// of the programs replace the stage that compiles them, which TestImage covers. debootstrap replaces the Debian image.
+// buildTarget is a script that builds the Dockerfile's target $target, which may be empty, into bin/images. Quick
+// builds replace the stage that compiles the programs, which TestImage covers. debootstrap replaces the Debian image.
 const buildTarget = `
 CGO_ENABLED=0 ` + buildPrograms + `
 images=$PWD/bin/images; mkdir -p $images; work=$(mktemp -d -p $images); trap 'rm -rf $work' EXIT

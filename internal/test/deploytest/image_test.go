@@ -22,12 +22,11 @@ buildah config --env PATH=/usr/local/go/bin:/bin --env GOPATH=/go --env GOCACHE=
 	--env GOTOOLCHAIN=local --env HOME=/tmp --env "GOFLAGS=$(go env GOFLAGS)" $c
 buildah commit -q --rm $c docker.io/library/golang:1.26`
 
-// buildah 1.28 does not predefine BUILDPLATFORM, which only a cross-build needs.
+// buildah 1.28 does not predefine BUILDPLATFORM.
 const buildImage = `
-host=$(go env GOHOSTARCH) cross=
-[ $1 = $host ] || cross=--build-arg=BUILDPLATFORM=linux/$host
+host=--build-arg=HOSTPLATFORM=linux/$(go env GOHOSTARCH)
 buildah bud --isolation chroot --format docker --pull-never --platform linux/$1 -v "$(go env GOROOT)":/usr/local/go:ro \
-	-v "$(go env GOMODCACHE)":/go/pkg/mod:ro -v "$(go env GOCACHE)":/gocache $cross -t ringcache:$1 . >&2
+	-v "$(go env GOMODCACHE)":/go/pkg/mod:ro -v "$(go env GOCACHE)":/gocache $host -t ringcache:$1 . >&2
 buildah from --pull-never --platform linux/$1 --name $1 localhost/ringcache:$1 >&2
 buildah mount $1`
 

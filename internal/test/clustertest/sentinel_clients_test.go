@@ -13,10 +13,8 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-const (
-	resumedWrites = 10               // acknowledged writes that show that a client works
-	lostJobWait   = 15 * time.Second // after later jobs have run, a job that stays away this long is lost
-)
+// resumedWrites is the number of acknowledged writes that show that a client works.
+const resumedWrites = 10
 
 // TestSentinelClients kills the master of real Sentinel clients, and then restarts every node.
 func TestSentinelClients(t *testing.T) {
@@ -150,10 +148,16 @@ func (r *sentinelRun) awaitClients(after string) {
 	for i, w := range r.writers {
 		goals[i] = len(w.acknowledged()) + resumedWrites
 	}
+	deadline, stuck := time.Now().Add(readyTimeout), false
 	for i, w := range r.writers {
-		if !poll(readyTimeout, func() bool { return w.hasDone(goals[i]) }) {
-			r.t.Fatalf("%s does not work after %s; its last error: %v", w.key(), after, w.endPhase().lastError)
+		poll(time.Until(deadline), func() bool { return w.hasDone(goals[i]) || w.ended.Load() })
+		if !w.hasDone(goals[i]) {
+			r.t.Errorf("%s does not work after %s; its last error: %v", w.key(), after, w.endPhase().lastError)
+			stuck = true
 		}
+	}
+	if stuck {
+		r.t.FailNow()
 	}
 }
 
@@ -222,10 +226,14 @@ func (r *sentinelRun) checkWrites() {
 	reader := redis.NewClient(&redis.Options{Addr: r.hosts[r.master(r.t)].Addr(), ReadTimeout: replyTimeout})
 	defer reader.Close()
 	for _, w := range r.writers {
+		w.writing.Lock() // lets a worker catch up
+		defer w.writing.Unlock()
+	}
+	for _, w := range r.writers {
 		acked := w.acknowledged()
 		var lost, repeated int
 		if w.queue {
-			poll(lostJobWait, func() bool {
+			poll(readyTimeout, func() bool {
 				lost, repeated = w.jobOutcome(acked)
 				return lost == 0
 			})

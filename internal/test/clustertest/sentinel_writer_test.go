@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,7 +49,8 @@ func (c sentinelClient) key() string { return c.name + "-" + c.options() }
 type sentinelWriter struct {
 	sentinelClient
 	log     tailBuffer
-	writing sync.Mutex // held during a write
+	writing sync.Mutex  // held during a write
+	ended   atomic.Bool // the program has exited
 
 	mu       sync.Mutex // guards what follows
 	acked    []string
@@ -102,7 +103,7 @@ func startSentinelWriter(t *testing.T, client sentinelClient, sentinels []string
 func (w *sentinelWriter) connectGoRedis(t *testing.T, sentinels []string) (write func(id string) error) {
 	opt := &redis.FailoverOptions{MasterName: sentinelMaster, SentinelAddrs: sentinels}
 	if w.tuned {
-		opt.ReadTimeout = 6 * time.Second
+		opt.MaxRetries, opt.ReadTimeout, opt.DialTimeout = -1, 6*time.Second, 10*time.Second
 	}
 	client, ctx := redis.NewFailoverClient(opt), t.Context()
 	context.AfterFunc(ctx, func() { client.Close() })
@@ -113,7 +114,7 @@ func (w *sentinelWriter) startProgram(t *testing.T, sentinels []string) (write f
 	t.Helper()
 	program := testenv.Tool(t, filepath.Join(testenv.Clients(t), w.name+"-sentinel"))
 	cmd := testenv.CommandContext(t.Context(), program, append([]string{w.options(), w.key()}, sentinels...)...)
-	cmd.Stderr, cmd.Env = &w.log, append(os.Environ(), "C_FORCE_ROOT=1") // Celery otherwise objects to root
+	cmd.Stderr = &w.log
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
@@ -122,6 +123,7 @@ func (w *sentinelWriter) startProgram(t *testing.T, sentinels []string) (write f
 	replies := make(chan error, 1) // one write is in flight
 	go func() {
 		defer close(replies)
+		defer w.ended.Store(true)
 		w.readReplies(out, replies)
 		fmt.Fprintf(&w.log, "-- the process has ended: %v\n", cmd.Wait())
 	}()

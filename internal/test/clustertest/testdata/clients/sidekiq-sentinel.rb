@@ -14,6 +14,7 @@ unless defined?(Job)
   _options, queue, *addresses = ARGV
   sentinels = addresses.map { |address| address.split(":") }.map { |host, port| { host: host, port: port.to_i } }
   $stdout.sync = true
+  Redis.silence_deprecations = true
   Sidekiq.logger = Sidekiq::Logger.new($stderr, level: :warn)
   Sidekiq.configure_server do |config|
     config.redis = { url: "redis://mymaster", sentinels: sentinels, role: :master }

@@ -5,13 +5,11 @@ import io.lettuce.core.masterreplica.MasterReplica;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
-import java.time.Duration;
 import java.util.List;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
 import org.redisson.Redisson;
 import org.redisson.config.Config;
-import org.redisson.config.ReadMode;
 import redis.clients.jedis.DefaultJedisClientConfig;
 import redis.clients.jedis.HostAndPort;
 import redis.clients.jedis.RedisSentinelClient;
@@ -28,12 +26,8 @@ public class SentinelWriter {
   }
 
   static Consumer<String> lettuce(boolean tuned, String key, List<String> sentinels) {
-    var uri = RedisURI.create("redis-sentinel://" + String.join(",", sentinels) + "#mymaster");
+    var uri = RedisURI.create("redis-sentinel://" + String.join(",", sentinels) + (tuned ? "?timeout=6s" : "") + "#mymaster");
     var client = RedisClient.create();
-    if (tuned) {
-      uri.setTimeout(Duration.ofSeconds(6));
-      uri.getSentinels().forEach(sentinel -> sentinel.setTimeout(Duration.ofSeconds(1)));
-    }
     var commands = (tuned ? MasterReplica.connect(client, StringCodec.UTF8, uri) : client.connect(uri)).sync();
     return id -> commands.rpush(key, id);
   }
@@ -42,7 +36,7 @@ public class SentinelWriter {
     var config = new Config();
     var servers = config.useSentinelServers().setMasterName("mymaster");
     sentinels.forEach(address -> servers.addSentinelAddress("redis://" + address));
-    if (tuned) servers.setReadMode(ReadMode.MASTER);
+    if (tuned) servers.setTimeout(6000);
     return Redisson.create(config).<String>getList(key, org.redisson.client.codec.StringCodec.INSTANCE)::add;
   }
 

@@ -41,7 +41,8 @@ func TestSentinelPauses(t *testing.T) {
 		{name: "celery", queue: true},
 		{name: "sidekiq", queue: true},
 	}
-	tuned := slices.Clone(clients)
+	// A Celery worker keeps waiting for the reply of a frozen server, with Redis too.
+	tuned := slices.DeleteFunc(slices.Clone(clients), func(c sentinelClient) bool { return c.name == "celery" })
 	for i := range tuned {
 		tuned[i].tuned = true
 	}

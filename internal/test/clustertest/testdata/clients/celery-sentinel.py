@@ -1,4 +1,4 @@
-"""Enqueues and runs jobs through Sentinel: celery-sentinel.py default|tuned QUEUE SENTINEL...; see sentinelWriter."""
+"""Enqueues and runs jobs through Sentinel: celery-sentinel.py default QUEUE SENTINEL...; see sentinelWriter."""
 
 import os
 import sys
@@ -6,12 +6,10 @@ import threading
 
 import celery
 
-options, queue, *addresses = sys.argv[1:]
+_, queue, *addresses = sys.argv[1:]
 app = celery.Celery(broker=";".join(f"sentinel://{address}" for address in addresses))
 app.conf.task_default_queue = queue
 app.conf.broker_transport_options = {"master_name": "mymaster"}
-if options == "tuned":
-    app.conf.broker_transport_options.update(socket_timeout=6, sentinel_kwargs={"socket_timeout": 1})
 
 
 def say(line):

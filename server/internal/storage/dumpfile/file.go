@@ -205,8 +205,8 @@ func (s *Saver) replaceAndKeep(partial, path string, written time.Time) error {
 		undo()
 		return err
 	}
-	s.opt.Logger.Warn("kept the old RDB file under another name, because it may have keys that the cluster lacks; "+
-		"load it with cachectl import, or delete it", "file", kept)
+	s.opt.Logger.Warn("kept the old RDB file under another name; "+
+		"if the cluster lacks its keys, load it with cachectl import, and otherwise delete it", "file", kept)
 	return nil
 }
 

@@ -146,7 +146,7 @@ func parseWords(words []word, in lineContext) (l Line, warning string, err error
 	case s.flagOnly && !in.flag:
 		return l, "", fmt.Errorf("%s is not allowed in a config file", name)
 	case s.hostname && !in.flag && s.check(value) != nil: // files of versions before 0.3.0 could have any text
-		return Line{Name: name}, name + ": ignored: " + s.check(value).Error(), nil
+		return Line{Name: name}, name + ": ignored: " + s.check(value).Error(), nil //nolint:nilerr // the error becomes a warning
 	}
 	hint := s.lintValue(words[1:], value)
 	value, differs := nearestValue(s, value)

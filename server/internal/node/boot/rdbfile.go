@@ -42,10 +42,11 @@ func finishRDB(aborted context.Context, s *node.Server, c *config.Config) {
 // "keep nothing", so it starts to mean that only with an explicit save "".
 func rememberSaveRules(log *slog.Logger, cfg *config.Config) error {
 	marker := filepath.Join(cfg.DataDir(), config.SaveRulesFile)
-	switch _, err := os.Stat(marker); {
-	case cfg.Save != "" && err != nil:
+	_, err := os.Stat(marker)
+	switch hadRules := err == nil; {
+	case cfg.Save != "" && !hadRules:
 		return os.WriteFile(marker, nil, 0o600)
-	case cfg.Save != "" || err != nil:
+	case cfg.Save != "" || !hadRules:
 	case cfg.NoSave:
 		return os.Remove(marker)
 	case cfg.NoAppendOnly:

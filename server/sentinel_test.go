@@ -3,6 +3,7 @@ package server_test
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server"
 	"github.com/ringcache/ringcache/server/servertest"
@@ -106,6 +108,20 @@ func (c *sentinelCluster) incrementDuring(t *testing.T, writers int, event func(
 	return applied - acked.Load()
 }
 
+// awaitPins waits until every node knows of the earlier lookups, so that any new leader keeps their master. A node
+// reports its lookups together with its keys, so a view that has the later key "counter" has those too.
+func (c *sentinelCluster) awaitPins(t *testing.T) {
+	t.Helper()
+	for _, node := range c.Nodes {
+		conn := connect(t, node, "data")
+		awaitCondition(t, "a view with the counter", func() bool {
+			var status client.Status
+			must(t, json.Unmarshal([]byte(fmt.Sprint(conn.Do(t.Context(), "CLUSTER", "STATUS").Val())), &status))
+			return slices.ContainsFunc(status.Nodes, func(n client.NodeStatus) bool { return n.Keys > 0 })
+		})
+	}
+}
+
 func TestSentinelFailover(t *testing.T) {
 	testenv.SkipUnderRace(t, "TestSentinelDrainAndShutdown runs the same goroutines")
 	testenv.CheckOnly(t, "waits for a node timeout")
@@ -142,6 +158,7 @@ func TestSentinelDrainAndShutdown(t *testing.T) {
 	must(t, events.Close())
 
 	repeated := c.incrementDuring(t, 8, func() {
+		c.awaitPins(t)
 		admin := connect(t, c.Nodes[master], "data")
 		id, err := admin.Do(ctx, "CLUSTER", "ADMIN", "MYID").Text()
 		must(t, err)

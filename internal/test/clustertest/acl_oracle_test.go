@@ -114,6 +114,7 @@ func TestOracleACL(t *testing.T) {
 		oracle.Strings, oracle.Keys, oracle.Hashes, oracle.Lists, oracle.Sets, oracle.Zsets, oracle.Bits, oracle.HLLs, oracle.Geo, oracle.Streams, oracle.Sort,
 	}})
 	arities["pfmerge"] = -3 // Redis does not check the key of a PFMERGE without sources
+	delete(arities, "sync") // Redis lets it reveal keys that the user may not read
 	dryRun := aclArgs("ACL DRYRUN u")
 	commands := slices.Sorted(maps.Keys(arities))
 	turn, denied := 0, 0

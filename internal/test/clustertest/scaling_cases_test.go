@@ -208,7 +208,7 @@ var scalingRejected = []string{
 	"FUNCTION LOAD [ REPLACE ] x", "FUNCTION FLUSH [ x ]", "FUNCTION LIST [ WITHCODE ]", "FUNCTION RESTORE [ x ]",
 	"RESTORE-ASKING k 0 x [ REPLACE ]", "MIGRATE 127.0.0.1 0 k 0 x [ COPY ]",
 	"PUBSUB CHANNELS [ x ]", "PUBSUB SHARDCHANNELS [ x ]", "RESTORE k 0 x [ REPLACE ]", "BITCOUNT k [ x ]", "BITPOS k [ x ]",
-	"DELEX k [ x ]", "INCREX k [ x ]", "BGSAVE [ x ]", "CLUSTER STATUS [ x ]",
+	"DELEX k [ x ]", "INCREX k [ x ]", "BGSAVE [ x ]", "CLUSTER STATUS [ x ]", "REPLCONF [ x ]", "PSYNC ? -1 [ x ]",
 	"GEODIST k [ x ]", "HRANDFIELD k [ x ]", "SRANDMEMBER k [ x ]", "ZRANDMEMBER k [ x ]", "LPOP k [ x ]", "RPOP k [ x ]",
 	"SPOP k [ x ]", "ZPOPMAX k [ x ]", "ZPOPMIN k [ x ]", "ZRANK k [ x ]", "ZREVRANK k [ x ]", "XPENDING k [ x ]",
 	"XGROUP CREATE k g 0 [ MKSTREAM ]", "XGROUP SETID k g 0 [ ENTRIESREAD 1 ]", "XINFO STREAM k [ x ]", "XCFGSET k [ x ]",

@@ -19,7 +19,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server"
 	"github.com/ringcache/ringcache/server/servertest"
@@ -112,12 +111,13 @@ func (c *sentinelCluster) incrementDuring(t *testing.T, writers int, event func(
 // reports its lookups together with its keys, so a view that has the later key "counter" has those too.
 func (c *sentinelCluster) awaitPins(t *testing.T) {
 	t.Helper()
+	type nodeStatus struct{ Keys int64 }
 	for _, node := range c.Nodes {
 		conn := connect(t, node, "data")
 		awaitCondition(t, "a view with the counter", func() bool {
-			var status client.Status
+			var status struct{ Nodes []nodeStatus }
 			must(t, json.Unmarshal([]byte(fmt.Sprint(conn.Do(t.Context(), "CLUSTER", "STATUS").Val())), &status))
-			return slices.ContainsFunc(status.Nodes, func(n client.NodeStatus) bool { return n.Keys > 0 })
+			return slices.ContainsFunc(status.Nodes, func(n nodeStatus) bool { return n.Keys > 0 })
 		})
 	}
 }

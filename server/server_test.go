@@ -179,5 +179,6 @@ func TestStartContextDoesNotStopTheNode(t *testing.T) {
 	cancel()
 	must(t, err)
 	defer node.Close()
+	must(t, node.WaitReady(t.Context()))
 	must(t, connect(t, node, "").Set(t.Context(), "k", "v", 0).Err())
 }

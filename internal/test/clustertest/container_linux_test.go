@@ -182,7 +182,7 @@ func runBadClients(t *testing.T, n *Node, most int, clients ...badClient) {
 		last = running.Load() == 0
 		sent := time.Now()
 		if got, err := good.Echo(t.Context(), value).Result(); got != value {
-			t.Fatalf("beside %d bad clients (%s), a good one got %v", len(clients), clients[0].name, err)
+			t.Fatalf("with %d bad clients (%s), a good one got %v", len(clients), clients[0].name, err)
 		}
 		slowest = max(slowest, time.Since(sent))
 	}

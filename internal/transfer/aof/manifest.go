@@ -30,7 +30,7 @@ type manifest struct {
 
 // Find returns the append-only files that path stands for, in the order of loading. path is a directory with one
 // manifest, a manifest, or a single file. The result is nil for an RDB file, a pipe, or whatever else is none of these.
-// Find refuses a file that holds only a part of the data of the manifest beside it.
+// Find refuses a file that holds only a part of the data of its directory's manifest.
 func Find(path string) ([]string, error) {
 	switch info, err := os.Stat(path); {
 	case err != nil:

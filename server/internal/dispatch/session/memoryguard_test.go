@@ -194,8 +194,8 @@ func TestIdleClientGivesWayToKeys(t *testing.T) {
 
 func TestSubscriberEndsAtFreeMemory(t *testing.T) {
 	nd, _ := startWithFree(t, -1)
-	nd.Subscriber(t, "news")
-	c, publish := nd.Client(t), nodetest.Encode("PUBLISH", "news", strings.Repeat("x", 100_000))
+	nd.Subscriber(t, "events")
+	c, publish := nd.Client(t), nodetest.Encode("PUBLISH", "events", strings.Repeat("x", 100_000))
 	for range 800 {
 		if c.Send(publish); c.Reply() == ":0|" {
 			return

@@ -168,7 +168,9 @@ func (s *Session) readsWhileBlocked() bool {
 
 // blocked reports whether the next command has to wait for something.
 func (s *Session) blocked() bool {
-	return s.parked.Why != wait.None || s.serial || s.closing || s.awaitsGC || s.flow.throttled() || s.closed || s.c.Closed() || s.out.full()
+	waiting := s.parked.Why != wait.None || s.serial || s.awaitsGC
+	ending := s.closing || s.closed
+	return waiting || ending || s.flow.throttled() || s.c.Closed() || s.out.full()
 }
 
 // resume runs the buffered commands, and reads the socket again only when they are done. Otherwise each waiting command

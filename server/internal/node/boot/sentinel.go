@@ -24,7 +24,7 @@ import (
 )
 
 // sentinelFile is an empty file in the data directory of a node that last ran with a sentinel port. Any other node
-// deletes it, so its name must not be one that users have beside Redis's files.
+// deletes it, so its name must not be one that users keep with Redis's files.
 const sentinelFile = "ran-with-sentinel-port"
 
 // withdrawPoll is how often a stopping node checks whether its Sentinel clients have another master.

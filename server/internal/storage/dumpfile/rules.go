@@ -18,7 +18,7 @@ const (
 	retryAfter = time.Minute
 )
 
-// Watch starts to apply the rules. Call it once the node has its keys, and no longer reads the file.
+// Watch starts to apply the rules. Call it after the node has loaded its keys and closed the file.
 // mayBeStale says that the file may lack writes from before this start.
 func (s *Saver) Watch(mayBeStale bool) {
 	c, _ := s.look()

@@ -16,12 +16,12 @@ type change struct{ from, to *Topology }
 // once, so that they ask another sentinel: no error reply makes them do that. It counts waits instead of reading the
 // clock, so that a pause of the process is no outage.
 func (s *Server) watch() {
+	refreshed := s.nextRefresh() // kept across timeouts, or a Refresh that coincides with one would be lost
 	for silent := 0; ; {
-		refreshed := s.nextRefresh()
 		s.announce()
 		select {
 		case <-refreshed:
-			silent = 0
+			refreshed, silent = s.nextRefresh(), 0
 		case <-time.After(s.opt.NodeTimeout):
 			silent++
 			if cluster := s.opt.Cluster; silent == outageTimeouts+1 && cluster.Unleased() > 0 && len(cluster.Topology().Others) > 0 {

@@ -91,6 +91,7 @@ func (c *Config) resolve(given *sources) error {
 		return err
 	}
 	c.resolveDropIn()
+	c.resolveDBFilename(given)
 	return c.Check()
 }
 

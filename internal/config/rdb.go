@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -18,6 +19,7 @@ const (
 	SaveSetting       = "save"
 	AppendOnlySetting = "appendonly"
 	dbFilenameSetting = "dbfilename"
+	protectedSetting  = "enable-protected-configs"
 )
 
 // redisSaveRules are the rules of a Redis 7 whose configuration has none.
@@ -45,7 +47,7 @@ func (c *Config) WantsRDB() bool { return c.Save != "" || c.NamesRDB }
 // resolveSave lets save rules turn the journal on. given names the settings of all sources, and values has their text.
 func (c *Config) resolveSave(given []string, values map[string]string) {
 	saysSave := slices.Contains(given, SaveSetting) || c.IsDefaulted(SaveSetting)
-	c.NoSave, c.NamesRDB = saysSave && c.Save == "", slices.Contains(given, dbFilenameSetting)
+	c.NoSave = saysSave && c.Save == ""
 	c.ChoseAOF, c.DeclinedAOF = c.AppendOnly == Yes, c.NoAppendOnly
 	if hasFile := c.File != "" || c.ReadStdin; hasFile && !saysSave {
 		if values[dbFilenameSetting] != "" { // as in the redis.conf that Redis ships
@@ -107,9 +109,28 @@ func (c *Config) checkDBFilename() error {
 	return nil
 }
 
+// resolveDBFilename ignores a name that SAVE must not write to. Version 0.3.0 wrote no file and accepted any name, so
+// such a node must still start.
+func (c *Config) resolveDBFilename(given *sources) {
+	_, c.NamesRDB = given.values[dbFilenameSetting]
+	_, c.ChoseProtection = given.text(protectedSetting)
+	err := c.checkDBFilename()
+	if err == nil {
+		return
+	}
+	c.Notes = append(c.Notes, Note{slog.LevelWarn, fmt.Sprintf("%v: the node neither loads nor writes %s", err, printable(c.DBFilename))})
+	c.DBFilename, c.NamesRDB = Default().DBFilename, false
+	if c.checkDBFilename() != nil {
+		c.DBFilename = ""
+	}
+}
+
 // renameRDB completes a CONFIG SET that has changed dbfilename. The command itself checks where its client is.
+// Redis protects the setting because another program may run the file. None runs a NAME.rdb, so such a change works
+// as in version 0.3.0, unless the operator forbids it.
 func (c *Config) renameRDB() error {
-	if c.EnableProtectedConfigs == "no" {
+	exempt := !c.ChoseProtection && filepath.Ext(c.DBFilename) == ".rdb"
+	if c.EnableProtectedConfigs == "no" && !exempt {
 		return setError(dbFilenameSetting, "can't set protected config")
 	}
 	c.NamesRDB = true

@@ -54,14 +54,26 @@ func TestDBFilenameIsAFileOfItsOwn(t *testing.T) {
 		if err := open.Set(pairs("dbfilename", name)); err == nil {
 			t.Errorf("CONFIG SET accepts %q", name)
 		}
-		if _, err := FromValues(map[string]string{"dbfilename": name, "logfile": "node.log"}); err == nil {
-			t.Errorf("the flag accepts %q", name)
+		if err := NewStore(Default()).Set(pairs("dbfilename", name)); err == nil {
+			t.Errorf("by default, CONFIG SET accepts %q", name)
 		}
+		c := parse(t, "--dbfilename", name, "--logfile", "node.log")
+		if c.DBFilename != "dump.rdb" || c.WantsRDB() || !strings.Contains(warnings(&c), "neither loads nor writes "+name) {
+			t.Errorf("the flag %q gives the file %q, and the warnings %q", name, c.DBFilename, warnings(&c))
+		}
+	}
+	if c := parse(t, "--logfile", "dump.rdb"); c.DBFilename != "" {
+		t.Errorf("the log is also the RDB file %q", c.DBFilename)
 	}
 	if err := open.Set(pairs("dbfilename", "other.rdb")); err != nil || !open.Load().WantsRDB() {
 		t.Errorf("another name: %v", err)
 	}
-	if err := NewStore(Default()).Set(pairs("dbfilename", "other.rdb")); err == nil || !strings.HasSuffix(err.Error(), "can't set protected config") {
+	if err := NewStore(Default()).Set(pairs("dbfilename", "other.rdb")); err != nil {
 		t.Errorf("by default: %v", err)
+	}
+	for name, c := range map[string]Config{"index.php": Default(), "other.rdb": parse(t, "--enable-protected-configs", "no")} {
+		if err := NewStore(c).Set(pairs("dbfilename", name)); err == nil || !strings.HasSuffix(err.Error(), "can't set protected config") {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

@@ -51,6 +51,16 @@ func (s *Server) servesAll() bool {
 // mayBeStale says that the file may lack writes from before this start.
 func (s *Server) WatchRDB(mayBeStale bool) { s.saver.Watch(mayBeStale) }
 
+var errStillLoading = errors.New("the keys are still loading")
+
+// WriteRDB writes the RDB file as SAVE does, and blocks until it is on disk.
+func (s *Server) WriteRDB() error {
+	if s.loading() {
+		return errStillLoading
+	}
+	return s.saver.Save()
+}
+
 // FinishRDB ends the work on the RDB file at a graceful shutdown. It must follow CloseClients, so that a last file has
 // every acknowledged write.
 func (s *Server) FinishRDB(ctx context.Context) { s.saver.Finish(ctx, s.alone()) }

@@ -44,7 +44,7 @@ func (n *node) restart(shutdown string, settings map[string]string) conn {
 func TestSaveRulesKeepTheJournal(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	parallel(t)
-	nd := startCluster(t, 1, "save", "3600 1", "appendonly", "no")[0]
+	nd := startCluster(t, 1, "save", "3600 1", "appendonly", "no", "drop-in", "yes")[0]
 	c := dial(t, nd.addr())
 	c.want("SET k v", "OK")
 	c.want("CONFIG GET appendonly", "yes")
@@ -64,6 +64,23 @@ func TestSaveRulesKeepTheJournal(t *testing.T) {
 		must(t, err)
 		c.want("INFO persistence", "aof_enabled:1")
 	}
+}
+
+func TestAppendOnlyNoBesideSaveRules(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	parallel(t)
+	nd := startCluster(t, 1, "save", "3600 1")[0]
+	c := dial(t, nd.addr())
+	c.want("SET journaled v", "OK")
+	must(t, os.WriteFile(nd.path("dump.rdb"), []byte("notes"), 0o600))
+	c.await("CONFIG SET appendonly no", "change dbfilename, so save rules keep the journal on")
+	c.want("INFO persistence", "aof_enabled:1")
+
+	c.want("CONFIG SET dbfilename other.rdb", "OK")
+	c.want("CONFIG SET appendonly no", "OK")
+	c.want("INFO persistence", "aof_enabled:0")
+	contains(t, nd.read("other.rdb"), "journaled")
+	c.await("CLUSTER VIEW doctor", "Save rules ask for persistence")
 }
 
 func TestSaveReplacesTheRDBFile(t *testing.T) {

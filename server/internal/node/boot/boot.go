@@ -265,7 +265,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	peers.control.Store(ctl)
 	security.attach(ctl)
 	handler.names.follow(ctl.Map)
-	conf := clusterConfig{settings, ctl, log, access}
+	conf := clusterConfig{settings, ctl, log, access, srv.Load}
 	conf.follow()
 	followImports(ctl, keyspace)
 	defer func() {

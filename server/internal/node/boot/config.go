@@ -16,6 +16,7 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/node/users"
 )
 
@@ -23,9 +24,10 @@ import (
 // cluster-wide, go through the control plane.
 type clusterConfig struct {
 	*config.Store
-	ctl   *control.Plane
-	log   *slog.Logger
-	users *users.Service
+	ctl    *control.Plane
+	log    *slog.Logger
+	users  *users.Service
+	server func() *node.Server // nil only before there are clients
 }
 
 // shareTimeout bounds how long CONFIG SET waits for the cluster to agree, in addition to one node timeout.
@@ -69,11 +71,11 @@ func (c clusterConfig) set(pairs [][2]string, allNodes bool) (localOnly bool, er
 	if err != nil {
 		return false, err
 	}
-	if pairs, err = withSaveRules(pairs, now, c.ctl.AppendOnly()); err != nil {
-		return false, err
-	}
 	if c.users.HasUsers() && now.BusExposed() && !c.Load().BusExposed() {
 		return false, setFailed("cluster-secret-file", users.ErrNeedsSecret)
+	}
+	if pairs, err = c.withSaveRules(pairs, now); err != nil {
+		return false, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), shareTimeout+time.Duration(now.NodeTimeout))
 	defer cancel()

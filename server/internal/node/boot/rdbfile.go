@@ -3,6 +3,7 @@ package boot
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -58,9 +59,9 @@ func rememberSaveRules(log *slog.Logger, cfg *config.Config) error {
 
 var errSaveRules = errors.New(`save rules keep the journal on: to delete it, run CONFIG SET save "" appendonly no`)
 
-// withSaveRules makes a CONFIG SET treat save rules as a config file does: they turn appendonly on, and outrank its no.
-// now has the settings that pairs would result in.
-func withSaveRules(pairs [][2]string, now *config.Config, journalOn bool) ([][2]string, error) {
+// withSaveRules makes a CONFIG SET of save rules turn appendonly on, as in a config file, and prepares an appendonly no
+// beside earlier rules. now has the settings that pairs would result in.
+func (c clusterConfig) withSaveRules(pairs [][2]string, now *config.Config) ([][2]string, error) {
 	sets := func(name string) func([2]string) bool {
 		return func(p [2]string) bool { return strings.EqualFold(p[0], name) }
 	}
@@ -69,8 +70,25 @@ func withSaveRules(pairs [][2]string, now *config.Config, journalOn bool) ([][2]
 	case slices.ContainsFunc(pairs, sets(config.SaveSetting)):
 		now.AppendOnly = config.Yes
 		return append(slices.DeleteFunc(slices.Clone(pairs), sets(config.AppendOnlySetting)), [2]string{config.AppendOnlySetting, "yes"}), nil
-	case journalOn && now.AppendOnly != config.Yes && slices.ContainsFunc(pairs, sets(config.AppendOnlySetting)):
-		return nil, setFailed(config.AppendOnlySetting, errSaveRules)
+	case c.ctl.AppendOnly() && now.AppendOnly != config.Yes && slices.ContainsFunc(pairs, sets(config.AppendOnlySetting)):
+		if err := c.saveInPlaceOfJournal(); err != nil {
+			return nil, setFailed(config.AppendOnlySetting, err)
+		}
 	}
 	return pairs, nil
+}
+
+// saveInPlaceOfJournal writes the RDB file before the journals are deleted, because save rules ask for a copy on disk.
+// A node that stands in for Redis refuses instead: its users expect a restart to load that file.
+func (c clusterConfig) saveInPlaceOfJournal() error {
+	cfg := c.Load()
+	if cfg.DropIn == config.Yes || cfg.DBFilename == "" {
+		return errSaveRules
+	}
+	if err := c.server().WriteRDB(); err != nil {
+		return fmt.Errorf("%w, so %w", err, errSaveRules)
+	}
+	c.log.Warn("with appendonly no, the save rules keep only the RDB file current; "+
+		"after a restart of all nodes, load it with cachectl restore", "file", cfg.DBFilename)
+	return nil
 }

@@ -115,6 +115,30 @@ func TestSaveReplacesTheRDBFile(t *testing.T) {
 	}
 }
 
+func TestKeptRDBFilesAreLimited(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	parallel(t)
+	nd := startCluster(t, 1)[0]
+	c := dial(t, nd.addr())
+	for _, name := range []string{"dump.rdb", "a.rdb.kept-1", "a.rdb.kept-2", "dump.rdb.kept-3", "dump.rdb.kept-4"} {
+		must(t, os.WriteFile(nd.path(name), []byte("REDIS0010 foreign"), 0o600))
+	}
+	c.want("SET only-copy v", "OK")
+	c.await("SAVE", "OK")
+	c.want("SAVE", "OK") // the limit is reached, but this one keeps no file
+
+	c = nd.restart("SHUTDOWN", map[string]string{})
+	c.await("SAVE", "5 older ones are kept already")
+	c.want("CLUSTER VIEW doctor", "kept already")
+	contains(t, nd.read("dump.rdb"), "only-copy")
+	if n := strings.Count(nd.read("*.kept-*"), "foreign"); n != 5 {
+		t.Errorf("%d kept files are left", n)
+	}
+	must(t, os.Remove(nd.path("a.rdb.kept-1")))
+	c.want("SAVE", "OK")
+	contains(t, nd.read("*.kept-*"), "only-copy")
+}
+
 func TestSaveRulesRefreshAnExistingFile(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	parallel(t)

@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/transfer/backup"
@@ -25,6 +27,11 @@ const (
 	newFileMode = 0o644
 	// syncEvery is how many bytes are written between two syncs, so that the journal's syncs do not wait for more.
 	syncEvery = 8 << 20
+	// keptInfix is in the name of each old file that a save has kept.
+	keptInfix = ".kept-"
+	// maxKeptFiles limits those files in a directory. Any of them may be a last copy, so a further save fails instead
+	// of deleting the oldest.
+	maxKeptFiles = 5
 )
 
 // oldFile describes the file that a save replaces.
@@ -87,10 +94,12 @@ func IsLastSave(path string) bool {
 	return bytes.Equal(got, want)
 }
 
+func (old oldFile) hasData() bool { return old.FileInfo != nil && old.Size() > 0 }
+
 // mayBeLastCopy reports whether the old file must outlive a new one. A process's first file is far smaller if the node
 // has restarted without its keys.
 func (old oldFile) mayBeLastCopy(first bool, size, keys int64) bool {
-	if old.FileInfo == nil || old.Size() == 0 {
+	if !old.hasData() {
 		return false
 	}
 	shrinks := size < old.Size()/2 || keys == 0 && size < old.Size()
@@ -99,7 +108,11 @@ func (old oldFile) mayBeLastCopy(first bool, size, keys int64) bool {
 
 // write replaces the file atomically with a new snapshot. first says that this process has written none yet.
 func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
-	if _, err := inspect(c.path()); err != nil { // before the cluster does any work
+	old, err := inspect(c.path()) // before the cluster does any work
+	if err == nil && old.hasData() && !old.own {
+		err = checkMayKeep(c.Dir)
+	}
+	if err != nil {
 		return err
 	}
 	b, result, err := s.capture(ctx, c.Dir, false)
@@ -117,7 +130,7 @@ func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
 	if err := writeReceipt(receipt+".tmp", partial); err != nil {
 		return err
 	}
-	old, err := inspect(c.path())
+	old, err = inspect(c.path())
 	if err == nil && old.FileInfo != nil {
 		_ = os.Chmod(partial, old.Mode().Perm()) // some file systems have no modes
 	}
@@ -183,9 +196,23 @@ func (w *syncingWriter) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
+// checkMayKeep fails if dir has maxKeptFiles. It counts those of every dbfilename, which a client may change.
+func checkMayKeep(dir string) error {
+	files, err := os.ReadDir(dir)
+	files = slices.DeleteFunc(files, func(f fs.DirEntry) bool { return !strings.Contains(f.Name(), keptInfix) })
+	if len(files) >= maxKeptFiles {
+		return fmt.Errorf("the existing file may be the last copy of its keys, and %d older ones are kept already: move or delete %s",
+			len(files), filepath.Join(dir, "*"+keptInfix+"*"))
+	}
+	return err
+}
+
 // replaceAndKeep renames partial to path, and gives the old file a name with the time of its last write.
 func (s *Saver) replaceAndKeep(partial, path string, written time.Time) error {
-	base := path + ".kept-" + written.UTC().Format("20060102T150405Z")
+	if err := checkMayKeep(filepath.Dir(path)); err != nil {
+		return err
+	}
+	base := path + keptInfix + written.UTC().Format("20060102T150405Z")
 	kept := base
 	for n := 2; exists(kept); n++ {
 		kept = fmt.Sprint(base, "-", n)

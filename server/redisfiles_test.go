@@ -108,3 +108,14 @@ func TestUsersWithoutClusterSecret(t *testing.T) {
 		must(t, node.Close())
 	}
 }
+
+func TestDropInKeepsProtectedMode(t *testing.T) {
+	ctx, rdb := t.Context(), connect(t, start(t, server.Config{
+		Port: server.FreePort, Password: "p", Bind: []string{"LOCALHOST"}, // loopback that counts as exposed
+		Settings: map[string]string{"drop-in": "yes", "cluster-announce-ip": "127.0.0.1"},
+	}), "p")
+	wantError(t, rdb.ConfigSet(ctx, "requirepass", "").Err(), "without a password")
+	must(t, rdb.Do(ctx, "config", "set", "protected-mode", "no", "requirepass", "").Err())
+	wantError(t, rdb.ConfigSet(ctx, "protected-mode", "yes").Err(), "without a password")
+	must(t, rdb.Do(ctx, "config", "set", "protected-mode", "yes", "requirepass", "p").Err())
+}

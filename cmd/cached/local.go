@@ -136,6 +136,9 @@ func (l *local) prepare() error {
 		if lacksMaxMemory(&settings) {
 			own = append(own, "--maxmemory=0") // the welcome warns once, instead of every node
 		}
+		if settings.DropIn == config.Yes {
+			own = append(own, "--drop-in=no") // or the first node would admit no other
+		}
 		n.settings = settings
 		n.args, n.env = config.SecretsToEnv(slices.Concat(common, own))
 		if settings.NoPassword {

@@ -166,6 +166,10 @@ func (st *Store) UseRandomClusterSecret() {
 	defer st.mu.Unlock()
 	old := st.cur.Load()
 	now := *old
-	now.ClusterSecret = rand.Text()
+	now.useRandomSecret()
 	st.publish(old, &now)
+}
+
+func (c *Config) useRandomSecret() {
+	c.ClusterSecret, c.ClusterSecretFile, c.FileSecrets, c.RandomSecret = rand.Text(), "", nil, true
 }

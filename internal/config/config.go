@@ -72,6 +72,8 @@ type Config struct {
 	// ChoseAOF and DeclinedAOF are an explicit appendonly yes and no, whatever save rules make of it. They tell which
 	// of its files Redis would load.
 	ChoseAOF, DeclinedAOF bool `kong:"-"`
+	// RandomSecret means that the node has chosen ClusterSecret itself.
+	RandomSecret bool `kong:"-"`
 	// NoPassword distinguishes an empty requirepass in a flag or file, which may open a node, from the default.
 	NoPassword bool `kong:"-"`
 	// ReadStdin means that standard input was read as a config file.
@@ -305,7 +307,7 @@ func (c *Config) expectsRemotePeers() bool {
 			return true
 		}
 	}
-	return c.ClusterSecret != "" && !c.RandomSecret
+	return c.ClusterSecret != ""
 }
 
 // bestAddr returns the address most likely to be reachable, or "". It prefers IPv4, then private networks.
@@ -360,11 +362,10 @@ func (c *Config) Check() error {
 			return fmt.Errorf("--bind %s: %w", host, errNotBareHost)
 		}
 	}
-	if c.ProtectedMode == Yes && c.ClusterSecret == "" && c.ClusterSecretFile == "" {
-		for _, host := range c.Bind {
-			if !isLoopback(host) {
-				return fmt.Errorf("--bind %s lets other machines reach this node: set --cluster-secret, or --protected-mode no", host)
-			}
+	// Only the data directory tells whether a node with drop-in gets a random secret.
+	if maySeal := c.DropIn == Yes && len(c.Join) == 0; !maySeal {
+		if err := c.CheckProtectedBus(); err != nil {
+			return err
 		}
 	}
 	if c.AnnounceIP != "" && !validHost(c.AnnounceIP) {

@@ -1,20 +1,7 @@
 package config
 
-import "crypto/rand"
-
 // Container holds the settings that the container images set.
 type Container struct {
 	AddressFile string `name:"address-file" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Keep a list of the node's client addresses in FILE. cachectl ping reads the file that RINGCACHE_ADDRESS_FILE names."`
-	DropIn      YesNo  `name:"drop-in" group:"process" default:"no" conf:"immutable" placeholder:"yes|no" help:"Stand in for a single redis-server: log its 'Ready to accept connections' once keys are served, and answer PING with LOADING while the journal loads. Without --join or a cluster secret, also choose a random secret, so that no node can join; protected mode then requires a password instead."`
-
-	// RandomSecret is set if DropIn has chosen ClusterSecret.
-	RandomSecret bool `kong:"-"`
-}
-
-// resolveDropIn closes the bus of a node that stands in for a single server. Redis has no bus, so its config files have
-// no secret for one, but they may have users or protected-mode, which need that.
-func (c *Config) resolveDropIn() {
-	if c.DropIn == Yes && len(c.Join) == 0 && c.ClusterSecret+c.ClusterSecretFile == "" {
-		c.ClusterSecret, c.RandomSecret = rand.Text(), true
-	}
+	DropIn      YesNo  `name:"drop-in" group:"process" default:"no" conf:"immutable" placeholder:"yes|no" help:"Stand in for a single redis-server: log its 'Ready to accept connections' once keys are served, and answer PING with LOADING while the journal loads. Without --join, other members or a cluster secret, also choose a random secret, so that no node can join; protected mode then requires a password instead."`
 }

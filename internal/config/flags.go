@@ -90,7 +90,6 @@ func (c *Config) resolve(given *sources) error {
 	if err := c.resolveSocketOnly(); err != nil {
 		return err
 	}
-	c.resolveDropIn()
 	c.resolveDBFilename(given)
 	return c.Check()
 }

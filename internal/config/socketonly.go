@@ -1,7 +1,6 @@
 package config
 
 import (
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -26,7 +25,7 @@ func (c *Config) resolveSocketOnly() error {
 		return fmt.Errorf("--port 0: cannot choose a cluster bus port: %w", err)
 	}
 	c.Bind, c.AnnounceIP, c.AnnouncePort, c.ShardPort = Addrs{"127.0.0.1"}, "", busPort-BusPortOffset, shardPortNone
-	c.ClusterSecret, c.ClusterSecretFile, c.FileSecrets = rand.Text(), "", nil
+	c.useRandomSecret()
 	return nil
 }
 

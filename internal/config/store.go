@@ -40,7 +40,9 @@ func (st *Store) Load() *Config { return st.cur.Load() }
 // their values in c, because a cluster must be able to tell its overrides from a node's flags.
 func (st *Store) CopyLocal(c *Config) {
 	now := st.Load()
-	c.ClusterSecret, c.FileSecrets = now.ClusterSecret, now.FileSecrets
+	if !now.RandomSecret { // each start decides on that anew
+		c.ClusterSecret, c.FileSecrets = now.ClusterSecret, now.FileSecrets
+	}
 	c.StartedAt, c.NamesRDB = now.StartedAt, now.NamesRDB
 	for _, s := range settings() {
 		if !s.immutable && !s.atStart && !s.shared && !s.clusterWide && s.name != ReplicasSetting {

@@ -104,6 +104,10 @@ func TestDropInImage(t *testing.T) {
 		c := &container{target: "drop-in", command: []string{"/a.conf"}, files: map[string]string{"/a.conf": protected}}
 		c.start(t).wantRefusal("set requirepass")
 	})
+	t.Run("local-cluster", func(t *testing.T) {
+		c := &container{target: "drop-in", command: strings.Fields("cached local --nodes 2 --port 6379")}
+		c.start(t).await("cachectl", "wait", "--nodes", "2")
+	})
 	t.Run("other-command", func(t *testing.T) {
 		(&container{target: "drop-in", command: []string{"id"}}).start(t).awaitLog("uid=0")
 	})

@@ -144,7 +144,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	table := all.NewTable(admin.Rows())
 	access, err := openUsers(o, settings, dir, table, log)
 	if err == nil {
-		err = checkProtectedMode(&cfg, access)
+		err = checkProtectedMode(settings.Load(), access.Unprotected())
 	}
 	if err != nil {
 		return errors.Join(err, dir.Close())
@@ -308,7 +308,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	})
 	serveRemoteEviction(ctl, s)
 	serveScripts(ctl, s)
-	warnOpen(log, &cfg, access)
+	warnOpen(log, settings.Load(), access)
 	warnMaxMemory(log, 0, cfg.MaxMemory, cgroup.Current().Memory)
 	settings.OnSet(func(old, now *config.Config) {
 		now.Log(log)

@@ -74,6 +74,9 @@ func (c clusterConfig) set(pairs [][2]string, allNodes bool) (localOnly bool, er
 	if c.users.HasUsers() && now.BusExposed() && !c.Load().BusExposed() {
 		return false, setFailed("cluster-secret-file", users.ErrNeedsSecret)
 	}
+	if err := c.keepsProtectedMode(now); err != nil {
+		return false, setFailed("protected-mode", err)
+	}
 	if pairs, err = c.withSaveRules(pairs, now); err != nil {
 		return false, err
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
-	"github.com/ringcache/ringcache/server/internal/node/users"
 	"github.com/ringcache/ringcache/server/internal/observe/health"
 )
 
@@ -16,15 +15,25 @@ const readyPollInterval = 50 * time.Millisecond
 var errUnprotected = errors.New("protected-mode is on, but other machines could use this node without a password: " +
 	"set requirepass, or protected-mode no")
 
-// checkProtectedMode applies Redis's rule for protected mode where a random cluster secret has satisfied ours.
-func checkProtectedMode(cfg *config.Config, access *users.Service) error {
-	if !cfg.RandomSecret || cfg.ProtectedMode != config.Yes {
-		return nil
-	}
-	if cfg.Exposed() && access.Unprotected() {
+// checkProtectedMode follows sealBus. It applies Redis's rule for protected mode where a random cluster secret has
+// satisfied ours. open says that clients need no password.
+func checkProtectedMode(cfg *config.Config, open bool) error {
+	needsPassword := cfg.RandomSecret && cfg.ProtectedMode == config.Yes && cfg.Exposed()
+	if needsPassword && open {
 		return errUnprotected
 	}
-	return nil
+	return cfg.CheckProtectedBus()
+}
+
+// keepsProtectedMode is checkProtectedMode for a CONFIG SET that would result in now.
+func (c clusterConfig) keepsProtectedMode(now *config.Config) error {
+	switch old := c.Load(); {
+	case now.RequirePass != old.RequirePass:
+		return checkProtectedMode(now, now.RequirePass == "")
+	case now.ProtectedMode != old.ProtectedMode:
+		return checkProtectedMode(now, c.users.Unprotected())
+	}
+	return now.CheckProtectedBus()
 }
 
 // logReadyLine logs the line that tools such as Testcontainers expect from Redis, once the node serves all keys. Open

@@ -1,21 +1,15 @@
 package boot
 
-import (
-	"log/slog"
-
-	"github.com/ringcache/ringcache/internal/config"
-	"github.com/ringcache/ringcache/ring/control"
-)
+import "github.com/ringcache/ringcache/internal/config"
 
 // sealBus gives a single node a secret that nobody knows, so that its bus cannot bypass ACL. It returns false for a
 // node that has or expects peers, since that secret would cut it off from them.
-func sealBus(settings *config.Store, dir *control.Dir, log *slog.Logger) bool {
+func sealBus(settings *config.Store, hasPeers bool) bool {
 	cfg := settings.Load()
-	expectsPeers := len(cfg.Join) > 0 || cfg.BootstrapExpect > 1 || cfg.ClusterSecretFile != ""
-	if expectsPeers || dir.HasPeers() {
+	expectsPeers := len(cfg.Join) > 0 || cfg.ClusterSecret != "" || cfg.ClusterSecretFile != ""
+	if expectsPeers || hasPeers {
 		return false
 	}
 	settings.UseRandomClusterSecret()
-	log.Warn("this node has ACL users but no cluster secret, so no other node can join it: to add nodes, restart it with --cluster-secret-file")
 	return true
 }

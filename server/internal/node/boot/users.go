@@ -27,8 +27,12 @@ func openUsers(o *Options, settings *config.Store, dir *control.Dir, table *comm
 	if cfg.ACLFile != "" {
 		opt.ACLPath = cfg.Path(cfg.ACLFile)
 	}
+	if cfg.DropIn == config.Yes { // Redis has no bus, so its config files have no secret for one
+		sealBus(settings, dir.HasPeers())
+	}
 	service, err := users.Open(opt)
-	if errors.Is(err, users.ErrNeedsSecret) && sealBus(settings, dir, log) {
+	if errors.Is(err, users.ErrNeedsSecret) && sealBus(settings, dir.HasPeers()) {
+		log.Warn("this node has ACL users but no cluster secret, so no other node can join it: to add nodes, restart it with --cluster-secret-file")
 		return users.Open(opt)
 	}
 	return service, err

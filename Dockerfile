@@ -4,9 +4,10 @@
 # buildah bud --format docker -t ringcache .    (the default OCI format drops HEALTHCHECK, also with podman)
 
 # Go cross-compiles, so only the target drop-in needs emulation. Docker's legacy builder and buildah 1.28 do not define
-# BUILDPLATFORM. The former rejects an empty platform, and the latter one without an architecture. On an Arm host, give
-# them --build-arg HOSTPLATFORM=linux/arm64.
-ARG HOSTPLATFORM=linux/amd64
+# BUILDPLATFORM, and must use the host's architecture. The former needs "linux" for that. The latter needs an empty
+# platform, and gets one because it ignores an ARG's default in --platform. To cross-build with it, pass the host's
+# platform: --build-arg BUILDPLATFORM=linux/amd64.
+ARG HOSTPLATFORM=linux
 FROM --platform=${BUILDPLATFORM:-$HOSTPLATFORM} docker.io/library/golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./

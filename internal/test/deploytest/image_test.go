@@ -22,13 +22,27 @@ buildah config --env PATH=/usr/local/go/bin:/bin --env GOPATH=/go --env GOCACHE=
 	--env GOTOOLCHAIN=local --env HOME=/tmp --env "GOFLAGS=$(go env GOFLAGS)" $c
 buildah commit -q --rm $c docker.io/library/golang:1.26`
 
-// buildah 1.28 does not predefine BUILDPLATFORM.
+// buildah 1.28 does not predefine BUILDPLATFORM, which only a cross-build needs.
 const buildImage = `
-host=--build-arg=HOSTPLATFORM=linux/$(go env GOHOSTARCH)
+host=$(go env GOHOSTARCH) cross=
+[ $1 = $host ] || cross=--build-arg=BUILDPLATFORM=linux/$host
 buildah bud --isolation chroot --format docker --pull-never --platform linux/$1 -v "$(go env GOROOT)":/usr/local/go:ro \
-	-v "$(go env GOMODCACHE)":/go/pkg/mod:ro -v "$(go env GOCACHE)":/gocache $host -t ringcache:$1 . >&2
+	-v "$(go env GOMODCACHE)":/go/pkg/mod:ro -v "$(go env GOCACHE)":/gocache $cross -t ringcache:$1 . >&2
 buildah from --pull-never --platform linux/$1 --name $1 localhost/ringcache:$1 >&2
 buildah mount $1`
+
+// Without BUILDPLATFORM, the first stage must accept the only Go image that an Arm host can run.
+func TestImageBaseOnArm(t *testing.T) {
+	if !sandbox(t, "") {
+		return
+	}
+	t.Setenv("CONTAINERS_STORAGE_CONF", "/run/storage.conf")
+	sh(t, standIn+`
+		c=$(buildah from --pull-never docker.io/library/golang:1.26); buildah config --arch arm64 $c
+		buildah commit -q --rm $c docker.io/library/golang:1.26
+		mkdir /run/context; sed '/^WORKDIR /q' Dockerfile >/run/context/Dockerfile
+		buildah bud --pull-never --platform linux/arm64 /run/context`, t.TempDir())
+}
 
 // The image runs in a chroot with only a loopback interface, as with --network none.
 func TestImage(t *testing.T) {

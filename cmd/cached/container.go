@@ -47,22 +47,24 @@ func noteForeignVariables(cfg *config.Config, getenv func(string) string) {
 	}
 }
 
-// checkImageDir keeps a node from losing its identity and keys to the dir of a config file. Images up to 0.3.0 ignored
-// that line, so the node's data may be in the image's default directory.
-func checkImageDir(cfg *config.Config, args []string, getenv func(string) string) error {
+// keepImageDir keeps a node from losing its identity and keys to the dir of a config file. Images up to 0.3.0 ignored
+// that line, so a node whose data is in the image's default directory goes on ignoring it.
+func keepImageDir(cfg *config.Config, args []string, getenv func(string) string) {
 	usual := getenv("RINGCACHE_DEFAULT_DIR")
 	isDirFlag := func(arg string) bool { return arg == "--dir" || strings.HasPrefix(arg, "--dir=") }
-	fromFile := cfg.File != "" && getenv("RINGCACHE_DIR") == "" && !slices.ContainsFunc(args, isDirFlag)
+	hasFile := cfg.File != "" || cfg.ReadStdin
+	fromFile := hasFile && getenv("RINGCACHE_DIR") == "" && !slices.ContainsFunc(args, isDirFlag)
 	isMember := func(dir string) bool {
 		cluster, err := control.ClusterOf(dir)
 		return err == nil && cluster != ""
 	}
 	if usual == "" || !fromFile {
-		return nil
+		return
 	}
 	if isMember(usual) && !isMember(cfg.DataDir()) {
-		return fmt.Errorf("this node's data is in %s, but %s sets dir %s: remove that line to keep the data, "+
-			"or pass --dir %[3]s to start a new, empty node", usual, cfg.File, cfg.DataDir())
+		cfg.Notes = append(cfg.Notes, config.Note{Level: slog.LevelWarn, Text: fmt.Sprintf(
+			"this node's data is in %s, so it ignores the config file's dir %s: remove that line, or pass --dir %[2]s to start a new, empty node",
+			usual, cfg.DataDir())})
+		cfg.Dir = usual
 	}
-	return nil
 }

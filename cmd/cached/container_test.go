@@ -59,9 +59,9 @@ func TestConfigFileDoesNotAbandonImageDir(t *testing.T) {
 	}
 	for i, c := range []struct {
 		usual, dir, flag, variable string
-		refused                    bool
+		ignored                    bool
 	}{
-		{usual: used, dir: empty, refused: true},
+		{usual: used, dir: empty, ignored: true},
 		{usual: used, dir: empty, flag: "--dir"},
 		{usual: used, dir: empty, variable: empty},
 		{usual: used, dir: used},
@@ -70,9 +70,13 @@ func TestConfigFileDoesNotAbandonImageDir(t *testing.T) {
 		{dir: empty},
 	} {
 		env := map[string]string{"RINGCACHE_DEFAULT_DIR": c.usual, "RINGCACHE_DIR": c.variable}
-		err := checkImageDir(&config.Config{File: "a.conf", Dir: c.dir}, []string{c.flag}, func(name string) string { return env[name] })
-		if (err != nil) != c.refused {
-			t.Errorf("case %d: got %v", i, err)
+		cfg, want := config.Config{File: "a.conf", Dir: c.dir}, c.dir
+		if c.ignored {
+			want = c.usual
+		}
+		keepImageDir(&cfg, []string{c.flag}, func(name string) string { return env[name] })
+		if cfg.Dir != want || (len(cfg.Notes) > 0) != c.ignored {
+			t.Errorf("case %d: dir %s, notes %v", i, cfg.Dir, cfg.Notes)
 		}
 	}
 }

@@ -94,9 +94,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case done:
 		return exitDone
 	}
-	if err := checkImageDir(&cfg, args, os.Getenv); err != nil {
-		return fail(stderr, exitFailed, err)
-	}
+	keepImageDir(&cfg, args, os.Getenv)
 	noteForeignVariables(&cfg, os.Getenv)
 	out, err := logTo(&cfg, stderr)
 	if err != nil {

@@ -42,7 +42,9 @@ func TestDefaultImage(t *testing.T) {
 		c.awaitLog("msg=ready")
 		c.stop()
 		c.command, c.files = []string{"/a.conf"}, map[string]string{"/a.conf": "dir /data/own\n"}
-		c.start(t).wantRefusal("data is in /data,", "remove that line")
+		c.start(t).awaitLog("msg=ready")
+		contains(t, c.logs(), "data is in /data,", "remove that line")
+		sh(t, "test ! -e $1/own", c.volume)
 	})
 	t.Run("unwritable", func(t *testing.T) {
 		(&container{user: "1000"}).start(t).wantRefusal("uid 1000", "chown -R 1000:1000 /data")

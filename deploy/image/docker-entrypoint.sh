@@ -2,6 +2,11 @@
 # The entry point of the Dockerfile's target drop-in. It runs a server as the user redis, and any other command unchanged.
 set -eu
 
+# Redis keeps its files in the working directory, which a container may have moved to its volume.
+if [ "${RINGCACHE_DEFAULT_DIR-}" = /data ] && [ "$PWD" != / ]; then
+	export RINGCACHE_DEFAULT_DIR="$PWD"
+fi
+
 # Options or a config file alone are the server's arguments.
 case ${1-} in
 '') set -- redis-server ;;
@@ -26,5 +31,10 @@ fi
 # The owner of a read-only mount cannot change. If that matters, the node says so.
 if [ -z "${SKIP_FIX_PERMS-}" ]; then
 	find /data ! -user redis -exec chown --no-dereference redis {} + || true
+	# Another working directory may also hold files that are not Redis's.
+	if [ "$PWD" != /data ] && [ "$PWD" != / ]; then
+		find . \( -path . -o -path './*.rdb' -o -path './appendonly*' -o -prune -false \) \
+			! -user redis -exec chown --no-dereference redis {} + || true
+	fi
 fi
 exec $as_redis "$@"

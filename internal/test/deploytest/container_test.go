@@ -48,6 +48,7 @@ type container struct {
 	env        []string
 	user       string // a uid
 	volume     string // the directory at /data; by default a new one
+	workdir    string
 	files      map[string]string
 	readOnly   bool
 	caps       string // the bounding set, in the syntax of setpriv
@@ -119,7 +120,7 @@ func (c *container) start(t *testing.T) *container {
 // process returns a command in the container. args may begin with options of unshare.
 func (c *container) process(args ...string) *exec.Cmd {
 	uid, _, _ := strings.Cut(cmp.Or(c.user, c.config.User, "0"), ":")
-	cmd := testenv.Command("unshare", slices.Concat([]string{"--root", c.root, "--wd", c.config.WorkingDir, "--setuid", uid, "--setgid", uid}, args)...)
+	cmd := testenv.Command("unshare", slices.Concat([]string{"--root", c.root, "--wd", cmp.Or(c.workdir, c.config.WorkingDir), "--setuid", uid, "--setgid", uid}, args)...)
 	cmd.Env = slices.Concat(c.config.Env, c.env)
 	return cmd
 }

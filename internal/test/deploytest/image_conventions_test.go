@@ -97,6 +97,12 @@ func TestDropInImage(t *testing.T) {
 		})
 	}
 	t.Run("redis-volume", testRedisVolume)
+	t.Run("working-directory", func(t *testing.T) {
+		const rdb = "REDIS0009\x00\x03key\x05value\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+		c := &container{target: "drop-in", workdir: "/srv", files: map[string]string{"/srv/dump.rdb": rdb, "/srv/other": ""}}
+		c.start(t).awaitLog(readyLine)
+		contains(t, c.shell("redis-cli get key; stat -c '%n %u' dump.rdb other"), "value", "dump.rdb 999", "other 0")
+	})
 	t.Run("no-persistence", func(t *testing.T) {
 		c := (&container{target: "drop-in", command: []string{"--save", ""}}).start(t)
 		c.awaitLog(readyLine)

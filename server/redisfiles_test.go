@@ -99,10 +99,9 @@ func TestUsersWithoutClusterSecret(t *testing.T) {
 		must(t, node.Shutdown(t.Context()))
 	}
 
-	dir := t.TempDir()
-	first := start(t, server.Config{Port: server.FreePort, Dir: dir})
-	start(t, server.Config{Port: server.FreePort, Join: []string{first.Addr()}})
-	must(t, first.Close())
+	// A node that joins has recorded its peers when it is ready. The first node does so in the background.
+	dir, first := t.TempDir(), start(t, server.Config{Port: server.FreePort})
+	must(t, start(t, server.Config{Port: server.FreePort, Dir: dir, Join: []string{first.Addr()}}).Close())
 	node, err := server.Start(t.Context(), withUsers(dir))
 	if wantError(t, err, "need a cluster secret"); err == nil {
 		must(t, node.Close())

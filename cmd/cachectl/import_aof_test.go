@@ -3,10 +3,12 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/test/oracle/dataset"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
@@ -31,7 +33,9 @@ func TestImportAppendOnlyDirectory(t *testing.T) {
 				source.do("CONFIG SET aof-use-rdb-preamble", preamble)
 				source.do("BGREWRITEAOF")
 				source.awaitInfo("aof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0")
-				for _, key := range source.do("KEYS *").Elems[:3] {
+				keys := source.do("KEYS *").Elems // in an order that differs between runs
+				slices.SortFunc(keys, func(a, b client.Value) int { return strings.Compare(a.Str, b.Str) })
+				for _, key := range keys[:3] {
 					source.do("RENAME", key.Str, key.Str+preamble)
 				}
 				source.do("EVAL", "redis.call('incrbyfloat', 'n', 0.5) redis.call('xadd', 's', 'maxlen', '~', 1, 'limit', 5, '*', 'f', 'v')", "0")

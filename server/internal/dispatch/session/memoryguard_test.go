@@ -108,6 +108,7 @@ func TestEndlessInputEndsAtFreeMemory(t *testing.T) {
 				eachSession(t, nd, func(s *session.Session) { s.Backdate(session.StallTimeout) })
 			})
 			nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
+			nodetest.OnLoop(t, nd.Loops[0], func() {}) // the count drops before the session has released its buffers
 			if sessions, headroom := nd.Sessions.Guarded(); sessions != 0 || headroom != 0 {
 				t.Errorf("%d sessions still claim %d bytes", sessions, headroom)
 			}

@@ -144,8 +144,8 @@ func TestSaveRulesRefreshAnExistingFile(t *testing.T) {
 	parallel(t)
 	nd := startCluster(t, 1, "save", "1 1")[0]
 	c := dial(t, nd.addr())
+	c.want("SET by-rule v", "OK") // before the file exists, so that the rule saves only once
 	must(t, os.WriteFile(nd.path("dump.rdb"), nil, 0o600))
-	c.want("SET by-rule v", "OK")
 	waitFor(t, "the rule", func() bool { return strings.Contains(nd.read("dump.rdb"), "by-rule") })
 
 	_, err := c.Do(t.Context(), "CONFIG", "SET", "save", "3600 1")

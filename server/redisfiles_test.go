@@ -23,6 +23,7 @@ func wantError(t *testing.T, err error, text string) {
 // The file of ACL SAVE loads and restricts, even if it names every command and category of its server.
 func TestACLFilesOfServers(t *testing.T) {
 	testenv.CheckOnly(t, "it starts eight servers")
+	testenv.SkipUnderRace(t, "its requests are sequential")
 	for _, source := range []testenv.Server{testenv.Redis7, testenv.Redis72, testenv.Redis8, testenv.Valkey9} {
 		t.Run(string(source), func(t *testing.T) {
 			ctx, file := t.Context(), filepath.Join(t.TempDir(), "users.acl")

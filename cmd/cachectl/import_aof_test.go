@@ -16,6 +16,7 @@ import (
 // Imports what real servers write: first as increments, and then as a base in either form, with later changes.
 func TestImportAppendOnlyDirectory(t *testing.T) {
 	testenv.CheckOnly(t, "it starts many servers")
+	testenv.SkipUnderRace(t, "TestImportAppendOnlyFile runs the same goroutines")
 	for _, server := range []testenv.Server{testenv.Redis7, testenv.Redis8, testenv.Valkey9} {
 		t.Run(string(server), func(t *testing.T) {
 			dir, target := t.TempDir(), startTarget(t)

@@ -195,6 +195,15 @@ func (r *Reassembler) Begin(h *Header) error {
 // HasPartial reports whether any long frame is incomplete.
 func (r *Reassembler) HasPartial() bool { return len(r.frames) > 0 }
 
+// Missing returns how many bytes of a long frame are still to come, or 0 if it is not arriving. The frame's header must
+// have arrived.
+func (r *Reassembler) Missing(id uint32) int {
+	if f := r.frames[id]; f != nil {
+		return f.size - f.received
+	}
+	return 0
+}
+
 // InChunk reports whether the next bytes belong to a chunk, and so must be passed to Consume.
 func (r *Reassembler) InChunk() bool { return r.left > 0 }
 

@@ -70,7 +70,8 @@ func (d demand) oversized(usable int64) bool {
 
 // memoryGuard tracks the sessions with large buffers, of all event loops.
 type memoryGuard struct {
-	garbage atomic.Bool // a session has released buffers that are large compared with the free memory
+	garbage   atomic.Bool  // a session has released buffers that are large compared with the free memory
+	forwarded atomic.Int64 // bytes of the memoryClaims of all peers
 
 	mu       sync.Mutex // guards the fields below; no other lock is acquired under it
 	sessions map[*Session]demand

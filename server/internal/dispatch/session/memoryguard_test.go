@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/server/internal/dispatch/session"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -18,6 +19,8 @@ const (
 	mb           = 1 << 20
 	usableMemory = 100 * mb
 	noMemory     = "-" + session.ErrNoMemoryReply + "|"
+
+	noMemoryOnPrimary = "-OOM the request does not fit into the free memory of its key's primary|"
 )
 
 // fakeMemory is a process whose free memory the test sets.
@@ -167,7 +170,7 @@ func TestForwardedValueCannotFit(t *testing.T) {
 	c, key := nodes[0].Client(t), nodetest.KeyOn(1, 2, "k")
 	set := nodetest.Encode("SET", key, strings.Repeat("x", 5*mb))
 	c.Send(set + nodetest.Encode("EXISTS", key))
-	c.WantReply("-OOM the request does not fit into the free memory of its key's primary|")
+	c.WantReply(noMemoryOnPrimary)
 	c.WantReply(":0|")
 	mem.free.Store(6 * mb)
 	c.Send(set)
@@ -285,4 +288,43 @@ func TestCollectionDelaysOnlyItsClient(t *testing.T) {
 			large.WantReply(tc.reply)
 		})
 	}
+}
+
+// TestForwardedRequestNeedsACopy sends an element that the primary must buffer before it can store it.
+func TestForwardedRequestNeedsACopy(t *testing.T) {
+	nodes, mem := nodetest.Start(t, 2, 1), new(fakeMemory)
+	nodetest.OnLoop(t, nodes[1].Loops[0], func() { nodes[1].Sessions.Memory = mem })
+	c, push := nodes[0].Client(t), nodetest.Encode("RPUSH", nodetest.KeyOn(1, 2, "k"), strings.Repeat("x", 4*mb))
+	mem.free.Store(5 * mb)
+	c.Send(push)
+	c.WantReply(noMemoryOnPrimary)
+	mem.free.Store(9 * mb)
+	for _, reply := range []string{":1|", ":2|"} { // the first request must give its share back
+		c.Send(push)
+		c.WantReply(reply)
+	}
+}
+
+func TestForwardedValuesShareFreeMemory(t *testing.T) {
+	nodes, mem := nodetest.Start(t, 2, 1), new(fakeMemory)
+	mem.free.Store(5 * mb)
+	nodetest.OnLoop(t, nodes[1].Loops[0], func() { nodes[1].Sessions.Memory = mem })
+	key := nodetest.KeyOn(1, 2, "k")
+	set := nodetest.Encode("SET", key, strings.Repeat("x", 4*mb))
+	peer := nodes[0].DialPeer(t, nodes[1])
+	begun := nodetest.EncodeFrame(bus.Header{Type: bus.FrameRequest, ID: 1, Hops: 1}, set)[:bus.ChunkSize]
+	if _, err := peer.Conn.Write([]byte(nodetest.EncodeFrame(bus.Header{Type: bus.FrameChunk, ID: 1}, begun))); err != nil {
+		t.Fatal(err)
+	}
+	peer.SendRequest(bus.Header{Type: bus.FrameRequest, ID: 2, Hops: 1}, nodetest.Encode("EXISTS", key))
+	peer.ReadReply() // so the chunk has arrived
+
+	c := nodes[0].Client(t)
+	c.Send(set)
+	c.WantReply(noMemoryOnPrimary)
+	peer.Conn.Close()
+	nodetest.WaitFor(t, "the closed link to give its share back", func() bool {
+		c.Send(set)
+		return c.Reply() == "+OK|"
+	})
 }

@@ -36,6 +36,7 @@ type Peer struct {
 	ownsPayload bool              // the current request was reassembled, so its buffer is private
 	lanes       proxy.PieceSender // large replies being sent in pieces
 	waiting     wait.Entry        // queued while reading is paused because of the backlog
+	claims      memoryClaims
 	closed      bool
 
 	dedupConn replicator.PeerConn
@@ -57,6 +58,9 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 	pr.mgr.view.RecheckLease()
 	pr.c.BeginReplies()
 	err := pr.in.Feed(p, pr.handleFrames)
+	if pr.claims.total > 0 {
+		pr.updateClaims()
+	}
 	pr.mgr.exec.Lookahead.Release()
 	pr.c.EndReplies()
 	pr.mgr.counters.ChargeTime()
@@ -401,6 +405,7 @@ func (pr *Peer) Close(*netloop.Conn, error) {
 	pr.mgr.req.Queue.Remove(&pr.waiting)
 	pr.lookups.drop()
 	pr.pieces.Drop()
+	pr.updateClaims()
 	pr.lanes.Drop()
 	pr.mgr.shared.Replicator.UnregisterConn(&pr.dedupConn)
 	pr.mgr.req.Waits.CancelAll(pr)

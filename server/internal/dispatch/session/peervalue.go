@@ -23,15 +23,29 @@ type peerLongRequest struct {
 // other frame it returns nil.
 func (pr *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 	id, raw, ok := request.CutID(&h, begun)
-	mayRefuse := ok && h.Type.IsRequest() && !id.Retry // an error would hide that a retried write has run
-	if mayRefuse && !pr.mgr.shared.fitsForwarded(int64(h.Bytes)) {
-		return refusedRequest{pr, h.ID}
-	}
-	plain := h.Type == bus.FrameRequest && h.Flags&(bus.FlagPart|bus.FlagSlots) == 0
-	if !ok || !plain || h.Bytes < replicator.ZeroCopyMin {
+	if !ok || !h.Type.IsRequest() {
 		return nil
 	}
-	a := &peerLongRequest{peer: pr, h: h, id: bytes.Clone(begun[:len(begun)-len(raw)])}
+	mayRefuse := !id.Retry // an error would hide that a retried write has run
+	if !pr.claimMemory(&h, 0) && mayRefuse {
+		return pr.refuse(h.ID)
+	}
+	if sink := pr.streamValue(h, begun[:len(begun)-len(raw)], raw); sink != nil {
+		return sink
+	}
+	if !pr.claimMemory(&h, int64(h.Bytes)) && mayRefuse { // running a buffered request copies it
+		return pr.refuse(h.ID)
+	}
+	return nil
+}
+
+// streamValue returns a sink if the request that begins with raw has a value that can go directly into the keyspace.
+func (pr *Peer) streamValue(h bus.Header, id, raw []byte) bus.Sink {
+	plain := h.Type == bus.FrameRequest && h.Flags&(bus.FlagPart|bus.FlagSlots) == 0
+	if !plain || h.Bytes < replicator.ZeroCopyMin {
+		return nil
+	}
+	a := &peerLongRequest{peer: pr, h: h, id: bytes.Clone(id)}
 	a.rd.SetLimits(request.BusLimits)
 	a.rd.Feed(raw)
 	if _, whole, err := a.rd.Next(); !whole && err == nil {
@@ -71,18 +85,48 @@ func (lr *peerLongRequest) Drop() {
 
 const errNoMemoryOnPrimary = "OOM the request does not fit into the free memory of its key's primary"
 
-// fitsForwarded reports whether there is memory for a forwarded request. The forwarding node has checked only its own:
-// see memoryguard.go.
-func (sh *Shared) fitsForwarded(bytes int64) bool {
-	if bytes < memoryStep {
+// memoryClaims is the memory that a peer's large requests will take, and that no reading shows yet.
+type memoryClaims struct {
+	copies map[uint32]int64 // by frame ID: the bytes that a request needs besides its own
+	total  int64            // the peer's share of memoryGuard.forwarded
+}
+
+// claimMemory counts an arriving request, and reports whether it fits beside those of all peers. The forwarding node
+// has checked only its own memory: see memoryguard.go.
+func (pr *Peer) claimMemory(h *bus.Header, copyBytes int64) bool {
+	if h.Bytes < memoryStep {
 		return true
 	}
+	if pr.claims.copies == nil {
+		pr.claims.copies = map[uint32]int64{}
+	}
+	pr.claims.copies[h.ID] = copyBytes
+	pr.updateClaims()
+	sh := pr.mgr.shared
+	claimed := sh.guard.forwarded.Load() // first, so that bytes which arrive meanwhile are not missed
 	usable, free := sh.Memory.Read()
-	if bytes <= max(free, usable/slackDivisor) {
-		return true
+	return int64(h.Bytes) <= usable/slackDivisor || claimed <= free
+}
+
+// updateClaims releases the claims for the bytes that have arrived, and for the requests that have ended.
+func (pr *Peer) updateClaims() {
+	var total int64
+	for id, copyBytes := range pr.claims.copies {
+		if missing := pr.pieces.Missing(id); missing > 0 {
+			total += int64(missing) + copyBytes
+		} else {
+			delete(pr.claims.copies, id)
+		}
 	}
-	sh.collect() // it may fit when the client tries again
-	return false
+	pr.mgr.shared.guard.forwarded.Add(total - pr.claims.total)
+	pr.claims.total = total
+}
+
+func (pr *Peer) refuse(id uint32) bus.Sink {
+	delete(pr.claims.copies, id)
+	pr.updateClaims()
+	pr.mgr.shared.collect() // it may fit when the client tries again
+	return refusedRequest{pr, id}
 }
 
 // refusedRequest discards a forwarded request, and then replies with an error.

@@ -172,6 +172,7 @@ type partialFrame struct {
 	received int
 	size     int // total bytes, including the header; 0 until the header has arrived
 	sink     Sink
+	deferred bool // Divert is due again
 }
 
 // divertPrefix is how many bytes must arrive before Divert is called: enough for a command and its key.
@@ -194,6 +195,10 @@ func (r *Reassembler) Begin(h *Header) error {
 
 // HasPartial reports whether any long frame is incomplete.
 func (r *Reassembler) HasPartial() bool { return len(r.frames) > 0 }
+
+// Defer has Divert called again with the current frame's next bytes, unless they complete it. Until then, only what
+// has arrived takes memory. Only Divert may call it, and must then return nil.
+func (r *Reassembler) Defer() { r.frames[r.id].deferred = true }
 
 // Missing returns how many bytes of a long frame are still to come, or 0 if it is not arriving. The frame's header must
 // have arrived.
@@ -223,7 +228,7 @@ func (r *Reassembler) Consume(p []byte) (rest, frame []byte, err error) {
 	n := min(r.left, len(p))
 	p, rest = p[:n], p[n:]
 	f := r.frames[r.id]
-	first := f.received < divertPrefix
+	first := f.received < divertPrefix || f.deferred
 	r.left -= n
 	f.received += n
 	switch {
@@ -246,6 +251,7 @@ func (r *Reassembler) Consume(p []byte) (rest, frame []byte, err error) {
 		return rest, f.in, nil
 	case first && f.received >= divertPrefix && r.Divert != nil:
 		h, _, _ := ParseHeader(f.in)
+		f.deferred = false
 		if f.sink = r.Divert(h, f.in[HeaderSize:]); f.sink != nil {
 			f.in = nil
 		}

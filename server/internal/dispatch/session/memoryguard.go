@@ -79,6 +79,7 @@ type memoryGuard struct {
 	headroom int64 // sum of growing and reply over sessions
 
 	waiting       map[*Session]int // the number of the collection that each session needs
+	pausedPeers   []*Peer          // see peermemory.go
 	collections   int              // how many have ended
 	collecting    bool
 	afterEviction int // the number of the first collection that frees the buffers of the last disconnected client
@@ -136,8 +137,12 @@ func (sh *Shared) collect() {
 		g.mu.Lock()
 		g.collections++
 		g.collecting = false
-		waiting := slices.Collect(maps.Keys(g.waiting))
+		waiting, peers := slices.Collect(maps.Keys(g.waiting)), g.pausedPeers
+		g.pausedPeers = nil
 		g.mu.Unlock()
+		for _, pr := range peers {
+			pr.mgr.loop.Post(pr.maybeResume)
+		}
 		for _, s := range waiting {
 			s.postRecheck()
 		}

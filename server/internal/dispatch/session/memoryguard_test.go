@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -313,9 +314,7 @@ func TestForwardedValuesShareFreeMemory(t *testing.T) {
 	set := nodetest.Encode("SET", key, strings.Repeat("x", 4*mb))
 	peer := nodes[0].DialPeer(t, nodes[1])
 	begun := nodetest.EncodeFrame(bus.Header{Type: bus.FrameRequest, ID: 1, Hops: 1}, set)[:bus.ChunkSize]
-	if _, err := peer.Conn.Write([]byte(nodetest.EncodeFrame(bus.Header{Type: bus.FrameChunk, ID: 1}, begun))); err != nil {
-		t.Fatal(err)
-	}
+	sendChunks(t, peer, begun)
 	peer.SendRequest(bus.Header{Type: bus.FrameRequest, ID: 2, Hops: 1}, nodetest.Encode("EXISTS", key))
 	peer.ReadReply() // so the chunk has arrived
 
@@ -327,4 +326,42 @@ func TestForwardedValuesShareFreeMemory(t *testing.T) {
 		c.Send(set)
 		return c.Reply() == "+OK|"
 	})
+}
+
+func TestGarbageRefusesNoForwardedRequest(t *testing.T) {
+	nodes, mem := nodetest.Start(t, 2, 1), new(fakeMemory)
+	mem.free.Store(9 * mb)
+	nodetest.OnLoop(t, nodes[1].Loops[0], func() { nodes[1].Sessions.Memory = mem })
+	c, key, value := nodes[0].Client(t), nodetest.KeyOn(1, 2, "k"), strings.Repeat("0123456", 4*mb/7)
+	for _, step := range [][2]string{{"RPUSH", ":1|"}, {"SET", "+OK|"}} {
+		mem.garbage.Store(9 * mb)
+		c.Send(nodetest.Encode(step[0], key, value))
+		c.WantReply(step[1])
+	}
+	if got := c.Do("GET " + key); !strings.Contains(got, value) {
+		t.Errorf("another value, of %d bytes", len(got))
+	}
+}
+
+func TestSlowCollectionDoesNotHoldALink(t *testing.T) {
+	mem := &slowMemory{finished: make(chan struct{})}
+	nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
+	defer close(mem.finished)
+	nodetest.OnLoop(t, nodes[1].Loops[0], func() { nodes[1].Sessions.Memory = mem })
+	set := nodetest.Encode("SET", nodetest.KeyOn(1, 2, "k"), strings.Repeat("x", 4*mb))
+	peer := nodes[0].DialPeer(t, nodes[1]) // unlike a node, it has no timeout
+	sendChunks(t, peer, nodetest.EncodeFrame(bus.Header{Type: bus.FrameRequest, ID: 1, Hops: 1}, set))
+	if _, reply := peer.ReadReply(); !strings.HasPrefix(reply, "-OOM") {
+		t.Errorf("got %q", reply)
+	}
+}
+
+// sendChunks sends bytes of the long frame with the ID 1.
+func sendChunks(t *testing.T, peer *nodetest.PeerConn, part string) {
+	t.Helper()
+	for chunk := range slices.Chunk([]byte(part), bus.ChunkSize) {
+		if _, err := peer.Conn.Write([]byte(nodetest.EncodeFrame(bus.Header{Type: bus.FrameChunk, ID: 1}, string(chunk)))); err != nil {
+			t.Fatal(err)
+		}
+	}
 }

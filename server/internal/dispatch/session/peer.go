@@ -35,7 +35,7 @@ type Peer struct {
 	pieces      bus.Reassembler   // reassembles large requests
 	ownsPayload bool              // the current request was reassembled, so its buffer is private
 	lanes       proxy.PieceSender // large replies being sent in pieces
-	waiting     wait.Entry        // queued while reading is paused because of the backlog
+	waiting     wait.Entry        // queued while reading is paused for the backlog or a garbage collection
 	claims      memoryClaims
 	closed      bool
 
@@ -58,7 +58,7 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 	pr.mgr.view.RecheckLease()
 	pr.c.BeginReplies()
 	err := pr.in.Feed(p, pr.handleFrames)
-	if pr.claims.total > 0 {
+	if len(pr.claims.frames) > 0 {
 		pr.updateClaims()
 	}
 	pr.mgr.exec.Lookahead.Release()
@@ -75,7 +75,7 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 		return
 	}
 	pr.c.ReadLong(pr.pieces.HasPartial() || pr.in.Coming() >= netloop.LongInput)
-	if !pr.paused() && pr.backlog() > MaxPeerBacklog {
+	if !pr.paused() && (pr.awaitCollection() || pr.backlog() > MaxPeerBacklog) {
 		pr.mgr.req.Queue.Put(&pr.waiting, pr, wait.SlowPeer)
 		c.Pause()
 	}
@@ -332,7 +332,7 @@ func (pr *Peer) Drained(*netloop.Conn) {
 // maybeResume resumes reading once the backlog has halved. The tick calls it too, because Drained does not fire if one
 // write sends everything, and because Post can fail.
 func (pr *Peer) maybeResume() {
-	if pr.paused() && pr.backlog() <= MaxPeerBacklog/2 {
+	if pr.paused() && pr.backlog() <= MaxPeerBacklog/2 && !pr.awaitCollection() {
 		pr.mgr.loop.Post(pr.resume)
 	}
 }

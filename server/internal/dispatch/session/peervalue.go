@@ -28,13 +28,13 @@ func (pr *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 	}
 	mayRefuse := !id.Retry // an error would hide that a retried write has run
 	if !pr.claimMemory(&h, 0) && mayRefuse {
-		return pr.refuse(h.ID)
+		return pr.deferOrRefuse(h.ID)
 	}
 	if sink := pr.streamValue(h, begun[:len(begun)-len(raw)], raw); sink != nil {
 		return sink
 	}
 	if !pr.claimMemory(&h, int64(h.Bytes)) && mayRefuse { // running a buffered request copies it
-		return pr.refuse(h.ID)
+		return pr.deferOrRefuse(h.ID)
 	}
 	return nil
 }
@@ -82,64 +82,3 @@ func (lr *peerLongRequest) Drop() {
 	lr.long.Discard()
 	lr.rd.Release()
 }
-
-const errNoMemoryOnPrimary = "OOM the request does not fit into the free memory of its key's primary"
-
-// memoryClaims is the memory that a peer's large requests will take, and that no reading shows yet.
-type memoryClaims struct {
-	copies map[uint32]int64 // by frame ID: the bytes that a request needs besides its own
-	total  int64            // the peer's share of memoryGuard.forwarded
-}
-
-// claimMemory counts an arriving request, and reports whether it fits beside those of all peers. The forwarding node
-// has checked only its own memory: see memoryguard.go.
-func (pr *Peer) claimMemory(h *bus.Header, copyBytes int64) bool {
-	if h.Bytes < memoryStep {
-		return true
-	}
-	if pr.claims.copies == nil {
-		pr.claims.copies = map[uint32]int64{}
-	}
-	pr.claims.copies[h.ID] = copyBytes
-	pr.updateClaims()
-	sh := pr.mgr.shared
-	claimed := sh.guard.forwarded.Load() // first, so that bytes which arrive meanwhile are not missed
-	usable, free := sh.Memory.Read()
-	return int64(h.Bytes) <= usable/slackDivisor || claimed <= free
-}
-
-// updateClaims releases the claims for the bytes that have arrived, and for the requests that have ended.
-func (pr *Peer) updateClaims() {
-	var total int64
-	for id, copyBytes := range pr.claims.copies {
-		if missing := pr.pieces.Missing(id); missing > 0 {
-			total += int64(missing) + copyBytes
-		} else {
-			delete(pr.claims.copies, id)
-		}
-	}
-	pr.mgr.shared.guard.forwarded.Add(total - pr.claims.total)
-	pr.claims.total = total
-}
-
-func (pr *Peer) refuse(id uint32) bus.Sink {
-	delete(pr.claims.copies, id)
-	pr.updateClaims()
-	pr.mgr.shared.collect() // it may fit when the client tries again
-	return refusedRequest{pr, id}
-}
-
-// refusedRequest discards a forwarded request, and then replies with an error.
-type refusedRequest struct {
-	peer *Peer
-	id   uint32
-}
-
-func (r refusedRequest) Add(_ []byte, last bool) error {
-	if last {
-		request.Fail(r.peer, r.id, errNoMemoryOnPrimary)
-	}
-	return nil
-}
-
-func (refusedRequest) Drop() {}

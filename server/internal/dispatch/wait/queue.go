@@ -17,7 +17,7 @@ const (
 	Order              // a session's next command waits for its earlier ones, whose replies retry it
 	Paused             // a session's next command waits for the end of CLIENT PAUSE
 	SlowClient         // a client must read its replies; checked at each tick
-	SlowPeer           // another node must read its replies; checked at each tick
+	SlowPeer           // another node must read its replies, or its request awaits memory; checked at each tick
 	reasons
 )
 

@@ -51,6 +51,32 @@ func TestVirtualShutdownDeliversPoppedElements(t *testing.T) {
 	})
 }
 
+// TestVirtualShutdownFinishesMultiNodePop stops a node while it pops for a worker whose keys have several primaries, as
+// those of Celery have.
+func TestVirtualShutdownFinishesMultiNodePop(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+		peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
+		far, worker, idle := nodetest.KeyOn(1, 2, "far"), nd.Client(t), nd.Client(t)
+		idle.Want("PING", "+PONG|")
+		worker.Send(nodetest.Cmd("BRPOP " + far + " " + nodetest.KeyOn(0, 2, "near") + " 0"))
+		passive, _ := peer.ReadRequest()
+		peer.SendWakeup(passive.ID, 1)
+		pop := peer.Expect("RPOP " + far)
+
+		closed := make(chan struct{})
+		go func() {
+			nd.CloseClients()
+			close(closed)
+		}()
+		idle.WantClosed()
+		peer.SendReply(pop.ID, "$3\r\njob\r\n")
+		worker.WantReply(nodetest.TakeReply(far, "job"))
+		worker.WantClosed()
+		<-closed
+	})
+}
+
 // TestVirtualShutdownWithdrawsHeldCommands checks that commands held for a failover are cancelled, so that they pop
 // nothing later.
 func TestVirtualShutdownWithdrawsHeldCommands(t *testing.T) {

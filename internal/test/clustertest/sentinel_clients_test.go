@@ -221,7 +221,7 @@ func (r *sentinelRun) restartAll() {
 	})
 }
 
-// checkWrites requires that every acknowledged write is stored, and that every acknowledged job has run.
+// checkWrites requires that every acknowledged write is stored, and that every acknowledged job has reached its worker.
 func (r *sentinelRun) checkWrites() {
 	r.t.Helper()
 	reader := redis.NewClient(&redis.Options{Addr: r.hosts[r.master(r.t)].Addr(), ReadTimeout: replyTimeout})
@@ -242,6 +242,9 @@ func (r *sentinelRun) checkWrites() {
 			lost, repeated = countOutcome(acked, countElements(r.t, reader, w.key()))
 		}
 		r.t.Logf("%-18s %5d acknowledged, %d lost, %d repeated", w.key(), len(acked), lost, repeated)
+		for id, reason := range w.droppedJobs() {
+			r.t.Logf("%-18s dropped job %s, which %s", w.key(), id, reason)
+		}
 		if lost > 0 && !r.mayLose {
 			r.t.Errorf("%s has lost %d acknowledged writes", w.key(), lost)
 		}

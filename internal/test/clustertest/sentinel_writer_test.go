@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -46,6 +48,7 @@ func (c sentinelClient) key() string { return c.name + "-" + c.options() }
 //
 // A client program gets the arguments default|tuned KEY SENTINEL..., and one id on each line of its input. It appends
 // the id to the list KEY, and prints "ok" or "error TEXT". A job queue enqueues a job instead, which prints "ran ID".
+// If its library discards a job that the server has delivered, it prints "dropped ID REASON".
 type sentinelWriter struct {
 	sentinelClient
 	log     tailBuffer
@@ -54,8 +57,9 @@ type sentinelWriter struct {
 
 	mu       sync.Mutex // guards what follows
 	acked    []string
-	ran      map[string]int // how often each job has run
-	progress time.Time      // of the latest acknowledged write, or job that ran
+	ran      map[string]int    // how often each job has run
+	dropped  map[string]string // why the library has discarded each of these jobs
+	progress time.Time         // of the latest acknowledged write, or job that ran
 	phase    writerPhase
 }
 
@@ -69,7 +73,7 @@ type writerPhase struct {
 // startSentinelWriter starts the client, which writes until the test ends.
 func startSentinelWriter(t *testing.T, client sentinelClient, sentinels []string) *sentinelWriter {
 	t.Helper()
-	w := &sentinelWriter{sentinelClient: client, ran: map[string]int{}}
+	w := &sentinelWriter{sentinelClient: client, ran: map[string]int{}, dropped: map[string]string{}}
 	connect, pace := w.startProgram, sentinelWritePace
 	if client.name == "go-redis" {
 		connect = w.connectGoRedis
@@ -150,6 +154,11 @@ func (w *sentinelWriter) readReplies(out io.Reader, replies chan<- error) {
 			w.ran[rest]++
 			w.noteProgress()
 			w.mu.Unlock()
+		case "dropped":
+			id, reason, _ := strings.Cut(rest, " ")
+			w.mu.Lock()
+			w.dropped[id] = reason
+			w.mu.Unlock()
 		default:
 			fmt.Fprintln(&w.log, lines.Text())
 		}
@@ -207,11 +216,19 @@ func (w *sentinelWriter) hasDone(n int) bool {
 	return false
 }
 
-// jobOutcome counts the jobs among ids that have not run, and the repeated runs.
+// jobOutcome counts the jobs among ids that have not reached the worker, and the repeated runs.
 func (w *sentinelWriter) jobOutcome(ids []string) (lost, repeated int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return countOutcome(ids, w.ran)
+	kept := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return w.dropped[id] != "" })
+	return countOutcome(kept, w.ran)
+}
+
+// droppedJobs returns the reason for each job that the library has discarded.
+func (w *sentinelWriter) droppedJobs() map[string]string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return maps.Clone(w.dropped)
 }
 
 func countOutcome(acked []string, applied map[string]int) (lost, repeated int) {

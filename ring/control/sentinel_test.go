@@ -93,6 +93,23 @@ func TestSentinelPins(t *testing.T) {
 	}
 }
 
+func TestSentinelElectionRestoresLostPins(t *testing.T) {
+	s := newSentinelSim("abc")
+	named := s.next()
+	unpinned := s.view
+	s.useAll("a")
+	s.next()
+	s.view = unpinned // the new leader has missed the last view
+	clear(s.state.Nodes)
+	if s.next() != named {
+		t.Fatal("clients moved before any node had reported")
+	}
+	s.start("a")
+	if s.useAll("a"); s.next() != named {
+		t.Error("the new leader pinned clients to other nodes")
+	}
+}
+
 func TestSentinelDeadNodeStaysUnusedAfterElection(t *testing.T) {
 	s := newSentinelSim("abc")
 	s.useAll("b")

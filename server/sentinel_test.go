@@ -31,7 +31,7 @@ type sentinelCluster struct {
 	rdb       *redis.Client
 }
 
-func startSentinelCluster(t *testing.T) *sentinelCluster {
+func startSentinelCluster(t *testing.T, nodeTimeout string) *sentinelCluster {
 	t.Helper()
 	c := new(sentinelCluster)
 	c.Cluster = servertest.StartCluster(t, 3, func(cfg *server.Config) {
@@ -39,7 +39,7 @@ func startSentinelCluster(t *testing.T) *sentinelCluster {
 		c.sentinels = append(c.sentinels, "127.0.0.1:"+port)
 		cfg.Dir, cfg.Password = testenv.FastDir(t), "data"
 		cfg.Settings = map[string]string{
-			"node-timeout": testenv.NodeTimeout("2s"), "sentinel-port": port, "sentinel-requirepass": "lookup", "notify-keyspace-events": "Ex",
+			"node-timeout": testenv.NodeTimeout(nodeTimeout), "sentinel-port": port, "sentinel-requirepass": "lookup", "notify-keyspace-events": "Ex",
 		}
 	})
 	c.rdb = redis.NewFailoverClient(&redis.FailoverOptions{
@@ -127,7 +127,7 @@ func TestSentinelFailover(t *testing.T) {
 	testenv.CheckOnly(t, "waits for a node timeout")
 	t.Parallel()
 	const writers = 4
-	c := startSentinelCluster(t)
+	c := startSentinelCluster(t, "2s")
 	master := c.master(t, -1)
 	if repeated := c.incrementDuring(t, writers, func() { must(t, c.Nodes[master].Close()) }); repeated < 0 || repeated > writers {
 		t.Errorf("%d more increments were applied than acknowledged", repeated)
@@ -140,7 +140,7 @@ func TestSentinelFailover(t *testing.T) {
 func TestSentinelDrainAndShutdown(t *testing.T) {
 	testenv.CheckOnly(t, "moves a third of the slots")
 	t.Parallel()
-	ctx, c := t.Context(), startSentinelCluster(t)
+	ctx, c := t.Context(), startSentinelCluster(t, "5s") // a failover on a busy machine would move the clients
 	master := c.master(t, -1)
 
 	// One subscription at the master gets the expiry events of all nodes.
@@ -187,7 +187,9 @@ func TestSentinelTLS(t *testing.T) {
 		}
 	}).Nodes[0]
 	lookUp := func(config *tls.Config) ([]string, error) {
-		s := redis.NewSentinelClient(&redis.Options{Addr: "127.0.0.1:" + port, TLSConfig: config, MaxRetries: -1, ReadTimeout: time.Minute})
+		s := redis.NewSentinelClient(&redis.Options{
+			Addr: "127.0.0.1:" + port, TLSConfig: config, MaxRetries: -1, DialTimeout: time.Minute, ReadTimeout: time.Minute,
+		})
 		defer s.Close()
 		return s.GetMasterAddrByName(t.Context(), "b").Result()
 	}

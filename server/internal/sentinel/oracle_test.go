@@ -20,6 +20,7 @@ func realSentinel(t *testing.T, password string) *testClient {
 	port, dir := testenv.FreePorts(t, 3), t.TempDir()
 	conf := filepath.Join(dir, "sentinel.conf")
 	text := fmt.Sprintf("port %d\nbind 127.0.0.1\ndir %q\nrequirepass %q\nsentinel monitor mymaster 127.0.0.1 %d 1\n"+
+		"sentinel down-after-milliseconds mymaster 3600000\n"+ // the record of a node that is down has more fields
 		"sentinel known-sentinel mymaster 127.0.0.1 %d %s\n", port, dir, password, port+1, port+2, strings.Repeat("a", 40))
 	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -71,7 +72,8 @@ func TestRepliesAsRedisSentinel(t *testing.T) {
 	similar := []string{"SENTINEL MASTERS", "SENTINEL MASTER mymaster", "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "SENTINEL MYID", "INFO", "HELLO"}
 	for _, password := range []string{"", "secret"} {
 		s, _ := start(t, password)
-		ours, redis := connect(t, s, false), realSentinel(t, password)
+		redis := realSentinel(t, password) // first, so that its start does not count against the time to log in
+		ours := connect(t, s, false)
 		compare := func(normalize func([]byte) string, lines ...string) {
 			for _, line := range lines {
 				ours.send(line)

@@ -92,7 +92,7 @@ func (it Item) ChangeCost() int {
 	if !it.Exists() {
 		return 0
 	}
-	if t, enc := it.e.kind(); t != TypeString && !enc.isObject() {
+	if _, enc := it.e.kind(); enc.isPacked() {
 		return maxBlock + it.unpackedCost()
 	}
 	return maxBlock
@@ -127,7 +127,7 @@ func (it Item) CopyCost() int {
 	}
 	o := it.Object()
 	switch {
-	case o == nil && it.Type() == TypeString:
+	case o == nil && !it.Encoding().isPacked():
 		return BlocksFor(it.Len())
 	case o == nil:
 		return BlocksFor(len(it.e.stored())) + it.unpackedCost()

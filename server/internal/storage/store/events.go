@@ -14,8 +14,9 @@ const (
 	EventExpired
 	EventEvicted
 	EventStream
-	EventMiss // a read did not find its key
-	EventNew  // a key was created
+	EventMiss   // a read did not find its key
+	EventNew    // a key was created
+	EventModule // events of opaque types
 )
 
 // Events holds the enabled event classes and their receiver. It is immutable.

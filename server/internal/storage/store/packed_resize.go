@@ -11,14 +11,11 @@ func (ks *Keyspace) resizePacked(r Ref, it Item, n int) Item {
 	case f != l.flags:
 		return ks.movePacked(r, it, l)
 	case l.flags&formMask == formLarge:
-		p, _, class := it.e.large()
+		_, _, class := it.e.large()
 		if l.external > 1<<class || ks.maps.largeClass(l.external) < class-1 {
 			return ks.movePacked(r, it, l)
 		}
-		old := it.e.externalLen()
-		it.e.putLarge(p, n, class)
-		ks.large.trim(p, l.external, old)
-		ks.addSlotBytes(it.sh, r.Slot, r.DB, ks.maps.largeSize(l.external)-ks.maps.largeSize(old))
+		ks.setLen(r, it, &l)
 	default:
 		if blockSize := classSize(it.sh.mu.pool.classAt(it.r)); l.size > blockSize || blockSize > 2*l.size+wasteMin {
 			return ks.movePacked(r, it, l)
@@ -36,8 +33,6 @@ func (ks *Keyspace) movePacked(r Ref, old Item, l layout) Item {
 		v.size = min(l.size+l.vlen/packedSpareDivisor, maxBlock)
 	}
 	it := ks.newEntry(old.sh, r.Key(), &v)
-	it.e.setAccess(old.e.access())
-	ks.replace(r, old, it)
-	ks.addSlotBytes(it.sh, r.Slot, r.DB, it.sh.entryBytes(it.r)-ks.freeBlocks(old))
+	ks.supersede(r, old, it)
 	return it
 }

@@ -98,7 +98,7 @@ func (s *StagedValue) unregister() bool {
 
 // takeStaged returns the staged block for v, which the caller then owns, or nil if there is none.
 func (ks *Keyspace) takeStaged(v *value) unsafe.Pointer {
-	if ks.staged.n.Load() == 0 || v.vlen < minStagedLen || v.external != v.vlen {
+	if ks.staged.n.Load() == 0 || len(v.bytes) < minStagedLen || v.external != v.vlen {
 		return nil
 	}
 	ks.staged.mu.Lock()

@@ -10,6 +10,7 @@ import (
 //   - An entry that fits in one block (a string or a small collection) is copied.
 //   - A large collection records its own changes (see objectUndo), and is retained if its key drops it.
 //   - A long string is retained when it is overwritten. In-place changes need [UndoLog.RecordRange].
+//   - So is a long opaque value, and [Keyspace.Splice] records its changes.
 //   - A flushed table is retained whole.
 //
 // The shards must therefore know the log while commands run: see [Keyspace.SetUndoLog]. One goroutine at a time may use

@@ -5,13 +5,14 @@ import (
 	"unsafe"
 )
 
-// blockUndo is the undo record of a long string's large block.
+// blockUndo is the undo record of the large block of a string or an opaque value.
 type blockUndo struct {
-	size     int  // the string's length when it was recorded
-	retained bool // no key holds the block; it is kept only for rollback
-	used     int  // bytes in use when the block was retained
-	writable bool // the next change of the string may happen in place
-	ranges   []rangeUndo
+	size      int  // the string's length when it was recorded
+	retained  bool // no key holds the block; it is kept only for rollback
+	used      int  // bytes in use when the block was retained
+	writable  bool // the next change of the string may happen in place
+	ranges    []rangeUndo
+	spliceLog // only for an opaque value
 }
 
 // rangeUndo holds the previous content of an overwritten range.
@@ -76,7 +77,7 @@ func (u *UndoLog) restoreBlock(e entry) bool {
 	if !b.retained {
 		return false
 	}
-	u.ks.large.trim(p, b.size, b.used)
+	u.ks.large.trim(p, b.size, b.undo(&u.ks.large, p, b.used))
 	val := bytesAt(p, b.size)
 	for i := len(b.ranges) - 1; i >= 0; i-- {
 		copy(val[b.ranges[i].from:], b.ranges[i].was)
@@ -96,6 +97,7 @@ func (u *UndoLog) releaseBlock(e entry) {
 
 func (u *UndoLog) dropBlock(p unsafe.Pointer, b *blockUndo) {
 	delete(u.blocks, uintptr(p))
+	u.bytes -= b.bytes()
 	for i := range b.ranges {
 		u.bytes -= len(b.ranges[i].was)
 	}

@@ -26,7 +26,7 @@ type savedForm uint8
 const (
 	savedAbsent savedForm = iota // the key did not exist
 	savedEntry                   // a copy of the entry, including the value
-	savedLong                    // a copy of the entry, whose string stays in its large block
+	savedLong                    // a copy of the entry, whose value stays in its large block
 	savedValue                   // the name, followed by the value
 	savedObject                  // the name, and the collection itself
 )
@@ -44,7 +44,7 @@ func (u *UndoLog) recordExisting(s *slotUndo, k *keyUndo, it Item) {
 	k.entry, k.n = len(s.text), e.keyLen()
 	k.class, k.access = it.sh.mu.pool.classAt(it.r), e.access()
 	long := f&formMask == formLarge
-	if enc.isObject() || long && f&(flagKind|flagExternalKey) != 0 {
+	if enc.isObject() || long && (enc.isPacked() || f&flagExternalKey != 0) {
 		k.key, k.at = k.entry, e.expiry()
 		s.text = append(s.text, e.key()...)
 		if enc.isObject() {

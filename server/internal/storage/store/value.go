@@ -13,12 +13,20 @@ const (
 	TypeZset
 	TypeHash
 	TypeStream
+
+	// FirstOpaque is the first of the types that package command assigns: see opaque.go.
+	FirstOpaque
+	// Types is the number of types that an entry can tell apart.
+	Types = 16
 )
 
-var typeNames = [...]string{"string", "list", "set", "zset", "hash", "stream"}
+// IsOpaque reports whether the store keeps values of the type as plain bytes, although they are no strings.
+func (t Type) IsOpaque() bool { return t >= FirstOpaque }
 
-// String returns the name that TYPE reports.
-func (t Type) String() string { return typeNames[t] }
+var typeNames = [...]string{"string", "list", "set", "zset", "hash", "stream", "opaque"}
+
+// String returns the name that TYPE reports, unless the type is opaque.
+func (t Type) String() string { return typeNames[min(t, FirstOpaque)] }
 
 // Encoding is a value's Redis encoding, as OBJECT ENCODING reports it.
 type Encoding uint8
@@ -46,6 +54,9 @@ func (e Encoding) String() string { return encodingNames[e] }
 
 // isObject reports whether values of the encoding are Objects, not bytes.
 func (e Encoding) isObject() bool { return e >= EncQuicklist }
+
+// isPacked reports whether the encoding is that of a small collection.
+func (e Encoding) isPacked() bool { return e == EncListpack || e == EncIntset }
 
 // kindOf packs a type and an encoding into an entry's kind byte.
 func kindOf(t Type, e Encoding) uint8 { return uint8(t)<<4 | uint8(e) }

@@ -298,10 +298,7 @@ func (ks *Keyspace) Resize(r Ref, it Item, n int, now int64) (Item, []byte) {
 			it = ks.rewrite(r, it, l, it.Value())
 			break
 		}
-		old := it.e.externalLen()
-		it.e.putLarge(p, n, class)
-		ks.large.trim(p, l.external, old)
-		ks.addSlotBytes(it.sh, r.Slot, r.DB, ks.maps.largeSize(l.external)-ks.maps.largeSize(old))
+		ks.setLen(r, it, &l)
 	default:
 		if blockSize := classSize(it.sh.mu.pool.classAt(it.r)); l.size > blockSize || blockSize > 2*l.size+wasteMin {
 			it = ks.rewrite(r, it, l, it.Value())
@@ -332,10 +329,28 @@ func (ks *Keyspace) rewrite(r Ref, it Item, l layout, val []byte) Item {
 		v.size = min(l.size+l.size/2, maxBlock)
 	}
 	it = ks.newEntry(it.sh, r.Key(), &v)
+	ks.supersede(r, old, it)
+	return it
+}
+
+// supersede makes a new entry take the place and the access history of old, and frees old's blocks.
+func (ks *Keyspace) supersede(r Ref, old, it Item) {
 	it.e.setAccess(old.e.access())
 	ks.replace(r, old, it)
 	ks.addSlotBytes(it.sh, r.Slot, r.DB, it.sh.entryBytes(it.r)-ks.freeBlocks(old))
-	return it
+}
+
+// setLen gives a value the length of the layout, which must fit its block and have its form.
+func (ks *Keyspace) setLen(r Ref, it Item, l *layout) {
+	if l.flags&formMask != formLarge {
+		l.putLen(it.e, lengthAt(l.flags))
+		return
+	}
+	p, _, class := it.e.large()
+	old := it.e.externalLen()
+	it.e.putLarge(p, l.vlen, class)
+	ks.large.trim(p, l.external, old)
+	ks.addSlotBytes(it.sh, r.Slot, r.DB, ks.maps.largeSize(l.external)-ks.maps.largeSize(old))
 }
 
 // Delete removes a key that Lookup found. The caller must hold the latch.

@@ -9,7 +9,7 @@
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
-const Current = 19
+const Current = 20
 
 // Each constant is the lowest level at which every node supports the feature.
 const (
@@ -103,4 +103,7 @@ const (
 	DensityEviction = 19
 	// AccessHints: primaries tell their replicas which keys are read.
 	AccessHints = 19
+
+	// ValueTypes: nodes know JSON documents and Bloom filters, and a transaction can check a write before it runs.
+	ValueTypes = 20
 )

@@ -124,7 +124,7 @@ type Key struct {
 // Dump passes all keys to emit, ordered by database, without the keys and hash fields that have expired at now (Unix
 // milliseconds). emit must not retain the slices. Dump must follow Finish.
 func (k *Keyspace) Dump(now int64, emit func(Key) error) error {
-	d := dumper{ks: k.ks, spill: &k.spill, now: now}
+	d := dumper{ks: k.ks, table: k.table, spill: &k.spill, now: now}
 	for i := range d.buffers {
 		d.buffers[i].Dir = k.SpoolDir
 	}
@@ -152,6 +152,7 @@ func (k *Keyspace) Dump(now int64, emit func(Key) error) error {
 type dumper struct {
 	spill   *spill.File
 	ks      *store.Keyspace
+	table   *command.Table
 	now     int64
 	buffers [3]spill.Buffer // for the encodings of one value
 	used    int
@@ -197,7 +198,7 @@ func (d *dumper) serialize(slot uint16, key *Key) error {
 	if err != nil {
 		return err
 	}
-	if key.Value = command.AppendDump(dst, it, trimEvery, d.spill.Trim); it.Type() == store.TypeStream {
+	if key.Value = d.table.AppendDump(dst, it, trimEvery, d.spill.Trim); it.Type() == store.TypeStream {
 		return d.streamForRedis88(it, key)
 	}
 	return nil

@@ -163,6 +163,8 @@ func restoredBytes(val restored) (n int) {
 	switch v := val.(type) {
 	case restoredString:
 		add(v)
+	case restoredOpaque:
+		add(v.bytes)
 	case restoredList:
 		for _, run := range v {
 			n += 2 * len(run)

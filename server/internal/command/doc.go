@@ -35,4 +35,7 @@
 //     and [StorePrepared] are the two halves for a sorted set.
 //
 // The tests of these families are in this package, where they share its harness and run on the complete table.
+//
+// A new data type implements [ValueType]. For lookup, writes, effects and notifications, its handlers need only
+// [Value].
 package command

@@ -52,6 +52,9 @@ func GenerateDocs(w io.Writer, t *Table) error {
 	for i := range t.Len() {
 		if r := t.At(i); len(r.Sub) == 0 || r.Fn != nil || r.Note != "" {
 			title := cmp.Or(groupTitles[r.Group], upper(r.Group[:1])+r.Group[1:])
+			if r.valueType != nil {
+				title = r.valueType.Title
+			}
 			byTitle[title] = append(byTitle[title], r)
 		}
 	}

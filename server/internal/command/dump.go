@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 	"github.com/ringcache/ringcache/server/resp"
@@ -32,24 +31,29 @@ type restored interface {
 	create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item
 }
 
-// dumpTypes has one codec per type. Their codes do not overlap.
+// dumpTypes has one codec per core type. Their codes do not overlap.
 var dumpTypes = slices.Concat([]dumpType{
 	{typ: store.TypeString, codes: []rdb.Type{rdb.TypeString}, encode: encodeString, decode: decodeString},
 }, hashDumps, listDumps, setDumps, zsetDumps, streamDumps)
 
 // appendValue appends the item's RDB type code and contents.
-func appendValue(dst []byte, it store.Item) []byte {
-	i := slices.IndexFunc(dumpTypes, func(t dumpType) bool { return t.typ == it.Type() })
-	return dumpTypes[i].encode(dst, it)
+func (t *Table) appendValue(dst []byte, it store.Item) []byte {
+	if it.Type().IsOpaque() {
+		return t.opaqueType(it).appendValue(dst, it.Value())
+	}
+	return dumpTypeOf(it).encode(dst, it)
 }
 
 // appendExact is appendValue for another ringcache node. It preserves the encoding.
-func appendExact(dst []byte, it store.Item) []byte {
-	i := slices.IndexFunc(dumpTypes, func(t dumpType) bool { return t.typ == it.Type() })
-	if exact := dumpTypes[i].exact; exact != nil {
-		return exact(dst, it)
+func (t *Table) appendExact(dst []byte, it store.Item) []byte {
+	if it.Type().IsOpaque() || dumpTypeOf(it).exact == nil {
+		return t.appendValue(dst, it)
 	}
-	return dumpTypes[i].encode(dst, it)
+	return dumpTypeOf(it).exact(dst, it)
+}
+
+func dumpTypeOf(it store.Item) *dumpType {
+	return &dumpTypes[slices.IndexFunc(dumpTypes, func(t dumpType) bool { return t.typ == it.Type() })]
 }
 
 func encodeString(dst []byte, it store.Item) []byte {
@@ -87,12 +91,12 @@ func keyDump(c *Ctx) {
 	}
 	at := len(c.Out.B)
 	growReply(c, it.Size())
-	c.Out.B = rdb.AppendFooter(appendValue(c.Out.B, it), at)
+	c.Out.B = rdb.AppendFooter(c.Table.appendValue(c.Out.B, it), at)
 	c.Out.InsertBulk(at)
 }
 
 // decodePayload returns the payload's value, or an error reply. Its strings may total at most limit bytes.
-func decodePayload(payload []byte, limit int) (val restored, errText string) {
+func (t *Table) decodePayload(payload []byte, limit int) (val restored, errText string) {
 	r, err := rdb.Open(payload, limit)
 	if err != nil {
 		return nil, errPayload
@@ -101,9 +105,15 @@ func decodePayload(payload []byte, limit int) (val restored, errText string) {
 	if err != nil {
 		return nil, errDumpFormat
 	}
+	if code == rdb.TypeModule {
+		if val, err = t.decodeOpaque(&r); err != nil {
+			return nil, errDumpFormat + ": " + OneLine(err.Error())
+		}
+		return val, ""
+	}
 	for i := range dumpTypes {
-		if t := &dumpTypes[i]; slices.Contains(t.codes, code) {
-			if val, err = t.decode(code, &r); err != nil || r.Remaining() != 0 {
+		if d := &dumpTypes[i]; slices.Contains(d.codes, code) {
+			if val, err = d.decode(code, &r); err != nil || r.Remaining() != 0 {
 				return nil, errDumpFormat
 			}
 			return val, ""
@@ -273,18 +283,17 @@ func dumpRows() []*Row {
 				{"5.0.0", "Accepts `ABSTTL`."},
 				{"5.0.0", "Accepts `IDLETIME` and `FREQ`."},
 			},
-			Note: "Accepts payloads of any Redis or Valkey version whose type it knows, but no arrays, vector sets or module types. " +
+			Note: "Accepts payloads of any Redis or Valkey version whose type it knows, but no arrays, vector sets or types of missing modules. " +
 				"Rejects trailing bytes after the value.",
-			Needs: If(feature.Redis8, func(args [][]byte) bool { return isRedis8Payload(args[3]) }),
-			Fn:    keyRestore,
+			Fn: keyRestore, // for Needs, see setRestoreLevels
 		},
 	}
 }
 
 // SerializedLength returns the size of the value in an RDB file, in bytes. Strings count as uncompressed.
-func SerializedLength(it store.Item) int {
+func (t *Table) SerializedLength(it store.Item) int {
 	if it.Type() != store.TypeString {
-		return len(appendValue(nil, it)) - 1 // excludes the RDB type byte
+		return len(t.appendValue(nil, it)) - 1 // excludes the RDB type byte
 	}
 	n := it.Len()
 	if v, ok := it.Int(); ok && n <= 11 {

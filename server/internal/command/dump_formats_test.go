@@ -181,10 +181,10 @@ func FuzzRestoreNewFormats(f *testing.F) {
 		cl := newCluster(1)
 		for _, version := range []uint16{rdb.MaxVersion, 17, rdb.ValkeyVersion, 81} {
 			payload := versioned(value, version)
-			isRedis8Payload(payload) // must not panic
+			cl.nodes[0].Table.restoreLevel(args("RESTORE", "k", 0, payload)) // must not panic
 			cl.do(args("RESTORE", "k", 0, payload, "REPLACE")...)
 			if dump := cl.do(words("DUMP k")...); string(dump) != "$-1\r\n" {
-				if _, errText := decodePayload(bulk(t, dump), MaxString); errText != "" {
+				if _, errText := cl.nodes[0].Table.decodePayload(bulk(t, dump), MaxString); errText != "" {
 					t.Fatalf("%q became %q: %s", payload, dump, errText)
 				}
 			}

@@ -89,10 +89,10 @@ func (d *incrementalDump) step(dst []byte, it store.Item, members int) (_ []byte
 
 // AppendDump appends the payload of DUMP without its footer. For a large collection other than a stream, it calls
 // between after each batch of elements. The caller must hold the latch.
-func AppendDump(dst []byte, it store.Item, batch int, between func()) []byte {
+func (t *Table) AppendDump(dst []byte, it store.Item, batch int, between func()) []byte {
 	const footerBytes = 10
 	if largeCollectionLen(it) == 0 {
-		return appendValue(dst, it)
+		return t.appendValue(dst, it)
 	}
 	var d incrementalDump
 	for done := false; !done; between() {

@@ -183,7 +183,7 @@ func TestRestoreLongEncodings(t *testing.T) {
 			return c.KS.Lookup(c.KS.Ref(testSlot([]byte(key)), 0, []byte(key)), testNow, 0)
 		}
 		it := find("k")
-		want := appendExact(nil, it)
+		want := c.Table.appendExact(nil, it)
 		var packed store.Packed
 		if it.Type() == store.TypeStream {
 			_, packed = asStream(it).Node(0)
@@ -198,7 +198,7 @@ func TestRestoreLongEncodings(t *testing.T) {
 			t.Errorf("%s: %q", line, reply)
 			continue
 		}
-		if got := appendExact(nil, find("other")); !bytes.Equal(got, want) {
+		if got := c.Table.appendExact(nil, find("other")); !bytes.Equal(got, want) {
 			t.Errorf("%s:\n%q is restored as\n%q, should be\n%q", line, payload, got, want)
 		}
 	}

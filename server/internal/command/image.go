@@ -175,7 +175,7 @@ func emitImage(c *Ctx, r store.Ref, it store.Item, emit func(args ...[]byte)) {
 		return
 	}
 	if it.Type() != store.TypeString {
-		emit(restoreEffect(it)...)
+		emit(c.Table.restoreEffect(it)...)
 		return
 	}
 	key, val, enc := it.Key(), it.Value(), it.Encoding()
@@ -220,9 +220,9 @@ func reencodeEffect(key []byte, to, from store.Encoding) [][]byte {
 	return nil
 }
 
-// restoreEffect returns the RESTORE that recreates a collection.
-func restoreEffect(it store.Item) [][]byte {
-	payload := rdb.AppendFooter(appendExact(dumpBuffer(it), it), 0)
+// restoreEffect returns the RESTORE that recreates a value other than a string.
+func (t *Table) restoreEffect(it store.Item) [][]byte {
+	payload := rdb.AppendFooter(t.appendExact(dumpBuffer(it), it), 0)
 	args := [][]byte{restoreName, it.Key(), strconv.AppendInt(nil, it.ExpireAt(), 10), payload, replaceName, absttlName}
 	if it.Object() != nil {
 		args = append(args, largeName) // a collection that shrank keeps its large encoding

@@ -7,9 +7,11 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// KeyEncoder encodes a key as effects that recreate it on a replica, overwriting any old value. The zero value is ready
-// to use. Buffers are reused, so emitted arguments are valid only during the callback.
+// KeyEncoder encodes a key as effects that recreate it on a replica, overwriting any old value. Buffers are reused,
+// so emitted arguments are valid only during the callback.
 type KeyEncoder struct {
+	Table *Table // needed for the keys of a ValueType
+
 	num     [24]byte
 	payload []byte
 	args    [7][]byte
@@ -26,7 +28,7 @@ func (e *KeyEncoder) Emit(it store.Item, emit func(args [][]byte)) {
 		clear(e.args[:])
 		return
 	}
-	e.payload = rdb.AppendFooter(appendExact(e.payload[:0], it), 0)
+	e.payload = rdb.AppendFooter(e.Table.appendExact(e.payload[:0], it), 0)
 	args := append(e.args[:0], restoreName, it.Key(), strconv.AppendInt(e.num[:0], at, 10), e.payload, replaceName, absttlName)
 	if it.Object() != nil {
 		args = append(args, largeName) // a collection that shrank keeps its large encoding

@@ -43,7 +43,7 @@ func countKeys(c *Ctx, look func(store.Ref) store.Item) {
 
 func keyType(c *Ctx) {
 	if it := c.peek(c.Ref(1)); it.Exists() {
-		c.Out.Simple(it.Type().String())
+		c.Out.Simple(c.Table.TypeName(it))
 	} else {
 		c.Out.Simple("none")
 	}

@@ -138,6 +138,5 @@ func restoreAskingRow() *Row {
 	r.Name, r.Group, r.Since, r.Note = "restore-asking", "server", "3.0.0", ""
 	r.Summary = "Does the same as `RESTORE`. Cluster nodes send it for `MIGRATE`."
 	r.Flags |= Asking | SysCmd
-	r.Needs = Always(feature.Redis8)
 	return r
 }

@@ -23,7 +23,7 @@ import (
 var eventClasses = map[rune]store.EventClass{
 	'g': store.EventGeneric, '$': store.EventString, 'l': store.EventList, 's': store.EventSet, 'h': store.EventHash, 'z': store.EventZset,
 	'x': store.EventExpired, 'e': store.EventEvicted, 't': store.EventStream, 'm': store.EventMiss, 'n': store.EventNew,
-	'A': ^(store.EventMiss | store.EventNew),
+	'd': store.EventModule, 'A': ^(store.EventMiss | store.EventNew),
 }
 
 // SetNotifications applies the notify-keyspace-events setting to ks. Any goroutine may call it.

@@ -3,9 +3,39 @@ package command
 import (
 	"encoding/binary"
 
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/rdbmodule"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )
+
+// setRestoreLevels sets Row.Needs of the commands that take a payload, which depends on the table's value types.
+func (t *Table) setRestoreLevels() {
+	t.LookupName("restore").Needs = t.restoreLevel
+	t.LookupName("restore-asking").Needs = func(args [][]byte) int { return max(feature.Redis8, t.restoreLevel(args)) }
+}
+
+func (t *Table) restoreLevel(args [][]byte) int {
+	if vt := t.payloadType(args[3]); vt != nil {
+		return vt.Level
+	}
+	if isRedis8Payload(args[3]) {
+		return feature.Redis8
+	}
+	return 0
+}
+
+// payloadType returns the value type of a payload, or nil if it has none.
+func (t *Table) payloadType(payload []byte) *registeredType {
+	r, err := rdb.Open(payload, MaxString)
+	if err != nil {
+		return nil
+	}
+	if code, err := r.Type(); err != nil || code != rdb.TypeModule {
+		return nil
+	}
+	return t.typeWithID(rdbmodule.NewReader(&r).ID)
+}
 
 // isRedis8Payload reports whether only nodes of the level feature.Redis8 can decode a payload. The effect of RESTORE
 // carries the client's payload, at best converted for that level, so an older replica would refuse what its primary has

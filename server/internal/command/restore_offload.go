@@ -26,7 +26,7 @@ type decodedPayload struct {
 
 // decodeAnyVersion is decodePayload, but first converts a payload of a newer RDB version. So replicas and journals get
 // only formats that older nodes read.
-func decodeAnyVersion(payload []byte, limit int) (d decodedPayload, errText string) {
+func (t *Table) decodeAnyVersion(payload []byte, limit int) (d decodedPayload, errText string) {
 	var err error
 	d.payload, err = rdbconv.Payload(payload, limit)
 	switch unknown, isUnknown := errors.AsType[*rdb.UnknownError](err); {
@@ -37,7 +37,7 @@ func decodeAnyVersion(payload []byte, limit int) (d decodedPayload, errText stri
 	case err != nil:
 		return d, errDumpFormat
 	}
-	d.val, errText = decodePayload(d.payload, limit)
+	d.val, errText = t.decodePayload(d.payload, limit)
 	return d, errText
 }
 
@@ -51,7 +51,7 @@ func restoredValue(c *Ctx, payload []byte, limit int) decodedPayload {
 			offloadWriteFrom(c, func() keyVersions { return keyVersions{} }, func(c *Ctx) any { return buildPayload(c, slot, payload, limit) })
 			return decodedPayload{}
 		}
-		d, errText := decodeAnyVersion(payload, limit)
+		d, errText := c.Table.decodeAnyVersion(payload, limit)
 		if errText == "" {
 			return d
 		}
@@ -70,7 +70,7 @@ func restoredValue(c *Ctx, payload []byte, limit int) decodedPayload {
 // buildPayload decodes a payload and, if the collection is large, builds it for slot. It returns a *builtValue, a
 // decodedPayload or a payloadError. If the shard is full, it leaves the value unbuilt, and the handler reports that.
 func buildPayload(c *Ctx, slot uint16, payload []byte, limit int) any {
-	d, errText := decodeAnyVersion(payload, limit)
+	d, errText := c.Table.decodeAnyVersion(payload, limit)
 	if errText != "" {
 		return payloadError(errText)
 	}

@@ -104,7 +104,7 @@ type Split uint8
 // The splits.
 const (
 	NoSplit    Split = iota // cannot be split
-	SplitKeys               // every argument after the name is a key
+	SplitKeys               // keys follow the name; each part repeats the arguments behind them
 	SplitPairs              // keys and values alternate after the name
 	SplitGet                // the receiving node fetches each key by GET and runs Row.Gather on the raw replies
 )
@@ -118,6 +118,7 @@ const (
 	InParts                           // send each primary the command for its keys; implied by SplitKeys and SplitPairs
 	InPartsIfAbsent                   // set the keys in parts, after checking that none exists
 	InPartsWithExpiry                 // set the keys in parts with one expiry time, after checking NX or XX
+	InPartsIfValid                    // write in parts, after Row.Check has passed for each key
 	MoveKey                           // transfer the value of the first key to the second
 	MoveMember                        // remove a member from the first set, and add it to the second
 	MoveElement                       // pop from the first list, and push to the second
@@ -208,6 +209,7 @@ type entry struct {
 	subs     index // finds the rows of Row.Sub by name
 
 	replyData replyData
+	valueType *registeredType // nil unless the row belongs to a ValueType
 }
 
 // Deprecation says since which version of Redis a command is deprecated, and by what it is replaced.
@@ -225,6 +227,8 @@ type Fanout struct {
 	// ApplyFn applies an AllPrimaries write as an effect on c.Slot alone, under its latch.
 	ApplyFn Func
 	Gather  func(c *Ctx, replies [][]byte) // for SplitGet: computes the reply from each key's raw GET reply
+	// Check, for InPartsIfValid, changes nothing. It replies with the error that Fn would give, or else with OK.
+	Check Func
 	// QueriesPeersIf reports whether a call without the Admin flag may wait for other nodes. It may be nil.
 	QueriesPeersIf func(args [][]byte, standalone bool) bool
 	// SlotArg extracts the slot of a keyless command that addresses one slot. The slot's primary runs the call, with
@@ -318,6 +322,13 @@ func (r *Row) KeyPositions(args [][]byte, dst []int) ([]int, error) {
 		dst = append(dst, i)
 	}
 	return dst, nil
+}
+
+// SplitArgs divides the arguments of a row that can be split, without the name, into those that belong to its keys and
+// those that every part repeats.
+func (r *Row) SplitArgs(args [][]byte) (keyed, shared [][]byte) {
+	end := len(args) + min(0, r.LastKey+1)
+	return args[1:end], args[end:]
 }
 
 // ValueAt returns the position of the argument that is stored verbatim as the key's value, or 0.

@@ -3,6 +3,7 @@ package command
 import (
 	"math"
 	"strconv"
+	"strings"
 
 	"github.com/ringcache/ringcache/internal/glob"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -98,8 +99,13 @@ func parseCursor(b []byte) (uint64, bool) {
 	return n, err == nil
 }
 
-func (o *scanOptions) matches(it store.Item) bool {
-	return (o.pattern == nil || glob.Match(o.pattern, it.Key())) && (o.typeName == nil || IsWord(o.typeName, it.Type().String()))
+func (o *scanOptions) matches(t *Table, it store.Item) bool {
+	if o.typeName != nil {
+		if name := t.TypeName(it); len(name) != len(o.typeName) || !strings.EqualFold(name, string(o.typeName)) {
+			return false
+		}
+	}
+	return o.pattern == nil || glob.Match(o.pattern, it.Key())
 }
 
 // ownsSlot reports whether this node is the primary of slot.
@@ -192,7 +198,7 @@ func (o *scanOptions) scanSlots(c *Ctx, body *resp.Writer) (frontier uint64, key
 			from = o.cursor << (64 - scanHashBits)
 		}
 		next, seen, done := w.walk(uint16(slot), from, want, func(it store.Item) {
-			if o.matches(it) {
+			if o.matches(c.Table, it) {
 				body.Int(int64(position(slot, c.KS.HashOf(it))))
 				body.Bulk(it.Key())
 				keys++
@@ -312,7 +318,7 @@ func tryKeysPart(c *Ctx) bool {
 	for slot := nextSlot(c, 0); slot < store.Slots; slot = nextSlot(c, slot+1) {
 		bytes, before := len(body.B), n
 		w.walk(uint16(slot), 0, math.MaxInt, func(it store.Item) {
-			if o.matches(it) {
+			if o.matches(c.Table, it) {
 				body.Bulk(it.Key())
 				n++
 			}

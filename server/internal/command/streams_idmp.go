@@ -110,7 +110,7 @@ func applyIdmpSettings(c *Ctx, r store.Ref, it store.Item) {
 		return
 	}
 	asStream(it).ConfigureIdmp(config)
-	c.Emit(r.Slot, r.DB, restoreEffect(it)...)
+	c.Emit(r.Slot, r.DB, c.Table.restoreEffect(it)...)
 }
 
 // streamCfgset implements XCFGSET.

@@ -14,26 +14,31 @@ import (
 type Table struct {
 	Limits Limits // may be changed only before the first command runs
 
-	rows     []*Row // top-level commands, sorted by name
-	all      []*Row // commands and subcommands, by Index
+	rows     []*Row            // top-level commands, sorted by name
+	all      []*Row            // commands and subcommands, by Index
+	types    []*registeredType // by store.Type, from store.FirstOpaque on
 	acl      *acl.Commands
 	index    index
 	internal index // like index, but includes the node-to-node commands
 }
 
-// NewTable builds a table of this package's commands and the given rows. Use it through all.NewTable, which supplies
-// the families that have their own packages. It panics if a row is malformed, or if a family is missing.
-func NewTable(rows []*Row) *Table {
+// NewTable builds a table of this package's commands, the given rows and those of the types. Use it through
+// all.NewTable, which supplies both. It panics if a row is malformed, or if a family is missing.
+func NewTable(rows []*Row, valueTypes ...ValueType) *Table {
+	types, typeRows := registerTypes(valueTypes)
 	rows = slices.Concat(rows, connRows(), keyRows(), expireRows(), waitRows(), multiRows(), scriptRows(), pubsubRows(),
 		dumpRows(), migrateRows(), stringRows(), hashRows(), listRows(), blockingListRows(), blockingZsetRows(), setRows(),
-		zsetRows(), streamRows(), sortRows())
+		zsetRows(), streamRows(), sortRows(), typeRows)
 	for _, group := range Groups {
 		optional := group == "cluster" || group == "sentinel" // these groups have no data commands
 		if !optional && !slices.ContainsFunc(rows, func(r *Row) bool { return r.Group == group }) {
 			panic("the command table lacks the group " + group + ": use all.NewTable")
 		}
 	}
-	return newTable(rows)
+	t := newTable(rows)
+	t.types = types
+	t.setRestoreLevels()
+	return t
 }
 
 func newTable(rows []*Row) *Table {
@@ -99,7 +104,7 @@ func (t *Table) add(r, parent *Row) {
 	}
 }
 
-// Groups are the groups that COMMAND DOCS knows.
+// Groups are the groups that COMMAND DOCS knows, apart from those of value types.
 var Groups = []string{
 	"bitmap", "cluster", "connection", "generic", "geo", "hash", "hyperloglog", "list", "pubsub", "scripting", "sentinel",
 	"server", "set", "sorted-set", "stream", "string", "transactions",
@@ -112,7 +117,7 @@ func (r *Row) validate() string {
 		return "the name is not in lower case"
 	case r.Arity == 0:
 		return "no arity"
-	case !slices.Contains(Groups, r.Group):
+	case r.valueType == nil && !slices.Contains(Groups, r.Group):
 		return fmt.Sprintf("unknown group %q", r.Group)
 	case r.Summary == "" || r.Since == "":
 		return "no summary or since"
@@ -138,8 +143,10 @@ func (r *Row) validate() string {
 		return "split, but not joined"
 	case (r.Split == SplitGet) != (r.Gather != nil):
 		return "Gather and Split disagree"
-	case r.Split == SplitKeys && (r.FirstKey != 1 || r.LastKey != -1 || r.KeyStep != 1):
-		return "SplitKeys, but not every argument is a key"
+	case r.Split == SplitKeys && (r.FirstKey != 1 || r.LastKey >= 0 || r.KeyStep != 1):
+		return "SplitKeys, but no list of keys follows the name"
+	case (r.Strategy == InPartsIfValid) != (r.Check != nil):
+		return "Check and Strategy disagree"
 	case r.Has(Blocking) != (r.TimeoutAt != nil) || r.Has(Blocking) && (r.keyed != keyMany || r.Split != NoSplit || r.Has(Slow)):
 		return "Blocking rows, and no others, have a TimeoutAt, keys found by a list, and are run by one node"
 	case r.Split == SplitPairs && (r.FirstKey != 1 || r.LastKey != -1 || r.KeyStep != 2):

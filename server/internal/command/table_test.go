@@ -93,7 +93,7 @@ func TestMalformedRows(t *testing.T) {
 		"JoinFn":          func(r *Row) { r.Join = JoinCustom },
 		"not joined":      func(r *Row) { r.Split = SplitKeys },
 		"Gather":          func(r *Row) { r.Split = SplitGet },
-		"every argument":  func(r *Row) { r.Split, r.Join = SplitKeys, JoinSum },
+		"list of keys":    func(r *Row) { r.Split, r.Join = SplitKeys, JoinSum },
 		"pairs":           func(r *Row) { r.Split, r.Join = SplitPairs, JoinOK },
 		"first key or":    func(r *Row) { r.FirstKey, r.LastKey = 2, 2 },
 		"the last key":    func(r *Row) { r.LastKey = 5 },

@@ -3,6 +3,7 @@ package command
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -33,9 +34,10 @@ const (
 	execResult     // returns effects that store a command's result; only inside a transaction
 	execEvents     // emits a key's keyspace events; only inside a transaction
 	execPeek       // copies keys for a script; only inside a transaction
+	execCheck      // finds the error of a write without running it; only inside a transaction
 )
 
-var internalNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execAllocates: "exec-fills", execAllSlots: "exec-all", execReadsOwned: "exec-own", watchStart: "watch-marks", watchEnd: "watch-ends", execImage: "exec-image", execResult: "exec-result", execEvents: "exec-events", execPeek: "exec-peek"}
+var internalNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execAllocates: "exec-fills", execAllSlots: "exec-all", execReadsOwned: "exec-own", watchStart: "watch-marks", watchEnd: "watch-ends", execImage: "exec-image", execResult: "exec-result", execEvents: "exec-events", execPeek: "exec-peek", execCheck: "exec-check"}
 
 // The bits of a plan entry's info byte.
 const (
@@ -74,14 +76,15 @@ func (t *Table) internalRows() []*Row {
 		execResult:     {Arity: -3, Flags: ReadOnly | MovableKeys, Keys: resultKeys, Fn: replyResultImage},
 		execEvents:     {Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: emitRequestedEvents},
 		execPeek:       {Arity: -3, Flags: ReadOnly, FirstKey: 2, LastKey: -1, KeyStep: 1, Fn: replyPeek},
+		execCheck:      {Arity: -3, Flags: ReadOnly, FirstKey: 2, LastKey: 2, KeyStep: 1, Fn: replyCheck},
 	}
 	for kind, r := range rows {
 		same := t.index.find([]byte([...]string{
-			execReads: "exec", execWrites: "exec", execAllocates: "exec", execAllSlots: "exec", execReadsOwned: "exec", watchStart: "watch", watchEnd: "unwatch", execImage: "dump", execResult: "dump", execEvents: "dump", execPeek: "dump",
+			execReads: "exec", execWrites: "exec", execAllocates: "exec", execAllSlots: "exec", execReadsOwned: "exec", watchStart: "watch", watchEnd: "unwatch", execImage: "dump", execResult: "dump", execEvents: "dump", execPeek: "dump", execCheck: "dump",
 		}[kind]))
 		r.Name, r.fullName, r.number, r.Group, r.keyed = internalNames[kind], same.fullName, same.number, same.Group, keyMany
 	}
-	rows[execImage].keyed, rows[execEvents].keyed = keyOne, keyOne
+	rows[execImage].keyed, rows[execEvents].keyed, rows[execCheck].keyed = keyOne, keyOne, keyOne
 	return rows
 }
 
@@ -131,7 +134,7 @@ func (p *planReader) watched() bool { return p.info&planWatched != 0 }
 func (p *planReader) generated() bool { return p.info&planGenerated != 0 }
 
 func (t *Table) plannedRow(p *planReader) *Row {
-	if name := string(p.args[0]); p.generated() && (name == internalNames[execImage] || name == internalNames[execResult] || name == internalNames[execEvents] || name == internalNames[execPeek]) {
+	if p.generated() && slices.Contains(internalNames[execImage:], string(p.args[0])) {
 		return t.internal.find(p.args[0])
 	}
 	return t.Lookup(p.args)

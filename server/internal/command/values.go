@@ -2,7 +2,6 @@ package command
 
 import (
 	"math"
-	"slices"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
@@ -33,7 +32,7 @@ func EmitValue(c *Ctx, r store.Ref, it store.Item) {
 	case !it.Exists():
 		c.Emit(r.Slot, r.DB, delName, r.Key())
 	default:
-		c.Emit(r.Slot, r.DB, restoreEffect(it)...)
+		c.Emit(r.Slot, r.DB, c.Table.restoreEffect(it)...)
 	}
 }
 
@@ -48,11 +47,11 @@ func copyValue(c *Ctx, it store.Item, to store.Ref, old store.Item) {
 	}
 	at := it.ExpireAt()
 	if it.Object() == nil {
-		old = c.KS.SetPacked(to, old, it.Type(), it.Encoding(), slices.Clone(it.Value()), at, c.Now)
+		old = c.KS.SetPacked(to, old, it.Type(), it.Encoding(), it.Value(), at, c.Now)
 	} else if obj, ok := c.KS.CopyObject(it, to.Slot); ok {
 		old = c.KS.SetObject(to, deleteIfExists(c, to, old), obj, at, c.Now)
 	} else {
-		old = recreateKey(c, appendExact(dumpBuffer(it), it), to, old, at)
+		old = recreateKey(c, c.Table.appendExact(dumpBuffer(it), it), to, old, at)
 	}
 	EmitValue(c, to, old)
 }
@@ -68,7 +67,7 @@ func deleteIfExists(c *Ctx, r store.Ref, it store.Item) store.Item {
 
 // recreateKey creates a large collection from its serialized value.
 func recreateKey(c *Ctx, value []byte, to store.Ref, old store.Item, at int64) store.Item {
-	val, errText := decodePayload(rdb.AppendFooter(value, 0), math.MaxInt)
+	val, errText := c.Table.decodePayload(rdb.AppendFooter(value, 0), math.MaxInt)
 	if errText != "" {
 		panic("cannot decode an encoded value: " + errText)
 	}

@@ -73,7 +73,7 @@ type WaitQueue struct {
 	deferred      bool      // listed for RetryDeferredWaiters
 	wokenAt       int       // position in waitShard.woken, from 1; 0 if not listed
 	deleteWaiters int       // number of waiters with wakeOnDelete
-	types         [store.TypeStream + 1]int
+	types         [store.FirstOpaque]int
 }
 
 // waitNode is one waiter in one queue.

@@ -174,7 +174,7 @@ func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 	}
 	it := c.KS.Lookup(q.ref, c.Now, store.Reader)
 	for {
-		if !it.Exists() && q.deleteWaiters == 0 || it.Exists() && q.deleteWaiters == 0 && q.types[it.Type()] == 0 {
+		if q.deleteWaiters == 0 && !q.awaitsTypeOf(it) {
 			q.cursor = nil // no waiter matches, so skip the possibly long scan
 		}
 		for q.cursor != nil {
@@ -258,3 +258,8 @@ func (c *Ctx) Retrying() *Waiter { return c.wait.retried }
 
 // maxKeptRetry is the largest reply buffer that retry keeps for reuse, in bytes.
 const maxKeptRetry = 64 << 10
+
+// awaitsTypeOf reports whether the item exists, and some waiter wants its type. None wants an opaque one.
+func (q *WaitQueue) awaitsTypeOf(it store.Item) bool {
+	return it.Exists() && !it.Type().IsOpaque() && q.types[it.Type()] > 0
+}

@@ -21,7 +21,7 @@ func (s *Server) Table() *command.Table { return s.opt.Table }
 // KeySource returns the node's keys, for the "key" and "bigkeys" views.
 func (s *Server) KeySource() *keys.Source {
 	return &keys.Source{
-		Keyspace: s.opt.Keyspace, Map: s.opt.Cluster.Map, Leased: s.leased,
+		Keyspace: s.opt.Keyspace, Map: s.opt.Cluster.Map, Leased: s.leased, Table: s.opt.Table,
 		Primary: func(slot uint16) bool {
 			m := s.opt.Cluster.Map()
 			return m.ID(m.Slots[slot].Primary) == s.opt.Self.ID && m.Slots[slot].Epoch <= s.replicator.AppliedEpoch()

@@ -146,7 +146,7 @@ func TestModuleCategoriesSurviveUpgrades(t *testing.T) {
 			t.Errorf("%q loads as %q", text, stored)
 		}
 		for category := range moduleCategories {
-			if strings.Contains(text, category) {
+			if strings.Contains(text, "@"+category) {
 				t.Errorf("older nodes would take %s in %q for all commands", category, text)
 			}
 		}

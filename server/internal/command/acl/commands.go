@@ -1,25 +1,23 @@
 package acl
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
 
 // Category is a set of command categories. Its bits may change between versions.
-type Category uint32
+type Category uint64
 
 // categoryNames has the order of ACL CAT and COMMAND INFO.
-var categoryNames = [...]string{
+var categoryNames = append([]string{
 	"keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo", "stream",
 	"pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
-}
-
-// AllCategories is the set of all categories.
-const AllCategories Category = 1<<len(categoryNames) - 1
+}, slices.Sorted(maps.Keys(moduleCategories))...)
 
 // CategoryNamed returns the category with a name, in any case and without '@', or 0.
 func CategoryNamed(name string) Category {
-	if i := slices.Index(categoryNames[:], lower(name)); i >= 0 {
+	if i := slices.Index(categoryNames, lower(name)); i >= 0 {
 		return 1 << i
 	}
 	return 0
@@ -69,6 +67,14 @@ func NewCommands(all []*Command, unimplemented []string) *Commands {
 		}
 	}
 	return t
+}
+
+// Categories returns the categories that have commands.
+func (t *Commands) Categories() (set Category) {
+	for _, c := range t.all {
+		set |= c.Categories
+	}
+	return set
 }
 
 // validate checks that a rule names something that exists.

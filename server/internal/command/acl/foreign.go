@@ -15,12 +15,12 @@ var foreignCommands = strings.Fields(`
 	vsim clusterscan client|capa client|import-source cluster|cancelslotmigrations cluster|flushslot
 	cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|syncslots`)
 
-// moduleCategories maps the categories of missing commands to the names that rules store for them: the common prefix of
-// those commands, and '*'. Older nodes would take an unknown category after '-' for all commands, but preserve and
+// moduleCategories maps the categories of modules to the names that rules store for them: the common prefix of
+// their commands, and '*'. Older nodes would take an unknown category after '-' for all commands, but preserve and
 // ignore such a name. It takes effect in a version that has the commands.
 var moduleCategories = map[string]string{
-	"@array": "ar*", "@bloom": "bf.*", "@cms": "cms.*", "@cuckoo": "cf.*", "@json": "json.*", "@search": "ft.*",
-	"@tdigest": "tdigest.*", "@timeseries": "ts.*", "@topk": "topk.*",
+	"array": "ar*", "bloom": "bf.*", "cms": "cms.*", "cuckoo": "cf.*", "json": "json.*", "search": "ft.*",
+	"tdigest": "tdigest.*", "timeseries": "ts.*", "topk": "topk.*",
 }
 
 var errDatabases = errors.New("ringcache cannot restrict a user to some databases: use alldbs, and restrict keys or SELECT, as with -select +select|1")
@@ -28,7 +28,7 @@ var errDatabases = errors.New("ringcache cannot restrict a user to some database
 // resolveModuleCategory completes a rule that names one of moduleCategories, in either spelling.
 func (r *commandRule) resolveModuleCategory() {
 	for category, stored := range moduleCategories {
-		if r.name == category || r.name == stored {
+		if r.name == "@"+category || r.name == stored {
 			r.name, r.prefix = stored, strings.TrimSuffix(stored, "*")
 		}
 	}

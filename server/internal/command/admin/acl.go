@@ -121,10 +121,10 @@ func aclDryRun(c *command.Ctx, s UserStore) {
 func aclCat(c *command.Ctx) {
 	switch len(c.Args) {
 	case 2:
-		writeStrings(c, c.Out.Array, acl.AllCategories.Names())
+		writeStrings(c, c.Out.Array, c.Table.ACL().Categories().Names())
 	case 3:
 		name := command.Preview(c.Args[2])
-		category := acl.CategoryNamed(name)
+		category := acl.CategoryNamed(name) & c.Table.ACL().Categories()
 		if category == 0 {
 			c.Out.Error("ERR Unknown category '" + name + "'")
 			return

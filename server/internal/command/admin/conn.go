@@ -199,7 +199,7 @@ func writeHello(c *command.Ctx) {
 	w.BulkString("role")
 	w.BulkString("master")
 	w.BulkString("modules")
-	w.Array(0)
+	writeModules(c)
 	if zone != "" {
 		w.BulkString("availability_zone")
 		w.BulkString(zone)

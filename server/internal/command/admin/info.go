@@ -21,7 +21,7 @@ type infoSection struct {
 	write     func(w *infoWriter, c *command.Ctx, s *stats.Snapshot)
 }
 
-// infoSections lists the sections in output order. Without modules, "all" and "everything" are the same.
+// infoSections lists the sections in output order. Modules add none, so "all" and "everything" are the same.
 var infoSections = []infoSection{
 	{"server", true, false, infoServer},
 	{"clients", true, true, infoClients},
@@ -30,7 +30,7 @@ var infoSections = []infoSection{
 	{"stats", true, true, infoStats},
 	{"replication", true, false, infoReplication},
 	{"cpu", true, true, infoCPU},
-	{"modules", true, false, func(w *infoWriter, _ *command.Ctx, _ *stats.Snapshot) { w.title("Modules") }},
+	{"modules", true, false, infoModules},
 	{"commandstats", false, false, infoCommandStats},
 	{"errorstats", true, true, infoErrorStats},
 	{"latencystats", false, false, infoLatencyStats},

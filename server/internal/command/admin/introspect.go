@@ -255,7 +255,7 @@ func commandList(c *command.Ctx) {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	case is(args[1], "module"):
-		keep = func(*command.Row) bool { return false } // there are no modules
+		keep = func(r *command.Row) bool { return r.Module() != "" && r.Module() == string(args[2]) }
 	case is(args[1], "aclcat"):
 		cat := strings.ToLower(string(args[2]))
 		keep = func(r *command.Row) bool { return slices.Contains(r.Categories().Names(), cat) }

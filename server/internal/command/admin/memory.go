@@ -184,18 +184,6 @@ func memoryDoctor(c *command.Ctx) {
 	c.Out.Verbatim("txt", report)
 }
 
-// moduleRow defines MODULE. There are no modules, but tools expect MODULE LIST to work.
-func moduleRow() *command.Row {
-	return command.HelpSince(command.Container(&command.Row{
-		Name: "module", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "Depends on the subcommand",
-		Summary: "Inspects modules.", Note: "ringcache cannot load modules.",
-	}, nil, nil, []*command.Row{{
-		Name: "list", Arity: 2, Flags: command.Admin | command.NoScript, Since: "4.0.0", Complexity: "O(1)",
-		Tips: []string{"nondeterministic_output_order"}, Summary: "Returns an empty list.",
-		Fn: func(c *command.Ctx) { c.Out.Array(0) },
-	}}), "5.0.0")
-}
-
 // lolwutRow is LOLWUT: https://redis.io/docs/latest/commands/lolwut/
 func lolwutRow() *command.Row {
 	return &command.Row{

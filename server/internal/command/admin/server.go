@@ -209,7 +209,7 @@ func debugObject(c *command.Ctx) {
 	idle := it.Idle(c.Now)
 	b := append(make([]byte, 0, 128), "Value at:0x0 refcount:1 encoding:"...)
 	b = append(b, it.Encoding().String()...)
-	b = strconv.AppendInt(append(b, " serializedlength:"...), int64(command.SerializedLength(it)), 10)
+	b = strconv.AppendInt(append(b, " serializedlength:"...), int64(c.Table.SerializedLength(it)), 10)
 	b = strconv.AppendInt(append(b, " lru:"...), (c.Now/1000-idle)&(1<<24-1), 10)
 	b = strconv.AppendInt(append(b, " lru_seconds_idle:"...), idle, 10)
 	c.Out.Simple(string(b))

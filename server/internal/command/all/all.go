@@ -1,5 +1,5 @@
-// Package all lists the families of data commands that have their own packages. Nodes, the replay of backups, the
-// generated reference and tests all build their tables here, so each can apply every write that a node replicates.
+// Package all lists the value types and the families of commands that have their own packages. Nodes, backups, imports,
+// the generated reference and tests all build their tables here, so each can apply every write that a node replicates.
 package all
 
 import (
@@ -11,8 +11,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/hll"
 )
 
+var valueTypes = []command.ValueType{}
+
 // NewTable builds a table with every data command. admin is admin.Rows(), or nil where there is no node to administer.
 // Tests can add rows with more.
 func NewTable(admin []*command.Row, more ...*command.Row) *command.Table {
-	return command.NewTable(slices.Concat(bitmap.Rows(), geo.Rows(), hll.Rows(), admin, more))
+	return command.NewTable(slices.Concat(bitmap.Rows(), geo.Rows(), hll.Rows(), admin, more), valueTypes...)
 }

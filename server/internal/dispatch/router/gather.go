@@ -219,6 +219,8 @@ func (rt *Router) primary(slot uint16) int { return int(rt.view.Map.Slots[slot].
 func (rt *Router) scatter(r *request.Request) {
 	s, row, name := &rt.parts, r.Row, r.Args[0]
 	s.src = append(s.src[:0], r.Args[1:]...) // r.Args may alias the parser, which holding a part reuses
+	_, shared := row.SplitArgs(r.Args)
+	shared = s.src[len(s.src)-len(shared):]
 	switch {
 	case row.Split == command.SplitGet:
 		row, name = rt.shared.Table.LookupName("get"), []byte("GET")
@@ -237,6 +239,7 @@ func (rt *Router) scatter(r *request.Request) {
 		sub := request.Request{Row: row, Caller: r.Caller, Hops: r.Hops, Epoch: r.Epoch, Sink: g, Tag: uint32(part), ID: r.ID, Deadline: r.Deadline}
 		// A part lists only its own slots, because the replication barrier and the link visit each of them.
 		s.args, sub.Slots = s.cut.Part(append(s.args[:0], name), part, s.src, row.KeyStep, row.KeyStep)
+		s.args = append(s.args, shared...)
 		s.raw = resp.AppendCommand(s.raw[:0], s.args)
 		if sub.Args, sub.Raw = s.args, s.raw; ring.Index(node) != rt.view.Self {
 			rt.proxy.At(ring.Index(node)).Send(&sub, sub.Slots[0])

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -27,6 +28,8 @@ type Source struct {
 	Primary func(slot uint16) bool
 	// Responsive reports whether a replica is alive and follows its primary.
 	Responsive func(primary, replica ring.NodeID) bool
+	// Table knows the value types.
+	Table *command.Table
 }
 
 // read runs fn under the slot's latch once no transaction locks the slot, so that fn sees no write that may still roll
@@ -55,8 +58,10 @@ func (s *Source) length(it store.Item) int {
 		return new(it.Hash()).Stored()
 	case store.TypeStream:
 		return it.Object().(*store.Stream).Len()
-	default:
+	case store.TypeString:
 		return it.Len()
+	default:
+		return s.Table.ValueTypeOf(it).Len(it.Value())
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -32,7 +33,7 @@ func newTestNode(tb testing.TB) *testNode {
 	n := &testNode{Keyspace: store.New(store.Options{Hash: ring.Hash}), reg: rpc.NewRegistry(rpc.Member{ID: "a", Addr: "a:1"}, nil)}
 	replica := ring.SlotOf([]byte("replica"))
 	responsive := func(_, id ring.NodeID) bool { return id != "dead" }
-	src := &Source{n.Keyspace, func() *ring.Map { return m }, func() bool { return true }, func(slot uint16) bool { return slot != replica }, responsive}
+	src := &Source{n.Keyspace, func() *ring.Map { return m }, func() bool { return true }, func(slot uint16) bool { return slot != replica }, responsive, all.NewTable(nil)}
 	RegisterLoad(n.reg, &fakeSlotSource{})
 	RegisterLookup(n.reg, src)
 	n.stop = RegisterBigKeys(n.reg, src)

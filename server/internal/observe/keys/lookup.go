@@ -116,15 +116,17 @@ func (s *Source) inspect(q keyQuery) (keyInfo, error) {
 		if !it.Exists() {
 			return
 		}
-		info.Exists, info.Type, info.Encoding = true, it.Type().String(), it.Encoding().String()
+		info.Exists, info.Type, info.Encoding = true, s.Table.TypeName(it), it.Encoding().String()
 		info.Bytes, info.Length = it.Size(), s.length(it)
 		if at := it.ExpireAt(); at != 0 {
 			info.TTLMilli = max(at-now, 0)
 		}
-		switch {
-		case it.Type() != store.TypeString:
+		switch vt := s.Table.ValueTypeOf(it); {
+		case it.Type() != store.TypeString && vt == nil:
 		case q.HideValues:
 			info.PreviewHidden = true
+		case vt != nil:
+			preview, info.PreviewCut = vt.Preview(it.Value(), previewBytes)
 		default:
 			preview, info.PreviewCut = prefix(it.Value(), previewBytes)
 		}

@@ -170,7 +170,7 @@ func (c *cursor) step(src *Source, threshold int) {
 		c.seen++
 		if size := it.Size(); size > threshold {
 			name, cut := prefix(it.Key(), maxNameBytes)
-			c.found = append(c.found, &foundKey{name, cut, c.db, c.slot, it.Type().String(), size, src.length(it)})
+			c.found = append(c.found, &foundKey{name, cut, c.db, c.slot, src.Table.TypeName(it), size, src.length(it)})
 		}
 	})
 	if !done {

@@ -36,7 +36,10 @@ type source struct {
 }
 
 func (rep *Replicator) newSource() *source {
-	return &source{ks: rep.host.Keyspace, largeFrom: rep.opt.largeFrom, cluster: rep.host.Cluster, now: time.Now, touched: map[touchedKey]keyChange{}}
+	return &source{
+		ks: rep.host.Keyspace, largeFrom: rep.opt.largeFrom, cluster: rep.host.Cluster, now: time.Now,
+		encoder: command.KeyEncoder{Table: rep.host.Table}, touched: map[touchedKey]keyChange{},
+	}
 }
 
 // touchedKey is a key that an effect changed during a scan. The incomplete replica may get a different result: a

@@ -31,10 +31,41 @@ func planSplit(w *work, c *call) stage {
 	var cut Cut
 	cut.ByNode(c.slots, w.primary, NoNode)
 	order := cut.Order
-	return stage{ops: c.parts(&cut, c.Args[1:], c.Row.Flags, c.Args[0], c.Row.KeyStep), last: true, atomic: c.Row.Has(command.Write), then: func(replies [][]byte) stage {
+	keyed, shared := c.Row.SplitArgs(c.Args)
+	ops := c.parts(&cut, keyed, c.Row.Flags, c.Args[0], c.Row.KeyStep)
+	for i := range ops {
+		ops[i].args = append(slices.Clip(ops[i].args), shared...)
+	}
+	return stage{ops: ops, last: true, atomic: c.Row.Has(command.Write), then: func(replies [][]byte) stage {
 		out := resp.Writer{Proto: int(c.Proto)}
 		c.Row.JoinReplies(&out, replies, order)
 		return finished(out.B)
+	}}
+}
+
+// planChecked plans a write that one key's value can make fail, such as JSON.MSET. No part runs unless all keys pass
+// their checks, because an error in a part would roll back the other commands of a transaction too.
+func planChecked(w *work, c *call) stage {
+	step := c.Row.KeyStep
+	if len(c.Args) != 1+len(c.slots)*step {
+		return finished(w.dryRun(c))
+	}
+	var checks []op
+	byKey := make(map[string]int, len(c.slots))
+	for n := range c.slots {
+		args := c.Args[1+n*step:][:step]
+		i, seen := byKey[string(args[0])]
+		if !seen {
+			i, byKey[string(args[0])] = len(checks), len(checks)
+			checks = append(checks, op{slots: c.slots[n : n+1], flags: command.ReadOnly, args: command.CheckRequest(c.Args[:1]), db: c.DB, proto: 2})
+		}
+		checks[i].args = append(checks[i].args, args...)
+	}
+	return stage{ops: checks, then: func(replies [][]byte) stage {
+		if i := slices.IndexFunc(replies, resp.IsError); i >= 0 {
+			return finished(replies[i])
+		}
+		return planSplit(w, c)
 	}}
 }
 

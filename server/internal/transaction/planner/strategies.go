@@ -11,6 +11,7 @@ var strategies = [...]func(w *work, c *call) stage{
 	command.InParts:           planSplit,
 	command.InPartsIfAbsent:   msetnx,
 	command.InPartsWithExpiry: msetex,
+	command.InPartsIfValid:    planChecked,
 	command.MoveKey:           moveKey,
 	command.MoveMember:        moveMember,
 	command.MoveElement:       moveElement,

@@ -181,6 +181,7 @@ type Plane struct {
 	}
 
 	catalog     Catalog
+	dataLevel   dataLevelRequest
 	discovery   discovery
 	invitations invitations
 	departures  departures
@@ -251,6 +252,7 @@ func newPlane(cfg Config) (*Plane, error) {
 	n.lease.init(n)
 	n.links.init(n)
 	n.catalog.init(n)
+	n.dataLevel.wake = make(chan struct{}, 1)
 	n.invitations.init(n)
 	n.discovery.plane = n
 	n.keyManager = keyManager{plane: n, wake: make(chan struct{}, 1)}

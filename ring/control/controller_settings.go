@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -24,6 +25,17 @@ const importModeSetting, appendOnlySetting = "import-mode", "appendonly"
 
 // A value of policySetting with densitySuffix needs feature.DensityEviction.
 const policySetting, densitySuffix = "maxmemory-policy", "-density"
+
+// dataLevelSetting holds a protocol level in decimal; see datalevel.go.
+const dataLevelSetting = "data-level"
+
+func parseDataLevel(value string) int {
+	if value == "" {
+		return 0
+	}
+	level, _ := strconv.Atoi(value) // 0 after an error
+	return level
+}
 
 // importLeasesSetting holds the leases of imports; see importlease.go.
 const importLeasesSetting = "import-leases"
@@ -59,6 +71,9 @@ func settingLevel(name, value string) int {
 	}
 	if name == overridePrefix+policySetting && strings.HasSuffix(value, densitySuffix) {
 		return feature.DensityEviction
+	}
+	if name == dataLevelSetting {
+		return max(feature.ClusterSettings, parseDataLevel(value))
 	}
 	if name == importLeasesSetting && value != "" {
 		return feature.ImportLeases

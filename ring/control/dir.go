@@ -61,6 +61,8 @@ const (
 	// phaseMemberWithCatalog stands for phaseMember in clusterFile once the cluster has stored users or functions.
 	// Older versions would skip those Raft entries and serve without ACLs. They refuse this phase, and print it.
 	phaseMemberWithCatalog phase = "member; needs ringcache 0.3.0 or later"
+	// phaseMemberWithDataLevel does the same for the versions that do not check clusterState.DataLevel.
+	phaseMemberWithDataLevel phase = "member; needs a ringcache later than 0.3.0"
 )
 
 type nodeState struct {
@@ -85,6 +87,8 @@ type clusterState struct {
 	Rejoining bool `json:"rejoining,omitempty"`
 
 	ShardPorts bool `json:"shard_ports,omitempty"` // the cluster advertises default shard ports
+
+	DataLevel int `json:"data_level,omitempty"` // see datalevel.go
 
 	catalogUsed bool // see phaseMemberWithCatalog
 }
@@ -148,10 +152,13 @@ func (d *Dir) load() error {
 	}
 	switch cs.Phase {
 	case phaseNone, phaseBootstrapping, phaseJoining, phaseMember, phaseRemoved:
-	case phaseMemberWithCatalog:
+	case phaseMemberWithCatalog, phaseMemberWithDataLevel:
 		cs.Phase, cs.catalogUsed = phaseMember, true
 	default:
 		return fmt.Errorf("%w: %s: phase %q", ErrDirState, clusterFile, cs.Phase)
+	}
+	if cs.DataLevel > feature.Current {
+		return errors.New("the cluster of this data directory has stored keys of a newer type: start the newer version of ringcache again")
 	}
 	if (cs.Phase == phaseNone) != (cs.ID == "") || (cs.ID != "" && !isID(cs.ID)) {
 		return fmt.Errorf("%w: %s: cluster id %.50q in phase %q", ErrDirState, clusterFile, cs.ID, cs.Phase)
@@ -285,7 +292,9 @@ func (d *Dir) enterLocked(cluster string, p phase) error {
 	is := *d.cluster.Load()
 	cs := is
 	cs.ID, cs.Phase, cs.Rejoining = cluster, p, is.Phase == phaseRemoved && p == phaseNone
-	cs.catalogUsed = is.catalogUsed && p != phaseNone
+	if p == phaseNone {
+		cs.catalogUsed, cs.DataLevel = false, 0
+	}
 	if is == cs || is.Phase == phaseRemoved && p == phaseMember {
 		return nil
 	}
@@ -306,7 +315,11 @@ func (d *Dir) markCatalogUsed() error {
 
 func (d *Dir) setCluster(cs clusterState) error {
 	stored := cs
-	if cs.catalogUsed && cs.Phase == phaseMember {
+	switch {
+	case cs.Phase != phaseMember:
+	case cs.DataLevel > 0:
+		stored.Phase = phaseMemberWithDataLevel
+	case cs.catalogUsed:
 		stored.Phase = phaseMemberWithCatalog
 	}
 	if err := d.write(clusterFile, stored); err != nil {

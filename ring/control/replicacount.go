@@ -20,6 +20,9 @@ func (pl *Plane) checkCanReadMap(level int) error {
 	if level < feature.Catalog && pl.Map().Catalog.Used() {
 		return fmt.Errorf("%w to 0.3.0 or later, because the cluster has stored users, functions or newer streams", errTooOld)
 	}
+	if level < dataLevelIn(pl.Map()) {
+		return fmt.Errorf("%w, because the cluster has stored keys of a newer type, such as JSON", errTooOld)
+	}
 	for _, s := range pl.Map().Settings {
 		if level < settingLevel(s.Name, s.Value) {
 			if name, ok := strings.CutPrefix(s.Name, overridePrefix); ok {

@@ -88,6 +88,7 @@ func (pl *Plane) startSession() error {
 	p.spawn(pl.staggerElections)
 	p.spawn(pl.peers.persistLoop)
 	p.spawn(pl.catalog.checkpoint)
+	p.spawn(pl.recordDataLevel)
 	p.spawn(pl.keyManager.run)
 	p.spawn(pl.invitations.run)
 	p.spawn(pl.discovery.abandonStalledJoin)

@@ -91,6 +91,16 @@ func (t *Table) ValueTypes() []TypeInfo {
 	return list
 }
 
+// DataLevel returns the highest protocol level of the value types that ks has ever held, or 0.
+func (t *Table) DataLevel(ks *store.Keyspace) (level int) {
+	for _, vt := range t.types {
+		if ks.HadOpaque(vt.tag) {
+			level = max(level, vt.Level)
+		}
+	}
+	return level
+}
+
 // ValueTypeOf returns the type of an existing item, or nil for the six core types.
 func (t *Table) ValueTypeOf(it store.Item) ValueType {
 	if !it.Type().IsOpaque() {

@@ -78,8 +78,9 @@ type Cluster interface {
 	Rebalance(ctx context.Context, req control.RebalanceRequest) (control.RebalancePlan, error)
 	CancelRebalance(ctx context.Context) error
 
-	Level() int    // the protocol level that all nodes support
-	Replicas() int // configured replicas per slot
+	RequireLevel(level int) // keeps out nodes that are too old for the keys
+	Level() int             // the protocol level that all nodes support
+	Replicas() int          // configured replicas per slot
 	// PlanRecovery and Recover rebuild the cluster after a permanent loss of quorum.
 	PlanRecovery(ctx context.Context) (control.Recovery, error)
 	Recover(ctx context.Context, plan string) (control.Recovery, error)
@@ -383,6 +384,7 @@ func (s *Server) ReportAcked(r control.Report) {
 	if s.opt.Keyspace.HadNewStreams() { // an older node could not become their replica
 		s.executor.Scripts.PreventDowngrade()
 	}
+	s.opt.Cluster.RequireLevel(s.opt.Table.DataLevel(s.opt.Keyspace))
 	s.executor.Scripts.LeaseRenewed(s.opt.Cluster.LeaseUntil())
 }
 

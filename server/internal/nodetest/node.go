@@ -140,6 +140,9 @@ func (n *Node) Depart(context.Context, time.Duration) control.Departure {
 // CancelDeparture implements node.Cluster.
 func (n *Node) CancelDeparture() {}
 
+// RequireLevel implements node.Cluster.
+func (n *Node) RequireLevel(int) {}
+
 // IsCurrentIncarnation implements node.Cluster. No other node confirms.
 func (n *Node) IsCurrentIncarnation(context.Context, ring.NodeID) (bool, error) { return false, nil }
 

@@ -12,8 +12,14 @@ import (
 
 // SetOpaque is Set for a value of an opaque type. val may alias any item.
 func (ks *Keyspace) SetOpaque(r Ref, it Item, t Type, val []byte, at, now int64) Item {
+	if !ks.HadOpaque(t) { // a store would contend for the cache line
+		ks.hadOpaque[t].Store(true)
+	}
 	return ks.SetPacked(r, it, t, EncRaw, val, at, now)
 }
+
+// HadOpaque reports whether any key has ever had the opaque type t. It needs no latch.
+func (ks *Keyspace) HadOpaque(t Type) bool { return ks.hadOpaque[t].Load() }
 
 // Splice replaces the bytes [from, to) of an opaque value with n bytes, which it returns for the caller to fill. If
 // their number stays the same, so does their content. Otherwise it is undefined, and the rest of the value moves.

@@ -88,6 +88,7 @@ type Keyspace struct {
 	locks       slotLocks
 	onContended func(slot uint16)
 	newStreams  atomic.Bool // see HadNewStreams
+	hadOpaque   [Types]atomic.Bool
 }
 
 // database holds the per-slot state of one database, in separate arrays so that lookups touch only tables.

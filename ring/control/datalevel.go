@@ -1,0 +1,63 @@
+package control
+
+import (
+	"context"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// The data level is the protocol level that a node needs to hold the cluster's keys. It rises with the first key of a
+// newer type. An older node could neither become a replica nor load a journal, so from then on it cannot join, and its
+// program refuses the members' directories.
+
+// dataLevelRequest passes a level from RequireLevel to recordDataLevel.
+type dataLevelRequest struct {
+	level atomic.Int64
+	wake  chan struct{} // capacity 1
+}
+
+func dataLevelIn(m *ring.Map) int {
+	s, _ := m.Setting(dataLevelSetting)
+	return parseDataLevel(s.Value)
+}
+
+// RequireLevel raises the data level in the background. A node must call it at each lease renewal, with 0 if its own
+// keys need no level, since that retries a failure, and marks the directory after another node has raised the level.
+func (pl *Plane) RequireLevel(level int) {
+	agreed := dataLevelIn(pl.Map())
+	if level > agreed || agreed > pl.dir.cluster.Load().DataLevel {
+		pl.dataLevel.level.Store(int64(max(level, agreed)))
+		signal(pl.dataLevel.wake)
+	}
+}
+
+func (pl *Plane) recordDataLevel(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-pl.dataLevel.wake:
+		}
+		level := int(pl.dataLevel.level.Load())
+		err := pl.dir.raiseDataLevel(level)
+		if err == nil && level > dataLevelIn(pl.Map()) {
+			err = pl.SetSetting(ctx, dataLevelSetting, strconv.Itoa(level))
+		}
+		if err != nil {
+			pl.log.Debug("could not record the data level", "level", level, "err", err)
+		}
+	}
+}
+
+func (d *Dir) raiseDataLevel(level int) error {
+	d.clusterMu.Lock()
+	defer d.clusterMu.Unlock()
+	cs := *d.cluster.Load()
+	if cs.DataLevel >= level {
+		return nil
+	}
+	cs.DataLevel = level
+	return d.setCluster(cs)
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
@@ -64,7 +65,14 @@ func (w *Writer) Uint(n uint64) { w.b = rdb.AppendLength(append(w.b, tagUint), n
 func (w *Writer) Double(f float64) { w.b = rdb.AppendFloat64(append(w.b, tagDouble), f) }
 
 // Bytes appends a string field.
-func (w *Writer) Bytes(s []byte) { w.b = rdb.AppendString(append(w.b, tagString), s) }
+func (w *Writer) Bytes(s []byte) {
+	const long = 1 << 20 // rdb does not compress such a string, and its copy could not be preempted
+	if w.b = append(w.b, tagString); len(s) > long {
+		w.b = longcopy.Append(rdb.AppendLength(w.b, uint64(len(s))), s)
+	} else {
+		w.b = rdb.AppendString(w.b, s)
+	}
+}
 
 // End ends the value, and returns the extended buffer.
 func (w *Writer) End() []byte { return append(w.b, tagEnd) }

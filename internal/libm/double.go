@@ -42,7 +42,7 @@ func (a double) sub(b double) double { return a.add(b.neg()) }
 
 func (a double) mul(b double) double {
 	p := product(a.hi, b.hi)
-	return normalize(p.hi, p.lo+(a.hi*b.lo+a.lo*b.hi))
+	return normalize(p.hi, p.lo+(float64(a.hi*b.lo)+float64(a.lo*b.hi)))
 }
 
 func (a double) times(b float64) double { return a.mul(double{hi: b}) }

@@ -44,15 +44,31 @@ func exp(x double) (m double, k int) {
 // log returns ln x for a positive, finite x. With c = 2^k * roots[n] near x, ln x = ln c + 2 artanh((x-c)/(x+c)).
 func log(x float64) double {
 	fraction, k := math.Frexp(x)
-	n := int(math.RoundToEven(math.Log(2*fraction) * (steps / math.Ln2)))
+	n := nearestRoot(2 * fraction)
 	m := double{hi: 2 * fraction}
 	if n == steps {
 		m.hi, n, k = fraction, 0, k+1
 	}
 	s := m.sub(roots[n]).div(m.add(roots[n]))
 	q := s.hi * s.hi
-	s = s.add(double{hi: s.hi * q * (1.0/3 + q*(1.0/5+q*(1.0/7+q/9)))})
+	series := 1.0/3 + float64(q*(1.0/5+float64(q*(1.0/7+q/9)))) // the conversions prevent fused multiply-adds
+	s = s.add(double{hi: float64(s.hi * q * series)})
 	return lnStep.times(float64((k-1)*steps + n)).add(s.times(2))
+}
+
+// nearestRoot returns the n for which 2^(n/steps) is nearest to an m in [1, 2). It avoids math.Log, whose last bit
+// depends on the architecture.
+func nearestRoot(m float64) (n int) {
+	const halfStep = 1.0054299011128027 // 2^(1/(2*steps))
+	if m *= halfStep; m >= 2 {
+		return steps
+	}
+	for width := steps / 2; width > 0; width /= 2 {
+		if roots[n+width].hi <= m {
+			n += width
+		}
+	}
+	return n
 }
 
 // Exp returns e^x.
@@ -64,7 +80,7 @@ func Exp(x float64) float64 {
 	return special(math.Exp(x), x, 0)
 }
 
-// Log returns the natural logarithm of x.
+// Log returns the natural logarithm of x. All architectures give the same result.
 func Log(x float64) float64 {
 	if x > 0 && isFiniteNonzero(x) {
 		return log(x).hi

@@ -7,11 +7,14 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/bitmap"
+	"github.com/ringcache/ringcache/server/internal/command/bloom"
 	"github.com/ringcache/ringcache/server/internal/command/geo"
 	"github.com/ringcache/ringcache/server/internal/command/hll"
 )
 
-var valueTypes = []command.ValueType{}
+var valueTypes = []command.ValueType{
+	bloom.Type{},
+}
 
 // NewTable builds a table with every data command. admin is admin.Rows(), or nil where there is no node to administer.
 // Tests can add rows with more.

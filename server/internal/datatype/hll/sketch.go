@@ -7,6 +7,8 @@ package hll
 import (
 	"encoding/binary"
 	"math/bits"
+
+	"github.com/ringcache/ringcache/server/internal/datatype/murmur"
 )
 
 // HyperLogLog (Flajolet et al., "HyperLogLog: the analysis of a near-optimal cardinality estimation algorithm", 2007)
@@ -97,31 +99,9 @@ const hashSeed = 0xadc83b19
 
 // Position hashes an element to its register index and rank.
 func Position(element []byte) (index int, rank uint8) {
-	h := murmur64(element, hashSeed)
+	h := murmur.Sum64(element, hashSeed)
 	rest := h>>indexBits | 1<<rankBits
 	return int(h & (NumRegisters - 1)), uint8(bits.TrailingZeros64(rest)) + 1
-}
-
-// murmur64 is MurmurHash64A, by Austin Appleby, as it is on little-endian machines.
-func murmur64(b []byte, seed uint64) uint64 {
-	const (
-		m = 0xc6a4a7935bd1e995
-		r = 47
-	)
-	h := seed ^ uint64(len(b))*m
-	for ; len(b) >= 8; b = b[8:] {
-		k := binary.LittleEndian.Uint64(b) * m
-		k ^= k >> r
-		h = (h ^ k*m) * m
-	}
-	if len(b) > 0 {
-		var tail [8]byte
-		copy(tail[:], b)
-		h = (h ^ binary.LittleEndian.Uint64(tail[:])) * m
-	}
-	h ^= h >> r
-	h *= m
-	return h ^ h>>r
 }
 
 // Registers holds one byte per register, for a sketch or the union of several.

@@ -195,6 +195,8 @@ type Row struct {
 	Secret func(args [][]byte, i int) bool
 	// Action describes a call of a keyless command for the log of operator actions. It may be nil.
 	Action func(args [][]byte) Action
+	// ReplicatedErrors lists the error replies after which Redis still replicates the call. Imports ignore them.
+	ReplicatedErrors []string
 }
 
 // entry holds the fields of a row that the table computes.

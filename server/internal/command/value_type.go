@@ -168,6 +168,12 @@ func (t *Table) decodeOpaque(r *rdb.Reader) (v restoredOpaque, err error) {
 	return v, err
 }
 
+// ModuleValueSize is [Table.CanonicalModuleValue], but returns only the number of bytes that a key would hold.
+func (t *Table) ModuleValueSize(r *rdb.Reader) (int, error) {
+	v, err := t.decodeOpaque(r)
+	return len(v.bytes), err
+}
+
 // CanonicalModuleValue validates a module's value, which r holds from after its type code. It returns the value with
 // its type code, as DUMP would write it. So equal values have equal results, whichever version has encoded them.
 func (t *Table) CanonicalModuleValue(r *rdb.Reader) ([]byte, error) {

@@ -21,6 +21,7 @@ type launcher struct {
 	redisDir, valkeyDir string // "" = search PATH
 	serverCPUs          string // a list for taskset; "" = those of bench
 	secure              security
+	module              string // path of a module for a single Redis or Valkey, or ""
 }
 
 func (l launcher) command(ctx context.Context, name string, args ...string) *exec.Cmd {

@@ -17,13 +17,15 @@ var installHints = map[string]string{
 	"memcached":     "run apt-get install memcached",
 }
 
-func (l *launcher) addProgramFlags(fs *flag.FlagSet) {
-	absolute := func(dir *string) func(string) error {
-		return func(s string) (err error) {
-			*dir, err = filepath.Abs(s)
-			return err
-		}
+// absolute returns the parser of a flag that is a path.
+func absolute(path *string) func(string) error {
+	return func(s string) (err error) {
+		*path, err = filepath.Abs(s)
+		return err
 	}
+}
+
+func (l *launcher) addProgramFlags(fs *flag.FlagSet) {
 	fs.Func("redis", "`directory` of redis-server, redis-cli and redis-benchmark (default: search PATH)", absolute(&l.redisDir))
 	fs.Func("valkey", "`directory` of valkey-server (default: search PATH)", absolute(&l.valkeyDir))
 }
@@ -45,4 +47,11 @@ func (l launcher) requireProgram(program string) error {
 		return fmt.Errorf("%s is %w; %s", l.path(program), errMissing, installHints[program])
 	}
 	return nil
+}
+
+func (l launcher) moduleFlags() []string {
+	if l.module == "" {
+		return nil
+	}
+	return []string{"--loadmodule", l.module}
 }

@@ -43,10 +43,11 @@ type ratioSide struct {
 
 const (
 	ratioCluster = subjectCluster + noColocate
-	ratioBase    = "base " // prefix of a server that runs the build of -base
+	ratioBase    = "base "  // prefix of a server that runs the build of -base
+	withModule   = " with " // separates a peer from the path of a module that it loads
 )
 
-// cpuRatios lists all ratios. Those against -base come first, while both sides have done the same work. They must
+// cpuRatios lists all ratios but typeRatios. Those against -base come first, while both sides have done the same work. They must
 // show the smallest differences, and so have the most rounds.
 func cpuRatios() (list []*cpuRatio) {
 	add := func(name string, depth, rounds int, a, b ratioSide) {
@@ -111,7 +112,10 @@ func parseRatios(args []string, stderr io.Writer) (*ratioOptions, error) {
 	fs.DurationVar(&o.span, "span", 120*time.Millisecond, "approximate duration of one measurement")
 	fs.StringVar(&o.cached, "cached", "", "`path` of the cached binary to measure (default: build this tree)")
 	fs.StringVar(&o.base, "base", "HEAD", "git `revision`, or path of a cached binary, for base/, single/, group/ and maxmemory/")
-	run := fs.String("run", "", "measure only the ratios that match this `regexp`, such as base/, evict/, txn/, bulk/ or LMOVE")
+	run := fs.String("run", "", "measure only the ratios that match this `regexp`, such as base/, evict/, txn/, bulk/, types/ or LMOVE")
+	var jsonModule, bloomModule string
+	fs.Func("json-module", "`path` of valkey-json, without which types/ omits JSON", absolute(&jsonModule))
+	fs.Func("bloom-module", "`path` of RedisBloom, without which types/ omits the comparisons with it", absolute(&bloomModule))
 	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
@@ -123,7 +127,8 @@ func parseRatios(args []string, stderr io.Writer) (*ratioOptions, error) {
 	if err != nil {
 		return nil, fmt.Errorf("-run: %w (%w)", err, errUsage)
 	}
-	if o.ratios = slices.DeleteFunc(cpuRatios(), func(r *cpuRatio) bool { return !pattern.MatchString(r.name) }); len(o.ratios) == 0 {
+	all := append(cpuRatios(), typeRatios(jsonModule, bloomModule)...)
+	if o.ratios = slices.DeleteFunc(all, func(r *cpuRatio) bool { return !pattern.MatchString(r.name) }); len(o.ratios) == 0 {
 		return nil, fmt.Errorf("-run: no ratio matches %q (%w)", *run, errUsage)
 	}
 	return &o, nil

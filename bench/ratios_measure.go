@@ -52,7 +52,9 @@ func (f *keyFamily) appendArg(b []byte, i uint64) []byte {
 }
 
 func (p *ratioServers) get(ctx context.Context, side ratioSide) (s *ratioServer, err error) {
-	server, id := side.server, side.server
+	l, id := p.options.launcher, side.server
+	server, module, _ := strings.Cut(side.server, withModule)
+	l.module = module
 	if side.work.policy != "" {
 		id += " " + side.work.name
 	}
@@ -66,7 +68,7 @@ func (p *ratioServers) get(ctx context.Context, side ratioSide) (s *ratioServer,
 		name += ":" + p.options.cached
 	}
 	s = new(ratioServer)
-	if s.subject, err = p.options.startSubject(ctx, p.dir, name, 0); err != nil {
+	if s.subject, err = l.startSubject(ctx, p.dir, name, 0); err != nil {
 		return nil, err
 	}
 	p.running[id] = s

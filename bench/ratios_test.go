@@ -18,7 +18,7 @@ func TestRatios(t *testing.T) {
 	if testenv.Soak() {
 		testenv.Tool(t, "redis-server")
 		testenv.Tool(t, "valkey-server")
-		pattern, want = ".", len(cpuRatios())
+		pattern, want = ".", len(cpuRatios())+len(typeRatios("", ""))
 	}
 	o, err := parseRatios(strings.Fields("-trials 1 -rounds 1 -keys 3000 -span 1ms -run "+pattern), t.Output())
 	if err != nil {
@@ -52,6 +52,11 @@ func TestConfidenceInterval(t *testing.T) {
 func TestParseRatios(t *testing.T) {
 	if o, err := parseRatios([]string{"-run", "txn/LMOVE"}, io.Discard); err != nil || len(o.ratios) != 1 {
 		t.Errorf("-run txn/LMOVE gave %+v, %v", o, err)
+	}
+	for flags, want := range map[string]int{"": 2, "-bloom-module b.so": 6, "-json-module j.so": 14} {
+		if o, err := parseRatios(strings.Fields("-run types/ "+flags), io.Discard); err != nil || len(o.ratios) != want {
+			t.Errorf("%q gave %+v, %v", flags, o, err)
+		}
 	}
 	for _, bad := range []string{"-trials 0", "-rounds -1", "-keys 0", "-span 0s", "-run (", "-run nothing", "more"} {
 		if o, err := parseRatios(strings.Fields(bad), io.Discard); !errors.Is(err, errUsage) {

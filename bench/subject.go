@@ -165,7 +165,7 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 		err = fmt.Errorf("unknown subject; use one of %s, or the path of a cached binary (%w)", strings.Join(knownSubjects, ", "), errUsage)
 	case kind == subjectRedis || kind == subjectValkey:
 		s.name = kind
-		err = s.startRedis(ctx, journal...)
+		err = s.startRedis(ctx, append(journal, l.moduleFlags()...)...)
 	case kind == subjectProxy:
 		err = s.startProxy(ctx)
 	case kind == subjectMemcached:

@@ -36,7 +36,7 @@ var refusedDirectives = map[string]string{
 
 // ignoredDirectives are unsupported redis.conf lines that are safe to skip, each with an optional warning.
 var ignoredDirectives = map[string]string{
-	"loadmodule":               "ignored, because modules are not supported: the module's commands do not exist",
+	"loadmodule":               "ignored, because modules cannot be loaded: MODULE LIST shows those that are built in",
 	"list-max-ziplist-entries": "",
 	"list-max-ziplist-value":   "",
 	"lua-replicate-commands":   "",

@@ -25,6 +25,8 @@ var newerNames = map[string]string{
 // newerIgnored are the settings of Redis 7.4 to 8.8 and of Valkey up to 9.1 that have no effect, whatever their value.
 var newerIgnored = strings.Fields(`
 	active-defrag-cycle-us aof-load-corrupt-tail-max-size array-slice-size array-sparse-kmax array-sparse-kmin
+	bf-error-rate bf-expansion-factor bf-initial-size
+	cf-bucket-size cf-expansion-factor cf-initial-size cf-max-expansions cf-max-iterations
 	cluster-announce-client-ipv4 cluster-announce-client-ipv6 cluster-announce-client-port
 	cluster-announce-client-tls-port cluster-blacklist-ttl cluster-compatibility-sample-ratio
 	cluster-config-save-behavior cluster-databases cluster-manual-failover-timeout cluster-message-gossip-perc
@@ -40,6 +42,9 @@ var newerIgnored = strings.Fields(`
 	slowlog-entry-max-string-len
 	tls-auto-reload-interval unixsocketgroup vset-force-single-threaded-execution`)
 
+// fixedValues has the newerIgnored settings for which a node always uses Redis's default.
+var fixedValues = map[string]string{"bf-error-rate": "0.01", "bf-expansion-factor": "2", "bf-initial-size": "100"}
+
 // newerEventLetters are the classes of notify-keyspace-events that Redis 8 has added.
 const newerEventLetters = "aocSTIV"
 
@@ -47,6 +52,9 @@ const newerEventLetters = "aocSTIV"
 func ignoredWarning(name, value string) string {
 	if name == "hide-user-data-from-log" && strings.EqualFold(value, "yes") {
 		return name + " has no effect: the log may show a request that crashed the node, and what scripts log"
+	}
+	if fixed, ok := fixedValues[name]; ok && value != fixed {
+		return name + " has no effect: a node always uses " + fixed
 	}
 	return ""
 }

@@ -28,7 +28,7 @@ type importCmd struct {
 	DB              []int    `placeholder:"N" help:"Import only these databases."`
 	Match           []string `sep:"none" placeholder:"PATTERN" help:"Import only keys that match this glob pattern. Repeatable."`
 	Exclude         []string `sep:"none" placeholder:"PATTERN" help:"Skip keys that match this glob pattern. Repeatable."`
-	SkipUnsupported bool     `xor:"skip" help:"Report keys that cannot be imported, such as those of modules, instead of stopping."`
+	SkipUnsupported bool     `xor:"skip" help:"Report keys that cannot be imported, such as vector sets, instead of stopping."`
 	Rate            rate     `placeholder:"MB/s" help:"Limit on the snapshot data written per second, in MB or as a size such as 500KB. Default: unlimited."`
 
 	Method string      `enum:"auto,psync,scan" default:"auto" placeholder:"auto|psync|scan" help:"How to read a server. The default, auto, uses SCAN if PSYNC is refused."`

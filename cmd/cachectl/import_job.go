@@ -26,6 +26,7 @@ type importJob struct {
 
 	target     *transfer.Target // nil in a dry run without a cluster
 	settings   transfer.Settings
+	level      int                 // its protocol level, or 0 without a cluster
 	evicts     bool                // a full target would evict keys instead of refusing writes
 	keepsKeys  bool                // the target has keys that the import does not flush
 	ownsMode   bool                // this job must turn import-mode off
@@ -72,6 +73,7 @@ func (j *importJob) openTarget() error {
 		return err
 	}
 	j.target = transfer.NewTarget(j.addr, j.login, status)
+	j.level = j.target.Level()
 	if err = j.target.CheckClientPort(j.ctx); err == nil && !j.flags.VerifyOnly {
 		j.settings, err = j.target.Settings(j.ctx)
 	}
@@ -107,7 +109,7 @@ func (j *importJob) explain(err error) error {
 func (j *importJob) newImport() *transfer.Import {
 	return &transfer.Import{
 		Filter: j.filter, MaxPayload: j.settings.MaxPayload, SpoolDir: j.flags.SpoolDir, KeepExpired: j.flags.Follow,
-		SkipUnsupported: j.flags.SkipUnsupported || j.flags.DryRun,
+		SkipUnsupported: j.flags.SkipUnsupported || j.flags.DryRun, Level: j.level,
 	}
 }
 

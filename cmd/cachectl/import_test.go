@@ -23,7 +23,7 @@ import (
 const (
 	rdbEnd     = "\xff\x00\x00\x00\x00\x00\x00\x00\x00" // without a checksum
 	rdbExpired = "\xfc\x01\x00\x00\x00\x00\x00\x00\x00"
-	rdbModule  = "\x07\x03doc\x81\x45\xe2\x52\x38\xdf\x91\x2c\x00\x00" // the key doc, of the type ReJSON-RL
+	rdbModule  = "\x07\x03doc\x81\xbd\xe7\x2d\xa2\xbb\x1e\xb4\x00\x00" // the key doc, of the type vectorset
 )
 
 func rdbString(key, value string) string {
@@ -158,7 +158,7 @@ func TestImportBadFiles(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 	}
-	target.imports(rdbPath(t, rdbModule, rdbEnd)+" --merge --skip-unsupported", "1 unsupported key", "ReJSON-RL", "exit 0")
+	target.imports(rdbPath(t, rdbModule, rdbEnd)+" --merge --skip-unsupported", "1 unsupported key", "vectorset", "exit 0")
 	target.imports(rdbPath(t, "\x10\x01h\x03bad", rdbEnd)+" --merge", `key "h"`, "exit 1")
 }
 

@@ -37,6 +37,7 @@ func (j *importJob) compare() (verify.Report, error) {
 	defer j.showProgress("compared", func() keyProgress { return *progress.Load() })()
 	o := verify.Options{
 		Filter: j.filter, SpoolDir: j.flags.SpoolDir, AllowExtra: j.flags.Merge, SkipUnsupported: j.flags.SkipUnsupported,
+		Level:    j.level,
 		Progress: func(keys, done, total int64) { progress.Store(&keyProgress{keys, min(done, total), total}) },
 	}
 	if j.file == nil {

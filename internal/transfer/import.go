@@ -24,6 +24,7 @@ type Import struct {
 	Filter     Filter
 	Rate       int64  // bytes of names and serialized values per second; 0 for no limit
 	MaxPayload int64  // see Settings; 0 means MaxValueBytes
+	Level      int    // see Target.Level; 0 if the target has all types
 	SpoolDir   string // holds a large value; "" for the system's temporary directory
 
 	// KeepExpired also sends keys whose TTL has passed, because a later write of the source may extend it. The target
@@ -183,6 +184,7 @@ func (im *Import) admit(e *Entry) (bool, error) {
 
 // obstacle returns why the target cannot hold a key, or "".
 func (im *Import) obstacle(e *Entry) string {
+	CheckValueType(e, im.Level)
 	switch {
 	case e.Kind == rdbfile.Unsupported:
 		return fmt.Sprintf("its type is %s; %s", e.Type, e.Reason)

@@ -12,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 	"github.com/ringcache/ringcache/internal/transfer/split"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/replay"
 )
 
 const (
@@ -24,22 +25,31 @@ const (
 
 func (im *Import) maxArgument() int64 { return cmp.Or(im.MaxPayload, MaxValueBytes) }
 
+func restoreBytes(e *Entry) int64 { return int64(e.Payload.Len()+len(e.Key)) + restoreOverhead }
+
 // fitsRestore reports whether the target accepts a key as one RESTORE.
 func (im *Import) fitsRestore(e *Entry) bool {
 	return e.Size <= MaxValueBytes && int64(e.Payload.Len()) <= min(im.maxArgument(), MaxValueBytes)
 }
 
-// inPieces reports whether a key should be sent in pieces.
+// inPieces reports whether a key should be sent in pieces. Those of module types cannot be.
 func (im *Import) inPieces(e *Entry) bool {
+	if replay.IsValueType(e.Type) {
+		return false
+	}
 	size := int64(e.Payload.Len())
 	largeCollection := e.Type != "string" && max(size, e.Size) > wholeBytes
-	return largeCollection || !im.fitsRestore(e) || size+int64(len(e.Key))+restoreOverhead > im.maxArgument()
+	return largeCollection || !im.fitsRestore(e) || restoreBytes(e) > im.maxArgument()
 }
 
 // sizeObstacle returns why a key can be sent neither whole nor in pieces, or "".
 func (im *Import) sizeObstacle(e *Entry) string {
 	if int64(len(e.Key)) > im.maxArgument() {
 		return "its name exceeds the target's proto-max-bulk-len or client-query-buffer-limit of " + humanize.Bytes(im.maxArgument())
+	}
+	if replay.IsValueType(e.Type) && restoreBytes(e) > im.maxArgument() {
+		return fmt.Sprintf("its type is %s, which needs one RESTORE of %s; the target's proto-max-bulk-len or client-query-buffer-limit is %s",
+			e.Type, humanize.Bytes(restoreBytes(e)), humanize.Bytes(im.maxArgument()))
 	}
 	if !im.fitsRestore(e) {
 		if err := split.Commands(flatPayload(e), "", im.maxArgument(), func([]string) error { return nil }); err != nil {

@@ -107,7 +107,7 @@ func replays(row *command.Row) bool {
 	return row.Has(command.Write) && row.Keyed() && !row.RunsScript()
 }
 
-// Run runs a command in a database below Databases. An error reply becomes the error.
+// Run runs a command in a database below Databases. An error reply becomes the error, but see [IsReplicatedError].
 func (c *Commands) Run(db int, args [][]byte) error {
 	if command.IsWord(args[0], "function") {
 		return c.changeLibraries(args)
@@ -129,7 +129,9 @@ func (c *Commands) Run(db int, args [][]byte) error {
 		c.keys.ks.MaintainSlice(maintainBudget)
 	}
 	if resp.IsError(c.ctx.Out.B) {
-		return errors.New(string(bytes.TrimSpace(c.ctx.Out.B[1:])))
+		if text := string(bytes.TrimSpace(c.ctx.Out.B[1:])); !slices.Contains(row.ReplicatedErrors, text) {
+			return errors.New(text)
+		}
 	}
 	return nil
 }

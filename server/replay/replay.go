@@ -1,5 +1,6 @@
 // Package replay turns the records of backup streams and journals into keys. It applies them to a scratch keyspace with
-// the code that loads a node's journal. [Commands] does the same for Redis's append-only files.
+// the code that loads a node's journal. [Commands] does the same for Redis's append-only files. The package also
+// tells the tools which types of modules are built in.
 //
 // The package exists because cachectl cannot import server/internal. It is not a stable API.
 package replay

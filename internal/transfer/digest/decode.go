@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/ringcache/ringcache/internal/rdbmodule"
 	"github.com/ringcache/ringcache/server/rdb"
+	"github.com/ringcache/ringcache/server/replay"
 )
 
 // maxTextBytes is the longest text that is held as a whole. It exceeds every number and HyperLogLog.
@@ -101,9 +103,18 @@ func (d *decoder) value(t rdb.Type) {
 	case rdb.TypeStreamListpacks, rdb.TypeStreamListpacks2, rdb.TypeStreamListpacks3, rdb.TypeStreamListpacks4, rdb.TypeStreamListpacks5:
 		d.Type = "stream"
 		d.stream(t)
+	case rdb.TypeModule:
+		d.module()
 	default:
 		d.err = fmt.Errorf("%w: unsupported type %d", rdb.ErrFormat, t)
 	}
+}
+
+func (d *decoder) module() {
+	ahead := d.in
+	d.Type = rdbmodule.NewReader(&ahead).ID.Name()
+	value := read(d, func() ([]byte, error) { return replay.CanonicalModuleValue(&d.in) })
+	d.Length, d.sums[Content] = int64(len(value)), hash(value)
 }
 
 func (d *decoder) list(t rdb.Type) {

@@ -2,7 +2,8 @@
 // the server that wrote it. Ordered elements are chained, and the hashes of unordered ones are added up.
 //
 // The hashes have 64 bits and a random seed, so digests are comparable only within a process. The decoders are separate
-// from those of RESTORE on purpose: a verification would not notice a bug that both share.
+// from those of RESTORE on purpose: a verification would not notice a bug that both share. Only the types of modules
+// have no second decoder.
 package digest
 
 import (
@@ -48,7 +49,7 @@ func (a Aspect) String() string {
 // Digest summarizes a value.
 type Digest struct {
 	Type    string // as TYPE replies
-	Length  int64  // in elements, or for a string in bytes
+	Length  int64  // in elements, or for a string or a module's type in bytes
 	Untimed bool   // set by the caller if the payload's DeliveryTimes are inexact
 
 	sums      [aspects]uint64

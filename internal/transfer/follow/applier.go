@@ -15,6 +15,7 @@ import (
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/endpoint"
 	"github.com/ringcache/ringcache/internal/transfer/psync"
+	"github.com/ringcache/ringcache/server/replay"
 )
 
 const (
@@ -194,7 +195,7 @@ func execute(ctx context.Context, c *client.Conn, requests [][]string) error {
 
 func firstRefusal(requests [][]string, replies []client.Value) error {
 	for i := range replies {
-		if err := replies[i].Err(); err != nil {
+		if err := replies[i].Err(); err != nil && !replay.IsReplicatedError(requests[i][0], replies[i].Str) {
 			return refused(requests[i], err)
 		}
 	}

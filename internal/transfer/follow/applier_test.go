@@ -147,3 +147,11 @@ func TestApplier(t *testing.T) {
 		}
 	})
 }
+
+func TestReplicatedErrorIsNoRefusal(t *testing.T) {
+	for text, refused := range map[string]bool{"ERR non scaling filter is full": false, "ERR the Bloom filter would exceed maxmemory": true} {
+		if err := firstRefusal([][]string{{"BF.ADD", "f", "a"}}, []client.Value{{Kind: client.KindError, Str: text}}); (err != nil) != refused {
+			t.Errorf("%s: got %v", text, err)
+		}
+	}
+}

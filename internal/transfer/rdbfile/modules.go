@@ -3,9 +3,11 @@ package rdbfile
 import (
 	"encoding/binary"
 	"fmt"
+
+	"github.com/ringcache/ringcache/internal/rdbmodule"
 )
 
-const noModules = "module types are not supported"
+const noModules = "this module type is not supported"
 
 // Tags of the items in module data.
 const (
@@ -48,8 +50,8 @@ func refuseOpaqueValue(in *input) (empty bool) {
 	return false
 }
 
-// moduleName reads the ID of a module's type: a name of 9 characters, and a version of 10 bits.
-func moduleName(in *input) string { return unpackName(in.length()>>10, 9, alphanumeric+"-_") }
+// moduleName reads the ID of a module's type.
+func moduleName(in *input) string { return rdbmodule.ID(in.length()).Name() }
 
 // skipKeyMetadata reads what modules have attached to a key, and returns the names of its classes. A class has a name
 // of 4 characters, and 8 bits of version and flags.

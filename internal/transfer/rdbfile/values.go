@@ -1,6 +1,9 @@
 package rdbfile
 
-import "github.com/ringcache/ringcache/server/rdb"
+import (
+	"github.com/ringcache/ringcache/server/rdb"
+	"github.com/ringcache/ringcache/server/replay"
+)
 
 // layout describes one encoding of a type.
 type layout struct {
@@ -25,13 +28,15 @@ func layoutOf(t rdb.Type, version uint16) *layout {
 func (l *layout) describe(in *input, e *Entry) {
 	e.Kind, e.Type, e.Reason = Key, l.name, l.unsupported
 	if l.name == "" {
-		e.Type = moduleName(in)
+		if e.Type = moduleName(in); !replay.IsValueType(e.Type) {
+			e.Reason, in.capture = noModules, nil
+		}
 	}
 	in.elements, in.stringBytes = 0, 0
 	if l.skip(in) {
 		e.Kind = Empty
 	}
-	if l.unsupported != "" {
+	if e.Reason != "" {
 		e.Kind = Unsupported
 	}
 	e.Elements, e.Size = int64(in.elements), int64(in.stringBytes)
@@ -76,7 +81,7 @@ var layouts = [256]layout{
 	rdb.TypeStreamListpacks5:    {name: "stream", skip: stream(rdb.TypeStreamListpacks5)},
 
 	rdb.TypeArray:       {name: "array", skip: skipArray, unsupported: "arrays are not supported"},
-	rdb.TypeModule:      {skip: skipModuleValue, unsupported: noModules},
+	rdb.TypeModule:      {skip: skipModuleValue},
 	rdb.TypeModulePreGA: {name: "module", skip: refuseOpaqueValue, unsupported: noModules},
 
 	rdb.TypeBitmap:        {name: "bitmap", skip: skipBitmap, unsupported: "compressed bitmaps are not supported"},

@@ -35,6 +35,7 @@ type Options struct {
 	Filter     transfer.Filter // applies to the keys of both sides
 	AllowExtra bool            // the target may have additional keys and libraries, as after a merge
 	SpoolDir   string          // holds a large value; "" for the system's temporary directory
+	Level      int             // as in transfer.Import
 	// SkipUnsupported ignores keys of types that ringcache lacks. Otherwise they count as missing.
 	SkipUnsupported bool
 	// Progress, if not nil, is called after each batch with the number of keys compared, and with the sum of the
@@ -191,6 +192,9 @@ func (v *verifier) addEntry(ctx context.Context, e *transfer.Entry) (err error) 
 		return nil
 	case e.SpoolErr != nil:
 		return e.SpoolErr
+	}
+	transfer.CheckValueType(e, v.Level)
+	switch {
 	case e.Kind == rdbfile.Key:
 		if source.Digest, err = digest.Of(e.Payload.Take()); err != nil {
 			return fmt.Errorf("key %.200q of the source: %w", e.Key, err)

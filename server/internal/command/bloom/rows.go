@@ -56,6 +56,8 @@ func addRows() []*command.Row {
 			Name: "bf.add", Arity: 3, Flags: writes, Fn: add, Complexity: perItem,
 			Summary: "Adds an item to a Bloom filter, which it creates if needed.",
 			Params:  []command.Param{item},
+
+			ReplicatedErrors: []string{"ERR " + errFull.Error(), "ERR " + errCannotGrow.Error()},
 		},
 		{
 			Name: "bf.madd", Arity: -3, Flags: writes | command.Superlinear, Fn: madd, Complexity: perItems,

@@ -55,15 +55,19 @@ func (Type) Encode(w *rdbmodule.Writer, value []byte) {
 	}
 	for _, s := range filter(value).oldestFirst() {
 		p := s.params()
-		w.Uint(p.capacity)
-		w.Double(p.errorRate)
-		w.Uint(p.hashes)
-		w.Double(p.bitsPerItem)
-		w.Uint(p.bits)
-		w.Uint(p.exponent)
-		w.Bytes(s.bitmap())
-		w.Uint(p.items)
+		p.encode(w, s.bitmap())
 	}
+}
+
+func (p *params) encode(w *rdbmodule.Writer, bitmap []byte) {
+	w.Uint(p.capacity)
+	w.Double(p.errorRate)
+	w.Uint(p.hashes)
+	w.Double(p.bitsPerItem)
+	w.Uint(p.bits)
+	w.Uint(p.exponent)
+	w.Bytes(bitmap)
+	w.Uint(p.items)
 }
 
 // Decode implements [command.ValueType].

@@ -32,7 +32,7 @@
 //     [Ctx.Offload].
 //   - Long writes: a handler asks [Ctx.TryOffloadWrite] and calls [OffloadWrite]. It then runs a second time, and
 //     stores [PreparedValue]. The worker can read keys with [CopyArgs], [SetUpWorker] and [IfUnchanged]. [BuildZset]
-//     and [StorePrepared] are the two halves for a sorted set.
+//     and [StorePrepared] are the two halves for a sorted set. [Ctx.OffloadParse] only decodes a long argument.
 //
 // The tests of these families are in this package, where they share its harness and run on the complete table.
 //

@@ -29,7 +29,7 @@ func (c *Ctx) CheckEffect(slot uint16, args [][]byte) error {
 		return ErrUnknownEffect
 	case row.Flags&(Write|FreesMemory) == Write && !c.KS.HasAmpleCapacity(set) && !c.KS.HasCapacity(set, blocksFor(args)):
 		return errShardFull
-	case bytes.EqualFold(args[0], restoreName) && !IsSlowEffect(args):
+	case bytes.EqualFold(args[0], restoreName) && !c.Table.IsSlowEffect(args):
 		if _, errText := c.Table.decodePayload(args[3], math.MaxInt); errText != "" {
 			return errors.New(errText)
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"runtime"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/rdbconv"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -111,23 +112,43 @@ func emitRestore(c *Ctx, r store.Ref, at, payload []byte, large bool) {
 	c.ReplicateAs(r.Slot, r.DB, args...)
 }
 
-// LongPayload returns the payload of a large RESTORE effect, or nil.
-func LongPayload(args [][]byte) []byte {
-	if len(args) < 4 || len(args[3]) < longArgument || !IsWord(args[0], "restore") {
+// LongPayload returns argument 3 of a RESTORE, or of a command with Row.Parse, if it is long. Otherwise it returns nil.
+func (t *Table) LongPayload(args [][]byte) []byte {
+	if len(args) < 4 || len(args[3]) < longArgument {
+		return nil
+	}
+	if row := t.Lookup(args); row == nil || row.Parse == nil && row.Name != "restore" {
 		return nil
 	}
 	return args[3]
 }
 
-// IsSlowEffect reports whether an effect builds a large collection.
-func IsSlowEffect(args [][]byte) bool { return LongPayload(args) != nil }
+// IsSlowEffect reports whether an effect builds a large value.
+func (t *Table) IsSlowEffect(args [][]byte) bool { return t.LongPayload(args) != nil }
+
+// OffloadParse starts Row.Parse on a worker if argument 3 is long, and reports whether it did. The handler must then
+// return. It runs a second time, and finds the result in [PreparedValue].
+func (c *Ctx) OffloadParse() bool {
+	payload := c.Table.LongPayload(c.Args)
+	if payload == nil || c.Prepared != nil || !c.TryOffloadWrite(len(payload)/payloadBytesPerElement, 0, 0) {
+		return false
+	}
+	parse, args := c.Row.Parse, slices.Clone(c.Args) // only requests that own their buffer are offloaded
+	offloadWriteFrom(c, func() keyVersions { return keyVersions{} }, func(*Ctx) any { return parse(args) })
+	return true
+}
 
 // PrepareEffect calls apply, which may apply the effect args. If that is much work, it first releases the slot's latch,
 // which the caller holds, and builds the effect's value, if any.
 func (c *Ctx) PrepareEffect(slot uint16, args [][]byte, apply func()) {
 	set := c.KS.SetOf(slot)
-	if payload := LongPayload(args); payload != nil {
-		prepareUnlatched(c, set, func(c *Ctx) any { return buildPayload(c, slot, payload, math.MaxInt) }, apply)
+	if payload := c.Table.LongPayload(args); payload != nil {
+		prepareUnlatched(c, set, func(c *Ctx) any {
+			if parse := c.Table.Lookup(args).Parse; parse != nil {
+				return parse(args)
+			}
+			return buildPayload(c, slot, payload, math.MaxInt)
+		}, apply)
 		return
 	}
 	if IsBulkEffect(args) {

@@ -176,6 +176,9 @@ type Row struct {
 	Fn     Func                     // nil for containers, rows with only a PartFn, and commands that the session runs
 	SlowIf func(args [][]byte) bool // reports whether to treat this call as Slow
 	Sub    []*Row
+	// Parse lets a worker decode a long argument 3 of a single-key write, on primaries and replicas. It may be nil, and
+	// must depend only on args. See [Ctx.OffloadParse].
+	Parse func(args [][]byte) any
 
 	Block
 

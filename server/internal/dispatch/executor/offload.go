@@ -175,7 +175,7 @@ func (j *job) storeOffloaded(r *request.Request, work func(c *command.Ctx)) {
 	if r.Sent = true; !r.OwnsRaw { // the second dispatch releases the write ID
 		j.r.Raw = bytes.Clone(r.Raw)
 	} else {
-		payload = command.LongPayload(r.Args)
+		payload = e.Ctx.Table.LongPayload(r.Args)
 	}
 	transfer := e.shared.Ownership.Replicator.PreSendRetained(e.Ctx.Slot, payload, j.expectTransfer())
 	j.onWorker(work, func() {

@@ -55,7 +55,7 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 		return false
 	}
 	ps := &PreSend{job: e.newJob(SlowData, r), slot: slot}
-	if !command.IsSlowEffect(r.Args) { // otherwise storeOffloaded sends the payload while it is being decoded
+	if !e.Ctx.Table.IsSlowEffect(r.Args) { // otherwise storeOffloaded sends the payload while it is being decoded
 		ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, arg, len(arg), ps.expectTransfer())
 	}
 	ps.onWorker(func(*command.Ctx) {

@@ -171,7 +171,7 @@ func (t *target) needsWorker(args [][]byte) bool {
 // isLong reports whether an effect builds a large collection, or belongs to a write whose bulk effects have started the
 // backlog. Such a write is exempt from Options.Buffer, as it is on the primary.
 func (t *target) isLong(args [][]byte) bool {
-	return t.bulk > maxBulkEffects || command.IsSlowEffect(args)
+	return t.bulk > maxBulkEffects || t.ctx.Table.IsSlowEffect(args)
 }
 
 func (t *target) Unlock(slot uint16) { t.ctx.KS.UnlockSlot(slot) }

@@ -4,7 +4,6 @@ import (
 	"unsafe"
 
 	"github.com/ringcache/ringcache/replication"
-	"github.com/ringcache/ringcache/server/internal/command"
 )
 
 // ZeroCopyMin is the size in bytes from which borrowing an argument beats copying it.
@@ -53,7 +52,7 @@ func within(p, all []byte) bool {
 // borrowedArg returns the index of an effect's long and shared argument that streams need not copy, or 0.
 func (rep *Replicator) borrowedArg(args [][]byte) int {
 	long := len(args) - 1
-	if long > replication.PayloadArg && command.IsSlowEffect(args) && rep.supportsRetained() {
+	if long > replication.PayloadArg && rep.host.Table.IsSlowEffect(args) && rep.supportsRetained() {
 		long = replication.PayloadArg
 	}
 	if rep.findBorrowed(args[long]) == nil {

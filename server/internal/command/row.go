@@ -179,6 +179,8 @@ type Row struct {
 	// Parse lets a worker decode a long argument 3 of a single-key write, on primaries and replicas. It may be nil, and
 	// must depend only on args. See [Ctx.OffloadParse].
 	Parse func(args [][]byte) any
+	// BoundedIf reports whether a call is exempt from the flags Amplifies and Superlinear. It may be nil.
+	BoundedIf func(args [][]byte) bool
 
 	Block
 
@@ -286,8 +288,14 @@ func (r *Row) RunsScript() bool { return r.Has(scripted) }
 // CallsFunction reports whether the row calls a function.
 func (r *Row) CallsFunction() bool { return r.Has(callsFunction) }
 
-// HasUnboundedWork reports whether a call can take long even if its keys and arguments are small.
-func (r *Row) HasUnboundedWork() bool { return r.Flags&(Amplifies|Superlinear) != 0 }
+// HasUnboundedWork reports whether a call can take long even if its keys and arguments are small. With nil args,
+// it answers for any call.
+func (r *Row) HasUnboundedWork(args [][]byte) bool {
+	if r.Flags&(Amplifies|Superlinear) == 0 {
+		return false
+	}
+	return r.BoundedIf == nil || !r.ArityOK(len(args)) || !r.BoundedIf(args)
+}
 
 // Has reports whether the row carries all of the flags f.
 func (r *Row) Has(f Flag) bool { return r.Flags&f == f }

@@ -144,8 +144,9 @@ func encodedName(kind internalKind) []byte {
 }
 
 // AllocatesUnbounded reports whether a short call can allocate any amount of memory.
-func (r *Row) AllocatesUnbounded() bool {
-	return r.Has(Amplifies) || r.Has(DenyOOM) && (r.ExtraBytes != nil || r.Has(StoresResult))
+func (r *Row) AllocatesUnbounded(args [][]byte) bool {
+	amplifies := r.Has(Amplifies) && r.HasUnboundedWork(args)
+	return amplifies || r.Has(DenyOOM) && (r.ExtraBytes != nil || r.Has(StoresResult))
 }
 
 // txnScriptState lets a transaction on an event loop roll back and restart if one of its scripts runs too long.

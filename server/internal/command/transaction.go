@@ -223,7 +223,7 @@ func (t *Table) transactionConsumes(args [][]byte) bool {
 // HasUnboundedWork reports whether [Row.HasUnboundedWork] is true of any command of a transaction.
 func (t *Table) HasUnboundedWork(args [][]byte) bool {
 	for p := readPlan(args); p.next(); {
-		if row := t.plannedRow(&p); !p.watched() && row != nil && row.HasUnboundedWork() {
+		if row := t.plannedRow(&p); !p.watched() && row != nil && row.HasUnboundedWork(p.args) {
 			return true
 		}
 	}

@@ -229,7 +229,7 @@ func (s *txnStore) isShort(slots []uint16, row *command.Row, args [][]byte, db i
 	if s.driver.runner.loop == nil {
 		return true
 	}
-	unbounded := row.HasUnboundedWork() || row.IsTransaction() && s.ctx.Table.HasUnboundedWork(args)
+	unbounded := row.HasUnboundedWork(args) || row.IsTransaction() && s.ctx.Table.HasUnboundedWork(args)
 	return !unbounded && !row.AllSlots() && s.visitsAtMost(slots, row, args, db, shortStepBytes)
 }
 

@@ -96,7 +96,7 @@ func (s *txnStore) mayRunBatched(m *wholeCall) bool {
 	case row.IsTransaction(), row.OneKey() && row.Has(command.Write), command.IsPointAccess(row, m.Args):
 		return true
 	default:
-		return !row.HasUnboundedWork() && s.visitsAtMost(m.Slots, row, m.Args, m.caller.DB, maxBatchedVisit)
+		return !row.HasUnboundedWork(m.Args) && s.visitsAtMost(m.Slots, row, m.Args, m.caller.DB, maxBatchedVisit)
 	}
 }
 

@@ -94,7 +94,7 @@ func (b *batch) steps(w *writes, client command.Caller, primaryOf func(slot uint
 	}
 	for i := range b.calls {
 		c := &b.calls[i]
-		w.beginCall(c.Row, c.by)
+		w.beginCall(c.Row, c.by, c.Row.AllocatesUnbounded(c.Args))
 		keys := c.Args[1:]
 		if c.Row.OneKey() {
 			keys = keys[:1]

@@ -94,7 +94,7 @@ func (c *call) batchable() bool {
 	if !simpleKeys {
 		return false
 	}
-	return !c.Row.HasUnboundedWork() && !c.Row.Has(command.PubSub) && sizeOf(c.Args) <= maxBatchBytes
+	return !c.Row.HasUnboundedWork(c.Args) && !c.Row.Has(command.PubSub) && sizeOf(c.Args) <= maxBatchBytes
 }
 
 // deferrable reports whether the script may go on without the reply. A batch cannot limit the size of returned data.
@@ -113,6 +113,7 @@ func (a *attempt) flush() bool {
 // await passes the batch and then the plan of c, if any, to the driver. It returns the reply to c, or nil inline.
 func (a *attempt) await(plan txn.Work, c *call) []byte {
 	next := pending{waits: true, flushes: !a.batch.empty(), plan: plan, row: c.Row, by: c.by}
+	next.amplifies = plan != nil && c.Row.AllocatesUnbounded(c.Args)
 	if a.inline {
 		a.pending, a.pending.final = next, len(a.replay.log) == a.w.script.MaxCalls() && c.Row.OneKey() && !a.batch.guesses
 		return nil

@@ -12,14 +12,15 @@ import (
 
 // pending is what a script has passed to the driver: first its batch, and then one planned call. Each is optional.
 type pending struct {
-	flushes bool // the driver owns the batch
-	plan    txn.Work
-	row     *command.Row
-	by      caller
-	steps   int  // steps issued for plan
-	waits   bool // the script waits for reply
-	final   bool // the script makes no further call
-	reply   []byte
+	flushes   bool // the driver owns the batch
+	plan      txn.Work
+	row       *command.Row
+	by        caller
+	amplifies bool // see command.Row.AllocatesUnbounded
+	steps     int  // steps issued for plan
+	waits     bool // the script waits for reply
+	final     bool // the script makes no further call
+	reply     []byte
 }
 
 // next implements [Work.Next].
@@ -94,7 +95,7 @@ func (a *attempt) nextOfPlan(results [][]byte) []txn.Step {
 	p := &a.pending
 	if p.steps == 0 {
 		a.w.heavy = a.w.heavy || !isSimple(p.row)
-		a.writes.beginCall(p.row, p.by)
+		a.writes.beginCall(p.row, p.by, p.amplifies)
 		p.plan.Begin()
 		txn.SetTime(p.plan, a.now)
 	}
@@ -128,7 +129,7 @@ func isSimple(row *command.Row) bool {
 		return true
 	}
 	fixedKeys := row.Route == command.ByKey && row.Keys == nil
-	return fixedKeys && !row.HasUnboundedWork() && !row.Has(command.StoresResult)
+	return fixedKeys && !row.HasUnboundedWork(nil) && !row.Has(command.StoresResult)
 }
 
 // abort ends the attempt with a rollback.

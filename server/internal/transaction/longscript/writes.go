@@ -42,14 +42,16 @@ type writes struct {
 	dirty      []int // primaries where the current script, which has no flags, wrote without a maxmemory check
 
 	// The remaining fields describe the current command.
-	row     *command.Row
-	by      caller
-	exempt  bool  // the earlier commands stayed within maxExempt
-	targets []int // primaries that were sent a write
+	row       *command.Row
+	by        caller
+	amplifies bool  // see command.Row.AllocatesUnbounded
+	exempt    bool  // the earlier commands stayed within maxExempt
+	targets   []int // primaries that were sent a write
 }
 
-func (w *writes) beginCall(row *command.Row, by caller) {
-	w.row, w.by, w.exempt, w.targets = row, by, w.charged < maxExempt, w.targets[:0]
+func (w *writes) beginCall(row *command.Row, by caller, amplifies bool) {
+	w.row, w.by, w.amplifies = row, by, amplifies
+	w.exempt, w.targets = w.charged < maxExempt, w.targets[:0]
 }
 
 // admit accounts for write steps, and marks those exempt from maxmemory. It returns false beyond maxWritten.
@@ -91,7 +93,7 @@ func (w *writes) skipsOOMCheck(primary int) bool {
 func (w *writes) charge(bytes int) {
 	w.bytes += bytes
 	w.charged += max(bytes, minCharge)
-	if w.row.AllocatesUnbounded() {
+	if w.amplifies {
 		w.charged += maxExempt
 	}
 }

@@ -21,7 +21,7 @@ func (w *work) offload(c *call) bool {
 	for _, reply := range c.replies {
 		n += len(reply)
 	}
-	mayBeSlow := n >= offloadMin || c.composed && c.Row.HasUnboundedWork()
+	mayBeSlow := n >= offloadMin || c.composed && c.Row.HasUnboundedWork(c.Args)
 	if !mayBeSlow || w.planner.Go == nil || w.id == (writeid.ID{}) {
 		return false
 	}

@@ -10,10 +10,12 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/bloom"
 	"github.com/ringcache/ringcache/server/internal/command/geo"
 	"github.com/ringcache/ringcache/server/internal/command/hll"
+	"github.com/ringcache/ringcache/server/internal/command/json"
 )
 
 var valueTypes = []command.ValueType{
 	bloom.Type{},
+	json.Type{},
 }
 
 // NewTable builds a table with every data command. admin is admin.Rows(), or nil where there is no node to administer.

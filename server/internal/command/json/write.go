@@ -1,0 +1,156 @@
+package json
+
+import (
+	"math"
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/json/jsondoc"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// writing adapts the handler of a write. The handler must not reply before it has found its errors.
+func writing(fn handler) command.Func {
+	return func(c *command.Ctx) {
+		if c.OffloadParse() {
+			return
+		}
+		h := newCall().bind(c, c.Args)
+		err := h.open(1)
+		if err == nil {
+			if h.eval.Budget = workFor(len(h.doc)); c.Applying() {
+				h.liftLimits()
+			}
+			err = fn(h)
+		}
+		h.finish(err)
+	}
+}
+
+// open makes argument i the current key.
+func (h *call) open(i int) error {
+	var ok bool
+	if h.key, ok = h.ctx.WriteValue(i); !ok {
+		return errKeyType
+	}
+	if h.doc = nil; h.key.Exists() {
+		h.doc = h.key.Bytes()
+	}
+	return nil
+}
+
+// parsedArgs is the result of a command.Row.Parse.
+type parsedArgs struct {
+	values jsondoc.Parsed
+	err    error
+}
+
+// parseOnWorker adapts a function that parses the values of a write. The worker may be a replica's, so the handler
+// checks the exact size.
+func parseOnWorker(parse func(*call) (jsondoc.Parsed, error)) func([][]byte) any {
+	return func(args [][]byte) any {
+		values, err := parse(&call{args: args, maxSize: maxDecodedSize})
+		return parsedArgs{values, err}
+	}
+}
+
+// parsedOr returns the values that a worker has parsed, or else those of parse.
+func (h *call) parsedOr(parse func(*call) (jsondoc.Parsed, error)) (jsondoc.Parsed, error) {
+	if p, ok := command.PreparedValue(h.ctx).(parsedArgs); ok {
+		return p.values, p.err
+	}
+	return parse(h)
+}
+
+// plan prepares the edits of h.doc for h.editor.Commit, and returns its future size.
+func (h *call) plan(matches []jsondoc.Offset, edit jsondoc.EditFunc) (size int, err error) {
+	size, err = h.editor.Plan(h.doc, matches, h.maxSize, edit)
+	if err == nil && size > len(h.doc) && h.ctx.ExceedsMaxMemory(size) {
+		err = errOOM
+	}
+	return size, err
+}
+
+// edit plans and commits edits, which invalidates h.doc.
+func (h *call) edit(matches []jsondoc.Offset, edit jsondoc.EditFunc) error {
+	_, err := h.plan(matches, edit)
+	if err == nil {
+		h.editor.Commit(&h.key)
+	}
+	return err
+}
+
+func (h *call) notify() { h.key.Notify(h.ctx.Row.Name) }
+
+type span struct{ from, to int32 }
+
+// updateFunc returns the edit of one match, and appends its reply to h.replies. It skips a match by not replying.
+type updateFunc func(v jsondoc.Value) (jsondoc.Edit, error)
+
+// update edits the matches of a path, and fills h.spans.
+func (h *call) update(path []byte, fn updateFunc) error {
+	matches, err := h.find(path)
+	if err != nil {
+		return err
+	}
+	h.replies, h.printer.Limit = resp.Writer{B: h.replies.B[:0], Proto: h.out.Proto}, math.MaxInt
+	h.spans = slices.Grow(h.spans[:0], len(matches))[:len(matches)]
+	err = h.edit(matches, func(i int, v jsondoc.Value) (jsondoc.Edit, error) {
+		from := len(h.replies.B)
+		edit, err := fn(v)
+		h.spans[i] = span{int32(from), int32(len(h.replies.B))}
+		if err == nil && len(h.replies.B) > from {
+			err = h.spend(editCost + len(v)/scanPerUnit)
+		}
+		return edit, err
+	})
+	if err == nil && len(h.replies.B) > 0 {
+		h.notify()
+	}
+	return err
+}
+
+// editCost is the work of editing one small value, in the units of jsonpath.Evaluator.
+const editCost = 8
+
+// lastReply returns the reply for the last match that update has not skipped, or nil.
+func (h *call) lastReply() []byte {
+	for _, s := range slices.Backward(h.spans) {
+		if s.from < s.to {
+			return h.replies.B[s.from:s.to]
+		}
+	}
+	return nil
+}
+
+func (h *call) replyAll() {
+	h.out.Array(len(h.spans))
+	for _, s := range h.spans {
+		if h.out.Raw(h.replies.B[s.from:s.to]); s.from == s.to {
+			h.out.Null()
+		}
+	}
+}
+
+var noMatchOfKind = [...]error{jsondoc.Boolean: errNoBoolean, jsondoc.String: errNoString, jsondoc.Array: errNoArray}
+
+// updateKind edits the matches of one kind. It replies for all matches, or for the last edited one of a legacy path.
+func (h *call) updateKind(path []byte, kind jsondoc.Kind, fn updateFunc) error {
+	err := h.update(path, func(v jsondoc.Value) (jsondoc.Edit, error) {
+		if v.Kind() != kind {
+			return jsondoc.Edit{}, nil
+		}
+		return fn(v)
+	})
+	switch {
+	case err != nil:
+		return err
+	case !h.legacy:
+		h.replyAll()
+	case len(h.replies.B) == 0:
+		return noMatchOfKind[kind]
+	default:
+		h.out.Raw(h.lastReply())
+	}
+	return nil
+}

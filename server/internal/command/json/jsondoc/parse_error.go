@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -99,9 +100,31 @@ func valueProblem(text []byte, start int, err *jsontext.SyntacticError) (string,
 	case kind != '"':
 		return "expected value", start
 	case text[at] == '\\':
-		return "invalid escape", at + 1
+		return escapeProblem(text, at)
 	case text[at] < ' ':
 		return `control character (\u0000-\u001F) found while parsing a string`, at
 	}
 	return "invalid unicode code point", at
+}
+
+// escapeProblem examines the invalid escape at text[at].
+func escapeProblem(text []byte, at int) (string, int) {
+	const length, firstLowSurrogate = len(`\u0000`), 0xdc00
+	if !bytes.HasPrefix(text[at:], []byte(`\u`)) {
+		return "invalid escape", at + 1
+	}
+	end := at + length
+	if end > len(text) {
+		return "EOF while parsing a string", end
+	}
+	switch code, err := strconv.ParseUint(string(text[at+2:end]), 16, 16); {
+	case err != nil:
+		return "invalid escape", end - 1
+	case code >= firstLowSurrogate:
+	case bytes.HasPrefix(text[end:], []byte(`\u`)):
+		end += length
+	default:
+		return "unexpected end of hex escape", end
+	}
+	return "lone leading surrogate in hex escape", end - 1
 }

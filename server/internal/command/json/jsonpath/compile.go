@@ -275,7 +275,7 @@ func (c *compiler) comparison() *condition {
 func (c *compiler) operand() (o operand) {
 	switch first := c.peek(); {
 	case first == '@', first == '$':
-		if c.at++; inName[c.peek()] { // the first dot is optional
+		if c.at++; inName[c.peek()] || c.current() == '*' { // the first dot is optional
 			o.steps = c.selector(nil)
 		}
 		o.fromRoot, o.steps = first == '$', c.segments(o.steps)

@@ -43,6 +43,9 @@ func (e *Evaluator) holds(c *condition, current jsondoc.Value) bool {
 	if !e.Spend(1) {
 		return false
 	}
+	if c.op == matchesPattern && c.left.literal != nil { // as in Redis
+		return false
+	}
 	if c.terms != nil {
 		decisive := c.op == anyOf
 		for _, term := range c.terms {

@@ -23,6 +23,7 @@ the other differences. Commands that are not listed return an "unknown command" 
 In the syntax, square brackets mark optional arguments, angle brackets enclose a choice, and "..." repeats the preceding item.
 
 **Since** is the Redis version that introduced the command, or the ringcache version for commands that Redis does not have.
+For JSON and Bloom filters, it is the version of the module.
 
 **Scope** says which nodes a command acts on or reports on. It can depend on the port: ordinary clients use a node's client port,
 and cluster-aware clients are directed to its shard port (see [concepts](../concepts.md#two-client-ports)).

@@ -88,6 +88,15 @@ var scalingGroups = []scalingGroup{
 		shapes:  placeShapes,
 		changes: []string{`EVAL 'for _, k in ipairs(KEYS) do redis.call("INCR", k) end' $n [ $k ]`},
 	},
+	{data: "JSON.MSET [ $k . {} ]", shapes: fewKeyShapes, keeps: []string{"JSON.MGET [ $k ] .", "JSON.MSET [ $k .a $i ]"}},
+	{
+		data: "JSON.SET $K . []", shapes: singleShape, keeps: []string{"JSON.GET $K [ . ]"},
+		changes: []string{"JSON.ARRAPPEND $K . [ $e ]", "JSON.ARRINSERT $K . 0 [ $e ]"},
+	},
+	{
+		data: "BF.RESERVE $K 0.01 $n", shapes: nameShapes, keeps: []string{"BF.MEXISTS $K [ $e ]"},
+		changes: []string{"BF.MADD $K [ $e ]", "BF.INSERT $K ITEMS [ $e ]"},
+	},
 	{data: "[ PFADD $k $e ; ]", shapes: keyShapes, keeps: []string{"PFCOUNT [ $k ]", "PFMERGE $D [ $k ]"}},
 	{
 		data: "[ RPUSH $k a b ; ]", shapes: fewKeyShapes,
@@ -201,6 +210,9 @@ var scalingGroups = []scalingGroup{
 
 // scalingRejected may get any error: most of these commands take only a few arguments.
 var scalingRejected = []string{
+	"BF.RESERVE k [ x ]", "BF.INFO k [ x ]", "JSON.SET k [ x ]", "JSON.MERGE k [ x ]", "JSON.DEL k [ x ]", "JSON.FORGET k [ x ]",
+	"JSON.CLEAR k [ x ]", "JSON.TYPE k [ x ]", "JSON.RESP k [ x ]", "JSON.STRLEN k [ x ]", "JSON.STRAPPEND k [ x ]", "JSON.ARRLEN k [ x ]",
+	"JSON.ARRPOP k [ x ]", "JSON.ARRINDEX k [ x ]", "JSON.OBJLEN k [ x ]", "JSON.OBJKEYS k [ x ]", "JSON.DEBUG MEMORY k [ x ]", "JSON.DEBUG HELP [ x ]",
 	"AUTH [ x ]", "PING [ x ]", "SHUTDOWN [ x ]", "FLUSHALL [ x ]", "FLUSHDB [ x ]", "CONFIG SET [ s$e 1 ]", "CONFIG SET [ timeout 0 ]",
 	"CLIENT UNBLOCK [ x ]", "CLIENT PAUSE [ x ]", "COMMAND LIST [ x ]", "SLOWLOG GET [ x ]", "SCRIPT FLUSH [ x ]",
 	"CLUSTER ADMIN [ x ]", "ACL LOG [ x ]", "ACL GENPASS [ x ]", "ACL CAT [ x ]", "ACL SETUSER u reset [ ~k$e ]", "ACL DELUSER [ u$e ]",

@@ -45,6 +45,7 @@ func TestUpgrade(t *testing.T) {
 		{release030, "load", upgradePersistentFrom},
 		{release030, "transactions", upgradePipelinesFrom},
 		{release030, "journal", loadJournalOf},
+		{release030, "types", valueTypesExclude},
 	} {
 		t.Run(c.from[:8]+"/"+c.name, func(t *testing.T) {
 			parallel(t)

@@ -1,6 +1,7 @@
 package oracle
 
 var families = map[Family][]template{
+	JSON: jsonTemplates, Bloom: bloomTemplates,
 	Strings: {
 		{weight: 8, fn: func(g *Gen) []string { return []string{"set", g.key(), g.value()} }},
 		{weight: 8, fn: genSet},

@@ -37,6 +37,8 @@ const (
 	Redis8     Family = "redis8" // additions to strings, bitmaps and sorted sets
 	Valkey9    Family = "valkey9"
 	FarHashTTL Family = "far-hash-expiry" // HashTTL with times that are far from now
+	JSON       Family = "json"
+	Bloom      Family = "bloom"
 )
 
 // Options configure a [Gen].

@@ -20,7 +20,7 @@ func TestOnlyNamedKeysAreTouched(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	gen := redisoracle.NewGen(seed, redisoracle.Options{CrossSlot: true, Families: []redisoracle.Family{
-		redisoracle.Redis8, redisoracle.Valkey9,
+		redisoracle.Redis8, redisoracle.Valkey9, redisoracle.JSON, redisoracle.Bloom,
 		redisoracle.Strings, redisoracle.Keys, redisoracle.Hashes, redisoracle.Lists, redisoracle.Sets, redisoracle.Zsets, redisoracle.Geo,
 		redisoracle.Bits, redisoracle.HLLs, redisoracle.Streams, redisoracle.Sort, redisoracle.Sort,
 	}})

@@ -41,7 +41,8 @@ func TestOutOfMemoryAsRedis(t *testing.T) {
 		covered[testTable.Lookup(words(line))] = true
 	}
 	for _, row := range testTable.Rows() {
-		if row.Flags&(Write|DenyOOM) != 0 && !covered[row] && row.Since < "7.1" { // only commands that Redis 7.0 has
+		inRedis70 := row.Since < "7.1" && row.Module() == ""
+		if row.Flags&(Write|DenyOOM) != 0 && !covered[row] && inRedis70 {
 			t.Errorf("%s is not among the calls compared", row.FullName())
 		}
 	}

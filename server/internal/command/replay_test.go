@@ -72,7 +72,7 @@ func (w *workload) replay() *store.Keyspace {
 // fullSync copies every key into an empty keyspace.
 func (w *workload) fullSync() *store.Keyspace {
 	c := replica(1)
-	var encoder KeyEncoder
+	encoder := KeyEncoder{Table: testTable}
 	ks := w.ctx.KS
 	for at := range dump(ks) {
 		ks.LockSlot(at.Slot)
@@ -174,6 +174,7 @@ var familiesOf = map[string][]redisoracle.Family{
 	"bitmap": {redisoracle.Bits}, "generic": {redisoracle.Keys, redisoracle.Sort}, "geo": {redisoracle.Geo}, "hash": {redisoracle.Hashes, redisoracle.HashTTL},
 	"hyperloglog": {redisoracle.HLLs}, "list": {redisoracle.Lists}, "server": {redisoracle.Database}, "set": {redisoracle.Sets, redisoracle.Pops},
 	"sorted-set": {redisoracle.Zsets}, "stream": {redisoracle.Streams, redisoracle.StreamClock, redisoracle.Streams8}, "string": {redisoracle.Strings, redisoracle.Redis8, redisoracle.Valkey9},
+	"json": {redisoracle.JSON}, "bloom": {redisoracle.Bloom},
 }
 
 // Replaying effects must reproduce all keys, values, encodings and expiries. Every write command must be covered.

@@ -96,7 +96,7 @@ func runWorkload(tb testing.TB, seed uint64, commands int, disturb bool, more ..
 		tb: tb, seed: seed, rnd: rand.New(rand.NewPCG(seed, 1)), cl: cl, ctx: cl.nodes[0], sink: cl.sinks[0], follower: replica(1),
 		gen: redisoracle.NewGen(seed, redisoracle.Options{CrossSlot: true, Families: append(more,
 			redisoracle.Strings, redisoracle.Strings, redisoracle.Keys, redisoracle.Keys, redisoracle.Database,
-			redisoracle.Redis8, redisoracle.Valkey9,
+			redisoracle.Redis8, redisoracle.Valkey9, redisoracle.JSON, redisoracle.Bloom,
 			redisoracle.Hashes, redisoracle.HashTTL, redisoracle.Lists, redisoracle.Sets, redisoracle.Pops, redisoracle.Streams8,
 			redisoracle.Zsets, redisoracle.Geo, redisoracle.Bits, redisoracle.HLLs, redisoracle.Streams, redisoracle.StreamClock, redisoracle.Sort,
 		)}),

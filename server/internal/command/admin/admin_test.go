@@ -33,7 +33,7 @@ func TestAdminScripts(t *testing.T) {
 			{"HELLO 3 AUTH default wrong", "-" + resp.ErrWrongPass + "|"},
 			{"HELLO 3 AUTH default wrong SETNAME x", "-" + resp.ErrWrongPass + "|"},
 			{"HELLO 3 SETNAME x AUTH default secret", "%7|$6|server|$5|redis|$7|version|$5|7.4.0|$5|proto|:3|$2|id|:7|" +
-				"$4|mode|$7|cluster|$4|role|$6|master|$7|modules|*0|"},
+				"$4|mode|$7|cluster|$4|role|$6|master|$7|modules|" + moduleList},
 			{"CLIENT GETNAME", "$1|x|"},
 			{"AUTH secret", "+OK|"},
 		}, check: func(t *testing.T, a *admin) {
@@ -232,7 +232,7 @@ func stopped(want string) func(*testing.T, *admin) {
 func TestHelp(t *testing.T) {
 	a := newAdmin(t)
 	for _, r := range a.ctx.Table.Rows() {
-		if len(r.Sub) == 0 {
+		if len(r.Sub) == 0 || r.Module() != "" { // a module has its own format
 			continue
 		}
 		help := a.do(r.Name + " HELP")

@@ -44,7 +44,7 @@ type ratioSide struct {
 const (
 	ratioCluster = subjectCluster + noColocate
 	ratioBase    = "base "  // prefix of a server that runs the build of -base
-	withModule   = " with " // separates a peer from the path of a module that it loads
+	withModule   = " with " // precedes the path of a peer's module
 )
 
 // cpuRatios lists all ratios but typeRatios. Those against -base come first, while both sides have done the same work. They must

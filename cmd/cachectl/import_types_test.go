@@ -24,6 +24,12 @@ const (
 	rdbBloom = "\x07\x01f" + bloomValue
 )
 
+// rdbJSON is the key j with jsonText, as Redis 8.8 saves it. A node writes an older version of the format.
+const (
+	jsonText = `{"z":[1,2],"a":"x"}`
+	rdbJSON  = "\x07\x01j\x81\x45\xe2\x52\x38\xdf\x91\x2c\x04\x05\x0c\xa2\x61\x7a\xd8\x48\x42\x01\x02\x61\x61\x61\x78\x00"
+)
+
 func (s realServer) filterHas(items ...string) {
 	s.t.Helper()
 	for _, item := range items {
@@ -34,9 +40,10 @@ func (s realServer) filterHas(items ...string) {
 }
 
 func TestImportValueType(t *testing.T) {
-	target, file := startTarget(t), rdbPath(t, rdbBloom, rdbEnd)
+	target, file := startTarget(t), rdbPath(t, rdbBloom, rdbJSON, rdbEnd)
 	estimate := target.report(file + " --dry-run").Types["MBbloom--"].Memory
-	target.imports(file+" --verify", "Verified 1 key", "exit 0")
+	target.imports(file+" --verify", "Verified 2 keys", "exit 0")
+	target.replies("JSON.MGET j .", jsonText)
 	target.filterHas("a")
 	if used := target.do("MEMORY USAGE f").Int; used != estimate {
 		t.Errorf("the key takes %d bytes, not %d", used, estimate)
@@ -53,6 +60,7 @@ func TestImportValueType(t *testing.T) {
 func TestImportValueTypeCommands(t *testing.T) {
 	var text []byte
 	for _, args := range [][]string{
+		{"JSON.SET", "j", "$", jsonText},
 		{"BF.LOADCHUNK", "f", "1", bloomHeader},
 		{"BF.LOADCHUNK", "f", "9", bloomBits},
 		{"BF.ADD", "f", "b"},
@@ -67,7 +75,8 @@ func TestImportValueTypeCommands(t *testing.T) {
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	target.imports(file+" --verify", "Verified 1 key", "exit 0")
+	target.imports(file+" --verify", "Verified 2 keys", "exit 0")
+	target.replies("JSON.MGET j .", jsonText)
 	target.filterHas("a", "b")
 }
 

@@ -47,7 +47,7 @@ const (
 	withModule   = " with " // precedes the path of a peer's module
 )
 
-// cpuRatios lists all ratios but typeRatios. Those against -base come first, while both sides have done the same work. They must
+// cpuRatios lists most ratios. Those against -base come first, while both sides have done the same work. They must
 // show the smallest differences, and so have the most rounds.
 func cpuRatios() (list []*cpuRatio) {
 	add := func(name string, depth, rounds int, a, b ratioSide) {

@@ -9,9 +9,10 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 // is replicated verbatim, so it must not depend on anything but its arguments and its value. Other commands must call
 // [Value.Replicate]. A handler must find its errors before its first change.
 type Value struct {
-	c   *Ctx
-	ref store.Ref
-	it  store.Item
+	c       *Ctx
+	ref     store.Ref
+	it      store.Item
+	changed bool
 }
 
 // ReadValue looks up the key in argument i for reading. It returns false, and does not reply, if the key has another
@@ -31,7 +32,7 @@ func (c *Ctx) valueOf(r store.Ref, it store.Item) (Value, bool) {
 	if it.Exists() && it.Type() != c.Row.valueType.tag {
 		return Value{}, false
 	}
-	return Value{c, r, it}, true
+	return Value{c: c, ref: r, it: it}, true
 }
 
 // ExceedsMaxMemory reports whether a value of n bytes could never fit, so that a short command must not create it.
@@ -80,7 +81,10 @@ func (v *Value) Delete() {
 	v.it = store.Item{}
 }
 
-func (v *Value) markChanged() { v.c.eff.changed = !v.c.eff.byValue }
+func (v *Value) markChanged() { v.changed, v.c.eff.changed = true, !v.c.eff.byValue }
+
+// Changed reports whether this handle has changed the key.
+func (v *Value) Changed() bool { return v.changed }
 
 // Replicate emits a single-key command on this key as an effect, instead of the running command.
 func (v *Value) Replicate(args ...[]byte) { v.c.ReplicateAs(v.ref.Slot, v.ref.DB, args...) }

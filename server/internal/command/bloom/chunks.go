@@ -75,7 +75,8 @@ func loadChunk(c *command.Ctx) {
 		return
 	}
 	err := errNotFound
-	switch v, ok := c.WriteValue(1); {
+	v, ok := c.WriteValue(1)
+	switch {
 	case !ok:
 		c.Out.Error(resp.ErrWrongType)
 		return
@@ -85,6 +86,7 @@ func loadChunk(c *command.Ctx) {
 		err = loadFirst(c, &v, c.Args[3])
 	}
 	if !failed(c, err) {
+		notify(c, &v)
 		c.Out.OK()
 	}
 }

@@ -16,6 +16,13 @@ func failed(c *command.Ctx, err error) bool {
 	return err != nil
 }
 
+// notify emits the command's name as a keyspace event, if it has changed the filter.
+func notify(c *command.Ctx, v *command.Value) {
+	if v.Changed() {
+		v.Notify(c.Row.Name)
+	}
+}
+
 func reserve(c *command.Ctx) {
 	o := defaults()
 	if errText := o.parseReserve(c); errText != "" {
@@ -28,6 +35,7 @@ func reserve(c *command.Ctx) {
 	case v.Exists():
 		failed(c, errExists)
 	case !failed(c, createFor(c, &v, o, 0)):
+		notify(c, &v)
 		c.Out.OK()
 	}
 }
@@ -37,6 +45,7 @@ func add(c *command.Ctx) {
 		c.Out.Error(resp.ErrWrongType)
 	} else if !failed(c, prepare(c, &v, defaults(), c.Args[2:])) {
 		replyAdd(c, &v, c.Args[2])
+		notify(c, &v)
 	}
 }
 
@@ -66,6 +75,7 @@ func addAll(c *command.Ctx, o options, items [][]byte) {
 		full = replyAdd(c, &v, items[n])
 	}
 	c.Out.InsertArray(at, n)
+	notify(c, &v)
 }
 
 func replyAdd(c *command.Ctx, v *command.Value, item []byte) (full bool) {

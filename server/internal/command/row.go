@@ -193,6 +193,7 @@ type Row struct {
 	addsAt  uint8 // position of the key that gets elements for which clients may be blocked, or 0
 
 	// The keyspace event for a StoresResult destination. The defaults are EventZset and the command's name.
+	// The handlers of a ValueType may use Event for their own key.
 	EventClass store.EventClass
 	Event      string
 

@@ -24,7 +24,13 @@ const (
 // restartSliced sets the outcome NeedsTransaction if a write of n elements should leave the event loop. The handler
 // must then return, having changed nothing and written no reply.
 func restartSliced(c *Ctx, n int) bool {
-	if n < OffloadThreshold || c.mode != modeNormal || !c.Row.Has(sliced) || c.MayRestart == nil || !c.MayRestart() {
+	return n >= OffloadThreshold && c.Row.Has(sliced) && c.RestartAsTransaction()
+}
+
+// RestartAsTransaction sets the outcome NeedsTransaction if it can, so that [Ctx.TryOffloadWrite] will accept a
+// single-key write. The handler must then return, having changed nothing and written no reply.
+func (c *Ctx) RestartAsTransaction() bool {
+	if c.mode != modeNormal || c.MayRestart == nil || !c.MayRestart() {
 		return false
 	}
 	c.needsTxn = true

@@ -43,7 +43,10 @@ type call struct {
 	docs []jsondoc.Value // of all keys of a read
 
 	// Writes.
+	outcome
 	key     command.Value
+	target  jsondoc.Storage // the key, or a copy of its document
+	parsed  *parsedArgs     // by a worker, or nil
 	maxSize int
 	editor  jsondoc.Editor
 	scalar  []byte      // the new value of the current match
@@ -67,6 +70,7 @@ func (h *call) release() {
 	clear(h.docs)
 	h.ctx, h.args, h.out, h.doc, h.docs = nil, nil, nil, nil, h.docs[:0]
 	h.key, h.printer, h.values = command.Value{}, jsondoc.Printer{}, h.values[:0]
+	h.outcome, h.target, h.parsed = outcome{}, nil, nil
 	own := cap(h.values) + cap(h.replies.B) + 8*cap(h.spans) + 24*cap(h.docs)
 	if own+h.eval.Release()+h.editor.Release()+h.parser.Retained() <= maxPooledBytes {
 		calls.Put(h)
@@ -85,8 +89,10 @@ func (h *call) finish(err error) {
 	h.release()
 }
 
+const unlimitedSize = math.MaxInt32
+
 // liftLimits is for writes that have been accepted already.
-func (h *call) liftLimits() { h.eval.Budget, h.maxSize = math.MaxInt, math.MaxInt32 }
+func (h *call) liftLimits() { h.eval.Budget, h.maxSize = math.MaxInt, unlimitedSize }
 
 func (h *call) spend(units int) error {
 	if !h.eval.Spend(units) {

@@ -15,7 +15,7 @@ func (h *call) del() error {
 		if err = h.remove(matches); err != nil {
 			return err
 		}
-		h.key.Notify("json.del")
+		h.notifies = true
 	}
 	h.out.Int(int64(len(matches)))
 	return nil
@@ -25,11 +25,11 @@ func (h *call) del() error {
 func (h *call) remove(matches []jsondoc.Offset) error {
 	if matches[0] != 0 {
 		err := h.edit(matches, func(_ int, v jsondoc.Value) (jsondoc.Edit, error) { return jsondoc.Remove(v), nil })
-		if err != nil || jsondoc.Value(h.key.Bytes()).Len() > 0 {
+		if err != nil || jsondoc.Value(h.target.Bytes()).Len() > 0 {
 			return err
 		}
 	}
-	h.key.Delete()
+	h.deletes = true
 	return nil
 }
 
@@ -56,9 +56,7 @@ func (h *call) clearValues() error {
 	if err != nil {
 		return err
 	}
-	if cleared > 0 {
-		h.notify()
-	}
+	h.notifies = cleared > 0
 	h.out.Int(cleared)
 	return nil
 }

@@ -3,8 +3,8 @@ package json
 import (
 	"bytes"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/json/jsondoc"
-	"github.com/ringcache/ringcache/server/internal/command/json/jsonpath"
 )
 
 const (
@@ -13,6 +13,14 @@ const (
 )
 
 var setName = []byte("JSON.SET")
+
+// inline adapts a handler that opens its keys itself, and is never offloaded.
+func inline(fn handler) command.Func {
+	return func(c *command.Ctx) {
+		h := newCall().bind(c, c.Args)
+		h.finish(fn(h))
+	}
+}
 
 // mset sets its paths in order, like as many JSON.SET, once a dry run has shown that none fails.
 func (h *call) mset() error {
@@ -36,7 +44,7 @@ func (h *call) mset() error {
 		if h.commitSet(a, &h.key) {
 			h.key.Replicate(setName, h.args[i], h.args[i+1], h.args[i+2])
 		}
-		h.notify()
+		h.key.Notify("json.mset")
 	}
 	h.out.OK()
 	return nil
@@ -100,14 +108,10 @@ func (h *call) dryRunOne(i int, d *draft, value jsondoc.Parsed) (growth int, err
 	} else if err = h.open(i); err != nil {
 		return 0, err
 	}
-	path, cost := h.args[i+1], len(h.doc)/movePerUnit
-	if jsonpath.MayBranch(path) {
-		cost = len(h.doc) / scanPerUnit
-	}
-	if err = h.spend(cost); err != nil {
+	if err = h.spend(len(h.doc) / movePerUnit); err != nil {
 		return 0, err
 	}
-	a, err := h.planSet(path, value, setOptions{})
+	a, err := h.planSet(h.args[i+1], value, setOptions{})
 	if d.remaining--; err != nil || !a.applies() {
 		return 0, err
 	}

@@ -1,6 +1,7 @@
 package json
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -13,7 +14,7 @@ const (
 	changes = command.Write | command.Superlinear
 	grows   = changes | command.DenyOOM | command.Amplifies
 
-	// Any reply can reveal stored values through a filter, but only those that contain them count as access.
+	// Redis declares only RO and RW. The other flags make the read and write permissions of ACLs apply.
 	readKey   = command.KeyRO | command.KeyAccess
 	updateKey = command.KeyRW | command.KeyUpdate
 	insertKey = command.KeyRW | command.KeyInsert
@@ -44,7 +45,7 @@ func oneKey(r *command.Row, key command.KeyFlag, fn handler, params ...command.P
 	r.Specs = []command.KeySpec{command.OneKeySpec(key, at)}
 	r.Params = append([]command.Param{keyParam}, params...)
 	if r.Fn, r.Complexity = reading(fn), readComplexity; r.Has(command.Write) {
-		r.Fn, r.Complexity = writing(fn), writeComplexity
+		r.Fn, r.Complexity, r.Event = writing(fn), writeComplexity, cmp.Or(r.Event, r.Name)
 	}
 	if r.BoundedIf == nil {
 		r.BoundedIf = func(args [][]byte) bool { return len(args) <= at+1 || !jsonpath.MayBranch(args[at+1]) }
@@ -98,6 +99,7 @@ func documentRows() []*command.Row {
 		}, deleteKey, (*call).del, pathParam.Opt()),
 		oneKey(&command.Row{
 			Name: "json.forget", Arity: -2, Flags: changes, Since: "1.0.0", Summary: "Deletes the values at a path, like JSON.DEL.",
+			Event: "json.del",
 		}, deleteKey, (*call).del, pathParam.Opt()),
 		oneKey(&command.Row{
 			Name: "json.clear", Arity: -2, Flags: changes, Since: "2.0.0", Summary: "Empties the containers at a path, and sets numbers to 0.",
@@ -122,9 +124,9 @@ func multiKeyRows() []*command.Row {
 			Note:      "A path sees the earlier changes of the same command.",
 			Specs:     []command.KeySpec{command.RangeSpec(updateKey, 1, -1, triplet)},
 			Params:    []command.Param{command.BlockParam("triplet", keyParam, pathParam, valueParam).Repeated()},
-			Fanout:    command.Fanout{Strategy: command.InPartsIfValid, Join: command.JoinOK, Check: writing((*call).checkMset)},
+			Fanout:    command.Fanout{Strategy: command.InPartsIfValid, Join: command.JoinOK, Check: inline((*call).checkMset)},
 			BoundedIf: msetIsBounded,
-			Fn:        writing((*call).mset),
+			Fn:        inline((*call).mset),
 		},
 	}
 }

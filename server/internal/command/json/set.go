@@ -70,8 +70,8 @@ func (h *call) setOrMerge(opt setOptions) error {
 	if err != nil || !a.applies() {
 		return h.nullOr(err)
 	}
-	h.commitSet(a, &h.key)
-	h.notify()
+	h.commitSet(a, h.target)
+	h.notifies = true
 	h.out.OK()
 	return nil
 }
@@ -132,7 +132,7 @@ func (h *call) planReplace(matches []jsondoc.Offset, value jsondoc.Parsed) (size
 func (h *call) planMerge(matches []jsondoc.Offset, patch jsondoc.Parsed) (size int, err error) {
 	return h.plan(matches, func(i int, v jsondoc.Value) (edit jsondoc.Edit, err error) {
 		if i > 0 { // the request and the document bound the work of one merge
-			err = h.spend(editCost + (len(v)+len(patch.Value))/2)
+			err = h.spend((len(v) + len(patch.Value)) / 2)
 		}
 		return h.editor.Merge(v, patch), err
 	})

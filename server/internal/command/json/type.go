@@ -1,13 +1,12 @@
 // Package json implements the JSON.* commands of Redis 8.8. Package jsondoc has the stored form of a document, and
 // package jsonpath the paths. docs/reference/json.md lists the limits and the differences from Redis.
 //
-// Writes are replicated verbatim, so their results depend only on their arguments and on the text of the document.
+// Most writes are replicated verbatim, so their results depend only on their arguments and on the document's text.
 // Limits on work and size depend on the stored form too, and therefore do not apply on replicas.
 package json
 
 import (
 	"fmt"
-	"math"
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rdbmodule"
@@ -37,9 +36,7 @@ func (Type) Describe() command.TypeInfo {
 
 // Encode implements command.ValueType.
 func (Type) Encode(w *rdbmodule.Writer, value []byte) {
-	p := jsondoc.Printer{B: make([]byte, 0, len(value)+len(value)/2), Limit: math.MaxInt}
-	p.Value(value)
-	w.Bytes(p.B)
+	w.Bytes(textOf(value))
 }
 
 // Decode implements command.ValueType.

@@ -1,30 +1,132 @@
 package json
 
 import (
+	"bytes"
+	"errors"
 	"math"
-	"slices"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/json/jsondoc"
+	"github.com/ringcache/ringcache/server/internal/command/json/jsonpath"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// writing adapts the handler of a write. The handler must not reply before it has found its errors.
+// Like a read, a write first runs with a low limit on its work. If it exceeds that, it restarts as a transaction, which
+// locks its slot and edits a copy of the document off the event loop.
+
+// maxReplicaWork is the work that a replica may have to repeat on its event loop. After a longer write it gets the
+// whole document, which it can parse on a worker.
+const maxReplicaWork = 1 << 21
+
+// writing adapts the handler of a single-key write. The handler must find its errors before it edits or replies.
 func writing(fn handler) command.Func {
 	return func(c *command.Ctx) {
-		if c.OffloadParse() {
-			return
+		if !c.OffloadParse() {
+			h := newCall().bind(c, c.Args)
+			h.finish(h.write(fn))
 		}
-		h := newCall().bind(c, c.Args)
-		err := h.open(1)
-		if err == nil {
-			if h.eval.Budget = workFor(len(h.doc)); c.Applying() {
-				h.liftLimits()
-			}
-			err = fn(h)
-		}
-		h.finish(err)
 	}
+}
+
+// outcome is what remains to do after the handler of a write.
+type outcome struct {
+	deletes  bool
+	notifies bool
+}
+
+func (h *call) write(fn handler) (err error) {
+	if err = h.open(1); err != nil {
+		return err
+	}
+	prepared := command.PreparedValue(h.ctx)
+	h.target = &h.key
+	h.parsed, _ = prepared.(*parsedArgs)
+	switch edited, isEdited := prepared.(*editedCopy); {
+	case isEdited:
+		err = h.adopt(edited)
+	case h.ctx.Applying():
+		h.liftLimits()
+		err = fn(h)
+	default:
+		h.eval.Budget = inlineWork + len(h.doc)/copyPerUnit
+		if err = fn(h); errors.Is(err, jsonpath.ErrTooMuchWork) {
+			err = h.writeLong(fn)
+		}
+	}
+	if h.deletes {
+		h.key.Delete()
+	}
+	if h.notifies {
+		h.key.Notify(h.ctx.Row.Event)
+	}
+	return err
+}
+
+func (h *call) writeLong(fn handler) error {
+	c := h.ctx
+	if c.Prepared == nil && c.RestartAsTransaction() {
+		return nil
+	}
+	if c.Prepared != nil || !c.TryOffloadWrite(command.OffloadThreshold, 1, 2) {
+		h.eval.Release() // the first attempt may have given up on a pattern
+		h.eval.Budget = workFor(len(h.doc))
+		return fn(h)
+	}
+	e, args := &editedCopy{Buffer: bytes.Clone(h.doc), reply: resp.Writer{Proto: h.out.Proto}}, command.CloneArgs(h.args)
+	command.OffloadWrite(c, func(worker *command.Ctx) any {
+		e.run(new(call).bind(worker, args), fn)
+		return e
+	})
+	return nil
+}
+
+// editedCopy is a copy of a document, and the result of a write on it.
+type editedCopy struct {
+	jsondoc.Buffer
+	outcome
+	changed bool
+	text    []byte // of the document, if replicas are to get that
+	reply   resp.Writer
+	err     error
+}
+
+func (e *editedCopy) Splice(from, to, n int) []byte {
+	e.changed = true
+	return e.Buffer.Splice(from, to, n)
+}
+
+func (e *editedCopy) Replace(b []byte) {
+	e.changed = true
+	e.Buffer.Replace(b)
+}
+
+func (e *editedCopy) run(h *call, fn handler) {
+	budget := workFor(len(e.Buffer))
+	h.out, h.doc, h.target, h.eval.Budget = &e.reply, e.Bytes(), e, budget
+	e.err = fn(h)
+	if e.outcome = h.outcome; e.changed && budget-h.eval.Budget > maxReplicaWork {
+		e.text = textOf(e.Bytes())
+	}
+}
+
+func textOf(doc jsondoc.Value) []byte {
+	p := jsondoc.Printer{B: make([]byte, 0, len(doc)+len(doc)/2), Limit: math.MaxInt}
+	p.Value(doc)
+	return p.B
+}
+
+func (h *call) adopt(e *editedCopy) error {
+	if e.deletes {
+		h.key.Delete()
+		h.key.Replicate([]byte("DEL"), h.args[1])
+	} else if e.changed {
+		if h.key.Replace(e.Buffer); e.text != nil {
+			h.key.Replicate(setName, h.args[1], legacyRoot, e.text)
+		}
+	}
+	h.notifies = e.notifies
+	h.out.Raw(e.reply.B)
+	return e.err
 }
 
 // open makes argument i the current key.
@@ -50,107 +152,14 @@ type parsedArgs struct {
 func parseOnWorker(parse func(*call) (jsondoc.Parsed, error)) func([][]byte) any {
 	return func(args [][]byte) any {
 		values, err := parse(&call{args: args, maxSize: maxDecodedSize})
-		return parsedArgs{values, err}
+		return &parsedArgs{values, err}
 	}
 }
 
 // parsedOr returns the values that a worker has parsed, or else those of parse.
 func (h *call) parsedOr(parse func(*call) (jsondoc.Parsed, error)) (jsondoc.Parsed, error) {
-	if p, ok := command.PreparedValue(h.ctx).(parsedArgs); ok {
-		return p.values, p.err
+	if h.parsed != nil {
+		return h.parsed.values, h.parsed.err
 	}
 	return parse(h)
-}
-
-// plan prepares the edits of h.doc for h.editor.Commit, and returns its future size.
-func (h *call) plan(matches []jsondoc.Offset, edit jsondoc.EditFunc) (size int, err error) {
-	size, err = h.editor.Plan(h.doc, matches, h.maxSize, edit)
-	if err == nil && size > len(h.doc) && h.ctx.ExceedsMaxMemory(size) {
-		err = errOOM
-	}
-	return size, err
-}
-
-// edit plans and commits edits, which invalidates h.doc.
-func (h *call) edit(matches []jsondoc.Offset, edit jsondoc.EditFunc) error {
-	_, err := h.plan(matches, edit)
-	if err == nil {
-		h.editor.Commit(&h.key)
-	}
-	return err
-}
-
-func (h *call) notify() { h.key.Notify(h.ctx.Row.Name) }
-
-type span struct{ from, to int32 }
-
-// updateFunc returns the edit of one match, and appends its reply to h.replies. It skips a match by not replying.
-type updateFunc func(v jsondoc.Value) (jsondoc.Edit, error)
-
-// update edits the matches of a path, and fills h.spans.
-func (h *call) update(path []byte, fn updateFunc) error {
-	matches, err := h.find(path)
-	if err != nil {
-		return err
-	}
-	h.replies, h.printer.Limit = resp.Writer{B: h.replies.B[:0], Proto: h.out.Proto}, math.MaxInt
-	h.spans = slices.Grow(h.spans[:0], len(matches))[:len(matches)]
-	err = h.edit(matches, func(i int, v jsondoc.Value) (jsondoc.Edit, error) {
-		from := len(h.replies.B)
-		edit, err := fn(v)
-		h.spans[i] = span{int32(from), int32(len(h.replies.B))}
-		if err == nil && len(h.replies.B) > from {
-			err = h.spend(editCost + len(v)/scanPerUnit)
-		}
-		return edit, err
-	})
-	if err == nil && len(h.replies.B) > 0 {
-		h.notify()
-	}
-	return err
-}
-
-// editCost is the work of editing one small value, in the units of jsonpath.Evaluator.
-const editCost = 8
-
-// lastReply returns the reply for the last match that update has not skipped, or nil.
-func (h *call) lastReply() []byte {
-	for _, s := range slices.Backward(h.spans) {
-		if s.from < s.to {
-			return h.replies.B[s.from:s.to]
-		}
-	}
-	return nil
-}
-
-func (h *call) replyAll() {
-	h.out.Array(len(h.spans))
-	for _, s := range h.spans {
-		if h.out.Raw(h.replies.B[s.from:s.to]); s.from == s.to {
-			h.out.Null()
-		}
-	}
-}
-
-var noMatchOfKind = [...]error{jsondoc.Boolean: errNoBoolean, jsondoc.String: errNoString, jsondoc.Array: errNoArray}
-
-// updateKind edits the matches of one kind. It replies for all matches, or for the last edited one of a legacy path.
-func (h *call) updateKind(path []byte, kind jsondoc.Kind, fn updateFunc) error {
-	err := h.update(path, func(v jsondoc.Value) (jsondoc.Edit, error) {
-		if v.Kind() != kind {
-			return jsondoc.Edit{}, nil
-		}
-		return fn(v)
-	})
-	switch {
-	case err != nil:
-		return err
-	case !h.legacy:
-		h.replyAll()
-	case len(h.replies.B) == 0:
-		return noMatchOfKind[kind]
-	default:
-		h.out.Raw(h.lastReply())
-	}
-	return nil
 }

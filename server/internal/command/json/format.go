@@ -12,7 +12,7 @@ type format int
 const (
 	formatString  format = iota // one JSON text for all matches
 	formatStrings               // a JSON text for each match
-	formatExpand1               // scalars as RESP3 values, and containers as JSON text
+	formatExpand1               // strings and containers as JSON text, and the rest as RESP3 values
 	formatExpand                // RESP3 values throughout
 	formatRESP                  // as JSON.RESP
 )
@@ -43,7 +43,7 @@ func (h *call) endText(w *resp.Writer, start int) {
 // writeValue appends v to w. It stops soon after w exceeds the printer's limit.
 func (h *call) writeValue(w *resp.Writer, v jsondoc.Value, f format) {
 	switch kind := v.Kind(); {
-	case f < formatExpand1, f == formatExpand1 && v.IsContainer():
+	case f < formatExpand1, f == formatExpand1 && kind >= jsondoc.String:
 		start := h.beginText(w)
 		h.printer.Value(v)
 		h.endText(w, start)

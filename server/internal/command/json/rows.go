@@ -95,7 +95,6 @@ func documentRows() []*command.Row {
 		}, updateKey, (*call).merge, pathParam, valueParam),
 		oneKey(&command.Row{
 			Name: "json.del", Arity: -2, Flags: changes, Since: "1.0.0", Summary: "Deletes the values at a path.",
-			Note: "The other members of an object keep their order.",
 		}, deleteKey, (*call).del, pathParam.Opt()),
 		oneKey(&command.Row{
 			Name: "json.forget", Arity: -2, Flags: changes, Since: "1.0.0", Summary: "Deletes the values at a path, like JSON.DEL.",

@@ -1,6 +1,9 @@
 package jsondoc
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 type editOp uint8
 
@@ -21,6 +24,7 @@ type Edit struct {
 
 	// opSplice replaces drop children, from number first on, with the add children in data.
 	first, drop, add int
+	leavesHole       bool // the last member takes the place of the dropped one
 }
 
 // Replace replaces v with another value.
@@ -31,7 +35,8 @@ func Replace(v Value, with Parsed) Edit {
 	return Edit{op: opReplace, target: v, data: with.Value, depth: with.Depth}
 }
 
-// Remove removes v, which must not be the root, from its container.
+// Remove removes v, which must not be the root, from its container. Several members of an object are removed in the
+// order of their names.
 func Remove(v Value) Edit { return Edit{op: opRemove, target: v} }
 
 // Insert inserts the n values that follow each other in values before element i of an array.
@@ -112,19 +117,28 @@ func appendMerged(dst []byte, v, patch Value) []byte {
 	}
 	start, count := len(dst), 0
 	dst = begin(dst)
-	changes, members := finder{object: patch}, finder{object: v}
-	for it := v.Children(); it.Next(); {
-		switch change := changes.find(it.Name.Text()); {
-		case change == nil:
-			dst, count = append(append(dst, it.Name...), it.Value...), count+1
-		case change.Kind() != Null:
-			dst, count = appendMerged(append(dst, it.Name...), it.Value, change), count+1
+	inPatch, inValue := finder{object: patch}, finder{object: v}
+	var changes []memberChange // nil unless a member is removed
+	for it := v.Children(); it.Next(); count++ {
+		change := inPatch.find(it.Name.Text())
+		if dst = append(dst, it.Name...); change == nil {
+			dst = append(dst, it.Value...)
+		} else if dst = appendMerged(dst, it.Value, change); change.Kind() == Null {
+			changes = append(changes, memberChange{count, change})
 		}
 	}
 	for it := patch.Children(); it.Next(); {
-		if it.Value.Kind() != Null && members.find(it.Name.Text()) == nil {
-			dst, count = appendMerged(append(dst, it.Name...), nil, it.Value), count+1
+		if it.Value.Kind() == Null || inValue.find(it.Name.Text()) != nil {
+			continue
 		}
+		if changes != nil {
+			changes = append(changes, memberChange{count, it.Value})
+		}
+		dst, count = appendMerged(append(dst, it.Name...), nil, it.Value), count+1
 	}
-	return finish(dst, start, Object, count)
+	if changes == nil {
+		return finish(dst, start, Object, count)
+	}
+	slices.SortFunc(changes, func(a, b memberChange) int { return int(patch.OffsetOf(a.cause) - patch.OffsetOf(b.cause)) })
+	return finishChanged(dst, start, v.Len(), changes)
 }

@@ -59,7 +59,7 @@ func (e *Editor) Commit(st Storage) bool {
 // Release drops the references to documents, and returns the approximate bytes that the Editor retains.
 func (e *Editor) Release() int {
 	e.splicer.Edit = Edit{}
-	return cap(e.data) + cap(e.out) + cap(e.splicer.index) + 8*cap(e.queue)
+	return cap(e.data) + cap(e.out) + cap(e.splicer.index) + cap(e.splicer.moved) + 8*cap(e.queue)
 }
 
 func (e *Editor) planOne(doc Value, at Offset, edit EditFunc) (int, error) {
@@ -125,19 +125,28 @@ func (e *Editor) rewrite(doc, v Value, depth int, edit EditFunc) (removed bool, 
 func (e *Editor) rewriteChildren(doc, v Value, depth int, edit EditFunc) error {
 	start, count := len(e.out), v.Len()
 	e.out = begin(e.out)
-	it := v.Children()
-	for end := doc.OffsetOf(v) + Offset(len(v)); e.pendingBefore(end) && it.Next(); {
+	it, end := v.Children(), doc.OffsetOf(v)+Offset(len(v))
+	var removals []memberChange
+	for i := 0; e.pendingBefore(end) && it.Next(); i++ {
 		child := len(e.out)
 		e.out = append(e.out, it.Name...)
-		removed, err := e.rewrite(doc, it.Value, depth, edit)
-		if err != nil {
+		switch removed, err := e.rewrite(doc, it.Value, depth, edit); {
+		case err != nil:
 			return err
-		}
-		if removed {
+		case removed && it.named:
+			removals = append(removals, memberChange{i, it.Name})
+		case removed:
 			e.out, count = e.out[:child], count-1
 		}
 	}
-	e.out = finish(append(e.out, it.rest...), start, v.Kind(), count)
+	if e.out = append(e.out, it.rest...); removals == nil {
+		e.out = finish(e.out, start, v.Kind(), count)
+		return nil
+	}
+	if len(removals) < count-1 { // otherwise the sequence makes no difference
+		slices.SortFunc(removals, func(a, b memberChange) int { return bytes.Compare(a.cause.Text(), b.cause.Text()) })
+	}
+	e.out = finishChanged(e.out, start, count, removals)
 	return nil
 }
 

@@ -14,7 +14,7 @@ import (
 
 // node is the model of a value.
 type node struct {
-	name     string // empty in an array
+	name     string // unused in an array
 	text     string // of a scalar, or the brackets of a container
 	children []*node
 	removed  bool
@@ -23,6 +23,13 @@ type node struct {
 func (n *node) isContainer() bool { return n.text == "[]" || n.text == "{}" }
 
 func (n *node) prune() {
+	removed := slices.DeleteFunc(slices.Clone(n.children), func(c *node) bool { return !c.removed || n.text != "{}" })
+	slices.SortFunc(removed, func(a, b *node) int { return strings.Compare(a.name, b.name) })
+	for _, c := range removed {
+		last := len(n.children) - 1
+		n.children[slices.Index(n.children, c)] = n.children[last]
+		n.children = n.children[:last]
+	}
 	n.children = slices.DeleteFunc(n.children, func(c *node) bool { return c.removed })
 }
 

@@ -49,6 +49,7 @@ type splicer struct {
 	ancestors []ancestor
 	header    [maxHeader]byte
 	index     []byte
+	moved     []byte // see fillHole
 }
 
 // plan prepares an edit within the value at doc[root:], which is inside depth containers. It returns the number of
@@ -71,6 +72,7 @@ func (p *splicer) plan(doc Value, root, depth int, edit Edit) (growth int, err e
 	if p.op == opRemove {
 		parent := p.ancestors[len(p.ancestors)-1]
 		p.Edit = Cut(doc.At(Offset(parent.at)), parent.child, parent.child+1)
+		p.leavesHole = parent.kind == Object && parent.child < parent.count-1
 		p.at, p.ancestors = parent.at, p.ancestors[:len(p.ancestors)-1]
 	}
 	growth = p.newSize() - len(p.target)
@@ -102,6 +104,10 @@ func (p *splicer) spliced() (before, after shape, from, to int) {
 
 // apply makes the planned edit. The target's bytes are invalid after the first write.
 func (p *splicer) apply(st Storage) {
+	if p.leavesHole {
+		p.fillHole(st)
+		return
+	}
 	growth, end := p.newSize()-len(p.target), p.at+len(p.target)
 	switch p.op {
 	case opConcat:

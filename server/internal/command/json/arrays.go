@@ -19,7 +19,7 @@ func (h *call) arrAppend() error {
 	if err != nil {
 		return err
 	}
-	return h.updateKind(h.pathArg(2), jsondoc.Array, func(v jsondoc.Value) (jsondoc.Edit, error) {
+	return h.growKind(h.pathArg(2), jsondoc.Array, len(values.Value), func(v jsondoc.Value) (jsondoc.Edit, error) {
 		h.replies.Int(int64(v.Len() + n))
 		return jsondoc.Insert(v, v.Len(), values, n), nil
 	})
@@ -35,7 +35,7 @@ func (h *call) arrInsert() error {
 	if err != nil {
 		return err
 	}
-	return h.updateKind(h.pathArg(2), jsondoc.Array, func(v jsondoc.Value) (jsondoc.Edit, error) {
+	return h.growKind(h.pathArg(2), jsondoc.Array, len(values.Value), func(v jsondoc.Value) (jsondoc.Edit, error) {
 		if index < -v.Len() || index > v.Len() {
 			return jsondoc.Edit{}, errInsertIndex
 		}

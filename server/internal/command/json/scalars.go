@@ -31,11 +31,15 @@ func (h *call) strAppend() error {
 	if invalid == nil && suffix.Kind() != jsondoc.String {
 		invalid = errWantString
 	}
-	return h.updateKind(h.pathArg(pathAt), jsondoc.String, func(v jsondoc.Value) (jsondoc.Edit, error) {
+	added := 0
+	if invalid == nil {
+		added = suffix.ContentLen()
+	}
+	return h.growKind(h.pathArg(pathAt), jsondoc.String, added, func(v jsondoc.Value) (jsondoc.Edit, error) {
 		if invalid != nil {
 			return jsondoc.Edit{}, invalid
 		}
-		h.replies.Int(int64(v.ContentLen() + suffix.ContentLen()))
+		h.replies.Int(int64(v.ContentLen() + added))
 		return jsondoc.Concat(v, suffix), nil
 	})
 }
@@ -94,7 +98,11 @@ func (op arithmetic) handle(h *call) error {
 	if invalid == nil && !operand.IsNumber() {
 		invalid = errOperand
 	}
-	err := h.update(h.pathArg(2), func(v jsondoc.Value) (none jsondoc.Edit, err error) {
+	matches, err := h.find(h.pathArg(2))
+	if err != nil {
+		return err
+	}
+	err = h.update(matches, func(v jsondoc.Value) (none jsondoc.Edit, err error) {
 		if !v.IsNumber() {
 			return none, nil
 		}

@@ -37,15 +37,11 @@ type span struct{ from, to int32 }
 // updateFunc returns the edit of one match, and appends its reply to h.replies. It skips a match by not replying.
 type updateFunc func(v jsondoc.Value) (jsondoc.Edit, error)
 
-// update edits the matches of a path, and fills h.spans.
-func (h *call) update(path []byte, fn updateFunc) error {
-	matches, err := h.find(path)
-	if err != nil {
-		return err
-	}
+// update edits matches, and fills h.spans.
+func (h *call) update(matches []jsondoc.Offset, fn updateFunc) error {
 	h.replies, h.printer.Limit = resp.Writer{B: h.replies.B[:0], Proto: h.out.Proto}, math.MaxInt
 	h.spans = slices.Grow(h.spans[:0], len(matches))[:len(matches)]
-	err = h.edit(matches, func(i int, v jsondoc.Value) (jsondoc.Edit, error) {
+	err := h.edit(matches, func(i int, v jsondoc.Value) (jsondoc.Edit, error) {
 		from := len(h.replies.B)
 		edit, err := fn(v)
 		h.spans[i] = span{int32(from), int32(len(h.replies.B))}
@@ -84,7 +80,25 @@ var noMatchOfKind = [...]error{jsondoc.Boolean: errNoBoolean, jsondoc.String: er
 
 // updateKind edits the matches of one kind. It replies for all matches, or for the last edited one of a legacy path.
 func (h *call) updateKind(path []byte, kind jsondoc.Kind, fn updateFunc) error {
-	err := h.update(path, func(v jsondoc.Value) (jsondoc.Edit, error) {
+	return h.growKind(path, kind, 0, fn)
+}
+
+// growKind is updateKind for edits that each add at least so many bytes. It refuses an excess before it copies any.
+func (h *call) growKind(path []byte, kind jsondoc.Kind, added int, fn updateFunc) error {
+	matches, err := h.find(path)
+	if err != nil {
+		return err
+	}
+	growth := 0
+	for _, at := range matches {
+		if h.doc.At(at).Kind() == kind {
+			growth += added
+		}
+	}
+	if growth > h.maxSize {
+		return jsondoc.ErrTooLarge
+	}
+	err = h.update(matches, func(v jsondoc.Value) (jsondoc.Edit, error) {
 		if v.Kind() != kind {
 			return jsondoc.Edit{}, nil
 		}

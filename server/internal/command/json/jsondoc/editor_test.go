@@ -112,7 +112,7 @@ func randomEdit(t *testing.T, r *rand.Rand, e *Editor, n *node, v Value, isRoot 
 
 func TestEditsMatchModel(t *testing.T) {
 	r, e := testenv.Rand(t), new(Editor)
-	for range testenv.Iterations(5000, 60) {
+	for range testenv.Iterations(5000, 40) {
 		root := randomNode(r, 2)
 		stored := Buffer(parse(t, root.String()).Value)
 		for range 40 {

@@ -57,7 +57,7 @@ func TestSizeRatio(t *testing.T) {
 				continue
 			}
 			for _, text := range []string{arrayOf(n, element), objectOf(n, element), nested(MaxDepth-10, arrayOf(n, element))} {
-				ratio := float64(len(parse(t, text).Value)-1) / float64(len(text)) // the root has no comma to pay for its tag
+				ratio := float64(len(parse(t, text).Value)-1) / float64(len(text)) // less the root's tag
 				if worst = max(worst, ratio); ratio > 1.3 {
 					t.Errorf("%d of %s in %.9s take %.2f times their text", n, element, text, ratio)
 				}

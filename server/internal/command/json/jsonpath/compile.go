@@ -14,6 +14,7 @@ type SyntaxError struct {
 	expected string
 }
 
+// Error returns the reply for a client.
 func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("Error occurred at position %d, expected %s", e.position, e.expected)
 }

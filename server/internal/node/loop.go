@@ -130,6 +130,8 @@ func (l *loop) batchEnd() {
 	if l.ev.SetBatchDelay(l.view.Settings.BatchDelay); l.txns.Active() { // a delay would prolong slot locks
 		l.ev.SetBatchDelay(0)
 	}
+	l.req.Release()
+	l.executor.EndBatch()
 	l.resumeTicks()
 	l.publishStats()
 }

@@ -61,6 +61,9 @@ func (e *Executor) BeginBatch() {
 	}
 }
 
+// EndBatch forgets the last command, whose buffers would stay alive until the next one.
+func (e *Executor) EndBatch() { e.Ctx.Args, e.Ctx.Out.B = nil, nil }
+
 // Execute runs the call in e.Ctx, and records its statistics unless it must run again (Locked or NeedsTransaction).
 // bytes is the size of the request, or 0 if it is unknown.
 func (e *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome) {

@@ -17,6 +17,7 @@ var BusLimits = resp.Limits{Bulk: bus.MaxPayload, Args: command.MaxLongReadArgs,
 type Reader struct {
 	table *command.Table
 	rd    resp.Reader
+	used  bool  // rd may refer to a request
 	pos   []int // scratch: key positions
 }
 
@@ -32,6 +33,7 @@ func (r *Reader) Lookup(args [][]byte) *command.Row { return r.table.LookupInter
 
 // Parse parses exactly one request. The arguments alias raw, and are valid until the next call on r.
 func (r *Reader) Parse(raw []byte) (args [][]byte, ok bool) {
+	r.used = true
 	r.rd.Feed(raw)
 	args, _, err := r.rd.NextArgs()
 	if err != nil || args == nil || r.rd.Buffered() != 0 {
@@ -39,6 +41,14 @@ func (r *Reader) Parse(raw []byte) (args [][]byte, ok bool) {
 		return nil, false
 	}
 	return args, true
+}
+
+// Release invalidates the last arguments. Without it, a long-lived Reader keeps the buffers of its requests alive.
+func (r *Reader) Release() {
+	if r.used {
+		r.used = false
+		r.rd.Release()
+	}
 }
 
 // Parse returns the arguments of a stored request, or nil. It serves workers, and loops whose Reader is in use.

@@ -117,6 +117,8 @@ func (g *gather) finish(reply []byte) {
 	for _, p := range g.parts {
 		g.router.req.Buffers.Put(p)
 	}
+	g.raw = nil // the executor remembers its last sink
+	clear(g.parts)
 }
 
 func (rt *Router) newGather(r *request.Request, parts int) *gather {

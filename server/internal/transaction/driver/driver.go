@@ -237,6 +237,7 @@ func (d *Driver) finish() {
 		d.opt.Log.Flush()
 	}
 	d.store.urgent = false
+	d.store.rd.Release()
 	d.opt.Stats.Publish()
 	d.flushTally()
 	for _, l := range d.loops {

@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 
 	"github.com/ringcache/ringcache/internal/cgroup"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 
 // processMemory implements session.Memory. It asks the kernel, because the Go runtime knows neither the keyspace, nor
 // which part of a large buffer has been touched.
-type processMemory struct{}
+type processMemory struct{ keyspace *store.Keyspace }
 
 func (processMemory) Read() (usable, free int64) {
 	limit := cgroup.Current().Memory
@@ -31,7 +32,8 @@ func (processMemory) Read() (usable, free int64) {
 	return usable, usable - anonymousBytes()
 }
 
-func (processMemory) Collect() {
+func (m processMemory) Collect() {
+	m.keyspace.PurgeLargeBlocks()
 	runtime.GC() // it takes two collections to empty a sync.Pool
 	debug.FreeOSMemory()
 }

@@ -35,3 +35,15 @@ func TestFinishedRequestIsGarbage(t *testing.T) {
 	}
 	runtime.KeepAlive(value)
 }
+
+func TestCollectReleasesDeletedValues(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c := nd.Client(t)
+	c.Send(nodetest.Encode("RPUSH", "k", strings.Repeat("x", hugeElement)) + nodetest.Encode("DEL", "k"))
+	c.WantReply(":1|")
+	c.WantReply(":1|")
+	nd.Sessions.Memory.Collect()
+	if n := nd.Keyspace.Memory().Resident; n > hugeElement/2 {
+		t.Errorf("%d bytes are resident in an empty keyspace", n)
+	}
+}

@@ -230,7 +230,7 @@ func New(opt Options) (*Server, error) {
 		self := opt.Cluster.View().Nodes[opt.Self.ID]
 		return self.ShardPort != 0 || self.TLSPorts.ShardPort != 0
 	}
-	s.sessions.WakeAll, s.sessions.ACLLog, s.sessions.Memory = s.ownership.WakeAll, acl.NewLog(), processMemory{}
+	s.sessions.WakeAll, s.sessions.ACLLog, s.sessions.Memory = s.ownership.WakeAll, acl.NewLog(), processMemory{opt.Keyspace}
 	s.sessions.Go, s.sessions.Migrations = s.wg.Go, migrate.NewRunner(s.migrationTLS)
 	s.saver, s.sessions.StreamRDB = s.newSaver(), s.streamRDB
 	s.sessions.LogMaxClients()

@@ -171,6 +171,14 @@ const purgeBytes = 4 << 20
 // keepHuge is how long a free huge block stays resident for reuse. Faulting it in again takes longer than writing it.
 const keepHuge = time.Second
 
+// PurgeLargeBlocks returns the free large blocks to the OS, even those kept for reuse. The caller must hold no latch.
+func (ks *Keyspace) PurgeLargeBlocks() {
+	// The count ends the loop if writers keep freeing blocks.
+	for steps := ks.large.dirty() / pageSize; steps > 0 && ks.large.purge(); {
+		steps--
+	}
+}
+
 // purge returns some free memory to the OS, and reports whether there is more. The caller must hold no latch.
 func (l *large) purge() (more bool) { return l.purgeOld(0) }
 

@@ -15,3 +15,6 @@ func (s *Server) StatusReportJSON() []byte { return s.statusJSON() }
 func (s *Server) Linger(ctx context.Context) { s.linger(ctx) }
 
 func (s *Server) LimitChanged() chan struct{} { return s.newLimit }
+
+// Idle reports whether the first event loop may tick less often. It must be called on that loop.
+func (s *Server) Idle() bool { return s.loops[0].idle() }

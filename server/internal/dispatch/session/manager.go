@@ -147,6 +147,9 @@ func (mgr *Manager) Ordering() int { return mgr.req.Queue.Len(wait.Order) }
 // HasReady reports whether RunReady has sessions to resume.
 func (mgr *Manager) HasReady() bool { return len(mgr.ready)+len(mgr.readyBacklogs) > 0 }
 
+// HasPausedPeers reports whether a peer may need a tick to resume.
+func (mgr *Manager) HasPausedPeers() bool { return mgr.req.Queue.Len(wait.SlowPeer) > 0 }
+
 // Stalled returns the number of peers that are paused because they do not read their replies, and the unread bytes.
 func (mgr *Manager) Stalled() (peers, bytes int) {
 	for _, b := range wait.Owners[*Peer](&mgr.req.Queue, wait.SlowPeer) {

@@ -58,3 +58,6 @@ func (sh *Shared) Guarded() (sessions int, headroom int64) {
 	defer sh.guard.mu.Unlock()
 	return len(sh.guard.sessions), sh.guard.headroom
 }
+
+// ClaimedBytes returns the memory that arriving forwarded requests will still take.
+func (sh *Shared) ClaimedBytes() int64 { return sh.guard.forwarded.Load() }

@@ -28,7 +28,7 @@ import (
 type Memory interface {
 	// Read returns how many bytes the process can use with a safe reserve, and how many of them are free.
 	Read() (usable, free int64)
-	// Collect returns garbage to the operating system. It blocks for a garbage collection.
+	// Collect returns garbage and deleted large values to the operating system. It blocks for a garbage collection.
 	Collect()
 }
 
@@ -70,8 +70,8 @@ func (d demand) oversized(usable int64) bool {
 
 // memoryGuard tracks the sessions with large buffers, of all event loops.
 type memoryGuard struct {
-	garbage   atomic.Bool  // a session has released buffers that are large compared with the free memory
-	forwarded atomic.Int64 // bytes of the memoryClaims of all peers
+	garbage   atomic.Bool  // a session or peer has released buffers that are large compared with the free memory
+	forwarded atomic.Int64 // bytes of the memoryClaims of all peers; grows only under mu
 
 	mu       sync.Mutex // guards the fields below; no other lock is acquired under it
 	sessions map[*Session]demand
@@ -84,7 +84,7 @@ type memoryGuard struct {
 	collecting    bool
 	afterEviction int // the number of the first collection that frees the buffers of the last disconnected client
 
-	usable, free int64         // the last reading
+	usable, free int64         // the last reading; free excludes forwarded
 	readAt       time.Duration // monotonic
 }
 
@@ -157,6 +157,13 @@ func (g *memoryGuard) nextCollection() int {
 	return g.collections + 1
 }
 
+// read takes a new reading. The caller must hold mu.
+func (g *memoryGuard) read(mem Memory, now time.Duration) {
+	claimed := g.forwarded.Load() // first, so that bytes which arrive meanwhile are not missed
+	usable, free := mem.Read()
+	g.usable, g.free, g.readAt = usable, free-claimed, now
+}
+
 // judge records the demand of s, and returns the session that should give way, or nil if there is enough memory. wait
 // means that only a collection can tell.
 func (g *memoryGuard) judge(s *Session, d demand, mem Memory, now time.Duration) (victim *Session, wait bool) {
@@ -168,8 +175,7 @@ func (g *memoryGuard) judge(s *Session, d demand, mem Memory, now time.Duration)
 	if now-g.readAt < ampleFor && g.free-g.headroom-d.announced > ampleMemory {
 		return nil, false
 	}
-	g.usable, g.free = mem.Read()
-	g.readAt = now
+	g.read(mem, now)
 	if d.oversized(g.usable) { // refused before it evicts keys
 		return s, false
 	}

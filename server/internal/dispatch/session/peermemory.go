@@ -32,10 +32,12 @@ type memoryClaim struct {
 	copyBytes int64 // needed besides the request's own bytes
 	active    bool  // false while the request is deferred, and after its refusal
 	hadPause  bool
+
+	collectAfter bool // its buffer is large compared with the free memory: see collectGarbage
 }
 
-// claimMemory counts an arriving request, and reports whether it fits beside those of all peers.
-func (pr *Peer) claimMemory(h *bus.Header, copyBytes int64) bool {
+// claimMemory counts an arriving request if it fits or must not be refused, and reports whether it did.
+func (pr *Peer) claimMemory(h *bus.Header, copyBytes int64, mayRefuse bool) bool {
 	if h.Bytes < memoryStep {
 		return true
 	}
@@ -47,12 +49,20 @@ func (pr *Peer) claimMemory(h *bus.Header, copyBytes int64) bool {
 		c = new(memoryClaim)
 		pr.claims.frames[h.ID] = c
 	}
-	c.copyBytes, c.active = copyBytes, true
+	g, need := &pr.mgr.shared.guard, int64(pr.pieces.Missing(h.ID))+copyBytes
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c.active = false
 	pr.updateClaims()
-	sh := pr.mgr.shared
-	claimed := sh.guard.forwarded.Load() // first, so that bytes which arrive meanwhile are not missed
-	usable, free := sh.Memory.Read()
-	return int64(h.Bytes) <= usable/slackDivisor || claimed <= free
+	g.read(pr.mgr.shared.Memory, pr.mgr.loop.Mono())
+	if mayRefuse && need > g.free && int64(h.Bytes) > g.usable/slackDivisor {
+		return false
+	}
+	g.free -= need
+	c.copyBytes, c.active = copyBytes, true
+	c.collectAfter = copyBytes > max(g.free/2, g.usable/slackDivisor)
+	pr.updateClaims()
+	return true
 }
 
 // updateClaims releases the claims for the bytes that have arrived, and for the requests that have ended.
@@ -61,6 +71,9 @@ func (pr *Peer) updateClaims() {
 	for id, c := range pr.claims.frames {
 		if missing := pr.pieces.Missing(id); missing == 0 {
 			delete(pr.claims.frames, id)
+			if c.collectAfter {
+				pr.mgr.shared.guard.garbage.Store(true)
+			}
 		} else if c.active {
 			total += int64(missing) + c.copyBytes
 		}
@@ -72,8 +85,6 @@ func (pr *Peer) updateClaims() {
 // deferOrRefuse is the result of receive for a request whose claim does not fit.
 func (pr *Peer) deferOrRefuse(id uint32) bus.Sink {
 	c, sh := pr.claims.frames[id], pr.mgr.shared
-	c.active = false
-	pr.updateClaims()
 	if !c.hadPause {
 		c.hadPause = true
 		sh.guard.mu.Lock()

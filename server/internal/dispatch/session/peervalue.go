@@ -27,13 +27,13 @@ func (pr *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 		return nil
 	}
 	mayRefuse := !id.Retry // an error would hide that a retried write has run
-	if !pr.claimMemory(&h, 0) && mayRefuse {
+	if !pr.claimMemory(&h, 0, mayRefuse) {
 		return pr.deferOrRefuse(h.ID)
 	}
 	if sink := pr.streamValue(h, begun[:len(begun)-len(raw)], raw); sink != nil {
 		return sink
 	}
-	if !pr.claimMemory(&h, int64(h.Bytes)) && mayRefuse { // running a buffered request copies it
+	if !pr.claimMemory(&h, int64(h.Bytes), mayRefuse) { // running a buffered request copies it
 		return pr.deferOrRefuse(h.ID)
 	}
 	return nil

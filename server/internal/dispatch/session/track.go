@@ -238,13 +238,18 @@ func (t *tracker) noteKeys(row *command.Row, args [][]byte) {
 	writes := isPlainWrite(row, args) && t.hearsOwnWrites()
 	for n, i := range s.mgr.pos {
 		slot := ring.SlotOf(args[i])
-		written := writes && (n == 0 || row.Split != command.NoSplit)
+		written := writes && (n == 0 || writesLaterKeys(row))
 		if t.slots = append(t.slots, slot); reads {
 			t.reads = append(t.reads, usedKey{string(args[i]), slot})
 		} else if written && len(args[i]) <= tracking.MaxKey {
 			t.writes = append(t.writes, usedKey{string(args[i]), slot})
 		}
 	}
+}
+
+// writesLaterKeys reports whether a write may change the keys after its first, as MSET does and SUNIONSTORE does not.
+func writesLaterKeys(row *command.Row) bool {
+	return len(row.Specs) > 0 && row.Specs[len(row.Specs)-1].Flags&command.KeyRO == 0
 }
 
 // isPlainWrite reports whether a command writes, and neither runs a script nor blocks.

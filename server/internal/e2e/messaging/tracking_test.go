@@ -168,6 +168,23 @@ func TestOwnWriteInvalidatesWithReply(t *testing.T) {
 	}
 }
 
+func TestOwnWriteInvalidatesLaterKeysWithReply(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	nodes[1].Client(t).Want("SET "+nodetest.KeyOn(1, 2, "RENAMEa")+" 1", "+OK|")
+	for _, write := range []string{"JSON.MSET %s $ 1 %s $ 1", "MSETNX %s 1 %s 1", "MSETEX 2 %s 1 %s 1 EX 1000", "RENAME %s %s"} {
+		name, _, _ := strings.Cut(write, " ")
+		t.Run(name, func(t *testing.T) {
+			c := nodes[0].TrackingClient(t, "")
+			first, second := nodetest.KeyOn(1, 2, name+"a"), nodetest.KeyOn(1, 2, name+"b")
+			c.Want("EXISTS "+second, ":0|")
+			c.Send(nodetest.Cmd(fmt.Sprintf(write, first, second)) + nodetest.Cmd("PING"))
+			c.Reply()
+			c.WantReply(invalidation(second))
+			c.WantReply("+PONG|")
+		})
+	}
+}
+
 // TestBlockingReadIsInvalidated expects an invalidation after the reply, since the waking write also clears the mark.
 func TestBlockingReadIsInvalidated(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)

@@ -46,6 +46,8 @@ func (f *commandFilter) apply(ctx context.Context, c psync.Command) ([]psync.Com
 		return f.split(c, 1), nil
 	case "MSET", "MSETNX": // a condition has held for all keys, or the source would not have sent the command
 		return f.split(c, 2), nil
+	case "JSON.MSET":
+		return f.split(c, 3), nil
 	case "MSETEX":
 		return f.splitMSetEx(c)
 	case "RENAME", "RENAMENX", "MOVE", "COPY":

@@ -28,6 +28,7 @@ func TestTranslate(t *testing.T) {
 		t.Fatal(err)
 	}
 	delete(commands, "ARSET")
+	commands["JSON.MSET"] = commandInfo{write: true, first: 1, last: -1, step: 3}
 	check := func(tr translator, cases map[string]any) {
 		t.Helper()
 		tr.commands, tr.filter.source = commands, server
@@ -79,6 +80,7 @@ func TestTranslate(t *testing.T) {
 		"DEL out in out2":               "DEL in",
 		"MSETNX out in in out":          "MSETNX in out",
 		"MSETEX 2 out 1 in 2 NX PXAT 5": "MSETEX 1 in 2 NX PXAT 5",
+		"JSON.MSET out $ 1 in $ 2":      "JSON.MSET in $ 2",
 		"RENAME in out":                 "DEL in",
 		"RENAME out in":                 errCrossesFilter,
 		"MOVE in 1":                     "DEL in",

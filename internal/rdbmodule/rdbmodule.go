@@ -58,6 +58,17 @@ func NewWriter(dst []byte, id ID) *Writer {
 	return &Writer{rdb.AppendLength(rdb.AppendType(dst, rdb.TypeModule), uint64(id))}
 }
 
+// longBytes is the size above which rdb does not compress a string, and a copy must be preemptible.
+const longBytes = 1 << 20
+
+// Grow announces fields of about n bytes, so that a large value is not copied again for each of them.
+func (w *Writer) Grow(n int) {
+	const framingBytes = 256 // tags and a payload's footer
+	if n > longBytes && n > cap(w.b)-len(w.b) {
+		w.b = longcopy.Append(longcopy.Alloc(len(w.b)+n+framingBytes), w.b)
+	}
+}
+
 // Uint appends an integer field.
 func (w *Writer) Uint(n uint64) { w.b = rdb.AppendLength(append(w.b, tagUint), n) }
 
@@ -66,8 +77,7 @@ func (w *Writer) Double(f float64) { w.b = rdb.AppendFloat64(append(w.b, tagDoub
 
 // Bytes appends a string field.
 func (w *Writer) Bytes(s []byte) {
-	const long = 1 << 20 // rdb does not compress such a string, and its copy could not be preempted
-	if w.b = append(w.b, tagString); len(s) > long {
+	if w.b = append(w.b, tagString); len(s) > longBytes {
 		w.b = longcopy.Append(rdb.AppendLength(w.b, uint64(len(s))), s)
 	} else {
 		w.b = rdb.AppendString(w.b, s)

@@ -49,6 +49,7 @@ func (Type) Preview(value []byte, limit int) (text []byte, cut bool) {
 
 // Encode implements [command.ValueType].
 func (Type) Encode(w *rdbmodule.Writer, value []byte) {
+	w.Grow(len(value))
 	h := filter(value).header()
 	for _, n := range [...]uint64{h.items, h.subFilters, h.options, h.expansion} {
 		w.Uint(n)

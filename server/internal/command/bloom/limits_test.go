@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
@@ -93,6 +95,22 @@ func TestOnlyChangesReplicate(t *testing.T) {
 		if n.do(step.line); n.effects != step.effects {
 			t.Errorf("%s has %d effects", step.line, n.effects)
 		}
+	}
+}
+
+func TestEncodingCopiesOnce(t *testing.T) {
+	n, p := newNode(t), smallParams()
+	const subFilters, size = 8, 16 << 20
+	p.bytes, p.bits = size/subFilters, 8*size/subFilters
+	n.do("BF.LOADCHUNK k 1", firstChunk(header{subFilters: subFilters}, p))
+	ks, encoder := n.ctx.KS, command.KeyEncoder{Table: table}
+	ks.LockSlot(0)
+	defer ks.UnlockSlot(0)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	encoder.Emit(ks.Lookup(ks.Ref(0, 0, []byte("k")), 0, store.Expired), func([][]byte) {})
+	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > size+size/2 {
+		t.Errorf("a filter of %d bytes has allocated %d", size, after.TotalAlloc-before.TotalAlloc)
 	}
 }
 

@@ -141,6 +141,19 @@ func TestSmallContainers(t *testing.T) {
 	}
 }
 
+// TestFiltersInSmallContainer asks for Bloom filters that each fit into maxmemory, but not beside the other keys.
+func TestFiltersInSmallContainer(t *testing.T) {
+	testenv.SoakOnly(t, "it fills a container")
+	client := startInContainers(t, 1, 256).Nodes[0].Client()
+	const capacity = 92_000_000 // 121 MB
+	mustDo(t, client, "bf.reserve", "first", 0.01, capacity)
+	if err := client.BFReserve(t.Context(), "second", 0.01, capacity).Err(); !strings.Contains(fmt.Sprint(err), "would exceed") {
+		t.Fatalf("the second filter: %v", err)
+	}
+	mustDo(t, client, "del", "first")
+	Eventually(t, readyTimeout, "free memory", func() bool { return client.BFReserve(t.Context(), "second", 0.01, capacity).Err() == nil })
+}
+
 // badClient sends first, and then repeated without end. It reads nothing.
 type badClient struct{ name, first, repeated string }
 

@@ -28,8 +28,21 @@ func (processMemory) Read() (usable, free int64) {
 	if limit == 0 {
 		return math.MaxInt64, math.MaxInt64
 	}
-	usable = limit - min(limit/memoryReserveDivisor, maxMemoryReserve) - limit/pageTableDivisor
+	usable = usableMemory(limit)
 	return usable, usable - anonymousBytes()
+}
+
+func memoryReserve(limit int64) int64 { return min(limit/memoryReserveDivisor, maxMemoryReserve) }
+
+func usableMemory(limit int64) int64 { return limit - memoryReserve(limit) - limit/pageTableDivisor }
+
+// MaxFootprint implements command.Node. It leaves a second reserve for the Go heap, and does not measure the heap,
+// because a handler cannot wait for a garbage collection.
+func (*node) MaxFootprint() int64 {
+	if limit := cgroup.Current().Memory; limit > 0 {
+		return usableMemory(limit) - memoryReserve(limit)
+	}
+	return math.MaxInt64
 }
 
 func (m processMemory) Collect() {

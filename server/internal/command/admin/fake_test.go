@@ -149,6 +149,7 @@ func (n *fakeNode) Broker() *broker.Broker { return emptyBroker }
 func (n *fakeNode) ProbePrimaries() bool   { n.mayWait(); return true }
 func (n *fakeNode) StatusJSON() []byte     { n.mayWait(); return []byte(`{"epoch":7}`) }
 func (n *fakeNode) AskedDatabases() int    { return 0 }
+func (n *fakeNode) MaxFootprint() int64    { return 1 << 40 }
 func (n *fakeNode) MaxMemory() int64       { return 0 }
 
 func (n *fakeNode) SlotStats() []stats.SlotStat {

@@ -24,14 +24,15 @@ func UseTable(t *command.Table) { table = t }
 // node runs commands on a keyspace, and counts their effects.
 type node struct {
 	command.Node
-	ctx       command.Ctx
-	proto     uint8
-	maxMemory int64
-	effects   int
+	ctx          command.Ctx
+	proto        uint8
+	maxMemory    int64
+	maxFootprint int64
+	effects      int
 }
 
 func newNode(tb testing.TB) *node {
-	n := &node{proto: 2}
+	n := &node{proto: 2, maxFootprint: 1 << 40}
 	ks := store.New(store.Options{Hash: xxhash.Sum64, Sink: n})
 	tb.Cleanup(ks.Close)
 	n.ctx = command.NewCtx(command.Env{KS: ks, Table: table, Node: n, SlotOf: func([]byte) uint16 { return 0 }})
@@ -40,6 +41,7 @@ func newNode(tb testing.TB) *node {
 
 func (n *node) Level() int                   { return feature.Current }
 func (n *node) MaxMemory() int64             { return n.maxMemory }
+func (n *node) MaxFootprint() int64          { return n.maxFootprint }
 func (n *node) Effect(uint16, int, [][]byte) { n.effects++ }
 
 // words splits a line at spaces, unquotes the words that are quoted as in Go, and appends more.

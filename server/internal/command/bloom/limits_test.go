@@ -39,6 +39,17 @@ func TestSizeLimits(t *testing.T) {
 	n.refuses(t, errMaxMemory, "BF.ADD k c")
 }
 
+func TestFilterMustFitBesideOtherKeys(t *testing.T) {
+	n := newNode(t)
+	n.do("BF.INSERT k CAPACITY 100 EXPANSION 32768 ITEMS a") // the next sub-filter has 5 MB
+	n.maxFootprint = n.ctx.KS.Footprint() + 8<<20
+	if got := n.do("BF.RESERVE first 0.01 4000000"); got != "+OK\r\n" {
+		t.Fatal(got)
+	}
+	n.refuses(t, errMaxMemory, "BF.RESERVE second 0.01 4000000")
+	n.refuses(t, errMaxMemory, "BF.MADD k", numbers(200)...)
+}
+
 func TestWorkLimits(t *testing.T) {
 	n, p := newNode(t), smallParams()
 	n.refuses(t, errProbes, "BF.INSERT k CAPACITY 1 EXPANSION 1 ITEMS", numbers(1000)...)

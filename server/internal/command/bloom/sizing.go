@@ -34,7 +34,7 @@ var (
 	errHashes       = fmt.Errorf("a Bloom filter may have at most %d hashes", maxHashes)
 	errProbes       = fmt.Errorf("the command could test more than %d bits of the Bloom filter; send fewer items at a time", maxProbes)
 	errOptions      = errors.New("the Bloom filter has unsupported options")
-	errMaxMemory    = errors.New("the Bloom filter would exceed maxmemory")
+	errMaxMemory    = errors.New("the Bloom filter would exceed maxmemory or the free memory")
 )
 
 // Redis's results need these constants with 15 digits: an error rate of 1/8 has four hashes, and not three.

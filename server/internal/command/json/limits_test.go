@@ -53,6 +53,8 @@ type smallNode struct{ command.Node }
 func (smallNode) Level() int       { return feature.Current }
 func (smallNode) MaxMemory() int64 { return 4 << 20 }
 
+func (smallNode) MaxFootprint() int64 { return 1 << 40 }
+
 func TestGrowthBeyondMaxMemory(t *testing.T) {
 	p := newPair(t)
 	p.want("JSON.SET k $ "+arrayOf(1000, "1"), "+OK")

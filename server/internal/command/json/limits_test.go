@@ -48,6 +48,17 @@ func TestLimits(t *testing.T) {
 	}
 }
 
+func TestEverydayPatternsAreWithinTheLimit(t *testing.T) {
+	p := newPair(t)
+	for pattern, subject := range map[string]string{
+		`^[a-z0-9]{1,64}@[a-z.]{1,255}$`:              `"user1@mail.example.com"`,
+		`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`: `"123e4567-e89b-12d3-a456-426614174000"`,
+	} {
+		p.do("JSON.SET", "k", "$", arrayOf(5000, subject))
+		p.want(`JSON.TYPE k $[?(@=~"`+pattern+`")]`, "*5000")
+	}
+}
+
 type smallNode struct{ command.Node }
 
 func (smallNode) Level() int       { return feature.Current }
@@ -89,7 +100,7 @@ func TestLongWorkIsOffloaded(t *testing.T) {
 	p.want("JSON.SET k $ "+doc, "+OK")
 	c.Prepared = nil
 	p.want("JSON.STRLEN k [7]", ":1000")
-	whole, filtered := start("JSON.GET", "k"), start("JSON.TYPE", "k", `[?(@=~"^x")]`)
+	whole, filtered := start("JSON.GET", "k"), start("JSON.TYPE", "k", `[?(@=~"x$")]`)
 	p.want("JSON.SET k [0] 1", "+OK")
 	if plain(string(run(whole).Out.B)) != doc || plain(string(run(filtered).Out.B)) != "string" {
 		t.Error("a worker does not reply from its copy")
@@ -100,10 +111,10 @@ func TestLongWritesEditACopy(t *testing.T) {
 	doc := arrayOf(5000, stringOf(100))
 	for line, effect := range map[string]string{
 		`JSON.STRAPPEND k $.* "y"`:            "JSON.STRAPPEND k",
-		`JSON.SET k $[?(@=~"^x|y{10}")] 1`:    "JSON.SET k . [1,1,",
-		`JSON.FORGET k $[?(@=~"^x")]`:         "DEL k",
-		`JSON.SET k $[?(@=~"^y")] 1 XX`:       "",
-		`JSON.STRAPPEND k $[?(@=~"^x")] true`: "",
+		`JSON.SET k $[?(@=~"x{10}$")] 1`:      "JSON.SET k . [1,1,",
+		`JSON.FORGET k $[?(@=~"x$")]`:         "DEL k",
+		`JSON.SET k $[?(@=~"x[yz]")] 1 XX`:    "",
+		`JSON.STRAPPEND k $[?(@=~"x$")] true`: "",
 	} {
 		inline, p, words := newPair(t), newPair(t), strings.Fields(line)
 		inline.do("JSON.SET", "k", "$", doc)

@@ -28,6 +28,7 @@ func TestLimits(t *testing.T) {
 		"descents":         {nested(100), "DEL k $..*..*..*..*..*..*", tooMuchWork},
 		"unions":           {nested(100), "GET k $" + strings.Repeat("[0,0]", 60), tooMuchWork},
 		"filters":          {arrayOf(2000, "null"), "GET k $[?($.*<$.*)]", tooMuchWork},
+		"long numbers":     {arrayOf(500, "1.2345678901234567"), "GET k $[?(@<$.*)]", tooMuchWork},
 		"pattern":          {long, `GET k $[?(@=~"(x?){1000}y")]`, tooMuchWork},
 		"large program":    {`[""]`, `GET k $[?(@=~"(` + strings.Repeat("x", 500) + `){1000}")]`, tooMuchWork},
 		"case folding":     {`[""]`, `GET k $[?(@=~"(?i)` + strings.Repeat(`[B-\\x{1e942}]`, 100) + `")]`, tooMuchWork},

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"slices"
-	"strconv"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -135,7 +134,7 @@ func appendNumber(dst, text []byte) ([]byte, error) {
 	case fraction && isShortest(text):
 		return append(append(dst, byte(tagFloat+len(text))), text...), nil
 	}
-	f, err := strconv.ParseFloat(string(text), 64)
+	f, err := parseFloat(text)
 	if err != nil {
 		return dst, errNumberRange
 	}

@@ -64,7 +64,7 @@ func (v Value) Int() (n int64, ok bool) {
 
 // Float returns the value of any number.
 func (v Value) Float() float64 {
-	f, _ := strconv.ParseFloat(string(v.Text()), 64) // stored numbers are valid
+	f, _ := parseFloat(v.Text()) // stored numbers are valid
 	return f
 }
 

@@ -19,6 +19,7 @@ var (
 const (
 	lookupCost     = 3
 	membersPerUnit = 128 // whose hashes a lookup scans
+	digitsPerUnit  = 6   // of compared numbers
 	bytesPerUnit   = 32  // that are hashed or compared
 )
 

@@ -2,7 +2,6 @@ package jsonpath
 
 import (
 	"bytes"
-	"cmp"
 
 	"github.com/ringcache/ringcache/server/internal/command/json/jsondoc"
 )
@@ -112,7 +111,8 @@ func (e *Evaluator) compare(op operator, a, b jsondoc.Value) bool {
 	var order int
 	switch {
 	case a.IsNumber() && b.IsNumber():
-		order = compareNumbers(a, b)
+		e.Budget -= (len(a) + len(b)) / digitsPerUnit
+		order = jsondoc.CompareNumbers(a, b)
 	case a.Kind() != b.Kind():
 		return false
 	case op == equal, op == unequal:
@@ -151,13 +151,4 @@ func (e *Evaluator) content(v jsondoc.Value) []byte {
 	escapes := len(v.Text()) - len(s)
 	e.Budget -= len(s)/bytesPerUnit + escapes
 	return s
-}
-
-func compareNumbers(a, b jsondoc.Value) int {
-	if x, ok := a.Int(); ok {
-		if y, ok := b.Int(); ok {
-			return cmp.Compare(x, y)
-		}
-	}
-	return cmp.Compare(a.Float(), b.Float())
 }

@@ -37,6 +37,7 @@ func TestLimits(t *testing.T) {
 		"repeated values":  {long, "GET k $" + arrayOf(10_000, "0"), longReply},
 		"repeated RESP":    {long, "RESP k $" + arrayOf(10_000, "0"), longReply},
 		"repeated keys":    {long, "MGET " + strings.Repeat("k ", 10_000) + "$", longReply},
+		"repeated moves":   {"[" + stringOf(1<<20) + ",1]", "MSET" + strings.Repeat(" k [1] 22 k [1] 1", 600), "-ERR JSON.MSET would move"},
 		"indentation":      {nested(100), "GET k INDENT " + stringOf(100_000), longReply},
 		"growth":           {arrayOf(1000, "1"), "SET k $.* " + long, "-ERR JSON document too large"},
 		"appended growth":  {arrayOf(1000, "[]"), "ARRAPPEND k $.* " + long, "-ERR JSON document too large"},

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	triplet     = 3    // arguments: key, path and value
-	movePerUnit = 1024 // bytes of a document that one edit in place may move for a unit of work
+	triplet  = 3       // arguments: key, path and value
+	maxMoved = 1 << 30 // bytes that the edits of repeated keys may move
 )
 
 var setName = []byte("JSON.SET")
@@ -83,18 +83,24 @@ func (h *call) dryRun() ([]jsondoc.Parsed, error) {
 		size += len(h.args[i+1]) + len(h.args[i+2])
 	}
 	h.eval.Budget = workFor(size)
-	values, repeated := make([]jsondoc.Parsed, 0, len(h.args)/triplet), 0
+	values, repeated, moved := make([]jsondoc.Parsed, 0, len(h.args)/triplet), 0, 0
 	for i := 1; i < len(h.args); i += triplet {
 		value, err := h.parse(jsondoc.AsWritten, h.args[i+2])
 		if err != nil {
 			return nil, err
 		}
-		growth, err := h.dryRunOne(i, drafts[string(h.args[i])], value)
+		d := drafts[string(h.args[i])]
+		growth, err := h.dryRunOne(i, d, value)
 		if err != nil {
 			return nil, err
 		}
 		if repeated += max(growth-len(value.Value), 0); repeated > jsondoc.MaxSize {
 			return nil, errGrowth
+		}
+		if growth != 0 && d.remaining > 0 {
+			if moved += len(*d.doc); moved > maxMoved {
+				return nil, errMoves
+			}
 		}
 		values = append(values, value)
 	}
@@ -106,9 +112,6 @@ func (h *call) dryRunOne(i int, d *draft, value jsondoc.Parsed) (growth int, err
 	if d.doc != nil {
 		h.doc = d.doc.Bytes()
 	} else if err = h.open(i); err != nil {
-		return 0, err
-	}
-	if err = h.spend(len(h.doc) / movePerUnit); err != nil {
 		return 0, err
 	}
 	a, err := h.planSet(h.args[i+1], value, setOptions{})

@@ -24,12 +24,27 @@ const (
 // restartSliced sets the outcome NeedsTransaction if a write of n elements should leave the event loop. The handler
 // must then return, having changed nothing and written no reply.
 func restartSliced(c *Ctx, n int) bool {
-	return n >= OffloadThreshold && c.Row.Has(sliced) && c.RestartAsTransaction()
+	return n >= OffloadThreshold && c.Row.Has(sliced) && c.restartCommand()
 }
 
-// RestartAsTransaction sets the outcome NeedsTransaction if it can, so that [Ctx.TryOffloadWrite] will accept a
-// single-key write. The handler must then return, having changed nothing and written no reply.
+// RestartAsTransaction restarts a single-key write or the calling script if it can, so that [Ctx.MayUnlatch] will hold.
+// The handler must then return, having changed nothing and written no reply.
 func (c *Ctx) RestartAsTransaction() bool {
+	if c.mode == modeScript && c.script.remoteCall == nil {
+		c.script.request.OverBudget = true
+		return true
+	}
+	return c.Row.Has(Write) && c.restartCommand()
+}
+
+// MayUnlatch reports whether slot locks protect the command's keys, so that it may call [Ctx.Unlatched].
+func (c *Ctx) MayUnlatch() bool { return shouldUnlatch(c, OffloadThreshold) }
+
+// Unlatched runs fn without the latches, which other slots share. fn must not use the keyspace or its memory, and the
+// handler must look up its keys again afterwards.
+func (c *Ctx) Unlatched(fn func()) { c.KS.Unlocked(c.latches, fn) }
+
+func (c *Ctx) restartCommand() bool {
 	if c.mode != modeNormal || c.MayRestart == nil || !c.MayRestart() {
 		return false
 	}

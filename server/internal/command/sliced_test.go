@@ -63,3 +63,15 @@ func TestSlicedWrites(t *testing.T) {
 		t.Error("the rollbacks did not restore the keys")
 	}
 }
+
+func TestLongJSONPathRestartsItsScript(t *testing.T) {
+	cl := newCluster(1)
+	cl.text("JSON.SET k $ [7" + strings.Repeat(",7", 500) + "]")
+	cl.sinks[0].effects = nil
+	args := words(`EVAL redis.pcall('JSON.DEL',KEYS[1],'$[?($.*)]') 1 k`)
+	cl.on(0, args, func(c *Ctx) {
+		if c.Execute(testTable.Lookup(args)) != NeedsTransaction || len(cl.sinks[0].effects) > 0 {
+			t.Errorf("the write ran on the event loop: %q, with the effects %v", c.Out.B, cl.sinks[0].effects)
+		}
+	})
+}

@@ -43,7 +43,6 @@ type call struct {
 	docs []jsondoc.Value // of all keys of a read
 
 	// Writes.
-	outcome
 	key     command.Value
 	target  jsondoc.Storage // the key, or a copy of its document
 	parsed  *parsedArgs     // by a worker, or nil
@@ -52,6 +51,8 @@ type call struct {
 	scalar  []byte      // the new value of the current match
 	replies resp.Writer // for the matches, in the order of their edits
 	spans   []span      // in replies, for each match
+
+	deletes, notifies bool // what remains to do after the handler
 }
 
 // handler replies, or returns an error that replaces what it has replied.
@@ -70,7 +71,7 @@ func (h *call) release() {
 	clear(h.docs)
 	h.ctx, h.args, h.out, h.doc, h.docs = nil, nil, nil, nil, h.docs[:0]
 	h.key, h.printer, h.values = command.Value{}, jsondoc.Printer{}, h.values[:0]
-	h.outcome, h.target, h.parsed = outcome{}, nil, nil
+	h.deletes, h.notifies, h.target, h.parsed = false, false, nil, nil
 	own := cap(h.values) + cap(h.replies.B) + 8*cap(h.spans) + 24*cap(h.docs)
 	if own+h.eval.Release()+h.editor.Release()+h.parser.Retained() <= maxPooledBytes {
 		calls.Put(h)

@@ -126,14 +126,44 @@ func TestLongWritesEditACopy(t *testing.T) {
 		if c.Execute(table.Lookup(c.Args)) != command.NeedsTransaction {
 			t.Fatalf("%s does not restart", line)
 		}
-		c.MayRestart = nil
-		c.Prepared = p.runJob(p.startJob(words...)).Prepared
-		if p.do(words...) != inline.do(words...) || stored(c) != stored(inline.primary) || !slices.Equal(p.events, inline.events) {
+		c.MayRestart, inline.events = nil, nil
+		if p.doInTransaction(words...) != "*1\r\n"+execute(inline.primary, words...) || stored(c) != stored(inline.primary) || !slices.Equal(p.events, inline.events) {
 			t.Errorf("%s differs from its inline run", line)
 		}
 		if len(p.effects) != min(len(effect), 1) || !strings.HasPrefix(strings.Join(p.effects, ""), effect) {
 			t.Errorf("%s has the effects %.40q", line, p.effects)
 		}
+	}
+}
+
+// doInTransaction runs a command under its slot lock, and returns the raw reply of the step.
+func (p *pair) doInTransaction(words ...string) string {
+	c := p.primary
+	c.Args = toArgs(slices.Concat([]string{"exec-writes"}, words, []string{string([]byte{0, byte(len(words))})}))
+	c.OwnsSlotLocks, c.Out.B, p.effects, p.events = true, nil, nil, nil
+	c.KS.TxnLock(0)
+	if c.Execute(table.LookupInternal(c.Args)); stored(c) != stored(p.replica) {
+		p.Fatalf("after %.80q, the replica differs", words)
+	}
+	return string(c.Out.B)
+}
+
+func TestLongReadInTransaction(t *testing.T) {
+	p := newPair(t)
+	p.do("JSON.SET", "k", "$", arrayOf(500, "7"))
+	if got := plain(p.doInTransaction("JSON.GET", "k", "[?($.*)]")); got != "*1 $1 7" {
+		t.Error(got)
+	}
+}
+
+func TestLongPathWithLongValueRestarts(t *testing.T) {
+	p := newPair(t)
+	p.do("JSON.SET", "k", "$", arrayOf(500, "7"))
+	c := p.primary
+	c.Prepared = p.runJob(p.startJob("JSON.SET", "k", "$[?(@<$.*)]", stringOf(1<<20))).Prepared
+	c.MayRestart = func() bool { return true }
+	if c.Execute(table.Lookup(c.Args)) != command.NeedsTransaction {
+		t.Errorf("the write runs inline: %s", c.Out.B)
 	}
 }
 

@@ -12,7 +12,7 @@ const (
 	maxMoved = 1 << 30 // bytes that the edits of repeated keys may move
 )
 
-var setName = []byte("JSON.SET")
+var setName, delName = []byte("JSON.SET"), []byte("DEL")
 
 // inline adapts a handler that opens its keys itself, and is never offloaded.
 func inline(fn handler) command.Func {

@@ -50,13 +50,17 @@ func (h *call) read(fn handler) error {
 		h.docs, largest = append(h.docs, doc), max(largest, len(doc))
 	}
 	err := h.attempt(fn, inlineWork+largest/copyPerUnit, inlineReply+largest/copyPerByte)
-	if err != nil && (errors.Is(err, jsonpath.ErrTooMuchWork) || errors.Is(err, errLongReply)) {
+	switch tooMuchWork := errors.Is(err, jsonpath.ErrTooMuchWork); {
+	case tooMuchWork && c.RestartAsTransaction():
+		return nil
+	case tooMuchWork, errors.Is(err, errLongReply):
 		return h.readLong(fn, c.TryOffload(command.OffloadThreshold, first, end))
 	}
 	return err
 }
 
-func (h *call) readLong(fn handler, offload bool) error {
+func (h *call) readLong(fn handler, offload bool) (err error) {
+	unlatch := !offload && h.ctx.MayUnlatch()
 	distinct, size := make(map[*byte]jsondoc.Value), 0
 	for i, doc := range h.docs {
 		if doc == nil {
@@ -64,7 +68,7 @@ func (h *call) readLong(fn handler, offload bool) error {
 		}
 		id := &doc[0]
 		if distinct[id] == nil {
-			if size += len(doc); offload {
+			if size += len(doc); offload || unlatch {
 				doc = bytes.Clone(doc)
 			}
 			distinct[id] = doc
@@ -72,6 +76,10 @@ func (h *call) readLong(fn handler, offload bool) error {
 		h.docs[i] = distinct[id]
 	}
 	work, reply := workFor(size), baseReply+replyPerByte*size
+	if unlatch {
+		h.ctx.Unlatched(func() { err = h.attempt(fn, work, reply) })
+		return err
+	}
 	if !offload {
 		return h.attempt(fn, work, reply)
 	}

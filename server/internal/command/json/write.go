@@ -8,7 +8,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/json/jsondoc"
 	"github.com/ringcache/ringcache/server/internal/command/json/jsonpath"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // Like a read, a write first runs with a low limit on its work. If it exceeds that, it restarts as a transaction, which
@@ -28,26 +27,16 @@ func writing(fn handler) command.Func {
 	}
 }
 
-// outcome is what remains to do after the handler of a write.
-type outcome struct {
-	deletes  bool
-	notifies bool
-}
-
 func (h *call) write(fn handler) (err error) {
 	if err = h.open(1); err != nil {
 		return err
 	}
-	prepared := command.PreparedValue(h.ctx)
 	h.target = &h.key
-	h.parsed, _ = prepared.(*parsedArgs)
-	switch edited, isEdited := prepared.(*editedCopy); {
-	case isEdited:
-		err = h.adopt(edited)
-	case h.ctx.Applying():
+	h.parsed, _ = command.PreparedValue(h.ctx).(*parsedArgs)
+	if h.ctx.Applying() {
 		h.liftLimits()
 		err = fn(h)
-	default:
+	} else {
 		h.eval.Budget = inlineWork + len(h.doc)/copyPerUnit
 		if err = fn(h); errors.Is(err, jsonpath.ErrTooMuchWork) {
 			err = h.writeLong(fn)
@@ -55,6 +44,7 @@ func (h *call) write(fn handler) (err error) {
 	}
 	if h.deletes {
 		h.key.Delete()
+		h.key.Replicate(delName, h.args[1])
 	}
 	if h.notifies {
 		h.key.Notify(h.ctx.Row.Event)
@@ -62,32 +52,38 @@ func (h *call) write(fn handler) (err error) {
 	return err
 }
 
-func (h *call) writeLong(fn handler) error {
-	c := h.ctx
-	if c.Prepared == nil && c.RestartAsTransaction() {
+func (h *call) writeLong(fn handler) (err error) {
+	if h.ctx.RestartAsTransaction() {
 		return nil
 	}
-	if c.Prepared != nil || !c.TryOffloadWrite(command.OffloadThreshold, 1, 2) {
-		h.eval.Release() // the first attempt may have given up on a pattern
-		h.eval.Budget = workFor(len(h.doc))
+	budget := workFor(len(h.doc))
+	h.eval.Release() // the first attempt may have given up on a pattern
+	if h.eval.Budget = budget; !h.ctx.MayUnlatch() {
 		return fn(h)
 	}
-	e, args := &editedCopy{Buffer: bytes.Clone(h.doc), reply: resp.Writer{Proto: h.out.Proto}}, command.CloneArgs(h.args)
-	command.OffloadWrite(c, func(worker *command.Ctx) any {
-		e.run(new(call).bind(worker, args), fn)
-		return e
+	e := &editedCopy{Buffer: bytes.Clone(h.doc)}
+	h.doc, h.target = e.Bytes(), e
+	var text []byte
+	h.ctx.Unlatched(func() {
+		if err = fn(h); e.changed && budget-h.eval.Budget > maxReplicaWork {
+			text = textOf(e.Bytes())
+		}
 	})
-	return nil
+	if err == nil {
+		err = h.open(1)
+	}
+	if err == nil && e.changed && !h.deletes {
+		if h.key.Replace(e.Buffer); text != nil {
+			h.key.Replicate(setName, h.args[1], legacyRoot, text)
+		}
+	}
+	return err
 }
 
-// editedCopy is a copy of a document, and the result of a write on it.
+// editedCopy is a copy of a document that records whether it has changed.
 type editedCopy struct {
 	jsondoc.Buffer
-	outcome
 	changed bool
-	text    []byte // of the document, if replicas are to get that
-	reply   resp.Writer
-	err     error
 }
 
 func (e *editedCopy) Splice(from, to, n int) []byte {
@@ -100,33 +96,10 @@ func (e *editedCopy) Replace(b []byte) {
 	e.Buffer.Replace(b)
 }
 
-func (e *editedCopy) run(h *call, fn handler) {
-	budget := workFor(len(e.Buffer))
-	h.out, h.doc, h.target, h.eval.Budget = &e.reply, e.Bytes(), e, budget
-	e.err = fn(h)
-	if e.outcome = h.outcome; e.changed && budget-h.eval.Budget > maxReplicaWork {
-		e.text = textOf(e.Bytes())
-	}
-}
-
 func textOf(doc jsondoc.Value) []byte {
 	p := jsondoc.Printer{B: make([]byte, 0, len(doc)+len(doc)/2), Limit: math.MaxInt}
 	p.Value(doc)
 	return p.B
-}
-
-func (h *call) adopt(e *editedCopy) error {
-	if e.deletes {
-		h.key.Delete()
-		h.key.Replicate([]byte("DEL"), h.args[1])
-	} else if e.changed {
-		if h.key.Replace(e.Buffer); e.text != nil {
-			h.key.Replicate(setName, h.args[1], legacyRoot, e.text)
-		}
-	}
-	h.notifies = e.notifies
-	h.out.Raw(e.reply.B)
-	return e.err
 }
 
 // open makes argument i the current key.

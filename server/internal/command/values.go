@@ -77,9 +77,14 @@ func recreateKey(c *Ctx, value []byte, to store.Ref, old store.Item, at int64) s
 	return it
 }
 
-// moveValue moves a value and its expiry to the key to, whose current item is old. A large collection that stays in its
-// slot and database replicates as one RENAME.
+// moveValue moves a value and its expiry to the key to, whose current item is old. A large value that stays in its
+// slot and database is not copied, and replicates as one RENAME.
 func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.Item) {
+	onlyRenames := from.Slot == to.Slot && from.DB == to.DB && c.Row.keyed == keyMany
+	if onlyRenames && c.KS.RenameLong(from, it, to, old) {
+		c.ReplicateAs(from.Slot, from.DB, renameName, from.Key(), to.Key())
+		return
+	}
 	if it.Type() == store.TypeString {
 		copyValue(c, it, to, old)
 		c.Del(from, it)
@@ -94,7 +99,7 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 	signalKey(c, to) // a same-type overwrite does not signal; this also serves the destination's waiters first
 	obj := c.KS.TakeObject(from, it)
 	it = c.KS.SetObject(to, c.KS.Lookup(to, c.Now, store.Expired), obj, at, c.Now)
-	if from.Slot == to.Slot && from.DB == to.DB && c.Row.keyed == keyMany {
+	if onlyRenames {
 		c.ReplicateAs(from.Slot, from.DB, renameName, from.Key(), to.Key())
 		return
 	}

@@ -192,6 +192,8 @@ func (u *undoer) change() {
 		at := it.ExpireAt()
 		o := u.ks.TakeObject(r, it)
 		u.ks.SetObject(other, u.ks.Lookup(other, u.now, 0), o, at, u.now)
+	case n < 12 && it.Exists() && u.ks.RenameLong(r, it, other, u.ks.Lookup(other, u.now, Expired)):
+		say("rename")
 	default:
 		say(u.changeValue(r, it))
 	}

@@ -88,16 +88,9 @@ func (ks *Keyspace) SetObject(r Ref, it Item, o Object, at, now int64) Item {
 
 // TakeObject deletes a key and returns its Object, for SetObject within the same shard. The caller must hold the latch.
 func (ks *Keyspace) TakeObject(r Ref, it Item) Object {
-	if it.sh.mu.watched {
-		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key())
-	}
 	o := it.sh.mu.objects.remove(it.handle())
-	if at := it.e.expiry(); at != 0 {
-		ks.trackExpiry(r.Slot, r.DB, at, 0)
-	}
-	bytes := ks.dbs[r.DB].Load().tables[r.Slot].remove(&it.sh.mu.pool, r.Hash, it.r)
-	ks.addSlotBytes(it.sh, r.Slot, r.DB, bytes-o.Size()-ks.freeBlocks(it))
-	ks.addSlotKeys(r.Slot, r.DB, -1)
+	ks.unlink(r, it, it.sh.entryBytes(it.r)+o.Size())
+	ks.freeBlocks(it)
 	return o
 }
 

@@ -137,6 +137,16 @@ func (c *Ctx) Load(caller Caller, conn Conn, args [][]byte, slot uint16, out []b
 	c.Out.B, c.Out.Proto = out, int(caller.Proto)
 }
 
+// maxScratchBytes limits the buffer that KeepScratch keeps.
+const maxScratchBytes = 256 << 10
+
+// KeepScratch makes b the Scratch of later calls, unless it is large.
+func (c *Ctx) KeepScratch(b []byte) {
+	if cap(b) <= maxScratchBytes {
+		c.Scratch = b[:0]
+	}
+}
+
 // TakeWaiter returns and clears the waiter of the last command, or nil if the command did not block.
 func (c *Ctx) TakeWaiter() *Waiter {
 	w := c.wait.waiter

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"math"
 	"strconv"
 	"strings"
@@ -169,7 +170,7 @@ func scanPart(c *Ctx) {
 		return
 	}
 	body := c.Out
-	body.B = nil
+	body.B = c.Scratch[:0]
 	frontier, keys := uint64(scanEnd), 0
 	if o.cursor < scanEnd {
 		frontier, keys = o.scanSlots(c, &body)
@@ -177,6 +178,7 @@ func scanPart(c *Ctx) {
 	c.Out.Array(1 + 2*keys)
 	c.Out.Int(int64(frontier))
 	c.Out.Raw(body.B)
+	c.KeepScratch(body.B)
 }
 
 // scanSlots scans this node's share, and appends the position and name of each matching key to body.
@@ -193,7 +195,7 @@ func (o *scanOptions) scanSlots(c *Ctx, body *resp.Writer) (frontier uint64, key
 		if !ownsSlot(c, slot) { // asked again, because resultValid refers to the last slot that was asked for
 			continue
 		}
-		from, bytes, before := uint64(0), len(body.B), keys
+		from, size, before := uint64(0), len(body.B), keys
 		if slot == first {
 			from = o.cursor << (64 - scanHashBits)
 		}
@@ -205,7 +207,7 @@ func (o *scanOptions) scanSlots(c *Ctx, body *resp.Writer) (frontier uint64, key
 			}
 		})
 		if !w.resultValid(slot) {
-			body.B, keys = body.B[:bytes], before
+			body.B, keys = body.B[:size], before
 		}
 		if scanned += seen; !done {
 			return position(slot, next), keys
@@ -230,39 +232,50 @@ func scanJoin(c *Ctx, parts [][]byte) {
 		}
 		least = min(least, frontier)
 	}
-	var keys [][]byte
+	start := len(c.Out.B)
+	c.Out.Array(2)
+	c.Out.BulkInt(int64(least % scanEnd))
+	at, keys := len(c.Out.B), 0
 	for _, part := range parts {
-		_, body, _ := scanHead(part)
-		for len(body) > 0 {
-			n, ok, err := resp.ReplyLen(body)
-			pos, isInt := resp.ParseInt(body[:n])
-			if !ok || err != nil || !isInt {
+		for frontier, body, _ := scanHead(part); len(body) > 0; {
+			pos, key, ok := cutScanEntry(body)
+			wanted := frontier == least // all keys of a part precede its own frontier
+			if ok && !wanted {
+				var n int64
+				n, ok = resp.ParseInt(pos)
+				wanted = uint64(n) < least
+			}
+			if !ok {
+				c.Out.B = c.Out.B[:start]
 				c.Out.Error(resp.ErrInternal)
 				return
 			}
-			body = body[n:]
-			n, ok, err = resp.ReplyLen(body)
-			key, isBulk := resp.ParseBulk(body[:n])
-			if !ok || err != nil || !isBulk {
-				c.Out.Error(resp.ErrInternal)
-				return
-			}
-			body = body[n:]
-			if uint64(pos) < least {
-				keys = append(keys, key)
+			if body = body[len(pos)+len(key):]; wanted {
+				c.Out.Raw(key)
+				keys++
 			}
 		}
 	}
-	c.Out.Array(2)
-	if least == scanEnd {
-		c.Out.BulkString("0")
-	} else {
-		c.Out.Bulk(strconv.AppendUint(nil, least, 10))
+	c.Out.InsertArray(at, keys)
+}
+
+// cutScanEntry returns the line and the bulk string at the start of body, still encoded. The parser of arbitrary
+// replies would take longer than the scan.
+func cutScanEntry(body []byte) (pos, key []byte, ok bool) {
+	const crlf = "\r\n"
+	pos = body[:bytes.IndexByte(body, '\n')+1]
+	key = body[len(pos):]
+	digitsEnd := bytes.IndexByte(key, '\r')
+	if digitsEnd < 0 || key[0] != '$' {
+		return nil, nil, false
 	}
-	c.Out.Array(len(keys))
-	for _, key := range keys {
-		c.Out.Bulk(key)
+	n, ok := store.ParseInt(key[1:digitsEnd])
+	framing := digitsEnd + 2*len(crlf)
+	if !ok || n < 0 || n > int64(len(key)-framing) {
+		return nil, nil, false
 	}
+	key = key[:framing+int(n)]
+	return pos, key, key[digitsEnd+1] == '\n' && string(key[len(key)-len(crlf):]) == crlf
 }
 
 // scanHead splits a reply of scanPart into the position that the scan reached, and the rest.
@@ -316,7 +329,7 @@ func tryKeysPart(c *Ctx) bool {
 	body, n, w := c.Out, 0, slotWalk{c: c}
 	body.B = nil
 	for slot := nextSlot(c, 0); slot < store.Slots; slot = nextSlot(c, slot+1) {
-		bytes, before := len(body.B), n
+		size, before := len(body.B), n
 		w.walk(uint16(slot), 0, math.MaxInt, func(it store.Item) {
 			if o.matches(c.Table, it) {
 				body.Bulk(it.Key())
@@ -324,7 +337,7 @@ func tryKeysPart(c *Ctx) bool {
 			}
 		})
 		if !w.resultValid(slot) {
-			body.B, n = body.B[:bytes], before
+			body.B, n = body.B[:size], before
 		}
 		if !growBudget(c, replyCopies*len(body.B)) {
 			return false

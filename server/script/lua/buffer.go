@@ -13,9 +13,13 @@ func (c *Call) NewBuffer() *Buffer { return &Buffer{c: c} }
 
 // Grow ensures that B has capacity for n more bytes.
 func (b *Buffer) Grow(n int) {
-	if len(b.B)+n <= cap(b.B) {
-		return
+	if len(b.B)+n > cap(b.B) {
+		b.enlarge(n)
 	}
+}
+
+// enlarge is separate, so that Grow is inlined.
+func (b *Buffer) enlarge(n int) {
 	size := max(2*cap(b.B), len(b.B)+n, 64)
 	b.c.Hold(size - cap(b.B))
 	b.B = longcopy.Append(longcopy.Alloc(size), b.B)

@@ -25,7 +25,7 @@ const (
 	jsonEnd       jsonToken = "T_END"
 )
 
-var jsonPunctuation = map[byte]jsonToken{
+var jsonPunctuation = [256]jsonToken{
 	'{': jsonObject, '}': jsonObjectEnd, '[': jsonArray, ']': jsonArrayEnd, ',': jsonComma, ':': jsonColon, 0: jsonEnd,
 }
 
@@ -73,12 +73,12 @@ func (r *jsonReader) byteAt(i int) byte {
 
 // next scans a token. On a lexical error, it stores the error message in r.token.
 func (r *jsonReader) next() {
-	for strings.IndexByte(" \t\n\r", r.byteAt(r.at)) >= 0 {
+	ch := r.byteAt(r.at)
+	for ; ch <= ' ' && strings.IndexByte(" \t\n\r", ch) >= 0; ch = r.byteAt(r.at) {
 		r.at++
 	}
-	ch := r.byteAt(r.at)
 	r.from = r.at
-	if sign, ok := jsonPunctuation[ch]; ok {
+	if sign := jsonPunctuation[ch]; sign != "" {
 		if r.token = sign; sign != jsonEnd {
 			r.at++
 		}
@@ -135,7 +135,7 @@ var jsonUnescape = map[byte]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 't':
 func (r *jsonReader) text() {
 	r.at++
 	// Fast path for strings without escapes.
-	if n := strings.IndexAny(r.src[r.at:], "\"\\\x00"); n >= 0 && r.src[r.at+n] == '"' {
+	if n := plainLen(r.src[r.at:]); r.byteAt(r.at+n) == '"' {
 		r.token, r.value = jsonString, r.c.Part(r.src[r.at:r.at+n])
 		r.at += n + 1
 		return
@@ -271,4 +271,14 @@ func (r *jsonReader) array(stack int) lua.Value {
 	r.c.Drop()
 	r.depth--
 	return t.Value()
+}
+
+// plainLen returns the number of bytes before the first quote, backslash or NUL.
+func plainLen(s string) int {
+	for i := range len(s) {
+		if ch := s[i]; ch == '"' || ch == '\\' || ch == 0 {
+			return i
+		}
+	}
+	return len(s)
 }

@@ -1,8 +1,8 @@
 package engine
 
 import (
-	"encoding/binary"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/ringcache/ringcache/server/script/lua"
@@ -16,14 +16,14 @@ const maxIntegerBytes = 32
 
 // layout parses a format string, tracking the current byte order and alignment.
 type layout struct {
-	c     *lua.Call
-	rest  string // unparsed part of the format
-	order binary.ByteOrder
-	align int
+	c         *lua.Call
+	rest      string // unparsed part of the format
+	bigEndian bool
+	align     int
 }
 
-func newLayout(c *lua.Call) *layout {
-	return &layout{c: c, rest: untilZero(c.CheckString(1)), order: binary.LittleEndian, align: 1}
+func newLayout(c *lua.Call) layout {
+	return layout{c: c, rest: untilZero(c.CheckString(1)), align: 1}
 }
 
 // number consumes a decimal number from the format. If there is none, it returns the given default.
@@ -71,10 +71,8 @@ func (l *layout) next(at int) (option byte, size, gap int) {
 func (l *layout) control(option byte) {
 	switch option {
 	case ' ':
-	case '>':
-		l.order = binary.BigEndian
-	case '<':
-		l.order = binary.LittleEndian
+	case '>', '<':
+		l.bigEndian = option == '>'
 	case '!':
 		if l.align = l.number(8); l.align <= 0 || l.align&(l.align-1) != 0 {
 			l.c.Errorf("alignment %d is not a power of 2", l.align)
@@ -85,22 +83,26 @@ func (l *layout) control(option byte) {
 }
 
 func (l *layout) putInteger(b *lua.Buffer, n uint64, size int) {
-	for i := range size {
-		at := i
-		if l.order == binary.BigEndian {
-			at = size - 1 - i
-		}
-		if at < 8 {
-			b.AddByte(byte(n >> (8 * at)))
-		} else {
-			b.AddByte(0)
-		}
+	b.Grow(size)
+	from := len(b.B)
+	for range size {
+		b.B, n = append(b.B, byte(n)), n>>8
 	}
+	if l.bigEndian {
+		slices.Reverse(b.B[from:])
+	}
+}
+
+// nextArg returns the number of the argument after arg. Redis reports the first missing one as nil.
+func nextArg(c *lua.Call, arg int) int {
+	if arg == len(c.Args) {
+		c.Args = append(slices.Clip(c.Args), lua.Nil)
+	}
+	return arg + 1
 }
 
 func structPack(c *lua.Call) lua.Value {
 	l, b, arg, total := newLayout(c), c.NewBuffer(), 1, 0
-	c.Args = append(c.Args[:len(c.Args):len(c.Args)], lua.Nil) // Redis reports the first missing argument as nil
 	for l.rest != "" {
 		option, size, gap := l.next(total)
 		total += gap
@@ -109,18 +111,18 @@ func structPack(c *lua.Call) lua.Value {
 		}
 		switch option {
 		case 'b', 'B', 'h', 'H', 'l', 'L', 'T', 'i', 'I':
-			arg++
+			arg = nextArg(c, arg)
 			l.putInteger(b, lua.ToUint64(c.CheckNumber(arg)), size)
 		case 'x':
 			b.AddByte(0)
 		case 'f':
-			arg++
+			arg = nextArg(c, arg)
 			l.putInteger(b, uint64(math.Float32bits(float32(c.CheckNumber(arg)))), size)
 		case 'd':
-			arg++
+			arg = nextArg(c, arg)
 			l.putInteger(b, math.Float64bits(c.CheckNumber(arg)), size)
 		case 'c', 's':
-			arg++
+			arg = nextArg(c, arg)
 			s := c.CheckString(arg)
 			if size == 0 {
 				size = len(s)
@@ -141,15 +143,19 @@ func structPack(c *lua.Call) lua.Value {
 	return b.Value()
 }
 
-func (l *layout) getInteger(data string, isSigned bool) float64 {
-	var n uint64
+func (l *layout) getBits(data string) (n uint64) {
 	for i := range len(data) {
 		at := len(data) - 1 - i
-		if l.order == binary.BigEndian {
+		if l.bigEndian {
 			at = i
 		}
 		n = n<<8 | uint64(data[at])
 	}
+	return n
+}
+
+func (l *layout) getInteger(data string, isSigned bool) float64 {
+	n := l.getBits(data)
 	if !isSigned {
 		return float64(n)
 	}
@@ -185,9 +191,9 @@ func structUnpack(c *lua.Call) lua.Value {
 			vs = append(vs, lua.Number(l.getInteger(data[at:at+size], option >= 'a')))
 		case 'x':
 		case 'f':
-			vs = append(vs, lua.Number(float64(math.Float32frombits(l.order.Uint32([]byte(data[at:at+size]))))))
+			vs = append(vs, lua.Number(float64(math.Float32frombits(uint32(l.getBits(data[at:at+size]))))))
 		case 'd':
-			vs = append(vs, lua.Number(math.Float64frombits(l.order.Uint64([]byte(data[at:at+size])))))
+			vs = append(vs, lua.Number(math.Float64frombits(l.getBits(data[at:at+size]))))
 		case 'c':
 			if size == 0 {
 				f, ok := 0.0, false

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"strings"
 
+	"github.com/ringcache/ringcache/internal/simd"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -81,8 +82,12 @@ func bitop(c *command.Ctx) {
 		return
 	}
 	if !ok {
-		out = make([]byte, (longest+7)&^7)
-		applyOperator(out, sources, op)
+		n := (longest + 7) &^ 7
+		if out = c.Scratch; cap(out) < n {
+			out = make([]byte, n)
+			c.KeepScratch(out)
+		}
+		applyOperator(out[:n], sources, op)
 	}
 	it := c.LookupWrite(r)
 	c.SetAs(r, it, out[:longest], store.EncRaw, 0)
@@ -166,12 +171,8 @@ func offloadBitop(c *command.Ctx, op bitOperator, longest int) {
 	})
 }
 
-// combine sets dst to op(dst, src), padding src with zeros. len(dst) must be a multiple of 8.
-func combine(dst, src []byte, op func(a, b uint64) uint64) {
-	for i := 0; i < len(dst); i += 8 {
-		binary.LittleEndian.PutUint64(dst[i:], op(binary.LittleEndian.Uint64(dst[i:]), paddedWord(src, i)))
-	}
-}
+// combine sets dst to op(dst, src), padding src with zeros.
+func combine(dst, src []byte, op func(a, b uint64) uint64) { simd.OpOf(op).Apply(dst, src) }
 
 // paddedWord returns the 8 bytes of src at offset i, with zeros for those beyond its end.
 func paddedWord(src []byte, i int) uint64 {

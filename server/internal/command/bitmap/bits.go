@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math/bits"
 
+	"github.com/ringcache/ringcache/internal/simd"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -179,20 +180,9 @@ func countBits(val []byte, first, last int64) int64 {
 		return 0
 	}
 	part := val[first>>3 : last>>3+1]
-	n := 0
+	n := simd.OnesCount(part)
 	n -= bits.OnesCount8(part[0] &^ (0xFF >> (first & 7)))
 	n -= bits.OnesCount8(part[len(part)-1] << (last&7 + 1))
-	for ; len(part) >= 32; part = part[32:] { // the bounds are checked once for four words
-		w := part[:32]
-		n += bits.OnesCount64(binary.LittleEndian.Uint64(w)) + bits.OnesCount64(binary.LittleEndian.Uint64(w[8:])) +
-			bits.OnesCount64(binary.LittleEndian.Uint64(w[16:])) + bits.OnesCount64(binary.LittleEndian.Uint64(w[24:]))
-	}
-	for ; len(part) >= 8; part = part[8:] {
-		n += bits.OnesCount64(binary.LittleEndian.Uint64(part))
-	}
-	for _, b := range part {
-		n += bits.OnesCount8(b)
-	}
 	return int64(n)
 }
 

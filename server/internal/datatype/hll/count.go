@@ -39,7 +39,11 @@ func (p *laneHistograms) sum() (h histogram) {
 func (r *Registers) count() histogram {
 	var parts laneHistograms
 	for i := 0; i < NumRegisters; i += groupLen {
-		parts.add(binary.LittleEndian.Uint64(r[i:]))
+		if w := binary.LittleEndian.Uint64(r[i:]); w != 0 {
+			parts.add(w)
+		} else { // most groups of a small sketch
+			parts[0][0] += groupLen
+		}
 	}
 	return parts.sum()
 }
@@ -50,11 +54,9 @@ func (s Sketch) count() (h histogram, ok bool) {
 		ok = s.runs(func(_, n int, rank uint8) { h[rank] += n })
 		return h, ok
 	}
-	var parts laneHistograms
-	for b := s[HeaderLen:DenseLen]; len(b) > 0; b = b[groupBytes:] {
-		parts.add(spread(group(b)))
-	}
-	return parts.sum(), true
+	var r Registers
+	r.Merge(s)
+	return r.count(), true
 }
 
 // estimate returns the cardinality. If all registers are saturated or invalid, it returns 1<<63, as Redis does.

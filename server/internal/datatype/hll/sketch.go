@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"math/bits"
 
+	"github.com/ringcache/ringcache/internal/simd"
 	"github.com/ringcache/ringcache/server/internal/datatype/murmur"
 )
 
@@ -142,17 +143,9 @@ const (
 	halves   = 0x0000_0000_00ff_ffff
 	quarters = 0x0000_0fff_0000_0fff
 	eighths  = 0x003f_003f_003f_003f
-	topBits  = 0x8080_8080_8080_8080
 )
 
-// spread expands a group's 6-bit registers to one byte each.
-func spread(w uint64) uint64 {
-	w = w&halves | w&(halves<<24)<<8
-	w = w&quarters | w&(quarters<<12)<<4
-	return w&eighths | w&(eighths<<6)<<2
-}
-
-// gather is the reverse of spread.
+// gather packs eight registers of one byte each into a group.
 func gather(w uint64) uint64 {
 	w = w&eighths | w>>2&(eighths<<6)
 	w = w&quarters | w>>4&(quarters<<12)
@@ -168,12 +161,7 @@ func (r *Registers) Merge(s Sketch) bool {
 			}
 		})
 	}
-	b := s[HeaderLen:DenseLen]
-	for i := 0; i < NumRegisters; i += groupLen {
-		have, more := binary.LittleEndian.Uint64(r[i:]), spread(group(b[i/groupLen*groupBytes:]))
-		keep := ((have | topBits) - more) & topBits >> 7 * 0xff // mask of the bytes where have >= more
-		binary.LittleEndian.PutUint64(r[i:], have&keep|more&^keep)
-	}
+	simd.MaxSixBit(r[:], s[HeaderLen:DenseLen])
 	return true
 }
 

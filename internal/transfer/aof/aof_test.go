@@ -157,7 +157,7 @@ var damaged = map[string]string{
 	"*1\r\n$1073741825\r\n":     "expected a length",
 	"*1\r\n$2\r\nabcd\r\n":      "its declared length",
 	encode("SELECT x"):          "invalid SELECT",
-	encode("JSON.SET k . 1"):    `cannot replay "JSON.SET" in database 0: ringcache has no such write command`,
+	encode("TS.ADD k 1 1"):      `cannot replay "TS.ADD" in database 0: ringcache has no such write command`,
 	encode("CONFIG SET dir /"):  "no such write command",
 	encode("EVAL return 0"):     "no such write command",
 	encode("MIGRATE h 1 a 0 1"): "no such write command",

@@ -76,7 +76,7 @@ func (t *Table) internalRows() []*Row {
 		execResult:     {Arity: -3, Flags: ReadOnly | MovableKeys, Keys: resultKeys, Fn: replyResultImage},
 		execEvents:     {Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: emitRequestedEvents},
 		execPeek:       {Arity: -3, Flags: ReadOnly, FirstKey: 2, LastKey: -1, KeyStep: 1, Fn: replyPeek},
-		execCheck:      {Arity: -3, Flags: ReadOnly, FirstKey: 2, LastKey: 2, KeyStep: 1, Fn: replyCheck},
+		execCheck:      {Arity: -3, Flags: ReadOnly, FirstKey: 2, LastKey: -1, KeyStep: checkedKeyStep, Fn: replyCheck},
 	}
 	for kind, r := range rows {
 		same := t.index.find([]byte([...]string{
@@ -84,7 +84,7 @@ func (t *Table) internalRows() []*Row {
 		}[kind]))
 		r.Name, r.fullName, r.number, r.Group, r.keyed = internalNames[kind], same.fullName, same.number, same.Group, keyMany
 	}
-	rows[execImage].keyed, rows[execEvents].keyed, rows[execCheck].keyed = keyOne, keyOne, keyOne
+	rows[execImage].keyed, rows[execEvents].keyed = keyOne, keyOne
 	return rows
 }
 

@@ -95,7 +95,10 @@ func (v *Value) Replicate(args ...[]byte) { v.c.ReplicateAs(v.ref.Slot, v.ref.DB
 // Notify emits a keyspace event of the class of modules.
 func (v *Value) Notify(event string) { Notify(v.c, store.EventModule, event, v.ref) }
 
-// CheckRequest returns the internal command that runs Row.Check for a call whose keys are all equal to args[1].
+// checkedKeyStep is the KeyStep that a row with a Check must have.
+const checkedKeyStep = 3
+
+// CheckRequest returns the internal command that runs Row.Check for a call.
 func CheckRequest(args [][]byte) [][]byte {
 	return append([][]byte{[]byte(internalNames[execCheck])}, args...)
 }
@@ -104,7 +107,8 @@ func CheckRequest(args [][]byte) [][]byte {
 func replyCheck(c *Ctx) {
 	outer, all := c.Row, c.Args
 	row := c.Table.Lookup(all[1:])
-	if row == nil || row.Check == nil || !row.ArityOK(len(all)-1) || !c.withinSlot(row, all[1:], c.Slot) {
+	checkable := row != nil && row.Check != nil && row.KeyStep == checkedKeyStep
+	if !checkable || !row.ArityOK(len(all)-1) {
 		c.Out.Error(errPlan.Error())
 		return
 	}

@@ -43,29 +43,22 @@ func planSplit(w *work, c *call) stage {
 	}}
 }
 
-// planChecked plans a write that one key's value can make fail, such as JSON.MSET. No part runs unless all keys pass
+// planChecked plans a write that one key's value can make fail, such as JSON.MSET. No part runs unless all parts pass
 // their checks, because an error in a part would roll back the other commands of a transaction too.
 func planChecked(w *work, c *call) stage {
-	step := c.Row.KeyStep
-	if len(c.Args) != 1+len(c.slots)*step {
+	if len(c.Args) != 1+len(c.slots)*c.Row.KeyStep {
 		return finished(w.dryRun(c))
 	}
-	var checks []op
-	byKey := make(map[string]int, len(c.slots))
-	for n := range c.slots {
-		args := c.Args[1+n*step:][:step]
-		i, seen := byKey[string(args[0])]
-		if !seen {
-			i, byKey[string(args[0])] = len(checks), len(checks)
-			checks = append(checks, op{slots: c.slots[n : n+1], flags: command.ReadOnly, args: command.CheckRequest(c.Args[:1]), db: c.DB, proto: 2})
-		}
-		checks[i].args = append(checks[i].args, args...)
+	writes := planSplit(w, c)
+	checks := slices.Clone(writes.ops) // of whole parts, because limits apply to all keys of a part together
+	for i := range checks {
+		checks[i].flags, checks[i].args = command.ReadOnly, command.CheckRequest(checks[i].args)
 	}
 	return stage{ops: checks, then: func(replies [][]byte) stage {
 		if i := slices.IndexFunc(replies, resp.IsError); i >= 0 {
 			return finished(replies[i])
 		}
-		return planSplit(w, c)
+		return writes
 	}}
 }
 

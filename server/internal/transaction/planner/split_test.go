@@ -2,6 +2,7 @@ package planner
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -24,4 +25,20 @@ func TestMsetexHasOneDeadline(t *testing.T) {
 	for i := range keys {
 		s.want(fmt.Sprint("PEXPIRETIME k", i), fmt.Sprint(":", s.now+100_000, "|"))
 	}
+}
+
+func TestJSONMsetChecksWholeParts(t *testing.T) {
+	const costly = " $[?($.*)] 2" // within the limit on work for one key, but not for two
+	s := newNodes(t, 3)
+	if s.primary(slotOf("a")) == s.primary(slotOf("foo")) {
+		t.Fatal("the keys have one primary")
+	}
+	doc := " $ [" + strings.Repeat("1,", 850) + "1]"
+	s.want("JSON.MSET a"+doc+" {a}2"+doc+" foo $ 1", "+OK|")
+	s.want("JSON.MSET foo $ 2 a"+costly, "+OK|")
+	reply := string(s.exec("SET other 1", "JSON.MSET foo $ 3 a"+costly+" {a}2"+costly))
+	if s.undo || !strings.HasPrefix(reply, "*2\r\n+OK\r\n-ERR JSON path needs too much work") {
+		t.Errorf("reply %q, rollback %v", reply, s.undo)
+	}
+	s.want("JSON.GET foo", "$1|2|")
 }

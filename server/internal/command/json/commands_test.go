@@ -2,6 +2,7 @@ package json_test
 
 import (
 	"encoding/hex"
+	"fmt"
 	"net/url"
 	"os"
 	"slices"
@@ -96,13 +97,15 @@ func TestDifferencesFromRedis(t *testing.T) {
 
 func TestMset(t *testing.T) {
 	p := newPair(t)
-	p.want("JSON.MSET k $ {} j $ 1 k a [1] k a[0] 2 j $ 1", "+OK")
-	if want := []string{"JSON.SET k $ {}", "JSON.SET j $ 1", "JSON.SET k a [1]", "JSON.SET k a[0] 2"}; !slices.Equal(p.effects, want) {
+	p.want("JSON.MSET k $ {} k a 1", "-ERR new objects")
+	p.want(`JSON.SET k $ {"a":[0]}`, "+OK")
+	p.want(`JSON.MSET k $ {"a":0} j $ 1 k a [1] k a[0] 2 j $ 1`, "+OK")
+	if want := []string{`JSON.SET k $ {"a":0}`, "JSON.SET j $ 1", "JSON.SET k a [1]", "JSON.SET k a[0] 2"}; !slices.Equal(p.effects, want) {
 		t.Errorf("effects: %q", p.effects)
 	}
-	p.want("JSON.MSET j $ 5 k a [] k a[0] 3", "-ERR array index out of range")
+	p.want("JSON.MSET j $ 5 k a [1,2] k a[1] 3", "-ERR array index out of range")
 	p.want("JSON.MSET j $ 5 missing a 1", "-ERR new objects")
-	for line, want := range map[string]string{"JSON.MSET k a [] k a[0] 3": "-ERR array index", "JSON.MSET k b [1] k b[0] 3": "+OK"} {
+	for line, want := range map[string]string{"JSON.MSET k b [1] k b[0] 3": "-ERR array index", "JSON.MSET k a [] k a[0] 3": "+OK"} {
 		c := p.primary
 		c.Args, c.Out.B = command.CheckRequest(toArgs(strings.Fields(line))), nil
 		if c.Execute(table.LookupInternal(c.Args)); !strings.HasPrefix(string(c.Out.B), want) {
@@ -110,6 +113,42 @@ func TestMset(t *testing.T) {
 		}
 	}
 	p.want("JSON.MGET k j .", `*2 $9 {"a":[2]} $1 1`)
+}
+
+func TestMsetPathsReferToTheOldDocument(t *testing.T) {
+	p := newPair(t)
+	for triplets, inRedis := range map[string]string{
+		`k $.q {} k $.q.r 1`:                `{"a":[1,2],"n":1,"q":{}}`,
+		`k $.q 1 k $.q 2`:                   `{"a":[1,2],"n":1,"q":1}`,
+		`k $.n 5 k $.n 2`:                   `{"a":[1,2],"n":2}`,
+		`k $.n {} k $.n.x 3`:                `{"a":[1,2],"n":{"x":3}}`,
+		`k $ {} k $.n 2 k $.z 2`:            `{"z":2}`,
+		`k $ [] k $.z 2`:                    `[]`,
+		`k $.a [] k $.a[0] 2`:               `{"a":[],"n":1}`,
+		`k $.a [7,8,9] k $.a[-1] 2 k $.n 3`: `{"a":[7,2,9],"n":3}`,
+		`k $.a {"0":1} k $.a[0] 2`:          `{"a":{"0":2},"n":1}`,
+		`k $.z 1 k $.* 2 k $.x.y 3`:         `{"a":2,"n":2,"z":1}`,
+		`k $.a[0] 2 k $.a[?(@==2)] 3`:       `{"a":[2,3],"n":1}`,
+	} {
+		p.want(`JSON.SET k $ {"a":[1,2],"n":1}`, "+OK")
+		p.want("JSON.MSET "+triplets, "+OK")
+		if got := p.do("JSON.GET", "k"); got != inRedis {
+			t.Errorf("%s: got %s, want %s", triplets, got, inRedis)
+		}
+	}
+}
+
+func TestMsetOfManyMembers(t *testing.T) {
+	const members = 3000
+	p, words := newPair(t), []string{"JSON.MSET"}
+	for i := range members {
+		words = append(words, "k", fmt.Sprint("$.field", i), "2")
+	}
+	p.do("JSON.SET", "k", "$", objectOf(members, "1"))
+	p.want(strings.Join(words, " "), "+OK")
+	p.want("JSON.GET k", objectOf(members, "2"))
+	p.want("JSON.MSET k $.field0 [] k $.* 3", "+OK")
+	p.want("JSON.GET k", objectOf(members, "3"))
 }
 
 func TestWritesWithoutChangeHaveNoEffect(t *testing.T) {

@@ -120,7 +120,7 @@ func multiKeyRows() []*command.Row {
 		{
 			Name: "json.mset", Arity: -4, Flags: grows, FirstKey: 1, LastKey: -1, KeyStep: triplet, Since: "2.6.0",
 			Summary: "Sets paths in several documents atomically.", Complexity: "That of JSON.SET for each path",
-			Note:      "A path sees the earlier changes of the same command.",
+			Note:      "As in Redis, paths refer to the documents as they were before the command.",
 			Specs:     []command.KeySpec{command.RangeSpec(updateKey, 1, -1, triplet)},
 			Params:    []command.Param{command.BlockParam("triplet", keyParam, pathParam, valueParam).Repeated()},
 			Fanout:    command.Fanout{Strategy: command.InPartsIfValid, Join: command.JoinOK, Check: inline((*call).checkMset)},

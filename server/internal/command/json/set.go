@@ -138,15 +138,28 @@ func (h *call) planMerge(matches []jsondoc.Offset, patch jsondoc.Parsed) (size i
 	})
 }
 
-// planNewMember adds the member that the singular h.path names. It returns 0 if there is no object to add it to.
-func (h *call) planNewMember(value jsondoc.Parsed) (size int, err error) {
+// findParent cuts the last name off h.path, which has no match, and returns the matches of the rest: at most one.
+func (h *call) findParent() (parents []jsondoc.Offset, name []byte, err error) {
+	if !h.path.IsSingular() {
+		return nil, nil, errNotSingular
+	}
 	name, ok := h.path.CutName()
 	if !ok {
-		return 0, errSetIndex
+		return nil, nil, errSetIndex
 	}
-	parents, err := h.eval.Find(h.doc, &h.path)
+	parents, err = h.eval.Find(h.doc, &h.path)
+	return parents, name, err
+}
+
+// planNewMember adds the member that h.path names. It returns 0 if there is no object to add it to.
+func (h *call) planNewMember(value jsondoc.Parsed) (size int, err error) {
+	parents, name, err := h.findParent()
 	if len(parents) == 0 || h.doc.At(parents[0]).Kind() != jsondoc.Object {
 		return 0, err
 	}
-	return h.plan(parents, func(_ int, v jsondoc.Value) (jsondoc.Edit, error) { return h.editor.AddMember(v, name, value), nil })
+	return h.planAddMember(parents, name, value)
+}
+
+func (h *call) planAddMember(objects []jsondoc.Offset, name []byte, value jsondoc.Parsed) (size int, err error) {
+	return h.plan(objects, func(_ int, v jsondoc.Value) (jsondoc.Edit, error) { return h.editor.AddMember(v, name, value), nil })
 }

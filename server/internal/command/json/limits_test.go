@@ -76,6 +76,34 @@ func TestGrowthBeyondMaxMemory(t *testing.T) {
 	p.want("JSON.SET k $.* "+stringOf(5000), "-OOM")
 }
 
+func TestMsetGrowthBeyondMaxMemory(t *testing.T) {
+	p, doc, value := newPair(t), arrayOf(1000, "1"), stringOf(3000)
+	p.want("JSON.MSET k $ "+doc+" j $ "+doc, "+OK")
+	p.primary.Node = smallNode{}
+	p.want("JSON.MSET k $.* "+value+" j $.* "+value, "-OOM")
+	p.want("JSON.MSET k $.* "+value+" j $.* 2", "+OK")
+}
+
+// fillingNode has free memory until the first effect of a command.
+type fillingNode struct {
+	smallNode
+	p *pair
+}
+
+func (n fillingNode) MaxFootprint() int64 {
+	if len(n.p.effects) > 0 {
+		return 0
+	}
+	return n.smallNode.MaxFootprint()
+}
+
+func TestMsetCannotFailAfterItsFirstChange(t *testing.T) {
+	p := newPair(t)
+	p.want("JSON.SET k $ {}", "+OK")
+	p.primary.Node = fillingNode{p: p}
+	p.want("JSON.MSET j $ 1 k $.a "+stringOf(2<<20), "+OK")
+}
+
 func TestReplicaHasNoWorkLimit(t *testing.T) {
 	const line = "JSON.TOGGLE k $[?($.*)]"
 	p := newPair(t)

@@ -126,6 +126,9 @@ func (h *call) dryRun() ([]setCall, error) {
 		}
 		sets[n] = s
 	}
+	if h.ctx.ExceedsMaxMemory(repeated) { // each document may fit alone
+		return nil, errOOM
+	}
 	return sets, nil
 }
 

@@ -95,6 +95,20 @@ func TestDifferencesFromRedis(t *testing.T) {
 	}
 }
 
+func TestMergeStartsWithOuterMatches(t *testing.T) {
+	p := newPair(t)
+	for _, c := range []struct{ doc, patch, inRedis string }{
+		{`{"o":{"x":1}}`, `{"x":5}`, `{"o":{"x":{"x":5}}}`},
+		{`{"o":{"x":1}}`, `{"x":null}`, `{"o":{}}`},
+		{`[["t",[true],[]]]`, `[[]]`, `[[[[]]]]`},
+		{`[{"0":true}]`, `[null]`, `[[[null]]]`},
+	} {
+		p.want("JSON.SET k $ "+c.doc, "+OK")
+		p.want("JSON.MERGE k $..* "+c.patch, "+OK")
+		p.want("JSON.GET k", c.inRedis)
+	}
+}
+
 func TestMset(t *testing.T) {
 	p := newPair(t)
 	p.want("JSON.MSET k $ {} k a 1", "-ERR new objects")

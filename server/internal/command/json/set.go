@@ -110,6 +110,8 @@ func (h *call) planSet(path []byte, value jsondoc.Parsed, opt setOptions) (a ass
 	matches, err := h.find(path)
 	switch {
 	case err != nil, len(matches) == 0 && opt.xx:
+	case len(matches) > 1 && opt.merge:
+		a, err = h.planMerges(matches, value)
 	case len(matches) > 0 && opt.merge:
 		a.size, err = h.planMerge(matches, value)
 	case len(matches) > 0 && !opt.nx:
@@ -132,11 +134,42 @@ func (h *call) planReplace(matches []jsondoc.Offset, value jsondoc.Parsed) (size
 func (h *call) planMerge(matches []jsondoc.Offset, patch jsondoc.Parsed) (size int, err error) {
 	return h.plan(matches, func(i int, v jsondoc.Value) (edit jsondoc.Edit, err error) {
 		if i > 0 { // the request and the document bound the work of one merge
-			err = h.spend((len(v) + len(patch.Value)) / 2)
+			err = h.spend(mergeCost(v, patch))
 		}
 		return h.editor.Merge(v, patch), err
 	})
 }
+
+// planMerges merges into the outermost matches first, and then into what has taken the place of those within them.
+func (h *call) planMerges(matches []jsondoc.Offset, patch jsondoc.Parsed) (a assignment, err error) {
+	if err = h.spend(len(matches)); err != nil {
+		return a, err
+	}
+	old, layers := h.doc, jsondoc.Layers(h.doc, matches)
+	if len(layers) == 1 {
+		a.size, err = h.planMerge(layers[0], patch)
+		return a, err
+	}
+	defer func() { h.doc = old }()
+	merged := jsondoc.Buffer(bytes.Clone(old))
+	for _, layer := range layers {
+		h.doc = merged.Bytes()
+		targets, work := jsondoc.Relocate(old, h.doc, layer)
+		if len(targets) == 0 {
+			break
+		}
+		if err = h.spend(work + mergeCost(h.doc.At(targets[0]), patch) + len(h.doc)/copyPerUnit); err != nil {
+			return a, err
+		}
+		if _, err = h.planMerge(targets, patch); err != nil {
+			return a, err
+		}
+		h.editor.Commit(&merged)
+	}
+	return assignment{len(merged), merged.Bytes()}, nil
+}
+
+func mergeCost(v jsondoc.Value, patch jsondoc.Parsed) int { return (len(v) + len(patch.Value)) / 2 }
 
 // findParent cuts the last name off h.path, which has no match, and returns the matches of the rest: at most one.
 func (h *call) findParent() (parents []jsondoc.Offset, name []byte, err error) {

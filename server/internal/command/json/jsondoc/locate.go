@@ -77,3 +77,20 @@ func (f *finder) counterpart(i int, name Value) Value {
 	}
 	return f.object.Element(i)
 }
+
+// Layers sorts matches in place, and groups the distinct ones by the number of others that contain them.
+func Layers(doc Value, matches []Offset) (layers [][]Offset) {
+	slices.Sort(matches)
+	var ends []Offset // of the matches around the current one
+	for _, at := range slices.Compact(matches) {
+		for len(ends) > 0 && ends[len(ends)-1] <= at {
+			ends = ends[:len(ends)-1]
+		}
+		depth := len(ends)
+		if depth == len(layers) {
+			layers = append(layers, nil)
+		}
+		layers[depth], ends = append(layers[depth], at), append(ends, at+Offset(len(doc.At(at))))
+	}
+	return layers
+}

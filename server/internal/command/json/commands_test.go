@@ -83,7 +83,9 @@ func TestDifferencesFromRedis(t *testing.T) {
 	p := newPair(t)
 	for _, c := range []struct{ doc, line, reply, after string }{
 		{`{"a":1,"b":2}`, "GET k b a b", `{"b":2,"a":1}`, `{"a":1,"b":2}`},
-		{"[1,2,3]", "DEL k $[0,0]", ":1", "[2,3]"},
+		{"[1,2,3]", "DEL k $[0,0]", "-ERR JSON path selects an array element twice", "[1,2,3]"},
+		{`{"a":[1,2]}`, "DEL k $.a[0,-2]", "-ERR JSON path selects an array element twice", `{"a":[1,2]}`},
+		{"[1,2,3]", "DEL k $[2,-1]", ":1", "[1,2]"},
 		{"[[[1]]]", "ARRINSERT k $..* 0 7", "*3 :2 :2 $-1", "[[7,[7,1]]]"},
 		{"[[[1]]]", "CLEAR k $..*", ":1", "[[]]"},
 		{"[[1],[]]", "ARRINSERT k $.* 1 7", "-ERR index out of bounds", "[[1],[]]"},

@@ -11,6 +11,9 @@ func (h *call) del() error {
 	if err != nil {
 		return err
 	}
+	if jsondoc.RepeatsElement(h.doc, matches) { // Redis would also delete its successor
+		return errRepeated
+	}
 	if matches = jsondoc.Outermost(h.doc, matches); len(matches) > 0 {
 		if err = h.remove(matches); err != nil {
 			return err

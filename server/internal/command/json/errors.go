@@ -47,6 +47,7 @@ const (
 	errLongReply replyError = "ERR JSON reply too large; request fewer repeated values or less indentation"
 	errGrowth    replyError = "ERR JSON.MSET would add over 64 MB by repeating values; split the command"
 	errMoves     replyError = "ERR JSON.MSET would move over 1 GB by repeating keys; split the command, or use JSON.MERGE"
+	errRepeated  replyError = "ERR JSON path selects an array element twice; select each element to delete once"
 	errArity     replyError = "ERR wrong number of arguments" // the reply also names the command
 )
 

@@ -94,3 +94,35 @@ func Layers(doc Value, matches []Offset) (layers [][]Offset) {
 	}
 	return layers
 }
+
+// RepeatsElement sorts matches in place. It reports whether an outermost one is repeated, and is an element of an array
+// other than the last.
+func RepeatsElement(doc Value, matches []Offset) bool {
+	slices.Sort(matches)
+	var repeated []Offset
+	end := Offset(0)
+	for i, at := range matches {
+		if at < end {
+			continue
+		}
+		if end = at + Offset(len(doc.At(at))); i+1 < len(matches) && matches[i+1] == at {
+			repeated = append(repeated, at)
+		}
+	}
+	return anyPrecedesElement(doc, doc, repeated)
+}
+
+// anyPrecedesElement reports whether one of the sorted matches within v has a successor in an array.
+func anyPrecedesElement(doc, v Value, matches []Offset) bool {
+	for start := doc.OffsetOf(v); len(matches) > 0 && matches[0] != start; {
+		i, it := v.childAround(matches[0] - start)
+		at := doc.OffsetOf(it.Value)
+		n, _ := slices.BinarySearch(matches, at+Offset(len(it.Value)))
+		hasSuccessor := v.Kind() == Array && i < v.Len()-1
+		if hasSuccessor && at == matches[0] || anyPrecedesElement(doc, it.Value, matches[:n]) {
+			return true
+		}
+		matches = matches[n:]
+	}
+	return false
+}

@@ -210,7 +210,7 @@ func (s *Sender) referToPreSent(effects, rest []byte) ([]byte, []byte) {
 type ValueBuffer interface {
 	// Bytes returns the buffer. The keyspace may take it over when it is an effect's last argument.
 	Bytes() []byte
-	// SetWritten records how many bytes have been written. Only those count as used memory.
+	// SetWritten must precede a write up to byte n. Only those bytes are kept, and count as used memory.
 	SetWritten(n int)
 	// Discard frees the buffer, unless the keyspace has taken it over.
 	Discard()
@@ -255,8 +255,8 @@ func (r *Receiver) handlePreSent(h header, body []byte) error {
 	if uint64(len(p.bytes)) != size || len(body) > len(p.bytes)-p.n {
 		return fmt.Errorf("%w: %d bytes at offset %d of a pre-sent value of %d bytes", ErrFrame, len(body), p.n, len(p.bytes))
 	}
+	p.buf.SetWritten(p.n + len(body))
 	p.n += copy(p.bytes[p.n:], body)
-	p.buf.SetWritten(p.n)
 	return nil
 }
 

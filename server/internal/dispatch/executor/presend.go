@@ -80,9 +80,9 @@ func (e *Executor) Receive(row *command.Row, slot uint16, size int) *PreSend {
 
 // Add consumes the bytes of p that belong to the value, and returns the rest.
 func (ps *PreSend) Add(p []byte) (rest []byte) {
-	n := longcopy.Copy(ps.staged.Bytes()[ps.received:], p[:min(len(p), ps.Remaining())])
-	ps.received += n
-	ps.staged.SetWritten(ps.received)
+	n := min(len(p), ps.Remaining())
+	ps.staged.SetWritten(ps.received + n)
+	ps.received += longcopy.Copy(ps.staged.Bytes()[ps.received:], p[:n])
 	ps.transfer.Extend(ps.received)
 	return p[n:]
 }

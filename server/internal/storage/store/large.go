@@ -49,7 +49,10 @@ func (s *system) largeClass(n int) int { return max(minLarge, bits.Len(uint(max(
 func (s *system) largeSize(n int) int { return s.roundUp(n) }
 
 // alloc returns an uninitialized block for n bytes, which may grow in place up to 1<<largeClass(n).
-func (l *large) alloc(n int) unsafe.Pointer {
+func (l *large) alloc(n int) unsafe.Pointer { return l.allocBlock(n).p }
+
+// allocBlock is alloc that also tells how much of the block an earlier value has left resident.
+func (l *large) allocBlock(n int) block {
 	c := l.maps.largeClass(n)
 	if c > maxLarge {
 		panic("store: value exceeds the largest block")
@@ -60,7 +63,7 @@ func (l *large) alloc(n int) unsafe.Pointer {
 	if l.poison && b.touched > 0 {
 		fill(bytesAt(b.p, n), poisonNew)
 	}
-	return b.p
+	return block{p: b.p, touched: min(b.touched, l.maps.largeSize(n))}
 }
 
 // Changing a block's resident length costs a system call, which takes as long as copying 50 KB. So a value up to

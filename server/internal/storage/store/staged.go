@@ -11,12 +11,15 @@ import (
 // StagedValue is a long string that is copied into the keyspace's memory before it is written to a key, because copying
 // 100 MB under a latch would stall other clients. Setting a key to the source slice then just takes over the block.
 type StagedValue struct {
-	ks      *Keyspace
-	p       unsafe.Pointer
-	n       int
-	class   int
+	ks    *Keyspace
+	p     unsafe.Pointer
+	n     int
+	class int
+
+	// While the value is in the index, these fields change only under stagedValues.mu.
 	written int   // bytes that count as memory in use
-	source  *byte // first byte of the source slice; nil once used or discarded; guarded by stagedValues.mu
+	backed  int   // length of the prefix that is resident, or for which idle pages were released; a multiple of a page
+	source  *byte // first byte of the source slice; nil once used or discarded
 }
 
 const minStagedLen = 1 << 20
@@ -31,7 +34,8 @@ type stagedValues struct {
 
 // NewStagedValue allocates n bytes, at least 1 MB. Fill Bytes, and then set a key to that slice. It needs no latch.
 func (ks *Keyspace) NewStagedValue(n int) *StagedValue {
-	d := &StagedValue{ks: ks, p: ks.large.alloc(n), n: n, written: n, class: ks.maps.largeClass(n)}
+	b := ks.large.allocBlock(n)
+	d := &StagedValue{ks: ks, p: b.p, n: n, written: n, backed: b.touched, class: ks.maps.largeClass(n)}
 	d.register(&d.Bytes()[0])
 	return d
 }
@@ -61,7 +65,38 @@ func (s *StagedValue) register(of *byte) {
 func (s *StagedValue) Bytes() []byte { return bytesAt(s.p, s.n) }
 
 // SetWritten makes only the first n bytes count as memory in use, for a value that arrives slowly. By default all do.
-func (s *StagedValue) SetWritten(n int) { s.ks.staged.bytes.Add(s.grow(n)) }
+// Call it before writing those bytes, because the pages behind them may be released at any time. After the first call,
+// n must not decrease.
+//
+// Before a huge value takes new pages, it releases as many that are only kept for reuse. So arriving values need no
+// more memory on a replica, which cannot refuse them, than on their primary, which has checked its own.
+func (s *StagedValue) SetWritten(n int) {
+	all, purges := &s.ks.staged, 0
+	all.mu.Lock()
+	all.bytes.Add(s.grow(n))
+	for ; s.class >= hugeClass && s.backed < n; s.backed += purgeBytes {
+		if !all.releaseUnwritten() {
+			purges += 2 // the first may find only the short rest of a block
+		}
+	}
+	all.mu.Unlock()
+	for purges > 0 && s.ks.large.purge() {
+		purges--
+	}
+}
+
+// releaseUnwritten returns purgeBytes to the OS that a value in a reused block has not reached yet, and reports whether
+// there were any. The caller must hold mu.
+func (all *stagedValues) releaseUnwritten() bool {
+	for _, s := range all.bySource {
+		if s.backed-purgeBytes >= s.written {
+			s.backed -= purgeBytes
+			s.ks.maps.decommit(bytesAt(unsafe.Add(s.p, s.backed), purgeBytes))
+			return true
+		}
+	}
+	return false
+}
 
 func (s *StagedValue) grow(n int) (bytes int64) {
 	bytes = int64(s.ks.maps.largeSize(n) - s.ks.maps.largeSize(s.written))

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"sync"
 	"testing"
 )
 
@@ -43,8 +44,8 @@ func TestStagedValues(t *testing.T) {
 	before := ks.Footprint()
 	slow := ks.NewStagedValue(8 * minStagedLen)
 	slow.SetWritten(0)
-	fill(slow.Bytes()[:minStagedLen], 's')
 	slow.SetWritten(minStagedLen)
+	fill(slow.Bytes()[:minStagedLen], 's')
 	if n := ks.Footprint() - before; n > minStagedLen {
 		t.Errorf("%d bytes count as memory, and %d have been written", n, minStagedLen)
 	}
@@ -59,4 +60,73 @@ func TestStagedValues(t *testing.T) {
 	if n := residentOf(t, ks); n != 0 {
 		t.Errorf("%d bytes are still resident", n)
 	}
+}
+
+// arrivingValue fills a staged value step by step, as a replica does.
+type arrivingValue struct {
+	*StagedValue
+	received int
+}
+
+func beginValue(ks *Keyspace, size int) *arrivingValue {
+	v := &arrivingValue{StagedValue: ks.NewStagedValue(size)}
+	v.SetWritten(0)
+	return v
+}
+
+func (v *arrivingValue) receiveUpTo(n int) {
+	for v.received < n {
+		end := min(n, v.received+100_000)
+		v.SetWritten(end)
+		fill(v.Bytes()[v.received:end], 'v')
+		v.received = end
+	}
+}
+
+func (v *arrivingValue) finish(t *testing.T) {
+	t.Helper()
+	v.receiveUpTo(v.n)
+	if n := bytes.Count(v.Bytes(), []byte("v")); n != v.n {
+		t.Errorf("%d of %d bytes are intact", n, v.n)
+	}
+}
+
+// TestArrivingValueReleasesIdlePages has a value arrive while the block of a discarded one is resident.
+func TestArrivingValueReleasesIdlePages(t *testing.T) {
+	const size = 5*purgeBytes + 1
+	for _, idle := range []string{"free block", "reused block"} {
+		t.Run(idle, func(t *testing.T) {
+			ks := newKeyspace(Options{Hash: hash})
+			defer ks.Close()
+			discarded, arriving := beginValue(ks, size), beginValue(ks, size)
+			discarded.finish(t)
+			discarded.Discard()
+			if idle == "reused block" {
+				slow := beginValue(ks, size)
+				slow.receiveUpTo(minStagedLen + 1)
+				defer slow.finish(t)
+			}
+			arriving.finish(t)
+			if n := residentOf(t, ks); n > size+2*purgeBytes {
+				t.Errorf("%d bytes are resident for %d that have arrived", n, ks.StagedBytes())
+			}
+		})
+	}
+}
+
+// TestConcurrentArrivingValues checks that values which release each other's idle pages lose no bytes.
+func TestConcurrentArrivingValues(t *testing.T) {
+	ks := newKeyspace(Options{Hash: hash})
+	defer ks.Close()
+	var wg sync.WaitGroup
+	for i := range 3 {
+		wg.Go(func() {
+			for range 3 {
+				v := beginValue(ks, (2+i)*purgeBytes+1)
+				v.finish(t)
+				v.Discard()
+			}
+		})
+	}
+	wg.Wait()
 }

@@ -219,7 +219,7 @@ func surviveBadClients(t *testing.T, nodes int) {
 		{"unread replies", "", "ECHO " + chunk + "\r\n"},
 		{"endless transaction", "MULTI\r\n", "ECHO " + chunk + "\r\n"},
 		{"huge argument", "*2\r\n$4\r\nECHO\r\n$200000000\r\n", chunk},
-		{"value near maxmemory", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$120000000\r\n", chunk},
+		valueNearMaxMemory("k"),
 		{"huge value", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$200000000\r\n", chunk},
 		{"impossible value", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$500000000\r\n", chunk},
 	}
@@ -240,13 +240,43 @@ func surviveBadClients(t *testing.T, nodes int) {
 		}
 		t.Run("mixed", func(t *testing.T) { run(t, slices.Concat(kinds, kinds)...) })
 	}
+	checkSurvival(t, c)
+	n.waitLog("its buffers do not fit into the node's free memory")
+}
+
+func checkSurvival(t *testing.T, c *Cluster) {
+	t.Helper()
 	for i, n := range c.Nodes {
 		if !n.running() {
 			t.Fatalf("node %d was killed", i)
 		}
 		t.Logf("node %d: peak %s", i, peakResident(n))
 	}
-	n.waitLog("its buffers do not fit into the node's free memory")
+}
+
+// valueNearMaxMemory sets a value that fits into a container of 256 MB only once.
+func valueNearMaxMemory(key string) badClient {
+	first := fmt.Sprintf("*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$120000000\r\n", len(key), key)
+	return badClient{"value near maxmemory", first, strings.Repeat("x", 10_000)}
+}
+
+// TestSmallContainerSurvivesCompetingValues sends large values through a node in each role that it can have for their
+// key. In TestSmallContainerSurvivesBadClients, that role depends on the random node IDs.
+func TestSmallContainerSurvivesCompetingValues(t *testing.T) {
+	testenv.SoakOnly(t, "it sends gigabytes")
+	const limitMB, key = 256, "k"
+	for _, role := range []string{"primary", "replica", "neither"} {
+		t.Run(role, func(t *testing.T) {
+			c, b := startInContainers(t, 3, limitMB), valueNearMaxMemory(key)
+			c.WaitBalanced()
+			n := map[string]*Node{"primary": nodeOfKey(t, c, key), "replica": replicaOf(t, c, key), "neither": c.nodeWithout(key)}[role]
+			for _, clients := range []int{1, 8} {
+				runBadClients(t, n, 2*limitMB<<20, slices.Repeat([]badClient{b}, clients)...)
+			}
+			c.WaitHealthy()
+			checkSurvival(t, c)
+		})
+	}
 }
 
 // TestSmallContainerServesLargeRequests checks that one client may use the memory that an empty node has free.

@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -105,7 +106,7 @@ func TestOracleACL(t *testing.T) {
 	admin.same(0, aclArgs("ACL SETUSER u on nopass"))
 	user := newACLPair(t, redis, c, "2", "AUTH", "u", "p")
 	for i, line := range []string{
-		"WHOAMI", "USERS", "CAT", "CAT nosuch", "CAT a b", "GENPASS 0", "GENPASS 4097", "GENPASS x", "LOG", "LOG -1", "LOG x", "LOG 1 2", "LOG RESET",
+		"WHOAMI", "USERS", "CAT nosuch", "CAT a b", "GENPASS 0", "GENPASS 4097", "GENPASS x", "LOG", "LOG -1", "LOG x", "LOG 1 2", "LOG RESET",
 		"GETUSER nosuch", "GETUSER default", "DELUSER u default", "DELUSER nosuch", "DRYRUN nosuch get k", "DRYRUN u nosuch", "DRYRUN u config nosuch",
 	} {
 		admin.same(i, aclArgs("ACL "+line))
@@ -169,6 +170,9 @@ func compareCategories(p *aclPair) (names []string, arities map[string]int) {
 		p.compare(args, bytes.Join(aclFields.FindAll(want, -1), nil), bytes.Join(aclFields.FindAll(got, -1), nil))
 	}
 	p.same(0, forbidAll)
+	list := aclArgs("ACL CAT")
+	core, all := p.both(0, list)
+	p.compare(list, fmt.Appendf(nil, "*23%s$5\r\nbloom\r\n$4\r\njson\r\n", bytes.TrimPrefix(core, []byte("*21"))), all)
 	categories, _ := p.lists("ACL CAT")
 	for _, category := range categories {
 		want, got := p.lists("ACL CAT " + category)

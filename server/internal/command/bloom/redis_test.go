@@ -159,8 +159,9 @@ func (p pair) randomCommand(r *rand.Rand) {
 }
 
 func TestAgainstRedis(t *testing.T) {
+	testenv.SoakOnly(t, "it compares thousands of filters; the lower tiers replay recorded replies")
 	if *module == "" {
-		t.Skip("needs -module, because no package has RedisBloom")
+		testenv.Missing(t, "RedisBloom, whose path -module takes")
 	}
 	n, r := newNode(t), testenv.Rand(t)
 	p := pair{t, n.do, startRedis(t)}

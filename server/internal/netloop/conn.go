@@ -297,6 +297,9 @@ func (c *Conn) deliver(p []byte) {
 		pool.Put(c.Out)
 		c.Out = nil
 	}
+	if c.loop.unrelayed += len(p); c.loop.unrelayed >= relayInterval {
+		c.loop.relay()
+	}
 }
 
 // recycleOut returns Out to the pool after it is completely written.

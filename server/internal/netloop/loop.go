@@ -63,6 +63,7 @@ type flushLists struct {
 	dirtySpare []*Conn   // spare buffer that flushDirty swaps with dirty
 	coalescer  coalescer // connections whose flush is delayed, to combine writes
 	corked     corkedConns
+	unrelayed  int // bytes of input since the start of the batch or Loop.relay
 }
 
 func newLoop(g *Group, index int) (*Loop, error) {
@@ -300,6 +301,7 @@ func (l *Loop) batch() {
 	if l.opts.BatchStart != nil {
 		l.opts.BatchStart(l)
 	}
+	l.unrelayed = 0
 	l.poll.dispatch(l)
 	l.runPosted()
 	if l.mono >= l.nextTick || l.poll.becameBusy() {

@@ -12,9 +12,9 @@
 //	run posted functions, Tick if due, and Close callbacks
 //	BatchEnd, then one write per dirty connection, repeated until none is dirty
 //
-// So all replies of a batch leave in one write per connection; only fan-out may wait for a later batch (coalesce.go). A
-// closed connection gets no callback but Close. Its descriptor stays open until the batch's events are handled, so a
-// stale event cannot reach a new connection with the same descriptor.
+// So the replies of a batch leave in one write per connection. Long output leaves earlier (output.go), and fan-out may
+// wait for a later batch (coalesce.go). A closed connection gets no callback but Close. Its descriptor stays open until
+// the batch's events are handled, so a stale event cannot reach a new connection with the same descriptor.
 //
 // On Linux a loop uses epoll (poll_linux.go), and io_uring where available to batch reads and writes
 // (batchio_linux.go). Elsewhere, a goroutine per connection feeds the loop (poll_portable.go), which is simple but
@@ -110,8 +110,9 @@ type HalfCloseHandler interface {
 type ResetHandler interface {
 	EOFHandler
 
-	// OnReset is called at most once, possibly from Conn.FlushIfLarge. unread says whether more Data may follow. If it
-	// returns true, input continues up to OnEOF, output only adds to the backlog, and CloseAfterFlush does not wait.
+	// OnReset is called at most once, possibly from Conn.FlushIfLarge or Conn.EndReplies. unread says whether more Data
+	// may follow. If it returns true, input continues up to OnEOF, output only adds to the backlog, and CloseAfterFlush
+	// does not wait.
 	OnReset(c *Conn, unread bool) (stay bool)
 }
 
@@ -127,6 +128,7 @@ type Options struct {
 
 	Init       func(*Loop) // for each loop, before any of them runs
 	BatchStart func(*Loop) // before the first callback of a batch
+	Relay      func(*Loop) // after much input, before adopted connections with RelayOutput are written early
 	BatchEnd   func(*Loop) // after a batch's input, posted functions and tick, before its flush
 	Tick       func(*Loop) // about every TickInterval, inside a batch
 	Panicked   func(*Loop) // after a callback panics, before the process ends; see Conn.WriteOnPanic

@@ -12,8 +12,12 @@ package netloop
 const (
 	// minOutput is the least capacity that Reserve provides, enough for a typical pipeline.
 	minOutput = 4 << 10
+	// MediumOutput is worth a write of its own: by the end of the batch, it would have left the CPU cache.
+	MediumOutput = 32 << 10
+	// RelayOutput is how much output for another node is written in the middle of a batch.
+	RelayOutput = 64 << 10
 	// LargeOutput is the highest threshold of [Conn.FlushIfLarge]. Larger writes save little, and miss the CPU cache.
-	LargeOutput = 32 << 10
+	LargeOutput = 128 << 10
 	// MaxReply is the longest reply that fits after [Conn.BeginReplies]. Longer strings are sent zero-copy.
 	MaxReply = 256 << 10
 	// workBytes is the capacity of Out after BeginReplies.
@@ -38,8 +42,9 @@ func (c *Conn) BeginReplies() {
 	}
 }
 
-// EndReplies moves short output to a buffer of its own size.
+// EndReplies writes output of MediumOutput bytes or more, and moves a short remainder to a buffer of its own size.
 func (c *Conn) EndReplies() {
+	c.flushFrom(MediumOutput)
 	if work := c.Out; cap(work) >= workBytes && len(work) <= workBytes/2 {
 		c.Out = c.loop.pool.Append(nil, work)
 		c.loop.pool.Put(work)
@@ -58,11 +63,54 @@ func (c *Conn) FlushIfLarge(threshold int) bool {
 
 // flushEarly is the slow path of FlushIfLarge.
 func (c *Conn) flushEarly(threshold int) {
-	if c.writableLen()-c.sent >= threshold && !c.blocked && !c.closing && !c.eof && !c.closed {
+	if c.flushFrom(threshold); c.zeroCopy == nil {
+		c.BeginReplies()
+		c.Reserve(MediumOutput) // so that a backlog grows through the pool too
+	}
+}
+
+// flushFrom writes the output before the end of the batch, if at least size bytes may be written.
+func (c *Conn) flushFrom(size int) {
+	if c.writableLen()-c.sent >= size && c.mayWriteEarly() {
 		c.flush()
 	}
-	if c.zeroCopy == nil {
-		c.BeginReplies()
-		c.Reserve(LargeOutput) // so that a backlog grows through the pool too
+}
+
+func (c *Conn) mayWriteEarly() bool { return !c.blocked && !c.closing && !c.eof && !c.closed }
+
+// WriteParts adds parts to the output, and returns their size. If they are long and nothing precedes them, it copies
+// only what the socket does not take at once.
+func (c *Conn) WriteParts(parts [][]byte) (size int) {
+	for _, p := range parts {
+		size += len(p)
+	}
+	written := 0
+	if first := len(c.Out) == 0 && c.Backlog() == 0 && !c.held; first && size >= MediumOutput && c.mayWriteEarly() {
+		written = c.sendParts(parts)
+		c.base += int64(written)
+	}
+	c.Reserve(size - written)
+	for _, p := range parts {
+		skip := min(written, len(p))
+		c.Out, written = append(c.Out, p[skip:]...), written-skip
+	}
+	c.Dirty()
+	return size
+}
+
+// relayInterval is how many bytes of input a batch takes between two calls of relay.
+const relayInterval = 64 << 10
+
+// relay passes the output of a long batch on to other nodes. They then work while this node reads on, and the same few
+// buffers carry all the bytes. No handler may be running.
+func (l *Loop) relay() {
+	l.unrelayed = 0
+	if l.opts.Relay != nil {
+		l.opts.Relay(l)
+	}
+	for _, c := range l.dirty {
+		if c.ln == nil {
+			c.flushFrom(RelayOutput)
+		}
 	}
 }

@@ -259,6 +259,7 @@ func New(opt Options) (*Server, error) {
 		Loops:      opt.Loops,
 		NewConn:    func(c *netloop.Conn) netloop.Handler { return c.Loop().User.(*loop).sessions.NewConn(c) },
 		BatchStart: func(l *netloop.Loop) { l.User.(*loop).batchStart() },
+		Relay:      func(l *netloop.Loop) { l.User.(*loop).replicator.SendEarly() },
 		BatchEnd:   func(l *netloop.Loop) { l.User.(*loop).batchEnd() },
 		Tick:       func(l *netloop.Loop) { l.User.(*loop).tick() },
 		Panicked:   func(l *netloop.Loop) { l.User.(*loop).panicked() },

@@ -5,7 +5,7 @@
 // Each event loop has one [Link] to each other node. A link keeps the bytes of every request in pooled chunks until the
 // reply arrives, so forwarding does not allocate.
 //
-// Rejected: one frame for several requests, because the replies would have to be split again; and keeping the bytes in
+// Rejected: one frame for several requests, which saves too little (docs/internals/design.md); and keeping the bytes in
 // the connection's output buffer, because replies arrive in any order.
 package proxy
 
@@ -47,7 +47,7 @@ func (px *Proxy) linkBytes() int {
 	return maxInflightBytes
 }
 
-// Link multiplexes one event loop's requests to one peer. The requests of a batch are sent in one write. Replies arrive
+// Link multiplexes one event loop's requests to one peer. Short requests of a batch share a write. Replies arrive
 // in any order, and are matched by ID.
 type Link struct {
 	proxy *Proxy
@@ -239,6 +239,9 @@ func (l *Link) write(f *call, h *bus.Header, r *request.Request) {
 		l.early = longcopy.Append(appendHead(l.early, h, r), r.Raw)
 		f.end = uint64(len(l.early))
 		return
+	}
+	if len(l.c.Out) == 0 && h.Bytes >= netloop.LongInput { // more may follow, and growing would copy them
+		l.c.Reserve(netloop.LargeOutput)
 	}
 	l.c.Reserve(bus.HeaderSize + int(h.Bytes))
 	l.c.Out = longcopy.Append(appendHead(l.c.Out, h, r), r.Raw)

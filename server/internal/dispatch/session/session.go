@@ -169,8 +169,8 @@ func (s *Session) readsWhileBlocked() bool {
 // blocked reports whether the next command has to wait for something.
 func (s *Session) blocked() bool {
 	waiting := s.parked.Why != wait.None || s.serial || s.awaitsGC
-	ending := s.closing || s.closed
-	return waiting || ending || s.flow.throttled() || s.c.Closed() || s.out.full()
+	ending := s.closing || s.closed || s.c.Closed()
+	return waiting || ending || s.flow.throttled() || s.out.full()
 }
 
 // resume runs the buffered commands, and reads the socket again only when they are done. Otherwise each waiting command

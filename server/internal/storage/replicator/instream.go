@@ -34,12 +34,23 @@ func (in *inStream) Data(_ *netloop.Conn, p []byte) {
 	}
 	in.l.usage.SuspendTiming()
 	in.l.usage.Count[stats.ReplIn] += int64(len(p))
+	if lacks := in.r.BytesNeeded(in.unread) - len(in.unread); 0 < lacks && lacks < len(p) {
+		in.feed(p[:lacks]) // the frames after the partial one then need no copy
+		p = p[lacks:]
+	}
+	if !in.c.Closed() {
+		in.feed(p)
+	}
+	in.l.pingEarly()
+}
+
+// feed processes the unread bytes, followed by p.
+func (in *inStream) feed(p []byte) {
 	if len(in.unread) > 0 {
 		in.unread = bus.AppendPartial(in.unread, p, in.r.BytesNeeded(in.unread))
 		p = in.unread
 	}
 	in.receive(p)
-	in.l.pingEarly()
 }
 
 func (in *inStream) receive(p []byte) {

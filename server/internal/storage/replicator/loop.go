@@ -96,6 +96,19 @@ func (l *Loop) Send() {
 	})
 }
 
+// SendEarly is Send in the middle of a long batch, for the streams that have enough for a write.
+func (l *Loop) SendEarly() {
+	l.rep.each(func(f *outStream) {
+		switch {
+		case f.sender.Pending() < netloop.RelayOutput:
+		case f.l != l:
+			f.postPump()
+		case f.hasRoom():
+			f.flush()
+		}
+	})
+}
+
 // Tick runs the timers of this loop's streams. Call it about ten times a second.
 func (l *Loop) Tick() {
 	now, view := l.ev.Mono(), l.rep.host.Cluster.View()

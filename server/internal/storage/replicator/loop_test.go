@@ -314,3 +314,24 @@ func TestRemovalClosesStreamQuietly(t *testing.T) {
 		t.Error("a node that is still a primary must warn about lost streams")
 	}
 }
+
+// Effects of some kilobytes are written straight from the stream's buffer, and straddle the replica's reads.
+func TestMediumEffectsArriveWhole(t *testing.T) {
+	primary, replica := startPair(t, 2, nil)
+	f, ks := primary.to(replica), replica.host.Keyspace
+	var want strings.Builder
+	for i := range 100 {
+		value := strings.Repeat(string(rune('a'+i%26)), 1+i*997)
+		want.WriteString(value)
+		if primary.effect("APPEND", keyInSlot0, value); i%7 == 0 {
+			primary.onLoops(t, (*Loop).SendEarly)
+		}
+	}
+	f.postPump()
+	waitFor(t, "the effects to be acknowledged", func() bool { return f.sender.Acked() >= f.sender.Last(0) })
+	ks.LockSlot(0)
+	defer ks.UnlockSlot(0)
+	if got := ks.Lookup(ks.Ref(0, 0, []byte(keyInSlot0)), 0, 0).Value(); string(got) != want.String() {
+		t.Errorf("the replica has %d bytes, which differ from the %d sent", len(got), want.Len())
+	}
+}

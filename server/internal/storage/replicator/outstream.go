@@ -30,9 +30,10 @@ type outStream struct {
 	full, resumed uint64 // results of sender.Syncs already added to the stats
 	paused        bool   // counted in Replicator.pausedStreams
 
-	conn *netloop.Conn           // nil while disconnected
-	in   []byte                  // incomplete frame
-	loss control.DeferredWarning // delayed warning about the last lost connection
+	conn  *netloop.Conn           // nil while disconnected
+	in    []byte                  // incomplete frame
+	parts [][]byte                // scratch of flush
+	loss  control.DeferredWarning // delayed warning about the last lost connection
 }
 
 const (
@@ -105,11 +106,7 @@ func (s *outStream) pumpPosted() {
 // pump advances full syncs and flushes pending bytes.
 func (s *outStream) pump() {
 	s.runPreSendCallbacks()
-	if s.conn == nil || s.conn.Closed() {
-		return
-	}
-	if s.conn.Backlog() >= streamBacklog {
-		s.conn.NotifyDrained()
+	if !s.hasRoom() {
 		return
 	}
 	if s.sender.NeedsSync() {
@@ -123,6 +120,18 @@ func (s *outStream) pump() {
 	s.full, s.resumed = full, resumed
 }
 
+// hasRoom reports whether the connection takes more output. If it is full, it calls Drained when it has room again.
+func (s *outStream) hasRoom() bool {
+	if s.conn == nil || s.conn.Closed() {
+		return false
+	}
+	if s.conn.Backlog() >= streamBacklog {
+		s.conn.NotifyDrained()
+		return false
+	}
+	return true
+}
+
 // flush moves pending bytes to the connection, up to streamBacklog.
 func (s *outStream) flush() {
 	n := s.sender.Pending()
@@ -130,11 +139,9 @@ func (s *outStream) flush() {
 		return
 	}
 	some := min(n, streamBacklog-s.conn.Backlog())
-	s.conn.Reserve(some)
-	before := len(s.conn.Out)
-	s.conn.Out = s.sender.Take(s.conn.Out, some)
-	s.l.usage.Count[stats.ReplOut] += int64(len(s.conn.Out) - before)
-	s.conn.Dirty()
+	s.parts = s.sender.Lend(s.parts[:0], some)
+	s.l.usage.Count[stats.ReplOut] += int64(s.conn.WriteParts(s.parts))
+	clear(s.parts)
 	if some < n || s.sender.PreSending() {
 		s.conn.NotifyDrained()
 	}

@@ -115,6 +115,10 @@ func (p *ratioServers) compare(ctx context.Context, r *cpuRatio) error {
 	if r.sides[0].work.request == nil {
 		warmup = 0
 	}
+	span, pipelines := p.options.span, minPipelines
+	if r.sides[0].work.brief {
+		span, pipelines = span/sweepSpanDivisor, 1
+	}
 	for round := range warmup + cmp.Or(p.options.rounds, r.rounds) {
 		for turn := range 2 {
 			i := (len(r.values) + round + turn) % 2
@@ -123,7 +127,7 @@ func (p *ratioServers) compare(ctx context.Context, r *cpuRatio) error {
 				return err
 			}
 			s.round = uint64(round)
-			requests := max(int(rates[i]*p.options.span.Seconds()), minPipelines*r.clients*r.depth)
+			requests := max(int(rates[i]*span.Seconds()), pipelines*r.clients*r.depth)
 			m, err := s.measure(ctx, r.sides[i].work, r.clients, r.depth, requests)
 			if err != nil {
 				return fmt.Errorf("%s: %w", r.sides[i].server, err)
@@ -155,7 +159,11 @@ func (s *ratioServer) measure(ctx context.Context, w *ratioWorkload, clients, de
 			Request: func(b []byte, i uint64) []byte { return w.request(s, b, mix(s.sent+i)) },
 		}, &point{depth: depth}, requests)
 	}
-	if err = cmp.Or(err, sleep(ctx, ratioSettle)); err != nil {
+	settle := ratioSettle
+	if w.brief {
+		settle = sweepSettle
+	}
+	if err = cmp.Or(err, sleep(ctx, settle)); err != nil {
 		return m, err
 	}
 	after, err := s.cpuMicros()

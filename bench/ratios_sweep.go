@@ -3,18 +3,24 @@ package main
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // The sweep runs common commands on one node beside Valkey, each at a small and a large size.
 const (
-	sweepRounds, sweepClients, sweepDepth = 3, 4, 16
+	sweepRounds, sweepClients, sweepDepth = 3, 2, 16
 	sweepSmall, sweepLarge                = 20, 1000
+	// The sweep has hundreds of rows, so each measurement takes a fraction of -span. One node has little trailing work.
+	sweepSpanDivisor = 10
+	sweepSettle      = time.Millisecond
 )
 
 // sweepGroup is a key and the calls on it. In them, A and B stand for two keys of one slot that create has filled, D
-// for a third key, and # for a random number below the size. create repeats what follows its colon for each number.
+// for a third key, and # for a random number below the size. create repeats what follows its colon for each number,
+// or without a colon the whole command. A semicolon separates commands that together leave the size as it was.
 type sweepGroup struct {
 	create string
 	scale  int // multiplies the large size
@@ -22,23 +28,49 @@ type sweepGroup struct {
 }
 
 var sweepGroups = []sweepGroup{
+	{"APPEND A 0123456789", 1, []string{
+		"STRLEN A", "GETRANGE A 10 99", "SETRANGE A # text", "GETEX A EX 9999", "MGET A B", "EXPIRE A 9999; PERSIST A",
+		"COPY A D; APPEND D text; DEL D", "RENAME A D; RENAMENX D A",
+	}},
 	{"HSET A : field# value#", 1, []string{
 		"HGET A field#", "HSET A field# value#", "HMGET A field1 field# none", "HINCRBY A n 1", "HGETALL A", "HSCAN A 0 COUNT 100",
+		"HKEYS A", "HRANDFIELD A 10", "HDEL A field#; HSETNX A field# value#", "HINCRBYFLOAT A f 0.1", "COPY A D REPLACE",
 	}},
-	{"RPUSH A : element#", 1, []string{"LRANGE A 0 99", "LINDEX A #", "LMOVE A A LEFT RIGHT", "LPOS A element#", "SORT A ALPHA LIMIT 0 10"}},
+	{"RPUSH A : element#", 1, []string{
+		"LRANGE A 0 99", "LINDEX A #", "LPOS A element#", "SORT A ALPHA LIMIT 0 10", "SORT A ALPHA", "LSET B # element#",
+		"LMOVE A A LEFT RIGHT", "LINSERT A BEFORE element# new; LREM A 1 new", "LPUSH B element#; RPOP B",
+		"RPUSH B element#; LTRIM B 1 -1",
+	}},
 	{"SADD A : member#", 1, []string{
 		"SISMEMBER A member#", "SADD A member#", "SMEMBERS A", "SRANDMEMBER A 10", "SINTER A B", "SUNIONSTORE D A B", "COPY A D REPLACE",
+		"SUNION A B", "SDIFF A B", "SINTERSTORE D A B", "SSCAN A 0 COUNT 100", "SMOVE A B member#; SADD A member#",
+		"SADD D A#; SPOP D",
 	}},
+	{"SADD A : #", 1, []string{"SINTERCARD 2 A B", "SREM A #; SADD A #", "SORT A DESC"}},
 	{"ZADD A : # member#", 1, []string{
 		"ZSCORE A member#", "ZRANK A member#", "ZRANGE A 0 99 WITHSCORES", "ZRANGEBYSCORE A # +inf LIMIT 0 10", "ZCOUNT A 1 #",
-		"ZUNIONSTORE D 2 A B", "ZINCRBY A 1 member#", "DUMP A",
+		"ZUNIONSTORE D 2 A B", "ZINTERSTORE D 2 A B", "ZRANGESTORE D A 0 99", "ZREVRANGE A 0 9", "ZSCAN A 0 COUNT 100",
+		"ZADD A -1 new; ZPOPMIN A", "ZREMRANGEBYSCORE A # #; ZADD A # member#", "ZINCRBY A 1 member#", "DUMP A", "COPY A D REPLACE",
 	}},
-	{"PFADD A : A#", 20, []string{"PFADD A A#", "PFCOUNT A B", "PFMERGE D A B"}},
-	{"BITFIELD A : SET i64 ## #", 16, []string{"GETBIT A #", "SETBIT A # 1", "BITCOUNT A", "BITOP AND D A B"}},
+	{"XADD A 1-* field value#", 1, []string{
+		"XRANGE A - + COUNT 100", "XREVRANGE A + - COUNT 10", "XREAD COUNT 10 STREAMS A 1-#", "XADD B MAXLEN ~ 1000 * field value#",
+		"XGROUP CREATE A g 0; XREADGROUP GROUP g c COUNT 10 STREAMS A >; XACK A g 1-1 1-2; XGROUP DESTROY A g",
+	}},
+	{"GEOADD A : 13.# 52.# place#", 1, []string{
+		"GEOADD A 13.# 52.# place#", "GEOPOS A place#", "GEODIST A place1 place#",
+		"GEOSEARCH A FROMMEMBER place# BYRADIUS 10 km ASC COUNT 10 WITHDIST",
+	}},
+	{"PFADD A : A#", 20, []string{"PFADD A A#", "PFCOUNT A", "PFCOUNT A B", "PFMERGE D A B"}},
+	{"BITFIELD A : SET i64 ## #", 16, []string{
+		"GETBIT A #", "SETBIT A # 1", "BITCOUNT A", "BITPOS A 1 #", "BITFIELD A INCRBY u8 ## 1", "BITOP AND D A B",
+	}},
 }
 
 // sweepKeyspaceCalls run on the strings that every server has.
-var sweepKeyspaceCalls = []string{"SCAN 0", "SCAN 0 COUNT 100", "SCAN 0 COUNT 1000", "SCAN 0 COUNT 1000 MATCH none*", "RANDOMKEY"}
+var sweepKeyspaceCalls = []string{
+	"SCAN 0", "SCAN 0 COUNT 100", "SCAN 0 COUNT 1000", "SCAN 0 COUNT 1000 MATCH none*", "RANDOMKEY", "DBSIZE",
+	"INCR n", "INCRBYFLOAT f 0.1", "EXISTS n", "TTL n", "TYPE n",
+}
 
 var sweepScripts = [][2]string{
 	{"Lua loop", "local n = 0 for i = 1, 2000 do n = n + i % 7 end return n"},
@@ -49,6 +81,7 @@ var sweepScripts = [][2]string{
 
 func sweepRatios() (list []*cpuRatio) {
 	add := func(w *ratioWorkload) {
+		w.brief = true
 		list = append(list, &cpuRatio{
 			name: "sweep/" + w.name, sides: [2]ratioSide{{subjectNode, w}, {subjectValkey, w}},
 			depth: sweepDepth, clients: sweepClients, rounds: sweepRounds,
@@ -73,23 +106,35 @@ func sweepRatios() (list []*cpuRatio) {
 	return list
 }
 
+// fill returns the commands that create one key of the group.
+func (g sweepGroup) fill(tag, key string, size int) (commands [][]string) {
+	head, element, variadic := strings.Cut(strings.ReplaceAll(g.create, " A", " "+key), ":")
+	for i := range size {
+		if i == 0 || !variadic {
+			commands = append(commands, sweepArgs(head, tag, i))
+		}
+		commands[0] = append(commands[0], sweepArgs(element, tag, i)...)
+	}
+	return commands
+}
+
 func (g sweepGroup) work(call string, size int) *ratioWorkload {
-	head, element, _ := strings.Cut(g.create, ":")
-	tag := fmt.Sprintf("{%s:%d}", strings.Fields(head)[0], size)
+	tag := fmt.Sprintf("{%08x:%d}", crc32.ChecksumIEEE([]byte(g.create)), size)
+	commands := strings.Split(call, ";")
 	var requests [][]byte
+	var create [][]string
 	return &ratioWorkload{
-		name: fmt.Sprintf("%s, %d", call, size),
+		name:    fmt.Sprintf("%s, %d by %s", call, size, strings.Fields(g.create)[0]),
+		replies: len(commands),
 		prepare: func(ctx context.Context, s *ratioServer, n int) error {
-			var create [][]string
-			for _, key := range []string{"A", "B"} {
-				args := []string{strings.Fields(head)[0], tag + key}
-				for i := range size {
-					args = append(args, sweepArgs(strings.ReplaceAll(element, "A#", key+"#"), tag, i)...)
+			if create == nil {
+				create = append(g.fill(tag, "A", size), g.fill(tag, "B", size)...)
+				requests = make([][]byte, min(size, sweepLarge))
+				for i := range requests {
+					for _, command := range commands {
+						requests[i] = appendRequest(requests[i], sweepArgs(command, tag, i)...)
+					}
 				}
-				create = append(create, args)
-			}
-			for i := len(requests); i < min(size, sweepLarge); i++ {
-				requests = append(requests, appendRequest(nil, sweepArgs(call, tag, i)...))
 			}
 			return unlessExists(create...)(ctx, s, n)
 		},

@@ -10,6 +10,7 @@ import (
 
 // ratioWorkload is a kind of request that `bench ratios` measures.
 type ratioWorkload struct {
+	brief   bool // measured as a row of the sweep
 	name    string
 	script  string
 	replies int    // for each request; 0 means 1

@@ -73,13 +73,15 @@ func MaxSixBit(dst, packed []byte) {
 	maxSixBitPortable(dst[done:], packed[done/8*6:])
 }
 
+// Masks for processing eight 6-bit numbers in one word.
+const (
+	halves   = 0x0000_0000_00ff_ffff
+	quarters = 0x0000_0fff_0000_0fff
+	eighths  = 0x003f_003f_003f_003f
+	topBits  = 0x8080_8080_8080_8080
+)
+
 func maxSixBitPortable(dst, packed []byte) {
-	const (
-		halves   = 0x0000_0000_00ff_ffff
-		quarters = 0x0000_0fff_0000_0fff
-		eighths  = 0x003f_003f_003f_003f
-		topBits  = 0x8080_8080_8080_8080
-	)
 	for ; len(dst) >= 8 && len(packed) >= 6; dst, packed = dst[8:], packed[6:] {
 		w := uint64(le.Uint32(packed)) | uint64(le.Uint16(packed[4:]))<<32
 		w = w&halves | w&(halves<<24)<<8
@@ -87,5 +89,23 @@ func maxSixBitPortable(dst, packed []byte) {
 		have, more := le.Uint64(dst), w&eighths|w&(eighths<<6)<<2
 		keep := ((have | topBits) - more) & topBits >> 7 * 0xff // mask of the bytes where have >= more
 		le.PutUint64(dst, have&keep|more&^keep)
+	}
+}
+
+// PackSixBit writes the bytes of src, which must be below 64, to packed in the format of [MaxSixBit]. len(src) must be
+// a multiple of 8.
+func PackSixBit(packed, src []byte) {
+	done := packSixBitVector(packed[:len(src)/8*6], src)
+	packSixBitPortable(packed[done/8*6:], src[done:])
+}
+
+func packSixBitPortable(packed, src []byte) {
+	for ; len(src) >= 8 && len(packed) >= 6; src, packed = src[8:], packed[6:] {
+		w := le.Uint64(src)
+		w = w&eighths | w>>2&(eighths<<6)
+		w = w&quarters | w>>4&(quarters<<12)
+		w = w&halves | w>>8&(halves<<24)
+		le.PutUint32(packed, uint32(w))
+		le.PutUint16(packed[4:], uint16(w>>32))
 	}
 }

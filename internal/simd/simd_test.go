@@ -71,3 +71,16 @@ func TestMaxSixBit(t *testing.T) {
 		}
 	})
 }
+
+func TestPackSixBit(t *testing.T) {
+	eachInput(t, func(x, y []byte) {
+		numbers := make([]byte, len(x)&^7)
+		MaxSixBit(numbers, x)
+		want, portable := bytes.Clone(y), bytes.Clone(y)
+		copy(want, x[:len(numbers)/8*6]) // the bytes beyond must stay
+		PackSixBit(y, numbers)
+		if packSixBitPortable(portable, numbers); !bytes.Equal(y, want) || !bytes.Equal(portable, want) {
+			t.Fatalf("%d numbers", len(numbers))
+		}
+	})
+}

@@ -47,6 +47,14 @@ func maxSixBitVector(dst, packed []byte) (done int) {
 	return done
 }
 
+func packSixBitVector(packed, src []byte) (done int) {
+	for n := nextStep(len(src)); n > 0; n = nextStep(len(src) - done) {
+		packSixBitAVX2(&packed[done/8*6], &src[done], n)
+		done += n
+	}
+	return done
+}
+
 //go:noescape
 func onesCountAVX2(b *byte, n int) int
 
@@ -55,3 +63,6 @@ func applyAVX2(op *Op, x, y *byte, n int)
 
 //go:noescape
 func maxSixBitAVX2(dst, packed *byte, n int)
+
+//go:noescape
+func packSixBitAVX2(packed, src *byte, n int)

@@ -116,3 +116,32 @@ loop:
 	JNZ         loop
 	VZEROUPPER
 	RET
+
+// A shuffle that joins the low three bytes of four 32-bit lanes.
+DATA joinTriples<>+0(SB)/8, $0x0908060504020100
+DATA joinTriples<>+8(SB)/8, $0x808080800e0d0c0a
+GLOBL joinTriples<>(SB), RODATA|NOPTR, $16
+
+// func packSixBitAVX2(packed, src *byte, n int)
+TEXT ·packSixBitAVX2(SB), NOSPLIT, $0-24
+	MOVQ           packed+0(FP), DI
+	MOVQ           src+8(FP), SI
+	MOVQ           n+16(FP), CX
+	VBROADCASTI128 joinTriples<>(SB), Y0
+	BROADCAST(0x40014001, X1, Y1)
+	BROADCAST(0x10000001, X2, Y2)
+
+loop:
+	VPMADDUBSW   (SI), Y1, Y3   // two numbers in each 16-bit lane
+	VPMADDWD     Y2, Y3, Y3     // four in each 32-bit lane
+	VPSHUFB      Y0, Y3, Y3
+	VEXTRACTI128 $1, Y3, X4
+	VMOVDQU      X3, (DI)
+	VMOVQ        X4, 12(DI)
+	VPEXTRD      $2, X4, 20(DI)
+	ADDQ         $32, SI
+	ADDQ         $24, DI
+	SUBQ         $32, CX
+	JNZ          loop
+	VZEROUPPER
+	RET

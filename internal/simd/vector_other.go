@@ -7,3 +7,5 @@ func onesCountVector([]byte) (ones, done int) { return 0, 0 }
 func (Op) applyVector(_, _ []byte) (done int) { return 0 }
 
 func maxSixBitVector(_, _ []byte) (done int) { return 0 }
+
+func packSixBitVector(_, _ []byte) (done int) { return 0 }

@@ -1,7 +1,7 @@
 package hll
 
 import (
-	"encoding/binary"
+	"bytes"
 	"math"
 )
 
@@ -12,40 +12,14 @@ import (
 // histogram counts registers by rank. Ranks above maxRank, which a client can write, do not affect the estimate's sum.
 type histogram [rankMask + 1]int
 
-// laneHistograms has one histogram per position in a group, so that equal neighbours do not stall on one counter.
-type laneHistograms [groupLen][rankMask + 1]uint32
-
-// add counts eight registers, given as one byte each.
-func (p *laneHistograms) add(w uint64) {
-	p[0][w>>0&rankMask]++
-	p[1][w>>8&rankMask]++
-	p[2][w>>16&rankMask]++
-	p[3][w>>24&rankMask]++
-	p[4][w>>32&rankMask]++
-	p[5][w>>40&rankMask]++
-	p[6][w>>48&rankMask]++
-	p[7][w>>56&rankMask]++
-}
-
-func (p *laneHistograms) sum() (h histogram) {
-	for i := range p {
-		for rank, n := range p[i] {
-			h[rank] += int(n)
-		}
+// count makes one pass for each rank up to the highest, which is about log2 of the cardinality. bytes.Count uses vector
+// instructions, so that is faster than one pass that increments a counter for each register.
+func (r *Registers) count() (h histogram) {
+	for rank, left := 0, NumRegisters; left > 0 && rank < len(h); rank++ {
+		h[rank] = bytes.Count(r[:], []byte{byte(rank)})
+		left -= h[rank]
 	}
 	return h
-}
-
-func (r *Registers) count() histogram {
-	var parts laneHistograms
-	for i := 0; i < NumRegisters; i += groupLen {
-		if w := binary.LittleEndian.Uint64(r[i:]); w != 0 {
-			parts.add(w)
-		} else { // most groups of a small sketch
-			parts[0][0] += groupLen
-		}
-	}
-	return parts.sum()
 }
 
 // count returns the histogram of the registers, or false if the sketch is corrupt.

@@ -69,3 +69,20 @@ func TestDenseRegisters(t *testing.T) {
 		t.Error("the registers differ")
 	}
 }
+
+func TestHistogramAndNextSet(t *testing.T) {
+	var r Registers
+	want := histogram{0: NumRegisters}
+	for rank := 1; rank <= rankMask; rank++ {
+		at := NumRegisters - rank*(rank+1)/2 // the gaps have every length
+		if next := r.nextSet(at); next != at+rank {
+			t.Fatalf("the first register from %d on is %d, want %d", at, next, at+rank)
+		}
+		r[at] = uint8(rank)
+		want[0]--
+		want[rank]++
+		if got := r.count(); got != want {
+			t.Fatalf("got %v, want %v", got, want)
+		}
+	}
+}

@@ -138,20 +138,6 @@ func (s Sketch) SetRegister(i int, rank uint8) {
 	putGroup(b, group(b)&^(rankMask<<shift)|uint64(rank)<<shift)
 }
 
-// Masks for processing the eight registers of a group in one word.
-const (
-	halves   = 0x0000_0000_00ff_ffff
-	quarters = 0x0000_0fff_0000_0fff
-	eighths  = 0x003f_003f_003f_003f
-)
-
-// gather packs eight registers of one byte each into a group.
-func gather(w uint64) uint64 {
-	w = w&eighths | w>>2&(eighths<<6)
-	w = w&quarters | w>>4&(quarters<<12)
-	return w&halves | w>>8&(halves<<24)
-}
-
 // Merge keeps the higher rank of each register of r and s. It returns false if s is corrupt.
 func (r *Registers) Merge(s Sketch) bool {
 	if !s.Dense() {
@@ -166,11 +152,17 @@ func (r *Registers) Merge(s Sketch) bool {
 }
 
 // pack puts the registers into a dense sketch.
-func (r *Registers) pack(s Sketch) {
-	b := s[HeaderLen:DenseLen]
-	for i := 0; i < NumRegisters; i += groupLen {
-		putGroup(b[i/groupLen*groupBytes:], gather(binary.LittleEndian.Uint64(r[i:])))
+func (r *Registers) pack(s Sketch) { simd.PackSixBit(s[HeaderLen:DenseLen], r[:]) }
+
+// nextSet returns the first register from i on that is not 0, or NumRegisters.
+func (r *Registers) nextSet(i int) int {
+	for i <= NumRegisters-8 && binary.LittleEndian.Uint64(r[i:]) == 0 {
+		i += 8
 	}
+	for i < NumRegisters && r[i] == 0 {
+		i++
+	}
+	return i
 }
 
 // ToDense returns a dense copy of a sparse sketch, or false if it is corrupt.

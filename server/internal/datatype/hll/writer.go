@@ -73,11 +73,9 @@ func (w *Writer) Fill(all *Registers, dense bool) {
 	if w.sparse.s.Dense() {
 		w.dense = w.sparse.s
 	}
-	for i := 0; i < NumRegisters && !dense; i++ {
-		if all[i] > 0 {
-			w.Raise(i, all[i]) // the merge has shown that the sketch is not corrupt
-			dense = w.dense != nil
-		}
+	for i := all.nextSet(0); i < NumRegisters && !dense; i = all.nextSet(i + 1) {
+		w.Raise(i, all[i]) // the merge has shown that the sketch is not corrupt
+		dense = w.dense != nil
 	}
 	if dense && w.dense == nil {
 		w.dense = make([]byte, DenseLen)

@@ -43,7 +43,7 @@ func (ks *Keyspace) auditShard(index int, sh *shard) error {
 		if d == nil {
 			continue
 		}
-		volatile := 0
+		keys, volatile := 0, 0
 		for slot := index; slot < Slots; slot += Shards {
 			a := tableAudit{ks: ks, sh: sh, t: &d.tables[slot], seen: map[string]bool{}}
 			if err := a.run(); err != nil {
@@ -60,6 +60,10 @@ func (ks *Keyspace) auditShard(index int, sh *shard) error {
 			inPool += a.inPool
 			accounted += a.bytes
 			volatile += a.volatile
+			keys += a.keys
+		}
+		if n := int(sh.keys[db].Load()); n != keys {
+			return fmt.Errorf("database %d: %d keys counted, %d there", db, n, keys)
 		}
 		if n := int(sh.volatile[db].Load()); n != volatile {
 			return fmt.Errorf("database %d: %d volatile keys counted, %d there", db, n, volatile)

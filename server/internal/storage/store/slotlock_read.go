@@ -39,18 +39,29 @@ func (ks *Keyspace) NextUsed(from, db int, orLocked bool) int {
 // CountUnlocked is like CountIn, but skips locked slots and passes them to onLocked under their latch. The caller must
 // hold no latch.
 func (ks *Keyspace) CountUnlocked(db int, in *slots.Set, onLocked func(slot uint16)) (n int64) {
+	all := in != nil && *in == allSlots
 	for shard := range uint16(Shards) {
 		ks.LockSlot(shard)
-		for slot := shard; slot < Slots; slot += Shards {
-			switch {
-			case !in.Has(slot):
-			case ks.IsTxnLocked(slot):
-				onLocked(slot)
-			default:
-				n += int64(ks.SlotLen(slot, db))
-			}
+		if all && !ks.AnyTxnLocked() {
+			n += int64(ks.shards[shard].keys[db].Load())
+		} else {
+			n += ks.countUnlockedInShard(shard, db, in, onLocked)
 		}
 		ks.UnlockSlot(shard)
+	}
+	return n
+}
+
+func (ks *Keyspace) countUnlockedInShard(shard uint16, db int, in *slots.Set, onLocked func(slot uint16)) (n int64) {
+	d, anyLocked := ks.dbs[db].Load(), ks.AnyTxnLocked()
+	for slot := shard; slot < Slots; slot += Shards {
+		switch {
+		case !in.Has(slot):
+		case anyLocked && ks.IsTxnLocked(slot):
+			onLocked(slot)
+		case d != nil:
+			n += int64(d.counts[slot].Load())
+		}
 	}
 	return n
 }

@@ -130,10 +130,26 @@ func (ks *Keyspace) SlotSizes() *[Slots]SlotSize {
 }
 
 // DBLen counts the keys of one database, including replica data. It needs no latch.
-func (ks *Keyspace) DBLen(db int) int64 { return ks.CountIn(db, nil) }
+func (ks *Keyspace) DBLen(db int) (n int64) {
+	for i := range ks.shards {
+		n += int64(ks.shards[i].keys[db].Load())
+	}
+	return n
+}
+
+// allSlots must not be modified.
+var allSlots = func() (s slots.Set) {
+	for i := range s {
+		s[i] = ^uint64(0)
+	}
+	return s
+}()
 
 // CountIn counts the keys of one database in the given slots (nil = all). It needs no latch.
 func (ks *Keyspace) CountIn(db int, in *slots.Set) (n int64) {
+	if in == nil || *in == allSlots {
+		return ks.DBLen(db)
+	}
 	ks.eachSlotLen(db, in, func(_, keys int) bool {
 		n += int64(keys)
 		return true
@@ -141,8 +157,12 @@ func (ks *Keyspace) CountIn(db int, in *slots.Set) (n int64) {
 	return n
 }
 
-// NthIn returns the slot of key number n (from 0) among the given slots, or Slots if there is none. It needs no latch.
+// NthIn returns the slot of key number n (from 0) among the given slots, or Slots if there is none. The order of the
+// slots is unspecified. It needs no latch.
 func (ks *Keyspace) NthIn(db int, in *slots.Set, n int64) int {
+	if in == nil || *in == allSlots {
+		return ks.nthByShard(db, n)
+	}
 	at := Slots
 	ks.eachSlotLen(db, in, func(slot, keys int) bool {
 		if n -= int64(keys); n < 0 {
@@ -153,6 +173,23 @@ func (ks *Keyspace) NthIn(db int, in *slots.Set, n int64) int {
 	return at
 }
 
+// nthByShard implements NthIn for all slots. It skips whole shards.
+func (ks *Keyspace) nthByShard(db int, n int64) int {
+	for i := range ks.shards {
+		if keys := int64(ks.shards[i].keys[db].Load()); n >= keys {
+			n -= keys
+			continue
+		}
+		counts := &ks.dbs[db].Load().counts
+		for slot := i; slot < Slots; slot += Shards {
+			if n -= int64(counts[slot].Load()); n < 0 {
+				return slot
+			}
+		}
+	}
+	return Slots
+}
+
 // eachSlotLen calls yield with each non-empty slot of the set and its key count in db, until yield returns false.
 func (ks *Keyspace) eachSlotLen(db int, in *slots.Set, yield func(slot, keys int) bool) {
 	d := ks.dbs[db].Load()
@@ -160,11 +197,7 @@ func (ks *Keyspace) eachSlotLen(db int, in *slots.Set, yield func(slot, keys int
 		return
 	}
 	for i := range ks.nonEmpty {
-		word := ks.nonEmpty[i].Load()
-		if in != nil {
-			word &= in[i]
-		}
-		for ; word != 0; word &= word - 1 {
+		for word := ks.nonEmpty[i].Load() & in[i]; word != 0; word &= word - 1 {
 			slot := i*64 + bits.TrailingZeros64(word)
 			if !yield(slot, int(d.counts[slot].Load())) {
 				return
@@ -267,6 +300,7 @@ func (ks *Keyspace) addSlotBytes(sh *shard, slot uint16, db int, delta int) {
 
 // addSlotKeys adjusts a slot's key count and its nonEmpty bit. The caller must hold the latch.
 func (ks *Keyspace) addSlotKeys(slot uint16, db int, delta int32) {
+	ks.shardOf(slot).keys[db].Add(delta)
 	switch n := ks.dbs[db].Load().counts[slot].Add(delta); {
 	case n == delta && delta > 0:
 		ks.nonEmpty.set(slot)

@@ -41,3 +41,32 @@ func TestCountIn(t *testing.T) {
 		t.Errorf("%d keys in all slots, of them %d in some", all, len(each))
 	}
 }
+
+// TestCountAllSlots checks the shortcuts for a node that serves every slot.
+func TestCountAllSlots(t *testing.T) {
+	ks := newKeyspace(Options{Hash: hash})
+	const keys = 300
+	for i := range keys {
+		ks.Set(ks.Ref(uint16(i%120*130), 2, fmt.Append(nil, i)), Item{}, []byte("v"), 0, now)
+	}
+	picks := map[int]int{}
+	for n := range ks.CountIn(2, &allSlots) {
+		picks[ks.NthIn(2, &allSlots, n)]++
+	}
+	for slot := range Slots {
+		if want := ks.SlotLen(uint16(slot), 2); picks[slot] != want {
+			t.Errorf("slot %d was picked %d times, want %d", slot, picks[slot], want)
+		}
+	}
+	if ks.NthIn(2, nil, keys) != Slots || ks.NthIn(3, nil, 0) != Slots {
+		t.Error("found a key beyond the last")
+	}
+	if n := ks.CountUnlocked(2, &allSlots, nil); n != keys {
+		t.Errorf("%d keys, want %d", n, keys)
+	}
+	ks.TxnLock(130)
+	var skipped uint16
+	if n := ks.CountUnlocked(2, &allSlots, func(slot uint16) { skipped = slot }); n != keys-3 || skipped != 130 {
+		t.Errorf("%d keys without slot %d", n, skipped)
+	}
+}

@@ -130,11 +130,12 @@ type shard struct {
 		number     [maxIntLen]byte // buffer in which Item.Value formats integers
 	}
 	mem      atomic.Int64            // this shard's share of MemoryUsed, in bytes; changed under mu
+	keys     [Databases]atomic.Int32 // sums of the slots' counts; changed under mu
 	volatile [Databases]atomic.Int32 // keys with an expiry; changed under mu
 
 	fieldsDue  atomic.Int64 // when to next check for expired hash fields, unix ms; changed under mu
 	accessMode *accessState // the keyspace's, for Item.Idle
-	_          [192]byte    // to an odd number of cache lines, so that the latches use different cache sets
+	_          [256]byte    // to an odd number of cache lines, so that the latches use different cache sets
 }
 
 // New returns an empty keyspace.

@@ -249,38 +249,33 @@ func hashHincrby(c *Ctx) {
 
 // hashHincrbyfloat implements HINCRBYFLOAT. It replicates the result, so that all replicas hold the same digits.
 func hashHincrbyfloat(c *Ctx) {
-	delta, ok := parseLongDouble(c.Args[3])
-	switch {
-	case !ok:
-		c.Out.Error(resp.ErrNotFloat)
-		return
-	case delta.IsInf():
-		c.Out.Error("ERR value is NaN or Infinity")
-		return
+	if _, _, plain := parseFixed(c.Args[3]); !plain {
+		switch delta, ok := parseLongDouble(c.Args[3]); {
+		case !ok:
+			c.Out.Error(resp.ErrNotFloat)
+			return
+		case delta.IsInf():
+			c.Out.Error("ERR value is NaN or Infinity")
+			return
+		}
 	}
 	r, h, ok := hashToChange(c)
 	if !ok {
 		return
 	}
-	field := c.Args[2]
+	field, value := c.Args[2], zero
 	h.ExpireField(field)
 	if val, exists := h.Get(field); exists {
-		n, ok := parseLongDouble(val.Append(nil))
-		switch {
-		case !ok:
-			c.Out.Error("ERR hash value is not a float")
-			return
-		case n.IsInf():
-			c.Out.Error(resp.ErrNaN)
-			return
-		}
-		delta.Add(n, delta)
+		value = valueText(c, val)
 	}
-	if delta.MantExp(nil) > maxExponent {
-		c.Out.Error(resp.ErrNaN)
+	sum, errText := addFloats(value, c.Args[3])
+	if errText == resp.ErrNotFloat {
+		errText = "ERR hash value is not a float"
+	}
+	if errText != "" {
+		c.Out.Error(errText)
 		return
 	}
-	sum := formatLongDouble(delta)
 	NotifyWrite(c, store.EventHash, "hincrbyfloat", r, h.Item())
 	h.Set(field, sum, store.KeepExpiry)
 	if at, _ := h.Expiry(field); at != 0 {

@@ -39,6 +39,9 @@ func addLongDoubles(x, y *big.Float) *big.Float {
 
 // addFloats returns the sum of two decimal numbers as text, or the error reply.
 func addFloats(a, b []byte) (sum []byte, errText string) {
+	if sum, ok := addFixed(a, b); ok {
+		return sum, ""
+	}
 	x, ok := parseLongDouble(a)
 	if !ok {
 		return nil, resp.ErrNotFloat

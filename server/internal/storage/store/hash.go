@@ -230,10 +230,10 @@ const sampleRatio = 3
 // Sample calls fn with n distinct, uniformly chosen fields. n must be at most Len.
 func (h *Hash) Sample(n int, fn func(field, val Element)) {
 	left := h.Len()
-	if h.t != nil && n*sampleRatio < left && h.t.Volatile() == 0 {
+	if h.t != nil && n*sampleRatio < left && left*sampleRatio >= h.Stored() {
 		met := make(map[ref]struct{}, n)
 		for len(met) < n {
-			it := h.t.Random(0)
+			it := h.t.Random(h.asOf)
 			if _, again := met[it.r]; !again {
 				met[it.r] = struct{}{}
 				fn(fieldOf(it))
@@ -251,32 +251,5 @@ func (h *Hash) Sample(n int, fn func(field, val Element)) {
 	})
 }
 
-// findField is Find for a hash field. Short non-integer names take a fast path that compares the header byte first.
-func (p Packed) findField(name []byte) (Pos, bool) {
-	n := len(name)
-	if n >= packedShort || n == 0 {
-		return p.Find(p.First(), 1, name)
-	}
-	if _, isInt := ParseInt(name); isInt {
-		return p.Find(p.First(), 1, name)
-	}
-	kind := byte(packedStr6 | n)
-	for pos, end := p.First(), p.end(); pos < end; {
-		if p[pos] == kind && string(p[pos+1:int(pos)+1+n]) == string(name) {
-			return pos, true
-		}
-		pos = p.skip(p.skip(pos))
-	}
-	return p.end(), false
-}
-
-// skip is like after, with a fast path for short strings and small integers.
-func (p Packed) skip(pos Pos) Pos {
-	switch c := p[pos]; {
-	case c < packedStr6:
-		return pos + 2
-	case c < packedInt13:
-		return pos + 2 + Pos(c&^packedStr6)
-	}
-	return p.after(pos)
-}
+// findField is Find for a hash field.
+func (p Packed) findField(name []byte) (Pos, bool) { return p.Find(p.First(), 1, name) }

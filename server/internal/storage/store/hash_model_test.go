@@ -183,6 +183,11 @@ func (m *hashModel) compare(h *Hash, name string, fields map[string]modelField) 
 		want := m.rnd.IntN(n + 1)
 		met := map[string]bool{}
 		h.Sample(want, func(field, _ Element) { met[string(field.Append(nil))] = true })
+		for field := range met {
+			if _, ok := fields[field]; !ok {
+				m.fail("a sample has the missing or expired field %.20q", field)
+			}
+		}
 		if len(met) != want {
 			m.fail("a sample of %d has %d different fields", want, len(met))
 		}

@@ -77,10 +77,21 @@ func (p Packed) countByWalking() int {
 
 func (p Packed) end() Pos { return Pos(len(p) - 1) }
 
+// shortSizes maps the first byte of an integer or a short string to the element's size, and other bytes to 0.
+var shortSizes = func() (sizes [256]uint8) {
+	for c := range packedInt64 + 1 {
+		if c < packedStr12 || c > packedStr32 {
+			head, data := packedHead([]byte{0: byte(c), 8: 0})
+			sizes[c] = uint8(posAfter(0, head+data))
+		}
+	}
+	return sizes
+}()
+
 // after returns the position that follows the element at pos.
 func (p Packed) after(pos Pos) Pos {
-	if c := p[pos]; c < packedInt13 && c >= packedStr6 { // fast path: a short string
-		return pos + 2 + Pos(c&^packedStr6)
+	if size := shortSizes[p[pos]]; size != 0 {
+		return pos + Pos(size)
 	}
 	head, data := p.head(pos)
 	return posAfter(pos, head+data)
@@ -159,6 +170,10 @@ func (p Packed) Seek(index int) (Pos, bool) {
 
 // At returns the element at pos. Its string aliases p.
 func (p Packed) At(pos Pos) Element {
+	if c := p[pos]; c >= packedStr6 && c < packedInt13 { // fast path: a short string
+		end := pos + 1 + Pos(c&^packedStr6)
+		return Element{Str: p[pos+1 : end : end]}
+	}
 	head, data := p.head(pos)
 	b := p[pos:]
 	if n, ok := packedInt(b, head); ok {
@@ -171,6 +186,9 @@ func (p Packed) At(pos Pos) Element {
 // comparison, so a skip of 1 searches only the fields of a hash.
 func (p Packed) Find(from Pos, skip int, elem []byte) (Pos, bool) {
 	want, isInt := ParseInt(elem)
+	if !isInt && len(elem) > 0 && len(elem) < packedShort {
+		return p.findShort(from, skip, elem)
+	}
 	for pos, end := from, p.end(); pos != end; {
 		head, data := p.head(pos)
 		b := p[pos:]
@@ -184,6 +202,30 @@ func (p Packed) Find(from Pos, skip int, elem []byte) (Pos, bool) {
 		}
 		pos = posAfter(pos, head+data)
 		for i := 0; i < skip && pos != end; i++ {
+			pos = p.after(pos)
+		}
+	}
+	return p.end(), false
+}
+
+// findShort implements Find for a short string. Names often share a prefix, so it compares their last bytes first.
+func (p Packed) findShort(from Pos, skip int, elem []byte) (Pos, bool) {
+	n := Pos(len(elem))
+	kind, last := byte(packedStr6|n), elem[n-1]
+	for pos, end, left := from, p.end(), 0; pos != end; left-- {
+		c := p[pos]
+		if left == 0 {
+			if c == kind && p[pos+n] == last && string(p[pos+1:pos+1+n]) == string(elem) {
+				return pos, true
+			}
+			left = skip + 1
+		}
+		switch {
+		case c < packedStr6:
+			pos += 2
+		case c < packedInt13:
+			pos += 2 + Pos(c&^packedStr6)
+		default:
 			pos = p.after(pos)
 		}
 	}

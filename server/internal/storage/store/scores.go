@@ -82,7 +82,11 @@ func (s *Scores) Rank(member []byte) (rank int, score float64, ok bool) {
 
 // scoreAfter returns the score of the member at pos.
 func (p Packed) scoreAfter(pos Pos) float64 {
-	return scoreOf(p.At(p.after(pos)))
+	pos = p.after(pos)
+	if n, ok := packedInt(p[pos:], int(shortSizes[p[pos]])-1); ok {
+		return float64(n)
+	}
+	return scoreOf(p.At(pos))
 }
 
 // ScoreRange is a range of scores.
@@ -107,7 +111,10 @@ func (s *Scores) ByScore(r *ScoreRange) (rank, n int) {
 	if s.small == nil {
 		return 0, 0
 	}
-	_, rank = s.small.search(func(pos Pos) bool { return low.beforeScore(s.small.scoreAfter(pos)) })
+	first, rank := s.small.search(func(pos Pos) bool { return low.beforeScore(s.small.scoreAfter(pos)) })
+	if s.small.AtEnd(first) || !high.beforeScore(s.small.scoreAfter(first)) {
+		return rank, 0
+	}
 	_, end := s.small.search(func(pos Pos) bool { return high.beforeScore(s.small.scoreAfter(pos)) })
 	return rank, max(0, end-rank)
 }

@@ -259,11 +259,13 @@ func (t *memberTable) bucket(text []byte) int {
 
 func (t *memberTable) grow() {
 	const least = 64
+	members := len(t.members)
 	if t.buckets == nil {
 		t.seed = maphash.MakeSeed()
+		members = cap(t.members) // the list may be presized, or filled without indexing
 	}
 	size := max(least, 2*len(t.buckets))
-	for size <= 2*len(t.members) { // members may have been appended without indexing
+	for size <= 2*members {
 		size *= 2
 	}
 	t.buckets = make([]uint32, size)

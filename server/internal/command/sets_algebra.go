@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -287,11 +288,16 @@ func setInterStore(c *Ctx) {
 	if sets[0].Encoding() != store.EncIntset && c.KS.Thresholds().SetEntries > 0 {
 		form = store.EncListpack // faster to append to; ToInts converts it afterwards if possible
 	}
-	b := newResultSet(c, form)
+	common := make([]store.Element, 0, min(sets[0].Len(), maxScratchLen))
 	intersect(sets, func(e store.Element) bool {
-		b.Add(e)
+		common = longcopy.Push(common, e)
 		return true
 	})
+	b := newResultSet(c, form)
+	b.Reserve(len(common))
+	for i := range common {
+		b.Add(common[i])
+	}
 	b.ToInts()
 	storeSet(c, &b)
 }
@@ -303,6 +309,8 @@ func setUnionStore(c *Ctx) {
 		return
 	}
 	b := newResultSet(c, store.EncIntset)
+	largest := slices.MaxFunc(sets, bySize)
+	b.Reserve(largest.Len())
 	addAll(&b, sets)
 	storeSet(c, &b)
 }

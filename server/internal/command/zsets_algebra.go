@@ -201,6 +201,7 @@ func (o *operation) result() []store.Scored {
 	}
 	if o.op == opUnion {
 		var t memberTable
+		t.members = make([]store.Scored, 0, o.sources[len(o.sources)-1].size())
 		for i := range o.sources {
 			s := &o.sources[i]
 			s.each(func(e store.Element, f float64) bool {
@@ -213,7 +214,7 @@ func (o *operation) result() []store.Scored {
 	if o.op == opDiff && o.preferSubtract() {
 		return o.subtract()
 	}
-	var list scoredList
+	list := scoredList{members: make([]store.Scored, 0, min(o.sources[0].size(), maxScratchLen))}
 	o.eachByLookup(func(e store.Element, f float64) bool {
 		list.add(e, f)
 		return true

@@ -160,9 +160,12 @@ func (ks *Keyspace) newLarge(slot uint16, m *Members) *largeSet {
 	return l
 }
 
+// packedStartBytes is the initial capacity of a listpack that is built on the heap, which saves five reallocations.
+const packedStartBytes = 256
+
 // packedOf converts an intset to a listpack.
 func packedOf(s Intset) Packed {
-	p := NewPacked(nil)
+	p := NewPacked(make([]byte, 0, packedStartBytes))
 	for i := range s.Len() {
 		p = p.AppendInt(s.At(i))
 	}

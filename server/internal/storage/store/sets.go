@@ -196,11 +196,20 @@ func (ks *Keyspace) BuildSet(slot uint16, form Encoding) SetBuilder {
 	case EncIntset:
 		b.small = newIntset(nil)
 	case EncListpack:
-		b.small = NewPacked(nil)
+		b.small = NewPacked(make([]byte, 0, packedStartBytes))
 	default:
 		b.large = ks.newLarge(slot, &Members{})
 	}
 	return b
+}
+
+// Reserve declares that an empty set will get at least n members. If no small form holds that many, it starts with a
+// presized large form.
+func (b *SetBuilder) Reserve(n int) {
+	if t := b.ks.Thresholds(); n > max(t.SetEntries, t.maxInts()) {
+		b.Enlarge()
+		b.large.reserve(n)
+	}
 }
 
 // Add adds a member, which may alias a stored set, and reports whether it is new.

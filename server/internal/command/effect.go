@@ -144,13 +144,17 @@ func (c *Ctx) set(r store.Ref, it store.Item, val []byte, at int64) {
 // SetAs is set with an explicit encoding, which is replicated too.
 func (c *Ctx) SetAs(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
 	it = c.setEncoded(r, it, val, enc, at)
-	if !c.eff.byValue {
-		return it
+	if c.eff.byValue {
+		emitEncoding(c, r, val, enc)
 	}
+	return it
+}
+
+// emitEncoding corrects the encoding that a replica chooses for val, if that differs from enc.
+func emitEncoding(c *Ctx, r store.Ref, val []byte, enc store.Encoding) {
 	if args := reencodeEffect(r.Key(), enc, store.EncodingOf(val)); args != nil {
 		c.Emit(r.Slot, r.DB, args...)
 	}
-	return it
 }
 
 // longArgument is the size in bytes from which an effect's last argument is replicated without copying.
@@ -159,9 +163,17 @@ const longArgument = 1 << 20
 // setEncoded stores a string, and replicates the value but not its encoding.
 func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
 	it = c.KS.SetAs(r, it, val, enc, at, c.Now)
-	switch {
-	case !c.eff.byValue:
+	if c.eff.byValue {
+		emitString(c, r, val, at)
+	} else {
 		c.eff.changed = true
+	}
+	return it
+}
+
+// emitString replicates a string and its expiry.
+func emitString(c *Ctx, r store.Ref, val []byte, at int64) {
+	switch {
 	case at == 0:
 		c.Emit(r.Slot, r.DB, setName, r.Key(), val)
 	case len(val) >= longArgument: // zero-copy replication needs the value last
@@ -170,7 +182,6 @@ func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encod
 	default:
 		c.Emit(r.Slot, r.DB, setName, r.Key(), val, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
 	}
-	return it
 }
 
 // setInt stores an integer. The command must replicate verbatim.

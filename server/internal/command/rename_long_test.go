@@ -23,7 +23,7 @@ func TestRenameOfLongValues(t *testing.T) {
 				}
 			}
 			address := func(key string) *byte {
-				return &c.KS.Lookup(c.KS.Ref(slot, 0, []byte(key)), 0, store.Expired).Value()[0]
+				return &c.KS.Lookup(c.KS.Ref(slot, cl.db, []byte(key)), 0, store.Expired).Value()[0]
 			}
 			run(calls[0], "{t}a")
 			run(calls[0], "{t}b")
@@ -36,6 +36,13 @@ func TestRenameOfLongValues(t *testing.T) {
 			if effects := cl.sinks[0].effects; address("{t}b") != block || string(effects[len(effects)-1].args[0]) != "RENAME" {
 				t.Errorf("%s: the value was copied", calls[0])
 			}
+			run("MOVE @ 1", "{t}b")
+			cl.db = 1
+			if address("{t}b") != block {
+				t.Errorf("%s: MOVE copied the value", calls[0])
+			}
+			run("MOVE @ 0", "{t}b")
+			cl.db = 0
 			run(calls[1], "{t}b")
 			for _, name := range []string{"{t}c", "{t}" + strings.Repeat("k", 300), "{t}" + strings.Repeat("k", 20_000)} {
 				run("RENAME {t}b @", name)

@@ -78,32 +78,34 @@ func recreateKey(c *Ctx, value []byte, to store.Ref, old store.Item, at int64) s
 }
 
 // moveValue moves a value and its expiry to the key to, whose current item is old. A large value that stays in its
-// slot and database is not copied, and replicates as one RENAME.
+// slot is not copied. If it also stays in its database, it replicates as one RENAME.
 func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.Item) {
-	onlyRenames := from.Slot == to.Slot && from.DB == to.DB && c.Row.keyed == keyMany
-	if onlyRenames && c.KS.RenameLong(from, it, to, old) {
-		c.ReplicateAs(from.Slot, from.DB, renameName, from.Key(), to.Key())
-		return
-	}
-	if it.Type() == store.TypeString {
+	switch {
+	case from.Slot == to.Slot && c.KS.RenameLong(from, it, to, old):
+	case it.Type() == store.TypeString:
 		copyValue(c, it, to, old)
 		c.Del(from, it)
 		return
-	}
-	if it.Object() == nil || !canMoveWithoutCopy(c, from.Slot, to.Slot) {
+	case it.Object() == nil || !canMoveWithoutCopy(c, from.Slot, to.Slot):
 		copyValue(c, it, to, old)
 		c.Del(from, c.KS.Lookup(from, c.Now, store.Expired))
 		return
+	default:
+		at := it.ExpireAt()
+		signalKey(c, to) // a same-type overwrite does not signal; this also serves the destination's waiters first
+		obj := c.KS.TakeObject(from, it)
+		c.KS.SetObject(to, c.KS.Lookup(to, c.Now, store.Expired), obj, at, c.Now)
 	}
-	at := it.ExpireAt()
-	signalKey(c, to) // a same-type overwrite does not signal; this also serves the destination's waiters first
-	obj := c.KS.TakeObject(from, it)
-	it = c.KS.SetObject(to, c.KS.Lookup(to, c.Now, store.Expired), obj, at, c.Now)
-	if onlyRenames {
+	if onlyRenames := from.Slot == to.Slot && from.DB == to.DB && c.Row.keyed == keyMany; onlyRenames {
 		c.ReplicateAs(from.Slot, from.DB, renameName, from.Key(), to.Key())
 		return
 	}
-	EmitValue(c, to, it)
+	if it = c.KS.Lookup(to, c.Now, store.Expired); it.Type() == store.TypeString {
+		emitString(c, to, it.Value(), it.ExpireAt())
+		emitEncoding(c, to, it.Value(), it.Encoding())
+	} else {
+		EmitValue(c, to, it)
+	}
 	c.Emit(from.Slot, from.DB, delName, from.Key())
 }
 

@@ -192,11 +192,15 @@ func (c *Ctx) lockSet(row *Row) (set store.LockSet, ok bool) {
 	if c.latchedSlots = c.latchedSlots[:0]; cap(c.latchedSlots) > maxScratchLen {
 		c.latchedSlots = nil
 	}
+	uncached := len(pos) // prefetching pays only if several cache misses can overlap
+	if uncached > 0 && c.Hint.Describes(c.Args[pos[0]]) && c.Hint.Hashed {
+		uncached--
+	}
 	for n, i := range pos {
 		slot := c.SlotOf(c.Args[i])
 		set |= c.KS.SetOf(slot)
 		c.latchedSlots = append(c.latchedSlots, slot)
-		if len(pos) > 1 && n < maxPrefetched {
+		if uncached > 1 && n < maxPrefetched {
 			c.prefetch(slot, c.Args[i], n == min(len(pos), maxPrefetched)-1)
 		}
 	}

@@ -306,6 +306,13 @@ func (r *Row) IsReadOnly(args [][]byte) bool {
 	if !r.Has(StoresResult) {
 		return r.Has(ReadOnly)
 	}
+	if r.Keys == nil && r.FirstKey > 0 { // saves an allocation
+		last := min(r.LastKey, len(args)-1)
+		if r.LastKey < 0 {
+			last = r.LastKey + len(args)
+		}
+		return r.FirstKey <= last && last < r.FirstKey+r.KeyStep
+	}
 	var buf [4]int
 	pos, err := r.KeyPositions(args, buf[:0])
 	return err == nil && len(pos) == 1

@@ -5,6 +5,17 @@ import (
 	"testing"
 )
 
+func TestIsReadOnlyCountsFixedKeys(t *testing.T) {
+	for _, last := range []int{-2, -1, 1, 2, 3} {
+		for n := range 6 {
+			r, args := Row{Flags: StoresResult, FirstKey: 1, LastKey: last, KeyStep: 1}, make([][]byte, n)
+			if pos, _ := r.KeyPositions(args, nil); r.IsReadOnly(args) != (len(pos) == 1) {
+				t.Errorf("last key %d, %d arguments: wrong for keys at %v", last, n, pos)
+			}
+		}
+	}
+}
+
 // A presized result must have the encoding that adding its members one by one gives.
 func TestStoredSetEncodingAtThresholds(t *testing.T) {
 	cl := newCluster(1)

@@ -9,7 +9,9 @@ func (z *largeZset) add(f float64, r ref, name []byte) {
 	b := bound{score: f, name: name, self: r}
 	var path rankPath
 	for {
-		z.seek(&b, &path)
+		if !z.seekEnd(f, &path) {
+			z.seek(&b, &path)
+		}
 		s := path[0]
 		n := z.node(s.at, 0)
 		if n.used() < leafCap {
@@ -24,6 +26,23 @@ func (z *largeZset) add(f float64, r ref, name []byte) {
 			return
 		}
 		z.splitOrShare(&path)
+	}
+}
+
+// seekEnd reports whether f exceeds all scores, and if so points path past the last member. Copies, stored results and
+// timestamps arrive in ascending order. Other scores usually fail at the root.
+func (z *largeZset) seekEnd(f float64, path *rankPath) bool {
+	for at, level := z.tree.root, z.tree.height; ; level-- {
+		n := z.node(at, level)
+		last := n.used() - 1
+		if last < 0 || n.score(last) >= f {
+			return false
+		}
+		if level == 0 {
+			path[0] = rankStep{at, last + 1}
+			return true
+		}
+		path[level], at = rankStep{at, last}, n.child(last)
 	}
 }
 

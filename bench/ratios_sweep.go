@@ -14,7 +14,7 @@ const (
 	sweepRounds, sweepClients, sweepDepth = 3, 2, 16
 	sweepSmall, sweepLarge                = 20, 1000
 	// The sweep has hundreds of rows, so each measurement takes a fraction of -span. One node has little trailing work.
-	sweepSpanDivisor = 10
+	sweepSpanDivisor = 6
 	sweepSettle      = time.Millisecond
 )
 

@@ -64,7 +64,9 @@ const (
 
 // DependsOn classifies a call that has passed the arity check.
 func (r *Row) DependsOn(args [][]byte) Dependency {
-	if r.FirstKey != 1 || r.Keys != nil || !r.OneKey() && len(args) != 2 || r.HasUnboundedWork(args) {
+	startsWithKey := r.FirstKey == 1 && r.Keys == nil
+	hasOneKey := startsWithKey && (r.OneKey() || len(args) == 2)
+	if !hasOneKey || r.HasUnboundedWork(args) {
 		return OnMore
 	}
 	switch r.Name {

@@ -100,7 +100,7 @@ func cpuRatios() (list []*cpuRatio) {
 		add("bulk/"+w.name+", 1 node : Redis", 1, 1, one(w), ratioSide{subjectRedis, w})
 		add("bulk/"+w.name+", 3 nodes : Redis", 1, 1, three(w), ratioSide{subjectRedis, w})
 	}
-	return append(list, sweepRatios()...)
+	return slices.Concat(list, luaRatios(), sweepRatios())
 }
 
 func parseRatios(args []string, stderr io.Writer) (*ratioOptions, error) {
@@ -112,7 +112,7 @@ func parseRatios(args []string, stderr io.Writer) (*ratioOptions, error) {
 	fs.DurationVar(&o.span, "span", 120*time.Millisecond, "approximate duration of one measurement")
 	fs.StringVar(&o.cached, "cached", "", "`path` of the cached binary to measure (default: build this tree)")
 	fs.StringVar(&o.base, "base", "HEAD", "git `revision`, or path of a cached binary, for base/, single/, group/ and maxmemory/")
-	run := fs.String("run", "", "measure only the ratios that match this `regexp`, such as base/, evict/, txn/, bulk/, types/ or sweep/")
+	run := fs.String("run", "", "measure only the ratios that match this `regexp`, such as base/, evict/, txn/, bulk/, lua/, types/ or sweep/")
 	var jsonModule, bloomModule string
 	fs.Func("json-module", "`path` of valkey-json, without which types/ omits JSON", absolute(&jsonModule))
 	fs.Func("bloom-module", "`path` of RedisBloom, without which types/ omits the comparisons with it", absolute(&bloomModule))

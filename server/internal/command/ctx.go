@@ -72,7 +72,7 @@ type Call struct {
 
 	// The remaining fields describe this node's share ("part") of a command that runs on all primaries.
 	CoveredSlots *slots.Set        // the slots for which Owned is true, if they cannot change meanwhile
-	OnlyPart     bool              // the command runs on no other node
+	OnlyPart     bool              // the command was sent to no other node, and this node joins the reply
 	DeferSlot    func(slot uint16) // postpones a slot that a transaction has locked; nil if no slot is locked
 	// StillOwned reports whether the slot that Owned has just accepted has been served here ever since. ResetOwned
 	// clears that state when the part restarts. Both are nil if slots cannot move during the part.

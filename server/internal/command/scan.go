@@ -2,11 +2,11 @@ package command
 
 import (
 	"bytes"
+	"cmp"
 	"math"
+	"slices"
 	"strconv"
-	"strings"
 
-	"github.com/ringcache/ringcache/internal/glob"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -20,6 +20,9 @@ import (
 // Each primary scans its own slots from the cursor until it has its share of COUNT. It returns the keys, their
 // positions, and its frontier: the position that it reached. The lowest frontier is the next cursor. Keys beyond it are
 // dropped, and found again later. So a key that exists throughout is returned exactly once, even while slots move.
+//
+// If the client's node is the only primary, its part is a page: a finished reply, without positions. A page never
+// travels between nodes. If it has skipped slots, further parts follow, and the merge computes its positions.
 
 const (
 	scanHashBits = 48
@@ -100,15 +103,6 @@ func parseCursor(b []byte) (uint64, bool) {
 	return n, err == nil
 }
 
-func (o *scanOptions) matches(t *Table, it store.Item) bool {
-	if o.typeName != nil {
-		if name := t.TypeName(it); len(name) != len(o.typeName) || !strings.EqualFold(name, string(o.typeName)) {
-			return false
-		}
-	}
-	return o.pattern == nil || glob.Match(o.pattern, it.Key())
-}
-
 // ownsSlot reports whether this node is the primary of slot.
 func ownsSlot(c *Ctx, slot int) bool { return c.Owned == nil || c.Owned(uint16(slot)) }
 
@@ -163,58 +157,59 @@ func countOwned(c *Ctx, from, to int) int {
 	return owned * max(n, scanSamples) / scanSamples
 }
 
-// scanPart replies with [frontier, position, key, position, key, ...] for this node.
+// scanPart replies with [frontier, position, key, position, key, ...] for this node, or with a page.
 func scanPart(c *Ctx) {
 	o, ok := parseScanOptions(c)
 	if !ok {
 		return
 	}
-	body := c.Out
-	body.B = c.Scratch[:0]
-	frontier, keys := uint64(scanEnd), 0
+	w := slotWalk{c: c, list: newKeyList(o.pattern, o.typeName)}
+	l := &w.list
+	l.body.B, l.withPositions = c.Scratch[:0], !c.OnlyPart
+	frontier := uint64(scanEnd)
 	if o.cursor < scanEnd {
-		frontier, keys = o.scanSlots(c, &body)
+		frontier = o.scanSlots(c, &w)
 	}
-	c.Out.Array(1 + 2*keys)
-	c.Out.Int(int64(frontier))
-	c.Out.Raw(body.B)
-	c.KeepScratch(body.B)
+	if l.withPositions {
+		c.Out.Array(1 + 2*l.keys)
+		c.Out.Int(int64(frontier))
+	} else {
+		c.Out.Array(2)
+		c.Out.BulkInt(int64(frontier % scanEnd))
+		c.Out.Array(l.keys)
+	}
+	c.Out.Raw(l.body.B)
+	c.KeepScratch(l.body.B)
 }
 
-// scanSlots scans this node's share, and appends the position and name of each matching key to body.
-func (o *scanOptions) scanSlots(c *Ctx, body *resp.Writer) (frontier uint64, keys int) {
-	first, scanned, w := int(o.cursor>>scanHashBits), 0, slotWalk{c: c}
+// scanSlots scans this node's share into w.list.
+func (o *scanOptions) scanSlots(c *Ctx, w *slotWalk) (frontier uint64) {
+	first, scanned, l := int(o.cursor>>scanHashBits), 0, &w.list
 	share := scanShare{count: min(o.count, math.MaxInt32), first: first, end: first}
 	share.least = leastShare(c, share.count)
 	hasBudget := true
 	for slot := nextSlot(c, first); slot < store.Slots; slot = nextSlot(c, slot+1) {
 		want := share.upTo(c, slot) - scanned
 		if want <= 0 || !hasBudget {
-			return position(slot, 0), keys
+			return position(slot, 0)
 		}
-		if !ownsSlot(c, slot) { // asked again, because resultValid refers to the last slot that was asked for
+		if c.StillOwned != nil && !ownsSlot(c, slot) { // asked again: StillOwned refers to the last slot asked for
 			continue
 		}
-		from, size, before := uint64(0), len(body.B), keys
+		from, size, before := uint64(0), len(l.body.B), l.keys
 		if slot == first {
 			from = o.cursor << (64 - scanHashBits)
 		}
-		next, seen, done := w.walk(uint16(slot), from, want, func(it store.Item) {
-			if o.matches(c.Table, it) {
-				body.Int(int64(position(slot, c.KS.HashOf(it))))
-				body.Bulk(it.Key())
-				keys++
-			}
-		})
+		next, seen, done := w.walk(uint16(slot), from, want)
 		if !w.resultValid(slot) {
-			body.B, keys = body.B[:size], before
+			l.body.B, l.keys = l.body.B[:size], before
 		}
 		if scanned += seen; !done {
-			return position(slot, next), keys
+			return position(slot, next)
 		}
-		hasBudget = growBudget(c, replyCopies*len(body.B))
+		hasBudget = growBudget(c, replyCopies*len(l.body.B))
 	}
-	return scanEnd, keys
+	return scanEnd
 }
 
 func position(slot int, hash uint64) uint64 {
@@ -223,15 +218,23 @@ func position(slot int, hash uint64) uint64 {
 
 // scanJoin merges the primaries' replies: the next cursor is the lowest position reached, and later keys are dropped.
 func scanJoin(c *Ctx, parts [][]byte) {
-	least := uint64(scanEnd)
+	if len(parts) > 0 && isScanPage(parts[0]) {
+		if len(parts) == 1 {
+			c.Out.Raw(parts[0])
+			return
+		}
+		parts = append([][]byte{addPositions(c, parts[0])}, parts[1:]...)
+	}
+	least, longest := uint64(scanEnd), 0
 	for _, part := range parts {
 		frontier, _, ok := scanHead(part)
 		if !ok {
 			c.Out.Error(resp.ErrInternal)
 			return
 		}
-		least = min(least, frontier)
+		least, longest = min(least, frontier), max(longest, len(part))
 	}
+	c.Out.B = slices.Grow(c.Out.B, longest/2) // positions take about half of a part
 	start := len(c.Out.B)
 	c.Out.Array(2)
 	c.Out.BulkInt(int64(least % scanEnd))
@@ -257,6 +260,35 @@ func scanJoin(c *Ctx, parts [][]byte) {
 		}
 	}
 	c.Out.InsertArray(at, keys)
+}
+
+// isScanPage tells a page from a part with positions, which has an odd number of elements.
+func isScanPage(part []byte) bool { return bytes.HasPrefix(part, []byte("*2\r\n$")) }
+
+// addPositions converts a page to a part with positions. It returns nil if the page is malformed.
+func addPositions(c *Ctx, page []byte) []byte {
+	_, rest, _ := resp.ParseArray(page)
+	element, rest := resp.CutReply(rest)
+	digits, _ := resp.ParseBulk(element)
+	cursor, isNumber := store.ParseInt(digits)
+	keys, rest, isArray := resp.ParseArray(rest)
+	if !isNumber || !isArray {
+		return nil
+	}
+	var part resp.Writer
+	part.Array(1 + 2*keys)
+	part.Int(cmp.Or(cursor, scanEnd))
+	for range keys {
+		element, rest = resp.CutReply(rest)
+		key, ok := resp.ParseBulk(element)
+		if !ok {
+			return nil
+		}
+		slot := c.SlotOf(key)
+		part.Int(int64(position(int(slot), c.KS.Ref(slot, c.DB, key).Hash)))
+		part.Raw(element)
+	}
+	return part.B
 }
 
 // cutScanEntry returns the line and the bulk string at the start of body, still encoded. The parser of arbitrary
@@ -322,28 +354,19 @@ func keysPart(c *Ctx) {
 
 // tryKeysPart collects the matching keys. If the memory budget runs out, it returns false without replying.
 func tryKeysPart(c *Ctx) bool {
-	o := scanOptions{pattern: c.Args[1]}
-	if string(o.pattern) == "*" {
-		o.pattern = nil
-	}
-	body, n, w := c.Out, 0, slotWalk{c: c}
-	body.B = nil
+	w := slotWalk{c: c, list: newKeyList(c.Args[1], nil)}
+	l := &w.list
 	for slot := nextSlot(c, 0); slot < store.Slots; slot = nextSlot(c, slot+1) {
-		size, before := len(body.B), n
-		w.walk(uint16(slot), 0, math.MaxInt, func(it store.Item) {
-			if o.matches(c.Table, it) {
-				body.Bulk(it.Key())
-				n++
-			}
-		})
+		size, before := len(l.body.B), l.keys
+		w.walk(uint16(slot), 0, math.MaxInt)
 		if !w.resultValid(slot) {
-			body.B, n = body.B[:size], before
+			l.body.B, l.keys = l.body.B[:size], before
 		}
-		if !growBudget(c, replyCopies*len(body.B)) {
+		if !growBudget(c, replyCopies*len(l.body.B)) {
 			return false
 		}
 	}
-	c.Out.Array(n)
-	c.Out.Raw(body.B)
+	c.Out.Array(l.keys)
+	c.Out.Raw(l.body.B)
 	return true
 }

@@ -35,35 +35,45 @@ func nextSlot(c *Ctx, from int) int {
 // slotWalk is the state of one KEYS or SCAN call on this node.
 type slotWalk struct {
 	c        *Ctx
+	list     keyList
 	deferred bool // the last slot was locked, and was passed to DeferSlot
 	timedOut bool // a wait for a slot has timed out
 	waited   bool // some slot got more than one visitTimeout; no other slot may
+
+	// The walk of the current slot. As captured variables, these would be allocated for each slot.
+	slot uint16
+	from uint64
+	left int // keys still wanted
+	done bool
 }
 
-// walk scans a slot in small steps, from the hash from, until it has seen about want keys. next is where to resume.
-func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item)) (next uint64, seen int, done bool) {
+// walk scans a slot into w.list in small steps, from the hash from, until it has seen about want keys. next is where to
+// resume.
+func (w *slotWalk) walk(slot uint16, from uint64, want int) (next uint64, seen int, done bool) {
 	c := w.c
-	step := func(keys int) {
-		from, done = c.KS.Walk(slot, c.DB, from, min(keys, want-seen), c.walkClock(), func(it store.Item) {
-			fn(it)
-			seen++
-		})
-	}
+	w.slot, w.from, w.left, w.done = slot, from, want, false
 	mayWaitLong := !w.waited
-	for w.deferred = false; seen < want && !done; {
+	for w.deferred = false; w.left > 0 && !w.done; {
 		latchUnlessNested(c, slot)
 		switch {
 		case !c.defersLockedSlots() || !c.KS.IsTxnLocked(slot):
-			step(scanStep)
-		case c.StillOwned != nil && !w.timedOut && w.stepOnUnlock(slot, mayWaitLong, step):
+			w.step(scanStep)
+		case c.StillOwned != nil && !w.timedOut && w.stepOnUnlock(slot, mayWaitLong, w.step):
 			// only workers set StillOwned
 		default:
 			c.DeferSlot(slot)
-			w.deferred, w.timedOut, done = true, true, true
+			w.deferred, w.timedOut, w.done = true, true, true
 		}
 		unlatchUnlessNested(c, slot)
 	}
-	return from, seen, done
+	return w.from, want - w.left, w.done
+}
+
+// step scans about the given number of keys. The caller must hold the slot's latch.
+func (w *slotWalk) step(keys int) {
+	c := w.c
+	w.from, keys, w.done = c.KS.WalkKeys(w.slot, c.DB, w.from, min(keys, w.left), c.walkClock(), w.add)
+	w.left -= keys
 }
 
 // stepOnUnlock runs step when the slot lock is released, and reports whether it ran. The caller must hold the slot's

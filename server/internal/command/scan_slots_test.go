@@ -29,7 +29,7 @@ func TestWorkerWaitsForScript(t *testing.T) {
 		ks.SetHolder(slot, holder)
 
 		w := slotWalk{c: &Ctx{Env: Env{KS: ks}, Call: Call{DeferSlot: func(uint16) {}, StillOwned: func(uint16) bool { return true }}}}
-		_, seen, _ := w.walk(slot, 0, math.MaxInt, func(store.Item) {})
+		_, seen, _ := w.walk(slot, 0, math.MaxInt)
 		if got := w.resultValid(slot); got != want || want && seen != 1 {
 			t.Errorf("holder %d: the slot is done: %v, with %d keys", holder, got, seen)
 		}

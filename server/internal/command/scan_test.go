@@ -130,7 +130,7 @@ func TestScanCursors(t *testing.T) {
 func FuzzJoins(f *testing.F) {
 	for _, part := range []string{
 		"", ":1\r\n", "+OK\r\n", "*1\r\n$1\r\na\r\n", "*3\r\n:5\r\n:1\r\n$1\r\na\r\n",
-		"*2\r\n:1\r\n$1\r\nk\r\n",
+		"*2\r\n:1\r\n$1\r\nk\r\n", "*2\r\n$1\r\n7\r\n*1\r\n$1\r\nk\r\n", "*2\r\n$1\r\n7\r\n*2\r\n:1\r\n", "*2\r\n$",
 		"*1\r\n:99\r\n", "*2\r\n:1\r\n", "*-1\r\n", "-ERR x\r\n", "*2\r\n:9223372036854775807\r\n$-1\r\n",
 	} {
 		f.Add([]byte(part), []byte("*2\r\n:4\r\n$1\r\nk\r\n"))
@@ -185,6 +185,48 @@ func TestScanCountOnRanges(t *testing.T) {
 		t.Logf("ranges of %d slots: %d calls, %d keys sent", length, calls, sent)
 		if calls > keys/count*3/2 || sent < keys || sent > keys*2 {
 			t.Fail()
+		}
+	}
+}
+
+// A page must merge like a part with positions: alone, and with a later part that has stopped anywhere.
+func TestScanPage(t *testing.T) {
+	cl, row, rng := newCluster(1), testTable.LookupName("scan"), testenv.Rand(t)
+	for i := range 200 {
+		cl.text(fmt.Sprintf("MSET key%d v {t}%d v", i, i))
+	}
+	join := func(parts ...[]byte) []byte { return cl.on(0, nil, func(c *Ctx) { c.Join(row, parts, nil) }) }
+	for _, options := range []string{"COUNT 1", "COUNT 50", "COUNT 1000", "MATCH key1*", "TYPE list"} {
+		for cursor := uint64(0); cursor < scanEnd; {
+			scan := func(only bool) []byte {
+				cl.nodes[0].OnlyPart = only
+				return cl.on(0, words(fmt.Sprintf("SCAN %d %s", cursor, options)), func(c *Ctx) { c.Execute(row) })
+			}
+			page, part := scan(true), scan(false)
+			if want := join(part); !bytes.Equal(page, want) || !bytes.Equal(join(page), want) {
+				t.Fatalf("SCAN %d %s: page %q, want %q", cursor, options, page, want)
+			}
+			frontier, _, _ := scanHead(part)
+			for _, reached := range []uint64{cursor + 1 + rng.Uint64N(frontier-cursor), frontier, scanEnd} {
+				later := fmt.Appendf(nil, "*3\r\n:%d\r\n:%d\r\n$4\r\nlate\r\n", reached, reached-1)
+				if got, want := join(page, later), join(part, later); !bytes.Equal(got, want) {
+					t.Fatalf("SCAN %d %s, up to %d: %q, want %q", cursor, options, reached, got, want)
+				}
+			}
+			cursor = frontier
+		}
+	}
+}
+
+func TestScanPatterns(t *testing.T) {
+	cl := newCluster(1)
+	cl.text(`MSET "" v a v ab v abc v a* v b v`)
+	for pattern, want := range map[string]int{
+		`""`: 1, "*": 6, "**": 5, "a": 1, "a*": 4, "ab*": 2, "abcd*": 0, "a*c": 1, "a?": 2, `a\*`: 1, "[ab]*": 5,
+	} {
+		keys, _, _ := resp.ParseArray([]byte(cl.text("KEYS " + pattern)))
+		if scanned := len(scanAll(t, cl, " MATCH "+pattern, func() {})); keys != want || scanned != want {
+			t.Errorf("%s: KEYS finds %d keys and SCAN %d, want %d", pattern, keys, scanned, want)
 		}
 	}
 }

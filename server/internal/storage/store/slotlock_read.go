@@ -17,6 +17,9 @@ const AnyDB = -1
 // NextUsed returns the first slot at or after from with keys in db, or Slots. With orLocked it also stops at locked
 // slots, and checks each skipped slot under its latch, so the caller must hold none.
 func (ks *Keyspace) NextUsed(from, db int, orLocked bool) int {
+	if from < Slots && db != AnyDB && ks.SlotLen(uint16(from), db) > 0 {
+		return from
+	}
 	hasKeys := func(slot int) bool {
 		return ks.nonEmpty[slot/64].Load()>>(slot%64)&1 != 0 && (db == AnyDB || ks.SlotLen(uint16(slot), db) > 0)
 	}

@@ -231,7 +231,7 @@ type Fanout struct {
 	MayBeAtomic bool // --atomic-multikey applies; see [Row.AtomicVariant]
 
 	PartFn Func                         // runs an AllPrimaries command on this node's slots; takes its own latches
-	JoinFn func(c *Ctx, parts [][]byte) // JoinCustom: merges the raw replies; c.Args is the original command
+	JoinFn func(c *Ctx, parts [][]byte) // JoinCustom: merges the raw replies, without c.Args
 	// ApplyFn applies an AllPrimaries write as an effect on c.Slot alone, under its latch.
 	ApplyFn Func
 	Gather  func(c *Ctx, replies [][]byte) // for SplitGet: computes the reply from each key's raw GET reply

@@ -254,6 +254,9 @@ func (v *View) HoldDeadline() time.Duration { return v.loop.Mono() + v.Settings.
 
 // RemoveUnserved removes the slots that this node does not serve from cover, and returns them, or nil if none.
 func (v *View) RemoveUnserved(cover *ring.SlotSet) (unserved *ring.SlotSet) {
+	if *cover == v.served {
+		return nil
+	}
 	for i, word := range cover {
 		if word &^= v.served[i]; word == 0 {
 			continue

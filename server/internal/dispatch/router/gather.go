@@ -56,13 +56,20 @@ func (g *gather) Complete(part uint32, reply []byte) {
 		g.retrySkipped()
 		return
 	}
-	if g.row.Split != command.SplitGet && g.row.Join != command.JoinCustom { // the arguments are not needed
-		w := resp.Writer{B: g.replyBuffer(), Proto: int(g.Proto)}
-		g.row.JoinReplies(&w, g.parts, g.order)
-		g.finish(w.B)
+	if g.row.Split == command.SplitGet {
+		g.compute()
 		return
 	}
-	g.joinWithArgs()
+	out := resp.Writer{B: g.replyBuffer(), Proto: int(g.Proto)}
+	if g.row.Join == command.JoinCustom {
+		c := &g.router.exec.Ctx
+		c.Args, c.Caller, c.Conn, c.Out = nil, g.Caller, nil, out
+		c.Join(g.row, g.parts, g.order)
+		out, c.Out = c.Out, resp.Writer{}
+	} else {
+		g.row.JoinReplies(&out, g.parts, g.order)
+	}
+	g.finish(out.B)
 }
 
 // replyBuffer returns a buffer for the merged reply, which is rarely longer than its parts.
@@ -74,33 +81,28 @@ func (g *gather) replyBuffer() []byte {
 	return g.router.req.Buffers.Get(min(size, bufpool.MaxSize))
 }
 
-// joinWithArgs finishes a command whose merge needs its arguments. An expensive merge runs on a worker.
-func (g *gather) joinWithArgs() {
+// compute finishes a command from the values of its keys. An expensive one runs on a worker.
+func (g *gather) compute() {
 	var args [][]byte
 	var took time.Duration
-	exec, id, computes := g.router.exec, request.ID{Sink: g.sink, Tag: g.tag}, g.row.Split == command.SplitGet
+	exec, id := g.router.exec, request.ID{Sink: g.sink, Tag: g.tag}
 	out := resp.Writer{B: g.replyBuffer(), Proto: int(g.Proto)}
 	join := func(c *command.Ctx) {
 		args = request.Parse(g.raw)
 		c.Args, c.Caller, c.Conn, c.Row, c.Out = args, g.Caller, nil, g.row, out
 		began := time.Now()
-		switch {
-		case args == nil:
+		if args == nil {
 			c.Out.Error(resp.ErrInternal)
-		case computes:
+		} else {
 			g.row.Gather(c, g.parts)
-		default:
-			c.Join(g.row, g.parts, g.order)
 		}
 		out, c.Out, took = c.Out, resp.Writer{}, time.Since(began)
 	}
 	finish := func() {
-		if computes {
-			exec.LogSlow(g.row, args, took, id)
-		}
+		exec.LogSlow(g.row, args, took, id)
 		g.finish(out.B)
 	}
-	if computes && g.row.Has(command.Slow) {
+	if g.row.Has(command.Slow) {
 		exec.Offload(id, join, finish)
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -82,6 +83,9 @@ func (in *inbound) decode(w *round, buf []byte) ([]byte, error) {
 		}
 		m.From, m.To = in.from, in.loop.driver.opt.Self
 		if buf, in.lastTxn = buf[size:], cmp.Or(m.Txn, in.lastTxn); fits {
+			if len(w.messages) == cap(w.messages) { // append would grow by a quarter, and copy a burst five times
+				w.messages = slices.Grow(w.messages, len(w.messages))
+			}
 			w.messages, w.bytes = append(w.messages, m), w.bytes+size
 		}
 	}

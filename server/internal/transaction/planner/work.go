@@ -265,13 +265,15 @@ func (w *work) handleResult(s *step, result []byte) bool {
 	}
 	for _, at := range s.ops {
 		var reply []byte
-		if n == 1 && at.op == wholeCall && len(rest) >= offloadMin {
-			reply = rest // finding its end would stall the driver
+		c := &w.calls[at.call]
+		isLong := at.op == wholeCall && len(rest) >= offloadMin // finding its end would stall the driver
+		joinParses := at.op != wholeCall && c.Row.Join == command.JoinCustom
+		if n == 1 && (isLong || joinParses) {
+			reply = rest
 		} else if reply, rest = resp.CutReply(rest); reply == nil {
 			w.refuse(internal)
 			return false
 		}
-		c := &w.calls[at.call]
 		// Abort if a write such as LMOVE could not read its source within the reply limit: EXEC must stay atomic.
 		blind := w.exec && c.Row.Has(command.Write) && bytes.Equal(reply, tooLong)
 		if blind || c.stage.atomic && resp.IsError(reply) {

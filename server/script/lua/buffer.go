@@ -6,7 +6,12 @@ import "github.com/ringcache/ringcache/internal/longcopy"
 type Buffer struct {
 	B []byte // the contents; call Grow before appending directly
 	c *Call
+
+	scratch *[scratchBytes]byte // borrowed from the State until Value; holds B while that fits
 }
+
+// scratchBytes is the size up to which a Buffer allocates nothing but its result.
+const scratchBytes = 2048
 
 // NewBuffer makes an empty Buffer.
 func (c *Call) NewBuffer() *Buffer { return &Buffer{c: c} }
@@ -22,7 +27,17 @@ func (b *Buffer) Grow(n int) {
 func (b *Buffer) enlarge(n int) {
 	size := max(2*cap(b.B), len(b.B)+n, 64)
 	b.c.Hold(size - cap(b.B))
-	b.B = longcopy.Append(longcopy.Alloc(size), b.B)
+	if size > scratchBytes {
+		b.B = longcopy.Append(longcopy.Alloc(size), b.B)
+		return
+	}
+	if b.scratch == nil {
+		b.scratch, b.c.st.scratch = b.c.st.scratch, nil
+	}
+	if b.scratch == nil { // another Buffer has it, or has lost it in an error
+		b.scratch = new([scratchBytes]byte)
+	}
+	b.B = append(b.scratch[:0:size], b.B...)
 }
 
 // Add appends s.
@@ -39,8 +54,11 @@ func (b *Buffer) AddByte(v byte) {
 
 // Value returns the contents as a Lua string and empties the Buffer.
 func (b *Buffer) Value() Value {
-	v := b.c.st.String(longcopy.String(b.B))
+	v := b.c.Bytes(b.B)
 	b.c.Hold(-cap(b.B))
-	b.B = nil
+	if b.scratch != nil {
+		b.c.st.scratch = b.scratch
+	}
+	b.B, b.scratch = nil, nil
 	return v
 }

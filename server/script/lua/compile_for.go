@@ -3,7 +3,7 @@ package lua
 func (k *compiler) numericFor(s *stat) execFunc {
 	push := k.pushN(s.exprs, len(s.exprs))
 	k.allocCell(s.vars[0])
-	declare := k.declare(s.vars[0])
+	declare, boxed, reg := k.declare(s.vars[0]), s.vars[0].boxed, s.vars[0].reg
 	body, line, hasStep := k.block(s.blocks[0]), s.line, len(s.exprs) == 3
 	return func(c *Call) control {
 		st := c.st
@@ -19,7 +19,11 @@ func (k *compiler) numericFor(s *stat) execFunc {
 		for i := from - step; ; { // subtract, then add, so that fractional steps round as in PUC-Rio Lua
 			i += step
 			if step > 0 && i <= to || !(step > 0) && to <= i {
-				declare(c, Value{&numberTag, i})
+				if boxed {
+					declare(c, Value{&numberTag, i})
+				} else {
+					c.r[reg&(registers-1)] = Value{&numberTag, i}
+				}
 				st.check()
 				if s := body(c); s != ctlNext {
 					return afterLoop(s)

@@ -246,14 +246,8 @@ func (c *Call) Hold(n int) {
 
 // NewTable returns a table with the given capacities for its array and hash parts.
 func (st *State) NewTable(array, others int) *Table {
-	if array == 0 && others == 1 { // the shape of every status reply: use a single allocation
-		st.mem.charge(tableBytes + nodeBytes)
-		both := &struct {
-			Table
-			only [1]node
-		}{}
-		both.kind, both.nodes, both.free = KindTable, both.only[:], 1
-		return &both.Table
+	if array == 0 && others > 0 && others <= maxEmbeddedNodes {
+		return st.newRecord(others)
 	}
 	st.mem.charge(tableBytes)
 	t := &Table{object: object{kind: KindTable}}
@@ -263,8 +257,52 @@ func (st *State) NewTable(array, others int) *Table {
 	return t
 }
 
+// maxEmbeddedNodes is the largest hash part that shares an allocation with its table.
+const maxEmbeddedNodes = 4
+
+// newRecord returns a table for 1 to maxEmbeddedNodes fields, such as a status reply.
+func (st *State) newRecord(fields int) (t *Table) {
+	switch fields {
+	case 1:
+		both := new(withStorage[Table, [1]node])
+		t, both.head.nodes = &both.head, both.storage[:]
+	case 2:
+		both := new(withStorage[Table, [2]node])
+		t, both.head.nodes = &both.head, both.storage[:]
+	default:
+		both := new(withStorage[Table, [maxEmbeddedNodes]node])
+		t, both.head.nodes = &both.head, both.storage[:]
+	}
+	t.kind, t.free = KindTable, len(t.nodes)
+	st.mem.charge(tableBytes + len(t.nodes)*nodeBytes)
+	return t
+}
+
 // Part returns a copy of the substring s, which would otherwise keep its parent alive uncounted.
-func (c *Call) Part(s string) Value {
-	c.st.mem.charge(textBytes + len(s))
-	return unchargedString(longcopy.String(longcopy.UnsafeBytes(s)))
+func (c *Call) Part(s string) Value { return c.Bytes(longcopy.UnsafeBytes(s)) }
+
+// Bytes returns a copy of b as a Lua string. A short one shares an allocation with its header.
+func (c *Call) Bytes(b []byte) Value {
+	c.st.mem.charge(textBytes + len(b))
+	switch {
+	case len(b) <= 16:
+		t := new(withStorage[text, [16]byte])
+		return t.head.fill(t.storage[:], b)
+	case len(b) <= 32:
+		t := new(withStorage[text, [32]byte])
+		return t.head.fill(t.storage[:], b)
+	}
+	return unchargedString(longcopy.String(b))
+}
+
+// withStorage is an object and the array that it points to, for a single allocation.
+type withStorage[Head, Array any] struct {
+	head    Head
+	storage Array
+}
+
+// fill makes a new text a copy of b, which it keeps in storage.
+func (t *text) fill(storage, b []byte) Value {
+	t.kind, t.s = KindString, longcopy.UnsafeString(storage[:copy(storage, b)])
+	return Value{ref: &t.object}
 }

@@ -48,6 +48,7 @@ type State struct {
 	native         int // nesting of calls from Go into Lua
 	resumes        int // nesting of coroutine resumes
 
+	scratch *[scratchBytes]byte // for the next Buffer; may be nil
 	random  random
 	stopped atomic.Pointer[string] // the reason passed to Stop
 

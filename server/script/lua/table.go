@@ -279,8 +279,8 @@ func (t *Table) resize(m *memory, array, hash int) {
 			*t.slot(m, n.key) = n.val
 		}
 	}
-	if len(oldNodes) == 1 { // NewTable may have embedded this node in the table, where it would pin values uncounted
-		oldNodes[0] = node{}
+	if len(oldNodes) <= maxEmbeddedNodes { // nodes that are embedded in the table would pin values uncounted
+		clear(oldNodes)
 	}
 }
 

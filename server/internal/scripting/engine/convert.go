@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
@@ -69,7 +68,7 @@ func (st *state) fromReply(c *lua.Call, p []byte) (v lua.Value, rest []byte) {
 		}
 		text := body[:n]
 		if p[0] == '$' || n < 4 {
-			return c.Text(longcopy.String(text)), body[n+2:]
+			return c.Bytes(text), body[n+2:]
 		}
 		t := st.NewTable(0, 2)
 		c.RawSet(t, textString, c.Text(string(text[4:])))

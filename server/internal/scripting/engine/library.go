@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
@@ -160,7 +159,7 @@ func (st *state) copyStrings(c *lua.Call, list [][]byte) lua.Value {
 	t := st.NewTable(len(list), 0)
 	c.Keep(t.Value())
 	for i, b := range list {
-		t.Fill(i+1, c.Text(longcopy.String(b)))
+		t.Fill(i+1, c.Bytes(b))
 	}
 	return t.Value()
 }

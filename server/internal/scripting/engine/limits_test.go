@@ -266,6 +266,8 @@ func TestGrownTablesDoNotPinMemory(t *testing.T) {
 	e := New(Options{Memory: 16 << 20})
 	s, err := e.Compile([]byte(`local list, long, before = {}, ("x"):rep(2^20), redis.call("weigh")
 		for i = 1, 64 do local t = {a = long .. i} t.b = 1 t.a = nil list[i] = t end
+		for i = 1, 32 do local t = {a = long .. i, b = 1} t.c = 1 t.a = nil list[-i] = t end
+		for i = 1, 32 do local t = {a = long .. i, b = 1, c = 1, d = 1} t.e = 1 t.a = nil list[-32 - i] = t end
 		local more = redis.call("weigh") - before
 		return more < 16 and #list or "it holds " .. more .. " MB"`))
 	if err != nil {

@@ -14,6 +14,9 @@ var structFunctions = map[string]func(*lua.Call) lua.Value{"pack": structPack, "
 // maxIntegerBytes is how many bytes an integer may have.
 const maxIntegerBytes = 32
 
+// numberSizes has the default size in bytes of each option that stands for a number.
+var numberSizes = [256]uint8{'b': 1, 'B': 1, 'h': 2, 'H': 2, 'i': 4, 'I': 4, 'f': 4, 'l': 8, 'L': 8, 'T': 8, 'd': 8}
+
 // layout parses a format string, tracking the current byte order and alignment.
 type layout struct {
 	c         *lua.Call
@@ -44,19 +47,13 @@ func (l *layout) number(otherwise int) int {
 // next returns the next option, its size, and the padding needed before it at offset at.
 func (l *layout) next(at int) (option byte, size, gap int) {
 	option, l.rest = l.rest[0], l.rest[1:]
-	switch option {
-	case 'B', 'b', 'x':
+	switch size = int(numberSizes[option]); option {
+	case 'x':
 		size = 1
-	case 'H', 'h':
-		size = 2
-	case 'f':
-		size = 4
-	case 'L', 'l', 'T', 'd':
-		size = 8
 	case 'c':
 		return option, l.number(1), 0
 	case 'i', 'I':
-		if size = l.number(4); size > maxIntegerBytes {
+		if size = l.number(size); size > maxIntegerBytes {
 			l.c.Errorf("integral size %d is larger than limit of %d", size, maxIntegerBytes)
 		}
 	}
@@ -102,6 +99,9 @@ func nextArg(c *lua.Call, arg int) int {
 }
 
 func structPack(c *lua.Call) lua.Value {
+	if v, ok := packNumbers(c); ok {
+		return v
+	}
 	l, b, arg, total := newLayout(c), c.NewBuffer(), 1, 0
 	for l.rest != "" {
 		option, size, gap := l.next(total)

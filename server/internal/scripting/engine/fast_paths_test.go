@@ -80,3 +80,17 @@ func TestOperandKinds(t *testing.T) {
 		}
 	}
 }
+
+// A decoded object must iterate like a table that grew key by key, even if its strings collide in jsonReader.recent.
+func TestDecodedObjects(t *testing.T) {
+	e := New(Options{})
+	var members []string
+	assignments := "local t = {} "
+	for i := range 40 {
+		decoded := "local t = cjson.decode('{" + strings.Join(members, ",") + "}')"
+		wantSameReply(t, e, "%s t[1] = 1 return cjson.encode(t)", decoded, assignments)
+		key, value := fmt.Sprint("key", i%30), strings.Repeat("k", i)
+		members = append(members, fmt.Sprintf("%q:%q", key, value))
+		assignments += fmt.Sprintf("t.%s = %q ", key, value)
+	}
+}

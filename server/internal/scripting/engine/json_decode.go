@@ -40,6 +40,8 @@ type jsonReader struct {
 	token jsonToken
 	from  int // offset in src of the current token
 	value lua.Value
+
+	recent [32]lua.Value // short strings, by a weak hash
 }
 
 func jsonDecode(c *lua.Call, cfg *jsonConfig) lua.Value {
@@ -136,7 +138,7 @@ func (r *jsonReader) text() {
 	r.at++
 	// Fast path for strings without escapes.
 	if n := plainLen(r.src[r.at:]); r.byteAt(r.at+n) == '"' {
-		r.token, r.value = jsonString, r.c.Part(r.src[r.at:r.at+n])
+		r.token, r.value = jsonString, r.intern(r.src[r.at:r.at+n])
 		r.at += n + 1
 		return
 	}
@@ -175,6 +177,21 @@ func (r *jsonReader) text() {
 		b.AddByte(ch)
 		r.at++
 	}
+}
+
+// maxInterned bounds the bytes of a string in jsonReader.recent, which memory accounting does not see.
+const maxInterned = 32
+
+// intern returns s as a Lua string. It reuses a recent one, because the objects of a document repeat their keys.
+func (r *jsonReader) intern(s string) lua.Value {
+	if s == "" || len(s) > maxInterned {
+		return r.c.Part(s)
+	}
+	v := &r.recent[(len(s)+3*int(s[0])+5*int(s[len(s)/2]))%len(r.recent)]
+	if old, _ := v.Str(); old != s {
+		*v = r.c.Part(s)
+	}
+	return *v
 }
 
 // escaped decodes a \uXXXX escape or a surrogate pair. size is 0 if it is invalid.
@@ -224,7 +241,11 @@ func (r *jsonReader) descend(stack int) {
 
 func (r *jsonReader) object(stack int) lua.Value {
 	r.descend(stack + 3)
-	t := r.st.NewTable(0, 0)
+	fields := 0
+	if r.byteAt(r.at) == '"' {
+		fields = 1 // as after the first insertion; more would change the iteration order
+	}
+	t := r.st.NewTable(0, fields)
 	r.c.Keep(t.Value())
 	for r.next(); r.token != jsonObjectEnd; {
 		if r.token != jsonString {

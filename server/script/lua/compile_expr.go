@@ -188,6 +188,84 @@ func (k *compiler) index(e *expr) evalFunc {
 	}
 }
 
+// arith compiles arithmetic, with fast paths for the operands that are common in loops.
+func (k *compiler) arith(e *expr) evalFunc {
+	a, op, at := k.expr(e.a), e.op, &operands{a: e.a.siteIn(e.line)}
+	if op == opMinus {
+		return func(c *Call) Value {
+			x := a(c)
+			if x.ref == &numberTag {
+				return Value{&numberTag, -x.num}
+			}
+			return c.arith(op, x, x, at)
+		}
+	}
+	b := k.expr(e.b)
+	at.b = e.b.siteIn(e.line)
+	inRegister := e.a.kind == exprLocal && !e.a.local.boxed
+	if inRegister && e.b.kind == exprConst && e.b.v.IsNumber() {
+		reg, n, by := e.a.local.reg, e.b.v.num, e.b.v
+		if op != opAdd && op != opSub {
+			return func(c *Call) Value {
+				x := &c.r[reg&(registers-1)]
+				if x.ref == &numberTag {
+					return Value{&numberTag, compute(op, x.num, by.num)}
+				}
+				return c.arith(op, *x, by, at)
+			}
+		}
+		if op == opSub {
+			n = -n
+		}
+		return func(c *Call) Value {
+			x := &c.r[reg&(registers-1)]
+			if x.ref == &numberTag {
+				return Value{&numberTag, x.num + n}
+			}
+			return c.arith(op, *x, by, at)
+		}
+	}
+	if e.a.isBoxedLocal() {
+		return func(c *Call) Value {
+			y := b(c)
+			x := a(c)
+			if x.ref == &numberTag && y.ref == &numberTag {
+				return Value{&numberTag, compute(op, x.num, y.num)}
+			}
+			return c.arith(op, x, y, at)
+		}
+	}
+	if inRegister && op == opAdd {
+		reg := e.a.local.reg
+		return func(c *Call) Value {
+			y := b(c)
+			x := &c.r[reg&(registers-1)]
+			if x.ref == &numberTag && y.ref == &numberTag {
+				return Value{&numberTag, x.num + y.num}
+			}
+			return c.arith(op, *x, y, at)
+		}
+	}
+	if op == opAdd {
+		return func(c *Call) Value {
+			x := a(c)
+			y := c.evalRooted(x, b)
+			if x.ref == &numberTag && y.ref == &numberTag {
+				return Value{&numberTag, x.num + y.num}
+			}
+			return c.arith(op, x, y, at)
+		}
+	}
+	return func(c *Call) Value {
+		x := a(c)
+		y := c.evalRooted(x, b)
+		if x.ref == &numberTag && y.ref == &numberTag {
+			return Value{&numberTag, compute(op, x.num, y.num)}
+		}
+		return c.arith(op, x, y, at)
+	}
+}
+
 func (k *compiler) concat(e *expr) evalFunc {
 	push := k.pushN(e.list, len(e.list))
 	at := make([]site, len(e.list))

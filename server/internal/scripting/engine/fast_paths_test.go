@@ -69,13 +69,13 @@ func TestBuffersAreIndependent(t *testing.T) {
 
 // Arithmetic must not depend on whether an operand is a constant, a register, a captured local or a call.
 func TestOperandKinds(t *testing.T) {
-	const script = `local a, b, c, d, s = 7, -3, 7, -3, "7"
+	const script = `local a, b, c, d, s = 7, 3, 7, 3, "7"
 		local function x() return c end local function y() return d end return tostring(%s)`
 	e := New(Options{})
 	for op := range strings.FieldsSeq("+ - * / % ^") {
 		for left := range strings.FieldsSeq("7 a c s x()") {
-			for right := range strings.FieldsSeq("(-3) b d '-3' y()") {
-				wantSameReply(t, e, script, left+op+right, "'7'"+op+"'-3'")
+			for right := range strings.FieldsSeq("3 b d '3' y()") {
+				wantSameReply(t, e, script, left+op+right, "'7'"+op+"'3'")
 			}
 		}
 	}

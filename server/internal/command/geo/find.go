@@ -84,7 +84,8 @@ func (res *searchResults) searchCell(q *query, scores *store.Scores, cell geo.Ce
 	if n == 0 {
 		return
 	}
-	for it := scores.Range(rank, n, false); ; {
+	it := scores.Range(rank, n, false)
+	for {
 		member, score, ok := it.Next()
 		if !ok {
 			return

@@ -65,7 +65,8 @@ func (res *searchResults) copyForOffload(c *command.Ctx, q *query, i int) bool {
 	}
 	res.list, res.members = make([]searchResult, 0, total), make([]byte, 0, q.it.Size())
 	for _, r := range runs {
-		for it := scores.Range(r.rank, r.n, false); ; {
+		it := scores.Range(r.rank, r.n, false)
+		for {
 			member, score, ok := it.Next()
 			if !ok {
 				break

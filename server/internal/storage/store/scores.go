@@ -210,7 +210,8 @@ func (s *Scores) byLexSmall(r *LexRange, reverse bool, offset int) (rank, n int)
 		enter, leave = leave, enter
 	}
 	skipped, begun := 0, false
-	for it := s.Range(0, size, reverse); ; {
+	it := s.Range(0, size, reverse)
+	for {
 		e, ok := it.NextMember()
 		if !ok {
 			break
@@ -326,7 +327,8 @@ func (s *Scores) Scan(from uint64, limit int, fn func(Element, float64)) (next u
 	if s.large != nil {
 		return s.large.Walk(from, limit, 0, func(it Item) { fn(Element{Str: it.Key()}, entryScore(it.e)) })
 	}
-	for it := s.Range(0, s.Len(), false); ; {
+	it := s.Range(0, s.Len(), false)
+	for {
 		e, f, ok := it.Next()
 		if !ok {
 			return 0, true

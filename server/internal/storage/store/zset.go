@@ -254,7 +254,8 @@ func (z *Zset) RemoveRange(rank, n int) {
 func (z *Zset) enlarge() {
 	l := &largeZset{Dict: z.ks.newDict(z.r.Slot)}
 	var digits [maxIntLen]byte
-	for it := z.Range(0, z.Len(), false); ; {
+	it := z.Range(0, z.Len(), false)
+	for {
 		e, f, ok := it.Next()
 		if !ok {
 			break

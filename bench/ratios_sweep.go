@@ -72,12 +72,7 @@ var sweepKeyspaceCalls = []string{
 	"INCR n", "INCRBYFLOAT f 0.1", "EXISTS n", "TTL n", "TYPE n",
 }
 
-var sweepScripts = [][2]string{
-	{"Lua loop", "local n = 0 for i = 1, 2000 do n = n + i % 7 end return n"},
-	{"Lua tables", "local t = {} for i = 1, 200 do t[i] = {id = i, n = 2 * i} end local n = 0 for _, e in ipairs(t) do n = n + e.n end return n"},
-	{"Lua struct.pack", "local n = 0 for i = 1, 100 do n = n + #struct.pack('>I4d', i, i / 3) end return n"},
-	{"Lua cjson", "local d = cjson.decode(ARGV[1]) d.n = 1 return #cjson.encode(d)"},
-}
+const sweepCJSON = "local d = cjson.decode(ARGV[1]) d.n = 1 return #cjson.encode(d)"
 
 func sweepRatios() (list []*cpuRatio) {
 	add := func(w *ratioWorkload) {
@@ -98,11 +93,9 @@ func sweepRatios() (list []*cpuRatio) {
 		}
 	}
 	document, _ := sampleDocument(1000)
-	for _, script := range sweepScripts {
-		add(&ratioWorkload{name: script[0], script: script[1], request: func(s *ratioServer, b []byte, _ uint64) []byte {
-			return appendRequest(b, "EVALSHA", s.sha, "0", document)
-		}})
-	}
+	add(&ratioWorkload{name: "Lua cjson", script: sweepCJSON, request: func(s *ratioServer, b []byte, _ uint64) []byte {
+		return appendRequest(b, "EVALSHA", s.sha, "0", document)
+	}})
 	return list
 }
 

@@ -31,9 +31,17 @@ func EmitValue(c *Ctx, r store.Ref, it store.Item) {
 	case !c.KS.HasSink() || c.Applying() || c.eff.temporary:
 	case !it.Exists():
 		c.Emit(r.Slot, r.DB, delName, r.Key())
-	default:
+	case !emitIfUnsent(c, r):
 		c.Emit(r.Slot, r.DB, c.Table.restoreEffect(it)...)
 	}
+}
+
+// emitIfUnsent emits a RESTORE without a payload, for WATCH and tracking, unless a replica or a journal needs the value.
+func emitIfUnsent(c *Ctx, r store.Ref) bool {
+	c.bufferSlotEffects(r.Slot)
+	c.eff.args = append(c.eff.args[:0], restoreName, r.Key(), zero, nil, replaceName)
+	defer clear(c.eff.args) // do not retain the client's buffers
+	return c.KS.EffectIfUnsent(r.Slot, r.DB, c.eff.args)
 }
 
 // dumpBuffer returns an empty buffer that is usually large enough for the serialized item.

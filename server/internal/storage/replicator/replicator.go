@@ -126,7 +126,21 @@ func (rep *Replicator) Options() Options { return rep.opt }
 
 // Effect implements store.Sink.
 func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
+	rep.effect(rep.out.Load(), rep.positions.Recording(), slot, db, args)
+}
+
+// EffectIfUnsent implements store.UnsentSink. A transaction's effects go into its prepare record even without replicas.
+func (rep *Replicator) EffectIfUnsent(slot uint16, db int, args [][]byte) bool {
 	o := rep.out.Load()
+	unsent := o != nil && len(o.streamsOf(slot)) == 0 && !rep.positions.Recording() && rep.positions.NoTxnState(slot)
+	if unsent {
+		rep.effect(o, false, slot, db, args)
+	}
+	return unsent
+}
+
+// effect takes the routes and the recording state from its caller, because the slot's latch does not guard them.
+func (rep *Replicator) effect(o *routes, recording bool, slot uint16, db int, args [][]byte) {
 	if o == nil {
 		return
 	}
@@ -156,7 +170,7 @@ func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
 		}
 	}
 	encode := len(set) > 0
-	if rep.positions.Recording() {
+	if recording {
 		encode = true
 		rep.willRecord(slot, db, args)
 	}

@@ -247,4 +247,19 @@ func (ks *Keyspace) Effect(slot uint16, db int, args [][]byte) {
 	}
 }
 
+// UnsentSink is an optional interface of a [Sink] that needs only the keys of effects that it sends nowhere.
+type UnsentSink interface {
+	// EffectIfUnsent is Effect for args that lack their value. If it needs the value, it does nothing and returns false.
+	EffectIfUnsent(slot uint16, db int, args [][]byte) bool
+}
+
+// EffectIfUnsent is Effect through an [UnsentSink]. If it returns false, the caller must emit the complete effect.
+func (ks *Keyspace) EffectIfUnsent(slot uint16, db int, args [][]byte) bool {
+	if sink, ok := ks.sink.(UnsentSink); !ok || !sink.EffectIfUnsent(slot, db, args) {
+		return false
+	}
+	ks.shardOf(slot).mu.changes++
+	return true
+}
+
 func (ks *Keyspace) shardOf(slot uint16) *shard { return &ks.shards[slot%Shards] }

@@ -144,17 +144,13 @@ func (c *Ctx) set(r store.Ref, it store.Item, val []byte, at int64) {
 // SetAs is set with an explicit encoding, which is replicated too.
 func (c *Ctx) SetAs(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
 	it = c.setEncoded(r, it, val, enc, at)
-	if c.eff.byValue {
-		emitEncoding(c, r, val, enc)
+	if !c.eff.byValue {
+		return it
 	}
-	return it
-}
-
-// emitEncoding corrects the encoding that a replica chooses for val, if that differs from enc.
-func emitEncoding(c *Ctx, r store.Ref, val []byte, enc store.Encoding) {
 	if args := reencodeEffect(r.Key(), enc, store.EncodingOf(val)); args != nil {
 		c.Emit(r.Slot, r.DB, args...)
 	}
+	return it
 }
 
 // longArgument is the size in bytes from which an effect's last argument is replicated without copying.
@@ -163,17 +159,9 @@ const longArgument = 1 << 20
 // setEncoded stores a string, and replicates the value but not its encoding.
 func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
 	it = c.KS.SetAs(r, it, val, enc, at, c.Now)
-	if c.eff.byValue {
-		emitString(c, r, val, at)
-	} else {
-		c.eff.changed = true
-	}
-	return it
-}
-
-// emitString replicates a string and its expiry.
-func emitString(c *Ctx, r store.Ref, val []byte, at int64) {
 	switch {
+	case !c.eff.byValue:
+		c.eff.changed = true
 	case at == 0:
 		c.Emit(r.Slot, r.DB, setName, r.Key(), val)
 	case len(val) >= longArgument: // zero-copy replication needs the value last
@@ -182,6 +170,7 @@ func emitString(c *Ctx, r store.Ref, val []byte, at int64) {
 	default:
 		c.Emit(r.Slot, r.DB, setName, r.Key(), val, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
 	}
+	return it
 }
 
 // setInt stores an integer. The command must replicate verbatim.

@@ -44,6 +44,7 @@ func TestEffects(t *testing.T) {
 		{"SET a 1 PX 9", "RENAME a b", "[0: [\"SET\" \"b\" \"1\" \"PXAT\" \"1750000000009\"] 0: [\"DEL\" \"a\"]]"},
 		{"SET a 1", "RENAME a a", "[]"},
 		{"SET a 1", "COPY a b DB 3", "[3: [\"SET\" \"b\" \"1\"]]"},
+		{"SETRANGE a 99999 x", "MOVE a 3", `[3: ["UNLINK" "a" "a"] 0: ["MOVE" "a" "3"]]`},
 		{"SET a 1", "MOVE a 3", "[3: [\"SET\" \"a\" \"1\"] 0: [\"DEL\" \"a\"]]"},
 		{"SET a 1", "SETRANGE a 1 x", "[0: [\"SETRANGE\" \"a\" \"1\" \"x\"]]"},
 		{"SET a 1", "SETRANGE a 1 \"\"", "[]"},

@@ -38,7 +38,7 @@ func TestRenameOfLongValues(t *testing.T) {
 			}
 			run("MOVE @ 1", "{t}b")
 			cl.db = 1
-			if address("{t}b") != block {
+			if effects := cl.sinks[0].effects; address("{t}b") != block || string(effects[len(effects)-1].args[0]) != "MOVE" {
 				t.Errorf("%s: MOVE copied the value", calls[0])
 			}
 			run("MOVE @ 0", "{t}b")

@@ -86,7 +86,7 @@ func recreateKey(c *Ctx, value []byte, to store.Ref, old store.Item, at int64) s
 }
 
 // moveValue moves a value and its expiry to the key to, whose current item is old. A large value that stays in its
-// slot is not copied. If it also stays in its database, it replicates as one RENAME.
+// slot is neither copied nor sent to the replicas.
 func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.Item) {
 	switch {
 	case from.Slot == to.Slot && c.KS.RenameLong(from, it, to, old):
@@ -104,17 +104,34 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 		obj := c.KS.TakeObject(from, it)
 		c.KS.SetObject(to, c.KS.Lookup(to, c.Now, store.Expired), obj, at, c.Now)
 	}
-	if onlyRenames := from.Slot == to.Slot && from.DB == to.DB && c.Row.keyed == keyMany; onlyRenames {
+	switch {
+	case from.Slot != to.Slot:
+		EmitValue(c, to, c.KS.Lookup(to, c.Now, store.Expired))
+		c.Emit(from.Slot, from.DB, delName, from.Key())
+	case from.DB != to.DB:
+		MoveEffects(from.Key(), from.DB, to.DB, func(db int, args ...[]byte) { c.Emit(from.Slot, db, args...) })
+	default:
 		c.ReplicateAs(from.Slot, from.DB, renameName, from.Key(), to.Key())
-		return
 	}
-	if it = c.KS.Lookup(to, c.Now, store.Expired); it.Type() == store.TypeString {
-		emitString(c, to, it.Value(), it.ExpireAt())
-		emitEncoding(c, to, it.Value(), it.Encoding())
-	} else {
-		EmitValue(c, to, it)
+}
+
+// MoveEffects emits the effects that move a key to another database without its value. They must be one atomic group.
+//
+// The UNLINK removes what an incomplete receiver may have at the destination, and triggers WATCH there. It names the
+// key twice for replicas of earlier releases: their snapshots know nothing of the destination of a MOVE, but record all
+// keys of a multi-key effect again. Tracking would take a DEL for an expiry.
+func MoveEffects(key []byte, from, to int, emit func(db int, args ...[]byte)) {
+	emit(to, unlinkName, key, key)
+	emit(from, moveName, key, decimalArg(int64(to)))
+}
+
+// MoveDestination returns the destination database if an effect is a MOVE.
+func MoveDestination(args [][]byte) (db int, ok bool) {
+	if len(args) != 3 || !IsWord(args[0], "move") {
+		return 0, false
 	}
-	c.Emit(from.Slot, from.DB, delName, from.Key())
+	n, ok := store.ParseInt(args[2])
+	return int(n), ok && n >= 0 && n < store.Databases
 }
 
 // canMoveWithoutCopy reports whether a large collection can move by pointer. The slots must share a shard, and must not
@@ -123,7 +140,11 @@ func canMoveWithoutCopy(c *Ctx, from, to uint16) bool {
 	return from == to || c.KS.SetOf(from) == c.KS.SetOf(to) && c.UndoLog == nil
 }
 
-var renameName = []byte("RENAME")
+var (
+	renameName = []byte("RENAME")
+	moveName   = []byte("MOVE")
+	unlinkName = []byte("UNLINK")
+)
 
 // ReplyDoubleText replies with a formatted number: a double in RESP3, and a bulk string in RESP2.
 func ReplyDoubleText(c *Ctx, text []byte) {

@@ -16,7 +16,7 @@ import (
 
 // A scan sends a large collection in chunks, over several steps, to a staging key: see [command.ChunkEncoder]. The
 // receiver still applies clients' effects to the real key. What they build there is meaningless, so each step deletes
-// it. A copy belongs to the collection and not to its key, and so continues after a RENAME.
+// it. A copy belongs to the collection and not to its key, and so continues after a RENAME or MOVE.
 
 // Sizes in bytes.
 const (
@@ -147,16 +147,29 @@ func (s *source) resumeLarge(dst []byte) []byte {
 	}
 	i := slices.IndexFunc(l.queue, func(at touchedKey) bool {
 		it := s.lookup(at)
-		return at.db == c.db && c.Continues(it) && s.isLarge(it)
+		return c.Continues(it) && s.isLarge(it)
 	})
 	if i >= 0 && !c.abandoned.Load() {
 		l.queue[0], l.queue[i] = l.queue[i], l.queue[0]
-		return dst
+		return s.moveStaging(dst, l.queue[0].db)
 	}
 	if c.out, l.running = dst, nil; c.Abort() {
 		l.overflows++
 	}
 	return c.out
+}
+
+// moveStaging makes the staging key of the running copy follow its collection to a database.
+func (s *source) moveStaging(dst []byte, to int) []byte {
+	c, begin := s.large.running, len(dst)
+	if c.db == to {
+		return dst
+	}
+	command.MoveEffects(s.stagingKey(), c.db, to, func(db int, args ...[]byte) { dst = s.appendEffect(dst, db, args...) })
+	if c.db = to; s.stream != nil { // the replica's own snapshot must take no step between the effects
+		replication.Chain(dst[begin:])
+	}
+	return dst
 }
 
 func (s *source) startLarge(db int, it store.Item) *largeCopy {
@@ -168,7 +181,7 @@ func (s *source) startLarge(db int, it store.Item) *largeCopy {
 		},
 		Staging:    s.stagingKey(),
 		MaxPending: cmp.Or(s.largeFrom, largeFrom) / pendingCost,
-		Emit:       func(args [][]byte) { c.out = s.appendEffect(c.out, db, args...) },
+		Emit:       func(args [][]byte) { c.out = s.appendEffect(c.out, c.db, args...) },
 	})
 	return c
 }

@@ -93,7 +93,7 @@ func (m *busyModel) expand(line string) string {
 
 func (m *busyModel) item(rep *Replicator, key string) (it store.Item) {
 	ks := rep.host.Keyspace
-	m.latched(rep, func() { it = ks.Lookup(ks.Ref(m.slot, 0, []byte(key)), 0, store.Expired) })
+	m.latched(rep, func() { it = ks.Lookup(ks.Ref(m.slot, m.ctx.DB, []byte(key)), 0, store.Expired) })
 	return it
 }
 
@@ -129,7 +129,7 @@ func (m *busyModel) state(rep *Replicator) map[string]string {
 	if !it.Exists() {
 		return all
 	}
-	if len(all["0 "+m.key()]) > 16<<10 { // the encoding of a shorter list depends on its history
+	if len(all[fmt.Sprint(m.ctx.DB, " ", m.key())]) > 16<<10 { // the encoding of a shorter list depends on its history
 		all["encoding"] = fmt.Sprint(it.Encoding())
 	}
 	if s, ok := it.Object().(*store.Stream); ok {

@@ -112,6 +112,10 @@ func (s *source) record(slot uint16, db int, row *command.Row, args [][]byte) bo
 		s.touched[t] = how
 		s.large.earn(t, args)
 	}
+	if to, ok := command.MoveDestination(args); ok {
+		key := string(args[1])
+		s.touched[touchedKey{to, key}] = keyChange{byOthers: true, replaced: s.touched[touchedKey{db, key}].replaced}
+	}
 	if s.pos = pos; cap(pos) > maxKeptPositions {
 		s.pos = nil
 	}

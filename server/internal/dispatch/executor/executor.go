@@ -35,7 +35,9 @@ type Executor struct {
 	dedup     *replicator.Dedup
 	out       []byte // scratch: replies to sinks
 
-	part       coverage           // slots that the current cluster-wide command runs on or skips
+	part       coverage               // slots that the current cluster-wide command runs on or skips
+	partHas    func(slot uint16) bool // method values of part, cached to avoid allocations
+	partSkip   func(slot uint16)
 	writeGuard command.WriteGuard // uses the batch's view
 
 	readable   func(slot uint16) bool // the method value of isReadable, cached to avoid allocations
@@ -113,7 +115,7 @@ func (e *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome
 // executePart restricts a cluster-wide command to the slots of e.part.
 func (e *Executor) executePart(row *command.Row) command.Outcome {
 	c, owned := &e.Ctx, e.Ctx.Owned
-	c.Owned, c.CoveredSlots, c.DeferSlot = e.part.cover.Has, &e.part.cover, e.part.skip
+	c.Owned, c.CoveredSlots, c.DeferSlot = e.partHas, &e.part.cover, e.partSkip
 	outcome := c.Execute(row)
 	c.Owned, c.CoveredSlots, c.DeferSlot = owned, nil, nil
 	return outcome

@@ -80,6 +80,7 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 	e.dedup = sh.Ownership.Replicator.NewDedup(nil)
 	e.writeGuard = func(row *command.Row, slot uint16) string { return e.writeLimits().refusal(row, slot) }
 	e.readable, e.Lookahead.e = e.isReadable, e
+	e.partHas, e.partSkip = e.part.cover.Has, e.part.skip
 
 	env := command.Env{
 		KS: sh.Keyspace, SlotOf: ring.SlotOf, Table: sh.Table, Node: sh.Commands, RemoteEviction: sh.RemoteEviction,

@@ -101,7 +101,10 @@ func (ks *Keyspace) Random(slot uint16, db int, now int64) Item {
 // buckets more often, so that every position in the table is equally likely.
 func (ks *Keyspace) random(sh *shard, t *table, now int64, by randSource) Item {
 	for range randomTries {
-		s := t.segment(by.uint64())
+		s := &t.root
+		if t.depth > 0 {
+			s = t.segment(by.uint64())
+		}
 		if most := maxSegment << (t.depth - s.depth); t.depth > 0 && int(s.n) < most && by.intN(most) >= int(s.n) {
 			continue
 		}

@@ -193,14 +193,17 @@ func (c *Ctx) lockSet(row *Row) (set store.LockSet, ok bool) {
 		c.latchedSlots = nil
 	}
 	uncached := len(pos) // prefetching pays only if several cache misses can overlap
-	if uncached > 0 && c.Hint.Describes(c.Args[pos[0]]) && c.Hint.Hashed {
-		uncached--
-	}
 	for n, i := range pos {
-		slot := c.SlotOf(c.Args[i])
+		var slot uint16
+		prefetched := n == 0 && c.Hint.Describes(c.Args[i]) && c.Hint.Hashed
+		if prefetched {
+			slot, uncached = c.Hint.Slot, uncached-1
+		} else {
+			slot = c.SlotOf(c.Args[i])
+		}
 		set |= c.KS.SetOf(slot)
 		c.latchedSlots = append(c.latchedSlots, slot)
-		if uncached > 1 && n < maxPrefetched {
+		if !prefetched && uncached > 1 && n < maxPrefetched {
 			c.prefetch(slot, c.Args[i], n == min(len(pos), maxPrefetched)-1)
 		}
 	}

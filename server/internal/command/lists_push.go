@@ -296,7 +296,7 @@ func moveElement(c *Ctx, fromLeft, toLeft bool) bool {
 	elem := bulkText(c.Out.B[at:])
 	cutEnd(c, r, &l, fromLeft, 1)
 	c.Emit(r.Slot, r.DB, popName(fromLeft), r.Key())
-	_, dst, _ := listToChange(c, 2)
+	dst := c.KS.List(to, c.LookupWrite(to), c.Now) // the pop may have changed the same list
 	c.elem[0] = elem
 	dst.Push(toLeft, c.elem[:]...)
 	c.elem[0] = nil

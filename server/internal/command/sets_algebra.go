@@ -19,7 +19,11 @@ import (
 
 // operandSets returns the sets in c.Args[first:end], or replies with an error. Missing keys are empty sets.
 func operandSets(c *Ctx, first, end int) (sets []store.Members, ok bool) {
-	sets = make([]store.Members, 0, end-first)
+	return operandSetsIn(make([]store.Members, 0, end-first), c, first, end)
+}
+
+// operandSetsIn is operandSets with an empty buffer for the result.
+func operandSetsIn(sets []store.Members, c *Ctx, first, end int) (_ []store.Members, ok bool) {
 	for i := first; i < end; i++ {
 		m, ok := setToRead(c, i)
 		if !ok {
@@ -96,7 +100,8 @@ func setInterCard(c *Ctx) {
 			return
 		}
 	}
-	sets, ok := operandSets(c, 2, end)
+	var few [2]store.Members
+	sets, ok := operandSetsIn(few[:0], c, 2, end)
 	if !ok {
 		return
 	}

@@ -52,7 +52,8 @@ func bitop(c *command.Ctx) {
 		return
 	}
 	longest := 0
-	sources := make([][]byte, 0, len(c.Args)-3)
+	var few [4][]byte
+	sources := few[:0]
 	for i := 3; i < len(c.Args); i++ {
 		it := c.LookupRead(c.Ref(i))
 		if command.RejectWrongType(c, it, store.TypeString) {

@@ -206,12 +206,14 @@ func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince tim
 		writer, _ = r.Sink.(client)
 	}
 	slots, one := rt.slotBuf[:0], true
-	for _, i := range routed {
-		slot := ring.SlotOf(r.Args[i])
+	for n, i := range routed {
+		slot := rt.exec.SlotOf(r.Args[i])
+		if slots = append(slots, slot); n > 0 && slot == slots[n-1] {
+			continue
+		}
 		if rt.HeldBefore(slot, r.Hops) {
 			return request.MustHold, 0
 		}
-		slots = append(slots, slot)
 		if writer != nil {
 			writer.Wrote(r.Tag, slot)
 		}

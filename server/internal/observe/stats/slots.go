@@ -82,6 +82,10 @@ func (t *slotStats) begin(now clock.Ticks, forwarded int64) {
 
 // divide splits a command's cost evenly among the distinct slots in slots.
 func (t *slotStats) divide(slots []uint16, in, out int, nanos uint32, to func(slotCharge)) {
+	if len(slots) > 0 && slices.Equal(slots[1:], slots[:len(slots)-1]) { // one slot needs no division
+		to(slotCharge{slots[0], clip(in), clip(out), nanos})
+		return
+	}
 	n := 0
 	for _, slot := range slots {
 		if word, bit := &t.seen[slot/64], uint64(1)<<(slot%64); *word&bit == 0 {

@@ -58,11 +58,11 @@ func TestSlotCountsDoNotOverflow(t *testing.T) {
 func TestDivide(t *testing.T) {
 	rng := testenv.Rand(t)
 	s := newSlotStats(0)
-	for range 200 {
+	for round := range 600 {
 		slots := make([]uint16, 1+rng.IntN(50))
 		distinct := map[uint16]bool{}
 		for i := range slots {
-			slots[i] = uint16(rng.IntN(60))
+			slots[i] = uint16(rng.IntN([]int{1, 2, 60}[round%3]))
 			distinct[slots[i]] = true
 		}
 		in, out, nanos := rng.IntN(10000), rng.IntN(10000), uint32(rng.IntN(10000))

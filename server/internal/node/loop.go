@@ -123,7 +123,7 @@ func (l *loop) batchEnd() {
 	l.sessions.ResumeUnauthenticated()
 	l.executor.CloseBarriers()
 	l.replicator.Send()
-	if len(l.srv.loops) > 1 && l.executor.AwaitAcks() {
+	if l.executor.AwaitAcks() { // also on a single loop: what SendEarly has sent may be acknowledged already
 		l.ev.Post(noop)
 	}
 	l.sessions.ScheduleWakeup()

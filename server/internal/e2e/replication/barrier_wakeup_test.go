@@ -2,7 +2,10 @@ package replication
 
 import (
 	"testing"
+	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -32,6 +35,27 @@ func TestOnlyAwaitedAcksWakeALoop(t *testing.T) {
 		}
 		if l.Executor.AcksArrived() {
 			t.Error("a loop without a barrier is woken")
+		}
+	})
+}
+
+// A long batch sends its effects early, so even a node's only loop can read their acknowledgement in the same batch.
+func TestVirtualAckWithinTheBatchNeedsNoTick(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nodes := nodetest.Start(t, 2, 1)
+		key := nodetest.KeysOnFirstNode(1)[0]
+		replica := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))
+		l, sink, began := nodes[0].Loops[0], nodetest.NewReplyCollector(), time.Now()
+		for range 10 { // unrelated events may wake the loop at first
+			nodetest.OnLoop(t, l, func() {
+				end := replica.LastSeq.Add(1)
+				l.Router.Dispatch(sink.NewRequest(l, "SET "+key+" v"))
+				replica.AckedSeq.Store(end)
+			})
+			sink.Want(t, "+OK\r\n")
+		}
+		if waited := time.Since(began); clock.Simulated() && waited >= netloop.TickInterval {
+			t.Errorf("acknowledged replies waited for %v", waited)
 		}
 	})
 }

@@ -180,9 +180,8 @@ func (ks *Keyspace) nthByShard(db int, n int64) int {
 			n -= keys
 			continue
 		}
-		counts := &ks.dbs[db].Load().counts
 		for slot := i; slot < Slots; slot += Shards {
-			if n -= int64(counts[slot].Load()); n < 0 {
+			if n -= int64(ks.SlotLen(uint16(slot), db)); n < 0 {
 				return slot
 			}
 		}

@@ -70,3 +70,16 @@ func TestCountAllSlots(t *testing.T) {
 		t.Errorf("%d keys without slot %d", n, skipped)
 	}
 }
+
+// A request for statistics may outlive the keyspace.
+func TestClosedKeyspaceHasNoKeys(t *testing.T) {
+	ks := New(Options{Hash: hash})
+	ks.Set(ks.Ref(7, 2, []byte("k")), Item{}, []byte("v"), 0, now)
+	ks.Close()
+	if n, unlocked := ks.DBLen(2), ks.CountUnlocked(2, &allSlots, nil); n != 0 || unlocked != 0 {
+		t.Errorf("%d keys, and %d in unlocked slots", n, unlocked)
+	}
+	if slot := ks.NthIn(2, nil, 0); slot != Slots {
+		t.Errorf("found a key in slot %d", slot)
+	}
+}

@@ -168,6 +168,9 @@ func New(o Options) *Keyspace {
 func (ks *Keyspace) Close() {
 	for db := range ks.dbs {
 		ks.dbs[db].Store(nil)
+		for i := range ks.shards {
+			ks.shards[i].keys[db].Store(0)
+		}
 	}
 	ks.maps.close()
 }

@@ -30,7 +30,7 @@ type job struct {
 // newJob returns a job for r. The caller has acquired a permit of that kind.
 func (e *Executor) newJob(kind int, r *request.Request) *job {
 	j := &job{exec: e, ctx: e.Ctx.Fork(e.shared.WorkBudget), r: *r, kind: kind}
-	j.r.Args, j.r.Slots, j.r.Sent = nil, nil, false
+	j.r.Args, j.r.Slots, j.r.Staged, j.r.Sent = nil, nil, nil, false
 	if j.ctx.Now = e.loop.Now(); r.Row != nil {
 		j.ctx.Row, j.ctx.Args = r.Row, [][]byte{[]byte(r.Row.FullName())}
 	}
@@ -84,10 +84,12 @@ func (j *job) end() {
 // dispatchAgain routes the request of a job anew, with the result p of its work, if any.
 func (e *Executor) dispatchAgain(r *request.Request, p *command.Prepared) {
 	if request.PeerOf(r.Sink) != nil && r.Sink.Gone() {
+		r.DiscardStaged()
 		return // the peer retries the request
 	}
 	var ok bool
 	if r.Args, ok = e.req.Parse(r.Raw); !ok {
+		r.DiscardStaged()
 		e.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(resp.ErrInternal))
 		return
 	}

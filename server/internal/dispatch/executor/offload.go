@@ -68,8 +68,6 @@ type dispatcher interface {
 	request.Holder
 	// Dispatch routes r. Any verdict other than Finished means that r had no effect and must be retried.
 	Dispatch(r *request.Request) (_ request.Verdict, downSince time.Duration)
-	// MustDelay reports whether a write of that size must wait although this node serves its slot.
-	MustDelay(row *command.Row, slot uint16, hops uint8, bytes int) bool
 }
 
 // mayFinishAsync reports whether the current command can finish asynchronously without reordering its client's

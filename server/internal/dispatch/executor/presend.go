@@ -105,17 +105,8 @@ func (ps *PreSend) Run(r *request.Request) {
 
 // Assemble abandons the pre-send, and returns the encoded request with its value, to be run normally.
 func (ps *PreSend) Assemble(args [][]byte) (raw []byte) {
-	defer ps.Discard()
-	return ps.assemble(args)
-}
-
-func (ps *PreSend) assemble(args [][]byte) []byte {
-	args[ps.argIndex] = ps.staged.Bytes()
-	size := 0
-	for _, arg := range args {
-		size += len(arg) + bulkOverhead
-	}
-	return resp.AppendCommand(longcopy.Alloc(size), args)
+	ps.end()
+	return streamedValue{ps}.Assemble(args)
 }
 
 // bulkOverhead is an upper bound on the RESP framing of one argument, in bytes.
@@ -134,41 +125,55 @@ func (ps *PreSend) releaseValue() {
 	}
 }
 
-// run runs the write, or dispatches it again if it cannot run here now.
+// run dispatches the write, now that the replicas have its argument.
 func (ps *PreSend) run() {
-	defer ps.releaseValue()
 	e, r := ps.exec, &ps.r
-	if request.PeerOf(r.Sink) != nil && r.Sink.Gone() {
-		return // the peer retries the request
+	if ps.argIndex > 0 {
+		r.Staged = streamedValue{ps}
+		e.dispatchAgain(r, nil)
+		return
 	}
-	if args, ok := e.req.Parse(r.Raw); ok && ps.argIndex > 0 {
-		if ps.runInPlace(args) {
-			return
-		}
-		args, _ = e.req.Parse(r.Raw)
-		r.Raw = ps.assemble(args)
-	}
+	defer ps.releaseValue()
 	r.OwnsRaw = true
 	e.repl.ShareRequest(r.Raw)
 	e.dispatchAgain(r, nil)
 	e.repl.ShareRequest(nil)
 }
 
-// runInPlace runs the write without copying the value. It returns false if this node cannot run it now.
-func (ps *PreSend) runInPlace(args [][]byte) bool {
-	e, r := ps.exec, &ps.r
-	if !r.Row.ArityOK(len(args)) || !e.view.Local(ps.slot) {
-		return false
-	}
-	r.Args = args
-	if e.FinishEarlierReads(r); e.router.MustDelay(r.Row, ps.slot, r.Hops, ps.received) {
-		return false
-	}
-	args = r.Args // FinishEarlierReads may have copied the arguments
-	args[ps.argIndex] = ps.staged.Bytes()
-	e.repl.ShareValue(args[ps.argIndex])
+// streamedValue is the request.StagedValue of a PreSend whose job has ended.
+type streamedValue struct{ ps *PreSend }
+
+func (v streamedValue) Received() int { return v.ps.received }
+
+func (v streamedValue) Discard() { v.ps.releaseValue() }
+
+func (v streamedValue) RunInPlace(r *request.Request) request.Verdict {
+	e, value := v.ps.exec, v.ps.staged.Bytes()
+	r.Args[v.ps.argIndex] = value
+	e.repl.ShareValue(value)
 	defer e.repl.ShareValue(nil)
-	e.counters.Commands.BeginInPlace(r.Row, args)
+	e.counters.Commands.BeginInPlace(r.Row, r.Args)
 	defer e.counters.Commands.EndInPlace()
-	return e.RunNow(r, ps.slot) == request.Finished
+	return e.RunNow(r, v.ps.slot)
+}
+
+func (v streamedValue) Assemble(args [][]byte) []byte {
+	ps := v.ps
+	ps.transfer.End() // the streams must stop reading the value before it moves
+	args[ps.argIndex] = nil
+	size := ps.received
+	for _, arg := range args {
+		size += len(arg) + bulkOverhead
+	}
+	w := resp.Writer{B: longcopy.Alloc(size)}
+	w.Array(len(args))
+	for _, arg := range args[:ps.argIndex] {
+		w.Bulk(arg)
+	}
+	w.BulkHead(ps.received)
+	w.B = append(ps.staged.MoveTo(w.B), "\r\n"...)
+	for _, arg := range args[ps.argIndex+1:] {
+		w.Bulk(arg)
+	}
+	return w.B
 }

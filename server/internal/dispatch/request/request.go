@@ -123,6 +123,37 @@ type Request struct {
 
 	HeldAt   time.Duration // monotonic: when it was first held or parked; 0 = not held
 	Deadline time.Duration // monotonic: when holding it times out; 0 = never held
+
+	Staged StagedValue // the value for which Raw and Args have an empty argument, or nil
+}
+
+// StagedValue is the large value of a single-key write, which was streamed into keyspace memory. It stays there while
+// the write is held. The router ends it with Assemble or Discard.
+type StagedValue interface {
+	// Received returns the size of the value in bytes.
+	Received() int
+	// RunInPlace runs r on this node, without copying the value.
+	RunInPlace(r *Request) Verdict
+	// Assemble moves the value into an encoded request.
+	Assemble(args [][]byte) (raw []byte)
+	// Discard frees the value, unless a key has taken it over.
+	Discard()
+}
+
+// Size returns the bytes of the request, including a staged value.
+func (r *Request) Size() int {
+	if r.Staged != nil {
+		return len(r.Raw) + r.Staged.Received()
+	}
+	return len(r.Raw)
+}
+
+// DiscardStaged discards the staged value, if there is one.
+func (r *Request) DiscardStaged() {
+	if r.Staged != nil {
+		r.Staged.Discard()
+		r.Staged = nil
+	}
 }
 
 // CallerOf decodes the caller of a forwarded request, except for its user, which is in the payload.

@@ -24,6 +24,11 @@ const scriptGrace = time.Second
 // Overdue reports whether a held or parked request has timed out, and may extend the deadline. cover is the slots of a
 // cluster-wide command, or nil.
 func (rt *Router) Overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline *time.Duration, now time.Duration) bool {
+	return rt.overdue(&request.Request{Raw: raw, Cover: cover, Hops: hops}, deadline, now)
+}
+
+func (rt *Router) overdue(r *request.Request, deadline *time.Duration, now time.Duration) bool {
+	raw, cover, hops := r.Raw, r.Cover, r.Hops
 	if !rt.view.Leased {
 		// A peer's request gets its full time, because the peer's lease suggests that this node's is about to return.
 		return now >= *deadline || hops == 0 && rt.memberLostLease() && rt.HoldExpired(rt.view.LeaseLostAt)
@@ -34,7 +39,7 @@ func (rt *Router) Overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline 
 	} else if h != txn.NoScript {
 		*deadline = max(*deadline, now+scriptGrace)
 	}
-	if until := max(rt.txns.LastActivity(), rt.journalFullAt) + rt.view.Settings.Hold; until > *deadline && rt.onlyQueued(raw, cover) {
+	if until := max(rt.txns.LastActivity(), rt.journalFullAt) + rt.view.Settings.Hold; until > *deadline && rt.onlyQueued(raw, cover, r.Size()) {
 		*deadline = until
 	}
 	if now >= *deadline {
@@ -45,8 +50,8 @@ func (rt *Router) Overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline 
 
 // onlyQueued reports whether a request lacks neither a primary nor memory. A locked slot counts as served, because its
 // handoff waits for the transaction.
-func (rt *Router) onlyQueued(raw []byte, cover *ring.SlotSet) bool {
-	return (rt.allServed(rt.slotsOf(raw, cover)) || rt.anyLocked(rt.slotsOf(raw, cover))) && !rt.lacksMemory(raw)
+func (rt *Router) onlyQueued(raw []byte, cover *ring.SlotSet, size int) bool {
+	return (rt.allServed(rt.slotsOf(raw, cover)) || rt.anyLocked(rt.slotsOf(raw, cover))) && !rt.lacksMemory(raw, size)
 }
 
 // deadlineAhead returns the latest deadline of the requests queued ahead for slots. It returns 0 if there are none, or
@@ -83,7 +88,7 @@ func (rt *Router) ExpireHeld(now time.Duration) {
 	}
 	var over []*heldRequest
 	for _, h := range rt.held() {
-		if h.drains && now >= h.Since+rt.view.Settings.Hold || rt.Overdue(h.r.Raw, h.r.Cover, h.r.Hops, &h.Deadline, now) {
+		if h.drains && now >= h.Since+rt.view.Settings.Hold || rt.overdue(&h.r, &h.Deadline, now) {
 			rt.dequeue(h)
 			over = append(over, h)
 			continue
@@ -99,7 +104,7 @@ func (rt *Router) ExpireHeld(now time.Duration) {
 
 // timeOut fails a request whose deadline has passed.
 func (rt *Router) timeOut(r *request.Request) {
-	rt.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(rt.holdError(r.ID, r.Raw, r.Cover)))
+	rt.drop(r, request.ErrorReply(rt.holdError(r)))
 }
 
 // allServed reports whether every slot is served by this node or by a connected peer.

@@ -127,7 +127,7 @@ func (g *gather) retrySkipped() {
 		fewer = true
 		g.minSkipped, g.until = n, rt.view.HoldDeadline()
 	} else if now := rt.loop.Mono(); now >= g.until && rt.Overdue(g.raw, rest, 0, &g.until, now) {
-		g.finish(request.ErrorReply(rt.holdError(g.id, g.raw, rest)))
+		g.finish(request.ErrorReply(rt.holdError(&request.Request{ID: g.id, Raw: g.raw, Cover: rest})))
 		return
 	}
 	r := request.Request{Row: g.row, Raw: g.raw, Caller: g.Caller, Cover: rest, Epoch: g.skippedEpoch, Sink: g, Tag: uint32(len(g.parts)), ID: g.id}

@@ -52,26 +52,35 @@ func (rt *Router) Hold(r *request.Request, deadline time.Duration) {
 		rt.timeOut(r)
 		return
 	}
-	if rt.heldBytes[proxy.SizeClass(len(r.Raw))] >= cmp.Or(rt.view.Settings.MaxHeld, heldLimit) {
-		text := rt.holdError(r.ID, r.Raw, r.Cover)
+	if rt.heldBytes[proxy.SizeClass(r.Size())] >= cmp.Or(rt.view.Settings.MaxHeld, heldLimit) {
+		text := rt.holdError(r)
 		unserved := text == resp.ErrSlotNotServed || text == resp.ErrLoading && rt.view.Leased
 		if unserved && rt.hasPrimary(rt.req.Slots(r.Raw)) {
 			text = request.ErrQueueFull
 		}
-		rt.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(text))
+		rt.drop(r, request.ErrorReply(text))
 		return
 	}
 	rt.counters.Count[stats.Held]++
 	h := &heldRequest{Entry: wait.Entry{Since: rt.loop.Mono(), Deadline: deadline}, r: request.Request{
-		Raw: longcopy.Append(nil, r.Raw), Caller: r.Caller, Hops: r.Hops, Part: r.Part, Cover: r.Cover,
+		Raw: r.Raw, Staged: r.Staged, Caller: r.Caller, Hops: r.Hops, Part: r.Part, Cover: r.Cover,
 		Epoch: r.Epoch, Sink: r.Sink, Tag: r.Tag, ID: r.ID, WastedOffloads: r.WastedOffloads,
 	}}
+	if ownsLongWrite := r.OwnsRaw && r.Row != nil && rt.exec.MayPreSend(r.Row, len(r.Raw)); !ownsLongWrite {
+		h.r.Raw = longcopy.Append(nil, r.Raw)
+	}
 	h.slots = rt.orderedSlots(h.r.Raw)
 	if r.Exclusive {
 		rt.enqueue(h, wait.Resent)
 	} else {
 		rt.enqueue(h, wait.Held)
 	}
+}
+
+// drop finishes a request that will not run. reply may be nil.
+func (rt *Router) drop(r *request.Request, reply []byte) {
+	r.DiscardStaged()
+	rt.proxy.Finish(r.Sink, r.Tag, r.ID, reply)
 }
 
 // orderedSlots returns the slots whose later requests wait behind a held request. A batch has none, because its client
@@ -99,7 +108,7 @@ func (rt *Router) held() []*heldRequest {
 func (rt *Router) enqueue(h *heldRequest, why wait.Reason) {
 	rt.req.Queue.Put(&h.Entry, h, why)
 	rt.heldByID[request.ID{Sink: h.r.Sink, Tag: h.r.Tag}] = h
-	rt.heldBytes[proxy.SizeClass(len(h.r.Raw))] += len(h.r.Raw)
+	rt.heldBytes[proxy.SizeClass(h.r.Size())] += h.r.Size()
 	rt.holdSlots(h.slots, h.r.Hops)
 }
 
@@ -108,7 +117,7 @@ func (rt *Router) dequeue(h *heldRequest) {
 	if id := (request.ID{Sink: h.r.Sink, Tag: h.r.Tag}); rt.heldByID[id] == h { // a peer may reuse a tag
 		delete(rt.heldByID, id)
 	}
-	rt.heldBytes[proxy.SizeClass(len(h.r.Raw))] -= len(h.r.Raw)
+	rt.heldBytes[proxy.SizeClass(h.r.Size())] -= h.r.Size()
 	rt.releaseSlots(h.slots, h.r.Hops)
 }
 
@@ -168,12 +177,12 @@ func (rt *Router) RetryHeld() {
 	rt.retrying = true
 	for _, h := range list {
 		if h.r.Sink = rt.req.RetrySink(h.r.Sink, h.r.ID, h.r.Raw); h.r.Sink.Gone() {
-			rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, nil)
+			rt.drop(&h.r, nil)
 			continue
 		}
 		args, ok := rt.req.Parse(h.r.Raw)
 		if !ok {
-			rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, request.ErrorReply(resp.ErrInternal))
+			rt.drop(&h.r, request.ErrorReply(resp.ErrInternal))
 			continue
 		}
 		r := h.r
@@ -193,7 +202,7 @@ func (rt *Router) RetryHeld() {
 		}
 		switch {
 		case presence == Absent:
-			rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, nil)
+			rt.drop(&h.r, nil)
 			h.r.Sink.(client).Withdrawn(h.r.Tag)
 		case presence == Unknown || !rt.dispatchHeld(&r, h):
 			rt.enqueue(h, wait.Held)
@@ -216,9 +225,13 @@ type missedCancel struct {
 // deadline, so that backpressure never times it out.
 func (rt *Router) dispatchHeld(r *request.Request, h *heldRequest) bool {
 	if rt.rejectRevoked(r) {
+		r.DiscardStaged()
 		return true
 	}
 	v, _ := rt.Dispatch(r)
+	if h.r.Staged != nil && r.Staged == nil { // the value may have moved into r.Raw
+		h.r.Raw, h.r.Staged = r.Raw, nil
+	}
 	if v == request.LinkFull {
 		h.Deadline = max(h.Deadline, rt.loop.Mono()+max(rt.view.Settings.Hold, scriptGrace))
 	}
@@ -231,13 +244,17 @@ func (rt *Router) dispatchHeld(r *request.Request, h *heldRequest) bool {
 
 // DownError returns the error text for the encoded request raw after it could not be served in time.
 func (rt *Router) DownError(raw []byte, cover *ring.SlotSet) string {
+	return rt.downError(raw, cover, len(raw))
+}
+
+func (rt *Router) downError(raw []byte, cover *ring.SlotSet, size int) string {
 	switch h := rt.lockHolder(raw, cover); {
 	case !rt.view.Leased:
 		return rt.loadingOr(resp.ErrClusterDown)
 	case h.IsBusy():
 		row, _ := rt.req.Command(raw)
 		return driver.BusyError(row, h)
-	case rt.allServed(slices.Values(rt.req.Slots(raw))) && rt.lacksMemory(raw):
+	case rt.allServed(slices.Values(rt.req.Slots(raw))) && rt.lacksMemory(raw, size):
 		return resp.ErrOOM
 	}
 	return rt.loadingOr(resp.ErrSlotNotServed)
@@ -279,11 +296,11 @@ func (rt *Router) hasPrimary(slots []uint16) bool {
 }
 
 // holdError returns the error text for a request that can no longer be held.
-func (rt *Router) holdError(id command.RequestID, raw []byte, cover *ring.SlotSet) string {
-	if id.Retry {
+func (rt *Router) holdError(r *request.Request) string {
+	if r.ID.Retry {
 		return request.ErrLostWrite
 	}
-	return rt.DownError(raw, cover)
+	return rt.downError(r.Raw, r.Cover, r.Size())
 }
 
 // Cancel cancels a blocked or held request, here or on its primary. It returns false if the request is not waiting.
@@ -302,13 +319,13 @@ func (rt *Router) Cancel(id request.ID, why request.CancelReason) bool {
 		return false // the client is gone, but the write may be partly applied
 	}
 	if why == request.Superseded && rt.hasPrimary(h.slots) || request.NeedsOutcome(h.r.Sink, h.r.ID) {
-		rt.heldBytes[proxy.SizeClass(len(h.r.Raw))] -= len(h.r.Raw)
+		rt.heldBytes[proxy.SizeClass(h.r.Size())] -= h.r.Size()
 		h.r.Raw = rt.req.WithMinTimeout(h.r.Raw)
-		rt.heldBytes[proxy.SizeClass(len(h.r.Raw))] += len(h.r.Raw)
+		rt.heldBytes[proxy.SizeClass(h.r.Size())] += h.r.Size()
 		return true
 	}
 	rt.dequeue(h)
-	rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, why.ReplyInTransit(h.r.Sink, h.r.Proto, h.r.ID))
+	rt.drop(&h.r, why.ReplyInTransit(h.r.Sink, h.r.Proto, h.r.ID))
 	return true
 }
 
@@ -319,7 +336,7 @@ func (rt *Router) withdraw(id request.ID) bool {
 		return false
 	}
 	rt.dequeue(h)
-	rt.proxy.Finish(h.r.Sink, h.r.Tag, h.r.ID, nil)
+	rt.drop(&h.r, nil)
 	return true
 }
 

@@ -4,7 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 )
 
 // WaitsForCapacity reports whether a write of n bytes to slots must wait for eviction to free memory, or for a disk.
@@ -23,10 +25,34 @@ func (rt *Router) MustDelay(row *command.Row, slot uint16, hops uint8, bytes int
 	return rt.HeldBefore(slot, hops) || rt.WaitsForCapacity(row, bytes, slot)
 }
 
-// lacksMemory reports whether raw is a write that does not fit within maxmemory.
-func (rt *Router) lacksMemory(raw []byte) bool {
+// dispatchStaged routes a write with a staged value. The value waits in keyspace memory for as long as the write must,
+// because no memory check has allowed for a copy. It moves into r.Raw only if it cannot be stored from there.
+func (rt *Router) dispatchStaged(r *request.Request) (_ request.Verdict, downSince time.Duration) {
+	slot := ring.SlotOf(r.Args[r.Row.FirstKey])
+	switch k, downSince := rt.LinkTo(slot); {
+	case rt.HeldBefore(slot, r.Hops):
+		return request.MustHold, 0
+	case rt.view.Local(slot):
+		if rt.mayHold(r.Size()) && rt.WaitsForCapacity(r.Row, r.Size(), slot) {
+			return request.MustHold, 0
+		}
+		if v := r.Staged.RunInPlace(r); v != request.NeedsTransaction {
+			return v, 0
+		}
+	case k == nil || rt.needsNewerMap(r):
+		return request.MustHold, downSince
+	case waitsForLink(r, k, r.Size()):
+		return request.LinkFull, 0
+	}
+	r.Raw, r.OwnsRaw, r.Staged = r.Staged.Assemble(r.Args), true, nil
+	r.Args, _ = rt.req.Parse(r.Raw)
+	return rt.dispatch(r)
+}
+
+// lacksMemory reports whether raw is a write whose size in bytes does not fit within maxmemory.
+func (rt *Router) lacksMemory(raw []byte, size int) bool {
 	limit := rt.view.Settings.MaxMemory
-	return limit > 0 && rt.req.Has(raw, command.DenyOOM) && rt.shared.Memory.LacksCapacity(limit, int64(len(raw)))
+	return limit > 0 && rt.req.Has(raw, command.DenyOOM) && rt.shared.Memory.LacksCapacity(limit, int64(size))
 }
 
 // evictingFor reports whether a write should wait beyond --hold because eviction is still freeing memory for it.

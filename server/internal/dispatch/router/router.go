@@ -157,6 +157,9 @@ func (rt *Router) Dispatch(r *request.Request) (_ request.Verdict, downSince tim
 	if v == request.Finished && !r.Sent { // no other component took over the write ID, so release it
 		rt.proxy.Finish(r.Sink, r.Tag, r.ID, nil)
 	}
+	if v == request.Finished {
+		r.DiscardStaged()
+	}
 	return v, downSince
 }
 
@@ -169,6 +172,8 @@ func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince tim
 		return request.Finished, 0
 	case !rt.view.Leased && rt.waitsForUsers(r):
 		return request.MustHold, rt.view.LeaseLostAt
+	case r.Staged != nil:
+		return rt.dispatchStaged(r)
 	case r.Row.AtomicVariant() != nil && !rt.chooseAtomic(r):
 		return request.MustHold, rt.view.LeaseLostAt
 	case r.Part:

@@ -116,6 +116,20 @@ func (s *StagedValue) Discard() {
 	s.ks.large.free(s.p, s.class, s.written)
 }
 
+// MoveTo appends the complete value to dst, and discards it. It returns the pages to the OS as it goes, so that the two
+// copies are never both resident.
+func (s *StagedValue) MoveTo(dst []byte) []byte {
+	s.unregister()
+	for at := 0; at < s.n; at += purgeBytes {
+		p, n := unsafe.Add(s.p, at), min(purgeBytes, s.n-at)
+		dst = longcopy.Append(dst, bytesAt(p, n))
+		s.ks.maps.decommit(bytesAt(p, s.ks.maps.roundUp(n)))
+	}
+	s.grow(0)
+	s.ks.large.free(s.p, s.class, 0)
+	return dst
+}
+
 // unregister removes the value from the index, and reports whether it was still there.
 func (s *StagedValue) unregister() bool {
 	all := &s.ks.staged

@@ -114,6 +114,23 @@ func TestArrivingValueReleasesIdlePages(t *testing.T) {
 	}
 }
 
+func TestMovedValueReleasesItsPages(t *testing.T) {
+	const size = purgeBytes + 1
+	ks := newKeyspace(Options{Hash: hash})
+	defer ks.Close()
+	for range 2 { // the second value reuses the block
+		v := beginValue(ks, size)
+		v.finish(t)
+		want := append([]byte("head"), v.Bytes()...)
+		if !bytes.Equal(v.MoveTo([]byte("head")), want) {
+			t.Error("the moved value differs")
+		}
+		if n := residentOf(t, ks); n != 0 || ks.Footprint() != 0 || ks.StagedBytes() != 0 {
+			t.Errorf("%d bytes are resident, %d counted and %d staged", n, ks.Footprint(), ks.StagedBytes())
+		}
+	}
+}
+
 // TestConcurrentArrivingValues checks that values which release each other's idle pages lose no bytes.
 func TestConcurrentArrivingValues(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})

@@ -1,0 +1,118 @@
+package routing
+
+import (
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+func waitForStaged(t *testing.T, n int, nodes ...*nodetest.Node) {
+	t.Helper()
+	for _, nd := range nodes {
+		nodetest.WaitFor(t, "the number of staged values", func() bool { return nd.Keyspace.StagedValues() == n })
+	}
+}
+
+// holdLongValue sends a large SET whose slot is locked on the primary, and checks that its value waits in place.
+func holdLongValue(t *testing.T, through, primary *nodetest.Node, key string) *nodetest.Client {
+	t.Helper()
+	primary.SetHold(time.Hour)
+	nodetest.SetSlotLocked(primary, key, true)
+	c := through.Client(t)
+	c.Send(nodetest.Encode("SET", key, longValue("n"), "GET"))
+	nodetest.WaitForHeld(t, primary, 1, 0)
+	var held router.HoldStats
+	nodetest.OnLoop(t, primary.Loops[0], func() { held = primary.Loops[0].Router.HoldStats() })
+	if n := primary.Keyspace.StagedValues(); n != 1 || held.Bytes < 5<<20 {
+		t.Fatalf("%d values are staged, and %d bytes count as held", n, held.Bytes)
+	}
+	return c
+}
+
+func allocatedBytes() uint64 {
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return m.TotalAlloc
+}
+
+func TestHeldLongValueRunsInPlace(t *testing.T) {
+	key := nodetest.KeyOn(0, 2, "large")
+	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	for _, through := range []*nodetest.Node{primary, replica} {
+		c, l := holdLongValue(t, through, primary, key), primary.Loops[0]
+		c.Send(nodetest.Cmd("STRLEN " + key))
+		nodetest.OnLoop(t, l, func() {
+			l.Router.RetryHeld() // in vain
+			nodetest.SetSlotLocked(primary, key, false)
+			l.Router.RetryHeld()
+		})
+		c.WantReply("$-1|")
+		c.WantReply(":5242880|")
+		for _, nd := range []*nodetest.Node{primary, replica} {
+			if size, same := holdsValue(nd, key, "n"); size != 5<<20 || !same {
+				t.Errorf("a node has %d bytes, of one letter: %v", size, same)
+			}
+		}
+		waitForStaged(t, 0, primary, replica)
+		c.Want("DEL "+key, ":1|")
+	}
+}
+
+// TestLongValueOnFullNodeIsNotCopied takes a write's capacity away while its value arrives.
+func TestLongValueOnFullNodeIsNotCopied(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	nd.SetHold(time.Hour)
+	c, set := nd.Client(t), nodetest.Encode("SET", "k", longValue("n"))
+	c.Want("SETRANGE filler 7999999 x", ":8000000|")
+	c.Send(set[:len(set)-1])
+	waitForStaged(t, 1, nd)
+	nd.ChangeSettings(func(s *node.Settings) { s.MaxMemory = 10 << 20 })
+	nd.Client(t).Want("PING", "+PONG|")
+	before := allocatedBytes()
+	c.Send(set[len(set)-1:])
+	c.WantReply("+OK|")
+	if n := allocatedBytes() - before; n >= 5<<20 {
+		t.Errorf("the write allocated %d bytes", n)
+	}
+}
+
+// TestHeldLongValueTimesOut also checks that the error takes the size of the value into account.
+func TestHeldLongValueTimesOut(t *testing.T) {
+	key := nodetest.KeyOn(0, 2, "large")
+	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	primary.Client(t).Want("SETRANGE "+key+" 7999999 x", ":8000000|")
+	c, l := holdLongValue(t, primary, primary, key), primary.Loops[0]
+	primary.ChangeSettings(func(s *node.Settings) { s.MaxMemory = 10 << 20 })
+	primary.Client(t).Want("PING", "+PONG|")
+	nodetest.OnLoop(t, l, func() { l.Router.ExpireHeld(l.Events.Mono() + 3*time.Hour) })
+	c.WantReply("-" + resp.ErrOOM + "|")
+	waitForStaged(t, 0, primary, replica)
+}
+
+func TestHeldLongValueOfKilledClient(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c := holdLongValue(t, nd, nd, "k")
+	nd.Client(t).Want("CLIENT KILL ADDR "+c.Conn.LocalAddr().String(), ":1|")
+	c.WantClosed()
+	nodetest.OnLoop(t, nd.Loops[0], nd.Loops[0].Router.RetryHeld)
+	waitForStaged(t, 0, nd)
+}
+
+func TestHeldLongValueFollowsItsSlot(t *testing.T) {
+	for through := range 2 {
+		nodes, key := nodetest.Start(t, 2, 1), nodetest.KeyOn(0, 2, "large")
+		c := holdLongValue(t, nodes[through], nodes[0], key)
+		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[nodetest.SlotOf(key)].Primary = 1 })
+		c.WantReply("$-1|")
+		if size, same := holdsValue(nodes[1], key, "n"); size != 5<<20 || !same {
+			t.Errorf("the new primary has %d bytes, of one letter: %v", size, same)
+		}
+		waitForStaged(t, 0, nodes...)
+	}
+}

@@ -7,11 +7,14 @@
 # With compose.secure.yaml, set SENTINEL_TLS=yes, so that the sentinel ports use TLS too.
 services:
   node1:
-    environment: [RINGCACHE_CLIENT_MODE=standalone, "RINGCACHE_SENTINEL_${SENTINEL_TLS:+TLS_}PORT=26379"]
+    extends: {file: compose/sentinel-ports.yaml, service: "26379-tls-${SENTINEL_TLS:-no}"}
+    environment: {RINGCACHE_CLIENT_MODE: standalone}
     ports: ["127.0.0.1:26379:26379"]
   node2:
-    environment: [RINGCACHE_CLIENT_MODE=standalone, "RINGCACHE_SENTINEL_${SENTINEL_TLS:+TLS_}PORT=26380"]
+    extends: {file: compose/sentinel-ports.yaml, service: "26380-tls-${SENTINEL_TLS:-no}"}
+    environment: {RINGCACHE_CLIENT_MODE: standalone}
     ports: ["127.0.0.1:26380:26380"]
   node3:
-    environment: [RINGCACHE_CLIENT_MODE=standalone, "RINGCACHE_SENTINEL_${SENTINEL_TLS:+TLS_}PORT=26381"]
+    extends: {file: compose/sentinel-ports.yaml, service: "26381-tls-${SENTINEL_TLS:-no}"}
+    environment: {RINGCACHE_CLIENT_MODE: standalone}
     ports: ["127.0.0.1:26381:26381"]

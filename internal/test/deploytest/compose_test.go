@@ -254,6 +254,19 @@ func TestComposeCluster(t *testing.T) {
 	stop(t, nodes...)
 }
 
+func TestComposeSentinelTLS(t *testing.T) {
+	for _, value := range []string{"", "no", "yes"} {
+		t.Setenv("SENTINEL_TLS", value)
+		for name, s := range composeServices(t, "-f", "deploy/compose.sentinel.yaml") {
+			_, plain := s.Environment["RINGCACHE_SENTINEL_PORT"]
+			_, secure := s.Environment["RINGCACHE_SENTINEL_TLS_PORT"]
+			if secure != (value == "yes") || plain == secure {
+				t.Errorf("with SENTINEL_TLS=%s, %s has the environment %v", value, name, s.Environment)
+			}
+		}
+	}
+}
+
 func TestComposeSentinel(t *testing.T) {
 	if !sandbox(t, buildPrograms) {
 		return

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -58,6 +59,40 @@ func TestRenameOfLongValues(t *testing.T) {
 			}
 			if !cmp.Equal(want, dump(c.KS)) {
 				t.Errorf("%s, rollback %v: the keys differ", calls[0], rollBack)
+			}
+		}
+	}
+}
+
+// nodeAtLevel is a node of a cluster with a protocol level.
+type nodeAtLevel struct {
+	limitNode
+	level int
+}
+
+func (n *nodeAtLevel) Level() int { return n.level }
+
+// Without the value, these calls would stall a replica of an earlier release, or starve its snapshots.
+func TestOldReplicasGetMovedValues(t *testing.T) {
+	long, large := "SETRANGE {t}a 99999 x", "SADD {t}a "+strings.Repeat("m", 100)
+	for _, tc := range []struct{ create, call, old, current string }{
+		{long, "MOVE {t}a 1", "SET", "UNLINK"},
+		{long, "RENAME {t}a {t}b", "SET", "RENAME"},
+		{long, "RENAMENX {t}a {t}b", "SET", "RENAME"},
+		{large, "MOVE {t}a 1", "RESTORE", "UNLINK"},
+		{large, "RENAME {t}a {t}b", "RENAME", "RENAME"},
+	} {
+		for level, want := range map[int]string{feature.Baseline: tc.old, feature.Journal: tc.old, feature.Current: tc.current} {
+			cl := newCluster(1)
+			cl.nodes[0].Node = &nodeAtLevel{level: level}
+			cl.do(words(tc.create)...)
+			cl.do(words(tc.call)...)
+			effects := cl.sinks[0].effects
+			if got := string(effects[1].args[0]); got != want {
+				t.Errorf("%s at level %d: the first effect is %s, want %s", tc.call, level, got, want)
+			}
+			if !cmp.Equal(replayed(t, effects), dump(cl.nodes[0].KS)) {
+				t.Errorf("%s at level %d: the replica differs", tc.call, level)
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package command
 import (
 	"math"
 
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 	"github.com/ringcache/ringcache/server/resp"
@@ -86,10 +87,11 @@ func recreateKey(c *Ctx, value []byte, to store.Ref, old store.Item, at int64) s
 }
 
 // moveValue moves a value and its expiry to the key to, whose current item is old. A large value that stays in its
-// slot is neither copied nor sent to the replicas.
+// slot is neither copied nor sent to the replicas, except during a rolling upgrade.
 func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.Item) {
+	cheap := replicasMoveCheaply(c)
 	switch {
-	case from.Slot == to.Slot && c.KS.RenameLong(from, it, to, old):
+	case from.Slot == to.Slot && cheap && c.KS.RenameLong(from, it, to, old):
 	case it.Type() == store.TypeString:
 		copyValue(c, it, to, old)
 		c.Del(from, it)
@@ -105,7 +107,7 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 		c.KS.SetObject(to, c.KS.Lookup(to, c.Now, store.Expired), obj, at, c.Now)
 	}
 	switch {
-	case from.Slot != to.Slot:
+	case from.Slot != to.Slot, from.DB != to.DB && !cheap:
 		EmitValue(c, to, c.KS.Lookup(to, c.Now, store.Expired))
 		c.Emit(from.Slot, from.DB, delName, from.Key())
 	case from.DB != to.DB:
@@ -113,6 +115,16 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 	default:
 		c.ReplicateAs(from.Slot, from.DB, renameName, from.Key(), to.Key())
 	}
+}
+
+// replicasMoveCheaply reports whether no replica is of release 0.3.0 or earlier. Those need the value in two cases:
+//   - They copy a long string to rename or move it. Short effects would let a pipeline stall their event loop for many
+//     such copies in a row.
+//   - Their snapshots start a collection over after each MOVE, so a compaction or a backup might never end.
+//
+// The effects are valid at every level, so any level above those releases will do.
+func replicasMoveCheaply(c *Ctx) bool {
+	return c.Node == nil || c.Applying() || c.Node.Level() >= feature.ValueTypes
 }
 
 // MoveEffects emits the effects that move a key to another database without its value. They must be one atomic group.

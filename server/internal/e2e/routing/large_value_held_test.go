@@ -2,10 +2,13 @@ package routing
 
 import (
 	"runtime"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -115,4 +118,108 @@ func TestHeldLongValueFollowsItsSlot(t *testing.T) {
 		}
 		waitForStaged(t, 0, nodes...)
 	}
+}
+
+func unlockAndRetry(t *testing.T, primary *nodetest.Node, key string) {
+	t.Helper()
+	nodetest.SetSlotLocked(primary, key, false)
+	nodetest.OnLoop(t, primary.Loops[0], primary.Loops[0].Router.RetryHeld)
+}
+
+func wantLongValue(t *testing.T, key, letter string, nodes ...*nodetest.Node) {
+	t.Helper()
+	for _, nd := range nodes {
+		nodetest.WaitFor(t, "the value of "+key, func() bool {
+			size, same := holdsValue(nd, key, letter)
+			return size == 5<<20 && same
+		})
+	}
+}
+
+// TestManyHeldLongValues holds more values than a stream can pre-send, and more than the queue takes.
+func TestManyHeldLongValues(t *testing.T) {
+	const values = 10
+	key := nodetest.KeyOn(0, 2, "large")
+	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	primary.ChangeSettings(func(s *node.Settings) { s.Hold, s.MaxHeld = time.Hour, values*5<<20 })
+	keyOf := func(i int) string { return "{" + key + "}" + strconv.Itoa(i) }
+	var clients []*nodetest.Client
+	for i := range values + 1 {
+		c, set := primary.Client(t), nodetest.Encode("SETEX", keyOf(i), "1000", longValue(strconv.Itoa(i%values)))
+		c.Send(set[:len(set)-1])
+		waitForStaged(t, i+1, primary)
+		clients = append(clients, c)
+	}
+	nodetest.SetSlotLocked(primary, key, true)
+	for i, c := range clients[:values] {
+		c.Send("\n")
+		nodetest.WaitForHeld(t, primary, int64(i+1), 0)
+	}
+	clients[values].Send("\n")
+	clients[values].WantReply("-" + request.ErrQueueFull + "|")
+	unlockAndRetry(t, primary, key)
+	for i, c := range clients[:values] {
+		c.WantReply("+OK|")
+		wantLongValue(t, keyOf(i), strconv.Itoa(i), primary, replica)
+	}
+	waitForStaged(t, 0, primary, replica)
+}
+
+// TestHeldLongValueReachesReturningReplica removes and adds the replica between the pre-send and the write.
+func TestHeldLongValueReachesReturningReplica(t *testing.T) {
+	key := nodetest.KeyOn(0, 2, "large")
+	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	nodes, slot := []*nodetest.Node{primary, replica}, nodetest.SlotOf(key)
+	c := holdLongValue(t, primary, primary, key)
+	waitForStaged(t, 1, replica)
+	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot] = m.Slots[nodetest.SlotOf(nodetest.KeyOn(0, 2, "other"))] })
+	nodetest.WaitFor(t, "the replica to detach", func() bool { return !primary.ReplicaIsLive(replica, slot) })
+	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, 0, 1) })
+	unlockAndRetry(t, primary, key)
+	c.WantReply("$-1|")
+	wantLongValue(t, key, "n", nodes...)
+	waitForStaged(t, 0, nodes...)
+}
+
+func TestHeldLongValueFollowsItsSlotToReplica(t *testing.T) {
+	key := nodetest.KeyOn(0, 2, "large")
+	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	nodes := []*nodetest.Node{primary, replica}
+	c := holdLongValue(t, primary, primary, key)
+	waitForStaged(t, 1, replica)
+	nodetest.ChangeMap(nodes, func(m *ring.Map) {
+		m.Slots[nodetest.SlotOf(key)] = m.Slots[nodetest.SlotOf(nodetest.KeyOn(1, 2, "other"))]
+	})
+	c.WantReply("$-1|")
+	wantLongValue(t, key, "n", replica)
+	waitForStaged(t, 0, nodes...)
+}
+
+func TestHeldLongValueOfRevokedUser(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c, users := holdLongValue(t, nd, nd, "k"), acl.FromPassword("")
+	user, err := acl.Parser{Commands: nd.Table().ACL()}.Apply(users.Default(), []string{"-set"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := nd.InstallUsers(t.Context(), users.With(user), true); err != nil {
+		t.Fatal(err)
+	}
+	unlockAndRetry(t, nd, "k")
+	c.WantReply("-NOPERM User default has no permissions to run the 'set' command|")
+	c.Want("EXISTS k", ":0|")
+	waitForStaged(t, 0, nd)
+}
+
+func TestHeldLongValueWaitsForLease(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c, lease := holdLongValue(t, nd, nd, "k"), nd.LeaseUntil()
+	nd.SetLease(0)
+	nd.Client(t).Want("PING", "+PONG|")
+	unlockAndRetry(t, nd, "k")
+	waitForStaged(t, 1, nd)
+	nd.SetLease(lease)
+	c.WantReply("$-1|")
+	wantLongValue(t, "k", "n", nd)
+	waitForStaged(t, 0, nd)
 }

@@ -37,7 +37,7 @@ func EmitValue(c *Ctx, r store.Ref, it store.Item) {
 	}
 }
 
-// emitIfUnsent emits a RESTORE without a payload, for WATCH and tracking, unless a replica or a journal needs the value.
+// emitIfUnsent emits a RESTORE without a payload, for WATCH and tracking, unless a replica or journal needs the value.
 func emitIfUnsent(c *Ctx, r store.Ref) bool {
 	c.bufferSlotEffects(r.Slot)
 	c.eff.args = append(c.eff.args[:0], restoreName, r.Key(), zero, nil, replaceName)

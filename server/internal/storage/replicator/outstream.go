@@ -199,7 +199,9 @@ func (s *outStream) Data(c *netloop.Conn, p []byte) {
 	before, durable, verified := s.sender.Acked(), s.sender.Durable(), s.sender.VerifiedCount()
 	rest, err := s.sender.Receive(p, clock.Mono())
 	if err != nil {
-		s.rep.host.Logger.Error("malformed reply from a replica, closing the stream", "node", s.id, "err", err)
+		if s.sender.Broken() == nil { // Close logs an overflow or a timeout
+			s.rep.host.Logger.Error("malformed reply from a replica, closing the stream", "node", s.id, "err", err)
+		}
 		c.Close(err)
 		return
 	}

@@ -252,7 +252,7 @@ func (ks *Keyspace) Effect(slot uint16, db int, args [][]byte) {
 
 // UnsentSink is an optional interface of a [Sink] that needs only the keys of effects that it sends nowhere.
 type UnsentSink interface {
-	// EffectIfUnsent is Effect for args that lack their value. If it needs the value, it does nothing and returns false.
+	// EffectIfUnsent is Effect for args that lack their value. If it needs that, it does nothing and returns false.
 	EffectIfUnsent(slot uint16, db int, args [][]byte) bool
 }
 

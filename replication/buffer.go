@@ -103,18 +103,17 @@ func (b *buffer) grow(c segment) {
 	b.list = append(b.list, c)
 }
 
-// lend appends slices of up to limit bytes to parts, starting at the offset from, which must be between base and end.
-// It also returns the offset after them. They stay valid until their release, even across a reset.
-func (b *buffer) lend(parts [][]byte, from uint64, limit int) ([][]byte, uint64) {
+// copy appends up to limit bytes to dst, starting at the offset from, which must be between base and end.
+func (b *buffer) copy(dst []byte, from uint64, limit int) []byte {
 	for limit > 0 && from < b.end {
 		at := int(from - b.first)
 		p := b.list[b.head+at/chunkSize].chunk[at%chunkSize:]
 		p = p[:min(len(p), limit, int(b.end-from))]
-		parts = append(parts, p)
+		dst = append(dst, p...)
 		from += uint64(len(p))
 		limit -= len(p)
 	}
-	return parts, from
+	return dst
 }
 
 // release discards the bytes before the offset upTo.
@@ -151,5 +150,8 @@ func (b *buffer) shrink() {
 	b.list, b.head, b.first = nil, 0, b.end
 }
 
-// reset discards all bytes, and keeps the end offset. The chunks are not reused, because they may be lent.
-func (b *buffer) reset() { *b = buffer{first: b.end, base: b.end, end: b.end} }
+// reset discards all bytes, and keeps the end offset.
+func (b *buffer) reset() {
+	b.base, b.longGroups = b.end, nil
+	b.shrink()
+}

@@ -190,32 +190,19 @@ func (s *Sender) handleAck(offset uint64, synced bool) error {
 func (s *Sender) Take(dst []byte, limit int) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var few [4][]byte
-	for _, p := range s.lend(few[:0], limit) {
-		dst = append(dst, p...)
-	}
-	return dst
-}
-
-// Lend is Take without the copy. The slices that it appends to parts are valid until the next Receive or Open.
-func (s *Sender) Lend(parts [][]byte, limit int) [][]byte {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.lend(parts, limit)
-}
-
-func (s *Sender) lend(parts [][]byte, limit int) [][]byte {
 	if s.mu.broken != nil {
-		return parts
+		return dst
 	}
-	if len(s.mu.control) > 0 {
-		parts, s.mu.control = append(parts, s.mu.control), s.mu.control[:0]
+	dst = append(dst, s.mu.control...)
+	s.mu.control = s.mu.control[:0]
+	if s.mu.conn != connStream {
+		return dst
 	}
-	if s.mu.conn == connStream {
-		s.pumpPreSent()
-		parts, s.mu.sent = s.mu.buf.lend(parts, s.mu.sent, limit)
-	}
-	return parts
+	s.pumpPreSent()
+	was := len(dst)
+	dst = s.mu.buf.copy(dst, s.mu.sent, limit)
+	s.mu.sent += uint64(len(dst) - was)
+	return dst
 }
 
 // Pending returns the number of bytes available to Take.

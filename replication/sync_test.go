@@ -134,7 +134,7 @@ func TestBuffer(t *testing.T) {
 			b.shrink()
 			from := r.IntN(len(want) + 1)
 			n := r.IntN(len(want) + 1)
-			if got := b.joined(b.base+uint64(from), n); !bytes.Equal(got, want[from:min(from+n, len(want))]) {
+			if got := b.copy(nil, b.base+uint64(from), n); !bytes.Equal(got, want[from:min(from+n, len(want))]) {
 				t.Fatalf("seed %d, step %d: other bytes", seed, step)
 			}
 		}
@@ -175,7 +175,7 @@ func TestBufferZeroCopy(t *testing.T) {
 		}
 		a.release(a.end)
 		a.append(make([]byte, 2*len(long))) // reuses freed chunks
-		if got := b.joined(b.base+uint64(before), len(long)+5); string(got) != string(want)+"short" {
+		if got := b.copy(nil, b.base+uint64(before), len(long)+5); string(got) != string(want)+"short" {
 			t.Errorf("behind %d bytes, the stream has others", before)
 		}
 		if a.release(a.end); borrowedChunks(&a) != 0 || !bytes.Equal(long, want) {

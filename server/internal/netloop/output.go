@@ -71,31 +71,10 @@ func (c *Conn) flushEarly(threshold int) {
 
 // flushFrom writes the output before the end of the batch, if at least size bytes may be written.
 func (c *Conn) flushFrom(size int) {
-	if c.writableLen()-c.sent >= size && c.mayWriteEarly() {
+	ending := c.closing || c.eof || c.closed
+	if c.writableLen()-c.sent >= size && !c.blocked && !ending {
 		c.flush()
 	}
-}
-
-func (c *Conn) mayWriteEarly() bool { return !c.blocked && !c.closing && !c.eof && !c.closed }
-
-// WriteParts adds parts to the output, and returns their size. If they are long and nothing precedes them, it copies
-// only what the socket does not take at once.
-func (c *Conn) WriteParts(parts [][]byte) (size int) {
-	for _, p := range parts {
-		size += len(p)
-	}
-	written := 0
-	if first := len(c.Out) == 0 && c.Backlog() == 0 && !c.held; first && size >= MediumOutput && c.mayWriteEarly() {
-		written = c.sendParts(parts)
-		c.base += int64(written)
-	}
-	c.Reserve(size - written)
-	for _, p := range parts {
-		skip := min(written, len(p))
-		c.Out, written = append(c.Out, p[skip:]...), written-skip
-	}
-	c.Dirty()
-	return size
 }
 
 // relayInterval is how many bytes of input a batch takes between two calls of relay.

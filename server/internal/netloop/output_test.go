@@ -2,11 +2,8 @@ package netloop
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"strings"
 	"testing"
-
-	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // Between requests the longest reply fits. Afterwards a connection keeps only a buffer of its output's size.
@@ -31,38 +28,12 @@ func TestWorkBuffer(t *testing.T) {
 	}
 }
 
-// The parts arrive whole and in order, whether the socket takes all, some or none of them at once.
-func TestWriteParts(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
-	c, nc := connected(t, &funcs{})
-	total := 0
-	for _, shape := range []struct{ parts, bytes int }{{0, 1}, {3, 10}, {4, 64 << 10}, {100, 4 << 10}, {20, 512 << 10}} {
-		var want []byte
-		for range 3 {
-			parts := make([][]byte, shape.parts)
-			for i := range parts {
-				parts[i] = bytes.Repeat([]byte{byte(rnd.Int())}, rnd.IntN(shape.bytes))
-				want = append(want, parts[i]...)
-			}
-			on(t, c.Loop(), func() {
-				if total += c.WriteParts(parts); c.Produced() != int64(total) {
-					t.Errorf("produced %d bytes, want %d", c.Produced(), total)
-				}
-				for _, p := range parts {
-					clear(p)
-				}
-			})
-		}
-		expect(t, nc, string(want))
-	}
-}
-
 func TestEarlyWritesKeepHolds(t *testing.T) {
 	c, nc := connected(t, &funcs{})
 	long := strings.Repeat("x", LargeOutput)
 	on(t, c.Loop(), func() {
 		c.Hold(0)
-		c.WriteParts([][]byte{[]byte(long)})
+		echo(c, []byte(long))
 		if c.EndReplies(); c.Written() != 0 {
 			t.Errorf("%d held bytes were written", c.Written())
 		}

@@ -233,9 +233,6 @@ func (c *Conn) arrived() {
 // hasUnread reports whether the reader may deliver more input.
 func (c *Conn) hasUnread() bool { return len(c.sock.got) > 0 || c.sock.err == nil }
 
-// sendParts writes nothing, because only a goroutine may block on the socket.
-func (*Conn) sendParts([][]byte) int { return 0 }
-
 // flush starts a goroutine that writes the output, unless a write is in flight.
 func (c *Conn) flush() {
 	switch {

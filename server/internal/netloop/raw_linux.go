@@ -46,26 +46,6 @@ func rawSend(fd int32, p []byte) (n int, errno syscall.Errno) {
 	return int(r), 0
 }
 
-// maxSendParts is how many buffers rawSendParts sends.
-const maxSendParts = 32
-
-// rawSendParts is like rawSend, with sendmsg(2).
-func rawSendParts(fd int32, parts [][]byte) (n int, errno syscall.Errno) {
-	var vectors [maxSendParts]unix.Iovec
-	parts = parts[:min(len(parts), len(vectors))]
-	for i, p := range parts {
-		vectors[i].Base = unsafe.SliceData(p)
-		vectors[i].SetLen(len(p))
-	}
-	msg := unix.Msghdr{Iov: &vectors[0]}
-	msg.SetIovlen(len(parts))
-	r, _, errno := unix.RawSyscall(unix.SYS_SENDMSG, uintptr(fd), uintptr(unsafe.Pointer(&msg)), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
-	if errno != 0 {
-		return 0, errno
-	}
-	return int(r), 0
-}
-
 // dupSocket duplicates the descriptor of a net.Conn or net.Listener. The duplicate is unknown to Go's netpoller, and
 // inherits the non-blocking mode.
 func dupSocket(from any) (fd int, err error) {

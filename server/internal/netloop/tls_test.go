@@ -34,7 +34,7 @@ func TestTLS(t *testing.T) {
 		TestPausedPeerGone, TestHalfClosedPeerGetsItsReplies, TestHalfClose, TestCloseAfterFlush, TestSlowReaderGetsItsLastBytes,
 		TestRefused, TestCloseEverywhere, TestHold, TestHoldAtRandom, TestGroupClose, TestAdopt, TestAdoptRevocable, TestDirtyOthers,
 		TestCoalesceDelay, TestCoalesceEndsEarly, TestCoalesceClosedConn, TestWriteOnPanic, TestHeldZeroCopySlowReader,
-		TestInputOutlivesReset, TestWriteParts, TestEarlyWritesKeepHolds, TestRelay)
+		TestInputOutlivesReset, TestEarlyWritesKeepHolds, TestRelay)
 }
 
 // tlsPeer is a TLS client. Its CloseWrite sends close_notify, but no FIN.

@@ -48,14 +48,6 @@ func (c *Conn) send(p []byte) (n int, errno syscall.Errno) {
 	return n, errno
 }
 
-// sendParts makes one attempt to write parts, and returns how many bytes it wrote.
-func (c *Conn) sendParts(parts [][]byte) int {
-	if c.IsTLS() {
-		return 0
-	}
-	return c.checkWrite(rawSendParts(c.sock.fd, parts))
-}
-
 // TryWriteFrom lets another loop write to the socket, which saves waking c's loop. It never blocks, and returns how
 // many bytes count as written; Produced and Written exclude them. The rest of p must be c's next output, whose write
 // also reports any error. The caller must ensure that, throughout the call, c has no backlog and no other writer, and

@@ -315,7 +315,7 @@ func TestRemovalClosesStreamQuietly(t *testing.T) {
 	}
 }
 
-// Effects of some kilobytes are written straight from the stream's buffer, and straddle the replica's reads.
+// Effects of some kilobytes are sent in mid-batch, and straddle the replica's reads.
 func TestMediumEffectsArriveWhole(t *testing.T) {
 	primary, replica := startPair(t, 2, nil)
 	f, ks := primary.to(replica), replica.host.Keyspace

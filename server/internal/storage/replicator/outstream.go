@@ -30,10 +30,9 @@ type outStream struct {
 	full, resumed uint64 // results of sender.Syncs already added to the stats
 	paused        bool   // counted in Replicator.pausedStreams
 
-	conn  *netloop.Conn           // nil while disconnected
-	in    []byte                  // incomplete frame
-	parts [][]byte                // scratch of flush
-	loss  control.DeferredWarning // delayed warning about the last lost connection
+	conn *netloop.Conn           // nil while disconnected
+	in   []byte                  // incomplete frame
+	loss control.DeferredWarning // delayed warning about the last lost connection
 }
 
 const (
@@ -139,9 +138,11 @@ func (s *outStream) flush() {
 		return
 	}
 	some := min(n, streamBacklog-s.conn.Backlog())
-	s.parts = s.sender.Lend(s.parts[:0], some)
-	s.l.usage.Count[stats.ReplOut] += int64(s.conn.WriteParts(s.parts))
-	clear(s.parts)
+	s.conn.Reserve(some)
+	before := len(s.conn.Out)
+	s.conn.Out = s.sender.Take(s.conn.Out, some)
+	s.l.usage.Count[stats.ReplOut] += int64(len(s.conn.Out) - before)
+	s.conn.Dirty()
 	if some < n || s.sender.PreSending() {
 		s.conn.NotifyDrained()
 	}

@@ -36,7 +36,9 @@ func (rt *Router) dispatchStaged(r *request.Request) (_ request.Verdict, downSin
 		if rt.mayHold(r.Size()) && rt.WaitsForCapacity(r.Row, r.Size(), slot) {
 			return request.MustHold, 0
 		}
-		if v := r.Staged.RunInPlace(r); v != request.NeedsTransaction {
+		onHeap := *r // passing r to an interface would make every dispatched request escape
+		v := r.Staged.RunInPlace(&onHeap)
+		if *r = onHeap; v != request.NeedsTransaction {
 			return v, 0
 		}
 	case k == nil || rt.needsNewerMap(r):

@@ -164,8 +164,12 @@ func (s *State) describeLinks(nodes map[ring.NodeID]NodeView) (first []BadLink, 
 	})
 	for _, pair := range pairs {
 		link := BadLink{s.Map.ID(pair[0]), s.Map.ID(pair[1]), links[pair]}
-		if link.State.broken() {
-			cut[link.A], cut[link.B] = true, true
+		// A cut node disconnects its clients. Reports that may describe a restart can prolong a cut, but not begin one.
+		current := !s.Nodes[link.A].linksStale && !s.Nodes[link.B].linksStale
+		for _, end := range []ring.NodeID{link.A, link.B} {
+			if link.State.broken() && (current || s.LastView[end].Cut) {
+				cut[end] = true
+			}
 		}
 		if len(first) < maxBadLinks {
 			first = append(first, link)

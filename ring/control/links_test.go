@@ -140,6 +140,33 @@ func TestNewLeaderDrainsTheSameEnd(t *testing.T) {
 	s.expect(30, "bc:cut ac:good", "b")
 }
 
+// expectCut renews the view, and checks whether a node is told to disconnect its clients.
+func (s *linkScene) expectCut(node string, want bool) {
+	s.t.Helper()
+	view, _ := s.describeNodes(nil, true, false)
+	s.describeLinks(view)
+	if s.LastView = view; view[id(node)].Cut != want {
+		s.t.Fatalf("at %v: %s is cut: %v, want %v", s.Now, node, !want, want)
+	}
+}
+
+func TestReturningPeerDoesNotCutDegradedNode(t *testing.T) {
+	s := newLinkScene(t, "abc")
+	s.expect(3, "bc:slow", "b")
+	s.silent = "c"
+	s.expect(2, "", "b")
+	s.expect(2, "bc:cut", "b")
+	s.expectCut("b", false)
+	s.silent = ""
+	s.expect(1, "bc:cut", "b") // b has not probed c again yet
+	s.expectCut("b", false)
+	s.expect(3, "bc:cut", "b")
+	s.expectCut("b", true)
+	s.tracker.inherit(s.LastView, s.Map, s.Now) // a new leader trusts no report at first
+	s.expect(1, "bc:cut", "b")
+	s.expectCut("b", true)
+}
+
 func TestFurtherLinksCorrectTheChoice(t *testing.T) {
 	s := newLinkScene(t, "abc")
 	s.expect(1, "bc:slow", "")

@@ -19,7 +19,7 @@ type reportOptions struct {
 	draft string // directory for a trial run; "" = the published report
 }
 
-const minReportRounds = 3
+const minReportRounds = 5
 
 func parseReport(args []string, stderr io.Writer) (*reportOptions, error) {
 	o := reportOptions{options: options{subjects: reportSubjects}}

@@ -43,9 +43,19 @@ func workloads(depth, size, clients int, tests ...string) (points []point) {
 	return points
 }
 
+// byOwnDriver returns the same workloads for bench/load, whose pipelines take less CPU time than redis-benchmark's.
+func byOwnDriver(points []point) []point {
+	points = slices.Clone(points)
+	for i := range points {
+		points[i].driver = driverOwn
+	}
+	return points
+}
+
 var (
 	unpipelined = workloads(1, smallValue, fewClients, "get", "set")
 	pipelined   = workloads(16, smallValue, fewClients, "get", "set")
+	deep        = workloads(64, smallValue, fewClients, "get", "set")
 	largeValues = workloads(16, largeValue, fewClients, "get", "set")
 	singleSlot  = workloads(16, smallValue, fewClients, testMulti, testScript)
 
@@ -58,11 +68,9 @@ var (
 // suite defines what the report measures and shows. report.tmpl and view refer to the comparisons by index.
 var suite = []comparison{
 	{"one node", "one-node.svg", subjectNode, []string{subjectRedis, subjectValkey}, slices.Concat(
-		unpipelined, pipelined, workloads(64, smallValue, fewClients, "get", "set"), largeValues, singleSlot)},
-	{"one node", "", subjectNode, []string{subjectMemcached}, []point{
-		{driverOwn, "get", 16, smallValue, fewClients}, {driverOwn, "set", 16, smallValue, fewClients},
-	}},
-	{"three nodes, forwarding", "forwarding.svg", subjectCluster, []string{subjectProxy}, slices.Concat(unpipelined, pipelined, largeValues)},
+		unpipelined, byOwnDriver(pipelined), byOwnDriver(deep), largeValues, singleSlot)},
+	{"one node", "", subjectNode, []string{subjectMemcached}, byOwnDriver(pipelined)},
+	{"three nodes, forwarding", "forwarding.svg", subjectCluster, []string{subjectProxy}, slices.Concat(unpipelined, pipelined, deep, largeValues)},
 	{"three nodes, cluster-aware", "cluster-aware.svg", subjectAware, []string{subjectRedisCluster}, slices.Concat(
 		unpipelined, pipelined, workloads(16, smallValue, manyClients, "get", "set"), largeValues)},
 	{"three nodes", "transactions.svg", subjectApart, []string{subjectRedis}, slices.Concat(

@@ -53,14 +53,14 @@ func renderSynthetic(t *testing.T, changes map[series][]float64) (root string) {
 }
 
 func TestVerdictsFollowResults(t *testing.T) {
-	get, set := pipelined[0], pipelined[1]
+	get, set, ownGet := pipelined[0], pipelined[1], byOwnDriver(pipelined)[0]
 	root := renderSynthetic(t, map[series][]float64{
-		{cell{subjectValkey, get}, metricOps}:     {200_000},
-		{cell{subjectValkey, get}, metricP99}:     {0.25},
-		{cell{subjectNode, get}, metricClientCPU}: {0.95},
-		{cell{subjectCluster, get}, metricOps}:    {90_000, 400_000, 300_000},
-		{cell{subjectAware, get}, metricOps}:      {80_000},
-		{cell{subjectAware, set}, metricOps}:      {20_000},
+		{cell{subjectValkey, ownGet}, metricOps}:     {200_000},
+		{cell{subjectValkey, ownGet}, metricP99}:     {0.25},
+		{cell{subjectNode, ownGet}, metricClientCPU}: {0.95},
+		{cell{subjectCluster, get}, metricOps}:       {90_000, 400_000, 300_000},
+		{cell{subjectAware, get}, metricOps}:         {80_000},
+		{cell{subjectAware, set}, metricOps}:         {20_000},
 	})
 	r, err := loadResults(root)
 	must(t, err)

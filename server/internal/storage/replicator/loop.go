@@ -103,7 +103,7 @@ func (l *Loop) SendEarly() {
 		case f.sender.Pending() < netloop.RelayOutput:
 		case f.l != l:
 			f.postPump()
-		case f.hasRoom():
+		case f.hasCapacity():
 			f.flush()
 		}
 	})

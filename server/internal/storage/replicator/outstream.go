@@ -105,7 +105,7 @@ func (s *outStream) pumpPosted() {
 // pump advances full syncs and flushes pending bytes.
 func (s *outStream) pump() {
 	s.runPreSendCallbacks()
-	if !s.hasRoom() {
+	if !s.hasCapacity() {
 		return
 	}
 	if s.sender.NeedsSync() {
@@ -119,8 +119,8 @@ func (s *outStream) pump() {
 	s.full, s.resumed = full, resumed
 }
 
-// hasRoom reports whether the connection takes more output. If it is full, it calls Drained when it has room again.
-func (s *outStream) hasRoom() bool {
+// hasCapacity reports whether the connection takes more output. If it is full, a call of Drained follows.
+func (s *outStream) hasCapacity() bool {
 	if s.conn == nil || s.conn.Closed() {
 		return false
 	}

@@ -44,6 +44,7 @@ const (
 	angleSteps = 64      // table entries per radian
 	angleMax   = math.Pi // the greatest angle that the table serves
 	angleCount = 202     // table entries up to π
+	smallAngle = 0.0078  // below it, the nearest table entry is 0; it covers distances of up to 99 km
 )
 
 // angleTable holds the sine and cosine of each multiple of 1/angleSteps.
@@ -112,6 +113,9 @@ func sinOf(x float64) float64 {
 	switch {
 	case x == 0, !(math.Abs(x) <= angleMax):
 		return math.Sin(x)
+	case math.Abs(x) < smallAngle: // what sin2 computes, without its terms of zero
+		rest, _ := sinCosRest(x)
+		return x + float64(rest)
 	case x < 0:
 		return -sin2(-x).hi
 	}
@@ -133,6 +137,19 @@ func asinOf(z float64) float64 {
 	if !(z > 0 && z < 1) {
 		return math.Asin(z) // 0, π/2, NaN
 	}
+	if z < smallAngle {
+		// The series decides only if its error cannot change the rounding, so both methods give the same result.
+		const margin = 0x1p-40
+		zz := z * z
+		rest := z * zz * (1.0/6 + float64(zz*(3.0/40+float64(zz*(15.0/336+float64(zz*(105.0/3456)))))))
+		if y := z + float64(rest*(1-margin)); y == z+float64(rest*(1+margin)) {
+			return y
+		}
+	}
+	return asinByNewton(z)
+}
+
+func asinByNewton(z float64) float64 {
 	cos := math.Sqrt((1 - z) * (1 + z))
 	y := math.Atan2(z, cos)
 	s := sin2(y)

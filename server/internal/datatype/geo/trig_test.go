@@ -88,3 +88,20 @@ func TestGeoMathAtTheEdges(t *testing.T) {
 		t.Errorf("asin(1.5) = %v", got)
 	}
 }
+
+// Replicas and journals repeat a search, possibly in another release, so the shortcuts must not change a bit.
+func TestSmallAnglesLikeGeneralMethod(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
+	for i := range 200_000 {
+		x := (1 - rnd.Float64()) * 1.1 * smallAngle
+		if i%2 == 0 {
+			x = math.Ldexp(x, -rnd.IntN(40))
+		}
+		if want := sin2(x).hi; sinOf(x) != want || sinOf(-x) != -want {
+			t.Fatalf("sin(±%v) = %v and %v, want ±%v", x, sinOf(x), sinOf(-x), want)
+		}
+		if got, want := asinOf(x), asinByNewton(x); got != want {
+			t.Fatalf("asin(%v) = %v, want %v", x, got, want)
+		}
+	}
+}

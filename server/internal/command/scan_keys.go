@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"strings"
 
 	"github.com/ringcache/ringcache/internal/glob"
@@ -29,12 +28,9 @@ func newKeyList(pattern, typeName []byte) keyList {
 	return keyList{prefix: prefix, pattern: pattern, typeName: typeName}
 }
 
-// add appends a key of the current slot to w.list, if it matches.
+// add appends a key of the current slot to w.list, if it matches. The keyspace has checked its prefix.
 func (w *slotWalk) add(it store.Item) {
 	l, key := &w.list, it.Key()
-	if len(l.prefix) > 0 && !startsWith(key, l.prefix) {
-		return
-	}
 	if l.typeName != nil {
 		if name := w.c.Table.TypeName(it); len(name) != len(l.typeName) || !strings.EqualFold(name, string(l.typeName)) {
 			return
@@ -48,9 +44,4 @@ func (w *slotWalk) add(it store.Item) {
 	}
 	l.body.Bulk(key)
 	l.keys++
-}
-
-// startsWith is bytes.HasPrefix for a prefix that is not empty. It rejects most keys without a call.
-func startsWith(key, prefix []byte) bool {
-	return len(key) > 0 && key[0] == prefix[0] && bytes.HasPrefix(key, prefix)
 }

@@ -72,7 +72,7 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int) (next uint64, seen i
 // step scans about the given number of keys. The caller must hold the slot's latch.
 func (w *slotWalk) step(keys int) {
 	c := w.c
-	w.from, keys, w.done = c.KS.WalkKeys(w.slot, c.DB, w.from, min(keys, w.left), c.walkClock(), w.add)
+	w.from, keys, w.done = c.KS.WalkKeys(w.slot, c.DB, w.from, min(keys, w.left), c.walkClock(), w.list.prefix, w.add)
 	w.left -= keys
 }
 

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"testing"
@@ -14,11 +15,21 @@ func TestWalkKeysLikeWalk(t *testing.T) {
 			for _, from := range []uint64{0, 1 << 63} {
 				var got, want []ref
 				wantNext, wantDone := ks.Walk(5, 0, from, limit, now+2, func(it Item) { want = append(want, it.r) })
-				next, seen, done := ks.WalkKeys(5, 0, from, limit, now+2, func(it Item) { got = append(got, it.r) })
+				next, seen, done := ks.WalkKeys(5, 0, from, limit, now+2, nil, func(it Item) { got = append(got, it.r) })
 				slices.Sort(got)
 				slices.Sort(want)
 				if sameCursor := next == wantNext && done == wantDone; !sameCursor || seen != len(want) || !slices.Equal(got, want) {
 					t.Fatalf("%d of %d keys from %x: %v up to %x, want %v up to %x", limit, keys, from, got, next, want, wantNext)
+				}
+				for _, prefix := range []string{"key1", "x", "key199 and more"} {
+					got = nil
+					_, counted, _ := ks.WalkKeys(5, 0, from, limit, now+2, []byte(prefix), func(it Item) { got = append(got, it.r) })
+					matching := slices.DeleteFunc(slices.Clone(want), func(r ref) bool {
+						return !bytes.HasPrefix(entry{ks.shardOf(5).mu.pool.at(r)}.key(), []byte(prefix))
+					})
+					if slices.Sort(got); counted != seen || !slices.Equal(got, matching) {
+						t.Fatalf("prefix %q in %d keys: %v of %d, want %v of %d", prefix, keys, got, counted, matching, seen)
+					}
 				}
 			}
 		}

@@ -62,7 +62,7 @@ func (ks *Keyspace) auditShard(index int, sh *shard) error {
 			volatile += a.volatile
 			keys += a.keys
 		}
-		if n := int(sh.keys[db].Load()); n != keys {
+		if n := int(sh.keys[db].load()); n != keys {
 			return fmt.Errorf("database %d: %d keys counted, %d there", db, n, keys)
 		}
 		if n := int(sh.volatile[db].Load()); n != volatile {

@@ -9,7 +9,8 @@ import (
 )
 
 // Keyspace-wide commands must not observe a transaction that may still roll back, not even as an empty slot. A running
-// transaction holds the slot's lock or its latch. So a count is valid only under the latch of an unlocked slot.
+// transaction holds the slot's lock or its latch. So a count is valid only under the latch of an unlocked slot,
+// or if it has not changed since such a read.
 
 // AnyDB stands for all databases in [Keyspace.NextUsed] and [Keyspace.FlushForecast].
 const AnyDB = -1
@@ -43,10 +44,17 @@ func (ks *Keyspace) NextUsed(from, db int, orLocked bool) int {
 // hold no latch.
 func (ks *Keyspace) CountUnlocked(db int, in *slots.Set, onLocked func(slot uint16)) (n int64) {
 	all := in != nil && *in == allSlots
+	trustsMarks := all && !ks.AnyTxnLocked() // a transaction that has unlocked by now has cleared its marks
 	for shard := range uint16(Shards) {
+		keys := &ks.shards[shard].keys[db]
+		if committed, ok := keys.loadCommitted(); ok && trustsMarks {
+			n += committed
+			continue
+		}
 		ks.LockSlot(shard)
 		if all && !ks.AnyTxnLocked() {
-			n += int64(ks.shards[shard].keys[db].Load())
+			keys.markCommitted()
+			n += keys.load()
 		} else {
 			n += ks.countUnlockedInShard(shard, db, in, onLocked)
 		}

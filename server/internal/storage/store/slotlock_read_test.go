@@ -82,3 +82,28 @@ func TestConcurrentLatchedSlotIsNotEmpty(t *testing.T) {
 		}
 	}
 }
+
+// A count is read without the latch only if nothing has changed it, even if the changes cancel out.
+func TestConcurrentCountIgnoresUncommittedChange(t *testing.T) {
+	const slot = 200
+	ks, counted := newKeyspace(Options{Hash: goodHash}), make(chan int64, 1)
+	r := ks.Ref(slot, 0, []byte("k"))
+	if n := ks.CountUnlocked(0, &allSlots, nil); n != 0 {
+		t.Fatalf("%d keys in an empty keyspace", n)
+	}
+	it := ks.Set(r, Item{}, []byte("v"), 0, 0)
+
+	ks.LockSlot(slot)
+	ks.Delete(r, it)
+	go func() { counted <- ks.CountUnlocked(0, &allSlots, nil) }()
+	select {
+	case early := <-counted:
+		counted <- early
+	case <-time.After(20 * time.Millisecond): // only a wrong answer can come sooner
+	}
+	ks.Set(r, Item{}, []byte("v"), 0, 0) // the rollback
+	ks.UnlockSlot(slot)
+	if n, again := <-counted, ks.CountUnlocked(0, &allSlots, nil); n != 1 || again != 1 {
+		t.Errorf("counted %d keys, and then %d, want 1", n, again)
+	}
+}

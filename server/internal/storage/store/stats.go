@@ -132,7 +132,7 @@ func (ks *Keyspace) SlotSizes() *[Slots]SlotSize {
 // DBLen counts the keys of one database, including replica data. It needs no latch.
 func (ks *Keyspace) DBLen(db int) (n int64) {
 	for i := range ks.shards {
-		n += int64(ks.shards[i].keys[db].Load())
+		n += ks.shards[i].keys[db].load()
 	}
 	return n
 }
@@ -176,7 +176,7 @@ func (ks *Keyspace) NthIn(db int, in *slots.Set, n int64) int {
 // nthByShard implements NthIn for all slots. It skips whole shards.
 func (ks *Keyspace) nthByShard(db int, n int64) int {
 	for i := range ks.shards {
-		if keys := int64(ks.shards[i].keys[db].Load()); n >= keys {
+		if keys := ks.shards[i].keys[db].load(); n >= keys {
 			n -= keys
 			continue
 		}
@@ -299,7 +299,8 @@ func (ks *Keyspace) addSlotBytes(sh *shard, slot uint16, db int, delta int) {
 
 // addSlotKeys adjusts a slot's key count and its nonEmpty bit. The caller must hold the latch.
 func (ks *Keyspace) addSlotKeys(slot uint16, db int, delta int32) {
-	ks.shardOf(slot).keys[db].Add(delta)
+	keys := &ks.shardOf(slot).keys[db]
+	keys.store(keys.load() + int64(delta))
 	switch n := ks.dbs[db].Load().counts[slot].Add(delta); {
 	case n == delta && delta > 0:
 		ks.nonEmpty.set(slot)

@@ -130,7 +130,7 @@ type shard struct {
 		number     [maxIntLen]byte // buffer in which Item.Value formats integers
 	}
 	mem      atomic.Int64            // this shard's share of MemoryUsed, in bytes; changed under mu
-	keys     [Databases]atomic.Int32 // sums of the slots' counts; changed under mu
+	keys     [Databases]keyCount     // sums of the slots' counts; changed under mu
 	volatile [Databases]atomic.Int32 // keys with an expiry; changed under mu
 
 	fieldsDue  atomic.Int64 // when to next check for expired hash fields, unix ms; changed under mu
@@ -169,7 +169,7 @@ func (ks *Keyspace) Close() {
 	for db := range ks.dbs {
 		ks.dbs[db].Store(nil)
 		for i := range ks.shards {
-			ks.shards[i].keys[db].Store(0)
+			ks.shards[i].keys[db].store(0)
 		}
 	}
 	ks.maps.close()

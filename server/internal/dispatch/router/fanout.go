@@ -103,6 +103,10 @@ func (rt *Router) fanOut(r *request.Request) (_ request.Verdict, downSince time.
 			rt.Hold(&part, rt.view.HoldDeadline())
 		}
 	}
+	ranOnlyHere := r.Cover == nil && g.HasOnePart() && shares[0].node == rt.view.Self
+	if ranOnlyHere && g.remaining == 0 {
+		rt.spareGather = g
+	}
 	return request.Finished, 0
 }
 

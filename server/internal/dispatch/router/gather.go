@@ -32,6 +32,10 @@ type gather struct {
 	skippedEpoch uint64            // minimum map epoch for retrying the skipped slots
 	minSkipped   int               // smallest size of skipped so far; 0 = none yet
 	until        time.Duration     // monotonic: the command fails unless skipped has shrunk by then
+
+	// The memory of raw and parts, if they are short.
+	shortRaw [96]byte
+	fewParts [3][]byte
 }
 
 // Gone is false for a local client's write, which may be partly applied and must finish. A peer retries by itself.
@@ -124,10 +128,14 @@ func (g *gather) finish(reply []byte) {
 }
 
 func (rt *Router) newGather(r *request.Request, parts int) *gather {
-	return &gather{
-		router: rt, row: r.Row, sink: r.Sink, tag: r.Tag, raw: append([]byte(nil), r.Raw...), Caller: r.Caller,
-		parts: make([][]byte, parts), remaining: parts,
+	g := rt.spareGather
+	if rt.spareGather = nil; g == nil {
+		g = new(gather)
 	}
+	*g = gather{router: rt, row: r.Row, sink: r.Sink, tag: r.Tag, Caller: r.Caller}
+	g.raw, g.parts = append(g.shortRaw[:0], r.Raw...), g.fewParts[:0]
+	g.add(parts)
+	return g
 }
 
 // chooseAtomic gives r its atomic row if --atomic-multikey applies to it. It returns false if that is not known yet.

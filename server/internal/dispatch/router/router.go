@@ -94,6 +94,8 @@ type Router struct {
 	shares    []share   // cache of sharesOf(nil)
 	sharesMap *ring.Map // the map that shares was computed from, or nil
 
+	spareGather *gather // one that finished at once, so that no queue ever referred to it; may be nil
+
 	parts   splitScratch
 	slotBuf []uint16 // backs Request.Slots until the next dispatch
 	posBuf  []int    // likewise, for the indexes of the keys in Request.Args

@@ -277,7 +277,7 @@ func haversine(a, b Point, cosLat float64) (h float64, same bool) {
 	if v == 0 {
 		return 0, true
 	}
-	lat1, lat2 := a.Lat*degree, b.Lat*degree
+	lat1, lat2 := float64(a.Lat*degree), float64(b.Lat*degree)
 	u := sinOf((lat2 - lat1) / 2)
 	return float64(u*u) + float64(cosLat*cosOf(lat2)*v*v), false
 }

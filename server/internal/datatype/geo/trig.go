@@ -22,7 +22,7 @@ func twoSum(a, b float64) float2 {
 
 // twoProduct returns a*b exactly.
 func twoProduct(a, b float64) float2 {
-	p := a * b
+	p := float64(a * b)
 	return float2{p, math.FMA(a, b, -p)}
 }
 

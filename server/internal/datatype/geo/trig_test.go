@@ -89,7 +89,7 @@ func TestGeoMathAtTheEdges(t *testing.T) {
 	}
 }
 
-// Replicas and journals repeat a search, possibly in another release, so the shortcuts must not change a bit.
+// STOREDIST exposes every digit, so the shortcuts must not change a bit.
 func TestSmallAnglesLikeGeneralMethod(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	for i := range 200_000 {

@@ -101,13 +101,25 @@ func (s *State) eachLink(fn func(from, to ring.Index, state LinkState)) {
 
 // aliveByTestimony returns, by node index, whether the node reports to the leader or has a working link to one that
 // does.
-func (s *State) aliveByTestimony() []bool {
+func (s *State) aliveByTestimony() []bool { return s.aliveBy(LinkState.works) }
+
+// surelyAlive is like aliveByTestimony, but ignores slow links: a link to a dead node stays slow until it is cut.
+func (s *State) surelyAlive() []bool {
+	return s.aliveBy(func(state LinkState) bool { return state == LinkGood })
+}
+
+func (s *State) aliveBy(testifies func(LinkState) bool) []bool {
 	alive := make([]bool, len(s.Map.Nodes))
 	for i := range alive {
 		_, alive[i] = s.recentLinks(s.Map.Nodes[i].ID, s.NodeTimeout)
 	}
-	s.eachLink(func(_, to ring.Index, state LinkState) { alive[to] = alive[to] || state.works() })
+	s.eachLink(func(_, to ring.Index, state LinkState) { alive[to] = alive[to] || testifies(state) })
 	return alive
+}
+
+// mayBeStale reports whether a link's state may describe the past absence of an end. An absent node does not look slow.
+func (s *State) mayBeStale(pair nodePair, state LinkState) bool {
+	return state.broken() && (s.Nodes[s.Map.ID(pair[0])].linksStale || s.Nodes[s.Map.ID(pair[1])].linksStale)
 }
 
 // badLinks returns the bad links between live nodes, each with the worse state of its two directions. It is never nil.
@@ -125,8 +137,7 @@ func (s *State) badLinks() linkSet {
 	maps.DeleteFunc(links, func(pair nodePair, state LinkState) bool {
 		a, b := s.Nodes[s.Map.ID(pair[0])], s.Nodes[s.Map.ID(pair[1])]
 		known := a.Degraded || b.Degraded
-		mayBeStale := state.broken() && (a.linksStale || b.linksStale) // an absent node does not look slow
-		return !alive[pair[0]] || !alive[pair[1]] || mayBeStale && !known
+		return !alive[pair[0]] || !alive[pair[1]] || s.mayBeStale(pair, state) && !known
 	})
 	return links
 }
@@ -162,11 +173,15 @@ func (s *State) describeLinks(nodes map[ring.NodeID]NodeView) (first []BadLink, 
 	pairs := slices.SortedFunc(maps.Keys(links), func(a, b nodePair) int {
 		return cmp.Or(cmp.Compare(a[0], b[0]), cmp.Compare(a[1], b[1]))
 	})
+	var alive []bool
+	if len(pairs) > 0 {
+		alive = s.surelyAlive()
+	}
 	for _, pair := range pairs {
 		link := BadLink{s.Map.ID(pair[0]), s.Map.ID(pair[1]), links[pair]}
-		// A cut node disconnects its clients. Reports that may describe a restart can prolong a cut, but not begin one.
-		current := !s.Nodes[link.A].linksStale && !s.Nodes[link.B].linksStale
-		for _, end := range []ring.NodeID{link.A, link.B} {
+		// A cut node disconnects its clients. Reports that may describe an outage can prolong a cut, but not begin one.
+		for k, end := range []ring.NodeID{link.A, link.B} {
+			current := alive[pair[1-k]] && !s.mayBeStale(pair, link.State)
 			if link.State.broken() && (current || s.LastView[end].Cut) {
 				cut[end] = true
 			}
@@ -175,10 +190,12 @@ func (s *State) describeLinks(nodes map[ring.NodeID]NodeView) (first []BadLink, 
 			first = append(first, link)
 		}
 	}
-	for id := range cut {
-		node := nodes[id]
-		node.Cut = node.Degraded
-		nodes[id] = node
+	awaitsReports := s.Now-s.LeaderSince < linkTimeout(s.NodeTimeout) // a new leader knows no links yet
+	for id, node := range nodes {
+		if cut[id] || awaitsReports && s.LastView[id].Cut {
+			node.Cut = node.Degraded
+			nodes[id] = node
+		}
 	}
 	return first, len(links)
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/ports"
 )
 
 // Names of the systems under test, for -subjects.
@@ -240,14 +241,14 @@ func threadFlags(threads int) []string {
 
 // startRingcache starts a cluster and waits until it is ready.
 func (s *subject) startRingcache(ctx context.Context, cached string, nodes int, flags []string) error {
-	ports := freePorts(nodes)
-	s.port = ports[0]
-	for _, port := range ports {
+	free := freePorts(nodes)
+	s.port = free[0]
+	for _, port := range free {
 		if err := s.addNode(cached, port, flags); err != nil {
 			return err
 		}
 	}
-	for _, port := range ports {
+	for _, port := range free {
 		if err := s.await(ctx, port, func(ctx context.Context, c *client.Conn) error { return ready(ctx, c, nodes) }); err != nil {
 			return err
 		}
@@ -304,22 +305,16 @@ const (
 
 // freePorts finds n ports that are free now, whose TLS ports, shard ports and bus ports are free as well.
 func freePorts(n int) []int {
-	var ports []int
-	for len(ports) < n {
+	var free []int
+	for len(free) < n {
 		port := lowestPort + rand.IntN(highestPort-lowestPort)
-		if !slices.Contains(ports, port) && isFreeForNode(port) && isFreeForNode(port+tlsPortOffset) {
-			ports = append(ports, port)
+		if !slices.Contains(free, port) && isFreeForNode(port) && isFreeForNode(port+tlsPortOffset) {
+			free = append(free, port)
 		}
 	}
-	return ports
+	return free
 }
 
 func isFreeForNode(port int) bool { return isFree(port) && isFree(port+5500) && isFree(port+10000) }
 
-func isFree(port int) bool {
-	l, err := net.Listen("tcp", addr(port))
-	if err == nil {
-		l.Close()
-	}
-	return err == nil
-}
+func isFree(port int) bool { return ports.Probe(addr(port)) == nil }

@@ -42,8 +42,7 @@ func (l *local) addDashboard(free func(port int) bool) {
 
 // canListen reports whether a loopback port is free now. ports.Available also accepts one that a node must wait for.
 func canListen(port int) bool {
-	l, err := net.Listen("tcp", net.JoinHostPort(loopback, strconv.Itoa(port)))
-	return err == nil && l.Close() == nil
+	return ports.Probe(net.JoinHostPort(loopback, strconv.Itoa(port))) == nil
 }
 
 // checkHTTPPorts returns an error if an HTTP port collides with a client, shard or bus port.

@@ -66,13 +66,7 @@ func Listen(ctx context.Context, log *slog.Logger, addr string, listen func() er
 // Await waits until all addrs can be bound. A node calls it before joining, so that it gets no slots while unreachable.
 func Await(ctx context.Context, log *slog.Logger, addrs []string) error {
 	for _, addr := range addrs {
-		if err := Listen(ctx, log, addr, func() error {
-			l, err := net.Listen("tcp", addr)
-			if err == nil {
-				err = l.Close()
-			}
-			return err
-		}); err != nil {
+		if err := Listen(ctx, log, addr, func() error { return Probe(addr) }); err != nil {
 			return err
 		}
 	}
@@ -154,10 +148,9 @@ func Available(addr string) bool {
 
 // AvailableTCP is Available for a port that is not used for UDP, such as a shard port, whose UDP side Reserve holds.
 func AvailableTCP(addr string) bool {
-	t, err := net.Listen("tcp", addr)
-	if err != nil {
-		holder, _ := portHolder(os.DirFS("/"), addr)
-		return !errors.Is(err, syscall.EADDRINUSE) || holder != ""
+	if !errors.Is(Probe(addr), syscall.EADDRINUSE) {
+		return true
 	}
-	return t.Close() == nil
+	holder, _ := portHolder(os.DirFS("/"), addr)
+	return holder != ""
 }

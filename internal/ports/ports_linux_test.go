@@ -63,6 +63,26 @@ func TestPortOfAConnection(t *testing.T) {
 	}
 }
 
+// A wildcard address is free until a server has its port at any address.
+func TestProbeWildcards(t *testing.T) {
+	port := reservedPort(t)
+	check := func(port int, want error) {
+		t.Helper()
+		for _, host := range []string{"", "0.0.0.0", "::"} {
+			if err := Probe(hostPort(host, port)); !errors.Is(err, want) {
+				t.Errorf("host %q: %v, want %v", host, err, want)
+			}
+		}
+	}
+	check(0, nil) // any free port: the reserved one is known to be free only on loopback
+	server, err := net.Listen("tcp", hostPort("127.0.0.1", port))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	check(port, syscall.EADDRINUSE)
+}
+
 // TestPortHolder parses valid and malformed contents of /proc/net/tcp.
 func TestPortHolder(t *testing.T) {
 	for table, want := range map[string]string{

@@ -53,11 +53,9 @@ func Reserve(host string, n int) (first int, release func(), err error) {
 // isFree reports whether a node with this client port could open all its ports now.
 func isFree(host string, port int) bool {
 	for _, offset := range []int{0, shard, bus} {
-		l, err := net.Listen("tcp", hostPort(host, port+offset))
-		if err != nil {
+		if Probe(hostPort(host, port+offset)) != nil {
 			return false
 		}
-		l.Close()
 	}
 	c, err := net.ListenPacket("udp", hostPort(host, port+bus))
 	return err == nil && c.Close() == nil

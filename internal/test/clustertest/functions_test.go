@@ -173,5 +173,6 @@ func downgradeTo(t *testing.T, former string) {
 	n.Stop()
 	n.program = former
 	n.Start()
+	(&Cluster{t: t, Nodes: []*Node{n}}).WaitReady()
 	mustDo(t, n.Client(), "set", "key", "value")
 }

@@ -21,6 +21,8 @@ const (
 var buildingRelease sync.Mutex
 
 // buildRelease returns the path of cached as it was at a commit. It builds each commit once per test binary.
+//
+// Wait for the status of such a node before sending it commands: 0.2.0 and 0.3.0 can reset a connection as they start.
 func buildRelease(t testing.TB, commit string) string {
 	t.Helper()
 	program := Tool(t, "cached-"+commit)

@@ -51,11 +51,9 @@ func newShardPort(log *slog.Logger, cfg *config.Config, dir *control.Dir, self *
 		return p
 	}
 	for _, addr := range cfg.AddrsAt(p.port) {
-		l, err := net.Listen("tcp", addr)
-		if err != nil {
+		if ports.Probe(addr) != nil {
 			return p
 		}
-		l.Close()
 	}
 	p.open.Store(true)
 	return p

@@ -38,7 +38,7 @@ func TestProbePredictsListen(t *testing.T) {
 	port := reservedPort(t)
 	hosts := []string{"127.0.0.1", "127.0.0.2", "::ffff:127.0.0.1", "::1", "localhost", "fe80::1%lo", "fe80::1%1"}
 	for _, taken := range hosts {
-		t.Run("beside "+taken, func(t *testing.T) {
+		t.Run("server at "+taken, func(t *testing.T) {
 			// If the machine lacks the address, the port stays free.
 			if server, err := net.Listen("tcp", hostPort(taken, port)); err == nil {
 				defer server.Close()

@@ -8,8 +8,9 @@ import (
 	"runtime/debug"
 )
 
-// Number is the version of this source tree. It must match the latest release in CHANGELOG.md.
-const Number = "0.3.0"
+// Number is the version of this source tree. It is the latest release in CHANGELOG.md, or between releases the next
+// one with the suffix -dev.
+const Number = "0.5.0-dev"
 
 const (
 	module       = "github.com/ringcache/ringcache"
@@ -19,8 +20,8 @@ const (
 // pseudoVersion matches the end of a module version such as v0.0.0-20260102150405-0123456789ab.
 var pseudoVersion = regexp.MustCompile(`[-.][0-9]{14}-([0-9a-f]{12})$`)
 
-// String returns Number, with the commit as build metadata if the build recorded it: 0.3.0, 0.3.0+1a2b3c4d, or
-// 0.3.0+1a2b3c4d.dirty if there were uncommitted changes.
+// String returns Number, with the commit as build metadata if the build recorded it: 0.5.0, 0.5.0+1a2b3c4d, or
+// 0.5.0+1a2b3c4d.dirty if there were uncommitted changes.
 func String() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		return Number + metadata(info)

@@ -4,6 +4,7 @@ import (
 	"os"
 	"regexp"
 	"runtime/debug"
+	"strings"
 	"testing"
 )
 
@@ -12,9 +13,15 @@ func TestChangelogHasThisVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The section "Unreleased" may precede the releases.
-	if got := string(regexp.MustCompile(`(?m)^## \d\S*`).Find(text)); got != "## "+Number {
-		t.Errorf("the latest release in CHANGELOG.md is %q, want version %s", got, Number)
+	want := "## " + Number
+	if next, isDev := strings.CutSuffix(Number, "-dev"); isDev {
+		want = "## Unreleased"
+		if strings.Contains(string(text), "\n## "+next+" ") {
+			t.Errorf("the version is %s, but CHANGELOG.md has released %s", Number, next)
+		}
+	}
+	if got := string(regexp.MustCompile(`(?m)^## \S*`).Find(text)); got != want {
+		t.Errorf("CHANGELOG.md begins with %q, want %q for version %s", got, want, Number)
 	}
 }
 

@@ -15,6 +15,7 @@ const (
 	release010 = "36bd10875f8f42feade4f6c41cd836b9a4eeb10a"
 	release020 = "12e384e5a6aedcd8c84a45b5ba92b89f4d9d8641"
 	release030 = "62c9a11da4ce47e34dda6209114f79c7446c33bd"
+	release040 = "39d8e07a1275ff4d6616de65b4c0931a398bbab7" // calls itself 0.3.0
 )
 
 // buildingRelease is held during a build, so that tests that need the same release wait for it.

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // upgradeKeys is the number of keys written before the upgrade, in addition to the load's.
@@ -46,6 +48,12 @@ func TestUpgrade(t *testing.T) {
 		{release030, "transactions", upgradePipelinesFrom},
 		{release030, "journal", loadJournalOf},
 		{release030, "types", valueTypesExclude},
+		{release040, "load", upgradeWithPipelinesFrom},
+		{release040, "journal", loadJournalOf},
+		{release040, "transactions", func(t *testing.T, former string) {
+			testenv.SoakOnly(t, "the case of 0.3.0 has the same workloads")
+			upgradeTransactionsFrom(t, former)
+		}},
 	} {
 		t.Run(c.from[:8]+"/"+c.name, func(t *testing.T) {
 			parallel(t)
@@ -148,6 +156,14 @@ func upgradePersistentFrom(t *testing.T, former string) {
 		checkCatalog(n)
 		checkImportLeases(t, n, n == last)
 	})
+}
+
+// upgradeWithPipelinesFrom upgrades a cluster that has journals, a user and a function, while old and new nodes send
+// each other deep pipelines in batches.
+func upgradeWithPipelinesFrom(t *testing.T, former string) {
+	f := startRelease(t, former, "--appendonly", "yes")
+	f.workloads = []workload{deepPipelinesWorkload}
+	f.upgradeUnderLoad(fillCatalog(t, f.c.Nodes[0]))
 }
 
 // loadJournalOf stops all nodes of a release before it upgrades them, so that keys can only come from their journals.

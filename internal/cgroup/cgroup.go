@@ -33,13 +33,24 @@ func (m Machine) Within(root fs.FS) Machine {
 		}
 	}
 	for _, dir := range groupDirs(root, "memory") {
-		for _, file := range []string{"/memory.max", "/memory.limit_in_bytes"} {
-			if limit := readInt(root, dir+file, 0); limit > 0 && limit < cmp.Or(m.Memory, unlimited) {
+		for _, limit := range memoryLimits(root, dir) {
+			if limit > 0 && limit < cmp.Or(m.Memory, unlimited) {
 				m.Memory = limit
 			}
 		}
 	}
 	return m
+}
+
+// memoryLimits returns the memory limits of one group, with 0 for those that are not set.
+func memoryLimits(root fs.FS, dir string) []int64 {
+	if limit := readInt(root, dir+"/memory.limit_in_bytes", 0); limit > 0 {
+		// Only cgroup v1 reveals the limits of ancestors that are not mounted in a container.
+		return []int64{limit, readStat(root, dir+"/memory.stat", "hierarchical_memory_limit")}
+	}
+	// Above memory.high, the kernel throttles the process until it has reclaimed memory. Without swap it cannot, and the
+	// node hangs. The soft limit of cgroup v1 does not throttle.
+	return []int64{readInt(root, dir+"/memory.max", 0), readInt(root, dir+"/memory.high", 0)}
 }
 
 // groupDirs returns the directories of a controller for the process's group and all its ancestors.
@@ -66,6 +77,18 @@ func groupDirs(root fs.FS, controller string) (dirs []string) {
 		}
 	}
 	return dirs
+}
+
+// readStat returns the positive value of a name in a file with one name and value per line, or 0.
+func readStat(root fs.FS, file, name string) int64 {
+	text, _ := fs.ReadFile(root, file)
+	for line := range strings.Lines(string(text)) {
+		if value, ok := strings.CutPrefix(line, name+" "); ok {
+			n, _ := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
+			return max(0, n)
+		}
+	}
+	return 0
 }
 
 // readInt returns the given zero-based field of a file as a positive integer, or 0 if it is not one.

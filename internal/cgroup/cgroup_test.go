@@ -20,9 +20,23 @@ func TestMachine(t *testing.T) {
 			"proc/self/cgroup": "4:cpu,cpuacct:/docker/x\n3:memory:/docker/x\nodd\n", top + "cpu,cpuacct/cpu.cfs_quota_us": "250000",
 			top + "cpu,cpuacct/cpu.cfs_period_us": "100000", top + "memory/memory.limit_in_bytes": "8192",
 		}, Machine{2.5, 8192}},
+		"version 2, with memory.high": {map[string]string{
+			"proc/self/cgroup": "0::/a\n", top + "a/memory.max": "9000", top + "a/memory.high": "8192\n",
+		}, Machine{8, 8192}},
+		"version 2, with memory.high above": {map[string]string{
+			"proc/self/cgroup": "0::/a/b\n", top + "a/b/memory.max": "max", top + "a/b/memory.high": "max", top + "a/memory.high": "4096",
+		}, Machine{8, 4096}},
+		"version 1, with a limit above": {map[string]string{
+			"proc/self/cgroup": "3:memory:/a/b\n", top + "memory/a/b/memory.limit_in_bytes": "9223372036854771712",
+			top + "memory/a/memory.limit_in_bytes": "4096", top + "memory/a/b/memory.soft_limit_in_bytes": "1024",
+		}, Machine{8, 4096}},
+		"version 1, with a limit above that is not mounted": {map[string]string{
+			"proc/self/cgroup": "3:memory:/pod/x\n", top + "memory/memory.limit_in_bytes": "9223372036854771712",
+			top + "memory/memory.stat": "rss 100\nhierarchical_memory_limit 4096\nhierarchical_memsw_limit 2048\n",
+		}, Machine{8, 4096}},
 		"version 1 without limits": {map[string]string{
 			"proc/self/cgroup": "4:cpu:/\n3:memory:/\n", top + "cpu/cpu.cfs_quota_us": "-1", top + "cpu/cpu.cfs_period_us": "100000",
-			top + "memory/memory.limit_in_bytes": "9223372036854771712",
+			top + "memory/memory.limit_in_bytes": "9223372036854771712", top + "memory/memory.stat": "hierarchical_memory_limit 9223372036854771712\n",
 		}, Machine{8, 1 << 30}},
 	} {
 		root := fstest.MapFS{}

@@ -45,7 +45,7 @@ func (c *Ctx) ExceedsMaxMemory(n int) bool {
 	if limit := c.Node.MaxMemory(); limit > 0 && int64(n) > limit {
 		return true
 	}
-	return n >= longArgument && c.KS.Footprint()+int64(n) > c.Node.MaxFootprint()
+	return n >= longArgument && c.KS.Footprint()+c.KS.Overhead().Total()+int64(n) > c.Node.MaxFootprint()
 }
 
 // Exists reports whether the key exists. If not, only Replace and Notify may be called.

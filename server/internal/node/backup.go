@@ -41,7 +41,7 @@ const codeNoStream = "NOSTREAM "
 
 func (s *Server) startBackups() {
 	s.backups = backupstream.New(backupstream.Options{
-		Source: s.replicator, MemoryUsed: s.opt.Keyspace.MemoryUsed, Context: s.ctx, Go: s.wg.Go,
+		Source: s.replicator, MemoryUsed: s.opt.Keyspace.KeyBytes, Context: s.ctx, Go: s.wg.Go,
 	})
 	rpc.HandleTopic(s.opt.RPC, backupTopic, func(_ context.Context, _ ring.NodeID, q backupRequest) (backupReply, error) {
 		return s.serveBackup(q), nil

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 )
 
 // newBroker creates the event broker, and makes handoffs wait for the delivery of its events.
@@ -18,8 +19,8 @@ func (s *Server) newBroker() *broker.Broker {
 	}
 	b := broker.New(broker.Options{
 		Self: s.opt.Self.ID, NodeTimeout: s.replicator.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log, Map: s.opt.Cluster.Map, Level: s.level, Dial: dial,
-		Warmed: s.opt.Cluster.Kick,
-		Down:   func(id ring.NodeID) bool { return s.opt.Cluster.View().StateOf(id, s.opt.Self.ID) == control.StateDown },
+		Warmed: s.opt.Cluster.Kick, Memory: s.opt.Keyspace.Overhead().Account(overhead.Subscriptions),
+		Down: func(id ring.NodeID) bool { return s.opt.Cluster.View().StateOf(id, s.opt.Self.ID) == control.StateDown },
 	})
 	s.ownership.EventsDelivered = b.DeliveryCheck
 	return b

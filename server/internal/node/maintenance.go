@@ -3,7 +3,9 @@ package node
 import (
 	"time"
 
+	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/sizing"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
@@ -75,6 +77,7 @@ func (s *Server) maintain() {
 
 // maintenanceStep runs one time slice of maintenance, and reports whether work remains.
 func (s *Server) maintenanceStep(now int64) (more bool) {
+	s.limitOverhead()
 	if s.clusterView.Paused() == command.NoPause { // keys must not change during CLIENT PAUSE
 		began := clock.Tick()
 		more = s.memory.Slice(now)
@@ -83,8 +86,18 @@ func (s *Server) maintenanceStep(now int64) (more bool) {
 	if s.executor.Waiters.HasReady() { // a command is blocked on a key that was just removed
 		s.loops[0].ev.Post(noop)
 	}
+	more = s.tracking.Trim() || more
 	more = s.ownership.DropStale(maxmemory.SliceBudget) || more
 	return s.memory.Reclaim(s.opt.Cluster.Map().Rebalance.Running()) || more
+}
+
+// limitOverhead tells the keyspace's overhead the current limits. Without maxmemory, its shares follow the advised one.
+func (s *Server) limitOverhead() {
+	limit := s.settings.Load().MaxMemory
+	if memory := cgroup.Current().Memory; memory > 0 && (limit <= 0 || limit > memory) {
+		limit = sizing.Advised(memory)
+	}
+	s.opt.Keyspace.Overhead().SetLimits(limit, (*node)(s).MaxFootprint())
 }
 
 // catchUp runs maintenance on a slot between two of its transactions, and reports whether work remains.

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 	"github.com/ringcache/ringcache/server/internal/transaction/longscript"
 )
 
@@ -68,7 +69,7 @@ func (s *Server) handOverFunctions(ctx context.Context) bool {
 func (s *Server) newScriptRegistry() *registry.Registry {
 	opt := registry.Options{ // One extra loop for the transaction driver, which also runs short scripts.
 		Self: s.opt.Self.ID, Loops: s.opt.Loops + 1, Context: s.ctx, Go: s.wg.Go, Wake: s.ownership.WakeAll, Timeout: s.replicator.Options().NodeTimeout, Logger: s.log,
-		Memory: cgroup.Current().Memory, Catalog: s.opt.Functions,
+		Memory: cgroup.Current().Memory, Catalog: s.opt.Functions, Account: s.opt.Keyspace.Overhead().Account(overhead.Scripts),
 	}
 	if s.opt.CallScripts != nil {
 		opt.Cluster = (*scriptPeers)(s)

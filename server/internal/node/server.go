@@ -222,6 +222,7 @@ func New(opt Options) (*Server, error) {
 		Keyspace: opt.Keyspace, Limit: (*node)(s).MaxMemory, Leased: s.leased, Map: s.replicator.Map, PrimarySlots: s.replicator.Primary, Retry: s.ownership.WakeAll, RequestEviction: opt.RemoteEvict,
 	})
 	s.settings.Store(&opt.Settings)
+	s.limitOverhead()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.sessions.Context, s.sessions.Logger, s.sessions.Table, s.sessions.Replicator, s.sessions.Settings = s.ctx, s.log, opt.Table, s.replicator, &s.settings
 	s.sessions.Loops, s.sessions.Files, s.sessions.LeaseUntil = opt.Loops, openFileLimit(), opt.Cluster.LeaseUntil
@@ -334,6 +335,7 @@ func (s *Server) Apply(set Settings) {
 	if old.MaxClients != set.MaxClients {
 		s.sessions.LogMaxClients()
 	}
+	s.limitOverhead()
 	if set.MaxMemory > 0 && (old.MaxMemory <= 0 || set.MaxMemory < old.MaxMemory) {
 		s.memory.LimitLowered()
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/observe/serial"
 	"github.com/ringcache/ringcache/server/internal/push/tracking"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 )
 
 // topicRedirect asks a node to make the client with a given ID a REDIRECT target, if that client is connected there.
@@ -18,7 +19,8 @@ func (s *Server) newTracking() *tracking.Tracker {
 	rpc.HandleTopic(s.opt.RPC, topicRedirect, func(_ context.Context, from ring.NodeID, id uint64) (bool, error) {
 		return slices.Contains(slices.Collect(perLoop(s, func(l *loop) bool { return l.sessions.SetRedirectTarget(id, from) })), true), nil
 	})
-	return tracking.New(s.opt.Self.ID, s.broker, func() int { return s.settings.Load().TrackedKeys })
+	limit := func() int { return s.settings.Load().TrackedKeys }
+	return tracking.New(s.opt.Self.ID, s.broker, limit, s.opt.Keyspace.Overhead().Account(overhead.Tracking))
 }
 
 // Tracking implements command.TrackingNode.

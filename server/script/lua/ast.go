@@ -151,6 +151,7 @@ type chunk struct {
 	short      string // name used in runtime errors
 	syntaxName string // name used in syntax errors
 	size       int    // bytes charged to the run; 0 unless compiled by load or loadstring
+	tokens     int    // how many the parser has read
 	mark       uint32
 	onGlobal   func(name string) // if set, the parser reports each use of a global
 }

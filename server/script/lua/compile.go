@@ -46,6 +46,12 @@ func Compile(source, name string) (*Code, error) {
 // Code is a compiled chunk. Concurrent runs may share it.
 type Code struct{ main *proto }
 
+// tokenBytes is the typical memory of compiled code per token.
+const tokenBytes = 80
+
+// Bytes estimates the memory of the code, without the text of its source and constants.
+func (c *Code) Bytes() int { return c.main.chunk.tokens * tokenBytes }
+
 // compile parses and compiles source. Both passes call check for each statement, which may panic to abort.
 func compile(source string, ch *chunk, check func()) (*Code, error) {
 	fn, err := parse(source, ch, check)

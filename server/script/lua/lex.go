@@ -106,6 +106,7 @@ func (l *lexer) fail(format string, args ...any) {
 
 func (l *lexer) advance() {
 	l.last = l.line
+	l.chunk.tokens++
 	if l.ahead.token != tokenEOF {
 		l.cur, l.ahead = l.ahead, lexeme{token: tokenEOF}
 		return

@@ -103,12 +103,12 @@ func memoryStats(c *command.Ctx) {
 	writeName(c, "clients.normal").Int(s.ClientBuffers)
 	writeName(c, "cluster.links").Int(s.LinkBuffers)
 	writeName(c, "aof.buffer").Int(0)
-	writeName(c, "lua.caches").Int(0)
+	writeName(c, "lua.caches").Int(s.Memory.Overhead.Scripts)
 	writeName(c, "functions.caches").Int(0)
 	for i := range s.Databases {
 		if n := s.Databases[i].Keys; n > 0 {
 			writeName(c, "db."+strconv.Itoa(i)).Map(3)
-			writeName(c, "overhead.hashtable.main").Int(int64(float64(s.MemoryOverhead) * ratio(n, keys)))
+			writeName(c, "overhead.hashtable.main").Int(int64(float64(s.MemoryOverhead-s.Memory.Overhead.Total()) * ratio(n, keys)))
 			writeName(c, "overhead.hashtable.expires").Int(0)
 			writeName(c, "overhead.hashtable.slot-to-keys").Int(0)
 		}
@@ -143,7 +143,8 @@ func memoryMallocStats(c *command.Ctx) {
 type fragmentation struct{ allocated, active, resident int64 }
 
 func fragmentationOf(s *stats.Snapshot) fragmentation {
-	return fragmentation{s.MemoryUsed + s.GoHeapInUse, s.Memory.Active + s.GoHeapInUse, s.Memory.Resident + s.GoHeapSys}
+	keys := s.MemoryUsed - s.Memory.Overhead.Total() // the overhead is part of the heap
+	return fragmentation{keys + s.GoHeapInUse, s.Memory.Active + s.GoHeapInUse, s.Memory.Resident + s.GoHeapSys}
 }
 
 // Thresholds of MEMORY DOCTOR, as in Redis.

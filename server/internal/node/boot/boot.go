@@ -217,7 +217,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	}
 	// Keys can fill maxmemory faster than the heap gives memory back. A maxmemory that cannot fit must not starve it.
 	advised := sizing.Advised(cgroup.Current().Memory)
-	defer o.OnKeyspace(func() int64 { return max(keyspace.Footprint(), min(int64(settings.Load().MaxMemory), advised)) })()
+	defer o.OnKeyspace(func() int64 { // the overhead is on the heap, and takes its part of maxmemory from the keys
+		return max(keyspace.Footprint(), min(int64(settings.Load().MaxMemory), advised)-keyspace.Overhead().Total())
+	})()
 
 	var warn busWarning
 	ctl, err := control.Start(control.Config{

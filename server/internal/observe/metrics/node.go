@@ -65,8 +65,13 @@ func memoryFamilies() []family {
 		})
 	}
 	return []family{
-		gauge("memory_used_bytes", "Memory used by primary and replica data, which maxmemory limits.", func(s *Snapshot) int64 { return s.MemoryUsed }),
-		gauge("memory_peak_bytes", "Peak memory used by primary and replica data.", func(s *Snapshot) int64 { return s.MemoryPeak }),
+		gauge("memory_used_bytes", "Memory used by primary and replica data and by the overhead, which maxmemory limits.", func(s *Snapshot) int64 { return s.MemoryUsed }),
+		gauges("memory_overhead_bytes", "Used memory that is not keys, by use: tracking, subscriptions or scripts.", []string{"of"}, func(s *Snapshot, add adder) {
+			add(float64(s.Memory.Overhead.Tracking), "tracking")
+			add(float64(s.Memory.Overhead.Subscriptions), "subscriptions")
+			add(float64(s.Memory.Overhead.Scripts), "scripts")
+		}),
+		gauge("memory_peak_bytes", "Peak of the used memory.", func(s *Snapshot) int64 { return s.MemoryPeak }),
 		gauge("memory_limit_bytes", "The maxmemory setting, or 0 for no limit.", func(s *Snapshot) int64 { return s.MaxMemory }),
 		gauge("memory_machine_bytes", "Memory of the machine, or the container's limit if that is lower. 0 if unknown.", func(s *Snapshot) int64 { return s.MemorySystem }),
 		gauges("memory_buffers_bytes", "Memory in the connection buffers of clients, peers or replicas.", []string{"of"}, func(s *Snapshot, add adder) {

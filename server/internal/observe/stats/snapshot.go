@@ -41,7 +41,7 @@ type Snapshot struct {
 	InFlight           int // requests sent to other nodes that have no reply yet
 
 	Memory         store.Memory // keyspace memory, including replica slots
-	MemoryUsed     int64        // keyspace bytes; same as Memory.Used
+	MemoryUsed     int64        // bytes that count toward maxmemory: Memory.Used and Memory.Overhead
 	MemoryPeak     int64        // highest MemoryUsed so far
 	MemoryOverhead int64        // bytes of MemoryUsed that are neither keys nor values
 	MemoryRSS      int64        // resident bytes of the process

@@ -54,6 +54,9 @@ func (s *Snapshot) addMemory(o *Snapshot) {
 	s.Memory.Pending += o.Memory.Pending
 	s.Memory.Released += o.Memory.Released
 	s.Memory.Moving += o.Memory.Moving
+	s.Memory.Overhead.Tracking += o.Memory.Overhead.Tracking
+	s.Memory.Overhead.Subscriptions += o.Memory.Overhead.Subscriptions
+	s.Memory.Overhead.Scripts += o.Memory.Overhead.Scripts
 	s.MemoryUsed += o.MemoryUsed
 	s.MemoryPeak += o.MemoryPeak
 	s.MemoryOverhead += o.MemoryOverhead

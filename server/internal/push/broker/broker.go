@@ -14,9 +14,10 @@ import (
 	"github.com/ringcache/ringcache/internal/loglimit"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 )
 
-// Options configures a [Broker]. All fields are required.
+// Options configures a [Broker]. All fields but Memory are required.
 type Options struct {
 	Self        ring.NodeID
 	NodeTimeout time.Duration
@@ -28,6 +29,7 @@ type Options struct {
 	Down        func(ring.NodeID) bool // reports whether the leader considers a node down
 	Warmed      func()                 // called when [Broker.Warming] turns false; must not block
 	Dial        bus.Dialer
+	Memory      *overhead.Account // counts the subscriptions
 }
 
 // Broker routes events to and from other nodes. It is safe for concurrent use, also under a shard latch.
@@ -65,13 +67,16 @@ func New(opt Options) *Broker {
 	b := &Broker{opt: opt, local: newLocalStamp(), kick: make(chan struct{}, 1)}
 	b.self = &listener{broker: b, id: opt.Self}
 	b.probeTimeout = min(opt.NodeTimeout/ticksInTimeout, maxProbeTime)
-	b.subs.init()
+	b.subs.init(opt.Memory.OrUnshared())
 	b.subs.onOverBudget, b.inbox.broker = b.logSlowPatterns, b
 	b.listeners.Store(new([]*listener))
 	b.sources.Store(new([]*source))
 	b.mu.listeners, b.mu.sources = map[ring.NodeID]*listener{}, map[ring.NodeID]*source{}
 	return b
 }
+
+// Memory returns the account of subscriptions, to which consumers add the memory of their subscribers.
+func (b *Broker) Memory() *overhead.Account { return b.subs.memory }
 
 // Supported reports whether all nodes support the broker protocol.
 func (b *Broker) Supported() bool { return b.opt.Level() >= feature.Broker }
@@ -170,13 +175,14 @@ func (b *Broker) EachName(kind Kind, fn func(name string)) {
 const (
 	MaxChannels   = 4_000_000 // applies to plain and to sharded channels separately
 	MaxPatterns   = 250_000
-	MaxBucketSize = 4096      // patterns indexed under the same literal prefix or suffix
-	MaxName       = 64 << 10  // length of a channel name, in bytes
-	MaxPattern    = 1 << 10   // length of a pattern, in bytes
-	MaxNameBytes  = 512 << 20 // total length of all channel names and patterns
+	MaxBucketSize = 4096     // patterns indexed under the same literal prefix or suffix
+	MaxName       = 64 << 10 // length of a channel name, in bytes
+	MaxPattern    = 1 << 10  // length of a pattern, in bytes
 
 	// MaxPatternBytes limits the total size of the patterns of one kind, and thus the cost of matching a name.
 	MaxPatternBytes = 16 << 20
+	// MaxNameBytes limits the total length of all names, whatever the memory: peers close a stream that sends far more.
+	MaxNameBytes = 512 << 20
 )
 
 // Errors of [Broker.Admit]. The texts are sent to clients.
@@ -188,6 +194,7 @@ var (
 	ErrBucketFull   = fmt.Errorf("ERR too many patterns with the same prefix and suffix: the limit is %d", MaxBucketSize)
 	ErrPatternBytes = fmt.Errorf("ERR total size of subscribed patterns exceeds the limit of %d bytes", MaxPatternBytes)
 	ErrNameBytes    = errors.New("ERR subscribed channel names and patterns use too much memory")
+	ErrMemory       = errors.New("OOM not enough memory for more subscriptions")
 )
 
 // Admit returns an error if subscribing to name would exceed a limit. Concurrent subscriptions on several nodes can
@@ -197,6 +204,8 @@ func (b *Broker) Admit(kind Kind, name []byte) error {
 	p.RLock()
 	defer p.RUnlock()
 	switch isPattern := p.patterns != nil; {
+	case !b.subs.memory.Admits(p.topicCost(min(len(name), MaxName))):
+		return ErrMemory
 	case p.topics[string(name)] != nil:
 		return nil
 	case isPattern && len(name) > MaxPattern:

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 )
 
 // table holds the subscriptions of all nodes, including this one.
@@ -14,6 +16,7 @@ type table struct {
 	names   [kinds]atomic.Int64 // number of subscribed names
 	local   [kinds]atomic.Int64 // number of names with a subscriber on this node
 	bytes   atomic.Int64        // total length of all names
+	memory  *overhead.Account
 
 	onOverBudget func(patterns, nameBytes int) // called when patterns exceed their step budget
 }
@@ -37,8 +40,23 @@ type subscription struct {
 // channelStripes is chosen so that scanning one stripe takes about 1 ms with millions of channels.
 const channelStripes = 256
 
-func (t *table) init() {
-	t.seed = maphash.MakeSeed()
+// Heap bytes of the table's entries, without the names.
+const (
+	topicBytes        = 80  // a topic, and its entry in a map that is about half full
+	patternBytes      = 144 // its entry in Patterns
+	subscriptionBytes = 24  // one of its subscriptions
+)
+
+// topicCost returns the memory of a topic whose name has n bytes, without its subscriptions.
+func (p *stripe) topicCost(n int) int {
+	if p.patterns != nil {
+		return topicBytes + patternBytes + 2*overhead.StringBytes(n)
+	}
+	return topicBytes + overhead.StringBytes(n)
+}
+
+func (t *table) init(memory *overhead.Account) {
+	t.seed, t.memory = maphash.MakeSeed(), memory
 	t.stripes[Channel], t.stripes[Shard] = make([]stripe, channelStripes), make([]stripe, channelStripes)
 	t.stripes[Tracked], t.stripes[Monitor] = make([]stripe, 1), make([]stripe, 1)
 	for _, kind := range []Kind{Pattern, Change} {
@@ -91,6 +109,7 @@ func (t *table) set(kind Kind, p *stripe, name string, to subscription) {
 
 // count adjusts the number of names that a node subscribes to.
 func (t *table) count(kind Kind, node *listener, delta int64) {
+	t.memory.Add(int(delta) * subscriptionBytes)
 	if node.subs.Add(delta); node == node.broker.self {
 		t.local[kind].Add(delta)
 	}
@@ -106,6 +125,7 @@ func (t *table) add(kind Kind, p *stripe, name string) *topic {
 	}
 	t.names[kind].Add(1)
 	t.bytes.Add(int64(len(name)))
+	t.memory.Add(p.topicCost(len(name)))
 	return w
 }
 
@@ -118,6 +138,7 @@ func (t *table) remove(kind Kind, p *stripe, name string) {
 	}
 	t.names[kind].Add(-1)
 	t.bytes.Add(-int64(len(name)))
+	t.memory.Add(-p.topicCost(len(name)))
 }
 
 // each calls fn for every stripe of every kind that has subscriptions, until fn returns false.

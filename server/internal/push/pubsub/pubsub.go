@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/server/internal/push/broker"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 )
 
 // Client is the session of a subscriber.
@@ -89,8 +90,26 @@ func (s *Subscriber) Names(kind broker.Kind) []string {
 	return slices.Collect(maps.Keys(s.memberships[kind]))
 }
 
-// memberBytes is the approximate memory overhead of a subscription, excluding its name.
-const memberBytes = 300
+// Heap bytes of a subscription, without its name.
+const (
+	memberBytes  = 80  // a member, and its entries in the subscriber and the group
+	groupBytes   = 112 // a group, and its entry in a map that is about half full
+	patternBytes = 144 // its entry in the index of patterns
+	// clientBytes is what CLIENT LIST reports for a subscription: as if no other client shared its group and topic.
+	clientBytes = 300
+)
+
+func memberCost(name string) int { return memberBytes + overhead.StringBytes(len(name)) }
+
+// groupCost does not count the name of a channel, which the group shares with its first member.
+func groupCost(kind broker.Kind, name string) int {
+	if kind == broker.Pattern {
+		return groupBytes + patternBytes + overhead.StringBytes(len(name))
+	}
+	return groupBytes
+}
+
+func (subs *Subscriptions) charge(n int) { subs.events.Broker().Memory().Add(n) }
 
 // Bytes estimates the memory used by the subscriptions. s may be nil.
 func (s *Subscriber) Bytes() int {
@@ -114,7 +133,8 @@ func (subs *Subscriptions) Subscribe(s *Subscriber, kind broker.Kind, raw []byte
 	}
 	name, m := string(raw), &member{subscriber: s}
 	s.memberships[kind][name] = m
-	s.bytes += len(name) + memberBytes
+	s.bytes += len(name) + clientBytes
+	subs.charge(memberCost(name))
 	subs.events.AfterDelivery(func() { subs.addMember(kind, name, m) })
 	subs.events.AddSubscribers(kind, name, 1)
 	return nil
@@ -129,7 +149,8 @@ func (subs *Subscriptions) Unsubscribe(s *Subscriber, kind broker.Kind, name str
 	if delete(s.memberships[kind], name); len(s.memberships[kind]) == 0 {
 		s.memberships[kind] = nil // Go maps never shrink
 	}
-	s.bytes -= len(name) + memberBytes
+	s.bytes -= len(name) + clientBytes
+	subs.charge(-memberCost(name))
 	subs.events.AddSubscribers(kind, name, -1)
 	subs.events.AfterSync(func() { subs.removeMember(kind, name, m) })
 }
@@ -175,6 +196,7 @@ func (subs *Subscriptions) addMember(kind broker.Kind, name string, m *member) {
 			subs.groups[kind] = map[string]*group{}
 		}
 		g = &group{kind: kind, name: name}
+		subs.charge(groupCost(kind, name))
 		if subs.groups[kind][name] = g; kind == broker.Pattern {
 			subs.patterns.Add(name, g)
 		}
@@ -190,6 +212,7 @@ func (subs *Subscriptions) removeMember(kind broker.Kind, name string, m *member
 	if g.members[last], g.members = nil, g.members[:last]; last > 0 {
 		return
 	}
+	subs.charge(-groupCost(kind, name))
 	if delete(subs.groups[kind], name); len(subs.groups[kind]) == 0 {
 		subs.groups[kind] = nil
 	}

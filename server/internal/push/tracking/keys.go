@@ -5,15 +5,18 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 )
 
 // keyTable records which clients of a loop have read which keys. Clients that turn tracking off are removed lazily.
 type keyTable struct {
-	slots        []map[string]*Key // nil while there is no key
-	count, bytes int
-	items        int    // pairs of a key and a client
-	generation   uint64 // incremented whenever the table is cleared
-	next         uint16 // the slot from which keys are evicted next
+	tracker    *Tracker
+	slots      []nameMap[*Key] // nil while there is no key
+	count      int
+	bytes      int    // memory of the entries
+	items      int    // pairs of a key and a client
+	generation uint64 // incremented whenever the table is cleared
+	next       uint16 // the slot from which keys are evicted next
 }
 
 // Key is a key that clients of one loop have read.
@@ -74,31 +77,51 @@ func (t *keyTable) find(slot uint16, name string) *Key {
 	if t.slots == nil {
 		return nil
 	}
-	return t.slots[slot][name]
+	return t.slots[slot].m[name]
 }
 
-// Read records that c is about to read a key. It returns nil for a BCAST client, or if the key is too long to track.
+// Read records that c is about to read a key. It returns nil for a BCAST client, or if the key is too long to track,
+// or if the memory for it is lacking.
 func (cs *Clients) Read(c *Client, name string, slot uint16) *Key {
 	t := &cs.keys
 	if c.Bcast || len(name) > MaxKey {
 		return nil
 	}
 	k := t.find(slot, name)
-	if k == nil {
-		if t.slots == nil {
-			t.slots = make([]map[string]*Key, ring.Slots)
-		}
-		if t.slots[slot] == nil {
-			t.slots[slot] = map[string]*Key{}
-		}
-		k = &Key{name: name, slot: slot}
-		t.slots[slot][name] = k
-		t.count, t.bytes = t.count+1, t.bytes+len(name)
+	switch {
+	case k != nil && k.has(c):
+		return k
+	case cs.tracker.overdrawn():
+		return nil
+	case k == nil:
+		k = t.insert(slot, name)
 	}
-	if !k.has(c) {
-		t.add(k, c)
-	}
+	t.add(k, c)
 	return k
+}
+
+// insert adds a key without readers.
+func (t *keyTable) insert(slot uint16, name string) *Key {
+	if t.slots == nil {
+		t.slots = make([]nameMap[*Key], ring.Slots)
+	}
+	k := &Key{name: name, slot: slot}
+	t.slots[slot].put(name, k)
+	t.count++
+	t.charge(t.costOf(k))
+	return k
+}
+
+// costOf returns the memory of a key in the table, without its readers. A slot's only key pays for the slot's map.
+func (t *keyTable) costOf(k *Key) int {
+	n := keyBytes + overhead.StringBytes(len(k.name))
+	if len(t.slots[k.slot].m) == 1 {
+		n += slotMapBytes
+	}
+	if k.others != nil {
+		n += othersBytes
+	}
+	return n
 }
 
 func (t *keyTable) add(k *Key, c *Client) {
@@ -120,14 +143,19 @@ func (t *keyTable) add(k *Key, c *Client) {
 		k.first = c
 	case k.others == nil:
 		k.others = map[*Client]struct{}{c: {}}
+		t.charge(othersBytes + itemBytes)
 	default:
 		k.others[c] = struct{}{}
+		t.charge(itemBytes)
 	}
 }
 
 func (t *keyTable) remove(k *Key, c *Client) {
-	if delete(k.others, c); k.first == c {
+	if k.first == c {
 		k.first = nil
+	} else {
+		delete(k.others, c)
+		t.charge(-itemBytes)
 	}
 	c.keys--
 	t.items--
@@ -196,14 +224,16 @@ func (t *keyTable) dropUnread(k *Key) {
 	if !k.hasNoReaders() || t.find(k.slot, k.name) != k {
 		return
 	}
-	if delete(t.slots[k.slot], k.name); len(t.slots[k.slot]) == 0 {
-		t.slots[k.slot] = nil // Go maps never shrink
-	}
-	t.count, t.bytes = t.count-1, t.bytes-len(k.name)
+	t.charge(-t.costOf(k))
+	t.slots[k.slot].remove(k.name)
+	t.count--
 }
 
 // dropAll clears the table without sending invalidations.
-func (t *keyTable) dropAll() { *t = keyTable{generation: t.generation + 1} }
+func (t *keyTable) dropAll() {
+	t.charge(-t.bytes)
+	*t = keyTable{tracker: t.tracker, generation: t.generation + 1}
+}
 
 // holds reports whether a client has keys in the table.
 func (t *keyTable) holds(c *Client) bool { return c.generation == t.generation && c.keys > 0 }
@@ -211,9 +241,15 @@ func (t *keyTable) holds(c *Client) bool { return c.generation == t.generation &
 // tooMany reports whether this loop has to evict keys: the node has too many, and the loop has more than its share.
 func (cs *Clients) tooMany(limit int) bool {
 	t, n := &cs.keys, cs.tracker
+	if t.count == 0 {
+		return false
+	}
+	if budget := n.halfBudget(); n.tableBytes.Load() > budget && int64(t.bytes) > budget/int64(n.loops) {
+		return true
+	}
 	share := limit / n.loops
-	return limit > 0 && (t.count > share && int(n.keys.Load()-cs.published.Keys)+t.count > limit || t.bytes > maxNameBytes/n.loops ||
-		t.items/itemsPerKey > max(share, evictStep))
+	overShare := t.count > share && int(n.keys.Load()-cs.published.Keys)+t.count > limit
+	return limit > 0 && (overShare || t.items/itemsPerKey > max(share, evictStep))
 }
 
 // evict invalidates up to evictStep keys while the table is over its limit, and reports whether it is done.
@@ -223,10 +259,10 @@ func (cs *Clients) evict(limit int) bool {
 		if !cs.tooMany(limit) {
 			return true
 		}
-		for t.next = (t.next + 1) % ring.Slots; len(t.slots[t.next]) == 0; {
+		for t.next = (t.next + 1) % ring.Slots; len(t.slots[t.next].m) == 0; {
 			t.next = (t.next + 1) % ring.Slots
 		}
-		for _, k := range t.slots[t.next] {
+		for _, k := range t.slots[t.next].m {
 			cs.changed(k, broker.Stamp{})
 			break
 		}

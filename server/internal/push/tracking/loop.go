@@ -42,7 +42,7 @@ const (
 func (t *Tracker) AddLoop(l *Clients, events *broker.Loop, origin uint64) {
 	t.loops++
 	l.tracker, l.events, l.origin, l.reader, l.stickyReader = t, events, origin, readerName(t.self, 0), readerName(t.self, origin)
-	l.clients, l.targets = map[*Client]struct{}{}, map[string]*target{}
+	l.clients, l.targets, l.keys.tracker = map[*Client]struct{}{}, map[string]*target{}, t
 	events.SetConsumer(l, broker.Change, broker.Tracked)
 }
 
@@ -225,11 +225,11 @@ func (cs *Clients) SetMap(m *ring.Map) {
 		case was.Next == ring.None || now.Primary == ring.None || now.Fresh || old.ID(was.Next) != m.ID(now.Primary) || len(moved) > maxMoved:
 			cs.reset(allClients)
 			return
-		case cs.keys.slots != nil && len(cs.keys.slots[slot]) > maxMoved:
+		case cs.keys.slots != nil && len(cs.keys.slots[slot].m) > maxMoved:
 			cs.reset(allClients)
 			return
 		case cs.keys.slots != nil:
-			for _, k := range cs.keys.slots[slot] {
+			for _, k := range cs.keys.slots[slot].m {
 				moved = append(moved, k)
 			}
 		}

@@ -96,12 +96,14 @@ func (cs *Clients) addPrefix(c *Client, prefix string) {
 	g.clients[c] = struct{}{}
 	if at, has := slices.BinarySearch(c.Prefixes, prefix); !has {
 		c.Prefixes = slices.Insert(c.Prefixes, at, prefix)
+		cs.tracker.broker.Memory().Add(prefixCost(prefix))
 	}
 }
 
 func (cs *Clients) removePrefixes(c *Client) {
 	p := &cs.prefixes
 	for _, prefix := range c.Prefixes {
+		cs.tracker.broker.Memory().Add(-prefixCost(prefix))
 		g := p.groups[prefix]
 		if delete(g.clients, c); len(g.clients) > 0 {
 			continue

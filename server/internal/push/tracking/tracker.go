@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 )
 
 // Tracker records which nodes have read the keys of this primary. All event loops share it. It is safe for concurrent
@@ -18,11 +19,13 @@ type Tracker struct {
 	self    ring.NodeID
 	broker  *broker.Broker
 	limit   func() int // tracking-table-max-keys
+	memory  *overhead.Account
 	loops   int
 	flushID uint64 // random; distinguishes this node's flush events from other nodes'
 
 	marked      atomic.Int64 // number of keys whose next change must be reported to a reader
-	markedBytes atomic.Int64 // total length of the names of the marked keys
+	markedBytes atomic.Int64 // memory of the marks
+	tableBytes  atomic.Int64 // memory of the key tables of all loops
 	idleSince   atomic.Int64 // monotonic time since which no client in the cluster tracks, or 0
 	stripes     [stripes]stripe
 
@@ -35,7 +38,7 @@ const stripes = 64
 // stripe records which nodes have read the keys of a subset of the slots.
 type stripe struct {
 	sync.Mutex
-	marks   map[string][]*reader
+	marks   nameMap[[]*reader]
 	readers map[string]*reader // interned by reader name
 }
 
@@ -50,8 +53,6 @@ type reader struct {
 const (
 	// MaxKey is the longest tracked key, in bytes. A longer key is invalidated right after each read.
 	MaxKey = 64 << 10
-	// maxNameBytes bounds the names of all keys together, unless tracking-table-max-keys is 0.
-	maxNameBytes = 256 << 20
 	// maxReaders limits the readers of one key, and those interned in one stripe.
 	maxReaders = 4096
 )
@@ -67,8 +68,8 @@ const (
 var endedBody, keptBody, allBody = []byte{tagEnded}, []byte{tagKept}, []byte{tagAll}
 
 // New returns a tracker. limit returns the maximum number of tracked keys, or 0 for no limit.
-func New(self ring.NodeID, b *broker.Broker, limit func() int) *Tracker {
-	return &Tracker{self: self, broker: b, limit: limit, flushID: rand.Uint64() | 1}
+func New(self ring.NodeID, b *broker.Broker, limit func() int, memory *overhead.Account) *Tracker {
+	return &Tracker{self: self, broker: b, limit: limit, memory: memory, flushID: rand.Uint64() | 1}
 }
 
 // Counts holds one node's tracking statistics for INFO.
@@ -98,7 +99,7 @@ func (t *Tracker) Mark(slot uint16, key, by []byte) bool {
 	s := &t.stripes[slot%stripes]
 	s.Lock()
 	defer s.Unlock()
-	r, list := s.reader(by), s.marks[string(key)]
+	r, list := s.reader(by), s.marks.m[string(key)]
 	switch {
 	case slices.ContainsFunc(list, func(have *reader) bool { return *have == *r }):
 		return true
@@ -107,14 +108,12 @@ func (t *Tracker) Mark(slot uint16, key, by []byte) bool {
 		list = nil
 	}
 	if list == nil {
-		t.evictMarks(s)
+		t.evictMarks(s, markCost(key, 1))
 		t.marked.Add(1)
-		t.markedBytes.Add(int64(len(key)))
+		t.chargeMarks(markCost(key, 0))
 	}
-	if s.marks == nil {
-		s.marks = map[string][]*reader{}
-	}
-	s.marks[string(key)] = append(list, r)
+	t.chargeMarks(readerBytes)
+	s.marks.put(string(key), append(list, r))
 	return true
 }
 
@@ -130,22 +129,25 @@ func (s *stripe) reader(name []byte) *reader {
 	return r
 }
 
-// evictMarks invalidates up to two tracked keys of s if the table is full, so the table shrinks to a lowered limit.
-func (t *Tracker) evictMarks(s *stripe) {
+// evictMarks makes room for a new mark of size bytes. It invalidates up to two keys of s, or twice that size, so the
+// table shrinks to a lowered limit.
+func (t *Tracker) evictMarks(s *stripe, size int) {
 	limit, left := int64(t.limit()), 2
-	if !t.isFull(limit) {
+	t.evictWhile(s, func() bool { left--; return left >= 0 && limit > 0 && t.marked.Load() >= limit })
+	target := max(t.halfBudget()-int64(size), t.markedBytes.Load()-2*int64(size))
+	t.evictWhile(s, func() bool { return t.markedBytes.Load() > target })
+}
+
+// evictWhile invalidates random keys of s, each after a call of more that returned true.
+func (t *Tracker) evictWhile(s *stripe, more func() bool) {
+	if !more() {
 		return
 	}
-	for key := range s.marks {
-		t.invalidate(s, []byte(key), broker.Stamp{})
-		if left--; left == 0 || !t.isFull(limit) {
+	for key := range s.marks.m {
+		if t.invalidate(s, []byte(key), broker.Stamp{}); !more() {
 			return
 		}
 	}
-}
-
-func (t *Tracker) isFull(limit int64) bool {
-	return limit > 0 && (t.marked.Load() >= limit || t.markedBytes.Load() >= maxNameBytes)
 }
 
 // Active reports whether key changes must be passed to Changed. It costs two atomic loads. t may be nil.
@@ -173,7 +175,7 @@ func (t *Tracker) Changed(slot uint16, key []byte, by broker.Stamp) {
 
 // invalidate sends one event to each node that has read key, and forgets all readers except a NOLOOP writer.
 func (t *Tracker) invalidate(s *stripe, key []byte, by broker.Stamp) {
-	list := s.marks[string(key)]
+	list := s.marks.m[string(key)]
 	if list == nil {
 		return
 	}
@@ -197,12 +199,13 @@ func (t *Tracker) invalidate(s *stripe, key []byte, by broker.Stamp) {
 		}
 	}
 	if kept != nil {
-		s.marks[string(key)] = kept
+		s.marks.put(string(key), kept)
+		t.chargeMarks((len(kept) - len(list)) * readerBytes)
 		return
 	}
-	delete(s.marks, string(key))
+	s.marks.remove(string(key))
 	t.marked.Add(-1)
-	t.markedBytes.Add(-int64(len(key)))
+	t.chargeMarks(-markCost(key, len(list)))
 }
 
 // Flushed invalidates the whole cache of every tracking client in the cluster.
@@ -235,10 +238,10 @@ func (t *Tracker) dropMarks(m *ring.Map) {
 		t.stripes[i].Lock()
 	}
 	for i := range t.stripes {
-		t.stripes[i].marks, t.stripes[i].readers = nil, nil
+		t.stripes[i].marks, t.stripes[i].readers = nameMap[[]*reader]{}, nil
 	}
 	t.marked.Store(0)
-	t.markedBytes.Store(0)
+	t.chargeMarks(-int(t.markedBytes.Load()))
 	for i := range t.stripes {
 		t.stripes[i].Unlock()
 	}

@@ -14,16 +14,21 @@ import (
 // All runs together hold States * Memory bytes at most, and as much again for their replies. The process may take twice
 // that, until Go has collected the garbage. The stack of a run takes up to 64 MB.
 type Options struct {
-	States  int // how many scripts may run at once; 16 by default
-	Memory  int // bytes for one run's values, and again for its reply; 256 MB by default
-	Pooled  int // bytes for the idle states of libraries; 128 MB by default
-	Scripts int // how many bytes of sources are kept compiled; 2 MB by default
+	States int // how many scripts may run at once; 16 by default
+	Memory int // bytes for one run's values, and again for its reply; 256 MB by default
+	Pooled int // bytes for the idle states of libraries; 128 MB by default
+	// Scripts returns the bytes for the cache of compiled scripts; 64 MB by default. The newest script always stays.
+	Scripts func() int
+	// Charge is told by how many bytes that cache has grown or shrunk.
+	Charge func(bytes int)
 	// Log receives redis.log output and engine panics, while the script runs. Levels are 0 (debug) to 3 (warning).
 	Log func(level int, text string)
 }
 
 // DefaultMemory is the default of [Options.Memory].
 const DefaultMemory = 256 << 20
+
+const defaultScripts = 64 << 20
 
 const levelWarning = 3
 
@@ -58,7 +63,12 @@ func New(options Options) *Engine {
 	byDefault(&options.States, 16)
 	byDefault(&options.Memory, DefaultMemory)
 	byDefault(&options.Pooled, maxPooled)
-	byDefault(&options.Scripts, 2<<20)
+	if options.Scripts == nil {
+		options.Scripts = func() int { return defaultScripts }
+	}
+	if options.Charge == nil {
+		options.Charge = func(int) {}
+	}
 	if options.Log == nil {
 		options.Log = func(int, string) {}
 	}
@@ -121,15 +131,22 @@ func (e *Engine) Compile(source []byte) (*Script, error) {
 	if known := e.mu.bySource[s.Source]; known != nil {
 		return known, nil
 	}
+	limit := e.options.Scripts()
 	for sha, old := range e.mu.bySHA { // evict at random; the caller keeps the sources
-		if e.mu.bytes+len(source) <= e.options.Scripts {
+		if e.mu.bytes+s.Bytes() <= limit {
 			break
 		}
 		e.evict(sha, old)
 	}
 	e.mu.bySource[s.Source], e.mu.bySHA[s.SHA] = s, s
-	e.mu.bytes += len(source)
+	e.charge(s.Bytes())
 	return s, nil
+}
+
+// charge records the growth of the cache. The caller must hold e.mu.
+func (e *Engine) charge(bytes int) {
+	e.mu.bytes += bytes
+	e.options.Charge(bytes)
 }
 
 // Known returns the cached script with the given source, or nil.
@@ -143,7 +160,7 @@ func (e *Engine) Known(source []byte) *Script {
 func (e *Engine) evict(sha string, s *Script) {
 	delete(e.mu.bySHA, sha)
 	delete(e.mu.bySource, s.Source)
-	e.mu.bytes -= len(s.Source)
+	e.charge(-s.Bytes())
 }
 
 // Script returns the cached script with the given lower-case hex SHA1 digest, or nil if it is unknown or evicted.
@@ -157,7 +174,6 @@ func (e *Engine) Script(sha []byte) *Script {
 func (e *Engine) Flush() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	clear(e.mu.bySource)
-	clear(e.mu.bySHA)
-	e.mu.bytes = 0
+	e.mu.bySource, e.mu.bySHA = map[string]*Script{}, map[string]*Script{}
+	e.charge(-e.mu.bytes)
 }

@@ -72,7 +72,7 @@ func TestConcurrentManyAtOnce(t *testing.T) {
 
 // TestScriptsAreFound checks lookup by SHA1 digest, eviction from the cache, and Flush.
 func TestScriptsAreFound(t *testing.T) {
-	e := New(Options{Scripts: 1000})
+	e := New(Options{Scripts: func() int { return 10_000 }})
 	s, err := e.Compile([]byte("return 1"))
 	if err != nil {
 		t.Fatal(err)
@@ -85,7 +85,7 @@ func TestScriptsAreFound(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if e.Script([]byte(s.SHA)) != s || e.mu.bytes > 1000 || len(e.mu.bySource) != len(e.mu.bySHA) {
+	if e.Script([]byte(s.SHA)) != s || e.mu.bytes > 10_000 || len(e.mu.bySource) != len(e.mu.bySHA) {
 		t.Errorf("%d bytes are kept", e.mu.bytes)
 	}
 	if e.Flush(); e.Script([]byte(s.SHA)) != nil {

@@ -20,6 +20,15 @@ type Library struct {
 	log       func(logLine) // receives the body's log lines; nil after its first run
 }
 
+// Bytes estimates the memory of the library, without its Lua states.
+func (l *Library) Bytes() int {
+	n := scriptBytes + 2*len(l.Source)
+	if l.code != nil {
+		n += l.code.Bytes()
+	}
+	return n
+}
+
 // registration collects the functions that the body of a library registers.
 type registration struct {
 	functions []*Function

@@ -56,6 +56,12 @@ type Script struct {
 	OnlyRead     atomic.Bool  // the last cross-node run wrote nothing
 }
 
+// scriptBytes is the memory of a Script and of its entries in the cache, without source and code.
+const scriptBytes = 640
+
+// Bytes estimates the memory of the script. Its constants may take as much as its source.
+func (s *Script) Bytes() int { return scriptBytes + 2*len(s.Source) + s.code.Bytes() }
+
 // maxCountedSource is the longest source whose calls are counted, in bytes.
 const maxCountedSource = 2 << 10
 

@@ -71,7 +71,7 @@ func (reg *Registry) install(s *ring.Section) *Functions {
 	next := reg.compile(list)
 	next.version, next.fanOuts = s.Version(), fanOuts(entries[fanOutsEntry])
 	if next.version > old.version {
-		reg.functions.Store(next)
+		reg.setFunctions(next)
 	}
 	return next
 }

@@ -39,6 +39,18 @@ var (
 // Functions returns this node's current libraries.
 func (reg *Registry) Functions() *Functions { return reg.functions.Load() }
 
+// setFunctions makes f the current libraries, and counts their memory.
+func (reg *Registry) setFunctions(f *Functions) {
+	reg.sources.memory.Add(f.memory() - reg.functions.Swap(f).memory())
+}
+
+func (f *Functions) memory() (bytes int) {
+	for _, l := range f.Libraries {
+		bytes += l.Bytes()
+	}
+	return bytes
+}
+
 // Function calls [Functions.Find] on the current libraries.
 func (reg *Registry) Function(name []byte) *engine.Function { return reg.Functions().Find(name) }
 

@@ -114,7 +114,7 @@ func (reg *Registry) legacyInstall(s *State) {
 	}
 	next := reg.compile(list)
 	next.legacy = s.Version
-	reg.functions.Store(next)
+	reg.setFunctions(next)
 	reg.freeUnloaded()
 }
 

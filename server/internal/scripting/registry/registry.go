@@ -21,6 +21,7 @@ import (
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
@@ -35,10 +36,11 @@ type Cluster interface {
 // Options configures a [Registry].
 type Options struct {
 	Self    ring.NodeID
-	Cluster Cluster // nil: the node is alone
-	Catalog Catalog // nil: libraries are kept in memory
-	Loops   int     // event loops that run scripts
-	Memory  int64   // bytes that the process may use; 0 = unknown
+	Cluster Cluster           // nil: the node is alone
+	Catalog Catalog           // nil: libraries are kept in memory
+	Loops   int               // event loops that run scripts
+	Memory  int64             // bytes that the process may use; 0 = unknown
+	Account *overhead.Account // counts sources and compiled code; may be nil
 	Context context.Context
 	Go      func(func())  // starts a background goroutine
 	Wake    func()        // makes event loops retry commands for which a Ready method returned false
@@ -89,13 +91,16 @@ func New(opt Options) *Registry {
 	}
 	each, quota := memoryLimits(opt.Memory)
 	reg := &Registry{opt: opt, quota: quota, permits: make(chan struct{}, MaxLongScripts), checks: make(chan struct{}, loadStates-1)}
-	reg.inline = engine.New(engine.Options{States: max(1, opt.Loops), Memory: inlineMemory, Log: reg.log})
+	account := opt.Account.OrUnshared()
+	reg.inline = engine.New(engine.Options{
+		States: max(1, opt.Loops), Memory: inlineMemory, Scripts: account.CacheBytes, Charge: account.Add, Log: reg.log,
+	})
 	reg.background = engine.New(engine.Options{States: MaxLongScripts + loadStates, Memory: each, Pooled: each / 2, Log: reg.log})
 	if opt.Cluster == nil {
 		reg.opt.Catalog = &localCatalog{follow: reg.Follow}
 	}
 	reg.running.list = map[*Running]bool{}
-	reg.sources.list = map[string]source{}
+	reg.sources.list, reg.sources.memory = map[string]source{}, account
 	reg.lookups.list = map[string]*lookup{}
 	reg.functions.Store(&Functions{byName: map[string]*engine.Function{}})
 	return reg
@@ -104,7 +109,6 @@ func New(opt Options) *Registry {
 // Counts describes the scripts and functions on a node.
 type Counts struct {
 	Scripts, Functions, Libraries int
-	Bytes                         int // total size of their sources
 }
 
 // Counts returns the current counts.
@@ -112,7 +116,7 @@ func (reg *Registry) Counts() Counts {
 	f := reg.functions.Load()
 	reg.sources.RLock()
 	defer reg.sources.RUnlock()
-	return Counts{Scripts: len(reg.sources.list), Functions: len(f.byName), Libraries: len(f.Libraries), Bytes: reg.sources.bytes + f.bytes}
+	return Counts{Scripts: len(reg.sources.list), Functions: len(f.byName), Libraries: len(f.Libraries)}
 }
 
 // levels maps the levels of redis.log to slog.

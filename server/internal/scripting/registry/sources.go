@@ -13,16 +13,19 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 )
 
 // sources are the scripts that a node knows.
 type sources struct {
 	sync.RWMutex
-	list    map[string]source // by lower-case hex SHA1 digest
-	lru     list.List         // digests of the evictable scripts, least recently used first
-	added   atomic.Uint64     // how many scripts have been added; see [Registry.recordUse]
-	bytes   int
-	flushes uint64 // increased by each SCRIPT FLUSH, so that nodes can detect a missed one
+	list      map[string]source // by lower-case hex SHA1 digest
+	lru       list.List         // digests of the evictable scripts, least recently used first
+	added     atomic.Uint64     // how many scripts have been added; see [Registry.recordUse]
+	bytes     int               // memory of all scripts
+	evictable int               // memory of those in lru
+	memory    *overhead.Account
+	flushes   uint64 // increased by each SCRIPT FLUSH, so that nodes can detect a missed one
 }
 
 type source struct {
@@ -33,21 +36,24 @@ type source struct {
 }
 
 const (
-	// maxSourceBytes bounds the scripts of the cluster, in bytes.
-	maxSourceBytes = 64 << 20
 	// sourceOverhead is the memory overhead of a script, excluding its text.
-	sourceOverhead = 200
+	sourceOverhead = 240
 	// digestLen is the length of a SHA1 digest in hex.
 	digestLen = 2 * sha1.Size
 )
 
 var errFull = errors.New("ERR too many scripts are loaded. SCRIPT FLUSH removes them all")
 
+func (src source) bytes() int { return overhead.StringBytes(len(src.text)) + sourceOverhead }
+
+// evictableBytes returns the memory for the scripts of EVAL. Their compiled code gets four times as much.
+func (s *sources) evictableBytes() int { return s.memory.CacheBytes() / 4 }
+
 // Compile returns the script with that source. The error is a reply, without its '-'.
 func (reg *Registry) Compile(text []byte) (*engine.Script, error) {
 	s, err := reg.inline.Compile(text)
 	if err == nil && reg.recordUse(s) {
-		reg.sources.put(s.SHA, source{text: s.Source}) // if the registry is full, EVALSHA will not find it
+		reg.sources.put(s.SHA, source{text: s.Source})
 	}
 	return s, err
 }
@@ -132,33 +138,43 @@ func (snap *Snapshot) Script(digest []byte) *engine.Script {
 func (s *sources) put(digest string, src source) bool {
 	s.Lock()
 	defer s.Unlock()
-	if old, known := s.list[digest]; known {
-		switch {
-		case old.loaded:
-		case src.loaded:
-			s.lru.Remove(old.entry)
-			s.list[digest] = src
-		default:
-			s.lru.MoveToBack(old.entry)
-		}
+	old, known := s.list[digest]
+	switch {
+	case old.loaded:
+		return true
+	case src.loaded && !s.memory.Admits(src.bytes()):
+		return false
+	case known && src.loaded:
+		s.evict(old.entry)
+	case known:
+		s.lru.MoveToBack(old.entry)
 		return true
 	}
-	size := len(src.text) + sourceOverhead
-	for s.bytes+size > maxSourceBytes && s.lru.Len() > 0 {
-		oldest := s.lru.Remove(s.lru.Front()).(string)
-		s.bytes -= len(s.list[oldest].text) + sourceOverhead
-		delete(s.list, oldest)
-	}
-	if s.bytes+size > maxSourceBytes {
-		return false
-	}
 	if !src.loaded {
+		for limit := s.evictableBytes(); s.evictable+src.bytes() > limit && s.lru.Len() > 0; {
+			s.evict(s.lru.Front())
+		}
 		src.entry = s.lru.PushBack(digest)
+		s.evictable += src.bytes()
 	}
 	s.list[digest] = src
-	s.bytes += size
+	s.charge(src.bytes())
 	s.added.Add(1)
 	return true
+}
+
+// evict removes the script of an element of s.lru. The caller must hold the lock.
+func (s *sources) evict(entry *list.Element) {
+	digest := s.lru.Remove(entry).(string)
+	size := s.list[digest].bytes()
+	delete(s.list, digest)
+	s.evictable -= size
+	s.charge(-size)
+}
+
+func (s *sources) charge(bytes int) {
+	s.bytes += bytes
+	s.memory.Add(bytes)
 }
 
 // touch marks a script as the most recently used one, and reports whether it is there.
@@ -199,11 +215,10 @@ func (reg *Registry) flush(count uint64) {
 		return
 	}
 	s.flushes = count
-	clear(s.list)
+	s.list, s.evictable = map[string]source{}, 0
 	s.lru.Init()
-	s.bytes = 0
+	s.charge(-s.bytes)
 	reg.inline.Flush()
-	reg.background.Flush()
 }
 
 // page adds the scripts whose digests sort after the given one, in order, up to maxBytes but at least one.
@@ -233,7 +248,7 @@ func digestOf(source []byte) string {
 
 // Load sends a script to all nodes, waits for them, and returns its digest. The error is a reply without the '-'.
 func (reg *Registry) Load(text []byte) (digest string, err error) {
-	s, err := reg.background.Compile(text)
+	s, err := reg.inline.Compile(text)
 	if err != nil {
 		return "", err
 	}

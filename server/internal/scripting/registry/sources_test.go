@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 )
 
 // TestEvalDoesNotCrowdOutLoad checks that many distinct EVAL scripts neither evict loaded scripts nor block SCRIPT
@@ -19,7 +20,7 @@ func TestEvalDoesNotCrowdOutLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	padding := strings.Repeat(" ", 1<<20)
-	for i := range 2 * maxSourceBytes / len(padding) {
+	for i := range 2 * n.sources.evictableBytes() / len(padding) {
 		text := fmt.Sprintf("return %d%s", i, padding)
 		n.sources.put(digestOf([]byte(text)), source{text: text})
 	}
@@ -30,7 +31,7 @@ func TestEvalDoesNotCrowdOutLoad(t *testing.T) {
 	if known := n.Exist([][]byte{[]byte(first), []byte(second)}); !known[0] || !known[1] {
 		t.Errorf("loaded scripts are known: %v", known)
 	}
-	if n.sources.bytes > maxSourceBytes {
+	if n.sources.bytes > n.sources.evictableBytes()+2*sourceOverhead+64 {
 		t.Errorf("the scripts take %d bytes", n.sources.bytes)
 	}
 }
@@ -80,7 +81,7 @@ func TestHotScriptStays(t *testing.T) {
 	}
 	n.Learn(forwarded)
 	padding := strings.Repeat(" ", 1<<20)
-	for i := range maxSourceBytes/len(padding) + 1 {
+	for i := range n.sources.evictableBytes()/len(padding) + 1 {
 		n.sources.put(fmt.Sprint(i), source{text: padding})
 		for _, text := range [][]byte{byDigest, byText, forwarded} {
 			if _, known := n.Source([]byte(digestOf(text))); !known {
@@ -95,3 +96,45 @@ func TestHotScriptStays(t *testing.T) {
 		t.Error("the unused script is still there")
 	}
 }
+
+// TestScriptsStayWithinTheirShare: EVAL scripts replace each other, while SCRIPT LOAD fails once memory is lacking.
+func TestScriptsStayWithinTheirShare(t *testing.T) {
+	const limit = 16 << 20
+	meter := overhead.New(noKeys{})
+	meter.SetLimits(limit, limit)
+	account := meter.Account(overhead.Scripts)
+	n := New(Options{Account: account})
+	script := func(i int) []byte { return fmt.Appendf(nil, "return %d%s", i, strings.Repeat(" ", 100<<10)) }
+	for i := range 100 {
+		if _, err := n.Compile(script(i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, most := account.Bytes(), int64(account.CacheBytes())*5/4; got < most/2 || got > most {
+		t.Errorf("EVAL scripts take %d bytes, want nearly %d", got, most)
+	}
+	loaded := 0
+	for ; loaded < 200; loaded++ {
+		n.Learn(script(loaded)) // an earlier EVAL must not exempt a script from the limit
+		if _, err := n.Load(script(loaded)); err != nil {
+			break
+		}
+	}
+	if _, known := n.Source([]byte(digestOf(script(0)))); !known || loaded < 50 || meter.Total() > limit {
+		t.Errorf("%d loaded scripts take %d bytes; the first is known: %t", loaded, meter.Total(), known)
+	}
+	if n.Flush(); account.Bytes() != 0 {
+		t.Errorf("%d bytes are left after a flush", account.Bytes())
+	}
+	if err := n.Change(&Change{Load: true, Add: [][]byte{[]byte("#!lua name=l\nredis.register_function('f', function() end)")}}); err != nil || account.Bytes() == 0 {
+		t.Errorf("a library takes %d bytes: %v", account.Bytes(), err)
+	}
+	if err := n.Change(&Change{Flush: true}); err != nil || account.Bytes() != 0 {
+		t.Errorf("%d bytes are left without libraries: %v", account.Bytes(), err)
+	}
+}
+
+type noKeys struct{}
+
+func (noKeys) ApproxKeyBytes() int64 { return 0 }
+func (noKeys) Footprint() int64      { return 0 }

@@ -97,8 +97,10 @@ func (t *throttle) over(ks *store.Keyspace, limit, n int64) bool {
 	return ks.OverMemory(limit+limit/usedSlackDivisor-n) || t.overFootprint(ks, limit, n)
 }
 
-// footprint returns the resident key memory. It excludes staged values, which count once they are stored under a key.
-func footprint(ks *store.Keyspace) int64 { return ks.Footprint() - ks.StagedBytes() }
+// footprint returns the resident memory of keys and overhead. Staged values count once they are stored under a key.
+func footprint(ks *store.Keyspace) int64 {
+	return ks.Footprint() + ks.Overhead().Total() - ks.StagedBytes()
+}
 
 func (t *throttle) overFootprint(ks *store.Keyspace, limit, n int64) bool {
 	return footprint(ks)+n > max(limit+limit/footprintSlackDivisor, t.floor.Load()+footprintSlack)

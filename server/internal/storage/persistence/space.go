@@ -20,7 +20,7 @@ func (s *supervisor) regulate(use func(*budget, *usage)) {
 	s.space.Lock()
 	defer s.space.Unlock()
 	b := &s.space.budget
-	u := usage{Config: config, Status: s.journal.Status(), now: clock.Mono(), memory: s.Keyspace.MemoryUsed()}
+	u := usage{Config: config, Status: s.journal.Status(), now: clock.Mono(), memory: s.Keyspace.KeyBytes()}
 	wasFull := b.full
 	u.primary = wasFull && !s.Replicator.PrimarySlots().Empty()
 	use(b, &u)

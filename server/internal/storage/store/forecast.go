@@ -190,7 +190,7 @@ func (ks *Keyspace) stopForecast(why ForecastStatus) {
 // bytesIn returns the memory usage of some slots. The caller must hold no latch.
 func (ks *Keyspace) bytesIn(in *slots.Set) (n int64) {
 	if in.Len() == Slots {
-		return ks.MemoryUsed()
+		return ks.KeyBytes()
 	}
 	for i := range uint16(Shards) {
 		ks.LockSlot(i)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/slots"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 )
 
 // bitmap has one bit per slot. Bits are written under the slot's latch and read without it.
@@ -105,7 +106,7 @@ func (ks *Keyspace) SlotBytes(slot uint16) (n int64) {
 // SlotSize is the size of a slot across all databases.
 type SlotSize struct {
 	Keys  int64 // includes expired keys not yet removed
-	Bytes int64 // entries, index and Objects; MemoryUsed is the sum over all slots
+	Bytes int64 // entries, index and Objects; KeyBytes is the sum over all slots
 }
 
 // SlotSizes returns the size of every slot, in about half a millisecond. The caller must hold no latch.
@@ -257,8 +258,17 @@ func (ks *Keyspace) NonEmpty() *[Slots / 8]byte {
 // NextNonEmpty returns the first slot at or after from that holds keys in any database, or Slots. It needs no latch.
 func (ks *Keyspace) NextNonEmpty(from int) int { return ks.nonEmpty.next(from) }
 
-// MemoryUsed returns the bytes used by entries, indexes and Objects, excluding free pool space. It needs no latch.
-func (ks *Keyspace) MemoryUsed() int64 {
+// Overhead returns the meter of the memory besides keys that MemoryUsed includes.
+func (ks *Keyspace) Overhead() *overhead.Meter { return ks.overhead }
+
+// MemoryUsed returns the bytes that count toward maxmemory: KeyBytes and the Overhead. It needs no latch.
+func (ks *Keyspace) MemoryUsed() int64 { return ks.KeyBytes() + ks.overhead.Total() }
+
+// ApproxKeyBytes returns KeyBytes to within 256 KB. It costs one atomic load.
+func (ks *Keyspace) ApproxKeyBytes() int64 { return ks.coarseMem.Load() }
+
+// KeyBytes returns the bytes used by entries, indexes and Objects, excluding free pool space. It needs no latch.
+func (ks *Keyspace) KeyBytes() int64 {
 	var n int64
 	for i := range ks.shards {
 		n += ks.shards[i].mem.Load()
@@ -268,7 +278,7 @@ func (ks *Keyspace) MemoryUsed() int64 {
 
 // OverMemory reports whether MemoryUsed exceeds limit. It is cheap, because it sums the shards only near the limit.
 func (ks *Keyspace) OverMemory(limit int64) bool {
-	if ks.coarseMem.Load()+Shards*memFlush <= limit {
+	if ks.coarseMem.Load()+Shards*memFlush+ks.overhead.Total() <= limit {
 		return false
 	}
 	return ks.MemoryUsed() > limit
@@ -311,12 +321,14 @@ func (ks *Keyspace) addSlotKeys(slot uint16, db int, delta int32) {
 
 // Memory holds the allocator statistics of a keyspace.
 type Memory struct {
-	Used     int64  // bytes of keys: MemoryUsed
+	Used     int64  // bytes of keys: KeyBytes
 	Active   int64  // bytes of pages in use, large blocks and Objects
 	Resident int64  // Active plus the free bytes not yet returned to the OS
 	Pending  int    // flushed tables and large collections queued for lazy freeing
 	Released uint64 // tables and collections freed lazily since the last [Keyspace.ResetStats]
 	Moving   int    // shards in which compaction is under way
+
+	Overhead overhead.Usage // on the Go heap, and so not part of the fields above
 }
 
 // Memory returns the allocator statistics. The caller must hold no latch.
@@ -338,7 +350,7 @@ func (ks *Keyspace) Memory() Memory {
 		}
 		sh.mu.Unlock()
 	}
-	m.Used = ks.MemoryUsed()
+	m.Used, m.Overhead = ks.KeyBytes(), ks.overhead.Usage()
 	unpooled := max(0, m.Used+int64(pending-live))
 	m.Active += unpooled
 	m.Resident += unpooled + ks.large.dirty()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/slots"
+	"github.com/ringcache/ringcache/server/internal/storage/overhead"
 )
 
 // Sizes of the keyspace.
@@ -71,7 +72,8 @@ type Keyspace struct {
 	importHold   atomic.Int64 // an ImportHold; written under all latches
 	keepsOverdue atomic.Bool  // derived from importHold
 
-	coarseMem  atomic.Int64 // approximates MemoryUsed to within Shards*memFlush bytes
+	overhead   *overhead.Meter // memory besides keys that counts toward the limit
+	coarseMem  atomic.Int64    // approximates KeyBytes to within Shards*memFlush bytes
 	accessMode accessState
 	importMode atomic.Bool  // written under all latches
 	lfuFactor  atomic.Int64 // lfu-log-factor
@@ -129,7 +131,7 @@ type shard struct {
 		undo       *UndoLog        // records changes for rollback; nil if none is attached
 		number     [maxIntLen]byte // buffer in which Item.Value formats integers
 	}
-	mem      atomic.Int64            // this shard's share of MemoryUsed, in bytes; changed under mu
+	mem      atomic.Int64            // this shard's share of KeyBytes, in bytes; changed under mu
 	keys     [Databases]keyCount     // sums of the slots' counts; changed under mu
 	volatile [Databases]atomic.Int32 // keys with an expiry; changed under mu
 
@@ -144,6 +146,7 @@ func New(o Options) *Keyspace {
 		panic("store: Options.Hash is nil")
 	}
 	ks := &Keyspace{hash: o.Hash, sink: o.Sink, maps: &mappings{system: *cmp.Or(o.system, realSystem()), spill: o.Spill}, rand: randSource{o.Random}}
+	ks.overhead = overhead.New(ks)
 	poison := o.Poison || raceEnabled
 	ks.large.maps, ks.large.poison = ks.maps, poison
 	for i := range ks.shards {

@@ -48,8 +48,8 @@ func memoryLimits(root fs.FS, dir string) []int64 {
 		// Only cgroup v1 reveals the limits of ancestors that are not mounted in a container.
 		return []int64{limit, readStat(root, dir+"/memory.stat", "hierarchical_memory_limit")}
 	}
-	// Above memory.high, the kernel throttles the process until it has reclaimed memory. Without swap it cannot, and the
-	// node hangs. The soft limit of cgroup v1 does not throttle.
+	// Above memory.high, the kernel throttles the process until it has reclaimed memory. Without swap it cannot, and
+	// the node hangs. The soft limit of cgroup v1 does not throttle.
 	return []int64{readInt(root, dir+"/memory.max", 0), readInt(root, dir+"/memory.high", 0)}
 }
 

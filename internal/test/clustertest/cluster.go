@@ -4,6 +4,7 @@ package clustertest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -62,6 +64,8 @@ type Cluster struct {
 	args  []string // flags for every node, including those added later
 	http  bool     // every node gets an HTTP port
 	tls   *testenv.Certs
+
+	patience time.Duration // overrides readyTimeout in WaitStatus if set
 }
 
 // Node is one cached process.
@@ -77,7 +81,8 @@ type Node struct {
 	// TLS makes Port a tls-port, with port 0. Client, Status and StartLoad then use TLS.
 	TLS *testenv.Certs
 
-	program string // overrides [Binary] if set
+	program     string      // overrides [Binary] if set
+	outOfMemory atomic.Bool // the node has exceeded its container's limit
 
 	mu   sync.Mutex // guards what follows
 	cmd  *exec.Cmd
@@ -435,7 +440,9 @@ func (c *Cluster) WaitStatus(n *Node, what string, fits func(*Status) bool) *Sta
 	c.t.Helper()
 	var last *Status
 	var lastErr error
-	ok := poll(readyTimeout, func() bool {
+	timeout := cmp.Or(c.patience, readyTimeout)
+	ok := poll(timeout, func() bool {
+		failIfOutOfMemory(c.t, c.Nodes)
 		st, err := n.Status(context.Background())
 		if err != nil {
 			lastErr = err
@@ -446,27 +453,9 @@ func (c *Cluster) WaitStatus(n *Node, what string, fits func(*Status) bool) *Sta
 	})
 	if !ok {
 		text, _ := json.Marshal(last)
-		c.t.Fatalf("waited %v for %s at %s; last status %s, last error %v", readyTimeout, what, n.Addr(), text, lastErr)
+		c.t.Fatalf("waited %v for %s at %s; last status %s, last error %v", timeout, what, n.Addr(), text, lastErr)
 	}
 	return last
-}
-
-// Eventually waits until ok holds, and fails the test when that takes longer than timeout.
-func Eventually(t testing.TB, timeout time.Duration, what string, ok func() bool) {
-	t.Helper()
-	if !poll(timeout, ok) {
-		t.Fatalf("waited %v for %s", timeout, what)
-	}
-}
-
-// poll retries ok with backoff, because most conditions cost the nodes CPU time.
-func poll(timeout time.Duration, ok func() bool) bool {
-	for began := time.Now(); !ok(); time.Sleep(min(time.Since(began)/2, slowestPoll)) {
-		if time.Since(began) > timeout {
-			return false
-		}
-	}
-	return true
 }
 
 // tailBuffer keeps the last maxLogBytes written to it.

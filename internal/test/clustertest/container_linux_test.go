@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,64 +16,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
-
-// newMemoryGroup creates a cgroup without swap below the test's own, so that the limits of that one still apply.
-func newMemoryGroup(t *testing.T, limitMB int) (dir string) {
-	t.Helper()
-	text, _ := os.ReadFile("/proc/self/cgroup")
-	var parent, limitFile, swapFile string
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimSpace(line)
-		if _, path, ok := strings.Cut(line, ":memory:"); ok {
-			parent, limitFile, swapFile = "/sys/fs/cgroup/memory"+path, "memory.limit_in_bytes", "memory.swappiness"
-		} else if path, ok := strings.CutPrefix(line, "0::"); ok && parent == "" {
-			parent, limitFile, swapFile = "/sys/fs/cgroup"+path, "memory.max", "memory.swap.max"
-		}
-	}
-	if _, err := os.Stat(filepath.Join(parent, "cgroup.procs")); err != nil {
-		testenv.SkipUnprivileged(t, "a memory cgroup: "+err.Error())
-	}
-	dir, err := os.MkdirTemp(parent, "ringcache-test-")
-	if err == nil {
-		t.Cleanup(func() { Eventually(t, stopTimeout, "an empty cgroup", func() bool { return os.Remove(dir) == nil }) })
-		err = os.WriteFile(filepath.Join(dir, limitFile), []byte(strconv.Itoa(limitMB<<20)), 0)
-	}
-	if err != nil {
-		testenv.SkipUnprivileged(t, "a memory cgroup: "+err.Error())
-	}
-	os.WriteFile(filepath.Join(dir, swapFile), []byte("0"), 0) // missing without swap accounting
-	return dir
-}
-
-// peakResident returns the node's highest resident memory, including the executable, as /proc prints it.
-func peakResident(n *Node) string {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
-	_, peak, _ := strings.Cut(string(status), "VmHWM:")
-	peak, _, _ = strings.Cut(peak, "\n")
-	return strings.TrimSpace(peak)
-}
-
-// enterCgroup is a script with the arguments CGROUP EXECUTABLE COPY ARGS. A cgroup pays only for the file pages that it
-// brings into memory, so each node runs its own copy.
-const enterCgroup = `echo $$ >"$0/cgroup.procs" && cp "$1" "$2" && sync "$2" && shift && exec "$@"`
-
-// startInContainers starts a cluster whose nodes each have a cgroup and follow the sizing advice.
-func startInContainers(t *testing.T, nodes, limitMB int) *Cluster {
-	t.Helper()
-	c, programs := &Cluster{t: t}, t.TempDir()
-	for i := range nodes {
-		group, args := newMemoryGroup(t, limitMB), []string{"--maxmemory", "75%", "--maxmemory-policy", "allkeys-lru"}
-		if i > 0 {
-			args = append(args, "--join", c.Nodes[0].Addr())
-		}
-		n := NewNode(t, args...)
-		n.launch, n.program = []string{"sh", "-c", enterCgroup, group, Binary(t)}, filepath.Join(programs, fmt.Sprint("cached", i))
-		n.Start()
-		c.Nodes = append(c.Nodes, n)
-	}
-	c.waitFormed()
-	return c
-}
 
 // overfill has 50 clients of one node write twice what the cluster holds, and read as much. Each pipelines depth pairs.
 func overfill(t *testing.T, c *Cluster, valueBytes, depth int) {
@@ -116,22 +56,19 @@ func overfill(t *testing.T, c *Cluster, valueBytes, depth int) {
 }
 
 // TestSmallContainers overfills nodes in memory cgroups. The kernel must kill none, and no request may fail.
+// TestOverload does the same in 512 MB.
 func TestSmallContainers(t *testing.T) {
 	testenv.SoakOnly(t, "it writes gigabytes")
 	for _, size := range []struct{ limitMB, valueBytes, depth int }{
-		{64, 100, 16}, {128, 10_000, 1}, {256, 500_000, 1}, {256, 100_000, 16}, {512, 500_000, 1},
+		{64, 100, 16}, {128, 10_000, 1}, {256, 500_000, 1}, {256, 100_000, 16},
 	} {
 		for _, nodes := range []int{1, 3} {
 			t.Run(fmt.Sprintf("%dMB/%dB/%dnodes", size.limitMB, size.valueBytes, nodes), func(t *testing.T) {
 				c := startInContainers(t, nodes, size.limitMB)
 				overfill(t, c, size.valueBytes, size.depth)
+				checkSurvival(t, c)
 				for i, n := range c.Nodes {
-					if !n.running() {
-						t.Fatalf("node %d was killed", i)
-					}
-					info := n.Client().InfoMap(t.Context(), "memory", "stats").Val()
-					t.Logf("node %d: maxmemory %s, peak %s", i, info["Memory"]["maxmemory_human"], peakResident(n))
-					if info["Stats"]["evicted_keys"] == "0" {
+					if numberAfter(n.Client().Info(t.Context(), "stats").Val(), "evicted_keys:") == 0 {
 						t.Errorf("node %d was never full", i)
 					}
 				}
@@ -250,7 +187,6 @@ func checkSurvival(t *testing.T, c *Cluster) {
 		if !n.running() {
 			t.Fatalf("node %d was killed", i)
 		}
-		t.Logf("node %d: peak %s", i, peakResident(n))
 	}
 }
 
@@ -301,5 +237,4 @@ func TestSmallContainerServesLargeRequests(t *testing.T) {
 	if got, err := client.Get(ctx, "k").Result(); got != value {
 		t.Fatalf("GET of 120 MB: %v", err)
 	}
-	t.Logf("peak %s", peakResident(n))
 }

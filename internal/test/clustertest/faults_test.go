@@ -107,6 +107,7 @@ type faultHarness struct {
 	runs        []*workloadRun      // currently running
 	next        *incident           // set by prepare
 	allowOOM    bool                // OOM errors are expected
+	evicting    bool                // any key may be evicted, so the load's errors are checked but not its history
 	busy        bool                // disables the pause limits
 	throttled   atomic.Bool         // see throttle
 	incidents   []*incident         // during the current load
@@ -326,6 +327,9 @@ func (f *faultHarness) checkLoad() {
 	f.unknown += res.Count(history.Unknown)
 	for _, u := range res.Unread {
 		f.t.Errorf("a key cannot be read at the end: %s", u)
+	}
+	if f.evicting {
+		res.Ops, res.Final = nil, nil
 	}
 	found := res.Check()
 	for i, v := range found {

@@ -123,6 +123,7 @@ func (l *Load) AwaitFlowing(t testing.TB) {
 		from = append(from, c.answered.Load())
 	}
 	Eventually(t, readyTimeout, "the load to be under way", func() bool {
+		failIfOutOfMemory(t, l.opt.Via)
 		for i, c := range l.clients {
 			if c.at.Load() != l.target(c) || c.answered.Load() < from[i]+loadFlowing {
 				return false

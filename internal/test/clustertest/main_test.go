@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/redis/go-redis/v9/logging"
+
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
@@ -15,6 +17,7 @@ const testsPerCPU = 3
 
 func TestMain(m *testing.M) {
 	os.Unsetenv("GOGC") // the Makefile sets it for the tests, and not for the nodes whose memory they check
+	logging.Disable()   // go-redis would print each refused connection
 	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })

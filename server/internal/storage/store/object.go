@@ -57,7 +57,7 @@ type lazyFreeQueue struct {
 }
 
 const (
-	releaseAtOnce = 64  // keys or members that are freed synchronously
+	releaseAtOnce = 64  // members of a deleted collection that are freed synchronously
 	releaseStep   = 256 // keys or members freed per latch hold: tens of microseconds
 )
 
@@ -106,7 +106,7 @@ func (ks *Keyspace) release(sh *shard) (some bool) {
 		return false
 	}
 	if len(g.objects) == 0 && len(g.tables) == 0 {
-		g.bytes = 0
+		g.bytes, g.tables = 0, nil // a flush queues a table for each slot and database
 	}
 	return true
 }
@@ -142,21 +142,16 @@ func (t *table) released() bool {
 	return t.keys == 0
 }
 
-// detach empties t, and lazily frees its former contents, whose size is bytes.
-func (ks *Keyspace) detach(sh *shard, t *table, bytes int) {
+// detach empties t, and queues its former contents, whose size is bytes, for lazy freeing. It frees nothing itself,
+// because callers drop thousands of slots in a row, and even a few keys of each would add up to seconds.
+func (sh *shard) detach(t *table, bytes int) {
 	old := *t
 	*t = table{}
 	if old.depth > 0 {
 		old.root.n = 1 << old.depth
 	}
 	g := &sh.mu.lazyFree
-	g.bytes += bytes
-	g.bytes -= ks.releaseTable(sh, &old, releaseAtOnce)
-	if !old.released() {
-		g.tables = append(g.tables, old)
-	} else if len(g.tables) == 0 && len(g.objects) == 0 {
-		g.bytes = 0
-	}
+	g.tables, g.bytes = append(g.tables, old), g.bytes+bytes
 }
 
 // ReleaseSlice does only the lazy freeing of MaintainSlice, which makes memory reusable and gains nothing from being

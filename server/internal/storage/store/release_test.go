@@ -120,9 +120,30 @@ func TestMaintenanceReleasesAllMemory(t *testing.T) {
 		ks.Set(ks.Ref(0, 0, strconv.AppendInt(nil, int64(k), 10)), Item{}, make([]byte, 20_000), 0, now)
 	}
 	ks.FlushSlot(0)
-	for ks.large.purge() { // purge the blocks that the flush freed synchronously
+	for ks.large.purge() { // begin without free blocks
 	}
 	ks.maintainer.shard = Shards
+	maintainAll(ks)
+	checkAllGone(t, ks)
+}
+
+// TestFlushOfManySlotsFreesNothingAtOnce checks that the work of a flush does not grow with the keys of its slots.
+func TestFlushOfManySlotsFreesNothingAtOnce(t *testing.T) {
+	ks := newKeyspace(Options{Hash: goodHash})
+	defer ks.Close()
+	objects := make([]*fakeObject, 4*Shards)
+	for slot := range objects {
+		objects[slot] = &fakeObject{typ: TypeZset, enc: EncSkiplist, members: 10}
+		ks.SetObject(ks.Ref(uint16(slot), 0, []byte("k")), Item{}, objects[slot], 0, now)
+	}
+	for slot, obj := range objects {
+		if ks.FlushSlot(uint16(slot)); obj.members != 10 {
+			t.Fatalf("the flush of slot %d has freed members itself", slot)
+		}
+	}
+	if ks.Keys() != 0 || ks.MemoryUsed() != 0 {
+		t.Errorf("%d keys use %d bytes after the flush", ks.Keys(), ks.MemoryUsed())
+	}
 	maintainAll(ks)
 	checkAllGone(t, ks)
 }

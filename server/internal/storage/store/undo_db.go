@@ -100,7 +100,7 @@ func (d *dbUndo) discard(u *UndoLog, slot uint16) {
 	for _, kept := range d.flushed {
 		if kept != nil {
 			u.bytes -= kept.info.bytes
-			u.ks.detach(u.ks.shardOf(slot), &kept.table, kept.info.bytes)
+			u.ks.shardOf(slot).detach(&kept.table, kept.info.bytes)
 		}
 	}
 }

@@ -141,7 +141,7 @@ func (ks *Keyspace) FlushSlot(slot uint16) int {
 }
 
 // FlushSlotDB removes a slot's keys in one database and returns their number. It emits no effect. The keys leave
-// MemoryUsed at once, but a large table is freed lazily by MaintainSlice. The caller must hold the latch.
+// MemoryUsed at once, but MaintainSlice frees their memory. The caller must hold the latch.
 func (ks *Keyspace) FlushSlotDB(slot uint16, db int) int {
 	d := ks.dbs[db].Load()
 	if d == nil || d.tables[slot].keys == 0 {
@@ -151,7 +151,7 @@ func (ks *Keyspace) FlushSlotDB(slot uint16, db int) int {
 	n := int(t.keys)
 	switch undo := sh.mu.undo; {
 	case undo == nil:
-		ks.detach(sh, t, info.bytes)
+		sh.detach(t, info.bytes)
 	case !undo.recordFlush(slot, db, t, info):
 		ks.clear(slot, db)
 		return n

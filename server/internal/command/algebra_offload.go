@@ -14,9 +14,11 @@ func (o *operation) copyForOffload(c *Ctx, first int) bool {
 	if !o.worthCopying(first, c.TryOffload) {
 		return false
 	}
-	var arena textArena
-	for i := range o.sources {
-		o.sources[i].snapshot(&arena)
+	if !c.WillRestart() {
+		var arena textArena
+		for i := range o.sources {
+			o.sources[i].snapshot(&arena)
+		}
 	}
 	return true
 }

@@ -90,7 +90,7 @@ func runBatch(c *Ctx) {
 	bufferEffects(c, c.latches)
 	call, slots, buffered, serves, reserve := c.Call, c.latchedSlots, c.eff.buffered, c.Serves, c.ReserveOffload
 	// Without an ID, and with every reservation granted, a handler reveals long work by returning a job.
-	c.Request, c.ReserveOffload = RequestID{}, func(int64) bool { return true }
+	c.Request, c.ReserveOffload = RequestID{}, func(int64) Admission { return AdmitJob }
 	c.batch.active, c.Serves = true, func(uint16) bool { return false }
 
 	runMembers(c, start)

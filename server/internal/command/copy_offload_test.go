@@ -20,7 +20,7 @@ func TestOffloadedCopyOfFlushedKey(t *testing.T) {
 	for _, holds := range []int{0, 3} { // latch acquisitions before the slot is emptied
 		cl.text("SADD {s}s" + members.String())
 		c := cl.nodes[0]
-		c.ReserveOffload, c.StampOf = func(int64) bool { return true }, func(uint16) Stamp { return Stamp{} }
+		c.ReserveOffload, c.StampOf = admitJob, func(uint16) Stamp { return Stamp{} }
 		if reply := cl.text("COPY {s}s {s}out"); reply != "" || !c.HasJob() {
 			t.Fatalf("not offloaded, and the reply is %q", reply)
 		}
@@ -60,7 +60,7 @@ func TestOffloadedCopyCapacity(t *testing.T) {
 		}
 		sink.effects = nil
 		stamp := func(uint16) Stamp { return Stamp{Seq: uint64(len(sink.effects))} }
-		c.ReserveOffload, c.StampOf = func(int64) bool { return true }, stamp
+		c.ReserveOffload, c.StampOf = admitJob, stamp
 		cl.text("COPY {s}h {s}out REPLACE")
 		if !c.HasJob() {
 			t.Fatal("not offloaded")
@@ -69,7 +69,7 @@ func TestOffloadedCopyCapacity(t *testing.T) {
 		job := c.TakeJob()
 		worker.WorkBudget.TryAcquire(job.budget)
 		worker.RunJob(job)
-		c.ReserveOffload, c.Prepared = func(int64) bool { return false }, worker.Prepared
+		c.ReserveOffload, c.Prepared = admitInline, worker.Prepared
 		want := ":1\r\n"
 		if expires {
 			cl.now += 20

@@ -32,9 +32,8 @@ type Env struct {
 	// Memory and long work.
 	RemoteEviction func() bool // reports whether remote eviction frees memory here, so that a write need not be refused
 	WorkBudget     *WorkBudget // memory budget of offloaded work; nil is unlimited
-	// ReserveOffload reserves a worker and bytes of the memory budget. If it is nil or returns false, the handler does
-	// all its work inline.
-	ReserveOffload func(bytes int64) bool
+	// ReserveOffload tries to reserve a permit and bytes of the memory budget. If it is nil, handlers work inline.
+	ReserveOffload func(bytes int64) Admission
 	MayRestart     func() bool // reports whether a long write may restart as a transaction: see sliced.go
 	SkipHints      func() bool // reports whether all nodes know the effects of a sliced LREM
 	Pause          func() bool // called between slices, without latches; false means that a rollback follows

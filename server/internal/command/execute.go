@@ -89,6 +89,7 @@ func (c *Ctx) outcome() Outcome {
 	case c.slotLocked: // a SelfLock or keyless handler hit a slot lock
 		return Locked
 	case c.needsTxn:
+		c.job = nil // at most a placeholder
 		return NeedsTransaction
 	case c.job != nil:
 		return Offload

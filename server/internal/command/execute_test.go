@@ -68,7 +68,7 @@ func TestExecuteOutcomes(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
 	c.Waiters = NewWaiters(c.KS, DefaultWaitLimits)
-	c.ReserveOffload = func(int64) bool { return true }
+	c.ReserveOffload = admitJob
 	c.Serves = func(uint16) bool { return false }
 
 	check := func(want Outcome, words ...string) {

@@ -42,7 +42,7 @@ func TestPolygonWorkIsBounded(t *testing.T) {
 	wantReply(t, cl, "GET out", "$4|kept")
 
 	c := cl.nodes[0]
-	c.ReserveOffload = func(int64) bool { return true }
+	c.ReserveOffload = admitJob
 	for vertices, want := range map[int]bool{4: false, 1000: true} {
 		cl.text("GEOSEARCH g " + zigzag(vertices))
 		if got := c.TakeJob() != nil; got != want {

@@ -12,16 +12,18 @@ import (
 // Incremental replies.
 //
 // Encoding a million elements takes hundreds of milliseconds, and copying them for a worker would take as long. So the
-// event loop writes such a reply in steps, and serves other clients in between. The reply is discarded if the key
-// changes. Later writes of the same client wait until it is complete.
+// event loop writes such a reply in steps, and serves other clients in between. Later commands of the same client
+// wait until it is complete. If the key changes, the reply is discarded, and the command restarts as a transaction,
+// which takes the same steps under a slot lock.
 
 // stepElements is the number of elements per step, which takes under a millisecond.
 const stepElements = 1 << 9
 
 // replyIncrementally tries to start an incremental reply with n of the total elements of the key in argument 1. If it
-// returns true, write is called later, with a different Ctx, until it reports done.
+// returns true, the handler must return, and write is called with a different Ctx until it reports done.
 func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) (done bool)) bool {
-	if !worthOffloading(c, n) || c.StampOf == nil || c.Request.Origin != 0 {
+	locked := shouldUnlatch(c, n)
+	if !locked && (!worthOffloading(c, n) || c.StampOf == nil || c.Request.Origin != 0) {
 		return false
 	}
 	r := c.Ref(1)
@@ -29,13 +31,19 @@ func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) 
 	const perElement = 16 // typical upper bound on the RESP framing, in bytes
 	size := int(float64(it.Size())/float64(total)*float64(n)) + perElement*n
 	tooLong := n > total && size > maxRandomBytes // reject early, without first reserving the memory
-	if tooLong || !IsChunkable(it, true) || !reserveIncremental(c, int64(size)) {
+	switch {
+	case tooLong || !IsChunkable(it, true):
+		return false
+	case locked:
+		replyInSlices(c, r, size, write)
+		return true
+	case !reserveIncremental(c, int64(size)):
 		return false
 	}
 	r = r.WithKey(bytes.Clone(r.Key()))
-	job := &Job{budget: int64(size), versions: recordVersions(c, false)}
-	c.job = job
-	c.job.step = func(c *Ctx) (done, ok bool) {
+	job := c.job
+	job.versions = recordVersions(c, false)
+	job.step = func(c *Ctx) (done, ok bool) {
 		c.KS.LockSlot(r.Slot)
 		defer c.KS.UnlockSlot(r.Slot)
 		it := c.KS.Lookup(r, c.Now, store.Expired)
@@ -50,11 +58,23 @@ func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) 
 	return true
 }
 
-// reserveIncremental reserves a permit and size bytes for an incremental reply, or returns false.
+// replyInSlices writes a reply of about size bytes under the slot lock of r, and releases the latches after each step.
+func replyInSlices(c *Ctx, r store.Ref, size int, write func(c *Ctx, it store.Item) (done bool)) {
+	own := c.Fork(nil) // write expects its reply to begin the buffer
+	c.Unlatched(func() { own.Out.B = longcopy.Alloc(size) })
+	for !write(&own, c.KS.Lookup(r, c.Now, store.Expired)) {
+		if !pauseUnlatched(c) {
+			return
+		}
+	}
+	c.Unlatched(func() { c.Out.B = longcopy.Append(c.Out.B, own.Out.B) })
+}
+
+// reserveIncremental is admit for an incremental reply.
 func reserveIncremental(c *Ctx, size int64) bool {
 	c.wantsIncremental = true
 	defer func() { c.wantsIncremental = false }()
-	return c.ReserveOffload(size)
+	return c.admit(size)
 }
 
 // WantsIncremental tells Env.ReserveOffload that the reservation is for an incremental reply, not for a worker.
@@ -70,8 +90,8 @@ func (j *Job) Step(c *Ctx) (done, ok bool) { return j.step(c) }
 // Close must be called after the last Step. The caller must hold no latch.
 func (j *Job) Close(c *Ctx) { j.versions.release(c.KS) }
 
-// TransferBudget hands the job's memory budget to c, which must call ReleaseBudget.
-func (j *Job) TransferBudget(c *Ctx) { c.budgetHeld = j.budget }
+// Budget returns the bytes that the job holds of the WorkBudget, or waits for.
+func (j *Job) Budget() int64 { return j.budget }
 
 // hashPart selects the fields or values of a hash, or both.
 type hashPart uint8

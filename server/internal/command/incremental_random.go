@@ -6,11 +6,11 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 const maxScanRatio = 16
 
 // sampleWithRepeats starts an incremental reply of n elements sampled with replacement. begin writes the header, and
-// draw writes one batch while fits returns true. If the reply outgrows its estimate, it is redone inline, where an
-// oversized reply is rejected before it takes memory.
+// draw writes one batch while fits returns true. If the reply outgrows its estimate, it is redone as a transaction and
+// in one piece, where an oversized reply is rejected before it takes memory.
 func sampleWithRepeats(c *Ctx, n, total int, begin func(c *Ctx), draw func(c *Ctx, it store.Item, batch int, fits func() bool)) bool {
 	at, most, short := 0, 0, true
-	if !replyIncrementally(c, n, total, func(c *Ctx, it store.Item) bool {
+	if c.MayUnlatch() || !replyIncrementally(c, n, total, func(c *Ctx, it store.Item) bool {
 		if at == 0 {
 			begin(c)
 		}

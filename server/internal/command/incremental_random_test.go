@@ -27,7 +27,7 @@ func TestIncrementalRandomReplies(t *testing.T) {
 	begin := func(args [][]byte, proto int) (*Job, *Ctx) {
 		t.Helper()
 		c.Args, c.Out.B, c.Out.Proto, c.Slot = args, nil, proto, testSlot([]byte("{s}"))
-		c.ReserveOffload = func(int64) bool { return true }
+		c.ReserveOffload = admitJob
 		c.Execute(testTable.Lookup(c.Args))
 		job := c.TakeJob()
 		if job == nil || !job.IsIncremental() || len(c.Out.B) > 0 {
@@ -130,9 +130,9 @@ func TestTooManyRandomElements(t *testing.T) {
 	}
 	c := cl.nodes[0]
 	c.StampOf = func(uint16) Stamp { return Stamp{1, 1} }
-	c.ReserveOffload = func(bytes int64) bool {
+	c.ReserveOffload = func(bytes int64) Admission {
 		t.Errorf("a reply of %d MB is begun", bytes>>20)
-		return false
+		return AdmitInline
 	}
 	c.Args, c.Out.B, c.Out.Proto, c.Slot = words("SRANDMEMBER {s}s -1000000"), nil, 2, testSlot([]byte("{s}"))
 	if c.Execute(testTable.Lookup(c.Args)); string(c.Out.B) != "-"+errCountRepeats+"\r\n" {

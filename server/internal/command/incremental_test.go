@@ -28,13 +28,13 @@ func TestIncrementalReplies(t *testing.T) {
 	c := cl.nodes[0]
 	stamp := Stamp{1, 1}
 	c.StampOf = func(uint16) Stamp { return stamp }
-	run := func(line string, proto int, reserve func(int64) bool) (string, *Job) {
+	run := func(line string, proto int, reserve func(int64) Admission) (string, *Job) {
 		c.Args, c.Out.B, c.Out.Proto = words(line), nil, proto
 		c.Slot, c.ReserveOffload = testSlot([]byte("{s}")), reserve
 		c.Execute(testTable.Lookup(c.Args))
 		return string(c.Out.B), c.TakeJob()
 	}
-	yes := func(int64) bool { return true }
+	yes := admitJob
 	begin := func(line string, proto int) (*Job, *Ctx) {
 		t.Helper()
 		reply, job := run(line, proto, yes)

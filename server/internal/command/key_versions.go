@@ -28,7 +28,7 @@ type keyVersion struct {
 // recordVersions records the current versions of the command's keys. With bySlot, any change to their slots counts. The
 // caller must hold their latches, and call release later.
 func recordVersions(c *Ctx, bySlot bool) (s keyVersions) {
-	if !bySlot && !c.batch.active { // a batch drops the job without releasing it
+	if !bySlot && !c.batch.active && !c.WillRestart() { // these drop the job without releasing it
 		s.watcher = c.Watcher
 	}
 	pos, _ := c.Row.KeyPositions(c.Args, nil) // cannot fail: the keys were validated earlier

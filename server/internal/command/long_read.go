@@ -38,6 +38,8 @@ type LongRead struct {
 	order []uint16 // the slot of each key
 	slots [store.Slots]*slotRead
 	bytes int // of all values
+
+	Needs int64 // set if Work has run out of budget: the bytes with which to try again
 }
 
 type slotRead struct {
@@ -77,16 +79,22 @@ func (l *LongRead) index(c *Ctx) bool {
 	return len(rest) == 0
 }
 
-// Work reads the keys of the request raw on a worker. It returns false if raw is malformed, a key is not in c.Owned, or
-// the values are too large.
+// longReadPasses is how often a worker visits the slots. Each pass is shorter, and so leaves fewer changed slots.
+const longReadPasses = 3
+
+// Work reads the keys of the request raw on a worker. It returns false if raw is malformed, a key is not in c.Owned,
+// the values are too large, or the budget is exhausted.
 func (l *LongRead) Work(c *Ctx, raw []byte) bool {
 	l.raw = raw
 	ok := l.index(c)
-	for range 1 + MaxJobAttempts { // each pass is shorter, and so leaves fewer changed slots
+	for range longReadPasses {
 		for slot := uint16(0); slot < store.Slots && ok; slot++ {
 			c.KS.LockSlot(slot)
-			ok = l.refresh(c, slot, true) && growBudget(c, 2*l.bytes+2*len(raw))
+			ok = l.refresh(c, slot, true)
 			c.KS.UnlockSlot(slot)
+			if held := 2*l.bytes + 2*len(raw); ok && !growBudget(c, held) {
+				ok, l.Needs = false, 2*int64(held)
+			}
 		}
 	}
 	return ok

@@ -28,6 +28,8 @@ type Job struct {
 	versions keyVersions                  // version of the key that step reads
 	budget   int64                        // bytes acquired from the WorkBudget
 	write    bool                         // the result must be stored: see offload_write.go
+
+	placeholder bool // the job is not admitted, and holds no budget: see admission.go
 }
 
 // Writes reports whether the command must run again to store the result of [Ctx.RunJob].
@@ -60,14 +62,14 @@ func replyZeroCopy(c *Ctx, it store.Item) bool {
 	return true
 }
 
-// TryOffload reserves a worker for a read of the given number of elements from the keys in c.Args[first:end]. If it
-// returns false, the handler must work inline. Requests with an ID are never offloaded, because their reply is recorded
-// when the handler returns. Older nodes send an ID even for SORT without STORE.
+// TryOffload reports whether a read of that many elements of the keys c.Args[first:end] may finish without the latches.
+// If so, the handler must call Offload and return. Requests with an ID are never offloaded, because their reply is
+// recorded when the handler returns. Older nodes send an ID even for SORT without STORE.
 func (c *Ctx) TryOffload(elements, first, end int) bool {
-	return c.Request.Origin == 0 && reserveOffload(c, elements, first, end)
+	return shouldUnlatch(c, elements) || c.Request.Origin == 0 && reserveOffload(c, elements, first, end)
 }
 
-// reserveOffload reserves a worker and memory if the work is large enough, and reports whether it did.
+// reserveOffload is admit for work on copies of the keys, if that work is large enough.
 func reserveOffload(c *Ctx, elements, first, end int) bool {
 	if !worthOffloading(c, elements) {
 		return false
@@ -78,11 +80,7 @@ func reserveOffload(c *Ctx, elements, first, end int) bool {
 			n += 2 * int64(it.Size())
 		}
 	}
-	if !c.ReserveOffload(n) {
-		return false
-	}
-	c.job = &Job{budget: n}
-	return true
+	return c.admit(n)
 }
 
 func worthOffloading(c *Ctx, elements int) bool {
@@ -90,8 +88,18 @@ func worthOffloading(c *Ctx, elements int) bool {
 }
 
 // Offload schedules do on a worker, after TryOffload returned true. do holds no latches, so it must use only copied
-// data, not the arguments or the keyspace. It replies through the Ctx that it receives.
-func (c *Ctx) Offload(do func(c *Ctx)) { c.job.do = do }
+// data, not the arguments or the keyspace. It replies through the Ctx that it receives. A distributed transaction is
+// already off the event loops, and calls do itself.
+func (c *Ctx) Offload(do func(c *Ctx)) {
+	if c.job != nil {
+		c.job.do = do
+		return
+	}
+	worker := c.Fork(nil)
+	worker.Out = c.Out
+	c.Unlatched(func() { do(&worker) })
+	c.Out = worker.Out
+}
 
 // HasJob reports whether the last command produced a [Job] instead of a reply.
 func (c *Ctx) HasJob() bool { return c.job != nil }

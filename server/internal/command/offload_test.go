@@ -31,7 +31,7 @@ func TestOffloadedReads(t *testing.T) {
 	fill("GEOADD", "g", func(i int) string { return fmt.Sprint(float64(i%200)/10, " ", float64(i/200)/10, " m", i) })
 	cl.text("RPUSH {s}words a b c")
 	c := cl.nodes[0]
-	run := func(line string, reserve func(int64) bool) (reply string, offloaded bool) {
+	run := func(line string, reserve func(int64) Admission) (reply string, offloaded bool) {
 		c.Args, c.Out.B = words(line), nil
 		c.Slot, c.ReserveOffload = testSlot([]byte("{s}")), reserve
 		c.Execute(testTable.Lookup(c.Args))
@@ -87,7 +87,12 @@ func TestOffloadedReads(t *testing.T) {
 		if offloaded {
 			t.Fatalf("%s: offloaded without a worker", tc.line)
 		}
-		got, offloaded := run(tc.line, func(size int64) bool { return size > n*elementOverhead })
+		got, offloaded := run(tc.line, func(size int64) Admission {
+			if size <= n*elementOverhead {
+				return AdmitInline
+			}
+			return AdmitJob
+		})
 		if !offloaded {
 			t.Errorf("%s: not offloaded", tc.line)
 		}
@@ -97,7 +102,7 @@ func TestOffloadedReads(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: %.200q, want %.200q", tc.line, got, want)
 		}
-		if got, offloaded := run(tc.line, func(int64) bool { return false }); offloaded || tc.inOrder && got != want {
+		if got, offloaded := run(tc.line, admitInline); offloaded || tc.inOrder && got != want {
 			t.Errorf("%s: offloaded without budget, or the reply differs", tc.line)
 		}
 	}
@@ -105,7 +110,7 @@ func TestOffloadedReads(t *testing.T) {
 		"SORT {s}words ALPHA", "SORT {s}l BY nosort LIMIT 0 10", "SORT {s}l GET {s}w_*", "SINTER {s}s {s}none", "ZINTERCARD 2 {s}z {s}z2 LIMIT 5",
 		"GEOSEARCH {s}g FROMLONLAT 5 5 BYRADIUS 1 km", "GEOSEARCH {s}g FROMLONLAT 5 5 BYRADIUS 20000 km COUNT 3 ANY",
 	} {
-		if _, offloaded := run(line, func(int64) bool { return true }); offloaded {
+		if _, offloaded := run(line, admitJob); offloaded {
 			t.Errorf("%s: offloaded, want inline", line)
 		}
 	}
@@ -138,7 +143,7 @@ func TestPreparingChecksEachSourceOnce(t *testing.T) {
 		}
 	}
 	c, checks := cl.nodes[0], 0
-	c.Args, c.Slot, c.ReserveOffload = words(line), testSlot([]byte("{s}")), func(int64) bool { return true }
+	c.Args, c.Slot, c.ReserveOffload = words(line), testSlot([]byte("{s}")), admitJob
 	c.StampOf = func(uint16) Stamp { checks++; return Stamp{} }
 	c.Execute(testTable.Lookup(c.Args))
 	job := c.TakeJob()
@@ -155,3 +160,7 @@ func linesInOrder(reply string) string {
 	slices.Sort(lines)
 	return strings.Join(lines, "|")
 }
+
+func admitJob(int64) Admission { return AdmitJob }
+
+func admitInline(int64) Admission { return AdmitInline }

@@ -10,8 +10,8 @@ import (
 // Offloaded writes use optimistic concurrency control.
 //
 // A worker computes the result from large keys, and then the command runs again on its event loop. If its keys are
-// unchanged, it stores the prepared result. Otherwise it starts over, and the third attempt does the work inline. The
-// command thus stays atomic and replicates as usual. The client's node delays the next command (see StoresResult).
+// unchanged, it stores the prepared result. Otherwise it restarts as a transaction. The command thus stays atomic and
+// replicates as usual. The client's node delays the next command (see StoresResult).
 //
 // A distributed transaction is already off the event loops and holds slot locks. It does the work itself, but releases
 // the latches meanwhile, because other slots share them.
@@ -20,20 +20,15 @@ import (
 type Prepared struct {
 	value    any
 	versions keyVersions // the keys' versions when the work was offloaded
-	tries    int
 }
-
-// MaxJobAttempts is how often a request may lose the work of a [Job], to a changed key or a slot lock, before it runs
-// inline. On a busy key it would otherwise restart forever.
-const MaxJobAttempts = 2
 
 // TryOffloadWrite reports whether a write over that many elements of the keys c.Args[first:end] may compute its result
 // without the latches, and reserves a worker if it needs one. If so, the caller must call OffloadWrite.
 func (c *Ctx) TryOffloadWrite(elements, first, end int) bool {
-	if c.Prepared != nil && c.Prepared.tries >= MaxJobAttempts {
-		return false
+	if shouldUnlatch(c, elements) {
+		return c.Prepared == nil // otherwise the work has failed, and doing it inline tells why
 	}
-	return shouldUnlatch(c, elements) || c.StampOf != nil && reserveOffload(c, elements, first, end)
+	return c.StampOf != nil && reserveOffload(c, elements, first, end)
 }
 
 // shouldUnlatch reports whether the work is large enough to release the latches, and slot locks make that safe.
@@ -54,10 +49,7 @@ func offloadWriteFrom(c *Ctx, from func() keyVersions, build func(c *Ctx) any) {
 		prepareUnlatched(c, c.latches, build, func() { c.invoke(c.Row) })
 		return
 	}
-	p := &Prepared{versions: from(), tries: 1}
-	if c.Prepared != nil {
-		p.tries += c.Prepared.tries
-	}
+	p := &Prepared{versions: from()}
 	c.job.write = true
 	c.Offload(func(c *Ctx) {
 		c.Prepared = p
@@ -67,7 +59,7 @@ func offloadWriteFrom(c *Ctx, from func() keyVersions, build func(c *Ctx) any) {
 
 // prepareUnlatched runs build without the latches of set, and then finish under them, with c.Prepared set.
 func prepareUnlatched(c *Ctx, set store.LockSet, build func(c *Ctx) any, finish func()) {
-	p := &Prepared{tries: MaxJobAttempts}
+	p := new(Prepared)
 	worker := c.Fork(nil)
 	worker.Prepared = p
 	c.KS.Unlocked(set, func() { p.value = build(&worker) })

@@ -41,11 +41,15 @@ func TestOffloadedWrites(t *testing.T) {
 	cl.text("PEXPIREAT {s}hx 5000000000000")
 	c := cl.nodes[0]
 	stamp := func(uint16) Stamp { return Stamp{Seq: uint64(len(cl.sinks[0].effects))} }
+	const attempts = 2
 	// run repeats line until it replies, applying one change per attempt. It returns how often the work was offloaded.
 	run := func(line string, changes ...string) (reply string, offloads int) {
 		var prepared *Prepared
 		for {
-			c.ReserveOffload, c.StampOf, c.Prepared = func(int64) bool { return true }, stamp, prepared
+			c.ReserveOffload, c.StampOf, c.Prepared = admitJob, stamp, prepared
+			if offloads == attempts {
+				c.ReserveOffload = admitInline
+			}
 			reply = cl.text(line)
 			c.ReserveOffload, c.StampOf, c.Prepared = nil, nil, nil
 			if prepared != nil {
@@ -125,7 +129,7 @@ func TestOffloadedWrites(t *testing.T) {
 			same("undisturbed", got, offloads, 1)
 		}
 		got, offloads = run(tc.line, "SET {s}x 1", "SET {s}x 2")
-		same("disturbed always", got, offloads, MaxJobAttempts)
+		same("disturbed always", got, offloads, attempts)
 	}
 	if reply, offloads := run("SORT {s}s STORE {s}out"); reply != "-"+errSortScores+"\r\n" {
 		t.Errorf("SORT of what has no scores: %q after %d times", reply, offloads)
@@ -150,7 +154,7 @@ func TestSourcesAreCopiedInSteps(t *testing.T) {
 	for _, line := range []string{"SUNIONSTORE {s}out {s}s", "SDIFFSTORE {s}out {s}s {s}none", "ZUNIONSTORE {s}out 2 {s}z {s}s", "COPY {s}s {s}new", "COPY {s}z {s}new"} {
 		for _, changes := range []bool{false, true} {
 			seq, holds := uint64(0), 0
-			c.ReserveOffload, c.StampOf = func(int64) bool { return true }, func(uint16) Stamp { return Stamp{Seq: seq} }
+			c.ReserveOffload, c.StampOf = admitJob, func(uint16) Stamp { return Stamp{Seq: seq} }
 			if reply := cl.text(line); reply != "" || !c.HasJob() {
 				t.Fatalf("%s: not offloaded, and the reply is %q", line, reply)
 			}

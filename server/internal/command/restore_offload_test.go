@@ -36,7 +36,7 @@ func TestOffloadedRestore(t *testing.T) {
 	runOffloaded := func(meanwhile string, args ...string) string {
 		t.Helper()
 		stamp := func(uint16) Stamp { return Stamp{Seq: uint64(len(cl.sinks[0].effects))} }
-		c.ReserveOffload, c.StampOf = func(int64) bool { return true }, stamp
+		c.ReserveOffload, c.StampOf = admitJob, stamp
 		if reply := cl.runArgs(args...); reply != "" || !c.HasJob() {
 			t.Fatalf("not offloaded, and the reply is %q", reply)
 		}

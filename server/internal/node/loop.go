@@ -94,6 +94,7 @@ func (l *loop) batchEnd() {
 	l.req.Wake = l.view.RecheckPending(false) || l.req.Wake
 	l.req.Wake = l.replicator.RetryThrottled() || l.req.Wake
 	l.executor.ContinueReads()
+	l.executor.StartQueued()
 	l.executor.OpenBarriers()
 	l.broker.Work()
 	l.req.Wake = l.broker.Retry() || l.req.Wake

@@ -69,12 +69,12 @@ func CountOffloads(nd *Node) *atomic.Int64 {
 	n := new(atomic.Int64)
 	nd.OnLoops(func(l *node.LoopComponents) {
 		take := l.Executor.Ctx.ReserveOffload
-		l.Executor.Ctx.ReserveOffload = func(bytes int64) bool {
-			ok := take(bytes)
-			if ok {
+		l.Executor.Ctx.ReserveOffload = func(bytes int64) command.Admission {
+			answer := take(bytes)
+			if answer == command.AdmitJob {
 				n.Add(1)
 			}
-			return ok
+			return answer
 		}
 	})
 	return n

@@ -199,7 +199,10 @@ func TestLongPathWithLongValueRestarts(t *testing.T) {
 func (p *pair) startJob(words ...string) *command.Job {
 	c := p.primary
 	c.WorkBudget = cmp.Or(c.WorkBudget, command.NewWorkBudget(func() int64 { return 1 << 30 }, nil))
-	c.ReserveOffload = c.WorkBudget.TryAcquire
+	c.ReserveOffload = func(bytes int64) command.Admission {
+		c.WorkBudget.TryAcquire(bytes)
+		return command.AdmitJob
+	}
 	c.StampOf = func(uint16) (s command.Stamp) { return s }
 	if reply := p.do(words...); reply != "" || !c.HasJob() {
 		p.Fatalf("%.20q runs inline: %.80s", words, reply)

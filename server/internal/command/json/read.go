@@ -59,8 +59,10 @@ func (h *call) read(fn handler) error {
 	return err
 }
 
-func (h *call) readLong(fn handler, offload bool) (err error) {
-	unlatch := !offload && h.ctx.MayUnlatch()
+func (h *call) readLong(fn handler, offload bool) error {
+	if offload && h.ctx.WillRestart() {
+		return nil
+	}
 	distinct, size := make(map[*byte]jsondoc.Value), 0
 	for i, doc := range h.docs {
 		if doc == nil {
@@ -68,7 +70,7 @@ func (h *call) readLong(fn handler, offload bool) (err error) {
 		}
 		id := &doc[0]
 		if distinct[id] == nil {
-			if size += len(doc); offload || unlatch {
+			if size += len(doc); offload {
 				doc = bytes.Clone(doc)
 			}
 			distinct[id] = doc
@@ -76,10 +78,6 @@ func (h *call) readLong(fn handler, offload bool) (err error) {
 		h.docs[i] = distinct[id]
 	}
 	work, reply := workFor(size), baseReply+replyPerByte*size
-	if unlatch {
-		h.ctx.Unlatched(func() { err = h.attempt(fn, work, reply) })
-		return err
-	}
 	if !offload {
 		return h.attempt(fn, work, reply)
 	}

@@ -48,6 +48,7 @@ type Executor struct {
 
 	blocked   blockedState
 	reads     incrementalReads
+	queued    queuedHere
 	Lookahead Lookahead
 	timing    timing
 
@@ -73,10 +74,6 @@ func (e *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome
 	e.timing.from = 0
 	if len(e.blocked.toServe) > 0 {
 		e.ServeReady()
-		began = 0
-	}
-	if !e.reads.empty() && row.Keyed() {
-		e.finishSlotReads(row, c.Slot)
 		began = 0
 	}
 	start := len(c.Out.B)
@@ -146,7 +143,7 @@ func (e *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 		c.Request, e.dedup.Conn = r.ID, peerConnOf(r.Sink)
 		c.Request.AtOrigin = e.dedup.Conn == nil
 	}
-	e.requester = requester{request.ID{Sink: r.Sink, Tag: r.Tag}, r.Hops, r.WastedOffloads, r.OwnsRaw && e.MayPreSend(r.Row, len(r.Raw))}
+	e.requester = requester{request.ID{Sink: r.Sink, Tag: r.Tag}, r.Hops, r.Contended, r.OwnsRaw && e.MayPreSend(r.Row, len(r.Raw))}
 	var outcome command.Outcome
 	if r.Row.IsBatch() {
 		outcome = e.executeBatch(r.Row)
@@ -276,7 +273,7 @@ func (e *Executor) Running() (c *command.Ctx, by request.ID) {
 
 // HasMore reports whether the next batch has work even if no request arrives.
 func (e *Executor) HasMore() bool {
-	if !e.reads.empty() || e.shared.Waiters.HasReady() {
+	if !e.reads.empty() || e.queued.due || e.shared.Waiters.HasReady() {
 		return true
 	}
 	return len(e.blocked.toServe) > 0 && e.mayServeWaiters()

@@ -1,14 +1,12 @@
 package executor
 
 import (
-	"bytes"
 	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // Incremental reads.
@@ -16,17 +14,12 @@ import (
 // A large reply is built in steps between other requests. The steps get as much time as those requests took, so the
 // read finishes even under load.
 //
-// The read must not see its own client's later writes. A local session simply waits for the reply. Remote clients keep
-// sending, over the same link and so to the same event loop. The loop therefore finishes the reply before it runs or
-// forwards a write to the key, or runs a read from that link. Writes on other loops come from other clients and may be
-// seen: the reply is then rebuilt in one go.
+// The read must not see its own client's later writes, so these wait: see Executor.detachRead. Other clients do not. If
+// they change the key or lock its slot, the read restarts as a transaction.
 
 type incrementalRead struct {
 	*job
 	steps     *command.Job
-	ready     bool   // the reply is complete
-	discarded bool   // the partial reply was dropped, so no further step may run
-	atBarrier bool   // the reply has been handed to a barrier
 	slotEpoch uint64 // the slot's epoch when the read ran; detects a slot lost before the reply
 	unacked   bool   // the reply may reflect a write that replicas lack
 }
@@ -56,22 +49,13 @@ func (r *incrementalReads) bytes() (n int) {
 func (e *Executor) startIncremental(j *job, rest *command.Job) {
 	c, rd := &e.Ctx, &incrementalRead{job: j, steps: rest}
 	rd.ctx.Owned, rd.ctx.Args = c.Owned, command.CloneArgs(c.Args)
-	if rd.r.Raw = resp.AppendCommand(nil, c.Args); c.Conn == nil {
-		rd.r.Hops, rd.r.WastedOffloads = e.requester.hops, e.requester.wastedOffloads
-	}
-	e.noteRead(rd)
-	rest.TransferBudget(&rd.ctx)
+	rd.ctx.HoldBudget(rest.Budget())
+	rd.slotEpoch = e.view.Map.Slots[c.Slot].Epoch
+	rd.unacked = c.Row.OneKey() && e.replicatesSynchronously() && !e.shared.Ownership.Replicator.Quiescent(c.Slot)
 	if e.reads.empty() {
 		e.reads.since = time.Now()
 	}
 	e.reads.list = append(e.reads.list, rd)
-}
-
-// noteRead records the replication state of the slot just after the command of rd has run.
-func (e *Executor) noteRead(rd *incrementalRead) {
-	c := &rd.ctx
-	rd.slotEpoch = e.view.Map.Slots[c.Slot].Epoch
-	rd.unacked = c.Row.OneKey() && e.replicatesSynchronously() && !e.shared.Ownership.Replicator.Quiescent(c.Slot)
 }
 
 // mayDeliver returns false if the reply may reflect an unacknowledged write and this node has lost the slot since.
@@ -101,35 +85,26 @@ func (e *Executor) readStep() {
 	r := &e.reads
 	rd := r.list[0]
 	r.list = slices.Delete(r.list, 0, 1) // Delete zeroes the tail, so the slice does not retain the reply
-	if !rd.ready && !rd.r.Sink.Gone() {
-		done, ok := e.step(rd)
-		switch {
-		case !ok && !e.finish(rd):
-			e.retryRead(rd)
-			return
-		case ok && !done:
-			r.list = append(r.list, rd)
-			return
-		}
+	done, ok := false, false
+	if !rd.r.Sink.Gone() {
+		done, ok = e.step(rd)
 	}
-	if !e.mayDeliver(rd) {
-		e.retryRead(rd)
+	if ok && !done {
+		r.list = append(r.list, rd)
 		return
 	}
-	if e.endRead(rd); !rd.atBarrier {
-		rd.recordCost()
-		e.deliverRead(rd)
+	rd.steps.Close(&rd.ctx)
+	rd.end()
+	if !ok || !e.mayDeliver(rd) {
+		e.counters.Commands.UndoBegin(rd.ctx.Row) // both runs count as one call
+		rd.r.Contended = true
+		e.resume(&rd.r)
+		return
 	}
-}
-
-func (rd *incrementalRead) recordCost() {
-	rd.exec.recordCost(stats.CostOf(rd.ctx.Row, rd.ctx.Args, len(rd.ctx.Out.B), rd.took), rd.id())
-}
-
-// isLast reports whether rd is a local client's latest request, so that all later writes come from other clients.
-func (rd *incrementalRead) isLast() bool {
-	c, ok := rd.r.Sink.(localClient)
-	return ok && c.IsLast(rd.r.Tag)
+	e.router.EndExclusive(rd.id())
+	e.RecordDuration(rd.ctx.Row, rd.ctx.Args, rd.took, rd.id())
+	e.recordCost(stats.CostOf(rd.ctx.Row, rd.ctx.Args, len(rd.ctx.Out.B), rd.took), rd.id())
+	e.deliverRead(rd)
 }
 
 // deliverRead delivers a complete reply, subject to the same replication barrier as an ordinary one.
@@ -146,133 +121,12 @@ func (e *Executor) deliverRead(rd *incrementalRead) {
 }
 
 func (e *Executor) step(rd *incrementalRead) (done, ok bool) {
-	if rd.discarded {
-		return false, false
-	}
 	began := time.Now()
 	e.reads.current = rd
 	done, ok = rd.steps.Step(&rd.ctx)
 	e.reads.current = nil
 	rd.took += time.Since(began)
 	return done, ok
-}
-
-// finish completes the reply now, or rebuilds it if the key has changed. It returns false if the slot is unavailable.
-func (e *Executor) finish(rd *incrementalRead) bool {
-	for !rd.ready {
-		done, ok := e.step(rd)
-		if !ok {
-			if !e.view.Local(rd.ctx.Slot) {
-				return false
-			}
-			rd.ctx.Out.B, rd.ctx.Now, rd.discarded = rd.ctx.Out.B[:0], e.Ctx.Now, true
-			e.reads.current = rd
-			outcome := rd.ctx.Execute(rd.ctx.Row)
-			e.reads.current = nil
-			if outcome == command.Locked {
-				return false
-			}
-			e.noteRead(rd)
-		}
-		rd.ready = done || !ok
-	}
-	return true
-}
-
-// finishEarly completes a reply so that a later command may run. It returns false if the read must be retried first. An
-// overtaken read cannot be retried, so an unacknowledged reply moves to the barrier, which a handoff waits for.
-func (e *Executor) finishEarly(rd *incrementalRead) bool {
-	if !e.finish(rd) || !e.mayDeliver(rd) {
-		return false
-	}
-	if rd.unacked && !rd.isLast() {
-		rd.unacked = false
-		if slot := rd.ctx.Slot; e.view.Replicated(slot) && e.NeedsAcks(slot) {
-			rd.recordCost()
-			e.HoldReply(rd.r.Sink, rd.r.Tag, rd.ctx.Out.B)
-			rd.ctx.Out.B, rd.atBarrier = nil, true
-		}
-	}
-	return true
-}
-
-// endRead releases the memory budget and the permit of rd, and records its duration.
-func (e *Executor) endRead(rd *incrementalRead) {
-	rd.steps.Close(&rd.ctx)
-	rd.end()
-	e.RecordDuration(rd.ctx.Row, rd.ctx.Args, rd.took, rd.id())
-}
-
-func (e *Executor) retryRead(rd *incrementalRead) {
-	e.endRead(rd)
-	rd.r.WastedOffloads++
-	e.dispatchAgain(&rd.r, nil)
-}
-
-// precedes reports whether rd must finish before a command on the same slot: a write, or a read that may be from the
-// same client and must not see older data than a rebuilt reply. A command on a single other key never waits.
-func (rd *incrementalRead) precedes(row *command.Row, args [][]byte, sink request.ReplySink) bool {
-	if row.OneKey() && !bytes.Equal(args[row.FirstKey], rd.ctx.Args[1]) {
-		return false
-	}
-	return !row.Has(command.ReadOnly) || rd.r.Sink == sink
-}
-
-// FollowsIncremental reports whether a command is ordered after an incremental read. It must then go through the
-// router, because the read may have to be held first.
-func (e *Executor) FollowsIncremental(row *command.Row, args [][]byte, slot uint16, sink request.ReplySink) bool {
-	for _, rd := range e.reads.list {
-		if rd.ctx.Slot == slot && rd.precedes(row, args, sink) {
-			return true
-		}
-	}
-	return false
-}
-
-// finishSlotReads finishes the reads that precede the current command. A read that cannot finish now belongs to another
-// client, and may see the command.
-func (e *Executor) finishSlotReads(row *command.Row, slot uint16) {
-	sink := e.requester.Sink
-	if e.Ctx.Conn != nil {
-		sink = nil // a session runs no command during its own incremental read
-	}
-	for _, rd := range e.reads.list {
-		if rd.ctx.Slot == slot && rd.precedes(row, e.Ctx.Args, sink) {
-			e.finishEarly(rd)
-		}
-	}
-}
-
-// FinishEarlierReads finishes the incremental reads that precede r, before r is dispatched. It may hold a read instead,
-// and r must then be held behind it.
-func (e *Executor) FinishEarlierReads(r *request.Request) {
-	if !e.reads.empty() && r.Row != nil && r.Row.ArityOK(len(r.Args)) {
-		e.finishEarlierReads(r)
-	}
-}
-
-func (e *Executor) finishEarlierReads(r *request.Request) {
-	if !r.Row.Keyed() && (r.Row.Has(command.ReadOnly) || !request.SeesKeys(r.Row)) {
-		return
-	}
-	slots := e.req.AppendSlots(nil, r.Row, r.Args)
-	var moved []*incrementalRead
-	e.reads.list = slices.DeleteFunc(e.reads.list, func(rd *incrementalRead) bool {
-		conflicts := rd.precedes(r.Row, r.Args, r.Sink) && (!r.Row.Keyed() || slices.Contains(slots, rd.ctx.Slot))
-		if !conflicts || e.finishEarly(rd) {
-			return false
-		}
-		moved = append(moved, rd)
-		return true
-	})
-	if len(moved) == 0 {
-		return
-	}
-	r.Args = command.CloneArgs(r.Args) // retrying the reads reuses the parser that r.Args aliases
-	for _, rd := range moved {
-		e.retryRead(rd)
-	}
-	e.FinishEarlierReads(r) // the reads may have restarted here, if the slot was unlocked meanwhile
 }
 
 // IncrementalBytes returns the buffered bytes of the replies that are being built incrementally.

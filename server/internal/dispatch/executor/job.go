@@ -12,10 +12,10 @@ import (
 //
 //	snapshot  on the loop, it copies its input or records the versions of its keys
 //	work      on a worker (onWorker), or in slices between other requests (incremental.go)
-//	validate  on the loop, it checks that the snapshot still holds, or else is dispatched again
+//	validate  on the loop, it checks that the snapshot still holds, or else restarts as a transaction
 //	finish    it replies, or stores its result
 //
-// A job holds a permit of [Tasks] and a share of the work budget. After command.MaxJobAttempts, a request runs inline.
+// A job holds a permit of [Tasks] and a share of the work budget. Without them, its request waits in the [workQueue].
 type job struct {
 	exec *Executor
 	ctx  command.Ctx
@@ -30,7 +30,7 @@ type job struct {
 // newJob returns a job for r. The caller has acquired a permit of that kind.
 func (e *Executor) newJob(kind int, r *request.Request) *job {
 	j := &job{exec: e, ctx: e.Ctx.Fork(e.shared.WorkBudget), r: *r, kind: kind}
-	j.r.Args, j.r.Slots, j.r.Staged, j.r.Sent = nil, nil, nil, false
+	j.r.Args, j.r.Slots, j.r.Staged, j.r.Sent, j.r.Resumed = nil, nil, nil, false, false
 	if j.ctx.Now = e.loop.Now(); r.Row != nil {
 		j.ctx.Row, j.ctx.Args = r.Row, [][]byte{[]byte(r.Row.FullName())}
 	}
@@ -81,6 +81,31 @@ func (j *job) end() {
 	j.exec.req.Wake = j.exec.req.Wake || !j.locked
 }
 
+// detachRead returns the read in e.Ctx as a request that can run again. Its client's later commands on the same slots
+// must not overtake it. A session simply waits. Otherwise the router holds them until EndExclusive or resume.
+func (e *Executor) detachRead(sink request.ReplySink, tag uint32) *request.Request {
+	c := &e.Ctx
+	r := &request.Request{Caller: c.Caller, Row: c.Row, Raw: resp.AppendCommand(nil, c.Args), Sink: sink, Tag: tag}
+	if c.Conn == nil {
+		r.Hops = e.requester.hops
+	}
+	if client, ok := sink.(localClient); !ok || !client.IsLast(tag) {
+		r.Slots = e.req.AppendSlots(nil, c.Row, c.Args)
+		e.router.BeginExclusive(r)
+	}
+	return r
+}
+
+// resume routes a request that has waited or worked here anew, ahead of the requests that are held behind it.
+func (e *Executor) resume(r *request.Request) {
+	if r.Resumed = true; e.router.EndExclusive(request.ID{Sink: r.Sink, Tag: r.Tag}) {
+		r.Deadline = e.view.HoldDeadline() // like a held request, it may have followers
+	}
+	if r.Row.Has(command.Write) || !r.Sink.Gone() {
+		e.dispatchAgain(r, nil)
+	}
+}
+
 // dispatchAgain routes the request of a job anew, with the result p of its work, if any.
 func (e *Executor) dispatchAgain(r *request.Request, p *command.Prepared) {
 	if request.PeerOf(r.Sink) != nil && r.Sink.Gone() {
@@ -93,13 +118,11 @@ func (e *Executor) dispatchAgain(r *request.Request, p *command.Prepared) {
 		e.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(resp.ErrInternal))
 		return
 	}
-	outer := e.Ctx.Prepared // dispatching a write may first restart a read
 	e.Ctx.Prepared = p
 	v, _ := e.router.Dispatch(r)
-	if e.Ctx.Prepared = outer; v != request.Finished {
-		if p != nil {
-			r.WastedOffloads++ // the retry recomputes the result
-		}
+	if e.Ctx.Prepared = nil; v != request.Finished {
+		r.Contended = r.Contended || p != nil // the retry recomputes the result
+		r.Exclusive = r.Resumed && r.MayHaveFollowers()
 		e.router.Hold(r, e.view.HoldDeadline())
 	}
 }

@@ -17,12 +17,19 @@ type longRead struct {
 }
 
 // RunLongRead runs an MGET off the event loop. r must own its bytes, and needs no Args.
-func (e *Executor) RunLongRead(r *request.Request) {
-	if !e.shared.Tasks.begin(SlowData) {
-		e.RunInline(r)
+func (e *Executor) RunLongRead(r *request.Request) { e.runLongRead(*r, 2*int64(len(r.Raw))) }
+
+// runLongRead waits for that many bytes of the work budget. It starts over if the values turn out to need more.
+func (e *Executor) runLongRead(r request.Request, bytes int64) {
+	if r.Sink.Gone() {
 		return
 	}
-	l := &longRead{job: e.newJob(SlowData, r), ReplySink: r.Sink}
+	if !e.reserve(bytes) {
+		e.enqueue(r.Sink, bytes, func() { e.runLongRead(r, bytes) })
+		return
+	}
+	l := &longRead{job: e.newJob(SlowData, &r), ReplySink: r.Sink}
+	l.ctx.HoldBudget(bytes)
 	m, served, ok := e.view.Map, *ring.EverySlot(), false
 	e.view.RemoveUnserved(&served)
 	l.ctx.Load(r.Caller, nil, nil, 0, nil)
@@ -31,17 +38,20 @@ func (e *Executor) RunLongRead(r *request.Request) {
 		ok = l.read.Work(c, l.r.Raw)
 	}, func() {
 		e.view.RecheckLease()
-		if l.ctx.Owned = e.view.Local; ok && e.view.Map == m && l.read.Validate(&l.ctx) {
+		switch l.ctx.Owned = e.view.Local; {
+		case l.read.Needs > 0:
+			e.runLongRead(l.r, l.read.Needs)
+		case ok && e.view.Map == m && l.read.Validate(&l.ctx):
 			e.deliver(l, l.r.Tag, []byte("+OK\r\n"))
-		} else {
-			e.RunInline(&l.r)
+		default:
+			e.AbandonLongRead(&l.r)
 		}
 	})
 }
 
-// RunInline dispatches a request whose job has failed, so that it starts no other.
-func (e *Executor) RunInline(r *request.Request) {
-	r.WastedOffloads = command.MaxJobAttempts
+// AbandonLongRead routes r as an ordinary MGET, because one of its slots is locked or has moved, or r is invalid.
+func (e *Executor) AbandonLongRead(r *request.Request) {
+	r.Contended = true
 	e.dispatchAgain(r, nil)
 }
 

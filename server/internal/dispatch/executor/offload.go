@@ -51,9 +51,9 @@ type localClient interface {
 // requester identifies the sender of a request that does not run directly from a session.
 type requester struct {
 	request.ID
-	hops           uint8
-	wastedOffloads uint8 // see request.Request.WastedOffloads
-	preSent        bool  // the request owns a large argument, and its client waits; see MayPreSend
+	hops      uint8
+	contended bool // see request.Request.Contended
+	preSent   bool // the request owns a large argument, and its client waits; see MayPreSend
 }
 
 // isLast returns false only if the requester is a local client that has a later request in flight.
@@ -68,6 +68,9 @@ type dispatcher interface {
 	request.Holder
 	// Dispatch routes r. Any verdict other than Finished means that r had no effect and must be retried.
 	Dispatch(r *request.Request) (_ request.Verdict, downSince time.Duration)
+	// BeginExclusive holds later requests for r.Slots, until EndExclusive, which reports whether id was exclusive.
+	BeginExclusive(r *request.Request)
+	EndExclusive(id request.ID) bool
 }
 
 // mayFinishAsync reports whether the current command can finish asynchronously without reordering its client's
@@ -98,33 +101,38 @@ func (e *Executor) mayFinishAsync(reads bool) bool {
 	return row.Has(command.StoresResult)
 }
 
-// tryOffload acquires a task permit and size bytes of the work budget for the current command, or returns false. It
-// refuses a read that may have seen an unacknowledged write, which a failover could lose before the reply is sent.
+// admit decides how the current command does its long work. For a job, it acquires a permit and size bytes of the work
+// budget.
+func (e *Executor) admit(size int64) command.Admission {
+	c := &e.Ctx
+	reads := c.Row.IsReadOnly(c.Args)
+	wasted := c.Conn == nil && (c.Prepared != nil || e.requester.contended)
+	switch {
+	case wasted && e.requester.Sink.Gone(): // a closed session cannot begin a transaction, and its write must not be lost
+		return command.AdmitInline
+	case wasted:
+		return command.AdmitLocked
+	case !e.mayFinishAsync(reads):
+		return command.AdmitInline
+	case reads && !c.WantsIncremental() && e.maySeeUnacked():
+		return command.AdmitLocked
+	case e.reserve(size):
+		return command.AdmitJob
+	case e.shared.queue.full():
+		return command.AdmitLocked
+	}
+	return command.AdmitLater
+}
+
+// maySeeUnacked reports whether the current read may see a write that a failover could lose before a worker replies.
 // Offloaded writes and incremental reads are safe, because they check ownership again at the end.
-func (e *Executor) tryOffload(size int64) bool {
-	n, row := e.shared, e.Ctx.Row
-	reads := row.IsReadOnly(e.Ctx.Args)
-	if !e.mayFinishAsync(reads) || e.Ctx.Conn == nil && e.requester.wastedOffloads >= command.MaxJobAttempts {
-		return false
+func (e *Executor) maySeeUnacked() bool {
+	slots := e.Ctx.LatchedSlots()
+	if e.Ctx.Row.OneKey() {
+		slots = []uint16{e.Ctx.Slot}
 	}
-	incremental := row.OneKey() && e.Ctx.WantsIncremental()
-	if reads && !incremental && e.replicatesSynchronously() {
-		slots := e.Ctx.LatchedSlots()
-		if row.OneKey() {
-			slots = []uint16{e.Ctx.Slot}
-		}
-		if slices.ContainsFunc(slots, func(slot uint16) bool { return !n.Ownership.Replicator.Quiescent(slot) }) {
-			return false
-		}
-	}
-	if !n.Tasks.begin(SlowData) {
-		return false
-	}
-	if !n.WorkBudget.TryAcquire(size) {
-		n.Tasks[SlowData].Add(-1)
-		return false
-	}
-	return true
+	unacked := func(slot uint16) bool { return !e.shared.Ownership.Replicator.Quiescent(slot) }
+	return e.replicatesSynchronously() && slices.ContainsFunc(slots, unacked)
 }
 
 // replicatesSynchronously reports whether replies may have to wait for replicas.
@@ -142,14 +150,24 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 		e.deliverZeroCopy(sink, tag, reply)
 		return
 	}
-	if !rest.Writes() {
+	runsAgain := rest.Writes() || rest.IsIncremental() || rest.MustWait()
+	switch {
+	case rest.Writes():
+		r.Sent = true // the second dispatch releases the write ID
+	case runsAgain:
+		r = e.detachRead(sink, tag)
+	default:
 		r = &request.Request{Caller: e.Ctx.Caller, Row: row, Sink: sink, Tag: tag}
+	}
+	if c, ok := sink.(localClient); ok && runsAgain {
+		c.Serialize() // the job accesses the keys again, which the client's next command must not overtake
+	}
+	if rest.MustWait() {
+		e.postpone(r, rest)
+		return
 	}
 	j := e.newJob(SlowData, r)
 	j.took = e.timing.unfinished
-	if c, ok := sink.(localClient); ok && (rest.Writes() || rest.IsIncremental()) {
-		c.Serialize() // the job accesses the keys again, which the client's next command must not overtake
-	}
 	switch work := func(c *command.Ctx) { c.RunJob(rest) }; {
 	case rest.IsIncremental():
 		e.startIncremental(j, rest)
@@ -166,11 +184,23 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 	}
 }
 
+// postpone queues the current command r, whose job was not admitted.
+func (e *Executor) postpone(r *request.Request, job *command.Job) {
+	e.counters.Count[stats.Executed]-- // the next run is counted instead
+	e.counters.Commands.UndoBegin(r.Row)
+	kept := *r
+	kept.Args, kept.Slots, kept.Sent = nil, nil, false
+	if job.Writes() && !r.OwnsRaw {
+		kept.Raw = bytes.Clone(r.Raw)
+	}
+	e.enqueue(kept.Sink, job.Budget(), func() { e.resume(&kept) })
+}
+
 // storeOffloaded computes the result of the write r on a worker, and then stores it.
 func (j *job) storeOffloaded(r *request.Request, work func(c *command.Ctx)) {
 	e := j.exec
 	var payload []byte
-	if r.Sent = true; !r.OwnsRaw { // the second dispatch releases the write ID
+	if !r.OwnsRaw {
 		j.r.Raw = bytes.Clone(r.Raw)
 	} else {
 		payload = e.Ctx.Table.LongPayload(r.Args)

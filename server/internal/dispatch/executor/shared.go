@@ -7,6 +7,7 @@
 //	barrier.go      the reply waits for replicas
 //	blocking.go     the command waits for a key, as BLPOP does
 //	job.go          the command takes long, and
+//	queue.go          it waits for a permit and memory
 //	incremental.go    a large reply is built between other requests
 //	offload.go        a worker does the expensive part
 //	slow.go           a worker runs all of it
@@ -53,6 +54,7 @@ type Shared struct {
 	Waiters    *command.Waiters    // commands blocked on keys
 	WorkBudget *command.WorkBudget // memory for offloaded work
 	Tasks      Tasks
+	queue      workQueue
 }
 
 // Init creates Waiters and WorkBudget.
@@ -91,7 +93,7 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 	e.blocked.ctx = command.NewCtx(env)
 
 	env.Dedup, env.Owned, env.MemberRan = e.dedup, e.view.Owned, e.recordMember
-	env.ReserveOffload, env.StampOf, env.Scripts, env.Serves = e.tryOffload, sh.Ownership.Replicator.StampOf, sh.Scripts, e.scriptMayAccess
+	env.ReserveOffload, env.StampOf, env.Scripts, env.Serves = e.admit, sh.Ownership.Replicator.StampOf, sh.Scripts, e.scriptMayAccess
 	env.MayRestart = func() bool { return sh.Level() >= feature.Scripts }
 	env.SkipHints = func() bool { return sh.Level() >= feature.OneRound }
 	e.Ctx = command.NewCtx(env)

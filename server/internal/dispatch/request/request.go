@@ -102,17 +102,16 @@ const MaxHops = 2
 type Request struct {
 	command.Caller
 
-	Row            *command.Row
-	Args           [][]byte
-	Raw            []byte
-	Hops           uint8
-	WastedOffloads uint8         // offloaded attempts discarded because the request had to be held
-	Part           bool          // this is one node's share of a cluster-wide command, such as KEYS
-	Cover          *ring.SlotSet // cluster-wide commands only: the slots to run on, or to retry
-	Epoch          uint64        // the forwarding node's cluster map epoch; 0 for a local client
-	Sink           ReplySink
-	Tag            uint32
-	Slots          []uint16 // the keys' slots, valid until the next dispatch; the reply waits for their replicas
+	Row   *command.Row
+	Args  [][]byte
+	Raw   []byte
+	Hops  uint8
+	Part  bool          // this is one node's share of a cluster-wide command, such as KEYS
+	Cover *ring.SlotSet // cluster-wide commands only: the slots to run on, or to retry
+	Epoch uint64        // the forwarding node's cluster map epoch; 0 for a local client
+	Sink  ReplySink
+	Tag   uint32
+	Slots []uint16 // the keys' slots, valid until the next dispatch; the reply waits for their replicas
 
 	ID      command.RequestID // deduplication ID of a forwarded write
 	OwnsRaw bool              // Raw is private and immutable, so it need not be copied
@@ -120,6 +119,8 @@ type Request struct {
 	Serial  bool              // the client's next command could overtake this one, so it must wait
 
 	Exclusive bool // later requests for its slots wait for its reply, even across a retry
+	Resumed   bool // the executor had accepted it, so the requests that are held for its slots came later
+	Contended bool // a job has been wasted on it, so it starts no other
 
 	HeldAt   time.Duration // monotonic: when it was first held or parked; 0 = not held
 	Deadline time.Duration // monotonic: when holding it times out; 0 = never held

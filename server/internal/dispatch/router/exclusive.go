@@ -16,9 +16,11 @@ import (
 //
 // Requests wait only for those with the same hop count, as the commands of one pipeline have. Otherwise two nodes that
 // send each other a transaction would deadlock.
+//
+// A long read that may have to run again is exclusive for the same reason, unless its session waits for it.
 
-// exclusiveSet has the exclusive requests that the driver runs, whose limit bounds its size. The proxy tracks those
-// that were forwarded.
+// exclusiveSet has the exclusive requests that the driver or the executor runs, whose limits bound its size. The proxy
+// tracks those that were forwarded.
 type exclusiveSet map[request.ID]exclusiveSlots
 
 type exclusiveSlots struct {
@@ -34,7 +36,7 @@ func (rt *Router) mayBeOvertaken(r *request.Request) bool {
 	case request.Peer:
 		return r.Epoch != rt.view.Map.Epoch || rt.hasOnePrimary(r.Slots) && !rt.exec.NeedsTransaction(r.Row, r.Args, r.Slots)
 	}
-	return false
+	return (r.Resumed || r.Contended) && r.MayHaveFollowers()
 }
 
 // mayOvertake reports whether the transaction r could overtake a command of its client that this node has relayed.
@@ -47,16 +49,16 @@ func (rt *Router) hasOnePrimary(slots []uint16) bool {
 	return !slices.ContainsFunc(slots, func(slot uint16) bool { return of[slot].Primary != of[slots[0]].Primary })
 }
 
-// beginExclusive makes later requests for r.Slots wait for r.
-func (rt *Router) beginExclusive(r *request.Request) {
+// BeginExclusive makes later requests for r.Slots wait for r.
+func (rt *Router) BeginExclusive(r *request.Request) {
 	id := request.ID{Sink: r.Sink, Tag: r.Tag}
-	rt.endExclusive(id) // a peer may reuse a tag
+	rt.EndExclusive(id) // a peer may reuse a tag
 	rt.exclusive[id] = exclusiveSlots{slices.Clone(r.Slots), r.Hops}
 	rt.holdSlots(r.Slots, r.Hops)
 }
 
-// endExclusive releases the requests that are held behind id, and reports whether it was exclusive.
-func (rt *Router) endExclusive(id request.ID) bool {
+// EndExclusive releases the requests that are held behind id, and reports whether it was exclusive.
+func (rt *Router) EndExclusive(id request.ID) bool {
 	t, kept := rt.exclusive[id]
 	if kept {
 		delete(rt.exclusive, id)
@@ -68,7 +70,7 @@ func (rt *Router) endExclusive(id request.ID) bool {
 
 // FinishTransaction finishes a request with the reply of the transaction driver.
 func (rt *Router) FinishTransaction(r *request.Request, reply []byte) {
-	rt.endExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
+	rt.EndExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
 	if rt.proxy.Finish(r.Sink, r.Tag, r.ID, nil); reply != nil {
 		request.CompleteImmutable(r.Sink, r.Tag, reply)
 	}
@@ -76,6 +78,6 @@ func (rt *Router) FinishTransaction(r *request.Request, reply []byte) {
 
 // Requeue holds a request that the driver could not run. An exclusive one stays ahead of those that waited for it.
 func (rt *Router) Requeue(r *request.Request) {
-	r.Exclusive = rt.endExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
+	r.Exclusive = rt.EndExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
 	rt.Hold(r, rt.view.HoldDeadline())
 }

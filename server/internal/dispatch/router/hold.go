@@ -64,7 +64,7 @@ func (rt *Router) Hold(r *request.Request, deadline time.Duration) {
 	rt.counters.Count[stats.Held]++
 	h := &heldRequest{Entry: wait.Entry{Since: rt.loop.Mono(), Deadline: deadline}, r: request.Request{
 		Raw: r.Raw, Staged: r.Staged, Caller: r.Caller, Hops: r.Hops, Part: r.Part, Cover: r.Cover,
-		Epoch: r.Epoch, Sink: r.Sink, Tag: r.Tag, ID: r.ID, WastedOffloads: r.WastedOffloads,
+		Epoch: r.Epoch, Sink: r.Sink, Tag: r.Tag, ID: r.ID, Contended: r.Contended,
 	}}
 	if ownsLongWrite := r.OwnsRaw && r.Row != nil && rt.exec.MayPreSend(r.Row, len(r.Raw)); !ownsLongWrite {
 		h.r.Raw = longcopy.Append(nil, r.Raw)

@@ -32,7 +32,7 @@ type longPart struct {
 // The client's node must delay the client's next command until the read ends. Nodes below feature.OneRound do not, so
 // a cluster with such a node has no long reads.
 func (rt *Router) StartLongRead(r *request.Request) bool {
-	retriedOrRelayed := r.WastedOffloads > 0 || r.Hops > 1 || r.Deadline != 0
+	retriedOrRelayed := r.Contended || r.Hops > 1 || r.Deadline != 0
 	if r.Atomic || retriedOrRelayed {
 		return false
 	}
@@ -90,7 +90,7 @@ func (l *longRead) cut(m *ring.Map) {
 func (l *longRead) send() {
 	rt := l.router
 	if l.remaining = len(l.parts); l.remaining == 0 {
-		rt.exec.RunInline(&l.r)
+		rt.exec.AbandonLongRead(&l.r)
 	}
 	for i, p := range l.parts {
 		sub := request.Request{Row: l.r.Row, Raw: p.raw.B, OwnsRaw: true, Caller: l.r.Caller, Sink: l, Tag: uint32(i)}
@@ -99,7 +99,7 @@ func (l *longRead) send() {
 		} else if k, _ := rt.LinkTo(p.slot); k != nil && !k.Full(len(sub.Raw)) {
 			k.Send(&sub, p.slot)
 		} else {
-			rt.exec.RunInline(&sub)
+			rt.exec.AbandonLongRead(&sub)
 		}
 	}
 }

@@ -167,7 +167,6 @@ func (rt *Router) Dispatch(r *request.Request) (_ request.Verdict, downSince tim
 
 func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince time.Duration) {
 	r.Slots = nil
-	rt.exec.FinishEarlierReads(r)
 	switch {
 	case r.Row == nil || !r.Row.ArityOK(len(r.Args)):
 		request.Fail(r.Sink, r.Tag, rt.shared.Table.CheckError(r.Args))
@@ -218,7 +217,7 @@ func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince tim
 		if slots = append(slots, slot); n > 0 && slot == slots[n-1] {
 			continue
 		}
-		if rt.HeldBefore(slot, r.Hops) {
+		if rt.HeldBefore(slot, r.Hops) && !r.Resumed {
 			return request.MustHold, 0
 		}
 		if writer != nil {

@@ -114,7 +114,7 @@ func (rt *Router) prepareForDriver(r *request.Request) {
 		rt.counters.SampleCoAccess(r.Slots)
 	}
 	if rt.mayBeOvertaken(r) {
-		rt.beginExclusive(r)
+		rt.BeginExclusive(r)
 	}
 }
 

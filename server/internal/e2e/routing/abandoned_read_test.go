@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -130,7 +131,7 @@ func TestIncrementalReadRetriedDespiteOthersWrite(t *testing.T) {
 	resume := make(chan struct{})
 	nodes[0].OnLoops(func(l *node.LoopComponents) {
 		take := l.Executor.Ctx.ReserveOffload
-		l.Executor.Ctx.ReserveOffload = func(bytes int64) bool {
+		l.Executor.Ctx.ReserveOffload = func(bytes int64) command.Admission {
 			l.Executor.Ctx.ReserveOffload = take
 			l.Events.Post(func() { // between two steps
 				begun.Store(true)

@@ -8,8 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestIncrementalReplySurvivesSlotLock has a write try to finish an incremental reply while a transaction briefly locks
-// the slot. The reply must not lose the part already written.
+// TestIncrementalReplySurvivesSlotLock has a write arrive during an incremental reply, while a transaction briefly
+// locks the slot. The reply must not lose the part already written.
 func TestIncrementalReplySurvivesSlotLock(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	l, reader, full := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
@@ -46,6 +46,6 @@ func TestIncrementalReplyKeepsOrder(t *testing.T) {
 		nodetest.SetSlotLocked(nd, "list", false)
 		l.Router.RetryHeld()
 	})
-	c.Want(t, ":40001\r\n") // the read has finished, but its reply is delivered at the end of the batch
 	c.Want(t, full)
+	c.Want(t, ":40001\r\n")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/node"
@@ -135,7 +136,7 @@ func TestVirtualStepsGetFairShare(t *testing.T) {
 		const step = 512 * len("$6||f12345||$1||v||")
 		nd.OnLoops(func(l *node.LoopComponents) {
 			take := l.Executor.Ctx.ReserveOffload
-			l.Executor.Ctx.ReserveOffload = func(bytes int64) bool { // the reply begins
+			l.Executor.Ctx.ReserveOffload = func(bytes int64) command.Admission { // the reply begins
 				l.Executor.Backdate(-time.Hour)
 				l.Events.Post(func() {
 					before := l.Executor.IncrementalBytes()

@@ -13,6 +13,7 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -109,7 +110,7 @@ func TestOffloadedRetryKeepsIDOpen(t *testing.T) {
 	l := nd.Loops[0]
 	nodetest.OnLoop(t, l, func() {
 		take := l.Executor.Ctx.ReserveOffload
-		l.Executor.Ctx.ReserveOffload = func(bytes int64) bool {
+		l.Executor.Ctx.ReserveOffload = func(bytes int64) command.Admission {
 			l.Events.Post(func() { // before the worker finishes, a later write from this node is replicated back to it
 				id := l.Proxy.NewID(false)
 				l.Proxy.Finish(nodetest.DiscardSink{}, 0, id, nil)

@@ -8,10 +8,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestOffloadedWorkIsNotStarved locks the slot whenever offloaded work returns. The command must still finish in one of
-// the gaps between transactions.
+// TestOffloadedWorkIsNotStarved locks the slot whenever offloaded work returns. The command must still finish in the
+// next gap between transactions, without another job.
 func TestOffloadedWorkIsNotStarved(t *testing.T) {
-	const turns = 3
+	const turns = 2
 	for _, line := range []string{"LRANGE {t}list 0 -1", "COPY {t}list {t}copy", "SORT {t}list ALPHA STORE {t}sorted", "BITOP NOT {t}not {t}long"} {
 		t.Run(strings.Fields(line)[0], func(t *testing.T) {
 			nd := nodetest.Start(t, 1, 1)[0]

@@ -19,7 +19,11 @@ func TestUnrelatedWritesKeepOffloadedResult(t *testing.T) {
 	w.mustRun("SADD from%s", &members)
 	scratch := command.NewWorkBudget(func() int64 { return 1 << 40 }, func() time.Duration { return time.Minute })
 	c := &w.ctx
-	c.ReserveOffload, c.StampOf, c.Watcher = scratch.TryAcquire, w.from.StampOf, w.from
+	c.StampOf, c.Watcher = w.from.StampOf, w.from
+	c.ReserveOffload = func(bytes int64) command.Admission {
+		scratch.TryAcquire(bytes)
+		return command.AdmitJob
+	}
 	work := func() *command.Prepared {
 		worker := command.Ctx{Env: command.Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf, WorkBudget: scratch}}
 		worker.RunJob(c.TakeJob())

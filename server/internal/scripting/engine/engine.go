@@ -35,6 +35,8 @@ const levelWarning = 3
 // MaxSource limits a script or library, in bytes. Compiling that much takes about 1 s and up to 100 times the memory.
 const MaxSource = 1 << 20
 
+var errLongSource = fmt.Errorf("ERR Error compiling script (new function): the source is longer than %d bytes", MaxSource)
+
 // Engine runs scripts. It is safe for concurrent use.
 type Engine struct {
 	options Options
@@ -114,7 +116,7 @@ func (e *Engine) discardState() {
 // Compile returns the compiled script, from the cache if possible. The error is a client reply without the '-'.
 func (e *Engine) Compile(source []byte) (*Script, error) {
 	if len(source) > MaxSource {
-		return nil, fmt.Errorf("ERR Error compiling script (new function): the source is longer than %d bytes", MaxSource)
+		return nil, errLongSource
 	}
 	e.mu.RLock()
 	s := e.mu.bySource[string(source)]

@@ -108,6 +108,9 @@ func (h *SlowHint) IsLong() bool { return h.left.Load() > 0 && h.left.Add(-1) >=
 
 // Compile compiles at most [MaxSource] bytes of source without caching. The error is a client reply without the '-'.
 func Compile(source string) (*Script, error) {
+	if len(source) > MaxSource {
+		return nil, errLongSource
+	}
 	flags, body, err := readHeader(source)
 	if err != nil {
 		return nil, err

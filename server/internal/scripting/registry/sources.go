@@ -248,15 +248,20 @@ func digestOf(source []byte) string {
 
 // Load sends a script to all nodes, waits for them, and returns its digest. The error is a reply without the '-'.
 func (reg *Registry) Load(text []byte) (digest string, err error) {
-	s, err := reg.inline.Compile(text)
-	if err != nil {
-		return "", err
+	text = text[:min(len(text), engine.MaxSource+1)] // enough for the error
+	digest = digestOf(text)
+	src, _ := reg.sources.get([]byte(digest))
+	if !src.loaded { // only to check it: the code would displace that of scripts in use
+		if _, err := engine.Compile(string(text)); err != nil {
+			return "", err
+		}
+		src = source{text: string(text), loaded: true}
 	}
-	if !reg.sources.put(s.SHA, source{text: s.Source, loaded: true}) {
+	if !reg.sources.put(digest, src) {
 		return "", errFull
 	}
 	reg.broadcast(reg.opt.Context, &Request{Put: text}, func(*Response) {})
-	return s.SHA, nil
+	return digest, nil
 }
 
 // Exist reports which scripts the cluster knows. It may ask the other nodes.

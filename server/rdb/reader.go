@@ -165,9 +165,13 @@ func (r *Reader) take(n uint64) ([]byte, error) {
 	return b, nil
 }
 
+// OverLimit reports whether a read has failed because of the limit on strings.
+func (r *Reader) OverLimit() bool { return r.budget < 0 }
+
 // charge deducts n bytes from the string budget.
 func (r *Reader) charge(n uint64) error {
 	if r.budget < 0 || n > uint64(r.budget) {
+		r.budget = -1
 		return errLimit
 	}
 	r.budget -= int(n)

@@ -14,9 +14,12 @@ import (
 // worst-case allocation is computed beforehand, from its arguments and its keys' contents. That costs more than most
 // commands, so it is done only if a shard is half full or the command may allocate far more than its arguments.
 
-// checkCapacity reports whether the shards in set can take the call's worst-case allocation, and replies with an error
-// if not. The caller must hold their latches.
+// checkCapacity reports whether the node can take the call's growth, and the shards in set its worst-case allocation.
+// It replies with an error if not. The caller must hold their latches.
 func checkCapacity(c *Ctx, row *Row, set store.LockSet) bool {
+	if row.Grows != nil && !checkGrowth(c, row) {
+		return false
+	}
 	if row.Flags&(Write|FreesMemory) != Write || (row.ExtraBytes == nil || c.KS.HasLittleData(set)) && c.KS.HasAmpleCapacity(set) {
 		return true
 	}
@@ -128,6 +131,9 @@ func autoclaimCost(c *Ctx, it store.Item) int {
 
 // checkListCapacity is checkCapacity for the elements of a new list.
 func checkListCapacity(c *Ctx, r store.Ref, elements [][]byte) bool {
+	if RejectResult(c, listBytes(elements)) {
+		return false
+	}
 	n := 0
 	for _, e := range elements {
 		n += store.BlocksFor(len(e))

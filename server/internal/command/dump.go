@@ -113,7 +113,9 @@ func (t *Table) decodePayload(payload []byte, limit int) (val restored, errText 
 	}
 	for i := range dumpTypes {
 		if d := &dumpTypes[i]; slices.Contains(d.codes, code) {
-			if val, err = d.decode(code, &r); err != nil || r.Remaining() != 0 {
+			if val, err = d.decode(code, &r); r.OverLimit() && limit < t.Limits.Restore { // see restoreLimit
+				return nil, resp.ErrOOM
+			} else if err != nil || r.Remaining() != 0 {
 				return nil, errDumpFormat
 			}
 			return val, ""
@@ -189,7 +191,7 @@ func keyRestore(c *Ctx) {
 	if !ok {
 		return
 	}
-	limit := c.Table.Limits.Restore
+	limit := restoreLimit(c, c.Args[3])
 	if c.Applying() || c.eff.generated {
 		limit = math.MaxInt
 	}

@@ -35,6 +35,11 @@ func replyImage(c *Ctx) {
 	switch it := look(r); {
 	case !it.Exists():
 	case len(c.Args) == 2 || quiet:
+		if !imageFits(c, it) {
+			c.Out.B = c.Out.B[:at]
+			c.Out.Error(resp.ErrOOM)
+			return
+		}
 		emitImage(c, r, it, each)
 	case it.Type() == store.TypeHash:
 		h := c.KS.Hash(r, it, c.Now, c.importing())
@@ -73,6 +78,11 @@ func replyResultImage(c *Ctx) {
 	saveKeyForUndo(c, r)
 	if checkCapacity(c, c.Row, keyShards(c)) {
 		c.invoke(c.Row)
+	}
+	if it := c.KS.Lookup(r, c.Now, store.Expired); it.Exists() && !imageFits(c, it) {
+		c.KS.Delete(r, it)
+		c.Out.B = c.Out.B[:at]
+		c.Out.Error(resp.ErrOOM)
 	}
 	if !resp.IsError(c.Out.B[at:]) {
 		if it := c.KS.Lookup(r, c.Now, store.Expired); it.Exists() {

@@ -109,7 +109,7 @@ func keyRows() []*Row {
 				KeyParam("newkey", 1),
 			},
 			Fanout: Fanout{Strategy: MoveKey},
-			Edit:   EditRename, ExtraBytes: renameCost, Fn: keyRename,
+			Edit:   EditRename, ExtraBytes: renameCost, Grows: renameGrowth, Fn: keyRename,
 		},
 		{
 			Name: "renamenx", Arity: 3, Flags: Write | Fast | StoresResult | MovesValue, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
@@ -124,7 +124,7 @@ func keyRows() []*Row {
 				{"3.2.0", "Renaming a key to itself is not an error."},
 			},
 			Fanout: Fanout{Strategy: MoveKey},
-			Edit:   EditRenameNX, ExtraBytes: renameCost, Fn: keyRenamenx,
+			Edit:   EditRenameNX, ExtraBytes: renameCost, Grows: renameGrowth, Fn: keyRenamenx,
 		},
 		{
 			Name: "copy", Arity: -3, Flags: Write | DenyOOM | StoresResult | MovesValue, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
@@ -139,7 +139,7 @@ func keyRows() []*Row {
 				TokenParam("replace", "REPLACE").Opt(),
 			},
 			Fanout: Fanout{Strategy: MoveKey},
-			Edit:   EditCopy, ExtraBytes: unpreparedCopyCost, Fn: keyCopy,
+			Edit:   EditCopy, ExtraBytes: unpreparedCopyCost, Grows: copyGrowth, Fn: keyCopy,
 		},
 		{
 			Name: "move", Arity: 3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},

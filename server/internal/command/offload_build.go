@@ -98,10 +98,10 @@ func buildMembers(c *Ctx, slot uint16, n int, member func(i int) []byte) *builtV
 }
 
 // BuildZset sorts members and returns a *builtValue, or nil if the shard is full. A small set is built only when it is
-// stored, so the sorted members are returned instead.
+// stored, so the sorted members are returned instead. So are those of a set that does not fit, which is then refused.
 func BuildZset(c *Ctx, slot uint16, members []store.Scored) any {
 	store.SortScored(members)
-	if !isLargeZset(c, len(members)) {
+	if !isLargeZset(c, len(members)) || c.exceedsResult(scoredBytes(members)) {
 		return members
 	}
 	b := buildScored(c, slot, members)
@@ -147,7 +147,7 @@ func buildSet(c *Ctx, slot uint16, members []store.Scored) any {
 
 // buildList is BuildZset for the elements of a list.
 func buildList(c *Ctx, slot uint16, elems [][]byte) any {
-	if len(elems) < OffloadThreshold || !c.KS.IsLargeList(len(elems), len(elems)) {
+	if len(elems) < OffloadThreshold || !c.KS.IsLargeList(len(elems), len(elems)) || c.exceedsResult(listBytes(elems)) {
 		return elems
 	}
 	b := buildResult(c, slot, store.TypeList, len(elems), func(i int) int { return store.BlocksFor(len(elems[i])) },

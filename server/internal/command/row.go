@@ -187,7 +187,9 @@ type Row struct {
 	// ExtraBytes bounds the shard memory that a call may allocate because of the item's contents, in addition to its
 	// arguments (see capacity.go). It may be nil.
 	ExtraBytes func(c *Ctx, it store.Item) int
-	Edit       Edit
+	// Grows returns the memory that a call needs beyond its arguments (see growth.go). It may be nil.
+	Grows func(GrowthCall) Growth
+	Edit  Edit
 
 	valueAt uint8 // position of the argument that becomes the key's value, or 0
 	addsAt  uint8 // position of the key that gets elements for which clients may be blocked, or 0

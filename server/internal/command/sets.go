@@ -183,7 +183,7 @@ func setRows() []*Row {
 				KeyParam("destination", 0),
 				KeyParam("key", 1).Repeated(),
 			},
-			EventClass: store.EventSet, ExtraBytes: CopyCost, Fn: setInterStore,
+			EventClass: store.EventSet, ExtraBytes: CopyCost, Grows: operationGrowth(opInter, 2), Fn: setInterStore,
 		},
 		{
 			Name: "sunionstore", Arity: -3, Flags: Write | DenyOOM | StoresResult, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
@@ -195,7 +195,7 @@ func setRows() []*Row {
 				KeyParam("destination", 0),
 				KeyParam("key", 1).Repeated(),
 			},
-			EventClass: store.EventSet, ExtraBytes: CopyCost, Fn: setUnionStore,
+			EventClass: store.EventSet, ExtraBytes: CopyCost, Grows: operationGrowth(opUnion, 2), Fn: setUnionStore,
 		},
 		{
 			Name: "sdiffstore", Arity: -3, Flags: Write | DenyOOM | StoresResult, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
@@ -207,7 +207,7 @@ func setRows() []*Row {
 				KeyParam("destination", 0),
 				KeyParam("key", 1).Repeated(),
 			},
-			EventClass: store.EventSet, ExtraBytes: CopyCost, Fn: setDiffStore,
+			EventClass: store.EventSet, ExtraBytes: CopyCost, Grows: operationGrowth(opDiff, 2), Fn: setDiffStore,
 		},
 		{
 			Name: "sscan", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},

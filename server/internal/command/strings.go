@@ -122,7 +122,7 @@ func basicStringRows() []*Row {
 				IntParam("offset"),
 				StrParam("value"),
 			},
-			Fn: stringSetrange,
+			Grows: setrangeGrowth, Fn: stringSetrange,
 		},
 		{
 			Name: "append", Arity: 3, Flags: Write | DenyOOM | Fast | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -134,7 +134,7 @@ func basicStringRows() []*Row {
 				KeyParam("key", 0),
 				StrParam("value"),
 			},
-			Fn: stringAppend,
+			Grows: appendGrowth, Fn: stringAppend,
 		},
 		{
 			Name: "strlen", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},

@@ -35,19 +35,6 @@ func (c *Ctx) valueOf(r store.Ref, it store.Item) (Value, bool) {
 	return Value{c: c, ref: r, it: it}, true
 }
 
-// ExceedsMaxMemory reports whether a value of n bytes could never fit, so that a short command must not create it.
-// A large one must also fit beside all present values, since eviction comes later, and growth may copy the old value.
-// A replica cannot refuse what its primary has accepted, and always gets false.
-func (c *Ctx) ExceedsMaxMemory(n int) bool {
-	if c.Node == nil || c.Applying() {
-		return false
-	}
-	if limit := c.Node.MaxMemory(); limit > 0 && int64(n) > limit {
-		return true
-	}
-	return n >= longArgument && c.KS.Footprint()+c.KS.Overhead().Total()+int64(n) > c.Node.MaxFootprint()
-}
-
 // Exists reports whether the key exists. If not, only Replace and Notify may be called.
 func (v *Value) Exists() bool { return v.it.Exists() }
 

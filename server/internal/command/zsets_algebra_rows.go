@@ -60,7 +60,7 @@ func zsetAlgebraRows() []*Row {
 				IntParam("weight").WithToken("WEIGHTS").Opt().Repeated(),
 				aggregateParam(),
 			},
-			ExtraBytes: CopyCost, Needs: If(feature.Redis8, aggregatesCount(2)), Fn: zsetUnionStore,
+			ExtraBytes: CopyCost, Needs: If(feature.Redis8, aggregatesCount(2)), Grows: operationGrowth(opUnion, 3), Fn: zsetUnionStore,
 		},
 		{
 			Name: "zinterstore", Arity: -4, Flags: Write | DenyOOM | StoresResult | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
@@ -75,7 +75,7 @@ func zsetAlgebraRows() []*Row {
 				IntParam("weight").WithToken("WEIGHTS").Opt().Repeated(),
 				aggregateParam(),
 			},
-			ExtraBytes: CopyCost, Needs: If(feature.Redis8, aggregatesCount(2)), Fn: zsetInterStore,
+			ExtraBytes: CopyCost, Needs: If(feature.Redis8, aggregatesCount(2)), Grows: operationGrowth(opInter, 3), Fn: zsetInterStore,
 		},
 		{
 			Name: "zdiffstore", Arity: -4, Flags: Write | DenyOOM | StoresResult | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
@@ -88,7 +88,7 @@ func zsetAlgebraRows() []*Row {
 				IntParam("numkeys"),
 				KeyParam("key", 1).Repeated(),
 			},
-			ExtraBytes: CopyCost, Fn: zsetDiffStore,
+			ExtraBytes: CopyCost, Grows: operationGrowth(opDiff, 3), Fn: zsetDiffStore,
 		},
 		{
 			Name: "zintercard", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},

@@ -310,6 +310,9 @@ func (l *scoredList) add(e store.Element, score float64) {
 
 // storeScored overwrites the key with members, or deletes it if there are none, and replies with their number.
 func storeScored(c *Ctx, r store.Ref, members []store.Scored) {
+	if RejectResult(c, scoredBytes(members)) {
+		return
+	}
 	it := c.LookupWrite(r)
 	NotifyStore(c, c.Row, r, it, len(members) == 0)
 	if len(members) > 0 {

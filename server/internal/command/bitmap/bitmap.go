@@ -23,7 +23,7 @@ func Rows() []*command.Row {
 				command.IntParam("offset"),
 				command.IntParam("value"),
 			},
-			Fn: setbit,
+			Grows: setbitGrowth, Fn: setbit,
 		},
 		{
 			Name: "getbit", Arity: 3, Flags: command.ReadOnly | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -101,7 +101,7 @@ func Rows() []*command.Row {
 				command.KeyParam("destkey", 0),
 				command.KeyParam("key", 1).Repeated(),
 			},
-			EventClass: store.EventString, Event: "set", Needs: command.If(feature.Redis8, hasNewBitOperator), Fn: bitop,
+			EventClass: store.EventString, Event: "set", Needs: command.If(feature.Redis8, hasNewBitOperator), Grows: bitopGrowth, Fn: bitop,
 		},
 		{
 			Name: "bitfield", Arity: -2, Flags: command.Write | command.DenyOOM | command.Amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -131,7 +131,7 @@ func Rows() []*command.Row {
 								command.IntParam("offset"),
 								command.IntParam("increment")).WithToken("INCRBY")))).Opt().Repeated(),
 			},
-			Fn: bitfield,
+			Grows: bitfieldGrowth, Fn: bitfield,
 		},
 		{
 			Name: "bitfield_ro", Arity: -2, Flags: command.ReadOnly | command.Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,

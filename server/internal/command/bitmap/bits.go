@@ -19,16 +19,23 @@ const (
 	errBitopNot  = "ERR BITOP NOT must be called with a single source key."
 )
 
-// bitOffset parses argument i as a bit offset, or replies with an error. If width > 0, "#n" means n*width.
+// bitOffset parses argument i as a bit offset, or replies with an error.
 func bitOffset(c *command.Ctx, i, width int) (int64, bool) {
-	arg := c.Args[i]
+	offset, ok := parseBitOffset(c.Args[i], width)
+	if !ok {
+		c.Out.Error(errBitOffset)
+	}
+	return offset, ok
+}
+
+// parseBitOffset returns 0 and false for an invalid offset. If width > 0, "#n" means n*width.
+func parseBitOffset(arg []byte, width int) (int64, bool) {
 	factor := int64(1)
 	if width > 0 && len(arg) > 0 && arg[0] == '#' {
 		arg, factor = arg[1:], int64(width)
 	}
 	n, ok := store.ParseInt(arg)
 	if !ok || n < 0 || n > (command.MaxString*8-1)/factor {
-		c.Out.Error(errBitOffset)
 		return 0, false
 	}
 	return n * factor, true

@@ -153,6 +153,13 @@ func writeResults(c *command.Ctx, q *query, f *searchResults) {
 
 // storeResults stores the results, scored by geohash or distance, and replies with their number.
 func storeResults(c *command.Ctx, q *query, f *searchResults) {
+	names := 0
+	for i := range f.list {
+		names += len(f.member(i))
+	}
+	if command.RejectResult(c, command.ScoredBytes(len(f.list), names)) {
+		return
+	}
 	for i := range f.list {
 		if e := &f.list[i]; q.storeDist {
 			e.score = e.dist / q.shape.Unit

@@ -14,10 +14,18 @@ func (rt *Router) WaitsForCapacity(row *command.Row, n int, slots ...uint16) boo
 	limit := rt.view.Settings.MaxMemory
 	if row.Has(command.Write) && rt.view.MustThrottle(slots) {
 		rt.journalFullAt = rt.loop.Mono()
-	} else if limit <= 0 || !row.Has(command.DenyOOM) || !rt.shared.Memory.MustWait(limit, int64(n)) {
+	} else if limit <= 0 || !row.WaitsForMemory(n) || !rt.shared.Memory.MustWait(limit, int64(n)) {
 		return false
 	}
 	return true
+}
+
+// bytesNeeded returns the memory that a request must wait for. local says that all its keys are on this node.
+func (rt *Router) bytesNeeded(r *request.Request, local bool) int {
+	if !local {
+		return len(r.Raw)
+	}
+	return len(r.Raw) + rt.exec.Ctx.BytesToEvict(r.Row, r.Args, r.Caller.DB)
 }
 
 // MustDelay reports whether a write of that size must wait although this node serves its slot.

@@ -228,7 +228,7 @@ func (rt *Router) dispatch(r *request.Request) (_ request.Verdict, downSince tim
 	r.Slots, rt.slotBuf = slots, slots
 	forwarded := len(slots) > 0 && one && rt.view.Map.Slots[r.Slots[0]].Primary != rt.view.Self
 	switch {
-	case !forwarded && rt.mayHold(len(r.Raw)) && rt.WaitsForCapacity(r.Row, len(r.Raw), slots...):
+	case !forwarded && rt.mayHold(len(r.Raw)) && rt.WaitsForCapacity(r.Row, rt.bytesNeeded(r, one), slots...):
 		return request.MustHold, 0 // instead of failing with OOM, or overflowing the journal
 	case r.Row.AllSlots():
 		return rt.withAllSlots(r, pos)

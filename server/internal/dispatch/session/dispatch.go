@@ -181,7 +181,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 		return delay{why: wait.Unavailable}
 	}
 	if mgr.view.Local(slot) {
-		if mgr.router.WaitsForCapacity(row, len(raw), slot) {
+		if mgr.router.WaitsForCapacity(row, len(raw)+mgr.exec.Ctx.BytesToEvict(row, args, s.caller.DB), slot) {
 			return delay{why: wait.Unavailable}
 		}
 		zeroCopy := len(raw) >= replicator.ZeroCopyMin && row.Has(command.Write) && s.rd.Give(raw)

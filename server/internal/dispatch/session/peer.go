@@ -190,7 +190,8 @@ func (pr *Peer) run(h *bus.Header, payload []byte, d *executor.Decoded, long *ex
 	}
 	oneKey := row != nil && row.OneKey() && row.Route == command.ByKey
 	if oneKey && long == nil && row.ArityOK(len(args)) {
-		if slot := mgr.exec.SlotOf(args[row.FirstKey]); mgr.view.Local(slot) && !mgr.router.HeldBefore(slot, h.Hops) && !mgr.router.WaitsForCapacity(row, len(payload), slot) {
+		if slot := mgr.exec.SlotOf(args[row.FirstKey]); mgr.view.Local(slot) && !mgr.router.HeldBefore(slot, h.Hops) &&
+			!mgr.router.WaitsForCapacity(row, len(payload)+mgr.exec.Ctx.BytesToEvict(row, args, request.CallerOf(h).DB), slot) {
 			if pr.runLocal(row, args, slot, h, id, payload) {
 				return nil
 			}

@@ -308,6 +308,17 @@ func (ks *Keyspace) Resize(r Ref, it Item, n int, now int64) (Item, []byte) {
 	return it, val
 }
 
+// ResizeCost returns the bytes that Resize allocates to extend a string to n bytes. A value that outgrows its block is
+// copied before the block is freed.
+func (it Item) ResizeCost(n int) int {
+	if it.e.flags()&formMask == formLarge {
+		if _, was, class := it.e.large(); it.e.externalLen()+n-was <= 1<<class {
+			return n - was
+		}
+	}
+	return n
+}
+
 // wasteMin is the number of bytes by which a block may exceed twice its content before it is reallocated.
 const wasteMin = 64
 

@@ -1,0 +1,288 @@
+package command
+
+import (
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Growth of values.
+//
+// A write is admitted by the length of its request, and eviction catches up afterwards. But SETBIT or COPY can allocate
+// hundreds of megabytes for a few bytes of request, and the process would be killed before any eviction. So such a
+// command is checked before it changes anything, and gets OOM if the memory does not fit.
+//
+// If the growth follows from the arguments and the keys' sizes, the row has a function Grows, and checkCapacity does
+// the rest. Outside transactions and scripts, such a call can also wait for eviction: see [Ctx.BytesToEvict]. A handler
+// that knows the size only once it has its result calls [Ctx.ExceedsMaxMemory] or [RejectResult].
+// TestGrowthIsChecked has a case for every command that must do one or the other.
+
+// Growth is the memory that a call needs besides that of its arguments, in bytes.
+type Growth struct {
+	Allocated int // how much the call allocates, or an estimate that is rather too high
+	Value     int // the size of the resulting value; 0 if it is only estimated
+	Buffered  int // what replication may copy meanwhile; it is evicted too, but is no reason for a refusal
+}
+
+// Growth below these sizes is left to eviction. The commands of a transaction or script run without any in between.
+const minCheckedGrowth, minCheckedNestedGrowth = longArgument, 1 << 10
+
+// mayRefuseGrowth is false for a write that has been decided elsewhere: by a replica's primary, or by a coordinator.
+func (c *Ctx) mayRefuseGrowth() bool {
+	decided := c.Applying() || c.eff.generated && !c.eff.temporary
+	return c.Node != nil && !decided
+}
+
+// freeFootprint returns the bytes that the keyspace can still take before the kernel may kill the process.
+func (c *Ctx) freeFootprint() int64 {
+	return c.Node.MaxFootprint() - c.KS.Footprint() - c.KS.Overhead().Total()
+}
+
+// lacksRoom reports whether n more bytes do not fit beside all present values.
+func (c *Ctx) lacksRoom(n int) bool {
+	checked := n >= minCheckedGrowth || n >= minCheckedNestedGrowth && c.nested()
+	return checked && int64(n) > c.freeFootprint()
+}
+
+func (c *Ctx) neverFits(value int) bool {
+	limit := c.Node.MaxMemory()
+	return limit > 0 && int64(value) > limit
+}
+
+// ExceedsMaxMemory reports whether a value of n bytes could never fit, so that a short command must not create it.
+// A large one must also fit beside all present values, since eviction comes later, and growth may copy the old value.
+// A replica cannot refuse what its primary has accepted, and always gets false.
+func (c *Ctx) ExceedsMaxMemory(n int) bool {
+	return c.Node != nil && !c.Applying() && (c.neverFits(n) || c.lacksRoom(n))
+}
+
+// exceeds reports whether a call must be refused for its growth.
+func (c *Ctx) exceeds(g Growth) bool {
+	if g.Allocated <= 0 || !c.mayRefuseGrowth() {
+		return false
+	}
+	return g.Value >= minCheckedGrowth && c.neverFits(g.Value) || c.lacksRoom(g.Allocated)
+}
+
+func rejectGrowth(c *Ctx, g Growth) bool {
+	if !c.exceeds(g) {
+		return false
+	}
+	c.Out.Error(resp.ErrOOM)
+	return true
+}
+
+func (c *Ctx) exceedsResult(n int) bool { return c.exceeds(Growth{Allocated: n, Value: n}) }
+
+// RejectResult replies with an error and returns true if a computed result of n bytes does not fit.
+func RejectResult(c *Ctx, n int) bool { return rejectGrowth(c, Growth{Allocated: n, Value: n}) }
+
+// WaitsForMemory reports whether a call that needs n bytes waits for eviction. RENAME does only for a large copy.
+func (r *Row) WaitsForMemory(n int) bool {
+	return r.Has(DenyOOM) || r.Grows != nil && n >= minCheckedGrowth
+}
+
+// evictedDivisor limits the growth for which a call waits to a quarter of maxmemory. Its replicas must allocate as
+// much at once, without waiting for eviction.
+const evictedDivisor = 4
+
+// BytesToEvict returns the memory for a call's growth if that fits only after eviction, and otherwise 0. The caller
+// must hold no latch. It does not disturb the call that c has loaded.
+func (c *Ctx) BytesToEvict(row *Row, args [][]byte, db int) int {
+	if row.Grows == nil {
+		return 0
+	}
+	return c.bytesToEvict(row, args, db)
+}
+
+func (c *Ctx) bytesToEvict(row *Row, args [][]byte, db int) int {
+	if c.Node == nil || !row.ArityOK(len(args)) {
+		return 0
+	}
+	most := c.Node.MaxMemory() / evictedDivisor
+	if most == 0 || 2*most <= c.freeFootprint() {
+		return 0
+	}
+	set, ok := c.latchesOf(row, args)
+	if !ok {
+		return 0
+	}
+	c.KS.Lock(set)
+	g := row.Grows(GrowthCall{c: c, Args: args, db: db})
+	c.KS.Unlock(set)
+	if int64(g.Allocated) > most || c.neverFits(g.Value) || !c.lacksRoom(g.Allocated+g.Buffered) {
+		return 0
+	}
+	return g.Allocated + g.Buffered
+}
+
+// latchesOf returns the latches of a call's keys, or false if the call is invalid.
+func (c *Ctx) latchesOf(row *Row, args [][]byte) (set store.LockSet, ok bool) {
+	if row.keyed == keyOne {
+		return c.KS.SetOf(c.SlotOf(args[row.FirstKey])), true
+	}
+	pos, err := row.KeyPositions(args, nil)
+	for _, i := range pos {
+		set |= c.KS.SetOf(c.SlotOf(args[i]))
+	}
+	return set, err == nil && len(pos) > 0
+}
+
+// checkGrowth reports whether the growth of a row with Grows fits, and replies with an error if not.
+func checkGrowth(c *Ctx, row *Row) bool {
+	if !c.mayRefuseGrowth() {
+		return true
+	}
+	if _, built := PreparedValue(c).(*builtValue); built { // a worker has allocated the result already
+		return true
+	}
+	return !rejectGrowth(c, row.Grows(GrowthCall{c: c, Args: c.Args, db: c.DB}))
+}
+
+// GrowthCall is the argument of Row.Grows. The call has the row's arity, but may be invalid otherwise.
+type GrowthCall struct {
+	c    *Ctx
+	Args [][]byte
+	db   int
+}
+
+// item looks up the key in argument i. It counts no access, and ignores the key's expiry.
+func (g GrowthCall) item(i int) store.Item {
+	key := g.Args[i]
+	return g.c.KS.Lookup(g.c.KS.Ref(g.c.SlotOf(key), g.db, key), 0, store.Expired)
+}
+
+func (g GrowthCall) size(i int) int {
+	if it := g.item(i); it.Exists() {
+		return it.Size()
+	}
+	return 0
+}
+
+// StringLen returns the length of the string in the key of argument i, or 0 if there is none.
+func (g GrowthCall) StringLen(i int) int {
+	if it := g.item(i); it.Exists() && it.Type() == store.TypeString {
+		return it.Len()
+	}
+	return 0
+}
+
+// Extend returns the growth of the string in the key of argument 1 to at least n bytes, of which the call carries some.
+func (g GrowthCall) Extend(n int64, carried int) Growth {
+	if n < minCheckedNestedGrowth || n > MaxString { // the handler reports an excessive length
+		return Growth{}
+	}
+	return extension(g.item(1), int(n), carried)
+}
+
+func extension(it store.Item, n, carried int) Growth {
+	switch {
+	case !it.Exists():
+		return Growth{Allocated: n - carried, Value: n}
+	case it.Type() != store.TypeString || n <= it.Len():
+		return Growth{}
+	}
+	return Growth{Allocated: max(1, it.ResizeCost(n)-carried), Value: n}
+}
+
+func appendGrowth(g GrowthCall) Growth {
+	it, more := g.item(1), len(g.Args[2])
+	if !it.Exists() || it.Type() != store.TypeString || it.Len() == 0 || it.Len() > MaxString-more {
+		return Growth{} // the call is like a SET, or fails
+	}
+	return extension(it, it.Len()+more, more)
+}
+
+func setrangeGrowth(g GrowthCall) Growth {
+	offset, ok := store.ParseInt(g.Args[2])
+	if more := len(g.Args[3]); ok && more > 0 && offset >= 0 && offset <= MaxString {
+		return g.Extend(offset+int64(more), more)
+	}
+	return Growth{}
+}
+
+func copyGrowth(g GrowthCall) Growth {
+	size := g.size(1)
+	return Growth{Allocated: size, Buffered: size}
+}
+
+// renameGrowth counts the copy of a value that changes its slot. The source is freed only afterwards.
+func renameGrowth(g GrowthCall) Growth {
+	if g.c.SlotOf(g.Args[1]) == g.c.SlotOf(g.Args[2]) {
+		return Growth{}
+	}
+	return copyGrowth(g)
+}
+
+// operationGrowth returns the Grows of a set operation that stores its result. Its sources begin at argument first,
+// which is 3 if their number precedes them. The estimate is the largest possible result.
+func operationGrowth(op setOperation, first int) func(GrowthCall) Growth {
+	return func(g GrowthCall) Growth {
+		end := len(g.Args)
+		if first > 2 {
+			n, _ := store.ParseInt(g.Args[2])
+			if n < 1 || n > int64(end-first) {
+				return Growth{}
+			}
+			end = first + int(n)
+		}
+		bytes := g.size(first)
+		for i := first + 1; i < end && op != opDiff; i++ {
+			if op == opInter {
+				bytes = min(bytes, g.size(i))
+			} else {
+				bytes += g.size(i)
+			}
+		}
+		return Growth{Allocated: min(bytes, int(g.c.KS.ApproxKeyBytes())+minCheckedGrowth)} // keys may repeat
+	}
+}
+
+// imageFits reports whether this node has the memory to send an item's image, which is copied several times on its way.
+// The image of a collection is smaller than the collection.
+func imageFits(c *Ctx, it store.Item) bool {
+	const stringCopies, collectionCopies = 3, 2
+	n := it.Size()
+	if n < minCheckedGrowth || c.Node == nil {
+		return true
+	}
+	if it.Object() != nil {
+		return int64(n*collectionCopies) <= c.freeFootprint()
+	}
+	return int64(n*stringCopies) <= c.freeFootprint()
+}
+
+// ScoredBytes estimates the memory of a sorted set of n members whose names have that many bytes together.
+func ScoredBytes(n, nameBytes int) int {
+	const memberBytes = 32
+	return n*memberBytes + nameBytes
+}
+
+func scoredBytes(members []store.Scored) int {
+	names := 0
+	for i := range members {
+		names += len(members[i].Member)
+	}
+	return ScoredBytes(len(members), names)
+}
+
+func listBytes(elements [][]byte) (n int) {
+	for _, e := range elements {
+		n += len(e) + 2
+	}
+	return n
+}
+
+// restoreLimit returns how many bytes of strings a payload from a client may decode to. Compressed strings are first
+// expanded on the heap, and so take twice their size.
+func restoreLimit(c *Ctx, payload []byte) int {
+	limit := c.Table.Limits.Restore
+	const mostCompression = 128 // LZF's is 88
+	if len(payload) < minCheckedGrowth/mostCompression || !c.mayRefuseGrowth() {
+		return limit
+	}
+	room := c.freeFootprint() / 2
+	if most := c.Node.MaxMemory(); most > 0 {
+		room = min(room, most)
+	}
+	return int(min(int64(limit), int64(len(payload))+max(room, minCheckedGrowth)))
+}

@@ -1,0 +1,167 @@
+package command
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/rdb"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// tightNode is a node whose process may take only free more bytes.
+type tightNode struct {
+	limitNode
+	ks   *store.Keyspace
+	free int64
+}
+
+func (n *tightNode) MaxFootprint() int64 { return n.ks.Footprint() + n.free }
+
+const oomReply = "-" + resp.ErrOOM + "\r\n"
+
+// newTightCluster returns a node with keys of about 2 MB: a string, a set and a geospatial index.
+func newTightCluster(t *testing.T) (*cluster, *tightNode) {
+	t.Helper()
+	cl := newCluster(1)
+	wantReply(t, cl, "SETRANGE string 2097151 x", ":2097152")
+	for i := range 500 {
+		member := fmt.Sprintf("%04000d", i)
+		cl.runArgs("SADD", "set", member)
+		cl.runArgs("GEOADD", "zset", "1", "1", member)
+	}
+	cl.runArgs("GEOADD", "zset", "1", "1", "centre")
+	node := &tightNode{ks: cl.nodes[0].KS}
+	cl.nodes[0].Node = node
+	return cl, node
+}
+
+// growingCalls allocate over 1 MB with a short request. PAYLOAD stands for a compressed string.
+var growingCalls = []string{
+	"APPEND string x", "SETRANGE new 2000000 x", "SETBIT new 16000000 1", "BITFIELD new GET u8 0 INCRBY u8 16000000 1",
+	"BITOP NOT new string", "COPY string new", "COPY set new", "RENAME string new", "RENAMENX string new", "RESTORE new 0 PAYLOAD",
+	"RESTORE-ASKING new 0 PAYLOAD",
+	"SINTERSTORE new set set", "SUNIONSTORE new none set", "SDIFFSTORE new set none", "SORT set ALPHA STORE new",
+	"ZINTERSTORE new 2 zset zset", "ZUNIONSTORE new 2 none zset", "ZDIFFSTORE new 2 zset none", "ZRANGESTORE new zset 0 -1",
+	"GEOSEARCHSTORE new zset FROMLONLAT 1 1 BYRADIUS 1 km", "GEORADIUS zset 1 1 1 km STORE new",
+	"GEORADIUSBYMEMBER zset centre 1 km STORE new",
+}
+
+// compressedZeros returns a payload of 24 KB, for a string of 2 MB.
+func compressedZeros() string {
+	const runs, runBytes = 8000, 264
+	lzf := append([]byte{0, 0}, strings.Repeat("\xe0\xff\x00", runs)...) // one literal, and references to it
+	p := append(rdb.AppendType(nil, rdb.TypeString), 0xc3)
+	p = rdb.AppendLength(rdb.AppendLength(p, uint64(len(lzf))), 1+runs*runBytes)
+	return string(rdb.AppendFooter(append(p, lzf...), 0))
+}
+
+// TestGrowthIsChecked runs each command that can amplify its request, without and with the memory for its result.
+func TestGrowthIsChecked(t *testing.T) {
+	tested := map[string]bool{}
+	for _, line := range growingCalls {
+		args := strings.Fields(line)
+		if tested[strings.ToLower(args[0])] = true; args[len(args)-1] == "PAYLOAD" {
+			args[len(args)-1] = compressedZeros()
+		}
+		cl, node := newTightCluster(t)
+		node.free = 1 << 20
+		used, effects := node.ks.MemoryUsed(), len(cl.sinks[0].effects)
+		if got := cl.runArgs(args...); got != oomReply {
+			t.Errorf("%s: %.80q", line, got)
+		}
+		if got := cl.execOf(t, args); got != "*1\r\n"+oomReply {
+			t.Errorf("%s in a transaction: %.80q", line, got)
+		}
+		if node.ks.MemoryUsed() != used || len(cl.sinks[0].effects) != effects {
+			t.Errorf("%s was refused, but has changed something", line)
+		}
+		node.free = 5 << 20
+		if got := cl.runArgs(args...); got[0] == '-' {
+			t.Errorf("%s with enough memory: %q", line, got)
+		}
+		node.ks.Close()
+	}
+	for _, row := range testTable.Rows() {
+		amplifies := row.Flags&(Amplifies|StoresResult) != 0 || row.Grows != nil
+		hasOwnTests := row.valueType != nil // JSON and Bloom filters
+		if amplifies && !hasOwnTests && !tested[row.Name] {
+			t.Errorf("%s lacks a line in growingCalls", row.Name)
+		}
+	}
+}
+
+// TestWhatFitsIsNotRefused: large keys alone are no reason to refuse a call, and other errors come first.
+func TestWhatFitsIsNotRefused(t *testing.T) {
+	cl, node := newTightCluster(t)
+	node.free = 5 << 20
+	wantReply(t, cl, "APPEND string x", ":2097153")
+	node.free = 0
+	for line, want := range map[string]string{
+		"APPEND string y":                     ":",
+		"SETBIT string 16000000 1":            ":0",
+		"BITFIELD none GET u8 72000000":       "*1",
+		"SINTERSTORE new set none":            ":0",
+		"ZRANGESTORE new2 zset 0 1":           ":2",
+		"SORT set ALPHA LIMIT 0 1 STORE new3": ":1",
+		"SETRANGE set 9000000 x":              "-WRONGTYPE",
+		"SETRANGE none 536870912 x":           "-" + resp.ErrStringTooLong,
+		"SETBIT none 4294967296 1":            "-ERR bit offset",
+		"ZUNIONSTORE none 9 zset":             "-ERR",
+	} {
+		if got := cl.text(line); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %q", line, got)
+		}
+	}
+}
+
+func TestGrowthBeyondMaxMemory(t *testing.T) {
+	cl, node := newTightCluster(t)
+	node.limit, node.free = 16<<20, 1<<40
+	wantReply(t, cl, "SETBIT visitors 4000000000 1", "-"+resp.ErrOOM)
+	if got := cl.eval("return redis.pcall('SETBIT', KEYS[1], 4000000000, 1)", "1", "visitors"); !strings.HasPrefix(got, "-OOM") {
+		t.Errorf("in a script: %q", got)
+	}
+}
+
+// TestSmallGrowthInTransaction: nothing is evicted between the commands of a transaction, so small values add up.
+func TestSmallGrowthInTransaction(t *testing.T) {
+	cl, _ := newTightCluster(t)
+	if got := cl.execOf(t, []string{"SETRANGE", "new", "100000", "x"}); got != "*1\r\n"+oomReply {
+		t.Errorf("in a transaction: %q", got)
+	}
+	wantReply(t, cl, "SETRANGE new 100000 x", ":100001")
+}
+
+func TestBytesToEvict(t *testing.T) {
+	cl, node := newTightCluster(t)
+	node.limit, node.free = 40<<20, 3<<20
+	for length, want := range map[int]int{2 << 20: 0, 8 << 20: 8 << 20, 11 << 20: 0} {
+		args := [][]byte{[]byte("SETBIT"), []byte("new"), []byte(strconv.Itoa(8*length - 1)), []byte("1")}
+		if got := cl.nodes[0].BytesToEvict(testTable.Lookup(args), args, 0); got != want {
+			t.Errorf("%d bytes are evicted for a string of %d, want %d", got, length, want)
+		}
+	}
+}
+
+// TestImageMustFit: a cross-node command fetches a key, or the result that a node computes from its keys.
+func TestImageMustFit(t *testing.T) {
+	cl, node := newTightCluster(t)
+	bitop := [][]byte{[]byte("BITOP"), []byte("NOT"), []byte("new"), []byte("string")}
+	for _, request := range [][][]byte{ImageRequest([]byte("string"), nil), ResultRequest(bitop)} {
+		for free, fits := range map[int64]bool{1 << 20: false, 5 << 20: false, 7 << 20: true} {
+			node.free = free
+			reply := cl.on(0, request, func(c *Ctx) {
+				c.KS.Lock(allLatches)
+				defer c.KS.Unlock(allLatches)
+				c.eff.generated = true
+				c.runQueued(testTable.LookupInternal(request))
+			})
+			if refused := string(reply) == oomReply; refused == fits || node.ks.Keys() != 3 {
+				t.Errorf("%q with %d free bytes: %.40q, and %d keys", request, free, reply, node.ks.Keys())
+			}
+		}
+	}
+}

@@ -33,6 +33,7 @@
 //   - Long writes: a handler asks [Ctx.TryOffloadWrite] and calls [OffloadWrite]. It then runs a second time, and
 //     stores [PreparedValue]. The worker can read keys with [CopyArgs], [SetUpWorker] and [IfUnchanged]. [BuildZset]
 //     and [StorePrepared] are the two halves for a sorted set. [Ctx.OffloadParse] only decodes a long argument.
+//   - Long work in place: a handler asks [Ctx.RestartIfLong], and then calls [Value.InSlices].
 //
 // The tests of these families are in this package, where they share its harness and run on the complete table.
 //

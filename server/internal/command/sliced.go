@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"runtime"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -66,6 +67,30 @@ func inSlices(c *Ctx, r store.Ref, it store.Item, total int, do func(it store.It
 	}
 	do(it, left)
 	return it
+}
+
+// RestartIfLong restarts a command as a transaction if its work equals that of very many elements, and reports whether
+// it did. The handler must then return, having changed nothing and written no reply.
+func (c *Ctx) RestartIfLong(elements int) bool {
+	return elements >= OffloadThreshold && c.restartCommand()
+}
+
+// InSlices calls do for consecutive parts of items, which together are as much work as that many elements, until it
+// returns false. If slot locks protect v, others may take the latches between two calls, and sliced is true: a write
+// must then replicate each part by itself. It skips Env.Pause, after which the driver would parse all items anew.
+func (v *Value) InSlices(items [][]byte, elements int, do func(part [][]byte, sliced bool) (goOn bool)) {
+	c := v.c
+	if !shouldUnlatch(c, elements) {
+		do(items, false)
+		return
+	}
+	for part := range slices.Chunk(items, max(1, len(items)*sliceElements/elements)) {
+		if !do(part, true) {
+			return
+		}
+		c.Unlatched(runtime.Gosched)
+		v.it = c.KS.Lookup(v.ref, c.Now, store.Expired)
+	}
 }
 
 // pauseUnlatched lets others run, and returns the result of Env.Pause.

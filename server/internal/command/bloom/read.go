@@ -35,15 +35,30 @@ func exists(c *command.Ctx) {
 }
 
 func mexists(c *command.Ctx) {
-	f, _ := lookup(c)
+	v, _ := c.ReadValue(1)
 	items := c.Args[2:]
-	if f != nil && len(items) > fewItems && failed(c, f.shape().checkProbes(len(items))) {
+	if !v.Exists() {
+		c.Out.Array(len(items))
+		for range items {
+			c.Out.Bool(false)
+		}
+		return
+	}
+	if len(items) > fewItems && failed(c, filter(v.Bytes()).shape().checkProbes(len(items))) {
+		return
+	}
+	work := workFor(&v, items)
+	if c.RestartIfLong(work) {
 		return
 	}
 	c.Out.Array(len(items))
-	for _, item := range items {
-		c.Out.Bool(f != nil && f.contains(f.hash(item)))
-	}
+	v.InSlices(items, work, func(part [][]byte, _ bool) bool {
+		f := filter(v.Bytes())
+		for _, item := range part {
+			c.Out.Bool(f.contains(f.hash(item)))
+		}
+		return true
+	})
 }
 
 func card(c *command.Ctx) {

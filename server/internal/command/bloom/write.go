@@ -3,6 +3,7 @@ package bloom
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/resp"
@@ -67,15 +68,33 @@ func addAll(c *command.Ctx, o options, items [][]byte) {
 		c.Out.Error(resp.ErrWrongType)
 		return
 	}
-	if failed(c, prepare(c, &v, o, items)) {
+	work := workFor(&v, items)
+	if c.RestartIfLong(work) || failed(c, prepare(c, &v, o, items)) {
 		return
 	}
-	at, n := len(c.Out.B), 0
-	for full := false; n < len(items) && !full; n++ {
-		full = replyAdd(c, &v, items[n])
-	}
+	at, n, head := len(c.Out.B), 0, c.Args[:len(c.Args)-len(items)]
+	v.InSlices(items, work, func(part [][]byte, sliced bool) bool {
+		full := false
+		for i := 0; i < len(part) && !full; i, n = i+1, n+1 {
+			full = replyAdd(c, &v, part[i])
+		}
+		if sliced && v.Changed() {
+			v.Replicate(slices.Concat(head, part)...)
+		}
+		return !full
+	})
 	c.Out.InsertArray(at, n)
 	notify(c, &v)
+}
+
+// workFor returns how many elements of a collection are as much work as the items, in a filter that may be missing.
+func workFor(v *command.Value, items [][]byte) int {
+	const hashesPerElement = 16
+	if len(items) <= fewItems || !v.Exists() {
+		return len(items)
+	}
+	_, hashes := filter(v.Bytes()).totals()
+	return len(items) * max(1, int(hashes/hashesPerElement))
 }
 
 func replyAdd(c *command.Ctx, v *command.Value, item []byte) (full bool) {
@@ -105,11 +124,15 @@ func prepare(c *command.Ctx, v *command.Value, o options, items [][]byte) error 
 		return nil
 	}
 	absent := 0 // only these can make the filter grow
-	for _, item := range items {
-		if !f.contains(f.hash(item)) {
-			absent++
+	v.InSlices(items, workFor(v, items), func(part [][]byte, _ bool) bool {
+		f := filter(v.Bytes())
+		for _, item := range part {
+			if !f.contains(f.hash(item)) {
+				absent++
+			}
 		}
-	}
+		return true
+	})
 	return checkGrowth(c, s, len(items), absent)
 }
 

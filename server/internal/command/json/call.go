@@ -53,6 +53,9 @@ type call struct {
 	spans   []span      // in replies, for each match
 
 	deletes, notifies bool // what remains to do after the handler
+
+	unlatches bool // JSON.MSET may release the latches
+	sliced    int  // its work since it last did, in bytes
 }
 
 // handler replies, or returns an error that replaces what it has replied.

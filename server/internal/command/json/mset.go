@@ -2,6 +2,7 @@ package json
 
 import (
 	"bytes"
+	"runtime"
 	"slices"
 
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -16,8 +17,43 @@ const (
 
 var setName, delName = []byte("JSON.SET"), []byte("DEL")
 
-// inline adapts a handler that opens its keys itself, and is never offloaded.
-func inline(fn handler) command.Func {
+// A long JSON.MSET restarts as a transaction. It parses its long values without the latches, and releases them after
+// each slice of its triplets.
+const (
+	longMsetBytes    = 1 << 20 // of all arguments
+	longMsetTriplets = 1 << 12
+	sliceBytes       = 64 << 10
+	tripletBytes     = 256 // parsing that many bytes takes as long as a small triplet
+)
+
+func isLongMset(args [][]byte) bool {
+	size := 0
+	for _, arg := range args {
+		size += len(arg)
+	}
+	return size >= longMsetBytes || len(args) >= longMsetTriplets*triplet
+}
+
+// pause counts work on that many bytes, and lets others take the latches after each slice. That invalidates h.doc.
+func (h *call) pause(bytes int) {
+	if h.sliced += bytes; h.unlatches && h.sliced >= sliceBytes {
+		h.ctx.Unlatched(runtime.Gosched)
+		h.sliced = 0
+	}
+}
+
+// parseValue parses the value of a triplet. That invalidates h.doc.
+func (h *call) parseValue(text []byte) (v jsondoc.Parsed, err error) {
+	if !h.unlatches || len(text) < sliceBytes {
+		h.pause(tripletBytes + len(text))
+		return h.parse(jsondoc.AsWritten, text)
+	}
+	h.ctx.Unlatched(func() { v, err = h.parse(jsondoc.AsWritten, text) })
+	return v, err
+}
+
+// multiKey adapts a handler that opens its keys itself.
+func multiKey(fn handler) command.Func {
 	return func(c *command.Ctx) {
 		h := newCall().bind(c, c.Args)
 		h.finish(fn(h))
@@ -35,6 +71,9 @@ type setCall struct {
 }
 
 func (h *call) mset() error {
+	if isLongMset(h.args) && h.ctx.RestartAsTransaction() {
+		return nil
+	}
 	sets, err := h.dryRun()
 	if err != nil {
 		return err
@@ -42,6 +81,7 @@ func (h *call) mset() error {
 	h.liftLimits()
 	for n, s := range sets {
 		i := 1 + n*triplet
+		h.pause(tripletBytes + len(s.text))
 		if err := h.open(i); err != nil {
 			return err
 		}
@@ -82,7 +122,7 @@ func (h *call) openDrafts() (map[string]*draft, error) {
 	drafts, size := make(map[string]*draft), 0
 	for i := 1; i < len(h.args); i += triplet {
 		d := drafts[string(h.args[i])]
-		if d == nil {
+		if h.pause(tripletBytes); d == nil {
 			if err := h.open(i); err != nil {
 				return nil, err
 			}
@@ -101,6 +141,7 @@ func (h *call) dryRun() ([]setCall, error) {
 	if len(h.args)%triplet != 1 {
 		return nil, errArity
 	}
+	h.unlatches, h.sliced = isLongMset(h.args) && h.ctx.MayUnlatch(), 0
 	drafts, err := h.openDrafts()
 	if err != nil {
 		return nil, err
@@ -134,7 +175,7 @@ func (h *call) dryRun() ([]setCall, error) {
 
 // dryRunOne plans the triplet at argument i, and also returns the bytes that it adds.
 func (h *call) dryRunOne(i int, d *draft) (s setCall, growth int, err error) {
-	if s.value, err = h.parse(jsondoc.AsWritten, h.args[i+2]); err != nil {
+	if s.value, err = h.parseValue(h.args[i+2]); err != nil {
 		return s, 0, err
 	}
 	if err = h.open(i); err != nil {

@@ -123,9 +123,9 @@ func multiKeyRows() []*command.Row {
 			Note:      "As in Redis, paths refer to the documents as they were before the command.",
 			Specs:     []command.KeySpec{command.RangeSpec(updateKey, 1, -1, triplet)},
 			Params:    []command.Param{command.BlockParam("triplet", keyParam, pathParam, valueParam).Repeated()},
-			Fanout:    command.Fanout{Strategy: command.InPartsIfValid, Join: command.JoinOK, Check: inline((*call).checkMset)},
+			Fanout:    command.Fanout{Strategy: command.InPartsIfValid, Join: command.JoinOK, Check: multiKey((*call).checkMset)},
 			BoundedIf: msetIsBounded,
-			Fn:        inline((*call).mset),
+			Fn:        multiKey((*call).mset),
 		},
 	}
 }

@@ -40,6 +40,7 @@ type backlog struct {
 	raws    arena[byte]
 	slots   arena[uint16]
 	batch   batchState
+	share   windowShare
 
 	scheduled  bool // in Manager.readyBacklogs
 	draining   bool // drain is running
@@ -185,6 +186,7 @@ func (s *Session) closeBacklog() {
 	if b == nil || b.draining {
 		return
 	}
+	b.returnShare()
 	s.backlog = nil
 	mgr.anyReset = mgr.anyReset || s.c.WasReset() // CloseReset may have spared the session
 	mgr.shared.backlogs.Add(-1)

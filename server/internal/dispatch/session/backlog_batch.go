@@ -188,6 +188,7 @@ func (b *backlog) sendBatch(entries []backlogEntry) bool {
 		s.noteWrites(&entries[i])
 	}
 	b.batch.members = members
+	b.takeShare(entries)
 	if v, _ := mgr.router.Dispatch(&r); v != request.Finished {
 		b.batch.members, s.backoff.singly = 0, 1
 		return false

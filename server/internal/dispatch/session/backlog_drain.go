@@ -47,6 +47,9 @@ func (b *backlog) retry() {
 func (b *backlog) drain() {
 	s := b.s
 	b.scheduled, b.draining = false, true
+	if s.out.forgetAnswered(); b.batch.members == 0 && b.Sent.Empty() {
+		b.returnShare()
+	}
 	d := b.dispatchReady()
 	b.draining = false
 	if d.why != wait.None {
@@ -69,6 +72,9 @@ func (b *backlog) dispatchReady() delay {
 		}
 		if s.c.Closed() || b.outputFull() {
 			return delay{why: wait.Order}
+		}
+		if b.mustAwaitTurn() {
+			return delay{why: wait.Turn}
 		}
 		d, batched := b.tryBatch()
 		if !batched {
@@ -169,6 +175,7 @@ func (b *backlog) dispatchFirst(f order.Footprint) delay {
 		s.out.at(r.Tag).writes, s.out.at(r.Tag).slots = 0, 0
 		return delay{parkReasons[v], downSince}
 	}
+	b.takeShare(b.Entries()[:1])
 	if b.pop(); !s.out.unanswered(r.Tag) {
 		return delay{}
 	}

@@ -3,6 +3,7 @@ package session
 import (
 	"time"
 
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
@@ -61,3 +62,18 @@ func (sh *Shared) Guarded() (sessions int, headroom int64) {
 
 // ClaimedBytes returns the memory that arriving forwarded requests will still take.
 func (sh *Shared) ClaimedBytes() int64 { return sh.guard.forwarded.Load() }
+
+const MaxAbandonedWait = maxAbandonedWait
+
+// FillSurgeWindow makes pipelined transactions wait for their turn, until release is called on the loop.
+func (mgr *Manager) FillSurgeWindow() (release func()) {
+	mgr.surge.inFlight += maxSurgeWindow
+	return func() { mgr.surge.inFlight -= maxSurgeWindow }
+}
+
+// Surge returns the transactions in flight, and the backlogs that wait for their turn.
+func (mgr *Manager) Surge() (inFlight, waiting int) {
+	return mgr.surge.inFlight, mgr.req.Queue.Len(wait.Turn)
+}
+
+func (mgr *Manager) CheckTurnsAfter(d time.Duration) { mgr.checkTurns(mgr.loop.Mono() + d) }

@@ -36,6 +36,7 @@ type hangup struct {
 	endOffset  int64         // output offset written when the hangup was seen
 	stillReads bool          // the client has received replies since the hangup, so it only half-closed
 	gaveUp     bool          // the client hung up after waiting for a reply, or is a cache, which has a short timeout
+	timedOut   bool          // the client had sent everything, and waited for minSilence before it hung up
 	resuming   bool          // Session.resume is running buffered commands
 	byServer   bool          // Manager.DisconnectClients has ended the session
 }
@@ -78,7 +79,7 @@ func (h *hangup) presence() router.Presence {
 
 // OnEOF implements netloop.EOFHandler. The connection stays open for the remaining replies.
 func (s *Session) OnEOF(*netloop.Conn) bool {
-	s.hangup.noteEnd()
+	s.hangup.noteEnd(false)
 	s.hangup.eof = true
 	s.parked.leavePause()
 	s.hangup.withdrawBlocked()
@@ -88,7 +89,7 @@ func (s *Session) OnEOF(*netloop.Conn) bool {
 
 // OnHalfClose implements netloop.HalfCloseHandler.
 func (s *Session) OnHalfClose(*netloop.Conn) {
-	s.hangup.noteEnd()
+	s.hangup.noteEnd(true)
 	s.hangup.shut = true
 	s.parked.leavePause()
 	s.hangup.withdrawBlocked()
@@ -101,7 +102,7 @@ func (s *Session) OnHalfClose(*netloop.Conn) {
 // likely if they have waited for a lease or a failover, or if the client is a cache, which has a short timeout. See
 // hangup.owesBacklog for the exception.
 func (s *Session) OnReset(_ *netloop.Conn, unread bool) bool {
-	s.hangup.noteEnd()
+	s.hangup.noteEnd(unread)
 	s.hangup.shut, s.hangup.stillReads = true, false
 	hasCommands := unread || s.rd.Buffered() > 0 || s.parked.Why != wait.None
 	stalled := s.flow.throttled() || s.parked.Why == wait.Paused || s.hasBlockedCommand()
@@ -139,7 +140,8 @@ func (mgr *Manager) CloseReset() {
 	})
 }
 
-func (h *hangup) noteEnd() {
+// noteEnd records the hangup. unread means that the socket still has input, so the client may have sent until now.
+func (h *hangup) noteEnd(unread bool) {
 	s := h.s
 	if h.seen() {
 		return
@@ -148,6 +150,7 @@ func (h *hangup) noteEnd() {
 	if !s.out.empty() {
 		h.endEpoch = s.out.inFlight.Epoch
 		h.gaveUp = h.endAt-s.out.headSince >= minClientTimeout || s.subs.tracks()
+		h.timedOut = !unread && s.mgr.loop.Now()-s.flow.active >= minSilence.Milliseconds()
 	}
 }
 

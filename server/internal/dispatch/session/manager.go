@@ -50,6 +50,7 @@ type Manager struct {
 
 	readyBacklogs []*Session // sessions whose backlogs are scheduled
 	spareBacklogs []*backlog
+	surge         surgeWindow
 	batchBuilder  command.BatchBuilder
 	batchMembers  []backlogEntry // scratch: the answered members of a batch
 	batchReplies  [][]byte       // scratch: their replies
@@ -139,13 +140,17 @@ func (mgr *Manager) ScheduleWakeup() {
 }
 
 // Parked returns the number of sessions and backlogs whose next command cannot run yet.
-func (mgr *Manager) Parked() int { return mgr.req.Queue.Len(wait.Unavailable, wait.Busy, wait.Order) }
+func (mgr *Manager) Parked() int {
+	return mgr.req.Queue.Len(wait.Unavailable, wait.Busy, wait.Order, wait.Turn)
+}
 
 // Ordering returns how many of the parked sessions only wait for their own earlier commands.
 func (mgr *Manager) Ordering() int { return mgr.req.Queue.Len(wait.Order) }
 
 // HasReady reports whether RunReady has sessions to resume.
-func (mgr *Manager) HasReady() bool { return len(mgr.ready)+len(mgr.readyBacklogs) > 0 }
+func (mgr *Manager) HasReady() bool {
+	return len(mgr.ready)+len(mgr.readyBacklogs) > 0 || mgr.hasTurn()
+}
 
 // HasPausedPeers reports whether a peer may need a tick to resume.
 func (mgr *Manager) HasPausedPeers() bool { return mgr.req.Queue.Len(wait.SlowPeer) > 0 }

@@ -139,6 +139,7 @@ func (mgr *Manager) enqueue(s *Session) {
 // RunReady resumes the scheduled backlogs and sessions.
 func (mgr *Manager) RunReady() {
 	mgr.drainScheduled()
+	mgr.giveTurns()
 	n := len(mgr.ready)
 	for i := range n {
 		s := mgr.ready[i]
@@ -164,6 +165,7 @@ func (mgr *Manager) waiting(why wait.Reason) []waiter {
 
 // ExpireParked fails the parked and postponed commands that have timed out.
 func (mgr *Manager) ExpireParked(now time.Duration) {
+	mgr.checkTurns(now)
 	for _, w := range mgr.waiting(wait.Unavailable) {
 		w.expire(now)
 	}

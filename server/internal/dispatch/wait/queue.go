@@ -15,6 +15,7 @@ const (
 	Unavailable        // a session's next command waits for a primary, the lease or a slot lock, until its deadline
 	Busy               // a session's next command waits for capacity, or for a confirmation such as a fence
 	Order              // a session's next command waits for its earlier ones, whose replies retry it
+	Turn               // a backlog's transactions wait until fewer are in flight
 	Paused             // a session's next command waits for the end of CLIENT PAUSE
 	SlowClient         // a client must read its replies; checked at each tick
 	SlowPeer           // another node must read its replies, or its request awaits memory; checked at each tick
@@ -88,6 +89,14 @@ func Owners[T any](q *Queue, of ...Reason) []T {
 		}
 	}
 	return owners
+}
+
+// First returns what has waited longest for a reason, or the zero value.
+func First[T any](q *Queue, why Reason) (owner T) {
+	if l := q.list(why); l.next != l {
+		owner = l.next.owner.(T)
+	}
+	return owner
 }
 
 // LongestHold returns the age of the oldest request that waits for its slot to be served, or 0.

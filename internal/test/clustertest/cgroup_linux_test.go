@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,7 +22,7 @@ import (
 
 const (
 	memoryPoll = 250 * time.Millisecond // between two samples of a node's memory
-	fullShare  = 0.9                    // of maxmemory, from which a node counts as full
+	fullShare  = 0.98                   // of maxmemory, from which a node counts as full
 
 	// Before the kernel kills a node, it drops the pages of its executable. The node can then hang for minutes, reading
 	// them again and again. A node with enough memory has no major page faults at all.
@@ -119,6 +120,7 @@ func startContainers(t *testing.T, nodes int, size containerSize, flags ...strin
 	}
 	program, copies := programUnderTest(t), t.TempDir()
 	ctx, exceeded := context.WithCancel(t.Context())
+	t.Cleanup(exceeded)
 	c := &containers{Cluster: &Cluster{t: t}, size: size, ctx: ctx}
 	for i := range nodes {
 		group, err := newMemoryGroup(t, size.limitMB)
@@ -190,7 +192,7 @@ func (c *containers) checkMemory(t *testing.T) {
 	}
 }
 
-// fill writes values of 8 KB until every node is full and keys are evicted.
+// fill writes values of 8 KB until a node evicts keys. The others are then as full as their share of the slots allows.
 func (c *containers) fill() {
 	c.t.Helper()
 	const batch, valueBytes = 2000, 8000
@@ -201,7 +203,8 @@ func (c *containers) fill() {
 		clients = append(clients, cl)
 	}
 	limit := 4 * len(c.Nodes) * c.size.limitMB << 20 / valueBytes
-	for written := 0; !areFull(c.ctx, clients); written += batch {
+	evicts := func(cl *redis.Client) bool { return isEvicting(c.ctx, cl) }
+	for written := 0; !slices.ContainsFunc(clients, evicts); written += batch {
 		if written > limit {
 			c.t.Fatalf("the nodes are not full after %d values of %d bytes", written, valueBytes)
 		}
@@ -215,16 +218,10 @@ func (c *containers) fill() {
 	}
 }
 
-func areFull(ctx context.Context, nodes []*redis.Client) bool {
-	evicted := 0
-	for _, cl := range nodes {
-		info := cl.Info(ctx, "memory", "stats").Val()
-		if float64(numberAfter(info, "used_memory:")) < fullShare*float64(numberAfter(info, "maxmemory:")) {
-			return false
-		}
-		evicted += numberAfter(info, "evicted_keys:")
-	}
-	return evicted > 0
+func isEvicting(ctx context.Context, node *redis.Client) bool {
+	info := node.Info(ctx, "memory", "stats").Val()
+	full := float64(numberAfter(info, "used_memory:")) >= fullShare*float64(numberAfter(info, "maxmemory:"))
+	return full && numberAfter(info, "evicted_keys:") > 0
 }
 
 // numberAfter returns the number in the line of text that starts with name, or 0.
@@ -249,7 +246,8 @@ type memoryWatch struct {
 
 	mu        sync.Mutex // guards what follows
 	peakMB    int
-	oldFaults int    // major page faults before the last report
+	limitHits int    // how often the cgroup had reached its limit at the last sample
+	oldFaults int    // its major page faults when that number last stood still
 	problem   string // how the node has exceeded its limit, until that is reported
 	lastInfo  string
 	peakInfo  string // the sample of INFO with the most resident memory
@@ -272,9 +270,9 @@ func (w *memoryWatch) sample() {
 	switch {
 	case w.group == "" && w.peakMB > w.limitMB:
 		problem = fmt.Sprintf("had %d MB of resident memory", w.peakMB)
-	case w.counter("memory.oom_control", "oom_kill")+w.counter("memory.events", "oom_kill") > 0: // cgroup v1, v2
+	case w.counter("memory.oom_control", "oom_kill ")+w.counter("memory.events", "oom_kill ") > 0: // cgroup v1, v2
 		problem = "was killed for lack of memory"
-	case w.counter("memory.stat", "pgmajfault") > w.oldFaults+maxMajorFaults:
+	case w.countFaultsAtLimit() > maxMajorFaults:
 		problem = "was thrashing for lack of memory"
 		w.node.Signal(os.Kill) // as a liveness probe would
 	}
@@ -283,13 +281,25 @@ func (w *memoryWatch) sample() {
 	}
 }
 
+// countFaultsAtLimit returns the major page faults since the node last had free memory. Those of a node that is below
+// its limit come from the rest of the machine.
+func (w *memoryWatch) countFaultsAtLimit() int {
+	faults := w.counter("memory.stat", "pgmajfault ")
+	limitHits := w.counter("memory.failcnt", "") + w.counter("memory.events", "max ")
+	if limitHits == w.limitHits {
+		w.oldFaults = faults
+	}
+	w.limitHits = limitHits
+	return faults - w.oldFaults
+}
+
 // counter returns a number from one of the cgroup's files, or 0.
 func (w *memoryWatch) counter(file, name string) int {
 	if w.group == "" {
 		return 0
 	}
 	text, _ := os.ReadFile(filepath.Join(w.group, file))
-	return numberAfter(string(text), name+" ")
+	return numberAfter(string(text), name)
 }
 
 // takePeak returns the peak and the problem since the last call.
@@ -299,7 +309,7 @@ func (w *memoryWatch) takePeak() (peakMB int, problem string) {
 	defer w.mu.Unlock()
 	os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", w.node.PID()), []byte("5"), 0) // resets VmHWM
 	peakMB, problem = w.peakMB, w.problem
-	w.peakMB, w.problem, w.oldFaults = 0, "", w.counter("memory.stat", "pgmajfault")
+	w.peakMB, w.problem = 0, ""
 	return peakMB, problem
 }
 

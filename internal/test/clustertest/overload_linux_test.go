@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -23,6 +24,8 @@ type overloadTrial struct {
 	settings []string // names and values, which the first node has during the trial
 	soakOnly bool
 }
+
+const hotKeyPause = 200 * time.Millisecond // far below the node timeout
 
 // stallTimeout is a setting for the trials whose clients stall. Other trials keep the tests' long --hold.
 var stallTimeout = []string{"hold", faultHold}
@@ -80,7 +83,7 @@ func runOverloadTrials(t *testing.T, nodes int, trials []overloadTrial) {
 				testenv.SoakOnly(t, "a similar trial runs in `make check`")
 			}
 			ctx, cancel := context.WithCancel(c.ctx)
-			defer c.checkMemory(t)
+			t.Cleanup(func() { c.checkMemory(t) })
 			defer cancel()
 			o := &overload{t: t, c: c, ctx: ctx, seed: testenv.Seed(t), via: c.Nodes[:1]}
 			defer o.configure(trial.settings)()
@@ -164,6 +167,7 @@ func (o *overload) serve(clients, steps int, a app) {
 
 func (o *overload) checkServed(errs []error) {
 	o.t.Helper()
+	failIfOutOfMemory(o.t, o.c.Nodes)
 	if len(errs) > 0 {
 		o.t.Fatalf("%d clients were not served; the first got: %v", len(errs), errs[0])
 	}
@@ -193,7 +197,19 @@ func hotKey(clients, size int) func(*overload) {
 		hot := newSharedValues(fmt.Sprint("hot", size), 1, size)
 		o.via = []*Node{o.c.nodeWithout(hot.keys[0])}
 		o.serve(1, 1, hot.get)
-		o.serve(clients, 3, hot.get)
+		// A short pause lets all requests reach the primary together. Otherwise this process sends them too slowly.
+		primary := nodeOfKey(o.t, o.c.Cluster, hot.keys[0])
+		pause := sync.OnceFunc(func() {
+			primary.Signal(syscall.SIGSTOP)
+			time.AfterFunc(hotKeyPause, func() { primary.Signal(syscall.SIGCONT) })
+		})
+		o.serve(clients, 3, func(s *appSession) func() error {
+			get := hot.get(s)
+			return func() error {
+				pause()
+				return get()
+			}
+		})
 	}
 }
 

@@ -83,8 +83,8 @@ func newMemoryGroup(t *testing.T, limitMB int) (dir string, err error) {
 	return group, nil
 }
 
-// programUnderTest returns the path of cached: the program or the commit that RINGCACHE_TEST_CACHED names, or else a build
-// of this source tree.
+// programUnderTest returns the path of cached: the program or the commit that RINGCACHE_TEST_CACHED names, or else a
+// build of this source tree.
 func programUnderTest(t *testing.T) string {
 	t.Helper()
 	testenv.CheckOnly(t, "it runs real processes")

@@ -75,6 +75,7 @@ type productionClient struct {
 	group    *appGroup
 	id       int
 	node     *Node
+	ready    atomic.Bool // it has subscribed, if it does so, and will not miss a burst
 	served   atomic.Int64
 	failures []appFailure // owned by the client's goroutine
 }
@@ -113,6 +114,9 @@ func (p *production) workload() workload {
 				w.running.Go(func() { p.run(ctx, c, prefix, rng) })
 			}
 		}
+		Eventually(w.t, 2*appTimeout, "the clients to connect", func() bool {
+			return !slices.ContainsFunc(p.clients, func(c *productionClient) bool { return !c.ready.Load() })
+		})
 		w.beforeFault = func() {
 			p.beginBurst()
 			pauseFor(ctx, burstLead)
@@ -157,6 +161,7 @@ func (p *production) run(ctx context.Context, c *productionClient, prefix string
 func (p *production) runSession(c *productionClient, s *appSession) appFailure {
 	from := p.load.Now()
 	step := c.group.app(s)
+	c.ready.Store(true)
 	for i := 0; ; i++ {
 		if c.group.steps > 0 && i%c.group.steps == 0 {
 			p.awaitBurst(s.ctx)

@@ -54,6 +54,12 @@ type Sample struct {
 	Expired      *float64 `json:"expired,omitempty"`
 	Errors       *float64 `json:"errors,omitempty"`         // error replies
 	ReplLagBytes *float64 `json:"repl_lag_bytes,omitempty"` // writes that replicas have not acknowledged yet
+
+	// The fields below are nil from nodes older than 0.5.0.
+
+	MemoryBuffers  *float64 `json:"memory_buffers,omitempty"`  // requests, replies and replication in flight
+	MemoryWaits    *float64 `json:"memory_waits,omitempty"`    // clients that had to wait for memory
+	EvictedClients *float64 `json:"evicted_clients,omitempty"` // clients disconnected for lack of memory
 }
 
 // Resources returns all nodes' usage over span, up to a day. A span of 0 selects only the newest sample.

@@ -1,8 +1,8 @@
 package replication
 
-// Backpressure is what a replica asks of a primary while its journal is short of space. It goes on applying and
-// acknowledging. Delayed acknowledgements would stall reads behind the replication barrier, and would not stop a client
-// that ignores replies. A request ends with its connection.
+// Backpressure is what a replica asks of a primary while it is short of disk space or memory. It goes on applying
+// and acknowledging. Delayed acknowledgements would stall reads behind the replication barrier, and would not stop a
+// client that ignores replies. A request ends with its connection.
 type Backpressure uint8
 
 // The degrees of backpressure, which are sent in a frame.

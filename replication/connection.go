@@ -219,6 +219,13 @@ func (s *Sender) Pending() int {
 	return len(s.mu.control) + int(s.mu.buf.end-s.mu.sent)
 }
 
+// Buffered returns the number of bytes that the replica has not acknowledged.
+func (s *Sender) Buffered() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.buf.len()
+}
+
 // SilentAt returns when the replica times out unless it responds. Call Tick by then, because writes are waiting.
 func (s *Sender) SilentAt() time.Duration {
 	s.mu.Lock()

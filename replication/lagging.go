@@ -72,13 +72,15 @@ func (s *Sender) confirmationChanged() bool {
 }
 
 // expireBacklog resets the stream to a replica that has been away for long. The map may list a dead replica for ever,
-// and a detached slot buffers nothing.
+// and a detached slot buffers nothing. The backlog only saves a full sync, so it also gives way when memory is short.
 func (s *Sender) expireBacklog(now time.Duration) {
 	if !s.lagging() || s.mu.counts[tallyWaits] > 0 {
 		s.mu.neededAt = now
 		return
 	}
-	if s.mu.conn != connStream && s.lacksWrites() && now-s.mu.neededAt > keepBacklog*s.opt.NodeTimeout {
+	expired := now-s.mu.neededAt > keepBacklog*s.opt.NodeTimeout
+	unaffordable := s.opt.MayKeep != nil && !s.opt.MayKeep(s.mu.buf.len())
+	if s.mu.conn != connStream && s.lacksWrites() && (expired || unaffordable) {
 		s.reset()
 	}
 }

@@ -50,6 +50,10 @@ type SenderOptions struct {
 	// OnMiss, if set, is called when an unresponsive replica misses its first write, whose reply waits for a Report. It
 	// must not block.
 	OnMiss func()
+
+	// MayKeep, if set, reports whether the node has memory for a backlog of that size, for which no reply waits. It
+	// must take no lock.
+	MayKeep func(bytes int) bool
 }
 
 // Sender is the primary's end of the replication stream to one replica. It outlives connections.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/sizing"
 )
 
 const (
@@ -18,8 +19,6 @@ const (
 
 	// Between two collections, the heap may always grow by minHeapGrowth bytes, or by that share of a small container.
 	minHeapGrowth, heapGrowthDivisor = 16 << 20, 16
-	// The executable and socket buffers count towards the limit too. They get a tenth of it, or minReserve bytes.
-	minReserve, reserveDivisor = 48 << 20, 10
 )
 
 // memoryUsage is the input of the Go runtime's soft memory limit, in bytes.
@@ -27,17 +26,18 @@ type memoryUsage struct {
 	limit    int64 // of the container or machine; 0 = unknown
 	offHeap  int64 // what the keyspace has or may soon have, which the runtime does not count
 	live     int64 // heap objects that survived the last collection
+	scanned  int64 // the part of live that has pointers, and so costs a collection time
 	overhead int64 // runtime memory that a collection does not free: stacks, metadata and fragmentation
 }
 
 // softLimit returns the memory that the keyspace and the reserve leave. The heap may always grow by a quarter, because
-// a limit near its live size makes the GC run continuously.
+// a limit near its live size makes the GC run continuously. Buffers do not count for that: they are cheap to mark.
 func (u memoryUsage) softLimit() int64 {
 	if u.limit == 0 {
 		return math.MaxInt64
 	}
-	reserve, growth := max(u.limit/reserveDivisor, minReserve), min(u.limit/heapGrowthDivisor, minHeapGrowth)
-	return max(u.limit-reserve-u.offHeap, u.overhead+u.live+max(u.live/4, growth))
+	growth := min(u.limit/heapGrowthDivisor, minHeapGrowth)
+	return max(sizing.HeapLimit(u.limit, u.offHeap), u.overhead+u.live+max(min(u.live/4, u.scanned), growth))
 }
 
 func readMemoryUsage(limit, offHeap int64) memoryUsage {
@@ -47,10 +47,11 @@ func readMemoryUsage(limit, offHeap int64) memoryUsage {
 		{Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"},
 		{Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/gc/scan/heap:bytes"},
 	}
 	metrics.Read(samples)
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
-	return memoryUsage{limit: limit, offHeap: offHeap, live: value(0), overhead: value(1) - value(2) - value(3) - value(4)}
+	return memoryUsage{limit: limit, offHeap: offHeap, live: value(0), scanned: value(5), overhead: value(1) - value(2) - value(3) - value(4)}
 }
 
 // limitGoMemory keeps the runtime's soft memory limit up to date until stop is called, unless GOMEMLIMIT is set.

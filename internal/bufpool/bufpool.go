@@ -32,7 +32,14 @@ const (
 // A buffer's class is the power of two at or below its capacity, so buffers grown by append fit too.
 type Pool struct {
 	classes [classes]class
+	bytes   int // total capacity of the unused buffers
+
+	// Limit bounds the total capacity of the unused buffers, in bytes. 0 leaves only the limits of the classes.
+	Limit int
 }
+
+// Bytes returns the total capacity of the unused buffers.
+func (p *Pool) Bytes() int { return p.bytes }
 
 type class struct {
 	free  [][]byte
@@ -56,6 +63,7 @@ func (p *Pool) Get(n int) []byte {
 	c.free[k] = nil
 	c.free = c.free[:k]
 	c.bytes -= cap(b)
+	p.bytes -= cap(b)
 	c.idle = min(c.idle, k)
 	return b
 }
@@ -69,9 +77,13 @@ func (p *Pool) Put(b []byte) {
 	if poison {
 		clear(b)
 	}
-	if c := &p.classes[i]; c.bytes+cap(b) <= classBytes && len(c.free) < classBuffers {
+	c := &p.classes[i]
+	classFits := c.bytes+cap(b) <= classBytes && len(c.free) < classBuffers
+	// Each class may keep one buffer, so that those of an earlier load do not displace the ones in use.
+	if classFits && (p.Limit == 0 || p.bytes+cap(b) <= p.Limit || len(c.free) == 0) {
 		c.free = append(c.free, b[:0])
 		c.bytes += cap(b)
+		p.bytes += cap(b)
 	}
 }
 
@@ -114,6 +126,7 @@ func (p *Pool) Shrink() {
 		for range (c.idle + 7) / 8 {
 			last := len(c.free) - 1
 			c.bytes -= cap(c.free[last])
+			p.bytes -= cap(c.free[last])
 			c.free[last] = nil
 			c.free = c.free[:last]
 		}

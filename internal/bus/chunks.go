@@ -27,6 +27,7 @@ type SendQueue struct {
 	lanes    []*lane
 	next     int // index of the next lane to serve
 	bytes    int
+	own      int // size of the incomplete frames whose bytes are not shared
 	bypassed int // bytes sent without queueing since Bypassed last returned true
 }
 
@@ -40,6 +41,7 @@ type lane struct {
 type queuedFrame struct {
 	id      uint32
 	size    int      // total bytes, including the header
+	own     int      // see longcopy.Borrowed.OwnLen
 	parts   [][]byte // unsent bytes
 	release func()   // releases borrowed parts; may be nil
 }
@@ -49,6 +51,9 @@ func (q *SendQueue) Empty() bool { return len(q.lanes) == 0 }
 
 // Bytes returns the number of queued bytes.
 func (q *SendQueue) Bytes() int { return q.bytes }
+
+// OwnBytes returns the memory that the queue alone keeps alive.
+func (q *SendQueue) OwnBytes() int { return q.own }
 
 // BytesExceptLongest returns the number of queued bytes without the longest frame at the head of a lane.
 func (q *SendQueue) BytesExceptLongest() int {
@@ -83,11 +88,12 @@ func (q *SendQueue) Drop() {
 
 // AddZeroCopy is like Add, and releases the borrowed body once it is sent or dropped.
 func (q *SendQueue) AddZeroCopy(client any, id uint32, head []byte, body *longcopy.Borrowed) {
-	f := queuedFrame{id: id, parts: append([][]byte{head}, body.Parts...), release: body.Release}
+	f := queuedFrame{id: id, parts: append([][]byte{head}, body.Parts...), release: body.Release, own: body.OwnLen()}
 	for _, p := range f.parts {
 		f.size += len(p)
 	}
 	q.bytes += f.size
+	q.own += f.own
 	if client != nil {
 		for _, n := range q.lanes {
 			if n.client == client {
@@ -109,10 +115,25 @@ func (q *SendQueue) Bypassed(n int) bool {
 	return true
 }
 
+// mayServe reports whether the lane at i may send now. A long frame begins only if it is the oldest, or at most half as
+// long as each frame that is under way. The receiver, which keeps every frame until it is complete, then holds little
+// more than the two longest.
+func (q *SendQueue) mayServe(i int) bool {
+	size := q.lanes[i].frames[0].size
+	if i == 0 || q.lanes[i].sent > 0 || size < LongFrame {
+		return true
+	}
+	return !slices.ContainsFunc(q.lanes[:min(len(q.lanes), maxLongFrames)], func(other *lane) bool {
+		return other.sent > 0 && other.frames[0].size < 2*size
+	})
+}
+
 // Next appends the next chunk or short frame to dst, and reports whether that completes the frame id. The queue must
 // not be empty.
 func (q *SendQueue) Next(dst []byte) (out []byte, id uint32, complete bool) {
-	q.next %= min(len(q.lanes), maxLongFrames)
+	for q.next %= min(len(q.lanes), maxLongFrames); !q.mayServe(q.next); {
+		q.next = (q.next + 1) % min(len(q.lanes), maxLongFrames)
+	}
 	n := q.lanes[q.next]
 	f := &n.frames[0]
 	size := f.size
@@ -132,7 +153,7 @@ func (q *SendQueue) Next(dst []byte) (out []byte, id uint32, complete bool) {
 	n.sent, id, complete = upTo, f.id, upTo == size
 	q.bytes -= upTo - from
 	if complete {
-		if f.release != nil {
+		if q.own -= f.own; f.release != nil {
 			f.release()
 		}
 		n.frames[0] = queuedFrame{}
@@ -141,7 +162,7 @@ func (q *SendQueue) Next(dst []byte) (out []byte, id uint32, complete bool) {
 	switch {
 	case len(n.frames) == 0:
 		q.lanes = slices.Delete(q.lanes, q.next, q.next+1)
-	case complete && len(q.lanes) > maxLongFrames: // let a waiting lane start
+	case complete && (size >= LongFrame || len(q.lanes) > maxLongFrames): // let a waiting lane start
 		q.lanes = append(slices.Delete(q.lanes, q.next, q.next+1), n)
 	default:
 		q.next++

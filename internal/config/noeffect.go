@@ -83,26 +83,25 @@ type RedisCommands struct {
 
 // RedisMemory holds Redis's memory management settings.
 type RedisMemory struct {
-	ActiveRehashing            YesNo         `name:"activerehashing" default:"yes"`
-	DynamicHZ                  YesNo         `name:"dynamic-hz" default:"yes"`
-	LazyfreeLazyEviction       YesNo         `name:"lazyfree-lazy-eviction" default:"no"`
-	LazyfreeLazyExpire         YesNo         `name:"lazyfree-lazy-expire" default:"no"`
-	LazyfreeLazyServerDel      YesNo         `name:"lazyfree-lazy-server-del" default:"no"`
-	LazyfreeLazyUserDel        YesNo         `name:"lazyfree-lazy-user-del" default:"no"`
-	LazyfreeLazyUserFlush      YesNo         `name:"lazyfree-lazy-user-flush" default:"no"`
-	JemallocBGThread           YesNo         `name:"jemalloc-bg-thread" default:"yes"`
-	ActiveDefrag               YesNo         `name:"activedefrag" default:"no"`
-	ActiveDefragCycleMin       int           `name:"active-defrag-cycle-min" default:"1" range:"1 99"`
-	ActiveDefragCycleMax       int           `name:"active-defrag-cycle-max" default:"25" range:"1 99"`
-	ActiveDefragThresholdLower int           `name:"active-defrag-threshold-lower" default:"10" range:"0 1000"`
-	ActiveDefragThresholdUpper int           `name:"active-defrag-threshold-upper" default:"100" range:"0 1000"`
-	MaxMemoryTenacity          int           `name:"maxmemory-eviction-tenacity" default:"10" range:"0 100"`
-	ListDepth                  int           `name:"list-compress-depth" default:"0" range:"0 2147483647"`
-	ActiveExpireEffort         int           `name:"active-expire-effort" default:"1" range:"1 10"`
-	Hz                         int           `name:"hz" group:"process" default:"10" range:"1 500" conf:"clamp" help:"Ignored; accepted for compatibility with Redis."`
-	ActiveDefragMaxScanFields  int           `name:"active-defrag-max-scan-fields" default:"1000" range:"1 9223372036854775807"`
-	ActiveDefragIgnoreBytes    Size          `name:"active-defrag-ignore-bytes" default:"100mb" range:"1 9223372036854775807"`
-	MaxMemoryClients           SizeOrPercent `name:"maxmemory-clients" default:"0" instead:"client-output-buffer-limit"`
+	ActiveRehashing            YesNo `name:"activerehashing" default:"yes"`
+	DynamicHZ                  YesNo `name:"dynamic-hz" default:"yes"`
+	LazyfreeLazyEviction       YesNo `name:"lazyfree-lazy-eviction" default:"no"`
+	LazyfreeLazyExpire         YesNo `name:"lazyfree-lazy-expire" default:"no"`
+	LazyfreeLazyServerDel      YesNo `name:"lazyfree-lazy-server-del" default:"no"`
+	LazyfreeLazyUserDel        YesNo `name:"lazyfree-lazy-user-del" default:"no"`
+	LazyfreeLazyUserFlush      YesNo `name:"lazyfree-lazy-user-flush" default:"no"`
+	JemallocBGThread           YesNo `name:"jemalloc-bg-thread" default:"yes"`
+	ActiveDefrag               YesNo `name:"activedefrag" default:"no"`
+	ActiveDefragCycleMin       int   `name:"active-defrag-cycle-min" default:"1" range:"1 99"`
+	ActiveDefragCycleMax       int   `name:"active-defrag-cycle-max" default:"25" range:"1 99"`
+	ActiveDefragThresholdLower int   `name:"active-defrag-threshold-lower" default:"10" range:"0 1000"`
+	ActiveDefragThresholdUpper int   `name:"active-defrag-threshold-upper" default:"100" range:"0 1000"`
+	MaxMemoryTenacity          int   `name:"maxmemory-eviction-tenacity" default:"10" range:"0 100"`
+	ListDepth                  int   `name:"list-compress-depth" default:"0" range:"0 2147483647"`
+	ActiveExpireEffort         int   `name:"active-expire-effort" default:"1" range:"1 10"`
+	Hz                         int   `name:"hz" group:"process" default:"10" range:"1 500" conf:"clamp" help:"Ignored; accepted for compatibility with Redis."`
+	ActiveDefragMaxScanFields  int   `name:"active-defrag-max-scan-fields" default:"1000" range:"1 9223372036854775807"`
+	ActiveDefragIgnoreBytes    Size  `name:"active-defrag-ignore-bytes" default:"100mb" range:"1 9223372036854775807"`
 }
 
 // RedisProcess holds Redis's process and operating system settings.

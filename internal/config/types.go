@@ -223,6 +223,19 @@ func (y YesNo) String() string {
 	return "no"
 }
 
+// Of returns the size in bytes, given maxmemory. As in Redis, a limit is at least 128 KB, and 0 is none.
+func (s SizeOrPercent) Of(maxMemory Size) int64 {
+	const least = 128 << 10
+	n := int64(s)
+	if s < 0 {
+		n = int64(maxMemory) / 100 * -n
+	}
+	if n == 0 {
+		return 0
+	}
+	return max(n, least)
+}
+
 func parseSizeOrPercent(text string) (SizeOrPercent, error) {
 	if digits, ok := strings.CutSuffix(text, "%"); ok {
 		n, err := parseInt(digits)

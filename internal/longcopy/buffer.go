@@ -10,6 +10,15 @@ import (
 type Borrowed struct {
 	Parts   [][]byte
 	Release func()
+	Shared  bool // the bytes are accounted for elsewhere, for example as a key
+}
+
+// OwnLen returns how many bytes of the parts the holder accounts for.
+func (b *Borrowed) OwnLen() int {
+	if b.Shared {
+		return 0
+	}
+	return b.Len()
 }
 
 // Len returns the total length of the parts.

@@ -6,12 +6,16 @@
 // percentage alone is too much for a small container.
 package sizing
 
+import "math"
+
 const (
 	// Allowance is the least memory that maxmemory should leave.
 	Allowance = 128 << 20
 
 	// Where Allowance would leave less to the keys, they get this share, and the node cannot take heavy traffic.
 	leastShareDivisor = 4
+
+	fragmentationDivisor = 12
 
 	bufferDivisor, minBuffer = 8, 8 << 20
 )
@@ -30,3 +34,65 @@ func TooHigh(maxMemory, memory int64) bool {
 
 // ReplicaBuffer returns the highest default of replica-buffer.
 func ReplicaBuffer(memory int64) int64 { return max(minBuffer, memory/bufferDivisor) }
+
+// Marks divide the memory that the keys leave for what passes through a node. Package ledger says what happens at each.
+type Marks struct {
+	Soft, Hard, Limit int64
+	// Spare is all that the keys leave. One large request may take it, but many buffers may not: they leave more
+	// garbage.
+	Spare int64
+	// LargestValue is the largest value that can be stored, if other keys are evicted for it.
+	LargestValue int64
+	// Overfull means that the keys take the clients' minimum, and that eviction or compaction should end that.
+	Overfull bool
+}
+
+// allowance returns what a container leaves beside the advised maxmemory.
+func allowance(memory int64) int64 { return memory - Advised(memory) }
+
+// Reserve returns the part of the allowance that is not for buffers: the executable, the control plane, page tables,
+// and garbage.
+func Reserve(memory int64) int64 {
+	const pageTableDivisor = 128
+	return min(allowance(memory), Allowance)*3/8 + memory/pageTableDivisor
+}
+
+// HeapLimit returns the Go runtime's soft limit, given the memory outside its heap. The runtime fills that limit with
+// garbage, so it ends early enough for the executable and the socket buffers: a tenth of the memory, or the reserve of
+// a container that leaves Allowance.
+func HeapLimit(memory, offHeap int64) int64 { return memory - max(memory/10, Allowance*3/8) - offHeap }
+
+// leastSpare is what the clients keep when the keys take too much. They may be about to delete some.
+func leastSpare(memory int64) int64 { return min(allowance(memory), Allowance) / 4 }
+
+// Footprint returns how much memory the keys may take with that maxmemory, including fragmentation.
+func Footprint(maxMemory int64) int64 { return maxMemory + maxMemory/fragmentationDivisor }
+
+// MaxFootprint returns how much memory the keys may take at any moment, whatever maxmemory says.
+func MaxFootprint(memory int64) int64 {
+	if memory == 0 {
+		return math.MaxInt64
+	}
+	return memory - Reserve(memory) - leastSpare(memory)/2
+}
+
+// MarksFor returns the marks of a node whose keys take that much. A memory of 0 is unknown, and a maxMemory of 0 is
+// none.
+func MarksFor(memory, maxMemory, keys int64) Marks {
+	if memory == 0 {
+		const none = math.MaxInt64 / 4 // leaves room for sums
+		return Marks{Soft: none, Hard: none, Limit: none, Spare: none, LargestValue: none}
+	}
+	usable, least := memory-Reserve(memory), leastSpare(memory)
+	hard := func(spare int64) int64 { return spare - min(spare/2, allowance(memory)/3) }
+	m := Marks{Spare: max(usable-keys, least), LargestValue: usable}
+	m.Hard = hard(m.Spare)
+	m.Limit = (m.Hard + m.Spare) / 2
+	// Admission assumes a full cache, so that filling it disconnects nobody.
+	m.Soft = hard(max(usable-max(keys, min(maxMemory, Advised(memory))), least)) / 3
+	if maxMemory > 0 { // a larger value would evict every key, and a replica could not hold it beside its own
+		m.LargestValue = min(usable, max(usable/2, maxMemory))
+		m.Overfull = keys > max(usable-least, Footprint(maxMemory))
+	}
+	return m
+}

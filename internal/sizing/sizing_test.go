@@ -2,7 +2,6 @@ package sizing
 
 import "testing"
 
-// TestAdvised checks the table in docs/howto/sizing.md.
 func TestAdvised(t *testing.T) {
 	for memoryMB, wantMB := range map[int64]int64{64: 16, 128: 32, 256: 128, 384: 256, 512: 384, 1024: 768} {
 		memory := memoryMB << 20
@@ -13,5 +12,20 @@ func TestAdvised(t *testing.T) {
 	}
 	if TooHigh(1<<40, 0) {
 		t.Error("too high for an unknown memory")
+	}
+}
+
+// TestMarks checks the table in docs/reference/limits.md.
+func TestMarks(t *testing.T) {
+	const mb = 1 << 20
+	for memoryMB, want := range map[int64][4]int64{256: {13, 39, 58, 78}, 512: {12, 38, 57, 76}, 1024: {38, 114, 157, 200}, 8192: {417, 1253, 1594, 1936}} {
+		memory := memoryMB * mb
+		m := MarksFor(memory, Advised(memory), Advised(memory))
+		if got := [4]int64{m.Soft / mb, m.Hard / mb, m.Limit / mb, m.Spare / mb}; got != want || m.Overfull {
+			t.Errorf("%d MB: %v, want %v", memoryMB, got, want)
+		}
+		if empty := MarksFor(memory, Advised(memory), 0); empty.Soft != m.Soft || empty.Spare != m.Spare+Advised(memory) {
+			t.Errorf("%d MB without keys: %+v", memoryMB, empty)
+		}
 	}
 }

@@ -156,6 +156,14 @@ func (r *Reader) Give(raw []byte) bool {
 // Buffered returns the number of fed bytes that Next has not returned, including an incomplete request.
 func (r *Reader) Buffered() int { return len(r.in) - r.start + len(r.rest) }
 
+// Capacity returns the size of the reader's own buffers.
+func (r *Reader) Capacity() int {
+	if !r.owned {
+		return 0
+	}
+	return cap(r.in) + cap(r.next)
+}
+
 // Begun returns the complete arguments of the partly received request. They are valid until the next Feed.
 func (r *Reader) Begun() [][]byte { return r.args }
 

@@ -28,7 +28,7 @@ func fakeSamples(node int) (samples []object) {
 		s := object{"time_ms": fakeNow - age*1000, "ops": 100 * load, "memory_used": 512 << 20, "p99_us": 10 * load, "cpu": load / 100, "clients": 10, "evicted": 2, "refused": 0}
 		if node != fakeOld {
 			s["hits"], s["misses"], s["expired"], s["errors"], s["repl_lag_bytes"] = 90*load, 100, 3, 1, 1024
-			s["stall_us"] = 0
+			s["stall_us"], s["memory_buffers"], s["memory_waits"], s["evicted_clients"] = 0, 0, 0, 0
 		}
 		samples = append(samples, s)
 	}

@@ -58,7 +58,7 @@ func replyZeroCopy(c *Ctx, it store.Item) bool {
 	val, unpin := c.KS.Pin(it)
 	var head resp.Writer
 	head.BulkHead(len(val))
-	c.job = &Job{zeroCopy: &longcopy.Borrowed{Parts: [][]byte{head.B, val, []byte("\r\n")}, Release: unpin}}
+	c.job = &Job{zeroCopy: &longcopy.Borrowed{Parts: [][]byte{head.B, val, []byte("\r\n")}, Release: unpin, Shared: true}}
 	return true
 }
 

@@ -67,8 +67,14 @@ type flushProgress struct {
 
 // zeroCopyQueue is output in borrowed memory. See [Conn.WriteZeroCopy].
 type zeroCopyQueue struct {
-	bufs  []*longcopy.Borrowed // the unwritten remainder
+	bufs  []queuedBuffer // the unwritten remainder
 	bytes int
+	own   int // the memory that bufs alone keep alive
+}
+
+type queuedBuffer struct {
+	*longcopy.Borrowed
+	own int
 }
 
 func (q *zeroCopyQueue) len() int {
@@ -142,6 +148,21 @@ func (c *Conn) writableLen() int {
 // Backlog returns the number of bytes of output that are not written yet.
 func (c *Conn) Backlog() int { return c.zeroCopy.len() + len(c.Out) - c.sent + c.sock.inFlight() }
 
+// OutputMemory returns the capacity of the buffers that hold the backlog, except shared ones.
+func (c *Conn) OutputMemory() int {
+	n := c.sock.inFlight()
+	if len(c.Out) > 0 {
+		n += cap(c.Out)
+	}
+	if c.zeroCopy != nil {
+		n += c.zeroCopy.own
+	}
+	return n
+}
+
+// Blocked reports whether output waits for the socket to become writable.
+func (c *Conn) Blocked() bool { return c.blocked || c.sock.inFlight() > 0 }
+
 // Unacked returns Backlog plus the written bytes that TCP has not acknowledged. It costs a system call.
 func (c *Conn) Unacked() int { return c.Backlog() + max(0, c.sock.unacked()) }
 
@@ -154,6 +175,10 @@ const LongInput = 4 << 10
 
 // ReadLong allows several reads per batch, to speed up a large transfer. The portable transport ignores it.
 func (c *Conn) ReadLong(on bool) { c.long = on }
+
+// LimitReads shortens the reads of accepted connections without ReadLong, so that little input is buffered before a
+// handler can pause. The portable transport ignores it.
+func (l *Loop) LimitReads(on bool) { l.limitReads = on }
 
 // SetLowPriority makes the loop serve c last, with a few such connections per batch. The portable transport ignores it.
 func (c *Conn) SetLowPriority(on bool) { c.loop.poll.setLowPriority(c, on) }

@@ -129,13 +129,15 @@ func (c *Conn) read(at int) {
 	}
 }
 
-// limitRead truncates buf under ReadShort, and for reading ahead.
+// limitRead truncates buf under ReadShort and LimitReads, and for reading ahead.
 func (c *Conn) limitRead(buf []byte) []byte {
 	switch {
 	case c.short:
 		return buf[:ShortRead]
 	case c.paused:
 		return buf[:tlsReadAhead]
+	case c.loop.limitReads && !c.long && c.ln != nil:
+		return buf[:limitedRead]
 	}
 	return buf
 }

@@ -42,6 +42,7 @@ type Loop struct {
 	running      []func()      // posted functions taken from the queue
 	runningPos   int
 	stopping     bool
+	limitReads   bool
 	linger       bool // closing connections wait for TCP to acknowledge their output
 
 	load   atomic.Int32   // accepted connections assigned to this loop
@@ -314,6 +315,9 @@ func (l *Loop) batch() {
 	l.coalescer.releaseIfDue(l.mono)
 	l.corked.release(l.mono)
 	l.settle()
+	if l.opts.Flushed != nil {
+		l.opts.Flushed(l)
+	}
 }
 
 // runPosted runs posted functions, at most postedPerBatch of them. The queue is emptied at most once, so a function

@@ -38,6 +38,9 @@ const (
 	// ShortRead is the read size under Conn.ReadShort, in bytes. The portable transport ignores it.
 	ShortRead = 256
 
+	// limitedRead is the read size under Loop.LimitReads, in bytes.
+	limitedRead = 8 << 10
+
 	// TickInterval is how often Options.Tick runs, and the resolution of this package's deadlines.
 	TickInterval = 100 * time.Millisecond
 
@@ -130,6 +133,7 @@ type Options struct {
 	BatchStart func(*Loop) // before the first callback of a batch
 	Relay      func(*Loop) // after much input, before adopted connections with RelayOutput are written early
 	BatchEnd   func(*Loop) // after a batch's input, posted functions and tick, before its flush
+	Flushed    func(*Loop) // after a batch's flush
 	Tick       func(*Loop) // about every TickInterval, inside a batch
 	Panicked   func(*Loop) // after a callback panics, before the process ends; see Conn.WriteOnPanic
 

@@ -85,6 +85,9 @@ func (c *Conn) WriteZeroCopy(buf *longcopy.Borrowed) {
 	c.Dirty()
 }
 
+// seal does nothing on this transport, whose output is one buffer.
+func (c *Conn) seal() {}
+
 // TryWriteFrom writes nothing on this transport.
 func (c *Conn) TryWriteFrom(*Loop, []byte) int { return 0 }
 

@@ -145,18 +145,26 @@ func (c *Conn) WriteZeroCopy(buf *longcopy.Borrowed) {
 		buf.Release()
 		return
 	}
+	c.seal()
+	c.queue(buf, buf.OwnLen())
+	c.Dirty()
+}
+
+// seal moves Out to the queue, so that further output begins a new buffer.
+func (c *Conn) seal() {
+	out := c.Out
+	c.base += int64(c.sent)
+	c.queue(&longcopy.Borrowed{Parts: [][]byte{out[c.sent:]}, Release: func() { c.loop.pool.Put(out) }}, cap(out))
+	c.Out, c.sent = nil, 0
+}
+
+func (c *Conn) queue(buf *longcopy.Borrowed, own int) {
 	if c.zeroCopy == nil {
 		c.zeroCopy = new(zeroCopyQueue)
 	}
-	out := c.Out
-	c.base += int64(c.sent)
-	for _, l := range []*longcopy.Borrowed{{Parts: [][]byte{out[c.sent:]}, Release: func() { c.loop.pool.Put(out) }}, buf} {
-		c.zeroCopy.bufs = append(c.zeroCopy.bufs, l)
-		c.zeroCopy.bytes += l.Len()
-		c.base += int64(l.Len())
-	}
-	c.Out, c.sent = nil, 0
-	c.Dirty()
+	q, n := c.zeroCopy, buf.Len()
+	q.bufs, q.bytes, q.own = append(q.bufs, queuedBuffer{buf, own}), q.bytes+n, q.own+own
+	c.base += int64(n)
 }
 
 // flushZeroCopy writes one quota of the zero-copy queue, and reports whether the queue is now empty.
@@ -166,7 +174,7 @@ func (c *Conn) flushZeroCopy() (all bool) {
 		buf := q.bufs[0]
 		if len(buf.Parts) == 0 {
 			buf.Release()
-			q.bufs[0], q.bufs = nil, q.bufs[1:]
+			q.bufs[0], q.bufs, q.own = queuedBuffer{}, q.bufs[1:], q.own-buf.own
 			continue
 		}
 		p := buf.Parts[0]

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/dispatch/session"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -33,6 +34,7 @@ type Components struct {
 	Executor   *executor.Shared
 	Replicator *replicator.Replicator
 	MaxMemory  *maxmemory.Manager
+	Ledger     *ledger.Ledger
 	Driver     *driver.Driver
 	Broker     *broker.Broker
 	Tracking   *tracking.Tracker
@@ -67,7 +69,7 @@ func (s *Server) Components() Components {
 	c := Components{
 		Options: &s.opt, Settings: &s.settings, Group: s.group, Sessions: &s.sessions,
 		Ownership: &s.ownership, Proxy: &s.proxy, Executor: &s.executor, Replicator: s.replicator,
-		MaxMemory: s.memory, Driver: s.driver, Broker: s.broker, Tracking: s.tracking,
+		MaxMemory: s.memory, Ledger: s.ledger, Driver: s.driver, Broker: s.broker, Tracking: s.tracking,
 		Stats: s.stats, SlowLog: s.slow, Context: s.ctx, Go: s.wg.Go,
 	}
 	for _, l := range s.loops {

@@ -18,3 +18,10 @@ func (s *Server) LimitChanged() chan struct{} { return s.newLimit }
 
 // Idle reports whether the first event loop may tick less often. It must be called on that loop.
 func (s *Server) Idle() bool { return s.loops[0].idle() }
+
+// CollectGarbage runs the collection that the ledger would ask for.
+func (s *Server) CollectGarbage() {
+	done := make(chan struct{})
+	s.collectGarbage(func() { close(done) })
+	<-done
+}

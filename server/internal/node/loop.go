@@ -10,6 +10,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/dispatch/session"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
@@ -24,6 +26,9 @@ type loop struct {
 	srv *Server
 	ev  *netloop.Loop
 	req request.Loop
+
+	memory     ledger.Loop
+	forwarding ledger.Charge // of the links, held requests and barriers
 
 	stats      stats.Counters
 	replicator replicator.Loop
@@ -43,6 +48,8 @@ type loop struct {
 func newLoop(s *Server, ev *netloop.Loop) *loop {
 	l := &loop{srv: s, ev: ev}
 	l.req.Reader, l.req.Buffers = request.NewReader(s.opt.Table), ev.Buffers()
+	l.req.Memory = &l.memory
+	s.ledger.AddLoop(&l.memory)
 	s.stats.Register(&l.stats)
 	s.replicator.AddLoop(&l.replicator, ev, &l.stats, l.onReplicaAck)
 	s.ownership.AddLoop(&l.view, ev, &l.stats, &l.replicator, l)
@@ -82,6 +89,8 @@ func (l *loop) batchStart() {
 		l.req.Wake = true
 		l.sessions.ConfirmUsers()
 	}
+	l.memory.BeginBatch(l.ev.Mono())
+	l.ev.LimitReads(l.memory.Tight())
 	l.stats.BatchStart()
 	l.sessions.BeginBatch()
 	l.executor.BeginBatch()
@@ -127,7 +136,6 @@ func (l *loop) batchEnd() {
 	if l.executor.AwaitAcks() { // also on a single loop: what SendEarly has sent may be acknowledged already
 		l.ev.Post(noop)
 	}
-	l.sessions.ScheduleWakeup()
 	if l.ev.SetBatchDelay(l.view.Settings.BatchDelay); l.txns.Active() { // a delay would prolong slot locks
 		l.ev.SetBatchDelay(0)
 	}
@@ -141,7 +149,7 @@ func (l *loop) batchEnd() {
 func (l *loop) publishStats() {
 	n := &l.stats.Count
 	n[stats.Parked], n[stats.Holding], n[stats.InFlight] = int64(l.sessions.Parked()), int64(l.router.Held()), int64(l.proxy.InFlight())
-	n[stats.Ordering] = int64(l.sessions.Ordering())
+	n[stats.Ordering], n[stats.Paced] = int64(l.sessions.Ordering()), int64(l.req.Queue.Len(wait.Paced))
 	blocked, timed := l.req.Waits.Clients()
 	n[stats.Blocked], n[stats.BlockedTimed] = int64(blocked+l.sessions.Paused()), int64(timed)
 	l.stats.Publish()
@@ -164,6 +172,7 @@ func (l *loop) tick() {
 	}
 	l.stats.Tick(now, l.view.Map, l.view.Self)
 	l.recordStall(now)
+	l.req.Buffers.Limit = l.memory.PoolBytes(len(l.srv.loops))
 	l.executor.ExpireBarriers(now)
 	l.router.ExpireHeld(now)
 	l.sessions.ExpireParked(now)

@@ -51,6 +51,7 @@ func (s *Server) maintain() {
 		}
 	}
 	var forecastAt time.Time
+	container := containerWatch{memory: cgroup.Current().Memory, readAt: time.Now()}
 	forecast := func() {
 		forecastAt = time.Now()
 		s.opt.Keyspace.UpdateForecast(forecastAt.UnixMilli(), s.settings.Load().MaxMemory, s.replicator.PrimarySlots())
@@ -65,6 +66,7 @@ func (s *Server) maintain() {
 		case <-s.memory.MemoryNeeded():
 			s.memory.FreeMemory(s.ctx)
 		case <-rounds:
+			s.followContainer(&container)
 			slice()
 			if time.Since(forecastAt) >= store.ForecastInterval {
 				forecast()
@@ -88,6 +90,9 @@ func (s *Server) maintenanceStep(now int64) (more bool) {
 	}
 	more = s.tracking.Trim() || more
 	more = s.ownership.DropStale(maxmemory.SliceBudget) || more
+	if s.ledger.Short() { // full syncs wait for compaction, so it must not be put off
+		more = s.opt.Keyspace.MaintainSlice(maxmemory.SliceBudget) || more
+	}
 	return s.memory.Reclaim(s.opt.Cluster.Map().Rebalance.Running()) || more
 }
 

@@ -316,7 +316,7 @@ func (n *node) Stats() stats.Snapshot {
 		Memory: memory, MemoryUsed: memory.Used + memory.Overhead.Total(), MemoryOverhead: memory.Overhead.Total(),
 		MemoryPeak: s.stats.Peak(), MemoryRSS: process.Resident, MemorySystem: machine.Memory,
 		GoHeapInUse: process.HeapUsed, GoHeapSys: process.HeapSize, ClientBuffers: counts[stats.ClientBytes], LinkBuffers: counts[stats.LinkBytes],
-		MaxMemory: set.MaxMemory, EvictionPolicy: set.Policy, Forecast: ks.Forecast(),
+		Buffers: s.bufferStats(counts[stats.Paced]), MaxMemory: set.MaxMemory, EvictionPolicy: set.Policy, Forecast: ks.Forecast(),
 		Connections: sum(stats.Connections), RejectedConnections: sum(stats.Rejected), EvictedClients: sum(stats.EvictedClients),
 		Commands: total, OpsPerSec: ops,
 		NetIn: sum(stats.BytesIn), NetOut: sum(stats.BytesOut), InKBps: in, OutKBps: out, Reads: sum(stats.Reads), Writes: sum(stats.Writes),

@@ -24,7 +24,7 @@ func (s *Server) newSaver() *dumpfile.Saver {
 		Config: config, Addr: InProcessAddr, Login: s.InProcess(), Changes: s.changes, Serving: s.servesAll,
 		Memory:     func() (int64, bool) { return s.opt.Keyspace.KeyBytes(), (*node)(s).AppendOnly() },
 		Space:      func(dir string) (free, total int64) { return journal.Dir(dir).Space() },
-		FreeMemory: func() int64 { _, free := processMemory{}.Read(); return free },
+		FreeMemory: s.ledger.Free,
 		Logger:     s.log, Context: s.ctx, Go: s.wg.Go,
 	})
 }

@@ -22,6 +22,8 @@ func (s *Server) Reading() resources.Reading {
 		Resettable: resources.Resettable{Resets: resets}, Stall: s.takeStall(),
 		MemoryUsed: load.MemoryBytes, MemoryResident: process.Resident, Keys: load.Keys, Clients: int(s.sessions.Clients()),
 	}
+	buffers := s.bufferStats(0)
+	r.Buffers, r.MemoryWaits = buffers.Used(), buffers.Waits
 	for _, stream := range s.replicator.OutStreams() {
 		if stream.Slots > 0 { // the stream to a dead node keeps its last bytes
 			r.ReplLag += int64(stream.LagBytes)
@@ -41,6 +43,7 @@ func (s *Server) Resettable() (r resources.Resettable) {
 	_, r.Resets = s.stats.Lifetime()
 	st := s.Node().Stats()
 	r.Evicted, r.Expired, r.Hits, r.Misses = st.Evicted, st.Expired, st.Hits, st.Misses
+	r.EvictedClients = st.EvictedClients
 	for _, e := range st.PerError {
 		r.Errors += e.Count
 		if e.Prefix == "OOM" {

@@ -37,6 +37,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/dispatch/session"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/clusterview"
 	"github.com/ringcache/ringcache/server/internal/observe/serial"
@@ -164,6 +165,7 @@ type Server struct {
 	nextLoop      atomic.Uint32 // round robin for inbound links
 	replicator    *replicator.Replicator
 	memory        *maxmemory.Manager
+	ledger        *ledger.Ledger
 	sessions      session.Shared
 	ownership     ownership.Manager
 	proxy         proxy.Shared
@@ -223,6 +225,7 @@ func New(opt Options) (*Server, error) {
 	})
 	s.settings.Store(&opt.Settings)
 	s.limitOverhead()
+	s.ledger = s.newLedger()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.sessions.Context, s.sessions.Logger, s.sessions.Table, s.sessions.Replicator, s.sessions.Settings = s.ctx, s.log, opt.Table, s.replicator, &s.settings
 	s.sessions.Loops, s.sessions.Files, s.sessions.LeaseUntil = opt.Loops, openFileLimit(), opt.Cluster.LeaseUntil
@@ -231,7 +234,7 @@ func New(opt Options) (*Server, error) {
 		self := opt.Cluster.View().Nodes[opt.Self.ID]
 		return self.ShardPort != 0 || self.TLSPorts.ShardPort != 0
 	}
-	s.sessions.WakeAll, s.sessions.ACLLog, s.sessions.Memory = s.ownership.WakeAll, acl.NewLog(), processMemory{opt.Keyspace}
+	s.sessions.WakeAll, s.sessions.ACLLog = s.ownership.WakeAll, acl.NewLog()
 	s.sessions.Go, s.sessions.Migrations = s.wg.Go, migrate.NewRunner(s.migrationTLS)
 	s.saver, s.sessions.StreamRDB = s.newSaver(), s.streamRDB
 	s.sessions.LogMaxClients()
@@ -247,11 +250,11 @@ func New(opt Options) (*Server, error) {
 	s.replicator.Attach(replicator.Host{
 		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.ownership.SyncLoops, OnFullSync: s.memory.ReplicaDataAdded,
 		BeforeMap: s.driver.BeforeMap, AfterMap: s.driver.AfterMap, Suspend: s.driver.Suspend, Transactions: feature.Transactions, Tracking: s.tracking,
-		MaxMemory: (*node)(s).MaxMemory,
+		MaxMemory: (*node)(s).MaxMemory, Memory: s.ledger,
 	})
 	s.executor = executor.Shared{
 		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Ownership: &s.ownership, Map: opt.Cluster.Map, Level: s.level, JournalOK: s.journalOK, Keyspace: opt.Keyspace, Table: opt.Table,
-		SlowLog: s.slow, Commands: (*node)(s), RemoteEviction: s.memory.RemoteMayFree, Panicked: func(c *command.Ctx, by request.ID) { s.reportPanic(nil, c, by) },
+		Ledger: s.ledger, SlowLog: s.slow, Commands: (*node)(s), RemoteEviction: s.memory.RemoteMayFree, Panicked: func(c *command.Ctx, by request.ID) { s.reportPanic(nil, c, by) },
 	}
 	s.executor.Scripts = s.newScriptRegistry()
 	s.executor.Init()
@@ -262,6 +265,7 @@ func New(opt Options) (*Server, error) {
 		BatchStart: func(l *netloop.Loop) { l.User.(*loop).batchStart() },
 		Relay:      func(l *netloop.Loop) { l.User.(*loop).replicator.SendEarly() },
 		BatchEnd:   func(l *netloop.Loop) { l.User.(*loop).batchEnd() },
+		Flushed:    func(l *netloop.Loop) { l.User.(*loop).settleMemory() },
 		Tick:       func(l *netloop.Loop) { l.User.(*loop).tick() },
 		Panicked:   func(l *netloop.Loop) { l.User.(*loop).panicked() },
 		Init:       func(l *netloop.Loop) { s.addLoop(l) },

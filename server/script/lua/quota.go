@@ -8,11 +8,19 @@ const quotaExempt = 1 << 20
 // Quota limits the combined memory of concurrent runs. It is safe for concurrent use.
 type Quota struct {
 	mu   sync.Mutex
+	size int
 	free int
 }
 
 // NewQuota returns a Quota of the given number of bytes.
-func NewQuota(bytes int) *Quota { return &Quota{free: bytes} }
+func NewQuota(bytes int) *Quota { return &Quota{size: bytes, free: bytes} }
+
+// Used returns how many bytes the runs have drawn.
+func (q *Quota) Used() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.size - q.free
+}
 
 // acquire takes up to most bytes and returns their number. It takes none if fewer than least are free.
 func (q *Quota) acquire(least, most int) int {

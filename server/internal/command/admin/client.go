@@ -115,7 +115,7 @@ func clientRow() *command.Row {
 		importSourceRow(admin, onOff),
 		{
 			Name: "no-evict", Arity: 3, Flags: admin, Since: "7.0.0", Complexity: "O(1)", Params: onOff,
-			Summary: "Sets the `e` flag in `CLIENT LIST`. It has no other effect: any client is disconnected if its buffers would exhaust the memory.",
+			Summary: "Sets the `e` flag in `CLIENT LIST`. The client is then exempt from `maxmemory-clients`, and is disconnected for memory only if the node would otherwise be killed.",
 			Fn:      command.NeedsConn(func(c *command.Ctx) { onOffArg(c, c.Conn.SetNoEvict) }),
 		},
 		{

@@ -224,6 +224,7 @@ func infoClients(w *infoWriter, _ *command.Ctx, s *stats.Snapshot) {
 	w.int("total_blocking_keys", int64(s.BlockingKeys))
 	w.int("total_blocking_keys_on_nokey", int64(s.BlockingKeysOnGone))
 	w.int("held_requests", int64(s.HeldRequests))
+	w.int("clients_waiting_for_memory", int64(s.Buffers.Waiting))
 	w.int("proxied_in_flight", int64(s.InFlight))
 }
 
@@ -267,6 +268,14 @@ func infoMemory(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.int("mem_clients_normal", s.ClientBuffers)
 	w.int("mem_cluster_links", s.LinkBuffers)
 	w.int("mem_aof_buffer", s.Persistence.Buffered)
+	w.bytes("mem_buffers", s.Buffers.Used())
+	w.int("mem_buffers_peak", s.Buffers.Peak)
+	for i, use := range stats.BufferUses {
+		w.int("mem_buffers_"+use, s.Buffers.Bytes[i])
+	}
+	w.int("mem_buffers_soft_mark", s.Buffers.Soft)
+	w.int("mem_buffers_hard_mark", s.Buffers.Hard)
+	w.int("mem_buffers_limit", s.Buffers.Limit)
 	w.str("mem_allocator", "ringcache")
 	w.int("active_defrag_running", int64(s.Memory.Moving))
 	w.int("lazyfree_pending_objects", int64(s.Memory.Pending))
@@ -294,6 +303,7 @@ func infoStats(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.int("expired_time_cap_reached_count", 0)
 	w.uint("evicted_keys", s.Evicted)
 	w.uint("evicted_clients", s.EvictedClients)
+	w.uint("total_memory_waits", s.Buffers.Waits)
 	w.int("total_eviction_exceeded_time", s.OverLimitMilli)
 	w.int("current_eviction_exceeded_time", s.OverLimitNowMilli)
 	w.uint("keyspace_hits", s.Hits)

@@ -135,6 +135,7 @@ func (e *Executor) HoldReply(sink request.ReplySink, tag uint32, reply []byte) {
 	r := &b.replies[len(b.replies)-1] // filled in place, which is faster than copying a literal
 	r.sink, r.tag, r.begin, r.end = sink, tag, len(b.bytes), len(b.bytes)+len(reply)
 	b.bytes = e.req.Buffers.Append(b.bytes, reply)
+	e.barriers.copied += len(reply)
 }
 
 // deliverZeroCopy delivers the current command's zero-copy reply, now or when the barrier opens.
@@ -162,10 +163,11 @@ func (e *Executor) deliver(sink request.ReplySink, tag uint32, reply []byte) {
 	sink.Complete(tag, reply)
 }
 
-// HeldReplyBytes returns the size of the replies that are stored in barriers or are being built incrementally.
-func (e *Executor) HeldReplyBytes() int {
-	return e.barriers.bytes + e.reads.bytes()
-}
+// HeldReplyBytes returns the size of the replies that are stored in barriers.
+func (e *Executor) HeldReplyBytes() int { return e.barriers.bytes }
+
+// BarrierBytes returns the size of the replies that barriers have copied.
+func (e *Executor) BarrierBytes() int { return e.barriers.copied }
 
 // mayOpen reports whether b has nothing left to wait for. lost means that this node has lost one of its slots,
 // or its journal, or that b has timed out.

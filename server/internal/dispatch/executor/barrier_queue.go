@@ -38,6 +38,7 @@ type barrierQueues struct {
 	queues      []*barrierQueue // those that have a barrier
 	count       atomic.Int32    // number of waiting barriers, for other goroutines
 	bytes       int             // size of the replies in all barriers
+	copied      int             // the part of bytes that is not borrowed
 	batch       uint32
 	spare       freeList[barrier]
 	spareQueues freeList[barrierQueue]
@@ -129,6 +130,7 @@ func (e *Executor) openQueue(q *barrierQueue) {
 			break
 		}
 		e.barriers.bytes -= b.replyBytes
+		e.barriers.copied -= len(b.bytes)
 		if lost {
 			e.failBarrier(b)
 		} else {

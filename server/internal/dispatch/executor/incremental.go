@@ -35,16 +35,6 @@ const MaxTimeSlice = 10 * time.Millisecond
 
 func (r *incrementalReads) empty() bool { return len(r.list) == 0 }
 
-// bytes returns the memory budgeted for the replies, except the largest, which alone could stall all peer input.
-func (r *incrementalReads) bytes() (n int) {
-	longest := 0
-	for _, rd := range r.list {
-		size := int(rd.ctx.BudgetHeld())
-		n, longest = n+size, max(longest, size)
-	}
-	return n - longest
-}
-
 // startIncremental continues the current command as an incremental read.
 func (e *Executor) startIncremental(j *job, rest *command.Job) {
 	c, rd := &e.Ctx, &incrementalRead{job: j, steps: rest}

@@ -6,30 +6,17 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
-// The memory budget of offloaded work is a fraction of maxmemory, but always enough for a few large commands.
-const (
-	workShare     = 8  // divisor of maxmemory
-	machineShare  = 16 // divisor of the machine's memory, if maxmemory is not set
-	minWorkBudget = 64 << 20
-)
-
-func newWorkBudget(set *atomic.Pointer[settings.Set]) *command.WorkBudget {
-	machine := cgroup.Current().Memory
-	return command.NewWorkBudget(func() int64 {
-		if limit := set.Load().MaxMemory; limit > 0 {
-			return max(minWorkBudget, limit/workShare)
-		}
-		return max(minWorkBudget, machine/machineShare)
-	}, func() time.Duration { return max(time.Second, set.Load().Hold) })
+func newWorkBudget(l *ledger.Ledger, set *atomic.Pointer[settings.Set]) *command.WorkBudget {
+	return command.NewWorkBudget(l.WorkBudget, func() time.Duration { return max(time.Second, set.Load().Hold) })
 }
 
 // SetRequester must be called before Execute for a forwarded request. id is set only for a write.

@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -55,6 +56,7 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 		return false
 	}
 	ps := &PreSend{job: e.newJob(SlowData, r), slot: slot}
+	e.req.Memory.Add(ledger.Forwarding, len(r.Raw))
 	if !e.Ctx.Table.IsSlowEffect(r.Args) { // otherwise storeOffloaded sends the payload while it is being decoded
 		ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, arg, len(arg), ps.expectTransfer())
 	}
@@ -134,6 +136,7 @@ func (ps *PreSend) run() {
 		return
 	}
 	defer ps.releaseValue()
+	defer e.req.Memory.Add(ledger.Forwarding, -len(r.Raw))
 	r.OwnsRaw = true
 	e.repl.ShareRequest(r.Raw)
 	e.dispatchAgain(r, nil)

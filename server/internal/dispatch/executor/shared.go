@@ -25,6 +25,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -48,6 +49,7 @@ type Shared struct {
 	Commands       command.Node                        // node services that command handlers use
 	RemoteEviction func() bool                         // passed on to command.Env
 	Panicked       func(c *command.Ctx, by request.ID) // replies to a request whose worker panicked
+	Ledger         *ledger.Ledger
 	SlowLog        *slowlog.Log
 	Scripts        *registry.Registry
 
@@ -60,7 +62,7 @@ type Shared struct {
 // Init creates Waiters and WorkBudget.
 func (sh *Shared) Init() {
 	sh.Waiters = command.NewWaiters(sh.Keyspace, command.DefaultWaitLimits)
-	sh.WorkBudget = newWorkBudget(sh.Ownership.Settings)
+	sh.WorkBudget = newWorkBudget(sh.Ledger, sh.Ownership.Settings)
 }
 
 // Deps are the components of the same event loop that an Executor uses.

@@ -29,23 +29,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// Limits of one link.
-const (
-	MaxInflight      = 64 << 10 // unanswered requests
-	maxInflightBytes = 64 << 20 // unanswered bytes per SizeClass; a single request may exceed the limit
-
-	// With less than 2 GB, the byte limit is this share of the memory. A request in flight has several copies, here and
-	// on its primary and replica.
-	inflightDivisor = 32
-)
-
-// linkBytes returns the limit of a link's unanswered bytes per SizeClass.
-func (px *Proxy) linkBytes() int {
-	if memory := px.view.Settings.Memory; memory > 0 {
-		return int(min(maxInflightBytes, memory/inflightDivisor))
-	}
-	return maxInflightBytes
-}
+// MaxInflight limits the unanswered requests of one link.
+const MaxInflight = 64 << 10
 
 // Link multiplexes one event loop's requests to one peer. Short requests of a batch share a write. Replies arrive
 // in any order, and are matched by ID.

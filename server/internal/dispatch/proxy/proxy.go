@@ -32,6 +32,8 @@ type Proxy struct {
 	inFlight int                             // unanswered requests over all links
 	bytes    int                             // size of those requests, except blocking ones
 	relayed  map[request.OrderKey]relayCount // unanswered requests that later ones may wait for
+
+	anyPaused bool // a link may have stopped reading; see memory.go
 }
 
 // SetNodes opens and closes links to match the nodes of m.
@@ -67,6 +69,7 @@ func (px *Proxy) SetNodes(m *ring.Map) {
 // which the cluster map shows sooner. For each node newly marked down, it calls sendBack to return that node's blocked
 // requests. It also releases the buffers and connections of unused links.
 func (px *Proxy) Check(now time.Duration, sendBack func(ring.NodeID)) {
+	px.ResumeLinks(true)
 	view := px.shared.View()
 	for _, l := range px.links {
 		if view.Nodes[l.id].State != control.StateDown {

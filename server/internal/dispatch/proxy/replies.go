@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
@@ -20,6 +21,9 @@ func (l *Link) Data(c *netloop.Conn, p []byte) {
 		return
 	}
 	c.ReadLong(l.pieces.HasPartial() || l.in.Coming() >= netloop.LongInput)
+	if c == l.c && l.mustPause() {
+		l.pause()
+	}
 }
 
 // handleFrames processes the complete frames at the start of p, and returns the rest.
@@ -106,9 +110,10 @@ func (l *Link) callOf(h *bus.Header) (*call, error) {
 
 // longReply reassembles a large reply. It is not streamed to the client, so a broken link still allows a retry.
 type longReply struct {
-	link *Link
-	h    bus.Header
-	buf  *longcopy.ChunkBuffer
+	link   *Link
+	h      bus.Header
+	buf    *longcopy.ChunkBuffer // nil if the reply is discarded
+	charge ledger.Charge
 }
 
 // collect begins a longReply, if the frame is a plain reply.
@@ -116,13 +121,20 @@ func (l *Link) collect(h bus.Header, begun []byte) bus.Sink {
 	if h.Flags != 0 {
 		return nil
 	}
-	r := &longReply{l, h, longcopy.NewChunkBuffer(int(h.Bytes))}
-	r.buf.Add(begun)
+	r := &longReply{link: l, h: h}
+	if l.proxy.req.Memory.Check(int(h.Bytes)) != ledger.DoesNotFit {
+		r.buf = longcopy.NewChunkBuffer(int(h.Bytes))
+		r.buf.Add(begun)
+	}
 	return r
 }
 
 func (r *longReply) Add(p []byte, last bool) error {
-	if r.buf.Add(p); !last {
+	if r.buf != nil {
+		r.buf.Add(p)
+		r.setCharge(r.buf.Received())
+	}
+	if !last {
 		return nil
 	}
 	f, err := r.link.callOf(&r.h)
@@ -130,11 +142,24 @@ func (r *longReply) Add(p []byte, last bool) error {
 		r.Drop()
 		return err
 	}
-	sink, tag := f.sink, f.tag
-	r.link.proxy.Finish(sink, tag, f.id, nil)
+	sink, tag, id, lost := f.sink, f.tag, f.id, request.ErrLostReply
+	if f.readOnly {
+		lost = request.ErrNoMemoryForReply
+	}
 	r.link.drop(r.h.ID)
+	if r.setCharge(0); r.buf == nil {
+		r.link.proxy.Finish(sink, tag, id, request.ErrorReply(lost))
+		return nil
+	}
+	r.link.proxy.Finish(sink, tag, id, nil)
 	request.CompleteZeroCopy(sink, tag, r.buf.Borrow(nil, nil))
 	return nil
 }
 
-func (r *longReply) Drop() { r.buf.Discard() }
+func (r *longReply) setCharge(n int) { r.link.proxy.req.Memory.Set(&r.charge, ledger.Forwarding, n) }
+
+func (r *longReply) Drop() {
+	if r.setCharge(0); r.buf != nil {
+		r.buf.Discard()
+	}
+}

@@ -6,12 +6,14 @@ import (
 	"github.com/ringcache/ringcache/internal/bufpool"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 )
 
 // Loop is the request state that the components of one event loop share.
 type Loop struct {
 	Reader
 	Buffers *bufpool.Pool
+	Memory  *ledger.Loop
 	Waits   Waits
 	Queue   wait.Queue // held requests, parked sessions and throttled connections
 	Wake    bool       // set to retry the held and parked requests

@@ -82,6 +82,7 @@ func (rt *Router) extend(slots []uint16, hops uint8, until time.Duration) {
 
 // ExpireHeld fails the held requests that have timed out. In each tick it must be called before Overdue.
 func (rt *Router) ExpireHeld(now time.Duration) {
+	rt.releaseAbandoned()
 	rt.extended = nil
 	for _, t := range rt.exclusive { // the driver times these out, or they are long reads
 		rt.extend(t.slots, t.hops, now+scriptGrace)

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/transaction/planner"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -33,6 +34,9 @@ type gather struct {
 	minSkipped   int               // smallest size of skipped so far; 0 = none yet
 	until        time.Duration     // monotonic: the command fails unless skipped has shrunk by then
 
+	charged  int           // bytes of parts in the ledger
+	expected ledger.Charge // for the parts to come
+
 	// The memory of raw and parts, if they are short.
 	shortRaw [96]byte
 	fewParts [3][]byte
@@ -51,6 +55,9 @@ func (g *gather) SharesID() bool { return g.id.Origin != 0 || request.SharesID(g
 func (g *gather) Complete(part uint32, reply []byte) {
 	if g.row.Route == command.AllPrimaries {
 		reply = g.cutSkipped(reply)
+	}
+	if len(reply) >= notablePart {
+		reply = g.chargePart(reply)
 	}
 	g.parts[part] = g.router.req.Buffers.Append(nil, reply)
 	if g.remaining--; g.remaining > 0 {
@@ -82,7 +89,10 @@ func (g *gather) replyBuffer() []byte {
 	for _, p := range g.parts {
 		size += len(p)
 	}
-	return g.router.req.Buffers.Get(min(size, bufpool.MaxSize))
+	if g.row.Split == command.SplitGet {
+		size = min(size, bufpool.MaxSize)
+	}
+	return g.router.req.Buffers.Get(size)
 }
 
 // compute finishes a command from the values of its keys. An expensive one runs on a worker.
@@ -118,8 +128,14 @@ func (g *gather) finish(reply []byte) {
 	if len(g.parts) > 1 {
 		g.router.exec.LogIfLarge(g.row, g.raw, reply, request.ID{Sink: g.sink, Tag: g.tag})
 	}
-	g.router.proxy.Finish(g.sink, g.tag, g.id, reply)
-	g.router.req.Buffers.Put(reply)
+	g.releaseParts()
+	if len(reply) > bufpool.MaxSize { // too long to copy
+		g.router.proxy.Finish(g.sink, g.tag, g.id, nil)
+		request.CompleteImmutable(g.sink, g.tag, reply)
+	} else {
+		g.router.proxy.Finish(g.sink, g.tag, g.id, reply)
+		g.router.req.Buffers.Put(reply)
+	}
 	for _, p := range g.parts {
 		g.router.req.Buffers.Put(p)
 	}

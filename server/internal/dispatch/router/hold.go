@@ -109,6 +109,7 @@ func (rt *Router) enqueue(h *heldRequest, why wait.Reason) {
 	rt.req.Queue.Put(&h.Entry, h, why)
 	rt.heldByID[request.ID{Sink: h.r.Sink, Tag: h.r.Tag}] = h
 	rt.heldBytes[proxy.SizeClass(h.r.Size())] += h.r.Size()
+	rt.stagedBytes += h.r.Size() - len(h.r.Raw)
 	rt.holdSlots(h.slots, h.r.Hops)
 }
 
@@ -118,6 +119,7 @@ func (rt *Router) dequeue(h *heldRequest) {
 		delete(rt.heldByID, id)
 	}
 	rt.heldBytes[proxy.SizeClass(h.r.Size())] -= h.r.Size()
+	rt.stagedBytes -= h.r.Size() - len(h.r.Raw)
 	rt.releaseSlots(h.slots, h.r.Hops)
 }
 

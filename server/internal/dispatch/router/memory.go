@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 )
 
 // WaitsForCapacity reports whether a write of n bytes to slots must wait for eviction to free memory, or for a disk.
@@ -72,4 +73,49 @@ func (rt *Router) evictingFor(raw []byte, now time.Duration) bool {
 		return false
 	}
 	return rt.req.Has(raw, command.DenyOOM) && rt.allServed(slices.Values(rt.req.Slots(raw)))
+}
+
+// HeldBytes returns the size of the held requests.
+func (rt *Router) HeldBytes() int { return rt.heldBytes[0] + rt.heldBytes[1] - rt.stagedBytes }
+
+// notablePart is the size in bytes from which the reply to a part is charged to the ledger.
+const notablePart = 4 << 10
+
+// maxExpectedPart is the size in bytes up to which the other parts are expected to be like the first.
+const maxExpectedPart = 4 << 20
+
+// chargePart charges a reply that waits for the other parts, and returns what to keep of it. Disconnecting the client
+// would not free it, so beyond the ledger's limit a read fails instead.
+func (g *gather) chargePart(reply []byte) []byte {
+	rt := g.router
+	waits := g.remaining > 1 && g.row.Has(command.ReadOnly)
+	if waits && (g.Gone() || rt.req.Memory.Exhausted(len(reply))) {
+		return request.ErrorReply(request.ErrNoMemoryForReply)
+	}
+	if rt.charged == nil {
+		rt.charged = map[*gather]struct{}{}
+	}
+	rt.charged[g] = struct{}{}
+	g.charged += len(reply)
+	rt.req.Memory.Add(ledger.Forwarding, len(reply))
+	rt.req.Memory.Set(&g.expected, ledger.Promised, (g.remaining-1)*min(len(reply), maxExpectedPart))
+	return reply
+}
+
+func (g *gather) releaseParts() {
+	if g.charged > 0 {
+		g.router.req.Memory.Add(ledger.Forwarding, -g.charged)
+		g.router.req.Memory.Set(&g.expected, ledger.Promised, 0)
+		g.charged = 0
+		delete(g.router.charged, g)
+	}
+}
+
+// releaseAbandoned ends the charges of the commands whose clients have gone. Their last parts may never be answered.
+func (rt *Router) releaseAbandoned() {
+	for g := range rt.charged {
+		if g.Gone() {
+			g.releaseParts()
+		}
+	}
 }

@@ -80,21 +80,23 @@ type Router struct {
 	exec     *executor.Executor
 	txns     *driver.Loop
 
-	heldByID  map[request.ID]*heldRequest        // lets a cancel find its request in constant time
-	heldBytes [2]int                             // size of the held requests, per proxy.SizeClass
-	heldSlots map[request.OrderKey]int           // number of held and exclusive requests
-	extended  map[request.OrderKey]time.Duration // extended deadlines that later requests inherit; rebuilt each tick
-	retrying  bool                               // RetryHeld is running
-	missed    []missedCancel
-	exclusive exclusiveSet
-	busyAt    time.Duration // monotonic: when a request last got BUSY
+	heldByID    map[request.ID]*heldRequest        // lets a cancel find its request in constant time
+	heldBytes   [2]int                             // size of the held requests, per proxy.SizeClass
+	stagedBytes int                                // the part of heldBytes that is in the keyspace
+	heldSlots   map[request.OrderKey]int           // number of held and exclusive requests
+	extended    map[request.OrderKey]time.Duration // extended deadlines that later requests inherit; rebuilt each tick
+	retrying    bool                               // RetryHeld is running
+	missed      []missedCancel
+	exclusive   exclusiveSet
+	busyAt      time.Duration // monotonic: when a request last got BUSY
 
 	journalFullAt time.Duration // monotonic: when a write last had to wait for the disk
 
 	shares    []share   // cache of sharesOf(nil)
 	sharesMap *ring.Map // the map that shares was computed from, or nil
 
-	spareGather *gather // one that finished at once, so that no queue ever referred to it; may be nil
+	charged     map[*gather]struct{} // those with parts in the ledger
+	spareGather *gather              // one that finished at once, so that no queue ever referred to it; may be nil
 
 	parts   splitScratch
 	slotBuf []uint16 // backs Request.Slots until the next dispatch

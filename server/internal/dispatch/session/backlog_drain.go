@@ -96,13 +96,13 @@ func (b *backlog) dispatchReady() delay {
 // outputFull reports whether the session has so many unsent replies that the first entry must not add another.
 func (b *backlog) outputFull() bool {
 	s := b.s
-	if b.held > s.flow.unreadLimit()/2 { // a barrier releases them all at once
+	if b.held > s.flow.unreadBudget()/2 { // a barrier releases them all at once
 		return true
 	}
 	if s.c.WasReset() { // the replies are dropped
 		return false
 	}
-	return s.flow.throttled() || s.out.bytes >= MaxPendingBytes && b.Entries()[0].Pos != s.out.head
+	return s.flow.throttled() || s.out.bytes >= min(MaxPendingBytes, s.mgr.req.Memory.Share()) && b.Entries()[0].Pos != s.out.head
 }
 
 // tryFirst dispatches, fails or withdraws the first entry, or returns why it must wait. It repeats those checks of

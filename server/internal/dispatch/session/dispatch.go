@@ -18,6 +18,11 @@ func (s *Session) trySimple(d *executor.Decoded, raw []byte) delay {
 	if !s.unrestricted && !s.admit(row, d.Args) {
 		return delay{}
 	}
+	if s.mgr.req.Memory.Tight() {
+		if why := s.awaitTurn(row, len(d.Args), raw); why != wait.None {
+			return delay{why: why}
+		}
+	}
 	if s.row = row; row.Has(command.ReadOnly) {
 		s.mgr.counters.Count[stats.Reads]++
 	} else {
@@ -59,6 +64,11 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 	}
 	if mgr.pause != command.NoPause {
 		if why := s.parked.pauseReason(row, args); why != wait.None {
+			return delay{why: why}
+		}
+	}
+	if mgr.req.Memory.Tight() {
+		if why := s.awaitTurn(row, len(args), raw); why != wait.None {
 			return delay{why: why}
 		}
 	}

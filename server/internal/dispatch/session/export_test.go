@@ -53,16 +53,6 @@ func (s *Session) LowerFence() {
 
 const ErrNoMemoryReply = errNoMemoryReply
 
-// Guarded returns the number of sessions with large buffers, and their headroom. Any goroutine may call it.
-func (sh *Shared) Guarded() (sessions int, headroom int64) {
-	sh.guard.mu.Lock()
-	defer sh.guard.mu.Unlock()
-	return len(sh.guard.sessions), sh.guard.headroom
-}
-
-// ClaimedBytes returns the memory that arriving forwarded requests will still take.
-func (sh *Shared) ClaimedBytes() int64 { return sh.guard.forwarded.Load() }
-
 const MaxAbandonedWait = maxAbandonedWait
 
 // FillSurgeWindow makes pipelined transactions wait for their turn, until release is called on the loop.

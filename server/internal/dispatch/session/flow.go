@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 )
 
@@ -14,7 +15,8 @@ import (
 //
 // Some clients send everything before they read, so input is still buffered, up to maxInputWhileThrottled. Beyond that
 // such a client would deadlock. So if it reads nothing for StallTimeout, its allowance grows at each check until it
-// reads, or exceeds its output limit or the free memory. A client that is not stuck sending gets no such increase.
+// reads, or exceeds its output limit. The memory ledger grants each increase. A client that is not stuck sending gets
+// no such increase.
 
 // flowControl pauses a session whose client does not read its replies, and tracks when the client was last active.
 type flowControl struct {
@@ -22,12 +24,13 @@ type flowControl struct {
 
 	waiting     wait.Entry    // queued while the next command waits for the client to read
 	raisedLimit int           // replaces MaxUnread for a stalled client; 0 = not raised
+	awaitsRaise bool          // the ledger has yet to grant the next raisedLimit
 	unread      int           // unread bytes at progressAt
 	progressAt  time.Duration // monotonic: when throttling began, or the client last read
 
-	active    int64 // unix ms of the last input
-	written   int64 // output offset at the last call of idleSince
-	writtenAt int64 // unix ms: when written last grew
+	active   int64 // unix ms of the last input
+	output   int64 // sum of the output's offsets at the last call of idleSince
+	outputAt int64 // unix ms: when that last grew
 }
 
 const (
@@ -60,9 +63,22 @@ func (fc *flowControl) unreadLimit() int {
 	return most
 }
 
+// unreadBudget is unreadLimit, lowered to the session's share of the ledger.
+func (fc *flowControl) unreadBudget() int {
+	if fc.raisedLimit > 0 {
+		return fc.raisedLimit
+	}
+	return min(fc.unreadLimit(), fc.s.mgr.req.Memory.Share())
+}
+
+// inputLimit returns how many bytes of input the session buffers while it is throttled.
+func (fc *flowControl) inputLimit() int {
+	return min(maxInputWhileThrottled, fc.s.mgr.req.Memory.Share()/2)
+}
+
 // flushThreshold returns the output at which the session writes and calls pace. A client must get the chance to read
 // before its output limit disconnects it.
-func (fc *flowControl) flushThreshold() int { return min(netloop.LargeOutput, fc.unreadLimit()) }
+func (fc *flowControl) flushThreshold() int { return min(netloop.LargeOutput, fc.unreadBudget()) }
 
 // pace reports whether the session may continue after producing much output. start is the offset where this run began.
 func (fc *flowControl) pace(start int64) bool {
@@ -70,7 +86,7 @@ func (fc *flowControl) pace(start int64) bool {
 	if !s.checkMemory() {
 		return false
 	}
-	if n := s.c.Backlog(); n > fc.unreadLimit() {
+	if n := s.c.Backlog(); n > fc.unreadBudget() {
 		if s.c.WasReset() { // the client will never catch up
 			s.finish()
 			return false
@@ -78,7 +94,7 @@ func (fc *flowControl) pace(start int64) bool {
 		fc.unread, fc.progressAt = n, s.mgr.loop.Mono()
 		s.mgr.req.Queue.Put(&fc.waiting, s, wait.SlowClient)
 		s.c.NotifyDrained() // the output may wait for a replica, and then be written without blocking
-		if s.rd.Buffered() < maxInputWhileThrottled {
+		if s.rd.Buffered() < fc.inputLimit() {
 			s.c.Resume()
 		}
 		return false
@@ -101,8 +117,12 @@ func (fc *flowControl) check() {
 	if n < fc.unread {
 		fc.active = s.mgr.loop.Now() // a client that reads is not idle
 	}
+	if fc.awaitsRaise {
+		defer fc.cancelRaise()
+	}
+	fc.awaitsRaise = false
 	switch {
-	case n == 0, n <= fc.unreadLimit()/2 && fc.raisedLimit == 0:
+	case n == 0, n <= fc.unreadBudget()/2 && fc.raisedLimit == 0:
 		fc.raisedLimit = 0
 	case n < fc.unread:
 		fc.unread, fc.progressAt = n, s.mgr.loop.Mono()
@@ -111,20 +131,43 @@ func (fc *flowControl) check() {
 		return
 	case fc.raisedLimit == 0 && s.mgr.loop.Mono()-fc.progressAt < StallTimeout:
 		return
-	default:
-		fc.raisedLimit = n + min(max(n, MaxUnread), maxLimitStep)
+	case !fc.raise(n):
+		return
 	}
 	s.mgr.req.Queue.Remove(&fc.waiting)
 	s.mgr.enqueue(s)
 }
 
-// idleSince returns when the client last sent or received data, in unix ms. It must be called periodically, because it
-// samples the output offset. A client that is slowly receiving a large reply is not idle.
-func (fc *flowControl) idleSince(now int64) int64 {
-	if n := fc.s.c.Written(); n != fc.written {
-		fc.written, fc.writtenAt = n, now
+// raise lets a client that is stuck sending leave more than its n unread bytes, once the ledger has granted them.
+func (fc *flowControl) raise(n int) bool {
+	const leastStep = 256 << 10
+	s, need := fc.s, ledger.Need(0)
+	if fc.raisedLimit > 0 {
+		need = ledger.Growing
 	}
-	return max(fc.active, fc.writtenAt)
+	step := min(max(n, MaxUnread), maxLimitStep, max(s.mgr.req.Memory.Share(), n/8, leastStep))
+	if fc.awaitsRaise = !s.acquire(step, need); fc.awaitsRaise {
+		return false
+	}
+	fc.raisedLimit = n + step
+	return true
+}
+
+// cancelRaise leaves the ledger's queue, unless the session still waits there.
+func (fc *flowControl) cancelRaise() {
+	if s := fc.s; !fc.awaitsRaise && !s.mem.awaitsInput && s.parked.Why != wait.Memory {
+		s.holder().Cancel()
+	}
+}
+
+// idleSince returns when the client last sent data, or when its output last grew or left, in unix ms. It must be called
+// periodically, because it samples the output's offsets. So a client gets the whole timeout to receive a reply, however
+// long it has waited for it, and is not idle while it slowly receives a large one.
+func (fc *flowControl) idleSince(now int64) int64 {
+	if n := fc.s.c.Produced() + fc.s.c.Written(); n != fc.output {
+		fc.output, fc.outputAt = n, now
+	}
+	return max(fc.active, fc.outputAt)
 }
 
 // CheckThrottled resumes the throttled sessions and peers that may continue.
@@ -133,14 +176,14 @@ func (mgr *Manager) CheckThrottled() {
 		s.flow.check()
 	}
 	for _, pr := range wait.Owners[*Peer](&mgr.req.Queue, wait.SlowPeer) {
-		pr.maybeResume()
+		pr.resumeAtTick()
 	}
 }
 
 // Drained implements netloop.Handler.
 func (s *Session) Drained(*netloop.Conn) {
 	s.flow.raisedLimit = 0
-	s.checkMemory()
+	s.charge()
 	s.flow.check()
 }
 
@@ -165,6 +208,12 @@ func (s *Session) Backdate(by time.Duration) {
 	s.flow.active -= by.Milliseconds()
 	s.flow.progressAt -= by
 	s.out.headSince -= by
+	if s.mem.slowSince != 0 {
+		s.mem.slowSince -= by
+	}
+	if s.mem.progressAt != 0 {
+		s.mem.progressAt -= by
+	}
 	if s.unauth != nil {
 		s.unauth.since -= by.Milliseconds()
 	}

@@ -160,7 +160,7 @@ func (h *hangup) closeIfDone() {
 	if !h.eof || h.resuming {
 		return
 	}
-	willResume := s.awaitsCommand() || s.flow.throttled() || s.queued || s.awaitsGC
+	willResume := s.awaitsCommand() || s.flow.throttled() || s.queued || s.mem.awaitsInput
 	if !willResume && s.out.empty() {
 		s.c.CloseAfterFlush()
 	}

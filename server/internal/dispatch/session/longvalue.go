@@ -33,6 +33,8 @@ type longValue interface {
 type longInput struct {
 	s     *Session
 	value longValue // the large value being received, or nil
+
+	assembled bool // the running command has a buffer of its own, which parking it need not copy
 }
 
 // receive diverts a large value from the reader, if one has begun to arrive.
@@ -49,8 +51,7 @@ func (in *longInput) receive() {
 	switch {
 	case row == nil, !s.permits(row, append(slices.Clip(s.rd.Begun()), nil)): // never stage a forbidden value
 	case s.mgr.view.RemotePrimary(slot) >= 0:
-		returns := s.mgr.view.Map.Slots[slot].ReplicaAt(s.mgr.view.Self) >= 0
-		in.value = &forwardedValue{longcopy.NewChunkBuffer(s.rd.Coming()), len(s.rd.Begun()), returns}
+		in.value = &forwardedValue{longcopy.NewChunkBuffer(s.rd.Coming()), len(s.rd.Begun())}
 		in.value.Add(s.rd.Divert())
 	default:
 		if b := s.mgr.receiveInPlace(&s.rd, row, slot, 0); b != nil {
@@ -102,7 +103,9 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 	if !in.mayStart(row, args) || !in.start(long, row, args, raw) {
 		raw = long.Assemble(args)
 		if args, ok := s.mgr.req.Parse(raw); ok {
+			in.assembled = true
 			s.exec(s.mgr.shared.Table.Lookup(args), args, raw)
+			in.assembled = false
 		}
 		return
 	}
@@ -172,8 +175,7 @@ func (s *Session) releaseInput() {
 // forwardedValue is a large value for a key on another node.
 type forwardedValue struct {
 	*longcopy.ChunkBuffer
-	at      int  // index of the value in the arguments
-	returns bool // this node is a replica of the key, so it will receive a copy
+	at int // index of the value in the arguments
 }
 
 func (v *forwardedValue) Assemble(args [][]byte) []byte { return v.request(args).AppendTo(nil) }
@@ -194,7 +196,7 @@ func (v *forwardedValue) request(args [][]byte) *longcopy.Borrowed {
 
 // CompleteZeroCopy implements request.ZeroCopySink. It places the bytes, and then completes an empty reply.
 func (s *Session) CompleteZeroCopy(pos uint32, reply *longcopy.Borrowed) {
-	size := reply.Len()
+	size, own := reply.Len(), reply.OwnLen()
 	switch {
 	case s.closed || s.out.at(pos).mute:
 		reply.Release()
@@ -204,8 +206,11 @@ func (s *Session) CompleteZeroCopy(pos uint32, reply *longcopy.Borrowed) {
 	default:
 		s.out.at(pos).zeroCopy = reply
 		s.out.bytes += size
+		s.out.shared += size - own
 	}
 	s.mgr.counters.Count[stats.BytesOut] += int64(size)
 	s.Complete(pos, nil)
-	s.out.adjustWindow(size, s.flow.unreadLimit()/2, false)
+	s.out.adjustWindow(size, s.flow.unreadBudget()/2, false)
+	s.out.noteReply(own)
+	s.checkMemory()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
@@ -48,6 +49,10 @@ type Manager struct {
 
 	monitors monitorList
 
+	peers     []*Peer
+	unsettled []*Session    // sessions that were charged for output which the batch may yet write
+	messages  map[*byte]int // how many subscribers wait for each large message; see shareMessage
+
 	readyBacklogs []*Session // sessions whose backlogs are scheduled
 	spareBacklogs []*backlog
 	surge         surgeWindow
@@ -80,16 +85,23 @@ const (
 	sweepTicks    = 10   // ticks per complete scan
 )
 
-// CheckSessions advances the sweep that enforces the idle timeout, AuthTimeout, the soft output limit and the
-// memoryGuard.
+// CheckSessions advances the sweep that enforces the idle timeout, AuthTimeout and the soft output limit. It also
+// brings the sessions' charges up to date.
 func (mgr *Manager) CheckSessions() {
 	mgr.expireWithheld()
-	mgr.shared.collectGarbage()
 	now, w, n := mgr.loop.Now(), &mgr.sweep, &mgr.counters.Count
 	idleAfter := mgr.view.Settings.Timeout.Milliseconds()
 	w.at = mgr.loop.EachInRange(w.at, max(sweepSessions, mgr.loop.Conns()/sweepTicks), func(c *netloop.Conn) {
 		s, ok := c.User.(*Session)
-		if !ok || s.closed || s.inProcess() {
+		if !ok || s.closed {
+			return
+		}
+		if s.mem.holder != nil || s.chargeSteps() != 0 {
+			s.charge()
+			s.checkProgress(mgr.loop.Mono())
+			s.pollMemory()
+		}
+		if s.inProcess() {
 			return
 		}
 		in, out := s.inputBytes(), s.c.Backlog()
@@ -104,7 +116,6 @@ func (mgr *Manager) CheckSessions() {
 			s.unauth.disconnect(errAuthTimeout)
 		default:
 			s.out.checkOutput()
-			s.recheckMemory() // the keys may have grown
 		}
 	})
 	if w.at == 0 {
@@ -115,7 +126,7 @@ func (mgr *Manager) CheckSessions() {
 
 // expectsOutput reports whether the client waits for a reply or for messages, and so is not idle.
 func (s *Session) expectsOutput() bool {
-	awaitsReply := s.parked.Why != wait.None || !s.out.empty() || s.out.held()
+	awaitsReply := s.parked.Why != wait.None || !s.out.empty() || s.out.held() || s.mem.awaitsInput
 	return awaitsReply || s.subs.subscribed() || s.monitor.active()
 }
 
@@ -130,18 +141,22 @@ func (mgr *Manager) eachSession(fn func(*Session)) {
 	})
 }
 
-// ScheduleWakeup sets the event loop's timer for the next blocked request or throttled unauthenticated client.
+// ScheduleWakeup sets the event loop's timer for the next blocked request, throttled unauthenticated client, or
+// sample of the memory ledger.
 func (mgr *Manager) ScheduleWakeup() {
 	at := mgr.req.Waits.NextTimer()
 	if len(mgr.unauth.queue) > 0 && (at == 0 || mgr.unauth.next < at) {
 		at = mgr.unauth.next
+	}
+	if sample := mgr.loop.Mono() + ledger.SampleInterval; mgr.req.Memory.Waits() && (at == 0 || sample < at) {
+		at = sample
 	}
 	mgr.loop.WakeAt(at)
 }
 
 // Parked returns the number of sessions and backlogs whose next command cannot run yet.
 func (mgr *Manager) Parked() int {
-	return mgr.req.Queue.Len(wait.Unavailable, wait.Busy, wait.Order, wait.Turn)
+	return mgr.req.Queue.Len(wait.Unavailable, wait.Busy, wait.Order, wait.Turn, wait.Paced, wait.Memory)
 }
 
 // Ordering returns how many of the parked sessions only wait for their own earlier commands.

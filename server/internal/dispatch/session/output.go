@@ -4,10 +4,10 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
@@ -24,6 +24,31 @@ type output struct {
 	holds     []hold         // ascending by offset; the first one has a holder
 	headSince time.Duration  // monotonic: when the oldest pending reply became the oldest
 	softSince int64          // unix ms: when the output exceeded the soft limit; 0 = within it
+
+	shared    int   // the bytes of the ring and of the queued pushes that are not the session's own
+	replySize int32 // the probable size of the next reply: a decaying maximum
+}
+
+const (
+	// presumedReply is the first replySize, in bytes. It keeps the pipelines of new clients short when memory is tight.
+	presumedReply = ledger.Unit - 1
+	// notableReply is the size in bytes from which a reply is charged at once.
+	notableReply = 1 << 10
+	// maxReplySize limits replySize, so that one huge reply does not make the next requests too large to be admitted.
+	maxReplySize = 4 << 20
+)
+
+// noteReply updates replySize.
+func (o *output) noteReply(size int) {
+	const decayShift = 3
+	o.replySize = max(int32(min(size, maxReplySize)), o.replySize-o.replySize>>decayShift)
+}
+
+// fitWindow shrinks the window of pending replies to the session's share of the ledger.
+func (o *output) fitWindow() {
+	if share := o.s.mgr.req.Memory.Share(); share < MaxUnread {
+		o.adjustWindow(int(o.replySize), share, false)
+	}
 }
 
 // minReplyCapacity is the buffer space ensured before a reply is written, in bytes. Most replies fit.
@@ -54,6 +79,7 @@ func (o *output) commit(b []byte, start int, mute bool) {
 		b = b[:start]
 	}
 	o.s.mgr.counters.Count[stats.BytesOut] += int64(len(b) - start)
+	o.noteReply(len(b) - start)
 	if o.empty() {
 		o.s.c.Out = b
 		o.s.c.Dirty()
@@ -85,20 +111,20 @@ func (o *output) complete(pos uint32, reply []byte) {
 		s.endAction(reply)
 		reply = s.revokedReply(pos, reply)
 	}
-	if p.mute {
+	if p.mute || s.c.Closed() {
 		reply = nil
 	}
 	s.mgr.counters.Count[stats.BytesOut] += int64(len(reply))
 	wasHalfFull := o.halfFull()
-	o.adjustWindow(len(reply), s.flow.unreadLimit()/2, o.windowHalfFull() && pos == o.head)
+	o.noteReply(len(reply))
+	o.adjustWindow(len(reply), s.flow.unreadBudget()/2, o.windowHalfFull() && pos == o.head)
 	if pos != o.head {
 		p.buf, p.done, p.mute = nil, true, false
 		p.append(s.mgr.req.Buffers, reply)
 		o.bytes += len(reply)
 		return
 	}
-	s.c.Reserve(len(reply))
-	s.c.Out = longcopy.Append(s.c.Out, reply)
+	s.c.Append(reply)
 	o.pop()
 	o.advance(wasHalfFull)
 }
@@ -117,10 +143,10 @@ func (o *output) advance(wasHalfFull bool) {
 		p := o.at(o.head)
 		if p.zeroCopy != nil {
 			o.bytes -= p.zeroCopy.Len()
+			o.shared -= p.zeroCopy.Len() - p.zeroCopy.OwnLen()
 			s.c.WriteZeroCopy(p.zeroCopy)
 		}
-		s.c.Reserve(len(p.buf))
-		s.c.Out = longcopy.Append(s.c.Out, p.buf)
+		s.c.Append(p.buf)
 		o.bytes -= len(p.buf)
 		s.mgr.req.Buffers.Put(p.buf)
 		o.pop()
@@ -183,7 +209,7 @@ func (o *output) checkLimits(more int) bool {
 		o.closeOverLimit(n)
 		return false
 	}
-	if s.c.Backlog()+s.pushes.bytes >= memoryStep && !s.checkMemory() {
+	if s.c.Backlog()+s.pushes.bytes >= chargeStep && !s.checkMemory() {
 		return false
 	}
 	if limit.Soft == 0 || n <= limit.Soft {

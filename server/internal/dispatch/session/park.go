@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bufpool"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
@@ -55,14 +56,21 @@ func (mgr *Manager) await(e *wait.Entry, w waiter, d delay) {
 type parkedCommand struct {
 	wait.Entry
 	s   *Session
-	raw []byte // a copy of the encoded command
+	raw []byte // the encoded command
 }
 
 // park saves a command for a retry. The session runs nothing else meanwhile.
 func (pc *parkedCommand) park(raw []byte, d delay) {
 	s := pc.s
-	if pc.Why == wait.None {
+	switch {
+	case pc.Why != wait.None:
+	case len(raw) >= 2*bufpool.MaxSize && (s.long.assembled || s.rd.Give(raw)): // the pool will not take it
+		pc.raw = raw
+	default:
 		pc.raw = s.mgr.req.Buffers.Append(nil, raw)
+	}
+	if pc.Why == wait.Memory && d.why != wait.Memory {
+		s.holder().Cancel()
 	}
 	s.mgr.await(&pc.Entry, pc, d)
 	if s.hangup.seen() {
@@ -111,16 +119,20 @@ func (pc *parkedCommand) retry() {
 	mode := s.replyMode
 	if d := s.try(s.mgr.shared.Table.Lookup(args), args, raw); d.why != wait.None {
 		pc.park(nil, d)
-		return
+	} else {
+		s.afterCommand(mode)
+		pc.unpark()
 	}
-	s.afterCommand(mode)
-	pc.unpark()
+	s.checkMemory() // before the next parked command runs
 }
 
 // unpark discards the parked command, if there is one, and schedules the session to resume.
 func (pc *parkedCommand) unpark() {
 	if pc.Why == wait.None {
 		return
+	}
+	if pc.Why == wait.Memory {
+		pc.s.holder().Cancel()
 	}
 	pc.s.mgr.req.Buffers.Put(pc.raw)
 	pc.s.mgr.req.Queue.Remove(&pc.Entry)
@@ -155,6 +167,15 @@ func (mgr *Manager) RunReady() {
 // Unpark retries, in FIFO order, the sessions that wait for a wake-up.
 func (mgr *Manager) Unpark() {
 	for _, w := range mgr.waiting(wait.Unavailable) {
+		w.retry()
+	}
+	if mgr.req.Queue.Len(wait.Paced) == 0 {
+		return
+	}
+	for _, w := range mgr.waiting(wait.Paced) {
+		if mgr.req.Memory.Paused() {
+			return
+		}
 		w.retry()
 	}
 }

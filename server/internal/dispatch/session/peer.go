@@ -22,9 +22,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
-// MaxPeerBacklog is the backlog, in bytes, above which a peer's requests are not read. It counts the peer's unsent
-// replies, except the longest queued one, and all replies that this event loop holds for replication.
-const MaxPeerBacklog = 64 << 20
+// A peer's requests are not read while its backlog exceeds its share of the memory ledger, within these bounds in
+// bytes. The backlog is its unsent replies, except the longest queued one, and all that this event loop holds for
+// replication.
+const minPeerBacklog, MaxPeerBacklog = 512 << 10, 64 << 20
 
 // Peer is the receiving end of another node's proxy link. It runs the forwarded requests, and replies in any order.
 type Peer struct {
@@ -35,8 +36,9 @@ type Peer struct {
 	pieces      bus.Reassembler   // reassembles large requests
 	ownsPayload bool              // the current request was reassembled, so its buffer is private
 	lanes       proxy.PieceSender // large replies being sent in pieces
-	waiting     wait.Entry        // queued while reading is paused for the backlog or a garbage collection
-	claims      memoryClaims
+	waiting     wait.Entry        // queued while reading is paused for the backlog, or for memory
+	claims      peerClaims
+	stopped     bool // complete frames wait for the backlog to shrink
 	closed      bool
 
 	dedupConn replicator.PeerConn
@@ -49,7 +51,7 @@ func NewPeer(mgr *Manager, c *netloop.Conn, peer string) *Peer {
 	// Post may fail on a full queue. The replaced connection then stays open until TCP notices.
 	pr.dedupConn.Since, pr.dedupConn.Replaced = mgr.loop.Mono(), func() { mgr.loop.Post(pr.closeReplaced) }
 	pr.pieces.Divert = pr.receive
-	c.User = pr
+	c.User, mgr.peers = pr, append(mgr.peers, pr)
 	return pr
 }
 
@@ -57,12 +59,11 @@ func NewPeer(mgr *Manager, c *netloop.Conn, peer string) *Peer {
 func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 	pr.mgr.view.RecheckLease()
 	pr.c.BeginReplies()
+	pr.stopped = false
 	err := pr.in.Feed(p, pr.handleFrames)
-	if len(pr.claims.frames) > 0 {
-		pr.updateClaims()
-	}
 	pr.mgr.exec.Lookahead.Release()
 	pr.c.EndReplies()
+	pr.charge()
 	pr.mgr.counters.ChargeTime()
 	switch {
 	case errors.Is(err, errReplaced):
@@ -75,7 +76,8 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 		return
 	}
 	pr.c.ReadLong(pr.pieces.HasPartial() || pr.in.Coming() >= netloop.LongInput)
-	if !pr.paused() && (pr.awaitCollection() || pr.backlog() > MaxPeerBacklog) {
+	backlogged := pr.stopped || pr.backlog() > pr.backlogLimit()
+	if !pr.paused() && (backlogged || pr.awaitsClaim() || len(p) > 0 && pr.mgr.req.Memory.Paused()) {
 		pr.mgr.req.Queue.Put(&pr.waiting, pr, wait.SlowPeer)
 		c.Pause()
 	}
@@ -86,6 +88,10 @@ func (pr *Peer) paused() bool { return pr.waiting.Why != wait.None }
 // backlog returns the size of the unsent and held replies, except the largest, which does not delay the others.
 func (pr *Peer) backlog() int {
 	return pr.c.Backlog() + pr.lanes.BytesExceptLongest() + pr.mgr.exec.HeldReplyBytes()
+}
+
+func (pr *Peer) backlogLimit() int {
+	return min(max(pr.mgr.req.Memory.Share(), minPeerBacklog), MaxPeerBacklog)
 }
 
 // handleFrames processes the complete frames of p until the backlog is too large, and returns the rest.
@@ -105,7 +111,8 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 			}
 			p, ahead = rest, nil
 		}
-		if len(p) < all && pr.backlog() > MaxPeerBacklog {
+		if len(p) < all && pr.backlog() > pr.backlogLimit() {
+			pr.stopped = true
 			return p, nil
 		}
 		if len(ahead) == 0 {
@@ -259,8 +266,7 @@ func (pr *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.He
 		return true
 	}
 	if reply := c.Out.B[start+bus.HeaderSize:]; len(reply) > request.MaxFrame(pr.mgr.view.Settings) || pr.inPieces(len(reply)) {
-		pr.c.Out = nil // the reply keeps the buffer
-		pr.c.Reserve(start)
+		pr.c.Out = pr.mgr.req.Buffers.Get(start) // the reply keeps the old buffer
 		pr.c.Out = append(pr.c.Out, c.Out.B[:start]...)
 		pr.sendLookups()
 		request.CompleteImmutable(pr, h.ID, reply)
@@ -330,10 +336,17 @@ func (pr *Peer) Drained(*netloop.Conn) {
 	pr.maybeResume()
 }
 
-// maybeResume resumes reading once the backlog has halved. The tick calls it too, because Drained does not fire if one
-// write sends everything, and because Post can fail.
+// maybeResume resumes reading once the backlog has halved, and the ledger is below its hard mark.
 func (pr *Peer) maybeResume() {
-	if pr.paused() && pr.backlog() <= MaxPeerBacklog/2 && !pr.awaitCollection() {
+	if !pr.mgr.req.Memory.Paused() {
+		pr.resumeAtTick()
+	}
+}
+
+// resumeAtTick is maybeResume, but allows one read above the hard mark. It may bring the cancel, or the relayed
+// request, that this node's memory waits for.
+func (pr *Peer) resumeAtTick() {
+	if pr.paused() && pr.backlog() <= pr.backlogLimit()/2 && !pr.awaitsClaim() {
 		pr.mgr.loop.Post(pr.resume)
 	}
 }
@@ -406,8 +419,9 @@ func (pr *Peer) Close(*netloop.Conn, error) {
 	pr.mgr.req.Queue.Remove(&pr.waiting)
 	pr.lookups.drop()
 	pr.pieces.Drop()
-	pr.updateClaims()
 	pr.lanes.Drop()
+	pr.charge()
+	pr.mgr.peers = slices.DeleteFunc(pr.mgr.peers, func(other *Peer) bool { return other == pr })
 	pr.mgr.shared.Replicator.UnregisterConn(&pr.dedupConn)
 	pr.mgr.req.Waits.CancelAll(pr)
 }

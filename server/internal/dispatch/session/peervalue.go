@@ -27,16 +27,14 @@ func (pr *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 		return nil
 	}
 	mayRefuse := !id.Retry // an error would hide that a retried write has run
-	if !pr.claimMemory(&h, 0, mayRefuse) {
-		return pr.deferOrRefuse(h.ID)
+	if refusal, ok := pr.claim(h.ID, 0, mayRefuse); !ok {
+		return refusal
 	}
 	if sink := pr.streamValue(h, begun[:len(begun)-len(raw)], raw); sink != nil {
 		return sink
 	}
-	if !pr.claimMemory(&h, int64(h.Bytes), mayRefuse) { // running a buffered request copies it
-		return pr.deferOrRefuse(h.ID)
-	}
-	return nil
+	refusal, _ := pr.claim(h.ID, int(h.Bytes), mayRefuse)
+	return refusal
 }
 
 // streamValue returns a sink if the request that begins with raw has a value that can go directly into the keyspace.

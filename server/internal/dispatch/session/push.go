@@ -25,7 +25,7 @@ type pushQueue struct {
 type push struct {
 	behind uint32 // position in the reply ring; the push is sent after all earlier replies
 	buf    []byte
-	long   []byte // a zero-copy string body that follows buf; usually nil
+	long   *longcopy.Borrowed // a string body that follows buf; usually nil
 }
 
 // pushChunkSize is the size, in bytes, at which a new buffer is started instead of growing the current one.
@@ -52,13 +52,15 @@ func (q *pushQueue) PushLong(head, body []byte) {
 }
 
 // push reports whether it appended to the output. Otherwise the push was queued or dropped.
-func (q *pushQueue) push(p, long []byte) bool {
+func (q *pushQueue) push(p, body []byte) bool {
 	s := q.s
-	size := len(p) + len(long)
+	size := len(p) + len(body)
 	if s.c.Closed() || s.closing || !s.out.checkLimits(size) {
 		return false
 	}
-	if s.mgr.counters.Count[stats.BytesOut] += int64(size); long != nil {
+	var long *longcopy.Borrowed
+	if s.mgr.counters.Count[stats.BytesOut] += int64(size); body != nil {
+		long = &longcopy.Borrowed{Parts: [][]byte{body}, Release: s.mgr.shareMessage(body), Shared: true}
 		s.mgr.counters.Count[stats.BytesOut] += int64(len(endOfString))
 	}
 	behind := s.out.tail
@@ -76,6 +78,7 @@ func (q *pushQueue) push(p, long []byte) bool {
 	last := &q.list[len(q.list)-1]
 	last.buf, last.long = longcopy.Append(last.buf, p), long
 	q.bytes += size
+	s.out.shared += len(body)
 	return false
 }
 
@@ -104,34 +107,38 @@ func (q *pushQueue) endsWithPush() bool {
 
 const endOfString = "\r\n"
 
-// write appends a push to the output, which the caller must mark dirty. A backlog grows in chunks, so it is never
-// copied or over-allocated.
-func (q *pushQueue) write(p, long []byte) {
+// write appends a push to the output, which the caller must mark dirty.
+func (q *pushQueue) write(p []byte, long *longcopy.Borrowed) {
 	c := q.s.c
-	if cap(c.Out)-len(c.Out) < len(p) && len(c.Out) >= pushChunkSize {
-		fits := cap(c.Out) - len(c.Out)
-		c.Out, p = append(c.Out, p[:fits]...), p[fits:]
-		c.WriteZeroCopy(&longcopy.Borrowed{Release: func() {}}) // an empty zero-copy write seals the current chunk
-		c.Reserve(pushChunkSize)
-	}
-	c.Reserve(len(p))
-	c.Out = longcopy.Append(c.Out, p)
-	if long != nil {
-		c.WriteZeroCopy(&longcopy.Borrowed{Parts: [][]byte{long}, Release: func() {}})
-		c.Reserve(len(endOfString))
-		c.Out = append(c.Out, endOfString...)
+	if c.Append(p); long != nil {
+		c.WriteZeroCopy(long)
+		c.Append([]byte(endOfString))
 	}
 }
 
 // flushReady writes the queued pushes whose preceding replies have been sent.
 func (q *pushQueue) flushReady() {
 	for len(q.list) > 0 && int32(q.list[0].behind-q.s.out.head) <= 0 { // the counters wrap around
-		p := q.list[0]
+		p := q.pop()
 		q.write(p.buf, p.long)
 		q.s.c.Dirty()
-		q.bytes -= len(p.buf) + len(p.long)
-		q.list[0], q.list = push{}, q.list[1:]
 	}
 }
 
-func (q *pushQueue) dropPushes() { q.list, q.bytes = nil, 0 }
+func (q *pushQueue) pop() push {
+	p := q.list[0]
+	if q.bytes -= len(p.buf); p.long != nil {
+		q.bytes -= p.long.Len()
+		q.s.out.shared -= p.long.Len()
+	}
+	q.list[0], q.list = push{}, q.list[1:]
+	return p
+}
+
+func (q *pushQueue) dropPushes() {
+	for len(q.list) > 0 {
+		if p := q.pop(); p.long != nil {
+			p.long.Release()
+		}
+	}
+}

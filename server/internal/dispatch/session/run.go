@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
@@ -16,7 +17,9 @@ import (
 func (s *Session) run() {
 	exec := s.mgr.exec
 	s.c.BeginReplies()
-	defer s.c.EndReplies()
+	s.running = true
+	defer s.endRun()
+	s.out.fitWindow()
 	r, start, flushAt := runState{s: s, late: s.hangup.late()}, s.c.Produced(), s.flow.flushThreshold()
 	r.checkModes()
 	var ended clock.Ticks // end of the previous command, if nothing else has run since
@@ -53,6 +56,11 @@ func (s *Session) run() {
 	}
 }
 
+func (s *Session) endRun() {
+	s.running = false
+	s.c.EndReplies()
+}
+
 // runState is what one call of Session.run knows about its session.
 type runState struct {
 	s     *Session
@@ -80,6 +88,9 @@ func (r *runState) consume(d *executor.Decoded) (row *command.Row, args [][]byte
 	}
 	if args == nil {
 		return nil, nil, nil
+	}
+	if !s.txn.inMulti() {
+		s.mem.input = 0 // the next request must wait for its own turn
 	}
 	return s.mgr.shared.Table.Lookup(args), args, raw
 }
@@ -119,6 +130,9 @@ func (s *Session) conclude(d delay, raw []byte, mode command.ReplyMode) {
 	}
 	s.afterCommand(mode)
 	s.out.checkOutput()
+	if s.out.bytes >= ledger.Unit { // no write shows the replies that wait behind another one
+		s.checkMemory()
+	}
 }
 
 // afterCommand resets per-command state, such as CLIENT REPLY SKIP. mode is the reply mode that the command began in.

@@ -6,7 +6,7 @@
 // out of order (replyring.go). A request that must wait for earlier ones joins the backlog (backlog.go). Any other
 // command that cannot run yet is parked (park.go), and later ones stay in the input buffer or the socket. Memory per
 // client is bounded by the configured limits, however much the client sends or leaves unread (flow.go,
-// unauthenticated.go), and that of all clients by the free memory (memoryguard.go).
+// unauthenticated.go), and that of all clients by the node's memory ledger (memory.go).
 //
 // A [Peer] is the connection of another node. Its requests have IDs, so replies may be sent in any order.
 package session
@@ -40,6 +40,7 @@ type Session struct {
 	long    longInput
 	flow    flowControl
 	hangup  hangup
+	mem     clientMemory
 	unauth  *unauthClient // nil once authenticated
 
 	id           uint64
@@ -51,14 +52,13 @@ type Session struct {
 	closing      bool // no further command is read: QUIT, or a protocol error
 	serial       bool // the next command waits for all pending replies
 	queued       bool // in Manager.ready
-	awaitsGC     bool // memory is short, and a garbage collection may free enough
+	running      bool // a command is being dispatched
 	flags        sessionFlags
 	waitTag      uint32     // tag of the last command that blocked
 	wrote        slotGroups // slots written, for WAIT
 
 	unrestricted bool // authenticated as a user who may do everything, so admit can be skipped
 	backoff      batchBackoff
-	checkedSteps int32 // bufferSteps at the last check; not 0 while the memoryGuard tracks the session
 
 	created int64 // unix ms
 	row     *command.Row
@@ -67,7 +67,7 @@ type Session struct {
 
 func newSession(mgr *Manager, c *netloop.Conn, id uint64) *Session {
 	s := &Session{mgr: mgr, c: c, id: id, caller: command.Caller{Proto: 2}, created: mgr.loop.Now()}
-	s.out = output{s: s, replyRing: replyRing{window: initialWindow}}
+	s.out = output{s: s, replyRing: replyRing{window: initialWindow}, replySize: presumedReply}
 	s.flow = flowControl{s: s, active: s.created}
 	s.pushes.s, s.txn.s, s.subs.s, s.monitor.s, s.parked.s, s.long.s, s.hangup.s = s, s, s, s, s, s, s
 	return s
@@ -123,9 +123,7 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	s.flow.active = s.mgr.loop.Now()
 	if s.long.value != nil {
 		if p = s.long.value.Add(p); len(p) == 0 {
-			if s.checkMemory(); s.awaitsGC {
-				s.c.Pause()
-			}
+			s.checkMemory()
 			return
 		}
 	}
@@ -134,8 +132,9 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	idle := s.out.empty() && s.c.Backlog() == 0
 	if s.blocked() {
 		if !s.readsWhileBlocked() {
-			s.c.Pause()
-		} // further input stays in the kernel until the session resumes
+			s.c.Pause() // further input stays in the kernel until the session resumes
+			s.flow.check()
+		}
 	} else {
 		s.run()
 		s.mgr.exec.Lookahead.Release()
@@ -146,11 +145,12 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	s.c.Cork(beganPipeline && s.mgr.view.Settings.BatchDelay > 0)
 	s.mgr.counters.ChargeTime()
 	s.rd.Keep()
-	if !s.checkMemory() {
+	if s.admitInput(); !s.checkMemory() {
 		return
 	}
 	s.long.receive()
-	s.c.ReadLong(s.long.value != nil || s.rd.Coming() >= netloop.LongInput && s.unauth == nil)
+	mayReadLong := s.unauth == nil && !s.mgr.req.Memory.Tight()
+	s.c.ReadLong(s.long.value != nil || s.mem.input > 0 && !s.blocked() || s.rd.Coming() >= netloop.LongInput && mayReadLong)
 	if s.unauth != nil {
 		s.unauth.afterRead()
 	}
@@ -161,14 +161,14 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 func (s *Session) readsWhileBlocked() bool {
 	n := s.rd.Buffered()
 	if s.flow.throttled() {
-		return n < maxInputWhileThrottled
+		return n < s.flow.inputLimit()
 	}
 	return n < maxInputWhileBlocked && (s.hasBlockedCommand() || s.subs.changing())
 }
 
 // blocked reports whether the next command has to wait for something.
 func (s *Session) blocked() bool {
-	waiting := s.parked.Why != wait.None || s.serial || s.awaitsGC
+	waiting := s.parked.Why != wait.None || s.serial || s.mem.awaitsInput
 	ending := s.closing || s.closed || s.c.Closed()
 	return waiting || ending || s.flow.throttled() || s.out.full()
 }
@@ -187,6 +187,7 @@ func (s *Session) resume() {
 	s.hangup.resuming = false
 	s.subs.settleFences()
 	s.rd.Keep()
+	s.admitInput()
 	s.checkMemory()
 	if !s.blocked() && !s.queued {
 		s.c.Resume()
@@ -209,7 +210,11 @@ func (s *Session) ReserveReply() uint32 {
 }
 
 // Complete implements request.ReplySink.
-func (s *Session) Complete(pos uint32, reply []byte) { s.out.complete(pos, reply) }
+func (s *Session) Complete(pos uint32, reply []byte) {
+	if s.out.complete(pos, reply); s.mem.steps != 0 || len(reply) >= notableReply {
+		s.checkMemory()
+	}
+}
 
 // drained is called when no reply is pending any more.
 func (s *Session) drained() {
@@ -272,7 +277,10 @@ func (s *Session) Close(_ *netloop.Conn, err error) {
 		s.logLimited(&s.mgr.shared.logDisconnect, slog.LevelInfo, "a client disconnected in the middle of a request", slog.Int("bytes", n), slog.Any("err", err))
 	}
 	s.releaseInput()
-	s.forgetBuffers()
+	s.pushes.dropPushes()
+	if s.mem.holder != nil {
+		s.mem.holder.Release()
+	}
 	for pos := s.out.head; pos != s.out.tail; pos++ {
 		p := s.out.at(pos)
 		if s.mgr.req.Buffers.Put(p.buf); p.zeroCopy != nil {

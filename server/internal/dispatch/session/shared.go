@@ -49,7 +49,6 @@ type Shared struct {
 	HasShardPort func() bool          // whether this node advertises a shard port
 	Level        func() int           // the protocol level that all nodes speak
 	NodeIndex    func() int           // this node's index in the cluster map, for client IDs
-	Memory       Memory
 	ACLLog       *acl.Log
 	SlowLog      *slowlog.Log
 	WakeAll      func() // makes every loop retry its parked commands; never blocks
@@ -61,7 +60,6 @@ type Shared struct {
 	ids      serial.Source
 	unauth   unauthList
 	fences   fences
-	guard    memoryGuard
 	audit    audit.Log
 
 	// Log lines that clients can cause, each at its own limited rate.

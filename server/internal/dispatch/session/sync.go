@@ -152,8 +152,7 @@ func (s *Session) sendPiece(p []byte) bool {
 		return false
 	}
 	s.mgr.counters.Count[stats.BytesOut] += int64(len(p))
-	s.c.Reserve(len(p))
-	s.c.Out = append(s.c.Out, p...)
+	s.c.Append(p)
 	s.c.Cork(false)
 	s.c.Dirty()
 	return true

@@ -35,8 +35,8 @@ type Set struct {
 	Policy        string        // maxmemory-policy, for display only; the keyspace has its own copy
 	Debug         string        // who may run DEBUG: "yes", "no", or "local" (the default)
 
-	// Memory is what the process may use, in bytes; 0 = unknown. Little of it lowers the limit of forwarded requests.
-	Memory int64
+	Memory           int64 // what the process may use, in bytes, which sizes the memory ledger; 0 = unknown
+	MaxMemoryClients int64 // limit of all clients' buffers, in bytes; 0 = what the keys leave
 
 	AskedDatabases int // the setting databases, if it exceeds the number that a node has
 

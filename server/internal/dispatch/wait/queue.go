@@ -7,18 +7,21 @@ import "time"
 // Reason says what an entry waits for.
 type Reason uint8
 
-// The reasons. A wake-up (request.Loop.Wake) retries Resent, then Held, then Unavailable and Busy together.
+// The reasons. A wake-up (request.Loop.Wake) retries Resent, then Held, then Unavailable and Busy together,
+// then Paced.
 const (
 	None        Reason = iota
 	Resent             // like Held, but later requests already wait for this one
 	Held               // a request that has left its session waits to be routed, until its deadline
 	Unavailable        // a session's next command waits for a primary, the lease or a slot lock, until its deadline
 	Busy               // a session's next command waits for capacity, or for a confirmation such as a fence
+	Paced              // a session's next command waits until the memory ledger is below its hard mark
+	Memory             // a session's next command waits for its turn in the memory ledger, which retries it
 	Order              // a session's next command waits for its earlier ones, whose replies retry it
 	Turn               // a backlog's transactions wait until fewer are in flight
 	Paused             // a session's next command waits for the end of CLIENT PAUSE
 	SlowClient         // a client must read its replies; checked at each tick
-	SlowPeer           // another node must read its replies, or its request awaits memory; checked at each tick
+	SlowPeer           // another node must read its replies, or memory is short; checked after each batch
 	reasons
 )
 

@@ -218,7 +218,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	// Keys can fill maxmemory faster than the heap gives memory back. A maxmemory that cannot fit must not starve it.
 	advised := sizing.Advised(cgroup.Current().Memory)
 	defer o.OnKeyspace(func() int64 { // the overhead is on the heap, and takes its part of maxmemory from the keys
-		return max(keyspace.Footprint(), min(int64(settings.Load().MaxMemory), advised)-keyspace.Overhead().Total())
+		return max(keyspace.Footprint(), sizing.Footprint(min(int64(settings.Load().MaxMemory), advised))-keyspace.Overhead().Total())
 	})()
 
 	var warn busWarning
@@ -448,7 +448,7 @@ func clientSettings(c *config.Config) node.Settings {
 		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),
 		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.Policy(), MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),
 		TrackedKeys: c.TrackedKeys, Standalone: c.ClientMode == config.ClientModeStandalone, Hostname: c.Hostname, EndpointType: c.EndpointType,
-		AtomicMultiKey: c.AtomicMultiKey == config.Yes, Memory: cgroup.Current().Memory,
+		AtomicMultiKey: c.AtomicMultiKey == config.Yes, Memory: cgroup.Current().Memory, MaxMemoryClients: c.MaxMemoryClients.Of(c.MaxMemory),
 		DropIn:      c.DropIn == config.Yes,
 		Subscribers: node.Limit{Hard: int(subscribers.Hard), Soft: int(subscribers.Soft), SoftFor: time.Duration(subscribers.SoftSeconds) * time.Second},
 	}

@@ -29,6 +29,9 @@ func clientFamilies() []family {
 		gauge("clients_connected", "Open client connections.", func(s *Snapshot) int { return s.Clients }),
 		gauge("clients_limit", "Maximum client connections, given maxclients and the open file limit.", func(s *Snapshot) int { return s.MaxClients }),
 		gauge("clients_blocked", "Clients in a blocking command such as BLPOP, or paused by CLIENT PAUSE.", func(s *Snapshot) int { return s.BlockedClients }),
+		gauge("clients_waiting_for_memory", "Clients that wait until the node has memory for their requests or replies.", func(s *Snapshot) int { return s.Buffers.Waiting }),
+		counter("clients_memory_waits_total", "Times that a client has had to wait for its turn at memory.", func(s *Snapshot) uint64 { return s.Buffers.Waits }),
+		counter("clients_evicted_total", "Clients disconnected for lack of memory, or by maxmemory-clients.", func(s *Snapshot) uint64 { return s.EvictedClients }),
 		counter("connections_total", "Client connections accepted.", func(s *Snapshot) uint64 { return s.Connections }),
 		counter("connections_rejected_total", "Client connections rejected at the connection limit.", func(s *Snapshot) uint64 { return s.RejectedConnections }),
 		counter("logins_denied_total", "Failed client authentications.", func(s *Snapshot) uint64 { return s.DeniedLogins }),
@@ -78,6 +81,16 @@ func memoryFamilies() []family {
 			add(float64(s.ClientBuffers), "clients")
 			add(float64(s.LinkBuffers), "peers")
 			add(float64(s.Replication.Kept), "replicas")
+		}),
+		gauges("memory_ledger_bytes", "Memory that passes through the node, by use: requests, replies, forwarding, replication, messages, work, pinned or promised.", []string{"of"}, func(s *Snapshot, add adder) {
+			for i, use := range stats.BufferUses {
+				add(float64(s.Buffers.Bytes[i]), use)
+			}
+		}),
+		gauges("memory_ledger_mark_bytes", "Marks of that memory: clients wait above soft, slow ones are disconnected above hard, and the largest above limit.", []string{"mark"}, func(s *Snapshot, add adder) {
+			add(float64(s.Buffers.Soft), "soft")
+			add(float64(s.Buffers.Hard), "hard")
+			add(float64(s.Buffers.Limit), "limit")
 		}),
 		gauges("memory_policy_info", "The maxmemory-policy setting. Always 1.", []string{"policy"}, func(s *Snapshot, add adder) { add(1, s.EvictionPolicy) }),
 		counter("memory_over_limit_seconds_total", "Time during which used memory exceeded maxmemory.", func(s *Snapshot) float64 { return seconds(s.OverLimitMilli) }),

@@ -29,18 +29,22 @@ type Reading struct {
 	Slots                                int // slots held as primary or in-sync replica
 
 	Stall time.Duration // the longest wait of a request since the previous reading
+
+	Buffers     int64  // bytes in the memory ledger
+	MemoryWaits uint64 // cumulative: times that a client has waited for memory
 }
 
 // Resettable holds the counters that CONFIG RESETSTAT clears. A [Recorder] makes them monotonic.
 type Resettable struct {
-	Resets  uint32 // number of resets so far
-	Evicted uint64 // keys evicted
-	Refused uint64 // commands rejected with OOM
-	Expired uint64 // keys expired
-	Hits    uint64
-	Misses  uint64
-	Errors  uint64 // error replies
-	Latency stats.Latencies
+	Resets         uint32 // number of resets so far
+	Evicted        uint64 // keys evicted
+	Refused        uint64 // commands rejected with OOM
+	Expired        uint64 // keys expired
+	EvictedClients uint64
+	Hits           uint64
+	Misses         uint64
+	Errors         uint64 // error replies
+	Latency        stats.Latencies
 }
 
 // add adds to r the increase between two readings, allowing for a CONFIG RESETSTAT in between.
@@ -52,6 +56,7 @@ func (r *Resettable) add(before, now *Resettable) {
 	r.Evicted += grown(before.Evicted, now.Evicted)
 	r.Refused += grown(before.Refused, now.Refused)
 	r.Expired += grown(before.Expired, now.Expired)
+	r.EvictedClients += grown(before.EvictedClients, now.EvictedClients)
 	r.Hits += grown(before.Hits, now.Hits)
 	r.Misses += grown(before.Misses, now.Misses)
 	r.Errors += grown(before.Errors, now.Errors)
@@ -90,6 +95,15 @@ type CacheSample struct {
 	ReplLag int64   `json:"repl_lag_bytes"`
 
 	Stall *float32 `json:"stall_us,omitempty"` // the longest wait of a request; nil from nodes up to 0.3.0
+
+	*BufferSample // nil from nodes older than 0.5.0
+}
+
+// BufferSample is the part of a [Sample] that describes the memory ledger. It is immutable.
+type BufferSample struct {
+	Buffers        int64   `json:"memory_buffers"`
+	MemoryWaits    float32 `json:"memory_waits"`    // per second
+	EvictedClients float32 `json:"evicted_clients"` // per second
 }
 
 // interval is the unfinished step of a sample.
@@ -111,7 +125,8 @@ func sampleBetween(from *interval, to *Reading) Sample {
 		P50: rounded(quantile(&step.Latency, 0.5), 10), P99: rounded(quantile(&step.Latency, 0.99), 10),
 		CacheSample: &CacheSample{
 			Hits: rate(0, step.Hits), Misses: rate(0, step.Misses), Expired: rate(0, step.Expired), Errors: rate(0, step.Errors), ReplLag: to.ReplLag,
-			Stall: new(float32(from.longestStall.Round(time.Millisecond).Microseconds())),
+			Stall:        new(float32(from.longestStall.Round(time.Millisecond).Microseconds())),
+			BufferSample: &BufferSample{to.Buffers, rate(from.MemoryWaits, to.MemoryWaits), rate(0, step.EvictedClients)},
 		},
 	}
 }

@@ -41,6 +41,7 @@ const (
 // Gauges. A node reports the sum over its event loops.
 const (
 	Parked       Metric = firstGauge + iota // sessions and backlogs whose next command cannot run yet
+	Paced                                   // sessions that wait until the memory ledger is below its hard mark
 	Ordering                                // those of Parked that only wait for their own earlier commands
 	Holding                                 // requests now waiting for their slot to be served
 	InFlight                                // requests sent to other nodes that have no reply yet

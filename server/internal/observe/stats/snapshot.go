@@ -78,11 +78,12 @@ type Snapshot struct {
 	OverLimitMilli      int64   // milliseconds that memory was over MaxMemory
 	OverLimitNowMilli   int64   // ms since memory last went over MaxMemory; 0 = within the limit
 	Hits, Misses        uint64  // key lookups by read commands
-	EvictedClients      uint64  // clients disconnected because memory was short
-	DirtyKeys           uint64  // changes to the keyspace; never reset
-	UnexpectedErrors    uint64  // unexpected_error_replies in INFO; not counted, so always 0
-	SyncFull            uint64  // slots sent to replicas by full sync
-	SyncPartial         uint64  // replication streams resumed from their offset
+	Buffers             Buffers
+	EvictedClients      uint64 // clients disconnected because memory was short
+	DirtyKeys           uint64 // changes to the keyspace; never reset
+	UnexpectedErrors    uint64 // unexpected_error_replies in INFO; not counted, so always 0
+	SyncFull            uint64 // slots sent to replicas by full sync
+	SyncPartial         uint64 // replication streams resumed from their offset
 	Replication         ReplicationStats
 	CPULimit            float64 // cores of the machine, or the container's limit
 	CPUSys, CPUUser     float64

@@ -64,6 +64,7 @@ func (s *Snapshot) addMemory(o *Snapshot) {
 	s.MemorySystem += o.MemorySystem
 	s.GoHeapInUse += o.GoHeapInUse
 	s.GoHeapSys += o.GoHeapSys
+	s.Buffers.add(&o.Buffers)
 	s.ClientBuffers += o.ClientBuffers
 	if sum := s.MaxMemory + o.MaxMemory; s.MaxMemory > 0 && o.MaxMemory > 0 && sum > 0 {
 		s.MaxMemory = sum

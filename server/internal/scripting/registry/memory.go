@@ -22,3 +22,11 @@ func memoryLimits(memory int64) (each int, all *lua.Quota) {
 	budget := int(max(minMemory, memory/memoryDivisor))
 	return min(budget, engine.DefaultMemory), lua.NewQuota(budget)
 }
+
+// RunningBytes returns the memory that long-running scripts have drawn from their shared quota.
+func (reg *Registry) RunningBytes() int64 {
+	if reg.quota == nil {
+		return 0
+	}
+	return int64(reg.quota.Used())
+}

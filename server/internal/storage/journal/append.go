@@ -129,6 +129,13 @@ func (j *Journal) Commit(n int) {
 // a client that sends without waiting for them. Full takes the lock only after that limit was reached.
 func (j *Journal) Full() bool { return j.mayBeFull.Load() && j.checkFull() }
 
+// Buffered returns the size of the records that are not written yet.
+func (j *Journal) Buffered() int {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.mu.bytes
+}
+
 func (j *Journal) checkFull() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()

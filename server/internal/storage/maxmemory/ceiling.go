@@ -3,6 +3,7 @@ package maxmemory
 import (
 	"sync/atomic"
 
+	"github.com/ringcache/ringcache/internal/sizing"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -37,7 +38,7 @@ func (t *throttle) limitLowered(ks *store.Keyspace) {
 func (t *throttle) replicaDataAdded(ks *store.Keyspace, limit, n int64) {
 	if limit > 0 && ks.OverMemory(limit) {
 		raise(&t.ceiling, limit+limit/usedSlackDivisor, n)
-		raise(&t.floor, limit+limit/footprintSlackDivisor, n)
+		raise(&t.floor, sizing.Footprint(limit), n)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/sizing"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -27,9 +28,8 @@ type throttle struct {
 }
 
 const (
-	usedSlackDivisor      = 20      // key memory may exceed the limit by 1/20
-	footprintSlackDivisor = 12      // resident key memory may exceed it by 1/12, for fragmentation
-	footprintSlack        = 4 << 20 // bytes that the footprint may grow before it is compacted again
+	usedSlackDivisor = 20      // key memory may exceed the limit by 1/20
+	footprintSlack   = 4 << 20 // bytes that the footprint may grow before it is compacted again
 
 	freeMemoryBudget = 20 * time.Millisecond // time per FreeMemory call, so that other background work runs
 	bypassDuration   = 10 * time.Millisecond
@@ -103,7 +103,7 @@ func footprint(ks *store.Keyspace) int64 {
 }
 
 func (t *throttle) overFootprint(ks *store.Keyspace, limit, n int64) bool {
-	return footprint(ks)+n > max(limit+limit/footprintSlackDivisor, t.floor.Load()+footprintSlack)
+	return footprint(ks)+n > max(sizing.Footprint(limit), t.floor.Load()+footprintSlack)
 }
 
 // MemoryNeeded returns a channel that signals when writes wait for memory. The receiver calls [Manager.FreeMemory].

@@ -22,10 +22,17 @@ func (rep *Replicator) ignoresStreams() bool {
 	return rep.JournalFailed() || rep.underPressure(journal.IgnoreStreams)
 }
 
+func (rep *Replicator) lacksMemory() bool { return rep.host.Memory != nil && rep.host.Memory.Short() }
+
+func (rep *Replicator) mayKeep(bytes int) bool {
+	return rep.host.Memory == nil || rep.host.Memory.MayKeep(bytes)
+}
+
 // backpressure returns what this node asks of its primaries.
 func (rep *Replicator) backpressure() replication.Backpressure {
+	holdsSyncs := rep.underPressure(journal.HoldSyncs) || rep.lacksMemory()
 	switch holds := rep.holdsWrites(); {
-	case !holds && !rep.underPressure(journal.HoldSyncs), !supportsLevel(rep.host.Cluster, feature.JournalBackpressure):
+	case !holds && !holdsSyncs, !supportsLevel(rep.host.Cluster, feature.JournalBackpressure):
 		return replication.NoBackpressure
 	case holds:
 		return replication.PauseWrites
@@ -115,4 +122,14 @@ func (rep *Replicator) HoldWrites(hold bool) {
 		rep.holds.Add(-1)
 	}
 	rep.JournalChanged()
+}
+
+// BufferedBytes returns the size of the effects that wait for a replica, for the disk, or to be applied.
+func (rep *Replicator) BufferedBytes() int64 {
+	n := rep.backlogs.bytes.Load()
+	rep.each(func(f *outStream) { n += int64(f.sender.Buffered()) })
+	if j := rep.opt.Journal; j != nil {
+		n += int64(j.Buffered())
+	}
+	return n
 }

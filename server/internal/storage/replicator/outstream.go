@@ -67,7 +67,7 @@ func newOutStream(c *Replicator, id ring.NodeID) *outStream {
 		Self: c.opt.Self, Peer: id, Incarnation: c.opt.Incarnation, Buffer: c.opt.Buffer, NodeTimeout: c.opt.NodeTimeout,
 		Source: f.source, Stride: store.Shards, Positions: &c.positions, Dedup: &c.dedup,
 		Transactions: c.supportsTransactions, HasBacklog: c.backlogs.has, Mutable: c.isMutable, RepliesNeedDisk: c.repliesNeedDisk,
-		LazyInSync: c.lazyInSync, OnMiss: func() { c.host.Cluster.Kick() },
+		LazyInSync: c.lazyInSync, MayKeep: c.mayKeep, OnMiss: func() { c.host.Cluster.Kick() },
 	})
 	return f
 }
@@ -152,7 +152,7 @@ func (s *outStream) flush() {
 func (s *outStream) advanceSync() {
 	now := s.l.ev.Mono()
 	var more bool
-	if slice := s.rep.throttle.allowed(syncSlice, now); slice > 0 {
+	if slice := s.rep.throttle.allowed(syncSlice, now); slice > 0 && !s.rep.lacksMemory() {
 		var sent int
 		sent, more = s.sender.Sync(now, slice)
 		s.rep.throttle.spend(max(0, sent-int(s.source.unmetered.Swap(0))))

@@ -83,6 +83,14 @@ type Cluster interface {
 	Kick()                     // triggers a report to the leader
 }
 
+// Memory is what replication needs of the node's memory ledger. Its methods take no lock.
+type Memory interface {
+	// MayKeep reports whether that many bytes may be kept for a replica that is away.
+	MayKeep(bytes int) bool
+	// Short reports whether full syncs should wait, both those that the node sends and those that it receives.
+	Short() bool
+}
+
 // Host holds the replicator's dependencies on the rest of the node.
 type Host struct {
 	Keyspace *store.Keyspace
@@ -93,6 +101,8 @@ type Host struct {
 
 	// MaxMemory, if set, returns the node's memory limit. While that is 0, the node saves the cost of access hints.
 	MaxMemory func() int64
+	// Memory, if set, paces repair.
+	Memory Memory
 
 	Context    context.Context   // ends when the node closes
 	Go         func(func())      // starts a goroutine that the node waits for when it closes

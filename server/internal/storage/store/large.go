@@ -38,8 +38,9 @@ type large struct {
 		nDirty       int                   // resident bytes of the dirty blocks
 		pins         map[unsafe.Pointer]*pin
 	}
-	pinned atomic.Int32 // len(mu.pins)
-	poison bool
+	pinned   atomic.Int32 // len(mu.pins)
+	orphaned atomic.Int64 // bytes of the pinned blocks that are freed
+	poison   bool
 }
 
 // largeClass returns the log2 of the block size for n bytes. No two blocks share an OS page.

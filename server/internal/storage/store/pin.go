@@ -42,6 +42,9 @@ func (ks *Keyspace) Pin(it Item) (val []byte, unpin func()) {
 // Pinned returns the number of pinned strings.
 func (ks *Keyspace) Pinned() int { return int(ks.large.pinned.Load()) }
 
+// OrphanedBytes returns the size of the pinned strings that no key holds any more. Footprint excludes them.
+func (ks *Keyspace) OrphanedBytes() int64 { return ks.large.orphaned.Load() }
+
 func (l *large) unpin(p unsafe.Pointer) {
 	l.mu.Lock()
 	n := l.mu.pins[p]
@@ -53,6 +56,7 @@ func (l *large) unpin(p unsafe.Pointer) {
 	}
 	l.mu.Unlock()
 	if last && n.freed {
+		l.orphaned.Add(-int64(n.used))
 		l.maps.resident.Add(int64(l.maps.largeSize(n.used)))
 		l.free(p, n.class, n.used)
 	}
@@ -79,6 +83,7 @@ func (l *large) freeLater(p unsafe.Pointer, used int) bool {
 	n := l.mu.pins[p]
 	if n != nil {
 		n.freed, n.used = true, used
+		l.orphaned.Add(int64(used))
 		l.maps.resident.Add(-int64(l.maps.largeSize(used)))
 	}
 	return n != nil

@@ -42,7 +42,7 @@ func TestCollectReleasesDeletedValues(t *testing.T) {
 	c.Send(nodetest.Encode("RPUSH", "k", strings.Repeat("x", hugeElement)) + nodetest.Encode("DEL", "k"))
 	c.WantReply(":1|")
 	c.WantReply(":1|")
-	nd.Sessions.Memory.Collect()
+	nd.CollectGarbage()
 	if n := nd.Keyspace.Memory().Resident; n > hugeElement/2 {
 		t.Errorf("%d bytes are resident in an empty keyspace", n)
 	}

@@ -1,0 +1,106 @@
+package session
+
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/ledger"
+)
+
+// A peer and the node's memory ledger.
+//
+// The sender of a forwarded request has admitted it against its own ledger, so this node mostly just charges it. But a
+// request may be too large for what the keys leave here. It then pauses its link briefly, and else gets an error.
+
+const (
+	// claimPauseDivisor limits that pause to a share of the node timeout, because other clients use the link too.
+	claimPauseDivisor = 4
+
+	errNoMemoryOnPrimary = "OOM the request does not fit into the free memory of its key's primary"
+)
+
+// peerClaims is the memory of a peer's connection, and of its long requests that are arriving.
+type peerClaims struct {
+	frames              map[uint32]frameClaim // by ID
+	allocated, promised ledger.Charge
+
+	wanted   int           // bytes for which the link pauses, or 0
+	pauseEnd time.Duration // monotonic
+}
+
+type frameClaim struct {
+	admitted bool
+	buffered int           // its size, unless it streams into the keyspace; running it takes as much again
+	deadline time.Duration // monotonic: when it is refused; 0 unless it has had to wait
+}
+
+// charge reports the peer's buffers to the ledger.
+func (pr *Peer) charge() {
+	allocated, promised := 0, 0
+	for id, c := range pr.claims.frames {
+		switch missing := pr.pieces.Missing(id); {
+		case missing == 0:
+			delete(pr.claims.frames, id)
+		case c.admitted:
+			allocated += max(0, c.buffered-missing)
+			promised += missing + c.buffered
+		}
+	}
+	if !pr.closed {
+		allocated += pr.c.OutputMemory() + pr.lanes.OwnBytes()
+	}
+	pr.mgr.req.Memory.Set(&pr.claims.allocated, ledger.Forwarding, allocated)
+	pr.mgr.req.Memory.Set(&pr.claims.promised, ledger.Promised, promised)
+}
+
+// claim charges an arriving request, of which buffered bytes will be on the heap. If it does not fit, claim returns
+// false, and the result for receive.
+func (pr *Peer) claim(id uint32, buffered int, mayRefuse bool) (_ bus.Sink, ok bool) {
+	if pr.claims.frames == nil {
+		pr.claims.frames = map[uint32]frameClaim{}
+	}
+	c, now := frameClaim{buffered: buffered, deadline: pr.claims.frames[id].deadline}, pr.mgr.loop.Mono()
+	pr.claims.frames[id] = c
+	pr.charge()
+	need := pr.pieces.Missing(id) + buffered
+	verdict := pr.mgr.req.Memory.Check(need)
+	if c.admitted = verdict == ledger.Fits || !mayRefuse; !c.admitted && c.deadline == 0 {
+		c.deadline = now + pr.mgr.shared.Replicator.Options().NodeTimeout/claimPauseDivisor
+	}
+	pr.claims.frames[id] = c
+	pr.charge()
+	switch {
+	case c.admitted:
+		return nil, true
+	case verdict == ledger.DoesNotFit || now >= c.deadline:
+		return refusedRequest{pr, id}, false
+	}
+	pr.claims.wanted, pr.claims.pauseEnd = need, c.deadline
+	pr.pieces.Defer()
+	return nil, false
+}
+
+// awaitsClaim reports whether the link must pause for a request that may fit soon.
+func (pr *Peer) awaitsClaim() bool {
+	c := &pr.claims
+	if c.wanted > 0 && (pr.mgr.loop.Mono() >= c.pauseEnd || pr.mgr.req.Memory.Check(c.wanted) != ledger.FitsLater) {
+		c.wanted = 0
+	}
+	return c.wanted > 0
+}
+
+// refusedRequest discards a forwarded request, and then replies with an error.
+type refusedRequest struct {
+	peer *Peer
+	id   uint32
+}
+
+func (r refusedRequest) Add(_ []byte, last bool) error {
+	if last {
+		request.Fail(r.peer, r.id, errNoMemoryOnPrimary)
+	}
+	return nil
+}
+
+func (refusedRequest) Drop() {}

@@ -1,0 +1,102 @@
+package session_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
+	"github.com/ringcache/ringcache/server/internal/ledger"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+const noMemoryOnPrimary = "-OOM the request does not fit into the free memory of its key's primary|"
+
+// startSmallPrimary starts two nodes, of which the second has little memory, and returns a key of that one.
+func startSmallPrimary(t *testing.T) (entry, primary *nodetest.Node, key string) {
+	t.Helper()
+	nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
+	resize(t, nodes[1], func(s *settings.Set) { s.Memory = container })
+	return nodes[0], nodes[1], nodetest.KeyOn(1, 2, "k")
+}
+
+// sendChunks sends bytes of the long frame with the ID 1.
+func sendChunks(t *testing.T, peer *nodetest.PeerConn, part string) {
+	t.Helper()
+	for chunk := range slices.Chunk([]byte(part), bus.ChunkSize) {
+		if _, err := peer.Conn.Write([]byte(nodetest.EncodeFrame(bus.Header{Type: bus.FrameChunk, ID: 1}, string(chunk)))); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func frameOf(args ...string) string {
+	return nodetest.EncodeFrame(bus.Header{Type: bus.FrameRequest, ID: 1, Hops: 1}, nodetest.Encode(args...))
+}
+
+// TestForwardedRequestMustFit sends an element, which the primary must buffer and copy, and a value, which it need not.
+func TestForwardedRequestMustFit(t *testing.T) {
+	entry, primary, key := startSmallPrimary(t)
+	peer := entry.DialPeer(t, primary) // unlike a node, it has no timeout
+	for _, step := range []struct {
+		command string
+		size    int
+		reply   string
+	}{
+		{"SET", 24 * mb, "-OOM"},
+		{"RPUSH", 14 * mb, "-OOM"},
+		{"SET", 14 * mb, "+OK"},
+	} {
+		sendChunks(t, peer, frameOf(step.command, key, strings.Repeat("x", step.size)))
+		if _, reply := peer.ReadReply(); !strings.HasPrefix(reply, step.reply) {
+			t.Errorf("%s of %d bytes: %q", step.command, step.size, reply)
+		}
+		wantSettled(t, primary)
+	}
+}
+
+func TestForwardedValuesShareFreeMemory(t *testing.T) {
+	entry, primary, key := startSmallPrimary(t)
+	frame := frameOf("SET", key, strings.Repeat("x", 14*mb))
+	first, second := entry.DialPeer(t, primary), entry.DialPeer(t, primary)
+	sendChunks(t, first, frame[:bus.ChunkSize])
+	nodetest.WaitFor(t, "the claim", func() bool { return primary.Ledger.Stats().Bytes[ledger.Promised] > 13*mb })
+	sendChunks(t, second, frame)
+	if _, reply := second.ReadReply(); !strings.HasPrefix(reply, strings.TrimSuffix(noMemoryOnPrimary, "|")) {
+		t.Errorf("got %q", reply)
+	}
+	first.Conn.Close()
+	wantSettled(t, primary)
+	sendChunks(t, second, frame)
+	if _, reply := second.ReadReply(); !strings.HasPrefix(reply, "+OK") {
+		t.Errorf("got %q", reply)
+	}
+}
+
+func TestClientWaitsForClaimedMemory(t *testing.T) {
+	entry, primary, key := startSmallPrimary(t)
+	peer, frame := entry.DialPeer(t, primary), frameOf("RPUSH", key, strings.Repeat("x", 7*mb))
+	sendChunks(t, peer, frame[:bus.ChunkSize])
+	nodetest.WaitFor(t, "the claim", func() bool { return primary.Ledger.Stats().Bytes[ledger.Promised] > 13*mb })
+	c := primary.Client(t)
+	c.Send("*2\r\n$6\r\nEXISTS\r\n$5000000\r\n")
+	nodetest.WaitFor(t, "the client to wait", func() bool { return primary.Ledger.Stats().Waiting == 1 })
+	sendChunks(t, peer, frame[bus.ChunkSize:])
+	if _, reply := peer.ReadReply(); !strings.HasPrefix(reply, ":1") {
+		t.Errorf("got %q", reply)
+	}
+	c.Send(strings.Repeat("x", 5000000) + "\r\n")
+	c.WantReply(":0|")
+}
+
+func TestForwardedReplyMustFit(t *testing.T) {
+	nodes, key := nodetest.Start(t, 2, 1), nodetest.KeyOn(1, 2, "k")
+	resize(t, nodes[0], func(s *settings.Set) { s.Memory = container })
+	c := nodes[0].Client(t)
+	c.Want("SETRANGE "+key+" 29999999 x", ":30000000|")
+	c.Want("GET "+key, "-"+request.ErrNoMemoryForReply+"|")
+	c.Want("STRLEN "+key, ":30000000|")
+	wantSettled(t, nodes[0])
+}

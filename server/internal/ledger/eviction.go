@@ -1,0 +1,116 @@
+package ledger
+
+import "time"
+
+// Eviction of clients.
+//
+// Admission cannot prevent every excess: messages reach subscribers unasked, the size of a reply is only a guess, and
+// the keys grow. Above the hard mark the node pauses, which lets clients that read at full speed catch up. Only clients
+// that have not done so within slowAfter are disconnected. Above the limit or maxmemory-clients, any client is.
+//
+// The largest client goes first. One with CLIENT NO-EVICT goes only above the limit, and only if no other is left.
+
+// slowAfter is how long a client may keep a byte waiting before it counts as slow.
+const slowAfter = time.Second
+
+// Stalled evicts the client if it has made no progress for --hold, and others have lately had to ask for their turn.
+func (h *Holder) Stalled(d time.Duration) {
+	l := h.loop.ledger
+	if d < l.marks.Load().hold || !h.listed || h.queued || h.usage.Protected {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.mu.queue) > 0 || l.mu.contendedAt != 0 && h.loop.now-l.mu.contendedAt < slowAfter {
+		l.evict(h)
+	}
+}
+
+// The remaining methods of this file need l.mu.
+
+func (l *Ledger) evict(h *Holder) {
+	if !h.evicted.Swap(true) {
+		l.evictions.Add(1)
+		h.wake()
+	}
+}
+
+func (l *Ledger) evictExcess(m *marks, now time.Duration) {
+	used, clients := l.used(), l.clientBytes()
+	if m.maxClients > 0 && clients > m.maxClients {
+		l.free(clients-m.maxClients, unprotected)
+	}
+	if used <= l.lifted(m, m.Hard) || !l.clientsMatter(m) {
+		return
+	}
+	l.free(used-l.lifted(m, m.Hard), func(h *Holder) bool {
+		since := time.Duration(h.slowSince.Load())
+		return unprotected(h) && since != 0 && now-since >= slowAfter
+	})
+	if excess := used - l.lifted(m, m.Limit); !l.free(excess, unprotected) {
+		l.free(excess, func(*Holder) bool { return true })
+	}
+}
+
+func unprotected(h *Holder) bool { return !h.protected.Load() }
+
+// clientsMatter reports whether disconnecting clients would free a useful amount.
+func (l *Ledger) clientsMatter(m *marks) bool {
+	return l.clientBytes()+l.bytes[Shared].Load()+l.bytes[Pinned].Load() > m.Soft/2
+}
+
+// free evicts the largest eligible holders until the evicted ones hold n bytes, and reports whether they do.
+func (l *Ledger) free(n int64, eligible func(*Holder) bool) bool {
+	for n > 0 {
+		victim, leaving := l.largest(eligible)
+		if leaving >= n {
+			break
+		}
+		if victim == nil {
+			return false
+		}
+		l.evict(victim)
+	}
+	return true
+}
+
+// largest returns the largest eligible holder or nil, and the size of those that are evicted but still connected.
+func (l *Ledger) largest(eligible func(*Holder) bool) (victim *Holder, leaving int64) {
+	var most int64
+	for h := range l.mu.holders {
+		switch size := h.size.Load(); {
+		case h.Evicted():
+			leaving += h.charged.Load()
+		case size > most && eligible(h):
+			victim, most = h, size
+		}
+	}
+	return victim, leaving
+}
+
+// endStarvation makes room for the first claim that has waited in vain, by evicting the largest holder or claimant.
+func (l *Ledger) endStarvation(m *marks, now time.Duration) {
+	for _, h := range l.mu.queue {
+		progressAt, patience := l.mu.admittedAt, m.hold
+		if h.isLarge(m) {
+			progressAt = l.mu.large.grantedAt
+		}
+		if h.had > m.Soft { // it keeps the others waiting too
+			patience = slowAfter
+		}
+		if now-max(progressAt, h.since) < patience {
+			continue
+		}
+		switch victim, leaving := l.largest(unprotected); {
+		case leaving > 0 || l.mu.collecting:
+		case victim != nil && victim.size.Load() > h.total():
+			l.evict(victim)
+		case l.used()+h.bytes <= m.Hard || !h.isLarge(m) && l.used()+h.bytes <= m.Limit: // no client is to blame
+			l.dequeue(h)
+			l.grant(h, l.mu.admittedAt)
+		default:
+			l.evict(h)
+		}
+		return
+	}
+}

@@ -1,0 +1,213 @@
+// Package ledger accounts for the memory that passes through a node: requests, replies, replication streams and the
+// working memory of long commands. It decides who waits for that memory, and who is disconnected. It allocates nothing
+// itself, and never reads the process's resident memory, which shows an allocation only after it has happened.
+//
+// The ledger may use what the keys leave of the container. Package sizing divides that by three marks:
+//
+//	soft    above it, holders of Unit bytes or more wait for their turn; small clients proceed (admission.go)
+//	hard    above it, all clients and links pause, and slow holders are disconnected (eviction.go)
+//	limit   above it, the largest holders are disconnected at once
+//
+// Each owner of buffers reports their present size, so that a forgotten release cannot leak. A client is a [Holder].
+// Other components are charged but never wait here, because their progress is what releases the clients' memory.
+//
+// Rejected: charging where the buffer pools hand out a block. Buffers also grow by append, and pass to the garbage
+// collector, so the sum would drift.
+package ledger
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/sizing"
+)
+
+// Unit is the size in bytes from which a client's buffers are large. A client that holds less is never queued or
+// disconnected.
+const Unit = 32 << 10
+
+// SampleInterval is how often a busy node takes a [Sample]. While anything waits for memory, its event loop must begin
+// a batch that often.
+const SampleInterval = 5 * time.Millisecond
+
+// Account names a use of memory.
+type Account uint8
+
+// The accounts. Event loops charge those up to Promised, and a Sample has the others.
+const (
+	Requests       Account = iota // clients' input and queued transactions
+	Replies                       // output that clients can read now
+	PendingReplies                // output that waits for earlier replies
+	Forwarding                    // requests and replies between nodes, held requests, and replies behind barriers
+	Shared                        // large messages that several subscribers share
+	Promised                      // granted or expected, but not allocated yet
+
+	Replication // streams, and effects that await the disk or a worker
+	Messages    // events between nodes and between event loops
+	Work        // working memory of long commands and scripts
+	Pinned      // deleted values that clients are still reading
+	accounts
+)
+
+const loopAccounts = Promised + 1
+
+// Sample is the state of the rest of the node. Sizes are in bytes.
+type Sample struct {
+	Memory     int64 // what the process may use; 0 = unknown, and the ledger has no marks
+	MaxMemory  int64 // the limit of the keys; 0 = none
+	MaxClients int64 // maxmemory-clients; 0 = none
+	Keys       int64 // what the keyspace takes now
+	Hold       time.Duration
+
+	Replication, Messages, Work, Pinned int64
+}
+
+// Options configure a [Ledger]. All are required, and must be safe for concurrent use.
+type Options struct {
+	Now     func() time.Duration // a monotonic clock, which is never 0
+	Sample  func() Sample        // called on an event loop that holds no lock
+	Wake    func()               // makes all event loops retry what the hard mark has paused; never blocks
+	Collect func(done func())    // returns garbage to the operating system in the background, and then calls done
+}
+
+// Ledger is the memory ledger of one node. It is safe for concurrent use.
+type Ledger struct {
+	opt Options
+
+	bytes     [accounts]atomic.Int64
+	staged    atomic.Int64 // the part of Requests that Sample.Keys includes
+	marks     atomic.Pointer[marks]
+	sampledAt atomic.Int64 // by Options.Now
+	waiting   atomic.Int32 // len(mu.queue)
+	overSince atomic.Int64 // since when the hard mark is exceeded; 0 = it is not
+	overdrawn atomic.Int64 // what the holder of the overdraft for large requests may take
+
+	peak, waits, evictions atomic.Int64
+
+	mu struct {
+		sync.Mutex // only the queue of an event loop is locked under it
+		admission
+		garbage
+		holders map[*Holder]struct{} // those with Unit bytes or more
+	}
+}
+
+// marks is what the ledger keeps of a Sample.
+type marks struct {
+	sizing.Marks
+	maxClients int64
+	hold       time.Duration
+}
+
+// minHold is the least patience with a client or a queue, also with --hold 0.
+const minHold = time.Second
+
+// New returns an empty ledger. It has no marks until an event loop begins a batch.
+func New(opt Options) *Ledger {
+	l := &Ledger{opt: opt}
+	l.mu.holders = map[*Holder]struct{}{}
+	l.marks.Store(&marks{Marks: sizing.MarksFor(0, 0, 0), hold: minHold})
+	return l
+}
+
+// sample updates the marks and the accounts that no event loop charges.
+func (l *Ledger) sample() {
+	staged := l.staged.Load() // first, so that the keys include at least these bytes
+	s := l.opt.Sample()
+	m := marks{Marks: sizing.MarksFor(s.Memory, s.MaxMemory, s.Keys-staged), maxClients: s.MaxClients, hold: max(minHold, s.Hold)}
+	if s.MaxClients > 0 { // clients wait well before they are disconnected
+		m.Soft = min(m.Soft, max(s.MaxClients/2, 2*Unit))
+	}
+	if m != *l.marks.Load() {
+		l.marks.Store(new(m))
+	}
+	l.bytes[Replication].Store(s.Replication)
+	l.bytes[Messages].Store(s.Messages)
+	l.bytes[Work].Store(s.Work)
+	l.bytes[Pinned].Store(s.Pinned)
+}
+
+// used returns the allocated bytes.
+func (l *Ledger) used() (n int64) {
+	for a := range accounts {
+		if a != Promised {
+			n += l.bytes[a].Load()
+		}
+	}
+	return n
+}
+
+// committed returns the allocated and the promised bytes.
+func (l *Ledger) committed() int64 { return l.used() + l.bytes[Promised].Load() }
+
+func (l *Ledger) clientBytes() int64 {
+	return l.bytes[Requests].Load() + l.bytes[Replies].Load() + l.bytes[PendingReplies].Load()
+}
+
+// lifted returns the hard mark or the limit, raised for a request or a long command that may exceed them.
+func (l *Ledger) lifted(m *marks, mark int64) int64 {
+	if n := max(l.overdrawn.Load(), l.bytes[Work].Load()); n > m.Soft {
+		return min(mark+n, m.Spare)
+	}
+	return mark
+}
+
+// Tight reports whether the soft mark is exceeded, or clients wait.
+func (l *Ledger) Tight() bool { return l.waiting.Load() > 0 || l.committed() > l.marks.Load().Soft }
+
+// Short reports whether work that can wait, such as a full sync, should: the hard mark is exceeded, or the keys have
+// outgrown their share and left the ledger only its minimum.
+func (l *Ledger) Short() bool { return l.overSince.Load() != 0 || l.marks.Load().Overfull }
+
+// MayKeep reports whether n bytes that would only save work later may stay.
+func (l *Ledger) MayKeep(n int) bool { return int64(n) <= l.marks.Load().Soft/2 || !l.Tight() }
+
+// Free returns how many more bytes fit beside the keys. It may be negative.
+func (l *Ledger) Free() int64 { return l.marks.Load().Spare - l.committed() }
+
+// WorkBudget returns how many bytes long commands may use together. They keep a share however busy the clients are.
+func (l *Ledger) WorkBudget() int64 {
+	const leastShareDivisor, most = 4, 4 << 30
+	soft, others := min(l.marks.Load().Soft, most), l.used()-l.bytes[Work].Load()
+	return max(soft-others, soft/leastShareDivisor)
+}
+
+// Stats is a snapshot of a ledger.
+type Stats struct {
+	sizing.Marks
+	Bytes     [accounts]int64
+	Peak      int64 // of the allocated bytes
+	Waiting   int   // clients in the queue
+	Waits     int64 // how often a client has had to wait there
+	Evictions int64 // clients that were told to disconnect
+	Paused    bool  // the hard mark is exceeded
+}
+
+// Stats returns a snapshot.
+func (l *Ledger) Stats() Stats {
+	s := Stats{
+		Marks: l.marks.Load().Marks, Waiting: int(l.waiting.Load()), Waits: l.waits.Load(), Evictions: l.evictions.Load(),
+		Paused: l.overSince.Load() != 0, Peak: l.peak.Load(),
+	}
+	for a := range accounts {
+		s.Bytes[a] = l.bytes[a].Load()
+	}
+	return s
+}
+
+// review applies the rules to the present balance.
+func (l *Ledger) review() {
+	now, m := l.opt.Now(), l.marks.Load()
+	l.mu.Lock()
+	l.noteGarbage(m, now)
+	l.evictExcess(m, now)
+	l.admit(m, now)
+	l.mu.Unlock()
+
+	if l.used() > l.lifted(m, m.Hard) {
+		l.overSince.CompareAndSwap(0, int64(now))
+	} else if l.overSince.Load() != 0 && l.overSince.Swap(0) != 0 {
+		l.opt.Wake()
+	}
+}

@@ -1,0 +1,88 @@
+package node
+
+import (
+	"runtime"
+	"runtime/debug"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/cgroup"
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/sizing"
+	"github.com/ringcache/ringcache/server/internal/ledger"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+)
+
+func (s *Server) newLedger() *ledger.Ledger {
+	return ledger.New(ledger.Options{Now: func() time.Duration { return max(1, clock.Mono()) }, Sample: s.sampleMemory, Wake: s.ownership.WakeAll, Collect: s.collectGarbage})
+}
+
+// sampleMemory measures the components that the event loops do not charge.
+func (s *Server) sampleMemory() ledger.Sample {
+	set, ks := s.settings.Load(), s.opt.Keyspace
+	work, _ := s.executor.WorkBudget.Usage()
+	return ledger.Sample{
+		Memory: set.Memory, MaxMemory: set.MaxMemory, MaxClients: set.MaxMemoryClients, Hold: set.Hold,
+		Keys:        max(ks.Footprint(), ks.ApproxKeyBytes()) + ks.Overhead().Total(),
+		Replication: s.replicator.BufferedBytes(), Messages: s.broker.BufferedBytes(),
+		Work: work + s.executor.Scripts.RunningBytes(), Pinned: ks.OrphanedBytes(),
+	}
+}
+
+// collectGarbage implements ledger.Options.Collect.
+func (s *Server) collectGarbage(done func()) {
+	s.wg.Go(func() {
+		s.opt.Keyspace.PurgeLargeBlocks()
+		runtime.GC() // it takes two collections to empty a sync.Pool
+		debug.FreeOSMemory()
+		done()
+	})
+}
+
+// MaxFootprint implements command.Node. It leaves the clients what the ledger has in a full cache at least.
+func (n *node) MaxFootprint() int64 { return sizing.MaxFootprint(n.settings.Load().Memory) }
+
+// settleMemory charges what a batch has left in the loop's buffers, after its writes.
+func (l *loop) settleMemory() {
+	l.sessions.Settle()
+	l.memory.Set(&l.forwarding, ledger.Forwarding, l.proxy.Bytes()+l.router.HeldBytes()+l.executor.BarrierBytes())
+	l.memory.EndBatch()
+	l.proxy.ResumeLinks(false)
+	l.sessions.ScheduleWakeup()
+}
+
+// bufferStats returns the state of the ledger. paced is how many clients its hard mark has stopped.
+func (s *Server) bufferStats(paced int64) stats.Buffers {
+	l := s.ledger.Stats()
+	n := &l.Bytes
+	b := stats.Buffers{
+		Bytes: [...]int64{
+			n[ledger.Requests], n[ledger.Replies] + n[ledger.PendingReplies], n[ledger.Forwarding], n[ledger.Replication],
+			n[ledger.Messages] + n[ledger.Shared], n[ledger.Work], n[ledger.Pinned], n[ledger.Promised],
+		},
+		Peak: l.Peak, Waiting: l.Waiting + int(paced), Waits: uint64(l.Waits),
+	}
+	if s.settings.Load().Memory > 0 {
+		b.Soft, b.Hard, b.Limit = l.Soft, l.Hard, l.Limit
+	}
+	return b
+}
+
+// containerInterval is the time between reads of the container's limit, which take a dozen files.
+const containerInterval = 5 * time.Second
+
+// containerWatch is the last reading of the container's limit.
+type containerWatch struct {
+	memory int64
+	readAt time.Time
+}
+
+// followContainer resizes the ledger if the container has been resized.
+func (s *Server) followContainer(w *containerWatch) {
+	if time.Since(w.readAt) < containerInterval {
+		return
+	}
+	was := w.memory
+	if w.memory, w.readAt = cgroup.Current().Memory, time.Now(); w.memory != was {
+		s.editSettings(func(set *Settings) { set.Memory = w.memory })
+	}
+}

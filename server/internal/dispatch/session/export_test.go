@@ -57,8 +57,12 @@ const MaxAbandonedWait = maxAbandonedWait
 
 // FillSurgeWindow makes pipelined transactions wait for their turn, until release is called on the loop.
 func (mgr *Manager) FillSurgeWindow() (release func()) {
-	mgr.surge.inFlight += maxSurgeWindow
-	return func() { mgr.surge.inFlight -= maxSurgeWindow }
+	add := func(sign int) {
+		mgr.surge.inFlight += sign * maxSurgeWindow
+		mgr.shared.backlogs.Add(int64(sign) * surgeBacklogs)
+	}
+	add(1)
+	return func() { add(-1) }
 }
 
 // Surge returns the transactions in flight, and the backlogs that wait for their turn.

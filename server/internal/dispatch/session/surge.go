@@ -19,9 +19,14 @@ import (
 
 const (
 	// surgeDelay is the latency that the window aims at, and the interval at which it adapts.
-	surgeDelay = 100 * time.Millisecond
-	// The bounds of the window, in transactions. The lower one fills a few group commits.
-	minSurgeWindow, maxSurgeWindow = 1 << 9, 1 << 16
+	surgeDelay = 200 * time.Millisecond
+	// surgeStall is how long no transaction must complete before those in flight count as stuck.
+	surgeStall = time.Second
+	// The bounds of the window, in transactions. The event loops share the lower one, which fills a few group commits.
+	minSurgeWindow, maxSurgeWindow = 1 << 10, 1 << 16
+	// surgeBacklogs is how many backlogs a node may have before the window applies. So few limit themselves, and the
+	// window would only make their group commits smaller, which costs CPU time.
+	surgeBacklogs = 128
 	// minSilence is how long a client must have sent nothing before its hangup shows that it was waiting for replies.
 	// It exceeds minClientTimeout, because an overloaded node is late in noticing a hangup.
 	minSilence = 250 * time.Millisecond
@@ -31,27 +36,36 @@ const (
 
 // surgeWindow limits the transactions that an event loop's backlogs have in flight.
 type surgeWindow struct {
-	inFlight  int
-	extra     int           // how far the window exceeds minSurgeWindow
-	completed int           // since adaptedAt
-	adaptedAt time.Duration // monotonic
+	inFlight   int
+	size       int
+	completed  int           // since adaptedAt
+	adaptedAt  time.Duration // monotonic
+	progressAt time.Duration // monotonic: the last adaptation that found completions, or nothing in flight
 }
 
-func (w *surgeWindow) full() bool { return w.inFlight >= minSurgeWindow+w.extra }
+func (w *surgeWindow) full() bool { return w.inFlight >= w.size }
 
-// adapt sizes the window. If nothing completes, the cause is not load but a failed node or a long script, and the
-// window grows so that transactions on other slots proceed.
-func (w *surgeWindow) adapt(now time.Duration) {
-	elapsed, size := now-w.adaptedAt, minSurgeWindow+w.extra
-	switch {
-	case elapsed < surgeDelay:
+// adapt sizes the window of one of that many event loops. If nothing completes for long, the cause is not load but a
+// failed node or a long script, and the window grows so that transactions on other slots proceed.
+func (w *surgeWindow) adapt(now time.Duration, loops int) {
+	elapsed := now - w.adaptedAt
+	if elapsed < surgeDelay && w.size > 0 {
 		return
-	case w.completed == 0 && w.full():
-		size *= 2
-	default:
-		size = max(size/2, int(time.Duration(w.completed)*surgeDelay/elapsed))
 	}
-	w.extra, w.completed, w.adaptedAt = min(max(size, minSurgeWindow), maxSurgeWindow)-minSurgeWindow, 0, now
+	if w.completed > 0 || w.inFlight == 0 {
+		w.progressAt = now
+	}
+	if now-w.progressAt < surgeStall {
+		w.size = max(w.size/2, int(time.Duration(w.completed)*surgeDelay/max(elapsed, surgeDelay)))
+	} else if w.full() {
+		w.size *= 2
+	}
+	w.size, w.completed, w.adaptedAt = min(max(w.size, minSurgeWindow/max(1, loops), 1), maxSurgeWindow), 0, now
+}
+
+// surging reports whether pipelined transactions must wait.
+func (mgr *Manager) surging() bool {
+	return mgr.surge.full() && mgr.shared.backlogs.Load() > surgeBacklogs
 }
 
 // windowShare is what a backlog holds of the surgeWindow.
@@ -70,8 +84,8 @@ func (b *backlog) mustAwaitTurn() bool {
 	if b.Sent.Empty() {
 		b.returnShare()
 	}
-	mgr.surge.adapt(mgr.loop.Mono())
-	if first := wait.First[*backlog](&mgr.req.Queue, wait.Turn); mgr.surge.full() || first != nil && first != b {
+	mgr.surge.adapt(mgr.loop.Mono(), mgr.shared.Loops)
+	if first := wait.First[*backlog](&mgr.req.Queue, wait.Turn); mgr.surging() || first != nil && first != b {
 		if b.waiting.Why != wait.Turn {
 			b.waiting.Since = mgr.loop.Mono()
 		}
@@ -112,7 +126,7 @@ func (b *backlog) returnShare() {
 }
 
 // hasTurn reports whether a backlog waits for the window, although that has capacity.
-func (mgr *Manager) hasTurn() bool { return mgr.req.Queue.Len(wait.Turn) > 0 && !mgr.surge.full() }
+func (mgr *Manager) hasTurn() bool { return mgr.req.Queue.Len(wait.Turn) > 0 && !mgr.surging() }
 
 // giveTurns drains the backlogs that wait for the window, oldest first, until it is full.
 func (mgr *Manager) giveTurns() {
@@ -123,7 +137,7 @@ func (mgr *Manager) giveTurns() {
 
 // checkTurns adapts the window, and drops the pipelines that their clients have abandoned.
 func (mgr *Manager) checkTurns(now time.Duration) {
-	mgr.surge.adapt(now)
+	mgr.surge.adapt(now, mgr.shared.Loops)
 	for _, b := range wait.Owners[*backlog](&mgr.req.Queue, wait.Turn) {
 		h := &b.s.hangup
 		if !h.timedOut || b.Len() == 0 || now-b.waiting.Since < maxAbandonedWait {

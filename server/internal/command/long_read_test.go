@@ -40,3 +40,31 @@ func TestLongReadValidates(t *testing.T) {
 		t.Error("a lost slot is valid")
 	}
 }
+
+// A LongRead that runs out of budget says with how much to try again, and then needs no more.
+func TestLongReadAsksForBudget(t *testing.T) {
+	cl := newCluster(1)
+	cl.text("SET a 1")
+	c := NewCtx(cl.nodes[0].Env)
+	c.StampOf, c.Owned = func(uint16) Stamp { return Stamp{} }, func(uint16) bool { return true }
+	c.WorkBudget = testBudget(1<<10, testTimeout)
+	c.WorkBudget.TryAcquire(1) // another user
+	c.Load(Caller{Proto: 2}, nil, words("MGET a a"), 0, nil)
+	c.Row = testTable.Lookup(c.Args)
+	first, raw := new(LongRead), resp.AppendCommand(nil, c.Args)
+	if first.Work(&c, raw) || first.Needs == 0 {
+		t.Fatalf("without a budget, the read needs %d bytes", first.Needs)
+	}
+	for needs := first.Needs; needs > 0; {
+		if !c.WorkBudget.TryAcquire(needs) {
+			t.Fatalf("it needs %d bytes", needs)
+		}
+		c.HoldBudget(needs)
+		again := new(LongRead)
+		if ok := again.Work(&c, raw); ok != (again.Needs == 0) {
+			t.Fatalf("the work returned %t, and needs %d bytes", ok, again.Needs)
+		}
+		c.ReleaseBudget()
+		needs = again.Needs
+	}
+}

@@ -18,7 +18,7 @@ const (
 	cgroupInterval    = 5 * time.Second        // between reads of the container's limit, which take a dozen files
 
 	// Between two collections, the heap may always grow by minHeapGrowth bytes, or by that share of a small container.
-	minHeapGrowth, heapGrowthDivisor = 16 << 20, 16
+	minHeapGrowth, heapGrowthDivisor = 8 << 20, 16
 )
 
 // memoryUsage is the input of the Go runtime's soft memory limit, in bytes.

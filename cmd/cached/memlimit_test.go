@@ -16,8 +16,8 @@ func TestSoftLimit(t *testing.T) {
 	for u, want := range map[memoryUsage]int64{
 		{live: 10 * mb}: math.MaxInt64,
 		{limit: 1000 * mb, offHeap: 750 * mb, live: 10 * mb}:                     150 * mb,
-		{limit: 1000 * mb, offHeap: 2000 * mb, live: 10 * mb, overhead: 4 * mb}:  30 * mb,
-		{limit: 1000 * mb, offHeap: 750 * mb, live: 200 * mb}:                    216 * mb, // buffers
+		{limit: 1000 * mb, offHeap: 2000 * mb, live: 10 * mb, overhead: 4 * mb}:  22 * mb,
+		{limit: 1000 * mb, offHeap: 750 * mb, live: 200 * mb}:                    208 * mb, // buffers
 		{limit: 1000 * mb, offHeap: 750 * mb, live: 200 * mb, scanned: 100 * mb}: 250 * mb,
 		{limit: 256 * mb, offHeap: 128 * mb, live: 10 * mb}:                      80 * mb,
 		{limit: 64 * mb, offHeap: 16 * mb, live: 8 * mb, overhead: 4 * mb}:       16 * mb,

@@ -14,8 +14,8 @@ import (
 const (
 	minBufferBits = 9  // 512 B: the smallest buffer
 	maxBufferBits = 20 // 1 MB: the largest that is pooled; larger ones go to the garbage collector
-	// maxPooledBytes limits each size class. Reaching the total of 24 MB takes thousands of incomplete requests.
-	maxPooledBytes = 2 << 20
+	// maxPooledBytes limits each size class. Reaching the total of 12 MB takes thousands of incomplete requests.
+	maxPooledBytes = 1 << 20
 
 	minArgsBits   = 5       // 32 arguments: the shortest pooled list
 	maxArgsBits   = 11      // 2048 arguments (48 KB): the longest pooled list

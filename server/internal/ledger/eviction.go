@@ -6,12 +6,12 @@ import "time"
 //
 // Admission cannot prevent every excess: messages reach subscribers unasked, the size of a reply is only a guess, and
 // the keys grow. Above the hard mark the node pauses, which lets clients that read at full speed catch up. Only clients
-// that have not done so within slowAfter are disconnected. Above the limit or maxmemory-clients, any client is.
+// that have not done so within a fifth of --hold are disconnected. Above the limit or maxmemory-clients, any client is.
 //
 // The largest client goes first. One with CLIENT NO-EVICT goes only above the limit, and only if no other is left.
 
-// slowAfter is how long a client may keep a byte waiting before it counts as slow.
-const slowAfter = time.Second
+// slowAfter returns how long a client may keep a byte waiting before it counts as slow: a second by default.
+func (m *marks) slowAfter() time.Duration { return max(m.hold/5, minHold) }
 
 // Stalled evicts the client if it has made no progress for --hold, and others have lately had to ask for their turn.
 func (h *Holder) Stalled(d time.Duration) {
@@ -21,7 +21,7 @@ func (h *Holder) Stalled(d time.Duration) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.mu.queue) > 0 || l.mu.contendedAt != 0 && h.loop.now-l.mu.contendedAt < slowAfter {
+	if len(l.mu.queue) > 0 || l.mu.contendedAt != 0 && h.loop.now-l.mu.contendedAt < minHold {
 		l.evict(h)
 	}
 }
@@ -45,7 +45,7 @@ func (l *Ledger) evictExcess(m *marks, now time.Duration) {
 	}
 	l.free(used-l.lifted(m, m.Hard), func(h *Holder) bool {
 		since := time.Duration(h.slowSince.Load())
-		return unprotected(h) && since != 0 && now-since >= slowAfter
+		return unprotected(h) && since != 0 && now-since >= m.slowAfter()
 	})
 	if excess := used - l.lifted(m, m.Limit); !l.free(excess, unprotected) {
 		l.free(excess, func(*Holder) bool { return true })
@@ -96,7 +96,7 @@ func (l *Ledger) endStarvation(m *marks, now time.Duration) {
 			progressAt = l.mu.large.grantedAt
 		}
 		if h.had > m.Soft { // it keeps the others waiting too
-			patience = slowAfter
+			patience = m.slowAfter()
 		}
 		if now-max(progressAt, h.since) < patience {
 			continue

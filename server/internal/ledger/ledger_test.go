@@ -137,7 +137,7 @@ func TestLargeRequestTakesAllSpareMemory(t *testing.T) {
 	f := newFixture(t)
 	large := f.admitted(70 * mb)
 	large.Set(Usage{Requests: 70 * mb, Size: 70 * mb, SlowSince: f.now})
-	if f.pass(2 * slowAfter); large.Evicted() || f.loops[0].Paused() {
+	if f.pass(2 * time.Second); large.Evicted() || f.loops[0].Paused() {
 		t.Fatal("the request was admitted, but counts as an excess")
 	}
 	f.admitted(mb).Release()
@@ -157,7 +157,7 @@ func TestLargeReplyTakesAllSpareMemory(t *testing.T) {
 	f := newFixture(t)
 	c := f.client()
 	c.Set(Usage{Replies: 70 * mb, Size: 70 * mb, SlowSince: f.now})
-	if f.pass(2 * slowAfter); c.Evicted() || f.loops[0].Paused() {
+	if f.pass(2 * time.Second); c.Evicted() || f.loops[0].Paused() {
 		t.Error("the reply fits, but counts as an excess")
 	}
 }
@@ -200,7 +200,7 @@ func TestHardMarkPausesAndEvictsTheSlow(t *testing.T) {
 	if f.pass(0); !f.loops[0].Paused() || !f.Short() || slow.Evicted() {
 		t.Fatal("the node does not pause first")
 	}
-	if f.pass(slowAfter); !slow.Evicted() || fast.Evicted() || slowSmall.Evicted() {
+	if f.pass(time.Second); !slow.Evicted() || fast.Evicted() || slowSmall.Evicted() {
 		t.Fatal("the wrong clients are evicted")
 	}
 	slow.Release()
@@ -240,7 +240,7 @@ func TestReplicationEvictsNobody(t *testing.T) {
 	f := newFixture(t)
 	c := f.holding(mb, true)
 	f.state.Replication = 60 * mb
-	if f.pass(2 * slowAfter); !f.loops[0].Paused() || c.Evicted() || f.MayKeep(60*mb) || !f.MayKeep(mb) {
+	if f.pass(2 * time.Second); !f.loops[0].Paused() || c.Evicted() || f.MayKeep(60*mb) || !f.MayKeep(mb) {
 		t.Errorf("%+v", f.Stats())
 	}
 	if f.pass(f.state.Hold); f.loops[0].Paused() {

@@ -133,9 +133,10 @@ func (lp *Loop) Paused() bool { return lp.paused }
 // Waits reports whether anything on the node waits for memory, so that the loop must keep sampling.
 func (lp *Loop) Waits() bool { return lp.paused || lp.tight && lp.ledger.waiting.Load() > 0 }
 
-// Draining reports whether clients have so much to read that a pause of the links frees memory.
+// Draining reports whether memory will be freed while the links pause: clients have much to read, or long commands run.
 func (lp *Loop) Draining() bool {
-	return lp.ledger.bytes[Replies].Load() > lp.ledger.marks.Load().Soft/2
+	l := lp.ledger
+	return l.bytes[Replies].Load() > l.marks.Load().Soft/2 || l.bytes[Work].Load() > 0
 }
 
 // PoolBytes returns how much unused memory the buffer pool of each of that many event loops may keep.
@@ -151,3 +152,6 @@ func (lp *Loop) LargestValue() int { return int(min(lp.ledger.marks.Load().Large
 func (lp *Loop) Exhausted(n int) bool {
 	return lp.tight && lp.ledger.used()+int64(n) > lp.ledger.marks.Load().Spare
 }
+
+// Soft returns the soft mark.
+func (lp *Loop) Soft() int { return int(min(lp.ledger.marks.Load().Soft, math.MaxInt)) }

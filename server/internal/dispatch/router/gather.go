@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bufpool"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
@@ -52,14 +53,24 @@ func (g *gather) Requester(uint32) request.ID { return g.sink.Requester(g.tag) }
 // SharesID reports whether all sub-requests carry one write ID; see request.SharesID.
 func (g *gather) SharesID() bool { return g.id.Origin != 0 || request.SharesID(g.sink) }
 
-func (g *gather) Complete(part uint32, reply []byte) {
+func (g *gather) Complete(part uint32, reply []byte) { g.complete(part, reply, false) }
+
+// CompleteZeroCopy implements request.ZeroCopySink, with one copy instead of two.
+func (g *gather) CompleteZeroCopy(part uint32, reply *longcopy.Borrowed) {
+	g.complete(part, reply.AppendTo(g.router.req.Buffers.Get(reply.Len())), true)
+}
+
+// complete keeps reply itself if it is owned, and otherwise a copy.
+func (g *gather) complete(part uint32, reply []byte, owned bool) {
 	if g.row.Route == command.AllPrimaries {
 		reply = g.cutSkipped(reply)
 	}
 	if len(reply) >= notablePart {
 		reply = g.chargePart(reply)
 	}
-	g.parts[part] = g.router.req.Buffers.Append(nil, reply)
+	if g.parts[part] = reply; !owned {
+		g.parts[part] = g.router.req.Buffers.Append(nil, reply)
+	}
 	if g.remaining--; g.remaining > 0 {
 		return
 	}

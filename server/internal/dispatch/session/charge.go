@@ -44,11 +44,22 @@ func (s *Session) expectedBytes() int {
 	if why := s.parked.Why; why != wait.None && why != wait.Memory && why != wait.Paced && why != wait.Paused {
 		replies++
 	}
-	n := replies*int(s.out.replySize) - s.out.bytes
+	n := replies*s.expectedReply() - s.out.bytes
 	if n < ledger.Unit || s.row != nil && s.row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 {
 		return 0
 	}
 	return n
+}
+
+// presumedList is the size in bytes presumed for a list of all keys, if the soft mark is that high.
+const presumedList = 16 << 20
+
+// expectedReply returns the probable size of the reply to the last command.
+func (s *Session) expectedReply() int {
+	if s.mem.listsKeys && s.row != nil && s.row.Route == command.AllPrimaries {
+		return min(presumedList, s.mgr.req.Memory.Soft())
+	}
+	return int(s.out.replySize)
 }
 
 func (s *Session) chargeSteps() int32 {
@@ -69,6 +80,9 @@ func (s *Session) charge() {
 	u.Promised = s.expectedBytes() + max(0, m.input-u.Requests) + max(0, s.flow.raisedLimit-u.Replies)
 	if _, staged := s.long.value.(*executor.PreSend); staged {
 		u.Staged = s.long.value.Received()
+	}
+	if s.out.replySize >= ledger.Unit && u.Replies > 0 {
+		mgr.largeReplyAt[s.row] = mgr.loop.Mono()
 	}
 	s.noteSlowness()
 	u.SlowSince = m.slowSince
@@ -109,9 +123,6 @@ func (mgr *Manager) Settle() {
 // the function that a subscriber calls when it is done with the body.
 func (mgr *Manager) shareMessage(body []byte) (release func()) {
 	id := &body[0]
-	if mgr.messages == nil {
-		mgr.messages = map[*byte]int{}
-	}
 	if mgr.messages[id]++; mgr.messages[id] == 1 {
 		mgr.req.Memory.Add(ledger.Shared, len(body))
 	}

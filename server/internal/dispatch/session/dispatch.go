@@ -67,6 +67,7 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 			return delay{why: why}
 		}
 	}
+	s.mem.listsKeys = row.Route == command.AllPrimaries && row.Has(command.ReadOnly) && row.IsSlow(args)
 	if mgr.req.Memory.Tight() {
 		if why := s.awaitTurn(row, len(args), raw); why != wait.None {
 			return delay{why: why}

@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
@@ -49,9 +50,10 @@ type Manager struct {
 
 	monitors monitorList
 
-	peers     []*Peer
-	unsettled []*Session    // sessions that were charged for output which the batch may yet write
-	messages  map[*byte]int // how many subscribers wait for each large message; see shareMessage
+	peers        []*Peer
+	largeReplyAt map[*command.Row]time.Duration // monotonic
+	unsettled    []*Session                     // sessions that were charged for output which the batch may yet write
+	messages     map[*byte]int                  // how many subscribers wait for each large message; see shareMessage
 
 	readyBacklogs []*Session // sessions whose backlogs are scheduled
 	spareBacklogs []*backlog

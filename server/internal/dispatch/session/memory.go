@@ -28,6 +28,7 @@ type clientMemory struct {
 	steps  int32          // its size at the last charge, in chargeSteps
 
 	awaitsInput bool // reading has stopped until the ledger admits the request
+	listsKeys   bool // the last command is one like KEYS, which all primaries answer at once and at length
 	unsettled   bool // in Manager.unsettled
 	input       int  // bytes granted for the request or transaction that is arriving
 
@@ -84,6 +85,15 @@ func (s *Session) pollMemory() {
 // presumedElement is the reply size in bytes presumed for each argument of a read, so that a long MGET is never small.
 const presumedElement = 2 << 10
 
+// unprovenReply is the replySize, in bytes, below which a client has shown that its replies are small.
+const unprovenReply = presumedReply / 4
+
+// hadLargeReply reports whether a command has had a large reply on this loop within the last second.
+func (mgr *Manager) hadLargeReply(row *command.Row) bool {
+	at, ok := mgr.largeReplyAt[row]
+	return ok && mgr.loop.Mono()-at < time.Second
+}
+
 // awaitTurn returns why a command must wait for memory, or wait.None. Call it only while the ledger is tight.
 func (s *Session) awaitTurn(row *command.Row, args int, raw []byte) wait.Reason {
 	if !s.takesMemory(row) || s.hasMemory(raw) {
@@ -92,9 +102,12 @@ func (s *Session) awaitTurn(row *command.Row, args int, raw []byte) wait.Reason 
 	if s.mgr.req.Memory.Paused() {
 		return wait.Paced
 	}
-	reply := int(s.out.replySize)
+	reply := s.expectedReply()
 	if row.Has(command.ReadOnly) {
 		reply = max(reply, args*presumedElement)
+	}
+	if reply >= unprovenReply && s.mgr.hadLargeReply(row) {
+		reply = max(reply, ledger.Unit)
 	}
 	if small := reply < ledger.Unit && s.out.bytes+s.expectedBytes() < ledger.Unit; small || s.acquire(reply, 0) {
 		return wait.None

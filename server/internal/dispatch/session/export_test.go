@@ -53,8 +53,6 @@ func (s *Session) LowerFence() {
 
 const ErrNoMemoryReply = errNoMemoryReply
 
-const MaxAbandonedWait = maxAbandonedWait
-
 // FillSurgeWindow makes pipelined transactions wait for their turn, until release is called on the loop.
 func (mgr *Manager) FillSurgeWindow() (release func()) {
 	add := func(sign int) {
@@ -70,4 +68,4 @@ func (mgr *Manager) Surge() (inFlight, waiting int) {
 	return mgr.surge.inFlight, mgr.req.Queue.Len(wait.Turn)
 }
 
-func (mgr *Manager) CheckTurnsAfter(d time.Duration) { mgr.checkTurns(mgr.loop.Mono() + d) }
+func (mgr *Manager) CheckTurns() { mgr.checkTurns(mgr.loop.Mono()) }

@@ -150,8 +150,13 @@ func (h *hangup) noteEnd(unread bool) {
 	if !s.out.empty() {
 		h.endEpoch = s.out.inFlight.Epoch
 		h.gaveUp = h.endAt-s.out.headSince >= minClientTimeout || s.subs.tracks()
-		h.timedOut = !unread && s.mgr.loop.Now()-s.flow.active >= minSilence.Milliseconds()
+		h.timedOut = !unread && h.silence() >= minSilence
 	}
+}
+
+// silence returns the time since the client's last input.
+func (h *hangup) silence() time.Duration {
+	return time.Duration(h.s.mgr.loop.Now()-h.s.flow.active) * time.Millisecond
 }
 
 // closeIfDone closes the connection after EOF, once every command is answered.

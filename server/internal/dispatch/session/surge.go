@@ -15,7 +15,7 @@ import (
 // that is not pipelined needs no turn, since its connection waits for it.
 //
 // Clients that time out and reconnect escape that pressure, and leave their work behind. As the last resort, such a
-// pipeline is dropped if its turn takes long. That of a client which closes without waiting for replies always runs.
+// pipeline is dropped if it waits for long. That of a client which closes without waiting for replies always runs.
 
 const (
 	// surgeDelay is the latency that the window aims at, and the interval at which it adapts.
@@ -30,7 +30,8 @@ const (
 	// minSilence is how long a client must have sent nothing before its hangup shows that it was waiting for replies.
 	// It exceeds minClientTimeout, because an overloaded node is late in noticing a hangup.
 	minSilence = 250 * time.Millisecond
-	// maxAbandonedWait is how long the pipeline of a client that has timed out may wait for its turn.
+	// maxAbandonedWait is how long after its last input a client that has timed out may still wait for turns. It does
+	// not restart at each turn, since a pipeline may need one per transaction.
 	maxAbandonedWait = time.Second
 )
 
@@ -86,9 +87,6 @@ func (b *backlog) mustAwaitTurn() bool {
 	}
 	mgr.surge.adapt(mgr.loop.Mono(), mgr.shared.Loops)
 	if first := wait.First[*backlog](&mgr.req.Queue, wait.Turn); mgr.surging() || first != nil && first != b {
-		if b.waiting.Why != wait.Turn {
-			b.waiting.Since = mgr.loop.Mono()
-		}
 		return true
 	}
 	if b.waiting.Why == wait.Turn {
@@ -140,7 +138,7 @@ func (mgr *Manager) checkTurns(now time.Duration) {
 	mgr.surge.adapt(now, mgr.shared.Loops)
 	for _, b := range wait.Owners[*backlog](&mgr.req.Queue, wait.Turn) {
 		h := &b.s.hangup
-		if !h.timedOut || b.Len() == 0 || now-b.waiting.Since < maxAbandonedWait {
+		if !h.timedOut || b.Len() == 0 || h.silence() < maxAbandonedWait {
 			continue
 		}
 		if first := b.Entries()[0].Pos; h.presenceAt(first) == router.Absent {

@@ -48,10 +48,10 @@ func TestSurge(t *testing.T) {
 	other.WantReply(":1|")
 	other.Want("GET "+nodetest.KeyOn(0, 2, "patient"), "$-1|")
 	impatient := send("impatient")
-	nodetest.OnSessions(t, nd, func(s *session.Session) { s.Backdate(time.Hour) })
+	nodetest.OnSessions(t, nd, func(s *session.Session) { s.Backdate(2 * time.Hour) })
 	impatient.Conn.Close()
 	await("the abandoned pipeline to be dropped", func(_, waiting int) bool {
-		l.Sessions.CheckTurnsAfter(session.MaxAbandonedWait)
+		l.Sessions.CheckTurns()
 		return waiting == queued-1
 	})
 

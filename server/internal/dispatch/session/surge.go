@@ -22,8 +22,8 @@ const (
 	surgeDelay = 200 * time.Millisecond
 	// surgeStall is how long no transaction must complete before those in flight count as stuck.
 	surgeStall = time.Second
-	// The bounds of the window, in transactions. The event loops share the lower one, which fills a few group commits.
-	minSurgeWindow, maxSurgeWindow = 1 << 10, 1 << 16
+	// The bounds of the window, in transactions. The event loops share the lower one, which fills a group commit.
+	minSurgeWindow, maxSurgeWindow = 1 << 8, 1 << 16
 	// surgeBacklogs is how many backlogs a node may have before the window applies. So few limit themselves, and the
 	// window would only make their group commits smaller, which costs CPU time.
 	surgeBacklogs = 128
@@ -64,9 +64,11 @@ func (w *surgeWindow) adapt(now time.Duration, loops int) {
 	w.size, w.completed, w.adaptedAt = min(max(w.size, minSurgeWindow/max(1, loops), 1), maxSurgeWindow), 0, now
 }
 
-// surging reports whether pipelined transactions must wait.
-func (mgr *Manager) surging() bool {
-	return mgr.surge.full() && mgr.shared.backlogs.Load() > surgeBacklogs
+// windowIsFull reports whether the window has no capacity for the backlog. A client that has timed out does not limit
+// itself, however few backlogs there are.
+func (b *backlog) windowIsFull() bool {
+	mgr := b.s.mgr
+	return mgr.surge.full() && (mgr.shared.backlogs.Load() > surgeBacklogs || b.s.hangup.timedOut)
 }
 
 // windowShare is what a backlog holds of the surgeWindow.
@@ -86,7 +88,7 @@ func (b *backlog) mustAwaitTurn() bool {
 		b.returnShare()
 	}
 	mgr.surge.adapt(mgr.loop.Mono(), mgr.shared.Loops)
-	if first := wait.First[*backlog](&mgr.req.Queue, wait.Turn); mgr.surging() || first != nil && first != b {
+	if first := wait.First[*backlog](&mgr.req.Queue, wait.Turn); b.windowIsFull() || first != nil && first != b {
 		return true
 	}
 	if b.waiting.Why == wait.Turn {
@@ -124,7 +126,9 @@ func (b *backlog) returnShare() {
 }
 
 // hasTurn reports whether a backlog waits for the window, although that has capacity.
-func (mgr *Manager) hasTurn() bool { return mgr.req.Queue.Len(wait.Turn) > 0 && !mgr.surging() }
+func (mgr *Manager) hasTurn() bool {
+	return mgr.req.Queue.Len(wait.Turn) > 0 && !wait.First[*backlog](&mgr.req.Queue, wait.Turn).windowIsFull()
+}
 
 // giveTurns drains the backlogs that wait for the window, oldest first, until it is full.
 func (mgr *Manager) giveTurns() {

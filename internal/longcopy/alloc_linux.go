@@ -15,3 +15,12 @@ func hugePages(b []byte) {
 		_ = syscall.Madvise(b[at:at+aligned], syscall.MADV_HUGEPAGE)
 	}
 }
+
+// dropPages frees the pages that lie wholly within b. After an error, they stay until b is collected.
+func dropPages(b []byte) {
+	page := syscall.Getpagesize()
+	at := int(-uintptr(unsafe.Pointer(&b[0])) & uintptr(page-1))
+	if aligned := (len(b) - at) &^ (page - 1); aligned > 0 {
+		_ = syscall.Madvise(b[at:at+aligned], syscall.MADV_DONTNEED)
+	}
+}

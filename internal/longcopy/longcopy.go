@@ -78,3 +78,24 @@ func GrowAhead(b []byte) []byte {
 	}
 	return Append(Alloc(2*cap(b)), b)
 }
+
+// minDiscarded is the size in bytes from which returning a buffer to the operating system is worth the page faults.
+const minDiscarded = 4 << 20
+
+// Discard returns the memory of a large b to the operating system now, and not only after a garbage collection. The
+// contents of b are undefined afterwards.
+func Discard(b []byte) {
+	if len(b) >= minDiscarded {
+		dropPages(b)
+	}
+}
+
+// Move is Copy followed by Discard of src, but never has much of the data in memory twice. dst must be as long as src,
+// and must not overlap it.
+func Move(dst, src []byte) {
+	for at := 0; at < len(src); at += minDiscarded {
+		part := src[at:min(at+minDiscarded, len(src))]
+		Copy(dst[at:], part)
+		Discard(part)
+	}
+}

@@ -14,6 +14,28 @@ import (
 type Writer struct {
 	B     []byte
 	Proto int
+	Meter Meter // nil lets B grow without limit
+}
+
+// Meter decides whether a long reply may grow. A Writer asks it before each string that takes B beyond 1 MB, and omits
+// the string if the Meter refuses. Whoever sets the Meter must then discard the reply.
+type Meter interface {
+	// Reserve returns b or a copy of it to which n bytes may be appended, or b and false.
+	Reserve(b []byte, n int) (_ []byte, ok bool)
+}
+
+// meteredLen is the length of B in bytes from which a Writer asks its Meter.
+const meteredLen = 1 << 20
+
+// Admits reports whether n more bytes may be appended to B.
+func (w *Writer) Admits(n int) bool { return len(w.B)+n <= meteredLen || w.askMeter(n) }
+
+func (w *Writer) askMeter(n int) (ok bool) {
+	if w.Meter == nil {
+		return true
+	}
+	w.B, ok = w.Meter.Reserve(w.B, n)
+	return ok
 }
 
 // OK writes +OK.
@@ -43,7 +65,9 @@ func (w *Writer) Int(n int64) { w.B = redcon.AppendInt(w.B, n) }
 
 // Bulk writes a bulk string. A nil b is an empty string, not a null.
 func (w *Writer) Bulk(b []byte) {
-	w.B = append(longcopy.Append(appendHeader(w.B, '$', len(b)), b), '\r', '\n')
+	if w.Admits(len(b)) {
+		w.B = append(longcopy.Append(appendHeader(w.B, '$', len(b)), b), '\r', '\n')
+	}
 }
 
 // AppendCommand appends args as an array of bulk strings, which is the encoding of a request.
@@ -60,12 +84,18 @@ func AppendCommand(dst []byte, args [][]byte) []byte {
 func (w *Writer) BulkHead(n int) { w.header('$', n) }
 
 // BulkString is [Writer.Bulk] for a string.
-func (w *Writer) BulkString(s string) { w.B = redcon.AppendBulkString(w.B, s) }
+func (w *Writer) BulkString(s string) {
+	if w.Admits(len(s)) {
+		w.B = redcon.AppendBulkString(w.B, s)
+	}
+}
 
 // BulkInt writes n in decimal as a string.
 func (w *Writer) BulkInt(n int64) {
 	var buf [20]byte // the longest int64: a sign and 19 digits
-	w.B = redcon.AppendBulk(w.B, strconv.AppendInt(buf[:0], n, 10))
+	if w.Admits(len(buf)) {
+		w.B = redcon.AppendBulk(w.B, strconv.AppendInt(buf[:0], n, 10))
+	}
 }
 
 // Null writes a null, which in RESP2 is a null bulk string.

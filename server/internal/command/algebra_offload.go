@@ -11,7 +11,10 @@ import (
 // copyForOffload reserves a worker and copies the sources, whose keys start at argument first. It returns false if the
 // operation should run inline.
 func (o *operation) copyForOffload(c *Ctx, first int) bool {
-	if !o.worthCopying(first, c.TryOffload) {
+	tryOffload := func(elements, first, end int) bool { // inline work needs no memory for a copy
+		return elements >= OffloadThreshold && c.ReplyFits(keyBytes(c, first, end)) && c.TryOffload(elements, first, end)
+	}
+	if !o.worthCopying(first, tryOffload) {
 		return false
 	}
 	if !c.WillRestart() {

@@ -37,6 +37,7 @@ type Env struct {
 	MayRestart     func() bool // reports whether a long write may restart as a transaction: see sliced.go
 	SkipHints      func() bool // reports whether all nodes know the effects of a sliced LREM
 	Pause          func() bool // called between slices, without latches; false means that a rollback follows
+	ReplyCopies    func() int  // returns how often the current reply will be in memory on its way; nil means once
 
 	// Blocking commands.
 	Waiters       *Waiters      // the node's blocked commands; if nil, no command blocks
@@ -101,6 +102,7 @@ type Ctx struct {
 	script     *scriptRun // nil until the first script runs
 	txnScripts txnScriptState
 
+	reply        replyState
 	random       randomReply
 	eff          effectState
 	wait         waitState

@@ -90,7 +90,9 @@ func keyDump(c *Ctx) {
 		return
 	}
 	at := len(c.Out.B)
-	growReply(c, it.Size())
+	if !growReply(c, it.Size()) {
+		return
+	}
 	c.Out.B = rdb.AppendFooter(c.Table.appendValue(c.Out.B, it), at)
 	c.Out.InsertBulk(at)
 }

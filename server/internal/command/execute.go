@@ -108,7 +108,20 @@ func (c *Ctx) invoke(row *Row) {
 	default:
 		fn = row.PartFn
 	}
-	fn(c)
+	start := len(c.Out.B)
+	if c.mode != modeTransaction {
+		c.reply.base = start
+	}
+	if c.isMetered(row) {
+		c.Out.Meter = (*replyMeter)(c)
+		fn(c)
+		c.Out.Meter = nil
+	} else {
+		fn(c)
+	}
+	if c.reply.long {
+		c.endReply(start)
+	}
 }
 
 // runHandler invokes the handler, and records undo information if c.UndoLog is set. If a single-key command changed its

@@ -37,7 +37,7 @@ func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) 
 	case locked:
 		replyInSlices(c, r, size, write)
 		return true
-	case !reserveIncremental(c, int64(size)):
+	case !reserveIncremental(c, min(int64(size), max(c.spareForReply(), minRefusedReply))):
 		return false
 	}
 	r = r.WithKey(bytes.Clone(r.Key()))
@@ -51,9 +51,12 @@ func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) 
 			return false, false
 		}
 		if c.Out.B == nil { // allocate once, to avoid long copies
-			c.Out.B = longcopy.Alloc(size)
+			c.Out.B, c.Out.Meter = c.allocReply(size), (*replyMeter)(c)
 		}
-		return write(c, it), true
+		if done = write(c, it) || !c.Out.Admits(0); done {
+			c.endReply(0)
+		}
+		return done, true
 	}
 	return true
 }
@@ -61,13 +64,15 @@ func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) 
 // replyInSlices writes a reply of about size bytes under the slot lock of r, and releases the latches after each step.
 func replyInSlices(c *Ctx, r store.Ref, size int, write func(c *Ctx, it store.Item) (done bool)) {
 	own := c.Fork(nil) // write expects its reply to begin the buffer
-	c.Unlatched(func() { own.Out.B = longcopy.Alloc(size) })
+	c.Unlatched(func() { own.Out.B, own.Out.Meter = longcopy.Alloc(size), c.Out.Meter })
 	for !write(&own, c.KS.Lookup(r, c.Now, store.Expired)) {
-		if !pauseUnlatched(c) {
+		if !own.Out.Admits(0) || !pauseUnlatched(c) {
 			return
 		}
 	}
-	c.Unlatched(func() { c.Out.B = longcopy.Append(c.Out.B, own.Out.B) })
+	if c.Out.Admits(len(own.Out.B)) {
+		c.Unlatched(func() { c.Out.B = longcopy.Append(c.Out.B, own.Out.B) })
+	}
 }
 
 // reserveIncremental is admit for an incremental reply.
@@ -88,7 +93,10 @@ func (j *Job) IsIncremental() bool { return j.step != nil }
 func (j *Job) Step(c *Ctx) (done, ok bool) { return j.step(c) }
 
 // Close must be called after the last Step. The caller must hold no latch.
-func (j *Job) Close(c *Ctx) { j.versions.release(c.KS) }
+func (j *Job) Close(c *Ctx) {
+	j.versions.release(c.KS)
+	c.releaseReply()
+}
 
 // Budget returns the bytes that the job holds of the WorkBudget, or waits for.
 func (j *Job) Budget() int64 { return j.budget }

@@ -40,6 +40,8 @@ type LongRead struct {
 	bytes int // of all values
 
 	Needs int64 // set if Work has run out of budget: the bytes with which to try again
+
+	NoMemory bool // the values and the reply do not both fit into the node's free memory
 }
 
 type slotRead struct {
@@ -140,9 +142,13 @@ func (l *LongRead) refresh(c *Ctx, slot uint16, worker bool) bool {
 		}
 		if !it.Exists() || it.Type() != store.TypeString {
 			out.Null()
-		} else if out.Bulk(it.Value()); c.Table.IsLongReply(others + len(out.B)) {
+			continue
+		}
+		size := others + len(out.B) + it.Len()
+		if l.NoMemory = !c.ReplyFits(2 * size); l.NoMemory || c.Table.IsLongReply(size) {
 			return false
 		}
+		out.Bulk(it.Value())
 	}
 	s.values, s.valid, l.bytes = out.B, true, others+len(out.B)
 	return true

@@ -74,13 +74,17 @@ func reserveOffload(c *Ctx, elements, first, end int) bool {
 	if !worthOffloading(c, elements) {
 		return false
 	}
-	n := int64(elements) * elementOverhead
+	return c.admit(int64(elements)*elementOverhead + 2*int64(keyBytes(c, first, end)))
+}
+
+// keyBytes returns the total size of the keys c.Args[first:end].
+func keyBytes(c *Ctx, first, end int) (n int) {
 	for i := first; i < end; i++ {
 		if it := c.KS.Lookup(c.Ref(i), c.Now, store.Expired); it.Exists() {
-			n += 2 * int64(it.Size())
+			n += it.Size()
 		}
 	}
-	return c.admit(n)
+	return n
 }
 
 func worthOffloading(c *Ctx, elements int) bool {
@@ -115,7 +119,15 @@ func (c *Ctx) TakeJob() *Job {
 func (c *Ctx) RunJob(job *Job) {
 	c.budgetHeld = job.budget
 	defer c.ReleaseBudget()
+	if job.write {
+		job.do(c)
+		return
+	}
+	start := len(c.Out.B)
+	c.Out.Meter, c.reply.copied = (*replyMeter)(c), true
 	job.do(c)
+	c.Out.Meter = nil
+	c.endReply(start)
 }
 
 // textArena holds copies of collection elements.

@@ -51,6 +51,9 @@ func endRandomReply(c *Ctx) {
 		c.Out.Error(errCountRepeats)
 		return
 	}
+	if !c.Out.Admits(d.bytes) {
+		return
+	}
 	end := len(c.Out.B)
 	c.Out.B = slices.Grow(c.Out.B, d.bytes)[:end+d.bytes]
 	to := len(c.Out.B)

@@ -355,18 +355,21 @@ func keysPart(c *Ctx) {
 // tryKeysPart collects the matching keys. If the memory budget runs out, it returns false without replying.
 func tryKeysPart(c *Ctx) bool {
 	w := slotWalk{c: c, list: newKeyList(c.Args[1], nil)}
-	l := &w.list
-	for slot := nextSlot(c, 0); slot < store.Slots; slot = nextSlot(c, slot+1) {
+	l, start := &w.list, len(c.Out.B)
+	l.body = c.Out
+	for slot := nextSlot(c, 0); slot < store.Slots && l.body.Admits(0); slot = nextSlot(c, slot+1) {
 		size, before := len(l.body.B), l.keys
 		w.walk(uint16(slot), 0, math.MaxInt)
 		if !w.resultValid(slot) {
 			l.body.B, l.keys = l.body.B[:size], before
 		}
 		if !growBudget(c, replyCopies*len(l.body.B)) {
+			c.Out.B = l.body.B[:start]
+			c.releaseReply()
 			return false
 		}
 	}
-	c.Out.Array(l.keys)
-	c.Out.Raw(l.body.B)
+	c.Out.B = l.body.B
+	c.Out.InsertArray(start, l.keys)
 	return true
 }

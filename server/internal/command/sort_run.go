@@ -145,6 +145,13 @@ func (s *sorter) run(c *Ctx) {
 		return
 	}
 	if size > 0 {
+		copied := size
+		if s.unsorted && it.Type() != store.TypeSet {
+			copied = end - first
+		}
+		if rejectCopy(c, it.Size()/size*copied) {
+			return
+		}
 		first, end = s.load(it, size, first, end)
 	}
 	if s.byGiven && !s.unsorted {

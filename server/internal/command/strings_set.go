@@ -239,15 +239,19 @@ func stringMget(c *Ctx) {
 // preallocThreshold is the size in bytes from which a reply is allocated at once, to avoid repeated copies.
 const preallocThreshold = 1 << 20
 
-// growReply preallocates n more bytes of output, if n is large.
-func growReply(c *Ctx, n int) {
+// growReply preallocates n more bytes of output, if n is large. It returns false if they do not fit.
+func growReply(c *Ctx, n int) bool {
 	const header = 64 // bytes of framing
+	if !c.Out.Admits(n + header) {
+		return false
+	}
 	if n > preallocThreshold {
 		c.Out.B = slices.Grow(c.Out.B, n+header)
 	}
+	return true
 }
 
-// growForAll preallocates output for the values of c.Args[i:]. It returns false after rejecting too many repeats.
+// growForAll preallocates output for the values of c.Args[i:]. It returns false if the reply is refused.
 func growForAll(c *Ctx, i int, guard *repeatGuard) bool {
 	const header = 16 // bytes of framing per value
 	n := 0
@@ -257,8 +261,7 @@ func growForAll(c *Ctx, i int, guard *repeatGuard) bool {
 	if n > c.Table.Limits.LongReply && guard.reject(&c.Out, c.Args[1:], c.stringSize) {
 		return false
 	}
-	growReply(c, n)
-	return true
+	return growReply(c, n)
 }
 
 func stringMset(c *Ctx) {

@@ -8,7 +8,7 @@ import "time"
 // could still be resident when keys or the next request need their memory. The ledger therefore treats the fall from
 // its peak as garbage, and has it collected once it takes half of the free memory. Ordinary traffic never does.
 //
-// The methods of this file need l.mu.
+// The unexported methods of this file need l.mu.
 
 // collectInterval is the least time between collections that no request waits for.
 const collectInterval = time.Second
@@ -39,6 +39,13 @@ func (l *Ledger) garbageLeaves(free int64) bool {
 	}
 	l.collect()
 	return false
+}
+
+// CollectFor starts a collection if the garbage is in the way of n bytes that are about to be allocated.
+func (l *Ledger) CollectFor(n int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.garbageLeaves(l.Headroom() - n)
 }
 
 func (l *Ledger) collect() {

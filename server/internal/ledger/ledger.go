@@ -166,6 +166,12 @@ func (l *Ledger) MayKeep(n int) bool { return int64(n) <= l.marks.Load().Soft/2 
 // Free returns how many more bytes fit beside the keys. It may be negative.
 func (l *Ledger) Free() int64 { return l.marks.Load().Spare - l.committed() }
 
+// Headroom is like Free, but leaves out what is only promised or estimated, which includes the budget of long commands.
+func (l *Ledger) Headroom() int64 { return l.marks.Load().Spare - l.used() + l.bytes[Work].Load() }
+
+// Resample takes a [Sample] ahead of time. The caller must be an event loop that holds no lock.
+func (l *Ledger) Resample() { l.sample() }
+
 // WorkBudget returns how many bytes long commands may use together. They keep a share however busy the clients are.
 func (l *Ledger) WorkBudget() int64 {
 	const leastShareDivisor, most = 4, 4 << 30

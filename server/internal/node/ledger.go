@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/sizing"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
@@ -40,6 +41,9 @@ func (s *Server) collectGarbage(done func()) {
 
 // MaxFootprint implements command.Node. It leaves the clients what the ledger has in a full cache at least.
 func (n *node) MaxFootprint() int64 { return sizing.MaxFootprint(n.settings.Load().Memory) }
+
+// ReplyMemory lets commands limit their replies to the free memory.
+func (n *node) ReplyMemory() *command.ReplyMemory { return &n.replies }
 
 // settleMemory charges what a batch has left in the loop's buffers, after its writes.
 func (l *loop) settleMemory() {

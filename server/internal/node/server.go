@@ -166,6 +166,7 @@ type Server struct {
 	replicator    *replicator.Replicator
 	memory        *maxmemory.Manager
 	ledger        *ledger.Ledger
+	replies       command.ReplyMemory
 	sessions      session.Shared
 	ownership     ownership.Manager
 	proxy         proxy.Shared
@@ -226,6 +227,7 @@ func New(opt Options) (*Server, error) {
 	s.settings.Store(&opt.Settings)
 	s.limitOverhead()
 	s.ledger = s.newLedger()
+	s.replies.Ledger = s.ledger
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.sessions.Context, s.sessions.Logger, s.sessions.Table, s.sessions.Replicator, s.sessions.Settings = s.ctx, s.log, opt.Table, s.replicator, &s.settings
 	s.sessions.Loops, s.sessions.Files, s.sessions.LeaseUntil = opt.Loops, openFileLimit(), opt.Cluster.LeaseUntil

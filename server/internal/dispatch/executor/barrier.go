@@ -156,11 +156,7 @@ func (e *Executor) deliverZeroCopy(sink request.ReplySink, tag uint32, reply *lo
 
 // deliver sends the reply of a command that finished asynchronously, now or when the barrier opens.
 func (e *Executor) deliver(sink request.ReplySink, tag uint32, reply []byte) {
-	if e.needsAcksOfMany(nil) {
-		e.HoldReply(sink, tag, reply)
-		return
-	}
-	sink.Complete(tag, reply)
+	e.handOver(sink, tag, reply, e.needsAcksOfMany(nil))
 }
 
 // HeldReplyBytes returns the size of the replies that are stored in barriers.

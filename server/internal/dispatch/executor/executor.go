@@ -184,12 +184,16 @@ const noSubscribersReply = ":0\r\n"
 // completeOrHold delivers the reply b, now or (if held) when the barrier opens, and then reuses b as scratch space.
 func (e *Executor) completeOrHold(sink request.ReplySink, tag uint32, b []byte, held bool) {
 	e.out = nil // the sink may run commands of its own
+	if cap(b) > maxKeptReply {
+		e.handOver(sink, tag, b, held)
+		return
+	}
 	if held {
 		e.HoldReply(sink, tag, b)
 	} else {
 		sink.Complete(tag, b)
 	}
-	if e.out == nil && cap(b) <= maxKeptReply {
+	if e.out == nil {
 		e.out = b
 	}
 }

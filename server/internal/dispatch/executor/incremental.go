@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -104,9 +105,13 @@ func (e *Executor) deliverRead(rd *incrementalRead) {
 	case !rd.ctx.Row.OneKey() || !e.view.Local(slot):
 		e.deliver(sink, tag, rd.ctx.Out.B)
 	case e.view.Replicated(slot) && e.NeedsAcks(slot):
-		e.HoldReply(sink, tag, rd.ctx.Out.B)
+		if !rd.ctx.ReplyFits(2 * len(rd.ctx.Out.B)) { // the barrier copies it
+			longcopy.Discard(rd.ctx.Out.B)
+			rd.ctx.Out.B = request.ErrorReply(request.ErrNoMemoryForReply)
+		}
+		e.handOver(sink, tag, rd.ctx.Out.B, true)
 	default:
-		request.CompleteImmutable(sink, tag, rd.ctx.Out.B)
+		e.handOver(sink, tag, rd.ctx.Out.B, false)
 	}
 }
 

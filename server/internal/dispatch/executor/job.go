@@ -77,6 +77,9 @@ func (j *job) post(fn func()) { j.exec.loop.PostWait(j.exec.shared.Context, fn) 
 // end releases the job's permit and budget, and wakes the requests that wait for them.
 func (j *job) end() {
 	j.ctx.ReleaseBudget()
+	if len(j.ctx.Out.B) > maxKeptReply { // the reply must not count as working memory too
+		j.exec.shared.Ledger.Resample()
+	}
 	j.exec.shared.Tasks[j.kind].Add(-1)
 	j.exec.req.Wake = j.exec.req.Wake || !j.locked
 }

@@ -43,6 +43,8 @@ func (e *Executor) runLongRead(r request.Request, bytes int64) {
 			e.runLongRead(l.r, l.read.Needs)
 		case ok && e.view.Map == m && l.read.Validate(&l.ctx):
 			e.deliver(l, l.r.Tag, []byte("+OK\r\n"))
+		case l.read.NoMemory:
+			request.Fail(l.ReplySink, l.r.Tag, request.ErrNoMemoryForReply)
 		default:
 			e.AbandonLongRead(&l.r)
 		}

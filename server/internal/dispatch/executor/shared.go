@@ -12,6 +12,7 @@
 //	offload.go        a worker does the expensive part
 //	slow.go           a worker runs all of it
 //	presend.go        a large argument is sent to the replicas first
+//	longreply.go    a long reply is sent without a copy
 //	multislot.go    a multi-slot write must run as a transaction
 package executor
 
@@ -96,6 +97,7 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 
 	env.Dedup, env.Owned, env.MemberRan = e.dedup, e.view.Owned, e.recordMember
 	env.ReserveOffload, env.StampOf, env.Scripts, env.Serves = e.admit, sh.Ownership.Replicator.StampOf, sh.Scripts, e.scriptMayAccess
+	env.ReplyCopies = e.replyCopies
 	env.MayRestart = func() bool { return sh.Level() >= feature.Scripts }
 	env.SkipHints = func() bool { return sh.Level() >= feature.OneRound }
 	e.Ctx = command.NewCtx(env)

@@ -130,6 +130,10 @@ func (l *Link) collect(h bus.Header, begun []byte) bus.Sink {
 }
 
 func (r *longReply) Add(p []byte, last bool) error {
+	if r.buf != nil && !r.keepsFitting() {
+		r.Drop()
+		r.buf = nil
+	}
 	if r.buf != nil {
 		r.buf.Add(p)
 		r.setCharge(r.buf.Received())
@@ -154,6 +158,16 @@ func (r *longReply) Add(p []byte, last bool) error {
 	r.link.proxy.Finish(sink, tag, id, nil)
 	request.CompleteZeroCopy(sink, tag, r.buf.Borrow(nil, nil))
 	return nil
+}
+
+// keepsFitting reports whether the rest of the reply to a read still fits, now that other replies arrive too.
+func (r *longReply) keepsFitting() bool {
+	const leastChecked = 4 << 20
+	if r.h.Bytes <= leastChecked || !r.link.proxy.req.Memory.Exhausted(int(r.h.Bytes)-r.buf.Received()) {
+		return true
+	}
+	f, err := r.link.callOf(&r.h)
+	return err != nil || !f.readOnly
 }
 
 func (r *longReply) setCharge(n int) { r.link.proxy.req.Memory.Set(&r.charge, ledger.Forwarding, n) }

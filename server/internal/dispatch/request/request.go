@@ -219,8 +219,8 @@ const (
 	ErrLostRead      = "ERR the node that owns this key failed before it answered, and a later write of the same client may have been done"
 )
 
-// ErrNoMemoryForReply answers a read whose reply from another node does not fit beside this node's keys.
-const ErrNoMemoryForReply = "OOM the reply does not fit into the free memory of this node"
+// ErrNoMemoryForReply answers a read whose reply does not fit beside this node's keys.
+const ErrNoMemoryForReply = command.ErrNoMemoryForReply
 
 // SeesKeys reports whether a command's reply may depend on the keyspace. Only such replies wait for replicas, so that a
 // partitioned node can still report its status.

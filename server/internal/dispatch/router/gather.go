@@ -57,6 +57,11 @@ func (g *gather) Complete(part uint32, reply []byte) { g.complete(part, reply, f
 
 // CompleteZeroCopy implements request.ZeroCopySink, with one copy instead of two.
 func (g *gather) CompleteZeroCopy(part uint32, reply *longcopy.Borrowed) {
+	if !g.hasMemoryFor(reply.Len()) {
+		reply.Release()
+		g.Complete(part, request.ErrorReply(request.ErrNoMemoryForReply))
+		return
+	}
 	g.complete(part, reply.AppendTo(g.router.req.Buffers.Get(reply.Len())), true)
 }
 

@@ -19,6 +19,9 @@ type longRead struct {
 	remaining int // parts without a reply
 }
 
+// longReadCopies is how often the values are in memory: as they arrived, in one piece per part, and joined.
+const longReadCopies = 3
+
 type longPart struct {
 	slot  uint16 // of its first key
 	keys  int
@@ -120,13 +123,25 @@ func (l *longRead) CompleteZeroCopy(part uint32, reply *longcopy.Borrowed) {
 	var joined []byte
 	l.router.exec.Offload(l.Requester(0), func(c *command.Ctx) {
 		replies, size := make([][]byte, len(l.parts)), 0
+		for _, p := range l.parts {
+			size += p.reply.Len()
+		}
+		if !c.ReplyFits(longReadCopies * size) {
+			for _, p := range l.parts {
+				p.reply.Release()
+			}
+			joined = request.ErrorReply(request.ErrNoMemoryForReply)
+			return
+		}
 		for i, p := range l.parts {
 			replies[i] = p.reply.AppendTo(nil)
-			size += len(replies[i])
 		}
 		c.Load(l.r.Caller, nil, nil, 0, longcopy.Alloc(size))
 		c.Join(l.r.Row, replies, l.order)
 		joined = c.Out.B
+		for _, reply := range replies {
+			longcopy.Discard(reply)
+		}
 	}, func() {
 		if len(l.parts) > 1 {
 			l.router.exec.LogIfLarge(l.r.Row, l.r.Raw, joined, l.Requester(0))

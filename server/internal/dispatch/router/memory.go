@@ -89,7 +89,7 @@ const maxExpectedPart = 4 << 20
 func (g *gather) chargePart(reply []byte) []byte {
 	rt := g.router
 	waits := g.remaining > 1 && g.row.Has(command.ReadOnly)
-	if waits && (g.Gone() || rt.req.Memory.Exhausted(len(reply))) {
+	if !g.hasMemoryFor(len(reply)) || waits && (g.Gone() || rt.req.Memory.Exhausted(len(reply))) {
 		return request.ErrorReply(request.ErrNoMemoryForReply)
 	}
 	if rt.charged == nil {
@@ -100,6 +100,11 @@ func (g *gather) chargePart(reply []byte) []byte {
 	rt.req.Memory.Add(ledger.Forwarding, len(reply))
 	rt.req.Memory.Set(&g.expected, ledger.Promised, (g.remaining-1)*min(len(reply), maxExpectedPart))
 	return reply
+}
+
+// hasMemoryFor reports whether a part of a read fits, with the joined reply. Those of a write are always kept.
+func (g *gather) hasMemoryFor(size int) bool {
+	return !g.row.Has(command.ReadOnly) || g.router.exec.Ctx.ReplyFits(g.charged+2*size)
 }
 
 func (g *gather) releaseParts() {

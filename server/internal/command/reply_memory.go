@@ -1,0 +1,217 @@
+package command
+
+import (
+	"math"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
+)
+
+// Memory of long replies.
+//
+// The memory ledger learns of a reply only when it is complete, and a single one can exceed the container. So the
+// writer of a read asks a meter before it lets a long reply grow. The meter counts the bytes that are really written,
+// and returns each outgrown buffer to the operating system while it copies it, so growth leaves no garbage. Once it
+// refuses, the writer drops all further strings. The handler need not notice: its reply is replaced by an error.
+//
+// Writes are never metered, because their reply reports an effect.
+//
+// Rejected: estimating a reply from the size of its key, which would refuse replies that fit; and running a read twice
+// to measure it, which would count its keys twice and double its time.
+
+// ErrNoMemoryForReply answers a read whose reply does not fit beside this node's keys.
+const ErrNoMemoryForReply = "OOM the reply does not fit into the free memory of this node"
+
+const (
+	// minRefusedReply is the size in bytes up to which a reply always fits. The ledger's admission bounds their sum.
+	minRefusedReply = 4 << 20
+	// claimStep is how many bytes a reply claims ahead, so that it need not ask for each element.
+	claimStep = 256 << 10
+	// replySlack is the capacity in bytes that a long reply keeps for headers and numbers, which are not metered.
+	replySlack = 64 << 10
+	// replyMargin is claimed besides, in bytes, so that a reply that has just fitted does not cost its client the
+	// connection.
+	replyMargin = 1 << 20
+	// transactionMarginDivisor has a transaction's reads leave a share of the memory for the replies of its writes.
+	transactionMarginDivisor = 3
+	// prefixDivisor says from which share of the output before it a reply gets a buffer from the meter.
+	prefixDivisor = 4
+	// partCopies is how often a reply is in memory if it is only a part: as it was written, as it waits, and joined.
+	partCopies = 3
+)
+
+// ReplyMemory is the memory of the replies that a node is building. It is safe for concurrent use.
+type ReplyMemory struct {
+	Ledger interface {
+		Headroom() int64    // returns how many more bytes fit beside the keys
+		CollectFor(n int64) // frees garbage in the background, if n more bytes need its memory
+	}
+	claimed atomic.Int64 // by all unfinished replies
+}
+
+// replyMemory returns nil if the node does not limit replies.
+func (c *Ctx) replyMemory() *ReplyMemory {
+	if node, ok := c.Node.(interface{ ReplyMemory() *ReplyMemory }); ok {
+		return node.ReplyMemory()
+	}
+	return nil
+}
+
+// ReplyFits reports whether this node can take that many more bytes for a reply.
+func (c *Ctx) ReplyFits(bytes int) bool {
+	if bytes <= minRefusedReply {
+		return true
+	}
+	return int64(bytes) <= c.spareForReply()
+}
+
+func (c *Ctx) spareForReply() int64 {
+	m := c.replyMemory()
+	if m == nil {
+		return math.MaxInt64
+	}
+	return m.Ledger.Headroom() - m.claimed.Load()
+}
+
+// replyState is the state of a Ctx's meter.
+type replyState struct {
+	base    int   // offset in Out.B of the reply, or of that of the enclosing transaction
+	long    bool  // the meter has been asked
+	refused bool  // the reply is incomplete
+	copied  bool  // the reply is written from a copy of the data
+	allowed int   // the size up to which the reply may grow without a further claim
+	claimed int64 // the share of ReplyMemory.claimed
+	buffer  *byte // the start of the buffer that the meter has allocated, to which nothing but Out refers
+}
+
+// replyMeter implements resp.Meter.
+type replyMeter Ctx
+
+// Reserve implements resp.Meter.
+func (m *replyMeter) Reserve(b []byte, n int) (_ []byte, ok bool) {
+	c, r := (*Ctx)(m), &m.reply
+	r.long = true
+	size := len(b) + n - r.base
+	if r.refused = r.refused || size > r.allowed && !c.claimReply(size); r.refused {
+		return b, false
+	}
+	// Behind much longer output, growth is left to append. Otherwise each reply of a pipeline would copy all before it.
+	dominates := size > r.base/prefixDivisor
+	if need := len(b) + n + replySlack; need > cap(b) && dominates {
+		grown := longcopy.Alloc(max(need+replySlack, 2*len(b)))[:len(b)] // only written pages take memory
+		if r.owns(b) {
+			longcopy.Move(grown, b)
+		} else {
+			longcopy.Copy(grown, b)
+		}
+		b, r.buffer = grown, unsafe.SliceData(grown)
+	}
+	return b, true
+}
+
+func (r *replyState) owns(b []byte) bool { return r.buffer != nil && r.buffer == unsafe.SliceData(b) }
+
+// claimReply claims the memory for a reply of size bytes, and reports whether it fits.
+func (c *Ctx) claimReply(size int) bool {
+	r, m := &c.reply, c.replyMemory()
+	if r.allowed = size + claimStep; m == nil || size <= minRefusedReply {
+		return true
+	}
+	need := int64(size) * int64(c.replyCopies())
+	if c.mode == modeTransaction { // the rest of the transaction must still be answered
+		need += int64(size) / transactionMarginDivisor
+	}
+	all := m.claimed.Add(need + replyMargin - r.claimed)
+	r.claimed = need + replyMargin
+	if all > m.Ledger.Headroom() {
+		return false
+	}
+	m.Ledger.CollectFor(2 * all) // early, because the reply goes on growing meanwhile
+	return true
+}
+
+// replyCopies returns how often the data of the current reply is in memory at worst.
+func (c *Ctx) replyCopies() int {
+	n := 1
+	switch {
+	case c.OwnsSlotLocks || c.Row != nil && c.Row.Route == AllPrimaries:
+		return partCopies
+	case c.mode == modeScript: // the script gets a copy
+		return 2
+	case c.ReplyCopies != nil:
+		n = c.ReplyCopies()
+	}
+	if c.reply.copied {
+		return max(n, 2)
+	}
+	return n
+}
+
+// isMetered reports whether the call may fail for the size of its reply. A script's reply has its own limit, and a
+// generated read may serve a write.
+func (c *Ctx) isMetered(row *Row) bool {
+	if row.Flags&(ReadOnly|StoresResult) == 0 {
+		return false
+	}
+	return row.Flags&scripted == 0 && !row.IsInternal() && !c.eff.generated && row.IsReadOnly(c.Args)
+}
+
+// endReply releases the claim of the long reply at offset start, and replaces the reply with an error if it is
+// incomplete.
+func (c *Ctx) endReply(start int) {
+	r, b := &c.reply, c.Out.B
+	if r.refused {
+		if r.owns(b) {
+			longcopy.Discard(b[start:])
+		}
+		c.Out.B = b[:start]
+		c.Out.Error(ErrNoMemoryForReply)
+	}
+	c.releaseReply()
+	if c.nested() { // the next command appends to the same buffer
+		return
+	}
+	if b = c.Out.B; r.owns(b) {
+		c.Out.B = trimmed(b)
+	}
+	r.long, r.buffer = false, nil
+}
+
+// trimmed drops the unused capacity of a buffer, for which the ledger would charge the client.
+func trimmed(b []byte) []byte {
+	if len(b) <= preallocThreshold {
+		return append([]byte(nil), b...)
+	}
+	return b[:len(b):min(cap(b), len(b)+replySlack)]
+}
+
+func (c *Ctx) releaseReply() {
+	r := &c.reply
+	if r.claimed != 0 {
+		c.replyMemory().claimed.Add(-r.claimed)
+	}
+	r.refused, r.copied, r.allowed, r.claimed = false, false, 0, 0
+}
+
+// allocReply returns a buffer for a reply of about size bytes, which the meter may discard.
+func (c *Ctx) allocReply(size int) []byte {
+	b := longcopy.Alloc(size + 2*replySlack)
+	if m := c.replyMemory(); m != nil && size > minRefusedReply {
+		m.Ledger.CollectFor(int64(size))
+	}
+	c.reply.long, c.reply.buffer = true, unsafe.SliceData(b)
+	return b
+}
+
+// rejectCopy replies with an error and returns true if a read cannot copy that many bytes to write its reply from.
+func rejectCopy(c *Ctx, bytes int) bool {
+	if c.Out.Meter == nil || bytes <= minRefusedReply {
+		return false
+	}
+	if c.reply.copied, c.reply.long = true, true; c.ReplyFits(bytes) {
+		return false
+	}
+	c.Out.Error(ErrNoMemoryForReply)
+	return true
+}

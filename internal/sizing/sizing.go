@@ -41,6 +41,8 @@ type Marks struct {
 	// Spare is all that the keys leave. One large request may take it, but many buffers may not: they leave more
 	// garbage.
 	Spare int64
+	// Settled is what Spare will be once eviction and compaction have caught up.
+	Settled int64
 	// LargestValue is the largest value that can be stored, if other keys are evicted for it.
 	LargestValue int64
 	// Overfull means that the keys take the clients' minimum, and that eviction or compaction should end that.
@@ -81,17 +83,18 @@ func MaxFootprint(memory int64) int64 {
 func MarksFor(memory, maxMemory, keys int64) Marks {
 	if memory == 0 {
 		const none = math.MaxInt64 / 4 // leaves room for sums
-		return Marks{Soft: none, Hard: none, Limit: none, Spare: none, LargestValue: none}
+		return Marks{Soft: none, Hard: none, Limit: none, Spare: none, Settled: none, LargestValue: none}
 	}
 	usable, least := memory-Reserve(memory), leastSpare(memory)
 	hard := func(spare int64) int64 { return spare - min(spare/2, allowance(memory)/3) }
 	m := Marks{Spare: max(usable-keys, least), LargestValue: usable}
-	m.Hard = hard(m.Spare)
+	m.Hard, m.Settled = hard(m.Spare), m.Spare
 	m.Limit = (m.Hard + m.Spare) / 2
 	// Admission assumes a full cache, so that filling it disconnects nobody.
 	m.Soft = hard(max(usable-max(keys, min(maxMemory, Advised(memory))), least)) / 3
 	if maxMemory > 0 { // a larger value would evict every key, and a replica could not hold it beside its own
 		m.LargestValue = min(usable, max(usable/2, maxMemory))
+		m.Settled = max(m.Spare, usable-maxMemory)
 		m.Overfull = keys > max(usable-least, Footprint(maxMemory))
 	}
 	return m

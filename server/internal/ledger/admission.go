@@ -12,10 +12,20 @@ import (
 // arrival order. That alone would deadlock: clients hold parts of requests while they wait for the rest, and some
 // requests are larger than the mark. So one client at a time gets an overdraft, until it has given that memory back.
 //
-// There are two overdrafts, so that a long upload does not stop everybody else. One is for large requests: those that
-// exceed the soft mark alone, or that have begun and need more. Such a client keeps its place in the queue, so the
-// oldest one always gets what it needs to finish, up to all spare memory. The other is for all further claims, and ends
-// well below the hard mark. A slow client loses its overdraft to the next, though not the memory.
+// Each class of claims has an overdraft of its own, so that a long upload does not stop everybody else. Each class may
+// go further than the one before, and a client keeps its place in the queue until its request is complete. So the
+// oldest request always gets what it needs to finish. A slow client loses its overdraft to the next, but not the
+// memory.
+
+// class is a kind of claim.
+type class uint8
+
+const (
+	ordinary class = iota // up to two thirds of the hard mark
+	growing               // a request that has begun, and needs more: up to the hard mark
+	large                 // a request that exceeds the soft mark alone: up to all spare memory
+	classes
+)
 
 // turn is how long an overdraft is exclusive after its last grant.
 const turn = 100 * time.Millisecond
@@ -53,11 +63,12 @@ type overdraft struct {
 }
 
 type admission struct {
-	queue           []*Holder // by ticket; maxclients bounds it
-	tickets         uint64
-	ordinary, large overdraft
-	admittedAt      time.Duration // when a claim was last granted
-	contendedAt     time.Duration // when a claim was last queued
+	queue       []*Holder // by ticket; maxclients bounds it
+	queued      int64     // what the clients in the queue hold, and cannot release while they wait
+	tickets     uint64
+	overdrafts  [classes]overdraft
+	admittedAt  time.Duration // when a claim was last granted
+	contendedAt time.Duration // when a claim was last queued
 }
 
 // Acquire adds n bytes to what the client is promised, or returns false. The client must then wait to be woken, and
@@ -81,7 +92,8 @@ func (h *Holder) Acquire(n int, need Need) bool {
 	}
 	granted := h.granted
 	if h.queued = !granted; granted {
-		h.granted, h.overdraws = false, l.mu.ordinary.holder == h || l.mu.large.holder == h
+		h.overdraws = l.keepsOverdraft(h)
+		h.granted = false
 		h.usage.Promised += int(h.bytes) // which grant has published
 		lp.bytes[Promised] += h.bytes
 		lp.published[Promised] += h.bytes
@@ -149,10 +161,10 @@ func (lp *Loop) Check(n int) Verdict {
 	lp.publish()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch rest := l.Free() - int64(n); {
+	switch after := l.committed() + int64(n); {
 	case int64(n) > m.Spare:
 		return DoesNotFit
-	case rest < 0 || !l.garbageLeaves(rest):
+	case after > m.beside(int64(n), m.Hard) || m.Overfull || !l.garbageLeaves(m.Spare-after):
 		return FitsLater
 	}
 	return Fits
@@ -164,10 +176,8 @@ func (l *Ledger) enqueue(h *Holder, n int, need Need, now time.Duration) {
 	if h.begun || h.ticket == 0 {
 		l.mu.tickets++
 		h.ticket, h.begun = l.mu.tickets, false
-		if l.mu.large.holder == h { // it was for the previous request
-			l.mu.large.holder = nil
-			l.overdrawn.Store(0)
-		}
+		l.endOverdraft(growing, h) // they were for the previous request
+		l.endOverdraft(large, h)
 	}
 	h.claim = claim{ticket: h.ticket, need: need, bytes: int64(n), had: h.usage.committed(), since: now}
 	at, _ := slices.BinarySearchFunc(l.mu.queue, h.ticket, func(h *Holder, t uint64) int { return cmp.Compare(h.ticket, t) })
@@ -192,19 +202,26 @@ func (l *Ledger) dequeue(h *Holder) {
 // keepsOverdraft ends the overdrafts that h has repaid, and reports whether it still has one. Only the loop of h may
 // call it.
 func (l *Ledger) keepsOverdraft(h *Holder) (keeps bool) {
-	for _, o := range []*overdraft{&l.mu.ordinary, &l.mu.large} {
-		switch {
+	for c := range classes {
+		switch o := &l.mu.overdrafts[c]; {
 		case o.holder != h:
 		case h.granted, h.usage.committed() > o.base:
 			keeps = true
 		default:
-			o.holder = nil
+			l.endOverdraft(c, h)
 		}
 	}
-	if l.mu.large.holder == nil {
-		l.overdrawn.Store(0)
-	}
 	return keeps
+}
+
+// endOverdraft frees the overdraft of a class, if h has it.
+func (l *Ledger) endOverdraft(c class, h *Holder) {
+	if l.mu.overdrafts[c].holder != h {
+		return
+	}
+	if l.mu.overdrafts[c].holder = nil; c == large { // the request has probably used all it was granted
+		l.mu.peak = max(l.mu.peak, l.overdrawn.Swap(0))
+	}
 }
 
 // admit grants the claims that the rules allow, in the order of the queue.
@@ -213,11 +230,15 @@ func (l *Ledger) admit(m *marks, now time.Duration) {
 		return
 	}
 	committed := l.committed()
+	l.mu.queued = 0
+	for _, h := range l.mu.queue {
+		l.mu.queued += h.had
+	}
 	l.mu.queue = slices.DeleteFunc(l.mu.queue, func(h *Holder) bool {
 		if h.Evicted() || committed+h.bytes > m.Soft && !l.overdraw(h, m, committed, now) {
 			return h.Evicted()
 		}
-		committed += h.bytes
+		committed, l.mu.queued = committed+h.bytes, l.mu.queued-h.had
 		l.grant(h, now)
 		return true
 	})
@@ -233,41 +254,57 @@ func (l *Ledger) grant(h *Holder, now time.Duration) {
 	}
 }
 
-func (c *claim) isLarge(m *marks) bool { return c.need&Growing != 0 || c.total() > m.Soft }
+func (c *claim) class(m *marks) class {
+	switch {
+	case c.total() > m.Soft:
+		return large
+	case c.need&Growing != 0:
+		return growing
+	}
+	return ordinary
+}
 
 // overdraw reports whether h may exceed the soft mark, and if so gives it an overdraft. It evicts h if that can never
 // be.
 func (l *Ledger) overdraw(h *Holder, m *marks, committed int64, now time.Duration) bool {
-	if h.total() > m.Spare && h.need&Stored == 0 {
+	if h.total() > m.Settled && h.need&Stored == 0 {
 		l.evict(h)
 		return false
 	}
-	o := &l.mu.ordinary
-	if h.isLarge(m) {
-		o = &l.mu.large
-	}
-	continues := o.holder == h && o == &l.mu.large
-	if o.holder != nil && !continues && now-o.grantedAt < turn || !l.fits(h, m, committed+h.bytes) {
+	c := h.class(m)
+	o := &l.mu.overdrafts[c]
+	continues := o.holder == h && c != ordinary
+	if taken := o.holder != nil && !continues && now-o.grantedAt < turn; taken || !l.fits(h, m, committed+h.bytes) {
 		return false
 	}
 	if !continues {
 		o.holder, o.base = h, h.had
 	}
-	if o.grantedAt = now; o == &l.mu.large {
-		l.overdrawn.Store(h.total())
+	if o.grantedAt = now; c == large {
+		l.endOverdraft(growing, h)
+		l.overdrawn.Store(l.mu.queued + h.bytes)
 	}
 	return true
 }
 
 // fits reports whether the claim of h may take the ledger to that many committed bytes.
 func (l *Ledger) fits(h *Holder, m *marks, after int64) bool {
-	switch current := l.mu.large.holder; {
+	c := h.class(m)
+	current := l.mu.overdrafts[c].holder
+	oldest := current == nil || h.ticket <= current.ticket // otherwise it must leave the older request its room
+	switch {
 	case after > m.Spare:
 		return false
-	case !h.isLarge(m):
-		return after-l.overdrawn.Load() <= m.Hard-m.Hard/3
-	case current != nil && h.ticket > current.ticket && after > m.Hard: // the older request must be able to finish
-		return false
+	case c == large:
+		ceiling := m.Hard
+		if oldest { // it cannot wait for the memory of those that wait for it
+			ceiling = m.beside(l.mu.queued+h.bytes, m.Hard)
+		}
+		return after <= ceiling && !m.Overfull && l.garbageLeaves(m.Spare-after)
+	case c == growing && oldest:
+		return after <= l.lifted(m, m.Hard)
 	}
-	return h.total() <= m.Soft || l.garbageLeaves(m.Spare-after)
+	return after <= l.lifted(m, m.ordinaryCeiling())
 }
+
+func (m *marks) ordinaryCeiling() int64 { return m.Hard - m.Hard/3 }

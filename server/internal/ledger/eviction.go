@@ -88,29 +88,50 @@ func (l *Ledger) largest(eligible func(*Holder) bool) (victim *Holder, leaving i
 	return victim, leaving
 }
 
-// endStarvation makes room for the first claim that has waited in vain, by evicting the largest holder or claimant.
+// endStarvation helps the first claim that has waited in vain. Only a slow client, or a request that cannot fit, is
+// evicted for it. Memory that waits for the node, as during a failover or CLIENT PAUSE, is nobody's fault.
 func (l *Ledger) endStarvation(m *marks, now time.Duration) {
 	for _, h := range l.mu.queue {
-		progressAt, patience := l.mu.admittedAt, m.hold
-		if h.isLarge(m) {
-			progressAt = l.mu.large.grantedAt
-		}
-		if h.had > m.Soft { // it keeps the others waiting too
-			patience = m.slowAfter()
-		}
-		if now-max(progressAt, h.since) < patience {
+		if !l.starves(h, m, now) {
 			continue
 		}
-		switch victim, leaving := l.largest(unprotected); {
+		isLarge := h.class(m) == large
+		switch slow, leaving := l.largest(isSlow); {
 		case leaving > 0 || l.mu.collecting:
-		case victim != nil && victim.size.Load() > h.total():
-			l.evict(victim)
-		case l.used()+h.bytes <= m.Hard || !h.isLarge(m) && l.used()+h.bytes <= m.Limit: // no client is to blame
+		case slow != nil && (!isLarge || slow.size.Load() > h.total()):
+			l.evict(slow)
+		case isLarge && (slow != nil || l.mu.queued+h.bytes > m.Spare || m.Overfull):
+			l.evict(h)
+		case !isLarge && l.onlyWaitersHold(h, m):
 			l.dequeue(h)
 			l.grant(h, l.mu.admittedAt)
 		default:
-			l.evict(h)
+			continue
 		}
 		return
 	}
+}
+
+// onlyWaitersHold reports whether nothing is in the way of h but promises or, if its request has begun, the parts of
+// other requests. That happens when the marks have fallen since those were granted.
+func (l *Ledger) onlyWaitersHold(h *Holder, m *marks) bool {
+	after := l.used() + h.bytes
+	if h.need&Growing != 0 && after <= m.Spare {
+		after -= l.mu.queued
+	}
+	return after <= m.ordinaryCeiling()
+}
+
+func isSlow(h *Holder) bool { return unprotected(h) && h.slowSince.Load() != 0 }
+
+// starves reports whether no claim like that of h has been granted for too long.
+func (l *Ledger) starves(h *Holder, m *marks, now time.Duration) bool {
+	progressAt, patience := l.mu.admittedAt, m.hold
+	if c := h.class(m); c != ordinary {
+		progressAt = l.mu.overdrafts[c].grantedAt
+	}
+	if h.had > m.Soft { // it keeps the others waiting too
+		patience = m.slowAfter()
+	}
+	return now-max(progressAt, h.since) >= patience
 }

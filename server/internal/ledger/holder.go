@@ -11,7 +11,8 @@ type Usage struct {
 	Promised                          int // what the client has been granted, or will probably be sent
 	Staged                            int // the part of Requests that is in the keyspace's memory
 
-	// Size ranks the client for eviction. It is the length of all that the client keeps alive, also if others share it.
+	// Size ranks the client for eviction. It is the length of all that the client keeps alive, also if others share
+	// it, or of what it has been granted.
 	Size int
 	// SlowSince is since when the buffers have waited for the client to read or send; 0 if they wait for the node.
 	SlowSince time.Duration
@@ -55,26 +56,26 @@ func (h *Holder) Set(u Usage) {
 	if u.Staged != old.Staged {
 		l.staged.Add(int64(u.Staged - old.Staged))
 	}
-	large := u.Size >= Unit
-	if large || h.listed {
+	listed := u.Size >= Unit
+	if listed || h.listed {
 		h.size.Store(int64(u.Size))
 		h.charged.Store(int64(max(u.Size, u.Requests+u.Replies+u.PendingReplies)))
 		h.slowSince.Store(int64(u.SlowSince))
 		h.protected.Store(u.Protected)
 	}
 	largeReply := int64(u.Replies-old.Replies) > l.marks.Load().Soft
-	if large == h.listed && !h.overdraws && !largeReply {
+	if listed == h.listed && !h.overdraws && !largeReply {
 		lp.publishIfDue()
 		return
 	}
 	l.mu.Lock()
-	if h.listed = large; large {
+	if h.listed = listed; listed {
 		l.mu.holders[h] = struct{}{}
 	} else {
 		delete(l.mu.holders, h)
 	}
-	if largeReply && l.mu.large.holder == nil { // nobody knew its size, but it is a large request like any other
-		l.mu.large, h.overdraws = overdraft{holder: h, base: old.committed() - int64(old.Promised), grantedAt: lp.now}, true
+	if o := &l.mu.overdrafts[large]; largeReply && o.holder == nil { // nobody knew its size, but it is a large request like any other
+		*o, h.overdraws = overdraft{holder: h, base: old.committed() - int64(old.Promised), grantedAt: lp.now}, true
 		l.overdrawn.Store(u.committed())
 	}
 	repaid := h.overdraws && !l.keepsOverdraft(h)

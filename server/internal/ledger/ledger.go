@@ -34,15 +34,15 @@ const SampleInterval = 5 * time.Millisecond
 // Account names a use of memory.
 type Account uint8
 
-// The accounts. Event loops charge those up to Promised, and a Sample has the others.
+// The accounts. Event loops charge those up to Promised, and a Sample has most others.
 const (
 	Requests       Account = iota // clients' input and queued transactions
 	Replies                       // output that clients can read now
 	PendingReplies                // output that waits for earlier replies
 	Forwarding                    // requests and replies between nodes, held requests, and replies behind barriers
-	Shared                        // large messages that several subscribers share
 	Promised                      // granted or expected, but not allocated yet
 
+	Shared      // large messages that several subscribers share; see Ledger.Share
 	Replication // streams, and effects that await the disk or a worker
 	Messages    // events between nodes and between event loops
 	Work        // working memory of long commands and scripts
@@ -81,7 +81,7 @@ type Ledger struct {
 	sampledAt atomic.Int64 // by Options.Now
 	waiting   atomic.Int32 // len(mu.queue)
 	overSince atomic.Int64 // since when the hard mark is exceeded; 0 = it is not
-	overdrawn atomic.Int64 // what the holder of the overdraft for large requests may take
+	overdrawn atomic.Int64 // what the large request may take, with the requests that wait for it
 
 	peak, waits, evictions atomic.Int64
 
@@ -90,6 +90,7 @@ type Ledger struct {
 		admission
 		garbage
 		holders map[*Holder]struct{} // those with Unit bytes or more
+		shared  map[*byte]int        // the number of users of each shared buffer
 	}
 }
 
@@ -106,7 +107,7 @@ const minHold = time.Second
 // New returns an empty ledger. It has no marks until an event loop begins a batch.
 func New(opt Options) *Ledger {
 	l := &Ledger{opt: opt}
-	l.mu.holders = map[*Holder]struct{}{}
+	l.mu.holders, l.mu.shared = map[*Holder]struct{}{}, map[*byte]int{}
 	l.marks.Store(&marks{Marks: sizing.MarksFor(0, 0, 0), hold: minHold})
 	return l
 }
@@ -145,20 +146,40 @@ func (l *Ledger) clientBytes() int64 {
 	return l.bytes[Requests].Load() + l.bytes[Replies].Load() + l.bytes[PendingReplies].Load()
 }
 
-// lifted returns the hard mark or the limit, raised for a request or a long command that may exceed them.
+// lifted returns a mark, raised for a request or a long command that may exceed it.
 func (l *Ledger) lifted(m *marks, mark int64) int64 {
-	if n := max(l.overdrawn.Load(), l.bytes[Work].Load()); n > m.Soft {
-		return min(mark+n, m.Spare)
-	}
-	return mark
+	return m.beside(max(l.overdrawn.Load(), l.bytes[Work].Load()), mark)
 }
+
+// beside returns what becomes of a mark while one request takes n bytes. The others keep a third of it.
+func (m *marks) beside(n, mark int64) int64 { return min(max(mark, n+mark/3), m.Spare) }
 
 // Tight reports whether the soft mark is exceeded, or clients wait.
 func (l *Ledger) Tight() bool { return l.waiting.Load() > 0 || l.committed() > l.marks.Load().Soft }
 
 // Short reports whether work that can wait, such as a full sync, should: the hard mark is exceeded, or the keys have
 // outgrown their share and left the ledger only its minimum.
-func (l *Ledger) Short() bool { return l.overSince.Load() != 0 || l.marks.Load().Overfull }
+func (l *Ledger) Short() bool {
+	m, since := l.marks.Load(), time.Duration(l.overSince.Load())
+	return m.Overfull || since != 0 && l.opt.Now()-since < m.hold
+}
+
+// Share charges a buffer once, however many clients wait for it. Each must call release when it is done.
+func (l *Ledger) Share(b []byte) (release func()) {
+	count := func(by int) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		before := l.mu.shared[&b[0]]
+		if l.mu.shared[&b[0]] = before + by; before+by == 0 {
+			delete(l.mu.shared, &b[0])
+		}
+		if before == 0 || before+by == 0 {
+			l.bytes[Shared].Add(int64(by * len(b)))
+		}
+	}
+	count(1)
+	return func() { count(-1) }
+}
 
 // MayKeep reports whether n bytes that would only save work later may stay.
 func (l *Ledger) MayKeep(n int) bool { return int64(n) <= l.marks.Load().Soft/2 || !l.Tight() }

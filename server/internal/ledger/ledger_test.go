@@ -181,7 +181,7 @@ func TestStoredValueWaitsForEviction(t *testing.T) {
 
 func TestStarvedClaimEvictsTheLargest(t *testing.T) {
 	f := newFixture(t)
-	large, small := f.holding(30*mb, false), f.holding(mb, false)
+	large, small := f.holding(30*mb, true), f.holding(mb, true)
 	waiting := f.queued(mb)
 	if f.pass(f.state.Hold - time.Second); large.Evicted() {
 		t.Fatal("a client is evicted before --hold")
@@ -191,6 +191,50 @@ func TestStarvedClaimEvictsTheLargest(t *testing.T) {
 	}
 	if large.Release(); !waiting.Acquire(mb, 0) {
 		t.Error("the claim still waits")
+	}
+}
+
+// TestNobodyIsEvictedForParkedRequests has the memory held by requests that wait for the node, as in CLIENT PAUSE.
+func TestNobodyIsEvictedForParkedRequests(t *testing.T) {
+	f := newFixture(t)
+	parked := f.holding(25*mb, false)
+	small, large := f.queued(2*mb), f.queued(60*mb)
+	for range 10 {
+		if f.pass(f.state.Hold); f.Stats().Evictions > 0 || small.woken || large.woken {
+			t.Fatalf("%+v", f.Stats())
+		}
+	}
+	if parked.Release(); !small.woken {
+		t.Error("the claim still waits")
+	}
+}
+
+// TestLargeRequestLeavesOthersTheirTurns has a client announce a large argument, and send nothing.
+func TestLargeRequestLeavesOthersTheirTurns(t *testing.T) {
+	f := newFixture(t)
+	silent := f.client()
+	silent.Acquire(50*mb, 0)
+	silent.Set(Usage{Promised: 50 * mb, Size: 50 * mb, SlowSince: f.now})
+	if c := f.admitted(mb); !c.Acquire(mb, Growing) {
+		t.Error("a request cannot grow")
+	}
+}
+
+func TestLongCommandLeavesOthersTheirTurns(t *testing.T) {
+	f := newFixture(t)
+	f.state.Work = 50 * mb
+	f.pass(0)
+	f.admitted(mb)
+}
+
+func TestSharedBufferCountsOnce(t *testing.T) {
+	f, b := newFixture(t), make([]byte, Unit)
+	first, second := f.Share(b), f.Share(b)
+	if first(); f.used() != Unit {
+		t.Errorf("%d bytes are charged", f.used())
+	}
+	if second(); f.used() != 0 {
+		t.Errorf("%d bytes stay charged", f.used())
 	}
 }
 

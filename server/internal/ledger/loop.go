@@ -155,3 +155,14 @@ func (lp *Loop) Exhausted(n int) bool {
 
 // Soft returns the soft mark.
 func (lp *Loop) Soft() int { return int(min(lp.ledger.marks.Load().Soft, math.MaxInt)) }
+
+// MayExceed reports whether n bytes that cannot wait any longer may exceed the hard mark. Unless they are large, they
+// may also take memory that is only promised to others.
+func (lp *Loop) MayExceed(n int) bool {
+	l := lp.ledger
+	m, taken := l.marks.Load(), l.used()
+	if int64(n) > m.Soft {
+		taken = l.committed()
+	}
+	return !m.Overfull && taken+int64(n) <= m.beside(int64(n), m.Limit)
+}

@@ -75,9 +75,9 @@ func (s *Session) charge() {
 	m.steps = s.chargeSteps()
 	u := ledger.Usage{
 		Requests: s.requestBytes(), Replies: s.c.OutputMemory(), PendingReplies: s.out.bytes + s.pushes.bytes - s.out.shared,
-		Size: s.bufferedBytes(), Protected: s.flags&(flagNoEvict|flagInProcess) != 0,
+		Size: max(s.bufferedBytes(), m.input), Protected: s.flags&(flagNoEvict|flagInProcess) != 0,
 	}
-	u.Promised = s.expectedBytes() + max(0, m.input-u.Requests) + max(0, s.flow.raisedLimit-u.Replies)
+	u.Promised = s.expectedBytes() + max(0, m.input-u.Requests) + max(0, s.flow.raisedLimit-s.c.Backlog())
 	if _, staged := s.long.value.(*executor.PreSend); staged {
 		u.Staged = s.long.value.Received()
 	}
@@ -116,20 +116,5 @@ func (mgr *Manager) Settle() {
 	for _, pr := range mgr.peers {
 		pr.charge()
 		pr.maybeResume()
-	}
-}
-
-// shareMessage charges the body of a large message once, however many subscribers of this loop wait for it. It returns
-// the function that a subscriber calls when it is done with the body.
-func (mgr *Manager) shareMessage(body []byte) (release func()) {
-	id := &body[0]
-	if mgr.messages[id]++; mgr.messages[id] == 1 {
-		mgr.req.Memory.Add(ledger.Shared, len(body))
-	}
-	return func() {
-		if mgr.messages[id]--; mgr.messages[id] == 0 {
-			delete(mgr.messages, id)
-			mgr.req.Memory.Add(ledger.Shared, -len(body))
-		}
 	}
 }

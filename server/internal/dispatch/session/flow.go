@@ -131,7 +131,7 @@ func (fc *flowControl) check() {
 		return
 	case fc.raisedLimit == 0 && s.mgr.loop.Mono()-fc.progressAt < StallTimeout:
 		return
-	case !fc.raise(n):
+	case s.requestAwaitsMemory() || !fc.raise(n):
 		return
 	}
 	s.mgr.req.Queue.Remove(&fc.waiting)
@@ -155,7 +155,7 @@ func (fc *flowControl) raise(n int) bool {
 
 // cancelRaise leaves the ledger's queue, unless the session still waits there.
 func (fc *flowControl) cancelRaise() {
-	if s := fc.s; !fc.awaitsRaise && !s.mem.awaitsInput && s.parked.Why != wait.Memory {
+	if s := fc.s; !fc.awaitsRaise && !s.requestAwaitsMemory() {
 		s.holder().Cancel()
 	}
 }

@@ -53,7 +53,6 @@ type Manager struct {
 	peers        []*Peer
 	largeReplyAt map[*command.Row]time.Duration // monotonic
 	unsettled    []*Session                     // sessions that were charged for output which the batch may yet write
-	messages     map[*byte]int                  // how many subscribers wait for each large message; see shareMessage
 
 	readyBacklogs []*Session // sessions whose backlogs are scheduled
 	spareBacklogs []*backlog

@@ -29,6 +29,7 @@ type clientMemory struct {
 
 	awaitsInput bool // reading has stopped until the ledger admits the request
 	listsKeys   bool // the last command is one like KEYS, which all primaries answer at once and at length
+	isValue     bool // the large argument that is arriving needs no copy
 	unsettled   bool // in Manager.unsettled
 	input       int  // bytes granted for the request or transaction that is arriving
 
@@ -64,7 +65,7 @@ func (s *Session) checkMemory() bool {
 
 // pollMemory acts on what the ledger has decided: it disconnects the client, or retries what has waited.
 func (s *Session) pollMemory() {
-	if s.c.Closed() || s.leaveIfEvicted() || !s.holder().Queued() {
+	if s.c.Closed() || s.leaveIfEvicted() {
 		return
 	}
 	switch {
@@ -74,13 +75,16 @@ func (s *Session) pollMemory() {
 		}
 	case s.parked.Why == wait.Memory:
 		s.parked.retry()
-	default:
+	case s.flow.awaitsRaise:
 		s.flow.check()
 	}
-	if waits := s.mem.awaitsInput || s.parked.Why == wait.Memory || s.flow.awaitsRaise; !waits {
+	if !s.requestAwaitsMemory() && !s.flow.awaitsRaise {
 		s.holder().Cancel()
 	}
 }
+
+// requestAwaitsMemory reports whether the session's place in the ledger's queue belongs to a request. It has only one.
+func (s *Session) requestAwaitsMemory() bool { return s.mem.awaitsInput || s.parked.Why == wait.Memory }
 
 // presumedElement is the reply size in bytes presumed for each argument of a read, so that a long MGET is never small.
 const presumedElement = 2 << 10
@@ -168,14 +172,35 @@ func (s *Session) inputNeeds() (total int, _ ledger.Need) {
 	}
 	row, slot := s.mgr.longWrite(&s.rd)
 	switch view := s.mgr.view; {
+	case row == nil && s.mem.isValue: // little of it is missing
+		return total, 0
 	case row == nil || s.txn.inMulti():
 	case view.Local(slot):
+		s.mem.isValue = true
 		s.mgr.router.WaitsForCapacity(row, total, slot) // starts to evict keys for it
 		return total, ledger.Stored
 	case view.Map.Slots[slot].ReplicaAt(view.Self) < 0: // otherwise it comes back
 		return total, 0
 	}
+	if s.replicatesInPieces() {
+		return 4 * total, 0 // its effects and their stream are copies too
+	}
 	return 2 * total, 0 // growing the buffer copies it, and so does running the request
+}
+
+// replicatesInPieces reports whether a write of many arguments or commands is arriving, which replicas will receive.
+func (s *Session) replicatesInPieces() bool {
+	const manyArgs = 64
+	switch args := s.rd.Begun(); {
+	case s.mgr.view.NoReplicas:
+		return false
+	case s.txn.inMulti():
+		return s.txn.multi.mayWrite && s.txn.multi.queue.Len() > manyArgs
+	case len(args) > manyArgs && s.long.value == nil:
+		row := s.mgr.req.Lookup(args)
+		return row != nil && row.Has(command.DenyOOM)
+	}
+	return false
 }
 
 // leaveIfEvicted disconnects the client if the ledger says so, and reports whether it does.

@@ -2,7 +2,6 @@ package session_test
 
 import (
 	"fmt"
-	"io"
 	"net"
 	"strings"
 	"sync"
@@ -292,7 +291,7 @@ func TestMaxMemoryClients(t *testing.T) {
 func TestCrowdIsServedWithinMarks(t *testing.T) {
 	const clients, depth, size = 40, 8, 100_000
 	value := strings.Repeat("v", size)
-	bulk := fmt.Sprintf("$%d\r\n%s\r\n", size, value)
+	bulk := bulkOf(value)
 	near, far := nodetest.KeyOn(0, 2, "near"), nodetest.KeyOn(1, 2, "far")
 	for name, tc := range map[string]struct{ request, reply string }{
 		"local reads":      {nodetest.Cmd("GET " + near), bulk},
@@ -307,23 +306,11 @@ func TestCrowdIsServedWithinMarks(t *testing.T) {
 			c := nodes[0].Client(t)
 			c.Send(nodetest.Encode("MSET", near, value, far, value))
 			c.WantReply("+OK|")
-			pipeline, want := []byte(strings.Repeat(tc.request, depth)), strings.Repeat(tc.reply, depth)
+			pipeline, want := strings.Repeat(tc.request, depth), strings.Repeat(tc.reply, depth)
 			var wg sync.WaitGroup
 			for range clients {
-				conn := nodes[0].Client(t).Conn
-				if err := conn.SetDeadline(time.Now().Add(nodetest.Timeout)); err != nil {
-					t.Fatal(err)
-				}
-				wg.Go(func() {
-					got := make([]byte, len(want))
-					_, err := conn.Write(pipeline)
-					if err == nil {
-						_, err = io.ReadFull(conn, got)
-					}
-					if err != nil || string(got) != want {
-						t.Errorf("%v, after %.40q", err, got)
-					}
-				})
+				c := nodes[0].Client(t)
+				wg.Go(func() { exchange(t, c, pipeline, want) })
 			}
 			wg.Wait()
 			for _, nd := range nodes {
@@ -333,34 +320,6 @@ func TestCrowdIsServedWithinMarks(t *testing.T) {
 			}
 		})
 	}
-}
-
-// TestClientsThatSendAllFirstTakeTurns has pipelines that each fit, but not all together.
-func TestClientsThatSendAllFirstTakeTurns(t *testing.T) {
-	nodetest.SkipHeavy(t)
-	const clients, depth, size = 4, 200, 100_000
-	nd, value := startSmall(t, 1, 2)[0], strings.Repeat("v", size)
-	pipeline := []byte(strings.Repeat(nodetest.Encode("ECHO", value), depth))
-	want := strings.Repeat(fmt.Sprintf("$%d\r\n%s\r\n", size, value), depth)
-	var wg sync.WaitGroup
-	for range clients {
-		conn := nd.Client(t).Conn
-		if err := conn.SetDeadline(time.Now().Add(nodetest.Timeout)); err != nil {
-			t.Fatal(err)
-		}
-		wg.Go(func() {
-			got := make([]byte, len(want))
-			_, err := conn.Write(pipeline)
-			if err == nil {
-				_, err = io.ReadFull(conn, got)
-			}
-			if err != nil || string(got) != want {
-				t.Errorf("%v, after %.40q", err, got)
-			}
-		})
-	}
-	wg.Wait()
-	wantSettled(t, nd)
 }
 
 // TestReplyPrecedesIdleTimeout has the sweep find a reply that the batch has produced, but not yet written.

@@ -65,7 +65,9 @@ func (pr *Peer) claim(id uint32, buffered int, mayRefuse bool) (_ bus.Sink, ok b
 	pr.charge()
 	need := pr.pieces.Missing(id) + buffered
 	verdict := pr.mgr.req.Memory.Check(need)
-	if c.admitted = verdict == ledger.Fits || !mayRefuse; !c.admitted && c.deadline == 0 {
+	outwaited := verdict == ledger.FitsLater && c.deadline != 0 && now >= c.deadline
+	c.admitted = verdict == ledger.Fits || !mayRefuse || outwaited && pr.mgr.req.Memory.MayExceed(need)
+	if !c.admitted && c.deadline == 0 {
 		c.deadline = now + pr.mgr.shared.Replicator.Options().NodeTimeout/claimPauseDivisor
 	}
 	pr.claims.frames[id] = c

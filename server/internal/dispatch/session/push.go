@@ -60,7 +60,7 @@ func (q *pushQueue) push(p, body []byte) bool {
 	}
 	var long *longcopy.Borrowed
 	if s.mgr.counters.Count[stats.BytesOut] += int64(size); body != nil {
-		long = &longcopy.Borrowed{Parts: [][]byte{body}, Release: s.mgr.shareMessage(body), Shared: true}
+		long = &longcopy.Borrowed{Parts: [][]byte{body}, Release: s.mgr.req.Memory.Ledger().Share(body), Shared: true}
 		s.mgr.counters.Count[stats.BytesOut] += int64(len(endOfString))
 	}
 	behind := s.out.tail

@@ -90,7 +90,7 @@ func (r *runState) consume(d *executor.Decoded) (row *command.Row, args [][]byte
 		return nil, nil, nil
 	}
 	if !s.txn.inMulti() {
-		s.mem.input = 0 // the next request must wait for its own turn
+		s.mem.input, s.mem.isValue = 0, false // the next request must wait for its own turn
 	}
 	return s.mgr.shared.Table.Lookup(args), args, raw
 }

@@ -84,7 +84,7 @@ type Deps struct {
 func (sh *Shared) AddLoop(mgr *Manager, deps Deps) {
 	mgr.shared, mgr.loop, mgr.counters, mgr.req, mgr.view, mgr.proxy, mgr.exec, mgr.router = sh, deps.Loop, deps.Counters, deps.Request, deps.View, deps.Proxy, deps.Executor, deps.Router
 	mgr.broker, mgr.channels, mgr.tracking = deps.Broker, deps.Channels, deps.Tracking
-	mgr.largeReplyAt, mgr.messages = map[*command.Row]time.Duration{}, map[*byte]int{}
+	mgr.largeReplyAt = map[*command.Row]time.Duration{}
 	mgr.modes = modeUpgrading // until BeginBatch has read the level
 }
 

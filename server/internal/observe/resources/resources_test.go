@@ -41,16 +41,16 @@ func TestHistoryOfTwoDays(t *testing.T) {
 		for i, s := range list {
 			at := end - time.Duration(len(list)-1-i)*Step(span)
 			want := Sample{TimeMilli: midnight.Add(at).UnixMilli(), MemoryUsed: int64(at.Seconds()), CPU: 0.5, NetIn: 10, NetOut: 20, Ops: 1000, P50: 3, P99: 768}
-			if want.CacheSample = s.CacheSample; s != want || *s.CacheSample != (CacheSample{900, 100, 3, 2, 64, s.Stall}) {
+			if want.CacheSample = s.CacheSample; s != want || *s.CacheSample != (CacheSample{900, 100, 3, 2, 64, s.Stall, s.BufferSample}) {
 				t.Fatalf("%v: sample %d is %+v, want %+v", span, i, s, want)
 			}
 		}
 	}
 	size := unsafe.Sizeof(*h)
 	for i := range h.tiers {
-		size += uintptr(cap(h.tiers[i].samples)) * (unsafe.Sizeof(Sample{}) + unsafe.Sizeof(CacheSample{}))
+		size += uintptr(cap(h.tiers[i].samples)) * (unsafe.Sizeof(Sample{}) + unsafe.Sizeof(CacheSample{}) + unsafe.Sizeof(BufferSample{}))
 	}
-	if t.Logf("a history takes %d bytes", size); size > 80<<10 {
+	if t.Logf("a history takes %d bytes", size); size > 100<<10 {
 		t.Error("that is more than the manual says")
 	}
 }

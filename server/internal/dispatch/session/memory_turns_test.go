@@ -1,0 +1,112 @@
+package session_test
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/dispatch/session"
+	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
+	"github.com/ringcache/ringcache/server/internal/ledger"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+// exchange sends a whole pipeline, and only then reads the replies. Any goroutine may call it.
+func exchange(t *testing.T, c *nodetest.Client, pipeline, want string) {
+	t.Helper()
+	got := make([]byte, len(want))
+	err := c.Conn.SetDeadline(time.Now().Add(nodetest.Timeout))
+	if err == nil {
+		_, err = io.WriteString(c.Conn, pipeline)
+	}
+	if err == nil {
+		_, err = io.ReadFull(c.Reader, got)
+	}
+	if err != nil || string(got) != want {
+		t.Errorf("%v, after %.40q", err, got)
+	}
+}
+
+func bulkOf(v string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(v), v) }
+
+// TestParkedAndThrottledSessionGetsItsTurn has a session with two reasons to ask the ledger, and one place in its
+// queue.
+func TestParkedAndThrottledSessionGetsItsTurn(t *testing.T) {
+	nd, value := startSmall(t, 1, 1)[0], strings.Repeat("v", 200_000)
+	l, c, sent := nd.Loops[0], nd.Client(t), 0
+	exchange(t, c, nodetest.Encode("SET", "k", value), "+OK\r\n")
+	for unread := 0; unread < 300_000; sent++ {
+		c.SendAndWaitForRead(t, nd, nodetest.Cmd("GET k"))
+		eachSession(t, nd, func(s *session.Session) { unread = s.State().Unread })
+	}
+	const others = 11 * mb // below the hard mark
+	nodetest.OnLoop(t, l, func() { l.Requests.Memory.Add(ledger.Forwarding, others) })
+	const pings = 2000
+	c.Send(nodetest.Cmd("GET k") + strings.Repeat(nodetest.Cmd("PING"), pings))
+	nodetest.WaitFor(t, "the command to wait", func() (parked bool) {
+		eachSession(t, nd, func(*session.Session) { parked = l.Requests.Queue.Len(wait.Memory, wait.SlowClient) > 0 })
+		return parked
+	})
+	eachSession(t, nd, func(s *session.Session) { // the grant arrives just before the tick
+		s.Backdate(2 * session.StallTimeout)
+		l.Requests.Memory.Add(ledger.Forwarding, -others/2)
+		l.Sessions.CheckThrottled()
+		l.Requests.Memory.Add(ledger.Forwarding, -others/2)
+	})
+	exchange(t, c, "", strings.Repeat(bulkOf(value), sent+1)+strings.Repeat("+PONG\r\n", pings))
+}
+
+// TestAnnouncementHoldsNobodyUp has a client announce a large value, and send nothing.
+func TestAnnouncementHoldsNobodyUp(t *testing.T) {
+	nd := startSmall(t, 1, 1)[0]
+	silent := nd.Client(t)
+	silent.Send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$16000000\r\n")
+	nodetest.WaitFor(t, "the promise", func() bool { return nd.Ledger.Stats().Bytes[ledger.Promised] > 15*mb })
+	c := nd.Client(t)
+	c.Want("RPUSH l"+strings.Repeat(" "+strings.Repeat("x", 1000), 200), ":200|")
+	c.Send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$16000000\r\n")
+	nodetest.WaitFor(t, "an eviction", func() bool {
+		eachSession(t, nd, func(s *session.Session) { s.Backdate(nd.Settings.Load().Hold) })
+		return nd.Ledger.Stats().Evictions > 0
+	})
+	silent.WantReply(noMemory)
+}
+
+func TestMessageIsChargedOnceForAllLoops(t *testing.T) {
+	nd, body := startSmall(t, 1, 4)[0], strings.Repeat("m", 7*mb)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for range 8 {
+		c := nd.Subscriber(t, "ch")
+		wg.Go(func() { exchange(t, c, "", "*3\r\n$7\r\nmessage\r\n$2\r\nch\r\n"+bulkOf(body)) })
+	}
+	exchange(t, nd.Client(t), nodetest.Encode("PUBLISH", "ch", body), ":8\r\n")
+}
+
+// TestSharedRepliesNeedNoMemory has a client send everything before it reads replies that exceed the spare memory.
+func TestSharedRepliesNeedNoMemory(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	const depth, writes = 40, 30
+	c, value := startSmall(t, 1, 1)[0].Client(t), strings.Repeat("v", mb)
+	exchange(t, c, nodetest.Encode("SET", "k", value), "+OK\r\n")
+	step := nodetest.Cmd("GET k") + strings.Repeat(nodetest.Encode("SET", "p", value[:30_000]), writes)
+	exchange(t, c, strings.Repeat(step, depth), strings.Repeat(bulkOf(value)+strings.Repeat("+OK\r\n", writes), depth))
+}
+
+// TestClientsThatSendAllFirstTakeTurns has pipelines that each fit, but not all together.
+func TestClientsThatSendAllFirstTakeTurns(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	const clients, depth = 4, 200
+	nd, value := startSmall(t, 1, 2)[0], strings.Repeat("v", 100_000)
+	pipeline, want := strings.Repeat(nodetest.Encode("ECHO", value), depth), strings.Repeat(bulkOf(value), depth)
+	var wg sync.WaitGroup
+	for range clients {
+		c := nd.Client(t)
+		wg.Go(func() { exchange(t, c, pipeline, want) })
+	}
+	wg.Wait()
+	wantSettled(t, nd)
+}

@@ -163,6 +163,15 @@ func (s *sources) put(digest string, src source) bool {
 	return true
 }
 
+// putFromPeer adds a script that another node has accepted. If there is no memory to keep it for good, it is evictable,
+// so that EVALSHA works through this node too.
+func (s *sources) putFromPeer(text []byte, loaded bool) {
+	digest, src := digestOf(text), source{text: string(text), loaded: loaded}
+	if !s.put(digest, src) {
+		s.put(digest, source{text: src.text})
+	}
+}
+
 // evict removes the script of an element of s.lru. The caller must hold the lock.
 func (s *sources) evict(entry *list.Element) {
 	digest := s.lru.Remove(entry).(string)
@@ -327,7 +336,7 @@ func (reg *Registry) storeSources(a *Response) {
 	}
 	for i, text := range a.Sources {
 		if len(text) <= engine.MaxSource {
-			reg.sources.put(digestOf(text), source{text: string(text), loaded: i < len(a.Loaded) && a.Loaded[i]})
+			reg.sources.putFromPeer(text, i < len(a.Loaded) && a.Loaded[i])
 		}
 	}
 }

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
@@ -138,3 +139,28 @@ type noKeys struct{}
 
 func (noKeys) ApproxKeyBytes() int64 { return 0 }
 func (noKeys) Footprint() int64      { return 0 }
+
+// TestLoadedScriptRunsOnFullNode: a node that cannot keep a script of SCRIPT LOAD for good still serves EVALSHA.
+func TestLoadedScriptRunsOnFullNode(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	full := s.list["b"]
+	full.sources.memory.Add(math.MaxInt32) // half of the default limit
+	digest, err := s.list["a"].Load([]byte("return 1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if full.Script([]byte(digest)) == nil {
+		t.Error("the node lacks the script after SCRIPT LOAD")
+	}
+	full.sources.Lock()
+	for full.sources.lru.Len() > 0 {
+		full.sources.evict(full.sources.lru.Front())
+	}
+	full.sources.Unlock()
+	if !full.Exist([][]byte{[]byte(digest)})[0] {
+		t.Error("the node cannot fetch the script")
+	}
+	if _, err := full.Load([]byte("return 2")); err == nil {
+		t.Error("the node is not full")
+	}
+}

@@ -58,7 +58,7 @@ func (reg *Registry) Handle(ctx context.Context, q *Request) (*Response, error) 
 		reg.flush(q.Flushes)
 	}
 	if len(q.Put) > 0 && len(q.Put) <= engine.MaxSource {
-		reg.sources.put(digestOf(q.Put), source{text: string(q.Put), loaded: true})
+		reg.sources.putFromPeer(q.Put, true)
 	}
 	reg.legacyHandle(ctx, q, a)
 	if q.Kill != "" {

@@ -19,7 +19,7 @@ import (
 // Growth is the memory that a call needs besides that of its arguments, in bytes.
 type Growth struct {
 	Allocated int // how much the call allocates, or an estimate that is rather too high
-	Value     int // the size of the resulting value; 0 if it is only estimated
+	Value     int // how many bytes it adds to the keys; 0 if that is only estimated
 	Buffered  int // what replication may copy meanwhile; it is evicted too, but is no reason for a refusal
 }
 
@@ -55,12 +55,26 @@ func (c *Ctx) ExceedsMaxMemory(n int) bool {
 	return c.Node != nil && !c.Applying() && (c.neverFits(n) || c.lacksRoom(n))
 }
 
+// growthLimit returns how many bytes one call may add to the keys even if the process has more memory, or 0 for any
+// number. That is maxmemory, unless a refusal would leave a transaction or script partly applied.
+func (c *Ctx) growthLimit() int64 {
+	if c.mode == modeTransaction || c.mode == modeScript && c.script.admitted {
+		return 0
+	}
+	return c.Node.MaxMemory()
+}
+
 // exceeds reports whether a call must be refused for its growth.
 func (c *Ctx) exceeds(g Growth) bool {
 	if g.Allocated <= 0 || !c.mayRefuseGrowth() {
 		return false
 	}
-	return g.Value >= minCheckedGrowth && c.neverFits(g.Value) || c.lacksRoom(g.Allocated)
+	if g.Value >= minCheckedGrowth {
+		if limit := c.growthLimit(); limit > 0 && int64(g.Value) > limit {
+			return true
+		}
+	}
+	return c.lacksRoom(g.Allocated)
 }
 
 func rejectGrowth(c *Ctx, g Growth) bool {
@@ -177,11 +191,11 @@ func (g GrowthCall) Extend(n int64, carried int) Growth {
 func extension(it store.Item, n, carried int) Growth {
 	switch {
 	case !it.Exists():
-		return Growth{Allocated: n - carried, Value: n}
+		return Growth{Allocated: n - carried, Value: n - carried}
 	case it.Type() != store.TypeString || n <= it.Len():
 		return Growth{}
 	}
-	return Growth{Allocated: max(1, it.ResizeCost(n)-carried), Value: n}
+	return Growth{Allocated: max(1, it.ResizeCost(n)-carried), Value: max(0, n-it.Len()-carried)}
 }
 
 func appendGrowth(g GrowthCall) Growth {
@@ -200,9 +214,30 @@ func setrangeGrowth(g GrowthCall) Growth {
 	return Growth{}
 }
 
-func copyGrowth(g GrowthCall) Growth {
+// sourceCopy returns the growth for a copy of the key in argument 1.
+func (g GrowthCall) sourceCopy() Growth {
 	size := g.size(1)
 	return Growth{Allocated: size, Buffered: size}
+}
+
+// destinationExists reports whether the key in argument 2 exists, and has not expired.
+func (g GrowthCall) destinationExists() bool {
+	it := g.item(2)
+	return it.Exists() && (it.ExpireAt() == 0 || it.ExpireAt() > g.c.Now)
+}
+
+func copyGrowth(g GrowthCall) Growth {
+	if noOptions := len(g.Args) == 3; noOptions && g.destinationExists() {
+		return Growth{}
+	}
+	return g.sourceCopy()
+}
+
+func renamenxGrowth(g GrowthCall) Growth {
+	if g.destinationExists() {
+		return Growth{}
+	}
+	return renameGrowth(g)
 }
 
 // renameGrowth counts the copy of a value that changes its slot. The source is freed only afterwards.
@@ -210,7 +245,7 @@ func renameGrowth(g GrowthCall) Growth {
 	if g.c.SlotOf(g.Args[1]) == g.c.SlotOf(g.Args[2]) {
 		return Growth{}
 	}
-	return copyGrowth(g)
+	return g.sourceCopy()
 }
 
 // operationGrowth returns the Grows of a set operation that stores its result. Its sources begin at argument first,
@@ -281,7 +316,7 @@ func restoreLimit(c *Ctx, payload []byte) int {
 		return limit
 	}
 	room := c.freeFootprint() / 2
-	if most := c.Node.MaxMemory(); most > 0 {
+	if most := c.growthLimit(); most > 0 {
 		room = min(room, most)
 	}
 	return int(min(int64(limit), int64(len(payload))+max(room, minCheckedGrowth)))

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"fmt"
 	"strconv"
 	"strings"
@@ -163,5 +164,62 @@ func TestImageMustFit(t *testing.T) {
 				t.Errorf("%q with %d free bytes: %.40q, and %d keys", request, free, reply, node.ks.Keys())
 			}
 		}
+	}
+}
+
+// newRoomyCluster returns an empty node whose process has far more memory than its maxmemory.
+func newRoomyCluster(t *testing.T, maxMemory int64) *cluster {
+	t.Helper()
+	cl := newCluster(1)
+	node := &tightNode{ks: cl.nodes[0].KS, free: 1 << 40}
+	node.limit, cl.nodes[0].Node = maxMemory, node
+	t.Cleanup(func() { node.ks.Close() })
+	return cl
+}
+
+// TestMaxMemoryDoesNotSplitTransactions: while the process has the memory, maxmemory refuses only what can fail as a
+// whole.
+func TestMaxMemoryDoesNotSplitTransactions(t *testing.T) {
+	reply := newRoomyCluster(t, 1<<20).execOf(t, []string{"INCR", "n"}, []string{"SETBIT", "a", "16000000", "1"})
+	if reply != "*2\r\n:1\r\n:0\r\n" {
+		t.Errorf("in a transaction: %q", reply)
+	}
+	restore := []string{"RESTORE", "b", "0", compressedZeros()}
+	if got := newRoomyCluster(t, 1<<20).execOf(t, restore); got != "*1\r\n+OK\r\n" {
+		t.Errorf("RESTORE in a transaction: %q", got)
+	}
+	const setbit = "return redis.call('SETBIT', KEYS[1], 16000000, 1)"
+	for _, script := range []string{
+		"redis.call('SET', KEYS[1], '') " + setbit,
+		"#!lua flags=allow-oom\n" + setbit,
+	} {
+		if got := newRoomyCluster(t, 1<<20).evalOnLoop(script, "1", "k"); got != ":0\r\n" {
+			t.Errorf("%q: %q", script, got)
+		}
+	}
+}
+
+// TestCarriedBytesMayExceedMaxMemory: SET can store a string beyond maxmemory, and so can APPEND.
+func TestCarriedBytesMayExceedMaxMemory(t *testing.T) {
+	cl := newRoomyCluster(t, 3<<20)
+	wantReply(t, cl, "SETRANGE string 2097151 x", ":2097152")
+	if got := cl.runArgs("APPEND", "string", strings.Repeat("x", 2<<20)); got != ":4194304\r\n" {
+		t.Errorf("APPEND: %q", got)
+	}
+}
+
+// TestTakenDestinationNeedsNoMemory: a call that copies nothing is not refused, and evicts nothing.
+func TestTakenDestinationNeedsNoMemory(t *testing.T) {
+	cl, node := newTightCluster(t)
+	node.limit = 40 << 20
+	for _, line := range []string{"COPY string set", "RENAMENX string set"} {
+		wantReply(t, cl, line, ":0")
+		args := bytes.Fields([]byte(line))
+		if n := cl.nodes[0].BytesToEvict(testTable.Lookup(args), args, 0); n != 0 {
+			t.Errorf("%s evicts %d bytes", line, n)
+		}
+	}
+	for _, line := range []string{"COPY string set REPLACE", "COPY string set DB 1", "RENAME string set"} {
+		wantReply(t, cl, line, "-"+resp.ErrOOM)
 	}
 }

@@ -124,7 +124,7 @@ func keyRows() []*Row {
 				{"3.2.0", "Renaming a key to itself is not an error."},
 			},
 			Fanout: Fanout{Strategy: MoveKey},
-			Edit:   EditRenameNX, ExtraBytes: renameCost, Grows: renameGrowth, Fn: keyRenamenx,
+			Edit:   EditRenameNX, ExtraBytes: renameCost, Grows: renamenxGrowth, Fn: keyRenamenx,
 		},
 		{
 			Name: "copy", Arity: -3, Flags: Write | DenyOOM | StoresResult | MovesValue, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},

@@ -37,6 +37,7 @@ type scriptRun struct {
 	readOnly    bool
 	compat      bool // the script declares no flags
 	allowOOM    bool
+	admitted    bool                                                // maxmemory no longer limits growth: see [Ctx.growthLimit]
 	wrote       bool                                                // the script has called a write command
 	remoteCall  func(row *Row, args [][]byte, db, proto int) []byte // runs keyed commands of a long-running script
 	undoLog     UndoLog
@@ -154,6 +155,7 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 		c: c, db: c.DB, out: r.out[:0], undoLog: r.undoLog, compat: compat, readOnly: ro || reads, allowOOM: flags&engine.AllowOOM != 0,
 		request: engine.Request{Keys: keys, Args: c.Args[3+numkeys:], Proto: c.Out.Proto, Caller: r, Budget: scriptTime, Memory: scriptMemory},
 	}
+	r.admitted = r.allowOOM || c.nested()
 	switch {
 	case !r.resolveUser():
 		c.Out.Error(errScriptUser)

@@ -34,6 +34,7 @@ func (r *scriptRun) Call(args [][]byte, proto int) []byte {
 	} else {
 		r.recordForMonitor(row)
 		r.run(row)
+		r.admitted = r.admitted || r.wrote
 	}
 	r.out = c.Out.B
 	return r.out

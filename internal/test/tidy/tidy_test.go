@@ -17,6 +17,7 @@ var maySleep = map[string]string{
 	"server/internal/storage/journal/helper_test.go":       "advances the virtual time of synctest",
 	"server/internal/e2e/routing/random_pipeline_test.go":  "random spans between the disturbances of a random test",
 	"server/internal/e2e/routing/proxy_link_test.go":       "loopback sockets need a moment until what was written can be read; the loop under test is stopped meanwhile",
+	"server/internal/e2e/routing/flush_latency_test.go":    "a client whose latency is measured pauses between its requests",
 	"internal/test/clustertest/faults_test.go":             "a fault lasts as long as its scenario says",
 	"internal/test/clustertest/pubsub_test.go":             "publishers pause between their pipelines",
 	"internal/test/clustertest/pubsub_linux_test.go":       "a span in which CPU time is measured, and a pause between two looks",

@@ -6,8 +6,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// The work of a polygon search is the product of its candidates and its edge tests per candidate. In a script or a local
-// transaction, that work runs under the key's latch, so it has a limit.
+// The work of a polygon search is the product of its candidates and its edge tests per candidate. In a script or a
+// local transaction, that work runs under the key's latch, so it has a limit.
 const (
 	freeEdgeTests       = 512     // per candidate: always allowed, because the search stays linear
 	maxEdgeTests        = 1 << 26 // per search: a few hundred milliseconds of work

@@ -95,7 +95,7 @@ func (e *Executor) admit(size int64) command.Admission {
 	reads := c.Row.IsReadOnly(c.Args)
 	wasted := c.Conn == nil && (c.Prepared != nil || e.requester.contended)
 	switch {
-	case wasted && e.requester.Sink.Gone(): // a closed session cannot begin a transaction, and its write must not be lost
+	case wasted && e.requester.Sink.Gone(): // a closed session begins no transaction, but its write must run
 		return command.AdmitInline
 	case wasted:
 		return command.AdmitLocked

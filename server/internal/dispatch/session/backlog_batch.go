@@ -105,10 +105,11 @@ func (s *Session) leadsBatch(tag uint32, slots []uint16) bool {
 // tryBatch sends the first entries as a batch, or waits until it can. If ok is false, the first entry must go singly.
 func (b *backlog) tryBatch() (d delay, ok bool) {
 	s := b.s
-	if b.batch.members > 0 {
+	probes := b.mustProbe()
+	if b.batch.members > 0 || probes && !b.Sent.Empty() {
 		return delay{why: wait.Order}, true
 	}
-	if !b.mayBatch() {
+	if probes || !b.mayBatch() {
 		b.batch.planned = false
 		return delay{}, false
 	}

@@ -69,3 +69,14 @@ func (mgr *Manager) Surge() (inFlight, waiting int) {
 }
 
 func (mgr *Manager) CheckTurns() { mgr.checkTurns(mgr.loop.Mono()) }
+
+const SparedPipelines, SurgeBacklogs = sparedPipelines, surgeBacklogs
+
+func (mgr *Manager) AddBacklogs(n int64) (total int64) { return mgr.shared.backlogs.Add(n) }
+
+// GiveOneTurn lets the first waiting backlog pass the window that FillSurgeWindow has filled.
+func (mgr *Manager) GiveOneTurn() {
+	mgr.surge.inFlight -= maxSurgeWindow
+	wait.First[*backlog](&mgr.req.Queue, wait.Turn).drain()
+	mgr.surge.inFlight += maxSurgeWindow
+}

@@ -36,7 +36,7 @@ type hangup struct {
 	endOffset  int64         // output offset written when the hangup was seen
 	stillReads bool          // the client has received replies since the hangup, so it only half-closed
 	gaveUp     bool          // the client hung up after waiting for a reply, or is a cache, which has a short timeout
-	timedOut   bool          // the client had sent everything, and waited for minSilence before it hung up
+	timedOut   bool          // the client had sent everything, waited for minSilence, and hung up in a surge
 	resuming   bool          // Session.resume is running buffered commands
 	byServer   bool          // Manager.DisconnectClients has ended the session
 }
@@ -150,7 +150,8 @@ func (h *hangup) noteEnd(unread bool) {
 	if !s.out.empty() {
 		h.endEpoch = s.out.inFlight.Epoch
 		h.gaveUp = h.endAt-s.out.headSince >= minClientTimeout || s.subs.tracks()
-		h.timedOut = !unread && h.silence() >= minSilence
+		awaitedReplies := !unread && s.replyMode == command.ReplyOn && h.silence() >= minSilence
+		h.timedOut = awaitedReplies && s.mgr.inSurge()
 	}
 }
 

@@ -1,9 +1,9 @@
 package session
 
 import (
+	"slices"
 	"time"
 
-	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 )
 
@@ -15,7 +15,8 @@ import (
 // that is not pipelined needs no turn, since its connection waits for it.
 //
 // Clients that time out and reconnect escape that pressure, and leave their work behind. As the last resort, such a
-// pipeline is dropped if it waits for long. That of a client which closes without waiting for replies always runs.
+// pipeline is dropped if it waits for long among many others, and only after a reset has shown that nobody reads its
+// replies. That of a client which half-closes, turns replies off, or closes without waiting for them always runs.
 
 const (
 	// surgeDelay is the latency that the window aims at, and the interval at which it adapts.
@@ -33,6 +34,9 @@ const (
 	// maxAbandonedWait is how long after its last input a client that has timed out may still wait for turns. It does
 	// not restart at each turn, since a pipeline may need one per transaction.
 	maxAbandonedWait = time.Second
+	// sparedPipelines is how many clients that have timed out may wait on an event loop before any pipeline is dropped.
+	// So few do not prolong a surge.
+	sparedPipelines = 8
 )
 
 // surgeWindow limits the transactions that an event loop's backlogs have in flight.
@@ -68,7 +72,19 @@ func (w *surgeWindow) adapt(now time.Duration, loops int) {
 // itself, however few backlogs there are.
 func (b *backlog) windowIsFull() bool {
 	mgr := b.s.mgr
-	return mgr.surge.full() && (mgr.shared.backlogs.Load() > surgeBacklogs || b.s.hangup.timedOut)
+	return mgr.surge.full() && (mgr.inSurge() || b.s.hangup.timedOut)
+}
+
+func (mgr *Manager) inSurge() bool { return mgr.shared.backlogs.Load() > surgeBacklogs }
+
+// overdue reports whether the client has timed out so long ago that its pipeline may be dropped.
+func (h *hangup) overdue() bool { return h.timedOut && h.silence() >= maxAbandonedWait }
+
+// mustProbe reports whether only the first entry may leave. A close looks like a half-close until the client's kernel
+// answers a reply with a reset, and one transaction is the least work that produces a reply.
+func (b *backlog) mustProbe() bool {
+	s := b.s
+	return s.hangup.overdue() && !s.c.WasReset() && s.c.Produced() <= s.hangup.endOffset
 }
 
 // windowShare is what a backlog holds of the surgeWindow.
@@ -140,13 +156,19 @@ func (mgr *Manager) giveTurns() {
 // checkTurns adapts the window, and drops the pipelines that their clients have abandoned.
 func (mgr *Manager) checkTurns(now time.Duration) {
 	mgr.surge.adapt(now, mgr.shared.Loops)
-	for _, b := range wait.Owners[*backlog](&mgr.req.Queue, wait.Turn) {
-		h := &b.s.hangup
-		if !h.timedOut || b.Len() == 0 || h.silence() < maxAbandonedWait {
-			continue
-		}
-		if first := b.Entries()[0].Pos; h.presenceAt(first) == router.Absent {
-			b.s.Withdrawn(first)
+	waiting := wait.Owners[*backlog](&mgr.req.Queue, wait.Turn)
+	timedOut := slices.DeleteFunc(waiting, func(b *backlog) bool { return !b.s.hangup.timedOut || b.Len() == 0 })
+	if len(timedOut) <= sparedPipelines {
+		return
+	}
+	for _, b := range timedOut {
+		if s := b.s; s.hangup.overdue() && s.c.WasReset() && b.isTail() {
+			s.Withdrawn(b.Entries()[0].Pos)
 		}
 	}
+}
+
+// isTail reports whether the entries are the session's last requests, so that dropping them leaves no gap.
+func (b *backlog) isTail() bool {
+	return b.Len() > 0 && int(b.s.out.tail-b.Entries()[0].Pos) == b.Len()
 }

@@ -25,7 +25,7 @@ func (e *Executor) runLongRead(r request.Request, bytes int64) {
 		return
 	}
 	if !e.reserve(bytes) {
-		e.enqueue(r.Sink, bytes, func() { e.runLongRead(r, bytes) })
+		e.enqueue(r.Sink, bytes, false, func() { e.runLongRead(r, bytes) })
 		return
 	}
 	l := &longRead{job: e.newJob(SlowData, &r), ReplySink: r.Sink}

@@ -180,7 +180,7 @@ func (e *Executor) postpone(r *request.Request, job *command.Job) {
 	if job.Writes() && !r.OwnsRaw {
 		kept.Raw = bytes.Clone(r.Raw)
 	}
-	e.enqueue(kept.Sink, job.Budget(), func() { e.resume(&kept) })
+	e.enqueue(kept.Sink, job.Budget(), job.Writes(), func() { e.resume(&kept) })
 }
 
 // storeOffloaded computes the result of the write r on a worker, and then stores it.

@@ -20,7 +20,8 @@ type workQueue struct {
 type queuedWork struct {
 	exec  *Executor
 	sink  request.ReplySink
-	bytes int64  // of the work budget
+	bytes int64 // of the work budget
+	write bool
 	run   func() // dispatches the request again
 }
 
@@ -51,6 +52,14 @@ func (q *workQueue) push(w *queuedWork) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.mu.list = append(q.mu.list, w)
+}
+
+// HasQueuedWrite reports whether a write of sink waits in the work queue.
+func (e *Executor) HasQueuedWrite(sink request.ReplySink) bool {
+	q := &e.shared.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.ContainsFunc(q.mu.list, func(w *queuedWork) bool { return w.exec == e && w.write && w.sink == sink })
 }
 
 // pop removes the oldest entry. Only the event loop of that entry may call it.
@@ -90,13 +99,13 @@ func (e *Executor) reserve(bytes int64) bool {
 }
 
 // enqueue has run called once it is likely that reserve succeeds. A request that has just lost that race stays first.
-func (e *Executor) enqueue(sink request.ReplySink, bytes int64, run func()) {
+func (e *Executor) enqueue(sink request.ReplySink, bytes int64, write bool, run func()) {
 	q := &e.queued
 	if w := q.running; w != nil {
-		w.sink, w.bytes, w.run, q.running = sink, bytes, run, nil
+		w.sink, w.bytes, w.write, w.run, q.running = sink, bytes, write, run, nil
 		return
 	}
-	e.shared.queue.push(&queuedWork{e, sink, bytes, run})
+	e.shared.queue.push(&queuedWork{e, sink, bytes, write, run})
 	q.count, q.due = q.count+1, q.due || q.count == 0
 }
 

@@ -109,7 +109,7 @@ func (s *Session) OnReset(_ *netloop.Conn, unread bool) bool {
 	mayRun := s.authed && !s.closing && !stalled
 	disrupted := !s.mgr.view.Leased || s.hangup.endEpoch != s.mgr.view.Map.Epoch
 	abandoned := disrupted && !s.hangup.owesBacklog() || s.subs.tracks()
-	hasWork := hasCommands && mayRun || s.backlog != nil
+	hasWork := hasCommands && mayRun || s.backlog != nil || s.serial && s.mgr.exec.HasQueuedWrite(s)
 	stay := hasWork && !abandoned && !s.hasBlockedCommand()
 	if stay && !mayRun { // only the backlog runs, because later commands have overtaken it
 		s.parked.unpark()

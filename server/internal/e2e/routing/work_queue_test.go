@@ -2,13 +2,16 @@ package routing
 
 import (
 	"fmt"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/session"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
@@ -100,6 +103,70 @@ func TestQueuedReadEndsWithItsClient(t *testing.T) {
 	waitQueued(t, nd, 1)
 	nd.Client(t).Want("CLIENT KILL ID "+id, ":1|")
 	waitQueued(t, nd, 0)
+}
+
+// TestQueuedWriteOutlivesItsClient resets the connection of a queued write, whose turn then finds its slot locked.
+func TestQueuedWriteOutlivesItsClient(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	const size = command.OffloadThreshold
+	c := nd.Client(t)
+	c.Want("RPUSH {t}l"+strings.Repeat(" 1", size), fmt.Sprint(":", size, "|"))
+	release := exhaustBudget(t, nd)
+	c.Send(nodetest.Cmd("SORT {t}l STORE {t}out"))
+	waitQueued(t, nd, 1)
+	nodetest.SetSlotLocked(nd, "{t}l", true)
+	if err := c.Conn.(*net.TCPConn).SetLinger(0); err != nil {
+		t.Fatal(err)
+	}
+	c.Conn.Close()
+	nodetest.WaitFor(t, "the reset", func() bool {
+		connected := false
+		nodetest.OnSessions(t, nd, func(s *session.Session) { connected = !s.State().Shut })
+		return !connected
+	})
+	release()
+	waitQueued(t, nd, 0)
+	nodetest.SetSlotLocked(nd, "{t}l", false)
+	nodetest.OnLoop(t, nd.Loops[0], nd.Loops[0].Router.RetryHeld)
+	other := nd.Client(t)
+	nodetest.WaitFor(t, "the write", func() bool { return other.Do("LLEN {t}out") == fmt.Sprint(":", size, "|") })
+	other.Conn.Close()
+	nodetest.WaitFor(t, "the sessions to close", func() bool {
+		open := false
+		nodetest.OnSessions(t, nd, func(*session.Session) { open = true })
+		return !open
+	})
+}
+
+// TestQueuedWorkFollowsItsSlot promotes the replica while a command is queued. The command must run there, and before
+// its client's next write.
+func TestQueuedWorkFollowsItsSlot(t *testing.T) {
+	key := nodetest.KeyOn(0, 2, "t")
+	const size = command.OffloadThreshold
+	list, count := "{"+key+"}l", fmt.Sprint(size, "|")
+	for line, want := range map[string]string{
+		"LRANGE " + list + " 0 -1":                "*" + count,
+		"SORT " + list + " STORE " + list + "out": ":" + count,
+	} {
+		for via := range 2 {
+			primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+			nodes := []*nodetest.Node{primary, replica}
+			c := nodes[via].Client(t)
+			c.Want("RPUSH "+list+strings.Repeat(" 1", size), ":"+count)
+			release := exhaustBudget(t, primary)
+			c.Send(nodetest.Cmd(line), nodetest.Cmd("DEL "+list))
+			waitQueued(t, primary, 1)
+			nodetest.ChangeMap(nodes, func(m *ring.Map) {
+				nodetest.SetReplica(m, nodetest.SlotOf(key), 1, 0)
+				m.Slots[nodetest.SlotOf(key)].Epoch = m.Epoch
+			})
+			release()
+			if reply := c.Reply(); !strings.HasPrefix(reply, want) {
+				t.Errorf("%s through node %d: %.60s", line, via, reply)
+			}
+			c.WantReply(":1|")
+		}
+	}
 }
 
 // TestContendedWorkTakesSlotLock changes a key as soon as a job has begun on it. The command must then neither start

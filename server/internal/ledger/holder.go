@@ -74,7 +74,8 @@ func (h *Holder) Set(u Usage) {
 	} else {
 		delete(l.mu.holders, h)
 	}
-	if o := &l.mu.overdrafts[large]; largeReply && o.holder == nil { // nobody knew its size, but it is a large request like any other
+	// Nobody knew the size of such a reply, but it is a large request like any other.
+	if o := &l.mu.overdrafts[large]; largeReply && o.holder == nil {
 		*o, h.overdraws = overdraft{holder: h, base: old.committed() - int64(old.Promised), grantedAt: lp.now}, true
 		l.overdrawn.Store(u.committed())
 	}

@@ -136,7 +136,7 @@ func (l *Ledger) used() (n int64) {
 			n += l.bytes[a].Load()
 		}
 	}
-	return n
+	return n - min(l.bytes[Shared].Load(), l.bytes[Messages].Load()) // a message is in both until all loops have it
 }
 
 // committed returns the allocated and the promised bytes.

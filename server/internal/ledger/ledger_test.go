@@ -230,9 +230,13 @@ func TestLongCommandLeavesOthersTheirTurns(t *testing.T) {
 func TestSharedBufferCountsOnce(t *testing.T) {
 	f, b := newFixture(t), make([]byte, Unit)
 	first, second := f.Share(b), f.Share(b)
+	f.state.Messages = Unit
+	f.pass(0)
 	if first(); f.used() != Unit {
 		t.Errorf("%d bytes are charged", f.used())
 	}
+	f.state.Messages = 0
+	f.pass(0)
 	if second(); f.used() != 0 {
 		t.Errorf("%d bytes stay charged", f.used())
 	}

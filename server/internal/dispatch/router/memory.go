@@ -26,7 +26,7 @@ func (rt *Router) bytesNeeded(r *request.Request, local bool) int {
 	if !local {
 		return len(r.Raw)
 	}
-	return len(r.Raw) + rt.exec.Ctx.BytesToEvict(r.Row, r.Args, r.Caller.DB)
+	return len(r.Raw) + rt.exec.Ctx.BytesToEvict(r.Row, r.Args, r.DB)
 }
 
 // MustDelay reports whether a write of that size must wait although this node serves its slot.

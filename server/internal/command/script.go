@@ -37,7 +37,7 @@ type scriptRun struct {
 	readOnly    bool
 	compat      bool // the script declares no flags
 	allowOOM    bool
-	admitted    bool                                                // maxmemory no longer limits growth: see [Ctx.growthLimit]
+	admitted    bool                                                // see [Ctx.growthLimit]
 	wrote       bool                                                // the script has called a write command
 	remoteCall  func(row *Row, args [][]byte, db, proto int) []byte // runs keyed commands of a long-running script
 	undoLog     UndoLog

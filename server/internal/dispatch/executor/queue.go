@@ -72,9 +72,11 @@ func (q *workQueue) pop() {
 // QueuedWork returns the number of requests that wait for a permit or for the work budget.
 func (sh *Shared) QueuedWork() int { return sh.queue.len() }
 
-// tryAcquire acquires a permit and that many bytes of the work budget, or nothing.
-func (sh *Shared) tryAcquire(bytes int64) bool {
-	if !sh.Tasks.begin(SlowData) {
+// tryAcquire acquires a permit and that many bytes of the work budget, or nothing. No job starts above the ledger's hard
+// mark, because each one releases its budget before its reply has left.
+func (e *Executor) tryAcquire(bytes int64) bool {
+	sh := e.shared
+	if e.req.Memory.Paused() || !sh.Tasks.begin(SlowData) {
 		return false
 	}
 	if !sh.WorkBudget.TryAcquire(bytes) {
@@ -95,7 +97,7 @@ type queuedHere struct {
 // reserve acquires a permit and that many bytes of the work budget, unless an earlier request waits for them.
 func (e *Executor) reserve(bytes int64) bool {
 	first := e.queued.running != nil || e.shared.queue.len() == 0
-	return first && e.shared.tryAcquire(bytes)
+	return first && e.tryAcquire(bytes)
 }
 
 // enqueue has run called once it is likely that reserve succeeds. A request that has just lost that race stays first.
@@ -133,7 +135,7 @@ func (e *Executor) StartQueued() {
 
 // mayStart reports whether the permit and memory for w are free, or its client is gone and so may not need them.
 func (e *Executor) mayStart(w *queuedWork) bool {
-	if !e.shared.tryAcquire(w.bytes) {
+	if !e.tryAcquire(w.bytes) {
 		return w.sink.Gone()
 	}
 	e.shared.WorkBudget.Release(w.bytes)

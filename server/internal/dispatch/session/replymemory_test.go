@@ -3,10 +3,12 @@ package session_test
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -121,5 +123,29 @@ func TestScriptReadBeyondFreeMemory(t *testing.T) {
 	c.Send(nodetest.Encode("EVAL", "return redis.pcall('MGET'"+strings.Repeat(", KEYS[1]", 30)+")", "1", "k"))
 	if got := c.Reply(); got != noMemoryForReply {
 		t.Errorf("got %.70q", got)
+	}
+}
+
+// TestLongReadWaitsAboveHardMark forwards the read, because the link has usually read such requests before it pauses.
+func TestLongReadWaitsAboveHardMark(t *testing.T) {
+	const others = 18 * mb
+	nodes, key := startSmall(t, 2, 1), nodetest.KeyOn(1, 2, "far")
+	c, primary := nodes[0].Client(t), nodes[1].Loops[0]
+	c.Want("RPUSH "+key+strings.Repeat(" e", command.OffloadThreshold), fmt.Sprintf(":%d|", command.OffloadThreshold))
+	var postponed atomic.Bool
+	nodetest.OnLoop(t, primary, func() {
+		admit := primary.Executor.Ctx.ReserveOffload
+		primary.Executor.Ctx.ReserveOffload = func(bytes int64) command.Admission {
+			primary.Executor.Ctx.ReserveOffload = admit
+			primary.Requests.Memory.Add(ledger.Forwarding, others)
+			defer primary.Requests.Memory.Add(ledger.Forwarding, -others)
+			answer := admit(bytes)
+			postponed.Store(answer == command.AdmitLater)
+			return answer
+		}
+	})
+	wantLong(t, c, "LRANGE "+key+" 0 -1", fmt.Sprintf("*%d|%s", command.OffloadThreshold, strings.Repeat("$1|e|", command.OffloadThreshold)))
+	if !postponed.Load() {
+		t.Error("the read has started above the hard mark")
 	}
 }

@@ -15,7 +15,8 @@ const (
 	// Where Allowance would leave less to the keys, they get this share, and the node cannot take heavy traffic.
 	leastShareDivisor = 4
 
-	fragmentationDivisor = 12
+	fragmentationDivisor   = 12
+	churnDivisor, maxChurn = 16, 16 << 20
 
 	bufferDivisor, minBuffer = 8, 8 << 20
 )
@@ -87,14 +88,16 @@ func MarksFor(memory, maxMemory, keys int64) Marks {
 	}
 	usable, least := memory-Reserve(memory), leastSpare(memory)
 	hard := func(spare int64) int64 { return spare - min(spare/2, allowance(memory)/3) }
-	m := Marks{Spare: max(usable-keys, least), LargestValue: usable}
+	// Displacing keys keeps the buffer pools full, and the keys overshoot between two samples.
+	spare := func(keys int64) int64 { return max(usable-keys-min(keys/churnDivisor, maxChurn), least) }
+	m := Marks{Spare: spare(keys), LargestValue: usable}
 	m.Hard, m.Settled = hard(m.Spare), m.Spare
 	m.Limit = (m.Hard + m.Spare) / 2
 	// Admission assumes a full cache, so that filling it disconnects nobody.
-	m.Soft = hard(max(usable-max(keys, min(maxMemory, Advised(memory))), least)) / 3
+	m.Soft = hard(spare(max(keys, min(maxMemory, Advised(memory))))) / 3
 	if maxMemory > 0 { // a larger value would evict every key, and a replica could not hold it beside its own
 		m.LargestValue = min(usable, max(usable/2, maxMemory))
-		m.Settled = max(m.Spare, usable-maxMemory)
+		m.Settled = max(m.Spare, spare(maxMemory))
 		m.Overfull = keys > max(usable-least, Footprint(maxMemory))
 	}
 	return m

@@ -43,10 +43,7 @@ func (l *Ledger) evictExcess(m *marks, now time.Duration) {
 	if used <= l.lifted(m, m.Hard) || !l.clientsMatter(m) {
 		return
 	}
-	l.free(used-l.lifted(m, m.Hard), func(h *Holder) bool {
-		since := time.Duration(h.slowSince.Load())
-		return unprotected(h) && since != 0 && now-since >= m.slowAfter()
-	})
+	l.free(used-l.lifted(m, m.Hard), func(h *Holder) bool { return h.isSlow(now, m.slowAfter()) })
 	if excess := used - l.lifted(m, m.Limit); !l.free(excess, unprotected) {
 		l.free(excess, func(*Holder) bool { return true })
 	}
@@ -88,28 +85,36 @@ func (l *Ledger) largest(eligible func(*Holder) bool) (victim *Holder, leaving i
 	return victim, leaving
 }
 
-// endStarvation helps the first claim that has waited in vain. Only a slow client, or a request that cannot fit, is
-// evicted for it. Memory that waits for the node, as during a failover or CLIENT PAUSE, is nobody's fault.
+// endStarvation deals with the first claim that has waited in vain. Mostly it must wait on: for a large request ahead
+// of it, or for memory that waits for the node, as during a failover or CLIENT PAUSE.
 func (l *Ledger) endStarvation(m *marks, now time.Duration) {
 	for _, h := range l.mu.queue {
-		if !l.starves(h, m, now) {
-			continue
+		if l.starves(h, m, now) && l.relieve(h, m, now) {
+			return
 		}
-		isLarge := h.class(m) == large
-		switch slow, leaving := l.largest(isSlow); {
-		case leaving > 0 || l.mu.collecting:
-		case slow != nil && (!isLarge || slow.size.Load() > h.total()):
-			l.evict(slow)
-		case isLarge && (slow != nil || l.mu.queued+h.bytes > m.Spare || m.Overfull):
-			l.evict(h)
-		case !isLarge && l.onlyWaitersHold(h, m):
-			l.dequeue(h)
-			l.grant(h, l.mu.admittedAt)
-		default:
-			continue
-		}
-		return
 	}
+}
+
+// relieve refuses a large claim that cannot fit. For any other it evicts a client that has long held more than the soft
+// mark, unless only waiting clients are in the way. It reports whether it has done anything.
+func (l *Ledger) relieve(h *Holder, m *marks, now time.Duration) bool {
+	hog, leaving := l.largest(func(h *Holder) bool { return h.size.Load() > m.Soft && h.isSlow(now, m.hold) })
+	switch {
+	case leaving > 0:
+	case h.class(m) == large:
+		if l.mu.queued+h.bytes <= m.Spare && !m.Overfull {
+			return false
+		}
+		l.evict(h)
+	case l.onlyWaitersHold(h, m):
+		l.dequeue(h)
+		l.grant(h, l.mu.admittedAt)
+	case hog != nil:
+		l.evict(hog)
+	default:
+		return false
+	}
+	return true
 }
 
 // onlyWaitersHold reports whether nothing is in the way of h but promises or, if its request has begun, the parts of
@@ -122,7 +127,11 @@ func (l *Ledger) onlyWaitersHold(h *Holder, m *marks) bool {
 	return after <= m.ordinaryCeiling()
 }
 
-func isSlow(h *Holder) bool { return unprotected(h) && h.slowSince.Load() != 0 }
+// isSlow reports whether the client may be evicted for having kept a byte waiting for d.
+func (h *Holder) isSlow(now, d time.Duration) bool {
+	since := time.Duration(h.slowSince.Load())
+	return unprotected(h) && since != 0 && now-since >= d
+}
 
 // starves reports whether no claim like that of h has been granted for too long.
 func (l *Ledger) starves(h *Holder, m *marks, now time.Duration) bool {

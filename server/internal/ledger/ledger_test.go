@@ -21,7 +21,7 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{t: t, now: time.Hour, state: Sample{Memory: 512 * mb, MaxMemory: 384 * mb, Keys: 384 * mb, Hold: 5 * time.Second}}
+	f := &fixture{t: t, now: time.Hour, state: Sample{Memory: 512 * mb, MaxMemory: 368 * mb, Keys: 368 * mb, Hold: 5 * time.Second}}
 	f.Ledger = New(Options{
 		Now: func() time.Duration { return f.now }, Sample: func() Sample { return f.state },
 		Wake: func() { f.wakes++ }, Collect: func(done func()) { f.finish = done },
@@ -239,6 +239,21 @@ func TestSharedBufferCountsOnce(t *testing.T) {
 	f.pass(0)
 	if second(); f.used() != 0 {
 		t.Errorf("%d bytes stay charged", f.used())
+	}
+}
+
+// TestSendingClientIsNoHog has clients that are in the middle of a request when a claim has starved.
+func TestSendingClientIsNoHog(t *testing.T) {
+	f := newFixture(t)
+	f.holding(10*mb, false)
+	f.holding(mb, true)
+	parked := f.holding(15*mb, false)
+	f.queued(2 * mb)
+	f.queued(50 * mb)
+	f.pass(f.state.Hold)
+	parked.fill(Usage{Size: 15 * mb, SlowSince: f.now}, 16*mb)
+	if f.pass(time.Second); f.Stats().Evictions > 0 {
+		t.Errorf("%+v", f.Stats())
 	}
 }
 

@@ -124,7 +124,7 @@ func (w dashboardTest) showsNodes() {
 	w.until(slotColours + ` === 3`)
 	w.until(`performance.getEntriesByType("resource").some((r) => r.name.endsWith("api/advice") && r.responseStatus === 200) && !$(".note")`)
 	w.section("Metrics")
-	w.until(`$$(".chart .line[d^=M]").length === 3 * 19`)
+	w.until(`$$(".chart .line[d^=M]").length === 3 * 22`)
 	w.must(`performance.getEntriesByType("resource").every((r) => r.name.startsWith(args[0]))`, w.page(0))
 }
 

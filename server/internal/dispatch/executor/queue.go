@@ -72,8 +72,8 @@ func (q *workQueue) pop() {
 // QueuedWork returns the number of requests that wait for a permit or for the work budget.
 func (sh *Shared) QueuedWork() int { return sh.queue.len() }
 
-// tryAcquire acquires a permit and that many bytes of the work budget, or nothing. No job starts above the ledger's hard
-// mark, because each one releases its budget before its reply has left.
+// tryAcquire acquires a permit and that many bytes of the work budget, or nothing. No job starts above the ledger's
+// hard mark, because each one releases its budget before its reply has left.
 func (e *Executor) tryAcquire(bytes int64) bool {
 	sh := e.shared
 	if e.req.Memory.Paused() || !sh.Tasks.begin(SlowData) {

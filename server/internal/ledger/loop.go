@@ -115,7 +115,7 @@ func (lp *Loop) refresh() {
 	m := l.marks.Load()
 	free := m.Soft - l.committed()
 	lp.share = int(min(max(free/shareDivisor, Unit), maxShare))
-	// If the pause has not helped for so long, the memory is not the clients', and they should not wait for it.
+	// If the pause has not helped by then, the memory is not the clients', and they should not wait for it.
 	since := time.Duration(l.overSince.Load())
 	lp.paused = since != 0 && lp.now-since < m.hold
 	lp.tight = free < 0 || lp.paused || l.waiting.Load() > 0

@@ -150,7 +150,8 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	}
 	s.long.receive()
 	mayReadLong := s.unauth == nil && !s.mgr.req.Memory.Tight()
-	s.c.ReadLong(s.long.value != nil || s.mem.input > 0 && !s.blocked() || s.rd.Coming() >= netloop.LongInput && mayReadLong)
+	inputGranted := s.mem.input > 0 && !s.blocked()
+	s.c.ReadLong(s.long.value != nil || inputGranted || s.rd.Coming() >= netloop.LongInput && mayReadLong)
 	if s.unauth != nil {
 		s.unauth.afterRead()
 	}

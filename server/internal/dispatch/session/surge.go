@@ -9,7 +9,7 @@ import (
 
 // Backpressure on pipelined transactions.
 //
-// A transaction in flight cannot be taken back, and every command on its slots waits for it. So an event loop keeps
+// A transaction in flight cannot be canceled, and every command on its slots waits for it. So an event loop keeps
 // only as many pipelined transactions in flight as it completes in surgeDelay, which by Little's law is then their
 // latency. Further backlogs wait in arrival order, and a session whose backlog is full stops reading. A transaction
 // that is not pipelined needs no turn, since its connection waits for it.

@@ -26,6 +26,11 @@ func (o *operation) copyForOffload(c *Ctx, first int) bool {
 	return true
 }
 
+// tryOffloadStore is TryOffloadWrite if the copy of the sources and the result fit. Inline work needs no copy.
+func (c *Ctx) tryOffloadStore(elements, first, end int) bool {
+	return c.ReplyFits(2*keyBytes(c, first, end)) && c.TryOffloadWrite(elements, first, end)
+}
+
 // offloadStore runs build on a worker, after worthCopying returned true. The worker copies the sources in batches, and
 // gives up if they change. Each batch checks only its own source, to avoid quadratic work; the rerun checks all.
 func (o *operation) offloadStore(c *Ctx, first int, build func(c *Ctx) any) {
@@ -104,7 +109,7 @@ func offloadSetStore(c *Ctx, op setOperation, sets []store.Members) bool {
 		return true
 	}
 	o := setsOperation(op, sets)
-	if o == nil || !o.worthCopying(2, c.TryOffloadWrite) {
+	if o == nil || !o.worthCopying(2, c.tryOffloadStore) {
 		return false
 	}
 	slot := c.SlotOf(c.Args[1])

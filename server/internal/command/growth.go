@@ -18,7 +18,7 @@ import (
 
 // Growth is the memory that a call needs besides that of its arguments, in bytes.
 type Growth struct {
-	Allocated int // how much the call allocates, or an estimate that is rather too high
+	Allocated int // how much the call allocates; it may be too high only if it fits
 	Value     int // how many bytes it adds to the keys; 0 if that is only estimated
 	Buffered  int // what replication may copy meanwhile; it is evicted too, but is no reason for a refusal
 }
@@ -52,13 +52,25 @@ func (c *Ctx) neverFits(value int) bool {
 // A large one must also fit beside all present values, since eviction comes later, and growth may copy the old value.
 // A replica cannot refuse what its primary has accepted, and always gets false.
 func (c *Ctx) ExceedsMaxMemory(n int) bool {
-	return c.Node != nil && !c.Applying() && (c.neverFits(n) || c.lacksRoom(n))
+	return c.Node != nil && !c.Applying() && (c.neverFits(n) || c.lacksRoom(n) && !c.mayUseReserve(n))
+}
+
+// failsPartly reports whether a refusal of the call would leave its transaction or script partly applied.
+func (c *Ctx) failsPartly() bool {
+	return c.mode == modeTransaction || c.mode == modeScript && c.script.admitted
+}
+
+// mayUseReserve reports whether n bytes that lack room may take a part of the process's reserve until eviction has
+// caught up. That is the lesser evil for a call that fails partly, because it cannot wait for eviction either.
+func (c *Ctx) mayUseReserve(n int) bool {
+	const most, divisor = 24 << 20, 8 // half of the smallest sizing.Reserve of a container of 256 MB or more
+	return c.failsPartly() && int64(n)-min(most, c.Node.MaxFootprint()/divisor) <= c.freeFootprint()
 }
 
 // growthLimit returns how many bytes one call may add to the keys even if the process has more memory, or 0 for any
-// number. That is maxmemory, unless a refusal would leave a transaction or script partly applied.
+// number. That is maxmemory, unless the call fails partly.
 func (c *Ctx) growthLimit() int64 {
-	if c.mode == modeTransaction || c.mode == modeScript && c.script.admitted {
+	if c.failsPartly() {
 		return 0
 	}
 	return c.Node.MaxMemory()
@@ -74,7 +86,11 @@ func (c *Ctx) exceeds(g Growth) bool {
 			return true
 		}
 	}
-	return c.lacksRoom(g.Allocated)
+	copied := g.Buffered
+	if c.eff.byValue { // replication copies the result
+		copied = max(copied, g.Allocated)
+	}
+	return c.lacksRoom(g.Allocated) && !c.mayUseReserve(g.Allocated+copied)
 }
 
 func rejectGrowth(c *Ctx, g Growth) bool {
@@ -227,7 +243,14 @@ func (g GrowthCall) destinationExists() bool {
 }
 
 func copyGrowth(g GrowthCall) Growth {
-	if noOptions := len(g.Args) == 3; noOptions && g.destinationExists() {
+	to, replaces := g, false
+	for i := 3; i < len(g.Args); i++ {
+		replaces = replaces || IsWord(g.Args[i], "replace")
+		if db, ok := store.ParseInt(g.Args[i]); ok && db >= 0 && db < store.Databases {
+			to.db = int(db)
+		}
+	}
+	if !replaces && to.destinationExists() {
 		return Growth{}
 	}
 	return g.sourceCopy()
@@ -246,30 +269,6 @@ func renameGrowth(g GrowthCall) Growth {
 		return Growth{}
 	}
 	return g.sourceCopy()
-}
-
-// operationGrowth returns the Grows of a set operation that stores its result. Its sources begin at argument first,
-// which is 3 if their number precedes them. The estimate is the largest possible result.
-func operationGrowth(op setOperation, first int) func(GrowthCall) Growth {
-	return func(g GrowthCall) Growth {
-		end := len(g.Args)
-		if first > 2 {
-			n, _ := store.ParseInt(g.Args[2])
-			if n < 1 || n > int64(end-first) {
-				return Growth{}
-			}
-			end = first + int(n)
-		}
-		bytes := g.size(first)
-		for i := first + 1; i < end && op != opDiff; i++ {
-			if op == opInter {
-				bytes = min(bytes, g.size(i))
-			} else {
-				bytes += g.size(i)
-			}
-		}
-		return Growth{Allocated: min(bytes, int(g.c.KS.ApproxKeyBytes())+minCheckedGrowth)} // keys may repeat
-	}
 }
 
 // imageFits reports whether this node has the memory to send an item's image, which is copied several times on its way.

@@ -129,7 +129,8 @@ func TestGrowthBeyondMaxMemory(t *testing.T) {
 
 // TestSmallGrowthInTransaction: nothing is evicted between the commands of a transaction, so small values add up.
 func TestSmallGrowthInTransaction(t *testing.T) {
-	cl, _ := newTightCluster(t)
+	cl, node := newTightCluster(t)
+	node.free = -1 << 20 // earlier commands have taken the reserve
 	if got := cl.execOf(t, []string{"SETRANGE", "new", "100000", "x"}); got != "*1\r\n"+oomReply {
 		t.Errorf("in a transaction: %q", got)
 	}
@@ -144,6 +145,46 @@ func TestBytesToEvict(t *testing.T) {
 		if got := cl.nodes[0].BytesToEvict(testTable.Lookup(args), args, 0); got != want {
 			t.Errorf("%d bytes are evicted for a string of %d, want %d", got, length, want)
 		}
+	}
+}
+
+// TestOperationIsJudgedByItsResult has sources of 2 MB each, which overlap entirely or not at all.
+func TestOperationIsJudgedByItsResult(t *testing.T) {
+	cl, node := newTightCluster(t)
+	for i := range 500 {
+		cl.runArgs("SADD", "other", fmt.Sprintf("x%04000d", i))
+	}
+	wantReply(t, cl, "SADD other centre", ":1")
+	for _, tc := range []struct {
+		free        int64
+		line, reply string
+	}{
+		{0, "SINTERSTORE new set other", ":0"},
+		{0, "SDIFFSTORE new set set", ":0"},
+		{0, "ZINTERSTORE new 2 zset other", ":1"},
+		{0, "ZDIFFSTORE new 2 zset set", ":1"},
+		{0, "ZUNIONSTORE new 2 zset string", "-" + resp.ErrWrongType},
+		{0, "COPY string set DB 0", ":0"},
+		{3 << 20, "SUNIONSTORE new set set set", ":500"},
+		{3 << 20, "ZUNIONSTORE new 2 set zset", ":501"},
+		{3 << 20, "SUNIONSTORE new set other", "-" + resp.ErrOOM},
+	} {
+		node.free = tc.free
+		wantReply(t, cl, tc.line, tc.reply)
+		if got := cl.execOf(t, strings.Fields(tc.line)); got != "*1\r\n"+tc.reply+"\r\n" {
+			t.Errorf("%s in a transaction: %.80q", tc.line, got)
+		}
+	}
+}
+
+// TestTransactionMayUseReserve: a transaction cannot wait for eviction, and a refusal would leave it partly applied.
+func TestTransactionMayUseReserve(t *testing.T) {
+	cl, node := newTightCluster(t)
+	node.free = 3 << 19
+	wantReply(t, cl, "SETRANGE new 1999999 x", "-"+resp.ErrOOM)
+	got := cl.execOf(t, []string{"INCR", "n"}, []string{"COPY", "string", "copy"}, []string{"SETRANGE", "new", "1999999", "x"})
+	if want := "*3\r\n:1\r\n" + oomReply + ":2000000\r\n"; got != want { // replication would copy the copy
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -150,6 +150,9 @@ func setUnion(c *Ctx) {
 			})
 			return
 		}
+		if rejectCopy(c, GrowthCall{c: c, Args: c.Args, db: c.DB}.resultSize(opUnion, 1, len(c.Args))) {
+			return
+		}
 		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), tempSetEncoding(sets))
 		addAll(&b, sets)
 		replySet(c, &b.Members)
@@ -250,7 +253,7 @@ func setDiff(c *Ctx) {
 		return
 	}
 	switch {
-	case preferLookupDiff(sets) || !canBuildTempSet(c, sets[:1]):
+	case preferLookupDiff(sets) || !canBuildTempSet(c, sets[:1]) || !c.ReplyFits(2*keyBytes(c, 1, 2)):
 		replyCounted(c, func(fn func(store.Element) bool) { diff(sets[0], sets[1:], fn) })
 	default:
 		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), tempSetEncoding(sets))
@@ -329,7 +332,7 @@ func setDiffStore(c *Ctx) {
 	b := newResultSet(c, store.EncIntset)
 	switch {
 	case sets[0].Len() == 0 || firstKeyRepeats(c, 2):
-	case preferLookupDiff(sets):
+	case preferLookupDiff(sets) || !c.ReplyFits(keyBytes(c, 2, 3)): // removal begins with a copy
 		diff(sets[0], sets[1:], func(e store.Element) bool {
 			b.Add(e)
 			return true

@@ -319,7 +319,7 @@ func runZsetStoreOperation(c *Ctx, op setOperation) {
 	}
 	switch r := c.Ref(1); {
 	case StorePrepared(c, r):
-	case o.worthCopying(3, c.TryOffloadWrite):
+	case o.worthCopying(3, c.tryOffloadStore):
 		offloadZsetStore(c, o, r.Slot)
 	default:
 		storeScored(c, r, o.result())

@@ -1,0 +1,109 @@
+package command
+
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// operationGrowth returns the Grows of a set operation that stores its result. Its sources begin at argument first,
+// which is 3 if their number precedes them.
+func operationGrowth(op setOperation, first int) func(GrowthCall) Growth {
+	return func(g GrowthCall) Growth {
+		end := len(g.Args)
+		if first > 2 {
+			n, _ := store.ParseInt(g.Args[2])
+			if n < 1 || n > int64(end-first) {
+				return Growth{}
+			}
+			end = first + int(n)
+		}
+		return Growth{Allocated: g.resultSize(op, first, end)}
+	}
+}
+
+// resultSize returns the memory for the result of an operation on the keys Args[first:end]. That is the largest
+// possible result if it fits, because measuring takes a pass over the members.
+func (g GrowthCall) resultSize(op setOperation, first, end int) int {
+	bytes := g.size(first)
+	for i := first + 1; i < end && op != opDiff; i++ {
+		if op == opInter {
+			bytes = min(bytes, g.size(i))
+		} else {
+			bytes += g.size(i)
+		}
+	}
+	if g.c.Node == nil || !g.c.lacksRoom(bytes) {
+		return bytes
+	}
+	return g.measureResult(op, first, end)
+}
+
+// sizedSource is a source with the memory of its key, in bytes.
+type sizedSource struct {
+	source
+	bytes int
+}
+
+// distinctSources returns the sources in the keys Args[first:end], or nil if the operation is sure to have no result.
+func (g GrowthCall) distinctSources(op setOperation, first, end int) (all []sizedSource) {
+	named := map[string]bool{}
+	for i := first; i < end; i++ {
+		key, it := string(g.Args[i]), g.item(i)
+		switch {
+		case op == opDiff && i > first && key == string(g.Args[first]):
+			return nil
+		case named[key], !it.Exists(): // if that empties the result, the largest possible result is empty too
+		case it.Type() == store.TypeSet:
+			all = append(all, sizedSource{source{isSet: true, set: store.MembersOf(it)}, it.Size()})
+		case it.Type() == store.TypeZset:
+			all = append(all, sizedSource{source{scores: store.ScoresOf(it)}, it.Size()})
+		default: // the handler reports the type
+			return nil
+		}
+		named[key] = true
+	}
+	return all
+}
+
+// measureResult adds up the share of each source's memory that is in the result.
+//
+// A union must remember the members that it has seen, and there is little memory for that. So only a sample of the
+// members is examined, one for each sampleBytes. Their hashes select them, so that all sources agree on the sample.
+// The error is about 1% for a result of 50 MB.
+func (g GrowthCall) measureResult(op setOperation, first, end int) (bytes int) {
+	const sampleBytes, memberBytes = 4 << 10, 16
+	sources := g.distinctSources(op, first, end)
+	if op == opInter {
+		slices.SortFunc(sources, func(a, b sizedSource) int { return a.bytes - b.bytes })
+	}
+	var others []sizedSource
+	if op != opUnion && len(sources) > 0 {
+		sources, others = sources[:1], sources[1:]
+	}
+	seen, digits := map[uint64]bool{}, make([]byte, 0, memberBytes)
+	for _, s := range sources {
+		all, kept := 1, 0
+		s.each(func(e store.Element, _ float64) bool {
+			text := e.Str
+			if e.IsInt {
+				digits = e.Append(digits[:0])
+				text = digits
+			}
+			weight, hash := len(text)+memberBytes, g.c.KS.Ref(0, 0, text).Hash
+			if all += weight; int(hash%sampleBytes) >= weight || seen[hash] {
+				return true
+			}
+			excludes := func(other sizedSource) bool {
+				_, has := other.score(e)
+				return has == (op == opDiff)
+			}
+			if seen[hash] = true; !slices.ContainsFunc(others, excludes) {
+				kept += max(weight, sampleBytes)
+			}
+			return true
+		})
+		bytes += int(float64(s.bytes) * min(1, float64(kept)/float64(all)))
+	}
+	return bytes
+}

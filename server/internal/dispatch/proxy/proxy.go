@@ -32,6 +32,7 @@ type Proxy struct {
 	inFlight int                             // unanswered requests over all links
 	bytes    int                             // size of those requests, except blocking ones
 	relayed  map[request.OrderKey]relayCount // unanswered requests that later ones may wait for
+	relays   uint64                          // total relayed requests
 
 	anyPaused bool // a link may have stopped reading; see memory.go
 }

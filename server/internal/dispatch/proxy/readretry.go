@@ -32,6 +32,7 @@ func (l *Link) markOvertaken(ids []uint32, unretryable map[uint32]bool) {
 		by := f.sink.Requester(f.tag)
 		c, ok := by.Sink.(localClient)
 		if !ok || c.Gone() {
+			unretryable[id] = l.proxy.isOvertaken(f) // a peer's clients cannot be told apart
 			continue
 		}
 		w, seen := known[c]

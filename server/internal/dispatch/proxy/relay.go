@@ -15,17 +15,20 @@ import (
 // relay is the ordering state of a call that other requests may wait for.
 type relay struct {
 	slots []uint16 // the slots of the request's keys
+	order uint64   // position among the relayed requests
 }
 
 // relayCount counts the unanswered relayed requests of one request.OrderKey.
 type relayCount struct {
 	count int
 	epoch uint64 // epoch of the cluster map that routed the first of these requests; 0 after an exclusive one
+	wrote uint64 // relay.order of the last write that has been answered
 }
 
 // beginRelay records that r is being sent. slot is that of its first key.
 func (px *Proxy) beginRelay(r *request.Request, slot uint16) *relay {
-	p := &relay{slots: slices.Clone(r.Slots)}
+	px.relays++
+	p := &relay{slots: slices.Clone(r.Slots), order: px.relays}
 	if len(p.slots) == 0 {
 		p.slots = []uint16{slot}
 	}
@@ -49,6 +52,9 @@ func (px *Proxy) endRelay(f *call) {
 	for _, slot := range f.relay.slots {
 		key := request.OrderKey{Slot: slot, Hops: f.hops}
 		u := px.relayed[key]
+		if !f.readOnly {
+			u.wrote = max(u.wrote, f.relay.order)
+		}
 		if u.count--; u.count > 0 {
 			px.relayed[key] = u
 		} else {
@@ -56,6 +62,13 @@ func (px *Proxy) endRelay(f *call) {
 			px.req.Wake = true
 		}
 	}
+}
+
+// isOvertaken reports whether a write that was relayed after a peer's request f, for one of its slots, is answered.
+func (px *Proxy) isOvertaken(f *call) bool {
+	return f.hops > 0 && f.relay != nil && slices.ContainsFunc(f.relay.slots, func(slot uint16) bool {
+		return px.relayed[request.OrderKey{Slot: slot, Hops: f.hops}].wrote > f.relay.order
+	})
 }
 
 // HasRelayed reports whether a relayed request with that hop count is in flight for any of slots. Its reply wakes the

@@ -79,6 +79,21 @@ func TestReadRetriedDespiteOthersWrite(t *testing.T) {
 	}
 }
 
+// TestRelayedReadIsNotRetriedAfterLaterWrite has the primary answer only the write behind a read, as when the read's
+// reply is sent in pieces, and then kills it. A retry by the intermediate node would see a later state.
+func TestRelayedReadIsNotRetriedAfterLaterWrite(t *testing.T) {
+	key := nodetest.KeyOn(1, 3, "key")
+	nodes, third, die := startForwardingChain(t, key)
+	c := nodes[0].Client(t)
+	c.Send(nodetest.Cmd("GET "+key), nodetest.Cmd("SET "+key+" w"))
+	third.Expect("GET " + key)
+	third.SendReply(third.Expect("SET "+key+" w").ID, "+OK\r\n")
+	nodetest.WaitFor(t, "the write's reply", func() bool { return nodes[0].Count(stats.InFlight) == 1 })
+	die()
+	c.WantReply("-" + request.ErrLostRead + "|")
+	c.WantReply("+OK|")
+}
+
 // TestBlockingReadRetriedDespiteOthersWrite is like TestReadRetriedDespiteOthersWrite, for a blocking read.
 func TestBlockingReadRetriedDespiteOthersWrite(t *testing.T) {
 	key := nodetest.KeyOn(1, 3, "key")

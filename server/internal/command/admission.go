@@ -4,7 +4,7 @@ package command
 type Admission uint8
 
 const (
-	// AdmitInline means that the request can only finish here and now, as for a node of an older version.
+	// AdmitInline means that the handler works here and now: it has asked only for its turn, or an old node sent it.
 	AdmitInline Admission = iota
 	// AdmitJob means that a permit and the memory are reserved for a [Job].
 	AdmitJob
@@ -22,6 +22,20 @@ func (c *Ctx) admit(bytes int64) bool {
 		return false
 	}
 	c.job = &Job{budget: bytes, placeholder: answer != AdmitJob}
+	return true
+}
+
+// awaitTurn is admit for work on that many elements that no worker can do. It asks for no bytes, and so gets no job but
+// only its turn. If it returns true, the handler must return without a reply or a change.
+func awaitTurn(c *Ctx, elements int) bool {
+	if !worthOffloading(c, elements) {
+		return multiMustWait(c, elements)
+	}
+	write := !c.Row.IsReadOnly(c.Args)
+	if !write && c.Request.Origin != 0 || !c.admit(0) { // see TryOffload
+		return false
+	}
+	c.job.write = write
 	return true
 }
 

@@ -88,6 +88,9 @@ func (c *Ctx) outcome() Outcome {
 	switch {
 	case c.slotLocked: // a SelfLock or keyless handler hit a slot lock
 		return Locked
+	case c.needsTxn && c.job != nil && c.job.multi:
+		c.job.write = c.Row.Has(Write)
+		return Offload
 	case c.needsTxn:
 		c.job = nil // at most a placeholder
 		return NeedsTransaction

@@ -24,7 +24,7 @@ const stepElements = 1 << 9
 func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) (done bool)) bool {
 	locked := shouldUnlatch(c, n)
 	if !locked && (!worthOffloading(c, n) || c.StampOf == nil || c.Request.Origin != 0) {
-		return false
+		return multiMustWait(c, n)
 	}
 	r := c.Ref(1)
 	it := c.KS.Lookup(r, c.Now, store.Expired)
@@ -109,14 +109,16 @@ const (
 	hashValues
 )
 
-// replyHashIncrementally declines hashes with field TTLs, because fields could expire between steps.
+// replyHashIncrementally tries to start an incremental reply with the fields that have not expired by now. Removing an
+// expired field changes the key, like any write.
 func replyHashIncrementally(c *Ctx, h *store.Hash, what hashPart) bool {
-	n := h.Len()
-	if n < OffloadThreshold || h.Volatile() > 0 {
+	stored := h.Stored()
+	if stored < OffloadThreshold {
 		return false
 	}
-	var from uint64
-	return replyIncrementally(c, n, n, func(c *Ctx, it store.Item) (done bool) {
+	n, from := h.Len(), uint64(0)
+	began := h.Reopen(h.Item()) // a copy, so that h does not escape on the inline path
+	return replyIncrementally(c, stored, stored, func(c *Ctx, it store.Item) (done bool) {
 		switch {
 		case from > 0:
 		case what == hashFields|hashValues:
@@ -124,8 +126,8 @@ func replyHashIncrementally(c *Ctx, h *store.Hash, what hashPart) bool {
 		default:
 			c.Out.Array(n)
 		}
-		h := it.Hash()
-		from, done = h.ScanExpiry(from, stepElements, func(field, val store.Element, _ int64) {
+		h := began.Reopen(it)
+		from, done = h.ScanStep(from, stepElements, func(field, val store.Element) {
 			if what&hashFields != 0 {
 				c.element(field)
 			}

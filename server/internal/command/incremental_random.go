@@ -51,10 +51,11 @@ func sampleDistinct(c *Ctx, n, total int, begin func(c *Ctx), walk func(c *Ctx, 
 	if n < total/maxScanRatio {
 		return false
 	}
-	o := sampler{total, n}
+	o, begun := sampler{total, n}, false
 	return replyIncrementally(c, n, total, func(c *Ctx, it store.Item) bool {
-		if o.left == total {
+		if !begun {
 			begin(c)
+			begun = true
 		}
 		return walk(c, it, &o) || o.wanted == 0
 	})
@@ -86,25 +87,29 @@ func sampleSetIncrementally(c *Ctx, n, size int, repeat bool) bool {
 	})
 }
 
-// sampleHashIncrementally declines hashes with field TTLs, because fields could expire between steps.
+// sampleHashIncrementally samples the fields that have not expired by now.
 func sampleHashIncrementally(c *Ctx, h *store.Hash, n int, repeat, withValues bool) bool {
-	if n < OffloadThreshold || h.Volatile() > 0 {
+	if n < OffloadThreshold {
 		return false
 	}
-	begin := func(c *Ctx) { rangeHeader(c, n, withValues) }
+	if repeat && h.MostlyExpired() { // no draw would be short
+		return awaitTurn(c, n)
+	}
+	began, begin := h.Reopen(h.Item()), func(c *Ctx) { rangeHeader(c, n, withValues) }
 	if repeat {
 		return sampleWithRepeats(c, n, h.Len(), begin, func(c *Ctx, it store.Item, batch int, fits func() bool) {
-			h := it.Hash()
-			h.Draw(batch, func(field, val store.Element) bool {
+			h := began.Reopen(it)
+			for more := true; batch > 0 && more; batch-- {
+				field, val, _ := h.Random()
 				randomField(c, field, val, withValues)
-				return fits()
-			})
+				more = fits()
+			}
 		})
 	}
 	var from uint64
 	return sampleDistinct(c, n, h.Len(), begin, func(c *Ctx, it store.Item, o *sampler) (done bool) {
-		h := it.Hash()
-		from, done = h.ScanExpiry(from, stepElements, func(field, val store.Element, _ int64) {
+		h := began.Reopen(it)
+		from, done = h.ScanStep(from, stepElements, func(field, val store.Element) {
 			if o.selectNext(c.KS) {
 				randomField(c, field, val, withValues)
 			}

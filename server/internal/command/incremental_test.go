@@ -22,10 +22,14 @@ func TestIncrementalReplies(t *testing.T) {
 	fill("SADD", "s", func(i int) string { return fmt.Sprint("m", i) })
 	fill("ZADD", "z", func(i int) string { return fmt.Sprint(i%100, " m", i) })
 	fill("HSET", "h", func(i int) string { return fmt.Sprint("f", i, " ", i) })
+	fill("HSET", "ttl", func(i int) string { return fmt.Sprint("f", i, " ", i) })
+	cl.text("HPEXPIRE {s}ttl 10 FIELDS 2 f1 f2")
+	cl.text("HPEXPIRE {s}ttl 100000 FIELDS 1 f3")
 	for i := range n {
 		cl.text(fmt.Sprintf("XADD {s}x %d-%d f v%d", i/3+1, i%3, i))
 	}
 	c := cl.nodes[0]
+	c.Now += 1000 // two fields have expired, but are still stored
 	stamp := Stamp{1, 1}
 	c.StampOf = func(uint16) Stamp { return stamp }
 	run := func(line string, proto int, reserve func(int64) Admission) (string, *Job) {
@@ -46,10 +50,12 @@ func TestIncrementalReplies(t *testing.T) {
 		}
 		other := &Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: c.StampOf}, Call: Call{Row: c.Row, Now: c.Now, Slot: c.Slot}}
 		other.Out.Proto = proto
+		other.Now += 1_000_000 // a field that expires between the steps stays in the reply
 		return job, other
 	}
 	for _, line := range []string{
 		"DUMP {s}h", "DUMP {s}s", "DUMP {s}z", "HGETALL {s}h", "HKEYS {s}h", "HVALS {s}h", "SMEMBERS {s}s", "LRANGE {s}l 0 -1", "LRANGE {s}l 100 -200", "ZRANGE {s}z 0 -1", "ZREVRANGE {s}z 5 -3 WITHSCORES",
+		"HGETALL {s}ttl", "HKEYS {s}ttl", "HVALS {s}ttl", "HRANDFIELD {s}ttl 99999 WITHVALUES",
 		"ZRANGE {s}z 0 98 BYSCORE WITHSCORES", "XRANGE {s}x - +", "XREVRANGE {s}x + -", "XRANGE {s}x 5 + COUNT 16500", "XREVRANGE {s}x + 5-1 COUNT 16500",
 	} {
 		for proto := 2; proto <= 3; proto++ {
@@ -75,7 +81,14 @@ func TestIncrementalReplies(t *testing.T) {
 			t.Errorf("%s: a small reply is incremental", line)
 		}
 	}
-	job, other := begin("SMEMBERS {s}s", 2)
+	job, other := begin("HRANDFIELD {s}ttl -99999", 2)
+	for done, ok := false, true; ok && !done; {
+		done, ok = job.Step(other)
+	}
+	if got := string(other.Out.B); strings.Count(got, "$") != 99999 || strings.Contains(got, "\nf1\r") {
+		t.Errorf("HRANDFIELD: %d fields, or an expired one", strings.Count(got, "$"))
+	}
+	job, other = begin("SMEMBERS {s}s", 2)
 	job.Step(other)
 	stamp.Seq++
 	if _, ok := job.Step(other); ok {

@@ -30,14 +30,20 @@ func (t *Table) LongReadRow(raw []byte) *Row {
 // MaxLongReadArgs limits the arguments of a long read, including its name.
 const MaxLongReadArgs = 1 << 22
 
-// LongRead is an atomic MGET of very many keys. A worker copies the values slot by slot. Then the event loop takes all
+// LongRead is an MGET of very many keys. A worker copies the values slot by slot. Then the event loop takes all
 // latches, and reads only those slots again that have changed since. It holds no pointer per key, which the garbage
 // collector would have to trace.
+//
+// An MGET is atomic only per slot. So a slot that is locked by then keeps its copy, and the keys of slots without one,
+// or that have moved, are read by another request. Rejected: waiting until no slot is locked, which may never happen.
 type LongRead struct {
 	raw   []byte   // the request
 	order []uint16 // the slot of each key
 	slots [store.Slots]*slotRead
 	bytes int // of all values
+
+	Missing int    // set by Validate: the number of keys without a value
+	Rest    []byte // for Finish: the reply to AppendMissing's request for all of them
 
 	Needs int64 // set if Work has run out of budget: the bytes with which to try again
 
@@ -49,6 +55,7 @@ type slotRead struct {
 	values []byte  // their encoded values
 	stamp  Stamp
 	valid  bool // values is complete as of stamp
+	locked bool // the slot was locked at the last look
 	seen   int  // keys that count as accessed already
 }
 
@@ -63,7 +70,7 @@ func (l *LongRead) index(c *Ctx) bool {
 	for i := range l.order {
 		key, after, ok := resp.CutArg(rest)
 		slot := c.SlotOf(key)
-		if !ok || !c.Owned(slot) {
+		if !ok {
 			return false
 		}
 		if i < OffloadThreshold {
@@ -84,8 +91,8 @@ func (l *LongRead) index(c *Ctx) bool {
 // longReadPasses is how often a worker visits the slots. Each pass is shorter, and so leaves fewer changed slots.
 const longReadPasses = 3
 
-// Work reads the keys of the request raw on a worker. It returns false if raw is malformed, a key is not in c.Owned,
-// the values are too large, or the budget is exhausted.
+// Work reads the keys of the request raw on a worker. It returns false if raw is malformed, the values are too large, or
+// the budget is exhausted.
 func (l *LongRead) Work(c *Ctx, raw []byte) bool {
 	l.raw = raw
 	ok := l.index(c)
@@ -102,22 +109,50 @@ func (l *LongRead) Work(c *Ctx, raw []byte) bool {
 	return ok
 }
 
-// Validate brings all values up to date at once, on the event loop. It returns false if a slot is unavailable.
-func (l *LongRead) Validate(c *Ctx) bool {
+// Validate brings the values up to date at once, on the event loop. With atomic, a locked slot counts as missing even
+// if it has a copy. Validate returns false if the values are too large.
+func (l *LongRead) Validate(c *Ctx, atomic bool) bool {
 	c.KS.Lock(c.latches)
 	defer c.KS.Unlock(c.latches)
+	l.Missing = 0
 	for slot := range uint16(store.Slots) {
-		if s := l.slots[slot]; s != nil && (!c.Owned(slot) || !l.refresh(c, slot, false) || !s.valid) {
+		s := l.slots[slot]
+		if s == nil {
+			continue
+		}
+		skipped := s.locked && !s.valid // reading it now could be all the work
+		if !skipped && !l.refresh(c, slot, false) {
 			return false
+		}
+		if s.valid = s.valid && c.Owned(slot) && !(atomic && c.KS.IsTxnLocked(slot)); !s.valid {
+			l.Missing += len(s.keys)
 		}
 	}
 	return true
 }
 
-// refresh reads a slot under its latch, unless it is unchanged. It returns false if the reply gets too long.
+// AppendMissing appends an MGET of the first n missing keys, in the order of their slots.
+func (l *LongRead) AppendMissing(dst []byte, n int) []byte {
+	w := resp.Writer{B: dst}
+	w.Array(1 + n)
+	w.Bulk([]byte("MGET"))
+	for _, s := range &l.slots {
+		for i := 0; s != nil && !s.valid && i < len(s.keys) && n > 0; i, n = i+1, n-1 {
+			key, _, _ := resp.CutArg(l.raw[s.keys[i]:])
+			w.Bulk(key)
+		}
+	}
+	return w.B
+}
+
+// refresh reads a slot under its latch, unless it is unchanged or unavailable. It returns false if the reply gets too
+// long.
 func (l *LongRead) refresh(c *Ctx, slot uint16, worker bool) bool {
 	s := l.slots[slot]
-	if s == nil || s.valid && s.stamp == c.StampOf(slot) && !c.KS.IsTxnLocked(slot) {
+	if s == nil || !c.Owned(slot) {
+		return true
+	}
+	if s.locked = c.KS.IsTxnLocked(slot); s.locked || s.valid && s.stamp == c.StampOf(slot) {
 		return true
 	}
 	out, others := resp.Writer{B: s.values[:0], Proto: c.Out.Proto}, l.bytes-len(s.values)
@@ -126,7 +161,7 @@ func (l *LongRead) refresh(c *Ctx, slot uint16, worker bool) bool {
 		if worker && n%sliceElements == sliceElements-1 {
 			c.KS.Unlocked(c.KS.SetOf(slot), func() { out.B = longcopy.GrowAhead(out.B) })
 		}
-		if c.KS.IsTxnLocked(slot) {
+		if s.locked = c.KS.IsTxnLocked(slot); s.locked {
 			return true
 		}
 		key, _, _ := resp.CutArg(l.raw[at:])
@@ -150,14 +185,24 @@ func (l *LongRead) refresh(c *Ctx, slot uint16, worker bool) bool {
 		}
 		out.Bulk(it.Value())
 	}
-	s.values, s.valid, l.bytes = out.B, true, others+len(out.B)
+	s.values, l.bytes = out.B, others+len(out.B)
+	s.valid = !worker || s.stamp == c.StampOf(slot) // a worker releases the latch in between
 	return true
 }
 
 // Finish writes the reply, on any goroutine.
 func (l *LongRead) Finish(c *Ctx) {
 	const header = 16
-	c.Out.B = longcopy.Alloc(header + l.bytes)
+	_, rest, _ := resp.ParseArray(l.Rest)
+	for _, s := range &l.slots {
+		if s != nil && !s.valid {
+			s.values = rest
+			for range s.keys {
+				_, rest = resp.CutReply(rest)
+			}
+		}
+	}
+	c.Out.B = longcopy.Alloc(header + l.bytes + len(l.Rest))
 	c.Out.Array(len(l.order))
 	for _, slot := range l.order {
 		s := l.slots[slot]

@@ -6,7 +6,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// A LongRead replies with the values as of its validation, and gives up if a slot is locked or lost by then.
+// A LongRead replies with the values as of its validation, and reports the keys of slots that are lost by then.
 func TestLongReadValidates(t *testing.T) {
 	cl := newCluster(1)
 	cl.text("MSET a 1 b 2")
@@ -25,19 +25,33 @@ func TestLongReadValidates(t *testing.T) {
 	if !l.Work(&c, raw) {
 		t.Fatal("the work failed")
 	}
+	lost, atomic := new(LongRead), new(LongRead)
+	if !lost.Work(&c, raw) || !atomic.Work(&c, raw) {
+		t.Fatal("the work failed")
+	}
 	cl.text("MSET a new b unnoticed") // b's slot keeps its stamp, which shows that it is not read again
 	stamps[a] = Stamp{Seq: 1}
-	if c.KS.TxnLock(a); l.Validate(&c) {
-		t.Error("a locked slot is valid")
+	if c.KS.TxnLock(a); !l.Validate(&c, false) || l.Missing != 0 {
+		t.Error("a locked slot has lost its copy")
 	}
-	if c.KS.TxnUnlock(a); !l.Validate(&c) {
+	if !atomic.Validate(&c, true) || atomic.Missing != 2 {
+		t.Error("a locked slot is valid for an atomic read")
+	}
+	if c.KS.TxnUnlock(a); !l.Validate(&c, true) || l.Missing != 0 {
 		t.Fatal("the validation failed")
 	}
 	if l.Finish(&c); string(c.Out.B) != "*5\r\n$3\r\nnew\r\n$1\r\n2\r\n$-1\r\n$-1\r\n$3\r\nnew\r\n" {
 		t.Errorf("reply %q", c.Out.B)
 	}
-	if c.Owned = func(slot uint16) bool { return slot != a }; l.Validate(&c) {
-		t.Error("a lost slot is valid")
+	if c.Owned = func(slot uint16) bool { return slot != a }; !lost.Validate(&c, false) || lost.Missing != 2 {
+		t.Fatal("a lost slot is valid")
+	}
+	if got := lost.AppendMissing(nil, 2); string(got) != string(resp.AppendCommand(nil, words("MGET a a"))) {
+		t.Errorf("the request for the missing keys is %q", got)
+	}
+	lost.Rest = []byte("*2\r\n$1\r\nx\r\n$1\r\ny\r\n")
+	if lost.Finish(&c); string(c.Out.B) != "*5\r\n$1\r\nx\r\n$1\r\n2\r\n$-1\r\n$-1\r\n$1\r\ny\r\n" {
+		t.Errorf("reply %q", c.Out.B)
 	}
 }
 

@@ -30,6 +30,7 @@ type Job struct {
 	write    bool                         // the result must be stored: see offload_write.go
 
 	placeholder bool // the job is not admitted, and holds no budget: see admission.go
+	multi       bool // the placeholder is that of a MULTI, which has rolled back: see transaction_long.go
 }
 
 // Writes reports whether the command must run again to store the result of [Ctx.RunJob].
@@ -66,7 +67,10 @@ func replyZeroCopy(c *Ctx, it store.Item) bool {
 // If so, the handler must call Offload and return. Requests with an ID are never offloaded, because their reply is
 // recorded when the handler returns. Older nodes send an ID even for SORT without STORE.
 func (c *Ctx) TryOffload(elements, first, end int) bool {
-	return shouldUnlatch(c, elements) || c.Request.Origin == 0 && reserveOffload(c, elements, first, end)
+	if shouldUnlatch(c, elements) || multiMustWait(c, elements) {
+		return true
+	}
+	return c.Request.Origin == 0 && reserveOffload(c, elements, first, end)
 }
 
 // reserveOffload is admit for work on copies of the keys, if that work is large enough.

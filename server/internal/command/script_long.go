@@ -151,6 +151,8 @@ func (r *Row) AllocatesUnbounded(args [][]byte) bool {
 
 // txnScriptState lets a transaction on an event loop roll back and restart if one of its scripts runs too long.
 type txnScriptState struct {
+	needsTurn bool // see multiMustWait
+
 	undoLog UndoLog
 	active  bool
 	effects int
@@ -181,11 +183,9 @@ func (t *Table) CallsScripts(row *Row, args [][]byte) bool {
 	return row.RunsScript() || row.IsTransaction() && t.HasScripts(args)
 }
 
-// beginTxnScripts starts an undo log if the transaction calls scripts, and reports whether it did.
-func beginTxnScripts(c *Ctx, p *planReader) bool {
-	if c.UndoLog != nil || len(p.plan) == 0 || p.plan[0]&planUndeclaredKeys == 0 || !c.Table.HasScripts(c.Args) {
-		return false
-	}
+// beginTxnUndo starts an undo log for a transaction that calls scripts, or that needs a turn for a long read.
+func beginTxnUndo(c *Ctx, needsTurn bool) {
+	c.txnScripts.needsTurn = needsTurn
 	c.txnScripts.active, c.txnScripts.began, c.UndoLog = true, time.Now(), &c.txnScripts.undoLog
 	if c.Scripts != nil {
 		c.txnScripts.functions = c.Scripts.Functions()
@@ -193,12 +193,12 @@ func beginTxnScripts(c *Ctx, p *planReader) bool {
 	if c.Dedup != nil {
 		c.txnScripts.effects = c.Dedup.BufferedEffects()
 	}
-	return true
 }
 
-// finishTxnScripts commits, or rolls back if a script ran too long. start is the reply's offset in c.Out.
-func finishTxnScripts(c *Ctx, start int) {
+// finishTxnUndo commits, or rolls back if a script ran too long or a read must wait. start is the reply's offset in c.Out.
+func finishTxnUndo(c *Ctx, start int) {
 	undo := c.needsTxn
+	c.txnScripts.needsTurn = false
 	c.txnScripts.active, c.txnScripts.functions, c.UndoLog = false, nil, nil
 	c.txnScripts.undoLog.finish(c, undo)
 	if undo {

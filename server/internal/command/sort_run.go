@@ -22,6 +22,7 @@ type sorter struct {
 	get           []sortPattern
 	dest          int // position of the key to store to, or 0
 	slot          uint16
+	badScores     bool // a key that BY names is not a number
 	missingImage  bool // a pattern named a key not yet fetched from its node: see Env.HasImage
 
 	elems     []sortElem
@@ -140,39 +141,46 @@ func (s *sorter) run(c *Ctx) {
 	if size > 0 && len(s.get) > 1 && s.rejectRepeatedPatterns(c, end-first, it.Size()/size) {
 		return
 	}
-	if s.dest > 0 && !s.byGiven && !s.mustRunInline() && c.TryOffloadWrite(size, 1, 2) {
+	copied := size
+	if set := size > 0 && it.Type() == store.TypeSet; s.unsorted && !set {
+		copied = end - first
+	} else if s.unsorted && (s.dest > 0 || s.scripted) { // a set's own order is not deterministic
+		s.unsorted, s.byGiven, s.alpha = false, false, true
+	}
+	if s.dest > 0 && !s.byGiven && !s.needsLatch() && c.TryOffloadWrite(size, 1, 2) {
 		s.offloadLoadAndStore(c, size, first, end)
 		return
 	}
-	if size > 0 {
-		copied := size
-		if s.unsorted && it.Type() != store.TypeSet {
-			copied = end - first
-		}
-		if rejectCopy(c, it.Size()/size*copied) {
+	if size > 0 && rejectCopy(c, it.Size()/size*copied) {
+		return
+	}
+	offload := false
+	switch {
+	case s.needsLatch():
+		if awaitTurn(c, copied) {
 			return
 		}
+	case s.dest == 0:
+		offload = c.TryOffload(size, 1, 2)
+	default:
+		offload = c.TryOffloadWrite(size, 1, 2)
+	}
+	if size > 0 && !c.WillRestart() {
 		first, end = s.load(it, size, first, end)
 	}
 	if s.byGiven && !s.unsorted {
-		switch ok := s.loadSortKeys(c); {
-		case s.missingImage:
-			return
-		case !ok:
-			c.Out.Error(errSortScores)
+		if s.badScores = !s.loadSortKeys(c); s.missingImage {
 			return
 		}
 	}
 	switch {
-	case s.mustRunInline():
-	case s.dest == 0 && c.TryOffload(size, 1, 2):
+	case !offload:
+		s.finish(c, first, end)
+	case s.dest == 0:
 		s.offloadReply(c, first, end)
-		return
-	case s.dest > 0 && c.TryOffloadWrite(size, 1, 2):
+	default:
 		s.offloadStore(c, first, end)
-		return
 	}
-	s.finish(c, first, end)
 }
 
 func (s *sorter) offloadReply(c *Ctx, first, end int) {
@@ -181,8 +189,8 @@ func (s *sorter) offloadReply(c *Ctx, first, end int) {
 
 const errSortScores = "ERR One or more scores can't be converted into double"
 
-// mustRunInline reports whether offloading cannot help, because nothing is sorted or GET still needs the keyspace.
-func (s *sorter) mustRunInline() bool {
+// needsLatch reports whether a worker cannot help, because nothing is sorted or GET still needs the keyspace.
+func (s *sorter) needsLatch() bool {
 	return s.unsorted || slices.ContainsFunc(s.get, func(p sortPattern) bool { return !p.self })
 }
 
@@ -209,7 +217,7 @@ func (s *sorter) sortWindow(c *Ctx, first, end int) bool {
 	if s.unsorted {
 		return true
 	}
-	if !s.byGiven && !s.loadSortKeys(c) {
+	if s.badScores || !s.byGiven && !s.loadSortKeys(c) {
 		return false
 	}
 	s.sort(first, end)
@@ -230,9 +238,6 @@ func (s *sorter) window(size int) (first, end int) {
 // kept, it copies only that range.
 func (s *sorter) load(it store.Item, size, first, end int) (int, int) {
 	set := it.Type() == store.TypeSet
-	if set && s.unsorted && (s.dest > 0 || s.scripted) { // a set's own order is not deterministic
-		s.unsorted, s.byGiven, s.alpha = false, false, true
-	}
 	from, to := 0, size
 	if s.unsorted && !set {
 		from, to = first, end

@@ -237,7 +237,9 @@ func (r *Row) Queueable() bool { return r.Route == ByKey && r.keyed != keyNone }
 func runTransaction(c *Ctx) {
 	outer := c.Row
 	p := readPlan(c.Args)
-	if len(p.plan) > 0 && p.plan[0]&planWatched != 0 && c.UndoLog == nil && c.Table.HasScripts(c.Args) {
+	needsTurn := c.UndoLog == nil && c.ReserveOffload != nil && mayReadLong(c, p)
+	undoable := needsTurn || c.UndoLog == nil && c.Table.HasScripts(c.Args)
+	if undoable && p.plan[0]&planWatched != 0 {
 		defer retainWatches(c, p)()
 	}
 	count, changed := 0, false
@@ -267,7 +269,9 @@ func runTransaction(c *Ctx) {
 	c.mode, c.eff.guessed = modeTransaction, c.OwnsSlotLocks && c.UndoLog != nil && isSpeculative(args)
 	start := len(c.Out.B)
 	c.Out.Array(count)
-	undoable := beginTxnScripts(c, &p)
+	if undoable {
+		beginTxnUndo(c, needsTurn)
+	}
 	for !c.needsTxn && p.next() {
 		if p.watched() {
 			continue
@@ -288,7 +292,7 @@ func runTransaction(c *Ctx) {
 	c.Row, c.Args, c.DB, c.Slot, c.Out.Proto = outer, args, db, slot, proto
 	c.eff.changed, c.eff.byValue, c.mode = false, true, modeNormal
 	if undoable {
-		finishTxnScripts(c, start)
+		finishTxnUndo(c, start)
 	}
 }
 

@@ -121,7 +121,7 @@ func isUnchanged(c *Ctx, args [][]byte, db int) bool {
 	return ok && c.Watcher.Unchanged(r, m)
 }
 
-// retainWatches adds a watch on each watched key of a transaction with scripts. end removes them, unless the
+// retainWatches adds a watch on each watched key of an undoable transaction. end removes them, unless the
 // transaction restarts as a distributed one. Without the watches, any write to the same slots would abort the restart.
 func retainWatches(c *Ctx, p planReader) (end func()) {
 	var keys []store.Ref

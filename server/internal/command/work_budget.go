@@ -60,6 +60,13 @@ func (w *WorkBudget) grow(n, has int64) bool {
 	return true
 }
 
+// Charge acquires n bytes that are already in use, even beyond the limit.
+func (w *WorkBudget) Charge(n int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.used += n
+}
+
 // acquire waits for n bytes, and returns false on timeout. The caller must hold no budget and no latch.
 func (w *WorkBudget) acquire(n int64) bool {
 	if w.TryAcquire(n) {

@@ -57,7 +57,7 @@ type Executor struct {
 
 // BeginBatch sets the time and the write guard for the commands of a batch.
 func (e *Executor) BeginBatch() {
-	e.Ctx.Now = e.loop.Now()
+	e.Ctx.Now, e.queued.began = e.loop.Now(), false
 	diskRefuses := e.view.Journal == journal.Failed || e.view.Pressure&journal.RefuseGrowth != 0
 	if e.Ctx.WriteGuard = nil; e.view.Settings.MinReplicas > 0 || diskRefuses {
 		e.Ctx.WriteGuard = e.writeGuard

@@ -84,19 +84,24 @@ func (j *job) end() {
 	j.exec.req.Wake = j.exec.req.Wake || !j.locked
 }
 
-// detachRead returns the read in e.Ctx as a request that can run again. Its client's later commands on the same slots
-// must not overtake it. A session simply waits. Otherwise the router holds them until EndExclusive or resume.
+// detachRead returns the read in e.Ctx as a request that can run again.
 func (e *Executor) detachRead(sink request.ReplySink, tag uint32) *request.Request {
 	c := &e.Ctx
 	r := &request.Request{Caller: c.Caller, Row: c.Row, Raw: resp.AppendCommand(nil, c.Args), Sink: sink, Tag: tag}
 	if c.Conn == nil {
 		r.Hops = e.requester.hops
 	}
-	if client, ok := sink.(localClient); !ok || !client.IsLast(tag) {
-		r.Slots = e.req.AppendSlots(nil, c.Row, c.Args)
+	e.holdFollowers(r)
+	return r
+}
+
+// holdFollowers keeps its client's later commands on the same slots from overtaking the current command r. A session
+// simply waits. Otherwise the router holds them until EndExclusive or resume.
+func (e *Executor) holdFollowers(r *request.Request) {
+	if client, ok := r.Sink.(localClient); !ok || !client.IsLast(r.Tag) {
+		r.Slots = e.req.AppendSlots(nil, r.Row, e.Ctx.Args)
 		e.router.BeginExclusive(r)
 	}
-	return r
 }
 
 // resume routes a request that has waited or worked here anew, ahead of the requests that are held behind it.

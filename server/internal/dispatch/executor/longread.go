@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
@@ -14,6 +15,7 @@ type longRead struct {
 	*job
 	request.ReplySink
 	read command.LongRead
+	size int64 // the share of the work budget that the values have needed
 }
 
 // RunLongRead runs an MGET off the event loop. r must own its bytes, and needs no Args.
@@ -31,18 +33,26 @@ func (e *Executor) runLongRead(r request.Request, bytes int64) {
 	l := &longRead{job: e.newJob(SlowData, &r), ReplySink: r.Sink}
 	l.ctx.HoldBudget(bytes)
 	m, served, ok := e.view.Map, *ring.EverySlot(), false
+	stillServed := func(slot uint16) bool {
+		return served.Has(slot) && e.view.Local(slot) && e.view.Map.Slots[slot].Epoch == m.Slots[slot].Epoch
+	}
 	e.view.RemoveUnserved(&served)
 	l.ctx.Load(r.Caller, nil, nil, 0, nil)
 	l.onWorker(func(c *command.Ctx) {
 		c.Owned = served.Has
 		ok = l.read.Work(c, l.r.Raw)
+		l.size = c.BudgetHeld()
 	}, func() {
 		e.view.RecheckLease()
-		switch l.ctx.Owned = e.view.Local; {
+		l.ctx.Owned = stillServed
+		alone := len(e.view.Map.Nodes) == 1 // a single node's MGET is atomic, as in Redis
+		switch ok = ok && l.read.Validate(&l.ctx, alone); {
+		case ok && (l.read.Missing == 0 || !alone && l.read.Missing < command.OffloadThreshold):
+			e.deliver(l, l.r.Tag, []byte("+OK\r\n"))
+		case ok:
+			e.router.RestartLongRead(&l.r, l.read.AppendMissing(nil, 1))
 		case l.read.Needs > 0:
 			e.runLongRead(l.r, l.read.Needs)
-		case ok && e.view.Map == m && l.read.Validate(&l.ctx):
-			e.deliver(l, l.r.Tag, []byte("+OK\r\n"))
 		case l.read.NoMemory:
 			request.Fail(l.ReplySink, l.r.Tag, request.ErrNoMemoryForReply)
 		default:
@@ -51,19 +61,48 @@ func (e *Executor) runLongRead(r request.Request, bytes int64) {
 	})
 }
 
-// AbandonLongRead routes r as an ordinary MGET, because one of its slots is locked or has moved, or r is invalid.
+// AbandonLongRead routes r as an ordinary MGET, which reports why r is invalid, or can be held.
 func (e *Executor) AbandonLongRead(r *request.Request) {
 	r.Contended = true
 	e.dispatchAgain(r, nil)
 }
 
+// Complete is called when the barrier opens. It requests the missing keys, if there are any.
 func (l *longRead) Complete(tag uint32, status []byte) {
-	e, c := l.exec, &l.ctx
-	if resp.IsError(status) { // the slots have a new primary
-		e.router.Hold(&l.r, e.view.HoldDeadline())
-		e.req.Wake = true
+	switch e := l.exec; {
+	case resp.IsError(status): // the slots have a new primary
+		e.router.RestartLongRead(&l.r, nil)
+	case l.read.Missing > 0:
+		e.shared.WorkBudget.Charge(l.size) // the values stay in memory
+		l.ctx.HoldBudget(l.size)
+		rest := l.r
+		rest.Raw, rest.Sink = l.read.AppendMissing(nil, l.read.Missing), missingKeys{l}
+		rest.Args = request.Parse(rest.Raw)
+		e.router.DispatchOrHold(rest)
+	default:
+		l.finish(tag)
+	}
+}
+
+// missingKeys is the reply sink of the ordinary MGET for the keys that a long read could not read.
+type missingKeys struct{ *longRead }
+
+// Gone is always false, so that Complete gets to release the budget.
+func (missingKeys) Gone() bool { return false }
+
+func (m missingKeys) Complete(tag uint32, reply []byte) {
+	if resp.IsError(reply) {
+		m.ctx.ReleaseBudget()
+		m.ReplySink.Complete(tag, reply)
 		return
 	}
+	m.read.Rest = longcopy.Append(nil, reply)
+	m.finish(tag)
+}
+
+// finish assembles the reply on a worker, and delivers it.
+func (l *longRead) finish(tag uint32) {
+	e, c := l.exec, &l.ctx
 	e.shared.Tasks[SlowData].Add(1)
 	l.onWorker(l.read.Finish, func() {
 		e.counters.Count[stats.Executed]++

@@ -58,11 +58,14 @@ type dispatcher interface {
 	// BeginExclusive holds later requests for r.Slots, until EndExclusive, which reports whether id was exclusive.
 	BeginExclusive(r *request.Request)
 	EndExclusive(id request.ID) bool
+	// DispatchOrHold is Dispatch for a request that no session can park.
+	DispatchOrHold(r request.Request)
+	// RestartLongRead routes the long MGET r anew, after the short MGET probe, if any, has been answered.
+	RestartLongRead(r *request.Request, probe []byte)
 }
 
 // mayFinishAsync reports whether the current command can finish asynchronously without reordering its client's
 // commands. These cannot:
-//   - a read relayed by a third node, which knows nothing of the client and would retry it;
 //   - a forwarded write without the Stores flag, because the client's node does not wait for it;
 //   - a local client's retried write that is not its latest request, because retries run back to back.
 func (e *Executor) mayFinishAsync(reads bool) bool {
@@ -82,18 +85,18 @@ func (e *Executor) mayFinishAsync(reads bool) bool {
 	if e.shared.Level() < feature.OrderedOffload {
 		return false
 	}
-	if reads {
-		return e.requester.hops == 1
-	}
-	return row.Has(command.StoresResult)
+	return reads || row.Has(command.StoresResult)
 }
 
 // admit decides how the current command does its long work. For a job, it acquires a permit and size bytes of the work
-// budget.
+// budget. With size 0, the command only waits for its turn.
 func (e *Executor) admit(size int64) command.Admission {
 	c := &e.Ctx
 	reads := c.Row.IsReadOnly(c.Args)
 	wasted := c.Conn == nil && (c.Prepared != nil || e.requester.contended)
+	onWorker := size > 0 && !c.WantsIncremental()
+	// Later writes overtake a worker's read. A relaying node of an old version may then retry it, and it would see them.
+	relayed := c.Conn == nil && e.requester.hops > 1
 	switch {
 	case wasted && e.requester.Sink.Gone(): // a closed session begins no transaction, but its write must run
 		return command.AdmitInline
@@ -101,9 +104,13 @@ func (e *Executor) admit(size int64) command.Admission {
 		return command.AdmitLocked
 	case !e.mayFinishAsync(reads):
 		return command.AdmitInline
-	case reads && !c.WantsIncremental() && e.maySeeUnacked():
+	case reads && onWorker && (relayed || e.maySeeUnacked()):
 		return command.AdmitLocked
 	case e.reserve(size):
+		if size == 0 {
+			e.shared.Tasks[SlowData].Add(-1)
+			return command.AdmitInline
+		}
 		return command.AdmitJob
 	case e.shared.queue.full():
 		return command.AdmitLocked
@@ -141,6 +148,10 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 	switch {
 	case rest.Writes():
 		r.Sent = true // the second dispatch releases the write ID
+
+		if row.IsTransaction() { // its client's node does not wait for it
+			e.holdFollowers(r)
+		}
 	case runsAgain:
 		r = e.detachRead(sink, tag)
 	default:

@@ -91,13 +91,20 @@ type queuedHere struct {
 	count   int
 	running *queuedWork // the head of the queue, while it is dispatched again; nil once it has returned to its place
 	due     bool        // the next entry may be able to start at once
+	began   bool        // a job has begun in this batch
 	poll    *time.Timer
 }
 
 // reserve acquires a permit and that many bytes of the work budget, unless an earlier request waits for them.
+// Only one job begins per batch, because a handler may take milliseconds to copy its input.
 func (e *Executor) reserve(bytes int64) bool {
-	first := e.queued.running != nil || e.shared.queue.len() == 0
-	return first && e.tryAcquire(bytes)
+	q := &e.queued
+	first := q.running != nil || e.shared.queue.len() == 0
+	if q.began || !first || !e.tryAcquire(bytes) {
+		return false
+	}
+	q.began = true
+	return true
 }
 
 // enqueue has run called once it is likely that reserve succeeds. A request that has just lost that race stays first.
@@ -111,11 +118,10 @@ func (e *Executor) enqueue(sink request.ReplySink, bytes int64, write bool, run 
 	q.count, q.due = q.count+1, q.due || q.count == 0
 }
 
-// StartQueued runs the node's oldest queued request, if it belongs to this event loop and can proceed. It runs only one
-// per batch, because a handler may take milliseconds to copy its input.
+// StartQueued runs the node's oldest queued request, if it belongs to this event loop and can proceed.
 func (e *Executor) StartQueued() {
 	q := &e.queued
-	if q.due = false; q.count == 0 {
+	if q.due = q.began && q.count > 0; q.began || q.count == 0 {
 		return
 	}
 	if w := e.shared.queue.head(); w.exec == e && e.mayStart(w) {

@@ -122,6 +122,8 @@ type Request struct {
 	Resumed   bool // the executor had accepted it, so the requests that are held for its slots came later
 	Contended bool // a job has been wasted on it, so it starts no other
 
+	Restarts uint8 // how often a long MGET has been routed anew
+
 	HeldAt   time.Duration // monotonic: when it was first held or parked; 0 = not held
 	Deadline time.Duration // monotonic: when holding it times out; 0 = never held
 

@@ -23,7 +23,7 @@ type longRead struct {
 const longReadCopies = 3
 
 type longPart struct {
-	slot  uint16 // of its first key
+	first []byte // its first key
 	keys  int
 	raw   resp.Writer
 	reply *longcopy.Borrowed
@@ -35,23 +35,63 @@ type longPart struct {
 // The client's node must delay the client's next command until the read ends. Nodes below feature.OneRound do not, so
 // a cluster with such a node has no long reads.
 func (rt *Router) StartLongRead(r *request.Request) bool {
-	retriedOrRelayed := r.Contended || r.Hops > 1 || r.Deadline != 0
-	if r.Atomic || retriedOrRelayed {
+	if r.Atomic || r.Contended || rt.exec.Level() < feature.OneRound || rt.AwaitsUsers() {
 		return false
 	}
-	if rt.exec.Level() < feature.OneRound || rt.AwaitsUsers() {
-		return false
-	}
-	l, m := &longRead{router: rt, r: *r}, rt.view.Map
+	l := &longRead{router: rt, r: *r}
 	if l.r.Args = nil; !r.OwnsRaw {
 		l.r.Raw = longcopy.Append(nil, r.Raw)
 	}
-	if r.Hops > 0 || len(m.Nodes) == 1 {
+	if r.Hops > 0 || len(rt.view.Map.Nodes) == 1 {
 		rt.exec.RunLongRead(&l.r)
 	} else {
-		rt.exec.Offload(l.Requester(0), func(*command.Ctx) { l.cut(m) }, l.send)
+		l.scatter()
 	}
 	return true
+}
+
+func (l *longRead) scatter() {
+	m := l.router.view.Map
+	l.router.exec.Offload(l.Requester(0), func(*command.Ctx) { l.cut(m) }, l.send)
+}
+
+// maxRestarts limits how often a long read starts over. Then it is held like any MGET, which runs as soon as its slots
+// are free, so that it cannot starve.
+const maxRestarts = 4
+
+// RestartLongRead routes r anew, after the probe has been answered. That is an MGET of one key whose slot was locked or
+// had no reachable primary, or nil. It waits and times out in place of r, which would be parsed for each retry.
+func (rt *Router) RestartLongRead(r *request.Request, probe []byte) {
+	l := &longRead{router: rt, r: *r}
+	switch l.r.Restarts++; {
+	case l.r.Restarts > maxRestarts:
+		rt.exec.AbandonLongRead(r)
+	case probe == nil:
+		l.scatter()
+	default:
+		rt.DispatchOrHold(l.derive(probe, request.Parse(probe), longReadProbe{l, l}, 0))
+	}
+}
+
+// derive returns a request that is routed like l.r.
+func (l *longRead) derive(raw []byte, args [][]byte, sink request.ReplySink, tag uint32) request.Request {
+	r := l.r
+	r.Raw, r.OwnsRaw, r.Args, r.Slots, r.Sink, r.Tag = raw, true, args, nil, sink, tag
+	return r
+}
+
+// longReadProbe is the reply sink of a probe.
+type longReadProbe struct {
+	request.ReplySink
+	read *longRead
+}
+
+func (p longReadProbe) Complete(_ uint32, reply []byte) {
+	if r := &p.read.r; resp.IsError(reply) {
+		r.Sink.Complete(r.Tag, reply)
+	} else {
+		p.read.scatter()
+	}
 }
 
 // cut leaves no parts if the request has irregular line ends, which only resp.Reader accepts.
@@ -69,11 +109,11 @@ func (l *longRead) cut(m *ring.Map) {
 			l.parts = nil
 			return
 		}
-		slot := ring.SlotOf(key)
-		part, ok := partOf[m.Slots[slot].Primary]
+		primary := m.Slots[ring.SlotOf(key)].Primary
+		part, ok := partOf[primary]
 		if !ok {
-			part, l.parts = len(l.parts), append(l.parts, longPart{slot: slot})
-			partOf[m.Slots[slot].Primary] = part
+			part, l.parts = len(l.parts), append(l.parts, longPart{first: key})
+			partOf[primary] = part
 		}
 		l.order[i] = part
 		l.parts[part].keys++
@@ -96,13 +136,16 @@ func (l *longRead) send() {
 		rt.exec.AbandonLongRead(&l.r)
 	}
 	for i, p := range l.parts {
-		sub := request.Request{Row: l.r.Row, Raw: p.raw.B, OwnsRaw: true, Caller: l.r.Caller, Sink: l, Tag: uint32(i)}
-		if rt.view.Local(p.slot) {
+		sub, slot := l.derive(p.raw.B, nil, l, uint32(i)), ring.SlotOf(p.first)
+		switch k, _ := rt.LinkTo(slot); {
+		case rt.view.Local(slot):
 			rt.exec.RunLongRead(&sub)
-		} else if k, _ := rt.LinkTo(p.slot); k != nil && !k.Full(len(sub.Raw)) {
-			k.Send(&sub, p.slot)
-		} else {
+		case k == nil || rt.needsNewerMap(&sub):
+			rt.RestartLongRead(&sub, resp.AppendCommand(nil, [][]byte{[]byte("MGET"), p.first}))
+		case waitsForLink(&sub, k, len(sub.Raw)):
 			rt.exec.AbandonLongRead(&sub)
+		default:
+			k.Send(&sub, slot)
 		}
 	}
 }

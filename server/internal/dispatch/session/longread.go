@@ -61,7 +61,7 @@ func (pr *Peer) startLongRead(h *bus.Header, payload []byte) bool {
 	}
 	row := pr.mgr.shared.Table.LongReadRow(payload)
 	r := request.Request{Row: row, Raw: payload, OwnsRaw: true, Caller: request.CallerOf(h), Hops: h.Hops, Epoch: h.Epoch, Sink: pr, Tag: h.ID}
-	if row == nil || h.Hops != 1 || !pr.mgr.router.StartLongRead(&r) {
+	if row == nil || !pr.mgr.router.StartLongRead(&r) {
 		return false
 	}
 	pr.mgr.counters.Count[stats.Served]++

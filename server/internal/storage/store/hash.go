@@ -34,6 +34,14 @@ func (it Item) Hash() Hash {
 	return h
 }
 
+// Reopen returns a read-only handle for the same hash under a later latch. It hides the same fields as h, so a read in
+// steps sees one point in time.
+func (h *Hash) Reopen(it Item) Hash {
+	again := Hash{asOf: h.asOf}
+	again.setItem(it)
+	return again
+}
+
 func (h *Hash) setItem(it Item) {
 	h.it, h.t = it, nil
 	if it.r != 0 {
@@ -169,6 +177,18 @@ func (h *Hash) Scan(from uint64, limit int, fn func(field, val Element)) (next u
 	return next
 }
 
+// ScanStep is Scan for a large hash. Expired fields count toward limit, which therefore bounds the work.
+func (h *Hash) ScanStep(from uint64, limit int, fn func(field, val Element)) (next uint64, done bool) {
+	return h.t.Walk(from, limit, 0, func(it Item) {
+		if !h.isExpired(it) {
+			fn(fieldOf(it))
+		}
+	})
+}
+
+// MostlyExpired reports whether so many fields have expired that a random draw rarely finds another.
+func (h *Hash) MostlyExpired() bool { return h.Len()*sampleRatio < h.Stored() }
+
 // Random returns a uniformly chosen field, or false if there is none.
 func (h *Hash) Random() (field, val Element, ok bool) {
 	if h.t == nil {
@@ -189,7 +209,7 @@ func (h *Hash) Random() (field, val Element, ok bool) {
 
 // Draw calls fn with n random fields, with replacement, until fn returns false. The hash must not be empty.
 func (h *Hash) Draw(n int, fn func(field, val Element) bool) {
-	if h.t != nil && n > 1 && h.Len()*sampleRatio < h.Stored() { // most fields have expired
+	if h.t != nil && n > 1 && h.MostlyExpired() {
 		h.drawUnexpired(n, fn)
 		return
 	}

@@ -161,6 +161,12 @@ func linesInOrder(reply string) string {
 	return strings.Join(lines, "|")
 }
 
-func admitJob(int64) Admission { return AdmitJob }
+// admitJob answers like an idle event loop.
+func admitJob(bytes int64) Admission {
+	if bytes == 0 { // the handler asks only for its turn
+		return AdmitInline
+	}
+	return AdmitJob
+}
 
 func admitInline(int64) Admission { return AdmitInline }

@@ -91,8 +91,8 @@ func (l *LongRead) index(c *Ctx) bool {
 // longReadPasses is how often a worker visits the slots. Each pass is shorter, and so leaves fewer changed slots.
 const longReadPasses = 3
 
-// Work reads the keys of the request raw on a worker. It returns false if raw is malformed, the values are too large, or
-// the budget is exhausted.
+// Work reads the keys of the request raw on a worker. It returns false if raw is malformed, the values are too large,
+// or the budget is exhausted.
 func (l *LongRead) Work(c *Ctx, raw []byte) bool {
 	l.raw = raw
 	ok := l.index(c)

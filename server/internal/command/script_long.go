@@ -195,7 +195,7 @@ func beginTxnUndo(c *Ctx, needsTurn bool) {
 	}
 }
 
-// finishTxnUndo commits, or rolls back if a script ran too long or a read must wait. start is the reply's offset in c.Out.
+// finishTxnUndo commits, or rolls back if the transaction must run again. start is the reply's offset in c.Out.
 func finishTxnUndo(c *Ctx, start int) {
 	undo := c.needsTxn
 	c.txnScripts.needsTurn = false

@@ -95,7 +95,7 @@ func (e *Executor) admit(size int64) command.Admission {
 	reads := c.Row.IsReadOnly(c.Args)
 	wasted := c.Conn == nil && (c.Prepared != nil || e.requester.contended)
 	onWorker := size > 0 && !c.WantsIncremental()
-	// Later writes overtake a worker's read. A relaying node of an old version may then retry it, and it would see them.
+	// Later writes overtake a worker's read. A relaying node of an old version could then retry it, and see them.
 	relayed := c.Conn == nil && e.requester.hops > 1
 	switch {
 	case wasted && e.requester.Sink.Gone(): // a closed session begins no transaction, but its write must run

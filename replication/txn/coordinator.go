@@ -343,6 +343,9 @@ func (c *coordinator) has(slot uint16) bool { return c.locks.has(slot) }
 // larger reply is not retained for retries. A group commit's reply list always is, because it names the requests.
 const maxReplies = 256 << 20
 
+// maxKeptReply is replication.MaxReply. No log records a longer reply, so the participants need not get it.
+const maxKeptReply = 1 << 20
+
 // finish asks all slots to prepare. A read-only transaction only validates that it still holds its locks, and that the
 // data it read is replicated.
 func (sm *StateMachine) finish(r *coordinator) {
@@ -368,7 +371,8 @@ func (sm *StateMachine) finish(r *coordinator) {
 	}
 	t := r.describe()
 	t.Reply = reply
-	if r.reply = reply; len(reply)*r.locks.len() > maxReplies && !isList(reply) {
+	tooLong := len(reply) > maxKeptReply || len(reply)*r.locks.len() > maxReplies
+	if r.reply = reply; tooLong && !isList(reply) {
 		t.Reply = nil
 	}
 	t.indexReplies()

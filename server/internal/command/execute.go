@@ -115,8 +115,8 @@ func (c *Ctx) invoke(row *Row) {
 	if c.mode != modeTransaction {
 		c.reply.base = start
 	}
-	if c.isMetered(row) {
-		c.Out.Meter = (*replyMeter)(c)
+	if meter := c.meterOf(row); meter != nil {
+		c.Out.Meter = meter
 		fn(c)
 		c.Out.Meter = nil
 	} else {

@@ -124,7 +124,7 @@ func popElements(c *Ctx, left bool) {
 		listCut(c, r, &l, left, 1)
 	} else {
 		n := int(min(count, int64(l.Len())))
-		if restartSliced(c, n) {
+		if restartSliced(c, n) || rejectListEnd(c, &l, left, n) {
 			return
 		}
 		popListEnd(c, r, l.Item(), left, n)
@@ -139,6 +139,21 @@ func replyListEnd(c *Ctx, l *store.List, left bool) {
 	}
 	e, _ := l.Index(i)
 	c.element(e)
+}
+
+// rejectListEnd is rejectReply for the n elements at one end.
+func rejectListEnd(c *Ctx, l *store.List, left bool, n int) bool {
+	return rejectReply(c, l.Item().Size()+n*elementFraming, func() (bytes int) {
+		first := 0
+		if !left {
+			first = l.Len() - n
+		}
+		l.Scan(first, n, func(e store.Element) bool {
+			bytes += replyBytes(e)
+			return true
+		})
+		return bytes
+	})
 }
 
 // popListEnd removes the n elements at one end, and replies with them, outermost first. Only the reply takes long.

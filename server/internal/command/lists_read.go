@@ -195,7 +195,7 @@ func listMpop(c *Ctx, i, keys int, left bool, count int64) bool {
 // mpopList pops from an existing list, and replies with its key and the elements.
 func mpopList(c *Ctx, r store.Ref, l *store.List, left bool, count int64) {
 	n := int(min(count, int64(l.Len())))
-	if restartSliced(c, n) {
+	if restartSliced(c, n) || rejectListEnd(c, l, left, n) {
 		return
 	}
 	c.Out.Array(2)

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"math"
+
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -128,7 +130,7 @@ func (c *Ctx) RunJob(job *Job) {
 		return
 	}
 	start := len(c.Out.B)
-	c.Out.Meter, c.reply.copied = (*replyMeter)(c), true
+	c.Out.Meter, c.reply.copied = (*replyMeter)(c), int(min(job.budget, math.MaxInt))
 	job.do(c)
 	c.Out.Meter = nil
 	c.endReply(start)

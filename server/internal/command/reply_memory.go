@@ -6,6 +6,8 @@ import (
 	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
 )
 
 // Memory of long replies.
@@ -15,17 +17,19 @@ import (
 // and returns each outgrown buffer to the operating system while it copies it, so growth leaves no garbage. Once it
 // refuses, the writer drops all further strings. The handler need not notice: its reply is replaced by an error.
 //
-// Writes are never metered, because their reply reports an effect.
+// The reply of a write reports an effect, so its meter never refuses. Instead, a write that returns many values or a
+// whole string asks rejectReply for their size before it changes anything.
 //
 // Rejected: estimating a reply from the size of its key, which would refuse replies that fit; and running a read twice
 // to measure it, which would count its keys twice and double its time.
 
-// ErrNoMemoryForReply answers a read whose reply does not fit beside this node's keys.
+// ErrNoMemoryForReply answers a command whose reply does not fit beside this node's keys.
 const ErrNoMemoryForReply = "OOM the reply does not fit into the free memory of this node"
 
+// minRefusedReply is the size in bytes up to which a reply always fits. The ledger's admission bounds their sum.
+const minRefusedReply = 4 << 20
+
 const (
-	// minRefusedReply is the size in bytes up to which a reply always fits. The ledger's admission bounds their sum.
-	minRefusedReply = 4 << 20
 	// claimStep is how many bytes a reply claims ahead, so that it need not ask for each element.
 	claimStep = 256 << 10
 	// replySlack is the capacity in bytes that a long reply keeps for headers and numbers, which are not metered.
@@ -45,6 +49,7 @@ const (
 type ReplyMemory struct {
 	Ledger interface {
 		Headroom() int64    // returns how many more bytes fit beside the keys
+		Keeps(n int64) bool // reports whether n more bytes would cost no client its connection
 		CollectFor(n int64) // frees garbage in the background, if n more bytes need its memory
 	}
 	claimed atomic.Int64 // by all unfinished replies
@@ -66,6 +71,12 @@ func (c *Ctx) ReplyFits(bytes int) bool {
 	return int64(bytes) <= c.spareForReply()
 }
 
+// LargestReply returns the size in bytes up to which a reply fits beside that many bytes that the ledger does not know.
+// Any goroutine may call it.
+func (c *Ctx) LargestReply(beside int) int {
+	return int(min(max(c.spareForReply()-int64(beside), minRefusedReply), math.MaxInt))
+}
+
 func (c *Ctx) spareForReply() int64 {
 	m := c.replyMemory()
 	if m == nil {
@@ -79,23 +90,36 @@ type replyState struct {
 	base    int   // offset in Out.B of the reply, or of that of the enclosing transaction
 	long    bool  // the meter has been asked
 	refused bool  // the reply is incomplete
-	copied  bool  // the reply is written from a copy of the data
+	copied  int   // the most bytes of data that were copied to write the reply from
 	allowed int   // the size up to which the reply may grow without a further claim
 	claimed int64 // the share of ReplyMemory.claimed
 	buffer  *byte // the start of the buffer that the meter has allocated, to which nothing but Out refers
 }
 
-// replyMeter implements resp.Meter.
-type replyMeter Ctx
+// replyMeter is the resp.Meter of a read, and writeMeter that of a write.
+type (
+	replyMeter Ctx
+	writeMeter Ctx
+)
 
 // Reserve implements resp.Meter.
 func (m *replyMeter) Reserve(b []byte, n int) (_ []byte, ok bool) {
 	c, r := (*Ctx)(m), &m.reply
-	r.long = true
-	size := len(b) + n - r.base
-	if r.refused = r.refused || size > r.allowed && !c.claimReply(size); r.refused {
+	if r.refused = r.refused || !c.claimReply(len(b)+n-r.base); r.refused {
 		return b, false
 	}
+	return r.grow(b, n), true
+}
+
+// Reserve implements resp.Meter.
+func (m *writeMeter) Reserve(b []byte, n int) (_ []byte, ok bool) {
+	(*Ctx)(m).claimReply(len(b) + n - m.reply.base)
+	return m.reply.grow(b, n), true
+}
+
+// grow returns b or a copy of it, to which n bytes can be appended.
+func (r *replyState) grow(b []byte, n int) []byte {
+	size := len(b) + n - r.base
 	// Behind much longer output, growth is left to append. Otherwise each reply of a pipeline would copy all before it.
 	dominates := size > r.base/prefixDivisor
 	if need := len(b) + n + replySlack; need > cap(b) && dominates {
@@ -107,19 +131,23 @@ func (m *replyMeter) Reserve(b []byte, n int) (_ []byte, ok bool) {
 		}
 		b, r.buffer = grown, unsafe.SliceData(grown)
 	}
-	return b, true
+	return b
 }
 
 func (r *replyState) owns(b []byte) bool { return r.buffer != nil && r.buffer == unsafe.SliceData(b) }
 
 // claimReply claims the memory for a reply of size bytes, and reports whether it fits.
 func (c *Ctx) claimReply(size int) bool {
-	r, m := &c.reply, c.replyMemory()
+	r := &c.reply
+	if r.long = true; size <= r.allowed {
+		return true
+	}
+	m := c.replyMemory()
 	if r.allowed = size + claimStep; m == nil || size <= minRefusedReply {
 		return true
 	}
-	need := int64(size) * int64(c.replyCopies())
-	if c.mode == modeTransaction { // the rest of the transaction must still be answered
+	need := max(int64(size)*int64(c.replyCopies()), int64(size)+int64(min(size, r.copied)))
+	if c.mode == modeTransaction && !c.metersWrite() { // the rest of the transaction must still be answered
 		need += int64(size) / transactionMarginDivisor
 	}
 	all := m.claimed.Add(need + replyMargin - r.claimed)
@@ -131,30 +159,80 @@ func (c *Ctx) claimReply(size int) bool {
 	return true
 }
 
-// replyCopies returns how often the data of the current reply is in memory at worst.
+// replyCopies returns how often the current reply is in memory at worst.
 func (c *Ctx) replyCopies() int {
 	n := 1
-	switch {
-	case c.OwnsSlotLocks || c.Row != nil && c.Row.Route == AllPrimaries:
-		return partCopies
-	case c.mode == modeScript: // the script gets a copy
-		return 2
-	case c.ReplyCopies != nil:
+	if c.ReplyCopies != nil {
 		n = c.ReplyCopies()
 	}
-	if c.reply.copied {
-		return max(n, 2)
+	switch {
+	case c.OwnsSlotLocks && !c.metersWrite() || c.Row != nil && c.Row.Route == AllPrimaries:
+		return max(n, partCopies)
+	case c.mode == modeScript: // the script gets a copy
+		return 2
 	}
 	return n
 }
 
-// isMetered reports whether the call may fail for the size of its reply. A script's reply has its own limit, and a
-// generated read may serve a write.
-func (c *Ctx) isMetered(row *Row) bool {
-	if row.Flags&(ReadOnly|StoresResult) == 0 {
+// meterOf returns the meter for the reply of a call, or nil. A script's reply has its own limit, and a generated read
+// may serve a write.
+func (c *Ctx) meterOf(row *Row) resp.Meter {
+	mayReturnData := row.Flags&(ReadOnly|StoresResult) != 0 || row.replyData != dataNever
+	switch {
+	case !mayReturnData || row.Flags&scripted != 0 || row.IsInternal() || c.eff.generated:
+		return nil
+	case row.Flags&(ReadOnly|StoresResult) != 0 && row.IsReadOnly(c.Args):
+		return (*replyMeter)(c)
+	}
+	return (*writeMeter)(c)
+}
+
+func (c *Ctx) metersWrite() bool {
+	_, ok := c.Out.Meter.(*writeMeter)
+	return ok
+}
+
+// elementFraming is the most bytes that a reply adds to a stored element, for its header and its score.
+const elementFraming = 48
+
+// rejectReply replies with an error and returns true if a write cannot return its values. The handler must then return,
+// having changed nothing. most bounds their size in bytes, and exact measures it if that much does not fit.
+func rejectReply(c *Ctx, most int, exact func() int) bool {
+	const shortValues = 4 << 10 // bytes that are not worth a partly applied transaction, whatever precedes them
+	written := len(c.Out.B) - c.reply.base
+	if written+most <= minRefusedReply || !c.metersWrite() || c.Applying() || c.mayReturn(written+most) {
 		return false
 	}
-	return row.Flags&scripted == 0 && !row.IsInternal() && !c.eff.generated && row.IsReadOnly(c.Args)
+	if size := exact(); size <= shortValues || c.mayReturn(written+size) {
+		c.Out.Admits(size) // the buffer need not grow again
+		return false
+	}
+	c.Out.Error(ErrNoMemoryForReply)
+	return true
+}
+
+// mayReturn reports whether the reply of a write fits with that size. A client that the ledger disconnects for it would
+// lose the values too, which is better only than a transaction that is partly applied.
+func (c *Ctx) mayReturn(size int) bool {
+	m := c.replyMemory()
+	if m == nil || size <= minRefusedReply {
+		return true
+	}
+	need := int64(size) * int64(c.replyCopies())
+	if c.Request.Origin != 0 { // a margin for the client's node, which may have less
+		need += int64(size) * 2 / 3
+	}
+	all := m.claimed.Load() - c.reply.claimed + need + replyMargin
+	return all <= m.Ledger.Headroom() && (c.failsPartly() || m.Ledger.Keeps(all))
+}
+
+// replyBytes returns about how many bytes the reply has for an element.
+func replyBytes(e store.Element) int {
+	const header, integer = 8, 16
+	if e.IsInt {
+		return integer
+	}
+	return len(e.Str) + header
 }
 
 // endReply releases the claim of the long reply at offset start, and replaces the reply with an error if it is
@@ -191,7 +269,7 @@ func (c *Ctx) releaseReply() {
 	if r.claimed != 0 {
 		c.replyMemory().claimed.Add(-r.claimed)
 	}
-	r.refused, r.copied, r.allowed, r.claimed = false, false, 0, 0
+	r.refused, r.copied, r.allowed, r.claimed = false, 0, 0, 0
 }
 
 // allocReply returns a buffer for a reply of about size bytes, which the meter may discard.
@@ -206,10 +284,10 @@ func (c *Ctx) allocReply(size int) []byte {
 
 // rejectCopy replies with an error and returns true if a read cannot copy that many bytes to write its reply from.
 func rejectCopy(c *Ctx, bytes int) bool {
-	if c.Out.Meter == nil || bytes <= minRefusedReply {
+	if bytes <= minRefusedReply || c.Out.Meter == nil || c.metersWrite() {
 		return false
 	}
-	if c.reply.copied, c.reply.long = true, true; c.ReplyFits(bytes) {
+	if c.reply.copied, c.reply.long = bytes, true; c.ReplyFits(bytes) {
 		return false
 	}
 	c.Out.Error(ErrNoMemoryForReply)

@@ -189,7 +189,7 @@ func setPop(c *Ctx) {
 	}
 	s, r, ok := setToChange(c, 1)
 	size := s.Len()
-	if restartSliced(c, int(min(count, int64(size)))) {
+	if n := int(min(count, int64(size))); restartSliced(c, n) || n > 1 && rejectRandomMembers(c, &s, n) {
 		return
 	}
 	if size > 0 && count > 0 {
@@ -217,6 +217,22 @@ func setPop(c *Ctx) {
 			popMany(c, r, &s, n)
 		})
 	}
+}
+
+// rejectRandomMembers is rejectReply for n members that are not chosen yet, and so have the size of some others.
+func rejectRandomMembers(c *Ctx, s *store.Set, n int) bool {
+	const samples = 4 << 10
+	return rejectReply(c, 2*(s.Item().Size()/s.Len()+elementFraming)*n, func() (bytes int) {
+		seen := 0
+		s.Each(func(e store.Element) bool {
+			bytes, seen = bytes+replyBytes(e), seen+1
+			return seen < samples
+		})
+		if n < s.Len() { // the effect names the members
+			bytes *= 2
+		}
+		return int(int64(bytes) * int64(n) / int64(seen))
+	})
 }
 
 // replySetInSlices replies with all members, and returns the set's current item.

@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -96,7 +95,9 @@ func (v *Value) InSlices(items [][]byte, elements int, do func(part [][]byte, sl
 // pauseUnlatched lets others run, and returns the result of Env.Pause.
 func pauseUnlatched(c *Ctx) (goOn bool) {
 	c.KS.Unlocked(c.latches, func() {
-		c.Out.B = longcopy.GrowAhead(c.Out.B)
+		if c.metersWrite() {
+			c.Out.Admits(min(len(c.Out.B), replySlack)) // grows the buffer, if the next slice would
+		}
 		runtime.Gosched() // a goroutine that waits for a latch gets it now
 		goOn = c.Pause == nil || c.Pause()
 	})

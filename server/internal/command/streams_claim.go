@@ -308,7 +308,7 @@ func streamAutoclaim(c *Ctx) {
 		return
 	}
 	s, g := groupOf(c, it)
-	if g == nil {
+	if g == nil || !justid && rejectAutoclaim(c, s, g, from, minIdle, count) {
 		return
 	}
 	w := claimWriter{c: c, r: r, g: g, to: touchConsumer(c, r, g, c.Args[3]), time: c.Now}

@@ -185,6 +185,9 @@ func readStreams(c *Ctx, ofGroup bool) {
 		}
 		guard.checked = true
 	}
+	if ofGroup && rejectDeliveries(c, &o, ids) {
+		return
+	}
 	for i, id := range ids {
 		if ofGroup && o.blocks && id == store.MaxStreamID && mustQueue(c, c.Ref(o.keyAt+i)) {
 			continue // new entries go to earlier waiters first

@@ -123,6 +123,9 @@ func replyValue(c *Ctx, it store.Item) (ok bool) {
 	switch {
 	case RejectWrongType(c, it, store.TypeString):
 		return false
+	case c.Applying(): // a replica discards the reply
+	case it.Exists() && rejectReply(c, it.Len(), it.Len):
+		return false
 	case it.Exists():
 		c.Out.Bulk(it.Value())
 	default:
@@ -158,7 +161,9 @@ func stringGetex(c *Ctx) {
 			return
 		}
 	}
-	c.Out.Bulk(it.Value())
+	if !replyValue(c, it) {
+		return
+	}
 	c.ReplicateByValue()
 	switch {
 	case o.expiry != 0 && !o.unit.relative() && alreadyExpired(c, at):

@@ -13,6 +13,9 @@ import (
 func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn func(e store.Element, score float64)) {
 	seen := 0
 	it = inSlices(c, r, it, n, func(it store.Item, n int) {
+		if c.Applying() { // a replica discards the reply
+			return
+		}
 		s, rank := store.ScoresOf(it), seen
 		if seen += n; fromMax {
 			rank = s.Len() - seen
@@ -29,6 +32,22 @@ func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn func(
 	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.eff.byValue && n < OffloadThreshold {
 		c.Emit(r.Slot, r.DB, zsetPopName(fromMax), r.Key(), strconv.AppendInt(c.eff.num[:0], int64(n), 10))
 	}
+}
+
+// rejectScoresEnd is rejectReply for the n lowest (or highest) members.
+func rejectScoresEnd(c *Ctx, it store.Item, fromMax bool, n int) bool {
+	const scoreBytes = 16
+	return rejectReply(c, it.Size()+n*elementFraming, func() (bytes int) {
+		s, rank := store.ScoresOf(it), 0
+		if fromMax {
+			rank = s.Len() - n
+		}
+		members := s.Range(rank, n, false)
+		for e, _, ok := members.Next(); ok; e, _, ok = members.Next() {
+			bytes += replyBytes(e) + scoreBytes
+		}
+		return bytes
+	})
 }
 
 var zremrangebyrankName = []byte("ZREMRANGEBYRANK")
@@ -112,6 +131,7 @@ func popEnd(c *Ctx, fromMax bool) {
 	case restartSliced(c, n):
 	case n == 0:
 		c.Out.Array(0)
+	case rejectScoresEnd(c, it, fromMax, n):
 	case len(c.Args) == 3:
 		popScores(c, r, it, fromMax, n, scoredArray(c, n))
 	default:
@@ -144,7 +164,7 @@ func zsetMPop(c *Ctx) {
 func mpopFrom(c *Ctx, r store.Ref, it store.Item, fromMax bool, count int64) {
 	s := store.ScoresOf(it)
 	n := int(min(count, int64(s.Len())))
-	if restartSliced(c, n) {
+	if restartSliced(c, n) || rejectScoresEnd(c, it, fromMax, n) {
 		return
 	}
 	c.Out.Array(2)

@@ -190,6 +190,12 @@ func (l *Ledger) Free() int64 { return l.marks.Load().Spare - l.committed() }
 // Headroom is like Free, but leaves out what is only promised or estimated, which includes the budget of long commands.
 func (l *Ledger) Headroom() int64 { return l.marks.Load().Spare - l.used() + l.bytes[Work].Load() }
 
+// Keeps reports whether a reply of n more bytes stays within the limit, so that no client is disconnected for it.
+func (l *Ledger) Keeps(n int64) bool {
+	m := l.marks.Load()
+	return l.used()-l.bytes[Work].Load()+n <= m.beside(n, m.Limit)
+}
+
 // Resample takes a [Sample] ahead of time. The caller must be an event loop that holds no lock.
 func (l *Ledger) Resample() { l.sample() }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"unsafe"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/datatype/geo"
@@ -12,16 +13,18 @@ import (
 
 // searchResults holds the members that a search found. Small instances are pooled.
 type searchResults struct {
-	list    []searchResult
-	members []byte
+	list   []searchResult
+	copies []byte // the names that are not in the keyspace: those of integers, and all of an offloaded search
+	found  int    // how many members were inside the shape
+	sized  bool   // the list cannot grow any more
 }
 
 type searchResult struct {
-	start, end int // the member's name in searchResults.members
-	seq        int // order of discovery, which breaks ties in distance
-	score      float64
-	point      geo.Point
-	dist       float64 // distance from the search centre, in metres
+	member []byte
+	seq    int // order of discovery, which breaks ties in distance
+	score  float64
+	point  geo.Point
+	dist   float64 // distance from the search centre, in metres
 }
 
 var resultsPool = sync.Pool{New: func() any { return new(searchResults) }}
@@ -29,6 +32,9 @@ var resultsPool = sync.Pool{New: func() any { return new(searchResults) }}
 const (
 	maxPooledResults     = 4096
 	maxPooledResultBytes = 256 << 10
+
+	resultBytes = int(unsafe.Sizeof(searchResult{}))
+	manyResults = 1 << 16 // from this length, the list must fit into the node's free memory
 )
 
 // runSearch runs a search of the key at argument source.
@@ -46,62 +52,89 @@ func runSearch(c *command.Ctx, source int, kind searchKind) {
 			offloadSearch(c, q, f)
 			return
 		}
-		f.search(&q)
+		if !f.search(c, &q) {
+			c.Out.Error(command.ErrNoMemoryForReply)
+			return
+		}
 	}
 	if q.dest > 0 {
 		storeResults(c, &q, f)
 	} else {
 		writeResults(c, &q, f)
 	}
-	if cap(f.list) <= maxPooledResults && cap(f.members) <= maxPooledResultBytes {
-		f.list, f.members = f.list[:0], f.members[:0]
+	if cap(f.list) <= maxPooledResults && cap(f.copies) <= maxPooledResultBytes {
+		clear(f.list[:min(f.found, cap(f.list))])
+		*f = searchResults{list: f.list[:0], copies: f.copies[:0]}
 		resultsPool.Put(f)
 	}
 }
 
-// search collects the members inside the shape, sorted and limited as requested.
-func (res *searchResults) search(q *query) {
-	limit := int64(-1)
-	if q.any {
-		limit = q.count
-	}
+// search collects the members inside the shape, sorted and limited as requested. It returns false if they do not fit
+// into memory. The results are valid while the key's latch is held.
+func (res *searchResults) search(c *command.Ctx, q *query) bool {
 	q.shape.Prepare()
-	scores := store.ScoresOf(q.it)
+	scores, fits := store.ScoresOf(q.it), true
 	q.shape.EachCell(func(cell geo.Cell) bool {
-		if limit >= 0 && int64(len(res.list)) >= limit {
-			return false
-		}
-		res.searchCell(q, &scores, cell, limit)
-		return true
+		fits = res.searchCell(c, q, &scores, cell)
+		return fits && !res.hasEnough(q)
 	})
-	res.sort(q)
+	if fits {
+		res.sort(q)
+	}
+	return fits
 }
 
-// searchCell adds a cell's members that are inside the shape, up to limit results. A negative limit means all.
-func (res *searchResults) searchCell(q *query, scores *store.Scores, cell geo.Cell, limit int64) {
+func (res *searchResults) hasEnough(q *query) bool { return q.any && int64(res.found) >= q.count }
+
+// searchCell adds a cell's members that are inside the shape, and reports whether they fit.
+func (res *searchResults) searchCell(c *command.Ctx, q *query, scores *store.Scores, cell geo.Cell) (fits bool) {
 	from, to := cell.Scores()
 	rank, n := scores.ByScore(&store.ScoreRange{Min: from, Max: to, BeforeMax: true})
 	if n == 0 {
-		return
+		return true
 	}
 	it := scores.Range(rank, n, false)
-	for {
-		member, score, ok := it.Next()
-		if !ok {
-			return
-		}
+	for member, score, ok := it.Next(); ok && !res.hasEnough(q); member, score, ok = it.Next() {
 		p := geo.Decode(score)
 		d, inside := q.shape.Distance(p)
 		if !inside {
 			continue
 		}
-		start := len(res.members)
-		res.members = member.Append(res.members)
-		res.list = append(res.list, searchResult{start, len(res.members), len(res.list), score, p, d})
-		if limit >= 0 && int64(len(res.list)) >= limit {
-			return
+		if len(res.list) == cap(res.list) && len(res.list) >= manyResults && !res.makeRoom(c, q) {
+			return false
+		}
+		name := member.Str
+		if member.IsInt {
+			name = res.copy(member)
+		}
+		res.list = append(res.list, searchResult{name, res.found, score, p, d})
+		res.found++
+	}
+	return true
+}
+
+// makeRoom gives a long list all the capacity that it can need or get. After that, it drops what COUNT excludes.
+func (res *searchResults) makeRoom(c *command.Ctx, q *query) (ok bool) {
+	if !res.sized {
+		_, total := q.candidates()
+		res.sized = true
+		if n := min(total, c.LargestReply(len(res.list)*resultBytes)/resultBytes); n > len(res.list) {
+			res.list = append(make([]searchResult, 0, n), res.list...)
+			return true
 		}
 	}
+	if q.count == 0 || q.count > int64(len(res.list)/2) {
+		return false
+	}
+	res.sort(q)
+	return true
+}
+
+// copy returns a copy of a member's name.
+func (res *searchResults) copy(member store.Element) []byte {
+	start := len(res.copies)
+	res.copies = member.Append(res.copies)
+	return res.copies[start:]
 }
 
 // sort orders and truncates the results. COUNT without ANY implies ascending order.
@@ -128,8 +161,6 @@ func (res *searchResults) sort(q *query) {
 	res.list = res.list[:n]
 }
 
-func (res *searchResults) member(i int) []byte { return res.members[res.list[i].start:res.list[i].end] }
-
 func writeResults(c *command.Ctx, q *query, f *searchResults) {
 	more := command.CountTrue(q.withDist, q.withHash, q.withCoord)
 	c.Out.Array(len(f.list))
@@ -138,7 +169,7 @@ func writeResults(c *command.Ctx, q *query, f *searchResults) {
 		if more > 0 {
 			c.Out.Array(1 + more)
 		}
-		c.Out.Bulk(f.member(i))
+		c.Out.Bulk(f.list[i].member)
 		if q.withDist {
 			writeDistance(c, e.dist/q.shape.Unit)
 		}
@@ -155,7 +186,7 @@ func writeResults(c *command.Ctx, q *query, f *searchResults) {
 func storeResults(c *command.Ctx, q *query, f *searchResults) {
 	names := 0
 	for i := range f.list {
-		names += len(f.member(i))
+		names += len(f.list[i].member)
 	}
 	if command.RejectResult(c, command.ScoredBytes(len(f.list), names)) {
 		return

@@ -60,13 +60,15 @@ func (res *searchResults) copyForOffload(c *command.Ctx, q *query, i int) bool {
 	if q.dest > 0 {
 		may = c.TryOffloadWrite
 	}
-	if total*weight < command.OffloadThreshold || !may(max(total, command.OffloadThreshold), i, i+1) {
+	names := q.it.Size() / max(1, scores.Len()) * total
+	fits := c.ReplyFits(total*resultBytes + 2*names) // with the reply; inline work needs no copy
+	if total*weight < command.OffloadThreshold || !fits || !may(max(total, command.OffloadThreshold), i, i+1) {
 		return false
 	}
 	if c.WillRestart() {
 		return true
 	}
-	res.list, res.members = make([]searchResult, 0, total), make([]byte, 0, q.it.Size())
+	res.list, res.copies = make([]searchResult, 0, total), make([]byte, 0, names)
 	for _, r := range runs {
 		it := scores.Range(r.rank, r.n, false)
 		for {
@@ -74,9 +76,7 @@ func (res *searchResults) copyForOffload(c *command.Ctx, q *query, i int) bool {
 			if !ok {
 				break
 			}
-			start := len(res.members)
-			res.members = member.Append(res.members)
-			res.list = append(res.list, searchResult{start: start, end: len(res.members), score: score})
+			res.list = append(res.list, searchResult{member: res.copy(member), score: score})
 		}
 	}
 	return true
@@ -108,7 +108,7 @@ func offloadSearch(c *command.Ctx, q query, f *searchResults) {
 			f.sort(&q)
 			members := make([]store.Scored, len(f.list))
 			for i := range f.list {
-				members[i] = store.Scored{Member: f.member(i), Score: f.list[i].score}
+				members[i] = store.Scored{Member: f.list[i].member, Score: f.list[i].score}
 				if q.storeDist {
 					members[i].Score = f.list[i].dist / q.shape.Unit
 				}

@@ -50,7 +50,7 @@ func storeScores(c *command.Ctx, r store.Ref, f *searchResults) {
 	}
 	members := make([]store.Scored, len(f.list))
 	for i := range f.list {
-		members[i] = store.Scored{Member: f.member(i), Score: f.list[i].score}
+		members[i] = store.Scored{Member: f.list[i].member, Score: f.list[i].score}
 	}
 	command.EmitValue(c, r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
 }

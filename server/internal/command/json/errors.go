@@ -3,6 +3,7 @@ package json
 import (
 	"errors"
 
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/json/jsonpath"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -45,6 +46,7 @@ const (
 
 const (
 	errLongReply replyError = "ERR JSON reply too large; request fewer repeated values or less indentation"
+	errNoMemory  replyError = command.ErrNoMemoryForReply
 	errGrowth    replyError = "ERR JSON.MSET would add over 64 MB by repeating values; split the command"
 	errMoves     replyError = "ERR JSON.MSET would move over 1 GB by repeating keys; split the command, or use JSON.MERGE"
 	errRepeated  replyError = "ERR JSON path selects an array element twice; select each element to delete once"

@@ -87,7 +87,7 @@ func (h *call) printMatches(matches []jsondoc.Offset) error {
 	if len(p.B)+size > p.Limit { // the text is about as long, or longer
 		return errLongReply
 	}
-	if p.B = slices.Grow(p.B, size+size/4); h.legacy {
+	if p.B = slices.Grow(p.B, max(0, min(size+size/4, jsondoc.MeteredLen-len(p.B)))); h.legacy {
 		p.Value(h.doc.At(matches[0]))
 		return nil
 	}

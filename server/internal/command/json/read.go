@@ -35,7 +35,7 @@ func reading(fn handler) command.Func {
 }
 
 func (h *call) read(fn handler) error {
-	c, largest := h.ctx, 0
+	c, largest, all := h.ctx, 0, 0
 	first, end := c.Row.FirstKey, c.Row.LastKey+1
 	if c.Row.LastKey < 0 {
 		end += len(c.Args)
@@ -47,14 +47,15 @@ func (h *call) read(fn handler) error {
 		} else if !ok && c.Row.OneKey() {
 			return errKeyType
 		}
-		h.docs, largest = append(h.docs, doc), max(largest, len(doc))
+		h.docs, largest, all = append(h.docs, doc), max(largest, len(doc)), all+len(doc)
 	}
 	err := h.attempt(fn, inlineWork+largest/copyPerUnit, inlineReply+largest/copyPerByte)
 	switch tooMuchWork := errors.Is(err, jsonpath.ErrTooMuchWork); {
 	case tooMuchWork && c.RestartAsTransaction():
 		return nil
 	case tooMuchWork, errors.Is(err, errLongReply):
-		return h.readLong(fn, c.TryOffload(command.OffloadThreshold, first, end))
+		const copies = 3 // a worker needs the documents, and their text, which is longer; inline work needs only that
+		return h.readLong(fn, c.ReplyFits(copies*all) && c.TryOffload(command.OffloadThreshold, first, end))
 	}
 	return err
 }
@@ -94,15 +95,25 @@ func (h *call) readLong(fn handler, offload bool) error {
 func (h *call) attempt(fn handler, work, reply int) error {
 	start := len(h.out.B)
 	h.eval.Release() // an earlier attempt may have given up on a pattern
-	h.doc, h.eval.Budget, h.printer = h.docs[0], work, jsondoc.Printer{Limit: start + reply}
+	h.doc, h.eval.Budget, h.printer = h.docs[0], work, jsondoc.Printer{Limit: start + reply, Meter: h}
 	err := fn(h)
 	if err == nil {
 		err = h.checkLimits()
+	}
+	if h.printer.Refused {
+		err = errNoMemory
 	}
 	if err != nil {
 		h.out.B = h.out.B[:start]
 	}
 	return err
+}
+
+// Reserve is the printer's meter, which is that of the reply.
+func (h *call) Reserve(b []byte, n int) (_ []byte, ok bool) {
+	h.out.B = b
+	ok = h.out.Admits(n)
+	return h.out.B, ok
 }
 
 func (h *call) checkLimits() error {

@@ -46,6 +46,7 @@ type barrier struct {
 	replies    []heldReply
 	bytes      []byte // backing store of replies, from the loop's pool
 	replyBytes int    // total size of replies, including the zero-copy ones
+	charged    int    // bytes of the long replies that HoldLongReply has charged to the ledger
 }
 
 // output is a client connection whose replies barriers can hold. Its barriers may open in any order.
@@ -294,5 +295,5 @@ func (b *barrier) reset() {
 	clear(b.pending)
 	clear(b.replies)
 	b.outputs, b.pending, b.replies = b.outputs[:0], b.pending[:0], b.replies[:0]
-	b.m, b.bytes, b.replyBytes, b.stalledAt, b.expired = nil, nil, 0, 0, false
+	b.m, b.bytes, b.replyBytes, b.charged, b.stalledAt, b.expired = nil, nil, 0, 0, 0, false
 }

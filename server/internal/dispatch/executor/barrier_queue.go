@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 )
 
 // Barriers that wait for the same replicas form a queue, and open in order, so only its head needs to be checked. The
@@ -131,6 +132,7 @@ func (e *Executor) openQueue(q *barrierQueue) {
 		}
 		e.barriers.bytes -= b.replyBytes
 		e.barriers.copied -= len(b.bytes)
+		e.req.Memory.Add(ledger.Forwarding, -b.charged) // before their sinks are charged
 		if lost {
 			e.failBarrier(b)
 		} else {

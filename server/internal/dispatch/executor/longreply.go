@@ -5,26 +5,26 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 )
 
 // replyCopies implements command.Env.ReplyCopies.
 func (e *Executor) replyCopies() int {
 	const (
-		relayed  = 3 // as it was written, as it waits at a barrier or for other parts, and as it is sent
-		recorded = 4 // also for deduplication
+		relayed  = 3 // as it was written, as it waits for other parts, and as it is sent
+		recorded = 4 // a read in a forwarded write also leaves memory for the replies of the writes
 	)
 	c := &e.Ctx
 	if c.Conn != nil || e.running == nil {
 		return 1
 	}
-	if c.Request.Origin != 0 {
-		return recorded
-	}
 	by := e.requester.ID
 	_, zeroCopy := by.Sink.(request.ZeroCopySink)
 	direct := zeroCopy && by.Sink.Requester(by.Tag).Sink == by.Sink // not a part
-	mayBeHeld := e.running.Has(command.Write) && e.replicatesSynchronously() || e.maySeeUnacked()
-	if !direct || mayBeHeld {
+	switch {
+	case c.Request.Origin != 0 && !c.Row.Has(command.Write):
+		return recorded
+	case !direct:
 		return relayed
 	}
 	return 1
@@ -34,14 +34,30 @@ func (e *Executor) replyCopies() int {
 // a long reply is freed as soon as it has been sent or copied.
 func (e *Executor) handOver(sink request.ReplySink, tag uint32, reply []byte, held bool) {
 	zeroCopy, direct := sink.(request.ZeroCopySink)
+	long := direct && len(reply) >= bus.LongFrame
 	switch {
+	case long && held:
+		e.HoldLongReply(sink, tag, reply)
+		return
+	case long:
+		zeroCopy.CompleteZeroCopy(tag, discardAfterUse(reply))
+		return
 	case held:
 		e.HoldReply(sink, tag, reply)
-	case direct && len(reply) >= bus.LongFrame:
-		zeroCopy.CompleteZeroCopy(tag, &longcopy.Borrowed{Parts: [][]byte{reply}, Release: func() { longcopy.Discard(reply) }})
-		return
 	default:
 		sink.Complete(tag, reply)
 	}
 	longcopy.Discard(reply)
+}
+
+// HoldLongReply is HoldReply without a copy. The caller must not use the reply's buffer again.
+func (e *Executor) HoldLongReply(sink request.ReplySink, tag uint32, reply []byte) {
+	b := e.barrierFor(sink, tag, len(reply))
+	b.replies = append(b.replies, heldReply{sink: sink, tag: tag, zeroCopy: discardAfterUse(reply)})
+	b.charged += len(reply)
+	e.req.Memory.Add(ledger.Forwarding, len(reply))
+}
+
+func discardAfterUse(reply []byte) *longcopy.Borrowed {
+	return &longcopy.Borrowed{Parts: [][]byte{reply}, Release: func() { longcopy.Discard(reply) }}
 }

@@ -61,6 +61,7 @@ func (sh *Shared) Close() {
 func (sh *Shared) AddLoop(rt *Router, deps Deps) {
 	if sh.planner == nil {
 		sh.planner = &planner.Planner{Table: sh.Table, Keyspace: deps.Executor.Ctx.KS, Stats: deps.Driver.Stats()}
+		sh.planner.LargestReply = deps.Executor.Ctx.LargestReply
 		sh.planner.Go, sh.planner.Resume = sh.LongScripts.Go, sh.LongScripts.Resume
 		sh.LongScripts.Planner = sh.planner
 	}

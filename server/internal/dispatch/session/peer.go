@@ -259,17 +259,21 @@ func (pr *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.He
 		pr.mgr.exec.FinishOffloaded(pr, h.ID, nil)
 		return true
 	}
-	if pr.mgr.view.Replicated(slot) && pr.mgr.exec.NeedsAcks(slot) {
-		pr.mgr.exec.HoldReply(pr, h.ID, c.Out.B[start+bus.HeaderSize:])
-		pr.c.Out = c.Out.B[:start]
-		pr.sendLookups()
-		return true
-	}
-	if reply := c.Out.B[start+bus.HeaderSize:]; len(reply) > request.MaxFrame(pr.mgr.view.Settings) || pr.inPieces(len(reply)) {
+	reply, held := c.Out.B[start+bus.HeaderSize:], pr.mgr.view.Replicated(slot) && pr.mgr.exec.NeedsAcks(slot)
+	if len(reply) > request.MaxFrame(pr.mgr.view.Settings) || pr.inPieces(len(reply)) {
 		pr.c.Out = pr.mgr.req.Buffers.Get(start) // the reply keeps the old buffer
 		pr.c.Out = append(pr.c.Out, c.Out.B[:start]...)
+		if pr.sendLookups(); held {
+			pr.mgr.exec.HoldLongReply(pr, h.ID, reply)
+		} else {
+			request.CompleteImmutable(pr, h.ID, reply)
+		}
+		return true
+	}
+	if held {
+		pr.mgr.exec.HoldReply(pr, h.ID, reply)
+		pr.c.Out = c.Out.B[:start]
 		pr.sendLookups()
-		request.CompleteImmutable(pr, h.ID, reply)
 		return true
 	}
 	binary.LittleEndian.PutUint32(c.Out.B[start:], uint32(len(c.Out.B)-start-bus.HeaderSize))

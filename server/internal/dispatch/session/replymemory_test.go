@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
@@ -73,6 +74,132 @@ func TestReadBeyondFreeMemory(t *testing.T) {
 			wantSettled(t, nd)
 		})
 	}
+}
+
+// TestWriteBeyondFreeMemory has a key of 13 MB, which leaves 9 MB. A refused write must leave it as it was.
+func TestWriteBeyondFreeMemory(t *testing.T) {
+	const elements, total = 100, 13 * mb
+	for name, tc := range map[string]struct {
+		add            func(element string) []string
+		prepare        string
+		refused        []string
+		fitting        string // returns a fifth of the elements
+		count, counted string // after that
+	}{
+		"list": {
+			func(e string) []string { return []string{"RPUSH", "k", e} },
+			"PING",
+			[]string{"LPOP k 100", "RPOP k 90", "LMPOP 1 k LEFT COUNT 999", "BLMPOP 0 1 k RIGHT COUNT 99"},
+			"LPOP k 20", "LLEN k", ":80|",
+		},
+		"set": {
+			func(e string) []string { return []string{"SADD", "k", e} },
+			"PING",
+			[]string{"SPOP k 100", "SPOP k 90"},
+			"SPOP k 20", "SCARD k", ":80|",
+		},
+		"sorted set": {
+			func(e string) []string { return []string{"GEOADD", "k", "1", "1", e} },
+			"PING",
+			[]string{"ZPOPMIN k 100", "ZMPOP 1 k MAX COUNT 90", "GEOSEARCH k FROMLONLAT 1 1 BYRADIUS 1 km"},
+			"ZPOPMAX k 20", "ZCARD k", ":80|",
+		},
+		"stream": {
+			func(e string) []string { return []string{"XADD", "k", "*", "f", e} },
+			"XGROUP CREATE k g 0",
+			[]string{"XREADGROUP GROUP g other STREAMS k >", "XREADGROUP GROUP g other COUNT 90 STREAMS k >"},
+			"XREADGROUP GROUP g c COUNT 20 STREAMS k >", "XGROUP DELCONSUMER k g c", ":20|",
+		},
+		"string": {
+			func(e string) []string { return []string{"SETRANGE", "k", fmt.Sprint(total - len(e)), e} },
+			"PING",
+			[]string{"GETDEL k", "GETSET k v", "SET k v GET", "GETEX k PXAT 1"},
+			"GETRANGE k 0 2800000", "STRLEN k", fmt.Sprintf(":%d|", total),
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nd := nodetest.Start(t, 1, 1)[0]
+			c, padding := nd.Client(t), strings.Repeat("x", total/elements-8)
+			for i := range elements {
+				c.Send(nodetest.Encode(tc.add(fmt.Sprintf("%08d%s", i, padding))...))
+				c.Reply()
+			}
+			c.Do(tc.prepare)
+			resize(t, nd, func(s *settings.Set) { s.Memory = container })
+			for _, write := range tc.refused {
+				wantLong(t, c, write, noMemoryForReply)
+			}
+			if got := c.Do(tc.fitting); len(got) < total/5 {
+				t.Errorf("%s: %.70q", tc.fitting, got)
+			}
+			c.Want(tc.count, tc.counted)
+			wantSettled(t, nd)
+		})
+	}
+}
+
+func TestPendingEntriesBeyondFreeMemory(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c, value := nd.Client(t), strings.Repeat("x", 13*mb/100)
+	c.Want("XGROUP CREATE k g 0 MKSTREAM", "+OK|")
+	for range 100 {
+		c.Send(nodetest.Encode("XADD", "k", "*", "f", value))
+		c.Reply()
+	}
+	c.Do("XREADGROUP GROUP g c STREAMS k >")
+	resize(t, nd, func(s *settings.Set) { s.Memory = container })
+	wantLong(t, c, "XREADGROUP GROUP g c STREAMS k 0", noMemoryForReply)
+	wantLong(t, c, "XREADGROUP GROUP g other CLAIM 0 STREAMS k >", noMemoryForReply)
+	wantLong(t, c, "XAUTOCLAIM k g other 0 -", noMemoryForReply)
+	c.Want("XAUTOCLAIM k g other 9999999 -", "*3|$3|0-0|*0|*0|")
+	c.Want("XGROUP DELCONSUMER k g c", ":100|")
+}
+
+// TestTransactionAcrossNodesBeyondFreeMemory has replies that fit on each primary, but not together.
+func TestTransactionAcrossNodesBeyondFreeMemory(t *testing.T) {
+	const values = 24
+	nodes, value := nodetest.Start(t, 2, 1), strings.Repeat("0123456789", 50_000)
+	c, near := nodes[0].Client(t), nodetest.KeyOn(0, 2, "near")
+	reads, pops, exists := []string{"INCR " + near}, []string{"INCR " + near}, "EXISTS"
+	for i := range values {
+		key := nodetest.KeyOn(1, 2, fmt.Sprint("far", i, ":"))
+		c.Send(nodetest.Encode("SET", key, value))
+		c.WantReply("+OK|")
+		reads, pops, exists = append(reads, "GET "+key), append(pops, "GETDEL "+key), exists+" "+key
+	}
+	resize(t, nodes[0], func(s *settings.Set) { s.Memory = container })
+	got := c.Multi(reads...)
+	if served := strings.Count(got, value); served < values/2 || served+strings.Count(got, noMemoryForReply) != values || served == values {
+		t.Errorf("%d of %d reads were served: %.70q", served, values, got)
+	}
+	if got := c.Multi(pops...); got != "-"+command.ExecAborted+noMemoryForReply[1:] {
+		t.Errorf("got %d bytes %.70q", len(got), got)
+	}
+	c.Want(exists, fmt.Sprintf(":%d|", values))
+	c.Want("GET "+near, "$1|1|")
+}
+
+// TestHeldReplyIsNotCopied has a reply that waits for a replica, and fits only once.
+func TestHeldReplyIsNotCopied(t *testing.T) {
+	primary, _ := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), "k")
+	c, value := primary.Client(t), strings.Repeat("x", 500_000)
+	for range 16 {
+		c.Send(nodetest.Encode("RPUSH", "k", value))
+		c.Reply()
+	}
+	resize(t, primary, func(s *settings.Set) { s.Memory = container })
+	if got := c.Multi("LPOP k 16"); strings.Count(got, value) != 16 {
+		t.Errorf("got %d bytes %.70q", len(got), got)
+	}
+	nodetest.WaitFor(t, "the reply to be released", func() bool { return primary.Ledger.Stats().Bytes[ledger.Forwarding] < ledger.Unit })
+}
+
+func TestJSONBeyondFreeMemory(t *testing.T) {
+	c, text := startSmall(t, 1, 1)[0].Client(t), `"`+strings.Repeat("x", mb)+`"`
+	c.Send(nodetest.Encode("JSON.SET", "k", "$", text))
+	c.WantReply("+OK|")
+	wantLong(t, c, "JSON.MGET"+strings.Repeat(" k", 23)+" .", noMemoryForReply)
+	wantLong(t, c, "JSON.MGET"+strings.Repeat(" k", 15)+" .", "*15|"+strings.Repeat(fmt.Sprintf("$%d|%s|", len(text), text), 15))
 }
 
 // TestRepliesAroundFreeMemory names a value many times, so that the keys leave nearly all of the 22 MB.

@@ -90,6 +90,7 @@ type driver struct {
 	number       uint64                         // last number issued by newLocalID
 	low          uint64                         // at most the lowest of those numbers that is in use
 	origin       uint64                         // writeid.ID.Origin of the IDs from newLocalID
+	txnOrigin    uint64                         // txn.ID.Origin of the transactions that this node coordinates
 	urgentAcks   slots.Table[ackWait]           // slots whose replication a client waits for
 	lazyAcks     slots.Table[ackWait]           // slots with unreplicated entries that no client waits for
 	lazyPollAt   int                            // length of lazyAcks at which to poll it

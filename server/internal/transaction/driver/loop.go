@@ -25,6 +25,7 @@ type Loop struct {
 
 	willPoll bool // Poll will be called without another wake-up
 	inFlight int
+	recent   recentReplies
 	out      []*pendingRequest
 
 	mailbox struct {
@@ -178,6 +179,7 @@ func (l *Loop) Poll() (wake bool) {
 			request.Identify(request.ID{Sink: b.r.Sink, Tag: b.r.Tag}, by.Identify)
 		}
 		if b.done {
+			wake = l.recent.note(len(b.reply), l.ev.Mono()) || wake
 			if b.mayRunAlone() {
 				l.opt.Ran(&b.r, clock.Tick().Since(b.submittedAt), b.reply)
 			} else if b.batch != nil && b.batch.committed {

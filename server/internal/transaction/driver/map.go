@@ -11,14 +11,14 @@ import (
 )
 
 func (d *Driver) init() {
-	d.origin = rand.Uint64() | 1
+	d.origin, d.txnOrigin = rand.Uint64()|1, rand.Uint64()|1
 	d.m = ring.NewMap()
 	d.adopted, d.incoming = d.m, d.m
 	d.resetTerms, d.requests, d.turns, d.peers = map[uint16]uint64{}, map[requestKey]*pendingRequest{}, map[uint16]*turn{}, map[ring.NodeID]*peer{}
 	d.groups.running, d.primary = map[uint64]*groupCommit{}, d.Primary
 	d.store.init(d)
 	d.txn = txn.New(txn.Options{
-		Self: d.opt.Self, Origin: rand.Uint64() | 1, NodeTimeout: d.opt.NodeTimeout, Store: &d.store, Scripts: (*scriptHooks)(d),
+		Self: d.opt.Self, Origin: d.txnOrigin, NodeTimeout: d.opt.NodeTimeout, Store: &d.store, Scripts: (*scriptHooks)(d),
 		OneRound:    func() bool { return d.opt.Level() >= feature.OneRound },
 		Clock:       wallClock{d.opt.Keyspace},
 		BeforeGrant: d.store.catchUp,

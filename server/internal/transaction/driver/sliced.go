@@ -57,8 +57,8 @@ func (s *txnStore) runSlice(step *slicedStep, slot uint16) (finished bool) {
 func (s *txnStore) newSlicedStep(row *command.Row, slot uint16) *slicedStep {
 	step := &slicedStep{ctx: command.NewCtx(s.ctx.Env), heartbeatAt: clock.Mono()}
 	c := &step.ctx
-	c.Call, c.Out = s.ctx.Call, s.ctx.Out
-	c.Args, c.Slot = slices.Clone(c.Args), slot // the next step reuses the parser
+	c.Call, c.Out.Proto = s.ctx.Call, s.ctx.Out.Proto // it needs a buffer of its own
+	c.Args, c.Slot = slices.Clone(c.Args), slot       // the next step reuses the parser
 	step.next, step.stop = iter.Pull(func(yield func(struct{}) bool) {
 		c.Pause = func() bool { return yield(struct{}{}) }
 		c.Execute(row)

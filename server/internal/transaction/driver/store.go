@@ -24,7 +24,8 @@ type txnStore struct {
 	wholeTime time.Duration // their run time in this round
 	small     []uint16      // slots that visitsAtMost has found small in this round
 	rd        request.Reader
-	pos       []int                  // scratch for key positions
+	pos       []int // scratch for key positions
+	results   heldResults
 	locked    slots.Table[bool]      // slots locked in the keyspace; true while effects are withheld
 	eventsOf  slots.Table[txn.ID]    // slots with unpublished events, and their transaction
 	paused    map[uint16]*slicedStep // unfinished steps, by slot
@@ -44,7 +45,7 @@ func (s *txnStore) init(n *Driver) {
 	s.ctx = command.NewCtx(command.Env{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
 		Owned: func(slot uint16) bool { return n.own.Has(slot) }, OwnsSlotLocks: true, NoBlock: true, RemoteEviction: o.RemoteEviction,
-		UndoLog: &s.undoLog, SkipHints: func() bool { return o.Level() >= feature.OneRound },
+		UndoLog: &s.undoLog, SkipHints: func() bool { return o.Level() >= feature.OneRound }, ReplyCopies: s.replyCopies,
 	})
 	o.Stats.SuppressSlowLog(true)
 }
@@ -168,8 +169,6 @@ func (s *txnStore) publishEvents(slot uint16, t *txn.Txn) {
 // errInvalidStep is the reply to a step that is malformed or uses slots outside its transaction.
 const errInvalidStep = "ERR a node sent a command that is not valid in a transaction"
 
-const initialResultCap = 64
-
 func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	defer s.trackEvents(slots, s.undoLog.MessageCount())
 	s.driver.progress.made = true
@@ -197,8 +196,9 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	if !s.isShort(slots, row, args, 0) {
 		return nil, txn.Deferred
 	}
-	c.Out = resp.Writer{Proto: 2, B: make([]byte, 0, initialResultCap)}
+	c.Out = resp.Writer{Proto: 2, B: s.results.buffer()}
 	c.Args, c.Caller, c.Slot, c.Conn = args, command.StepCaller(args), slots[0], nil
+	s.results.slots = len(slots)
 	if row.AllSlots() {
 		defer s.restrictTo(row, slots)()
 	}
@@ -213,10 +213,13 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	finished := s.execute(row, slots)
 	c.Now = now
 	done = true
-	reply := c.Out.B
+	reply := s.results.detach(c.Out.B)
 	c.Out.B, c.Args = nil, nil
 	if !finished {
 		return nil, txn.Deferred
+	}
+	if len(reply) >= largeResult && !s.holdResult(slots[0], len(reply), row.Has(command.ReadOnly)) {
+		return request.ErrorReply(command.ErrNoMemoryForReply), txn.Failed
 	}
 	return reply, statusOf(reply)
 }

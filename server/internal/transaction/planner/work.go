@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
@@ -23,6 +24,8 @@ type Planner struct {
 	Keyspace *store.Keyspace // supplies the hash function, encoding thresholds and notification settings
 
 	Stats *stats.CommandStats // counts the commands that run as several other commands; may be nil
+
+	LargestReply func(beside int) int // see command.Ctx.LargestReply; nil for no limit
 
 	// Go starts a slow computation, and Resume reports its end to the driver. If Go is nil, computations run inline.
 	Go     func(func())
@@ -201,9 +204,11 @@ func (w *work) Begin() {
 	}
 }
 
-const initialReplyCap = 64
-
 func (w *work) Reply() (reply []byte, undo bool) {
+	size := 0
+	if w.exec && !w.aborted {
+		size = w.fitReplies()
+	}
 	if w.aborted {
 		return w.reply, true
 	}
@@ -220,14 +225,10 @@ func (w *work) Reply() (reply []byte, undo bool) {
 	if !w.exec {
 		return w.calls[0].stage.reply, false
 	}
-	out := resp.Writer{B: make([]byte, 0, initialReplyCap)}
+	out := resp.Writer{B: longcopy.Alloc(size + maxHeader)}
 	out.Array(len(w.calls))
 	for i := range w.calls {
-		if reply := w.calls[i].stage.reply; w.planner.Table.IsLongReply(len(out.B)) && w.calls[i].Row.Has(command.ReadOnly) {
-			out.Error(command.ErrLongTransaction)
-		} else {
-			out.Raw(reply)
-		}
+		out.Raw(w.calls[i].stage.reply)
 	}
 	return out.B, false
 }
@@ -274,8 +275,8 @@ func (w *work) handleResult(s *step, result []byte) bool {
 			w.refuse(internal)
 			return false
 		}
-		// Abort if a write such as LMOVE could not read its source within the reply limit: EXEC must stay atomic.
-		blind := w.exec && c.Row.Has(command.Write) && bytes.Equal(reply, tooLong)
+		// Abort if a write could not read its source or return its values within the limits: EXEC must stay atomic.
+		blind := w.exec && c.Row.Has(command.Write) && (bytes.Equal(reply, tooLong) || bytes.Equal(reply, noMemory))
 		if blind || c.stage.atomic && resp.IsError(reply) {
 			w.refuse(reply)
 			return false

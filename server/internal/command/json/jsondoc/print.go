@@ -8,7 +8,25 @@ type Printer struct {
 	B                      []byte
 	Limit                  int
 	Indent, Newline, Space []byte
-	depth                  int
+	// Meter, unless it is nil, is asked before a long text grows, like that of a resp.Writer.
+	Meter interface {
+		Reserve(b []byte, n int) (_ []byte, ok bool)
+	}
+	Refused bool // the Meter has refused, so the Printer is full
+	depth   int
+}
+
+// MeteredLen is the length of B in bytes from which a Printer asks its Meter.
+const MeteredLen = 1 << 20
+
+func (p *Printer) reserve(n int) {
+	if len(p.B)+n <= MeteredLen || p.Meter == nil {
+		return
+	}
+	var ok bool
+	if p.B, ok = p.Meter.Reserve(p.B, n); !ok {
+		p.Limit, p.Refused = 0, true
+	}
 }
 
 // Full reports whether the text exceeds the limit, and may be incomplete.
@@ -43,6 +61,7 @@ func (p *Printer) container(v Value, opening, closing byte) {
 }
 
 func (p *Printer) quote(text []byte) {
+	p.reserve(min(len(text), p.Limit-len(p.B)))
 	if left := p.Limit - len(p.B); len(text) > left {
 		text = text[:max(left, 0)]
 	}
@@ -57,7 +76,7 @@ func (p *Printer) Open(bracket byte) {
 
 // Child starts child i of the open container.
 func (p *Printer) Child(i int) {
-	if i > 0 {
+	if p.reserve(1); i > 0 {
 		p.B = append(p.B, ',')
 	}
 	if len(p.Newline)+len(p.Indent) > 0 {

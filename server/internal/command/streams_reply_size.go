@@ -1,0 +1,72 @@
+package command
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// The replies of writes to streams, as rejectReply needs them.
+
+// streamExpansion is how much longer than its stream a reply is presumed to be at most. Streams store fields only once.
+const streamExpansion = 8
+
+// entriesBytes returns about how many bytes the reply has for up to count entries from lo to hi.
+func entriesBytes(s *store.Stream, lo, hi store.StreamID, count int64) (bytes int) {
+	for it := s.Iter(lo, hi, false); count > 0 && it.Next(); count-- {
+		bytes += elementFraming
+		for range it.Fields() {
+			field, value := it.Pair()
+			bytes += replyBytes(field) + replyBytes(value)
+		}
+	}
+	return bytes
+}
+
+// rejectDeliveries is rejectReply for XREADGROUP, whose streams and groups must exist.
+func rejectDeliveries(c *Ctx, o *readArgs, ids []store.StreamID) bool {
+	return rejectReply(c, streamExpansion*keyBytes(c, o.keyAt, o.keyAt+o.keys), func() (bytes int) {
+		for i, id := range ids {
+			bytes += deliveryBytes(c, o, asStream(c.KS.Lookup(c.Ref(o.keyAt+i), c.Now, store.Expired)), id)
+		}
+		return bytes
+	})
+}
+
+// deliveryBytes returns the size of what serveGroup would write.
+func deliveryBytes(c *Ctx, o *readArgs, s *store.Stream, after store.StreamID) (bytes int) {
+	g, left := s.Group(o.group), cmp.Or(o.count, math.MaxInt64)
+	if after == store.MaxStreamID {
+		for _, p := range idleEntries(c, g, o) {
+			bytes, left = bytes+entriesBytes(s, p.ID, p.ID, 1), left-1
+		}
+		from, _ := g.Last.Next()
+		return bytes + entriesBytes(s, from, store.MaxStreamID, left)
+	}
+	for of := g.Consumer(o.consumer); of != nil && left > 0; left-- {
+		from, more := after.Next()
+		p, found := g.NextPending(from, of)
+		if !more || !found {
+			break
+		}
+		bytes, after = bytes+entriesBytes(s, p.ID, p.ID, 1), p.ID
+	}
+	return bytes
+}
+
+// rejectAutoclaim is rejectReply for XAUTOCLAIM.
+func rejectAutoclaim(c *Ctx, s *store.Stream, g *store.StreamGroup, from store.StreamID, minIdle, count int64) bool {
+	return rejectReply(c, streamExpansion*s.Size(), func() (bytes int) {
+		for attempts, more := count*claimAttempts, true; more && attempts > 0 && count > 0; attempts-- {
+			p, found := g.NextPending(from, nil)
+			if !found {
+				break
+			}
+			if from, more = p.ID.Next(); p.IdleFor(minIdle, c.Now) {
+				bytes, count = bytes+entriesBytes(s, p.ID, p.ID, 1), count-1
+			}
+		}
+		return bytes
+	})
+}

@@ -1,0 +1,44 @@
+package driver
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/replication/txn"
+)
+
+func TestLargeRepliesLimitTransactions(t *testing.T) {
+	const budget, now = 5 << 20, time.Minute
+	var r recentReplies
+	if r.note(100, now); r.exceed(MaxInFlight, budget, now) {
+		t.Error("small replies limit the transactions")
+	}
+	if r.note(1<<20, now); r.exceed(5, budget, now) || !r.exceed(6, budget, now) {
+		t.Error("the budget is not for five replies of 1 MB")
+	}
+	if r.exceed(6, budget, now+time.Second) {
+		t.Error("an old reply still limits the transactions")
+	}
+	if r.note(2*budget, now); r.exceed(0, budget, now) {
+		t.Error("the only transaction must wait")
+	}
+	if !r.note(100, now) {
+		t.Error("a reply does not wake the waiting requests")
+	}
+}
+
+func TestResultsAreHeldUntilTheirTransactionsEnd(t *testing.T) {
+	running, ended, other := txn.ID{Number: 1}, txn.ID{Number: 2}, txn.ID{Number: 3}
+	r := heldResults{list: []heldResult{{running, 0, 1}, {ended, 1, 10}, {other, 2, 100}}}
+	if got := r.ofOthers(running, func(id txn.ID, _ uint16) bool { return id != ended }); got != 100 || len(r.list) != 1 {
+		t.Errorf("%d bytes are held in %v", got, r.list)
+	}
+}
+
+func TestResultOutlivesScratch(t *testing.T) {
+	var r heldResults
+	first := r.detach(append(r.buffer(), "first"...))
+	if second := r.detach(append(r.buffer(), "second"...)); string(first) != "first" || string(second) != "second" {
+		t.Errorf("the results are %q and %q", first, second)
+	}
+}

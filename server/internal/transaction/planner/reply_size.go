@@ -1,0 +1,48 @@
+package planner
+
+import (
+	"math"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+)
+
+const (
+	maxHeader  = 16      // bytes of the longest header of an array
+	shortReply = 1 << 20 // bytes up to which a reply is not worth a look at the node's memory
+)
+
+var noMemory = []byte("-" + command.ErrNoMemoryForReply + "\r\n")
+
+// fitReplies replaces the replies of the reads that the reply to EXEC cannot take with errors, and returns the size of
+// all. If the replies of the writes alone do not fit, it aborts the work, so that their values are not lost.
+func (w *work) fitReplies() (size int) {
+	parts, writes := 0, 0
+	for i := range w.calls {
+		c := &w.calls[i]
+		if parts += len(c.stage.reply); !c.Row.Has(command.ReadOnly) {
+			writes += len(c.stage.reply)
+		}
+	}
+	free := math.MaxInt
+	if parts > shortReply && w.planner.LargestReply != nil {
+		free = w.planner.LargestReply(parts)
+	}
+	if free -= writes; free < 0 {
+		w.refuse(noMemory)
+		return 0
+	}
+	for i := range w.calls {
+		c := &w.calls[i]
+		switch reply := &c.stage.reply; {
+		case !c.Row.Has(command.ReadOnly):
+		case w.planner.Table.IsLongReply(size):
+			*reply = tooLong
+		case len(*reply) > max(free, len(noMemory)):
+			*reply = noMemory
+		default:
+			free -= len(*reply)
+		}
+		size += len(c.stage.reply)
+	}
+	return size
+}

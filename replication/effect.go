@@ -38,8 +38,10 @@ func AppendEffect(dst []byte, slot uint16, db int, args [][]byte, id writeid.ID,
 		dst = binary.AppendUvarint(dst, uint64(len(reply)))
 		dst = append(dst, reply...)
 	}
-	if !fitsFrame(args, len(dst)-start-headerSize) {
+	if size, fits := payloadSize(args, len(dst)-start-headerSize); !fits {
 		args = nil
+	} else if size >= zeroCopyMin {
+		dst = longcopy.Grow(dst, size)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(args)))
 	for _, arg := range args {
@@ -64,7 +66,7 @@ func setSize(dst []byte, start int) []byte {
 // the replicas support feature.OneRound, PayloadArg.
 func AppendEffectZeroCopy(dst []byte, slot uint16, db int, args [][]byte, long int) (out, rest []byte) {
 	last, info := len(args)-1, uint8(db)&infoDB
-	if !fitsFrame(args, 0) {
+	if _, fits := payloadSize(args, 0); !fits {
 		return dst, nil
 	}
 	if long != last {
@@ -90,18 +92,18 @@ func TagZeroCopy(dst, effect, rest []byte, id writeid.ID, reply []byte) []byte {
 	return dst
 }
 
-// fitsFrame reports whether args fit into a frame whose payload already has that many bytes.
-func fitsFrame(args [][]byte, bytes int) bool {
+// payloadSize returns the most that a payload of that many bytes has with args, and whether that fits into a frame.
+func payloadSize(args [][]byte, bytes int) (_ int, fits bool) {
 	if len(args) == 0 || len(args) > MaxArgs {
-		return false
+		return 0, false
 	}
 	bytes += binary.MaxVarintLen32
 	for _, arg := range args {
 		if bytes += binary.MaxVarintLen32 + len(arg); bytes > MaxEffect {
-			return false
+			return 0, false
 		}
 	}
-	return true
+	return bytes, true
 }
 
 // appendResyncMarker appends an effect without arguments, which makes the replica request a full sync.
@@ -177,7 +179,9 @@ func (e *effect) parse(h header, body []byte, args [][]byte) (err error) {
 	if n > MaxArgs || n > uint64(len(body)) {
 		return fmt.Errorf("%w: an effect with %d arguments in %d bytes", ErrFrame, n, len(body))
 	}
-	e.args = args[:0]
+	if e.args = args[:0]; int(n) > cap(args) {
+		e.args = make([][]byte, 0, max(int(n), 2*cap(args)))
+	}
 	for i := range n {
 		var arg []byte
 		if h.info&infoPreSent != 0 && i == n-1 {

@@ -148,7 +148,10 @@ func (p *Positions) FailRecorders(why error) {
 }
 
 // FitsFrame reports whether AppendEffect can encode args.
-func FitsFrame(args [][]byte) bool { return fitsFrame(args, 0) }
+func FitsFrame(args [][]byte) bool {
+	_, fits := payloadSize(args, 0)
+	return fits
+}
 
 // write records frames, followed by rest, at the slot's current position.
 func (r *Recorder) write(kind recordKind, slot uint16, frames, rest []byte) {

@@ -39,11 +39,11 @@ const maxRead = 64 << 10
 
 // AppendPartial appends the newly read bytes p to in, which holds an incomplete frame. frame is the offset in the
 // buffer at which that frame ends, or 0 if unknown. A long frame is allocated at once, to avoid repeated copying. The
-// buffer grows by at least a quarter, because the caller may be collecting a series of frames.
+// buffer grows by more than the frame needs, because the caller may be collecting a series of them. Nothing else may
+// point into in.
 func AppendPartial(in, p []byte, frame int) []byte {
-	if frame > maxKeptFrame && frame > cap(in) {
-		capacity := max(frame+maxRead, cap(in)+cap(in)/4) // the last read may include the start of the next frame
-		in = longcopy.Append(longcopy.Alloc(capacity), in)
+	if end := max(frame, len(in)+len(p)); end > maxKeptFrame && end > cap(in) {
+		in = longcopy.GrowPrivate(in, end+maxRead-len(in)) // the last read may include the start of the next frame
 	}
 	return append(in, p...)
 }

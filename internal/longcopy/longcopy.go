@@ -39,14 +39,33 @@ func Append(dst, p []byte) []byte {
 
 func appendLong(dst, p []byte) []byte {
 	at := len(dst)
-	if need := at + len(p); need > cap(dst) {
-		grown := Alloc(max(need+chunkSize/64, cap(dst)+cap(dst)/4))[:at]
-		Copy(grown, dst)
-		dst = grown
-	}
-	dst = dst[:at+len(p)]
+	dst = Grow(dst, len(p))[:at+len(p)]
 	Copy(dst[at:], p)
 	return dst
+}
+
+// Grow is a preemptible version of slices.Grow for a large buffer, which grows as with [Append].
+func Grow(b []byte, n int) []byte {
+	need := len(b) + n
+	if need <= cap(b) {
+		return b
+	}
+	grown := Alloc(max(need+chunkSize/64, cap(b)+cap(b)/4))[:len(b)]
+	Copy(grown, b)
+	return grown
+}
+
+// GrowPrivate is [Grow] for a buffer that nothing else points into. It discards the old one. Otherwise a buffer that
+// grows in steps would leave several times its size as garbage, faster than a collection frees it.
+func GrowPrivate(b []byte, n int) []byte {
+	const mostAhead = 64 << 20
+	need := len(b) + n
+	if need <= cap(b) {
+		return b
+	}
+	grown := Alloc(max(need+chunkSize/64, cap(b)+max(cap(b)/4, min(cap(b), mostAhead))))[:len(b)]
+	Move(grown, b)
+	return grown
 }
 
 // pushChunk is the number of elements that Push copies between preemption points.

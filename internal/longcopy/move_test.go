@@ -19,3 +19,20 @@ func TestMoveKeepsDataAndNeighbours(t *testing.T) {
 		t.Error("bytes outside the source have changed")
 	}
 }
+
+func TestGrowPrivateKeepsContents(t *testing.T) {
+	var b, want []byte
+	part := make([]byte, chunkSize)
+	moves := 0
+	for i := range 3 * minDiscarded / chunkSize {
+		part[0], part[len(part)-1] = byte(i+1), byte(i+1)
+		had := cap(b)
+		if b = GrowPrivate(b, len(part)); cap(b) != had {
+			moves++
+		}
+		b, want = append(b, part...), append(want, part...)
+	}
+	if !bytes.Equal(b, want) || moves > 7 {
+		t.Errorf("after %d moves, the contents are equal: %v", moves, bytes.Equal(b, want))
+	}
+}

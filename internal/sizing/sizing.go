@@ -39,10 +39,11 @@ func ReplicaBuffer(memory int64) int64 { return max(minBuffer, memory/bufferDivi
 // Marks divide the memory that the keys leave for what passes through a node. Package ledger says what happens at each.
 type Marks struct {
 	Soft, Hard, Limit int64
-	// Spare is all that the keys leave. One large request may take it, but many buffers may not: they leave more
-	// garbage.
+	// Spare is what the keys leave while many buffers are in use, and writes displace keys.
 	Spare int64
-	// Settled is what Spare will be once eviction and compaction have caught up.
+	// Whole is all that the keys leave. One large request may take it, because other large clients wait meanwhile.
+	Whole int64
+	// Settled is what Whole will be once eviction and compaction have caught up.
 	Settled int64
 	// LargestValue is the largest value that can be stored, if other keys are evicted for it.
 	LargestValue int64
@@ -84,20 +85,21 @@ func MaxFootprint(memory int64) int64 {
 func MarksFor(memory, maxMemory, keys int64) Marks {
 	if memory == 0 {
 		const none = math.MaxInt64 / 4 // leaves room for sums
-		return Marks{Soft: none, Hard: none, Limit: none, Spare: none, Settled: none, LargestValue: none}
+		return Marks{Soft: none, Hard: none, Limit: none, Spare: none, Whole: none, Settled: none, LargestValue: none}
 	}
 	usable, least := memory-Reserve(memory), leastSpare(memory)
 	hard := func(spare int64) int64 { return spare - min(spare/2, allowance(memory)/3) }
 	// Displacing keys keeps the buffer pools full, and the keys overshoot between two samples.
 	spare := func(keys int64) int64 { return max(usable-keys-min(keys/churnDivisor, maxChurn), least) }
-	m := Marks{Spare: spare(keys), LargestValue: usable}
-	m.Hard, m.Settled = hard(m.Spare), m.Spare
+	whole := func(keys int64) int64 { return max(usable-keys, least) }
+	m := Marks{Spare: spare(keys), Whole: whole(keys), LargestValue: usable}
+	m.Hard, m.Settled = hard(m.Spare), m.Whole
 	m.Limit = (m.Hard + m.Spare) / 2
 	// Admission assumes a full cache, so that filling it disconnects nobody.
 	m.Soft = hard(spare(max(keys, min(maxMemory, Advised(memory))))) / 3
 	if maxMemory > 0 { // a larger value would evict every key, and a replica could not hold it beside its own
 		m.LargestValue = min(usable, max(usable/2, maxMemory))
-		m.Settled = max(m.Spare, spare(maxMemory))
+		m.Settled = max(m.Whole, whole(maxMemory))
 		m.Overfull = keys > max(usable-least, Footprint(maxMemory))
 	}
 	return m

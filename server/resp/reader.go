@@ -264,6 +264,9 @@ func (r *Reader) appendOwned(p []byte) {
 	}
 	buf = append(longcopy.Append(buf, live[len(buf):]), p...) // live may overlap buf
 	r.next = nil
+	if !fits && !r.given {
+		longcopy.Discard(old) // or a large request would leave twice its size as garbage
+	}
 	r.pos, r.seen = r.pos-r.start, r.seen-r.start
 	r.in, r.start, r.given = buf, 0, false
 	r.rebase()

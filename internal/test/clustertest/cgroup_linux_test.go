@@ -49,6 +49,7 @@ type containers struct {
 	watches []*memoryWatch  // one per node
 	ctx     context.Context // ends when a node has exceeded its limit, so that clients need not time out
 
+	filled    int // how many keys fill has written
 	abandoned bool
 }
 
@@ -209,8 +210,9 @@ func (c *containers) fill() {
 			c.t.Fatalf("the nodes are not full after %d values of %d bytes", written, valueBytes)
 		}
 		pipe := clients[0].Pipeline()
-		for i := range batch {
-			pipe.SetRange(c.ctx, fmt.Sprint("fill:", written+i), valueBytes-1, "f") // cheaper to send than the value
+		for range batch {
+			c.filled++
+			pipe.SetRange(c.ctx, fmt.Sprint("fill:", c.filled), valueBytes-1, "f") // cheaper to send than the value
 		}
 		if _, err := pipe.Exec(c.ctx); err != nil {
 			c.t.Fatalf("filling the cache: %v", err)

@@ -100,13 +100,9 @@ const longQueue = 256 << 10
 
 // grow ensures capacity for n more bytes in a long queue. Short queues grow by append.
 func (q *Queue) grow(n int) {
-	need := len(q.buf) + n
-	if need <= cap(q.buf) || need < longQueue {
-		return
+	if len(q.buf)+n >= longQueue {
+		q.buf = longcopy.GrowPrivate(q.buf, n)
 	}
-	grown := longcopy.Alloc(need + max(need/4, min(need, 64<<20)))[:len(q.buf)]
-	longcopy.Copy(grown, q.buf)
-	q.buf = grown
 }
 
 func trimArrayHeader(raw []byte) []byte {

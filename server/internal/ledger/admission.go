@@ -33,12 +33,14 @@ const turn = 100 * time.Millisecond
 // Need says what a client asks memory for.
 type Need uint8
 
-// The needs. Growing and Stored may be combined.
+// The needs. Growing may be combined with another.
 const (
 	// Growing memory adds to a request or pipeline for which the client has called Acquire before.
 	Growing Need = 1 << iota
 	// Stored memory becomes a key, so eviction may make it fit.
 	Stored
+	// Unread memory holds the replies of a pipeline that the client is still sending.
+	Unread
 )
 
 // claim is a holder's request for memory.
@@ -55,6 +57,15 @@ type claim struct {
 // total returns what the holder has once the claim is granted.
 func (c *claim) total() int64 { return c.had + c.bytes }
 
+// spared returns how much of the whole memory a large claim must leave. Unread replies are many buffers, and may stay
+// for long, so they leave the garbage its share, and the other clients theirs.
+func (c *claim) spared(m *marks) int64 {
+	if c.need&Unread == 0 {
+		return 0
+	}
+	return m.Whole - m.Spare + m.Soft/2
+}
+
 // overdraft is the permission to exceed the soft mark.
 type overdraft struct {
 	holder    *Holder       // nil if it is free
@@ -64,7 +75,7 @@ type overdraft struct {
 
 type admission struct {
 	queue       []*Holder // by ticket; maxclients bounds it
-	queued      int64     // what the clients in the queue hold, and cannot release while they wait
+	stuck       int64     // what waiting does not free: the memory of the queue's clients, and of stalled protected ones
 	tickets     uint64
 	overdrafts  [classes]overdraft
 	admittedAt  time.Duration // when a claim was last granted
@@ -149,22 +160,23 @@ const (
 	DoesNotFit         // not beside the keys
 )
 
-// Check is for a frame from another node, which cannot wait in the queue without stopping its link. A frame that is
-// small compared with the marks always fits, because its sender has admitted it.
+// IsSmall reports whether a frame from another node is so small that it always fits: its sender has admitted it.
+func (lp *Loop) IsSmall(n int) bool { return int64(n) <= lp.ledger.marks.Load().Soft/2 }
+
+// Check is for a frame from another node, which cannot wait in the queue without stopping its link.
 func (lp *Loop) Check(n int) Verdict {
-	const smallDivisor = 2
-	l := lp.ledger
-	m := l.marks.Load()
-	if int64(n) <= m.Soft/smallDivisor {
+	if lp.IsSmall(n) {
 		return Fits
 	}
+	l := lp.ledger
+	m := l.marks.Load()
 	lp.publish()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch after := l.committed() + int64(n); {
-	case int64(n) > m.Spare:
+	case int64(n) > m.Settled:
 		return DoesNotFit
-	case after > m.beside(int64(n), m.Hard) || m.Overfull || !l.garbageLeaves(m.Spare-after):
+	case after > m.beside(int64(n), m.Hard) || m.Overfull || !l.garbageLeaves(m.Whole-after):
 		return FitsLater
 	}
 	return Fits
@@ -230,20 +242,33 @@ func (l *Ledger) admit(m *marks, now time.Duration) {
 		return
 	}
 	committed := l.committed()
-	l.mu.queued = 0
-	for _, h := range l.mu.queue {
-		l.mu.queued += h.had
-	}
+	l.mu.stuck = l.stuckBytes(m, now)
 	l.mu.queue = slices.DeleteFunc(l.mu.queue, func(h *Holder) bool {
 		if h.Evicted() || committed+h.bytes > m.Soft && !l.overdraw(h, m, committed, now) {
 			return h.Evicted()
 		}
-		committed, l.mu.queued = committed+h.bytes, l.mu.queued-h.had
+		committed, l.mu.stuck = committed+h.bytes, l.mu.stuck-h.had
 		l.grant(h, now)
 		return true
 	})
 	l.waiting.Store(int32(len(l.mu.queue)))
 	l.endStarvation(m, now)
+}
+
+func (l *Ledger) stuckBytes(m *marks, now time.Duration) (n int64) {
+	anyLarge := false
+	for _, h := range l.mu.queue {
+		n, anyLarge = n+h.had, anyLarge || h.class(m) == large
+	}
+	if !anyLarge { // only those need to know
+		return n
+	}
+	for h := range l.mu.holders {
+		if !unprotected(h) && h.slowFor(now) >= m.slowAfter() && !slices.Contains(l.mu.queue, h) {
+			n += h.charged.Load()
+		}
+	}
+	return n
 }
 
 func (l *Ledger) grant(h *Holder, now time.Duration) {
@@ -267,7 +292,7 @@ func (c *claim) class(m *marks) class {
 // overdraw reports whether h may exceed the soft mark, and if so gives it an overdraft. It evicts h if that can never
 // be.
 func (l *Ledger) overdraw(h *Holder, m *marks, committed int64, now time.Duration) bool {
-	if h.total() > m.Settled && h.need&Stored == 0 {
+	if h.total()+h.spared(m) > m.Settled && h.need&Stored == 0 {
 		l.evict(h)
 		return false
 	}
@@ -282,7 +307,7 @@ func (l *Ledger) overdraw(h *Holder, m *marks, committed int64, now time.Duratio
 	}
 	if o.grantedAt = now; c == large {
 		l.endOverdraft(growing, h)
-		l.overdrawn.Store(l.mu.queued + h.bytes)
+		l.overdrawn.Store(l.mu.stuck + h.bytes)
 	}
 	return true
 }
@@ -293,14 +318,12 @@ func (l *Ledger) fits(h *Holder, m *marks, after int64) bool {
 	current := l.mu.overdrafts[c].holder
 	oldest := current == nil || h.ticket <= current.ticket // otherwise it must leave the older request its room
 	switch {
-	case after > m.Spare:
-		return false
 	case c == large:
 		ceiling := m.Hard
 		if oldest { // it cannot wait for the memory of those that wait for it
-			ceiling = m.beside(l.mu.queued+h.bytes, m.Hard)
+			ceiling = m.beside(l.mu.stuck+h.bytes, m.Hard)
 		}
-		return after <= ceiling && !m.Overfull && l.garbageLeaves(m.Spare-after)
+		return after <= min(ceiling, m.Whole-h.spared(m)) && !m.Overfull && l.garbageLeaves(m.Whole-after)
 	case c == growing && oldest:
 		return after <= l.lifted(m, m.Hard)
 	}

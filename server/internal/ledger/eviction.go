@@ -7,6 +7,7 @@ import "time"
 // Admission cannot prevent every excess: messages reach subscribers unasked, the size of a reply is only a guess, and
 // the keys grow. Above the hard mark the node pauses, which lets clients that read at full speed catch up. Only clients
 // that have not done so within a fifth of --hold are disconnected. Above the limit or maxmemory-clients, any client is.
+// Requests alone only reach the limit if the marks have fallen since they were admitted, and may take the whole memory.
 //
 // The largest client goes first. One with CLIENT NO-EVICT goes only above the limit, and only if no other is left.
 
@@ -44,7 +45,11 @@ func (l *Ledger) evictExcess(m *marks, now time.Duration) {
 		return
 	}
 	l.free(used-l.lifted(m, m.Hard), func(h *Holder) bool { return h.isSlow(now, m.slowAfter()) })
-	if excess := used - l.lifted(m, m.Limit); !l.free(excess, unprotected) {
+	limit := l.lifted(m, m.Limit)
+	if l.outputBytes() <= m.Soft/2 { // nothing grows unasked, so the admitted requests may finish
+		limit = max(limit, m.Whole)
+	}
+	if excess := used - limit; !l.free(excess, unprotected) {
 		l.free(excess, func(*Holder) bool { return true })
 	}
 }
@@ -53,7 +58,12 @@ func unprotected(h *Holder) bool { return !h.protected.Load() }
 
 // clientsMatter reports whether disconnecting clients would free a useful amount.
 func (l *Ledger) clientsMatter(m *marks) bool {
-	return l.clientBytes()+l.bytes[Shared].Load()+l.bytes[Pinned].Load() > m.Soft/2
+	return l.bytes[Requests].Load()+l.outputBytes() > m.Soft/2
+}
+
+// outputBytes returns the memory that waits for clients to read it.
+func (l *Ledger) outputBytes() int64 {
+	return l.bytes[Replies].Load() + l.bytes[PendingReplies].Load() + l.bytes[Shared].Load() + l.bytes[Pinned].Load()
 }
 
 // free evicts the largest eligible holders until the evicted ones hold n bytes, and reports whether they do.
@@ -102,7 +112,7 @@ func (l *Ledger) relieve(h *Holder, m *marks, now time.Duration) bool {
 	switch {
 	case leaving > 0:
 	case h.class(m) == large:
-		if l.mu.queued+h.bytes <= m.Spare && !m.Overfull {
+		if l.mayFitLater(h, m) {
 			return false
 		}
 		l.evict(h)
@@ -117,20 +127,31 @@ func (l *Ledger) relieve(h *Holder, m *marks, now time.Duration) bool {
 	return true
 }
 
+// mayFitLater reports whether a large claim fits once all memory that can drain has. A node in use never drains fully.
+func (l *Ledger) mayFitLater(h *Holder, m *marks) bool {
+	const inUseDivisor = 8
+	return l.mu.stuck+h.bytes+h.spared(m)+m.Soft/inUseDivisor <= m.Whole && !m.Overfull
+}
+
 // onlyWaitersHold reports whether nothing is in the way of h but promises or, if its request has begun, the parts of
 // other requests. That happens when the marks have fallen since those were granted.
 func (l *Ledger) onlyWaitersHold(h *Holder, m *marks) bool {
 	after := l.used() + h.bytes
 	if h.need&Growing != 0 && after <= m.Spare {
-		after -= l.mu.queued
+		after -= l.mu.stuck
 	}
 	return after <= m.ordinaryCeiling()
 }
 
 // isSlow reports whether the client may be evicted for having kept a byte waiting for d.
-func (h *Holder) isSlow(now, d time.Duration) bool {
-	since := time.Duration(h.slowSince.Load())
-	return unprotected(h) && since != 0 && now-since >= d
+func (h *Holder) isSlow(now, d time.Duration) bool { return unprotected(h) && h.slowFor(now) >= d }
+
+// slowFor returns how long the client has kept a byte waiting.
+func (h *Holder) slowFor(now time.Duration) time.Duration {
+	if since := time.Duration(h.slowSince.Load()); since != 0 {
+		return now - since
+	}
+	return 0
 }
 
 // starves reports whether no claim like that of h has been granted for too long.

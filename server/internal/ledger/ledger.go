@@ -152,7 +152,7 @@ func (l *Ledger) lifted(m *marks, mark int64) int64 {
 }
 
 // beside returns what becomes of a mark while one request takes n bytes. The others keep a third of it.
-func (m *marks) beside(n, mark int64) int64 { return min(max(mark, n+mark/3), m.Spare) }
+func (m *marks) beside(n, mark int64) int64 { return min(max(mark, n+mark/3), max(m.Spare, min(n+m.Soft/2, m.Whole))) }
 
 // Tight reports whether the soft mark is exceeded, or clients wait.
 func (l *Ledger) Tight() bool { return l.waiting.Load() > 0 || l.committed() > l.marks.Load().Soft }
@@ -163,6 +163,9 @@ func (l *Ledger) Short() bool {
 	m, since := l.marks.Load(), time.Duration(l.overSince.Load())
 	return m.Overfull || since != 0 && l.opt.Now()-since < m.hold
 }
+
+// Overfull reports whether the keys, with the values that are arriving, have left the ledger only its minimum.
+func (l *Ledger) Overfull() bool { return l.marks.Load().Overfull }
 
 // Share charges a buffer once, however many clients wait for it. Each must call release when it is done.
 func (l *Ledger) Share(b []byte) (release func()) {

@@ -7,8 +7,8 @@ import (
 
 const mb = 1 << 20
 
-// fixture is a full node of 512 MB in virtual time. It has 76 MB of spare memory, a hard mark of 38 MB, a limit of
-// 57 MB, and a soft mark of about 13 MB.
+// fixture is a full node of 512 MB in virtual time. It has 76 MB of spare memory, or 92 MB for one request, a hard
+// mark of 38 MB, a limit of 57 MB, and a soft mark of about 13 MB.
 type fixture struct {
 	*Ledger
 	t      *testing.T
@@ -141,7 +141,7 @@ func TestLargeRequestTakesAllSpareMemory(t *testing.T) {
 		t.Fatal("the request was admitted, but counts as an excess")
 	}
 	f.admitted(mb).Release()
-	if tooLarge := f.queued(80 * mb); !tooLarge.Evicted() {
+	if tooLarge := f.queued(93 * mb); !tooLarge.Evicted() {
 		t.Error("a request waits that can never fit")
 	}
 	next := f.queued(70 * mb)
@@ -150,6 +150,69 @@ func TestLargeRequestTakesAllSpareMemory(t *testing.T) {
 	}
 	if f.endCollection(); !next.woken || !next.Acquire(70*mb, 0) {
 		t.Error("the next request still waits")
+	}
+}
+
+func TestPipelineLeavesOthersTheirShare(t *testing.T) {
+	f := newFixture(t)
+	c := f.client()
+	for held := 0; c.Acquire(mb, Unread|Growing); {
+		held += mb
+		c.Set(Usage{Replies: held, Size: held, SlowSince: f.now})
+		if !f.loops[0].Tight() {
+			continue
+		}
+		other := f.admitted(4 * mb)
+		other.Release()
+		f.pass(turn)
+		f.endCollection()
+	}
+	if got := f.Stats(); !c.Evicted() || got.Bytes[Replies] < 64*mb {
+		t.Errorf("%+v", got)
+	}
+}
+
+// TestDeadlockedRequestGivesWay has two requests that hold nearly all memory, and both need more.
+func TestDeadlockedRequestGivesWay(t *testing.T) {
+	f := newFixture(t)
+	older, younger := f.admitted(2*mb), f.admitted(4*mb)
+	if !older.Acquire(82*mb, Growing) {
+		t.Fatalf("%+v", f.Stats())
+	}
+	older.Set(Usage{Requests: 84 * mb, Size: 84 * mb})
+	f.loops[0].Add(Forwarding, mb/2)
+	if f.pass(0); younger.Acquire(12*mb, Growing) || older.Acquire(4*mb-mb/4, Growing) {
+		t.Fatalf("%+v", f.Stats())
+	}
+	if f.pass(time.Second); !older.Evicted() || younger.Evicted() {
+		t.Errorf("%+v", f.Stats())
+	}
+}
+
+func TestStalledProtectedClientHoldsNobodyUp(t *testing.T) {
+	f := newFixture(t)
+	stalled := f.client().fill(Usage{SlowSince: f.now, Protected: true}, 20*mb)
+	fits, tooLarge := f.queued(60*mb), f.queued(80*mb)
+	if f.pass(time.Second); !fits.Acquire(60*mb, 0) {
+		t.Fatalf("a request that fits still waits: %+v", f.Stats())
+	}
+	fits.Release()
+	if f.pass(f.state.Hold); !tooLarge.Evicted() || stalled.Evicted() {
+		t.Errorf("%+v", f.Stats())
+	}
+}
+
+func TestAdmittedRequestOutlastsFallingMarks(t *testing.T) {
+	f := newFixture(t)
+	c := f.admitted(12 * mb)
+	f.loops[0].Add(Forwarding, 25*mb)
+	f.state.Keys += 40 * mb
+	if f.pass(0); c.Evicted() || !f.Stats().Paused {
+		t.Errorf("%+v", f.Stats())
+	}
+	f.state.Keys += 20 * mb
+	if f.pass(0); !c.Evicted() {
+		t.Errorf("the request stays, although the keys need its memory: %+v", f.Stats())
 	}
 }
 

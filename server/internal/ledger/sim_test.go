@@ -42,7 +42,7 @@ func (u *upload) step(random *rand.Rand) (done bool) {
 }
 
 // TestUploadsFinish checks that clients which hold memory while they wait for more neither deadlock nor exceed the
-// spare memory, that none is evicted, and that nothing stays charged.
+// free memory, that none is evicted, and that nothing stays charged.
 func TestUploadsFinish(t *testing.T) {
 	first := testenv.Seed(t)
 	for seed := first; seed != first+uint64(testenv.Iterations(500, 20)); seed++ {
@@ -60,7 +60,7 @@ func TestUploadsFinish(t *testing.T) {
 				f.pass(0)
 				f.endCollection()
 			}
-			if s := f.Stats(); f.committed() > s.Spare+2*publishBytes || s.Evictions > 0 || f.now > end {
+			if s := f.Stats(); f.committed() > s.Whole+2*publishBytes || s.Evictions > 0 || f.now > end {
 				t.Fatalf("seed %d: %d clients are left: %+v", seed, len(uploads), s)
 			}
 		}

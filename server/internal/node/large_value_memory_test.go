@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,6 +25,8 @@ func TestLargeValuesTakeLittleMemory(t *testing.T) {
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
 	value := strings.Repeat("v", size)
 	set, get, bulk := []byte(nodetest.Encode("SET", key, value)), []byte(nodetest.Cmd("GET "+key)), fmt.Sprintf("$%d\r\n%s\r\n", size, value)
+	pieces := slices.Repeat([]string{value[:size/1024]}, 1024)
+	push := []byte(nodetest.Encode(append([]string{"RPUSH", "{" + key + "}list"}, pieces...)...))
 	for _, test := range []struct {
 		name        string
 		through     *nodetest.Node
@@ -34,6 +37,7 @@ func TestLargeValuesTakeLittleMemory(t *testing.T) {
 		{"SET through another node", replica, set, []byte("+OK\r\n"), 1.6},
 		{"GET at the primary", primary, get, []byte(bulk), 0.2},
 		{"GET through another node", replica, get, []byte(bulk), 1.3},
+		{"RPUSH of many elements through another node", replica, push, []byte(":1024\r\n"), 9.5}, // half of it is discarded at once
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := test.through.Client(t)

@@ -145,9 +145,12 @@ func (e *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 	}
 	e.requester = requester{request.ID{Sink: r.Sink, Tag: r.Tag}, r.Hops, r.Contended, r.OwnsRaw && e.MayPreSend(r.Row, len(r.Raw))}
 	var outcome command.Outcome
-	if r.Row.IsBatch() {
+	switch {
+	case r.Row.IsBatch():
 		outcome = e.executeBatch(r.Row)
-	} else {
+	case e.requester.preSent:
+		outcome = e.ExecuteZeroCopy(r.Row, r.Raw)
+	default:
 		outcome = e.Execute(r.Row, len(r.Raw))
 	}
 	c.Request = command.RequestID{}

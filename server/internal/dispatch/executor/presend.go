@@ -138,9 +138,7 @@ func (ps *PreSend) run() {
 	defer ps.releaseValue()
 	defer e.req.Memory.Add(ledger.Forwarding, -len(r.Raw))
 	r.OwnsRaw = true
-	e.repl.ShareRequest(r.Raw)
 	e.dispatchAgain(r, nil)
-	e.repl.ShareRequest(nil)
 }
 
 // streamedValue is the request.StagedValue of a PreSend whose job has ended.

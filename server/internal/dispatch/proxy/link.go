@@ -54,9 +54,10 @@ type Link struct {
 	blocking      int    // unanswered blocking requests; not counted in inflight
 	blockingBytes int
 	cur           *chunk
-	lanes         PieceSender     // large requests, and those that must not overtake them
-	queued        uint64          // total requests added to lanes
-	pieces        bus.Reassembler // reassembles large replies
+	lanes         PieceSender       // large requests, and those that must not overtake them
+	queued        uint64            // total requests added to lanes
+	heads         map[uint32][]byte // of the large requests, by call ID; see resend
+	pieces        bus.Reassembler   // reassembles large replies
 	in            bus.FrameBuffer
 	lastRecv      time.Duration // monotonic: when data last arrived; 0 = never on this connection
 	busySince     time.Duration // monotonic: when inflight last rose from zero
@@ -212,7 +213,7 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 
 	l.proxy.counters.Count[stats.Forwarded]++
 	if long != nil || l.mustQueue(f, int(h.Bytes)) {
-		l.queue(f, h, r)
+		l.queue(id, appendHead(nil, h, r))
 		return
 	}
 	l.write(f, h, r)
@@ -255,6 +256,9 @@ func (l *Link) drop(id uint32) {
 	f := &l.calls[id-1]
 	if id == l.distance.call {
 		l.distance.call = 0
+	}
+	if f.n >= bus.LongFrame {
+		delete(l.heads, id)
 	}
 	l.proxy.inFlight--
 	l.release(f.chunk)

@@ -67,7 +67,8 @@ func (l *Link) mustQueue(f *call, size int) bool {
 }
 
 // queue adds a request to l.lanes. Its bytes stay in the call's chunk until the reply arrives.
-func (l *Link) queue(f *call, h *bus.Header, r *request.Request) {
+func (l *Link) queue(id uint32, head []byte) {
+	f := &l.calls[id-1]
 	l.queued++
 	f.end = notSent + l.queued
 	var body [][]byte
@@ -76,10 +77,38 @@ func (l *Link) queue(f *call, h *bus.Header, r *request.Request) {
 	} else {
 		body = append(body, f.chunk.buf[f.off:f.off+f.n])
 	}
-	l.lanes.Add(f.sink.Requester(f.tag).Sink, h.ID, appendHead(nil, h, r), body...)
+	if f.n >= bus.LongFrame {
+		if l.heads == nil {
+			l.heads = map[uint32][]byte{}
+		}
+		l.heads[id] = head
+	}
+	l.lanes.Add(f.sink.Requester(f.tag).Sink, id, head, body...)
 	if l.c != nil {
 		l.lanes.Flush(l.c)
 	}
+}
+
+// noMemoryYet is the reply to a large request that the peer has discarded, but may have the memory for soon.
+const noMemoryYet = "-" + request.ErrNoMemoryYet + "\r\n"
+
+// resend sends a request again that was answered with noMemoryYet, and reports whether it did. It does so for --hold,
+// unless a later request of the client may have overtaken it. The peer has paused before each refusal.
+func (l *Link) resend(id uint32) bool {
+	f := &l.calls[id-1]
+	by := f.sink.Requester(f.tag)
+	c, ok := by.Sink.(localClient)
+	if !ok || c.Gone() || !c.IsLast(by.Tag) || f.blocking || l.heads[id] == nil {
+		return false
+	}
+	if f.deadline == 0 {
+		f.deadline = l.proxy.view.HoldDeadline()
+	}
+	if l.proxy.loop.Mono() >= f.deadline {
+		return false
+	}
+	l.queue(id, l.heads[id])
+	return true
 }
 
 // markSent records that a queued request is completely sent, and sends any cancel that was waiting for that.

@@ -81,6 +81,7 @@ func (l *Link) handleFrames(p []byte) ([]byte, error) {
 			}
 			sink.Wakeup(f.tag, payload[0] != 0)
 		case string(payload) == lostRead && l.retryLostRead(h.ID):
+		case string(payload) == noMemoryYet && l.resend(h.ID):
 		case f.blocking && l.retryForOutcome(h.ID, payload):
 		default:
 			if h.ID == l.distance.call && l.c != nil {

@@ -221,6 +221,13 @@ const (
 	ErrLostRead      = "ERR the node that owns this key failed before it answered, and a later write of the same client may have been done"
 )
 
+// ErrNoMemoryOnPrimary answers a large forwarded request that cannot fit, and ErrNoMemoryYet one that may fit later.
+// The sender recognizes the latter by its text.
+const (
+	ErrNoMemoryOnPrimary = "OOM the request does not fit into the free memory of its key's primary"
+	ErrNoMemoryYet       = ErrNoMemoryOnPrimary + " at the moment"
+)
+
 // ErrNoMemoryForReply answers a read whose reply does not fit beside this node's keys.
 const ErrNoMemoryForReply = command.ErrNoMemoryForReply
 

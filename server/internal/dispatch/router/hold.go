@@ -66,7 +66,7 @@ func (rt *Router) Hold(r *request.Request, deadline time.Duration) {
 		Raw: r.Raw, Staged: r.Staged, Caller: r.Caller, Hops: r.Hops, Part: r.Part, Cover: r.Cover,
 		Epoch: r.Epoch, Sink: r.Sink, Tag: r.Tag, ID: r.ID, Contended: r.Contended,
 	}}
-	if ownsLongWrite := r.OwnsRaw && r.Row != nil && rt.exec.MayPreSend(r.Row, len(r.Raw)); !ownsLongWrite {
+	if h.r.OwnsRaw = ownsLongRaw(r) && !r.Row.Has(command.Blocking); !h.r.OwnsRaw { // a retry rewrites the timeout
 		h.r.Raw = longcopy.Append(nil, r.Raw)
 	}
 	h.slots = rt.orderedSlots(h.r.Raw)

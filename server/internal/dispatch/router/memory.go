@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/ledger"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
 // WaitsForCapacity reports whether a write of n bytes to slots must wait for eviction to free memory, or for a disk.
@@ -27,11 +28,6 @@ func (rt *Router) bytesNeeded(r *request.Request, local bool) int {
 		return len(r.Raw)
 	}
 	return len(r.Raw) + rt.exec.Ctx.BytesToEvict(r.Row, r.Args, r.DB)
-}
-
-// MustDelay reports whether a write of that size must wait although this node serves its slot.
-func (rt *Router) MustDelay(row *command.Row, slot uint16, hops uint8, bytes int) bool {
-	return rt.HeldBefore(slot, hops) || rt.WaitsForCapacity(row, bytes, slot)
 }
 
 // dispatchStaged routes a write with a staged value. The value waits in keyspace memory for as long as the write must,
@@ -58,6 +54,11 @@ func (rt *Router) dispatchStaged(r *request.Request) (_ request.Verdict, downSin
 	r.Raw, r.OwnsRaw, r.Staged = r.Staged.Assemble(r.Args), true, nil
 	r.Args, _ = rt.req.Parse(r.Raw)
 	return rt.dispatch(r)
+}
+
+// ownsLongRaw reports whether r may keep its bytes, and they are too many to copy.
+func ownsLongRaw(r *request.Request) bool {
+	return r.OwnsRaw && r.Row != nil && len(r.Raw) >= replicator.ZeroCopyMin
 }
 
 // lacksMemory reports whether raw is a write whose size in bytes does not fit within maxmemory.

@@ -56,7 +56,7 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 	var err error
 	if r.ID.Retry && rt.writeRefusal(r) != "" {
 		work = decline(r, request.ErrorReply(rt.writeRefusal(r)))
-	} else if work, err = rt.newWork(r.Row, command.CloneArgs(r.Args), rt.stepCaller(r), r.Slots); err != nil {
+	} else if work, err = rt.newWork(r.Row, lastingArgs(r), rt.stepCaller(r), r.Slots); err != nil {
 		request.Fail(r.Sink, r.Tag, err.Error())
 		return request.Finished, 0
 	}
@@ -66,6 +66,14 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 		rt.txns.Begin(r, work)
 	}
 	return request.Finished, 0
+}
+
+// lastingArgs returns the arguments of r in memory that is not reused.
+func lastingArgs(r *request.Request) [][]byte {
+	if ownsLongRaw(r) {
+		return slices.Clone(r.Args)
+	}
+	return command.CloneArgs(r.Args)
 }
 
 // newWork returns the work that runs a call in steps on its primaries. It retains args. The error is for the client.

@@ -195,7 +195,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 		if mgr.router.WaitsForCapacity(row, len(raw)+mgr.exec.Ctx.BytesToEvict(row, args, s.caller.DB), slot) {
 			return delay{why: wait.Unavailable}
 		}
-		zeroCopy := len(raw) >= replicator.ZeroCopyMin && row.Has(command.Write) && s.rd.Give(raw)
+		zeroCopy := len(raw) >= replicator.ZeroCopyMin && row.Has(command.Write) && s.give(raw)
 		if zeroCopy && s.preSend(row, args, raw, slot) {
 			return delay{}
 		}
@@ -239,7 +239,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte, slot ui
 		s.out.writes(r.Tag, slot)
 	}
 	if len(raw) > proxy.ChunkBytes {
-		r.OwnsRaw = s.rd.Give(raw)
+		r.OwnsRaw = s.give(raw)
 	}
 	s.out.record(kind, slot)
 	k.Send(r, slot)

@@ -141,9 +141,9 @@ func (fc *flowControl) check() {
 // raise lets a client that is stuck sending leave more than its n unread bytes, once the ledger has granted them.
 func (fc *flowControl) raise(n int) bool {
 	const leastStep = 256 << 10
-	s, need := fc.s, ledger.Need(0)
+	s, need := fc.s, ledger.Unread
 	if fc.raisedLimit > 0 {
-		need = ledger.Growing
+		need |= ledger.Growing
 	}
 	step := min(max(n, MaxUnread), maxLimitStep, max(s.mgr.req.Memory.Share(), n/8, leastStep))
 	if fc.awaitsRaise = !s.acquire(step, need); fc.awaitsRaise {

@@ -54,7 +54,7 @@ func (in *longInput) receive() {
 		in.value = &forwardedValue{longcopy.NewChunkBuffer(s.rd.Coming()), len(s.rd.Begun())}
 		in.value.Add(s.rd.Divert())
 	default:
-		if b := s.mgr.receiveInPlace(&s.rd, row, slot, 0); b != nil {
+		if b := s.mgr.receiveInPlace(&s.rd, row, slot); b != nil {
 			in.value = b
 		}
 	}
@@ -73,11 +73,13 @@ func (mgr *Manager) longWrite(rd *resp.Reader) (row *command.Row, slot uint16) {
 	return row, ring.SlotOf(args[row.FirstKey])
 }
 
-// receiveInPlace diverts the value in rd into the keyspace, or returns nil if this node cannot run the write now.
-func (mgr *Manager) receiveInPlace(rd *resp.Reader, row *command.Row, slot uint16, hops uint8) *executor.PreSend {
-	if !mgr.view.Local(slot) || mgr.router.MustDelay(row, slot, hops, rd.Coming()) {
+// receiveInPlace diverts the value in rd into the keyspace, or returns nil if this node does not serve the slot.
+// The ledger must have admitted the value. The write may still have to wait, which it then does in place.
+func (mgr *Manager) receiveInPlace(rd *resp.Reader, row *command.Row, slot uint16) *executor.PreSend {
+	if !mgr.view.Local(slot) {
 		return nil
 	}
+	mgr.router.WaitsForCapacity(row, rd.Coming(), slot) // starts to evict keys for it
 	b := mgr.exec.Receive(row, slot, rd.Coming())
 	if b != nil {
 		b.Add(rd.Divert())

@@ -182,25 +182,20 @@ func (s *Session) inputNeeds() (total int, _ ledger.Need) {
 	case view.Map.Slots[slot].ReplicaAt(view.Self) < 0: // otherwise it comes back
 		return total, 0
 	}
-	if s.replicatesInPieces() {
-		return 4 * total, 0 // its effects and their stream are copies too
-	}
-	return 2 * total, 0 // growing the buffer copies it, and so does running the request
+	return total * s.mgr.copies(s.arriving(), total), 0
 }
 
-// replicatesInPieces reports whether a write of many arguments or commands is arriving, which replicas will receive.
-func (s *Session) replicatesInPieces() bool {
-	const manyArgs = 64
-	switch args := s.rd.Begun(); {
-	case s.mgr.view.NoReplicas:
-		return false
-	case s.txn.inMulti():
-		return s.txn.multi.mayWrite && s.txn.multi.queue.Len() > manyArgs
-	case len(args) > manyArgs && s.long.value == nil:
-		row := s.mgr.req.Lookup(args)
-		return row != nil && row.Has(command.DenyOOM)
+// arriving returns the shape of the request or transaction that is arriving.
+func (s *Session) arriving() shape {
+	if s.txn.inMulti() {
+		return transactional
 	}
-	return false
+	args := s.rd.Begun()
+	sh := s.mgr.shapeOf(args, len(args))
+	if sh == plain && s.mgr.comesBack(args) {
+		return comesBack
+	}
+	return sh
 }
 
 // leaveIfEvicted disconnects the client if the ledger says so, and reports whether it does.

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/order"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
+	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
 // This file derives the footprints of requests. Package order decides which of them conflict.
@@ -120,6 +121,9 @@ func (o *output) record(kind order.Kind, slots ...uint16) {
 // dispatch hands the session's newest request to the router, and records the path that it took.
 func (s *Session) dispatch(r *request.Request, kind order.Kind) delay {
 	row, raw := r.Row, r.Raw
+	if len(raw) >= replicator.ZeroCopyMin && !row.OneKey() { // otherwise its client would have to wait; see MayPreSend
+		r.OwnsRaw = row.IsTransaction() || s.give(raw) // the queue of a large transaction is not reused
+	}
 	s.setFlag(flagMayLeadBatch, s.mayLeadBatch(r))
 	r.Sink, r.Tag = s, s.reserveReplyTo(row, r.Args)
 	took, v, downSince := s.route(r, kind)

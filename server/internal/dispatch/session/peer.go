@@ -76,11 +76,16 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 		return
 	}
 	pr.c.ReadLong(pr.pieces.HasPartial() || pr.in.Coming() >= netloop.LongInput)
-	backlogged := pr.stopped || pr.backlog() > pr.backlogLimit()
-	if !pr.paused() && (backlogged || pr.awaitsClaim() || len(p) > 0 && pr.mgr.req.Memory.Paused()) {
+	if !pr.paused() && pr.mustPause(len(p) > 0) {
 		pr.mgr.req.Queue.Put(&pr.waiting, pr, wait.SlowPeer)
 		c.Pause()
 	}
+}
+
+// mustPause reports whether reading must stop. hasRead is false after a pause, which allows one read above the hard mark.
+func (pr *Peer) mustPause(hasRead bool) bool {
+	backlogged := pr.stopped || pr.backlog() > pr.backlogLimit()
+	return backlogged || pr.awaitsClaim() || hasRead && pr.isPaced()
 }
 
 func (pr *Peer) paused() bool { return pr.waiting.Why != wait.None }
@@ -206,7 +211,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, d *executor.Decoded, long *ex
 	}
 	r := request.Request{
 		Row: row, Args: args, Raw: payload, Caller: request.CallerOf(h), Hops: h.Hops, Part: part, Cover: cover,
-		Epoch: h.Epoch, Sink: pr, Tag: h.ID, ID: id,
+		Epoch: h.Epoch, Sink: pr, Tag: h.ID, ID: id, OwnsRaw: pr.ownsPayload && long == nil,
 	}
 	r.User = user
 	if long != nil {
@@ -342,7 +347,7 @@ func (pr *Peer) Drained(*netloop.Conn) {
 
 // maybeResume resumes reading once the backlog has halved, and the ledger is below its hard mark.
 func (pr *Peer) maybeResume() {
-	if !pr.mgr.req.Memory.Paused() {
+	if !pr.isPaced() {
 		pr.resumeAtTick()
 	}
 }

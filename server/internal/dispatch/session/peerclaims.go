@@ -11,14 +11,11 @@ import (
 // A peer and the node's memory ledger.
 //
 // The sender of a forwarded request has admitted it against its own ledger, so this node mostly just charges it. But a
-// request may be too large for what the keys leave here. It then pauses its link briefly, and else gets an error.
+// request may be too large for what the keys leave here. It then pauses its link briefly. If that does not help,
+// it is discarded, and its sender may try again.
 
-const (
-	// claimPauseDivisor limits that pause to a share of the node timeout, because other clients use the link too.
-	claimPauseDivisor = 4
-
-	errNoMemoryOnPrimary = "OOM the request does not fit into the free memory of its key's primary"
-)
+// claimPauseDivisor limits that pause to a share of the node timeout, because other clients use the link too.
+const claimPauseDivisor = 4
 
 // peerClaims is the memory of a peer's connection, and of its long requests that are arriving.
 type peerClaims struct {
@@ -31,7 +28,9 @@ type peerClaims struct {
 
 type frameClaim struct {
 	admitted bool
-	buffered int           // its size, unless it streams into the keyspace; running it takes as much again
+	large    bool          // the ledger had to decide
+	buffered int           // its size, unless it streams into the keyspace
+	copied   int           // what running it takes besides
 	deadline time.Duration // monotonic: when it is refused; 0 unless it has had to wait
 }
 
@@ -44,7 +43,7 @@ func (pr *Peer) charge() {
 			delete(pr.claims.frames, id)
 		case c.admitted:
 			allocated += max(0, c.buffered-missing)
-			promised += missing + c.buffered
+			promised += missing + c.copied
 		}
 	}
 	if !pr.closed {
@@ -54,17 +53,18 @@ func (pr *Peer) charge() {
 	pr.mgr.req.Memory.Set(&pr.claims.promised, ledger.Promised, promised)
 }
 
-// claim charges an arriving request, of which buffered bytes will be on the heap. If it does not fit, claim returns
-// false, and the result for receive.
-func (pr *Peer) claim(id uint32, buffered int, mayRefuse bool) (_ bus.Sink, ok bool) {
+// claim charges an arriving request. If it does not fit, claim returns false, and the result for receive.
+func (pr *Peer) claim(id uint32, c frameClaim, mayRefuse bool) (_ bus.Sink, ok bool) {
 	if pr.claims.frames == nil {
 		pr.claims.frames = map[uint32]frameClaim{}
 	}
-	c, now := frameClaim{buffered: buffered, deadline: pr.claims.frames[id].deadline}, pr.mgr.loop.Mono()
+	now := pr.mgr.loop.Mono()
+	c.deadline = pr.claims.frames[id].deadline
 	pr.claims.frames[id] = c
 	pr.charge()
-	need := pr.pieces.Missing(id) + buffered
+	need := pr.pieces.Missing(id) + c.copied
 	verdict := pr.mgr.req.Memory.Check(need)
+	c.large = !pr.mgr.req.Memory.IsSmall(need)
 	outwaited := verdict == ledger.FitsLater && c.deadline != 0 && now >= c.deadline
 	c.admitted = verdict == ledger.Fits || !mayRefuse || outwaited && pr.mgr.req.Memory.MayExceed(need)
 	if !c.admitted && c.deadline == 0 {
@@ -75,12 +75,28 @@ func (pr *Peer) claim(id uint32, buffered int, mayRefuse bool) (_ bus.Sink, ok b
 	switch {
 	case c.admitted:
 		return nil, true
-	case verdict == ledger.DoesNotFit || now >= c.deadline:
-		return refusedRequest{pr, id}, false
+	case verdict == ledger.DoesNotFit:
+		return refusedRequest{pr, id, request.ErrNoMemoryOnPrimary}, false
+	case now >= c.deadline:
+		return refusedRequest{pr, id, request.ErrNoMemoryYet}, false
 	}
 	pr.claims.wanted, pr.claims.pauseEnd = need, c.deadline
 	pr.pieces.Defer()
 	return nil, false
+}
+
+// isPaced reports whether the hard mark stops the link. It never stops a request that has been admitted, whose memory
+// is released only once the rest of it has arrived.
+func (pr *Peer) isPaced() bool {
+	if !pr.mgr.req.Memory.Paused() {
+		return false
+	}
+	for _, c := range pr.claims.frames {
+		if c.admitted && c.large {
+			return false
+		}
+	}
+	return true
 }
 
 // awaitsClaim reports whether the link must pause for a request that may fit soon.
@@ -96,11 +112,12 @@ func (pr *Peer) awaitsClaim() bool {
 type refusedRequest struct {
 	peer *Peer
 	id   uint32
+	text string
 }
 
 func (r refusedRequest) Add(_ []byte, last bool) error {
 	if last {
-		request.Fail(r.peer, r.id, errNoMemoryOnPrimary)
+		request.Fail(r.peer, r.id, r.text)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func TestForwardedRequestMustFit(t *testing.T) {
 		size    int
 		reply   string
 	}{
-		{"SET", 24 * mb, "-OOM"},
+		{"SET", int(marks.Whole) + mb, "-OOM"},
 		{"RPUSH", 14 * mb, "-OOM"},
 		{"SET", 14 * mb, "+OK"},
 	} {
@@ -73,6 +73,98 @@ func TestForwardedValuesShareFreeMemory(t *testing.T) {
 	if _, reply := second.ReadReply(); !strings.HasPrefix(reply, "+OK") {
 		t.Errorf("got %q", reply)
 	}
+}
+
+// TestForwardedValueWaitsForEvictionInPlace sends a value that fits once, and only displaces keys afterwards.
+func TestForwardedValueWaitsForEvictionInPlace(t *testing.T) {
+	entry, primary, key := startSmallPrimary(t)
+	c := primary.Client(t)
+	c.Want("SETRANGE {"+key+"}old 19999999 x", ":20000000|")
+	resize(t, primary, func(s *settings.Set) { s.Memory, s.MaxMemory = 2*container, 24*mb })
+	peer := entry.DialPeer(t, primary)
+	sendChunks(t, peer, frameOf("SET", key, strings.Repeat("x", 15*mb)))
+	nodetest.WaitForHeld(t, primary, 1, 0)
+	if n := primary.Keyspace.StagedValues(); n != 1 {
+		t.Errorf("%d values are staged", n)
+	}
+}
+
+// TestAdmittedRequestArrivesAboveHardMark checks that a request does not wait for the pause that only it can end.
+func TestAdmittedRequestArrivesAboveHardMark(t *testing.T) {
+	entry, primary, key := startSmallPrimary(t)
+	peer, frame := entry.DialPeer(t, primary), frameOf("RPUSH", key, strings.Repeat("x", 7*mb))
+	sendChunks(t, peer, frame[:bus.ChunkSize])
+	nodetest.WaitFor(t, "the claim", func() bool { return primary.Ledger.Stats().Bytes[ledger.Promised] > 13*mb })
+	defer primary.Ledger.Share(make([]byte, marks.Hard+mb))()
+	nodetest.WaitFor(t, "the pause", func() bool { return primary.Ledger.Stats().Paused })
+	for chunk := range slices.Chunk([]byte(frame[bus.ChunkSize:4*bus.ChunkSize]), bus.ChunkSize) {
+		sendChunks(t, peer, string(chunk))
+		for _, l := range primary.Loops {
+			nodetest.OnLoop(t, l, func() {
+				if l.Sessions.HasPausedPeers() {
+					t.Error("the link has paused")
+				}
+			})
+		}
+	}
+	sendChunks(t, peer, frame[4*bus.ChunkSize:])
+	if _, reply := peer.ReadReply(); !strings.HasPrefix(reply, ":1") {
+		t.Errorf("got %q", reply)
+	}
+}
+
+// TestReplicaEvictsForArrivingValue checks that a replica does not wait until it has the whole value.
+func TestReplicaEvictsForArrivingValue(t *testing.T) {
+	key, own := nodetest.KeyOn(0, 2, "k"), nodetest.KeyOn(1, 2, "own")
+	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	replica.Client(t).Want("SETRANGE "+own+" 19999999 x", ":20000000|")
+	resize(t, replica, func(s *settings.Set) { s.Memory, s.MaxMemory, s.Policy = container, 20*mb, "allkeys-lru" })
+	c, set := primary.Client(t), nodetest.Encode("SET", key, strings.Repeat("x", 6*mb))
+	c.Send(set[:len(set)-mb])
+	nodetest.WaitFor(t, "the eviction", func() bool { return replica.Keyspace.EvictedBytes() > 0 })
+	c.Send(set[len(set)-mb:])
+	c.WantReply("+OK|")
+	if !primary.ReplicaIsLive(replica, nodetest.SlotOf(key)) {
+		t.Error("the replica has left the in-sync set")
+	}
+}
+
+func TestRefusedRequestIsSentAgain(t *testing.T) {
+	nd, links, _ := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
+	key, refusal := nodetest.KeyOn(1, 2, "k"), "-"+request.ErrNoMemoryYet+"\r\n"
+	c, set := nd.Client(t), nodetest.Encode("SET", key, strings.Repeat("x", 2*mb))
+	c.Send(set)
+	peer := <-links
+	for _, reply := range []string{refusal, refusal, "+OK\r\n"} {
+		h, got := peer.ReadRequest()
+		if got != set || h.Flags&bus.FlagRetry != 0 {
+			t.Fatalf("the peer got %d bytes with the flags %#x", len(got), h.Flags)
+		}
+		peer.SendReply(h.ID, reply)
+	}
+	c.WantReply("+OK|")
+
+	// A later write has overtaken this one, which must not undo it.
+	c.Send(nodetest.Encode("SET", key, strings.Repeat("x", bus.LongFrame)), nodetest.Cmd("SET "+key+" later"))
+	first, _ := peer.ReadRequest()
+	peer.SendReply(peer.Expect("SET "+key+" later").ID, "+OK\r\n")
+	peer.SendReply(first.ID, refusal)
+	c.WantReply("-" + request.ErrNoMemoryYet + "|")
+	c.WantReply("+OK|")
+}
+
+func TestCopiesOfRequestMustFit(t *testing.T) {
+	nodes := startSmall(t, 2, 1)
+	near, far, value := nodetest.KeyOn(0, 2, "k"), nodetest.KeyOn(1, 2, "k"), 7*mb
+	for _, begun := range [][]string{{"MSET", near, "v", far}, {"EVAL", "return 1", "1", near}} {
+		c := nodes[0].Client(t)
+		whole := nodetest.Encode(append(begun, strings.Repeat("x", value))...)
+		c.Send(whole[:len(whole)-value-2])
+		c.WantReply(noMemory)
+	}
+	c := nodes[0].Client(t)
+	c.Send(nodetest.Encode("HSET", near, "field", strings.Repeat("x", value)))
+	c.WantReply(":1|")
 }
 
 func TestClientWaitsForClaimedMemory(t *testing.T) {

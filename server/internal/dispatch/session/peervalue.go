@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"strconv"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
@@ -27,14 +28,30 @@ func (pr *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 		return nil
 	}
 	mayRefuse := !id.Retry // an error would hide that a retried write has run
-	if refusal, ok := pr.claim(h.ID, 0, mayRefuse); !ok {
+	if refusal, ok := pr.claim(h.ID, frameClaim{}, mayRefuse); !ok {
 		return refusal
 	}
 	if sink := pr.streamValue(h, begun[:len(begun)-len(raw)], raw); sink != nil {
 		return sink
 	}
-	refusal, _ := pr.claim(h.ID, int(h.Bytes), mayRefuse)
+	size := int(h.Bytes)
+	refusal, _ := pr.claim(h.ID, frameClaim{buffered: size, copied: size * (pr.mgr.copies(pr.shapeOf(h, raw), size) - 1)}, mayRefuse)
 	return refusal
+}
+
+// shapeOf returns the shape of the request that begins with raw.
+func (pr *Peer) shapeOf(h bus.Header, raw []byte) shape {
+	if h.Type == bus.FrameUserRequest {
+		_, raw, _ = bus.CutUser(raw)
+	}
+	header, _, _ := bytes.Cut(raw, []byte("\r\n"))
+	count, _ := strconv.Atoi(string(bytes.TrimPrefix(header, []byte("*"))))
+	var rd resp.Reader
+	rd.SetLimits(request.BusLimits)
+	defer rd.Release()
+	rd.Feed(raw)
+	_, _, _ = rd.Next() // it is incomplete, and Peer.run reports any error
+	return pr.mgr.shapeOf(rd.Begun(), count)
 }
 
 // streamValue returns a sink if the request that begins with raw has a value that can go directly into the keyspace.
@@ -49,7 +66,7 @@ func (pr *Peer) streamValue(h bus.Header, id, raw []byte) bus.Sink {
 	if _, whole, err := a.rd.Next(); !whole && err == nil {
 		a.rd.Keep()
 		if row, slot := pr.mgr.longWrite(&a.rd); row != nil {
-			a.long = pr.mgr.receiveInPlace(&a.rd, row, slot, h.Hops)
+			a.long = pr.mgr.receiveInPlace(&a.rd, row, slot)
 		}
 	}
 	if a.long == nil {

@@ -40,6 +40,13 @@ func (mgr *Manager) MustWait(limit, n int64) bool {
 	return mgr.throttle.mustWait(mgr.opt.Keyspace, limit, n)
 }
 
+// EvictFor starts to free memory for n bytes that cannot wait, if they would exceed the limit too far.
+func (mgr *Manager) EvictFor(n int64) {
+	if limit := mgr.opt.Limit(); limit > 0 {
+		mgr.MustWait(limit, n)
+	}
+}
+
 // LacksCapacity reports whether a write of n bytes still does not fit after being held.
 func (mgr *Manager) LacksCapacity(limit, n int64) bool {
 	return mgr.throttle.over(mgr.opt.Keyspace, limit, min(n, limit/2))

@@ -2,6 +2,7 @@ package replicator
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/replication"
@@ -38,6 +39,32 @@ func (rep *Replicator) backpressure() replication.Backpressure {
 		return replication.PauseWrites
 	}
 	return replication.PauseSyncs
+}
+
+// pacedReadInterval is the time between the reads of a stream that waits for eviction.
+const pacedReadInterval = 5 * time.Millisecond
+
+// paceLongInput has keys evicted for the large values that are arriving, and reports whether the stream must pause
+// until the next tick. A replica cannot refuse a value, and must keep reading, or its primary would time out. But it
+// can read slowly while eviction catches up.
+func (in *inStream) paceLongInput() bool {
+	host := &in.l.rep.host
+	if host.Memory == nil || host.EvictFor == nil {
+		return false
+	}
+	if host.EvictFor(host.Keyspace.StagedBytes() + int64(len(in.unread))); !host.Memory.Overfull() {
+		return false
+	}
+	in.l.ev.TickBy(in.l.ev.Mono() + pacedReadInterval)
+	return true
+}
+
+// resumePaced allows a paced stream its next read.
+func (in *inStream) resumePaced() {
+	if in.paced && !in.r.Waiting() && !in.c.Closed() {
+		in.paced = false
+		in.c.Resume()
+	}
 }
 
 func (in *inStream) reportBackpressure() {

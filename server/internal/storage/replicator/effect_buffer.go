@@ -2,6 +2,7 @@ package replicator
 
 import (
 	"cmp"
+	"encoding/binary"
 	"slices"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
@@ -44,9 +45,22 @@ func (buf *effectBuffer) add(slot uint16, before replication.Position, db int, a
 		buf.bytes, p.borrowed = replication.AppendEffectZeroCopy(buf.bytes, slot, db, args, borrowed)
 	}
 	if replicated && p.borrowed == nil {
+		if len(buf.bytes) > maxKeptBytes {
+			buf.bytes = longcopy.GrowPrivate(buf.bytes, effectBytes(args))
+		}
 		buf.bytes = replication.AppendEffect(buf.bytes, slot, db, args, writeid.ID{}, nil)
 	}
 	p.end = len(buf.bytes)
+}
+
+// effectBytes returns a bound for the size of an encoded effect.
+func effectBytes(args [][]byte) int {
+	const header = 64
+	n := header
+	for _, arg := range args {
+		n += binary.MaxVarintLen32 + len(arg)
+	}
+	return n
 }
 
 // sort orders the effects stably by slot. They usually are already.
@@ -78,6 +92,9 @@ func (buf *effectBuffer) next(i int, id writeid.ID, reply []byte) (slot uint16, 
 		buf.joined = nil // do not reuse a large buffer: a replication stream may still point into it
 	}
 	for _, p := range buf.list[i : after-1] {
+		if len(buf.joined) > maxKeptBytes {
+			buf.joined = longcopy.GrowPrivate(buf.joined, p.end-p.begin)
+		}
 		buf.joined = append(buf.joined, buf.bytes[p.begin:p.end]...)
 	}
 	if last := &buf.list[after-1]; last.borrowed != nil {

@@ -25,6 +25,7 @@ type inStream struct {
 	to     *target
 	r      *replication.Receiver
 	unread []byte // received bytes: an incomplete frame, or frames that wait for a newer cluster map
+	paced  bool   // reading has paused until the next tick; see paceLongInput
 	deaf   bool   // input was discarded because the journal could not take it
 }
 
@@ -80,8 +81,10 @@ func (in *inStream) receive(p []byte) {
 		return
 	}
 	in.unread = bus.KeepRest(in.unread, rest)
-	in.c.ReadLong(in.r.ReceivingLong(in.unread) || in.r.BytesNeeded(in.unread) >= netloop.LongInput)
-	if in.r.Waiting() {
+	long := in.r.ReceivingLong(in.unread)
+	in.paced = long && in.paceLongInput()
+	in.c.ReadLong(!in.paced && (long || in.r.BytesNeeded(in.unread) >= netloop.LongInput))
+	if in.r.Waiting() || in.paced {
 		in.c.Pause()
 	}
 }

@@ -116,6 +116,7 @@ func (l *Loop) Tick() {
 		if in.r.HelloPending() {
 			in.resume()
 		}
+		in.resumePaced()
 		in.reportUnfollowed()
 		in.requestPings(now)
 		in.reportSynced() // in case that the loop's queue was full

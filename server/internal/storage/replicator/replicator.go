@@ -89,6 +89,8 @@ type Memory interface {
 	MayKeep(bytes int) bool
 	// Short reports whether full syncs should wait, both those that the node sends and those that it receives.
 	Short() bool
+	// Overfull reports whether eviction and compaction must catch up before the keys grow further.
+	Overfull() bool
 }
 
 // Host holds the replicator's dependencies on the rest of the node.
@@ -101,8 +103,10 @@ type Host struct {
 
 	// MaxMemory, if set, returns the node's memory limit. While that is 0, the node saves the cost of access hints.
 	MaxMemory func() int64
-	// Memory, if set, paces repair.
+	// Memory, if set, paces repair and large values.
 	Memory Memory
+	// EvictFor, if set, starts to evict keys for that many arriving bytes. It does not block.
+	EvictFor func(bytes int64)
 
 	Context    context.Context   // ends when the node closes
 	Go         func(func())      // starts a goroutine that the node waits for when it closes

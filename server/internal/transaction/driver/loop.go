@@ -125,7 +125,7 @@ func (l *Loop) Join(r *request.Request) {
 
 func (l *Loop) submit(r *request.Request, b *pendingRequest) {
 	b.l, b.r, b.submittedAt = l, *r, clock.Tick()
-	if b.r.Args, b.r.Slots = nil, nil; b.batch == nil || !r.OwnsRaw {
+	if b.r.Args, b.r.Slots = nil, nil; !r.OwnsRaw {
 		b.r.Raw = longcopy.Append(nil, r.Raw)
 	}
 	r.Sent = true

@@ -12,7 +12,7 @@ import (
 // command is checked before it changes anything, and gets OOM if the memory does not fit.
 //
 // If the growth follows from the arguments and the keys' sizes, the row has a function Grows, and checkCapacity does
-// the rest. Outside transactions and scripts, such a call can also wait for eviction: see [Ctx.BytesToEvict]. A handler
+// the rest. Outside scripts, such a call can also wait for eviction: see [Ctx.BytesToEvict]. A handler
 // that knows the size only once it has its result calls [Ctx.ExceedsMaxMemory] or [RejectResult].
 // TestGrowthIsChecked has a case for every command that must do one or the other.
 
@@ -115,23 +115,36 @@ func (r *Row) WaitsForMemory(n int) bool {
 // much at once, without waiting for eviction.
 const evictedDivisor = 4
 
-// BytesToEvict returns the memory for a call's growth if that fits only after eviction, and otherwise 0. The caller
-// must hold no latch. It does not disturb the call that c has loaded.
+// BytesToEvict returns the memory for the growth of a call or transaction if that fits only after eviction, and
+// otherwise 0. The caller must hold no latch. It does not disturb the call that c has loaded.
 func (c *Ctx) BytesToEvict(row *Row, args [][]byte, db int) int {
-	if row.Grows == nil {
+	if row.Grows == nil && !row.IsTransaction() {
 		return 0
 	}
 	return c.bytesToEvict(row, args, db)
 }
 
-func (c *Ctx) bytesToEvict(row *Row, args [][]byte, db int) int {
+func (c *Ctx) bytesToEvict(row *Row, args [][]byte, db int) (n int) {
 	if c.Node == nil || !row.ArityOK(len(args)) {
 		return 0
 	}
 	most := c.Node.MaxMemory() / evictedDivisor
-	if most == 0 || 2*most <= c.freeFootprint() {
+	switch {
+	case most == 0 || 2*most <= c.freeFootprint():
 		return 0
+	case row.Grows != nil:
+		return c.growthToEvict(row, args, db, most)
 	}
+	for p := readPlan(args); p.next(); {
+		if called := c.Table.Lookup(p.args); !p.watched() && called != nil && called.Grows != nil && called.ArityOK(len(p.args)) {
+			n += c.growthToEvict(called, p.args, int(p.info&planDB), most)
+		}
+	}
+	return n
+}
+
+// growthToEvict is BytesToEvict for a row with Grows. It returns 0 if the call allocates more than most.
+func (c *Ctx) growthToEvict(row *Row, args [][]byte, db int, most int64) int {
 	set, ok := c.latchesOf(row, args)
 	if !ok {
 		return 0

@@ -145,7 +145,25 @@ func TestBytesToEvict(t *testing.T) {
 		if got := cl.nodes[0].BytesToEvict(testTable.Lookup(args), args, 0); got != want {
 			t.Errorf("%d bytes are evicted for a string of %d, want %d", got, length, want)
 		}
+		var q Queue
+		q.Watch(args[1], Mark{}, 0)
+		q.AddArgs(Write|DenyOOM, args, 0, 2, false)
+		exec := parseRequest(t, q.Request())
+		if got := cl.nodes[0].BytesToEvict(testTable.LookupInternal(exec), exec, 0); got != want {
+			t.Errorf("%d bytes are evicted for a string of %d in a transaction, want %d", got, length, want)
+		}
 	}
+}
+
+func parseRequest(t *testing.T, raw []byte) [][]byte {
+	t.Helper()
+	var rd resp.Reader
+	rd.Feed(raw)
+	cmd, ok, err := rd.Next()
+	if !ok {
+		t.Fatalf("%q does not parse: %v", raw, err)
+	}
+	return cmd.Args
 }
 
 // TestOperationIsJudgedByItsResult has sources of 2 MB each, which overlap entirely or not at all.

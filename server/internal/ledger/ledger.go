@@ -164,8 +164,8 @@ func (l *Ledger) Short() bool {
 	return m.Overfull || since != 0 && l.opt.Now()-since < m.hold
 }
 
-// Overfull reports whether the keys, with the values that are arriving, have left the ledger only its minimum.
-func (l *Ledger) Overfull() bool { return l.marks.Load().Overfull }
+// Takes reports whether n bytes that are charged to nobody fit beside the keys, and those are within their share.
+func (l *Ledger) Takes(n int64) bool { return !l.marks.Load().Overfull && n <= l.Headroom() }
 
 // Share charges a buffer once, however many clients wait for it. Each must call release when it is done.
 func (l *Ledger) Share(b []byte) (release func()) {

@@ -82,7 +82,8 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 	}
 }
 
-// mustPause reports whether reading must stop. hasRead is false after a pause, which allows one read above the hard mark.
+// mustPause reports whether reading must stop. hasRead is false after a pause, which allows one read above the hard
+// mark.
 func (pr *Peer) mustPause(hasRead bool) bool {
 	backlogged := pr.stopped || pr.backlog() > pr.backlogLimit()
 	return backlogged || pr.awaitsClaim() || hasRead && pr.isPaced()

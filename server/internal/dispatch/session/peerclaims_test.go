@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
@@ -113,7 +114,7 @@ func TestAdmittedRequestArrivesAboveHardMark(t *testing.T) {
 	}
 }
 
-// TestReplicaEvictsForArrivingValue checks that a replica does not wait until it has the whole value.
+// TestReplicaEvictsForArrivingValue has a replica whose keys exceed their share, so that it also reads slowly.
 func TestReplicaEvictsForArrivingValue(t *testing.T) {
 	key, own := nodetest.KeyOn(0, 2, "k"), nodetest.KeyOn(1, 2, "own")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
@@ -121,7 +122,12 @@ func TestReplicaEvictsForArrivingValue(t *testing.T) {
 	resize(t, replica, func(s *settings.Set) { s.Memory, s.MaxMemory, s.Policy = container, 20*mb, "allkeys-lru" })
 	c, set := primary.Client(t), nodetest.Encode("SET", key, strings.Repeat("x", 6*mb))
 	c.Send(set[:len(set)-mb])
-	nodetest.WaitFor(t, "the eviction", func() bool { return replica.Keyspace.EvictedBytes() > 0 })
+	select {
+	case <-replica.MaxMemory.MemoryNeeded():
+	case <-time.After(nodetest.Timeout):
+		t.Fatal("the replica evicts nothing")
+	}
+	nodetest.WaitFor(t, "the replica to be overfull", func() bool { return replica.Ledger.Stats().Overfull })
 	c.Send(set[len(set)-mb:])
 	c.WantReply("+OK|")
 	if !primary.ReplicaIsLive(replica, nodetest.SlotOf(key)) {

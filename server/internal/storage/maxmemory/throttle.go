@@ -40,11 +40,10 @@ func (mgr *Manager) MustWait(limit, n int64) bool {
 	return mgr.throttle.mustWait(mgr.opt.Keyspace, limit, n)
 }
 
-// EvictFor starts to free memory for n bytes that cannot wait, if they would exceed the limit too far.
-func (mgr *Manager) EvictFor(n int64) {
-	if limit := mgr.opt.Limit(); limit > 0 {
-		mgr.MustWait(limit, n)
-	}
+// EvictFor is MustWait under the present limit, if there is one.
+func (mgr *Manager) EvictFor(n int64) bool {
+	limit := mgr.opt.Limit()
+	return limit > 0 && mgr.MustWait(limit, n)
 }
 
 // LacksCapacity reports whether a write of n bytes still does not fit after being held.

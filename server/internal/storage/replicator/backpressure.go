@@ -52,7 +52,8 @@ func (in *inStream) paceLongInput() bool {
 	if host.Memory == nil || host.EvictFor == nil {
 		return false
 	}
-	if host.EvictFor(host.Keyspace.StagedBytes() + int64(len(in.unread))); !host.Memory.Overfull() {
+	frame := 2 * int64(len(in.unread)) // applying it copies it
+	if !host.EvictFor(host.Keyspace.StagedBytes()+frame) || host.Memory.Takes(frame) {
 		return false
 	}
 	in.l.ev.TickBy(in.l.ev.Mono() + pacedReadInterval)

@@ -83,7 +83,7 @@ func (in *inStream) receive(p []byte) {
 	in.unread = bus.KeepRest(in.unread, rest)
 	long := in.r.ReceivingLong(in.unread)
 	in.paced = long && in.paceLongInput()
-	in.c.ReadLong(!in.paced && (long || in.r.BytesNeeded(in.unread) >= netloop.LongInput))
+	in.c.ReadLong(long || in.r.BytesNeeded(in.unread) >= netloop.LongInput)
 	if in.r.Waiting() || in.paced {
 		in.c.Pause()
 	}

@@ -89,8 +89,8 @@ type Memory interface {
 	MayKeep(bytes int) bool
 	// Short reports whether full syncs should wait, both those that the node sends and those that it receives.
 	Short() bool
-	// Overfull reports whether eviction and compaction must catch up before the keys grow further.
-	Overfull() bool
+	// Takes reports whether n bytes that it does not count fit beside the keys, and these are within their share.
+	Takes(n int64) bool
 }
 
 // Host holds the replicator's dependencies on the rest of the node.
@@ -105,8 +105,8 @@ type Host struct {
 	MaxMemory func() int64
 	// Memory, if set, paces repair and large values.
 	Memory Memory
-	// EvictFor, if set, starts to evict keys for that many arriving bytes. It does not block.
-	EvictFor func(bytes int64)
+	// EvictFor, if set, starts to evict keys for that many arriving bytes, and reports whether they need it.
+	EvictFor func(bytes int64) bool
 
 	Context    context.Context   // ends when the node closes
 	Go         func(func())      // starts a goroutine that the node waits for when it closes

@@ -129,7 +129,9 @@ func (l *Loop) submit(r *request.Request, b *pendingRequest) {
 		b.r.Raw = longcopy.Append(nil, r.Raw)
 	}
 	r.Sent = true
-	l.inFlight++
+	if l.inFlight++; l.inFlight == 1 {
+		l.recent.beginBurst(clock.Mono())
+	}
 	long := len(r.Raw) > shortStepBytes || len(b.declared()) > shortRoundSlots
 	l.put(func(w *round) { w.requests, w.long = append(w.requests, b), w.long || long })
 }

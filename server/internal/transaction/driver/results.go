@@ -14,20 +14,31 @@ import (
 // Memory of results.
 //
 // The result of a step stays in memory until its transaction ends, and the ledger does not know it. A step cannot wait
-// for memory: the transactions that hold it may be waiting for this one on another node. So while replies are large,
-// transactions wait before they begin (see Loop.Congested). Until that is known, the reply meter limits each result,
-// and holdResult their sum.
+// for memory: the transactions that hold it may be waiting for this one on another node. So while replies are large
+// or unknown, transactions wait before they begin (see Loop.Congested). If they grow suddenly, the reply meter limits
+// each result, and holdResult their sum.
 
 // recentReplies estimates the size of the next reply of an event loop's transactions.
 type recentReplies struct {
 	size    int           // a decaying maximum, in bytes
 	largeAt time.Duration // clock.Mono time of the last large reply
+	lastAt  time.Duration // the same for any reply
+}
+
+// presumedReply is the estimate in bytes while nothing is known. A few small replies correct it.
+const presumedReply = 1 << 20
+
+// beginBurst must be called when a transaction begins, and no other is running.
+func (r *recentReplies) beginBurst(now time.Duration) {
+	if r.lastAt == 0 || now-r.lastAt >= time.Second {
+		r.size, r.largeAt = max(r.size, presumedReply), now
+	}
 }
 
 // note records a reply, and reports whether requests may have been waiting for it.
 func (r *recentReplies) note(size int, now time.Duration) (wake bool) {
 	const decayShift = 3
-	wake = r.size >= ledger.Unit
+	wake, r.lastAt = r.size >= ledger.Unit, now
 	if r.size = max(size, r.size-r.size>>decayShift); size >= ledger.Unit {
 		r.largeAt = now
 	}
@@ -46,7 +57,7 @@ func (l *Loop) Congested(budget int) bool {
 }
 
 // largeResult is the size in bytes from which a result is counted. Smaller ones leave the send buffers soon.
-const largeResult = 512 << 10
+const largeResult = 64 << 10
 
 // heldResults lists the last large result of each transaction that may still hold locks here.
 type heldResults struct {

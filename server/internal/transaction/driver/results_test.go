@@ -27,6 +27,23 @@ func TestLargeRepliesLimitTransactions(t *testing.T) {
 	}
 }
 
+func TestFirstBurstOfTransactionsIsLimited(t *testing.T) {
+	const budget, now = 5 << 20, time.Minute
+	var r recentReplies
+	if r.beginBurst(now); !r.exceed(6, budget, now) {
+		t.Error("nothing is known, but any number of transactions may begin")
+	}
+	for range 30 {
+		r.note(100, now)
+	}
+	if r.beginBurst(now + time.Second/2); r.exceed(MaxInFlight, budget, now+time.Second/2) {
+		t.Error("small replies do not end the limit")
+	}
+	if r.beginBurst(now + time.Second); !r.exceed(6, budget, now+time.Second) {
+		t.Error("old replies still count")
+	}
+}
+
 func TestResultsAreHeldUntilTheirTransactionsEnd(t *testing.T) {
 	running, ended, other := txn.ID{Number: 1}, txn.ID{Number: 2}, txn.ID{Number: 3}
 	r := heldResults{list: []heldResult{{running, 0, 1}, {ended, 1, 10}, {other, 2, 100}}}

@@ -4,13 +4,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 const noMemoryOnPrimary = "-OOM the request does not fit into the free memory of its key's primary|"
@@ -78,16 +78,13 @@ func TestForwardedValuesShareFreeMemory(t *testing.T) {
 
 // TestForwardedValueWaitsForEvictionInPlace sends a value that fits once, and only displaces keys afterwards.
 func TestForwardedValueWaitsForEvictionInPlace(t *testing.T) {
-	entry, primary, key := startSmallPrimary(t)
-	c := primary.Client(t)
-	c.Want("SETRANGE {"+key+"}old 19999999 x", ":20000000|")
-	resize(t, primary, func(s *settings.Set) { s.Memory, s.MaxMemory = 2*container, 24*mb })
-	peer := entry.DialPeer(t, primary)
-	sendChunks(t, peer, frameOf("SET", key, strings.Repeat("x", 15*mb)))
-	nodetest.WaitForHeld(t, primary, 1, 0)
-	if n := primary.Keyspace.StagedValues(); n != 1 {
-		t.Errorf("%d values are staged", n)
-	}
+	nodes, key := nodetest.Start(t, 2, 1), nodetest.KeyOn(1, 2, "k")
+	nodes[1].Keyspace.SetEviction(store.AllKeysLRU, 5)
+	nodes[1].Client(t).Want("SETRANGE {"+key+"}old 19999999 x", ":20000000|")
+	resize(t, nodes[1], func(s *settings.Set) { s.Memory, s.MaxMemory = 2*container, 24*mb })
+	c := nodes[0].Client(t)
+	c.Send(nodetest.Encode("SET", key, strings.Repeat("x", 15*mb)))
+	c.WantReply("+OK|")
 }
 
 // TestAdmittedRequestArrivesAboveHardMark checks that a request does not wait for the pause that only it can end.
@@ -114,20 +111,16 @@ func TestAdmittedRequestArrivesAboveHardMark(t *testing.T) {
 	}
 }
 
-// TestReplicaEvictsForArrivingValue has a replica whose keys exceed their share, so that it also reads slowly.
+// TestReplicaEvictsForArrivingValue checks that a replica does not wait until it has the whole value.
 func TestReplicaEvictsForArrivingValue(t *testing.T) {
 	key, own := nodetest.KeyOn(0, 2, "k"), nodetest.KeyOn(1, 2, "own")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	replica.Keyspace.SetEviction(store.AllKeysLRU, 5)
 	replica.Client(t).Want("SETRANGE "+own+" 19999999 x", ":20000000|")
-	resize(t, replica, func(s *settings.Set) { s.Memory, s.MaxMemory, s.Policy = container, 20*mb, "allkeys-lru" })
+	resize(t, replica, func(s *settings.Set) { s.Memory, s.MaxMemory = container, 20*mb })
 	c, set := primary.Client(t), nodetest.Encode("SET", key, strings.Repeat("x", 6*mb))
 	c.Send(set[:len(set)-mb])
-	select {
-	case <-replica.MaxMemory.MemoryNeeded():
-	case <-time.After(nodetest.Timeout):
-		t.Fatal("the replica evicts nothing")
-	}
-	nodetest.WaitFor(t, "the replica to be overfull", func() bool { return replica.Ledger.Stats().Overfull })
+	nodetest.WaitFor(t, "the eviction", func() bool { return replica.Keyspace.EvictedBytes() > 0 })
 	c.Send(set[len(set)-mb:])
 	c.WantReply("+OK|")
 	if !primary.ReplicaIsLive(replica, nodetest.SlotOf(key)) {

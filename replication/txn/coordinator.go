@@ -339,13 +339,6 @@ func (c *coordinator) addLock(lock SlotLock) {
 
 func (c *coordinator) has(slot uint16) bool { return c.locks.has(slot) }
 
-// maxReplies limits a reply's size times the slot count, in bytes, since a node compares the reply once per slot. A
-// larger reply is not retained for retries. A group commit's reply list always is, because it names the requests.
-const maxReplies = 256 << 20
-
-// maxKeptReply is replication.MaxReply. No log records a longer reply, so the participants need not get it.
-const maxKeptReply = 1 << 20
-
 // finish asks all slots to prepare. A read-only transaction only validates that it still holds its locks, and that the
 // data it read is replicated.
 func (sm *StateMachine) finish(r *coordinator) {
@@ -371,8 +364,7 @@ func (sm *StateMachine) finish(r *coordinator) {
 	}
 	t := r.describe()
 	t.Reply = reply
-	tooLong := len(reply) > maxKeptReply || len(reply)*r.locks.len() > maxReplies
-	if r.reply = reply; tooLong && !isList(reply) {
+	if r.reply = reply; !isRetained(reply, r.locks.len()) {
 		t.Reply = nil
 	}
 	t.indexReplies()

@@ -14,6 +14,16 @@ const listPrefix = 0
 
 func isList(reply []byte) bool { return len(reply) > 0 && reply[0] == listPrefix }
 
+// isRetained reports whether the reply of a transaction with that many slots is kept for retries. A group commit's
+// reply list always is, because it names the requests.
+func isRetained(reply []byte, slots int) bool {
+	const (
+		maxReply   = 1 << 20   // replication.MaxReply: no log records a longer one
+		maxReplies = 256 << 20 // for all slots together, since a node compares the reply once per slot
+	)
+	return isList(reply) || len(reply) <= maxReply && len(reply)*slots <= maxReplies
+}
+
 // AppendReply adds a request with keys in slots to a reply list. An empty reply only records that the request ran.
 func AppendReply(list []byte, id writeid.ID, slots []uint16, reply []byte) []byte {
 	if len(list) == 0 {

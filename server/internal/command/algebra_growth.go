@@ -33,7 +33,7 @@ func (g GrowthCall) resultSize(op setOperation, first, end int) int {
 			bytes += g.size(i)
 		}
 	}
-	if g.c.Node == nil || !g.c.lacksRoom(bytes) {
+	if g.c.Node == nil || !g.c.lacksCapacity(bytes) {
 		return bytes
 	}
 	return g.measureResult(op, first, end)

@@ -37,8 +37,8 @@ func (c *Ctx) freeFootprint() int64 {
 	return c.Node.MaxFootprint() - c.KS.Footprint() - c.KS.Overhead().Total()
 }
 
-// lacksRoom reports whether n more bytes do not fit beside all present values.
-func (c *Ctx) lacksRoom(n int) bool {
+// lacksCapacity reports whether n more bytes do not fit beside all present values.
+func (c *Ctx) lacksCapacity(n int) bool {
 	checked := n >= minCheckedGrowth || n >= minCheckedNestedGrowth && c.nested()
 	return checked && int64(n) > c.freeFootprint()
 }
@@ -52,7 +52,7 @@ func (c *Ctx) neverFits(value int) bool {
 // A large one must also fit beside all present values, since eviction comes later, and growth may copy the old value.
 // A replica cannot refuse what its primary has accepted, and always gets false.
 func (c *Ctx) ExceedsMaxMemory(n int) bool {
-	return c.Node != nil && !c.Applying() && (c.neverFits(n) || c.lacksRoom(n) && !c.mayUseReserve(n))
+	return c.Node != nil && !c.Applying() && (c.neverFits(n) || c.lacksCapacity(n) && !c.mayUseReserve(n))
 }
 
 // failsPartly reports whether a refusal of the call would leave its transaction or script partly applied.
@@ -60,7 +60,7 @@ func (c *Ctx) failsPartly() bool {
 	return c.mode == modeTransaction || c.mode == modeScript && c.script.admitted
 }
 
-// mayUseReserve reports whether n bytes that lack room may take a part of the process's reserve until eviction has
+// mayUseReserve reports whether n bytes that do not fit may take a part of the process's reserve until eviction has
 // caught up. That is the lesser evil for a call that fails partly, because it cannot wait for eviction either.
 func (c *Ctx) mayUseReserve(n int) bool {
 	const most, divisor = 24 << 20, 8 // half of the smallest sizing.Reserve of a container of 256 MB or more
@@ -90,7 +90,7 @@ func (c *Ctx) exceeds(g Growth) bool {
 	if c.eff.byValue { // replication copies the result
 		copied = max(copied, g.Allocated)
 	}
-	return c.lacksRoom(g.Allocated) && !c.mayUseReserve(g.Allocated+copied)
+	return c.lacksCapacity(g.Allocated) && !c.mayUseReserve(g.Allocated+copied)
 }
 
 func rejectGrowth(c *Ctx, g Growth) bool {
@@ -152,7 +152,7 @@ func (c *Ctx) growthToEvict(row *Row, args [][]byte, db int, most int64) int {
 	c.KS.Lock(set)
 	g := row.Grows(GrowthCall{c: c, Args: args, db: db})
 	c.KS.Unlock(set)
-	if int64(g.Allocated) > most || c.neverFits(g.Value) || !c.lacksRoom(g.Allocated+g.Buffered) {
+	if int64(g.Allocated) > most || c.neverFits(g.Value) || !c.lacksCapacity(g.Allocated+g.Buffered) {
 		return 0
 	}
 	return g.Allocated + g.Buffered

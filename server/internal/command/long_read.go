@@ -124,7 +124,8 @@ func (l *LongRead) Validate(c *Ctx, atomic bool) bool {
 		if !skipped && !l.refresh(c, slot, false) {
 			return false
 		}
-		if s.valid = s.valid && c.Owned(slot) && !(atomic && c.KS.IsTxnLocked(slot)); !s.valid {
+		mayChange := atomic && c.KS.IsTxnLocked(slot)
+		if s.valid = s.valid && c.Owned(slot) && !mayChange; !s.valid {
 			l.Missing += len(s.keys)
 		}
 	}

@@ -75,7 +75,7 @@ type overdraft struct {
 
 type admission struct {
 	queue       []*Holder // by ticket; maxclients bounds it
-	stuck       int64     // what waiting does not free: the memory of the queue's clients, and of stalled protected ones
+	stuck       int64     // what waiting does not free: what queued and stalled protected clients hold
 	tickets     uint64
 	overdrafts  [classes]overdraft
 	admittedAt  time.Duration // when a claim was last granted

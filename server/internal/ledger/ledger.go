@@ -152,7 +152,9 @@ func (l *Ledger) lifted(m *marks, mark int64) int64 {
 }
 
 // beside returns what becomes of a mark while one request takes n bytes. The others keep a third of it.
-func (m *marks) beside(n, mark int64) int64 { return min(max(mark, n+mark/3), max(m.Spare, min(n+m.Soft/2, m.Whole))) }
+func (m *marks) beside(n, mark int64) int64 {
+	return min(max(mark, n+mark/3), max(m.Spare, min(n+m.Soft/2, m.Whole)))
+}
 
 // Tight reports whether the soft mark is exceeded, or clients wait.
 func (l *Ledger) Tight() bool { return l.waiting.Load() > 0 || l.committed() > l.marks.Load().Soft }

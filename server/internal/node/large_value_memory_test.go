@@ -37,7 +37,7 @@ func TestLargeValuesTakeLittleMemory(t *testing.T) {
 		{"SET through another node", replica, set, []byte("+OK\r\n"), 1.6},
 		{"GET at the primary", primary, get, []byte(bulk), 0.2},
 		{"GET through another node", replica, get, []byte(bulk), 1.3},
-		{"RPUSH of many elements through another node", replica, push, []byte(":1024\r\n"), 9.5}, // half of it is discarded at once
+		{"RPUSH of many elements through another node", replica, push, []byte(":1024\r\n"), 9.5},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := test.through.Client(t)

@@ -266,3 +266,6 @@ func (EmptyConfig) Get(string) [][2]string { return nil }
 
 // Set implements node.Config.
 func (EmptyConfig) Set([][2]string) error { return nil }
+
+// EvictAnyKey sets the policy allkeys-lru.
+func (n *Node) EvictAnyKey() { n.Keyspace.SetEviction(store.AllKeysLRU, 5) }

@@ -100,7 +100,7 @@ func (res *searchResults) searchCell(c *command.Ctx, q *query, scores *store.Sco
 		if !inside {
 			continue
 		}
-		if len(res.list) == cap(res.list) && len(res.list) >= manyResults && !res.makeRoom(c, q) {
+		if len(res.list) == cap(res.list) && len(res.list) >= manyResults && !res.reserve(c, q) {
 			return false
 		}
 		name := member.Str
@@ -113,8 +113,8 @@ func (res *searchResults) searchCell(c *command.Ctx, q *query, scores *store.Sco
 	return true
 }
 
-// makeRoom gives a long list all the capacity that it can need or get. After that, it drops what COUNT excludes.
-func (res *searchResults) makeRoom(c *command.Ctx, q *query) (ok bool) {
+// reserve gives a long list all the capacity that it can need or get. After that, it drops what COUNT excludes.
+func (res *searchResults) reserve(c *command.Ctx, q *query) (ok bool) {
 	if !res.sized {
 		_, total := q.candidates()
 		res.sized = true

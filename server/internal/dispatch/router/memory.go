@@ -8,7 +8,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/ledger"
-	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
 // WaitsForCapacity reports whether a write of n bytes to slots must wait for eviction to free memory, or for a disk.
@@ -58,7 +57,8 @@ func (rt *Router) dispatchStaged(r *request.Request) (_ request.Verdict, downSin
 
 // ownsLongRaw reports whether r may keep its bytes, and they are too many to copy.
 func ownsLongRaw(r *request.Request) bool {
-	return r.OwnsRaw && r.Row != nil && len(r.Raw) >= replicator.ZeroCopyMin
+	const long = 1 << 20
+	return r.OwnsRaw && r.Row != nil && len(r.Raw) >= long
 }
 
 // lacksMemory reports whether raw is a write whose size in bytes does not fit within maxmemory.

@@ -10,7 +10,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
-	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 const noMemoryOnPrimary = "-OOM the request does not fit into the free memory of its key's primary|"
@@ -79,7 +78,7 @@ func TestForwardedValuesShareFreeMemory(t *testing.T) {
 // TestForwardedValueWaitsForEvictionInPlace sends a value that fits once, and only displaces keys afterwards.
 func TestForwardedValueWaitsForEvictionInPlace(t *testing.T) {
 	nodes, key := nodetest.Start(t, 2, 1), nodetest.KeyOn(1, 2, "k")
-	nodes[1].Keyspace.SetEviction(store.AllKeysLRU, 5)
+	nodes[1].EvictAnyKey()
 	nodes[1].Client(t).Want("SETRANGE {"+key+"}old 19999999 x", ":20000000|")
 	resize(t, nodes[1], func(s *settings.Set) { s.Memory, s.MaxMemory = 2*container, 24*mb })
 	c := nodes[0].Client(t)
@@ -115,7 +114,7 @@ func TestAdmittedRequestArrivesAboveHardMark(t *testing.T) {
 func TestReplicaEvictsForArrivingValue(t *testing.T) {
 	key, own := nodetest.KeyOn(0, 2, "k"), nodetest.KeyOn(1, 2, "own")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
-	replica.Keyspace.SetEviction(store.AllKeysLRU, 5)
+	replica.EvictAnyKey()
 	replica.Client(t).Want("SETRANGE "+own+" 19999999 x", ":20000000|")
 	resize(t, replica, func(s *settings.Set) { s.Memory, s.MaxMemory = container, 20*mb })
 	c, set := primary.Client(t), nodetest.Encode("SET", key, strings.Repeat("x", 6*mb))

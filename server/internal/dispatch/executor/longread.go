@@ -1,6 +1,8 @@
 package executor
 
 import (
+	"time"
+
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -75,8 +77,9 @@ func (l *longRead) Complete(tag uint32, status []byte) {
 	case l.read.Missing > 0:
 		e.shared.WorkBudget.Charge(l.size) // the values stay in memory
 		l.ctx.HoldBudget(l.size)
-		rest := l.r
-		rest.Raw, rest.Sink = l.read.AppendMissing(nil, l.read.Missing), missingKeys{l}
+		m, rest := &missingKeys{longRead: l}, l.r
+		m.timer = time.AfterFunc(maxMissingWait, func() { l.post(m.dropValues) })
+		rest.Raw, rest.Sink = l.read.AppendMissing(nil, l.read.Missing), m
 		rest.Args = request.Parse(rest.Raw)
 		e.router.DispatchOrHold(rest)
 	default:
@@ -85,19 +88,38 @@ func (l *longRead) Complete(tag uint32, status []byte) {
 }
 
 // missingKeys is the reply sink of the ordinary MGET for the keys that a long read could not read.
-type missingKeys struct{ *longRead }
+type missingKeys struct {
+	*longRead
+	timer             *time.Timer
+	answered, dropped bool
+}
+
+// maxMissingWait is how long a long read keeps its values and its budget while it waits for the missing keys. Without a
+// limit it could deadlock: their MGET may be held behind a request that waits in the work queue for that budget.
+const maxMissingWait = 250 * time.Millisecond
+
+func (m *missingKeys) dropValues() {
+	if !m.answered {
+		m.read, m.dropped = command.LongRead{}, true
+		m.ctx.ReleaseBudget()
+	}
+}
 
 // Gone is always false, so that Complete gets to release the budget.
-func (missingKeys) Gone() bool { return false }
+func (*missingKeys) Gone() bool { return false }
 
-func (m missingKeys) Complete(tag uint32, reply []byte) {
-	if resp.IsError(reply) {
+func (m *missingKeys) Complete(tag uint32, reply []byte) {
+	m.timer.Stop()
+	switch m.answered = true; {
+	case resp.IsError(reply):
 		m.ctx.ReleaseBudget()
 		m.ReplySink.Complete(tag, reply)
-		return
+	case m.dropped:
+		m.exec.router.RestartLongRead(&m.r, nil)
+	default:
+		m.read.Rest = longcopy.Append(nil, reply)
+		m.finish(tag)
 	}
-	m.read.Rest = longcopy.Append(nil, reply)
-	m.finish(tag)
 }
 
 // finish assembles the reply on a worker, and delivers it.

@@ -224,3 +224,21 @@ func TestMultiWithLongReadRunsOnce(t *testing.T) {
 		}
 	}
 }
+
+// TestWaitingLongMGETYieldsItsBudget lets the missing keys wait for long. They may be held behind a request in the work
+// queue, which would never start if it needs the budget that the MGET holds.
+func TestWaitingLongMGETYieldsItsBudget(t *testing.T) {
+	nd, few, most := nodetest.Start(t, 2, 1)[0], nodetest.KeyOn(0, 2, "few"), nodetest.KeyOn(0, 2, "most")
+	nd.SetHold(time.Hour)
+	c := nd.Client(t)
+	c.Want("MSET "+few+" f "+most+" m", "+OK|")
+	nodetest.SetSlotLocked(nd, few, true)
+	c.Send(nodetest.Cmd("MGET " + few + strings.Repeat(" "+most, longSize)))
+	waitForShortHeld(t, nd)
+	exhaustBudget(t, nd)()
+	unlockSlot(t, nd, few)
+	if got := c.Reply(); got != fmt.Sprint("*", longSize+1, "|$1|f|", strings.Repeat("$1|m|", longSize)) {
+		t.Errorf("MGET: %.60s", got)
+	}
+	exhaustBudget(t, nd)() // none has leaked
+}

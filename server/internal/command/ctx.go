@@ -239,6 +239,7 @@ type Node interface {
 // Recorder counts the commands that transactions and scripts run. It belongs to one goroutine.
 type Recorder interface {
 	Begin(row *Row)
+	UndoBegin(row *Row) // for a call that is rolled back, and will be counted again
 	Ran(row *Row, args [][]byte, reply []byte, took time.Duration)
 	// ChargeKeys records a command of a transaction for HOTKEYS.
 	ChargeKeys(row *Row, args [][]byte, replyBytes int, took time.Duration)

@@ -151,7 +151,8 @@ func (r *Row) AllocatesUnbounded(args [][]byte) bool {
 
 // txnScriptState lets a transaction on an event loop roll back and restart if one of its scripts runs too long.
 type txnScriptState struct {
-	needsTurn bool // see multiMustWait
+	needsTurn bool   // see multiMustWait
+	counted   []*Row // the successful calls, which a rollback removes from the statistics
 
 	undoLog UndoLog
 	active  bool
@@ -206,6 +207,12 @@ func finishTxnUndo(c *Ctx, start int) {
 		if c.Dedup != nil {
 			c.Dedup.TruncateEffects(c.txnScripts.effects)
 		}
+		for _, row := range c.txnScripts.counted {
+			c.Stats.UndoBegin(row)
+		}
+	}
+	if c.txnScripts.counted = c.txnScripts.counted[:0]; cap(c.txnScripts.counted) > maxScratchLen {
+		c.txnScripts.counted = nil
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
 )
 
 // MULTI/EXEC on the primary.
@@ -345,6 +346,9 @@ func (c *Ctx) runQueued(row *Row) {
 	c.runLatched(row, set)
 	took := clock.Tick().Since(began)
 	c.Stats.Ran(row, args, c.Out.B[start:], took)
+	if c.txnScripts.active && !resp.IsError(c.Out.B[start:]) {
+		c.txnScripts.counted = append(c.txnScripts.counted, row)
+	}
 	if c.mode != modeScript { // a script is charged as a whole
 		c.Stats.ChargeKeys(row, args, len(c.Out.B)-start, took)
 	}

@@ -242,3 +242,21 @@ func TestWaitingLongMGETYieldsItsBudget(t *testing.T) {
 	}
 	exhaustBudget(t, nd)() // none has leaked
 }
+
+// TestRolledBackMultiCountsOnce checks the statistics of a MULTI that has waited for its turn.
+func TestRolledBackMultiCountsOnce(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c := nd.Client(t)
+	c.Want("RPUSH l"+strings.Repeat(" 1", longSize), fmt.Sprint(":", longSize, "|"))
+	release := exhaustBudget(t, nd)
+	c.SendMulti("INCR {l}n", "SORT_RO l LIMIT 0 1")
+	waitQueued(t, nd, 1)
+	release()
+	c.WantReply("*2|:1|*1|$1|1|")
+	info := c.Do("INFO commandstats")
+	for _, name := range []string{"incr", "sort_ro", "exec"} {
+		if !strings.Contains(info, "cmdstat_"+name+":calls=1,") {
+			t.Errorf("%s is not counted once: %s", name, info)
+		}
+	}
+}

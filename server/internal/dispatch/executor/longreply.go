@@ -3,28 +3,20 @@ package executor
 import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/longcopy"
-	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/ledger"
 )
 
 // replyCopies implements command.Env.ReplyCopies.
 func (e *Executor) replyCopies() int {
-	const (
-		relayed  = 3 // as it was written, as it waits for other parts, and as it is sent
-		recorded = 4 // a read in a forwarded write also leaves memory for the replies of the writes
-	)
-	c := &e.Ctx
-	if c.Conn != nil || e.running == nil {
+	const relayed = 3 // as it was written, as it waits for other parts, and as it is sent
+	if e.Ctx.Conn != nil || e.running == nil {
 		return 1
 	}
 	by := e.requester.ID
 	_, zeroCopy := by.Sink.(request.ZeroCopySink)
 	direct := zeroCopy && by.Sink.Requester(by.Tag).Sink == by.Sink // not a part
-	switch {
-	case c.Request.Origin != 0 && !c.Row.Has(command.Write):
-		return recorded
-	case !direct:
+	if !direct {
 		return relayed
 	}
 	return 1

@@ -276,3 +276,18 @@ func TestLongReadWaitsAboveHardMark(t *testing.T) {
 		t.Error("the read has started above the hard mark")
 	}
 }
+
+// TestForwardedTransactionDrainsList has a read that fits once. Its refusal would lose the list, since DEL still runs.
+func TestForwardedTransactionDrainsList(t *testing.T) {
+	const values = 16
+	nodes, key, value := nodetest.Start(t, 2, 1), nodetest.KeyOn(1, 2, "far"), strings.Repeat("x", 500_000)
+	c := nodes[0].Client(t)
+	for range values {
+		c.Send(nodetest.Encode("RPUSH", key, value))
+		c.Reply()
+	}
+	resize(t, nodes[1], func(s *settings.Set) { s.Memory = container })
+	if got := c.Multi("LRANGE "+key+" 0 -1", "DEL "+key); strings.Count(got, value) != values {
+		t.Errorf("got %d bytes %.70q", len(got), got)
+	}
+}

@@ -38,7 +38,8 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 		rt.proxy.At(to).Send(r, coordinator)
 		return request.Finished, 0
 	}
-	if rt.txns.Full() || rt.txns.Congested(rt.req.Memory.Soft()/2) && !rt.shared.Table.HasBoundedReply(r.Row, r.Args) {
+	congested := rt.txns.Congested(rt.req.Memory.Soft()/2, r.Hops) && !rt.shared.Table.HasBoundedReply(r.Row, r.Args)
+	if congested || rt.txns.Full() {
 		return request.LinkFull, 0
 	}
 	if rt.rejectWrite(r, slices.Values(r.Slots)) {

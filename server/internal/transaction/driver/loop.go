@@ -25,6 +25,7 @@ type Loop struct {
 
 	willPoll bool // Poll will be called without another wake-up
 	inFlight int
+	byOrigin [2]int // inFlight, for local clients and for peers
 	recent   recentReplies
 	out      []*pendingRequest
 
@@ -129,6 +130,7 @@ func (l *Loop) submit(r *request.Request, b *pendingRequest) {
 		b.r.Raw = longcopy.Append(nil, r.Raw)
 	}
 	r.Sent = true
+	l.byOrigin[min(r.Hops, 1)]++
 	if l.inFlight++; l.inFlight == 1 {
 		l.recent.beginBurst(clock.Mono())
 	}
@@ -177,6 +179,7 @@ func (l *Loop) Poll() (wake bool) {
 	l.mailbox.mu.Unlock()
 	for _, b := range replies {
 		l.inFlight--
+		l.byOrigin[min(b.r.Hops, 1)]--
 		for _, by := range b.slow {
 			request.Identify(request.ID{Sink: b.r.Sink, Tag: b.r.Tag}, by.Identify)
 		}

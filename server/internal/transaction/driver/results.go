@@ -51,10 +51,15 @@ func (r *recentReplies) exceed(n, budget int, now time.Duration) bool {
 	return r.size >= ledger.Unit && n > budget/r.size && now-r.largeAt < time.Second
 }
 
-// Congested reports whether the probable replies of this loop's transactions exceed its share of the node's budget.
-func (l *Loop) Congested(budget int) bool {
-	return l.recent.exceed(l.inFlight, budget/len(l.driver.loops), l.ev.Mono())
+// Congested reports whether the probable replies of this loop's transactions exceed its share of the node's budget,
+// so that a request with that hop count must wait.
+func (l *Loop) Congested(budget int, hops uint8) bool {
+	return l.recent.exceed(l.competitors(hops), budget/len(l.driver.loops), l.ev.Mono())
 }
+
+// competitors returns how many transactions count against a request. Local clients and peers can each always use half
+// of the budget. Otherwise the peers' requests, which are retried first, would starve the others.
+func (l *Loop) competitors(hops uint8) int { return min(l.inFlight, 2*l.byOrigin[min(hops, 1)]) }
 
 // largeResult is the size in bytes from which a result is counted. Smaller ones leave the send buffers soon.
 const largeResult = 64 << 10

@@ -44,6 +44,19 @@ func TestFirstBurstOfTransactionsIsLimited(t *testing.T) {
 	}
 }
 
+func TestPeersDoNotStarveLocalTransactions(t *testing.T) {
+	const budget, now = 5 << 20, time.Minute
+	l := &Loop{inFlight: 6, byOrigin: [2]int{0, 6}}
+	l.recent.note(1<<20, now)
+	waits := func(hops uint8) bool { return l.recent.exceed(l.competitors(hops), budget, now) }
+	if waits(0) || !waits(1) || !waits(2) {
+		t.Error("peers have the whole budget, so only they must wait")
+	}
+	if l.byOrigin = [2]int{3, 3}; !waits(0) || !waits(1) {
+		t.Error("both have their half, so both must wait")
+	}
+}
+
 func TestResultsAreHeldUntilTheirTransactionsEnd(t *testing.T) {
 	running, ended, other := txn.ID{Number: 1}, txn.ID{Number: 2}, txn.ID{Number: 3}
 	r := heldResults{list: []heldResult{{running, 0, 1}, {ended, 1, 10}, {other, 2, 100}}}

@@ -60,10 +60,9 @@ func (in *inStream) paceLongInput() bool {
 	return true
 }
 
-// resumePaced allows a paced stream its next read.
+// resumePaced allows a paused stream its next read, unless it waits for a cluster map.
 func (in *inStream) resumePaced() {
-	if in.paced && !in.r.Waiting() && !in.c.Closed() {
-		in.paced = false
+	if !in.r.Waiting() && !in.c.Closed() {
 		in.c.Resume()
 	}
 }

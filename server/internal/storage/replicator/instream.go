@@ -25,7 +25,6 @@ type inStream struct {
 	to     *target
 	r      *replication.Receiver
 	unread []byte // received bytes: an incomplete frame, or frames that wait for a newer cluster map
-	paced  bool   // reading has paused until the next tick; see paceLongInput
 	deaf   bool   // input was discarded because the journal could not take it
 }
 
@@ -82,9 +81,9 @@ func (in *inStream) receive(p []byte) {
 	}
 	in.unread = bus.KeepRest(in.unread, rest)
 	long := in.r.ReceivingLong(in.unread)
-	in.paced = long && in.paceLongInput()
+	paced := long && in.paceLongInput()
 	in.c.ReadLong(long || in.r.BytesNeeded(in.unread) >= netloop.LongInput)
-	if in.r.Waiting() || in.paced {
+	if in.r.Waiting() || paced {
 		in.c.Pause()
 	}
 }

@@ -335,3 +335,30 @@ func TestMediumEffectsArriveWhole(t *testing.T) {
 		t.Errorf("the replica has %d bytes, which differ from the %d sent", len(got), want.Len())
 	}
 }
+
+// fullMemory is the ledger of a node whose keys leave no memory.
+type fullMemory struct{}
+
+func (fullMemory) MayKeep(int) bool { return true }
+func (fullMemory) Short() bool      { return false }
+func (fullMemory) Takes(int64) bool { return false }
+
+// One read is processed in two parts, and the reason to pause may end between them.
+func TestPacedStreamResumes(t *testing.T) {
+	primary, replica := startPair(t, 1, nil)
+	defer primary.PreSend(0, make([]byte, 4*ZeroCopyMin), 2*ZeroCopyMin, noop).End()
+	waitFor(t, "the value to begin", func() bool { return replica.ks.StagedValues() == 1 })
+	replica.onLoops(t, func(l *Loop) {
+		for in := range l.inStreams {
+			for _, evicts := range []bool{true, false} {
+				l.rep.host.Memory, l.rep.host.EvictFor = fullMemory{}, func(int64) bool { return evicts }
+				if in.feed(nil); !in.c.Paused() {
+					t.Error("the stream does not wait for eviction")
+				}
+			}
+			if l.Tick(); in.c.Paused() {
+				t.Error("the stream stays paused")
+			}
+		}
+	})
+}

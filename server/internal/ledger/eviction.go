@@ -1,6 +1,9 @@
 package ledger
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Eviction of clients.
 //
@@ -98,19 +101,25 @@ func (l *Ledger) largest(eligible func(*Holder) bool) (victim *Holder, leaving i
 // endStarvation deals with the first claim that has waited in vain. Mostly it must wait on: for a large request ahead
 // of it, or for memory that waits for the node, as during a failover or CLIENT PAUSE.
 func (l *Ledger) endStarvation(m *marks, now time.Duration) {
-	for _, h := range l.mu.queue {
-		if l.starves(h, m, now) && l.relieve(h, m, now) {
+	first := slices.IndexFunc(l.mu.queue, func(h *Holder) bool { return l.starves(h, m, now) })
+	if first < 0 {
+		return
+	}
+	hog, leaving := l.largest(func(h *Holder) bool { return h.size.Load() > m.Soft && h.isSlow(now, m.hold) })
+	if leaving > 0 {
+		return
+	}
+	for _, h := range l.mu.queue[first:] {
+		if l.starves(h, m, now) && l.relieve(h, hog, m) {
 			return
 		}
 	}
 }
 
-// relieve refuses a large claim that cannot fit. For any other it evicts a client that has long held more than the soft
-// mark, unless only waiting clients are in the way. It reports whether it has done anything.
-func (l *Ledger) relieve(h *Holder, m *marks, now time.Duration) bool {
-	hog, leaving := l.largest(func(h *Holder) bool { return h.size.Load() > m.Soft && h.isSlow(now, m.hold) })
+// relieve refuses a large claim that cannot fit. For any other it evicts hog, if there is a client that has long held
+// more than the soft mark, unless only waiting clients are in the way. It reports whether it has done anything.
+func (l *Ledger) relieve(h, hog *Holder, m *marks) bool {
 	switch {
-	case leaving > 0:
 	case h.class(m) == large:
 		if l.mayFitLater(h, m) {
 			return false

@@ -42,6 +42,15 @@ func (rt *Router) HoldExpired(downSince time.Duration) bool {
 	return downSince > 0 && rt.loop.Mono() >= downSince+rt.view.Settings.Hold
 }
 
+// heldSize returns the bytes of r that count toward the limits. The staged value of a local client does not: that
+// client waits, and the ledger charges it.
+func heldSize(r *request.Request) int {
+	if r.Hops == 0 {
+		return len(r.Raw)
+	}
+	return r.Size()
+}
+
 // mayHold reports whether a request of n bytes can be kept within MaxHeldBytes.
 func (rt *Router) mayHold(n int) bool { return rt.heldBytes[proxy.SizeClass(n)]+n <= MaxHeldBytes }
 
@@ -52,7 +61,7 @@ func (rt *Router) Hold(r *request.Request, deadline time.Duration) {
 		rt.timeOut(r)
 		return
 	}
-	if rt.heldBytes[proxy.SizeClass(r.Size())] >= cmp.Or(rt.view.Settings.MaxHeld, heldLimit) {
+	if rt.heldBytes[proxy.SizeClass(heldSize(r))] >= cmp.Or(rt.view.Settings.MaxHeld, heldLimit) {
 		text := rt.holdError(r)
 		unserved := text == resp.ErrSlotNotServed || text == resp.ErrLoading && rt.view.Leased
 		if unserved && rt.hasPrimary(rt.req.Slots(r.Raw)) {
@@ -108,8 +117,8 @@ func (rt *Router) held() []*heldRequest {
 func (rt *Router) enqueue(h *heldRequest, why wait.Reason) {
 	rt.req.Queue.Put(&h.Entry, h, why)
 	rt.heldByID[request.ID{Sink: h.r.Sink, Tag: h.r.Tag}] = h
-	rt.heldBytes[proxy.SizeClass(h.r.Size())] += h.r.Size()
-	rt.stagedBytes += h.r.Size() - len(h.r.Raw)
+	rt.heldBytes[proxy.SizeClass(heldSize(&h.r))] += heldSize(&h.r)
+	rt.stagedBytes += heldSize(&h.r) - len(h.r.Raw)
 	rt.holdSlots(h.slots, h.r.Hops)
 }
 
@@ -118,8 +127,8 @@ func (rt *Router) dequeue(h *heldRequest) {
 	if id := (request.ID{Sink: h.r.Sink, Tag: h.r.Tag}); rt.heldByID[id] == h { // a peer may reuse a tag
 		delete(rt.heldByID, id)
 	}
-	rt.heldBytes[proxy.SizeClass(h.r.Size())] -= h.r.Size()
-	rt.stagedBytes -= h.r.Size() - len(h.r.Raw)
+	rt.heldBytes[proxy.SizeClass(heldSize(&h.r))] -= heldSize(&h.r)
+	rt.stagedBytes -= heldSize(&h.r) - len(h.r.Raw)
 	rt.releaseSlots(h.slots, h.r.Hops)
 }
 
@@ -321,9 +330,9 @@ func (rt *Router) Cancel(id request.ID, why request.CancelReason) bool {
 		return false // the client is gone, but the write may be partly applied
 	}
 	if why == request.Superseded && rt.hasPrimary(h.slots) || request.NeedsOutcome(h.r.Sink, h.r.ID) {
-		rt.heldBytes[proxy.SizeClass(h.r.Size())] -= h.r.Size()
+		rt.heldBytes[proxy.SizeClass(heldSize(&h.r))] -= heldSize(&h.r)
 		h.r.Raw = rt.req.WithMinTimeout(h.r.Raw)
-		rt.heldBytes[proxy.SizeClass(h.r.Size())] += h.r.Size()
+		rt.heldBytes[proxy.SizeClass(heldSize(&h.r))] += heldSize(&h.r)
 		return true
 	}
 	rt.dequeue(h)

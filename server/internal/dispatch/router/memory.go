@@ -37,7 +37,7 @@ func (rt *Router) dispatchStaged(r *request.Request) (_ request.Verdict, downSin
 	case rt.HeldBefore(slot, r.Hops):
 		return request.MustHold, 0
 	case rt.view.Local(slot):
-		if rt.mayHold(r.Size()) && rt.WaitsForCapacity(r.Row, r.Size(), slot) {
+		if rt.mayHold(heldSize(r)) && rt.WaitsForCapacity(r.Row, r.Size(), slot) {
 			return request.MustHold, 0
 		}
 		onHeap := *r // passing r to an interface would make every dispatched request escape

@@ -18,7 +18,7 @@ const (
 
 // bufferedBytes returns the length of the session's requests, transaction and replies.
 func (s *Session) bufferedBytes() int {
-	requests := s.inputBytes() + len(s.rd.Begun())*argBytes + s.txn.multi.bytes() + len(s.parked.raw)
+	requests := s.inputBytes() + len(s.rd.Begun())*argBytes + s.txn.multi.bytes() + len(s.parked.raw) + s.long.staged
 	if s.backlog != nil {
 		requests += s.backlog.bytes
 	}
@@ -27,7 +27,7 @@ func (s *Session) bufferedBytes() int {
 
 // requestBytes returns the capacity of the buffers of the session's requests.
 func (s *Session) requestBytes() int {
-	n := s.rd.Capacity() + cap(s.rd.Begun())*argBytes + s.txn.multi.bytes() + cap(s.parked.raw)
+	n := s.rd.Capacity() + cap(s.rd.Begun())*argBytes + s.txn.multi.bytes() + cap(s.parked.raw) + s.long.staged
 	if s.long.value != nil {
 		n += s.long.value.Received()
 	}
@@ -78,8 +78,9 @@ func (s *Session) charge() {
 		Size: max(s.bufferedBytes(), m.input), Protected: s.flags&(flagNoEvict|flagInProcess) != 0,
 	}
 	u.Promised = s.expectedBytes() + max(0, m.input-u.Requests) + max(0, s.flow.raisedLimit-s.c.Backlog())
-	if _, staged := s.long.value.(*executor.PreSend); staged {
-		u.Staged = s.long.value.Received()
+	u.Staged = s.long.staged
+	if _, arrives := s.long.value.(*executor.PreSend); arrives {
+		u.Staged += s.long.value.Received()
 	}
 	if s.out.replySize >= ledger.Unit && u.Replies > 0 {
 		mgr.largeReplyAt[s.row] = mgr.loop.Mono()

@@ -80,3 +80,9 @@ func (mgr *Manager) GiveOneTurn() {
 	wait.First[*backlog](&mgr.req.Queue, wait.Turn).drain()
 	mgr.surge.inFlight += maxSurgeWindow
 }
+
+// DataBeforeResume delivers input in the batch that has scheduled the session to resume.
+func (s *Session) DataBeforeResume(p string) {
+	s.mgr.enqueue(s)
+	s.Data(s.c, []byte(p))
+}

@@ -34,6 +34,7 @@ type longInput struct {
 	s     *Session
 	value longValue // the large value being received, or nil
 
+	staged    int  // size of the value whose write is unanswered; it stays charged, as a parked command does
 	assembled bool // the running command has a buffer of its own, which parking it need not copy
 }
 
@@ -49,6 +50,7 @@ func (in *longInput) receive() {
 	}
 	row, slot := s.mgr.longWrite(&s.rd)
 	switch {
+	case s.queued: // the ledger is asked only when the session resumes
 	case row == nil, !s.permits(row, append(slices.Clip(s.rd.Begun()), nil)): // never stage a forbidden value
 	case s.mgr.view.RemotePrimary(slot) >= 0:
 		in.value = &forwardedValue{longcopy.NewChunkBuffer(s.rd.Coming()), len(s.rd.Begun())}
@@ -140,7 +142,7 @@ func (in *longInput) start(long longValue, row *command.Row, args [][]byte, raw 
 	r := request.Request{Row: row, Raw: raw, Caller: s.caller, Sink: s}
 	switch long := long.(type) {
 	case *executor.PreSend:
-		r.Tag = s.ReserveReply()
+		r.Tag, in.staged = s.ReserveReply(), long.Received()
 		long.Run(&r)
 	case *forwardedValue:
 		slot := ring.SlotOf(args[row.FirstKey])

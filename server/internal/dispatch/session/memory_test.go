@@ -338,3 +338,16 @@ func TestReplyPrecedesIdleTimeout(t *testing.T) {
 	})
 	worker.WantReply("*-1|")
 }
+
+func TestValueBehindReplyIsAdmitted(t *testing.T) {
+	nd := startSmall(t, 1, 1)[0]
+	c := nd.Client(t)
+	c.Want("PING", "+PONG|")
+	eachSession(t, nd, func(s *session.Session) {
+		s.DataBeforeResume(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n", 2*container))
+	})
+	if nd.Keyspace.StagedValues() > 0 {
+		t.Fatal("a value that cannot fit is arriving")
+	}
+	c.WantReply(noMemory)
+}

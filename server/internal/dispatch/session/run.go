@@ -17,7 +17,7 @@ import (
 func (s *Session) run() {
 	exec := s.mgr.exec
 	s.c.BeginReplies()
-	s.running = true
+	s.running, s.long.staged = true, 0
 	defer s.endRun()
 	s.out.fitWindow()
 	r, start, flushAt := runState{s: s, late: s.hangup.late()}, s.c.Produced(), s.flow.flushThreshold()

@@ -3,6 +3,7 @@ package routing
 import (
 	"runtime"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,8 +11,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -32,9 +35,12 @@ func holdLongValue(t *testing.T, through, primary *nodetest.Node, key string) *n
 	nodetest.WaitForHeld(t, primary, 1, 0)
 	var held router.HoldStats
 	nodetest.OnLoop(t, primary.Loops[0], func() { held = primary.Loops[0].Router.HoldStats() })
-	if n := primary.Keyspace.StagedValues(); n != 1 || held.Bytes < 5<<20 {
+	if n := primary.Keyspace.StagedValues(); n != 1 || through != primary && held.Bytes < 5<<20 {
 		t.Fatalf("%d values are staged, and %d bytes count as held", n, held.Bytes)
 	}
+	nodetest.WaitFor(t, "the client to be charged", func() bool {
+		return through != primary || primary.Ledger.Stats().Bytes[ledger.Requests] >= 5<<20
+	})
 	return c
 }
 
@@ -136,33 +142,58 @@ func wantLongValue(t *testing.T, key, letter string, nodes ...*nodetest.Node) {
 	}
 }
 
-// TestManyHeldLongValues holds more values than a stream can pre-send, and more than the queue takes.
+// TestManyHeldLongValues holds more values than a stream can pre-send, and more than the queue takes from
+// other nodes.
 func TestManyHeldLongValues(t *testing.T) {
 	const values = 10
 	key := nodetest.KeyOn(0, 2, "large")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
-	primary.ChangeSettings(func(s *node.Settings) { s.Hold, s.MaxHeld = time.Hour, values*5<<20 })
+	primary.ChangeSettings(func(s *node.Settings) { s.Hold, s.MaxHeld = time.Hour, 5<<20 })
 	keyOf := func(i int) string { return "{" + key + "}" + strconv.Itoa(i) }
 	var clients []*nodetest.Client
-	for i := range values + 1 {
-		c, set := primary.Client(t), nodetest.Encode("SETEX", keyOf(i), "1000", longValue(strconv.Itoa(i%values)))
+	for i := range values {
+		c, set := primary.Client(t), nodetest.Encode("SETEX", keyOf(i), "1000", longValue(strconv.Itoa(i)))
 		c.Send(set[:len(set)-1])
 		waitForStaged(t, i+1, primary)
 		clients = append(clients, c)
 	}
 	nodetest.SetSlotLocked(primary, key, true)
-	for i, c := range clients[:values] {
+	for i, c := range clients {
 		c.Send("\n")
 		nodetest.WaitForHeld(t, primary, int64(i+1), 0)
 	}
-	clients[values].Send("\n")
-	clients[values].WantReply("-" + request.ErrQueueFull + "|")
+	forwarded, refused := replica.Client(t), replica.Client(t)
+	forwarded.Send(nodetest.Encode("SET", key, longValue("f")))
+	nodetest.WaitForHeld(t, primary, values+1, 0)
+	refused.Send(nodetest.Encode("SET", key, longValue("r")))
+	refused.WantReply("-" + request.ErrQueueFull + "|")
 	unlockAndRetry(t, primary, key)
-	for i, c := range clients[:values] {
+	forwarded.WantReply("+OK|")
+	for i, c := range clients {
 		c.WantReply("+OK|")
 		wantLongValue(t, keyOf(i), strconv.Itoa(i), primary, replica)
 	}
 	waitForStaged(t, 0, primary, replica)
+}
+
+// TestLongValueWaitsForDisk sends more than the bytes up to which forwarded writes wait.
+func TestLongValueWaitsForDisk(t *testing.T) {
+	nodetest.SkipHeavy(t)
+	key := nodetest.KeyOn(0, 2, "large")
+	nd, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	nd.SetHold(time.Hour)
+	repl := replica.Executor.Ownership.Replicator
+	repl.HoldWrites(true)
+	nodetest.WaitFor(t, "the backpressure", nd.Executor.Ownership.Replicator.MayThrottle)
+	c := nd.Client(t)
+	c.Send(nodetest.Encode("SET", key, strings.Repeat("v", router.MaxHeldBytes)))
+	nodetest.WaitFor(t, "the write", func() bool { return !c.Silent() || nd.Count(stats.Holding) == 1 })
+	if !c.Silent() {
+		t.Fatal("the write has not waited")
+	}
+	repl.HoldWrites(false)
+	c.WantReply("+OK|")
+	nodetest.WaitFor(t, "the charges to end", func() bool { return nd.Ledger.Stats().Bytes[ledger.Requests] < 5<<20 })
 }
 
 // TestHeldLongValueReachesReturningReplica removes and adds the replica between the pre-send and the write.

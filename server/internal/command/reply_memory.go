@@ -26,6 +26,9 @@ import (
 // ErrNoMemoryForReply answers a command whose reply does not fit beside this node's keys.
 const ErrNoMemoryForReply = "OOM the reply does not fit into the free memory of this node"
 
+// NoMemoryReply is that error as a reply.
+const NoMemoryReply = "-" + ErrNoMemoryForReply + "\r\n"
+
 // minRefusedReply is the size in bytes up to which a reply always fits. The ledger's admission bounds their sum.
 const minRefusedReply = 4 << 20
 

@@ -184,7 +184,7 @@ func (t *Table) CallsScripts(row *Row, args [][]byte) bool {
 	return row.RunsScript() || row.IsTransaction() && t.HasScripts(args)
 }
 
-// beginTxnUndo starts an undo log for a transaction that calls scripts, or that needs a turn for a long read.
+// beginTxnUndo starts an undo log for a transaction that calls scripts, or that reads a large key.
 func beginTxnUndo(c *Ctx, needsTurn bool) {
 	c.txnScripts.needsTurn = needsTurn
 	c.txnScripts.active, c.txnScripts.began, c.UndoLog = true, time.Now(), &c.txnScripts.undoLog
@@ -196,9 +196,8 @@ func beginTxnUndo(c *Ctx, needsTurn bool) {
 	}
 }
 
-// finishTxnUndo commits, or rolls back if the transaction must run again. start is the reply's offset in c.Out.
-func finishTxnUndo(c *Ctx, start int) {
-	undo := c.needsTxn
+// finishTxnUndo commits, or rolls back if undo is set. start is the reply's offset in c.Out.
+func finishTxnUndo(c *Ctx, start int, undo bool) {
 	c.txnScripts.needsTurn = false
 	c.txnScripts.active, c.txnScripts.functions, c.UndoLog = false, nil, nil
 	c.txnScripts.undoLog.finish(c, undo)

@@ -239,7 +239,8 @@ func runTransaction(c *Ctx) {
 	outer := c.Row
 	p := readPlan(c.Args)
 	needsTurn := c.UndoLog == nil && c.ReserveOffload != nil && mayReadLong(c, p)
-	undoable := needsTurn || c.UndoLog == nil && c.Table.HasScripts(c.Args)
+	undoable := needsTurn || c.UndoLog == nil && (c.Table.HasScripts(c.Args) || outer.Has(Write) && readsMuchAmongWrites(c, p))
+	mayAbort, aborted := c.UndoLog == nil, false // the coordinator decides for a step
 	if undoable && p.plan[0]&planWatched != 0 {
 		defer retainWatches(c, p)()
 	}
@@ -273,7 +274,7 @@ func runTransaction(c *Ctx) {
 	if undoable {
 		beginTxnUndo(c, needsTurn)
 	}
-	for !c.needsTxn && p.next() {
+	for !c.needsTxn && !aborted && p.next() {
 		if p.watched() {
 			continue
 		}
@@ -287,13 +288,20 @@ func runTransaction(c *Ctx) {
 			continue
 		}
 		c.eff.generated = p.generated()
+		at := len(c.Out.B)
 		c.runQueued(row)
+		aborted = mayAbort && string(c.Out.B[min(at, len(c.Out.B)):]) == NoMemoryReply && writeFollows(c, p)
+		mayAbort = mayAbort && (undoable || row.Has(ReadOnly))
 	}
 	c.eff.generated, c.eff.guessed = false, false
 	c.Row, c.Args, c.DB, c.Slot, c.Out.Proto = outer, args, db, slot, proto
 	c.eff.changed, c.eff.byValue, c.mode = false, true, modeNormal
 	if undoable {
-		finishTxnUndo(c, start)
+		finishTxnUndo(c, start, c.needsTxn || aborted)
+	}
+	if aborted {
+		c.Out.B = c.Out.B[:start]
+		c.Out.Error(ExecAborted + ErrNoMemoryForReply)
 	}
 }
 

@@ -2,6 +2,7 @@ package session_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -172,8 +173,10 @@ func TestTransactionAcrossNodesBeyondFreeMemory(t *testing.T) {
 	if served := strings.Count(got, value); served < values/2 || served+strings.Count(got, noMemoryForReply) != values || served == values {
 		t.Errorf("%d of %d reads were served: %.70q", served, values, got)
 	}
-	if got := c.Multi(pops...); got != "-"+command.ExecAborted+noMemoryForReply[1:] {
-		t.Errorf("got %d bytes %.70q", len(got), got)
+	for _, lines := range [][]string{pops, append(reads, "DEL"+strings.TrimPrefix(exists, "EXISTS"))} {
+		if got := c.Multi(lines...); got != "-"+command.ExecAborted+noMemoryForReply[1:] {
+			t.Errorf("got %d bytes %.70q", len(got), got)
+		}
 	}
 	c.Want(exists, fmt.Sprintf(":%d|", values))
 	c.Want("GET "+near, "$1|1|")
@@ -232,14 +235,25 @@ func TestLongMgetBeyondFreeMemory(t *testing.T) {
 	wantLong(t, c, "MGET"+strings.Repeat(" k", command.OffloadThreshold+1), noMemoryForReply)
 }
 
-func TestTransactionWritesBehindRefusedRead(t *testing.T) {
+// TestNoWriteFollowsRefusedRead has transactions that delete a key, although its value may not reach the client.
+func TestNoWriteFollowsRefusedRead(t *testing.T) {
 	c, value := startSmall(t, 1, 1)[0].Client(t), strings.Repeat("0123456789", 50_000)
 	c.Send(nodetest.Encode("SET", "k", value))
 	c.WantReply("+OK|")
+	read, gets := "MGET"+strings.Repeat(" k", 24), slices.Repeat([]string{"GET k"}, 48)
+	for _, lines := range [][]string{
+		{read, read, "DEL k"},
+		{"INCR n", read, read, "INCR n", "GETDEL k"},
+		slices.Concat([]string{"INCR n"}, gets, []string{"DEL k"}),
+	} {
+		if got := c.Multi(lines...); got != "-"+command.ExecAborted+noMemoryForReply[1:] {
+			t.Errorf("%.20q: got %d bytes %.70q", lines, len(got), got)
+		}
+		c.Want("EXISTS n", ":0|")
+		c.Want("STRLEN k", ":500000|")
+	}
 	bulk := fmt.Sprintf("$%d|%s|", len(value), value)
-	read := "MGET" + strings.Repeat(" k", 24)
-	got := c.Multi("INCR n", read, read, "INCR n", "GETDEL k")
-	if want := "*5|:1|*24|" + strings.Repeat(bulk, 24) + noMemoryForReply + ":2|" + bulk; got != want {
+	if got, want := c.Multi("INCR n", read, read), "*3|:1|*24|"+strings.Repeat(bulk, 24)+noMemoryForReply; got != want {
 		t.Errorf("got %d bytes %.70q, want %d bytes", len(got), got, len(want))
 	}
 }

@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"bytes"
 	"math"
 
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -11,10 +12,11 @@ const (
 	shortReply = 1 << 20 // bytes up to which a reply is not worth a look at the node's memory
 )
 
-var noMemory = []byte("-" + command.ErrNoMemoryForReply + "\r\n")
+var noMemory = []byte(command.NoMemoryReply)
 
 // fitReplies replaces the replies of the reads that the reply to EXEC cannot take with errors, and returns the size of
-// all. If the replies of the writes alone do not fit, it aborts the work, so that their values are not lost.
+// all. It aborts the work if values might be lost: if the replies of the writes alone do not fit, or a write follows a
+// read that does not.
 func (w *work) fitReplies() (size int) {
 	parts, writes := 0, 0
 	for i := range w.calls {
@@ -31,9 +33,13 @@ func (w *work) fitReplies() (size int) {
 		w.refuse(noMemory)
 		return 0
 	}
+	refused := false
 	for i := range w.calls {
 		c := &w.calls[i]
 		switch reply := &c.stage.reply; {
+		case refused && c.Row.Has(command.Write):
+			w.refuse(noMemory)
+			return 0
 		case !c.Row.Has(command.ReadOnly):
 		case w.planner.Table.IsLongReply(size):
 			*reply = tooLong
@@ -43,6 +49,7 @@ func (w *work) fitReplies() (size int) {
 			free -= len(*reply)
 		}
 		size += len(c.stage.reply)
+		refused = refused || bytes.Equal(c.stage.reply, noMemory)
 	}
 	return size
 }

@@ -243,8 +243,13 @@ func (l *Ledger) admit(m *marks, now time.Duration) {
 	}
 	committed := l.committed()
 	l.mu.stuck = l.stuckBytes(m, now)
+	draining := false // for a large claim further ahead
 	l.mu.queue = slices.DeleteFunc(l.mu.queue, func(h *Holder) bool {
-		if h.Evicted() || committed+h.bytes > m.Soft && !l.overdraw(h, m, committed, now) {
+		if h.Evicted() || draining && committed+h.bytes > m.Soft/2 {
+			return h.Evicted()
+		}
+		if committed+h.bytes > m.Soft && !l.overdraw(h, m, committed, now) {
+			draining = l.drainsFor(h, m, now)
 			return h.Evicted()
 		}
 		committed, l.mu.stuck = committed+h.bytes, l.mu.stuck-h.had
@@ -253,6 +258,14 @@ func (l *Ledger) admit(m *marks, now time.Duration) {
 	})
 	l.waiting.Store(int32(len(l.mu.queue)))
 	l.endStarvation(m, now)
+}
+
+// drainsFor reports whether later claims must leave the memory that they free to h. Otherwise steady traffic would
+// starve a large claim. That ends when it has not helped for a while, and is tried again once per --hold.
+func (l *Ledger) drainsFor(h *Holder, m *marks, now time.Duration) bool {
+	current := l.mu.overdrafts[large].holder
+	isNext := h.class(m) == large && !h.Evicted() && (current == nil || current == h)
+	return isNext && l.mayFitLater(h, m) && (now-h.since)%max(m.hold, 2*m.slowAfter()) < m.slowAfter()
 }
 
 func (l *Ledger) stuckBytes(m *marks, now time.Duration) (n int64) {

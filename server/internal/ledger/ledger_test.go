@@ -153,6 +153,54 @@ func TestLargeRequestTakesAllSpareMemory(t *testing.T) {
 	}
 }
 
+// TestSteadyTrafficStarvesNoLargeClaim has clients that ask again as soon as they have freed their memory.
+func TestSteadyTrafficStarvesNoLargeClaim(t *testing.T) {
+	f := newFixture(t)
+	var running, waiting []*client
+	ask := func(c *client) {
+		if c.Acquire(mb, 0) {
+			c.Set(Usage{Replies: mb, Size: mb})
+			running = append(running, c)
+		} else {
+			waiting = append(waiting, c)
+		}
+	}
+	step := func(d time.Duration) {
+		f.pass(d)
+		f.endCollection()
+		asking := waiting
+		waiting = nil
+		for _, c := range asking {
+			ask(c)
+		}
+	}
+	for range 60 {
+		ask(f.client())
+		step(turn)
+	}
+	large := f.queued(80 * mb)
+	for range 100 {
+		oldest := running[0]
+		running = running[1:]
+		oldest.Set(Usage{})
+		ask(oldest)
+		if step(0); large.woken {
+			return
+		}
+	}
+	t.Errorf("the claim still waits: %+v", f.Stats())
+}
+
+// TestLargeClaimDelaysOthersBriefly has memory in its way that does not drain.
+func TestLargeClaimDelaysOthersBriefly(t *testing.T) {
+	f := newFixture(t)
+	f.holding(15*mb, false)
+	large, small := f.queued(70*mb), f.queued(mb)
+	if f.pass(time.Second); !small.woken || large.woken {
+		t.Errorf("%+v", f.Stats())
+	}
+}
+
 func TestPipelineLeavesOthersTheirShare(t *testing.T) {
 	f := newFixture(t)
 	c := f.client()

@@ -150,7 +150,9 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 		r.Sent = true // the second dispatch releases the write ID
 
 		if row.IsTransaction() { // its client's node does not wait for it
-			e.holdFollowers(r)
+			onHeap := *r // passing r to an interface would make every dispatched request escape
+			e.holdFollowers(&onHeap)
+			*r = onHeap
 		}
 	case runsAgain:
 		r = e.detachRead(sink, tag)

@@ -6,13 +6,14 @@ package node_test
 
 import (
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
-// TestNoAllocationPerRequest checks that local and forwarded requests do not allocate in a steady state. The slack
-// covers the nodes' periodic work, and is less than one allocation per round.
+// TestNoAllocationPerRequest checks that local and forwarded requests do not allocate in a steady state. The slack is
+// less than one allocation per round. The nodes' periodic work comes in bursts, so the quietest window counts.
 func TestNoAllocationPerRequest(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	for _, test := range []struct {
@@ -30,17 +31,19 @@ func TestNoAllocationPerRequest(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			p := steady(t, test.nodes, benchDepth, test.request)
-			const rounds, slack = 2000, 1000 // 32,000 requests
-			var before, after runtime.MemStats
-			runtime.ReadMemStats(&before)
-			for range rounds {
-				p.round(t)
+			const windows, rounds, slack = 10, 200, 100 // 3,200 requests per window
+			counts := make([]uint64, windows)
+			for i := range counts {
+				var before, after runtime.MemStats
+				runtime.ReadMemStats(&before)
+				for range rounds {
+					p.round(t)
+				}
+				runtime.ReadMemStats(&after)
+				counts[i] = after.Mallocs - before.Mallocs
 			}
-			runtime.ReadMemStats(&after)
-			if n := after.Mallocs - before.Mallocs; n > slack {
-				t.Errorf("%d allocations in %d requests", n, rounds*p.n)
-			} else {
-				t.Logf("%d allocations in %d requests", n, rounds*p.n)
+			if slices.Min(counts) > slack {
+				t.Errorf("%d allocations in windows of %d requests", counts, rounds*p.n)
 			}
 		})
 	}

@@ -52,7 +52,10 @@ func (c *Ctx) neverFits(value int) bool {
 // A large one must also fit beside all present values, since eviction comes later, and growth may copy the old value.
 // A replica cannot refuse what its primary has accepted, and always gets false.
 func (c *Ctx) ExceedsMaxMemory(n int) bool {
-	return c.Node != nil && !c.Applying() && (c.neverFits(n) || c.lacksCapacity(n) && !c.mayUseReserve(n))
+	if c.Node == nil || c.Applying() {
+		return false
+	}
+	return c.neverFits(n) || c.lacksCapacity(n) && !c.mayUseReserve(n)
 }
 
 // failsPartly reports whether a refusal of the call would leave its transaction or script partly applied.

@@ -239,7 +239,7 @@ func runTransaction(c *Ctx) {
 	outer := c.Row
 	p := readPlan(c.Args)
 	needsTurn := c.UndoLog == nil && c.ReserveOffload != nil && mayReadLong(c, p)
-	undoable := needsTurn || c.UndoLog == nil && (c.Table.HasScripts(c.Args) || outer.Has(Write) && readsMuchAmongWrites(c, p))
+	undoable := needsTurn || c.UndoLog == nil && mayRollBack(c, p)
 	mayAbort, aborted := c.UndoLog == nil, false // the coordinator decides for a step
 	if undoable && p.plan[0]&planWatched != 0 {
 		defer retainWatches(c, p)()

@@ -40,6 +40,11 @@ func hasLargeKey(c *Ctx, row *Row, p *planReader) bool {
 	return false
 }
 
+// mayRollBack reports whether a script or a refused reply may end the transaction after it has written.
+func mayRollBack(c *Ctx, p planReader) bool {
+	return c.Table.HasScripts(c.Args) || c.Row.Has(Write) && readsMuchAmongWrites(c, p)
+}
+
 // readsMuchAmongWrites reports whether a command between two writes may return a large value. Only then does a rollback
 // for lack of memory need an undo log.
 func readsMuchAmongWrites(c *Ctx, p planReader) bool {
@@ -54,7 +59,8 @@ func readsMuchAmongWrites(c *Ctx, p planReader) bool {
 			return true
 		}
 		returnsValues := !writes || row.Has(Write) && row.ReturnsData(p.args)
-		read = read || wrote && returnsValues && row.Queueable() && hasLargeKey(c, row, &p)
+		readsAfterWrite := wrote && returnsValues && row.Queueable()
+		read = read || readsAfterWrite && hasLargeKey(c, row, &p)
 		wrote = wrote || writes
 	}
 	return false

@@ -176,7 +176,7 @@ func (lp *Loop) Check(n int) Verdict {
 	switch after := l.committed() + int64(n); {
 	case int64(n) > m.Settled:
 		return DoesNotFit
-	case after > m.beside(int64(n), m.Hard) || m.Overfull || !l.garbageLeaves(m.Whole-after):
+	case after > m.raised(int64(n), m.Hard) || m.Overfull || !l.garbageLeaves(m.Whole-after):
 		return FitsLater
 	}
 	return Fits
@@ -334,7 +334,7 @@ func (l *Ledger) fits(h *Holder, m *marks, after int64) bool {
 	case c == large:
 		ceiling := m.Hard
 		if oldest { // it cannot wait for the memory of those that wait for it
-			ceiling = m.beside(l.mu.stuck+h.bytes, m.Hard)
+			ceiling = m.raised(l.mu.stuck+h.bytes, m.Hard)
 		}
 		return after <= min(ceiling, m.Whole-h.spared(m)) && !m.Overfull && l.garbageLeaves(m.Whole-after)
 	case c == growing && oldest:

@@ -148,11 +148,11 @@ func (l *Ledger) clientBytes() int64 {
 
 // lifted returns a mark, raised for a request or a long command that may exceed it.
 func (l *Ledger) lifted(m *marks, mark int64) int64 {
-	return m.beside(max(l.overdrawn.Load(), l.bytes[Work].Load()), mark)
+	return m.raised(max(l.overdrawn.Load(), l.bytes[Work].Load()), mark)
 }
 
-// beside returns what becomes of a mark while one request takes n bytes. The others keep a third of it.
-func (m *marks) beside(n, mark int64) int64 {
+// raised returns what becomes of a mark while one request takes n bytes. The others keep a third of it.
+func (m *marks) raised(n, mark int64) int64 {
 	return min(max(mark, n+mark/3), max(m.Spare, min(n+m.Soft/2, m.Whole)))
 }
 
@@ -198,7 +198,7 @@ func (l *Ledger) Headroom() int64 { return l.marks.Load().Spare - l.used() + l.b
 // Keeps reports whether a reply of n more bytes stays within the limit, so that no client is disconnected for it.
 func (l *Ledger) Keeps(n int64) bool {
 	m := l.marks.Load()
-	return l.used()-l.bytes[Work].Load()+n <= m.beside(n, m.Limit)
+	return l.used()-l.bytes[Work].Load()+n <= m.raised(n, m.Limit)
 }
 
 // Resample takes a [Sample] ahead of time. The caller must be an event loop that holds no lock.

@@ -164,5 +164,5 @@ func (lp *Loop) MayExceed(n int) bool {
 	if int64(n) > m.Soft {
 		taken = l.committed()
 	}
-	return !m.Overfull && taken+int64(n) <= m.beside(int64(n), m.Limit)
+	return !m.Overfull && taken+int64(n) <= m.raised(int64(n), m.Limit)
 }

@@ -98,7 +98,8 @@ func (l *Link) resend(id uint32) bool {
 	f := &l.calls[id-1]
 	by := f.sink.Requester(f.tag)
 	c, ok := by.Sink.(localClient)
-	if !ok || c.Gone() || !c.IsLast(by.Tag) || f.blocking || l.heads[id] == nil {
+	clientWaits := ok && !c.Gone() && c.IsLast(by.Tag)
+	if !clientWaits || f.blocking || l.heads[id] == nil {
 		return false
 	}
 	if f.deadline == 0 {

@@ -62,6 +62,9 @@ func (q *Queue) Add(row *Row, raw []byte, args int, db, proto uint8) {
 	}
 }
 
+// bulkFraming is the most bytes that RESP adds to an argument.
+const bulkFraming = len("$4294967296\r\n\r\n")
+
 // AddArgs queues a parsed command. flags are those of the client's command, and generated says that the planner derived
 // args from it (see image.go).
 func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, generated bool) {
@@ -73,12 +76,16 @@ func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, generated bo
 		info |= planGenerated
 	}
 	q.add(info, len(args))
+	size := 0
 	for _, arg := range args {
-		q.grow(len(arg))
-		w := resp.Writer{B: q.buf}
-		w.Bulk(arg)
-		q.buf = w.B
+		size += len(arg) + bulkFraming
 	}
+	q.grow(size)
+	w := resp.Writer{B: q.buf}
+	for _, arg := range args {
+		w.Bulk(arg)
+	}
+	q.buf = w.B
 	q.n++
 	q.flags |= flags
 }

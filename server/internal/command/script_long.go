@@ -56,6 +56,7 @@ type LongScript struct {
 }
 
 // RunLongScript runs the script call in c.Row and c.Args. It returns the reply, or nil if an inline run was stopped.
+// The bytes of c.Args must never change, because the script's strings refer to them.
 func (c *Ctx) RunLongScript(l *LongScript, call CallFunc) []byte {
 	c.runLongScript(l, call)
 	reply := c.Out.B
@@ -93,7 +94,7 @@ func (c *Ctx) runLongScript(l *LongScript, call CallFunc) {
 	r.remoteCall, r.request.Stopper, r.monitor, r.micros = call, l.Stopper, l.Monitor, l.Micros
 	r.oomKnown = true // the primaries check their own memory
 	if !l.Inline {
-		r.request.Budget, r.request.Memory = 0, 0
+		r.request.Budget, r.request.Memory, r.request.Immutable = 0, 0, true
 	}
 	outer := enterScriptMode(c)
 	var reply []byte
@@ -125,14 +126,13 @@ func (c *Ctx) AllowsOOM() bool { return c.script.allowOOM }
 // HasFlags reports whether the script that runs declares flags, as one with a shebang or a function does.
 func (c *Ctx) HasFlags() bool { return !c.script.compat }
 
-// WithoutDenyOOM returns a form of a [Queue.Request] that a primary accepts at maxmemory. request is not modified.
+// WithoutDenyOOM changes a [Queue.Request] so that a primary accepts it at maxmemory. That invalidates the queue.
 func WithoutDenyOOM(request []byte) []byte {
-	args := trimArrayHeader(request)
-	rest, fills := bytes.CutPrefix(args, allocatesName)
-	if !fills {
+	at := len(request) - len(trimArrayHeader(request))
+	if !bytes.HasPrefix(request[at:], allocatesName) {
 		return request
 	}
-	return slices.Concat(request[:len(request)-len(args)], writesName, rest)
+	return slices.Replace(request, at, at+len(allocatesName), writesName...)
 }
 
 var allocatesName, writesName = encodedName(execAllocates), encodedName(execWrites)

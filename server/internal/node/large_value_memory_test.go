@@ -65,3 +65,29 @@ func TestLargeValuesTakeLittleMemory(t *testing.T) {
 		})
 	}
 }
+
+// TestLargeArgumentsAreCopiedTwice: once a script or a transaction has arrived, its arguments are copied only into the
+// step for their primary and into the prepare record. The test measures EXEC, because how often the buffer of a request
+// grows depends on timing.
+func TestLargeArgumentsAreCopiedTwice(t *testing.T) {
+	const size = 6 << 20 // more than a script may take on an event loop
+	const set = "return redis.call('SET', KEYS[1], ARGV[1])"
+	value := strings.Repeat("v", size)
+	c := nodetest.Start(t, 1, 1)[0].Client(t)
+	for name, args := range map[string][]string{
+		"a script":                         {"EVAL", set, "1", "k", value},
+		"a script that has written before": {"EVAL", "redis.call('SET', KEYS[1], 1) " + set, "1", "k", value},
+	} {
+		var before, after runtime.MemStats
+		c.Want("MULTI", "+OK|")
+		c.Send(nodetest.Encode(args...))
+		c.WantReply("+QUEUED|")
+		runtime.ReadMemStats(&before)
+		c.Want("EXEC", "*1|+OK|")
+		runtime.ReadMemStats(&after)
+		took := float64(after.TotalAlloc-before.TotalAlloc) / size
+		if t.Logf("%s: %.2f times the value", name, took); took > 2.6 { // the first script also starts the engine
+			t.Errorf("%s: the node allocated too much", name)
+		}
+	}
+}

@@ -4,7 +4,8 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
 // World holds the libraries that all runs share. It must not change after the first NewState.
@@ -77,8 +78,9 @@ func (fn *Function) Value() Value { return Value{ref: &fn.object} }
 // Fill sets t[i]. The array part must already have at least i elements.
 func (t *Table) Fill(i int, v Value) { t.array[i-1] = v }
 
-// Strings returns list as a Lua array. It reuses old, a table from an earlier run, unless that is nil.
-func (st *State) Strings(old *Table, list [][]byte) *Table {
+// Strings returns list as a Lua array. It reuses old, a table from an earlier run, unless that is nil. It copies
+// the strings, unless the caller promises that they are immutable.
+func (st *State) Strings(old *Table, list [][]byte, immutable bool) *Table {
 	size := 0
 	for _, b := range list {
 		size += len(b) + textBytes + valueBytes
@@ -98,15 +100,17 @@ func (st *State) Strings(old *Table, list [][]byte) *Table {
 	}
 	// Two allocations hold all the strings.
 	texts := make([]text, len(list))
-	var all strings.Builder
-	all.Grow(size - len(list)*(textBytes+valueBytes))
-	for _, b := range list {
-		all.Write(b)
+	var all []byte
+	if !immutable {
+		all = longcopy.Alloc(size - len(list)*(textBytes+valueBytes))
 	}
-	rest := all.String()
 	for i, b := range list {
-		texts[i].kind, texts[i].s = KindString, rest[:len(b)]
-		t.array[i], rest = Value{ref: &texts[i].object}, rest[len(b):]
+		if !immutable {
+			all = longcopy.Append(all, b)
+			b = all[len(all)-len(b):]
+		}
+		texts[i].kind, texts[i].s = KindString, longcopy.UnsafeString(b)
+		t.array[i] = Value{ref: &texts[i].object}
 	}
 	return t
 }

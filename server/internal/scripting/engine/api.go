@@ -3,6 +3,7 @@ package engine
 import (
 	"crypto/sha1"
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"github.com/ringcache/ringcache/internal/decimal"
@@ -113,42 +114,43 @@ func (st *state) buildCommand(c *lua.Call) (errMsg string) {
 	if len(c.Args) == 0 {
 		return "Please specify at least one argument for this redis lib call"
 	}
-	st.argv, st.bytes = st.argv[:0], st.bytes[:0]
+	st.argv, st.numbers = st.argv[:0], st.numbers[:0]
 	size := 0
 	for _, v := range c.Args {
-		if s, ok := v.Str(); ok {
-			size += len(s)
-		} else if v.IsNumber() {
-			size += decimal.MaxLen
-		} else {
+		arg := noBytes
+		switch s, ok := v.Str(); {
+		case s != "":
+			arg = longcopy.UnsafeBytes(s)
+		case v.IsNumber():
+			from := len(st.numbers)
+			st.numbers = decimal.Append(st.numbers, v.Float())
+			arg = slices.Clip(st.numbers[from:])
+		case !ok:
 			return "Lua redis lib command arguments must be strings or integers"
 		}
+		st.argv, size = append(st.argv, arg), size+len(arg)
 	}
-	if size > cap(st.bytes) {
+	if size > freeCommandBytes { // the command copies its arguments, which may all be the same long string
 		c.Hold(size)
 		c.Hold(-size)
-		clear(st.argv[:cap(st.argv)]) // stale entries would pin the old buffer
-		st.bytes = longcopy.Alloc(size)
-	}
-	for _, v := range c.Args {
-		from := len(st.bytes)
-		if s, ok := v.Str(); ok {
-			st.bytes = longcopy.Append(st.bytes, longcopy.UnsafeBytes(s))
-		} else {
-			st.bytes = decimal.Append(st.bytes, v.Float())
-		}
-		st.argv = append(st.argv, st.bytes[from:len(st.bytes):len(st.bytes)])
 	}
 	return ""
 }
 
-// idleBytes is how much memory a state keeps for the arguments of commands.
-const idleBytes = 64 << 10
+// noBytes is an empty argument. It is not nil, as none from a client is.
+var noBytes = []byte{}
 
-// trim frees the arguments of the last command if they are large.
+const (
+	// freeCommandBytes is the size up to which the arguments of a command do not count as the script's memory.
+	freeCommandBytes = 64 << 10
+	// idleArgs is for how many arguments a state keeps memory between commands.
+	idleArgs = 1 << 10
+)
+
+// trim releases the arguments of the last command.
 func (st *state) trim() {
-	if cap(st.bytes) > idleBytes {
-		st.argv, st.bytes = nil, nil
+	if clear(st.argv); cap(st.argv) > idleArgs {
+		st.argv, st.numbers = nil, nil
 	}
 }
 

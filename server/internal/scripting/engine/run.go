@@ -5,27 +5,43 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/decimal"
 	"github.com/ringcache/ringcache/server/resp"
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
 // Caller runs the commands that a script calls.
 type Caller interface {
-	// Call runs a command, and returns its reply or error in RESP version proto. args are valid only during the call,
-	// and the reply must stay valid until the next one. If Call triggers the run's [Stopper], the script ends at once
-	// and cannot catch that. With coroutines, calls come from several goroutines, but never concurrently.
+	// Call runs a command, and returns its reply or error in RESP version proto. It must not modify args, which
+	// are valid only during the call, or as [RetainArgs] returns them. The reply must stay valid until the next call.
+	// If Call triggers the run's [Stopper], the script ends at once and cannot catch that. With coroutines, calls come
+	// from several goroutines, but never concurrently.
 	Call(args [][]byte, proto int) []byte
 	// Allowed reports whether the user may run a command, for redis.acl_check_cmd, and whether there is such a command.
 	Allowed(args [][]byte) (allowed, known bool)
 }
 
+// RetainArgs returns the arguments of a [Caller.Call] in memory that outlasts the call. It copies only those that may
+// be numbers: the others are Lua strings, which never change.
+func RetainArgs(args [][]byte) [][]byte {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if len(arg) <= decimal.MaxLen {
+			args[i] = slices.Clone(arg)
+		}
+	}
+	return args
+}
+
 // Request holds the arguments and limits of one run.
 type Request struct {
 	Keys, Args [][]byte
+	Immutable  bool // the bytes of Keys and Args never change, not even after the run, so they need no copy
 	Proto      int // RESP version of the reply
 	Caller     Caller
 	Stopper    *Stopper // may be nil
@@ -81,7 +97,7 @@ type state struct {
 	keys    *lua.Table // KEYS
 	args    *lua.Table // ARGV
 	argv    [][]byte
-	bytes   []byte    // backing buffer of argv
+	numbers []byte    // backs the numbers in argv
 	held    []logLine // redis.log lines, buffered while the run may still be restarted
 
 	// The remaining fields are set only if the state belongs to a function library.
@@ -104,7 +120,7 @@ var (
 func (e *Engine) Run(ctx context.Context, dst []byte, s *Script, r *Request) []byte {
 	return e.run(ctx, dst, r, s.SHA, nil, func(st *state, c *lua.Call) lua.Value {
 		st.json = defaultJSON
-		st.keys, st.args = st.Strings(st.keys, r.Keys), st.Strings(st.args, r.Args)
+		st.keys, st.args = st.Strings(st.keys, r.Keys, r.Immutable), st.Strings(st.args, r.Args, r.Immutable)
 		st.SetGlobal(textKeys, st.keys.Value())
 		st.SetGlobal(textArgv, st.args.Value())
 		return c.Invoke(st.NewMain(s.code).Value())
@@ -159,6 +175,9 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 		reply = st.reply(c, w, f(st, c))
 		return lua.Nil
 	})
+	if st.trim(); r.Immutable { // an idle state would pin the request
+		st.keys, st.args = nil, nil
+	}
 	interrupted := false
 	if err != nil {
 		var e *lua.Error

@@ -127,6 +127,9 @@ func (rep *Replicator) withholdEffect(o *routes, slot uint16, db int, args [][]b
 	if l.effects == nil {
 		l.effects = make([]byte, 0, prepareCapacity)
 	}
+	if len(l.effects) > maxKeptBytes && l.preSend == nil { // nothing else points into the buffer yet
+		l.effects = longcopy.GrowPrivate(l.effects, effectBytes(args))
+	}
 	l.effects = replication.AppendEffect(l.effects, slot, db, args, writeid.ID{}, nil)
 }
 

@@ -3,6 +3,7 @@ package longscript
 import (
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 	"github.com/ringcache/ringcache/server/internal/transaction/planner"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -71,7 +72,7 @@ func (a *attempt) send(c *call) []byte {
 		return a.await(nil, c)
 	}
 	m := a.w.runner
-	plan, err := m.Planner.New(c.Row, command.CloneArgs(c.Args), c.Caller(a.w.caller), m.Primary)
+	plan, err := m.Planner.New(c.Row, engine.RetainArgs(c.Args), c.Caller(a.w.caller), m.Primary)
 	if err != nil {
 		return errorReply(err.Error())
 	}

@@ -51,7 +51,8 @@ type Work struct {
 	unchecked    []call // the replay log up to the last guess, until a batch returns
 }
 
-// New returns the work for a request, and retains args. slots are those of the declared keys, or else any local slot.
+// New returns the work for a request, and retains args, whose bytes must never change. slots are those of the declared
+// keys, or else any local slot.
 func (r *Runner) New(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) *Work {
 	caller.ExtendedInfo = false // scripts read the replies, not the client's library
 	w := &Work{runner: r, row: row, slots: slots, exec: row.IsTransaction(), caller: caller, plain: r.CanPeek == nil || !r.CanPeek()}

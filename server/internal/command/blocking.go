@@ -155,10 +155,14 @@ func popList(c *Ctx, left bool) {
 	if !ok {
 		return
 	}
+	l := c.KS.List(r, it, c.Now)
+	e := listEnd(&l, left)
+	if rejectBytes(c, len(e.Str)) {
+		return
+	}
 	c.Out.Array(2)
 	c.Out.Bulk(r.Key())
-	l := c.KS.List(r, it, c.Now)
-	replyListEnd(c, &l, left)
+	c.element(e)
 	listCut(c, r, &l, left, 1)
 	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key())
 }
@@ -178,7 +182,7 @@ var (
 // popZset implements BZPOPMIN and BZPOPMAX.
 func popZset(c *Ctx, highest bool) {
 	r, it, ok := keyThenTimeout(c, store.TypeZset)
-	if !ok {
+	if !ok || rejectScoresEnd(c, it, highest, 1) {
 		return
 	}
 	c.Out.Array(3)

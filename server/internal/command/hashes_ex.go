@@ -3,6 +3,7 @@ package command
 import (
 	"strconv"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -13,7 +14,7 @@ func hashHgetdel(c *Ctx) {
 		return
 	}
 	fields, ok := fieldsArg(c)
-	if !ok {
+	if !ok || rejectFieldValues(c, &h, fields, true) {
 		return
 	}
 	var buf [inlineFields][]byte
@@ -49,6 +50,9 @@ func hashHgetex(c *Ctx) {
 		}
 	}
 	change := changeFields(c, r, &h, o.at, o.keepOrPersist, buf[:0])
+	if rejectFieldValues(c, &h, o.fields, change.deletes) {
+		return
+	}
 	c.Out.Array(len(o.fields))
 	for _, field := range o.fields {
 		val, exists := h.Get(field)
@@ -62,6 +66,19 @@ func hashHgetex(c *Ctx) {
 		}
 	}
 	change.finish()
+}
+
+// rejectFieldValues is rejectReply for the values of fields. A call that deletes them returns each only once.
+func rejectFieldValues(c *Ctx, h *store.Hash, fields [][]byte, deletes bool) bool {
+	return h.Exists() && rejectReply(c, h.Item().Size()*len(fields), func() (bytes int) {
+		seen := map[string]bool{}
+		for _, field := range fields {
+			if val, _ := h.Get(field); !seen[longcopy.UnsafeString(field)] {
+				bytes, seen[longcopy.UnsafeString(field)] = bytes+replyBytes(val), deletes
+			}
+		}
+		return bytes
+	})
 }
 
 func hashHsetex(c *Ctx) {

@@ -120,7 +120,13 @@ func popElements(c *Ctx, left bool) {
 		return
 	}
 	if count < 0 {
-		replyListEnd(c, &l, left)
+		e := listEnd(&l, left)
+		if rejectBytes(c, len(e.Str)) {
+			return
+		}
+		if !c.Applying() { // a replica discards the reply
+			c.element(e)
+		}
 		listCut(c, r, &l, left, 1)
 	} else {
 		n := int(min(count, int64(l.Len())))
@@ -132,13 +138,13 @@ func popElements(c *Ctx, left bool) {
 	MarkChanged(c)
 }
 
-func replyListEnd(c *Ctx, l *store.List, left bool) {
+func listEnd(l *store.List, left bool) store.Element {
 	i := 0
 	if !left {
 		i = l.Len() - 1
 	}
 	e, _ := l.Index(i)
-	c.element(e)
+	return e
 }
 
 // rejectListEnd is rejectReply for the n elements at one end.
@@ -300,8 +306,11 @@ func moveElement(c *Ctx, fromLeft, toLeft bool) bool {
 	if RejectWrongType(c, was, store.TypeList) {
 		return true
 	}
-	at := len(c.Out.B)
-	replyListEnd(c, &l, fromLeft)
+	at, e := len(c.Out.B), listEnd(&l, fromLeft)
+	if rejectBytes(c, WithCopy(len(e.Str))) {
+		return true
+	}
+	c.element(e)
 	stays := l.Len() == 1 && bytes.Equal(c.Args[1], c.Args[2])
 	NotifyWrite(c, store.EventList, pushEvent(toLeft), to, was)
 	notifyRemoval(c, store.EventList, popEvent(fromLeft), r, l.Len() == 1 && !stays)

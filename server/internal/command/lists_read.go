@@ -149,7 +149,7 @@ func listLpos(c *Ctx) {
 				}
 				c.Out.Int(int64(index))
 				found++
-				more = int64(found) != most
+				more = int64(found) != most && c.Out.Admits(elementFraming) // numbers are not metered by themselves
 			}
 		}
 		i++

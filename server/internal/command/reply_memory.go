@@ -17,8 +17,8 @@ import (
 // and returns each outgrown buffer to the operating system while it copies it, so growth leaves no garbage. Once it
 // refuses, the writer drops all further strings. The handler need not notice: its reply is replaced by an error.
 //
-// The reply of a write reports an effect, so its meter never refuses. Instead, a write that returns many values or a
-// whole string asks rejectReply for their size before it changes anything.
+// The reply of a write reports an effect, so its meter never refuses. Instead, each write that returns stored values
+// asks rejectReply for their size before it changes anything. TestWritesAskBeforeReturningValues lists them all.
 //
 // Rejected: estimating a reply from the size of its key, which would refuse replies that fit; and running a read twice
 // to measure it, which would count its keys twice and double its time.
@@ -177,14 +177,17 @@ func (c *Ctx) replyCopies() int {
 	return n
 }
 
-// meterOf returns the meter for the reply of a call, or nil. A script's reply has its own limit, and a generated read
-// may serve a write.
+// meterOf returns the meter for the reply of a call, or nil. A script's reply has its own limit.
 func (c *Ctx) meterOf(row *Row) resp.Meter {
 	mayReturnData := row.Flags&(ReadOnly|StoresResult) != 0 || row.replyData != dataNever
 	switch {
-	case !mayReturnData || row.Flags&scripted != 0 || row.IsInternal() || c.eff.generated:
+	case !mayReturnData || row.Flags&scripted != 0 || row.IsInternal():
 		return nil
 	case row.Flags&(ReadOnly|StoresResult) != 0 && row.IsReadOnly(c.Args):
+		// A generated read may serve a write that expects no error. The move of a list element does expect one.
+		if c.eff.generated && row.Name != "lindex" {
+			return nil
+		}
 		return (*replyMeter)(c)
 	}
 	return (*writeMeter)(c)
@@ -201,12 +204,10 @@ const elementFraming = 48
 // rejectReply replies with an error and returns true if a write cannot return its values. The handler must then return,
 // having changed nothing. most bounds their size in bytes, and exact measures it if that much does not fit.
 func rejectReply(c *Ctx, most int, exact func() int) bool {
-	const shortValues = 4 << 10 // bytes that are not worth a partly applied transaction, whatever precedes them
-	written := len(c.Out.B) - c.reply.base
-	if written+most <= minRefusedReply || !c.metersWrite() || c.Applying() || c.mayReturn(written+most) {
+	if c.MayReturn(most) {
 		return false
 	}
-	if size := exact(); size <= shortValues || c.mayReturn(written+size) {
+	if size := exact(); c.MayReturn(size) {
 		c.Out.Admits(size) // the buffer need not grow again
 		return false
 	}
@@ -214,11 +215,29 @@ func rejectReply(c *Ctx, most int, exact func() int) bool {
 	return true
 }
 
-// mayReturn reports whether the reply of a write fits with that size. A client that the ledger disconnects for it would
-// lose the values too, which is better only than a transaction that is partly applied.
-func (c *Ctx) mayReturn(size int) bool {
+// rejectBytes is rejectReply for values whose size is known.
+func rejectBytes(c *Ctx, size int) bool { return rejectReply(c, size, func() int { return size }) }
+
+// WithCopy returns the size to ask for if a write also copies the values that it returns, for example into its effect.
+func WithCopy(size int) int {
+	if size <= minRefusedReply {
+		return size
+	}
+	return 2 * size
+}
+
+// MayReturn reports whether a write may add values of that size in bytes to its reply.
+func (c *Ctx) MayReturn(size int) bool {
+	const shortValues = 4 << 10 // bytes that are not worth a partly applied transaction, whatever precedes them
+	all := len(c.Out.B) - c.reply.base + size
+	return size <= shortValues || all <= minRefusedReply || !c.metersWrite() || c.Applying() || c.writeReplyFits(all)
+}
+
+// writeReplyFits reports whether the reply of a write fits with that size. A client that the ledger disconnects for it
+// would lose the values too, which is better only than a transaction that is partly applied.
+func (c *Ctx) writeReplyFits(size int) bool {
 	m := c.replyMemory()
-	if m == nil || size <= minRefusedReply {
+	if m == nil {
 		return true
 	}
 	need := int64(size) * int64(c.replyCopies())

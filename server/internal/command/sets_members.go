@@ -189,7 +189,14 @@ func setPop(c *Ctx) {
 	}
 	s, r, ok := setToChange(c, 1)
 	size := s.Len()
-	if n := int(min(count, int64(size))); restartSliced(c, n) || n > 1 && rejectRandomMembers(c, &s, n) {
+	switch n := int(min(count, int64(size))); {
+	case n == 0:
+	case restartSliced(c, n):
+		return
+	case n < min(size, OffloadThreshold) && !c.MayReturn(WithCopy(s.Item().Size())):
+		popPicked(c, r, &s, n)
+		return
+	case rejectRandomMembers(c, &s, n):
 		return
 	}
 	if size > 0 && count > 0 {
@@ -221,18 +228,45 @@ func setPop(c *Ctx) {
 
 // rejectRandomMembers is rejectReply for n members that are not chosen yet, and so have the size of some others.
 func rejectRandomMembers(c *Ctx, s *store.Set, n int) bool {
-	const samples = 4 << 10
 	return rejectReply(c, 2*(s.Item().Size()/s.Len()+elementFraming)*n, func() (bytes int) {
 		seen := 0
 		s.Each(func(e store.Element) bool {
 			bytes, seen = bytes+replyBytes(e), seen+1
-			return seen < samples
+			return seen < OffloadThreshold
 		})
-		if n < s.Len() { // the effect names the members
-			bytes *= 2
+		if bytes = int(int64(bytes) * int64(n) / int64(seen)); n < s.Len() { // the effect names the members
+			return WithCopy(bytes)
 		}
-		return int(int64(bytes) * int64(n) / int64(seen))
+		return bytes
 	})
+}
+
+// popPicked is SPOP of some members of a set that is too large to return. It picks them before it removes any, because
+// a single one may be too large too.
+func popPicked(c *Ctx, r store.Ref, s *store.Set, n int) {
+	picked, size := make([]store.Element, 0, n), 0
+	c.KS.PickMembers(&s.Members, n, func(e store.Element) { picked, size = append(picked, e), size+replyBytes(e) })
+	if rejectBytes(c, WithCopy(size)) {
+		return
+	}
+	if len(c.Args) == 3 {
+		c.Out.Set(n)
+	}
+	from := len(c.Out.B)
+	for _, e := range picked {
+		c.element(e)
+	}
+	Notify(c, store.EventSet, "spop", r)
+	c.ReplicateByValue()
+	for rest := c.Out.B[from:]; len(rest) > 0; {
+		part := rest
+		for i := 0; i < maxMembersPerEffect && len(rest) > 0; i++ {
+			var member []byte
+			member, rest = resp.CutReply(rest)
+			s.Remove(bulkText(member))
+		}
+		emitPopped(c, r, part[:len(part)-len(rest)])
+	}
 }
 
 // replySetInSlices replies with all members, and returns the set's current item.

@@ -116,6 +116,14 @@ type claimArgs struct {
 	last          store.StreamID
 }
 
+// takes reports whether XCLAIM claims an existing entry. p is valid if that is pending.
+func (o *claimArgs) takes(p store.PendingEntry, pending bool, now int64) bool {
+	if pending {
+		return p.IdleFor(o.minIdle, now)
+	}
+	return o.force
+}
+
 func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 	if o.minIdle, ok = intArgOr(c, 4, errClaimIdle); !ok {
 		return o, false
@@ -192,7 +200,7 @@ func streamClaim(c *Ctx) {
 	if !ok {
 		return
 	}
-	if !o.justid && rejectRepeatedClaims(c, s, o.ids) {
+	if !o.justid && (rejectRepeatedClaims(c, s, o.ids) || rejectClaim(c, s, g, &o)) {
 		return
 	}
 	moved := g.Last.Less(o.last)
@@ -211,7 +219,7 @@ func streamClaim(c *Ctx) {
 			continue
 		}
 		p, pending := g.PendingOf(id)
-		if !pending && !o.force || pending && !p.IdleFor(o.minIdle, c.Now) {
+		if !o.takes(p, pending, c.Now) {
 			continue
 		}
 		if !pending {
@@ -308,7 +316,7 @@ func streamAutoclaim(c *Ctx) {
 		return
 	}
 	s, g := groupOf(c, it)
-	if g == nil || !justid && rejectAutoclaim(c, s, g, from, minIdle, count) {
+	if g == nil || rejectAutoclaim(c, s, g, from, minIdle, count, justid) {
 		return
 	}
 	w := claimWriter{c: c, r: r, g: g, to: touchConsumer(c, r, g, c.Args[3]), time: c.Now}

@@ -55,15 +55,33 @@ func deliveryBytes(c *Ctx, o *readArgs, s *store.Stream, after store.StreamID) (
 	return bytes
 }
 
+// rejectClaim is rejectReply for XCLAIM.
+func rejectClaim(c *Ctx, s *store.Stream, g *store.StreamGroup, o *claimArgs) bool {
+	return rejectReply(c, streamExpansion*s.Size()*len(o.ids), func() (bytes int) {
+		taken, staysIdle := map[store.StreamID]bool{}, c.Now-o.time >= o.minIdle
+		for _, id := range o.ids {
+			if p, pending := g.PendingOf(id); o.takes(p, pending, c.Now) && (staysIdle || !taken[id]) {
+				bytes, taken[id] = bytes+entriesBytes(s, id, id, 1), true
+			}
+		}
+		return bytes
+	})
+}
+
 // rejectAutoclaim is rejectReply for XAUTOCLAIM.
-func rejectAutoclaim(c *Ctx, s *store.Stream, g *store.StreamGroup, from store.StreamID, minIdle, count int64) bool {
+func rejectAutoclaim(c *Ctx, s *store.Stream, g *store.StreamGroup, from store.StreamID, minIdle, count int64, justid bool) bool {
+	const idBytes = 24 // as a bulk string, with a time of today
 	return rejectReply(c, streamExpansion*s.Size(), func() (bytes int) {
 		for attempts, more := count*claimAttempts, true; more && attempts > 0 && count > 0; attempts-- {
 			p, found := g.NextPending(from, nil)
 			if !found {
 				break
 			}
-			if from, more = p.ID.Next(); p.IdleFor(minIdle, c.Now) {
+			switch from, more = p.ID.Next(); {
+			case !p.IdleFor(minIdle, c.Now):
+			case justid:
+				bytes, count = bytes+idBytes, count-1
+			default:
 				bytes, count = bytes+entriesBytes(s, p.ID, p.ID, 1), count-1
 			}
 		}

@@ -124,7 +124,7 @@ func replyValue(c *Ctx, it store.Item) (ok bool) {
 	case RejectWrongType(c, it, store.TypeString):
 		return false
 	case c.Applying(): // a replica discards the reply
-	case it.Exists() && rejectReply(c, it.Len(), it.Len):
+	case it.Exists() && rejectBytes(c, it.Len()):
 		return false
 	case it.Exists():
 		c.Out.Bulk(it.Value())

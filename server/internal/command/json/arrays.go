@@ -72,7 +72,14 @@ func (h *call) arrPop() error {
 	}
 	return h.updateKind(path, jsondoc.Array, func(v jsondoc.Value) (edit jsondoc.Edit, _ error) {
 		if i := nearestElement(index, v.Len()); i < v.Len() {
-			h.writeValue(&h.replies, v.Element(i), f)
+			switch popped := v.Element(i); {
+			case h.ctx.Applying(): // a replica discards the reply
+				h.replies.Null()
+			case h.ctx.MayReturn(command.WithCopy(len(h.replies.B) + len(popped))):
+				h.writeValue(&h.replies, popped, f)
+			default:
+				return edit, errNoMemory
+			}
 			edit = jsondoc.Cut(v, i, i+1)
 		} else if h.legacy {
 			h.replies.Null()

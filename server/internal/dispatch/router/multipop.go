@@ -2,7 +2,9 @@ package router
 
 import (
 	"bytes"
+	"slices"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -123,6 +125,21 @@ func (m *multiPop) popped(reply []byte) {
 		m.next()
 	}
 	s.router.req.Buffers.Put(answer)
+}
+
+// popHeaderBytes exceeds the length of an array's header, and of a reply without an element.
+const popHeaderBytes = 32
+
+// poppedLong is popped for a long reply, which has an element. Only its start changes.
+func (m *multiPop) poppedLong(reply *longcopy.Borrowed) {
+	s, parts := m.wait, slices.DeleteFunc(slices.Clone(reply.Parts), func(p []byte) bool { return len(p) == 0 })
+	n := min(popHeaderBytes, len(parts[0]))
+	head, _ := s.row.AppendPopped(nil, s.args[m.keys[m.popping-1].at], parts[0][:n])
+	m.popping, parts[0] = 0, parts[0][n:]
+	s.finish(head)
+	answer := *reply
+	answer.Parts = slices.Insert(parts, 0, head)
+	request.CompleteZeroCopy(s.ID.Sink, s.ID.Tag, &answer)
 }
 
 func (m *multiPop) cancel() {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -131,6 +132,20 @@ func (w *multiWait) Complete(tag uint32, reply []byte) {
 	}
 }
 
+// CompleteZeroCopy implements request.ZeroCopySink, so that a long popped element reaches the client without a copy.
+func (w *multiWait) CompleteZeroCopy(tag uint32, reply *longcopy.Borrowed) {
+	pop, pops := w.strategy.(*multiPop)
+	switch {
+	case pops && tag == pop.popTag() && !w.done && reply.Len() > popHeaderBytes:
+		pop.poppedLong(reply)
+	case len(reply.Parts) == 1:
+		w.Complete(tag, reply.Parts[0])
+		reply.Release()
+	default:
+		w.Complete(tag, reply.AppendTo(nil))
+	}
+}
+
 // Wakeup implements request.WakeupSink.
 func (w *multiWait) Wakeup(tag uint32, hasData bool) {
 	if c, ok := w.strategy.(*multiPop); ok && !w.done {
@@ -140,12 +155,17 @@ func (w *multiWait) Wakeup(tag uint32, hasData bool) {
 
 // end replies to the client, and cancels the per-key requests.
 func (w *multiWait) end(reply []byte) {
+	w.finish(reply)
+	w.ID.Sink.Complete(w.ID.Tag, reply)
+}
+
+// finish is end without the delivery. It needs only the start of the reply.
+func (w *multiWait) finish(reply []byte) {
 	w.Drop()
 	gone := w.cancelled != nil && *w.cancelled == request.ClientGone // an error that no client gets is not counted
 	if !gone && w.router.counters.Commands.End(w.row, reply) {
 		w.router.exec.RecordDuration(w.row, w.args, 0, w.ID) // the per-key requests record the execution time
 	}
-	w.ID.Sink.Complete(w.ID.Tag, reply)
 }
 
 func (w *multiWait) Drop() {

@@ -182,6 +182,43 @@ func TestTransactionAcrossNodesBeyondFreeMemory(t *testing.T) {
 	c.Want("GET "+near, "$1|1|")
 }
 
+// TestPopAcrossNodesBeyondFreeMemory has commands that the coordinator runs as several others.
+func TestPopAcrossNodesBeyondFreeMemory(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	c, near, far := nodes[0].Client(t), nodetest.KeyOn(0, 2, "near"), nodetest.KeyOn(1, 2, "far")
+	c.Send(nodetest.Encode("RPUSH", near, strings.Repeat("x", 12*mb)))
+	c.WantReply(":1|")
+	resize(t, nodes[0], func(s *settings.Set) { s.Memory = container })
+	for _, line := range []string{
+		"LMOVE " + near + " " + far + " LEFT LEFT", "BRPOPLPUSH " + near + " " + far + " 0",
+		"LMPOP 2 " + far + " " + near + " LEFT", "BLPOP " + far + " " + near + " 0",
+	} {
+		wantLong(t, c, line, noMemoryForReply)
+	}
+	if got := c.Multi("SET "+far+" v", "BLPOP "+near+" "+far+" 0"); got != "-"+command.ExecAborted+noMemoryForReply[1:] {
+		t.Errorf("got %d bytes %.70q", len(got), got)
+	}
+	c.Want("LLEN "+near, ":1|")
+	c.Want("EXISTS "+far, ":0|")
+}
+
+// TestLongElementAcrossNodes has blocking pops whose replies are passed on without a copy, behind a new header.
+func TestLongElementAcrossNodes(t *testing.T) {
+	c, value := nodetest.Start(t, 2, 1)[0].Client(t), strings.Repeat("0123456789", 200_000)
+	near, far := nodetest.KeyOn(0, 2, "near"), nodetest.KeyOn(1, 2, "far")
+	keys, bulk := " "+near+" "+far+" ", fmt.Sprintf("$%d|%s|", len(value), value)
+	for _, key := range []string{near, far} {
+		name := fmt.Sprintf("$%d|%s|", len(key), key)
+		c.Send(nodetest.Encode("RPUSH", key, value, value))
+		c.WantReply(":2|")
+		wantLong(t, c, "BLPOP"+keys+"0", "*2|"+name+bulk)
+		wantLong(t, c, "BLMPOP 0 2"+keys+"LEFT", "*2|"+name+"*1|"+bulk)
+		c.Send(nodetest.Encode("ZADD", key, "1", value))
+		c.WantReply(":1|")
+		wantLong(t, c, "BZPOPMIN"+keys+"0", "*3|"+name+bulk+"$1|1|")
+	}
+}
+
 // TestHeldReplyIsNotCopied has a reply that waits for a replica, and fits only once.
 func TestHeldReplyIsNotCopied(t *testing.T) {
 	primary, _ := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), "k")

@@ -37,6 +37,10 @@ func isOther(reply []byte, name string) bool {
 
 func missing(reply []byte) bool { return bytes.Equal(reply, []byte("+none\r\n")) }
 
+// moveCopies is how often a moved element is in memory besides the reply: as read, as popped, in the step that pushes
+// it, and in the message of that step.
+const moveCopies = 4
+
 // moveElement plans LMOVE and its variants as a pop and a push.
 func moveElement(w *work, c *call) stage {
 	none := w.dryRun(c)
@@ -65,6 +69,8 @@ func moveElement(w *work, c *call) stage {
 			return finished(wrongType)
 		case elem == nil:
 			return finished(none)
+		case len(elem) > w.largestReply(moveCopies*len(elem)):
+			return finished(noMemory)
 		}
 		return finalWrites(replies[0], c.writeOp(1, from[:1]+"POP"), c.writeOp(2, to[:1]+"PUSH", elem))
 	}}

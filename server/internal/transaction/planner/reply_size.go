@@ -14,6 +14,14 @@ const (
 
 var noMemory = []byte(command.NoMemoryReply)
 
+// largestReply returns the size in bytes up to which a reply fits beside that many other bytes.
+func (w *work) largestReply(beside int) int {
+	if beside <= shortReply || w.planner.LargestReply == nil {
+		return math.MaxInt
+	}
+	return w.planner.LargestReply(beside)
+}
+
 // fitReplies replaces the replies of the reads that the reply to EXEC cannot take with errors, and returns the size of
 // all. It aborts the work if values might be lost: if the replies of the writes alone do not fit, or a write follows a
 // read that does not.
@@ -25,11 +33,8 @@ func (w *work) fitReplies() (size int) {
 			writes += len(c.stage.reply)
 		}
 	}
-	free := math.MaxInt
-	if parts > shortReply && w.planner.LargestReply != nil {
-		free = w.planner.LargestReply(parts)
-	}
-	if free -= writes; free < 0 {
+	free := w.largestReply(parts) - writes
+	if free < 0 {
 		w.refuse(noMemory)
 		return 0
 	}

@@ -268,6 +268,18 @@ func TestSendBoundsItsQueue(t *testing.T) {
 	})
 }
 
+func TestSendQueuesLongMessageWithoutCopy(t *testing.T) {
+	testChannel(t, func(t *testing.T, c *channelTest) {
+		c.Send([]byte("never read"))
+		<-c.accepted
+		synctest.Wait()
+		long := make([]byte, MaxReused+1)
+		if c.Send(long); &c.out.unsent[0] != &long[0] {
+			t.Error("the message was copied")
+		}
+	})
+}
+
 func TestCloseEndsABlockedSend(t *testing.T) {
 	testChannel(t, func(t *testing.T, c *channelTest) {
 		c.Send([]byte("never read"))

@@ -9,8 +9,8 @@ import (
 const (
 	// maxUnsent is the number of queued bytes at which Send drops messages. One Send may exceed it.
 	maxUnsent = 64 << 20
-	// maxSpare is the capacity up to which a write buffer is reused.
-	maxSpare = 64 << 10
+	// MaxReused is the capacity in bytes up to which a write buffer is reused.
+	MaxReused = 64 << 10
 )
 
 // writer is the state of Channel.Send. The channel's mutex guards it.
@@ -23,7 +23,8 @@ type writer struct {
 }
 
 // Send writes p, which must consist of whole messages, to the peer. It never blocks: what the socket does not take at
-// once is copied to a bounded queue, which a goroutine drains.
+// once is copied to a bounded queue, which a goroutine drains. If p is longer than [MaxReused], the queue may take p
+// itself, so the caller must not use its buffer again.
 //
 // Delivery is best effort. Messages are dropped if the queue is full, the peer is unreachable or the connection breaks.
 // A connection never starts in the middle of a message. The peer must not write to the connection.
@@ -36,8 +37,11 @@ func (c *Channel) Send(p []byte) {
 			w.torn = w.nc
 		}
 	}
-	if len(w.unsent) < maxUnsent {
-		w.unsent = longcopy.Append(w.unsent, p[sent:])
+	switch rest := p[sent:]; {
+	case len(w.unsent) == 0 && len(rest) > MaxReused:
+		w.unsent = rest
+	case len(w.unsent) < maxUnsent:
+		w.unsent = longcopy.Append(w.unsent, rest)
 	}
 	if !w.writing && len(w.unsent) > 0 {
 		w.writing = true
@@ -64,7 +68,7 @@ func (c *Channel) drain() {
 				c.disconnect(nc)
 			}
 		}
-		if spare = out; cap(spare) > maxSpare {
+		if spare = out; cap(spare) > MaxReused {
 			spare = nil
 		}
 	}

@@ -2,6 +2,7 @@ package command
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/resp"
@@ -62,8 +63,15 @@ func (q *Queue) Add(row *Row, raw []byte, args int, db, proto uint8) {
 	}
 }
 
-// bulkFraming is the most bytes that RESP adds to an argument.
-const bulkFraming = len("$4294967296\r\n\r\n")
+// EncodedSize returns a bound for the size in bytes of a command in RESP.
+func EncodedSize(args [][]byte) int {
+	const framing = len("$4294967296\r\n\r\n")
+	size := framing
+	for _, arg := range args {
+		size += len(arg) + framing
+	}
+	return size
+}
 
 // AddArgs queues a parsed command. flags are those of the client's command, and generated says that the planner derived
 // args from it (see image.go).
@@ -76,11 +84,7 @@ func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, generated bo
 		info |= planGenerated
 	}
 	q.add(info, len(args))
-	size := 0
-	for _, arg := range args {
-		size += len(arg) + bulkFraming
-	}
-	q.grow(size)
+	q.grow(EncodedSize(args))
 	w := resp.Writer{B: q.buf}
 	for _, arg := range args {
 		w.Bulk(arg)
@@ -88,6 +92,12 @@ func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, generated bo
 	q.buf = w.B
 	q.n++
 	q.flags |= flags
+}
+
+// Reserve makes sure that n more bytes need no allocation.
+func (q *Queue) Reserve(n int) {
+	q.reserveHeader()
+	q.buf = slices.Grow(q.buf, n)
 }
 
 // SetKeyspaceWide records that AddArgs queued a keyspace-wide command. See also [Row.ReadsOwnedSlots].

@@ -7,6 +7,7 @@ package node_test
 import (
 	"fmt"
 	"io"
+	"math"
 	"runtime"
 	"slices"
 	"strings"
@@ -27,6 +28,7 @@ func TestLargeValuesTakeLittleMemory(t *testing.T) {
 	set, get, bulk := []byte(nodetest.Encode("SET", key, value)), []byte(nodetest.Cmd("GET "+key)), fmt.Sprintf("$%d\r\n%s\r\n", size, value)
 	pieces := slices.Repeat([]string{value[:size/1024]}, 1024)
 	push := []byte(nodetest.Encode(append([]string{"RPUSH", "{" + key + "}list"}, pieces...)...))
+	mset := []byte(nodetest.Encode("MSET", key, value, nodetest.KeyOn(1, 2, "short"), "v"))
 	for _, test := range []struct {
 		name        string
 		through     *nodetest.Node
@@ -37,6 +39,7 @@ func TestLargeValuesTakeLittleMemory(t *testing.T) {
 		{"SET through another node", replica, set, []byte("+OK\r\n"), 1.6},
 		{"GET at the primary", primary, get, []byte(bulk), 0.2},
 		{"GET through another node", replica, get, []byte(bulk), 1.3},
+		{"MSET across nodes", replica, mset, []byte("+OK\r\n"), 6.8},
 		{"RPUSH of many elements through another node", replica, push, []byte(":1024\r\n"), 9.5},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -66,28 +69,38 @@ func TestLargeValuesTakeLittleMemory(t *testing.T) {
 	}
 }
 
-// TestLargeArgumentsAreCopiedTwice: once a script or a transaction has arrived, its arguments are copied only into the
-// step for their primary and into the prepare record. The test measures EXEC, because how often the buffer of a request
-// grows depends on timing.
-func TestLargeArgumentsAreCopiedTwice(t *testing.T) {
+// TestLargeArgumentsAreSeldomCopied: once a script or a transaction has arrived, its arguments are copied only into the
+// step for their primary and into the prepare record. A step for another node is also encoded, and received there. The
+// test measures EXEC, because how often the buffer of a request grows depends on timing.
+func TestLargeArgumentsAreSeldomCopied(t *testing.T) {
 	const size = 6 << 20 // more than a script may take on an event loop
-	const set = "return redis.call('SET', KEYS[1], ARGV[1])"
+	const set = "redis.call('SET', KEYS[#KEYS], ARGV[1]) "
+	near, far := nodetest.KeyOn(0, 2, "near"), nodetest.KeyOn(1, 2, "far")
 	value := strings.Repeat("v", size)
-	c := nodetest.Start(t, 1, 1)[0].Client(t)
-	for name, args := range map[string][]string{
-		"a script":                         {"EVAL", set, "1", "k", value},
-		"a script that has written before": {"EVAL", "redis.call('SET', KEYS[1], 1) " + set, "1", "k", value},
+	pieces := slices.Repeat([]string{value[:size/512]}, 512)
+	c := nodetest.Start(t, 2, 1)[0].Client(t)
+	for _, test := range []struct {
+		name string
+		args []string
+		most float64
+	}{
+		{"the first script", []string{"EVAL", set, "2", near, far, value}, math.Inf(1)}, // starts and connects things
+		{"a script", []string{"EVAL", set, "1", near, value}, 2.7},
+		{"after another write", []string{"EVAL", "redis.call('SET', KEYS[1], 1) " + set, "1", near, value}, 2.7},
+		{"for another node", []string{"EVAL", set, "2", near, far, value}, 4.6},
+		// The prepare record doubles, and returns each outgrown buffer to the operating system.
+		{"in pieces", append([]string{"EVAL", "for _, v in ipairs(ARGV) do redis.call('SET', KEYS[1], v) end", "1", near}, pieces...), 5.2},
 	} {
 		var before, after runtime.MemStats
 		c.Want("MULTI", "+OK|")
-		c.Send(nodetest.Encode(args...))
+		c.Send(nodetest.Encode(test.args...))
 		c.WantReply("+QUEUED|")
 		runtime.ReadMemStats(&before)
-		c.Want("EXEC", "*1|+OK|")
+		c.Want("EXEC", "*1|$-1|")
 		runtime.ReadMemStats(&after)
 		took := float64(after.TotalAlloc-before.TotalAlloc) / size
-		if t.Logf("%s: %.2f times the value", name, took); took > 2.6 { // the first script also starts the engine
-			t.Errorf("%s: the node allocated too much", name)
+		if t.Logf("%s: %.2f times the value", test.name, took); took > test.most {
+			t.Errorf("%s: the nodes allocated more than %.1f times the value", test.name, test.most)
 		}
 	}
 }

@@ -23,7 +23,7 @@ type gather struct {
 	row    *command.Row
 	sink   request.ReplySink
 	tag    uint32
-	raw    []byte // a copy of the whole command
+	raw    []byte // the whole command
 
 	parts     [][]byte // raw replies by part
 	remaining int      // parts without a reply
@@ -165,7 +165,9 @@ func (rt *Router) newGather(r *request.Request, parts int) *gather {
 		g = new(gather)
 	}
 	*g = gather{router: rt, row: r.Row, sink: r.Sink, tag: r.Tag, Caller: r.Caller}
-	g.raw, g.parts = append(g.shortRaw[:0], r.Raw...), g.fewParts[:0]
+	if g.raw, g.parts = r.Raw, g.fewParts[:0]; !ownsLongRaw(r) {
+		g.raw = append(g.shortRaw[:0], r.Raw...)
+	}
 	g.add(parts)
 	return g
 }
@@ -254,7 +256,7 @@ type splitScratch struct {
 	raw  []byte   // args, encoded
 }
 
-// maxKeptPart is the largest encoded part, in bytes, after which the splitScratch is kept.
+// maxKeptPart is the largest request, in bytes, whose parts share the buffer of the splitScratch.
 const maxKeptPart = 1 << 20
 
 func (rt *Router) primary(slot uint16) int { return int(rt.view.Map.Slots[slot].Primary) }
@@ -284,15 +286,19 @@ func (rt *Router) scatter(r *request.Request) {
 		// A part lists only its own slots, because the replication barrier and the link visit each of them.
 		s.args, sub.Slots = s.cut.Part(append(s.args[:0], name), part, s.src, row.KeyStep, row.KeyStep)
 		s.args = append(s.args, shared...)
+		if len(r.Raw) > maxKeptPart { // growing the buffer would leave several times its size as garbage
+			s.raw = longcopy.Alloc(command.EncodedSize(s.args))
+		}
 		s.raw = resp.AppendCommand(s.raw[:0], s.args)
 		if sub.Args, sub.Raw = s.args, s.raw; ring.Index(node) != rt.view.Self {
+			sub.OwnsRaw = len(r.Raw) > maxKeptPart
 			rt.proxy.At(ring.Index(node)).Send(&sub, sub.Slots[0])
 		} else if v, _ := rt.run(&sub, sub.Slots[0]); v != request.Finished {
 			rt.Hold(&sub, rt.view.HoldDeadline())
 		}
 		clear(s.args)
 	}
-	if clear(s.src); cap(s.raw) > maxKeptPart {
+	if clear(s.src); len(r.Raw) > maxKeptPart {
 		*s = splitScratch{}
 	}
 }

@@ -42,7 +42,7 @@ func RetainArgs(args [][]byte) [][]byte {
 type Request struct {
 	Keys, Args [][]byte
 	Immutable  bool // the bytes of Keys and Args never change, not even after the run, so they need no copy
-	Proto      int // RESP version of the reply
+	Proto      int  // RESP version of the reply
 	Caller     Caller
 	Stopper    *Stopper // may be nil
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -15,9 +16,7 @@ import (
 const (
 	lengthBytes = 4
 	// maxMessage limits a message in bytes. It fits the largest forwarded request or reply.
-	maxMessage = bus.MaxPayload + 1<<20
-	// maxKeptBuffer is the capacity up to which a write buffer is reused.
-	maxKeptBuffer    = 64 << 10
+	maxMessage       = bus.MaxPayload + 1<<20
 	maxRedialBackoff = time.Second
 )
 
@@ -53,6 +52,10 @@ func (d *Driver) send(m *txn.Message) {
 	if p == nil {
 		p = d.newPeer(m.To)
 		d.peers[m.To] = p
+	}
+	if size := len(m.Command) + len(m.Result) + len(m.Reply); size >= longMessage {
+		const others = 256 << 10 // bytes for the slots, and for the messages that follow
+		p.unflushed = longcopy.GrowPrivate(p.unflushed, size+others)
 	}
 	start := len(p.unflushed)
 	p.unflushed = txn.AppendMessage(append(p.unflushed, 0, 0, 0, 0), m, p.lastTxn)
@@ -95,7 +98,7 @@ func (p *peer) flush(all bool) {
 	}
 	p.ch.SetAddr(p.driver.m.Nodes[at].Bus)
 	p.ch.Send(p.unflushed)
-	if p.unflushed = p.unflushed[:0]; cap(p.unflushed) > maxKeptBuffer {
+	if p.unflushed = p.unflushed[:0]; cap(p.unflushed) > bus.MaxReused {
 		p.unflushed = nil
 	}
 }

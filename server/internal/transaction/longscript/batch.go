@@ -87,7 +87,9 @@ func (b *batch) steps(w *writes, client command.Caller, primaryOf func(slot uint
 		primary := primaryOf(slot)
 		at := slices.IndexFunc(b.shares, func(s *share) bool { return s.primary == primary })
 		if at < 0 {
-			at, b.shares = len(b.shares), append(b.shares, &share{primary: primary})
+			if at, b.shares = len(b.shares), append(b.shares, &share{primary: primary}); at == 0 {
+				b.shares[0].queue.Reserve(len(b.data) + 2*argOverhead*len(b.args)) // it often gets all calls
+			}
 		}
 		b.shares[at].slots = append(b.shares[at].slots, slot)
 		return b.shares[at]

@@ -464,3 +464,24 @@ func TestEachEffectRejectsBadInput(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestInDoubtBytes(t *testing.T) {
+	const size = 64 << 10
+	tx := new(txn.Txn)
+	prepare, commit := txn.Entry{Kind: txn.EntryPrepare, Txn: tx, Data: make([]byte, size)}, txn.Entry{Kind: txn.EntryCommit, Txn: tx}
+	asPrimary := func(p *Positions) { p.Append(7, 1, prepare) }
+	asReplica := func(p *Positions) { p.receive(7, prepare, nil) }
+	for name, steps := range map[string][2]func(*Positions){
+		"a primary commits":    {asPrimary, func(p *Positions) { p.Append(7, 1, commit) }},
+		"a primary is demoted": {asPrimary, func(p *Positions) { p.Demote(7) }},
+		"a replica commits":    {asReplica, func(p *Positions) { p.receive(7, commit, nil) }},
+		"a replica is synced":  {asReplica, func(p *Positions) { p.dropTxnState(7) }},
+	} {
+		p := new(Positions)
+		for i, want := range []int64{size, 0} {
+			if steps[i](p); p.InDoubtBytes() != want {
+				t.Errorf("%s: %d bytes after step %d", name, p.InDoubtBytes(), i)
+			}
+		}
+	}
+}

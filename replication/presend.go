@@ -303,6 +303,24 @@ func (in *incoming) splitPreSent(group []byte) (start, value []byte) {
 	return start, value
 }
 
+// PreSentNeeds returns how much more memory the pre-sent values need until they are applied. A retained value is
+// outside the keyspace, and is copied into it.
+func (r *Receiver) PreSentNeeds() (bytes int) {
+	if r.in == nil {
+		return 0
+	}
+	r.in.mu.Lock()
+	defer r.in.mu.Unlock()
+	for _, p := range r.in.mu.preSent {
+		if _, retained := p.buf.(retainedBuffer); retained {
+			bytes += 2 * len(p.bytes)
+		} else {
+			bytes += len(p.bytes) - p.n
+		}
+	}
+	return bytes
+}
+
 // ReceivingLong reports whether rest starts a long frame, or a pre-sent value is incomplete.
 func (r *Receiver) ReceivingLong(rest []byte) bool {
 	if r.in == nil {

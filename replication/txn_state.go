@@ -22,6 +22,7 @@ type slotTxnState struct {
 	txn.SlotState // its ResetTerm is unused: txnTable.resetTerm has it
 
 	bytes       int  // size of the effects in SlotState.Tail
+	counted     int  // its part of txnTable.heldKB
 	primary     bool // this node has applied SlotState.Tail as primary, so its entries have no data
 	withholding bool // a transaction has locked the slot, and its effects are withheld
 	changed     bool // at least one effect was withheld
@@ -44,6 +45,7 @@ var txnStatePool = sync.Pool{New: func() any {
 type txnTable struct {
 	busy      [ring.Slots / 64]atomic.Uint64 // bitmap of slots that are locked or in doubt
 	tails     atomic.Int64                   // total size of all SlotState.Tails that this node buffers as a replica
+	heldKB    atomic.Int64                   // also those of which it is the primary; small ones cost no atomic write
 	resetTerm [ring.Slots]uint64             // by slot: term in which it last restarted empty after data loss
 }
 
@@ -195,6 +197,9 @@ func (p *Positions) Busy(slot uint16) bool {
 	return p.txn.busy[slot/64].Load()>>(slot%64)&1 == 1
 }
 
+// InDoubtBytes returns about how many bytes of effects wait for the outcome of a transaction. It takes no lock.
+func (p *Positions) InDoubtBytes() int64 { return p.txn.heldKB.Load() << 10 }
+
 // NoTxnState reports whether the slot has no transaction state, not even an outcome.
 func (p *Positions) NoTxnState(slot uint16) bool { return p.slots[slot].txnState == nil }
 
@@ -235,7 +240,7 @@ func (p *Positions) ensureTxnState(slot uint16) *slotTxnState {
 	return s.txnState
 }
 
-// txnStateChanged updates the busy bitmap, and frees an empty state. Call it after each change.
+// txnStateChanged updates the busy bitmap and the held bytes, and frees an empty state. Call it after each change.
 func (p *Positions) txnStateChanged(slot uint16) {
 	s := &p.slots[slot]
 	t := s.txnState
@@ -246,6 +251,14 @@ func (p *Positions) txnStateChanged(slot uint16) {
 		} else {
 			p.txn.busy[slot/64].And(^bit)
 		}
+	}
+	held := 0
+	if len(t.Tail) > 0 {
+		held = t.bytes >> 10
+	}
+	if held != t.counted {
+		p.txn.heldKB.Add(int64(held - t.counted))
+		t.counted = held
 	}
 	if !t.busy && t.Outcomes.Len() == 0 {
 		s.txnState = nil
@@ -263,7 +276,7 @@ func (p *Positions) dropTxnState(slot uint16) {
 	if !t.primary {
 		p.txn.tails.Add(-int64(t.bytes))
 	}
-	*t = slotTxnState{busy: t.busy}
+	*t = slotTxnState{busy: t.busy, counted: t.counted}
 	p.txnStateChanged(slot)
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"math"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
@@ -33,9 +34,6 @@ type memoryUsage struct {
 // softLimit returns the memory that the keyspace and the reserve leave. The heap may always grow by a quarter, because
 // a limit near its live size makes the GC run continuously. Buffers do not count for that: they are cheap to mark.
 func (u memoryUsage) softLimit() int64 {
-	if u.limit == 0 {
-		return math.MaxInt64
-	}
 	growth := min(u.limit/heapGrowthDivisor, minHeapGrowth)
 	return max(sizing.HeapLimit(u.limit, u.offHeap), u.overhead+u.live+max(min(u.live/4, u.scanned), growth))
 }
@@ -54,38 +52,88 @@ func readMemoryUsage(limit, offHeap int64) memoryUsage {
 	return memoryUsage{limit: limit, offHeap: offHeap, live: value(0), scanned: value(5), overhead: value(1) - value(2) - value(3) - value(4)}
 }
 
+// goMemoryLimit is the state of limitGoMemory.
+type goMemoryLimit struct {
+	offHeap func() int64
+
+	mu        sync.Mutex // guards what follows
+	container int64
+	current   int64
+	stopped   bool
+}
+
+// update sets the runtime's limit, unless it would change little. It returns false once the limit has been removed.
+func (g *goMemoryLimit) update() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.stopped {
+		return false
+	}
+	if want := readMemoryUsage(g.container, g.offHeap()).softLimit(); max(want-g.current, g.current-want) > g.current/32 {
+		g.current = want
+		debug.SetMemoryLimit(want)
+	}
+	return true
+}
+
+func (g *goMemoryLimit) readContainer() {
+	memory := cgroup.Current().Memory
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.container = memory
+}
+
+// follow adapts the limit to the keyspace and the container, until done is closed.
+func (g *goMemoryLimit) follow(done <-chan struct{}) {
+	ticks, ticker := clock.NewTicker(softLimitInterval)
+	defer ticker.Stop()
+	for readAt := time.Now(); ; g.update() {
+		select {
+		case <-done:
+			return
+		case <-ticks:
+		}
+		if time.Since(readAt) >= cgroupInterval {
+			g.readContainer()
+			readAt = time.Now()
+		}
+	}
+}
+
+func (g *goMemoryLimit) remove() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.stopped = true
+	debug.SetMemoryLimit(math.MaxInt64)
+}
+
+// afterCollections calls f after each garbage collection, until it returns false.
+func afterCollections(f func() (again bool)) {
+	runtime.AddCleanup(new(*byte), func(struct{}) {
+		if f() {
+			afterCollections(f)
+		}
+	}, struct{}{})
+}
+
 // limitGoMemory keeps the runtime's soft memory limit up to date until stop is called, unless GOMEMLIMIT is set.
+//
+// The limit rises with the live heap. It must fall as soon as that does, because the ledger gives the memory of freed
+// buffers to others at once, and the runtime would fill it with garbage within milliseconds.
 func limitGoMemory(offHeap func() int64) (stop func()) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
-	limit, readAt := cgroup.Current().Memory, time.Now()
-	current := readMemoryUsage(limit, offHeap()).softLimit()
-	debug.SetMemoryLimit(current)
+	g := &goMemoryLimit{offHeap: offHeap}
+	g.readContainer()
+	g.update()
+	afterCollections(g.update)
 	done := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Go(func() {
-		ticks, ticker := clock.NewTicker(softLimitInterval)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-done:
-				return
-			case <-ticks:
-			}
-			if time.Since(readAt) >= cgroupInterval {
-				limit, readAt = cgroup.Current().Memory, time.Now()
-			}
-			// Setting the limit stops the world, so skip small changes.
-			if want := readMemoryUsage(limit, offHeap()).softLimit(); max(want-current, current-want) > current/32 {
-				current = want
-				debug.SetMemoryLimit(current)
-			}
-		}
-	})
+	wg.Go(func() { g.follow(done) })
 	return func() {
 		close(done)
 		wg.Wait()
-		debug.SetMemoryLimit(math.MaxInt64)
+		g.remove()
 	}
 }

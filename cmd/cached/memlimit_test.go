@@ -2,6 +2,7 @@ package main
 
 import (
 	"math"
+	"runtime"
 	"runtime/debug"
 	"sync/atomic"
 	"testing"
@@ -44,4 +45,23 @@ func TestSoftLimitFollowsKeyspace(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSoftLimitFollowsCollections(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
+	t.Setenv("GOMEMLIMIT", "")
+	synctest.Test(t, func(*testing.T) { // no tick comes while this goroutine runs
+		const size = 64 << 20
+		defer limitGoMemory(func() int64 { return math.MaxInt64 / 2 })()
+		collectUntil := func(done func(limit int64) bool) {
+			for !done(debug.SetMemoryLimit(-1)) {
+				runtime.GC()
+			}
+		}
+		before, buffer := debug.SetMemoryLimit(-1), make([]byte, size)
+		collectUntil(func(limit int64) bool { return limit > max(size, before) })
+		high := debug.SetMemoryLimit(-1)
+		runtime.KeepAlive(buffer)
+		collectUntil(func(limit int64) bool { return limit < high-size/2 })
+	})
 }

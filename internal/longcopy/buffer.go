@@ -93,6 +93,17 @@ func (b *ChunkBuffer) Borrow(prefix, suffix []byte) *Borrowed {
 	return &Borrowed{Parts: append(append([][]byte{prefix}, b.parts...), suffix), Release: b.Discard}
 }
 
+// MoveTo appends the value to dst, which must have the capacity, and discards the buffer. Like [Move], it never has
+// much of the value in memory twice.
+func (b *ChunkBuffer) MoveTo(dst []byte) []byte {
+	for _, part := range b.parts {
+		dst = dst[:len(dst)+len(part)]
+		Move(dst[len(dst)-len(part):], part)
+	}
+	b.Discard()
+	return dst
+}
+
 // Discard returns the blocks to their pools.
 func (b *ChunkBuffer) Discard() {
 	for _, block := range b.blocks {

@@ -39,12 +39,8 @@ func ReplicaBuffer(memory int64) int64 { return max(minBuffer, memory/bufferDivi
 // Marks divide the memory that the keys leave for what passes through a node. Package ledger says what happens at each.
 type Marks struct {
 	Soft, Hard, Limit int64
-	// Spare is what the keys leave while many buffers are in use, and writes displace keys.
+	// Spare is what the keys leave, even while writes displace keys.
 	Spare int64
-	// Whole is all that the keys leave. One large request may take it, because other large clients wait meanwhile.
-	Whole int64
-	// Settled is what Whole will be once eviction and compaction have caught up.
-	Settled int64
 	// LargestValue is the largest value that can be stored, if other keys are evicted for it.
 	LargestValue int64
 	// Overfull means that the keys take the clients' minimum, and that eviction or compaction should end that.
@@ -64,13 +60,25 @@ func Reserve(memory int64) int64 {
 // HeapLimit returns the Go runtime's soft limit, given the memory outside its heap. The runtime fills that limit with
 // garbage, so it ends early enough for the executable and the socket buffers: a tenth of the memory, or the reserve of
 // a container that leaves Allowance.
-func HeapLimit(memory, offHeap int64) int64 { return memory - max(memory/10, Allowance*3/8) - offHeap }
+func HeapLimit(memory, offHeap int64) int64 {
+	if memory == 0 {
+		return math.MaxInt64
+	}
+	return memory - max(memory/10, Allowance*3/8) - offHeap
+}
 
 // leastSpare is what the clients keep when the keys take too much. They may be about to delete some.
 func leastSpare(memory int64) int64 { return min(allowance(memory), Allowance) / 4 }
 
 // Footprint returns how much memory the keys may take with that maxmemory, including fragmentation.
 func Footprint(maxMemory int64) int64 { return maxMemory + maxMemory/fragmentationDivisor }
+
+// FullFootprint returns the footprint that the heap must be ready for, because keys can fill maxmemory faster than the
+// heap gives memory back. A maxmemory that cannot fit must not starve the heap.
+func FullFootprint(memory, maxMemory int64) int64 { return Footprint(min(maxMemory, Advised(memory))) }
+
+// LeastFootprint returns how far eviction may shrink the keys for one large request: by half of maxmemory.
+func LeastFootprint(maxMemory int64) int64 { return Footprint(maxMemory) - maxMemory/2 }
 
 // MaxFootprint returns how much memory the keys may take at any moment, whatever maxmemory says.
 func MaxFootprint(memory int64) int64 {
@@ -85,21 +93,19 @@ func MaxFootprint(memory int64) int64 {
 func MarksFor(memory, maxMemory, keys int64) Marks {
 	if memory == 0 {
 		const none = math.MaxInt64 / 4 // leaves room for sums
-		return Marks{Soft: none, Hard: none, Limit: none, Spare: none, Whole: none, Settled: none, LargestValue: none}
+		return Marks{Soft: none, Hard: none, Limit: none, Spare: none, LargestValue: none}
 	}
 	usable, least := memory-Reserve(memory), leastSpare(memory)
 	hard := func(spare int64) int64 { return spare - min(spare/2, allowance(memory)/3) }
 	// Displacing keys keeps the buffer pools full, and the keys overshoot between two samples.
 	spare := func(keys int64) int64 { return max(usable-keys-min(keys/churnDivisor, maxChurn), least) }
-	whole := func(keys int64) int64 { return max(usable-keys, least) }
-	m := Marks{Spare: spare(keys), Whole: whole(keys), LargestValue: usable}
-	m.Hard, m.Settled = hard(m.Spare), m.Whole
+	m := Marks{Spare: spare(keys), LargestValue: usable}
+	m.Hard = hard(m.Spare)
 	m.Limit = (m.Hard + m.Spare) / 2
 	// Admission assumes a full cache, so that filling it disconnects nobody.
 	m.Soft = hard(spare(max(keys, min(maxMemory, Advised(memory))))) / 3
 	if maxMemory > 0 { // a larger value would evict every key, and a replica could not hold it beside its own
 		m.LargestValue = min(usable, max(usable/2, maxMemory))
-		m.Settled = max(m.Whole, whole(maxMemory))
 		m.Overfull = keys > max(usable-least, Footprint(maxMemory))
 	}
 	return m

@@ -19,11 +19,12 @@ func TestAdvised(t *testing.T) {
 func TestMarks(t *testing.T) {
 	const mb = 1 << 20
 	for memoryMB, want := range map[int64][5]int64{
-		256: {11, 35, 52, 70, 78}, 512: {10, 30, 45, 60, 76}, 1024: {32, 98, 141, 184, 200}, 8192: {412, 1237, 1578, 1920, 1936},
+		256: {11, 35, 52, 70, 126}, 512: {10, 30, 45, 60, 222}, 1024: {32, 98, 141, 184, 504}, 8192: {412, 1237, 1578, 1920, 4480},
 	} {
 		memory := memoryMB * mb
 		m := MarksFor(memory, Advised(memory), Advised(memory))
-		if got := [5]int64{m.Soft / mb, m.Hard / mb, m.Limit / mb, m.Spare / mb, m.Whole / mb}; got != want || m.Overfull {
+		evicted := MarksFor(memory, Advised(memory), LeastFootprint(Advised(memory)))
+		if got := [5]int64{m.Soft / mb, m.Hard / mb, m.Limit / mb, m.Spare / mb, evicted.Spare / mb}; got != want || m.Overfull {
 			t.Errorf("%d MB: %v, want %v", memoryMB, got, want)
 		}
 		if empty := MarksFor(memory, Advised(memory), 0); empty.Soft != m.Soft || empty.Spare != memory-Reserve(memory) {

@@ -194,8 +194,14 @@ func (c *containers) checkMemory(t *testing.T) {
 }
 
 // fill writes values of 8 KB until a node evicts keys. The others are then as full as their share of the slots allows.
-func (c *containers) fill() {
-	c.t.Helper()
+func (c *containers) fill(t *testing.T) {
+	t.Helper()
+	if err := c.tryFill(); err != nil {
+		t.Fatalf("filling the cache: %v", err)
+	}
+}
+
+func (c *containers) tryFill() error {
 	const batch, valueBytes = 2000, 8000
 	var clients []*redis.Client
 	for _, n := range c.Nodes {
@@ -207,7 +213,7 @@ func (c *containers) fill() {
 	evicts := func(cl *redis.Client) bool { return isEvicting(c.ctx, cl) }
 	for written := 0; !slices.ContainsFunc(clients, evicts); written += batch {
 		if written > limit {
-			c.t.Fatalf("the nodes are not full after %d values of %d bytes", written, valueBytes)
+			return fmt.Errorf("the nodes are not full after %d values of %d bytes", written, valueBytes)
 		}
 		pipe := clients[0].Pipeline()
 		for range batch {
@@ -215,9 +221,10 @@ func (c *containers) fill() {
 			pipe.SetRange(c.ctx, fmt.Sprint("fill:", c.filled), valueBytes-1, "f") // cheaper to send than the value
 		}
 		if _, err := pipe.Exec(c.ctx); err != nil {
-			c.t.Fatalf("filling the cache: %v", err)
+			return err
 		}
 	}
+	return nil
 }
 
 func isEvicting(ctx context.Context, node *redis.Client) bool {

@@ -2,8 +2,10 @@ package clustertest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -40,25 +42,93 @@ func largeTransaction(keyFormat string) func(context.Context, *redis.Client, str
 }
 
 var largeRequests = []largeRequest{
-	{"ECHO", 30, func(ctx context.Context, cl *redis.Client, _, data string) error { return cl.Echo(ctx, data).Err() }},
-	{"HSET", 22, func(ctx context.Context, cl *redis.Client, key, data string) error {
+	{"ECHO", 100, func(ctx context.Context, cl *redis.Client, _, data string) error { return cl.Echo(ctx, data).Err() }},
+	{"HSET", 68, func(ctx context.Context, cl *redis.Client, key, data string) error {
 		return cl.HSet(ctx, key, "field", data).Err()
 	}},
-	{"RPUSH", 22, func(ctx context.Context, cl *redis.Client, key, data string) error {
+	{"RPUSH", 68, func(ctx context.Context, cl *redis.Client, key, data string) error {
 		return cl.RPush(ctx, key, inPieces(data)...).Err()
 	}},
-	{"MSET", 16, func(ctx context.Context, cl *redis.Client, key, data string) error {
+	{"MSET", 40, func(ctx context.Context, cl *redis.Client, key, data string) error {
 		return cl.MSet(ctx, key, data[:len(data)/2], key+"2", data[len(data)/2:]).Err()
 	}},
-	{"transaction in one slot", 16, largeTransaction("{%s}%d")},
-	{"transaction across nodes", 16, largeTransaction("%s%d")},
-	{"script", 9, func(ctx context.Context, cl *redis.Client, key, data string) error {
+	{"transaction in one slot", 40, largeTransaction("{%s}%d")},
+	{"transaction across nodes", 40, largeTransaction("%s%d")},
+	{"transaction mostly in one slot", 40, func(ctx context.Context, cl *redis.Client, key, data string) error {
+		tx := cl.TxPipeline()
+		tx.RPush(ctx, key, inPieces(data)...)
+		for i := range 20 {
+			tx.Set(ctx, fmt.Sprint(key, i), "small", 0)
+		}
+		_, err := tx.Exec(ctx)
+		return err
+	}},
+	{"function", 24, func(ctx context.Context, cl *redis.Client, key, data string) error {
+		const library = "#!lua name=large\nredis.register_function('put', function(k, a) return redis.call('SET', k[1], a[1]) end)"
+		if err := cl.FunctionLoadReplace(ctx, library).Err(); err != nil {
+			return err
+		}
+		return cl.FCall(ctx, "put", []string{key}, data).Err()
+	}},
+	{"script", 24, func(ctx context.Context, cl *redis.Client, key, data string) error {
 		return cl.Eval(ctx, "return redis.call('SET', KEYS[1], ARGV[1])", []string{key}, data).Err()
 	}},
-	// It comes last, because it evicts so many keys that the nodes fill unevenly afterwards.
-	{"SET", 33, func(ctx context.Context, cl *redis.Client, key, data string) error {
+	{"SET", 100, func(ctx context.Context, cl *redis.Client, key, data string) error {
 		return cl.Set(ctx, key, data, 0).Err()
 	}},
+}
+
+// TestConcurrentLargeRequests has clients of all nodes send the same shape at once. All must be served in turn.
+func TestConcurrentLargeRequests(t *testing.T) {
+	testenv.SoakOnly(t, "it sends gigabytes")
+	const clients, rounds = 6, 3
+	c := startContainers(t, 3, advisedSize(512), "--threads", "4")
+	c.WaitBalanced()
+	for _, r := range largeRequests {
+		passed := t.Run(r.name, func(t *testing.T) {
+			c.fill(t)
+			data := strings.Repeat("x", r.servedMB<<20/2)
+			var running sync.WaitGroup
+			for i := range clients {
+				cl := patientClient(c.Nodes[i%len(c.Nodes)])
+				running.Go(func() {
+					defer cl.Close()
+					for round := range rounds {
+						if err := r.send(c.ctx, cl, fmt.Sprint(r.name, i, ":", round), data); err != nil {
+							t.Error(err)
+							return
+						}
+					}
+				})
+			}
+			running.Wait()
+			c.checkMemory(t)
+		})
+		if !passed {
+			return
+		}
+	}
+}
+
+func patientClient(n *Node) *redis.Client {
+	return n.Client(func(o *redis.Options) { o.MaxRetries, o.ReadTimeout, o.WriteTimeout = -1, time.Minute, time.Minute })
+}
+
+// largeRead reads a value once other keys have filled the memory that was freed for it.
+func largeRead(c *containers) largeRequest {
+	return largeRequest{"GET", 100, func(ctx context.Context, cl *redis.Client, key, data string) error {
+		if err := cl.Set(ctx, key, data, 0).Err(); err != nil {
+			return err
+		}
+		if err := c.tryFill(); err != nil {
+			return err
+		}
+		value, err := cl.Get(ctx, key).Result()
+		if err == nil && value != data {
+			return errWrongReply
+		}
+		return err
+	}}
 }
 
 // TestLargeRequests sends full nodes ever larger requests, through a key's primary, its replica and a third node. They
@@ -72,31 +142,39 @@ func TestLargeRequests(t *testing.T) {
 			}
 			c := startContainers(t, 3, advisedSize(limitMB))
 			c.WaitBalanced()
-			for _, r := range largeRequests {
-				for _, via := range []*Node{nodeOfKey(t, c.Cluster, r.name), replicaOf(t, c.Cluster, r.name), c.nodeWithout(r.name)} {
-					t.Logf("%s: %d MB were served", r.name, r.largestServed(t, c, via))
-					if c.checkMemory(t); t.Failed() {
-						return
-					}
+			for _, r := range append(largeRequests, largeRead(c)) {
+				if !t.Run(r.name, func(t *testing.T) { r.sendThroughEachNode(t, c) }) {
+					return
 				}
 			}
 		})
 	}
 }
 
-// largestServed raises the size by an eighth until the request is refused.
+func (r largeRequest) sendThroughEachNode(t *testing.T, c *containers) {
+	for _, via := range []*Node{nodeOfKey(t, c.Cluster, r.name), replicaOf(t, c.Cluster, r.name), c.nodeWithout(r.name)} {
+		t.Logf("%d MB were served", r.largestServed(t, c, via))
+		if c.checkMemory(t); t.Failed() {
+			return
+		}
+	}
+}
+
+// largestServed raises the size until the request is refused: up to what it must serve in quarters, and then by
+// eighths.
 func (r largeRequest) largestServed(t *testing.T, c *containers, via *Node) (servedMB int) {
 	t.Helper()
-	cl := via.Client(func(o *redis.Options) { o.MaxRetries, o.ReadTimeout, o.WriteTimeout = -1, time.Minute, time.Minute })
+	cl := patientClient(via)
 	defer cl.Close()
-	for mb := r.servedMB * c.size.limitMB / 512; ; servedMB, mb = mb, mb+mb/8 {
+	least := r.servedMB * c.size.limitMB / 512
+	for mb := least / 4; ; servedMB, mb = mb, max(min(mb+least/4, least), mb+mb/8) {
 		cl.Del(c.ctx, r.name)
-		c.fill()
+		c.fill(t)
 		err := r.send(c.ctx, cl, r.name, strings.Repeat("x", mb<<20))
 		if failIfOutOfMemory(t, c.Nodes); err == nil {
 			continue
 		}
-		if servedMB == 0 {
+		if mb <= least || errors.Is(err, errWrongReply) {
 			t.Errorf("%s of %d MB: %v", r.name, mb, err)
 		}
 		return servedMB

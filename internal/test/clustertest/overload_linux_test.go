@@ -77,7 +77,7 @@ func runOverloadTrials(t *testing.T, nodes int, trials []overloadTrial) {
 			c = startContainers(t, nodes, advisedSize(512), "--threads", "4")
 		}
 		c.WaitHealthy()
-		c.fill()
+		c.fill(t)
 		passed := t.Run(trial.name, func(t *testing.T) {
 			if trial.soakOnly {
 				testenv.SoakOnly(t, "a similar trial runs in `make check`")

@@ -56,7 +56,7 @@ func rehearse(t *testing.T, size containerSize) {
 	apps := &production{f: f}
 	f.c, f.workloads, f.evicting, f.busy = c.Cluster, []workload{apps.workload()}, true, true
 	underLoad := func(inject func()) {
-		c.fill()
+		c.fill(t)
 		f.startLoad()
 		apps.awaitServed()
 		inject()

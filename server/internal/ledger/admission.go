@@ -37,9 +37,7 @@ type Need uint8
 const (
 	// Growing memory adds to a request or pipeline for which the client has called Acquire before.
 	Growing Need = 1 << iota
-	// Stored memory becomes a key, so eviction may make it fit.
-	Stored
-	// Unread memory holds the replies of a pipeline that the client is still sending.
+	// Unread memory holds the replies of a pipeline that the client is still sending. No key is evicted for it.
 	Unread
 )
 
@@ -56,15 +54,6 @@ type claim struct {
 
 // total returns what the holder has once the claim is granted.
 func (c *claim) total() int64 { return c.had + c.bytes }
-
-// spared returns how much of the whole memory a large claim must leave. Unread replies are many buffers, and may stay
-// for long, so they leave the garbage its share, and the other clients theirs.
-func (c *claim) spared(m *marks) int64 {
-	if c.need&Unread == 0 {
-		return 0
-	}
-	return m.Whole - m.Spare + m.Soft/2
-}
 
 // overdraft is the permission to exceed the soft mark.
 type overdraft struct {
@@ -148,38 +137,6 @@ func (h *Holder) Cancel() {
 		l.mu.Unlock()
 		h.loop.publish()
 	}
-}
-
-// Verdict is the answer of [Ledger.Check].
-type Verdict uint8
-
-// The verdicts.
-const (
-	Fits       Verdict = iota
-	FitsLater          // once other buffers have drained, or garbage is collected
-	DoesNotFit         // not beside the keys
-)
-
-// IsSmall reports whether a frame from another node is so small that it always fits: its sender has admitted it.
-func (lp *Loop) IsSmall(n int) bool { return int64(n) <= lp.ledger.marks.Load().Soft/2 }
-
-// Check is for a frame from another node, which cannot wait in the queue without stopping its link.
-func (lp *Loop) Check(n int) Verdict {
-	if lp.IsSmall(n) {
-		return Fits
-	}
-	l := lp.ledger
-	m := l.marks.Load()
-	lp.publish()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch after := l.committed() + int64(n); {
-	case int64(n) > m.Settled:
-		return DoesNotFit
-	case after > m.raised(int64(n), m.Hard) || m.Overfull || !l.garbageLeaves(m.Whole-after):
-		return FitsLater
-	}
-	return Fits
 }
 
 // The remaining methods of this file need l.mu.
@@ -305,7 +262,7 @@ func (c *claim) class(m *marks) class {
 // overdraw reports whether h may exceed the soft mark, and if so gives it an overdraft. It evicts h if that can never
 // be.
 func (l *Ledger) overdraw(h *Holder, m *marks, committed int64, now time.Duration) bool {
-	if h.total()+h.spared(m) > m.Settled && h.need&Stored == 0 {
+	if !m.canEverTake(h.total()) || h.need&Unread != 0 && h.total() > m.largest() {
 		l.evict(h)
 		return false
 	}
@@ -331,12 +288,10 @@ func (l *Ledger) fits(h *Holder, m *marks, after int64) bool {
 	current := l.mu.overdrafts[c].holder
 	oldest := current == nil || h.ticket <= current.ticket // otherwise it must leave the older request its room
 	switch {
+	case c == large && oldest: // it cannot wait for the memory of those that wait for it
+		return l.fitsLarge(m, l.mu.stuck+h.bytes, after)
 	case c == large:
-		ceiling := m.Hard
-		if oldest { // it cannot wait for the memory of those that wait for it
-			ceiling = m.raised(l.mu.stuck+h.bytes, m.Hard)
-		}
-		return after <= min(ceiling, m.Whole-h.spared(m)) && !m.Overfull && l.garbageLeaves(m.Whole-after)
+		return l.fitsLarge(m, 0, after)
 	case c == growing && oldest:
 		return after <= l.lifted(m, m.Hard)
 	}

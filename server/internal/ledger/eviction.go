@@ -10,7 +10,8 @@ import (
 // Admission cannot prevent every excess: messages reach subscribers unasked, the size of a reply is only a guess, and
 // the keys grow. Above the hard mark the node pauses, which lets clients that read at full speed catch up. Only clients
 // that have not done so within a fifth of --hold are disconnected. Above the limit or maxmemory-clients, any client is.
-// Requests alone only reach the limit if the marks have fallen since they were admitted, and may take the whole memory.
+// Requests alone only reach the limit if the marks have fallen since they were admitted. They stay if the keys can
+// shrink.
 //
 // The largest client goes first. One with CLIENT NO-EVICT goes only above the limit, and only if no other is left.
 
@@ -48,9 +49,10 @@ func (l *Ledger) evictExcess(m *marks, now time.Duration) {
 		return
 	}
 	l.free(used-l.lifted(m, m.Hard), func(h *Holder) bool { return h.isSlow(now, m.slowAfter()) })
-	limit := l.lifted(m, m.Limit)
+	// Keys make way for a large request.
+	limit := min(beside(l.largeBytes(), m.Limit), m.reachable)
 	if l.outputBytes() <= m.Soft/2 { // nothing grows unasked, so the admitted requests may finish
-		limit = max(limit, m.Whole)
+		limit = m.reachable
 	}
 	if excess := used - limit; !l.free(excess, unprotected) {
 		l.free(excess, func(*Holder) bool { return true })
@@ -136,10 +138,9 @@ func (l *Ledger) relieve(h, hog *Holder, m *marks) bool {
 	return true
 }
 
-// mayFitLater reports whether a large claim fits once all memory that can drain has. A node in use never drains fully.
+// mayFitLater reports whether a large claim fits once all memory that can drain has.
 func (l *Ledger) mayFitLater(h *Holder, m *marks) bool {
-	const inUseDivisor = 8
-	return l.mu.stuck+h.bytes+h.spared(m)+m.Soft/inUseDivisor <= m.Whole && !m.Overfull
+	return l.mu.stuck+h.bytes <= m.largest() && !m.Overfull
 }
 
 // onlyWaitersHold reports whether nothing is in the way of h but promises or, if its request has begun, the parts of

@@ -5,19 +5,33 @@ import "time"
 // Garbage.
 //
 // The Go runtime collects when its heap grows. Keys are stored outside that heap, so the buffers of a large request
-// could still be resident when keys or the next request need their memory. The ledger therefore treats the fall from
-// its peak as garbage, and has it collected once it takes half of the free memory. Ordinary traffic never does.
+// could still be resident when keys or the next request need their memory. Two rules prevent that:
+//
+//   - For requests, the ledger treats the fall from its peak as garbage, and has it collected once it takes half of
+//     the free memory. Ordinary traffic never does.
+//   - For keys, their growth starts a collection, as that of the heap would, while the heap exceeds its share. This
+//     also finds the garbage that nobody was charged for, such as a replica's.
 //
 // The unexported methods of this file need l.mu.
 
-// collectInterval is the least time between collections that no request waits for.
+// collectInterval is the least time between collections of garbage that is not in the way yet.
 const collectInterval = time.Second
+
+// Heap is the state of the Go runtime.
+type Heap struct {
+	Resident int64  // bytes that it has not returned to the operating system
+	Scanned  int64  // the bytes that cost a collection time
+	Cycles   uint64 // finished collections
+}
 
 type garbage struct {
 	peak        int64 // highest usage since the last collection began
 	uncollected int64 // the garbage that the running collection will free
 	collecting  bool
 	collectedAt time.Duration
+
+	cycles                uint64 // Heap.Cycles when it was last read
+	leastKeys, keysAtRead int64  // the lowest Sample.OffHeap since that has changed, and since it was read
 }
 
 func (l *Ledger) garbageBytes() int64 { return max(0, l.mu.peak-l.used()) + l.mu.uncollected }
@@ -26,9 +40,28 @@ func (l *Ledger) noteGarbage(m *marks, now time.Duration) {
 	used := l.used()
 	l.mu.peak = max(l.mu.peak, used)
 	l.peak.Store(max(l.peak.Load(), used))
-	if l.garbageBytes() > max((m.Spare-used)/2, m.Soft) && now-l.mu.collectedAt >= collectInterval {
+	free := m.Spare - used
+	if now-l.mu.collectedAt >= collectInterval {
+		free /= 2
+	}
+	if l.garbageLeaves(free) && l.keysNeedCollection(m) {
 		l.collect()
 	}
+}
+
+// keysNeedCollection reports whether the keys have grown so much since the last collection that another is due.
+func (l *Ledger) keysNeedCollection(m *marks) bool {
+	const readEvery, leastGrowth, growthDivisor = 4 << 20, 8 << 20, 4
+	g := &l.mu.garbage
+	g.leastKeys, g.keysAtRead = min(g.leastKeys, m.offHeap), min(g.keysAtRead, m.offHeap)
+	if m.offHeap < g.keysAtRead+readEvery {
+		return false
+	}
+	heap := l.opt.Heap()
+	if g.keysAtRead = m.offHeap; heap.Cycles != g.cycles {
+		g.cycles, g.leastKeys = heap.Cycles, m.offHeap
+	}
+	return heap.Resident > m.heapLimit && m.offHeap-g.leastKeys >= max(leastGrowth, heap.Scanned/growthDivisor)
 }
 
 // garbageLeaves reports whether the garbage fits into free bytes. If not, it starts a collection. The reserve has space

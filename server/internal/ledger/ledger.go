@@ -1,12 +1,14 @@
 // Package ledger accounts for the memory that passes through a node: requests, replies, replication streams and the
 // working memory of long commands. It decides who waits for that memory, and who is disconnected. It allocates nothing
-// itself, and never reads the process's resident memory, which shows an allocation only after it has happened.
+// itself, and does not go by the process's resident memory, which shows an allocation only after it has happened.
 //
 // The ledger may use what the keys leave of the container. Package sizing divides that by three marks:
 //
 //	soft    above it, holders of Unit bytes or more wait for their turn; small clients proceed (admission.go)
 //	hard    above it, all clients and links pause, and slow holders are disconnected (eviction.go)
 //	limit   above it, the largest holders are disconnected at once
+//
+// One large request at a time may exceed the marks, and keys are evicted for it if they must be (large.go).
 //
 // Each owner of buffers reports their present size, so that a forgotten release cannot leak. A client is a [Holder].
 // Other components are charged but never wait here, because their progress is what releases the clients' memory.
@@ -39,7 +41,8 @@ const (
 	Requests       Account = iota // clients' input and queued transactions
 	Replies                       // output that clients can read now
 	PendingReplies                // output that waits for earlier replies
-	Forwarding                    // requests and replies between nodes, held requests, and replies behind barriers
+	Forwarded                     // requests that wait for the reply of another node
+	Forwarding                    // other traffic between nodes, held requests, and replies behind barriers
 	Promised                      // granted or expected, but not allocated yet
 
 	Shared      // large messages that several subscribers share; see Ledger.Share
@@ -58,7 +61,13 @@ type Sample struct {
 	MaxMemory  int64 // the limit of the keys; 0 = none
 	MaxClients int64 // maxmemory-clients; 0 = none
 	Keys       int64 // what the keyspace takes now
+	OffHeap    int64 // the part of Keys that the Go runtime does not see
+	Evicts     bool  // the policy is not noeviction
 	Hold       time.Duration
+
+	// Arriving is what the writes that other nodes have admitted will soon take, and Staged the part of Keys that their
+	// values have taken so far. Neither can be refused, and neither stops a client.
+	Arriving, Staged int64
 
 	Replication, Messages, Work, Pinned int64
 }
@@ -67,8 +76,10 @@ type Sample struct {
 type Options struct {
 	Now     func() time.Duration // a monotonic clock, which is never 0
 	Sample  func() Sample        // called on an event loop that holds no lock
+	Heap    func() Heap          // called only when the keys have grown
 	Wake    func()               // makes all event loops retry what the hard mark has paused; never blocks
 	Collect func(done func())    // returns garbage to the operating system in the background, and then calls done
+	Evict   func(bytes int64)    // starts to evict keys until they take that much less; never blocks
 }
 
 // Ledger is the memory ledger of one node. It is safe for concurrent use.
@@ -82,6 +93,8 @@ type Ledger struct {
 	waiting   atomic.Int32 // len(mu.queue)
 	overSince atomic.Int64 // since when the hard mark is exceeded; 0 = it is not
 	overdrawn atomic.Int64 // what the large request may take, with the requests that wait for it
+
+	lags atomic.Bool
 
 	peak, waits, evictions atomic.Int64
 
@@ -97,6 +110,12 @@ type Ledger struct {
 // marks is what the ledger keeps of a Sample.
 type marks struct {
 	sizing.Marks
+	arriving   int64
+	offHeap    int64
+	evicts     bool
+	staging    bool  // values from other nodes are arriving in the keyspace
+	heapLimit  int64 // the heap's share beside a full cache
+	reachable  int64 // what Spare can become through eviction and compaction
 	maxClients int64
 	hold       time.Duration
 }
@@ -108,7 +127,8 @@ const minHold = time.Second
 func New(opt Options) *Ledger {
 	l := &Ledger{opt: opt}
 	l.mu.holders, l.mu.shared = map[*Holder]struct{}{}, map[*byte]int{}
-	l.marks.Store(&marks{Marks: sizing.MarksFor(0, 0, 0), hold: minHold})
+	none := sizing.MarksFor(0, 0, 0)
+	l.marks.Store(&marks{Marks: none, reachable: none.Spare, hold: minHold})
 	return l
 }
 
@@ -116,7 +136,12 @@ func New(opt Options) *Ledger {
 func (l *Ledger) sample() {
 	staged := l.staged.Load() // first, so that the keys include at least these bytes
 	s := l.opt.Sample()
-	m := marks{Marks: sizing.MarksFor(s.Memory, s.MaxMemory, s.Keys-staged), maxClients: s.MaxClients, hold: max(minHold, s.Hold)}
+	keys := s.Keys - staged
+	m := marks{arriving: s.Arriving, offHeap: s.OffHeap, maxClients: s.MaxClients, hold: max(minHold, s.Hold)}
+	m.Marks = sizing.MarksFor(s.Memory, s.MaxMemory, keys)
+	m.reachable = sizing.MarksFor(s.Memory, s.MaxMemory, min(keys, s.leastKeys())).Spare
+	m.evicts, m.staging = s.Evicts, s.Staged > staged
+	m.heapLimit = sizing.HeapLimit(s.Memory, max(s.OffHeap, sizing.FullFootprint(s.Memory, s.MaxMemory)))
 	if s.MaxClients > 0 { // clients wait well before they are disconnected
 		m.Soft = min(m.Soft, max(s.MaxClients/2, 2*Unit))
 	}
@@ -146,16 +171,6 @@ func (l *Ledger) clientBytes() int64 {
 	return l.bytes[Requests].Load() + l.bytes[Replies].Load() + l.bytes[PendingReplies].Load()
 }
 
-// lifted returns a mark, raised for a request or a long command that may exceed it.
-func (l *Ledger) lifted(m *marks, mark int64) int64 {
-	return m.raised(max(l.overdrawn.Load(), l.bytes[Work].Load()), mark)
-}
-
-// raised returns what becomes of a mark while one request takes n bytes. The others keep a third of it.
-func (m *marks) raised(n, mark int64) int64 {
-	return min(max(mark, n+mark/3), max(m.Spare, min(n+m.Soft/2, m.Whole)))
-}
-
 // Tight reports whether the soft mark is exceeded, or clients wait.
 func (l *Ledger) Tight() bool { return l.waiting.Load() > 0 || l.committed() > l.marks.Load().Soft }
 
@@ -165,9 +180,6 @@ func (l *Ledger) Short() bool {
 	m, since := l.marks.Load(), time.Duration(l.overSince.Load())
 	return m.Overfull || since != 0 && l.opt.Now()-since < m.hold
 }
-
-// Takes reports whether n bytes that are charged to nobody fit beside the keys, and those are within their share.
-func (l *Ledger) Takes(n int64) bool { return !l.marks.Load().Overfull && n <= l.Headroom() }
 
 // Share charges a buffer once, however many clients wait for it. Each must call release when it is done.
 func (l *Ledger) Share(b []byte) (release func()) {
@@ -215,6 +227,7 @@ func (l *Ledger) WorkBudget() int64 {
 type Stats struct {
 	sizing.Marks
 	Bytes     [accounts]int64
+	Arriving  int64 // see Sample
 	Peak      int64 // of the allocated bytes
 	Waiting   int   // clients in the queue
 	Waits     int64 // how often a client has had to wait there
@@ -226,7 +239,7 @@ type Stats struct {
 func (l *Ledger) Stats() Stats {
 	s := Stats{
 		Marks: l.marks.Load().Marks, Waiting: int(l.waiting.Load()), Waits: l.waits.Load(), Evictions: l.evictions.Load(),
-		Paused: l.overSince.Load() != 0, Peak: l.peak.Load(),
+		Paused: l.overSince.Load() != 0, Peak: l.peak.Load(), Arriving: l.marks.Load().arriving,
 	}
 	for a := range accounts {
 		s.Bytes[a] = l.bytes[a].Load()
@@ -242,6 +255,7 @@ func (l *Ledger) review() {
 	l.evictExcess(m, now)
 	l.admit(m, now)
 	l.mu.Unlock()
+	l.keepMemoryFree(m)
 
 	if l.used() > l.lifted(m, m.Hard) {
 		l.overSince.CompareAndSwap(0, int64(now))

@@ -7,8 +7,9 @@ import (
 
 const mb = 1 << 20
 
-// fixture is a full node of 512 MB in virtual time. It has 76 MB of spare memory, or 92 MB for one request, a hard
-// mark of 38 MB, a limit of 57 MB, and a soft mark of about 13 MB.
+// fixture is a full node of 512 MB in virtual time. It has 76 MB of spare memory, of which one request may take
+// 70 MB, a hard mark of 38 MB, a limit of 57 MB, and a soft mark of about 13 MB. It evicts no keys unless a test says
+// so.
 type fixture struct {
 	*Ledger
 	t      *testing.T
@@ -17,6 +18,8 @@ type fixture struct {
 	loops  [2]Loop
 	next   int
 	wakes  int
+	heap   Heap
+	evicts int64  // the bytes of keys that the ledger has last asked to evict
 	finish func() // ends the running collection; nil if there is none
 }
 
@@ -25,6 +28,7 @@ func newFixture(t *testing.T) *fixture {
 	f.Ledger = New(Options{
 		Now: func() time.Duration { return f.now }, Sample: func() Sample { return f.state },
 		Wake: func() { f.wakes++ }, Collect: func(done func()) { f.finish = done },
+		Heap: func() Heap { return f.heap }, Evict: func(n int64) { f.evicts = n },
 	})
 	for i := range f.loops {
 		f.AddLoop(&f.loops[i])
@@ -141,7 +145,7 @@ func TestLargeRequestTakesAllSpareMemory(t *testing.T) {
 		t.Fatal("the request was admitted, but counts as an excess")
 	}
 	f.admitted(mb).Release()
-	if tooLarge := f.queued(93 * mb); !tooLarge.Evicted() {
+	if tooLarge := f.queued(71 * mb); !tooLarge.Evicted() {
 		t.Error("a request waits that can never fit")
 	}
 	next := f.queued(70 * mb)
@@ -178,7 +182,7 @@ func TestSteadyTrafficStarvesNoLargeClaim(t *testing.T) {
 		ask(f.client())
 		step(turn)
 	}
-	large := f.queued(80 * mb)
+	large := f.queued(69 * mb)
 	for range 100 {
 		oldest := running[0]
 		running = running[1:]
@@ -224,10 +228,10 @@ func TestPipelineLeavesOthersTheirShare(t *testing.T) {
 func TestDeadlockedRequestGivesWay(t *testing.T) {
 	f := newFixture(t)
 	older, younger := f.admitted(2*mb), f.admitted(4*mb)
-	if !older.Acquire(82*mb, Growing) {
+	if !older.Acquire(62*mb, Growing) {
 		t.Fatalf("%+v", f.Stats())
 	}
-	older.Set(Usage{Requests: 84 * mb, Size: 84 * mb})
+	older.Set(Usage{Requests: 64 * mb, Size: 64 * mb})
 	f.loops[0].Add(Forwarding, mb/2)
 	if f.pass(0); younger.Acquire(12*mb, Growing) || older.Acquire(4*mb-mb/4, Growing) {
 		t.Fatalf("%+v", f.Stats())
@@ -240,8 +244,8 @@ func TestDeadlockedRequestGivesWay(t *testing.T) {
 func TestStalledProtectedClientHoldsNobodyUp(t *testing.T) {
 	f := newFixture(t)
 	stalled := f.client().fill(Usage{SlowSince: f.now, Protected: true}, 20*mb)
-	fits, tooLarge := f.queued(60*mb), f.queued(80*mb)
-	if f.pass(time.Second); !fits.Acquire(60*mb, 0) {
+	fits, tooLarge := f.queued(45*mb), f.queued(60*mb)
+	if f.pass(time.Second); !fits.Acquire(45*mb, 0) {
 		t.Fatalf("a request that fits still waits: %+v", f.Stats())
 	}
 	fits.Release()
@@ -258,7 +262,7 @@ func TestAdmittedRequestOutlastsFallingMarks(t *testing.T) {
 	if f.pass(0); c.Evicted() || !f.Stats().Paused {
 		t.Errorf("%+v", f.Stats())
 	}
-	f.state.Keys += 20 * mb
+	f.state.MaxMemory = f.state.Keys
 	if f.pass(0); !c.Evicted() {
 		t.Errorf("the request stays, although the keys need its memory: %+v", f.Stats())
 	}
@@ -270,23 +274,6 @@ func TestLargeReplyTakesAllSpareMemory(t *testing.T) {
 	c.Set(Usage{Replies: 70 * mb, Size: 70 * mb, SlowSince: f.now})
 	if f.pass(2 * time.Second); c.Evicted() || f.loops[0].Paused() {
 		t.Error("the reply fits, but counts as an excess")
-	}
-}
-
-func TestStoredValueWaitsForEviction(t *testing.T) {
-	f := newFixture(t)
-	c := f.client()
-	if c.Acquire(120*mb, Stored) || c.Evicted() {
-		t.Fatal("the value does not wait")
-	}
-	f.state.Keys -= 100 * mb
-	if f.pass(0); !c.woken || !c.Acquire(120*mb, Stored) {
-		t.Fatal("the value still waits")
-	}
-	f.state.Keys += 110 * mb
-	c.Set(Usage{Requests: 110 * mb, Staged: 110 * mb, Promised: 10 * mb, Size: 110 * mb})
-	if f.pass(0); c.Evicted() {
-		t.Error("the value is counted twice")
 	}
 }
 

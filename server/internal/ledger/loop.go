@@ -131,7 +131,9 @@ func (lp *Loop) Tight() bool { return lp.tight }
 func (lp *Loop) Paused() bool { return lp.paused }
 
 // Waits reports whether anything on the node waits for memory, so that the loop must keep sampling.
-func (lp *Loop) Waits() bool { return lp.paused || lp.tight && lp.ledger.waiting.Load() > 0 }
+func (lp *Loop) Waits() bool {
+	return lp.paused || lp.tight && (lp.ledger.waiting.Load() > 0 || lp.ledger.Lags())
+}
 
 // Draining reports whether memory will be freed while the links pause: clients have much to read, or long commands run.
 func (lp *Loop) Draining() bool {

@@ -60,7 +60,7 @@ func TestUploadsFinish(t *testing.T) {
 				f.pass(0)
 				f.endCollection()
 			}
-			if s := f.Stats(); f.committed() > s.Whole+2*publishBytes || s.Evictions > 0 || f.now > end {
+			if s := f.Stats(); f.committed() > s.Spare+2*publishBytes || s.Evictions > 0 || f.now > end {
 				t.Fatalf("seed %d: %d clients are left: %+v", seed, len(uploads), s)
 			}
 		}

@@ -3,6 +3,7 @@ package node
 import (
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/cgroup"
@@ -11,22 +12,41 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 func (s *Server) newLedger() *ledger.Ledger {
-	return ledger.New(ledger.Options{Now: func() time.Duration { return max(1, clock.Mono()) }, Sample: s.sampleMemory, Wake: s.ownership.WakeAll, Collect: s.collectGarbage})
+	return ledger.New(ledger.Options{
+		Now:    func() time.Duration { return max(1, clock.Mono()) },
+		Sample: s.sampleMemory, Heap: readHeap, Wake: s.ownership.WakeAll, Collect: s.collectGarbage, Evict: s.memory.ShrinkBy,
+	})
 }
 
 // sampleMemory measures the components that the event loops do not charge.
 func (s *Server) sampleMemory() ledger.Sample {
 	set, ks := s.settings.Load(), s.opt.Keyspace
 	work, _ := s.executor.WorkBudget.Usage()
+	policy, _ := ks.Eviction()
 	return ledger.Sample{
 		Memory: set.Memory, MaxMemory: set.MaxMemory, MaxClients: set.MaxMemoryClients, Hold: set.Hold,
+		Evicts: policy != store.NoEviction, OffHeap: ks.Footprint(),
 		Keys:        max(ks.Footprint(), ks.ApproxKeyBytes()) + ks.Overhead().Total(),
 		Replication: s.replicator.BufferedBytes(), Messages: s.broker.BufferedBytes(),
 		Work: work + s.executor.Scripts.RunningBytes(), Pinned: ks.OrphanedBytes(),
+		Arriving: s.replicator.ArrivingBytes() + s.driver.ArrivingBytes(), Staged: ks.StagedBytes(),
 	}
+}
+
+func readHeap() ledger.Heap {
+	samples := [...]metrics.Sample{
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/gc/scan/heap:bytes"},
+		{Name: "/gc/cycles/total:gc-cycles"},
+	}
+	metrics.Read(samples[:])
+	value := func(i int) uint64 { return samples[i].Value.Uint64() }
+	return ledger.Heap{Resident: int64(value(0) - value(1)), Scanned: int64(value(2)), Cycles: value(3)}
 }
 
 // collectGarbage implements ledger.Options.Collect.
@@ -48,7 +68,8 @@ func (n *node) ReplyMemory() *command.ReplyMemory { return &n.replies }
 // settleMemory charges what a batch has left in the loop's buffers, after its writes.
 func (l *loop) settleMemory() {
 	l.sessions.Settle()
-	l.memory.Set(&l.forwarding, ledger.Forwarding, l.proxy.Bytes()+l.router.HeldBytes()+l.executor.BarrierBytes())
+	l.memory.Set(&l.forwarded, ledger.Forwarded, l.proxy.Bytes())
+	l.memory.Set(&l.forwarding, ledger.Forwarding, l.router.HeldBytes()+l.executor.BarrierBytes())
 	l.memory.EndBatch()
 	l.proxy.ResumeLinks(false)
 	l.sessions.ScheduleWakeup()
@@ -60,8 +81,8 @@ func (s *Server) bufferStats(paced int64) stats.Buffers {
 	n := &l.Bytes
 	b := stats.Buffers{
 		Bytes: [...]int64{
-			n[ledger.Requests], n[ledger.Replies] + n[ledger.PendingReplies], n[ledger.Forwarding], n[ledger.Replication],
-			n[ledger.Messages] + n[ledger.Shared], n[ledger.Work], n[ledger.Pinned], n[ledger.Promised],
+			n[ledger.Requests], n[ledger.Replies] + n[ledger.PendingReplies], n[ledger.Forwarded] + n[ledger.Forwarding],
+			n[ledger.Replication], n[ledger.Messages] + n[ledger.Shared], n[ledger.Work], n[ledger.Pinned], n[ledger.Promised],
 		},
 		Peak: l.Peak, Waiting: l.Waiting + int(paced), Waits: uint64(l.Waits),
 	}

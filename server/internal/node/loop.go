@@ -28,7 +28,8 @@ type loop struct {
 	req request.Loop
 
 	memory     ledger.Loop
-	forwarding ledger.Charge // of the links, held requests and barriers
+	forwarded  ledger.Charge // of the links
+	forwarding ledger.Charge // of held requests and barriers
 
 	stats      stats.Counters
 	replicator replicator.Loop
@@ -182,6 +183,7 @@ func (l *loop) tick() {
 	l.proxy.UpdateStats()
 	l.srv.tracking.DropIdleMarks(now, l.view.Map)
 	l.replicator.Tick()
+	l.txns.Tick()
 	l.req.Wake = l.view.RecheckPending(true) || l.req.Wake
 	if !l.view.Leased && l.view.LeaseLostAt > 0 && now > l.view.LeaseLostAt+l.view.Settings.Hold {
 		l.executor.RedirectBlocked(true)

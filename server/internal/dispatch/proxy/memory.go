@@ -6,7 +6,8 @@ import "github.com/ringcache/ringcache/server/internal/netloop"
 //
 // A link's unanswered requests are limited to its share of the ledger. The size of their replies is unknown, and peers
 // send them at full speed. So above the ledger's hard mark a link stops reading, and TCP slows the peer. A paused link
-// still reads once per tick: its replies may be what releases the memory, and the peer must not seem to be silent.
+// still reads once per tick: its replies may be what releases the memory, and the peer must not seem to be silent. A
+// link also pauses in a large reply while keys are evicted for it.
 
 // maxInflightBytes limits a link's unanswered bytes per SizeClass where memory is ample. More would only add latency.
 const maxInflightBytes = 64 << 20
@@ -36,6 +37,9 @@ func (px *Proxy) Bytes() int {
 // much to read, because the replies of the other links wait for its own.
 func (l *Link) mustPause() bool {
 	mem := l.proxy.req.Memory
+	if l.pieces.HasPartial() && mem.Ledger().Lags() {
+		return true
+	}
 	if !mem.Paused() {
 		return false
 	}

@@ -82,6 +82,9 @@ func (l *Link) queue(id uint32, head []byte) {
 			l.heads = map[uint32][]byte{}
 		}
 		l.heads[id] = head
+		if c, ok := f.sink.Requester(f.tag).Sink.(localClient); ok {
+			c.ForwardedLarge()
+		}
 	}
 	l.lanes.Add(f.sink.Requester(f.tag).Sink, id, head, body...)
 	if l.c != nil {

@@ -14,6 +14,8 @@ type localClient interface {
 	AnsweredWrites() (w AnsweredWrites, first uint32)
 	// IsLast reports whether tag is the client's latest request.
 	IsLast(tag uint32) bool
+	// ForwardedLarge says that a link has taken a large request, and is charged for it.
+	ForwardedLarge()
 }
 
 // markOvertaken marks a read among ids as unretryable if its client's later write to the same slot is already answered,

@@ -115,6 +115,9 @@ type longReply struct {
 	h      bus.Header
 	buf    *longcopy.ChunkBuffer // nil if the reply is discarded
 	charge ledger.Charge
+
+	displaces bool          // it exceeds the spare memory, so keys are evicted for it
+	promised  ledger.Charge // the rest of such a reply
 }
 
 // collect begins a longReply, if the frame is a plain reply.
@@ -123,7 +126,8 @@ func (l *Link) collect(h bus.Header, begun []byte) bus.Sink {
 		return nil
 	}
 	r := &longReply{link: l, h: h}
-	if l.proxy.req.Memory.Check(int(h.Bytes)) != ledger.DoesNotFit {
+	fits, displaces := l.proxy.req.Memory.TakesReply(int(h.Bytes))
+	if r.displaces = displaces; fits {
 		r.buf = longcopy.NewChunkBuffer(int(h.Bytes))
 		r.buf.Add(begun)
 	}
@@ -164,14 +168,22 @@ func (r *longReply) Add(p []byte, last bool) error {
 // keepsFitting reports whether the rest of the reply to a read still fits, now that other replies arrive too.
 func (r *longReply) keepsFitting() bool {
 	const leastChecked = 4 << 20
-	if r.h.Bytes <= leastChecked || !r.link.proxy.req.Memory.Exhausted(int(r.h.Bytes)-r.buf.Received()) {
+	if r.displaces || r.h.Bytes <= leastChecked || !r.link.proxy.req.Memory.Exhausted(int(r.h.Bytes)-r.buf.Received()) {
 		return true
 	}
 	f, err := r.link.callOf(&r.h)
 	return err != nil || !f.readOnly
 }
 
-func (r *longReply) setCharge(n int) { r.link.proxy.req.Memory.Set(&r.charge, ledger.Forwarding, n) }
+// setCharge charges the n bytes that have arrived. 0 ends the charges.
+func (r *longReply) setCharge(n int) {
+	mem, rest := r.link.proxy.req.Memory, 0
+	if r.displaces && n > 0 {
+		rest = int(r.h.Bytes) - n
+	}
+	mem.Set(&r.charge, ledger.Forwarding, n)
+	mem.Set(&r.promised, ledger.Promised, rest)
+}
 
 func (r *longReply) Drop() {
 	if r.setCharge(0); r.buf != nil {

@@ -45,10 +45,15 @@ func (s *Session) expectedBytes() int {
 		replies++
 	}
 	n := replies*s.expectedReply() - s.out.bytes
-	if n < ledger.Unit || s.row != nil && s.row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 {
+	if n < ledger.Unit || s.mayWaitForEver() {
 		return 0
 	}
 	return n
+}
+
+// mayWaitForEver reports whether the last command is a blocking one.
+func (s *Session) mayWaitForEver() bool {
+	return s.row != nil && s.row.Flags&(command.Blocking|command.WaitsForReplicas) != 0
 }
 
 // presumedList is the size in bytes presumed for a list of all keys, if the soft mark is that high.
@@ -63,7 +68,7 @@ func (s *Session) expectedReply() int {
 }
 
 func (s *Session) chargeSteps() int32 {
-	return int32((s.bufferedBytes() + s.expectedBytes() + s.mem.input) / chargeStep)
+	return int32((s.bufferedBytes() + s.expectedBytes() + s.mem.input + s.mem.copies) / chargeStep)
 }
 
 // charge reports the session's buffers to the ledger.
@@ -77,7 +82,11 @@ func (s *Session) charge() {
 		Requests: s.requestBytes(), Replies: s.c.OutputMemory(), PendingReplies: s.out.bytes + s.pushes.bytes - s.out.shared,
 		Size: max(s.bufferedBytes(), m.input), Protected: s.flags&(flagNoEvict|flagInProcess) != 0,
 	}
-	u.Promised = s.expectedBytes() + max(0, m.input-u.Requests) + max(0, s.flow.raisedLimit-s.c.Backlog())
+	granted := max(0, m.input-u.Requests)
+	if m.input == 0 {
+		granted = m.copies
+	}
+	u.Promised = s.expectedBytes() + granted + max(0, s.flow.raisedLimit-s.c.Backlog())
 	u.Staged = s.long.staged
 	if _, arrives := s.long.value.(*executor.PreSend); arrives {
 		u.Staged += s.long.value.Received()

@@ -18,7 +18,8 @@ const (
 	plain         shape = iota // a read, or a write of few arguments to one key
 	manyElements               // a write of many arguments to one key
 	comesBack                  // a write that this node forwards, and then receives as a replica
-	transactional              // a transaction, or a write to several keys
+	split                      // a write that is split into a part for each primary
+	transactional              // a transaction, or another write to several keys
 	scripted
 )
 
@@ -32,6 +33,8 @@ func (mgr *Manager) shapeOf(args [][]byte, count int) shape {
 	case row == nil:
 	case row.RunsScript():
 		return scripted
+	case row.Has(command.Write) && row.Split == command.SplitPairs:
+		return split
 	case row.IsTransaction(), row.Has(command.Write) && !row.OneKey():
 		return transactional
 	case row.Has(command.Write) && count > manyArgs:
@@ -43,11 +46,15 @@ func (mgr *Manager) shapeOf(args [][]byte, count int) shape {
 // copies returns how many times its size a request needs.
 func (mgr *Manager) copies(sh shape, size int) int {
 	const leastCounted = 1 << 20 // the reserve covers the further copies of a smaller request
-	switch view := mgr.view; {
+	view := mgr.view
+	alone := len(view.Map.Nodes) <= 1 && view.RepliesAtOnce() // no other node or journal gets anything
+	switch {
 	case size < leastCounted:
 	case sh == scripted:
-		return 7
-	case sh == transactional && (len(view.Map.Nodes) > 1 || !view.RepliesAtOnce()):
+		return 6
+	case sh == transactional && !alone:
+		return 5
+	case sh == split && !alone:
 		return 4
 	case sh == comesBack, sh == manyElements && !view.RepliesAtOnce(): // replicas or a journal get its effect
 		return 3

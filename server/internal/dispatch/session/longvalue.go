@@ -35,7 +35,7 @@ type longInput struct {
 	value longValue // the large value being received, or nil
 
 	staged    int  // size of the value whose write is unanswered; it stays charged, as a parked command does
-	assembled bool // the running command has a buffer of its own, which parking it need not copy
+	assembled bool // the running command has a buffer of its own, which nobody need copy
 }
 
 // receive diverts a large value from the reader, if one has begun to arrive.
@@ -153,7 +153,7 @@ func (in *longInput) start(long longValue, row *command.Row, args [][]byte, raw 
 		}
 		r.Tag = s.ReserveReply()
 		s.out.writes(r.Tag, slot)
-		k.SendLong(&r, slot, long.request(args))
+		k.SendLong(&r, slot, long.Borrow(long.frame(args)))
 	}
 	return true
 }
@@ -182,20 +182,25 @@ type forwardedValue struct {
 	at int // index of the value in the arguments
 }
 
-func (v *forwardedValue) Assemble(args [][]byte) []byte { return v.request(args).AppendTo(nil) }
+// Assemble moves the value, because the ledger has granted no memory for a copy.
+func (v *forwardedValue) Assemble(args [][]byte) []byte {
+	before, behind := v.frame(args)
+	raw := longcopy.Alloc(len(before) + v.Received() + len(behind))
+	return append(v.MoveTo(append(raw, before...)), behind...)
+}
 
-// request returns the encoded request without copying the value.
-func (v *forwardedValue) request(args [][]byte) *longcopy.Borrowed {
-	before, behind := resp.Writer{}, resp.Writer{B: []byte("\r\n")}
-	before.Array(len(args))
+// frame returns the encoded request before and behind the value.
+func (v *forwardedValue) frame(args [][]byte) (before, behind []byte) {
+	head, tail := resp.Writer{}, resp.Writer{B: []byte("\r\n")}
+	head.Array(len(args))
 	for _, arg := range args[:v.at] {
-		before.Bulk(arg)
+		head.Bulk(arg)
 	}
-	before.BulkHead(v.Received())
+	head.BulkHead(v.Received())
 	for _, arg := range args[v.at+1:] {
-		behind.Bulk(arg)
+		tail.Bulk(arg)
 	}
-	return v.Borrow(before.B, behind.B)
+	return head.B, tail.B
 }
 
 // CompleteZeroCopy implements request.ZeroCopySink. It places the bytes, and then completes an empty reply.

@@ -32,6 +32,7 @@ type clientMemory struct {
 	isValue     bool // the large argument that is arriving needs no copy
 	unsettled   bool // in Manager.unsettled
 	input       int  // bytes granted for the request or transaction that is arriving
+	copies      int  // the part of a large grant that is for running the request; it lasts until the reply
 
 	slowSince  time.Duration // see ledger.Usage
 	slowUntil  int64         // the output offset that ends slowSince
@@ -136,6 +137,9 @@ func (s *Session) hasMemory(raw []byte) bool {
 // admitInput asks the ledger before the session reads more of a large request or transaction, and otherwise stops it.
 func (s *Session) admitInput() {
 	m := &s.mem
+	if m.copies > 0 && m.input == 0 {
+		s.keepCopiesUntilReply()
+	}
 	if m.input == 0 && s.rd.Buffered()+s.rd.Lacks()+s.txn.multi.bytes() < ledger.Unit && len(s.rd.Begun()) < ledger.Unit/argBytes {
 		m.awaitsInput = false
 		return
@@ -148,41 +152,65 @@ func (s *Session) admitInput() {
 		s.closeForMemory()
 		return
 	}
-	total, need := s.inputNeeds()
+	size, factor := s.inputNeeds()
+	total := size * factor
 	if total <= m.input {
 		m.input = total
 		return
 	}
+	var need ledger.Need
 	if m.input > 0 || s.flow.raisedLimit > 0 {
-		need |= ledger.Growing
+		need = ledger.Growing
 	}
 	if s.acquire(max(1, total-max(m.input, s.requestBytes())), need) {
-		m.input = total
+		if m.input = total; total > s.mgr.req.Memory.Soft() {
+			m.copies = total - size
+		}
 		return
 	}
 	m.awaitsInput = true
 	s.c.Pause()
 }
 
-// inputNeeds returns the memory that the input will take once its present argument is complete, or 0 if that is little.
-func (s *Session) inputNeeds() (total int, _ ledger.Need) {
-	total = s.rd.Buffered() + s.rd.Lacks() + len(s.rd.Begun())*argBytes + s.txn.multi.bytes()
-	if total < ledger.Unit {
-		return 0, 0
+// keepCopiesUntilReply follows the arrival of a large request. A transaction or a long command copies it only later, so
+// the next request must not be granted that memory yet. A blocking command may wait for ever, and copies nothing more.
+func (s *Session) keepCopiesUntilReply() {
+	switch {
+	case s.parked.Why != wait.None:
+	case s.out.empty(), s.mayWaitForEver():
+		s.mem.copies = 0
+	default:
+		s.Serialize()
+	}
+}
+
+// ForwardedLarge ends the claim for copies, which the primary makes. Two nodes would otherwise wait for each other.
+func (s *Session) ForwardedLarge() {
+	if s.mem.copies > 0 && s.mem.input == 0 {
+		s.mem.copies = 0
+		s.charge()
+	}
+}
+
+// inputNeeds returns the size that the input will have once its present argument is complete, or 0 if that is little,
+// and how many times that it needs.
+func (s *Session) inputNeeds() (size, factor int) {
+	size = s.rd.Buffered() + s.rd.Lacks() + len(s.rd.Begun())*argBytes + s.txn.multi.bytes()
+	if size < ledger.Unit {
+		return 0, 1
 	}
 	row, slot := s.mgr.longWrite(&s.rd)
 	switch view := s.mgr.view; {
 	case row == nil && s.mem.isValue: // little of it is missing
-		return total, 0
+		return size, 1
 	case row == nil || s.txn.inMulti():
 	case view.Local(slot):
 		s.mem.isValue = true
-		s.mgr.router.WaitsForCapacity(row, total, slot) // starts to evict keys for it
-		return total, ledger.Stored
+		return size, 1
 	case view.Map.Slots[slot].ReplicaAt(view.Self) < 0: // otherwise it comes back
-		return total, 0
+		return size, 1
 	}
-	return total * s.mgr.copies(s.arriving(), total), 0
+	return size, s.mgr.copies(s.arriving(), size)
 }
 
 // arriving returns the shape of the request or transaction that is arriving.
@@ -214,7 +242,7 @@ func (s *Session) closeForMemory() {
 	s.mgr.counters.Count[stats.EvictedClients]++
 	s.logLimited(&s.mgr.shared.logMemory, slog.LevelWarn, "closing a client: its buffers do not fit into the node's free memory",
 		slog.Int("bytes", s.bufferedBytes()), slog.Int("unread_bytes", s.c.Backlog()), slog.Int("announced_bytes", s.rd.Coming()))
-	s.mem.awaitsInput, s.mem.input = false, 0
+	s.mem.awaitsInput, s.mem.input, s.mem.copies = false, 0, 0
 	if s.running || s.blocked() || !s.out.empty() || s.c.Backlog() > 0 || s.subs.subscribed() {
 		s.closing = true
 		s.c.Close(errNoMemory)

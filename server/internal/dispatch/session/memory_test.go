@@ -74,7 +74,7 @@ func wantSettled(t *testing.T, nd *nodetest.Node) {
 				return false
 			}
 		}
-		return got.Waiting == 0 && !got.Paused
+		return got.Waiting == 0 && !got.Paused && got.Arriving == 0
 	})
 }
 

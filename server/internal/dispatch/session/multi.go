@@ -81,7 +81,7 @@ func (mgr *Manager) newMulti() (m *multi) {
 func (tx *multiState) endMulti() {
 	if tx.multi != nil {
 		tx.s.mgr.recycle(tx.multi)
-		tx.multi = nil
+		tx.multi, tx.s.mem.input = nil, 0
 	}
 }
 

@@ -65,7 +65,7 @@ const unpooled = 2 * bufpool.MaxSize
 // give reports whether the caller may keep raw, the running command, for ever. It must then not change it.
 func (s *Session) give(raw []byte) bool {
 	parked := len(raw) >= unpooled && len(raw) == len(s.parked.raw) && &raw[0] == &s.parked.raw[0]
-	return parked || s.rd.Give(raw)
+	return parked || s.long.assembled || s.rd.Give(raw)
 }
 
 // park saves a command for a retry. The session runs nothing else meanwhile.
@@ -73,7 +73,7 @@ func (pc *parkedCommand) park(raw []byte, d delay) {
 	s := pc.s
 	switch {
 	case pc.Why != wait.None:
-	case len(raw) >= unpooled && (s.long.assembled || s.rd.Give(raw)):
+	case len(raw) >= unpooled && s.give(raw):
 		pc.raw = raw
 	default:
 		pc.raw = s.mgr.req.Buffers.Append(nil, raw)

@@ -201,6 +201,9 @@ func (pr *Peer) run(h *bus.Header, payload []byte, d *executor.Decoded, long *ex
 		}
 		return fmt.Errorf("%w: %q cannot be forwarded", bus.ErrFrame, row.FullName())
 	}
+	if pr.ownsPayload && row != nil && !row.Has(command.Blocking) {
+		pr.keepClaim(h.ID)
+	}
 	oneKey := row != nil && row.OneKey() && row.Route == command.ByKey
 	if oneKey && long == nil && row.ArityOK(len(args)) {
 		if slot := mgr.exec.SlotOf(args[row.FirstKey]); mgr.view.Local(slot) && !mgr.router.HeldBefore(slot, h.Hops) &&
@@ -282,6 +285,7 @@ func (pr *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.He
 		pr.sendLookups()
 		return true
 	}
+	pr.endClaim(h.ID)
 	binary.LittleEndian.PutUint32(c.Out.B[start:], uint32(len(c.Out.B)-start-bus.HeaderSize))
 	pr.c.Out = c.Out.B
 	if len(pr.lookups.unsent) > 0 { // the client lookup must precede the reply
@@ -299,7 +303,7 @@ func (pr *Peer) inPieces(size int) bool {
 
 // Complete implements request.ReplySink.
 func (pr *Peer) Complete(id uint32, reply []byte) {
-	switch {
+	switch pr.endClaim(id); {
 	case pr.closed:
 	case len(reply) > request.MaxFrame(pr.mgr.view.Settings):
 		request.Fail(pr, id, request.ErrReplyTooLarge)
@@ -313,6 +317,7 @@ func (pr *Peer) Complete(id uint32, reply []byte) {
 
 // CompleteZeroCopy implements request.ZeroCopySink.
 func (pr *Peer) CompleteZeroCopy(id uint32, reply *longcopy.Borrowed) {
+	pr.endClaim(id)
 	switch size := reply.Len(); {
 	case pr.closed || size > request.MaxFrame(pr.mgr.view.Settings):
 		reply.Release()

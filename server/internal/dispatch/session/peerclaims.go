@@ -29,6 +29,7 @@ type peerClaims struct {
 type frameClaim struct {
 	admitted bool
 	large    bool          // the ledger had to decide
+	runs     bool          // it has arrived, and its copies stay promised until its reply
 	buffered int           // its size, unless it streams into the keyspace
 	copied   int           // what running it takes besides
 	deadline time.Duration // monotonic: when it is refused; 0 unless it has had to wait
@@ -39,6 +40,8 @@ func (pr *Peer) charge() {
 	allocated, promised := 0, 0
 	for id, c := range pr.claims.frames {
 		switch missing := pr.pieces.Missing(id); {
+		case c.runs && !pr.closed:
+			promised += c.copied
 		case missing == 0:
 			delete(pr.claims.frames, id)
 		case c.admitted:
@@ -85,6 +88,21 @@ func (pr *Peer) claim(id uint32, c frameClaim, mayRefuse bool) (_ bus.Sink, ok b
 	return nil, false
 }
 
+// keepClaim makes the claim of a large request, if it has one, last until endClaim.
+func (pr *Peer) keepClaim(id uint32) {
+	if c, ok := pr.claims.frames[id]; ok && c.large && c.copied > 0 {
+		c.runs = true
+		pr.claims.frames[id] = c
+	}
+}
+
+// endClaim follows a reply.
+func (pr *Peer) endClaim(id uint32) {
+	if len(pr.claims.frames) > 0 && pr.claims.frames[id].runs {
+		delete(pr.claims.frames, id)
+	}
+}
+
 // isPaced reports whether the hard mark stops the link. It never stops a request that has been admitted, whose memory
 // is released only once the rest of it has arrived.
 func (pr *Peer) isPaced() bool {
@@ -92,7 +110,7 @@ func (pr *Peer) isPaced() bool {
 		return false
 	}
 	for _, c := range pr.claims.frames {
-		if c.admitted && c.large {
+		if c.admitted && c.large && !c.runs {
 			return false
 		}
 	}

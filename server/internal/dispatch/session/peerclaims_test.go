@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -45,7 +46,7 @@ func TestForwardedRequestMustFit(t *testing.T) {
 		size    int
 		reply   string
 	}{
-		{"SET", int(marks.Whole) + mb, "-OOM"},
+		{"SET", int(marks.Spare) + mb, "-OOM"},
 		{"RPUSH", 14 * mb, "-OOM"},
 		{"SET", 14 * mb, "+OK"},
 	} {
@@ -189,4 +190,89 @@ func TestForwardedReplyMustFit(t *testing.T) {
 	c.Want("GET "+key, "-"+request.ErrNoMemoryForReply+"|")
 	c.Want("STRLEN "+key, ":30000000|")
 	wantSettled(t, nodes[0])
+}
+
+// startFullCache returns a node in a container of 64 MB, whose 16 MB of keys leave one request about 26 MB.
+func startFullCache(t *testing.T) (full, other *nodetest.Node) {
+	t.Helper()
+	nodes, tag := nodetest.Start(t, 2, 1), nodetest.KeyOn(0, 2, "k")
+	nodes[0].EvictAnyKey()
+	c := nodes[0].Client(t)
+	for i := range 16 {
+		c.Do(fmt.Sprintf("SETRANGE {%s}%d %d x", tag, i, mb-4096))
+	}
+	resize(t, nodes[0], func(s *settings.Set) { s.Memory, s.MaxMemory = 2*container, 16*mb })
+	return nodes[0], nodes[1]
+}
+
+func TestKeysAreEvictedForBuffers(t *testing.T) {
+	const size = 29 * mb
+	remote := nodetest.KeyOn(1, 2, "k")
+	for name, run := range map[string]func(t *testing.T, full, other *nodetest.Node){
+		"request": func(t *testing.T, full, _ *nodetest.Node) {
+			c := full.Client(t)
+			c.Send(nodetest.Encode("EXISTS", "{"+remote+"}"+strings.Repeat("x", size/2)))
+			c.WantReply(":0|")
+		},
+		"forwarded request": func(t *testing.T, full, other *nodetest.Node) {
+			peer := other.DialPeer(t, full)
+			frame := frameOf("EXISTS", "{"+nodetest.KeyOn(0, 2, "k")+"}"+strings.Repeat("x", size/2))
+			nodetest.WaitFor(t, "the request to fit", func() bool { // a node sends it again, too
+				sendChunks(t, peer, frame)
+				_, reply := peer.ReadReply()
+				return strings.HasPrefix(reply, ":0")
+			})
+		},
+		"forwarded reply": func(t *testing.T, full, _ *nodetest.Node) {
+			c := full.Client(t)
+			c.Do(fmt.Sprintf("SETRANGE %s %d x", remote, size-1))
+			if got := c.Do("GET " + remote); len(got) < size {
+				t.Errorf("got %.80q", got)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			full, other := startFullCache(t)
+			before := full.Keyspace.MemoryUsed()
+			run(t, full, other)
+			nodetest.WaitFor(t, "eviction", func() bool { return full.Keyspace.MemoryUsed() < before })
+			wantSettled(t, full)
+		})
+	}
+}
+
+// TestCopiesStayPromisedUntilReply has a large request wait for a locked slot. Only the node that will run it keeps the
+// memory for that.
+func TestCopiesStayPromisedUntilReply(t *testing.T) {
+	const size = 6 * mb
+	for entry, name := range []string{"forwarded", "local"} {
+		t.Run(name, func(t *testing.T) {
+			nodes, key := startSmall(t, 2, 1), nodetest.KeyOn(1, 2, "k")
+			nodetest.SetSlotLocked(nodes[1], key, true)
+			c := nodes[entry].Client(t)
+			c.Send(nodetest.Encode("RPUSH", key, strings.Repeat("x", size)))
+			nodetest.WaitForHeld(t, nodes[1], 1, 0)
+			for i, nd := range nodes {
+				nodetest.OnLoop(t, nd.Loops[0], func() {})
+				if got := nd.Ledger.Stats().Bytes[ledger.Promised]; got >= size != (i == 1) {
+					t.Errorf("node %d has promised %d bytes", i, got)
+				}
+			}
+			nodetest.SetSlotLocked(nodes[1], key, false)
+			c.WantReply(":1|")
+			wantSettled(t, nodes[0])
+			wantSettled(t, nodes[1])
+		})
+	}
+}
+
+func TestTransactionAcrossNodesSettles(t *testing.T) {
+	nodes, value := startSmall(t, 2, 1), strings.Repeat("x", mb)
+	var p nodetest.Pipeline
+	for range 2 {
+		p.AddMulti("*2|+OK|+OK|", []string{"SET", nodetest.KeyOn(0, 2, "k"), value}, []string{"SET", nodetest.KeyOn(1, 2, "k"), value})
+	}
+	p.Check(t, nodes[0].Client(t), "two large transactions")
+	wantSettled(t, nodes[0])
+	wantSettled(t, nodes[1])
 }

@@ -215,10 +215,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	if err := reserveAddressSpace(log, keyspace); err != nil {
 		return errors.Join(err, dir.Close())
 	}
-	// Keys can fill maxmemory faster than the heap gives memory back. A maxmemory that cannot fit must not starve it.
-	advised := sizing.Advised(cgroup.Current().Memory)
+	memory := cgroup.Current().Memory
 	defer o.OnKeyspace(func() int64 { // the overhead is on the heap, and takes its part of maxmemory from the keys
-		return max(keyspace.Footprint(), sizing.Footprint(min(int64(settings.Load().MaxMemory), advised))-keyspace.Overhead().Total())
+		return max(keyspace.Footprint(), sizing.FullFootprint(memory, int64(settings.Load().MaxMemory))-keyspace.Overhead().Total())
 	})()
 
 	var warn busWarning

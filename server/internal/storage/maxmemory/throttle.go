@@ -40,10 +40,17 @@ func (mgr *Manager) MustWait(limit, n int64) bool {
 	return mgr.throttle.mustWait(mgr.opt.Keyspace, limit, n)
 }
 
-// EvictFor is MustWait under the present limit, if there is one.
-func (mgr *Manager) EvictFor(n int64) bool {
-	limit := mgr.opt.Limit()
-	return limit > 0 && mgr.MustWait(limit, n)
+// EvictFor starts to evict keys in the background, if a write of n bytes would have to wait for that.
+func (mgr *Manager) EvictFor(n int64) {
+	if limit := mgr.opt.Limit(); limit > 0 {
+		mgr.MustWait(limit, n)
+	}
+}
+
+// ShrinkBy starts to evict keys in the background, until they take n bytes less than now.
+func (mgr *Manager) ShrinkBy(n int64) {
+	ks := mgr.opt.Keyspace
+	mgr.EvictFor(sizing.Footprint(mgr.opt.Limit()) - max(footprint(ks), ks.MemoryUsed()) + n)
 }
 
 // LacksCapacity reports whether a write of n bytes still does not fit after being held.

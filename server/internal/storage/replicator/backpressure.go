@@ -44,20 +44,42 @@ func (rep *Replicator) backpressure() replication.Backpressure {
 // pacedReadInterval is the time between the reads of a stream that waits for eviction.
 const pacedReadInterval = 5 * time.Millisecond
 
-// paceLongInput has keys evicted for the large values that are arriving, and reports whether the stream must pause
-// until the next tick. A replica cannot refuse a value, and must keep reading, or its primary would time out. But it
-// can read slowly while eviction catches up.
-func (in *inStream) paceLongInput() bool {
+// mustSlowDown reports whether the stream must pause until the next tick. A replica cannot refuse a write, and must
+// keep reading, or its primary would time out. But it can read slowly while eviction catches up. long says that a large
+// value is arriving.
+func (in *inStream) mustSlowDown(long bool) bool {
 	host := &in.l.rep.host
-	if host.Memory == nil || host.EvictFor == nil {
-		return false
+	if long && host.EvictFor != nil {
+		host.EvictFor(host.Keyspace.StagedBytes())
 	}
-	frame := 2 * int64(len(in.unread)) // applying it copies it
-	if !host.EvictFor(host.Keyspace.StagedBytes()+frame) || host.Memory.Takes(frame) {
+	if host.Memory == nil || !host.Memory.Lags() {
 		return false
 	}
 	in.l.ev.TickBy(in.l.ev.Mono() + pacedReadInterval)
 	return true
+}
+
+// setArriving updates the stream's part of Replicator.arriving. Ordinary traffic never changes that.
+func (in *inStream) setArriving(bytes int) {
+	const unit = 256 << 10
+	if n := bytes / unit * unit; n != in.arriving {
+		in.l.rep.arriving.Add(int64(n - in.arriving))
+		in.arriving = n
+	}
+}
+
+// countArriving follows a read. An incomplete write may be copied into a prepare record, and that into keys.
+func (in *inStream) countArriving(long bool) {
+	bytes := 3 * len(in.unread)
+	if long || in.arriving > 0 {
+		bytes += in.r.PreSentNeeds()
+	}
+	in.setArriving(bytes)
+}
+
+// ArrivingBytes returns the memory that other nodes' writes need until they are applied.
+func (rep *Replicator) ArrivingBytes() int64 {
+	return rep.arriving.Load() + 2*rep.positions.InDoubtBytes()
 }
 
 // resumePaced allows a paused stream its next read, unless it waits for a cluster map.

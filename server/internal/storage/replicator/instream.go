@@ -19,13 +19,14 @@ import (
 
 // inStream is the receiving end of a primary's stream.
 type inStream struct {
-	l      *Loop
-	c      *netloop.Conn
-	peer   ring.NodeID
-	to     *target
-	r      *replication.Receiver
-	unread []byte // received bytes: an incomplete frame, or frames that wait for a newer cluster map
-	deaf   bool   // input was discarded because the journal could not take it
+	l        *Loop
+	c        *netloop.Conn
+	peer     ring.NodeID
+	to       *target
+	r        *replication.Receiver
+	unread   []byte // received bytes: an incomplete frame, or frames that wait for a newer cluster map
+	arriving int    // its part of Replicator.arriving
+	deaf     bool   // input was discarded because the journal could not take it
 }
 
 func (in *inStream) Data(_ *netloop.Conn, p []byte) {
@@ -81,7 +82,8 @@ func (in *inStream) receive(p []byte) {
 	}
 	in.unread = bus.KeepRest(in.unread, rest)
 	long := in.r.ReceivingLong(in.unread)
-	paced := long && in.paceLongInput()
+	in.countArriving(long)
+	paced := in.mustSlowDown(long)
 	in.c.ReadLong(long || in.r.BytesNeeded(in.unread) >= netloop.LongInput)
 	if in.r.Waiting() || paced {
 		in.c.Pause()
@@ -139,6 +141,7 @@ func (in *inStream) Drained(*netloop.Conn) {}
 
 func (in *inStream) Close(*netloop.Conn, error) {
 	delete(in.l.inStreams, in)
+	in.setArriving(0)
 	in.r.Closed()
 }
 

@@ -336,12 +336,16 @@ func TestMediumEffectsArriveWhole(t *testing.T) {
 	}
 }
 
-// fullMemory is the ledger of a node whose keys leave no memory.
-type fullMemory struct{}
+// fullMemory is the ledger of a node whose keys must be evicted for large input, until it has been asked that often.
+type fullMemory struct{ lags int }
 
-func (fullMemory) MayKeep(int) bool { return true }
-func (fullMemory) Short() bool      { return false }
-func (fullMemory) Takes(int64) bool { return false }
+func (*fullMemory) MayKeep(int) bool { return true }
+func (*fullMemory) Short() bool      { return false }
+
+func (m *fullMemory) Lags() bool {
+	m.lags--
+	return m.lags >= 0
+}
 
 // One read is processed in two parts, and the reason to pause may end between them.
 func TestPacedStreamResumes(t *testing.T) {
@@ -350,8 +354,8 @@ func TestPacedStreamResumes(t *testing.T) {
 	waitFor(t, "the value to begin", func() bool { return replica.ks.StagedValues() == 1 })
 	replica.onLoops(t, func(l *Loop) {
 		for in := range l.inStreams {
-			for _, evicts := range []bool{true, false} {
-				l.rep.host.Memory, l.rep.host.EvictFor = fullMemory{}, func(int64) bool { return evicts }
+			l.rep.host.Memory = &fullMemory{lags: 1}
+			for range 2 {
 				if in.feed(nil); !in.c.Paused() {
 					t.Error("the stream does not wait for eviction")
 				}
@@ -361,4 +365,12 @@ func TestPacedStreamResumes(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestReplicaExpectsAnnouncedValue(t *testing.T) {
+	primary, replica := startPair(t, 1, nil)
+	value := primary.PreSend(0, make([]byte, 4*ZeroCopyMin), ZeroCopyMin, noop)
+	waitFor(t, "the rest to be expected", func() bool { return replica.ArrivingBytes() == 3*ZeroCopyMin })
+	value.End()
+	waitFor(t, "the value to be forgotten", func() bool { return replica.ArrivingBytes() == 0 })
 }

@@ -42,6 +42,7 @@ type Replicator struct {
 
 	pausedStreams atomic.Int32 // outgoing streams whose replica asks to pause writes
 	holds         atomic.Int32 // see HoldWrites
+	arriving      atomic.Int64 // what the inbound streams need; see ArrivingBytes
 
 	mu struct {
 		sync.Mutex // leaf lock
@@ -89,8 +90,8 @@ type Memory interface {
 	MayKeep(bytes int) bool
 	// Short reports whether full syncs should wait, both those that the node sends and those that it receives.
 	Short() bool
-	// Takes reports whether n bytes that it does not count fit beside the keys, and these are within their share.
-	Takes(n int64) bool
+	// Lags reports whether keys must be evicted before more large input arrives.
+	Lags() bool
 }
 
 // Host holds the replicator's dependencies on the rest of the node.
@@ -105,8 +106,8 @@ type Host struct {
 	MaxMemory func() int64
 	// Memory, if set, paces repair and large values.
 	Memory Memory
-	// EvictFor, if set, starts to evict keys for that many arriving bytes, and reports whether they need it.
-	EvictFor func(bytes int64) bool
+	// EvictFor, if set, starts to evict keys for that many bytes of arriving values.
+	EvictFor func(bytes int64)
 
 	Context    context.Context   // ends when the node closes
 	Go         func(func())      // starts a goroutine that the node waits for when it closes

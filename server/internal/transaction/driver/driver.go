@@ -51,6 +51,8 @@ type Options struct {
 	RemoteEviction func() bool                                  // the remote eviction hook of command.Env
 	// MustAwaitEviction reports whether a write of that size must wait for memory to be freed.
 	MustAwaitEviction func(bytes int) bool
+	// MemoryLags reports whether keys must be evicted before more large input arrives.
+	MemoryLags func() bool
 	// CatchUp runs the expiry and eviction that a slot missed while it was locked.
 	CatchUp func(slot uint16) (more bool)
 
@@ -61,13 +63,14 @@ type Options struct {
 
 // Driver runs a node's distributed transactions. Its methods are safe for concurrent use unless noted.
 type Driver struct {
-	opt    Options
-	queue  queue
-	runner runner
-	loops  []*Loop
-	long   longWork
-	bypass bypass
-	active atomic.Bool // the last round has left slots locked
+	opt     Options
+	queue   queue
+	runner  runner
+	loops   []*Loop
+	long    longWork
+	bypass  bypass
+	arrived atomic.Int64 // bytes of peer messages that are incomplete, queued or in the running round
+	active  atomic.Bool  // the last round has left slots locked
 
 	driver
 }

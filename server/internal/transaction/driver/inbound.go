@@ -34,11 +34,37 @@ func (in *inbound) Data(c *netloop.Conn, p []byte) {
 		return
 	}
 	c.ReadLong(in.began != 0)
+	if l := in.loop; l.driver.opt.MemoryLags() {
+		c.Pause()
+		l.paced = append(l.paced, c)
+		l.ev.TickBy(l.ev.Mono() + pacedReadInterval)
+	}
 }
+
+// pacedReadInterval is the time between reads while keys are evicted for large transactions. A participant cannot
+// refuse those, and must keep reading, or they would time out.
+const pacedReadInterval = 5 * time.Millisecond
+
+// Tick allows the paced connections their next read.
+func (l *Loop) Tick() {
+	paced := l.paced
+	l.paced = nil
+	for _, c := range paced {
+		if !c.Closed() {
+			c.Resume()
+		}
+	}
+}
+
+// ArrivingBytes returns the memory that the peers' messages will have taken once they have run. Their arguments are
+// copied into keys, a prepare record and a replication stream.
+func (d *Driver) ArrivingBytes() int64 { return 4 * d.arrived.Load() }
 
 func (*inbound) Drained(*netloop.Conn) {}
 
 func (in *inbound) Close(_ *netloop.Conn, err error) {
+	in.loop.driver.arrived.Add(-int64(len(in.partial)))
+	in.partial = nil
 	if opt := &in.loop.driver.opt; err != nil && !errors.Is(err, io.EOF) && opt.Context.Err() == nil {
 		opt.Logger.Warn("closing an inbound transaction connection", "node", in.from, "err", err)
 	}
@@ -63,10 +89,16 @@ func (in *inbound) read(p []byte) (err error) {
 		in.began = cmp.Or(in.began, now)
 		d.recordLongRead(in.began, now)
 	}
+	queued := 0
 	if len(buf) >= messageSize(buf) {
-		in.loop.put(func(w *round) { buf, err = in.decode(w, buf) })
+		in.loop.put(func(w *round) {
+			before := w.bytes
+			buf, err = in.decode(w, buf)
+			queued = w.bytes - before
+		})
 		in.began, buf = 0, longcopy.Append(nil, buf)
 	}
+	d.arrived.Add(int64(queued + len(buf) - len(in.partial)))
 	if in.partial = buf; messageSize(buf) > maxMessage {
 		return errMessage
 	}

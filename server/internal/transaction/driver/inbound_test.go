@@ -35,6 +35,16 @@ func readAll(d *Driver, all, sizes []byte) (_ []txn.Message, err error) {
 	return d.queue.mu.messages, err
 }
 
+func TestArrivingMessagesAreCounted(t *testing.T) {
+	all := framed(txn.Message{Kind: txn.MsgUnlock, Slot: 1}, txn.Message{Kind: txn.MsgRun, Slots: []uint16{2}, Command: make([]byte, 1000)})
+	for _, n := range []int{1, len(all) / 2, len(all)} {
+		d := new(Driver)
+		if _, err := readAll(d, all[:n], []byte{0, 100}); err != nil || d.arrived.Load() != int64(n) {
+			t.Errorf("%d of %d bytes are counted: %v", d.arrived.Load(), n, err)
+		}
+	}
+}
+
 // Messages are decoded correctly however the reads split them.
 func TestSplitMessages(t *testing.T) {
 	long := bytes.Repeat([]byte("long"), 100_000)

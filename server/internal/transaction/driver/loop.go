@@ -28,6 +28,7 @@ type Loop struct {
 	byOrigin [2]int // inFlight, for local clients and for peers
 	recent   recentReplies
 	out      []*pendingRequest
+	paced    []*netloop.Conn // paused until the next tick; each peer has one
 
 	mailbox struct {
 		full atomic.Bool // replies or newTurns is non-empty; readable without the lock

@@ -153,6 +153,7 @@ func (d *Driver) takeAndRun(l *netloop.Loop) bool {
 	q.mu.Unlock()
 	r.loop = l
 	d.runRound(&r.round)
+	d.arrived.Add(-int64(r.round.bytes))
 	r.round = r.round.emptied()
 	return true
 }

@@ -1,0 +1,127 @@
+package ledger
+
+import "github.com/ringcache/ringcache/internal/sizing"
+
+// Large requests.
+//
+// A request that alone exceeds the soft mark raises the marks while it lasts, up to the spare memory. If that is too
+// little, keys are evicted for it, as they are for a client's buffers in Redis. So a full cache takes the same requests
+// as a half full one, and no request needs the margin that keeps the node alive.
+//
+// The other nodes that take part in the request, as replicas or in a transaction, cannot refuse it. They evict keys
+// too, and read slowly until that is done.
+
+// leastKeys returns how far the keys can shrink for a large request.
+func (s *Sample) leastKeys() int64 {
+	switch {
+	case s.MaxMemory == 0:
+		return s.Keys
+	case s.Evicts:
+		return sizing.LeastFootprint(s.MaxMemory)
+	}
+	return s.MaxMemory
+}
+
+// forOthers returns what a large request must leave of the spare memory, so that small clients proceed.
+func (m *marks) forOthers() int64 {
+	const most = 6 << 20
+	return min(m.Soft/2, most)
+}
+
+// largest returns what one request may take now.
+func (m *marks) largest() int64 { return m.Spare - m.forOthers() }
+
+// canEverTake reports whether a request of n bytes fits once keys have been evicted for it.
+func (m *marks) canEverTake(n int64) bool { return n <= m.reachable-m.forOthers() }
+
+// beside returns what becomes of a mark while one request takes n bytes. The others keep a third of it.
+func beside(n, mark int64) int64 { return max(mark, n+mark/3) }
+
+// raised is like beside, within the spare memory.
+func (m *marks) raised(n, mark int64) int64 { return min(beside(n, mark), m.Spare) }
+
+// largeBytes returns what the large request or the long commands may take.
+func (l *Ledger) largeBytes() int64 { return max(l.overdrawn.Load(), l.bytes[Work].Load()) }
+
+// lifted returns a mark, raised for those.
+func (l *Ledger) lifted(m *marks, mark int64) int64 { return m.raised(l.largeBytes(), mark) }
+
+// displaceKeys has keys evicted if the ledger lacks the memory for n bytes, and reports whether it does.
+func (l *Ledger) displaceKeys(m *marks, n int64) bool {
+	lack := min(n-m.largest(), m.reachable-m.Spare)
+	if lack > 0 {
+		l.opt.Evict(lack)
+	}
+	return lack > 0
+}
+
+// keepMemoryFree keeps the keys from taking what was promised, or what other nodes' writes need.
+func (l *Ledger) keepMemoryFree(m *marks) {
+	displaces := l.displaceKeys(m, l.committed()+m.arriving) && l.bytes[Promised].Load()+m.arriving > m.Soft
+	if lags := m.evicts && (displaces || m.staging && m.Overfull); lags != l.lags.Load() {
+		l.lags.Store(lags)
+	}
+}
+
+// Lags reports whether large input arrives faster than keys are evicted for it. The connections from other nodes should
+// then be read slowly.
+func (l *Ledger) Lags() bool { return l.lags.Load() }
+
+// fitsLarge reports whether a request of n bytes may take the ledger to after bytes. If not, it starts to free what is
+// in the way. It needs l.mu.
+func (l *Ledger) fitsLarge(m *marks, n, after int64) bool {
+	if n > m.largest() || after > m.raised(n, m.Hard) || m.Overfull {
+		l.displaceKeys(m, n+m.Soft/2) // a node in use never drains fully
+		return false
+	}
+	return l.garbageLeaves(m.Spare - after)
+}
+
+// Verdict is the answer of [Loop.Check].
+type Verdict uint8
+
+// The verdicts.
+const (
+	Fits       Verdict = iota
+	FitsLater          // once other buffers have drained, garbage is collected, or keys are evicted
+	DoesNotFit         // not beside the keys
+)
+
+// IsSmall reports whether a frame from another node is so small that it always fits: its sender has admitted it.
+func (lp *Loop) IsSmall(n int) bool { return int64(n) <= lp.ledger.marks.Load().Soft/2 }
+
+// Check is for a request from another node, which cannot wait in the queue without stopping its link.
+func (lp *Loop) Check(n int) Verdict {
+	if lp.IsSmall(n) {
+		return Fits
+	}
+	l := lp.ledger
+	m := l.marks.Load()
+	lp.publish()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	// The request must not wait for this node's own, which may be waiting for the sender's memory in turn.
+	waiting := l.bytes[Forwarded].Load()
+	if len(l.mu.queue) > 0 {
+		waiting += l.mu.stuck
+	}
+	switch {
+	case !m.canEverTake(int64(n)):
+		return DoesNotFit
+	case !l.fitsLarge(m, waiting+int64(n), l.committed()+int64(n)):
+		return FitsLater
+	}
+	return Fits
+}
+
+// TakesReply reports whether a reply of n bytes that another node is sending may fit, and whether keys must be evicted
+// for it. That happens only for a reply that alone exceeds the spare memory: a value that was stored can be read.
+func (lp *Loop) TakesReply(n int) (fits, displaces bool) {
+	m := lp.ledger.marks.Load()
+	if int64(n) <= m.largest() {
+		return true, false
+	}
+	lp.publish()
+	fits = m.canEverTake(lp.ledger.committed() + int64(n))
+	return fits, fits
+}

@@ -1,0 +1,174 @@
+package ledger
+
+import "testing"
+
+func newEvictingFixture(t *testing.T) *fixture {
+	t.Helper()
+	f := newFixture(t)
+	f.state.Evicts = true
+	f.pass(0)
+	return f
+}
+
+// evictKeys does what the ledger has asked for.
+func (f *fixture) evictKeys() {
+	f.t.Helper()
+	if f.evicts == 0 {
+		f.t.Fatalf("no key is evicted: %+v", f.Stats())
+	}
+	f.state.Keys, f.evicts = f.state.Keys-f.evicts, 0
+	f.pass(0)
+	f.endCollection()
+}
+
+func TestLargeRequestEvictsKeys(t *testing.T) {
+	f := newEvictingFixture(t)
+	if f.admitted(70 * mb).Release(); f.evicts != 0 {
+		t.Fatal("keys are evicted for a request that fits")
+	}
+	f.pass(0)
+	f.endCollection()
+	c := f.queued(120 * mb)
+	if c.Evicted() || f.evicts > 60*mb {
+		t.Fatalf("%d bytes of keys are evicted: %+v", f.evicts, f.Stats())
+	}
+	if f.evictKeys(); !c.woken || !c.Acquire(120*mb, 0) {
+		t.Fatal("the request still waits")
+	}
+	f.state.Keys += 20 * mb // other clients write
+	f.pass(0)
+	if f.evictKeys(); f.committed() > f.Stats().Spare || c.Evicted() {
+		t.Fatalf("the keys take what was promised: %+v", f.Stats())
+	}
+	f.state.Keys += 110 * mb
+	c.Set(Usage{Requests: 110 * mb, Staged: 110 * mb, Promised: 10 * mb, Size: 110 * mb})
+	if f.pass(0); c.Evicted() || f.evicts != 0 {
+		t.Error("a staged value is counted twice")
+	}
+}
+
+// TestKeysGoBeforeAdmittedRequest has a reply whose buffer is larger than the request has claimed.
+func TestKeysGoBeforeAdmittedRequest(t *testing.T) {
+	f := newEvictingFixture(t)
+	c := f.admitted(70 * mb)
+	c.Set(Usage{Requests: 35 * mb, Replies: 44 * mb, Size: 79 * mb})
+	if f.pass(0); c.Evicted() || f.evicts == 0 {
+		t.Errorf("%+v", f.Stats())
+	}
+}
+
+func TestNoKeyIsEvictedInVain(t *testing.T) {
+	for name, test := range map[string]struct {
+		evicts bool
+		bytes  int
+		need   Need
+	}{
+		"noeviction":                 {false, 80 * mb, 0},
+		"more than half of the keys": {true, 240 * mb, 0},
+		"unread replies":             {true, 80 * mb, Unread},
+	} {
+		f := newFixture(t)
+		f.state.Evicts = test.evicts
+		f.pass(0)
+		if c := f.client(); c.Acquire(test.bytes, test.need) || !c.Evicted() || f.evicts != 0 {
+			t.Errorf("%s: %d bytes of keys are evicted: %+v", name, f.evicts, f.Stats())
+		}
+		if test.need == 0 && (f.loops[0].Check(test.bytes) != DoesNotFit || f.evicts != 0) {
+			t.Errorf("%s: a forwarded request is not refused", name)
+		}
+	}
+}
+
+func TestForwardedRequestEvictsKeys(t *testing.T) {
+	f := newEvictingFixture(t)
+	if got := f.loops[0].Check(120 * mb); got != FitsLater {
+		t.Fatal(got)
+	}
+	if f.evictKeys(); f.loops[0].Check(120*mb) != Fits {
+		t.Errorf("%+v", f.Stats())
+	}
+}
+
+// TestForwardedRequestsCross has a request wait for the node whose own request is arriving.
+func TestForwardedRequestsCross(t *testing.T) {
+	f := newEvictingFixture(t)
+	f.loops[0].Add(Forwarded, 30*mb)
+	if got := f.loops[0].Check(30 * mb); got != Fits || f.evicts != 0 {
+		t.Fatal(got)
+	}
+	f.loops[0].Check(60 * mb)
+	if f.evictKeys(); f.loops[0].Check(60*mb) != Fits {
+		t.Errorf("%+v", f.Stats())
+	}
+}
+
+func TestArrivingWritesWaitForEviction(t *testing.T) {
+	f := newEvictingFixture(t)
+	f.state.Arriving = 60 * mb
+	if f.pass(0); f.Lags() || f.evicts != 0 {
+		t.Fatal("keys are evicted for writes that fit")
+	}
+	f.state.Arriving = 150 * mb
+	if f.pass(0); !f.Lags() || f.Tight() {
+		t.Fatalf("%+v", f.Stats())
+	}
+	if f.evictKeys(); f.Lags() {
+		t.Fatal("the writes still wait")
+	}
+	f.state.Arriving = 1000 * mb
+	f.pass(0)
+	if f.evictKeys(); f.Lags() || f.state.Keys < f.state.MaxMemory/2 {
+		t.Errorf("the keys have %d bytes, and the writes wait: %t", f.state.Keys, f.Lags())
+	}
+}
+
+func TestStagedValuesWaitForEviction(t *testing.T) {
+	f := newEvictingFixture(t)
+	f.state.Keys += 70 * mb
+	if f.pass(0); f.Lags() {
+		t.Fatal("ordinary replication is slowed down")
+	}
+	f.state.Staged = 70 * mb
+	if f.pass(0); !f.Lags() {
+		t.Error("the value does not wait")
+	}
+}
+
+func TestGrowingKeysStartCollection(t *testing.T) {
+	for name, test := range map[string]struct {
+		heap     Heap
+		cycles   uint64 // per step
+		collects bool
+	}{
+		"garbage":                   {Heap{Resident: 120 * mb}, 0, true},
+		"a heap within its share":   {Heap{Resident: 40 * mb}, 0, false},
+		"the runtime collects":      {Heap{Resident: 120 * mb}, 1, false},
+		"collections take too long": {Heap{Resident: 200 * mb, Scanned: 160 * mb}, 0, false},
+	} {
+		f := newFixture(t)
+		f.heap, f.state.OffHeap = test.heap, 200*mb
+		f.heap.Cycles++
+		for range 8 {
+			f.pass(0)
+			f.state.OffHeap += 4 * mb
+			f.heap.Cycles += test.cycles
+		}
+		if (f.finish != nil) != test.collects {
+			t.Errorf("%s: a collection runs: %t", name, !test.collects)
+		}
+	}
+}
+
+func TestGarbageInTheWayIsCollectedAtOnce(t *testing.T) {
+	f := newFixture(t)
+	for range 2 {
+		f.holding(45*mb, false).Release()
+		f.state.Keys += 35 * mb
+		if f.pass(0); f.finish == nil {
+			t.Fatalf("%+v", f.Stats())
+		}
+		f.state.Keys -= 35 * mb
+		f.endCollection()
+		f.pass(0)
+	}
+}

@@ -342,3 +342,33 @@ func TestForwardedTransactionDrainsList(t *testing.T) {
 		t.Errorf("got %d bytes %.70q", len(got), got)
 	}
 }
+
+// TestNoWriteFollowsRefusedReadOfSmallKeys reads keys that are small, or missing, when the transaction begins.
+func TestNoWriteFollowsRefusedReadOfSmallKeys(t *testing.T) {
+	c := startSmall(t, 1, 1)[0].Client(t)
+	read := "MGET" + strings.Repeat(" taken", 60)
+	for name, lines := range map[string][]string{
+		"a renamed key":  {"RENAME k taken", read, "DEL taken"},
+		"many small ones": slices.Concat([]string{"INCR n"}, slices.Repeat([]string{"GET small"}, 3000), []string{"DEL k"}),
+	} {
+		c.Want("SETRANGE k 499999 x", ":500000|")
+		c.Want("SETRANGE small 7999 x", ":8000|")
+		if got := c.Multi(lines...); got != "-"+command.ExecAborted+noMemoryForReply[1:] {
+			t.Errorf("%s: got %d bytes %.70q", name, len(got), got)
+		}
+		c.Want("EXISTS k", ":1|")
+	}
+}
+
+// TestNoWriteFollowsRefusedReadBesideScript has a transaction across nodes that also calls a script.
+func TestNoWriteFollowsRefusedReadBesideScript(t *testing.T) {
+	nodes := nodetest.Start(t, 2, 1)
+	c, near, far := nodes[0].Client(t), nodetest.KeyOn(0, 2, "near"), nodetest.KeyOn(1, 2, "far")
+	c.Send(nodetest.Encode("RPUSH", near, strings.Repeat("x", 12*mb)))
+	c.WantReply(":1|")
+	resize(t, nodes[0], func(s *settings.Set) { s.Memory = container })
+	if got := c.Multi("LRANGE "+near+" 0 -1", "DEL "+near, "EVAL return(1) 1 "+far); got != "-"+command.ExecAborted+noMemoryForReply[1:] {
+		t.Errorf("got %d bytes %.90q", len(got), got)
+	}
+	c.Want("LLEN "+near, ":1|")
+}

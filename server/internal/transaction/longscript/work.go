@@ -264,19 +264,23 @@ func (a *attempt) runAll() (reply []byte, undo bool) {
 			return reply, true
 		}
 	}
-	out, count := resp.Writer{}, 0
+	out, count, refused := resp.Writer{}, 0, false
 	for i := range w.list {
 		p := &w.list[i]
 		switch {
 		case p.Row == nil:
 			continue
+		case refused && p.Row.Has(command.Write): // it might delete what the client has not got
+			return errorReply(w.row.Refusal(command.ErrNoMemoryForReply)), true
 		case p.Row.Has(command.ReadOnly) && w.runner.Planner.Table.IsLongReply(len(out.B)):
 			out.Error(command.ErrLongTransaction)
 		case p.Row.RunsScript() && w.runner.Planner.Table.IsLongReply(len(out.B)):
 			// a script may write, so it cannot be skipped like a read
 			return errorReply(w.row.Refusal(command.ErrLongTransaction)), true
 		default:
-			out.Raw(a.runCommand(p))
+			reply := a.runCommand(p)
+			out.Raw(reply)
+			refused = refused || string(reply) == command.NoMemoryReply
 		}
 		count++
 	}

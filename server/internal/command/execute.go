@@ -136,10 +136,7 @@ func (c *Ctx) runHandler(row *Row) {
 	if c.UndoLog == nil || row.IsInternal() { // EXEC itself needs no undo record; its commands make their own
 		c.invoke(row)
 	} else {
-		set := saveKeysForUndo(c, row)
-		c.KS.SetUndoLog(set, c.UndoLog.storeLog())
-		c.invoke(row)
-		c.KS.SetUndoLog(set, nil)
+		c.invokeWithUndo(row)
 	}
 	if row.keyed == keyOne && c.eff.changed {
 		c.KS.Effect(c.Slot, c.DB, c.Args)

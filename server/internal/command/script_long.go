@@ -149,7 +149,7 @@ func (r *Row) AllocatesUnbounded(args [][]byte) bool {
 	return amplifies || r.Has(DenyOOM) && (r.ExtraBytes != nil || r.Has(StoresResult))
 }
 
-// txnScriptState lets a transaction on an event loop roll back and restart if one of its scripts runs too long.
+// txnScriptState lets a transaction on an event loop roll back: see transaction_undo.go.
 type txnScriptState struct {
 	needsTurn bool   // see multiMustWait
 	counted   []*Row // the successful calls, which a rollback removes from the statistics
@@ -158,6 +158,10 @@ type txnScriptState struct {
 	active  bool
 	effects int
 	began   time.Time
+
+	required   bool  // the transaction cannot go on without the log
+	overflowed bool  // a command did not run, because the log does not fit
+	claimed    int64 // the log's share of ReplyMemory.claimed
 
 	functions *registry.Functions // snapshot from the start of the transaction
 }
@@ -182,37 +186,6 @@ func (t *Table) HasScripts(args [][]byte) bool {
 // CallsScripts reports whether a request is a script, or a transaction that calls one.
 func (t *Table) CallsScripts(row *Row, args [][]byte) bool {
 	return row.RunsScript() || row.IsTransaction() && t.HasScripts(args)
-}
-
-// beginTxnUndo starts an undo log for a transaction that calls scripts, or that reads a large key.
-func beginTxnUndo(c *Ctx, needsTurn bool) {
-	c.txnScripts.needsTurn = needsTurn
-	c.txnScripts.active, c.txnScripts.began, c.UndoLog = true, time.Now(), &c.txnScripts.undoLog
-	if c.Scripts != nil {
-		c.txnScripts.functions = c.Scripts.Functions()
-	}
-	if c.Dedup != nil {
-		c.txnScripts.effects = c.Dedup.BufferedEffects()
-	}
-}
-
-// finishTxnUndo commits, or rolls back if undo is set. start is the reply's offset in c.Out.
-func finishTxnUndo(c *Ctx, start int, undo bool) {
-	c.txnScripts.needsTurn = false
-	c.txnScripts.active, c.txnScripts.functions, c.UndoLog = false, nil, nil
-	c.txnScripts.undoLog.finish(c, undo)
-	if undo {
-		c.Out.B = c.Out.B[:start]
-		if c.Dedup != nil {
-			c.Dedup.TruncateEffects(c.txnScripts.effects)
-		}
-		for _, row := range c.txnScripts.counted {
-			c.Stats.UndoBegin(row)
-		}
-	}
-	if c.txnScripts.counted = c.txnScripts.counted[:0]; cap(c.txnScripts.counted) > maxScratchLen {
-		c.txnScripts.counted = nil
-	}
 }
 
 // WatchCheckRequest returns a request that only checks the transaction's watched keys, or nil if there are none.

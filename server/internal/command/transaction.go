@@ -239,8 +239,11 @@ func runTransaction(c *Ctx) {
 	outer := c.Row
 	p := readPlan(c.Args)
 	needsTurn := c.UndoLog == nil && c.ReserveOffload != nil && mayReadLong(c, p)
-	undoable := needsTurn || c.UndoLog == nil && mayRollBack(c, p)
-	mayAbort, aborted := c.UndoLog == nil, false // the coordinator decides for a step
+	var rollback rollbackPlan
+	if c.UndoLog == nil { // the coordinator decides for a step
+		rollback = planRollback(c, p)
+	}
+	undoable, abort := needsTurn || rollback.needsLog, ""
 	if undoable && p.plan[0]&planWatched != 0 {
 		defer retainWatches(c, p)()
 	}
@@ -272,12 +275,17 @@ func runTransaction(c *Ctx) {
 	start := len(c.Out.B)
 	c.Out.Array(count)
 	if undoable {
-		beginTxnUndo(c, needsTurn)
+		beginTxnUndo(c, needsTurn, rollback.scripts)
 	}
-	for !c.needsTxn && !aborted && p.next() {
+	for !c.needsTxn && abort == "" && p.next() {
 		if p.watched() {
 			continue
 		}
+		mayAbort := p.at <= rollback.last
+		if undoable && !mayAbort && c.txnScripts.active && !c.txnScripts.needsTurn {
+			commitTxnUndo(c)
+		}
+		c.txnScripts.required = mayAbort
 		c.DB, c.Args, c.Out.Proto = int(p.info&planDB), p.args, 2
 		if p.info&planProto3 != 0 {
 			c.Out.Proto = 3
@@ -290,18 +298,27 @@ func runTransaction(c *Ctx) {
 		c.eff.generated = p.generated()
 		at := len(c.Out.B)
 		c.runQueued(row)
-		aborted = mayAbort && string(c.Out.B[min(at, len(c.Out.B)):]) == NoMemoryReply && writeFollows(c, p)
-		mayAbort = mayAbort && (undoable || row.Has(ReadOnly))
+		switch {
+		case !mayAbort || c.needsTxn:
+		case c.txnScripts.overflowed:
+			abort = ErrNoMemoryForUndo
+		case p.at < rollback.lastWrite && string(c.Out.B[min(at, len(c.Out.B)):]) == NoMemoryReply:
+			abort = ErrNoMemoryForReply
+		}
 	}
 	c.eff.generated, c.eff.guessed = false, false
 	c.Row, c.Args, c.DB, c.Slot, c.Out.Proto = outer, args, db, slot, proto
 	c.eff.changed, c.eff.byValue, c.mode = false, true, modeNormal
-	if undoable {
-		finishTxnUndo(c, start, c.needsTxn || aborted)
-	}
-	if aborted {
+	switch logged := undoable && c.txnScripts.active; {
+	case logged && (c.needsTxn || abort != ""):
+		rollBackTxn(c)
 		c.Out.B = c.Out.B[:start]
-		c.Out.Error(ExecAborted + ErrNoMemoryForReply)
+	case logged:
+		commitTxnUndo(c)
+	}
+	if abort != "" {
+		c.Out.B = c.Out.B[:start]
+		c.Out.Error(ExecAborted + abort)
 	}
 }
 

@@ -8,9 +8,6 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 // elements, it must have its turn. Otherwise it rolls back, like one with a long script, and waits in the work queue.
 // Only a MULTI that reads a large key pays for the undo log.
 //
-// A MULTI also rolls back if a reply does not fit into memory, and a write follows. That write might delete what the
-// client has not got.
-//
 // Rejected: restarting as a distributed transaction. It needs three times the memory for its reply, and produces the
 // replies of a crowd without waiting for the ledger.
 
@@ -34,42 +31,6 @@ func hasLargeKey(c *Ctx, row *Row, p *planReader) bool {
 	for _, i := range pos {
 		r := c.KS.Ref(c.SlotOf(p.args[i]), int(p.info&planDB), p.args[i])
 		if it := c.KS.Lookup(r, c.Now, store.Expired); it.Exists() && it.Size() >= OffloadThreshold {
-			return true
-		}
-	}
-	return false
-}
-
-// mayRollBack reports whether a script or a refused reply may end the transaction after it has written.
-func mayRollBack(c *Ctx, p planReader) bool {
-	return c.Table.HasScripts(c.Args) || c.Row.Has(Write) && readsMuchAmongWrites(c, p)
-}
-
-// readsMuchAmongWrites reports whether a command between two writes may return a large value. Only then does a rollback
-// for lack of memory need an undo log.
-func readsMuchAmongWrites(c *Ctx, p planReader) bool {
-	wrote, read := false, false
-	for p.next() {
-		row := c.Table.plannedRow(&p)
-		if p.watched() || row == nil {
-			continue
-		}
-		writes := !row.Has(ReadOnly)
-		if read && writes {
-			return true
-		}
-		returnsValues := !writes || row.Has(Write) && row.ReturnsData(p.args)
-		readsAfterWrite := wrote && returnsValues && row.Queueable()
-		read = read || readsAfterWrite && hasLargeKey(c, row, &p)
-		wrote = wrote || writes
-	}
-	return false
-}
-
-// writeFollows reports whether a command after the current one of p may write.
-func writeFollows(c *Ctx, p planReader) bool {
-	for p.next() {
-		if row := c.Table.plannedRow(&p); !p.watched() && row != nil && row.Has(Write) {
 			return true
 		}
 	}

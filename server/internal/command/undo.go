@@ -46,15 +46,31 @@ func (u *UndoLog) storeLog() *store.UndoLog {
 	return &u.store
 }
 
+// invokeWithUndo invokes the handler while c.UndoLog records its changes.
+func (c *Ctx) invokeWithUndo(row *Row) {
+	switch set, fits := saveKeysForUndo(c, row); {
+	case fits:
+		c.KS.SetUndoLog(set, c.UndoLog.storeLog())
+		c.invoke(row)
+		c.KS.SetUndoLog(set, nil)
+	case c.txnScripts.required:
+		c.txnScripts.overflowed = true
+		c.Out.Error(ErrNoMemoryForUndo)
+	default: // the log only served to wait for a turn
+		commitTxnUndo(c)
+		c.invoke(row)
+	}
+}
+
 // saveKeysForUndo logs the keys of a write, and returns the shards of the call's keys. The store itself logs keys that
-// a read expires. A script's keys are logged by the commands that it calls.
-func saveKeysForUndo(c *Ctx, row *Row) (set store.LockSet) {
+// a read expires. A script's keys are logged by the commands that it calls. It gives up once the log does not fit.
+func saveKeysForUndo(c *Ctx, row *Row) (set store.LockSet, fits bool) {
 	writes := row.Flags&(Write|MayReplicate) != 0 && !row.Has(publishes) && !row.Has(scripted)
 	if row.keyed == keyOne {
 		if writes {
 			c.UndoLog.store.Record(c.KS, c.Ref(row.FirstKey))
 		}
-		return c.KS.SetOf(c.Slot)
+		return c.KS.SetOf(c.Slot), txnUndoFits(c)
 	}
 	pos, _ := row.KeyPositions(c.Args, c.pos[:0]) // the handler reports the error
 	if cap(pos) <= maxScratchLen {
@@ -65,9 +81,12 @@ func saveKeysForUndo(c *Ctx, row *Row) (set store.LockSet) {
 		if writes {
 			c.UndoLog.store.Record(c.KS, r)
 		}
+		if !txnUndoFits(c) {
+			return 0, false
+		}
 		set |= c.KS.SetOf(r.Slot)
 	}
-	return set
+	return set, true
 }
 
 // saveKeyForUndo logs a key that is not among the row's key positions. Call it before changing the key.

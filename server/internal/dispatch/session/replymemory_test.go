@@ -348,7 +348,7 @@ func TestNoWriteFollowsRefusedReadOfSmallKeys(t *testing.T) {
 	c := startSmall(t, 1, 1)[0].Client(t)
 	read := "MGET" + strings.Repeat(" taken", 60)
 	for name, lines := range map[string][]string{
-		"a renamed key":  {"RENAME k taken", read, "DEL taken"},
+		"a renamed key":   {"RENAME k taken", read, "DEL taken"},
 		"many small ones": slices.Concat([]string{"INCR n"}, slices.Repeat([]string{"GET small"}, 3000), []string{"DEL k"}),
 	} {
 		c.Want("SETRANGE k 499999 x", ":500000|")
@@ -371,4 +371,61 @@ func TestNoWriteFollowsRefusedReadBesideScript(t *testing.T) {
 		t.Errorf("got %d bytes %.90q", len(got), got)
 	}
 	c.Want("LLEN "+near, ":1|")
+}
+
+// TestUndoLogBeyondFreeMemory deletes 14 MB of small values, which an undo log must copy. They leave 8 MB.
+func TestUndoLogBeyondFreeMemory(t *testing.T) {
+	const keys, size = 1800, 8000
+	var sets, dels []string
+	names := ""
+	for i := range keys {
+		key := fmt.Sprint("{k}", i)
+		sets, dels = append(sets, fmt.Sprint("SETRANGE ", key, " ", size-1, " x")), append(dels, "DEL "+key)
+		names += " " + key
+	}
+	for name, tc := range map[string]struct {
+		lines   []string
+		aborted bool
+	}{
+		"after the last read":        {slices.Concat([]string{"INCR n", "GET large"}, dels), false},
+		"after the last script":      {slices.Concat([]string{"EVAL return(1) 1 n"}, dels), false},
+		"before a final read":        {slices.Concat(dels, []string{"LRANGE list 0 -1"}), false},
+		"before a count and a write": {slices.Concat(dels, []string{"LLEN list", "INCR n"}), false},
+		"before a read and a write":  {slices.Concat(dels, []string{"GET large", "INCR n"}), true},
+		"in one command":             {[]string{"DEL" + names, "GET large", "INCR n"}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nd := startSmall(t, 1, 1)[0]
+			c := nd.Client(t)
+			c.Want("SETRANGE large 19999 x", ":20000|")
+			c.Want("RPUSH list "+strings.Repeat("x", 20000), ":1|")
+			for batch := range slices.Chunk(sets, 100) {
+				c.Multi(batch...)
+			}
+			nodetest.WaitFor(t, "the ledger to see the keys", func() bool {
+				nodetest.OnLoop(t, nd.Loops[0], nd.Ledger.Resample)
+				return nd.Ledger.Headroom() < keys*size
+			})
+			want, left := "*", 0
+			if tc.aborted {
+				want, left = "-"+command.ExecAborted+command.ErrNoMemoryForUndo, keys
+			}
+			if got := c.Multi(tc.lines...); !strings.HasPrefix(got, want) || !tc.aborted && strings.Contains(got, "|-") {
+				t.Errorf("got %d bytes %.140q", len(got), got)
+			}
+			c.Want("EXISTS"+names, fmt.Sprintf(":%d|", left))
+			wantSettled(t, nd)
+		})
+	}
+}
+
+// TestUndoLogRetainsLargeValue deletes a value that exceeds the free memory, but which the undo log need not copy.
+func TestUndoLogRetainsLargeValue(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c := nd.Client(t)
+	c.Want(fmt.Sprint("SETRANGE k ", 13*mb-1, " x"), fmt.Sprintf(":%d|", 13*mb))
+	resize(t, nd, func(s *settings.Set) { s.Memory = container })
+	if got := c.Multi("DEL k", "GET k", "INCR n"); got != "*3|:1|$-1|:1|" {
+		t.Errorf("got %.140q", got)
+	}
 }

@@ -105,6 +105,7 @@ func (u *UndoLog) recordSplice(e entry, from, to, n int) bool {
 	}
 	b.splices, b.replaced = append(b.splices, spliceUndo{from, to, n}), append(b.replaced, e.stored()[from:to]...)
 	u.bytes += spliceUndoSize + to - from
+	u.copied += 2*spliceUndoSize + to - from
 	return true
 }
 

@@ -3,6 +3,8 @@ package store
 import (
 	"math/bits"
 	"slices"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
 )
 
 // UndoLog records the state of keys before commands change them, for rollback. The zero value is ready to use. The cost
@@ -26,6 +28,7 @@ type UndoLog struct {
 	spare  []*slotUndo
 	blocks map[uintptr]*blockUndo // recorded long strings, by address
 	bytes  int
+	copied int // see Allocated
 }
 
 // slotUndo holds the undo records of one slot.
@@ -60,6 +63,24 @@ func (ks *Keyspace) SetUndoLog(set LockSet, n *UndoLog) {
 
 // Bytes returns the approximate memory that the log uses and retains.
 func (u *UndoLog) Bytes() int { return u.bytes }
+
+// Allocated returns about how many bytes the log has added to the process since it was last empty. Unlike Bytes, it
+// leaves out retained values, which were in memory before.
+func (u *UndoLog) Allocated() int { return u.copied }
+
+// save appends b to a text of the log, and counts it. A long text leaves no garbage when it grows.
+func (u *UndoLog) save(text, b []byte) []byte {
+	u.copied += len(b)
+	if need := len(text) + len(b); need > cap(text) && need > spareText {
+		grown := longcopy.Alloc(2 * need)[:len(text)] // only written pages take memory
+		longcopy.Move(grown, text)
+		text = grown
+	}
+	return append(text, b...)
+}
+
+// countRecord counts a record of that size twice, because its slice grows by copying.
+func (u *UndoLog) countRecord(size int) { u.copied += 2 * size }
 
 // AnySlot returns a slot that has records, if there is one.
 func (u *UndoLog) AnySlot() (slot uint16, ok bool) {
@@ -128,7 +149,10 @@ func (u *UndoLog) drop(s *slotUndo) {
 			u.index[u.slots[i]] = uint16(i) + 1
 		}
 	}
-	u.last = nil
+	if u.last = nil; k == 0 {
+		u.copied = 0
+	}
+	longcopy.Discard(s.text)
 	small := cap(s.text) <= smallText && cap(s.keys) <= smallKeys
 	if len(u.spare) < spareLogs && cap(s.text) <= spareText || small && len(u.spare) < spareSmall {
 		clear(s.keys)
@@ -139,6 +163,7 @@ func (u *UndoLog) drop(s *slotUndo) {
 
 // Record saves the state of a key that is about to change. The caller must hold the latch.
 func (u *UndoLog) Record(ks *Keyspace, r Ref) {
+	u.ks = ks
 	s := u.findOrAdd(r.Slot)
 	db := uint8(r.DB)
 	if s.dbs != nil {
@@ -153,11 +178,12 @@ func (u *UndoLog) Record(ks *Keyspace, r Ref) {
 	k, was := keyUndo{hash: r.Hash, db: db}, len(s.text)
 	if it.r == 0 {
 		k.key, k.n = was, len(r.Key())
-		s.text = append(s.text, r.Key()...)
+		s.text = u.save(s.text, r.Key())
 	} else {
 		u.recordExisting(s, &k, it)
 	}
 	u.bytes += len(s.text) - was + keyUndoSize
+	u.countRecord(keyUndoSize)
 	s.keys = append(s.keys, k)
 	if len(s.keys) > maxUnindexedKeys {
 		s.indexLast()

@@ -41,6 +41,7 @@ func (u *UndoLog) RecordRange(it Item, from, to int) {
 		if to = min(to, b.size); from < to { // rollback truncates anything beyond b.size
 			b.ranges = append(b.ranges, rangeUndo{from, slices.Clone(it.e.stored()[from:to])})
 			u.bytes += to - from
+			u.copied += to - from
 		}
 	}
 }

@@ -46,7 +46,7 @@ func (u *UndoLog) recordExisting(s *slotUndo, k *keyUndo, it Item) {
 	long := f&formMask == formLarge
 	if enc.isObject() || long && (enc.isPacked() || f&flagExternalKey != 0) {
 		k.key, k.at = k.entry, e.expiry()
-		s.text = append(s.text, e.key()...)
+		s.text = u.save(s.text, e.key())
 		if enc.isObject() {
 			k.form, k.object = savedObject, it.Object()
 			beginObjectUndo(u, k.object)
@@ -56,7 +56,7 @@ func (u *UndoLog) recordExisting(s *slotUndo, k *keyUndo, it Item) {
 		if f&flagKind != 0 {
 			k.kind = kindOf(e.kind())
 		}
-		s.text = append(s.text, e.stored()...)
+		s.text = u.save(s.text, e.stored())
 		return
 	}
 	k.form, k.size = savedEntry, int(keyStart[f])+k.n
@@ -67,7 +67,7 @@ func (u *UndoLog) recordExisting(s *slotUndo, k *keyUndo, it Item) {
 	} else {
 		k.size += e.valueLen()
 	}
-	s.text = append(s.text, bytesAt(e.p, k.size)...)
+	s.text = u.save(s.text, bytesAt(e.p, k.size))
 }
 
 // restoreKey recreates a key from its record. The key must have been deleted first.

@@ -31,6 +31,7 @@ const (
 func (u *objectUndo) recordList(c listChange) {
 	u.lists, u.hasGroups = append(u.lists, c), u.hasGroups || c.gone != nil
 	u.addBytes(listChangeSize + c.size)
+	u.log.countRecord(listChangeSize)
 }
 
 func (u *objectUndo) recordPush(left bool, n int) {
@@ -53,7 +54,7 @@ func (u *objectUndo) recordCut(q *quicklist, left bool, n int) {
 		for range n {
 			end = p.after(end)
 		}
-		u.text = append(u.text, p[pos:end]...)
+		u.text = u.log.save(u.text, p[pos:end])
 	})
 	c.size = len(u.text) - c.at
 	u.recordList(c)
@@ -67,7 +68,7 @@ func (u *objectUndo) recordCutGroups(left bool, n int, gone *quicklist) {
 
 func (u *objectUndo) recordElement(kind listUndo, i int, text []byte) {
 	c := listChange{kind: kind, n: i, at: len(u.text), size: len(text)}
-	u.text = append(u.text, text...)
+	u.text = u.log.save(u.text, text)
 	u.recordList(c)
 }
 

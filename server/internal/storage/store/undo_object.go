@@ -143,14 +143,15 @@ func discardObjectUndo(o Object) {
 func (u *objectUndo) recordMember(it Item, name []byte) {
 	u.rotate()
 	c := memberChange{at: len(u.text), name: len(name)}
-	u.text = append(u.text, name...)
+	u.text = u.log.save(u.text, name)
 	if it.r != 0 {
 		val := it.e.stored()
 		c.existed, c.expiry, c.val = true, it.e.expiry(), len(val)
-		u.text = append(u.text, val...)
+		u.text = u.log.save(u.text, val)
 	}
 	u.members = append(u.members, c)
 	u.addBytes(memberChangeSize + c.name + c.val)
+	u.log.countRecord(memberChangeSize)
 }
 
 func (u *objectUndo) undoMembers(o Object) {

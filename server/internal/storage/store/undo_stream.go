@@ -44,6 +44,7 @@ const (
 func (u *objectUndo) recordStream(c streamChange) {
 	u.streams = append(u.streams, c)
 	u.addBytes(streamChangeSize + c.size)
+	u.log.countRecord(streamChangeSize)
 }
 
 // recordIIDs saves how to revert a change to the IIDs. revert keeps retained bytes of them alive.
@@ -67,7 +68,7 @@ func (u *objectUndo) recordNode(s *Stream, n *streamNode) {
 	}
 	b := n.data.data(&s.allocator)
 	c := streamChange{kind: undoNode, id: n.id, node: *n, at: len(u.text), size: len(b)}
-	u.text = append(u.text, b...)
+	u.text = u.log.save(u.text, b)
 	u.recordStream(c)
 }
 

@@ -164,6 +164,6 @@ func embedded(cfg config.Config) process.Options {
 		Config: cfg, Version: version.String(), Loops: cmp.Or(cfg.Threads, max(1, runtime.GOMAXPROCS(0)/2)),
 		LogLevel: new(slog.LevelVar), FlushLog: func() {},
 		OnBusOpen: nothing, OnStarted: func(*slog.Logger) {}, OnServing: nothing,
-		OnKeyspace: func(func() int64) func() { return func() {} },
+		OnKeyspace: func(process.KeyspaceSize) func() { return func() {} },
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/process"
 	"github.com/ringcache/ringcache/internal/sizing"
 )
 
@@ -25,20 +26,23 @@ const (
 // memoryUsage is the input of the Go runtime's soft memory limit, in bytes.
 type memoryUsage struct {
 	limit    int64 // of the container or machine; 0 = unknown
-	offHeap  int64 // what the keyspace has or may soon have, which the runtime does not count
+	offHeap  int64 // what the keyspace has, which the runtime does not count
+	expected int64 // the same, or more if it may soon have that
 	live     int64 // heap objects that survived the last collection
 	scanned  int64 // the part of live that has pointers, and so costs a collection time
 	overhead int64 // runtime memory that a collection does not free: stacks, metadata and fragmentation
 }
 
-// softLimit returns the memory that the keyspace and the reserve leave. The heap may always grow by a quarter, because
-// a limit near its live size makes the GC run continuously. Buffers do not count for that: they are cheap to mark.
+// softLimit returns the memory that the keyspace and the reserve leave. The heap may grow by a quarter if the container
+// has room for that, because a limit near its live size makes the GC run continuously. Buffers do not count for that:
+// they are cheap to mark.
 func (u memoryUsage) softLimit() int64 {
-	growth := min(u.limit/heapGrowthDivisor, minHeapGrowth)
-	return max(sizing.HeapLimit(u.limit, u.offHeap), u.overhead+u.live+max(min(u.live/4, u.scanned), growth))
+	needed := u.overhead + u.live
+	growth := min(u.live/4, u.scanned, sizing.HeapCeiling(u.limit, u.offHeap)-needed)
+	return max(sizing.HeapLimit(u.limit, u.expected), needed+max(growth, min(u.limit/heapGrowthDivisor, minHeapGrowth)))
 }
 
-func readMemoryUsage(limit, offHeap int64) memoryUsage {
+func readMemoryUsage(limit int64, keyspace process.KeyspaceSize) memoryUsage {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"},
 		{Name: "/memory/classes/total:bytes"},
@@ -49,12 +53,14 @@ func readMemoryUsage(limit, offHeap int64) memoryUsage {
 	}
 	metrics.Read(samples)
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
-	return memoryUsage{limit: limit, offHeap: offHeap, live: value(0), scanned: value(5), overhead: value(1) - value(2) - value(3) - value(4)}
+	u := memoryUsage{limit: limit, live: value(0), scanned: value(5), overhead: value(1) - value(2) - value(3) - value(4)}
+	u.offHeap, u.expected = keyspace()
+	return u
 }
 
 // goMemoryLimit is the state of limitGoMemory.
 type goMemoryLimit struct {
-	offHeap func() int64
+	keyspace process.KeyspaceSize
 
 	mu        sync.Mutex // guards what follows
 	container int64
@@ -69,7 +75,7 @@ func (g *goMemoryLimit) update() bool {
 	if g.stopped {
 		return false
 	}
-	if want := readMemoryUsage(g.container, g.offHeap()).softLimit(); max(want-g.current, g.current-want) > g.current/32 {
+	if want := readMemoryUsage(g.container, g.keyspace).softLimit(); max(want-g.current, g.current-want) > g.current/32 {
 		g.current = want
 		debug.SetMemoryLimit(want)
 	}
@@ -120,11 +126,11 @@ func afterCollections(f func() (again bool)) {
 //
 // The limit rises with the live heap. It must fall as soon as that does, because the ledger gives the memory of freed
 // buffers to others at once, and the runtime would fill it with garbage within milliseconds.
-func limitGoMemory(offHeap func() int64) (stop func()) {
+func limitGoMemory(keyspace process.KeyspaceSize) (stop func()) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
-	g := &goMemoryLimit{offHeap: offHeap}
+	g := &goMemoryLimit{keyspace: keyspace}
 	g.readContainer()
 	g.update()
 	afterCollections(g.update)

@@ -24,9 +24,8 @@ type Options struct {
 
 	// OnBusOpen runs once the node holds its data directory and bus port. undo runs before it releases the port.
 	OnBusOpen func(log *slog.Logger) (undo func())
-	// OnKeyspace runs once the keyspace exists. offHeap returns its resident bytes outside the Go heap, or as much
-	// as it may soon have.
-	OnKeyspace func(offHeap func() int64) (undo func())
+	// OnKeyspace runs once the keyspace exists.
+	OnKeyspace func(KeyspaceSize) (undo func())
 	// OnStarted runs once the node's components are running, before the node joins its cluster.
 	OnStarted func(log *slog.Logger)
 	// OnServing runs once the client ports are open. undo runs after the clients have been disconnected.
@@ -35,3 +34,7 @@ type Options struct {
 	// node then stops without an error. If OnRemoved is nil, it stops with ErrRemoved.
 	OnRemoved func(log *slog.Logger)
 }
+
+// KeyspaceSize returns the keyspace's resident bytes outside the Go heap, and as much as they may soon be. Any
+// goroutine may call it.
+type KeyspaceSize func() (offHeap, expected int64)

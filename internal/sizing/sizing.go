@@ -67,6 +67,26 @@ func HeapLimit(memory, offHeap int64) int64 {
 	return memory - max(memory/10, Allowance*3/8) - offHeap
 }
 
+// HeapCeiling is like HeapLimit, but leaves only what the process needs to survive. Up to there, a large heap gets room
+// for garbage.
+func HeapCeiling(memory, offHeap int64) int64 {
+	return memory - max(memory/20, Allowance*3/16) - offHeap
+}
+
+// HeapWaste returns what keys on the Go heap, such as large collections, take besides their size: partly used spans,
+// and room for garbage. heapKeys is by how much the size of all keys exceeds their footprint.
+func HeapWaste(heapKeys int64) int64 { return max(0, heapKeys) * 2 / 3 }
+
+// MostWithWaste returns how much the keys and their HeapWaste may take. That leaves half of a full cache's spare
+// memory.
+func MostWithWaste(memory, maxMemory int64) int64 {
+	if memory == 0 || maxMemory == 0 {
+		return math.MaxInt64
+	}
+	full := Advised(memory)
+	return max(maxMemory, full+MarksFor(memory, full, full).Spare/2)
+}
+
 // leastSpare is what the clients keep when the keys take too much. They may be about to delete some.
 func leastSpare(memory int64) int64 { return min(allowance(memory), Allowance) / 4 }
 

@@ -44,6 +44,7 @@ func clusterTrials() []overloadTrial {
 		{name: "SMEMBERS", run: crowdOf(200, collection("SMEMBERS")), soakOnly: true},
 		{name: "LRANGE", run: crowdOf(200, collection("LRANGE")), soakOnly: true},
 		{name: "SET", run: crowdOf(200, newKeys(largestValue))},
+		{name: "transactions", run: crowdOf(300, contendedTransactions), soakOnly: true},
 		{name: "KEYS", run: listAllKeys},
 		{name: "whole pipeline", run: crowdOf(1, wholePipeline(24, largestValue))},
 		{name: "whole pipeline that cannot fit", run: oversizedPipeline, settings: stallTimeout},
@@ -59,6 +60,7 @@ func singleNodeTrials() []overloadTrial {
 		{name: "stalled subscribers with maxmemory-clients", run: stallSubscribers, settings: append([]string{"maxmemory-clients", "10%"}, stallTimeout...)},
 		{name: "whole pipeline", run: crowdOf(1, wholePipeline(24, largestValue))},
 		{name: "turnover", run: turnOver, soakOnly: true},
+		{name: "hashes", run: readAmongHashes, soakOnly: true},
 	}
 }
 
@@ -251,6 +253,36 @@ func listAllKeys(o *overload) {
 // or disconnect the client, but the two must not wait for each other forever.
 func oversizedPipeline(o *overload) {
 	o.checkDisconnected(o.start(1, 1, wholePipeline(200, largestValue))())
+}
+
+// contendedTransactions writes values of nearly 1 MB in transactions that span nodes, and all wait for the same slot.
+func contendedTransactions(s *appSession) func() error {
+	value := strings.Repeat("x", 900<<10)
+	return func() error {
+		tx := s.cl.TxPipeline()
+		tx.Set(s.ctx, "contended:value", value, 0)
+		for i := range 5 {
+			tx.Incr(s.ctx, fmt.Sprint("contended:", i))
+		}
+		_, err := tx.Exec(s.ctx)
+		return err
+	}
+}
+
+// readAmongHashes replaces the keys with hashes, which are on the Go heap, and goes on with that while a crowd reads.
+func readAmongHashes(o *overload) {
+	const script = `for i = 1, 1000 do redis.call('HSET', KEYS[1] .. i, 'id', i, 'data', ARGV[1]) end return 0`
+	data := strings.Repeat("x", 100)
+	write := func(s *appSession) func() error {
+		return func() error {
+			s.names++
+			return s.cl.Eval(s.ctx, script, []string{fmt.Sprintf("{%s%d}", s.prefix, s.names)}, data).Err()
+		}
+	}
+	o.serve(1, 1500, write)
+	wait := o.start(1, 300, write)
+	crowdOf(200, newSharedValues("item", 100, 20<<10).mget)(o)
+	o.checkServed(wait())
 }
 
 // turnOver replaces all keys twice, with values of 500 KB.

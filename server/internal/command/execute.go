@@ -260,8 +260,10 @@ func (c *Ctx) evictIfNeeded() bool {
 		return true
 	}
 	limit := c.Node.MaxMemory()
-	if limit <= 0 || !c.KS.OverMemory(limit) {
+	target := c.KS.EvictionTarget(limit)
+	if limit <= 0 || !c.KS.OverMemory(target) {
 		return true
 	}
-	return c.KS.Evict(c.Now, limit, EvictBudget, c.Owned) != store.EvictNothing || c.RemoteEviction != nil && c.RemoteEviction()
+	evicts := c.KS.Evict(c.Now, target, EvictBudget, c.Owned) != store.EvictNothing
+	return evicts || c.RemoteEviction != nil && c.RemoteEviction() || !c.KS.OverMemory(limit)
 }

@@ -109,9 +109,10 @@ func (c *Ctx) exceedsResult(n int) bool { return c.exceeds(Growth{Allocated: n, 
 // RejectResult replies with an error and returns true if a computed result of n bytes does not fit.
 func RejectResult(c *Ctx, n int) bool { return rejectGrowth(c, Growth{Allocated: n, Value: n}) }
 
-// WaitsForMemory reports whether a call that needs n bytes waits for eviction. RENAME does only for a large copy.
+// WaitsForMemory reports whether a call that needs n bytes waits for eviction. RENAME does only for a large copy. A
+// script does, because it may write thousands of keys, and evicts only before the first.
 func (r *Row) WaitsForMemory(n int) bool {
-	return r.Has(DenyOOM) || r.Grows != nil && n >= minCheckedGrowth
+	return r.Has(DenyOOM) || r.Has(Write) && r.RunsScript() || r.Grows != nil && n >= minCheckedGrowth
 }
 
 // evictedDivisor limits the growth for which a call waits to a quarter of maxmemory. Its replicas must allocate as

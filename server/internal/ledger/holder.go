@@ -8,7 +8,8 @@ import (
 // Usage describes the buffers of a client. Sizes are capacities in bytes.
 type Usage struct {
 	Requests, Replies, PendingReplies int
-	Promised                          int // what the client has been granted, or will probably be sent
+	Promised                          int // what the client has been granted
+	Expected                          int // what it will probably be sent; no key is evicted for that
 	Staged                            int // the part of Requests that is in the keyspace's memory
 
 	// Size ranks the client for eviction. It is the length of all that the client keeps alive, also if others share
@@ -20,7 +21,7 @@ type Usage struct {
 }
 
 func (u *Usage) committed() int64 {
-	return int64(u.Requests + u.Replies + u.PendingReplies + u.Promised)
+	return int64(u.Requests + u.Replies + u.PendingReplies + u.Promised + u.Expected)
 }
 
 // Holder is the ledger's entry for one client. Only the client's event loop may call its methods.
@@ -53,6 +54,7 @@ func (h *Holder) Set(u Usage) {
 	lp.add(Replies, u.Replies-old.Replies)
 	lp.add(PendingReplies, u.PendingReplies-old.PendingReplies)
 	lp.add(Promised, u.Promised-old.Promised)
+	lp.add(Expected, u.Expected-old.Expected)
 	if u.Staged != old.Staged {
 		l.staged.Add(int64(u.Staged - old.Staged))
 	}
@@ -76,7 +78,7 @@ func (h *Holder) Set(u Usage) {
 	}
 	// Nobody knew the size of such a reply, but it is a large request like any other.
 	if o := &l.mu.overdrafts[large]; largeReply && o.holder == nil {
-		*o, h.overdraws = overdraft{holder: h, base: old.committed() - int64(old.Promised), grantedAt: lp.now}, true
+		*o, h.overdraws = overdraft{holder: h, base: old.committed() - int64(old.Promised+old.Expected), grantedAt: lp.now}, true
 		l.overdrawn.Store(u.committed())
 	}
 	repaid := h.overdraws && !l.keepsOverdraft(h)

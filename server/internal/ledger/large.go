@@ -55,9 +55,11 @@ func (l *Ledger) displaceKeys(m *marks, n int64) bool {
 	return lack > 0
 }
 
-// keepMemoryFree keeps the keys from taking what was promised, or what other nodes' writes need.
+// keepMemoryFree keeps the keys from taking what was promised to large requests, or what other nodes' writes need.
+// However many ordinary requests there are, they wait instead.
 func (l *Ledger) keepMemoryFree(m *marks) {
-	displaces := l.displaceKeys(m, l.committed()+m.arriving) && l.bytes[Promised].Load()+m.arriving > m.Soft
+	coming := l.bytes[Promised].Load() + m.arriving
+	displaces := coming+l.overdrawn.Load() > m.Soft && l.displaceKeys(m, l.used()+coming) && coming > m.Soft
 	if lags := m.evicts && (displaces || m.staging && m.Overfull); lags != l.lags.Load() {
 		l.lags.Store(lags)
 	}
@@ -113,6 +115,9 @@ func (lp *Loop) Check(n int) Verdict {
 	}
 	return Fits
 }
+
+// CanEverTake reports whether n bytes fit once keys have been evicted for them.
+func (lp *Loop) CanEverTake(n int) bool { return lp.ledger.marks.Load().canEverTake(int64(n)) }
 
 // TakesReply reports whether a reply of n bytes that another node is sending may fit, and whether keys must be evicted
 // for it. That happens only for a reply that alone exceeds the spare memory: a value that was stored can be read.

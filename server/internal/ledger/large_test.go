@@ -79,6 +79,30 @@ func TestNoKeyIsEvictedInVain(t *testing.T) {
 	}
 }
 
+func TestOrdinaryTrafficEvictsNoKeys(t *testing.T) {
+	f := newEvictingFixture(t)
+	for range 100 {
+		f.client().Set(Usage{Expected: 8 * mb})
+	}
+	f.state.Replication = 80 * mb
+	if f.pass(0); f.evicts != 0 || f.Lags() {
+		t.Errorf("%d bytes of keys are evicted: %+v", f.evicts, f.Stats())
+	}
+}
+
+func TestHeapWasteTakesSpareMemory(t *testing.T) {
+	f := newFixture(t)
+	spare := f.Stats().Spare
+	f.state.HeapWaste = 20 * mb
+	if f.pass(0); f.Stats().Spare != spare-20*mb {
+		t.Fatalf("%+v", f.Stats())
+	}
+	f.state.HeapWaste = 100 * mb
+	if f.pass(0); f.Short() || f.evicts != 0 {
+		t.Fatalf("repair waits for an eviction that never comes: %+v", f.Stats())
+	}
+}
+
 func TestForwardedRequestEvictsKeys(t *testing.T) {
 	f := newEvictingFixture(t)
 	if got := f.loops[0].Check(120 * mb); got != FitsLater {

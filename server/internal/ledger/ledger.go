@@ -43,7 +43,8 @@ const (
 	PendingReplies                // output that waits for earlier replies
 	Forwarded                     // requests that wait for the reply of another node
 	Forwarding                    // other traffic between nodes, held requests, and replies behind barriers
-	Promised                      // granted or expected, but not allocated yet
+	Expected                      // the guessed size of replies that have yet to come
+	Promised                      // granted, but not allocated yet
 
 	Shared      // large messages that several subscribers share; see Ledger.Share
 	Replication // streams, and effects that await the disk or a worker
@@ -62,7 +63,8 @@ type Sample struct {
 	MaxClients int64 // maxmemory-clients; 0 = none
 	Keys       int64 // what the keyspace takes now
 	OffHeap    int64 // the part of Keys that the Go runtime does not see
-	Evicts     bool  // the policy is not noeviction
+	HeapWaste  int64 // what the keys on the Go heap take besides
+	Evicts     bool  // there are keys that may be evicted
 	Hold       time.Duration
 
 	// Arriving is what the writes that other nodes have admitted will soon take, and Staged the part of Keys that their
@@ -138,8 +140,11 @@ func (l *Ledger) sample() {
 	s := l.opt.Sample()
 	keys := s.Keys - staged
 	m := marks{arriving: s.Arriving, offHeap: s.OffHeap, maxClients: s.MaxClients, hold: max(minHold, s.Hold)}
-	m.Marks = sizing.MarksFor(s.Memory, s.MaxMemory, keys)
-	m.reachable = sizing.MarksFor(s.Memory, s.MaxMemory, min(keys, s.leastKeys())).Spare
+	m.Marks = sizing.MarksFor(s.Memory, s.MaxMemory, keys+s.HeapWaste)
+	m.reachable = sizing.MarksFor(s.Memory, s.MaxMemory, min(keys, s.leastKeys())+s.HeapWaste).Spare
+	if s.HeapWaste > 0 { // only eviction ends that, so nothing may wait for it
+		m.Overfull = sizing.MarksFor(s.Memory, s.MaxMemory, keys).Overfull
+	}
 	m.evicts, m.staging = s.Evicts, s.Staged > staged
 	m.heapLimit = sizing.HeapLimit(s.Memory, max(s.OffHeap, sizing.FullFootprint(s.Memory, s.MaxMemory)))
 	if s.MaxClients > 0 { // clients wait well before they are disconnected
@@ -157,15 +162,17 @@ func (l *Ledger) sample() {
 // used returns the allocated bytes.
 func (l *Ledger) used() (n int64) {
 	for a := range accounts {
-		if a != Promised {
+		if a != Promised && a != Expected {
 			n += l.bytes[a].Load()
 		}
 	}
 	return n - min(l.bytes[Shared].Load(), l.bytes[Messages].Load()) // a message is in both until all loops have it
 }
 
-// committed returns the allocated and the promised bytes.
-func (l *Ledger) committed() int64 { return l.used() + l.bytes[Promised].Load() }
+// committed returns the allocated, the promised and the expected bytes.
+func (l *Ledger) committed() int64 {
+	return l.used() + l.bytes[Promised].Load() + l.bytes[Expected].Load()
+}
 
 func (l *Ledger) clientBytes() int64 {
 	return l.bytes[Requests].Load() + l.bytes[Replies].Load() + l.bytes[PendingReplies].Load()

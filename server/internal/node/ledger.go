@@ -27,10 +27,11 @@ func (s *Server) sampleMemory() ledger.Sample {
 	set, ks := s.settings.Load(), s.opt.Keyspace
 	work, _ := s.executor.WorkBudget.Usage()
 	policy, _ := ks.Eviction()
+	offHeap, keyBytes := ks.Footprint(), ks.ApproxKeyBytes()
 	return ledger.Sample{
 		Memory: set.Memory, MaxMemory: set.MaxMemory, MaxClients: set.MaxMemoryClients, Hold: set.Hold,
-		Evicts: policy != store.NoEviction, OffHeap: ks.Footprint(),
-		Keys:        max(ks.Footprint(), ks.ApproxKeyBytes()) + ks.Overhead().Total(),
+		Evicts: policy != store.NoEviction && !s.memory.Exhausted(), OffHeap: offHeap, HeapWaste: sizing.HeapWaste(keyBytes - offHeap),
+		Keys:        max(offHeap, keyBytes) + ks.Overhead().Total(),
 		Replication: s.replicator.BufferedBytes(), Messages: s.broker.BufferedBytes(),
 		Work: work + s.executor.Scripts.RunningBytes(), Pinned: ks.OrphanedBytes(),
 		Arriving: s.replicator.ArrivingBytes() + s.driver.ArrivingBytes(), Staged: ks.StagedBytes(),
@@ -59,6 +60,21 @@ func (s *Server) collectGarbage(done func()) {
 	})
 }
 
+// leaveRoomForHeap has keys evicted below maxmemory, if the container is too small for what they waste on the Go heap.
+func (s *Server) leaveRoomForHeap() {
+	set, ks := s.settings.Load(), s.opt.Keyspace
+	var ahead int64
+	if policy, _ := ks.Eviction(); policy != store.NoEviction {
+		waste := sizing.HeapWaste(ks.ApproxKeyBytes() - ks.Footprint())
+		ahead = max(0, set.MaxMemory-(sizing.MostWithWaste(set.Memory, set.MaxMemory)-waste))
+	}
+	ks.EvictAhead(ahead)
+}
+
+func (s *Server) evictionTarget() int64 {
+	return s.opt.Keyspace.EvictionTarget(s.settings.Load().MaxMemory)
+}
+
 // MaxFootprint implements command.Node. It leaves the clients what the ledger has in a full cache at least.
 func (n *node) MaxFootprint() int64 { return sizing.MaxFootprint(n.settings.Load().Memory) }
 
@@ -82,7 +98,7 @@ func (s *Server) bufferStats(paced int64) stats.Buffers {
 	b := stats.Buffers{
 		Bytes: [...]int64{
 			n[ledger.Requests], n[ledger.Replies] + n[ledger.PendingReplies], n[ledger.Forwarded] + n[ledger.Forwarding],
-			n[ledger.Replication], n[ledger.Messages] + n[ledger.Shared], n[ledger.Work], n[ledger.Pinned], n[ledger.Promised],
+			n[ledger.Replication], n[ledger.Messages] + n[ledger.Shared], n[ledger.Work], n[ledger.Pinned], n[ledger.Promised] + n[ledger.Expected],
 		},
 		Peak: l.Peak, Waiting: l.Waiting + int(paced), Waits: uint64(l.Waits),
 	}

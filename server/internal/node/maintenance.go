@@ -67,6 +67,7 @@ func (s *Server) maintain() {
 			s.memory.FreeMemory(s.ctx)
 		case <-rounds:
 			s.followContainer(&container)
+			s.leaveRoomForHeap()
 			slice()
 			if time.Since(forecastAt) >= store.ForecastInterval {
 				forecast()

@@ -222,7 +222,7 @@ func New(opt Options) (*Server, error) {
 		s.replicator = replicator.New(replicator.Options{Self: opt.Self.ID, NodeTimeout: control.DefaultNodeTimeout})
 	}
 	s.memory = maxmemory.New(maxmemory.Options{
-		Keyspace: opt.Keyspace, Limit: (*node)(s).MaxMemory, Leased: s.leased, Map: s.replicator.Map, PrimarySlots: s.replicator.Primary, Retry: s.ownership.WakeAll, RequestEviction: opt.RemoteEvict,
+		Keyspace: opt.Keyspace, Limit: s.evictionTarget, Leased: s.leased, Map: s.replicator.Map, PrimarySlots: s.replicator.Primary, Retry: s.ownership.WakeAll, RequestEviction: opt.RemoteEvict,
 	})
 	s.settings.Store(&opt.Settings)
 	s.limitOverhead()

@@ -167,12 +167,20 @@ func (r *longReply) Add(p []byte, last bool) error {
 
 // keepsFitting reports whether the rest of the reply to a read still fits, now that other replies arrive too.
 func (r *longReply) keepsFitting() bool {
-	const leastChecked = 4 << 20
-	if r.displaces || r.h.Bytes <= leastChecked || !r.link.proxy.req.Memory.Exhausted(int(r.h.Bytes)-r.buf.Received()) {
+	if r.restFits() {
 		return true
 	}
 	f, err := r.link.callOf(&r.h)
 	return err != nil || !f.readOnly
+}
+
+func (r *longReply) restFits() bool {
+	const leastChecked = 4 << 20
+	mem, size := r.link.proxy.req.Memory, int(r.h.Bytes)
+	if r.displaces { // it may turn out that too few keys can be evicted
+		return mem.CanEverTake(size)
+	}
+	return size <= leastChecked || !mem.Exhausted(size-r.buf.Received())
 }
 
 // setCharge charges the n bytes that have arrived. 0 ends the charges.

@@ -61,10 +61,16 @@ func ownsLongRaw(r *request.Request) bool {
 	return r.OwnsRaw && r.Row != nil && len(r.Raw) >= long
 }
 
+// waitsForMemory reports whether raw is a write that waits for eviction, however small it is.
+func (rt *Router) waitsForMemory(raw []byte) bool {
+	row, _ := rt.req.Command(raw)
+	return row != nil && row.WaitsForMemory(0)
+}
+
 // lacksMemory reports whether raw is a write whose size in bytes does not fit within maxmemory.
 func (rt *Router) lacksMemory(raw []byte, size int) bool {
 	limit := rt.view.Settings.MaxMemory
-	return limit > 0 && rt.req.Has(raw, command.DenyOOM) && rt.shared.Memory.LacksCapacity(limit, int64(size))
+	return limit > 0 && rt.waitsForMemory(raw) && rt.shared.Memory.LacksCapacity(limit, int64(size))
 }
 
 // evictingFor reports whether a write should wait beyond --hold because eviction is still freeing memory for it.
@@ -73,7 +79,7 @@ func (rt *Router) evictingFor(raw []byte, now time.Duration) bool {
 	if !evicting || !rt.view.Leased {
 		return false
 	}
-	return rt.req.Has(raw, command.DenyOOM) && rt.allServed(slices.Values(rt.req.Slots(raw)))
+	return rt.waitsForMemory(raw) && rt.allServed(slices.Values(rt.req.Slots(raw)))
 }
 
 // HeldBytes returns the size of the held requests.
@@ -99,7 +105,7 @@ func (g *gather) chargePart(reply []byte) []byte {
 	rt.charged[g] = struct{}{}
 	g.charged += len(reply)
 	rt.req.Memory.Add(ledger.Forwarding, len(reply))
-	rt.req.Memory.Set(&g.expected, ledger.Promised, (g.remaining-1)*min(len(reply), maxExpectedPart))
+	rt.req.Memory.Set(&g.expected, ledger.Expected, (g.remaining-1)*min(len(reply), maxExpectedPart))
 	return reply
 }
 
@@ -111,7 +117,7 @@ func (g *gather) hasMemoryFor(size int) bool {
 func (g *gather) releaseParts() {
 	if g.charged > 0 {
 		g.router.req.Memory.Add(ledger.Forwarding, -g.charged)
-		g.router.req.Memory.Set(&g.expected, ledger.Promised, 0)
+		g.router.req.Memory.Set(&g.expected, ledger.Expected, 0)
 		g.charged = 0
 		delete(g.router.charged, g)
 	}

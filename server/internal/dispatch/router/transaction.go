@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 	"github.com/ringcache/ringcache/server/internal/transaction/longscript"
 )
@@ -39,7 +40,8 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 		return request.Finished, 0
 	}
 	congested := rt.txns.Congested(rt.req.Memory.Soft()/2, r.Hops) && !rt.shared.Table.HasBoundedReply(r.Row, r.Args)
-	if congested || rt.txns.Full() {
+	heavy := len(r.Raw) >= ledger.Unit && rt.txns.Exceeds(rt.req.Memory.Soft()/2) // nothing else charges those in flight
+	if congested || heavy || rt.txns.Full() {
 		return request.LinkFull, 0
 	}
 	if rt.rejectWrite(r, slices.Values(r.Slots)) {

@@ -86,7 +86,7 @@ func (s *Session) charge() {
 	if m.input == 0 {
 		granted = m.copies
 	}
-	u.Promised = s.expectedBytes() + granted + max(0, s.flow.raisedLimit-s.c.Backlog())
+	u.Promised, u.Expected = granted, s.expectedBytes()+max(0, s.flow.raisedLimit-s.c.Backlog())
 	u.Staged = s.long.staged
 	if _, arrives := s.long.value.(*executor.PreSend); arrives {
 		u.Staged += s.long.value.Received()

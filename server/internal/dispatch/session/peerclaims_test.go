@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 const noMemoryOnPrimary = "-OOM the request does not fit into the free memory of its key's primary|"
@@ -239,6 +240,15 @@ func TestKeysAreEvictedForBuffers(t *testing.T) {
 			wantSettled(t, full)
 		})
 	}
+}
+
+func TestReplyFailsIfNoKeyCanBeEvicted(t *testing.T) {
+	full, _ := startFullCache(t)
+	full.Keyspace.SetEviction(store.VolatileLRU, 5)
+	c, key := full.Client(t), nodetest.KeyOn(1, 2, "k")
+	c.Do(fmt.Sprintf("SETRANGE %s %d x", key, 31*mb))
+	wantLong(t, c, "GET "+key, noMemoryForReply)
+	wantSettled(t, full)
 }
 
 // TestCopiesStayPromisedUntilReply has a large request wait for a locked slot. Only the node that will run it keeps the

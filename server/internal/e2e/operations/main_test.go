@@ -165,7 +165,7 @@ func (n *node) start() {
 		if err := boot.Run(ctx, ctx, boot.Options{
 			Options: process.Options{
 				Config: n.cfg, Version: "test", Loops: 1, LogLevel: new(slog.LevelVar), FlushLog: func() {}, OnBusOpen: nothing,
-				OnStarted: func(*slog.Logger) {}, OnServing: nothing, OnKeyspace: func(func() int64) func() { return func() {} },
+				OnStarted: func(*slog.Logger) {}, OnServing: nothing, OnKeyspace: func(process.KeyspaceSize) func() { return func() {} },
 			},
 			Log: slog.NewTextHandler(&n.log, nil), JournalFS: n.disk, Serving: func(boot.Addrs) { close(serving) }, Ready: func() {},
 		}); err != nil {

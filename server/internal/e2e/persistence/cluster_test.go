@@ -121,7 +121,7 @@ func (n *node) start() {
 		Options: process.Options{
 			Config: cfg, Version: version.String(), Loops: max(1, cfg.Threads), LogLevel: new(slog.LevelVar), FlushLog: func() {},
 			OnBusOpen: nothing, OnStarted: func(*slog.Logger) {}, OnServing: nothing,
-			OnKeyspace: func(func() int64) func() { return func() {} },
+			OnKeyspace: func(process.KeyspaceSize) func() { return func() {} },
 		},
 		Log: slog.NewTextHandler(&n.c.log, nil), JournalFS: n.disk.Mount(), Network: n.nic,
 		Serving: func(boot.Addrs) {}, Ready: func() {},

@@ -216,8 +216,10 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		return errors.Join(err, dir.Close())
 	}
 	memory := cgroup.Current().Memory
-	defer o.OnKeyspace(func() int64 { // the overhead is on the heap, and takes its part of maxmemory from the keys
-		return max(keyspace.Footprint(), sizing.FullFootprint(memory, int64(settings.Load().MaxMemory))-keyspace.Overhead().Total())
+	defer o.OnKeyspace(func() (offHeap, expected int64) {
+		offHeap = keyspace.Footprint()
+		// The overhead is on the heap, and takes its part of maxmemory from the keys.
+		return offHeap, max(offHeap, sizing.FullFootprint(memory, int64(settings.Load().MaxMemory))-keyspace.Overhead().Total())
 	})()
 
 	var warn busWarning

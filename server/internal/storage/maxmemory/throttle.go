@@ -23,6 +23,7 @@ type throttle struct {
 	need        atomic.Int64 // bytes of the largest waiting write
 	floor       atomic.Int64 // footprint when compaction last finished, or when maxmemory was lowered since
 	bypassUntil atomic.Int64 // monotonic ns; until then writes are not held, because nothing can be freed
+	exhaustedAt atomic.Int64 // monotonic, ns: when eviction last found no key
 	lastFreed   atomic.Int64 // monotonic, ns: when memory was last freed while writes were held
 	ceiling     atomic.Int64 // temporary limit in bytes (see ceiling.go); 0 = none
 }
@@ -37,13 +38,14 @@ const (
 
 // MustWait reports whether a write of n bytes must wait for memory to be freed.
 func (mgr *Manager) MustWait(limit, n int64) bool {
-	return mgr.throttle.mustWait(mgr.opt.Keyspace, limit, n)
+	ks := mgr.opt.Keyspace
+	return mgr.throttle.mustWait(ks, ks.EvictionTarget(limit), n)
 }
 
 // EvictFor starts to evict keys in the background, if a write of n bytes would have to wait for that.
 func (mgr *Manager) EvictFor(n int64) {
 	if limit := mgr.opt.Limit(); limit > 0 {
-		mgr.MustWait(limit, n)
+		mgr.throttle.mustWait(mgr.opt.Keyspace, limit, n)
 	}
 }
 
@@ -51,6 +53,12 @@ func (mgr *Manager) EvictFor(n int64) {
 func (mgr *Manager) ShrinkBy(n int64) {
 	ks := mgr.opt.Keyspace
 	mgr.EvictFor(sizing.Footprint(mgr.opt.Limit()) - max(footprint(ks), ks.MemoryUsed()) + n)
+}
+
+// Exhausted reports whether eviction has just found no key, as under a volatile policy if none has an expiry.
+func (mgr *Manager) Exhausted() bool {
+	at := time.Duration(mgr.throttle.exhaustedAt.Load())
+	return at != 0 && clock.Mono()-at < time.Second
 }
 
 // LacksCapacity reports whether a write of n bytes still does not fit after being held.
@@ -159,7 +167,9 @@ func (mgr *Manager) FreeMemory(ctx context.Context) {
 				}
 				return
 			}
-			t.bypassUntil.Store(int64(at + bypassDuration))
+			if t.bypassUntil.Store(int64(at + bypassDuration)); result == store.EvictNothing && mgr.opt.Leased() {
+				t.exhaustedAt.Store(int64(at))
+			}
 		}
 		t.waiting.Store(false)
 		t.need.Store(0)

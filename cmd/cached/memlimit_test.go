@@ -18,7 +18,7 @@ func TestSoftLimit(t *testing.T) {
 		{live: 10 * mb}: math.MaxInt64,
 		{limit: 1000 * mb, expected: 750 * mb, live: 10 * mb}:                                        150 * mb,
 		{limit: 1000 * mb, expected: 2000 * mb, live: 10 * mb, overhead: 4 * mb}:                     22 * mb,
-		{limit: 1000 * mb, expected: 750 * mb, live: 200 * mb}:                                       208 * mb, // buffers
+		{limit: 1000 * mb, expected: 750 * mb, live: 200 * mb}:                                       208 * mb,
 		{limit: 1000 * mb, expected: 750 * mb, live: 200 * mb, scanned: 100 * mb}:                    250 * mb,
 		{limit: 1000 * mb, offHeap: 720 * mb, expected: 750 * mb, live: 200 * mb, scanned: 100 * mb}: 230 * mb,
 		{limit: 256 * mb, expected: 128 * mb, live: 10 * mb}:                                         80 * mb,

@@ -243,7 +243,7 @@ func runTransaction(c *Ctx) {
 	if c.UndoLog == nil { // the coordinator decides for a step
 		rollback = planRollback(c, p)
 	}
-	undoable, abort := needsTurn || rollback.needsLog, ""
+	undoable, abort, skipsWrites := needsTurn || rollback.needsLog, "", false
 	if undoable && p.plan[0]&planWatched != 0 {
 		defer retainWatches(c, p)()
 	}
@@ -275,7 +275,7 @@ func runTransaction(c *Ctx) {
 	start := len(c.Out.B)
 	c.Out.Array(count)
 	if undoable {
-		beginTxnUndo(c, needsTurn, rollback.scripts)
+		beginTxnUndo(c, needsTurn, rollback.lastScript > 0)
 	}
 	for !c.needsTxn && abort == "" && p.next() {
 		if p.watched() {
@@ -285,7 +285,7 @@ func runTransaction(c *Ctx) {
 		if undoable && !mayAbort && c.txnScripts.active && !c.txnScripts.needsTurn {
 			commitTxnUndo(c)
 		}
-		c.txnScripts.required = mayAbort
+		c.txnScripts.wanted, c.txnScripts.required = mayAbort, p.at <= rollback.lastScript
 		c.DB, c.Args, c.Out.Proto = int(p.info&planDB), p.args, 2
 		if p.info&planProto3 != 0 {
 			c.Out.Proto = 3
@@ -293,6 +293,10 @@ func runTransaction(c *Ctx) {
 		row := c.Table.plannedRow(&p)
 		if row.Has(ReadOnly) && c.Table.IsLongReply(len(c.Out.B)-start) {
 			c.Out.Error(ErrLongTransaction)
+			continue
+		}
+		if skipsWrites && row.Has(Write) {
+			c.Out.Error(ErrWriteSkipped)
 			continue
 		}
 		c.eff.generated = p.generated()
@@ -303,7 +307,9 @@ func runTransaction(c *Ctx) {
 		case c.txnScripts.overflowed:
 			abort = ErrNoMemoryForUndo
 		case p.at < rollback.lastWrite && string(c.Out.B[min(at, len(c.Out.B)):]) == NoMemoryReply:
-			abort = ErrNoMemoryForReply
+			if skipsWrites = rollback.needsLog && !c.txnScripts.active; !skipsWrites {
+				abort = ErrNoMemoryForReply
+			}
 		}
 	}
 	c.eff.generated, c.eff.guessed = false, false

@@ -6,8 +6,9 @@ import "time"
 //
 // A MULTI rolls back if a reply does not fit into memory and a write follows, because that write might delete what the
 // client has not got. It also rolls back, and restarts, if a script runs too long. The commands alone say up to where
-// either can happen, so only the writes up to there are logged. The log takes the same free memory as replies, and the
-// MULTI rolls back if it does not fit.
+// either can happen, so only the writes up to there are logged. The log takes the same free memory as replies. If it
+// does not fit, a MULTI that has yet to finish a script rolls back. Any other goes on without the log, because its
+// replies will probably fit. Should one not, the writes after it fail.
 //
 // Rejected: predicting refusals from the sizes of keys. The transaction's own writes change those, and small replies
 // add up.
@@ -15,12 +16,15 @@ import "time"
 // ErrNoMemoryForUndo is why a transaction is rolled back if its undo log does not fit beside this node's keys.
 const ErrNoMemoryForUndo = "OOM the values that the transaction replaces do not fit into the free memory of this node"
 
+// ErrWriteSkipped is the reply to such a write.
+const ErrWriteSkipped = "OOM the write was skipped, because an earlier reply did not fit into the free memory of this node"
+
 // rollbackPlan says how far a transaction may still roll back.
 type rollbackPlan struct {
-	last      int  // planReader.at of the last command that may cause a rollback, or 0
-	lastWrite int  // planReader.at of the last write, or 0
-	needsLog  bool // something may have changed up to last
-	scripts   bool
+	last       int  // planReader.at of the last command that may cause a rollback, or 0
+	lastWrite  int  // planReader.at of the last write, or 0
+	needsLog   bool // something may have changed up to last
+	lastScript int  // planReader.at of the last script, or 0
 }
 
 func planRollback(c *Ctx, p planReader) (r rollbackPlan) {
@@ -34,7 +38,7 @@ func planRollback(c *Ctx, p planReader) (r rollbackPlan) {
 		case p.watched() || row == nil:
 			continue
 		case row.Has(scripted):
-			r.last, r.needsLog, r.scripts = p.at, true, true
+			r.last, r.needsLog, r.lastScript = p.at, true, p.at
 		case row.Has(Write) && read > r.last:
 			r.last, r.needsLog = read, r.needsLog || wroteBeforeRead
 		}
@@ -81,10 +85,10 @@ func beginTxnUndo(c *Ctx, needsTurn, scripts bool) {
 func txnUndoFits(c *Ctx) bool {
 	s := &c.txnScripts
 	size := int64(s.undoLog.store.Allocated())
-	if size <= minRefusedReply || size <= s.claimed && s.required {
+	if size <= minRefusedReply || size <= s.claimed && s.wanted {
 		return true
 	}
-	if !s.required || s.overflowed {
+	if !s.wanted || s.overflowed {
 		return false
 	}
 	m := c.replyMemory()

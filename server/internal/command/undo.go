@@ -56,7 +56,7 @@ func (c *Ctx) invokeWithUndo(row *Row) {
 	case c.txnScripts.required:
 		c.txnScripts.overflowed = true
 		c.Out.Error(ErrNoMemoryForUndo)
-	default: // the log only served to wait for a turn
+	default:
 		commitTxnUndo(c)
 		c.invoke(row)
 	}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -269,3 +270,13 @@ func (EmptyConfig) Set([][2]string) error { return nil }
 
 // EvictAnyKey sets the policy allkeys-lru.
 func (n *Node) EvictAnyKey() { n.Keyspace.SetEviction(store.AllKeysLRU, 5) }
+
+// SetPolicy sets the eviction policy by its name.
+func (n *Node) SetPolicy(tb testing.TB, name string) {
+	tb.Helper()
+	policy, err := store.ParsePolicy(name)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	n.Keyspace.SetEviction(policy, 5)
+}

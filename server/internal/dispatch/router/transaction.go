@@ -40,7 +40,7 @@ func (rt *Router) runTransaction(r *request.Request) (_ request.Verdict, downSin
 		return request.Finished, 0
 	}
 	congested := rt.txns.Congested(rt.req.Memory.Soft()/2, r.Hops) && !rt.shared.Table.HasBoundedReply(r.Row, r.Args)
-	heavy := len(r.Raw) >= ledger.Unit && rt.txns.Exceeds(rt.req.Memory.Soft()/2) // nothing else charges those in flight
+	heavy := len(r.Raw) >= ledger.Unit && rt.txns.Exceeds(rt.req.Memory.Soft()/2) // nothing charges those in flight
 	if congested || heavy || rt.txns.Full() {
 		return request.LinkFull, 0
 	}

@@ -7,14 +7,13 @@ import (
 
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
-	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 // TestRoomForHeap fills most of maxmemory with hashes, in a container that has no room for what they waste.
 func TestRoomForHeap(t *testing.T) {
 	const limit, batch = 30 * mb, 1000
-	for _, policy := range []store.Policy{store.AllKeysLRU, store.VolatileLRU, store.NoEviction} {
-		t.Run(policy.String(), func(t *testing.T) {
+	for _, policy := range []string{"allkeys-lru", "volatile-lru", "noeviction"} {
+		t.Run(policy, func(t *testing.T) {
 			nd := nodetest.Start(t, 1, 1)[0]
 			c, ks, value := nd.Client(t), nd.Keyspace, strings.Repeat("x", 100)
 			written := 0
@@ -29,12 +28,12 @@ func TestRoomForHeap(t *testing.T) {
 			for ks.MemoryUsed() < limit-2*mb {
 				write()
 			}
-			ks.SetEviction(policy, 5)
+			nd.SetPolicy(t, policy)
 			resize(t, nd, func(s *settings.Set) { s.Memory, s.MaxMemory = 2*container, limit })
-			if policy != store.NoEviction {
+			if policy != "noeviction" {
 				nodetest.WaitFor(t, "a lower target", func() bool { return ks.EvictionTarget(limit) < limit-2*mb })
 			}
-			if write(); ks.EvictedBytes() > 0 != (policy == store.AllKeysLRU) {
+			if write(); ks.EvictedBytes() > 0 != (policy == "allkeys-lru") {
 				t.Errorf("%d bytes were evicted", ks.EvictedBytes())
 			}
 		})

@@ -11,7 +11,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
-	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 const noMemoryOnPrimary = "-OOM the request does not fit into the free memory of its key's primary|"
@@ -244,7 +243,7 @@ func TestKeysAreEvictedForBuffers(t *testing.T) {
 
 func TestReplyFailsIfNoKeyCanBeEvicted(t *testing.T) {
 	full, _ := startFullCache(t)
-	full.Keyspace.SetEviction(store.VolatileLRU, 5)
+	full.SetPolicy(t, "volatile-lru")
 	c, key := full.Client(t), nodetest.KeyOn(1, 2, "k")
 	c.Do(fmt.Sprintf("SETRANGE %s %d x", key, 31*mb))
 	wantLong(t, c, "GET "+key, noMemoryForReply)

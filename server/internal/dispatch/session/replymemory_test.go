@@ -386,13 +386,19 @@ func TestUndoLogBeyondFreeMemory(t *testing.T) {
 	for name, tc := range map[string]struct {
 		lines   []string
 		aborted bool
+		errors  string // the end of the reply, if a command fails
 	}{
-		"after the last read":        {slices.Concat([]string{"INCR n", "GET large"}, dels), false},
-		"after the last script":      {slices.Concat([]string{"EVAL return(1) 1 n"}, dels), false},
-		"before a final read":        {slices.Concat(dels, []string{"LRANGE list 0 -1"}), false},
-		"before a count and a write": {slices.Concat(dels, []string{"LLEN list", "INCR n"}), false},
-		"before a read and a write":  {slices.Concat(dels, []string{"GET large", "INCR n"}), true},
-		"in one command":             {[]string{"DEL" + names, "GET large", "INCR n"}, true},
+		"after the last read":        {lines: slices.Concat([]string{"INCR n", "GET large"}, dels)},
+		"after the last script":      {lines: slices.Concat([]string{"EVAL return(1) 1 n"}, dels)},
+		"before a final read":        {lines: slices.Concat(dels, []string{"LRANGE list 0 -1"})},
+		"before a count and a write": {lines: slices.Concat(dels, []string{"LLEN list", "INCR n"})},
+		"before a read and a write":  {lines: slices.Concat(dels, []string{"GET large", "INCR n"})},
+		"in one command":             {lines: []string{"DEL" + names, "GET large", "INCR n"}},
+		"before a script":            {lines: slices.Concat(dels, []string{"EVAL return(1) 1 n"}), aborted: true},
+		"before a refused read": {
+			lines:  slices.Concat(dels, []string{"MGET" + strings.Repeat(" large", 1500), "DEL large", "STRLEN large"}),
+			errors: noMemoryForReply + "-" + command.ErrWriteSkipped + "|:20000|",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nd := startSmall(t, 1, 1)[0]
@@ -410,7 +416,8 @@ func TestUndoLogBeyondFreeMemory(t *testing.T) {
 			if tc.aborted {
 				want, left = "-"+command.ExecAborted+command.ErrNoMemoryForUndo, keys
 			}
-			if got := c.Multi(tc.lines...); !strings.HasPrefix(got, want) || !tc.aborted && strings.Contains(got, "|-") {
+			got, ok := strings.CutSuffix(c.Multi(tc.lines...), tc.errors)
+			if !ok || !strings.HasPrefix(got, want) || !tc.aborted && strings.Contains(got, "|-") {
 				t.Errorf("got %d bytes %.140q", len(got), got)
 			}
 			c.Want("EXISTS"+names, fmt.Sprintf(":%d|", left))

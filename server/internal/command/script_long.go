@@ -159,7 +159,6 @@ type txnScriptState struct {
 	effects int
 	began   time.Time
 
-	wanted     bool  // the log may take free memory
 	required   bool  // the transaction cannot go on without the log
 	overflowed bool  // a command did not run, because the log does not fit
 	claimed    int64 // the log's share of ReplyMemory.claimed

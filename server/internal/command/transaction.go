@@ -285,7 +285,7 @@ func runTransaction(c *Ctx) {
 		if undoable && !mayAbort && c.txnScripts.active && !c.txnScripts.needsTurn {
 			commitTxnUndo(c)
 		}
-		c.txnScripts.wanted, c.txnScripts.required = mayAbort, p.at <= rollback.lastScript
+		c.txnScripts.required = p.at <= rollback.lastScript
 		c.DB, c.Args, c.Out.Proto = int(p.info&planDB), p.args, 2
 		if p.info&planProto3 != 0 {
 			c.Out.Proto = 3

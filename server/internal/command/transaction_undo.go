@@ -6,9 +6,9 @@ import "time"
 //
 // A MULTI rolls back if a reply does not fit into memory and a write follows, because that write might delete what the
 // client has not got. It also rolls back, and restarts, if a script runs too long. The commands alone say up to where
-// either can happen, so only the writes up to there are logged. The log takes the same free memory as replies. If it
-// does not fit, a MULTI that has yet to finish a script rolls back. Any other goes on without the log, because its
-// replies will probably fit. Should one not, the writes after it fail.
+// either can happen, so only the writes up to there are logged. A script needs the log, which then takes the same free
+// memory as replies. Any other MULTI gives up a log of more than a few megabytes, so that its replies have all the
+// memory. Should one still not fit, the writes after it fail.
 //
 // Rejected: predicting refusals from the sizes of keys. The transaction's own writes change those, and small replies
 // add up.
@@ -85,10 +85,10 @@ func beginTxnUndo(c *Ctx, needsTurn, scripts bool) {
 func txnUndoFits(c *Ctx) bool {
 	s := &c.txnScripts
 	size := int64(s.undoLog.store.Allocated())
-	if size <= minRefusedReply || size <= s.claimed && s.wanted {
+	if size <= minRefusedReply || size <= s.claimed && s.required {
 		return true
 	}
-	if !s.wanted || s.overflowed {
+	if !s.required || s.overflowed {
 		return false
 	}
 	m := c.replyMemory()

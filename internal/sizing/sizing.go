@@ -73,9 +73,13 @@ func HeapCeiling(memory, offHeap int64) int64 {
 	return memory - max(memory/20, Allowance*3/16) - offHeap
 }
 
-// HeapWaste returns what keys on the Go heap, such as large collections, take besides their size: partly used spans,
-// and room for garbage. heapKeys is by how much the size of all keys exceeds their footprint.
-func HeapWaste(heapKeys int64) int64 { return max(0, heapKeys) * 2 / 3 }
+// HeapWaste returns what the keys take beyond both their size and their footprint. Collections that have outgrown their
+// compact encoding, the objects, are partly on the Go heap, which adds two thirds in spans and room for garbage.
+func HeapWaste(keyBytes, offHeap, objects int64) int64 {
+	const leastPerObject = 128
+	onHeap := max(keyBytes-offHeap, objects*leastPerObject)
+	return offHeap + onHeap*5/3 - max(keyBytes, offHeap)
+}
 
 // MostWithWaste returns how much the keys and their HeapWaste may take. That leaves half of a full cache's spare
 // memory.

@@ -30,7 +30,7 @@ func (s *Server) sampleMemory() ledger.Sample {
 	offHeap, keyBytes := ks.Footprint(), ks.ApproxKeyBytes()
 	return ledger.Sample{
 		Memory: set.Memory, MaxMemory: set.MaxMemory, MaxClients: set.MaxMemoryClients, Hold: set.Hold,
-		Evicts: policy != store.NoEviction && !s.memory.Exhausted(), OffHeap: offHeap, HeapWaste: sizing.HeapWaste(keyBytes - offHeap),
+		Evicts: policy != store.NoEviction && !s.memory.Exhausted(), OffHeap: offHeap, HeapWaste: s.heapWaste.Load(),
 		Keys:        max(offHeap, keyBytes) + ks.Overhead().Total(),
 		Replication: s.replicator.BufferedBytes(), Messages: s.broker.BufferedBytes(),
 		Work: work + s.executor.Scripts.RunningBytes(), Pinned: ks.OrphanedBytes(),
@@ -63,10 +63,11 @@ func (s *Server) collectGarbage(done func()) {
 // leaveRoomForHeap has keys evicted below maxmemory, if the container is too small for what they waste on the Go heap.
 func (s *Server) leaveRoomForHeap() {
 	set, ks := s.settings.Load(), s.opt.Keyspace
-	var ahead int64
-	if policy, _ := ks.Eviction(); policy != store.NoEviction {
-		waste := sizing.HeapWaste(ks.ApproxKeyBytes() - ks.Footprint())
-		ahead = max(0, set.MaxMemory-(sizing.MostWithWaste(set.Memory, set.MaxMemory)-waste))
+	waste := sizing.HeapWaste(ks.ApproxKeyBytes(), ks.Footprint(), ks.Objects())
+	s.heapWaste.Store(waste)
+	ahead := max(0, set.MaxMemory-(sizing.MostWithWaste(set.Memory, set.MaxMemory)-waste))
+	if ahead > 0 && !ks.MostKeysAreEvictable() { // the few others, such as locks, would all vanish
+		ahead = 0
 	}
 	ks.EvictAhead(ahead)
 }

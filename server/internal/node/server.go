@@ -166,6 +166,7 @@ type Server struct {
 	replicator    *replicator.Replicator
 	memory        *maxmemory.Manager
 	ledger        *ledger.Ledger
+	heapWaste     atomic.Int64 // see sizing.HeapWaste
 	replies       command.ReplyMemory
 	sessions      session.Shared
 	ownership     ownership.Manager

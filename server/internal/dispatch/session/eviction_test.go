@@ -9,31 +9,44 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestRoomForHeap fills most of maxmemory with hashes, in a container that has no room for what they waste.
+// TestRoomForHeap fills most of maxmemory with collections, in a container that has no room for what they waste.
 func TestRoomForHeap(t *testing.T) {
 	const limit, batch = 30 * mb, 1000
-	for _, policy := range []string{"allkeys-lru", "volatile-lru", "noeviction"} {
-		t.Run(policy, func(t *testing.T) {
+	value := strings.Repeat("x", 100)
+	hash, sortedSet := []string{"HSET", "", "data", value}, []string{"ZADD", "", "1", value}
+	for name, test := range map[string]struct {
+		policy          string
+		add             []string
+		expires, evicts bool
+	}{
+		"hashes":                  {"allkeys-lru", hash, false, true},
+		"sorted sets":             {"allkeys-lru", sortedSet, false, true},
+		"volatile keys":           {"volatile-lru", hash, true, true},
+		"few keys can be evicted": {"volatile-lru", hash, false, false},
+		"noeviction":              {"noeviction", hash, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
 			nd := nodetest.Start(t, 1, 1)[0]
-			c, ks, value := nd.Client(t), nd.Keyspace, strings.Repeat("x", 100)
-			written := 0
+			c, ks, written := nd.Client(t), nd.Keyspace, 0
 			write := func() {
 				var p nodetest.Pipeline
 				for range batch {
 					written++
-					p.Add(":2|", "HSET", fmt.Sprint("h", written), "id", "1", "data", value)
+					key := fmt.Sprint("k", written)
+					if p.Add(":1|", test.add[0], key, test.add[2], test.add[3]); test.expires || written%batch == 0 {
+						p.Add(":1|", "EXPIRE", key, "1000")
+					}
 				}
 				p.Check(t, c, "writes below maxmemory")
 			}
 			for ks.MemoryUsed() < limit-2*mb {
 				write()
 			}
-			nd.SetPolicy(t, policy)
+			nd.SetPolicy(t, test.policy)
 			resize(t, nd, func(s *settings.Set) { s.Memory, s.MaxMemory = 2*container, limit })
-			if policy != "noeviction" {
-				nodetest.WaitFor(t, "a lower target", func() bool { return ks.EvictionTarget(limit) < limit-2*mb })
-			}
-			if write(); ks.EvictedBytes() > 0 != (policy == "allkeys-lru") {
+			if test.evicts {
+				nodetest.WaitFor(t, "eviction", func() bool { return ks.EvictedBytes() > 0 })
+			} else if write(); ks.EvictedBytes() > 0 || ks.MostKeysAreEvictable() {
 				t.Errorf("%d bytes were evicted", ks.EvictedBytes())
 			}
 		})

@@ -117,6 +117,19 @@ func (ks *Keyspace) Eviction() (p Policy, samples int) {
 	return p, samples
 }
 
+// MostKeysAreEvictable reports whether the policy may evict nine in ten keys. It needs no latch.
+func (ks *Keyspace) MostKeysAreEvictable() bool {
+	p, _ := ks.Eviction()
+	if p == NoEviction || !p.Volatile() {
+		return p != NoEviction
+	}
+	var volatile int64
+	for db := range ks.dbs {
+		volatile += ks.VolatileLen(db)
+	}
+	return volatile*10 >= ks.Keys()*9
+}
+
 // EvictAhead makes eviction begin that many bytes below the limit. Writes are still refused only above the limit.
 func (ks *Keyspace) EvictAhead(bytes int64) {
 	if ks.eviction.ahead.Load() != bytes { // writers keep reading this cache line

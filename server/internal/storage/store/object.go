@@ -47,6 +47,17 @@ func (o *objects) remove(h uint32) Object {
 	return obj
 }
 
+// Objects returns the number of keys that have an [Object]. The caller must hold no latch.
+func (ks *Keyspace) Objects() (n int64) {
+	for i := range ks.shards {
+		sh := &ks.shards[i]
+		sh.mu.Lock()
+		n += int64(len(sh.mu.objects.all) - len(sh.mu.objects.free))
+		sh.mu.Unlock()
+	}
+	return n
+}
+
 // lazyFreeQueue holds deleted collections and flushed tables until MaintainSlice frees them. MemoryUsed excludes them.
 type lazyFreeQueue struct {
 	objects []Object

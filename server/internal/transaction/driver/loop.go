@@ -12,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -25,9 +26,9 @@ type Loop struct {
 
 	willPoll bool // Poll will be called without another wake-up
 	inFlight int
-	bytes    int    // of the requests in flight
 	byOrigin [2]int // inFlight, for local clients and for peers
 	recent   recentReplies
+	heavy    heavyRequests
 	out      []*pendingRequest
 	paced    []*netloop.Conn // paused until the next tick; each peer has one
 
@@ -101,8 +102,10 @@ func (b *pendingRequest) works() int {
 // Full reports whether this loop has reached its share of MaxInFlight.
 func (l *Loop) Full() bool { return l.inFlight >= MaxInFlight/len(l.driver.loops) }
 
-// Exceeds reports whether the requests in flight take more than this loop's share of a budget in bytes.
-func (l *Loop) Exceeds(budget int) bool { return l.bytes > budget/len(l.driver.loops) }
+// Exceeds reports whether the recent large requests in flight take more than this loop's share of a budget in bytes.
+func (l *Loop) Exceeds(budget int) bool {
+	return l.heavy.exceed(budget/len(l.driver.loops), clock.Mono())
+}
 
 // Begin runs work with this node as coordinator, and completes r with the reply. It copies what it needs of r.
 func (l *Loop) Begin(r *request.Request, work txn.Work) { l.submit(r, &pendingRequest{work: work}) }
@@ -135,7 +138,9 @@ func (l *Loop) submit(r *request.Request, b *pendingRequest) {
 		b.r.Raw = longcopy.Append(nil, r.Raw)
 	}
 	r.Sent = true
-	l.bytes += len(r.Raw)
+	if len(r.Raw) >= ledger.Unit {
+		l.heavy.add(b, clock.Mono())
+	}
 	l.byOrigin[min(r.Hops, 1)]++
 	if l.inFlight++; l.inFlight == 1 {
 		l.recent.beginBurst(clock.Mono())
@@ -185,7 +190,7 @@ func (l *Loop) Poll() (wake bool) {
 	l.mailbox.mu.Unlock()
 	for _, b := range replies {
 		l.inFlight--
-		l.bytes -= len(b.r.Raw)
+		wake = len(b.r.Raw) >= ledger.Unit && l.heavy.remove(b) || wake
 		l.byOrigin[min(b.r.Hops, 1)]--
 		for _, by := range b.slow {
 			request.Identify(request.ID{Sink: b.r.Sink, Tag: b.r.Tag}, by.Identify)

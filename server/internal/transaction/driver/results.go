@@ -61,6 +61,38 @@ func (l *Loop) Congested(budget int, hops uint8) bool {
 // of the budget. Otherwise the peers' requests, which are retried first, would starve the others.
 func (l *Loop) competitors(hops uint8) int { return min(l.inFlight, 2*l.byOrigin[min(hops, 1)]) }
 
+// heavyRequests lists an event loop's large requests in flight, oldest first. Each counts for a second only, so that a
+// long-running script or a transaction that waits for locks does not keep out the others.
+type heavyRequests struct {
+	list  []heavyRequest
+	bytes int
+}
+
+type heavyRequest struct {
+	*pendingRequest
+	until time.Duration // clock.Mono time
+}
+
+func (h *heavyRequests) add(b *pendingRequest, now time.Duration) {
+	h.list, h.bytes = append(h.list, heavyRequest{b, now + time.Second}), h.bytes+len(b.r.Raw)
+}
+
+// remove reports whether b still counted, so that requests may have been waiting for it.
+func (h *heavyRequests) remove(b *pendingRequest) bool {
+	i := slices.IndexFunc(h.list, func(e heavyRequest) bool { return e.pendingRequest == b })
+	if i >= 0 {
+		h.list, h.bytes = slices.Delete(h.list, i, i+1), h.bytes-len(b.r.Raw)
+	}
+	return i >= 0
+}
+
+func (h *heavyRequests) exceed(budget int, now time.Duration) bool {
+	for len(h.list) > 0 && h.list[0].until <= now {
+		h.remove(h.list[0].pendingRequest)
+	}
+	return h.bytes > budget
+}
+
 // largeResult is the size in bytes from which a result is counted. Smaller ones leave the send buffers soon.
 const largeResult = 64 << 10
 

@@ -72,3 +72,23 @@ func TestResultOutlivesScratch(t *testing.T) {
 		t.Errorf("the results are %q and %q", first, second)
 	}
 }
+
+func TestLongTransactionDoesNotKeepOutLargeOnes(t *testing.T) {
+	const budget, now = 5 << 20, time.Minute
+	var h heavyRequests
+	long, other := new(pendingRequest), new(pendingRequest)
+	long.r.Raw, other.r.Raw = make([]byte, budget+1), make([]byte, budget+1)
+	if h.add(long, now); !h.exceed(budget, now) {
+		t.Error("a running request does not count")
+	}
+	if h.exceed(budget, now+time.Second) {
+		t.Error("a request that has run for a second still keeps out the others")
+	}
+	h.add(other, now+time.Second)
+	if h.remove(long); !h.exceed(budget, now+time.Second) {
+		t.Error("the expired request was subtracted twice")
+	}
+	if !h.remove(other) || h.exceed(0, now+time.Second) {
+		t.Error("the end of a request does not wake the others, or leaves bytes behind")
+	}
+}

@@ -70,6 +70,9 @@ func HeapLimit(memory, offHeap int64) int64 {
 // HeapCeiling is like HeapLimit, but leaves only what the process needs to survive. Up to there, a large heap gets room
 // for garbage.
 func HeapCeiling(memory, offHeap int64) int64 {
+	if memory == 0 {
+		return math.MaxInt64
+	}
 	return memory - max(memory/20, Allowance*3/16) - offHeap
 }
 

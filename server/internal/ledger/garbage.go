@@ -5,12 +5,14 @@ import "time"
 // Garbage.
 //
 // The Go runtime collects when its heap grows. Keys are stored outside that heap, so the buffers of a large request
-// could still be resident when keys or the next request need their memory. Two rules prevent that:
+// could still be resident when keys or the next request need their memory. Three rules prevent that:
 //
 //   - For requests, the ledger treats the fall from its peak as garbage, and has it collected once it takes half of
 //     the free memory. Ordinary traffic never does.
 //   - For keys, their growth starts a collection, as that of the heap would, while the heap exceeds its share. This
 //     also finds the garbage that nobody was charged for, such as a replica's.
+//   - A runtime that lacks CPU time stops enforcing its limit. If garbage then takes the heap beyond what the container
+//     has, nobody exceeds the soft mark until it is collected.
 //
 // The unexported methods of this file need l.mu.
 
@@ -20,6 +22,7 @@ const collectInterval = time.Second
 // Heap is the state of the Go runtime.
 type Heap struct {
 	Resident int64  // bytes that it has not returned to the operating system
+	Unused   int64  // the part of Resident that is free, or was allocated after the last collection
 	Scanned  int64  // the bytes that cost a collection time
 	Cycles   uint64 // finished collections
 }
@@ -29,6 +32,8 @@ type garbage struct {
 	uncollected int64 // the garbage that the running collection will free
 	collecting  bool
 	collectedAt time.Duration
+	overflows   bool          // the running collection must end before the next overdraft
+	checkedAt   time.Duration // when heapOverflows has last read the heap
 
 	cycles                uint64 // Heap.Cycles when it was last read
 	leastKeys, keysAtRead int64  // the lowest Sample.OffHeap since that has changed, and since it was read
@@ -47,6 +52,21 @@ func (l *Ledger) noteGarbage(m *marks, now time.Duration) {
 	if l.garbageLeaves(free) && l.keysNeedCollection(m) {
 		l.collect()
 	}
+	if l.heapOverflows(m, now) {
+		l.mu.overflows = true
+		l.collect()
+	}
+}
+
+// heapOverflows reports whether a busy node's heap exceeds the container, and a collection would help.
+func (l *Ledger) heapOverflows(m *marks, now time.Duration) bool {
+	const leastUnused = 16 << 20
+	if l.mu.overflows || now-l.mu.checkedAt < SampleInterval || !l.Tight() {
+		return false
+	}
+	l.mu.checkedAt = now
+	heap := l.opt.Heap()
+	return heap.Resident > m.heapCeiling && heap.Unused > leastUnused
 }
 
 // keysNeedCollection reports whether the keys have grown so much since the last collection that another is due.
@@ -88,7 +108,7 @@ func (l *Ledger) collect() {
 	l.mu.collecting, l.mu.uncollected, l.mu.peak = true, l.garbageBytes(), l.used()
 	l.opt.Collect(func() {
 		l.mu.Lock()
-		l.mu.collecting, l.mu.uncollected, l.mu.collectedAt = false, 0, l.opt.Now()
+		l.mu.collecting, l.mu.overflows, l.mu.uncollected, l.mu.collectedAt = false, false, 0, l.opt.Now()
 		l.mu.Unlock()
 		l.review()
 		l.opt.Wake()

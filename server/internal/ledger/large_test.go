@@ -196,3 +196,19 @@ func TestGarbageInTheWayIsCollectedAtOnce(t *testing.T) {
 		f.pass(0)
 	}
 }
+
+func TestOverflowingHeapStopsOverdrafts(t *testing.T) {
+	f := newFixture(t)
+	f.state.OffHeap, f.heap = f.state.Keys, Heap{Resident: 130 * mb, Unused: 8 * mb, Cycles: 1}
+	f.holding(14*mb, false)
+	if f.pass(0); f.finish != nil {
+		t.Fatal("a collection runs that cannot help")
+	}
+	f.heap.Unused = 60 * mb
+	f.pass(0)
+	c := f.queued(mb)
+	f.heap = Heap{Resident: 70 * mb}
+	if f.endCollection(); !c.woken {
+		t.Error("the client still waits")
+	}
+}

@@ -78,7 +78,7 @@ type Sample struct {
 type Options struct {
 	Now     func() time.Duration // a monotonic clock, which is never 0
 	Sample  func() Sample        // called on an event loop that holds no lock
-	Heap    func() Heap          // called only when the keys have grown
+	Heap    func() Heap          // called only when the keys have grown, or the ledger is tight
 	Wake    func()               // makes all event loops retry what the hard mark has paused; never blocks
 	Collect func(done func())    // returns garbage to the operating system in the background, and then calls done
 	Evict   func(bytes int64)    // starts to evict keys until they take that much less; never blocks
@@ -112,14 +112,15 @@ type Ledger struct {
 // marks is what the ledger keeps of a Sample.
 type marks struct {
 	sizing.Marks
-	arriving   int64
-	offHeap    int64
-	evicts     bool
-	staging    bool  // values from other nodes are arriving in the keyspace
-	heapLimit  int64 // the heap's share beside a full cache
-	reachable  int64 // what Spare can become through eviction and compaction
-	maxClients int64
-	hold       time.Duration
+	arriving    int64
+	offHeap     int64
+	evicts      bool
+	staging     bool  // values from other nodes are arriving in the keyspace
+	heapLimit   int64 // the heap's share beside a full cache
+	heapCeiling int64 // what the container has for the heap now
+	reachable   int64 // what Spare can become through eviction and compaction
+	maxClients  int64
+	hold        time.Duration
 }
 
 // minHold is the least patience with a client or a queue, also with --hold 0.
@@ -146,6 +147,7 @@ func (l *Ledger) sample() {
 		m.Overfull = sizing.MarksFor(s.Memory, s.MaxMemory, keys).Overfull
 	}
 	m.evicts, m.staging = s.Evicts, s.Staged > staged
+	m.heapCeiling = sizing.HeapCeiling(s.Memory, s.OffHeap)
 	m.heapLimit = sizing.HeapLimit(s.Memory, max(s.OffHeap, sizing.FullFootprint(s.Memory, s.MaxMemory)))
 	if s.MaxClients > 0 { // clients wait well before they are disconnected
 		m.Soft = min(m.Soft, max(s.MaxClients/2, 2*Unit))

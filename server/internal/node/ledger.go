@@ -44,10 +44,13 @@ func readHeap() ledger.Heap {
 		{Name: "/memory/classes/heap/released:bytes"},
 		{Name: "/gc/scan/heap:bytes"},
 		{Name: "/gc/cycles/total:gc-cycles"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/gc/heap/live:bytes"},
 	}
 	metrics.Read(samples[:])
-	value := func(i int) uint64 { return samples[i].Value.Uint64() }
-	return ledger.Heap{Resident: int64(value(0) - value(1)), Scanned: int64(value(2)), Cycles: value(3)}
+	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
+	return ledger.Heap{Resident: value(0) - value(1), Scanned: value(2), Cycles: uint64(value(3)), Unused: value(4) + value(5) - value(6)}
 }
 
 // collectGarbage implements ledger.Options.Collect.

@@ -44,7 +44,11 @@ func (s *Session) expectedBytes() int {
 	if why := s.parked.Why; why != wait.None && why != wait.Memory && why != wait.Paced && why != wait.Paused {
 		replies++
 	}
-	n := replies*s.expectedReply() - s.out.bytes
+	each := s.expectedReply()
+	if s.awaitsList() { // joining its parts takes more, which a second list must not be granted meanwhile
+		each += each / 2
+	}
+	n := replies*each - s.out.bytes
 	if n < ledger.Unit || s.mayWaitForEver() {
 		return 0
 	}
@@ -59,9 +63,14 @@ func (s *Session) mayWaitForEver() bool {
 // presumedList is the size in bytes presumed for a list of all keys, if the soft mark is that high.
 const presumedList = 16 << 20
 
+// awaitsList reports whether the last command lists all keys.
+func (s *Session) awaitsList() bool {
+	return s.mem.listsKeys && s.row != nil && s.row.Route == command.AllPrimaries
+}
+
 // expectedReply returns the probable size of the reply to the last command.
 func (s *Session) expectedReply() int {
-	if s.mem.listsKeys && s.row != nil && s.row.Route == command.AllPrimaries {
+	if s.awaitsList() {
 		return min(presumedList, s.mgr.req.Memory.Soft())
 	}
 	return int(s.out.replySize)

@@ -78,9 +78,15 @@ func (fn *Function) Value() Value { return Value{ref: &fn.object} }
 // Fill sets t[i]. The array part must already have at least i elements.
 func (t *Table) Fill(i int, v Value) { t.array[i-1] = v }
 
-// Strings returns list as a Lua array. It reuses old, a table from an earlier run, unless that is nil. It copies
-// the strings, unless the caller promises that they are immutable.
-func (st *State) Strings(old *Table, list [][]byte, immutable bool) *Table {
+// Strings returns list as a Lua array. It reuses old, a table from an earlier run, unless that is nil.
+func (st *State) Strings(old *Table, list [][]byte) *Table { return st.stringArray(old, list, false) }
+
+// SharedStrings is like Strings, but does not copy the strings. They must never change.
+func (st *State) SharedStrings(old *Table, list [][]byte) *Table {
+	return st.stringArray(old, list, true)
+}
+
+func (st *State) stringArray(old *Table, list [][]byte, immutable bool) *Table {
 	size := 0
 	for _, b := range list {
 		size += len(b) + textBytes + valueBytes

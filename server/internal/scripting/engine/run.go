@@ -120,7 +120,11 @@ var (
 func (e *Engine) Run(ctx context.Context, dst []byte, s *Script, r *Request) []byte {
 	return e.run(ctx, dst, r, s.SHA, nil, func(st *state, c *lua.Call) lua.Value {
 		st.json = defaultJSON
-		st.keys, st.args = st.Strings(st.keys, r.Keys, r.Immutable), st.Strings(st.args, r.Args, r.Immutable)
+		if r.Immutable {
+			st.keys, st.args = st.SharedStrings(st.keys, r.Keys), st.SharedStrings(st.args, r.Args)
+		} else {
+			st.keys, st.args = st.Strings(st.keys, r.Keys), st.Strings(st.args, r.Args)
+		}
 		st.SetGlobal(textKeys, st.keys.Value())
 		st.SetGlobal(textArgv, st.args.Value())
 		return c.Invoke(st.NewMain(s.code).Value())

@@ -112,7 +112,8 @@ func RejectResult(c *Ctx, n int) bool { return rejectGrowth(c, Growth{Allocated:
 // WaitsForMemory reports whether a call that needs n bytes waits for eviction. RENAME does only for a large copy. A
 // script does, because it may write thousands of keys, and evicts only before the first.
 func (r *Row) WaitsForMemory(n int) bool {
-	return r.Has(DenyOOM) || r.Has(Write) && r.RunsScript() || r.Grows != nil && n >= minCheckedGrowth
+	allocates := r.Has(DenyOOM) || r.Has(Write) && r.RunsScript()
+	return allocates || r.Grows != nil && n >= minCheckedGrowth
 }
 
 // evictedDivisor limits the growth for which a call waits to a quarter of maxmemory. Its replicas must allocate as

@@ -269,7 +269,8 @@ func (l *Ledger) overdraw(h *Holder, m *marks, committed int64, now time.Duratio
 	c := h.class(m)
 	o := &l.mu.overdrafts[c]
 	continues := o.holder == h && c != ordinary
-	if taken := o.holder != nil && !continues && now-o.grantedAt < turn; taken || l.mu.overflows || !l.fits(h, m, committed+h.bytes) {
+	taken := o.holder != nil && !continues && now-o.grantedAt < turn
+	if taken || l.mu.overflows || !l.fits(h, m, committed+h.bytes) {
 		return false
 	}
 	if !continues {

@@ -41,6 +41,8 @@ type Marks struct {
 	Soft, Hard, Limit int64
 	// Spare is what the keys leave, even while writes displace keys.
 	Spare int64
+	// SpareAtRest is what they leave if no write can displace any.
+	SpareAtRest int64
 	// LargestValue is the largest value that can be stored, if other keys are evicted for it.
 	LargestValue int64
 	// Overfull means that the keys take the clients' minimum, and that eviction or compaction should end that.
@@ -84,11 +86,20 @@ func HeapWaste(keyBytes, offHeap, objects int64) int64 {
 	return offHeap + onHeap*5/3 - max(keyBytes, offHeap)
 }
 
-// MostWithWaste returns how much the keys and their HeapWaste may take. That leaves half of a full cache's spare
-// memory.
-func MostWithWaste(memory, maxMemory int64) int64 {
-	if memory == 0 || maxMemory == 0 {
+// MeasuredWaste is like HeapWaste, given what the heap held after its last collection. It allows for no garbage.
+func MeasuredWaste(keyBytes, offHeap, heap int64) int64 {
+	const withoutKeys = 12 << 20 // part of the reserve
+	return max(0, offHeap+heap-withoutKeys-max(keyBytes, offHeap))
+}
+
+// MostWithWaste returns how much the keys and their HeapWaste may take. A cache keeps half of its spare memory. Where
+// the limit refuses writes instead, or evicts the few keys that expire, it only keeps the process alive.
+func MostWithWaste(memory, maxMemory int64, evictable bool) int64 {
+	switch {
+	case memory == 0 || maxMemory == 0:
 		return math.MaxInt64
+	case !evictable:
+		return max(maxMemory, MaxFootprint(memory))
 	}
 	full := Advised(memory)
 	return max(maxMemory, full+MarksFor(memory, full, full).Spare/2)
@@ -120,13 +131,13 @@ func MaxFootprint(memory int64) int64 {
 func MarksFor(memory, maxMemory, keys int64) Marks {
 	if memory == 0 {
 		const none = math.MaxInt64 / 4 // leaves room for sums
-		return Marks{Soft: none, Hard: none, Limit: none, Spare: none, LargestValue: none}
+		return Marks{Soft: none, Hard: none, Limit: none, Spare: none, SpareAtRest: none, LargestValue: none}
 	}
 	usable, least := memory-Reserve(memory), leastSpare(memory)
 	hard := func(spare int64) int64 { return spare - min(spare/2, allowance(memory)/3) }
 	// Displacing keys keeps the buffer pools full, and the keys overshoot between two samples.
 	spare := func(keys int64) int64 { return max(usable-keys-min(keys/churnDivisor, maxChurn), least) }
-	m := Marks{Spare: spare(keys), LargestValue: usable}
+	m := Marks{Spare: spare(keys), SpareAtRest: max(usable-keys, least), LargestValue: usable}
 	m.Hard = hard(m.Spare)
 	m.Limit = (m.Hard + m.Spare) / 2
 	// Admission assumes a full cache, so that filling it disconnects nobody.

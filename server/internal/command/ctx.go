@@ -224,7 +224,7 @@ type ClientInfo struct {
 type Node interface {
 	Broker() *broker.Broker
 	Level() int       // the protocol level that all nodes speak
-	MaxMemory() int64 // bytes, 0 = no limit
+	MaxMemory() int64 // the bytes that keys may take now: at most maxmemory; 0 = no limit
 	// MaxFootprint returns the bytes that the keyspace can take before the kernel may kill the process.
 	MaxFootprint() int64
 	// AskedDatabases returns the setting databases if it exceeds store.Databases, and otherwise 0.

@@ -260,10 +260,9 @@ func (c *Ctx) evictIfNeeded() bool {
 		return true
 	}
 	limit := c.Node.MaxMemory()
-	target := c.KS.EvictionTarget(limit)
-	if limit <= 0 || !c.KS.OverMemory(target) {
+	if limit <= 0 || !c.KS.OverMemory(limit) {
 		return true
 	}
-	evicts := c.KS.Evict(c.Now, target, EvictBudget, c.Owned) != store.EvictNothing
-	return evicts || c.RemoteEviction != nil && c.RemoteEviction() || !c.KS.OverMemory(limit)
+	evicts := c.KS.Evict(c.Now, limit, EvictBudget, c.Owned) != store.EvictNothing
+	return evicts || c.RemoteEviction != nil && c.RemoteEviction()
 }

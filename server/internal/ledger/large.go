@@ -22,6 +22,15 @@ func (s *Sample) leastKeys() int64 {
 	return s.MaxMemory
 }
 
+// marksFor returns the marks at which the keys take that much.
+func (s *Sample) marksFor(keys int64) sizing.Marks {
+	m := sizing.MarksFor(s.Memory, s.MaxMemory, keys+s.HeapWaste)
+	if s.AtRest {
+		m.Spare = m.SpareAtRest
+	}
+	return m
+}
+
 // forOthers returns what a large request must leave of the spare memory, so that small clients proceed.
 func (m *marks) forOthers() int64 {
 	const most = 6 << 20

@@ -90,6 +90,16 @@ func TestOrdinaryTrafficEvictsNoKeys(t *testing.T) {
 	}
 }
 
+func TestKeysAtRestLeaveMoreMemory(t *testing.T) {
+	f := newFixture(t)
+	f.state.AtRest = true
+	hard := f.Stats().Hard
+	if f.pass(0); f.Stats().Hard != hard {
+		t.Fatalf("ordinary requests get more memory: %+v", f.Stats())
+	}
+	f.admitted(80 * mb).Release()
+}
+
 func TestHeapWasteTakesSpareMemory(t *testing.T) {
 	f := newFixture(t)
 	spare := f.Stats().Spare

@@ -63,6 +63,7 @@ type Sample struct {
 	MaxClients int64 // maxmemory-clients; 0 = none
 	Keys       int64 // what the keyspace takes now
 	OffHeap    int64 // the part of Keys that the Go runtime does not see
+	AtRest     bool  // no write can displace keys, because there is a limit and the policy evicts nothing
 	HeapWaste  int64 // what the keys on the Go heap take besides
 	Evicts     bool  // there are keys that may be evicted
 	Hold       time.Duration
@@ -141,8 +142,7 @@ func (l *Ledger) sample() {
 	s := l.opt.Sample()
 	keys := s.Keys - staged
 	m := marks{arriving: s.Arriving, offHeap: s.OffHeap, maxClients: s.MaxClients, hold: max(minHold, s.Hold)}
-	m.Marks = sizing.MarksFor(s.Memory, s.MaxMemory, keys+s.HeapWaste)
-	m.reachable = sizing.MarksFor(s.Memory, s.MaxMemory, min(keys, s.leastKeys())+s.HeapWaste).Spare
+	m.Marks, m.reachable = s.marksFor(keys), s.marksFor(min(keys, s.leastKeys())).Spare
 	if s.HeapWaste > 0 { // only eviction ends that, so nothing may wait for it
 		m.Overfull = sizing.MarksFor(s.Memory, s.MaxMemory, keys).Overfull
 	}

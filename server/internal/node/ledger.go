@@ -31,6 +31,7 @@ func (s *Server) sampleMemory() ledger.Sample {
 	return ledger.Sample{
 		Memory: set.Memory, MaxMemory: set.MaxMemory, MaxClients: set.MaxMemoryClients, Hold: set.Hold,
 		Evicts: policy != store.NoEviction && !s.memory.Exhausted(), OffHeap: offHeap, HeapWaste: s.heapWaste.Load(),
+		AtRest:      policy == store.NoEviction && set.MaxMemory > 0,
 		Keys:        max(offHeap, keyBytes) + ks.Overhead().Total(),
 		Replication: s.replicator.BufferedBytes(), Messages: s.broker.BufferedBytes(),
 		Work: work + s.executor.Scripts.RunningBytes(), Pinned: ks.OrphanedBytes(),
@@ -63,20 +64,33 @@ func (s *Server) collectGarbage(done func()) {
 	})
 }
 
-// leaveRoomForHeap has keys evicted below maxmemory, if the container is too small for what they waste on the Go heap.
-func (s *Server) leaveRoomForHeap() {
-	set, ks := s.settings.Load(), s.opt.Keyspace
-	waste := sizing.HeapWaste(ks.ApproxKeyBytes(), ks.Footprint(), ks.Objects())
-	s.heapWaste.Store(waste)
-	ahead := max(0, set.MaxMemory-(sizing.MostWithWaste(set.Memory, set.MaxMemory)-waste))
-	if ahead > 0 && !ks.MostKeysAreEvictable() { // the few others, such as locks, would all vanish
-		ahead = 0
-	}
-	ks.EvictAhead(ahead)
+// wasteCheck is how much of the estimated waste the last garbage collection has confirmed.
+type wasteCheck struct {
+	cycles    uint64
+	confirmed float64 // from 0 to 1
 }
 
-func (s *Server) evictionTarget() int64 {
-	return s.opt.Keyspace.EvictionTarget(s.settings.Load().MaxMemory)
+// measureHeapWaste lowers the keys' limit if the container is too small for what they waste on the Go heap.
+func (s *Server) measureHeapWaste(check *wasteCheck) {
+	set, ks := s.settings.Load(), s.opt.Keyspace
+	keyBytes, offHeap, evictable := ks.ApproxKeyBytes(), ks.Footprint(), ks.MostKeysAreEvictable()
+	waste := sizing.HeapWaste(keyBytes, offHeap, ks.Objects())
+	if waste > 0 && !evictable { // no write is refused for an estimate that the heap disproves
+		if heap := readHeap(); heap.Cycles != check.cycles {
+			measured := sizing.MeasuredWaste(keyBytes, offHeap, heap.Resident-heap.Unused)
+			*check = wasteCheck{heap.Cycles, min(1, float64(measured)/float64(waste))}
+		}
+		waste = int64(float64(waste) * check.confirmed)
+	}
+	most := sizing.MostWithWaste(set.Memory, set.MaxMemory, evictable)
+	s.heapWaste.Store(waste)
+	s.shortfall.Store(max(0, set.MaxMemory-(most-waste)))
+}
+
+// keyLimit returns the usage above which keys are evicted or writes refused, or 0 for none.
+func (s *Server) keyLimit() int64 {
+	limit := s.settings.Load().MaxMemory
+	return max(limit-s.shortfall.Load(), (limit+1)/2)
 }
 
 // MaxFootprint implements command.Node. It leaves the clients what the ledger has in a full cache at least.

@@ -128,7 +128,7 @@ func (n *node) ConfigSet(pairs [][2]string) error { return n.opt.Config.Set(pair
 func (n *node) Zone() string                      { return n.opt.Self.Zone }
 func (n *node) Standalone() bool                  { return n.settings.Load().Standalone }
 func (n *node) AskedDatabases() int               { return n.settings.Load().AskedDatabases }
-func (n *node) MaxMemory() int64                  { return n.settings.Load().MaxMemory }
+func (n *node) MaxMemory() int64                  { return n.srv().keyLimit() }
 func (n *node) ShutdownAbort() bool               { return n.opt.AbortShutdown() }
 func (n *node) StatusJSON() []byte                { return n.srv().statusJSON() }
 

@@ -167,6 +167,7 @@ type Server struct {
 	memory        *maxmemory.Manager
 	ledger        *ledger.Ledger
 	heapWaste     atomic.Int64 // see sizing.HeapWaste
+	shortfall     atomic.Int64 // the part of maxmemory that the container cannot hold because of that waste
 	replies       command.ReplyMemory
 	sessions      session.Shared
 	ownership     ownership.Manager
@@ -223,7 +224,7 @@ func New(opt Options) (*Server, error) {
 		s.replicator = replicator.New(replicator.Options{Self: opt.Self.ID, NodeTimeout: control.DefaultNodeTimeout})
 	}
 	s.memory = maxmemory.New(maxmemory.Options{
-		Keyspace: opt.Keyspace, Limit: s.evictionTarget, Leased: s.leased, Map: s.replicator.Map, PrimarySlots: s.replicator.Primary, Retry: s.ownership.WakeAll, RequestEviction: opt.RemoteEvict,
+		Keyspace: opt.Keyspace, Limit: s.keyLimit, Leased: s.leased, Map: s.replicator.Map, PrimarySlots: s.replicator.Primary, Retry: s.ownership.WakeAll, RequestEviction: opt.RemoteEvict,
 	})
 	s.settings.Store(&opt.Settings)
 	s.limitOverhead()

@@ -32,11 +32,8 @@ func (s *Server) newTransactionDriver() *driver.Driver {
 		BusyAfter: func() int64 { return s.settings.Load().BusyAfter },
 		Waiters:   func() *command.Waiters { return s.executor.Waiters },
 		Scripts:   func() *registry.Registry { return s.executor.Scripts }, RemoteEviction: s.memory.RemoteMayFree, CatchUp: s.catchUp,
-		MemoryLags: s.ledger.Lags,
-		MustAwaitEviction: func(bytes int) bool {
-			limit := s.settings.Load().MaxMemory
-			return limit > 0 && s.memory.MustWait(limit, int64(bytes))
-		},
+		MemoryLags:        s.ledger.Lags,
+		MustAwaitEviction: func(bytes int) bool { return s.memory.MustWait(int64(bytes)) },
 		Unreachable: func(id ring.NodeID, addr string, err error) {
 			w := control.ConnLogger{Context: s.ctx, Log: s.log, View: s.opt.Cluster.View, NodeTimeout: s.replicator.Options().NodeTimeout}
 			w.Warn("cannot reach a node for transactions", id, err, "addr", addr)

@@ -15,7 +15,7 @@ func (rt *Router) WaitsForCapacity(row *command.Row, n int, slots ...uint16) boo
 	limit := rt.view.Settings.MaxMemory
 	if row.Has(command.Write) && rt.view.MustThrottle(slots) {
 		rt.journalFullAt = rt.loop.Mono()
-	} else if limit <= 0 || !row.WaitsForMemory(n) || !rt.shared.Memory.MustWait(limit, int64(n)) {
+	} else if limit <= 0 || !row.WaitsForMemory(n) || !rt.shared.Memory.MustWait(int64(n)) {
 		return false
 	}
 	return true

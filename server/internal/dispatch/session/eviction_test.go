@@ -52,3 +52,26 @@ func TestRoomForHeap(t *testing.T) {
 		})
 	}
 }
+
+// TestHeapWasteRefusesWrites shrinks the container of a node that cannot evict, until its collections fill it.
+func TestHeapWasteRefusesWrites(t *testing.T) {
+	const limit, batch = 30 * mb, 1000
+	value := strings.Repeat("x", 100)
+	nd := nodetest.Start(t, 1, 1)[0]
+	c := nd.Client(t)
+	for written := 0; nd.Keyspace.MemoryUsed() < limit-2*mb; written += batch {
+		var p nodetest.Pipeline
+		for i := range batch {
+			p.Add(":1|", "SADD", fmt.Sprint("k", written+i), value)
+		}
+		p.Check(t, c, "writes below maxmemory")
+	}
+	nd.SetPolicy(t, "noeviction")
+	resize(t, nd, func(s *settings.Set) { s.Memory, s.MaxMemory = 2*limit, limit })
+	nodetest.WaitFor(t, "a refusal", func() bool { return strings.HasPrefix(c.Do("SET k v"), "-OOM") })
+	if got := c.Do("DEL k0"); got != ":1|" || nd.Keyspace.EvictedBytes() > 0 {
+		t.Errorf("DEL: %q, with %d bytes evicted", got, nd.Keyspace.EvictedBytes())
+	}
+	c.Do("FLUSHALL")
+	nodetest.WaitFor(t, "a write", func() bool { return c.Do("SET k v") == "+OK|" })
+}

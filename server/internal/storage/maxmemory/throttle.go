@@ -37,17 +37,13 @@ const (
 )
 
 // MustWait reports whether a write of n bytes must wait for memory to be freed.
-func (mgr *Manager) MustWait(limit, n int64) bool {
-	ks := mgr.opt.Keyspace
-	return mgr.throttle.mustWait(ks, ks.EvictionTarget(limit), n)
+func (mgr *Manager) MustWait(n int64) bool {
+	limit := mgr.opt.Limit()
+	return limit > 0 && mgr.throttle.mustWait(mgr.opt.Keyspace, limit, n)
 }
 
 // EvictFor starts to evict keys in the background, if a write of n bytes would have to wait for that.
-func (mgr *Manager) EvictFor(n int64) {
-	if limit := mgr.opt.Limit(); limit > 0 {
-		mgr.throttle.mustWait(mgr.opt.Keyspace, limit, n)
-	}
-}
+func (mgr *Manager) EvictFor(n int64) { mgr.MustWait(n) }
 
 // ShrinkBy starts to evict keys in the background, until they take n bytes less than now.
 func (mgr *Manager) ShrinkBy(n int64) {

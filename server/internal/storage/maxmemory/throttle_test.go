@@ -68,7 +68,7 @@ func TestCeilingIsRemovedWhenLimitRises(t *testing.T) {
 	for mgr.opt.Keyspace.SlotKeys(0) > 0 {
 		mgr.Slice(1)
 	}
-	if mgr.Reclaim(false); mgr.throttle.ceiling.Load() == 0 || mgr.MustWait(limit, 100) {
+	if mgr.Reclaim(false); mgr.throttle.ceiling.Load() == 0 || mgr.MustWait(100) {
 		t.Errorf("small writes wait for keys that are not evictable; the ceiling is %d bytes", mgr.throttle.ceiling.Load())
 	}
 	limit *= 100

@@ -61,7 +61,6 @@ type eviction struct {
 	start            time.Time     // origin of the monotonic nanosecond times below
 	setting          atomic.Uint64 // the policy in the upper 32 bits, samples in the lower
 	byRecency        atomic.Bool   // LRU has won the duel with density; written under the forecast's mutex
-	ahead            atomic.Int64  // see EvictAhead
 	evicted          atomic.Uint64 // total keys evicted
 	backoffUntil     atomic.Int64  // no eviction before this time, after a failed search; negative during a search
 	nextUrgentExpiry atomic.Int64  // until then, evict without first looking for expired keys
@@ -128,18 +127,6 @@ func (ks *Keyspace) MostKeysAreEvictable() bool {
 		volatile += ks.VolatileLen(db)
 	}
 	return volatile*10 >= ks.Keys()*9
-}
-
-// EvictAhead makes eviction begin that many bytes below the limit. Writes are still refused only above the limit.
-func (ks *Keyspace) EvictAhead(bytes int64) {
-	if ks.eviction.ahead.Load() != bytes { // writers keep reading this cache line
-		ks.eviction.ahead.Store(bytes)
-	}
-}
-
-// EvictionTarget returns the usage from which keys are evicted under that limit, which is 0 if there is none.
-func (ks *Keyspace) EvictionTarget(limit int64) int64 {
-	return max(limit-ks.eviction.ahead.Load(), (limit+1)/2)
 }
 
 // evictionSetting is Eviction without the replacement by LRU.

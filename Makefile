@@ -54,7 +54,7 @@ SCENARIOS  = $(call having,internal/nodetest",*_test.go)
 
 # The runs of `go test`. The longest packages start first, and four run at a time, because tests of clusters often wait.
 # Real processes run after the others, which would starve their nodes.
-TESTED     = $(SCENARIOS) ./server/internal/command ./ring/control $(call having,^package,*_test.go)
+TESTED     = $(SCENARIOS) ./server/internal/command ./ring/control/internal/controller ./ring/control $(call having,^package,*_test.go)
 IN_PROCESS = -timeout 20m -p 4 $(filter-out $(PROCESSES),$(TESTED))
 VIRTUAL    = -p 4 -tags front_portable -run '^TestVirtual' $(call having,^func TestVirtual,*_test.go)
 CLUSTERS   = -timeout 20m $(PROCESSES)

@@ -7,9 +7,10 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
-// shareReturns is a leader's record of its rebalances for returned nodes; see controller_owed.go.
+// shareReturns is a leader's record of its rebalances for returned nodes; see controller/owed.go.
 type shareReturns struct {
 	latest  atomic.Uint64 // ID of the latest one
 	settled atomic.Bool   // the next State.OwedSettled
@@ -18,14 +19,14 @@ type shareReturns struct {
 // autoRebalance starts a rebalance in the background if one is due.
 func (l *leadership) autoRebalance(s *State, spawn func(func())) {
 	enabled := l.plane.cfg.AutoRebalance || s.RebalanceReturned && !l.plans.busy()
-	if !enabled || l.autoBusy.Load() || !l.auto.due(s) {
+	if !enabled || l.autoBusy.Load() || !l.auto.Due(s) {
 		return
 	}
 	l.autoBusy.Store(true)
 	req := planRequest{Wait: planPoll, returned: s.RebalanceReturned}
 	spawn(func() {
 		defer l.autoBusy.Store(false)
-		ctx, cancel := context.WithTimeout(l.ctx, autoRebalanceInterval)
+		ctx, cancel := context.WithTimeout(l.ctx, controller.AutoRebalanceInterval)
 		defer cancel()
 		reply, err := l.beginRebalance(ctx, req)
 		for err == nil && reply.Begun != 0 {

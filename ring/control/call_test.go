@@ -13,6 +13,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 type echoRequest struct{ Text string }
@@ -81,9 +82,9 @@ func FuzzLeaseRequest(f *testing.F) {
 	f.Add([]byte(`{"node":{"Incarnation":3},"number":1,"term":2,"report":{"synced":{"ab":"AQI="},"incarnations":{"ab":1}}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var req leaseRequest
-		if json.Unmarshal(body, &req) == nil && req.Report.validate() == nil {
+		if json.Unmarshal(body, &req) == nil && controller.ValidateReport(&req.Report) == nil {
 			for _, set := range req.Report.Synced {
-				if len(set) > slotSetBytes || set.Has(ring.Slots-1) && set.Len() == 0 {
+				if len(set) > ring.Slots/8 || set.Has(ring.Slots-1) && set.Len() == 0 {
 					t.Fatalf("a set of slots of %d bytes", len(set))
 				}
 			}

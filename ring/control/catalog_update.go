@@ -12,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // Errors of catalogue updates.
@@ -166,7 +167,7 @@ func (c *Catalog) commit(ctx context.Context, decide func(*leadership) ([]ring.C
 }
 
 func (c *Catalog) receipt(l *leadership) receipt {
-	m, now, lease := c.plane.Map(), Mono(), leaseDuration(c.plane.cfg.NodeTimeout)
+	m, now, lease := c.plane.Map(), Mono(), controller.LeaseDuration(c.plane.cfg.NodeTimeout)
 	r := receipt{Epoch: m.Epoch}
 	c.plane.pub.Lock()
 	if c.lastRemoval != 0 {
@@ -198,7 +199,7 @@ func (c *Catalog) confirm(ctx context.Context, r receipt) error {
 	}
 	pl.pub.Lock()
 	if c.lastRemoval != 0 { // a node may also have been removed since the receipt
-		r.Linger = max(r.Linger, c.lastRemoval+leaseDuration(pl.cfg.NodeTimeout)-began)
+		r.Linger = max(r.Linger, c.lastRemoval+controller.LeaseDuration(pl.cfg.NodeTimeout)-began)
 	}
 	nodes := pl.Map().Nodes
 	pl.pub.Unlock()

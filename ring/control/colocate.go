@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // With --auto-colocate, slots that often share transactions move to one primary through a small, ordinary rebalance.
@@ -26,7 +27,7 @@ type colocator struct {
 }
 
 func (c *colocator) due(s *State) bool {
-	if !s.needsColocation() {
+	if !controller.NeedsColocation(s) {
 		c.since = 0
 		return false
 	}
@@ -57,7 +58,7 @@ func (l *leadership) autoColocate(s *State, spawn func(func())) {
 func (l *leadership) beginColocation(ctx context.Context) error {
 	s := l.currentState()
 	costs, known := l.costs(ctx, &s, l.plane.log.Warn)
-	want, moves, err := s.planColocation(costs, known)
+	want, moves, err := controller.PlanColocation(&s, costs, known)
 	if want == nil {
 		return err
 	}

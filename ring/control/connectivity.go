@@ -30,7 +30,7 @@ type connectivity struct {
 	lossLogged bool          // the loss of quorum has been logged
 
 	soleVoter        ring.NodeID   // the last View.SoleVoter that was logged
-	soleVoterChanged time.Duration // Mono time since which View.SoleVoter differs from soleVoter, or 0
+	soleVoterChanged time.Duration // Mono time since which View.SoleVoter differs from SoleVoter, or 0
 }
 
 // markDisconnected marks the View as stale after a failed renewal. It also records the state of the local disk, which
@@ -130,7 +130,7 @@ func (lc *leaseClient) silentVoters() (votes int, silent []string) {
 // explainLeaderError replaces a connection error with the more helpful errMinority if quorum has been lost.
 func (pl *Plane) explainLeaderError(err error) error {
 	var unreachable net.Error
-	if pl.View().noQuorumFor() > quorumLostAfter*pl.cfg.NodeTimeout && (errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreachable)) {
+	if noQuorumFor(pl.View()) > quorumLostAfter*pl.cfg.NodeTimeout && (errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreachable)) {
 		return errMinority
 	}
 	return err

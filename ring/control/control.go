@@ -5,8 +5,7 @@
 // controller (Decide, a pure function) computes. A node serves only while it holds a lease (Gray and Cheriton, 1989),
 // and the leader grants leases only while it has a quorum. So a minority stops serving within one NodeTimeout.
 //
-// The controller is in the files named controller_*.go. They use nothing of the other files, and neither the clock nor
-// the network; TestControllerIsPure checks that.
+// The controller is in internal/controller; aliases.go has its public names.
 //
 // Invariants:
 //   - A lease is renewed every 1/4 NodeTimeout. It lasts 3/4 on the monotonic clock, counted from the request or
@@ -15,7 +14,7 @@
 //     before the lease began, and has confirmed that map's catalogue (catalog.go).
 //   - A new leader waits one full lease before it replaces a silent primary.
 //   - Only the incarnation in the map gets a lease. A restarted process has lost its keys, so one commit must first
-//     record the restart and reassign its slots, or restore them from journals in a new term (controller_restart.go). A
+//     record the restart and reassign its slots, or restore them from journals in a new term (controller/restart.go). A
 //     second process with the same ID is refused (duplicate.go).
 //   - Each lease request carries a Report, and the leader uses only the latest. See leaseClient.reportAcked.
 //

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // The data level is the protocol level that a node needs to hold the cluster's keys. It rises with the first key of a
@@ -19,8 +20,8 @@ type dataLevelRequest struct {
 }
 
 func dataLevelIn(m *ring.Map) int {
-	s, _ := m.Setting(dataLevelSetting)
-	return parseDataLevel(s.Value)
+	s, _ := m.Setting(controller.DataLevelSetting)
+	return controller.ParseDataLevel(s.Value)
 }
 
 // RequireLevel raises the data level in the background. A node must call it at each lease renewal, with 0 if its own
@@ -43,7 +44,7 @@ func (pl *Plane) recordDataLevel(ctx context.Context) {
 		level := int(pl.dataLevel.level.Load())
 		err := pl.dir.raiseDataLevel(level)
 		if err == nil && level > dataLevelIn(pl.Map()) {
-			err = pl.SetSetting(ctx, dataLevelSetting, strconv.Itoa(level))
+			err = pl.SetSetting(ctx, controller.DataLevelSetting, strconv.Itoa(level))
 		}
 		if err != nil {
 			pl.log.Debug("could not record the data level", "level", level, "err", err)

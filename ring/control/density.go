@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // ErrNoDensity means that a member runs a version without the density policies. Nothing was changed.
@@ -26,5 +27,5 @@ func CreatedWithDensity(m *ring.Map) bool {
 
 // NeedsDensity reports whether the overrides select a density policy.
 func NeedsDensity(values map[string]string) bool {
-	return strings.HasSuffix(values[policySetting], densitySuffix)
+	return strings.HasSuffix(values[controller.PolicySetting], controller.DensitySuffix)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // TestDensityNeedsAllNodes checks that a stored density policy and a member that lacks it exclude each other.
@@ -17,7 +18,7 @@ func TestDensityNeedsAllNodes(t *testing.T) {
 		leader := leading(nodes...)
 		follower := without(nodes, leader)[0].node
 		set := func(policy string) error {
-			return follower.SetOverrides(t.Context(), map[string]string{policySetting: policy})
+			return follower.SetOverrides(t.Context(), map[string]string{controller.PolicySetting: policy})
 		}
 		if err := set("volatile-density"); err != nil {
 			t.Fatal(err)
@@ -31,7 +32,7 @@ func TestDensityNeedsAllNodes(t *testing.T) {
 		}
 
 		leader.node.levels.record(follower.Self(), older, leader.node.Map())
-		if got, err := leader.node.handleOverrides(t.Context(), bus.Peer{}, map[string]string{policySetting: "allkeys-density"}); err != nil || got.Epoch != 0 {
+		if got, err := leader.node.handleOverrides(t.Context(), bus.Peer{}, map[string]string{controller.PolicySetting: "allkeys-density"}); err != nil || got.Epoch != 0 {
 			t.Errorf("the leader has stored the policy in epoch %d: %v", got.Epoch, err)
 		}
 	})
@@ -50,7 +51,7 @@ func TestSubscribersLearnLevel(t *testing.T) {
 		if follower.leased() && seen.Load() != feature.Baseline {
 			t.Errorf("the subscriber last saw level %d", seen.Load())
 		}
-		if err := follower.node.SetOverrides(t.Context(), map[string]string{policySetting: "allkeys-density"}); !errors.Is(err, ErrNoDensity) {
+		if err := follower.node.SetOverrides(t.Context(), map[string]string{controller.PolicySetting: "allkeys-density"}); !errors.Is(err, ErrNoDensity) {
 			t.Errorf("SetOverrides: %v", err)
 		}
 	})

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // The files of a data directory. The JSON files are replaced atomically; see replaceFile.
@@ -207,7 +208,7 @@ func (d *Dir) load() error {
 // nextIncarnation returns an ID for this start of the process. The high bits are the time in ms, so it exceeds all
 // earlier incarnations even after a restore from backup. The low bits are random, so cloned directories differ.
 func nextIncarnation(last uint64, now time.Time) uint64 {
-	return max(last+1, uint64(now.UnixMilli())<<randomBits|mathrand.Uint64N(1<<randomBits))
+	return max(last+1, uint64(now.UnixMilli())<<controller.RandomBits|mathrand.Uint64N(1<<controller.RandomBits))
 }
 
 // raiseIncarnation ensures that the next start uses an incarnation above the given one.

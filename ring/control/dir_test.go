@@ -6,8 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/ringcache/ringcache/ring"
 )
 
 func TestDirKeepsIdentity(t *testing.T) {
@@ -126,22 +124,6 @@ func TestInterruptedBootstrap(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-func TestSlotSet(t *testing.T) {
-	var s SlotSet
-	for _, slot := range []uint16{0, 7, 8, ring.Slots - 1} {
-		if s.Has(slot) {
-			t.Errorf("%d is in the empty set", slot)
-		}
-		s.Add(slot)
-		if !s.Has(slot) {
-			t.Errorf("%d is not in the set", slot)
-		}
-	}
-	if s.Len() != 4 || s.Has(1) {
-		t.Errorf("the set has %d slots", s.Len())
 	}
 }
 

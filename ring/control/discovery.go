@@ -216,7 +216,7 @@ func (d *discovery) awaitFormed(ctx context.Context) {
 	pl := d.plane
 	ctx, cancel := context.WithTimeout(ctx, formationTimeouts*pl.cfg.NodeTimeout)
 	defer cancel()
-	for d.forms.Load() && !pl.View().isFormed(pl.cfg.BootstrapExpect) {
+	for d.forms.Load() && !isFormed(pl.View(), pl.cfg.BootstrapExpect) {
 		select {
 		case <-ctx.Done():
 			return
@@ -225,7 +225,7 @@ func (d *discovery) awaitFormed(ctx context.Context) {
 	}
 }
 
-func (v *View) isFormed(nodes int) bool {
+func isFormed(v *View, nodes int) bool {
 	for _, n := range v.Nodes {
 		if n.Outage.Since == 0 { // the node has reported
 			nodes--

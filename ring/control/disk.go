@@ -14,6 +14,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 const (
@@ -171,7 +173,7 @@ func (d *disk) SetUint64(k []byte, v uint64) error {
 
 func diskErrorText(err error) string {
 	text := err.Error()
-	return text[:min(len(text), maxDiskText)]
+	return text[:min(len(text), controller.MaxDiskText)]
 }
 
 // preallocate allocates the file's first diskReserve bytes, so that a full disk does not stop the log. The database

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // badDisk is a raftStore whose writes hang or fail on demand.
@@ -360,7 +361,7 @@ func TestDiskReserve(t *testing.T) {
 	if st.Size < diskReserve || st.Blocks*512 < diskReserve {
 		t.Errorf("of %d bytes the disk has %d", st.Size, st.Blocks*512)
 	}
-	if text := diskErrorText(errors.New(strings.Repeat("x", 3*maxDiskText))); len(text) > maxDiskText {
+	if text := diskErrorText(errors.New(strings.Repeat("x", 3*controller.MaxDiskText))); len(text) > controller.MaxDiskText {
 		t.Errorf("a text of %d bytes", len(text))
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // A cloned data directory gives two processes one node ID. Both would vote and serve the same slots, so the later one
@@ -146,7 +147,7 @@ func (l *leadership) findDuplicate(ctx context.Context, now ring.Node) (at strin
 		silent = Mono() - max(v.LastRequest, l.since)
 	}
 	l.mu.Unlock()
-	if known || silent > l.plane.cfg.NodeTimeout*downAfter/8 || !l.plane.runsAt(ctx, now.ID, was.Bus) {
+	if known || silent > l.plane.cfg.NodeTimeout*controller.DownAfter/8 || !l.plane.runsAt(ctx, now.ID, was.Bus) {
 		return ""
 	}
 	return was.Bus

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // TestElectionTurns checks that the first two turns make up exactly a quorum, for any number of voters.
 func TestElectionTurns(t *testing.T) {
-	for voters := 2; voters <= maxVoters; voters++ {
-		turns := make([]int, maxVoters)
+	for voters := 2; voters <= controller.MaxVoters; voters++ {
+		turns := make([]int, controller.MaxVoters)
 		for place := range voters - 1 {
 			turns[turnOf(place, voters)]++
 		}

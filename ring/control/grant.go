@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 const (
@@ -61,7 +62,7 @@ func (l *leadership) lease(ctx context.Context, req leaseRequest) (leaseReply, e
 	if age := received - l.lastQuorumTime(servers); req.SupportsAge && req.TermStart == nil && m.IndexOf(req.Node.ID) != ring.None && age <= l.plane.cfg.NodeTimeout*maxLeaseAge/16 {
 		reply, err := l.grant(req)
 		if reply.Removed {
-			return leaseReply{}, errNotMember
+			return leaseReply{}, controller.ErrNotMember
 		}
 		reply.Age = max(0, age)
 		return reply, err
@@ -114,14 +115,14 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	}
 	v := l.mu.nodes[req.Node.ID]
 	if v == nil {
-		return leaseReply{}, errNotMember // the node was removed and added again since its request
+		return leaseReply{}, controller.ErrNotMember // the node was removed and added again since its request
 	}
 	if err := l.plane.checkCanReadMap(req.Level); err != nil {
 		return leaseReply{}, err // the map has changed since handleLease checked
 	}
 	// Grant nothing while the map has an older incarnation, or the node would serve slots whose data it has lost. The
 	// same goes for a node whose map has diverged; see backup.go.
-	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.plane.levels.mayServe(req.Level, leaseDuration(l.plane.cfg.NodeTimeout))
+	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.plane.levels.mayServe(req.Level, controller.LeaseDuration(l.plane.cfg.NodeTimeout))
 	same = same && (Mono() > l.mu.fencedUntil || !slices.Contains(l.mu.fenced, req.Node.ID))
 	reply := leaseReply{
 		Granted: same, Term: l.term, Epoch: max(l.mu.floor, m.Epoch),
@@ -143,7 +144,7 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 		reply.Map, reply.Catalog = l.mu.wire, m.Catalog.Versions()
 	}
 	if same {
-		v.GrantedUntil = Mono() + leaseDuration(l.plane.cfg.NodeTimeout)
+		v.GrantedUntil = Mono() + controller.LeaseDuration(l.plane.cfg.NodeTimeout)
 	}
 	return reply, nil
 }
@@ -157,7 +158,8 @@ func (l *leadership) receivesReplies(req leaseRequest) bool {
 	defer l.mu.Unlock()
 	v := l.mu.nodes[req.Node.ID]
 	again := v != nil && v.Advertised != nil && v.Advertised.Incarnation == req.Node.Incarnation
-	return req.AnsweredBy == l.term && (!again || req.Answered >= v.number) || again && req.Number <= v.number
+	last := l.mu.requests[req.Node.ID]
+	return req.AnsweredBy == l.term && (!again || req.Answered >= last) || again && req.Number <= last
 }
 
 // recordRequest stores a request's report and wakes the controller if needed. It returns false if a later request from
@@ -170,21 +172,22 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 		v = &Liveness{}
 		l.mu.nodes[req.Node.ID] = v
 	}
-	if d := v.Advertised; d != nil && (req.Node.Incarnation < d.Incarnation || req.Node.Incarnation == d.Incarnation && req.Number < v.number) {
+	overtaken := req.Number < l.mu.requests[req.Node.ID]
+	if d := v.Advertised; d != nil && (req.Node.Incarnation < d.Incarnation || req.Node.Incarnation == d.Incarnation && overtaken) {
 		return false
 	}
 	r := &req.Report
 	if req.Term != l.term {
 		r.Synced = nil // may be a delayed report for an earlier leader; see leaseClient.reportAcked
 	}
-	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > l.plane.cfg.NodeTimeout*freshFor/8 || r.Leaving != v.Report.Leaving ||
+	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > l.plane.cfg.NodeTimeout*controller.FreshFor/8 || r.Leaving != v.Report.Leaving ||
 		len(r.Behind) > 0
 	if v.Advertised == nil || v.Advertised.Incarnation != req.Node.Incarnation {
-		v.owed = slices.Clone(req.Owed[:min(len(req.Owed), maxInheritedOwed)])
+		controller.PassOwed(v, req.Owed)
 	}
 	changed = l.recordJournal(v, received, &req) || changed
-	l.mu.reportsChanged = l.mu.reportsChanged || v.Report == nil || r.changedFrom(v.Report)
-	v.LastRequest, v.Advertised, v.Report, v.number, v.Unreachable = received, &req.Node, r, req.Number, false
+	l.mu.reportsChanged = l.mu.reportsChanged || v.Report == nil || controller.ReportChanged(r, v.Report)
+	v.LastRequest, v.Advertised, v.Report, l.mu.requests[req.Node.ID], v.Unreachable = received, &req.Node, r, req.Number, false
 	if !r.Leaving {
 		v.ExitApproved = 0
 	}
@@ -253,7 +256,7 @@ func (l *leadership) heartbeatLoop() {
 		}
 		next := schedule.nextHeartbeat(Mono())
 		if len(l.servers()) == 1 { // no followers: the timer only drives periodic work
-			next += renewInterval(l.plane.cfg.NodeTimeout) / heartbeatsPerRenewal
+			next += controller.RenewInterval(l.plane.cfg.NodeTimeout) / heartbeatsPerRenewal
 		}
 		beat.Reset(next)
 		l.plane.lease.renewIfDue()

@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // rebalanceWait is how long a manual failover waits for a rebalance to end. Those of --auto-colocate are shorter.
@@ -35,7 +36,7 @@ type handoverRequest struct {
 
 // handleFailover serves Failover on the leader.
 func (pl *Plane) handleFailover(ctx context.Context, _ bus.Peer, req handoverRequest) (Handover, error) {
-	h, err := pl.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return s.failover(req.Node) })
+	h, err := pl.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return controller.Failover(s, req.Node) })
 	if err == nil {
 		pl.markDemoted(ctx, req.Node)
 	}
@@ -44,7 +45,7 @@ func (pl *Plane) handleFailover(ctx context.Context, _ bus.Peer, req handoverReq
 
 // handleDrain serves Drain on the leader.
 func (pl *Plane) handleDrain(ctx context.Context, _ bus.Peer, req handoverRequest) (Handover, error) {
-	return pl.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return s.drain(req.Node, req.On) })
+	return pl.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return controller.Drain(s, req.Node, req.On) })
 }
 
 // handOver proposes the changes that decide returns. During its first NodeTimeout a leader retries after a refusal,
@@ -57,10 +58,10 @@ func (pl *Plane) handOver(ctx context.Context, decide func(*State) ([]ring.Chang
 	for began := Mono(); ; {
 		h, err := l.handOver(ctx, decide)
 		retryUntil := l.since + pl.cfg.NodeTimeout
-		if errors.Is(err, errRebalanceTarget) {
+		if errors.Is(err, controller.ErrRebalanceTarget) {
 			retryUntil = began + rebalanceWait
 		}
-		if err == nil || errors.Is(err, errNotMember) || errors.Is(err, rpc.ErrNotLeader) || Mono() > retryUntil {
+		if err == nil || errors.Is(err, controller.ErrNotMember) || errors.Is(err, rpc.ErrNotLeader) || Mono() > retryUntil {
 			return h, err
 		}
 		select {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // handoffBatchDelay is how long the leader collects handoff replies, to commit them in one batch. Primaries see a new
@@ -54,7 +55,7 @@ func (l *leadership) trackSlotChanges(m *ring.Map) {
 			began = true
 		}
 		l.mu.open.Set(i, next != "")
-		if old == nil || old.Epoch+1 != m.Epoch || !sameReplicas(old, m, i) {
+		if old == nil || old.Epoch+1 != m.Epoch || !controller.SameReplicas(old, m, i) {
 			l.mu.replicasSince[i] = m.Epoch
 		}
 	}
@@ -65,19 +66,7 @@ func (l *leadership) trackSlotChanges(m *ring.Map) {
 	for id := range l.mu.nodes {
 		if m.IndexOf(id) == ring.None {
 			delete(l.mu.nodes, id)
+			delete(l.mu.requests, id)
 		}
 	}
-}
-
-func sameReplicas(old, m *ring.Map, slot uint16) bool {
-	a, b := &old.Slots[slot], &m.Slots[slot]
-	if a.ReplicaCount != b.ReplicaCount {
-		return false
-	}
-	for k := range a.Copies() {
-		if old.ID(a.Replicas[k]) != m.ID(b.Replicas[k]) {
-			return false
-		}
-	}
-	return true
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/test/testenv/memnet"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // testTimeout is the NodeTimeout of clusters in tests: the default, for which failover times are promised.
@@ -286,7 +287,7 @@ func areSettled(nodes ...*testNode) bool {
 				voters++
 			}
 		}
-		if voters != voterCount(len(nodes)) {
+		if voters != min(controller.MaxVoters, (len(nodes)-1)|1) {
 			return false
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // Only the leader logs a node failure, in a few lines regardless of cluster size: the node is down, replicas take over,
@@ -41,7 +42,7 @@ func (h *healthLog) update(log *slog.Logger, s *State) {
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
 		c, known := h.nodes[n.ID], s.Nodes[n.ID]
-		down, gone := s.StateOf(n) == StateDown, s.restarted(n) || c.down && !h.initialized
+		down, gone := s.StateOf(n) == StateDown, controller.Restarted(s, n) || c.down && !h.initialized
 		if known.Report != nil {
 			c.seen, c.leaving = true, known.Report.Leaving
 		}
@@ -54,17 +55,17 @@ func (h *healthLog) update(log *slog.Logger, s *State) {
 				log.Warn("a node is down", "node", n.ID, "silent_for", (s.Now - max(known.LastRequest, s.LeaderSince)).Round(time.Millisecond))
 			}
 		case !down && c.down && known.Advertised != nil:
-			if c.down = false; !s.restarted(n) { // changeLog reports restarts
+			if c.down = false; !controller.Restarted(s, n) { // ChangeLog reports restarts
 				log.Info("a node is back", "node", n.ID)
 			}
 		}
-		if gone && h.degradedSince == 0 && !s.fullyReplicated() {
+		if gone && h.degradedSince == 0 && !controller.FullyReplicated(s) {
 			h.degradedSince = s.Now
 		}
 		nodes[n.ID] = c
 	}
 	h.nodes, h.initialized = nodes, true
-	if h.degradedSince != 0 && s.fullyReplicated() {
+	if h.degradedSince != 0 && controller.FullyReplicated(s) {
 		log.Info("all slots are served and fully replicated again", "after", (s.Now - h.degradedSince).Round(time.Millisecond))
 		h.degradedSince = 0
 	}

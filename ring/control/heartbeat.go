@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // By default Raft sends each follower some thirty heartbeats a second at random times, and each one wakes the leader.
@@ -29,7 +31,7 @@ const (
 
 // nextHeartbeat returns the time until the next heartbeat. Heartbeats are evenly spaced and aligned with renewals.
 func (s renewalSchedule) nextHeartbeat(now time.Duration) time.Duration {
-	every := renewInterval(time.Duration(s)) / heartbeatsPerRenewal
+	every := controller.RenewInterval(time.Duration(s)) / heartbeatsPerRenewal
 	return every - (now-s.slack())%every
 }
 

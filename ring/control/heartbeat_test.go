@@ -5,19 +5,21 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // TestHeartbeatSchedule checks that heartbeats are evenly spaced and aligned with the renewal windows.
 func TestHeartbeatSchedule(t *testing.T) {
 	m := renewalSchedule(time.Second)
-	every, now := renewInterval(time.Second)/heartbeatsPerRenewal, m.slack()
+	every, now := controller.RenewInterval(time.Second)/heartbeatsPerRenewal, m.slack()
 	for range 100 {
 		in := m.nextHeartbeat(now)
 		if in <= 0 || in > every {
 			t.Fatalf("at %v, the next heartbeat is due in %v", now, in)
 		}
 		now += in
-		if at := now % renewInterval(time.Second); at%every != m.slack() {
+		if at := now % controller.RenewInterval(time.Second); at%every != m.slack() {
 			t.Fatalf("a heartbeat is due %v after a renewal window begins", at)
 		}
 		now += 3 * time.Millisecond // the timer fires late

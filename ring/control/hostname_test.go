@@ -27,9 +27,3 @@ func TestHostnameIsKept(t *testing.T) {
 		}
 	})
 }
-
-func TestReportWithInvalidHostname(t *testing.T) {
-	if r := (Report{Hostname: "a b"}); r.validate() == nil {
-		t.Error("the report was accepted")
-	}
-}

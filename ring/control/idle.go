@@ -1,6 +1,10 @@
 package control
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
+)
 
 // Scanning all slots takes most of a millisecond, so in an idle cluster the controller scans only once per NodeTimeout,
 // or after an event. On other ticks it only checks that all nodes renew their leases and report no change.
@@ -10,11 +14,11 @@ import "time"
 func (l *leadership) isIdle(s *State, d *Decision) bool {
 	deciding := len(d.Changes) > 0 || d.Voter != nil || d.StepDown
 	batching := s.BatchReplicaChanges || s.BatchHandoffs
-	moving := !l.placement.settled(d) || s.Spread || s.Map.Rebalance.Running()
+	moving := !l.placement.Settled(d) || s.Spread || s.Map.Rebalance.Running()
 	if deciding || batching || moving {
 		return false
 	}
-	if l.transferAt != 0 || l.mu.links.pickedSince != 0 {
+	if l.transferAt != 0 || l.mu.links.PickedSince != 0 {
 		return false
 	}
 	if l.voterBusy.Load() || l.plans.busy() || s.Now-s.LeaderSince < s.NodeTimeout {
@@ -23,7 +27,7 @@ func (l *leadership) isIdle(s *State, d *Decision) bool {
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
 		known := s.Nodes[n.ID]
-		if s.Now-known.LastRequest >= s.NodeTimeout*probeAfter/8 || n.Draining || known.Report == nil || known.Report.Leaving || known.Demoted != 0 || s.restarted(n) || !s.StateOf(n).Serving() {
+		if s.Now-known.LastRequest >= s.NodeTimeout*controller.ProbeAfter/8 || n.Draining || known.Report == nil || known.Report.Leaving || known.Demoted != 0 || controller.Restarted(s, n) || !s.StateOf(n).Serving() {
 			return false
 		}
 	}
@@ -40,7 +44,7 @@ func (l *leadership) stillIdle(now time.Duration) bool {
 	defer l.mu.Unlock()
 	for i := range m.Nodes {
 		v := l.mu.nodes[m.Nodes[i].ID]
-		if v == nil || now-v.LastRequest >= l.plane.cfg.NodeTimeout*probeAfter/8 {
+		if v == nil || now-v.LastRequest >= l.plane.cfg.NodeTimeout*controller.ProbeAfter/8 {
 			return false
 		}
 	}
@@ -50,15 +54,14 @@ func (l *leadership) stillIdle(now time.Duration) bool {
 // publishView rebuilds the leader's View. An unchanged view keeps its number; see leaseReply.SameView.
 func (l *leadership) publishView(s *State, d *Decision) {
 	v, before := l.buildView(s), l.view.Load()
-	d.markGaining(s, v.Nodes)
-	d.markOwed(s, v.Nodes)
-	v.Placing, v.NoCapacity = l.placement.pending(s, d), d.noCapacity
-	v.Loss.add(d.Changes[d.resets:], s.Wall)
+	controller.AnnotateView(v, s, d)
+	v.Placing = l.placement.Pending(s, d)
 	if before != nil {
-		if l.mu.loads.holdBack(v, before, s); v.sameAs(before) {
+		if l.mu.loads.holdBack(v, before, s); controller.SameView(v, before) {
 			return
 		}
 	}
-	v.follow(before, 1+uint64(l.since)) // numbers must not repeat, even if this node begins to lead twice in a term
+	// Numbers must not repeat, even if this node begins to lead twice in a term.
+	controller.FollowView(v, before, 1+uint64(l.since))
 	l.view.Store(v)
 }

@@ -5,13 +5,14 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // TestIdle checks that the controller idles only while all nodes renew their leases and report no change.
 func TestIdle(t *testing.T) {
 	const timeout = time.Second
 	now := time.Hour
-	l := &leadership{plane: &Plane{cfg: Config{NodeTimeout: timeout}}, placement: newPlacement()}
+	l := &leadership{plane: &Plane{cfg: Config{NodeTimeout: timeout}}, placement: controller.NewPlacement()}
 	m := ring.NewMap()
 	m.Nodes = []ring.Node{{ID: "a", Weight: 1}, {ID: "b", Weight: 1}}
 	l.plane.cur.Store(m)
@@ -23,7 +24,7 @@ func TestIdle(t *testing.T) {
 		}
 		return s
 	}
-	if !l.isIdle(state(), &Decision{}) || l.isIdle(state(), &Decision{unsettled: true}) {
+	if !l.isIdle(state(), &Decision{}) || l.isIdle(state(), &Decision{StepDown: true}) {
 		t.Fatal("the controller must be idle only with nothing to do")
 	}
 	l.idleUntil = now + timeout
@@ -35,7 +36,7 @@ func TestIdle(t *testing.T) {
 		t.Error("it overlooks a report")
 	}
 	l.mu.reportsChanged = false
-	now += timeout * probeAfter / 8
+	now += timeout * controller.ProbeAfter / 8
 	l.mu.nodes["a"].LastRequest = now
 	if l.stillIdle(now) || l.isIdle(state(), &Decision{}) {
 		t.Error("it rests while a node is silent")

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/importlease"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // The map holds the leases of imports, so that they survive restarts, and end only by a commit. Renewals stay in the
@@ -16,7 +17,7 @@ import (
 
 // ImportLeases returns the leases that imports hold in m.
 func ImportLeases(m *ring.Map) importlease.Table {
-	s, _ := m.Setting(importLeasesSetting)
+	s, _ := m.Setting(controller.ImportLeasesSetting)
 	return importlease.Parse(s.Value)
 }
 
@@ -89,5 +90,5 @@ func storeImportLeases(m *ring.Map, leases importlease.Table) []ring.Change {
 	if slices.Equal(leases, ImportLeases(m)) {
 		return nil
 	}
-	return []ring.Change{ring.SetSetting{Setting: ring.Setting{Name: importLeasesSetting, Value: leases.String()}}}
+	return []ring.Change{ring.SetSetting{Setting: ring.Setting{Name: controller.ImportLeasesSetting, Value: leases.String()}}}
 }

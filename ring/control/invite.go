@@ -15,6 +15,7 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // The node that created a cluster usually has no --join. If it restarts without its data directory, it would create a
@@ -181,7 +182,7 @@ func (in *invitations) missing() (members []*ring.Node, often bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	maps.DeleteFunc(in.dialFailed, func(_ ring.NodeID, at time.Duration) bool { return Mono()-at > inviteFor*pl.cfg.NodeTimeout })
-	if pl.isRemoved() || pl.departures.leaving.Load() || len(m.Nodes) > maxVoters && !view.Nodes[pl.Self()].Voter {
+	if pl.isRemoved() || pl.departures.leaving.Load() || len(m.Nodes) > controller.MaxVoters && !view.Nodes[pl.Self()].Voter {
 		return nil, false
 	}
 	inUse := map[string]bool{} // a replacement may have the address of a member that is down

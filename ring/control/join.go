@@ -118,7 +118,7 @@ func (pl *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (jo
 			return joinReply{}, pl.notLeader()
 		}
 		req.Forwarded = true
-		if pl.View().noQuorumFor() > quorumLostAfter*pl.cfg.NodeTimeout {
+		if noQuorumFor(pl.View()) > quorumLostAfter*pl.cfg.NodeTimeout {
 			return joinReply{}, errMinority
 		}
 		return CallLeader[joinReply](ctx, pl, "join", req)

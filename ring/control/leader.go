@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 	"github.com/ringcache/ringcache/ring/gossip"
 )
 
@@ -48,7 +49,8 @@ type leadership struct {
 	// mu guards the controller's inputs.
 	mu struct {
 		sync.Mutex
-		nodes map[ring.NodeID]*Liveness
+		nodes    map[ring.NodeID]*Liveness
+		requests map[ring.NodeID]uint64 // the sequence number of each node's last lease request
 		// floor is the minimum epoch for new leases. While a proposal is in flight, it is the epoch that the proposal
 		// will create, so that a node about to lose slots gets no lease for the old map.
 		floor           uint64
@@ -59,8 +61,8 @@ type leadership struct {
 		replicasSince   [ring.Slots]uint64 // epoch at which each slot's replica set last changed
 		wire            []byte             // cached encoding of the map at wireEpoch
 		wireEpoch       uint64
-		flaps           flapTracker
-		links           linkTracker // only the control loop modifies it
+		flaps           controller.FlapTracker
+		links           controller.LinkTracker // only the control loop modifies it
 		loads           loadTurns
 		lastRestore     time.Duration // the latest Liveness.FirstRequest of a node with a journal to offer
 		fenced          []ring.NodeID // Decision.Fenced
@@ -68,27 +70,27 @@ type leadership struct {
 		reportsChanged  bool          // a report has changed since the last controller run
 	}
 
-	idleUntil     time.Duration    // Mono time until which slot scans are skipped; control loop only
-	placement     placement        // where slots should go; control loop only
-	batchUntil    time.Duration    // Mono time until which replica changes are batched; control loop only
-	nextHandoffs  time.Duration    // State.NextHandoffs; control loop only
-	transferAt    time.Duration    // Mono time at which Decision.TransferTo is due, or 0; control loop only
-	syncTimer     <-chan time.Time // fires when batched sync reports are due; control loop only
-	handoffTimer  <-chan time.Time // fires when batched handoff replies are due; control loop only
+	idleUntil     time.Duration        // Mono time until which slot scans are skipped; control loop only
+	placement     controller.Placement // where slots should go; control loop only
+	batchUntil    time.Duration        // Mono time until which replica changes are batched; control loop only
+	nextHandoffs  time.Duration        // State.NextHandoffs; control loop only
+	transferAt    time.Duration        // Mono time at which Decision.TransferTo is due, or 0; control loop only
+	syncTimer     <-chan time.Time     // fires when batched sync reports are due; control loop only
+	handoffTimer  <-chan time.Time     // fires when batched handoff replies are due; control loop only
 	voterBusy     atomic.Bool
-	replicas      replicaCount
+	replicas      controller.ReplicaCount
 	notifiedIndex uint64 // last commit index broadcast to followers; control loop only
 	returns       shareReturns
-	auto          autoRebalancer
+	auto          controller.AutoRebalancer
 	autoBusy      atomic.Bool // an automatic rebalance is being started
 	colocator     colocator
-	stalls        stallTracker // control loop only
+	stalls        controller.StallTracker // control loop only
 	plans         planner
 	sizes         slotSizes
-	changeLog     changeLog // logs map changes; guarded by proposing
-	healthLog     healthLog // logs node failures; control loop only
-	waitLog       waitLog   // logs waiting slots and failed journals; control loop only
-	linkLog       linkLog   // logs bad links; control loop only
+	changeLog     controller.ChangeLog // logs map changes; guarded by proposing
+	healthLog     healthLog            // logs node failures; control loop only
+	waitLog       waitLog              // logs waiting slots and failed journals; control loop only
+	linkLog       linkLog              // logs bad links; control loop only
 
 	probes map[ring.NodeID]nodeProbe // last TCP probe of each node; control loop only
 	probed chan probeResult
@@ -104,12 +106,12 @@ func (pl *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership,
 		syncReports:    make(chan struct{}, 1),
 		handoffReplies: make(chan struct{}, 1),
 		quorumChecks:   make(chan *quorumCheck, quorumCheckQueue),
-		placement:      newPlacement(),
+		placement:      controller.NewPlacement(),
 
 		probes: map[ring.NodeID]nodeProbe{},
 		probed: make(chan probeResult),
 	}
-	l.mu.nodes = map[ring.NodeID]*Liveness{}
+	l.mu.nodes, l.mu.requests = map[ring.NodeID]*Liveness{}, map[ring.NodeID]uint64{}
 	pl.levels.becomeLeader(pl.Self())
 	pl.keyManager.becomeLeader()
 	c.trans.becomeLeader()
@@ -144,8 +146,8 @@ func (l *leadership) controlLoop() {
 		}
 	}
 	l.mu.Lock()
-	l.mu.flaps.inherit(n.View().Nodes, n.Map(), Mono())
-	l.mu.links.inherit(n.View().Nodes, n.Map(), Mono())
+	l.mu.flaps.Inherit(n.View().Nodes, n.Map(), Mono())
+	l.mu.links.Inherit(n.View().Nodes, n.Map(), Mono())
 	l.mu.Unlock()
 	l.healthLog.inherit(n.View())
 	s := l.currentState()
@@ -179,10 +181,10 @@ func (l *leadership) controlLoop() {
 				}
 			})
 		}
-		q, asks := l.placement.nextQuery(&s, &d)
+		q, asks := l.placement.NextQuery(&s, &d)
 		if asks {
 			background.Go(func() {
-				l.placement.compute(q, n.log)
+				l.placement.Compute(q, n.log)
 				signal(l.events)
 			})
 		}
@@ -196,7 +198,7 @@ func (l *leadership) controlLoop() {
 			l.idleUntil = s.Now + timeout
 			due.Stop()
 		} else {
-			due.Reset(s.nextDue() - Mono())
+			due.Reset(controller.NextDue(&s) - Mono())
 		}
 		if !l.await(ticks, due.C) {
 			return
@@ -261,7 +263,7 @@ func (l *leadership) bootstrap() error {
 	if l.plane.cfg.NewClusterDensity {
 		changes = append(changes, ring.SetSetting{Setting: ring.Setting{Name: createdWithDensitySetting, Value: "yes"}})
 	}
-	_, err := l.propose(append(changes, firstSettings(l.plane.cfg.Settings, l.plane.cfg.NewClusterSettings)...)...)
+	_, err := l.propose(append(changes, controller.FirstSettings(l.plane.cfg.Settings, l.plane.cfg.NewClusterSettings)...)...)
 	return err
 }
 
@@ -271,17 +273,17 @@ func (l *leadership) step() (Decision, State) {
 	defer l.proposing.Unlock()
 	l.clearFloor()
 	s := l.currentState()
-	l.placement.fill(&s)
+	l.placement.Fill(&s)
 	s.Spread = s.Spread && !l.plans.busy()
-	s.OwedSettled = l.returns.settled.Swap(false) || l.auto.done(s.Map)
+	s.OwedSettled = l.returns.settled.Swap(false) || l.auto.Done(s.Map)
 
 	l.mu.Lock()
 	l.mu.reportsChanged = false
 	s.Now, s.Nodes = Mono(), l.liveness()
-	probations := l.mu.flaps.update(&s)
-	l.mu.flaps.fill(s.Nodes)
-	degradations := l.mu.links.update(&s)
-	l.mu.links.fill(s.Nodes)
+	probations := l.mu.flaps.Update(&s)
+	l.mu.flaps.Fill(s.Nodes)
+	degradations := l.mu.links.Update(&s)
+	l.mu.links.Fill(s.Nodes)
 	batchDelay := syncBatchDelay
 	if s.Map.Rebalance.Running() {
 		batchDelay = rebalanceBatchDelay
@@ -289,7 +291,7 @@ func (l *leadership) step() (Decision, State) {
 	s.BatchReplicaChanges, s.BatchHandoffs = s.Now < l.batchUntil, l.handoffBatchWait(s.Now) > 0
 	s.NextHandoffs = l.nextHandoffs
 	d := Decide(s)
-	l.nextHandoffs = s.pauseAfter(d.Changes)
+	l.nextHandoffs = controller.PauseAfter(&s, d.Changes)
 	if slices.ContainsFunc(d.Changes, isBatched) {
 		l.batchUntil = s.Now + batchDelay
 	}
@@ -301,14 +303,14 @@ func (l *leadership) step() (Decision, State) {
 	l.mu.Unlock()
 	l.healthLog.update(l.plane.log, &s)
 	l.waitLog.update(l.plane.log, &s, l.view.Load())
-	logProbations(l.plane.log, probations)
+	controller.LogProbations(l.plane.log, probations)
 	l.linkLog.update(l.plane.log, s.Map, l.view.Load(), degradations)
 
 	if len(d.Changes) > 0 && l.ctx.Err() == nil {
 		if _, err := l.commit(&s, d.Changes); err != nil {
 			l.plane.log.Debug("a proposal failed", "err", err)
 		} else {
-			l.changeLog.record(l.plane.log, &s, d.Changes[d.resets:])
+			l.changeLog.Record(l.plane.log, &s, controller.Notable(&d))
 		}
 	}
 	return d, s
@@ -326,7 +328,7 @@ func (l *leadership) currentState() State {
 		Wall:        time.Now().UnixMilli(),
 		LeaderSince: l.since, NodeTimeout: l.plane.cfg.NodeTimeout, Self: l.plane.Self(),
 		ReplicasFlag: l.plane.cfg.Replicas, Flags: l.plane.cfg.Settings, NodeFlags: l.plane.cfg.NodeFlags,
-		Level: l.plane.levels.lowest(l.plane.Map()), MinSpreadSlots: minSpreadSlots, Costs: l.sizes.costs.Load(),
+		Level: l.plane.levels.lowest(l.plane.Map()), MinSpreadSlots: controller.MinSpreadSlots, Costs: l.sizes.costs.Load(),
 		LostSlotsAfter: cmp.Or(l.plane.cfg.LostSlotsAfter, DefaultLostSlotsAfter), LostSlotsAuto: l.plane.cfg.LostSlotsAfter == 0,
 		Map: l.plane.Map(), Voters: l.servers(),
 		AutoRemoveAfter: l.plane.cfg.AutoRemoveAfter, LastView: cmp.Or(l.view.Load(), l.plane.View()).Nodes,
@@ -337,7 +339,7 @@ func (l *leadership) currentState() State {
 	defer l.mu.Unlock()
 	l.trackSlotChanges(s.Map)
 	s.Now, s.Nodes = Mono(), l.liveness()
-	s.Replicas = l.replicas.choose(&s)
+	s.Replicas = l.replicas.Choose(&s)
 	s.RebalanceReturned = l.plane.cfg.RebalanceReturned && !l.plane.cfg.AutoRebalance
 	return s
 }
@@ -368,7 +370,7 @@ func (l *leadership) proposeLocked(changes []ring.Change) (*ring.Map, error) {
 	l.mu.Lock()
 	l.mu.floor = l.plane.Map().Epoch + 1
 	l.mu.Unlock()
-	if !slices.ContainsFunc(changes, discards) {
+	if !slices.ContainsFunc(changes, controller.Discards) {
 		return l.commit(nil, changes)
 	}
 	s := l.currentState()
@@ -379,7 +381,7 @@ func (l *leadership) proposeLocked(changes []ring.Change) (*ring.Map, error) {
 // only the catalogue, have raised l.mu.floor. s is the state for which the batch was decided; it may be nil if the
 // batch discards nothing.
 func (l *leadership) commit(s *State, changes []ring.Change) (*ring.Map, error) {
-	if err := s.mayDiscard(changes); err != nil {
+	if err := controller.MayDiscard(s, changes); err != nil {
 		l.plane.log.Error("refused to change the cluster map", "err", err)
 		l.resetFloor()
 		return nil, err
@@ -445,8 +447,8 @@ func (l *leadership) liveness() map[ring.NodeID]Liveness {
 		}
 		out[id] = c
 	}
-	l.mu.flaps.fill(out)
-	l.mu.links.fill(out)
+	l.mu.flaps.Fill(out)
+	l.mu.links.Fill(out)
 	return out
 }
 

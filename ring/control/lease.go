@@ -13,6 +13,7 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 	renewRetry = 20 * time.Millisecond
 	// A node waits NodeTimeout/mapWaitDivisor for Raft to deliver a map before it requests the map from the leader.
 	mapWaitDivisor = 20
-	// A renewal waits up to renewInterval/heartbeatGraceDivisor for a late heartbeat.
+	// A renewal waits up to RenewInterval/heartbeatGraceDivisor for a late heartbeat.
 	heartbeatGraceDivisor = 4
 	refusalLogInterval    = 5 * time.Second
 )
@@ -137,9 +138,9 @@ func (lc *leaseClient) reset() {
 	lc.lastReply.number, lc.lastReply.by, lc.lastReply.newest = 0, 0, 0
 }
 
-// run renews the lease every renewInterval, and immediately when there is something to report.
+// run renews the lease every RenewInterval, and immediately when there is something to report.
 func (lc *leaseClient) run(ctx context.Context) {
-	every := renewInterval(lc.plane.cfg.NodeTimeout)
+	every := controller.RenewInterval(lc.plane.cfg.NodeTimeout)
 	if lc.connectivity.leaseEnd == 0 {
 		lc.connectivity.leaseEnd = Mono()
 	}
@@ -179,7 +180,7 @@ func (lc *leaseClient) run(ctx context.Context) {
 
 // renewIfDue triggers a renewal that is nearly due. It runs on each heartbeat, when the process is awake anyway.
 func (lc *leaseClient) renewIfDue() {
-	if lc.renewOnHeartbeat.Load() && Mono()-time.Duration(lc.requestedAt.Load()) >= renewInterval(lc.plane.cfg.NodeTimeout)*3/4 {
+	if lc.renewOnHeartbeat.Load() && Mono()-time.Duration(lc.requestedAt.Load()) >= controller.RenewInterval(lc.plane.cfg.NodeTimeout)*3/4 {
 		signal(lc.heartbeat)
 	}
 }
@@ -210,7 +211,7 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 		Answered: lc.lastReply.number, AnsweredBy: lc.lastReply.by, Level: feature.Current, SupportsAge: true, Keys: lc.plane.keyManager.keyReport(),
 	}
 	if term != req.AnsweredBy {
-		req.Owed = owedIn(view.Nodes)
+		req.Owed = controller.OwedIn(view.Nodes)
 	}
 	if req.Report.Journal.State.Restoring() {
 		lc.restoring.Store(true)
@@ -223,7 +224,7 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	}
 	asked, jumps := Mono(), lc.jumps.Load()
 	lc.requestedAt.Store(int64(asked))
-	if lc.plane.LeaseUntil() < asked+leaseDuration(lc.plane.cfg.NodeTimeout)/2 {
+	if lc.plane.LeaseUntil() < asked+controller.LeaseDuration(lc.plane.cfg.NodeTimeout)/2 {
 		req.TermStart = lastTermStart(lc.plane.cons.Load().disk)
 	}
 	reply, err := lc.requestLease(ctx, req)
@@ -244,7 +245,7 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	reply.completeView(view)
 	if lc.wantOffer = reply.WantOffer; reply.View != nil && !reply.Granted && req.Report.Journal.State.Restoring() {
 		lc.restoreHeard = !reply.WantOffer
-		lc.markQuorum(asked + leaseDuration(lc.plane.cfg.NodeTimeout))
+		lc.markQuorum(asked + controller.LeaseDuration(lc.plane.cfg.NodeTimeout))
 	}
 	if reply.View != nil && reply.View.Term != term && len(req.Report.Synced) > 0 {
 		signal(lc.kick) // the new leader ignored Report.Synced, so send it again
@@ -334,7 +335,7 @@ func (lc *leaseClient) applyReply(ctx context.Context, asked time.Duration, jump
 		lc.warnSoleVoter(reply.View)
 	}
 	if reply.View != nil && !reply.SameView {
-		reply.View.inheritSentinels(lc.plane.View())
+		controller.InheritSentinels(reply.View, lc.plane.View())
 		lc.plane.view.Store(reply.View)
 		level := lc.plane.Level()
 		if lc.plane.levels.applyView(reply.View, reply.View.Leader == lc.plane.Self()) || lc.plane.shards.changed(lc.plane, reply.View) {
@@ -354,12 +355,12 @@ func (lc *leaseClient) applyReply(ctx context.Context, asked time.Duration, jump
 	if lc.plane.catalog.awaitConfirmed(ctx, lc.mustConfirm) != nil || lc.plane.Map().IndexOf(lc.plane.Self()) == ring.None || lc.plane.ctx.Err() != nil {
 		return false
 	}
-	lc.plane.leaseUntil.Store(int64(asked + leaseDuration(lc.plane.cfg.NodeTimeout)))
+	lc.plane.leaseUntil.Store(int64(asked + controller.LeaseDuration(lc.plane.cfg.NodeTimeout)))
 	if lc.jumps.Load() != jumps || lc.plane.Err() != nil || lc.plane.isRemoved() {
 		lc.plane.leaseUntil.Store(0)
 		return false
 	}
-	lc.markConnected(asked + leaseDuration(lc.plane.cfg.NodeTimeout))
+	lc.markConnected(asked + controller.LeaseDuration(lc.plane.cfg.NodeTimeout))
 	lc.plane.readyOnce.Do(func() { close(lc.plane.ready) })
 	return true
 }
@@ -383,7 +384,7 @@ func (lc *leaseClient) report() Report {
 	if r.ShardPortAssumed && !lc.plane.dir.AdvertisesShardPorts() {
 		r.ShardPort = 0
 	}
-	r.Disk, r.Journal.JournalStatus = lc.plane.diskProblem(), r.Journal.clipped()
+	r.Disk, r.Journal.JournalStatus = lc.plane.diskProblem(), controller.ClipJournalStatus(r.Journal.JournalStatus)
 	r.Replicas, r.Settings, r.NodeFlags = &lc.plane.cfg.Replicas, lc.plane.cfg.Settings, lc.plane.cfg.NodeFlags
 	r.Leaving = r.Leaving || lc.plane.departures.leaving.Load()
 	r.MayExit = lc.plane.departures.mayExit.Load()
@@ -437,7 +438,7 @@ func (pl *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseReques
 	if from.NodeID != string(req.Node.ID) {
 		return leaseReply{}, errors.New("a node cannot request a lease for another node")
 	}
-	if err := errors.Join(req.Node.Validate(), pl.checkTimeout(req.Timeout), pl.checkCanReadMap(req.Level), req.Report.validate()); err != nil {
+	if err := errors.Join(req.Node.Validate(), pl.checkTimeout(req.Timeout), pl.checkCanReadMap(req.Level), controller.ValidateReport(&req.Report)); err != nil {
 		return leaseReply{}, err
 	}
 	return l.lease(ctx, req)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // TestLeasesNeedNoHeartbeat checks that the leader grants shortened leases from its last quorum, and resends its view
@@ -41,27 +42,6 @@ func TestLeasesNeedNoHeartbeat(t *testing.T) {
 	})
 }
 
-func TestReportChangedFrom(t *testing.T) {
-	one, two := 1, 2
-	said := Report{PID: 1, Keys: 5, Replicas: &one, NonEmpty: SlotSet{1}}
-	again := said
-	again.Replicas, again.NonEmpty = new(int), SlotSet{1}
-	*again.Replicas = one
-	if again.changedFrom(&said) {
-		t.Error("the same report counts as changed")
-	}
-	for name, change := range map[string]func(r *Report){
-		"keys": func(r *Report) { r.Keys++ }, "copies": func(r *Report) { r.Replicas = &two }, "no word on copies": func(r *Report) { r.Replicas = nil },
-		"slots with keys": func(r *Report) { r.NonEmpty = nil }, "the disk": func(r *Report) { r.Disk = "full" }, "leaving": func(r *Report) { r.Leaving = true },
-		"a handoff": func(r *Report) { r.Released = SlotSet{1} },
-	} {
-		r := said
-		if change(&r); !r.changedFrom(&said) {
-			t.Errorf("%s: not seen as changed", name)
-		}
-	}
-}
-
 // TestHalfRateHeartbeats checks that a responsive non-voter gets every second heartbeat.
 func TestHalfRateHeartbeats(t *testing.T) {
 	a := newAckTransport(nil)
@@ -74,7 +54,7 @@ func TestHalfRateHeartbeats(t *testing.T) {
 	if !a.canSkipHeartbeat("x", 3) || a.canSkipHeartbeat("x", 4) || a.canSkipHeartbeat("y", 3) {
 		t.Error("it is not the heartbeat after an answer that is left out")
 	}
-	a.mu.acks["x"] = ack{term: 3, sent: Mono() - renewInterval(time.Minute)}
+	a.mu.acks["x"] = ack{term: 3, sent: Mono() - controller.RenewInterval(time.Minute)}
 	if a.canSkipHeartbeat("x", 3) {
 		t.Error("two heartbeats in a row are left out")
 	}

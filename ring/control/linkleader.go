@@ -8,11 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
-
-// transferEvery is the minimum time between a node's attempts to carry out Decision.TransferTo, in NodeTimeouts. Each
-// may pause leases and map changes.
-const transferEvery = 10
 
 // transferTo carries out Decision.TransferTo in the background. It first waits for two lease renewals, which bring the
 // next leader the view with the degraded nodes.
@@ -22,14 +19,14 @@ func (l *leadership) transferTo(to ring.NodeID, s *State, spawn func(func())) {
 		return
 	}
 	if l.transferAt == 0 {
-		l.transferAt = s.Now + 2*renewInterval(s.NodeTimeout)
+		l.transferAt = s.Now + 2*controller.RenewInterval(s.NodeTimeout)
 	}
 	due := s.Now >= max(l.transferAt, time.Duration(l.plane.nextTransfer.Load()))
 	if to == "" || !due || !l.voterBusy.CompareAndSwap(false, true) {
 		return
 	}
-	l.plane.nextTransfer.Store(int64(s.Now + transferEvery*s.NodeTimeout))
-	l.plane.log.Warn("the leader has bad links: transferring leadership", "to", addrIn(s.Map, to))
+	l.plane.nextTransfer.Store(int64(s.Now + controller.TransferEvery*s.NodeTimeout))
+	l.plane.log.Warn("the leader has bad links: transferring leadership", "to", controller.AddrIn(s.Map, to))
 	spawn(func() {
 		defer l.voterBusy.Store(false)
 		err := l.cons.futures.do(l.ctx, func() raft.Future {
@@ -60,10 +57,10 @@ type linkLog struct {
 }
 
 // update must be called without locks held, because logging may be slow.
-func (ll *linkLog) update(log *slog.Logger, m *ring.Map, v *View, events []degradedEvent) {
+func (ll *linkLog) update(log *slog.Logger, m *ring.Map, v *View, events []controller.DegradedEvent) {
 	for _, link := range v.BadLinks {
 		if !slices.Contains(ll.logged, link) {
-			log.Warn("a link between two nodes is bad: check the network", "node", addrIn(m, link.A), "peer", addrIn(m, link.B), "state", string(link.State))
+			log.Warn("a link between two nodes is bad: check the network", "node", controller.AddrIn(m, link.A), "peer", controller.AddrIn(m, link.B), "state", string(link.State))
 		}
 	}
 	if len(v.BadLinks) == 0 && len(ll.logged) > 0 {
@@ -71,10 +68,10 @@ func (ll *linkLog) update(log *slog.Logger, m *ring.Map, v *View, events []degra
 	}
 	ll.logged = v.BadLinks
 	for _, e := range events {
-		if e.recovery == 0 {
-			log.Info("a degraded node is back in service", "node", e.addr)
+		if e.Recovery == 0 {
+			log.Info("a degraded node is back in service", "node", e.Addr)
 		} else {
-			log.Warn("a node is degraded: it is drained until its links are good again", "node", e.addr, "good_for", e.recovery)
+			log.Warn("a node is degraded: it is drained until its links are good again", "node", e.Addr, "good_for", e.Recovery)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // firewall is one node's network, which refuses its traffic to some bus addresses.
@@ -94,7 +95,7 @@ func (x *testNode) degraded() bool { return x.node.View().Nodes[x.node.Self()].D
 func (x *testNode) probing() bool {
 	x.node.links.mu.Lock()
 	defer x.node.links.mu.Unlock()
-	return len(x.node.links.probed) > 0
+	return len(x.node.links.Probed) > 0
 }
 
 // No traffic crosses the link, either before the node is drained or after.
@@ -105,7 +106,7 @@ func TestIdleCutIsFoundAndWatched(t *testing.T) {
 		setCut(ends[0], ends[1], true)
 		waitFor(t, 10*testTimeout, "an end is degraded", func() bool { return slices.ContainsFunc(ends, (*testNode).degraded) })
 		x := ends[slices.IndexFunc(ends, (*testNode).degraded)]
-		<-time.After((firstProbation + 2) * testTimeout)
+		<-time.After((controller.FirstProbation + 2) * testTimeout)
 		view := x.node.View()
 		if self := view.Nodes[x.node.Self()]; !self.Cut || self.Degradations != 1 || len(view.BadLinks) != 1 {
 			t.Errorf("the node is %+v, with the bad links %v", self, view.BadLinks)

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // ErrNoOverrides means that a member runs a version that ignores overrides. Nothing was changed.
@@ -44,6 +45,6 @@ func (pl *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[str
 		if s.Level < feature.SettingOverrides || NeedsDensity(values) && s.Level < feature.DensityEviction {
 			return nil, ErrNoCatalog
 		}
-		return s.overrideChanges(values)
+		return controller.OverrideChanges(&s, values)
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // Planning takes tens of milliseconds of CPU for three nodes and seconds for a hundred, more on a busy machine. So it
@@ -143,11 +144,11 @@ func (l *leadership) computePlan(d *planJob) error {
 		return err
 	}
 	costs, all := l.costs(l.ctx, &s, l.plane.log.Warn)
-	plan := s.planRebalance
+	plan := controller.PlanRebalance
 	if d.returned {
-		plan = s.planReturn
+		plan = controller.PlanReturn
 	}
-	want, moves, err := plan(costs, all)
+	want, moves, err := plan(&s, costs, all)
 	if err != nil {
 		return err
 	}

@@ -9,10 +9,11 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // To start a rebalance, the leader collects slot costs from all nodes, computes a placement with ring.Target, and
-// commits the moves. The controller then carries them out (controller_rebalance.go).
+// commits the moves. The controller then carries them out (controller/rebalance.go).
 
 // RebalanceRequest asks for a rebalance.
 type RebalanceRequest struct {
@@ -62,7 +63,7 @@ type planRequest struct {
 	Wait  time.Duration `json:"wait,omitempty"`  // long-poll timeout, at most planPoll; 0 if the caller does not poll
 	Begun time.Duration `json:"begun,omitempty"` // planReply.Begun from the previous poll
 
-	returned bool // plan with State.planReturn
+	returned bool // plan with PlanReturn
 }
 
 type planReply struct {
@@ -165,7 +166,7 @@ func (l *leadership) awaitReports(ctx context.Context) (State, error) {
 	defer cancel()
 	for {
 		s := l.currentState()
-		if s.reportsAreCurrent() {
+		if controller.ReportsAreCurrent(&s) {
 			return s, nil
 		}
 		select {
@@ -210,7 +211,7 @@ func (l *leadership) costs(ctx context.Context, s *State, log func(string, ...an
 	ctx, cancel := context.WithTimeout(ctx, costsTimeout)
 	defer cancel()
 	all = new([ring.Slots]ring.Cost)
-	present, healthy := s.liveNodes()
+	present, healthy := controller.LiveNodes(s)
 	reported := make([]bool, len(healthy))
 	var mu sync.Mutex // guards all and reported
 	var asked sync.WaitGroup

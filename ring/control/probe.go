@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // A dead or partitioned node can be declared down sooner than one that may only be slow. A TCP probe distinguishes
@@ -17,7 +18,6 @@ import (
 
 // Durations in eighths of NodeTimeout. Nodes renew their leases every two eighths.
 const (
-	probeAfter   = 3 // how long a node must be silent before it is probed
 	probeTimeout = 2
 	probeEvery   = 1 // time between the starts of two probes
 )
@@ -28,7 +28,7 @@ func (l *leadership) probe(s *State, spawn func(func())) {
 		n := &s.Map.Nodes[i]
 		known := s.Nodes[n.ID]
 		heard := max(known.LastRequest, s.LeaderSince)
-		if n.ID == s.Self || s.Now-heard < s.NodeTimeout*probeAfter/8 || s.StateOf(n) == StateDown {
+		if n.ID == s.Self || s.Now-heard < s.NodeTimeout*controller.ProbeAfter/8 || s.StateOf(n) == StateDown {
 			continue
 		}
 		p := l.probes[n.ID]
@@ -79,7 +79,7 @@ func (l *leadership) hearsNoOther(id ring.NodeID, now time.Duration) (silent boo
 		if other == id || other == l.plane.Self() {
 			continue
 		}
-		if silent = now-v.LastRequest > l.plane.cfg.NodeTimeout*freshFor/8; !silent {
+		if silent = now-v.LastRequest > l.plane.cfg.NodeTimeout*controller.FreshFor/8; !silent {
 			break
 		}
 	}

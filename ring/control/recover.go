@@ -18,6 +18,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // After a permanent loss of quorum, an operator can have the survivors form a new cluster with the data in their
@@ -84,7 +85,7 @@ func (rm *recoveryManager) handleStatus(_ context.Context, _ bus.Peer, q statusQ
 	b, err := marshalWithoutCatalog(m)
 	return nodeStatus{
 		Incarnation: rm.plane.dir.Incarnation(), Leased: rm.plane.LeaseUntil() > Mono(), Map: b, Catalog: m.Catalog.Versions(),
-		NoQuorumFor: rm.plane.View().noQuorumFor(), Voters: rm.plane.voters(), Restoring: rm.plane.restoring(),
+		NoQuorumFor: noQuorumFor(rm.plane.View()), Voters: rm.plane.voters(), Restoring: rm.plane.restoring(),
 	}, err
 }
 
@@ -160,10 +161,10 @@ func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
 		return nil, errNoCluster
 	}
 	if rm.plane.LeaseUntil() > Mono() {
-		return nil, errHasLeader
+		return nil, controller.ErrHasLeader
 	}
 	// Wait until the leases of paused nodes have expired, so that their servingHistory has a gap at the recovery.
-	if rm.plane.View().noQuorumFor() < quorumLostAfter*rm.plane.cfg.NodeTimeout {
+	if noQuorumFor(rm.plane.View()) < quorumLostAfter*rm.plane.cfg.NodeTimeout {
 		return nil, errQuorumJustLost
 	}
 	if r := rm.seek(ctx, rm.plane.peers.peerAddrs()); r.Cluster != "" {
@@ -243,7 +244,7 @@ func (rm *recoveryManager) collectStatus(ctx context.Context, m *ring.Map, asked
 		case err != nil:
 			rm.plane.log.Debug("a node is not responding", "node", ids[i], "err", err)
 		case w.Leased:
-			bad = errHasLeader
+			bad = controller.ErrHasLeader
 		case w.NoQuorumFor < quorumLostAfter*rm.plane.cfg.NodeTimeout:
 			bad = errQuorumJustLost
 		default:
@@ -255,7 +256,7 @@ func (rm *recoveryManager) collectStatus(ctx context.Context, m *ring.Map, asked
 
 // newRecoveryPlan plans a cluster of the survivors, of which some may be restoring from their journals.
 func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64, restoring ...ring.NodeID) (*recoveryPlan, error) {
-	recovery, next, err := reduceToSurvivors(m, survivors, restoring, time.Now().UnixMilli())
+	recovery, next, err := controller.ReduceToSurvivors(m, survivors, restoring, time.Now().UnixMilli())
 	if err != nil {
 		return nil, err
 	}
@@ -295,7 +296,7 @@ type promise struct {
 // handlePromise accepts unless this node has a lease or an unexpired promise to another node.
 func (rm *recoveryManager) handlePromise(_ context.Context, from bus.Peer, req promiseRequest) (struct{}, error) {
 	if rm.plane.LeaseUntil() > Mono() {
-		return struct{}{}, errHasLeader
+		return struct{}{}, controller.ErrHasLeader
 	}
 	if string(req.By) != from.NodeID || !isID(req.Cluster) || len(req.At) > maxAddr {
 		return struct{}{}, fmt.Errorf("%w: invalid recovery promise", rpc.ErrMalformedCall)
@@ -334,7 +335,7 @@ type bootstrapRequest struct {
 }
 
 // Recover executes a plan from PlanRecovery, and returns once this node has a lease in the new cluster, or is
-// restoring in it. If the cluster has a quorum, Recover ends the wait of slots instead; see controller_recoverslots.go.
+// restoring in it. If the cluster has a quorum, Recover ends the wait of slots instead; see controller/recoverslots.go.
 func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	if pl.slotsWait() && plan != "" {
 		return callLeaderWithRetry[Recovery](ctx, pl, "recover-slots", recoverSlotsRequest{plan})
@@ -401,7 +402,7 @@ type recoveryMap struct {
 func (rm *recoveryManager) bootstrapSuccessor(ctx context.Context, r *bootstrapRequest) error {
 	switch {
 	case rm.plane.LeaseUntil() > Mono():
-		return errHasLeader
+		return controller.ErrHasLeader
 	case Mono() > r.deadline, rm.plane.dir.ClusterID() != r.oldCluster:
 		return errTooLate
 	}

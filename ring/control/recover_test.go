@@ -16,6 +16,7 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // awaitRecoveryPlan waits until x has noticed the loss of quorum, and returns its plan.
@@ -63,7 +64,7 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 		wait(t, "slots at both", func() bool { return spread([]*testNode{first, second}) })
 		wait(t, "a recovery to be refused while all is well", func() bool {
 			_, err := second.node.PlanRecovery(context.Background())
-			return errors.Is(err, errHasLeader)
+			return errors.Is(err, controller.ErrHasLeader)
 		})
 		cluster, key, id := second.node.Map().ClusterID, second.node.Map().HashKey, first.node.Self()
 		first.kill()

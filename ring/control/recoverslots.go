@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 var errWaitingChanged = errors.New("the waiting slots or their copies have changed: review the recovery plan again")
@@ -47,18 +48,18 @@ func (pl *Plane) handleRecoverSlots(ctx context.Context, _ bus.Peer, req recover
 		return Recovery{}, l.redirectIfNotLeader(err)
 	}
 	pl.log.Warn("an operator has ended the wait for journals", "count", r.Waiting, "lost", r.Lost, "may_lack_writes", r.Salvaged, "stale", r.Stale)
-	l.changeLog.record(pl.log, &s, changes[resets:])
+	l.changeLog.Record(pl.log, &s, changes[resets:])
 	r.Done = s.Map.ClusterID
 	return r, nil
 }
 
 // prepareRecovery plans a recovery of the waiting slots. If plan names it, prepareRecovery also publishes the loss and
 // raises the floor, under the same lock, so that a node which has been given up gets no lease in between.
-func (l *leadership) prepareRecovery(s *State, plan string, positions map[ring.NodeID]slotPositions) (r Recovery, changes []ring.Change, resets int, err error) {
+func (l *leadership) prepareRecovery(s *State, plan string, positions map[ring.NodeID]controller.SlotPositions) (r Recovery, changes []ring.Change, resets int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.Now, s.Nodes = Mono(), l.liveness()
-	if r, changes, resets, err = s.chooseRecovery(plan, positions); err != nil || plan == "" {
+	if r, changes, resets, err = controller.ChooseRecovery(*s, plan, positions); err != nil || plan == "" {
 		return r, nil, 0, err
 	}
 	if plan != r.Plan {
@@ -66,7 +67,7 @@ func (l *leadership) prepareRecovery(s *State, plan string, positions map[ring.N
 	}
 	v := *l.view.Load()
 	v.Number++
-	v.Loss.add(changes[resets:], s.Wall)
+	controller.AddLoss(&v.Loss, changes[resets:], s.Wall)
 	l.view.Store(&v)
 	l.mu.floor = s.Map.Epoch + 1
 	return r, changes, resets, nil

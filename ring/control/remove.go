@@ -12,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 var errIsLeader = errors.New("the node is the leader, and no other node can take over yet (try again in a moment)")
@@ -61,7 +62,7 @@ func (pl *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest
 		if err == nil {
 			l.awaitRaftRemoval(ctx, req.Node)
 		}
-		transient := mayRetryRemoval(err) || errors.Is(err, errIsLeader)
+		transient := controller.MayRetryRemoval(err) || errors.Is(err, errIsLeader)
 		if !transient || Mono()-began > removeFor {
 			return struct{}{}, err
 		}
@@ -102,7 +103,7 @@ func (l *leadership) remove(ctx context.Context, id ring.NodeID) error {
 		return err
 	}
 	s := l.currentState()
-	changes, err := s.remove(id)
+	changes, err := controller.Remove(&s, id)
 	if err != nil {
 		return err
 	}

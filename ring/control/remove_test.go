@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // awaitRemoved waits until x knows that it was removed, and checks that it serves nothing.
@@ -136,7 +137,7 @@ func TestDrainAndRemove(t *testing.T) {
 
 // isTransient reports whether a refused removal is worth retrying.
 func isTransient(err error) bool {
-	return slices.ContainsFunc([]error{errIsLeader, errPrimary, errFailingOver, errTooFewReplicas}, func(e error) bool { return strings.Contains(err.Error(), e.Error()) })
+	return slices.ContainsFunc([]error{errIsLeader, controller.ErrPrimary, controller.ErrFailingOver, controller.ErrTooFewReplicas}, func(e error) bool { return strings.Contains(err.Error(), e.Error()) })
 }
 
 // TestRemovedVoterStops checks that the quorum survives if a removed voter stops while another voter is down.

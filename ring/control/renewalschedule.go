@@ -1,6 +1,10 @@
 package control
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
+)
 
 // renewalSchedule aligns the lease renewals of older nodes, which lack leaseReply.Age, to four instants per
 // NodeTimeout. Each such renewal needs a fresh heartbeat round to all nodes, and aligned renewals share one round. The
@@ -20,13 +24,13 @@ func (s renewalSchedule) slack() time.Duration {
 
 // next returns the time until the next scheduled renewal.
 func (s renewalSchedule) next(now time.Duration) time.Duration {
-	every := renewInterval(time.Duration(s))
+	every := controller.RenewInterval(time.Duration(s))
 	return every - now%every
 }
 
 // wait returns the time until the current batching window closes, or 0 outside a window.
 func (s renewalSchedule) wait(now time.Duration) time.Duration {
-	every, slack := renewInterval(time.Duration(s)), s.slack()
+	every, slack := controller.RenewInterval(time.Duration(s)), s.slack()
 	switch at := now % every; {
 	case at < slack:
 		return slack - at

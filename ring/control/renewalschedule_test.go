@@ -5,13 +5,14 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // TestRenewalsAlign checks that renewals synchronize, so that the heartbeat rate does not grow with the cluster.
 func TestRenewalsAlign(t *testing.T) {
 	rng := testenv.Rand(t)
 	const nodes, way = 20, 500 * time.Microsecond // way is the maximum message latency
-	m, every := renewalSchedule(time.Second), renewInterval(time.Second)
+	m, every := renewalSchedule(time.Second), controller.RenewInterval(time.Second)
 	var due [nodes]time.Duration
 	for i := range due {
 		due[i] = time.Duration(rng.Int64N(int64(every)))

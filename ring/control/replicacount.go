@@ -10,6 +10,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // checkCanReadMap returns an error if a node at that protocol level could not decode the current map.
@@ -24,8 +25,8 @@ func (pl *Plane) checkCanReadMap(level int) error {
 		return fmt.Errorf("%w, because the cluster has stored keys of a newer type, such as JSON", errTooOld)
 	}
 	for _, s := range pl.Map().Settings {
-		if level < settingLevel(s.Name, s.Value) {
-			if name, ok := strings.CutPrefix(s.Name, overridePrefix); ok {
+		if level < controller.SettingLevel(s.Name, s.Value) {
+			if name, ok := strings.CutPrefix(s.Name, controller.OverridePrefix); ok {
 				s.Name, s.Value = name, OverrideIn(pl.Map(), name).Value
 			}
 			return fmt.Errorf("%w, because %s is set to %s", errTooOld, s.Name, s.Value)

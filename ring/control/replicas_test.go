@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // syncReporter makes a test node report all its replicas as synced, and records its acknowledged reports.
@@ -267,44 +267,6 @@ func TestDrain(t *testing.T) {
 	})
 }
 
-// TestDrainWithoutReplicas checks that Drain changes nothing if some slots have no in-sync replica.
-func TestDrainWithoutReplicas(t *testing.T) {
-	s := State{Map: ring.NewMap(), Nodes: map[ring.NodeID]Liveness{}, NodeTimeout: time.Second, Now: time.Hour}
-	s.Map.Epoch, s.Map.ClusterID = 3, "x"
-	for i := range 2 {
-		n := ring.Node{ID: ring.NodeID(fmt.Sprintf("%040x", i+1)), Addr: "a:1", Bus: "a:2", Weight: 1}
-		s.Map.Nodes = append(s.Map.Nodes, n)
-		s.Nodes[n.ID] = Liveness{LastRequest: s.Now, Advertised: &n, Report: &Report{Epoch: 3}}
-	}
-	for i := range s.Map.Slots {
-		e := &s.Map.Slots[i]
-		e.Primary, e.Epoch = ring.Index(i%2), 1
-		if i%4 < 2 {
-			e.Replicas[0], e.ReplicaCount, e.InSync = ring.Index(1-i%2), 1, 1
-		}
-	}
-	id := s.Map.Nodes[0].ID
-	if changes, h, err := s.drain(id, true); len(changes) != 1 || h != (Handover{Slots: 8192}) || err != nil {
-		t.Errorf("with replicas 0: %d changes, %+v, %v", len(changes), h, err)
-	}
-	s.Replicas = 1
-	changes, h, err := s.drain(id, true)
-	if changes != nil || h != (Handover{Slots: 4096, Stuck: 4096}) || !errors.Is(err, errStuck) {
-		t.Errorf("%d changes, %+v, %v", len(changes), h, err)
-	}
-	changes, h, err = s.failover(id)
-	if len(changes) == 0 || h != (Handover{Slots: 4096, Stuck: 4096}) || err != nil {
-		t.Errorf("a failover: %d changes, %+v, %v", len(changes), h, err)
-	}
-	s.Map.Nodes[1].Draining = true
-	if changes, _, err := s.drain(id, true); changes != nil || !errors.Is(err, errNoSuccessor) {
-		t.Errorf("with nobody to take over: %v, %v", changes, err)
-	}
-	if changes, _, err := s.drain(id, false); changes != nil || err != nil {
-		t.Errorf("taking away a mark that is not there: %v, %v", changes, err)
-	}
-}
-
 // TestOldCopyOfADirectory checks that a node with an outdated incarnation gets an error instead of a lease.
 func TestOldCopyOfADirectory(t *testing.T) {
 	l := &leadership{plane: &Plane{}}
@@ -316,7 +278,7 @@ func TestOldCopyOfADirectory(t *testing.T) {
 	node := m.Nodes[0]
 	node.Incarnation = 6
 	_, err = l.lease(context.Background(), leaseRequest{Node: node})
-	if err == nil || errors.Is(err, errNotMember) {
+	if err == nil || errors.Is(err, controller.ErrNotMember) {
 		t.Errorf("it got %v", err)
 	}
 }
@@ -325,7 +287,7 @@ func TestOldCopyOfADirectory(t *testing.T) {
 func TestStaleReports(t *testing.T) {
 	l := &leadership{plane: &Plane{}, term: 4, events: make(chan struct{}, 1)}
 	l.plane.cfg.NodeTimeout = time.Second
-	l.mu.nodes = map[ring.NodeID]*Liveness{}
+	l.mu.nodes, l.mu.requests = map[ring.NodeID]*Liveness{}, map[ring.NodeID]uint64{}
 	claim := func(inc, number, term uint64) bool {
 		return l.recordRequest(0, leaseRequest{
 			Node: ring.Node{ID: id("a"), Incarnation: inc}, Number: number, Term: term,
@@ -362,7 +324,7 @@ func TestStaleReports(t *testing.T) {
 func TestOneWayPartition(t *testing.T) {
 	l := &leadership{plane: &Plane{}, term: 4, events: make(chan struct{}, 1)}
 	l.plane.cfg.NodeTimeout = time.Second
-	l.mu.nodes = map[ring.NodeID]*Liveness{}
+	l.mu.nodes, l.mu.requests = map[ring.NodeID]*Liveness{}, map[ring.NodeID]uint64{}
 	for _, step := range []struct {
 		inc, number, answered, by uint64
 		counts                    bool

@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 var errNoSettings = errors.New("this setting is unavailable until all nodes are upgraded")
@@ -17,7 +18,7 @@ func (pl *Plane) Setting(name string) string {
 	if s, found := m.Setting(name); found {
 		return s.Value
 	}
-	if len(m.Nodes) > 1 && settingLevel(name, flag) > feature.ClusterSettings {
+	if len(m.Nodes) > 1 && controller.SettingLevel(name, flag) > feature.ClusterSettings {
 		return ""
 	}
 	return flag
@@ -26,12 +27,12 @@ func (pl *Plane) Setting(name string) string {
 // AppendOnly reports whether the cluster's nodes keep journals. Only the map counts, so the result does not depend on
 // which nodes have reported. It is valid once the map has this process's incarnation; an earlier map may be outdated.
 func (pl *Plane) AppendOnly() bool {
-	s, _ := pl.Map().Setting(appendOnlySetting)
+	s, _ := pl.Map().Setting(controller.AppendOnlySetting)
 	return s.Value != ""
 }
 
 // ImportMode reports whether expiry and eviction are suspended in the cluster.
-func (pl *Plane) ImportMode() bool { return pl.Setting(importModeSetting) != "" }
+func (pl *Plane) ImportMode() bool { return pl.Setting(controller.ImportModeSetting) != "" }
 
 type settingRequest struct {
 	Name  string `json:"name"`
@@ -40,7 +41,7 @@ type settingRequest struct {
 
 // SetSetting changes a cluster-wide setting from any node, and waits for confirmations as Catalog.Update does.
 func (pl *Plane) SetSetting(ctx context.Context, name, value string) error {
-	if v := pl.View(); v.Leader != "" && v.Level < settingLevel(name, value) {
+	if v := pl.View(); v.Leader != "" && v.Level < controller.SettingLevel(name, value) {
 		if value == pl.Setting(name) {
 			return nil
 		}
@@ -68,7 +69,7 @@ func (pl *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingReque
 		switch {
 		case now.Value == was.Value && now.Own == was.Own:
 			return nil, nil
-		case pl.levels.lowest(m) < settingLevel(req.Name, req.Value):
+		case pl.levels.lowest(m) < controller.SettingLevel(req.Name, req.Value):
 			return nil, errNoSettings
 		}
 		return []ring.Change{ring.SetSetting{Setting: now}}, nil

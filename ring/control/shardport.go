@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/hostname"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // A cluster bootstrapped by a version without shard ports (see docs/internals/design.md) does not advertise them by
@@ -72,7 +73,7 @@ func (p *shardPorts) load(n *Plane) error {
 	p.saved.Store(&saved)
 	v := &View{Nodes: make(map[ring.NodeID]NodeView, len(saved))}
 	for id, port := range saved {
-		if validPort(port) {
+		if controller.ValidPort(port) {
 			v.Nodes[id] = NodeView{ShardPort: port}
 		}
 	}
@@ -92,7 +93,7 @@ func (p *shardPorts) load(n *Plane) error {
 	}
 	p.tls.Store(&tls)
 	for id, ports := range tls {
-		if node := v.Nodes[id]; ports.valid() {
+		if node := v.Nodes[id]; controller.ValidTLSPorts(ports) {
 			node.TLSPorts = ports
 			v.Nodes[id] = node
 		}
@@ -113,8 +114,8 @@ func (p *shardPorts) load(n *Plane) error {
 
 // changed reports whether v differs from the saved state.
 func (p *shardPorts) changed(n *Plane, v *View) bool {
-	samePorts := maps.Equal(v.shardPorts(), *p.saved.Load()) && maps.Equal(v.tlsPorts(), *p.tls.Load())
-	same := samePorts && maps.Equal(v.hostnames(), *p.names.Load()) && maps.Equal(v.joiners(), *p.joins.Load())
+	samePorts := maps.Equal(shardPortsIn(v), *p.saved.Load()) && maps.Equal(tlsPortsIn(v), *p.tls.Load())
+	same := samePorts && maps.Equal(hostnamesIn(v), *p.names.Load()) && maps.Equal(joinersIn(v), *p.joins.Load())
 	return !same || v.ShardPorts && !n.dir.AdvertisesShardPorts()
 }
 
@@ -130,8 +131,8 @@ func (p *shardPorts) save(n *Plane) error {
 			return err
 		}
 	}
-	return errors.Join(saveChanged(n.dir, shardsFile, &p.saved, v.shardPorts()), saveChanged(n.dir, hostnamesFile, &p.names, v.hostnames()),
-		saveChanged(n.dir, tlsPortsFile, &p.tls, v.tlsPorts()), saveChanged(n.dir, joinersFile, &p.joins, v.joiners()))
+	return errors.Join(saveChanged(n.dir, shardsFile, &p.saved, shardPortsIn(v)), saveChanged(n.dir, hostnamesFile, &p.names, hostnamesIn(v)),
+		saveChanged(n.dir, tlsPortsFile, &p.tls, tlsPortsIn(v)), saveChanged(n.dir, joinersFile, &p.joins, joinersIn(v)))
 }
 
 // saveChanged writes now to the file, unless it equals saved.
@@ -146,19 +147,19 @@ func saveChanged[V comparable](dir *Dir, file string, saved *atomic.Pointer[map[
 	return err
 }
 
-func (v *View) shardPorts() map[ring.NodeID]int {
+func shardPortsIn(v *View) map[ring.NodeID]int {
 	return nonZeroByNode(v, func(n NodeView) int { return n.ShardPort })
 }
 
-func (v *View) hostnames() map[ring.NodeID]string {
+func hostnamesIn(v *View) map[ring.NodeID]string {
 	return nonZeroByNode(v, func(n NodeView) string { return n.Hostname })
 }
 
-func (v *View) tlsPorts() map[ring.NodeID]TLSPorts {
+func tlsPortsIn(v *View) map[ring.NodeID]TLSPorts {
 	return nonZeroByNode(v, func(n NodeView) TLSPorts { return n.TLSPorts })
 }
 
-func (v *View) joiners() map[ring.NodeID]bool {
+func joinersIn(v *View) map[ring.NodeID]bool {
 	return nonZeroByNode(v, func(n NodeView) bool { return n.HasJoin })
 }
 

@@ -118,11 +118,11 @@ func TestShardPortsAtTheStart(t *testing.T) {
 		b := newTestNode(t, a.addr()).startWithDefaultShardPort()
 		ready(t, b)
 		want := map[ring.NodeID]int{a.node.Self(): a.port + 1, b.node.Self(): b.port + 1}
-		wait(t, "the second node to know both shard ports", func() bool { return maps.Equal(b.node.View().shardPorts(), want) })
+		wait(t, "the second node to know both shard ports", func() bool { return maps.Equal(shardPortsIn(b.node.View()), want) })
 		a.stop()
 		b.stop()
 		b.mustStart()
-		if got := b.node.View().shardPorts(); !maps.Equal(got, want) {
+		if got := shardPortsIn(b.node.View()); !maps.Equal(got, want) {
 			t.Errorf("the node names %v, want %v", got, want)
 		}
 	})

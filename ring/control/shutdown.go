@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // In a graceful shutdown, a node sets Report.Leaving and exits once that would lose no data:
@@ -19,7 +20,7 @@ import (
 //   - The leader decides, because only it has the newest map. It counts only nodes seen very recently and since the
 //     shutdown began, because a node that just died or restarted still appears to have its replicas.
 //   - If all other nodes are leaving or gone, none can take the data. There may be no leader, so the node asks them.
-//   - A node with a journal may leave slots behind; see controller_shutdown.go.
+//   - A node with a journal may leave slots behind; see controller/shutdown.go.
 
 const maxConcurrentNotices = 64
 
@@ -71,16 +72,16 @@ func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 	}
 	asking, cancel := context.WithTimeout(ctx, pl.cfg.NodeTimeout)
 	defer cancel()
-	r, err := CallLeader[leavingReply](asking, pl, "leaving", leavingRequest{Node: pl.Self(), For: Mono() - since})
-	pl.departures.mayExit.Store(err == nil && r.mayExit())
+	r, err := CallLeader[controller.LeavingReply](asking, pl, "leaving", leavingRequest{Node: pl.Self(), For: Mono() - since})
+	pl.departures.mayExit.Store(err == nil && r.MayExit())
 	switch {
 	case errors.Is(err, rpc.ErrUnknownCall):
 		// An older leader hands off slots that have replicas, but creates no new replicas.
 		v := pl.View().Nodes[pl.Self()]
 		return Departure{Safe: v.Leaving && v.ToHandOver == 0, Left: v.ToHandOver, HasSuccessors: true}
-	case err == nil && r.mayExit() && r.OnDisk > 0:
+	case err == nil && r.MayExit() && r.OnDisk > 0:
 		return Departure{Safe: true, Alone: r.Successors == 0, OnDisk: r.OnDisk}
-	case err == nil && r.mayExit():
+	case err == nil && r.MayExit():
 		return Departure{Safe: true, HasSuccessors: true}
 	case err != nil:
 		pl.log.Debug("could not ask the leader for permission to exit", "err", err)
@@ -92,7 +93,7 @@ func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 	}
 	return Departure{
 		Alone: alone, Left: r.Left, HasSuccessors: r.Successors > 0, OnDisk: r.OnDisk, YieldingVote: r.VoteNeeded && !r.KeepsVote,
-		NoQuorum: err != nil && pl.View().noQuorumFor() >= restartGrace(pl.cfg.NodeTimeout),
+		NoQuorum: err != nil && noQuorumFor(pl.View()) >= controller.RestartGrace(pl.cfg.NodeTimeout),
 	}
 }
 
@@ -158,7 +159,7 @@ func (d *departures) isGone(id ring.NodeID, answer error, now, since, nodeTimeou
 		d.gone[id] = now
 	}
 	told, left := d.announced[id]
-	return left && told >= since || now-first >= restartGrace(nodeTimeout)
+	return left && told >= since || now-first >= controller.RestartGrace(nodeTimeout)
 }
 
 // recordLeaving records a peer's leave notice, and reports whether it is the first within nodeTimeout.
@@ -195,27 +196,27 @@ func (pl *Plane) handleLeaveNotice(_ context.Context, from bus.Peer, req leaveNo
 }
 
 // handleLeaving serves Depart on the leader.
-func (pl *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingRequest) (leavingReply, error) {
+func (pl *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingRequest) (controller.LeavingReply, error) {
 	l := pl.lead.Load()
 	if l == nil {
-		return leavingReply{}, pl.notLeader()
+		return controller.LeavingReply{}, pl.notLeader()
 	}
 	if from.NodeID != string(req.Node) {
-		return leavingReply{}, errors.New("a node cannot request shutdown for another node")
+		return controller.LeavingReply{}, errors.New("a node cannot request shutdown for another node")
 	}
 	l.proposing.Lock()
 	if err := ctx.Err(); err != nil { // the caller has given up, and will act on a newer reply
 		l.proposing.Unlock()
-		return leavingReply{}, err
+		return controller.LeavingReply{}, err
 	}
 	l.clearFloor()
 	s := l.currentState()
-	r := s.departure(req.Node, s.Now-max(0, req.For))
-	l.recordExitApproval(&req, r.mayExit()) // under l.proposing, so the node gets no slots in between
+	r := controller.JudgeDeparture(&s, req.Node, s.Now-max(0, req.For))
+	l.recordExitApproval(&req, r.MayExit()) // under l.proposing, so the node gets no slots in between
 	l.proposing.Unlock()
 	// Another leader may have a newer map by now. Raft would not notice that while its disk hangs.
 	if err := l.confirmLeadership(ctx, Mono()); err != nil {
-		return leavingReply{}, pl.notLeader()
+		return controller.LeavingReply{}, pl.notLeader()
 	}
 	return r, nil
 }

@@ -101,39 +101,6 @@ func TestPeerGetsTimeToRestart(t *testing.T) {
 	}
 }
 
-func TestSlotNeedsNode(t *testing.T) {
-	const a, b, c, none = 0, 1, 2, ring.None
-	slot := func(primary, next ring.Index, inSync uint8, copies ...ring.Index) ring.Slot {
-		s := ring.Slot{Primary: primary, Next: next, InSync: inSync, ReplicaCount: uint8(len(copies))}
-		copy(s.Replicas[:], append(copies, none, none, none, none))
-		return s
-	}
-	for _, x := range []struct {
-		what  string
-		slot  ring.Slot
-		stays []ring.Index
-		needs bool
-	}{
-		{"nobody's", slot(none, none, 0), nil, false},
-		{"its own", slot(a, none, 1, b), []ring.Index{b, c}, true},
-		{"it is to get it", slot(b, a, 1, a), []ring.Index{b, c}, true},
-		{"a copy of it", slot(b, none, 1, a), []ring.Index{b, c}, false},
-		{"a copy, and the primary is gone", slot(b, none, 1, a), []ring.Index{c}, true},
-		{"a copy, and another is there", slot(b, none, 3, a, c), []ring.Index{c}, false},
-		{"a copy, and another that is not complete", slot(b, none, 1, a, c), []ring.Index{c}, true},
-		{"a copy that is not complete", slot(b, none, 2, a, c), nil, false},
-		{"no copy", slot(b, none, 1, c), nil, false},
-	} {
-		stays := make([]bool, 3)
-		for _, i := range x.stays {
-			stays[i] = true
-		}
-		if got := slotNeedsNode(&x.slot, a, stays); got != x.needs {
-			t.Errorf("%s: the slot needs the node: %v", x.what, got)
-		}
-	}
-}
-
 // TestDepart checks that a node may exit once others have its data, and that nodes notice when all are leaving.
 func TestDepart(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
@@ -182,7 +149,7 @@ func TestLeavingWithoutQuorum(t *testing.T) {
 			return now != nil
 		})
 		l := &leadership{plane: x, cons: x.cons.Load(), term: 1 << 40, ctx: ctx, proposing: make(slowLock, 1), events: make(chan struct{}, 1), quorumChecks: make(chan *quorumCheck, 1)}
-		l.mu.nodes = map[ring.NodeID]*Liveness{}
+		l.mu.nodes, l.mu.requests = map[ring.NodeID]*Liveness{}, map[ring.NodeID]uint64{}
 		go l.heartbeatLoop()
 		if err := l.confirmLeadership(ctx, Mono()); !errors.Is(err, errNoQuorum) {
 			t.Errorf("a leader of a term that nobody knows: %v", err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // sizesMaxAge is after how many NodeTimeouts the sizes of slots are fetched again, if the map has not changed.
@@ -26,7 +27,7 @@ func (l *leadership) refreshSizes(s *State, d *Decision, spawn func(func())) {
 	z := &l.sizes
 	age := s.Now - z.began
 	outdated := age > sizesMaxAge*s.NodeTimeout
-	if !d.needsCosts {
+	if !controller.NeedsCosts(d) {
 		if outdated {
 			z.costs.Store(nil)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // ack is a peer's latest successful reply to AppendEntries.
@@ -165,7 +166,7 @@ func (t *ackTransport) canSkipHeartbeat(id raft.ServerID, term uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.mu.acks[id]
-	return t.mu.halfRate[id] && last.term == term && Mono()-last.sent < renewInterval(t.nodeTimeout)*3/4
+	return t.mu.halfRate[id] && last.term == term && Mono()-last.sent < controller.RenewInterval(t.nodeTimeout)*3/4
 }
 
 // AppendEntriesPipeline opens a pipeline that fails once this node is muted or silent.

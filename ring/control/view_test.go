@@ -1,9 +1,6 @@
 package control
 
 import (
-	"log/slog"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -11,35 +8,6 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
-
-// placing returns what the leader would publish as View.Placing.
-func (s *sim) placing() bool {
-	s.placement.fill(&s.State)
-	d := Decide(s.State)
-	return s.placement.pending(&s.State, &d)
-}
-
-// TestPlacingCoversEveryMove checks that nothing moves once the leader has said that placement is complete.
-func TestPlacingCoversEveryMove(t *testing.T) {
-	skipSimUnderRace(t)
-	t.Parallel()
-	for replicas := range 3 {
-		s, err := newSim(replicas, "a", "b", "c", "d")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for end := s.Now + time.Minute; s.placing(); {
-			if err := s.step(); err != nil || s.Now > end {
-				t.Fatalf("%d replicas: still placing at %v: %v", replicas, s.Now, err)
-			}
-		}
-		for _, c := range s.Map.Counts() {
-			if c.Primaries < 4000 || c.Replicas > replicas*4300 {
-				t.Errorf("%d replicas: placement ended with %v", replicas, s.Map.Counts())
-			}
-		}
-	}
-}
 
 // TestOutageSurvivesLeaderChange checks that a dead node's time of failure and lost slots stay in the view.
 func TestOutageSurvivesLeaderChange(t *testing.T) {
@@ -68,48 +36,14 @@ func TestOutageSurvivesLeaderChange(t *testing.T) {
 	})
 }
 
-func TestUnderloaded(t *testing.T) {
-	s := benchState(t, 3)
-	s.Map.Epoch++ // invalidates the cached slot counts
-	for i := range s.Map.Slots {
-		if s.Map.Slots[i].Primary = ring.Index(i % 2); i < 1000 {
-			s.Map.Slots[i].Primary = 2
-		}
-	}
-	if got := s.newFacts().underloaded(); !slices.Equal(got, []bool{false, false, true}) {
-		t.Errorf("underloaded: %v", got)
-	}
-	for i, limit := range []int64{1000, 1000, 100} {
-		s.Nodes[s.Map.Nodes[i].ID].Report.MemoryLimit = limit
-	}
-	if got := s.newFacts().underloaded(); slices.Contains(got, true) {
-		t.Errorf("with little memory on the last node: %v", got)
-	}
-}
-
-// TestPlacingEndsWithFullReplicaSets checks that placement does not wait for a replica that cannot move, because its
-// slot has no capacity for another.
-func TestPlacingEndsWithFullReplicaSets(t *testing.T) {
-	s := benchState(t, ring.MaxReplicas+2)
-	s.Replicas, s.TargetPrimary, s.TargetReplicas = ring.MaxReplicas, make([]ring.Index, ring.Slots), make([]replicaSet, ring.Slots)
-	s.Nodes[s.Map.Nodes[0].ID].Report.NonEmpty = nil
-	for i := range s.Map.Slots {
-		slot := &s.Map.Slots[i]
-		slot.Primary, slot.ReplicaCount, slot.InSync = 0, ring.MaxReplicas, 1<<ring.MaxReplicas-1
-		for k := range slot.Replicas {
-			slot.Replicas[k], s.TargetReplicas[i][k] = ring.Index(k+1), ring.Index(k+2)
-		}
-	}
-	if d := Decide(s); d.placing {
-		t.Errorf("placement is pending, with %d changes", len(d.Changes))
-	}
-}
-
 // TestInheritedOutage checks that a new leader knows when its count of lost slots may be too low.
 func TestInheritedOutage(t *testing.T) {
-	s := benchState(t, 3)
-	dead := s.Map.Nodes[0].ID
-	delete(s.Nodes, dead)
+	dead := id("a")
+	m, err := ring.NewMap().Apply(ring.AddNode{Node: ring.Node{ID: dead, Addr: "h:7000", Bus: "h:17000", Weight: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := State{Now: time.Minute, NodeTimeout: time.Second, Map: m}
 	for name, test := range map[string]struct {
 		outage              Outage
 		emptied, incomplete bool
@@ -127,15 +61,6 @@ func TestInheritedOutage(t *testing.T) {
 		if got := (&leadership{plane: n, term: 2}).buildView(&s).Nodes[dead]; got.Outage.Incomplete != test.incomplete || !got.AcksPrimary {
 			t.Errorf("%s: %+v", name, got)
 		}
-	}
-}
-
-func TestPlacementIsQuietWhenAllNodesStop(t *testing.T) {
-	var log strings.Builder
-	pl, goal := newPlacement(), ring.Goal{Exclude: func(ring.Index) bool { return true }}
-	pl.compute(placementQuery{cur: benchState(t, 3).Map, goal: goal}, slog.New(slog.NewTextHandler(&log, nil)))
-	if <-pl.reply != nil || log.Len() > 0 {
-		t.Errorf("a target was computed, or a line logged: %s", &log)
 	}
 }
 

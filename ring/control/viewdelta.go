@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // Every node gets the view with each lease, so whole views would make the leader's traffic quadratic in the number of
@@ -14,49 +15,15 @@ import (
 // loadsPerTurn is the number of nodes whose load figures may change per renewal interval.
 const loadsPerTurn = 16
 
-// viewHistory is what the leader needs to compute deltas of a view. It is immutable.
-type viewHistory struct {
-	oldestBase uint64                 // the lowest View.Number that has no node which this view lacks
-	changed    map[ring.NodeID]uint64 // the View.Number in which each node last changed
-}
-
-// follow makes v the successor of before, or of nothing if that is nil. first is the number of the term's first view.
-func (v *View) follow(before *View, first uint64) {
-	if before == nil {
-		v.Number, v.history = first, viewHistory{oldestBase: first}
-		return
-	}
-	v.Number = before.Number + 1
-	v.history = viewHistory{before.history.oldestBase, make(map[ring.NodeID]uint64, len(v.Nodes))}
-	for id := range before.Nodes {
-		if _, stays := v.Nodes[id]; !stays {
-			v.history.oldestBase = v.Number
-		}
-	}
-	for id, node := range v.Nodes {
-		v.history.changed[id] = before.history.changed[id]
-		if was, known := before.Nodes[id]; !known || was != node {
-			v.history.changed[id] = v.Number
-		}
-	}
-}
-
 // setView puts into r as much of the leader's view v as the requester lacks.
 func (r *leaseReply) setView(v *View, req *leaseRequest) {
 	switch base := req.ViewNumber; {
-	case req.AnsweredBy != v.Term || base < v.history.oldestBase || base > v.Number:
+	case req.AnsweredBy != v.Term || !controller.IsViewBase(v, base):
 		r.View = v
 	case base == v.Number:
 		r.SameView = true
 	case req.SupportsDelta:
-		delta := *v
-		delta.Nodes = map[ring.NodeID]NodeView{}
-		for id, number := range v.history.changed {
-			if number > base {
-				delta.Nodes[id] = v.Nodes[id]
-			}
-		}
-		r.View, r.DeltaView = &delta, true
+		r.View, r.DeltaView = controller.ViewSince(v, base), true
 	default:
 		r.View = v
 	}
@@ -84,7 +51,7 @@ type loadTurns struct {
 // holdBack resets the load figures in v to those of before, for nodes that have neither their turn nor another change.
 func (t *loadTurns) holdBack(v, before *View, s *State) {
 	if s.Now >= t.ends {
-		t.turn, t.ends = t.turn+1, s.Now+renewInterval(s.NodeTimeout)
+		t.turn, t.ends = t.turn+1, s.Now+controller.RenewInterval(s.NodeTimeout)
 	}
 	groups := (len(s.Map.Nodes) + loadsPerTurn - 1) / loadsPerTurn
 	for i := range s.Map.Nodes {

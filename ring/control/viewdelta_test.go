@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // fetchView returns the view of a node that had base and has renewed its lease, and the size of the reply.
@@ -37,7 +38,7 @@ func TestViewDeltas(t *testing.T) {
 	skipSimUnderRace(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	view := &View{Term: 1, Nodes: map[ring.NodeID]NodeView{}}
-	view.follow(nil, 1)
+	controller.FollowView(view, nil, 1)
 	followers := []*View{{}, {}, {}, {}, {}, {}}
 	for range 3000 {
 		next := &View{Term: view.Term, Nodes: maps.Clone(view.Nodes)}
@@ -49,7 +50,7 @@ func TestViewDeltas(t *testing.T) {
 		default:
 			next.Nodes[id] = NodeView{Keys: random.Int64N(2), Leaving: random.IntN(2) == 0}
 		}
-		next.follow(view, 1)
+		controller.FollowView(next, view, 1)
 		view = next
 		for range 2 {
 			i := random.IntN(len(followers))
@@ -75,14 +76,14 @@ func TestLeaseReplyDoesNotGrowWithCluster(t *testing.T) {
 			return v
 		}
 		view, turns, largest := viewAt(0), loadTurns{}, 0
-		view.follow(nil, 1)
+		controller.FollowView(view, nil, 1)
 		follower, whole := fetchView(t, view, &View{}, true)
 		for round := 1; round <= 80; round++ {
 			next, failed := viewAt(round), s.Map.Nodes[round*7%size].ID
 			next.Nodes[failed] = NodeView{State: StateDown, Keys: int64(round)}
-			s.Now += renewInterval(s.NodeTimeout)
+			s.Now += controller.RenewInterval(s.NodeTimeout)
 			turns.holdBack(next, view, s)
-			next.follow(view, 1)
+			controller.FollowView(next, view, 1)
 			got, bytes := fetchView(t, next, follower, true)
 			view, follower, largest = next, got, max(largest, bytes)
 			for id, node := range got.Nodes {

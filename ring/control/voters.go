@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // changeVoter applies one Raft membership change. The node ID stands in for the address; see addressProvider.
@@ -15,7 +17,7 @@ func (l *leadership) changeVoter(c VoterChange) {
 	if c.Op == DemoteVoter { // no exit may be approved between this check and the commit
 		l.proposing.Lock()
 		defer l.proposing.Unlock()
-		if s := l.currentState(); !s.mayDemote(c.Node) {
+		if s := l.currentState(); !controller.MayDemote(&s, c.Node) {
 			return
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // waitLogInterval is the shortest time between two lines of one level about waiting slots. While nodes start, the
@@ -37,7 +38,7 @@ func (wl *waitLog) update(log *slog.Logger, s *State, v *View) {
 
 func (wl *waitLog) logWaiting(log *slog.Logger, s *State, w *Waiting) {
 	switch stuck := w.Stranded+w.Damaged > 0; {
-	case w.equal(&wl.logged):
+	case controller.SameWaiting(w, &wl.logged):
 		return
 	case w.Slots == 0:
 		log.Info("no slot waits for its data any more")

@@ -1,0 +1,54 @@
+package controller
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// TestReconcileSettings checks when the nodes' flags change the stored settings.
+func TestReconcileSettings(t *testing.T) {
+	t.Parallel()
+	const silent = "?"
+	has := func(value, own string) []ring.Setting { return []ring.Setting{{Name: "s", Value: value, Own: own}} }
+	for _, tc := range []struct {
+		name      string
+		level     int
+		flags     []string // the leader's flag comes first
+		was, want []ring.Setting
+	}{
+		{"nobody has a flag", feature.ClusterSettings, []string{"", ""}, nil, nil},
+		{"all have one", feature.ClusterSettings, []string{"x", "x"}, nil, has("x", "x")},
+		{"old nodes", feature.ClusterSettings - 1, []string{"x", "x"}, nil, nil},
+		{"one has one", feature.ClusterSettings, []string{"", "x"}, nil, has("", "")},
+		{"one is not heard", feature.ClusterSettings, []string{"x", silent}, nil, nil},
+		{"the leader has not reported", feature.ClusterSettings, []string{silent}, has("x", "x"), nil},
+		{"CONFIG SET outlasts flags", feature.ClusterSettings, []string{"x", "x"}, has("y", "x"), nil},
+		{"a rolling restart is under way", feature.ClusterSettings, []string{"z", "x"}, has("y", "x"), nil},
+		{"it has ended", feature.ClusterSettings, []string{"z", "z"}, has("y", "x"), has("z", "z")},
+		{"all have lost their flag", feature.ClusterSettings, []string{"", ""}, has("x", "x"), has("", "")},
+	} {
+		s := State{Map: ring.NewMap(), Self: "0", Level: tc.level, Nodes: map[ring.NodeID]Liveness{}}
+		s.Map.Settings = tc.was
+		for i, flag := range tc.flags {
+			id, r := ring.NodeID(strconv.Itoa(i)), &Report{}
+			s.Map.Nodes = append(s.Map.Nodes, ring.Node{ID: id})
+			if flag != "" {
+				r.Settings = map[string]string{"s": flag}
+			}
+			if flag != silent {
+				s.Nodes[id] = Liveness{Report: r}
+			}
+		}
+		var got []ring.Setting
+		for _, c := range s.reconcileSettings() {
+			got = append(got, c.(ring.SetSetting).Setting)
+		}
+		if !slices.Equal(got, tc.want) {
+			t.Errorf("%s: changes %v, want %v", tc.name, got, tc.want)
+		}
+	}
+}

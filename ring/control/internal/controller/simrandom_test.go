@@ -1,0 +1,137 @@
+package controller
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
+)
+
+// TestRandomSchedules runs generated fault schedules. A failure prints its schedule, which can be shortened by hand and
+// added to faultSchedules.
+func TestRandomSchedules(t *testing.T) {
+	testenv.CheckOnly(t, "it computes for seconds")
+	skipSimUnderRace(t)
+	t.Parallel()
+	for seed := range testenv.Seeds(t, testenv.Iterations(300, 3)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runFaults(t, randomSchedule(seed)) })
+	}
+}
+
+// scheduleWriter generates a schedule for faultSim.
+type scheduleWriter struct {
+	rng      *rand.Rand
+	nodes    string
+	commands []string
+}
+
+func randomSchedule(seed uint64) string {
+	w := &scheduleWriter{rng: rand.New(rand.NewPCG(seed, 17))}
+	w.nodes = w.pick("abc", "abc", "abcd", "abcde", "abcde", "abcdef")
+	switch seed % 4 {
+	case 0:
+		w.cluster(w.pick("replicas=1", "replicas=2"), "journals")
+		w.stopAll()
+	case 1:
+		w.cluster(w.pick("", "", "replicas=0", "replicas=2"), w.pick("", "", "journals"))
+		w.lastingFault()
+	default:
+		journals := w.pick("", "", "journals")
+		w.cluster(w.pick("", "", "", "replicas=0", "replicas=2"), journals, w.pick("", "", "", "old="+w.shuffled()[:1]))
+		w.mixedFaults(journals != "")
+	}
+	return strings.Join(w.commands, "; ")
+}
+
+func (w *scheduleWriter) add(words ...string) {
+	w.commands = append(w.commands, strings.Join(strings.Fields(strings.Join(words, " ")), " "))
+}
+
+func (w *scheduleWriter) pick(choices ...string) string { return choices[w.rng.IntN(len(choices))] }
+
+func (w *scheduleWriter) shuffled() string {
+	nodes := []byte(w.nodes)
+	w.rng.Shuffle(len(nodes), func(i, k int) { nodes[i], nodes[k] = nodes[k], nodes[i] })
+	return string(nodes)
+}
+
+// pause lets time pass: mostly less than a failover takes, and sometimes more than a repair or a drain.
+func (w *scheduleWriter) pause() {
+	steps := []int{4, 12, 12, 40, 80}[w.rng.IntN(5)]
+	w.add("run", (time.Duration(1+w.rng.IntN(steps)) * simStep).String())
+}
+
+func (w *scheduleWriter) cluster(options ...string) {
+	// Memory limits come without zones, which may need unequal shares.
+	shape := w.pick("", "sparse", "full=50", "full=80", "full=95", "zones="+w.pick("xyzxyz", "xxyyzz", "xyxyxy")[:len(w.nodes)])
+	w.add(w.nodes, shape, w.pick("", "policy=allkeys-lru"), strings.Join(options, " "))
+}
+
+// badLinks impairs some links of the first node.
+func (w *scheduleWriter) badLinks(nodes string) {
+	from, to := nodes[:1], nodes[1:2+w.rng.IntN(len(nodes)-1)]
+	if w.rng.IntN(2) == 0 {
+		from, to = to, from
+	}
+	if kind := w.pick("cut", "cut", "drop", "refuse", "distrust", "delay"); kind == "delay" {
+		w.add(kind, from, to, w.pick("110ms", "150ms", "250ms"))
+	} else {
+		w.add(kind, from, to)
+	}
+}
+
+// lastingFault impairs links that draining one node covers.
+func (w *scheduleWriter) lastingFault() {
+	nodes := w.shuffled()
+	w.add(w.pick("write", "write", "idle"))
+	w.badLinks(nodes)
+	if w.rng.IntN(2) == 0 {
+		w.add("write; serves 10s")
+	} else {
+		w.pause()
+		w.add(w.pick("lead "+w.shuffled()[:1], "syncs 5s", "write"))
+		w.badLinks(nodes)
+	}
+	if n := w.shuffled()[:1]; w.rng.IntN(3) == 0 {
+		w.add(w.pick("shutdown", "crash"), n)
+		w.pause()
+		w.add("start", n)
+	}
+	w.add("stable; heal; converges")
+}
+
+// stopAll stops a persistent cluster without writes, in any order and at any pace, and then loses a disk.
+func (w *scheduleWriter) stopAll() {
+	w.add("idle")
+	for _, n := range w.shuffled() {
+		w.add(w.pick("leave", "leave", "shutdown"), string(n))
+		if w.rng.IntN(2) == 0 {
+			w.pause()
+		}
+	}
+	w.add("shutdown", w.nodes+"; dispensable; wipe", w.shuffled()[:1]+"; start", w.nodes+"; converges; intact")
+}
+
+// mixedFaults overlaps faults of all kinds, and then repairs them.
+func (w *scheduleWriter) mixedFaults(journals bool) {
+	for range 2 + w.rng.IntN(10) {
+		switch nodes := w.shuffled(); w.rng.IntN(6) {
+		case 0, 1:
+			w.badLinks(nodes)
+		case 2, 3:
+			w.add(w.pick("crash", "crash", "stop", "leave", "leave", "lead"), nodes[:1])
+		case 4:
+			w.add(w.pick("heal", "start "+w.nodes, "upgrade "+w.nodes, "cont "+w.nodes))
+		default:
+			w.add(w.pick("idle", "idle", "write", "syncs 4s", "run 32s"))
+		}
+		w.pause()
+	}
+	w.add("heal; cont", w.nodes+"; start", w.nodes+"; exits; start", w.nodes+"; converges")
+	if journals {
+		w.add("intact")
+	}
+}

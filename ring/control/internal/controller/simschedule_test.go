@@ -1,0 +1,57 @@
+package controller
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
+)
+
+// faultSchedule is written in the language of faultSim.
+type faultSchedule struct{ name, schedule string }
+
+var faultSchedules = []faultSchedule{
+	{"links fail in turn", "abc; idle; cut c b; run 3s; cut c a; run 35s; serves 1s; intact"},
+	{"leader with bad links", "abcde; cut a de; serves 10s; stable; intact"},
+	{"certificates reload in turn", "abc policy=allkeys-lru; distrust c b; run 2s; distrust c a; run 40s; heal; serves 5s; intact"},
+	{"restart without appendonly", "abc journals; crash abc; unflag; start abc; run 5s; crash abc; start abc; serves 5s; intact"},
+	{"stop in turn", "abcde journals full=60; idle; shutdown a; shutdown b; shutdown c; shutdown d; shutdown e; dispensable; wipe e; start abcde; serves 10s; intact"},
+	{"stop of most nodes", "abcde journals full=80; idle; shutdown ace; shutdown bd; dispensable"},
+	{"stop at once", "abc journals sparse; idle; leave c; run 125ms; shutdown ab; run 5s; dispensable; wipe a; start abc; serves 10s; intact"},
+	{"full cache misses a node", "abc full=98 policy=allkeys-lru; crash c; run 15s; start c; converges; intact"},
+	{"node returns to a restarted leader", "abc; crash c; run 8s; crash a; start a; run 3s; start c; converges; intact"},
+	{"nodes join zone by zone", "123456789 zones=xxxyyyzzz; converges; crash 123; serves 5s; intact"},
+	{"zone loss", "abcde zones=xxyyz full=70; crash ab; stable; intact"},
+	{"replica exits before a trim", "abcd; idle; syncs 2s; drain d; run 1500ms; shutdown c; run 1s; intact"},
+	{"slow replica", "abc; delay c ab 150ms; serves 10s; stable; intact"},
+	{"drain ends the traffic", "abc; cut b c; serves 10s; idle; stable; degraded 1; intact"},
+	{"leader changes during a drain", "abcde; syncs 7s; cut d e; run 5s; lead d; serves 8s; stable; degraded 1; intact"},
+	{"rolling restart of a full cache", "abc full=98 policy=allkeys-lru; shutdown c; start c; converges; shutdown b; start b; converges; intact"},
+	{"successor falls silent", "abcde; idle; syncs 10s; stop e; run 1500ms; stop cd; cont e; run 5s; crash d; kept"},
+	{"firewall rejects connections", "abcde; refuse abc de; refuse de abc; run 40s; heal; serves 5s; intact"},
+	{"firewall lets nobody in", "abc; refuse ab c; serves 10s; intact"},
+	{"node returns beside a slow one", "abcde full=95; delay d abce 150ms; run 8s; crash e; run 5s; start e; run 2s"},
+	{"upgrade during a cut", "abcd old=d; cut b c; run 5s; shutdown d; upgrade d; serves 10s; stable; intact"},
+}
+
+// soakSchedules are variants of faultSchedules.
+var soakSchedules = []faultSchedule{
+	{"links fail in turn under writes", "abc; cut c b; run 3s; cut c a; run 35s; heal; converges; intact"},
+	{"one-way cut", "abcd; refuse b c; serves 10s; stable; intact"},
+	{"stop of three in turn", "abc journals; idle; shutdown c; shutdown b; shutdown a; dispensable; wipe a; start abc; serves 10s; intact"},
+	{"node returns after a crash", "abc; crash c; run 8s; start c; converges; intact"},
+	{"lasting cut", "abc; cut b c; serves 10s; stable; heal; converges; intact"},
+}
+
+func TestFaultSchedules(t *testing.T) {
+	testenv.CheckOnly(t, "it computes for seconds")
+	skipSimUnderRace(t)
+	t.Parallel()
+	schedules := faultSchedules
+	if testenv.Soak() {
+		schedules = slices.Concat(schedules, soakSchedules)
+	}
+	for _, c := range schedules {
+		t.Run(c.name, func(t *testing.T) { runFaults(t, c.schedule) })
+	}
+}

@@ -1,0 +1,388 @@
+package controller
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+const (
+	// MaxVoters is how many nodes vote in Raft: five survive the loss of two; more would slow every commit.
+	MaxVoters = 5
+	// voterGrace is how many NodeTimeouts a voter must be silent before it is replaced. A restart or a brief partition
+	// must not change the voters.
+	voterGrace = 30
+	// minPersistentVoters is how many voters the shutdowns in a persistent cluster leave, so that it can start again
+	// without any one disk.
+	minPersistentVoters = 3
+)
+
+// voterCount returns how many of n nodes should vote. The result is odd, because one more voter would tolerate no more
+// failures. So only one of two nodes votes: if both did, losing either would stop the cluster.
+func voterCount(n int) int {
+	n = min(n, MaxVoters)
+	if n > 0 && n%2 == 0 {
+		n--
+	}
+	return n
+}
+
+// shouldYieldVote reports whether n should not be a voter, for one of these reasons:
+//   - It is draining, and another node stays.
+//   - It is leaving, and the other voters have no quorum without it. Otherwise a restart should not change the voters.
+//     See keepsVote for the exception.
+//   - It is leaving, and is not a voter now.
+func (s *State) shouldYieldVote(n *ring.Node) bool {
+	if s.isLeaving(n) && (!s.Voters[n.ID] || s.yieldsToExit(n.ID)) {
+		return true
+	}
+	if !n.Draining {
+		return false
+	}
+	for i := range s.Map.Nodes {
+		if o := &s.Map.Nodes[i]; !o.Draining && !s.isLeaving(o) && s.StateOf(o) != StateDown {
+			return true
+		}
+	}
+	return false
+}
+
+// yieldsToExit reports whether the voters must change before the leaving voter id exits.
+func (s *State) yieldsToExit(id ring.NodeID) bool {
+	return s.neededForQuorum(id, true) && !s.keepsVote()
+}
+
+// keepsVote reports whether a leaving voter takes the quorum with it, because too few nodes stay for a quorum of
+// fewestVoters.
+func (s *State) keepsVote() bool {
+	fewest, stay := s.fewestVoters(), 0
+	for i := range s.Map.Nodes {
+		if n := &s.Map.Nodes[i]; !n.Draining && !s.isLeaving(n) && s.StateOf(n) != StateDown {
+			stay++
+		}
+	}
+	return fewest > 1 && stay <= fewest/2
+}
+
+// fewestVoters returns the number below which the voters must not be reduced now. An operator who has drained all nodes
+// but one means that node to go on alone.
+func (s *State) fewestVoters() int {
+	undrained := 0
+	for i := range s.Map.Nodes {
+		if !s.Map.Nodes[i].Draining {
+			undrained++
+		}
+	}
+	leaves := func(n ring.Node) bool { return s.Voters[n.ID] && s.isLeaving(&n) }
+	if s.persistent() && undrained > 1 && s.votes() >= minPersistentVoters && slices.ContainsFunc(s.Map.Nodes, leaves) {
+		return minPersistentVoters
+	}
+	return 1
+}
+
+// votes returns the number of voters.
+func (s *State) votes() (n int) {
+	for _, votes := range s.Voters {
+		if votes {
+			n++
+		}
+	}
+	return n
+}
+
+// MayDemote reports whether the voters other than id have a quorum that is not about to exit. Raft uses a configuration
+// before it is committed, so after a demotion without one, not even the return of id would restore the quorum.
+func MayDemote(s *State, id ring.NodeID) bool {
+	alive := 0
+	for other, votes := range s.Voters {
+		if votes && other != id && s.voteDependable(other) {
+			alive++
+		}
+	}
+	return alive > (s.votes()-1)/2
+}
+
+func (s *State) voteDependable(id ring.NodeID) bool {
+	n, l := s.Map.Node(s.Map.IndexOf(id)), s.Nodes[id]
+	if n == nil || id == s.Self {
+		return !l.mayExit() // a removed node runs until it has lost its vote
+	}
+	// An earlier leader may have allowed a leaving node to exit.
+	return !s.mayBeGone(n) && (!s.isLeaving(n) || s.heardRecently(&l))
+}
+
+func (s *State) isLeaving(n *ring.Node) bool {
+	r := s.Nodes[n.ID].Report
+	return r != nil && r.Leaving
+}
+
+// neededForQuorum reports whether the other voters would lack a quorum if id exited now. If unheard is set, voters that
+// have not yet reported to this leader count as alive.
+func (s *State) neededForQuorum(id ring.NodeID, unheard bool) bool {
+	others := 0
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		if s.Voters[n.ID] && n.ID != id && !s.mayBeGone(n) && (unheard || s.Nodes[n.ID].Report != nil) {
+			others++
+		}
+	}
+	return others <= s.votes()/2
+}
+
+// mayBeGone reports whether a node is down or has been allowed to exit.
+func (s *State) mayBeGone(n *ring.Node) bool {
+	l := s.Nodes[n.ID]
+	return s.StateOf(n) == StateDown || l.mayExit()
+}
+
+// exitBlockedByVote reports whether a leaving node cannot exit until the voters change.
+func (s *State) exitBlockedByVote() bool {
+	for i := range s.Map.Nodes {
+		if n := &s.Map.Nodes[i]; s.Voters[n.ID] && s.isLeaving(n) && !s.mayBeGone(n) && s.yieldsToExit(n.ID) {
+			return true
+		}
+	}
+	return false
+}
+
+// isPair reports whether the cluster effectively has two nodes. It ignores draining or long-silent non-voters, because
+// an operator may have replaced a node without removing it.
+func (s *State) isPair() bool {
+	if len(s.Map.Nodes) <= 2 {
+		return len(s.Map.Nodes) == 2
+	}
+	there := 0
+	for i := range s.Map.Nodes {
+		if n := &s.Map.Nodes[i]; s.Voters[n.ID] || !n.Draining && s.Nodes[n.ID].Report != nil && !s.longSilent(n.ID) {
+			there++
+		}
+	}
+	return there == 2
+}
+
+// nextVoterChange returns the next Raft membership change, or nil.
+func (s *State) nextVoterChange() *VoterChange {
+	c := s.wantedVoterChange()
+	if c != nil && c.Op == DemoteVoter && !MayDemote(s, c.Node) {
+		return nil
+	}
+	return c
+}
+
+// wantedVoterChange returns the next step towards the ideal voters. Promotions come before demotions. A voter that is
+// silent for voterGrace is demoted if a healthy node can replace it, or if the rest then tolerate more failures.
+func (s *State) wantedVoterChange() *VoterChange {
+	if l := s.Nodes[s.Self]; l.mayExit() {
+		return nil // the leader may exit mid-change, leaving too few voters to commit it
+	}
+	for i := range s.Map.Nodes {
+		if _, in := s.Voters[s.Map.Nodes[i].ID]; !in {
+			return &VoterChange{AddNonvoter, s.Map.Nodes[i].ID}
+		}
+	}
+	for _, id := range sortedIDs(s.Voters) {
+		if s.Map.IndexOf(id) == ring.None && id != s.Self {
+			if down := s.voterToDemoteFirst(id); down != nil {
+				return &VoterChange{DemoteVoter, down.ID}
+			}
+			return &VoterChange{RemoveServer, id}
+		}
+	}
+
+	// Long-silent non-voters do not count, or replaced nodes that were never removed would inflate the quorum. A node
+	// that has not reported yet prevents demotions, but causes no promotions. While an exit is blocked on a vote, only
+	// live nodes count, because the leaving node cannot wait for others to return.
+	stay, heard, waits := 0, 0, s.exitBlockedByVote()
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		if s.shouldYieldVote(n) || waits && s.mayBeGone(n) || !s.Voters[n.ID] && s.longSilent(n.ID) {
+			continue
+		}
+		stay++
+		if s.Voters[n.ID] || s.Nodes[n.ID].Report != nil {
+			heard++
+		}
+	}
+	fewest := s.fewestVoters()
+	want, keep := max(voterCount(heard), fewest), max(voterCount(stay), fewest)
+	stays, helps := 0, false // voters that keep their vote; whether a draining voter is still useful
+	var voters, lost, spare []*ring.Node
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		switch {
+		case s.Voters[n.ID] && s.longSilent(n.ID):
+			lost = append(lost, n)
+		case s.Voters[n.ID]:
+			voters = append(voters, n)
+			if !s.shouldYieldVote(n) {
+				stays++
+			} else {
+				helps = helps || s.drainingVoteUseful(n)
+			}
+		case s.StateOf(n).Serving() && s.Nodes[n.ID].Report != nil && !s.shouldYieldVote(n):
+			spare = append(spare, n)
+		}
+	}
+	// A live draining node keeps its vote if an even number of others remain. Otherwise only one of three nodes would
+	// vote, and its failure would stop the two healthy ones.
+	if helps && stays == stay && stay%2 == 0 && len(voters) == stay+1 {
+		keep = len(voters)
+	}
+	next := bestSpare(spare, voters)
+	lacks := len(voters)+len(lost) < want || len(voters) < want && len(lost) > 0 || stays < want && stays < len(voters)
+	switch {
+	// The lost voters cannot be replaced. Three voters tolerate a failure, but not with two dead voters added.
+	case len(voters) >= 3 && (len(lost) > 1 || len(lost) == 1 && len(voters)%2 == 1) && next == nil:
+		return &VoterChange{DemoteVoter, lost[0].ID}
+	case lacks && next != nil:
+		return &VoterChange{AddVoter, next.ID}
+	case len(voters) >= keep && len(lost) > 0:
+		return &VoterChange{DemoteVoter, lost[0].ID}
+	case len(voters) > keep && !s.stepsDown():
+		if n := s.voterToDemote(voters); n != nil {
+			return &VoterChange{DemoteVoter, n.ID}
+		}
+	case len(voters) == keep:
+		return s.spreadVoters(voters, spare)
+	}
+	return nil
+}
+
+// spreadVoters promotes a spare whose zone has at least two voters fewer than another. That leaves one voter too many,
+// which voterToDemote takes from the fullest zone.
+func (s *State) spreadVoters(voters, spare []*ring.Node) *VoterChange {
+	unsteady := func(n *ring.Node) bool {
+		l := s.Nodes[n.ID]
+		fresh := l.Report != nil && s.heardRecently(&l)
+		troubled := l.Degraded || l.Probation || Restarted(s, n)
+		return !fresh || troubled || s.isLeaving(n)
+	}
+	next := bestSpare(slices.DeleteFunc(spare, unsteady), voters)
+	if next == nil || slices.ContainsFunc(voters, unsteady) {
+		return nil
+	}
+	inZone := countByZone(voters)
+	if slices.ContainsFunc(voters, func(v *ring.Node) bool { return inZone[v.Zone] >= inZone[next.Zone]+2 }) {
+		return &VoterChange{AddVoter, next.ID}
+	}
+	return nil
+}
+
+func countByZone(nodes []*ring.Node) map[string]int {
+	inZone := map[string]int{}
+	for _, n := range nodes {
+		inZone[n.Zone]++
+	}
+	return inZone
+}
+
+// drainingVoteUseful reports whether n is draining, but neither down nor leaving.
+func (s *State) drainingVoteUseful(n *ring.Node) bool {
+	r := s.Nodes[n.ID].Report
+	return n.Draining && (r == nil || !r.Leaving) && s.StateOf(n) != StateDown
+}
+
+// voterToDemoteFirst returns a down voter that must be demoted before leaver is removed from Raft, because there would
+// be no quorum to do so afterwards. It returns nil if there is none.
+func (s *State) voterToDemoteFirst(leaver ring.NodeID) (down *ring.Node) {
+	there, left := 0, 0
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		switch {
+		case !s.Voters[n.ID]:
+			continue
+		case n.ID != s.Self && s.mayBeGone(n):
+			down = n
+		default:
+			there++
+		}
+		left++
+	}
+	if !s.Voters[leaver] || there > left/2 {
+		return nil
+	}
+	return down
+}
+
+// stepsDown reports whether the leader should give up its vote and a healthy voter can take over.
+func (s *State) stepsDown() bool {
+	self := s.Map.Node(s.Map.IndexOf(s.Self))
+	if self == nil || !s.shouldYieldVote(self) {
+		return false
+	}
+	for i := range s.Map.Nodes {
+		if n := &s.Map.Nodes[i]; n != self && s.Voters[n.ID] && !s.shouldYieldVote(n) && !s.mayBeGone(n) && s.StateOf(n) != StateSuspect {
+			return true
+		}
+	}
+	return false
+}
+
+// onlyVoter returns the sole voter, or "" if there are several.
+func (s *State) onlyVoter() (only ring.NodeID) {
+	for id, votes := range s.Voters {
+		if votes && only != "" {
+			return ""
+		}
+		if votes {
+			only = id
+		}
+	}
+	return only
+}
+
+// longSilent reports whether a node is not expected back. That takes less time once another node has replaced it.
+func (s *State) longSilent(id ring.NodeID) bool {
+	grace := voterGrace * s.NodeTimeout
+	if s.LastView[id].ReplacedBy != "" {
+		grace = repairAfter * s.NodeTimeout
+	}
+	return id != s.Self && s.Now-max(s.Nodes[id].LastRequest, s.LeaderSince) > grace
+}
+
+// bestSpare returns the node to promote to voter: the lowest ID in the zone with the fewest voters.
+func bestSpare(spare, voters []*ring.Node) *ring.Node {
+	inZone := countByZone(voters)
+	if len(spare) == 0 {
+		return nil
+	}
+	return slices.MinFunc(spare, func(a, b *ring.Node) int {
+		return cmp.Or(cmp.Compare(inZone[a.Zone], inZone[b.Zone]), cmp.Compare(a.ID, b.ID))
+	})
+}
+
+// voterToDemote picks a surplus voter other than the leader. It prefers one that is unhealthy, then one that may exit,
+// then one that should yield its vote, then one in the zone with the most voters.
+func (s *State) voterToDemote(voters []*ring.Node) *ring.Node {
+	inZone := countByZone(voters)
+	rank := func(n *ring.Node) int {
+		switch {
+		case n.ID == s.Self:
+			return 4
+		case !s.StateOf(n).Serving():
+			return 0
+		case s.mayBeGone(n):
+			return 1
+		case s.shouldYieldVote(n):
+			return 2
+		}
+		return 3
+	}
+	least := slices.MinFunc(voters, func(a, b *ring.Node) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(inZone[b.Zone], inZone[a.Zone]), cmp.Compare(a.ID, b.ID))
+	})
+	if least.ID == s.Self {
+		return nil
+	}
+	return least
+}
+
+func sortedIDs[V any](m map[ring.NodeID]V) []ring.NodeID {
+	out := make([]ring.NodeID, 0, len(m))
+	for id := range m {
+		out = append(out, id)
+	}
+	slices.Sort(out)
+	return out
+}

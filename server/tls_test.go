@@ -98,7 +98,7 @@ func TestTLSOnly(t *testing.T) {
 		must(t, err)
 		return resp.Status + " " + string(body)
 	}
-	for path, want := range map[string]string{"/healthz": "200 OK", "/readyz?scope=node": "ready", "/metrics": "403", "/": "403", "/healthz/../": "403"} {
+	for path, want := range map[string]string{"/healthz": "200 OK", "/ready": "ready", "/readyz?scope=node": "ready", "/metrics": "403", "/": "403", "/healthz/../": "403"} {
 		wantText(t, get(&tls.Config{RootCAs: certs.CA.Pool()}, path), want)
 	}
 

@@ -19,7 +19,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} is not serving requests."
-          description: GET /readyz?scope=node on the node's HTTP port shows the reason.
+          description: GET /ready on the node's HTTP port shows the reason.
 
       # Nodes with a quorum know which members are down. A node without one reports all others as "unknown", even live
       # ones, so then count the members that export no metrics. If no node does, count the failed scrapes.

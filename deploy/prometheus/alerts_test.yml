@@ -33,7 +33,7 @@ tests:
           - exp_labels: {severity: critical, job: "ringcache", instance: "a"}
             exp_annotations:
               summary: "a is not serving requests."
-              description: GET /readyz?scope=node on the node's HTTP port shows the reason.
+              description: GET /ready on the node's HTTP port shows the reason.
 
   - name: "NodeDown: one alert for the cluster"
     interval: 1m

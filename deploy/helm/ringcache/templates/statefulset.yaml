@@ -142,6 +142,7 @@ spec:
           startupProbe:
             httpGet: {path: "/readyz?scope=startup", port: http, scheme: {{ $scheme }}}
             {{- toYaml .Values.startupProbe | nindent 12 }}
+          # The same as /ready, which an older image lacks.
           readinessProbe:
             httpGet: {path: "/readyz?scope=node", port: http, scheme: {{ $scheme }}}
             {{- toYaml .Values.readinessProbe | nindent 12 }}

@@ -68,6 +68,7 @@ func TestLoadingIsShown(t *testing.T) {
 	nd.awaitPage("/metrics", `ringcache_journal_state{state="loading"} 1`, "ringcache_journal_loaded_ratio 0", "ringcache_cluster_slots_waiting 16384")
 	nd.awaitReady("/readyz?scope=startup")
 	contains(t, nd.get("/readyz?scope=node"), "not ready")
+	contains(t, nd.get("/ready"), "not ready")
 
 	open()
 	awaitSettled(nodes)

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 )
 
-// newDashboard returns the handler for all HTTP paths except /metrics, /healthz and /readyz.
+// newDashboard returns the handler for all HTTP paths except /metrics and the health probes.
 func newDashboard(w runningNode, hosts httpd.Hosts, guesses *httpd.LoginLimiter) http.Handler {
 	p := dashboard.New(dashboard.Options{
 		Node: w.server.Node(), Access: w.users, Views: w.topics, Hosts: hosts, Limiter: guesses, Log: w.log,

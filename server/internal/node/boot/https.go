@@ -45,7 +45,7 @@ func requireTLS(settings *config.Store, next http.Handler) http.Handler {
 			http.Error(w, why, http.StatusForbidden)
 		}
 		switch c := settings.Load(); {
-		case c.HTTPTLS != config.Yes, r.URL.Path == "/healthz", r.URL.Path == "/readyz":
+		case c.HTTPTLS != config.Yes, httpd.IsProbe(r.URL.Path):
 			next.ServeHTTP(w, r)
 		case r.TLS == nil:
 			refuse("this port now requires TLS: use https")

@@ -32,6 +32,8 @@ func (rt *Routes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		serve = rt.metrics
 	case "/healthz":
 		serve = healthz
+	case "/ready":
+		serve = func(w http.ResponseWriter, _ *http.Request) { writeReadiness(w, rt.Ready.Node()) }
 	case "/readyz":
 		serve = rt.readyz
 	default:
@@ -51,6 +53,9 @@ func (rt *Routes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	serve(w, r)
 }
 
+// IsProbe reports whether path is a health probe, which needs no credentials.
+func IsProbe(path string) bool { return path == "/healthz" || path == "/ready" || path == "/readyz" }
+
 // healthz always succeeds. A failed liveness probe restarts the node, which loses its keys and fixes nothing.
 func healthz(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }
 
@@ -67,6 +72,10 @@ func (rt *Routes) readyz(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "scope must be cluster, startup or node", http.StatusBadRequest)
 		return
 	}
+	writeReadiness(w, reasons)
+}
+
+func writeReadiness(w http.ResponseWriter, reasons []string) {
 	if len(reasons) > 0 {
 		http.Error(w, "not ready\n"+strings.Join(reasons, "\n"), http.StatusServiceUnavailable)
 		return

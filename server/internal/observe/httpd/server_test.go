@@ -58,6 +58,7 @@ func TestRoutes(t *testing.T) {
 		{"pw", "GET /healthz", "any.example", "", 200, "ok\n"},
 		{"pw", "HEAD /healthz", "any.example", "", 200, ""},
 		{"pw", "GET /readyz", "any.example", "", 503, "not ready\none\ntwo\n"},
+		{"pw", "GET /ready", "any.example", "", 200, "ready\n"},
 		{"pw", "GET /readyz?scope=node", "any.example", "", 200, "ready\n"},
 		{"pw", "GET /readyz?scope=startup", "any.example", "", 503, "not ready\ntwo\n"},
 		{"", "GET /readyz?scope=nod", "any.example", "", 400, ""},

@@ -154,6 +154,10 @@ func (n NodeStatus) Alive() bool {
 	return n.State == StateUp || n.State == StateStandby || n.State == StateDraining
 }
 
+// CannotVote reports whether the node is a live voter that cannot write to its disk. It serves clients, but for the
+// quorum it is as good as down.
+func (n NodeStatus) CannotVote() bool { return n.Alive() && n.Voter && n.Disk != "" }
+
 // Alive returns the number of live nodes.
 func (s *Status) Alive() (n int) {
 	for _, node := range s.Nodes {
@@ -176,6 +180,7 @@ func (s *Status) Unknown() (n int) {
 
 // Settled reports whether at least the given number of nodes (0 = Expected) are alive, and every slot is served, fully
 // replicated, and neither migrating nor about to. With persistence, the journals of those nodes must work too.
+// A cut link, and each node that cannot vote, count as a node that is down.
 func (s *Status) Settled(nodes int) bool {
 	if nodes == 0 {
 		nodes = max(s.Expected(), 1)
@@ -185,8 +190,9 @@ func (s *Status) Settled(nodes int) bool {
 		alive-- // as with a node that is down, stopping another one could cost the quorum
 	}
 	for _, n := range s.Nodes {
-		if n.Alive() && n.PID == 0 && n.PrimarySlots+n.ReplicaSlots == 0 {
-			alive-- // just joined: it has not reported yet and accepts no clients
+		justJoined := n.Alive() && n.PID == 0 && n.PrimarySlots+n.ReplicaSlots == 0 // it accepts no clients yet
+		if justJoined || n.CannotVote() {
+			alive--
 		}
 	}
 	return alive >= nodes && c.Assigned == TotalSlots && c.Unserved == 0 && c.UnderReplicated == 0 && c.Migrating == 0 && !s.Placing && s.journalsSettled()

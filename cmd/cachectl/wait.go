@@ -19,9 +19,10 @@ type waitCmd struct {
 }
 
 func (*waitCmd) Help() string {
-	return `Exits with 0 once the nodes are up, all 16384 slots are served and fully replicated, and no slot is migrating. With appendonly,
-all journals must work too. On timeout, it prints what is missing and exits with 1. Use it after starting a cluster, and between the
-steps of a rolling restart. A cut link counts as a node that is down. Slow links, uneven slots and zones do not delay it.
+	return `Exits with 0 once the nodes are up and accept clients, all 16384 slots are served and fully replicated, and no slot is migrating.
+With appendonly, all journals must work too. On timeout, it prints what is missing and exits with 1. Use it after starting a cluster,
+and between the steps of a rolling restart. A cut link, or a voter that cannot write to its disk, counts as a node that is down.
+Slow links, uneven slots, zones, clock skew and differing passwords do not delay it.
 
     cachectl wait --nodes 3 --timeout 1m`
 }
@@ -44,12 +45,10 @@ func (w *waitCmd) Run(e *env) error {
 
 	var last *client.Status // the last successful poll, if any
 	var lastErr error
-	reached := false
 	for {
 		s, err := e.status(ctx)
-		if err == nil && !reached && s.Settled(w.Nodes) {
-			if err = e.probePrimaries(ctx); err == nil {
-				reached = true
+		if err == nil && s.Settled(w.Nodes) {
+			if err = e.probeNodes(ctx); err == nil {
 				s, err = e.status(ctx)
 			}
 		}
@@ -59,6 +58,7 @@ func (w *waitCmd) Run(e *env) error {
 		if err == nil {
 			last = s
 			if s.Settled(w.Nodes) {
+				awaitClientPorts(ctx, tick.C, s)
 				return e.print(s.Raw, func() { fmt.Fprintf(e.stdout, "ready: %s\n", summary(s, w.Nodes)) })
 			}
 		}
@@ -76,10 +76,10 @@ func (w *waitCmd) Run(e *env) error {
 	}
 }
 
-// probePrimaries has the queried node contact every primary, because one that has just died or restarted empty looks
-// healthy until its lease expires. Nodes up to 0.3.0 lack PROBE, and get a read of all slots instead: RANDOMKEY, since
-// DBSIZE covers only one node on a shard port.
-func (e *env) probePrimaries(ctx context.Context) error {
+// probeNodes has the queried node contact the others. One that has just died or restarted empty looks healthy until its
+// lease expires, and a new one looks healthy before it opens its client port. Nodes up to 0.3.0 lack PROBE, and get a
+// read of all slots instead: RANDOMKEY, since DBSIZE covers only one node on a shard port.
+func (e *env) probeNodes(ctx context.Context) error {
 	return e.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
 		began := time.Now()
 		_, err := c.Do(ctx, "CLUSTER", "STATUS", "PROBE")
@@ -134,8 +134,14 @@ func (w *waitCmd) notReadyError(e *env, last *client.Status, lastErr error) erro
 	return fmt.Errorf("%s: %s", when, summary(last, w.Nodes)+obstacles(last))
 }
 
-// obstacles returns the problems that keep slots from moving or being replicated, each after a semicolon.
+// obstacles returns the problems that endanger the quorum, or keep slots from moving or being replicated, each after a
+// semicolon.
 func obstacles(s *client.Status) (text string) {
+	for _, n := range s.Nodes {
+		if n.CannotVote() {
+			text += "; the voter " + plain(n.Addr) + " cannot write to its disk"
+		}
+	}
 	for _, p := range s.Problems {
 		switch p.Kind {
 		case client.ProblemLinkCut, client.ProblemReplicaStalled, client.ProblemReplicaMemory:

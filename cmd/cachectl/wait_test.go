@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // Unassigned slots are not double-counted as unserved, and a node without a cluster is reported as such.
@@ -47,6 +49,44 @@ func TestWaitProbe(t *testing.T) {
 	} {
 		n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, "CLUSTER STATUS PROBE": {reply}, "RANDOMKEY": {"-NOPERM randomkey\r\n"}})
 		expect(t, n, "wait --timeout 0", want)
+	}
+}
+
+// A node may restart after a successful probe, so each success needs a new one.
+func TestWaitProbesAgain(t *testing.T) {
+	n := startNode(t, map[string][]string{
+		"CLUSTER STATUS":       {statusReady, statusStarting, statusReady},
+		"CLUSTER STATUS PROBE": {statusReady, "-NOPERM second probe\r\n"},
+	})
+	expect(t, n, "wait", "second probe")
+}
+
+func TestWaitNamesFailingDisk(t *testing.T) {
+	status := `{"slots":{"assigned":16384},"nodes":[{"addr":"a:1","state":"up","pid":1,"voter":true,"disk":"hangs"}]}`
+	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(status)}})
+	expect(t, n, "wait --timeout 0", "the voter a:1 cannot write to its disk")
+}
+
+// With old nodes, wait checks the client ports itself. A port that stays closed may be one that only it cannot reach.
+func TestWaitDialsOldNodes(t *testing.T) {
+	closed := "127.0.0.1:" + strconv.Itoa(testenv.FreePorts(t, 1))
+	for version, waits := range map[string]bool{"0.3.0": true, "0.5.0": false} {
+		s := &client.Status{Nodes: []client.NodeStatus{{Addr: closed, State: client.StateUp, Version: version}}}
+		ctx, cancel := context.WithCancel(t.Context())
+		tick, done := make(chan time.Time), make(chan struct{})
+		go func() { defer close(done); awaitClientPorts(ctx, tick, s) }()
+		select {
+		case tick <- time.Time{}:
+			if !waits {
+				t.Errorf("%s: it waits for the port", version)
+			}
+		case <-done:
+			if waits {
+				t.Errorf("%s: it does not wait for the port", version)
+			}
+		}
+		cancel()
+		<-done
 	}
 }
 

@@ -189,7 +189,7 @@ func (l *local) start(ctx context.Context) error {
 			return err
 		}
 	}
-	return l.await(ctx, func(s *client.Status) bool { return s.Settled(l.cfg.Nodes) })
+	return l.await(ctx, func(s *client.Status) bool { return s.Settled(l.cfg.Nodes) && l.allAnswer(ctx) })
 }
 
 // await polls the cluster status until wanted returns true. It fails if a node exits and cannot rejoin.

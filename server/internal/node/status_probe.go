@@ -2,10 +2,13 @@ package node
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/observe/health"
 )
 
 const (
@@ -14,12 +17,28 @@ const (
 	maxParallelProbes = 16 // each needs a connection
 )
 
-// ProbePrimaries implements admin.Node. A node that has just died or restarted looks healthy until its lease expires,
-// but fails the probe until this node has the new cluster map.
-func (n *node) ProbePrimaries() bool {
+var (
+	errPrimarySilent = errors.New("a primary is not responding")
+	errNotServing    = errors.New("a node does not accept clients")
+)
+
+// ProbeNodes implements admin.Node. A node that has just died or restarted looks healthy until its lease expires, but
+// fails the probe until this node has the new cluster map.
+func (n *node) ProbeNodes() error {
 	ctx, cancel := context.WithTimeout(n.ctx, probeTimeout)
 	defer cancel()
-	for !n.primariesConfirm(ctx) {
+	if !pollUntil(ctx, func() bool { return n.primariesConfirm(ctx) }) {
+		return errPrimarySilent
+	}
+	if !pollUntil(ctx, func() bool { return health.AllServe(ctx, n.opt.RPC, reachable(n.opt.RPC, n.opt.Cluster.View())) }) {
+		return errNotServing
+	}
+	return nil
+}
+
+// pollUntil reports whether done has returned true before the end of ctx.
+func pollUntil(ctx context.Context, done func() bool) bool {
+	for !done() {
 		select {
 		case <-ctx.Done():
 			return false
@@ -27,6 +46,17 @@ func (n *node) ProbePrimaries() bool {
 		}
 	}
 	return true
+}
+
+// reachable returns this node, and the others that are neither down nor behind a cut link. The status shows the rest.
+func reachable(reg *rpc.Registry, view *control.View) []rpc.Member {
+	self := reg.Self().ID
+	return slices.DeleteFunc(reg.Members(), func(m rpc.Member) bool {
+		isCut := func(l control.BadLink) bool {
+			return l.State != control.LinkSlow && (l.A == self && l.B == m.ID || l.A == m.ID && l.B == self)
+		}
+		return m.Down || m.ID != self && view.Nodes[m.ID].Cut || slices.ContainsFunc(view.BadLinks, isCut)
+	})
 }
 
 func (n *node) primariesConfirm(ctx context.Context) bool {

@@ -177,7 +177,7 @@ func clusterRows() []*command.Row {
 			Since: "0.1.0", Complexity: "O(N) for N nodes",
 			Tips: []string{"nondeterministic_output"}, Summary: "Returns the cluster's health and the state of each node as JSON.",
 			Params: []command.Param{command.TokenParam("probe", "PROBE").Opt()},
-			Note:   "Used by `cachectl status` and `wait`. `PROBE` first contacts every primary, and fails with `CLUSTERDOWN` unless all confirm their leases within 4 s.",
+			Note:   "Used by `cachectl status` and `wait`. `PROBE` first contacts the live nodes, and fails with `CLUSTERDOWN` unless all have leases and accept clients within 4 s.",
 			Fn:     clusterStatus,
 		},
 	}))))}
@@ -190,8 +190,12 @@ func clusterStatus(c *command.Ctx) {
 		c.Out.Error(resp.ErrSyntax)
 	case probe && c.Node.Level() < feature.Users: // 0.1.0 cannot answer, and without users anyone may read keys instead
 		c.Out.Error(c.Row.UpgradeError())
-	case probe && !nodeOf(c).ProbePrimaries():
-		c.Out.Error("CLUSTERDOWN a primary is not responding")
+	case probe:
+		if err := nodeOf(c).ProbeNodes(); err != nil {
+			c.Out.Error("CLUSTERDOWN " + err.Error())
+			return
+		}
+		fallthrough
 	default:
 		c.Out.Bulk(nodeOf(c).StatusJSON())
 	}

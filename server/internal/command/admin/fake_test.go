@@ -146,7 +146,7 @@ func (n *fakeNode) View(name string, query []byte) ([]byte, error) {
 }
 
 func (n *fakeNode) Broker() *broker.Broker { return emptyBroker }
-func (n *fakeNode) ProbePrimaries() bool   { n.mayWait(); return true }
+func (n *fakeNode) ProbeNodes() error      { n.mayWait(); return nil }
 func (n *fakeNode) StatusJSON() []byte     { n.mayWait(); return []byte(`{"epoch":7}`) }
 func (n *fakeNode) AskedDatabases() int    { return 0 }
 func (n *fakeNode) MaxFootprint() int64    { return 1 << 40 }

@@ -20,8 +20,8 @@ type Node interface {
 	Stats() stats.Snapshot
 	Topology() *Topology // never nil; includes at least this node
 	StatusJSON() []byte  // returns the reply to CLUSTER STATUS
-	// ProbePrimaries waits briefly until every primary has confirmed its lease, and reports whether all have.
-	ProbePrimaries() bool
+	// ProbeNodes waits briefly until every primary has confirmed its lease, and every live node accepts clients.
+	ProbeNodes() error
 	// View queries all nodes for CLUSTER VIEW, and returns JSON. It may block for seconds.
 	View(name string, query []byte) ([]byte, error)
 	// Failover and Drain hand off a node's primary slots. stuck counts those that stay for lack of an in-sync replica.

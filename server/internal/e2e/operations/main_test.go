@@ -1,4 +1,4 @@
-// Package operations tests what clients and operators see of persistence: commands, status, readiness and metrics. The
+// Package operations tests what clients and operators see of persistence and health: commands, status, readiness and metrics. The
 // tests boot whole nodes in this process, on disks that they can stall and break. The package must contain only tests.
 package operations
 
@@ -46,7 +46,7 @@ func parallel(t *testing.T) {
 	}
 }
 
-// gate stalls disk operations.
+// gate stalls operations.
 type gate struct{ mu sync.RWMutex }
 
 func (g *gate) pass() {
@@ -109,6 +109,7 @@ type node struct {
 	t       *testing.T
 	cfg     config.Config
 	disk    *disk
+	boot    gate // stalls the node after it has begun to join, and before it opens its ports
 	log     nodetest.LogBuffer
 	serving chan struct{}
 	exited  chan struct{}
@@ -117,24 +118,29 @@ type node struct {
 
 // startCluster returns n nodes once they have settled. settings are pairs of name and value.
 func startCluster(t *testing.T, n int, settings ...string) (nodes []*node) {
-	for i := range n {
-		dir, port := testenv.FastDir(t), testenv.FreePorts(t, 2)
-		values := map[string]string{"dir": dir, "port": strconv.Itoa(port), "http-port": strconv.Itoa(port + 1), "node-timeout": testenv.NodeTimeout("3s")}
-		for at := 0; at < len(settings); at += 2 {
-			values[settings[at]] = settings[at+1]
-		}
-		if i > 0 {
-			values["join"] = nodes[0].addr()
-		}
-		cfg, err := config.FromValues(values)
-		must(t, err)
-		nd := &node{t: t, cfg: cfg, disk: &disk{Dir: journal.Dir(filepath.Join(dir, "journal"))}}
+	for range n {
+		nd := newNode(t, nodes, settings...)
 		nd.start()
 		nd.awaitServing()
 		nodes = append(nodes, nd)
 	}
 	awaitSettled(nodes)
 	return nodes
+}
+
+// newNode returns a node that joins the others, if there are any, once it is started.
+func newNode(t *testing.T, others []*node, settings ...string) *node {
+	dir, port := testenv.FastDir(t), testenv.FreePorts(t, 2)
+	values := map[string]string{"dir": dir, "port": strconv.Itoa(port), "http-port": strconv.Itoa(port + 1), "node-timeout": testenv.NodeTimeout("3s")}
+	for at := 0; at < len(settings); at += 2 {
+		values[settings[at]] = settings[at+1]
+	}
+	if len(others) > 0 {
+		values["join"] = others[0].addr()
+	}
+	cfg, err := config.FromValues(values)
+	must(t, err)
+	return &node{t: t, cfg: cfg, disk: &disk{Dir: journal.Dir(filepath.Join(dir, "journal"))}}
 }
 
 // waitFor is [nodetest.WaitFor] with backoff. A status scans all slots, so constant polling would starve the nodes.
@@ -165,7 +171,7 @@ func (n *node) start() {
 		if err := boot.Run(ctx, ctx, boot.Options{
 			Options: process.Options{
 				Config: n.cfg, Version: "test", Loops: 1, LogLevel: new(slog.LevelVar), FlushLog: func() {}, OnBusOpen: nothing,
-				OnStarted: func(*slog.Logger) {}, OnServing: nothing, OnKeyspace: func(process.KeyspaceSize) func() { return func() {} },
+				OnStarted: func(*slog.Logger) { n.boot.pass() }, OnServing: nothing, OnKeyspace: func(process.KeyspaceSize) func() { return func() {} },
 			},
 			Log: slog.NewTextHandler(&n.log, nil), JournalFS: n.disk, Serving: func(boot.Addrs) { close(serving) }, Ready: func() {},
 		}); err != nil {

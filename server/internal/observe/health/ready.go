@@ -100,14 +100,16 @@ type Checker struct {
 }
 
 type readyReply struct {
-	Ready bool `json:"ready"`
+	Ready   bool  `json:"ready"`
+	Serving *bool `json:"serving,omitempty"` // the node accepts clients; nil from versions before 0.5.0
 }
 
 // New returns a Checker and registers the "ready" RPC handler. state must not block.
 func New(state func() State, others *rpc.Registry, fallback FallbackCheck) *Checker {
 	rpc.HandleTopic(others, topic, func(context.Context, ring.NodeID, struct{}) (readyReply, error) {
 		s := state()
-		return readyReply{Ready: len(s.reasons()) == 0}, nil
+		serving := s.NotServing() == ""
+		return readyReply{Ready: len(s.reasons()) == 0, Serving: &serving}, nil
 	})
 	return &Checker{state: state, others: others, fallback: fallback, sem: make(chan struct{}, 1)}
 }
@@ -133,10 +135,13 @@ func (c *Checker) Cluster(ctx context.Context) (reasons []string) {
 	if s.Status.HasProblem(client.ProblemLinkCut) {
 		return append(s.reasons(), "a link between nodes is cut")
 	}
+	if slices.ContainsFunc(s.Status.Nodes, client.NodeStatus.CannotVote) {
+		return append(s.reasons(), "a voter cannot write to its disk")
+	}
 	return c.allReady(ctx)
 }
 
-// allReady is like Cluster, but ignores failed journals and cut links.
+// allReady is like Cluster, but ignores failed journals, cut links and failing disks.
 func (c *Checker) allReady(ctx context.Context) (reasons []string) {
 	s := c.state()
 	if len(s.reasons()) > 0 {

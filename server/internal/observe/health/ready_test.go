@@ -61,6 +61,8 @@ func TestChecker(t *testing.T) {
 		"a restarted node":        {other: "false", want: "nodes that are not ready: 1"},
 		"a dead node":             {other: "dead", want: "unresponsive nodes: 1"},
 		"a hanging node":          {other: "hangs", want: "unresponsive nodes: 1"},
+		"a voter's disk":          {change: func(s *State) { s.Status.Nodes[1].Voter, s.Status.Nodes[1].Disk = true, "hangs" }, want: "a voter cannot write"},
+		"a non-voter's disk":      {change: func(s *State) { s.Status.Nodes[1].Disk = "hangs" }, other: "true"},
 		"a suspect node":          {change: func(s *State) { s.Status.Nodes[1].State = client.StateSuspect }, want: "nodes that are not up: 1"},
 		"a restarting node":       {change: dead(client.NodeStatus{}), want: "not up: 1"},
 		"a replaced node":         {change: dead(client.NodeStatus{ReplacedBy: "a"}), other: "hangs"},

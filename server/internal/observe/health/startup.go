@@ -13,7 +13,7 @@ const absentAfter = 30 * time.Second
 
 // Startup is like Cluster, but ignores members that have been down for a while, once all slots are served and
 // replicated without them. Kubernetes sends no clients to a pod until its startup probe succeeds. With Cluster as that
-// probe, one unschedulable pod would keep every restarted pod out of service. So would one failed journal.
+// probe, one unschedulable pod would keep every restarted pod out of service. So would one failed disk.
 //
 // A node that restores waiting slots has started. That has no time limit, and the probe's would kill the node, which
 // would then load again. Its readiness probe keeps clients away.

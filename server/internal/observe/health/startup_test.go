@@ -24,6 +24,8 @@ func TestStartup(t *testing.T) {
 			}
 		}
 		expect("unresponsive nodes: 1")
+		b.replies, s.Status.Nodes[1].Voter, s.Status.Nodes[1].Disk = []string{"true"}, true, "hangs"
+		expect("")
 		s.Status.Nodes[1] = client.NodeStatus{ID: "b", State: client.StateDown, DownSince: time.Now().UnixMilli()}
 		expect("nodes that are not up: 1")
 		<-time.After(absentAfter)

@@ -130,6 +130,9 @@ type NodeStatus struct {
 	Degraded bool `json:"degraded,omitempty"`       // the cluster drains it because of bad links
 	Level    int  `json:"protocol_level,omitempty"` // last known; the cluster uses the lowest of all members
 
+	// ClockOffsetMillis is how far the node's clock is at least ahead of the leader's, or behind it if negative.
+	ClockOffsetMillis int64 `json:"clock_offset_ms,omitempty"`
+
 	Bus     *BusStatus    `json:"bus,omitempty"`
 	Journal JournalStatus `json:"journal,omitzero"`
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // The values of Problem.Kind. Later versions may add more.
@@ -17,6 +18,7 @@ const (
 	ProblemZoneMissing    = "zone-missing"    // only some nodes have a zone
 	ProblemPersistence    = "persistence"     // appendonly is requested, but not in effect
 	ProblemImportMode     = "import-mode"     // the setting import-mode suspends expiry and eviction
+	ProblemClockSkew      = "clock-skew"      // the clocks of two nodes differ by a second or more
 )
 
 // Problem is a condition that needs attention even if all nodes are up. A cluster that has one is not HealthHealthy.
@@ -30,6 +32,28 @@ type Problem struct {
 // HasProblem reports whether the cluster has a problem of this kind.
 func (s *Status) HasProblem(kind string) bool {
 	return slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Kind == kind })
+}
+
+// ClockSkew returns a lower bound of the largest difference between the clocks of two live nodes, and their addresses.
+// Nodes older than 0.5.0 are not measured, nor is any node while such a node leads.
+func (s *Status) ClockSkew() (skew time.Duration, ahead, behind string) {
+	var first, last *NodeStatus
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		if !n.Alive() {
+			continue
+		}
+		if first == nil || n.ClockOffsetMillis > first.ClockOffsetMillis {
+			first = n
+		}
+		if last == nil || n.ClockOffsetMillis < last.ClockOffsetMillis {
+			last = n
+		}
+	}
+	if first == nil {
+		return 0, "", ""
+	}
+	return time.UnixMilli(first.ClockOffsetMillis).Sub(time.UnixMilli(last.ClockOffsetMillis)), first.Addr, last.Addr
 }
 
 // WaitingText describes s.Waiting in a phrase for people.

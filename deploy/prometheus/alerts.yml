@@ -140,6 +140,15 @@ groups:
           summary: "No key of {{ $labels.job }} expires or is evicted."
           description: Unless an import is running, send CONFIG SET import-mode no to any node.
 
+      - alert: RingcacheClockSkew
+        expr: max by (job) (ringcache_cluster_problems{kind="clock-skew"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clocks of the nodes of {{ $labels.job }} differ by a second or more."
+          description: A failover or restart can expire keys early. cachectl status names the nodes. Run NTP on all hosts.
+
       - alert: RingcachePersistenceNotInEffect
         expr: max by (job) (ringcache_cluster_problems{kind="persistence"}) == 1
         for: 15m

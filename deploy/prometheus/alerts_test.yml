@@ -643,6 +643,21 @@ tests:
               summary: "No key of ringcache expires or is evicted."
               description: Unless an import is running, send CONFIG SET import-mode no to any node.
 
+  - name: "ClockSkew: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="clock-skew"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="clock-skew"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheClockSkew, eval_time: 5m, exp_alerts: []}
+      - alertname: RingcacheClockSkew
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "The clocks of the nodes of ringcache differ by a second or more."
+              description: A failover or restart can expire keys early. cachectl status names the nodes. Run NTP on all hosts.
+
   - name: "PersistenceNotInEffect: one alert for the cluster"
     interval: 1m
     input_series:

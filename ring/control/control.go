@@ -126,7 +126,8 @@ type Config struct {
 	// server can adopt ring.Map.HashKey before storing keys. It must be fast, take no locks and not call the Plane.
 	OnFirstMap func(*ring.Map)
 
-	wrapStore func(raftStore) raftStore // lets tests inject disk faults
+	wrapStore  func(raftStore) raftStore // lets tests inject disk faults
+	clockShift time.Duration             // lets tests skew the clock that the leader compares
 }
 
 // Plane is the running control plane of one node.

@@ -79,6 +79,8 @@ type leaseReply struct {
 	// RenewOnHeartbeat asks the node to send its next request when a heartbeat arrives; see renewIfDue.
 	RenewOnHeartbeat bool `json:"on_beat,omitempty"`
 
+	Wall int64 `json:"wall,omitempty"` // the leader's clock in Unix µs; 0 from older leaders. See clockoffset.go.
+
 	// Next is the suggested delay until the next renewal, or 0 for no preference; see renewalSchedule.
 	Next time.Duration `json:"next,omitempty"`
 
@@ -120,6 +122,7 @@ type leaseClient struct {
 		number, by uint64 // the last request that was answered, and the term of the leader that answered it
 		newest     uint64 // the highest term in any reply
 	}
+	clockOffset      clockOffset
 	connectivity     connectivity
 	selfRedirects    selfRedirects
 	replicasMismatch replicasMismatch
@@ -227,6 +230,7 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	if lc.plane.LeaseUntil() < asked+controller.LeaseDuration(lc.plane.cfg.NodeTimeout)/2 {
 		req.TermStart = lastTermStart(lc.plane.cons.Load().disk)
 	}
+	sent := lc.plane.wallMicros()
 	reply, err := lc.requestLease(ctx, req)
 	if err != nil {
 		lc.logFailure(err)
@@ -240,6 +244,7 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 		return false // a newer leader has already replied, so this quorum is stale; see reportAcked
 	}
 	lc.lastReply.number, lc.lastReply.by, lc.lastReply.newest = lc.requestNumber, reply.Term, max(reply.Term, lc.lastReply.newest)
+	lc.clockOffset.record(sent, lc.plane.wallMicros(), &reply)
 	lc.nextRenewal = reply.Next
 	lc.renewOnHeartbeat.Store(reply.RenewOnHeartbeat)
 	reply.completeView(view)
@@ -389,7 +394,7 @@ func (lc *leaseClient) report() Report {
 	r.Leaving = r.Leaving || lc.plane.departures.leaving.Load()
 	r.MayExit = lc.plane.departures.mayExit.Load()
 	r.Demoted = lc.plane.demoted.Load()
-	r.Links = lc.plane.links.report(r.Suspects)
+	r.Links, r.ClockOffset = lc.plane.links.report(r.Suspects), lc.clockOffset.reported()
 	if r.CopiesEpoch == 0 {
 		r.CopiesEpoch = epoch
 	}
@@ -441,7 +446,9 @@ func (pl *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseReques
 	if err := errors.Join(req.Node.Validate(), pl.checkTimeout(req.Timeout), pl.checkCanReadMap(req.Level), controller.ValidateReport(&req.Report)); err != nil {
 		return leaseReply{}, err
 	}
-	return l.lease(ctx, req)
+	reply, err := l.lease(ctx, req)
+	reply.Wall = pl.wallMicros()
+	return reply, err
 }
 
 // checkTimeout rejects a node with a different NodeTimeout, whose lease could outlast the leader's failover wait.

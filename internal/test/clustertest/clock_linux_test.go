@@ -192,7 +192,10 @@ func clockOfReplica(t *testing.T, c *Cluster) {
 		}
 	}
 	Eventually(t, readyTimeout, "what is over by the wrong clock to be dropped, and nothing else", func() bool { return cl.DBSize(ctx).Val() == all-over })
+	reportsSkew := func() bool { return strings.Contains(cl.Do(ctx, "CLUSTER", "STATUS").String(), `"clock-skew"`) }
+	Eventually(t, readyTimeout, "the status to report the skew", reportsSkew)
 	setClock(t, wrong, 0)
+	Eventually(t, readyTimeout, "the status to notice the correction", func() bool { return !reportsSkew() })
 	dies.Kill()
 
 	taken := 0

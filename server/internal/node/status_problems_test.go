@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/ring"
@@ -33,6 +34,8 @@ func TestProblems(t *testing.T) {
 		{client.ProblemUnevenSlots, "by itself", true, third(control.NodeView{Underloaded: true, Owed: true})},
 		{client.ProblemReplicaStalled, "on 10.0.0.9:7000", false, func(c *clusterState) { c.view.Stalled = map[ring.NodeID][]ring.NodeID{"a": {"b"}} }},
 		{client.ProblemReplicaMemory, "of 1 slots", false, func(c *clusterState) { c.m.Slots[7].InSync, c.view.NoCapacity = 0, 1 }},
+		{client.ProblemClockSkew, "the clock of 10.0.0.8:7000 is 30 s ahead", true, third(control.NodeView{ClockOffset: 30 * time.Second})},
+		{client.ProblemClockSkew, "check 10.0.0.8:7000 first", true, third(control.NodeView{ClockOffset: -time.Second})},
 		{client.ProblemImportMode, "import-mode no", true, func(c *clusterState) { c.importMode = true }},
 		{client.ProblemPersistence, "no key is on disk", false, func(c *clusterState) { c.persistence.Pending = "why" }},
 		{client.ProblemZoneMissing, "on 10.0.0.8:7000, 10.0.0.9:7000", true, func(c *clusterState) { c.m.Nodes[0].Zone = "east" }},

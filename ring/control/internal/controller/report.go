@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/bits"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/hostname"
 	"github.com/ringcache/ringcache/ring"
@@ -55,7 +56,7 @@ func (s SlotSet) validate() error {
 }
 
 // Report is the status that a node sends with each lease request. The server fills it in (Config.Report), except for
-// Disk, Replicas, Settings, NodeFlags, Demoted, MayExit, Epoch, Released, Refused and Links.
+// Disk, Replicas, Settings, NodeFlags, Demoted, MayExit, Epoch, Released, Refused, Links and ClockOffset.
 type Report struct {
 	PID         int     `json:"pid"`
 	Keys        int64   `json:"keys"`         // keys in primary slots
@@ -110,6 +111,9 @@ type Report struct {
 
 	// UserEditsPending means that the node has started with users or a requirepass that the cluster has not applied.
 	UserEditsPending bool `json:"user_edits_pending,omitempty"`
+
+	// ClockOffset is how far the node's wall clock is at least ahead of the leader's, or behind it if negative.
+	ClockOffset time.Duration `json:"clock_offset,omitempty"`
 
 	Bus BusState `json:"bus,omitzero"`
 
@@ -187,6 +191,9 @@ func ReportChanged(r *Report, before *Report) bool {
 	if r.NoAppendOnly != before.NoAppendOnly || r.UserEditsPending != before.UserEditsPending || r.Sentinel != before.Sentinel {
 		return true
 	}
+	if r.ClockOffset != before.ClockOffset {
+		return true
+	}
 	return r.PID != before.PID || r.Keys != before.Keys || r.MemoryBytes != before.MemoryBytes || r.OpsPerSec != before.OpsPerSec ||
 		r.Disk != before.Disk || r.MemoryLimit != before.MemoryLimit || r.Open != before.Open || r.OpenBus != before.OpenBus ||
 		r.ShardPort != before.ShardPort || r.TLSPorts != before.TLSPorts || r.Leaving != before.Leaving || r.Demoted != before.Demoted || r.MayExit != before.MayExit ||
@@ -233,6 +240,8 @@ type NodeView struct {
 
 	// UserEditsPending means that the node has started with users or a requirepass that the cluster has not applied.
 	UserEditsPending bool `json:"user_edits_pending,omitempty"`
+
+	ClockOffset time.Duration `json:"clock_offset,omitempty"` // see Report
 
 	Bus BusState `json:"bus,omitzero"`
 

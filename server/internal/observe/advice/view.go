@@ -94,8 +94,8 @@ func (s Source) collect(ctx context.Context, reg *rpc.Registry) (*Cluster, []rpc
 			c.Silent, c.Partial = append(c.Silent, a.Addr), true
 		}
 	}
-	for i, clock := range resources.Clocks(ctx, reg, answering) {
-		c.Nodes[i].RoundTrip = clock.RoundTrip
+	for i, trip := range resources.RoundTrips(ctx, reg, answering) {
+		c.Nodes[i].RoundTrip = trip
 	}
 	probe := func(m rpc.Member) (float64, error) { return askStalled(ctx, reg, m), nil }
 	for i, r := range rpc.Collect(answering, resources.MaxProbes, probe) {

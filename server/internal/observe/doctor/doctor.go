@@ -47,7 +47,7 @@ type Facts struct {
 	Silent []string // addresses of nodes that are down or did not reply
 }
 
-// Node is a node's self-reported setup, plus its clock offset from the queried node.
+// Node is a node's self-reported setup.
 type Node struct {
 	resources.Capacity
 	Version       string
@@ -64,8 +64,7 @@ type Node struct {
 	RDB           stats.RDBFile
 	RedisFiles    []string // paths of Redis's files that the node has not loaded
 
-	Addr  string          `json:"-"`
-	Clock resources.Clock `json:"-"`
+	Addr string `json:"-"`
 }
 
 // Examine runs all checks. Each has at least one finding.
@@ -247,39 +246,18 @@ func mixedVersions(f *Facts) []Finding {
 	}}
 }
 
-// Clock skew thresholds. Keys expire by their primary's clock, so a failover shifts TTLs by the skew.
-const (
-	noticedSkew = 100 * time.Millisecond
-	harmfulSkew = time.Second
-)
+// noticedSkew is the least clock skew that gets a note. Keys expire by their primary's clock.
+const noticedSkew = 100 * time.Millisecond
 
-// clocks checks the largest skew between two nodes, less the uncertainty of the measurement.
+// clocks notes skew that is too small to be a problem of the status.
 func clocks(f *Facts) []Finding {
-	if len(f.Nodes) == 0 {
+	skew, ahead, behind := f.Status.ClockSkew()
+	if skew < noticedSkew || f.Status.HasProblem(client.ProblemClockSkew) {
 		return nil
-	}
-	atLeast := func(n *Node) time.Duration { return n.Clock.Ahead - n.Clock.RoundTrip/2 }
-	atMost := func(n *Node) time.Duration { return n.Clock.Ahead + n.Clock.RoundTrip/2 }
-	first, last := &f.Nodes[0], &f.Nodes[0]
-	for i := range f.Nodes {
-		n := &f.Nodes[i]
-		if atLeast(n) > atLeast(first) {
-			first = n
-		}
-		if atMost(n) < atMost(last) {
-			last = n
-		}
-	}
-	skew, result := atLeast(first)-atMost(last), Note
-	switch {
-	case skew < noticedSkew:
-		return nil
-	case skew >= harmfulSkew:
-		result = Problem
 	}
 	return []Finding{{
-		Result: result, Nodes: []string{first.Addr, last.Addr}, Action: "Run NTP on all hosts.",
-		Text: fmt.Sprintf("The clock of %s is %s ahead of %s. A failover shifts expiry times by that much.", first.Addr, skew.Round(time.Millisecond), last.Addr),
+		Result: Note, Nodes: []string{ahead, behind}, Action: "Run NTP on all hosts.",
+		Text: fmt.Sprintf("The clock of %s is %s ahead of %s. A failover shifts expiry times by that much.", ahead, skew, behind),
 	}}
 }
 

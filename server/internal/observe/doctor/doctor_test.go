@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
@@ -66,10 +65,12 @@ func TestExamine(t *testing.T) {
 			[]string{"problem tls [a] The cluster bus", "note tls [a] More", "note tls [a] The cluster bus"},
 		},
 		"clocks": {
-			func(f *Facts) { f.Nodes[1].Clock.Ahead, f.Nodes[2].Clock.Ahead = -time.Second, time.Second/2 }, []string{"problem clocks [c b] The clock of c is 1.5s ahead of b"},
+			func(f *Facts) {
+				f.Status.Nodes[2].ClockOffsetMillis = 1500
+				f.Status.Problems = []client.Problem{{Kind: client.ProblemClockSkew, Nodes: []string{"c", "b"}, Text: "the clock of c is ahead", Action: "Run NTP."}}
+			}, []string{"problem clocks [c b] The clock of c is ahead"},
 		},
-		"clocks differ a little": {func(f *Facts) { f.Nodes[1].Clock.Ahead = time.Second / 5 }, []string{"note clocks [b a]"}},
-		"a slow answer":          {func(f *Facts) { f.Nodes[1].Clock = resources.Clock{RoundTrip: 2 * time.Second, Ahead: time.Second} }, nil},
+		"clocks differ a little": {func(f *Facts) { f.Status.Nodes[1].ClockOffsetMillis = 200 }, []string{"note clocks [b a] The clock of b is 200ms ahead"}},
 		"versions":               {func(f *Facts) { f.Nodes[1].Version = "2" }, []string{"problem versions [] Nodes run different versions: 1 on a, c; 2 on b."}},
 		"an old node":            {func(f *Facts) { f.Nodes, f.Older = f.Nodes[:2], []string{"c"} }, []string{"note nodes [c]", "problem versions"}},
 		"a dead node": {

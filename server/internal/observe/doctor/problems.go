@@ -15,6 +15,8 @@ func classify(kind string) (check, result string) {
 		return "links", Problem
 	case client.ProblemReplicaMemory, client.ProblemImportMode:
 		return "memory", Problem
+	case client.ProblemClockSkew:
+		return "clocks", Problem
 	case client.ProblemPersistence:
 		return "journal", Problem
 	case client.ProblemUnevenSlots:

@@ -67,20 +67,16 @@ func Register(reg *rpc.Registry, self Source) {
 		for i := range topology.Nodes {
 			f.Zones = append(f.Zones, topology.Nodes[i].Zone)
 		}
-		var answering []rpc.Member
 		for i := range results {
 			switch a := &results[i]; {
 			case a.Err == nil:
 				a.Value.Addr = a.Addr
-				f.Nodes, answering = append(f.Nodes, a.Value), append(answering, a.Member)
+				f.Nodes = append(f.Nodes, a.Value)
 			case errors.Is(a.Err, rpc.ErrOlderVersion):
 				f.Older = append(f.Older, a.Addr)
 			default:
 				f.Silent = append(f.Silent, a.Addr)
 			}
-		}
-		for i, clock := range resources.Clocks(ctx, reg, answering) {
-			f.Nodes[i].Clock = clock
 		}
 		return View{Findings: Examine(f), Missing: rpc.Missing(results)}, nil
 	})

@@ -1,0 +1,50 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/humanize"
+)
+
+// This file has the problems of nodes that disagree with each other.
+
+// harmfulSkew is the least clock skew that is a problem. Transactions trust another node's clock only up to it.
+const harmfulSkew = time.Second
+
+func clockSkew(st *client.Status) client.Problem {
+	skew, ahead, behind := st.ClockSkew()
+	if skew < harmfulSkew {
+		return client.Problem{}
+	}
+	action := "Run NTP on all hosts."
+	if odd := oddClocks(st); len(odd) > 0 {
+		action = "Run NTP on all hosts, and check " + humanize.ShortList(odd) + " first."
+	}
+	return client.Problem{
+		Kind: client.ProblemClockSkew, Nodes: []string{ahead, behind},
+		Text:   fmt.Sprintf("the clock of %s is %s ahead of %s", ahead, humanize.Duration(skew), behind),
+		Action: action + " Keys expire by their primary's clock, so a failover or restart can expire them early or late.",
+	}
+}
+
+// oddClocks returns the live nodes whose clocks are far from the median, unless they are half of all or more.
+func oddClocks(st *client.Status) []string {
+	var offsets []int64
+	for i := range st.Nodes {
+		if n := &st.Nodes[i]; n.Alive() {
+			offsets = append(offsets, n.ClockOffsetMillis)
+		}
+	}
+	slices.Sort(offsets)
+	median := time.UnixMilli(offsets[len(offsets)/2])
+	odd := addrsOf(st, func(n *client.NodeStatus) bool {
+		return n.Alive() && time.UnixMilli(n.ClockOffsetMillis).Sub(median).Abs() >= harmfulSkew/2
+	})
+	if 2*len(odd) >= len(offsets) {
+		return nil
+	}
+	return odd
+}

@@ -8,17 +8,18 @@ import (
 
 // The values of Problem.Kind. Later versions may add more.
 const (
-	ProblemLinkCut        = "link-cut"        // two live nodes cannot reach each other
-	ProblemLinkSlow       = "link-slow"       // the round trip between two nodes is too long for node-timeout
-	ProblemNodeDegraded   = "node-degraded"   // the cluster drains a node because of its links
-	ProblemReplicaStalled = "replica-stalled" // a live replica does not follow its primary
-	ProblemReplicaMemory  = "replica-memory"  // no node has the memory for missing replicas
-	ProblemUnevenSlots    = "uneven-slots"    // a member has far less than its share of the slots
-	ProblemZoneQuorum     = "zone-quorum"     // the failure of one of several zones would cost the quorum
-	ProblemZoneMissing    = "zone-missing"    // only some nodes have a zone
-	ProblemPersistence    = "persistence"     // appendonly is requested, but not in effect
-	ProblemImportMode     = "import-mode"     // the setting import-mode suspends expiry and eviction
-	ProblemClockSkew      = "clock-skew"      // the clocks of two nodes differ by a second or more
+	ProblemLinkCut          = "link-cut"          // two live nodes cannot reach each other
+	ProblemLinkSlow         = "link-slow"         // the round trip between two nodes is too long for node-timeout
+	ProblemNodeDegraded     = "node-degraded"     // the cluster drains a node because of its links
+	ProblemReplicaStalled   = "replica-stalled"   // a live replica does not follow its primary
+	ProblemReplicaMemory    = "replica-memory"    // no node has the memory for missing replicas
+	ProblemUnevenSlots      = "uneven-slots"      // a member has far less than its share of the slots
+	ProblemZoneQuorum       = "zone-quorum"       // the failure of one of several zones would cost the quorum
+	ProblemZoneMissing      = "zone-missing"      // only some nodes have a zone
+	ProblemPersistence      = "persistence"       // appendonly is requested, but not in effect
+	ProblemImportMode       = "import-mode"       // the setting import-mode suspends expiry and eviction
+	ProblemClockSkew        = "clock-skew"        // the clocks of two nodes differ by a second or more
+	ProblemPasswordMismatch = "password-mismatch" // live nodes have different values of requirepass
 )
 
 // Problem is a condition that needs attention even if all nodes are up. A cluster that has one is not HealthHealthy.

@@ -149,6 +149,15 @@ groups:
           summary: "The clocks of the nodes of {{ $labels.job }} differ by a second or more."
           description: A failover or restart can expire keys early. cachectl status names the nodes. Run NTP on all hosts.
 
+      - alert: RingcachePasswordMismatch
+        expr: max by (job) (ringcache_cluster_problems{kind="password-mismatch"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The nodes of {{ $labels.job }} have different passwords, or some have none."
+          description: cachectl status names the nodes. Send the same CONFIG SET requirepass to every node, and update their files.
+
       - alert: RingcachePersistenceNotInEffect
         expr: max by (job) (ringcache_cluster_problems{kind="persistence"}) == 1
         for: 15m

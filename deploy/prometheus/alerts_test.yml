@@ -658,6 +658,21 @@ tests:
               summary: "The clocks of the nodes of ringcache differ by a second or more."
               description: A failover or restart can expire keys early. cachectl status names the nodes. Run NTP on all hosts.
 
+  - name: "PasswordMismatch: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="password-mismatch"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="password-mismatch"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcachePasswordMismatch, eval_time: 15m, exp_alerts: []}
+      - alertname: RingcachePasswordMismatch
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "The nodes of ringcache have different passwords, or some have none."
+              description: cachectl status names the nodes. Send the same CONFIG SET requirepass to every node, and update their files.
+
   - name: "PersistenceNotInEffect: one alert for the cluster"
     interval: 1m
     input_series:

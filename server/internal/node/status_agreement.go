@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
+	"github.com/ringcache/ringcache/ring"
 )
 
 // This file has the problems of nodes that disagree with each other.
@@ -47,4 +48,33 @@ func oddClocks(st *client.Status) []string {
 		return nil
 	}
 	return odd
+}
+
+// passwordMismatch names the nodes without a password, or else those that differ from the largest group.
+func (c *clusterState) passwordMismatch(st *client.Status) client.Problem {
+	groupOf := func(n *client.NodeStatus) int {
+		if !n.Alive() {
+			return 0
+		}
+		return c.view.Nodes[ring.NodeID(n.ID)].PasswordGroup
+	}
+	sizes, largest := map[int]int{}, 0
+	for i := range st.Nodes {
+		if group := groupOf(&st.Nodes[i]); group != 0 {
+			if sizes[group]++; sizes[group] > sizes[largest] {
+				largest = group
+			}
+		}
+	}
+	if len(sizes) < 2 {
+		return client.Problem{}
+	}
+	const action = "Send the same `CONFIG SET requirepass` to every node, and update their files. If a rolling restart changes the password, finish it."
+	open := aboutNodes(st, client.ProblemPasswordMismatch, "no password is set on %s, although other nodes have one", action,
+		func(n *client.NodeStatus) bool { return groupOf(n) < 0 })
+	if open.Kind != "" {
+		return open
+	}
+	return aboutNodes(st, client.ProblemPasswordMismatch, "the password of %s differs from that of other nodes", action,
+		func(n *client.NodeStatus) bool { return groupOf(n) != 0 && groupOf(n) != largest })
 }

@@ -20,7 +20,7 @@ func (c *clusterState) problems(st *client.Status) []client.Problem {
 	return slices.DeleteFunc([]client.Problem{
 		c.cutLinks(st), c.slowLinks(st), degradedNodes(st), c.stalledReplicas(st), c.shortOfMemory(st),
 		pendingPersistence(st), importModeOn(st), c.unevenSlots(st), zoneProblem(st),
-		clockSkew(st),
+		clockSkew(st), c.passwordMismatch(st),
 	}, func(p client.Problem) bool { return p.Kind == "" })
 }
 

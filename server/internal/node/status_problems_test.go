@@ -21,6 +21,13 @@ func TestProblems(t *testing.T) {
 		v.State, v.PID = control.StateUp, 1
 		return func(c *clusterState) { c.view.Nodes["c"] = v }
 	}
+	passwords := func(groups ...int) func(*clusterState) {
+		return func(c *clusterState) {
+			for i, group := range groups {
+				c.view.Nodes[c.m.Nodes[i].ID] = control.NodeView{State: control.StateUp, PID: 1, PasswordGroup: group}
+			}
+		}
+	}
 	for _, test := range []struct {
 		kind, says string
 		settled    bool
@@ -36,6 +43,8 @@ func TestProblems(t *testing.T) {
 		{client.ProblemReplicaMemory, "of 1 slots", false, func(c *clusterState) { c.m.Slots[7].InSync, c.view.NoCapacity = 0, 1 }},
 		{client.ProblemClockSkew, "the clock of 10.0.0.8:7000 is 30 s ahead", true, third(control.NodeView{ClockOffset: 30 * time.Second})},
 		{client.ProblemClockSkew, "check 10.0.0.8:7000 first", true, third(control.NodeView{ClockOffset: -time.Second})},
+		{client.ProblemPasswordMismatch, "the password of 10.0.0.8:7000 differs", true, passwords(1, 1, 2)},
+		{client.ProblemPasswordMismatch, "no password is set on 10.0.0.8:7000, 10.0.0.9:7000", true, passwords(1, -1, -1)},
 		{client.ProblemImportMode, "import-mode no", true, func(c *clusterState) { c.importMode = true }},
 		{client.ProblemPersistence, "no key is on disk", false, func(c *clusterState) { c.persistence.Pending = "why" }},
 		{client.ProblemZoneMissing, "on 10.0.0.8:7000, 10.0.0.9:7000", true, func(c *clusterState) { c.m.Nodes[0].Zone = "east" }},

@@ -52,6 +52,7 @@ func DescribeNodes(s *State, before map[ring.NodeID]NodeView, sameTerm, missedLo
 		nodes[n.ID] = nv
 	}
 	s.trackReplacements(nodes, sameTerm)
+	s.groupPasswords(nodes)
 	return nodes, waiting
 }
 

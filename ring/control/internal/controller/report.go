@@ -112,6 +112,9 @@ type Report struct {
 	// UserEditsPending means that the node has started with users or a requirepass that the cluster has not applied.
 	UserEditsPending bool `json:"user_edits_pending,omitempty"`
 
+	// PasswordTag is equal on nodes with the same requirepass, and "none" without one. It is "" if ACL defines the
+	// default user instead, and from older versions. It must not be logged or put into a view.
+	PasswordTag string `json:"password_tag,omitempty"`
 	// ClockOffset is how far the node's wall clock is at least ahead of the leader's, or behind it if negative.
 	ClockOffset time.Duration `json:"clock_offset,omitempty"`
 
@@ -165,6 +168,9 @@ func ValidateReport(r *Report) error {
 	if !ValidTLSPorts(r.TLSPorts) {
 		return fmt.Errorf("%w: TLS ports %v", errReport, r.TLSPorts)
 	}
+	if len(r.PasswordTag) > maxPasswordTag {
+		return fmt.Errorf("%w: password tag of %d bytes", errReport, len(r.PasswordTag))
+	}
 	if r.ShardPort != 0 && !ValidPort(r.ShardPort) {
 		return fmt.Errorf("%w: port %d", errReport, r.ShardPort)
 	}
@@ -191,7 +197,7 @@ func ReportChanged(r *Report, before *Report) bool {
 	if r.NoAppendOnly != before.NoAppendOnly || r.UserEditsPending != before.UserEditsPending || r.Sentinel != before.Sentinel {
 		return true
 	}
-	if r.ClockOffset != before.ClockOffset {
+	if r.ClockOffset != before.ClockOffset || r.PasswordTag != before.PasswordTag {
 		return true
 	}
 	return r.PID != before.PID || r.Keys != before.Keys || r.MemoryBytes != before.MemoryBytes || r.OpsPerSec != before.OpsPerSec ||
@@ -240,6 +246,9 @@ type NodeView struct {
 
 	// UserEditsPending means that the node has started with users or a requirepass that the cluster has not applied.
 	UserEditsPending bool `json:"user_edits_pending,omitempty"`
+
+	// PasswordGroup is equal on nodes with the same requirepass, and negative without one. 0 means unknown or unused.
+	PasswordGroup int `json:"password_group,omitempty"`
 
 	ClockOffset time.Duration `json:"clock_offset,omitempty"` // see Report
 

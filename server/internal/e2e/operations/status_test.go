@@ -3,6 +3,7 @@ package operations
 import (
 	"testing"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
@@ -20,4 +21,28 @@ func TestProbeAwaitsClientPorts(t *testing.T) {
 	proceed()
 	c.await("CLUSTER STATUS PROBE", `"epoch"`)
 	dial(t, late.addr()).want("SET k v", "OK")
+}
+
+// Nodes that disagree on the password are not healthy, but a rolling restart that changes it can go on.
+func TestPasswordMismatch(t *testing.T) {
+	testenv.CheckOnly(t, "each step waits for lease renewals")
+	parallel(t)
+	nodes := startCluster(t, 2, "node-timeout", testenv.NodeTimeout("2s"))
+	a, b := dial(t, nodes[0].addr()), dial(t, nodes[1].addr()) // they stay logged in
+	a.want("CONFIG SET requirepass first", "OK")
+	b.await("CLUSTER STATUS", "no password is set on "+nodes[1].addr())
+	nodes[1].awaitPage("/metrics", `ringcache_cluster_problems{kind="password-mismatch"} 1`, "ringcache_cluster_healthy 0")
+	waitFor(t, "a settled cluster", func() bool { return nodes[1].status().Settled(2) })
+	b.await("CLUSTER STATUS PROBE", client.ProblemPasswordMismatch)
+	nodes[1].awaitReady("/readyz")
+
+	b.want("CONFIG SET requirepass second", "OK")
+	b.await("CLUSTER STATUS", "differs from that of other nodes")
+	b.want("CONFIG SET requirepass first", "OK")
+	b.await("CLUSTER STATUS", `"state":"healthy"`)
+
+	b.want("CONFIG SET requirepass second", "OK")
+	b.await("CLUSTER STATUS", client.ProblemPasswordMismatch)
+	a.want("ACL SETUSER default on", "OK") // all nodes now go by the cluster's user
+	a.await("CLUSTER STATUS", `"state":"healthy"`)
 }

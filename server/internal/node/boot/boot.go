@@ -236,6 +236,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			r.Bus, r.Journal = *security.state.Load(), disk.Report()
 			r.OpenBus, r.NoAppendOnly = openBus(&identity), cfg.NoAppendOnly
 			r.HasJoin, r.UserEditsPending = o.hasJoin, access.EditsPending()
+			r.PasswordTag = passwordTag(access, identity.Keys, security.labelKey.Load())
 			clients.report(&r, settings.Load())
 			r.Sentinel = sentinels.member.Report()
 			r.Open = settings.Load().Exposed() && access.Unprotected()

@@ -2,13 +2,18 @@ package boot
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"log/slog"
 	"sync"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/node"
@@ -58,4 +63,22 @@ func awaitUsers(ctx context.Context, u *users.Service, nodeTimeout time.Duration
 	case <-ctx.Done():
 	case <-time.After(nodeTimeout):
 	}
+}
+
+// passwordTagBytes is enough to tell the passwords of a cluster's nodes apart.
+const passwordTagBytes = 3
+
+// passwordTag returns control.Report.PasswordTag, which only the leader gets. Like secretLabels, it is keyed with the
+// cluster's hash key, which is nil until the node has a map. It is also stretched, as in a bus handshake.
+func passwordTag(u *users.Service, keys bus.Keys, key *ring.HashKey) string {
+	if key == nil || !u.Known() || u.DefinesDefault() {
+		return ""
+	}
+	stretched := keys.Password()
+	if stretched == nil {
+		return "none"
+	}
+	mac := hmac.New(sha256.New, key[:])
+	mac.Write(append([]byte("ringcache password tag 1"), stretched...))
+	return hex.EncodeToString(mac.Sum(nil)[:passwordTagBytes])
 }

@@ -17,6 +17,8 @@ func classify(kind string) (check, result string) {
 		return "memory", Problem
 	case client.ProblemClockSkew:
 		return "clocks", Problem
+	case client.ProblemPasswordMismatch:
+		return "passwords", Problem
 	case client.ProblemPersistence:
 		return "journal", Problem
 	case client.ProblemUnevenSlots:

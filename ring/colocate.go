@@ -81,11 +81,20 @@ type Gathering struct {
 	Bytes  func(slot uint16) int64 // the slot's size
 	// Most is the size in bytes of the largest slot that may move to a node without an in-sync replica.
 	Most int64
+	// Domains is optional. Without it, only zones count.
+	Domains *Domains
+}
+
+func (g *Gathering) defaultDomains(m *Map) {
+	if g.Domains == nil {
+		g.Domains = NewDomains(m.Nodes, nil, func(i Index) bool { return !m.Nodes[i].Draining })
+	}
 }
 
 // Gather returns a map in which each group shares one primary as far as possible, or nil if nothing needs to move. It
 // picks the primary that needs the least data copied, and preserves each slot's replica count.
 func Gather(cur *Map, g Gathering) *Map {
+	g.defaultDomains(cur)
 	var want *Map
 	for _, group := range g.Groups {
 		to := g.bestPrimary(cur, group)
@@ -99,7 +108,7 @@ func Gather(cur *Map, g Gathering) *Map {
 			if want == nil {
 				want = cur.clone()
 			}
-			want.setPrimary(slot, to)
+			want.setPrimary(slot, to, g.Domains)
 		}
 	}
 	return want
@@ -144,16 +153,17 @@ func (g *Gathering) bestPrimary(m *Map, group []uint16) Index {
 	return primary
 }
 
-// setPrimary makes to the slot's primary. If it was no replica, it displaces a holder, preferably in its own zone.
-func (m *Map) setPrimary(slot uint16, to Index) {
+// setPrimary makes to the slot's primary. If it was no replica, it displaces a holder: preferably one on its machine,
+// and then one in its zone.
+func (m *Map) setPrimary(slot uint16, to Index, d *Domains) {
 	s := &m.Slots[slot]
 	holders := append([]Index{s.Primary}, s.Copies()...)
 	at := slices.Index(holders, to)
 	if at < 0 {
-		at = slices.IndexFunc(holders, func(i Index) bool { return m.Nodes[i].Zone == m.Nodes[to].Zone && m.Nodes[to].Zone != "" })
-	}
-	if at < 0 {
 		at = len(holders) - 1
+		if nearest := d.Overlap(to, holders...); nearest == SameMachine || nearest == SameZone && m.Nodes[to].Zone != "" {
+			at = slices.IndexFunc(holders, func(i Index) bool { return d.Overlap(to, i) == nearest })
+		}
 	}
 	s.Primary, s.Replicas, s.ReplicaCount, s.InSync = to, unassigned.Replicas, 0, 0
 	for _, i := range slices.Delete(holders, at, at+1) {
@@ -161,8 +171,10 @@ func (m *Map) setPrimary(slot uint16, to Index) {
 	}
 }
 
-// Keep modifies want so that groups that are already colocated in cur do not move.
+// Keep modifies want so that groups that are already colocated in cur do not move, except for slots whose copies
+// want moves apart.
 func Keep(cur, want *Map, g Gathering) {
+	g.defaultDomains(cur)
 	for _, group := range g.Groups {
 		at := cur.Slots[group[0]].Primary
 		if at == None || slices.ContainsFunc(group, func(slot uint16) bool { return cur.Slots[slot].Primary != at }) {
@@ -170,6 +182,9 @@ func Keep(cur, want *Map, g Gathering) {
 		}
 		for _, slot := range group {
 			is, to := &cur.Slots[slot], &want.Slots[slot]
+			if g.Domains.Crowded(is, MaxReplicas) > g.Domains.Crowded(to, MaxReplicas) {
+				continue
+			}
 			if g.May(at) && is.ReplicaCount == to.ReplicaCount && !slices.ContainsFunc(is.Copies(), func(i Index) bool { return !g.May(i) }) {
 				to.Primary, to.Replicas, to.InSync = at, is.Replicas, is.InSync
 			}

@@ -15,6 +15,8 @@ const (
 	weightUnit = 1 << 10
 	// limitRounds bounds the iteration: lowering one node's weight may overload another.
 	limitRounds = 64
+	// overfill is the fraction of its limit up to which a plan may fill a node; see Overfull.
+	overfill = 1.05
 )
 
 // applyMemoryLimits reduces weights until each node's share fits in its memory.
@@ -73,12 +75,43 @@ func (t *target) applyMemoryLimits() {
 	}
 }
 
+// solveWithinLimits is like solve, but ignores machines if they take a node beyond its memory limit. The nodes of a
+// small machine may have to hold a copy of every slot, which no weight can change.
+func (t *target) solveWithinLimits() *Map {
+	plain := *t
+	apart := t.solve()
+	if t.goal.Limits == nil || !t.usesCosts() || !t.domains.machinesDecide() {
+		return apart
+	}
+	peak := t.peakFill(apart, holdings(t.cur, t.goal.Costs))
+	if peak <= maxFill {
+		return apart
+	}
+	plain.setMachines(nil)
+	even := plain.solve()
+	// A cache that evicts is about as full in either plan.
+	if peak <= min(overfill, t.peakFill(even, make([]Holding, len(t.cur.Nodes)))+hardTolerance[inBytes]) {
+		return apart
+	}
+	return even
+}
+
+// peakFill returns the largest fraction of its memory limit that a node uses in m, among those with more than before.
+func (t *target) peakFill(m *Map, before []Holding) (peak float64) {
+	for i, after := range holdings(m, t.goal.Costs) {
+		if limit := t.goal.Limits[i]; limit > 0 && after.Memory > before[i].Memory {
+			peak = max(peak, float64(after.Memory)/float64(limit))
+		}
+	}
+	return peak
+}
+
 // Overfull returns the first node that the plan grows beyond its memory limit, or None. It allows 5% extra, which is
 // within the balancing tolerance and is handled by eviction.
 func (p *MovePlan) Overfull(limits []int64) Index {
 	for i := range p.Nodes {
 		before, after := p.Nodes[i].Before.Memory, p.Nodes[i].After.Memory
-		if l := limits[i]; l > 0 && after > before && after-l > l/20 {
+		if l := limits[i]; l > 0 && after > before && float64(after) > overfill*float64(l) {
 			return Index(i)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // memoryBalancer moves and swaps replicas to balance each node's total bytes, with the local search of balance.go. It
-// respects zones, and never undoes the balance of replica counts that replicaPlacer.even has reached.
+// respects failure domains, and never undoes the balance of replica counts that replicaPlacer.even has reached.
 type memoryBalancer struct {
 	*replicaPlacer
 	bytes  []int64               // size of each slot

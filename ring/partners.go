@@ -69,7 +69,7 @@ func (c *partnerChooser) keepCurrent(p Index) {
 	pairs := c.pairsOf(p)
 	nodes := slices.Clone(c.all)
 	slices.SortStableFunc(nodes, func(a, b Index) int { return cmp.Compare(pairs[b], pairs[a]) })
-	var list []Index // includes nodes without replicas, to learn how many partners the zones allow
+	var list []Index // includes nodes without replicas, to learn how many partners the domains allow
 	for _, r := range nodes {
 		if c.admits(p, list, r) {
 			list = append(list, r)
@@ -89,27 +89,32 @@ func (c *partnerChooser) fillVacancies(p Index) {
 	}
 }
 
-// admits reports whether r may join list as a partner of p. Each zone other than p's may supply the partners for one
-// replica. Only replicas that cannot have their own zone get partners beyond that.
+// admits reports whether r may join list as a partner of p.
 func (c *partnerChooser) admits(p Index, list []Index, r Index) bool {
-	width, zone := c.width(p), c.weights.zone
-	if r == p || len(list) >= width*c.replicaCount || slices.Contains(list, r) {
+	if r == p || len(list) >= c.width(p)*c.replicaCount || slices.Contains(list, r) {
 		return false
 	}
+	return c.levelAdmits(&c.domains.zones, p, list, r) && c.levelAdmits(&c.domains.machines, p, list, r)
+}
+
+// levelAdmits is the part of admits for one level of failure domains. Each domain other than p's may supply the
+// partners for one replica. Only replicas that cannot have their own domain get partners beyond that.
+func (c *partnerChooser) levelAdmits(level *partition, p Index, list []Index, r Index) bool {
+	width, domain := c.width(p), level.of
 	crowds := func(i Index, earlier []Index) bool {
 		n := 0
 		for _, e := range earlier {
-			if zone[e] == zone[i] {
+			if domain[e] == domain[i] {
 				n++
 			}
 		}
-		return zone[i] == zone[p] || n >= width
+		return domain[i] == domain[p] || n >= width
 	}
-	otherZones := c.weights.otherZones(int(p))
-	if otherZones == 0 || !crowds(r, list) {
+	otherDomains := level.besides(p)
+	if otherDomains == 0 || !crowds(r, list) {
 		return true
 	}
-	spare := width * (c.replicaCount - otherZones)
+	spare := width * (c.replicaCount - otherDomains)
 	for k := 0; k < len(list) && spare > 0; k++ {
 		if crowds(list[k], list[:k]) {
 			spare--

@@ -146,7 +146,8 @@ func TestPassSkipsSettledRanges(t *testing.T) {
 	for slot := range holders {
 		holders[slot] = []Index{Index(1 + slot*(nodes-1)/Slots)}
 	}
-	rp := newReplicaPlacer(newNodeWeights(nodes, testMembers(1, nodes), func(i int) int { return i }), primary, holders, 1, false)
+	domains := NewDomains(make([]Node, nodes), nil, func(Index) bool { return true })
+	rp := newReplicaPlacer(newNodeWeights(nodes, testMembers(1, nodes), func(i int) int { return i }), domains, primary, holders, 1, false)
 	rp.fixed = func(int) bool { return false }
 	tried := 0
 	rp.pass(func(int, Index, Index) (float64, bool) {

@@ -9,6 +9,7 @@ import (
 // because each new one costs a full sync. A "pair" is a primary and a node that replicates its slots.
 type replicaPlacer struct {
 	weights         *nodeWeights
+	domains         *Domains
 	primary         []Index                // each slot's primary
 	holders         [][]Index              // per slot: its replicas; modified in place
 	replicaCount    int                    // desired replicas per slot
@@ -39,10 +40,10 @@ const (
 
 // newReplicaPlacer computes the fair shares. With byWeight, each node's total is proportional to its weight. Otherwise
 // each primary's replicas are divided by weight. In a large cluster it also chooses the partners.
-func newReplicaPlacer(f *nodeWeights, primary []Index, holders [][]Index, number int, byWeight bool) *replicaPlacer {
+func newReplicaPlacer(f *nodeWeights, d *Domains, primary []Index, holders [][]Index, number int, byWeight bool) *replicaPlacer {
 	n := len(f.replica)
 	c := &replicaPlacer{
-		weights: f, primary: primary, holders: holders, replicaCount: number,
+		weights: f, domains: d, primary: primary, holders: holders, replicaCount: number,
 		pair: make([]int, n*n), total: make([]int, n), want: make([]float64, n*n), wantAll: make([]float64, n),
 		slack: make([]float64, n), slotsOf: make([]int, n), initial: make([]replicaSet, Slots),
 		minPairSlack: Slots / float64(maxRanges(len(f.replica), number)),
@@ -82,20 +83,29 @@ func newReplicaPlacer(f *nodeWeights, primary []Index, holders [][]Index, number
 // computeShares divides each primary's replicas among its partners by weight, and sums them up per node.
 func (rp *replicaPlacer) computeShares(weight []float64) {
 	clear(rp.wantAll)
-	group := nodeWeights{zones: rp.weights.zones} // a primary, and then its partners
+	var group struct { // a primary, and then its partners
+		nodes   []Index
+		weight  []float64
+		domains Domains
+	}
+	levels := []*partition{&group.domains.zones}
+	if rp.domains.machinesDecide() {
+		levels = append(levels, &group.domains.machines)
+	}
 	for p, slots := range rp.slotsOf {
 		if slots == 0 {
 			continue
 		}
-		group.replica, group.zone = append(group.replica[:0], 0), append(group.zone[:0], rp.weights.zone[p])
-		for _, r := range rp.partners[p] {
+		group.nodes, group.weight = append(append(group.nodes[:0], Index(p)), rp.partners[p]...), group.weight[:0]
+		group.domains.selectFrom(rp.domains, group.nodes)
+		for _, r := range group.nodes {
 			w := weight[r]
 			if int(r) == p {
 				w = 0
 			}
-			group.replica, group.zone = append(group.replica, w), append(group.zone, rp.weights.zone[r])
+			group.weight = append(group.weight, w)
 		}
-		for k, share := range group.replicaShares(0, float64(slots), rp.replicaCount)[1:] {
+		for k, share := range replicaShares(group.weight, levels, float64(slots), rp.replicaCount)[1:] {
 			r := int(rp.partners[p][k])
 			rp.want[p*len(rp.total)+r] = share
 			rp.wantAll[r] += share
@@ -104,12 +114,12 @@ func (rp *replicaPlacer) computeShares(weight []float64) {
 }
 
 // fitTotals iteratively adjusts the shares, which were computed from weight, until the nodes' totals are proportional
-// to goal, as far as zones and partners allow.
+// to goal, as far as failure domains and partners allow.
 func (rp *replicaPlacer) fitTotals(weight, goal []float64) {
 	const (
 		rounds    = 24
 		enough    = 0.005 // relative error at which to stop
-		maxFactor = 16.0  // limits the weight adjustment; if more is needed, zones are the obstacle
+		maxFactor = 16.0  // limits the weight adjustment; if more is needed, failure domains are the obstacle
 	)
 	all, goals := 0.0, 0.0
 	for r, want := range rp.wantAll {
@@ -166,7 +176,7 @@ func (rp *replicaPlacer) place() {
 	}
 }
 
-// even balances the replica counts. Weights, zones and pairs can conflict, so passes may cycle forever. It therefore
+// even balances the replica counts. Weights, domains and pairs can conflict, so passes may cycle forever. It therefore
 // keeps the best state seen, and stops when several passes fail to beat it. A rerun from that state changes nothing.
 func (rp *replicaPlacer) even() {
 	const (
@@ -253,14 +263,15 @@ func (rp *replicaPlacer) overPair(slot int, r Index) float64 {
 }
 
 // trim drops surplus replicas, fullest node first. It also drops movable ones that are not on a partner, or that
-// share a zone needlessly.
+// share a failure domain needlessly.
 func (rp *replicaPlacer) trim(slot int) {
 	fixed := rp.fixed(slot)
 	for {
 		list := rp.holders[slot]
 		worst, worstOver := -1, 0.0
 		for k, r := range list {
-			crowded := !rp.zoneDiverse(slot, k)
+			others := rp.others(slot, k)
+			crowded := !rp.domains.farthest(r, others)
 			stray := !fixed && !rp.isPartner(slot, r)
 			if len(list) <= rp.replicaCount && !stray && (fixed || !crowded) {
 				continue
@@ -268,8 +279,9 @@ func (rp *replicaPlacer) trim(slot int) {
 			over := rp.over(r) + rp.overPair(slot, r)
 			if stray {
 				over = math.Inf(1)
-			} else if fixed && !rp.weights.inUnusedZone(int(r), rp.others(slot, k)) {
-				over += 4 * Slots // outweighs any load, because a fixed slot would not regain a lost zone
+			} else if fixed {
+				// This outweighs any load, because a fixed slot would not regain a lost domain.
+				over += 4 * Slots * float64(rp.domains.Overlap(r, others...))
 			} else if crowded {
 				over += Slots // drop this one before a merely surplus one
 			}
@@ -283,12 +295,6 @@ func (rp *replicaPlacer) trim(slot int) {
 		rp.count(slot, list[worst], -1)
 		rp.holders[slot] = slices.Delete(list, worst, worst+1)
 	}
-}
-
-// zoneDiverse reports whether the slot's k-th replica is alone in its zone, or no unused zone is left.
-func (rp *replicaPlacer) zoneDiverse(slot, k int) bool {
-	others := rp.others(slot, k)
-	return rp.weights.inUnusedZone(int(rp.holders[slot][k]), others) || !rp.weights.zoneLeft(others)
 }
 
 // others returns the slot's primary and replicas, except the k-th replica (none if k is -1).
@@ -332,10 +338,9 @@ func (rp *replicaPlacer) addMissing(slot int) {
 	}
 }
 
-// canHold reports whether r may replicate a slot that others hold, given weights and zones.
+// canHold reports whether r may replicate a slot that others hold, given weights and failure domains.
 func (rp *replicaPlacer) canHold(r Index, others []Index) bool {
-	return rp.weights.replica[r] > 0 && !slices.Contains(others, r) &&
-		(rp.weights.inUnusedZone(int(r), others) || !rp.weights.zoneLeft(others))
+	return rp.weights.replica[r] > 0 && !slices.Contains(others, r) && rp.domains.farthest(r, others)
 }
 
 // pass moves each replica that better accepts to its best receiver, and returns the number of moves.

@@ -25,15 +25,17 @@ type Goal struct {
 	Pinned   bool             // only Free slots move; others just gain missing or lose surplus replicas
 	Costs    *[Slots]Cost     // if nil, only slot counts are balanced
 	Limits   []int64          // optional: memory limit per node in bytes, 0 for none; requires Costs
+	Machines []string         // optional: the machine of each node; see NewDomains
 }
 
 // Target returns a balanced version of cur with the fewest moves. Primaries are within one slot of their weighted
 // share. Replicas are within about 2% or one slot, spread over their primary's partners (see partners.go), and in
-// distinct zones where possible. Open handoffs count as done. Target is idempotent, except that slots inherited from
-// excluded nodes are balanced by the next call.
+// distinct zones, and then on distinct machines, where possible. Open handoffs count as done. Target is idempotent,
+// except that slots inherited from excluded nodes are balanced by the next call.
 //
 // With Costs, nodes end up within 5% of their share of slots, primary bytes and total bytes, and within 10% for
-// operations, as far as slot sizes allow. A map within these bounds is left alone.
+// operations, as far as slot sizes allow. A map within these bounds is left alone. Machines are ignored if keeping
+// copies apart would take a node beyond its limit in Limits.
 //
 // Replicas that stay keep their in-sync state, and a primary that becomes a replica is in sync. Target returns ErrPlace
 // if no node may hold slots or the goal is out of range.
@@ -42,7 +44,7 @@ func Target(cur *Map, g Goal) (*Map, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.solve(), nil
+	return t.solveWithinLimits(), nil
 }
 
 // newTarget builds the hash ring, which takes most of Target's time.
@@ -72,7 +74,7 @@ func newTarget(cur *Map, g Goal) (*target, error) {
 		return nil, err
 	}
 	t.weights = newNodeWeights(len(cur.Nodes), members, func(i int) int { return int(t.node[i]) })
-	t.assignExcludedZones()
+	t.setMachines(g.Machines)
 	t.applyMemoryLimits()
 	return t, nil
 }
@@ -188,6 +190,7 @@ type target struct {
 	successor     []Index // per slot: the successor of an excluded primary, or None
 	hasSuccessors bool
 	weights       *nodeWeights
+	domains       *Domains
 	balance       *balancer // nil unless usesCosts
 	primary       []Index   // result: each slot's primary
 	holders       [][]Index // result: each slot's replicas
@@ -214,19 +217,8 @@ func (t *target) chooseMembers() []Member {
 	return members
 }
 
-// assignExcludedZones sets the zones of unusable nodes, because a zone failure still affects the slots they hold.
-func (t *target) assignExcludedZones() {
-	for i, usable := range t.usable {
-		if usable {
-			continue
-		}
-		for k, m := range t.ring.Members {
-			if m.Zone == t.cur.Nodes[i].Zone {
-				t.weights.zone[i] = t.weights.zone[t.node[k]]
-				break
-			}
-		}
-	}
+func (t *target) setMachines(machines []string) {
+	t.domains = NewDomains(t.cur.Nodes, machines, func(i Index) bool { return t.usable[i] })
 }
 
 // chooseSuccessors assigns an excluded node's slots to in-sync replicas, because data cannot be copied from it.
@@ -286,7 +278,9 @@ func (t *target) chooseReplicas() {
 	for slot := range t.holders {
 		t.holders[slot] = t.keep(slot, lists[slot][:0])
 	}
-	c := newReplicaPlacer(t.weights, t.primary, t.holders, copies, weighs)
+	// A node that is alone on its machine is eligible for more replicas than others, but has no more memory for them.
+	byWeight := weighs || t.domains.machinesDecide()
+	c := newReplicaPlacer(t.weights, t.domains, t.primary, t.holders, copies, byWeight)
 	c.fixed = func(slot int) bool { return t.goal.Pinned && !t.goal.Free.Has(uint16(slot)) }
 	if weighs {
 		c.newByteBalancer = func() *memoryBalancer {

@@ -2,25 +2,21 @@ package ring
 
 import (
 	"cmp"
-	"math"
 	"slices"
 )
 
-// nodeWeights holds each node's effective weights and zone.
+// nodeWeights holds each node's effective weights.
 type nodeWeights struct {
 	primary []int     // 0 means no primary slots
 	replica []float64 // 0 means no replicas
-	zone    []int     // zone number; >= zones if no node in that zone may hold slots
-	zones   int       // number of zones with a node that may hold slots
 }
 
-// newNodeWeights builds the weights of n nodes; node maps a member to its node index. Non-members get no weight and no
-// zone.
+// newNodeWeights builds the weights of n nodes; node maps a member to its node index. Non-members get no weight.
 //
 // A standby (weight 0) gets no primaries unless all members are standbys. For replicas it counts as the smallest
 // member, because its size is unknown and it may have to serve what it holds.
 func newNodeWeights(n int, members []Member, node func(int) int) *nodeWeights {
-	f := &nodeWeights{primary: make([]int, n), replica: make([]float64, n), zone: make([]int, n)}
+	f := &nodeWeights{primary: make([]int, n), replica: make([]float64, n)}
 	smallest := 0
 	for _, m := range members {
 		if m.Weight > 0 && (smallest == 0 || m.Weight < smallest) {
@@ -29,10 +25,6 @@ func newNodeWeights(n int, members []Member, node func(int) int) *nodeWeights {
 	}
 	standbys := smallest > 0
 	smallest = max(smallest, 1)
-	number := make(map[string]int)
-	for i := range f.zone {
-		f.zone[i] = math.MaxInt
-	}
 	for i, m := range members {
 		at := node(i)
 		f.primary[at] = m.Weight
@@ -40,23 +32,8 @@ func newNodeWeights(n int, members []Member, node func(int) int) *nodeWeights {
 			f.primary[at] = 1
 		}
 		f.replica[at] = float64(max(m.Weight, smallest))
-		z, known := number[m.Zone]
-		if !known {
-			z = len(number)
-			number[m.Zone] = z
-		}
-		f.zone[at] = z
 	}
-	f.zones = len(number)
 	return f
-}
-
-// otherZones returns the number of usable zones other than node p's.
-func (nw *nodeWeights) otherZones(p int) int {
-	if nw.zone[p] < nw.zones {
-		return nw.zones - 1
-	}
-	return nw.zones
 }
 
 // quotas apportions the slots by weight. Rounding favours nodes that already hold the extra slot, to avoid moves. If
@@ -121,37 +98,42 @@ func divide(quota []int, slots int, weight, held []int) {
 	}
 }
 
-// replicaShares returns each node's fair number of replicas of primary p's slots, given their number and the replicas
-// per slot. Shares follow the weights, with each replica in its own zone where possible.
-func (nw *nodeWeights) replicaShares(p int, slots float64, copies int) []float64 {
-	n := len(nw.replica)
-	share, limit := make([]float64, n), make([]float64, n)
-	outside := min(copies, nw.otherZones(p)) // replicas that can have their own zone
-	if outside > 0 {
-		weight, zoneLimit := make([]float64, nw.zones), make([]float64, nw.zones)
-		for i, w := range nw.replica {
-			if z := nw.zone[i]; w > 0 && z != nw.zone[p] {
-				weight[z] += w
-				zoneLimit[z] = slots
-			}
-		}
-		ofZone := make([]float64, nw.zones)
-		fill(ofZone, slots*float64(outside), weight, zoneLimit)
-		for i, w := range nw.replica {
-			if z := nw.zone[i]; w > 0 && z != nw.zone[p] {
-				share[i] = ofZone[z] * w / weight[z] // at most slots, like the zone's share
-			}
+// replicaShares returns each node's fair number of replicas of node 0's slots, given their number and the replicas per
+// slot. Shares follow the weights, with each replica in its own domain of the widest level that has one left.
+func replicaShares(weight []float64, levels []*partition, slots float64, copies int) []float64 {
+	share, placed := make([]float64, len(weight)), 0
+	for _, level := range levels {
+		if apart := min(copies, level.besides(0)); apart > placed {
+			fillDomains(share, slots*float64(apart-placed), weight, level, slots)
+			placed = apart
 		}
 	}
-	if copies > outside {
-		for i, w := range nw.replica {
-			if w > 0 && i != p {
+	if copies > placed {
+		limit := make([]float64, len(weight))
+		for i, w := range weight {
+			if w > 0 {
 				limit[i] = slots
 			}
 		}
-		fill(share, slots*float64(copies-outside), nw.replica, limit)
+		fill(share, slots*float64(copies-placed), weight, limit)
 	}
 	return share
+}
+
+// fillDomains is like fill, but limits the sum of each domain to most, and gives nothing to the domain of node 0.
+func fillDomains(share []float64, amount float64, weight []float64, level *partition, most float64) {
+	sum, domainWeight, limit := make([]float64, level.usable), make([]float64, level.usable), make([]float64, level.usable)
+	for i, w := range weight {
+		if d := level.of[i]; w > 0 && d != level.of[0] {
+			sum[d], domainWeight[d], limit[d] = sum[d]+share[i], domainWeight[d]+w, most
+		}
+	}
+	fill(sum, amount, domainWeight, limit)
+	for i, w := range weight {
+		if d := level.of[i]; w > 0 && d != level.of[0] {
+			share[i] = sum[d] * w / domainWeight[d]
+		}
+	}
 }
 
 // fill adds amount to share by weighted water-filling: what exceeds one cell's limit goes to the other cells, and what
@@ -181,24 +163,4 @@ func fill(share []float64, amount float64, weight, limit []float64) {
 		}
 		amount -= poured
 	}
-}
-
-func (nw *nodeWeights) inUnusedZone(i int, holders []Index) bool {
-	for _, h := range holders {
-		if nw.zone[h] == nw.zone[i] {
-			return false
-		}
-	}
-	return true
-}
-
-// zoneLeft reports whether there is a zone that none of the holders is in.
-func (nw *nodeWeights) zoneLeft(holders []Index) bool {
-	n := 0
-	for k, h := range holders {
-		if nw.zone[h] < nw.zones && nw.inUnusedZone(int(h), holders[:k]) {
-			n++
-		}
-	}
-	return n < nw.zones
 }

@@ -127,6 +127,8 @@ type NodeStatus struct {
 	Underloaded  bool   `json:"underloaded,omitempty"` // it has far fewer slots than its share; a rebalance fixes that
 	ReplacedBy   string `json:"replaced_by,omitempty"` // ID of the node that has taken the place of this dead one
 
+	Machine string `json:"machine,omitempty"` // last known; the failure domain below the zone
+
 	Degraded bool `json:"degraded,omitempty"`       // the cluster drains it because of bad links
 	Level    int  `json:"protocol_level,omitempty"` // last known; the cluster uses the lowest of all members
 

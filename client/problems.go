@@ -20,6 +20,8 @@ const (
 	ProblemImportMode       = "import-mode"       // the setting import-mode suspends expiry and eviction
 	ProblemClockSkew        = "clock-skew"        // the clocks of two nodes differ by a second or more
 	ProblemPasswordMismatch = "password-mismatch" // live nodes have different values of requirepass
+	ProblemSharedMachine    = "shared-machine"    // copies of a slot are on one machine, although they could be apart
+	ProblemMachineQuorum    = "machine-quorum"    // the failure of one of several machines would cost the quorum
 )
 
 // Problem is a condition that needs attention even if all nodes are up. A cluster that has one is not HealthHealthy.

@@ -12,7 +12,7 @@ type doctorCmd struct{ watchFlags }
 
 func (*doctorCmd) Help() string {
 	return `Checks every node's open file limit, vm.overcommit_memory, clock, version, memory, disk, journal and password, the links between
-nodes, and that replicas and voters are spread over zones. A "problem" needs action and makes the exit code 1.
+nodes, and that replicas and voters are spread over zones and machines. A "problem" needs action and makes the exit code 1.
 A "note" is informational.
 
     cachectl doctor -o json | jq '.findings[] | select(.result != "ok")'`

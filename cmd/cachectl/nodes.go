@@ -11,7 +11,8 @@ type nodesCmd struct{ watchFlags }
 
 func (*nodesCmd) Help() string {
 	return `Other commands accept the ID or the address shown here. VOTER says whether a node counts toward the quorum; the leader is one
-of the voters. DOWN-SINCE appears while a node is down. A narrow terminal omits some columns; -o json has all fields and the full IDs.
+of the voters. DOWN-SINCE appears while a node is down, and MACHINE if there are several.
+A narrow terminal omits some columns; -o json has all fields and the full IDs.
 
     cachectl nodes -o json | jq -r '.[] | select(.state == "down") | .addr'`
 }
@@ -32,6 +33,10 @@ func (*nodesCmd) Run(e *env) error {
 	if slices.ContainsFunc(s.Nodes, func(n client.NodeStatus) bool { return n.DownSince != 0 }) {
 		head = append(head, "down-since")
 	}
+	severalMachines := slices.ContainsFunc(s.Nodes, func(n client.NodeStatus) bool { return n.Machine != s.Nodes[0].Machine })
+	if severalMachines {
+		head = append(head, "machine")
+	}
 	votersKnown := slices.ContainsFunc(s.Nodes, func(n client.NodeStatus) bool { return n.Voter })
 	rows := make([][]any, len(s.Nodes))
 	for i, n := range s.Nodes {
@@ -51,7 +56,10 @@ func (*nodesCmd) Run(e *env) error {
 			voter = "no"
 		}
 		rows[i] = []any{shortID(n.ID), n.Addr, stateOf(n), pid, n.Weight, n.Zone, n.Version, uptime, voter, timeText(n.DownSince)}
+		if severalMachines {
+			rows[i] = append(rows[i][:len(head)-1], n.Machine)
+		}
 	}
-	e.table(head, rows, "pid", "weight", "zone", "version")
+	e.table(head, rows, "pid", "weight", "zone", "version", "machine")
 	return nil
 }

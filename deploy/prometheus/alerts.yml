@@ -122,6 +122,24 @@ groups:
           summary: "The failure of one zone would stop {{ $labels.job }}."
           description: Spread the nodes evenly over at least three zones.
 
+      - alert: RingcacheCopiesShareMachine
+        expr: max by (job) (ringcache_cluster_problems{kind="shared-machine"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Slots of {{ $labels.job }} have copies on one machine that could be apart."
+          description: Run cachectl rebalance. If that does not help, add memory or nodes on the other machines.
+
+      - alert: RingcacheMachineHoldsQuorum
+        expr: max by (job) (ringcache_cluster_problems{kind="machine-quorum"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The failure of one machine would stop {{ $labels.job }}."
+          description: Run nodes on at least three machines.
+
       - alert: RingcacheZoneMissing
         expr: max by (job) (ringcache_cluster_problems{kind="zone-missing"}) == 1
         for: 15m

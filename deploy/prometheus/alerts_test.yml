@@ -613,6 +613,36 @@ tests:
               summary: "The failure of one zone would stop ringcache."
               description: Spread the nodes evenly over at least three zones.
 
+  - name: "CopiesShareMachine: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="shared-machine"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="shared-machine"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheCopiesShareMachine, eval_time: 15m, exp_alerts: []}
+      - alertname: RingcacheCopiesShareMachine
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Slots of ringcache have copies on one machine that could be apart."
+              description: Run cachectl rebalance. If that does not help, add memory or nodes on the other machines.
+
+  - name: "MachineHoldsQuorum: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="machine-quorum"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="machine-quorum"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheMachineHoldsQuorum, eval_time: 15m, exp_alerts: []}
+      - alertname: RingcacheMachineHoldsQuorum
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "The failure of one machine would stop ringcache."
+              description: Run nodes on at least three machines.
+
   - name: "ZoneMissing: one alert for the cluster"
     interval: 1m
     input_series:

@@ -336,6 +336,7 @@ type Status struct {
 // NodeStatus is one node of a Status.
 type NodeStatus struct {
 	ID, Addr, State string
+	Machine         string
 	PID             int
 	Leader          bool
 	Voter           bool

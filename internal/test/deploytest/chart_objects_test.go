@@ -38,6 +38,7 @@ func TestChartValues(t *testing.T) {
 
 		`zoneSource="pod"`:  "metadata.labels['topology.kubernetes.io/zone']",
 		`zoneSource="node"`: "kind: ClusterRoleBinding",
+		`zoneSource="none"`: "name: RINGCACHE_MACHINE",
 
 		`extraEnv=[{"name":"RINGCACHE_ZONE"}]`: "zone-source: values",
 

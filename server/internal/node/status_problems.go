@@ -17,10 +17,12 @@ func (c *clusterState) problems(st *client.Status) []client.Problem {
 	if st.UnknownSince != 0 {
 		return nil // the view is stale
 	}
+	domains := c.domains()
 	return slices.DeleteFunc([]client.Problem{
 		c.cutLinks(st), c.slowLinks(st), degradedNodes(st), c.stalledReplicas(st), c.shortOfMemory(st),
 		pendingPersistence(st), importModeOn(st), c.unevenSlots(st), zoneProblem(st),
 		clockSkew(st), c.passwordMismatch(st),
+		c.sharedMachines(st, domains), c.machineQuorum(st, domains),
 	}, func(p client.Problem) bool { return p.Kind == "" })
 }
 

@@ -94,6 +94,13 @@ spec:
             - name: POD_IP
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}
+            {{- $ownMachine := false }}
+            {{- range .Values.extraEnv }}{{ $ownMachine = or $ownMachine (eq .name "RINGCACHE_MACHINE") }}{{ end }}
+            {{- if not $ownMachine }}
+            - name: RINGCACHE_MACHINE  # not a flag, which an older image would reject
+              valueFrom:
+                fieldRef: {fieldPath: spec.nodeName}
+            {{- end }}
             {{- if eq $zoneSource "pod" }}
             - name: RINGCACHE_ZONE
               valueFrom:

@@ -1,10 +1,6 @@
 package controller
 
-import (
-	"slices"
-
-	"github.com/ringcache/ringcache/ring"
-)
+import "github.com/ringcache/ringcache/ring"
 
 // Every client reads the slot map, and a fragmented map is long. Choosing the least loaded node for each slot would
 // alternate between nodes, so the choice is made per block of adjacent slots. A pass visits slots in ascending order.
@@ -53,26 +49,6 @@ func (p *pass) lightest(i int, may func(ring.Index) bool) ring.Index {
 		}
 	}
 	return t.node
-}
-
-// lightestAcrossZones is like lightest, but prefers a zone in which the slot has no copy that stays.
-func (p *pass) lightestAcrossZones(i int, slot *ring.Slot, step *slotStep, may func(ring.Index) bool) ring.Index {
-	elsewhere := func(r ring.Index) bool { return may(r) && !p.sharesZone(slot, step, r) }
-	switch {
-	case p.anyNode(elsewhere):
-		return p.lightest(i, elsewhere)
-	case p.anyNode(may):
-		return p.lightest(i, may)
-	}
-	return ring.None
-}
-
-// sharesZone reports whether the slot has a copy that stays in the zone of node r, or gets one in step.
-func (p *pass) sharesZone(slot *ring.Slot, step *slotStep, r ring.Index) bool {
-	shares := func(holder ring.Index) bool {
-		return holder != ring.None && p.keepsReplicas(holder) && p.Map.Nodes[holder].Zone == p.Map.Nodes[r].Zone
-	}
-	return shares(slot.Primary) || slices.ContainsFunc(slot.Copies(), shares) || slices.ContainsFunc(step.add[:], shares)
 }
 
 func (p *pass) nearlyAsLight(a, lightest ring.Index) bool {

@@ -58,7 +58,7 @@ func PlanColocation(s *State, costs *[ring.Slots]ring.Cost, known bool) (*ring.M
 // colocationInput returns the input for ring.Gather. Slots larger than maxBytes are not copied.
 func (p *pass) colocationInput(s *State, costs *[ring.Slots]ring.Cost, maxBytes int64) ring.Gathering {
 	return ring.Gathering{
-		Groups: ring.Groups(s.slotPairs()), Most: maxBytes,
+		Groups: ring.Groups(s.slotPairs()), Most: maxBytes, Domains: p.domains(),
 		May:   func(i ring.Index) bool { return p.placeable(i) && p.Map.Nodes[i].Weight > 0 && !p.nodes[i].demoted },
 		Bytes: func(slot uint16) int64 { return costs[slot].Bytes },
 	}

@@ -43,6 +43,7 @@ func DescribeNodes(s *State, before map[ring.NodeID]NodeView, sameTerm, missedLo
 			untracked := was.State == StateDown && was.Outage.Since == 0 // by a leader before version 0.3.0
 			nv.Outage.Incomplete = nv.Outage.Incomplete || untracked || missedLoss
 		}
+		nv.Machine = s.machine(n.ID)
 		nv.Voter, nv.Underloaded = s.Voters[n.ID], underloaded[i]
 		nv.Failures, nv.Probation = s.Nodes[n.ID].Failures, s.Nodes[n.ID].Probation
 		nv.Degraded, nv.Degradations = s.Nodes[n.ID].Degraded, s.Nodes[n.ID].Degradations

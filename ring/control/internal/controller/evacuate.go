@@ -22,9 +22,9 @@ func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
 		}
 	}
 	fits := func(r ring.Index) bool { return stays(r) && p.hasCapacity(i, r) }
-	to := p.lightestAcrossZones(i, slot, step, fits)
+	to := p.lightestApart(i, slot, step, fits)
 	if to == ring.None && (p.mustMove(slot.Primary) || p.budget().mayEvict) {
-		to = p.lightestAcrossZones(i, slot, step, stays)
+		to = p.lightestApart(i, slot, step, stays)
 	}
 	if to == ring.None {
 		if p.Replicas == 0 && p.anyNode(stays) {

@@ -110,20 +110,21 @@ func (p *pass) addTargetAsReplica(i int, slot *ring.Slot, step *slotStep) bool {
 		step.dropReplica(least)
 	}
 	step.add.add(to)
-	p.addCrossZoneReplicas(i, slot, step)
+	p.addFartherReplicas(i, slot, step)
 	return true
 }
 
-// addCrossZoneReplicas also adds the target replicas in other zones if the target primary is in the current primary's
-// zone. The slot may receive keys and stay, and the same-zone replica would then satisfy the replica count.
-func (p *pass) addCrossZoneReplicas(i int, slot *ring.Slot, step *slotStep) {
-	zone := p.Map.Nodes[slot.Primary].Zone
-	if p.TargetReplicas == nil || p.Map.Nodes[p.TargetPrimary[i]].Zone != zone {
+// addFartherReplicas also adds the target replicas that overlap less with the current primary than the target primary
+// does. The slot may receive keys and stay, and the nearby replica would then satisfy the replica count.
+func (p *pass) addFartherReplicas(i int, slot *ring.Slot, step *slotStep) {
+	if p.TargetReplicas == nil {
 		return
 	}
+	near := p.domains().Overlap(p.TargetPrimary[i], slot.Primary)
+	farther := func(r ring.Index) bool { return r != ring.None && p.domains().Overlap(r, slot.Primary) < near }
 	for _, r := range p.TargetReplicas[i][:min(p.Replicas, ring.MaxReplicas)] {
 		fits := int(slot.ReplicaCount)-step.drop.len()+step.add.len() < ring.MaxReplicas
-		if fits && r != ring.None && p.Map.Nodes[r].Zone != zone && slot.ReplicaAt(r) < 0 && p.placeable(r) {
+		if fits && farther(r) && slot.ReplicaAt(r) < 0 && p.placeable(r) {
 			step.add.add(r)
 		}
 	}

@@ -38,6 +38,7 @@ type Placement struct {
 
 type placementNode struct {
 	member      ring.Member
+	machine     string
 	drains      bool
 	present     bool // alive, reporting, neither leaving nor degraded, and without a failed journal
 	onProbation bool
@@ -104,7 +105,7 @@ func (pl *Placement) NextQuery(s *State, d *Decision) (placementQuery, bool) {
 			pl.nextMovable = ring.Movable(s.Map, pl.nextMovable, max(1, places), s.Replicas)
 		}
 	}
-	goal := ring.Goal{Free: pl.nextMovable, Pinned: true, Replicas: s.Replicas}
+	goal := ring.Goal{Free: pl.nextMovable, Pinned: true, Replicas: s.Replicas, Machines: s.machines()}
 	if slices.ContainsFunc(now, func(n placementNode) bool { return !n.present }) {
 		goal.Exclude = func(i ring.Index) bool { return !now[i].present }
 	}
@@ -116,7 +117,7 @@ func (p *pass) placementNodes() []placementNode {
 	for i := range nodes {
 		n, f := &p.Map.Nodes[i], &p.nodes[i]
 		present := f.present && !f.leaving && !f.journalFailed && !f.degraded
-		nodes[i] = placementNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, n.Draining, present, f.probation}
+		nodes[i] = placementNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, p.machine(n.ID), n.Draining, present, f.probation}
 	}
 	return nodes
 }

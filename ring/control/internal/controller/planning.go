@@ -48,7 +48,7 @@ func PlanRebalance(s *State, costs *[ring.Slots]ring.Cost, all bool) (*ring.Map,
 func (p *pass) balancedMap(costs *[ring.Slots]ring.Cost, all bool, omit func(ring.Index) bool) (*ring.Map, error) {
 	unfit := func(f *nodeFacts) bool { return !f.present || f.leaving || f.degraded }
 	goal := ring.Goal{
-		Replicas: p.Replicas, Free: p.empty(),
+		Replicas: p.Replicas, Free: p.empty(), Machines: p.machines(),
 		Exclude: func(i ring.Index) bool { return unfit(&p.nodes[i]) || omit(i) },
 	}
 	limits, limited := p.limits()

@@ -69,7 +69,7 @@ func (p *pass) wants(i int, r ring.Index) bool {
 }
 
 // replicaTargets returns the nodes that should hold a slot's replicas. They were chosen for the target primary, so if
-// the slot does not move, one of them may share a zone with the actual primary. The target primary replaces that one.
+// the slot does not move, one of them may overlap with the actual primary. The target primary replaces that one.
 func (p *pass) replicaTargets(i int, slot *ring.Slot) replicaSet {
 	if p.TargetReplicas == nil {
 		return noReplicas
@@ -78,12 +78,18 @@ func (p *pass) replicaTargets(i int, slot *ring.Slot) replicaSet {
 	if p.TargetPrimary == nil || p.TargetPrimary[i] == ring.None || places.has(slot.Primary) {
 		return places
 	}
-	to, zone := p.TargetPrimary[i], p.Map.Nodes[slot.Primary].Zone
-	if p.Map.Nodes[to].Zone == zone || !p.nodes[to].demoted && p.movable(i, p.nodes[slot.Primary].report) {
+	to := p.TargetPrimary[i]
+	if !p.nodes[to].demoted && p.movable(i, p.nodes[slot.Primary].report) {
 		return places
 	}
-	if k := slices.IndexFunc(places[:], func(r ring.Index) bool { return r != ring.None && p.Map.Nodes[r].Zone == zone }); k >= 0 {
-		places[k] = to
+	nearest, worst := -1, p.domains().Overlap(to, slot.Primary)
+	for k, r := range places[:places.len()] {
+		if overlap := p.domains().Overlap(r, slot.Primary); overlap > worst {
+			nearest, worst = k, overlap
+		}
+	}
+	if nearest >= 0 {
+		places[nearest] = to
 	}
 	return places
 }
@@ -141,23 +147,23 @@ func (p *pass) addReplicas(i int, slot *ring.Slot, step *slotStep, have int, pla
 
 // replicaNode returns the node for a missing replica of slot i, or ring.None. That is target, unless it is full or cut
 // off from the primary. have counts the slot's usable replicas: without any, one in its own zone is better than none.
+// So is any replica on a shared machine, unless it could have had a zone of its own.
 func (p *pass) replicaNode(i int, slot *ring.Slot, step *slotStep, target ring.Index, have int) ring.Index {
 	free := func(r ring.Index) bool { return p.placeable(r) && !step.holds(slot, r) && !p.cut(slot.Primary, r) }
 	fits := func(r ring.Index) bool { return free(r) && p.hasCapacity(i, r) }
 	if fits(target) {
 		return target
 	}
-	asSafe := func(r ring.Index) bool {
-		return fits(r) && (!p.sharesZone(slot, step, r) || p.sharesZone(slot, step, target))
-	}
+	planned := p.overlap(slot, step, target)
+	asSafe := func(r ring.Index) bool { return fits(r) && p.overlap(slot, step, r) <= planned }
 	mayFit := p.mayFitAnywhere(i) // spares a full cluster a scan of all nodes for each slot
 	switch {
 	case mayFit && p.anyNode(asSafe):
 		return p.lightest(i, asSafe)
 	case p.budget().mayEvict && free(target):
 		return target
-	case mayFit && have == 0 && p.anyNode(fits):
-		return p.lightest(i, fits)
+	case mayFit && (have == 0 || planned != ring.Apart):
+		return p.lightestApart(i, slot, step, fits)
 	}
 	return ring.None
 }

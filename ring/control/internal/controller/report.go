@@ -83,6 +83,7 @@ type Report struct {
 	Version string `json:"version,omitempty"` // of the program; empty from versions before 0.3.0
 
 	Hostname string `json:"hostname,omitempty"` // announced to clients; nodes never dial it
+	Machine  string `json:"machine,omitempty"`  // the failure domain below the zone; empty from versions before 0.5.0
 
 	HasJoin bool `json:"has_join,omitempty"` // the node was started with --join; see invite.go
 
@@ -159,7 +160,7 @@ func ValidateReport(r *Report) error {
 	if r.Replicas != nil && (*r.Replicas < 0 || *r.Replicas > ring.MaxReplicas) {
 		return fmt.Errorf("%w: %d replicas", errReport, *r.Replicas)
 	}
-	if err := errors.Join(validateFlags(r.Settings), validateFlags(r.NodeFlags), hostname.Check(r.Hostname)); err != nil {
+	if err := errors.Join(validateFlags(r.Settings), validateFlags(r.NodeFlags), hostname.Check(r.Hostname), checkMachine(r.Machine)); err != nil {
 		return fmt.Errorf("%w: %w", errReport, err)
 	}
 	if len(r.Disk) > MaxDiskText {
@@ -289,6 +290,8 @@ type NodeView struct {
 	Sentinel Sentinel `json:"sentinel,omitzero"`  // see sentinel.go
 
 	HasJoin bool `json:"has_join,omitempty"` // last known Report.HasJoin
+
+	Machine string `json:"machine,omitempty"` // last known Report.Machine
 
 	// ReplacedBy is the node that has taken the place of this dead one; see replacement.go.
 	ReplacedBy ring.NodeID `json:"replaced_by,omitempty"`

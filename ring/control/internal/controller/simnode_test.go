@@ -25,6 +25,7 @@ type simNode struct {
 	crashed      time.Duration
 	every        time.Duration // steps between lease requests
 	addr         string        // new address, or "" for the one in the map
+	machine      string        // the --machine flag
 	replicas     *int          // the --replicas flag; nil if not reported
 	seen         time.Duration // when gossip last reached the node
 	renewed      time.Duration // when a leader last received a lease request
@@ -171,7 +172,7 @@ func (s *sim) reportOf(n *simNode) *Report {
 	r := &Report{
 		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Demoted: n.demoted, Warming: n.warming, MayExit: n.exitAt > 0,
 		Synced: map[ring.NodeID]SlotSet{}, Behind: map[ring.NodeID]SlotSet{}, Incarnations: maps.Clone(n.links), Replicas: n.replicas,
-		Journal: s.journalOf(n), OpsPerSec: s.opsPerSec, NonEmpty: slices.Clone(n.keyed), Settings: s.Flags,
+		Journal: s.journalOf(n), OpsPerSec: s.opsPerSec, NonEmpty: slices.Clone(n.keyed), Settings: s.Flags, Machine: n.machine,
 		MemoryBytes: int64(n.keyed.Len()) * simSlotBytes, MemoryLimit: s.memoryLimit, EvictsAnyKey: &evicts, Links: s.linksOf(n),
 	}
 	// There is no replication until the map has this incarnation, or it would wipe good replicas.

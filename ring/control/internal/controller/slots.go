@@ -151,7 +151,8 @@ type pass struct {
 	underReplicated  bool
 	memory           memoryBudget
 	noCapacity       int
-	links            linkSet // nil until cut needs it
+	links            linkSet       // nil until cut needs it
+	failureDomains   *ring.Domains // nil until domains needs it
 }
 
 func (s *State) newPass() *pass {

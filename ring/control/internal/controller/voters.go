@@ -193,19 +193,21 @@ func (s *State) wantedVoterChange() *VoterChange {
 	// Long-silent non-voters do not count, or replaced nodes that were never removed would inflate the quorum. A node
 	// that has not reported yet prevents demotions, but causes no promotions. While an exit is blocked on a vote, only
 	// live nodes count, because the leaving node cannot wait for others to return.
-	stay, heard, waits := 0, 0, s.exitBlockedByVote()
+	var staying []*ring.Node
+	heard, waits := 0, s.exitBlockedByVote()
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
 		if s.shouldYieldVote(n) || waits && s.mayBeGone(n) || !s.Voters[n.ID] && s.longSilent(n.ID) {
 			continue
 		}
-		stay++
+		staying = append(staying, n)
 		if s.Voters[n.ID] || s.Nodes[n.ID].Report != nil {
 			heard++
 		}
 	}
-	fewest := s.fewestVoters()
-	want, keep := max(voterCount(heard), fewest), max(voterCount(stay), fewest)
+	spread := voterSpread{s.Map, s.newDomains()}
+	stay, fewest, most := len(staying), s.fewestVoters(), spread.limit(staying)
+	want, keep := max(voterCount(min(heard, most)), fewest), max(voterCount(min(stay, most)), fewest)
 	stays, helps := 0, false // voters that keep their vote; whether a draining voter is still useful
 	var voters, lost, spare []*ring.Node
 	for i := range s.Map.Nodes {
@@ -229,7 +231,7 @@ func (s *State) wantedVoterChange() *VoterChange {
 	if helps && stays == stay && stay%2 == 0 && len(voters) == stay+1 {
 		keep = len(voters)
 	}
-	next := bestSpare(spare, voters)
+	next := spread.bestSpare(spare, voters)
 	lacks := len(voters)+len(lost) < want || len(voters) < want && len(lost) > 0 || stays < want && stays < len(voters)
 	switch {
 	// The lost voters cannot be replaced. Three voters tolerate a failure, but not with two dead voters added.
@@ -240,41 +242,29 @@ func (s *State) wantedVoterChange() *VoterChange {
 	case len(voters) >= keep && len(lost) > 0:
 		return &VoterChange{DemoteVoter, lost[0].ID}
 	case len(voters) > keep && !s.stepsDown():
-		if n := s.voterToDemote(voters); n != nil {
+		if n := s.voterToDemote(spread, voters); n != nil {
 			return &VoterChange{DemoteVoter, n.ID}
 		}
 	case len(voters) == keep:
-		return s.spreadVoters(voters, spare)
+		return s.spreadVoters(spread, voters, spare)
 	}
 	return nil
 }
 
-// spreadVoters promotes a spare whose zone has at least two voters fewer than another. That leaves one voter too many,
-// which voterToDemote takes from the fullest zone.
-func (s *State) spreadVoters(voters, spare []*ring.Node) *VoterChange {
+// spreadVoters promotes a spare whose zone or machine has at least two voters fewer than another. That leaves one voter
+// too many, which voterToDemote takes from the fullest.
+func (s *State) spreadVoters(spread voterSpread, voters, spare []*ring.Node) *VoterChange {
 	unsteady := func(n *ring.Node) bool {
 		l := s.Nodes[n.ID]
 		fresh := l.Report != nil && s.heardRecently(&l)
 		troubled := l.Degraded || l.Probation || Restarted(s, n)
 		return !fresh || troubled || s.isLeaving(n)
 	}
-	next := bestSpare(slices.DeleteFunc(spare, unsteady), voters)
+	next := spread.bestSpare(spread.improving(slices.DeleteFunc(spare, unsteady), voters), voters)
 	if next == nil || slices.ContainsFunc(voters, unsteady) {
 		return nil
 	}
-	inZone := countByZone(voters)
-	if slices.ContainsFunc(voters, func(v *ring.Node) bool { return inZone[v.Zone] >= inZone[next.Zone]+2 }) {
-		return &VoterChange{AddVoter, next.ID}
-	}
-	return nil
-}
-
-func countByZone(nodes []*ring.Node) map[string]int {
-	inZone := map[string]int{}
-	for _, n := range nodes {
-		inZone[n.Zone]++
-	}
-	return inZone
+	return &VoterChange{AddVoter, next.ID}
 }
 
 // drainingVoteUseful reports whether n is draining, but neither down nor leaving.
@@ -341,21 +331,9 @@ func (s *State) longSilent(id ring.NodeID) bool {
 	return id != s.Self && s.Now-max(s.Nodes[id].LastRequest, s.LeaderSince) > grace
 }
 
-// bestSpare returns the node to promote to voter: the lowest ID in the zone with the fewest voters.
-func bestSpare(spare, voters []*ring.Node) *ring.Node {
-	inZone := countByZone(voters)
-	if len(spare) == 0 {
-		return nil
-	}
-	return slices.MinFunc(spare, func(a, b *ring.Node) int {
-		return cmp.Or(cmp.Compare(inZone[a.Zone], inZone[b.Zone]), cmp.Compare(a.ID, b.ID))
-	})
-}
-
 // voterToDemote picks a surplus voter other than the leader. It prefers one that is unhealthy, then one that may exit,
-// then one that should yield its vote, then one in the zone with the most voters.
-func (s *State) voterToDemote(voters []*ring.Node) *ring.Node {
-	inZone := countByZone(voters)
+// then one that should yield its vote, then one in the zone and on the machine with the most voters.
+func (s *State) voterToDemote(spread voterSpread, voters []*ring.Node) *ring.Node {
 	rank := func(n *ring.Node) int {
 		switch {
 		case n.ID == s.Self:
@@ -370,7 +348,7 @@ func (s *State) voterToDemote(voters []*ring.Node) *ring.Node {
 		return 3
 	}
 	least := slices.MinFunc(voters, func(a, b *ring.Node) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(inZone[b.Zone], inZone[a.Zone]), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), spread.neighbours(b, voters).compare(spread.neighbours(a, voters)), cmp.Compare(a.ID, b.ID))
 	})
 	if least.ID == s.Self {
 		return nil

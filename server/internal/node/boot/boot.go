@@ -6,6 +6,7 @@
 package boot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,6 +57,7 @@ type Options struct {
 
 	hasJoin   bool   // the user has set Config.Join, which an automatic rejoin also does
 	password  string // Config.RequirePass before any CONFIG SET
+	machine   string // Config.Machine, or its default
 	restarted bool   // the node has restarted itself, without reading Config again
 }
 
@@ -67,6 +69,7 @@ func Run(ctx, aborted context.Context, o Options) (err error) {
 	log := slog.New(handler)
 	o.Config.Log(log)
 	resolveZone(ctx, log, &o.Config)
+	o.machine = cmp.Or(o.Config.Machine, defaultMachine(os.DirFS("/")))
 	o.hasJoin, o.password = len(o.Config.Join) > 0, o.Config.RequirePass
 	for starts := 0; starts < maxStarts; starts++ {
 		if err = runNode(ctx, aborted, &o, handler); errors.Is(err, errAutoRemoved) {
@@ -235,7 +238,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname
 			r.Bus, r.Journal = *security.state.Load(), disk.Report()
 			r.OpenBus, r.NoAppendOnly = openBus(&identity), cfg.NoAppendOnly
-			r.HasJoin, r.UserEditsPending = o.hasJoin, access.EditsPending()
+			r.Machine, r.HasJoin, r.UserEditsPending = o.machine, o.hasJoin, access.EditsPending()
 			r.PasswordTag = passwordTag(access, identity.Keys, security.labelKey.Load())
 			clients.report(&r, settings.Load())
 			r.Sentinel = sentinels.member.Report()

@@ -78,6 +78,7 @@ func Examine(f *Facts) (all []Finding) {
 		{"links", func(*Facts) []Finding { return nil }, "No node reports a cut or slow link."},
 		{"slots", slots, "All slots are served and fully replicated."},
 		{"zones", zones, "Each slot's primary and replicas are spread across zones."},
+		{"machines", machines, "Replicas and voters are spread across machines."},
 		{"versions", versions, "All responding nodes run the same version."},
 		{"clocks", clocks, "No clock skew detected above " + humanize.Micros(float64(noticedSkew.Microseconds())) + "."},
 		{"open-files", openFiles, "The open file limit is high enough for maxclients."},
@@ -195,6 +196,21 @@ func zones(f *Facts) []Finding {
 		return []Finding{{Result: Problem, Text: fmt.Sprintf("%d slots have no replica outside their primary's zone.", alone), Action: action}}
 	case crowded > 0:
 		return []Finding{{Result: Note, Text: fmt.Sprintf("%d slots are in fewer zones than they could be.", crowded), Action: action}}
+	}
+	return nil
+}
+
+// machines says why there is nothing to check. The status reports the problems.
+func machines(f *Facts) []Finding {
+	names := map[string]bool{}
+	for _, n := range f.members() {
+		names[n.machine] = true
+	}
+	switch {
+	case names[""]:
+		return []Finding{{Result: OK, Text: "Some nodes name no machine, so replicas can be on any machine."}}
+	case len(names) == 1:
+		return []Finding{{Result: OK, Text: "All nodes are on one machine, so they fail together."}}
 	}
 	return nil
 }

@@ -95,6 +95,22 @@ func TestExamine(t *testing.T) {
 				f.Nodes[3].Addr, f.Nodes[3].MemoryLimit = "d", 620<<20
 			}, []string{"problem memory [d] If another zone fails, this node needs 600MB"},
 		},
+		"no capacity for a machine's loss": {
+			func(f *Facts) {
+				inZone("")(f)
+				f.Status.Nodes = append(f.Status.Nodes, client.NodeStatus{Addr: "d", State: client.StateUp})
+				for i, machine := range []string{"A", "A", "B", "C"} {
+					f.Status.Nodes[i].Machine = machine
+				}
+				f.Nodes = append(f.Nodes, f.Nodes[2])
+				f.Nodes[3].Addr, f.Nodes[3].MemoryLimit = "d", 620<<20
+			}, []string{"problem memory [d] If another machine fails, this node needs 600MB"},
+		},
+		"machines": {
+			func(f *Facts) {
+				f.Status.Problems = []client.Problem{{Kind: client.ProblemSharedMachine, Text: "slots", Action: "Act."}, {Kind: client.ProblemMachineQuorum, Text: "votes"}}
+			}, []string{"problem machines [] Slots.", "note machines [] Votes."},
+		},
 		"a dead node of an old version": {
 			func(f *Facts) {
 				n := f.Status.Nodes

@@ -14,23 +14,31 @@ const repairPercent = 90
 
 // member is a node that is not being drained.
 type member struct {
-	addr, zone   string
-	weight, used int64
+	addr, machine string
+	zone          string // or the machine, in a cluster with one zone
+	weight, used  int64
 }
 
-// headroom checks that the survivors of a node or zone failure have the memory to rebuild all replicas. With an allkeys
-// policy they eventually evict for that.
+// headroom checks that the survivors of a node, machine or zone failure have the memory to rebuild all replicas. With
+// an allkeys policy they eventually evict for that.
 func headroom(f *Facts) (list []Finding) {
 	if len(f.Nodes) != len(f.Status.Nodes) || f.Status.Replicas == 0 {
 		return nil
 	}
 	members, copies := f.members(), f.Status.Replicas+1
+	domain := "another zone"
+	if len(usedByZone(members)) == 1 && !slices.ContainsFunc(members, func(n member) bool { return n.machine == "" }) {
+		domain = "another machine"
+		for i := range members {
+			members[i].zone = members[i].machine
+		}
+	}
 	byNode, byZone := growthAfterNodeLoss(members, copies), growthAfterZoneLoss(members, copies)
 	for i := range f.Nodes {
 		n := &f.Nodes[i]
 		failure, gain := "another node", byNode[n.Addr]
 		if byZone[n.Addr] > gain {
-			failure, gain = "another zone", byZone[n.Addr]
+			failure, gain = domain, byZone[n.Addr]
 		}
 		after := n.MemoryUsed + gain
 		needed := after * 100 / repairPercent
@@ -55,7 +63,7 @@ func (f *Facts) members() (list []member) {
 	}
 	for i := range f.Status.Nodes {
 		if n := &f.Status.Nodes[i]; n.State != client.StateDraining {
-			list = append(list, member{n.Addr, n.Zone, int64(max(1, n.Weight)), used[n.Addr]})
+			list = append(list, member{n.Addr, n.Machine, n.Zone, int64(max(1, n.Weight)), used[n.Addr]})
 		}
 	}
 	return list

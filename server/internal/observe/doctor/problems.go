@@ -25,6 +25,10 @@ func classify(kind string) (check, result string) {
 		return "slots", Note
 	case client.ProblemZoneQuorum, client.ProblemZoneMissing:
 		return "zones", Note
+	case client.ProblemSharedMachine:
+		return "machines", Problem
+	case client.ProblemMachineQuorum:
+		return "machines", Note
 	}
 	return "nodes", Problem
 }

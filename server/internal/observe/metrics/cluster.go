@@ -36,6 +36,7 @@ var problemKinds = []string{
 	client.ProblemLinkCut, client.ProblemLinkSlow, client.ProblemNodeDegraded, client.ProblemReplicaStalled, client.ProblemReplicaMemory,
 	client.ProblemUnevenSlots, client.ProblemZoneQuorum, client.ProblemZoneMissing, client.ProblemPersistence, client.ProblemImportMode,
 	client.ProblemClockSkew, client.ProblemPasswordMismatch,
+	client.ProblemSharedMachine, client.ProblemMachineQuorum,
 }
 
 // clusterFamilies returns cluster-wide metrics. Every node exports them, so they must not be summed over nodes.

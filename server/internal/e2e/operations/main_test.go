@@ -1,5 +1,6 @@
-// Package operations tests what clients and operators see of persistence and health: commands, status, readiness and metrics. The
-// tests boot whole nodes in this process, on disks that they can stall and break. The package must contain only tests.
+// Package operations tests what clients and operators see of persistence and health: commands, status, readiness and
+// metrics. The tests boot whole nodes in this process, on disks that they can stall and break. The package must contain
+// only tests.
 package operations
 
 import (

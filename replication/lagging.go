@@ -11,7 +11,8 @@ import (
 // unverified slot, and both make the Sender report the replica. So no reply waits without end.
 //
 // One missed write counts for all slots of the stream. Otherwise the first write to each slot would stall all
-// barriers of this replica for a map change.
+// barriers of this replica for a map change. And a reply about many slots waits for all of Written, so it would wait
+// without end while the replica stays in sync in any of them.
 
 // keepBacklog is for how many node timeouts a stream buffers writes for a lagging replica that no reply waits for.
 const keepBacklog = 5

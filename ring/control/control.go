@@ -31,6 +31,7 @@
 //	discovery.run        retries until the node is in a cluster
 //	invitations.run      invites new nodes at the addresses of missing members
 //	observe              notices leader changes
+//	autoRecoverQuorum    looks for replaced members while there is no quorum
 //	recoveryManager.run  moves the node to a successor cluster, restarting all others but the two that deliver
 //
 // Lock order: Catalog.updating, leadership.proposing, then leadership.mu or Plane.pub; Catalog.delivering before
@@ -112,6 +113,10 @@ type Config struct {
 	AutoRemoveAfter time.Duration
 	// AutoColocate moves slots that often share transactions to one primary. The leader's value applies.
 	AutoColocate bool
+
+	// AutoRecover does what Recover would, without an operator. A lost quorum needs it on all nodes; see
+	// autorecover.go. For waiting slots, the leader's value applies.
+	AutoRecover bool
 
 	// LostSlotsAfter is how long slots wait for the last node that may have their data before they restart empty. 0
 	// means DefaultLostSlotsAfter if the nodes may evict any key (Report.EvictsAnyKey), and otherwise until that node

@@ -36,6 +36,7 @@ const (
 type discovery struct {
 	plane *Plane
 	found atomic.Pointer[[]ring.NodeID] // formation.found, for handleDiscover
+	seeks atomic.Pointer[newcomer]      // this node after its last round, if it has Config.AutoRecover
 	forms atomic.Bool                   // this node has seen enough candidates for a new cluster
 
 	// Only run uses these.
@@ -80,6 +81,13 @@ func (d *discovery) round(ctx context.Context) (done bool, err error) {
 	seeds, failures := resolveSeeds(ctx, pl.cfg.Join)
 	addrs := d.formation.addrs(seeds, Mono())
 	replies, members := d.probe(ctx, addrs, failures)
+	if pl.cfg.AutoRecover {
+		self := &newcomer{Hostname: pl.cfg.Report().Hostname}
+		for _, r := range replies {
+			self.Sees = append(self.Sees, r.ID)
+		}
+		d.seeks.Store(self)
+	}
 	for _, addr := range members {
 		if failures[addr] = pl.joinVia(ctx, addr); failures[addr] == nil {
 			return true, pl.enterCluster()
@@ -186,11 +194,19 @@ func (d *discovery) warn(ctx context.Context, failures map[string]error, waiting
 }
 
 func (d *discovery) handleDiscover(context.Context, bus.Peer, struct{}) (discoverReply, error) {
-	r := discoverReply{ID: d.plane.Self(), Member: d.plane.dir.ClusterID() != ""}
-	if found := d.found.Load(); found != nil && !r.Member {
+	return d.describe(), nil
+}
+
+func (d *discovery) describe() discoverReply {
+	r := discoverReply{ID: d.plane.Self(), Member: d.plane.dir.ClusterID() != "", AutoRecover: d.plane.cfg.AutoRecover}
+	if r.Member {
+		return r
+	}
+	if found := d.found.Load(); found != nil {
 		r.Found = *found
 	}
-	return r, nil
+	r.Newcomer = d.seeks.Load()
+	return r
 }
 
 // abandonStalledJoin makes the node start over under a new ID if it was admitted, but receives no map. Its cluster may

@@ -35,6 +35,10 @@ type discoverReply struct {
 	Member bool        `json:"member,omitempty"`
 	// Found lists the candidates of the node's last round in ascending order, if that round was complete.
 	Found []ring.NodeID `json:"found,omitempty"`
+
+	// For an automatic recovery; see autorecover_evidence.go.
+	AutoRecover bool      `json:"auto_recover,omitempty"`
+	Newcomer    *newcomer `json:"newcomer,omitempty"`
 }
 
 // seed is an entry of --join with its current client addresses. A name that does not resolve has none.

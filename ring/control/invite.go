@@ -179,6 +179,9 @@ func (in *invitations) run(ctx context.Context) {
 func (in *invitations) missing() (members []*ring.Node, often bool) {
 	pl := in.plane
 	m, view := pl.Map(), pl.View()
+	if m.Epoch == 0 && view.NoQuorumSince != 0 && pl.cfg.AutoRecover {
+		return pl.peers.saved(maxProbedPeers), true // a restarted survivor gets no map until it has recovered
+	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	maps.DeleteFunc(in.dialFailed, func(_ ring.NodeID, at time.Duration) bool { return Mono()-at > inviteFor*pl.cfg.NodeTimeout })

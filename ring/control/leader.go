@@ -83,6 +83,7 @@ type leadership struct {
 	returns       shareReturns
 	auto          controller.AutoRebalancer
 	autoBusy      atomic.Bool // an automatic rebalance is being started
+	recovering    atomic.Bool // an automatic recovery of slots is running
 	colocator     colocator
 	stalls        controller.StallTracker // control loop only
 	plans         planner
@@ -191,6 +192,7 @@ func (l *leadership) controlLoop() {
 		l.probe(&s, background.Go)
 		l.refreshSizes(&s, &d, background.Go)
 		l.expireImportLeases()
+		l.autoRecoverSlots(&s, background.Go)
 		l.autoRemove(&s)
 		l.autoRebalance(&s, background.Go)
 		l.autoColocate(&s, background.Go)
@@ -331,7 +333,7 @@ func (l *leadership) currentState() State {
 		Level: l.plane.levels.lowest(l.plane.Map()), MinSpreadSlots: controller.MinSpreadSlots, Costs: l.sizes.costs.Load(),
 		LostSlotsAfter: cmp.Or(l.plane.cfg.LostSlotsAfter, DefaultLostSlotsAfter), LostSlotsAuto: l.plane.cfg.LostSlotsAfter == 0,
 		Map: l.plane.Map(), Voters: l.servers(),
-		AutoRemoveAfter: l.plane.cfg.AutoRemoveAfter, LastView: cmp.Or(l.view.Load(), l.plane.View()).Nodes,
+		AutoRemoveAfter: l.plane.cfg.AutoRemoveAfter, AutoRecover: l.plane.cfg.AutoRecover, LastView: cmp.Or(l.view.Load(), l.plane.View()).Nodes,
 		HandoffSince:  func(slot int) uint64 { return l.mu.since[slot] },
 		ReplicasSince: func(slot int) uint64 { return l.mu.replicasSince[slot] },
 	}

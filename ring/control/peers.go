@@ -83,6 +83,16 @@ func (b *addressBook) peerAddrs() []string {
 	return out
 }
 
+// saved returns the IDs and bus addresses of up to limit arbitrary peers from the peers file.
+func (b *addressBook) saved(limit int) (peers []*ring.Node) {
+	b.Lock()
+	defer b.Unlock()
+	for id, addr := range b.bus {
+		peers = append(peers, &ring.Node{ID: id, Bus: addr})
+	}
+	return peers[:min(len(peers), limit)]
+}
+
 // OtherMembers returns the client addresses of the other members. A restarted node may have no current map until there
 // is a quorum, so without a lease the result includes the peers file, with short IDs in place of addresses.
 func (pl *Plane) OtherMembers() map[ring.NodeID]string {

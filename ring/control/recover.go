@@ -89,11 +89,12 @@ func (rm *recoveryManager) handleStatus(_ context.Context, _ bus.Peer, q statusQ
 	}, err
 }
 
-// mapForRecovery returns the newest map that this node knows. After a power cut without a quorum, Raft applies only its
-// snapshot, whose in-sync sets may not match the journals. So a restoring node also applies the rest of its log.
+// mapForRecovery returns the newest map that this node knows. After a restart without a quorum, Raft applies only its
+// snapshot, if it has one, whose members and in-sync sets may be outdated. So such a node applies the rest of its log.
 func (pl *Plane) mapForRecovery() *ring.Map {
 	m, c := pl.Map(), pl.cons.Load()
-	if c == nil || !pl.restoring() {
+	restarted := pl.restoring() || !pl.admittedIn(m) && pl.View().NoQuorumSince != 0
+	if c == nil || !restarted {
 		return m
 	}
 	logged := *c.loggedMap()
@@ -136,6 +137,8 @@ func (pl *Plane) voters() (ids []ring.NodeID) {
 type recoveryPlan struct {
 	Recovery
 	oldCluster string
+	oldMap     *ring.Map              // the newest map of the survivors; not set in withStale
+	oldVoters  []ring.NodeID          // the voters of oldMap
 	survivors  map[ring.NodeID]uint64 // incarnation of each node that replied
 	abandoned  []string               // bus addresses of the other nodes
 	next       *ring.Map              // the new map, still without a cluster ID
@@ -214,7 +217,7 @@ func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.oldCluster = was
+	p.oldCluster, p.oldMap, p.oldVoters = was, m, voters
 	for i := range p.Nodes {
 		if node := &p.Nodes[i]; !node.Empty && !node.Restoring {
 			node.Since = since[node.ID]
@@ -329,6 +332,7 @@ type bootstrapRequest struct {
 	oldCluster string
 	cluster    string
 	first      *ring.Map
+	lost       int           // number of slots that restart empty
 	abandoned  []string      // bus addresses of the nodes left out of the new cluster
 	deadline   time.Duration // Mono time by which the bootstrap must begin
 	done       chan error    // receives the result; capacity 1
@@ -350,7 +354,15 @@ func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	if p.Plan != plan {
 		return Recovery{}, errPlanChanged
 	}
-	r := &bootstrapRequest{oldCluster: p.oldCluster, cluster: newClusterID(), abandoned: p.abandoned, deadline: Mono() + promiseFor/2, done: make(chan error, 1)}
+	return pl.recovery.execute(ctx, p, func() error { return nil })
+}
+
+// execute founds the cluster that p plans. confirm runs once all survivors have promised, and can still prevent that.
+func (rm *recoveryManager) execute(ctx context.Context, p *recoveryPlan, confirm func() error) (_ Recovery, err error) {
+	pl := rm.plane
+	r := &bootstrapRequest{
+		oldCluster: p.oldCluster, cluster: newClusterID(), lost: p.Lost, abandoned: p.abandoned, deadline: Mono() + promiseFor/2, done: make(chan error, 1),
+	}
 	// After a crash, this node's last confirmed updates may be only in its log.
 	p.next = p.next.ReplayCatalog(pl.cons.Load().loggedChanges)
 	if r.first, err = p.next.Apply(ring.Form{ClusterID: r.cluster, HashKey: p.next.HashKey}); err != nil {
@@ -363,8 +375,11 @@ func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 			return Recovery{}, err
 		}
 	}
+	if err := confirm(); err != nil {
+		return Recovery{}, err
+	}
 	select {
-	case pl.recovery.begin <- r:
+	case rm.begin <- r:
 	case <-ctx.Done():
 		return Recovery{}, ctx.Err()
 	case <-pl.ctx.Done():
@@ -424,9 +439,13 @@ func (rm *recoveryManager) bootstrapSuccessor(ctx context.Context, r *bootstrapR
 	if err := rm.plane.dir.enter(r.cluster, phaseBootstrapping); err != nil {
 		return err
 	}
-	rm.plane.log.Warn("recovering from permanent quorum loss: the survivors form a new cluster", "was", r.oldCluster, "is", r.cluster, "nodes", len(r.first.Nodes))
+	rm.plane.log.Warn("recovering from permanent quorum loss: the survivors form a new cluster", "was", r.oldCluster, "is", r.cluster, "nodes", len(r.first.Nodes), "lost", r.lost)
 	rm.plane.hint.Store(&rpc.LeaderHint{})
-	rm.plane.restartSession(ctx)
+	var loss Loss
+	if r.lost > 0 {
+		loss = Loss{At: now, Slots: r.lost}
+	}
+	rm.plane.restartSession(ctx, loss)
 	return nil
 }
 

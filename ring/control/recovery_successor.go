@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -107,18 +108,20 @@ type successorReply struct {
 
 	Served []period `json:"served,omitempty"` // serving history, if both nodes are in the same cluster
 	Rival  string   `json:"rival,omitempty"`  // the responder's cluster, in a split brain; see isRival
+
+	Pending bool `json:"pending,omitempty"` // the responder has promised to join a successor that may be starting
 }
 
 // handleSuccessor accepts requests from nodes of any cluster.
 func (rm *recoveryManager) handleSuccessor(_ context.Context, from bus.Peer, req successorRequest) (successorReply, error) {
 	m, own, former := rm.plane.Map(), rm.plane.dir.ClusterID(), *rm.plane.dir.predecessors.Load()
 	if req.Cluster == own {
-		return successorReply{Served: rm.served.ago(Mono())}, nil
+		return successorReply{Served: rm.served.ago(Mono()), Pending: rm.isPending(own)}, nil
 	}
 	at := slices.IndexFunc(former, func(f predecessor) bool { return f.ID == req.Cluster })
 	switch {
 	case m.ClusterID != own:
-		return successorReply{}, nil
+		return successorReply{Pending: at >= 0}, nil
 	case at < 0 && rm.isRival(req.Former):
 		return successorReply{Rival: own}, nil
 	case at < 0:
@@ -126,11 +129,18 @@ func (rm *recoveryManager) handleSuccessor(_ context.Context, from bus.Peer, req
 	}
 	leader, stays := rm.plane.leader(), m.IndexOf(ring.NodeID(from.NodeID)) != ring.None
 	if stays && leader.ID == "" {
-		return successorReply{}, nil // the requester retries, and then learns the leader too
+		return successorReply{Pending: true}, nil // the requester retries, and then learns the leader too
 	}
 	return successorReply{
 		Cluster: own, Stays: stays, Ago: max(0, time.Since(time.UnixMilli(former[at].At))), Former: flipPredecessorTimes(former), Leader: leader,
 	}, nil
+}
+
+// isPending reports whether this node has an unexpired promise to leave the given cluster.
+func (rm *recoveryManager) isPending(cluster string) bool {
+	rm.Lock()
+	defer rm.Unlock()
+	return rm.promise.until > Mono() && rm.promise.Cluster != cluster
 }
 
 // isRival reports a split brain: this node's cluster is serving, although it is one of the requester's predecessors,
@@ -243,6 +253,7 @@ func (rm *recoveryManager) seek(ctx context.Context, addrs []string) (found succ
 		if r.Rival != "" {
 			rival = r.Rival
 		}
+		found.Pending = found.Pending || r.Pending
 		if r.Cluster != "" && !found.Stays { // prefer a reply that counts this node as a member
 			found, began = r, now-r.Ago
 		}
@@ -264,10 +275,18 @@ func (r *successorReply) valid() bool {
 }
 
 // followAtStart looks for a successor before Raft starts, so that old nodes that restart at once do not elect a leader
-// first. It ignores unreachable peers, and reports whether the node has changed cluster.
+// first. It waits for a recovery that is under way, ignores unreachable peers, and reports whether the node has changed
+// cluster.
 func (rm *recoveryManager) followAtStart() (moved bool) {
 	addrs := rm.plane.peers.peerAddrs()
-	r := rm.seek(rm.plane.ctx, addrs[:min(len(addrs), seekPeersAtStart)])
+	addrs = addrs[:min(len(addrs), seekPeersAtStart)]
+	r := rm.seek(rm.plane.ctx, addrs)
+	for until := Mono() + promiseFor; r.Cluster == "" && r.Pending && Mono() < until; r = rm.seek(rm.plane.ctx, addrs) {
+		select {
+		case <-rm.plane.ctx.Done():
+		case <-time.After(followEvery):
+		}
+	}
 	switch {
 	case r.Cluster == "":
 	case !r.Stays:
@@ -296,7 +315,7 @@ func (rm *recoveryManager) follow(ctx context.Context, r successorReply) {
 	rm.Lock()
 	rm.promise, rm.earlier = promise{}, nil
 	rm.Unlock()
-	rm.plane.restartSession(ctx)
+	rm.plane.restartSession(ctx, Loss{})
 }
 
 // markAbandoned marks this node as removed, because the successor cluster does not include it.
@@ -354,13 +373,14 @@ func (rm *recoveryManager) otherPromised(than string, at int64) (former []predec
 }
 
 // restartSession restarts Raft and gossip in the data directory's new cluster. It retries until it succeeds, because
-// this node may have the last of the data.
-func (pl *Plane) restartSession(ctx context.Context) {
+// this node may have the last of the data. If this node founds that cluster, its views report loss.
+func (pl *Plane) restartSession(ctx context.Context, loss Loss) {
 	pl.stopSession()
 	pl.fromRaft.Store(false)
 	pl.lease.reset()
 	v := *pl.View()
 	v.Term = 0 // terms from the old cluster are meaningless
+	v.Loss = cmp.Or(loss, v.Loss)
 	pl.view.Store(&v)
 	pl.calls.CloseConns()
 	for {

@@ -37,6 +37,9 @@ func (pl *Plane) enterCluster() error {
 		return err
 	}
 	pl.spawn(pl.recovery.run)
+	if pl.cfg.AutoRecover {
+		pl.spawn(pl.autoRecoverQuorum)
+	}
 	return nil
 }
 

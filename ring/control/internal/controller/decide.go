@@ -85,6 +85,8 @@ type State struct {
 	RebalanceReturned bool
 	// OwedSettled means that the returned nodes get no more: their rebalance is done, canceled, or would move nothing.
 	OwedSettled bool
+	// AutoRecover is Config.AutoRecover; see AutoRecoveryDue.
+	AutoRecover bool
 	// AcceptLoss means that an operator has told the waiting slots to go on with what there is; see
 	// restart.go.
 	AcceptLoss bool

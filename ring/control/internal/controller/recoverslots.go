@@ -67,3 +67,32 @@ func (s State) recoverSlotsFrom(stale staleCopies) (r Recovery, changes []ring.C
 	r.Plan = hex.EncodeToString(h.Sum(nil)[:8])
 	return r, changes, resets, nil
 }
+
+// AutoRecoveryDue reports whether the leader should recover without an operator: slots have no good copy, and each node
+// that slots wait for has been silent for LostSlotsAfter. A recovery gives up on all of those nodes at once.
+func AutoRecoveryDue(s *State) bool {
+	if !s.AutoRecover {
+		return false
+	}
+	p := s.newFacts()
+	p.planRestore()
+	if w := p.waiting(); w.Stranded+w.Damaged == 0 {
+		return false
+	}
+	return !p.anyNode(func(i ring.Index) bool {
+		unheard := p.nodes[i].report == noReport && p.nodes[i].state != StateDown // it may have stale copies
+		return unheard || p.restore.silent[i] && !p.givenUp(i)
+	})
+}
+
+// PlanAutoRecovery returns the recovery that loses the least. It uses stale copies unless positions is nil.
+func PlanAutoRecovery(s State, positions map[ring.NodeID]SlotPositions) (r Recovery, changes []ring.Change, resets int, err error) {
+	s.AcceptLoss = false
+	switch {
+	case !AutoRecoveryDue(&s):
+		return r, nil, 0, errStillLoading
+	case positions == nil:
+		return s.recoverSlots()
+	}
+	return s.recoverSlotsWithStale(positions)
+}

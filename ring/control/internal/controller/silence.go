@@ -29,7 +29,7 @@ func (p *pass) disposable(m ring.Index) bool {
 
 func (p *pass) silentTooLong(n *ring.Node, silent time.Duration) bool {
 	switch {
-	case p.appendOnly():
+	case p.appendOnly(), p.AutoRecover: // a recovery comes no later, and looks for stale copies first
 		return false
 	case !p.LostSlotsAuto:
 		return p.LostSlotsAfter >= 0 && silent > p.LostSlotsAfter

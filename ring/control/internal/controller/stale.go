@@ -86,7 +86,7 @@ func (p *pass) holdForStaleCopies() {
 // counts as a damaged one. Nodes that do not run set their journals aside; see withEmptiedRecorded.
 func (p *pass) endangerStaleCopies() []bool {
 	primaries := make([]bool, len(p.nodes))
-	if !p.appendOnly() {
+	if !p.appendOnly() && !p.AutoRecover {
 		return primaries
 	}
 	var buf [ring.MaxReplicas + 1]ring.Index

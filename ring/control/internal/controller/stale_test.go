@@ -2,6 +2,7 @@ package controller
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -103,4 +104,47 @@ func FuzzStalePositions(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestAutoRecoveryWaitsAndThenUsesStaleCopies(t *testing.T) {
+	s := strandedState(t)
+	positions := map[ring.NodeID]SlotPositions{id("c"): positionsOf(SlotOffer{Whole: true, Term: 1, Seq: 5}), id("d"): positionsOf()}
+	s.AutoRecover = true
+	for _, s.LostSlotsAfter = range []time.Duration{-1, s.Now} {
+		if _, _, _, err := PlanAutoRecovery(s, positions); err == nil {
+			t.Errorf("a recovery after %v of silence, with a wait of %v", s.Now, s.LostSlotsAfter)
+		}
+	}
+	s.LostSlotsAfter = DefaultLostSlotsAfter
+	if changes := Decide(s).Changes; slices.ContainsFunc(changes, Discards) {
+		t.Errorf("the stale copies are erased: %v", changes)
+	}
+	if r, _, _, err := PlanAutoRecovery(s, positions); err != nil || r.Stale != 1 || r.Lost != 3 {
+		t.Errorf("%v: %+v", err, r)
+	}
+	if r, _, _, err := PlanAutoRecovery(s, nil); err != nil || r.Lost != 4 {
+		t.Errorf("with an older node, %v: %+v", err, r)
+	}
+	if s.AutoRecover = false; AutoRecoveryDue(&s) {
+		t.Error("a recovery is due without the setting")
+	}
+}
+
+// The members return empty before the wait has ended, and nothing is on disk.
+func TestAutoRecoveryAfterTheMembersHaveRestarted(t *testing.T) {
+	s := strandedState(t)
+	s.AutoRecover = true
+	for _, name := range []string{"a", "b"} {
+		n := *s.Map.Node(s.Map.IndexOf(id(name)))
+		n.Incarnation++
+		s.Nodes[n.ID] = Liveness{LastRequest: s.Now, Advertised: &n, Report: &Report{}}
+	}
+	s.Nodes[id("c")].Report.NonEmpty.Add(0)
+	if changes := Decide(s).Changes; slices.ContainsFunc(changes, Discards) {
+		t.Errorf("the stale copy is erased: %v", changes)
+	}
+	positions := map[ring.NodeID]SlotPositions{id("c"): positionsOf(SlotOffer{Whole: true, Term: 1, Seq: 5}), id("d"): positionsOf()}
+	if r, _, _, err := PlanAutoRecovery(s, positions); err != nil || r.SalvagedWhere != "0" {
+		t.Errorf("%v: %+v", err, r)
+	}
 }

@@ -1,7 +1,9 @@
 package persistence
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/client"
 )
@@ -64,4 +66,30 @@ func TestVirtualStaleCopyWithoutQuorum(t *testing.T) {
 			return got == bulk("old") || got == bulk("new-value")
 		})
 	})
+}
+
+// A host loses the link to its replica, takes one write, and fails. Nothing is on disk, and any key may be evicted.
+func TestVirtualAutoRecoveryOfSlots(t *testing.T) {
+	checkOnly(t)
+	for name, restarts := range map[string]bool{"stays down": false, "restarts empty": true} {
+		t.Run(name, func(t *testing.T) {
+			set := settings{"appendonly": "no", "auto-recover": "yes", "maxmemory-policy": "allkeys-lru", "lost-slots-after": "10s"}
+			run(t, 3, set, func(c *cluster) {
+				other, failing, replica := c.nodes[0], c.nodes[1], c.nodes[2]
+				key := c.keyOn("key", failing, replica)
+				failing.want("+OK|", "SET "+key+" old")
+				c.links.cut(failing, replica, 5*time.Second)
+				failing.want("+OK|", "SET "+key+" new")
+				cutPower(failing)
+				c.await("the slot to wait", func() bool { return other.status().Waiting.Slots > 0 })
+				if restarts {
+					failing.start()
+				}
+				other.awaitReply(bulk("old"), "GET "+key)
+				if reason := other.status().Health.Reason; !strings.Contains(reason, "writes may be lost") {
+					c.t.Errorf("the status says: %s", reason)
+				}
+			})
+		})
+	}
 }

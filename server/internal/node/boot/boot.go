@@ -233,6 +233,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		LostSlotsAfter: cfg.LostAfter.Std(), AutoRebalance: cfg.AutoRebalance == config.RebalanceAlways,
 		AutoColocate: cfg.AutoColocate == config.Yes, BootstrapExpect: cfg.BootstrapExpect, NewClusterDensity: cfg.WantsDensity(),
 		AutoRemoveAfter: cfg.AutoRemoveAfter.Std(), RebalanceReturned: cfg.AutoRebalance == config.RebalanceReturned,
+		AutoRecover: cfg.AutoRecover == config.Yes,
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
 			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname

@@ -3,6 +3,7 @@ package clustertest
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -36,4 +37,36 @@ func TestMachineFailure(t *testing.T) {
 	if n, err := survivor.Exists(t.Context(), names...).Result(); n != keys || err != nil {
 		t.Errorf("%d of %d keys are left: %v", n, keys, err)
 	}
+}
+
+// TestSmallMachineIsNotOverfilled writes to a primary whose replica is alone on its machine, and has less memory.
+func TestSmallMachineIsNotOverfilled(t *testing.T) {
+	parallel(t)
+	c := &Cluster{t: t}
+	c.Add("--machine", "large")
+	c.Add("--machine", "large")
+	small := c.Add("--machine", "small", "--maxmemory", "1mb", "--maxmemory-policy", "noeviction")
+	c.waitFormed()
+	c.WaitBalanced()
+	ctx, cl := t.Context(), c.Nodes[0].Client()
+	key := ""
+	for _, r := range cl.ClusterSlots(ctx).Val() {
+		for i := 0; key == "" && !small.IsAt(r.Nodes[0].Addr) && i < 100; i++ {
+			if slot := int(cl.ClusterKeySlot(ctx, strconv.Itoa(i)).Val()); r.Start <= slot && slot <= r.End {
+				key = strconv.Itoa(i)
+			}
+		}
+	}
+	if err := cl.Set(ctx, key, strings.Repeat("x", 2<<20), 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+	write := func() error { return cl.Set(ctx, "{"+key+"}2", 1, 0).Err() }
+	Eventually(t, readyTimeout, "an OOM error", func() bool {
+		err := write()
+		return err != nil && strings.HasPrefix(err.Error(), "OOM")
+	})
+	if err := cl.Del(ctx, key).Err(); err != nil {
+		t.Fatal(err)
+	}
+	Eventually(t, readyTimeout, "writes to succeed again", func() bool { return write() == nil })
 }

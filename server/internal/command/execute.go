@@ -251,13 +251,17 @@ const EvictBudget = 500 * time.Microsecond
 // OutOfMemory evicts keys if needed, and reports whether a DenyOOM command would still be refused.
 func (c *Ctx) OutOfMemory() bool { return !c.evictIfNeeded() }
 
-// evictIfNeeded evicts keys before a write if maxmemory is exceeded. It returns false if nothing can be evicted.
-// Running out of EvictBudget counts as success, because later writes continue the eviction.
+// evictIfNeeded evicts keys before a write if maxmemory is exceeded. It returns false if nothing can be evicted,
+// here or for a full replica. Running out of EvictBudget counts as success, because later writes continue the
+// eviction.
 //
 // Unlike in Redis, reads do not evict. Background eviction removes the excess that the last write left.
 func (c *Ctx) evictIfNeeded() bool {
 	if c.Node == nil {
 		return true
+	}
+	if c.ReplicaFull != nil && c.ReplicaFull.Load() {
+		return false
 	}
 	limit := c.Node.MaxMemory()
 	if limit <= 0 || !c.KS.OverMemory(limit) {

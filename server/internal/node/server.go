@@ -225,6 +225,7 @@ func New(opt Options) (*Server, error) {
 	}
 	s.memory = maxmemory.New(maxmemory.Options{
 		Keyspace: opt.Keyspace, Limit: s.keyLimit, Leased: s.leased, Map: s.replicator.Map, PrimarySlots: s.replicator.Primary, Retry: s.ownership.WakeAll, RequestEviction: opt.RemoteEvict,
+		HoldsExtraCopies: s.holdsExtraCopies,
 	})
 	s.settings.Store(&opt.Settings)
 	s.limitOverhead()
@@ -259,6 +260,7 @@ func New(opt Options) (*Server, error) {
 	s.executor = executor.Shared{
 		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Ownership: &s.ownership, Map: opt.Cluster.Map, Level: s.level, JournalOK: s.journalOK, Keyspace: opt.Keyspace, Table: opt.Table,
 		Ledger: s.ledger, SlowLog: s.slow, Commands: (*node)(s), RemoteEviction: s.memory.RemoteMayFree, Panicked: func(c *command.Ctx, by request.ID) { s.reportPanic(nil, c, by) },
+		ReplicaFull: s.memory.ReplicaFull(),
 	}
 	s.executor.Scripts = s.newScriptRegistry()
 	s.executor.Init()

@@ -21,6 +21,27 @@ func (c *clusterState) domains() *ring.Domains {
 	})
 }
 
+// holdsExtraCopies reports whether this node holds clearly more than its share of all copies, in a cluster in which
+// nodes share machines.
+func (s *Server) holdsExtraCopies() bool {
+	const tolerance = 1.1
+	c := clusterState{m: s.opt.Cluster.Map(), view: s.opt.Cluster.View()}
+	self := c.m.IndexOf(s.opt.Self.ID)
+	if self == ring.None {
+		return false
+	}
+	var holders []ring.Index
+	d, counts, copies, weights, shared := c.domains(), c.m.Counts(), 0, 0, false
+	for i, n := range counts {
+		if n != (ring.Count{}) {
+			shared = shared || d.Overlap(ring.Index(i), holders...) == ring.SameMachine
+			holders, copies, weights = append(holders, ring.Index(i)), copies+n.Primaries+n.Replicas, weights+c.m.Nodes[i].Weight
+		}
+	}
+	own := counts[self].Primaries + counts[self].Replicas
+	return shared && float64(own*weights) > tolerance*float64(copies*c.m.Nodes[self].Weight)
+}
+
 // sharedMachines looks for slots that are on fewer machines than they could be.
 func (c *clusterState) sharedMachines(st *client.Status, d *ring.Domains) client.Problem {
 	if st.Placing {

@@ -32,6 +32,7 @@ func (s *Server) newTransactionDriver() *driver.Driver {
 		BusyAfter: func() int64 { return s.settings.Load().BusyAfter },
 		Waiters:   func() *command.Waiters { return s.executor.Waiters },
 		Scripts:   func() *registry.Registry { return s.executor.Scripts }, RemoteEviction: s.memory.RemoteMayFree, CatchUp: s.catchUp,
+		ReplicaFull:       s.memory.ReplicaFull(),
 		MemoryLags:        s.ledger.Lags,
 		MustAwaitEviction: func(bytes int) bool { return s.memory.MustWait(int64(bytes)) },
 		Unreachable: func(id ring.NodeID, addr string, err error) {

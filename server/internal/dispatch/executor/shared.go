@@ -19,6 +19,7 @@ package executor
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
@@ -48,6 +49,7 @@ type Shared struct {
 	Keyspace       *store.Keyspace
 	Table          *command.Table
 	Commands       command.Node                        // node services that command handlers use
+	ReplicaFull    *atomic.Bool                        // passed on to command.Env
 	RemoteEviction func() bool                         // passed on to command.Env
 	Panicked       func(c *command.Ctx, by request.ID) // replies to a request whose worker panicked
 	Ledger         *ledger.Ledger
@@ -88,7 +90,7 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 	e.partHas, e.partSkip = e.part.cover.Has, e.part.skip
 
 	env := command.Env{
-		KS: sh.Keyspace, SlotOf: ring.SlotOf, Table: sh.Table, Node: sh.Commands, RemoteEviction: sh.RemoteEviction,
+		KS: sh.Keyspace, SlotOf: ring.SlotOf, Table: sh.Table, Node: sh.Commands, RemoteEviction: sh.RemoteEviction, ReplicaFull: sh.ReplicaFull,
 		Waiters: sh.Waiters, Loop: e, DeliverWaiter: e.postServed, Watcher: sh.Ownership.Replicator, Stats: deps.Counters.Commands,
 	}
 	// A blocked command that is woken never offloads its work. Its keys may be in a slot that has just been released.

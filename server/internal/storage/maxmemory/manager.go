@@ -1,7 +1,8 @@
 // Package maxmemory keeps a node's key memory near the maxmemory limit. It drives background expiry and eviction, and
 // returns freed memory to the OS incrementally. It must remove keys only from slots for which the node is primary and
-// holds a lease. Two cases need more than local eviction:
+// holds a lease. Three cases need more than local eviction:
 //   - Replica data counts towards the limit, but only its primary may evict it: see remote_eviction.go.
+//   - A node may be full of replica data that cannot be evicted: see full_replica.go.
 //   - A large value displaces thousands of small keys, so its writer waits while others proceed: see throttle.go.
 package maxmemory
 
@@ -15,7 +16,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Options configure a [Manager]. All but RequestEviction are required. The functions must be safe for concurrent use.
+// Options configure a [Manager]. All but the last two are required. The functions must be safe for concurrent use.
 type Options struct {
 	Keyspace *store.Keyspace
 	Limit    func() int64 // bytes that keys may take; 0 = no limit
@@ -30,12 +31,15 @@ type Options struct {
 
 	// RequestEviction calls [Manager.HandleRemoteEviction] on another node. nil disables remote eviction.
 	RequestEviction func(ctx context.Context, to ring.NodeID, req RemoteEvictionRequest) (RemoteEvictionReply, error)
+	// HoldsExtraCopies reports whether this node holds more than its share, to keep copies on different machines.
+	HoldsExtraCopies func() bool
 }
 
 // Manager enforces the memory limit of one node.
 type Manager struct {
 	opt       Options
 	remote    remoteEviction
+	full      fullReplicas
 	throttle  throttle
 	reclaimer reclaimer
 }

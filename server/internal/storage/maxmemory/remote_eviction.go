@@ -28,6 +28,9 @@ type RemoteEvictionRequest struct {
 	Rank   int64  `json:"rank"`
 	Now    int64  `json:"now"` // the requester's clock, unix ms
 	Policy string `json:"policy"`
+
+	// Full, if set, makes this a notice that evicts nothing; see full_replica.go.
+	Full *bool `json:"full,omitempty"`
 }
 
 // RemoteEvictionReply is a primary's response to a [RemoteEvictionRequest].
@@ -118,7 +121,10 @@ func (mgr *Manager) RunRemoteEviction(ctx context.Context) {
 	}
 	rounds := make(chan struct{}, 1)
 	defer clock.Every(remoteIdleInterval, func() {
-		if p, _ := mgr.opt.Keyspace.Eviction(); (mgr.opt.Limit() <= 0 || p == store.NoEviction) && mgr.remote.state.Load() == remoteUnknown {
+		mgr.full.expire(clock.Mono())
+		p, _ := mgr.opt.Keyspace.Eviction()
+		evictsNothing := (mgr.opt.Limit() <= 0 || p == store.NoEviction) && mgr.remote.state.Load() == remoteUnknown
+		if evictsNothing && !mgr.full.told.Load() && !mgr.overLimit() {
 			return
 		}
 		select {
@@ -143,7 +149,9 @@ func (mgr *Manager) RunRemoteEviction(ctx context.Context) {
 				continue
 			}
 		}
-		soon = mgr.requestRound(ctx)
+		if soon = mgr.requestRound(ctx); !soon {
+			mgr.tellPrimaries(ctx)
+		}
 	}
 }
 
@@ -260,6 +268,10 @@ func (mgr *Manager) HandleRemoteEviction(from ring.NodeID, req *RemoteEvictionRe
 	r, err := req.parse()
 	if err != nil {
 		return RemoteEvictionReply{}, err
+	}
+	if req.Full != nil {
+		mgr.handleNotice(from, *req.Full)
+		return RemoteEvictionReply{}, nil
 	}
 	m, self := mgr.opt.Map()
 	if !mgr.opt.Leased() || m == nil || self == ring.None {

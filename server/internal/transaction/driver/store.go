@@ -45,7 +45,7 @@ func (s *txnStore) init(n *Driver) {
 	s.ctx = command.NewCtx(command.Env{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
 		Owned: func(slot uint16) bool { return n.own.Has(slot) }, OwnsSlotLocks: true, NoBlock: true, RemoteEviction: o.RemoteEviction,
-		UndoLog: &s.undoLog, SkipHints: func() bool { return o.Level() >= feature.OneRound }, ReplyCopies: s.replyCopies,
+		UndoLog: &s.undoLog, SkipHints: func() bool { return o.Level() >= feature.OneRound }, ReplyCopies: s.replyCopies, ReplicaFull: o.ReplicaFull,
 	})
 	o.Stats.SuppressSlowLog(true)
 }

@@ -108,6 +108,7 @@ type NodeStatus struct {
 	Hostname     string  `json:"hostname,omitempty"`   // the node's cluster-announce-hostname
 	ShardAddr    string  `json:"shard_addr,omitempty"` // address of the shard port; "" = same as Addr
 	Disk         string  `json:"disk,omitempty"`       // data directory error; "" if healthy
+	SlowDisk     bool    `json:"slow_disk,omitempty"`  // synced writes to the data directory are slow
 	Open         bool    `json:"open,omitempty"`       // reachable from other machines without a password
 	OpenBus      bool    `json:"open_bus,omitempty"`   // clients need a password, but the cluster bus does not
 

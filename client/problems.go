@@ -10,6 +10,7 @@ import (
 const (
 	ProblemLinkCut          = "link-cut"          // two live nodes cannot reach each other
 	ProblemLinkSlow         = "link-slow"         // the round trip between two nodes is too long for node-timeout
+	ProblemDiskSlow         = "disk-slow"         // synced writes of a node take long enough to delay failovers
 	ProblemNodeDegraded     = "node-degraded"     // the cluster drains a node because of its links
 	ProblemReplicaStalled   = "replica-stalled"   // a live replica does not follow its primary
 	ProblemReplicaMemory    = "replica-memory"    // no node has the memory for missing replicas

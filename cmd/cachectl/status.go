@@ -139,6 +139,7 @@ func statusNotes(s *client.Status) (notes []string) {
 			notes = append(notes, fmt.Sprintf("Disk error on %s: %s", n.Addr, withoutPrefixes(n.Disk)))
 		}
 	}
+	about("Free up space on the disk of %s, or repair it. Until then, such a node cannot vote.", func(n client.NodeStatus) bool { return n.Disk != "" })
 	about("Anyone who can reach %s can read and write all keys. Set a password with requirepass.", func(n client.NodeStatus) bool { return n.Open })
 	about("The password does not protect the cluster bus of %s. Set the same requirepass on all nodes, and upgrade old ones.",
 		func(n client.NodeStatus) bool { return n.OpenBus })

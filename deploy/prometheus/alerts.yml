@@ -77,6 +77,15 @@ groups:
           summary: "A link between nodes of {{ $labels.job }} is slow."
           description: cachectl status names the links. Check the network and the nodes' load, or raise node-timeout.
 
+      - alert: RingcacheDiskSlow
+        expr: max by (job) (ringcache_cluster_problems{kind="disk-slow"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Slow disks delay the failovers of {{ $labels.job }}."
+          description: cachectl status names the nodes. Move their data directories to faster disks, or reduce the disks' load.
+
       - alert: RingcacheNodeDegraded
         expr: max by (job) (ringcache_cluster_problems{kind="node-degraded"}) == 1
         for: 10m
@@ -260,7 +269,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot write to its data directory."
-          description: Run cachectl status to see the disk error.
+          description: Run cachectl status to see the disk error. Free up space on the disk, or repair it.
 
       - alert: RingcacheJournalFailed
         expr: |

@@ -332,7 +332,7 @@ tests:
           - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
             exp_annotations:
               summary: "a cannot write to its data directory."
-              description: Run cachectl status to see the disk error.
+              description: Run cachectl status to see the disk error. Free up space on the disk, or repair it.
 
   - name: "CommandsSlow: not on a fast node, and not on an idle one"
     interval: 1m
@@ -537,6 +537,21 @@ tests:
             exp_annotations:
               summary: "A link between nodes of ringcache is slow."
               description: cachectl status names the links. Check the network and the nodes' load, or raise node-timeout.
+
+  - name: "DiskSlow: one alert for the cluster"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="a",kind="disk-slow"}', values: "0 1x20"}
+      - {series: 'ringcache_cluster_problems{job="ringcache",instance="b",kind="disk-slow"}', values: "0x21"}
+    alert_rule_test:
+      - {alertname: RingcacheDiskSlow, eval_time: 5m, exp_alerts: []}
+      - alertname: RingcacheDiskSlow
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Slow disks delay the failovers of ringcache."
+              description: cachectl status names the nodes. Move their data directories to faster disks, or reduce the disks' load.
 
   - name: "NodeDegraded: one alert for the cluster"
     interval: 1m

@@ -9,7 +9,7 @@
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
-const Current = 20
+const Current = 21
 
 // Each constant is the lowest level at which every node supports the feature.
 const (
@@ -106,4 +106,7 @@ const (
 
 	// ValueTypes: nodes know JSON documents and Bloom filters, and a transaction can check a write before it runs.
 	ValueTypes = 20
+
+	// DiskQuery: a leader whose disk stalls can ask the voters whether theirs are faster.
+	DiskQuery = 21
 )

@@ -21,8 +21,11 @@ const (
 	soleVoterWarnAfter = 10
 )
 
-// errMinority is returned for operator commands that need a leader while there is no quorum.
-var errMinority = errors.New("the cluster has no quorum: restart the missing nodes, or run cachectl recover if they are permanently lost")
+// Errors for operator commands that need a leader while there is no quorum; see quorumError.
+var (
+	errMinority  = errors.New("the cluster has no quorum: restart the missing nodes, or run cachectl recover if they are permanently lost")
+	errSlowDisks = errors.New("the cluster has no quorum, because slow or failing disks hold up the election: check the voters' disks")
+)
 
 // connectivity tracks whether this node can reach a leader. Only leaseClient.run uses it.
 type connectivity struct {
@@ -44,9 +47,12 @@ func (lc *leaseClient) markDisconnected(why error) {
 	// A refusal by the leader is no loss of quorum; logFailure logs it.
 	if without := now - lc.connectivity.leaseEnd; !isRefusal(why) && !lc.connectivity.lossLogged && without > quorumLostAfter*lc.plane.cfg.NodeTimeout {
 		lc.connectivity.lossLogged = true
-		votes, silent := lc.silentVoters()
-		lc.plane.log.Error("quorum lost: this node is not serving. Restart the missing nodes, or run cachectl recover if they are permanently lost.",
-			"for", without.Round(time.Millisecond), "voters", votes, "silent", silent)
+		advice := "Restart the missing nodes, or run cachectl recover if they are permanently lost."
+		if lc.plane.disksCostQuorum() {
+			advice = "Slow or failing disks hold up the election: check the voters' disks."
+		}
+		votes, silent := lc.plane.silentVoters()
+		lc.plane.log.Error("quorum lost: this node is not serving. "+advice, "for", without.Round(time.Millisecond), "voters", votes, "silent", silent)
 	}
 	if self.State == "" { // no leader has replied since the start
 		self.State = StateUp
@@ -107,15 +113,18 @@ func (lc *leaseClient) warnSoleVoter(v *View) {
 }
 
 // silentVoters returns the number of voters, and the addresses of those that gossip considers dead or unknown.
-func (lc *leaseClient) silentVoters() (votes int, silent []string) {
-	m, g := lc.plane.Map(), lc.plane.gossip.Load()
-	for _, s := range lc.plane.cons.Load().GetConfiguration().Configuration().Servers {
+func (pl *Plane) silentVoters() (votes int, silent []string) {
+	m, g := pl.Map(), pl.gossip.Load()
+	if g == nil { // the node is between two sessions
+		return 0, nil
+	}
+	for _, s := range pl.cons.Load().GetConfiguration().Configuration().Servers {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
 		votes++
 		id := ring.NodeID(s.ID)
-		if heard, known := g.Lookup(id); id == lc.plane.Self() || known && heard.State != gossip.Dead {
+		if heard, known := g.Lookup(id); id == pl.Self() || known && heard.State != gossip.Dead {
 			continue
 		}
 		at := id.Short()
@@ -127,11 +136,36 @@ func (lc *leaseClient) silentVoters() (votes int, silent []string) {
 	return votes, silent
 }
 
-// explainLeaderError replaces a connection error with the more helpful errMinority if quorum has been lost.
+// disksCostQuorum reports whether a quorum of the voters seems to run, and one of them has a slow or failing disk.
+func (pl *Plane) disksCostQuorum() bool {
+	c := pl.cons.Load()
+	if c == nil {
+		return false
+	}
+	if votes, silent := pl.silentVoters(); votes-len(silent) <= votes/2 {
+		return false
+	}
+	for id, n := range pl.View().Nodes {
+		if id != pl.Self() && n.Voter && (n.Disk != "" || n.SlowDisk) {
+			return true
+		}
+	}
+	return c.disk.lagging() || c.disk.stalled()
+}
+
+// quorumError returns the error that explains a lost quorum.
+func (pl *Plane) quorumError() error {
+	if pl.disksCostQuorum() {
+		return errSlowDisks
+	}
+	return errMinority
+}
+
+// explainLeaderError replaces a connection error with a more helpful one if quorum has been lost.
 func (pl *Plane) explainLeaderError(err error) error {
 	var unreachable net.Error
 	if noQuorumFor(pl.View()) > quorumLostAfter*pl.cfg.NodeTimeout && (errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreachable)) {
-		return errMinority
+		return pl.quorumError()
 	}
 	return err
 }

@@ -23,6 +23,7 @@
 //	leaseClient.run      renews the lease
 //	linkProber.run       probes one suspect peer
 //	watchLeadership      runs the leader, with at most one voter change and one placement query at a time
+//	disk.probeWhileIdle  notices a slow or hung disk
 //	dispatch             delivers new maps to subscribers
 //	Catalog.deliver      delivers new settings, users and functions to subscribers
 //	Catalog.checkpoint   takes a Raft snapshot after a change of users or functions
@@ -303,6 +304,7 @@ func (pl *Plane) start() error {
 	rpc.HandleOpen(pl.calls, "answers", pl.handleLocate)
 	rpc.Handle(pl.calls, "lease", pl.handleLease)
 	rpc.HandleOpen(pl.calls, "join", pl.handleJoin)
+	rpc.Handle(pl.calls, "disk", pl.handleDiskQuery)
 	rpc.Handle(pl.calls, "keys", pl.keyManager.handleKeys)
 	rpc.Handle(pl.calls, "failover", pl.handleFailover)
 	rpc.Handle(pl.calls, "leaving", pl.handleLeaving)

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,10 +18,17 @@ import (
 )
 
 const (
-	// A write counts as hung after NodeTimeout/diskHangDivisor, but at least minDiskHang. A busy disk can take hundreds
-	// of milliseconds, and replacing a blocked leader costs an election.
-	diskHangDivisor = 2
-	minDiskHang     = 250 * time.Millisecond
+	// A write has stalled after NodeTimeout/stallDivisor, but at least minStall. A busy disk can take hundreds of
+	// milliseconds, and replacing a blocked leader costs an election.
+	stallDivisor = 2
+	minStall     = 250 * time.Millisecond
+	// A write hangs after NodeTimeout, but at least minHang, so that a stray slow one does not change the status. On a
+	// slow disk it must also take hangFactor times as long as the write before.
+	minHang    = 2 * time.Second
+	hangFactor = 3
+	// maxLatencyTimeouts caps, in NodeTimeouts, the latency from which timeouts are derived.
+	maxLatencyTimeouts = 3
+
 	diskRetry       = 50 * time.Millisecond
 	diskLogInterval = 10 * time.Second
 	// diskReserve is the preallocated size of the Raft log in bytes, so that map changes continue on a full disk.
@@ -36,15 +42,18 @@ type raftStore interface {
 	io.Closer
 }
 
-// disk wraps a raftStore to detect hung writes and retry failed ones.
+// disk wraps a raftStore to time its writes and retry failed ones.
 //
 // Retrying makes a full disk look like a hung one. Otherwise Raft would panic when it cannot save a term, and campaign
 // repeatedly. A node with a hung disk keeps serving, with leases and maps from a leader on another node.
 type disk struct {
 	raftStore
-	log         *slog.Logger
-	hangTimeout time.Duration
-	stopped     chan struct{} // closed by stopRetrying
+	log     *slog.Logger
+	stopped chan struct{} // closed by stopRetrying
+	writing slowLock      // the store takes one write at a time, and the wait for a turn is not the disk's latency
+
+	slowAfter, stallAfter, hangAfter time.Duration // thresholds for the duration of a write
+	maxLatency, probeEvery           time.Duration
 
 	snapshot   uint64                    // last index in the snapshot that Raft started from, or 0
 	raft       atomic.Pointer[raft.Raft] // nil until Raft has started
@@ -52,44 +61,87 @@ type disk struct {
 
 	mu struct {
 		sync.Mutex
-		writes     []*diskWrite  // in flight, oldest first
+		current    *diskWrite    // nil if no write is in flight
+		lastTook   time.Duration // duration of the last write that ended
+		lastEnded  time.Duration // Mono time
+		speed      diskSpeed
+		probed     chan struct{} // closed when the probe in flight ends, or nil
 		lastLogged time.Duration // Mono time of the last logged problem; 0 after recovery
 	}
 }
 
 type diskWrite struct {
-	began  time.Duration // Mono time of the first attempt
-	failed error         // the latest error, if any attempt has failed
+	began     time.Duration // Mono time of the first attempt
+	hangAfter time.Duration
+	failed    error // the latest error, if any attempt has failed
 }
 
 func newDisk(s raftStore, nodeTimeout time.Duration, log *slog.Logger) *disk {
-	return &disk{raftStore: s, log: log, hangTimeout: max(nodeTimeout/diskHangDivisor, minDiskHang), stopped: make(chan struct{})}
+	return &disk{
+		raftStore: s, log: log, stopped: make(chan struct{}), writing: make(slowLock, 1),
+		slowAfter: max(nodeTimeout/slowWriteDivisor, minSlowWrite), stallAfter: max(nodeTimeout/stallDivisor, minStall),
+		hangAfter: max(nodeTimeout, minHang), maxLatency: maxLatencyTimeouts * nodeTimeout, probeEvery: max(nodeTimeout, minProbeInterval),
+	}
 }
 
 // problem describes a failing or hung write, or returns "" if there is none.
 func (d *disk) problem() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, w := range d.mu.writes {
-		if w.failed != nil {
-			return diskErrorText(w.failed)
-		}
-		if took := Mono() - w.began; took > d.hangTimeout {
-			return fmt.Sprintf("a write has been pending for %v", took.Round(time.Second/10))
-		}
+	switch w := d.mu.current; {
+	case w == nil:
+	case w.failed != nil:
+		return diskErrorText(w.failed)
+	case Mono()-w.began > w.hangAfter:
+		return fmt.Sprintf("a write has been pending for %v", (Mono() - w.began).Round(time.Second/10))
 	}
 	return ""
 }
 
+// stalled reports whether the write in flight has failed, or has kept Raft waiting for long.
+func (d *disk) stalled() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	w := d.mu.current
+	return w != nil && (w.failed != nil || Mono()-w.began > d.stallAfter)
+}
+
+// busy reports whether a write is in flight.
+func (d *disk) busy() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.current != nil
+}
+
+// latency returns how long the next write may take, judging by the last one and the one in flight.
+func (d *disk) latency() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	took := d.mu.lastTook
+	if w := d.mu.current; w != nil {
+		took = max(took, Mono()-w.began)
+	}
+	return min(took, d.maxLatency)
+}
+
+// lagging reports whether the disk is slow at this moment. Unlike isSlow, one write changes the result.
+func (d *disk) lagging() bool { return d.latency() > d.slowAfter }
+
+// isSlow reports whether writes have been slow for a while.
+func (d *disk) isSlow() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.speed.slow
+}
+
 // write retries fn until it succeeds or the node stops.
 func (d *disk) write(fn func() error) error {
-	w := &diskWrite{began: Mono()}
-	d.mu.Lock()
-	d.mu.writes = append(d.mu.writes, w)
-	d.mu.Unlock()
+	d.writing.Lock()
+	defer d.writing.Unlock()
+	w := d.beginWrite()
 	defer d.finishWrite(w)
-	slow := time.AfterFunc(d.hangTimeout, func() { d.reportProblem(w, nil) })
-	defer slow.Stop()
+	hung := time.AfterFunc(w.hangAfter, func() { d.reportProblem(w, nil) })
+	defer hung.Stop()
 	err := fn()
 	for ; err != nil && !errors.Is(err, bolterrors.ErrDatabaseNotOpen); err = fn() {
 		d.reportProblem(w, err)
@@ -102,13 +154,32 @@ func (d *disk) write(fn func() error) error {
 	return err
 }
 
+func (d *disk) beginWrite() *diskWrite {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	w := &diskWrite{began: Mono(), hangAfter: d.hangAfter}
+	if d.mu.speed.slow {
+		w.hangAfter = max(w.hangAfter, hangFactor*min(d.mu.lastTook, d.maxLatency))
+	}
+	d.mu.current = w
+	return w
+}
+
 func (d *disk) finishWrite(w *diskWrite) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.writes = slices.DeleteFunc(d.mu.writes, func(x *diskWrite) bool { return x == w })
-	if d.mu.lastLogged != 0 && len(d.mu.writes) == 0 {
+	now := Mono()
+	d.mu.current, d.mu.lastTook, d.mu.lastEnded = nil, now-w.began, now
+	if d.mu.lastLogged != 0 {
 		d.mu.lastLogged = 0
 		d.log.Info("the data directory can be written again")
+	}
+	switch changed := d.mu.speed.record(d.mu.lastTook > d.slowAfter, now); {
+	case changed && d.mu.speed.slow:
+		d.log.Warn("the disk is slow, which delays elections and failovers: move the data directory to a faster disk, or reduce the disk's load",
+			"write", d.mu.lastTook.Round(time.Millisecond), "limit", d.slowAfter)
+	case changed:
+		d.log.Info("the disk is no longer slow")
 	}
 }
 
@@ -116,6 +187,9 @@ func (d *disk) finishWrite(w *diskWrite) {
 func (d *disk) reportProblem(w *diskWrite, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.mu.current != w {
+		return // the write has ended just in time
+	}
 	if err != nil {
 		w.failed = err
 	}
@@ -124,7 +198,7 @@ func (d *disk) reportProblem(w *diskWrite, err error) {
 		if err == nil {
 			err = errors.New("the disk is not responding")
 		}
-		d.log.Error("the data directory cannot be written: this node does not participate in Raft", "err", err)
+		d.log.Error("the data directory cannot be written: this node does not participate in Raft. Free up space on the disk, or repair it.", "err", err)
 	}
 }
 

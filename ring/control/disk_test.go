@@ -18,13 +18,15 @@ import (
 	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
-// badDisk is a raftStore whose writes hang or fail on demand.
+// badDisk is a raftStore whose writes are slow, hang or fail on demand.
 type badDisk struct {
 	raftStore
 
 	mu     sync.Mutex
 	healed chan struct{} // closed when the fault ends; nil while healthy
 	err    error         // returned by writes; if nil, they hang
+
+	delay atomic.Int64 // the time that each write takes
 }
 
 // fail makes writes return an error, or hang if it is nil, until heal is called.
@@ -45,6 +47,7 @@ func (b *badDisk) write(fn func() error) error {
 	b.mu.Lock()
 	on, is := b.healed, b.err
 	b.mu.Unlock()
+	<-time.After(time.Duration(b.delay.Load()))
 	switch {
 	case on == nil:
 	case is != nil:
@@ -61,6 +64,10 @@ func (b *badDisk) StoreLog(l *raft.Log) error {
 
 func (b *badDisk) StoreLogs(l []*raft.Log) error {
 	return b.write(func() error { return b.raftStore.StoreLogs(l) })
+}
+
+func (b *badDisk) DeleteRange(from, to uint64) error {
+	return b.write(func() error { return b.raftStore.DeleteRange(from, to) })
 }
 
 func (b *badDisk) Set(k, v []byte) error {

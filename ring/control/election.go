@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -28,6 +29,12 @@ const (
 	staggerDivisor = 20
 	// timeoutNudge is the amount by which checkLeader briefly shortens the heartbeat timeout.
 	timeoutNudge = time.Millisecond
+
+	// writesPerElection is the most synced writes that an election takes in a row. The candidate and then the voter
+	// each save the term and two parts of the vote, and may have to wait for a probe first.
+	writesPerElection = 8
+	// maxBackoffs is how often lost elections double the election timeout: to about ten NodeTimeouts.
+	maxBackoffs = 5
 )
 
 // staggerElections makes Raft check for a silent leader at a different time on each voter, to avoid split votes.
@@ -112,14 +119,38 @@ func (c *consensus) turn() int {
 // turnOf returns the stagger steps for the follower of rank place. The voters with 0 or 1 steps make up a quorum.
 func turnOf(place, voters int) int { return max(0, place-voters/2+1) }
 
-// checkLeader makes a follower check its heartbeat timeout now, and campaign if it has expired. Raft does that whenever
-// the timeout is shortened.
+// checkLeader makes a follower check its heartbeat timeout now, and campaign if it has expired.
 func (c *consensus) checkLeader() {
+	c.timing.Lock()
+	defer c.timing.Unlock()
+	if !c.timing.leads {
+		c.restartTimer()
+	}
+}
+
+// timeRound sets a candidate's election timeout for the round that asks for votes in term. Term 0 is a pre-vote, which
+// writes nothing, and so is retried soon. A vote gets the time that its writes take on this node's disk. The voters'
+// disks may be slower, so the timeout also doubles with each term that has ended without a leader.
+func (c *consensus) timeRound(term uint64) {
 	c.timing.Lock()
 	defer c.timing.Unlock()
 	if c.timing.leads {
 		return
 	}
+	c.timing.round = 0
+	if term != 0 {
+		c.timing.firstTerm = min(cmp.Or(c.timing.firstTerm, term), term)
+		backoff := heartbeatTimeout(c.nodeTimeout) << min(term-c.timing.firstTerm, maxBackoffs)
+		c.timing.round = max(backoff, writesPerElection*c.disk.latency())
+	}
+	if c.applyTiming() {
+		c.restartTimer()
+	}
+}
+
+// restartTimer makes a follower check its heartbeat timeout, and a candidate adopt a new election timeout. Raft does
+// both whenever the heartbeat timeout is shortened. The caller must hold c.timing.
+func (c *consensus) restartTimer() {
 	usual := c.ReloadableConfig()
 	shorter := usual
 	shorter.HeartbeatTimeout -= timeoutNudge

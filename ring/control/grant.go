@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -128,6 +129,9 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 		Granted: same, Term: l.term, Epoch: max(l.mu.floor, m.Epoch),
 		Next: renewalSchedule(l.plane.cfg.NodeTimeout).next(Mono()), RenewOnHeartbeat: req.SupportsAge,
 	}
+	if same && l.mayExtend(m, &req.Node) {
+		reply.ExtendsAt = m.Epoch
+	}
 	reply.WantOffer = !same && v.Report != nil && v.Report.Journal.State == JournalLoaded && v.Report.Journal.Offer == nil
 	reply.setView(l.view.Load(), &req)
 	if same {
@@ -188,6 +192,7 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 	changed = l.recordJournal(v, received, &req) || changed
 	l.mu.reportsChanged = l.mu.reportsChanged || v.Report == nil || controller.ReportChanged(r, v.Report)
 	v.LastRequest, v.Advertised, v.Report, l.mu.requests[req.Node.ID], v.Unreachable = received, &req.Node, r, req.Number, false
+	l.publishDisk(req.Node.ID, r)
 	if !r.Leaving {
 		v.ExitApproved = 0
 	}
@@ -201,6 +206,25 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 		signal(l.syncReports)
 	}
 	return true
+}
+
+// publishDisk puts the state of a node's disk into the view. The controller would do so too, but it may be waiting for
+// that disk. The caller must hold l.mu.
+func (l *leadership) publishDisk(id ring.NodeID, r *Report) {
+	before := l.view.Load()
+	if before == nil {
+		return
+	}
+	node, known := before.Nodes[id]
+	if !known || node.Disk == r.Disk && node.SlowDisk == r.SlowDisk {
+		return
+	}
+	v := *before
+	v.Nodes = maps.Clone(before.Nodes)
+	node.Disk, node.SlowDisk = r.Disk, r.SlowDisk
+	v.Nodes[id] = node
+	controller.FollowView(&v, before, 0)
+	l.view.Store(&v)
 }
 
 // recordJournal notes when a process was first heard from, and carries its offer over to req. It reports whether the
@@ -225,6 +249,7 @@ func (l *leadership) recordJournal(v *Liveness, received time.Duration, req *lea
 // quorum acknowledges a heartbeat sent after the request arrived.
 func (l *leadership) heartbeatLoop() {
 	schedule := renewalSchedule(l.plane.cfg.NodeTimeout)
+	heartbeats := verifier{cons: l.cons}
 	beat := time.NewTimer(0)
 	defer beat.Stop()
 	for {
@@ -247,7 +272,7 @@ func (l *leadership) heartbeatLoop() {
 		}
 		err := error(nil)
 		for round := 0; round == 0 || round < verifyRounds && len(batch) > 0 && err == nil; round++ {
-			if err = l.cons.verify(l.ctx); err == nil {
+			if err = heartbeats.verify(l.ctx); err == nil {
 				batch = l.awaitQuorum(batch)
 			}
 		}

@@ -119,7 +119,7 @@ func (pl *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (jo
 		}
 		req.Forwarded = true
 		if noQuorumFor(pl.View()) > quorumLostAfter*pl.cfg.NodeTimeout {
-			return joinReply{}, errMinority
+			return joinReply{}, pl.quorumError()
 		}
 		return CallLeader[joinReply](ctx, pl, "join", req)
 	}

@@ -33,7 +33,7 @@ type leadership struct {
 	plane          *Plane
 	cons           *consensus
 	term           uint64        // Raft term
-	since          time.Duration // Mono time at which the term began
+	since          time.Duration // Mono time from which the leader grants leases; set before Plane.lead
 	ctx            context.Context
 	events         chan struct{} // capacity 1: wakes the controller
 	syncReports    chan struct{} // capacity 1: a primary has reported newly synced replicas
@@ -54,12 +54,13 @@ type leadership struct {
 		// floor is the minimum epoch for new leases. While a proposal is in flight, it is the epoch that the proposal
 		// will create, so that a node about to lose slots gets no lease for the old map.
 		floor           uint64
-		seen            *ring.Map          // the last map passed to trackSlotChanges
-		since           [ring.Slots]uint64 // epoch at which each slot's handoff began, or 0
-		open            ring.SlotSet       // slots with a handoff in progress
-		handoffDeadline time.Duration      // Mono time until which handoff replies are batched
-		replicasSince   [ring.Slots]uint64 // epoch at which each slot's replica set last changed
-		wire            []byte             // cached encoding of the map at wireEpoch
+		extendable      map[ring.NodeID]bool // nodes that floor does not bind; see raiseFloor
+		seen            *ring.Map            // the last map passed to trackSlotChanges
+		since           [ring.Slots]uint64   // epoch at which each slot's handoff began, or 0
+		open            ring.SlotSet         // slots with a handoff in progress
+		handoffDeadline time.Duration        // Mono time until which handoff replies are batched
+		replicasSince   [ring.Slots]uint64   // epoch at which each slot's replica set last changed
+		wire            []byte               // cached encoding of the map at wireEpoch
 		wireEpoch       uint64
 		flaps           controller.FlapTracker
 		links           controller.LinkTracker // only the control loop modifies it
@@ -101,7 +102,7 @@ type leadership struct {
 func (pl *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership, end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	l = &leadership{
-		plane: pl, cons: c, term: c.CurrentTerm(), since: Mono(), ctx: ctx,
+		plane: pl, cons: c, term: c.CurrentTerm(), ctx: ctx,
 		proposing:      make(slowLock, 1),
 		events:         make(chan struct{}, 1),
 		syncReports:    make(chan struct{}, 1),
@@ -141,6 +142,7 @@ func (l *leadership) controlLoop() {
 		case <-time.After(timeout / ticksPerTimeout):
 		}
 	}
+	l.since = Mono() // no node could renew its lease until now, however long the disks took
 	if n.Map().Epoch == 0 {
 		if err := l.bootstrap(); err != nil {
 			n.log.Error("could not bootstrap the cluster", "err", err)
@@ -300,7 +302,7 @@ func (l *leadership) step() (Decision, State) {
 	l.publishView(&s, &d)
 	l.mu.fenced, l.mu.fencedUntil = d.Fenced, s.Now+s.NodeTimeout
 	if len(d.Changes) > 0 {
-		l.mu.floor = s.Map.Epoch + 1
+		l.raiseFloor(s.Map, s.Now)
 	}
 	l.mu.Unlock()
 	l.healthLog.update(l.plane.log, &s)
@@ -370,7 +372,7 @@ func (l *leadership) propose(changes ...ring.Change) (*ring.Map, error) {
 // proposeLocked is like propose, but the caller must hold l.proposing.
 func (l *leadership) proposeLocked(changes []ring.Change) (*ring.Map, error) {
 	l.mu.Lock()
-	l.mu.floor = l.plane.Map().Epoch + 1
+	l.raiseFloor(l.plane.Map(), Mono())
 	l.mu.Unlock()
 	if !slices.ContainsFunc(changes, controller.Discards) {
 		return l.commit(nil, changes)
@@ -400,6 +402,7 @@ func (l *leadership) commit(s *State, changes []ring.Change) (*ring.Map, error) 
 	})
 	if err != nil {
 		// The batch may still commit, so leases keep requiring its epoch until clearFloor.
+		l.endExtensions()
 		return nil, fmt.Errorf("proposing a change: %w", err)
 	}
 	a := f.Response().(applyResult)
@@ -407,26 +410,9 @@ func (l *leadership) commit(s *State, changes []ring.Change) (*ring.Map, error) 
 	return a.m, a.err
 }
 
-// clearFloor resets the minimum epoch for leases after a proposal with an unknown outcome, once a Raft barrier has
-// resolved it. The caller must hold l.proposing.
-func (l *leadership) clearFloor() {
-	l.mu.Lock()
-	left := l.mu.floor > l.plane.Map().Epoch
-	l.mu.Unlock()
-	if left && l.barrier() == nil {
-		l.resetFloor()
-	}
-}
-
 // barrier waits until all committed entries have been applied.
 func (l *leadership) barrier() error {
 	return l.cons.futures.do(context.Background(), func() raft.Future { return l.cons.Barrier(l.plane.cfg.NodeTimeout) })
-}
-
-func (l *leadership) resetFloor() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.mu.floor = l.plane.Map().Epoch
 }
 
 // servers returns Raft's membership, with true for voters.

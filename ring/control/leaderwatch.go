@@ -4,14 +4,18 @@ import (
 	"context"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/ring"
 )
 
 // silentFor is how many NodeTimeouts a leader with a hung disk waits to be replaced before it resumes leading.
 const silentFor = 3
 
-// watchLeadership starts and stops the leader role as Raft dictates. A leader with a hung disk goes silent if others
-// can lead, so that they hold an election.
+// watchLeadership starts and stops the leader role as Raft dictates. A leader whose disk stalls goes silent if others
+// can do better, so that they hold an election.
 func (pl *Plane) watchLeadership(ctx context.Context) {
 	c := pl.cons.Load()
 	var l *leadership
@@ -32,11 +36,11 @@ func (pl *Plane) watchLeadership(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticks:
-			diskProblem, silent := c.disk.problem() != "", c.trans.silent.Load()
+			diskProblem, silent := c.disk.stalled(), c.trans.silent.Load()
 			// Raft cannot notice a later term while it is blocked on the disk.
 			overtaken := l != nil && (pl.View().Term > l.term || c.trans.sawLaterTerm(l.term))
 			switch {
-			case !silent && l != nil && diskProblem && (overtaken || c.replaceable()):
+			case !silent && l != nil && diskProblem && (overtaken || pl.replaceable(ctx, c)):
 				c.trans.silent.Store(true)
 				silentSince, led = Mono(), pl.lead.CompareAndSwap(l, nil)
 				pl.log.Warn("stepping down as leader: the disk is not responding", "term", l.term)
@@ -61,4 +65,39 @@ func (pl *Plane) watchLeadership(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// replaceable reports whether a quorum of the other voters can write in half the time that this leader's disk has
+// stalled. They must prove it, because shared storage stalls for all at once, and an idle voter has not noticed yet.
+func (pl *Plane) replaceable(ctx context.Context, c *consensus) bool {
+	q := diskQuery{Within: max(c.disk.latency(), c.disk.stallAfter) / 2}
+	ctx, cancel := context.WithTimeout(ctx, q.Within+rpcTimeout(c.nodeTimeout))
+	defer cancel()
+	servers := c.GetConfiguration().Configuration().Servers
+	answers, voters, asked := make(chan bool, len(servers)), 0, 0
+	for _, s := range servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		if voters++; s.ID != c.self && c.trans.ackedWithin(s.ID, c.nodeTimeout) {
+			asked++
+			go func() { answers <- pl.writesInTime(ctx, ring.NodeID(s.ID), q) }()
+		}
+	}
+	missing := voters/2 + 1
+	for ; missing > 0 && missing <= asked; asked-- {
+		if <-answers {
+			missing--
+		}
+	}
+	return missing == 0 && c.disk.stalled()
+}
+
+// writesInTime puts q to a voter. An older one cannot be asked, and counts as able.
+func (pl *Plane) writesInTime(ctx context.Context, voter ring.NodeID, q diskQuery) bool {
+	if pl.Level() < feature.DiskQuery {
+		return true
+	}
+	able, err := Call[bool](ctx, pl, voter, "disk", q)
+	return err == nil && able
 }

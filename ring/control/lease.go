@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,6 +63,8 @@ type leaseReply struct {
 	Epoch   uint64 `json:"epoch"`         // the lease is valid only with at least this map epoch
 	Map     []byte `json:"map,omitempty"` // the encoded cluster map, if NeedMap asked for it
 	View    *View  `json:"view,omitempty"`
+	// ExtendsAt, if not 0, is an epoch below Epoch with which the lease is valid too; see leasefloor.go.
+	ExtendsAt uint64 `json:"extends_at,omitempty"`
 	// SameView means that View is omitted, because the requester already has it.
 	SameView bool `json:"same_view,omitempty"`
 	// DeltaView means that View.Nodes has only the nodes that have changed since leaseRequest.ViewNumber.
@@ -93,6 +96,9 @@ type leaseReply struct {
 
 	Diverged bool `json:"foreign,omitempty"` // the requester's log has diverged; see backup.go
 }
+
+// leaseEpoch returns the lowest map epoch with which the lease is valid.
+func (r *leaseReply) leaseEpoch() uint64 { return cmp.Or(r.ExtendsAt, r.Epoch) }
 
 // leaseClient renews this node's lease with the leader, and applies the map and the view that come with each reply.
 type leaseClient struct {
@@ -196,7 +202,7 @@ func (lc *leaseClient) renewDelay(every time.Duration) time.Duration {
 	return every
 }
 
-// renew sends one lease request and reports whether the node got a new lease.
+// renew sends one lease request and reports whether the node got a new lease, and the leader its report.
 func (lc *leaseClient) renew(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, lc.plane.cfg.NodeTimeout/2)
 	defer cancel()
@@ -255,16 +261,18 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	if reply.View != nil && reply.View.Term != term && len(req.Report.Synced) > 0 {
 		signal(lc.kick) // the new leader ignored Report.Synced, so send it again
 	}
-	if lc.needMap = reply.Granted && len(reply.Map) == 0 && !lc.catchUp(ctx, reply.Epoch); lc.needMap {
-		return false
-	}
-	if !lc.applyReply(ctx, asked-reply.Age, jumps, reply) {
+	// An extension is no reason not to wait for the map: it usually comes at once, and the report needs it.
+	lc.needMap = reply.Granted && len(reply.Map) == 0 && !lc.catchUp(ctx, reply.Epoch) && lc.plane.Map().Epoch < reply.leaseEpoch()
+	if lc.needMap || !lc.applyReply(ctx, asked-reply.Age, jumps, reply) {
 		return false
 	}
 	if reply.View != nil {
 		lc.plane.keyManager.recordLeaderKeys(reply.Keys, reply.View.Leader)
 	}
 	lc.replicasMismatch.check(lc.plane)
+	if lc.plane.Map().Epoch < reply.Epoch {
+		return false // the lease was only extended, so the report must be repeated
+	}
 	lc.reportAcked(req.Report)
 	return true
 }
@@ -353,7 +361,7 @@ func (lc *leaseClient) applyReply(ctx context.Context, asked time.Duration, jump
 	if reply.Removed && lc.plane.markRemoved(reply.Epoch, reply.AutoRemoves && lc.wasAway()) {
 		return false
 	}
-	if !reply.Granted || lc.plane.Map().Epoch < reply.Epoch {
+	if !reply.Granted || lc.plane.Map().Epoch < reply.leaseEpoch() {
 		return false
 	}
 	lc.mustConfirm = lc.plane.catalog.markCurrent()
@@ -390,6 +398,7 @@ func (lc *leaseClient) report() Report {
 		r.ShardPort = 0
 	}
 	r.Disk, r.Journal.JournalStatus = lc.plane.diskProblem(), controller.ClipJournalStatus(r.Journal.JournalStatus)
+	r.SlowDisk = lc.plane.cons.Load().disk.isSlow()
 	r.Replicas, r.Settings, r.NodeFlags = &lc.plane.cfg.Replicas, lc.plane.cfg.Settings, lc.plane.cfg.NodeFlags
 	r.Leaving = r.Leaving || lc.plane.departures.leaving.Load()
 	r.MayExit = lc.plane.departures.mayExit.Load()

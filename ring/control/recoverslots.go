@@ -124,6 +124,6 @@ func (l *leadership) prepareRecovery(s *State, positions stalePositions, choose 
 	v.Number++
 	controller.AddLoss(&v.Loss, changes[resets:], s.Wall)
 	l.view.Store(&v)
-	l.mu.floor = s.Map.Epoch + 1
+	l.raiseFloor(s.Map, s.Now)
 	return r, changes, resets, nil
 }

@@ -89,6 +89,7 @@ func (pl *Plane) startSession() error {
 	p.spawn(pl.observe)
 	p.spawn(pl.watchLeadership)
 	p.spawn(pl.staggerElections)
+	p.spawn(cons.disk.probeWhileIdle)
 	p.spawn(pl.peers.persistLoop)
 	p.spawn(pl.catalog.checkpoint)
 	p.spawn(pl.recordDataLevel)

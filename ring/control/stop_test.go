@@ -20,7 +20,7 @@ func TestStopDuringVerify(t *testing.T) {
 			var asking sync.WaitGroup
 			for range 4 {
 				asking.Go(func() {
-					for !errors.Is(cons.verify(context.Background()), raft.ErrRaftShutdown) {
+					for v := (verifier{cons: cons}); !errors.Is(v.verify(context.Background()), raft.ErrRaftShutdown); {
 						continue
 					}
 				})
@@ -48,7 +48,7 @@ func TestVerifyEnds(t *testing.T) {
 		late, cancel := context.WithDeadline(context.Background(), time.Now())
 		defer cancel()
 		answer := make(chan error, 1)
-		go func() { answer <- x.node.cons.Load().verify(late) }()
+		go func() { answer <- (&verifier{cons: x.node.cons.Load()}).verify(late) }()
 		select {
 		case err := <-answer:
 			if !errors.Is(err, context.DeadlineExceeded) {

@@ -22,11 +22,12 @@ type ack struct {
 	sent time.Duration // Mono time at which the request was sent; the peer followed this leader after that
 }
 
-// ackTransport extends Raft's transport in four ways:
+// ackTransport extends Raft's transport in five ways:
 //   - It records when each acknowledged heartbeat was sent, which leases depend on. VerifyLeader is not enough: it
 //     accepts replies to heartbeats already in flight, and a leader that was paused finds such replies on waking.
 //   - It resumes replication as soon as a silent peer acknowledges a heartbeat. Raft backs off for up to ten seconds.
 //   - It retries requests that hit a stale connection; see retryOnStaleConn.
+//   - It gives calls and elections the time that slow disks need; see patient.go and timeRound.
 //   - It keeps a node with a hung disk from campaigning, and from leading if others can. A failed node cannot campaign
 //     either, because its map may have diverged.
 type ackTransport struct {
@@ -37,8 +38,9 @@ type ackTransport struct {
 	disk        *disk
 	failed      func() error // returns the node's fatal error, if any
 	onHeartbeat func()
-	silent      atomic.Bool // suppresses AppendEntries to force an election; see watchLeadership
-	abdicating  atomic.Bool // does the same for leadership.abdicate
+	onCampaign  func(term uint64) // consensus.timeRound
+	silent      atomic.Bool       // suppresses AppendEntries to force an election; see watchLeadership
+	abdicating  atomic.Bool       // does the same for leadership.abdicate
 
 	acked chan struct{} // capacity 1: wakes leadership.awaitQuorum
 
@@ -217,13 +219,19 @@ func (t *ackTransport) checkCanCampaign() error {
 }
 
 func (t *ackTransport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	t.onCampaign(0)
 	if err := t.checkCanCampaign(); err != nil {
 		return err
 	}
-	return retryOnStaleConn(func() error { return t.NetworkTransport.RequestPreVote(id, at, args, resp) })
+	err := retryOnStaleConn(func() error { return t.NetworkTransport.RequestPreVote(id, at, args, resp) })
+	if err == nil && resp.Granted {
+		t.onCampaign(args.Term) // Raft starts the timer of the vote before its own writes, and before RequestVote
+	}
+	return err
 }
 
 func (t *ackTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	t.onCampaign(args.Term)
 	if err := t.checkCanCampaign(); err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func (c *clusterState) nodeStatus(n *ring.Node, count ring.Count) client.NodeSta
 		ID: string(n.ID), Addr: n.Addr, Hostname: v.Hostname, ShardAddr: addrAt(n, v.ShardPort), State: string(state), PID: v.PID, Version: v.Version,
 		Leader: c.view.Leads(n.ID), Voter: v.Voter, Weight: n.Weight, Zone: n.Zone, PrimarySlots: count.Primaries, ReplicaSlots: count.Replicas,
 		Drained: state == control.StateDraining && count == ring.Count{}, Disk: v.Disk, Open: v.Open, OpenBus: v.OpenBus,
-		Machine: v.Machine, Degraded: v.Degraded, Level: v.Level, UserEditsPending: v.UserEditsPending,
+		Machine: v.Machine, SlowDisk: v.SlowDisk, Degraded: v.Degraded, Level: v.Level, UserEditsPending: v.UserEditsPending,
 	}
 	st.TLSAddr, st.TLSShardAddr, st.TLSOnly = addrAt(n, v.TLSPorts.Port), addrAt(n, v.TLSPorts.ShardPort), v.TLSPorts.Only
 	if v.State == control.StateDown {

@@ -21,7 +21,7 @@ func (c *clusterState) problems(st *client.Status) []client.Problem {
 	return slices.DeleteFunc([]client.Problem{
 		c.cutLinks(st), c.slowLinks(st), degradedNodes(st), c.stalledReplicas(st), c.shortOfMemory(st),
 		pendingPersistence(st), importModeOn(st), c.unevenSlots(st), zoneProblem(st),
-		clockSkew(st), c.passwordMismatch(st),
+		slowDisks(st), clockSkew(st), c.passwordMismatch(st),
 		c.sharedMachines(st, domains), c.machineQuorum(st, domains),
 	}, func(p client.Problem) bool { return p.Kind == "" })
 }
@@ -87,6 +87,13 @@ func degradedNodes(st *client.Status) client.Problem {
 	return aboutNodes(st, client.ProblemNodeDegraded, "the cluster drains %s because of bad links",
 		"Send clients to other nodes. The drain ends once the links have been good for at least ten times `node-timeout`.",
 		func(n *client.NodeStatus) bool { return n.Degraded && n.State != client.StateDown })
+}
+
+// slowDisks omits the disks that fail, which nodeProblems reports.
+func slowDisks(st *client.Status) client.Problem {
+	return aboutNodes(st, client.ProblemDiskSlow, "slow disk writes on %s delay elections and failovers",
+		"Move the data directory to a faster disk, or reduce the disk's load. `cachectl logs` shows how long a write takes.",
+		func(n *client.NodeStatus) bool { return n.SlowDisk && n.Disk == "" && n.Alive() })
 }
 
 func (c *clusterState) stalledReplicas(st *client.Status) client.Problem {

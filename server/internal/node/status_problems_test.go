@@ -36,6 +36,7 @@ func TestProblems(t *testing.T) {
 		{client.ProblemLinkCut, "the link 10.0.0.8:7000 <-> 10.0.0.10:7000 is cut", false, link(control.LinkCut)},
 		{client.ProblemLinkCut, "handshake", false, link(control.LinkRejected)},
 		{client.ProblemLinkSlow, "is slow", true, link(control.LinkSlow)},
+		{client.ProblemDiskSlow, "slow disk writes on 10.0.0.8:7000", true, third(control.NodeView{SlowDisk: true})},
 		{client.ProblemNodeDegraded, "drains 10.0.0.8:7000", true, third(control.NodeView{Degraded: true})},
 		{client.ProblemUnevenSlots, "cachectl rebalance", true, third(control.NodeView{Underloaded: true})},
 		{client.ProblemUnevenSlots, "by itself", true, third(control.NodeView{Underloaded: true, Owed: true})},

@@ -56,7 +56,7 @@ func (s SlotSet) validate() error {
 }
 
 // Report is the status that a node sends with each lease request. The server fills it in (Config.Report), except for
-// Disk, Replicas, Settings, NodeFlags, Demoted, MayExit, Epoch, Released, Refused, Links and ClockOffset.
+// Disk, SlowDisk, Replicas, Settings, NodeFlags, Demoted, MayExit, Epoch, Released, Refused, Links and ClockOffset.
 type Report struct {
 	PID         int     `json:"pid"`
 	Keys        int64   `json:"keys"`         // keys in primary slots
@@ -89,7 +89,9 @@ type Report struct {
 
 	AcksPrimary bool `json:"acks_primary,omitempty"` // the node acknowledges writes before replicas have them
 
-	Disk string `json:"disk,omitempty"` // describes a problem with the data directory's disk, if any
+	Disk string `json:"disk,omitempty"` // why the data directory cannot be written, or ""
+	// SlowDisk means that synced writes to the data directory succeed, but have been slow for a while.
+	SlowDisk bool `json:"slow_disk,omitempty"`
 
 	Journal JournalReport `json:"journal,omitzero"`
 	// NoAppendOnly means that the node was started with an explicit appendonly no, which Settings omits as a default.
@@ -198,7 +200,7 @@ func ReportChanged(r *Report, before *Report) bool {
 	if r.NoAppendOnly != before.NoAppendOnly || r.UserEditsPending != before.UserEditsPending || r.Sentinel != before.Sentinel {
 		return true
 	}
-	if r.ClockOffset != before.ClockOffset || r.PasswordTag != before.PasswordTag {
+	if r.ClockOffset != before.ClockOffset || r.PasswordTag != before.PasswordTag || r.SlowDisk != before.SlowDisk {
 		return true
 	}
 	return r.PID != before.PID || r.Keys != before.Keys || r.MemoryBytes != before.MemoryBytes || r.OpsPerSec != before.OpsPerSec ||
@@ -242,6 +244,8 @@ type NodeView struct {
 	Disk    string `json:"disk,omitempty"`     // a problem with the node's disk, if any
 	Open    bool   `json:"open,omitempty"`     // remote clients can connect without a password
 	OpenBus bool   `json:"open_bus,omitempty"` // clients need a password, but the bus does not
+	// SlowDisk is Report.SlowDisk.
+	SlowDisk bool `json:"slow_disk,omitempty"`
 	// ShardPort is Report.ShardPort. A new leader keeps the previous value until the node reports.
 	ShardPort int `json:"shard_port,omitempty"`
 

@@ -19,6 +19,8 @@ func classify(kind string) (check, result string) {
 		return "clocks", Problem
 	case client.ProblemPasswordMismatch:
 		return "passwords", Problem
+	case client.ProblemDiskSlow:
+		return "disk", Problem
 	case client.ProblemPersistence:
 		return "journal", Problem
 	case client.ProblemUnevenSlots:

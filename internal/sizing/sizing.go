@@ -126,6 +126,14 @@ func MaxFootprint(memory int64) int64 {
 	return memory - Reserve(memory) - leastSpare(memory)/2
 }
 
+// KeyCeiling returns how many bytes of keys fit into MaxFootprint, or 0 if the memory is unknown.
+func KeyCeiling(memory int64) int64 {
+	if memory == 0 {
+		return 0
+	}
+	return MaxFootprint(memory) / (fragmentationDivisor + 1) * fragmentationDivisor
+}
+
 // MarksFor returns the marks of a node whose keys take that much. A memory of 0 is unknown, and a maxMemory of 0 is
 // none.
 func MarksFor(memory, maxMemory, keys int64) Marks {

@@ -10,22 +10,35 @@ import (
 	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
-// shareReturns is a leader's record of its rebalances for returned nodes; see controller/owed.go.
-type shareReturns struct {
-	latest  atomic.Uint64 // ID of the latest one
-	settled atomic.Bool   // the next State.OwedSettled
+// autoRuns is what the goroutine of an automatic rebalance shares with the rest of the leader.
+type autoRuns struct {
+	busy   atomic.Bool
+	plan   atomic.Pointer[controller.AutoPlan] // for AutoRebalancer.Record
+	latest atomic.Uint64                       // ID of the latest rebalance
 }
 
-// autoRebalance starts a rebalance in the background if one is due.
+func (c *Config) autoMode() controller.AutoMode {
+	switch {
+	case c.AutoRebalance:
+		return controller.AutoYes
+	case c.RebalanceReturned:
+		return controller.AutoReturned
+	}
+	return controller.AutoNo
+}
+
+// autoRebalance plans a rebalance in the background if one is due, and starts it.
 func (l *leadership) autoRebalance(s *State, spawn func(func())) {
-	enabled := l.plane.cfg.AutoRebalance || s.RebalanceReturned && !l.plans.busy()
-	if !enabled || l.autoBusy.Load() || !l.auto.Due(s) {
+	if plan := l.autoRuns.plan.Swap(nil); plan != nil {
+		l.auto.Record(plan)
+	}
+	if !l.auto.Due(s, l.autoRuns.busy.Load() || l.plans.busy()) {
 		return
 	}
-	l.autoBusy.Store(true)
-	req := planRequest{Wait: planPoll, returned: s.RebalanceReturned}
+	l.autoRuns.busy.Store(true)
+	req := planRequest{Wait: planPoll, auto: true}
 	spawn(func() {
-		defer l.autoBusy.Store(false)
+		defer l.autoRuns.busy.Store(false)
 		ctx, cancel := context.WithTimeout(l.ctx, controller.AutoRebalanceInterval)
 		defer cancel()
 		reply, err := l.beginRebalance(ctx, req)
@@ -33,23 +46,32 @@ func (l *leadership) autoRebalance(s *State, spawn func(func())) {
 			req.Begun = reply.Begun
 			reply, err = l.beginRebalance(ctx, req)
 		}
-		switch {
-		case err != nil && ctx.Err() == nil:
+		if err != nil && ctx.Err() == nil {
 			l.plane.log.Warn("could not start an automatic rebalance", "err", err)
-		case err != nil, !req.returned:
-		case reply.ID == 0:
-			l.returns.settled.Store(true)
-		default:
-			l.returns.latest.Store(reply.ID)
+		} else if reply.ID != 0 {
+			l.autoRuns.latest.Store(reply.ID)
 		}
 	})
 }
 
-// yieldToOperator cancels a rebalance for returned nodes if req is about to start a full one. Otherwise a script that
+// planAuto is controller.PlanRebalance for an automatic rebalance.
+func (l *leadership) planAuto(s *State, costs *[ring.Slots]ring.Cost, all bool) (*ring.Map, *ring.MovePlan, error) {
+	plan, err := controller.PlanAuto(s, l.plane.cfg.autoMode(), costs, all)
+	if err != nil {
+		return nil, nil, err
+	}
+	if l.autoRuns.plan.Store(plan); plan.Want != nil {
+		return plan.Want, plan.Moves, nil
+	}
+	moves, err := ring.Plan(s.Map, s.Map, costs)
+	return s.Map, moves, err
+}
+
+// yieldToOperator cancels an automatic rebalance if req is about to start a manual one. Otherwise a script that
 // restarts a node and then rebalances would fail by chance.
 func (l *leadership) yieldToOperator(req *planRequest) error {
 	r := l.plane.Map().Rebalance
-	if byOperator := !req.returned && !req.DryRun; !byOperator || !r.Running() || r.ID != l.returns.latest.Load() {
+	if byOperator := !req.auto && !req.DryRun; !byOperator || !r.Running() || r.ID != l.autoRuns.latest.Load() {
 		return nil
 	}
 	_, err := l.propose(ring.EndRebalance{ID: r.ID, Cancelled: true, At: time.Now().UnixMilli()})

@@ -108,7 +108,7 @@ type Config struct {
 
 	// AutoRebalance rebalances slots that have been uneven for a while. The leader's value applies.
 	AutoRebalance bool
-	// RebalanceReturned, without AutoRebalance, rebalances only to give a node that was missing its share back.
+	// RebalanceReturned, without AutoRebalance, leaves out nodes that are new, and replace no other.
 	RebalanceReturned bool
 	// AutoRemoveAfter, if positive, removes nodes that are replaced, or down that long. The leader's value applies.
 	AutoRemoveAfter time.Duration

@@ -186,9 +186,6 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 	}
 	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > l.plane.cfg.NodeTimeout*controller.FreshFor/8 || r.Leaving != v.Report.Leaving ||
 		len(r.Behind) > 0
-	if v.Advertised == nil || v.Advertised.Incarnation != req.Node.Incarnation {
-		controller.PassOwed(v, req.Owed)
-	}
 	changed = l.recordJournal(v, received, &req) || changed
 	l.mu.reportsChanged = l.mu.reportsChanged || v.Report == nil || controller.ReportChanged(r, v.Report)
 	v.LastRequest, v.Advertised, v.Report, l.mu.requests[req.Node.ID], v.Unreachable = received, &req.Node, r, req.Number, false

@@ -114,7 +114,16 @@ func (pl *Plane) markDemoted(ctx context.Context, id ring.NodeID) {
 	}
 }
 
-// handleDemoted records that this process should get no primary slots, except from a rebalance.
+// endDemotions forgets the demotions that a rebalance undoes. The caller must hold l.mu.
+func (l *leadership) endDemotions(m *ring.Map) {
+	for id, v := range l.mu.nodes {
+		if v.Demoted != 0 && controller.EndsDemotion(m, id) {
+			v.Demoted = 0
+		}
+	}
+}
+
+// handleDemoted records that this process should get no primary slots, until an operator's rebalance gives it some.
 func (pl *Plane) handleDemoted(context.Context, bus.Peer, struct{}) (struct{}, error) {
 	pl.demoted.Store(true)
 	return struct{}{}, nil

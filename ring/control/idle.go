@@ -55,6 +55,7 @@ func (l *leadership) stillIdle(now time.Duration) bool {
 func (l *leadership) publishView(s *State, d *Decision) {
 	v, before := l.buildView(s), l.view.Load()
 	controller.AnnotateView(v, s, d)
+	l.auto.Annotate(v, s)
 	v.Placing = l.placement.Pending(s, d)
 	if before != nil {
 		if l.mu.loads.holdBack(v, before, s); controller.SameView(v, before) {

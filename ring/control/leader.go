@@ -81,9 +81,8 @@ type leadership struct {
 	voterBusy     atomic.Bool
 	replicas      controller.ReplicaCount
 	notifiedIndex uint64 // last commit index broadcast to followers; control loop only
-	returns       shareReturns
 	auto          controller.AutoRebalancer
-	autoBusy      atomic.Bool // an automatic rebalance is being started
+	autoRuns      autoRuns
 	recovering    atomic.Bool // an automatic recovery of slots is running
 	colocator     colocator
 	stalls        controller.StallTracker // control loop only
@@ -113,6 +112,7 @@ func (pl *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership,
 		probes: map[ring.NodeID]nodeProbe{},
 		probed: make(chan probeResult),
 	}
+	l.auto.Mode = pl.cfg.autoMode()
 	l.mu.nodes, l.mu.requests = map[ring.NodeID]*Liveness{}, map[ring.NodeID]uint64{}
 	pl.levels.becomeLeader(pl.Self())
 	pl.keyManager.becomeLeader()
@@ -279,10 +279,10 @@ func (l *leadership) step() (Decision, State) {
 	s := l.currentState()
 	l.placement.Fill(&s)
 	s.Spread = s.Spread && !l.plans.busy()
-	s.OwedSettled = l.returns.settled.Swap(false) || l.auto.Done(s.Map)
 
 	l.mu.Lock()
 	l.mu.reportsChanged = false
+	l.endDemotions(s.Map)
 	s.Now, s.Nodes = Mono(), l.liveness()
 	probations := l.mu.flaps.Update(&s)
 	l.mu.flaps.Fill(s.Nodes)
@@ -344,7 +344,6 @@ func (l *leadership) currentState() State {
 	l.trackSlotChanges(s.Map)
 	s.Now, s.Nodes = Mono(), l.liveness()
 	s.Replicas = l.replicas.Choose(&s)
-	s.RebalanceReturned = l.plane.cfg.RebalanceReturned && !l.plane.cfg.AutoRebalance
 	return s
 }
 

@@ -52,8 +52,6 @@ type leaseRequest struct {
 
 	Keys *keyReport `json:"keys,omitempty"`
 
-	Owed []ring.NodeID `json:"owed,omitempty"` // the owed nodes in the sender's View, if that is an earlier leader's
-
 	TermStart *termStart `json:"began,omitempty"` // sent after a gap in renewals; see backup.go
 }
 
@@ -218,9 +216,6 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	req := leaseRequest{
 		Node: lc.plane.cfg.Self, Timeout: lc.plane.cfg.NodeTimeout, Report: lc.report(), Number: lc.requestNumber, Term: term, NeedMap: lc.needMap,
 		Answered: lc.lastReply.number, AnsweredBy: lc.lastReply.by, Level: feature.Current, SupportsAge: true, Keys: lc.plane.keyManager.keyReport(),
-	}
-	if term != req.AnsweredBy {
-		req.Owed = controller.OwedIn(view.Nodes)
 	}
 	if req.Report.Journal.State.Restoring() {
 		lc.restoring.Store(true)

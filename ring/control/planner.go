@@ -31,7 +31,7 @@ var errPlanning = errors.New("the plan is still being computed; try again in a m
 // planJob is one computation of a plan. The fields after done are set before it is closed.
 type planJob struct {
 	began      time.Duration // Mono time; also identifies the job to callers that poll
-	returned   bool          // planRequest.returned
+	auto       bool          // planRequest.auto
 	done       chan struct{}
 	finishedAt time.Duration // Mono time
 	from       *ring.Map     // the map that the plan is based on; nil on error
@@ -57,7 +57,7 @@ func (l *leadership) awaitPlan(ctx context.Context, req *planRequest) (*planJob,
 	late := time.NewTimer(wait)
 	defer late.Stop()
 	for {
-		d, mine := l.plans.getOrStart(l, req.returned)
+		d, mine := l.plans.getOrStart(l, req.auto)
 		mine = mine || d.began == req.Begun
 		select {
 		case <-d.done:
@@ -71,7 +71,7 @@ func (l *leadership) awaitPlan(ctx context.Context, req *planRequest) (*planJob,
 			}
 			return d, errPlanning
 		}
-		if usable := d.err == nil && d.returned == req.returned; mine || usable && planStillValid(d.from, l.plane.Map()) {
+		if usable := d.err == nil && d.auto == req.auto; mine || usable && planStillValid(d.from, l.plane.Map()) {
 			return d, nil
 		}
 		l.plans.forget(d)
@@ -97,13 +97,13 @@ func (j *planJob) finished() bool {
 func (j *planJob) expired() bool { return j.finished() && Mono()-j.finishedAt > planTTL }
 
 // getOrStart returns the current job, or starts one and sets mine.
-func (p *planner) getOrStart(l *leadership, returned bool) (d *planJob, mine bool) {
+func (p *planner) getOrStart(l *leadership, auto bool) (d *planJob, mine bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.current != nil && !p.current.expired() {
 		return p.current, false
 	}
-	d = &planJob{done: make(chan struct{}), began: Mono(), returned: returned}
+	d = &planJob{done: make(chan struct{}), began: Mono(), auto: auto}
 	p.current = d
 	l.plane.spawn(func(context.Context) {
 		d.err = l.computePlan(d)
@@ -145,8 +145,8 @@ func (l *leadership) computePlan(d *planJob) error {
 	}
 	costs, all := l.costs(l.ctx, &s, l.plane.log.Warn)
 	plan := controller.PlanRebalance
-	if d.returned {
-		plan = controller.PlanReturn
+	if d.auto {
+		plan = l.planAuto
 	}
 	want, moves, err := plan(&s, costs, all)
 	if err != nil {

@@ -63,7 +63,7 @@ type planRequest struct {
 	Wait  time.Duration `json:"wait,omitempty"`  // long-poll timeout, at most planPoll; 0 if the caller does not poll
 	Begun time.Duration `json:"begun,omitempty"` // planReply.Begun from the previous poll
 
-	returned bool // plan with PlanReturn
+	auto bool // plan with controller.PlanAuto
 }
 
 type planReply struct {
@@ -91,8 +91,8 @@ func (pl *Plane) CancelRebalance(ctx context.Context) error {
 
 // handleCancel serves CancelRebalance on the leader.
 func (pl *Plane) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (struct{}, error) {
-	r, l := pl.Map().Rebalance, pl.lead.Load()
-	if l == nil {
+	r := pl.Map().Rebalance
+	if pl.lead.Load() == nil {
 		return struct{}{}, pl.notLeader()
 	}
 	if !r.Running() {
@@ -100,9 +100,6 @@ func (pl *Plane) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (stru
 		return struct{}{}, fmt.Errorf("%w: none is under way", ring.ErrRebalance)
 	}
 	_, err := pl.Propose(ctx, ring.EndRebalance{ID: r.ID, Cancelled: true, At: time.Now().UnixMilli()})
-	if err == nil {
-		l.returns.settled.Store(true)
-	}
 	return struct{}{}, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 type subscriber struct {
@@ -75,6 +76,9 @@ func (pl *Plane) publish(m *ring.Map) {
 	}
 	if self == ring.None {
 		pl.leaseUntil.Store(0)
+	}
+	if pl.demoted.Load() && controller.EndsDemotion(m, pl.Self()) {
+		pl.demoted.Store(false)
 	}
 	if pl.cfg.OnFirstMap != nil && old.ClusterID == "" && m.ClusterID != "" {
 		pl.cfg.OnFirstMap(m)

@@ -31,7 +31,7 @@ func (x *journalNode) say(state JournalState, offer *Offer) {
 
 // loaded offers the largest possible copy of every slot.
 func (x *journalNode) loaded(damaged bool) {
-	x.say(JournalLoaded, &Offer{Incarnations: []uint64{x.incarnation}, Damaged: damaged, Slots: offerOf(SlotOffer{true, 1 << 63, 1 << 63})})
+	x.say(JournalLoaded, &Offer{Incarnations: []uint64{x.incarnation}, Damaged: damaged, Slots: offerOf(SlotOffer{Whole: true, Term: 1 << 63, Seq: 1 << 63})})
 }
 
 // formWithJournals starts n nodes without replicas.

@@ -1,72 +1,143 @@
 package controller
 
 import (
-	"math"
 	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
 )
 
-// With --auto-rebalance, the leader starts a rebalance when all nodes have been healthy for a while and the slots are
-// unevenly distributed. It ignores draining, degraded and long-absent nodes, because they may stay so forever. With
-// the value returned, only the shares of owed nodes count; see owed.go.
+// The leader plans a rebalance when the nodes have been steady for a while, and the slots look unevenly distributed.
+// How that came about does not matter. Draining, degraded and long-absent nodes are left out, because they may stay so
+// forever. The plan has the last word: if it moves little, zones or memory limits allow nothing better, and the leader
+// plans again only after the nodes have changed.
+
+// AutoMode is the setting auto-rebalance.
+type AutoMode uint8
+
+// The modes.
+const (
+	AutoNo       AutoMode = iota // plans only show which nodes lack slots
+	AutoReturned                 // new nodes wait for an operator's rebalance; see NodeView.New
+	AutoYes
+)
 
 const (
 	// autoRebalanceDelay is how long the imbalance must last, because nodes are often added in groups.
 	autoRebalanceDelay = 10 * time.Second
-	// AutoRebalanceInterval is the minimum time between two attempts with the same nodes: a retry would do no better.
+	// balanceCheckInterval spares most runs of the controller the scans of all slots.
+	balanceCheckInterval = time.Second / 2
+	// AutoRebalanceInterval is the time after which a plan that has failed, or was abandoned, is tried again.
 	AutoRebalanceInterval = time.Minute
-	// A node is imbalanced if it deviates from its share by both this fraction and this many slots.
-	minImbalanceRatio = 0.1
-	minImbalanceSlots = 16
-	// Keys hash to slots at random, so non-empty slots must also be off by this many standard deviations.
-	minImbalanceSigmas = 4
 )
 
-// AutoRebalancer decides when a rebalance is due. Only the control loop uses it.
+// AutoRebalancer decides when a plan is due. Only the control loop uses it.
 type AutoRebalancer struct {
-	since         time.Duration  // Mono time since which the cluster is steady but uneven, or 0
-	began         time.Duration  // Mono time of the last attempt, or 0
-	nodes         []balanceInput // the nodes at the last attempt; nil if they have changed since
-	prevRebalance uint64         // ID of the rebalance that preceded the last attempt
+	Mode AutoMode
+
+	running uint64 // ID of the last rebalance that was seen running
+	ended   uint64 // ID of the last rebalance whose end has been seen
+	round
 }
 
-// Due reports whether a rebalance should start now.
-func (a *AutoRebalancer) Due(s *State) bool {
+// round is what an AutoRebalancer has learned since the nodes last changed.
+type round struct {
+	nodes   []balanceInput
+	epoch   uint64        // of the map in which they changed
+	since   time.Duration // Mono time since which a plan has been needed, or 0
+	checkAt time.Duration // Mono time
+	retryAt time.Duration // Mono time
+	settled bool          // no plan would do better
+	last    *AutoPlan     // nil before the first plan, and once a rebalance has ended
+}
+
+// Due reports whether the leader should call PlanAuto now, and pass the result to Record. busy means that it is
+// computing a plan.
+func (a *AutoRebalancer) Due(s *State, busy bool) bool {
 	p := s.newFacts()
-	needed := p.uneven
-	if s.RebalanceReturned {
-		if !p.anyNode(p.hasReturned) {
-			*a = AutoRebalancer{}
-			return false
-		}
-		needed = p.owesShare
+	if nodes := p.balanceInputs(); !slices.Equal(nodes, a.nodes) {
+		a.round = round{nodes: nodes, epoch: s.Map.Epoch}
 	}
-	among := p.balanceInputs()
-	if !slices.Equal(among, a.nodes) {
-		a.nodes = nil
+	if r := s.Map.Rebalance; r.Running() {
+		a.running = r.ID
+	} else if r != nil && r.ID != a.ended {
+		a.noteEnd(r)
 	}
-	if s.Map.Rebalance.Running() || a.Done(s.Map) || !p.steady() || !needed() {
+	if s.Now < a.checkAt {
+		return false
+	}
+	a.checkAt = s.Now + balanceCheckInterval
+	if busy || a.settled || s.Map.Rebalance.Running() || !p.needsRebalance(a.Mode) {
 		a.since = 0
 		return false
 	}
 	if a.since == 0 {
 		a.since = s.Now
 	}
-	if s.Now-a.since < autoRebalanceDelay || a.nodes != nil && s.Now-a.began < AutoRebalanceInterval {
+	if s.Now < max(a.since+autoRebalanceDelay, a.retryAt) {
 		return false
 	}
-	a.since, a.began, a.nodes, a.prevRebalance = 0, s.Now, among, lastRebalanceID(s.Map)
+	a.since, a.retryAt = 0, s.Now+AutoRebalanceInterval
 	return true
 }
 
-// Done reports whether the last automatic rebalance completed and the nodes are unchanged. Memory limits may have left
-// the slot counts uneven. Empty slots then move to the nodes with few slots, and further rebalances would move them
-// back forever.
-func (a *AutoRebalancer) Done(m *ring.Map) bool {
-	r := m.Rebalance
-	return a.nodes != nil && lastRebalanceID(m) != a.prevRebalance && r.State == ring.RebalanceDone && r.SlotsDone == r.Slots
+// noteEnd accepts the result of a rebalance among the present nodes, whoever has started it, and an operator's
+// cancellation. Planning again would move slots back and forth where limits have left their numbers uneven.
+func (a *AutoRebalancer) noteEnd(r *ring.Rebalance) {
+	complete := r.State == ring.RebalanceDone && r.SlotsDone == r.Slots && r.ID > a.epoch
+	cancelled := r.State == ring.RebalanceCancelled && (r.ID > a.epoch || r.ID == a.running)
+	if complete && a.last != nil && a.last.partial {
+		a.retryAt = 0 // it has freed memory for the rest
+	} else {
+		a.settled = a.settled || complete || cancelled
+	}
+	a.ended, a.last = r.ID, nil
+}
+
+// Record takes note of a plan.
+func (a *AutoRebalancer) Record(plan *AutoPlan) {
+	if plan.epoch >= a.epoch {
+		a.last, a.settled = plan, a.settled || plan.Want == nil
+	}
+}
+
+// Annotate marks the nodes of v that lack slots, and those that will get them without an operator.
+func (a *AutoRebalancer) Annotate(v *View, s *State) {
+	for i := range s.Map.Nodes {
+		n := &s.Map.Nodes[i]
+		node := v.Nodes[n.ID]
+		if a.settled && a.last != nil && node.State.Serving() {
+			share := a.last.shares[n.ID]
+			node.Underloaded = node.Underloaded || node.PrimarySlots+node.ReplicaSlots < share-max(minImbalanceSlots, share/10)
+		}
+		included := a.Mode == AutoYes || a.Mode == AutoReturned && !node.New
+		lacks := node.Underloaded || !node.State.Serving() || node.Leaving || node.Degraded
+		node.Owed = included && lacks && !a.settled && !n.Draining && !s.demoted(n)
+		v.Nodes[n.ID] = node
+	}
+}
+
+// balances reports whether an automatic rebalance includes node i.
+func (p *pass) balances(mode AutoMode, i ring.Index) bool {
+	return p.placeable(i) && (mode == AutoYes || !p.LastView[p.Map.ID(i)].New)
+}
+
+// needsRebalance reports whether a plan is worth computing. It is not while a replica syncs, because spreadPrimaries
+// may then even out the nodes without copying more.
+func (p *pass) needsRebalance(mode AutoMode) bool {
+	among := func(i ring.Index) bool { return p.balances(mode, i) }
+	uneven := p.unevenPrimaries(among) || p.unevenCopies(among)
+	return uneven && p.steady() && !p.anySyncing()
+}
+
+func (p *pass) anySyncing() bool {
+	for i := range p.Map.Slots {
+		slot := &p.Map.Slots[i]
+		if slices.ContainsFunc(slot.Copies(), func(r ring.Index) bool { return !slot.IsInSync(r) && p.placeable(r) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // balanceInput holds the properties of a node that determine a rebalance.
@@ -88,7 +159,7 @@ func (p *pass) balanceInputs() []balanceInput {
 }
 
 // steady reports whether no node is joining or leaving, and every slot has a healthy primary that stays. It returns
-// false while a demoted process is running, because a rebalance would give that node its slots back.
+// false while a node is on probation, because a rebalance would give that node its slots back.
 func (p *pass) steady() bool {
 	if p.spreading() { // a rebalance would cancel the rest
 		return false
@@ -98,7 +169,7 @@ func (p *pass) steady() bool {
 		if f.absent || f.draining {
 			continue
 		}
-		if f.demoted || !p.placeable(ring.Index(i)) {
+		if f.probation || !p.placeable(ring.Index(i)) {
 			return false
 		}
 	}
@@ -108,38 +179,4 @@ func (p *pass) steady() bool {
 		}
 	}
 	return true
-}
-
-// nonEmptyTolerance returns how far a node may be from its share of the non-empty slots.
-func nonEmptyTolerance(share float64) float64 {
-	return max(minImbalanceSlots, minImbalanceRatio*share, minImbalanceSigmas*math.Sqrt(share))
-}
-
-// uneven reports whether any node is far from its share of all slots, or of the non-empty ones: empty slots
-// move by themselves, so a new node may have its share of slots, but no keys. The cluster must be steady.
-func (p *pass) uneven() bool {
-	weights, nonEmpty, allNonEmpty := 0, p.countPrimaries().has, 0.0
-	for i := range p.nodes {
-		if p.placeable(ring.Index(i)) {
-			weights += p.Map.Nodes[i].Weight
-			allNonEmpty += nonEmpty[i]
-		}
-	}
-	if weights == 0 {
-		return false
-	}
-	for i := range p.nodes {
-		if !p.placeable(ring.Index(i)) {
-			continue
-		}
-		share := float64(ring.Slots) * float64(p.Map.Nodes[i].Weight) / float64(weights)
-		if d := float64(p.counts[i].Primaries) - share; max(d, -d) > max(minImbalanceSlots, minImbalanceRatio*share) {
-			return true
-		}
-		share *= allNonEmpty / ring.Slots
-		if math.Abs(nonEmpty[i]-share) > nonEmptyTolerance(share) {
-			return true
-		}
-	}
-	return false
 }

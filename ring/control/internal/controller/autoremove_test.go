@@ -20,7 +20,7 @@ func (s *script) refreshView() {
 		}
 		nodes[n.ID] = v
 	}
-	s.trackReplacements(nodes, s.LastView != nil)
+	s.newFacts().trackReplacements(nodes, s.LastView != nil)
 	s.LastView = nodes
 }
 

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -10,7 +11,8 @@ import (
 
 // A node accepts replicas beyond its memory limit, and then evicts keys or refuses writes. So repair adds a replica
 // only where it fits, and leaves the other slots under-replicated. There are two exceptions:
-//   - A slot that would otherwise be lost, or stay behind a cut link, moves anyway; see evacuate.go.
+//   - A slot that would otherwise be lost, or stay behind a cut link, moves as long as the node survives it; see
+//     evacuate.go.
 //   - A cache that may evict any key is always full. It evicts for repair, unless a missing node may yet bring its
 //     memory back.
 
@@ -26,6 +28,8 @@ const (
 type memoryBudget struct {
 	free     []int64 // bytes, for nodes that have a limit; nil until first needed
 	meanSize []int64 // mean size of the non-empty slots on a node
+	reserve  []int64 // bytes that a node survives beyond free
+	fill     float64 // the part of their limits that free allows
 	mostFree int64   // no placeable node has capacity for a larger slot; -1 if all are full
 	mayEvict bool    // repair may exceed free
 }
@@ -51,18 +55,19 @@ func (p *pass) budget() *memoryBudget {
 		return b
 	}
 	b.free, b.meanSize, b.mayEvict = make([]int64, len(p.nodes)), make([]int64, len(p.nodes)), p.evictsAnyKey()
-	fill := 1.0
+	b.fill = 1
 	for i := range p.nodes {
 		r := p.nodes[i].report
 		b.meanSize[i] = r.MemoryBytes / int64(max(1, r.NonEmpty.Len()))
 		if away, missing := p.missingFor(ring.Index(i)); missing {
-			fill, b.mayEvict = fillWhileMissing, b.mayEvict && away > evictForRepairAfter
+			b.fill, b.mayEvict = fillWhileMissing, b.mayEvict && away > evictForRepairAfter
 		}
 	}
-	b.mostFree = -1
+	b.mostFree, b.reserve = -1, make([]int64, len(p.nodes))
 	for i, bytes := range p.bytesInTransit() {
 		r := p.nodes[i].report
-		b.free[i] = int64(fill*float64(r.MemoryLimit)) - r.MemoryBytes - bytes
+		b.free[i] = int64(b.fill*float64(r.MemoryLimit)) - r.MemoryBytes - bytes
+		b.reserve[i] = cmp.Or(r.MemoryCeiling, math.MaxInt64/2) - int64(b.fill*float64(r.MemoryLimit))
 		switch {
 		case !p.placeable(ring.Index(i)):
 		case r.MemoryLimit <= 0:
@@ -80,6 +85,9 @@ func (p *pass) bytesInTransit() []int64 {
 	bytes := make([]int64, len(p.nodes))
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
+		if slot.Primary != ring.None && p.nodes[slot.Primary].lostData() {
+			bytes[slot.Primary] += p.slotSize(i) // it becomes a replica
+		}
 		for _, r := range slot.Copies() {
 			if !slot.IsInSync(r) || !p.nodes[r].report.NonEmpty.Has(uint16(i)) {
 				bytes[r] += p.slotSize(i)
@@ -91,14 +99,18 @@ func (p *pass) bytesInTransit() []int64 {
 
 // slotSize returns the measured size of slot i, or else an estimate. The budget must be open.
 func (p *pass) slotSize(i int) int64 {
-	primary := p.Map.Slots[i].Primary
+	slot := &p.Map.Slots[i]
+	holder := slot.Primary
+	if k := slices.IndexFunc(slot.Copies(), slot.IsInSync); k >= 0 && p.nodes[holder].lostData() {
+		holder = slot.Copies()[k]
+	}
 	switch {
-	case !p.nodes[primary].report.NonEmpty.Has(uint16(i)):
+	case !p.nodes[holder].report.NonEmpty.Has(uint16(i)):
 		return 0
 	case p.Costs != nil && p.Costs[i].Bytes > 0:
 		return p.Costs[i].Bytes
 	}
-	return p.memory.meanSize[primary]
+	return p.memory.meanSize[holder]
 }
 
 // hasCapacity reports whether a new copy of slot i fits on node r. Even an empty slot needs some free memory, or a
@@ -110,6 +122,15 @@ func (p *pass) hasCapacity(i int, r ring.Index) bool {
 	}
 	free := p.budget().free[r]
 	return free >= max(p.slotSize(i), limit/minFreeDivisor)
+}
+
+// survives reports whether node r can hold a new copy of slot i, even beyond its memory limit.
+func (p *pass) survives(i int, r ring.Index) bool {
+	if p.hasCapacity(i, r) || p.evictsAnyKey() {
+		return true
+	}
+	b := p.budget()
+	return b.free[r]+b.reserve[r] >= max(p.slotSize(i), p.nodes[r].report.MemoryLimit/minFreeDivisor)
 }
 
 // mayFitAnywhere reports whether any placeable node had capacity for slot i when the pass began.
@@ -127,6 +148,38 @@ func (p *pass) addCopy(i int, r ring.Index, step *slotStep) {
 	if p.nodes[r].report.MemoryLimit > 0 {
 		b := p.budget()
 		b.free[r] -= p.slotSize(i)
+	}
+}
+
+// returnSlackDivisor gives the part of its limit by which a node may exceed it to get back what it has lost. The sizes
+// are estimates, and a node that was full must not come back with fewer replicas.
+const returnSlackDivisor = 8
+
+// shedOverflow unlists the replicas of slot i on nodes that have restarted empty, as far as they no longer fit there.
+func (p *pass) shedOverflow(i int, slot *ring.Slot, step *slotStep) {
+	overflows := func(r ring.Index) bool {
+		f := &p.nodes[r]
+		if !f.lostData() || f.report.MemoryLimit <= 0 || p.evictsAnyKey() {
+			return false
+		}
+		b, limit := p.budget(), f.report.MemoryLimit
+		beyond := min(b.reserve[r], limit+limit/returnSlackDivisor-int64(b.fill*float64(limit)))
+		if b.free[r]+beyond >= 0 {
+			return false
+		}
+		b.free[r] += p.slotSize(i)
+		return true
+	}
+	if step.force {
+		return
+	}
+	for _, r := range slot.Copies() {
+		if r != step.primary && !step.drop.has(r) && overflows(r) {
+			step.dropReplica(r)
+		}
+	}
+	if step.add.has(slot.Primary) && overflows(slot.Primary) {
+		step.add = step.add.without(slot.Primary)
 	}
 }
 

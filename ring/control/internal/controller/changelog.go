@@ -14,14 +14,14 @@ import (
 
 // ChangeLog logs committed map changes that matter to operators.
 type ChangeLog struct {
-	restarted map[ring.NodeID]bool // nodes that restarted during this term
+	restarted map[ring.NodeID]time.Duration // Mono time of each recent restart
 }
 
-// allRestarted reports whether every node that has requested a lease has restarted.
+// allRestarted reports whether every node that has requested a lease has just restarted.
 func (cl *ChangeLog) allRestarted(s *State) bool {
 	for i := range s.Map.Nodes {
 		id := s.Map.Nodes[i].ID
-		if s.Nodes[id].Advertised != nil && !cl.restarted[id] {
+		if _, restarted := cl.restarted[id]; s.Nodes[id].Advertised != nil && !restarted {
 			return false
 		}
 	}
@@ -31,14 +31,15 @@ func (cl *ChangeLog) allRestarted(s *State) bool {
 // Record logs restarts, failovers, lost slots and finished rebalances. Data loss after a full cluster restart is not a
 // warning if keys are kept in memory only.
 func (cl *ChangeLog) Record(log *slog.Logger, s *State, changes []ring.Change) {
+	maps.DeleteFunc(cl.restarted, func(_ ring.NodeID, at time.Duration) bool { return s.Now-at > oneIncident })
 	raised := map[ring.NodeID]bool{}
 	for _, c := range changes {
 		if c, ok := c.(ring.UpdateNode); ok && c.Incarnation > s.Map.Node(s.Map.IndexOf(c.ID)).Incarnation {
 			log.Info("a node has restarted", "node", c.ID, "incarnation", c.Incarnation)
 			if cl.restarted == nil {
-				cl.restarted = map[ring.NodeID]bool{}
+				cl.restarted = map[ring.NodeID]time.Duration{}
 			}
-			cl.restarted[c.ID], raised[c.ID] = true, true
+			cl.restarted[c.ID], raised[c.ID] = s.Now, true
 		}
 	}
 	allRestarted, empty, restored := cl.allRestarted(s), 0, 0
@@ -52,8 +53,9 @@ func (cl *ChangeLog) Record(log *slog.Logger, s *State, changes []ring.Change) {
 		case ring.SetSlots:
 			from := s.Map.Node(s.Map.IndexOf(c.From))
 			slots, n := RangesText(c.Slots)
+			_, restarted := cl.restarted[c.From]
 			switch {
-			case c.Force && allRestarted && cl.restarted[c.From] && !s.appendOnly() && !s.AcceptLoss:
+			case c.Force && allRestarted && restarted && !s.appendOnly() && !s.AcceptLoss:
 				empty += n
 			case c.Force:
 				log.Error("slots lost their data and restart empty: no primary or in-sync replica is left", "slots", slots, "count", n,

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/ring"
 )
@@ -26,12 +27,15 @@ func TestLostSlotsLogLevel(t *testing.T) {
 			ring.SetSlots{Slots: []ring.SlotRange{{Start: 0, End: 9}}, From: id, Primary: id, Force: true},
 		}
 	}
+	later := asked(a, b)
+	later.Now = time.Hour
 	for _, test := range []struct {
 		name string
 		s    *State
 		want string
 	}{
 		{"one after the other", asked(a, b), "level=INFO msg=\"slots start empty"},
+		{"long after the other", later, "level=ERROR msg=\"slots lost their data"},
 		{"while another node has kept its memory", asked(a, b, c), "level=ERROR msg=\"slots lost their data"},
 	} {
 		var out bytes.Buffer

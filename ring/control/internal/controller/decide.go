@@ -47,8 +47,7 @@ type Liveness struct {
 	Degradations  int           // how often the node has been degraded recently
 	DegradedSince time.Duration // Mono time at which this leader set or inherited Degraded
 
-	owed       []ring.NodeID // leaseRequest.Owed of the first request
-	linksStale bool          // reports on the node's links may date from before its return, or from before this term
+	linksStale bool // reports on the node's links may date from before its return, or from before this term
 }
 
 // mayExit reports whether the node is leaving and has been allowed to exit.
@@ -81,10 +80,8 @@ type State struct {
 	LostSlotsAuto bool
 	// AutoRemoveAfter is Config.AutoRemoveAfter.
 	AutoRemoveAfter time.Duration
-	// RebalanceReturned means that nodes which go missing are owed their share; see owed.go.
-	RebalanceReturned bool
-	// OwedSettled means that the returned nodes get no more: their rebalance is done, canceled, or would move nothing.
-	OwedSettled bool
+	// Deprecated: RebalanceReturned and OwedSettled have no effect. Rebalances follow from the map and the reports.
+	RebalanceReturned, OwedSettled bool
 	// AutoRecover is Config.AutoRecover; see AutoRecoveryDue.
 	AutoRecover bool
 	// AcceptLoss means that an operator has told the waiting slots to go on with what there is; see
@@ -153,7 +150,6 @@ type Decision struct {
 	needsCosts      bool // State.Costs should be kept current
 
 	gaining []bool // NodeView.Gaining by node index; nil if unchanged
-	owed    []bool // NodeView.Owed, likewise
 }
 
 // Notable returns d's changes without those that use Force but lose nothing.
@@ -176,7 +172,6 @@ func Decide(s State) Decision {
 	d.Changes = append(d.Changes, s.endOverrides()...)
 	d.unsettled, d.underReplicated, d.placing = p.unsettled, p.underReplicated, p.placing(len(d.Changes) > 0 || p.unsettled)
 	p.spreadPrimaries(&d)
-	p.trackOwed(&d)
 	return d
 }
 

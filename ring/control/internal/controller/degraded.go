@@ -190,15 +190,20 @@ func (c *degradedChoice) blame() []int {
 
 func (c *degradedChoice) cover(links linkSet, blame []int) (cover linkCover) {
 	peers, uncovered := make([][]ring.Index, len(c.records)), make([]int, len(c.records))
-	exempt := make([]bool, len(c.records)) // stale reports degrade no further node
+	exempt := make([]bool, len(c.records))  // stale reports degrade no further node
+	accused := make([]bool, len(c.records)) // by a current report
 	for pair, state := range links {
 		for k, end := range pair {
+			accused[end] = accused[end] || !c.mayBeStale(pair, state)
 			if r := c.records[end]; state.broken() && r.stale && !r.degraded {
 				exempt[end] = true
 			}
 			peers[end] = append(peers[end], pair[1-k])
 			uncovered[end]++
 		}
+	}
+	for i, r := range c.records {
+		exempt[i] = exempt[i] || !accused[i] && !r.degraded
 	}
 	for worst := worstNode(uncovered, blame, exempt); worst != ring.None; worst = worstNode(uncovered, blame, exempt) {
 		broken := false

@@ -52,7 +52,7 @@ func DescribeNodes(s *State, before map[ring.NodeID]NodeView, sameTerm, missedLo
 		}
 		nodes[n.ID] = nv
 	}
-	s.trackReplacements(nodes, sameTerm)
+	p.trackReplacements(nodes, sameTerm)
 	s.groupPasswords(nodes)
 	return nodes, waiting
 }
@@ -80,26 +80,6 @@ func AddLoss(l *Loss, changes []ring.Change, now int64) {
 			l.At, l.Slots = now, min(ring.Slots, l.Slots+lost)
 		}
 	}
-}
-
-// underloaded reports for each node whether it has so few primary slots that a rebalance is due. A rebalance may give
-// a node with a lower memory limit fewer slots, so its share shrinks in proportion.
-func (p *pass) underloaded() []bool {
-	nodes, weights, largest := p.balanceInputs(), 0, int64(0)
-	for _, n := range nodes {
-		if n.placeable {
-			weights, largest = weights+n.member.Weight, max(largest, n.memoryLimit)
-		}
-	}
-	under := make([]bool, len(nodes))
-	for i, n := range nodes {
-		share := float64(ring.Slots*n.member.Weight) / float64(max(1, weights))
-		if n.placeable && n.memoryLimit > 0 {
-			share *= float64(n.memoryLimit) / float64(largest)
-		}
-		under[i] = n.placeable && float64(p.counts[i].Primaries+1) < spreadThreshold*share
-	}
-	return under
 }
 
 // StartTime returns when the process of node n started, by that node's clock. Version 0.1.0 does not record it.

@@ -156,7 +156,7 @@ func (p *pass) confirmed(slot *ring.Slot, r ring.Index) bool {
 }
 
 // keepDeposed lists the primary that step replaces as a replica that is out of sync. Its copy may be the best one left
-// if the successor fails too. A node that has lost its copy gets it back in this way, whatever its memory limit.
+// if the successor fails too. A node that has lost its copy gets it back in this way; see shedOverflow.
 func (p *pass) keepDeposed(slot *ring.Slot, step *slotStep) {
 	if p.Level >= feature.PartialFailures && step.primary != slot.Primary {
 		step.add.add(slot.Primary)

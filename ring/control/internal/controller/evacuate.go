@@ -24,10 +24,10 @@ func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
 	fits := func(r ring.Index) bool { return stays(r) && p.hasCapacity(i, r) }
 	to := p.lightestApart(i, slot, step, fits)
 	if to == ring.None && (p.mustMove(slot.Primary) || p.budget().mayEvict) {
-		to = p.lightestApart(i, slot, step, stays)
+		to = p.lightestApart(i, slot, step, func(r ring.Index) bool { return stays(r) && p.survives(i, r) })
 	}
 	if to == ring.None {
-		if p.Replicas == 0 && p.anyNode(stays) {
+		if p.usableReplicas(slot, step) >= p.Replicas && p.anyNode(stays) {
 			p.noCapacity++ // repair counts the others
 		}
 		return false

@@ -192,6 +192,23 @@ func rebalancesTo(m *ring.Map, i ring.Index) bool {
 	return slices.ContainsFunc(m.Rebalance.Goals, func(g ring.SlotGoal) bool { return place[g.Primary] == i })
 }
 
+// demoted reports whether Plane.Failover has demoted the node's process.
+func (s *State) demoted(n *ring.Node) bool {
+	l := s.Nodes[n.ID]
+	return l.Demoted != 0 && l.Demoted == n.Incarnation || l.Report != nil && l.Report.Demoted && s.StateOf(n) != StateDown
+}
+
+// EndsDemotion reports whether a running rebalance moves primary slots to a node. Only an operator's does that for a
+// demoted one.
+func EndsDemotion(m *ring.Map, id ring.NodeID) bool {
+	at := m.IndexOf(id)
+	if at == ring.None || !m.Rebalance.Running() {
+		return false
+	}
+	place := m.Rebalance.Places(m)
+	return slices.ContainsFunc(m.Rebalance.Goals, func(g ring.SlotGoal) bool { return place[g.Primary] == at && m.Slots[g.Slot].Primary != at })
+}
+
 // planVacate chooses successors for the slots of node from. p must come from newFacts.
 func (p *pass) planVacate(from ring.Index) {
 	p.nodes[from].vacating = true

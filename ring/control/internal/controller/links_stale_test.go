@@ -26,7 +26,7 @@ func TestReturningDegradedNodesDoNotCutTheirPeer(t *testing.T) {
 	s.silent = "de"
 	s.expect(5, "ad:cut bd:cut cd:cut ae:cut be:cut ce:cut", "de")
 	s.silent = ""
-	s.expect(1, "bd:cut be:cut", "bd") // b is the last to probe them again
+	s.expect(1, "bd:cut be:cut", "de") // b is the last to probe them again
 	s.expectCut("b", false)
 }
 

@@ -19,6 +19,8 @@ import (
 // The map stores an override as a ring.Setting named OverridePrefix + name. Its Value is "EPOCH:VALUE", or empty once
 // the override has ended. Its Own lists the distinct flags of the nodes at that time, one per line. Nodes from
 // feature.ClusterSettings on can read such a map, and those below feature.SettingOverrides ignore the override.
+
+// OverridePrefix begins the names of overrides in the map.
 const OverridePrefix = "override:"
 
 // Override is a value that replaces the flags of all nodes.

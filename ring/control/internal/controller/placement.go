@@ -178,7 +178,7 @@ func (p *pass) holderInFlux() bool {
 // non-empty slots to compensate.
 func (p *pass) unchangedSinceRebalance(nodes []placementNode) bool {
 	r := p.Map.Rebalance
-	if r == nil || r.State != ring.RebalanceDone || r.SlotsDone != r.Slots || startedAfter(p.Map, r.Began) || p.uneven() {
+	if r == nil || r.State != ring.RebalanceDone || r.SlotsDone != r.Slots || startedAfter(p.Map, r.Began) || p.unevenPrimaries(p.placeable) {
 		return false
 	}
 	places, stays := 0, make([]bool, len(nodes))

@@ -103,8 +103,8 @@ func TestRemoveDrained(t *testing.T) {
 // TestAutoRebalance checks that a rebalance is due once a healthy cluster has been uneven for a while.
 func TestAutoRebalance(t *testing.T) {
 	skipSimUnderRace(t)
-	s := removable()
-	var a AutoRebalancer
+	s := newScript().play(t, "map a b c; set replicas=1; hold 0-16383 a b+")
+	a := AutoRebalancer{Mode: AutoYes}
 	ask := func(names ...string) {
 		s.Now += time.Second / 2
 		for _, n := range names {
@@ -120,7 +120,7 @@ func TestAutoRebalance(t *testing.T) {
 			names = names[:2]
 		}
 		ask(names...)
-		if a.Due(&s.State) {
+		if a.Due(&s.State, false) {
 			due = append(due, s.Now)
 		}
 	}
@@ -137,7 +137,7 @@ func TestAutoRebalance(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 300 {
-		if ask("a", "b", "c"); a.Due(&s.State) {
+		if ask("a", "b", "c"); a.Due(&s.State, false) {
 			t.Fatal("due though the slots are even")
 		}
 	}
@@ -163,7 +163,7 @@ func TestAutoRebalanceOnce(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if !a.Due(&s.State) {
+			if !a.Due(&s.State, false) {
 				continue
 			}
 			n++
@@ -207,7 +207,7 @@ func TestAutoRebalanceAroundNodes(t *testing.T) {
 		"even but for these":       {others: []string{"c", "d:drain"}, holds: [][]string{{"0-8191", "b"}}},
 		"who is drained has slots": {others: []string{"c:drain"}, asks: []string{"c"}, holds: [][]string{{"0-99", "c"}}},
 		"who is gone has slots":    {others: []string{"c"}, holds: [][]string{{"0-99", "c"}}},
-		"one is relieved":          {others: []string{"c"}, asks: []string{"c"}, gave: "c"},
+		"one is relieved":          {others: []string{"c"}, asks: []string{"c"}, gave: "c", due: 10 * time.Second},
 		"a relieved one is gone":   {others: []string{"c"}, gave: "c", due: 13 * time.Second},
 		"one is relieved, drained": {others: []string{"c:drain"}, asks: []string{"c"}, gave: "c", due: 10 * time.Second},
 	} {
@@ -234,7 +234,7 @@ func TestAutoRebalanceAroundNodes(t *testing.T) {
 				l.Demoted = s.Map.Node(s.node(test.gave)).Incarnation
 				s.Nodes[id(test.gave)] = l
 			}
-			if a.Due(&s.State) {
+			if a.Due(&s.State, false) {
 				due = s.Now
 			}
 		}

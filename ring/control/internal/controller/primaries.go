@@ -12,7 +12,7 @@ import (
 //
 // Only non-empty slots count, because they carry the load. Empty slots between them move along to keep ranges
 // contiguous, and placement evens out the rest later. A rebalance's result is kept until nodes join or leave. A node
-// demoted by Failover gets nothing until it restarts.
+// demoted by Failover gets nothing until it restarts, or an operator rebalances.
 
 // spreadThreshold is the fraction of its share below which a node gets more primaries. A smaller imbalance may be the
 // deliberate result of a rebalance.

@@ -65,9 +65,9 @@ func TestDegradedNodeDoesNotBlockAutoRebalance(t *testing.T) {
 	s := currentScript(t, "map a b c; time 1m; up b c; asks a nonempty=0-16383")
 	s.markDegraded("c")
 	var auto AutoRebalancer
-	auto.Due(&s.State)
+	auto.Due(&s.State, false)
 	s.play(t, "time 2m; up b c; asks a nonempty=0-16383").markDegraded("c")
-	if !auto.Due(&s.State) {
+	if !auto.Due(&s.State, false) {
 		t.Error("no rebalance is due")
 	}
 }

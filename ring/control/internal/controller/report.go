@@ -98,6 +98,8 @@ type Report struct {
 	NoAppendOnly bool `json:"no_appendonly,omitempty"`
 
 	MemoryLimit int64 `json:"memory_limit,omitempty"` // bytes that keys may use; 0 means no limit
+	// MemoryCeiling is the bytes of keys beyond which the process would be killed, or 0 if that is unknown.
+	MemoryCeiling int64 `json:"memory_ceiling,omitempty"`
 	// EvictsAnyKey means that maxmemory-policy is one of allkeys-*. It is nil from older versions.
 	EvictsAnyKey *bool `json:"evicts_any_key,omitempty"`
 
@@ -274,7 +276,7 @@ type NodeView struct {
 	// Gaining means that the node is getting its share of primaries in several steps. A new leader inherits it.
 	Gaining bool `json:"gaining,omitempty"`
 
-	// Owed means that the node is or was missing, and will get its share back automatically. A new leader inherits it.
+	// Owed means that the node is missing or lacks slots, and will get its share automatically.
 	Owed bool `json:"owed,omitempty"`
 
 	Level int `json:"level,omitempty"` // last known protocol level; 0 if the leader predates levels
@@ -285,7 +287,7 @@ type NodeView struct {
 	Hostname    string `json:"hostname,omitempty"`     // last known Report.Hostname
 	AcksPrimary bool   `json:"acks_primary,omitempty"` // last known Report.AcksPrimary
 	Voter       bool   `json:"voter,omitempty"`
-	Underloaded bool   `json:"underloaded,omitempty"` // primary of less than half its share of the slots
+	Underloaded bool   `json:"underloaded,omitempty"` // has far fewer primary slots or copies than its share
 	Outage      Outage `json:"outage,omitzero"`
 
 	Journal JournalStatus `json:"journal,omitzero"` // from the node's latest report
@@ -301,6 +303,8 @@ type NodeView struct {
 	ReplacedBy ring.NodeID `json:"replaced_by,omitempty"`
 	// Joined is when the node joined, in Unix ms. It is 0 if unknown, and once the node counts as a replacement.
 	Joined int64 `json:"joined,omitempty"`
+	// New means that the node was added to a cluster with keys, and has yet to get its share. A new leader inherits it.
+	New bool `json:"new,omitempty"`
 }
 
 // Outage describes a period in which a node does not report to the leader. A new leader inherits it.

@@ -31,7 +31,7 @@ type LeavingReply struct {
 	Successors int `json:"takers"`            // healthy nodes that are not leaving
 	OnDisk     int `json:"on_disk,omitempty"` // slots that no other node can take, and that stay in the node's journal
 
-	VoteNeeded bool `json:"votes,omitempty"`      // the remaining voters would have no quorum
+	VoteNeeded bool `json:"votes,omitempty"`      // the others would have no quorum, or a spare takes the vote
 	KeepsVote  bool `json:"keeps_vote,omitempty"` // the voters will not change on that account
 }
 
@@ -69,6 +69,8 @@ func JudgeDeparture(s *State, id ring.NodeID, since time.Duration) (r LeavingRep
 	if s.Voters[id] && s.neededForQuorum(id, false) && (r.Successors > 0 || p.othersNeedQuorum(at)) {
 		r.KeepsVote = at != ring.None && s.keepsVote()
 		r.VoteNeeded = !r.KeepsVote || !waited
+	} else if s.Voters[id] && r.Successors > 0 && !waited {
+		r.VoteNeeded = s.handsVoteOver()
 	}
 	switch {
 	case at == ring.None: // a node that was just removed may still have its vote

@@ -31,16 +31,20 @@ var simSlots = []uint16{0, 1, 2, 777, 4000, 5461, 8191, 9999, 12000, 16383}
 //	simnode_test.go         a node's process, map and lease
 //	simreplication_test.go  writes, full syncs, and reports about replicas
 //	simprobe_test.go        probes of links
-//	simjournal_test.go      disks
+//	simjournal_test.go      journals
+//	simdisk_test.go         slow and hung disks under Raft
+//	simoperator_test.go     new nodes, and the commands of cachectl
 //	simshutdown_test.go     graceful shutdown
 //	simleader_test.go       Raft, and the loop around the controller
 //	simcheck_test.go        checks of promotions and leases
 //	siminvariant_test.go    the invariants of failure handling
+//	simconverge_test.go     what a cluster must reach once its faults have ended
 //	simfault_test.go        the language of fault schedules
 type sim struct {
 	*script
 	simFlaps
 	simJournals
+	simRaftDisks
 	cost             simCost
 	nodes            map[ring.NodeID]*simNode
 	placement        Placement
@@ -56,8 +60,9 @@ type sim struct {
 	log              []string
 
 	network        simNetwork
+	founders       int           // the number of nodes at the start
 	idle           bool          // clients do not write
-	memoryLimit    int64         // each node's maxmemory, or 0
+	memoryLimit    int64         // the maxmemory with which nodes begin, or 0
 	policy         string        // maxmemory-policy if --lost-slots-after is auto, or ""
 	replicaTimeout time.Duration // the silence after which a replica lags; 0 means NodeTimeout
 	// unattended makes the cluster change its voters, rebalance and exit by itself. Otherwise the test does that.
@@ -65,18 +70,20 @@ type sim struct {
 	violations map[simInvariant]error // the first of each invariant
 
 	view          View
+	viewTerm      time.Duration // the LeaderSince of the leader that has built view
 	linkTracker   LinkTracker
 	degradations  int           // how often a node has been degraded
 	transferAt    time.Duration // when Decision.TransferTo is due, or 0
 	auto          AutoRebalancer
 	active        time.Duration // the time of the last event or decision
+	balanced      *ring.Map     // the last map that has passed checkBalance
 	tracked       *ring.Map     // the map that replicasSince is based on
 	replicasSince [ring.Slots]uint64
 }
 
 func newSim(replicas int, specs ...string) (*sim, error) {
 	s := &sim{script: newScript(), nodes: map[ring.NodeID]*simNode{}, placement: NewPlacement(), slots: simSlots, acked: map[uint16]int{}}
-	s.Replicas, s.Level, s.network = replicas, simLevel, simNetwork{}
+	s.Replicas, s.Level, s.network, s.founders = replicas, simLevel, simNetwork{}, len(specs)
 	s.ReplicasSince = func(slot int) uint64 { return s.replicasSince[slot] }
 	if err := s.newMap(specs); err != nil {
 		return nil, err
@@ -87,6 +94,7 @@ func newSim(replicas int, specs ...string) (*sim, error) {
 		s.nodes[n.id] = n
 		s.Voters[n.id] = true
 	}
+	s.viewTerm = -1
 	s.elect(s.nodes[s.Self])
 	return s, nil
 }

@@ -110,12 +110,22 @@ func (s *sim) checkSettled() error {
 	if s.Map.Rebalance.Running() {
 		return fmt.Errorf("%v: the rebalance goes on: %+v", s.Now, s.Map.Progress())
 	}
+	nodes, want := s.sorted(), min(s.Replicas, len(s.members())-1)
 	for i := range s.Map.Slots {
 		e := &s.Map.Slots[i]
-		if n := s.nodes[s.Map.ID(e.Primary)]; !n.on() || n.lease <= s.Now || n.m != s.Map || e.Next != ring.None {
+		if n := nodes[e.Primary]; !n.on() || n.lease <= s.Now || n.m != s.Map || e.Next != ring.None {
 			return fmt.Errorf("%v: slot %d is not served: %s", s.Now, i, showSlot(s.Map, i))
 		}
-		if want := min(s.Replicas, len(s.nodes)-1); int(e.ReplicaCount) != want || e.InSync != 1<<want-1 {
+		live, retired := 0, 0
+		for _, r := range e.Copies() {
+			if nodes[r].retired {
+				retired++ // it stays listed until it is superseded
+			} else if e.IsInSync(r) {
+				live++
+			}
+		}
+		exact := live+retired == int(e.ReplicaCount) && (retired == 0 || live < s.Replicas)
+		if !exact || live > want || live < want && !s.lacksCapacity(e, nodes) {
 			return fmt.Errorf("%v: slot %d has not %d in-sync replicas: %s", s.Now, i, want, showSlot(s.Map, i))
 		}
 	}

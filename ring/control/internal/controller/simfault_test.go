@@ -28,9 +28,16 @@ import (
 //	leave|shutdown NODES      starts a graceful shutdown; shutdown also waits for the exits
 //	exits                     waits until the leaving nodes have exited
 //	start|upgrade NODES       starts the nodes that do not run; upgrade uses the current protocol level
-//	drain NODES               starts or ends an operator's drain
+//	drain|undrain NODES       starts or ends an operator's drain
 //	wipe NODES                deletes the journals
 //	unflag                    omits --appendonly on all nodes
+//	hang|resume NODES         stops or resumes the writes to their disks
+//	fsync 250ms               slows all disks down
+//	join NODE LIKE            starts a new node with the zone of another
+//	retire NODES              keeps the nodes from starting again
+//	shrink NODES              halves the maxmemory of nodes that do not run
+//	failover NODE; rebalance  run the commands of cachectl
+//	mend                      ends all faults, and starts all nodes that are needed or not retired
 //	lead NODE                 changes the leader, if the node can win
 //	idle|write                stops or resumes the clients' writes
 //	syncs 3s                  lets no full sync finish for that long
@@ -42,7 +49,7 @@ import (
 //	stable        map and leader stop changing, and ready nodes then keep serving
 //	degraded 1    nodes have been degraded that many times
 //	dispensable   the stopped cluster can lose any one disk
-//	converges     replicas, shares and voters return
+//	converges     replicas, shares and voters return, and then nothing moves
 //	intact        no slot has lost its keys
 //	kept          every slot still has a complete copy, possibly out of sync
 type faultSim struct {
@@ -88,7 +95,7 @@ func newFaultSim(args []string) (*faultSim, error) {
 	s := &faultSim{sim: base, filled: slices.Collect(ring.EverySlot().All())}
 	s.unattended, s.policy, s.gossip, s.replicaTimeout = true, options["policy"], 3*time.Second, s.NodeTimeout*3/4
 	s.ReplicasFlag, s.MinSpreadSlots, s.Wall = replicas, MinSpreadSlots, 1e6
-	s.LostSlotsAuto, s.RebalanceReturned = true, true
+	s.LostSlotsAuto, s.auto.Mode = true, AutoReturned
 	s.slots = slices.DeleteFunc(slices.Clone(s.filled), func(slot uint16) bool { return slot%251 != 0 })
 	if options["sparse"] != "" {
 		s.filled = s.slots
@@ -100,7 +107,7 @@ func newFaultSim(args []string) (*faultSim, error) {
 		s.Flags = map[string]string{AppendOnlySetting: "yes"}
 	}
 	for i, n := range s.sorted() {
-		s.Voters[n.id], n.level = i < voterCount(len(specs)), simLevel
+		s.Voters[n.id], n.level, n.limit = i < voterCount(len(specs)), simLevel, s.memoryLimit
 	}
 	for _, n := range s.named(options["old"]) {
 		n.level = feature.PartialFailures - 1
@@ -134,7 +141,9 @@ func (s *faultSim) populate() error {
 
 func (s *faultSim) named(names string) (nodes []*simNode) {
 	for _, n := range names {
-		nodes = append(nodes, s.nodes[id(string(n))])
+		if node := s.nodes[id(string(n))]; node != nil { // it may have failed to join
+			nodes = append(nodes, node)
+		}
 	}
 	return nodes
 }
@@ -207,6 +216,16 @@ func (s *faultSim) do(command string, args []string) error {
 		clear(s.network)
 	case "idle", "write":
 		s.idle = command == "idle"
+	case "fsync":
+		s.fsync = d
+	case "join":
+		if like := s.named(args[1]); len(like) > 0 {
+			return s.join(id(args[0]), like[0])
+		}
+	case "rebalance":
+		return s.rebalanceAll()
+	case "mend":
+		return s.mend()
 	case "syncs":
 		s.syncBlockedUntil = s.Now + d
 	case "run":
@@ -216,7 +235,7 @@ func (s *faultSim) do(command string, args []string) error {
 	case "stable": // for longer than a degraded node takes to return
 		return s.await(invStable, 90*time.Second, s.steadily(20*time.Second, s.checkService))
 	case "converges":
-		return s.await(invConverges, 3*time.Minute, s.steadily(time.Second, s.checkConverged))
+		return s.await(invConverges, 12*time.Minute, s.steadily(2*autoRebalanceDelay, s.checkConverged))
 	case "exits":
 		return s.awaitExits()
 	case "degraded":
@@ -243,12 +262,25 @@ func (s *faultSim) doNodes(command string, nodes []*simNode) (err error) {
 			n.level = simLevel
 			fallthrough
 		case "start":
-			if !n.runs {
+			if !n.runs && !n.retired {
+				n.hungAt = 0
 				n.inc = max(n.inc, uint64(s.Wall)<<RandomBits)
 				if s.boot(n, s.NodeTimeout/2); s.leader == n {
 					s.leader = nil
 				}
 			}
+		case "hang", "resume":
+			s.hang(n, command == "hang")
+		case "undrain":
+			err = errors.Join(err, s.commit(ring.SetDraining{ID: n.id}))
+		case "retire":
+			n.retired = true
+		case "shrink":
+			if !n.runs {
+				n.limit /= 2
+			}
+		case "failover":
+			err = errors.Join(err, s.failover(n))
 		case "wipe":
 			n.exists = false
 		case "lead":

@@ -165,12 +165,12 @@ func (s *sim) checkMemory(before *ring.Map) error {
 	if s.memoryLimit == 0 {
 		return nil
 	}
-	nodes, limit := s.sorted(), s.memoryLimit
+	nodes, percent := s.sorted(), int64(100)
 	switch missing := s.longestMissing(); {
 	case s.evicts() && (missing < 2*s.NodeTimeout || missing >= 10*time.Minute):
 		return nil
 	case missing >= 2*s.NodeTimeout: // the leader has had time to notice
-		limit = limit * 9 / 10
+		percent = 90
 	}
 	used, added := make([]int64, len(nodes)), make([]bool, len(nodes))
 	for slot := range uint16(ring.Slots) {
@@ -185,16 +185,33 @@ func (s *sim) checkMemory(before *ring.Map) error {
 		}
 	}
 	for i, n := range nodes {
-		if added[i] && used[i] > limit+s.memoryLimit/100 {
-			return fmt.Errorf("%s is filled to %d%%, and %d%% are allowed", name(n.id), 100*used[i]/s.memoryLimit, 100*(limit+1)/s.memoryLimit)
+		if added[i] && used[i] > n.limit*(percent+1)/100 {
+			return fmt.Errorf("%s is filled to %d%%, and %d%% are allowed", name(n.id), 100*used[i]/n.limit, percent)
 		}
 	}
 	return nil
 }
 
-// longestMissing returns for how long some member has been silent or leaving.
+// simCeiling is the percentage of maxmemory that a node's container holds.
+const simCeiling = 115
+
+// checkSurvives checks that a node which cannot evict has no more than its container holds.
+func (s *sim) checkSurvives(n *simNode, r *Report) error {
+	if n.limit > 0 && !s.evicts() && r.MemoryBytes > n.limit*(simCeiling+1)/100 {
+		return fmt.Errorf("%s is killed at %d%% of its maxmemory", name(n.id), 100*r.MemoryBytes/n.limit)
+	}
+	return nil
+}
+
+// longestMissing returns for how long some member has been silent or leaving, without a new one in its place.
 func (s *sim) longestMissing() (longest time.Duration) {
+	if len(s.nodes) > s.founders {
+		return 0
+	}
 	for _, n := range s.nodes {
+		if s.Map.Node(s.Map.IndexOf(n.id)).Draining {
+			continue
+		}
 		if longest = max(longest, s.Now-n.renewed); n.leaving {
 			longest = max(longest, s.Now-n.since)
 		}
@@ -226,6 +243,16 @@ func (s *sim) ready(n *simNode) bool {
 	return n.on() && n.lease > s.Now && !n.view.Nodes[n.id].Degraded
 }
 
+// trapped reports whether a slot cannot leave a node that is not ready, because no ready node within reach would
+// survive it.
+func (s *sim) trapped(slot uint16, ready []*simNode) bool {
+	takes := func(n *simNode) bool {
+		survives := n.limit == 0 || int64(n.keyed.Len())*simSlotBytes < n.limit*(simCeiling-1)/100
+		return n.keyed.Has(slot) || survives && s.dials(s.membersOf(slot)[0], n)
+	}
+	return s.memoryLimit > 0 && !s.evicts() && !slices.ContainsFunc(ready, takes)
+}
+
 // checkService checks that each ready node serves, without delay, every slot of which one of them reaches a member.
 func (s *sim) checkService() error {
 	ready := slices.DeleteFunc(s.sorted(), func(n *simNode) bool { return !s.ready(n) })
@@ -244,7 +271,7 @@ func (s *sim) checkService() error {
 	}
 	for _, slot := range s.slots {
 		holders := s.membersOf(slot)
-		if !slices.ContainsFunc(holders, reachable) {
+		if !slices.ContainsFunc(holders, reachable) || s.trapped(slot, ready) {
 			continue
 		}
 		primary := holders[0]
@@ -260,51 +287,6 @@ func (s *sim) checkService() error {
 			continue
 		}
 		return fmt.Errorf("slot %d %s: %s", slot, problem, showSlot(s.Map, int(slot)))
-	}
-	return nil
-}
-
-// checkConverged checks that all nodes are ready, and that replicas, shares and voters are where they belong.
-func (s *sim) checkConverged() error {
-	nodes, keyed, all := s.sorted(), make([]int, len(s.nodes)), 0
-	for slot := range uint16(ring.Slots) {
-		if at := s.Map.Slots[slot].Primary; nodes[at].keyed.Has(slot) {
-			keyed[at]++
-			all++
-		}
-	}
-	least := all / len(nodes) * 3 / 4
-	if s.memoryLimit > 0 {
-		least = all / len(nodes) / 2 // an automatic rebalance omits the moves that do not fit
-	}
-	for i, n := range nodes {
-		if !s.ready(n) {
-			return fmt.Errorf("%s is not ready", name(n.id))
-		}
-		// A few keys do not warrant a rebalance.
-		if all > ring.Slots/4 && keyed[i] < least {
-			return fmt.Errorf("%s is primary of %d of %d slots with keys", name(n.id), keyed[i], all)
-		}
-	}
-	return errors.Join(s.checkVoterSpread(), s.checkSettled())
-}
-
-// checkVoterSpread checks that there are enough voters, and that no swap would spread them better over the zones.
-func (s *sim) checkVoterSpread() error {
-	if n := len(s.voters()); n < min(5, (len(s.nodes)-1)|1) {
-		return fmt.Errorf("%d of %d nodes vote", n, len(s.nodes))
-	}
-	inZone, most := map[string]int{}, 0
-	for _, n := range s.Map.Nodes {
-		if s.Voters[n.ID] {
-			inZone[n.Zone]++
-			most = max(most, inZone[n.Zone])
-		}
-	}
-	for _, n := range s.Map.Nodes {
-		if !s.Voters[n.ID] && inZone[n.Zone]+2 <= most {
-			return fmt.Errorf("the voters by zone are %v, and %s in zone %s does not vote", inZone, name(n.ID), n.Zone)
-		}
 	}
 	return nil
 }

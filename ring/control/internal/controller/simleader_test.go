@@ -10,7 +10,7 @@ import (
 
 func (s *sim) elect(n *simNode) {
 	s.leader, s.Self, s.LeaderSince, s.flaps = n, n.id, s.Now, s.inherited()
-	s.fenced, s.auto, s.active = nil, AutoRebalancer{}, s.Now
+	s.fenced, s.auto, s.active, s.stuck = nil, AutoRebalancer{Mode: s.auto.Mode}, s.Now, false
 	if s.unattended {
 		s.view, s.LastView = n.view, n.view.Nodes
 		s.linkTracker.Inherit(s.LastView, s.Map, s.Now)
@@ -22,17 +22,19 @@ func (s *sim) elect(n *simNode) {
 	}
 }
 
-// lead reports whether there is a leader. With a quorum, it elects one half a NodeTimeout after the last was lost.
+// lead reports whether there is a leader. With a quorum, it elects one soon after the last was lost.
 func (s *sim) lead() bool {
 	if s.leader != nil && s.canLead(s.leader) {
-		s.lost = -1
+		if s.lost = -1; s.diskOf(s.leader) != "" {
+			slices.ContainsFunc(s.sorted(), s.transferTo)
+		}
 		return true
 	}
 	if s.lost < 0 {
 		s.lost = s.Now
 	}
 	s.leader = nil
-	if s.Now-s.lost < s.NodeTimeout/2 {
+	if s.Now-s.lost < s.electionTime() {
 		return false
 	}
 	return slices.ContainsFunc(s.sorted(), s.campaign)
@@ -40,8 +42,8 @@ func (s *sim) lead() bool {
 
 // campaign makes n the leader if it can win an election.
 func (s *sim) campaign(n *simNode) bool {
-	votesFor := func(o *simNode) bool { return s.dials(n, o) && o.logged <= n.logged }
-	if !s.Voters[n.id] || !s.quorum(votesFor) {
+	votesFor := func(o *simNode) bool { return s.dials(n, o) && o.logged <= n.logged && o.writes() }
+	if !s.Voters[n.id] || !n.writes() || !s.quorum(votesFor) {
 		return false
 	}
 	s.elect(n)
@@ -74,11 +76,11 @@ func (s *sim) quorum(match func(*simNode) bool) bool {
 // grant records n's lease request, and fills in the reply.
 func (s *sim) grant(n *simNode, q *simRequest) {
 	says := s.Map.Nodes[s.Map.IndexOf(n.id)]
-	q.granted = says.Incarnation == n.inc && !slices.Contains(s.fenced, n.id)
+	q.granted = says.Incarnation == n.inc && !slices.Contains(s.fenced, n.id) && !s.stuck
 	says.Incarnation, says.Addr = n.inc, cmp.Or(n.addr, says.Addr)
 	l := s.Nodes[n.id]
 	if l.Advertised == nil || l.Advertised.Incarnation != n.inc {
-		l.FirstRequest, l.owed = s.Now, OwedIn(n.view.Nodes)
+		l.FirstRequest = s.Now
 	}
 	if r := q.report; len(r.Synced)+len(r.Behind)+len(r.Released) > 0 {
 		s.active = s.Now
@@ -106,13 +108,17 @@ func (s *sim) control() error {
 	s.updateFlaps()
 	s.trackReplicas()
 	s.trackLinks()
-	if s.resting() {
+	if s.stuck = s.stuck && !s.commits(); s.stuck || s.resting() {
 		return nil
 	}
 	var d Decision
 	s.cost.decide.measure(func() { d = Decide(s.State) })
 	s.publish(&d)
 	s.fenced, s.NextHandoffs = d.Fenced, PauseAfter(&s.State, d.Changes)
+	if s.unattended && !s.commits() {
+		s.stuck = len(d.Changes) > 0
+		return nil
+	}
 	if len(d.Changes) > 0 {
 		for _, line := range show(Decision{Changes: d.Changes}) {
 			s.logf("%s", line)
@@ -130,7 +136,7 @@ func (s *sim) control() error {
 	}
 	err := s.rebalanceIfDue()
 	for _, n := range s.nodes {
-		if s.dials(s.leader, n) {
+		if s.dials(s.leader, n) && n.writes() {
 			n.logged = s.Map.Epoch
 		}
 	}
@@ -164,6 +170,7 @@ func (s *sim) propose(changes []ring.Change, resets int) error {
 		return err
 	}
 	s.active = s.Now
+	s.awaitCommit()
 	s.checkDiscards(before)
 	s.violated(invMemory, s.checkMemory(before))
 	return nil
@@ -173,11 +180,11 @@ func (s *sim) propose(changes []ring.Change, resets int) error {
 func (s *sim) publish(d *Decision) {
 	s.view = View{Nodes: map[ring.NodeID]NodeView{}}
 	if s.unattended {
-		s.view.Nodes, s.view.Waiting = DescribeNodes(&s.State, s.LastView, true, false)
+		s.view.Nodes, s.view.Waiting = DescribeNodes(&s.State, s.LastView, s.viewTerm == s.LeaderSince, false)
+		s.viewTerm = s.LeaderSince
 		s.view.BadLinks, _ = DescribeLinks(&s.State, s.view.Nodes)
 	}
 	d.markGaining(&s.State, s.view.Nodes)
-	d.markOwed(&s.State, s.view.Nodes)
 	s.LastView = s.view.Nodes
 }
 
@@ -242,30 +249,20 @@ func (s *sim) transferTo(n *simNode) bool {
 	return n != s.leader && s.dials(s.leader, n) && s.campaign(n)
 }
 
-// rebalanceIfDue gives returned nodes their shares.
+// rebalanceIfDue evens out the nodes.
 func (s *sim) rebalanceIfDue() error {
-	if s.OwedSettled = s.auto.Done(s.Map); !s.auto.Due(&s.State) {
+	if !s.auto.Due(&s.State, false) {
 		return nil
 	}
-	costs, nodes, all := new([ring.Slots]ring.Cost), s.sorted(), true
-	for slot := range uint16(ring.Slots) {
-		if n := nodes[s.Map.Slots[slot].Primary]; !s.dials(s.leader, n) {
-			all = false
-		} else if n.keyed.Has(slot) {
-			costs[slot] = ring.Cost{Keys: 1, Bytes: simSlotBytes}
-		}
-	}
-	want, plan, err := PlanReturn(&s.State, costs, all)
-	switch {
-	case err != nil:
+	costs, all := s.costs()
+	plan, err := PlanAuto(&s.State, s.auto.Mode, costs, all)
+	if err != nil {
 		s.logf("no rebalance: %v", err)
-	case len(plan.Moves) == 0:
-		s.logf("a rebalance would move nothing")
-		s.OwedSettled = true
-	default:
-		s.logf("a rebalance moves %d slots", len(plan.Moves))
-		size := func(slot uint16) int64 { return costs[slot].Bytes }
-		return s.propose([]ring.Change{ring.StartRebalance{Rebalance: ring.NewRebalance(want, plan.Moves, size, 0, s.Wall)}}, 0)
+		return nil
 	}
-	return nil
+	if s.auto.Record(plan); plan.Want == nil {
+		s.logf("a rebalance would gain nothing")
+		return nil
+	}
+	return s.propose(s.startPlan(plan.Want, plan.Moves, costs), 0)
 }

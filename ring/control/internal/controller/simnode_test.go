@@ -19,6 +19,9 @@ type simNode struct {
 	leaving      bool
 	demoted      bool
 	warming      bool
+	retired      bool          // its machine is gone, so it is not started again
+	limit        int64         // maxmemory, or 0
+	hungAt       time.Duration // when its disk began to hang, or 0
 	since        time.Duration // when the shutdown began
 	exitAt       time.Duration // scheduled exit after approval, or 0
 	approvedAt   time.Duration // when the exit was approved
@@ -163,6 +166,7 @@ func (s *sim) deliver(n *simNode) {
 		n.claims = q.report.Synced // the report is acknowledged, so earlier ones no longer apply
 	}
 	n.m, n.view, n.request = q.m, q.view, nil
+	n.demoted = n.demoted && !EndsDemotion(n.m, n.id)
 	s.admit(n)
 }
 
@@ -173,8 +177,10 @@ func (s *sim) reportOf(n *simNode) *Report {
 		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Demoted: n.demoted, Warming: n.warming, MayExit: n.exitAt > 0,
 		Synced: map[ring.NodeID]SlotSet{}, Behind: map[ring.NodeID]SlotSet{}, Incarnations: maps.Clone(n.links), Replicas: n.replicas,
 		Journal: s.journalOf(n), OpsPerSec: s.opsPerSec, NonEmpty: slices.Clone(n.keyed), Settings: s.Flags, Machine: n.machine,
-		MemoryBytes: int64(n.keyed.Len()) * simSlotBytes, MemoryLimit: s.memoryLimit, EvictsAnyKey: &evicts, Links: s.linksOf(n),
+		MemoryBytes: int64(n.keyed.Len()) * simSlotBytes, MemoryLimit: n.limit, MemoryCeiling: n.limit * simCeiling / 100,
+		Disk: s.diskOf(n), EvictsAnyKey: &evicts, Links: s.linksOf(n),
 	}
+	s.violated(invMemory, s.checkSurvives(n, r))
 	// There is no replication until the map has this incarnation, or it would wipe good replicas.
 	if self := n.m.Node(n.m.IndexOf(n.id)); self != nil && self.Incarnation == n.inc {
 		s.reportReplicas(n, r)

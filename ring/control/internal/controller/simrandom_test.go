@@ -24,20 +24,24 @@ func TestRandomSchedules(t *testing.T) {
 // scheduleWriter generates a schedule for faultSim.
 type scheduleWriter struct {
 	rng      *rand.Rand
-	nodes    string
+	nodes    string // without the retired ones
+	joined   int
 	commands []string
 }
 
 func randomSchedule(seed uint64) string {
 	w := &scheduleWriter{rng: rand.New(rand.NewPCG(seed, 17))}
 	w.nodes = w.pick("abc", "abc", "abcd", "abcde", "abcde", "abcdef")
-	switch seed % 4 {
+	switch seed % 6 {
 	case 0:
 		w.cluster(w.pick("replicas=1", "replicas=2"), "journals")
 		w.stopAll()
 	case 1:
 		w.cluster(w.pick("", "", "replicas=0", "replicas=2"), w.pick("", "", "journals"))
 		w.lastingFault()
+	case 2:
+		w.cluster(w.pick("", "", "replicas=2"), w.pick("", "", "journals"))
+		w.operations()
 	default:
 		journals := w.pick("", "", "journals")
 		w.cluster(w.pick("", "", "", "replicas=0", "replicas=2"), journals, w.pick("", "", "", "old="+w.shuffled()[:1]))
@@ -118,20 +122,63 @@ func (w *scheduleWriter) stopAll() {
 // mixedFaults overlaps faults of all kinds, and then repairs them.
 func (w *scheduleWriter) mixedFaults(journals bool) {
 	for range 2 + w.rng.IntN(10) {
-		switch nodes := w.shuffled(); w.rng.IntN(6) {
+		switch nodes := w.shuffled(); w.rng.IntN(8) {
 		case 0, 1:
 			w.badLinks(nodes)
 		case 2, 3:
 			w.add(w.pick("crash", "crash", "stop", "leave", "leave", "lead"), nodes[:1])
 		case 4:
 			w.add(w.pick("heal", "start "+w.nodes, "upgrade "+w.nodes, "cont "+w.nodes))
+		case 5:
+			w.add(w.pick("hang "+nodes[:1], "hang "+nodes[:1], "resume "+w.nodes, "fsync 250ms"))
+		case 6:
+			w.operation()
 		default:
 			w.add(w.pick("idle", "idle", "write", "syncs 4s", "run 32s"))
 		}
 		w.pause()
 	}
-	w.add("heal; cont", w.nodes+"; start", w.nodes+"; exits; start", w.nodes+"; converges")
+	w.add("mend; converges")
 	if journals {
 		w.add("intact")
 	}
+}
+
+// operations takes the steps of operators, which wait for nothing.
+func (w *scheduleWriter) operations() {
+	for range 1 + w.rng.IntN(6) {
+		w.operation()
+		w.pause()
+	}
+	w.add("mend; converges")
+}
+
+func (w *scheduleWriter) operation() {
+	n, stop := w.shuffled()[:1], w.pick("shutdown", "shutdown", "leave", "crash")
+	switch w.rng.IntN(7) {
+	case 0, 1:
+		w.replace(n, stop)
+	case 2:
+		w.add(w.pick("failover "+n, "rebalance"))
+	case 3:
+		w.add(w.pick("failover "+n+"; run 2s; rebalance", "syncs 4s", "drain "+n+"; run 5s; undrain "+n))
+	default:
+		w.add(stop, n)
+		w.pause()
+		w.add("start", n)
+	}
+}
+
+// replace starts a new node before or after the old one stops for good.
+func (w *scheduleWriter) replace(old, stop string) {
+	if w.joined > 9 {
+		return // the names are used up
+	}
+	fresh := string(rune('0' + w.joined))
+	steps := []string{"join " + fresh + " " + old, stop + " " + old + "; retire " + old}
+	first := w.rng.IntN(2)
+	w.add(steps[first])
+	w.pause()
+	w.add(steps[1-first])
+	w.nodes, w.joined = strings.Replace(w.nodes, old, fresh, 1), w.joined+1
 }

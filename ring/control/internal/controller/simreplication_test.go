@@ -115,6 +115,7 @@ type simReplica struct {
 	node *simNode
 	simStream
 	responds       bool
+	admitted       bool // the map has its process; tracked only under memory limits, where early syncs matter
 	lagging        bool // silent for too long, or refusing the stream
 	lacksMap       bool // has had an outdated map for too long
 	unconfirmed    bool
@@ -127,6 +128,7 @@ func (s *sim) reportReplicas(n *simNode, r *Report) {
 	for i := range peers {
 		p, o := &peers[i], s.nodes[n.m.Nodes[i].ID]
 		p.node, p.simStream, p.responds = o, *n.streamTo(o), s.responds(o, n)
+		p.admitted = o.inc == n.m.Nodes[i].Incarnation || n.limit == 0
 		p.lagging = !p.responds && (s.Now-p.heard > timeout || s.dials(n, o))
 		p.lacksMap = s.Now-p.current > timeout
 	}
@@ -146,7 +148,7 @@ func (s *sim) reportReplicas(n *simNode, r *Report) {
 			switch p := &peers[c]; {
 			case e.InSync>>k&1 == 1:
 				p.judge(n, slot)
-			case p.responds && p.node.follows(n, slot) && (!written || s.Now >= s.syncBlockedUntil):
+			case p.responds && p.admitted && p.node.follows(n, slot) && (!written || s.Now >= s.syncBlockedUntil):
 				p.node.put(slot, n.data[slot])
 				p.synced.Add(slot)
 			}

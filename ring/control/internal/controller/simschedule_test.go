@@ -32,6 +32,17 @@ var faultSchedules = []faultSchedule{
 	{"firewall lets nobody in", "abc; refuse ab c; serves 10s; intact"},
 	{"node returns beside a slow one", "abcde full=95; delay d abce 150ms; run 8s; crash e; run 5s; start e; run 2s"},
 	{"upgrade during a cut", "abcd old=d; cut b c; run 5s; shutdown d; upgrade d; serves 10s; stable; intact"},
+	{"crash after a replacement", "abc; join d a; run 3s; shutdown a; retire a; crash b; serves 5s"},
+	{"full cache, new node first", "abc full=98 policy=allkeys-lru; join d a; run 3s; shutdown a; retire a; converges; intact"},
+	{"late replacement", "abc; crash a; retire a; run 8s; join d a; converges; intact"},
+	{"node returns during a repair", "abc; idle; shutdown a; run 6s; start a; run 2s; syncs 5s; shutdown b; run 4s; start b; run 3s; shutdown c; start c; converges; intact"},
+	{"restart after a manual failover", "abc; failover b; run 2s; rebalance; run 5s; shutdown c; run 8s; start c; converges; intact"},
+	{"restart while a node is demoted", "abc; failover b; run 2s; shutdown c; run 8s; start c; converges; intact"},
+	{"stop while a disk hangs", "abc; idle; hang b; run 3s; shutdown c; crash b; serves 5s"},
+	{"crash while a disk hangs", "abcd; hang b; run 4s; crash c; serves 5s; intact"},
+	{"slow disks", "abc; fsync 250ms; crash a; serves 10s; start a; converges; intact"},
+	{"two nodes leave a nearly full cluster", "abc full=90; idle; shutdown bc; run 2s"},
+	{"restart with less memory", "abc full=80; shutdown c; shrink c; start c; converges; intact"},
 }
 
 // soakSchedules are variants of faultSchedules.

@@ -194,7 +194,7 @@ func (s *State) newFacts() *pass {
 		f.vacating = f.present && (l.Report.Leaving || f.draining)
 		f.failing = f.restarted || f.state == StateDown && s.MayPromote(n.ID)
 		f.probation = l.Probation
-		f.demoted = f.probation || l.Demoted != 0 && l.Demoted == n.Incarnation || f.present && l.Report.Demoted
+		f.demoted = f.probation || s.demoted(n)
 		f.absent = s.Now-f.lastSeen > repairAfter*s.NodeTimeout
 		f.readJournal(s, n, &l)
 		if p.placeable(ring.Index(i)) {
@@ -277,6 +277,7 @@ func (p *pass) step(i int, slot *ring.Slot) slotStep {
 	primary := &p.nodes[slot.Primary]
 	if primary.failing || primary.journalFailed && p.fence(i, slot) {
 		p.promote(i, slot, &step)
+		p.shedOverflow(i, slot, &step)
 		return step
 	}
 	p.updateInSync(i, slot, &step)
@@ -298,6 +299,7 @@ func (p *pass) step(i int, slot *ring.Slot) slotStep {
 	if step.drop != noReplicas && !p.allows(i, slot, &step) {
 		step.drop, step.add = noReplicas, noReplicas // the new replicas may have needed the places of the old
 	}
+	p.shedOverflow(i, slot, &step)
 	return step
 }
 

@@ -135,7 +135,6 @@ func IsViewBase(v *View, base uint64) bool { return v.history.oldestBase <= base
 // AnnotateView adds the outcome of d to the view v of s.
 func AnnotateView(v *View, s *State, d *Decision) {
 	d.markGaining(s, v.Nodes)
-	d.markOwed(s, v.Nodes)
 	v.NoCapacity = d.noCapacity
 	AddLoss(&v.Loss, Notable(d), s.Wall)
 }

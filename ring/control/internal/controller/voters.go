@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/ringcache/ringcache/ring"
 )
@@ -10,8 +11,8 @@ import (
 const (
 	// MaxVoters is how many nodes vote in Raft: five survive the loss of two; more would slow every commit.
 	MaxVoters = 5
-	// voterGrace is how many NodeTimeouts a voter must be silent before it is replaced. A restart or a brief partition
-	// must not change the voters.
+	// voterGrace is how many NodeTimeouts a node must be silent before the cluster counts as smaller. A restart or a
+	// brief partition must not change the number of voters.
 	voterGrace = 30
 	// minPersistentVoters is how many voters the shutdowns in a persistent cluster leave, so that it can start again
 	// without any one disk.
@@ -30,8 +31,8 @@ func voterCount(n int) int {
 
 // shouldYieldVote reports whether n should not be a voter, for one of these reasons:
 //   - It is draining, and another node stays.
-//   - It is leaving, and the other voters have no quorum without it. Otherwise a restart should not change the voters.
-//     See keepsVote for the exception.
+//   - It is leaving, and the other voters have no quorum without it. Otherwise only a spare takes its vote. See
+//     keepsVote for the exception.
 //   - It is leaving, and is not a voter now.
 func (s *State) shouldYieldVote(n *ring.Node) bool {
 	if s.isLeaving(n) && (!s.Voters[n.ID] || s.yieldsToExit(n.ID)) {
@@ -109,7 +110,7 @@ func (s *State) voteDependable(id ring.NodeID) bool {
 		return !l.mayExit() // a removed node runs until it has lost its vote
 	}
 	// An earlier leader may have allowed a leaving node to exit.
-	return !s.mayBeGone(n) && (!s.isLeaving(n) || s.heardRecently(&l))
+	return !s.cannotVote(n) && (!s.isLeaving(n) || s.heardRecently(&l))
 }
 
 func (s *State) isLeaving(n *ring.Node) bool {
@@ -123,23 +124,44 @@ func (s *State) neededForQuorum(id ring.NodeID, unheard bool) bool {
 	others := 0
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
-		if s.Voters[n.ID] && n.ID != id && !s.mayBeGone(n) && (unheard || s.Nodes[n.ID].Report != nil) {
+		if s.Voters[n.ID] && n.ID != id && !s.cannotVote(n) && (unheard || s.Nodes[n.ID].Report != nil) {
 			others++
 		}
 	}
 	return others <= s.votes()/2
 }
 
-// mayBeGone reports whether a node is down or has been allowed to exit.
-func (s *State) mayBeGone(n *ring.Node) bool {
+// cannotVote reports whether a node is down, has been allowed to exit, or cannot write its log.
+func (s *State) cannotVote(n *ring.Node) bool {
 	l := s.Nodes[n.ID]
-	return s.StateOf(n) == StateDown || l.mayExit()
+	return s.StateOf(n) == StateDown || l.mayExit() || s.diskFailed(n)
+}
+
+func (s *State) diskFailed(n *ring.Node) bool {
+	r := s.Nodes[n.ID].Report
+	return r != nil && r.Disk != ""
+}
+
+// unfitVoter reports whether a spare would be a better voter than n. A brief silence is no reason.
+func (s *State) unfitVoter(n *ring.Node) bool {
+	return s.isLeaving(n) || s.diskFailed(n) || s.silentFor(n.ID) > repairAfter*s.NodeTimeout
+}
+
+// isSpare reports whether n could become a voter.
+func (s *State) isSpare(n *ring.Node) bool {
+	alive := s.StateOf(n).Serving() && s.Nodes[n.ID].Report != nil
+	return !s.Voters[n.ID] && alive && !s.diskFailed(n) && !s.shouldYieldVote(n)
+}
+
+// handsVoteOver reports whether a spare can take an unfit voter's vote, or has just got one.
+func (s *State) handsVoteOver() bool {
+	return s.votes()%2 == 0 || slices.ContainsFunc(s.Map.Nodes, func(n ring.Node) bool { return s.isSpare(&n) })
 }
 
 // exitBlockedByVote reports whether a leaving node cannot exit until the voters change.
 func (s *State) exitBlockedByVote() bool {
 	for i := range s.Map.Nodes {
-		if n := &s.Map.Nodes[i]; s.Voters[n.ID] && s.isLeaving(n) && !s.mayBeGone(n) && s.yieldsToExit(n.ID) {
+		if n := &s.Map.Nodes[i]; s.Voters[n.ID] && s.isLeaving(n) && !s.cannotVote(n) && s.yieldsToExit(n.ID) {
 			return true
 		}
 	}
@@ -170,8 +192,9 @@ func (s *State) nextVoterChange() *VoterChange {
 	return c
 }
 
-// wantedVoterChange returns the next step towards the ideal voters. Promotions come before demotions. A voter that is
-// silent for voterGrace is demoted if a healthy node can replace it, or if the rest then tolerate more failures.
+// wantedVoterChange returns the next step towards the ideal voters. Promotions come before demotions. A spare takes the
+// place of an unfit voter. Without one, a voter that is silent for voterGrace is demoted if the rest then tolerate more
+// failures.
 func (s *State) wantedVoterChange() *VoterChange {
 	if l := s.Nodes[s.Self]; l.mayExit() {
 		return nil // the leader may exit mid-change, leaving too few voters to commit it
@@ -197,7 +220,7 @@ func (s *State) wantedVoterChange() *VoterChange {
 	heard, waits := 0, s.exitBlockedByVote()
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
-		if s.shouldYieldVote(n) || waits && s.mayBeGone(n) || !s.Voters[n.ID] && s.longSilent(n.ID) {
+		if s.shouldYieldVote(n) || waits && s.cannotVote(n) || !s.Voters[n.ID] && s.longSilent(n.ID) {
 			continue
 		}
 		staying = append(staying, n)
@@ -222,7 +245,7 @@ func (s *State) wantedVoterChange() *VoterChange {
 			} else {
 				helps = helps || s.drainingVoteUseful(n)
 			}
-		case s.StateOf(n).Serving() && s.Nodes[n.ID].Report != nil && !s.shouldYieldVote(n):
+		case s.isSpare(n):
 			spare = append(spare, n)
 		}
 	}
@@ -233,6 +256,7 @@ func (s *State) wantedVoterChange() *VoterChange {
 	}
 	next := spread.bestSpare(spare, voters)
 	lacks := len(voters)+len(lost) < want || len(voters) < want && len(lost) > 0 || stays < want && stays < len(voters)
+	lacks = lacks || len(voters) == keep && slices.ContainsFunc(voters, s.unfitVoter)
 	switch {
 	// The lost voters cannot be replaced. Three voters tolerate a failure, but not with two dead voters added.
 	case len(voters) >= 3 && (len(lost) > 1 || len(lost) == 1 && len(voters)%2 == 1) && next == nil:
@@ -282,7 +306,7 @@ func (s *State) voterToDemoteFirst(leaver ring.NodeID) (down *ring.Node) {
 		switch {
 		case !s.Voters[n.ID]:
 			continue
-		case n.ID != s.Self && s.mayBeGone(n):
+		case n.ID != s.Self && s.cannotVote(n):
 			down = n
 		default:
 			there++
@@ -298,11 +322,16 @@ func (s *State) voterToDemoteFirst(leaver ring.NodeID) (down *ring.Node) {
 // stepsDown reports whether the leader should give up its vote and a healthy voter can take over.
 func (s *State) stepsDown() bool {
 	self := s.Map.Node(s.Map.IndexOf(s.Self))
-	if self == nil || !s.shouldYieldVote(self) {
+	if self == nil {
+		return false
+	}
+	goesFirst := func(n ring.Node) bool { return n.ID != s.Self && s.Voters[n.ID] && s.unfitVoter(&n) }
+	replaced := s.isLeaving(self) && s.votes()%2 == 0 && !slices.ContainsFunc(s.Map.Nodes, goesFirst)
+	if !replaced && !s.shouldYieldVote(self) {
 		return false
 	}
 	for i := range s.Map.Nodes {
-		if n := &s.Map.Nodes[i]; n != self && s.Voters[n.ID] && !s.shouldYieldVote(n) && !s.mayBeGone(n) && s.StateOf(n) != StateSuspect {
+		if n := &s.Map.Nodes[i]; n != self && s.Voters[n.ID] && !s.shouldYieldVote(n) && !s.cannotVote(n) && s.StateOf(n) != StateSuspect {
 			return true
 		}
 	}
@@ -328,11 +357,19 @@ func (s *State) longSilent(id ring.NodeID) bool {
 	if s.LastView[id].ReplacedBy != "" {
 		grace = repairAfter * s.NodeTimeout
 	}
-	return id != s.Self && s.Now-max(s.Nodes[id].LastRequest, s.LeaderSince) > grace
+	return s.silentFor(id) > grace
 }
 
-// voterToDemote picks a surplus voter other than the leader. It prefers one that is unhealthy, then one that may exit,
-// then one that should yield its vote, then one in the zone and on the machine with the most voters.
+// silentFor returns how long this leader has not heard from a node.
+func (s *State) silentFor(id ring.NodeID) time.Duration {
+	if id == s.Self {
+		return 0
+	}
+	return s.Now - max(s.Nodes[id].LastRequest, s.LeaderSince)
+}
+
+// voterToDemote picks a surplus voter other than the leader. It prefers one that is unhealthy, then one that cannot
+// vote, then one that is draining or leaving, then one in the zone and on the machine with the most voters.
 func (s *State) voterToDemote(spread voterSpread, voters []*ring.Node) *ring.Node {
 	rank := func(n *ring.Node) int {
 		switch {
@@ -340,9 +377,9 @@ func (s *State) voterToDemote(spread voterSpread, voters []*ring.Node) *ring.Nod
 			return 4
 		case !s.StateOf(n).Serving():
 			return 0
-		case s.mayBeGone(n):
+		case s.cannotVote(n):
 			return 1
-		case s.shouldYieldVote(n):
+		case s.shouldYieldVote(n), s.isLeaving(n):
 			return 2
 		}
 		return 3

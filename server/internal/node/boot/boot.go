@@ -430,14 +430,15 @@ func selfNode(cfg *config.Config, id ring.NodeID) (ring.Node, error) {
 
 // report builds the node's report to the leader. s is nil until the server is ready.
 func report(s *node.Server, c *config.Config) control.Report {
+	r := control.Report{
+		PID: os.Getpid(), MemoryLimit: int64(c.MaxMemory), MemoryCeiling: sizing.KeyCeiling(cgroup.Current().Memory), Warming: true,
+	}
 	if s == nil {
-		return control.Report{PID: os.Getpid(), MemoryLimit: int64(c.MaxMemory), Warming: true}
+		return r
 	}
 	load, evictsAnyKey := s.Load(), strings.HasPrefix(c.MaxMemoryPolicy, "allkeys-")
-	r := control.Report{
-		PID: os.Getpid(), Keys: load.Keys, MemoryBytes: load.MemoryBytes, OpsPerSec: load.OpsPerSec, NonEmpty: s.NonEmpty(),
-		MemoryLimit: int64(c.MaxMemory), EvictsAnyKey: &evictsAnyKey, Meetings: s.CoAccesses(),
-	}
+	r.Keys, r.MemoryBytes, r.OpsPerSec, r.NonEmpty = load.Keys, load.MemoryBytes, load.OpsPerSec, s.NonEmpty()
+	r.EvictsAnyKey, r.Meetings = &evictsAnyKey, s.CoAccesses()
 	s.Report(&r)
 	return r
 }

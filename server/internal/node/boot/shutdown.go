@@ -208,6 +208,8 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 		log.Warn("stopping before the handoff is complete", "slots", d.Left)
 	case d.Left < 0:
 		return true, fmt.Errorf("graceful shutdown timed out after %v: no leader confirmed that other nodes have this node's data, so %s", timeout, risk)
+	case ctl.View().NoCapacity > 0:
+		return true, fmt.Errorf("graceful shutdown timed out after %v with %d slots that no other node has the memory for, so %s", timeout, d.Left, risk)
 	default:
 		return true, fmt.Errorf("graceful shutdown timed out after %v with %d slots not handed off, so %s: raise --shutdown-timeout, or drain the node first", timeout, d.Left, risk)
 	}

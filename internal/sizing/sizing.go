@@ -78,33 +78,6 @@ func HeapCeiling(memory, offHeap int64) int64 {
 	return memory - max(memory/20, Allowance*3/16) - offHeap
 }
 
-// HeapWaste returns what the keys take beyond both their size and their footprint. Collections that have outgrown their
-// compact encoding, the objects, are partly on the Go heap, which adds two thirds in spans and room for garbage.
-func HeapWaste(keyBytes, offHeap, objects int64) int64 {
-	const leastPerObject = 128
-	onHeap := max(keyBytes-offHeap, objects*leastPerObject)
-	return offHeap + onHeap*5/3 - max(keyBytes, offHeap)
-}
-
-// MeasuredWaste is like HeapWaste, given what the heap held after its last collection. It allows for no garbage.
-func MeasuredWaste(keyBytes, offHeap, heap int64) int64 {
-	const withoutKeys = 12 << 20 // part of the reserve
-	return max(0, offHeap+heap-withoutKeys-max(keyBytes, offHeap))
-}
-
-// MostWithWaste returns how much the keys and their HeapWaste may take. A cache keeps half of its spare memory. Where
-// the limit refuses writes instead, or evicts the few keys that expire, it only keeps the process alive.
-func MostWithWaste(memory, maxMemory int64, evictable bool) int64 {
-	switch {
-	case memory == 0 || maxMemory == 0:
-		return math.MaxInt64
-	case !evictable:
-		return max(maxMemory, MaxFootprint(memory))
-	}
-	full := Advised(memory)
-	return max(maxMemory, full+MarksFor(memory, full, full).Spare/2)
-}
-
 // leastSpare is what the clients keep when the keys take too much. They may be about to delete some.
 func leastSpare(memory int64) int64 { return min(allowance(memory), Allowance) / 4 }
 

@@ -32,3 +32,22 @@ func TestMarks(t *testing.T) {
 		}
 	}
 }
+
+func TestWaste(t *testing.T) {
+	const mb = 1 << 20
+	for name, test := range map[string]struct {
+		keys Keys
+		want int64
+	}{
+		"strings":                   {Keys{Bytes: 300 * mb, OffHeap: 310 * mb, Evictable: true, Held: 200 * mb}, 0},
+		"objects":                   {Keys{Bytes: 300 * mb, OffHeap: 150 * mb, Evictable: true}, 100 * mb},
+		"objects that pack well":    {Keys{Bytes: 300 * mb, OffHeap: 150 * mb, Held: 182 * mb}, 20 * mb},
+		"a large request":           {Keys{Bytes: 300 * mb, OffHeap: 150 * mb, Held: 400 * mb}, 100 * mb},
+		"most objects were evicted": {Keys{Bytes: 300 * mb, OffHeap: 270 * mb, Evictable: true, Holes: 128 * mb}, 130 * mb},
+		"most objects were deleted": {Keys{Bytes: 300 * mb, OffHeap: 270 * mb, Held: 170 * mb, Holes: 128 * mb}, 128 * mb},
+	} {
+		if got := test.keys.Waste(); got != test.want {
+			t.Errorf("%s: %d MB, want %d", name, got/mb, test.want/mb)
+		}
+	}
+}

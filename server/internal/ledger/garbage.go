@@ -23,6 +23,7 @@ const collectInterval = time.Second
 type Heap struct {
 	Resident int64  // bytes that it has not returned to the operating system
 	Unused   int64  // the part of Resident that is free, or was allocated after the last collection
+	Holes    int64  // the part of Resident that is free only for objects of the same size
 	Scanned  int64  // the bytes that cost a collection time
 	Cycles   uint64 // finished collections
 }
@@ -67,6 +68,16 @@ func (l *Ledger) heapOverflows(m *marks, now time.Duration) bool {
 	l.mu.checkedAt = now
 	heap := l.opt.Heap()
 	return heap.Resident > m.heapCeiling && heap.Unused > leastUnused
+}
+
+// heapTakes reports whether the heap can grow by n bytes, or has just been collected. If not, it starts a collection.
+// The ledger misses garbage that was still referenced when it last collected.
+func (l *Ledger) heapTakes(m *marks, n int64) bool {
+	if l.opt.Now()-l.mu.collectedAt < collectInterval/4 || l.opt.Heap().Resident+n <= m.heapCeiling {
+		return true
+	}
+	l.collect()
+	return false
 }
 
 // keysNeedCollection reports whether the keys have grown so much since the last collection that another is due.

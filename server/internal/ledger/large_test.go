@@ -222,3 +222,17 @@ func TestOverflowingHeapStopsOverdrafts(t *testing.T) {
 		t.Error("the client still waits")
 	}
 }
+
+func TestLargeRequestWaitsForUnknownGarbage(t *testing.T) {
+	f := newFixture(t)
+	f.state.OffHeap, f.heap = f.state.Keys, Heap{Resident: 100 * mb}
+	f.pass(0)
+	c := f.client()
+	if c.Acquire(60*mb, 0) || f.finish == nil {
+		t.Fatalf("the heap is not collected first: %+v", f.Stats())
+	}
+	f.endCollection() // what remains is no garbage
+	if f.pass(0); !c.Acquire(60*mb, 0) {
+		t.Errorf("the request still waits: %+v", f.Stats())
+	}
+}

@@ -48,10 +48,13 @@ func readHeap() ledger.Heap {
 		{Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"},
 		{Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/heap/unused:bytes"},
 	}
 	metrics.Read(samples[:])
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
-	return ledger.Heap{Resident: value(0) - value(1), Scanned: value(2), Cycles: uint64(value(3)), Unused: value(4) + value(5) - value(6)}
+	return ledger.Heap{
+		Resident: value(0) - value(1), Scanned: value(2), Cycles: uint64(value(3)), Unused: value(4) + value(5) - value(6), Holes: value(7),
+	}
 }
 
 // collectGarbage implements ledger.Options.Collect.
@@ -64,33 +67,24 @@ func (s *Server) collectGarbage(done func()) {
 	})
 }
 
-// wasteCheck is how much of the estimated waste the last garbage collection has confirmed.
-type wasteCheck struct {
-	cycles    uint64
-	confirmed float64 // from 0 to 1
-}
-
 // measureHeapWaste lowers the keys' limit if the container is too small for what they waste on the Go heap.
-func (s *Server) measureHeapWaste(check *wasteCheck) {
+func (s *Server) measureHeapWaste() {
 	set, ks := s.settings.Load(), s.opt.Keyspace
-	keyBytes, offHeap, evictable := ks.ApproxKeyBytes(), ks.Footprint(), ks.MostKeysAreEvictable()
-	waste := sizing.HeapWaste(keyBytes, offHeap, ks.Objects())
-	if waste > 0 && !evictable { // no write is refused for an estimate that the heap disproves
-		if heap := readHeap(); heap.Cycles != check.cycles {
-			measured := sizing.MeasuredWaste(keyBytes, offHeap, heap.Resident-heap.Unused)
-			*check = wasteCheck{heap.Cycles, min(1, float64(measured)/float64(waste))}
-		}
-		waste = int64(float64(waste) * check.confirmed)
+	keys := sizing.Keys{Bytes: ks.ApproxKeyBytes(), OffHeap: ks.Footprint(), Objects: ks.Objects(), Evictable: ks.MostKeysAreEvictable()}
+	if keys.Objects > 0 || keys.Bytes > keys.OffHeap {
+		heap := readHeap()
+		keys.Held, keys.Holes = heap.Resident-heap.Unused, heap.Holes
 	}
-	most := sizing.MostWithWaste(set.Memory, set.MaxMemory, evictable)
+	waste := keys.Waste()
 	s.heapWaste.Store(waste)
-	s.shortfall.Store(max(0, set.MaxMemory-(most-waste)))
+	s.shortfall.Store(max(0, set.MaxMemory-(sizing.MostWithWaste(set.Memory, set.MaxMemory, keys.Evictable)-waste)))
 }
 
 // keyLimit returns the usage above which keys are evicted or writes refused, or 0 for none.
 func (s *Server) keyLimit() int64 {
+	const leastDivisor = 8
 	limit := s.settings.Load().MaxMemory
-	return max(limit-s.shortfall.Load(), (limit+1)/2)
+	return max(limit-s.shortfall.Load(), (limit+leastDivisor-1)/leastDivisor)
 }
 
 // MaxFootprint implements command.Node. It leaves the clients what the ledger has in a full cache at least.

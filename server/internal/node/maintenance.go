@@ -52,7 +52,6 @@ func (s *Server) maintain() {
 	}
 	var forecastAt time.Time
 	container := containerWatch{memory: cgroup.Current().Memory, readAt: time.Now()}
-	var waste wasteCheck
 	forecast := func() {
 		forecastAt = time.Now()
 		s.opt.Keyspace.UpdateForecast(forecastAt.UnixMilli(), s.settings.Load().MaxMemory, s.replicator.PrimarySlots())
@@ -68,7 +67,7 @@ func (s *Server) maintain() {
 			s.memory.FreeMemory(s.ctx)
 		case <-rounds:
 			s.followContainer(&container)
-			s.measureHeapWaste(&waste)
+			s.measureHeapWaste()
 			slice()
 			if time.Since(forecastAt) >= store.ForecastInterval {
 				forecast()

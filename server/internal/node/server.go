@@ -166,7 +166,7 @@ type Server struct {
 	replicator    *replicator.Replicator
 	memory        *maxmemory.Manager
 	ledger        *ledger.Ledger
-	heapWaste     atomic.Int64 // see sizing.HeapWaste
+	heapWaste     atomic.Int64 // see sizing.Keys.Waste
 	shortfall     atomic.Int64 // the part of maxmemory that the container cannot hold because of that waste
 	replies       command.ReplyMemory
 	sessions      session.Shared

@@ -32,7 +32,7 @@ type Env struct {
 
 	// Memory and long work.
 	ReplicaFull    *atomic.Bool // optional: set while a replica is out of memory, which stops writes
-	RemoteEviction func() bool  // reports whether remote eviction frees memory here, so that a write need not be refused
+	RemoteEviction func() bool  // reports whether remote eviction frees memory here, so that a write may proceed
 	WorkBudget     *WorkBudget  // memory budget of offloaded work; nil is unlimited
 	// ReserveOffload tries to reserve a permit and bytes of the memory budget. If it is nil, handlers work inline.
 	ReserveOffload func(bytes int64) Admission

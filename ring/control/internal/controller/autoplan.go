@@ -24,7 +24,7 @@ type AutoPlan struct {
 }
 
 // PlanAuto is PlanRebalance for a rebalance that nobody has asked for. It gives a demoted node no primary slots, and
-// copies slots only into free memory. A cache evicts keys for it only if that leaves the nodes uneven.
+// copies slots only into free memory. A cache evicts keys for it only if that gains nothing.
 func PlanAuto(s *State, mode AutoMode, costs *[ring.Slots]ring.Cost, all bool) (*AutoPlan, error) {
 	p := s.newFacts()
 	omitted := func(i ring.Index) bool { return !p.balances(mode, i) }
@@ -33,8 +33,9 @@ func PlanAuto(s *State, mode AutoMode, costs *[ring.Slots]ring.Cost, all bool) (
 		return nil, err
 	}
 	for i := range best.Slots {
-		if now := &s.Map.Slots[i]; now.Primary == ring.None || omitted(now.Primary) || !p.spareDemoted(now, &best.Slots[i]) {
-			best.Slots[i] = *now
+		now, goal := &s.Map.Slots[i], &best.Slots[i]
+		if stays := now.Primary == ring.None || omitted(now.Primary); stays || !p.spareDemoted(now, goal) || p.crowds(now, goal) {
+			*goal = *now
 		}
 	}
 	plan := &AutoPlan{epoch: s.Map.Epoch, shares: map[ring.NodeID]int{}}
@@ -53,8 +54,12 @@ func PlanAuto(s *State, mode AutoMode, costs *[ring.Slots]ring.Cost, all bool) (
 	return plan, err
 }
 
-// gains reports whether going from one placement to another changes what some node holds by a margin.
+// gains reports whether going from one placement to another moves copies apart, or changes what some node holds by a
+// margin.
 func (p *pass) gains(from, to *ring.Map) bool {
+	if p.crowding(to) < p.crowding(from) {
+		return true
+	}
 	margin := func(slots float64) float64 { return max(minImbalanceSlots, minGainRatio*slots) }
 	before, after := p.holdingsIn(from), p.holdingsIn(to)
 	return differ(before.primaries, after.primaries, margin) || differ(before.copies, after.copies, margin)
@@ -85,8 +90,8 @@ func (p *pass) withinFreeMemory(best *ring.Map, costs *[ring.Slots]ring.Cost) *r
 }
 
 // fitGoal charges the new copies in a slot's goal to their nodes, and reports whether the goal is feasible. If a copy
-// does not fit, a current holder in the same zone takes that role. Memory that the rebalance frees does not count,
-// because a full cache fills it again at once.
+// does not fit, a current holder in the same zone takes that role, unless copies would then share a machine. Memory
+// that the rebalance frees does not count, because a full cache fills it again at once.
 func (p *pass) fitGoal(now, want *ring.Slot, size int64) bool {
 	holds := func(slot *ring.Slot, r ring.Index) bool { return slot.Primary == r || slot.ReplicaAt(r) >= 0 }
 	free, roles := p.budget().free, []*ring.Index{&want.Primary}
@@ -102,9 +107,8 @@ func (p *pass) fitGoal(now, want *ring.Slot, size int64) bool {
 		var buf [ring.MaxReplicas + 1]ring.Index
 		current := members(now, &buf)
 		k := slices.IndexFunc(current, func(r ring.Index) bool {
-			n := p.Map.Node(r)
-			suits := n.Zone == p.Map.Nodes[*role].Zone && (n.Weight > 0 && !p.nodes[r].demoted || role != &want.Primary)
-			return suits && p.placeable(r) && !holds(want, r)
+			suits := p.Map.Nodes[r].Weight > 0 && !p.nodes[r].demoted || role != &want.Primary
+			return suits && p.placeable(r) && !holds(want, r) && p.mayStandIn(r, role, roles)
 		})
 		if k < 0 {
 			return false
@@ -117,4 +121,16 @@ func (p *pass) fitGoal(now, want *ring.Slot, size int64) bool {
 		}
 	}
 	return true
+}
+
+// mayStandIn reports whether node r is in the zone of a role's node, and as far from the other roles.
+func (p *pass) mayStandIn(r ring.Index, role *ring.Index, roles []*ring.Index) bool {
+	others := make([]ring.Index, 0, ring.MaxReplicas)
+	for _, other := range roles {
+		if other != role {
+			others = append(others, *other)
+		}
+	}
+	d := p.domains()
+	return d.Overlap(r, *role) != ring.Apart && d.Overlap(r, others...) <= d.Overlap(*role, others...)
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// The leader plans a rebalance when the nodes have been steady for a while, and the slots look unevenly distributed.
-// How that came about does not matter. Draining, degraded and long-absent nodes are left out, because they may stay so
-// forever. The plan has the last word: if it moves little, zones or memory limits allow nothing better, and the leader
-// plans again only after the nodes have changed.
+// The leader plans a rebalance when the nodes have been steady for a while, and the slots look unevenly distributed, or
+// have copies that share a failure domain needlessly. How that came about does not matter. Draining, degraded and
+// long-absent nodes are left out, because they may stay so forever. The plan has the last word: if it gains little,
+// failure domains or memory limits allow nothing better, and the leader plans again only after the nodes have changed.
 
 // AutoMode is the setting auto-rebalance.
 type AutoMode uint8
@@ -127,7 +127,7 @@ func (p *pass) balances(mode AutoMode, i ring.Index) bool {
 func (p *pass) needsRebalance(mode AutoMode) bool {
 	among := func(i ring.Index) bool { return p.balances(mode, i) }
 	uneven := p.unevenPrimaries(among) || p.unevenCopies(among)
-	return uneven && p.steady() && !p.anySyncing()
+	return (uneven || p.crowding(p.Map) > 0) && p.steady() && !p.anySyncing()
 }
 
 func (p *pass) anySyncing() bool {
@@ -143,6 +143,7 @@ func (p *pass) anySyncing() bool {
 // balanceInput holds the properties of a node that determine a rebalance.
 type balanceInput struct {
 	member      ring.Member
+	machine     string
 	incarnation uint64
 	placeable   bool
 	memoryLimit int64 // 0 means no limit
@@ -153,7 +154,7 @@ func (p *pass) balanceInputs() []balanceInput {
 	for i := range nodes {
 		n := &p.Map.Nodes[i]
 		nodes[i] = balanceInput{member: ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, incarnation: n.Incarnation, placeable: p.placeable(ring.Index(i))}
-		nodes[i].memoryLimit = p.nodes[i].report.MemoryLimit
+		nodes[i].machine, nodes[i].memoryLimit = p.machine(n.ID), p.nodes[i].report.MemoryLimit
 	}
 	return nodes
 }

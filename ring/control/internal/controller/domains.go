@@ -71,6 +71,20 @@ func (p *pass) overlap(slot *ring.Slot, step *slotStep, r ring.Index) ring.Overl
 	return worst
 }
 
+// crowding is 0 if no copies in m share a failure domain needlessly. It falls with each slot that improves.
+func (p *pass) crowding(m *ring.Map) (sum int) {
+	d := p.domains()
+	for i := range m.Slots {
+		sum += int(d.Crowded(&m.Slots[i], p.Replicas))
+	}
+	return sum
+}
+
+// crowds reports whether a slot's goal brings its copies closer together.
+func (p *pass) crowds(now, goal *ring.Slot) bool {
+	return p.domains().Crowded(goal, p.Replicas) > p.domains().Crowded(now, p.Replicas)
+}
+
 // lightestApart is like lightest, but chooses among the nodes that overlap least with the slot's copies.
 func (p *pass) lightestApart(i int, slot *ring.Slot, step *slotStep, may func(ring.Index) bool) ring.Index {
 	for most := ring.Apart; most <= ring.SameMachine; most++ {

@@ -1,11 +1,11 @@
 package controller
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -66,21 +66,9 @@ func TestReportWithInvalidMachine(t *testing.T) {
 	}
 }
 
-// onOneMachine counts the slots with replicas that are all on the machine of their primary.
-func (s *sim) onOneMachine() (n int) {
-	nodes := s.sorted()
-	for i := range s.Map.Slots {
-		slot := &s.Map.Slots[i]
-		elsewhere := func(r ring.Index) bool { return nodes[r].machine != nodes[slot.Primary].machine }
-		if slot.ReplicaCount > 0 && !slices.ContainsFunc(slot.Copies(), elsewhere) {
-			n++
-		}
-	}
-	return n
-}
-
 // Slots get keys while a new cluster places them, and then a node leaves and another crashes.
 func TestCopiesStayOnDifferentMachines(t *testing.T) {
+	testenv.CheckOnly(t, "it takes a second or more")
 	skipSimUnderRace(t)
 	t.Parallel()
 	for _, slow := range []int{0, 4} {
@@ -100,8 +88,8 @@ func TestCopiesStayOnDifferentMachines(t *testing.T) {
 		for _, event := range []func(){func() {}, func() { nodes[2].leaving, nodes[2].since = true, s.Now }, func() { nodes[4].runs = false }} {
 			event()
 			s.runFor(t, 8*time.Second)
-			if n := s.onOneMachine(); n > 0 {
-				t.Fatalf("%d slots are on one machine at %v, after a stall of %d steps", n, s.Now, slow)
+			if err := s.checkApart(); err != nil {
+				t.Fatalf("at %v, after a stall of %d steps: %v", s.Now, slow, err)
 			}
 		}
 	}

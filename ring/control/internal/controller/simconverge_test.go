@@ -24,6 +24,11 @@ func (s *sim) checkConverged() error {
 	if err := errors.Join(s.checkVoterSpread(), s.checkSettled()); err != nil {
 		return err
 	}
+	if s.memoryLimit == 0 {
+		if err := s.checkApart(); err != nil {
+			return err
+		}
+	}
 	return s.checkBalance()
 }
 
@@ -76,6 +81,7 @@ func (s *sim) checkBalance() error {
 	if err != nil && s.constrained() {
 		costs, _ := s.costs()
 		goal := ring.Goal{Replicas: s.Replicas, Costs: costs, Exclude: func(i ring.Index) bool { return nodes[i].retired }}
+		goal.Machines = s.namedMachines()
 		for _, n := range nodes {
 			goal.Limits = append(goal.Limits, n.limit)
 		}
@@ -91,9 +97,11 @@ func (s *sim) checkBalance() error {
 	return err
 }
 
-// constrained reports whether the nodes differ in their zones or memory limits.
+// constrained reports whether the nodes differ in their zones, machines or memory limits.
 func (s *sim) constrained() bool {
-	return slices.ContainsFunc(s.Map.Nodes, func(n ring.Node) bool { return n.Zone != "" || s.nodes[n.ID].limit != s.memoryLimit })
+	return slices.ContainsFunc(s.Map.Nodes, func(n ring.Node) bool {
+		return n.Zone != "" || s.nodes[n.ID].machine != "" || s.nodes[n.ID].limit != s.memoryLimit
+	})
 }
 
 func (s *sim) checkShares(primaries, copies, primaryShares, copyShares []float64) error {
@@ -118,8 +126,11 @@ func (s *sim) checkShares(primaries, copies, primaryShares, copyShares []float64
 // over the zones.
 func (s *sim) checkVoterSpread() error {
 	members := len(s.members())
-	if n := len(s.voters()); n < min(5, (members-1)|1) {
+	if n := len(s.voters()); n < min(s.wantedVoters(), (members-1)|1) {
 		return fmt.Errorf("%d of %d nodes vote", n, members)
+	}
+	if err := s.checkVoterMachines(); err != nil {
+		return err
 	}
 	for _, n := range s.voters() {
 		if n.retired && members >= 3 {

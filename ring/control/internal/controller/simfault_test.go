@@ -18,7 +18,8 @@ import (
 // one-letter names, such as "ab". The first command describes a balanced cluster, whose first nodes vote and lead:
 //
 //	NODES [OPTION...]       replicas=1, zones=xxy (by node), full=60 (percent of maxmemory), policy=noeviction,
-//	                        old=NODES (of the previous protocol level), journals, sparse (most slots are empty)
+//	                        old=NODES (of the previous protocol level), journals, sparse (most slots are empty),
+//	                        machines=AAB (by node; old nodes name none, and the first placement then ignores all)
 //
 //	cut|distrust NODES NODES  drops packets or rejects certificates, in both directions
 //	drop|refuse NODES NODES   drops packets or rejects connections, from the first nodes to the second
@@ -33,8 +34,9 @@ import (
 //	unflag                    omits --appendonly on all nodes
 //	hang|resume NODES         stops or resumes the writes to their disks
 //	fsync 250ms               slows all disks down
-//	join NODE LIKE            starts a new node with the zone of another
+//	join NODE LIKE            starts a new node with the zone and machine of another
 //	retire NODES              keeps the nodes from starting again
+//	move NODES MACHINE        renames the machine of nodes that do not run, as a reboot or a scheduler does
 //	shrink NODES              halves the maxmemory of nodes that do not run
 //	failover NODE; rebalance  run the commands of cachectl
 //	mend                      ends all faults, and starts all nodes that are needed or not retired
@@ -50,6 +52,7 @@ import (
 //	degraded 1    nodes have been degraded that many times
 //	dispensable   the stopped cluster can lose any one disk
 //	converges     replicas, shares and voters return, and then nothing moves
+//	apart         no slot has copies on one machine that could be on two
 //	intact        no slot has lost its keys
 //	kept          every slot still has a complete copy, possibly out of sync
 type faultSim struct {
@@ -109,6 +112,9 @@ func newFaultSim(args []string) (*faultSim, error) {
 	for i, n := range s.sorted() {
 		s.Voters[n.id], n.level, n.limit = i < voterCount(len(specs)), simLevel, s.memoryLimit
 	}
+	for i, machine := range options["machines"] {
+		s.sorted()[i].machine = string(machine)
+	}
 	for _, n := range s.named(options["old"]) {
 		n.level = feature.PartialFailures - 1
 	}
@@ -120,7 +126,7 @@ func newFaultSim(args []string) (*faultSim, error) {
 
 // populate balances the slots, and gives all their copies a first write.
 func (s *faultSim) populate() error {
-	m, err := ring.Target(s.Map, ring.Goal{Replicas: s.Replicas})
+	m, err := ring.Target(s.Map, ring.Goal{Replicas: s.Replicas, Machines: s.namedMachines()})
 	if err != nil {
 		return err
 	}
@@ -222,6 +228,14 @@ func (s *faultSim) do(command string, args []string) error {
 		if like := s.named(args[1]); len(like) > 0 {
 			return s.join(id(args[0]), like[0])
 		}
+	case "move":
+		for _, n := range s.named(args[0]) {
+			if !n.runs {
+				n.machine = args[1]
+			}
+		}
+	case "apart":
+		s.violated(invConverges, s.checkApart())
 	case "rebalance":
 		return s.rebalanceAll()
 	case "mend":

@@ -176,7 +176,7 @@ func (s *sim) reportOf(n *simNode) *Report {
 	r := &Report{
 		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Demoted: n.demoted, Warming: n.warming, MayExit: n.exitAt > 0,
 		Synced: map[ring.NodeID]SlotSet{}, Behind: map[ring.NodeID]SlotSet{}, Incarnations: maps.Clone(n.links), Replicas: n.replicas,
-		Journal: s.journalOf(n), OpsPerSec: s.opsPerSec, NonEmpty: slices.Clone(n.keyed), Settings: s.Flags, Machine: n.machine,
+		Journal: s.journalOf(n), OpsPerSec: s.opsPerSec, NonEmpty: slices.Clone(n.keyed), Settings: s.Flags, Machine: n.namedMachine(),
 		MemoryBytes: int64(n.keyed.Len()) * simSlotBytes, MemoryLimit: n.limit, MemoryCeiling: n.limit * simCeiling / 100,
 		Disk: s.diskOf(n), EvictsAnyKey: &evicts, Links: s.linksOf(n),
 	}

@@ -25,6 +25,7 @@ func TestRandomSchedules(t *testing.T) {
 type scheduleWriter struct {
 	rng      *rand.Rand
 	nodes    string // without the retired ones
+	machines string // a letter for each of up to six nodes, or ""
 	joined   int
 	commands []string
 }
@@ -32,6 +33,7 @@ type scheduleWriter struct {
 func randomSchedule(seed uint64) string {
 	w := &scheduleWriter{rng: rand.New(rand.NewPCG(seed, 17))}
 	w.nodes = w.pick("abc", "abc", "abcd", "abcde", "abcde", "abcdef")
+	w.machines = []string{"", "AABCBC", "", "ABCAAB", "", "AAAAAA", "", "ABABAB"}[seed/6%8]
 	switch seed % 6 {
 	case 0:
 		w.cluster(w.pick("replicas=1", "replicas=2"), "journals")
@@ -69,8 +71,11 @@ func (w *scheduleWriter) pause() {
 }
 
 func (w *scheduleWriter) cluster(options ...string) {
-	// Memory limits come without zones, which may need unequal shares.
+	// Memory limits come without zones and machines, which may need unequal shares.
 	shape := w.pick("", "sparse", "full=50", "full=80", "full=95", "zones="+w.pick("xyzxyz", "xxyyzz", "xyxyxy")[:len(w.nodes)])
+	if w.machines != "" && !strings.HasPrefix(shape, "full") {
+		shape += " machines=" + w.machines[:len(w.nodes)]
+	}
 	w.add(w.nodes, shape, w.pick("", "policy=allkeys-lru"), strings.Join(options, " "))
 }
 

@@ -21,6 +21,9 @@ var faultSchedules = []faultSchedule{
 	{"full cache misses a node", "abc full=98 policy=allkeys-lru; crash c; run 15s; start c; converges; intact"},
 	{"node returns to a restarted leader", "abc; crash c; run 8s; crash a; start a; run 3s; start c; converges; intact"},
 	{"nodes join zone by zone", "123456789 zones=xxxyyyzzz; converges; crash 123; serves 5s; intact"},
+	{"machine reboots", "abcde machines=AABBC; crash ab; serves 5s; move ab D; start ab; converges; intact"},
+	{"node moves to another machine", "abcde machines=AABCD; shutdown c; move c C; start c; converges; crash cd; serves 5s; intact"},
+	{"upgrade reveals machines", "abcde machines=AAABC old=e; shutdown e; upgrade e; converges; crash abc; serves 5s; intact"},
 	{"zone loss", "abcde zones=xxyyz full=70; crash ab; stable; intact"},
 	{"replica exits before a trim", "abcd; idle; syncs 2s; drain d; run 1500ms; shutdown c; run 1s; intact"},
 	{"slow replica", "abc; delay c ab 150ms; serves 10s; stable; intact"},
@@ -48,6 +51,12 @@ var faultSchedules = []faultSchedule{
 // soakSchedules are variants of faultSchedules.
 var soakSchedules = []faultSchedule{
 	{"links fail in turn under writes", "abc; cut c b; run 3s; cut c a; run 35s; heal; converges; intact"},
+	{"copies move apart in free memory", "abcde machines=AABBC old=e full=80; shutdown e; upgrade e; converges; apart; intact"},
+	{"copies move apart in a full cache", "abcde machines=AABBC old=e full=98 policy=allkeys-lru; shutdown e; upgrade e; converges; apart"},
+	{"small machine has the memory", "abc machines=AAB old=c full=50; shutdown c; upgrade c; converges; apart; intact"},
+	{"small machine lacks the memory", "abc machines=AAB old=c full=80; shutdown c; upgrade c; converges; intact"},
+	{"small machine of a full cache", "abc machines=AAB old=c full=98 policy=allkeys-lru; shutdown c; upgrade c; converges; intact"},
+	{"small machine returns late", "abc machines=AAB; crash c; run 20s; start c; converges; intact"},
 	{"one-way cut", "abcd; refuse b c; serves 10s; stable; intact"},
 	{"stop of three in turn", "abc journals; idle; shutdown c; shutdown b; shutdown a; dispensable; wipe a; start abc; serves 10s; intact"},
 	{"node returns after a crash", "abc; crash c; run 8s; start c; converges; intact"},

@@ -49,6 +49,9 @@ type containers struct {
 	watches []*memoryWatch  // one per node
 	ctx     context.Context // ends when a node has exceeded its limit, so that clients need not time out
 
+	exceeded context.CancelFunc // ends ctx
+	watching sync.WaitGroup
+
 	filled    int // how many keys fill has written
 	abandoned bool
 }
@@ -116,44 +119,55 @@ func startInContainers(t *testing.T, nodes, limitMB int) *Cluster {
 // startContainers starts a cluster, and watches its memory. The test fails if a node exceeds its limit.
 func startContainers(t *testing.T, nodes int, size containerSize, flags ...string) *containers {
 	t.Helper()
+	return startContainersOf(t, &Cluster{t: t, args: flags}, nodes, size)
+}
+
+// startContainersOf is startContainers for a cluster that has its options, but no node yet.
+func startContainersOf(t *testing.T, cluster *Cluster, nodes int, size containerSize) *containers {
+	t.Helper()
 	if testenv.Race {
 		t.Skip("the race detector multiplies the memory of a node")
 	}
-	program, copies := programUnderTest(t), t.TempDir()
 	ctx, exceeded := context.WithCancel(t.Context())
 	t.Cleanup(exceeded)
-	c := &containers{Cluster: &Cluster{t: t}, size: size, ctx: ctx}
+	c := &containers{Cluster: cluster, size: size, ctx: ctx, exceeded: exceeded}
 	for i := range nodes {
-		group, err := newMemoryGroup(t, size.limitMB)
-		n := NewNode(t, append([]string{"--maxmemory-policy", size.policy}, flags...)...)
-		if err == nil {
-			n.launch, n.program = []string{"sh", "-c", enterCgroup, group, program}, filepath.Join(copies, fmt.Sprint("cached", i))
-			n.args = append(n.args, "--maxmemory", fmt.Sprint(size.percent, "%"))
-		} else {
-			t.Logf("node %d has no cgroup, so its peak resident memory is checked: %v", i, err)
-			n.program = program
-			size.imitate(n)
-		}
+		n := c.newNode(t)
 		if i > 0 {
 			n.args = append(n.args, "--join", c.Nodes[0].Addr())
 		}
 		n.Start()
 		c.Nodes = append(c.Nodes, n)
-		c.watches = append(c.watches, &memoryWatch{node: n, group: group, limitMB: size.limitMB})
-	}
-	var watching sync.WaitGroup
-	for _, w := range c.watches {
-		watching.Go(func() { w.watchLimit(t.Context(), exceeded) })
-		watching.Go(func() { w.watchInfo(ctx) })
 	}
 	t.Cleanup(func() {
-		watching.Wait()
+		c.watching.Wait()
 		if !c.abandoned {
 			c.checkMemory(t)
 		}
 	})
 	c.waitFormed()
 	return c
+}
+
+// newNode prepares a node with the cluster's limit and flags, and watches its memory whenever it runs.
+func (c *containers) newNode(t *testing.T) *Node {
+	t.Helper()
+	program, dir := programUnderTest(t), t.TempDir()
+	group, err := newMemoryGroup(t, c.size.limitMB)
+	n := NewNode(t, append([]string{"--maxmemory-policy", c.size.policy}, c.args...)...)
+	if n.syncDelay = c.syncDelay; err == nil {
+		n.launch, n.program = []string{"sh", "-c", enterCgroup, group, program}, filepath.Join(dir, "cached")
+		n.args = append(n.args, "--maxmemory", fmt.Sprint(c.size.percent, "%"))
+	} else {
+		t.Logf("the node at %s has no cgroup, so its peak resident memory is checked: %v", n.Addr(), err)
+		n.program = program
+		c.size.imitate(n)
+	}
+	w := &memoryWatch{node: n, group: group, limitMB: c.size.limitMB}
+	c.watches = append(c.watches, w)
+	c.watching.Go(func() { w.watchLimit(t.Context(), c.exceeded) })
+	c.watching.Go(func() { w.watchInfo(c.ctx) })
+	return n
 }
 
 // abandon kills the nodes after a failure that checkMemory has reported.
@@ -243,6 +257,9 @@ func numberAfter(text, name string) (n int) {
 // peakResidentMB returns the highest resident memory of the node's process, including the executable, or 0 if it has
 // ended.
 func peakResidentMB(n *Node) int {
+	if !n.running() {
+		return 0
+	}
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 	return numberAfter(string(status), "VmHWM:") >> 10
 }

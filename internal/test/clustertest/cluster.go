@@ -48,6 +48,8 @@ var (
 	FailoverTimeout = testenv.NodeTimeout("2s")
 )
 
+var errNoSyncDelay = errors.New("this system cannot delay the syncs of a process")
+
 // Options configure a test cluster.
 type Options struct {
 	Nodes int      // 3 if 0
@@ -65,7 +67,8 @@ type Cluster struct {
 	http  bool     // every node gets an HTTP port
 	tls   *testenv.Certs
 
-	patience time.Duration // overrides readyTimeout in WaitStatus if set
+	syncDelay *atomic.Int64 // see Node.syncDelay
+	patience  time.Duration // overrides readyTimeout in WaitStatus if set
 }
 
 // Node is one cached process.
@@ -81,8 +84,9 @@ type Node struct {
 	// TLS makes Port a tls-port, with port 0. Client, Status and StartLoad then use TLS.
 	TLS *testenv.Certs
 
-	program     string      // overrides [Binary] if set
-	outOfMemory atomic.Bool // the node has exceeded its container's limit
+	program     string        // overrides [Binary] if set
+	syncDelay   *atomic.Int64 // if not nil, the nanoseconds that each fsync waits
+	outOfMemory atomic.Bool   // the node has exceeded its container's limit
 
 	mu   sync.Mutex // guards what follows
 	cmd  *exec.Cmd
@@ -142,7 +146,7 @@ func (c *Cluster) Add(args ...string) *Node {
 		args = append(args, "--join", c.Nodes[0].Addr())
 	}
 	n := NewNode(c.t, args...)
-	n.TLS = c.tls
+	n.TLS, n.syncDelay = c.tls, c.syncDelay
 	if c.http {
 		n.UseHTTP()
 	}
@@ -192,7 +196,11 @@ func (n *Node) Start(extra ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	cmd.Stdout, cmd.Stderr = &n.log, &n.log
-	if err := cmd.Start(); err != nil {
+	start := cmd.Start
+	if n.syncDelay != nil {
+		start = func() error { return startWithSyncDelay(cmd, n.syncDelay) }
+	}
+	if err := start(); err != nil {
 		n.t.Fatalf("start a node: %v", err)
 	}
 	done := make(chan struct{})
@@ -330,7 +338,12 @@ type Status struct {
 		Assigned, Unserved, Migrating int
 		UnderReplicated               int `json:"under_replicated"`
 	}
-	Nodes []NodeStatus
+	Nodes    []NodeStatus
+	Health   struct{ State, Reason string }
+	Problems []struct {
+		Kind  string
+		Nodes []string
+	}
 }
 
 // NodeStatus is one node of a Status.

@@ -33,7 +33,7 @@ type leadership struct {
 	plane          *Plane
 	cons           *consensus
 	term           uint64        // Raft term
-	since          time.Duration // Mono time from which the leader grants leases; set before Plane.lead
+	since          time.Duration // Mono time at which the term began, or later; final once Plane.lead is set
 	ctx            context.Context
 	events         chan struct{} // capacity 1: wakes the controller
 	syncReports    chan struct{} // capacity 1: a primary has reported newly synced replicas
@@ -101,7 +101,7 @@ type leadership struct {
 func (pl *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership, end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	l = &leadership{
-		plane: pl, cons: c, term: c.CurrentTerm(), ctx: ctx,
+		plane: pl, cons: c, term: c.CurrentTerm(), since: Mono(), ctx: ctx,
 		proposing:      make(slowLock, 1),
 		events:         make(chan struct{}, 1),
 		syncReports:    make(chan struct{}, 1),
@@ -142,7 +142,8 @@ func (l *leadership) controlLoop() {
 		case <-time.After(timeout / ticksPerTimeout):
 		}
 	}
-	l.since = Mono() // no node could renew its lease until now, however long the disks took
+	// No node could renew its lease until now, so slow disks must not make all look silent.
+	l.since = max(l.since, Mono()-timeout/ticksPerTimeout)
 	if n.Map().Epoch == 0 {
 		if err := l.bootstrap(); err != nil {
 			n.log.Error("could not bootstrap the cluster", "err", err)

@@ -4,21 +4,25 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
 // A proposal may rely on a node's lease having expired. So while it is in flight, a new lease is valid only with the
 // map that it will create: the floor. On slow disks a commit outlasts a lease, and all nodes would stop serving.
 //
-// But no proposal can rely on the end of a lease that was still running when it was decided, because it might have been
-// committed at once. Such a lease may be extended under the present map. An extension acknowledges no report, because
-// the proposal may rest on an older one; see leaseClient.reportAcked.
+// But no proposal can rely on the end of a lease that may still have run when it was decided, because it might have
+// been committed at once. Such a lease may be extended under the present map. An extension acknowledges no report,
+// because the proposal may rest on an older one; see leaseClient.reportAcked.
 
-// raiseFloor prepares for a proposal that was decided for m at Mono time now. The caller must hold l.proposing and l.mu.
+// raiseFloor prepares for a proposal decided for m at Mono time now. The caller must hold l.proposing and l.mu.
 func (l *leadership) raiseFloor(m *ring.Map, now time.Duration) {
 	l.mu.extendable = map[ring.NodeID]bool{}
 	if l.mu.floor <= m.Epoch { // otherwise an earlier proposal may still commit
-		for id, v := range l.mu.nodes {
-			l.mu.extendable[id] = v.GrantedUntil > now
+		// Early in a term, any node may have a lease from an earlier leader.
+		inherited := now-l.since <= controller.LeaseDuration(l.plane.cfg.NodeTimeout)
+		for i := range m.Nodes {
+			v := l.mu.nodes[m.Nodes[i].ID]
+			l.mu.extendable[m.Nodes[i].ID] = inherited || v != nil && v.GrantedUntil > now
 		}
 	}
 	l.mu.floor = m.Epoch + 1

@@ -173,6 +173,7 @@ func TestExtensionsNeedRunningLease(t *testing.T) {
 		ready(t, x, y.mustStart())
 		settled(t, x, y)
 		l := x.node.lead.Load()
+		wait(t, "the leases of any earlier leader to end", func() bool { return Mono() > l.since+testTimeout })
 		l.proposing.Lock()
 		defer l.proposing.Unlock()
 		defer l.resetFloor()
@@ -190,7 +191,24 @@ func TestExtensionsNeedRunningLease(t *testing.T) {
 	})
 }
 
-// TestIdleNodeNoticesItsDisk checks that all nodes hear of a follower's slow or hung disk, although Raft writes nothing.
+// TestNewLeaderExtendsAllLeases checks that the first change of a term keeps no node from getting its first lease.
+func TestNewLeaderExtendsAllLeases(t *testing.T) {
+	node := ring.Node{ID: "a"}
+	m := &ring.Map{Epoch: 7, Nodes: []ring.Node{node}}
+	for now, want := range map[time.Duration]bool{testTimeout / 2: true, testTimeout: false} {
+		l := &leadership{plane: &Plane{cfg: Config{NodeTimeout: testTimeout}}}
+		l.raiseFloor(m, now)
+		l.mu.nodes = map[ring.NodeID]*Liveness{node.ID: {Advertised: &node}}
+		if got := l.mayExtend(m, &node); got != want {
+			t.Errorf("%v into the term, the lease may be extended: %v", now, got)
+		}
+		if l.mayExtend(m, &ring.Node{ID: node.ID, Incarnation: 1}) {
+			t.Error("a process that the leader has not recorded may have its lease extended")
+		}
+	}
+}
+
+// TestIdleNodeNoticesItsDisk checks that the view shows a follower's slow or hung disk, although Raft writes nothing.
 func TestIdleNodeNoticesItsDisk(t *testing.T) {
 	runVirtualRaced(t, func(t *testing.T) {
 		c := formOnBadDisks(t, 2)

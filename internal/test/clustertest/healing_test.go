@@ -39,7 +39,8 @@ func isEven(st *Status, count func(NodeStatus) int) bool {
 		total += count(m)
 	}
 	share := float64(total) / float64(len(st.Nodes))
-	return !slices.ContainsFunc(st.Nodes, func(m NodeStatus) bool { return math.Abs(float64(count(m))-share) > shareTolerance*share })
+	atRest := total%16384 == 0 // a replica that is moving has two copies
+	return atRest && !slices.ContainsFunc(st.Nodes, func(m NodeStatus) bool { return math.Abs(float64(count(m))-share) > shareTolerance*share })
 }
 
 // TestRollingRestartsEndBalanced restarts all nodes in turn, 20 times, with random downtimes. Like `cachectl wait`, it

@@ -257,9 +257,6 @@ func numberAfter(text, name string) (n int) {
 // peakResidentMB returns the highest resident memory of the node's process, including the executable, or 0 if it has
 // ended.
 func peakResidentMB(n *Node) int {
-	if !n.running() {
-		return 0
-	}
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 	return numberAfter(string(status), "VmHWM:") >> 10
 }

@@ -221,10 +221,13 @@ func (n *Node) waitLog(text string) {
 	Eventually(n.t, readyTimeout, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(n.Log(), text) })
 }
 
-// PID returns the ID of the most recently started process.
+// PID returns the ID of the most recently started process, or 0.
 func (n *Node) PID() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.cmd == nil {
+		return 0
+	}
 	return n.cmd.Process.Pid
 }
 

@@ -10,7 +10,7 @@ const (
 	// autoHeadroom is the part of a node's memory limit that PlanAuto leaves free, because sizes are estimates.
 	autoHeadroom = 0.05
 	// minGainRatio is by how much a plan must change some node's holdings to be worth its moves.
-	minGainRatio = 0.03
+	minGainRatio = 0.01
 )
 
 // AutoPlan is the result of PlanAuto. It is immutable.

@@ -16,7 +16,7 @@ func TestRandomSchedules(t *testing.T) {
 	testenv.CheckOnly(t, "it computes for seconds")
 	skipSimUnderRace(t)
 	t.Parallel()
-	for seed := range testenv.Seeds(t, testenv.Iterations(300, 3)) {
+	for seed := range testenv.Seeds(t, testenv.Iterations(300, 6)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runFaults(t, randomSchedule(seed)) })
 	}
 }

@@ -192,9 +192,29 @@ func (s *State) nextVoterChange() *VoterChange {
 	return c
 }
 
+// stayingNodes returns the nodes that decide how many should vote. Long-silent ones count only as voters that keep a
+// cluster at three votes, or replaced nodes that were never removed would inflate the quorum. While an exit is blocked
+// on a vote, only live nodes count, because the leaving node cannot wait for others to return.
+func (s *State) stayingNodes() []*ring.Node {
+	var staying, lost []*ring.Node
+	waits := s.exitBlockedByVote()
+	for i := range s.Map.Nodes {
+		switch n := &s.Map.Nodes[i]; {
+		case s.shouldYieldVote(n), waits && s.cannotVote(n):
+		case !s.longSilent(n.ID):
+			staying = append(staying, n)
+		case s.Voters[n.ID]:
+			lost = append(lost, n)
+		}
+	}
+	if len(staying) < minNodesAfterRemoval {
+		return append(staying, lost...)
+	}
+	return staying
+}
+
 // wantedVoterChange returns the next step towards the ideal voters. Promotions come before demotions. A spare takes the
-// place of an unfit voter. Without one, a voter that is silent for voterGrace is demoted if the rest then tolerate more
-// failures.
+// place of an unfit voter. Without one, a voter that is silent for voterGrace is demoted if three others stay.
 func (s *State) wantedVoterChange() *VoterChange {
 	if l := s.Nodes[s.Self]; l.mayExit() {
 		return nil // the leader may exit mid-change, leaving too few voters to commit it
@@ -213,17 +233,9 @@ func (s *State) wantedVoterChange() *VoterChange {
 		}
 	}
 
-	// Long-silent non-voters do not count, or replaced nodes that were never removed would inflate the quorum. A node
-	// that has not reported yet prevents demotions, but causes no promotions. While an exit is blocked on a vote, only
-	// live nodes count, because the leaving node cannot wait for others to return.
-	var staying []*ring.Node
-	heard, waits := 0, s.exitBlockedByVote()
-	for i := range s.Map.Nodes {
-		n := &s.Map.Nodes[i]
-		if s.shouldYieldVote(n) || waits && s.cannotVote(n) || !s.Voters[n.ID] && s.longSilent(n.ID) {
-			continue
-		}
-		staying = append(staying, n)
+	staying := s.stayingNodes()
+	heard := 0 // a node that has not reported yet prevents demotions, but causes no promotions
+	for _, n := range staying {
 		if s.Voters[n.ID] || s.Nodes[n.ID].Report != nil {
 			heard++
 		}
@@ -258,9 +270,6 @@ func (s *State) wantedVoterChange() *VoterChange {
 	lacks := len(voters)+len(lost) < want || len(voters) < want && len(lost) > 0 || stays < want && stays < len(voters)
 	lacks = lacks || len(voters) == keep && slices.ContainsFunc(voters, s.unfitVoter)
 	switch {
-	// The lost voters cannot be replaced. Three voters tolerate a failure, but not with two dead voters added.
-	case len(voters) >= 3 && (len(lost) > 1 || len(lost) == 1 && len(voters)%2 == 1) && next == nil:
-		return &VoterChange{DemoteVoter, lost[0].ID}
 	case lacks && next != nil:
 		return &VoterChange{AddVoter, next.ID}
 	case len(voters) >= keep && len(lost) > 0:

@@ -27,7 +27,8 @@ type AutoPlan struct {
 // copies slots only into free memory. A cache evicts keys for it only if that gains nothing.
 func PlanAuto(s *State, mode AutoMode, costs *[ring.Slots]ring.Cost, all bool) (*AutoPlan, error) {
 	p := s.newFacts()
-	omitted := func(i ring.Index) bool { return !p.balances(mode, i) }
+	among := p.balanced(mode)
+	omitted := func(i ring.Index) bool { return !among(i) }
 	best, err := p.balancedMap(costs, all, omitted)
 	if err != nil {
 		return nil, err
@@ -80,7 +81,10 @@ func (p *pass) spareDemoted(now, want *ring.Slot) bool {
 
 // withinFreeMemory returns the part of a placement that needs no eviction.
 func (p *pass) withinFreeMemory(best *ring.Map, costs *[ring.Slots]ring.Cost) *ring.Map {
-	want := *best
+	want, b := *best, p.budget()
+	for i := range b.free { // evening out helps a cluster that misses a node too
+		b.free[i] += int64((1 - b.fill) * float64(p.nodes[i].report.MemoryLimit))
+	}
 	for i := range want.Slots {
 		if now := &p.Map.Slots[i]; now.Primary != ring.None && !p.fitGoal(now, &want.Slots[i], costs[i].Bytes) {
 			want.Slots[i] = *now

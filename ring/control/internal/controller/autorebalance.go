@@ -18,7 +18,7 @@ type AutoMode uint8
 // The modes.
 const (
 	AutoNo       AutoMode = iota // plans only show which nodes lack slots
-	AutoReturned                 // new nodes wait for an operator's rebalance; see NodeView.New
+	AutoReturned                 // new nodes without keys wait for an operator's rebalance; see NodeView.New
 	AutoYes
 )
 
@@ -117,15 +117,20 @@ func (a *AutoRebalancer) Annotate(v *View, s *State) {
 	}
 }
 
-// balances reports whether an automatic rebalance includes node i.
-func (p *pass) balances(mode AutoMode, i ring.Index) bool {
-	return p.placeable(i) && (mode == AutoYes || !p.LastView[p.Map.ID(i)].New)
+// balanced returns a function that reports whether an automatic rebalance includes a node.
+func (p *pass) balanced(mode AutoMode) func(ring.Index) bool {
+	isNew := func(i ring.Index) bool { return p.LastView[p.Map.ID(i)].New }
+	if mode == AutoYes || !p.anyNode(isNew) {
+		return p.placeable
+	}
+	lacks, _ := p.lackKeys()
+	return func(i ring.Index) bool { return p.placeable(i) && !(isNew(i) && lacks[i]) }
 }
 
 // needsRebalance reports whether a plan is worth computing. It is not while a replica syncs, because spreadPrimaries
 // may then even out the nodes without copying more.
 func (p *pass) needsRebalance(mode AutoMode) bool {
-	among := func(i ring.Index) bool { return p.balances(mode, i) }
+	among := p.balanced(mode)
 	uneven := p.unevenPrimaries(among) || p.unevenCopies(among)
 	return (uneven || p.crowding(p.Map) > 0) && p.steady() && !p.anySyncing()
 }

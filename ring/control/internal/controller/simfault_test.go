@@ -50,6 +50,7 @@ import (
 //	serves 10s    ready nodes serve all slots within that time
 //	stable        map and leader stop changing, and ready nodes then keep serving
 //	degraded 1    nodes have been degraded that many times
+//	replicated    all slots have their replicas now
 //	dispensable   the stopped cluster can lose any one disk
 //	converges     replicas, shares and voters return, and then nothing moves
 //	apart         no slot has copies on one machine that could be on two
@@ -256,6 +257,8 @@ func (s *faultSim) do(command string, args []string) error {
 		if strconv.Itoa(s.degradations) != args[0] {
 			s.violated(invStable, fmt.Errorf("nodes were degraded %d times", s.degradations))
 		}
+	case "replicated":
+		s.violated(invConverges, s.checkSettled())
 	case "dispensable":
 		s.violated(invDisks, s.checkDisks())
 	case "intact":

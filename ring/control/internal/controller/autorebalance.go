@@ -27,6 +27,8 @@ const (
 	autoRebalanceDelay = 10 * time.Second
 	// balanceCheckInterval spares most runs of the controller the scans of all slots.
 	balanceCheckInterval = time.Second / 2
+	// maxPartialPlans limits the rebalances in a row that each free memory for the next.
+	maxPartialPlans = 16
 	// AutoRebalanceInterval is the time after which a plan that has failed, or was abandoned, is tried again.
 	AutoRebalanceInterval = time.Minute
 )
@@ -47,8 +49,9 @@ type round struct {
 	since   time.Duration // Mono time since which a plan has been needed, or 0
 	checkAt time.Duration // Mono time
 	retryAt time.Duration // Mono time
-	settled bool          // no plan would do better
-	last    *AutoPlan     // nil before the first plan, and once a rebalance has ended
+	plans   int
+	settled bool      // no plan would do better
+	last    *AutoPlan // nil before the first plan, and once a rebalance has ended
 }
 
 // Due reports whether the leader should call PlanAuto now, and pass the result to Record. busy means that it is
@@ -86,7 +89,7 @@ func (a *AutoRebalancer) Due(s *State, busy bool) bool {
 func (a *AutoRebalancer) noteEnd(r *ring.Rebalance) {
 	complete := r.State == ring.RebalanceDone && r.SlotsDone == r.Slots && r.ID > a.epoch
 	cancelled := r.State == ring.RebalanceCancelled && (r.ID > a.epoch || r.ID == a.running)
-	if complete && a.last != nil && a.last.partial {
+	if complete && a.last != nil && a.last.partial && a.plans < maxPartialPlans {
 		a.retryAt = 0 // it has freed memory for the rest
 	} else {
 		a.settled = a.settled || complete || cancelled
@@ -97,7 +100,7 @@ func (a *AutoRebalancer) noteEnd(r *ring.Rebalance) {
 // Record takes note of a plan.
 func (a *AutoRebalancer) Record(plan *AutoPlan) {
 	if plan.epoch >= a.epoch {
-		a.last, a.settled = plan, a.settled || plan.Want == nil
+		a.last, a.plans, a.settled = plan, a.plans+1, a.settled || plan.Want == nil
 	}
 }
 

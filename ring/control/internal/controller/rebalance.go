@@ -276,7 +276,7 @@ func (p *pass) addGoalReplicas(slot *ring.Slot, g *goal, step *slotStep) bool {
 		if p.BatchReplicaChanges && mv.slots[n] > 0 {
 			continue // wait for the next batch: each extra map delays the handoffs in progress
 		}
-		if mv.slots[n] >= maxReceiving || mv.slots[n] > 0 && mv.bytes[n]+g.bytes > p.window(n) {
+		if mv.slots[n] >= maxReceiving || mv.slots[n] > 0 && mv.bytes[n]+g.bytes > p.window(n) || p.overfills(n, g.bytes) {
 			continue
 		}
 		if int(slot.ReplicaCount)-step.drop.len()+step.add.len() >= ring.MaxReplicas && !p.evictReplica(slot, g.has, step) {
@@ -296,6 +296,12 @@ func (p *pass) window(n ring.Index) int64 {
 		return maxReceivingBytes
 	}
 	return min(maxReceivingBytes, max(r.MemoryLimit-r.MemoryBytes, r.MemoryLimit/fullWindow))
+}
+
+// overfills reports whether node n must drop slots before it survives more bytes than it is receiving.
+func (p *pass) overfills(n ring.Index, bytes int64) bool {
+	r := p.nodes[n].report
+	return r.MemoryCeiling > 0 && r.MemoryBytes+p.moving.bytes[n]+bytes > max(r.MemoryCeiling, r.MemoryLimit) && !p.evictsAnyKey()
 }
 
 // reportedSynced reports whether the primary has reported node n as caught up on slot i.

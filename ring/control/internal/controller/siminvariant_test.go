@@ -169,6 +169,8 @@ func (s *sim) checkMemory(before *ring.Map) error {
 	switch missing := s.longestMissing(); {
 	case s.evicts() && (missing < 2*s.NodeTimeout || missing >= 10*time.Minute):
 		return nil
+	case s.Map.Rebalance.Running(): // it adds copies before it drops others
+		percent = simCeiling
 	case missing >= 2*s.NodeTimeout: // the leader has had time to notice
 		percent = 90
 	}

@@ -26,7 +26,7 @@ func (s *sim) elect(n *simNode) {
 func (s *sim) lead() bool {
 	if s.leader != nil && s.canLead(s.leader) {
 		if s.lost = -1; s.diskOf(s.leader) != "" {
-			slices.ContainsFunc(s.sorted(), s.transferTo)
+			_ = slices.ContainsFunc(s.sorted(), s.transferTo) // otherwise it stays
 		}
 		return true
 	}

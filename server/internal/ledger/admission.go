@@ -290,7 +290,7 @@ func (l *Ledger) fits(h *Holder, m *marks, after int64) bool {
 	oldest := current == nil || h.ticket <= current.ticket // otherwise it must leave the older request its room
 	switch {
 	case c == large && oldest: // it cannot wait for the memory of those that wait for it
-		return l.fitsLarge(m, l.mu.stuck+h.bytes, after) && l.heapTakes(m, after-l.used())
+		return l.fitsLarge(m, l.mu.stuck+h.bytes, after) && l.heapTakes(m, h.bytes)
 	case c == large:
 		return l.fitsLarge(m, 0, after)
 	case c == growing && oldest:

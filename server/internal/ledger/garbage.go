@@ -71,9 +71,11 @@ func (l *Ledger) heapOverflows(m *marks, now time.Duration) bool {
 }
 
 // heapTakes reports whether the heap can grow by n bytes, or has just been collected. If not, it starts a collection.
-// The ledger misses garbage that was still referenced when it last collected.
+// The ledger misses garbage that was still referenced when it last collected. A pipeline, which asks in many small
+// steps, does not wait.
 func (l *Ledger) heapTakes(m *marks, n int64) bool {
-	if l.opt.Now()-l.mu.collectedAt < collectInterval/4 || l.opt.Heap().Resident+n <= m.heapCeiling {
+	justCollected := l.opt.Now()-l.mu.collectedAt < collectInterval/4
+	if n <= m.Soft || justCollected || l.opt.Heap().Resident+n <= m.heapCeiling {
 		return true
 	}
 	l.collect()

@@ -113,7 +113,7 @@ func (s *sim) checkShares(primaries, copies, primaryShares, copyShares []float64
 		switch {
 		case n.retired:
 		case stuck && (s.fullNode(n) || copies[i] > copyShares[i]):
-		case off(copies[i], copyShares[i]) && !(demoted && s.Replicas == 0):
+		case off(copies[i], copyShares[i]) && (!demoted || s.Replicas > 0):
 			return fmt.Errorf("%s has copies of %.0f slots with keys, and its share is %.0f", name(n.id), copies[i], copyShares[i])
 		case off(primaries[i], primaryShares[i]) && !demoted && !stuck:
 			return fmt.Errorf("%s is primary of %.0f slots with keys, and its share is %.0f", name(n.id), primaries[i], primaryShares[i])

@@ -27,8 +27,7 @@ type AutoPlan struct {
 // copies slots only into free memory. A cache evicts keys for it only if that gains nothing.
 func PlanAuto(s *State, mode AutoMode, costs *[ring.Slots]ring.Cost, all bool) (*AutoPlan, error) {
 	p := s.newFacts()
-	among := p.balanced(mode)
-	omitted := func(i ring.Index) bool { return !among(i) }
+	omitted := func(i ring.Index) bool { return !p.balances(mode, i) }
 	best, err := p.balancedMap(costs, all, omitted)
 	if err != nil {
 		return nil, err
@@ -81,10 +80,7 @@ func (p *pass) spareDemoted(now, want *ring.Slot) bool {
 
 // withinFreeMemory returns the part of a placement that needs no eviction.
 func (p *pass) withinFreeMemory(best *ring.Map, costs *[ring.Slots]ring.Cost) *ring.Map {
-	want, b := *best, p.budget()
-	for i := range b.free { // evening out helps a cluster that misses a node too
-		b.free[i] += int64((1 - b.fill) * float64(p.nodes[i].report.MemoryLimit))
-	}
+	want := *best
 	for i := range want.Slots {
 		if now := &p.Map.Slots[i]; now.Primary != ring.None && !p.fitGoal(now, &want.Slots[i], costs[i].Bytes) {
 			want.Slots[i] = *now
@@ -99,12 +95,13 @@ func (p *pass) withinFreeMemory(best *ring.Map, costs *[ring.Slots]ring.Cost) *r
 func (p *pass) fitGoal(now, want *ring.Slot, size int64) bool {
 	holds := func(slot *ring.Slot, r ring.Index) bool { return slot.Primary == r || slot.ReplicaAt(r) >= 0 }
 	free, roles := p.budget().free, []*ring.Index{&want.Primary}
+	headroom := max(0, autoHeadroom-(1-p.budget().fill)) // while a node is missing, free leaves more
 	for k := range want.Copies() {
 		roles = append(roles, &want.Replicas[k])
 	}
 	for _, role := range roles {
 		limit := p.nodes[*role].report.MemoryLimit
-		if holds(now, *role) || limit <= 0 || free[*role]-size >= int64(autoHeadroom*float64(limit)) {
+		if holds(now, *role) || limit <= 0 || free[*role]-size >= int64(headroom*float64(limit)) {
 			continue
 		}
 		free[*role] = 0 // filling the rest with smaller slots would fragment the map

@@ -18,7 +18,7 @@ type AutoMode uint8
 // The modes.
 const (
 	AutoNo       AutoMode = iota // plans only show which nodes lack slots
-	AutoReturned                 // new nodes without keys wait for an operator's rebalance; see NodeView.New
+	AutoReturned                 // new nodes wait for an operator's rebalance; see NodeView.New
 	AutoYes
 )
 
@@ -42,24 +42,25 @@ type AutoRebalancer struct {
 	round
 }
 
-// round is what an AutoRebalancer has learned since the nodes last changed.
+// round is what an AutoRebalancer has learned since the nodes or the number of replicas last changed.
 type round struct {
-	nodes   []balanceInput
-	epoch   uint64        // of the map in which they changed
-	since   time.Duration // Mono time since which a plan has been needed, or 0
-	checkAt time.Duration // Mono time
-	retryAt time.Duration // Mono time
-	plans   int
-	settled bool      // no plan would do better
-	last    *AutoPlan // nil before the first plan, and once a rebalance has ended
+	nodes    []balanceInput
+	replicas int
+	epoch    uint64        // of the map in which they changed
+	since    time.Duration // Mono time since which a plan has been needed, or 0
+	checkAt  time.Duration // Mono time
+	retryAt  time.Duration // Mono time
+	plans    int
+	settled  bool      // no plan would do better
+	last     *AutoPlan // nil before the first plan, and once a rebalance has done its moves
 }
 
 // Due reports whether the leader should call PlanAuto now, and pass the result to Record. busy means that it is
 // computing a plan.
 func (a *AutoRebalancer) Due(s *State, busy bool) bool {
 	p := s.newFacts()
-	if nodes := p.balanceInputs(); !slices.Equal(nodes, a.nodes) {
-		a.round = round{nodes: nodes, epoch: s.Map.Epoch}
+	if nodes := p.balanceInputs(); !slices.Equal(nodes, a.nodes) || s.Replicas != a.replicas {
+		a.round = round{nodes: nodes, replicas: s.Replicas, epoch: s.Map.Epoch}
 	}
 	if r := s.Map.Rebalance; r.Running() {
 		a.running = r.ID
@@ -94,7 +95,9 @@ func (a *AutoRebalancer) noteEnd(r *ring.Rebalance) {
 	} else {
 		a.settled = a.settled || complete || cancelled
 	}
-	a.ended, a.last = r.ID, nil
+	if a.ended = r.ID; !cancelled {
+		a.last = nil
+	}
 }
 
 // Record takes note of a plan.
@@ -120,20 +123,15 @@ func (a *AutoRebalancer) Annotate(v *View, s *State) {
 	}
 }
 
-// balanced returns a function that reports whether an automatic rebalance includes a node.
-func (p *pass) balanced(mode AutoMode) func(ring.Index) bool {
-	isNew := func(i ring.Index) bool { return p.LastView[p.Map.ID(i)].New }
-	if mode == AutoYes || !p.anyNode(isNew) {
-		return p.placeable
-	}
-	lacks, _ := p.lackKeys()
-	return func(i ring.Index) bool { return p.placeable(i) && !(isNew(i) && lacks[i]) }
+// balances reports whether an automatic rebalance includes node i.
+func (p *pass) balances(mode AutoMode, i ring.Index) bool {
+	return p.placeable(i) && (mode == AutoYes || !p.LastView[p.Map.ID(i)].New)
 }
 
 // needsRebalance reports whether a plan is worth computing. It is not while a replica syncs, because spreadPrimaries
 // may then even out the nodes without copying more.
 func (p *pass) needsRebalance(mode AutoMode) bool {
-	among := p.balanced(mode)
+	among := func(i ring.Index) bool { return p.balances(mode, i) }
 	uneven := p.unevenPrimaries(among) || p.unevenCopies(among)
 	return (uneven || p.crowding(p.Map) > 0) && p.steady() && !p.anySyncing()
 }

@@ -149,3 +149,14 @@ func TestReturnEvictsNothing(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestReplicaCountUnsettlesBalance(t *testing.T) {
+	s := newLopsidedScript(t, AutoNo)
+	s.dueAfter(time.Minute)
+	if s.plan(); s.dueAfter(time.Minute) {
+		t.Fatal("the same plan is due again")
+	}
+	if s.Replicas = 2; !s.dueAfter(time.Minute) {
+		t.Error("the plan for one replica still counts")
+	}
+}

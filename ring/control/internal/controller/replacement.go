@@ -3,7 +3,6 @@ package controller
 import (
 	"net"
 	"slices"
-	"time"
 
 	"github.com/ringcache/ringcache/ring"
 )
@@ -11,19 +10,13 @@ import (
 // A node that loses its data directory returns under a new ID, and the old ID remains a member. The leader recognizes
 // a replacement in two ways:
 //   - A live node has the dead node's endpoint. This suffices for an automatic removal.
-//   - There is a new node, whether it has joined before or after the other died. The dead node may still return, so it
-//     only stops counting as missing memory and for the number of voters, and no longer blocks readiness.
+//   - A new node stands idle, whether it has joined before or after the other died. The dead node may still return, so
+//     it only stops counting as missing memory and for the number of voters, and no longer blocks readiness.
 //
-// A node that is added to a cluster with keys is new until it replaces another, fails, or has both its share and an age
-// of newFor. That is all that the leader remembers of how the nodes came about. If the mark is lost, the node merely
-// gets its share without being asked.
-
-const (
-	// newFor is how long after its replacement has joined and got its share the old node may stop.
-	newFor = 15 * time.Minute
-	// With fewer non-empty slots, a cluster is still forming, and a node that gets its share is one of the founders.
-	formingSlots = ring.Slots / 16
-)
+// A node is new until it replaces another, fails, or has its share of the keys. That is all that the leader remembers
+// of how the nodes came about. If the mark is lost, the node merely gets its share without being asked.
+//
+// Rejected: counting a new node that has its share. After a scale-out, a full cache would evict for any crash at once.
 
 // hostname returns the last hostname that a node is known to have announced, or "".
 func (s *State) hostname(id ring.NodeID) string {
@@ -107,7 +100,7 @@ func (s *State) newInPlaceOf(dead *ring.Node, nodes map[ring.NodeID]NodeView) ri
 	return ""
 }
 
-// ageNewNodes unmarks the nodes that are no longer new. It waits while a node that they may replace is leaving or
+// ageNewNodes unmarks the new nodes that have their share. It waits while a node that they may replace is leaving or
 // falling silent.
 func (p *pass) ageNewNodes(nodes map[ring.NodeID]NodeView) {
 	isNew := func(i ring.Index) bool { return nodes[p.Map.ID(i)].New }
@@ -118,11 +111,9 @@ func (p *pass) ageNewNodes(nodes map[ring.NodeID]NodeView) {
 	if !p.anyNode(isNew) || p.anyNode(inDoubt) || !p.allReported() {
 		return
 	}
-	lacks, nonEmpty := p.lackKeys()
-	for i := range p.nodes {
-		id := p.Map.Nodes[i].ID
-		v := nodes[id]
-		if aged := nonEmpty < formingSlots || p.Wall-v.Joined > newFor.Milliseconds(); aged && !lacks[i] && p.placeable(ring.Index(i)) {
+	for i, lacks := range p.lackKeys() {
+		if id := p.Map.Nodes[i].ID; !lacks && p.placeable(ring.Index(i)) {
+			v := nodes[id]
 			v.New = false
 			nodes[id] = v
 		}

@@ -303,7 +303,7 @@ type NodeView struct {
 	ReplacedBy ring.NodeID `json:"replaced_by,omitempty"`
 	// Joined is when the node joined, in Unix ms. It is 0 if unknown, and once the node counts as a replacement.
 	Joined int64 `json:"joined,omitempty"`
-	// New means that the node was added recently, or still lacks keys; see replacement.go. A new leader inherits it.
+	// New means that the node was added to a cluster with keys, and has yet to get its share. A new leader inherits it.
 	New bool `json:"new,omitempty"`
 }
 

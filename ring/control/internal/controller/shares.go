@@ -108,15 +108,15 @@ func (p *pass) unevenCopies(among func(ring.Index) bool) bool {
 	return differ(has, sharesOf(has, weights), nonEmptyTolerance)
 }
 
-// lackKeys reports for each node whether it holds less than half its share of the non-empty slots, and returns their
-// number. No node does in an empty cluster.
-func (p *pass) lackKeys() (lacks []bool, nonEmpty int) {
+// lackKeys reports for each node whether it holds less than half its share of the non-empty slots. None does in an
+// empty cluster.
+func (p *pass) lackKeys() []bool {
 	_, weights := p.weights(p.placeable)
-	has := p.holdingsIn(p.Map)
-	for i, share := range sharesOf(has.copies, weights) {
-		lacks, nonEmpty = append(lacks, has.copies[i] < share/2), nonEmpty+int(has.primaries[i])
+	has, lacks := p.holdingsIn(p.Map).copies, make([]bool, len(p.nodes))
+	for i, share := range sharesOf(has, weights) {
+		lacks[i] = has[i] < share/2
 	}
-	return lacks, nonEmpty
+	return lacks
 }
 
 // underloaded reports for each node whether it has so few primary slots that a rebalance is due. A rebalance may give

@@ -38,7 +38,7 @@ var faultSchedules = []faultSchedule{
 	{"crash after a replacement", "abc; join d a; run 3s; shutdown a; retire a; crash b; serves 5s"},
 	{"full cache, new node first", "abc full=98 policy=allkeys-lru; join d a; run 3s; shutdown a; retire a; run 10s; replicated; converges; intact"},
 	{"replacement in a cluster of four", "abcd; join e a; run 1s; shutdown a; retire a; converges; intact"},
-	{"replacement gets its share first", "abc full=98 policy=allkeys-lru; join d a; run 2s; rebalance; run 30s; shutdown a; retire a; run 10s; replicated"},
+	{"added node restarts", "abc replicas=0; idle; join d a; run 3s; rebalance; run 20s; shutdown d; start d; converges; intact"},
 	{"late replacement", "abc; crash a; retire a; run 8s; join d a; converges; intact"},
 	{"node returns during a repair", "abc; idle; shutdown a; run 6s; start a; run 2s; syncs 5s; shutdown b; run 4s; start b; run 3s; shutdown c; start c; converges; intact"},
 	{"restart after a manual failover", "abc; failover b; run 2s; rebalance; run 5s; shutdown c; run 8s; start c; converges; intact"},

@@ -50,7 +50,7 @@ func (c *Ctx) Execute(row *Row) Outcome {
 	}
 	c.latchedSlots = c.latchedSlots[:0]
 	c.undeclared.reset()
-	c.outOfMemory = row.Flags&(Write|DenyOOM) != 0 && !c.evictIfNeeded()
+	c.outOfMemory = row.Flags&(Write|DenyOOM) != 0 && (c.hasFullReplica(row) || !c.evictIfNeeded())
 	if c.outOfMemory && row.Has(DenyOOM) && !c.Request.Retry {
 		replyRefusal(c, row, resp.ErrOOM)
 		return Done
@@ -249,19 +249,24 @@ const maxScratchLen = 1024
 const EvictBudget = 500 * time.Microsecond
 
 // OutOfMemory evicts keys if needed, and reports whether a DenyOOM command would still be refused.
-func (c *Ctx) OutOfMemory() bool { return !c.evictIfNeeded() }
+func (c *Ctx) OutOfMemory() bool { return c.hasFullReplica(nil) || !c.evictIfNeeded() }
 
-// evictIfNeeded evicts keys before a write if maxmemory is exceeded. It returns false if nothing can be evicted,
-// here or for a full replica. Running out of EvictBudget counts as success, because later writes continue the
-// eviction.
+// hasFullReplica reports whether a call of row, or of any row if that is nil, may write to a replica that is full.
+func (c *Ctx) hasFullReplica(row *Row) bool {
+	if c.ReplicaFull == nil {
+		return false
+	}
+	full := c.ReplicaFull.Load()
+	return full != nil && (row == nil || row.keyed != keyOne || full.Has(c.Slot))
+}
+
+// evictIfNeeded evicts keys before a write if maxmemory is exceeded. It returns false if nothing can be evicted.
+// Running out of EvictBudget counts as success, because later writes continue the eviction.
 //
 // Unlike in Redis, reads do not evict. Background eviction removes the excess that the last write left.
 func (c *Ctx) evictIfNeeded() bool {
 	if c.Node == nil {
 		return true
-	}
-	if c.ReplicaFull != nil && c.ReplicaFull.Load() {
-		return false
 	}
 	limit := c.Node.MaxMemory()
 	if limit <= 0 || !c.KS.OverMemory(limit) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/sizing"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 )
@@ -19,6 +20,12 @@ func (c *clusterState) domains() *ring.Domains {
 		v := c.view.Nodes[c.m.ID(i)]
 		return !c.m.Nodes[i].Draining && !v.Degraded && v.State != control.StateDown
 	})
+}
+
+// fillsFirst implements maxmemory.Options.FillsFirst. Other uneven nodes may exceed maxmemory while they survive it.
+func (s *Server) fillsFirst() bool {
+	ceiling := sizing.KeyCeiling(s.settings.Load().Memory)
+	return ceiling > 0 && s.opt.Keyspace.OverMemory(ceiling) || s.holdsExtraCopies()
 }
 
 // holdsExtraCopies reports whether this node holds clearly more than its share of all copies, in a cluster in which

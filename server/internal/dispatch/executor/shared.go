@@ -49,7 +49,7 @@ type Shared struct {
 	Keyspace       *store.Keyspace
 	Table          *command.Table
 	Commands       command.Node                        // node services that command handlers use
-	ReplicaFull    *atomic.Bool                        // passed on to command.Env
+	ReplicaFull    *atomic.Pointer[ring.SlotSet]       // passed on to command.Env
 	RemoteEviction func() bool                         // passed on to command.Env
 	Panicked       func(c *command.Ctx, by request.ID) // replies to a request whose worker panicked
 	Ledger         *ledger.Ledger

@@ -13,7 +13,7 @@ import (
 
 // A replica cannot refuse a write. If nodes hold equal shares, its primaries are full when it is. But the only node of
 // a small machine holds a copy of every slot, and is full long before them. If nothing can be evicted, it tells them,
-// and they refuse writes as if they were full themselves.
+// and they refuse writes to its slots as if they were full themselves.
 
 // fullNoticeLasts is how long a primary heeds a notice. A full replica repeats it every remoteIdleInterval.
 const fullNoticeLasts = 2 * time.Second
@@ -22,15 +22,15 @@ const fullNoticeLasts = 2 * time.Second
 type fullReplicas struct {
 	told atomic.Bool // this node has told its primaries that it is full
 
-	any atomic.Bool // mu.until is not empty
-	mu  struct {
+	slots atomic.Pointer[ring.SlotSet] // those of which the members in mu.until have replicas; nil if there are none
+	mu    struct {
 		sync.Mutex
 		until map[ring.NodeID]time.Duration // the monotonic time at which each member's notice expires
 	}
 }
 
-// ReplicaFull returns a flag that is set while writes must be refused for the sake of a replica.
-func (mgr *Manager) ReplicaFull() *atomic.Bool { return &mgr.full.any }
+// ReplicaFull returns the slots whose writes must be refused for the sake of a replica. It holds nil if there are none.
+func (mgr *Manager) ReplicaFull() *atomic.Pointer[ring.SlotSet] { return &mgr.full.slots }
 
 func (mgr *Manager) overLimit() bool {
 	limit := mgr.opt.Limit()
@@ -39,13 +39,13 @@ func (mgr *Manager) overLimit() bool {
 
 // isFull reports whether this node's primaries should refuse writes. Keys that might be evicted get some slack.
 func (mgr *Manager) isFull() bool {
-	if mgr.opt.HoldsExtraCopies == nil || !mgr.overLimit() {
+	if mgr.opt.FillsFirst == nil || !mgr.overLimit() {
 		return false
 	}
 	ks, limit := mgr.opt.Keyspace, mgr.opt.Limit()
 	p, _ := ks.Eviction()
 	noVolatileKeys := p.Volatile() && mgr.remote.state.Load() == remoteExhausted && ks.OverMemory(limit+limit/usedSlackDivisor)
-	return (p == store.NoEviction || noVolatileKeys) && mgr.opt.HoldsExtraCopies()
+	return (p == store.NoEviction || noVolatileKeys) && mgr.opt.FillsFirst()
 }
 
 // tellPrimaries sends a notice to all primaries of this node's replicas while it is full, and once afterwards.
@@ -68,7 +68,7 @@ func (mgr *Manager) tellPrimaries(ctx context.Context) {
 }
 
 // note records a member's notice, at the monotonic time now.
-func (f *fullReplicas) note(from ring.NodeID, full bool, now time.Duration) {
+func (f *fullReplicas) note(m *ring.Map, from ring.NodeID, full bool, now time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.mu.until == nil {
@@ -77,12 +77,23 @@ func (f *fullReplicas) note(from ring.NodeID, full bool, now time.Duration) {
 	if delete(f.mu.until, from); full {
 		f.mu.until[from] = now + fullNoticeLasts
 	}
-	f.any.Store(len(f.mu.until) > 0)
+	var slots *ring.SlotSet
+	for id := range f.mu.until {
+		if slots == nil {
+			slots = new(ring.SlotSet)
+		}
+		for slot, at := uint16(0), m.IndexOf(id); slot < ring.Slots && at != ring.None; slot++ {
+			if m.Slots[slot].ReplicaAt(at) >= 0 {
+				slots.Add(slot)
+			}
+		}
+	}
+	f.slots.Store(slots)
 }
 
 // expire forgets the notices that were not repeated, for example because the replica has failed.
 func (f *fullReplicas) expire(now time.Duration) {
-	if !f.any.Load() {
+	if f.slots.Load() == nil {
 		return
 	}
 	f.mu.Lock()
@@ -92,12 +103,14 @@ func (f *fullReplicas) expire(now time.Duration) {
 			delete(f.mu.until, id)
 		}
 	}
-	f.any.Store(len(f.mu.until) > 0)
+	if len(f.mu.until) == 0 { // otherwise the next notice updates the slots
+		f.slots.Store(nil)
+	}
 }
 
 // handleNotice serves a request that has Full set.
 func (mgr *Manager) handleNotice(from ring.NodeID, full bool) {
 	if m, _ := mgr.opt.Map(); m != nil && m.IndexOf(from) != ring.None {
-		mgr.full.note(from, full, clock.Mono())
+		mgr.full.note(m, from, full, clock.Mono())
 	}
 }

@@ -24,7 +24,7 @@ func TestFullReplicaStopsWrites(t *testing.T) {
 		for i := range 100 {
 			replica.fill(1, i, 1000)
 		}
-		replica.opt.HoldsExtraCopies = func() bool { return test.extra }
+		replica.opt.FillsFirst = func() bool { return test.extra }
 		replica.opt.RequestEviction = func(_ context.Context, _ ring.NodeID, req RemoteEvictionRequest) (RemoteEvictionReply, error) {
 			m, self := primary.opt.Map()
 			return primary.HandleRemoteEviction(m.ID(self), &req)
@@ -32,12 +32,15 @@ func TestFullReplicaStopsWrites(t *testing.T) {
 		refuses := func() bool {
 			replica.requestRound(t.Context())
 			replica.tellPrimaries(t.Context())
-			return primary.ReplicaFull().Load()
+			return primary.ReplicaFull().Load() != nil
 		}
 		if refuses() != test.stops {
 			t.Errorf("%+v: the primary does the opposite", test)
 		}
-		if primary.full.expire(clock.Mono() + fullNoticeLasts); primary.ReplicaFull().Load() {
+		if full := primary.ReplicaFull().Load(); full != nil && (!full.Has(1) || full.Has(3)) {
+			t.Errorf("%+v: the wrong slots are refused", test)
+		}
+		if primary.full.expire(clock.Mono() + fullNoticeLasts); primary.ReplicaFull().Load() != nil {
 			t.Errorf("%+v: a notice does not expire", test)
 		}
 		refuses()

@@ -31,8 +31,8 @@ type Options struct {
 
 	// RequestEviction calls [Manager.HandleRemoteEviction] on another node. nil disables remote eviction.
 	RequestEviction func(ctx context.Context, to ring.NodeID, req RemoteEvictionRequest) (RemoteEvictionReply, error)
-	// HoldsExtraCopies reports whether this node holds more than its share, to keep copies on different machines.
-	HoldsExtraCopies func() bool
+	// FillsFirst reports whether this node cannot rely on its primaries being full when it is.
+	FillsFirst func() bool
 }
 
 // Manager enforces the memory limit of one node.

@@ -48,7 +48,7 @@ type Options struct {
 	WakeAll        func()                                       // makes the event loops retry held requests
 	Waiters        func() *command.Waiters                      // blocked commands; called once by Start
 	Scripts        func() *registry.Registry                    // called once by Start
-	ReplicaFull    *atomic.Bool                                 // passed on to command.Env
+	ReplicaFull    *atomic.Pointer[ring.SlotSet]                // passed on to command.Env
 	RemoteEviction func() bool                                  // the remote eviction hook of command.Env
 	// MustAwaitEviction reports whether a write of that size must wait for memory to be freed.
 	MustAwaitEviction func(bytes int) bool

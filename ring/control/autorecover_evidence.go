@@ -128,10 +128,10 @@ func (c *census) isReplaced(n *ring.Node, newcomers map[string]*newcomer) bool {
 	return false
 }
 
-// wasReplacedEarlier reports whether the cluster had given the address and the vote of n to a later node while it still
-// had a quorum, and nobody has removed n since.
+// wasReplacedEarlier reports whether the cluster had admitted a later node at the address of n while it still had a
+// quorum, and nobody has removed n since. That node is a member, so it must answer or be replaced itself.
 func (c *census) wasReplacedEarlier(n *ring.Node) bool {
-	return !slices.Contains(c.voters, n.ID) && slices.ContainsFunc(c.members, func(o ring.Node) bool {
+	return slices.ContainsFunc(c.members, func(o ring.Node) bool {
 		return o.Bus == n.Bus && c.hostnames[o.ID] == c.hostnames[n.ID] && o.Incarnation > n.Incarnation
 	})
 }

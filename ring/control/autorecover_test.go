@@ -167,6 +167,20 @@ func TestAutoRecoveryOfTheQuorum(t *testing.T) {
 	})
 }
 
+// The first new node has joined, but has no vote yet, when the second voter is replaced.
+func TestAutoRecoveryAfterStaggeredReplacements(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		nodes := formRecovering(t, 3)
+		old := nodes[0].node.Map().ClusterID
+		for _, x := range nodes[1:] {
+			wipe(t, x)
+			x.mustStart()
+			elapse(time.Second)
+		}
+		expectOneSuccessor(t, old, nodes)
+	})
+}
+
 // The survivor never had a vote, and has neither its keys nor a map after its restart.
 func TestAutoRecoveryOfARestartedNonVoter(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or so")

@@ -236,7 +236,7 @@ func unreachableNodes(c *Cluster) (list []Advice) {
 		}
 		if c.NoQuorum {
 			a.Severity, a.Figures = Critical, append(a.Figures, "The queried node has no quorum, so it serves no keys.")
-			a.Action = "Restart the missing nodes or repair the network. If they are permanently lost, run `cachectl recover`."
+			a.Action = "Restart the missing nodes, or repair the network or the disks. If they are permanently lost, run `cachectl recover`."
 		}
 		list = append(list, a)
 	}

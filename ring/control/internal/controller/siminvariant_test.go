@@ -95,6 +95,8 @@ func (s *sim) patience(n *simNode) time.Duration {
 		return s.LostSlotsAfter
 	case !s.evicts():
 		return -1
+	case s.Level < feature.PartialFailures: // no node probes its links, so none can tell that n runs
+		return 30 * time.Second
 	}
 	for _, o := range s.nodes {
 		if s.dials(o, s.leader) && s.connects(o, n) {

@@ -45,6 +45,7 @@ var faultSchedules = []faultSchedule{
 	{"restart while a node is demoted", "abc; failover b; run 2s; shutdown c; run 8s; start c; converges; intact"},
 	{"stop while a disk hangs", "abc; idle; hang b; run 3s; shutdown c; crash b; serves 5s"},
 	{"crash while a disk hangs", "abcd; hang b; run 4s; crash c; serves 5s; intact"},
+	{"new leader keeps a successor", "abc replicas=0; idle; distrust c a; run 5625ms; cut a bc; cut b c; leave a; run 8s; mend; converges"},
 	{"slow disks", "abc; fsync 250ms; crash a; serves 10s; start a; converges; intact"},
 	{"two nodes leave a nearly full cluster", "abc full=90; idle; shutdown bc; run 2s"},
 	{"restart with less memory", "abc full=80; shutdown c; shrink c; start c; converges; intact"},

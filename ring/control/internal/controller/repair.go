@@ -75,10 +75,16 @@ func (p *pass) replicaTargets(i int, slot *ring.Slot) replicaSet {
 		return noReplicas
 	}
 	places := p.TargetReplicas[i]
-	if p.TargetPrimary == nil || p.TargetPrimary[i] == ring.None || places.has(slot.Primary) {
+	if p.TargetPrimary == nil || p.TargetPrimary[i] == ring.None {
 		return places
 	}
 	to := p.TargetPrimary[i]
+	if k := slices.Index(places[:], slot.Primary); k >= 0 {
+		if p.nodes[to].demoted { // the two keep each other's roles
+			places[k] = to
+		}
+		return places
+	}
 	if !p.nodes[to].demoted && p.movable(i, p.nodes[slot.Primary].report) {
 		return places
 	}

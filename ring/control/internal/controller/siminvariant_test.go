@@ -225,7 +225,8 @@ func (s *sim) longestMissing() (longest time.Duration) {
 
 // mustMove reports whether the slots of a primary would be lost, or stay behind a cut, without a further copy.
 func (s *sim) mustMove(primary *simNode) bool {
-	return primary.leaving && !s.journals || primary.cutAt > 0 && s.Now-primary.cutAt <= 2*s.NodeTimeout
+	persistent := s.journals && s.Level >= feature.PartialFailures
+	return primary.leaving && !persistent || primary.cutAt > 0 && s.Now-primary.cutAt <= 2*s.NodeTimeout
 }
 
 // checkDisks checks that a stopped cluster can restart with all its keys, whichever disk it loses.

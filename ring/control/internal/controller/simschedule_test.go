@@ -53,6 +53,7 @@ var faultSchedules = []faultSchedule{
 
 // soakSchedules are variants of faultSchedules.
 var soakSchedules = []faultSchedule{
+	{"demoted node on a shared machine", "abcde sparse machines=AABCB replicas=2; crash d; run 625ms; start d; run 4875ms; failover e; run 625ms; join 0 d; run 5s; leave d; retire d; run 125ms; mend; converges"},
 	{"links fail in turn under writes", "abc; cut c b; run 3s; cut c a; run 35s; heal; converges; intact"},
 	{"copies move apart in free memory", "abcde machines=AABBC old=e full=80; shutdown e; upgrade e; converges; apart; intact"},
 	{"copies move apart in a full cache", "abcde machines=AABBC old=e full=98 policy=allkeys-lru; shutdown e; upgrade e; converges; apart"},

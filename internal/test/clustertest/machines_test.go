@@ -49,13 +49,9 @@ func TestSmallMachineIsNotOverfilled(t *testing.T) {
 	c.waitFormed()
 	c.WaitBalanced()
 	ctx, cl := t.Context(), c.Nodes[0].Client()
-	key := ""
-	for _, r := range cl.ClusterSlots(ctx).Val() {
-		for i := 0; key == "" && !small.IsAt(r.Nodes[0].Addr) && i < 100; i++ {
-			if slot := int(cl.ClusterKeySlot(ctx, strconv.Itoa(i)).Val()); r.Start <= slot && slot <= r.End {
-				key = strconv.Itoa(i)
-			}
-		}
+	key := "k"
+	for nodeOfKey(t, c, key) == small {
+		key += "k"
 	}
 	if err := cl.Set(ctx, key, strings.Repeat("x", 2<<20), 0).Err(); err != nil {
 		t.Fatal(err)

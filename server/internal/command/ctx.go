@@ -31,9 +31,10 @@ type Env struct {
 	Dedup      Deduplicator
 
 	// Memory and long work.
-	ReplicaFull    *atomic.Pointer[slots.Set] // optional: the slots with a replica that is out of memory, or nil
-	RemoteEviction func() bool                // reports whether remote eviction frees memory here, so that a write may proceed
-	WorkBudget     *WorkBudget                // memory budget of offloaded work; nil is unlimited
+	RemoteEviction func() bool // reports whether remote eviction frees memory here, so that a write may proceed
+	WorkBudget     *WorkBudget // memory budget of offloaded work; nil is unlimited
+	// ReplicaFull, if set, has the slots with a replica that is out of memory, or nil.
+	ReplicaFull *atomic.Pointer[slots.Set]
 	// ReserveOffload tries to reserve a permit and bytes of the memory budget. If it is nil, handlers work inline.
 	ReserveOffload func(bytes int64) Admission
 	MayRestart     func() bool // reports whether a long write may restart as a transaction: see sliced.go

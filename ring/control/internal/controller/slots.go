@@ -286,7 +286,8 @@ func (p *pass) step(i int, slot *ring.Slot) slotStep {
 		p.advanceHandoff(i, slot, &step)
 	case p.beginHandoff(i, slot, &step):
 	case !primary.healthy:
-	case p.needsEvacuation(primary) && (p.evacuate(i, slot, &step) || p.Replicas == 0): // repair would drop the successor
+	case p.needsEvacuation(primary) && (p.evacuate(i, slot, &step) || p.Replicas == 0):
+		// Without replicas, repair would only drop the successor.
 	case p.goalOf(i) == nil || !p.advance(slot, p.goalOf(i), &step):
 		p.repair(i, slot, &step)
 	}

@@ -149,9 +149,3 @@ func (b *buffer) shrink() {
 	}
 	b.list, b.head, b.first = nil, 0, b.end
 }
-
-// reset discards all bytes, and keeps the end offset.
-func (b *buffer) reset() {
-	b.base, b.longGroups = b.end, nil
-	b.shrink()
-}

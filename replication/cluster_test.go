@@ -50,6 +50,7 @@ type testCluster struct {
 	reportsMaps bool // replicas send Map frames
 	older       bool // replicas do not support transaction frames
 	lazy        bool // result of SenderOptions.LazyInSync
+	lacksMemory bool // negated result of SenderOptions.MayKeep
 	misses      int  // calls of SenderOptions.OnMiss
 
 	gained func(n *testNode, slot uint16, c txn.SlotState) // if set, called on promotion
@@ -106,11 +107,28 @@ func (c *testCluster) start(n *testNode) {
 	}
 }
 
+// startFromJournal is start for a node that has loaded all that its earlier process had.
+func (c *testCluster) startFromJournal(n *testNode) {
+	ks, pos, req := n.ks, n.pos, n.req
+	c.start(n)
+	n.ks, n.pos, n.req = ks, pos, req
+	for slot := range ks.slots {
+		if ks.slots[slot] != nil {
+			pos.Demote(uint16(slot))
+			pos.slots[slot].following = 0
+		}
+	}
+	for _, l := range n.out {
+		c.sender(n, l.to)
+	}
+}
+
 func (c *testCluster) sender(n, to *testNode) {
 	n.out[to.id] = &testLink{to: to, s: NewSender(SenderOptions{
 		Self: n.id, Peer: to.id, Incarnation: n.incarnation, Buffer: n.buffer, NodeTimeout: testTimeout,
 		Source: n.ks, Positions: n.pos, Dedup: n.req, Transactions: func() bool { return !c.older },
 		LazyInSync: func() bool { return c.lazy }, OnMiss: func() { c.misses++ },
+		MayKeep: func(int) bool { return !c.lacksMemory },
 	})}
 }
 

@@ -56,8 +56,15 @@ func (s *Sender) Open(now time.Duration) {
 	s.updateHealthy()
 }
 
-// Closed records a lost connection or a failed dial. refused means that the replica's process is not serving.
+// Closed records a lost connection or a failed dial. refused means that the replica's process is not serving. The
+// caller must hold no latch.
 func (s *Sender) Closed(now time.Duration, refused bool) {
+	if cp := s.closed(now, refused); cp != nil {
+		s.completeCheckpoint(cp)
+	}
+}
+
+func (s *Sender) closed(now time.Duration, refused bool) *checkpoint {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.now = max(s.mu.now, now)
@@ -68,6 +75,7 @@ func (s *Sender) Closed(now time.Duration, refused bool) {
 	s.mu.control = s.mu.control[:0]
 	s.updateHealthy()
 	s.setBackpressure(NoBackpressure)
+	return s.beginCheckpoint()
 }
 
 // Broken returns why the connection must be closed, or nil. The caller then calls Closed and reconnects.
@@ -146,17 +154,21 @@ func (s *Sender) handleWelcome(h header, body []byte) error {
 		// Do not treat offset as acknowledged: Diverged frames may have been lost, and are resent before the next Ack.
 		s.mu.sent = offset
 		s.resumed.Add(1)
+		s.mu.control = appendFrame(s.mu.control, frameStart, 0, 0, s.mu.stream, offset)
 	} else {
-		s.reset()
+		s.rewind()
+		s.mu.control = s.appendReplay(s.mu.control)
 	}
-	s.mu.control = appendFrame(s.mu.control, frameStart, 0, 0, s.mu.stream, s.mu.sent)
-	s.mu.pinged = s.mu.now
+	s.mu.pinged, s.mu.backlogEnd = s.mu.now, s.mu.buf.end
 	s.updateHealthy()
 	s.updateNeedsSync()
 	return nil
 }
 
 func (s *Sender) handleAck(offset uint64, synced bool) error {
+	if cp := s.mu.checkpoint; cp != nil && cp.start() <= offset && offset < s.acked() {
+		return nil // the replica is reading the checkpoint's Attach frames
+	}
 	if offset < s.acked() || offset > s.mu.sent {
 		return fmt.Errorf("%w: acknowledged offset %d is outside %d to %d", ErrOrder, offset, s.acked(), s.mu.sent)
 	}
@@ -170,16 +182,16 @@ func (s *Sender) handleAck(offset uint64, synced bool) error {
 			s.ping(s.mu.now, pingDivisor)
 		}
 	}
-	s.mu.buf.release(offset)
+	s.release(offset)
 	s.mu.pace.acked(offset, s.mu.now)
-	if offset >= s.mu.giantEnd {
-		s.mu.giant = 0
-	}
 	if s.mu.sampleAt != 0 && offset >= s.mu.sampleAt {
 		s.mu.lag, s.mu.sampleAt = s.mu.now-s.mu.sample, 0
 	}
 	if synced {
 		s.mu.durable = offset
+	}
+	if !s.mu.healthy {
+		s.updateHealthy()
 	}
 	s.processMarks()
 	s.publish()
@@ -193,8 +205,7 @@ func (s *Sender) Take(dst []byte, limit int) []byte {
 	if s.mu.broken != nil {
 		return dst
 	}
-	dst = append(dst, s.mu.control...)
-	s.mu.control = s.mu.control[:0]
+	dst, s.mu.control = append(dst, s.mu.control...), nil
 	if s.mu.conn != connStream {
 		return dst
 	}
@@ -264,7 +275,7 @@ func (s *Sender) Tick(now time.Duration) {
 	if s.mu.sampleAt == 0 && s.mu.buf.len() > 0 {
 		s.mu.sample, s.mu.sampleAt = now, s.mu.buf.end
 	}
-	s.expireBacklog(now)
+	s.trimBacklog()
 	s.mu.buf.shrink()
 	s.retryRefused()
 	s.retryDeferred()

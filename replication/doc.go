@@ -7,7 +7,8 @@
 // A Sender is the primary's end of the ordered stream to one replica, and carries all slots that they share. (Streams
 // per event loop could not order a slot's effects and its full sync.) A Receiver is the replica's end of one
 // connection, and acknowledges byte offsets. Sender and Inbound outlive connections, so a stream resumes after a
-// reconnect. If it cannot, it is reset, and all slots are attached again. Offsets never decrease.
+// reconnect, and a restarted replica can replay it (backlog.go). Otherwise it is reset, and all slots are attached
+// again. The end offset never decreases.
 //
 // # Positions and full sync
 //

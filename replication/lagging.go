@@ -1,10 +1,6 @@
 package replication
 
-import (
-	"time"
-
-	"github.com/ringcache/ringcache/ring"
-)
+import "github.com/ringcache/ringcache/ring"
 
 // A replica that does not respond leaves the in-sync set only for something that it has missed. Until then it can take
 // over, which matters if the primary fails next. A reply waits only for an offset up to Sender.Written, or for an
@@ -13,9 +9,6 @@ import (
 // One missed write counts for all slots of the stream. Otherwise the first write to each slot would stall all
 // barriers of this replica for a map change. And a reply about many slots waits for all of Written, so it would wait
 // without end while the replica stays in sync in any of them.
-
-// keepBacklog is for how many node timeouts a stream buffers writes for a lagging replica that no reply waits for.
-const keepBacklog = 5
 
 // lagging reports whether the replica does not respond, or is too far behind.
 func (s *Sender) lagging() bool { return s.mu.silent || s.mu.refused || s.mu.overflowed }
@@ -70,18 +63,4 @@ func (s *Sender) confirmationChanged() bool {
 	was := s.mu.confirmed
 	s.mu.confirmed = s.mu.healthy && !s.lagging() && s.mu.counts[tallyUnverified] == 0
 	return s.mu.confirmed != was
-}
-
-// expireBacklog resets the stream to a replica that has been away for long. The map may list a dead replica for ever,
-// and a detached slot buffers nothing. The backlog only saves a full sync, so it also gives way when memory is short.
-func (s *Sender) expireBacklog(now time.Duration) {
-	if !s.lagging() || s.mu.counts[tallyWaits] > 0 {
-		s.mu.neededAt = now
-		return
-	}
-	expired := now-s.mu.neededAt > keepBacklog*s.opt.NodeTimeout
-	unaffordable := s.opt.MayKeep != nil && !s.opt.MayKeep(s.mu.buf.len())
-	if s.mu.conn != connStream && s.lacksWrites() && (expired || unaffordable) {
-		s.reset()
-	}
 }

@@ -40,7 +40,7 @@ func TestSilentReplicaLeavesForWhatItMisses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, p, _, l := lazyPair(t)
-			c.advance(2 * keepBacklog * testTimeout)
+			c.advance(10 * testTimeout)
 			wantBehind(t, l.s)
 			if !l.s.Unresponsive() || l.s.End() == l.s.Acked() || l.s.Written() > l.s.Acked() {
 				t.Fatalf("pings must be unanswered, and hold no reply: %+v", l.s.State())
@@ -94,22 +94,4 @@ func TestConfirmationIsReportedAtOnce(t *testing.T) {
 	if c.settle(); !l.s.NeedsReport() || l.s.ReportUnconfirmed() {
 		t.Error("the replica is not confirmed again")
 	}
-}
-
-func TestDeadReplicaCostsNoMemory(t *testing.T) {
-	c, p, r, l := lazyPair(t)
-	c.disconnect(l, true)
-	c.commit(ring.SetSlots{Slots: []ring.SlotRange{{Start: 7, End: 8}}, From: p.id, OutOfSync: []ring.NodeID{r.id}})
-	c.adoptAll()
-	for range keepBacklog + 2 {
-		c.advance(testTimeout)
-		if len(p.run(7, 0, writeid.ID{}, "RPUSH", "k", "w")) > 0 {
-			t.Fatal("a write waits")
-		}
-	}
-	if wantBehind(t, l.s); l.s.State().LagBytes != 0 {
-		t.Errorf("the stream still buffers: %+v", l.s.State())
-	}
-	c.settle()
-	c.equal(7, p, r)
 }

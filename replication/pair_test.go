@@ -209,6 +209,10 @@ func TestClaimComesAfterTheBarrier(t *testing.T) {
 	c.take(l, 1<<20) // hello
 	c.deliver(l, 100)
 	c.deliverBack(l, 100) // welcome
+	c.take(l, 1<<20)
+	p.run(7, 0, writeid.ID{}, "SET", "k", "w")
+	c.deliver(l, len(l.down)) // the backlog, without that effect
+	c.deliverBack(l, len(l.up))
 	if synced, _, _ := l.s.Report(); synced != nil || !l.s.Waits(7) {
 		t.Fatal("it is claimed before it has acknowledged the effect")
 	}

@@ -74,6 +74,7 @@ type Sender struct {
 	backpressure  atomic.Uint32
 	full          atomic.Uint64
 	resumed       atomic.Uint64
+	backlog       atomic.Int64 // result of Backlog
 
 	scratch []byte // reused output buffer of Sync
 
@@ -84,7 +85,10 @@ type Sender struct {
 		buf       buffer
 		sent      uint64 // offset up to which Take has returned the stream
 		durable   uint64 // offset up to which the replica's journal, if any, has what needs the disk
-		control   []byte // Hello and Start frames, which precede the stream
+		control   []byte // the Hello frame, and those that start or replay the stream
+
+		checkpoint *checkpoint // nil if only the process that has read the stream can go on
+		backlogEnd uint64      // the end of the stream when the replica last connected
 
 		conn        connState
 		broken      error // why the connection must be closed
@@ -104,9 +108,8 @@ type Sender struct {
 		awaited                  uint64        // map epoch that the replica should reach; see lacksMap
 		awaitedAt                time.Duration // when awaited was set
 		overflowed               bool          // the buffer overflowed, and nothing was acknowledged since
-		healthy                  bool          // the replica is connected and responsive
+		healthy                  bool          // the replica is connected and responsive, and has its backlog
 		confirmed                bool          // what the leader was told last, or is about to be
-		neededAt                 time.Duration // when the backlog was last of use; see expireBacklog
 
 		giant    int // size of one unacknowledged huge effect, which is exempt from Buffer
 		giantEnd uint64
@@ -182,12 +185,16 @@ func (s slotState) attached() bool {
 	return s == slotAttaching || s == slotLive || s == slotSyncing || s == slotEnding
 }
 
+// compared reports whether the slot matches the replica's, unless that reports otherwise.
+func (s slotState) compared() bool { return s == slotAttaching || s == slotLive }
+
 // Tallies are the categories in which the Sender counts slots.
 const (
 	tallyWaits        = iota // replies wait for the replica
 	tallyUnverified          // replies wait, but the replica is not known to match
 	tallyAwaitsAttach        // replies wait, and no position was sent in this term
 	tallyDetached
+	tallyAttached
 	tallyReady // a full sync may begin
 	tallySyncing
 	tallyLive
@@ -201,7 +208,7 @@ const giantDivisor = 4
 // NewSender returns a Sender without a connection or a map.
 func NewSender(opt SenderOptions) *Sender {
 	s := &Sender{opt: opt}
-	s.mu.stream = newStreamID()
+	s.mu.stream, s.mu.checkpoint = newStreamID(), new(checkpoint)
 	s.mu.syncing, s.mu.pace = -1, newPacing()
 	s.publish()
 	return s
@@ -361,32 +368,4 @@ func (s *Sender) publish() {
 	s.ackedOffset.Store(acked)
 	s.durableOffset.Store(durable)
 	s.updateNeedsSync()
-}
-
-// reset starts a new stream when the old one cannot be resumed. Offsets continue.
-func (s *Sender) reset() {
-	s.mu.buf.reset()
-	s.mu.stream, s.mu.sent, s.mu.durable = newStreamID(), s.mu.buf.end, s.mu.buf.end
-	s.mu.giant, s.mu.giantEnd = 0, 0
-	s.mu.marks.reset()
-	s.mu.lastTxn = txn.ID{}
-	s.resetPreSent()
-	s.mu.syncing, s.mu.hint = -1, 0
-	for slot, c := range s.slots.all() {
-		if c.state != slotNone && c.state != slotDetached {
-			c.state = slotDetached
-			s.changed(slot, c)
-		}
-	}
-	s.publish()
-}
-
-// overflow resets the stream because the replica lags too far.
-func (s *Sender) overflow() {
-	s.mu.overflowed = true
-	if s.mu.conn != connClosed {
-		s.mu.broken = ErrOverflow
-	}
-	s.updateHealthy()
-	s.reset()
 }

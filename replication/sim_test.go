@@ -325,6 +325,7 @@ func (s *sim) step() {
 	case k < 99:
 		s.advance(testTimeout / 10)
 		s.lazy = s.steps%8 != 0 // the protocol level drops now and then
+		s.lacksMemory = s.steps%16 == 1
 	case s.r.IntN(6) == 0:
 		s.crash()
 	}

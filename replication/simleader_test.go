@@ -109,7 +109,7 @@ func (s *sim) allHave(slot uint16, n *testNode) bool {
 	return true
 }
 
-// crash restarts a random node, and fails over its slots.
+// crash restarts a random node, and fails over its slots. Every other time it has a journal, which may lack some slots.
 func (s *sim) crash() {
 	n := s.any()
 	s.stop(n)
@@ -124,7 +124,7 @@ func (s *sim) crash() {
 		case at.Primary == self && at.InSync != 0:
 			for _, r := range at.Copies() {
 				if at.IsInSync(r) {
-					set.Primary = s.m.ID(r)
+					set.Primary, set.Add = s.m.ID(r), []ring.NodeID{n.id}
 				}
 			}
 		case at.Primary == self: // no in-sync replica, so the data is lost
@@ -139,7 +139,18 @@ func (s *sim) crash() {
 	}
 	s.commit(changes...)
 	s.started[n.id] = s.m.Epoch
-	s.start(n)
+	if s.r.IntN(2) == 0 {
+		s.start(n)
+	} else {
+		s.startFromJournal(n)
+		for _, slot := range s.slots {
+			if s.m.ID(s.m.Slots[slot].Primary) == n.id || s.r.IntN(4) == 0 {
+				n.ks.at(slot).dbs = [16]map[string][]string{}
+				n.pos.Clear(slot)
+				n.req.Forget(slot)
+			}
+		}
+	}
 	for _, m := range s.nodes {
 		s.hook(m)
 	}

@@ -23,8 +23,8 @@ import (
 // healthy. The last case makes claims safe: the primary first starts waiting, and claims only once the replica has
 // acknowledged all earlier writes (senderSlot.barrier).
 
-// SetPeer sets the replica's incarnation from a map, or 0 if unknown, and must precede SetMap. It resets a stream to an
-// earlier incarnation, whose data is gone even if the connection still looks alive.
+// SetPeer sets the replica's incarnation from a map, or 0 if unknown, and must precede SetMap. It ends a stream to an
+// earlier incarnation, whose memory is gone even if the connection still looks alive.
 func (s *Sender) SetPeer(incarnation uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,21 +34,27 @@ func (s *Sender) SetPeer(incarnation uint64) {
 			s.mu.broken = ErrReplaced
 		}
 		s.updateHealthy()
-		s.reset()
+		s.rewind()
 	}
 }
 
 // SetMap adopts m. Call it before any event loop uses m, so that replies in gained slots wait from the first command.
-func (s *Sender) SetMap(m *ring.Map) {
+// The caller must hold no latch.
+func (s *Sender) SetMap(m *ring.Map) { s.attachAhead(s.adopt(m)) }
+
+// adopt switches to m. It returns the slots that must be attached before their first effect, because an absent replica
+// that is out of sync may still match.
+func (s *Sender) adopt(m *ring.Map) (ahead []uint16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m.Epoch < s.mu.epoch {
-		return
+		return nil
 	}
 	// In skipped maps, the replica may have been removed, emptied and added again. If it is in sync it was not, because
 	// only this node could have reported it as synced again.
 	gap := s.mu.epoch != 0 && m.Epoch > s.mu.epoch+1
-	changed, _ := m.Since(s.mu.epoch)
+	before := s.mu.epoch
+	changed, _ := m.Since(before)
 	s.mu.epoch = m.Epoch
 	self, peer := m.IndexOf(s.opt.Self), m.IndexOf(s.opt.Peer)
 	for slot := range changed.All() {
@@ -69,10 +75,18 @@ func (s *Sender) SetMap(m *ring.Map) {
 		if gap && !inSync && (c.state == slotAttaching || c.state == slotLive || c.state == slotEnding) {
 			c.state = slotDetached // compare positions again; a replica detects an interrupted sync itself
 		}
+		unwritten := entry.Epoch > before || s.AwaitsAttach(slot)
 		s.setSlot(slot, c, entry, isPrimary, isReplica, inSync)
+		if unwritten && !inSync && c.state == slotDetached {
+			ahead = append(ahead, slot)
+		}
 	}
 	s.mu.hint, s.mu.reportDirty = 0, true
 	s.publish()
+	if !s.isAway() {
+		return nil
+	}
+	return ahead
 }
 
 // matches reports whether the slot's state already agrees with its map entry.
@@ -134,6 +148,7 @@ func (s *Sender) changed(slot uint16, c *senderSlot) {
 		tallyAwaitsAttach: waits && c.state == slotDetached && c.sentTerm != c.term,
 		tallyDetached:     c.state == slotDetached,
 		tallyReady:        c.state == slotDiverged && !waits && !s.mu.deferred.slots.Has(slot) && !s.mu.retries.backingOff(slot),
+		tallyAttached:     c.state.attached(),
 		tallySyncing:      c.state == slotSyncing,
 		tallyLive:         c.state == slotLive,
 		tallyDiverged:     c.state == slotDiverged,
@@ -169,7 +184,8 @@ func (s *Sender) updateReportSets(slot uint16, c *senderSlot) {
 func (s *Sender) updateHealthy() {
 	s.mu.reportDirty = true
 	s.unresponsive.Store(s.mu.silent || s.mu.refused)
-	healthy := s.mu.conn == connStream && s.mu.broken == nil && !s.mu.silent
+	responsive := s.mu.conn == connStream && s.mu.broken == nil && !s.mu.silent
+	healthy := responsive && s.acked() >= s.mu.backlogEnd
 	if healthy == s.mu.healthy {
 		return
 	}

@@ -142,9 +142,9 @@ func TestBuffer(t *testing.T) {
 			t.Fatalf("seed %d, step %d: %d bytes in %d chunks, not %d", seed, step, b.len(), len(b.list)-b.head, len(want))
 		}
 	}
-	b.reset()
-	if b.list != nil || b.base != b.end {
-		t.Error("a reset keeps something")
+	b.release(b.end)
+	if b.shrink(); b.list != nil || b.base != b.end {
+		t.Error("an empty buffer keeps something")
 	}
 }
 

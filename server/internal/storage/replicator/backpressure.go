@@ -25,7 +25,10 @@ func (rep *Replicator) ignoresStreams() bool {
 
 func (rep *Replicator) lacksMemory() bool { return rep.host.Memory != nil && rep.host.Memory.Short() }
 
-func (rep *Replicator) mayKeep(bytes int) bool {
+// mayKeep reports whether there is memory for the backlogs of all absent replicas together.
+func (rep *Replicator) mayKeep(int) bool {
+	bytes := 0
+	rep.each(func(f *outStream) { bytes += f.sender.Backlog() })
 	return rep.host.Memory == nil || rep.host.Memory.MayKeep(bytes)
 }
 

@@ -86,7 +86,7 @@ type Cluster interface {
 
 // Memory is what replication needs of the node's memory ledger. Its methods take no lock.
 type Memory interface {
-	// MayKeep reports whether that many bytes may be kept for a replica that is away.
+	// MayKeep reports whether that many bytes may be kept for replicas that are away.
 	MayKeep(bytes int) bool
 	// Short reports whether full syncs should wait, both those that the node sends and those that it receives.
 	Short() bool

@@ -1,0 +1,254 @@
+package replication
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/ring"
+)
+
+var bothSlots = []ring.SlotRange{{Start: 7, End: 8}}
+
+// writeBoth makes writes to slots 7 and 8 that would show if they were applied twice, and reports whether any waits.
+func writeBoth(n *testNode) (waits bool) {
+	for _, slot := range []uint16{7, 8, 7} {
+		waits = len(n.run(slot, 0, writeid.ID{}, "RPUSH", "list", "x")) > 0 || waits
+	}
+	return waits
+}
+
+// leaveInSync takes the second node out of the in-sync sets of slots 7 and 8.
+func (c *testCluster) leaveInSync() {
+	c.commit(ring.SetSlots{Slots: bothSlots, From: c.nodes[0].id, OutOfSync: []ring.NodeID{c.nodes[1].id}})
+	c.adopt(c.nodes[0])
+}
+
+// restartFromJournal restarts a stopped node, and has the map admit it.
+func (c *testCluster) restartFromJournal(n *testNode) {
+	c.startFromJournal(n)
+	c.commit(ring.UpdateNode{ID: n.id, Addr: "127.0.0.1:7000", Bus: "127.0.0.1:17000", Incarnation: n.incarnation})
+	c.adoptAll()
+}
+
+// wantCaughtUp checks that slots 7 and 8 of the replica become equal and may join the in-sync set, after full syncs of
+// exactly the given slots.
+func (c *testCluster) wantCaughtUp(primary, replica *testNode, copied ...uint16) {
+	c.t.Helper()
+	var cleared []uint16
+	replica.ks.cleared = func(slot uint16) { cleared = append(cleared, slot) }
+	c.settle()
+	c.equal(7, primary, replica)
+	c.equal(8, primary, replica)
+	if synced, _, _ := primary.out[replica.id].s.Report(); !synced.Has(7) || !synced.Has(8) || !slices.Equal(cleared, copied) {
+		c.t.Fatalf("copied slots %v, want %v: %+v", cleared, copied, primary.out[replica.id].s.State())
+	}
+}
+
+func TestLongAbsenceCostsOnlyTheBacklog(t *testing.T) {
+	c, p, r, l := lazyPair(t)
+	c.disconnect(l, false)
+	c.leaveInSync()
+	for range 60 {
+		if c.advance(testTimeout); writeBoth(p) {
+			t.Fatal("a write waits")
+		}
+	}
+	c.adopt(r)
+	c.wantCaughtUp(p, r)
+}
+
+func TestRepliesDoNotWaitForTheBacklog(t *testing.T) {
+	c, p, r, l := lazyPair(t)
+	c.disconnect(l, false)
+	c.leaveInSync()
+	writeBoth(p)
+	c.dial(p, l)
+	c.take(l, 0)
+	c.deliver(l, len(l.down))
+	c.deliverBack(l, len(l.up))
+	if !l.s.State().Connected || writeBoth(p) {
+		t.Fatalf("a write waits for a replica that has only just connected: %+v", l.s.State())
+	}
+	if c.wantCaughtUp(p, r); !writeBoth(p) {
+		t.Fatal("writes do not wait for a replica that has caught up")
+	}
+}
+
+func TestDeposedPrimaryCatchesUp(t *testing.T) {
+	for name, tc := range map[string]struct {
+		pause  func(c *testCluster, old, successor *testNode)
+		copied []uint16
+	}{
+		"disconnected": {pause: func(*testCluster, *testNode, *testNode) {}},
+		"connected with an old map": {pause: func(c *testCluster, old, successor *testNode) {
+			c.commit(ring.SetSlots{Slots: one(9), Primary: successor.id, Add: []ring.NodeID{old.id}, InSync: []ring.NodeID{old.id}})
+			c.adoptAll()
+			c.settle()
+			c.advance(testTimeout * 6 / 10)
+		}},
+		"with an unreplicated write": {copied: []uint16{8}, pause: func(c *testCluster, old, successor *testNode) {
+			old.run(8, 0, writeid.ID{}, "SET", "lost", "v")
+			c.adopt(successor)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, old, successor, l := lazyPair(t)
+			c.reportsMaps = true
+			c.disconnect(successor.out[old.id], false)
+			tc.pause(c, old, successor)
+			c.disconnect(l, false)
+			c.commit(ring.SetSlots{Slots: bothSlots, From: old.id, Primary: successor.id, Add: []ring.NodeID{old.id}})
+			if c.adopt(successor); writeBoth(successor) {
+				t.Fatal("a write waits for the deposed primary")
+			}
+			c.adopt(old)
+			c.wantCaughtUp(successor, old, tc.copied...)
+		})
+	}
+}
+
+// A stalled stream would hold up the replies of the slots in which the replica is in sync.
+func TestResponsiveReplicaIsNotAttachedAhead(t *testing.T) {
+	c, p, r, l := lazyPair(t)
+	c.reportsMaps = true
+	c.commit(ring.SetSlots{Slots: one(9), Primary: r.id, Add: []ring.NodeID{p.id}, InSync: []ring.NodeID{p.id}})
+	c.adoptAll()
+	c.settle()
+	c.commit(ring.SetSlots{Slots: one(9), From: r.id, Primary: p.id, Add: []ring.NodeID{r.id}})
+	c.adopt(p)
+	waits := p.run(7, 0, writeid.ID{}, "SET", "k", "w")
+	c.take(l, 1<<20)
+	c.deliver(l, len(l.down))
+	if c.deliverBack(l, len(l.up)); !released(waits) {
+		t.Fatal("the stream stalls")
+	}
+}
+
+func TestRestartedReplicaCatchesUp(t *testing.T) {
+	for name, tc := range map[string]struct {
+		stop   func(c *testCluster, p, r *testNode)
+		copied []uint16
+	}{
+		"complete journal": {stop: func(c *testCluster, _, r *testNode) { c.stop(r) }},
+		"write in flight": {copied: []uint16{8}, stop: func(c *testCluster, p, r *testNode) {
+			p.run(8, 0, writeid.ID{}, "RPUSH", "list", "missed")
+			c.stop(r)
+		}},
+		"lost acknowledgement": {stop: func(c *testCluster, p, r *testNode) {
+			writeBoth(p)
+			c.take(p.out[r.id], 1<<20)
+			c.deliver(p.out[r.id], 1<<20)
+			c.stop(r)
+		}},
+		"journal lacks an acknowledged write": {copied: []uint16{7}, stop: func(c *testCluster, p, r *testNode) {
+			keys, at := copyOf(r.ks.at(7).dbs), r.pos.Get(7)
+			writeBoth(p)
+			c.settle()
+			c.stop(r)
+			r.ks.at(7).dbs = keys
+			r.pos.Set(7, at)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, p, r, l := lazyPair(t)
+			tc.stop(c, p, r)
+			c.leaveInSync()
+			writeBoth(p)
+			if c.advance(10 * testTimeout); !l.s.Replayable() {
+				t.Fatal("the backlog is not reported")
+			}
+			c.restartFromJournal(r)
+			writeBoth(p)
+			if c.wantCaughtUp(p, r, tc.copied...); l.s.Replayable() {
+				t.Fatal("a backlog is reported after the replay")
+			}
+		})
+	}
+}
+
+// Nothing has followed the checkpoint, so no effect reveals that the new process is empty.
+func TestReplayVerifiesBeforeItReleases(t *testing.T) {
+	c, p, r, l := lazyPair(t)
+	c.stop(r)
+	c.start(r)
+	c.adopt(r)
+	c.dial(p, l)
+	for range 500 {
+		c.take(l, 1)
+		c.deliver(l, 1)
+		if c.deliverBack(l, 1); l.s.State().Incarnation == 2 && (l.s.Live(7) || released(p.waits(7))) {
+			t.Fatal("an empty replica counts")
+		}
+	}
+	if _, behind, _ := l.s.Report(); !behind.Has(7) || behind.Has(8) {
+		t.Fatalf("only slot 7 has keys: %+v", l.s.State())
+	}
+}
+
+func TestReplayBreaksAtEveryByte(t *testing.T) {
+	c, p, r, l := lazyPair(t)
+	for at := 0; at < 300; at += 3 {
+		c.stop(r)
+		if at == 0 {
+			c.leaveInSync()
+		}
+		writeBoth(p)
+		c.restartFromJournal(r)
+		c.dial(p, l)
+		c.take(l, 0)
+		c.deliver(l, len(l.down))
+		c.deliverBack(l, len(l.up))
+		c.take(l, 1<<20)
+		c.deliver(l, at)
+		c.deliverBack(l, at%2*len(l.up))
+		c.disconnect(l, false)
+		c.wantCaughtUp(p, r)
+		l.s.ReportAcked(1 << 30)
+	}
+}
+
+func TestReplayDoesNotReferToPreSentValues(t *testing.T) {
+	c, p, r, l := lazyPair(t)
+	value := []byte(strings.Repeat("v", PreSendMin))
+	sent := l.s.PreSend(7, value, len(value), nil)
+	c.settle()
+	if c.stop(r); sent == nil || l.s.Replayable() {
+		t.Fatal("the next effect may refer to a value that a new process lacks")
+	}
+	l.s.EndPreSent(sent)
+	c.leaveInSync()
+	c.restartFromJournal(r)
+	c.wantCaughtUp(p, r)
+}
+
+func TestBacklogEnds(t *testing.T) {
+	for name, end := range map[string]func(*testCluster, *testNode){
+		"short of memory": func(c *testCluster, _ *testNode) { c.lacksMemory = true },
+		"overflow": func(_ *testCluster, p *testNode) {
+			for range 20 {
+				p.run(7, 0, writeid.ID{}, "SET", "k", strings.Repeat("v", p.buffer/16))
+			}
+		},
+		"replica dropped": func(c *testCluster, p *testNode) {
+			c.commit(ring.SetSlots{Slots: bothSlots, From: p.id, Drop: []ring.NodeID{c.nodes[1].id}})
+			c.adopt(p)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, p, _, l := lazyPair(t)
+			c.disconnect(l, true)
+			c.leaveInSync()
+			writeBoth(p)
+			if c.advance(testTimeout); l.s.Backlog() == 0 {
+				t.Fatal("there is no backlog")
+			}
+			end(c, p)
+			c.advance(testTimeout)
+			if writeBoth(p); l.s.State().LagBytes != 0 || l.s.Backlog() != 0 || l.s.Replayable() {
+				t.Errorf("the stream still buffers: %+v", l.s.State())
+			}
+		})
+	}
+}

@@ -110,6 +110,9 @@ type Config struct {
 	AutoRebalance bool
 	// RebalanceReturned, without AutoRebalance, leaves out nodes that are new, and replace no other.
 	RebalanceReturned bool
+	// RepairAfter is how long a node must be silent before its replicas are rebuilt elsewhere. 0 means about as long as
+	// that takes, and a negative value until the node is removed or replaced. The leader's value applies.
+	RepairAfter time.Duration
 	// AutoRemoveAfter, if positive, removes nodes that are replaced, or down that long. The leader's value applies.
 	AutoRemoveAfter time.Duration
 	// AutoColocate moves slots that often share transactions to one primary. The leader's value applies.

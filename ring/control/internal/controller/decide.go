@@ -19,9 +19,6 @@ const (
 	// DownAfter is the silence, in eighths of NodeTimeout, after which a node is down. It exceeds a lease, yet lets a
 	// failover finish within NodeTimeout.
 	DownAfter = 7
-	// repairAfter is how many NodeTimeouts a node must be silent before its replicas are rebuilt elsewhere. A brief
-	// partition must not trigger full syncs.
-	repairAfter = 3
 )
 
 // RenewInterval returns the time between two lease requests of a node.
@@ -78,6 +75,8 @@ type State struct {
 	LostSlotsAfter time.Duration
 	// LostSlotsAuto means that LostSlotsAfter empties only disposable slots; see silence.go.
 	LostSlotsAuto bool
+	// RepairAfter is Config.RepairAfter; see absence.go.
+	RepairAfter time.Duration
 	// AutoRemoveAfter is Config.AutoRemoveAfter.
 	AutoRemoveAfter time.Duration
 	// Deprecated: RebalanceReturned and OwedSettled have no effect. Rebalances follow from the map and the reports.

@@ -111,7 +111,7 @@ func (s *sim) eligibleNodes(primary ring.Index) (n int) {
 	for i := range s.Map.Nodes {
 		l := s.Nodes[s.Map.Nodes[i].ID]
 		heard, leaves := max(l.LastRequest, s.LeaderSince), s.nodes[s.Map.Nodes[i].ID].leaving || l.Report != nil && l.Report.Leaving
-		if ring.Index(i) != primary && !s.Map.Nodes[i].Draining && !leaves && s.Now-heard <= repairAfter*s.NodeTimeout {
+		if ring.Index(i) != primary && !s.Map.Nodes[i].Draining && !leaves && s.Now-heard <= briefSilence*s.NodeTimeout {
 			n++
 		}
 	}

@@ -74,6 +74,8 @@ type Report struct {
 	// Unconfirmed holds the replicas that lag, do not answer, or have unverified slots. They may be in sync, but no
 	// other copy is discarded on their account. The report is about the map at CopiesEpoch.
 	Unconfirmed map[ring.NodeID]bool `json:"unconfirmed,omitempty"`
+	// Backlogs holds the replicas that could catch up after a restart, if they load their journal.
+	Backlogs map[ring.NodeID]bool `json:"backlogs,omitempty"`
 
 	// Suspects lists the peers to which the server's traffic lags or fails, so that the control plane probes them.
 	Suspects []ring.NodeID `json:"-"`
@@ -155,7 +157,7 @@ type Report struct {
 
 // ValidateReport returns an error if a report exceeds its limits.
 func ValidateReport(r *Report) error {
-	if max(len(r.Synced), len(r.Behind), len(r.Incarnations), len(r.Unconfirmed)) > ring.MaxNodes {
+	if max(len(r.Synced), len(r.Behind), len(r.Incarnations), len(r.Unconfirmed), len(r.Backlogs)) > ring.MaxNodes {
 		return fmt.Errorf("%w: more than %d nodes", errReport, ring.MaxNodes)
 	}
 	if len(r.Meetings) > maxSlotPairs {
@@ -193,7 +195,8 @@ func ReportChanged(r *Report, before *Report) bool {
 	if len(r.Synced)+len(r.Behind)+len(r.Released)+len(r.Refused) > 0 || !bytes.Equal(r.NonEmpty, before.NonEmpty) {
 		return true
 	}
-	if r.CopiesEpoch != before.CopiesEpoch || !maps.Equal(r.Unconfirmed, before.Unconfirmed) || !maps.Equal(r.Links, before.Links) {
+	sameStreams := maps.Equal(r.Unconfirmed, before.Unconfirmed) && maps.Equal(r.Backlogs, before.Backlogs)
+	if r.CopiesEpoch != before.CopiesEpoch || !sameStreams || !maps.Equal(r.Links, before.Links) {
 		return true
 	}
 	if (r.Replicas == nil) != (before.Replicas == nil) || r.Replicas != nil && *r.Replicas != *before.Replicas {

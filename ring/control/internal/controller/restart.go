@@ -135,6 +135,7 @@ func (p *pass) planRestore() {
 		}
 	}
 	p.holdForStaleCopies()
+	p.holdForBacklogs()
 }
 
 // needsJournal reports whether a member is restoring, and no member is known to have outlived its old process. A member
@@ -362,7 +363,7 @@ func (f *nodeFacts) readJournal(s *State, n *ring.Node, l *Liveness) {
 	j := &l.Report.Journal
 	f.restoring, f.firstSeen = s.restoring(n), l.FirstRequest
 	f.journalFailed = f.present && !f.restarted && j.State == JournalFailed
-	f.absent = f.absent || f.journalFailed && j.FailedFor > repairAfter*s.NodeTimeout
+	f.absent = f.absent || f.journalFailed && j.FailedFor > briefSilence*s.NodeTimeout
 	if f.restoring && j.State == JournalLoaded && j.Offer != nil && f.state.Serving() && s.heardRecently(l) {
 		f.offer = &offerReader{rest: j.Offer.Slots}
 		f.offerTrusted = !j.Offer.Damaged && slices.Contains(j.Offer.Incarnations, n.Incarnation)

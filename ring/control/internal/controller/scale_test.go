@@ -71,6 +71,7 @@ func newScaleSim(tb testing.TB, nodes, replicas int) *scaleSim {
 	s := &scaleSim{tb: tb, rnd: rand.New(rand.NewPCG(1, uint64(nodes)))}
 	s.sim = &sim{script: newScript(), nodes: map[ring.NodeID]*simNode{}, acked: map[uint16]int{}, slots: slices.Collect(ring.EverySlot().All())}
 	s.Map, s.Replicas, s.Voters, s.MinSpreadSlots, s.gossip = ring.NewMap(), replicas, map[ring.NodeID]bool{}, MinSpreadSlots, time.Hour
+	s.RepairAfter = briefSilence * s.NodeTimeout
 	s.join(nodes)
 	m, err := ring.Target(s.Map, ring.Goal{Replicas: replicas})
 	s.must(err)

@@ -19,7 +19,8 @@ import (
 //
 //	NODES [OPTION...]       replicas=1, zones=xxy (by node), full=60 (percent of maxmemory), policy=noeviction,
 //	                        old=NODES (of the previous protocol level), journals, sparse (most slots are empty),
-//	                        machines=AAB (by node; old nodes name none, and the first placement then ignores all)
+//	                        machines=AAB (by node; old nodes name none, and the first placement then ignores all),
+//	                        repair=auto (--repair-after; 3s unless given, which keeps schedules short)
 //
 //	cut|distrust NODES NODES  drops packets or rejects certificates, in both directions
 //	drop|refuse NODES NODES   drops packets or rejects connections, from the first nodes to the second
@@ -54,11 +55,13 @@ import (
 //	dispensable   the stopped cluster can lose any one disk
 //	converges     replicas, shares and voters return, and then nothing moves
 //	apart         no slot has copies on one machine that could be on two
+//	unmoved       no slot has got a copy on another node
 //	intact        no slot has lost its keys
 //	kept          every slot still has a complete copy, possibly out of sync
 type faultSim struct {
 	*sim
 	filled []uint16 // the slots that had keys at the start
+	first  *ring.Map
 }
 
 // runFaults runs a schedule to its end, and reports each invariant that it violates.
@@ -82,7 +85,7 @@ func runFaults(t *testing.T, schedule string) {
 }
 
 func newFaultSim(args []string) (*faultSim, error) {
-	options := map[string]string{"replicas": "1", "policy": "noeviction"}
+	options := map[string]string{"replicas": "1", "policy": "noeviction", "repair": "3s"}
 	for _, option := range args[1:] {
 		key, value, _ := strings.Cut(option, "=")
 		options[key] = cmp.Or(value, "yes")
@@ -100,6 +103,7 @@ func newFaultSim(args []string) (*faultSim, error) {
 	s.unattended, s.policy, s.gossip, s.replicaTimeout = true, options["policy"], 3*time.Second, s.NodeTimeout*3/4
 	s.ReplicasFlag, s.MinSpreadSlots, s.Wall = replicas, MinSpreadSlots, 1e6
 	s.LostSlotsAuto, s.auto.Mode = true, AutoReturned
+	s.RepairAfter, _ = time.ParseDuration(options["repair"]) // 0 for auto
 	s.slots = slices.DeleteFunc(slices.Clone(s.filled), func(slot uint16) bool { return slot%251 != 0 })
 	if options["sparse"] != "" {
 		s.filled = s.slots
@@ -135,7 +139,7 @@ func (s *faultSim) populate() error {
 		e := &m.Slots[i]
 		e.InSync, e.Fresh, e.Epoch = 1<<e.ReplicaCount-1, false, m.Epoch
 	}
-	s.Map, s.writes, s.terms = m, 1, []uint64{m.Epoch}
+	s.Map, s.first, s.writes, s.terms = m, m, 1, []uint64{m.Epoch}
 	for _, slot := range s.filled {
 		s.acked[slot] = 1
 		for _, n := range s.membersOf(slot) {
@@ -261,6 +265,8 @@ func (s *faultSim) do(command string, args []string) error {
 		s.violated(invConverges, s.checkSettled())
 	case "dispensable":
 		s.violated(invDisks, s.checkDisks())
+	case "unmoved":
+		s.violated(invConverges, s.checkUnmoved())
 	case "intact":
 		s.violated(invLastCopy, s.checkKept(s.membersOf))
 	case "kept":
@@ -331,6 +337,17 @@ func (s *faultSim) checkKept(holders func(slot uint16) []*simNode) error {
 	}
 	if lost > 0 {
 		return fmt.Errorf("%d of %d slots have lost their keys", lost, len(s.filled))
+	}
+	return nil
+}
+
+// checkUnmoved checks that the copies of each slot with keys are on the nodes that had them at the start.
+func (s *faultSim) checkUnmoved() error {
+	for _, slot := range s.filled {
+		e := &s.Map.Slots[slot]
+		if slices.ContainsFunc(append([]ring.Index{e.Primary}, e.Copies()...), func(i ring.Index) bool { return !simLists(&s.first.Slots[slot], i) }) {
+			return fmt.Errorf("slot %d has moved: %s", slot, showSlot(s.Map, int(slot)))
+		}
 	}
 	return nil
 }

@@ -26,6 +26,7 @@ type scheduleWriter struct {
 	rng      *rand.Rand
 	nodes    string // without the retired ones
 	machines string // a letter for each of up to six nodes, or ""
+	repair   string // an option of the cluster
 	joined   int
 	commands []string
 }
@@ -33,6 +34,7 @@ type scheduleWriter struct {
 func randomSchedule(seed uint64) string {
 	w := &scheduleWriter{rng: rand.New(rand.NewPCG(seed, 17))}
 	w.nodes = w.pick("abc", "abc", "abcd", "abcde", "abcde", "abcdef")
+	w.repair = []string{"", "repair=auto"}[seed/48%2^seed%2]
 	w.machines = []string{"", "AABCBC", "", "ABCAAB", "", "AAAAAA", "", "ABABAB"}[seed/6%8]
 	switch seed % 6 {
 	case 0:
@@ -76,7 +78,7 @@ func (w *scheduleWriter) cluster(options ...string) {
 	if w.machines != "" && !strings.HasPrefix(shape, "full") {
 		shape += " machines=" + w.machines[:len(w.nodes)]
 	}
-	w.add(w.nodes, shape, w.pick("", "policy=allkeys-lru"), strings.Join(options, " "))
+	w.add(w.nodes, shape, w.repair, w.pick("", "policy=allkeys-lru"), strings.Join(options, " "))
 }
 
 // badLinks impairs some links of the first node.

@@ -154,7 +154,7 @@ func (s *sim) reportReplicas(n *simNode, r *Report) {
 			}
 		}
 	}
-	n.claims, r.Unconfirmed = maps.Clone(n.claims), map[ring.NodeID]bool{}
+	n.claims, r.Unconfirmed, r.Backlogs = maps.Clone(n.claims), map[ring.NodeID]bool{}, map[ring.NodeID]bool{}
 	for i := range peers {
 		p, id := &peers[i], peers[i].node.id
 		if len(p.synced) > 0 {
@@ -162,6 +162,9 @@ func (s *sim) reportReplicas(n *simNode, r *Report) {
 		}
 		if len(p.behind) > 0 {
 			r.Behind[id] = p.behind
+		}
+		if p.node.offer != nil && n.level >= feature.PartialFailures {
+			r.Backlogs[id] = true
 		}
 		if p.unconfirmed && max(n.level, n.view.Level) >= feature.PartialFailures {
 			r.Unconfirmed[id] = true

@@ -48,6 +48,7 @@ var faultSchedules = []faultSchedule{
 	{"new leader keeps a successor", "abc replicas=0; idle; distrust c a; run 5625ms; cut a bc; cut b c; leave a; run 8s; mend; converges"},
 	{"slow disks", "abc; fsync 250ms; crash a; serves 10s; start a; converges; intact"},
 	{"two nodes leave a nearly full cluster", "abc full=90; idle; shutdown bc; run 2s"},
+	{"pause of the leader", "abc repair=auto; stop a; run 12s; unmoved; cont a; converges; unmoved; intact"},
 	{"restart with less memory", "abc full=80; shutdown c; shrink c; start c; converges; intact"},
 }
 

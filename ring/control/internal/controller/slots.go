@@ -90,7 +90,7 @@ type nodeFacts struct {
 	demoted   bool          // after Plane.Failover, only a rebalance gives it primary slots
 	warming   bool          // still loading other nodes' subscriptions, so it gets no handoffs
 	probation bool          // has failed repeatedly; implies demoted
-	absent    bool          // silent or with a failed journal for repairAfter, so its replicas are rebuilt elsewhere
+	absent    bool          // its replicas are rebuilt elsewhere, after a long silence or a failure of its journal
 
 	restoring     bool          // restarted, and loads or offers a journal
 	firstSeen     time.Duration // Liveness.FirstRequest
@@ -195,7 +195,6 @@ func (s *State) newFacts() *pass {
 		f.failing = f.restarted || f.state == StateDown && s.MayPromote(n.ID)
 		f.probation = l.Probation
 		f.demoted = f.probation || s.demoted(n)
-		f.absent = s.Now-f.lastSeen > repairAfter*s.NodeTimeout
 		f.readJournal(s, n, &l)
 		if p.placeable(ring.Index(i)) {
 			p.placeableCount++
@@ -207,6 +206,7 @@ func (s *State) newFacts() *pass {
 		}
 	}
 	p.possibleReplicas = min(s.Replicas, max(0, staying-1))
+	p.markAbsent()
 	return p
 }
 

@@ -144,7 +144,7 @@ func (s *State) diskFailed(n *ring.Node) bool {
 
 // unfitVoter reports whether a spare would be a better voter than n. A brief silence is no reason.
 func (s *State) unfitVoter(n *ring.Node) bool {
-	return s.isLeaving(n) || s.diskFailed(n) || s.silentFor(n.ID) > repairAfter*s.NodeTimeout
+	return s.isLeaving(n) || s.diskFailed(n) || s.silentFor(n.ID) > briefSilence*s.NodeTimeout
 }
 
 // isSpare reports whether n could become a voter.
@@ -364,7 +364,7 @@ func (s *State) onlyVoter() (only ring.NodeID) {
 func (s *State) longSilent(id ring.NodeID) bool {
 	grace := voterGrace * s.NodeTimeout
 	if s.LastView[id].ReplacedBy != "" {
-		grace = repairAfter * s.NodeTimeout
+		grace = briefSilence * s.NodeTimeout
 	}
 	return s.silentFor(id) > grace
 }

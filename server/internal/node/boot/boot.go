@@ -230,7 +230,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeFlags: nodeFlags(&cfg),
 		NewClusterSettings: sharedDefaults(&cfg),
 		NodeTimeout:        cfg.NodeTimeout.Std(), Bus: listener, Logger: log,
-		LostSlotsAfter: cfg.LostAfter.Std(), AutoRebalance: cfg.AutoRebalance == config.RebalanceAlways,
+		LostSlotsAfter: cfg.LostAfter.Std(), RepairAfter: cfg.RepairAfter.Std(), AutoRebalance: cfg.AutoRebalance == config.RebalanceAlways,
 		AutoColocate: cfg.AutoColocate == config.Yes, BootstrapExpect: cfg.BootstrapExpect, NewClusterDensity: cfg.WantsDensity(),
 		AutoRemoveAfter: cfg.AutoRemoveAfter.Std(), RebalanceReturned: cfg.AutoRebalance == config.RebalanceReturned,
 		AutoRecover: cfg.AutoRecover == config.Yes,

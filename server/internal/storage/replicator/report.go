@@ -37,6 +37,12 @@ func (rep *Replicator) Report(r *control.Report) {
 			}
 			r.Unconfirmed[f.id] = true
 		}
+		if f.sender.Replayable() {
+			if r.Backlogs == nil {
+				r.Backlogs = map[ring.NodeID]bool{}
+			}
+			r.Backlogs[f.id] = true
+		}
 		if synced != nil {
 			if r.Synced == nil {
 				r.Synced = map[ring.NodeID]control.SlotSet{}

@@ -1,0 +1,79 @@
+package controller
+
+import (
+	"math"
+	"time"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// A node that returns catches up from its primaries' backlogs, at the cost of what it has missed. Replacing its copies
+// costs all of its data, and as much again for the rebalance after its return. So repair waits about as long as the
+// copying would take, which at most doubles the time that slots spend with one copy fewer.
+
+const (
+	// briefSilence is how many NodeTimeouts a node may be silent before anything is replaced for it.
+	briefSilence = 3
+	// repairRate is the assumed speed of a repair, in bytes per second.
+	repairRate = 100 << 20
+	// cheapRepair is the size in bytes below which a repair follows a brief silence.
+	cheapRepair = 16 << 20
+	// minRepairWait outlasts pauses and most restarts of a process. maxRepairWait outlasts the reboot of a machine.
+	minRepairWait, maxRepairWait = 15 * time.Second, 5 * time.Minute
+)
+
+// repairWait returns how long node i must be silent before its replicas are rebuilt elsewhere.
+func (p *pass) repairWait(i ring.Index) time.Duration {
+	brief := briefSilence * p.NodeTimeout
+	switch {
+	case p.LastView[p.Map.ID(i)].ReplacedBy != "":
+		return brief
+	case p.RepairAfter < 0:
+		return math.MaxInt64
+	case p.RepairAfter > 0:
+		return max(brief, p.RepairAfter)
+	}
+	bytes := p.estimatedBytes(i)
+	if bytes < cheapRepair {
+		return brief
+	}
+	seconds := min(bytes/repairRate, maxRepairWait.Seconds())
+	return max(brief, minRepairWait, time.Duration(seconds*float64(time.Second)))
+}
+
+// estimatedBytes returns the size of a silent node's copies, from the mean size of those on healthy nodes. Its own
+// reports are lost with the leader that had them.
+func (p *pass) estimatedBytes(i ring.Index) float64 {
+	copiesOn := func(k ring.Index) float64 { return float64(p.counts[k].Primaries + p.counts[k].Replicas) }
+	bytes, copies := 0.0, 0.0
+	for k := range p.nodes {
+		if f := &p.nodes[k]; f.healthy {
+			bytes, copies = bytes+float64(f.report.MemoryBytes), copies+copiesOn(ring.Index(k))
+		}
+	}
+	return copiesOn(i) * bytes / max(1, copies)
+}
+
+// markAbsent marks the nodes that have been silent for too long. It needs the facts of all nodes.
+func (p *pass) markAbsent() {
+	for i := range p.nodes {
+		f := &p.nodes[i]
+		if silent := p.Now - f.lastSeen; silent > briefSilence*p.NodeTimeout {
+			f.absent = f.absent || silent > p.repairWait(ring.Index(i))
+		}
+	}
+}
+
+// holdForBacklogs lets a restarted node finish loading its journal while a primary keeps a backlog for it. Its new
+// incarnation would end the loading. A disk that takes too long must not keep its slots from their replicas.
+func (p *pass) holdForBacklogs() {
+	for i := range p.nodes {
+		f, id := &p.nodes[i], p.Map.Nodes[i].ID
+		if !f.restoring || f.report.Journal.State != JournalLoading || p.Now-f.firstSeen > maxRepairWait {
+			continue
+		}
+		if p.anyNode(func(k ring.Index) bool { return p.nodes[k].healthy && p.nodes[k].report.Backlogs[id] }) {
+			p.restore.held[i] = true
+		}
+	}
+}

@@ -2,10 +2,12 @@ package replication
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -64,10 +66,7 @@ func TestRepliesDoNotWaitForTheBacklog(t *testing.T) {
 	c.disconnect(l, false)
 	c.leaveInSync()
 	writeBoth(p)
-	c.dial(p, l)
-	c.take(l, 0)
-	c.deliver(l, len(l.down))
-	c.deliverBack(l, len(l.up))
+	c.greet(p, l)
 	if !l.s.State().Connected || writeBoth(p) {
 		t.Fatalf("a write waits for a replica that has only just connected: %+v", l.s.State())
 	}
@@ -168,23 +167,73 @@ func TestRestartedReplicaCatchesUp(t *testing.T) {
 	}
 }
 
-// Nothing has followed the checkpoint, so no effect reveals that the new process is empty.
+// greet opens a connection, and exchanges the Hello and Welcome frames.
+func (c *testCluster) greet(n *testNode, l *testLink) {
+	c.dial(n, l)
+	c.take(l, 0)
+	c.deliver(l, len(l.down))
+	c.deliverBack(l, len(l.up))
+}
+
+// Nothing has followed the checkpoint, so no effect reveals that the new process is empty. Slot 7 is attached last and
+// replayed first.
 func TestReplayVerifiesBeforeItReleases(t *testing.T) {
-	c, p, r, l := lazyPair(t)
+	c, p, r, l := pair(t, 8, 9, 10, 11, 12)
+	c.assign(7)
+	c.adoptAll()
+	c.settle()
+	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
+	c.settle()
 	c.stop(r)
 	c.start(r)
 	c.adopt(r)
-	c.dial(p, l)
+	c.greet(p, l)
+	l.up = appendFrame(l.up, frameSynced, 0, 0, l.s.mu.checkpoint.start())
 	for range 500 {
-		c.take(l, 1)
-		c.deliver(l, 1)
-		if c.deliverBack(l, 1); l.s.State().Incarnation == 2 && (l.s.Live(7) || released(p.waits(7))) {
+		if c.deliverBack(l, len(l.up)); l.s.Live(7) || released(p.waits(7)) {
 			t.Fatal("an empty replica counts")
 		}
+		c.take(l, 1)
+		c.deliver(l, 1)
 	}
-	if _, behind, _ := l.s.Report(); !behind.Has(7) || behind.Has(8) {
+	if _, behind, _ := l.s.Report(); !behind.Has(7) || !l.s.Live(8) {
 		t.Fatalf("only slot 7 has keys: %+v", l.s.State())
 	}
+}
+
+func TestReplayRestartsFullSync(t *testing.T) {
+	c, p, r, l := lazyPair(t)
+	for i := range 100 {
+		p.run(7, 0, writeid.ID{}, "SET", strconv.Itoa(i), "v")
+	}
+	c.settle()
+	c.leaveInSync()
+	c.disconnect(l, false)
+	c.greet(p, l)
+	l.s.ForceFullSync(7)
+	c.disconnect(l, false)
+	l.s.ReportAcked(1 << 30)
+	c.greet(p, l)
+	if l.s.Sync(c.now, 100); !l.s.Syncing(7) {
+		t.Fatalf("no full sync has begun after the checkpoint: %+v", l.s.State())
+	}
+	c.stop(r)
+	c.restartFromJournal(r)
+	c.wantCaughtUp(p, r, 7, 7)
+}
+
+func TestReplayRepeatsTransactionDescriptor(t *testing.T) {
+	c, p, r, _ := lazyPair(t)
+	both := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Locks: []txn.SlotLock{{Slot: 7}, {Slot: 8}}}
+	p.appendEntry(7, txn.Entry{Kind: txn.EntryPrepare, Txn: both})
+	c.settle()
+	c.stop(r)
+	p.appendEntry(8, txn.Entry{Kind: txn.EntryPrepare, Txn: both})
+	p.appendEntry(7, txn.Entry{Kind: txn.EntryCommit, Txn: both})
+	p.appendEntry(8, txn.Entry{Kind: txn.EntryCommit, Txn: both})
+	c.leaveInSync()
+	c.restartFromJournal(r)
+	c.wantCaughtUp(p, r)
 }
 
 func TestReplayBreaksAtEveryByte(t *testing.T) {
@@ -196,10 +245,7 @@ func TestReplayBreaksAtEveryByte(t *testing.T) {
 		}
 		writeBoth(p)
 		c.restartFromJournal(r)
-		c.dial(p, l)
-		c.take(l, 0)
-		c.deliver(l, len(l.down))
-		c.deliverBack(l, len(l.up))
+		c.greet(p, l)
 		c.take(l, 1<<20)
 		c.deliver(l, at)
 		c.deliverBack(l, at%2*len(l.up))

@@ -105,6 +105,7 @@ func (s *Sender) restartStream(replays bool) {
 	s.mu.stream, s.mu.sent, s.mu.durable = newStreamID(), at, at
 	s.mu.marks.reset()
 	s.mu.syncing, s.mu.hint = -1, 0
+	s.mu.scannedBytes, s.mu.syncedBytes = 0, 0
 	for slot, c := range s.slots.all() {
 		switch {
 		case replays && c.state.compared():

@@ -123,3 +123,72 @@ func TestSyncUnderWriteLoad(t *testing.T) {
 	c.equal(lacks, p, r)
 	c.equal(busy, p, r)
 }
+
+// startLargeSync returns a link on which the full sync of a slot with that many bytes may begin.
+func startLargeSync(t *testing.T, slot uint16, bytes, buffer int) (*testCluster, *testLink) {
+	c := newCluster(t, 2)
+	c.assign(slot)
+	p, r := c.nodes[0], c.nodes[1]
+	r.pos.Set(slot, Position{1, 1})
+	c.commit(ring.SetSlots{Slots: one(slot), From: p.id, OutOfSync: []ring.NodeID{r.id}})
+	c.adoptAll()
+	for i := range bytes / (4 << 10) {
+		p.run(slot, 0, writeid.ID{}, "SET", fmt.Sprint("k", i), strings.Repeat("v", 4<<10))
+	}
+	l := p.out[r.id]
+	l.s.opt.Buffer = buffer
+	c.dial(p, l)
+	for l.s.State().Waiting == 0 {
+		l.s.Attach(c.now, 1)
+		c.take(l, 1<<20)
+		c.deliver(l, len(l.down))
+		c.deliverBack(l, len(l.up))
+	}
+	return c, l
+}
+
+// An urgent sync has a larger window, but still leaves half of the buffer to writes, and obeys the replica.
+func TestUrgentSync(t *testing.T) {
+	for name, test := range map[string]struct {
+		urgent       bool
+		buffer, want int
+		backpressure Backpressure
+	}{
+		"paced":        {false, 8 << 20, syncWindowMin, NoBackpressure},
+		"urgent":       {true, 8 << 20, syncWindowUrgent, NoBackpressure},
+		"small buffer": {true, 512 << 10, 256 << 10, NoBackpressure},
+		"full replica": {true, 8 << 20, 0, PauseSyncs},
+	} {
+		c, l := startLargeSync(t, 7, 2*syncWindowUrgent, test.buffer)
+		l.s.opt.Urgent = func() bool { return test.urgent }
+		l.s.setBackpressure(test.backpressure)
+		l.s.Sync(c.now, 1<<30)
+		if got := l.s.Buffered(); got < test.want || got > test.want+2*syncStep {
+			t.Errorf("%s: %d bytes are in flight, want about %d", name, got, test.want)
+		}
+	}
+}
+
+func TestSyncBytes(t *testing.T) {
+	const slot, size = 7, 200 << 10
+	c, l := startLargeSync(t, slot, size, 8<<20)
+	l.s.Sync(c.now, 1<<30)
+	window := l.s.SyncBytes()
+	if l.s.Sync(c.now, 1<<30); window == 0 || l.s.SyncBytes() != window {
+		t.Errorf("without acknowledgements: %d bytes, then %d", window, l.s.SyncBytes())
+	}
+	l.s.opt.Source.Lock(slot)
+	l.s.Restart(slot)
+	if l.s.opt.Source.Unlock(slot); l.s.SyncBytes() != 0 {
+		t.Errorf("a restarted scan has %d bytes", l.s.SyncBytes())
+	}
+	c.settle()
+	c.nodes[0].run(slot, 0, writeid.ID{}, "SET", "k", strings.Repeat("w", size))
+	c.settle()
+	if got := l.s.SyncBytes(); got < size || got > size+size/10 {
+		t.Errorf("a sync of %d bytes and a write count as %d", size, got)
+	}
+	if l.s.overflow(); l.s.SyncBytes() != 0 {
+		t.Errorf("a new stream has %d bytes", l.s.SyncBytes())
+	}
+}

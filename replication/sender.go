@@ -54,6 +54,8 @@ type SenderOptions struct {
 	// MayKeep, if set, reports whether the node has memory for a backlog of that size, for which no reply waits. It
 	// must take no lock.
 	MayKeep func(bytes int) bool
+	// Urgent, if set, reports whether full syncs matter more than the latency of clients. It must take no lock.
+	Urgent func() bool
 }
 
 // Sender is the primary's end of the replication stream to one replica. It outlives connections.
@@ -135,6 +137,8 @@ type Sender struct {
 		timeouts    timeoutHistory
 		deferred    deferredSyncs
 		hint        int // all slots below this one are attached
+
+		scannedBytes, syncedBytes int64 // of the running scan, and of this stream's completed ones
 
 		sample, sampleEnd, lag time.Duration
 		sampleAt               uint64

@@ -124,7 +124,7 @@ func (s *Sender) ForceFullSync(slot uint16) {
 
 func (s *Sender) stopScan(slot uint16) {
 	if s.mu.syncing == int(slot) {
-		s.mu.syncing = -1
+		s.mu.syncing, s.mu.scannedBytes = -1, 0
 	}
 }
 

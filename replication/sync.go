@@ -15,6 +15,8 @@ const (
 	// syncWindow and syncWindowMin bound the pacing window in bytes. The maximum fills a fast network, yet leaves most
 	// of the buffer to live effects.
 	syncWindow, syncWindowMin = 4 << 20, 32 << 10
+	// syncWindowUrgent is the least window of urgent syncs. Busy clients keep the pacing window at its minimum.
+	syncWindowUrgent = 1 << 20
 	// The target queueing delay is syncDelay, or the base latency divided by syncDelayDivisor if that is more. Client
 	// writes share the queue.
 	syncDelay, syncDelayDivisor = 250 * time.Microsecond, 4
@@ -28,6 +30,14 @@ const (
 
 // NeedsSync reports whether Sync has work. It takes no lock.
 func (s *Sender) NeedsSync() bool { return s.needsSync.Load() }
+
+// SyncBytes returns the bytes of keys that full syncs have put into the stream, at most a window ahead of the replica's
+// acknowledgements. An abandoned scan no longer counts, and a new stream starts at 0, so wasted work does not add up.
+func (s *Sender) SyncBytes() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.syncedBytes + s.mu.scannedBytes
+}
 
 func (s *Sender) updateNeedsSync() {
 	waiting := s.mu.counts[tallyReady] > 0 && s.mu.now >= s.mu.holdOff
@@ -48,9 +58,12 @@ func (s *Sender) windowOpen() bool {
 	if s.Backpressure() != NoBackpressure {
 		return false
 	}
-	n := s.mu.buf.len()
+	n, window := s.mu.buf.len(), s.mu.pace.window
+	if n >= window && s.opt.Urgent != nil && s.opt.Urgent() {
+		window = max(window, syncWindowUrgent)
+	}
 	diskLags := s.mu.durable < s.mu.pace.end && s.acked() > s.mu.durable+uint64(s.opt.Buffer/syncLagDivisor)
-	return n < s.opt.Buffer/2 && (n < s.mu.pace.window || s.mu.pace.measure == 0) && !diskLags
+	return n < s.opt.Buffer/2 && (n < window || s.mu.pace.measure == 0) && !diskLags
 }
 
 // pacing is delay-based congestion control for full syncs, like LEDBAT (RFC 6817). The window grows while the
@@ -266,8 +279,10 @@ func (s *Sender) scan(slot uint16, budget int) (sent int) {
 		s.markEnd()
 		s.mu.buf.markGroup(len(out))
 		s.mu.pace.sent(s.mu.buf.end, s.mu.now)
+		s.mu.scannedBytes += int64(len(out))
 		c.cursor = next
 		if done {
+			s.mu.syncedBytes += s.mu.scannedBytes
 			at := s.position(slot, c)
 			s.control(frameSyncEnd, slot, at.Term, at.Seq)
 			s.stopScan(slot)
@@ -292,7 +307,7 @@ func (s *Sender) Restart(slot uint16) {
 	defer s.mu.Unlock()
 	if c.state == slotSyncing {
 		s.control(frameSyncBegin, slot, uint64(s.opt.Source.BeginScan(slot)))
-		c.since, c.cursor = s.mu.buf.end, 0
+		c.since, c.cursor, s.mu.scannedBytes = s.mu.buf.end, 0, 0
 		s.put(records)
 		s.mu.lastTxn = txn.ID{}
 	}

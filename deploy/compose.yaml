@@ -29,7 +29,7 @@ x-node: &node
     - --maxmemory=256mb # a mem_limit must be 384m or more
     - --maxmemory-policy=allkeys-lru
   restart: unless-stopped
-  stop_grace_period: 30s # must exceed shutdown-timeout (25 s), during which a node hands off its keys
+  stop_grace_period: 30s # must exceed shutdown-timeout (25 s), and the time that a node needs to hand off its keys
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

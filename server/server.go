@@ -114,8 +114,9 @@ func (n *Node) WaitReady(ctx context.Context) error {
 }
 
 // Shutdown stops the node gracefully, as SIGTERM stops cached: the node hands its slots over, and waits until other
-// nodes have all its data, for at most the shutdown-timeout setting. It returns [Node.Err], which says whether data was
-// lost. If ctx ends first, Shutdown closes the node and returns ctx.Err(). In both cases the node has stopped.
+// nodes have all its data, or have made no progress for the shutdown-timeout setting. It returns [Node.Err], which says
+// whether data was lost. If ctx ends first, Shutdown closes the node and returns ctx.Err(). In both cases the node has
+// stopped.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.stop()
 	select {

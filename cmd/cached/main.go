@@ -17,6 +17,7 @@ import (
 	"runtime/pprof"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/config"
@@ -131,6 +132,8 @@ func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStder
 		OnStarted: func(log *slog.Logger) { setUpCrashReports(log, cfg.DataDir()) },
 		OnRemoved: func(log *slog.Logger) { afterRemoval(ctx, cfg, log) },
 		OnServing: func(log *slog.Logger) func() { return supervise(ctx, cfg, log) },
+
+		OnHandoffProgress: func(log *slog.Logger, within time.Duration) { extendStopTimeout(cfg, log, within) },
 	}})
 	if err == ctx.Err() && err != nil { //nolint:errorlint // Start returns this very error after a clean stop
 		return nil //nolint:nilerr // a signal during startup is not a failure
@@ -143,7 +146,7 @@ func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStder
 	case <-ctx.Done():
 	case <-node.Done():
 	}
-	return node.Shutdown(context.WithoutCancel(ctx)) // the shutdown-timeout setting bounds this call
+	return node.Shutdown(context.WithoutCancel(ctx)) // shutdown-timeout ends a handoff that stalls
 }
 
 // profile writes a CPU profile to the file at path until done is called. It does nothing if path is empty.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
@@ -96,6 +97,11 @@ func supervise(ctx context.Context, cfg *config.Config, log *slog.Logger) (done 
 			notifyStop()
 		}
 	}
+}
+
+// extendStopTimeout asks systemd not to kill the node within that time, even if TimeoutStopSec expires.
+func extendStopTimeout(cfg *config.Config, log *slog.Logger, within time.Duration) {
+	notifySupervisor(cfg, log, "EXTEND_TIMEOUT_USEC="+strconv.FormatInt(within.Microseconds(), 10))
 }
 
 // notifySupervisor sends state to systemd, if --supervised asks for it.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
@@ -141,5 +143,21 @@ func TestLogFile(t *testing.T) {
 	write("four\n")
 	if other.String() != "four\n" {
 		t.Errorf("without the folder, %q is left", other.String())
+	}
+}
+
+func TestExtendStopTimeout(t *testing.T) {
+	dir, err := os.MkdirTemp("", "cached-stop-") // socket paths must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	variable, next := supervisor(t, dir)
+	name, path, _ := strings.Cut(variable, "=")
+	t.Setenv(name, path)
+	extendStopTimeout(&config.Config{Supervised: "no"}, slog.Default(), time.Second)
+	extendStopTimeout(&config.Config{Supervised: "systemd"}, slog.Default(), 41*time.Second)
+	if got := next(); got != "EXTEND_TIMEOUT_USEC=41000000" {
+		t.Errorf("the node says %q", got)
 	}
 }

@@ -195,7 +195,7 @@ type Config struct {
 	LatencyTracking                YesNo  `name:"latency-tracking" group:"latency" default:"yes" conf:"clusterwide" placeholder:"yes|no" help:"Measure command latency, for LATENCY HISTOGRAM, INFO latencystats, the metrics and the dashboard."`
 	LatencyTrackingInfoPercentiles string `name:"latency-tracking-info-percentiles" group:"latency" default:"50 99 99.9" shape:"^([0-9.]+( [0-9.]+)*)?$" conf:"clusterwide,words" placeholder:"'P ...'" help:"Percentiles that INFO latencystats reports, each from 0 to 100."`
 
-	ShutdownTimeout Duration `name:"shutdown-timeout" group:"cluster" default:"25" range:"0 2147483647" unit:"s" help:"Seconds that a graceful shutdown waits for other nodes to take over this node's data. With 0, it does not wait for replicas to sync."`
+	ShutdownTimeout Duration `name:"shutdown-timeout" group:"cluster" default:"25" range:"0 2147483647" unit:"s" help:"Seconds that a graceful shutdown waits without progress while other nodes take over this node's data. With 0, it does not wait for replicas to sync."`
 
 	Threads    int    `name:"threads" group:"process" default:"0" range:"0 1024" conf:"immutable" help:"Number of event loops that serve clients. 0 means half the CPUs."`
 	LogLevel   string `name:"loglevel" group:"process" default:"notice" enum:"debug,verbose,notice,warning,nothing" help:"Log level: debug, verbose, notice, warning or nothing."`

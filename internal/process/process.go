@@ -6,12 +6,13 @@ package process
 
 import (
 	"log/slog"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
 )
 
-// Options are what a node gets from its program. All fields but OnRemoved must be set. The hooks that take a logger run
-// again when the node restarts itself, and the logger is the node's own.
+// Options are what a node gets from its program. All fields but OnHandoffProgress and OnRemoved must be set. The hooks
+// that take a logger run again when the node restarts itself, and the logger is the node's own.
 type Options struct {
 	Config  config.Config
 	Version string
@@ -30,6 +31,9 @@ type Options struct {
 	OnStarted func(log *slog.Logger)
 	// OnServing runs once the client ports are open. undo runs after the clients have been disconnected.
 	OnServing func(log *slog.Logger) (undo func())
+	// OnHandoffProgress runs about once a second while a graceful shutdown makes progress. Unless it runs again, the
+	// node expects to have stopped within that time.
+	OnHandoffProgress func(log *slog.Logger, within time.Duration)
 	// OnRemoved runs when a running node has been removed from its cluster, before it releases its data directory. The
 	// node then stops without an error. If OnRemoved is nil, it stops with ErrRemoved.
 	OnRemoved func(log *slog.Logger)

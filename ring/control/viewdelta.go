@@ -57,7 +57,7 @@ func (t *loadTurns) holdBack(v, before *View, s *State) {
 	for i := range s.Map.Nodes {
 		id := s.Map.Nodes[i].ID
 		node, was := v.Nodes[id], before.Nodes[id]
-		node.Keys, node.MemoryBytes, node.OpsPerSec = was.Keys, was.MemoryBytes, was.OpsPerSec
+		node.Keys, node.MemoryBytes, node.OpsPerSec, node.SyncBytes = was.Keys, was.MemoryBytes, was.OpsPerSec, was.SyncBytes
 		if node == was && i%groups != t.turn%groups {
 			v.Nodes[id] = was
 		}

@@ -84,7 +84,7 @@ volume:
 termination:
   delaySeconds: 5  # keep serving until the Service has stopped sending new connections
   drainSeconds: 600  # limit for moving the keys away on scale-down, and for waiting for other pods in a rolling update
-  shutdownSeconds: 120  # limit for the handoff on any other stop
+  shutdownSeconds: 120  # how long the handoff on any other stop may make no progress
 
 service:
   type: ClusterIP

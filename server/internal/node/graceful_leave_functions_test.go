@@ -39,7 +39,7 @@ func TestVirtualLeaveWaitsForFunctions(t *testing.T) {
 			reachable.Store(asked > 2)
 			return control.Departure{Safe: true, HasSuccessors: true}
 		}
-		if d := nd.Leave(t.Context(), clock.Mono(), notQuick); !d.Safe || asked != 3 {
+		if d := nd.Leave(t.Context(), clock.Mono(), notQuick, ignoreProgress); !d.Safe || asked != 3 {
 			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 		if nodes[1].Executor.Scripts.Function([]byte("f")) == nil {

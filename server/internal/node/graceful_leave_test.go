@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/progress"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
@@ -14,6 +15,8 @@ import (
 )
 
 func notQuick() bool { return false }
+
+func ignoreProgress(progress.Sample) {}
 
 // TestVirtualLeave checks that Leave waits for the leader's permission, unless the node is empty or alone.
 func TestVirtualLeave(t *testing.T) {
@@ -27,14 +30,14 @@ func TestVirtualLeave(t *testing.T) {
 			}
 			return control.Departure{Safe: true}
 		}
-		if d := nd.Leave(t.Context(), clock.Mono(), notQuick); !d.Safe || asked != 3 {
+		if d := nd.Leave(t.Context(), clock.Mono(), notQuick, ignoreProgress); !d.Safe || asked != 3 {
 			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 
 		// An empty node without a lease needs no permission.
 		nd.SetLease(0)
 		asked = 0
-		if d := nd.Leave(t.Context(), clock.Mono(), notQuick); !d.Safe || asked != 0 {
+		if d := nd.Leave(t.Context(), clock.Mono(), notQuick, ignoreProgress); !d.Safe || asked != 0 {
 			t.Errorf("without a key: %+v after %d Depart calls", d, asked)
 		}
 		nd.SetLease(1 << 62)
@@ -44,7 +47,7 @@ func TestVirtualLeave(t *testing.T) {
 			asked++
 			return control.Departure{Left: -1, Alone: asked == 4}
 		}
-		if d := nd.Leave(t.Context(), clock.Mono(), notQuick); !d.Alone || asked != 4 {
+		if d := nd.Leave(t.Context(), clock.Mono(), notQuick, ignoreProgress); !d.Alone || asked != 4 {
 			t.Errorf("with a key: %+v after %d Depart calls", d, asked)
 		}
 		nd.SetLease(1 << 62)
@@ -59,7 +62,7 @@ func TestVirtualLeave(t *testing.T) {
 			}
 			return control.Departure{Left: 9 - asked, HasSuccessors: true}
 		}
-		if d := nd.Leave(ctx, clock.Mono(), notQuick); d != (control.Departure{Left: 7, HasSuccessors: true}) {
+		if d := nd.Leave(ctx, clock.Mono(), notQuick, ignoreProgress); d != (control.Departure{Left: 7, HasSuccessors: true}) {
 			t.Errorf("at the end: %+v", d)
 		}
 	})
@@ -80,7 +83,7 @@ func TestVirtualLeaveQuickly(t *testing.T) {
 			return control.Departure{Left: 5, HasSuccessors: true}
 		}
 		view(3)
-		if d := nd.Leave(t.Context(), clock.Mono(), func() bool { return true }); d != (control.Departure{Left: 5, HasSuccessors: true}) || asked != 2 {
+		if d := nd.Leave(t.Context(), clock.Mono(), func() bool { return true }, ignoreProgress); d != (control.Departure{Left: 5, HasSuccessors: true}) || asked != 2 {
 			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 	})
@@ -98,14 +101,14 @@ func TestVirtualLeaveDuringAnElection(t *testing.T) {
 			}
 			return control.Departure{Safe: true, HasSuccessors: true}
 		}
-		if d := nd.Leave(t.Context(), clock.Mono(), notQuick); !d.Safe || asked != 3 {
+		if d := nd.Leave(t.Context(), clock.Mono(), notQuick, ignoreProgress); !d.Safe || asked != 3 {
 			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 		nd.DepartFunc = func() control.Departure {
 			nd.SetLease(0) // no leader was elected
 			return control.Departure{Left: -1}
 		}
-		if d := nd.Leave(t.Context(), clock.Mono(), notQuick); !d.Safe {
+		if d := nd.Leave(t.Context(), clock.Mono(), notQuick, ignoreProgress); !d.Safe {
 			t.Errorf("without a lease: %+v", d)
 		}
 	})
@@ -118,13 +121,13 @@ func TestVirtualLeaveAlone(t *testing.T) {
 		nd.Client(t).Want("SET k v", "+OK|")
 		nd.DepartFunc = func() control.Departure { t.Error("it asks"); return control.Departure{Safe: true} }
 		began := time.Now()
-		if d := nd.Leave(t.Context(), clock.Mono(), notQuick); !d.Alone || d.Safe {
+		if d := nd.Leave(t.Context(), clock.Mono(), notQuick, ignoreProgress); !d.Alone || d.Safe {
 			t.Errorf("%+v after %v", d, time.Since(began))
 		}
 		m := *nd.Map()
 		m.Nodes, m.Slots = nil, ring.NewMap().Slots
 		nd.SetMap(&m)
-		if d := nd.Leave(t.Context(), clock.Mono(), notQuick); !d.Alone {
+		if d := nd.Leave(t.Context(), clock.Mono(), notQuick, ignoreProgress); !d.Alone {
 			t.Errorf("a node that is no member: %+v", d)
 		}
 	})
@@ -162,7 +165,7 @@ func TestVirtualLeaveWhilePrimaryIsGone(t *testing.T) {
 			}
 			return control.Departure{Safe: true}
 		}
-		if d := replica.Leave(t.Context(), clock.Mono(), notQuick); !d.Safe || asked != 3 {
+		if d := replica.Leave(t.Context(), clock.Mono(), notQuick, ignoreProgress); !d.Safe || asked != 3 {
 			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 	})
@@ -186,7 +189,7 @@ func TestVirtualLeaveInDoubt(t *testing.T) {
 			cancel()
 			return control.Departure{Left: -1}
 		}
-		if d := replica.Leave(ctx, clock.Mono(), notQuick); d.Safe {
+		if d := replica.Leave(ctx, clock.Mono(), notQuick, ignoreProgress); d.Safe {
 			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/progress"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -23,8 +24,10 @@ const (
 // forwarding requests here, when no node can take over, or when ctx is done. In the result, Left is 0 if stopping now
 // loses nothing. since is the [clock.Mono] time at which the shutdown began.
 //
-// While quick returns true, only slots that already have an in-sync replica are handed off.
-func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bool) control.Departure {
+// While quick returns true, only slots that already have an in-sync replica are handed off. Leave passes the state
+// of the handoff to observe, many times a second.
+func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bool, observe func(progress.Sample)) control.Departure {
+	s.replicator.SetLeaving(true)
 	tick := time.NewTicker(departPollInterval)
 	defer tick.Stop()
 	last := control.Departure{Left: -1}
@@ -40,6 +43,7 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 		if d.Left >= 0 {
 			last = d
 		}
+		observe(s.handoffProgress(d.Left))
 		v := s.opt.Cluster.View().Nodes[s.opt.Self.ID]
 		d.Alone = d.Alone || d.NoQuorum && s.Journal().Complete()
 		// If no leader has answered (Left < 0), keep running: an election may need this node's vote.
@@ -63,6 +67,19 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 	}
 }
 
+// handoffProgress includes the full syncs of other leaving nodes, because this one waits as a replica of their slots.
+func (s *Server) handoffProgress(slotsLeft int) progress.Sample {
+	sample := progress.Sample{Left: slotsLeft, Copied: s.replicator.SyncBytes(), Size: s.opt.Keyspace.ApproxKeyBytes()}
+	nodes := s.opt.Cluster.View().Nodes
+	for id := range nodes {
+		if id != s.opt.Self.ID && nodes[id].Leaving {
+			sample.Copied += nodes[id].SyncBytes
+			sample.Size += nodes[id].MemoryBytes
+		}
+	}
+	return sample
+}
+
 // leavesNothing checks what the leader cannot know: that no replica has just lost its primary, unless the journal is
 // relied on anyway, and that other nodes have the functions.
 func (s *Server) leavesNothing(ctx context.Context, d control.Departure) bool {
@@ -73,7 +90,10 @@ func (s *Server) leavesNothing(ctx context.Context, d control.Departure) bool {
 }
 
 // CancelLeave cancels a graceful shutdown.
-func (s *Server) CancelLeave() { s.opt.Cluster.CancelDeparture() }
+func (s *Server) CancelLeave() {
+	s.replicator.SetLeaving(false)
+	s.opt.Cluster.CancelDeparture()
+}
 
 // empty reports whether the node holds no keys, even as a replica, and no functions that exist only in memory.
 func (s *Server) empty() bool {

@@ -102,7 +102,7 @@ func (c *clusterState) nodeStatus(n *ring.Node, count ring.Count) client.NodeSta
 	}
 	if state != control.StateDown && state != control.StateUnknown { // otherwise the last report is out of date
 		st.Keys, st.MemoryBytes, st.OpsPerSec = v.Keys, v.MemoryBytes, float64(v.OpsPerSec)
-		st.ClockOffsetMillis = v.ClockOffset.Milliseconds()
+		st.ClockOffsetMillis, st.SyncBytes = v.ClockOffset.Milliseconds(), v.SyncBytes
 		st.Journal = journalStatus(v.Journal, c.persistence.AppendOnly)
 		if b := v.Bus; b.TLS != "" {
 			st.Bus = &client.BusStatus{Secrets: strings.Fields(b.Secrets), TLS: b.TLS, CAs: strings.Fields(b.CAs), Issuer: b.Issuer, Error: b.Error, WaitingFor: b.WaitingFor}

@@ -64,6 +64,9 @@ type Report struct {
 	OpsPerSec   int64   `json:"ops_per_sec"`
 	NonEmpty    SlotSet `json:"non_empty,omitempty"` // slots that hold at least one key here
 
+	// SyncBytes is what the node's full syncs have sent on its current streams, except for abandoned ones.
+	SyncBytes int64 `json:"sync_bytes,omitempty"`
+
 	// Synced lists, per replica, this node's primary slots on which the replica has caught up. Writes wait for these
 	// replicas from now until Config.OnReportAcked confirms a report that omits them. An entry counts only if
 	// Incarnations has the same incarnation for the replica as the map. Behind lists the replicas that the map has in
@@ -169,6 +172,9 @@ func ValidateReport(r *Report) error {
 	if err := errors.Join(validateFlags(r.Settings), validateFlags(r.NodeFlags), hostname.Check(r.Hostname), checkMachine(r.Machine)); err != nil {
 		return fmt.Errorf("%w: %w", errReport, err)
 	}
+	if r.SyncBytes < 0 {
+		return fmt.Errorf("%w: %d bytes of full syncs", errReport, r.SyncBytes)
+	}
 	if len(r.Disk) > MaxDiskText {
 		return fmt.Errorf("%w: disk error of %d bytes", errReport, len(r.Disk))
 	}
@@ -203,6 +209,9 @@ func ReportChanged(r *Report, before *Report) bool {
 		return true
 	}
 	if r.NoAppendOnly != before.NoAppendOnly || r.UserEditsPending != before.UserEditsPending || r.Sentinel != before.Sentinel {
+		return true
+	}
+	if r.SyncBytes != before.SyncBytes {
 		return true
 	}
 	if r.ClockOffset != before.ClockOffset || r.PasswordTag != before.PasswordTag || r.SlowDisk != before.SlowDisk {
@@ -240,6 +249,7 @@ type NodeView struct {
 	OpsPerSec    int64     `json:"ops_per_sec"`
 	PrimarySlots int       `json:"primary_slots"`
 	ReplicaSlots int       `json:"replica_slots"`
+	SyncBytes    int64     `json:"sync_bytes,omitempty"` // see Report
 
 	// Leaving means that the node is shutting down. ToHandOver counts a leaving or draining node's primary slots that
 	// another node could take over. At 0, only slots without a successor remain.

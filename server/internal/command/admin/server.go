@@ -44,7 +44,7 @@ func serverRows() []*command.Row {
 				command.TokenParam("force", "FORCE").AddedIn("7.0.0").Opt(),
 				command.TokenParam("abort", "ABORT").AddedIn("7.0.0").Opt(),
 			},
-			Note: "Waits up to `--shutdown-timeout` until other nodes have all its data; `NOW` skips the wait. The journal is " +
+			Note: "Waits until other nodes have all its data, or make no progress for `--shutdown-timeout`; `NOW` skips the wait. The journal is " +
 				"always synced. `SAVE` first runs that command, and fails if that does, unless you add `FORCE`. See [the RDB file](persistence.md#the-rdb-file).",
 			Route: command.Local, SlowIf: func(args [][]byte) bool { return len(args) != 2 || !is(args[1], "abort") }, Fn: shutdown,
 		},

@@ -61,6 +61,8 @@ type node struct {
 	nic         *nic
 	stop, abort context.CancelFunc
 	done        chan error
+
+	promisedExit time.Time // by the last call of OnHandoffProgress; valid once the process has ended
 }
 
 // run calls test with a healthy cluster of n nodes. appendonly is on, unless set says otherwise.
@@ -121,7 +123,8 @@ func (n *node) start() {
 		Options: process.Options{
 			Config: cfg, Version: version.String(), Loops: max(1, cfg.Threads), LogLevel: new(slog.LevelVar), FlushLog: func() {},
 			OnBusOpen: nothing, OnStarted: func(*slog.Logger) {}, OnServing: nothing,
-			OnKeyspace: func(process.KeyspaceSize) func() { return func() {} },
+			OnKeyspace:        func(process.KeyspaceSize) func() { return func() {} },
+			OnHandoffProgress: func(_ *slog.Logger, within time.Duration) { n.promisedExit = time.Now().Add(within) },
 		},
 		Log: slog.NewTextHandler(&n.c.log, nil), JournalFS: n.disk.Mount(), Network: n.nic,
 		Serving: func(boot.Addrs) {}, Ready: func() {},

@@ -190,7 +190,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	if err != nil {
 		return errors.Join(err, dir.Close())
 	}
-	stopper.journal = disk
+	stopper.journal, stopper.onProgress = disk, o.OnHandoffProgress
 	closeJournal := sync.OnceFunc(func() {
 		if lost := disk.Close(); err == nil && stopper.needsJournal && aborted.Err() == nil {
 			err = lost

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/progress"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/persistence"
@@ -16,6 +17,13 @@ import (
 // leaveTimeout limits how long stopping the control plane may take, and also the handover of a quick shutdown.
 const leaveTimeout = 5 * time.Second
 
+const (
+	// announceInterval is the least time between two reports of a handover's progress to the program.
+	announceInterval = time.Second
+	// exitTimeout is the time that a node asks for after its handover, to close its connections and its journal.
+	exitTimeout = 15 * time.Second
+)
+
 // shutdown tracks shutdown requests. A signal is final, whereas a client's SHUTDOWN can be aborted.
 type shutdown struct {
 	forced    context.Context // canceled to stop without a handover
@@ -23,7 +31,9 @@ type shutdown struct {
 
 	// Only the goroutine of runNode uses these fields.
 	journal      *persistence.Manager
-	needsJournal bool // leave has ended without handing off all data
+	needsJournal bool                              // leave has ended without handing off all data
+	onProgress   func(*slog.Logger, time.Duration) // process.Options.OnHandoffProgress; may be nil
+	announcedAt  time.Time                         // the last call of onProgress
 
 	mu          sync.Mutex         // guards what follows
 	abortCh     chan struct{}      // closed by SHUTDOWN ABORT; nil unless a SHUTDOWN is pending
@@ -136,23 +146,32 @@ func (s *shutdown) await(ctx context.Context, o *Options, srv *node.Server, ctl 
 	}
 }
 
-// begin returns the context for one handover attempt. A zero timeout means a quick shutdown.
-func (s *shutdown) begin(timeout time.Duration) (context.Context, context.CancelFunc) {
+// begin returns the context for one handover attempt, which ends after timeout without progress. A zero timeout means
+// a quick shutdown, which progress does not prolong.
+func (s *shutdown) begin(timeout time.Duration) (context.Context, *progress.Timeout, context.CancelFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if timeout == 0 {
 		timeout, s.quick = leaveTimeout, true
 	}
-	ctx, end := context.WithTimeout(s.forced, timeout)
+	ctx, idle, end := progress.WithIdleTimeout(s.forced, timeout)
 	s.interrupted = false
 	if s.cancel = end; s.quick {
 		s.makeQuick()
 	}
-	return ctx, func() {
+	return ctx, idle, func() {
 		end()
 		s.mu.Lock()
 		s.cancel = nil
 		s.mu.Unlock()
+	}
+}
+
+// announceProgress tells the program how long the node may still need, after progress has restarted its timeout.
+func (s *shutdown) announceProgress(timeout time.Duration, log *slog.Logger) {
+	if s.onProgress != nil && time.Since(s.announcedAt) >= announceInterval {
+		s.announcedAt = time.Now()
+		s.onProgress(log, announceInterval+timeout+exitTimeout)
 	}
 }
 
@@ -165,8 +184,8 @@ func (s *shutdown) leaveAfterError(srv *node.Server, ctl *control.Plane, timeout
 	return err
 }
 
-// leave waits up to timeout for other nodes to take over this node's data. It returns false if the shutdown was
-// aborted. The error describes what was not handed over.
+// leave waits for other nodes to take over this node's data, until they have made no progress for timeout. It returns
+// false if the shutdown was aborted. The error describes what was not handed over.
 func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Duration, log *slog.Logger) (exit bool, err error) {
 	if s.forced.Err() != nil {
 		return true, nil
@@ -174,13 +193,18 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	if !s.pending(false) {
 		return false, nil
 	}
-	ctx, done := s.begin(timeout)
+	ctx, idle, done := s.begin(timeout)
 	defer done()
+	observe := func(now progress.Sample) {
+		if idle.Observe(now) {
+			s.announceProgress(timeout, log)
+		}
+	}
 	log.Info("stopping")
 	began := control.Mono()
-	d := srv.Leave(ctx, began, s.isQuick)
+	d := srv.Leave(ctx, began, s.isQuick, observe)
 	if !d.Alone && ctl.Resign(ctx) && d.Safe {
-		d = srv.Leave(ctx, began, s.isQuick) // confirm with the new leader, which has newer state
+		d = srv.Leave(ctx, began, s.isQuick, observe) // confirm with the new leader, which has newer state
 	}
 	unfinished := !d.Safe && d.Left != 0
 	needsJournal := d.Alone || d.OnDisk > 0 || unfinished // even without keys: the journal may lack their deletion
@@ -207,11 +231,11 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	case s.isQuick():
 		log.Warn("stopping before the handoff is complete", "slots", d.Left)
 	case d.Left < 0:
-		return true, fmt.Errorf("graceful shutdown timed out after %v: no leader confirmed that other nodes have this node's data, so %s", timeout, risk)
+		return true, fmt.Errorf("graceful shutdown timed out after %v: no leader confirmed that other nodes have this node's data, so %s", idle, risk)
 	case ctl.View().NoCapacity > 0:
-		return true, fmt.Errorf("graceful shutdown timed out after %v with %d slots that no other node has the memory for, so %s", timeout, d.Left, risk)
+		return true, fmt.Errorf("graceful shutdown timed out after %v: no other node has the memory for %d slots, so %s", idle, d.Left, risk)
 	default:
-		return true, fmt.Errorf("graceful shutdown timed out after %v with %d slots not handed off, so %s: raise --shutdown-timeout, or drain the node first", timeout, d.Left, risk)
+		return true, fmt.Errorf("graceful shutdown timed out after %v: %d slots were not handed off, so %s: raise --shutdown-timeout, or drain the node first", idle, d.Left, risk)
 	}
 	return true, nil
 }

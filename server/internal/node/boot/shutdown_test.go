@@ -22,7 +22,7 @@ func TestShutdownAbort(t *testing.T) {
 		t.Error("there is a stop that nobody has asked for")
 	}
 	first, second := s.request(false), s.request(false)
-	ctx, done := s.begin(time.Hour)
+	ctx, _, done := s.begin(time.Hour)
 	if !s.pending(false) || !s.abort() || !isAborted(first) || !isAborted(second) || ctx.Err() == nil || s.pending(true) || s.abort() {
 		t.Error("a stop was not aborted as a whole")
 	}
@@ -30,7 +30,7 @@ func TestShutdownAbort(t *testing.T) {
 
 	// SHUTDOWN NOW turns a running shutdown into a quick one.
 	third := s.request(false)
-	ctx, done = s.begin(time.Hour)
+	ctx, _, done = s.begin(time.Hour)
 	if s.isQuick() {
 		t.Error("a stop is quick before it is told to be")
 	}
@@ -65,7 +65,7 @@ func TestShutdownAfterAbort(t *testing.T) {
 	s := newShutdown(signalled, t.Context())
 	s.request(false)
 	<-s.requested
-	_, done := s.begin(time.Hour)
+	_, _, done := s.begin(time.Hour)
 	if !s.abort() {
 		t.Fatal("the stop cannot be aborted")
 	}
@@ -79,7 +79,7 @@ func TestShutdownAfterAbort(t *testing.T) {
 	default:
 		t.Error("the second stop is forgotten")
 	}
-	_, done = s.begin(time.Hour)
+	_, _, done = s.begin(time.Hour)
 	defer done()
 	if !s.abort() {
 		t.Error("the second stop cannot be aborted")
@@ -93,7 +93,7 @@ func TestShutdownAfterAbort(t *testing.T) {
 func TestZeroTimeoutIsQuick(t *testing.T) {
 	s := newShutdown(t.Context(), t.Context())
 	s.request(false)
-	_, done := s.begin(0)
+	_, _, done := s.begin(0)
 	defer done()
 	if !s.isQuick() {
 		t.Error("the shutdown waits for replicas")

@@ -40,6 +40,9 @@ const (
 	streamBacklog = 1 << 20
 	// syncSlice is about how many bytes of a full sync a loop produces per batch, which bounds client latency.
 	syncSlice = 8 << 10
+	// leavingSlice replaces syncSlice on a leaving node, whose streams share it. A batch of pipelines takes so long that
+	// smaller slices leave the syncs a tenth of their speed.
+	leavingSlice = 512 << 10
 	// attachSlice limits the slot positions sent per batch while the rebalance rate limit allows no keys to be sent.
 	attachSlice = 1 << 10
 	// streamRedialMax is the longest wait between two dials of a replica.
@@ -68,6 +71,7 @@ func newOutStream(c *Replicator, id ring.NodeID) *outStream {
 		Source: f.source, Stride: store.Shards, Positions: &c.positions, Dedup: &c.dedup,
 		Transactions: c.supportsTransactions, HasBacklog: c.backlogs.has, Mutable: c.isMutable, RepliesNeedDisk: c.repliesNeedDisk,
 		LazyInSync: c.lazyInSync, MayKeep: c.mayKeep, OnMiss: func() { c.host.Cluster.Kick() },
+		Urgent: c.leaving.Load,
 	})
 	return f
 }
@@ -152,16 +156,33 @@ func (s *outStream) flush() {
 func (s *outStream) advanceSync() {
 	now := s.l.ev.Mono()
 	var more bool
-	if slice := s.rep.throttle.allowed(syncSlice, now); slice > 0 && !s.rep.lacksMemory() {
+	if slice := s.rep.syncBudget(now); slice > 0 {
 		var sent int
 		sent, more = s.sender.Sync(now, slice)
-		s.rep.throttle.spend(max(0, sent-int(s.source.unmetered.Swap(0))))
+		if metered := sent - int(s.source.unmetered.Swap(0)); metered > 0 && !s.rep.leaving.Load() {
+			s.rep.throttle.spend(metered)
+		}
 	} else {
 		more = s.sender.Attach(now, attachSlice)
 	}
 	if more {
 		s.l.ev.Post(noop)
 	}
+}
+
+// SetLeaving says whether the node is shutting down. Its full syncs then take precedence over the latency of clients,
+// and over the rate limit of a rebalance, because the node may be killed before they end.
+func (rep *Replicator) SetLeaving(leaving bool) { rep.leaving.Store(leaving) }
+
+// syncBudget returns how many bytes of full syncs a stream may produce in this batch.
+func (rep *Replicator) syncBudget(now time.Duration) int {
+	switch o := rep.out.Load(); {
+	case rep.lacksMemory():
+		return 0
+	case o != nil && rep.leaving.Load():
+		return max(syncSlice, leavingSlice/max(1, len(o.all)))
+	}
+	return rep.throttle.allowed(syncSlice, now)
 }
 
 // dial reconnects in the background if that is due.

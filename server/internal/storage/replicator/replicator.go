@@ -43,6 +43,7 @@ type Replicator struct {
 	pausedStreams atomic.Int32 // outgoing streams whose replica asks to pause writes
 	holds         atomic.Int32 // see HoldWrites
 	arriving      atomic.Int64 // what the inbound streams need; see ArrivingBytes
+	leaving       atomic.Bool  // see SetLeaving
 
 	mu struct {
 		sync.Mutex // leaf lock

@@ -22,6 +22,7 @@ func (rep *Replicator) each(fn func(*outStream)) {
 func (rep *Replicator) Report(r *control.Report) {
 	// Read the epoch first, so that the streams' map is at least as new. 0 would stand for the node's newest map.
 	r.CopiesEpoch = max(1, rep.epoch.Load())
+	r.SyncBytes = rep.SyncBytes()
 	rep.each(func(f *outStream) {
 		if f.sender.Suspect() {
 			r.Suspects = append(r.Suspects, f.id)
@@ -60,6 +61,12 @@ func (rep *Replicator) Report(r *control.Report) {
 			r.Behind[f.id] = slotSet(behind)
 		}
 	})
+}
+
+// SyncBytes returns the sum of [replication.Sender.SyncBytes] of all streams.
+func (rep *Replicator) SyncBytes() (bytes int64) {
+	rep.each(func(f *outStream) { bytes += f.sender.SyncBytes() })
+	return bytes
 }
 
 // ReportAcked records that the leader has processed a report.

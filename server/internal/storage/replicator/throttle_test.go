@@ -22,3 +22,27 @@ func TestThrottleGrantsFewSlices(t *testing.T) {
 		}
 	}
 }
+
+// shortMemory is a ledger that is short of memory.
+type shortMemory struct{ Memory }
+
+func (shortMemory) Short() bool { return true }
+
+func TestSyncBudgetOfLeavingNode(t *testing.T) {
+	rep := New(Options{})
+	check := func(when string, streams, want int) {
+		t.Helper()
+		rep.out.Store(&routes{all: make([]*outStream, streams)})
+		if got := rep.syncBudget(0); got != want {
+			t.Errorf("%s: %d bytes, want %d", when, got, want)
+		}
+	}
+	check("staying", 2, syncSlice)
+	rep.throttle.setRate(1, 0)
+	check("in a slow rebalance", 2, 0)
+	rep.SetLeaving(true)
+	check("leaving", 2, 256<<10)
+	check("leaving a large cluster", 500, syncSlice)
+	rep.host.Memory = shortMemory{}
+	check("short of memory", 2, 0)
+}

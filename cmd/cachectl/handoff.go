@@ -29,13 +29,13 @@ even with --auto-rebalance. To keep a node empty across restarts, use "cachectl 
 }
 
 func (f *failoverCmd) Run(e *env) error {
-	return e.runHandoff(f.Node, f.Timeout, (*client.Conn).Handover, false)
+	return e.runHandoff(f.Node, &f.Timeout, (*client.Conn).Handover, false)
 }
 
 type drainCmd struct {
-	Node    string        `arg:"" predictor:"node" help:"${node}"`
-	Undo    bool          `help:"Allow a drained node to hold slots again."`
-	Timeout time.Duration `default:"10m" help:"Maximum time to wait. The drain continues after a timeout."`
+	Node    string         `arg:"" predictor:"node" help:"${node}"`
+	Undo    bool           `help:"Allow a drained node to hold slots again."`
+	Timeout *time.Duration `placeholder:"DURATION" help:"Maximum time to wait. The drain continues after a timeout. Default: until 10m pass without progress."`
 }
 
 func (*drainCmd) Help() string {
@@ -107,8 +107,8 @@ func (e *env) result(r handoffResult, text string) error {
 }
 
 // runHandoff starts a handoff and waits for it. If all is true (a drain), it also waits for the replicas to move.
-func (e *env) runHandoff(name string, timeout time.Duration, ask func(*client.Conn, context.Context, string) (client.Handover, error), all bool) error {
-	if timeout < 0 {
+func (e *env) runHandoff(name string, limit *time.Duration, ask func(*client.Conn, context.Context, string) (client.Handover, error), all bool) error {
+	if flagValue(limit, 0) < 0 {
 		return errors.New("--timeout must not be negative")
 	}
 	before, err := e.status(e.ctx)
@@ -132,7 +132,7 @@ func (e *env) runHandoff(name string, timeout time.Duration, ask func(*client.Co
 	if err != nil {
 		return err
 	}
-	after, now, err := e.watchHandoff(node, before, h, timeout, all)
+	after, now, err := e.watchHandoff(node, before, h, limit, all)
 	if err != nil {
 		return err
 	}
@@ -179,8 +179,8 @@ func gained(before, after *client.Status) string {
 }
 
 // watchHandoff polls until the node's movable slots have moved, or progress stops. now is its final status.
-func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h client.Handover, timeout time.Duration, all bool) (last *client.Status, now client.NodeStatus, err error) {
-	ctx, cancel := context.WithTimeout(e.ctx, timeout)
+func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h client.Handover, limit *time.Duration, all bool) (last *client.Status, now client.NodeStatus, err error) {
+	ctx, timeout, cancel := e.withTimeout(limit, drainIdleTimeout)
 	defer cancel()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -196,6 +196,7 @@ func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h clie
 				return nil, now, err
 			}
 			show(n)
+			observe(timeout, s, drainSteps(n.PrimarySlots, n.ReplicaSlots))
 			quiet++
 			if s.Slots.Migrating > 0 || s.Epoch == before.Epoch && h.Handed > 0 || n.ReplicaSlots != replicas || n.PrimarySlots != left {
 				quiet = 0
@@ -246,8 +247,8 @@ func (e *env) handoffProgress(first client.NodeStatus, stuck int, all, replicasM
 		}, func() {}
 	}
 	steps := func(n client.NodeStatus) int {
-		if replicasMove { // a primary slot takes two steps, since it first becomes a replica
-			return 2*max(0, n.PrimarySlots-stuck) + n.ReplicaSlots
+		if replicasMove {
+			return drainSteps(max(0, n.PrimarySlots-stuck), n.ReplicaSlots)
 		}
 		return max(0, n.PrimarySlots-stuck)
 	}

@@ -14,10 +14,10 @@ import (
 )
 
 type prestopCmd struct {
-	Pod            string        `env:"POD_NAME" placeholder:"NAME" help:"Name of this pod."`
-	ServiceAccount string        `default:"/var/run/secrets/kubernetes.io/serviceaccount" placeholder:"DIR" help:"Directory with the pod's API credentials."`
-	Delay          time.Duration `default:"5s" help:"Time to wait first, so that Services stop sending new connections to the pod."`
-	Timeout        time.Duration `default:"10m" help:"Maximum time to wait for the drain, or for nodes that are down."`
+	Pod            string         `env:"POD_NAME" placeholder:"NAME" help:"Name of this pod."`
+	ServiceAccount string         `default:"/var/run/secrets/kubernetes.io/serviceaccount" placeholder:"DIR" help:"Directory with the pod's API credentials."`
+	Delay          time.Duration  `default:"5s" help:"Time to wait first, so that Services stop sending new connections to the pod."`
+	Timeout        *time.Duration `placeholder:"DURATION" help:"Maximum time to wait for the drain, or for nodes that are down. Default: until 10m pass without progress."`
 }
 
 func (*prestopCmd) Help() string {
@@ -28,7 +28,7 @@ have been down for --timeout.`
 }
 
 func (p *prestopCmd) Validate() error {
-	if p.Delay < 0 || p.Timeout <= 0 {
+	if p.Delay < 0 || flagValue(p.Timeout, drainIdleTimeout) <= 0 {
 		return errors.New("--timeout must be positive, and --delay must not be negative")
 	}
 	return nil
@@ -40,7 +40,9 @@ func (p *prestopCmd) Run(e *env) error {
 	if reason == kube.RollingUpdate {
 		began := time.Now()
 		reason = p.awaitAbsentNodes(e)
-		timeout = max(timeout-time.Since(began), time.Second) // the pod's grace period allows for one timeout
+		if timeout != nil {
+			timeout = new(max(*timeout-time.Since(began), time.Second)) // the pod's grace period allows for one timeout
+		}
 	}
 	switch leaving := reason == kube.ScaleDown; {
 	case err != nil:
@@ -65,10 +67,11 @@ func (p *prestopCmd) Run(e *env) error {
 // rolling update even while a pod with a lower ordinal is down. A node that does not answer is not worth keeping up.
 // It returns the latest reason, because an uninstall or a scale-down ends the wait.
 func (p *prestopCmd) awaitAbsentNodes(e *env) kube.StopReason {
-	ctx, cancel := context.WithTimeout(e.ctx, p.Timeout)
+	timeout := flagValue(p.Timeout, drainIdleTimeout) // a node that is down makes no progress
+	ctx, cancel := context.WithTimeout(e.ctx, timeout)
 	defer cancel()
 	for {
-		if s, err := e.status(ctx); err != nil || !expectsReturn(s, time.Now().Add(-p.Timeout)) {
+		if s, err := e.status(ctx); err != nil || !expectsReturn(s, time.Now().Add(-timeout)) {
 			return kube.RollingUpdate
 		}
 		switch reason, err := p.stopReason(ctx, max(p.Delay, pollInterval)); {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,12 +9,13 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/progress"
 )
 
 type removeCmd struct {
-	Node    string        `arg:"" predictor:"node" help:"${node}"`
-	Drain   bool          `help:"Drain the node first, and retry until it can be removed."`
-	Timeout time.Duration `default:"10m" help:"Maximum time to wait with --drain; 0 means no limit. The node keeps draining after a timeout."`
+	Node    string         `arg:"" predictor:"node" help:"${node}"`
+	Drain   bool           `help:"Drain the node first, and retry until it can be removed."`
+	Timeout *time.Duration `placeholder:"DURATION" help:"Maximum time to wait with --drain; 0 means no limit. The node keeps draining after a timeout. Default: until 10m pass without progress."`
 }
 
 var errNoQuorum = errors.New("cannot remove a node without a quorum; restart the missing nodes or, if they are permanently lost, run `cachectl recover`")
@@ -30,7 +30,7 @@ With --drain, you can remove several nodes at once, and connect through the node
 }
 
 func (r *removeCmd) Run(e *env) error {
-	if r.Timeout < 0 {
+	if flagValue(r.Timeout, 0) < 0 {
 		return errors.New("--timeout must not be negative")
 	}
 	s, err := e.status(e.ctx)
@@ -75,21 +75,24 @@ var errNoNodeStays = errors.New("no other node could take over the data; add a n
 
 // drainAndRemove drains node n of the cluster s, and removes it. It retries until the timeout. If the connection fails,
 // as it does when that node is removed, it continues through the other members.
-func (e *env) drainAndRemove(s *client.Status, n client.NodeStatus, timeout time.Duration) error {
+func (e *env) drainAndRemove(s *client.Status, n client.NodeStatus, limit *time.Duration) error {
 	addrs := []string{e.addr}
 	for _, o := range s.Nodes {
 		if o.ID != n.ID && o.State != client.StateDown {
 			addrs = append(addrs, e.dialAddr(&o))
 		}
 	}
-	ctx, cancel := context.WithTimeout(e.ctx, cmp.Or(timeout, math.MaxInt64))
+	if limit != nil && *limit == 0 {
+		limit = new(time.Duration(math.MaxInt64))
+	}
+	ctx, timeout, cancel := e.withTimeout(limit, drainIdleTimeout)
 	defer cancel()
 	via := *e
 	via.ctx = ctx
 	var obstacle error
 	for at := 0; ; {
 		via.addr = addrs[at%len(addrs)]
-		err := via.advanceRemoval(n.ID)
+		err := via.advanceRemoval(n.ID, timeout)
 		switch {
 		case err == nil, refusesLogin(err), unsupported(err), errors.Is(err, errNoNodeStays):
 			return err
@@ -111,7 +114,7 @@ func (e *env) drainAndRemove(s *client.Status, n client.NodeStatus, timeout time
 }
 
 // advanceRemoval takes the next step of drainAndRemove. It returns nil once the node is removed, or else the obstacle.
-func (e *env) advanceRemoval(id string) error {
+func (e *env) advanceRemoval(id string, timeout *progress.Timeout) error {
 	s, err := e.status(e.ctx)
 	if err != nil {
 		return err
@@ -126,6 +129,7 @@ func (e *env) advanceRemoval(id string) error {
 		return errNoNodeStays
 	}
 	n := s.Nodes[at]
+	observe(timeout, s, drainSteps(n.PrimarySlots, n.ReplicaSlots))
 	switch {
 	case n.State == client.StateDown:
 		return e.remove(id)

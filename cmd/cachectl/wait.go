@@ -14,8 +14,8 @@ import (
 const pollInterval = 100 * time.Millisecond
 
 type waitCmd struct {
-	Nodes   int           `default:"0" help:"Number of nodes that must be up. 0 means all members that have not been replaced."`
-	Timeout time.Duration `default:"30s" help:"Maximum time to wait. 0 checks once."`
+	Nodes   int            `default:"0" help:"Number of nodes that must be up. 0 means all members that have not been replaced."`
+	Timeout *time.Duration `placeholder:"DURATION" help:"Maximum time to wait. 0 checks once. Default: until 30s pass without progress."`
 }
 
 func (*waitCmd) Help() string {
@@ -29,16 +29,14 @@ Slow links, uneven slots, zones, clock skew and differing passwords do not delay
 
 // Run polls until the cluster is ready.
 func (w *waitCmd) Run(e *env) error {
-	if w.Nodes < 0 || w.Timeout < 0 {
+	if w.Nodes < 0 || flagValue(w.Timeout, 0) < 0 {
 		return errors.New("--nodes and --timeout must not be negative")
 	}
-	once := w.Timeout == 0
-	timeout := w.Timeout
+	limit, once := w.Timeout, w.Timeout != nil && *w.Timeout == 0
 	if once {
-		timeout = requestTimeout
+		limit = new(requestTimeout)
 	}
-	end := time.Now().Add(timeout)
-	ctx, cancel := context.WithDeadline(e.ctx, end)
+	ctx, timeout, cancel := e.withTimeout(limit, waitIdleTimeout)
 	defer cancel()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -52,11 +50,12 @@ func (w *waitCmd) Run(e *env) error {
 				s, err = e.status(ctx)
 			}
 		}
-		if err == nil || !timedOut(err) || time.Now().Before(end) { // ignore a poll that our own deadline interrupted
+		if err == nil || !timedOut(err) || !timeout.Expired() { // ignore a poll that our own deadline interrupted
 			lastErr = err
 		}
 		if err == nil {
 			last = s
+			observe(timeout, s, settleSteps(s))
 			if s.Settled(w.Nodes) {
 				awaitClientPorts(ctx, tick.C, s)
 				return e.print(s.Raw, func() { fmt.Fprintf(e.stdout, "ready: %s\n", summary(s, w.Nodes)) })
@@ -66,12 +65,12 @@ func (w *waitCmd) Run(e *env) error {
 		case refusesLogin(err), unsupported(err), certificateHint(e.addr, err) != "":
 			return err // waiting will not help
 		case once:
-			return w.notReadyError(e, last, lastErr)
+			return w.notReadyError(e, "not ready", last, lastErr)
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return w.notReadyError(e, last, lastErr)
+			return w.notReadyError(e, "not ready after "+timeout.String(), last, lastErr)
 		}
 	}
 }
@@ -118,11 +117,7 @@ func refusesLogin(err error) bool {
 }
 
 // notReadyError explains why the cluster was not ready at the last poll.
-func (w *waitCmd) notReadyError(e *env, last *client.Status, lastErr error) error {
-	when := "not ready after " + w.Timeout.String()
-	if w.Timeout == 0 {
-		when = "not ready"
-	}
+func (w *waitCmd) notReadyError(e *env, when string, last *client.Status, lastErr error) error {
 	switch {
 	case e.ctx.Err() != nil:
 		return e.ctx.Err()

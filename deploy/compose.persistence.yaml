@@ -6,6 +6,7 @@ x-persistent: &persistent
   environment:
     RINGCACHE_APPENDONLY: "yes"
     RINGCACHE_APPENDFSYNC: ${APPENDFSYNC:-everysec}
+    RINGCACHE_SHUTDOWN_GRACE_PERIOD: "40"
   stop_grace_period: 40s # shutdown-timeout, and the last sync of the journal
 
 services:

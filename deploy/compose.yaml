@@ -15,6 +15,7 @@ name: ringcache
 x-environment: &environment
   # A new cluster uses allkeys-density in place of allkeys-lru, and one on older volumes keeps its policy.
   RINGCACHE_NEW_CLUSTER_DENSITY: "yes" # not a flag, which an older image would reject
+  RINGCACHE_SHUTDOWN_GRACE_PERIOD: "30" # stop_grace_period, for `cachectl doctor`
 
 x-node: &node
   build: ..

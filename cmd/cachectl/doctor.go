@@ -11,7 +11,7 @@ import (
 type doctorCmd struct{ watchFlags }
 
 func (*doctorCmd) Help() string {
-	return `Checks every node's open file limit, vm.overcommit_memory, clock, version, memory, disk, journal and password, the links between
+	return `Checks every node's open file limit, vm.overcommit_memory, clock, version, memory, grace period, disk, journal and password, the links between
 nodes, and that replicas and voters are spread over zones and machines. A "problem" needs action and makes the exit code 1.
 A "note" is informational.
 

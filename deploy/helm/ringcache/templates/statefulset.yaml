@@ -114,6 +114,8 @@ spec:
             - name: RINGCACHE_NEW_CLUSTER_DENSITY  # not a flag, which an older image would reject
               value: "yes"
             {{- end }}
+            - name: RINGCACHE_SHUTDOWN_GRACE_PERIOD  # what the preStop hook's delay leaves; not a flag, which an older image would reject
+              value: "{{ add $stop.drainSeconds $stop.shutdownSeconds 30 }}"
             - name: RINGCACHE_BOOTSTRAP_EXPECT
               valueFrom:
                 configMapKeyRef: {name: {{ $name }}, key: bootstrap-expect}

@@ -64,6 +64,8 @@ type Node struct {
 	RDB           stats.RDBFile
 	RedisFiles    []string // paths of Redis's files that the node has not loaded
 
+	GracePeriod time.Duration // the setting shutdown-grace-period; 0 = unknown
+
 	Addr string `json:"-"`
 }
 
@@ -84,6 +86,7 @@ func Examine(f *Facts) (all []Finding) {
 		{"open-files", openFiles, "The open file limit is high enough for maxclients."},
 		{"overcommit", overcommit, "No host has vm.overcommit_memory set to 2."},
 		{"memory", memory, "maxmemory fits the hosts' memory and the data."},
+		{"shutdown", gracePeriods, "No node's shutdown-grace-period is too short to hand off its data."},
 		{"disk", disk, "All nodes can write to their data directories."},
 		{"journal", journals, journalsText(f)},
 		{"tls", certificates, "No TLS certificate expires within 30 days."},

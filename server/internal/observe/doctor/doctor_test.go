@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
@@ -43,6 +44,14 @@ func TestExamine(t *testing.T) {
 		"open files": {func(f *Facts) { f.Nodes[1].OpenFiles, f.Nodes[1].MaxClients = 1024, 600 }, []string{"problem open-files [b] The limit of 1024 open files allows 600"}},
 		"refused":    {func(f *Facts) { f.Nodes[1].Rejected = 1 }, []string{"note open-files [b]"}},
 		"overcommit": {func(f *Facts) { f.Nodes[0].Overcommit, f.Nodes[2].Overcommit = "2", "2" }, []string{"problem overcommit [a c]"}},
+		"a short grace period": {
+			func(f *Facts) { f.Nodes[1].GracePeriod, f.Nodes[2].GracePeriod = 5*time.Second, 5*time.Second },
+			[]string{"note shutdown [c] Handing off 400"},
+		},
+		"a short grace period without replicas": {
+			func(f *Facts) { f.Status.Replicas, f.Nodes[2].GracePeriod = 0, 5*time.Second },
+			[]string{"note slots", "problem shutdown [c]"},
+		},
 		"small disks": {
 			func(f *Facts) {
 				f.Status.Persistence.AppendOnly, f.Nodes[0].DiskTotal, f.Nodes[1].DiskTotal, f.Nodes[2].DiskTotal = true, 3<<30, 1<<30, 1<<30

@@ -31,6 +31,7 @@ type Source struct {
 	Node          admin.Node
 	Root          fs.FS // the system's root directory
 	OpenFiles     int64
+	GracePeriod   time.Duration
 	Capacity      func() resources.Capacity
 	WantedClients func() int
 	JournalsAside func() (paths []string, bytes int64)
@@ -52,6 +53,7 @@ func Register(reg *rpc.Registry, self Source) {
 			Capacity: self.Capacity(), Version: st.Version, OpenFiles: self.OpenFiles, WantedClients: self.WantedClients(), TLS: st.TLS,
 			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,
 			JournalDamage: st.Persistence.Loading.Damage, JournalsAside: aside[max(0, len(aside)-maxAside):], AsideBytes: asideBytes, RDB: rdb,
+			GracePeriod: self.GracePeriod,
 			RedisFiles: slices.DeleteFunc(slices.Clone(self.RedisFiles), func(path string) bool {
 				_, err := fs.Stat(self.Root, strings.TrimPrefix(path, "/"))
 				return err != nil || path == self.RDBPath && rdb.Saves > 0

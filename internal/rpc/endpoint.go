@@ -9,6 +9,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,6 +28,7 @@ import (
 //
 //	request: length (4, of what follows) | length of name (1) | name | JSON
 //	reply:   length (4, of what follows) | code (1)           | JSON, or the text of an error
+//	     or: length (4, of what follows) | callAttached (1)   | length of JSON (4) | JSON | an [Attachment]
 const (
 	// maxCallBody limits a frame, in bytes. The largest is a lease reply with the map and view of ring.MaxNodes nodes.
 	maxCallBody = 4 << 20
@@ -49,6 +51,7 @@ const (
 	callFailed
 	callNotLeader // the body is a LeaderHint
 	callUnknown
+	callAttached // like callOK
 )
 
 // Errors returned by calls. Other errors of a remote handler arrive as a [RemoteError].
@@ -182,7 +185,8 @@ func (e *Endpoint) CallLocal(ctx context.Context, name string, req, resp any) er
 	if body, err = json.Marshal(a.v); err != nil {
 		return fmt.Errorf("%w: %w", ErrMalformedCall, err)
 	}
-	return json.Unmarshal(body, resp)
+	raw, _ := attachmentOf(a.v)
+	return cmp.Or(json.Unmarshal(body, resp), attach(resp, raw))
 }
 
 // Serve answers the calls on an accepted connection of kind bus.KindControl until it ends, and closes it.
@@ -270,9 +274,9 @@ func (e *Endpoint) roundTrip(ctx context.Context, nc net.Conn, key, name string,
 		_ = nc.Close()
 	}
 	switch code {
-	case callOK:
-		if err := json.Unmarshal(reply, resp); err != nil {
-			return true, fmt.Errorf("%w: reply to %s: %w", ErrMalformedCall, name, err)
+	case callOK, callAttached:
+		if err := decodeReply(code, reply, resp); err != nil {
+			return true, fmt.Errorf("reply to %s: %w", name, err)
 		}
 		return true, nil
 	case callNotLeader:

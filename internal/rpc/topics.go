@@ -14,7 +14,7 @@ import (
 const (
 	// AskTimeout is how long [Ask] waits for a node, unless its context ends sooner.
 	AskTimeout = 2 * time.Second
-	// MaxReplySize limits one node's reply, in bytes of JSON. A topic with more data must paginate.
+	// MaxReplySize limits one node's reply, in bytes of JSON and [Attachment]. A topic with more data must paginate.
 	MaxReplySize = 3 << 20
 	// maxParallelAsks limits the requests that one AskAll has in flight.
 	maxParallelAsks = 64
@@ -42,6 +42,8 @@ type TopicRequest struct {
 
 // TopicReply answers a TopicRequest.
 type TopicReply struct {
+	Attachment // that of the answer
+
 	Unknown bool            `json:"unknown,omitempty"` // the node does not know the topic
 	Body    json.RawMessage `json:"body,omitempty"`
 }
@@ -96,7 +98,7 @@ func (r *Registry) Members() []Member {
 }
 
 // HandleTopic registers fn to answer a topic on this node. Questions and answers are encoded as JSON, so they must
-// hold user-supplied text as []byte.
+// hold user-supplied text as []byte. An answer may have an [Attachment].
 func HandleTopic[Q, A any](r *Registry, topic string, fn func(ctx context.Context, from ring.NodeID, q Q) (A, error)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -125,10 +127,11 @@ func (r *Registry) Answer(ctx context.Context, from ring.NodeID, q *TopicRequest
 		return nil, err
 	}
 	body, err := json.Marshal(answer)
-	if len(body) > MaxReplySize {
-		return nil, fmt.Errorf("%w: %d bytes for %s", ErrTooLong, len(body), q.Topic)
+	raw, rawSize := attachmentOf(answer)
+	if size := len(body) + rawSize; size > MaxReplySize {
+		return nil, fmt.Errorf("%w: %d bytes for %s", ErrTooLong, size, q.Topic)
 	}
-	return &TopicReply{Body: body}, err
+	return &TopicReply{Attachment: Attachment{raw}, Body: body}, err
 }
 
 // Ask asks one node, which may be this one, about a topic. It waits for at most AskTimeout.
@@ -154,7 +157,9 @@ func Ask[A any](ctx context.Context, r *Registry, to Member, topic string, q any
 	case reply == nil || reply.Unknown:
 		return answer, ErrOlderVersion
 	}
-	err = json.Unmarshal(reply.Body, &answer)
+	if err = json.Unmarshal(reply.Body, &answer); err == nil {
+		err = attach(&answer, reply.Raw)
+	}
 	return answer, err
 }
 

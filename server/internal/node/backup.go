@@ -28,9 +28,13 @@ type backupRequest struct {
 	Backup []byte `json:"backup"`
 	Number int64  `json:"number"`
 	Offset int64  `json:"offset,omitempty"`
+	// Raw asks for the pieces as an attachment. Nodes up to 0.4.0 neither set nor heed it, so it needs no level.
+	Raw bool `json:"raw,omitempty"`
 }
 
 type backupReply struct {
+	rpc.Attachment // replaces Pieces if the request has Raw
+
 	Refusal string   `json:"refusal,omitempty"` // an error reply for the client
 	Copied  int      `json:"copied,omitempty"`
 	Pieces  [][]byte `json:"pieces,omitempty"`
@@ -43,8 +47,8 @@ func (s *Server) startBackups() {
 	s.backups = backupstream.New(backupstream.Options{
 		Source: s.replicator, MemoryUsed: s.opt.Keyspace.KeyBytes, Context: s.ctx, Go: s.wg.Go,
 	})
-	rpc.HandleTopic(s.opt.RPC, backupTopic, func(_ context.Context, _ ring.NodeID, q backupRequest) (backupReply, error) {
-		return s.serveBackup(q), nil
+	rpc.HandleTopic(s.opt.RPC, backupTopic, func(_ context.Context, _ ring.NodeID, q backupRequest) (*backupReply, error) {
+		return new(s.serveBackup(q)), nil
 	})
 }
 
@@ -58,6 +62,8 @@ func (s *Server) serveBackup(q backupRequest) (reply backupReply) {
 	case backupRead:
 		if reply.Pieces, reply.Copied, err = s.backups.Read(id, q.Offset); err != nil {
 			reply.Refusal = codeNoStream + err.Error()
+		} else if q.Raw {
+			reply.Raw, reply.Pieces = reply.Pieces, nil
 		}
 	case backupClose:
 		s.backups.Close(id)
@@ -69,7 +75,7 @@ func (s *Server) serveBackup(q backupRequest) (reply backupReply) {
 
 // askBackup runs a request on the node of a stream. Its error is a client reply.
 func (n *node) askBackup(op string, stream admin.BackupStream, offset int64) (reply backupReply, err error) {
-	q := backupRequest{Op: op, Backup: []byte(stream.Backup), Number: stream.Number, Offset: offset}
+	q := backupRequest{Op: op, Backup: []byte(stream.Backup), Number: stream.Number, Offset: offset, Raw: true}
 	members := n.opt.RPC.Members()
 	switch i := slices.IndexFunc(members, func(m rpc.Member) bool { return string(m.ID) == stream.Node }); {
 	case stream.Node == string(n.opt.Self.ID):
@@ -98,7 +104,7 @@ func (n *node) OpenBackup(s admin.BackupStream) error {
 // ReadBackup implements admin.Backups.
 func (n *node) ReadBackup(s admin.BackupStream, offset int64) (pieces [][]byte, copied int, err error) {
 	reply, err := n.askBackup(backupRead, s, offset)
-	return reply.Pieces, reply.Copied, err
+	return append(reply.Pieces, reply.Raw...), reply.Copied, err
 }
 
 // CloseBackup implements admin.Backups.

@@ -40,9 +40,9 @@ func (c rpcCluster) Members() []rpc.Member {
 
 // Ask implements rpc.Cluster.
 func (c rpcCluster) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
-	reply, err := control.Call[*rpc.TopicReply](ctx, c.ctl, to, topicCall, q)
+	reply, err := control.Call[rpc.TopicReply](ctx, c.ctl, to, topicCall, q)
 	if errors.Is(err, rpc.ErrUnknownCall) {
 		err = rpc.ErrOlderVersion
 	}
-	return reply, err
+	return &reply, err
 }

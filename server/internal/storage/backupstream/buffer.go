@@ -10,7 +10,7 @@ import (
 const (
 	// blockBytes is the usual size of a block. A longer record gets a block of its own.
 	blockBytes = 256 << 10
-	// maxReadBytes limits the result of a read. In base64, it must fit rpc.MaxReplySize.
+	// maxReadBytes limits the result of a read. Even in base64, for an older node, it must fit rpc.MaxReplySize.
 	maxReadBytes = 1 << 20
 	// stallTimeout is how long writes wait for a reader that acknowledges nothing. It may have been killed.
 	stallTimeout = time.Second

@@ -141,7 +141,7 @@ func (b *Backup) record(ctx context.Context, r *Result) (*pointInTime, error) {
 	defer b.readers.Wait()
 	defer cancel()
 	for r.Attempts = 1; ; r.Attempts++ {
-		point, err := b.attempt(ctx, r.Attempts == maxAttempts)
+		point, err := b.attempt(ctx, r.Attempts)
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
@@ -155,15 +155,15 @@ func (b *Backup) record(ctx context.Context, r *Result) (*pointInTime, error) {
 	}
 }
 
-// attempt keeps the streams of earlier attempts. If a stream fails, only the last attempt pauses the cluster's clients
-// for the marks: they are of use only if that node has no primary slots.
-func (b *Backup) attempt(ctx context.Context, last bool) (*pointInTime, error) {
-	streams, err := b.openStreams(ctx)
+// attempt tries to reach a point in time. If a stream fails, only the last attempt pauses the cluster's clients for the
+// marks: they are of use only if that node has no primary slots.
+func (b *Backup) attempt(ctx context.Context, number int) (*pointInTime, error) {
+	streams, err := b.openStreams(ctx, number == 1)
 	if err != nil {
 		return nil, err
 	}
 	lost := b.awaitSnapshots(ctx, streams)
-	if lost != nil && (!last || !isRetryable(lost)) {
+	if lost != nil && (number < maxAttempts || !isRetryable(lost)) {
 		return nil, lost
 	}
 	point, err := b.takeMarks(ctx)
@@ -175,6 +175,8 @@ func (b *Backup) attempt(ctx context.Context, last bool) (*pointInTime, error) {
 		switch {
 		case s == nil:
 			return nil, retryError{fmt.Errorf("node %s has become a primary without a stream", m.node)}
+		case m.stream != s.number && s.failure() == nil && s.primariesOnly:
+			return nil, retryError{fmt.Errorf("%s has taken over slots, or lost its stream", s.addr)}
 		case m.stream != s.number && s.failure() == nil:
 			return nil, retryError{fmt.Errorf("%s has lost its stream", s.addr)}
 		}
@@ -188,8 +190,11 @@ func (b *Backup) attempt(ctx context.Context, last bool) (*pointInTime, error) {
 	return point, nil
 }
 
-// openStreams returns a working or new stream of each node that is alive. Replicas need one too: they may take over.
-func (b *Backup) openStreams(ctx context.Context) (streams []*stream, err error) {
+// openStreams returns a working or new stream of each node that is alive.
+//
+// The first attempt in a stable cluster copies each slot once, from its primary, and fails if a slot moves. All others
+// copy the replicas too, which may take over, and keep such streams of earlier attempts.
+func (b *Backup) openStreams(ctx context.Context, first bool) (streams []*stream, err error) {
 	var status *client.Status
 	err = b.call(ctx, func(ctx context.Context, c *client.Conn) error {
 		status, err = c.Status(ctx)
@@ -198,14 +203,15 @@ func (b *Backup) openStreams(ctx context.Context) (streams []*stream, err error)
 	if err != nil {
 		return nil, err
 	}
+	primariesOnly := first && isStable(status)
 	for _, n := range status.Nodes {
 		if !n.Alive() {
 			continue
 		}
 		s := b.streams[n.ID]
-		if s == nil || s.failure() != nil {
+		if s == nil || s.failure() != nil || s.primariesOnly {
 			b.opened++
-			s = &stream{backup: b, node: n.ID, addr: n.Addr, number: b.opened, ended: make(chan struct{})}
+			s = &stream{backup: b, node: n.ID, addr: n.Addr, number: b.opened, primariesOnly: primariesOnly, ended: make(chan struct{})}
 			b.streams[n.ID] = s
 			b.readers.Go(func() { s.run(ctx) })
 		}
@@ -213,6 +219,9 @@ func (b *Backup) openStreams(ctx context.Context) (streams []*stream, err error)
 	}
 	return streams, nil
 }
+
+// isStable reports whether no slot is expected to change its primary.
+func isStable(s *client.Status) bool { return s.Settled(0) && s.Rebalance.Slots == 0 }
 
 // awaitSnapshots waits until each stream has its snapshot or has failed, and returns one of the failures.
 func (b *Backup) awaitSnapshots(ctx context.Context, streams []*stream) (lost error) {

@@ -14,7 +14,7 @@ import (
 // mark says where a primary's stream ended while all slots were locked.
 type mark struct {
 	node   string
-	stream int64 // 0 if the node has no stream with a whole snapshot
+	stream int64 // 0 if the node has no stream with a whole snapshot of these slots
 	offset int64
 	slots  slots.Set
 }

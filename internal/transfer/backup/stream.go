@@ -30,9 +30,10 @@ const (
 
 // stream copies one node's records into the spool.
 type stream struct {
-	backup     *Backup
-	node, addr string
-	number     int64 // unique within the backup
+	backup        *Backup
+	node, addr    string
+	number        int64 // unique within the backup
+	primariesOnly bool  // the snapshot may lack the slots of which the node was a replica
 
 	copied  atomic.Int64  // slots of the node's snapshot
 	spooled atomic.Int64  // offset after the last record in the spool
@@ -67,8 +68,19 @@ func (s *stream) run(ctx context.Context) {
 	s.hangUp()
 }
 
+// open falls back to a snapshot of all slots if a node up to 0.4.0 receives the request.
+func (s *stream) open(ctx context.Context) error {
+	if s.primariesOnly {
+		if _, err := s.request(ctx, "BACKUP-OPEN", "PRIMARIES"); !strings.HasPrefix(replyText(err), "ERR wrong number of arguments") {
+			return err
+		}
+	}
+	_, err := s.request(ctx, "BACKUP-OPEN")
+	return err
+}
+
 func (s *stream) read(ctx context.Context) error {
-	if _, err := s.request(ctx, "BACKUP-OPEN"); err != nil {
+	if err := s.open(ctx); err != nil {
 		return err
 	}
 	var direct *directDial

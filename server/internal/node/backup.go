@@ -28,8 +28,10 @@ type backupRequest struct {
 	Backup []byte `json:"backup"`
 	Number int64  `json:"number"`
 	Offset int64  `json:"offset,omitempty"`
-	// Raw asks for the pieces as an attachment. Nodes up to 0.4.0 neither set nor heed it, so it needs no level.
-	Raw bool `json:"raw,omitempty"`
+
+	// Nodes up to 0.4.0 neither set nor heed these options, which only save work. So they need no protocol level.
+	Raw           bool `json:"raw,omitempty"`            // send the pieces as an attachment
+	PrimariesOnly bool `json:"primaries_only,omitempty"` // leave replica slots out of the snapshot
 }
 
 type backupReply struct {
@@ -56,7 +58,7 @@ func (s *Server) serveBackup(q backupRequest) (reply backupReply) {
 	var err error
 	switch id := (backupstream.ID{Backup: string(q.Backup), Number: q.Number}); q.Op {
 	case backupOpen:
-		if err = s.backups.Open(id); err != nil {
+		if err = s.backups.Open(id, q.PrimariesOnly); err != nil {
 			reply.Refusal = "ERR " + err.Error()
 		}
 	case backupRead:
@@ -74,8 +76,8 @@ func (s *Server) serveBackup(q backupRequest) (reply backupReply) {
 }
 
 // askBackup runs a request on the node of a stream. Its error is a client reply.
-func (n *node) askBackup(op string, stream admin.BackupStream, offset int64) (reply backupReply, err error) {
-	q := backupRequest{Op: op, Backup: []byte(stream.Backup), Number: stream.Number, Offset: offset, Raw: true}
+func (n *node) askBackup(stream admin.BackupStream, q backupRequest) (reply backupReply, err error) {
+	q.Backup, q.Number = []byte(stream.Backup), stream.Number
 	members := n.opt.RPC.Members()
 	switch i := slices.IndexFunc(members, func(m rpc.Member) bool { return string(m.ID) == stream.Node }); {
 	case stream.Node == string(n.opt.Self.ID):
@@ -96,25 +98,25 @@ func (n *node) askBackup(op string, stream admin.BackupStream, offset int64) (re
 }
 
 // OpenBackup implements admin.Backups.
-func (n *node) OpenBackup(s admin.BackupStream) error {
-	_, err := n.askBackup(backupOpen, s, 0)
+func (n *node) OpenBackup(s admin.BackupStream, primariesOnly bool) error {
+	_, err := n.askBackup(s, backupRequest{Op: backupOpen, PrimariesOnly: primariesOnly})
 	return err
 }
 
 // ReadBackup implements admin.Backups.
 func (n *node) ReadBackup(s admin.BackupStream, offset int64) (pieces [][]byte, copied int, err error) {
-	reply, err := n.askBackup(backupRead, s, offset)
+	reply, err := n.askBackup(s, backupRequest{Op: backupRead, Offset: offset, Raw: true})
 	return append(reply.Pieces, reply.Raw...), reply.Copied, err
 }
 
 // CloseBackup implements admin.Backups.
 func (n *node) CloseBackup(s admin.BackupStream) {
-	_, _ = n.askBackup(backupClose, s, 0) // a stream that is not read ends by itself
+	_, _ = n.askBackup(s, backupRequest{Op: backupClose}) // a stream that is not read ends by itself
 }
 
 // MarkBackup implements admin.Backups.
-func (n *node) MarkBackup(backup string) (admin.BackupStream, int64) {
-	number, offset, ok := n.backups.Mark(backup)
+func (n *node) MarkBackup(backup string, slots *ring.SlotSet) (admin.BackupStream, int64) {
+	number, offset, ok := n.backups.Mark(backup, slots)
 	if !ok {
 		number, offset = 0, 0
 	}

@@ -17,12 +17,13 @@ type BackupStream struct {
 // Backups is implemented by a [Node] that takes part in backups. Only MarkBackup does not wait for other nodes. Errors
 // are client replies without the leading "-".
 type Backups interface {
-	OpenBackup(s BackupStream) error
+	OpenBackup(s BackupStream, primariesOnly bool) error
 	// ReadBackup returns bytes of a stream from offset on, and the number of slots that its snapshot has.
 	ReadBackup(s BackupStream, offset int64) (pieces [][]byte, copied int, err error)
 	CloseBackup(s BackupStream)
-	// MarkBackup returns this node's stream and its current end. The number is 0 if no stream has a whole snapshot.
-	MarkBackup(backup string) (s BackupStream, offset int64)
+	// MarkBackup returns this node's stream and its current end. The number is 0 unless a stream has a whole
+	// snapshot of the covered slots.
+	MarkBackup(backup string, covered *slots.Set) (s BackupStream, offset int64)
 }
 
 // maxBackupArg limits the bytes of a backup's or a node's ID.
@@ -40,8 +41,8 @@ func backupRows() []*command.Row {
 			Fn: func(c *command.Ctx) { withBackupStream(c, fn) },
 		}
 	}
-	open := row("backup-open", "Starts a stream of a node's data and changes.", "See [backups](backup.md#protocol).",
-		func(c *command.Ctx, b Backups, s BackupStream) { command.ReplyOKOrError(c, b.OpenBackup(s)) })
+	open := row("backup-open", "Starts a stream of a node's data and changes.", "See [backups](backup.md#protocol).", backupOpen)
+	open.Arity, open.Params = -open.Arity, append(open.Params, command.TokenParam("primaries", "PRIMARIES").Opt())
 	open.Action = func(args [][]byte) command.Action {
 		return command.Action{Name: "backup", Node: string(args[3][:min(len(args[3]), maxBackupArg)])}
 	}
@@ -83,6 +84,16 @@ func withBackupStream(c *command.Ctx, fn func(*command.Ctx, Backups, BackupStrea
 	}
 }
 
+func backupOpen(c *command.Ctx, b Backups, s BackupStream) {
+	options := c.Args[5:]
+	primariesOnly := len(options) == 1 && command.IsWord(options[0], "primaries")
+	if len(options) > 0 && !primariesOnly {
+		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	command.ReplyOKOrError(c, b.OpenBackup(s, primariesOnly))
+}
+
 func backupRead(c *command.Ctx, b Backups, s BackupStream) {
 	offset, ok := command.IntArg(c, 5)
 	if !ok {
@@ -117,7 +128,7 @@ func backupMarkPart(c *command.Ctx) {
 			covered.Set(slot, c.Owned == nil || c.Owned(slot))
 		}
 	}
-	s, offset := backups.MarkBackup(string(c.Args[2]))
+	s, offset := backups.MarkBackup(string(c.Args[2]), covered)
 	c.Out.Array(1)
 	c.Out.Array(5)
 	c.Out.BulkString(s.Node)

@@ -48,6 +48,7 @@ type cluster struct {
 	rng   *rand.Rand
 	nodes []*node
 	log   logBuffer
+	sent  atomic.Int64 // bytes that the nodes have written to connections
 }
 
 // node is a machine. Only its journal loses unsynced data; the Raft log is in a real directory.
@@ -390,6 +391,7 @@ func (c nicConn) Write(p []byte) (int, error) {
 	if c.nic.down.Load() {
 		return 0, errDown
 	}
+	c.nic.node.c.sent.Add(int64(len(p)))
 	return c.Conn.Write(p)
 }
 

@@ -1,6 +1,6 @@
-// Package backupstream is a node's side of `cachectl backup`. A stream has a snapshot of all the node's slots, between
-// the records of their changes. cachectl polls it by offset, so a request can be repeated, also through another node.
-// See docs/reference/backup.md.
+// Package backupstream is a node's side of `cachectl backup`. A stream has a snapshot of the node's slots, or only of
+// its primary slots, between the records of all changes. cachectl polls it by offset, so a request can be repeated,
+// also through another node. See docs/reference/backup.md.
 package backupstream
 
 import (
@@ -38,7 +38,8 @@ var (
 // Source is the node's data. replicator.Replicator implements it.
 type Source interface {
 	Record(sink replication.Sink) *replication.Recorder
-	Snapshot(ctx context.Context, to *replication.Recorder, pace func(slot uint16, bytes int) error) error
+	Snapshot(ctx context.Context, to *replication.Recorder, slots *ring.SlotSet, pace func(slot uint16, bytes int) error) error
+	PrimarySlots() *ring.SlotSet
 	// HoldWrites adds or removes a reason for new writes to wait. It must not block.
 	HoldWrites(hold bool)
 }
@@ -68,10 +69,11 @@ type ID struct {
 
 type stream struct {
 	id       ID
+	slots    *ring.SlotSet // of the snapshot
 	buffer   *buffer
 	cancel   context.CancelFunc
 	idle     *time.Timer
-	snapshot atomic.Int32 // slots copied; ring.Slots once it has ended
+	snapshot atomic.Int32 // slots copied or skipped; ring.Slots once it has ended
 }
 
 // New returns a manager without streams.
@@ -82,7 +84,12 @@ func New(opt Options) *Manager {
 }
 
 // Open starts a stream, and closes an earlier one of its backup. It does nothing if the stream or a later one is open.
-func (m *Manager) Open(id ID) error {
+// With primariesOnly, the snapshot skips the slots of which this node is not the primary now.
+func (m *Manager) Open(id ID, primariesOnly bool) error {
+	slots := ring.EverySlot()
+	if primariesOnly {
+		slots = m.opt.Source.PrimarySlots()
+	}
 	limit := int(max(minBufferBytes, m.opt.MemoryUsed()/bufferDivisor))
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -96,7 +103,8 @@ func (m *Manager) Open(id ID) error {
 		old.stop()
 	}
 	ctx, cancel := context.WithCancel(m.opt.Context)
-	s := &stream{id: id, buffer: newBuffer(limit, m.opt.Source.HoldWrites), cancel: cancel, idle: time.AfterFunc(IdleTimeout, func() { m.Close(id) })}
+	s := &stream{id: id, slots: slots, buffer: newBuffer(limit, m.opt.Source.HoldWrites), cancel: cancel}
+	s.idle = time.AfterFunc(IdleTimeout, func() { m.Close(id) })
 	m.mu.streams[id.Backup] = s
 	m.opt.Go(func() { s.run(ctx, m.opt.Source) })
 	return nil
@@ -147,11 +155,16 @@ func (m *Manager) Read(id ID, offset int64) (pieces [][]byte, copied int, err er
 }
 
 // Mark returns the number and the current end of a backup's stream. ok is false unless the stream has a whole snapshot
-// and every change since. Mark does not wait, so an event loop may call it, also under latches.
-func (m *Manager) Mark(backup string) (number, offset int64, ok bool) {
+// of those slots, and every change since. Mark does not wait, so an event loop may call it, also under latches.
+func (m *Manager) Mark(backup string, slots *ring.SlotSet) (number, offset int64, ok bool) {
 	s := m.find(backup)
 	if s == nil || s.snapshot.Load() < ring.Slots {
 		return 0, 0, false
+	}
+	for slot := range slots.All() {
+		if !s.slots.Has(slot) {
+			return 0, 0, false
+		}
 	}
 	offset, _, err := s.buffer.state()
 	return s.id.Number, offset, err == nil
@@ -162,7 +175,7 @@ func (s *stream) run(ctx context.Context, source Source) {
 	recorder := source.Record(s.buffer)
 	defer recorder.Stop()
 	p := pacer{stream: s, ctx: ctx, since: time.Now()}
-	err := source.Snapshot(ctx, recorder, p.pace)
+	err := source.Snapshot(ctx, recorder, s.slots, p.pace)
 	if err == nil {
 		s.snapshot.Store(ring.Slots)
 	}

@@ -74,9 +74,12 @@ func (f *fakeSource) Record(sink replication.Sink) *replication.Recorder {
 	return f.positions.AddRecorder(sink)
 }
 
-func (f *fakeSource) Snapshot(_ context.Context, to *replication.Recorder, pace func(uint16, int) error) error {
+// PrimarySlots returns the first 64 slots.
+func (*fakeSource) PrimarySlots() *ring.SlotSet { return &ring.SlotSet{^uint64(0)} }
+
+func (f *fakeSource) Snapshot(_ context.Context, to *replication.Recorder, slots *ring.SlotSet, pace func(uint16, int) error) error {
 	keys := make([]byte, f.step)
-	for slot := range uint16(ring.Slots) {
+	for slot := range slots.All() {
 		to.SlotKeys(slot, keys)
 		if err := pace(slot, f.step); err != nil {
 			return err
@@ -99,12 +102,12 @@ func inVirtualTime(t *testing.T, test func(*testing.T, *Manager, *fakeSource)) {
 func TestSnapshotWaitsForItsReader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
 		id := ID{"b", 1}
-		_ = m.Open(id)
+		_ = m.Open(id, false)
 		<-time.After(IdleTimeout / 2)
 		if _, unread, err := m.find("b").buffer.state(); err != nil || unread > maxUnreadBytes+2*paceBytes {
 			t.Fatalf("%d bytes are unread: %v", unread, err)
 		}
-		if _, _, ok := m.Mark("b"); ok {
+		if _, _, ok := m.Mark("b", ring.EverySlot()); ok {
 			t.Fatal("a mark inside the snapshot")
 		}
 		for offset, copied := int64(0), 0; copied < ring.Slots; {
@@ -114,11 +117,11 @@ func TestSnapshotWaitsForItsReader(t *testing.T) {
 			}
 			offset, copied = offset+int64(len(bytes.Join(pieces, nil))), n
 		}
-		if number, offset, ok := m.Mark("b"); !ok || number != 1 || offset < ring.Slots*slotBytes {
+		if number, offset, ok := m.Mark("b", ring.EverySlot()); !ok || number != 1 || offset < ring.Slots*slotBytes {
 			t.Fatal(number, offset, ok)
 		}
 		source.positions.FailRecorders(replication.ErrTooLong)
-		if _, _, ok := m.Mark("b"); ok {
+		if _, _, ok := m.Mark("b", ring.EverySlot()); ok {
 			t.Fatal("a mark after a lost change")
 		}
 	})
@@ -135,7 +138,7 @@ func (f *fakeSource) saturate(b *buffer) {
 func TestSnapshotEndsUnderSaturatingWrites(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
 		id := ID{"b", 1}
-		_ = m.Open(id)
+		_ = m.Open(id, false)
 		synctest.Wait()
 		b := m.find("b").buffer
 		for offset, copied := int64(0), 0; copied < ring.Slots; <-time.After(4 * maxRest) {
@@ -159,11 +162,11 @@ func TestSnapshotEndsUnderSaturatingWrites(t *testing.T) {
 func TestStreamsAreLimitedAndTimeOut(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
 		for i := range MaxBackups + 1 {
-			if err := m.Open(ID{strconv.Itoa(i), 1}); errors.Is(err, ErrTooMany) != (i == MaxBackups) {
+			if err := m.Open(ID{strconv.Itoa(i), 1}, false); errors.Is(err, ErrTooMany) != (i == MaxBackups) {
 				t.Fatal(i, err)
 			}
 		}
-		if err := errors.Join(m.Open(ID{"0", 2}), m.Open(ID{"0", 1})); err != nil {
+		if err := errors.Join(m.Open(ID{"0", 2}, false), m.Open(ID{"0", 1}, false)); err != nil {
 			t.Fatal(err)
 		}
 		m.Close(ID{"0", 1})
@@ -173,6 +176,22 @@ func TestStreamsAreLimitedAndTimeOut(t *testing.T) {
 		<-time.After(IdleTimeout + time.Second)
 		if _, _, err := m.Read(ID{"0", 2}, 0); !errors.Is(err, ErrNoStream) || source.positions.Recording() {
 			t.Fatal("streams without a reader go on:", err)
+		}
+	})
+}
+
+func TestMarkNeedsSnapshotOfItsSlots(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, m *Manager, source *fakeSource) {
+		_ = m.Open(ID{"b", 1}, true)
+		synctest.Wait()
+		slots := source.PrimarySlots()
+		slots.Remove(0)
+		if _, offset, ok := m.Mark("b", slots); !ok || offset/slotBytes != 64 {
+			t.Errorf("after losing a slot: offset %d, %v", offset, ok)
+		}
+		slots.Add(64)
+		if _, _, ok := m.Mark("b", slots); ok {
+			t.Error("a mark covers a slot that the snapshot has skipped")
 		}
 	})
 }

@@ -65,15 +65,19 @@ func (sl *snapshotList) toggle(s *snapshot) {
 	sl.list.Store(&list)
 }
 
-// Snapshot records all slots, whether this node is their primary or a replica, while they go on changing. After each
-// step it calls pace, without a latch, with the current slot and the bytes recorded since the last call. pace may wait,
-// and ends the snapshot by returning an error.
-func (rep *Replicator) Snapshot(ctx context.Context, to *replication.Recorder, pace func(slot uint16, bytes int) error) error {
-	return rep.SnapshotFrom(ctx, to, 0, pace)
+// SnapshotFrom is a Snapshot of all slots from first on. It completes an interrupted one that has recorded the others.
+func (rep *Replicator) SnapshotFrom(ctx context.Context, to *replication.Recorder, first uint16, pace func(slot uint16, bytes int) error) error {
+	var slots ring.SlotSet
+	for slot := first; slot < ring.Slots; slot++ {
+		slots.Add(slot)
+	}
+	return rep.Snapshot(ctx, to, &slots, pace)
 }
 
-// SnapshotFrom is like Snapshot, but completes an interrupted one that has recorded the slots below first.
-func (rep *Replicator) SnapshotFrom(ctx context.Context, to *replication.Recorder, first uint16, pace func(slot uint16, bytes int) error) error {
+// Snapshot records the slots, whether this node is their primary or a replica, while they go on changing. After each
+// step it calls pace, without a latch, with the current slot and the bytes recorded since the last call. pace may wait,
+// and ends the snapshot by returning an error.
+func (rep *Replicator) Snapshot(ctx context.Context, to *replication.Recorder, slots *ring.SlotSet, pace func(slot uint16, bytes int) error) error {
 	s := &snapshot{rep: rep, recorder: to, source: rep.newSource()}
 	s.slot.Store(-1)
 	rep.snapshots.toggle(s)
@@ -82,7 +86,7 @@ func (rep *Replicator) SnapshotFrom(ctx context.Context, to *replication.Recorde
 	to.BeginSnapshot()
 	var yield clock.Yielder
 	stalled := false // a slot has taken no step for a node timeout, so others may be in the same transaction
-	for slot := first; slot < ring.Slots; slot++ {
+	for slot := range slots.All() {
 		for done, waited := false, time.Duration(0); !done; {
 			var bytes int
 			var blocked bool

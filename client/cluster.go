@@ -136,7 +136,7 @@ type NodeStatus struct {
 	// ClockOffsetMillis is how far the node's clock is at least ahead of the leader's, or behind it if negative.
 	ClockOffsetMillis int64 `json:"clock_offset_ms,omitempty"`
 
-	// SyncBytes rises while the node sends full syncs. It falls when one is abandoned, or a replication stream is reset.
+	// SyncBytes rises while the node sends full syncs. It falls when one is abandoned, or a stream is reset.
 	SyncBytes int64 `json:"sync_bytes,omitempty"`
 
 	Bus     *BusStatus    `json:"bus,omitempty"`

@@ -40,7 +40,7 @@ const (
 	streamBacklog = 1 << 20
 	// syncSlice is about how many bytes of a full sync a loop produces per batch, which bounds client latency.
 	syncSlice = 8 << 10
-	// leavingSlice replaces syncSlice on a leaving node, whose streams share it. A batch of pipelines takes so long that
+	// leavingSlice replaces syncSlice on a leaving node, whose streams share it. Pipelines make batches so long that
 	// smaller slices leave the syncs a tenth of their speed.
 	leavingSlice = 512 << 10
 	// attachSlice limits the slot positions sent per batch while the rebalance rate limit allows no keys to be sent.

@@ -152,6 +152,22 @@ func (s *Sender) overflow() {
 	s.reset()
 }
 
+// caughtUp reports whether the replica has acknowledged its backlog. If much has been added meanwhile, that counts as
+// backlog too, because replies would have to wait for it.
+func (s *Sender) caughtUp() bool {
+	if !s.mu.healthy && s.acked() >= s.mu.backlogEnd && s.mu.buf.len() > s.opt.Buffer/replyLagDivisor {
+		s.mu.backlogEnd = s.mu.buf.end
+	}
+	return s.acked() >= s.mu.backlogEnd
+}
+
+// maySend reports whether the stream may flow. A backlog is sent no faster than the replica's disk takes it, like a full
+// sync. Otherwise the backlogs of several primaries would overflow its journal.
+func (s *Sender) maySend() bool {
+	unawaited := !s.mu.healthy && s.mu.counts[tallyWaits] == 0
+	return s.mu.conn == connStream && !(unawaited && s.diskLags())
+}
+
 // isAway reports whether slots may be attached before the replica has their map. The stream stalls until it has, so
 // either no reply may wait for the replica, or it must have missed its pings.
 func (s *Sender) isAway() bool {

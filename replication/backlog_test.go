@@ -298,3 +298,64 @@ func TestBacklogEnds(t *testing.T) {
 		})
 	}
 }
+
+func TestOldPingDoesNotConfirmReplay(t *testing.T) {
+	c, p, r, l := lazyPair(t)
+	c.stop(r)
+	c.leaveInSync()
+	c.restartFromJournal(r)
+	c.greet(p, l)
+	c.advance(testTimeout / 2) // the process is pinged, and dies
+	c.stop(r)
+	writeBoth(p)
+	c.restartFromJournal(r)
+	c.greet(p, l)
+	for c.take(l, 1<<20); len(l.down) > 0; {
+		c.deliver(l, attachSize)
+		if _, at := r.recv.Confirmed(r.pos.Following(7)); at != 0 && r.ks.text(7) != p.ks.text(7) {
+			t.Fatal("the replica may serve reads before it has the backlog")
+		}
+	}
+}
+
+// backlogPair has a connected replica that is out of sync, and lacks half a buffer of writes.
+func backlogPair(t *testing.T) (c *testCluster, p, r *testNode, l *testLink) {
+	t.Helper()
+	c, p, r, l = lazyPair(t)
+	c.disconnect(l, false)
+	c.leaveInSync()
+	writeShare(p, 2)
+	c.greet(p, l)
+	return c, p, r, l
+}
+
+// writeShare writes about the stream's buffer divided by divisor.
+func writeShare(p *testNode, divisor int) {
+	for range 64 / divisor {
+		p.run(7, 0, writeid.ID{}, "SET", "k", strings.Repeat("v", p.buffer/64))
+	}
+}
+
+func TestBacklogWaitsForTheDisk(t *testing.T) {
+	c, p, _, l := backlogPair(t)
+	c.take(l, p.buffer/16)
+	l.up = appendFrame(nil, frameAck, infoUnsynced, 0, l.s.mu.sent)
+	if c.deliverBack(l, len(l.up)); l.s.Pending() > 0 || len(l.s.Take(nil, 100)) > 0 {
+		t.Fatal("the backlog outruns the replica's disk")
+	}
+	l.up = appendFrame(nil, frameSynced, 0, 0, l.s.mu.sent)
+	if c.deliverBack(l, len(l.up)); l.s.Pending() == 0 {
+		t.Fatal("the backlog does not go on")
+	}
+}
+
+func TestRepliesDoNotWaitForASecondBacklog(t *testing.T) {
+	c, p, r, l := backlogPair(t)
+	c.take(l, p.buffer)
+	writeShare(p, 4)
+	c.deliver(l, len(l.down))
+	if c.deliverBack(l, len(l.up)); writeBoth(p) {
+		t.Fatal("a write waits for what was written while the replica caught up")
+	}
+	c.wantCaughtUp(p, r)
+}

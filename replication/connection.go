@@ -206,7 +206,7 @@ func (s *Sender) Take(dst []byte, limit int) []byte {
 		return dst
 	}
 	dst, s.mu.control = append(dst, s.mu.control...), nil
-	if s.mu.conn != connStream {
+	if !s.maySend() {
 		return dst
 	}
 	s.pumpPreSent()
@@ -224,7 +224,7 @@ func (s *Sender) Pending() int {
 	switch {
 	case s.mu.broken != nil:
 		return 0
-	case s.mu.conn != connStream:
+	case !s.maySend():
 		return len(s.mu.control)
 	}
 	return len(s.mu.control) + int(s.mu.buf.end-s.mu.sent)
@@ -324,6 +324,10 @@ func (s *Sender) ping(now, divisor time.Duration) {
 	}
 	s.mu.pinged = now
 	used := s.mu.used
-	s.control(framePing, 0, s.acked())
+	echo := s.acked()
+	if s.mu.checkpoint != nil {
+		echo = 0 // a replay would deliver it to another process, whose acknowledgements it does not confirm
+	}
+	s.control(framePing, 0, echo)
 	s.mu.used = used
 }

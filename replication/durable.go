@@ -19,9 +19,12 @@ type Disk interface {
 }
 
 // While a replica's disk lags, everything needs the disk, so the distance between the two offsets grows. That slows the
-// primary down before the replica's journal overflows: full syncs at a distance of SenderOptions.Buffer divided by
-// syncLagDivisor, and then replies. The rest of the journal's buffer is for the other primaries.
+// primary down before the replica's journal overflows: full syncs and backlogs at a distance of SenderOptions.Buffer
+// divided by syncLagDivisor, and then replies. The rest of the journal's buffer is for the other primaries.
 const syncLagDivisor, replyLagDivisor = 32, 8
+
+// diskLags reports whether the replica's disk is too far behind for bulk data.
+func (s *Sender) diskLags() bool { return s.acked() > s.mu.durable+uint64(s.opt.Buffer/syncLagDivisor) }
 
 // infoUnsynced marks an acknowledgement that does not advance the durable offset.
 const infoUnsynced = 2

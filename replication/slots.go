@@ -185,7 +185,7 @@ func (s *Sender) updateHealthy() {
 	s.mu.reportDirty = true
 	s.unresponsive.Store(s.mu.silent || s.mu.refused)
 	responsive := s.mu.conn == connStream && s.mu.broken == nil && !s.mu.silent
-	healthy := responsive && s.acked() >= s.mu.backlogEnd
+	healthy := responsive && s.caughtUp()
 	if healthy == s.mu.healthy {
 		return
 	}

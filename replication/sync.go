@@ -62,7 +62,7 @@ func (s *Sender) windowOpen() bool {
 	if n >= window && s.opt.Urgent != nil && s.opt.Urgent() {
 		window = max(window, syncWindowUrgent)
 	}
-	diskLags := s.mu.durable < s.mu.pace.end && s.acked() > s.mu.durable+uint64(s.opt.Buffer/syncLagDivisor)
+	diskLags := s.mu.durable < s.mu.pace.end && s.diskLags()
 	return n < s.opt.Buffer/2 && (n < window || s.mu.pace.measure == 0) && !diskLags
 }
 

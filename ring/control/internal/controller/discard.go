@@ -125,7 +125,11 @@ func (p *pass) superseded(i int, slot *ring.Slot, step *slotStep) bool {
 	if empty || exchange {
 		return primary.healthy
 	}
-	return primary.fresh && p.dependableReplicas(slot, step) >= p.possibleReplicas
+	needed := p.possibleReplicas
+	if primary.leaving {
+		needed++ // one of them takes the primary's place
+	}
+	return primary.fresh && p.dependableReplicas(slot, step) >= needed
 }
 
 // dependableReplicas counts the replicas that step leaves, and on whose account another copy may be discarded.

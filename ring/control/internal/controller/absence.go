@@ -12,7 +12,7 @@ import (
 // copying would take, which at most doubles the time that slots spend with one copy fewer.
 
 const (
-	// briefSilence is how many NodeTimeouts a node may be silent before anything is replaced for it.
+	// briefSilence is how many NodeTimeouts a node may be silent before it is absent.
 	briefSilence = 3
 	// repairRate is the assumed speed of a repair, in bytes per second.
 	repairRate = 100 << 20
@@ -54,25 +54,38 @@ func (p *pass) estimatedBytes(i ring.Index) float64 {
 	return copiesOn(i) * bytes / max(1, copies)
 }
 
-// markAbsent marks the nodes that have been silent for too long. It needs the facts of all nodes.
-func (p *pass) markAbsent() {
+// markAwaited marks the absent nodes whose replicas are not rebuilt yet. It needs the facts of all nodes. Nothing waits
+// while a node vacates its slots, which takes replicas.
+func (p *pass) markAwaited() {
+	if p.anyVacating() {
+		return
+	}
 	for i := range p.nodes {
-		f := &p.nodes[i]
-		if silent := p.Now - f.lastSeen; silent > briefSilence*p.NodeTimeout {
-			f.absent = f.absent || silent > p.repairWait(ring.Index(i))
+		if f := &p.nodes[i]; f.absent && !f.present && !f.draining {
+			f.awaited = p.Now-f.lastSeen <= p.repairWait(ring.Index(i))
 		}
 	}
 }
 
+func (p *pass) anyVacating() bool {
+	return p.anyNode(func(i ring.Index) bool { return p.nodes[i].vacating && !p.nodes[i].restarted })
+}
+
 // holdForBacklogs lets a restarted node finish loading its journal while a primary keeps a backlog for it. Its new
-// incarnation would end the loading. A disk that takes too long must not keep its slots from their replicas.
+// incarnation would end the loading. Its replicas are not rebuilt meanwhile, so the time is limited. It counts from the
+// node's last lease, because the node may crash whenever it loads.
 func (p *pass) holdForBacklogs() {
+	if p.anyVacating() {
+		return
+	}
 	for i := range p.nodes {
 		f, id := &p.nodes[i], p.Map.Nodes[i].ID
-		if !f.restoring || f.report.Journal.State != JournalLoading || p.Now-f.firstSeen > maxRepairWait {
+		if !f.restoring || f.report.Journal.State != JournalLoading {
 			continue
 		}
-		if p.anyNode(func(k ring.Index) bool { return p.nodes[k].healthy && p.nodes[k].report.Backlogs[id] }) {
+		away := p.Now - max(p.Nodes[id].GrantedUntil, p.LeaderSince)
+		inTime := away <= maxRepairWait && away/2 <= p.repairWait(ring.Index(i))
+		if inTime && p.anyNode(func(k ring.Index) bool { return p.nodes[k].healthy && p.nodes[k].report.Backlogs[id] }) {
 			p.restore.held[i] = true
 		}
 	}

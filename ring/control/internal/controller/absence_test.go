@@ -33,7 +33,8 @@ func TestRepairWaitsInProportionToItsCost(t *testing.T) {
 			absentAt := func(now time.Duration) bool {
 				s.Now = now
 				s.play(t, "asks a").Nodes[id("a")].Report.MemoryBytes = tc.bytes
-				return s.newFacts().nodes[1].absent
+				b := s.newFacts().nodes[1]
+				return b.absent && !b.awaited
 			}
 			if tc.wantSilence < 0 {
 				if absentAt(24 * time.Hour) {
@@ -54,41 +55,41 @@ func TestReturnCancelsRepair(t *testing.T) {
 }
 
 func TestRestartedNodeLoadsItsJournal(t *testing.T) {
+	// The node's last lease ends about a second before it starts, and it takes a minute to load.
 	for name, tc := range map[string]struct {
-		level             int // of the other nodes, which report backlogs only at the current one
-		loading, admitted time.Duration
+		level          int // of the other nodes, which report backlogs only at the current one
+		repairAfter    time.Duration
+		meanwhile      func(x *schedule)
+		held, admitted time.Duration // after its start
 	}{
-		"with a backlog":    {simLevel, 20 * time.Second, 20 * time.Second},
-		"without a backlog": {0, 20 * time.Second, 0},
+		"with a backlog":    {level: simLevel, repairAfter: time.Minute, held: 59 * time.Second, admitted: 61 * time.Second},
+		"without a backlog": {repairAfter: time.Minute, admitted: time.Second},
+		"too slowly":        {level: simLevel, repairAfter: 10 * time.Second, held: 17 * time.Second, admitted: 21 * time.Second},
+		"crashing again and again": {level: simLevel, repairAfter: 10 * time.Second, admitted: 21 * time.Second, meanwhile: func(x *schedule) {
+			for range 5 {
+				x.pass(3 * time.Second)
+				x.boot(x.get("c"), time.Minute)
+			}
+		}},
+		"while another leaves": {level: simLevel, repairAfter: time.Minute, admitted: 4 * time.Second, meanwhile: func(x *schedule) {
+			x.pass(2 * time.Second)
+			x.must(x.event("leave", x.get("b")))
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := newSchedule(t, 1, "abc")
 			c := x.get("c")
-			x.get("a").level, x.get("b").level = tc.level, tc.level
+			x.get("a").level, x.get("b").level, x.RepairAfter = tc.level, tc.level, tc.repairAfter
 			x.cut("c")
 			x.pass(2 * time.Second)
-			x.boot(c, tc.loading)
-			x.pass(tc.admitted - time.Second)
-			x.expect(!x.processOf(c), "the node is still loading")
-			x.pass(2 * time.Second)
+			began := x.Now
+			if x.boot(c, time.Minute); tc.meanwhile != nil {
+				tc.meanwhile(x)
+			}
+			x.pass(began + tc.held - x.Now)
+			x.expect(!x.processOf(c) || tc.held == 0, "the node is still loading")
+			x.pass(began + tc.admitted - x.Now)
 			x.expect(x.processOf(c), "the node is admitted")
-			x.must(x.settle())
 		})
-	}
-}
-
-func TestEndlessLoadingIsCancelled(t *testing.T) {
-	s := currentScript(t, "map a b; hold 7 a b-; asks b inc=2; time 1s; asks a")
-	for now, want := range map[time.Duration]bool{maxRepairWait: true, maxRepairWait + time.Second: false} {
-		s.Now = now
-		s.play(t, "asks a; asks b inc=2")
-		s.Nodes[id("a")].Report.Backlogs = map[ring.NodeID]bool{id("b"): true}
-		l := s.Nodes[id("b")]
-		l.Report.Journal.State, l.FirstRequest = JournalLoading, 0
-		s.Nodes[id("b")] = l
-		p := s.newFacts()
-		if p.planRestore(); p.restore.held[1] != want {
-			t.Errorf("after %v, the node goes on loading: %v", now, !want)
-		}
 	}
 }

@@ -173,7 +173,7 @@ func (p *pass) steady() bool {
 	}
 	for i := range p.nodes {
 		f := &p.nodes[i]
-		if f.absent || f.draining {
+		if f.absent && !f.awaited || f.draining {
 			continue
 		}
 		if f.probation || !p.placeable(ring.Index(i)) {

@@ -263,7 +263,8 @@ func Drain(s *State, id ring.NodeID, on bool) ([]ring.Change, Handover, error) {
 	}
 	p.planVacate(at)
 	_, h := p.handovers(at, nil)
-	if s.Replicas == 0 { // evacuate creates a temporary replica of each slot
+	// Without replicas, evacuate creates a temporary one of each slot. And the drain ends the wait for an absent node.
+	if s.Replicas == 0 || p.anyNode(func(i ring.Index) bool { return p.nodes[i].awaited }) {
 		h = Handover{Slots: h.Slots + h.Stuck}
 	}
 	switch {

@@ -166,7 +166,9 @@ func (p *pass) awaitsPrimary(slot *ring.Slot) bool {
 // holderInFlux reports whether a node that holds slots is leaving, or is down and may return soon.
 func (p *pass) holderInFlux() bool {
 	for i := range p.nodes {
-		if f := &p.nodes[i]; !f.absent && (!f.present || f.leaving || f.journalFailed) && p.counts[i] != (ring.Count{}) {
+		f := &p.nodes[i]
+		inFlux := !f.absent && (!f.present || f.leaving || f.journalFailed)
+		if (inFlux || f.awaited) && p.counts[i] != (ring.Count{}) {
 			return true
 		}
 	}

@@ -36,14 +36,14 @@ func (p *pass) updateInSync(i int, slot *ring.Slot, step *slotStep) {
 // repair adds missing replicas and drops surplus ones. It relocates replicas only for empty slots, where that is free:
 // it adds one at the target node, and drops another once the new one is in sync.
 //
-// A replica counts unless its node is draining or absent. Such a replica stays listed until it is superseded. If it is
-// in sync again first, its unfinished replacement is dropped.
+// A replica counts unless its node is draining, or absent and no longer awaited. Such a replica stays listed until it
+// is superseded. If it is in sync again first, its unfinished replacement is dropped.
 func (p *pass) repair(i int, slot *ring.Slot, step *slotStep) {
 	have, coming := 0, false
 	primary, places := &p.nodes[slot.Primary], p.replicaTargets(i, slot)
 	empty := !primary.report.NonEmpty.Has(uint16(i))
 	for _, r := range slot.Copies() {
-		if !p.keepsReplicas(r) {
+		if !p.keepsReplicas(r) && !p.nodes[r].awaited {
 			continue
 		}
 		have++

@@ -86,7 +86,7 @@ func JudgeDeparture(s *State, id ring.NodeID, since time.Duration) (r LeavingRep
 func (p *pass) othersNeedQuorum(at ring.Index) bool {
 	return p.anyNode(func(i ring.Index) bool {
 		f := &p.nodes[i]
-		alive := f.present || p.Voters[p.Map.ID(i)] && p.Now-f.lastSeen <= briefSilence*p.NodeTimeout
+		alive := f.present || p.Voters[p.Map.ID(i)] && !f.absent
 		return i != at && alive && !f.report.Leaving
 	})
 }

@@ -49,11 +49,13 @@ var faultSchedules = []faultSchedule{
 	{"slow disks", "abc; fsync 250ms; crash a; serves 10s; start a; converges; intact"},
 	{"two nodes leave a nearly full cluster", "abc full=90; idle; shutdown bc; run 2s"},
 	{"pause of the leader", "abc repair=auto; stop a; run 12s; unmoved; cont a; converges; unmoved; intact"},
+	{"drain while a node is awaited", "abcde repair=1h; crash e; run 5s; drain c; run 15s; crash c; serves 5s; intact"},
 	{"restart with less memory", "abc full=80; shutdown c; shrink c; start c; converges; intact"},
 }
 
 // soakSchedules are variants of faultSchedules.
 var soakSchedules = []faultSchedule{
+	{"leaving primary supersedes no copy", "abcd full=50 repair=auto policy=allkeys-lru journals; fsync 250ms; run 9.75s; leave b; run 4s; distrust c ad; run 3.875s; delay c da 250ms; run 1.5s; leave a; run 750ms; shutdown c"},
 	{"demoted node on a shared machine", "abcde sparse machines=AABCB replicas=2; crash d; run 625ms; start d; run 4875ms; failover e; run 625ms; join 0 d; run 5s; leave d; retire d; run 125ms; mend; converges"},
 	{"links fail in turn under writes", "abc; cut c b; run 3s; cut c a; run 35s; heal; converges; intact"},
 	{"copies move apart in free memory", "abcde machines=AABBC old=e full=80; shutdown e; upgrade e; converges; apart; intact"},

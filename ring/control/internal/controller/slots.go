@@ -90,7 +90,8 @@ type nodeFacts struct {
 	demoted   bool          // after Plane.Failover, only a rebalance gives it primary slots
 	warming   bool          // still loading other nodes' subscriptions, so it gets no handoffs
 	probation bool          // has failed repeatedly; implies demoted
-	absent    bool          // its replicas are rebuilt elsewhere, after a long silence or a failure of its journal
+	absent    bool          // silent or with a failed journal for briefSilence, so no plan counts on it
+	awaited   bool          // absent, but its replicas are not rebuilt elsewhere yet; see absence.go
 
 	restoring     bool          // restarted, and loads or offers a journal
 	firstSeen     time.Duration // Liveness.FirstRequest
@@ -195,6 +196,7 @@ func (s *State) newFacts() *pass {
 		f.failing = f.restarted || f.state == StateDown && s.MayPromote(n.ID)
 		f.probation = l.Probation
 		f.demoted = f.probation || s.demoted(n)
+		f.absent = s.Now-f.lastSeen > briefSilence*s.NodeTimeout
 		f.readJournal(s, n, &l)
 		if p.placeable(ring.Index(i)) {
 			p.placeableCount++
@@ -206,7 +208,7 @@ func (s *State) newFacts() *pass {
 		}
 	}
 	p.possibleReplicas = min(s.Replicas, max(0, staying-1))
-	p.markAbsent()
+	p.markAwaited()
 	return p
 }
 

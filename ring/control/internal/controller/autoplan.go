@@ -21,6 +21,7 @@ type AutoPlan struct {
 	epoch   uint64              // of the map that it starts from
 	shares  map[ring.NodeID]int // the slots that each node would hold after a manual rebalance among the same nodes
 	partial bool                // Want omits moves that do not fit
+	inPlace bool                // Want leaves each node its number of copies
 }
 
 // PlanAuto is PlanRebalance for a rebalance that nobody has asked for. It gives a demoted node no primary slots, and
@@ -49,7 +50,7 @@ func PlanAuto(s *State, mode AutoMode, costs *[ring.Slots]ring.Cost, all bool) (
 	if mode == AutoNo || !p.gains(s.Map, want) {
 		return plan, nil
 	}
-	plan.Want = want
+	plan.Want, plan.inPlace = want, slices.Equal(p.holdingsIn(s.Map).copies, p.holdingsIn(want).copies)
 	plan.Moves, err = ring.Plan(s.Map, want, costs)
 	return plan, err
 }

@@ -52,6 +52,7 @@ type round struct {
 	retryAt  time.Duration // Mono time
 	plans    int
 	settled  bool      // no plan would do better
+	prompt   bool      // the next plan continues one that has freed no memory, so it needs no new reports
 	last     *AutoPlan // nil before the first plan, and once a rebalance has done its moves
 }
 
@@ -78,10 +79,10 @@ func (a *AutoRebalancer) Due(s *State, busy bool) bool {
 	if a.since == 0 {
 		a.since = s.Now
 	}
-	if s.Now < max(a.since+autoRebalanceDelay, a.retryAt) {
+	if !a.prompt && s.Now < max(a.since+autoRebalanceDelay, a.retryAt) {
 		return false
 	}
-	a.since, a.retryAt = 0, s.Now+AutoRebalanceInterval
+	a.since, a.retryAt, a.prompt = 0, s.Now+AutoRebalanceInterval, false
 	return true
 }
 
@@ -91,7 +92,7 @@ func (a *AutoRebalancer) noteEnd(r *ring.Rebalance) {
 	complete := r.State == ring.RebalanceDone && r.SlotsDone == r.Slots && r.ID > a.epoch
 	cancelled := r.State == ring.RebalanceCancelled && (r.ID > a.epoch || r.ID == a.running)
 	if complete && a.last != nil && a.last.partial && a.plans < maxPartialPlans {
-		a.retryAt = 0 // it has freed memory for the rest
+		a.retryAt, a.prompt = 0, a.last.inPlace // it has made room for the rest
 	} else {
 		a.settled = a.settled || complete || cancelled
 	}

@@ -76,7 +76,7 @@ func runOverloadTrials(t *testing.T, nodes int, trials []overloadTrial) {
 	var c *containers
 	for _, trial := range trials {
 		if c == nil {
-			c = startContainers(t, nodes, advisedSize(512), "--threads", "4")
+			c = startContainers(t, nodes, advisedSize(512), "--threads", "4", "--repair-after", "1s") // repair must meet the load
 		}
 		c.WaitHealthy()
 		c.fill(t)

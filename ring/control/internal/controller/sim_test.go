@@ -76,7 +76,8 @@ type sim struct {
 	transferAt    time.Duration // when Decision.TransferTo is due, or 0
 	auto          AutoRebalancer
 	active        time.Duration // the time of the last event or decision
-	balanced      *ring.Map     // the last map that has passed checkBalance
+	judged        *ring.Map     // the last map that checkBalance has seen
+	imbalance     error         // its result
 	tracked       *ring.Map     // the map that replicasSince is based on
 	replicasSince [ring.Slots]uint64
 }

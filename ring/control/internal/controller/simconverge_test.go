@@ -67,9 +67,13 @@ func (s *sim) keyedRoles(m *ring.Map) (primaries, copies []float64, all int) {
 // checkBalance checks that each node is within 10% of an equal share of the primaries, and of all copies. Where zones
 // or memory limits rule that out, it compares with the result of a manual rebalance.
 func (s *sim) checkBalance() error {
-	if s.balanced == s.Map {
-		return nil
+	if s.judged != s.Map { // computing a target is slow, and a map may last for many checks
+		s.judged, s.imbalance = s.Map, s.judgeBalance()
 	}
+	return s.imbalance
+}
+
+func (s *sim) judgeBalance() error {
 	nodes := s.sorted()
 	primaries, copies, all := s.keyedRoles(s.Map)
 	if all < ring.Slots/4 {
@@ -90,9 +94,6 @@ func (s *sim) checkBalance() error {
 			bestPrimaries, bestCopies, _ := s.keyedRoles(best)
 			err = s.checkShares(primaries, copies, bestPrimaries, bestCopies)
 		}
-	}
-	if err == nil {
-		s.balanced = s.Map
 	}
 	return err
 }

@@ -193,6 +193,22 @@ func (s *faultSim) await(inv simInvariant, limit time.Duration, check func() err
 	}
 }
 
+// awaitService allows a new leader further time if nodes may be full. It fills none beyond its limit for a cut until it
+// can tell that cut from a node's recent absence.
+func (s *faultSim) awaitService(limit time.Duration) error {
+	began, grace := s.Now, staleLinksFor*LinkTimeout(s.NodeTimeout)
+	for s.Now < began+limit {
+		if err := s.pass(s.NodeTimeout); err != nil || s.checkService() == nil {
+			return err
+		}
+	}
+	if s.memoryLimit > 0 && s.LeaderSince > began {
+		return s.await(invStable, grace, s.checkService)
+	}
+	s.violated(invStable, s.checkService())
+	return nil
+}
+
 // steadily returns a check that passes once check has passed for a period, with one map and one leader.
 func (s *faultSim) steadily(period time.Duration, check func() error) func() error {
 	m, term, since := s.Map, s.LeaderSince, s.Now
@@ -250,7 +266,7 @@ func (s *faultSim) do(command string, args []string) error {
 	case "run":
 		return s.pass(d)
 	case "serves":
-		return s.await(invStable, d, s.checkService)
+		return s.awaitService(d)
 	case "stable": // for longer than a degraded node takes to return
 		return s.await(invStable, 90*time.Second, s.steadily(20*time.Second, s.checkService))
 	case "converges":

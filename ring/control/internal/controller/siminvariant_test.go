@@ -184,8 +184,12 @@ func (s *sim) checkMemory(before *ring.Map) error {
 		}
 		used[e.Primary] += simSlotBytes
 		for _, r := range e.Copies() {
+			isNew := !simLists(&before.Slots[slot], r)
+			if isNew && s.mustMove(nodes[e.Primary]) {
+				continue // it may come on top of the others; see checkSurvives
+			}
 			used[r] += simSlotBytes
-			added[r] = added[r] || !simLists(&before.Slots[slot], r) && !s.mustMove(nodes[e.Primary])
+			added[r] = added[r] || isNew
 		}
 	}
 	for i, n := range nodes {
@@ -253,7 +257,8 @@ func (s *sim) ready(n *simNode) bool {
 func (s *sim) trapped(slot uint16, ready []*simNode) bool {
 	takes := func(n *simNode) bool {
 		survives := n.limit == 0 || int64(n.keyed.Len())*simSlotBytes < n.limit*(simCeiling-1)/100
-		return n.keyed.Has(slot) || survives && s.dials(s.membersOf(slot)[0], n)
+		members := s.membersOf(slot)
+		return slices.Contains(members, n) || (survives || n.keyed.Has(slot)) && s.dials(members[0], n)
 	}
 	return s.memoryLimit > 0 && !s.evicts() && !slices.ContainsFunc(ready, takes)
 }

@@ -161,11 +161,12 @@ func (s *Sender) caughtUp() bool {
 	return s.acked() >= s.mu.backlogEnd
 }
 
-// maySend reports whether the stream may flow. A backlog is sent no faster than the replica's disk takes it, like a full
-// sync. Otherwise the backlogs of several primaries would overflow its journal.
+// maySend reports whether the stream may flow. A backlog is sent no faster than the replica's disk takes it, like a
+// full sync. Otherwise the backlogs of several primaries would overflow its journal.
 func (s *Sender) maySend() bool {
-	unawaited := !s.mu.healthy && s.mu.counts[tallyWaits] == 0
-	return s.mu.conn == connStream && !(unawaited && s.diskLags())
+	catchingUp := !s.mu.healthy && s.mu.counts[tallyWaits] == 0
+	paused := catchingUp && s.diskLags()
+	return s.mu.conn == connStream && !paused
 }
 
 // isAway reports whether slots may be attached before the replica has their map. The stream stalls until it has, so

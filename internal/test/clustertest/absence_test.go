@@ -129,7 +129,7 @@ func checkReplicasOn(t *testing.T, n, other *Node) {
 		t.Fatal(err)
 	}
 	want := digestOfWrites(t, other.Client())
-	// The node has two thirds of the slots. It forwards the reads of its replicas too until their streams are confirmed.
+	// The node has two thirds of the slots. It also forwards the reads of a replica until its stream is confirmed.
 	Eventually(t, readyTimeout, "the replicas to serve reads", func() bool {
 		before := forwarded(t, cl)
 		if got := digestOfWrites(t, replicas); got != want {

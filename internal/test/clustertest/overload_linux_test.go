@@ -76,7 +76,8 @@ func runOverloadTrials(t *testing.T, nodes int, trials []overloadTrial) {
 	var c *containers
 	for _, trial := range trials {
 		if c == nil {
-			c = startContainers(t, nodes, advisedSize(512), "--threads", "4", "--repair-after", "1s") // repair must meet the load
+			// With the default wait, a trial would end before a repair begins.
+			c = startContainers(t, nodes, advisedSize(512), "--threads", "4", "--repair-after", "1s")
 		}
 		c.WaitHealthy()
 		c.fill(t)

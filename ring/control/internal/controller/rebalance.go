@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"math"
 	"slices"
 	"sync"
 
@@ -65,13 +66,20 @@ func (p *pass) readGoals() {
 	mv.goals, mv.slots, mv.bytes = goalPool.Get().(*[ring.Slots]goal), make([]int, len(p.nodes)), make([]int64, len(p.nodes))
 	clear(mv.goals[:])
 	mv.handoffs = p.handoffBudget()
-	place := r.Places(p.Map)
+	place, room := r.Places(p.Map), p.roomLeft()
 	for i := range r.Goals {
 		from := &r.Goals[i]
 		slot := &p.Map.Slots[from.Slot]
 		g := &mv.goals[from.Slot]
 		if g.reached = p.reached(slot, from, place); g.reached || slot.Primary == ring.None || !p.reachable(from, place) {
 			continue
+		}
+		lacksRoom := func(c ring.Index) bool {
+			n := place[c]
+			return from.Bytes > room[n] && n != slot.Primary && slot.ReplicaAt(n) < 0
+		}
+		if lacksRoom(from.Primary) || slices.ContainsFunc(from.Copies(), lacksRoom) {
+			continue // it is abandoned, unless other goals make room first
 		}
 		*g = goal{active: true, handoffCost: uint8(p.handoffCost(from.Slot)), primary: place[from.Primary], replicas: noReplicas, bytes: from.Bytes}
 		for _, c := range from.Copies() {
@@ -298,10 +306,41 @@ func (p *pass) window(n ring.Index) int64 {
 	return min(maxReceivingBytes, max(r.MemoryLimit-r.MemoryBytes, r.MemoryLimit/fullWindow))
 }
 
+// survivable returns how many more bytes node n survives.
+func (p *pass) survivable(n ring.Index) int64 {
+	r := p.nodes[n].report
+	if r.MemoryCeiling <= 0 || p.evictsAnyKey() {
+		return math.MaxInt64
+	}
+	return max(r.MemoryCeiling, r.MemoryLimit) - r.MemoryBytes
+}
+
 // overfills reports whether node n must drop slots before it survives more bytes than it is receiving.
 func (p *pass) overfills(n ring.Index, bytes int64) bool {
-	r := p.nodes[n].report
-	return r.MemoryCeiling > 0 && r.MemoryBytes+p.moving.bytes[n]+bytes > max(r.MemoryCeiling, r.MemoryLimit) && !p.evictsAnyKey()
+	return p.moving.bytes[n]+bytes > p.survivable(n)
+}
+
+// roomLeft returns survivable by node. It is unlimited for a node that has yet to delete slots, and so may gain room.
+func (p *pass) roomLeft() []int64 {
+	room := make([]int64, len(p.nodes))
+	for i := range room {
+		n := ring.Index(i)
+		if room[i] = p.survivable(n); room[i] != math.MaxInt64 && p.hasUnlistedKeys(n) {
+			room[i] = math.MaxInt64
+		}
+	}
+	return room
+}
+
+// hasUnlistedKeys reports whether node n has reported keys in a slot that the map does not give it.
+func (p *pass) hasUnlistedKeys(n ring.Index) bool {
+	nonEmpty := p.nodes[n].report.NonEmpty
+	for i := range p.Map.Slots {
+		if slot := &p.Map.Slots[i]; nonEmpty.Has(uint16(i)) && slot.Primary != n && slot.ReplicaAt(n) < 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // reportedSynced reports whether the primary has reported node n as caught up on slot i.

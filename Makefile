@@ -133,6 +133,7 @@ check: ## all that CI runs: test, lint, race, checkptr, fuzz; prints the time of
 soak: export RINGCACHE_TEST_TIER := soak
 soak: build ## the long, random and timed runs: for a night on a quiet machine
 	$(REPORT) -- -count=1 -timeout 6h -p 1 ./... -- -count=1 -timeout 1h $(VIRTUAL) -- -count=1 -tags front_portable ./server/internal/netloop
+	$(REPORT) -- -count=1 -timeout 3h -tags few_slots -run TestManySchedules ./ring/control/internal/controller
 	CGO_ENABLED=1 $(REPORT) -- -count=1 -timeout 3h -p 1 -race ./... -- -count=1 -timeout 3h -race $(VIRTUAL)
 	.ci/fuzz 60s
 

@@ -7,9 +7,6 @@ import (
 	"math/bits"
 )
 
-// Count is the number of slots that the keys are divided into, fixed by the Redis Cluster specification.
-const Count = 16384
-
 // Set is a set of slots, one bit each. The zero value is empty.
 type Set [Count / 64]uint64
 

@@ -14,9 +14,9 @@ const (
 	// busyOpsPerSec is the request rate of all nodes together from which a cluster counts as busy.
 	busyOpsPerSec = 1000
 	// maxHandingOver limits the open handoffs of a cluster that is not busy.
-	maxHandingOver = 2048
+	maxHandingOver = ring.Slots / 8
 	// handoffStep limits those of a busy cluster, to under 1% of all slots.
-	handoffStep = 128
+	handoffStep = ring.Slots / 128
 	// handoffPause separates two steps. Each takes two new maps, which would otherwise keep all nodes' CPUs busy.
 	handoffPause = 40 * time.Millisecond
 )

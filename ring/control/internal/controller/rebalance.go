@@ -19,7 +19,7 @@ import (
 
 const (
 	// maxReceiving is the number of slots that may be syncing to one node.
-	maxReceiving = 2048
+	maxReceiving = ring.Slots / 8
 	// maxReceivingBytes limits the planned size of the slots syncing to one node. A single slot may exceed it.
 	maxReceivingBytes = 256 << 20
 	// A node whose memory is full may still receive 1/fullWindow of its limit. It evicts keys until it drops slots.

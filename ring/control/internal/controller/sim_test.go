@@ -19,7 +19,7 @@ const simStep = 125 * time.Millisecond
 const simLevel = feature.PartialFailures
 
 // simSlotBytes is the size of every slot that has keys.
-const simSlotBytes = 64 << 10
+const simSlotBytes = 1 << 30 / ring.Slots
 
 // simSlots are the slots of a simulated cluster that are written to.
 var simSlots = []uint16{0, 1, 2, 777, 4000, 5461, 8191, 9999, 12000, 16383}

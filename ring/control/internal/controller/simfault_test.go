@@ -104,7 +104,7 @@ func newFaultSim(args []string) (*faultSim, error) {
 	s.ReplicasFlag, s.MinSpreadSlots, s.Wall = replicas, MinSpreadSlots, 1e6
 	s.LostSlotsAuto, s.auto.Mode = true, AutoReturned
 	s.RepairAfter, _ = time.ParseDuration(options["repair"]) // 0 for auto
-	s.slots = slices.DeleteFunc(slices.Clone(s.filled), func(slot uint16) bool { return slot%251 != 0 })
+	s.slots = slices.DeleteFunc(slices.Clone(s.filled), func(slot uint16) bool { return slot%(ring.Slots/65-1) != 0 })
 	if options["sparse"] != "" {
 		s.filled = s.slots
 	}

@@ -33,7 +33,7 @@ func (p *pass) repairWait(i ring.Index) time.Duration {
 	case p.RepairAfter > 0:
 		return max(brief, p.RepairAfter)
 	}
-	bytes := p.estimatedBytes(i)
+	bytes := float64(p.counts[i].Primaries+p.counts[i].Replicas) * p.meanCopySize()
 	if bytes < cheapRepair {
 		return brief
 	}
@@ -41,17 +41,24 @@ func (p *pass) repairWait(i ring.Index) time.Duration {
 	return max(brief, minRepairWait, time.Duration(seconds*float64(time.Second)))
 }
 
-// estimatedBytes returns the size of a silent node's copies, from the mean size of those on healthy nodes. Its own
-// reports are lost with the leader that had them.
-func (p *pass) estimatedBytes(i ring.Index) float64 {
-	copiesOn := func(k ring.Index) float64 { return float64(p.counts[k].Primaries + p.counts[k].Replicas) }
-	bytes, copies := 0.0, 0.0
-	for k := range p.nodes {
-		if f := &p.nodes[k]; f.healthy {
-			bytes, copies = bytes+float64(f.report.MemoryBytes), copies+copiesOn(ring.Index(k))
+// meanCopySize returns the mean size in bytes of the complete copies on healthy nodes. It stands in for a silent node's
+// reports, which are lost with the leader that had them.
+func (p *pass) meanCopySize() float64 {
+	bytes, copies := 0.0, 0
+	for i := range p.nodes {
+		if f := &p.nodes[i]; f.healthy {
+			bytes, copies = bytes+float64(f.report.MemoryBytes), copies+p.counts[i].Primaries
 		}
 	}
-	return copiesOn(i) * bytes / max(1, copies)
+	for i := range p.Map.Slots {
+		slot := &p.Map.Slots[i]
+		for k, r := range slot.Copies() {
+			if slot.InSync>>k&1 == 1 && p.nodes[r].healthy {
+				copies++
+			}
+		}
+	}
+	return bytes / float64(max(1, copies))
 }
 
 // markAwaited marks the absent nodes whose replicas are not rebuilt yet. It needs the facts of all nodes. Nothing waits

@@ -42,10 +42,11 @@ type AutoRebalancer struct {
 	round
 }
 
-// round is what an AutoRebalancer has learned since the nodes or the number of replicas last changed.
+// round is what an AutoRebalancer has learned since the inputs of a plan last changed.
 type round struct {
 	nodes    []balanceInput
 	replicas int
+	mayEvict bool
 	epoch    uint64        // of the map in which they changed
 	since    time.Duration // Mono time since which a plan has been needed, or 0
 	checkAt  time.Duration // Mono time
@@ -60,8 +61,8 @@ type round struct {
 // computing a plan.
 func (a *AutoRebalancer) Due(s *State, busy bool) bool {
 	p := s.newFacts()
-	if nodes := p.balanceInputs(); !slices.Equal(nodes, a.nodes) || s.Replicas != a.replicas {
-		a.round = round{nodes: nodes, replicas: s.Replicas, epoch: s.Map.Epoch}
+	if nodes, evicts := p.balanceInputs(), p.mayEvict(); !slices.Equal(nodes, a.nodes) || s.Replicas != a.replicas || evicts != a.mayEvict {
+		a.round = round{nodes: nodes, replicas: s.Replicas, mayEvict: evicts, epoch: s.Map.Epoch}
 	}
 	if r := s.Map.Rebalance; r.Running() {
 		a.running = r.ID

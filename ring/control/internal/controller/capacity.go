@@ -28,6 +28,7 @@ const (
 type memoryBudget struct {
 	free     []int64 // bytes, for nodes that have a limit; nil until first needed
 	meanSize []int64 // mean size of the non-empty slots on a node
+	meanCopy int64   // stands in for the size of a slot about which no node has reported
 	reserve  []int64 // bytes that a node survives beyond free
 	fill     float64 // the part of their limits that free allows
 	mostFree int64   // no placeable node has capacity for a larger slot; -1 if all are full
@@ -48,19 +49,29 @@ func (p *pass) missingFor(i ring.Index) (_ time.Duration, missing bool) {
 	return p.Now - f.lastSeen, true
 }
 
+// mayEvict reports whether keys may be evicted for new copies.
+func (p *pass) mayEvict() bool {
+	return p.evictsAnyKey() && !p.anyNode(func(i ring.Index) bool {
+		away, missing := p.missingFor(i)
+		return missing && away <= evictForRepairAfter
+	})
+}
+
 // budget returns the account, which it opens at the first call.
 func (p *pass) budget() *memoryBudget {
 	b := &p.memory
 	if b.free != nil {
 		return b
 	}
-	b.free, b.meanSize, b.mayEvict = make([]int64, len(p.nodes)), make([]int64, len(p.nodes)), p.evictsAnyKey()
-	b.fill = 1
+	b.free, b.meanSize, b.mayEvict = make([]int64, len(p.nodes)), make([]int64, len(p.nodes)), p.mayEvict()
+	if b.fill = 1; p.anyNode(func(i ring.Index) bool { return p.nodes[i].report == noReport }) {
+		b.meanCopy = int64(p.meanCopySize())
+	}
 	for i := range p.nodes {
 		r := p.nodes[i].report
 		b.meanSize[i] = r.MemoryBytes / int64(max(1, r.NonEmpty.Len()))
-		if away, missing := p.missingFor(ring.Index(i)); missing {
-			b.fill, b.mayEvict = fillWhileMissing, b.mayEvict && away > evictForRepairAfter
+		if _, missing := p.missingFor(ring.Index(i)); missing {
+			b.fill = fillWhileMissing
 		}
 	}
 	b.mostFree, b.reserve = -1, make([]int64, len(p.nodes))
@@ -101,10 +112,14 @@ func (p *pass) bytesInTransit() []int64 {
 func (p *pass) slotSize(i int) int64 {
 	slot := &p.Map.Slots[i]
 	holder := slot.Primary
-	if k := slices.IndexFunc(slot.Copies(), slot.IsInSync); k >= 0 && p.nodes[holder].lostData() {
-		holder = slot.Copies()[k]
+	if f := &p.nodes[holder]; f.lostData() || f.report == noReport {
+		if k := slices.IndexFunc(slot.Copies(), slot.IsInSync); k >= 0 {
+			holder = slot.Copies()[k]
+		}
 	}
 	switch {
+	case p.nodes[holder].report == noReport:
+		return p.memory.meanCopy
 	case !p.nodes[holder].report.NonEmpty.Has(uint16(i)):
 		return 0
 	case p.Costs != nil && p.Costs[i].Bytes > 0:

@@ -86,26 +86,34 @@ func differ(has, should []float64, tolerance func(should float64) float64) bool 
 
 func slotTolerance(share float64) float64 { return max(minImbalanceSlots, minImbalanceRatio*share) }
 
-func nonEmptyTolerance(share float64) float64 {
-	return max(slotTolerance(share), minImbalanceSigmas*math.Sqrt(share))
+// tolerance returns the tolerance for shares of the non-empty slots. Chance matters less if few are empty.
+func (h holdings) tolerance() func(share float64) float64 {
+	empty := 1.0
+	for _, n := range h.primaries {
+		empty -= n / ring.Slots
+	}
+	return func(share float64) float64 {
+		return max(slotTolerance(share), minImbalanceSigmas*math.Sqrt(share*max(0, empty)))
+	}
 }
 
 // unevenPrimaries reports whether one of these nodes is far from its share of all primary slots, or of the non-empty
 // ones.
 func (p *pass) unevenPrimaries(among func(ring.Index) bool) bool {
 	weights, _ := p.weights(among)
-	all, nonEmpty := make([]float64, len(p.nodes)), p.holdingsIn(p.Map).primaries
+	all, nonEmpty := make([]float64, len(p.nodes)), p.holdingsIn(p.Map)
 	for i := range all {
 		all[i] = float64(p.counts[i].Primaries)
 	}
-	return differ(all, sharesOf(all, weights), slotTolerance) || differ(nonEmpty, sharesOf(nonEmpty, weights), nonEmptyTolerance)
+	return differ(all, sharesOf(all, weights), slotTolerance) ||
+		differ(nonEmpty.primaries, sharesOf(nonEmpty.primaries, weights), nonEmpty.tolerance())
 }
 
 // unevenCopies reports whether one of these nodes is far from its share of the copies of non-empty slots.
 func (p *pass) unevenCopies(among func(ring.Index) bool) bool {
 	_, weights := p.weights(among)
-	has := p.holdingsIn(p.Map).copies
-	return differ(has, sharesOf(has, weights), nonEmptyTolerance)
+	has := p.holdingsIn(p.Map)
+	return differ(has.copies, sharesOf(has.copies, weights), has.tolerance())
 }
 
 // lackKeys reports for each node whether it holds less than half its share of the non-empty slots. None does in an

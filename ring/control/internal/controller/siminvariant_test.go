@@ -205,7 +205,8 @@ const simCeiling = 115
 
 // checkSurvives checks that a node which cannot evict has no more than its container holds.
 func (s *sim) checkSurvives(n *simNode, r *Report) error {
-	if n.limit > 0 && !s.evicts() && r.MemoryBytes > n.limit*(simCeiling+1)/100 {
+	const slack = 16384 / ring.Slots // percent, for the empty slots that clients fill while a copy is under way
+	if n.limit > 0 && !s.evicts() && r.MemoryBytes > n.limit*(simCeiling+slack)/100 {
 		return fmt.Errorf("%s is killed at %d%% of its maxmemory", name(n.id), 100*r.MemoryBytes/n.limit)
 	}
 	return nil

@@ -26,13 +26,14 @@ const (
 
 // memoryBudget is a pass's account of the memory that new replicas may take. The slices are indexed by node.
 type memoryBudget struct {
-	free     []int64 // bytes, for nodes that have a limit; nil until first needed
-	meanSize []int64 // mean size of the non-empty slots on a node
-	meanCopy int64   // stands in for the size of a slot about which no node has reported
-	reserve  []int64 // bytes that a node survives beyond free
-	fill     float64 // the part of their limits that free allows
-	mostFree int64   // no placeable node has capacity for a larger slot; -1 if all are full
-	mayEvict bool    // repair may exceed free
+	free      []int64 // bytes, for nodes that have a limit; nil until first needed
+	meanSize  []int64 // mean size of the non-empty slots on a node
+	meanCopy  int64   // stands in for the size of a slot about which no node has reported
+	inTransit []int64 // see bytesInTransit
+	reserve   []int64 // bytes that a node survives beyond free
+	fill      float64 // the part of their limits that free allows
+	mostFree  int64   // no placeable node has capacity for a larger slot; -1 if all are full
+	mayEvict  bool    // repair may exceed free
 }
 
 // missingFor reports whether node i's memory is unavailable and has not been replaced, and for how long.
@@ -75,7 +76,8 @@ func (p *pass) budget() *memoryBudget {
 		}
 	}
 	b.mostFree, b.reserve = -1, make([]int64, len(p.nodes))
-	for i, bytes := range p.bytesInTransit() {
+	b.inTransit = p.bytesInTransit()
+	for i, bytes := range b.inTransit {
 		r := p.nodes[i].report
 		b.free[i] = int64(b.fill*float64(r.MemoryLimit)) - r.MemoryBytes - bytes
 		b.reserve[i] = cmp.Or(r.MemoryCeiling, math.MaxInt64/2) - int64(b.fill*float64(r.MemoryLimit))

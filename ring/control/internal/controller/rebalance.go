@@ -52,8 +52,9 @@ type rebalanceState struct {
 	goals    *[ring.Slots]goal // indexed by slot; nil without a rebalance
 	slots    []int             // number of slots syncing to each node
 	bytes    []int64
-	handoffs int // how many more may begin
-	left     int // slots not at their goal, including those that this pass changes again
+	room     []int64 // see survivableBytes
+	handoffs int     // how many more may begin
+	left     int     // slots not at their goal, including those that this pass changes again
 }
 
 // readGoals converts the rebalance's goals to node indexes, and counts the syncs and handoffs in flight.
@@ -65,8 +66,8 @@ func (p *pass) readGoals() {
 	mv := &p.moving
 	mv.goals, mv.slots, mv.bytes = goalPool.Get().(*[ring.Slots]goal), make([]int, len(p.nodes)), make([]int64, len(p.nodes))
 	clear(mv.goals[:])
-	mv.handoffs = p.handoffBudget()
-	place, room := r.Places(p.Map), p.roomLeft()
+	mv.handoffs, mv.room = p.handoffBudget(), p.survivableBytes()
+	place, room := r.Places(p.Map), p.roomInProspect()
 	for i := range r.Goals {
 		from := &r.Goals[i]
 		slot := &p.Map.Slots[from.Slot]
@@ -284,13 +285,14 @@ func (p *pass) addGoalReplicas(slot *ring.Slot, g *goal, step *slotStep) bool {
 		if p.BatchReplicaChanges && mv.slots[n] > 0 {
 			continue // wait for the next batch: each extra map delays the handoffs in progress
 		}
-		if mv.slots[n] >= maxReceiving || mv.slots[n] > 0 && mv.bytes[n]+g.bytes > p.window(n) || p.overfills(n, g.bytes) {
+		if mv.slots[n] >= maxReceiving || mv.slots[n] > 0 && mv.bytes[n]+g.bytes > p.window(n) || g.bytes > mv.room[n] {
 			continue
 		}
 		if int(slot.ReplicaCount)-step.drop.len()+step.add.len() >= ring.MaxReplicas && !p.evictReplica(slot, g.has, step) {
 			continue
 		}
 		step.add.add(n)
+		mv.room[n] -= g.bytes
 		mv.slots[n]++
 		mv.bytes[n] += g.bytes
 	}
@@ -306,26 +308,25 @@ func (p *pass) window(n ring.Index) int64 {
 	return min(maxReceivingBytes, max(r.MemoryLimit-r.MemoryBytes, r.MemoryLimit/fullWindow))
 }
 
-// survivable returns how many more bytes node n survives.
-func (p *pass) survivable(n ring.Index) int64 {
-	r := p.nodes[n].report
-	if r.MemoryCeiling <= 0 || p.evictsAnyKey() {
-		return math.MaxInt64
+// survivableBytes returns by node how many more bytes it survives, beyond the copies that are on their way to it.
+func (p *pass) survivableBytes() []int64 {
+	room := slices.Repeat([]int64{math.MaxInt64}, len(p.nodes))
+	if p.evictsAnyKey() || !p.anyNode(func(n ring.Index) bool { return p.nodes[n].report.MemoryCeiling > 0 }) {
+		return room
 	}
-	return max(r.MemoryCeiling, r.MemoryLimit) - r.MemoryBytes
+	for i, bytes := range p.budget().inTransit {
+		if r := p.nodes[i].report; r.MemoryCeiling > 0 {
+			room[i] = max(r.MemoryCeiling, r.MemoryLimit) - r.MemoryBytes - bytes
+		}
+	}
+	return room
 }
 
-// overfills reports whether node n must drop slots before it survives more bytes than it is receiving.
-func (p *pass) overfills(n ring.Index, bytes int64) bool {
-	return p.moving.bytes[n]+bytes > p.survivable(n)
-}
-
-// roomLeft returns survivable by node. It is unlimited for a node that has yet to delete slots, and so may gain room.
-func (p *pass) roomLeft() []int64 {
-	room := make([]int64, len(p.nodes))
+// roomInProspect returns rebalanceState.room, but unlimited for a node that has yet to delete slots.
+func (p *pass) roomInProspect() []int64 {
+	room := slices.Clone(p.moving.room)
 	for i := range room {
-		n := ring.Index(i)
-		if room[i] = p.survivable(n); room[i] != math.MaxInt64 && p.hasUnlistedKeys(n) {
+		if room[i] != math.MaxInt64 && p.hasUnlistedKeys(ring.Index(i)) {
 			room[i] = math.MaxInt64
 		}
 	}

@@ -59,6 +59,7 @@ var soakSchedules = []faultSchedule{
 	{"chain of partial rebalances", "abcd full=80 policy=allkeys-lru; refuse b d; run 3.875s; syncs 5s; delay d bc 150ms; crash c; run 375ms; start c; stable"},
 	{"target of a rebalance fills up", "abcde full=80 replicas=0; delay d eab 110ms; run 8.5s; rebalance; run 875ms; cut eabc d; run 375ms; join 0 b; run 1.5s; leave b; retire b; run 750ms; drop 0c a; run 4.625s; mend; converges"},
 	{"leader has not heard from a primary", "abcde full=95; cut ab c; run 375ms; lead e; crash e; run 250ms; start e; stable"},
+	{"rebalance right after a restart", "abcde full=95; shutdown b; run 500ms; start b; run 375ms; rebalance; run 3s; converges; intact"},
 	{"demoted node on a shared machine", "abcde sparse machines=AABCB replicas=2; crash d; run 625ms; start d; run 4875ms; failover e; run 625ms; join 0 d; run 5s; leave d; retire d; run 125ms; mend; converges"},
 	{"links fail in turn under writes", "abc; cut c b; run 3s; cut c a; run 35s; heal; converges; intact"},
 	{"copies move apart in free memory", "abcde machines=AABBC old=e full=80; shutdown e; upgrade e; converges; apart; intact"},

@@ -46,7 +46,7 @@ type claim struct {
 	ticket  uint64 // orders the queue
 	need    Need
 	bytes   int64
-	had     int64 // what the holder had committed when it asked
+	had     int64 // what the holder had committed when it asked, or less if that has fallen
 	since   time.Duration
 	asking  bool // the holder is still in Acquire, and need not be woken
 	granted bool
@@ -286,8 +286,8 @@ func (l *Ledger) overdraw(h *Holder, m *marks, committed int64, now time.Duratio
 // fits reports whether the claim of h may take the ledger to that many committed bytes.
 func (l *Ledger) fits(h *Holder, m *marks, after int64) bool {
 	c := h.class(m)
-	current := l.mu.overdrafts[c].holder
-	oldest := current == nil || h.ticket <= current.ticket // otherwise it must leave the older request its room
+	// Unless it is the oldest, it must leave an older request its room, also one that has grown into a higher class.
+	oldest := !slices.ContainsFunc(l.mu.overdrafts[c:], func(o overdraft) bool { return o.holder != nil && o.holder.ticket < h.ticket })
 	switch {
 	case c == large && oldest: // it cannot wait for the memory of those that wait for it
 		return l.fitsLarge(m, l.mu.stuck+h.bytes, after) && l.heapTakes(m, h.bytes)

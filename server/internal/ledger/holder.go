@@ -58,6 +58,11 @@ func (h *Holder) Set(u Usage) {
 	if u.Staged != old.Staged {
 		l.staged.Add(int64(u.Staged - old.Staged))
 	}
+	if h.queued && u.committed() < h.had { // it reads replies while it waits, and that memory is no longer stuck
+		l.mu.Lock()
+		h.had = u.committed()
+		l.mu.Unlock()
+	}
 	listed := u.Size >= Unit
 	if listed || h.listed {
 		h.size.Store(int64(u.Size))

@@ -433,3 +433,20 @@ func TestStalledClientStaysUntilOthersWait(t *testing.T) {
 		t.Error("it stays")
 	}
 }
+
+func TestWaitingClientThatHasDrainedIsNotStuck(t *testing.T) {
+	f := newFixture(t)
+	drains, waits := f.holding(30*mb, false), f.holding(20*mb, false)
+	f.pass(0)
+	if drains.Acquire(30*mb, Growing) || waits.Acquire(30*mb, Growing) {
+		t.Fatalf("both fit: %+v", f.Stats())
+	}
+	drains.Set(Usage{})
+	for range 3 {
+		f.pass(turn)
+		f.endCollection()
+	}
+	if !drains.Acquire(30*mb, Growing) {
+		t.Errorf("the memory that it has released is still in its way: %+v", f.Stats())
+	}
+}

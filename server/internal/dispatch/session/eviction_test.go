@@ -2,6 +2,7 @@ package session_test
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -42,6 +43,7 @@ func TestRoomForHeap(t *testing.T) {
 			for ks.MemoryUsed() < limit-2*mb {
 				write()
 			}
+			runtime.GC() // the node measures the heap of the last collection, which may have had an earlier test's keys
 			nd.SetPolicy(t, test.policy)
 			resize(t, nd, func(s *settings.Set) { s.Memory, s.MaxMemory = 2*container, limit })
 			if test.evicts {

@@ -96,10 +96,11 @@ func TestSharedRepliesNeedNoMemory(t *testing.T) {
 	exchange(t, c, strings.Repeat(step, depth), strings.Repeat(bulkOf(value)+strings.Repeat("+OK\r\n", writes), depth))
 }
 
-// TestClientsThatSendAllFirstTakeTurns has pipelines that each fit, but not all together.
+// TestClientsThatSendAllFirstTakeTurns has pipelines that each fit, but not all together. Each also fits beside
+// what the others may take while it is slow, two thirds of the hard mark.
 func TestClientsThatSendAllFirstTakeTurns(t *testing.T) {
 	nodetest.SkipHeavy(t)
-	const clients, depth = 4, 200
+	const clients, depth = 10, 85
 	nd, value := startSmall(t, 1, 2)[0], strings.Repeat("v", 100_000)
 	pipeline, want := strings.Repeat(nodetest.Encode("ECHO", value), depth), strings.Repeat(bulkOf(value), depth)
 	var wg sync.WaitGroup

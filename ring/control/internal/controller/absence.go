@@ -53,7 +53,11 @@ func (p *pass) meanCopySize() float64 {
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
 		for k, r := range slot.Copies() {
-			if slot.InSync>>k&1 == 1 && p.nodes[r].healthy {
+			if slot.InSync>>k&1 == 0 || !p.nodes[r].healthy {
+				continue
+			}
+			// The replica's report may predate its sync.
+			if p.nodes[r].report.NonEmpty.Has(uint16(i)) || !p.nodes[slot.Primary].report.NonEmpty.Has(uint16(i)) {
 				copies++
 			}
 		}

@@ -56,7 +56,8 @@ func (p *pass) mustMove(primary ring.Index) bool {
 	}
 	return f.degraded && p.anyNode(func(r ring.Index) bool {
 		justReturned := p.Nodes[p.Map.ID(r)].linksStale // its absence may still be reported as a cut
-		return !justReturned && (p.cut(primary, r) || p.cut(r, primary))
+		serves := p.nodes[r].fresh && !justReturned
+		return serves && (p.cut(primary, r) || p.cut(r, primary))
 	})
 }
 

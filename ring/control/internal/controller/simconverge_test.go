@@ -107,20 +107,16 @@ func (s *sim) constrained() bool {
 
 func (s *sim) checkShares(primaries, copies, primaryShares, copyShares []float64) error {
 	off := func(has, share float64) bool { return math.Abs(has-share) > share/10 }
-	// Demoted nodes hold only replicas, of which there may be too few for their shares.
-	demoted, replicasLeft := false, 0.0
-	for i, n := range s.sorted() {
-		if replicasLeft += copies[i] - primaries[i]; n.demoted && !n.retired {
-			demoted, replicasLeft = true, replicasLeft-copyShares[i]
-		}
-	}
+	// Demoted nodes hold only replicas. A slot that several of them should share stays where it is.
+	count := len(slices.DeleteFunc(s.members(), func(n *simNode) bool { return !n.demoted }))
+	demoted, copiesFree := count > 0, count <= min(1, s.Replicas)
 	// Without eviction, slots move only into free memory.
 	stuck := !s.evicts() && slices.ContainsFunc(s.members(), s.fullNode)
 	for i, n := range s.sorted() {
 		switch {
 		case n.retired:
 		case stuck && (s.fullNode(n) || copies[i] > copyShares[i]):
-		case off(copies[i], copyShares[i]) && replicasLeft >= 0:
+		case off(copies[i], copyShares[i]) && copiesFree:
 			return fmt.Errorf("%s has copies of %.0f slots with keys, and its share is %.0f", name(n.id), copies[i], copyShares[i])
 		case off(primaries[i], primaryShares[i]) && !demoted && !stuck:
 			return fmt.Errorf("%s is primary of %.0f slots with keys, and its share is %.0f", name(n.id), primaries[i], primaryShares[i])

@@ -112,5 +112,6 @@ func (s *faultSim) mend() error {
 	for _, n := range s.nodes {
 		n.retired = false
 	}
+	s.auto.Mode = AutoYes // their replacements are now further nodes, which would otherwise wait for an operator
 	return startAll()
 }

@@ -82,6 +82,7 @@ func syncPairFrom(t testing.TB, before *syncPair, largeFrom int) *syncPair {
 		m.Epoch, s.Epoch, m.Nodes[0].ID, m.Nodes[1].ID = 2, 2, w.from.opt.Self, w.from.opt.Self[:39]+"3"
 		w.to = serve(m.Nodes[1].ID)
 	}
+	m.Epoch++
 	w.stream = newOutStream(w.from, m.Nodes[1].ID)
 	w.stream.posted.Store(true) // there is no loop to wake
 	o := &routes{m: m, all: []*outStream{w.stream}, distinct: []route{{}, {s.Epoch, []*outStream{w.stream}}}}
@@ -97,6 +98,7 @@ func syncPairFrom(t testing.TB, before *syncPair, largeFrom int) *syncPair {
 		Self: to.opt.Self, Peer: w.from.opt.Self, Incarnation: 1, Target: w.target, Positions: &to.positions, Dedup: &to.dedup, Inbound: &to.inbound,
 	})
 	w.stream.sender.SetPeer(1)
+	w.stream.sender.SetMap(&ring.Map{Epoch: s.Epoch}) // the replica is added later, so it is not attached ahead
 	w.stream.sender.SetMap(m)
 	w.stream.sender.Open(w.now)
 	return w

@@ -188,17 +188,17 @@ func (s *Sender) attachAhead(slots []uint16) {
 	}
 }
 
-// trimBacklog discards the backlog of a disconnected replica if no slot is left in it, or the node lacks the memory.
+// trimBacklog discards a backlog for which no reply waits, if no slot is left in it or the node lacks the memory.
 func (s *Sender) trimBacklog() {
 	bytes := s.mu.buf.len()
-	if s.mu.conn == connStream || s.mu.counts[tallyWaits] > 0 {
+	if s.mu.healthy || s.mu.counts[tallyWaits] > 0 {
 		bytes = 0
 	}
 	s.backlog.Store(int64(bytes))
 	switch {
 	case bytes == 0:
 		return
-	case s.mu.counts[tallyAttached] == 0:
+	case s.mu.counts[tallyAttached] == 0 && s.mu.conn != connStream:
 		s.reset()
 	case s.opt.MayKeep != nil && !s.opt.MayKeep(bytes):
 		s.overflow()
@@ -206,8 +206,8 @@ func (s *Sender) trimBacklog() {
 	s.backlog.Store(int64(s.mu.buf.len()))
 }
 
-// Backlog returns the bytes that were kept at the last Tick for a disconnected replica on which no reply waits. It
-// takes no lock.
+// Backlog returns the bytes that were kept at the last Tick for a replica that is away or catching up, and on
+// which no reply waits. It takes no lock.
 func (s *Sender) Backlog() int { return int(s.backlog.Load()) }
 
 // Replayable reports whether a new process of the replica could catch up from the backlog, given its journal.

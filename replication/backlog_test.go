@@ -359,3 +359,14 @@ func TestRepliesDoNotWaitForASecondBacklog(t *testing.T) {
 	}
 	c.wantCaughtUp(p, r)
 }
+
+func TestBacklogOfConnectedReplicaGivesWay(t *testing.T) {
+	c, p, r, l := backlogPair(t)
+	c.lacksMemory = true
+	if c.advance(testTimeout / 10); l.s.State().LagBytes != 0 {
+		t.Fatalf("the stream still buffers: %+v", l.s.State())
+	}
+	c.lacksMemory = false
+	c.adopt(r)
+	c.wantCaughtUp(p, r, 7)
+}

@@ -247,13 +247,6 @@ func isEvicting(ctx context.Context, node *redis.Client) bool {
 	return full && numberAfter(info, "evicted_keys:") > 0
 }
 
-// numberAfter returns the number in the line of text that starts with name, or 0.
-func numberAfter(text, name string) (n int) {
-	_, rest, _ := strings.Cut("\n"+text, "\n"+name)
-	fmt.Sscan(rest, &n)
-	return n
-}
-
 // peakResidentMB returns the highest resident memory of the node's process, including the executable, or 0 if it has
 // ended.
 func peakResidentMB(n *Node) int {

@@ -54,10 +54,3 @@ func TestFlappingNode(t *testing.T) {
 		t.Errorf("%d of %d keys are left: %v", n, keys, err)
 	}
 }
-
-func statusOf(st *Status, n *Node) NodeStatus {
-	if i := slices.IndexFunc(st.Nodes, func(m NodeStatus) bool { return n.IsAt(m.Addr) }); i >= 0 {
-		return st.Nodes[i]
-	}
-	return NodeStatus{}
-}

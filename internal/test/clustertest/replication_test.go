@@ -15,6 +15,20 @@ import (
 	"github.com/redis/rueidis"
 )
 
+func statusOf(st *Status, n *Node) NodeStatus {
+	if i := slices.IndexFunc(st.Nodes, func(m NodeStatus) bool { return n.IsAt(m.Addr) }); i >= 0 {
+		return st.Nodes[i]
+	}
+	return NodeStatus{}
+}
+
+// numberAfter returns the number in the line of text that starts with name, or 0.
+func numberAfter(text, name string) (n int) {
+	_, rest, _ := strings.Cut("\n"+text, "\n"+name)
+	fmt.Sscan(rest, &n)
+	return n
+}
+
 // infoOf reads a section of INFO as names and values.
 func infoOf(t *testing.T, cl *redis.Client, section string) map[string]string {
 	t.Helper()

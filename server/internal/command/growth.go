@@ -332,9 +332,9 @@ func restoreLimit(c *Ctx, payload []byte) int {
 	if len(payload) < minCheckedGrowth/mostCompression || !c.mayRefuseGrowth() {
 		return limit
 	}
-	room := c.freeFootprint() / 2
+	capacity := c.freeFootprint() / 2
 	if most := c.growthLimit(); most > 0 {
-		room = min(room, most)
+		capacity = min(capacity, most)
 	}
-	return int(min(int64(limit), int64(len(payload))+max(room, minCheckedGrowth)))
+	return int(min(int64(limit), int64(len(payload))+max(capacity, minCheckedGrowth)))
 }

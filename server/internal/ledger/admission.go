@@ -286,7 +286,7 @@ func (l *Ledger) overdraw(h *Holder, m *marks, committed int64, now time.Duratio
 // fits reports whether the claim of h may take the ledger to that many committed bytes.
 func (l *Ledger) fits(h *Holder, m *marks, after int64) bool {
 	c := h.class(m)
-	// Unless it is the oldest, it must leave an older request its room, also one that has grown into a higher class.
+	// Unless it is the oldest, it must leave an older request its memory, also one that has grown into a higher class.
 	oldest := !slices.ContainsFunc(l.mu.overdrafts[c:], func(o overdraft) bool { return o.holder != nil && o.holder.ticket < h.ticket })
 	switch {
 	case c == large && oldest: // it cannot wait for the memory of those that wait for it

@@ -93,7 +93,7 @@ func (a *AutoRebalancer) noteEnd(r *ring.Rebalance) {
 	complete := r.State == ring.RebalanceDone && r.SlotsDone == r.Slots && r.ID > a.epoch
 	cancelled := r.State == ring.RebalanceCancelled && (r.ID > a.epoch || r.ID == a.running)
 	if complete && a.last != nil && a.last.partial && a.plans < maxPartialPlans {
-		a.retryAt, a.prompt = 0, a.last.inPlace // it has made room for the rest
+		a.retryAt, a.prompt = 0, a.last.inPlace // it has freed memory for the rest
 	} else {
 		a.settled = a.settled || complete || cancelled
 	}

@@ -52,7 +52,7 @@ type rebalanceState struct {
 	goals    *[ring.Slots]goal // indexed by slot; nil without a rebalance
 	slots    []int             // number of slots syncing to each node
 	bytes    []int64
-	room     []int64 // see survivableBytes
+	capacity []int64 // see survivableBytes
 	handoffs int     // how many more may begin
 	left     int     // slots not at their goal, including those that this pass changes again
 }
@@ -66,8 +66,8 @@ func (p *pass) readGoals() {
 	mv := &p.moving
 	mv.goals, mv.slots, mv.bytes = goalPool.Get().(*[ring.Slots]goal), make([]int, len(p.nodes)), make([]int64, len(p.nodes))
 	clear(mv.goals[:])
-	mv.handoffs, mv.room = p.handoffBudget(), p.survivableBytes()
-	place, room := r.Places(p.Map), p.roomInProspect()
+	mv.handoffs, mv.capacity = p.handoffBudget(), p.survivableBytes()
+	place, capacity := r.Places(p.Map), p.expectedCapacity()
 	for i := range r.Goals {
 		from := &r.Goals[i]
 		slot := &p.Map.Slots[from.Slot]
@@ -77,10 +77,10 @@ func (p *pass) readGoals() {
 		}
 		lacksRoom := func(c ring.Index) bool {
 			n := place[c]
-			return from.Bytes > room[n] && n != slot.Primary && slot.ReplicaAt(n) < 0
+			return from.Bytes > capacity[n] && n != slot.Primary && slot.ReplicaAt(n) < 0
 		}
 		if lacksRoom(from.Primary) || slices.ContainsFunc(from.Copies(), lacksRoom) {
-			continue // it is abandoned, unless other goals make room first
+			continue // it is abandoned, unless other goals free memory first
 		}
 		*g = goal{active: true, handoffCost: uint8(p.handoffCost(from.Slot)), primary: place[from.Primary], replicas: noReplicas, bytes: from.Bytes}
 		for _, c := range from.Copies() {
@@ -285,14 +285,14 @@ func (p *pass) addGoalReplicas(slot *ring.Slot, g *goal, step *slotStep) bool {
 		if p.BatchReplicaChanges && mv.slots[n] > 0 {
 			continue // wait for the next batch: each extra map delays the handoffs in progress
 		}
-		if mv.slots[n] >= maxReceiving || mv.slots[n] > 0 && mv.bytes[n]+g.bytes > p.window(n) || g.bytes > mv.room[n] {
+		if mv.slots[n] >= maxReceiving || mv.slots[n] > 0 && mv.bytes[n]+g.bytes > p.window(n) || g.bytes > mv.capacity[n] {
 			continue
 		}
 		if int(slot.ReplicaCount)-step.drop.len()+step.add.len() >= ring.MaxReplicas && !p.evictReplica(slot, g.has, step) {
 			continue
 		}
 		step.add.add(n)
-		mv.room[n] -= g.bytes
+		mv.capacity[n] -= g.bytes
 		mv.slots[n]++
 		mv.bytes[n] += g.bytes
 	}
@@ -310,27 +310,27 @@ func (p *pass) window(n ring.Index) int64 {
 
 // survivableBytes returns by node how many more bytes it survives, beyond the copies that are on their way to it.
 func (p *pass) survivableBytes() []int64 {
-	room := slices.Repeat([]int64{math.MaxInt64}, len(p.nodes))
+	capacity := slices.Repeat([]int64{math.MaxInt64}, len(p.nodes))
 	if p.evictsAnyKey() || !p.anyNode(func(n ring.Index) bool { return p.nodes[n].report.MemoryCeiling > 0 }) {
-		return room
+		return capacity
 	}
 	for i, bytes := range p.budget().inTransit {
 		if r := p.nodes[i].report; r.MemoryCeiling > 0 {
-			room[i] = max(r.MemoryCeiling, r.MemoryLimit) - r.MemoryBytes - bytes
+			capacity[i] = max(r.MemoryCeiling, r.MemoryLimit) - r.MemoryBytes - bytes
 		}
 	}
-	return room
+	return capacity
 }
 
-// roomInProspect returns rebalanceState.room, but unlimited for a node that has yet to delete slots.
-func (p *pass) roomInProspect() []int64 {
-	room := slices.Clone(p.moving.room)
-	for i := range room {
-		if room[i] != math.MaxInt64 && p.hasUnlistedKeys(ring.Index(i)) {
-			room[i] = math.MaxInt64
+// expectedCapacity returns rebalanceState.capacity, but unlimited for a node that has yet to delete slots.
+func (p *pass) expectedCapacity() []int64 {
+	capacity := slices.Clone(p.moving.capacity)
+	for i := range capacity {
+		if capacity[i] != math.MaxInt64 && p.hasUnlistedKeys(ring.Index(i)) {
+			capacity[i] = math.MaxInt64
 		}
 	}
-	return room
+	return capacity
 }
 
 // hasUnlistedKeys reports whether node n has reported keys in a slot that the map does not give it.

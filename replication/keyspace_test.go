@@ -185,6 +185,8 @@ func (s *testSlot) apply(db int, w []string) error {
 		a, _ := strconv.Atoi(w[1])
 		b, _ := strconv.Atoi(w[2])
 		s.dbs[a], s.dbs[b] = s.dbs[b], s.dbs[a]
+	case "FLUSHDB":
+		s.dbs[db] = nil
 	case "FLUSHALL":
 		s.dbs = [16]map[string][]string{}
 	default:
@@ -267,7 +269,7 @@ func (k *keyspace) effects(slot uint16, db int, syncing bool, w ...string) (effe
 		panic(err)
 	}
 	switch {
-	case !syncing, w[0] == "SWAPDB", w[0] == "FLUSHALL":
+	case !syncing, w[0] == "SWAPDB", w[0] == "FLUSHALL", w[0] == "FLUSHDB":
 		return [][]string{w}
 	case w[0] == "RENAME" && before == nil:
 		return [][]string{{"DEL", w[1]}}

@@ -147,7 +147,9 @@ func (s *sim) write(n *testNode, w *simWrite, token string, part *simTxn) {
 		}
 		cmd = []string{"RENAME", from, to}
 	case 7:
-		cmd = []string{"DEL", from}
+		if cmd = []string{"DEL", from}; s.r.IntN(8) == 0 { // expiry and eviction are such deletions
+			cmd = []string{"FLUSHDB"} // FLUSHALL would take the log with it
+		}
 	case 8:
 		if swap = s.r.IntN(4) == 0; swap {
 			cmd = []string{"SWAPDB", "0", "1"}

@@ -2,8 +2,6 @@ package clustertest
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"strconv"
 	"strings"
 	"syscall"
@@ -35,6 +33,7 @@ func TestAbsenceCostsWhatWasMissed(t *testing.T) {
 	c.WaitBalanced()
 	stays, victim := c.Nodes[0], c.Nodes[2]
 	fillPages(t, stays, perNode*len(c.Nodes)/2/absenceValue)
+	replicas := newReplicaChecker(c)
 	for _, absence := range []struct {
 		name       string
 		begin, end func()
@@ -60,8 +59,45 @@ func TestAbsenceCostsWhatWasMissed(t *testing.T) {
 			if float64(moved) > limit*float64(perNode) {
 				t.Errorf("that is more than %v%%", 100*limit)
 			}
-			checkReplicasOn(t, victim, stays)
+			replicas.check(t)
 		})
+	}
+}
+
+// TestReplicasCatchUpWithRemovals pauses a node while the others evict keys, and while they flush all keys. Its
+// replicas must lose the same keys.
+func TestReplicasCatchUpWithRemovals(t *testing.T) {
+	parallel(t)
+	const pages = 4000
+	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout, "--repair-after", "never", "--maxmemory-policy", "allkeys-lru"}})
+	c.WaitBalanced()
+	stays, victim, replicas := c.Nodes[0], c.Nodes[2], newReplicaChecker(c)
+	do := func(n *Node, args ...any) {
+		t.Helper()
+		if err := n.Client().Do(t.Context(), args...).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	evict := func() {
+		do(stays, "CONFIG", "SET", "maxmemory", pages*absenceValue/3)
+		cl := stays.Client()
+		Eventually(t, readyTimeout, "evictions", func() bool {
+			return numberAfter(cl.Info(t.Context(), "stats").Val(), "evicted_keys:") > pages/10
+		})
+		do(stays, "CONFIG", "SET", "maxmemory", 0)
+	}
+	for _, remove := range []func(){evict, func() { do(stays, "FLUSHALL") }} {
+		fillPages(t, stays, pages)
+		replicas.noteKeys(t)
+		victim.Signal(syscall.SIGSTOP)
+		c.WaitStatus(stays, "the failover", func(st *Status) bool { return statusOf(st, victim).State == "down" && st.Slots.Unserved == 0 })
+		stop := writeAllKinds(t, stays)
+		remove()
+		stop()
+		victim.Signal(syscall.SIGCONT)
+		c.WaitHealthy()
+		c.WaitReady()
+		replicas.check(t)
 	}
 }
 
@@ -117,47 +153,4 @@ func writeAllKinds(t *testing.T, through *Node) (stop func()) {
 			t.Errorf("write %d: %v", round, err)
 		}
 	})
-}
-
-// checkReplicasOn compares the keys of writeAllKinds on a node's replicas with those on their primaries.
-func checkReplicasOn(t *testing.T, n, other *Node) {
-	t.Helper()
-	cl := n.Client()
-	replicas := cl.Conn()
-	defer replicas.Close()
-	if err := replicas.ReadOnly(t.Context()).Err(); err != nil {
-		t.Fatal(err)
-	}
-	want := digestOfWrites(t, other.Client())
-	// The node has two thirds of the slots. It also forwards the reads of a replica until its stream is confirmed.
-	Eventually(t, readyTimeout, "the replicas to serve reads", func() bool {
-		before := forwarded(t, cl)
-		if got := digestOfWrites(t, replicas); got != want {
-			t.Fatalf("the digest of the replicas is %s, and that of the primaries %s", got, want)
-		}
-		return forwarded(t, cl)-before < 4*absenceWritten*2/5
-	})
-}
-
-func digestOfWrites(t *testing.T, cl redis.Cmdable) string {
-	t.Helper()
-	ctx := t.Context()
-	replies, _ := cl.Pipelined(ctx, func(p redis.Pipeliner) error {
-		for i := range absenceWritten {
-			id := strconv.Itoa(i)
-			p.Get(ctx, "count:"+id)
-			p.LRange(ctx, "list:"+id, 0, -1)
-			p.Get(ctx, "from:"+id)
-			p.Get(ctx, "to:"+id)
-		}
-		return nil
-	})
-	digest := sha256.New()
-	for _, reply := range replies {
-		if err := unlessMiss(reply.Err()); err != nil {
-			t.Fatal(err)
-		}
-		fmt.Fprintln(digest, reply)
-	}
-	return fmt.Sprintf("%x", digest.Sum(nil))
 }

@@ -106,6 +106,7 @@ type faultHarness struct {
 	workloads   []workload          // run alongside each load
 	runs        []*workloadRun      // currently running
 	next        *incident           // set by prepare
+	afterFault  func()              // if set, it runs whenever the cluster has recovered
 	allowOOM    bool                // OOM errors are expected
 	evicting    bool                // any key may be evicted, so the load's errors are checked but not its history
 	busy        bool                // disables the pause limits
@@ -288,6 +289,9 @@ func (f *faultHarness) injectPrepared(lasts time.Duration) {
 	f.load.AwaitFlowing(f.t)
 	tr.to = f.load.Now()
 	f.logf("healthy again")
+	if f.afterFault != nil {
+		f.afterFault()
+	}
 }
 
 // settle waits until the cluster is healthy and, if the victim is still a member, knows its current process. That must

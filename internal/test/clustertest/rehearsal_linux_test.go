@@ -22,7 +22,8 @@ const (
 
 // TestRehearsal runs a full cache as in production: three nodes with memory limits and four event loops each serve
 // hundreds of mixed clients, while nodes are killed, paused and restarted, at times on slow disks. No node may exceed
-// its limit, no reply may be wrong, and the clients of healthy nodes that read at full speed get no error.
+// its limit, no reply may be wrong, and the clients of healthy nodes that read at full speed get no error. After each
+// fault, the replicas must equal their primaries.
 //
 // `make check` injects each fault once. `make soak` injects random ones for an hour, or for RINGCACHE_FAULTS_FOR, and
 // also replaces nodes. The cluster must then become healthy and balanced without an operator's command.
@@ -33,6 +34,12 @@ func TestRehearsal(t *testing.T) {
 			testenv.SoakOnly(t, "it differs only in size and policy")
 		}
 		rehearse(t, chartSize)
+	})
+	t.Run("2GB", func(t *testing.T) {
+		if rehearsalDuration(t) == 0 {
+			testenv.SoakOnly(t, "it needs 12 GB of memory")
+		}
+		rehearse(t, advisedSize(2048*4/3))
 	})
 }
 
@@ -63,8 +70,11 @@ func rehearse(t *testing.T, size containerSize) {
 	f := newHarness(t, testenv.Seed(t))
 	apps := &production{f: f}
 	f.c, f.workloads, f.evicting, f.busy = c.Cluster, []workload{apps.workload()}, true, true
+	replicas := newReplicaChecker(c.Cluster)
+	f.afterFault = func() { replicas.check(t) }
 	underLoad := func(inject func()) {
 		c.fill(t)
+		replicas.noteKeys(t)
 		f.startLoad()
 		apps.awaitServed()
 		inject()

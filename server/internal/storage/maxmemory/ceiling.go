@@ -1,6 +1,7 @@
 package maxmemory
 
 import (
+	"math"
 	"sync/atomic"
 
 	"github.com/ringcache/ringcache/internal/sizing"
@@ -34,19 +35,20 @@ func (t *throttle) limitLowered(ks *store.Keyspace) {
 	t.floor.Store(max(t.floor.Load(), footprint(ks)))
 }
 
-// replicaDataAdded raises the ceiling by n bytes, if memory is over the limit.
+// replicaDataAdded raises the ceiling by n bytes, if memory is over the limit. It excuses only the footprint that
+// exists, because the data may have replaced an older copy.
 func (t *throttle) replicaDataAdded(ks *store.Keyspace, limit, n int64) {
 	if limit > 0 && ks.OverMemory(limit) {
-		raise(&t.ceiling, limit+limit/usedSlackDivisor, n)
-		raise(&t.floor, sizing.Footprint(limit), n)
+		raise(&t.ceiling, limit+limit/usedSlackDivisor, n, math.MaxInt64)
+		raise(&t.floor, sizing.Footprint(limit), n, footprint(ks))
 	}
 }
 
-// raise atomically sets bound to max(bound, least)+n.
-func raise(bound *atomic.Int64, least, n int64) {
+// raise atomically sets bound to max(bound, least)+n, but does not raise it above most.
+func raise(bound *atomic.Int64, least, n, most int64) {
 	for {
 		was := bound.Load()
-		if bound.CompareAndSwap(was, max(was, least)+n) {
+		if bound.CompareAndSwap(was, max(was, min(max(was, least)+n, most))) {
 			return
 		}
 	}

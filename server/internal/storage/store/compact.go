@@ -16,7 +16,7 @@ import (
 const (
 	compactDivisor = 24  // compaction starts when it could free 1/24 of a shard's pages
 	compactGrowing = 32  // compactDivisor for a shard that is larger than ever: it will not refill its pages
-	compactChurned = 8   // under churn, medium holes count only from 1/8 of the pages on: see SetChurning
+	compactChurned = 16  // under churn, medium holes count only from 1/16 of the pages on: see SetChurning
 	compactSettled = 48  // compactDivisor for the runs that follow churn
 	compactMin     = 4   // minimum number of pages that a run must be able to free
 	compactSlack   = 32  // 1/32 of the blocks in the remaining pages is left free
@@ -322,7 +322,8 @@ func (ks *Keyspace) MediumFreed() (n int64) {
 }
 
 // SetChurning says whether [Keyspace.MediumFreed] is rising fast. Compaction then tolerates more holes between medium
-// blocks, because closed ones would reopen at once, and it would never end. It needs no latch.
+// blocks, because closed ones would reopen at once, and it would never end. They must stay within the fragmentation
+// that package sizing allows for. It needs no latch.
 func (ks *Keyspace) SetChurning(on bool) { ks.maintainer.churning.Store(on) }
 
 // MaintainSlice frees flushed tables and deleted collections, compacts pages, and returns free pages to the OS. It runs

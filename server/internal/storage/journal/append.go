@@ -35,6 +35,7 @@ type buffer struct {
 	spare   [][]byte
 	bytes   int // of all records that are not written yet
 	longest int // of those records
+	held    int // capacity of the blocks that are not written yet
 }
 
 // enqueue ends the current block, and then adds op, if any.
@@ -42,19 +43,24 @@ func (b *buffer) enqueue(op ...operation) {
 	if b.block != nil {
 		b.queue, b.block = append(b.queue, operation{block: b.block}), nil
 	}
+	for i := range op {
+		b.held += cap(op[i].block)
+	}
 	b.queue = append(b.queue, op...)
 }
 
 func (b *buffer) startBlock(space int) {
 	if last := len(b.spare) - 1; last >= 0 && blockHeaderSize+space <= blockBytes {
 		b.block, b.spare = b.spare[last], b.spare[:last]
-		return
+	} else {
+		b.block = make([]byte, blockHeaderSize, max(blockBytes, blockHeaderSize+space))
 	}
-	b.block = make([]byte, blockHeaderSize, max(blockBytes, blockHeaderSize+space))
+	b.held += cap(b.block)
 }
 
 // written accounts for a block that has left memory.
 func (b *buffer) written(block []byte) {
+	b.held -= cap(block)
 	if b.bytes -= len(block) - blockHeaderSize; cap(block) > b.longest {
 		b.longest = 0
 	}
@@ -129,11 +135,11 @@ func (j *Journal) Commit(n int) {
 // a client that sends without waiting for them. Full takes the lock only after that limit was reached.
 func (j *Journal) Full() bool { return j.mayBeFull.Load() && j.checkFull() }
 
-// Buffered returns the size of the records that are not written yet.
+// Buffered returns the memory of the records that are not written yet.
 func (j *Journal) Buffered() int {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.mu.bytes
+	return j.mu.held
 }
 
 func (j *Journal) checkFull() bool {

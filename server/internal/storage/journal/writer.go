@@ -77,6 +77,7 @@ func (j *Journal) runRound(r *round) {
 		if len(op.block) > blockBytes/2 { // bulk data, as of a snapshot
 			r.yield.After(len(op.block))
 		}
+		op.block = nil // the sync may take long
 	}
 	if r.sync || j.Policy() != Never && j.files.unsynced() >= syncBytes {
 		began := clock.Mono()

@@ -79,7 +79,10 @@ func (p *pass) markAwaited() {
 }
 
 func (p *pass) anyVacating() bool {
-	return p.anyNode(func(i ring.Index) bool { return p.nodes[i].vacating && !p.nodes[i].restarted })
+	return p.anyNode(func(i ring.Index) bool {
+		hasSlots := p.counts[i] != ring.Count{}
+		return hasSlots && p.nodes[i].vacating && !p.nodes[i].restarted
+	})
 }
 
 // holdForBacklogs lets a restarted node finish loading its journal while a primary keeps a backlog for it. Its new

@@ -93,3 +93,17 @@ func TestRestartedNodeLoadsItsJournal(t *testing.T) {
 		})
 	}
 }
+
+// A node stays drained until an operator ends that, long after it has handed off its slots.
+func TestEmptyDrainedNodeDoesNotEndTheWait(t *testing.T) {
+	for _, drained := range []bool{false, true} {
+		s := currentScript(t, "map a b c d; hold 7 a b-; want 7=a:c; time 4s; up c d; asks a nonempty=7")
+		s.RepairAfter = time.Hour
+		if err := s.apply(ring.SetDraining{ID: id("d"), Draining: drained}); err != nil {
+			t.Fatal(err)
+		}
+		if got := showSlot(s.play(t, "run").Map, 7); got != "a b-" {
+			t.Errorf("with d drained (%v), the slot is %q after 4s of a wait of an hour", drained, got)
+		}
+	}
+}

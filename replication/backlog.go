@@ -163,10 +163,11 @@ func (s *Sender) caughtUp() bool {
 
 // maySend reports whether the stream may flow. A backlog is sent no faster than the replica's disk takes it, like a
 // full sync. Otherwise the backlogs of several primaries would overflow its journal.
-func (s *Sender) maySend() bool {
+func (s *Sender) maySend() bool { return s.mu.conn == connStream && !s.awaitsDisk() }
+
+func (s *Sender) awaitsDisk() bool {
 	catchingUp := !s.mu.healthy && s.mu.counts[tallyWaits] == 0
-	paused := catchingUp && s.diskLags()
-	return s.mu.conn == connStream && !paused
+	return catchingUp && s.diskLags()
 }
 
 // isAway reports whether slots may be attached before the replica has their map. The stream stalls until it has, so

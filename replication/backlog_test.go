@@ -370,3 +370,17 @@ func TestBacklogOfConnectedReplicaGivesWay(t *testing.T) {
 	c.adopt(r)
 	c.wantCaughtUp(p, r, 7)
 }
+
+// A backlog that waits for the replica's disk holds back the pings too, so the replica has nothing to answer.
+func TestWaitingForTheDiskIsNotSilence(t *testing.T) {
+	c, p, _, l := backlogPair(t)
+	c.take(l, p.buffer/16)
+	l.up = appendFrame(nil, frameAck, infoUnsynced, 0, l.s.mu.sent)
+	c.deliverBack(l, len(l.up))
+	for range 10 {
+		c.advance(testTimeout / 10)
+	}
+	if err := l.s.Broken(); err != nil {
+		t.Fatalf("a sync of one node timeout breaks the stream: %v", err)
+	}
+}

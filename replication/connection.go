@@ -241,7 +241,7 @@ func (s *Sender) Buffered() int {
 func (s *Sender) SilentAt() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.silent || s.expectsNothing() {
+	if s.mu.silent || !s.expectsAnswer() {
 		return math.MaxInt64
 	}
 	return s.mu.lastContact + s.replicaTimeout()
@@ -261,7 +261,7 @@ func (s *Sender) Tick(now time.Duration) {
 	s.mu.ticked, s.mu.now = true, max(s.mu.now, now)
 	s.updateIdle(now)
 	s.mu.timeouts.tick(now, timeout, s.mu.incarnation, s.mu.silent)
-	if now-s.mu.lastContact >= s.replicaTimeout() && !s.expectsNothing() {
+	if now-s.mu.lastContact >= s.replicaTimeout() && s.expectsAnswer() {
 		s.mu.silent = true
 		if s.mu.conn != connClosed && s.mu.broken == nil {
 			s.mu.broken = ErrSilent
@@ -301,6 +301,12 @@ func (s *Sender) Idle() bool {
 
 // expectsNothing reports whether the stream is idle and fully acknowledged.
 func (s *Sender) expectsNothing() bool { return s.mu.idle && s.mu.buf.len() == 0 }
+
+// expectsAnswer reports whether silence is a failure. A backlog that waits for the disk holds back the pings too.
+func (s *Sender) expectsAnswer() bool {
+	paused := s.mu.conn == connStream && s.awaitsDisk()
+	return !paused && !s.expectsNothing()
+}
 
 // PingEarly pings ahead of schedule, unless the last ping is recent. Calling it when another node's ping arrives aligns
 // the pings of all streams, so that idle nodes wake up only once for them.

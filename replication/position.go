@@ -49,6 +49,13 @@ func (p *Positions) Clear(slot uint16) {
 	p.recordClear(slot)
 }
 
+// Adopt gives a unique position in term to data that this node, as the primary, has put into a slot without effects.
+// It drops the slot's transaction state, and makes the recorders take a new snapshot.
+func (p *Positions) Adopt(slot uint16, term uint64) {
+	p.Set(slot, partial)
+	p.advance(slot, term)
+}
+
 // Next counts an effect that this node made as primary in term. It must precede [Sender.Append]. It returns the stream
 // that the slot followed until now (see [Inbound.Unfollow]), usually 0, or Withheld if the effect must not be sent.
 func (p *Positions) Next(slot uint16, term uint64) (followed uint32) {

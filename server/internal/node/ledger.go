@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -85,6 +86,11 @@ func (s *Server) keyLimit() int64 {
 	const leastDivisor = 8
 	limit := s.settings.Load().MaxMemory
 	return max(limit-s.shortfall.Load(), (limit+leastDivisor-1)/leastDivisor)
+}
+
+// keyCapacity is keyLimit, or for a node without one, what is advisable in its container. 0 means unknown.
+func (s *Server) keyCapacity() int64 {
+	return cmp.Or(s.keyLimit(), sizing.Advised(s.settings.Load().Memory))
 }
 
 // MaxFootprint implements command.Node. It leaves the clients what the ledger has in a full cache at least.

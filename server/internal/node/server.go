@@ -255,7 +255,7 @@ func New(opt Options) (*Server, error) {
 	s.replicator.Attach(replicator.Host{
 		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.ownership.SyncLoops, OnFullSync: s.memory.ReplicaDataAdded,
 		BeforeMap: s.driver.BeforeMap, AfterMap: s.driver.AfterMap, Suspend: s.driver.Suspend, Transactions: feature.Transactions, Tracking: s.tracking,
-		MaxMemory: (*node)(s).MaxMemory, Memory: s.ledger, EvictFor: s.memory.EvictFor,
+		MaxMemory: (*node)(s).MaxMemory, Capacity: s.keyCapacity, Memory: s.ledger, EvictFor: s.memory.EvictFor,
 	})
 	s.executor = executor.Shared{
 		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Ownership: &s.ownership, Map: opt.Cluster.Map, Level: s.level, JournalOK: s.journalOK, Keyspace: opt.Keyspace, Table: opt.Table,

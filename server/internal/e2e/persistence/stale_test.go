@@ -1,6 +1,7 @@
 package persistence
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -92,4 +93,76 @@ func TestVirtualAutoRecoveryOfSlots(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A primary fails while its replica gets a full sync of a large slot. The replica still has its stale copy, unless it
+// has needed the memory for the new one.
+func TestVirtualStaleCopyOutlastsItsFullSync(t *testing.T) {
+	checkOnly(t)
+	const keys, valueBytes, rtt = 4000, 2000, 10 * time.Millisecond
+	for name, test := range map[string]struct {
+		set  settings
+		kept bool
+	}{
+		"in memory":         {settings{"appendonly": "no"}, true},
+		"with a journal":    {settings{"appendfsync": "always"}, true},
+		"without the space": {settings{"appendonly": "no", "maxmemory": "10mb"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			test.set["replica-buffer"], test.set["repair-after"] = "4mb", "never"
+			runWithRTT(t, rtt, 3, test.set, func(c *cluster) {
+				other, failing, replica := c.nodes[0], c.nodes[1], c.nodes[2]
+				tag := "{" + c.keyOn("tag", failing, replica) + "}"
+				setAll := func(letter string) (value string) {
+					value = strings.Repeat(letter, valueBytes)
+					for first := 0; first < keys; first += 100 {
+						var lines []string
+						for i := range 100 {
+							lines = append(lines, fmt.Sprint("SET ", tag, first+i, " ", value))
+						}
+						failing.want("+OK|", lines...)
+					}
+					return value
+				}
+				old := setAll("o")
+				for _, n := range c.others(replica) {
+					c.links.cut(n, replica, 10*time.Second)
+					c.links.cut(replica, n, 10*time.Second)
+				}
+				setAll("n") // more than the backlog holds
+				for end := time.Now().Add(time.Minute); !isHalfFilled(replica, keys*valueBytes); pause(rtt) {
+					if time.Now().After(end) {
+						c.t.Fatal("the full sync has not begun")
+					}
+				}
+				cutPower(failing)
+				c.await("the slot to wait", func() bool { return other.status().Waiting.Slots > 0 })
+				if !test.kept {
+					var plan client.Recovery
+					if other.doJSON("CLUSTER RECOVER PLAN", &plan); plan.WithStale == nil || plan.WithStale.Stale != 0 {
+						c.t.Errorf("the plan with stale copies is %+v", plan.WithStale)
+					}
+					return
+				}
+				other.recoverWithStale()
+				other.awaitReply("+OK|", "SET "+tag+"later value")
+				if test.set["appendonly"] != "no" {
+					cutPower(other, replica)
+					start(other, replica)
+				}
+				other.awaitReply(fmt.Sprint(":", keys+1, "|"), "DBSIZE")
+				for _, i := range []int{keys * 3 / 4, keys - 1} { // the link has delivered the first writes late
+					other.want(bulk(old), fmt.Sprint("GET ", tag, i))
+				}
+			})
+		})
+	}
+}
+
+// isHalfFilled reports whether a node's keys take about half of that many bytes.
+func isHalfFilled(n *node, bytes int) bool {
+	_, rest, _ := strings.Cut(n.do("INFO memory"), "used_memory:")
+	var used int
+	fmt.Sscanf(rest, "%d", &used)
+	return bytes/3 < used && used < bytes*3/4
 }

@@ -4,8 +4,8 @@ import "github.com/ringcache/ringcache/ring"
 
 // The leader decides which copies are dispensable, and a node follows the map. It deletes its copy of a slot only if:
 //   - the map no longer lists the node for the slot (DropUnlisted);
-//   - the map restarts the slot empty on the node (clearFreshSlots);
-//   - the slot's primary in the map begins a full sync, or the journal replays a deletion (target.Clear);
+//   - the map restarts the slot empty on the node (prepareGainedSlots);
+//   - the slot's primary in the map replaces it by a full sync (stale.go), or the journal replays a deletion;
 //   - the map has admitted the node before it had loaded its journal, because others serve its slots (Unload).
 //
 // So an out-of-sync replica, such as a deposed primary, keeps its stale copy.
@@ -13,6 +13,7 @@ import "github.com/ringcache/ringcache/ring"
 // discard is the only function that deletes a copy. The caller must hold the slot's latch, and set its position.
 func (rep *Replicator) discard(slot uint16) {
 	rep.host.Keyspace.FlushSlot(slot)
+	rep.superseded.free(slot)
 	rep.dedup.Forget(slot)
 	rep.gaps.forget(slot)
 	rep.backlogs.drop(slot)
@@ -55,15 +56,18 @@ func (rep *Replicator) DropUnlisted(m *ring.Map, self ring.Index, slot uint16) b
 	return true
 }
 
-// clearFreshSlots empties the slots that the map has just assigned to this node after their data was lost. The
-// journal must then be synced, or a restart could bring back an older copy of a slot that has been served since.
-func (rep *Replicator) clearFreshSlots(o *routes, changed *ring.SlotSet) (cleared bool) {
+// prepareGainedSlots empties the slots that the map has just assigned to this node after their data was lost. The
+// journal must then be synced, or a restart could bring back an older copy of a slot that has been served since. It
+// also restores the stale copies that a recovery has chosen.
+func (rep *Replicator) prepareGainedSlots(o *routes, changed *ring.SlotSet) (cleared bool) {
 	for slot := range changed.All() {
 		e := &o.m.Slots[slot]
-		gained := o.self != ring.None && e.Primary == o.self && e.Epoch > rep.epoch.Load()
-		if gained && e.Fresh {
+		switch gained := o.self != ring.None && e.Primary == o.self && e.Epoch > rep.epoch.Load(); {
+		case gained && e.Fresh:
 			rep.reset(slot, e.Epoch)
 			cleared = true
+		case gained:
+			rep.restoreSuperseded(slot, e.Epoch)
 		}
 	}
 	return cleared
@@ -80,5 +84,3 @@ func (rep *Replicator) reset(slot uint16, term uint64) {
 	rep.positions.Clear(slot)
 	rep.positions.SetResetTerm(slot, term)
 }
-
-func (t *target) Clear(slot uint16) { t.rep.discard(slot) }

@@ -67,6 +67,7 @@ func (in *inStream) receive(p []byte) {
 	in.to.immutable, in.to.ahead.left = nil, nil
 	in.c.Out = out
 	in.c.Dirty()
+	in.l.rep.trimSuperseded()
 	if len(in.to.diverged) > 0 {
 		in.logDivergences()
 	}
@@ -257,7 +258,11 @@ func (t *target) applyNow(slot uint16, db int, args [][]byte, filling bool) erro
 
 func (t *target) FinishSync(slot uint16) error {
 	t.rep.host.OnFullSync(t.ctx.KS.SlotBytes(slot))
-	return t.rep.gaps.finish(slot)
+	err := t.rep.gaps.finish(slot)
+	if err == nil {
+		t.rep.superseded.free(slot)
+	}
+	return err
 }
 
 // maxLoggedDivergences limits the log lines per read.

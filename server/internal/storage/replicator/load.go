@@ -70,6 +70,8 @@ func (l *Loader) Finish() error {
 	return fmt.Errorf("%d slots could not be loaded, for example %w", failed, example)
 }
 
+func (t *loadTarget) Clear(slot uint16) { t.rep.discard(slot) }
+
 func (*loadTarget) Check(uint16, [][]byte) error { return nil }
 
 func (t *loadTarget) Apply(slot uint16, db int, args [][]byte, filling bool) error {
@@ -96,15 +98,4 @@ func (rep *Replicator) SlotOffer(slot uint16) control.SlotOffer {
 		return control.SlotOffer{}
 	}
 	return control.SlotOffer{Whole: true, Term: max(at.Term, rep.positions.ResetTerm(slot)), Seq: at.Seq}
-}
-
-// StaleOffer is SlotOffer for a copy that is out of sync. Such a replica learns of a reset before a full sync replaces
-// its keys, so only the term of its last effect counts.
-func (rep *Replicator) StaleOffer(slot uint16) control.SlotOffer {
-	rep.host.Keyspace.LockSlot(slot)
-	defer rep.host.Keyspace.UnlockSlot(slot)
-	if at := rep.positions.Get(slot); !at.Partial() && at.Term >= rep.positions.ResetTerm(slot) {
-		return control.SlotOffer{Whole: true, Term: at.Term, Seq: at.Seq}
-	}
-	return control.SlotOffer{}
 }

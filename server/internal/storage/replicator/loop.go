@@ -125,6 +125,7 @@ func (l *Loop) Tick() {
 			in.c.Close(nil) // the primary reconnects, and resends what was discarded
 		}
 	}
+	l.rep.trimSuperseded()
 	l.rep.sendHints(now, time.Now().UnixMilli())
 	l.rep.each(func(f *outStream) {
 		if f.l != l {

@@ -90,7 +90,7 @@ func (rep *Replicator) SetMap(m *ring.Map) {
 	}
 	old := rep.out.Load()
 	o, changed, sameNodes := old.next(m, self)
-	if cleared := rep.clearFreshSlots(o, changed); rep.opt.Journal != nil && (cleared || old.sharesSlot(m, changed)) {
+	if cleared := rep.prepareGainedSlots(o, changed); rep.opt.Journal != nil && (cleared || old.sharesSlot(m, changed)) {
 		rep.opt.Journal.Sync(rep.host.Context)
 	}
 	all := rep.connect(o, changed, sameNodes)

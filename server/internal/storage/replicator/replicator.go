@@ -57,6 +57,8 @@ type Replicator struct {
 	backlogs backlogs
 	hints    hintSender
 
+	superseded supersededCopies
+
 	buffers [store.Shards]*effectBuffer // by shard, under its latch: the running command's buffer, or nil
 	watched [store.Shards]*watchedKeys  // WATCH tables by shard, under its latch; nil if empty
 	logs    [store.Shards]shardLogs     // transaction log state by shard, under its latch
@@ -105,6 +107,8 @@ type Host struct {
 
 	// MaxMemory, if set, returns the node's memory limit. While that is 0, the node saves the cost of access hints.
 	MaxMemory func() int64
+	// Capacity, if set, returns how many bytes the keys may take, or 0 for no limit. It takes no lock.
+	Capacity func() int64
 	// Memory, if set, paces repair and large values.
 	Memory Memory
 	// EvictFor, if set, starts to evict keys for that many bytes of arriving values.

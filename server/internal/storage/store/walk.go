@@ -156,6 +156,13 @@ func (ks *Keyspace) FlushSlotDB(slot uint16, db int) int {
 		ks.clear(slot, db)
 		return n
 	}
+	ks.noteFlush(slot, db, n)
+	return n
+}
+
+// noteFlush updates the statistics of a slot whose table of n keys has been taken away.
+func (ks *Keyspace) noteFlush(slot uint16, db, n int) {
+	sh, info := ks.shardOf(slot), &ks.dbs[db].Load().info[slot]
 	ks.account(sh, -info.bytes)
 	sh.volatile[db].Add(int32(-info.volatile))
 	ks.addSlotKeys(slot, db, int32(-n))
@@ -164,7 +171,6 @@ func (ks *Keyspace) FlushSlotDB(slot uint16, db int) int {
 	if sh.mu.watched {
 		ks.watcher.SlotChanged(slot, db)
 	}
-	return n
 }
 
 // SwapSlot swaps a slot's contents in two databases. It emits no effect. The caller must hold the latch.

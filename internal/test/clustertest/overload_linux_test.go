@@ -49,6 +49,7 @@ func clusterTrials() []overloadTrial {
 		{name: "whole pipeline", run: crowdOf(1, wholePipeline(24, largestValue))},
 		{name: "whole pipeline that cannot fit", run: oversizedPipeline, settings: stallTimeout},
 		{name: "turnover", run: turnOver, soakOnly: true},
+		{name: "jobs beside idle workers", run: passJobsBesideIdleWorkers, soakOnly: true},
 		{name: "failover", run: failOverUnderWrites},
 	}
 }
@@ -302,6 +303,26 @@ func failOverUnderWrites(o *overload) {
 	victim.Start()
 	o.serve(clients, testenv.Iterations(50, 5), write)
 	o.c.WaitHealthy()
+}
+
+// passJobsBesideIdleWorkers has workers wait on empty queues, which keeps the replies to all later pops from being
+// dropped as answered.
+func passJobsBesideIdleWorkers(o *overload) {
+	o.via = o.c.Nodes
+	for range 48 {
+		s := o.session()
+		queue := s.newName()
+		go s.cl.BLPop(s.ctx, 0, queue)
+	}
+	o.serve(24, 300, func(s *appSession) func() error {
+		return func() error {
+			queue := s.newName()
+			if err := s.cl.RPush(s.ctx, queue, valueNamed(queue, 50<<10)).Err(); err != nil {
+				return err
+			}
+			return unlessMiss(s.cl.BLPop(s.ctx, appTimeout/2, queue).Err())
+		}
+	})
 }
 
 // readSlowly has 50 clients ask for 10 MB each and read little of it, while another reads the same at full speed.

@@ -68,7 +68,8 @@ func (s *Server) collectGarbage(done func()) {
 	})
 }
 
-// measureHeapWaste lowers the keys' limit if the container is too small for what they waste on the Go heap.
+// measureHeapWaste lowers the keys' limit if the container is too small for what they waste on the Go heap, or for
+// the deduplication records.
 func (s *Server) measureHeapWaste() {
 	set, ks := s.settings.Load(), s.opt.Keyspace
 	keys := sizing.Keys{Bytes: ks.ApproxKeyBytes(), OffHeap: ks.Footprint(), Objects: ks.Objects(), Evictable: ks.MostKeysAreEvictable()}
@@ -76,9 +77,10 @@ func (s *Server) measureHeapWaste() {
 		heap := readHeap()
 		keys.Held, keys.Holes = heap.Resident-heap.Unused, heap.Holes
 	}
-	waste := keys.Waste()
-	s.heapWaste.Store(waste)
-	s.shortfall.Store(max(0, set.MaxMemory-(sizing.MostWithWaste(set.Memory, set.MaxMemory, keys.Evictable)-waste)))
+	waste, records := keys.Waste(), s.replicator.LimitDedup(sizing.DedupLimit(set.Memory))
+	s.heapWaste.Store(waste + records)
+	shortfall := max(0, set.MaxMemory-(sizing.MostWithWaste(set.Memory, set.MaxMemory, keys.Evictable)-waste))
+	s.shortfall.Store(shortfall + sizing.Displaced(set.Memory, set.MaxMemory, records))
 }
 
 // keyLimit returns the usage above which keys are evicted or writes refused, or 0 for none.

@@ -38,6 +38,20 @@ func Duration(d time.Duration) string {
 	return fmt.Sprintf("%.0f days", d.Hours()/24)
 }
 
+// Age formats a duration as one word with at most two units, such as 42s, 5m3s or 2d4h.
+func Age(seconds int64) string {
+	const minute, hour, day = 60, 3600, 86400
+	switch {
+	case seconds >= day:
+		return fmt.Sprintf("%dd%dh", seconds/day, seconds%day/hour)
+	case seconds >= hour:
+		return fmt.Sprintf("%dh%dm", seconds/hour, seconds%hour/minute)
+	case seconds >= minute:
+		return fmt.Sprintf("%dm%ds", seconds/minute, seconds%minute)
+	}
+	return fmt.Sprintf("%ds", seconds)
+}
+
 // Micros formats a duration given in microseconds, such as "768µs" or "1.5ms".
 func Micros(us float64) string {
 	unit := "µs"

@@ -1,5 +1,6 @@
-// Package progress has the timeout of operations that copy data, and whose duration therefore depends on its size: a
-// graceful shutdown, and the commands of cachectl that wait for slots.
+// Package progress follows operations that copy data, and whose duration therefore depends on its size. It has their
+// one estimator of rate and remaining time, with its format (estimate.go), and the timeout of a graceful shutdown and
+// of the commands of cachectl that wait for slots.
 //
 // The timeout restarts whenever the operation gets further than it has been before. Mere activity does not count, so
 // an operation that runs in circles still times out.

@@ -34,6 +34,8 @@ type Status struct {
 	ShortOfMemory int `json:"short_of_memory,omitempty"`
 	// Rebalance is the progress of the running rebalance. It is zero if none runs.
 	Rebalance RunningRebalance `json:"rebalance,omitzero"`
+	// Operations lists the long operations that are running. It omits the work of nodes up to 0.4.0.
+	Operations []Operation `json:"operations,omitempty"`
 	// Placing means that empty slots are still being distributed, as they are after a node joins.
 	Placing bool `json:"placing,omitempty"`
 	// Persistence is zero from nodes older than 0.3.0, and from a node that has no cluster map yet.

@@ -52,6 +52,10 @@ type RebalanceStatus struct {
 	BeganMs   int64  `json:"began_ms"`   // Unix time
 	ElapsedMs int64  `json:"elapsed_ms"` // time since the start, or total duration once finished
 
+	// Progress is finer than BytesDone, which counts only slots that have moved. It is zero unless the rebalance is
+	// running, and from nodes up to 0.4.0.
+	Progress Progress `json:"progress,omitzero"`
+
 	Raw []byte `json:"-"` // original JSON
 }
 

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/progress"
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/backup"
 )
@@ -149,15 +150,7 @@ func (c *backupCmd) write(e *env, stdout io.Writer, r *backupReport) error {
 	}
 	b := &backup.Backup{Target: transfer.NewTarget(e.addr, e.login, status), SpoolDir: cmp.Or(c.SpoolDir, out.dir), Warn: r.warner(e)}
 	defer b.Close()
-	stop := e.showProgressText(func(time.Duration) (keyProgress, string) {
-		p := b.Progress()
-		detail := bytesText(p.Received) + " received"
-		if p.Keys > 0 {
-			detail = counted(int(p.Keys), "key") + " written"
-		}
-		return keyProgress{done: p.Done, total: p.Total}, detail
-	})
-	defer stop()
+	defer e.showBackup(b)()
 	r.Result, err = b.Capture(e.ctx)
 	if unsupported(err) || strings.Contains(errorReply(err), "until all nodes are upgraded") {
 		return errors.New("some nodes run a version without backups: upgrade all nodes first (`cachectl nodes` shows their versions)")
@@ -165,6 +158,20 @@ func (c *backupCmd) write(e *env, stdout io.Writer, r *backupReport) error {
 		return err
 	}
 	return policy.save(e, out, b, r)
+}
+
+// showBackup shows the progress of b's current step until stop is called.
+func (e *env) showBackup(b *backup.Backup) (stop func()) {
+	var rate progress.Estimator
+	var step backup.Step
+	return e.watchProgress(func(now time.Time) (float64, string) {
+		p := b.Progress()
+		if p.Step != step {
+			step, rate = p.Step, progress.Estimator{}
+		}
+		f := rate.Observe(now, p.Done, p.Total)
+		return shareOf(f), step.String() + ": " + f.String()
+	})
 }
 
 // contextWriter fails once ctx has ended.

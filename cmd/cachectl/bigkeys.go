@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/progress"
 )
 
 type bigkeysCmd struct {
@@ -67,11 +68,9 @@ func (b *bigkeysCmd) Run(e *env) error {
 
 // scan polls until no scan is running, and returns the last reply.
 func (b *bigkeysCmd) scan(e *env) (*bigkeysView, []byte, error) {
-	var progress *bar
-	if e.redraws() {
-		progress = e.newBar()
-		defer progress.end("")
-	}
+	var rate progress.Estimator
+	view := e.newProgressView()
+	defer view.end()
 	if !b.Last {
 		err := e.change(viewTimeout, func(ctx context.Context, c *client.Conn) error {
 			return c.View(ctx, "bigkeys", map[string]any{"start": true, "count": b.Limit}, new(bigkeysView))
@@ -86,8 +85,8 @@ func (b *bigkeysCmd) scan(e *env) (*bigkeysView, []byte, error) {
 		if err != nil || v.State != "running" {
 			return v, raw, err
 		}
-		if progress != nil {
-			progress.show(v.Scanned, v.Total, fmt.Sprintf("%d of %d keys scanned", v.Scanned, v.Total))
+		if f := rate.Observe(time.Now(), int64(v.Scanned), int64(v.Total)); e.redraws() {
+			view.show(f.Share(), withTimeLeft(fmt.Sprintf("%d of %d keys scanned", v.Scanned, v.Total), f))
 		}
 		select {
 		case <-time.After(watchEvery):

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/progress"
 )
 
 // A handoff counts as finished after idlePolls polls in a row without change, since a node can lag behind the leader.
@@ -195,7 +196,7 @@ func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h clie
 			if err != nil {
 				return nil, now, err
 			}
-			show(n)
+			show(s, n)
 			observe(timeout, s, drainSteps(n.PrimarySlots, n.ReplicaSlots))
 			quiet++
 			if s.Slots.Migrating > 0 || s.Epoch == before.Epoch && h.Handed > 0 || n.ReplicaSlots != replicas || n.PrimarySlots != left {
@@ -233,31 +234,29 @@ func canMoveReplicas(s *client.Status, id string) bool {
 	return able > s.Replicas
 }
 
-// handoffProgress returns functions that update and end a progress bar, or print lines on a dumb terminal. first is the
-// node's initial status, and stuck the number of its primary slots that cannot move. all is true for a drain, and
-// replicasMove if the node's replicas will move too.
-func (e *env) handoffProgress(first client.NodeStatus, stuck int, all, replicasMove bool) (show func(client.NodeStatus), end func()) {
-	if !e.redraws() {
-		last := first
-		return func(n client.NodeStatus) {
-			if e.tty && !e.json && (n.PrimarySlots != last.PrimarySlots || all && n.ReplicaSlots != last.ReplicaSlots) {
-				fmt.Fprintf(e.stdout, "%s has %s\n", plain(n.Addr), slotCounts(n.PrimarySlots, n.ReplicaSlots))
-			}
-			last = n
-		}, func() {}
-	}
-	steps := func(n client.NodeStatus) int {
+// handoffProgress returns functions that show and end the progress. A dumb terminal also gets a line for each change of
+// the node's slots. first is the node's initial status, and stuck the number of its primary slots that cannot move. all
+// is true for a drain, and replicasMove if the node's replicas will move too.
+func (e *env) handoffProgress(first client.NodeStatus, stuck int, all, replicasMove bool) (show func(*client.Status, client.NodeStatus), end func()) {
+	steps := func(n client.NodeStatus) int64 {
 		if replicasMove {
-			return drainSteps(max(0, n.PrimarySlots-stuck), n.ReplicaSlots)
+			return int64(drainSteps(max(0, n.PrimarySlots-stuck), n.ReplicaSlots))
 		}
-		return max(0, n.PrimarySlots-stuck)
+		return int64(max(0, n.PrimarySlots-stuck))
 	}
-	bar := e.newBar()
-	return func(n client.NodeStatus) {
-		has := fmt.Sprintf("%d primary slots", n.PrimarySlots)
-		if replicasMove {
-			has = slotCounts(n.PrimarySlots, n.ReplicaSlots)
+	view, last := e.newProgressView(), first
+	var rate progress.Estimator
+	return func(s *client.Status, n client.NodeStatus) {
+		has := slotCounts(n.PrimarySlots, n.ReplicaSlots)
+		changed := n.PrimarySlots != last.PrimarySlots || all && n.ReplicaSlots != last.ReplicaSlots
+		if last = n; changed && e.tty && !e.json && !e.redraws() {
+			fmt.Fprintf(e.stdout, "%s has %s\n", plain(n.Addr), has)
 		}
-		bar.show(steps(first)-steps(n), steps(first), has)
-	}, func() { bar.end("") }
+		slots := rate.Observe(time.Now(), steps(first)-steps(n), steps(first))
+		if all && len(s.Operations) > 0 {
+			view.showCluster(s, has)
+		} else if e.redraws() { // a failover copies nothing, and older nodes report no bytes
+			view.show(slots.Share(), withTimeLeft(has, slots))
+		}
+	}, view.end
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/test/oracle/dataset"
 	"github.com/ringcache/ringcache/internal/test/testenv"
-	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/server/servertest"
 )
 
@@ -245,17 +244,6 @@ func TestImportModeEnds(t *testing.T) {
 	target.replies("CONFIG GET import-mode", "import-mode", "yes")
 	target.imports(rdbPath(t, rdbEnd)+" --replace --skip-check empty", "exit 0")
 	target.replies("CONFIG GET import-mode", "import-mode", "no")
-}
-
-func TestImportProgressLine(t *testing.T) {
-	var out strings.Builder
-	e, b := &env{stderr: &out}, new(bar)
-	b.eta(time.Now().Add(-etaMinWindow), 0, 0)
-	e.drawProgress(b, keyProgress{done: 1, total: 4}, "7 keys")
-	e.drawProgress(b, progressOf(8, transfer.NewStream("", strings.NewReader(""), 0)), "8 keys")
-	if got := out.String(); !strings.HasPrefix(got, "25%: 7 keys, ") || !strings.HasSuffix(got, " left\n8 keys\n") {
-		t.Error(got)
-	}
 }
 
 func TestMemoryEstimate(t *testing.T) {

@@ -32,13 +32,13 @@ func (j *importJob) verify() error {
 }
 
 func (j *importJob) compare() (verify.Report, error) {
-	var progress atomic.Pointer[keyProgress]
-	progress.Store(new(keyProgress))
-	defer j.showProgress("compared", func() keyProgress { return *progress.Load() })()
+	var progress atomic.Pointer[passProgress]
+	progress.Store(&passProgress{inKeys: true})
+	defer j.showPass("compared", func() passProgress { return *progress.Load() })()
 	o := verify.Options{
 		Filter: j.filter, SpoolDir: j.flags.SpoolDir, AllowExtra: j.flags.Merge, SkipUnsupported: j.flags.SkipUnsupported,
 		Level:    j.level,
-		Progress: func(keys, done, total int64) { progress.Store(&keyProgress{keys, min(done, total), total}) },
+		Progress: func(keys, done, total int64) { progress.Store(&passProgress{keys, done, total, j.file == nil}) },
 	}
 	if j.file == nil {
 		return verify.Live(j.ctx, j.servers, j.target, o)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/ringcache/ringcache/internal/humanize"
 )
 
 type keyCmd struct {
@@ -97,5 +99,5 @@ func ttlText(ms int64) string {
 	case ms < 1000:
 		return fmt.Sprintf("%dms", ms)
 	}
-	return ageText(ms / 1000)
+	return humanize.Age(ms / 1000)
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/humanize"
 )
 
 type nodesCmd struct{ watchFlags }
@@ -45,7 +46,7 @@ func (*nodesCmd) Run(e *env) error {
 			pid = strconv.Itoa(n.PID)
 		}
 		if (n.Version != "" || n.UptimeSec > 0) && !unreachable(n) {
-			uptime = ageText(n.UptimeSec)
+			uptime = humanize.Age(n.UptimeSec)
 		}
 		switch {
 		case n.Leader:

@@ -108,20 +108,6 @@ func counted(n int, noun string) string {
 	return fmt.Sprintf("%d %s", n, noun)
 }
 
-// ageText formats a duration as one word with at most two units, such as 42s, 5m3s or 2d4h.
-func ageText(seconds int64) string {
-	const minute, hour, day = 60, 3600, 86400
-	switch {
-	case seconds >= day:
-		return fmt.Sprintf("%dd%dh", seconds/day, seconds%day/hour)
-	case seconds >= hour:
-		return fmt.Sprintf("%dh%dm", seconds/hour, seconds%hour/minute)
-	case seconds >= minute:
-		return fmt.Sprintf("%dm%ds", seconds/minute, seconds%minute)
-	}
-	return fmt.Sprintf("%ds", seconds)
-}
-
 // timeText formats a Unix time in milliseconds as one word, and 0 as "".
 func timeText(ms int64) string {
 	if ms == 0 {

@@ -35,8 +35,7 @@ func TestBarEndsAtOnce(t *testing.T) {
 	go func() {
 		defer close(ended)
 		for range 50 {
-			_, end := (&env{stdout: io.Discard, tty: true}).rebalanceProgress()
-			end()
+			(&env{stdout: io.Discard, tty: true}).newBar().end("")
 		}
 	}()
 	select {
@@ -62,12 +61,13 @@ func (s *stopped) Write(p []byte) (int, error) {
 func TestBarEndsOnStoppedTerminal(t *testing.T) {
 	s := &stopped{on: make(chan struct{}), written: make(chan struct{}, 1)}
 	defer close(s.on)
-	_, end := (&env{stdout: s, tty: true}).rebalanceProgress()
+	view := (&env{stdout: s, tty: true}).newProgressView()
+	view.show(0, "")
 	<-s.written
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		end()
+		view.end()
 	}()
 	select {
 	case <-ended:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/progress"
 )
 
 type rebalanceCmd struct {
@@ -171,16 +172,25 @@ func progressText(s *client.RebalanceStatus) string {
 	if s.State == "none" {
 		return "no rebalance has been started"
 	}
+	text := fmt.Sprintf("rebalance %d %s: %d of %d slots, ", s.ID, s.State, s.SlotsDone, s.Slots)
+	f := rebalanceFigures(s)
+	if s.Running() {
+		return text + f.String()
+	}
 	took := time.Duration(s.ElapsedMs) * time.Millisecond
-	text := fmt.Sprintf("rebalance %d %s: %d of %d slots, %s of %s, %s", s.ID, s.State, s.SlotsDone, s.Slots, bytesText(s.BytesDone), bytesText(s.Bytes), took)
-	if sec := took.Seconds(); sec > 0 && s.BytesDone > 0 {
-		text += fmt.Sprintf(", %s/s", bytesText(int64(float64(s.BytesDone)/sec)))
-		if left := s.Slots - s.SlotsDone; s.Running() && s.SlotsDone > 0 {
-			eta := time.Duration(float64(took) / float64(s.SlotsDone) * float64(left))
-			text += fmt.Sprintf(", %s left", eta.Round(time.Second))
-		}
+	text += fmt.Sprintf("%s of %s, %s", bytesText(f.Done), bytesText(f.Total), took)
+	if f.Done > 0 && took > 0 {
+		text += fmt.Sprintf(", %s/s", bytesText(int64(float64(f.Done)/took.Seconds())))
 	}
 	return text
+}
+
+// rebalanceFigures falls back to the average rate if the node has no figures.
+func rebalanceFigures(s *client.RebalanceStatus) progress.Figures {
+	if s.Progress.Bytes > 0 {
+		return figuresOf(s.Progress)
+	}
+	return progress.Figures{Done: s.BytesDone, Total: s.Bytes, Rate: progress.Rate(s.BytesDone, time.Duration(s.ElapsedMs)*time.Millisecond)}
 }
 
 const (
@@ -252,11 +262,16 @@ func (e *env) rebalanceProgress() (show func(*client.RebalanceStatus), end func(
 			_ = e.print(s.Raw, func() { fmt.Fprintln(e.stdout, progressText(s)) })
 		}, func() {}
 	}
-	bar, last := e.newBar(), ""
+	view, last := e.newProgressView(), ""
 	return func(s *client.RebalanceStatus) {
-			bar.show(s.SlotsDone, s.Slots, fmt.Sprintf("%d of %d slots, %s", s.SlotsDone, s.Slots, bytesText(s.BytesDone)))
+			f := rebalanceFigures(s)
+			share := f.Share()
+			if f.Total == 0 { // only roles change
+				share = progress.Figures{Done: int64(s.SlotsDone), Total: int64(s.Slots)}.Share()
+			}
+			view.show(share, fmt.Sprintf("%s%s%d of %d slots", f, detailSeparator, s.SlotsDone, s.Slots))
 			last = progressText(s) + "\n"
 		}, func() {
-			bar.end(last)
+			view.endWith(last)
 		}
 }

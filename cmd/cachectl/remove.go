@@ -87,12 +87,14 @@ func (e *env) drainAndRemove(s *client.Status, n client.NodeStatus, limit *time.
 	}
 	ctx, timeout, cancel := e.withTimeout(limit, drainIdleTimeout)
 	defer cancel()
+	view := e.newProgressView()
+	defer view.end()
 	via := *e
 	via.ctx = ctx
 	var obstacle error
 	for at := 0; ; {
 		via.addr = addrs[at%len(addrs)]
-		err := via.advanceRemoval(n.ID, timeout)
+		err := via.advanceRemoval(n.ID, timeout, view)
 		switch {
 		case err == nil, refusesLogin(err), unsupported(err), errors.Is(err, errNoNodeStays):
 			return err
@@ -114,7 +116,7 @@ func (e *env) drainAndRemove(s *client.Status, n client.NodeStatus, limit *time.
 }
 
 // advanceRemoval takes the next step of drainAndRemove. It returns nil once the node is removed, or else the obstacle.
-func (e *env) advanceRemoval(id string, timeout *progress.Timeout) error {
+func (e *env) advanceRemoval(id string, timeout *progress.Timeout, view *progressView) error {
 	s, err := e.status(e.ctx)
 	if err != nil {
 		return err
@@ -130,6 +132,7 @@ func (e *env) advanceRemoval(id string, timeout *progress.Timeout) error {
 	}
 	n := s.Nodes[at]
 	observe(timeout, s, drainSteps(n.PrimarySlots, n.ReplicaSlots))
+	view.showCluster(s, slotCounts(n.PrimarySlots, n.ReplicaSlots))
 	switch {
 	case n.State == client.StateDown:
 		return e.remove(id)

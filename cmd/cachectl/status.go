@@ -52,6 +52,7 @@ func (*statusCmd) Run(e *env) error {
 		fmt.Fprintf(e.stdout, "\nepoch   %d\nleader  %s\nnodes   %d of %d up%s\n", s.Epoch, leader, s.Alive(), len(s.Nodes), unknown)
 		fmt.Fprintf(e.stdout, "slots   %d assigned, %d unserved, %d under-replicated, %d migrating\n", c.Assigned, c.Unserved, c.UnderReplicated, c.Migrating)
 		e.showPersistence(s)
+		e.showOperations(s)
 		fmt.Fprintln(e.stdout)
 		head, journals := []any{"node", "state", "primary", "replica", "keys", "memory", "ops/s"}, hasJournals(s)
 		if journals {

@@ -102,7 +102,9 @@ func (t *topCmd) Run(e *env) error {
 		return err
 	}
 	e.showHealth(s)
-	fmt.Fprintf(e.stdout, "replication: %s per slot configured, %s under-replicated\n\n", counted(s.Replicas, "replica"), counted(s.Slots.UnderReplicated, "slot"))
+	fmt.Fprintf(e.stdout, "replication: %s per slot configured, %s under-replicated\n", counted(s.Replicas, "replica"), counted(s.Slots.UnderReplicated, "slot"))
+	e.showOperations(s)
+	fmt.Fprintln(e.stdout)
 	t.showNodes(e, r)
 	fmt.Fprintln(e.stdout, "\nLatency is execution time on the server, without network or replication.")
 	e.showMissing(r.Missing)

@@ -132,24 +132,6 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-func TestBar(t *testing.T) {
-	b, began := &bar{}, time.Now()
-	for _, step := range []struct{ second, done, left int }{{0, 500, 0}, {1, 500, 0}, {10, 600, 40}, {40, 600, 0}, {50, 800, 10}} {
-		if got := b.eta(began.Add(time.Duration(step.second)*time.Second), step.done, 1000); got != time.Duration(step.left)*time.Second {
-			t.Errorf("%+v: %v", step, got)
-		}
-	}
-	const detail = "primary of 16384 slots, 16384 copies"
-	if got := barLine(0.5, 90*time.Minute, detail, columns); !strings.HasSuffix(got, "█░░░░░░░░░░░░  50%  90 min left  "+detail) {
-		t.Error(got)
-	}
-	for width := 1; width < 200; width++ {
-		if got := barLine(1, time.Hour, detail, width); utf8.RuneCountInString(got) >= width {
-			t.Errorf("%d columns: %s", width, got)
-		}
-	}
-}
-
 func TestCountText(t *testing.T) {
 	for n, want := range map[float64]string{0: "0", 9999: "9999", 12345: "12.3k", 99999: "100k", 999999: "1.0M", 5e9: "5.0G"} {
 		if got := countText(n); got != want {

@@ -40,6 +40,8 @@ func (w *waitCmd) Run(e *env) error {
 	defer cancel()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
+	view := e.newProgressView()
+	defer view.end()
 
 	var last *client.Status // the last successful poll, if any
 	var lastErr error
@@ -58,8 +60,10 @@ func (w *waitCmd) Run(e *env) error {
 			observe(timeout, s, settleSteps(s))
 			if s.Settled(w.Nodes) {
 				awaitClientPorts(ctx, tick.C, s)
+				view.end()
 				return e.print(s.Raw, func() { fmt.Fprintf(e.stdout, "ready: %s\n", summary(s, w.Nodes)) })
 			}
+			view.showCluster(s, summary(s, w.Nodes))
 		}
 		switch {
 		case refusesLogin(err), unsupported(err), certificateHint(e.addr, err) != "":
@@ -126,7 +130,8 @@ func (w *waitCmd) notReadyError(e *env, when string, last *client.Status, lastEr
 	case last == nil:
 		return fmt.Errorf("%s: timed out waiting for %s", when, e.addr)
 	}
-	return fmt.Errorf("%s: %s", when, summary(last, w.Nodes)+obstacles(last))
+	state := append([]string{summary(last, w.Nodes) + obstacles(last)}, operationTexts(last)...)
+	return fmt.Errorf("%s: %s", when, strings.Join(state, "; "))
 }
 
 // obstacles returns the problems that endanger the quorum, or keep slots from moving or being replicated, each after a

@@ -31,10 +31,16 @@ type Source interface {
 	// Next returns the next entry, which is valid until the next call, or io.EOF after a complete snapshot. It
 	// releases the previous entry from p, and reserves the next one.
 	Next(ctx context.Context, p *Permit) (*Entry, error)
-	// Progress returns how much has been read, in any unit. total is 0 if unknown. It may be called during Next.
+	// Progress returns the bytes read, or the keys of a KeyCounter. total is 0 if unknown. It may be called during Next.
 	Progress() (done, total int64)
 	// String names the source in messages.
 	String() string
+}
+
+// KeyCounter is a Source that does not know its size in bytes, and whose Progress counts keys.
+type KeyCounter interface {
+	Source
+	CountsKeys()
 }
 
 // Stream is a Source that reads the RDB format.

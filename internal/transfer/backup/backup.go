@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"io"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
@@ -51,9 +50,7 @@ type Backup struct {
 	readers sync.WaitGroup
 	body    *rdbBody
 
-	copied, toCopy atomic.Int64 // slots of the snapshots
-	replayed       atomic.Int64 // partitions
-	received, keys atomic.Int64
+	counters
 }
 
 // Result describes a backup.
@@ -64,20 +61,6 @@ type Result struct {
 	Functions  int64     `json:"function_libraries"`
 	RDBVersion int       `json:"rdb_version,omitempty"`
 	Attempts   int       `json:"attempts"`
-}
-
-// Progress is the state of a running Capture.
-type Progress struct {
-	Done, Total int64 // in any unit
-	Received    int64 // bytes of streams
-	Keys        int64 // converted to RDB; 0 until the point in time
-}
-
-// Progress may be called during Capture. The snapshots count for half of the work.
-func (b *Backup) Progress() Progress {
-	const half = 1000
-	done := half*b.copied.Load()/max(1, b.toCopy.Load()) + half*b.replayed.Load()/partitions
-	return Progress{Done: done, Total: 2 * half, Received: b.received.Load(), Keys: b.keys.Load()}
 }
 
 // Capture copies the cluster into the spool directory. When it returns, the nodes have no more work.
@@ -114,7 +97,10 @@ func (b *Backup) tempDir() tempDir { return tempDir{b.SpoolDir, b.CheckSpace} }
 func (b *Backup) Size() int64 { return b.body.size() }
 
 // WriteTo writes the RDB file after a successful Capture.
-func (b *Backup) WriteTo(w io.Writer) (int64, error) { return b.body.writeFile(w) }
+func (b *Backup) WriteTo(w io.Writer) (int64, error) {
+	b.toWrite.Store(b.Size())
+	return b.body.writeFile(countingWriter{w, &b.written})
+}
 
 // Close removes the temporary files.
 func (b *Backup) Close() {

@@ -31,6 +31,7 @@ const headerBytes, checksumBytes = 9, 8
 
 // convert replays the spool into the body of the RDB file.
 func (b *Backup) convert(ctx context.Context, point *pointInTime, r *Result) (err error) {
+	b.converting.Store(true)
 	b.body.addAux("ctime", strconv.FormatInt(r.Time.Unix(), 10))
 	if r.Functions, err = b.body.addFunctions(point.functions); err != nil {
 		return fmt.Errorf("read the functions: %w", err)
@@ -53,7 +54,7 @@ func (b *Backup) convert(ctx context.Context, point *pointInTime, r *Result) (er
 
 // addKey adds a key to the body, and counts it in r.
 func (b *Backup) addKey(key replay.Key, r *Result) error {
-	if r.Keys = b.keys.Add(1); key.ExpireAt != 0 {
+	if r.Keys++; key.ExpireAt != 0 {
 		r.WithTTL++
 	}
 	return b.body.addKey(key)

@@ -56,6 +56,9 @@ func (s *snapshot) Progress() (done, total int64) {
 	return done, max(done, s.expected)
 }
 
+// CountsKeys implements transfer.KeyCounter.
+func (*snapshot) CountsKeys() {}
+
 // countKeys sums the keyspace section of INFO.
 func countKeys(info map[string]string) (total int64) {
 	for name, value := range info {

@@ -149,5 +149,8 @@ func (s *Source) Progress() (done, total int64) {
 	return done, max(done, s.total)
 }
 
+// CountsKeys implements [transfer.KeyCounter].
+func (*Source) CountsKeys() {}
+
 // String returns the server's address.
 func (s *Source) String() string { return s.shard.String() }

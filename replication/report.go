@@ -115,6 +115,8 @@ type SenderState struct {
 	LagBytes    int           // End - Acked
 	Lag         time.Duration // approximate acknowledgement latency
 
+	CatchUpBytes int // the part of LagBytes that a replica must acknowledge before it has caught up
+
 	Slots    int // slots in the stream
 	Live     int // slots in which the replica is up to date, except for effects in flight
 	Syncing  int // slots in a full sync
@@ -140,6 +142,7 @@ func (s *Sender) State() SenderState {
 		Live: s.mu.counts[tallyLive], Waiting: s.mu.counts[tallyDiverged], Required: s.mu.counts[tallyWaits],
 		Behind: s.lagging(),
 	}
+	st.CatchUpBytes = int(max(s.mu.backlogEnd, st.Acked) - st.Acked)
 	if s.mu.sampleAt != 0 {
 		st.Lag = max(st.Lag, s.mu.now-s.mu.sample)
 	}

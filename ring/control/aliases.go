@@ -37,6 +37,12 @@ type JournalState = controller.JournalState
 // JournalStatus describes a node's journal to operators.
 type JournalStatus = controller.JournalStatus
 
+// Operations has the progress of a node's long operations.
+type Operations = controller.Operations
+
+// Progress says how far a node is with its part of a long operation.
+type Progress = controller.Progress
+
 // JournalReport is what a node tells the leader about its journal.
 type JournalReport = controller.JournalReport
 

@@ -58,6 +58,7 @@ func (t *loadTurns) holdBack(v, before *View, s *State) {
 		id := s.Map.Nodes[i].ID
 		node, was := v.Nodes[id], before.Nodes[id]
 		node.Keys, node.MemoryBytes, node.OpsPerSec, node.SyncBytes = was.Keys, was.MemoryBytes, was.OpsPerSec, was.SyncBytes
+		node.Operations = was.Operations
 		if node == was && i%groups != t.turn%groups {
 			v.Nodes[id] = was
 		}

@@ -29,6 +29,13 @@ func (r *snapshotRequests) settle(s *persistence.Snapshots) {
 	}
 }
 
+// awaits reports whether a command has requested the snapshot with that number, or one that must follow it.
+func (r *snapshotRequests) awaits(number uint64) bool {
+	r.Lock()
+	defer r.Unlock()
+	return number <= max(r.save, r.rewrite)
+}
+
 // AppendOnly reports whether the cluster keeps journals. It does not block.
 func (n *node) AppendOnly() bool { return n.opt.Persistence != nil && n.opt.PersistenceConfig().On }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -69,7 +70,11 @@ func rebalanceOf(m *ring.Map, now int64) stats.RebalanceStatus {
 
 // RebalanceStatus returns the rebalance progress as JSON, according to this node's map.
 func (n *node) RebalanceStatus() []byte {
-	text, err := json.Marshal(rebalanceOf(n.opt.Cluster.Map(), time.Now().UnixMilli()))
+	c := n.srv().clusterOperations(n.opt.Cluster.Map(), n.opt.Cluster.View())
+	text, err := json.Marshal(struct {
+		stats.RebalanceStatus
+		Progress client.Progress `json:"progress,omitzero"`
+	}{rebalanceOf(c.Map, c.Now.UnixMilli()), c.Rebalance()})
 	if err != nil {
 		return []byte("{}") // unreachable: the type always marshals
 	}

@@ -184,6 +184,7 @@ type Server struct {
 	backups       *backupstream.Manager
 	snapshots     snapshotRequests
 	saver         *dumpfile.Saver
+	operations    ownOperations
 	cut           cutWatch
 	onReportAcked func() // called when the leader acknowledges a report
 	runID         string // 40 hex digits, new at each start
@@ -371,9 +372,11 @@ func (s *Server) Close() {
 	s.clusterView.Close()
 }
 
-// Report adds the state of this node's replicas and links to r, and whether the node is ready to take over slots.
+// Report adds the state of this node's replicas, links and operations to r, and whether the node is ready to take over slots.
 func (s *Server) Report(r *control.Report) {
 	s.replicator.Report(r)
+	s.sampleOperations(r.SyncBytes)
+	r.Operations = s.operations.load()
 	r.Suspects = append(r.Suspects, s.proxy.TakeSuspects()...)
 	r.Warming = s.broker.Warming()
 }

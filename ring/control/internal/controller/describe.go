@@ -29,7 +29,7 @@ func DescribeNodes(s *State, before map[ring.NodeID]NodeView, sameTerm, missedLo
 		was := before[n.ID]
 		if r := s.Nodes[n.ID].Report; r != nil {
 			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
-			nv.Bus, nv.HasJoin, nv.SyncBytes = r.Bus.clipped(), r.HasJoin, r.SyncBytes
+			nv.Bus, nv.HasJoin, nv.SyncBytes, nv.Operations = r.Bus.clipped(), r.HasJoin, r.SyncBytes, r.Operations.clipped()
 			nv.Open, nv.OpenBus, nv.ShardPort, nv.Hostname = r.Open, r.OpenBus, r.ShardPort, r.Hostname
 			nv.UserEditsPending, nv.ClockOffset, nv.SlowDisk = r.UserEditsPending, r.ClockOffset, r.SlowDisk
 			nv.Version, nv.AcksPrimary = r.Version[:min(len(r.Version), maxVersionText)], r.AcksPrimary

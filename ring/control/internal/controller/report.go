@@ -67,6 +67,8 @@ type Report struct {
 	// SyncBytes is what the node's full syncs have sent on its current streams, except for abandoned ones.
 	SyncBytes int64 `json:"sync_bytes,omitempty"`
 
+	Operations Operations `json:"operations,omitzero"`
+
 	// Synced lists, per replica, this node's primary slots on which the replica has caught up. Writes wait for these
 	// replicas from now until Config.OnReportAcked confirms a report that omits them. An entry counts only if
 	// Incarnations has the same incarnation for the replica as the map. Behind lists the replicas that the map has in
@@ -211,7 +213,7 @@ func ReportChanged(r *Report, before *Report) bool {
 	if r.NoAppendOnly != before.NoAppendOnly || r.UserEditsPending != before.UserEditsPending || r.Sentinel != before.Sentinel {
 		return true
 	}
-	if r.SyncBytes != before.SyncBytes {
+	if r.SyncBytes != before.SyncBytes || r.Operations != before.Operations {
 		return true
 	}
 	if r.ClockOffset != before.ClockOffset || r.PasswordTag != before.PasswordTag || r.SlowDisk != before.SlowDisk {
@@ -250,6 +252,8 @@ type NodeView struct {
 	PrimarySlots int       `json:"primary_slots"`
 	ReplicaSlots int       `json:"replica_slots"`
 	SyncBytes    int64     `json:"sync_bytes,omitempty"` // see Report
+
+	Operations Operations `json:"operations,omitzero"` // from the node's latest report
 
 	// Leaving means that the node is shutting down. ToHandOver counts a leaving or draining node's primary slots that
 	// another node could take over. At 0, only slots without a successor remain.

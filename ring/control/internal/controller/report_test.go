@@ -41,6 +41,7 @@ func TestReportChangedFrom(t *testing.T) {
 		"keys": func(r *Report) { r.Keys++ }, "copies": func(r *Report) { r.Replicas = &two }, "no word on copies": func(r *Report) { r.Replicas = nil },
 		"slots with keys": func(r *Report) { r.NonEmpty = nil }, "the disk": func(r *Report) { r.Disk = "full" }, "leaving": func(r *Report) { r.Leaving = true },
 		"the clock": func(r *Report) { r.ClockOffset = 1 }, "the password": func(r *Report) { r.PasswordTag = "none" },
+		"progress":  func(r *Report) { r.Operations.Load.Done++ },
 		"a handoff": func(r *Report) { r.Released = SlotSet{1} },
 	} {
 		r := said

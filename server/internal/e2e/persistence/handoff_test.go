@@ -37,6 +37,12 @@ func TestVirtualShutdownOutlastsTimeoutWhileCopying(t *testing.T) {
 		c.await("the progress in another node's status", func() bool {
 			return slices.ContainsFunc(c.nodes[2].status().Nodes, func(s client.NodeStatus) bool { return s.SyncBytes > 1<<20 })
 		})
+		c.await("bytes, rate and remaining time within the slot", func() bool {
+			return slices.ContainsFunc(c.nodes[2].status().Operations, func(o client.Operation) bool {
+				const size = largeSlotKeys << 16
+				return o.Kind == client.OperationHandoff && o.Bytes >= size && o.Bytes < size*3/2 && o.BytesDone > size/4 && o.SecondsLeft > 0
+			})
+		})
 		n.shutDown()
 		// With the pacing window, the copy would take over twice as long.
 		if took := time.Since(began); took < 3*handoffTimeout/2 || took > 4*handoffTimeout {

@@ -13,10 +13,12 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/transfer/backup"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
@@ -59,6 +61,7 @@ type Saver struct {
 	streaming permits
 	requests  context.Context // of all saves but the last one
 	stop      context.CancelFunc
+	running   atomic.Pointer[backup.Backup]
 
 	mu            sync.Mutex // leaf lock
 	status        stats.RDBFile

@@ -119,7 +119,7 @@ func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
 	if err != nil {
 		return err
 	}
-	defer b.Close()
+	defer s.discard(b)
 	partial, size := filepath.Join(c.Dir, partialName), b.Size()
 	defer os.Remove(partial)
 	if err := s.writePartial(ctx, partial, b); err != nil {

@@ -23,7 +23,20 @@ const (
 	minScratchBytes = 24 << 20
 )
 
-// capture takes a snapshot into temporary files in dir. The caller must close it, unless there is an error.
+// Progress returns the state of the latest snapshot that is being taken or written, or zero.
+func (s *Saver) Progress() backup.Progress {
+	if b := s.running.Load(); b != nil {
+		return b.Progress()
+	}
+	return backup.Progress{}
+}
+
+func (s *Saver) discard(b *backup.Backup) {
+	s.running.CompareAndSwap(b, nil)
+	b.Close()
+}
+
+// capture takes a snapshot into temporary files in dir. The caller must discard it, unless there is an error.
 func (s *Saver) capture(ctx context.Context, dir string, functionsOnly bool) (b *backup.Backup, r backup.Result, err error) {
 	if err := s.capturing.acquire(ctx); err != nil {
 		return nil, r, err
@@ -35,13 +48,14 @@ func (s *Saver) capture(ctx context.Context, dir string, functionsOnly bool) (b 
 		CheckSpace:   func(bytes int64) error { return s.checkSpace(dir, bytes) },
 		Warn:         func(err error) { s.opt.Logger.Warn("a snapshot for an RDB file is delayed", "err", err) },
 	}
+	s.running.Store(b)
 	if functionsOnly {
 		r, err = b.CaptureFunctions(ctx)
 	} else {
 		r, err = b.Capture(ctx)
 	}
 	if err != nil {
-		b.Close()
+		s.discard(b)
 		return nil, r, err
 	}
 	return b, r, nil
@@ -74,6 +88,6 @@ func (s *Saver) Stream(ctx context.Context, functionsOnly bool, send func(*backu
 	if err != nil {
 		return err
 	}
-	defer b.Close()
+	defer s.discard(b)
 	return send(b)
 }

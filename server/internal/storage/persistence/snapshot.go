@@ -6,7 +6,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/storage/journal"
 )
 
@@ -19,8 +18,8 @@ type Snapshots struct {
 	Completed    uint64
 	Scheduled    bool // another one is about to begin
 
-	Began   time.Time // of the running or last one
-	Percent int       // of the running one
+	Began  time.Time // of the running or last one
+	Copied int64     // memory of the keys that it has copied, in bytes
 
 	LastErr       error
 	LastTook      time.Duration
@@ -87,7 +86,7 @@ func (m *Manager) edit(change func(*Snapshots)) {
 // snapshot rewrites the journal from memory.
 func (s *supervisor) snapshot(ctx context.Context) error {
 	began := time.Now()
-	s.edit(func(st *Snapshots) { st.Begun, st.Began, st.Percent, s.mu.requested = st.Begun+1, began, 0, false })
+	s.edit(func(st *Snapshots) { st.Begun, st.Began, st.Copied, s.mu.requested = st.Begun+1, began, 0, false })
 	err := s.writeSnapshot(ctx)
 	if err != nil && ctx.Err() == nil {
 		err = cmp.Or(s.journal.Status().Problem, err)
@@ -122,7 +121,7 @@ func (s *supervisor) writeSnapshot(ctx context.Context) error {
 	}
 	s.regulate(beginRun)
 	s.startRecording()
-	p := pacer{supervisor: s, ctx: ctx, before: s.journal.Status().Counters, since: time.Now(), slot: -1}
+	p := pacer{supervisor: s, ctx: ctx, before: s.journal.Status().Counters, since: time.Now(), slot: -1, skipped: plan.skipped}
 	if err := s.Replicator.SnapshotFrom(ctx, s.recorder, plan.from, p.pace); err != nil {
 		return err
 	}
@@ -165,12 +164,16 @@ type pacer struct {
 	memory       int64     // of the slots so far, when each was reached
 	blockedSince time.Time // zero if the last step made progress
 	stalled      bool      // see snapshotRun
+
+	skipped   int64                         // see snapshotPlan
+	slotBegan struct{ memory, bytes int64 } // those fields before the slot that is being copied
 }
 
 // advance notes a step, and reports whether a stall has begun or ended.
 func (p *pacer) advance(slot uint16, bytes int) (changed bool) {
 	blocked := bytes == 0 && p.slot == int(slot)
 	if p.bytes += int64(bytes); p.slot != int(slot) {
+		p.slotBegan.memory, p.slotBegan.bytes = p.memory, p.bytes-int64(bytes)
 		memory := p.slotMemory(slot)
 		p.slot, p.large, p.memory = int(slot), memory > largeSlot, p.memory+memory
 	}
@@ -194,7 +197,7 @@ func (p *pacer) pace(slot uint16, bytes int) error {
 		return err
 	}
 	p.mu.Lock()
-	p.mu.snapshots.Percent = 100 * int(slot) / ring.Slots
+	p.mu.snapshots.Copied = p.skipped + min(p.memory, p.slotBegan.memory+p.bytes-p.slotBegan.bytes)
 	p.mu.Unlock()
 	status := p.journal.Status()
 	throttles := status.Throttled > p.before.Throttled

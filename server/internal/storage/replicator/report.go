@@ -69,6 +69,12 @@ func (rep *Replicator) SyncBytes() (bytes int64) {
 	return bytes
 }
 
+// Live reports whether the stream to a replica has a slot, so that it needs no full sync. It takes no lock.
+func (rep *Replicator) Live(replica ring.NodeID, slot uint16) (live bool) {
+	rep.each(func(f *outStream) { live = live || f.id == replica && f.sender.Live(slot) })
+	return live
+}
+
 // ReportAcked records that the leader has processed a report.
 func (rep *Replicator) ReportAcked(r control.Report) {
 	m := rep.host.Cluster.Map()

@@ -197,4 +197,13 @@ func (w dashboardTest) showsPartialResults() {
 	set("clients", object{"total": 0, "clients": []object{}, "missing": []object{{"node": fakeAddr(2)}, {"node": fakeAddr(fakeDead)}}})
 	w.section("Clients")
 	w.shows(".missing", "Some data from "+fakeAddr(2)+" is missing")
+
+	// An operation that no browser has started. Its name has an address, which is text.
+	status := fakeReplies()["status"]
+	status["cluster"].(object)["operations"] = []object{
+		{"kind": "load", "name": "journal load on <b>a</b>:1", "bytes_done": 1, "bytes": 4, "text": "1B of 4B, 1B/s, 3s left"},
+	}
+	set("status", status)
+	w.shows(".task[data-outcome=running]", "Journal load on <b>a</b>:1 running")
+	w.must(`$(".task progress").value === 0.25 && text(".task[data-outcome=running]").includes("1B of 4B, 1B/s, 3s left")`)
 }

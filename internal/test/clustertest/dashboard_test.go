@@ -385,7 +385,7 @@ func (w dashboardTest) rebalances() {
 	w.shows(".task", "Rebalance running")
 	var part float64
 	w.eval(&part, `$(".task progress").value`)
-	w.until(`$(".task progress").value > args[0] && $(".task progress").value < 1 && text(".task").includes("remaining")`, part)
+	w.until(`$(".task progress").value > args[0] && $(".task progress").value < 1 && text(".task").includes(" left")`, part)
 	w.click(".task button", "Stop")
 	w.click("dialog .primary", "Stop")
 	w.shows(".task", "Rebalance cancelled")

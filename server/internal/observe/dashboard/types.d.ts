@@ -14,16 +14,20 @@ interface Member {
   journal?: { state: string; percent?: number; problem?: string };
 }
 
+interface Progress { bytes_done: number; bytes: number; text: string }
+interface Operation extends Progress { kind: string; node?: string; name: string }
+
 interface Cluster {
   epoch: number; unknown_since?: number; replicas: number; nodes: Member[];
   health: { state: "healthy" | "degraded" | "down"; reason: string };
   problems?: { kind: string; text: string; action: string }[];
+  operations?: Operation[];
   slots: { assigned: number; unserved: number; under_replicated: number; migrating: number };
 }
 
 interface Rebalance {
   state: "none" | "running" | "done" | "cancelled"; id: number;
-  slots: number; slots_done: number; bytes: number; bytes_done: number; began_ms: number; elapsed_ms: number;
+  slots: number; slots_done: number; bytes: number; bytes_done: number; began_ms: number; elapsed_ms: number; progress?: Progress;
 }
 
 interface Status { self: string; now_ms: number; password: boolean; users: boolean; user?: string; certificate_user?: string; cluster: Cluster; rebalance: Rebalance }

@@ -1,4 +1,5 @@
-// The progress and outcome of rebalances, failovers and drains.
+// The progress and outcome of rebalances, failovers and drains, and the progress of the cluster's other operations.
+// The node formats bytes, rate and remaining time, so that they read as in cachectl.
 
 import { h } from "./dom.js";
 import { bytes, duration, exact, some } from "./format.js";
@@ -13,6 +14,7 @@ import { changed } from "./state.js";
  */
 
 const stallMs = 5000; // a failover counts as incomplete after this time without progress
+const maxOperations = 5; // banners; after a restart, each node has an operation
 
 /** Keyed by node ID. @type {Map<string, Handover>} */
 const handovers = new Map();
@@ -47,19 +49,23 @@ function banner(name, outcome, part, text, button) {
 /** @param {() => void} forget */
 const dismiss = (forget) => h("button", { onclick: () => { forget(); changed(); } }, "Dismiss");
 
+/** @param {Progress} p */
+const shareOf = (p) => (p.bytes > 0 ? p.bytes_done / p.bytes : 0);
+
+/** @param {Operation} o */
+const operationBanner = (o) => banner(o.name.replace(/^./, (c) => c.toUpperCase()), "running", shareOf(o), `${o.text}.`, null);
+
 /** @param {Rebalance} r @param {Content} stopButton */
 function rebalanceBanner(r, stopButton) {
   const running = r.state === "running";
   if (running) watched = r.id;
   if (r.state === "none" || r.id !== watched) return null;
   const part = r.slots_done / Math.max(1, r.slots);
-  const seconds = r.elapsed_ms / 1000;
   const outcome = r.state !== "done" ? r.state : part < 1 ? "incomplete" : "complete";
-  let text = `Moved ${exact(r.slots_done)} of ${some(r.slots, "slot")} (${bytes(r.bytes_done)} of ${bytes(r.bytes)}) in ${duration(seconds)}.`;
-  const slower = r.bytes > 0 ? Math.min(part, r.bytes_done / r.bytes) : part; // slots that need no full sync move immediately
-  if (running && slower > 0) text += ` About ${duration(seconds / slower - seconds)} remaining.`;
+  let text = `Moved ${exact(r.slots_done)} of ${some(r.slots, "slot")}`;
+  text += r.progress ? `: ${r.progress.text}.` : ` (${bytes(r.bytes_done)} of ${bytes(r.bytes)}) in ${duration(r.elapsed_ms / 1000)}.`;
   if (outcome === "incomplete") text += " A node became unavailable. Rebalance again.";
-  return banner("Rebalance", outcome, part, text, running ? stopButton : dismiss(() => (watched = 0)));
+  return banner("Rebalance", outcome, r.progress?.bytes ? shareOf(r.progress) : part, text, running ? stopButton : dismiss(() => (watched = 0)));
 }
 
 /** @param {Handover} task @param {Status} status */
@@ -78,11 +84,20 @@ function handoverBanner(task, { cluster, now_ms }) {
   }
   let text = node ? `The node has ${some(node.primary_slots, "primary slot")} and ${some(node.replica_slots, "replica slot")}.` : "The node is unavailable.";
   if (stuck > 0) text += ` ${some(stuck, "slot")} had no in-sync replica. Try again when replication is in sync.`;
-  const part = Math.max(0, 1 - task.left / Math.max(1, toLeave(before)));
+  const copying = drain && task.outcome === "running" && cluster.operations?.find((o) => o.kind === "drain");
+  if (copying) text += ` Copied ${copying.text}.`;
+  const part = copying ? shareOf(copying) : Math.max(0, 1 - task.left / Math.max(1, toLeave(before)));
   return banner(`${drain ? "Drain" : "Failover"} of ${before.addr}`, task.outcome, part, text, dismiss(() => forgetHandover(before.id)));
 }
 
 /** @param {Status} status @param {Content} stopButton cancels a rebalance */
 export function tasks(status, stopButton) {
-  return [rebalanceBanner(status.rebalance, stopButton), [...handovers.values()].map((task) => handoverBanner(task, status))];
+  const own = [...handovers.values()].map((task) => handoverBanner(task, status));
+  const drains = [...handovers.values()].some((task) => task.drain && task.outcome === "running");
+  const others = (status.cluster.operations ?? []).filter((o) => o.kind !== "rebalance" && !(drains && o.kind === "drain"));
+  const more = others.length - maxOperations;
+  return [
+    rebalanceBanner(status.rebalance, stopButton), own, others.slice(0, maxOperations).map(operationBanner),
+    more > 0 && h("p.note", {}, `${some(more, "more operation")} running.`),
+  ];
 }

@@ -3,22 +3,24 @@ package command
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// ChunkEncoder copies a large collection in chunks while it changes. A [KeyEncoder] would hold the latch too long, and
-// buffer the whole value.
+// ChunkEncoder copies a large collection, or a value of a [ChunkedType], in chunks while it changes. A [KeyEncoder]
+// would hold the latch too long, and buffer the whole value.
 //
 // The copy grows under a staging key, which clients' effects do not name, and is renamed at the end. The encoder turns
 // the edits of a [store.Cursor] into effects on that key. It uses only effects that earlier releases apply, so journals
 // and backup streams keep their format. The caller must hold the collection's latch.
 type ChunkEncoder struct {
-	opt     ChunkOptions
-	cursor  *store.Cursor
-	created bool // the staging key has got its first effect
+	opt      ChunkOptions
+	cursor   *store.Cursor
+	created  bool  // the staging key has got its first effect
+	position int64 // of the next chunk of opt.Type
 
 	payload     []byte
 	args, items [][]byte
@@ -27,7 +29,8 @@ type ChunkEncoder struct {
 // ChunkOptions configure a [ChunkEncoder].
 type ChunkOptions struct {
 	store.CursorOptions
-	Staging []byte // an unused key of the collection's slot
+	Type    ChunkedType // nil for a collection
+	Staging []byte      // an unused key of the collection's slot
 	// MaxPending is the number of a stream's pending entries up to which they all go into the first chunk.
 	MaxPending int
 	// Emit receives the effects. It must not retain args.
@@ -40,15 +43,14 @@ func IsChunkable(it store.Item, streams bool) bool {
 	return it.Object() != nil && it.Encoding() != store.EncListpackEx && (streams || it.Type() != store.TypeStream)
 }
 
-// NewChunkEncoder starts the copy of a chunkable item. Next must follow before the latch is released.
+// NewChunkEncoder starts the copy of an item that is chunkable or has opt.Type. Next must follow before the latch is
+// released.
 func NewChunkEncoder(it store.Item, opt ChunkOptions) *ChunkEncoder {
-	return &ChunkEncoder{opt: opt, cursor: store.OpenCursor(it.Object(), opt.CursorOptions)}
+	return &ChunkEncoder{opt: opt, cursor: store.OpenCursor(it, opt.CursorOptions)}
 }
 
-// Continues reports whether the copy can go on, and the item has its collection, under whichever key.
-func (ce *ChunkEncoder) Continues(it store.Item) bool {
-	return it.Exists() && it.Object() != nil && it.Object() == ce.cursor.Object()
-}
+// Continues reports whether the copy can go on, and the item has its value, under whichever key.
+func (ce *ChunkEncoder) Continues(it store.Item) bool { return ce.cursor.Copies(it) }
 
 // Abort ends an incomplete copy, and reports whether its changes had exceeded CursorOptions.MaxBytes.
 func (ce *ChunkEncoder) Abort() (overflowed bool) {
@@ -64,10 +66,14 @@ func (ce *ChunkEncoder) Patch() bool {
 		return false
 	}
 	ce.items = e.AppendItems(ce.items[:0])
-	switch o := ce.cursor.Object(); o.Type() {
-	case store.TypeStream:
+	switch o := ce.cursor.Object(); {
+	case e.Kind == store.EditCommand:
+		for args := range slices.Chunk(ce.items, int(e.Count)) {
+			ce.emit(e.Name, args...)
+		}
+	case o.Type() == store.TypeStream:
 		ce.editStream(o.(*store.Stream), &e.EditOp) //nolint:forcetypeassert // as its type says
-	case store.TypeList:
+	case o.Type() == store.TypeList:
 		ce.editList(&e.EditOp)
 	default:
 		ce.editMembers(o.Type(), &e.EditOp)
@@ -84,10 +90,7 @@ func (ce *ChunkEncoder) Next(it store.Item, bytes int) (done bool) {
 	}
 	for ce.Patch() {
 	}
-	done = ce.cursor.Advance(bytes)
-	for ce.Patch() {
-	}
-	if !done {
+	if !ce.advance(it, bytes) {
 		ce.emit("PEXPIREAT", stagingExpiry) // again, since a patch may have emptied the key
 		return false
 	}
@@ -103,6 +106,20 @@ func (ce *ChunkEncoder) Next(it store.Item, bytes int) (done bool) {
 	ce.emit("RENAME", it.Key())
 	ce.cursor.Close()
 	return true
+}
+
+// advance emits the next chunk, and reports whether it was the last.
+func (ce *ChunkEncoder) advance(it store.Item, bytes int) (done bool) {
+	if ce.opt.Type != nil {
+		name, args, next := ce.opt.Type.Chunk(it.Value(), ce.position, bytes)
+		ce.emit(name, args...)
+		ce.position = next
+		return next == 0
+	}
+	done = ce.cursor.Advance(bytes)
+	for ce.Patch() {
+	}
+	return done
 }
 
 // stagingExpiry is long past. Replicas and loaders expire nothing, but an incomplete replica that is promoted by force

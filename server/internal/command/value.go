@@ -79,6 +79,12 @@ func (v *Value) Changed() bool { return v.changed }
 // Replicate emits a single-key command on this key as an effect, instead of the running command.
 func (v *Value) Replicate(args ...[]byte) { v.c.ReplicateAs(v.ref.Slot, v.ref.DB, args...) }
 
+// Patch repeats a change on the incomplete copies of the value, as a command without its key: see [ChunkedType].
+// Consecutive patches with one name are joined, and then split into commands of at most maxArgs arguments.
+func (v *Value) Patch(name string, maxArgs int, args ...[]byte) {
+	v.it.ReportCommand(name, maxArgs, args...)
+}
+
 // Notify emits a keyspace event of the class of modules.
 func (v *Value) Notify(event string) { Notify(v.c, store.EventModule, event, v.ref) }
 

@@ -29,6 +29,16 @@ type ValueType interface {
 	Preview(value []byte, limit int) (text []byte, cut bool)
 }
 
+// ChunkedType is a [ValueType] whose large values a [ChunkEncoder] copies in steps. Its handlers must pass every change
+// of an existing value to [Value.Patch]. Every release that knows the type must apply its chunks and patches.
+type ChunkedType interface {
+	// CanChunk reports whether the chunks of a value would recreate it.
+	CanChunk(value []byte) bool
+	// Chunk returns the command, without its key, that copies about limit bytes from a position. The chunk at position
+	// 0 creates the key. next is the position of the following chunk, or 0 after the last.
+	Chunk(value []byte, position int64, limit int) (name string, args [][]byte, next int64)
+}
+
 // TypeInfo names a [ValueType]. All fields are required.
 type TypeInfo struct {
 	ID            rdbmodule.ID // the name for TYPE, and the version that Encode writes
@@ -111,6 +121,14 @@ func (t *Table) ValueTypeOf(it store.Item) ValueType {
 
 func (t *Table) opaqueType(it store.Item) *registeredType {
 	return t.types[it.Type()-store.FirstOpaque]
+}
+
+// ChunkedTypeOf returns the type of an existing item if that can copy the item's value in chunks, or else nil.
+func (t *Table) ChunkedTypeOf(it store.Item) ChunkedType {
+	if ct, ok := t.ValueTypeOf(it).(ChunkedType); ok && it.InLargeBlock() && ct.CanChunk(it.Value()) {
+		return ct
+	}
+	return nil
 }
 
 // TypeName returns the reply of TYPE for an existing item.

@@ -35,20 +35,24 @@ func (f filter) locate(iterator int64) (from, to int) {
 	return 0, 0
 }
 
-// chunkAfter returns the next chunk and its iterator, which is 0 at the end.
-func (f filter) chunkAfter(iterator int64) (chunk []byte, next int64) {
+func (f filter) firstChunk() []byte {
+	chunk := f.header().appendTo(nil)
+	for _, s := range f.oldestFirst() {
+		chunk = append(chunk, s.rawParams()...)
+	}
+	return chunk
+}
+
+// chunkAfter returns the next chunk, with at most limit bytes of a bitmap, and its iterator, which is 0 at the end.
+func (f filter) chunkAfter(iterator int64, limit int) (chunk []byte, next int64) {
 	if iterator == 0 {
-		chunk = f.header().appendTo(nil)
-		for _, s := range f.oldestFirst() {
-			chunk = append(chunk, s.rawParams()...)
-		}
-		return chunk, firstIterator
+		return f.firstChunk(), firstIterator
 	}
 	from, to := f.locate(iterator)
 	if from == to {
 		return nil, 0
 	}
-	chunk = f[from:min(to, from+maxChunkBytes)]
+	chunk = f[from:min(to, from+limit)]
 	return chunk, iterator + int64(len(chunk))
 }
 
@@ -62,7 +66,7 @@ func scanDump(c *command.Ctx) {
 		c.Out.Error("Second argument must be numeric")
 		return
 	}
-	chunk, next := f.chunkAfter(iterator)
+	chunk, next := f.chunkAfter(iterator, maxChunkBytes)
 	c.Out.Array(2)
 	c.Out.Int(next)
 	c.Out.Bulk(chunk)
@@ -137,6 +141,7 @@ func loadBits(v *command.Value, iterator int64, chunk []byte) error {
 		return errChunkSize
 	default:
 		longcopy.Copy(v.Edit(from, from+len(chunk)), chunk)
+		patchBits(v, iterator-int64(len(chunk)), chunk)
 		return nil
 	}
 }

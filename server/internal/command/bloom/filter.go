@@ -76,6 +76,7 @@ func addItem(v *command.Value, item []byte) (bool, error) {
 	le.PutUint64(count, le.Uint64(count)+1)
 	head.items++
 	head.appendTo(v.Edit(0, headerBytes)[:0])
+	patchItem(v, item)
 	return true, nil
 }
 

@@ -17,6 +17,7 @@ import (
 // A scan sends a large collection in chunks, over several steps, to a staging key: see [command.ChunkEncoder]. The
 // receiver still applies clients' effects to the real key. What they build there is meaningless, so each step deletes
 // it. A copy belongs to the collection and not to its key, and so continues after a RENAME or MOVE.
+// Here, a value of a [command.ChunkedType], such as a Bloom filter, counts as a collection.
 
 // Sizes in bytes.
 const (
@@ -42,10 +43,10 @@ const (
 
 // largeKeys is the state of the large collections in the scan of one slot.
 type largeKeys struct {
-	queue   []touchedKey          // reached by the scan, but not complete on the receiver
-	copied  map[store.Object]bool // complete on the receiver, where effects keep them current
-	running *largeCopy            // or nil
-	staging []byte                // see stagingKey
+	queue   []touchedKey             // reached by the scan, but not complete on the receiver
+	copied  map[*store.Identity]bool // complete on the receiver, where effects keep them current
+	running *largeCopy               // or nil
+	staging []byte                   // see stagingKey
 
 	credit    int // see creditFactor
 	overflows int // see minPatchBytes
@@ -67,9 +68,9 @@ func (l *largeKeys) abandon() {
 
 func (l *largeKeys) markCopied(it store.Item) {
 	if l.copied == nil {
-		l.copied = map[store.Object]bool{}
+		l.copied = map[*store.Identity]bool{}
 	}
-	l.copied[it.Object()] = true
+	l.copied[it.Identity()] = true
 }
 
 // dequeue removes a key from the queue, and reports whether it was there.
@@ -100,8 +101,11 @@ func (l *largeKeys) earn(at touchedKey, args [][]byte) {
 const streamChunksLevel = 2
 
 func (s *source) isLarge(it store.Item) bool {
-	if it.Object() == nil || it.Size() <= cmp.Or(s.largeFrom, largeFrom) {
+	if it.Size() <= cmp.Or(s.largeFrom, largeFrom) {
 		return false
+	}
+	if it.Type().IsOpaque() {
+		return s.encoder.Table.ChunkedTypeOf(it) != nil
 	}
 	return command.IsChunkable(it, s.stream == nil || supportsLevel(s.cluster, streamChunksLevel))
 }
@@ -126,7 +130,7 @@ func (s *source) appendEffect(dst []byte, db int, args ...[]byte) []byte {
 // queueLarge queues a collection, unless the receiver has it.
 func (s *source) queueLarge(dst []byte, db int, it store.Item) []byte {
 	key := it.Key()
-	if s.large.copied[it.Object()] {
+	if s.large.copied[it.Identity()] {
 		// The collection may have been renamed to a key with a gap, which only a DEL fills.
 		s.noteAccess(db, it)
 		staging := append(slices.Clip(s.stagingKey()), '+')
@@ -179,6 +183,7 @@ func (s *source) startLarge(db int, it store.Item) *largeCopy {
 			MaxBytes: max(minPatchBytes, it.Size()/patchDivisor) << s.large.overflows,
 			Wanted:   func() bool { return !c.abandoned.Load() && (s.stream == nil || s.stream.sender.Syncing(slot)) },
 		},
+		Type:       s.encoder.Table.ChunkedTypeOf(it),
 		Staging:    s.stagingKey(),
 		MaxPending: cmp.Or(s.largeFrom, largeFrom) / pendingCost,
 		Emit:       func(args [][]byte) { c.out = s.appendEffect(c.out, c.db, args...) },

@@ -57,6 +57,10 @@ var busyWrites = map[string][]string{
 		"XREADGROUP GROUP g c COUNT 2 STREAMS $k $n", "XACK $k g $n $m", "XCLAIM $k g c$s 0 $n $n $m FORCE", "XAUTOCLAIM $k g c$s 0 $n COUNT 3",
 		"XNACK $k g FAIL IDS 2 $n $n FORCE", "XACKDEL $k g ACKED IDS 1 $n", "XIDMPRECORD $k p$s $n $n", "XCFGSET $k IDMP-MAXSIZE $s",
 	},
+	"bloom": { // 37 KB, and 75 KB more after 30 further items. BF.LOADCHUNK clears bits, which makes old items new.
+		"BF.INSERT $k CAPACITY 630 ERROR 1e-100 ITEMS $i", "BF.ADD $k $i", "BF.ADD $k $s", "BF.MADD $k $n $i $s $i $v",
+		"BF.LOADCHUNK $k $n$s$s $v", "BF.LOADCHUNK $k 10$s$s$s$s $v",
+	},
 }
 
 const busyElements = 600
@@ -231,6 +235,10 @@ func TestCopiesSurviveDrasticWrites(t *testing.T) {
 		"zset":   {"ZPOPMIN $k $n", "ZPOPMAX $k $n", "ZUNIONSTORE $k 1 $k WEIGHTS 0;ZREMRANGEBYLEX $k - [2"},
 		"hash":   {"MOVE $k 1;FLUSHDB;SWAPDB 0 1", "COPY a b REPLACE", "SET $k v"},
 		"stream": {"XTRIM $k MAXLEN $n", "XTRIM $k MAXLEN $n DELREF", "XDEL $k" + tail.String() + ";XADD $k $i f v"},
+		"bloom": {
+			"DEL $k;BF.RESERVE a 1e-100 40$s", "PEXPIRE $k 1;BF.CARD $k;BF.CARD $k;BF.RESERVE a 0.9 90000$s", "COPY a b REPLACE",
+			"BF.MADD $k" + tail.String(), "MOVE $k 1;FLUSHDB;SWAPDB 0 1", "SET $k v",
+		},
 	}
 	for seed := range testenv.Seeds(t, testenv.Iterations(150, 4)) {
 		for kind, lines := range drastic {

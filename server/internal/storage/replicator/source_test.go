@@ -219,6 +219,8 @@ func (w *syncPair) contents(at *Replicator) map[string]string {
 				text += times.String()
 			case "+stream\r\n":
 				text += run("XRANGE", key, "-", "+") + run("XINFO", "GROUPS", key)
+			case "+MBbloom--\r\n":
+				text += run("DUMP", key)
 			default:
 				w.t.Fatalf("a key of type %q", kind)
 			}

@@ -9,7 +9,7 @@ type allocator struct {
 	bytes     int         // size of the blocks in use
 	accounted int         // bytes already charged to the slot: see syncUsage
 	log       *objectUndo // nil unless the Object is in an undo log
-	cursors   *Cursor     // list of the running copies of the Object
+	Identity
 }
 
 func (ks *Keyspace) newAllocator(slot uint16) allocator {

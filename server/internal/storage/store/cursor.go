@@ -9,12 +9,14 @@ import (
 // Cursor copies a large collection in steps while it changes, like the pre-copy of a live migration. It yields a
 // sequence of edits that build the copy. The copy is a prefix of the collection: by index in a list, by score in a
 // sorted set, by hash in a set or hash, and by node in a stream. Advance extends the prefix. The collection's own
-// methods report each change within the prefix, so a cursor knows no commands, and no command can bypass it.
+// methods report each change within the prefix, so a cursor knows no commands, and no command can bypass it. For opaque
+// values, see cursor_opaque.go.
 //
 // A rollback removes the edits of its changes. So the caller must not use a cursor while the collection has changes
 // that may be rolled back. It must hold the shard's latch.
 type Cursor struct {
-	object Object // nil once the cursor is closed
+	of     *Identity // nil once the cursor is closed
+	object Object    // nil for an opaque value
 	next   *Cursor
 	opt    CursorOptions
 
@@ -29,6 +31,11 @@ type Cursor struct {
 	pel   pelPosition
 
 	saved struct{ edits, bytes, sent int } // what a rollback returns to
+}
+
+// Identity stands for a large value, whichever key or block holds it. Callers compare pointers to it.
+type Identity struct {
+	cursors *Cursor // list of the running copies of the value
 }
 
 // CursorOptions configure a [Cursor].
@@ -68,6 +75,8 @@ const (
 	EditExpireIIDs     // repeats [Stream.ExpireIIDs] for the producer Group at Time
 	EditCountDuplicate // repeats [Stream.CountDuplicate]
 	EditConfigureIdmp  // IIDs last for Time seconds, and Count per producer
+
+	EditCommand // items: arguments after the key for the command Name, which takes up to Count of them in a call
 )
 
 // EditOp is an edit without its items.
@@ -101,15 +110,19 @@ func (e *Edit) AppendItems(dst [][]byte) [][]byte {
 
 func (e *Edit) size() int { return int(unsafe.Sizeof(*e)) + len(e.Group) + len(e.Name) + len(e.data) }
 
-// OpenCursor starts a copy of a large collection. Advance must follow before the latch is released.
-func OpenCursor(o Object, opt CursorOptions) *Cursor {
-	a := allocatorOf(o)
-	a.report(func(*Cursor) {}) // closes abandoned cursors
-	a.cursors = &Cursor{object: o, next: a.cursors, opt: opt, bound: lowestMember}
-	return a.cursors
+// OpenCursor starts a copy of an item that has an [Identity]. For a collection, Advance must follow before the latch is
+// released.
+func OpenCursor(it Item, opt CursorOptions) *Cursor {
+	id := it.Identity()
+	id.report(func(*Cursor) {}) // closes abandoned cursors
+	id.cursors = &Cursor{of: id, object: it.Object(), next: id.cursors, opt: opt, bound: lowestMember}
+	return id.cursors
 }
 
-// Object returns the collection, or nil if the cursor is closed.
+// Copies reports whether the cursor is open, and the item has its value.
+func (c *Cursor) Copies(it Item) bool { return c.of != nil && it.Exists() && it.Identity() == c.of }
+
+// Object returns the collection, or nil if the cursor is closed or copies an opaque value.
 func (c *Cursor) Object() Object { return c.object }
 
 // Overflowed reports whether the cursor has closed because of CursorOptions.MaxBytes.
@@ -117,10 +130,10 @@ func (c *Cursor) Overflowed() bool { return c.overflowed }
 
 // Close ends the copy, unless it has ended.
 func (c *Cursor) Close() {
-	if c.object == nil {
+	if c.of == nil {
 		return
 	}
-	link := &allocatorOf(c.object).cursors
+	link := &c.of.cursors
 	for *link != c {
 		link = &(*link).next
 	}
@@ -199,14 +212,17 @@ func (c *Cursor) checkpoint() {
 	c.saved.edits, c.saved.bytes, c.saved.sent = len(c.edits), c.bytes, c.sent
 }
 
-func (c *Cursor) rollBack() {
-	c.edits, c.bytes, c.sent = slices.Delete(c.edits, c.saved.edits, len(c.edits)), c.saved.bytes, c.saved.sent
+// rollBackCursors returns each cursor of the value to its checkpoint.
+func (id *Identity) rollBackCursors() {
+	for c := id.cursors; c != nil; c = c.next {
+		c.edits, c.bytes, c.sent = slices.Delete(c.edits, c.saved.edits, len(c.edits)), c.saved.bytes, c.saved.sent
+	}
 }
 
-// report calls fn for each cursor of the collection. Without cursors, it inlines to one comparison.
-func (a *allocator) report(fn func(*Cursor)) {
-	if a.cursors != nil {
-		a.cursors.each(fn)
+// report calls fn for each cursor of the value. Without cursors, it inlines to one comparison.
+func (id *Identity) report(fn func(*Cursor)) {
+	if id.cursors != nil {
+		id.cursors.each(fn)
 	}
 }
 

@@ -65,6 +65,7 @@ func (ks *Keyspace) spliceIntoCopy(r Ref, old Item, l layout, from, to, n int) I
 	v := value{layout: l, bytes: val[:min(to, from+n)], kind: kindOf(old.e.kind()), at: old.e.expiry()}
 	it := ks.newEntry(old.sh, r.Key(), &v)
 	longcopy.Copy(it.e.stored()[from+n:], val[to:])
+	it.sh.inheritIdentity(old, it)
 	ks.supersede(r, old, it)
 	return it
 }

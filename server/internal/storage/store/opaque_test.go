@@ -64,7 +64,7 @@ func TestSpliceAndRollback(t *testing.T) {
 		ks.SetOpaque(s.r, Item{}, FirstOpaque, nil, 0, now)
 		for range 200 {
 			s.change()
-			before, undo := s.model, new(UndoLog)
+			before, undo, id := s.model, new(UndoLog), s.item().Identity()
 			undo.Record(ks, s.r)
 			ks.SetUndoLog(ks.SetOf(3), undo)
 			for range s.rnd.IntN(30) {
@@ -75,7 +75,12 @@ func TestSpliceAndRollback(t *testing.T) {
 				undo.Discard(3)
 			} else {
 				undo.Rollback(3, now)
-				s.model = before
+				if s.model = before; keyLen < maxBlock && s.item().Identity() != id { // a longer key's value is saved as a copy
+					t.Fatal("the rollback has changed the value's identity")
+				}
+			}
+			if sh := ks.shardOf(3); len(sh.mu.identities) > 0 && (len(sh.mu.identities) > 1 || sh.identityOf(s.item().e) == nil) {
+				t.Fatal("a freed block has an identity")
 			}
 			if s.check("a transaction"); undo.Bytes() != 0 {
 				t.Fatalf("the undo log keeps %d bytes", undo.Bytes())

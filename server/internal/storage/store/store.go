@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/server/internal/storage/overhead"
@@ -130,6 +131,8 @@ type shard struct {
 		sizeHint   sizeHint
 		undo       *UndoLog        // records changes for rollback; nil if none is attached
 		number     [maxIntLen]byte // buffer in which Item.Value formats integers
+
+		identities map[unsafe.Pointer]*Identity // of opaque values, by large block: see cursor_opaque.go
 	}
 	mem      atomic.Int64            // this shard's share of KeyBytes, in bytes; changed under mu
 	keys     [Databases]keyCount     // sums of the slots' counts; changed under mu
@@ -137,7 +140,7 @@ type shard struct {
 
 	fieldsDue  atomic.Int64 // when to next check for expired hash fields, unix ms; changed under mu
 	accessMode *accessState // the keyspace's, for Item.Idle
-	_          [256]byte    // to an odd number of cache lines, so that the latches use different cache sets
+	_          [248]byte    // to an odd number of cache lines, so that the latches use different cache sets
 }
 
 // New returns an empty keyspace.

@@ -21,12 +21,13 @@ type rangeUndo struct {
 	was  []byte
 }
 
-func (u *UndoLog) recordBlock(e entry) {
+func (u *UndoLog) recordBlock(sh *shard, e entry) {
 	if u.blocks == nil {
 		u.blocks = map[uintptr]*blockUndo{}
 	}
 	p, size, _ := e.large()
 	u.blocks[uintptr(p)] = &blockUndo{size: size}
+	sh.reportBlock(e, (*Cursor).checkpoint)
 }
 
 // RecordRange saves bytes [from, to) of a long string, so that the next change may overwrite them, or append, in place.
@@ -71,12 +72,15 @@ func (u *UndoLog) retainBlock(e entry) bool {
 }
 
 // restoreBlock restores the content of a recorded entry's block. It returns false if the block was not retained.
-func (u *UndoLog) restoreBlock(e entry) bool {
+func (u *UndoLog) restoreBlock(sh *shard, e entry) bool {
 	p, _, _ := e.large()
 	b := u.blocks[uintptr(p)]
 	u.dropBlock(p, b)
 	if !b.retained {
 		return false
+	}
+	if id := sh.identityOf(e); id != nil {
+		id.rollBackCursors()
 	}
 	u.ks.large.trim(p, b.size, b.undo(&u.ks.large, p, b.used))
 	val := bytesAt(p, b.size)
@@ -87,12 +91,12 @@ func (u *UndoLog) restoreBlock(e entry) bool {
 }
 
 // releaseBlock drops the record of an entry's block, and frees the block if it was retained.
-func (u *UndoLog) releaseBlock(e entry) {
-	p, _, class := e.large()
+func (u *UndoLog) releaseBlock(sh *shard, e entry) {
+	p, _, _ := e.large()
 	b := u.blocks[uintptr(p)]
 	u.dropBlock(p, b)
 	if b.retained {
-		u.ks.large.free(p, class, b.used)
+		u.ks.freeLarge(sh, e, b.used)
 	}
 }
 

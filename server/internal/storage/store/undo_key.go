@@ -63,7 +63,7 @@ func (u *UndoLog) recordExisting(s *slotUndo, k *keyUndo, it Item) {
 	k.key = k.entry + int(keyStart[f])
 	if long {
 		k.form = savedLong
-		u.recordBlock(e)
+		u.recordBlock(it.sh, e)
 	} else {
 		k.size += e.valueLen()
 	}
@@ -79,7 +79,7 @@ func (u *UndoLog) restoreKey(s *slotUndo, k *keyUndo, now int64) {
 		return
 	case savedEntry, savedLong:
 		sh := ks.shardOf(r.Slot)
-		if k.form == savedLong && !u.restoreBlock(entry{unsafe.Pointer(&s.text[k.entry])}) {
+		if k.form == savedLong && !u.restoreBlock(sh, entry{unsafe.Pointer(&s.text[k.entry])}) {
 			return
 		}
 		it = Item{sh: sh, r: sh.mu.pool.alloc(k.class)}
@@ -121,6 +121,6 @@ func (u *UndoLog) discardKey(s *slotUndo, k *keyUndo) {
 	case savedObject:
 		discardObjectUndo(k.object)
 	case savedLong:
-		u.releaseBlock(entry{unsafe.Pointer(&s.text[k.entry])})
+		u.releaseBlock(u.ks.shardOf(s.slot), entry{unsafe.Pointer(&s.text[k.entry])})
 	}
 }

@@ -106,10 +106,8 @@ func rollBackObject(o Object) bool {
 		return false
 	}
 	p := allocatorOf(o)
+	p.rollBackCursors()
 	cursors := p.cursors
-	for c := cursors; c != nil; c = c.next {
-		c.rollBack()
-	}
 	p.cursors = nil // they must not see the inverse changes
 	defer func() { p.cursors = cursors }()
 	switch o := o.(type) {

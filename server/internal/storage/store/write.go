@@ -220,8 +220,7 @@ func (ks *Keyspace) freeBlocks(it Item) (bytes int) {
 	bytes = it.sh.entryBytes(it.r)
 	if it.e.flags()&formMask == formLarge {
 		if n := it.sh.mu.undo; n == nil || !n.retainBlock(it.e) {
-			p, _, class := it.e.large()
-			ks.large.free(p, class, it.e.externalLen())
+			ks.freeLarge(it.sh, it.e, it.e.externalLen())
 		}
 	}
 	it.sh.mu.pool.free(it.r)

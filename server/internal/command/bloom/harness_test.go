@@ -29,6 +29,7 @@ type node struct {
 	maxMemory    int64
 	maxFootprint int64
 	effects      int
+	lastEffect   []byte
 }
 
 func newNode(tb testing.TB) *node {
@@ -39,10 +40,13 @@ func newNode(tb testing.TB) *node {
 	return n
 }
 
-func (n *node) Level() int                   { return feature.Current }
-func (n *node) MaxMemory() int64             { return n.maxMemory }
-func (n *node) MaxFootprint() int64          { return n.maxFootprint }
-func (n *node) Effect(uint16, int, [][]byte) { n.effects++ }
+func (n *node) Level() int          { return feature.Current }
+func (n *node) MaxMemory() int64    { return n.maxMemory }
+func (n *node) MaxFootprint() int64 { return n.maxFootprint }
+
+func (n *node) Effect(_ uint16, _ int, args [][]byte) {
+	n.effects, n.lastEffect = n.effects+1, bytes.Join(args, []byte(" "))
+}
 
 // words splits a line at spaces, unquotes the words that are quoted as in Go, and appends more.
 func words(line string, more ...[]byte) (args [][]byte) {

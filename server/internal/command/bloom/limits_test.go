@@ -109,6 +109,16 @@ func TestOnlyChangesReplicate(t *testing.T) {
 	}
 }
 
+func TestInsertReplicatesOptionsOnlyToCreate(t *testing.T) {
+	const insert = "BF.INSERT k CAPACITY 1000 ITEMS "
+	n := newNode(t)
+	for i, step := range []struct{ items, effect string }{{"a", insert + "a"}, {"a b", "BF.INSERT k ITEMS a b"}} {
+		if n.do(insert + step.items); string(n.lastEffect) != step.effect || n.effects != i+1 {
+			t.Errorf("%s: the last of %d effects is %q", step.items, n.effects, n.lastEffect)
+		}
+	}
+}
+
 func TestEncodingCopiesOnce(t *testing.T) {
 	n, p := newNode(t), smallParams()
 	const subFilters, size = 8, 16 << 20

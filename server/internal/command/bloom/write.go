@@ -61,6 +61,11 @@ func insert(c *command.Ctx) {
 	}
 }
 
+// plainInsertArgs is the number of arguments before the items in a BF.INSERT without options.
+const plainInsertArgs = 3
+
+var itemsName = []byte("ITEMS")
+
 // addAll replies with an array. As in Redis, it ends at the first item that finds a non-scaling filter full.
 func addAll(c *command.Ctx, o options, items [][]byte) {
 	v, ok := c.WriteValue(1)
@@ -68,17 +73,22 @@ func addAll(c *command.Ctx, o options, items [][]byte) {
 		c.Out.Error(resp.ErrWrongType)
 		return
 	}
-	work := workFor(&v, items)
+	work, existed := workFor(&v, items), v.Exists()
 	if c.RestartIfLong(work) || failed(c, prepare(c, &v, o, items)) {
 		return
 	}
 	at, n, head := len(c.Out.B), 0, c.Args[:len(c.Args)-len(items)]
+	// A replica lacks a filter while it is being copied, and would create one of the full capacity in each step.
+	dropOptions := existed && len(head) > plainInsertArgs
+	if dropOptions {
+		head = [][]byte{head[0], head[1], itemsName}
+	}
 	v.InSlices(items, work, func(part [][]byte, sliced bool) bool {
 		full := false
 		for i := 0; i < len(part) && !full; i, n = i+1, n+1 {
 			full = replyAdd(c, &v, part[i])
 		}
-		if sliced && v.Changed() {
+		if (sliced || dropOptions) && v.Changed() {
 			v.Replicate(slices.Concat(head, part)...)
 		}
 		return !full

@@ -29,7 +29,7 @@ const busyKey, busyBystander = "busy", "{busy}other"
 // BenchmarkBusyCopy reports how much a node's resident memory grows, and the longest wait of a GET of another key,
 // while the node copies a collection that a client keeps changing. Run it with -benchtime 1x on a quiet machine.
 func BenchmarkBusyCopy(b *testing.B) {
-	for _, kind := range []string{"stream", "zset"} {
+	for _, kind := range []string{"stream", "zset", "bloom"} {
 		b.Run(kind, func(b *testing.B) {
 			cl := Start(b, Options{Nodes: 1, Args: []string{"--auto-aof-rewrite-percentage", "0", "--maxmemory", "0"}})
 			n := cl.Nodes[0]
@@ -62,7 +62,7 @@ func BenchmarkBusyCopy(b *testing.B) {
 	}
 }
 
-// busyCollection is a stream or sorted set of constant length.
+// busyCollection is a stream or sorted set of constant length, or a Bloom filter.
 type busyCollection struct {
 	node          *Node
 	client        *redis.Client
@@ -83,15 +83,22 @@ func (c *busyCollection) member(i int) string {
 }
 
 func (c *busyCollection) add(ctx context.Context, p redis.Pipeliner) {
-	if c.added++; c.kind == "stream" {
+	switch c.added++; c.kind {
+	case "stream":
 		p.Do(ctx, "XADD", busyKey, "MAXLEN", c.length, c.added, "f", c.member(c.added))
-	} else {
+	case "bloom":
+		p.Do(ctx, "BF.ADD", busyKey, c.added)
+	default:
 		p.Do(ctx, "ZADD", busyKey, c.added, c.member(c.added))
 	}
 }
 
 func (c *busyCollection) fill(b *testing.B) {
 	b.Helper()
+	if c.kind == "bloom" {
+		const bitsPerItem = 11 // at an error rate of 1%
+		c.must(b, "BF.RESERVE", busyKey, 0.01, *copyMB<<23/bitsPerItem)
+	}
 	for p := c.client.Pipeline(); c.added < c.length; {
 		for range min(1000, c.length-c.added) {
 			c.add(b.Context(), p)
@@ -106,7 +113,7 @@ func (c *busyCollection) fill(b *testing.B) {
 	c.baseMB = c.residentMB(b, "VmRSS")
 }
 
-// write changes both ends and a random element, and returns the number of commands.
+// write adds an element, changes others unless they are in a filter, and returns the number of commands.
 func (c *busyCollection) write(ctx context.Context, rng *rand.Rand) (int, error) {
 	p, i := c.client.Pipeline(), c.added-rng.IntN(c.length)
 	if c.add(ctx, p); c.kind == "stream" {
@@ -115,7 +122,7 @@ func (c *busyCollection) write(ctx context.Context, rng *rand.Rand) (int, error)
 		if c.added%16 == 0 { // tombstones keep their memory
 			p.Do(ctx, "XDEL", busyKey, i)
 		}
-	} else {
+	} else if c.kind == "zset" {
 		p.Do(ctx, "ZADD", busyKey, "XX", c.added-rng.IntN(c.length), c.member(i))
 		p.Do(ctx, "ZREMRANGEBYRANK", busyKey, 0, 0)
 	}

@@ -2,6 +2,7 @@ package replicator
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"strconv"
 	"testing"
 
@@ -30,10 +31,21 @@ func (w *syncPair) syncFilter(write func(step int)) (longest int) {
 	return longest
 }
 
+// loadBits overwrites the bitmap from its second byte on.
+func (w *syncPair) loadBits(bits []byte) {
+	w.t.Helper()
+	if reply := w.do([]byte("BF.LOADCHUNK"), []byte("f"), []byte(strconv.Itoa(2+len(bits))), bits); resp.IsError(reply) {
+		w.t.Fatalf("%s", reply)
+	}
+}
+
 func TestLargeFilterIsCopiedInShortSteps(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	w := syncPairFrom(t, nil, largeChunk)
 	w.mustRun("BF.RESERVE f 0.01 400000") // 550 KB
+	noise := make([]byte, 500_000)        // an empty bitmap is short even in one piece, because it is compressed
+	rand.NewChaCha8([32]byte{}).Read(noise)
+	w.loadBits(noise)
 	if longest := w.syncFilter(func(step int) { w.mustRun("BF.MADD f 0 %d", step) }); longest > largeChunk {
 		t.Errorf("one step had %d bytes", longest)
 	}
@@ -51,10 +63,7 @@ func TestLongChunkIsLoadedDuringCopy(t *testing.T) {
 		if loaded = true; w.stream.source.large.running == nil {
 			t.Fatal("the filter is not under way")
 		}
-		bits := bytes.Repeat([]byte("abcdefg"), 50_000)
-		if reply := w.do([]byte("BF.LOADCHUNK"), []byte("f"), []byte(strconv.Itoa(2+len(bits))), bits); resp.IsError(reply) {
-			t.Fatalf("%s", reply)
-		}
+		w.loadBits(bytes.Repeat([]byte("abcdefg"), 50_000))
 	})
 	if !loaded {
 		t.Error("the copy has ended too early")

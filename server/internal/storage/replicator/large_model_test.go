@@ -214,7 +214,7 @@ func TestBusyCollectionsAreCopiedOnce(t *testing.T) {
 						m.change()
 					}
 				})
-				if starts > 2 || longest > 100<<10 {
+				if starts == 0 || starts > 2 || longest > 100<<10 {
 					t.Errorf("%d copies have started, and one step had %d bytes", starts, longest)
 				}
 			})

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
-	"github.com/ringcache/ringcache/server/rdb"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -74,10 +73,12 @@ func TestLongChunkIsLoadedDuringCopy(t *testing.T) {
 func TestFilterWithWrongCountIsCopied(t *testing.T) {
 	w := syncPairFrom(t, nil, 2000)
 	w.mustRun("BF.RESERVE f 0.01 40000")
-	const atItems, footer = 11, 10 // after the type, the module's ID and an opcode
+	const atItems = 11     // after the type, the module's ID and an opcode
+	footer := [10]byte{15} // an RDB version that needs no checksum
 	payload, _ := resp.ParseBulk(w.do([]byte("DUMP"), []byte("f")))
 	payload[atItems] = 7
-	w.do([]byte("RESTORE"), []byte("f"), []byte("0"), rdb.AppendFooter(payload[:len(payload)-footer], 0), []byte("REPLACE"))
+	copy(payload[len(payload)-len(footer):], footer[:])
+	w.do([]byte("RESTORE"), []byte("f"), []byte("0"), payload, []byte("REPLACE"))
 	if reply := w.do([]byte("BF.CARD"), []byte("f")); string(reply) != ":7\r\n" {
 		t.Fatalf("the count is %q", reply)
 	}

@@ -11,7 +11,7 @@ import "unsafe"
 // InLargeBlock reports whether the item's value has a block to itself, which a [Cursor] of an opaque value needs.
 func (it Item) InLargeBlock() bool { return it.e.flags()&formMask == formLarge }
 
-// Identity returns the identity of a large collection, or of an opaque value in a large block. Otherwise it returns nil.
+// Identity returns the identity of a large collection, or of an opaque value in a large block, or else nil.
 func (it Item) Identity() *Identity {
 	if o := it.Object(); o != nil {
 		return &allocatorOf(o).Identity

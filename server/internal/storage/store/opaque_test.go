@@ -75,7 +75,8 @@ func TestSpliceAndRollback(t *testing.T) {
 				undo.Discard(3)
 			} else {
 				undo.Rollback(3, now)
-				if s.model = before; keyLen < maxBlock && s.item().Identity() != id { // a longer key's value is saved as a copy
+				s.model = before
+				if keyLen < maxBlock && s.item().Identity() != id { // a longer key's value is saved as a copy
 					t.Fatal("the rollback has changed the value's identity")
 				}
 			}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -32,7 +33,8 @@ const (
 // dataset derives each key and value from its index, so it stores nothing.
 type dataset struct {
 	keys             uint64
-	keyLen, valueLen int // bytes
+	keyLen, valueLen int    // bytes
+	prefix           string // replaces keyPrefix, and has its length
 	ttl              bool
 	seed             uint64
 	deletePercent    uint64 // share of the keys that isDeleted selects
@@ -41,9 +43,12 @@ type dataset struct {
 // minKeyLen returns the shortest length at which all keys are distinct.
 func minKeyLen(keys uint64) int { return len(keyPrefix) + len(strconv.FormatUint(keys-1, 10)) }
 
+// bytes returns the size of all keys and values.
+func (d *dataset) bytes() int64 { return int64(d.keys) * int64(d.keyLen+d.valueLen) }
+
 // appendKey appends the name of key i: the prefix, then i with leading zeros.
 func (d *dataset) appendKey(b []byte, i uint64) []byte {
-	b = append(b, keyPrefix...)
+	b = append(b, cmp.Or(d.prefix, keyPrefix)...)
 	at := len(b)
 	for range d.keyLen - len(keyPrefix) {
 		b = append(b, '0')

@@ -51,6 +51,7 @@ const usage = `Usage: bench [SUBCOMMAND] [flags]
   sizes     resident memory against value size, as a chart
   replay    misses against memory, for a trace file or a generated load, as a chart
   journal   compaction, backup and loading, with appendonly
+  sync      copies between nodes, catching up and BGSAVE, beside Valkey
   import    time and memory of cachectl import, and of RedisShake
 
 Run bench SUBCOMMAND -h for its flags. Without a subcommand, bench compares throughput and memory:
@@ -95,6 +96,8 @@ func mainErr(ctx context.Context, args []string) error {
 			return subcommand(ctx, args[1:], parseImport, runImport)
 		case "journal":
 			return subcommand(ctx, args[1:], parseJournal, runJournal)
+		case "sync":
+			return subcommand(ctx, args[1:], parseSync, runSync)
 		case "compare":
 			return subcommand(ctx, args[1:], parseCompare, runCompare)
 		case "network":

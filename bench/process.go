@@ -21,7 +21,8 @@ type launcher struct {
 	redisDir, valkeyDir string // "" = search PATH
 	serverCPUs          string // a list for taskset; "" = those of bench
 	secure              security
-	module              string // path of a module for a single Redis or Valkey, or ""
+	module              string   // path of a module for a single Redis or Valkey, or ""
+	serverFlags         []string // extra flags for ringcache nodes, or for a single Redis or Valkey
 }
 
 func (l launcher) command(ctx context.Context, name string, args ...string) *exec.Cmd {

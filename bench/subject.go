@@ -150,7 +150,7 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	of, cached := cutBuild(name)
 	cached = cmp.Or(cached, filepath.Join(dir, "cached"))
 	of, journal := cutJournal(of)
-	flags := append(threadFlags(threads), journal...)
+	flags := slices.Concat(threadFlags(threads), journal, l.serverFlags)
 	kind, colocateOff := strings.CutSuffix(of, noColocate)
 	if colocateOff {
 		flags = append(flags, "--auto-colocate", "no")
@@ -166,7 +166,7 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 		err = fmt.Errorf("unknown subject; use one of %s, or the path of a cached binary (%w)", strings.Join(knownSubjects, ", "), errUsage)
 	case kind == subjectRedis || kind == subjectValkey:
 		s.name = kind
-		err = s.startRedis(ctx, append(journal, l.moduleFlags()...)...)
+		err = s.startRedis(ctx, slices.Concat(journal, l.moduleFlags(), l.serverFlags)...)
 	case kind == subjectProxy:
 		err = s.startProxy(ctx)
 	case kind == subjectMemcached:

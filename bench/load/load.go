@@ -98,7 +98,7 @@ func newWindow() *Window {
 
 // Milli returns a latency percentile (0 to 100) in milliseconds, or NaN for an empty window.
 func (w *Window) Milli(quantile float64) float64 {
-	if w.Latency.TotalCount() == 0 {
+	if w.Latency == nil || w.Latency.TotalCount() == 0 {
 		return math.NaN()
 	}
 	return float64(w.Latency.ValueAtQuantile(quantile)) / 1000

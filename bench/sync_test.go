@@ -38,17 +38,16 @@ func checkMoved(t *testing.T, out string, rows int) {
 	}
 }
 
-func TestSyncOfOneProcess(t *testing.T) {
+func TestSyncOfPeer(t *testing.T) {
 	testenv.Tool(t, "redis-server")
-	checkMoved(t, runSyncRows(t, "-mb 1 -rows bgsave -subjects redis-server,ringcache-1"), 2)
-	checkMoved(t, runSyncRows(t, "-mb 1 -rows refill -subjects redis-server"), 1)
+	checkMoved(t, runSyncRows(t, "-mb 1 -rows refill,bgsave -subjects redis-server"), 2)
 }
 
 func TestSyncRows(t *testing.T) {
 	testenv.SoakOnly(t, "it starts a cluster for each row, and waits for failovers and rebalances")
 	testenv.Tool(t, "redis-server")
-	out := runSyncRows(t, "-mb 20 -subjects redis-server,"+subjectCluster)
-	checkMoved(t, out, 2*len(syncRows))
+	out := runSyncRows(t, "-mb 20 -subjects redis-server,ringcache-1,"+subjectCluster)
+	checkMoved(t, out, 2*len(syncRows)+1) // one node only saves, and gains a replica
 	for _, line := range cells(t, out, "p99 during/before | errors |") {
 		if sent, err := strconv.ParseFloat(line[2], 64); err != nil || sent < 5 || line[len(line)-1] != "0" {
 			t.Errorf("%s", line)
@@ -71,10 +70,10 @@ func TestSyncRatios(t *testing.T) {
 	o, err := parseSync(strings.Fields("-mb 1024,10240 -rows bgsave"), io.Discard)
 	must(t, err)
 	all := &syncResults{copies: map[syncCell][]*copyResult{}}
-	add := func(subject string, size int, seconds time.Duration, cpu, clients cpuSplit) {
+	add := func(subject string, size, seconds int, cpu, clients cpuSplit) {
 		c := syncCell{rowSave, size, subject}
 		all.cells = append(all.cells, c)
-		all.copies[c] = []*copyResult{{data: int64(size) << 20, moved: int64(size) << 21, took: seconds * time.Second, cpu: cpu, clientCPU: clients}}
+		all.copies[c] = []*copyResult{{data: int64(size) << 20, moved: int64(size) << 21, took: time.Duration(seconds) * time.Second, cpu: cpu, clientCPU: clients}}
 	}
 	add(subjectValkey, 1024, 1, cpuSplit{1, 1}, cpuSplit{})
 	add(subjectCluster, 1024, 2, cpuSplit{5, 3}, cpuSplit{2, 1})

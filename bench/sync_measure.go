@@ -86,13 +86,13 @@ func (o *syncOptions) flagsFor(ctx context.Context, dir, name string, row *syncR
 		}
 		return []string{
 			"--repl-diskless-sync", "yes", "--repl-diskless-sync-delay", "0", "--repl-diskless-load", "swapdb", "--rdbcompression", compress,
-			"--repl-backlog-size", "256mb", "--client-output-buffer-limit", "replica 0 0 0", // the backlog is as large as ringcache's
+			"--repl-backlog-size", "256mb", "--client-output-buffer-limit", "replica 0 0 0", // as ringcache's backlog
 		}
 	}
 	if row.repairAfter != "" {
 		_, cached := cutBuild(name)
-		help, _ := o.command(ctx, cmp.Or(cached, filepath.Join(dir, "cached")), "--help").CombinedOutput() // starting it reports errors
-		if bytes.Contains(help, []byte("repair-after")) {                                                  // older builds lack it
+		help, _ := o.command(ctx, cmp.Or(cached, filepath.Join(dir, "cached")), "--help").CombinedOutput()
+		if bytes.Contains(help, []byte("repair-after")) { // older builds lack it
 			return append([]string{"--repair-after", row.repairAfter}, row.nodeFlags...)
 		}
 	}
@@ -297,8 +297,8 @@ func (p *pipelineLoad) stop() (*load.Window, error) {
 // verifyBatch is the number of keys in one pipeline of expectAll.
 const verifyBatch = 1000
 
-// expectAll returns an error unless every key of d has a value of the right length. With READONLY, a ringcache node reads
-// its own replicas, and forwards the other keys.
+// expectAll returns an error unless every key of d has a value of the right length. With READONLY, a ringcache node
+// reads its own replicas, and forwards the other keys.
 func expectAll(ctx context.Context, port int, d *dataset) error {
 	c, err := client.Dial(ctx, addr(port), client.Options{})
 	if err != nil {

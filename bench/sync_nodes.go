@@ -182,8 +182,8 @@ func (s *subject) countSnapshotBytes(ctx context.Context) {
 	_, _ = query(ctx, s.port, "CONFIG", "SET", "repl-rdb-channel", "no") // other servers lack the setting
 }
 
-// replicaCaughtUp returns a condition: a peer's replica has applied what its primary had when the link was first seen up,
-// and the primary has reaped its child.
+// replicaCaughtUp returns a condition: a peer's replica has applied what its primary had when the link was first seen
+// up, and the primary has reaped its child.
 func (r *copyRun) replicaCaughtUp() func(context.Context) (bool, error) {
 	target := int64(-1)
 	return func(ctx context.Context) (bool, error) {

@@ -31,7 +31,7 @@ type Source interface {
 	// Next returns the next entry, which is valid until the next call, or io.EOF after a complete snapshot. It
 	// releases the previous entry from p, and reserves the next one.
 	Next(ctx context.Context, p *Permit) (*Entry, error)
-	// Progress returns the bytes read, or the keys of a KeyCounter. total is 0 if unknown. It may be called during Next.
+	// Progress returns the bytes read, or the keys of a KeyCounter. total is 0 if unknown. It may run during Next.
 	Progress() (done, total int64)
 	// String names the source in messages.
 	String() string

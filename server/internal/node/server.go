@@ -372,7 +372,7 @@ func (s *Server) Close() {
 	s.clusterView.Close()
 }
 
-// Report adds the state of this node's replicas, links and operations to r, and whether the node is ready to take over slots.
+// Report adds the state of this node's replicas, links and operations to r, and whether it can take over slots.
 func (s *Server) Report(r *control.Report) {
 	s.replicator.Report(r)
 	s.sampleOperations(r.SyncBytes)

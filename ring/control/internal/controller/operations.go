@@ -12,11 +12,11 @@ type Operations struct {
 	Sync     Progress `json:"sync,omitzero"`     // full syncs of its primary slots
 	CatchUp  Progress `json:"catch_up,omitzero"` // backlogs that it sends to replicas which have returned
 	Load     Progress `json:"load,omitzero"`     // reading its journal
-	Snapshot Progress `json:"snapshot,omitzero"` // the first snapshot of its journal, or one that a command has requested
+	Snapshot Progress `json:"snapshot,omitzero"` // the first snapshot of its journal, or a requested one
 	Save     Progress `json:"save,omitzero"`     // the step SaveStep of writing an RDB file
 	SaveStep int      `json:"save_step,omitempty"`
 
-	Rebalance uint64 `json:"rebalance,omitempty"` // the ID of the running rebalance, since whose start Sync counts; or 0
+	Rebalance uint64 `json:"rebalance,omitempty"` // the running rebalance, since whose start Sync counts; or 0
 }
 
 // maxProgressBytes limits a node's figures, so that their sum over all nodes cannot overflow.

@@ -37,8 +37,6 @@ const (
 type DedupTable struct {
 	generations [ring.Slots]atomic.Uint32 // by slot; Forget increments it, which invalidates older records
 	shards      [dedupShards]dedupShard
-
-	bytes, limit atomic.Int64 // see dedup_memory.go
 }
 
 type dedupShard struct {
@@ -125,9 +123,8 @@ func (t *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
 	s.mu.Lock()
 	o := s.mu.newest
 	if o == nil || o.id != id.Origin {
-		o = t.use(s, id.Origin)
+		o = s.use(id.Origin)
 	}
-	before := o.size()
 	if id.Low > o.low {
 		o.low = id.Low
 		o.prune(id.Low)
@@ -135,22 +132,18 @@ func (t *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
 	if id.Number >= id.Low {
 		o.add(id.Number, slot, t.generations[slot].Load(), reply)
 	}
-	growth := o.size() - before
 	s.mu.Unlock()
-	if growth != 0 {
-		t.account(growth)
-	}
 }
 
 // use returns an origin, which it adds if needed, and makes it the most recently used. The caller must hold the mutex.
-func (t *DedupTable) use(s *dedupShard, id uint64) *origin {
+func (s *dedupShard) use(id uint64) *origin {
 	o := s.mu.origins[id]
 	if o == nil {
 		if s.mu.origins == nil {
 			s.mu.origins = make(map[uint64]*origin)
 		}
 		if len(s.mu.origins) >= maxOrigins {
-			t.bytes.Add(-int64(s.evictLRU().size()))
+			s.evictLRU()
 		}
 		o = &origin{id: id, lost: droppedSet{below: s.mu.evicted.get(id)}}
 		s.mu.origins[id] = o
@@ -160,8 +153,8 @@ func (t *DedupTable) use(s *dedupShard, id uint64) *origin {
 	return o
 }
 
-// evictLRU replaces the least recently used origin by a tombstone, and returns it. The caller must hold the mutex.
-func (s *dedupShard) evictLRU() *origin {
+// evictLRU replaces the least recently used origin by a tombstone. The caller must hold the mutex.
+func (s *dedupShard) evictLRU() {
 	oldest, least := uint64(0), ^uint64(0)
 	for id, o := range s.mu.origins {
 		if o.used <= least {
@@ -175,7 +168,6 @@ func (s *dedupShard) evictLRU() *origin {
 	}
 	s.mu.evicted.put(oldest, end)
 	delete(s.mu.origins, oldest)
-	return o
 }
 
 // prune removes the leading records below low. Records that arrived out of order stay longer, which is harmless.
@@ -202,13 +194,13 @@ func (o *origin) pop() {
 	o.bare = max(0, o.bare-1)
 }
 
-// dropOldestLongReply drops or pins the oldest long reply that is not pinned. It pins up to maxPinned bytes.
-func (o *origin) dropOldestLongReply(maxPinned int) {
+// dropOldestLongReply drops or pins the oldest long reply that is not pinned.
+func (o *origin) dropOldestLongReply() {
 	for ; o.bare < o.n; o.bare++ {
 		if r := o.at(o.bare); r.long != nil && !r.pinned {
 			long := r.long
 			o.release(r)
-			if r.hasReply = o.pinned+len(long) <= maxPinned; r.hasReply {
+			if r.hasReply = o.pinned+len(long) <= maxPinnedBytes; r.hasReply {
 				r.long, r.pinned, o.pinned = long, true, o.pinned+len(long)
 			}
 			return
@@ -216,34 +208,24 @@ func (o *origin) dropOldestLongReply(maxPinned int) {
 	}
 }
 
-// keepNewest evicts all records but the newest n.
-func (o *origin) keepNewest(n int) {
-	for o.n > n {
-		o.lost.add(o.at(0).number, o.low)
-		o.pop()
-	}
-}
-
-// resize moves the records into a ring of that capacity, which is a power of two.
-func (o *origin) resize(capacity int) {
-	ring := make([]record, capacity)
-	for i := range o.n {
-		ring[i] = *o.at(i)
-	}
-	o.ring, o.first = ring, 0
-}
-
 func (o *origin) add(number uint64, slot uint16, generation uint32, reply []byte) {
 	if len(reply) > MaxReply {
 		reply = nil
 	}
-	o.keepNewest(maxRecords - 1)
+	for o.n >= maxRecords {
+		o.lost.add(o.at(0).number, o.low)
+		o.pop()
+	}
 	long := o.share(number, reply)
 	for o.bytes > 0 && o.bytes+len(reply) > maxRecordBytes {
-		o.dropOldestLongReply(maxPinnedBytes)
+		o.dropOldestLongReply()
 	}
 	if o.n == len(o.ring) {
-		o.resize(max(16, 2*o.n))
+		grown := make([]record, max(16, 2*o.n))
+		for i := range o.n {
+			grown[i] = *o.at(i)
+		}
+		o.ring, o.first = grown, 0
 	}
 	o.n++
 	r := o.at(o.n - 1)

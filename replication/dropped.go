@@ -1,9 +1,6 @@
 package replication
 
-import (
-	"math/bits"
-	"slices"
-)
+import "math/bits"
 
 // maxDroppedWords limits a droppedSet to 2 MB: one bit for each write that an event loop can have unanswered.
 const maxDroppedWords = 1 << 24 / 64
@@ -34,7 +31,9 @@ func (d *droppedSet) add(number, low uint64) {
 		d.below = max(d.below, number+1)
 		return
 	case word-d.first >= maxDroppedWords:
-		d.beginAt(word - maxDroppedWords + 1)
+		first := word - maxDroppedWords + 1
+		d.below = max(d.below, d.endBefore(first))
+		d.prune(first * 64)
 	}
 	i := word - d.first
 	if n := uint64(len(d.words)); i >= n {
@@ -42,21 +41,6 @@ func (d *droppedSet) add(number, low uint64) {
 	}
 	d.words[i] |= 1 << (number % 64)
 }
-
-// beginAt makes the bitmap begin at a later word. All numbers up to its highest member before that count as dropped.
-func (d *droppedSet) beginAt(word uint64) {
-	d.below = max(d.below, d.endBefore(word))
-	d.prune(word * 64)
-}
-
-// halve frees the lower half of the bitmap.
-func (d *droppedSet) halve() {
-	d.beginAt(d.first + uint64(len(d.words)+1)/2)
-	d.words = slices.Clone(d.words)
-}
-
-// size returns the bytes of the bitmap.
-func (d *droppedSet) size() int { return 8 * len(d.words) }
 
 // end returns a number above all members.
 func (d *droppedSet) end() uint64 { return max(d.below, d.endBefore(d.first+maxDroppedWords)) }

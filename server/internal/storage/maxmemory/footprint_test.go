@@ -29,6 +29,7 @@ func TestFootprintUnderChurn(t *testing.T) {
 	for !ks.OverMemory(limit) {
 		write(small)
 	}
+	mgr.Reclaim(false)
 	ks.SetChurning(true) // as Reclaim does from 2 MB of evictions a second
 	var peak int64
 	for i := range 1500 {

@@ -66,6 +66,8 @@ func (mgr *Manager) Slice(now int64) (more bool) {
 
 // Reclaim frees unused memory for about SliceBudget, and reports whether work remains. moving means slots are moving.
 func (mgr *Manager) Reclaim(moving bool) (more bool) {
+	limit := mgr.opt.Limit()
+	mgr.opt.Keyspace.SetFull(limit > 0 && mgr.opt.Keyspace.OverMemory(limit-limit/8))
 	more = mgr.reclaimer.slice(mgr.opt.Keyspace, moving, clock.Mono())
 	mgr.throttle.updateCeiling(mgr.opt.Keyspace, mgr.opt.Limit, !more)
 	return more

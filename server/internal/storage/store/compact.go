@@ -16,7 +16,8 @@ import (
 const (
 	compactDivisor = 24  // compaction starts when it could free 1/24 of a shard's pages
 	compactGrowing = 32  // compactDivisor for a shard that is larger than ever: it will not refill its pages
-	compactChurned = 16  // under churn, medium holes count only from 1/16 of the pages on: see SetChurning
+	compactChurned = 8   // under churn, medium holes count only from 1/8 of the pages on: see SetChurning
+	compactFull    = 16  // compactChurned near the memory limit: see SetFull
 	compactSettled = 48  // compactDivisor for the runs that follow churn
 	compactMin     = 4   // minimum number of pages that a run must be able to free
 	compactSlack   = 32  // 1/32 of the blocks in the remaining pages is left free
@@ -162,7 +163,7 @@ func (p *pool) move(r ref) ref {
 func (p *pool) held() int { return p.nUsed + p.nStranded }
 
 // start begins a run if one is worthwhile, and reports whether it did.
-func (c *compaction) start(p *pool, churning bool) bool {
+func (c *compaction) start(p *pool, churning, full bool) bool {
 	settling, divisor := !churning && (c.churned || c.settling), compactDivisor
 	if settling {
 		divisor = compactSettled
@@ -178,7 +179,7 @@ func (c *compaction) start(p *pool, churning bool) bool {
 	slabs, medium := p.excess(), p.mediumExcess()
 	if !churning {
 		p.peak = max(p.peak, p.live)
-	} else if medium < p.nUsed/compactChurned {
+	} else if medium < p.nUsed/compactFull || !full && medium < p.nUsed/compactChurned {
 		medium = 0
 	}
 	if slabs+medium >= max(compactMin, p.nUsed/divisor) {
@@ -214,7 +215,7 @@ func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 		p.purgeAll = true // the writes that would have reused the free pages have ended
 	}
 	if !c.running {
-		if bits.OnesCount64(m.runs.Load()) >= maxRuns || !c.start(p, churning) {
+		if bits.OnesCount64(m.runs.Load()) >= maxRuns || !c.start(p, churning, m.full.Load()) {
 			return false
 		}
 		m.runs.Or(1 << index)
@@ -310,6 +311,7 @@ type maintainer struct {
 
 	// These need no lock.
 	churning atomic.Bool
+	full     atomic.Bool   // see SetFull
 	runs     atomic.Uint64 // a bit for each shard in which a run is under way
 }
 
@@ -322,9 +324,12 @@ func (ks *Keyspace) MediumFreed() (n int64) {
 }
 
 // SetChurning says whether [Keyspace.MediumFreed] is rising fast. Compaction then tolerates more holes between medium
-// blocks, because closed ones would reopen at once, and it would never end. They must stay within the fragmentation
-// that package sizing allows for. It needs no latch.
+// blocks, because closed ones would reopen at once, and it would never end. It needs no latch.
 func (ks *Keyspace) SetChurning(on bool) { ks.maintainer.churning.Store(on) }
+
+// SetFull says whether the keys are near their limit. The holes must then stay within the fragmentation that a
+// container leaves for them, also under churn. It needs no latch.
+func (ks *Keyspace) SetFull(on bool) { ks.maintainer.full.Store(on) }
 
 // MaintainSlice frees flushed tables and deleted collections, compacts pages, and returns free pages to the OS. It runs
 // for about budget, holds a latch for tens of microseconds at a time, and reports whether work remains. It does nothing

@@ -124,15 +124,17 @@ func (rep *Replicator) restoreSuperseded(slot uint16, term uint64) {
 	}
 }
 
-// trimSuperseded frees the superseded copies before they could cause an eviction or a refusal. The caller must hold no
-// latch.
+// trimSuperseded frees the superseded copies before they could cause an eviction or a refusal. It skips those whose
+// latch is busy, because event loops call it again and again.
 func (rep *Replicator) trimSuperseded() {
 	if rep.superseded.bytes.Load() == 0 {
 		return
 	}
 	ks := rep.host.Keyspace
 	for _, slot := range rep.superseded.slots() {
-		ks.LockSlot(slot)
+		if !ks.TryLock(ks.SetOf(slot)) {
+			continue
+		}
 		if c := rep.superseded.get(slot); c.keys != nil && (c.keys.CrowdsShard() || !rep.fitsSuperseded()) {
 			rep.superseded.free(slot)
 		}

@@ -384,3 +384,17 @@ func TestWaitingForTheDiskIsNotSilence(t *testing.T) {
 		t.Fatalf("a sync of one node timeout breaks the stream: %v", err)
 	}
 }
+
+func TestDeadReplicaEndsTheWaitForItsDisk(t *testing.T) {
+	c, p, _, l := backlogPair(t)
+	c.take(l, p.buffer/16)
+	l.up = appendFrame(nil, frameAck, infoUnsynced, 0, l.s.mu.sent)
+	c.deliverBack(l, len(l.up))
+	l.s.SetDown(true)
+	for range 100 {
+		l.s.Tick(l.s.mu.now + testTimeout/10)
+	}
+	if l.s.Broken() == nil {
+		t.Fatalf("the stream is open after ten node timeouts, with %d bytes to send", l.s.Pending())
+	}
+}

@@ -304,7 +304,7 @@ func (s *Sender) expectsNothing() bool { return s.mu.idle && s.mu.buf.len() == 0
 
 // expectsAnswer reports whether silence is a failure. A backlog that waits for the disk holds back the pings too.
 func (s *Sender) expectsAnswer() bool {
-	paused := s.mu.conn == connStream && s.awaitsDisk()
+	paused := s.mu.conn == connStream && !s.mu.down && s.awaitsDisk()
 	return !paused && !s.expectsNothing()
 }
 

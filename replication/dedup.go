@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/ring"
@@ -37,6 +38,7 @@ const (
 type DedupTable struct {
 	generations [ring.Slots]atomic.Uint32 // by slot; Forget increments it, which invalidates older records
 	shards      [dedupShards]dedupShard
+	bytes       atomic.Int64 // sum of the origins' sizes
 }
 
 type dedupShard struct {
@@ -65,6 +67,7 @@ type origin struct {
 	used   uint64
 	low    uint64 // highest Low seen; the origin has the replies to all lower numbers
 	lost   droppedSet
+	quiet  bool // no write has arrived since the last call of EvictQuiet
 }
 
 type record struct {
@@ -123,8 +126,10 @@ func (t *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
 	s.mu.Lock()
 	o := s.mu.newest
 	if o == nil || o.id != id.Origin {
-		o = s.use(id.Origin)
+		o = t.use(s, id.Origin)
 	}
+	before := o.size()
+	o.quiet = false
 	if id.Low > o.low {
 		o.low = id.Low
 		o.prune(id.Low)
@@ -132,18 +137,55 @@ func (t *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
 	if id.Number >= id.Low {
 		o.add(id.Number, slot, t.generations[slot].Load(), reply)
 	}
+	if growth := o.size() - before; growth != 0 {
+		t.bytes.Add(int64(growth))
+	}
 	s.mu.Unlock()
 }
 
+// Bytes returns the memory of long replies and accumulated records. It takes no lock. One request that stays
+// unanswered, such as a BLPOP on an idle queue, lets its origin reach its limits.
+//
+// Rejected: a lower limit for the whole table. It cannot tell the records of answered requests from those that a
+// failover needs, so popped jobs would be lost.
+func (t *DedupTable) Bytes() int64 { return t.bytes.Load() }
+
+// EvictQuiet evicts the records of the origins that have had no write since the last call, such as those of a process
+// that has ended. The calls must be so far apart that nobody retries for that long.
+func (t *DedupTable) EvictQuiet() {
+	for i := range t.shards {
+		s := &t.shards[i]
+		s.mu.Lock()
+		for _, o := range s.mu.origins {
+			if before := o.size(); o.quiet && before > 0 {
+				o.keepNewest(0)
+				o.ring, o.first, o.index = nil, 0, recordIndex{}
+				t.bytes.Add(int64(o.size() - before))
+			}
+			o.quiet = true
+		}
+		s.mu.Unlock()
+	}
+}
+
+// size leaves out a short queue, so that ordinary writes do not change it.
+func (o *origin) size() int {
+	n := o.bytes + o.pinned + 8*len(o.lost.words)
+	if len(o.ring) > keptRecords {
+		n += len(o.ring) * int(unsafe.Sizeof(record{}))
+	}
+	return n
+}
+
 // use returns an origin, which it adds if needed, and makes it the most recently used. The caller must hold the mutex.
-func (s *dedupShard) use(id uint64) *origin {
+func (t *DedupTable) use(s *dedupShard, id uint64) *origin {
 	o := s.mu.origins[id]
 	if o == nil {
 		if s.mu.origins == nil {
 			s.mu.origins = make(map[uint64]*origin)
 		}
 		if len(s.mu.origins) >= maxOrigins {
-			s.evictLRU()
+			t.bytes.Add(-int64(s.evictLRU().size()))
 		}
 		o = &origin{id: id, lost: droppedSet{below: s.mu.evicted.get(id)}}
 		s.mu.origins[id] = o
@@ -153,8 +195,8 @@ func (s *dedupShard) use(id uint64) *origin {
 	return o
 }
 
-// evictLRU replaces the least recently used origin by a tombstone. The caller must hold the mutex.
-func (s *dedupShard) evictLRU() {
+// evictLRU replaces the least recently used origin by a tombstone, and returns it. The caller must hold the mutex.
+func (s *dedupShard) evictLRU() *origin {
 	oldest, least := uint64(0), ^uint64(0)
 	for id, o := range s.mu.origins {
 		if o.used <= least {
@@ -168,6 +210,7 @@ func (s *dedupShard) evictLRU() {
 	}
 	s.mu.evicted.put(oldest, end)
 	delete(s.mu.origins, oldest)
+	return o
 }
 
 // prune removes the leading records below low. Records that arrived out of order stay longer, which is harmless.
@@ -208,14 +251,19 @@ func (o *origin) dropOldestLongReply() {
 	}
 }
 
+// keepNewest evicts all records but the newest n.
+func (o *origin) keepNewest(n int) {
+	for o.n > n {
+		o.lost.add(o.at(0).number, o.low)
+		o.pop()
+	}
+}
+
 func (o *origin) add(number uint64, slot uint16, generation uint32, reply []byte) {
 	if len(reply) > MaxReply {
 		reply = nil
 	}
-	for o.n >= maxRecords {
-		o.lost.add(o.at(0).number, o.low)
-		o.pop()
-	}
+	o.keepNewest(maxRecords - 1)
 	long := o.share(number, reply)
 	for o.bytes > 0 && o.bytes+len(reply) > maxRecordBytes {
 		o.dropOldestLongReply()

@@ -36,15 +36,6 @@ func TooHigh(maxMemory, memory int64) bool {
 // ReplicaBuffer returns the highest default of replica-buffer.
 func ReplicaBuffer(memory int64) int64 { return max(minBuffer, memory/bufferDivisor) }
 
-// DedupLimit returns the most that deduplication records may take, or 0 if the memory is unknown.
-func DedupLimit(memory int64) int64 {
-	const divisor, least = 32, 8 << 20
-	if memory == 0 {
-		return 0
-	}
-	return max(least, memory/divisor)
-}
-
 // Displaced returns by how much the keys must stay below maxmemory, so that n other bytes fit into their advised share.
 func Displaced(memory, maxMemory, n int64) int64 {
 	if memory == 0 || maxMemory == 0 {

@@ -77,7 +77,7 @@ func (s *Server) measureHeapWaste() {
 		heap := readHeap()
 		keys.Held, keys.Holes = heap.Resident-heap.Unused, heap.Holes
 	}
-	waste, records := keys.Waste(), s.replicator.LimitDedup(sizing.DedupLimit(set.Memory))
+	waste, records := keys.Waste(), s.replicator.DedupBytes()*5/4 // with their garbage
 	s.heapWaste.Store(waste + records)
 	shortfall := max(0, set.MaxMemory-(sizing.MostWithWaste(set.Memory, set.MaxMemory, keys.Evictable)-waste))
 	s.shortfall.Store(shortfall + sizing.Displaced(set.Memory, set.MaxMemory, records))

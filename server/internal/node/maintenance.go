@@ -24,6 +24,8 @@ const (
 	churnPause = maintenanceInterval * 3 / 2
 	// emptyRounds multiplies the interval while the keyspace is empty.
 	emptyRounds = 10
+	// dedupRetention is the least time for which the deduplication records of a quiet event loop are kept.
+	dedupRetention = time.Hour
 )
 
 // maintain runs keyspace maintenance, and samples rates and peak memory, until the server closes.
@@ -51,6 +53,7 @@ func (s *Server) maintain() {
 		}
 	}
 	var forecastAt time.Time
+	dedupAt := time.Now()
 	container := containerWatch{memory: cgroup.Current().Memory, readAt: time.Now()}
 	forecast := func() {
 		forecastAt = time.Now()
@@ -67,6 +70,10 @@ func (s *Server) maintain() {
 			s.memory.FreeMemory(s.ctx)
 		case <-rounds:
 			s.followContainer(&container)
+			if time.Since(dedupAt) >= dedupRetention {
+				dedupAt = time.Now()
+				s.replicator.EvictQuietDedup()
+			}
 			s.measureHeapWaste()
 			slice()
 			if time.Since(forecastAt) >= store.ForecastInterval {

@@ -176,11 +176,11 @@ func (rep *Replicator) HoldWrites(hold bool) {
 	rep.JournalChanged()
 }
 
-// LimitDedup limits the memory of the deduplication records, and returns what they take now. 0 means no limit.
-func (rep *Replicator) LimitDedup(limit int64) (bytes int64) {
-	rep.dedup.SetLimit(limit)
-	return rep.dedup.Bytes()
-}
+// DedupBytes returns the memory of the deduplication records. It takes no lock.
+func (rep *Replicator) DedupBytes() int64 { return rep.dedup.Bytes() }
+
+// EvictQuietDedup is [replication.DedupTable.EvictQuiet].
+func (rep *Replicator) EvictQuietDedup() { rep.dedup.EvictQuiet() }
 
 // BufferedBytes returns the size of the effects that wait for a replica, for the disk, or to be applied.
 func (rep *Replicator) BufferedBytes() int64 {

@@ -44,7 +44,7 @@ const (
 	// share syncPerRequest bytes for each request of the batch, up to maxSyncSlice. That takes about as long as the
 	// request. A leaving node always has the maximum.
 	syncPerRequest, maxSyncSlice = 1 << 10, 512 << 10
-	// slicesInFlight is how many slices may be unacknowledged, whatever the pacing says.
+	// slicesInFlight is how many slices may be unacknowledged whatever the pacing says, up to streamBacklog.
 	slicesInFlight = 4
 	// attachSlice limits the slot positions sent per batch while the rebalance rate limit allows no keys to be sent.
 	attachSlice = 1 << 10
@@ -74,7 +74,7 @@ func newOutStream(c *Replicator, id ring.NodeID) *outStream {
 		Source: f.source, Stride: store.Shards, Positions: &c.positions, Dedup: &c.dedup,
 		Transactions: c.supportsTransactions, HasBacklog: c.backlogs.has, Mutable: c.isMutable, RepliesNeedDisk: c.repliesNeedDisk,
 		LazyInSync: c.lazyInSync, MayKeep: c.mayKeep, OnMiss: func() { c.host.Cluster.Kick() },
-		LeastWindow: func() int { return slicesInFlight * f.l.syncSlice() },
+		LeastWindow: func() int { return min(slicesInFlight*f.l.syncSlice(), streamBacklog) },
 	})
 	return f
 }

@@ -147,21 +147,20 @@ func startLargeSync(t *testing.T, slot uint16, bytes, buffer int) (*testCluster,
 	return c, l
 }
 
-// A sync with a larger least window still leaves half of the buffer to writes, and obeys the replica.
-func TestLeastWindow(t *testing.T) {
-	const large = 1 << 20
+// An urgent sync has a larger window, but still leaves half of the buffer to writes, and obeys the replica.
+func TestUrgentSync(t *testing.T) {
 	for name, test := range map[string]struct {
-		least        int
+		urgent       bool
 		buffer, want int
 		backpressure Backpressure
 	}{
-		"paced":        {0, 8 << 20, syncWindowMin, NoBackpressure},
-		"larger":       {large, 8 << 20, large, NoBackpressure},
-		"small buffer": {large, 512 << 10, 256 << 10, NoBackpressure},
-		"full replica": {large, 8 << 20, 0, PauseSyncs},
+		"paced":        {false, 8 << 20, syncWindowMin, NoBackpressure},
+		"urgent":       {true, 8 << 20, syncWindowUrgent, NoBackpressure},
+		"small buffer": {true, 512 << 10, 256 << 10, NoBackpressure},
+		"full replica": {true, 8 << 20, 0, PauseSyncs},
 	} {
-		c, l := startLargeSync(t, 7, 2*large, test.buffer)
-		l.s.opt.LeastWindow = func() int { return test.least }
+		c, l := startLargeSync(t, 7, 2*syncWindowUrgent, test.buffer)
+		l.s.opt.Urgent = func() bool { return test.urgent }
 		l.s.setBackpressure(test.backpressure)
 		l.s.Sync(c.now, 1<<30)
 		if got := l.s.Buffered(); got < test.want || got > test.want+2*syncStep {

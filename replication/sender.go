@@ -54,9 +54,8 @@ type SenderOptions struct {
 	// MayKeep, if set, reports whether the node has memory for a backlog of that size, for which no reply waits. It
 	// must take no lock.
 	MayKeep func(bytes int) bool
-	// LeastWindow, if set, returns how many bytes of full syncs may be in flight however slow the acknowledgements are.
-	// Pacing cannot tell a queue on the network from a busy event loop. It must take no lock.
-	LeastWindow func() int
+	// Urgent, if set, reports whether full syncs matter more than the latency of clients. It must take no lock.
+	Urgent func() bool
 }
 
 // Sender is the primary's end of the replication stream to one replica. It outlives connections.

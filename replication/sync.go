@@ -15,6 +15,8 @@ const (
 	// syncWindow and syncWindowMin bound the pacing window in bytes. The maximum fills a fast network, yet leaves most
 	// of the buffer to live effects.
 	syncWindow, syncWindowMin = 4 << 20, 32 << 10
+	// syncWindowUrgent is the least window of urgent syncs. Busy clients keep the pacing window at its minimum.
+	syncWindowUrgent = 1 << 20
 	// The target queueing delay is syncDelay, or the base latency divided by syncDelayDivisor if that is more. Client
 	// writes share the queue.
 	syncDelay, syncDelayDivisor = 250 * time.Microsecond, 4
@@ -57,8 +59,8 @@ func (s *Sender) windowOpen() bool {
 		return false
 	}
 	n, window := s.mu.buf.len(), s.mu.pace.window
-	if n >= window && s.opt.LeastWindow != nil {
-		window = max(window, s.opt.LeastWindow())
+	if n >= window && s.opt.Urgent != nil && s.opt.Urgent() {
+		window = max(window, syncWindowUrgent)
 	}
 	diskLags := s.mu.durable < s.mu.pace.end && s.diskLags()
 	return n < s.opt.Buffer/2 && (n < window || s.mu.pace.measure == 0) && !diskLags

@@ -25,8 +25,6 @@ type Loop struct {
 	m              *ring.Map     // the map that Replicas is indexed by
 	good           *GoodReplicas // cached, or nil
 	lastEarlyPing  time.Duration
-	requests       int64        // executed or forwarded, as of the last Send
-	batchRequests  atomic.Int64 // those of the last batch
 	inStreams      map[*inStream]struct{}
 	borrowed       atomic.Pointer[borrowed] // request memory that streams need not copy; see ShareRequest
 	journalPosted  atomic.Bool              // a call of onJournal is queued
@@ -87,9 +85,6 @@ func (l *Loop) Accept(nc net.Conn, from ring.NodeID) {
 // others.
 func (l *Loop) Send() {
 	l.rep.flushJournal()
-	requests := l.usage.Count[stats.Executed] + l.usage.Count[stats.Forwarded]
-	l.batchRequests.Store(requests - l.requests)
-	l.requests = requests
 	l.rep.each(func(f *outStream) {
 		switch {
 		case f.l == l:

@@ -38,14 +38,11 @@ type outStream struct {
 const (
 	// streamBacklog limits a connection's unwritten bytes.
 	streamBacklog = 1 << 20
-	// syncSlice is about how many bytes of a full sync a stream produces per batch, which bounds client latency.
+	// syncSlice is about how many bytes of a full sync a loop produces per batch, which bounds client latency.
 	syncSlice = 8 << 10
-	// Pipelines make batches so long that such slices would leave the syncs a tenth of their speed. So the streams
-	// share syncPerRequest bytes for each request of the batch, up to maxSyncSlice. That takes about as long as the
-	// request. A leaving node always has the maximum.
-	syncPerRequest, maxSyncSlice = 1 << 10, 512 << 10
-	// slicesInFlight is how many slices may be unacknowledged whatever the pacing says, up to streamBacklog.
-	slicesInFlight = 4
+	// leavingSlice replaces syncSlice on a leaving node, whose streams share it. Pipelines make batches so long that
+	// smaller slices leave the syncs a tenth of their speed.
+	leavingSlice = 512 << 10
 	// attachSlice limits the slot positions sent per batch while the rebalance rate limit allows no keys to be sent.
 	attachSlice = 1 << 10
 	// streamRedialMax is the longest wait between two dials of a replica.
@@ -74,7 +71,7 @@ func newOutStream(c *Replicator, id ring.NodeID) *outStream {
 		Source: f.source, Stride: store.Shards, Positions: &c.positions, Dedup: &c.dedup,
 		Transactions: c.supportsTransactions, HasBacklog: c.backlogs.has, Mutable: c.isMutable, RepliesNeedDisk: c.repliesNeedDisk,
 		LazyInSync: c.lazyInSync, MayKeep: c.mayKeep, OnMiss: func() { c.host.Cluster.Kick() },
-		LeastWindow: func() int { return min(slicesInFlight*f.l.syncSlice(), streamBacklog) },
+		Urgent: c.leaving.Load,
 	})
 	return f
 }
@@ -159,7 +156,7 @@ func (s *outStream) flush() {
 func (s *outStream) advanceSync() {
 	now := s.l.ev.Mono()
 	var more bool
-	if slice := s.l.syncBudget(now); slice > 0 {
+	if slice := s.rep.syncBudget(now); slice > 0 {
 		var sent int
 		sent, more = s.sender.Sync(now, slice)
 		if metered := sent - int(s.source.unmetered.Swap(0)); metered > 0 && !s.rep.leaving.Load() {
@@ -178,26 +175,14 @@ func (s *outStream) advanceSync() {
 func (rep *Replicator) SetLeaving(leaving bool) { rep.leaving.Store(leaving) }
 
 // syncBudget returns how many bytes of full syncs a stream may produce in this batch.
-func (l *Loop) syncBudget(now time.Duration) int {
-	switch {
-	case l.rep.lacksMemory():
+func (rep *Replicator) syncBudget(now time.Duration) int {
+	switch o := rep.out.Load(); {
+	case rep.lacksMemory():
 		return 0
-	case l.rep.leaving.Load():
-		return l.syncSlice()
+	case o != nil && rep.leaving.Load():
+		return max(syncSlice, leavingSlice/max(1, len(o.all)))
 	}
-	return l.rep.throttle.allowed(l.syncSlice(), now)
-}
-
-// syncSlice is syncBudget without the limits of memory and rate. Any goroutine may call it.
-func (l *Loop) syncSlice() int {
-	shared, streams := int64(maxSyncSlice), 1
-	if !l.rep.leaving.Load() {
-		shared = min(shared, l.batchRequests.Load()*syncPerRequest)
-	}
-	if o := l.rep.out.Load(); o != nil {
-		streams = max(1, len(o.all))
-	}
-	return max(syncSlice, int(shared)/streams)
+	return rep.throttle.allowed(syncSlice, now)
 }
 
 // dial reconnects in the background if that is due.

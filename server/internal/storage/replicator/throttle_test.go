@@ -28,22 +28,16 @@ type shortMemory struct{ Memory }
 
 func (shortMemory) Short() bool { return true }
 
-func TestSyncBudget(t *testing.T) {
+func TestSyncBudgetOfLeavingNode(t *testing.T) {
 	rep := New(Options{})
-	l := &Loop{rep: rep}
 	check := func(when string, streams, want int) {
 		t.Helper()
 		rep.out.Store(&routes{all: make([]*outStream, streams)})
-		if got := l.syncBudget(0); got != want {
+		if got := rep.syncBudget(0); got != want {
 			t.Errorf("%s: %d bytes, want %d", when, got, want)
 		}
 	}
 	check("staying", 2, syncSlice)
-	l.batchRequests.Store(100)
-	check("after a long batch", 2, 50*syncPerRequest)
-	l.batchRequests.Store(100_000)
-	check("after a very long batch", 2, maxSyncSlice/2)
-	l.batchRequests.Store(0)
 	rep.throttle.setRate(1, 0)
 	check("in a slow rebalance", 2, 0)
 	rep.SetLeaving(true)

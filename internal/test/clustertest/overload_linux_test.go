@@ -49,8 +49,9 @@ func clusterTrials() []overloadTrial {
 		{name: "whole pipeline", run: crowdOf(1, wholePipeline(24, largestValue))},
 		{name: "whole pipeline that cannot fit", run: oversizedPipeline, settings: stallTimeout},
 		{name: "turnover", run: turnOver, soakOnly: true},
-		{name: "jobs beside idle workers", run: passJobsBesideIdleWorkers, soakOnly: true},
 		{name: "failover", run: failOverUnderWrites},
+		// This one is last, because its records keep the cache from filling again.
+		{name: "jobs beside idle workers", run: passJobsBesideIdleWorkers, soakOnly: true},
 	}
 }
 

@@ -51,7 +51,7 @@ const usage = `Usage: bench [SUBCOMMAND] [flags]
   sizes     resident memory against value size, as a chart
   replay    misses against memory, for a trace file or a generated load, as a chart
   journal   compaction, backup and loading, with appendonly
-  sync      copies between nodes, catching up and BGSAVE, beside Valkey
+  sync      copies between nodes, catching up and BGSAVE, compared with Valkey
   import    time and memory of cachectl import, and of RedisShake
 
 Run bench SUBCOMMAND -h for its flags. Without a subcommand, bench compares throughput and memory:

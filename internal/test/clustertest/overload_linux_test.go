@@ -51,7 +51,7 @@ func clusterTrials() []overloadTrial {
 		{name: "turnover", run: turnOver, soakOnly: true},
 		{name: "failover", run: failOverUnderWrites},
 		// This one is last, because its records keep the cache from filling again.
-		{name: "jobs beside idle workers", run: passJobsBesideIdleWorkers, soakOnly: true},
+		{name: "jobs with idle workers", run: passJobsWithIdleWorkers, soakOnly: true},
 	}
 }
 
@@ -306,9 +306,9 @@ func failOverUnderWrites(o *overload) {
 	o.c.WaitHealthy()
 }
 
-// passJobsBesideIdleWorkers has workers wait on empty queues, which keeps the replies to all later pops from being
+// passJobsWithIdleWorkers has workers wait on empty queues, which keeps the replies to all later pops from being
 // dropped as answered.
-func passJobsBesideIdleWorkers(o *overload) {
+func passJobsWithIdleWorkers(o *overload) {
 	o.via = o.c.Nodes
 	for range 48 {
 		s := o.session()

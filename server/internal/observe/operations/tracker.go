@@ -66,7 +66,7 @@ func (t *Tracker) Observe(now time.Time, s Sample, m *ring.Map, v *control.View)
 // syncGain returns by how much the full syncs have advanced, and updates t.unfinished.
 //
 // Slots count with their memory, as in the plan of a rebalance, so that the total does not drift. The bytes sent show
-// the progress within a large slot, and tell copied slots from those that no longer need a copy.
+// the progress within a large slot, and tell copied slots from those whose copy is cancelled.
 func (t *Tracker) syncGain(s *Sample) int64 {
 	before, recent := t.unfinished, max(0, s.SyncSent-t.last.SyncSent)
 	sent, fall := before+recent, t.last.SyncLeft-s.SyncLeft

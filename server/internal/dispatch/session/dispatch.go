@@ -68,7 +68,7 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 		}
 	}
 	s.mem.listsKeys = row.Route == command.AllPrimaries && row.Has(command.ReadOnly) && row.IsSlow(args)
-	if mgr.req.Memory.Tight() {
+	if s.mem.listsKeys || mgr.req.Memory.Tight() {
 		if why := s.awaitTurn(row, len(args), raw); why != wait.None {
 			return delay{why: why}
 		}

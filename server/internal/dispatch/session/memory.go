@@ -99,7 +99,8 @@ func (mgr *Manager) hadLargeReply(row *command.Row) bool {
 	return ok && mgr.loop.Mono()-at < time.Second
 }
 
-// awaitTurn returns why a command must wait for memory, or wait.None. Call it only while the ledger is tight.
+// awaitTurn returns why a command must wait for memory, or wait.None. Unless the ledger is tight, only a list of all
+// keys needs the call: one fills the ledger, and all event loops may find it free at the same moment.
 func (s *Session) awaitTurn(row *command.Row, args int, raw []byte) wait.Reason {
 	if !s.takesMemory(row) || s.hasMemory(raw) {
 		return wait.None

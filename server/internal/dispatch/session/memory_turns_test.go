@@ -59,6 +59,25 @@ func TestParkedAndThrottledSessionGetsItsTurn(t *testing.T) {
 	exchange(t, c, "", strings.Repeat(bulkOf(value), sent+1)+strings.Repeat("+PONG\r\n", pings))
 }
 
+// TestListOfKeysAlwaysAsks fills the ledger after the event loop has last looked, as a list on another loop does.
+func TestListOfKeysAlwaysAsks(t *testing.T) {
+	nd := startSmall(t, 1, 1)[0]
+	l, c := nd.Loops[0], nd.Client(t)
+	c.Want("SET k v", "+OK|")
+	var otherLoop ledger.Loop
+	eachSession(t, nd, func(s *session.Session) {
+		taken := int(nd.Ledger.Stats().Hard)
+		nd.Ledger.AddLoop(&otherLoop)
+		otherLoop.Add(ledger.Expected, taken)
+		s.DataBeforeResume(nodetest.Cmd("KEYS *"))
+		if waiting := l.Requests.Queue.Len(wait.Memory); waiting != 1 {
+			t.Errorf("%d commands wait for memory, want 1", waiting)
+		}
+		otherLoop.Add(ledger.Expected, -taken)
+	})
+	exchange(t, c, "", "*1\r\n"+bulkOf("k"))
+}
+
 // TestAnnouncementHoldsNobodyUp has a client announce a large value, and send nothing.
 func TestAnnouncementHoldsNobodyUp(t *testing.T) {
 	nd := startSmall(t, 1, 1)[0]

@@ -19,6 +19,9 @@ import "time"
 // collectInterval is the least time between collections of garbage that is not in the way yet.
 const collectInterval = time.Second
 
+// overshoot is how many bytes the admitted requests may allocate while a collection runs. It must begin that early.
+const overshoot = 16 << 20
+
 // Heap is the state of the Go runtime.
 type Heap struct {
 	Resident int64  // bytes that it has not returned to the operating system

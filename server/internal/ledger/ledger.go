@@ -118,7 +118,7 @@ type marks struct {
 	evicts      bool
 	staging     bool  // values from other nodes are arriving in the keyspace
 	heapLimit   int64 // the heap's share beside a full cache
-	heapCeiling int64 // what the container has for the heap now
+	heapCeiling int64 // what the container has for the heap now, less the overshoot
 	reachable   int64 // what Spare can become through eviction and compaction
 	maxClients  int64
 	hold        time.Duration
@@ -147,7 +147,7 @@ func (l *Ledger) sample() {
 		m.Overfull = sizing.MarksFor(s.Memory, s.MaxMemory, keys).Overfull
 	}
 	m.evicts, m.staging = s.Evicts, s.Staged > staged
-	m.heapCeiling = sizing.HeapCeiling(s.Memory, s.OffHeap)
+	m.heapCeiling = sizing.HeapCeiling(s.Memory, s.OffHeap) - overshoot
 	m.heapLimit = sizing.HeapLimit(s.Memory, max(s.OffHeap, sizing.FullFootprint(s.Memory, s.MaxMemory)))
 	if s.MaxClients > 0 { // clients wait well before they are disconnected
 		m.Soft = min(m.Soft, max(s.MaxClients/2, 2*Unit))

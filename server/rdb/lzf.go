@@ -26,7 +26,7 @@ const (
 
 const (
 	lzfLoad      = 4  // bytes loaded to hash and compare 3, so no match starts in the last 3 bytes
-	lzfSkipShift = 7  // the search step grows by one after each 1<<lzfSkipShift bytes without a match
+	lzfSkipShift = 5  // the search step grows by one after each 1<<lzfSkipShift bytes without a match
 	lzfStride    = 32 // maximum search step, so that compressible data is noticed soon
 )
 
@@ -47,17 +47,18 @@ func compress(dst, src []byte, maxLen int) ([]byte, bool) {
 	return compressWith(seen[:], lzfLargeBits, dst, src, maxLen)
 }
 
-// compressWith implements compress with a zeroed table of 1<<width entries, which hold positions plus one.
+// compressWith implements compress with a zeroed table of 1<<width entries, which hold positions. An unused
+// entry thus offers the first bytes, and needs no branch of its own, which no processor could predict.
 func compressWith(seen []uint32, width uint, dst, src []byte, maxLen int) ([]byte, bool) {
 	start, limit := len(dst), len(dst)+maxLen
 	run := 0 // src[run:i] are pending literals
-	for i := 0; i+lzfLoad <= len(src); {
+	for i := 1; i+lzfLoad <= len(src); {
 		head := binary.LittleEndian.Uint32(src[i:]) << 8
 		h := lzfHash(head, width)
-		at := int(seen[h]) - 1
-		seen[h] = uint32(i + 1)
+		at := int(seen[h])
+		seen[h] = uint32(i)
 		// Compare the bytes before the distance, because that branch is predictable even in incompressible data.
-		if at < 0 || binary.LittleEndian.Uint32(src[at:])<<8 != head || i-at > lzfMaxOffset {
+		if binary.LittleEndian.Uint32(src[at:])<<8 != head || i-at > lzfMaxOffset {
 			i += 1 + min((i-run)>>lzfSkipShift, lzfStride-1)
 			continue
 		}
@@ -69,7 +70,7 @@ func compressWith(seen []uint32, width uint, dst, src []byte, maxLen int) ([]byt
 		i += n
 		run = i
 		if last := i - 2; last+lzfLoad <= len(src) { // index the end of the match, where later matches often start
-			seen[lzfHash(binary.LittleEndian.Uint32(src[last:])<<8, width)] = uint32(last + 1)
+			seen[lzfHash(binary.LittleEndian.Uint32(src[last:])<<8, width)] = uint32(last)
 		}
 	}
 	if len(dst)+runSize(len(src)-run) > limit {

@@ -205,6 +205,14 @@ func BenchmarkCompress(b *testing.B) {
 			}
 		})
 	}
+	b.Run("noise 1KB", func(b *testing.B) { // ever other bytes, or the branch predictor would learn them
+		const size = 1000
+		dst := make([]byte, 0, size)
+		b.SetBytes(size)
+		for at := 0; b.Loop(); at = (at + size) % (len(noise) - size) {
+			compress(dst, noise[at:at+size], size-compressGain)
+		}
+	})
 	packed, _ := compress(nil, text, len(text))
 	b.Run("decompress text", func(b *testing.B) {
 		out := make([]byte, len(text))

@@ -40,15 +40,16 @@ func (s *Session) requestBytes() int {
 // expectedBytes returns the probable size of the replies that have yet to arrive, or 0 if that is little. A blocking
 // command does not count, because it may wait for ever.
 func (s *Session) expectedBytes() int {
-	replies := s.out.len() - s.out.exempt
+	replies, lastIsDue := s.out.len()-s.out.exempt, s.serial
 	if why := s.parked.Why; why != wait.None && why != wait.Memory && why != wait.Paced && why != wait.Paused {
-		replies++
+		replies, lastIsDue = replies+1, true
 	}
-	each := s.expectedReply()
-	if s.awaitsList() { // joining its parts takes more, which a second list must not be granted meanwhile
-		each += each / 2
+	n := -s.out.bytes
+	if s.awaitsList() && lastIsDue && replies > 0 {
+		// Only the last reply is a list. Joining its parts takes more, which no second list may be granted meanwhile.
+		n, replies = n+s.expectedReply()*3/2, replies-1
 	}
-	n := replies*each - s.out.bytes
+	n += replies * int(s.out.replySize)
 	if n < ledger.Unit || s.mayWaitForEver() {
 		return 0
 	}

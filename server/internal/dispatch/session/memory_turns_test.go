@@ -78,6 +78,15 @@ func TestListOfKeysAlwaysAsks(t *testing.T) {
 	exchange(t, c, "", "*1\r\n"+bulkOf("k"))
 }
 
+// TestListOfKeysEndsPipeline has KEYS ask the ledger while many short replies are still pending.
+func TestListOfKeysEndsPipeline(t *testing.T) {
+	const depth = 20
+	c, far := startSmall(t, 2, 1)[0].Client(t), nodetest.KeyOn(1, 2, "far")
+	c.Want("SET "+far+" v", "+OK|")
+	pipeline := strings.Repeat(nodetest.Cmd("GET "+far), depth) + nodetest.Cmd("KEYS *")
+	exchange(t, c, pipeline, strings.Repeat(bulkOf("v"), depth)+"*1\r\n"+bulkOf(far))
+}
+
 // TestAnnouncementHoldsNobodyUp has a client announce a large value, and send nothing.
 func TestAnnouncementHoldsNobodyUp(t *testing.T) {
 	nd := startSmall(t, 1, 1)[0]

@@ -21,6 +21,7 @@ type ownOperations struct {
 	sampling  atomic.Bool // whoever sets it owns the fields below
 	sampledAt time.Time
 	tracker   operations.Tracker
+	sizes     *[store.Slots]store.SlotSize // nil unless the last sample had slots to copy
 }
 
 func (o *ownOperations) load() control.Operations {
@@ -30,7 +31,8 @@ func (o *ownOperations) load() control.Operations {
 	return control.Operations{}
 }
 
-// sampleOperations updates s.operations, unless that is recent. The caller must hold no latch.
+// sampleOperations updates s.operations, unless that is recent. It waits for no latch, because the renewal of the lease
+// waits for it.
 func (s *Server) sampleOperations(syncBytes int64) {
 	o := &s.operations
 	if !o.sampling.CompareAndSwap(false, true) {
@@ -64,10 +66,14 @@ func (s *Server) sampleReplication(sample *operations.Sample, m *ring.Map, view 
 	var sizes *[store.Slots]store.SlotSize
 	operations.MissingCopies(&p, func(slot uint16, copies int) {
 		if sizes == nil {
-			sizes = s.opt.Keyspace.SlotSizes()
+			if sizes = s.operations.sizes; sizes == nil {
+				sizes = new([store.Slots]store.SlotSize)
+			}
+			s.opt.Keyspace.UpdateSlotSizes(sizes)
 		}
 		sample.SyncLeft += int64(copies) * sizes[slot].Bytes
 	})
+	s.operations.sizes = sizes
 }
 
 func (s *Server) samplePersistence(sample *operations.Sample) {

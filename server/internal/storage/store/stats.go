@@ -115,19 +115,37 @@ func (ks *Keyspace) SlotSizes() *[Slots]SlotSize {
 	for i := range ks.shards {
 		sh := &ks.shards[i]
 		sh.mu.Lock()
-		for db := range ks.dbs {
-			d := ks.dbs[db].Load()
-			if d == nil {
-				continue
-			}
-			for slot := i; slot < Slots; slot += Shards {
-				sizes[slot].Keys += int64(d.counts[slot].Load())
-				sizes[slot].Bytes += int64(d.info[slot].bytes)
-			}
-		}
+		ks.readSlotSizes(i, sizes)
 		sh.mu.Unlock()
 	}
 	return sizes
+}
+
+// UpdateSlotSizes is like SlotSizes, but never waits. It leaves the sizes of the slots whose latch is busy unchanged.
+func (ks *Keyspace) UpdateSlotSizes(sizes *[Slots]SlotSize) {
+	for i := range ks.shards {
+		if sh := &ks.shards[i]; sh.mu.TryLock() {
+			ks.readSlotSizes(i, sizes)
+			sh.mu.Unlock()
+		}
+	}
+}
+
+// readSlotSizes sets the sizes of the slots of the shard with that index. The caller must hold its latch.
+func (ks *Keyspace) readSlotSizes(index int, sizes *[Slots]SlotSize) {
+	for slot := index; slot < Slots; slot += Shards {
+		sizes[slot] = SlotSize{}
+	}
+	for db := range ks.dbs {
+		d := ks.dbs[db].Load()
+		if d == nil {
+			continue
+		}
+		for slot := index; slot < Slots; slot += Shards {
+			sizes[slot].Keys += int64(d.counts[slot].Load())
+			sizes[slot].Bytes += int64(d.info[slot].bytes)
+		}
+	}
 }
 
 // DBLen counts the keys of one database, including replica data. It needs no latch.

@@ -165,9 +165,16 @@ func (s *Sender) caughtUp() bool {
 // full sync. Otherwise the backlogs of several primaries would overflow its journal.
 func (s *Sender) maySend() bool { return s.mu.conn == connStream && !s.awaitsDisk() }
 
-func (s *Sender) awaitsDisk() bool {
-	catchingUp := !s.mu.healthy && s.mu.counts[tallyWaits] == 0
-	return catchingUp && s.diskLags()
+func (s *Sender) awaitsDisk() bool { return s.onlyBacklog() && s.diskLags() }
+
+// onlyBacklog reports whether the replica is away or catching up, and no reply waits for it.
+func (s *Sender) onlyBacklog() bool { return !s.mu.healthy && s.mu.counts[tallyWaits] == 0 }
+
+// mayAppend reports whether the node has the memory to append a long argument. A backlog would need a copy of one that
+// is in the keyspace, and trimBacklog comes too late for that.
+func (s *Sender) mayAppend(arg []byte) bool {
+	copies := len(arg) >= zeroCopyMin && s.onlyBacklog() && s.opt.Mutable != nil && s.opt.Mutable(arg)
+	return !copies || s.opt.MayKeep == nil || s.opt.MayKeep(s.mu.buf.len()+len(arg))
 }
 
 // isAway reports whether slots may be attached before the replica has their map. The stream stalls until it has, so
@@ -192,7 +199,7 @@ func (s *Sender) attachAhead(slots []uint16) {
 // trimBacklog discards a backlog for which no reply waits, if no slot is left in it or the node lacks the memory.
 func (s *Sender) trimBacklog() {
 	bytes := s.mu.buf.len()
-	if s.mu.healthy || s.mu.counts[tallyWaits] > 0 {
+	if !s.onlyBacklog() {
 		bytes = 0
 	}
 	s.backlog.Store(int64(bytes))

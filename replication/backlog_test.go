@@ -398,3 +398,19 @@ func TestDeadReplicaEndsTheWaitForItsDisk(t *testing.T) {
 		t.Fatalf("the stream is open after ten node timeouts, with %d bytes to send", l.s.Pending())
 	}
 }
+
+// A value that was not pre-sent is copied out of the keyspace. The next Tick would discard that copy too late.
+func TestBacklogCopiesNoValueWithoutMemory(t *testing.T) {
+	c, p, r, l := lazyPair(t)
+	l.s.opt.Mutable = func([]byte) bool { return true }
+	c.disconnect(l, true)
+	c.leaveInSync()
+	c.lacksMemory = true
+	if copied := startPreSend(t, p, l, 1<<30).set(writeid.ID{}); copied > 0 {
+		t.Fatalf("%d bytes were copied for a replica that is away", copied)
+	}
+	p.run(7, 0, writeid.ID{}, "SET", "k", "short") // the test's keyspace cannot scan a long value
+	c.lacksMemory = false
+	c.adopt(r)
+	c.wantCaughtUp(p, r, 7)
+}

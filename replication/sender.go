@@ -290,7 +290,7 @@ func (s *Sender) AppendWith(slot uint16, effects, rest []byte) {
 		if len(rest) > 0 {
 			effects, rest = s.referToPreSent(effects, rest)
 		}
-		if s.admit(len(effects) + len(rest)) {
+		if s.mayAppend(rest) && s.admit(len(effects)+len(rest)) {
 			// A dedup record does not advance the position, whose term may therefore be outdated.
 			if at.Term != c.sentTerm && !at.Partial() && frameType(effects[4]) == frameEffect {
 				s.sendTerm(slot, c, at.Term)

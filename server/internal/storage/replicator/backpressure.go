@@ -25,11 +25,12 @@ func (rep *Replicator) ignoresStreams() bool {
 
 func (rep *Replicator) lacksMemory() bool { return rep.host.Memory != nil && rep.host.Memory.Short() }
 
-// mayKeep reports whether there is memory for the backlogs of all absent replicas together.
-func (rep *Replicator) mayKeep(int) bool {
+// mayKeep reports whether there is memory for the backlogs of all absent replicas together, of which one is about to
+// have that size.
+func (rep *Replicator) mayKeep(size int) bool {
 	bytes := 0
 	rep.each(func(f *outStream) { bytes += f.sender.Backlog() })
-	return rep.host.Memory == nil || rep.host.Memory.MayKeep(bytes)
+	return rep.host.Memory == nil || rep.host.Memory.MayKeep(max(bytes, size))
 }
 
 // backpressure returns what this node asks of its primaries.

@@ -399,6 +399,26 @@ func TestDeadReplicaEndsTheWaitForItsDisk(t *testing.T) {
 	}
 }
 
+// A write waits until its value has been pre-sent, which would be after the backlog, or never if the disk hangs.
+func TestLongWriteDoesNotWaitForTheBacklog(t *testing.T) {
+	c, p, r, l := backlogPair(t)
+	c.take(l, p.buffer/16)
+	c.deliver(l, len(l.down))
+	l.up = appendFrame(nil, frameAck, infoUnsynced, 0, l.r.in.mu.offset)
+	c.deliverBack(l, len(l.up))
+	write := startPreSend(t, p, l, 1<<30)
+	for range 100 {
+		c.advance(testTimeout / 10)
+		c.take(l, p.buffer)
+	}
+	if write.a != nil && !write.done() && l.s.Broken() == nil {
+		t.Fatal("after ten node timeouts, a write still waits for a replica that is out of sync")
+	}
+	write.set(writeid.ID{})
+	c.disconnect(l, false)
+	c.wantCaughtUp(p, r)
+}
+
 // A value that was not pre-sent is copied out of the keyspace. The next Tick would discard that copy too late.
 func TestBacklogCopiesNoValueWithoutMemory(t *testing.T) {
 	c, p, r, l := lazyPair(t)

@@ -74,6 +74,9 @@ func (s *Sender) preSend(slot uint16, a *PreSent) *PreSent {
 	if c == nil || !c.state.attached() || s.mu.conn != connStream || s.mu.broken != nil || len(s.mu.preSent.list) >= maxPreSent {
 		return nil
 	}
+	if s.onlyBacklog() { // the write would wait for the whole backlog, and so for the replica's disk
+		return nil
+	}
 	s.mu.preSent.lastID++
 	a.number = s.mu.preSent.lastID
 	s.mu.preSent.list = append(s.mu.preSent.list, a)

@@ -109,6 +109,9 @@ func (s *Session) awaitTurn(row *command.Row, args int, raw []byte) wait.Reason 
 		return wait.Paced
 	}
 	reply := s.expectedReply()
+	if s.awaitsList() && s.mgr.req.Memory.Ledger().Short() { // an overfull node admits nothing beyond the soft mark
+		reply -= reply / 4
+	}
 	if row.Has(command.ReadOnly) {
 		reply = max(reply, args*presumedElement)
 	}

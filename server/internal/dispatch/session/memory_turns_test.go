@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/server/internal/dispatch/session"
+	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/dispatch/wait"
 	"github.com/ringcache/ringcache/server/internal/ledger"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -85,6 +86,18 @@ func TestListOfKeysEndsPipeline(t *testing.T) {
 	c.Want("SET "+far+" v", "+OK|")
 	pipeline := strings.Repeat(nodetest.Cmd("GET "+far), depth) + nodetest.Cmd("KEYS *")
 	exchange(t, c, pipeline, strings.Repeat(bulkOf("v"), depth)+"*1\r\n"+bulkOf(far))
+}
+
+// TestOverfullNodeListsItsKeys has keys that cannot be evicted, which an operator must be able to find.
+func TestOverfullNodeListsItsKeys(t *testing.T) {
+	nd := nodetest.Start(t, 1, 1)[0]
+	c := nd.Client(t)
+	c.Want(fmt.Sprint("SETRANGE k ", container*3/4, " v"), fmt.Sprint(":", container*3/4+1, "|"))
+	resize(t, nd, func(s *settings.Set) { s.Memory, s.MaxMemory = container, container/4 })
+	if !nd.Ledger.Stats().Overfull {
+		t.Fatal("the node is not overfull")
+	}
+	exchange(t, c, nodetest.Cmd("PING")+nodetest.Cmd("KEYS *"), "+PONG\r\n*1\r\n"+bulkOf("k"))
 }
 
 // TestAnnouncementHoldsNobodyUp has a client announce a large value, and send nothing.

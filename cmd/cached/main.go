@@ -101,9 +101,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if err != nil {
 		return fail(stderr, exitFailed, err)
 	}
+	priorities := isSystemdJournal(out)
 	log := newAsyncLog(out, func(lost int) []byte {
 		var line bytes.Buffer
-		newLogger(cfg, &line).Warn("log lines dropped: the log output is blocked", "lines", lost)
+		newNodeLogger(cfg, &line, priorities).Warn("log lines dropped: the log output is blocked", "lines", lost)
 		return line.Bytes()
 	})
 	defer log.close()
@@ -112,7 +113,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return fail(stderr, exitFailed, err)
 	}
 	defer profiled()
-	if err := runNode(ctx, &cfg, log, out == stderr); err != nil {
+	if err := runNode(ctx, &cfg, newNodeLogger(cfg, log, priorities), log, out == stderr); err != nil {
 		log.flush(logTimeout) // flush the log first, so that the error is the last line
 		return fail(stderr, exitFailed, err)
 	}
@@ -120,12 +121,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 }
 
 // runNode runs a node that owns this process, until the node stops or ctx ends.
-func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStderr bool) error {
+func runNode(ctx context.Context, cfg *config.Config, logger *slog.Logger, out *asyncLog, logsToStderr bool) error {
 	noteMissingMaxMemory(cfg)
 	fitReplicaBuffer(cfg, containerMemory())
 	threads := loops(cfg, processors(cgroup.Current()))
 	runtime.GOMAXPROCS(threads + spareProcs)
-	node, err := server.Start(ctx, server.Config{Logger: newLogger(*cfg, out), Process: &process.Options{
+	node, err := server.Start(ctx, server.Config{Logger: logger, Process: &process.Options{
 		Config: *cfg, Version: programVersion(), Loops: threads, OnKeyspace: limitGoMemory,
 		LogLevel: &logLevel, FlushLog: func() { out.flush(logTimeout) }, QuietFailure: logsToStderr,
 		OnBusOpen: func(log *slog.Logger) func() { return writePID(cfg, log) },
@@ -170,6 +171,10 @@ func profile(path string) (done func(), err error) {
 
 // fail prints one line and returns the code.
 func fail(stderr io.Writer, code int, err error) int {
-	fmt.Fprintf(stderr, "cached: %s\n", strings.Join(strings.Fields(err.Error()), " "))
+	prefix := ""
+	if isSystemdJournal(stderr) {
+		prefix = priorityPrefix(slog.LevelError)
+	}
+	fmt.Fprintf(stderr, "%scached: %s\n", prefix, strings.Join(strings.Fields(err.Error()), " "))
 	return code
 }

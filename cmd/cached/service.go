@@ -120,6 +120,15 @@ func notifySupervisor(cfg *config.Config, log *slog.Logger, state string) {
 	}
 }
 
+// newNodeLogger is newLogger, and with priorities gives each line its prefix for systemd's journal.
+func newNodeLogger(cfg config.Config, w io.Writer, priorities bool) *slog.Logger {
+	if !priorities {
+		return newLogger(cfg, w)
+	}
+	out := &priorityWriter{w: w}
+	return slog.New(priorityHandler{newLogger(cfg, out).Handler(), out})
+}
+
 // newLogger returns a logger in the configured format that follows logLevel.
 func newLogger(cfg config.Config, w io.Writer) *slog.Logger {
 	o := &slog.HandlerOptions{Level: &logLevel}

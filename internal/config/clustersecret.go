@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 )
@@ -118,16 +117,8 @@ func (c *Config) switchSecretFile() (err error) {
 	return c.changeClusterSecrets(secrets)
 }
 
-// SecretFileRereadable reports whether --cluster-secret-file names a file that any process can read again, rather than
-// a pipe or an inherited descriptor.
-func (c *Config) SecretFileRereadable() bool {
-	path := c.ClusterSecretFile
-	if path == "" || path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/") {
-		return false
-	}
-	info, err := os.Stat(path)
-	return err != nil || info.Mode().IsRegular()
-}
+// SecretFileRereadable reports whether --cluster-secret-file names a file that can be read again.
+func (c *Config) SecretFileRereadable() bool { return isRereadable(c.ClusterSecretFile) }
 
 // RereadClusterSecrets returns what --cluster-secret-file contains now.
 func (c *Config) RereadClusterSecrets() ([]string, error) {

@@ -82,6 +82,8 @@ type Config struct {
 	AskedDatabases int `kong:"-"`
 	// FileSecrets is the content of --cluster-secret-file; see ClusterSecrets.
 	FileSecrets []string `kong:"-"`
+	// PasswordFiles is what the node has last taken from those files.
+	PasswordFiles PasswordFiles `kong:"-"`
 	// DensityUnavailable is set while the cluster has nodes of an older version; see Policy.
 	DensityUnavailable bool `kong:"-"`
 
@@ -161,15 +163,16 @@ type Config struct {
 	IdmpMaxSize   int  `name:"stream-idmp-maxsize" group:"encodings" default:"100" range:"1 10000" conf:"clusterwide" help:"Maximum number of idempotent IDs that a new stream remembers per producer. XCFGSET overrides it."`
 	HLLSparse     Size `name:"hll-sparse-max-bytes" group:"encodings" default:"3000" range:"0 16mb" conf:"clusterwide" help:"Maximum size of a HyperLogLog with the sparse encoding, in bytes."`
 
-	RequirePass       string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password of the default user. An empty flag removes it. Prefer --requirepass-file: flags are briefly visible in the process list."`
-	RequirePassFile   string `name:"requirepass-file" group:"security" default:"" conf:"immutable,common" placeholder:"FILE" help:"Read the client password from FILE at startup."`
-	ACLFile           string `name:"aclfile" group:"security" default:"" conf:"immutable" placeholder:"FILE" help:"Read ACL users from FILE. A restart applies the edits of the file, and ACL LOAD replaces all users. A relative path starts at --dir, if that is set."`
-	ACLPubsubDefault  string `name:"acl-pubsub-default" group:"security" default:"resetchannels" enum:"allchannels,resetchannels" conf:"clusterwide" help:"Channels that a new ACL user may use: allchannels, or resetchannels for none."`
-	ACLLogMaxLen      int    `name:"acllog-max-len" group:"security" default:"128" conf:"clusterwide" help:"Maximum number of entries in ACL LOG."`
-	ClusterSecret     string `name:"cluster-secret" group:"security" default:"" conf:"immutable,secret" placeholder:"SECRET" help:"Secret that authenticates nodes to each other and encrypts gossip. Must be the same on all nodes. Prefer --cluster-secret-file."`
-	ClusterSecretFile string `name:"cluster-secret-file" group:"security" default:"" conf:"common" placeholder:"FILE" help:"Read the cluster secret from FILE, and again when it changes. To rotate it, list several, one per line. Nodes that bind a non-loopback address need one, to authenticate each other."`
-	ProtectedMode     YesNo  `name:"protected-mode" group:"security" default:"yes" placeholder:"yes|no" help:"Refuse to start on a non-loopback address without a cluster secret."`
-	EnableDebug       string `name:"enable-debug-command" group:"security" default:"local" enum:"no,yes,local" conf:"immutable" help:"Which clients may run DEBUG: none (no), all (yes), or those on this machine (local)."`
+	RequirePass          string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password of the default user. An empty flag removes it. Prefer --requirepass-file: flags are briefly visible in the process list."`
+	RequirePassFile      string `name:"requirepass-file" group:"security" default:"" conf:"immutable,common" placeholder:"FILE" help:"Read the client password from FILE. A running node takes a new password from it if --requirepass-extra-file has the old one, or had the new one."`
+	RequirePassExtraFile string `name:"requirepass-extra-file" group:"security" default:"" conf:"immutable" placeholder:"FILE" help:"While FILE exists, accept its password too, so that a password can change without a rejected client."`
+	ACLFile              string `name:"aclfile" group:"security" default:"" conf:"immutable" placeholder:"FILE" help:"Read ACL users from FILE. A restart applies the edits of the file, and ACL LOAD replaces all users. A relative path starts at --dir, if that is set."`
+	ACLPubsubDefault     string `name:"acl-pubsub-default" group:"security" default:"resetchannels" enum:"allchannels,resetchannels" conf:"clusterwide" help:"Channels that a new ACL user may use: allchannels, or resetchannels for none."`
+	ACLLogMaxLen         int    `name:"acllog-max-len" group:"security" default:"128" conf:"clusterwide" help:"Maximum number of entries in ACL LOG."`
+	ClusterSecret        string `name:"cluster-secret" group:"security" default:"" conf:"immutable,secret" placeholder:"SECRET" help:"Secret that authenticates nodes to each other and encrypts gossip. Must be the same on all nodes. Prefer --cluster-secret-file."`
+	ClusterSecretFile    string `name:"cluster-secret-file" group:"security" default:"" conf:"common" placeholder:"FILE" help:"Read the cluster secret from FILE, and again when it changes. To rotate it, list several, one per line. Nodes that bind a non-loopback address need one, to authenticate each other."`
+	ProtectedMode        YesNo  `name:"protected-mode" group:"security" default:"yes" placeholder:"yes|no" help:"Refuse to start on a non-loopback address without a cluster secret."`
+	EnableDebug          string `name:"enable-debug-command" group:"security" default:"local" enum:"no,yes,local" conf:"immutable" help:"Which clients may run DEBUG: none (no), all (yes), or those on this machine (local)."`
 
 	TLS
 	Sentinel

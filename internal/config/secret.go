@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -42,13 +43,7 @@ func (c *Config) readSecrets() error {
 			c.noteInvisible(f.name, *f.secret)
 		}
 	}
-	return nil
-}
-
-func (c *Config) loadPassword(path string) (err error) {
-	c.RequirePass, err = ReadSecret(path)
-	c.noteInvisible("requirepass-file", c.RequirePass)
-	return err
+	return c.loadExtraPassword()
 }
 
 func (c *Config) loadClusterSecrets(path string) error {
@@ -86,6 +81,8 @@ func ReadSecret(path string) (string, error) {
 	return text, err
 }
 
+var errEmptySecret = errors.New("is empty")
+
 // readSecretFile returns the text of a file of at most limit bytes, without its last line end.
 func readSecretFile(path string, limit int) (string, error) {
 	f, err := os.Open(path)
@@ -102,9 +99,19 @@ func readSecretFile(path string, limit int) (string, error) {
 	case len(b) > limit:
 		return "", fmt.Errorf("%s: a secret may have at most %d bytes", path, maxTextBytes)
 	case text == "":
-		return "", fmt.Errorf("%s is empty", path)
+		return "", fmt.Errorf("%s %w", path, errEmptySecret)
 	}
 	return text, nil
+}
+
+// isRereadable reports whether path names a file that any process can read again, rather than a pipe or an inherited
+// descriptor.
+func isRereadable(path string) bool {
+	if path == "" || path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/") {
+		return false
+	}
+	info, err := os.Stat(path)
+	return err != nil || info.Mode().IsRegular()
 }
 
 // CutLineEnd strips trailing CR and LF characters.

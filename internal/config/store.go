@@ -43,7 +43,7 @@ func (st *Store) CopyLocal(c *Config) {
 	if !now.RandomSecret { // each start decides on that anew
 		c.ClusterSecret, c.FileSecrets = now.ClusterSecret, now.FileSecrets
 	}
-	c.StartedAt, c.NamesRDB = now.StartedAt, now.NamesRDB
+	c.StartedAt, c.NamesRDB, c.PasswordFiles = now.StartedAt, now.NamesRDB, now.PasswordFiles
 	for _, s := range settings() {
 		if !s.immutable && !s.atStart && !s.shared && !s.clusterWide && s.name != ReplicasSetting {
 			s.fieldOf(c).Set(s.fieldOf(now))

@@ -378,19 +378,6 @@ func (n *Node) Status(ctx context.Context) (*Status, error) {
 	return st, json.Unmarshal([]byte(text), st)
 }
 
-// password finds the --requirepass among the node's flags.
-func (n *Node) password() string {
-	for i, a := range n.args {
-		if a == "--requirepass" && i+1 < len(n.args) {
-			return n.args[i+1]
-		}
-		if p, ok := strings.CutPrefix(a, "--requirepass="); ok {
-			return p
-		}
-	}
-	return ""
-}
-
 // WaitReady waits until every node sees a healthy cluster in which each node has at least half its share of slots.
 func (c *Cluster) WaitReady() {
 	c.t.Helper()

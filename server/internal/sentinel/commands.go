@@ -118,15 +118,21 @@ func (c *conn) auth(args []string) {
 
 // login checks credentials. If they are wrong, it writes the error.
 func (c *conn) login(user, password string) bool {
-	want := c.s.opt.Settings().Password
-	wanted, given := sha256.Sum256([]byte(want)), sha256.Sum256([]byte(password))
-	if user != "default" || want != "" && subtle.ConstantTimeCompare(wanted[:], given[:]) != 1 {
+	set := c.s.opt.Settings()
+	accepted := set.Password == "" || isPassword(password, set.Password) || isPassword(password, set.ExtraPassword)
+	if user != "default" || !accepted {
 		c.out.Error(resp.ErrWrongPass)
 		return false
 	}
 	c.loggedIn.Store(true)
 	_ = c.nc.SetReadDeadline(time.Time{})
 	return true
+}
+
+// isPassword compares in constant time. Nothing matches an empty want.
+func isPassword(password, want string) bool {
+	wanted, given := sha256.Sum256([]byte(want)), sha256.Sum256([]byte(password))
+	return want != "" && subtle.ConstantTimeCompare(wanted[:], given[:]) == 1
 }
 
 func (c *conn) hello(args []string) {

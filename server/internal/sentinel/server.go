@@ -20,9 +20,10 @@ import (
 
 // Settings are the settings that may change while the node runs.
 type Settings struct {
-	Password   string
-	MaxClients int
-	Hold       time.Duration // the longest wait of a lookup
+	Password      string
+	ExtraPassword string // is accepted too, unless it is empty
+	MaxClients    int
+	Hold          time.Duration // the longest wait of a lookup
 }
 
 // Options configure a [Server].

@@ -49,6 +49,16 @@ func (u *User) WithPassword(password string) *User {
 	return &next
 }
 
+// WithExtraPassword returns a copy of u that accepts one more password, or u if that is empty.
+func (u *User) WithExtraPassword(password string) *User {
+	if password == "" {
+		return u
+	}
+	next := *u
+	next.hashes = append(slices.Clip(u.hashes), sha256.Sum256([]byte(password)))
+	return &next
+}
+
 // Name returns the user's name.
 func (u *User) Name() string { return u.name }
 

@@ -306,6 +306,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	defer s.Close()
 	srv.Store(s)
 	defer startUsers(ctx, access, s, ctl, all)()
+	defer watchPasswords(settings, access, log)()
 	settings.Watch(func(now *config.Config) { // the cluster map may already have changed settings
 		if err := tune(keyspace, now); err != nil {
 			log.Error("cannot apply the eviction settings", "err", err)

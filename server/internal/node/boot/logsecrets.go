@@ -30,7 +30,7 @@ func (s *secrets) learn(cfg *config.Config) {
 	if old := s.known.Load(); old != nil {
 		known = slices.Clone(*old)
 	}
-	for _, secret := range slices.Concat(cfg.ClusterSecrets(), []string{cfg.RequirePass, cfg.SentinelPass}) {
+	for _, secret := range slices.Concat(cfg.ClusterSecrets(), []string{cfg.RequirePass, cfg.PasswordFiles.Extra, cfg.SentinelPass}) {
 		if len(secret) >= minSecretLen {
 			known = append(slices.DeleteFunc(known, func(k string) bool { return k == secret }), secret)
 		}

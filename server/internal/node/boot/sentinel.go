@@ -99,7 +99,9 @@ func (p *sentinelPorts) serve(ctx context.Context, o *Options, srv *node.Server,
 		RedisVersion: admin.CompatVersion, Version: o.Version, DisconnectClients: srv.DisconnectClients,
 		Settings: func() sentinel.Settings {
 			now := p.settings.Load()
-			return sentinel.Settings{Password: now.SentinelPass, MaxClients: srv.MaxSentinelClients(), Hold: now.Hold.Std()}
+			return sentinel.Settings{
+				Password: now.SentinelPass, ExtraPassword: now.ExtraSentinelPassword(), MaxClients: srv.MaxSentinelClients(), Hold: now.Hold.Std(),
+			}
 		},
 	})
 	p.server.Store(s)

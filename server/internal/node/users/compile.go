@@ -9,7 +9,7 @@ func (s *Service) parser() acl.Parser {
 // compile returns the users of v. It reuses the unchanged ones of old, which may be nil, so that their connections
 // need no new check.
 func (s *Service) compile(v, old *view) *acl.Users {
-	users := []*acl.User{acl.DefaultUser(v.password)}
+	users := []*acl.User{acl.DefaultUser(v.password).WithExtraPassword(v.extraPassword)}
 	for name, text := range v.rules {
 		if old != nil && text != "" && old.rules[name] == text {
 			users = append(users, old.users.Get(name))

@@ -90,8 +90,15 @@ type Service struct {
 type view struct {
 	users       *acl.Users
 	rules       ruleSet // lacks the default user if password defines that
-	password    string
 	clusterWide bool
+	passwords
+}
+
+// passwords are those of the default user, unless ACL defines it.
+type passwords struct{ password, extraPassword string }
+
+func passwordsOf(cfg *config.Config) passwords {
+	return passwords{cfg.RequirePass, cfg.ExtraPassword()}
 }
 
 // ErrNeedsSecret refuses users on a bus that any client could join.
@@ -107,7 +114,7 @@ func open(opt Options, writeFile func(path, text string) error) (*Service, error
 	if err != nil {
 		return nil, err
 	}
-	s.own = s.compile(&view{rules: file.rules, password: opt.Settings.Load().RequirePass}, nil)
+	s.own = s.compile(&view{rules: file.rules, passwords: passwordsOf(opt.Settings.Load())}, nil)
 	if err := s.restore(); err != nil {
 		return nil, err
 	}
@@ -181,7 +188,7 @@ func (s *Service) Start(c Cluster) {
 			s.markPassword(required)
 		}
 		c.Server.ACLLog().SetMaxLen(now.ACLLogMaxLen)
-		if v := s.installed.Load(); v == nil || v.password != now.RequirePass {
+		if v := s.installed.Load(); v == nil || v.passwords != passwordsOf(now) {
 			s.install()
 		}
 	})
@@ -268,7 +275,7 @@ func (s *Service) install() {
 		return
 	}
 	rules, waiting := s.enforced(st)
-	v := &view{rules: rules, password: s.opt.Settings.Load().RequirePass, clusterWide: st.version > 0}
+	v := &view{rules: rules, passwords: passwordsOf(s.opt.Settings.Load()), clusterWide: st.version > 0}
 	v.users = s.compile(v, old)
 	s.installed.Store(v)
 	_ = s.cluster.Server.InstallUsers(context.Background(), v.users, v.clusterWide) // fails only at shutdown

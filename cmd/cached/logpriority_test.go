@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,13 +27,31 @@ func TestLinesHaveTheirPriority(t *testing.T) {
 	}
 }
 
-// TestWrongSettingStopsTheUnit checks the exit status against the unit. Children of a service inherit JOURNAL_STREAM,
-// so only a process whose standard error is that stream may write priorities.
-func TestWrongSettingStopsTheUnit(t *testing.T) {
+// TestUnitRestartsACrashedNode ends a node through the Go runtime, whose exit status is the same after a panic.
+func TestUnitRestartsACrashedNode(t *testing.T) {
 	unit, err := os.ReadFile("../../deploy/systemd/ringcache.service")
 	if err != nil {
 		t.Fatal(err)
 	}
+	cmd := testenv.Command(os.Args[0], "--port", strconv.Itoa(testenv.FreePort(t)), "--dir", t.TempDir())
+	cmd.Env = append(os.Environ(), realNode+"=yes", "GOTRACEBACK=single")
+	var log output
+	cmd.Stderr = &log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	log.wait(t, "level=")
+	cmd.Process.Signal(syscall.SIGABRT)
+	cmd.Wait()
+	status := cmd.ProcessState.ExitCode()
+	if line := regexp.MustCompile(fmt.Sprintf(`(?m)^(RestartPrevent|Success)ExitStatus=.*\b%d\b`, status)).Find(unit); line != nil {
+		t.Errorf("a crashed node exits with %d, and the unit has %s", status, line)
+	}
+}
+
+// Children of a service inherit JOURNAL_STREAM, so only a process whose standard error is that stream may write
+// priorities.
+func TestWrongSettingHasItsPriority(t *testing.T) {
 	for want, otherStream := range map[string]uint64{"<3>cached: ": 0, "cached: ": 1} {
 		stream, err := os.Create(filepath.Join(t.TempDir(), "journal"))
 		if err != nil {
@@ -47,9 +66,6 @@ func TestWrongSettingStopsTheUnit(t *testing.T) {
 		cmd.Stderr = stream
 		cmd.Run()
 		stream.Close()
-		if line := fmt.Sprintf("\nRestartPreventExitStatus=%d\n", cmd.ProcessState.ExitCode()); !strings.Contains(string(unit), line) {
-			t.Errorf("the unit lacks %q", line)
-		}
 		if text, _ := os.ReadFile(stream.Name()); !strings.HasPrefix(string(text), want) {
 			t.Errorf("standard error has %q, want the prefix %q", text, want)
 		}

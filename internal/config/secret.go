@@ -127,7 +127,7 @@ func secretNames() (names []string) {
 }
 
 // SecretFlags returns flags that pass c's secrets to another process. They hold the values rather than file names,
-// because a file may be a pipe that cannot be read twice. A regular cluster secret file is named, to allow rotation.
+// because a file may be a pipe that cannot be read twice. Regular files of secrets that can be rotated are named.
 func (c *Config) SecretFlags() ([]string, error) {
 	secret, file := c.ClusterSecret, ""
 	if c.SecretFileRereadable() {
@@ -135,11 +135,17 @@ func (c *Config) SecretFlags() ([]string, error) {
 	} else if len(c.FileSecrets) > 1 {
 		return nil, fmt.Errorf("--cluster-secret-file: only one node could read %s: put several secrets into a regular file", c.ClusterSecretFile)
 	}
-	flags := []string{"--requirepass=" + c.RequirePass, "--requirepass-file=", "--cluster-secret=" + secret, "--cluster-secret-file=" + file}
+	password, passwordFile := c.RequirePass, ""
+	if c.RequirePassExtraFile != "" && isRereadable(c.RequirePassFile) {
+		password, passwordFile = "", c.RequirePassFile
+	}
+	flags := []string{"--requirepass=" + password, "--requirepass-file=" + passwordFile, "--cluster-secret=" + secret, "--cluster-secret-file=" + file}
 	if c.RequirePass == "" && !c.NoPassword {
 		flags = flags[1:] // an omitted password must not become an explicit empty one
 	}
-	if c.SentinelPass != "" {
+	if passwordFile != "" && c.sentinelSharesFile() {
+		flags = append(flags, "--sentinel-requirepass=", "--sentinel-requirepass-file="+passwordFile)
+	} else if c.SentinelPass != "" {
 		flags = append(flags, "--sentinel-requirepass="+c.SentinelPass, "--sentinel-requirepass-file=")
 	}
 	if c.TLSKeyFilePass+c.TLSClientKeyFilePass != "" {

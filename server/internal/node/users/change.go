@@ -54,7 +54,8 @@ func (s *Service) Users() *acl.Users {
 func (s *Service) SetUser(ctx context.Context, name string, rules []string) error {
 	return s.update(ctx, func(sec *section) error {
 		if l := s.local.Load(); name == acl.DefaultName && sec.rules[name] == "" {
-			sec.setLine(passwordLine, l.files.password, l.author) // the stored user starts from this node's requirepass
+			// The stored user starts from this node's requirepass, which is thus no edit at the next start.
+			sec.setLine(passwordLine, passwordRule(s.opt.lastReadPassword()), l.author)
 		}
 		user, err := s.userToEdit(sec, name)
 		if err == nil {

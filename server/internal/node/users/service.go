@@ -6,6 +6,7 @@
 package users
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -46,6 +47,11 @@ type Options struct {
 	ACLPath   string // of aclfile, or ""
 	Table     *command.Table
 	Log       *slog.Logger
+}
+
+// lastReadPassword returns Password, or the one that the node has since taken from its password file.
+func (o *Options) lastReadPassword() string {
+	return cmp.Or(o.Settings.Load().PasswordFiles.Main, o.Password)
 }
 
 // Cluster holds the running parts that [Service.Start] connects.
@@ -108,6 +114,7 @@ var ErrNeedsSecret = errors.New("ACL users need a cluster secret, because the cl
 func Open(opt Options) (*Service, error) { return open(opt, replaceFile) }
 
 func open(opt Options, writeFile func(path, text string) error) (*Service, error) {
+	opt.Password = opt.lastReadPassword() // a restart within the process must not bring back a replaced password
 	s := &Service{opt: opt, writeFile: writeFile, wake: make(chan struct{}, 1), ready: make(chan struct{})}
 	s.markReady = sync.OnceFunc(func() { close(s.ready) })
 	file, err := s.readFiles()

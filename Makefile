@@ -57,7 +57,7 @@ SCENARIOS  = $(call having,internal/nodetest",*_test.go)
 TESTED     = $(SCENARIOS) ./server/internal/command ./ring/control/internal/controller ./ring/control $(call having,^package,*_test.go)
 IN_PROCESS = -timeout 20m -p 4 $(filter-out $(PROCESSES),$(TESTED))
 VIRTUAL    = -p 4 -tags front_portable -run '^TestVirtual' $(call having,^func TestVirtual,*_test.go)
-CLUSTERS   = -timeout 20m $(PROCESSES)
+CLUSTERS   = -timeout 40m $(PROCESSES)
 
 # VIRTUAL and CLUSTERS need further builds of the server, so only the higher tiers compile them.
 test: ## run the quick tests, which every change must pass

@@ -51,8 +51,19 @@ func TestUnitRestartsACrashedNode(t *testing.T) {
 
 // Children of a service inherit JOURNAL_STREAM, so only a process whose standard error is that stream may write
 // priorities.
-func TestWrongSettingHasItsPriority(t *testing.T) {
-	for want, otherStream := range map[string]uint64{"<3>cached: ": 0, "cached: ": 1} {
+func TestWrongSettingUnderSystemd(t *testing.T) {
+	missing := filepath.Join(t.TempDir(), "missing")
+	for _, c := range []struct {
+		flag        string
+		otherStream uint64
+		prefix      string
+		status      int
+	}{
+		{"--maxmemory=much", 0, "<3>cached: ", exitConfig},
+		{"--maxmemory=much", 1, "cached: ", exitUsage},
+		{"--cluster-secret-file=" + missing, 0, "<3>cached: ", exitUsage},
+		{"--config=" + missing, 0, "<3>cached: ", exitUsage},
+	} {
 		stream, err := os.Create(filepath.Join(t.TempDir(), "journal"))
 		if err != nil {
 			t.Fatal(err)
@@ -61,13 +72,14 @@ func TestWrongSettingHasItsPriority(t *testing.T) {
 		if err := syscall.Stat(stream.Name(), &stat); err != nil {
 			t.Fatal(err)
 		}
-		cmd := testenv.Command(os.Args[0], "--maxmemory", "much")
-		cmd.Env = append(os.Environ(), realNode+"=yes", fmt.Sprintf("JOURNAL_STREAM=%d:%d", stat.Dev, stat.Ino+otherStream))
+		cmd := testenv.Command(os.Args[0], c.flag)
+		cmd.Env = append(os.Environ(), realNode+"=yes", fmt.Sprintf("JOURNAL_STREAM=%d:%d", stat.Dev, stat.Ino+c.otherStream))
 		cmd.Stderr = stream
 		cmd.Run()
 		stream.Close()
-		if text, _ := os.ReadFile(stream.Name()); !strings.HasPrefix(string(text), want) {
-			t.Errorf("standard error has %q, want the prefix %q", text, want)
+		text, _ := os.ReadFile(stream.Name())
+		if status := cmd.ProcessState.ExitCode(); !strings.HasPrefix(string(text), c.prefix) || status != c.status {
+			t.Errorf("%s: status %d after %q, want %d after %q", c.flag, status, text, c.status, c.prefix)
 		}
 	}
 }

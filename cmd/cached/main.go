@@ -1,6 +1,7 @@
 // Command cached is a node of a ringcache cluster; `cached local` runs a whole cluster of child nodes on this machine.
 //
-// Exit codes: 0 done, 1 refused or failed, with one line on standard error that says why, 2 usage.
+// Exit codes: 0 done, 1 refused or failed, with one line on standard error that says why, 2 usage. Under systemd, a
+// wrong setting has 78.
 package main
 
 import (
@@ -10,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -35,6 +37,8 @@ const (
 	exitDone   = 0
 	exitFailed = 1
 	exitUsage  = 2
+	// exitConfig is EX_CONFIG. It lets a unit tell a wrong setting from a crash, for which the Go runtime uses 2.
+	exitConfig = 78
 )
 
 const description = `Run a node of ringcache, a Redis-compatible cache cluster.
@@ -91,7 +95,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	cfg, done, err := config.Parse(args, description, "cached "+programVersion(), stdout)
 	switch {
 	case err != nil:
-		return fail(stderr, exitUsage, fmt.Errorf("%w (see cached -h)", err))
+		return fail(stderr, settingsExitCode(err, stderr), fmt.Errorf("%w (see cached -h)", err))
 	case done:
 		return exitDone
 	}
@@ -118,6 +122,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return fail(stderr, exitFailed, err)
 	}
 	return exitDone
+}
+
+// settingsExitCode returns the exit code for an error in the settings. A file that is missing may yet appear.
+func settingsExitCode(err error, stderr io.Writer) int {
+	if isSystemdJournal(stderr) && !errors.Is(err, fs.ErrNotExist) {
+		return exitConfig
+	}
+	return exitUsage
 }
 
 // runNode runs a node that owns this process, until the node stops or ctx ends.

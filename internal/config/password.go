@@ -99,13 +99,14 @@ func (st *Store) SetPasswords(files PasswordFiles) (changed bool, err error) {
 	old := st.cur.Load()
 	now := *old
 	now.Notes, now.PasswordFiles.Extra = nil, files.Extra
-	accepted := files.Main == old.RequirePass || files.Main == old.ExtraPassword()
-	keepsOld := files.Extra != "" && files.Extra == old.RequirePass
+	overlaps := func(password string) bool {
+		return files.Main == password || password != "" && (files.Main == old.PasswordFiles.Extra || files.Extra == password)
+	}
 	switch {
 	case files.Main == old.PasswordFiles.Main:
-	case accepted || keepsOld:
+	case overlaps(old.RequirePass):
 		now.PasswordFiles.Main, now.RequirePass = files.Main, files.Main
-		if now.sentinelSharesFile() {
+		if now.sentinelSharesFile() && overlaps(old.SentinelPass) { // CONFIG SET requirepass has left it unchanged
 			now.SentinelPass = files.Main
 		}
 	default:

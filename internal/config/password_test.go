@@ -71,6 +71,9 @@ func TestReloadKeepsThePasswordOfConfigSet(t *testing.T) {
 	if !r.reload(t, "old", "-") || !r.reload(t, "set", "-") || r.Load().RequirePass != "set" {
 		t.Errorf("the password is %q", r.Load().RequirePass)
 	}
+	if got := r.Load().SentinelPass; got != "old" {
+		t.Errorf("the sentinel's password has become %q without an overlap", got)
+	}
 }
 
 func TestExtraPasswordAtStartup(t *testing.T) {

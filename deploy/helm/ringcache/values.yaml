@@ -70,6 +70,8 @@ backup:
   size: 10Gi  # keep + 2 times the cluster's data, plus 5 times the largest value; that includes temporary files
   storageClass: ""
   resources: {}
+  podLabels: {}
+  podAnnotations: {}
 
 # The volume stores the node's ID, the cluster map, users and functions, and with persistence the keys. Without it, each
 # new pod is a new node.
@@ -155,4 +157,5 @@ securityContext:
   capabilities:
     drop: [ALL]
 
+commonLabels: {}  # for all objects and pods, but for no selector
 fullnameOverride: ""

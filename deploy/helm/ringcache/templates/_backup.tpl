@@ -24,8 +24,11 @@
 metadata:
   # Not the nodes' labels: the Services would list this pod, and new nodes would wait for it.
   labels:
-    app.kubernetes.io/name: ringcache-backup
-    app.kubernetes.io/instance: {{ .Release.Name | quote }}
+    {{- include "ringcache.podLabels" (list . "ringcache-backup" $backup.podLabels) | nindent 4 }}
+  {{- with $backup.podAnnotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false

@@ -10,18 +10,36 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{- define "ringcache.labels" -}}
-{{ include "ringcache.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{ include "ringcache.labelsWith" (list . dict) }}
 {{- end }}
 
-{{/* Ends with the labels, so that a caller can append more. */}}
+{{/* An object's labels. Takes a list of the root context and further labels, which override commonLabels. */}}
+{{- define "ringcache.labelsWith" -}}
+{{- $more := last . | default dict }}
+{{- with first . }}
+{{- $own := dict "app.kubernetes.io/version" .Chart.AppVersion "app.kubernetes.io/managed-by" .Release.Service
+  "helm.sh/chart" (printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_") }}
+{{- mergeOverwrite dict (.Values.commonLabels | default dict) $own (include "ringcache.selector" . | fromYaml) $more | toYaml }}
+{{- end }}
+{{- end }}
+
 {{- define "ringcache.metadata" -}}
-name: {{ include "ringcache.name" . }}
-namespace: {{ .Release.Namespace | quote }}
+{{ include "ringcache.metadataWith" (list . dict) }}
+{{- end }}
+
+{{/* Takes the arguments of ringcache.labelsWith. */}}
+{{- define "ringcache.metadataWith" -}}
+name: {{ include "ringcache.name" (first .) }}
+namespace: {{ (first .).Release.Namespace | quote }}
 labels:
-  {{- include "ringcache.labels" . | nindent 2 }}
+  {{- include "ringcache.labelsWith" . | nindent 2 }}
+{{- end }}
+
+{{/* A pod's labels. Takes a list of the root context, its app.kubernetes.io/name, and the user's labels for it. */}}
+{{- define "ringcache.podLabels" -}}
+{{- $root := first . }}
+{{- $own := dict "app.kubernetes.io/name" (index . 1) "app.kubernetes.io/instance" $root.Release.Name }}
+{{- mergeOverwrite dict ($root.Values.commonLabels | default dict) (last . | default dict) $own | toYaml }}
 {{- end }}
 
 {{- define "ringcache.secret" -}}
@@ -119,6 +137,14 @@ labels:
   {{- else if has $name $fixed }}
     {{- fail (printf "settings.%s is managed by the chart: remove it" $name) }}
   {{- end }}
+{{- end }}
+{{- range concat (keys (.Values.commonLabels | default dict)) (keys ((.Values.backup).podLabels | default dict)) }}
+  {{- if regexMatch "^(app.kubernetes.io/(name|instance|version|managed-by)|helm.sh/chart)$" . }}
+    {{- fail (printf "the chart sets the label %s: remove it from commonLabels and backup.podLabels" .) }}
+  {{- end }}
+{{- end }}
+{{- if hasKey (.Values.commonLabels | default dict) "app.kubernetes.io/component" }}
+  {{- fail "the chart sets the label app.kubernetes.io/component, which tells its Services apart: remove it from commonLabels" }}
 {{- end }}
 {{- $persistent := not (empty (.Values.persistence).enabled) }}
 {{- if ne $persistent (include "ringcache.settings" . | fromJson | dig "appendonly" "no" | lower | eq "yes") }}

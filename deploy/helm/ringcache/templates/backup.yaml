@@ -55,6 +55,9 @@ data:
       # Without the release's labels, so that a GitOps tool does not prune it.
       labels:
         app.kubernetes.io/name: ringcache-backup
+        {{- with .Values.commonLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
     spec:
       backoffLimit: 0  # a retry could delete what clients have written since
       template:

@@ -31,7 +31,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- merge (include "ringcache.selector" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+        {{- include "ringcache.podLabels" (list . "ringcache" .Values.podLabels) | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}

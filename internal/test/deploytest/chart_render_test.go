@@ -1,0 +1,91 @@
+//go:build deploy && linux
+
+package deploytest
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
+)
+
+// chartRender runs helm template, which needs no cluster. values has the syntax of --set-json, and may be empty.
+func chartRender(t *testing.T, values string, flags ...string) (string, error) {
+	t.Helper()
+	t.Setenv("KUBECONFIG", t.TempDir()+"/none")
+	args := []string{"template", "ringcache", chartDir, `--set-json=image.repository="example.com/ringcache"`, "--set-json=" + values}
+	out, err := testenv.Command("helm", append(args, flags...)...).CombinedOutput()
+	return string(out), err
+}
+
+// manifest is rendered YAML in which each run of white space is one space, so that checks ignore the indentation.
+type manifest struct {
+	t    *testing.T
+	text string
+}
+
+// renderManifest renders the named templates, or else all.
+func renderManifest(t *testing.T, values string, templates ...string) manifest {
+	t.Helper()
+	var flags []string
+	for _, name := range templates {
+		flags = append(flags, "--show-only=templates/"+name+".yaml")
+	}
+	out, err := chartRender(t, values, flags...)
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", values, err, out)
+	}
+	return newManifest(t, out)
+}
+
+func newManifest(t *testing.T, text string) manifest {
+	return manifest{t, strings.Join(strings.Fields(text), " ")}
+}
+
+func (m manifest) count(want int, part string) manifest {
+	m.t.Helper()
+	if got := strings.Count(m.text, part); got != want {
+		m.t.Errorf("%q occurs %d times, want %d:\n%s", part, got, want, m.text)
+	}
+	return m
+}
+
+func (m manifest) has(parts ...string) manifest {
+	m.t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(m.text, part) {
+			m.t.Errorf("want %q in:\n%s", part, m.text)
+		}
+	}
+	return m
+}
+
+func (m manifest) lacks(part string) manifest {
+	m.t.Helper()
+	return m.count(0, part)
+}
+
+func chartRefuses(t *testing.T, values, reason string) {
+	t.Helper()
+	if out, err := chartRender(t, values); err == nil || !strings.Contains(out, reason) {
+		t.Errorf("%s: want an error with %q, got %v:\n%s", values, reason, err, out)
+	}
+}
+
+func TestChartLabels(t *testing.T) {
+	const common = `commonLabels.team="a",backup.enabled=true,serviceMonitor.enabled=true`
+	for object := range strings.SplitSeq(renderManifest(t, common).text, "--- ") {
+		if object != "" {
+			manifest{t, object}.has("team: a")
+		}
+	}
+	// The object and its pods, but neither the selector nor the claims, which cannot change.
+	renderManifest(t, common, "statefulset").count(2, "team: a")
+	renderManifest(t, common, "services").count(2, "team: a")
+	renderManifest(t, common+`,podLabels.team="b"`, "statefulset").count(1, "team: a").count(1, "team: b")
+	renderManifest(t, common+`,serviceMonitor.labels.team="b"`, "servicemonitor").has("team: b").lacks("team: a")
+	renderManifest(t, `backup.enabled=true,backup.podLabels.a="b",backup.podAnnotations.c="d"`, "backup").
+		count(2, "a: b app.kubernetes.io/instance").count(2, "annotations: c: d")
+	chartRefuses(t, `commonLabels={"app.kubernetes.io/name":"a"}`, "the chart sets the label")
+	chartRefuses(t, `backup.podLabels={"app.kubernetes.io/name":"ringcache"}`, "the chart sets the label")
+}

@@ -32,6 +32,11 @@ settings:
   # auto is allkeys-density, or allkeys-lru in a cluster that was created without auto, as by an older chart.
   maxmemory-policy: auto
 extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []  # of the node's container
+# Sidecars and init containers. One without a securityContext gets the value securityContext.
+extraContainers: []
+extraInitContainers: []
 
 auth:
   # Whether clients need a password. Nodes always authenticate each other.

@@ -89,3 +89,14 @@ func TestChartLabels(t *testing.T) {
 	chartRefuses(t, `commonLabels={"app.kubernetes.io/name":"a"}`, "the chart sets the label")
 	chartRefuses(t, `backup.podLabels={"app.kubernetes.io/name":"ringcache"}`, "the chart sets the label")
 }
+
+func TestChartExtraContainers(t *testing.T) {
+	const restricted = "securityContext: allowPrivilegeEscalation: false"
+	renderManifest(t, `extraVolumes=[{"name":"v","emptyDir":{}}],extraVolumeMounts=[{"name":"v","mountPath":"/v"}]`, "statefulset").
+		has("- mountPath: /v name: v volumes:", "- emptyDir: {} name: v persistentVolumeClaimRetentionPolicy:")
+	renderManifest(t, `extraContainers=[{"name":"side"}],extraInitContainers=[{"name":"init"}]`, "statefulset").
+		has("initContainers: - name: init "+restricted, "containers: - name: ringcache", "- name: side "+restricted)
+	renderManifest(t, `extraContainers=[{"name":"side","securityContext":{"runAsUser":1}}]`, "statefulset").
+		has("- name: side securityContext: runAsUser: 1 volumes:")
+	chartRefuses(t, `extraContainers=[{"image":"a"}]`, "schema")
+}

@@ -178,6 +178,19 @@ labels:
 {{- end }}
 {{- end }}
 
+{{/*
+Takes a list of the root context and the user's containers. One without a securityContext gets the node's, as restricted
+Pod Security would otherwise reject the whole pod.
+*/}}
+{{- define "ringcache.extraContainers" -}}
+{{- $default := pick (first .).Values "securityContext" }}
+{{- $all := list }}
+{{- range last . }}
+  {{- $all = append $all (merge (deepCopy .) (ternary dict $default (hasKey . "securityContext"))) }}
+{{- end }}
+{{- toYaml $all }}
+{{- end }}
+
 {{- define "ringcache.antiAffinity" -}}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "ringcache.selector" . | fromYaml)) }}
 {{- if eq .Values.antiAffinity "hard" }}

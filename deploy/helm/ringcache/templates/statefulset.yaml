@@ -57,6 +57,10 @@ spec:
             matchLabels:
               {{- include "ringcache.selector" . | nindent 14 }}
       {{- end }}
+      {{- with .Values.extraInitContainers }}
+      initContainers:
+        {{- include "ringcache.extraContainers" (list $ .) | nindent 8 }}
+      {{- end }}
       containers:
         - name: ringcache
           image: {{ include "ringcache.image" . | quote }}
@@ -177,6 +181,12 @@ spec:
             {{- if .Values.auth.aclSecret }}
             - {name: acl, mountPath: /etc/ringcache-acl, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with .Values.extraContainers }}
+        {{- include "ringcache.extraContainers" (list $ .) | nindent 8 }}
+        {{- end }}
       volumes:
         - name: credentials
           secret:
@@ -204,6 +214,9 @@ spec:
         {{- if not .Values.volume.enabled }}
         - name: data
           emptyDir: {}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   {{- if .Values.volume.enabled }}
   persistentVolumeClaimRetentionPolicy:

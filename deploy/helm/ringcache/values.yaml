@@ -96,6 +96,8 @@ termination:
 service:
   type: ClusterIP
   port: 7000
+  nodePort: null  # of the client port, with type NodePort or LoadBalancer; default: Kubernetes chooses one
+  loadBalancerSourceRanges: []
   annotations: {}
 clusterDomain: cluster.local
 
@@ -110,6 +112,7 @@ rbac:
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
+  unhealthyPodEvictionPolicy: ""  # IfHealthyBudget, which is Kubernetes' default, or AlwaysAllow
 
 serviceMonitor:
   enabled: false

@@ -100,3 +100,11 @@ func TestChartExtraContainers(t *testing.T) {
 		has("- name: side securityContext: runAsUser: 1 volumes:")
 	chartRefuses(t, `extraContainers=[{"image":"a"}]`, "schema")
 }
+
+func TestChartServiceAndBudget(t *testing.T) {
+	renderManifest(t, `service.type="LoadBalancer",service.nodePort=30700,service.loadBalancerSourceRanges=["10.0.0.0/8"]`, "services").
+		count(1, "targetPort: redis, nodePort: 30700}").count(1, `loadBalancerSourceRanges: ["10.0.0.0/8"]`)
+	renderManifest(t, `podDisruptionBudget.unhealthyPodEvictionPolicy="AlwaysAllow"`, "pdb").has("unhealthyPodEvictionPolicy: AlwaysAllow")
+	chartRefuses(t, `service.nodePort=30700`, "needs service.type")
+	chartRefuses(t, `service.type="NodePort",service.loadBalancerSourceRanges=["10.0.0.0/8"]`, "needs service.type")
+}

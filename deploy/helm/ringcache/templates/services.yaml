@@ -1,17 +1,26 @@
+{{- $service := .Values.service }}
+{{- if and $service.nodePort (eq $service.type "ClusterIP") }}
+  {{- fail "service.nodePort needs service.type NodePort or LoadBalancer" }}
+{{- else if and $service.loadBalancerSourceRanges (ne $service.type "LoadBalancer") }}
+  {{- fail "service.loadBalancerSourceRanges needs service.type LoadBalancer" }}
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
   {{- include "ringcache.metadata" . | nindent 2 }}
-  {{- with .Values.service.annotations }}
+  {{- with $service.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ .Values.service.type }}
+  type: {{ $service.type }}
+  {{- with $service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   selector:
     {{- include "ringcache.selector" . | nindent 4 }}
   ports:
-    - {name: redis, port: {{ .Values.service.port }}, targetPort: redis}
+    - {name: redis, port: {{ $service.port }}, targetPort: redis{{ with $service.nodePort }}, nodePort: {{ . }}{{ end }}}
     {{- if (.Values.sentinel).enabled }}
     - {name: sentinel, port: 26379, targetPort: sentinel}
     {{- end }}

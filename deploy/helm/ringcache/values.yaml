@@ -1,5 +1,9 @@
 # See docs/howto/kubernetes.md and docs/reference/helm.md.
 
+global:
+  imageRegistry: ""  # replaces the registry in image.repository
+  imagePullSecrets: []  # in addition to imagePullSecrets
+
 image:
   repository: ""  # required: no image is published
   tag: ""  # default: the chart's appVersion

@@ -108,3 +108,18 @@ func TestChartServiceAndBudget(t *testing.T) {
 	chartRefuses(t, `service.nodePort=30700`, "needs service.type")
 	chartRefuses(t, `service.type="NodePort",service.loadBalancerSourceRanges=["10.0.0.0/8"]`, "needs service.type")
 }
+
+func TestChartGlobalValues(t *testing.T) {
+	for repository, want := range map[string]string{
+		"ringcache":                        "ringcache",
+		"team/ringcache":                   "team/ringcache",
+		"example.com/team/ringcache":       "team/ringcache",
+		"localhost:5000/ringcache":         "ringcache",
+		"mirror.example.com/hub/ringcache": "ringcache",
+	} {
+		renderManifest(t, `backup.enabled=true,global.imageRegistry="mirror.example.com/hub/",image.repository="`+repository+`"`).
+			count(3, `image: "mirror.example.com/hub/`+want+":")
+	}
+	renderManifest(t, `backup.enabled=true,imagePullSecrets=[{"name":"a"}],global.imagePullSecrets=["a","b",{"name":"c"}]`).
+		count(3, "imagePullSecrets: - name: a - name: b - name: c ")
+}

@@ -33,8 +33,8 @@ spec:
   restartPolicy: Never
   automountServiceAccountToken: false
   enableServiceLinks: false
-  {{- $optional := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
-  {{- range $field, $value := merge $optional (dict "securityContext" .Values.podSecurityContext) }}
+  {{- $optional := pick .Values "nodeSelector" "tolerations" }}
+  {{- range $field, $value := merge $optional (include "ringcache.pullSecrets" . | fromYaml) (dict "securityContext" .Values.podSecurityContext) }}
   {{- if $value }}
   {{- dict $field $value | toYaml | nindent 2 }}
   {{- end }}

@@ -108,10 +108,26 @@ labels:
 {{- end }}
 
 {{- define "ringcache.image" -}}
-{{- required "image.repository is required: build the Dockerfile, and push the image to your registry" .Values.image.repository }}
+{{- $repository := required "image.repository is required: build the Dockerfile, and push the image to your registry" .Values.image.repository }}
+{{- with (.Values.global).imageRegistry }}
+  {{- /* Container runtimes take the first component for a host if it has a dot or a port, or is localhost. */}}
+  {{- $registry := trimSuffix "/" . }}
+  {{- $path := regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" (trimPrefix (print $registry "/") $repository) "" }}
+  {{- $repository = printf "%s/%s" $registry $path }}
+{{- end }}
+{{- $repository }}
 {{- with .Values.image.digest }}@{{ . }}
 {{- else }}:{{ include "ringcache.scalar" (.Values.image.tag | default .Chart.AppVersion) }}
 {{- end }}
+{{- end }}
+
+{{/* The field imagePullSecrets of a pod, if there are any. Parent charts give the global ones as names or as objects. */}}
+{{- define "ringcache.pullSecrets" -}}
+{{- $all := .Values.imagePullSecrets | default list }}
+{{- range (.Values.global).imagePullSecrets }}
+  {{- $all = append $all (ternary (dict "name" .) . (kindIs "string" .)) }}
+{{- end }}
+{{- with uniq $all }}{{ dict "imagePullSecrets" . | toYaml }}{{ end }}
 {{- end }}
 
 {{/* Rejects values that the schema allows, but with which the cluster would not work. */}}

@@ -42,8 +42,8 @@ spec:
       # A Service named ringcache would set RINGCACHE_PORT.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ add $stop.delaySeconds $stop.drainSeconds $stop.shutdownSeconds 30 }}
-      {{- $optional := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" }}
-      {{- range $field, $value := merge $optional (dict "affinity" $affinity "securityContext" .Values.podSecurityContext) }}
+      {{- $optional := pick .Values "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" }}
+      {{- range $field, $value := merge $optional (include "ringcache.pullSecrets" . | fromYaml) (dict "affinity" $affinity "securityContext" .Values.podSecurityContext) }}
       {{- if $value }}
       {{- dict $field $value | toYaml | nindent 6 }}
       {{- end }}

@@ -45,17 +45,25 @@ extraInitContainers: []
 auth:
   # Whether clients need a password. Nodes always authenticate each other.
   enabled: true
+  # The clients' password. Helm stores it with each revision. Default: a generated one.
+  password: ""
   # A Secret with the keys cluster-secret and password. By default the chart generates one.
   # Required with `helm template` and Argo CD, which would generate different credentials each time.
   existingSecret: ""
+  existingSecretPasswordKey: ""  # default: password
+  existingSecretClusterSecretKey: ""  # default: cluster-secret
   # A Secret with the key users.acl, an ACL file.
   aclSecret: ""
+  aclSecretKey: ""  # default: users.acl
   # The user as whom cachectl logs in within the pods, with the password above. The preStop hook needs +cluster.
   user: ""
 
 tls:
   # A Secret with the keys tls.crt, tls.key and ca.crt, such as cert-manager's. It turns on TLS for all ports.
   existingSecret: ""
+  certFilename: ""  # default: tls.crt
+  certKeyFilename: ""  # default: tls.key
+  certCAFilename: ""  # default: ca.crt
   # A name in the certificate, which cachectl and Prometheus verify. Default: SERVICE.NAMESPACE.svc.
   serverName: ""
 

@@ -34,7 +34,7 @@ func TestChartValues(t *testing.T) {
 		`nodes=1`:                      `bootstrap-expect: "1"`,
 		`antiAffinity="hard"`:          "requiredDuringScheduling",
 		`auth.existingSecret="mine"`:   `secretName: "mine"`,
-		`serviceMonitor.enabled=true`:  `credentials: {name: "ringcache", key: password}`,
+		`serviceMonitor.enabled=true`:  `credentials: {name: "ringcache", key: "password"}`,
 
 		`zoneSource="pod"`:  "metadata.labels['topology.kubernetes.io/zone']",
 		`zoneSource="node"`: "kind: ClusterRoleBinding",

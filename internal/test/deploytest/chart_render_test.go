@@ -123,3 +123,22 @@ func TestChartGlobalValues(t *testing.T) {
 	renderManifest(t, `backup.enabled=true,imagePullSecrets=[{"name":"a"}],global.imagePullSecrets=["a","b",{"name":"c"}]`).
 		count(3, "imagePullSecrets: - name: a - name: b - name: c ")
 }
+
+func TestChartCredentials(t *testing.T) {
+	renderManifest(t, `auth.password="secret"`, "secret").has(`password: "c2VjcmV0"`)
+	if renderManifest(t, `auth.password="secret"`, "statefulset") != renderManifest(t, "", "statefulset") {
+		t.Error("the StatefulSet depends on the password")
+	}
+	const users = `backup.enabled=true,serviceMonitor.enabled=true,`
+	renderManifest(t, users+`auth.existingSecret="a",auth.existingSecretPasswordKey="p",auth.existingSecretClusterSecretKey="c"`).
+		count(3, `{key: "p", path: password}`).has(`{key: "c", path: cluster-secret}`, `credentials: {name: "a", key: "p"}`)
+	renderManifest(t, `auth.aclSecret="a",auth.aclSecretKey="u"`).has(`{key: "u", path: users.acl}`)
+	renderManifest(t, users+`tls={"existingSecret":"a","certFilename":"c","certKeyFilename":"k","certCAFilename":"r"}`).
+		count(3, `- {key: "c", path: tls.crt} - {key: "k", path: tls.key} - {key: "r", path: ca.crt}`).has(`secret: {name: "a", key: "r"}`)
+	chartRefuses(t, `auth.password="a",auth.existingSecret="a"`, "either auth.password or")
+	chartRefuses(t, `auth.password="a",auth.enabled=false`, "need auth.enabled")
+	chartRefuses(t, `auth.password="a\nb"`, "schema")
+	chartRefuses(t, `auth.existingSecretPasswordKey="a"`, "need auth.existingSecret")
+	chartRefuses(t, `auth.aclSecretKey="a"`, "needs auth.aclSecret")
+	chartRefuses(t, `tls.certFilename="a"`, "need tls.existingSecret")
+}

@@ -88,14 +88,10 @@ spec:
       secret:
         secretName: {{ include "ringcache.secret" . | quote }}
         defaultMode: 288  # 0440
-        items: [{key: password, path: password}]
+        items: [{key: {{ include "ringcache.passwordKey" . | quote }}, path: password}]
     {{- end }}
-    {{- with $tls }}
-    - name: tls
-      secret:
-        secretName: {{ quote . }}
-        defaultMode: 288
-        items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
+    {{- if $tls }}
+    - {{ include "ringcache.tlsVolume" . | nindent 6 | trim }}
     {{- end }}
 {{- end }}
 {{- end }}

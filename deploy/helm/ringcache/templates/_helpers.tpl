@@ -173,6 +173,7 @@ labels:
   {{- fail "set volume.size to three times maxmemory" }}
 {{- end }}
 {{- include "ringcache.validateVolumeSize" . }}
+{{- include "ringcache.validateSecrets" . }}
 {{- if and (or .Values.auth.aclSecret .Values.auth.user) (not .Values.auth.enabled) }}
   {{- fail "auth.aclSecret and auth.user need auth.enabled" }}
 {{- end }}

@@ -9,7 +9,6 @@ metadata:
     helm.sh/resource-policy: keep
 type: Opaque
 data:
-  {{- range list "cluster-secret" "password" }}
-  {{ . }}: {{ dig "data" . (randAlphaNum 43 | b64enc) $live | quote }}
-  {{- end }}
+  cluster-secret: {{ dig "data" "cluster-secret" (randAlphaNum 43 | b64enc) $live | quote }}
+  password: {{ .Values.auth.password | default "" | b64enc | default (dig "data" "password" (randAlphaNum 43 | b64enc) $live) | quote }}
 {{- end }}

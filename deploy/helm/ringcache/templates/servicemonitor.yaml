@@ -16,7 +16,7 @@ spec:
       tlsConfig:
         serverName: {{ include "ringcache.serverName" . | quote }}
         ca:
-          secret: {name: {{ .Values.tls.existingSecret | quote }}, key: ca.crt}
+          secret: {name: {{ .Values.tls.existingSecret | quote }}, key: {{ get (include "ringcache.tlsKeys" . | fromYaml) "ca.crt" | quote }}}
         {{- if .Values.serviceMonitor.clientCertSecret }}
         cert:
           secret: {name: {{ .Values.serviceMonitor.clientCertSecret | quote }}, key: tls.crt}
@@ -33,7 +33,7 @@ spec:
         {{- fail "with auth.user, Prometheus needs a user too: set serviceMonitor.basicAuthSecret" }}
       {{- else if .Values.auth.enabled }}
       authorization:
-        credentials: {name: {{ include "ringcache.secret" . | quote }}, key: password}
+        credentials: {name: {{ include "ringcache.secret" . | quote }}, key: {{ include "ringcache.passwordKey" . | quote }}}
       {{- end }}
       relabelings:
         # The alerts in deploy/prometheus need one job per cluster, with a name that begins with "ringcache".

@@ -193,23 +193,19 @@ spec:
             secretName: {{ include "ringcache.secret" . | quote }}
             defaultMode: 288  # 0440
             items:
-              - {key: cluster-secret, path: cluster-secret}
+              - {key: {{ .Values.auth.existingSecretClusterSecretKey | default "cluster-secret" | quote }}, path: cluster-secret}
               {{- if .Values.auth.enabled }}
-              - {key: password, path: password}
+              - {key: {{ include "ringcache.passwordKey" . | quote }}, path: password}
               {{- end }}
-        {{- with $tls }}
-        - name: tls
-          secret:
-            secretName: {{ quote . }}
-            defaultMode: 288
-            items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
+        {{- if $tls }}
+        - {{ include "ringcache.tlsVolume" . | nindent 10 | trim }}
         {{- end }}
         {{- with .Values.auth.aclSecret }}
         - name: acl
           secret:
             secretName: {{ quote . }}
             defaultMode: 288
-            items: [{key: users.acl, path: users.acl}]
+            items: [{key: {{ $.Values.auth.aclSecretKey | default "users.acl" | quote }}, path: users.acl}]
         {{- end }}
         {{- if not .Values.volume.enabled }}
         - name: data

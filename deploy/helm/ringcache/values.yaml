@@ -66,6 +66,13 @@ tls:
   certCAFilename: ""  # default: ca.crt
   # A name in the certificate, which cachectl and Prometheus verify. Default: SERVICE.NAMESPACE.svc.
   serverName: ""
+  # Instead of existingSecret, lets cert-manager issue the certificate into the Secret NAME-tls.
+  certManager:
+    enabled: false
+    issuerRef: {}  # name, kind and group of an issuer that fills in ca.crt; default: a CA of this release
+    duration: ""  # default: that of cert-manager
+    renewBefore: ""
+    extraDnsNames: []
 
 # Makes every pod a sentinel, on port 26379 of both Services, and sets client-mode standalone.
 sentinel:

@@ -142,3 +142,18 @@ func TestChartCredentials(t *testing.T) {
 	chartRefuses(t, `auth.aclSecretKey="a"`, "needs auth.aclSecret")
 	chartRefuses(t, `tls.certFilename="a"`, "need tls.existingSecret")
 }
+
+func TestChartCertManager(t *testing.T) {
+	const on = `tls.certManager.enabled=true,`
+	renderManifest(t, on+`backup.enabled=true,serviceMonitor.enabled=true,sentinel.enabled=true`).
+		count(3, `secretName: "ringcache-tls"`).has("--tls-port=7000", "--tls-cluster=yes", "--sentinel-tls-port", `secret: {name: "ringcache-tls"`)
+	renderManifest(t, on+`clusterDomain="k8s"`, "certificate").count(2, "kind: Issuer").
+		has("secretName: ringcache-tls", `issuerRef: {"name":"ringcache-ca"}`, "client auth",
+			"- ringcache.default.svc ", "- ringcache-headless ", "- ringcache-headless.default.svc.k8s ", "- '*.ringcache-headless.default.svc.k8s'")
+	renderManifest(t, on+`tls.serverName="a",tls.certManager.extraDnsNames=["b"],tls.certManager.duration="48h",tls.certManager.renewBefore="9h"`, "certificate").
+		has("- a - b ", "duration: 48h renewBefore: 9h")
+	renderManifest(t, on+`tls.certManager.issuerRef={"name":"a","kind":"ClusterIssuer"}`, "certificate").
+		has(`issuerRef: {"kind":"ClusterIssuer","name":"a"}`).lacks("kind: Issuer")
+	chartRefuses(t, on+`tls.existingSecret="a"`, "either tls.certManager.enabled or")
+	chartRefuses(t, on+`tls.certManager.issuerRef.kind="Issuer"`, "schema")
+}

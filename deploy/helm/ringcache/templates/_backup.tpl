@@ -20,7 +20,7 @@
 {{- with first . }}
 {{- $backup := .Values.backup }}
 {{- $service := include "ringcache.name" . }}
-{{- $tls := (.Values.tls).existingSecret -}}
+{{- $tls := include "ringcache.tlsSecret" . -}}
 metadata:
   # Not the nodes' labels: the Services would list this pod, and new nodes would wait for it.
   labels:

@@ -65,11 +65,11 @@ labels:
 {{/* The value settings as a JSON object of strings, with those for TLS, Sentinel and persistence. Certificates cannot list pod IPs. */}}
 {{- define "ringcache.settings" -}}
 {{- $all := dict }}
-{{- if (.Values.tls).existingSecret }}
+{{- if include "ringcache.tlsSecret" . }}
   {{- $all = dict "tls-cluster" "yes" "tls-auth-clients" "no" "cluster-preferred-endpoint-type" "hostname" }}
 {{- end }}
 {{- if (.Values.sentinel).enabled }}
-  {{- $_ := set $all (ternary "sentinel-port" "sentinel-tls-port" (empty (.Values.tls).existingSecret)) "26379" }}
+  {{- $_ := set $all (ternary "sentinel-port" "sentinel-tls-port" (empty (include "ringcache.tlsSecret" .))) "26379" }}
   {{- $_ := set $all "sentinel-master-names" (.Values.sentinel.masterName | default "mymaster") }}
   {{- $_ := set $all "client-mode" "standalone" }}
   {{- if .Values.sentinel.auth }}

@@ -4,6 +4,13 @@
 {{ .Values.auth.existingSecretPasswordKey | default "password" }}
 {{- end }}
 
+{{/* The Secret with the nodes' certificate. It is empty if TLS is off. */}}
+{{- define "ringcache.tlsSecret" -}}
+{{- if ((.Values.tls).certManager).enabled }}{{ include "ringcache.name" . }}-tls
+{{- else }}{{ (.Values.tls).existingSecret | default "" }}
+{{- end }}
+{{- end }}
+
 {{- define "ringcache.tlsKeys" -}}
 {{- $tls := .Values.tls | default dict -}}
 tls.crt: {{ $tls.certFilename | default "tls.crt" | quote }}
@@ -15,7 +22,7 @@ ca.crt: {{ $tls.certCAFilename | default "ca.crt" | quote }}
 {{- $keys := include "ringcache.tlsKeys" . | fromYaml -}}
 name: tls
 secret:
-  secretName: {{ .Values.tls.existingSecret | quote }}
+  secretName: {{ include "ringcache.tlsSecret" . | quote }}
   defaultMode: 288  # 0440
   items:
     {{- range list "tls.crt" "tls.key" "ca.crt" }}
@@ -37,5 +44,7 @@ secret:
   {{- fail "auth.aclSecretKey needs auth.aclSecret" }}
 {{- else if and (or $tls.certFilename $tls.certKeyFilename $tls.certCAFilename) (not $tls.existingSecret) }}
   {{- fail "tls.certFilename, tls.certKeyFilename and tls.certCAFilename need tls.existingSecret" }}
+{{- else if and ($tls.certManager).enabled $tls.existingSecret }}
+  {{- fail "set either tls.certManager.enabled or tls.existingSecret" }}
 {{- end }}
 {{- end }}

@@ -11,12 +11,12 @@ spec:
   endpoints:
     - port: http
       interval: {{ .Values.serviceMonitor.interval }}
-      {{- if (.Values.tls).existingSecret }}
+      {{- if include "ringcache.tlsSecret" . }}
       scheme: https
       tlsConfig:
         serverName: {{ include "ringcache.serverName" . | quote }}
         ca:
-          secret: {name: {{ .Values.tls.existingSecret | quote }}, key: {{ get (include "ringcache.tlsKeys" . | fromYaml) "ca.crt" | quote }}}
+          secret: {name: {{ include "ringcache.tlsSecret" . | quote }}, key: {{ get (include "ringcache.tlsKeys" . | fromYaml) "ca.crt" | quote }}}
         {{- if .Values.serviceMonitor.clientCertSecret }}
         cert:
           secret: {name: {{ .Values.serviceMonitor.clientCertSecret | quote }}, key: tls.crt}

@@ -2,7 +2,7 @@
 {{- $name := include "ringcache.name" . }}
 {{- $domain := printf "%s-headless.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
 {{- $stop := .Values.termination }}
-{{- $tls := (.Values.tls).existingSecret }}
+{{- $tls := include "ringcache.tlsSecret" . }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty $tls) }}
 {{- $zoneSource := include "ringcache.zoneSource" . }}
 {{- $affinity := deepCopy (.Values.affinity | default dict) }}

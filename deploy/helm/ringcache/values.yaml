@@ -139,6 +139,18 @@ serviceMonitor:
   labels: {}
   basicAuthSecret: ""  # a Secret with the username and password of a user with +info; default: the default user
   clientCertSecret: ""  # a Secret with tls.crt and tls.key, for settings.tls-auth-clients
+# An alternative to serviceMonitor, with the same values.
+podMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+  basicAuthSecret: ""
+  clientCertSecret: ""
+# The alerts of files/alerts.yml, for this release. It needs one of the monitors.
+prometheusRule:
+  enabled: false
+  labels: {}
+  disabledAlerts: []  # names, such as RingcacheCommandsSlow
 
 # Where a pod finds its zone, the label topology.kubernetes.io/zone:
 #   pod   on the pod itself, to which Kubernetes 1.35 and later copy it

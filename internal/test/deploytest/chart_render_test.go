@@ -3,6 +3,8 @@
 package deploytest
 
 import (
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -156,4 +158,38 @@ func TestChartCertManager(t *testing.T) {
 		has(`issuerRef: {"kind":"ClusterIssuer","name":"a"}`).lacks("kind: Issuer")
 	chartRefuses(t, on+`tls.existingSecret="a"`, "either tls.certManager.enabled or")
 	chartRefuses(t, on+`tls.certManager.issuerRef.kind="Issuer"`, "schema")
+}
+
+func TestChartPodMonitor(t *testing.T) {
+	renderManifest(t, `tls.existingSecret="a",podMonitor={"enabled":true,"interval":"1m","labels":{"a":"b"},"basicAuthSecret":"u","clientCertSecret":"c"}`, "podmonitor").
+		has("a: b", "podMetricsEndpoints: - port: http interval: 1m scheme: https", `username: {name: "u"`, `keySecret: {name: "c"`, `"ringcache/default/ringcache"`)
+	chartRefuses(t, `podMonitor.enabled=true,auth.user="a"`, "set podMonitor.basicAuthSecret")
+	chartRefuses(t, `podMonitor.enabled=true,serviceMonitor.enabled=true`, "either podMonitor or")
+}
+
+func TestChartAlerts(t *testing.T) {
+	const on = `podMonitor.enabled=true,prometheusRule.enabled=true`
+	original, err := os.ReadFile(chartDir + "/files/alerts.yml")
+	kubeMust(t, err)
+	alerts := strings.Count(string(original), "- alert:")
+	out, err := chartRender(t, on, "--show-only=templates/prometheusrule.yaml")
+	kubeMust(t, err)
+	_, rules, _ := strings.Cut(out, "\nspec:\n")
+	path := t.TempDir() + "/rules.yml"
+	kubeWrite(t, path, rules)
+	kubeRun(t, "promtool", "check", "rules", path)
+
+	all := newManifest(t, rules).count(alerts, "- alert:").has("{{ $labels.instance }}").lacks("ringcache.*")
+	// Of the names with an underscore in an expression, only functions, operators and labels are not metrics.
+	for _, expr := range regexp.MustCompile(`expr: .*? labels:`).FindAllString(all.text, -1) {
+		for _, m := range regexp.MustCompile(`\b(up|\w+_\w+)\b(\(|\{job="ringcache/default/ringcache")?`).FindAllStringSubmatch(expr, -1) {
+			if m[2] == "" && m[1] != "group_left" {
+				t.Errorf("%s is not limited to the release in %s", m[1], expr)
+			}
+		}
+	}
+	renderManifest(t, on+`,prometheusRule.disabledAlerts=["RingcacheLinkSlow"],prometheusRule.labels.a="b"`, "prometheusrule").
+		count(alerts-1, "- alert:").lacks("RingcacheLinkSlow").has("a: b")
+	chartRefuses(t, on+`,prometheusRule.disabledAlerts=["Typo"]`, "there is no alert Typo")
+	chartRefuses(t, `prometheusRule.enabled=true`, "needs serviceMonitor.enabled or")
 }

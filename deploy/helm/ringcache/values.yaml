@@ -120,6 +120,15 @@ service:
   annotations: {}
 clusterDomain: cluster.local
 
+# A NetworkPolicy for the nodes. Only they can reach each other's bus port.
+networkPolicy:
+  enabled: false
+  allowExternal: true  # false admits only this namespace's pods with the label NAME-client: "true", and the release's own
+  metricsFrom: []  # the peers that may reach the HTTP port; default: the clients
+  extraIngress: []
+  allowExternalEgress: true  # false allows only the other nodes, DNS and the API server's usual ports
+  extraEgress: []
+
 serviceAccount:
   create: true
   name: ""

@@ -193,3 +193,18 @@ func TestChartAlerts(t *testing.T) {
 	chartRefuses(t, on+`,prometheusRule.disabledAlerts=["Typo"]`, "there is no alert Typo")
 	chartRefuses(t, `prometheusRule.enabled=true`, "needs serviceMonitor.enabled or")
 }
+
+func TestChartNetworkPolicy(t *testing.T) {
+	policy := func(values string) manifest {
+		return renderManifest(t, "networkPolicy.enabled=true,"+values, "networkpolicy")
+	}
+	const nodes = `[{"podSelector":{"matchLabels":{"app.kubernetes.io/instance":"ringcache","app.kubernetes.io/name":"ringcache"}}}]`
+	policy("nodes=3").has("ingress: - from: " + nodes + " - ports: - port: 7000 - port: 12500 - port: 8000 egress: - {}")
+	policy("sentinel.enabled=true").has("- port: 26379")
+	policy(`networkPolicy.allowExternal=false,networkPolicy.extraIngress=[{"ports":[{"port":9121}]}]`).
+		has(`- port: 8000 from: - podSelector: matchLabels: {ringcache-client: "true"}`, "ringcache-backup", "- port: 9121 egress:")
+	policy(`networkPolicy.metricsFrom=[{"namespaceSelector":{}}]`).count(1, "8000").has(`[{port: 8000}] from: [{"namespaceSelector":{}}]`)
+	policy(`networkPolicy.allowExternalEgress=false,networkPolicy.extraEgress=[{"ports":[{"port":8443}]}]`).
+		has("egress: - to: "+nodes, "{port: 53, protocol: UDP}", "{port: 6443}", "- port: 8443").lacks("- {}")
+	chartRefuses(t, `networkPolicy.enabled=true,networkPolicy.extraEgress=[{}]`, "needs networkPolicy.allowExternalEgress=false")
+}

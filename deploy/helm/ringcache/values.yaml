@@ -97,6 +97,12 @@ backup:
   podLabels: {}
   podAnnotations: {}
 
+# The pods of `helm test`.
+tests:
+  enabled: null  # default: true, except under `helm template`, whose output would run them when it is applied
+  resources: {}
+  podAnnotations: {}
+
 # The volume stores the node's ID, the cluster map, users and functions, and with persistence the keys. Without it, each
 # new pod is a new node.
 volume:

@@ -52,8 +52,8 @@ func TestChartValues(t *testing.T) {
 		`persistence.enabled=true,resources.limits.memory="1.5Gi"`: "set volume.size",
 		`persistence.enabled=false`:                                `"--appendonly=no"`,
 		`settings.appendonly=true`:                                 "use the value persistence.enabled",
-		`backup.enabled=true`:                                      `claimName: "ringcache-backup"`,
-		`backup.enabled=true,backup.existingClaim="mine"`:          `claimName: "mine"`,
+		`backup.enabled=true`:                                      `"claimName":"ringcache-backup"`,
+		`backup.enabled=true,backup.existingClaim="mine"`:          `"claimName":"mine"`,
 
 		`persistence.enabled=null`:             "whenDeleted: Retain",
 		`persistence.enabled=false,nodes=5`:    "whenDeleted: Delete",

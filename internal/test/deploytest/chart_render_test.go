@@ -208,3 +208,11 @@ func TestChartNetworkPolicy(t *testing.T) {
 		has("egress: - to: "+nodes, "{port: 53, protocol: UDP}", "{port: 6443}", "- port: 8443").lacks("- {}")
 	chartRefuses(t, `networkPolicy.enabled=true,networkPolicy.extraEgress=[{}]`, "needs networkPolicy.allowExternalEgress=false")
 }
+
+func TestChartTestPods(t *testing.T) {
+	renderManifest(t, "").lacks("helm.sh/hook")
+	renderManifest(t, `nodes=5,tls.existingSecret="a",tests={"enabled":true,"resources":{"limits":{"memory":"99Mi"}},"podAnnotations":{"a":"b"}}`, "tests").
+		has("[cachectl, wait, --nodes=5,", "[cachectl, import, test.aof, --merge, --verify,", `$19\r\nringcache:helm-test\r\n`).
+		count(2, "helm.sh/hook: test").count(2, "app.kubernetes.io/name: ringcache-test").count(2, `"ringcache.default.svc.cluster.local:7000"`).
+		count(2, "RINGCACHE_CACERT").count(2, "allowPrivilegeEscalation: false").count(2, "memory: 99Mi").count(2, "a: b ")
+}

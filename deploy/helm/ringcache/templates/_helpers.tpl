@@ -46,6 +46,11 @@ labels:
 {{ .Values.auth.existingSecret | default (include "ringcache.name" .) }}
 {{- end }}
 
+{{/* Empty under `helm template`: only there does looking up a list return nothing at all. */}}
+{{- define "ringcache.seesCluster" -}}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}true{{ end }}
+{{- end }}
+
 {{- define "ringcache.serviceAccount" -}}
 {{ .Values.serviceAccount.name | default (ternary (include "ringcache.name" .) "default" .Values.serviceAccount.create) }}
 {{- end }}

@@ -45,7 +45,7 @@ and repeat this upgrade with --set zoneSource={{ include "ringcache.zoneSource" 
 
 {{/*
 Omitting persistence.enabled keeps the journals, so it also keeps the policy that protects their volumes. Under
-`helm template` there may be journals that the chart cannot see. Only there does looking up a list return nothing at all.
+`helm template` there may be journals that the chart cannot see.
 */}}
 {{- define "ringcache.defaultWhenDeleted" -}}
 {{- $name := include "ringcache.name" . }}
@@ -53,7 +53,7 @@ Omitting persistence.enabled keeps the journals, so it also keeps the policy tha
 {{- if kindIs "bool" (.Values.persistence).enabled }}{{ ternary "Retain" "Delete" .Values.persistence.enabled }}
 {{- else if $live }}{{ dig "spec" "persistentVolumeClaimRetentionPolicy" "whenDeleted" "Retain" $live }}
 {{- else if lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) }}Retain
-{{- else if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}Delete
+{{- else if include "ringcache.seesCluster" . }}Delete
 {{- else }}Retain
 {{- end }}
 {{- end }}

@@ -32,7 +32,7 @@ spec:
             matchLabels: { {{- include "ringcache.name" . }}-client: "true"}
         - podSelector:
             matchLabels: {app.kubernetes.io/instance: {{ .Release.Name | quote }}}
-            matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [ringcache-backup]}]
+            matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [ringcache-backup, ringcache-test]}]
       {{- end }}
     {{- with $policy.metricsFrom }}
     - ports: [{port: 8000}]

@@ -216,3 +216,27 @@ func TestChartTestPods(t *testing.T) {
 		count(2, "helm.sh/hook: test").count(2, "app.kubernetes.io/name: ringcache-test").count(2, `"ringcache.default.svc.cluster.local:7000"`).
 		count(2, "RINGCACHE_CACERT").count(2, "allowPrivilegeEscalation: false").count(2, "memory: 99Mi").count(2, "a: b ")
 }
+
+// chartNotes returns the manifests and notes of an installation. Helm 3 would need a cluster for that.
+func chartNotes(t *testing.T, flag string) manifest {
+	t.Helper()
+	t.Setenv("KUBECONFIG", t.TempDir()+"/none")
+	return newManifest(t, kubeRun(t, "helm", "install", "--dry-run=client", "ringcache", chartDir, chartImage, flag))
+}
+
+func TestChartNotes(t *testing.T) {
+	const examples = "--values=" + chartDir + "/../examples/"
+	chartNotes(t, examples+"cache.yaml").has("ANY KEY CAN BE EVICTED", "Persistence is off", "--auto-recover=yes").lacks("volumeClaimTemplates")
+	chartNotes(t, examples+"queues-and-sessions.yaml").has("No key is evicted. A full", "Persistence is on", "--maxmemory-policy=noeviction", "kind: CronJob")
+	for values, want := range map[string]string{
+		"nodes=3":                                "ANY KEY CAN BE EVICTED",
+		"maxmemory=0":                            "because maxmemory is 0",
+		"settings.maxmemory-policy=volatile-lru": "Keys with a TTL can be evicted",
+		"settings.maxmemory-policy=null":         "No key is evicted. A full",
+
+		"settings.maxmemory-policy=null,settings.config=/a":        "depends on the maxmemory-policy",
+		"auth.existingSecret=a,auth.existingSecretPasswordKey=b.c": `{.data.b\.c}`,
+	} {
+		chartNotes(t, "--set="+values).has(want)
+	}
+}

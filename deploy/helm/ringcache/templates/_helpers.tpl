@@ -101,6 +101,25 @@ labels:
 {{- if eq (toString (get (.Values.settings | default dict) "maxmemory-policy")) "auto" }}true{{ end }}
 {{- end }}
 
+{{/* What happens to keys when a node is full, as far as the values tell. */}}
+{{- define "ringcache.evictionNote" -}}
+{{- $settings := .Values.settings | default dict }}
+{{- $policy := get $settings "maxmemory-policy" | toString | lower }}
+{{- $elsewhere := hasKey $settings "config" }}
+{{- range .Values.extraEnv }}{{ $elsewhere = or $elsewhere (regexMatch "^RINGCACHE_(MAXMEMORY_POLICY|CONFIG)$" .name) }}{{ end }}
+{{- if regexMatch "^0+[a-zA-Z]*$" (toString .Values.maxmemory) -}}
+No key is evicted, because maxmemory is 0. A pod that runs out of memory is killed.
+{{- else if or (eq $policy "auto") (hasPrefix "allkeys-" $policy) -}}
+ANY KEY CAN BE EVICTED when a node is full. For queues, locks or sessions, set settings.maxmemory-policy=noeviction.
+{{- else if hasPrefix "volatile-" $policy -}}
+Keys with a TTL can be evicted when a node is full. Without such keys, it rejects writes.
+{{- else if and $elsewhere (not $policy) -}}
+Whether keys can be evicted depends on the maxmemory-policy in your environment or config file.
+{{- else -}}
+No key is evicted. A full node rejects writes.
+{{- end }}
+{{- end }}
+
 {{/* Not empty if nothing can give the nodes a password, which the flag --requirepass= would override. */}}
 {{- define "ringcache.hasNoPassword" -}}
 {{- $given := or .Values.auth.enabled (hasKey (.Values.settings | default dict) "config") }}

@@ -42,10 +42,10 @@ func chartPersistence(r *chartRelease) {
 	r.settle(3)
 }
 
-// chartRestoreJob checks that the release has no Job, and that the API server admits the one in its ConfigMap.
+// chartRestoreJob checks that the release runs no restore, and that the API server admits the Job in its ConfigMap.
 func chartRestoreJob(n *kubeNamespace) {
-	if jobs := n.kubectl("get jobs -o name"); jobs != "" {
-		n.t.Errorf("the release has created %s", jobs)
+	if jobs := n.kubectl("get jobs -o jsonpath={..command}"); jobs != `["cachectl","version"]` {
+		n.t.Errorf("the release's Jobs run %s, and should only bind the claim", jobs)
 	}
 	path := n.t.TempDir() + "/job.yaml"
 	kubeWrite(n.t, path, strings.Replace(n.configMap("ringcache-backup")["job"], "ARGUMENTS", "restore, ringcache.rdb, --replace", 1))

@@ -87,7 +87,7 @@ func TestChartLabels(t *testing.T) {
 	renderManifest(t, common+`,podLabels.team="b"`, "statefulset").count(1, "team: a").count(1, "team: b")
 	renderManifest(t, common+`,serviceMonitor.labels.team="b"`, "servicemonitor").has("team: b").lacks("team: a")
 	renderManifest(t, `backup.enabled=true,backup.podLabels.a="b",backup.podAnnotations.c="d"`, "backup").
-		count(2, "a: b app.kubernetes.io/instance").count(2, "annotations: c: d")
+		count(3, "a: b app.kubernetes.io/instance").count(3, "annotations: c: d")
 	chartRefuses(t, `commonLabels={"app.kubernetes.io/name":"a"}`, "the chart sets the label")
 	chartRefuses(t, `backup.podLabels={"app.kubernetes.io/name":"ringcache"}`, "the chart sets the label")
 }
@@ -120,10 +120,10 @@ func TestChartGlobalValues(t *testing.T) {
 		"mirror.example.com/hub/ringcache": "ringcache",
 	} {
 		renderManifest(t, `backup.enabled=true,global.imageRegistry="mirror.example.com/hub/",image.repository="`+repository+`"`).
-			count(3, `image: "mirror.example.com/hub/`+want+":")
+			count(4, `image: "mirror.example.com/hub/`+want+":")
 	}
 	renderManifest(t, `backup.enabled=true,imagePullSecrets=[{"name":"a"}],global.imagePullSecrets=["a","b",{"name":"c"}]`).
-		count(3, "imagePullSecrets: - name: a - name: b - name: c ")
+		count(4, "imagePullSecrets: - name: a - name: b - name: c ")
 }
 
 func TestChartCredentials(t *testing.T) {
@@ -133,10 +133,10 @@ func TestChartCredentials(t *testing.T) {
 	}
 	const users = `backup.enabled=true,serviceMonitor.enabled=true,`
 	renderManifest(t, users+`auth.existingSecret="a",auth.existingSecretPasswordKey="p",auth.existingSecretClusterSecretKey="c"`).
-		count(3, `{key: "p", path: password}`).has(`{key: "c", path: cluster-secret}`, `credentials: {name: "a", key: "p"}`)
+		count(4, `{key: "p", path: password}`).has(`{key: "c", path: cluster-secret}`, `credentials: {name: "a", key: "p"}`)
 	renderManifest(t, `auth.aclSecret="a",auth.aclSecretKey="u"`).has(`{key: "u", path: users.acl}`)
 	renderManifest(t, users+`tls={"existingSecret":"a","certFilename":"c","certKeyFilename":"k","certCAFilename":"r"}`).
-		count(3, `- {key: "c", path: tls.crt} - {key: "k", path: tls.key} - {key: "r", path: ca.crt}`).has(`secret: {name: "a", key: "r"}`)
+		count(4, `- {key: "c", path: tls.crt} - {key: "k", path: tls.key} - {key: "r", path: ca.crt}`).has(`secret: {name: "a", key: "r"}`)
 	chartRefuses(t, `auth.password="a",auth.existingSecret="a"`, "either auth.password or")
 	chartRefuses(t, `auth.password="a",auth.enabled=false`, "need auth.enabled")
 	chartRefuses(t, `auth.password="a\nb"`, "schema")
@@ -148,7 +148,7 @@ func TestChartCredentials(t *testing.T) {
 func TestChartCertManager(t *testing.T) {
 	const on = `tls.certManager.enabled=true,`
 	renderManifest(t, on+`backup.enabled=true,serviceMonitor.enabled=true,sentinel.enabled=true`).
-		count(3, `secretName: "ringcache-tls"`).has("--tls-port=7000", "--tls-cluster=yes", "--sentinel-tls-port", `secret: {name: "ringcache-tls"`)
+		count(4, `secretName: "ringcache-tls"`).has("--tls-port=7000", "--tls-cluster=yes", "--sentinel-tls-port", `secret: {name: "ringcache-tls"`)
 	renderManifest(t, on+`clusterDomain="k8s"`, "certificate").count(2, "kind: Issuer").
 		has("secretName: ringcache-tls", `issuerRef: {"name":"ringcache-ca"}`, "client auth",
 			"- ringcache.default.svc ", "- ringcache-headless ", "- ringcache-headless.default.svc.k8s ", "- '*.ringcache-headless.default.svc.k8s'")
@@ -239,4 +239,15 @@ func TestChartNotes(t *testing.T) {
 	} {
 		chartNotes(t, "--set="+values).has(want)
 	}
+}
+
+func TestChartBindsBackupClaim(t *testing.T) {
+	job := func(values string) string {
+		m := renderManifest(t, "backup.enabled=true,"+values, "backup").has("[cachectl, version]").count(3, `"claimName":"ringcache-backup"`)
+		return regexp.MustCompile(`ringcache-backup-bind-\w+`).FindString(m.text)
+	}
+	if first := job("nodes=3"); first != job("nodes=5") || first == job(`image.tag="next"`) {
+		t.Error("the Job's name must change exactly when its template does")
+	}
+	renderManifest(t, `backup.enabled=true,backup.existingClaim="a"`, "backup").lacks("-bind-")
 }

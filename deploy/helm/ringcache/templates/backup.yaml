@@ -20,6 +20,22 @@ spec:
     requests:
       storage: {{ $backup.size | default "10Gi" | quote }}
 ---
+{{- if ne "Bound" (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $name | dig "status" "phase" "") }}
+{{- $pod := include "ringcache.backupPod" (list . "version") }}
+# Some storage binds a claim only when a pod mounts it, and `helm install --wait` waits for that. A hook would run too late.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  # A Job's template is immutable, so another template needs another name.
+  name: {{ $name }}-bind-{{ sha256sum $pod | trunc 5 }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "ringcache.labels" . | nindent 4 }}
+spec:
+  template:
+    {{- $pod | nindent 4 }}
+---
+{{- end }}
 {{- end }}
 apiVersion: batch/v1
 kind: CronJob

@@ -112,11 +112,14 @@ volume:
   whenScaled: Retain
   whenDeleted: ""  # default: Retain if the volumes may hold journals, and otherwise Delete
 
-# The pod's grace period is the sum of these, plus a margin.
 termination:
   delaySeconds: 5  # keep serving until the Service has stopped sending new connections
-  drainSeconds: 600  # limit for moving the keys away on scale-down, and for waiting for other pods in a rolling update
+  # A deadline for moving the keys away on scale-down, and for waiting for other pods in a rolling update.
+  # Default: none; the hook gives up after 600 seconds without progress.
+  drainSeconds: null
   shutdownSeconds: 120  # how long the handoff on any other stop may make no progress
+# Default: the sum of the three above, plus 30, plus about 41 for each Gi of the pod's memory.
+terminationGracePeriodSeconds: null
 
 service:
   type: ClusterIP

@@ -3,6 +3,7 @@
 package deploytest
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -250,4 +251,27 @@ func TestChartBindsBackupClaim(t *testing.T) {
 		t.Error("the Job's name must change exactly when its template does")
 	}
 	renderManifest(t, `backup.enabled=true,backup.existingClaim="a"`, "backup").lacks("-bind-")
+}
+
+func TestChartGracePeriod(t *testing.T) {
+	const unlimited = `resources.limits=null,`
+	for values, seconds := range map[string]int{
+		`nodes=5`:                            797,
+		`resources.limits.memory="64Gi"`:     3377,
+		`resources.limits.memory="1.5Gi"`:    817,
+		`resources.limits.memory="2G"`:       833,
+		`resources.limits.memory=2000000000`: 833,
+		unlimited + `maxmemory="2gb"`:        837,
+		unlimited + `maxmemory=2000000000`:   833,
+		unlimited + `maxmemory=0`:            797,
+		`resources=null,maxmemory=0`:         755,
+		`termination.drainSeconds=20`:        217,
+		`terminationGracePeriodSeconds=1000`: 1000,
+	} {
+		renderManifest(t, values, "statefulset").
+			has(fmt.Sprintf("terminationGracePeriodSeconds: %d ", seconds), fmt.Sprintf(`value: "%d"`, seconds-5))
+	}
+	renderManifest(t, "", "statefulset").has(`[cachectl, prestop, "--delay=5s"]`)
+	renderManifest(t, "termination.drainSeconds=20", "statefulset").has(`"--delay=5s", "--timeout=20s"]`)
+	chartRefuses(t, "terminationGracePeriodSeconds=60", "must be at least 725")
 }

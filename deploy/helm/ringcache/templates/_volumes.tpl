@@ -16,10 +16,11 @@
 {{ include "ringcache.liveVolumeSize" . | default (include "ringcache.neededVolumeSize" .) }}
 {{- end }}
 
-{{/* A whole Kubernetes quantity in bytes. */}}
+{{/* A Kubernetes quantity in bytes. */}}
 {{- define "ringcache.bytes" -}}
-{{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
-{{- mul (regexFind "^[0-9]+" . | atoi) (get $units (regexFind "[A-Za-z]+$" .) | default 1) }}
+{{- $units := dict "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $unit := regexFind "[A-Za-z]+$" (toString .) }}
+{{- mulf (toString . | trimSuffix $unit | float64) (get $units $unit | default 1) | int64 }}
 {{- end }}
 
 {{/* Advice if the running StatefulSet gives new pods too small a volume for a journal. An explicit size is not judged. */}}

@@ -2,6 +2,7 @@
 {{- $name := include "ringcache.name" . }}
 {{- $domain := printf "%s-headless.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
 {{- $stop := .Values.termination }}
+{{- $grace := include "ringcache.gracePeriod" . }}
 {{- $tls := include "ringcache.tlsSecret" . }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty $tls) }}
 {{- $zoneSource := include "ringcache.zoneSource" . }}
@@ -41,7 +42,7 @@ spec:
       automountServiceAccountToken: true
       # A Service named ringcache would set RINGCACHE_PORT.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ add $stop.delaySeconds $stop.drainSeconds $stop.shutdownSeconds 30 }}
+      terminationGracePeriodSeconds: {{ $grace }}
       {{- $optional := pick .Values "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" }}
       {{- range $field, $value := merge $optional (include "ringcache.pullSecrets" . | fromYaml) (dict "affinity" $affinity "securityContext" .Values.podSecurityContext) }}
       {{- if $value }}
@@ -119,7 +120,7 @@ spec:
               value: "yes"
             {{- end }}
             - name: RINGCACHE_SHUTDOWN_GRACE_PERIOD  # what the preStop hook's delay leaves; not a flag, which an older image would reject
-              value: "{{ add $stop.drainSeconds $stop.shutdownSeconds 30 }}"
+              value: "{{ sub $grace $stop.delaySeconds }}"
             - name: RINGCACHE_BOOTSTRAP_EXPECT
               valueFrom:
                 configMapKeyRef: {name: {{ $name }}, key: bootstrap-expect}
@@ -165,7 +166,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [cachectl, prestop, "--delay={{ $stop.delaySeconds }}s", "--timeout={{ $stop.drainSeconds }}s"]
+                command: [cachectl, prestop, "--delay={{ $stop.delaySeconds }}s"{{ with $stop.drainSeconds }}, "--timeout={{ . }}s"{{ end }}]
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
             {{- toYaml .Values.resources | nindent 12 }}

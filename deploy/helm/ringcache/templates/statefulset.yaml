@@ -129,6 +129,8 @@ spec:
             {{- if .Values.auth.enabled }}
             - name: RINGCACHE_REQUIREPASS_FILE  # cachectl reads it too
               value: /etc/ringcache/password
+            - name: RINGCACHE_REQUIREPASS_EXTRA_FILE
+              value: /etc/ringcache-extra/password
             {{- end }}
             {{- with .Values.auth.user }}
             - {name: RINGCACHE_USER, value: {{ quote . }}}
@@ -176,6 +178,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: credentials, mountPath: /etc/ringcache, readOnly: true}
+            {{- if .Values.auth.enabled }}
+            - {name: extra-password, mountPath: /etc/ringcache-extra, readOnly: true}
+            {{- end }}
             {{- if $tls }}
             - {name: tls, mountPath: /etc/ringcache-tls, readOnly: true}
             {{- end }}
@@ -198,6 +203,14 @@ spec:
               {{- if .Values.auth.enabled }}
               - {key: {{ include "ringcache.passwordKey" . | quote }}, path: password}
               {{- end }}
+        {{- if .Values.auth.enabled }}
+        - name: extra-password  # a volume of its own, because only this key may be missing
+          secret:
+            secretName: {{ include "ringcache.secret" . | quote }}
+            defaultMode: 288
+            optional: true
+            items: [{key: extra-password, path: password}]
+        {{- end }}
         {{- if $tls }}
         - {{ include "ringcache.tlsVolume" . | nindent 10 | trim }}
         {{- end }}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -46,6 +47,7 @@ const (
 	remoteBusyInterval = 5 * time.Millisecond   // the pause while primaries would not evict enough unasked
 	remoteBudget       = 3 * time.Millisecond   // time that a primary spends on one request
 	remoteTimeout      = 500 * time.Millisecond // timeout of one eviction request
+	remotePatience     = 5 * time.Second        // how long writes wait for primaries that do not answer
 	remoteFanout       = 8                      // primaries per round, chosen round-robin
 	headroomDivisor    = 32                     // keep at most 1/32 of the limit free
 	minBusyFlow        = 4 << 10                // bytes evicted per round that warrant the busy interval
@@ -58,9 +60,9 @@ var errMalformedRequest = errors.New("malformed remote eviction request")
 
 // Values of remoteEviction.state.
 const (
-	remoteUnknown int32 = iota // no request was sent since memory was last within the limit
+	remoteUnknown int32 = iota // no round has shown whether the primaries have keys to evict
 	remoteFreeing
-	remoteExhausted // the last round freed nothing
+	remoteExhausted // the last round freed nothing, although any key would have done
 )
 
 // remoteEviction is the state of remote eviction. Only RunRemoteEviction's goroutine uses the non-atomic fields.
@@ -69,10 +71,11 @@ type remoteEviction struct {
 	wake     chan struct{}
 	deferred atomic.Pointer[deferredEviction] // the unmet rest of the latest request, or nil
 
-	evicted      int64 // Keyspace.EvictedBytes at the last round
-	freed        int64 // bytes that primaries freed in the last round
-	flow         int64 // decaying maximum of the bytes evicted per round
-	uneven       bool  // in the last round, primaries had colder keys or spare capacity
+	evicted      int64     // Keyspace.EvictedBytes at the last round
+	freed        int64     // bytes that primaries freed in the last round
+	flow         int64     // decaying maximum of the bytes evicted per round
+	uneven       bool      // in the last round, primaries had colder keys or spare capacity
+	silentSince  time.Time // since when each round has lacked an answer; zero if the last had all
 	primaries    []primaryUsage
 	replicaBytes int64 // total size of the replica data on this node
 	sizesUpdated time.Time
@@ -170,6 +173,7 @@ func (mgr *Manager) requestRound(ctx context.Context) (soon bool) {
 	}
 	need := ks.MemoryUsed() - limit + max(min(2*r.flow, limit/headroomDivisor), min(mgr.throttle.neededBytes(), limit/2))
 	if need <= 0 {
+		r.silentSince = time.Time{}
 		r.state.Store(remoteUnknown)
 		return r.uneven && r.flow > minBusyFlow
 	}
@@ -186,35 +190,52 @@ func (mgr *Manager) requestRound(ctx context.Context) (soon bool) {
 		toFree = max(freedLastRound, need)
 	}
 	even := float64(toFree) * float64(r.replicaBytes) / float64(max(r.replicaBytes, used))
-	got := mgr.requestAll(ctx, asked, func(h primaryUsage) RemoteEvictionRequest {
+	got, unanswered := mgr.requestAll(ctx, asked, func(h primaryUsage) RemoteEvictionRequest {
 		req, share := req, float64(h.bytes)/float64(sum)
 		req.Older, req.Even = int64(float64(need)*share)+1, int64(even*share)
 		return req
 	})
 	r.freed, r.uneven = got.Freed, got.Older >= need/2 || got.HasCapacity
+	mayAnswer := r.awaitsAnswer(unanswered)
 	if got.Freed > 0 || got.More {
 		r.state.Store(remoteFreeing)
 		return r.uneven || got.Freed == 0 || used > limit+limit/excessDivisor
 	}
-	r.state.Store(remoteExhausted)
+	// Primaries keep their keys while this node has colder ones, and those may be gone before the next round.
+	if hasVictims := req.Rank != math.MaxInt64; hasVictims || mayAnswer {
+		r.state.Store(remoteUnknown)
+	} else {
+		r.state.Store(remoteExhausted)
+	}
 	return false
 }
 
+// awaitsAnswer records whether a round has lacked an answer, and reports whether writes should wait for that primary.
+func (r *remoteEviction) awaitsAnswer(unanswered bool) bool {
+	if !unanswered {
+		r.silentSince = time.Time{}
+	} else if r.silentSince.IsZero() {
+		r.silentSince = time.Now()
+	}
+	return unanswered && time.Since(r.silentSince) < remotePatience
+}
+
 // requestAll asks the given primaries in parallel, and sums their replies. It calls req concurrently.
-func (mgr *Manager) requestAll(ctx context.Context, asked []primaryUsage, req func(primaryUsage) RemoteEvictionRequest) (sum RemoteEvictionReply) {
+func (mgr *Manager) requestAll(ctx context.Context, asked []primaryUsage, req func(primaryUsage) RemoteEvictionRequest) (sum RemoteEvictionReply, unanswered bool) {
 	ask := func(ctx context.Context, h primaryUsage) (RemoteEvictionReply, error) {
 		return mgr.opt.RequestEviction(ctx, h.id, req(h))
 	}
 	rpc.Broadcast(ctx, asked, rpc.Limits{Timeout: remoteTimeout}, ask, func(_ int, reply RemoteEvictionReply, err error) {
 		if err != nil {
-			return // a node that does not answer frees nothing
+			unanswered = true
+			return
 		}
 		sum.Freed += max(0, reply.Freed)
 		sum.Older += max(0, reply.Older)
 		sum.More = sum.More || reply.More
 		sum.HasCapacity = sum.HasCapacity || reply.HasCapacity
 	})
-	return sum
+	return sum, unanswered
 }
 
 // nextPrimaries returns the primaries to ask in this round, and the total size of their data on this node.

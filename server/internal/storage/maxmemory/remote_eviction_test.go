@@ -43,6 +43,34 @@ func TestRequestsRemoteEviction(t *testing.T) {
 	}
 }
 
+// TestOnlyAFullAnswerRefusesWrites has two rounds that free nothing, although the primary has keys to evict.
+func TestOnlyAFullAnswerRefusesWrites(t *testing.T) {
+	limit := int64(20_000)
+	mgr := newTestManager(t, &limit, store.AllKeysLRU)
+	for i := range 100 {
+		mgr.fill(1, i, 1000)
+	}
+	failure := context.DeadlineExceeded
+	mgr.opt.RequestEviction = func(context.Context, ring.NodeID, RemoteEvictionRequest) (RemoteEvictionReply, error) {
+		return RemoteEvictionReply{}, failure
+	}
+	if mgr.requestRound(t.Context()); !mgr.RemoteMayFree() {
+		t.Error("one late answer refuses writes")
+	}
+	mgr.remote.silentSince = mgr.remote.silentSince.Add(-remotePatience)
+	if mgr.requestRound(t.Context()); mgr.RemoteMayFree() {
+		t.Error("writes wait for ever for a silent primary")
+	}
+
+	failure = nil
+	for i := range 1000 {
+		mgr.fill(0, i, 100)
+	}
+	if mgr.requestRound(t.Context()); !mgr.RemoteMayFree() {
+		t.Error("a primary without colder keys counts as one without any")
+	}
+}
+
 // TestRemoteEvictionAfterLimitIsSet checks that no request is sent without a limit and a policy, and that the first
 // write after they are set is not refused.
 func TestRemoteEvictionAfterLimitIsSet(t *testing.T) {

@@ -24,6 +24,9 @@ import (
 
 const maxConcurrentNotices = 64
 
+// fullStopNotice is how long before a shutdown ExpectFullStop may be called. An older call was about another occasion.
+const fullStopNotice = time.Minute
+
 // Departure is the progress of a graceful shutdown.
 type Departure struct {
 	Safe          bool // exiting now loses no data
@@ -58,6 +61,7 @@ type departures struct {
 	announced map[ring.NodeID]time.Duration // Mono time of each peer's last leave notice
 	exited    map[ring.NodeID]time.Duration // Mono time of each peer's notice with Exiting
 	gone      map[ring.NodeID]time.Duration // Mono time since which each peer refuses connections
+	fullStop  time.Duration                 // a shutdown that begins before this Mono time expects no peer to return
 }
 
 // Depart starts or continues a graceful shutdown that began at Mono time since. The caller polls it for progress.
@@ -95,6 +99,12 @@ func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 		Alone: alone, Left: r.Left, HasSuccessors: r.Successors > 0, OnDisk: r.OnDisk, YieldingVote: r.VoteNeeded && !r.KeepsVote,
 		NoQuorum: err != nil && noQuorumFor(pl.View()) >= controller.RestartGrace(pl.cfg.NodeTimeout),
 	}
+}
+
+// ExpectFullStop tells the node that all nodes are stopping, and that none will be restarted. A shutdown that is running
+// or begins soon then waits for no peer that does not answer. It still hands off to those that do.
+func (pl *Plane) ExpectFullStop() {
+	pl.departures.expectFullStop(Mono())
 }
 
 // CancelDeparture aborts a graceful shutdown. Slots that were already handed off do not move back.
@@ -142,7 +152,7 @@ func (d *departures) isGone(id ring.NodeID, answer error, now, since, nodeTimeou
 	defer d.mu.Unlock()
 	if answer == nil { // the peer is not leaving, so it has restarted or aborted its shutdown
 		delete(d.exited, id)
-	} else if at, exited := d.exited[id]; exited && at >= since {
+	} else if at, exited := d.exited[id]; exited && at >= since || since < d.fullStop {
 		return true
 	}
 	taken := errors.Is(answer, bus.ErrNode) || errors.Is(answer, bus.ErrSelf) // another node has the address
@@ -172,6 +182,12 @@ func (d *departures) recordLeaving(id ring.NodeID, now, nodeTimeout time.Duratio
 	last, known := d.announced[id]
 	d.announced[id] = now
 	return !known || now-last > nodeTimeout
+}
+
+func (d *departures) expectFullStop(now time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.fullStop = now + fullStopNotice
 }
 
 func (d *departures) recordExit(id ring.NodeID, now time.Duration) {

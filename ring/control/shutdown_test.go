@@ -101,6 +101,22 @@ func TestPeerGetsTimeToRestart(t *testing.T) {
 	}
 }
 
+// TestFullStop checks that a silent peer is gone at once if all nodes stop, and that an old notice has no effect.
+func TestFullStop(t *testing.T) {
+	const told = 100 * time.Second
+	var d departures
+	d.expectFullStop(told)
+	for began, want := range map[time.Duration]bool{told - time.Minute: true, told + time.Second: true, told + fullStopNotice: false} {
+		now := max(began, told)
+		if got := d.isGone(id("b"), context.DeadlineExceeded, now, began, time.Second); got != want {
+			t.Errorf("in a shutdown that began at %v, a silent peer is gone: %v", began, got)
+		}
+		if d.isGone(id("b"), nil, now, began, time.Second) {
+			t.Errorf("in a shutdown that began at %v, a peer that answers is gone", began)
+		}
+	}
+}
+
 // TestDepart checks that a node may exit once others have its data, and that nodes notice when all are leaving.
 func TestDepart(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {

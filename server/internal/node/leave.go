@@ -95,6 +95,12 @@ func (s *Server) CancelLeave() {
 	s.opt.Cluster.CancelDeparture()
 }
 
+// ExpectFullStop implements CLUSTER STOPPING. See [control.Plane.ExpectFullStop].
+func (n *node) ExpectFullStop() {
+	n.log.Info("all nodes are stopping, so a shutdown will wait for none that does not answer")
+	n.opt.Cluster.ExpectFullStop()
+}
+
 // empty reports whether the node holds no keys, even as a replica, and no functions that exist only in memory.
 func (s *Server) empty() bool {
 	return s.replicator.IsEmpty() && !s.executor.Scripts.Unsaved()

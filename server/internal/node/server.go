@@ -71,6 +71,7 @@ type Cluster interface {
 
 	Depart(ctx context.Context, since time.Duration) control.Departure
 	CancelDeparture()
+	ExpectFullStop()
 
 	Failover(ctx context.Context, id ring.NodeID) (control.Handover, error)
 	Drain(ctx context.Context, id ring.NodeID, on bool) (control.Handover, error)

@@ -141,6 +141,9 @@ func (n *Node) Depart(context.Context, time.Duration) control.Departure {
 // CancelDeparture implements node.Cluster.
 func (n *Node) CancelDeparture() {}
 
+// ExpectFullStop implements node.Cluster.
+func (n *Node) ExpectFullStop() {}
+
 // RequireLevel implements node.Cluster.
 func (n *Node) RequireLevel(int) {}
 

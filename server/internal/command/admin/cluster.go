@@ -180,6 +180,14 @@ func clusterRows() []*command.Row {
 			Note:   "Used by `cachectl status` and `wait`. `PROBE` first contacts the live nodes, and fails with `CLUSTERDOWN` unless all have leases and accept clients within 4 s.",
 			Fn:     clusterStatus,
 		},
+		{
+			Name: "stopping", Arity: 2, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.Slow | command.Management | command.Extension,
+			Since: "0.5.0", Complexity: "O(1)",
+			Summary: "Tells this node that all nodes are about to stop.",
+			Note: "Used by `cachectl prestop`. It stops nothing. If the node shuts down within a minute, it does not wait for the " +
+				"return of nodes that do not answer.",
+			Fn: func(c *command.Ctx) { nodeOf(c).ExpectFullStop(); c.Out.OK() },
+		},
 	}))))}
 }
 

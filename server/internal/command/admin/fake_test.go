@@ -69,6 +69,7 @@ type fakeNode struct {
 	stats       stats.Snapshot
 	topology    Topology
 	shutdown    string // "", "now" or "later"
+	fullStop    bool
 	shutdownErr error  // returned by Shutdown
 	mayWait     func() // fails the test if a command that is not Slow calls a blocking method
 	scoped      bool   // Scope was called
@@ -214,6 +215,8 @@ func (n *fakeNode) Shutdown(now bool) error {
 	}
 	return n.shutdownErr
 }
+
+func (n *fakeNode) ExpectFullStop() { n.fullStop = true }
 
 func (n *fakeNode) ShutdownAbort() bool { return n.shutdownErr != nil }
 

@@ -40,6 +40,7 @@ type Node interface {
 	// blocks until the node stops, or returns an error if the shutdown is aborted.
 	Shutdown(now bool) error
 	ShutdownAbort() bool          // false if no shutdown is pending, or it is too late
+	ExpectFullStop()              // the coming shutdown need not wait for nodes to return
 	SlotStats() []stats.SlotStat  // indexed by slot; zero unless this node is the primary
 	HotKeys(n int) []stats.HotKey // this node's n hottest keys, hottest first
 }

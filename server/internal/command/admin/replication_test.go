@@ -179,4 +179,7 @@ func TestClusterHandover(t *testing.T) {
 		t.Errorf("drained: %q", a.node.drained)
 	}
 	a.expect("CLUSTER UNDRAIN "+idC, "-ERR the node is not in the map|")
+	if a.expect("CLUSTER STOPPING", "+OK|"); !a.node.fullStop {
+		t.Error("the node has not been told")
+	}
 }

@@ -85,6 +85,8 @@ func TestEveryCommandUsesOneAddress(t *testing.T) {
 			t.Errorf("%s connected to another node", args)
 		}
 	}
+	commands["kube-secret"], commands["kube-reclaim"] = nil, nil // they connect only to an API server
+
 	commands["prestop"] = nil // it also needs an API server, and then runs remove: see TestPrestop
 	commands["backup"] = nil  // it needs real nodes, and dials them only for long streams: see TestBackupRoundTrip
 	commands["cert"] = nil    // it connects to no node

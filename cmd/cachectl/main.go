@@ -69,12 +69,14 @@ type grammar struct {
 	Remove    removeCmd    `cmd:"" group:"Change the cluster:" help:"Remove a drained or dead node from the cluster."`
 	Recover   recoverCmd   `cmd:"" group:"Change the cluster:" help:"Restore service after a permanent loss of quorum."`
 	Stop      stopCmd      `cmd:"" group:"Change the cluster:" help:"Shut down all nodes together."`
-	Prestop   prestopCmd   `cmd:"" group:"Change the cluster:" help:"Drain and remove a Kubernetes pod's node on scale-down."`
+	Prestop   prestopCmd   `cmd:"" group:"Change the cluster:" help:"Prepare a Kubernetes pod's node for its stop."`
 
-	Certificates certCmd       `cmd:"" name:"cert" group:"Other commands:" help:"Create or renew a CA, and node and client certificates."`
-	Completion   completionCmd `cmd:"" group:"Other commands:" help:"Print a shell completion script."`
-	ShowVersion  struct{}      `cmd:"" name:"version" group:"Other commands:" help:"Print the version of cachectl."`
-	ShowHelp     helpCmd       `cmd:"" name:"help" group:"Other commands:" help:"Show the help of a command."`
+	Certificates certCmd        `cmd:"" name:"cert" group:"Other commands:" help:"Create or renew a CA, and node and client certificates."`
+	KubeSecret   kubeSecretCmd  `cmd:"" group:"Other commands:" help:"Create a Helm release's credentials, unless they exist."`
+	KubeReclaim  kubeReclaimCmd `cmd:"" group:"Other commands:" help:"Let Helm scale a release again after kubectl has."`
+	Completion   completionCmd  `cmd:"" group:"Other commands:" help:"Print a shell completion script."`
+	ShowVersion  struct{}       `cmd:"" name:"version" group:"Other commands:" help:"Print the version of cachectl."`
+	ShowHelp     helpCmd        `cmd:"" name:"help" group:"Other commands:" help:"Show the help of a command."`
 }
 
 // env holds the connection options and outputs that every subcommand gets.

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
 	"slices"
 	"time"
 
@@ -13,18 +11,24 @@ import (
 	"github.com/ringcache/ringcache/internal/kube"
 )
 
+// accountFlag is the flag of the commands that call the Kubernetes API server.
+type accountFlag struct {
+	ServiceAccount string `default:"/var/run/secrets/kubernetes.io/serviceaccount" placeholder:"DIR" help:"Directory with the pod's API credentials."`
+}
+
 type prestopCmd struct {
-	Pod            string         `env:"POD_NAME" placeholder:"NAME" help:"Name of this pod."`
-	ServiceAccount string         `default:"/var/run/secrets/kubernetes.io/serviceaccount" placeholder:"DIR" help:"Directory with the pod's API credentials."`
-	Delay          time.Duration  `default:"5s" help:"Time to wait first, so that Services stop sending new connections to the pod."`
-	Timeout        *time.Duration `placeholder:"DURATION" help:"Maximum time to wait for the drain, or for nodes that are down. Default: until 10m pass without progress."`
+	Pod      string `env:"POD_NAME" placeholder:"NAME" help:"Name of this pod."`
+	Revision string `env:"POD_REVISION" placeholder:"HASH" help:"The pod's label controller-revision-hash, which reveals a rollback."`
+	accountFlag
+	Delay   time.Duration  `default:"5s" help:"Time to wait first, so that Services stop sending new connections to the pod."`
+	Timeout *time.Duration `placeholder:"DURATION" help:"Maximum time to wait for the drain, or for nodes that are down. Default: until 10m pass without progress."`
 }
 
 func (*prestopCmd) Help() string {
 	return `This is the Helm chart's preStop hook. It reads the pod's StatefulSet from the Kubernetes API server. If the pod is being scaled
-away, it acts like "cachectl remove --drain" on the node that it is connected to. It changes nothing if the pod is restarting, if all pods
-are stopping, or if it cannot read the StatefulSet. In a rolling update, it first waits for other nodes that are down, until they
-have been down for --timeout.`
+away, it acts like "cachectl remove --drain" on the node that it is connected to. If all pods are stopping, it tells the node not to wait
+for those that are gone. In a rolling update or a rollback, it waits for other nodes that are down, until they have been down for
+--timeout. It changes nothing if the pod is restarting, or if it cannot read the StatefulSet.`
 }
 
 func (p *prestopCmd) Validate() error {
@@ -44,6 +48,11 @@ func (p *prestopCmd) Run(e *env) error {
 			timeout = new(max(*timeout-time.Since(began), time.Second)) // the pod's grace period allows for one timeout
 		}
 	}
+	if reason == kube.Shutdown {
+		if err := announceFullStop(e); err != nil {
+			fmt.Fprintln(e.stderr, "warning: the node may wait for pods that are gone:", plain(errorText(err)))
+		}
+	}
 	switch leaving := reason == kube.ScaleDown; {
 	case err != nil:
 		return fmt.Errorf("cannot tell a scale-down from a restart, so the node stays a member: %w", err)
@@ -61,6 +70,13 @@ func (p *prestopCmd) Run(e *env) error {
 		return err
 	}
 	return (&removeCmd{Node: id.Str, Drain: true, Timeout: timeout}).Run(e)
+}
+
+func announceFullStop(e *env) error {
+	return e.withConn(e.ctx, func(ctx context.Context, c *client.Conn) error {
+		_, err := c.Do(ctx, "CLUSTER", "STOPPING")
+		return err
+	})
 }
 
 // awaitAbsentNodes delays a restart that could end the quorum. Under podManagementPolicy Parallel, Kubernetes starts a
@@ -91,10 +107,14 @@ func expectsReturn(s *client.Status, after time.Time) bool {
 
 // stopReason asks the API server, after the delay.
 func (p *prestopCmd) stopReason(ctx context.Context, delay time.Duration) (kube.StopReason, error) {
-	host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
-	if host == "" || port == "" || p.Pod == "" {
-		return kube.Other, errors.New("KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT or POD_NAME is not set; run this command in a pod")
+	if p.Pod == "" {
+		return kube.Other, errors.New("POD_NAME is not set; run this command in a pod")
 	}
-	pod := kube.Pod{Name: p.Pod, Server: net.JoinHostPort(host, port), Account: os.DirFS(p.ServiceAccount)}
-	return kube.Retry(ctx, delay, pod.StopReason)
+	pod, err := kube.ThisPod(p.ServiceAccount)
+	if err != nil {
+		return kube.Other, err
+	}
+	return kube.Retry(ctx, delay, func(ctx context.Context) (kube.StopReason, error) {
+		return pod.StopReason(ctx, p.Pod, p.Revision)
+	})
 }

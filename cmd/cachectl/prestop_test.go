@@ -13,17 +13,11 @@ import (
 	"time"
 )
 
-func TestPrestop(t *testing.T) {
-	var revision atomic.Int32
-	statuses := make(chan int, 2) // of the next responses
-	api := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if len(statuses) > 0 {
-			w.WriteHeader(<-statuses)
-		}
-		fmt.Fprintf(w, `{"kind":"StatefulSet","metadata":{"name":"cache"},"spec":{"replicas":1},
-			"status":{"currentRevision":"0","updateRevision":"%d"}}`, revision.Load())
-	}))
-	defer api.Close()
+// startKubeAPI serves as the pod's API server, and returns the directory of its service account.
+func startKubeAPI(t *testing.T, handler http.HandlerFunc) string {
+	t.Helper()
+	api := httptest.NewTLSServer(handler)
+	t.Cleanup(api.Close)
 	host, port := splitAddress(api.Listener.Addr().String())
 	t.Setenv("KUBERNETES_SERVICE_HOST", host)
 	t.Setenv("KUBERNETES_SERVICE_PORT", port)
@@ -34,6 +28,19 @@ func TestPrestop(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	return account
+}
+
+func TestPrestop(t *testing.T) {
+	var revision atomic.Int32
+	statuses := make(chan int, 2) // of the next responses
+	account := startKubeAPI(t, func(w http.ResponseWriter, _ *http.Request) {
+		if len(statuses) > 0 {
+			w.WriteHeader(<-statuses)
+		}
+		fmt.Fprintf(w, `{"kind":"StatefulSet","metadata":{"name":"cache"},"spec":{"replicas":1},
+			"status":{"currentRevision":"0","updateRevision":"%d"}}`, revision.Load())
+	})
 	const removed = "127.0.0.1:7001 was removed from the cluster\n--- stderr\n--- exit 0"
 	for _, c := range []struct {
 		pod     string
@@ -73,9 +80,31 @@ func TestPrestop(t *testing.T) {
 
 	statuses <- http.StatusOK
 	statuses <- http.StatusNotFound
-	n := startNode(t, map[string][]string{"CLUSTER STATUS": {down(0, ""), down(0, ""), primaryOf(0, 9, 0)}})
+	n := startNode(t, map[string][]string{"CLUSTER STATUS": {down(0, ""), down(0, ""), primaryOf(0, 9, 0)}, "CLUSTER STOPPING": {"+OK\r\n"}})
 	got := call(t, false, "-a", n.addr, "prestop", "--pod=cache-0", "--delay=0s", "--service-account", account)
-	if polls := n.conns.Load(); polls != 1 {
-		t.Errorf("after an uninstall: %d polls, and:\n%s", polls, got)
+	if conns := n.conns.Load(); conns != 2 || !strings.Contains(got, "--- stderr\n--- exit 0") {
+		t.Errorf("after an uninstall: %d connections instead of a poll and a notice, and:\n%s", conns, got)
+	}
+}
+
+func TestPrestopAnnouncesFullStop(t *testing.T) {
+	for _, c := range []struct {
+		status      int
+		reply, want string
+	}{
+		{http.StatusOK, "+OK\r\n", "--- stderr\n--- exit 0"},
+		{http.StatusNotFound, "+OK\r\n", "--- stderr\n--- exit 0"},
+		{http.StatusUnauthorized, "+OK\r\n", "may get it\n--- exit 1"},
+		{http.StatusOK, "-ERR refused\r\n", "may wait for pods that are gone"},
+	} {
+		account := startKubeAPI(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(c.status)
+			fmt.Fprint(w, `{"kind":"StatefulSet","metadata":{"name":"cache"},"spec":{"replicas":0}}`)
+		})
+		n := startNode(t, map[string][]string{"CLUSTER STOPPING": {c.reply}})
+		got := call(t, false, "-a", n.addr, "prestop", "--pod=cache-0", "--delay=0s", "--service-account", account)
+		if n.conns.Load() != 1 || !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %d connections to the node, and:\n%s", c, n.conns.Load(), got)
+		}
 	}
 }

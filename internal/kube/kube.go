@@ -1,23 +1,26 @@
-// Package kube lets a pod of a StatefulSet ask the Kubernetes API server for its zone, and why it is being
-// stopped. Each takes one GET request, which does not justify a dependency on client-go.
+// Package kube lets a pod ask the Kubernetes API server for its zone and why it is being stopped, and do what
+// the Helm chart's templates cannot. Each takes a few requests, which does not justify a dependency on client-go.
 package kube
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"net/http"
 	"net/url"
-	"regexp"
-	"strconv"
+	"os"
 	"strings"
 )
+
+// AccountDir is where Kubernetes mounts a pod's service account.
+const AccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 // maxBytes limits a reply or a credential file. By default, etcd stores no object above 1.5 MB.
 const maxBytes = 4 << 20
@@ -25,46 +28,71 @@ const maxBytes = 4 << 20
 // ErrUnavailable marks failures that a retry may fix.
 var ErrUnavailable = errors.New("the Kubernetes API server is unavailable")
 
-var podName = regexp.MustCompile(`^([a-z0-9][a-z0-9.-]{0,252})-(0|[1-9]\d{0,8})$`)
-
-// Pod is a pod of a StatefulSet, with its access to the API server.
+// Pod is a pod's access to the API server.
 type Pod struct {
-	Name    string
 	Server  string // HOST:PORT of the API server
 	Account fs.FS  // the service account's files: token, namespace and ca.crt
 }
 
-// StopReason says why a pod is being stopped.
-type StopReason int
-
-// The reasons that a StatefulSet reveals.
-const (
-	Other         StopReason = iota // the pod will be recreated
-	ScaleDown                       // the StatefulSet continues without the pod
-	RollingUpdate                   // the pod will be recreated, and an update is in progress
-	Shutdown                        // all pods are stopping
-)
-
-// StopReason reads the pod's StatefulSet.
-func (p Pod) StopReason(ctx context.Context) (StopReason, error) {
-	match := podName.FindStringSubmatch(p.Name)
-	if match == nil {
-		return Other, fmt.Errorf("pod name %q is not of the form STATEFULSET-ORDINAL", p.Name)
+// ThisPod returns the access of the pod in which the program runs.
+func ThisPod(accountDir string) (Pod, error) {
+	host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
+	if host == "" || port == "" {
+		return Pod{}, errors.New("KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set; this works only in a pod")
 	}
-	ordinal, _ := strconv.ParseInt(match[2], 10, 64) // at most nine digits
-	var namespace string
-	if err := p.read("namespace", &namespace); err != nil {
-		return Other, err
-	}
-	body, err := p.get(ctx, "StatefulSet", "/apis/apps/v1/namespaces/"+namespace+"/statefulsets/", match[1])
-	if err != nil {
-		return Other, err
-	}
-	return stopReason(body, match[1], ordinal)
+	return Pod{Server: net.JoinHostPort(host, port), Account: os.DirFS(accountDir)}, nil
 }
 
-// get returns the JSON of one object. collection is the URL path up to its name.
-func (p Pod) get(ctx context.Context, kind, collection, name string) ([]byte, error) {
+// request is a call about one object. Without a method, it reads the object.
+type request struct {
+	kind, name  string
+	collection  string // the URL path up to the name
+	method      string
+	query       url.Values
+	contentType string
+	body        []byte
+}
+
+// resource is a kind of object that belongs to a namespace.
+type resource struct{ kind, api, plural string }
+
+var (
+	secrets      = resource{"Secret", "/api/v1", "secrets"}
+	statefulSets = resource{"StatefulSet", "/apis/apps/v1", "statefulsets"}
+)
+
+// namespaced returns a request for an object of the pod's namespace.
+func (p Pod) namespaced(r resource, name string) (request, error) {
+	if !objectName.MatchString(name) {
+		return request{}, fmt.Errorf("%.300q is not the name of a %s", name, r.kind)
+	}
+	var namespace string
+	err := p.read("namespace", &namespace)
+	return request{kind: r.kind, name: name, collection: r.api + "/namespaces/" + namespace + "/" + r.plural + "/"}, err
+}
+
+// refusal is a reply that a retry would not change.
+type refusal struct {
+	status  int
+	request request
+}
+
+func (r *refusal) Error() string {
+	advice := "check that it exists, and that the service account may get it"
+	if r.request.method != "" {
+		advice = "check that the service account may write it"
+	}
+	return fmt.Sprintf("HTTP status %d for %s %s: %s", r.status, r.request.kind, r.request.name, advice)
+}
+
+// refusedWith reports whether err is a refusal with this HTTP status.
+func refusedWith(err error, status int) bool {
+	r, ok := errors.AsType[*refusal](err)
+	return ok && r.status == status
+}
+
+// call returns the JSON of the object.
+func (p Pod) call(ctx context.Context, r request) ([]byte, error) {
 	var token, ca string
 	if err := cmp.Or(p.read("token", &token), p.read("ca.crt", &ca)); err != nil {
 		return nil, err
@@ -73,13 +101,16 @@ func (p Pod) get(ctx context.Context, kind, collection, name string) ([]byte, er
 	if !roots.AppendCertsFromPEM([]byte(ca)) {
 		return nil, errors.New("the service account's ca.crt contains no certificate")
 	}
-	target := url.URL{Scheme: "https", Host: p.Server, Path: collection + name}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target.String(), http.NoBody)
+	target := url.URL{Scheme: "https", Host: p.Server, Path: r.collection + r.name, RawQuery: r.query.Encode()}
+	req, err := http.NewRequestWithContext(ctx, cmp.Or(r.method, http.MethodGet), target.String(), bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("Authorization", "Bearer "+token)
 	req.Header.Set("Accept", "application/json")
+	if r.body != nil {
+		req.Header.Set("Content-Type", r.contentType)
+	}
 	// A bare transport uses no proxy and follows no redirect, so only the API server gets the token.
 	transport := http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, DisableKeepAlives: true}
 	res, err := transport.RoundTrip(req)
@@ -88,12 +119,12 @@ func (p Pod) get(ctx context.Context, kind, collection, name string) ([]byte, er
 	}
 	defer res.Body.Close()
 	switch code := res.StatusCode; {
-	case code == http.StatusOK:
+	case code == http.StatusOK, code == http.StatusCreated:
 		return readLimited(res.Body)
 	case code == http.StatusTooManyRequests, code >= http.StatusInternalServerError:
 		return nil, fmt.Errorf("%w: HTTP status %d", ErrUnavailable, code)
 	default:
-		return nil, fmt.Errorf("HTTP status %d for %s %s: check that it exists, and that the service account may get it", code, kind, name)
+		return nil, &refusal{code, r}
 	}
 }
 
@@ -117,41 +148,4 @@ func readLimited(r io.Reader) ([]byte, error) {
 		return nil, fmt.Errorf("the content exceeds %dMB", maxBytes>>20)
 	}
 	return data, err
-}
-
-// stopReason evaluates body, which must be the named StatefulSet, for the pod with this ordinal.
-func stopReason(body []byte, name string, ordinal int64) (StopReason, error) {
-	var set struct {
-		Kind     string `json:"kind"`
-		Metadata struct {
-			Name    string `json:"name"`
-			Deleted string `json:"deletionTimestamp"`
-		} `json:"metadata"`
-		Spec struct {
-			Replicas *uint32 `json:"replicas"`
-			Ordinals struct {
-				Start uint32 `json:"start"`
-			} `json:"ordinals"`
-		} `json:"spec"`
-		Status struct {
-			Current string `json:"currentRevision"`
-			Update  string `json:"updateRevision"`
-		} `json:"status"`
-	}
-	if err := json.Unmarshal(body, &set); err != nil {
-		return Other, fmt.Errorf("invalid reply from the Kubernetes API server: %w", err)
-	}
-	if set.Kind != "StatefulSet" || set.Metadata.Name != name || set.Spec.Replicas == nil {
-		return Other, fmt.Errorf("the reply from the Kubernetes API server does not describe StatefulSet %s", name)
-	}
-	first, replicas := int64(set.Spec.Ordinals.Start), int64(*set.Spec.Replicas)
-	switch {
-	case set.Metadata.Deleted != "", replicas == 0:
-		return Shutdown, nil
-	case ordinal < first, ordinal >= first+replicas:
-		return ScaleDown, nil
-	case set.Status.Current != set.Status.Update:
-		return RollingUpdate, nil
-	}
-	return Other, nil
 }

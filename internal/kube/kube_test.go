@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -36,11 +37,12 @@ func statefulSet(metadata, spec string) string {
 
 func TestStopReason(t *testing.T) {
 	three := statefulSet("", `"replicas":3`)
+	rolledBack := statefulSet("", `"replicas":3},"status":{"currentRevision":"a","updateRevision":"a"`)
 	const updating = `},"status":{"currentRevision":"a","updateRevision":"b"`
 	for name, c := range map[string]struct {
-		pod, body, missing, err string
-		status                  int
-		want                    StopReason
+		pod, revision, body, missing, err string
+		status                            int
+		want                              StopReason
 	}{
 		"scale-down":    {body: three, want: ScaleDown},
 		"restart":       {pod: "my-cache-2", body: three},
@@ -52,6 +54,11 @@ func TestStopReason(t *testing.T) {
 		"update":        {body: statefulSet("", `"replicas":4`+updating), want: RollingUpdate},
 		"update, fewer": {body: statefulSet("", `"replicas":3`+updating), want: ScaleDown},
 		"update, none":  {body: statefulSet("", `"replicas":0`+updating), want: Shutdown},
+		"rollback":      {pod: "my-cache-2", revision: "b", body: rolledBack, want: RollingUpdate},
+		"rolled back":   {pod: "my-cache-2", revision: "a", body: rolledBack},
+		"no revision":   {pod: "my-cache-2", body: rolledBack},
+		"uninstalled":   {status: http.StatusNotFound, want: Shutdown},
+		"no account":    {status: http.StatusUnauthorized, want: Shutdown, err: "401"},
 		"no replicas":   {body: statefulSet("", ""), err: "does not describe"},
 		"other object":  {body: strings.Replace(three, "my-", "", 1), err: "does not describe"},
 		"negative":      {body: statefulSet("", `"replicas":-1`), err: "invalid reply"},
@@ -65,7 +72,7 @@ func TestStopReason(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			server, account := mockAPI(t, "/apis/apps/v1/namespaces/shop/statefulsets/my-cache", c.status, c.body)
 			delete(account, c.missing)
-			got, err := Pod{Name: cmp.Or(c.pod, "my-cache-3"), Server: server, Account: account}.StopReason(t.Context())
+			got, err := Pod{Server: server, Account: account}.StopReason(t.Context(), cmp.Or(c.pod, "my-cache-3"), c.revision)
 			if got != c.want || !strings.Contains(fmt.Sprint(err), cmp.Or(c.err, "<nil>")) {
 				t.Errorf("got %v, %v; want %v, %q", got, err, c.want, c.err)
 			}
@@ -81,7 +88,7 @@ func FuzzStopReason(f *testing.F) {
 			Spec struct{ Ordinals struct{ Start int64 } }
 		}
 		_ = json.Unmarshal(body, &set)
-		if reason, err := stopReason(body, "my-cache", ordinal); reason == ScaleDown && (err != nil || ordinal == set.Spec.Ordinals.Start) {
+		if reason, err := stopReason(body, "my-cache", ordinal, ""); reason == ScaleDown && (err != nil || ordinal == set.Spec.Ordinals.Start) {
 			t.Errorf("pod %d is scaled away, with error %v", ordinal, err)
 		}
 	})
@@ -114,6 +121,37 @@ func FuzzZoneOf(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if zone, err := zoneOf(body, "n1"); zone != "" && (err != nil || len(zone) > 63) {
 			t.Errorf("zone %q, with error %v", zone, err)
+		}
+	})
+}
+
+func FuzzSecretData(f *testing.F) {
+	f.Add([]byte(`{"kind":"Secret","metadata":{"name":"cache"},"data":{"password":"YQ=="}}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		if data, err := secretData(body, "cache"); err != nil && data != nil {
+			t.Errorf("data %q, with error %v", data, err)
+		}
+	})
+}
+
+const scaledSet = `{"metadata":{"managedFields":[
+{"manager":"helm","fieldsV1":{"f:spec":{"f:replicas":{}}}},
+{"manager":"controller","fieldsV1":{"f:status":{"f:replicas":{}}}},
+{"manager":"kubectl","fieldsV1":{"f:spec":{"f:replicas":{}}}}]}}`
+
+func TestReclaimPatch(t *testing.T) {
+	managers, patch, err := reclaimPatch([]byte(scaledSet), "helm")
+	const want = "[kubectl] [{test /metadata/managedFields/2/manager kubectl} {remove /metadata/managedFields/2/fieldsV1/f:spec/f:replicas }] <nil>"
+	if got := fmt.Sprint(managers, patch, err); got != want {
+		t.Errorf("got %s", got)
+	}
+}
+
+func FuzzReclaimPatch(f *testing.F) {
+	f.Add([]byte(scaledSet))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		if managers, patch, _ := reclaimPatch(body, "helm"); slices.Contains(managers, "helm") || len(patch) != 2*len(managers) {
+			t.Errorf("%q lose the field through %v", managers, patch)
 		}
 	})
 }

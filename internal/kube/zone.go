@@ -10,16 +10,16 @@ import (
 const zoneLabel = "topology.kubernetes.io/zone"
 
 var (
-	nodeName   = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{0,252}$`)
+	objectName = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{0,252}$`)
 	labelValue = regexp.MustCompile(`^[A-Za-z0-9._-]{0,63}$`)
 )
 
 // Zone returns the zone label of a Kubernetes node, or "" if the node has none.
 func (p Pod) Zone(ctx context.Context, node string) (string, error) {
-	if !nodeName.MatchString(node) {
+	if !objectName.MatchString(node) {
 		return "", fmt.Errorf("%.300q is not the name of a Kubernetes node", node)
 	}
-	body, err := p.get(ctx, "Node", "/api/v1/nodes/", node)
+	body, err := p.call(ctx, request{kind: "Node", collection: "/api/v1/nodes/", name: node})
 	if err != nil {
 		return "", err
 	}

@@ -45,10 +45,9 @@ extraInitContainers: []
 auth:
   # Whether clients need a password. Nodes always authenticate each other.
   enabled: true
-  # The clients' password. Helm stores it with each revision. Default: a generated one.
+  # The clients' password, when the chart creates its Secret. No upgrade changes that Secret. Default: a random one.
   password: ""
-  # A Secret with the keys cluster-secret and password. By default the chart generates one.
-  # Required with `helm template` and Argo CD, which would generate different credentials each time.
+  # A Secret with the keys cluster-secret and password. By default the chart creates one, once.
   existingSecret: ""
   existingSecretPasswordKey: ""  # default: password
   existingSecretClusterSecretKey: ""  # default: cluster-secret
@@ -144,6 +143,7 @@ serviceAccount:
   annotations: {}
 rbac:
   # Lets the pods read their own StatefulSet, to tell a scale-down from a restart, and nodes if zoneSource is node.
+  # Also gives the chart's Jobs their rights.
   create: true
 
 podDisruptionBudget:

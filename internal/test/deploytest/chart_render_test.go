@@ -121,14 +121,21 @@ func TestChartGlobalValues(t *testing.T) {
 		"mirror.example.com/hub/ringcache": "ringcache",
 	} {
 		renderManifest(t, `backup.enabled=true,global.imageRegistry="mirror.example.com/hub/",image.repository="`+repository+`"`).
-			count(4, `image: "mirror.example.com/hub/`+want+":")
+			count(5, `image: "mirror.example.com/hub/`+want+":")
 	}
 	renderManifest(t, `backup.enabled=true,imagePullSecrets=[{"name":"a"}],global.imagePullSecrets=["a","b",{"name":"c"}]`).
-		count(4, "imagePullSecrets: - name: a - name: b - name: c ")
+		count(5, "imagePullSecrets: - name: a - name: b - name: c ")
 }
 
 func TestChartCredentials(t *testing.T) {
-	renderManifest(t, `auth.password="secret"`, "secret").has(`password: "c2VjcmV0"`)
+	first, second := renderManifest(t, ""), renderManifest(t, "")
+	if first != second {
+		t.Error("two renders differ")
+	}
+	first.lacks("kind: Secret").has("[cachectl, kube-secret, ringcache, ", `"resourceNames":["ringcache"],"resources":["secrets"],"verbs":["create","patch"]`)
+	renderManifest(t, `auth.existingSecret="a"`).lacks("kind: Job")
+	renderManifest(t, `rbac.create=false,serviceAccount={"create":false,"name":"own"}`, "secret").count(1, "kind: ").has(`serviceAccountName: "own"`)
+	renderManifest(t, `auth.password="secret"`, "secret").count(1, `"c2VjcmV0"`).has("secretKeyRef: {name: ringcache-secret, key: password}")
 	if renderManifest(t, `auth.password="secret"`, "statefulset") != renderManifest(t, "", "statefulset") {
 		t.Error("the StatefulSet depends on the password")
 	}

@@ -1,13 +1,14 @@
 {{/*
-The spec of a pod that runs cachectl once, through the Service. Takes a dictionary of the root context, the container's
-name, arguments, env and resources, and the volume for its working directory.
+The spec of a pod that runs cachectl once, up to the end of its container's usual fields. Takes a dictionary of the root
+context, the container's name, arguments and resources, and a service account if it needs the API server.
 */}}
-{{- define "ringcache.cachectlPod" -}}
-{{- with .root }}
-{{- $service := include "ringcache.name" . }}
-{{- $tls := include "ringcache.tlsSecret" . -}}
+{{- define "ringcache.cachectlOnce" -}}
+{{- with .root -}}
 restartPolicy: Never
-automountServiceAccountToken: false
+automountServiceAccountToken: {{ not (empty $.account) }}
+{{- with $.account }}
+serviceAccountName: {{ quote . }}
+{{- end }}
 enableServiceLinks: false
 {{- $optional := pick .Values "nodeSelector" "tolerations" }}
 {{- range $field, $value := merge $optional (include "ringcache.pullSecrets" . | fromYaml) (dict "securityContext" .Values.podSecurityContext) }}
@@ -20,6 +21,25 @@ containers:
     image: {{ include "ringcache.image" . | quote }}
     imagePullPolicy: {{ .Values.image.pullPolicy }}
     command: [cachectl, {{ $.arguments }}]
+    terminationMessagePolicy: FallbackToLogsOnError
+    {{- with $.resources }}
+    resources:
+      {{- toYaml . | nindent 6 }}
+    {{- end }}
+    securityContext:
+      {{- toYaml .Values.securityContext | nindent 6 }}
+{{- end }}
+{{- end }}
+
+{{/*
+The spec of a pod that runs cachectl once, through the Service. Takes the dictionary of ringcache.cachectlOnce, with env
+and the volume for its working directory.
+*/}}
+{{- define "ringcache.cachectlPod" -}}
+{{- with .root }}
+{{- $service := include "ringcache.name" . }}
+{{- $tls := include "ringcache.tlsSecret" . -}}
+{{ include "ringcache.cachectlOnce" $ }}
     workingDir: /data
     env:
       - {name: RINGCACHE_ADDR, value: "{{ $service }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:{{ .Values.service.port }}"}
@@ -38,13 +58,6 @@ containers:
       - {name: RINGCACHE_KEY, value: /etc/ringcache-tls/tls.key}
       - {name: RINGCACHE_SNI, value: {{ include "ringcache.serverName" . | quote }}}
       {{- end }}
-    terminationMessagePolicy: FallbackToLogsOnError
-    {{- with $.resources }}
-    resources:
-      {{- toYaml . | nindent 6 }}
-    {{- end }}
-    securityContext:
-      {{- toYaml .Values.securityContext | nindent 6 }}
     volumeMounts:
       - {name: {{ $.volume.name }}, mountPath: /data}
       - {name: tmp, mountPath: /tmp}

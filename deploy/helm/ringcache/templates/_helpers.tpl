@@ -232,22 +232,6 @@ Pod Security would otherwise reject the whole pod.
 {{- toYaml $all }}
 {{- end }}
 
-{{/*
-Not empty if Helm applies the StatefulSet on the server side, and will still share spec.replicas with another field
-manager after this upgrade. Only a change of the number under --force-conflicts ends that; no manifest can.
-*/}}
-{{- define "ringcache.sharesReplicas" -}}
-{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "ringcache.name" .) }}
-{{- $applies := false }}
-{{- $shared := false }}
-{{- range dig "metadata" "managedFields" list $live }}
-  {{- if eq .manager "helm" }}{{ $applies = or $applies (eq .operation "Apply") }}
-  {{- else if hasKey (dig "fieldsV1" "f:spec" dict .) "f:replicas" }}{{ $shared = true }}
-  {{- end }}
-{{- end }}
-{{- if and $applies $shared (eq (int .Values.nodes) (dig "spec" "replicas" 0 $live | int)) }}true{{ end }}
-{{- end }}
-
 {{- define "ringcache.antiAffinity" -}}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "ringcache.selector" . | fromYaml)) }}
 {{- if eq .Values.antiAffinity "hard" }}

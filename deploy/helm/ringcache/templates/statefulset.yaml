@@ -96,6 +96,9 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            - name: POD_REVISION
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['controller-revision-hash']"}
             - name: POD_IP
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}

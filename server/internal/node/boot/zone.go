@@ -2,16 +2,11 @@ package boot
 
 import (
 	"context"
-	"errors"
 	"log/slog"
-	"net"
-	"os"
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/kube"
 )
-
-const serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 // resolveZone applies --kubernetes-node. A failure is not fatal: a cache must be able to restart while the API server
 // is down.
@@ -31,10 +26,9 @@ func resolveZone(ctx context.Context, log *slog.Logger, cfg *config.Config) {
 }
 
 func kubernetesZone(ctx context.Context, node string) (string, error) {
-	host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
-	if host == "" || port == "" {
-		return "", errors.New("KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set; --kubernetes-node works only in a pod")
+	pod, err := kube.ThisPod(kube.AccountDir)
+	if err != nil {
+		return "", err
 	}
-	pod := kube.Pod{Server: net.JoinHostPort(host, port), Account: os.DirFS(serviceAccountDir)}
 	return kube.Retry(ctx, 0, func(ctx context.Context) (string, error) { return pod.Zone(ctx, node) })
 }

@@ -3,6 +3,8 @@ package control
 import (
 	"errors"
 	"testing"
+
+	"github.com/ringcache/ringcache/internal/rpc"
 )
 
 // TestForeignNodeAtOldAddress restarts a cluster elsewhere, while a node with another secret has a member's old
@@ -21,6 +23,28 @@ func TestForeignNodeAtOldAddress(t *testing.T) {
 			t.Error("the foreign node keeps the client port closed")
 		}
 		ready(t, nodes[0].mustStart(), nodes[1])
+	})
+}
+
+// TestRedirectToSilentAddress restarts a node elsewhere, so that Raft cannot tell it the leader. It has been sent to
+// an address at which nothing answers or refuses, like that of a deleted pod.
+func TestRedirectToSilentAddress(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		moved, silent := without(nodes, leading(nodes...))[0], addrOf(testNet.FreePort())
+		listener, err := testNet.Listen(silent)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer listener.Close()
+		moved.kill()
+		redirected := make(chan struct{})
+		moved.port, moved.tune = testNet.FreePort(), func(c *Config) {
+			c.Report = func() Report { <-redirected; return moved.report() }
+		}
+		moved.mustStart().node.hint.Store(&rpc.LeaderHint{ID: leading(nodes...).node.Self(), Bus: silent})
+		close(redirected)
+		waitFor(t, 5*testTimeout, "a lease", moved.leased)
 	})
 }
 

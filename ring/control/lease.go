@@ -126,6 +126,7 @@ type leaseClient struct {
 		number, by uint64 // the last request that was answered, and the term of the leader that answered it
 		newest     uint64 // the highest term in any reply
 	}
+	silentLeader     rpc.LeaderHint // the last request has timed out there
 	clockOffset      clockOffset
 	connectivity     connectivity
 	selfRedirects    selfRedirects
@@ -414,8 +415,18 @@ func (pl *Plane) diskProblem() string {
 }
 
 // requestLease calls the presumed leader. If that is unreachable, it tries a random peer and follows its redirect.
-func (lc *leaseClient) requestLease(ctx context.Context, req leaseRequest) (leaseReply, error) {
-	reply, err := CallLeader[leaseReply](ctx, lc.plane, "lease", req)
+// A call to a silent address takes all the time, so the next request of a node without a lease begins with the peer.
+func (lc *leaseClient) requestLease(ctx context.Context, req leaseRequest) (reply leaseReply, err error) {
+	leader := lc.plane.leader()
+	bypass := leader == lc.silentLeader && leader.ID != lc.plane.Self() && lc.plane.LeaseUntil() <= Mono()
+	lc.silentLeader, err = rpc.LeaderHint{}, ErrNoLeader
+	if !bypass {
+		reply, err = CallLeader[leaseReply](ctx, lc.plane, "lease", req)
+	}
+	if deadline, _ := ctx.Deadline(); err != nil && !time.Now().Before(deadline) {
+		lc.silentLeader = leader
+		return reply, err
+	}
 	var remote *rpc.RemoteError
 	if err == nil || errors.As(err, &remote) || ctx.Err() != nil {
 		return reply, err

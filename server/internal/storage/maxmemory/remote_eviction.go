@@ -62,7 +62,7 @@ var errMalformedRequest = errors.New("malformed remote eviction request")
 const (
 	remoteUnknown int32 = iota // no round has shown whether the primaries have keys to evict
 	remoteFreeing
-	remoteExhausted // the last round freed nothing, although any key would have done
+	remoteExhausted // no primary has freed anything in its turn, although any key would have done
 )
 
 // remoteEviction is the state of remote eviction. Only RunRemoteEviction's goroutine uses the non-atomic fields.
@@ -81,6 +81,7 @@ type remoteEviction struct {
 	sizesUpdated time.Time
 	epoch        uint64 // epoch of the map that primaries was computed from
 	next         int    // index of the primary to ask next
+	fruitless    int    // requests since the last round that freed anything
 }
 
 // primaryUsage is the size of the data that this node replicates from one primary.
@@ -173,7 +174,7 @@ func (mgr *Manager) requestRound(ctx context.Context) (soon bool) {
 	}
 	need := ks.MemoryUsed() - limit + max(min(2*r.flow, limit/headroomDivisor), min(mgr.throttle.neededBytes(), limit/2))
 	if need <= 0 {
-		r.silentSince = time.Time{}
+		r.silentSince, r.fruitless = time.Time{}, 0
 		r.state.Store(remoteUnknown)
 		return r.uneven && r.flow > minBusyFlow
 	}
@@ -198,11 +199,13 @@ func (mgr *Manager) requestRound(ctx context.Context) (soon bool) {
 	r.freed, r.uneven = got.Freed, got.Older >= need/2 || got.HasCapacity
 	mayAnswer := r.awaitsAnswer(unanswered)
 	if got.Freed > 0 || got.More {
+		r.fruitless = 0
 		r.state.Store(remoteFreeing)
 		return r.uneven || got.Freed == 0 || used > limit+limit/excessDivisor
 	}
 	// Primaries keep their keys while this node has colder ones, and those may be gone before the next round.
-	if hasVictims := req.Rank != math.MaxInt64; hasVictims || mayAnswer {
+	r.fruitless += len(asked)
+	if hasVictims, unasked := req.Rank != math.MaxInt64, r.fruitless < len(r.primaries); hasVictims || mayAnswer || unasked {
 		r.state.Store(remoteUnknown)
 	} else {
 		r.state.Store(remoteExhausted)

@@ -71,6 +71,33 @@ func TestOnlyAFullAnswerRefusesWrites(t *testing.T) {
 	}
 }
 
+// TestAllPrimariesAreAskedBeforeRefusing has more primaries than one round asks. Only the last has keys to evict.
+func TestAllPrimariesAreAskedBeforeRefusing(t *testing.T) {
+	limit := int64(20_000)
+	mgr := newTestManager(t, &limit, store.VolatileLRU)
+	m, _ := mgr.opt.Map()
+	for i := 1; i <= 10; i++ {
+		if i > 1 {
+			m.Nodes = append(m.Nodes, ring.Node{ID: ring.NodeID(fmt.Sprintf("%040x", i+1)), Weight: 1})
+		}
+		m.Slots[i].Primary, m.Slots[i].Replicas[0], m.Slots[i].ReplicaCount = ring.Index(i), 0, 1
+		for k := range 10 {
+			mgr.fill(uint16(i), i*100+k, 1000)
+		}
+	}
+	mgr.opt.RequestEviction = func(_ context.Context, id ring.NodeID, _ RemoteEvictionRequest) (RemoteEvictionReply, error) {
+		if id == m.Nodes[10].ID {
+			return RemoteEvictionReply{Freed: 1000}, nil
+		}
+		return RemoteEvictionReply{}, nil
+	}
+	for round := range 10 {
+		if mgr.requestRound(t.Context()); !mgr.RemoteMayFree() {
+			t.Errorf("round %d refuses writes, although a primary has keys to evict", round)
+		}
+	}
+}
+
 // TestRemoteEvictionAfterLimitIsSet checks that no request is sent without a limit and a policy, and that the first
 // write after they are set is not refused.
 func TestRemoteEvictionAfterLimitIsSet(t *testing.T) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"bytes"
 	"fmt"
 	"os"
@@ -52,7 +53,11 @@ func TestUnitRestartsACrashedNode(t *testing.T) {
 // Children of a service inherit JOURNAL_STREAM, so only a process whose standard error is that stream may write
 // priorities.
 func TestWrongSettingUnderSystemd(t *testing.T) {
-	missing := filepath.Join(t.TempDir(), "missing")
+	dir := t.TempDir()
+	missing, empty, includer := dir+"/missing", dir+"/empty", dir+"/includer"
+	if err := errors.Join(os.WriteFile(empty, nil, 0o600), os.WriteFile(includer, []byte("include "+missing), 0o600)); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		flag        string
 		otherStream uint64
@@ -62,6 +67,9 @@ func TestWrongSettingUnderSystemd(t *testing.T) {
 		{"--maxmemory=much", 0, "<3>cached: ", exitConfig},
 		{"--maxmemory=much", 1, "cached: ", exitUsage},
 		{"--cluster-secret-file=" + missing, 0, "<3>cached: ", exitUsage},
+		{"--requirepass-file=" + empty, 0, "<3>cached: ", exitUsage},
+		{"--config=" + includer, 0, "<3>cached: ", exitUsage},
+		{"--aclfile=" + includer, 0, "<3>cached: ", exitConfig},
 		{"--config=" + missing, 0, "<3>cached: ", exitUsage},
 	} {
 		stream, err := os.Create(filepath.Join(t.TempDir(), "journal"))
@@ -72,7 +80,7 @@ func TestWrongSettingUnderSystemd(t *testing.T) {
 		if err := syscall.Stat(stream.Name(), &stat); err != nil {
 			t.Fatal(err)
 		}
-		cmd := testenv.Command(os.Args[0], c.flag)
+		cmd := testenv.Command(os.Args[0], "--maxmemory=0", "--dir", t.TempDir(), "--port", fmt.Sprint(testenv.FreePort(t)), c.flag)
 		cmd.Env = append(os.Environ(), realNode+"=yes", fmt.Sprintf("JOURNAL_STREAM=%d:%d", stat.Dev, stat.Ino+c.otherStream))
 		cmd.Stderr = stream
 		cmd.Run()

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -95,7 +94,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	cfg, done, err := config.Parse(args, description, "cached "+programVersion(), stdout)
 	switch {
 	case err != nil:
-		return fail(stderr, settingsExitCode(err, stderr), fmt.Errorf("%w (see cached -h)", err))
+		return fail(stderr, exitCodeOf(config.Mistake(err), stderr, exitUsage), fmt.Errorf("%w (see cached -h)", err))
 	case done:
 		return exitDone
 	}
@@ -119,17 +118,17 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	defer profiled()
 	if err := runNode(ctx, &cfg, newNodeLogger(cfg, log, priorities), log, out == stderr); err != nil {
 		log.flush(logTimeout) // flush the log first, so that the error is the last line
-		return fail(stderr, exitFailed, err)
+		return fail(stderr, exitCodeOf(err, stderr, exitFailed), err)
 	}
 	return exitDone
 }
 
-// settingsExitCode returns the exit code for an error in the settings. A file that is missing may yet appear.
-func settingsExitCode(err error, stderr io.Writer) int {
-	if isSystemdJournal(stderr) && !errors.Is(err, fs.ErrNotExist) {
+// exitCodeOf returns the usual code, unless systemd should not restart the node after err.
+func exitCodeOf(err error, stderr io.Writer, usual int) int {
+	if isSystemdJournal(stderr) && config.IsLastingMistake(err) {
 		return exitConfig
 	}
-	return exitUsage
+	return usual
 }
 
 // runNode runs a node that owns this process, until the node stops or ctx ends.

@@ -43,14 +43,20 @@ var ignoredDirectives = map[string]string{
 }
 
 // fileError collects all errors in a config file.
-type fileError []string
+type fileError []error
 
 func (f fileError) Error() string {
-	if more := len(f) - maxFileErrors; more > 0 {
-		return strings.Join(f[:maxFileErrors], "; ") + fmt.Sprintf("; and %d more errors", more)
+	var texts []string
+	for _, err := range f[:min(len(f), maxFileErrors)] {
+		texts = append(texts, err.Error())
 	}
-	return strings.Join(f, "; ")
+	if more := len(f) - maxFileErrors; more > 0 {
+		texts = append(texts, fmt.Sprintf("and %d more errors", more))
+	}
+	return strings.Join(texts, "; ")
 }
+
+func (f fileError) Unwrap() []error { return f }
 
 // ParseFile parses redis.conf syntax: "name value" lines, blank lines, and whole-line # comments. Double quotes allow
 // the escapes \n \r \t \a \b \xHH \\ \", and single quotes allow \'. notes warns of likely mistakes. err lists all
@@ -61,7 +67,7 @@ func ParseFile(text string) (lines []Line, notes []Note, err error) {
 	for row := range strings.Lines(text) {
 		number++
 		if number > maxFileLines {
-			errs = append(errs, fmt.Sprintf("line %d: a config file may have at most %d lines", number, maxFileLines))
+			errs = append(errs, fmt.Errorf("line %d: a config file may have at most %d lines", number, maxFileLines))
 			break
 		}
 		row = strings.TrimSpace(row)
@@ -70,7 +76,7 @@ func ParseFile(text string) (lines []Line, notes []Note, err error) {
 		}
 		l, warning, err := parseLine(row, lineContext{suggest: len(errs) < maxFileErrors, rewritten: rewritten})
 		if err != nil {
-			errs = append(errs, fmt.Sprintf("line %d: %s", number, err))
+			errs = append(errs, fmt.Errorf("line %d: %w", number, err))
 			continue
 		}
 		if warning != "" {

@@ -21,9 +21,9 @@ func (c *Config) HTTPAddrs() ([]string, error) {
 	case 0:
 		return nil, nil
 	case c.Port:
-		return nil, fmt.Errorf("--http-port %d is the client port: choose another", c.HTTPPort)
+		return nil, Mistake(fmt.Errorf("--http-port %d is the client port: choose another", c.HTTPPort))
 	case c.Base().Port + BusPortOffset:
-		return nil, fmt.Errorf("--http-port %d is the cluster bus port: choose another", c.HTTPPort)
+		return nil, Mistake(fmt.Errorf("--http-port %d is the cluster bus port: choose another", c.HTTPPort))
 	}
 	h := c.forHTTP()
 	if len(h.Bind) == 0 {
@@ -31,7 +31,7 @@ func (c *Config) HTTPAddrs() ([]string, error) {
 	}
 	for _, host := range h.Bind {
 		if !isBareHost(host) {
-			return nil, fmt.Errorf("--http-bind %s: %w", host, errNotBareHost)
+			return nil, Mistake(fmt.Errorf("--http-bind %s: %w", host, errNotBareHost))
 		}
 	}
 	return h.addrs(c.HTTPPort), nil

@@ -79,7 +79,7 @@ func (r *fileReader) readFrom(f io.Reader, path string, depth int) error {
 	lines, notes, err := ParseFile(text)
 	var errs fileError
 	if errors.As(err, &errs) {
-		errs[0] = path + ": " + errs[0]
+		errs[0] = fmt.Errorf("%s: %w", path, errs[0])
 		r.errs = append(r.errs, errs...)
 	}
 	for _, n := range notes {
@@ -88,7 +88,7 @@ func (r *fileReader) readFrom(f io.Reader, path string, depth int) error {
 	for _, l := range lines {
 		if l.Name == include {
 			if err := r.include(l.Value, path, depth); err != nil {
-				r.errs = append(r.errs, fmt.Sprintf("%s: line %d: include: %s", path, l.Number, err))
+				r.errs = append(r.errs, fmt.Errorf("%s: line %d: include: %w", path, l.Number, err))
 			}
 			continue
 		}

@@ -150,7 +150,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		err = checkProtectedMode(settings.Load(), access.Unprotected())
 	}
 	if err != nil {
-		return errors.Join(err, dir.Close())
+		return errors.Join(config.Mistake(err), dir.Close())
 	}
 
 	security := newBusSecurity(log, settings, certs)

@@ -19,6 +19,7 @@ type accountFlag struct {
 type prestopCmd struct {
 	Pod      string `env:"POD_NAME" placeholder:"NAME" help:"Name of this pod."`
 	Revision string `env:"POD_REVISION" placeholder:"HASH" help:"The pod's label controller-revision-hash, which reveals a rollback."`
+	Service  string `env:"POD_SERVICE" placeholder:"HOST" help:"DNS name of the pods' headless Service, whose absence reveals an uninstall."`
 	accountFlag
 	Delay   time.Duration  `default:"5s" help:"Time to wait first, so that Services stop sending new connections to the pod."`
 	Timeout *time.Duration `placeholder:"DURATION" help:"Maximum time to wait for the drain, or for nodes that are down. Default: until 10m pass without progress."`
@@ -114,7 +115,12 @@ func (p *prestopCmd) stopReason(ctx context.Context, delay time.Duration) (kube.
 	if err != nil {
 		return kube.Other, err
 	}
-	return kube.Retry(ctx, delay, func(ctx context.Context) (kube.StopReason, error) {
+	wasGone := kube.ServiceIsGone(ctx, p.Service) // a reinstall may bring it back during the delay
+	reason, err := kube.Retry(ctx, delay, func(ctx context.Context) (kube.StopReason, error) {
 		return pod.StopReason(ctx, p.Pod, p.Revision)
 	})
+	if uninstalled := kube.RejectsAccount(err) && (wasGone || kube.ServiceIsGone(ctx, p.Service)); uninstalled {
+		return kube.Shutdown, nil
+	}
+	return reason, err
 }

@@ -88,22 +88,28 @@ func TestPrestop(t *testing.T) {
 }
 
 func TestPrestopAnnouncesFullStop(t *testing.T) {
+	const present, gone = "127.0.0.1", "no..name" // neither takes a DNS query
+	const done = "--- stderr\n--- exit 0"
 	for _, c := range []struct {
-		status      int
-		reply, want string
+		status               int
+		service, reply, want string
+		notices              int
 	}{
-		{http.StatusOK, "+OK\r\n", "--- stderr\n--- exit 0"},
-		{http.StatusNotFound, "+OK\r\n", "--- stderr\n--- exit 0"},
-		{http.StatusUnauthorized, "+OK\r\n", "may get it\n--- exit 1"},
-		{http.StatusOK, "-ERR refused\r\n", "may wait for pods that are gone"},
+		{http.StatusOK, present, "+OK\r\n", done, 1},
+		{http.StatusNotFound, present, "+OK\r\n", done, 1},
+		{http.StatusUnauthorized, gone, "+OK\r\n", done, 1},
+		{http.StatusUnauthorized, present, "+OK\r\n", "may get it\n--- exit 1", 0},
+		{http.StatusUnauthorized, "", "+OK\r\n", "may get it\n--- exit 1", 0},
+		{http.StatusForbidden, gone, "+OK\r\n", "may get it\n--- exit 1", 0},
+		{http.StatusOK, present, "-ERR refused\r\n", "may wait for pods that are gone", 1},
 	} {
 		account := startKubeAPI(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(c.status)
 			fmt.Fprint(w, `{"kind":"StatefulSet","metadata":{"name":"cache"},"spec":{"replicas":0}}`)
 		})
 		n := startNode(t, map[string][]string{"CLUSTER STOPPING": {c.reply}})
-		got := call(t, false, "-a", n.addr, "prestop", "--pod=cache-0", "--delay=0s", "--service-account", account)
-		if n.conns.Load() != 1 || !strings.Contains(got, c.want) {
+		got := call(t, false, "-a", n.addr, "prestop", "--pod=cache-0", "--delay=0s", "--service="+c.service, "--service-account", account)
+		if int(n.conns.Load()) != c.notices || !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %d connections to the node, and:\n%s", c, n.conns.Load(), got)
 		}
 	}

@@ -58,7 +58,7 @@ func TestStopReason(t *testing.T) {
 		"rolled back":   {pod: "my-cache-2", revision: "a", body: rolledBack},
 		"no revision":   {pod: "my-cache-2", body: rolledBack},
 		"uninstalled":   {status: http.StatusNotFound, want: Shutdown},
-		"no account":    {status: http.StatusUnauthorized, want: Shutdown, err: "401"},
+		"no account":    {status: http.StatusUnauthorized, err: "401"},
 		"no replicas":   {body: statefulSet("", ""), err: "does not describe"},
 		"other object":  {body: strings.Replace(three, "my-", "", 1), err: "does not describe"},
 		"negative":      {body: statefulSet("", `"replicas":-1`), err: "invalid reply"},

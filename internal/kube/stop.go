@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"regexp"
 	"strconv"
+	"time"
 )
 
 var podName = regexp.MustCompile(`^([a-z0-9][a-z0-9.-]{0,252})-(0|[1-9]\d{0,8})$`)
@@ -25,9 +28,6 @@ const (
 
 // StopReason reads the StatefulSet of the named pod. revision is the pod's label controller-revision-hash, or "" if
 // that is unknown.
-//
-// An uninstall deletes the service account too, whose token is then rejected. As a fault could also cause that, the
-// result is Shutdown together with the error.
 func (p Pod) StopReason(ctx context.Context, name, revision string) (StopReason, error) {
 	match := podName.FindStringSubmatch(name)
 	if match == nil {
@@ -41,13 +41,27 @@ func (p Pod) StopReason(ctx context.Context, name, revision string) (StopReason,
 	switch body, err := p.call(ctx, r); {
 	case refusedWith(err, http.StatusNotFound):
 		return Shutdown, nil
-	case refusedWith(err, http.StatusUnauthorized):
-		return Shutdown, err
 	case err != nil:
 		return Other, err
 	default:
 		return stopReason(body, match[1], ordinal, revision)
 	}
+}
+
+// RejectsAccount reports whether err says that the pod's token is invalid. That follows an uninstall, which deletes the
+// service account, but also a fault, or an upgrade that replaces the account.
+func RejectsAccount(err error) bool { return refusedWith(err, http.StatusUnauthorized) }
+
+// ServiceIsGone reports whether DNS denies the name of a Service. It needs no token. A failed query denies nothing.
+func ServiceIsGone(ctx context.Context, name string) bool {
+	if name == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, err := net.DefaultResolver.LookupHost(ctx, name)
+	denial, ok := errors.AsType[*net.DNSError](err)
+	return ok && denial.IsNotFound
 }
 
 // stopReason evaluates body, which must be the named StatefulSet, for the pod with this ordinal and revision.

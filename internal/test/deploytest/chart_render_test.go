@@ -125,6 +125,8 @@ func TestChartGlobalValues(t *testing.T) {
 	}
 	renderManifest(t, `backup.enabled=true,imagePullSecrets=[{"name":"a"}],global.imagePullSecrets=["a","b",{"name":"c"}]`).
 		count(5, "imagePullSecrets: - name: a - name: b - name: c ")
+	renderManifest(t, `global.imagePullSecrets="a"`).has("imagePullSecrets: - name: a ")
+	renderManifest(t, `global.imagePullSecrets={}`).lacks("imagePullSecrets:")
 }
 
 func TestChartCredentials(t *testing.T) {
@@ -135,6 +137,8 @@ func TestChartCredentials(t *testing.T) {
 	first.lacks("kind: Secret").has("[cachectl, kube-secret, ringcache, ", `"resourceNames":["ringcache"],"resources":["secrets"],"verbs":["create","patch"]`)
 	renderManifest(t, `auth.existingSecret="a"`).lacks("kind: Job")
 	renderManifest(t, `rbac.create=false,serviceAccount={"create":false,"name":"own"}`, "secret").count(1, "kind: ").has(`serviceAccountName: "own"`)
+	renderManifest(t, `serviceAccount.create=false`, "secret").has("kind: ServiceAccount").lacks(`name: "default", namespace`)
+	renderManifest(t, `image.tag="0.3.0"`).lacks("kind: Job").has("kind: Secret")
 	renderManifest(t, `auth.password="secret"`, "secret").count(1, `"c2VjcmV0"`).has("secretKeyRef: {name: ringcache-secret, key: password}")
 	if renderManifest(t, `auth.password="secret"`, "statefulset") != renderManifest(t, "", "statefulset") {
 		t.Error("the StatefulSet depends on the password")

@@ -145,10 +145,11 @@ No key is evicted. A full node rejects writes.
 {{- end }}
 {{- end }}
 
-{{/* The field imagePullSecrets of a pod, if there are any. Parent charts give the global ones as names or as objects. */}}
+{{/* The field imagePullSecrets of a pod, if there are any. Parent charts give the global ones as names or as objects, singly or in a list. */}}
 {{- define "ringcache.pullSecrets" -}}
 {{- $all := .Values.imagePullSecrets | default list }}
-{{- range (.Values.global).imagePullSecrets }}
+{{- $global := (.Values.global).imagePullSecrets | default list }}
+{{- range ternary $global (list $global) (kindIs "slice" $global) }}
   {{- $all = append $all (ternary (dict "name" .) . (kindIs "string" .)) }}
 {{- end }}
 {{- with uniq $all }}{{ dict "imagePullSecrets" . | toYaml }}{{ end }}

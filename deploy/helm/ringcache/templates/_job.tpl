@@ -4,9 +4,11 @@ root context, the name and annotations of these objects, the Role's only rule, a
 */}}
 {{- define "ringcache.apiJob" }}
 {{- with .root }}
-{{- $account := ternary $.name (include "ringcache.serviceAccount" .) .Values.serviceAccount.create }}
+{{- /* The namespace's default account must not get these rights, because other pods have it too. */}}
+{{- $own := or .Values.serviceAccount.create (and .Values.rbac.create (eq (include "ringcache.serviceAccount" .) "default")) }}
+{{- $account := ternary $.name (include "ringcache.serviceAccount" .) $own }}
 {{- $metadata := dict "name" $.name "namespace" .Release.Namespace "labels" (include "ringcache.labels" . | fromYaml) "annotations" $.annotations }}
-{{- if .Values.serviceAccount.create }}
+{{- if $own }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -35,7 +37,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   {{- /* A Job's template is immutable, so another template needs another name. Helm also runs hooks in the order of their names. */}}
-  {{- set $metadata "name" (printf "%s-%s" $.name (sha256sum $pod | trunc 5)) | toYaml | nindent 2 }}
+  {{- set $metadata "name" (printf "%s-%s" $.name (print $pod .Values.rbac.create | sha256sum | trunc 5)) | toYaml | nindent 2 }}
 spec:
   backoffLimit: 3
   ttlSecondsAfterFinished: 3600
@@ -50,7 +52,8 @@ spec:
 {{- $resources := dict "cpu" "100m" "memory" "64Mi" -}}
 metadata:
   labels:
-    {{- include "ringcache.podLabels" (list .root "ringcache-setup" dict) | nindent 4 }}
+    {{- include "ringcache.podLabels" (list .root "ringcache-setup" (dict "sidecar.istio.io/inject" "false")) | nindent 4 }}
+  annotations: {linkerd.io/inject: disabled}  # a service mesh's sidecar would keep the Job running
 spec:
   {{- include "ringcache.cachectlOnce" (set . "resources" (dict "requests" $resources "limits" $resources)) | nindent 2 }}
       {{- with .env }}

@@ -1,11 +1,13 @@
 {{- /*
 The credentials are created once, and belong to no revision. So no render, upgrade or rollback can change them.
 Helm creates them as a hook, if it sees none. `helm template` sees nothing, so there a Job decides in the cluster.
+An image before 0.5.0 cannot run that Job, so each render has new credentials, as with the chart of that time.
 */}}
 {{- $name := include "ringcache.name" . }}
 {{- $password := .Values.auth.password | default "" }}
+{{- $lacksCommand := regexMatch "^v?0[.][1-4][.][0-9]+" (toString .Values.image.tag) }}
 {{- if .Values.auth.existingSecret }}
-{{- else if not (include "ringcache.seesCluster" .) }}
+{{- else if not (or (include "ringcache.seesCluster" .) $lacksCommand) }}
   {{- $job := printf "%s-secret" ($name | trunc 50 | trimSuffix "-") }}
   {{- /* Not a Helm hook, which some tools drop from the output. Argo CD runs this one before it prunes anything. */}}
   {{- $annotations := dict "argocd.argoproj.io/hook" "PreSync" }}

@@ -99,6 +99,7 @@ spec:
             - name: POD_REVISION
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['controller-revision-hash']"}
+            - {name: POD_SERVICE, value: "{{ $domain }}."}
             - name: POD_IP
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}
@@ -133,7 +134,7 @@ spec:
             - name: RINGCACHE_REQUIREPASS_FILE  # cachectl reads it too
               value: /etc/ringcache/password
             - name: RINGCACHE_REQUIREPASS_EXTRA_FILE
-              value: /etc/ringcache-extra/password
+              value: /etc/ringcache/extra-password
             {{- end }}
             {{- with .Values.auth.user }}
             - {name: RINGCACHE_USER, value: {{ quote . }}}
@@ -181,9 +182,6 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: credentials, mountPath: /etc/ringcache, readOnly: true}
-            {{- if .Values.auth.enabled }}
-            - {name: extra-password, mountPath: /etc/ringcache-extra, readOnly: true}
-            {{- end }}
             {{- if $tls }}
             - {name: tls, mountPath: /etc/ringcache-tls, readOnly: true}
             {{- end }}
@@ -197,23 +195,21 @@ spec:
         {{- include "ringcache.extraContainers" (list $ .) | nindent 8 }}
         {{- end }}
       volumes:
-        - name: credentials
-          secret:
-            secretName: {{ include "ringcache.secret" . | quote }}
+        - name: credentials  # one volume, so that the two passwords change at once
+          projected:
             defaultMode: 288  # 0440
-            items:
-              - {key: {{ .Values.auth.existingSecretClusterSecretKey | default "cluster-secret" | quote }}, path: cluster-secret}
-              {{- if .Values.auth.enabled }}
-              - {key: {{ include "ringcache.passwordKey" . | quote }}, path: password}
-              {{- end }}
-        {{- if .Values.auth.enabled }}
-        - name: extra-password  # a volume of its own, because only this key may be missing
-          secret:
-            secretName: {{ include "ringcache.secret" . | quote }}
-            defaultMode: 288
-            optional: true
-            items: [{key: extra-password, path: password}]
-        {{- end }}
+            sources:
+              - secret:
+                  name: {{ include "ringcache.secret" . | quote }}
+                  items:
+                    - {key: {{ .Values.auth.existingSecretClusterSecretKey | default "cluster-secret" | quote }}, path: cluster-secret}
+                    {{- if .Values.auth.enabled }}
+                    - {key: {{ include "ringcache.passwordKey" . | quote }}, path: password}
+              - secret:
+                  name: {{ include "ringcache.secret" . | quote }}
+                  optional: true
+                  items: [{key: extra-password, path: extra-password}]
+                    {{- end }}
         {{- if $tls }}
         - {{ include "ringcache.tlsVolume" . | nindent 10 | trim }}
         {{- end }}

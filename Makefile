@@ -137,8 +137,10 @@ soak: build ## the long, random and timed runs: for a night on a quiet machine
 	CGO_ENABLED=1 $(REPORT) -- -count=1 -timeout 3h -p 1 -race ./... -- -count=1 -timeout 3h -race $(VIRTUAL)
 	.ci/fuzz 60s
 
-deploy-test: ## test the image, packages, Compose file, unit and chart; needs root and the tools in CONTRIBUTING.md
-	go test -tags deploy -count=1 -timeout 90m $(TESTFLAGS) ./internal/test/deploytest
+# The chart's scenarios mostly wait, so three run at once. More cause false failovers on two cores.
+deploy-test: ## test the image, packages, Compose file, unit and chart; needs root, tools and a cluster: see CONTRIBUTING.md
+	go build -o bin/deploytest/ ./cmd/cachectl
+	PATH="$(CURDIR)/bin/deploytest:$$PATH" go test -tags deploy -count=1 -timeout 2h -parallel 3 $(TESTFLAGS) ./internal/test/deploytest
 
 clients: ## install client libraries of other languages under bin, for `make check`
 	.ci/clients

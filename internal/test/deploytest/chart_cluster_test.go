@@ -3,202 +3,164 @@
 package deploytest
 
 import (
-	"crypto/tls"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"net/http"
-	"slices"
-	"strings"
+	"path/filepath"
 	"testing"
 	"time"
-
-	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/ring"
 )
 
-// TestChartCluster installs the chart on a real control plane. Kubernetes' own controllers create, replace and publish
-// the pods, and a simulated kubelet runs them.
-func TestChartCluster(t *testing.T) {
-	if !kubeIsolated(t) {
-		return
+const (
+	getTemplate    = "kubectl get statefulset/ringcache -o jsonpath={.spec.template}"
+	rollingRestart = "kubectl rollout restart statefulset/ringcache"
+)
+
+type chartScenario struct {
+	name     string
+	run      func(*chartRelease)
+	alone    bool     // it disturbs the machines
+	sections []string // of the how-to, whose code blocks it must run
+}
+
+func chartScenarios() []chartScenario {
+	return []chartScenario{
+		{name: "machines", run: chartMachines, alone: true},
+		{name: "lifecycle", run: chartLifecycle, sections: []string{"Scaling"}},
+		{name: "howto", run: chartHowto, sections: []string{"Install", "Test a release", "Backups", "Restore a backup", "Network policies"}},
+		{name: "howto-tls", run: chartHowtoTLS, sections: []string{"TLS", "Users"}},
+		{name: "secure", run: chartSecure, sections: []string{"Credentials"}},
+		{name: "credentials", run: chartCredentials},
+		{name: "template", run: chartTemplate},
+		{name: "upgrade-helm", run: chartUpgradeWithHelm},
+		{name: "upgrade-template", run: chartUpgradeWithTemplate},
+		{name: "no-volumes", run: chartWithoutVolumes},
+		{name: "no-rbac", run: chartWithoutHook},
+		{name: "recover", run: chartRecover},
+		{name: "outage", run: chartOutage},
+		{name: "full-stop", run: chartFullStop},
+		{name: "persistence", run: chartPersistence},
+		{name: "enable-tls", run: chartEnableTLS},
+		{name: "zones", run: chartZones},
+		{name: "sentinel", run: chartSentinel},
+		{name: "objects", run: chartObjects},
 	}
-	api := startKubeAPI(t)
-	t.Run("objects", func(t *testing.T) { chartObjects(api.namespace(t)) })
-	t.Run("lifecycle", func(t *testing.T) { chartLifecycle(installChart(api.namespace(t))) })
-	t.Run("no-volumes", func(t *testing.T) {
-		chartWithoutVolumes(installChart(api.namespace(t), "volume.enabled=false", "auth.enabled=false"))
-	})
-	t.Run("no-rbac", func(t *testing.T) {
-		chartWithoutHook(installChart(api.namespace(t), "nodes=5", "rbac.create=false", "autoRemoveAfter=20s"))
-	})
-	t.Run("recover", func(t *testing.T) {
-		chartRecover(installChart(api.namespace(t), "volume.enabled=false", "settings.replicas=2"))
-	})
-	t.Run("zones", func(t *testing.T) { chartZones(api.namespace(t)) })
-	t.Run("secure", func(t *testing.T) { chartSecure(api.namespace(t)) })
-	t.Run("enable-tls", func(t *testing.T) { chartEnableTLS(installChart(api.namespace(t))) })
-	t.Run("persistence", func(t *testing.T) { chartPersistence(installChart(api.namespace(t), "backup.enabled=true")) })
-	t.Run("sentinel", func(t *testing.T) {
-		chartSentinel(installChart(api.namespace(t), "sentinel.enabled=true", "sentinel.auth=true"))
-	})
-	t.Run("outage", func(t *testing.T) { chartOutage(installChart(api.namespace(t))) })
+}
+
+// TestChartCluster runs the chart on the Kubernetes cluster that kubeconfigVar names, and never on any other.
+func TestChartCluster(t *testing.T) {
+	kubeconfig := kubeSetting(t, kubeconfigVar, "the kubeconfig of a disposable Kubernetes cluster")
+	if !filepath.IsAbs(kubeconfig) {
+		t.Fatalf("%s is %q, and must be an absolute path", kubeconfigVar, kubeconfig)
+	}
+	image := imageValues(t, imageVar, "the image under test")
+	for _, s := range chartScenarios() {
+		t.Run(s.name, func(t *testing.T) {
+			if !s.alone {
+				t.Parallel()
+			}
+			n := newKubeNamespace(t, kubeconfig)
+			r := &chartRelease{kubeNamespace: n, podHistory: watchPods(n), image: image, page: readHowto(t)}
+			s.run(r)
+			r.page.wantRun(s.sections)
+		})
+	}
 }
 
 func chartLifecycle(r *chartRelease) {
-	first, _ := r.settle(3)
+	first := r.install("autoRemoveAfter=1h") // so only the hook can remove a node in time
 	l, pod := r.startLoad(), r.pod("ringcache-2")
-	five := l.step("scale to 5", 5, func() { r.helm("nodes=5") })
+	five := l.step("scale to 5", 5, func() { r.sh(r.page.block("--set nodes=5")) })
 	r.wantKept(first, five, 3)
-	if pod.stopped() {
+	if r.pod("ringcache-2").Metadata.UID != pod.Metadata.UID {
 		r.t.Error("scaling restarted a pod")
 	}
-	r.wantKept(five, l.step("rolling restart", 5, func() { r.kubectl("rollout restart statefulset/ringcache") }), 5)
-	r.wantKept(five, l.step("empty volume", 5, func() {
-		r.kubectl("delete --wait=false pvc/data-ringcache-0")
-		r.kubectl("delete pod/ringcache-0")
-	}), 4)
-	three := l.step("scale to 3", 3, func() { r.helm("nodes=3") }) // only the hook is faster than kubeHang
-	r.wantKept(three, l.step("SIGKILL", 3, r.pod("ringcache-1").kill), 3)
-	r.wantKept(three, l.step("scale to 5 on retained volumes", 5, func() { r.kubectl("scale statefulset/ringcache --replicas=5") }), 3)
-	l.step("scale to 1", 1, func() { r.kubectl("scale statefulset/ringcache --replicas=1") })
+	r.wantKept(five, l.step("rolling restart", 5, func() { r.sh(rollingRestart) }), 5)
+	r.wantKept(five, l.step("empty volume", 5, func() { r.sh(r.page.inline("kubectl delete pvc/")) }), 4)
+	l.step("undo a drain", 5, func() {
+		for _, command := range []string{"cachectl drain ringcache-3", r.page.inline("cachectl drain --undo"), r.page.inline("cachectl rebalance")} {
+			r.sh("kubectl exec ringcache-0 -- " + command)
+		}
+	})
+	three := l.step("scale to 3", 3, func() { r.helm("nodes=3") })
+	r.wantKept(three, l.step("crash", 3, func() {
+		r.crash(r.pod("ringcache-1"))
+		r.awaitPod("ringcache-1", "restarted", func(p kubePod) bool { return p.container().RestartCount > 0 })
+	}), 3)
+	r.wantKept(three, l.step("scale to 5 on retained volumes", 5, func() { r.sh(r.page.inline("kubectl scale statefulset")) }), 3)
+	l.step("scale to 1 with Helm after kubectl", 1, func() { r.helm("nodes=1") })
 }
 
 func chartWithoutVolumes(r *chartRelease) {
-	first, _ := r.settle(3)
+	r.helm(sharedMachines, "volume.enabled=false", "auth.enabled=false")
+	first := r.settle(3)
 	l := r.startLoad()
 	second := l.step("rolling restart", 3, func() { r.helm("settings.maxclients=5000") })
 	r.wantKept(first, second, 0)
-	r.wantKept(second, l.step("machine failure", 3, r.pod("ringcache-0").lose), 2)
-	l.step("two pods deleted", 3, func() { r.kubectl("delete pod ringcache-1 ringcache-2") })
+	r.wantKept(second, l.step("pod lost", 3, func() { r.lose("ringcache-0") }), 2)
+	l.step("two pods deleted", 3, func() { r.sh("kubectl delete pod ringcache-1 ringcache-2") })
 	l.stop()
 	began := time.Now()
-	r.kubectl("delete pods --all")
+	r.sh("kubectl delete pods --all")
 	r.settle(3)
 	r.t.Logf("all pods deleted: a new cluster after %v", time.Since(began).Round(time.Second))
 }
 
 // chartWithoutHook checks the fallback: a graceful shutdown, and then automatic removal.
 func chartWithoutHook(r *chartRelease) {
+	r.helm(sharedMachines, "nodes=5", "rbac.create=false", "autoRemoveAfter=20s")
+	r.password = r.secret("ringcache")["password"]
 	r.settle(5)
-	out, err := r.pod("ringcache-4").command(r.t.Context(), "cachectl", "prestop", "--delay=0s").CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "403") {
-		r.t.Errorf("the hook without a Role: %v: %s", err, out)
-	}
+	r.wantFailure("kubectl exec ringcache-4 -- cachectl prestop --delay=0s", "403")
 	r.startLoad().step("scale to 3", 3, func() { r.helm("nodes=3") })
 }
 
-// chartRecover follows the manual after a majority has lost its data directories, and then changes the password.
+// chartRecover follows the manual after a majority has lost its data directories, and then replaces the password.
 func chartRecover(r *chartRelease) {
-	r.settle(3)
-	before := r.startLoad()
-	before.stop()
-	r.pod("ringcache-1").lose()
-	r.pod("ringcache-2").lose()
-	kubeAwait(r.t, func() error { return r.checkEndpoints(0) })
-	if out, err := r.pod("ringcache-0").command(r.t.Context(), "cachectl", "recover", "--yes").CombinedOutput(); err != nil {
-		r.t.Fatalf("cachectl recover: %v: %s", err, out)
-	}
+	r.install("volume.enabled=false", "settings.replicas=2")
+	keys := r.preload()
+	r.lose("ringcache-1", "ringcache-2")
+	r.awaitEndpoints(0)
+	r.sh("kubectl exec ringcache-0 -- " + r.page.inline("cachectl recover") + " --yes")
 	r.settle(3)
 	r.password = "changed"
-	r.kubectl(`patch secret/ringcache -p {"stringData":{"password":"changed"}}`)
-	r.kubectl("rollout restart statefulset/ringcache")
+	r.editSecret("ringcache", map[string][]byte{"password": []byte(r.password)})
+	r.sh(rollingRestart)
 	r.settle(3)
-	if lost := r.countLost(before.acked); lost > 0 {
-		r.t.Errorf("%d keys were lost", lost)
-	}
+	r.wantKeys(keys)
 }
 
 // chartOutage restarts all pods at new addresses, which loses the keys, but must not need an operator.
 func chartOutage(r *chartRelease) {
-	before, _ := r.settle(3)
-	r.startLoad().stop()
-	r.unschedulable.Store("ringcache-2", true)
-	for _, e := range r.service("ringcache") {
-		r.pod(e.IP).lose()
-	}
-	kubeAwait(r.t, func() error { return r.checkEndpoints(2) })
+	before := r.install()
+	r.preload()
+	schedule := r.holdPending("ringcache-2", r.pod("ringcache-2").Spec.NodeName)
+	r.lose("ringcache-0", "ringcache-1", "ringcache-2")
+	r.awaitEndpoints(2)
 	l := r.startLoad()
-	r.wantKept(before, l.step("pending pod starts", 3, r.unschedulable.Clear), 3)
-	r.wantKept(before, l.step("two pods deleted", 3, func() { r.kubectl("delete pod ringcache-0 ringcache-1") }), 3)
+	r.wantKept(before, l.step("pending pod starts", 3, schedule), 3)
+	r.wantKept(before, l.step("two pods deleted", 3, func() { r.sh("kubectl delete pod ringcache-0 ringcache-1") }), 3)
 	l.stop()
 	r.helm("nodes=0")
-	kubeAwait(r.t, func() error { return r.checkRollout(0) })
+	r.awaitNoPods()
 	r.helm("nodes=3", "nodeTimeout=4s")
-	after, _ := r.settle(3)
-	r.wantKept(before, after, 3)
+	r.wantKept(before, r.settle(3), 3)
 }
 
-// chartRelease is an installed chart with running pods.
-type chartRelease struct {
-	*kubelet
-	user, password string
-	tls            *tls.Config
-}
-
-func installChart(n *kubeNamespace, values ...string) *chartRelease {
-	r := &chartRelease{kubelet: startKubelet(n)}
-	n.helm(append(values, "nodeTimeout=3s")...) // all pods and the control plane share one machine
-	if !slices.Contains(values, "auth.enabled=false") {
-		r.password = string(n.secret("ringcache")["password"])
-	}
-	return r
-}
-
-func (r *chartRelease) wantKept(before, after []string, want int) {
-	r.t.Helper()
-	if kept := slices.DeleteFunc(slices.Clone(before), func(id string) bool { return !slices.Contains(after, id) }); len(kept) != want {
-		r.t.Errorf("%d node IDs remain, want %d: %v became %v", len(kept), want, before, after)
-	}
-}
-
-// settle waits until the pods are exactly the members and voters of a healthy cluster, and have even slots.
-func (r *chartRelease) settle(nodes int) (ids []string, slots []int) {
-	r.t.Helper()
-	kubeAwait(r.t, func() error {
-		if err := errors.Join(r.checkRollout(nodes), r.checkEndpoints(nodes)); err != nil {
-			return err
-		}
-		var s client.Status
-		out, err := r.pod("ringcache-0").command(r.t.Context(), "cachectl", "status", "-o", "json").CombinedOutput()
-		if err != nil || json.Unmarshal(out, &s) != nil || len(s.Nodes) != nodes || s.Alive() != nodes ||
-			s.Rebalance.Slots+s.Slots.Migrating+s.Slots.Unserved+s.Slots.UnderReplicated > 0 {
-			return fmt.Errorf("not settled: %s", out)
-		}
-		slices.SortFunc(s.Nodes, func(a, b client.NodeStatus) int { return strings.Compare(a.Hostname, b.Hostname) })
-		ids, slots = nil, nil
-		for i := range s.Nodes {
-			n, p := &s.Nodes[i], r.pod(fmt.Sprint("ringcache-", i))
-			if !n.Voter || n.Addr != p.addr("redis") || n.Hostname != p.meta.Name+".ringcache-headless."+r.name+".svc.cluster.local" {
-				return fmt.Errorf("%s is not a voter: %s", p.meta.Name, out)
+// chartFullStop stops all pods just after one was deleted, whose address then neither answers nor refuses. A node that
+// waited for it would outlast kubeHang.
+func chartFullStop(r *chartRelease) {
+	for _, stop := range []string{r.upgradeCommand("nodes=0"), "helm uninstall ringcache"} {
+		r.install("nodes=3", "termination.shutdownSeconds=3600")
+		r.preload()
+		others := r.pods()[:2]
+		r.sh("kubectl delete pod ringcache-2 --wait=false")
+		kubeTick(r.t.Context(), 3*time.Second) // so that its hook's delay ends well before those of the others
+		began := time.Now()
+		r.sh(stop)
+		r.awaitNoPods()
+		r.t.Logf("%s: all pods are gone after %v", stop, time.Since(began).Round(time.Second))
+		for _, p := range others {
+			if r.logged(p, "all nodes are stopping") == 0 {
+				r.t.Errorf("the hook has not told %s that all pods stop", p.Metadata.Name)
 			}
-			ids, slots = append(ids, n.ID), append(slots, n.PrimarySlots)
 		}
-		// This is the tolerance of a rebalance: see ring/target.go.
-		if share := ring.Slots / nodes; max(slices.Max(slots)-share, share-slices.Min(slots)) > share/20 {
-			return fmt.Errorf("primary slots are not within 5%% of an equal share: %v", slots)
-		}
-		return nil
-	})
-	return ids, slots
-}
-
-func (r *chartRelease) checkEndpoints(want int) error {
-	got := r.service("ringcache")
-	if len(got) != want || slices.ContainsFunc(got, func(e kubeEndpoint) bool { return r.pod(e.IP).stopped() }) {
-		return fmt.Errorf("the Service has the endpoints %v, want %d running pods", got, want)
 	}
-	return nil
-}
-
-func (r *chartRelease) checkRollout(want int) error {
-	var set struct {
-		Metadata struct{ Generation int }
-		Status   struct{ ObservedGeneration, Replicas, ReadyReplicas, UpdatedReplicas int }
-	}
-	kubeMust(r.t, r.call(http.MethodGet, "/apis/apps/v1/namespaces/"+r.name+"/statefulsets/ringcache", "", &set))
-	if s := set.Status; s.ObservedGeneration != set.Metadata.Generation || s.Replicas != want || s.ReadyReplicas != want || s.UpdatedReplicas != want {
-		return fmt.Errorf("the rollout of %d pods is incomplete: %+v", want, set)
-	}
-	return nil
 }

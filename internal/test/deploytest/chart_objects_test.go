@@ -3,8 +3,7 @@
 package deploytest
 
 import (
-	"net/http"
-	"reflect"
+	"maps"
 	"strings"
 	"testing"
 
@@ -33,7 +32,7 @@ func TestChartValues(t *testing.T) {
 		`fullnameOverride="no"`:        "YAML keyword",
 		`nodes=1`:                      `bootstrap-expect: "1"`,
 		`antiAffinity="hard"`:          "requiredDuringScheduling",
-		`auth.existingSecret="mine"`:   `secretName: "mine"`,
+		`auth.existingSecret="mine"`:   `name: "mine"`,
 		`serviceMonitor.enabled=true`:  `credentials: {name: "ringcache", key: "password"}`,
 
 		`zoneSource="pod"`:  "metadata.labels['topology.kubernetes.io/zone']",
@@ -83,69 +82,50 @@ func TestChartValues(t *testing.T) {
 	}
 }
 
-func (n *kubeNamespace) helmArgs(values ...string) []string {
-	return []string{"upgrade", "--install", "--reuse-values", "-n", n.name, "ringcache", chartDir, chartImage, "--set=" + strings.Join(values, ",")}
-}
-
-// helm installs or upgrades the release, which must cause no warning from the API server.
-func (n *kubeNamespace) helm(values ...string) {
-	n.t.Helper()
-	if out := kubeRun(n.t, "helm", n.helmArgs(values...)...); strings.Contains(out, "Warning") {
-		n.t.Error(out)
-	}
-}
-
-// chartObjects checks what needs an API server, but no running pod.
-func chartObjects(n *kubeNamespace) {
-	t := n.t
-	n.helm("nodes=3")
-	kubeAwait(t, func() error { return n.core(http.MethodGet, "pods/ringcache-2", "", nil) })
-	unrestricted := `{"metadata":{"name":"x"},"spec":{"serviceAccountName":"ringcache","containers":[{"name":"x","image":"x"}]}}`
-	if err := n.core(http.MethodPost, "pods", unrestricted, nil); err == nil || !strings.Contains(err.Error(), "violates PodSecurity") {
-		t.Errorf("pod security is not enforced: %v", err)
-	}
-	n.kubectl("wait pdb/ringcache --for=jsonpath={.status.desiredHealthy}=2 --timeout=" + kubeHang.String())
-	for action, want := range map[string]bool{"get statefulset/ringcache": true, "get statefulset/other": false, "patch statefulset/ringcache": false, "get secret/ringcache": false} {
-		out, _ := testenv.Command("kubectl", strings.Fields("auth can-i -n "+n.name+" --as=system:serviceaccount:"+n.name+":ringcache "+action)...).Output()
-		if (string(out) == "yes\n") != want {
+// chartObjects checks what needs an API server, but no running pod. So its pods select no machine.
+func chartObjects(r *chartRelease) {
+	const nowhere = "nodeSelector.a=b"
+	t, reset := r.t, "helm upgrade --reset-values ringcache "+chartCopy+" --set "+r.image+","+nowhere
+	r.helm(nowhere)
+	r.awaitPod("ringcache-2", "created", func(kubePod) bool { return true })
+	r.wantFailure("kubectl run unrestricted --image=localhost/none --dry-run=server", "violates PodSecurity")
+	r.sh("kubectl wait pdb/ringcache --for=jsonpath={.status.desiredHealthy}=2 --timeout=5m")
+	for action, want := range map[string]string{
+		"get statefulset/ringcache": "yes", "get statefulset/other": "no", "patch statefulset/ringcache": "no", "get secret/ringcache": "no",
+	} {
+		if out, _ := r.try("kubectl auth can-i --as=system:serviceaccount:" + r.name + ":ringcache " + action); out != want {
 			t.Errorf("may a pod %s? %s", action, out)
 		}
 	}
 
-	const getTemplate = "get statefulset/ringcache -o jsonpath={.spec.template}"
-	secret, template := n.secret("ringcache"), n.kubectl(getTemplate)
+	secret, template := r.secret("ringcache"), r.sh(getTemplate)
 	for _, value := range []string{"nodes=1", "auth.existingSecret=ringcache"} {
-		n.helm(value)
-		if !reflect.DeepEqual(secret, n.secret("ringcache")) || n.kubectl(getTemplate) != template {
+		r.helm(value)
+		if !maps.Equal(secret, r.secret("ringcache")) || r.sh(getTemplate) != template {
 			t.Errorf("%s changed the credentials or the pod template", value)
 		}
 	}
-	if out, err := testenv.Command("helm", n.helmArgs("nodeTimeout=9s")...).CombinedOutput(); !strings.Contains(string(out), "cannot change in a rolling update") {
-		t.Errorf("changing nodeTimeout: %v: %s", err, out)
-	}
-	if out, err := testenv.Command("helm", n.helmArgs("tls.existingSecret=certs")...).CombinedOutput(); !strings.Contains(string(out), "tls-cluster=optional") {
-		t.Errorf("turning on TLS in one step: %v: %s", err, out)
-	}
-	n.helm("antiAffinity=hard", "nodeSelector.a=b", "tolerations[0].operator=Exists", "imagePullSecrets[0].name=a", "podLabels.a=b", "podAnnotations.a=b",
+	r.wantFailure(r.upgradeCommand("nodeTimeout=9s"), "cannot change in a rolling update")
+	r.wantFailure(r.upgradeCommand("tls.existingSecret=certs"), "tls-cluster=optional")
+	r.helm("antiAffinity=hard", "tolerations[0].operator=Exists", "imagePullSecrets[0].name=a", "podLabels.a=b", "podAnnotations.a=b",
 		"extraEnv[0].name=A", "service.annotations.a=b", "serviceAccount.annotations.a=b", "priorityClassName=a")
-	kubeRun(t, "helm", "uninstall", "-n", n.name, "ringcache")
-	n.kubectl("wait --for=delete pvc/data-ringcache-0 --timeout=" + kubeHang.String())
-	n.helm("nodes=3")
-	if !reflect.DeepEqual(secret, n.secret("ringcache")) {
+	r.sh("helm uninstall ringcache; kubectl wait --for=delete pvc/data-ringcache-0 --timeout=5m")
+	r.helm(nowhere)
+	if !maps.Equal(secret, r.secret("ringcache")) {
 		t.Error("reinstalling changed the credentials")
 	}
-	n.helm("persistence.enabled=true", "volume.size=1Gi")
-	kubeContains(t, kubeRun(t, "helm", n.helmArgs("volume.size=")...), "WARNING: new pods get volumes of 1Gi")
-	kubeRun(t, "helm", "upgrade", "--reset-values", "-n", n.name, "ringcache", chartDir, chartImage)
-	if policy := n.kubectl("get statefulset/ringcache -o jsonpath={.spec.persistentVolumeClaimRetentionPolicy.whenDeleted}"); policy != "Retain" {
+	r.helm("persistence.enabled=true", "volume.size=1Gi")
+	kubeContains(t, r.helm("volume.size="), "WARNING: new pods get volumes of 1Gi")
+	r.sh(reset)
+	if policy := r.sh("kubectl get statefulset/ringcache -o jsonpath={.spec.persistentVolumeClaimRetentionPolicy.whenDeleted}"); policy != "Retain" {
 		t.Errorf("after omitting persistence.enabled, whenDeleted is %s", policy)
 	}
 	for _, keep := range []string{"1", "5"} {
-		const getSchedule = "get cronjob/ringcache-backup -o jsonpath={.spec}"
-		n.helm("backup.enabled=true", "backup.keep="+keep)
-		before := n.kubectl(getSchedule)
-		kubeRun(t, "helm", "upgrade", "--reset-values", "-n", n.name, "ringcache", chartDir, chartImage, "--set=backup.enabled=true")
-		if after := n.kubectl(getSchedule); after != before {
+		const getSchedule = "kubectl get cronjob/ringcache-backup -o jsonpath={.spec}"
+		r.helm("backup.enabled=true", "backup.keep="+keep)
+		before := r.sh(getSchedule)
+		r.sh(reset + ",backup.enabled=true")
+		if after := r.sh(getSchedule); after != before {
 			t.Errorf("omitting backup.keep=%s changed the schedule to %s", keep, after)
 		}
 	}

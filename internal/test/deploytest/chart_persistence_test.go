@@ -2,53 +2,30 @@
 
 package deploytest
 
-import (
-	"fmt"
-	"strings"
-	"time"
-
-	"github.com/ringcache/ringcache/internal/test/testenv"
-)
+import "time"
 
 // chartPersistence follows the manual to turn persistence on, and then starts a rolling update while a pod is down.
 func chartPersistence(r *chartRelease) {
 	t := r.t
-	before, _ := r.settle(3)
-	out, _ := testenv.Command("helm", r.helmArgs("persistence.enabled=true")...).CombinedOutput()
-	kubeContains(t, string(out), "volumes of 1Gi, and persistence needs 3Gi")
-	r.kubectl("delete statefulset ringcache --cascade=orphan")
+	before, keys := r.install(), r.preload()
+	r.wantFailure(r.upgradeCommand("persistence.enabled=true"), "volumes of 1Gi, and persistence needs 3Gi")
+	r.sh(r.page.inline("kubectl delete statefulset"))
 	r.helm("persistence.enabled=true", "zoneSource=node")
-	kubeContains(t, r.kubectl("get statefulset/ringcache -o jsonpath={.spec.volumeClaimTemplates}"), `"3Gi"`)
-	after, _ := r.settle(3)
-	r.wantKept(before, after, 3)
-	chartRestoreJob(r.kubeNamespace)
+	kubeContains(t, r.sh("kubectl get statefulset/ringcache -o jsonpath={.spec.volumeClaimTemplates}"), `"3Gi"`)
+	r.wantKept(before, r.settle(3), 3)
+	r.sh("kubectl exec ringcache-0 -- " + r.page.inline("cachectl wait"))
 
-	r.unschedulable.Store("ringcache-0", true)
-	r.pod("ringcache-0").lose()
-	kubeAwait(t, func() error { return r.checkEndpoints(2) })
-	last := r.pod("ringcache-2")
-	r.kubectl("rollout restart statefulset/ringcache")
-	kubeAwait(t, func() error {
-		if last.deleted.Err() == nil {
-			return fmt.Errorf("the update has not deleted %s", last.meta.Name)
-		}
-		return nil
-	})
+	schedule := r.holdPending("ringcache-0", r.pod("ringcache-0").Spec.NodeName)
+	r.lose("ringcache-0")
+	r.awaitEndpoints(2)
+	r.sh(rollingRestart)
+	r.awaitPod("ringcache-2", "deleted by the update", kubePod.deleted)
 	kubeTick(t.Context(), 25*time.Second) // the hook's delay and a graceful shutdown take less
-	if out, err := last.command(t.Context(), "cachectl", "ping").CombinedOutput(); err != nil {
-		t.Errorf("a second node has stopped: %v: %s", err, out)
+	if _, err := r.try("kubectl exec ringcache-2 -- cachectl ping"); err != nil || !r.pod("ringcache-2").deleted() {
+		t.Errorf("a second node has stopped: %v", err)
 	}
-	r.unschedulable.Clear()
+	r.sh(r.page.inline("kubectl patch statefulset"))
+	schedule()
 	r.settle(3)
-}
-
-// chartRestoreJob checks that the release runs no restore, and that the API server admits the Job in its ConfigMap.
-func chartRestoreJob(n *kubeNamespace) {
-	if jobs := n.kubectl("get jobs -o jsonpath={..command}"); jobs != `["cachectl","version"]` {
-		n.t.Errorf("the release's Jobs run %s, and should only bind the claim", jobs)
-	}
-	path := n.t.TempDir() + "/job.yaml"
-	kubeWrite(n.t, path, strings.Replace(n.configMap("ringcache-backup")["job"], "ARGUMENTS", "restore, ringcache.rdb, --replace", 1))
-	command := n.kubectl("create --warnings-as-errors -f " + path + " -o jsonpath={.spec.template.spec.containers[0].command}")
-	kubeContains(n.t, command, `["cachectl","restore","ringcache.rdb","--replace"]`)
+	r.wantKeys(keys)
 }

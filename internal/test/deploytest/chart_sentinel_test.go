@@ -3,10 +3,7 @@
 package deploytest
 
 import (
-	"context"
 	"fmt"
-	"net"
-	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -14,28 +11,22 @@ import (
 // chartSentinel replaces each pod, and so also the master's, under a client that knows only the Service.
 func chartSentinel(r *chartRelease) {
 	t := r.t
-	r.settle(3)
+	r.install("sentinel.enabled=true", "sentinel.auth=true")
 	for _, service := range []string{"ringcache", "ringcache-headless"} {
-		kubeContains(t, r.kubectl("get service/"+service+" -o jsonpath={.spec.ports[?(@.port==26379)].targetPort}"), "sentinel")
+		kubeContains(t, r.sh("kubectl get service/"+service+" -o jsonpath='{.spec.ports[?(@.port==26379)].targetPort}'"), "sentinel")
 	}
-	const name = "service:26379"
-	turn := new(atomic.Int64)
+	keys := r.preload()
 	app := redis.NewFailoverClient(&redis.FailoverOptions{
-		MasterName: "mymaster", SentinelAddrs: []string{name}, SentinelPassword: r.password, Password: r.password,
-		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			if ready := r.service("ringcache"); addr == name && len(ready) > 0 {
-				addr = r.pod(ready[int(turn.Add(1))%len(ready)].IP).addr("sentinel")
-			}
-			return new(net.Dialer).DialContext(ctx, network, addr)
-		},
+		MasterName: "mymaster", SentinelAddrs: []string{r.service("26379")}, SentinelPassword: r.password, Password: r.password,
 	})
 	defer app.Close()
 	kubeMust(t, app.Set(t.Context(), "key", "value", 0).Err())
-	r.kubectl("rollout restart statefulset/ringcache")
+	r.sh(rollingRestart)
 	r.settle(3)
 	kubeAwait(t, func() error { return app.Get(t.Context(), "key").Err() })
+	r.wantKeys(keys)
 
-	anonymous := redis.NewSentinelClient(&redis.Options{Addr: r.pod("ringcache-0").addr("sentinel")})
+	anonymous := redis.NewSentinelClient(&redis.Options{Addr: r.pod("ringcache-0").addr("26379")})
 	defer anonymous.Close()
 	kubeContains(t, fmt.Sprint(anonymous.GetMasterAddrByName(t.Context(), "mymaster").Err()), "NOAUTH")
 }

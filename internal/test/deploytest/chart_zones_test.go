@@ -2,32 +2,28 @@
 
 package deploytest
 
-import (
-	"fmt"
-	"net/http"
-	"strings"
-)
-
-// chartZones upgrades a release without zones, and then turns them on. One pod cannot read its Kubernetes node.
-func chartZones(n *kubeNamespace) {
-	for pod, zone := range map[string]string{"ringcache-0": "east", "ringcache-1": "west"} {
-		node := fmt.Sprintf(`{"metadata":{"name":%q,"labels":{"topology.kubernetes.io/zone":%q}}}`, n.machineOf(pod), zone)
-		kubeMust(n.t, n.call(http.MethodPost, "/api/v1/nodes", node, nil))
+// chartZones upgrades a release without zones, and then turns them on. Last, one pod cannot read its Kubernetes node.
+func chartZones(r *chartRelease) {
+	t := r.t
+	r.install("zoneSource=none", "termination.delaySeconds=0")
+	r.sh("kubectl annotate statefulset/ringcache ringcache/zone-source-") // as in chart 0.3.0
+	before := r.sh(getTemplate)
+	if r.helm("zoneSource="); r.sh(getTemplate) != before {
+		t.Error("an upgrade turned zones on")
 	}
-	r := installChart(n, "zoneSource=none", "termination.delaySeconds=0")
+	r.helm("zoneSource=node")
 	r.settle(3)
-	n.kubectl("annotate statefulset/ringcache ringcache/zone-source-") // as in chart 0.3.0
-	const getTemplate = "get statefulset/ringcache -o jsonpath={.spec.template}"
-	before := n.kubectl(getTemplate)
-	if n.helm("zoneSource="); n.kubectl(getTemplate) != before {
-		n.t.Error("an upgrade turned zones on")
-	}
-	n.helm("zoneSource=node")
-	r.settle(3)
-	out, err := r.pod("ringcache-0").command(n.t.Context(), "cachectl", "status", "-o", "json").CombinedOutput()
-	for _, want := range []string{`"east"`, `"west"`, "no zone is set on " + r.pod("ringcache-2").addr("redis")} {
-		if !strings.Contains(string(out), want) {
-			n.t.Errorf("the status lacks %s: %v: %s", want, err, out)
+	nodes := r.sh("kubectl exec ringcache-0 -- " + r.page.inline("cachectl nodes"))
+	for _, p := range r.pods() {
+		zone := r.sh(`kubectl get node "$1" -o jsonpath='{.metadata.labels.topology\.kubernetes\.io/zone}'`, p.Spec.NodeName)
+		if zone == "" {
+			t.Fatalf("the machine %s needs the label topology.kubernetes.io/zone", p.Spec.NodeName)
 		}
+		kubeContains(t, nodes, " "+zone+" ")
 	}
+
+	r.sh(`kubectl delete clusterrolebinding "ringcache:$1:ringcache" 2>&1; kubectl delete pod ringcache-2`, r.name)
+	r.settle(3)
+	status, _ := r.status()
+	kubeContains(t, status, "no zone is set on "+r.pod("ringcache-2").addr("7000"))
 }

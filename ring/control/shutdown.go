@@ -101,8 +101,8 @@ func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 	}
 }
 
-// ExpectFullStop tells the node that all nodes are stopping, and that none will be restarted. A shutdown that is running
-// or begins soon then waits for no peer that does not answer. It still hands off to those that do.
+// ExpectFullStop tells the node that all nodes are stopping, and that none will be restarted. A shutdown that is
+// running or begins soon then waits for no peer that does not answer. It still hands off to those that do.
 func (pl *Plane) ExpectFullStop() {
 	pl.departures.expectFullStop(Mono())
 }

@@ -20,8 +20,8 @@ import (
 
 const (
 	chartPreloaded = 20000 // keys, so that most slots have data to move
-	// chartWriters keep a connection until it fails, like an application. chartReconnectors make one for each write, and so
-	// reach every pod of the Service.
+	// chartWriters keep a connection until it fails, like an application. chartReconnectors make one for each write,
+	// and so reach every pod of the Service.
 	chartWriters      = 4
 	chartReconnectors = 2
 	chartWritePause   = 50 * time.Millisecond

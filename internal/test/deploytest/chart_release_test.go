@@ -93,7 +93,8 @@ func (r *chartRelease) lose(names ...string) {
 	for _, name := range names {
 		pods = append(pods, r.pod(name))
 	}
-	r.sh(`kubectl delete pods --wait=false "$@"`, names...) // first, so that no container restarts; the hook begins with a delay
+	// First, so that no container restarts. The hook begins with a delay.
+	r.sh(`kubectl delete pods --wait=false "$@"`, names...)
 	r.crash(pods...)
 	for _, p := range pods {
 		r.awaitPod(p.Metadata.Name, "replaced", func(now kubePod) bool { return now.Metadata.UID != p.Metadata.UID })

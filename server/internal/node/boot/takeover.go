@@ -18,11 +18,11 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/humanize"
+	redisdir "github.com/ringcache/ringcache/internal/takeover"
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/aof"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
-	"github.com/ringcache/ringcache/server/internal/storage/dumpfile"
 	"github.com/ringcache/ringcache/server/internal/storage/persistence"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -127,7 +127,7 @@ func (t *takeover) warnUnloaded(f redisFiles, why string) {
 
 // hasHad reports whether the node has loaded or written one of the files.
 func (t *takeover) hasHad(f redisFiles, path string) bool {
-	return slices.Contains(t.record.Loaded, f.fingerprint(path)) || dumpfile.IsLastSave(path)
+	return slices.Contains(t.record.Loaded, f.fingerprint(path)) || redisdir.IsLastSave(path)
 }
 
 // rdbPath returns the absolute path at which SAVE replaces a file.

@@ -1,12 +1,10 @@
 package dumpfile
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -14,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/takeover"
 	"github.com/ringcache/ringcache/internal/transfer/backup"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 )
@@ -21,8 +20,6 @@ import (
 const (
 	// partialName is the file that becomes the RDB file. No setting can have this name.
 	partialName = ".ringcache-save.partial"
-	// receiptName is the file that identifies the last RDB file that a save has written in its directory.
-	receiptName = "saved.json"
 	// newFileMode is that of Redis's files, less the umask, because backup jobs often run as another user.
 	newFileMode = 0o644
 	// syncEvery is how many bytes are written between two syncs, so that the journal's syncs do not wait for more.
@@ -37,7 +34,7 @@ const (
 // oldFile describes the file that a save replaces.
 type oldFile struct {
 	fs.FileInfo      // nil if there is none
-	own         bool // see IsLastSave
+	own         bool // see takeover.IsLastSave
 }
 
 // inspect fails for a file that is no RDB file, because something else may need it.
@@ -58,40 +55,8 @@ func inspect(path string) (old oldFile, err error) {
 	if old.Size() > 0 && !rdbfile.HasMagic(f) {
 		return oldFile{}, fmt.Errorf("%s is not an RDB file: move it away, or change dbfilename", path)
 	}
-	old.own = IsLastSave(path)
+	old.own = takeover.IsLastSave(path)
 	return old, nil
-}
-
-// receiptOf identifies an RDB file by its size and its checksum.
-func receiptOf(path string) ([]byte, error) {
-	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() { // opening a named pipe would block
-		return nil, cmp.Or(err, fs.ErrInvalid)
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	var checksum [8]byte
-	_, err = f.ReadAt(checksum[:], info.Size()-int64(len(checksum)))
-	return fmt.Appendf(nil, `{"bytes":%d,"checksum":"%x"}`, info.Size(), checksum), err
-}
-
-// IsLastSave reports whether a file is the last one that a save has written in its directory. Any other has been put
-// there by Redis or an operator, even if it is a copy of an earlier save.
-func IsLastSave(path string) bool {
-	want, err := receiptOf(path)
-	if err != nil {
-		return false
-	}
-	f, err := os.Open(filepath.Join(filepath.Dir(path), receiptName))
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	got, _ := io.ReadAll(io.LimitReader(f, int64(len(want))+1))
-	return bytes.Equal(got, want)
 }
 
 func (old oldFile) hasData() bool { return old.FileInfo != nil && old.Size() > 0 }
@@ -125,42 +90,23 @@ func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
 	if err := s.writePartial(ctx, partial, b); err != nil {
 		return err
 	}
-	receipt := filepath.Join(c.Dir, receiptName)
-	defer os.Remove(receipt + ".tmp")
-	if err := writeReceipt(receipt+".tmp", partial); err != nil {
-		return err
-	}
-	old, err = inspect(c.path())
-	if err == nil && old.FileInfo != nil {
-		_ = os.Chmod(partial, old.Mode().Perm()) // some file systems have no modes
-	}
-	switch {
-	case err != nil:
-	case old.mayBeLastCopy(first, size, result.Keys):
-		err = s.replaceAndKeep(partial, c.path(), old.ModTime())
-	default:
-		err = os.Rename(partial, c.path())
-	}
-	if err == nil { // a kill between the two renames only makes the next save keep one more file
-		err = cmp.Or(os.Rename(receipt+".tmp", receipt), syncDir(c.Dir))
-	}
+	err = takeover.CommitSave(partial, c.path(), func() error {
+		old, err := inspect(c.path())
+		if err != nil {
+			return err
+		}
+		if old.FileInfo != nil {
+			_ = os.Chmod(partial, old.Mode().Perm()) // some file systems have no modes
+		}
+		if old.mayBeLastCopy(first, size, result.Keys) {
+			return s.replaceAndKeep(partial, c.path(), old.ModTime())
+		}
+		return os.Rename(partial, c.path())
+	})
 	if err == nil {
 		s.opt.Logger.Info("wrote the RDB file", "file", c.path(), "keys", result.Keys, "bytes", size)
 	}
 	return err
-}
-
-func writeReceipt(path, rdbPath string) error {
-	receipt, err := receiptOf(rdbPath)
-	if err != nil {
-		return err
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(receipt)
-	return cmp.Or(err, f.Sync(), f.Close())
 }
 
 func (s *Saver) writePartial(ctx context.Context, path string, b *backup.Backup) error {

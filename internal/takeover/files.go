@@ -1,0 +1,143 @@
+package takeover
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/ringcache/ringcache/internal/transfer/aof"
+)
+
+// Names holds the settings that name Redis's files.
+type Names struct {
+	DBFilename     string `json:"dbfilename"`
+	AppendDirname  string `json:"appenddirname"`
+	AppendFilename string `json:"appendfilename"`
+}
+
+// Files holds the paths of the files that Redis would load from a directory. "" means that there is none.
+type Files struct {
+	RDB string
+	AOF string // a manifest, or the single file of Redis 6
+}
+
+// Find looks for Redis's files in dir.
+func Find(dir string, n Names) (f Files) {
+	existing := func(elems ...string) string {
+		path := filepath.Join(dir, filepath.Join(elems...))
+		if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir() {
+			return ""
+		}
+		return path // if it is unreadable, the loading says so
+	}
+	f.RDB = existing(n.DBFilename)
+	if f.AOF = existing(n.AppendDirname, n.AppendFilename+aof.ManifestSuffix); f.AOF == "" {
+		f.AOF = existing(n.AppendFilename)
+	}
+	return f
+}
+
+// Path returns the path of one of the files, or "".
+func (f Files) Path(which File) string { return [...]string{NoFile: "", RDB: f.RDB, AOF: f.AOF}[which] }
+
+// HasManifest reports whether the append-only files have the layout of Redis 7 and later.
+func (f Files) HasManifest() bool { return filepath.Ext(f.AOF) == aof.ManifestSuffix }
+
+// AppendOnlyFiles returns the files that f.AOF stands for.
+func (f Files) AppendOnlyFiles() ([]string, error) {
+	if f.HasManifest() {
+		return aof.ReadManifest(f.AOF)
+	}
+	return []string{f.AOF}, nil
+}
+
+// fingerprint identifies the contents of one of the files, also after a copy, without reading much. An RDB file has its
+// time at the start and its checksum at the end, and an append-only file grows.
+func (f Files) fingerprint(which File) string {
+	const sampleBytes = 4096
+	paths, sum := []string{f.Path(which)}, sha256.New()
+	if which == AOF {
+		listed, _ := f.AppendOnlyFiles() // a damaged manifest still has a fingerprint
+		paths = append(paths, listed...)
+	}
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		if file, err := os.Open(path); err == nil {
+			fmt.Fprintln(sum, info.Size())
+			_, _ = io.Copy(sum, io.NewSectionReader(file, 0, sampleBytes))
+			_, _ = io.Copy(sum, io.NewSectionReader(file, max(0, info.Size()-sampleBytes), sampleBytes))
+			_ = file.Close()
+		}
+	}
+	return hex.EncodeToString(sum.Sum(nil))
+}
+
+// supersededInfix is in the name of each file or directory that SetAside has renamed.
+const supersededInfix = ".superseded-"
+
+// SetAside durably renames a file or directory, so that neither Redis nor a backup job takes it for current. The new
+// name has the time of its last change.
+func SetAside(path string) (renamed string, err error) {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return "", err
+	}
+	base := path + supersededInfix + info.ModTime().UTC().Format("20060102T150405Z")
+	renamed = base
+	for n := 2; exists(renamed); n++ {
+		renamed = fmt.Sprint(base, "-", n)
+	}
+	if err := os.Rename(path, renamed); err != nil {
+		return "", err
+	}
+	return renamed, syncDir(filepath.Dir(path))
+}
+
+// SetAOFAside applies SetAside to the append-only files in dir, in both layouts, and returns their new paths.
+func SetAOFAside(dir string, n Names) (renamed []string, _ error) {
+	for f := Find(dir, n); f.AOF != ""; f = Find(dir, n) {
+		to, err := "", fs.ErrInvalid
+		if folder := filepath.Dir(f.AOF); f.HasManifest() && folder != filepath.Clean(dir) {
+			to, err = SetAside(folder)
+		}
+		if err != nil { // a mount point cannot be renamed, but without its manifest it holds no data set either
+			to, err = SetAside(f.AOF)
+		}
+		if err != nil {
+			return renamed, err
+		}
+		renamed = append(renamed, to)
+	}
+	return renamed, nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// writeSynced creates a file, and syncs it.
+func writeSynced(path string, data []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}

@@ -1,0 +1,132 @@
+package takeover
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+const (
+	recordName     = "takeover.json"
+	maxRecordBytes = 4096
+)
+
+// Record is what a data directory remembers of Redis's files.
+type Record struct {
+	// Unfinished means that the node's keys, if any, are a part of a file's. The next start loads the files again.
+	Unfinished bool `json:"unfinished,omitempty"`
+	// Loaded has the fingerprints of the files that were loaded, or were older than those.
+	Loaded []string `json:"loaded,omitempty"`
+	// Ignored has those of the other files that the last start has found.
+	Ignored []string `json:"ignored,omitempty"`
+	// Receipt is the last save's at that start. After a later save, the RDB file of that time is new if it returns.
+	Receipt string `json:"receipt,omitempty"`
+	// Origin is zero unless a release after 0.4.0 has loaded files of Redis.
+	Origin Origin `json:"origin,omitzero"`
+}
+
+// Origin describes the server whose files a node has loaded last.
+type Origin struct {
+	Names
+	// RDBVersion is that of its RDB file or of the base of its append-only files, or 0 if it has written neither.
+	RDBVersion int `json:"rdb_version,omitempty"`
+	// Server is "redis" or "valkey", and a version, as in "redis 7.0.15". It is "" if the files did not say.
+	Server string `json:"server,omitempty"`
+	// AppendOnly says that the keys came from append-only files, and Manifest that those had the layout of Redis 7.
+	AppendOnly bool `json:"appendonly,omitempty"`
+	Manifest   bool `json:"manifest,omitempty"`
+}
+
+// ReadRecord returns the record of a data directory, which is zero if there is none.
+func ReadRecord(dir string) (r Record, _ error) {
+	f, err := os.Open(filepath.Join(dir, recordName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return r, nil
+	} else if err != nil {
+		return r, err
+	}
+	defer f.Close()
+	if err := json.NewDecoder(io.LimitReader(f, maxRecordBytes)).Decode(&r); err != nil {
+		return r, fmt.Errorf("%s is damaged: %w; delete it if this node has finished loading Redis's files", f.Name(), err)
+	}
+	return r, nil
+}
+
+// Write replaces the record atomically and durably. It writes nothing if that would change nothing, so that a node
+// starts on a full disk as it would without a record.
+func (r Record) Write(dir string) error {
+	stored, err := ReadRecord(dir)
+	text := r.encode()
+	if err == nil && bytes.Equal(text, stored.encode()) {
+		return nil
+	}
+	path := filepath.Join(dir, recordName)
+	if err := writeSynced(path+".tmp", text); err != nil {
+		return err
+	}
+	if err := os.Rename(path+".tmp", path); err != nil {
+		return err
+	}
+	return syncDir(dir)
+}
+
+func (r Record) encode() []byte {
+	text, _ := json.Marshal(r) // strings and numbers cannot fail
+	return append(text, '\n')
+}
+
+// Standing returns the standing of one of the files in dir.
+func (r Record) Standing(dir string, f Files, which File) Standing {
+	if f.Path(which) == "" {
+		return Absent
+	}
+	savedSince := which == RDB && r.Receipt != string(readReceipt(dir, receiptName))
+	switch id := f.fingerprint(which); {
+	case which == RDB && IsLastSave(f.RDB):
+		return Saved
+	case savedSince:
+	case slices.Contains(r.Loaded, id):
+		return Loaded
+	case slices.Contains(r.Ignored, id):
+		return Ignored
+	}
+	return New
+}
+
+// Note returns the record of a start that has loaded no new file: those that it has found count as ignored from now on.
+func (r Record) Note(dir string, f Files) Record {
+	next := Record{Origin: r.Origin}
+	for _, which := range []File{RDB, AOF} {
+		switch r.Standing(dir, f, which) {
+		case Loaded:
+			next.Loaded = append(next.Loaded, f.fingerprint(which))
+		case New, Ignored:
+			next.Ignored = append(next.Ignored, f.fingerprint(which))
+		case Absent, Saved:
+		}
+	}
+	if len(next.Loaded)+len(next.Ignored) > 0 {
+		next.Receipt = string(readReceipt(dir, receiptName))
+	}
+	return next
+}
+
+// Finish records that the node has loaded one of the files, which supersedes the other one and the last save.
+func Finish(dir string, f Files, from Origin) error {
+	r := Record{Origin: from}
+	for _, which := range []File{RDB, AOF} {
+		if f.Path(which) != "" {
+			r.Loaded = append(r.Loaded, f.fingerprint(which))
+		}
+	}
+	if err := forgetLastSave(dir); err != nil {
+		return err
+	}
+	return r.Write(dir)
+}

@@ -45,6 +45,7 @@ const description = `Run a node of ringcache, a Redis-compatible cache cluster.
   cached local                               try it: three nodes on this machine (cached help local)
   cached                                     start a new cluster with one node, at 127.0.0.1:7000
   cached --port 7001 --join 127.0.0.1:7000   add a node to that cluster
+  cached check redis.conf                    a dry run: what a start in Redis's place would load and change
 
 Each flag is also an environment variable (--http-port is RINGCACHE_HTTP_PORT) and a config file line
 (http-port 8000), in that order of precedence. Write sizes as 64mb, and durations as 500ms or 5s.`
@@ -91,6 +92,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		}
 		return runLocal(ctx, cfg, stdout, stderr)
 	}
+	checks := len(args) > 0 && args[0] == "check"
+	if checks {
+		args = args[1:]
+	}
 	cfg, done, err := config.Parse(args, description, "cached "+programVersion(), stdout)
 	switch {
 	case err != nil:
@@ -100,6 +105,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	keepImageDir(&cfg, args, os.Getenv)
 	noteForeignVariables(&cfg, os.Getenv)
+	if checks {
+		return runCheck(ctx, &cfg, stdout, stderr)
+	}
 	out, err := logTo(&cfg, stderr)
 	if err != nil {
 		return fail(stderr, exitFailed, err)

@@ -72,6 +72,8 @@ type Config struct {
 	// ChoseAOF and DeclinedAOF are an explicit appendonly yes and no, whatever save rules make of it. They tell which
 	// of its files Redis would load.
 	ChoseAOF, DeclinedAOF bool `kong:"-"`
+	// DeclinedCluster is an explicit cluster-enabled no, with which Redis would ignore its nodes.conf.
+	DeclinedCluster bool `kong:"-"`
 	// RandomSecret means that the node has chosen ClusterSecret itself.
 	RandomSecret bool `kong:"-"`
 	// NoPassword distinguishes an empty requirepass in a flag or file, which may open a node, from the default.

@@ -49,15 +49,26 @@ func (c *Config) resolveSave(given []string, values map[string]string) {
 	saysSave := slices.Contains(given, SaveSetting) || c.IsDefaulted(SaveSetting)
 	c.NoSave = saysSave && c.Save == ""
 	c.ChoseAOF, c.DeclinedAOF = c.AppendOnly == Yes, c.NoAppendOnly
+	c.DeclinedCluster = strings.EqualFold(values["cluster-enabled"], "no")
 	if hasFile := c.File != "" || c.ReadStdin; hasFile && !saysSave {
 		if values[dbFilenameSetting] != "" { // as in the redis.conf that Redis ships
 			c.Save = redisSaveRules
 		}
 		c.OmitsSave = c.AppendOnly != Yes && (c.Save != "" || !isOwnFile(values))
 	}
+	c.applySaveRules()
+}
+
+func (c *Config) applySaveRules() {
 	if c.Save != "" {
 		c.AppendOnly, c.NoAppendOnly = Yes, false
 	}
+}
+
+// UseDefaultSaveRules gives a Config with OmitsSave the rules that Redis would have.
+func (c *Config) UseDefaultSaveRules() {
+	c.Save = redisSaveRules
+	c.applySaveRules()
 }
 
 // SaveWarning returns the warning for a config file that relies on Redis's default save rules, or "". journalOn says
@@ -66,7 +77,7 @@ func (c *Config) SaveWarning(journalOn bool) string {
 	switch {
 	case !c.OmitsSave:
 	case c.Save != "":
-		return `the config file has a dbfilename but no save line, so Redis's default rules apply, and turn the journal on: ` +
+		return `the config file has no save line, so Redis's default rules apply, and turn the journal on: ` +
 			`add appendonly yes to confirm that, or save '' for a cache without persistence`
 	case !journalOn:
 		return `the config file has no save line: Redis would keep the keys on disk by default, but here a restart of all nodes loses them: ` +

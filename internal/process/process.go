@@ -5,18 +5,23 @@
 package process
 
 import (
+	"io"
 	"log/slog"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
 )
 
-// Options are what a node gets from its program. All fields but OnHandoffProgress and OnRemoved must be set. The hooks
-// that take a logger run again when the node restarts itself, and the logger is the node's own.
+// Options are what a node gets from its program. All fields but DryRun, OnHandoffProgress and OnRemoved must be set. The
+// hooks that take a logger run again when the node restarts itself, and the logger is the node's own.
 type Options struct {
 	Config  config.Config
 	Version string
 	Loops   int // number of event loops
+
+	// DryRun, if set, gets a report of what a start would load. The node then stops without having started, and needs
+	// only Config.
+	DryRun io.Writer
 
 	LogLevel *slog.LevelVar // the node keeps it equal to the loglevel setting
 	FlushLog func()         // writes buffered log lines; called before a panic ends the process

@@ -85,12 +85,14 @@ const supersededInfix = ".superseded-"
 
 // SetAside durably renames a file or directory, so that neither Redis nor a backup job takes it for current. The new
 // name has the time of its last change.
-func SetAside(path string) (renamed string, err error) {
+func SetAside(path string) (renamed string, err error) { return renameAside(path, path) }
+
+func renameAside(path, stem string) (renamed string, err error) {
 	info, err := os.Lstat(path)
 	if err != nil {
 		return "", err
 	}
-	base := path + supersededInfix + info.ModTime().UTC().Format("20060102T150405Z")
+	base := stem + supersededInfix + info.ModTime().UTC().Format("20060102T150405Z")
 	renamed = base
 	for n := 2; exists(renamed); n++ {
 		renamed = fmt.Sprint(base, "-", n)
@@ -99,6 +101,14 @@ func SetAside(path string) (renamed string, err error) {
 		return "", err
 	}
 	return renamed, syncDir(filepath.Dir(path))
+}
+
+// WriteAside durably stores data under the name that SetAside would give to path.
+func WriteAside(path string, data []byte) (string, error) {
+	if err := writeSynced(path+".tmp", data); err != nil {
+		return "", err
+	}
+	return renameAside(path+".tmp", path)
 }
 
 // SetAOFAside applies SetAside to the append-only files in dir, in both layouts, and returns their new paths.

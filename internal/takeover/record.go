@@ -118,7 +118,7 @@ func (r Record) Note(dir string, f Files) Record {
 }
 
 // Finish records that the node has loaded one of the files, which supersedes the other one and the last save.
-func Finish(dir string, f Files, from Origin) error {
+func Finish(dir string, f Files, from Origin) (Record, error) {
 	r := Record{Origin: from}
 	for _, which := range []File{RDB, AOF} {
 		if f.Path(which) != "" {
@@ -126,7 +126,7 @@ func Finish(dir string, f Files, from Origin) error {
 		}
 	}
 	if err := forgetLastSave(dir); err != nil {
-		return err
+		return r, err
 	}
-	return r.Write(dir)
+	return r, r.Write(dir)
 }

@@ -99,15 +99,19 @@ func TestTakeoverWithDebianConfig(t *testing.T) {
 				Eventually(t, readyTimeout, "Redis has loaded", func() bool { return reloaded.Ping(t.Context()).Err() == nil })
 				loadTimes = []string{"seen-time", "active-time"}
 			}
-			before := redisFilesIn(t, n.Dir)
+			contents := func() []string { return slices.Sorted(maps.Values(redisFilesIn(t, n.Dir))) }
+			before := contents()
 
 			n.SetArgs(append([]string{"--config", conf}, extra...)...)
 			for i, end := range []func(){n.Kill, n.Stop, n.Kill} {
 				n.Start()
 				awaitKeys(t, n)
 				dataset.Equal(t, addr, n.Addr(), loadTimes...)
-				if i == 0 && !maps.Equal(before, redisFilesIn(t, n.Dir)) {
+				if i == 0 && !slices.Equal(before, contents()) {
 					t.Error("the takeover has changed Redis's files")
+				}
+				if _, err := os.Stat(filepath.Join(n.Dir, "appendonlydir")); err == nil {
+					t.Error("the append-only files still look current")
 				}
 				if i == 1 {
 					mustDo(t, n.Client(), "save") // its file gets no warning either
@@ -234,31 +238,110 @@ func TestRDBFileAfterTakeover(t *testing.T) {
 
 	start(2, 0)
 	mustDo(t, n.Client(), "rename", "before the kill", "renamed after the backup")
+	mustDo(t, n.Client(), "function", "load", "#!lua name=later\nredis.register_function('f', function() end)")
 	n.Stop()
+	putFile(t, path, backup[:len(backup)-1])
+	n.Start()
+	n.waitLog("to go on with the keys of the journal, move that file away")
+	n.wait()
+
 	putFile(t, path, backup) // which restores a Redis
-	start(2, 1)
-	n.waitLog(notLoading)
-	mustDo(t, n.Client(), "save")
-	if !strings.Contains(allRedisFiles(t, n), "before the kill") {
-		t.Error("SAVE has erased a backup that was never loaded")
+	start(2, 0)
+	c, exported := n.Client(), filepath.Join(t.TempDir(), "aside.rdb")
+	mustDo(t, c, "rename", "before the kill", "restored")
+	if libraries := c.FunctionList(t.Context(), redis.FunctionListQuery{}).Val(); len(libraries) > 0 {
+		t.Errorf("the backup has no functions, but the node has %v", libraries)
 	}
-	out, _ := testenv.Command(Tool(t, "cachectl"), "-a", n.Addr(), "doctor").CombinedOutput() // it may find more
-	if strings.Contains(string(out), "were not loaded") {
-		t.Errorf("the doctor advises to import the node's own file over newer keys:\n%s", out)
+	journals, _ := filepath.Glob(filepath.Join(n.Dir, "journal", "aside-*-displaced"))
+	functions, _ := filepath.Glob(filepath.Join(n.Dir, "functions.superseded-*"))
+	if len(journals) != 1 || len(functions) != 1 {
+		t.Fatalf("%q and %q were set aside", journals, functions)
+	}
+	out, err := testenv.Command(Tool(t, "cachectl"), "export", exported, journals[0]).CombinedOutput()
+	if keys, _ := os.ReadFile(exported); !strings.Contains(string(keys), "renamed after the backup") {
+		t.Errorf("the displaced journal lacks a key: %v: %s", err, out)
+	}
+	dump, _ := os.ReadFile(functions[0])
+	mustDo(t, c, "function", "restore", dump)
+}
+
+// An older version has only warned of such a file, so the journal may be the newer one.
+func TestUpgradeBesideAFileKeepsTheJournal(t *testing.T) {
+	parallel(t)
+	n := NewNode(t, "--save", "3600 1")
+	n.Start()
+	awaitKeys(t, n)
+	mustDo(t, n.Client(), "set", "k", "v")
+	n.Stop()
+	putFile(t, filepath.Join(n.Dir, "dump.rdb"), rdbStrings("a", 5)+rdbFileEnd)
+	dropNodeField(t, n, "watches_files")
+	for range 2 {
+		n.Start()
+		keys := awaitKeys(t, n)
+		out, err := testenv.Command(Tool(t, "cachectl"), "-a", n.Addr(), "doctor").CombinedOutput()
+		if keys != 1 || err == nil || !strings.Contains(string(out), "were not loaded") {
+			t.Errorf("%d keys, and the doctor says %v:\n%s", keys, err, out)
+		}
+		n.Stop()
 	}
 }
 
-// Redis would load the file at each start, even with save "".
-func TestRestartWithoutJournalNamesTheFile(t *testing.T) {
+// dropNodeField does to node.json what a version without that field would.
+func dropNodeField(t *testing.T, n *Node, field string) {
+	t.Helper()
+	identity, err := os.ReadFile(filepath.Join(n.Dir, "node.json"))
+	if err != nil || !strings.Contains(string(identity), strconv.Quote(field)) {
+		t.Fatalf("%v: %s", err, identity)
+	}
+	putFile(t, filepath.Join(n.Dir, "node.json"), strings.Replace(string(identity), strconv.Quote(field), `"dropped"`, 1))
+}
+
+func TestTakeoverChecksFirst(t *testing.T) {
 	parallel(t)
-	n := NewNode(t, "--save", "")
-	putFile(t, filepath.Join(n.Dir, "dump.rdb"), rdbStrings("a", 1)+rdbFileEnd)
-	n.Start()
-	awaitKeys(t, n)
-	mustDo(t, n.Client(), "save")
-	n.Stop()
-	n.Start()
-	n.waitLog("it restarts empty")
+	const shards = "a 10.0.0.1:6379@1 myself,master - 0 0 1 connected 0-99\nb 10.0.0.2:6379@1 master - 0 0 2 connected 100-16383\n"
+	n := NewNode(t)
+	conf := filepath.Join(t.TempDir(), "redis.conf")
+	putFile(t, conf, "daemonize yes\ndir "+n.Dir)
+	putFile(t, filepath.Join(n.Dir, "dump.rdb"), rdbStrings("a", 7)+rdbFileEnd)
+	putFile(t, filepath.Join(n.Dir, "nodes.conf"), shards)
+	check := func(ok bool, args []string, wants ...string) {
+		t.Helper()
+		out, err := testenv.Command(Binary(t), append([]string{"check", conf}, args...)...).CombinedOutput()
+		files, _ := os.ReadDir(n.Dir)
+		if missing := slices.DeleteFunc(wants, func(w string) bool { return strings.Contains(string(out), w) }); (err == nil) != ok || len(missing)+len(files) != 2 {
+			t.Errorf("%v with %d files, and %q is missing in:\n%s", err, len(files), missing, out)
+		}
+	}
+	check(false, nil, "cachectl import redis://10.0.0.1:6379")
+	check(true, []string{"--cluster-enabled", "no"}, "would load 7 keys", "its journal needs", "warning: daemonize", "default rules apply")
+	n.Start("--cluster-enabled", "yes")
+	n.waitLog("one of the 2 shards of a Redis Cluster")
+	n.wait()
+}
+
+// Redis has default save rules. A directory that has run without a journal may have no room for one.
+func TestConfigFileWithoutSave(t *testing.T) {
+	parallel(t)
+	conf := filepath.Join(t.TempDir(), "redis.conf")
+	putFile(t, conf, "databases 16")
+	for _, hasRun := range []bool{false, true} {
+		n := NewNode(t)
+		if hasRun {
+			n.Start()
+			awaitKeys(t, n)
+			n.Stop()
+		}
+		n.SetArgs("--config", conf)
+		n.Start()
+		awaitKeys(t, n)
+		mustDo(t, n.Client(), "set", "k", "v")
+		n.Stop()
+		n.Start()
+		if keys := awaitKeys(t, n); (keys == 0) != hasRun || !strings.Contains(n.Log(), "no save line") {
+			t.Errorf("has run before: %v; %d keys, or no warning", hasRun, keys)
+		}
+		n.Stop()
+	}
 }
 
 // A version without takeovers ignores an unfinished one, and serves clients.
@@ -271,11 +354,7 @@ func TestTakeoverIsNotRepeatedAfterAnOlderVersion(t *testing.T) {
 	mustDo(t, n.Client(), "set", "newer", "v")
 	n.Stop()
 	putFile(t, filepath.Join(n.Dir, "takeover.json"), `{"unfinished":true}`)
-	identity, err := os.ReadFile(filepath.Join(n.Dir, "node.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	putFile(t, filepath.Join(n.Dir, "node.json"), strings.Replace(string(identity), `"takeover"`, `"dropped"`, 1))
+	dropNodeField(t, n, "takeover")
 	n.Start()
 	if keys := awaitKeys(t, n); keys != 2 {
 		t.Errorf("%d keys", keys)

@@ -48,7 +48,6 @@ func TestSaveRulesKeepTheJournal(t *testing.T) {
 	c := dial(t, nd.addr())
 	c.want("SET k v", "OK")
 	c.want("CONFIG GET appendonly", "yes")
-	c.want("CONFIG SET appendonly no", "save rules keep the journal on")
 
 	c = nd.restart("SHUTDOWN", map[string]string{"appendonly": "no"})
 	c.want("GET k", "v")
@@ -81,6 +80,14 @@ func TestAppendOnlyNoBesideSaveRules(t *testing.T) {
 	c.want("INFO persistence", "aof_enabled:0")
 	contains(t, nd.read("other.rdb"), "journaled")
 	c.await("CLUSTER VIEW doctor", "Save rules ask for persistence")
+
+	c.want("SET only-saved v", "OK")
+	dial(t, nd.addr()).want("SHUTDOWN", "EOF")
+	<-nd.exited
+	nd.cfg.DBFilename = "other.rdb"
+	nd.start()
+	nd.awaitServing()
+	dial(t, nd.addr()).await("DBSIZE", "2")
 }
 
 func TestSaveReplacesTheRDBFile(t *testing.T) {
@@ -109,9 +116,12 @@ func TestSaveReplacesTheRDBFile(t *testing.T) {
 
 	_, err := c.Do(t.Context(), "CONFIG", "SET", "requirepass", "")
 	must(t, err)
-	nd.restart("SHUTDOWN", map[string]string{}).await("SAVE", "OK")
+	c = nd.restart("SHUTDOWN", map[string]string{})
+	c.await("GET second", "v")
+	c.want("FLUSHALL", "OK")
+	c.await("SAVE", "OK")
 	if !strings.Contains(nd.read("dump.rdb.kept-*"), "second") {
-		t.Error("a node that has restarted empty has erased the last copy of its keys")
+		t.Error("the first save of an empty node has erased the last copy of its keys")
 	}
 }
 
@@ -128,6 +138,7 @@ func TestKeptRDBFilesAreLimited(t *testing.T) {
 	c.want("SAVE", "OK") // the limit is reached, but this one keeps no file
 
 	c = nd.restart("SHUTDOWN", map[string]string{})
+	c.await("FLUSHALL", "OK")
 	c.await("SAVE", "5 older ones are kept already")
 	c.want("CLUSTER VIEW doctor", "kept already")
 	contains(t, nd.read("dump.rdb"), "only-copy")

@@ -64,6 +64,10 @@ type Options struct {
 // Run runs a node until it stops. The end of ctx begins a graceful shutdown. The end of aborted, from which ctx must be
 // derived, stops the node without a handover.
 func Run(ctx, aborted context.Context, o Options) (err error) {
+	assumeSaveRules(&o.Config)
+	if o.DryRun != nil {
+		return dryRun(ctx, &o.Config, o.DryRun)
+	}
 	o.LogLevel.Set(o.Config.SlogLevel())
 	handler := newNodeLog(&o)
 	log := slog.New(handler)
@@ -115,7 +119,7 @@ func shouldRestart(err error) bool {
 //   - monitoring: logs, resource history and the HTTP port
 //   - the client sockets, once the node has joined or found its cluster down (see admission.go)
 //   - the sentinel ports, which close after the client sockets
-//   - the takeover of Redis's files, if the node is new (see takeover.go)
+//   - the loading of Redis's files, if the node is alone (see takeover.go)
 func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err error) {
 	cfg, log, stopper := o.Config, slog.New(handler), newShutdown(ctx, aborted)
 	if err := checkMemory(log, cgroup.Current().Memory); err != nil {
@@ -140,10 +144,11 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		return errors.Join(err, dir.Close())
 	}
 	log = log.With("self", self.Addr)
-	takeover, err := planTakeover(log, &cfg, dir)
+	takeover, err := planLoad(log, &cfg, o.journalFS(&cfg))
 	if err != nil {
 		return errors.Join(err, dir.Close())
 	}
+	defer takeover.close()
 	table := all.NewTable(admin.Rows())
 	access, err := openUsers(o, settings, dir, table, log)
 	if err == nil {
@@ -186,6 +191,12 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	defer listener.Close()
 	defer o.OnBusOpen(log)()
 
+	if err = takeover.checkFirst(ctx); err == nil {
+		err = takeover.prepare(dir)
+	}
+	if err != nil {
+		return errors.Join(err, dir.Close())
+	}
 	disk, err := openJournal(o, log, &cfg, dir)
 	if err != nil {
 		return errors.Join(err, dir.Close())
@@ -333,7 +344,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	listener.Handle(bus.KindEvents, s.AcceptEvents)
 
 	running := runningNode{server: s, users: access, control: ctl, topics: all, settings: settings, log: log}
-	running.redisFiles, running.rdbPath = takeover.unloaded, takeover.rdbPath()
+	running.redisFiles, running.rdbPath = slices.Clone(takeover.unloaded), takeover.rdbPath()
 	stopMonitoring, err := running.startMonitoring(ctx, o, handler)
 	defer stopMonitoring()
 	admitted := err == nil && ctl.AwaitAdmission(ctx) // if false, shutdown.await returns the reason

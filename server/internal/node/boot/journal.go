@@ -13,11 +13,15 @@ import (
 
 func journalPath(dataDir string) string { return filepath.Join(dataDir, journal.DirName) }
 
-func openJournal(o *Options, log *slog.Logger, cfg *config.Config, dir *control.Dir) (*persistence.Manager, error) {
-	path, fs := journalPath(dir.Path()), o.JournalFS
-	if fs == nil {
-		fs = journal.Dir(path)
+func (o *Options) journalFS(cfg *config.Config) journal.FS {
+	if o.JournalFS != nil {
+		return o.JournalFS
 	}
+	return journal.Dir(journalPath(cfg.DataDir()))
+}
+
+func openJournal(o *Options, log *slog.Logger, cfg *config.Config, dir *control.Dir) (*persistence.Manager, error) {
+	path, fs := journalPath(dir.Path()), o.journalFS(cfg)
 	m, err := persistence.Open(persistence.Options{
 		FS: fs, Self: dir.NodeID(), Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Std(), MaxBuffered: int(cfg.ReplicaBuffer), Logger: log,
 		Cluster: dir.ClusterID(), FormerSelf: dir.FormerNodeID(),

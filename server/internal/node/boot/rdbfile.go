@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/dumpfile"
 )
@@ -37,6 +38,18 @@ func finishRDB(aborted context.Context, s *node.Server, c *config.Config) {
 	ctx, cancel := context.WithTimeout(aborted, max(c.ShutdownTimeout.Std(), leaveTimeout))
 	defer cancel()
 	s.FinishRDB(ctx)
+}
+
+// assumeSaveRules applies Redis's default rules to a config file of Redis that has none. A node that has run without
+// them stays so, because its disk may have no room for a journal.
+func assumeSaveRules(cfg *config.Config) {
+	if !cfg.OmitsSave {
+		return
+	}
+	past, err := control.HistoryOf(cfg.DataDir())
+	if isNew := err == nil && !past.HasRun; isNew || isRegular(filepath.Join(cfg.DataDir(), config.SaveRulesFile)) {
+		cfg.UseDefaultSaveRules()
+	}
 }
 
 // rememberSaveRules keeps a lost save line from deleting the journal. Next to save rules, appendonly no has not meant
@@ -79,16 +92,15 @@ func (c clusterConfig) withSaveRules(pairs [][2]string, now *config.Config) ([][
 }
 
 // saveInPlaceOfJournal writes the RDB file before the journals are deleted, because save rules ask for a copy on disk.
-// A node that stands in for Redis refuses instead: its users expect a restart to load that file.
 func (c clusterConfig) saveInPlaceOfJournal() error {
 	cfg := c.Load()
-	if cfg.DropIn == config.Yes || cfg.DBFilename == "" {
+	if cfg.DBFilename == "" {
 		return errSaveRules
 	}
 	if err := c.server().WriteRDB(); err != nil {
 		return fmt.Errorf("%w, so %w", err, errSaveRules)
 	}
 	c.log.Warn("with appendonly no, the save rules keep only the RDB file current; "+
-		"after a restart of all nodes, load it with cachectl restore", "file", cfg.DBFilename)
+		"a single node loads it at a restart, but a larger cluster needs cachectl restore", "file", cfg.DBFilename)
 	return nil
 }

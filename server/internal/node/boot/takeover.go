@@ -1,142 +1,178 @@
 package boot
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
-	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/config"
-	"github.com/ringcache/ringcache/internal/humanize"
-	redisdir "github.com/ringcache/ringcache/internal/takeover"
-	"github.com/ringcache/ringcache/internal/transfer"
-	"github.com/ringcache/ringcache/internal/transfer/aof"
+	"github.com/ringcache/ringcache/internal/takeover"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
-	"github.com/ringcache/ringcache/server/internal/storage/persistence"
-	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/internal/storage/journal"
 )
 
-// A new node that starts alone takes over the files that Redis has left in its directory: it imports them through an
-// in-process connection. Until the keys are loaded and in the journal, clients get LOADING, no other node can join, and
-// maxmemory does not apply. A record in the data directory makes the next start repeat an unfinished takeover.
+// Package takeover decides what a start loads. This file gathers its facts and prepares the directory,
+// takeover_check.go reads the file once without loading it, and takeover_load.go imports it through an in-process
+// connection. Until the keys are loaded and in the journal, clients get LOADING, no other node can join, and maxmemory
+// does not apply. A record in the data directory makes the next start repeat an unfinished takeover.
 
-const (
-	takeoverLogInterval = 5 * time.Second
-	journalPollInterval = 10 * time.Millisecond
-)
+var errTakingOver = errors.New("that node is loading Redis's files, and admits other nodes afterwards")
 
-var (
-	errTakeoverStopped = errors.New("the node was stopped while it was loading Redis's files")
-	errTakingOver      = errors.New("that node is loading Redis's files, and admits other nodes afterwards")
-)
-
-// takeover is the state of one start.
-type takeover struct {
+// fileLoad is the state of one start.
+type fileLoad struct {
 	log    *slog.Logger
 	cfg    *config.Config // at the start
 	dir    string
-	files  redisFiles
-	record takeoverRecord // as an earlier start has left it
-	source string         // the file to load, or ""
+	disk   journal.FS
+	files  takeover.Files
+	record takeover.Record // as an earlier start has left it
+	facts  takeover.Facts
+	plan   takeover.Plan
 
-	unloaded []string // the files that it has warned of, by absolute path
-	inMemory bool     // no journal and no other node has the keys of an earlier start
+	source   rewindingSource // nil until the file is checked
+	unloaded []string        // the files that it has warned of, by absolute path
 
 	active   atomic.Bool
 	applying sync.Mutex // orders changes of the server's settings
 }
 
-// takeoverHost holds the parts of the node that a takeover uses.
-type takeoverHost struct {
-	server   *node.Server
-	control  *control.Plane
-	disk     *persistence.Manager
-	keyspace *store.Keyspace
-	settings *config.Store
-	shutdown <-chan struct{} // signalled by SHUTDOWN
+func redisNames(cfg *config.Config) takeover.Names {
+	return takeover.Names{DBFilename: cfg.DBFilename, AppendDirname: cfg.AppendDirname, AppendFilename: cfg.AppendFilename}
 }
 
-// planTakeover decides whether to load Redis's files, and warns of those that it leaves. It must precede the first
-// write of cluster state, so that a killed takeover is never mistaken for a finished one.
-func planTakeover(log *slog.Logger, cfg *config.Config, dir *control.Dir) (_ *takeover, err error) {
-	t := &takeover{log: log, cfg: cfg, dir: dir.Path(), files: findRedisFiles(cfg, dir.Path())}
-	if t.record, err = readTakeoverRecord(t.dir); err != nil {
+// planLoad changes nothing. The caller must close the result.
+func planLoad(log *slog.Logger, cfg *config.Config, disk journal.FS) (_ *fileLoad, err error) {
+	dir := cfg.DataDir()
+	t := &fileLoad{log: log, cfg: cfg, dir: dir, disk: disk, files: takeover.Find(dir, redisNames(cfg))}
+	if t.record, err = takeover.ReadRecord(dir); err != nil {
 		return nil, err
 	}
-	journals, _ := os.ReadDir(journalPath(t.dir))
-	hasState := dir.ClusterID() != "" || dir.FormerNodeID() != "" || len(journals) > 0
-	resumes := hasState && t.record.Unfinished && dir.BeganTakeover()
-	switch source := t.files.choose(cfg); {
-	case resumes, !hasState && len(cfg.Join) == 0 && source != "":
-		t.source = source
-		t.active.Store(true)
+	past, err := control.HistoryOf(dir)
+	if err != nil {
+		return nil, err
+	}
+	hasJournal, err := journal.Exists(disk)
+	if err != nil {
+		return nil, fmt.Errorf("cannot open %s: %w", journalPath(dir), err)
+	}
+	hasRun := past.HasRun || hasJournal
+	t.facts = takeover.Facts{
+		Joins: len(cfg.Join) > 0, ChoseAOF: cfg.ChoseAOF, DeclinedAOF: cfg.DeclinedAOF, HasRules: cfg.Save != "", NoSave: cfg.NoSave,
+		RDB: t.record.Standing(dir, t.files, takeover.RDB), AOF: t.record.Standing(dir, t.files, takeover.AOF),
+		HasRun: hasRun, HasPeers: past.HasPeers, HasJournal: hasJournal, Watched: past.WatchedFiles,
+		Unfinished: hasRun && t.record.Unfinished && past.BeganTakeover, // an older version may have served clients since
+	}
+	t.plan = takeover.Decide(t.facts)
+	return t, nil
+}
+
+func (t *fileLoad) path() string { return t.files.Path(t.plan.File) }
+
+func (t *fileLoad) displacesJournal() bool {
+	return t.plan.Action == takeover.Adopt && t.facts.HasJournal
+}
+
+// prepare records the plan, and warns of the files that it leaves. It must precede the first write of cluster state, so
+// that a killed takeover is never mistaken for a finished one. A journal that it displaces must have been checked.
+func (t *fileLoad) prepare(dir *control.Dir) (err error) {
+	if t.displacesJournal() {
+		path, err := journal.Displace(t.disk)
+		if err != nil {
+			return fmt.Errorf("cannot set the journal aside: %w", err)
+		}
+		t.log.Warn("a file is newer than this node's last start, so its keys replace those of the journal, which is set aside; "+
+			"cachectl export reads them", "file", t.path(), "journal", path)
+	}
+	switch t.plan.Action {
+	case takeover.Adopt, takeover.Repeat:
 		if err = dir.BeginTakeover(); err == nil {
-			err = takeoverRecord{Unfinished: true}.write(t.dir)
+			err = takeover.Record{Unfinished: true, Origin: t.record.Origin}.Write(t.dir)
 		}
-	case t.record.Unfinished: // an older version may have served clients since, so the keys must stay
-		err = takeoverRecord{}.write(t.dir)
+	case takeover.Restore:
+		err = dir.BeginTakeover()
+		fallthrough
+	case takeover.Leave:
+		t.warnUnloaded(t.plan.Reason)
+		if t.facts.AOF == takeover.Loaded {
+			t.supersedeAOF()
+		}
+		t.record = t.record.Note(t.dir, t.files)
+		err = errors.Join(err, t.record.Write(t.dir))
 	}
-	switch alone := len(cfg.Join) == 0 && !dir.HasPeers(); {
-	case t.active.Load(), !hasState && alone:
-		t.warnUnloaded(t.others(), "appendonly is not set to yes")
-	case !hasState:
-		t.warnUnloaded(t.files, "this node joins a cluster")
-	case alone && len(journals) == 0:
-		t.inMemory = true
-		t.warnUnloaded(t.files, "this node has run before, and without appendonly yes it restarts empty")
-	default:
-		t.warnUnloaded(t.files, "this node has run before")
+	if err != nil {
+		return err
 	}
-	if cfg.Dir == "" {
-		t.warnUnloaded(findRedisFiles(cfg, "."), "--dir does not name the current directory")
+	if t.cfg.Dir == "" {
+		here := takeover.Find(".", redisNames(t.cfg))
+		t.warnOf(here.AOF, "--dir does not name the current directory")
+		t.warnOf(here.RDB, "--dir does not name the current directory")
 	}
-	return t, err
+	t.active.Store(t.plan.Action != takeover.Leave)
+	return dir.SetWatchesFiles(t.isAlone())
 }
 
-// others returns the files that the source does not supersede.
-func (t *takeover) others() redisFiles {
-	if t.source == t.files.aof && t.source != "" {
-		return redisFiles{}
+// foreign returns the files whose keys the node has never had, and that it does not load.
+func (t *fileLoad) foreign() (paths []string) {
+	for _, f := range []struct {
+		takeover.File
+		takeover.Standing
+	}{{takeover.AOF, t.facts.AOF}, {takeover.RDB, t.facts.RDB}} {
+		hasHad := f.Standing == takeover.Saved || f.Standing == takeover.Loaded
+		restartsEmpty := f.File == takeover.RDB && t.plan.Action == takeover.Leave && t.isAlone() && !t.facts.HasJournal
+		superseded := t.plan.File == f.File || t.plan.File == takeover.AOF
+		if f.Standing != takeover.Absent && !superseded && (!hasHad || restartsEmpty) {
+			paths = append(paths, t.files.Path(f.File))
+		}
 	}
-	return redisFiles{aof: t.files.aof}
+	return paths
 }
 
-// warnUnloaded names the files, except those whose keys the cluster has had, and has kept across this start.
-func (t *takeover) warnUnloaded(f redisFiles, why string) {
-	for _, path := range []string{f.aof, f.rdb} {
-		if path == "" || !t.inMemory && t.hasHad(f, path) {
-			continue
-		}
-		path = absolute(path)
-		t.unloaded = append(t.unloaded, path)
+func (t *fileLoad) isAlone() bool { return !t.facts.Joins && !t.facts.HasPeers }
+
+func (t *fileLoad) warnUnloaded(why string) {
+	for _, path := range t.foreign() {
+		t.warnOf(path, why)
+		t.unloaded = append(t.unloaded, absolute(path))
+	}
+}
+
+func (t *fileLoad) warnOf(path, why string) {
+	if path != "" {
 		t.log.Warn("not loading a file of Redis, because "+why+"; import its keys with the command, or move the file away",
-			"file", path, "command", "cachectl import --merge '"+strings.ReplaceAll(path, "'", `'\''`)+"'")
+			"file", absolute(path), "command", "cachectl import --merge '"+strings.ReplaceAll(absolute(path), "'", `'\''`)+"'")
 	}
 }
 
-// hasHad reports whether the node has loaded or written one of the files.
-func (t *takeover) hasHad(f redisFiles, path string) bool {
-	return slices.Contains(t.record.Loaded, f.fingerprint(path)) || redisdir.IsLastSave(path)
+// supersedeAOF renames the append-only files, which no node keeps current, and returns their new paths.
+func (t *fileLoad) supersedeAOF() []string {
+	renamed, err := takeover.SetAOFAside(t.dir, redisNames(t.cfg))
+	for _, path := range renamed {
+		t.log.Warn("renamed Redis's append-only files, because they get no further writes: back up with BGSAVE or cachectl backup instead, "+
+			"and run cachectl handback before you return to Redis", "to", absolute(path))
+	}
+	if err != nil {
+		t.log.Warn("Redis's append-only files get no further writes, but cannot be renamed: move them away", "file", t.files.AOF, "err", err)
+		t.unloaded = append(t.unloaded, absolute(t.files.AOF))
+	} else {
+		t.files.AOF = ""
+	}
+	return renamed
 }
 
 // rdbPath returns the absolute path at which SAVE replaces a file.
-func (t *takeover) rdbPath() string { return absolute(filepath.Join(t.dir, t.cfg.DBFilename)) }
+func (t *fileLoad) rdbPath() string { return absolute(filepath.Join(t.dir, t.cfg.DBFilename)) }
 
 // rdbMayBeStale reports whether the RDB file is an earlier state of the node's keys. One that was loaded just now is
 // current, and one that was never loaded is for the operator to import.
-func (t *takeover) rdbMayBeStale() bool {
-	return t.files.rdb != t.source && !slices.Contains(t.unloaded, t.rdbPath())
+func (t *fileLoad) rdbMayBeStale() bool {
+	isForeign := t.plan.Action == takeover.Leave && (t.facts.RDB == takeover.New || t.facts.RDB == takeover.Ignored)
+	return t.plan.File != takeover.RDB && !isForeign
 }
 
 func absolute(path string) string {
@@ -146,7 +182,12 @@ func absolute(path string) string {
 	return path
 }
 
-func (t *takeover) refuseJoin() error {
+func isRegular(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+func (t *fileLoad) refuseJoin() error {
 	if t.active.Load() {
 		return errTakingOver
 	}
@@ -154,7 +195,7 @@ func (t *takeover) refuseJoin() error {
 }
 
 // clientSettings lifts the limits that would refuse or evict keys during the takeover, as Redis does while it loads.
-func (t *takeover) clientSettings(c *config.Config) node.Settings {
+func (t *fileLoad) clientSettings(c *config.Config) node.Settings {
 	set := clientSettings(c)
 	if t.active.Load() {
 		set.Loading, set.MaxMemory, set.MinReplicas = true, 0, 0
@@ -163,163 +204,8 @@ func (t *takeover) clientSettings(c *config.Config) node.Settings {
 }
 
 // apply gives the server the settings that current returns.
-func (t *takeover) apply(s *node.Server, current func() *config.Config) {
+func (t *fileLoad) apply(s *node.Server, current func() *config.Config) {
 	t.applying.Lock()
 	defer t.applying.Unlock()
 	s.Apply(t.clientSettings(current()))
-}
-
-// run does the planned takeover, if any. After an error, the node must stop.
-func (t *takeover) run(signalled context.Context, h takeoverHost) error {
-	if !t.active.Load() {
-		return nil
-	}
-	ctx, cancel := context.WithCancelCause(signalled)
-	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		select {
-		case <-h.shutdown:
-			cancel(errTakeoverStopped)
-		case <-h.control.Failed():
-			cancel(h.control.Err())
-		case <-ctx.Done():
-		}
-	})
-	err := t.loadAll(ctx, h)
-	cancel(err)
-	watcher.Wait()
-	switch {
-	case signalled.Err() != nil, errors.Is(context.Cause(ctx), errTakeoverStopped):
-		t.log.Warn("stopping before Redis's files are served; the next start continues")
-		return errTakeoverStopped
-	case err != nil:
-		return fmt.Errorf("cannot take over Redis's files, which are unchanged: %w. Repair them and start again, or move "+
-			"them out of %s to start empty; `cachectl import` can then leave keys out", context.Cause(ctx), t.dir)
-	}
-	t.active.Store(false)
-	t.apply(h.server, h.settings.Load)
-	return nil
-}
-
-func (t *takeover) loadAll(ctx context.Context, h takeoverHost) error {
-	select {
-	case <-h.control.Ready():
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	if len(h.control.Map().Nodes) > 1 { // a cluster has invited this node, which has therefore never loaded anything
-		t.warnUnloaded(t.files, "this node has joined a cluster")
-		return takeoverRecord{}.write(t.dir)
-	}
-	target := transfer.NewTarget(node.InProcessAddr, h.server.InProcess(), new(client.Status))
-	if t.record.Unfinished {
-		t.log.Warn("an earlier start has not finished loading Redis's files; discarding what it has loaded")
-		if err := target.Flush(ctx, transfer.Filter{}); err != nil {
-			return err
-		}
-	}
-	var done takeoverRecord
-	if t.source != "" {
-		for _, path := range slices.Compact([]string{t.source, t.files.rdb}) {
-			if path != "" {
-				done.Loaded = append(done.Loaded, t.files.fingerprint(path))
-			}
-		}
-		if err := t.load(ctx, target); err != nil {
-			return err
-		}
-		t.warnFull(h)
-	}
-	if err := t.persist(ctx, h); err != nil {
-		return err
-	}
-	return done.write(t.dir)
-}
-
-type closingSource interface {
-	transfer.Source
-	io.Closer
-}
-
-func (t *takeover) open(ctx context.Context) (closingSource, error) {
-	if t.source == t.files.rdb {
-		return transfer.OpenFile(t.source)
-	}
-	paths, err := t.files.appendOnlyFiles()
-	if err != nil {
-		return nil, err
-	}
-	source, err := aof.Open(ctx, t.source, paths, t.dir)
-	switch {
-	case err != nil, source.TornTail == nil:
-	case t.cfg.AOFLoadTruncated != config.Yes:
-		return nil, errors.Join(fmt.Errorf("%w, and aof-load-truncated is no", source.TornTail), source.Close())
-	default:
-		t.log.Warn("loading the writes before a truncated end, because aof-load-truncated is yes", "err", source.TornTail)
-	}
-	return source, err
-}
-
-func (t *takeover) load(ctx context.Context, target *transfer.Target) error {
-	began := time.Now()
-	t.log.Info("loading Redis's keys; clients get LOADING until then", "file", t.source)
-	source, err := t.open(ctx)
-	if err != nil {
-		return err
-	}
-	defer source.Close()
-	im := &transfer.Import{Target: target, SpoolDir: t.dir}
-	progress := clock.Every(takeoverLogInterval, func() {
-		done, total := source.Progress()
-		t.log.Info("still loading Redis's keys", "keys", im.Counts().Keys, "percent", 100*done/max(total, done, 1))
-	})
-	err = im.Run(ctx, source)
-	if progress.Stop(); err != nil {
-		return err
-	}
-	c := im.Counts()
-	if len(c.Modules) > 0 {
-		t.log.Warn("the metadata of modules was left out", "modules", strings.Join(c.Modules, ","))
-	}
-	t.log.Info("loaded Redis's keys", "file", t.source, "keys", c.Keys, "expired", c.Skipped.Expired, "libraries", c.Functions,
-		"took", time.Since(began).Round(time.Millisecond))
-	return nil
-}
-
-func (t *takeover) warnFull(h takeoverHost) {
-	now := h.settings.Load()
-	if limit := int64(now.MaxMemory); limit > 0 && h.keyspace.OverMemory(limit) {
-		t.log.Warn("Redis's keys exceed maxmemory, so this node will now evict some or refuse writes; Redis's files keep all",
-			"used", humanize.Bytes(h.keyspace.MemoryUsed()), "maxmemory", humanize.Bytes(limit), "policy", now.Policy())
-	}
-}
-
-// persist returns when the keys are on disk, if they are to be. Redis saves unless it is told not to, and the files are
-// loaded only once, so the journal takes their place.
-func (t *takeover) persist(ctx context.Context, h takeoverHost) error {
-	switch {
-	case h.control.AppendOnly():
-	case t.source == "":
-		return nil
-	case t.cfg.NoSave && t.cfg.AppendOnly != config.Yes:
-		t.log.Warn(`the keys are only in memory because of save "", and a restart does not load Redis's files again; ` +
-			"to keep the keys, run `CONFIG SET appendonly yes`")
-		return nil
-	default:
-		t.log.Info("turning appendonly on, so that a restart keeps the keys; `CONFIG SET appendonly no` turns it off")
-		if err := h.control.SetSetting(ctx, "appendonly", "yes"); err != nil {
-			return fmt.Errorf("turn appendonly on: %w", err)
-		}
-	}
-	for h.control.AppendOnly() && !h.disk.Journal().Sync(ctx) { // it fails until the first snapshot is complete
-		if j := h.server.Journal(); j.State == client.JournalFailed {
-			return fmt.Errorf("write the journal: %s", j.Problem)
-		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(journalPollInterval):
-		}
-	}
-	return nil
 }

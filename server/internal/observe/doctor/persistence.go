@@ -44,7 +44,7 @@ func journals(f *Facts) (list []Finding) {
 		return f.Status.Persistence.AppendOnly && n.DiskTotal > 0 && n.DiskTotal/diskFactor < data
 	}
 	return slices.Concat(list, rdbFiles(f),
-		f.checkNodes(Note, "If you need their keys, run `cachectl import --merge FILE`. Then move the files away.", func(n *Node) string {
+		f.checkNodes(Problem, "If you need their keys, run `cachectl import --merge FILE`. Then move the files away.", func(n *Node) string {
 			return textIf(len(n.RedisFiles) > 0, "Files of Redis were not loaded: %q.", n.RedisFiles)
 		}),
 		f.checkNodes(Problem, "Check the disk, and replace the node if the disk is at fault. A restart clears this finding.", func(n *Node) string {

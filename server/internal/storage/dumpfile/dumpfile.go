@@ -71,6 +71,7 @@ type Saver struct {
 	began, ended  time.Time          // of the latest attempt
 	saved         changes            // what the file has
 	unverified    bool               // the file may lack changes of an earlier process
+	known         time.Time          // the file's modification time at the start, or after the last save
 	noFinalSave   bool
 }
 
@@ -190,6 +191,7 @@ func (s *Saver) save(ctx context.Context, end func()) error {
 		first := s.status.Saves == 0
 		s.mu.Unlock()
 		err = s.write(ctx, &c, first)
+		s.look()
 	}
 	s.mu.Lock()
 	end()
@@ -199,7 +201,7 @@ func (s *Saver) save(ctx context.Context, end func()) error {
 	case err != nil:
 		s.status.LastTook, s.status.Problem = now.Sub(s.began), err.Error()
 	default:
-		s.status.LastTook, s.status.Problem, s.status.Last, s.status.Modified = now.Sub(s.began), "", now, now
+		s.status.LastTook, s.status.Problem, s.status.Last, s.known = now.Sub(s.began), "", now, s.status.Modified
 		s.status.Saves++
 		s.saved, s.seen, s.unverified = at, true, false
 	}

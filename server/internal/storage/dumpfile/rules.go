@@ -29,7 +29,7 @@ func (s *Saver) Watch(mayBeStale bool) {
 	at := s.opt.Changes(false)
 	s.mu.Lock()
 	if s.status.Saves == 0 {
-		s.saved, s.unverified = changes{at, at}, mayBeStale
+		s.saved, s.unverified, s.known = changes{at, at}, mayBeStale, s.status.Modified
 	}
 	s.mu.Unlock()
 	s.opt.Go(func() {
@@ -75,11 +75,12 @@ func (s *Saver) refresh() {
 	}
 }
 
-// Outdated reports whether the rules are responsible for a file that lacks changes of this node.
+// Outdated reports whether the rules are responsible for a file that lacks changes of this node. That includes one that
+// was put there while the node ran, which the next start would load.
 func (s *Saver) Outdated() bool {
 	c, exists := s.look()
 	s.mu.Lock()
-	unverified := s.unverified
+	unverified := s.unverified || !s.status.Modified.Equal(s.known)
 	s.mu.Unlock()
 	return exists && len(c.Rules) > 0 && (unverified || s.Status(false).Changes > 0)
 }

@@ -20,9 +20,10 @@ type Reason string
 
 // The reasons.
 const (
-	Damaged  Reason = "damaged"
-	Foreign  Reason = "foreign"  // it belongs to another node ID, or to another cluster
-	Bypassed Reason = "bypassed" // the cluster has gone on without it
+	Damaged   Reason = "damaged"
+	Foreign   Reason = "foreign"   // it belongs to another node ID, or to another cluster
+	Bypassed  Reason = "bypassed"  // the cluster has gone on without it
+	Displaced Reason = "displaced" // a single node has loaded a newer file of Redis instead
 )
 
 // Preserve has the stored journal set aside before it changes. Until that succeeds, all operations fail. Preserve must

@@ -62,6 +62,8 @@ type grammar struct {
 	Restore restoreCmd `cmd:"" group:"Back up and restore:" help:"Load a backup into a cluster of any size."`
 	Export  exportCmd  `cmd:"" group:"Back up and restore:" help:"Write the journals of stopped nodes to an RDB file."`
 
+	Handback handbackCmd `cmd:"" group:"Back up and restore:" help:"Prepare a stopped node's directory for a return to Redis."`
+
 	Import    importCmd    `cmd:"" group:"Change the cluster:" help:"Import an RDB file, or the data of a running Redis."`
 	Rebalance rebalanceCmd `cmd:"" group:"Change the cluster:" help:"Move slots to even out the load on the nodes."`
 	Failover  failoverCmd  `cmd:"" group:"Change the cluster:" help:"Hand a node's primary slots over to their replicas."`
@@ -135,8 +137,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 		tty:      tty,
 		terminal: screen,
 	}
-	// These two commands need no node, and RINGCACHE_CACERT may not exist yet.
-	if name := chosen.Selected().Name; name != "cert" && name != "export" {
+	// These commands need no node, and RINGCACHE_CACERT may not exist yet.
+	if name := chosen.Selected().Name; name != "cert" && name != "export" && name != "handback" {
 		u, err := g.target(stderr)
 		if err != nil {
 			return fail(stderr, exitUsage, err)

@@ -1,5 +1,6 @@
 // Package rdbconv converts values of newer RDB versions into payloads that ringcache 0.3.0 reads. Values are converted
 // where they enter, so that replication streams, journals and older nodes never see a newer format.
+// [Downgrade] converts values that leave, for an older Redis or for Valkey.
 package rdbconv
 
 import (

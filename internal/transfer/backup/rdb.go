@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -74,7 +75,14 @@ type rdbBody struct {
 
 // section is a run of records.
 type section struct {
-	file    *tempFile
+	file *tempFile
+	keyEncoder
+}
+
+func (s *section) add(key replay.Key, value []byte) error { return s.write(s.file.Writer, key, value) }
+
+// keyEncoder writes the records of successive keys.
+type keyEncoder struct {
 	keys    int64
 	db      int // of the last key
 	scratch []byte
@@ -102,8 +110,11 @@ func (b *rdbBody) close() {
 }
 
 func (b *rdbBody) addAux(name, value string) {
-	record := rdb.AppendString(rdb.AppendString([]byte{opAux}, []byte(name)), []byte(value))
-	_, _ = b.common.file.Write(record) // Flush returns the error
+	_, _ = b.common.file.Write(auxRecord(name, value)) // Flush returns the error
+}
+
+func auxRecord(name, value string) []byte {
+	return rdb.AppendString(rdb.AppendString([]byte{opAux}, []byte(name)), []byte(value))
 }
 
 // addFunctions adds the libraries in a reply of FUNCTION DUMP, whose records are those of a file.
@@ -134,7 +145,7 @@ func (b *rdbBody) addKey(key replay.Key) error {
 	return b.common.add(key, key.Value)
 }
 
-func (s *section) add(key replay.Key, value []byte) error {
+func (s *keyEncoder) write(w *bufio.Writer, key replay.Key, value []byte) error {
 	p := s.scratch[:0]
 	if s.keys++; s.keys == 1 || key.DB != s.db {
 		p, s.db = rdb.AppendLength(append(p, opSelectDB), uint64(key.DB)), key.DB
@@ -143,8 +154,8 @@ func (s *section) add(key replay.Key, value []byte) error {
 		p = rdb.AppendMillis(append(p, opExpireMs), key.ExpireAt)
 	}
 	s.scratch = rdb.AppendString(append(p, value[0]), key.Name)
-	_, _ = s.file.Write(s.scratch) // the next write returns its error
-	_, err := s.file.Write(value[1:])
+	_, _ = w.Write(s.scratch) // the next write returns its error
+	_, err := w.Write(value[1:])
 	return err
 }
 
@@ -169,11 +180,18 @@ func (b *rdbBody) writeFile(w io.Writer) (int64, error) {
 		return 0, err
 	}
 	out := &checksumWriter{w: w}
-	header := strings.NewReader(fmt.Sprintf("REDIS%04d", b.version))
+	header := strings.NewReader(headerOf(b.version))
 	if _, err = io.Copy(out, io.MultiReader(header, common, rest, bytes.NewReader([]byte{opEOF}))); err == nil {
 		_, err = out.Write(binary.LittleEndian.AppendUint64(nil, out.crc))
 	}
 	return out.written, err
+}
+
+func headerOf(version uint16) string {
+	if rdb.IsValkey(version) {
+		return fmt.Sprintf("VALKEY%03d", version)
+	}
+	return fmt.Sprintf("REDIS%04d", version)
 }
 
 type checksumWriter struct {

@@ -3,6 +3,8 @@ package registry
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -74,6 +76,13 @@ func (reg *Registry) install(s *ring.Section) *Functions {
 		reg.setFunctions(next)
 	}
 	return next
+}
+
+// LibrarySources returns the sources of the libraries in a section, in a fixed order.
+func LibrarySources(s *ring.Section) []string {
+	entries := s.Entries()
+	delete(entries, fanOutsEntry)
+	return slices.Sorted(maps.Values(entries))
 }
 
 type storedLibrary struct {

@@ -211,3 +211,43 @@ func (l *Loader) Finish() {
 		opt.Target.Unlock(slot)
 	}
 }
+
+// DecideAlone ends the transactions in doubt as a node without peers does after its restart: see txn/decide.go. It must
+// follow Finish of a loader that has all slots.
+func (l *Loader) DecideAlone() {
+	opt := &l.r.opt
+	committed := map[txn.ID]bool{}
+	for slot := range uint16(ring.Slots) {
+		if !opt.Positions.inDoubt(slot) {
+			continue
+		}
+		t := opt.Positions.slots[slot].txnState.Tail[0].Txn
+		if _, decided := committed[t.ID]; !decided {
+			committed[t.ID] = l.isCommitted(t)
+		}
+		outcome := txn.Entry{Kind: txn.EntryAbort, Txn: t, Undo: true}
+		if committed[t.ID] {
+			outcome = txn.Entry{Kind: txn.EntryCommit, Txn: t}
+		}
+		opt.Target.Lock(slot)
+		f := l.r.in.mu.slots.make(slot)
+		if err := l.r.applyEntry(slot, f, outcome); err != nil {
+			l.r.invalidate(slot, f, err)
+		}
+		opt.Target.Unlock(slot)
+	}
+}
+
+// isCommitted reports whether one slot has committed t, or all have prepared it. A lost slot counts as prepared.
+func (l *Loader) isCommitted(t *txn.Txn) bool {
+	p, allPrepared := l.r.opt.Positions, true
+	for _, lock := range t.Locks {
+		state := p.slots[lock.Slot].txnState
+		if state != nil && state.Outcomes.Get(t.ID).Committed {
+			return true
+		}
+		prepared := p.inDoubt(lock.Slot) && state.Tail[0].Txn.ID == t.ID
+		allPrepared = allPrepared && (prepared || p.txn.resetTerm[lock.Slot] > lock.Term)
+	}
+	return allPrepared
+}

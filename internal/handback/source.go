@@ -29,7 +29,7 @@ func (j *job) readJournal(ctx context.Context, now int64, w *writer) error {
 	for _, source := range j.node.Libraries {
 		w.addLibrary([]byte(source))
 	}
-	journals := replay.Journals{Dirs: []string{j.Source}, SpoolDir: j.SpoolDir, Warn: func(err error) error {
+	journals := replay.Journals{Dirs: []string{j.Source}, Alone: true, SpoolDir: j.SpoolDir, Warn: func(err error) error {
 		if !j.SkipDamaged {
 			return fmt.Errorf("%w; --skip-damaged hands back the rest, in which keys may be missing or outdated", err)
 		}

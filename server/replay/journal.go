@@ -18,6 +18,8 @@ var ErrDamaged = journal.ErrDamaged
 type Journals struct {
 	// Dirs are data directories, or directories of journals.
 	Dirs []string
+	// Alone says that Dirs has the one journal of a node without peers, which decides the outcome of its transactions.
+	Alone bool
 	// SpoolDir is as in [Keyspace].
 	SpoolDir string
 	// Warn reports that writes may be missing. If it returns an error, Dump stops with that.
@@ -36,7 +38,7 @@ func (j *Journals) Dump(ctx context.Context, now int64, emit func(Key) error) er
 	inDoubt := 0
 	for i, dir := range j.Dirs {
 		if len(j.Dirs) > 1 { // otherwise it is still loaded
-			if _, err := k.loadJournal(ctx, dir, &chosen[i]); err != nil {
+			if _, err := j.load(ctx, k, dir, &chosen[i]); err != nil {
 				return err
 			}
 		}
@@ -68,7 +70,7 @@ func (j *Journals) chooseCopies(ctx context.Context, k *Keyspace) ([]slots.Set, 
 	}
 	newest := make([]version, slots.Count)
 	for i, dir := range j.Dirs {
-		damage, err := k.loadJournal(ctx, dir, &every)
+		damage, err := j.load(ctx, k, dir, &every)
 		if err == nil && damage != nil {
 			err = j.Warn(fmt.Errorf("%s: %w", dir, damage))
 		}
@@ -95,8 +97,8 @@ func (j *Journals) chooseCopies(ctx context.Context, k *Keyspace) ([]slots.Set, 
 	return chosen, nil
 }
 
-// loadJournal replaces the keys with the wanted slots of a journal. Those that it lacks a part of stay empty.
-func (k *Keyspace) loadJournal(ctx context.Context, dir string, wanted *slots.Set) (damage, err error) {
+// load replaces the keys with the wanted slots of a journal. Those that it lacks a part of stay empty.
+func (j *Journals) load(ctx context.Context, k *Keyspace, dir string, wanted *slots.Set) (damage, err error) {
 	k.Reset([]slots.Set{*wanted})
 	apply := func(records []byte) error { return cmp.Or(ctx.Err(), k.Load(0, records)) }
 	if damage, err = journal.Salvage(journal.Dir(dir), apply); errors.Is(err, journal.ErrNoJournal) {
@@ -105,7 +107,11 @@ func (k *Keyspace) loadJournal(ctx context.Context, dir string, wanted *slots.Se
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
-	if failed := k.loaders[0].Finish(); failed != nil && damage == nil {
+	finish := k.loaders[0].Finish
+	if j.Alone {
+		finish = k.loaders[0].FinishAlone
+	}
+	if failed := finish(); failed != nil && damage == nil {
 		damage = fmt.Errorf("%w: %w", ErrDamaged, failed)
 	}
 	return damage, nil

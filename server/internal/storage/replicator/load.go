@@ -57,9 +57,22 @@ func (l *Loader) Load(records []byte) error {
 
 // Finish empties the incomplete slots. Its error counts those whose records could not be applied.
 func (l *Loader) Finish() error {
-	failed, example := 0, error(nil)
 	for _, t := range l.workers {
 		t.loader.Finish()
+	}
+	return l.failure()
+}
+
+// FinishAlone is Finish for a single worker that has all slots. It also decides the transactions in doubt.
+func (l *Loader) FinishAlone() error {
+	l.workers[0].loader.Finish()
+	l.workers[0].loader.DecideAlone()
+	return l.failure()
+}
+
+func (l *Loader) failure() error {
+	failed, example := 0, error(nil)
+	for _, t := range l.workers {
 		for slot, why := range t.failed {
 			failed, example = failed+1, fmt.Errorf("slot %d: %w", slot, why)
 		}

@@ -92,6 +92,9 @@ func TestEveryCommandUsesOneAddress(t *testing.T) {
 	commands["cert"] = nil    // it connects to no node
 	commands["export"] = nil  // it only reads files
 	commands["stop"] = nil    // it must reach every node, and stops none otherwise
+
+	commands["handback"] = nil // it only works on files
+
 	for _, cmd := range model(t).Leaves(false) {
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(commands)), func(args string) bool { return strings.HasPrefix(args, cmd.Path()) }) {
 			t.Errorf("add %q to this test", cmd.Path())

@@ -68,6 +68,7 @@ services:
     command: [backup, /data/ringcache.rdb]
     environment:
       RINGCACHE_BACKUP_KEEP: ${BACKUP_KEEP:-7} # not --keep, which an older image would reject
+      RINGCACHE_STRICT: "yes" # likewise for --strict
       TMPDIR: /data # for `run --rm backup restore ringcache.rdb --verify`
     volumes: ["backups:/data"]
     healthcheck: {disable: true}

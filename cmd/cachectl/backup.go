@@ -22,15 +22,15 @@ import (
 type backupCmd struct {
 	File string `arg:"" predictor:"file" help:"The RDB file to write, or - for standard output."`
 
-	Keep        *int   `placeholder:"N" help:"Keep N backups: the newest as FILE, and older ones as FILE.TIME. Default for a regular file: RINGCACHE_BACKUP_KEEP."`
-	AllowShrink bool   `help:"Replace the file even if the new one has no keys, or under a tenth of its data."`
-	SpoolDir    string `placeholder:"DIR" predictor:"file" help:"Directory for temporary files. Default: that of the file; with -, the temporary directory."`
+	Keep *int `placeholder:"N" help:"Keep N backups: the newest as FILE, and older ones as FILE.TIME. Implies --strict. Default for a regular file: RINGCACHE_BACKUP_KEEP."`
+	shrinkFlags
+	SpoolDir string `placeholder:"DIR" predictor:"file" help:"Directory for temporary files. Default: that of the file; with -, the temporary directory."`
 }
 
 func (*backupCmd) Help() string {
 	return `Writes all databases, TTLs and functions while clients keep working. The file also loads in redis-server. An older
-file of that name is replaced only by a complete backup, and not by an empty or far smaller one. With -, the report goes
-to standard error.
+file of that name is replaced only by a complete backup. If that is empty or far smaller, the older file stays as
+FILE.displaced.TIME. With -, the report goes to standard error.
 
     cachectl backup cache.rdb --keep 7
     cachectl backup - | gzip > cache.rdb.gz`
@@ -77,9 +77,10 @@ type backupReport struct {
 	Error    string   `json:"error,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 
-	File    string  `json:"file"`
-	Bytes   int64   `json:"bytes"`
-	Seconds float64 `json:"seconds"`
+	File      string  `json:"file"`
+	Displaced string  `json:"displaced,omitempty"` // the new name of a far larger file that had that name
+	Bytes     int64   `json:"bytes"`
+	Seconds   float64 `json:"seconds"`
 	backup.Result
 }
 
@@ -140,7 +141,7 @@ func (c *backupCmd) write(e *env, stdout io.Writer, r *backupReport) error {
 	if err != nil {
 		return err
 	}
-	policy := replacePolicy{allowShrink: c.AllowShrink}
+	policy := replacePolicy{shrinkFlags: c.shrinkFlags}
 	if policy.keep, err = c.generations(out.stream == nil); err != nil {
 		return err
 	}

@@ -53,37 +53,37 @@ func listGenerations(path string) (all []generation, err error) {
 	return all, err
 }
 
-// addGeneration gives the file at path, if there is one, the name of a generation too. If link fails, as on file
-// systems without hard links, it makes a copy.
-func addGeneration(path string, link func(from, to string) error) error {
+// addGeneration gives the file at path, if there is one, the name base.TIME too, and returns that name. If link fails,
+// as on file systems without hard links, it makes a copy.
+func addGeneration(path, base string, link func(from, to string) error) (string, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return "", nil
 	}
-	older, listErr := listGenerations(path)
+	older, listErr := listGenerations(base)
 	if err = cmp.Or(err, listErr); err != nil {
-		return err
+		return "", err
 	}
 	at := info.ModTime()
 	if len(older) > 0 {
 		last := older[len(older)-1]
 		if os.SameFile(last.FileInfo, info) { // a killed backup got this far
-			return syncDirOf(path)
+			return last.path, syncDirOf(path)
 		}
 		if next := last.time.Add(time.Second); at.Before(next) { // names stay in order, whatever the clock does
 			at = next
 		}
 	}
-	name := path + "." + at.UTC().Format(generationLayout)
+	name := base + "." + at.UTC().Format(generationLayout)
 	if link(path, name) == nil {
-		return syncDirOf(path)
+		return name, syncDirOf(path)
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer f.Close()
-	return writeAtomically(name, func(w io.Writer) error {
+	return name, writeAtomically(name, func(w io.Writer) error {
 		_, err := io.Copy(w, f)
 		return err
 	})

@@ -67,17 +67,33 @@ func (s *schedule) has(want ...int64) {
 
 func TestSmallBackupReplacesNothing(t *testing.T) {
 	s := newSchedule(t, 0)
+	s.Strict = true
 	s.accepts(0, 0, 1)
 	s.refuses(0)
 	s.accepts(100)
 	s.refuses(0, 9)
 	s.has(100)
-	s.allowShrink = true
+	s.AllowShrink = true
 	s.accepts(0)
 	s.has(0)
 
-	s.allowShrink, s.path = false, rdbPath(t, strings.Repeat(rdbExpired+rdbString("k", "v"), 100), rdbEnd)
+	s.AllowShrink, s.path = false, rdbPath(t, strings.Repeat(rdbExpired+rdbString("k", "v"), 100), rdbEnd)
 	s.accepts(0)
+}
+
+func TestDisplacedBackupsStay(t *testing.T) {
+	s := newSchedule(t, 0)
+	s.accepts(1000, 0, 0, 1)
+	s.has(1, 1000)
+	s.accepts(0, 1, 0, 1, 0, 1, 0) // a few keys never displace the good backup
+	s.has(0, 1000, 1, 1)
+	s.accepts(900, 0, 1, 0, 1, 0) // a newer good backup supersedes it
+	s.has(0, 900, 1, 1)
+	s.accepts(100, 0, 10, 0, 1, 0)
+	s.has(0, 900, 100, 1)
+	s.AllowShrink = true
+	s.accepts(5000, 0)
+	s.has(0, 900, 100, 1)
 }
 
 func TestGenerationsOutliveALoss(t *testing.T) {
@@ -100,7 +116,8 @@ func TestGenerationsAfterAKill(t *testing.T) {
 	s.accepts(10, 11)
 	partial, err := writePartial(s.path, func(io.Writer) error { return nil })
 	old := time.Now().Add(-2 * abandonedAfter)
-	err = errors.Join(err, os.Chtimes(partial, old, old), addGeneration(s.path, os.Link), os.Link(s.path, s.path+".mine"))
+	_, addErr := addGeneration(s.path, s.path, os.Link)
+	err = errors.Join(err, addErr, os.Chtimes(partial, old, old), os.Link(s.path, s.path+".mine"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +129,7 @@ func TestGenerationsAfterAKill(t *testing.T) {
 func TestGenerationWithoutHardLinks(t *testing.T) {
 	s := newSchedule(t, 2)
 	s.accepts(10)
-	if err := addGeneration(s.path, func(_, _ string) error { return errors.ErrUnsupported }); err != nil {
+	if _, err := addGeneration(s.path, s.path, func(_, _ string) error { return errors.ErrUnsupported }); err != nil {
 		t.Fatal(err)
 	}
 	s.has(10, 10)

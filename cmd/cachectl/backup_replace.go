@@ -14,16 +14,23 @@ import (
 )
 
 const (
-	// A backup does not replace one with over shrinkFactor times its data.
+	// A backup does not delete one with over shrinkFactor times its data.
 	shrinkFactor = 10
-	// rejectedSuffix names the last such backup. A schedule that nobody watches thus still saves the current keys.
+	// rejectedSuffix names the last backup that --keep has refused. A schedule that nobody watches thus still saves the
+	// current keys.
 	rejectedSuffix = ".rejected"
 )
 
+// shrinkFlags are those that backup and export share.
+type shrinkFlags struct {
+	Strict      bool `env:"RINGCACHE_STRICT" help:"Fail, and leave the older file in place, if the new one has no keys or under a tenth of its data."`
+	AllowShrink bool `help:"Delete the older file even then. Takes precedence over --strict."`
+}
+
 // replacePolicy says what happens to an older file of a backup's name.
 type replacePolicy struct {
-	keep        int // generations; 0 neither adds nor deletes any
-	allowShrink bool
+	keep int // generations; 0 neither adds nor deletes any
+	shrinkFlags
 }
 
 // save writes the backup that r describes, and sets r.Bytes.
@@ -33,7 +40,7 @@ func (p replacePolicy) save(e *env, out backupFile, b io.WriterTo, r *backupRepo
 		return err
 	}
 	if out.stream != nil {
-		if r.Keys == 0 && !p.allowShrink {
+		if r.Keys == 0 && !p.AllowShrink {
 			r.warner(e)(errors.New("the backup has no keys"))
 		}
 		return out.stream(content)
@@ -43,16 +50,17 @@ func (p replacePolicy) save(e *env, out backupFile, b io.WriterTo, r *backupRepo
 		return err
 	}
 	defer os.Remove(partial)
-	if err := p.checkShrink(e.ctx, out.path, r); err != nil {
-		if rejected := out.path + rejectedSuffix; p.keep > 0 && r.Keys > 0 && renameDurably(partial, rejected) == nil {
-			return fmt.Errorf("%w; the new backup is in %s", err, rejected)
-		}
-		return err
-	}
-	if p.keep == 0 {
+	switch shrink := p.checkShrink(e.ctx, out.path, r); {
+	case e.ctx.Err() != nil:
+		return e.ctx.Err()
+	case shrink != nil && (p.Strict || p.keep > 0):
+		return p.reject(partial, out.path, shrink, r)
+	case shrink != nil:
+		return replaceLarger(partial, out.path, shrink, r, r.warner(e))
+	case p.keep == 0:
 		return renameDurably(partial, out.path)
 	}
-	if err := addGeneration(out.path, os.Link); err != nil {
+	if _, err := addGeneration(out.path, out.path, os.Link); err != nil {
 		return fmt.Errorf("keep the previous backup: %w", err)
 	}
 	if err := renameDurably(partial, out.path); err != nil {
@@ -65,13 +73,37 @@ func (p replacePolicy) save(e *env, out backupFile, b io.WriterTo, r *backupRepo
 	return nil
 }
 
+// reject returns the error for a backup in partial that may not replace path, for the reason shrink.
+func (p replacePolicy) reject(partial, path string, shrink error, r *backupReport) error {
+	err := fmt.Errorf("%s was not replaced, because %w; restore it if data was lost, or else add --allow-shrink", path, shrink)
+	if rejected := path + rejectedSuffix; p.keep > 0 && r.Keys > 0 && renameDurably(partial, rejected) == nil {
+		return fmt.Errorf("%w; the new backup is in %s", err, rejected)
+	}
+	return err
+}
+
+// replaceLarger renames partial to path, and keeps the older file, for the reason shrink.
+func replaceLarger(partial, path string, shrink error, r *backupReport, warn func(error)) (err error) {
+	if r.Displaced, err = displace(path); err != nil {
+		return fmt.Errorf("keep the previous backup: %w", err)
+	}
+	warn(fmt.Errorf("the previous backup stays as %s, because %w; restore it if data was lost, or else delete it", r.Displaced, shrink))
+	if err := renameDurably(partial, path); err != nil {
+		return err
+	}
+	if err := pruneDisplaced(path, warn); err != nil {
+		warn(fmt.Errorf("older displaced backups could not be deleted: %w", err))
+	}
+	return nil
+}
+
 // checkShrink fails if the new backup r suggests that the cluster has lost the data in the file at path. Keys that have
 // expired since do not count.
 func (p replacePolicy) checkShrink(ctx context.Context, path string, r *backupReport) error {
 	isDrop := func(from int64) bool { return from > 0 && r.Keys == 0 || from > shrinkFactor*r.Bytes }
 	info, err := os.Stat(path)
 	switch {
-	case p.allowShrink, errors.Is(err, fs.ErrNotExist):
+	case p.AllowShrink, errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil, !isDrop(info.Size()):
 		return err
@@ -83,10 +115,9 @@ func (p replacePolicy) checkShrink(ctx context.Context, path string, r *backupRe
 	}
 	switch {
 	case isDrop(bytes):
-		return fmt.Errorf("%s was not replaced, because it has %s (%s) and the new backup only %s; "+
-			"restore it if data was lost, or else add --allow-shrink", path, counted(int(keys), "key"), bytesText(info.Size()), r.contents())
+		return fmt.Errorf("it has %s (%s) and the new backup only %s", counted(int(keys), "key"), bytesText(info.Size()), r.contents())
 	case err != nil && !errors.Is(err, rdbfile.ErrNotRDB) && !errors.Is(err, rdbfile.ErrTruncated):
-		return fmt.Errorf("%s was not replaced, because it may have far more data than the new backup (see --allow-shrink): %w", path, err)
+		return fmt.Errorf("it may have far more data than the new backup (%w)", err)
 	}
 	return nil
 }

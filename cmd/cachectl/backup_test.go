@@ -44,6 +44,13 @@ func olderBackup(t *testing.T) string {
 	return path
 }
 
+func TestBackupOfEmptiedCluster(t *testing.T) {
+	target, path := startTarget(t), rdbPath(t, rdbString("a", "1"), rdbEnd)
+	t.Setenv("RINGCACHE_STRICT", "yes")
+	target.runs("backup "+path, "was not replaced", "exit 1")
+	target.runs("-o json backup --strict=false "+path, `"displaced":"`+path+displacedSuffix, "because it has 1 key", "exit 0")
+}
+
 func TestKeepVariable(t *testing.T) {
 	for text, want := range map[string]int{"3": 3, "0": 0, "10001": 0, "x": 0} {
 		t.Setenv(keepVariable, text)

@@ -12,9 +12,9 @@ type exportCmd struct {
 	File string   `arg:"" predictor:"file" help:"The RDB file to write, or - for standard output."`
 	Dirs []string `arg:"" name:"dir" predictor:"file" help:"Data directories of stopped nodes, or journals that were set aside. All must be of one cluster."`
 
-	SkipDamaged bool   `help:"Read past damage. Keys may then be missing or outdated."`
-	AllowShrink bool   `help:"Replace the file even if the new one has no keys, or under a tenth of its data."`
-	SpoolDir    string `placeholder:"DIR" predictor:"file" help:"Directory for temporary files. Default: that of the file; with -, the temporary directory."`
+	SkipDamaged bool `help:"Read past damage. Keys may then be missing or outdated."`
+	shrinkFlags
+	SpoolDir string `placeholder:"DIR" predictor:"file" help:"Directory for temporary files. Default: that of the file; with -, the temporary directory."`
 }
 
 func (*exportCmd) Help() string {
@@ -42,5 +42,5 @@ func (c *exportCmd) write(e *env, stdout io.Writer, r *backupReport) error {
 	if r.Result, err = b.Export(e.ctx, c.Dirs, c.SkipDamaged); err != nil {
 		return err
 	}
-	return replacePolicy{allowShrink: c.AllowShrink}.save(e, out, b, r)
+	return replacePolicy{shrinkFlags: c.shrinkFlags}.save(e, out, b, r)
 }

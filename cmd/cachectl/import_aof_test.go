@@ -47,7 +47,8 @@ func TestImportAppendOnlyDirectory(t *testing.T) {
 			source.do("FUNCTION DELETE lib0")
 			compare()
 			bases, _ := filepath.Glob(filepath.Join(dir, "*.base.rdb"))
-			target.imports(bases[0]+" --replace", "only a part of the data", "exit 1")
+			target.imports(bases[0]+" --replace --strict", "only a part of the data", "exit 1")
+			target.imports(bases[0]+" --replace", "only a part of the data", "exit 0")
 		})
 	}
 }

@@ -33,6 +33,9 @@ type importJob struct {
 	fillsCache bool                // the preflight has accepted that it evicts some imported keys
 	generation transfer.Generation // before the first write
 
+	needsConsent bool  // see warnAndAsk
+	leaseDenial  error // why the user may not take a lease
+
 	lease *transfer.Lease         // nil if none is needed or granted
 	abort context.CancelCauseFunc // ends ctx during importAll
 
@@ -183,10 +186,14 @@ func (j *importJob) prepareTarget(ctx context.Context) (err error) {
 	if !j.flags.Replace || ctx.Err() != nil {
 		return ctx.Err()
 	}
+	keys, err := j.target.Keys(ctx, j.filter) // the count of the checks may be minutes old
+	if err != nil {
+		return err
+	}
 	if err := j.target.Flush(context.WithoutCancel(ctx), j.filter); err != nil { // the report must know the outcome
 		return fmt.Errorf("delete the target's data, some of which may be gone: %w", err)
 	}
-	j.report.Flushed = true
+	j.report.Flushed, j.report.KeysDeleted = true, keys
 	return nil
 }
 

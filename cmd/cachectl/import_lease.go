@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/internal/transfer"
+	"github.com/ringcache/ringcache/internal/transfer/scan"
 )
 
 // needsLease reports whether the import suspends eviction. A cache that keeps keys may have other clients, whose writes
@@ -28,7 +29,13 @@ func (c *importChecks) checkLease() error {
 	if !c.needsLease() || c.flags.skips(skipRights) {
 		return nil
 	}
-	return c.plan.CheckLease(c.ctx, c.conn)
+	if err = c.plan.CheckLease(c.ctx, c.conn); !errors.Is(err, scan.ErrCommandDenied) || c.flags.Strict {
+		return err
+	}
+	if c.leaseDenial = err; c.flags.DryRun {
+		c.warn("%v; the import would use import-mode, in which no client's keys expire", err)
+	}
+	return nil
 }
 
 // protectKeys keeps the target from evicting imported keys and, with --follow, from expiring them before the source.
@@ -46,10 +53,12 @@ func (j *importJob) protectKeys(ctx context.Context) (err error) {
 		watermark = j.session.Watermark
 	}
 	ctx = context.WithoutCancel(ctx) // an abandoned request could take effect after the one that reverts it
-	switch j.lease, err = j.target.Lease(ctx, watermark, j.abort); {
-	case !errors.Is(err, transfer.ErrNoLeases):
-		return err
-	case j.settings.ImportMode:
+	if err = j.leaseDenial; err == nil {
+		if j.lease, err = j.target.Lease(ctx, watermark, j.abort); !errors.Is(err, transfer.ErrNoLeases) {
+			return err
+		}
+	}
+	if j.settings.ImportMode {
 		return nil
 	}
 	j.warn("%v; using import-mode, in which no client's keys expire; if cachectl is killed, run `CONFIG SET import-mode no`", err)

@@ -23,7 +23,9 @@ const (
 
 // preflightFlags are those that import and restore share.
 type preflightFlags struct {
-	SkipCheck  []string `enum:"memory,empty,rights,data" placeholder:"CHECK" help:"Omit checks that precede the first write: memory; empty, which refuses --replace with no keys; rights; or data, which reads the source in advance."`
+	Strict     bool     `env:"RINGCACHE_STRICT" help:"Fail where a check would only warn, as for --replace from a source without keys."`
+	Yes        bool     `help:"On a terminal, go on after such a warning without asking."`
+	SkipCheck  []string `enum:"memory,empty,rights,data" placeholder:"CHECK" help:"Omit checks that precede the first write: memory; empty, which notices --replace with no keys; rights; or data, which reads the source in advance."`
 	SpoolDir   string   `placeholder:"DIR" predictor:"file" help:"Directory for data that was received and is not yet written. Default: the temporary directory."`
 	SpoolLimit byteSize `default:"16gb" placeholder:"SIZE" help:"Limit on that data, per pipe or source server. Default: 16gb."`
 }
@@ -37,9 +39,10 @@ type importChecks struct {
 	conn       *scan.Conn // to the target, if there is one
 	targetKeys int64      // in the selected databases
 	someKeys   bool       // the target's user may access only some keys
+	unspooled  bool       // a dry run can read its source only once
 }
 
-// preflight fails if the import is expected to fail, or to delete data for nothing.
+// preflight fails if the import is bound to fail. For lesser findings, see doubt.
 func (j *importJob) preflight() (err error) {
 	f := j.flags
 	c := importChecks{importJob: j, plan: preflight.Plan{Filter: j.filter, Replace: f.Replace, Merge: f.Merge, Follow: f.Follow, Verify: f.Verify}}
@@ -55,13 +58,22 @@ func (j *importJob) preflight() (err error) {
 		err = cmp.Or(err, c.checkData())
 	}
 	if err == nil && !f.DryRun {
-		err = c.checkUnused() // clients may have written meanwhile
+		err = c.checkStillUnused()
 	}
 	if err == nil && j.target != nil {
 		err = c.checkLease()
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if hasPatterns := len(f.Match)+len(f.Exclude) > 0; hasPatterns && c.deletesKeys() {
+		c.warnAndAsk("--match and --exclude do not limit --replace, which deletes %s; --merge keeps the keys that are not imported",
+			counted(int(c.targetKeys), "key"))
+	}
+	return j.awaitConsent()
 }
+
+func (c *importChecks) deletesKeys() bool { return c.flags.Replace && c.targetKeys > 0 }
 
 // readsAhead reports whether the whole source is checked first. For a pipe or a server, that takes disk space or a
 // second scan, which is worthwhile only if the target may have data to lose. --verify spools a pipe anyway.
@@ -76,23 +88,37 @@ func (c *importChecks) countTargetKeys() (err error) {
 	c.targetKeys, err = c.target.Keys(c.ctx, c.filter)
 	all := c.targetKeys
 	if err == nil && len(c.filter.Databases) > 0 {
-		all, err = c.target.Keys(c.ctx, transfer.Filter{})
+		if all, err = c.target.Keys(c.ctx, transfer.Filter{}); transfer.Refused(err) {
+			c.keepsKeys = true // the user may select only some databases
+			return nil
+		}
 	}
 	c.keepsKeys = all > c.targetKeys || all > 0 && !c.flags.Replace
 	return err
 }
 
-func (c *importChecks) checkUnused() error {
-	allowsKeys := c.flags.Merge || c.flags.Replace
-	if err := c.countTargetKeys(); err != nil || c.targetKeys == 0 || allowsKeys {
+const unexpectedKeysRemedy = "add --merge to keep its data, or --replace to delete it"
+
+// hasUnexpectedKeys reports whether the target has keys, and no flag says what becomes of them.
+func (c *importChecks) hasUnexpectedKeys() bool {
+	return c.targetKeys > 0 && !c.flags.Merge && !c.flags.Replace
+}
+
+func (c *importChecks) checkStillUnused() error {
+	if err := c.countTargetKeys(); err != nil || !c.hasUnexpectedKeys() {
 		return err
 	}
-	return fmt.Errorf("the target already has %s: add --merge to keep its data, or --replace to delete it", counted(int(c.targetKeys), "key"))
+	return c.doubt(fmt.Errorf("clients have written %s to the target during the checks", counted(int(c.targetKeys), "key")), unexpectedKeysRemedy)
 }
 
 func (c *importChecks) checkTarget() error {
-	if err := c.checkUnused(); err != nil || c.flags.skips(skipRights) {
+	switch err := c.countTargetKeys(); {
+	case err != nil:
 		return err
+	case c.hasUnexpectedKeys():
+		return fmt.Errorf("the target already has %s: %s", counted(int(c.targetKeys), "key"), unexpectedKeysRemedy)
+	case c.flags.skips(skipRights):
+		return nil
 	}
 	allKeys, err := c.plan.CheckTarget(c.ctx, c.conn)
 	c.someKeys = err == nil && !allKeys
@@ -128,7 +154,18 @@ func (c *importChecks) checkData() error {
 		onKeys = func(ctx context.Context, _ int, keys []string) error { return c.plan.CheckKeys(ctx, c.conn, keys) }
 	}
 	counts, usage, err := c.survey(onKeys)
+	if verifiesPipe := c.file != nil && c.flags.Verify; errors.Is(err, transfer.ErrNotSpooled) && !verifiesPipe {
+		err = c.doubt(fmt.Errorf("the source cannot be checked before the first write: %w", err), "to import it unchecked, add --skip-check data")
+		if err != nil || !c.flags.DryRun {
+			return err
+		}
+		c.unspooled = true
+		counts, usage, err = c.survey(onKeys)
+	}
 	if c.flags.DryRun {
+		if c.flags.Replace {
+			c.report.KeysDeleted = c.targetKeys
+		}
 		if c.report.Counts = &counts; err != nil {
 			return fmt.Errorf("%w; %s had been read", err, counted(int(counts.Keys), "key"))
 		}
@@ -142,7 +179,7 @@ func (c *importChecks) checkData() error {
 
 // survey makes one pass over the source.
 func (c *importChecks) survey(onKeys func(context.Context, int, []string) error) (counts transfer.Counts, usage *preflight.Usage, err error) {
-	sources, err := c.snapshot(!c.flags.DryRun || c.flags.Merge)
+	sources, err := c.snapshot(!c.unspooled && (!c.flags.DryRun || c.flags.Merge))
 	if err != nil {
 		return counts, nil, err
 	}
@@ -160,13 +197,17 @@ func (c *importChecks) survey(onKeys func(context.Context, int, []string) error)
 
 func (c *importChecks) checkContents(counts *transfer.Counts) error {
 	f := c.flags
-	deletesKeys, bringsKeys := f.Replace && c.targetKeys > 0, counts.Keys > 0 || f.Follow
-	switch unsupported := counts.Skipped.Unsupported; {
-	case unsupported > 0 && !f.SkipUnsupported:
+	if unsupported := counts.Skipped.Unsupported; unsupported > 0 && !f.SkipUnsupported {
 		return errors.New(counted(int(unsupported), "key") + " cannot be imported; see --skip-unsupported, and import --exclude")
-	case deletesKeys && !bringsKeys && !f.skips(skipEmpty):
-		return fmt.Errorf("the source has no keys to import (%d expired, %d filtered), so --replace would only delete the target's %s; "+
-			"to allow that, add --skip-check empty", counts.Skipped.Expired, counts.Skipped.Filtered, counted(int(c.targetKeys), "key"))
+	}
+	if bringsKeys := counts.Keys > 0 || f.Follow; c.deletesKeys() && !bringsKeys && !f.skips(skipEmpty) {
+		finding := fmt.Errorf("the source has no keys to import (%d expired, %d filtered), so --replace only deletes the target's %s",
+			counts.Skipped.Expired, counts.Skipped.Filtered, counted(int(c.targetKeys), "key"))
+		if err := c.doubt(finding, "to allow that, add --skip-check empty"); err != nil {
+			return err
+		}
+	}
+	switch {
 	case c.target == nil || f.skips(skipRights):
 		return nil
 	case counts.Functions > 0:

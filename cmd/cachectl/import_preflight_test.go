@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/internal/transfer"
+	"github.com/ringcache/ringcache/internal/transfer/preflight"
 )
 
 // rdbValues returns the records of n strings of one size.
@@ -55,17 +57,62 @@ func TestPreflightOfFormats(t *testing.T) {
 		"Bad data format":    key + "\x10\x01h\x03bad" + rdbEnd,
 		"Error compiling":    key + rdbLibrary("(") + rdbEnd,
 		"--skip-unsupported": key + rdbModule + rdbEnd,
-		"--skip-check empty": rdbEnd,
-		"(1 expired":         rdbExpired + key + rdbEnd,
 	} {
 		target.refusesFirst("restore --replace "+rdbPath(t, records), want)
 		target.runs("restore --replace "+rdbPipe(t, records), want, "exit 1")
 		target.replies("MGET own", "1")
 	}
-	target.runs("restore --replace --spool-limit 10 "+rdbPipe(t, key, rdbEnd), "--spool-limit", "exit 1")
-	target.runs("restore --replace --skip-check empty "+rdbPath(t, rdbEnd), "exit 0")
+	for want, records := range map[string]string{"--skip-check empty": rdbEnd, "(1 expired": rdbExpired + key + rdbEnd} {
+		target.refusesFirst("restore --strict --replace "+rdbPath(t, records), want)
+		target.runs("restore --strict --replace "+rdbPipe(t, records), want, "exit 1")
+		target.replies("MGET own", "1")
+	}
+	target.runs("restore --strict --replace --spool-limit 10 "+rdbPipe(t, key, rdbEnd), "--spool-limit", "exit 1")
+	target.runs("restore --verify --replace --spool-limit 10 "+rdbPipe(t, key, rdbEnd), "--spool-limit", "nothing was imported", "exit 1")
+	target.runs("restore --strict --replace --skip-check empty "+rdbPath(t, rdbEnd), "exit 0")
 	target.runs("restore --verify "+rdbPipe(t, key), "truncated", "nothing was imported", "exit 1")
 	target.runs("restore --verify --skip-unsupported "+rdbPipe(t, key, rdbModule, rdbEnd), "Verified 1 key", "exit 0")
+}
+
+// These calls succeed in release 0.3.0.
+func TestDoubtsOnlyWarn(t *testing.T) {
+	testenv.SkipUnderRace(t, "shorter tests of backups and imports run the same goroutines")
+	target, key := startTarget(t), rdbString("a", "1")
+	target.do("MSET own 1 other 2")
+	empty := "restore --replace " + rdbPath(t, rdbEnd)
+	target.runs(empty+" --dry-run", "only deletes the target's 2 keys", "Would delete 2 keys", "exit 0")
+	target.runs(empty, "only deletes the target's 2 keys", "Deleted 2 keys", "exit 0")
+	for _, flag := range []string{"--spool-limit 10 ", "--spool-dir /dev/null "} {
+		target.runs("restore --merge --dry-run "+flag+rdbPipe(t, key, rdbEnd), "cannot be checked", "Would import 1 key", "exit 0")
+		target.runs("restore --replace "+flag+rdbPipe(t, key, rdbEnd), "cannot be checked", "Imported 1 key", "exit 0")
+	}
+}
+
+func TestReplaceCountsDeletedKeys(t *testing.T) {
+	target, file := startTarget(t), rdbPath(t, rdbString("a", "1"), rdbEnd)
+	target.do("MSET a 0 b 0 c 0")
+	target.do("MOVE c 1")
+	target.imports(file+" --replace --match a --dry-run", "do not limit --replace", "Would delete 3 keys", "exit 0")
+	for _, step := range []struct {
+		flags string
+		want  int64
+	}{{"--replace --dry-run", 3}, {"--merge", 0}, {"--replace --db 0", 2}, {"--replace --match a --strict", 2}} {
+		if r := target.report(file + " " + step.flags); !r.OK || r.KeysDeleted != step.want {
+			t.Errorf("%s: %+v", step.flags, r)
+		}
+	}
+}
+
+func TestEstimateAllowsForEncodings(t *testing.T) {
+	nodes := []transfer.NodeMemory{{MaxMemory: 1000, Needed: 2000}}
+	counts := &transfer.Counts{Types: map[string]transfer.Totals{"hash": {Bytes: 500, Memory: 2000}}}
+	counts.Memory = 2000
+	for _, tuned := range []bool{false, true} {
+		c := importChecks{importJob: &importJob{settings: transfer.Settings{CompactsMore: tuned}}}
+		if got := c.mayFit(nodes, counts, new(preflight.Usage)); got != tuned {
+			t.Errorf("with higher thresholds %v, mayFit is %v", tuned, got)
+		}
+	}
 }
 
 func TestPreflightOfMemory(t *testing.T) {
@@ -91,7 +138,8 @@ func TestPreflightOfMemory(t *testing.T) {
 
 	target.do("FLUSHALL")
 	target.do(fmt.Sprint("CONFIG SET maxmemory ", used*97/100))
-	target.refusesFirst("restore --replace "+file, "does not fit")
+	target.refusesFirst("restore --strict --replace "+file, "does not fit")
+	target.runs("restore --replace --dry-run "+file, "by an estimate, the data does not fit", "exit 0")
 	target.do("CONFIG SET maxmemory-policy allkeys-lru")
 	target.runs("restore --replace "+file, "may be evicted", "exit 0")
 }
@@ -111,7 +159,7 @@ func TestPreflightOfTargetRights(t *testing.T) {
 	target := startTarget(t)
 	file := rdbPath(t, rdbLibrary("redis.register_function('f', function() end)"), rdbString("a", "1"), rdbString("b", "1"), rdbEnd)
 	target.do("CONFIG SET maxmemory 100mb maxmemory-policy allkeys-lru")
-	args := "--user u --pass secret restore --replace --verify " + file
+	args := "--user u --pass secret restore --strict --replace --verify " + file
 	for rules, want := range map[string]string{
 		"~* -restore": "'restore'", "~* -flushall": "'flushall'", "~* -function|flush": "'function|flush'",
 		"~* -function|load": "'function|load'", "~* -dump": "'dump'", "~* -scan -multi": "'scan'",
@@ -121,6 +169,9 @@ func TestPreflightOfTargetRights(t *testing.T) {
 		target.refusesFirst(args, want)
 	}
 	target.do("ACL SETUSER u reset on >secret +@all ~a ~b -client")
+	target.runs(args+" --strict=false --dry-run", "would use import-mode", "exit 0")
+	target.runs(args+" --strict=false", "using import-mode", "Verified 2 keys", "exit 0")
+	target.replies("CONFIG GET import-mode", "import-mode", "no")
 	target.do("CONFIG SET maxmemory 0") // needs no lease
 	target.runs(args, "Verified 2 keys", "exit 0")
 }
@@ -138,6 +189,9 @@ func TestPreflightOfServer(t *testing.T) {
 	target.runs(args+" --follow --dry-run --match a", "COMMAND", "exit 1")
 	target.do("ACL SETUSER u on >secret ~* +@all -watch")
 	target.runs("--user u --pass secret "+args+" --follow --dry-run", "WATCH", "exit 1")
+
+	target.runs(args+" --spool-limit 64 --strict", "cannot be checked", "nothing was imported", "exit 1")
+	target.runs(args+" --spool-limit 64", "cannot be checked", "Imported 2 keys", "exit 0")
 
 	source.do("MOVE b 16")
 	source.do("ACL SETUSER u ~* +select")

@@ -26,6 +26,8 @@ type importReport struct {
 	Seconds float64 `json:"seconds"`
 	*transfer.Counts
 
+	KeysDeleted int64 `json:"keys_deleted"` // by --replace; in a dry run, those that it would delete
+
 	Nodes  []transfer.NodeMemory `json:"nodes,omitempty"`
 	Follow *follow.Status        `json:"follow,omitempty"`
 	Verify *verify.Report        `json:"verify,omitempty"`
@@ -44,7 +46,7 @@ func (r *importReport) soFar() string {
 		text += fmt.Sprintf(", and up to %d unacknowledged keys", r.InDoubt)
 	}
 	if r.Flushed {
-		text += "; the target's earlier data was deleted"
+		text += "; the target's earlier data was deleted: " + counted(int(r.KeysDeleted), "key")
 	}
 	return text
 }
@@ -84,6 +86,21 @@ func (j *importJob) warn(format string, args ...any) {
 func (j *importJob) showImported(took time.Duration) {
 	j.show("Imported %s in %.1f s, %.0f keys/s.", contentsText(j.report.Counts), took.Seconds(), float64(j.report.Keys)/took.Seconds())
 	j.showSkipped("Skipped")
+	j.showDeleted("Deleted")
+}
+
+func (j *importJob) showDeleted(verb string) {
+	switch keys := counted(int(j.report.KeysDeleted), "key"); {
+	case j.target == nil:
+	case j.flags.Merge:
+		j.show("%s %s; --merge overwrites those of the same name.", verb, keys)
+	case !j.flags.Replace:
+		j.show("%s %s.", verb, keys)
+	case len(j.filter.Databases) > 0:
+		j.show("%s %s: all that the target had in the selected databases.", verb, keys)
+	default:
+		j.show("%s %s: all that the target had, and its functions.", verb, keys)
+	}
 }
 
 func (j *importJob) showSkipped(verb string) {
@@ -121,6 +138,7 @@ func (j *importJob) showDryRun() {
 	c := j.report.Counts
 	j.show("Would import %s; %s with a TTL.", contentsText(c), counted(int(c.WithTTL), "key"))
 	j.showSkipped("Would skip")
+	j.showDeleted("Would delete")
 	if c.Keys == 0 {
 		return
 	}

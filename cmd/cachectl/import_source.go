@@ -104,7 +104,12 @@ func (j *importJob) openPath(path string) (sourceFile, error) {
 	if path == transfer.Stdin {
 		return transfer.OpenFile(path)
 	}
-	switch files, err := aof.Find(path); {
+	files, err := aof.Find(path)
+	if part, ok := errors.AsType[*aof.PartError](err); ok && part.IsRDB {
+		err = j.doubt(fmt.Errorf("%s has only a part of the data of %s", path, part.Manifest),
+			"import that manifest, or for this part alone, a copy of the file in another directory")
+	}
+	switch {
 	case err != nil:
 		return nil, err
 	case files == nil:
@@ -160,7 +165,10 @@ func (j *importJob) snapshot(again bool) ([]transfer.Source, error) {
 	}
 	sources, err := j.startSnapshot()
 	if j.session != nil && again {
-		err = j.session.Spool(spool)
+		if err = j.session.Spool(spool); err != nil { // the next call requests a new snapshot
+			j.session.Close()
+			j.session = nil
+		}
 	}
 	return sources, err
 }

@@ -17,6 +17,11 @@ const (
 	overflowDivisor = 10
 	// A node counts as full within 1/fullDivisor of its limit, which allows for the error of the measurement.
 	fullDivisor = 100
+	// Up to 1/errorDivisor over a limit, an import may still succeed: a node's use is a sample, keys expire meanwhile,
+	// and replicas accept writes beyond their maxmemory.
+	errorDivisor = 10
+	// The size of a value that was not measured may be 1/estimateDivisor too high.
+	estimateDivisor = 4
 )
 
 // checkSpace fails if a node lacks the memory for its primary and replica slots.
@@ -47,13 +52,18 @@ func (c *importChecks) checkSpace(counts *transfer.Counts, usage *preflight.Usag
 	if c.flags.skips(skipMemory) {
 		return nil
 	}
-	if !alone && c.targetKeys > 0 && checkFit(nodes) != nil {
+	overwrites := !alone && c.targetKeys > 0
+	if overwrites && !c.unspooled && checkFit(nodes) != nil {
 		if err := c.subtractReplaced(nodes); err != nil {
 			return err
 		}
 	}
-	if err := checkFit(nodes); err != nil {
-		return err
+	if finding := checkFit(nodes); finding != nil {
+		const remedy = "raise maxmemory or add nodes, or try anyway with --skip-check memory"
+		if overwrites && c.unspooled || c.mayFit(nodes, counts, usage) {
+			return c.doubt(fmt.Errorf("by an estimate, %w", finding), remedy)
+		}
+		return fmt.Errorf("%w; %s", finding, remedy)
 	}
 	c.noteFullNodes(nodes, counts, alone)
 	return nil
@@ -70,12 +80,26 @@ func (c *importChecks) evictsAny(n *transfer.NodeMemory, counts *transfer.Counts
 func checkFit(nodes []transfer.NodeMemory) error {
 	for _, n := range nodes {
 		if !n.Fits() {
-			return fmt.Errorf("the data does not fit: %s would need about %s, which is %s over its limit; "+
-				"raise maxmemory or add nodes, or try anyway with --skip-check memory",
+			return fmt.Errorf("the data does not fit: %s would need about %s, which is %s over its limit",
 				n.Addr, bytesText(n.Used+n.Needed), bytesText(n.Used+n.Needed-n.Limit()))
 		}
 	}
 	return nil
+}
+
+// mayFit reports whether no node exceeds its limit by more than the estimate may be wrong.
+func (c *importChecks) mayFit(nodes []transfer.NodeMemory, counts *transfer.Counts, usage *preflight.Usage) bool {
+	least := counts.Memory - usage.Estimated/estimateDivisor
+	if c.settings.CompactsMore { // the estimate has assumed the default thresholds
+		for _, name := range []string{"hash", "set", "zset"} {
+			least -= max(0, counts.Types[name].Memory-counts.Types[name].Bytes)
+		}
+	}
+	return !slices.ContainsFunc(nodes, func(n transfer.NodeMemory) bool {
+		n.Needed = int64(float64(n.Needed) * float64(least) / float64(counts.Memory))
+		n.Tolerance = n.Limit() / errorDivisor
+		return !n.Fits()
+	})
 }
 
 // subtractReplaced takes the keys that the import deletes or overwrites off the nodes' use. That costs a request for

@@ -57,10 +57,11 @@ func (c *stopCmd) Validate() error {
 
 // stopReport is the output of stop with -o json, also after a failure.
 type stopReport struct {
-	OK         bool          `json:"ok"`
-	Error      string        `json:"error,omitempty"`
-	Persistent bool          `json:"persistent"`
-	Nodes      []*stopTarget `json:"nodes"`
+	OK          bool          `json:"ok"`
+	Error       string        `json:"error,omitempty"`
+	Persistent  bool          `json:"persistent"`
+	KeysDeleted int64         `json:"keys_deleted"` // by a stop without persistence, as the nodes have last counted them
+	Nodes       []*stopTarget `json:"nodes"`
 }
 
 // stopTarget is one node, and what became of it.
@@ -91,6 +92,9 @@ func (c *stopCmd) Run(e *env) error {
 			rows[i] = []any{n.Addr, n.Result}
 		}
 		e.table([]any{"node", "result"}, rows)
+	}
+	if r.KeysDeleted > 0 {
+		fmt.Fprintf(e.stdout, "\nDeleted about %s, because persistence is off.\n", counted(int(r.KeysDeleted), "key"))
 	}
 	return err
 }
@@ -135,13 +139,24 @@ func (c *stopCmd) stop(e *env, r *stopReport) error {
 	if len(reached) == 0 {
 		return fmt.Errorf("%s knows no member that can be reached; choose another node with -a", e.addr)
 	}
-	return c.shutDown(e, reached)
+	if err = c.shutDown(e, reached); err == nil && !s.Persistence.AppendOnly {
+		r.KeysDeleted = keysOf(s)
+	}
+	return err
+}
+
+// keysOf returns the number of keys that the nodes have last reported.
+func keysOf(s *client.Status) (keys int64) {
+	for i := range s.Nodes {
+		keys += s.Nodes[i].Keys
+	}
+	return keys
 }
 
 // stopRisk says why stopping would lose keys, or returns "".
 func stopRisk(s *client.Status) string {
 	if !s.Persistence.AppendOnly {
-		return "persistence is off, so stopping loses all keys"
+		return fmt.Sprintf("persistence is off, so stopping loses all keys (about %d)", keysOf(s))
 	}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Alive() && !n.Journal.Complete() && !n.Journal.Restoring() {

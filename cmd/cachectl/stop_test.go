@@ -22,9 +22,11 @@ func TestStop(t *testing.T) {
 		resumes  int
 	}{
 		"persistent":        {args: "-o json", want: `"ok":true,"persistent":true`, stops: 2},
-		"unconfirmed":       {volatile: true, want: "loses all keys", exit: 1},
+		"unconfirmed":       {volatile: true, second: `,"keys":7`, want: "loses all keys (about 7)", exit: 1},
 		"unconfirmed JSON":  {args: "-o json", volatile: true, want: `"ok":false`, exit: 1},
 		"confirmed":         {args: "--yes", volatile: true, want: "stopped", stops: 2},
+		"deleted keys":      {args: "--yes", volatile: true, second: `,"keys":7`, want: "Deleted about 7 keys", stops: 2},
+		"deleted keys JSON": {args: "--yes -o json", volatile: true, second: `,"keys":7`, want: `"keys_deleted":7`, stops: 2},
 		"failed journal":    {second: `,"journal":{"state":"failed"}`, want: "may lose keys", exit: 1},
 		"live but missed":   {foreign: true, want: "no node was stopped", exit: 1},
 		"address reused":    {foreign: true, second: `,"state":"down"`, want: "unreachable", stops: 1},

@@ -16,7 +16,7 @@ const EnvPrefix = "RINGCACHE"
 
 var (
 	// otherVariables matches the variables of cachectl and the tests.
-	otherVariables = regexp.MustCompile(`^RINGCACHE_(ADDR|USER|TLS|CACERT|CERT|KEY|SNI|SEED|SOAK|PAGE|FAULTS|FAULTS_FOR|MODEL_OPS|KEYS|CLIENTS|MEMBERS|TEST_.*)$`)
+	otherVariables = regexp.MustCompile(`^RINGCACHE_(ADDR|USER|TLS|CACERT|CERT|KEY|SNI|STRICT|SEED|SOAK|PAGE|FAULTS|FAULTS_FOR|MODEL_OPS|KEYS|CLIENTS|MEMBERS|TEST_.*)$`)
 	// serviceVariables matches what Kubernetes injects for a service named ringcache or ringcache-x.
 	serviceVariables = regexp.MustCompile(`^RINGCACHE_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.*)?|PORT_[0-9]+_(TCP|UDP|SCTP)(_.*)?)$`)
 	serviceAddress   = regexp.MustCompile(`^(tcp|udp|sctp)://`)

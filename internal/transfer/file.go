@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -20,6 +21,10 @@ type File struct {
 	size   int64 // 0 for a pipe
 	input  fileReader
 	stream *Stream // nil before the first Next
+
+	// What Spool.CopyFile has taken from a pipe before it failed.
+	head      *File
+	unwritten []byte
 }
 
 // OpenFile opens a file, a named pipe or Stdin. It reads nothing yet.
@@ -42,7 +47,7 @@ func OpenFile(path string) (*File, error) {
 func (f *File) Next(ctx context.Context, p *Permit) (*Entry, error) {
 	f.input.ctx = ctx //nolint:fatcontext // replaces the context, and derives none
 	if f.stream == nil {
-		r, err := rdbfile.Decompress(bufio.NewReaderSize(&f.input, readBufferBytes))
+		r, err := rdbfile.Decompress(bufio.NewReaderSize(f.contents(), readBufferBytes))
 		if err != nil {
 			return nil, err
 		}
@@ -55,6 +60,13 @@ func (f *File) Next(ctx context.Context, p *Permit) (*Entry, error) {
 		}
 	}
 	return e, err
+}
+
+func (f *File) contents() io.Reader {
+	if f.head == nil {
+		return &f.input
+	}
+	return io.MultiReader(io.NewSectionReader(f.head.input.file, 0, f.head.size), bytes.NewReader(f.unwritten), &f.input)
 }
 
 // Rewindable reports whether the file can be read more than once.
@@ -74,7 +86,12 @@ func (f *File) Progress() (done, total int64) { return f.input.read.Load(), f.si
 func (f *File) String() string { return f.name }
 
 // Close closes the file.
-func (f *File) Close() error { return f.input.file.Close() }
+func (f *File) Close() error {
+	if f.head != nil {
+		_ = f.head.Close()
+	}
+	return f.input.file.Close()
+}
 
 // fileReader counts bytes, and gives up when ctx ends. An inherited pipe supports no deadline, so the blocked read is
 // abandoned, along with its buffer.

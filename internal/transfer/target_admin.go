@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -25,25 +26,37 @@ type Settings struct {
 	MaxPayload int64  // bytes of one argument
 	Policy     string // maxmemory-policy of one node; the others' flags may differ
 	ImportMode bool
+	// CompactsMore means that an encoding threshold is above its default, so that collections may take less memory.
+	CompactsMore bool
+}
+
+// defaultThresholds are the defaults of the settings that decide whether a hash, set or sorted set is compact.
+var defaultThresholds = map[string]int64{
+	"hash-max-listpack-entries": 512, "hash-max-listpack-value": 64, "zset-max-listpack-entries": 128, "zset-max-listpack-value": 64,
+	"set-max-listpack-entries": 128, "set-max-listpack-value": 64, "set-max-intset-entries": 512,
 }
 
 // Settings reads the target's settings.
 func (t *Target) Settings(ctx context.Context) (Settings, error) {
 	s := Settings{MaxPayload: maxArgumentBytes}
-	reply, err := t.Do(ctx, "CONFIG", "GET", "maxmemory-policy", "import-mode", "proto-max-bulk-len", "client-query-buffer-limit")
+	request := []string{"CONFIG", "GET", "maxmemory-policy", "import-mode", "proto-max-bulk-len", "client-query-buffer-limit"}
+	reply, err := t.Do(ctx, slices.AppendSeq(request, maps.Keys(defaultThresholds))...)
 	if err != nil {
 		return s, fmt.Errorf("read the target's settings: %w", err)
 	}
 	for i := 0; i+1 < len(reply.Elems); i += 2 {
-		switch value := reply.Elems[i+1].Str; reply.Elems[i].Str {
+		switch name, value := reply.Elems[i].Str, reply.Elems[i+1].Str; name {
 		case "maxmemory-policy":
 			s.Policy = value
 		case "import-mode":
 			s.ImportMode = value == "yes"
-		default:
+		case "proto-max-bulk-len", "client-query-buffer-limit":
 			if limit, err := strconv.ParseInt(value, 10, 64); err == nil {
 				s.MaxPayload = min(s.MaxPayload, limit)
 			}
+		default:
+			threshold, _ := strconv.ParseInt(value, 10, 64) // 0 is above no default
+			s.CompactsMore = s.CompactsMore || threshold > defaultThresholds[name]
 		}
 	}
 	return s, nil

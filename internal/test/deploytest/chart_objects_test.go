@@ -58,6 +58,7 @@ func TestChartValues(t *testing.T) {
 		`persistence.enabled=false,nodes=5`:    "whenDeleted: Delete",
 		`backup.enabled=true,backup.keep=null`: `BACKUP_KEEP, value: "3"`,
 		`backup.enabled=true,backup.keep=5`:    `BACKUP_KEEP, value: "5"`,
+		`backup.enabled=true,backup.keep=1`:    `RINGCACHE_STRICT, value: "yes"`,
 		`backup.enabled=true,backup.keep=0`:    "schema",
 
 		`sentinel.enabled=true`:                                       "port: 26379, targetPort: sentinel",

@@ -84,6 +84,7 @@ func TestComposePersistence(t *testing.T) {
 	backup := services["backup"]
 	contains(t, strings.Join(append(backup.Entrypoint, backup.Command...), " "), "cachectl --addr=node1:7000 backup "+dataDir+"/ringcache.rdb")
 	contains(t, backup.Environment["RINGCACHE_BACKUP_KEEP"], "7")
+	contains(t, backup.Environment["RINGCACHE_STRICT"], "yes")
 }
 
 // publish forwards connections, as Docker's userland proxy does.

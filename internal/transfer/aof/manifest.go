@@ -75,7 +75,17 @@ func manifestsIn(dir string) (paths []string, err error) {
 	return paths, err
 }
 
-// refusePart returns an error if a manifest lists path, and other files have newer or older writes.
+// PartError is the error for a file that holds only a part of the data of a manifest.
+type PartError struct {
+	Path, Manifest string
+	IsRDB          bool // the file can be read by itself, as an older snapshot
+}
+
+func (e *PartError) Error() string {
+	return fmt.Sprintf("%s has only a part of the data: import %s, or for this part alone, a copy of the file in another directory", e.Path, e.Manifest)
+}
+
+// refusePart returns a PartError if a manifest lists path, and other files have newer or older writes.
 func refusePart(path string) error {
 	dir, name := filepath.Dir(path), filepath.Base(path)
 	hasOtherData := func(other string) bool {
@@ -88,8 +98,8 @@ func refusePart(path string) error {
 		partial := slices.Contains(slices.Concat(m.current, m.history), name) && slices.ContainsFunc(m.current, hasOtherData)
 		mayBeListed := err != nil && strings.HasPrefix(name, strings.TrimSuffix(filepath.Base(manifestPath), ManifestSuffix)+".")
 		if partial || mayBeListed {
-			return fmt.Errorf("%s has only a part of the data: import %s, or for this part alone, a copy of the file in another directory",
-				path, manifestPath)
+			isAOF, err := hasCommands(path)
+			return &PartError{Path: path, Manifest: manifestPath, IsRDB: err == nil && !isAOF}
 		}
 	}
 	return nil

@@ -54,6 +54,8 @@ func (s *Survey) Key(ctx context.Context, e *transfer.Entry, estimate int64) (me
 		if memory, err = s.trial.Restore(e.Key, s.payload, e.ExpireAt != 0); err != nil {
 			return 0, transfer.CorruptValue(e, err)
 		}
+	} else {
+		s.usage.Estimated += estimate
 	}
 	if s.usage.add(e.DB, e.Key, memory); s.OnKeys == nil {
 		return memory, nil

@@ -13,6 +13,9 @@ import (
 // Usage is the memory of one copy of some keys. It is kept by slot, because large keys and hash tags fill the nodes
 // unevenly.
 type Usage struct {
+	// Estimated is the memory of the values that were too large to be measured.
+	Estimated int64
+
 	bytes transfer.SlotBytes
 	keys  [transfer.Databases][slots.Count]uint32
 }

@@ -20,10 +20,10 @@
 {{- with first . }}
 {{- $backup := .Values.backup }}
 {{- $keep := include "ringcache.backupKeep" . }}
-{{- $env := list }}
+{{- /* Not --strict and --keep, which an older image would reject. */}}
+{{- $env := list `{name: RINGCACHE_STRICT, value: "yes"}` }}
 {{- if ne $keep "1" }}
-  {{- /* Not --keep, which an older image would reject. */}}
-  {{- $env = list (printf "{name: RINGCACHE_BACKUP_KEEP, value: %q}" $keep) }}
+  {{- $env = append $env (printf "{name: RINGCACHE_BACKUP_KEEP, value: %q}" $keep) }}
 {{- end }}
 {{- $claim := dict "claimName" ($backup.existingClaim | default (include "ringcache.backupName" .)) -}}
 metadata:

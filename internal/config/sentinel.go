@@ -26,7 +26,7 @@ type Sentinel struct {
 	SentinelAnnouncePort    int    `name:"sentinel-announce-port" group:"sentinel" default:"0" range:"0 65535" conf:"immutable" help:"Sentinel port to advertise, for use behind NAT. 0 means --sentinel-port."`
 	SentinelAnnounceTLSPort int    `name:"sentinel-announce-tls-port" group:"sentinel" default:"0" range:"0 65535" conf:"immutable" help:"Sentinel port for TLS to advertise, for use behind NAT. 0 means --sentinel-tls-port."`
 	SentinelMasterNames     string `name:"sentinel-master-names" group:"sentinel" default:"mymaster" conf:"immutable,words" placeholder:"NAME,..." help:"Master names that clients may ask for. Each name stands for the whole cluster. Use the same names on all nodes."`
-	SentinelPass            string `name:"sentinel-requirepass" group:"sentinel" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password of the sentinel ports, where --requirepass and ACL users do not apply. Without it, anyone who can connect learns the nodes' addresses, but no keys."`
+	SentinelPass            string `name:"sentinel-requirepass" group:"sentinel" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password of the user default at the sentinel ports, where --requirepass does not apply. Other ACL users log in with their own passwords. Without it, anyone who can connect learns the nodes' addresses, but no keys."`
 	SentinelPassFile        string `name:"sentinel-requirepass-file" group:"sentinel" default:"" conf:"immutable" placeholder:"FILE" help:"Read the password of the sentinel ports from FILE at startup. If that is --requirepass-file, these ports follow its changes."`
 	SentinelSpread          YesNo  `name:"sentinel-spread" group:"sentinel" default:"yes" placeholder:"yes|no" help:"Spread Sentinel clients over the nodes by their IP address. If any node has no, all clients get the same master. Use that where a client's address varies between connections."`
 	SentinelRebalance       YesNo  `name:"sentinel-rebalance" group:"sentinel" default:"no" placeholder:"yes|no" help:"If any node has yes, each rebalance also spreads Sentinel clients anew. A client that is moved may repeat the commands that it has in flight."`
@@ -52,6 +52,12 @@ func (s *Sentinel) AdvertisedSentinelPorts() (plain, tls int) {
 		tls = cmp.Or(s.SentinelAnnounceTLSPort, s.SentinelTLSPort)
 	}
 	return plain, tls
+}
+
+// ChoosesAnnouncedHost reports whether a setting names the host that clients are sent to, instead of bind. Even a
+// loopback address is then meant, as for the published ports of a container.
+func (c *Config) ChoosesAnnouncedHost() bool {
+	return c.AnnounceIP != "" || c.EndpointType == "hostname" && c.Hostname != ""
 }
 
 func (c *Config) loadSentinelPassword(path string) (err error) {

@@ -131,6 +131,14 @@ var unimplemented = []string{
 	"cluster|addslots", "cluster|addslotsrange", "cluster|bumpepoch", "cluster|delslots", "cluster|delslotsrange",
 	"cluster|failover", "cluster|flushslots", "cluster|meet", "cluster|replicate", "cluster|reset", "cluster|saveconfig",
 	"cluster|set-config-epoch", "cluster|setslot", "module|load", "module|loadex", "module|unload",
+
+	// The sentinel port checks these.
+	"sentinel", "sentinel|ckquorum", "sentinel|config", "sentinel|debug", "sentinel|failover", "sentinel|flushconfig",
+	"sentinel|get-master-addr-by-name", "sentinel|get-primary-addr-by-name", "sentinel|help", "sentinel|info-cache",
+	"sentinel|is-master-down-by-addr", "sentinel|is-primary-down-by-addr", "sentinel|master", "sentinel|masters",
+	"sentinel|monitor", "sentinel|myid", "sentinel|pending-scripts", "sentinel|primaries", "sentinel|primary",
+	"sentinel|remove", "sentinel|replicas", "sentinel|reset", "sentinel|sentinels", "sentinel|set",
+	"sentinel|simulate-failure", "sentinel|slaves",
 }
 
 func (f KeyFlag) access() (a acl.Access) {

@@ -1,49 +1,72 @@
 package sentinel
 
 import (
-	"crypto/sha256"
-	"crypto/subtle"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// command is a command or subcommand.
-type command struct {
+// row declares a command or subcommand.
+type row struct {
 	arity           int // number of arguments with the names; -n means at least n
+	categories      acl.Category
 	run             func(c *conn, args []string)
-	sub             map[string]command
+	sub             map[string]row
 	beforeLogin     bool
 	whileSubscribed bool // also allowed to a RESP2 subscriber
 }
 
-var commands = map[string]command{
-	"auth":         {arity: -2, run: (*conn).auth, beforeLogin: true},
-	"hello":        {arity: -1, run: (*conn).hello, beforeLogin: true},
-	"quit":         {arity: -1, run: (*conn).quit, beforeLogin: true, whileSubscribed: true},
-	"ping":         {arity: -1, run: (*conn).ping, whileSubscribed: true},
-	"subscribe":    {arity: -2, run: (*conn).subscribe, whileSubscribed: true},
-	"psubscribe":   {arity: -2, run: (*conn).subscribe, whileSubscribed: true},
-	"unsubscribe":  {arity: -1, run: (*conn).unsubscribe, whileSubscribed: true},
-	"punsubscribe": {arity: -1, run: (*conn).unsubscribe, whileSubscribed: true},
-	"info":         {arity: -1, run: (*conn).info},
-	"role":         {arity: 1, run: (*conn).role},
-	"sentinel":     {arity: -2, sub: sentinelCommands},
-	"client": {arity: -2, sub: map[string]command{
-		"id":      {arity: 2, run: func(c *conn, _ []string) { c.out.Int(c.id) }},
-		"getname": {arity: 2, run: (*conn).getName},
-		"setname": {arity: 3, run: (*conn).setName},
-		"setinfo": {arity: 4, run: func(c *conn, _ []string) { c.out.OK() }}, // no command here would show it
+// The ACL categories that commands have at a Redis Sentinel.
+var (
+	fast, slow     = acl.CategoryNamed("fast"), acl.CategoryNamed("slow")
+	dangerous      = acl.CategoryNamed("dangerous")
+	admin          = acl.CategoryNamed("admin") | dangerous
+	fastConnection = acl.CategoryNamed("connection") | fast
+	slowConnection = acl.CategoryNamed("connection") | slow
+	slowPubSub     = acl.CategoryNamed("pubsub") | slow
+	slowAdmin      = admin | slow
+)
+
+var commands = map[string]row{
+	"auth":         {arity: -2, categories: fastConnection, run: (*conn).auth, beforeLogin: true},
+	"hello":        {arity: -1, categories: fastConnection, run: (*conn).hello, beforeLogin: true},
+	"quit":         {arity: -1, categories: fastConnection, run: (*conn).quit, beforeLogin: true, whileSubscribed: true},
+	"ping":         {arity: -1, categories: fastConnection, run: (*conn).ping, whileSubscribed: true},
+	"subscribe":    {arity: -2, categories: slowPubSub, run: (*conn).subscribe, whileSubscribed: true},
+	"psubscribe":   {arity: -2, categories: slowPubSub, run: (*conn).subscribe, whileSubscribed: true},
+	"unsubscribe":  {arity: -1, categories: slowPubSub, run: (*conn).unsubscribe, whileSubscribed: true},
+	"punsubscribe": {arity: -1, categories: slowPubSub, run: (*conn).unsubscribe, whileSubscribed: true},
+	"info":         {arity: -1, categories: dangerous | slow, run: (*conn).info},
+	"role":         {arity: 1, categories: admin | fast, run: (*conn).role},
+	"sentinel":     {arity: -2, categories: slowAdmin, sub: sentinelCommands},
+	"client":       {arity: -2, categories: slow, sub: clientCommands},
+	"command":      {arity: -1, categories: slowConnection, run: (*conn).commandInfo, sub: commandCommands},
+	"acl": {arity: -2, categories: slow, sub: map[string]row{
+		"whoami": {arity: 2, categories: slow, run: func(c *conn, _ []string) { c.strings(c.user) }},
+		"help":   {arity: 2, categories: slow, run: (*conn).listSubcommands},
 	}},
 }
 
-// run answers one request. The order of the checks and their errors are those of Redis.
+// run answers one request, unless CLIENT REPLY has turned that off.
 func (c *conn) run(args []string) {
+	c.muted, c.lastActive = c.replies != replyOn, time.Now()
+	if c.replies == replySkip {
+		c.replies = replyOn
+	}
+	before := len(c.out.B)
+	if c.dispatch(args); c.muted {
+		c.out.B = c.out.B[:before]
+	}
+}
+
+// dispatch checks and runs a request. The order of the checks and their errors are those of Redis.
+func (c *conn) dispatch(args []string) {
 	name := strings.ToLower(args[0])
-	cmd, known := commands[name]
+	cmd, known := c.s.commands[name]
 	if !known {
 		c.out.Error(unknownCommand(args))
 		return
@@ -56,11 +79,12 @@ func (c *conn) run(args []string) {
 		}
 		name += "|" + sub
 	}
-	switch {
+	switch c.lastCommand = name; {
 	case len(args) != cmd.arity && (cmd.arity > 0 || len(args) < -cmd.arity):
 		c.wrongArity(name)
 	case !c.loggedIn.Load() && !cmd.beforeLogin:
 		c.out.Error(resp.ErrNoAuth)
+	case !c.authorize(name, cmd, args):
 	case c.onlyReceives() && !cmd.whileSubscribed:
 		c.out.Error("ERR Can't execute '" + name + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
 	default:
@@ -105,36 +129,6 @@ func (c *conn) ping(args []string) {
 	}
 }
 
-func (c *conn) auth(args []string) {
-	switch {
-	case len(args) > 3:
-		c.out.Error(resp.ErrSyntax)
-	case len(args) == 2 && c.s.opt.Settings().Password == "":
-		c.out.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
-	case len(args) == 2 && c.login("default", args[1]), len(args) == 3 && c.login(args[1], args[2]):
-		c.out.OK()
-	}
-}
-
-// login checks credentials. If they are wrong, it writes the error.
-func (c *conn) login(user, password string) bool {
-	set := c.s.opt.Settings()
-	accepted := set.Password == "" || isPassword(password, set.Password) || isPassword(password, set.ExtraPassword)
-	if user != "default" || !accepted {
-		c.out.Error(resp.ErrWrongPass)
-		return false
-	}
-	c.loggedIn.Store(true)
-	_ = c.nc.SetReadDeadline(time.Time{})
-	return true
-}
-
-// isPassword compares in constant time. Nothing matches an empty want.
-func isPassword(password, want string) bool {
-	wanted, given := sha256.Sum256([]byte(want)), sha256.Sum256([]byte(password))
-	return want != "" && subtle.ConstantTimeCompare(wanted[:], given[:]) == 1
-}
-
 func (c *conn) hello(args []string) {
 	proto, name := c.out.Proto, c.name
 	if len(args) > 1 {
@@ -168,7 +162,7 @@ func (c *conn) hello(args []string) {
 			"option can be used to authenticate the client and select the RESP protocol version at the same time")
 		return
 	}
-	c.out.Proto, c.name = proto, name
+	c.out.Proto, c.proto, c.name = proto, proto, name
 	c.out.Map(6)
 	c.strings("server", "redis", "version", c.s.opt.RedisVersion, "proto")
 	c.out.Int(int64(proto))
@@ -176,30 +170,6 @@ func (c *conn) hello(args []string) {
 	c.out.Int(c.id)
 	c.strings("mode", "sentinel", "modules")
 	c.out.Array(0)
-}
-
-// checkName reports whether a client name is valid. If not, it writes the error.
-func (c *conn) checkName(name string) bool {
-	invalid := strings.ContainsFunc(name, func(r rune) bool { return r < '!' || r > '~' })
-	if invalid {
-		c.out.Error("ERR Client names cannot contain spaces, newlines or special characters.")
-	}
-	return !invalid
-}
-
-func (c *conn) setName(args []string) {
-	if c.checkName(args[2]) {
-		c.name = args[2]
-		c.out.OK()
-	}
-}
-
-func (c *conn) getName([]string) {
-	if c.name == "" {
-		c.out.Null()
-	} else {
-		c.out.BulkString(c.name)
-	}
 }
 
 func (c *conn) role([]string) {

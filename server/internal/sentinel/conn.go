@@ -3,10 +3,12 @@ package sentinel
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -17,27 +19,52 @@ type conn struct {
 	id     int64
 	isTLS  bool
 	bucket uint8
+	route  route
+	opened time.Time
 
+	published  atomic.Pointer[state] // for other goroutines, which must not wait for mu
 	loggedIn   atomic.Bool
 	subscribed atomic.Bool // the second goroutine runs
 	changes    chan change
 	done       chan struct{} // closed when no more commands run
 	pushing    sync.WaitGroup
 
-	mu                 sync.Mutex // guards what follows, and writes to nc
-	out                resp.Writer
-	name               string
-	closing            bool
-	channels, patterns []string
+	mu      sync.Mutex // guards what follows, and writes to nc
+	out     resp.Writer
+	closing bool
+	replies replyMode
+	muted   bool // the running command gets no reply, so it must not flush
+	state
+}
+
+// state is what CLIENT LIST shows of a client.
+type state struct {
+	user, name, libName, libVersion string
+	proto                           int
+	noEvict                         bool
+	tracking                        tracking
+	channels, patterns              []string
+	lastCommand                     string
+	lastActive                      time.Time
 }
 
 func newConn(s *Server, nc net.Conn, id int64, isTLS bool) *conn {
 	c := &conn{
 		s: s, nc: nc, id: id, isTLS: isTLS, bucket: bucketOf(nc.RemoteAddr()),
 		changes: make(chan change, maxQueued), done: make(chan struct{}), out: resp.Writer{Proto: 2},
+		route: routeOf(nc.LocalAddr(), s.opt.ReplaceLoopback), opened: time.Now(),
 	}
+	c.state = state{user: acl.DefaultName, proto: c.out.Proto, lastCommand: "NULL", lastActive: c.opened}
+	c.publish()
 	c.loggedIn.Store(s.opt.Settings().Password == "")
 	return c
+}
+
+// publish shows a copy of the state to other goroutines. The caller must hold c.mu.
+func (c *conn) publish() {
+	st := c.state
+	st.channels, st.patterns = slices.Clone(st.channels), slices.Clone(st.patterns)
+	c.published.Store(&st)
 }
 
 // serve runs the connection until it ends.
@@ -84,7 +111,8 @@ func (c *conn) runAll(requests *resp.Reader) bool {
 		for i, arg := range cmd.Args {
 			args[i] = string(arg)
 		}
-		if c.run(args); len(c.out.B) >= flushAt {
+		c.run(args)
+		if c.publish(); len(c.out.B) >= flushAt {
 			c.flush()
 		}
 	}
@@ -123,7 +151,7 @@ func (c *conn) push() {
 		select {
 		case ch := <-c.changes:
 			c.mu.Lock()
-			for _, e := range ch.events(c.s.opt.Names, c.bucket, c.isTLS) {
+			for _, e := range ch.events(c.s.opt.Names, c.bucket, c.isTLS, c.route) {
 				if c.deliver(e); len(c.out.B) >= flushAt {
 					c.flush()
 				}

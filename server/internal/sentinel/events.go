@@ -49,9 +49,8 @@ func (s *Server) announce() {
 	}
 	s.mu.Lock()
 	maps.DeleteFunc(s.probes, func(id string, _ *probe) bool { return ch.to.find(id) == nil })
-	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
-	for _, c := range conns {
+	for _, c := range s.connections() {
 		c.notify(ch)
 	}
 }
@@ -67,8 +66,8 @@ func (ch change) matters() bool {
 }
 
 // events returns what a subscriber in a bucket learns of the change.
-func (ch change) events(names []string, bucket uint8, isTLS bool) (events []event) {
-	from, to := ch.from.Masters[bucket].clientAddr(isTLS), ch.to.Masters[bucket].clientAddr(isTLS)
+func (ch change) events(names []string, bucket uint8, isTLS bool, r route) (events []event) {
+	from, to := r.clientAddr(ch.from.Masters[bucket], isTLS), r.clientAddr(ch.to.Masters[bucket], isTLS)
 	if from != to {
 		for _, name := range names {
 			// node-redis misses the first event, and looks up the master after the second.
@@ -80,7 +79,7 @@ func (ch change) events(names []string, bucket uint8, isTLS bool) (events []even
 			continue
 		}
 		for _, name := range names {
-			events = append(events, event{"+sentinel", "sentinel " + n.ID + " " + n.Host + " " + n.Sentinel.like(isTLS) + " @ " + name + " " + to})
+			events = append(events, event{"+sentinel", "sentinel " + n.ID + " " + r.host(n) + " " + n.Sentinel.like(isTLS) + " @ " + name + " " + to})
 		}
 	}
 	return events

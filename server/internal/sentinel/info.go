@@ -40,7 +40,7 @@ func (c *conn) sentinelSection(t *Topology) string {
 		"sentinel_scripts_queue_length:0\nsentinel_simulate_failure_flags:0\n", len(c.s.opt.Names))
 	for i, name := range c.s.opt.Names {
 		fmt.Fprintf(&b, "master%d:name=%s,status=%s,address=%s:%s,slaves=0,sentinels=%d\n",
-			i, name, status, master.Host, master.Client.like(c.isTLS), len(t.listed(c.isTLS))+1)
+			i, name, status, c.route.host(master), master.Client.like(c.isTLS), len(t.listed(c.isTLS))+1)
 	}
 	return b.String()
 }

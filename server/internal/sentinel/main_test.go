@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/test/oracle"
 	"github.com/ringcache/ringcache/internal/test/testenv"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 )
 
 func TestMain(m *testing.M) { testenv.RunAndCheckLeaks(m) }
@@ -24,6 +25,7 @@ type fakeCluster struct {
 	unreachable atomic.Pointer[string]
 	probes      atomic.Int64
 	disconnects atomic.Int64
+	users       atomic.Pointer[acl.Users]
 }
 
 // set makes one node the master of all clients, and marks the nodes in down.
@@ -39,6 +41,19 @@ func (f *fakeCluster) set(master, down string) {
 		t.Masters[b] = t.find(master)
 	}
 	f.topology.Store(t)
+}
+
+// appRules are like those that Redis's manual suggests for the clients of a Sentinel.
+const appRules = "on >pw resetchannels &+switch-master -@all +@connection -@dangerous +subscribe +psubscribe +acl|whoami +sentinel|replicas"
+
+// setUser gives the cluster the user app.
+func (f *fakeCluster) setUser(tb testing.TB, rules string) {
+	tb.Helper()
+	app, err := acl.Parser{}.Decode("app", rules)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	f.users.Store(acl.FromPassword("data").With(app))
 }
 
 func (f *fakeCluster) Topology() *Topology { return f.topology.Load() }
@@ -62,8 +77,10 @@ func start(tb testing.TB, password string) (*Server, *fakeCluster) {
 	tb.Helper()
 	f := new(fakeCluster)
 	f.set("b", "")
+	f.setUser(tb, appRules)
 	s := New(Options{
 		Cluster: f, Names: []string{"mymaster"}, NodeTimeout: time.Second, Log: slog.New(slog.DiscardHandler),
+		Users: f.users.Load, ACLLog: acl.NewLog(), ReplaceLoopback: true,
 		DisconnectClients: func(string) { f.disconnects.Add(1) },
 		Settings:          func() Settings { return Settings{Password: password, MaxClients: 3, Hold: 5 * time.Second} },
 	})

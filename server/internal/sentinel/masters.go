@@ -10,24 +10,24 @@ import (
 const errNoSuchMaster = "ERR No such master with that name"
 
 // sentinelCommands are the subcommands of SENTINEL, with Valkey's aliases.
-var sentinelCommands = map[string]command{
-	"get-master-addr-by-name":  {arity: 3, run: (*conn).masterAddr},
-	"get-primary-addr-by-name": {arity: 3, run: (*conn).masterAddr},
-	"masters":                  {arity: 2, run: (*conn).masters},
-	"primaries":                {arity: 2, run: (*conn).masters},
-	"master":                   {arity: 3, run: named((*conn).master)},
-	"primary":                  {arity: 3, run: named((*conn).master)},
-	"replicas":                 {arity: 3, run: named((*conn).replicas)},
-	"slaves":                   {arity: 3, run: named((*conn).replicas)},
-	"sentinels":                {arity: 3, run: named((*conn).sentinels)},
-	"ckquorum":                 {arity: 3, run: named((*conn).checkQuorum)},
-	"myid":                     {arity: 2, run: func(c *conn, _ []string) { c.strings(c.s.opt.Cluster.Topology().Self.ID) }},
-	"help":                     {arity: 2, run: (*conn).help},
-	"failover":                 {arity: -2, run: refuse},
-	"monitor":                  {arity: -2, run: refuse},
-	"remove":                   {arity: -2, run: refuse},
-	"reset":                    {arity: -2, run: refuse},
-	"set":                      {arity: -2, run: refuse},
+var sentinelCommands = map[string]row{
+	"get-master-addr-by-name":  {arity: 3, categories: slowAdmin, run: (*conn).masterAddr},
+	"get-primary-addr-by-name": {arity: 3, categories: slowAdmin, run: (*conn).masterAddr},
+	"masters":                  {arity: 2, categories: slowAdmin, run: (*conn).masters},
+	"primaries":                {arity: 2, categories: slowAdmin, run: (*conn).masters},
+	"master":                   {arity: 3, categories: slowAdmin, run: named((*conn).master)},
+	"primary":                  {arity: 3, categories: slowAdmin, run: named((*conn).master)},
+	"replicas":                 {arity: 3, categories: slowAdmin, run: named((*conn).replicas)},
+	"slaves":                   {arity: 3, categories: slowAdmin, run: named((*conn).replicas)},
+	"sentinels":                {arity: 3, categories: slowAdmin, run: named((*conn).sentinels)},
+	"ckquorum":                 {arity: 3, categories: slowAdmin, run: named((*conn).checkQuorum)},
+	"myid":                     {arity: 2, categories: slowAdmin, run: func(c *conn, _ []string) { c.strings(c.s.opt.Cluster.Topology().Self.ID) }},
+	"help":                     {arity: 2, categories: slow, run: (*conn).help},
+	"failover":                 {arity: -2, categories: slowAdmin, run: refuse},
+	"monitor":                  {arity: -2, categories: slowAdmin, run: refuse},
+	"remove":                   {arity: -2, categories: slowAdmin, run: refuse},
+	"reset":                    {arity: -2, categories: slowAdmin, run: refuse},
+	"set":                      {arity: -2, categories: slowAdmin, run: refuse},
 }
 
 // named makes a subcommand of fn, which gets a known master name.
@@ -67,7 +67,7 @@ func (c *conn) masterAddr(args []string) {
 		return
 	}
 	c.out.Array(2)
-	c.strings(master.Host, master.Client.like(c.isTLS))
+	c.strings(c.route.host(master), master.Client.like(c.isTLS))
 }
 
 func (c *conn) masters([]string) {
@@ -132,7 +132,7 @@ func (c *conn) writeMaster(name string, master *Node) {
 // sentinels do, so those times are 0.
 func (c *conn) writeRecord(name string, n *Node, ports Ports, flags string, more ...string) {
 	fields := append([]string{
-		"name", name, "ip", n.Host, "port", ports.like(c.isTLS), "runid", n.ID, "flags", flags,
+		"name", name, "ip", c.route.host(n), "port", ports.like(c.isTLS), "runid", n.ID, "flags", flags,
 		"link-pending-commands", "0", "link-refcount", "1", "last-ping-sent", "0", "last-ok-ping-reply", "0", "last-ping-reply", "0",
 		"down-after-milliseconds", strconv.FormatInt(c.s.opt.NodeTimeout.Milliseconds(), 10),
 	}, more...)

@@ -21,7 +21,7 @@ func realSentinel(t *testing.T, password string) *testClient {
 	conf := filepath.Join(dir, "sentinel.conf")
 	text := fmt.Sprintf("port %d\nbind 127.0.0.1\ndir %q\nrequirepass %q\nsentinel monitor mymaster 127.0.0.1 %d 1\n"+
 		"sentinel down-after-milliseconds mymaster 3600000\n"+ // the record of a node that is down has more fields
-		"sentinel known-sentinel mymaster 127.0.0.1 %d %s\n", port, dir, password, port+1, port+2, strings.Repeat("a", 40))
+		"sentinel known-sentinel mymaster 127.0.0.1 %d %s\nuser app %s\n", port, dir, password, port+1, port+2, strings.Repeat("a", 40), appRules)
 	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -66,10 +66,20 @@ func TestRepliesAsRedisSentinel(t *testing.T) {
 		"SENTINEL", "SENTINEL x", "SENTINEL MASTER", "SENTINEL MASTER x", "SENTINEL get-master-addr-by-name x", "SENTINEL SENTINELS x",
 		"SENTINEL REPLICAS mymaster", "SENTINEL SLAVES mymaster", "SENTINEL CKQUORUM x", "INFO none",
 		"CLIENT GETNAME", "CLIENT SETNAME n", "CLIENT GETNAME", "CLIENT SETNAME 'a b'", "CLIENT SETINFO lib-name x", "CLIENT MAINT_NOTIFICATIONS on",
+		"CLIENT GETREDIR", "CLIENT TRACKINGINFO", "CLIENT CACHING yes", "CLIENT TRACKING x", "CLIENT TRACKING on x", "CLIENT TRACKING on bcast optin",
+		"CLIENT TRACKING on optin optout", "CLIENT TRACKING on redirect x", "CLIENT TRACKING ON OPTIN NOLOOP", "CLIENT TRACKINGINFO", "CLIENT GETREDIR",
+		"CLIENT CACHING no", "CLIENT CACHING x", "CLIENT CACHING yes", "CLIENT TRACKING off", "CLIENT TRACKING on bcast prefix a", "CLIENT TRACKING off",
+		"CLIENT NO-EVICT on", "CLIENT NO-EVICT x", "CLIENT UNBLOCK 999", "CLIENT UNPAUSE", "CLIENT REPLY x", "CLIENT REPLY on",
+		"CLIENT REPLY skip\r\nPING a\r\nPING b", "CLIENT REPLY off\r\nCLIENT REPLY skip\r\nPING\r\nPING\r\nCLIENT REPLY on",
+		"CLIENT LIST ID 999", "CLIENT LIST ID x", "CLIENT LIST TYPE pubsub", "CLIENT LIST TYPE x", "CLIENT LIST x",
+		"COMMAND INFO x", "COMMAND DOCS x", "COMMAND GETKEYS ping a", "COMMAND GETKEYS x a", "COMMAND LIST x", "ACL WHOAMI",
 		"UNSUBSCRIBE", "SUBSCRIBE +switch-master", "SUBSCRIBE +switch-master", "PSUBSCRIBE [-+]sdown", "PING", "PING a", "ROLE",
 		"UNSUBSCRIBE x", "UNSUBSCRIBE", "PUNSUBSCRIBE", "PUNSUBSCRIBE", "AUTH x",
 	}
-	similar := []string{"SENTINEL MASTERS", "SENTINEL MASTER mymaster", "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "SENTINEL MYID", "INFO", "HELLO"}
+	similar := []string{
+		"SENTINEL MASTERS", "SENTINEL MASTER mymaster", "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "SENTINEL MYID", "INFO", "HELLO",
+		"CLIENT INFO", "CLIENT LIST", "COMMAND COUNT",
+	}
 	for _, password := range []string{"", "secret"} {
 		s, _ := start(t, password)
 		redis := realSentinel(t, password) // first, so that its start does not count against the time to log in
@@ -96,6 +106,8 @@ func TestRepliesAsRedisSentinel(t *testing.T) {
 			}, "SENTINEL SENTINELS mymaster")
 			compare(exact, same...)
 		}
+		compare(exact, "AUTH app x", "AUTH app pw", "ACL WHOAMI", "PING", "CLIENT TRACKING on", "CLIENT LIST", "INFO", "ROLE", "SENTINEL MASTERS",
+			"SENTINEL REPLICAS mymaster", "SUBSCRIBE +sdown", "PSUBSCRIBE *", "SUBSCRIBE +switch-master")
 		ours.want("QUIT", "+OK") // Redis 7.2 lacks it
 		ours.expectClosed()
 	}

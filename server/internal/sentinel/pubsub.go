@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/glob"
 )
 
-func (c *conn) subscriptions() int { return len(c.channels) + len(c.patterns) }
+func (st *state) subscriptions() int { return len(st.channels) + len(st.patterns) }
 
 // listOf returns the subscriptions that a command such as PSUBSCRIBE changes.
 func (c *conn) listOf(command string) *[]string {

@@ -6,15 +6,19 @@
 package sentinel
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/tlsconn"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -34,6 +38,12 @@ type Options struct {
 	NodeTimeout time.Duration
 	Log         *slog.Logger
 
+	Users  func() *acl.Users // the cluster's; call UsersChanged after a change
+	ACLLog *acl.Log
+
+	// ReplaceLoopback names, instead of a node's loopback address, the address to which the client has connected.
+	ReplaceLoopback bool
+
 	// DisconnectClients closes the connections of the client ports, and logs why.
 	DisconnectClients func(why string)
 
@@ -43,6 +53,7 @@ type Options struct {
 // Server serves the sentinel ports of one node.
 type Server struct {
 	opt        Options
+	commands   map[string]row // through the Server, because COMMAND reads the table that it is in
 	started    time.Time
 	ctx        context.Context // ends at Close
 	cancel     context.CancelFunc
@@ -63,7 +74,7 @@ type Server struct {
 // New returns a Server without listeners. The caller must close it.
 func New(opt Options) *Server {
 	s := &Server{
-		opt: opt, started: time.Now(), conns: map[*conn]struct{}{}, probes: map[string]*probe{}, changed: make(chan struct{}),
+		opt: opt, commands: commands, started: time.Now(), conns: map[*conn]struct{}{}, probes: map[string]*probe{}, changed: make(chan struct{}),
 		announced: opt.Cluster.Topology(),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -105,6 +116,15 @@ func (s *Server) clients() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.conns)
+}
+
+// connections returns the clients, oldest first.
+func (s *Server) connections() []*conn {
+	s.mu.Lock()
+	conns := slices.Collect(maps.Keys(s.conns))
+	s.mu.Unlock()
+	slices.SortFunc(conns, func(a, b *conn) int { return cmp.Compare(a.id, b.id) })
+	return conns
 }
 
 // admit starts serving nc, or refuses it.

@@ -218,6 +218,8 @@ func FuzzConnection(f *testing.F) {
 	for _, seed := range []string{
 		"AUTH secret\r\nSENTINEL MASTERS\r\nINFO\r\nSENTINEL SENTINELS mymaster\r\n", "*2\r\n$4\r\nping\r\n$2\r\n\r\n\r\n", askAddr + "\r\n",
 		"HELLO 3 AUTH default secret SETNAME a\r\nPSUBSCRIBE [ \"\"\r\nPUNSUBSCRIBE\r\nQUIT\r\n", "*1\r\n$0\r\n\r\n", "CLIENT \"a\\r\\n\"\r\n",
+		"AUTH app pw\r\nCLIENT TRACKING on redirect 1 prefix a\r\nCLIENT INFO\r\nCOMMAND\r\nSUBSCRIBE a\r\n",
+		"HELLO 3 AUTH default secret\r\nCLIENT LIST ID 1\r\nCLIENT REPLY off\r\nCOMMAND INFO client|list\r\n",
 	} {
 		f.Add([]byte(seed))
 	}

@@ -53,8 +53,32 @@ func (p Ports) like(isTLS bool) string {
 	return strconv.Itoa(cmp.Or(p.Plain, p.TLS))
 }
 
-// clientAddr returns the client address as events have it.
-func (n *Node) clientAddr(isTLS bool) string { return n.Host + " " + n.Client.like(isTLS) }
+// route is the address at which a client has reached this machine, if that must stand in for loopback addresses. A
+// node of this cluster that announces one of those runs on this machine, but the client may not.
+type route string
+
+func routeOf(local net.Addr, replaceLoopback bool) route {
+	ap, err := netip.ParseAddrPort(local.String())
+	ip := ap.Addr().Unmap()
+	if usable := err == nil && !ip.IsLoopback() && ip.Zone() == ""; !usable || !replaceLoopback {
+		return ""
+	}
+	return route(ip.String())
+}
+
+// host returns the host at which the client reaches n.
+func (r route) host(n *Node) string {
+	if r == "" {
+		return n.Host
+	}
+	if ip, _ := netip.ParseAddr(n.Host); ip.Unmap().IsLoopback() || n.Host == "localhost" {
+		return string(r)
+	}
+	return n.Host
+}
+
+// clientAddr returns the client address of n as events have it.
+func (r route) clientAddr(n *Node, isTLS bool) string { return r.host(n) + " " + n.Client.like(isTLS) }
 
 // find returns the node with this ID, or nil.
 func (t *Topology) find(id string) *Node {

@@ -354,7 +354,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		err = clients.serve(ctx, s, o.Network, settings, log.With("loops", o.Loops, "version", o.Version))
 	}
 	if admitted && err == nil {
-		err = sentinels.serve(ctx, o, s, ctl, certs, log)
+		err = sentinels.serve(ctx, o, &running, certs)
 	}
 	if admitted && err == nil {
 		err = takeover.run(ctx, takeoverHost{s, ctl, disk, keyspace, settings, stopper.requested})

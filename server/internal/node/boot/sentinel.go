@@ -19,7 +19,6 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
-	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/sentinel"
 )
 
@@ -88,15 +87,17 @@ func checkImpliedMode(cfg *config.Config, dir *control.Dir) error {
 }
 
 // serve opens the ports. Call it once the client ports are open. The caller must call stop, even after an error.
-func (p *sentinelPorts) serve(ctx context.Context, o *Options, srv *node.Server, ctl *control.Plane, certs *tlsconf.Source, log *slog.Logger) error {
+func (p *sentinelPorts) serve(ctx context.Context, o *Options, n *runningNode, certs *tlsconf.Source) error {
+	srv, log := n.server, n.log
 	cfg := p.settings.Load()
 	if !cfg.HasSentinel() {
 		return nil
 	}
-	p.member.Attach(ctl)
+	p.member.Attach(n.control)
 	s := sentinel.New(sentinel.Options{
 		Cluster: p.member, Names: cfg.MasterNames(), NodeTimeout: cfg.NodeTimeout.Std(), Log: log,
 		RedisVersion: admin.CompatVersion, Version: o.Version, DisconnectClients: srv.DisconnectClients,
+		Users: n.users.Users, ACLLog: srv.ACLLog(), ReplaceLoopback: !cfg.ChoosesAnnouncedHost(),
 		Settings: func() sentinel.Settings {
 			now := p.settings.Load()
 			return sentinel.Settings{
@@ -105,6 +106,7 @@ func (p *sentinelPorts) serve(ctx context.Context, o *Options, srv *node.Server,
 		},
 	})
 	p.server.Store(s)
+	n.users.Watch(s.UsersChanged)
 	listen := func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
 	if o.Network != nil {
 		listen = o.Network.Listen

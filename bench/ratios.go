@@ -92,6 +92,13 @@ func cpuRatios() (list []*cpuRatio) {
 			add("evict/"+w.name+" : Valkey", 16, 8, one(w), ratioSide{subjectValkey, lru})
 		}
 	}
+	for _, depth := range []int{1, 16} {
+		const on = "@everysec"
+		node, cluster := ratioSide{subjectNode + on, &setWork}, ratioSide{ratioCluster + on, &setWork}
+		add("appendonly/SET, 1 node", depth, 8, node, ratioSide{ratioBase + node.server, &setWork})
+		add("appendonly/SET, 3 nodes", depth, 8, cluster, ratioSide{ratioBase + cluster.server, &setWork})
+		add("appendonly/SET : Valkey", depth, 8, node, ratioSide{subjectValkey + on, &setWork})
+	}
 	add("txn/two-key script : one-key", 1, 3, three(&twoKeyScript), three(&oneKeyScript))
 	add("txn/two-key script : one-key", 16, 3, three(&twoKeyScript), three(&oneKeyScript))
 	add("txn/LMOVE : SET", 1, 3, three(&moveWork), three(&setWork))
@@ -111,7 +118,7 @@ func parseRatios(args []string, stderr io.Writer) (*ratioOptions, error) {
 	fs.IntVar(&o.keys, "keys", 100_000, "number of distinct keys")
 	fs.DurationVar(&o.span, "span", 120*time.Millisecond, "approximate duration of one measurement")
 	fs.StringVar(&o.cached, "cached", "", "`path` of the cached binary to measure (default: build this tree)")
-	fs.StringVar(&o.base, "base", "HEAD", "git `revision`, or path of a cached binary, for base/, single/, group/ and maxmemory/")
+	fs.StringVar(&o.base, "base", "HEAD", "git `revision`, or path of a cached binary, for base/, single/, group/, maxmemory/ and appendonly/")
 	run := fs.String("run", "", "measure only the ratios that match this `regexp`, such as base/, evict/, txn/, bulk/, lua/, types/ or sweep/")
 	var jsonModule, bloomModule string
 	fs.Func("json-module", "`path` of valkey-json, without which types/ omits JSON", absolute(&jsonModule))

@@ -192,7 +192,7 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 // cutJournal removes a suffix such as @everysec from a subject's name, and returns the flags that it stands for.
 func cutJournal(name string) (rest string, flags []string) {
 	for _, policy := range []string{"always", "everysec"} {
-		if rest, ok := strings.CutSuffix(name, "@"+policy); ok && (rest == subjectRedis || isRingcache(rest)) {
+		if rest, ok := strings.CutSuffix(name, "@"+policy); ok && (rest == subjectRedis || rest == subjectValkey || isRingcache(rest)) {
 			return rest, []string{"--appendonly", "yes", "--appendfsync", policy}
 		}
 	}

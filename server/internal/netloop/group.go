@@ -76,7 +76,8 @@ func New(opts Options) (*Group, error) {
 		}
 	}
 	for _, l := range g.loops {
-		g.wg.Go(l.run)
+		g.wg.Add(1) // until the loop has stopped, on whichever goroutine
+		go l.run(func() {})
 	}
 	g.ticks = clock.Every(TickInterval, func() {
 		now := g.opts.mono(time.Now())

@@ -45,6 +45,8 @@ type Loop struct {
 	limitReads   bool
 	linger       bool // closing connections wait for TCP to acknowledge their output
 
+	watchdog watchdog
+
 	load   atomic.Int32   // accepted connections assigned to this loop
 	asleep atomic.Bool    // the loop waits, or is about to: a post must wake it
 	posted atomic.Int32   // len(queue.fns), readable without its lock
@@ -75,6 +77,8 @@ func newLoop(g *Group, index int) (*Loop, error) {
 	if err := l.poll.open(); err != nil {
 		return nil, err
 	}
+	l.watchdog.timer = time.AfterFunc(time.Hour, l.replaceIfBlocked)
+	l.watchdog.timer.Stop()
 	return l, nil
 }
 
@@ -239,8 +243,14 @@ func (l *Loop) Linger() {
 	}
 }
 
-// run is the loop's goroutine.
-func (l *Loop) run() {
+// run is the loop's goroutine. It begins with first, and ends with the loop, or when another has replaced it.
+func (l *Loop) run(first func()) {
+	replaced := false
+	defer func() {
+		if !replaced {
+			l.group.wg.Done()
+		}
+	}()
 	release := l.poll.start()
 	defer release()
 	ended := false
@@ -249,13 +259,16 @@ func (l *Loop) run() {
 			l.opts.Panicked(l) // the panic is not recovered, so its stack trace is preserved
 		}
 	}()
-	for !l.stopping {
+	for first(); !l.stopping; {
 		l.poll.wait(l, l.pollTimeout())
 		l.readClock()
 		if l.poll.noEvents() && !l.pending() && l.mono < min(l.nextTick, l.nextEvent()) {
 			continue
 		}
-		l.batch()
+		if !l.batch() {
+			replaced, ended = true, true
+			return
+		}
 	}
 	l.shutdown()
 	ended = true
@@ -297,8 +310,8 @@ func (l *Loop) readClock() {
 // mono converts t to the clock of Loop.Mono.
 func (o *Options) mono(t time.Time) time.Duration { return t.Sub(o.Origin) + clock.Slept(t) }
 
-// batch runs one iteration of the loop; see the package comment.
-func (l *Loop) batch() {
+// batch runs one iteration of the loop; see the package comment. It reports whether this goroutine is still the loop.
+func (l *Loop) batch() bool {
 	if l.opts.BatchStart != nil {
 		l.opts.BatchStart(l)
 	}
@@ -309,6 +322,16 @@ func (l *Loop) batch() {
 		l.tick()
 	}
 	l.reap()
+	if l.opts.Blocking != nil {
+		if fn := l.opts.Blocking(l); fn != nil && !l.callBlocking(fn) {
+			return false
+		}
+	}
+	l.endBatch()
+	return true
+}
+
+func (l *Loop) endBatch() {
 	if l.opts.BatchEnd != nil {
 		l.opts.BatchEnd(l)
 	}
@@ -471,6 +494,7 @@ func (l *Loop) shutdown() {
 	l.poll.lastWrites(l)
 	l.Each(func(c *Conn) { c.Close(nil) })
 	l.settle()
+	l.watchdog.timer.Stop()
 	l.waking.Wait()
 	l.poll.close()
 }

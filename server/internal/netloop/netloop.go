@@ -10,6 +10,7 @@
 //	wait for events, then BatchStart
 //	flush writable connections, read readable ones and call Data
 //	run posted functions, Tick if due, and Close callbacks
+//	make the call that Blocking returns, if any
 //	BatchEnd, then one write per dirty connection, repeated until none is dirty
 //
 // So the replies of a batch leave in one write per connection. Long output leaves earlier (output.go), and fan-out may
@@ -136,6 +137,10 @@ type Options struct {
 	Flushed    func(*Loop) // after a batch's flush
 	Tick       func(*Loop) // about every TickInterval, inside a batch
 	Panicked   func(*Loop) // after a callback panics, before the process ends; see Conn.WriteOnPanic
+
+	// Blocking is called before BatchEnd, and returns nil or a function that may block. If that does block, the loop
+	// goes on without it (blocking.go), so it must not use the loop's state. A batch follows when it has returned.
+	Blocking func(*Loop) func()
 
 	// KeepAlive is the TCP keepalive time of accepted connections; 0 disables it. See Group.SetKeepAlive.
 	KeepAlive time.Duration

@@ -134,7 +134,8 @@ func (l *loop) batchEnd() {
 	l.sessions.ResumeUnauthenticated()
 	l.executor.CloseBarriers()
 	l.replicator.Send()
-	if l.executor.AwaitAcks() { // also on a single loop: what SendEarly has sent may be acknowledged already
+	// A barrier can open also on a single loop: what SendEarly has sent may be acknowledged already.
+	if l.executor.AwaitAcks() || l.executor.AwaitsJournalWrite() {
 		l.ev.Post(noop)
 	}
 	if l.ev.SetBatchDelay(l.view.Settings.BatchDelay); l.txns.Active() { // a delay would prolong slot locks

@@ -272,6 +272,7 @@ func New(opt Options) (*Server, error) {
 		NewConn:    func(c *netloop.Conn) netloop.Handler { return c.Loop().User.(*loop).sessions.NewConn(c) },
 		BatchStart: func(l *netloop.Loop) { l.User.(*loop).batchStart() },
 		Relay:      func(l *netloop.Loop) { l.User.(*loop).replicator.SendEarly() },
+		Blocking:   func(l *netloop.Loop) func() { return l.User.(*loop).executor.JournalWrite() },
 		BatchEnd:   func(l *netloop.Loop) { l.User.(*loop).batchEnd() },
 		Flushed:    func(l *netloop.Loop) { l.User.(*loop).settleMemory() },
 		Tick:       func(l *netloop.Loop) { l.User.(*loop).tick() },

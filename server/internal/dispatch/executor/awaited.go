@@ -68,7 +68,7 @@ func (e *Executor) AcksArrived() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.ContainsFunc(a.heads, func(h awaitedHead) bool {
-		return !slices.ContainsFunc(a.targets[h.begin:h.end], ackTarget.pending) && (h.offset == 0 || a.journal.Released() >= h.offset)
+		return !slices.ContainsFunc(a.targets[h.begin:h.end], ackTarget.pending) && (h.offset == 0 || a.journal.ReplyReleased() >= h.offset)
 	})
 }
 

@@ -19,7 +19,8 @@ import (
 // effects up to that moment. Reads wait too, or they could return data that is lost with this node. A held reply stays
 // in its connection's output (netloop.Conn.Hold) or in the barrier.
 //
-// With appendfsync always, or while the disk lags, replies also wait for this node's journal.
+// With appendfsync always, or while the disk lags, replies also wait until this node's journal is synced. While a slot
+// of this node has no in-sync replica, they wait until it is written.
 //
 // Each event loop batch has one barrier per replica set, so acknowledgements are checked once per batch, and a slow
 // replica delays only the replies that depend on it (barrier_queue.go). Sessions keep their own replies in order.
@@ -170,7 +171,7 @@ func (e *Executor) BarrierBytes() int { return e.barriers.copied }
 // or its journal, or that b has timed out.
 func (e *Executor) mayOpen(b *barrier) (ok, lost bool) {
 	ok = true
-	if j := e.shared.Ownership.Replicator.Journal(); b.journal != 0 && j.Released() < b.journal {
+	if j := e.shared.Ownership.Replicator.Journal(); b.journal != 0 && j.ReplyReleased() < b.journal {
 		if ok = false; j.State() == journal.Failed {
 			return true, true
 		}

@@ -43,6 +43,8 @@ type barrierQueues struct {
 	batch       uint32
 	spare       freeList[barrier]
 	spareQueues freeList[barrierQueue]
+
+	awaitJournal bool // a reply was held for the journal since the last JournalWrite
 }
 
 type freeList[T any] []*T

@@ -63,11 +63,27 @@ func (e *Executor) needsJournal() bool {
 	}
 	j := e.shared.Ownership.Replicator.Journal()
 	needed := j.ReplyNeeded()
-	if needed <= j.Released() {
+	if needed <= j.ReplyReleased() {
 		return false
 	}
-	e.needs.journal = needed
+	e.needs.journal, e.barriers.awaitJournal = needed, true
 	return true
+}
+
+// AwaitsJournalWrite reports whether replies of this loop wait for a write to the journal that nobody has started.
+func (e *Executor) AwaitsJournalWrite() bool {
+	return e.barriers.awaitJournal && e.shared.Ownership.Replicator.Journal().RepliesAwaitWrite()
+}
+
+// JournalWrite returns nil, or that write, which may block. Call it once per batch, before OpenBarriers. It closes the
+// barriers so far, so that their replies can leave in this batch.
+func (e *Executor) JournalWrite() (write func()) {
+	if e.AwaitsJournalWrite() {
+		e.CloseBarriers()
+		write = e.repl.WriteJournal
+	}
+	e.barriers.awaitJournal = false
+	return write
 }
 
 // NeedsAcks reports whether the reply to a command that just ran on slot must wait for replicas or the journal. If so,

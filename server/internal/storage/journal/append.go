@@ -15,6 +15,8 @@ const (
 	spareBlocks = 8
 	// writeDelay is how long a record that nobody waits for stays in memory, to share a write with others.
 	writeDelay = 5 * time.Millisecond
+	// writeThroughDelay replaces it in write-through mode, where the writer rarely finds anything left to write.
+	writeThroughDelay = spaceInterval
 	// lagBytes is how many bytes may wait for the writer before replies wait too, whatever the policy.
 	lagBytes = 16 << 20
 )
@@ -76,6 +78,8 @@ func (b *buffer) drop() {
 	*b = buffer{}
 }
 
+func (op operation) isFunction() bool { return op.run != nil }
+
 func (op *operation) finish(err error) {
 	if op.done != nil {
 		op.done <- err
@@ -111,8 +115,7 @@ func (j *Journal) Commit(n int) {
 			mu.dirtySince = clock.Mono()
 		}
 		if !mu.timerSet {
-			mu.timerSet = true
-			j.timer.Reset(writeDelay)
+			j.startTimer()
 		}
 		mu.block, mu.bytes = mu.block[:len(mu.block)+n], mu.bytes+n
 		mu.counters.Appended += uint64(n)
@@ -126,9 +129,19 @@ func (j *Journal) Commit(n int) {
 	}
 	mu.end += uint64(max(n, 1))
 	if (mu.lagging || j.Policy() == Always || mu.mode == Failed) && j.want(false) {
-		j.replyNeeded.Store(mu.end)
+		j.syncNeeded.Store(mu.end)
+	} else if mu.writeThrough && mu.waits {
+		j.writeNeeded.Store(mu.end)
 	}
 	mu.Unlock()
+}
+
+func (j *Journal) startTimer() {
+	if j.mu.timerSet = true; j.mu.writeThrough {
+		j.timer.Reset(writeThroughDelay)
+	} else {
+		j.timer.Reset(writeDelay)
+	}
 }
 
 // Full reports whether new writes must wait, because half of Options.MaxBuffered is in use. Delayed replies do not stop
@@ -206,9 +219,13 @@ func (j *Journal) Sync(ctx context.Context) bool {
 // with the policy Always, and otherwise those before the last Want or Require. It takes no lock.
 func (j *Journal) Needed() uint64 { return j.needed.Load() }
 
-// ReplyNeeded is like Needed, for the reply to a plain command. That waits only with the policy Always, while the disk
-// lags, or if the journal has failed. It takes no lock.
-func (j *Journal) ReplyNeeded() uint64 { return j.replyNeeded.Load() }
+// ReplyNeeded returns the offset that ReplyReleased must reach for the reply to a plain command. That waits like Needed
+// with the policy Always, while the disk lags, or if the journal has failed. Otherwise it waits only in write-through
+// mode, and the caller must see to the write: see RepliesAwaitWrite. It takes no lock.
+func (j *Journal) ReplyNeeded() uint64 { return max(j.syncNeeded.Load(), j.writeNeeded.Load()) }
+
+// ReplyReleased returns the offset up to which no reply to a plain command waits. It takes no lock.
+func (j *Journal) ReplyReleased() uint64 { return j.replyReleased.Load() }
 
 // Released returns the offset up to which nothing waits for the disk. It takes no lock.
 func (j *Journal) Released() uint64 { return j.released.Load() }

@@ -2,7 +2,8 @@
 // the records. docs/reference/journal.md describes the files.
 //
 // Appending copies a record to memory, and one goroutine writes and syncs. So no caller of [Journal.Reserve] waits for
-// the disk. A caller that needs a record on disk compares offsets instead: see [Journal.Needed].
+// the disk. A caller that needs a record on disk compares offsets instead: see [Journal.Needed]. Only
+// [Journal.WriteForReplies] writes on its caller's goroutine.
 //
 // A journal starts with a snapshot, which the caller appends like other records, between [Journal.BeginSnapshot] and
 // [Journal.CommitSnapshot]. That one operation turns the journal on, compacts it, and repairs it:

@@ -76,7 +76,7 @@ func (c *counter) increment() {
 }
 
 // mayReply reports whether the reply to the last increment has nothing to wait for.
-func (c *counter) mayReply() bool { return c.ReplyNeeded() <= c.Released() }
+func (c *counter) mayReply() bool { return c.ReplyNeeded() <= c.ReplyReleased() }
 
 // snapshot calls during before and after its record.
 func (c *counter) snapshot(during func()) error {

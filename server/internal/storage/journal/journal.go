@@ -43,7 +43,7 @@ type Options struct {
 	HangAfter   time.Duration // how long one call of FS may take before the journal counts as failed
 	// SegmentBytes is the size from which a new segment begins. 0 means 64 MB.
 	SegmentBytes int64
-	// OnChange is called when the state or the pressure has changed, or Released has advanced for a waiter. It must not
+	// OnChange is called when the state or the pressure has changed, or an offset has advanced for a waiter. It must not
 	// block, and may be called under the journal's lock.
 	OnChange func()
 	// OnQuota, if not nil, is called in the same way when the quota of SetPressure is due for renewal.
@@ -57,15 +57,21 @@ type Options struct {
 type Journal struct {
 	opt    Options
 	disk   progressFS
-	files  files
+	files  files // see mu.filesBusy
 	stored *Stored
 	damage error // why the stored manifest is unreadable
 
-	state                         atomic.Uint32
-	policy                        atomic.Uint32
-	needed, replyNeeded, released atomic.Uint64
-	mayBeFull                     atomic.Bool // see Full
-	pressure                      atomic.Uint32
+	state            atomic.Uint32
+	policy           atomic.Uint32
+	needed, released atomic.Uint64
+	mayBeFull        atomic.Bool // see Full
+	pressure         atomic.Uint32
+
+	syncNeeded, writeNeeded atomic.Uint64 // offsets up to which replies wait for Released, or only for a write
+	replyReleased           atomic.Uint64
+
+	filesFreed sync.Cond // wakes the writer; uses mu
+	appended   round     // of appendBlocks; it belongs to the files
 
 	wake      chan struct{} // wakes the writer; capacity 1
 	timer     *time.Timer   // wakes it for records that nobody waits for
@@ -88,8 +94,17 @@ type Journal struct {
 		timerSet    bool
 		lagging     bool          // replies wait for the disk until it has caught up
 		dirtySince  time.Duration // when the oldest unsynced record was appended, if synced < end
-		busySince   time.Duration // when the writer's current operation began, or 0
+		busySince   time.Duration // when the current operation on the files began, or 0
+		syncSince   time.Duration // when the writer began the sync during which it leaves the files free, or 0
 		sealed      bool          // a block follows the last sync
+
+		filesBusy    bool   // a goroutine is using the files
+		writerWaits  bool   // and the writer is next
+		appenderDue  bool   // runAppender is about to run
+		writeThrough bool   // see SetWriteThrough
+		slow         bool   // the last write took longer than slowWrite
+		writtenTo    uint64 // offset
+		requested    uint64 // offset; see RequestWrite
 
 		quota, checkAt uint64        // values of counters.Appended; see checkQuota
 		pressureAt     time.Duration // when the pressure last changed
@@ -107,6 +122,7 @@ func Open(opt Options) (*Journal, error) {
 	if j.stored, j.damage, err = j.files.open(opt.NewMember, opt.FormerNode); err != nil {
 		return nil, err
 	}
+	j.filesFreed.L = &j.mu
 	j.timer = time.AfterFunc(time.Hour, j.wakeWriter)
 	j.timer.Stop()
 	j.mu.sealed, j.mu.quota, j.mu.checkAt = true, NoQuota, NoQuota
@@ -214,6 +230,7 @@ func (j *Journal) TurnOff(ctx context.Context) error {
 		j.files.obsolete.Store(true)
 		j.setMode(Off)
 		j.released.Store(j.mu.end)
+		j.releaseReplies()
 		j.opt.OnChange()
 		return j.files.remove, nil
 	})
@@ -270,7 +287,7 @@ func (j *Journal) fail(why error) {
 	j.mu.problem, j.mu.waits = why, true
 	j.mu.end++ // stands for the missing records
 	j.needed.Store(j.mu.end)
-	j.replyNeeded.Store(j.mu.end)
+	j.syncNeeded.Store(j.mu.end)
 	j.setMode(Failed)
 }
 
@@ -293,7 +310,9 @@ func (j *Journal) setMode(mode State) {
 
 func (j *Journal) updateState(now time.Duration) {
 	state := j.mu.mode
-	if state != Off && j.mu.busySince != 0 && now-max(j.mu.busySince, time.Duration(j.disk.at.Load())) >= j.opt.HangAfter {
+	operationHangs := j.mu.busySince != 0 && now-max(j.mu.busySince, time.Duration(j.disk.at.Load())) >= j.opt.HangAfter
+	syncHangs := j.mu.syncSince != 0 && now-j.mu.syncSince >= j.opt.HangAfter
+	if state != Off && (operationHangs || syncHangs) {
 		state = Failed
 	}
 	if state == j.State() {

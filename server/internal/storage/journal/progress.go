@@ -37,18 +37,28 @@ func (d *progressFS) Sync() error {
 type progressFile struct {
 	File
 	dir      *progressFS
-	unsynced int // bytes
+	unsynced atomic.Int64 // bytes; a write may run during a sync
+}
+
+func (f *progressFile) mustSyncBefore(n int) bool { return f.unsynced.Load()+int64(n) > maxSyncBytes }
+
+// appendsWithoutSync reports whether blocks of n bytes in all need neither a new segment nor a sync. Of two concurrent
+// syncs, only one might get the error.
+func (f *files) appendsWithoutSync(n int) bool {
+	segment, ok := f.current.(*progressFile)
+	return ok && f.written+int64(n) <= f.segmentBytes && !segment.mustSyncBefore(n)
 }
 
 func (f *progressFile) Write(p []byte) (written int, err error) {
 	for piece := range slices.Chunk(p, maxWriteBytes) {
-		if f.unsynced+len(piece) > maxSyncBytes {
+		if f.mustSyncBefore(len(piece)) {
 			if err := f.Sync(); err != nil {
 				return written, err
 			}
 		}
 		n, err := f.File.Write(piece)
-		if written, f.unsynced = written+n, f.unsynced+n; err != nil {
+		f.unsynced.Add(int64(n))
+		if written += n; err != nil {
 			return written, err
 		}
 		f.dir.advance()
@@ -58,6 +68,6 @@ func (f *progressFile) Write(p []byte) (written int, err error) {
 
 func (f *progressFile) Sync() error {
 	defer f.dir.advance()
-	f.unsynced = 0
+	f.unsynced.Store(0)
 	return f.File.Sync()
 }

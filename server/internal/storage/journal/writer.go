@@ -25,14 +25,11 @@ func (j *Journal) wakeWriter() {
 	}
 }
 
-// round is the work that the writer has taken at once.
+// round is the work that was taken from the buffer at once.
 type round struct {
 	queue []operation
 	epoch uint64
-	end   uint64        // the offset that follows the records in queue
-	at    time.Duration // when it was taken
-	sync  bool
-	last  bool // the journal is closed
+	end   uint64 // the offset that follows the records in queue
 	yield clock.Yielder
 }
 
@@ -40,85 +37,156 @@ func (j *Journal) runWriter() {
 	defer close(j.exited)
 	defer j.files.closeSegment()
 	var r round
-	for !r.last {
+	for last := false; !last; {
 		<-j.wake
-		j.take(&r)
-		j.runRound(&r)
+		last = j.runRound(&r)
 	}
 	if j.State() == OK && j.files.write(make([]byte, blockHeaderSize)) == nil {
 		_ = j.files.sync() // only the seal is at stake; see watch
 	}
 }
 
-func (j *Journal) take(r *round) {
+// runRound does all work that is queued or due, and reports whether the journal is closed. Like the functions that it
+// calls, it holds the lock except while it waits.
+func (j *Journal) runRound(r *round) (last bool) {
 	mu := &j.mu
 	mu.Lock()
 	defer mu.Unlock()
-	mu.enqueue()
-	clear(r.queue)
-	r.queue, mu.queue = mu.queue, r.queue[:0]
-	r.epoch, r.end, r.at, r.last = mu.epoch, mu.end, clock.Mono(), mu.closed
-	due := mu.wantSynced > mu.synced || r.last || j.Policy() != Never && r.at-mu.dirtySince >= syncInterval
-	r.sync = mu.recording && mu.synced < mu.end && due
-	mu.timerSet = false
+	j.takeFiles()
+	defer j.freeFiles()
+	j.take(r)
+	at, last := clock.Mono(), mu.closed
+	due := mu.wantSynced > mu.synced || last || j.Policy() != Never && at-mu.dirtySince >= syncInterval
+	due = due && mu.recording && mu.synced < mu.end
+	if mu.timerSet = false; at >= j.files.space.freeDue && !last {
+		_ = j.onDisk(r, j.files.measure)
+	}
+	if j.runQueue(r); j.releaseReplies() {
+		j.opt.OnChange()
+	}
+	if began := clock.Mono(); (due || j.muchUnsynced()) && j.syncSegment(r) == nil {
+		mu.synced, mu.dirtySince, mu.sealed = r.end, at, false
+		mu.counters.Syncs++
+		mu.counters.SyncTime += clock.Mono() - began
+	}
+	j.release(r)
+	return last
 }
 
-func (j *Journal) runRound(r *round) {
-	if r.at >= j.files.space.freeDue && !r.last {
-		_ = j.onDisk(r, j.files.measure, func() {})
-	}
-	for i := range r.queue {
-		op := &r.queue[i]
-		if op.run != nil {
-			op.finish(j.onDisk(r, op.run, func() {}))
-			continue
-		}
-		_ = j.onDisk(r, func() error { return j.files.write(op.block) }, func() { j.mu.written(op.block) })
-		if len(op.block) > blockBytes/2 { // bulk data, as of a snapshot
-			r.yield.After(len(op.block))
-		}
-		op.block = nil // the sync may take long
-	}
-	if r.sync || j.Policy() != Never && j.files.unsynced() >= syncBytes {
-		began := clock.Mono()
-		_ = j.onDisk(r, j.files.sync, func() {
-			j.mu.synced, j.mu.dirtySince, j.mu.sealed = r.end, r.at, false
-			j.mu.counters.Syncs++
-			j.mu.counters.SyncTime += clock.Mono() - began
-		})
-	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
+// release lets go what has waited for a round of the writer.
+func (j *Journal) release(r *round) {
+	mu := &j.mu
 	// The segments of a journal that is not attached would not be read after a crash. Before its first commit,
 	// waiters expect no durability: they only wait for a disk that lags.
-	if j.mu.epoch != r.epoch || !j.mu.recording || !j.files.attached && j.mu.waits || j.mu.synced < r.end && j.Policy() != Never {
+	unreadable := !j.files.attached && mu.waits
+	unsynced := mu.synced < r.end && j.Policy() != Never
+	if mu.epoch != r.epoch || !mu.recording || unreadable || unsynced {
 		return
 	}
-	j.mu.lagging = j.mu.lagging && j.mu.bytes > blockBytes
-	if before := j.released.Swap(r.end); before < j.Needed() {
+	mu.lagging = mu.lagging && mu.bytes > blockBytes
+	before := j.released.Swap(r.end)
+	if j.releaseReplies() || before < j.Needed() {
 		j.opt.OnChange()
 	}
 }
 
-// onDisk runs a disk operation, and then calls succeeded under the lock, or fails the journal. It does nothing once the
-// round's records have been dropped.
-func (j *Journal) onDisk(r *round, run func() error, succeeded func()) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+// takeFiles waits until the writer has the files to itself.
+func (j *Journal) takeFiles() {
+	for j.mu.writerWaits = true; j.mu.filesBusy; {
+		j.filesFreed.Wait()
+	}
+	j.mu.writerWaits, j.mu.filesBusy = false, true
+}
+
+func (j *Journal) freeFiles() {
+	j.mu.filesBusy = false
+	j.filesFreed.Signal()
+	j.startRequestedWrite()
+}
+
+func (j *Journal) take(r *round) {
+	mu := &j.mu
+	mu.enqueue()
+	clear(r.queue)
+	r.queue, mu.queue = mu.queue, r.queue[:0]
+	r.epoch, r.end = mu.epoch, mu.end
+}
+
+func (j *Journal) runQueue(r *round) {
+	for i := range r.queue {
+		if op := &r.queue[i]; op.isFunction() {
+			op.finish(j.onDisk(r, op.run))
+		} else {
+			j.writeBlock(r, op.block)
+			op.block = nil // the sync may take long
+		}
+	}
+	if j.mu.epoch == r.epoch && j.mu.recording {
+		j.mu.writtenTo = r.end
+	}
+}
+
+func (j *Journal) writeBlock(r *round, block []byte) {
+	began := clock.Mono()
+	if j.onDisk(r, func() error { return j.files.write(block) }) != nil {
+		return
+	}
+	j.mu.slow = clock.Mono()-began > slowWrite
+	j.mu.written(block)
+	if len(block) > blockBytes/2 && r != &j.appended { // bulk data, as of a snapshot
+		j.mu.Unlock()
+		r.yield.After(len(block))
+		j.mu.Lock()
+	}
+}
+
+func (j *Journal) muchUnsynced() bool { return j.Policy() != Never && j.files.unsynced() >= syncBytes }
+
+// syncSegment is files.sync, but leaves the files to appendBlocks during the system call.
+func (j *Journal) syncSegment(r *round) error {
+	f := &j.files
+	if j.mu.epoch != r.epoch {
+		return errInterrupted
+	}
+	if f.unsynced() == 0 {
+		return nil
+	}
+	if err := j.onDisk(r, func() error { f.preallocate(); return nil }); err != nil {
+		return err
+	}
+	segment, size := f.current, f.written
+	j.mu.syncSince = max(1, clock.Mono())
+	j.freeFiles()
+	err := j.unlocked(r, &j.mu.syncSince, segment.Sync)
+	if j.takeFiles(); err == nil {
+		f.head().Bytes = size
+	}
+	if j.mu.epoch != r.epoch {
+		return errInterrupted
+	}
+	return err
+}
+
+// onDisk runs an operation on the files, and fails the journal if that fails. It does nothing once the round's records
+// have been dropped.
+func (j *Journal) onDisk(r *round, run func() error) error {
 	if j.mu.epoch != r.epoch {
 		return errInterrupted
 	}
 	j.mu.busySince = max(1, clock.Mono())
+	return j.unlocked(r, &j.mu.busySince, run)
+}
+
+// unlocked calls run without the lock, and then clears since, by which updateState notices a hang.
+func (j *Journal) unlocked(r *round, since *time.Duration, run func() error) error {
 	j.mu.Unlock()
 	err := run()
 	j.mu.Lock()
-	j.mu.busySince = 0
+	*since = 0
 	switch {
 	case j.mu.epoch != r.epoch:
 		err = errInterrupted
-	case err == nil:
-		succeeded()
-	case j.mu.mode != Off:
+	case err != nil && j.mu.mode != Off:
 		j.fail(err)
 	}
 	j.updateState(clock.Mono())

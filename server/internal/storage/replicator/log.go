@@ -40,6 +40,8 @@ type endMark struct {
 	sender *replication.Sender
 	disk   *journal.Journal
 	end    uint64
+
+	onlyWritten bool // disk need not sync it
 }
 
 type shardLogs struct {
@@ -347,6 +349,9 @@ func (l *Log) LastIndex(slot uint16) uint64 {
 	if j := l.rep.opt.Journal; j != nil && j.Needed() > j.Released() {
 		needs = append(needs, endMark{disk: j, end: j.Needed()})
 	}
+	if j := l.rep.opt.Journal; j != nil && j.RepliesAwaitWrite() {
+		needs = append(needs, endMark{disk: j, onlyWritten: true, end: j.RequestWrite()})
+	}
 	if len(needs) == 0 && l.rep.logAt(slot) == nil {
 		return 0
 	}
@@ -370,15 +375,22 @@ func (l *Log) LastIndex(slot uint16) uint64 {
 // lacks reports whether the last log index does not yet wait for n's replica to reach n's offset.
 func (s *slotLog) lacks(n endMark) bool {
 	for i := len(s.marks) - 1; i >= 0 && s.marks[i].at == s.last; i-- {
-		if s.marks[i].sender == n.sender && s.marks[i].disk == n.disk && s.marks[i].end >= n.end {
+		if m := &s.marks[i]; m.sameTarget(&n) && m.end >= n.end {
 			return false
 		}
 	}
 	return true
 }
 
+func (m *endMark) sameTarget(n *endMark) bool {
+	return m.sender == n.sender && m.disk == n.disk && m.onlyWritten == n.onlyWritten
+}
+
 // passed reports whether the offset m.end is durable, or writes no longer wait for that replica.
 func (m *endMark) passed(slot uint16) bool {
+	if m.onlyWritten {
+		return m.disk.ReplyReleased() >= m.end
+	}
 	if m.sender == nil {
 		return m.disk == nil || m.disk.Released() >= m.end
 	}

@@ -17,6 +17,8 @@ import (
 type Loop struct {
 	// Replicas holds the outgoing streams by node index. An element is nil if there is no stream to that node.
 	Replicas []Replica
+	// WriteJournal is journal.Journal.WriteForReplies, bound once.
+	WriteJournal func()
 
 	rep            *Replicator
 	ev             EventLoop
@@ -60,7 +62,7 @@ type Replica interface {
 // journal has made progress, which may release replies on any loop.
 func (rep *Replicator) AddLoop(l *Loop, ev EventLoop, u *stats.Counters, acked func()) {
 	l.rep, l.ev, l.usage, l.acked, l.inStreams = rep, ev, u, acked, map[*inStream]struct{}{}
-	l.journalChanged = l.onJournal
+	l.journalChanged, l.WriteJournal = l.onJournal, rep.opt.Journal.WriteForReplies
 	rep.loops = append(rep.loops, l)
 }
 

@@ -15,6 +15,7 @@ type routes struct {
 	distinct []route             // the first is the zero route; only appended to, because older routes share it
 	routeAt  [ring.Slots]uint16  // by slot: index into distinct
 	index    map[routeKey]uint16 // into distinct; only SetMap uses it
+	onlyCopy ring.SlotSet        // primary slots without an in-sync replica
 }
 
 // route is what a write needs to know about its slot. It is zero unless this node is the primary.
@@ -40,9 +41,12 @@ func (o *routes) streamsOf(slot uint16) []*outStream { return o.distinct[o.route
 // update sets a slot's route from the map.
 func (o *routes) update(slot uint16, streamTo func(ring.NodeID) *outStream) {
 	e := &o.m.Slots[slot]
-	if o.self == ring.None || e.Primary != o.self {
+	if o.onlyCopy.Remove(slot); o.self == ring.None || e.Primary != o.self {
 		o.routeAt[slot] = 0
 		return
+	}
+	if e.InSync == 0 {
+		o.onlyCopy.Add(slot)
 	}
 	key := routeKey{e.Epoch, e.Replicas}
 	at, known := o.index[key]
@@ -98,6 +102,9 @@ func (rep *Replicator) SetMap(m *ring.Map) {
 	for slot := range changed.All() {
 		o.update(slot, rep.streamTo)
 		rep.host.Keyspace.SetHinted(slot, len(o.streamsOf(slot)) > 0)
+	}
+	if j := rep.opt.Journal; j != nil { // before the streams stop waiting for a replica
+		j.SetWriteThrough(o.onlyCopy != ring.SlotSet{})
 	}
 	// Publish the routes before any stream attaches a slot. An effect in between would be counted but not sent.
 	rep.out.Store(o)

@@ -64,7 +64,7 @@ func (p *ratioServers) get(ctx context.Context, side ratioSide) (s *ratioServer,
 	name, isBase := strings.CutPrefix(server, ratioBase)
 	if isBase {
 		name += ":" + p.options.base
-	} else if of, _ := cutJournal(server); isRingcache(of) {
+	} else if isRingcache(server) {
 		name += ":" + p.options.cached
 	}
 	s = new(ratioServer)

@@ -125,6 +125,28 @@ func TestKillAllNodes(t *testing.T) {
 	}
 }
 
+// A killed node loses nothing that it has acknowledged, even if its journal is never synced.
+func TestKillSingleNode(t *testing.T) {
+	parallel(t)
+	for _, fsync := range []string{"everysec", "no"} {
+		t.Run(fsync, func(t *testing.T) {
+			rng := testenv.Rand(t)
+			c := Start(t, Options{Nodes: 1, Args: []string{
+				"--appendonly", "yes", "--appendfsync", fsync, "--auto-aof-rewrite-min-size", "1", "--threads", "2",
+			}})
+			for round := range testenv.Iterations(50, 3) {
+				l, enough := startLedger(c, fmt.Sprint("round", round), rng.Uint64()), 200+rng.Int64N(int64(testenv.Iterations(50_000, 500)))
+				Eventually(t, readyTimeout, "acknowledged writes", func() bool { return l.acked.Load() >= enough })
+				c.Nodes[0].Signal(syscall.SIGKILL)
+				c.Nodes[0].wait()
+				l.running.Wait()
+				c.startAll(0)
+				l.check(t, c.Nodes[0], time.Now())
+			}
+		})
+	}
+}
+
 // A graceful shutdown of all nodes loses nothing, even if the journals are never synced before.
 func TestStopAndStartAllNodes(t *testing.T) {
 	parallel(t)

@@ -388,8 +388,8 @@ func (m *endMark) sameTarget(n *endMark) bool {
 
 // passed reports whether the offset m.end is durable, or writes no longer wait for that replica.
 func (m *endMark) passed(slot uint16) bool {
-	if m.onlyWritten {
-		return m.disk.ReplyReleased() >= m.end
+	if m.onlyWritten { // reads go on after a failure, and a write has another mark, for Needed
+		return m.disk.ReplyReleased() >= m.end || m.disk.State() == journal.Failed
 	}
 	if m.sender == nil {
 		return m.disk == nil || m.disk.Released() >= m.end

@@ -86,18 +86,18 @@ func cpuRatios() (list []*cpuRatio) {
 			add("maxmemory/"+w.name+", 3 nodes", depth, 8, three(w), ratioSide{ratioBase + ratioCluster, w})
 		}
 	}
-	for _, size := range []int{100, 10_000} {
-		lru := evictingSet(size, policyLRU)
-		for _, w := range []*ratioWorkload{lru, evictingSet(size, policyDensity)} {
-			add("evict/"+w.name+" : Valkey", 16, 8, one(w), ratioSide{subjectValkey, lru})
-		}
-	}
 	for _, depth := range []int{1, 16} {
 		const on = "@everysec"
 		node, cluster := ratioSide{subjectNode + on, &setWork}, ratioSide{ratioCluster + on, &setWork}
 		add("appendonly/SET, 1 node", depth, 8, node, ratioSide{ratioBase + node.server, &setWork})
 		add("appendonly/SET, 3 nodes", depth, 8, cluster, ratioSide{ratioBase + cluster.server, &setWork})
 		add("appendonly/SET : Valkey", depth, 8, node, ratioSide{subjectValkey + on, &setWork})
+	}
+	for _, size := range []int{100, 10_000} {
+		lru := evictingSet(size, policyLRU)
+		for _, w := range []*ratioWorkload{lru, evictingSet(size, policyDensity)} {
+			add("evict/"+w.name+" : Valkey", 16, 8, one(w), ratioSide{subjectValkey, lru})
+		}
 	}
 	add("txn/two-key script : one-key", 1, 3, three(&twoKeyScript), three(&oneKeyScript))
 	add("txn/two-key script : one-key", 16, 3, three(&twoKeyScript), three(&oneKeyScript))

@@ -39,6 +39,8 @@ type Backup struct {
 
 	// CheckSpace is asked before that many bytes are written to SpoolDir. Its error ends the backup.
 	CheckSpace func(bytes int64) error
+	// CompressSpool saves disk space in SpoolDir, at the cost of CPU time.
+	CompressSpool bool
 	// ScratchBytes is the memory above which even small keys are replayed in a mapped file.
 	ScratchBytes int64
 
@@ -65,7 +67,9 @@ type Result struct {
 
 // Capture copies the cluster into the spool directory. When it returns, the nodes have no more work.
 func (b *Backup) Capture(ctx context.Context) (r Result, err error) {
-	if b.spool, err = newSpool(b.tempDir()); err != nil {
+	dir := b.tempDir()
+	dir.compress = b.CompressSpool // the body needs none, because an RDB file's values are compressed
+	if b.spool, err = newSpool(dir); err != nil {
 		return r, err
 	}
 	if b.body, err = newRDBBody(b.tempDir()); err != nil {
@@ -91,18 +95,18 @@ func (b *Backup) CaptureFunctions(ctx context.Context) (r Result, err error) {
 	return r, err
 }
 
-func (b *Backup) tempDir() tempDir { return tempDir{b.SpoolDir, b.CheckSpace} }
+func (b *Backup) tempDir() tempDir { return tempDir{path: b.SpoolDir, checkSpace: b.CheckSpace} }
 
 // Size returns the number of bytes that WriteTo is going to write.
 func (b *Backup) Size() int64 { return b.body.size() }
 
-// WriteTo writes the RDB file after a successful Capture.
+// WriteTo writes the RDB file after a successful Capture. It frees the temporary files as it reads them.
 func (b *Backup) WriteTo(w io.Writer) (int64, error) {
 	b.toWrite.Store(b.Size())
 	return b.body.writeFile(countingWriter{w, &b.written})
 }
 
-// Close removes the temporary files.
+// Close removes the temporary files. It may be called again.
 func (b *Backup) Close() {
 	if b.spool != nil {
 		b.spool.close()

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"sync"
 
@@ -22,67 +21,9 @@ const (
 	partitions     = 64
 	partitionSlots = slots.Count / partitions
 
-	fileBufferBytes = 64 << 10
 	// loadBytes is how many bytes of records are replayed at a time.
 	loadBytes = 256 << 10
 )
-
-// tempFile is written once and then read. It has no name, so that not even a killed process leaves it behind.
-type tempFile struct {
-	*bufio.Writer
-	file    *os.File
-	flushed checkedWriter
-}
-
-// tempDir is where temporary files go.
-type tempDir struct {
-	path       string
-	checkSpace func(bytes int64) error // may be nil
-}
-
-// checkedWriter counts the bytes that it writes, and asks check first, unless that is nil.
-type checkedWriter struct {
-	w     io.Writer
-	check func(bytes int64) error
-	bytes int64
-}
-
-func (c *checkedWriter) Write(p []byte) (n int, err error) {
-	if c.check != nil {
-		err = c.check(int64(len(p)))
-	}
-	if err == nil {
-		n, err = c.w.Write(p)
-	}
-	c.bytes += int64(n)
-	return n, err
-}
-
-func (t *tempFile) size() int64 { return t.flushed.bytes + int64(t.Buffered()) }
-
-func newTempFile(dir tempDir) (*tempFile, error) {
-	f, err := os.CreateTemp(dir.path, ".ringcache-spool-*")
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Remove(f.Name()); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	t := &tempFile{file: f, flushed: checkedWriter{w: f, check: dir.checkSpace}}
-	t.Writer = bufio.NewWriterSize(&t.flushed, fileBufferBytes)
-	return t, nil
-}
-
-func (t *tempFile) rewind() (*bufio.Reader, error) {
-	if err := t.Flush(); err != nil {
-		return nil, err
-	}
-	_, err := t.file.Seek(0, io.SeekStart)
-	return bufio.NewReaderSize(t.file, fileBufferBytes), err
-}
-
-// close frees the disk space. It may be called again.
-func (t *tempFile) close() { _ = t.file.Close() }
 
 // spool has a file for each partition, with the records of all streams. Three varints precede a record: the number of
 // its stream, the stream's offset after it, and its length.

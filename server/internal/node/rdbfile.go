@@ -20,9 +20,13 @@ func (s *Server) newSaver() *dumpfile.Saver {
 	if config == nil {
 		config = func() dumpfile.Config { return dumpfile.Config{Dir: os.TempDir()} }
 	}
+	var disk dumpfile.Journal
+	if s.opt.Persistence != nil {
+		disk = s.opt.Persistence
+	}
 	return dumpfile.New(dumpfile.Options{
 		Config: config, Addr: InProcessAddr, Login: s.InProcess(), Changes: s.changes, Serving: s.servesAll,
-		Memory:     func() (int64, bool) { return s.opt.Keyspace.KeyBytes(), (*node)(s).AppendOnly() },
+		Memory: s.opt.Keyspace.KeyBytes, Journal: disk,
 		Space:      func(dir string) (free, total int64) { return journal.Dir(dir).Space() },
 		FreeMemory: s.ledger.Free,
 		Logger:     s.log, Context: s.ctx, Go: s.wg.Go,

@@ -31,7 +31,13 @@ type Config struct {
 
 func (c *Config) path() string { return filepath.Join(c.Dir, c.Name) }
 
-// Options configure a [Saver]. All are required.
+// Journal says how much of the disk a save may use. See persistence.Manager.
+type Journal interface {
+	Borrow(ctx context.Context, size, replaced int64) (_ context.Context, release func())
+	KeptFree(borrowed bool) int64
+}
+
+// Options configure a [Saver]. All but Journal are required.
 type Options struct {
 	Config func() Config
 	// Addr and Login lead to this node, with all rights.
@@ -39,8 +45,10 @@ type Options struct {
 	Login client.Options
 	// Changes counts the changes to keys since the start, on this node or on all. Only the latter may block.
 	Changes func(cluster bool) uint64
-	// Memory returns the bytes of this node's keys, and whether its journal needs disk space for them.
-	Memory func() (bytes int64, journal bool)
+	// Memory returns the bytes of this node's keys.
+	Memory func() int64
+	// Journal shares the disk. It is nil on a node that cannot have one.
+	Journal Journal
 	// FreeMemory returns the bytes that the process may still take.
 	FreeMemory func() int64
 	// Space returns the free and total bytes of a directory's disk, or zeros.

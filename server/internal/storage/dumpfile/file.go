@@ -59,7 +59,22 @@ func inspect(path string) (old oldFile, err error) {
 	return old, nil
 }
 
-func (old oldFile) hasData() bool { return old.FileInfo != nil && old.Size() > 0 }
+func (old oldFile) size() int64 {
+	if old.FileInfo == nil {
+		return 0
+	}
+	return old.Size()
+}
+
+func (old oldFile) hasData() bool { return old.size() > 0 }
+
+// replacedBytes returns the disk space that a save frees, which is none if it keeps the old file.
+func (old oldFile) replacedBytes(keep bool) int64 {
+	if keep {
+		return 0
+	}
+	return old.size()
+}
 
 // mayBeLastCopy reports whether the old file must outlive a new one. A process's first file is far smaller if the node
 // has restarted without its keys.
@@ -80,7 +95,20 @@ func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
 	if err != nil {
 		return err
 	}
-	b, result, err := s.capture(ctx, c.Dir, false)
+	if s.opt.Journal != nil {
+		var release func()
+		ctx, release = s.opt.Journal.Borrow(ctx, old.size(), old.replacedBytes(!old.own))
+		defer release()
+	}
+	if err = s.replace(ctx, c, first); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
+}
+
+// replace is write, once it has its disk space.
+func (s *Saver) replace(ctx context.Context, c *Config, first bool) error {
+	b, result, err := s.capture(ctx, c.Dir, false, true)
 	if err != nil {
 		return err
 	}
@@ -90,6 +118,7 @@ func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
 	if err := s.writePartial(ctx, partial, b); err != nil {
 		return err
 	}
+	b.Close() // the temporary files must not count against the new one
 	err = takeover.CommitSave(partial, c.path(), func() error {
 		old, err := inspect(c.path())
 		if err != nil {
@@ -98,7 +127,13 @@ func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
 		if old.FileInfo != nil {
 			_ = os.Chmod(partial, old.Mode().Perm()) // some file systems have no modes
 		}
-		if old.mayBeLastCopy(first, size, result.Keys) {
+		keep := old.mayBeLastCopy(first, size, result.Keys)
+		if freed := old.replacedBytes(keep); size > freed { // the difference is never returned to the journal
+			if err := s.checkSpace(c.Dir, -freed, false); err != nil {
+				return err
+			}
+		}
+		if keep {
 			return s.replaceAndKeep(partial, c.path(), old.ModTime())
 		}
 		return os.Rename(partial, c.path())
@@ -116,10 +151,7 @@ func (s *Saver) writePartial(ctx context.Context, path string, b *backup.Backup)
 		return err
 	}
 	check := func(bytes int64) error { return cmp.Or(ctx.Err(), b.CheckSpace(bytes)) }
-	if err = check(b.Size()); err == nil {
-		_, err = b.WriteTo(&syncingWriter{file: f, check: check})
-	}
-	if err == nil {
+	if _, err = b.WriteTo(&syncingWriter{file: f, check: check}); err == nil {
 		err = f.Sync()
 	}
 	return cmp.Or(err, f.Close())

@@ -15,8 +15,8 @@ import (
 const (
 	// maxStreams limits the snapshots that wait for clients to read them. Each takes disk space.
 	maxStreams = 2
-	// keptReserves is how many of the journal's reserves stay free. With five, the journal would hold writes.
-	keptReserves = 6
+	// The spool is compressed unless the disk has plainSpoolFactor times the memory of the node's keys to spare.
+	plainSpoolFactor = 2
 	// A snapshot's scratch keys take at most 1/scratchShare of the free memory, or else minScratchBytes.
 	// Further ones are in a mapped file, which is several times slower.
 	scratchShare    = 4
@@ -37,16 +37,17 @@ func (s *Saver) discard(b *backup.Backup) {
 }
 
 // capture takes a snapshot into temporary files in dir. The caller must discard it, unless there is an error.
-func (s *Saver) capture(ctx context.Context, dir string, functionsOnly bool) (b *backup.Backup, r backup.Result, err error) {
+func (s *Saver) capture(ctx context.Context, dir string, functionsOnly, borrowed bool) (b *backup.Backup, r backup.Result, err error) {
 	if err := s.capturing.acquire(ctx); err != nil {
 		return nil, r, err
 	}
 	defer s.capturing.release()
 	b = &backup.Backup{
 		Target: transfer.NewTarget(s.opt.Addr, s.opt.Login, new(client.Status)), SpoolDir: dir,
-		ScratchBytes: max(minScratchBytes, s.opt.FreeMemory()/scratchShare),
-		CheckSpace:   func(bytes int64) error { return s.checkSpace(dir, bytes) },
-		Warn:         func(err error) { s.opt.Logger.Warn("a snapshot for an RDB file is delayed", "err", err) },
+		ScratchBytes:  max(minScratchBytes, s.opt.FreeMemory()/scratchShare),
+		CheckSpace:    func(bytes int64) error { return s.checkSpace(dir, bytes, borrowed) },
+		CompressSpool: s.checkSpace(dir, plainSpoolFactor*s.opt.Memory(), false) != nil,
+		Warn:          func(err error) { s.opt.Logger.Warn("a snapshot for an RDB file is delayed", "err", err) },
 	}
 	s.running.Store(b)
 	if functionsOnly {
@@ -61,12 +62,13 @@ func (s *Saver) capture(ctx context.Context, dir string, functionsOnly bool) (b 
 	return b, r, nil
 }
 
-// checkSpace fails if writing that many bytes would leave too little for Raft, or for a compaction of the journal.
-func (s *Saver) checkSpace(dir string, bytes int64) error {
+// checkSpace fails if writing that many bytes would leave too little for Raft, or for the journal. borrowed says
+// that they are temporary, and may take the space of its next compaction.
+func (s *Saver) checkSpace(dir string, bytes int64, borrowed bool) error {
 	free, total := s.opt.Space(dir)
 	kept := journal.ReserveOf(total)
-	if memory, hasJournal := s.opt.Memory(); hasJournal {
-		kept = keptReserves*kept + memory
+	if s.opt.Journal != nil {
+		kept = max(kept, s.opt.Journal.KeptFree(borrowed))
 	}
 	if total > 0 && free-bytes < kept {
 		return fmt.Errorf("no space left on the disk, where the node keeps %s free for its own files", humanize.Bytes(kept))
@@ -84,7 +86,7 @@ func (s *Saver) Stream(ctx context.Context, functionsOnly bool, send func(*backu
 	default:
 		return errStreams
 	}
-	b, _, err := s.capture(ctx, s.opt.Config().Dir, functionsOnly)
+	b, _, err := s.capture(ctx, s.opt.Config().Dir, functionsOnly, false)
 	if err != nil {
 		return err
 	}

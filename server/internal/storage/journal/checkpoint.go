@@ -17,9 +17,23 @@ func (c checkpoint) index(segments []segment) int {
 	return slices.IndexFunc(segments, func(s segment) bool { return c.Progress > 0 && s.Number == c.Segment })
 }
 
-func (f *files) setCheckpoint(c checkpoint) {
+// setCheckpoint notes a checkpoint in one of the segments, or none.
+func (f *files) setCheckpoint(c checkpoint, segments []segment) {
+	var finished int64
+	for _, s := range segments[:max(0, c.index(segments))] {
+		finished += s.Bytes
+	}
 	f.checkpoint = c
+	f.finished.Store(finished)
 	f.progress.Store(uint32(c.Progress))
+}
+
+// unfinished returns Status.Unfinished.
+func (f *files) unfinished() int64 {
+	if finished := f.finished.Load(); finished > 0 {
+		return max(0, f.total.Load()-finished)
+	}
+	return 0
 }
 
 // Checkpoint durably notes the progress of a compaction, in the caller's unit, once the records so far are synced. If
@@ -36,7 +50,7 @@ func (j *Journal) Checkpoint(progress uint16) {
 		if err := f.sync(); err != nil {
 			return err
 		}
-		f.setCheckpoint(checkpoint{f.segments[f.snapshot].Number, progress})
+		f.setCheckpoint(checkpoint{f.segments[f.snapshot].Number, progress}, f.segments)
 		return f.writeManifest()
 	}})
 }

@@ -32,15 +32,18 @@ type files struct {
 	shortSyncs int   // consecutive syncs of less than shortSyncBytes
 	total      atomic.Int64
 	space      spaceGauge
+	compressor compressor
 
 	checkpoint checkpoint
 	progress   atomic.Uint32 // that of checkpoint, for other goroutines
+	finished   atomic.Int64  // bytes of the segments before that of checkpoint
 }
 
 func (f *files) head() *segment { return &f.segments[len(f.segments)-1] }
 
 // write appends a block, whose header it fills in.
 func (f *files) write(block []byte) error {
+	block, compressed := f.compressor.compress(block)
 	if err := f.takeSpace(int64(len(block))); err != nil {
 		return err
 	}
@@ -49,7 +52,15 @@ func (f *files) write(block []byte) error {
 			return err
 		}
 	}
-	sealBlock(block, f.head().Salt, f.written, f.head().Bytes)
+	if compressed && !f.head().Compressed {
+		// An older release must refuse the journal, before it can take the block for a torn end.
+		if f.head().Compressed = true; f.attached {
+			if err := f.writeManifest(); err != nil {
+				return err
+			}
+		}
+	}
+	sealBlock(block, compressed, f.head().Salt, f.written, f.head().Bytes)
 	_, err := f.current.Write(block)
 	f.written, f.zeros = f.written+int64(len(block)), max(0, f.zeros-int64(len(block)))
 	f.total.Add(int64(len(block)))
@@ -158,7 +169,7 @@ func (f *files) beginSnapshot(gap bool) error {
 		}
 	}
 	f.snapshot = len(f.segments)
-	f.setCheckpoint(checkpoint{})
+	f.setCheckpoint(checkpoint{}, nil)
 	return f.nextSegment()
 }
 
@@ -168,6 +179,6 @@ func (f *files) commitSnapshot() error {
 		return err
 	}
 	f.segments, f.snapshot, f.attached = f.segments[f.snapshot:], 0, true
-	f.setCheckpoint(checkpoint{})
+	f.setCheckpoint(checkpoint{}, nil)
 	return f.writeManifest()
 }

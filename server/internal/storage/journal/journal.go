@@ -206,7 +206,7 @@ func (j *Journal) CommitSnapshot(ctx context.Context) error {
 	}()
 	select {
 	case <-removed:
-		_ = j.do(ctx, func() (func() error, error) { return j.files.measure, nil }) // the next round does so too
+		_ = j.Measure(ctx) // the next round does so too
 	case <-ctx.Done(): // the disk may hang
 	}
 	return nil
@@ -361,6 +361,7 @@ type Status struct {
 	Unsynced   time.Duration // age of the oldest record that is not synced, or 0
 	Pressure   Pressure
 	Checkpoint uint16 // progress of an unfinished compaction, or 0
+	Unfinished int64  // the part of Bytes that was written since that began
 }
 
 // Status returns the current status.
@@ -370,6 +371,7 @@ func (j *Journal) Status() Status {
 	now := clock.Mono()
 	s := Status{Counters: j.mu.counters, State: j.State(), Incomplete: j.mu.mode == Failed, Bytes: j.files.total.Load(), Buffered: j.mu.bytes}
 	s.Space, s.Pressure, s.Checkpoint = j.files.space.load(), j.Pressure(), uint16(j.files.progress.Load())
+	s.Unfinished = j.files.unfinished()
 	if s.Pressure&HoldWrites != 0 {
 		s.Throttled += now - j.mu.pressureAt
 	}

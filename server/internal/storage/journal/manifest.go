@@ -10,8 +10,11 @@ import (
 	"slices"
 )
 
-// Version is the newest format that this package reads, and the one that it writes.
-const Version = 1
+// Version is the newest format that this package reads. A journal has it only if it has compressed blocks.
+const Version = 2
+
+// plainVersion is the format of all other journals.
+const plainVersion = 1
 
 const (
 	manifestName, manifestTemp = "MANIFEST", "MANIFEST.new"
@@ -48,6 +51,8 @@ type segment struct {
 	Salt uint32 `json:"salt"`
 	// Bytes are known to be synced. In all segments but the last, that is the whole content.
 	Bytes int64 `json:"bytes"`
+	// Compressed is set before its first compressed block is written.
+	Compressed bool `json:"compressed,omitempty"`
 }
 
 const segmentPattern = "%012d.segment"
@@ -82,9 +87,17 @@ func (m *manifest) addIncarnation(incarnation uint64) {
 	m.Incarnations = append(m.Incarnations, incarnation)
 }
 
+// version returns the oldest format that can describe the journal.
+func (m *manifest) version() int {
+	if slices.ContainsFunc(m.Segments, func(s segment) bool { return s.Compressed }) {
+		return Version
+	}
+	return plainVersion
+}
+
 func (m *manifest) encode() ([]byte, error) {
 	body, err := json.Marshal(m)
-	p := append(append(fmt.Appendf(nil, manifestHead, Version), body...), '\n')
+	p := append(append(fmt.Appendf(nil, manifestHead, m.version()), body...), '\n')
 	return fmt.Appendf(p, manifestTail, crc32.Checksum(p, castagnoli)), err
 }
 
@@ -98,7 +111,7 @@ func parseManifest(p []byte) (m manifest, err error) {
 	if _, err := fmt.Sscanf(string(head)+"\n", manifestHead, &version); err == nil && version > Version {
 		return m, fmt.Errorf("%w: version %d, and this release reads up to version %d", ErrNewerFormat, version, Version)
 	}
-	if version != Version || json.Unmarshal(body, &m) != nil || len(m.Segments) == 0 || len(m.Incarnations) > maxIncarnations ||
+	if version < plainVersion || json.Unmarshal(body, &m) != nil || len(m.Segments) == 0 || len(m.Incarnations) > maxIncarnations ||
 		slices.ContainsFunc(m.Segments, func(s segment) bool { return s.Bytes < 0 }) {
 		return manifest{}, fmt.Errorf("%w: %s is malformed", ErrDamaged, manifestName)
 	}

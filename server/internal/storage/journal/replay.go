@@ -50,7 +50,7 @@ func (f *files) open(newMember bool, formerNode string) (stored *Stored, damage,
 	}
 	m.addIncarnation(f.incarnation)
 	if m.Checkpoint.index(m.Segments) >= 0 {
-		f.setCheckpoint(m.Checkpoint)
+		f.setCheckpoint(m.Checkpoint, m.Segments)
 	}
 	f.stored, stored = m.Segments, &Stored{Incarnations: m.Incarnations}
 	for i := range m.Segments {
@@ -72,6 +72,7 @@ const replayChunk = 1 << 20
 type replayer struct {
 	apply   func(records []byte, read int64) error
 	records []byte // not applied yet
+	packed  []byte // the data of the last compressed block
 	read    int64  // bytes of all segments so far
 	stopped error  // the error of apply
 }
@@ -148,17 +149,34 @@ func (r *replayer) blocks(file File, salt uint32, start, limit int64) (end int64
 			return end, unlessEOF(err)
 		}
 		_, _ = rd.Discard(blockHeaderSize)
-		from := len(r.records)
-		grown := slices.Grow(r.records, int(h.length))[:from+int(h.length)]
-		if _, err := io.ReadFull(rd, grown[from:]); err != nil || checksum(salt, grown[from:]) != h.dataCRC {
+		if ok, err := r.addBlock(rd, h, salt); !ok {
 			return end, unlessEOF(err)
 		}
 		size := blockHeaderSize + int64(h.length)
-		if r.records, end, r.read = grown, end+size, r.read+size; len(r.records) >= replayChunk {
+		if end, r.read = end+size, r.read+size; len(r.records) >= replayChunk {
 			r.flush()
 		}
 	}
 	return end, nil
+}
+
+// addBlock reads the data that follows a header, and adds its records if it is valid.
+func (r *replayer) addBlock(rd io.Reader, h blockHeader, salt uint32) (ok bool, err error) {
+	if h.compressed && h.length > plainLengthBytes+maxCompressedRecords {
+		return false, nil
+	}
+	from := len(r.records)
+	grown := slices.Grow(r.records, int(h.length))[:from+int(h.length)]
+	if _, err := io.ReadFull(rd, grown[from:]); err != nil || checksum(salt, grown[from:]) != h.dataCRC {
+		return false, err
+	}
+	if !h.compressed {
+		r.records = grown
+		return true, nil
+	}
+	r.packed = append(r.packed[:0], grown[from:]...)
+	r.records, ok = appendDecompressed(grown[:from], r.packed)
+	return ok, nil
 }
 
 func unlessEOF(err error) error {

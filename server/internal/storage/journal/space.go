@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 	"syscall"
@@ -73,6 +74,11 @@ func (f *files) takeSpace(n int64) error {
 	}
 	f.space.free.Add(-n)
 	return nil
+}
+
+// Measure updates the Space, after the records so far have been written.
+func (j *Journal) Measure(ctx context.Context) error {
+	return j.do(ctx, func() (func() error, error) { return j.files.measure, nil })
 }
 
 // Remeasure has the Space of an idle journal updated in the background.

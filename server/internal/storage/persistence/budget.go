@@ -32,6 +32,8 @@ const (
 	maxAmplification = 16
 	// minGrant is the least quota in bytes. Held writes resume with up to resumeGrant, because each retry visits all.
 	minGrant, resumeGrant = 64 << 10, 1 << 20
+	// compressedWriteCost is about the most headroom that a written byte takes from a compressed journal.
+	compressedWriteCost = 3
 	// syncSlack is by how many bytes incoming full syncs may grow the data of a full journal.
 	syncSlack = 256 << 10
 
@@ -71,6 +73,10 @@ type budget struct {
 	timeout time.Duration // the node timeout
 	sizes   sizes
 	run     *snapshotRun // nil unless a snapshot is running
+	loan    *loan        // nil unless a save is running
+
+	compress bool  // see estimate.go
+	covered  int64 // memory of the keys in the last snapshot, or in the journal that was loaded
 
 	short      bool // the disk has no headroom, and no compaction is making any
 	shortSince time.Duration
@@ -88,17 +94,17 @@ type snapshotRun struct {
 	skipped    int64 // memory of the slots that an interrupted compaction has copied
 	written    int64
 	stalled    bool // it has waited for one slot for a node timeout, as for a script
+
+	// At the start: the journal's size without an interrupted compaction, its counter, and budget.shrinkage.
+	startSize     int64
+	startAppended uint64
+	shrinkage     float64
 }
-
-// expected returns the likely size of a snapshot of that much memory.
-func (b *budget) expected(memory int64) int64 { return b.sizes.estimate(memory) + snapshotOverhead }
-
-// needed is like expected, but errs on the high side, because the kind of data may have changed.
-func (b *budget) needed(memory int64) int64 { return max(b.expected(memory), memory+snapshotOverhead) }
 
 // fits reports whether the disk has space for a compaction of that much memory.
 func (b *budget) fits(u *usage, memory int64) bool {
-	return u.spareFor(b.needed(memory)) >= b.needed(memory)
+	needed := b.needed(u, memory)
+	return u.spareFor(needed) >= needed
 }
 
 // sizeLimit returns the size at which writes wait.
@@ -113,38 +119,54 @@ func (b *budget) sizeLimit(u *usage) int64 {
 // headroom returns how many bytes writes may add within the size limit, and on the disk.
 func (b *budget) headroom(u *usage) (limit, disk int64) {
 	r := b.run
-	if r == nil {
-		return b.sizeLimit(u) - u.size() - b.expected(u.memory), u.freeAbove(writeReserves) - b.needed(u.memory)
+	if disk = u.freeAbove(writeReserves) - b.keptFree(u); r == nil {
+		return b.sizeLimit(u) - u.size() - b.expected(u.memory), disk
 	}
 	memory, size := max(0, u.memory-r.skipped), r.sizeOffset+int64(u.Appended)
 	limit = max(b.sizeLimit(u), r.minLimit) - size - max(0, b.expected(memory)-r.written)
-	return limit, u.freeAbove(writeReserves) - max(0, b.needed(memory)-r.written)
-}
-
-// garbage returns how many bytes a compaction would free. It counts only what has changed since the last one, so that
-// a wrong estimate cannot cause compactions without end.
-func (b *budget) garbage(u *usage) int64 {
-	deleted := max(0, b.expected(b.sizes.memory)-b.expected(u.memory))
-	return u.size() - max(b.expected(u.memory), b.sizes.keys+snapshotOverhead-deleted)
+	return limit, disk
 }
 
 // compactionDue reports whether the settings, or a lack of headroom, call for a compaction.
 func (b *budget) compactionDue(u *usage) bool {
 	limit, disk := b.headroom(u)
-	garbage := b.garbage(u)
-	halfUsed := u.RewritePercent > 0 && disk < garbage // the other half is for the writes during the compaction
-	tight := b.full || halfUsed || min(limit, disk) <= 0
-	worthwhile := garbage >= b.expected(u.memory)/maxAmplification+minGrant
-	return tight && worthwhile || b.sizes.compactionDue(u.Config, u.Bytes, u.memory)
+	halfUsed := u.RewritePercent > 0 && disk < b.garbage(u) // the other half is for the writes during the compaction
+	tight := b.full || halfUsed || min(limit, disk) <= 0 || b.awaitsCompression()
+	return tight && b.worthwhile(u) || b.sizes.compactionDue(u.Config, u.Bytes, u.memory)
 }
 
 // beginRun notes the start of a snapshot.
 func (b *budget) beginRun(u *usage, skipped int64) {
+	b.run = nil
+	b.updateFormat(u)
 	bytes := b.expected(u.memory)
-	b.run = &snapshotRun{sizeOffset: u.size() - int64(u.Appended), skipped: skipped}
+	b.run = &snapshotRun{
+		sizeOffset: u.size() - int64(u.Appended), skipped: skipped,
+		startSize: u.size() - u.Unfinished, startAppended: u.Appended, shrinkage: b.shrinkage(u),
+	}
 	b.run.minLimit = max(b.sizeLimit(u), u.size()+bytes+bytes/marginDivisor)
 	limit, disk := b.headroom(u)
 	b.run.headroom = max(0, min(limit, disk))
+}
+
+// endRun notes that the snapshot is committed, with the bytes of its records, and the memory of the keys in them.
+func (b *budget) endRun(u *usage, keys, memory int64) {
+	r := b.run
+	b.sizes, b.covered, b.run = sizes{keys: keys, base: u.Bytes, memory: memory}, r.skipped+memory, nil
+	if b.compress && r.skipped == 0 {
+		b.sizes.compression = min(1, float64(u.size())/float64(u.Appended-r.startAppended))
+	}
+}
+
+// updateFormat decides on compression, unless a snapshot or a save distorts the free space.
+func (b *budget) updateFormat(u *usage) {
+	switch {
+	case b.run != nil || b.lends():
+	case b.loan != nil:
+		b.chooseFormat(u, b.loan.growth)
+	default:
+		b.chooseFormat(u, 0)
+	}
 }
 
 func (b *budget) progressing() bool { return b.run != nil && !b.run.stalled }
@@ -155,13 +177,15 @@ func (b *budget) decide(u *usage) (p journal.Pressure, quota uint64) {
 		b.short, b.full = false, false
 		return 0, journal.NoQuota
 	}
+	b.updateFormat(u)
+	b.watchLoan(u)
 	b.updateShortage(u)
 	// For one node timeout, space may turn up: some file systems free it late. In a second one, the slots fail over.
 	refusing := b.full && u.now-b.shortSince >= 2*b.timeout
 	if refusing {
 		p |= journal.RefuseGrowth
 	}
-	if refusing && u.freeAbove(deleteReserves) < b.needed(u.memory)/2 { // the rest is kept for deletions
+	if refusing && u.freeAbove(deleteReserves) < b.needed(u, u.memory)/2 { // the rest is kept for deletions
 		p |= journal.RefuseUpdates
 	}
 	if refusing && u.freeAbove(deleteReserves) < 0 {
@@ -177,6 +201,9 @@ func (b *budget) decide(u *usage) (p journal.Pressure, quota uint64) {
 		return p, journal.NoQuota
 	}
 	if grant := b.grant(u); grant > 0 {
+		if b.compress {
+			grant /= compressedWriteCost
+		}
 		return p, u.Appended + uint64(max(grant, minGrant))
 	}
 	return p, 0
@@ -207,10 +234,10 @@ func (b *budget) updateShortage(u *usage) {
 	case b.full:
 		b.lowMemory, b.fullUntil = min(b.lowMemory, u.memory), u.now
 		onProbation := !u.primary && u.now-b.shortSince < b.probation
-		if b.run == nil && disk > b.needed(u.memory)/maxAmplification && !onProbation {
+		if b.run == nil && disk > b.needed(u, u.memory)/maxAmplification && !onProbation {
 			b.short, b.full = false, false
 		}
-	case disk > 0 || b.progressing():
+	case disk > 0 || b.progressing() || b.lends():
 		b.short = false
 	case !b.short:
 		b.short, b.shortSince = true, u.now

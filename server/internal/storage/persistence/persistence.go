@@ -62,6 +62,8 @@ type Manager struct {
 	wake    chan struct{} // wakes the supervisor; capacity 1
 	state   atomic.Uint32 // the journal.State that onChange has seen last
 
+	supervisor atomic.Pointer[supervisor] // nil until Admit
+
 	admitted  atomic.Bool
 	bypassed  atomic.Bool  // the map lists this process's journal as bypassed
 	wasOn     atomic.Bool  // this process has turned the journal on

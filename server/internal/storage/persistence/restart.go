@@ -64,9 +64,11 @@ func (m *Manager) Admit(cluster *ring.Map) bool {
 	s := &supervisor{Manager: m, Host: m.host.Load()}
 	s.space.budget.timeout = m.opt.NodeTimeout
 	s.resumes = m.loading != nil && m.endLoading(cluster, self)
+	s.space.budget.covered = s.Keyspace.KeyBytes()
 	m.preserveUnlessSuperseded(cluster)
 	m.admitted.Store(true)
 	s.start()
+	m.supervisor.Store(s)
 	return true
 }
 

@@ -28,7 +28,7 @@ const (
 // SAVE repeatedly, on a disk of total bytes. The files that the keys come from stay, and do not count as free.
 func SpaceNeeded(d DataSize, total int64) int64 {
 	snapshot := d.FileBytes + entryBytes*d.Keys + max(0, d.PlainBytes-d.FileBytes)/missedSavings + snapshotOverhead
-	scratch := snapshot + snapshot/marginDivisor // for a compaction or a save, which take turns
+	scratch := withMargin(snapshot) // for a compaction or a save, which take turns
 	return d.FileBytes + snapshot + scratch + snapshot/headroomDivisor + (writeReserves+1)*journal.ReserveOf(total)
 }
 

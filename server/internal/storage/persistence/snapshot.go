@@ -129,7 +129,7 @@ func (s *supervisor) writeSnapshot(ctx context.Context) error {
 		return err
 	}
 	keys := max(min(p.bytes, p.memory), p.bytes-p.repeated)
-	s.regulate(func(b *budget, u *usage) { b.sizes, b.run = sizes{keys: keys, base: u.Bytes, memory: p.memory}, nil })
+	s.regulate(func(b *budget, u *usage) { b.endRun(u, keys, p.memory) })
 	return nil
 }
 
@@ -226,7 +226,13 @@ type sizes struct {
 	keys   int64 // its own records
 	base   int64 // the journal at its end, which also has the writes during it
 	memory int64 // used by the keys that it copied
+
+	// compression is its size on disk for each byte of records. It is 0 unless all of it was written with compression.
+	compression float64
 }
+
+// onDisk returns the likely disk space of that many bytes of records.
+func (z *sizes) onDisk(bytes int64) int64 { return int64(float64(bytes) * cmp.Or(z.compression, 1)) }
 
 // minCalibration is the memory from which the ratio of a snapshot's size to it counts.
 const minCalibration = 1 << 20

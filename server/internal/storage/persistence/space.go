@@ -21,17 +21,20 @@ func (s *supervisor) regulate(use func(*budget, *usage)) {
 	defer s.space.Unlock()
 	b := &s.space.budget
 	u := usage{Config: config, Status: s.journal.Status(), now: clock.Mono(), memory: s.Keyspace.KeyBytes()}
-	wasFull := b.full
+	wasFull, wasCompressed := b.full, b.compress
 	u.primary = wasFull && !s.Replicator.PrimarySlots().Empty()
 	use(b, &u)
 	s.journal.SetPressure(b.decide(&u))
+	if b.compress != wasCompressed {
+		s.setCompression(b.compress, &u)
+	}
 	switch {
 	case b.full == wasFull:
 		return
 	case b.full:
 		s.fullSince.Store(int64(u.now))
 		s.opt.Logger.Error("the disk is too full to compact the journal: slots with replicas fail over, and the others accept only deletions",
-			"free", u.Free, "needed", b.needed(u.memory)+writeReserves*u.Reserve, "journal", u.Bytes, "set_aside", u.Aside)
+			"free", u.Free, "needed", b.needed(&u, u.memory)+writeReserves*u.Reserve, "journal", u.Bytes, "set_aside", u.Aside)
 	default:
 		s.fullSince.Store(0)
 		s.opt.Logger.Info("the disk has enough space again", "free", u.Free)
@@ -39,10 +42,19 @@ func (s *supervisor) regulate(use func(*budget, *usage)) {
 	s.Kick()
 }
 
+func (s *supervisor) setCompression(on bool, u *usage) {
+	if s.journal.SetCompression(on); on {
+		s.opt.Logger.Warn("compressing the journal, because the disk is too small for a plain one; releases up to 0.4.0 cannot read it",
+			"free", u.Free, "journal", u.Bytes)
+	} else {
+		s.opt.Logger.Info("the disk has space for a plain journal again; the next compaction removes the compressed blocks", "free", u.Free)
+	}
+}
+
 // checkSpace renews the journal's quota, and notices what other programs do to the disk.
 func (s *supervisor) checkSpace() {
 	s.regulate(func(b *budget, u *usage) {
-		if u.State != journal.Off && (b.short || u.now >= s.measureAt) {
+		if u.State != journal.Off && (b.short || b.loan != nil || u.now >= s.measureAt) {
 			s.measureAt = u.now + idleMeasureInterval
 			s.journal.Remeasure()
 		}
@@ -63,7 +75,7 @@ func (m *Manager) Status() journal.Status {
 
 // shouldCompact reports whether a compaction is due and possible.
 func (s *supervisor) shouldCompact() (due bool) {
-	s.regulate(func(b *budget, u *usage) { due = b.compactionDue(u) })
+	s.regulate(func(b *budget, u *usage) { due = b.compactionDue(u) && !b.waitsForSave(u) })
 	if !due {
 		return false
 	}
@@ -131,10 +143,10 @@ func (p *pacer) account() (err error) {
 		if u.State != journal.OK {
 			return
 		}
-		if u.spareFor(b.needed(max(0, u.memory-b.run.skipped))) < -u.Reserve/2 {
+		if u.spareFor(b.needed(u, max(0, u.memory-b.run.skipped))) < -u.Reserve/2 {
 			err = errNoSpace
 		}
-		couldStartOver := u.freeAbove(writeReserves) >= b.needed(u.memory)
+		couldStartOver := u.freeAbove(writeReserves) >= b.plainSize(u.memory)
 		if err != nil || !couldStartOver && p.bytes-p.checkpointed >= u.Reserve/2 {
 			p.checkpointed = p.bytes
 			p.journal.Checkpoint(uint16(p.slot))

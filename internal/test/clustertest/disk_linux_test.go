@@ -35,7 +35,7 @@ func TestFaultFullDisk(t *testing.T) {
 				n := NewNode(t, args...)
 				if (i == 0) == leader && small == nil {
 					small = n
-					mountDisk(t, n.Dir)
+					mountDisk(t, n.Dir, diskBytes)
 				}
 				f.c.Nodes = append(f.c.Nodes, n)
 				n.Start()
@@ -98,12 +98,12 @@ var fullDisk = fault{
 }
 
 // mountDisk gives a directory a small disk of its own.
-func mountDisk(t *testing.T, dir string) {
+func mountDisk(t *testing.T, dir, size string) {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Mount("ringcache-test", dir, "tmpfs", 0, "mode=700,size="+diskBytes); err != nil {
+	if err := syscall.Mount("ringcache-test", dir, "tmpfs", 0, "mode=700,size="+size); err != nil {
 		t.Logf("mount: %v", err)
 		testenv.SkipUnprivileged(t, "the right to mount a disk")
 	}

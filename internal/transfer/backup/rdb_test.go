@@ -22,7 +22,7 @@ func TestSizeIsKnownInAdvance(t *testing.T) {
 
 func TestTempFileAsksForSpace(t *testing.T) {
 	errFull := errors.New("full")
-	f, err := newTempFile(tempDir{t.TempDir(), func(int64) error { return errFull }})
+	f, err := newTempFile(tempDir{path: t.TempDir(), checkSpace: func(int64) error { return errFull }})
 	if err != nil {
 		t.Fatal(err)
 	}

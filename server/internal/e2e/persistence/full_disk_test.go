@@ -16,7 +16,7 @@ func (n *node) awaitJournal(state string) {
 func TestVirtualUpdatesLeaveSpaceForDeletions(t *testing.T) {
 	checkOnly(t)
 	run(t, 1, settings{"appendfsync": "always"}, func(c *cluster) {
-		n, session := c.nodes[0], longValue(0)
+		n, session := c.nodes[0], longValue(0, 0)
 		n.want("+OK|", "SET "+session+" v")
 		n.disk.SetCapacity(smallDisk)
 		keys := n.fill()

@@ -16,10 +16,18 @@ const (
 	valueBytes = 32_000
 )
 
-func longValue(version int) string { return fmt.Sprint(version, strings.Repeat("v", valueBytes)) }
+// longValue returns a value for the i-th key that does not compress, so that it fills a disk.
+func longValue(i, version int) string {
+	value, x := make([]byte, valueBytes), uint64(i)
+	for at := range value {
+		x = x*6364136223846793005 + 1442695040888963407
+		value[at] = 'a' + byte((x>>33)%26)
+	}
+	return fmt.Sprint(version, string(value))
+}
 
 func setLong(prefix string, i, version int) string {
-	return fmt.Sprint("SET ", prefix, i, " ", longValue(version))
+	return fmt.Sprint("SET ", prefix, i, " ", longValue(i, version))
 }
 
 // fill adds keys until the disk is full, and returns their number.
@@ -74,7 +82,7 @@ func TestVirtualDeletionsFreeFullDisks(t *testing.T) {
 			x.disk.SetCapacity(smallDisk)
 		}
 		keys := n.fill()
-		n.want(bulk(longValue(0)), "GET key0")
+		n.want(bulk(longValue(0, 0)), "GET key0")
 		for i := range keys / 2 {
 			n.want(":1|", fmt.Sprint("DEL key", i))
 		}
@@ -96,13 +104,13 @@ func TestVirtualSupersededJournalMakesSpace(t *testing.T) {
 		n, small := c.nodes[0], c.nodes[2]
 		key := c.keyOn("key", small)
 		for i := range 150 {
-			n.want("+OK|", "SET "+key+" "+longValue(i))
+			n.want("+OK|", "SET "+key+" "+longValue(i, 0))
 		}
 		pause(lossWindow)
 		small.disk.SetCapacity(int(small.diskBytes()) - 256<<10) // without preallocated zeros
 		c.await("a full disk", func() bool { return small.ownStatus().Journal.State == client.JournalFailed })
 		c.await("a working journal", func() bool { return small.ownStatus().Journal.State == client.JournalOK })
-		n.want(bulk(longValue(149)), "GET "+key)
+		n.want(bulk(longValue(149, 0)), "GET "+key)
 	})
 }
 
@@ -122,12 +130,44 @@ func TestVirtualCompactionResumesAfterPowerCut(t *testing.T) {
 		cutPower(n)
 		start(n)
 		for i := range keys {
-			n.awaitReply(fmt.Sprintf(":%d|", len(longValue(0))), fmt.Sprint("SETRANGE key", i, " 0 1"))
+			n.awaitReply(fmt.Sprintf(":%d|", 1+valueBytes), fmt.Sprint("SETRANGE key", i, " 0 1"))
 		}
 		c.await("the end of the compaction", func() bool { return n.diskBytes() < before+before/2 })
 		c.restartAll()
 		for i := range keys {
-			n.want(bulk(longValue(1)), fmt.Sprint("GET key", i))
+			n.want(bulk(longValue(i, 1)), fmt.Sprint("GET key", i))
 		}
+	})
+}
+
+// The keys have two thirds of the disk's size, and compress to a quarter until random values replace them.
+func TestVirtualCompressedJournal(t *testing.T) {
+	checkOnly(t)
+	run(t, 1, settings{"appendfsync": "always"}, func(c *cluster) {
+		const keys = smallDisk * 2 / 3 / valueBytes
+		n := c.nodes[0]
+		n.disk.SetCapacity(smallDisk)
+		text := func(i, version int) string { return strings.Repeat(longValue(i, version)[:valueBytes/4], 4) }
+		for version := range 2 {
+			for i := range keys {
+				n.want("+OK|", fmt.Sprint("SET key", i, " ", text(i, version)))
+			}
+			before := n.diskBytes()
+			n.disk.SetWriteRate(slowDisk)
+			n.do("BGREWRITEAOF") // one may be running already
+			c.await("half of a snapshot", func() bool { return n.diskBytes() > before+keys*valueBytes/8 || n.diskBytes() < before })
+			cutPower(n)
+			n.disk.SetWriteRate(0)
+			start(n)
+			n.awaitReply(bulk(text(keys-1, version)), fmt.Sprint("GET key", keys-1))
+		}
+		random := n.fill()
+		for i := range random {
+			n.want(":1|", fmt.Sprint("DEL key", i))
+		}
+		n.awaitReply("+OK|", "SET after v")
+		c.wantNoFailedJournal()
+		c.restartAll()
+		n.want(fmt.Sprintf(":%d|", keys-random+1), "DBSIZE")
 	})
 }

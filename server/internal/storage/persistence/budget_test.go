@@ -83,7 +83,7 @@ func TestStalledCompactionReleasesWrites(t *testing.T) {
 func TestStagesOfFullDisk(t *testing.T) {
 	const onlyFlush = journal.RefuseGrowth | journal.RefuseUpdates | journal.RefuseKeys
 	m := newModel(0)
-	m.u.primary = false
+	m.u.primary, m.b.sizes.compression = false, 1 // the keys do not compress
 	for _, step := range []struct {
 		name                  string
 		seconds, free, memory int64 // sizes in MB

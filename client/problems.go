@@ -20,7 +20,7 @@ const (
 	ProblemPersistence      = "persistence"       // appendonly is requested, but not in effect
 	ProblemImportMode       = "import-mode"       // the setting import-mode suspends expiry and eviction
 	ProblemClockSkew        = "clock-skew"        // the clocks of two nodes differ by a second or more
-	ProblemPasswordMismatch = "password-mismatch" // live nodes have different values of requirepass
+	ProblemPasswordMismatch = "password-mismatch" // live nodes differ in requirepass, or ignore REDIS_PASSWORD
 	ProblemSharedMachine    = "shared-machine"    // copies of a slot are on one machine, although they could be apart
 	ProblemMachineQuorum    = "machine-quorum"    // the failure of one of several machines would cost the quorum
 )

@@ -106,7 +106,7 @@ func (e *env) status(ctx context.Context) (s *client.Status, err error) {
 		return err
 	})
 	if unsupported(err) {
-		return nil, fmt.Errorf("%s is not a ringcache node: %w", e.addr, err)
+		return nil, fmt.Errorf("%s is not a ringcache node%s: %w", e.addr, renameHint(err), err)
 	}
 	if err == nil { // nodes older than 0.3.0 sort by ID
 		slices.SortStableFunc(s.Nodes, func(a, b client.NodeStatus) int { return compareAddrs(a.Addr, b.Addr) })

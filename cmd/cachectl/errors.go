@@ -75,9 +75,17 @@ func (e *explainedError) Error() string { return e.text }
 
 func (e *explainedError) Unwrap() error { return e.cause }
 
+// renameHint names a further cause of an unsupported call. Every node has CLUSTER, unless it is renamed.
+func renameHint(err error) string {
+	if strings.Contains(err.Error(), "unknown command 'CLUSTER'") {
+		return ", or rename-command hides CLUSTER"
+	}
+	return ""
+}
+
 func explainUnsupported(addr string, err error) error {
 	if unsupported(err) {
-		return &explainedError{addr + " is too old for this command, or is not a ringcache node; upgrade it, or choose another node with -a", err}
+		return &explainedError{addr + " is too old for this command, or is not a ringcache node" + renameHint(err) + "; upgrade it, or choose another node with -a", err}
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,31 +20,17 @@ func cutOwnName(args []string) []string {
 	return args
 }
 
-// noteForeignVariables warns of variables with which other images protect Redis. They must not take effect or prevent
-// the start: the official images ignore them too, and many Compose files set them only for a command or a health check.
-func noteForeignVariables(cfg *config.Config, getenv func(string) string) {
-	hasUsers := cfg.ACLFile != "" || cfg.UserLines != ""
-	hasLogin := hasUsers || cfg.RequirePass != ""
-	for _, prefix := range []string{"REDIS_", "VALKEY_"} {
-		setsPassword := func(name string) bool { return strings.Contains(getenv(prefix+name), "requirepass") }
-		tls := strings.ToLower(getenv(prefix + "TLS_ENABLED"))
-		for _, v := range []struct {
-			name   string
-			unmet  bool // the node lacks what the variable asks for
-			remedy string
-		}{
-			{"PASSWORD", !hasUsers && getenv(prefix+"PASSWORD") != cfg.RequirePass, "to require that password, set RINGCACHE_REQUIREPASS"},
-			{"PASSWORD_FILE", !hasLogin, "to require that password, set RINGCACHE_REQUIREPASS_FILE"},
-			{"ARGS", !hasLogin && setsPassword("ARGS"), "to require its password, pass its options as arguments"},
-			{"EXTRA_FLAGS", !hasLogin && setsPassword("EXTRA_FLAGS"), "to require its password, pass its options as arguments"},
-			{"ACLFILE", !hasUsers, "to load those users, set RINGCACHE_ACLFILE"},
-			{"DISABLE_COMMANDS", !hasUsers, "to forbid those commands, use ACL rules"},
-			{"TLS_ENABLED", cfg.TLSPort == 0 && (tls == "yes" || tls == "true"), "to turn on TLS, set RINGCACHE_TLS_PORT"},
-		} {
-			if v.unmet && getenv(prefix+v.name) != "" {
-				cfg.Notes = append(cfg.Notes, config.Note{Level: slog.LevelWarn, Text: "the variable " + prefix + v.name + " has no effect: " + v.remedy})
-			}
-		}
+// adoptForeignPassword lets a variable such as REDIS_PASSWORD protect a new node, and at its later starts a node that
+// has required a password. Any other node may have clients without one: it stays open, and its status says so.
+func adoptForeignPassword(cfg *config.Config) {
+	if cfg.ForeignPassword.Offered == "" {
+		return
+	}
+	cluster, err := control.ClusterOf(cfg.DataDir())
+	isNew := err == nil && cluster == ""
+	if _, err := os.Stat(filepath.Join(cfg.DataDir(), config.PasswordMarkerFile)); isNew || err == nil {
+		cfg.RequirePass = cfg.ForeignPassword.Offered
+		cfg.Notes = append(cfg.Notes, config.Note{Level: slog.LevelInfo, Text: "clients need the password from the variable " + cfg.ForeignPassword.Variable})
 	}
 }
 

@@ -19,32 +19,25 @@ func TestCutOwnName(t *testing.T) {
 	}
 }
 
-func TestForeignVariables(t *testing.T) {
-	for _, c := range []struct {
-		name, value string
-		cfg         config.Config
-		warns       bool
+func TestForeignPasswordProtectsNewNodes(t *testing.T) {
+	member := `{"cluster_id":"` + strings.Repeat("a", 32) + `","phase":"member"}`
+	for name, c := range map[string]struct {
+		files map[string]string
+		want  string
 	}{
-		{"REDIS_PASSWORD", "s3cret", config.Config{}, true},
-		{"REDIS_PASSWORD", "s3cret", config.Config{RequirePass: "other"}, true},
-		{"REDIS_PASSWORD", "s3cret", config.Config{RequirePass: "s3cret"}, false},
-		{"REDIS_PASSWORD", "s3cret", config.Config{ACLFile: "users.acl"}, false},
-		{"REDIS_PASSWORD", "", config.Config{RequirePass: "other"}, false},
-		{"VALKEY_PASSWORD_FILE", "/run/s3cret", config.Config{}, true},
-		{"REDIS_ARGS", "--requirepass s3cret", config.Config{}, true},
-		{"REDIS_ARGS", "--save 60 1", config.Config{}, false},
-		{"VALKEY_EXTRA_FLAGS", "--requirepass s3cret", config.Config{RequirePass: "s3cret"}, false},
-		{"REDIS_TLS_ENABLED", "yes", config.Config{}, true},
-		{"REDIS_TLS_ENABLED", "no", config.Config{}, false},
+		"new":               {nil, "s3cret"},
+		"with Redis's file": {map[string]string{"dump.rdb": ""}, "s3cret"},
+		"protected before":  {map[string]string{"cluster.json": member, config.PasswordMarkerFile: ""}, "s3cret"},
+		"open before":       {map[string]string{"cluster.json": member}, ""},
 	} {
-		noteForeignVariables(&c.cfg, func(name string) string { return map[string]string{c.name: c.value}[name] })
-		if (len(c.cfg.Notes) > 0) != c.warns {
-			t.Errorf("%s=%s with the password %q: got %v", c.name, c.value, c.cfg.RequirePass, c.cfg.Notes)
-		}
-		for _, n := range c.cfg.Notes {
-			if !strings.Contains(n.Text, c.name) || strings.Contains(n.Text, "s3cret") {
-				t.Errorf("%s: the warning is %q", c.name, n.Text)
+		cfg := config.Config{Dir: t.TempDir(), ForeignPassword: config.ForeignPassword{Variable: "REDIS_PASSWORD", Offered: "s3cret"}}
+		for file, text := range c.files {
+			if err := os.WriteFile(filepath.Join(cfg.Dir, file), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
 			}
+		}
+		if adoptForeignPassword(&cfg); cfg.RequirePass != c.want {
+			t.Errorf("%s: the password is %q, want %q", name, cfg.RequirePass, c.want)
 		}
 	}
 }

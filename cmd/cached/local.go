@@ -139,6 +139,7 @@ func (l *local) prepare() error {
 		if settings.DropIn == config.Yes {
 			own = append(own, "--drop-in=no") // or the first node would admit no other
 		}
+		adoptForeignPassword(&settings) // as the node will
 		n.settings = settings
 		n.args, n.env = config.SecretsToEnv(slices.Concat(common, own))
 		if settings.NoPassword {
@@ -200,7 +201,7 @@ func (l *local) await(ctx context.Context, wanted func(*client.Status) bool) err
 	defer slow.Stop()
 	for {
 		s, err := l.members()[0].status(ctx)
-		if l.needsUser = deniedByACL(err); err == nil && wanted(s) || l.needsUser && l.allAnswer(ctx) {
+		if l.needsUser = deniedByACL(err); err == nil && wanted(s) || deniesStatus(err) && l.allAnswer(ctx) {
 			return nil
 		}
 		select {

@@ -19,6 +19,8 @@ const (
 	configFlag = "config"
 )
 
+var errNoValue = errors.New("needs a value")
+
 // option is a flag with its values, or a single argument that is no such flag.
 type option struct {
 	name     string // canonical name of the setting or directive, or ""
@@ -61,10 +63,13 @@ func flagName(arg string) string {
 // scanOption reads the option at the start of args.
 func scanOption(args []string) option {
 	o := option{name: flagName(args[0]), to: 1}
+	flag, rest := cutFlag(args[0])
+	if name, dashes := strings.CutPrefix(flag, "--"); o.name == "" && dashes && isModuleSetting(name) {
+		o.name = name
+	}
 	if o.name == "" {
 		return o
 	}
-	_, rest := cutFlag(args[0])
 	if value, joined := strings.CutPrefix(rest, "="); joined {
 		o.values = []word{{value, true}}
 		return o
@@ -87,7 +92,7 @@ func scanOption(args []string) option {
 		case refusedDirectives[o.name] != "": // the refusal says more than a missing value would
 			o.values = []word{{"", true}}
 		case !hasValue(args, rest == "" && s != nil && s.secret):
-			o.err = errors.New("needs a value")
+			o.err = errNoValue
 			return o
 		default:
 			take()
@@ -183,10 +188,10 @@ func (cl *commandLine) addFlag(o option) error {
 	} else if end.text != "" && len(values) == 1 {
 		return fmt.Errorf("--%s: %w", o.name, errEmptyLine)
 	}
-	if o.name == userLine && len(values) == 1 { // --user='NAME RULES'
+	if slices.Contains(listDirectives, o.name) && len(values) == 1 { // as in --user='NAME RULES'
 		var err error
 		if values, err = splitWords(end.text); err != nil || len(values) == 0 {
-			return fmt.Errorf("--%s: %w", o.name, cmp.Or(err, errUserSpace))
+			return fmt.Errorf("--%s: %w", o.name, cmp.Or(err, errNoValue))
 		}
 	}
 	l, warning, err := parseWords(append([]word{{text: o.name}}, values...), lineContext{flag: true})

@@ -60,7 +60,7 @@ func TestRefusedArguments(t *testing.T) {
 		"unexpected argument >...":       {"--user=a", ">x"},
 		"argument user a on >...":        {"user a on >x"},
 		"--zone: unbalanced quotes":      {`--zone "a`},
-		"--rename-command: commands":     {"--rename-command", "FLUSHALL", ""},
+		"--rename-command: expected":     {"--rename-command", "FLUSHALL"},
 		"failover is built in":           {"--sentinel"},
 		"--include: open none":           {"--include", "none"},
 		"unexpected argument b.conf":     {"--port", "1", "b.conf"},

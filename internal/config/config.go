@@ -21,7 +21,8 @@
 //	older:"name"       an alias, accepted wherever the name is
 //	shape:"regexp"     a pattern that the value must match
 //	instead:"name"     for a setting without effect: the one to use
-//	tell:"text"        for a setting without effect: the warning logged for a non-default value
+//	tell:"text"        for a setting without effect: the warning for a value that would matter in Redis
+//	like:"no"          the value that tell does not warn of, if that is not the default
 //	unit:"s"           a duration shown in whole seconds; a bare number means seconds
 //
 // Precedence is flag, environment, file, default. Flags are read as lines of a file, so both accept the same values and
@@ -93,6 +94,10 @@ type Config struct {
 	StartedAt BasePort `kong:"-"`
 	// UserLines holds the user lines of the config file and the flags, as in an ACL file, with password hashes.
 	UserLines string `kong:"-"`
+	// Renames holds the rename-command lines of the config file and the flags, in the order in which they apply.
+	Renames []Rename `kong:"-"`
+	// ForeignPassword is from a variable such as REDIS_PASSWORD.
+	ForeignPassword ForeignPassword `kong:"-"`
 
 	Port           int    `name:"port" group:"net" default:"7000" range:"0 55535" conf:"common" help:"Client port. The node also uses this port + 5500 (shard port) and + 10000 (cluster bus, TCP and UDP). With 0, --tls-port takes its place, or a single node serves only --unixsocket. CONFIG SET can only close and reopen it."`
 	Bind           Addrs  `name:"bind" group:"net" default:"127.0.0.1" conf:"start,words,common" placeholder:"ADDR,..." help:"Addresses to listen on, or * for all. The cluster bus uses the first."`
@@ -247,6 +252,12 @@ func (c *Config) DataDir() string {
 		return filepath.Clean(c.Dir)
 	}
 	return "ringcache-" + strconv.Itoa(c.Base().Port)
+}
+
+// absolute resolves a directory against the working directory, unless that is unknown.
+func absolute(dir string) string {
+	abs, _ := filepath.Abs(dir)
+	return cmp.Or(abs, dir)
 }
 
 // Path resolves a file name from a setting. As in Redis, relative names are relative to Dir.

@@ -21,17 +21,19 @@ const (
 // Line is one setting of a config file.
 type Line struct {
 	Number int    // line number in the file, from 1
-	Name   string // lowercase setting name, "include", "user", or one of newerIgnored
+	Name   string // lowercase setting name, "include", "user", "rename-command", or one of newerIgnored
 	Value  string // arguments joined by spaces; for "user", a line of an ACL file
 }
 
 // include is the directive that inserts another file.
 const include = "include"
 
+// listDirectives are those whose lines all apply, in order: first those of the file, and then the flags.
+var listDirectives = []string{userLine, renameLine}
+
 // refusedDirectives are unsupported redis.conf lines that would be unsafe to ignore, so they prevent startup.
 var refusedDirectives = map[string]string{
-	"rename-command": "commands can't be renamed or removed",
-	"sentinel":       "failover is built in, and any node can answer as a sentinel: see sentinel-port",
+	"sentinel": "failover is built in, and any node can answer as a sentinel: see sentinel-port",
 }
 
 // ignoredDirectives are unsupported redis.conf lines that are safe to skip, each with an optional warning.
@@ -110,7 +112,7 @@ func directiveName(name string) string {
 	if ignored || refusedDirectives[name] != "" || slices.Contains(newerIgnored, name) {
 		return name
 	}
-	if name == include || name == userLine {
+	if name == include || slices.Contains(listDirectives, name) {
 		return name
 	}
 	return ""
@@ -134,12 +136,17 @@ func parseWords(words []word, in lineContext) (l Line, warning string, err error
 	name, value := directiveName(words[0].text), joinWords(words[1:])
 	s := lookup(name)
 	switch why, ignored := ignoredDirectives[name]; {
+	case name == "" && len(words) > 1 && isModuleSetting(words[0].text):
+		return l, words[0].text + ": ignored, because it is the setting of a module, and modules cannot be loaded", nil
 	case name == "":
 		return l, "", unknownLine(words, in.suggest)
 	case len(words) == 1 && name != "save": // as in Redis, a bare save removes the rules
 		return l, "", fmt.Errorf("%s has no value", name)
 	case name == userLine:
 		line, err := parseUser(words[1:], in.rewritten)
+		return Line{Name: name, Value: line}, "", err
+	case name == renameLine:
+		line, err := parseRename(words[1:])
 		return Line{Name: name, Value: line}, "", err
 	case refusedDirectives[name] != "":
 		return l, "", fmt.Errorf("%s: %s", name, refusedDirectives[name])
@@ -148,7 +155,7 @@ func parseWords(words []word, in lineContext) (l Line, warning string, err error
 	case ignored:
 		return l, "", nil
 	case s == nil:
-		return Line{Name: name, Value: value}, ignoredWarning(name, value), nil
+		return Line{Name: name, Value: value}, "", nil
 	case s.flagOnly && !in.flag:
 		return l, "", fmt.Errorf("%s is not allowed in a config file", name)
 	case s.hostname && !in.flag && s.check(value) != nil: // files of versions before 0.3.0 could have any text

@@ -35,7 +35,8 @@ func TestParseFileErrors(t *testing.T) {
 		"port 7000\nnosuch a 1":                  "line 2: unknown setting 'nosuch'",
 		"appendonly maybe":                       "line 1: appendonly: argument must be 'yes' or 'no'",
 		"user bob '~a +@all'":                    "line 1: " + errUserSpace.Error(),
-		"rename-command FLUSHALL \"\"":           "line 1: rename-command: commands can't be renamed or removed",
+		"rename-command FLUSHALL":                "line 1: " + errRenameArgs.Error(),
+		"rename-command GET \"a\\nb\"":           "line 1: " + errRenameName.Error(),
 		"port":                                   "line 1: port has no value",
 		"port x":                                 "line 1: port: argument couldn't be parsed into an integer: use a whole number, such as 7000",
 		"\n\nzone \"a":                           "line 3: unbalanced quotes",
@@ -77,6 +78,7 @@ func FuzzParseFile(f *testing.F) {
 		"# x\n\tmaxmemory 1gb\r\n", "hold 1h\nnode-timeout 1s", "\x00 \xff", "timeout 1m",
 		"\xff\xfep\x00o\x00r\x00t\x00 \x007\x00", "include a*.conf", "prot=1", "dir /data # x", "save 900 1",
 		"user default on >p ~* &* +@all", "databases 50\nprimaryauth x\nlookahead 1\nnotify-keyspace-events KEo",
+		"rename-command KEYS ''\nrename-command get 'a b'", "search-workers 4\njson.max-path-limit 1\nts-port 1",
 	} {
 		f.Add(seed)
 	}
@@ -89,7 +91,10 @@ func FuzzParseFile(f *testing.F) {
 			t.Errorf("an error without its line: %v", err)
 		}
 		for _, l := range lines {
-			if l.Name == include || l.Name == userLine || slices.Contains(newerIgnored, l.Name) {
+			if l.Name == renameLine && len(renamesIn(l.Value)) != 1 {
+				t.Errorf("line %+v is not one rename", l)
+			}
+			if l.Name == include || slices.Contains(listDirectives, l.Name) || slices.Contains(newerIgnored, l.Name) {
 				continue
 			}
 			s := lookup(l.Name)

@@ -22,7 +22,9 @@ func Parse(args []string, description, version string, stdout io.Writer) (c Conf
 	if err != nil {
 		return Config{}, false, err
 	}
-	c, err = load(args, env, os.Stdin)
+	if c, err = load(args, env, os.Stdin); err == nil {
+		c.readForeignVariables(os.Getenv)
+	}
 	return c, false, err
 }
 
@@ -64,13 +66,14 @@ func load(args []string, env environment, stdin io.Reader) (Config, error) {
 	}
 	maxMemory, _ := given.text("maxmemory")
 	databases, _ := given.text("databases")
-	c.Notes = slices.Concat(given.notes, c.Notes, c.noEffectNotes(names), percentNotes(cgroup.Current().Memory, maxMemory))
+	c.Notes = slices.Concat(given.notes, c.Notes, c.omissionNotes(given), c.protectedModeNotes(given),
+		c.noEffectNotes(given.values), percentNotes(cgroup.Current().Memory, maxMemory))
 	c.noteDatabases(databases)
 	c.GivenLimits = givenLimits(append(names, c.Defaulted...))
 	c.HTTPDisabled = c.HTTPPort == 0 && slices.Contains(names, "http-port")
 	c.NoAppendOnly = c.AppendOnly != Yes && slices.Contains(names, "appendonly")
 	c.NoPassword = c.RequirePass == "" && given.clearsPassword
-	c.ReadStdin = given.stdin
+	c.ReadStdin, c.Renames = given.stdin, renamesIn(given.values[renameLine])
 	c.resolveSave(names, given.values)
 	return c, nil
 }
@@ -99,6 +102,7 @@ type sources struct {
 	environment // with the values and notes of all sources, and only the defaults that apply
 
 	stdin             bool
+	isRedisFile       bool // there is a config file, and it may have been written for Redis
 	defaultUserIsFlag bool
 	filePassword      string // the requirepass of the file, even if something overrides it
 	// clearsPassword means that a flag or the file has an empty requirepass. An empty variable says no such thing,
@@ -125,9 +129,12 @@ func readSources(args []string, env environment, stdin io.Reader) (*sources, err
 	for _, values := range []map[string]string{file.values, env.values, flags.values} {
 		maps.Copy(r.values, values)
 	}
-	if file.values[userLine] != "" && flags.values[userLine] != "" {
-		r.values[userLine] = file.values[userLine] + "\n" + flags.values[userLine]
+	for _, name := range listDirectives {
+		if file.values[name] != "" && flags.values[name] != "" {
+			r.values[name] = file.values[name] + "\n" + flags.values[name]
+		}
 	}
+	r.isRedisFile = (path != "" || flags.stdin) && !isOwnFile(file.values)
 	r.defaults = applicableDefaults(env.defaults, slices.Collect(maps.Keys(r.values)))
 	r.filePassword = file.values["requirepass"]
 	password, named := firstValue("requirepass", flags.values, file.values)

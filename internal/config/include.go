@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -107,7 +108,7 @@ func (r *fileReader) add(l Line, flag bool) {
 	case l.Name == "":
 		return
 	case !again, l.Name == "save" && l.Value == "":
-	case l.Name == userLine:
+	case slices.Contains(listDirectives, l.Name):
 		l.Value = had + "\n" + l.Value
 	case s != nil && s.accumulates(flag):
 		l.Value = strings.TrimSpace(had + " " + l.Value)

@@ -42,19 +42,34 @@ var newerIgnored = strings.Fields(`
 	slowlog-entry-max-string-len
 	tls-auto-reload-interval unixsocketgroup vset-force-single-threaded-execution`)
 
-// fixedValues has the newerIgnored settings for which a node always uses Redis's default.
-var fixedValues = map[string]string{"bf-error-rate": "0.01", "bf-expansion-factor": "2", "bf-initial-size": "100"}
+const (
+	tellAnnounce = "ignored; all clients get the address of cluster-announce-ip and cluster-announce-port"
+	tellLuaAPI   = "ignored; scripts get the same functions with either value"
+)
+
+// newerWarnings has the newerIgnored settings that users may rely on, each with the value that a node behaves like.
+var newerWarnings = map[string]struct{ harmless, text string }{
+	"bf-error-rate":                    {"0.01", "a node always uses 0.01"},
+	"bf-expansion-factor":              {"2", "a node always uses 2"},
+	"bf-initial-size":                  {"100", "a node always uses 100"},
+	"cluster-announce-client-ipv4":     {"", tellAnnounce},
+	"cluster-announce-client-ipv6":     {"", tellAnnounce},
+	"cluster-announce-client-port":     {"0", tellAnnounce},
+	"cluster-announce-client-tls-port": {"0", "ignored; all clients get the port of cluster-announce-tls-port"},
+	"hash-seed":                        {"", "ignored; the order of SCAN differs from one cluster to the next"},
+	"hide-user-data-from-log":          {"no", "ignored; the log may show a request that crashed the node, and what scripts log"},
+	"lua-enable-deprecated-api":        {"no", tellLuaAPI},
+	"lua-enable-insecure-api":          {"no", tellLuaAPI},
+	"rdma-port":                        {"0", "ignored; a node does not serve RDMA"},
+}
 
 // newerEventLetters are the classes of notify-keyspace-events that Redis 8 has added.
 const newerEventLetters = "aocSTIV"
 
-// ignoredWarning returns a warning for the few newerIgnored settings that users may rely on, and otherwise "".
+// ignoredWarning returns the warning for a value of a newerIgnored setting, or "".
 func ignoredWarning(name, value string) string {
-	if name == "hide-user-data-from-log" && strings.EqualFold(value, "yes") {
-		return name + " has no effect: the log may show a request that crashed the node, and what scripts log"
-	}
-	if fixed, ok := fixedValues[name]; ok && value != fixed {
-		return name + " has no effect: a node always uses " + fixed
+	if w := newerWarnings[name]; !strings.EqualFold(value, w.harmless) {
+		return w.text
 	}
 	return ""
 }
@@ -91,6 +106,10 @@ func nearestValue(s *setting, value string) (nearest, warning string) {
 		if len(words) == 1 && has("allkeys-lrm", "volatile-lrm") {
 			nearest = strings.TrimSuffix(words[0], "lrm") + "lru"
 			return nearest, "a node uses " + nearest + " instead"
+		}
+	case "shutdown-on-sigint", "shutdown-on-sigterm":
+		if has(newerWords[s.name]...) && has("save", "nosave", "now", "force") {
+			return s.defaultValue, s.warning
 		}
 	case "notify-keyspace-events":
 		if strings.ContainsAny(value, newerEventLetters) {

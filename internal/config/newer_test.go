@@ -80,19 +80,20 @@ func TestUserLine(t *testing.T) {
 // TestNewerSettings: names and values of newer servers are translated, with a warning where clients can notice.
 func TestNewerSettings(t *testing.T) {
 	for _, tc := range []struct{ line, name, value, warning string }{
-		{"server-cpulist 0", "server_cpulist", "0", ""},
+		{"server-cpulist 0", "server_cpulist", "0", "taskset"},
 		{"primaryauth s3cret", "masterauth", masked, ""},
 		{"commandlog-execution-slower-than 5", "slowlog-log-slower-than", "5", ""},
 		{"lookahead 16\nlookahead 8", "port", "7000", ""},
 		{"log-format legacy", "log-format", "text", ""},
 		{`cluster-slot-stats-enabled "cpu net"`, "cluster-slot-stats-enabled", "yes", ""},
-		{"shutdown-on-sigterm nosave failover", "shutdown-on-sigterm", "default", ""},
+		{"shutdown-on-sigterm nosave failover", "shutdown-on-sigterm", "default", "graceful shutdown"},
+		{"shutdown-on-sigterm failover", "shutdown-on-sigterm", "default", ""},
 		{"databases 50", "databases", "16", "16 databases"},
 		{"maxmemory-policy allkeys-lrm", "maxmemory-policy", "allkeys-lru", "allkeys-lru instead"},
 		{"notify-keyspace-events xocE", "notify-keyspace-events", "xE", "not published"},
-		{"hide-user-data-from-log yes", "port", "7000", "has no effect"},
+		{"hide-user-data-from-log yes", "port", "7000", "the log may show"},
 	} {
-		c, err := parseText(t, tc.line)
+		c, err := parseText(t, explicitConf+tc.line)
 		if err != nil {
 			t.Errorf("%s: %v", tc.line, err)
 			continue

@@ -3,7 +3,6 @@ package config
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"strings"
 )
 
@@ -20,23 +19,34 @@ func (c *Config) Log(log *slog.Logger) {
 	}
 }
 
-// noEffectNotes returns notes about those of the named settings that have no effect.
-func (c *Config) noEffectNotes(names []string) (notes []Note) {
+// noEffectNotes returns notes about those of the given settings that have no effect: a warning for each one that would
+// change what the operator gets from Redis, and a list of the others. given has their values by name.
+func (c *Config) noEffectNotes(given map[string]string) (notes []Note) {
 	var list []string
-	for _, s := range settings() {
-		switch {
-		case s.noEffectReason == "" || !slices.Contains(names, s.name):
-		case s.warning != "" && s.format(s.fieldOf(c)) != s.defaultValue:
-			notes = append(notes, Note{slog.LevelWarn, s.name + " " + s.format(s.fieldOf(c)) + ": " + s.warning})
-		case s.instead != "":
-			list = append(list, s.name+" (see "+s.instead+")")
-		default:
-			list = append(list, s.name)
+	add := func(name, warning, hint string) {
+		if warning != "" {
+			notes = append(notes, Note{slog.LevelWarn, name + " " + printable(given[name]) + ": " + warning})
+		} else {
+			list = append(list, name+hint)
 		}
 	}
+	for _, s := range settings() {
+		text, ok := given[s.name]
+		if !ok || s.noEffectReason == "" {
+			continue
+		}
+		warning, hint := c.contextWarning(s.name, text), ""
+		if s.warning != "" && s.shown(c) != s.harmless {
+			warning = s.warning
+		}
+		if s.instead != "" {
+			hint = " (see " + s.instead + ")"
+		}
+		add(s.name, warning, hint)
+	}
 	for _, name := range newerIgnored {
-		if slices.Contains(names, name) {
-			list = append(list, name)
+		if text, ok := given[name]; ok {
+			add(name, ignoredWarning(name, text), "")
 		}
 	}
 	if len(list) > 0 {

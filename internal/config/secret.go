@@ -186,12 +186,18 @@ func HideArgs(names ...string) []string {
 		}
 	}
 	for from := range args {
-		if flagName(args[from]) != userLine {
-			continue
-		}
-		for i := range scanOption(args[from:]).to {
-			if at := passwordRule.FindStringIndex(args[from+i]); at != nil {
-				overwrite(os.Args[from+i][at[1]:])
+		switch flagName(args[from]) {
+		case userLine:
+			for i := range scanOption(args[from:]).to {
+				if at := passwordRule.FindStringIndex(args[from+i]); at != nil {
+					overwrite(os.Args[from+i][at[1]:])
+				}
+			}
+		case renameLine:
+			flag, _ := cutFlag(args[from])
+			overwrite(os.Args[from][len(flag):])
+			for i := 1; i < scanOption(args[from:]).to; i++ {
+				overwrite(os.Args[from+i])
 			}
 		}
 	}
@@ -223,7 +229,7 @@ func HideValues(err error, args []string, names ...string) error {
 		return err
 	}
 	all := strings.ToLower(strings.Join(args, " "))
-	for _, name := range slices.Concat(names, secretNames(), []string{"primaryauth"}) {
+	for _, name := range slices.Concat(names, secretNames(), []string{"primaryauth", renameLine}) {
 		if strings.Contains(all, name) && (!plainFlag.MatchString(text) || strings.Contains(text, name)) {
 			return fmt.Errorf("an argument next to --%s is unknown (not shown, because it may be a secret): write --%s VALUE, in quotes if it contains spaces", name, name)
 		}

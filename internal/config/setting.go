@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -35,7 +36,8 @@ type setting struct {
 	onlyWhy        string
 	noEffectReason string // "" if the setting has an effect
 	instead        string // the setting to use instead, if any
-	warning        string // logged when a setting without effect gets a non-default value; from the "tell" tag
+	warning        string // logged when a setting without effect gets a value other than harmless; from the "tell" tag
+	harmless       string // the value with which Redis behaves like a node; from the "like" tag, or the default
 	seconds        bool
 	clamp          bool
 	fixed          bool
@@ -89,6 +91,7 @@ func newSetting(f reflect.StructField) *setting {
 		name: f.Tag.Get("name"), alias: f.Tag.Get("older"), field: f.Index, defaultValue: f.Tag.Get("default"), max: math.MaxInt64,
 		instead: f.Tag.Get("instead"), warning: f.Tag.Get("tell"),
 	}
+	s.harmless = cmp.Or(f.Tag.Get("like"), s.defaultValue)
 	if s.name == "" {
 		panic("config: " + f.Name + " has no name")
 	}
@@ -292,7 +295,17 @@ func (s *setting) parseText(text string) (string, error) {
 	return "", fmt.Errorf("argument(s) must be one of the following: %s", strings.Join(s.enum, ", "))
 }
 
-// format returns v as CONFIG GET shows it.
+// shown returns the setting's value in c as CONFIG GET shows it. As in Redis, dir is absolute, because backup scripts
+// look there from their own working directory.
+func (s *setting) shown(c *Config) string {
+	text := s.format(s.fieldOf(c))
+	if s.name == "dir" && text != "" {
+		return absolute(text)
+	}
+	return text
+}
+
+// format returns v as text that parses back.
 func (s *setting) format(v reflect.Value) string {
 	switch v := v.Interface().(type) {
 	case int:

@@ -98,7 +98,7 @@ func (st *Store) Get(pattern string) [][2]string {
 	lower := strings.ToLower(pattern) // done up front, since the pattern may be megabytes long
 	if !strings.ContainsAny(pattern, "*?[") {
 		if s := byName()[lower]; s != nil {
-			return [][2]string{{lower, s.format(s.fieldOf(c))}}
+			return [][2]string{{lower, s.shown(c)}}
 		}
 		return nil
 	}
@@ -110,10 +110,10 @@ func (st *Store) Get(pattern string) [][2]string {
 			continue
 		}
 		if matches(s.name) {
-			out = append(out, [2]string{s.name, s.format(s.fieldOf(c))})
+			out = append(out, [2]string{s.name, s.shown(c)})
 		}
 		if s.alias != "" && matches(s.alias) {
-			out = append(out, [2]string{s.alias, s.format(s.fieldOf(c))})
+			out = append(out, [2]string{s.alias, s.shown(c)})
 		}
 	}
 	slices.SortFunc(out, func(a, b [2]string) int { return strings.Compare(a[0], b[0]) })
@@ -141,7 +141,7 @@ func (st *Store) Set(pairs [][2]string) error {
 	if err := st.applySteps(old, now, names); err != nil {
 		return setError(names[0], strings.Join(strings.Fields(err.Error()), " "))
 	}
-	now.Notes = now.noEffectNotes(st.markNoted(chosen))
+	now.Notes = now.noEffectNotes(st.markNoted(chosen, pairs))
 	if i := slices.Index(names, "maxmemory"); i >= 0 {
 		now.Notes = append(now.Notes, percentNotes(cgroup.Current().Memory, pairs[i][1])...)
 	}
@@ -157,18 +157,18 @@ func (st *Store) publish(old, now *Config) {
 	}
 }
 
-// markNoted returns the names of the settings that it has not seen before. The caller must hold st.mu.
-func (st *Store) markNoted(chosen []*setting) (names []string) {
+// markNoted returns the values of the settings that it has not seen before, by name. The caller must hold st.mu.
+func (st *Store) markNoted(chosen []*setting, pairs [][2]string) map[string]string {
+	values := make(map[string]string)
 	if st.noted == nil {
 		st.noted = make(map[string]bool)
 	}
-	for _, s := range chosen {
+	for i, s := range chosen {
 		if !st.noted[s.name] {
-			st.noted[s.name] = true
-			names = append(names, s.name)
+			st.noted[s.name], values[s.name] = true, pairs[i][1]
 		}
 	}
-	return names
+	return values
 }
 
 // Check is a dry run of Set. It returns the configuration that would result.
@@ -206,10 +206,13 @@ func (c *Config) with(chosen []*setting, pairs [][2]string) (*Config, error) {
 		if err != nil {
 			return nil, setError(pairs[i][0], err.Error())
 		}
-		if s.atStart && s.format(v) != s.format(s.fieldOf(c)) {
+		if s.fieldOf(&now).Set(v); !s.atStart {
+			continue
+		}
+		if s.shown(&now) != s.shown(c) {
 			return nil, setError(pairs[i][0], "can't set immutable config")
 		}
-		s.fieldOf(&now).Set(v)
+		s.fieldOf(&now).Set(s.fieldOf(c)) // dir keeps its spelling
 	}
 	if now.DBFilename != c.DBFilename {
 		if err := now.renameRDB(); err != nil {

@@ -127,7 +127,7 @@ func TestGet(t *testing.T) {
 		t.Errorf("nosuch: %v", got)
 	}
 	for _, name := range []string{"save", "appendonly", "dir", "databases", "cluster-enabled", "cluster-slot-stats-enabled"} {
-		want := map[string]string{"save": "", "appendonly": "no", "dir": "ringcache-7000", "databases": "16"}[name]
+		want := map[string]string{"save": "", "appendonly": "no", "dir": absolute("ringcache-7000"), "databases": "16"}[name]
 		if want == "" && name != "save" {
 			want = "yes"
 		}
@@ -214,7 +214,8 @@ func TestSetWithoutEffect(t *testing.T) {
 		{pairs("hz", "20", "maxmemory", "1gb"), "ignoring Redis settings that have no effect in ringcache: hz"},
 		{pairs("hz", "30"), ""},
 		{pairs("save", "900 1"), ""},
-		{pairs("slave-priority", "0", "cluster-node-timeout", "5000"), "ignoring Redis settings that have no effect in ringcache: replica-priority, cluster-node-timeout (see node-timeout)"},
+		{pairs("slave-priority", "100", "cluster-node-timeout", "1000"), "ignoring Redis settings that have no effect in ringcache: replica-priority, cluster-node-timeout (see node-timeout)"},
+		{pairs("list-compress-depth", "1"), "list-compress-depth 1: " + lookup("list-compress-depth").warning},
 		{pairs("port", "7000", "dir", "ringcache-7000", "protected-mode", "no"), ""},
 	} {
 		if err := st.Set(test.set); err != nil {

@@ -26,6 +26,7 @@ client-output-buffer-limit normal 1mb 512kb 10
 timeout 300
 protected-mode yes
 zone rack-4
+client-mode cluster
 `
 
 // utf16Of encodes text as UTF-16, with a byte-order mark if mark is set.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 )
 
@@ -87,6 +88,19 @@ func readAll(ctx context.Context, s *Source) (string, error) {
 			text += fmt.Sprint("@", e.ExpireAt)
 		}
 		entries = append(entries, text)
+	}
+}
+
+func TestReplayOfRenamedCommands(t *testing.T) {
+	dir := t.TempDir()
+	paths := []string{write(t, dir, "f", encode("SET a 1; SET b 2; SET c 3; RM a; DEL b"))}
+	s, err := Open(t.Context(), dir, paths, dir, config.Rename{From: "DEL", To: "tmp"}, config.Rename{From: "tmp", To: "rm"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if got, err := readAll(t.Context(), s); got != "0:c=3" || err != nil {
+		t.Errorf("got %q, %v", got, err)
 	}
 }
 

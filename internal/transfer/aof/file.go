@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
+	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/transfer/propagated"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 	"github.com/ringcache/ringcache/server/replay"
@@ -22,6 +24,8 @@ type file struct {
 	*os.File
 	preamble int64 // its size; 0 if there is none
 	end      int64 // of the commands to replay, even if a server appends more
+
+	renames []config.Rename
 }
 
 // contents returns the first size bytes of the file, decompressed if need be.
@@ -77,7 +81,8 @@ func (f *file) eachCommand(ctx context.Context, run func(r *reader, args [][]byt
 		case err != nil:
 			return 0, fmt.Errorf("%s: offset %d: %w", f.Name(), r.start, err)
 		}
-		name := args[0]
+		name := f.originalName(args[0])
+		args[0] = name
 		if r.db >= replay.Databases {
 			err = fmt.Errorf("ringcache has only the databases 0 to %d", replay.Databases-1)
 		} else if args, err = forClient(args); err == nil {
@@ -88,6 +93,16 @@ func (f *file) eachCommand(ctx context.Context, run func(r *reader, args [][]byt
 		}
 	}
 	return 0, context.Cause(ctx)
+}
+
+// originalName undoes rename-command, because Redis logs a command under the name that its client has used.
+func (f *file) originalName(name []byte) []byte {
+	for _, r := range slices.Backward(f.renames) {
+		if r.To != "" && strings.EqualFold(string(name), r.To) {
+			name = []byte(r.From)
+		}
+	}
+	return name
 }
 
 func forClient(args [][]byte) ([][]byte, error) {

@@ -15,6 +15,7 @@ import (
 	"iter"
 	"sync/atomic"
 
+	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 	"github.com/ringcache/ringcache/server/rdb"
@@ -28,6 +29,7 @@ type Source struct {
 
 	name     string
 	files    []*file
+	renames  []config.Rename
 	used     keySet // by commands
 	scratch  *replay.Commands
 	replayed bool // scratch has the final state
@@ -40,9 +42,10 @@ type Source struct {
 }
 
 // Open checks the format of the files that Find or ReadManifest has returned. name stands for them in messages.
-// spoolDir takes the keys that do not fit into memory. The caller must close the Source.
-func Open(ctx context.Context, name string, paths []string, spoolDir string) (*Source, error) {
-	s := &Source{name: name, scratch: replay.NewCommands(spoolDir)}
+// spoolDir takes the keys that do not fit into memory. renames are the rename-command lines of the server that
+// wrote the files. The caller must close the Source.
+func Open(ctx context.Context, name string, paths []string, spoolDir string, renames ...config.Rename) (*Source, error) {
+	s := &Source{name: name, renames: renames, scratch: replay.NewCommands(spoolDir)}
 	if err := s.open(ctx, paths); err != nil {
 		_ = s.Close()
 		return nil, err
@@ -56,7 +59,7 @@ func (s *Source) open(ctx context.Context, paths []string) error {
 		if err != nil {
 			return err
 		}
-		s.files = append(s.files, &file{File: f, end: size})
+		s.files = append(s.files, &file{File: f, end: size, renames: s.renames})
 		s.total += size
 	}
 	if err := s.files[0].measurePreamble(ctx); err != nil {

@@ -59,7 +59,8 @@ func (r *scriptRun) logDenials() {
 
 // Allowed implements redis.acl_check_cmd. A restricted user may make no call with a wrong number of arguments.
 func (r *scriptRun) Allowed(args [][]byte) (allowed, known bool) {
-	row, user := r.c.Table.Lookup(args), r.access.user
+	row, args := r.c.Table.Resolve(args)
+	user := r.access.user
 	if row == nil {
 		return false, false
 	}

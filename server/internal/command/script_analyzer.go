@@ -85,7 +85,7 @@ func (a *ScriptAnalyzer) analyze(t *Table, source string) Flag {
 	for _, call := range calls {
 		if !t.hasDeclaredKeys(call) {
 			flags |= TouchesArbitraryKeys
-		} else if row := t.Lookup([][]byte{[]byte(call[0].Text)}); row != nil && row.Flags&(Pushes|publishes) != 0 {
+		} else if row, _ := t.Resolve([][]byte{[]byte(call[0].Text)}); row != nil && row.Flags&(Pushes|publishes) != 0 {
 			flags |= Pushes
 		}
 	}
@@ -104,7 +104,7 @@ func (t *Table) hasDeclaredKeys(call []engine.Argument) bool {
 	for i := range call {
 		args[i] = []byte(call[i].Text)
 	}
-	row := t.Lookup(args)
+	row, args := t.Resolve(args)
 	switch {
 	case row == nil || row.Fn == nil || row.Keys != nil || row.Has(MovableKeys) || row.Route == AllPrimaries:
 		return false

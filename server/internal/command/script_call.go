@@ -24,8 +24,8 @@ func errNoBlock(name []byte) string {
 func (r *scriptRun) Call(args [][]byte, proto int) []byte {
 	c := r.c
 	c.Out = resp.Writer{B: r.out[:0], Proto: proto}
+	row, args := c.Table.Resolve(args)
 	c.Args, c.DB = args, r.db
-	row := c.Table.Lookup(args)
 	if text := r.checkCall(row); text != "" {
 		c.Out.Error(text)
 		if c.Stats != nil {

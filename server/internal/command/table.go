@@ -20,6 +20,7 @@ type Table struct {
 	acl      *acl.Commands
 	index    index
 	internal index // like index, but includes the node-to-node commands
+	client   clientNames
 }
 
 // NewTable builds a table of this package's commands, the given rows and those of the types. Use it through
@@ -55,7 +56,7 @@ func newTable(rows []*Row) *Table {
 			r.atomic.Split = NoSplit
 		}
 	}
-	t.internal = t.index
+	t.internal, t.client = t.index, clientNames{rows: t.rows, kept: t.index}
 	if t.index.find([]byte("exec")) != nil { // tables in tests may lack EXEC
 		t.internal = newIndex(append(append(t.internalRows(), t.passiveWaitRow(), t.trackRow(), t.batchRow(), t.legacyBatchRow()), t.rows...))
 	}
@@ -217,7 +218,7 @@ func (t *Table) Len() int { return len(t.all) }
 func (t *Table) At(index int) *Row { return t.all[index] }
 
 // Lookup returns the command or subcommand that args name, ignoring case, or nil. args must not be empty. Lookup does
-// not check the arity, and does not allocate.
+// not check the arity, and does not allocate. It goes by the original names: a client's call needs [Table.Resolve].
 func (t *Table) Lookup(args [][]byte) *Row { return t.index.lookup(args) }
 
 // LookupInternal is like Lookup, but also finds node-to-node commands, such as encoded transactions.
@@ -243,14 +244,18 @@ func (t *Table) LookupName(name string) *Row {
 
 // CheckError returns Redis's error text, without '-', for an unknown command or a wrong arity, or "".
 func (t *Table) CheckError(args [][]byte) string {
-	r := t.Lookup(args)
-	if r != nil {
-		if r.ArityOK(len(args)) {
-			return ""
-		}
+	switch r := t.Lookup(args); {
+	case r == nil:
+		return t.UnknownError(args)
+	case !r.ArityOK(len(args)):
 		return "ERR wrong number of arguments for '" + r.fullName + "' command"
 	}
-	if t.index.find(args[0]) != nil {
+	return ""
+}
+
+// UnknownError returns Redis's error text for a call for which [Table.Resolve] finds no command.
+func (t *Table) UnknownError(args [][]byte) string {
+	if len(args) > 1 && t.client.find(args[0]) != nil {
 		return OneLine(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.",
 			clip(args[1], previewMax), strings.ToUpper(CString(args[0]))))
 	}

@@ -50,6 +50,17 @@ func oddClocks(st *client.Status) []string {
 	return odd
 }
 
+// passwordProblem returns at most one problem, because both of its causes have the same kind.
+func (c *clusterState) passwordProblem(st *client.Status) client.Problem {
+	ignored := aboutNodes(st, client.ProblemPasswordMismatch, "no password is required on %s, although a variable such as REDIS_PASSWORD gives one",
+		"Restart these nodes with that password in `RINGCACHE_REQUIREPASS`, or without the variable. If ACL defines `default`, give that user a password or turn it off.",
+		func(n *client.NodeStatus) bool { return n.Alive() && c.view.Nodes[ring.NodeID(n.ID)].IgnoresPassword })
+	if ignored.Kind != "" {
+		return ignored
+	}
+	return c.passwordMismatch(st)
+}
+
 // passwordMismatch names the nodes without a password, or else those that differ from the largest group.
 func (c *clusterState) passwordMismatch(st *client.Status) client.Problem {
 	groupOf := func(n *client.NodeStatus) int {

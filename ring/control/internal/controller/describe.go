@@ -31,6 +31,7 @@ func DescribeNodes(s *State, before map[ring.NodeID]NodeView, sameTerm, missedLo
 			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
 			nv.Bus, nv.HasJoin, nv.SyncBytes, nv.Operations = r.Bus.clipped(), r.HasJoin, r.SyncBytes, r.Operations.clipped()
 			nv.Open, nv.OpenBus, nv.ShardPort, nv.Hostname = r.Open, r.OpenBus, r.ShardPort, r.Hostname
+			nv.IgnoresPassword = r.IgnoresPassword
 			nv.UserEditsPending, nv.ClockOffset, nv.SlowDisk = r.UserEditsPending, r.ClockOffset, r.SlowDisk
 			nv.Version, nv.AcksPrimary = r.Version[:min(len(r.Version), maxVersionText)], r.AcksPrimary
 			nv.TLSPorts, nv.Journal = r.TLSPorts, ClipJournalStatus(r.Journal.JournalStatus)

@@ -127,6 +127,8 @@ type Report struct {
 	// PasswordTag is equal on nodes with the same requirepass, and "none" without one. It is "" if ACL defines the
 	// default user instead, and from older versions. It must not be logged or put into a view.
 	PasswordTag string `json:"password_tag,omitempty"`
+	// IgnoresPassword means that the node needs no password, although a variable such as REDIS_PASSWORD gives one.
+	IgnoresPassword bool `json:"ignores_password,omitempty"`
 	// ClockOffset is how far the node's wall clock is at least ahead of the leader's, or behind it if negative.
 	ClockOffset time.Duration `json:"clock_offset,omitempty"`
 
@@ -213,7 +215,7 @@ func ReportChanged(r *Report, before *Report) bool {
 	if r.NoAppendOnly != before.NoAppendOnly || r.UserEditsPending != before.UserEditsPending || r.Sentinel != before.Sentinel {
 		return true
 	}
-	if r.SyncBytes != before.SyncBytes || r.Operations != before.Operations {
+	if r.SyncBytes != before.SyncBytes || r.Operations != before.Operations || r.IgnoresPassword != before.IgnoresPassword {
 		return true
 	}
 	if r.ClockOffset != before.ClockOffset || r.PasswordTag != before.PasswordTag || r.SlowDisk != before.SlowDisk {
@@ -273,6 +275,8 @@ type NodeView struct {
 
 	// PasswordGroup is equal on nodes with the same requirepass, and negative without one. 0 means unknown or unused.
 	PasswordGroup int `json:"password_group,omitempty"`
+
+	IgnoresPassword bool `json:"ignores_password,omitempty"` // see Report
 
 	ClockOffset time.Duration `json:"clock_offset,omitempty"` // see Report
 

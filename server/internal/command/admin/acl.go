@@ -101,8 +101,8 @@ func writeRights(c *command.Ctx, r acl.Rights) {
 }
 
 func aclDryRun(c *command.Ctx, s UserStore) {
-	args := c.Args[3:]
-	switch u, row := s.Users().Get(string(c.Args[2])), c.Table.Lookup(args); {
+	row, args := c.Table.Resolve(c.Args[3:])
+	switch u := s.Users().Get(string(c.Args[2])); {
 	case u == nil:
 		c.Out.Error("ERR User '" + command.Preview(c.Args[2]) + "' not found")
 	case row == nil:

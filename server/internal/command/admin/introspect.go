@@ -29,7 +29,7 @@ func introspectRows() []*command.Row {
 		{
 			Name: "count", Arity: 2, Flags: open, Since: "2.8.13", Complexity: "O(1)",
 			Summary: "Counts the supported commands.",
-			Fn:      func(c *command.Ctx) { c.Out.Int(int64(len(c.Table.Rows()))) },
+			Fn:      func(c *command.Ctx) { c.Out.Int(int64(len(c.Table.EnabledRows()))) },
 		},
 		{
 			Name: "docs", Arity: -2, Flags: open, Since: "7.0.0", Tips: []string{"nondeterministic_output_order"},
@@ -111,7 +111,7 @@ func flagNames(r *command.Row) []string {
 }
 
 func commandAll(c *command.Ctx) {
-	rows := c.Table.Rows()
+	rows := c.Table.EnabledRows()
 	c.Out.Array(len(rows))
 	for _, r := range rows {
 		writeInfo(c, r)
@@ -126,7 +126,7 @@ func commandInfo(c *command.Ctx) {
 	}
 	rows := make([]*command.Row, len(names))
 	for i, name := range names {
-		rows[i] = c.Table.LookupName(string(name))
+		rows[i] = c.Table.ResolveName(string(name))
 	}
 	start := len(c.Out.B)
 	c.Out.Array(len(names))
@@ -267,9 +267,11 @@ func commandList(c *command.Ctx) {
 		return
 	}
 	var names []string
-	for i := range c.Table.Len() {
-		if r := c.Table.At(i); keep(r) {
-			names = append(names, r.FullName())
+	for _, row := range c.Table.EnabledRows() {
+		for _, r := range append([]*command.Row{row}, row.Sub...) {
+			if keep(r) {
+				names = append(names, r.FullName())
+			}
 		}
 	}
 	c.Out.Array(len(names))

@@ -9,11 +9,11 @@ import (
 
 // commandDocs implements COMMAND DOCS [name ...]. Unknown names are skipped.
 func commandDocs(c *command.Ctx) {
-	rows := c.Table.Rows()
+	rows := c.Table.EnabledRows()
 	if names := c.Args[2:]; len(names) > 0 {
 		rows = make([]*command.Row, 0, len(names))
 		for _, name := range names {
-			if r := c.Table.LookupName(string(name)); r != nil {
+			if r := c.Table.ResolveName(string(name)); r != nil {
 				rows = append(rows, r)
 			}
 		}

@@ -6,7 +6,7 @@ import (
 
 // commandOf resolves the command that GETKEYS is asked about, or writes the error.
 func commandOf(c *command.Ctx, args [][]byte) *command.Row {
-	r := c.Table.Lookup(args)
+	r, _ := c.Table.Resolve(args)
 	switch {
 	case r == nil:
 		c.Out.Error(errGetKeysCommand)

@@ -135,7 +135,7 @@ func latencyHistogram(c *command.Ctx) {
 func rowNames(c *command.Ctx, asked [][]byte) (names []string) {
 	seen := map[*command.Row]bool{nil: true}
 	for _, name := range asked {
-		row := c.Table.LookupName(string(name))
+		row := c.Table.ResolveName(string(name))
 		if seen[row] {
 			continue
 		}

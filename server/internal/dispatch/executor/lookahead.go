@@ -28,7 +28,7 @@ type Lookahead struct {
 // Decoded is a request that has been parsed ahead of its turn, but not checked or routed.
 type Decoded struct {
 	Args [][]byte     // nil if the caller must parse the request itself
-	Row  *command.Row // nil for an unknown command
+	Row  *command.Row // nil for an unknown command, and for a client's call of a renamed one
 	Size int          // of the encoded request, in bytes
 	Hint command.KeyHint
 
@@ -48,7 +48,7 @@ func (a *Lookahead) Requests(p []byte, db int) []Decoded {
 			break
 		}
 		p = p[d.Size:]
-		a.route(d, table.Lookup(d.Args))
+		a.route(d, table.LookupUnrenamed(d.Args))
 	}
 	a.prefetch(a.decoded[:n], db)
 	return a.decoded[:max(n, 1)]

@@ -45,7 +45,7 @@ func (in *longInput) receive() {
 		return
 	}
 	runsOnArrival := s.authed && !s.txn.inMulti() && !s.blocked()
-	if !runsOnArrival || in.skim() {
+	if !runsOnArrival || s.isRenamed(s.rd.Begun()) || in.skim() {
 		return
 	}
 	row, slot := s.mgr.longWrite(&s.rd)

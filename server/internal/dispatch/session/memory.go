@@ -205,6 +205,8 @@ func (s *Session) inputNeeds() (size, factor int) {
 	}
 	row, slot := s.mgr.longWrite(&s.rd)
 	switch view := s.mgr.view; {
+	case s.isRenamed(s.rd.Begun()): // its value is not diverted, and resolve copies it
+		return size, s.mgr.copies(s.arriving(), size) + 1
 	case row == nil && s.mem.isValue: // little of it is missing
 		return size, 1
 	case row == nil || s.txn.inMulti():
@@ -222,8 +224,12 @@ func (s *Session) arriving() shape {
 	if s.txn.inMulti() {
 		return transactional
 	}
-	args := s.rd.Begun()
-	sh := s.mgr.shapeOf(args, len(args))
+	args, count := s.rd.Begun(), len(s.rd.Begun())
+	if s.isRenamed(args) {
+		const nameAndKey = 3 // Resolve copies its arguments, and these decide the shape
+		_, args = s.mgr.shared.Table.Resolve(args[:min(count, nameAndKey)])
+	}
+	sh := s.mgr.shapeOf(args, count)
 	if sh == plain && s.mgr.comesBack(args) {
 		return comesBack
 	}

@@ -35,7 +35,7 @@ func (s *Session) run() {
 			s.conclude(s.trySimple(d, raw), raw, s.replyMode)
 		} else {
 			row, args, raw := r.consume(d)
-			if args == nil || r.late && r.withdraw(args, raw) {
+			if args == nil || r.late && row != nil && r.withdraw(args, raw) {
 				return
 			}
 			exec.StartAt(ended)
@@ -76,8 +76,11 @@ func (r *runState) checkModes() { r.plain = !r.late && r.s.mayShortcut(simpleMod
 // incomplete or malformed, and row for an unknown command.
 func (r *runState) consume(d *executor.Decoded) (row *command.Row, args [][]byte, raw []byte) {
 	s := r.s
-	if d.Args != nil {
+	if d.Args != nil && d.Row != nil {
 		return d.Row, d.Args, s.rd.Skip(d.Size)
+	}
+	if d.Args != nil {
+		return s.resolve(d.Args, s.rd.Skip(d.Size))
 	}
 	args, raw, err := s.rd.NextArgs()
 	if err != nil {
@@ -92,7 +95,7 @@ func (r *runState) consume(d *executor.Decoded) (row *command.Row, args [][]byte
 	if !s.txn.inMulti() {
 		s.mem.input, s.mem.isValue = 0, false // the next request must wait for its own turn
 	}
-	return s.mgr.shared.Table.Lookup(args), args, raw
+	return s.resolve(args, raw)
 }
 
 // withdraw reports whether a command must not run now, because its client may have hung up. It has then ended or parked

@@ -185,8 +185,12 @@ func (s *Session) rejectUnknown(row *command.Row, args [][]byte) {
 		s.c.Close(errBrowser)
 		return
 	}
+	if row == nil {
+		s.reject(nil, s.mgr.shared.Table.UnknownError(args))
+		return
+	}
 	text := s.mgr.shared.Table.CheckError(args)
-	if s.txn.inMulti() && row != nil && row.HasUnpairedKey(len(args)) {
+	if s.txn.inMulti() && row.HasUnpairedKey(len(args)) {
 		s.txn.multi.queueReply(request.ErrorReply(text))
 		s.txn.replyQueued()
 		return

@@ -23,6 +23,20 @@ func TestProbeAwaitsClientPorts(t *testing.T) {
 	dial(t, late.addr()).want("SET k v", "OK")
 }
 
+// An existing node stays open although REDIS_PASSWORD is set. That is a problem even on loopback.
+func TestIgnoredPassword(t *testing.T) {
+	testenv.CheckOnly(t, "each step waits for lease renewals")
+	parallel(t)
+	nd := newNode(t, nil)
+	nd.cfg.ForeignPassword.Variable = "REDIS_PASSWORD"
+	nd.start()
+	nd.awaitServing()
+	c := dial(t, nd.addr())
+	c.await("CLUSTER STATUS PROBE", "no password is required on "+nd.addr())
+	c.want("CONFIG SET requirepass pw", "OK")
+	c.await("CLUSTER STATUS", `"state":"healthy"`)
+}
+
 // Nodes that disagree on the password are not healthy, but a rolling restart that changes it can go on.
 func TestPasswordMismatch(t *testing.T) {
 	testenv.CheckOnly(t, "each step waits for lease renewals")

@@ -28,8 +28,6 @@ import (
 	"github.com/ringcache/ringcache/internal/sizing"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
-	"github.com/ringcache/ringcache/server/internal/command/admin"
-	"github.com/ringcache/ringcache/server/internal/command/all"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/journal"
 	"github.com/ringcache/ringcache/server/internal/storage/persistence"
@@ -149,7 +147,10 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		return errors.Join(err, dir.Close())
 	}
 	defer takeover.close()
-	table := all.NewTable(admin.Rows())
+	table, err := newCommandTable(&cfg)
+	if err != nil {
+		return errors.Join(err, dir.Close())
+	}
 	access, err := openUsers(o, settings, dir, table, log)
 	if err == nil {
 		err = checkProtectedMode(settings.Load(), access.Unprotected())
@@ -255,6 +256,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			clients.report(&r, settings.Load())
 			r.Sentinel = sentinels.member.Report()
 			r.Open = settings.Load().Exposed() && access.Unprotected()
+			r.IgnoresPassword = cfg.ForeignPassword.Variable != "" && access.Unprotected()
 			r.OpenBus = r.OpenBus || access.HasUsers() && settings.Load().BusExposed()
 			warn.check(log, r.OpenBus, time.Now())
 			return r

@@ -37,7 +37,7 @@ func TestHandbackToRealServers(t *testing.T) {
 			var lost []string
 			if c.flags != nil {
 				source.do("FUNCTION FLUSH")
-				lost = []string{"entries-added", "entries-read", "max-deleted-entry-id"}
+				lost = []string{"entries-added", "entries-read", "max-deleted-entry-id", "recorded-first-entry-id"}
 			}
 			source.do("SAVE")
 			if err := os.CopyFS(dir, os.DirFS(sourceDir)); err != nil {

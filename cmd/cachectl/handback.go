@@ -20,7 +20,7 @@ type handbackCmd struct {
 	Dir string `arg:"" predictor:"file" help:"Data directory of a stopped single node."`
 
 	For             string   `placeholder:"SERVER" help:"Server to write for, such as redis-6.2 or valkey-9. Default: the one that the node has replaced, or redis-7.0."`
-	Modules         []string `enum:"json,bloom" placeholder:"json,bloom" help:"Modules that the server has. Their keys need them."`
+	Modules         []string `enum:"json,bloom" placeholder:"NAME" help:"Modules that the server has: json, bloom. JSON documents and Bloom filters need them."`
 	SkipUnsupported bool     `help:"Leave out the keys and functions that the server cannot hold, instead of stopping."`
 	SkipDamaged     bool     `help:"Read past damage in the journal. Keys may then be missing or outdated."`
 	RDBOnly         bool     `name:"rdb-only" help:"Write no append-only files. The server must then start with appendonly no."`

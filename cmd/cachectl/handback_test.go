@@ -7,17 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/test/disknode"
 	"github.com/ringcache/ringcache/internal/test/oracle/dataset"
 	"github.com/ringcache/ringcache/internal/test/testenv"
-	"github.com/ringcache/ringcache/server"
-	"github.com/ringcache/ringcache/server/servertest"
 )
-
-func startJournaled(t *testing.T, dir string) *server.Node {
-	return servertest.StartCluster(t, 1, func(c *server.Config) {
-		c.Dir, c.Settings = dir, map[string]string{"appendonly": "yes"}
-	}).Nodes[0]
-}
 
 // A real server must load all keys from the directory of a node that has replaced it.
 func TestHandbackToRealServers(t *testing.T) {
@@ -43,13 +36,10 @@ func TestHandbackToRealServers(t *testing.T) {
 			if err := os.CopyFS(dir, os.DirFS(sourceDir)); err != nil {
 				t.Fatal(err)
 			}
-			node := startJournaled(t, dir)
-			for _, addr := range []string{source.addr, node.Addr()} {
-				realServer{t, addr}.do("SET later 1")
-			}
-			if err := node.Shutdown(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			node := disknode.Start(t, dir, "yes")
+			source.do("SET later 1")
+			node.Do("SET|later|1")
+			node.Stop()
 			if got := call(t, false, append([]string{"handback", dir}, c.flags...)...); !strings.Contains(got, "exit 0") {
 				t.Fatal(got)
 			}
@@ -64,12 +54,9 @@ func TestHandbackToRealServers(t *testing.T) {
 
 func TestHandbackOutput(t *testing.T) {
 	dir := testenv.FastDir(t)
-	node := startJournaled(t, dir)
-	realServer{t, node.Addr()}.do("SET a 1")
-	realServer{t, node.Addr()}.do("HSETEX", "h\xff", "EX", "100000", "FIELDS", "1", "f", "v")
-	if err := node.Shutdown(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	node := disknode.Start(t, dir, "yes")
+	node.Do("SET|a|1", "HSETEX|h\xff|EX|100000|FIELDS|1|f|v")
+	node.Stop()
 	var report handbackReport
 	out := call(t, false, "handback", dir, "-o", "json")
 	if err := json.NewDecoder(strings.NewReader(out)).Decode(&report); err != nil || report.OK || string(report.Listed[0].Raw) != "h\xff" {

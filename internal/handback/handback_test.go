@@ -12,13 +12,11 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/takeover"
+	"github.com/ringcache/ringcache/internal/test/disknode"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/internal/transfer/backup"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
-	"github.com/ringcache/ringcache/server"
-	"github.com/ringcache/ringcache/server/servertest"
 )
 
 const (
@@ -38,18 +36,10 @@ func stoppedNode(t *testing.T, appendOnly string, commands ...string) string {
 	t.Helper()
 	testenv.CheckOnly(t, "it starts a node, and replays its journal many times")
 	dir := testenv.FastDir(t)
-	node := servertest.StartCluster(t, 1, func(c *server.Config) {
-		c.Dir, c.Settings = dir, map[string]string{"appendonly": appendOnly, "dbfilename": "dump.rdb", "save": ""}
-	}).Nodes[0]
-	c, err := client.Dial(t.Context(), node.Addr(), client.Options{})
-	must(t, err)
-	defer c.Close()
-	for _, command := range commands {
-		_, err := c.Do(t.Context(), strings.Split(command, "|")...)
-		must(t, err)
-	}
+	node := disknode.Start(t, dir, appendOnly)
+	node.Do(commands...)
 	refuses(t, Options{Dir: dir}, "stop the node first")
-	must(t, node.Shutdown(t.Context()))
+	node.Stop()
 	return dir
 }
 
@@ -134,8 +124,12 @@ func handsBack(t *testing.T, o Options, keys ...string) Result {
 			}
 			return nil
 		})
-		if slices.Sort(got); err != nil || !slices.Equal(got, keys) || readHeader(path).version != r.RDBVersion {
-			t.Errorf("%s has %q in version %d, want %q: %v", path, got, readHeader(path).version, keys, err)
+		if slices.Sort(got); err != nil || !slices.Equal(got, keys) {
+			t.Errorf("%s has %q, want %q: %v", path, got, keys, err)
+		}
+		content, _ := os.ReadFile(path)
+		if header := redisFile(uint16(r.RDBVersion), "", "")[:len("REDIS0010")]; !bytes.HasPrefix(content, []byte(header)) {
+			t.Errorf("%s starts with %.9q, want %s", path, content, header)
 		}
 	}
 	record, err := takeover.ReadRecord(o.Dir)
@@ -220,7 +214,9 @@ func TestFromJournal(t *testing.T) {
 		put(t, inferred, "stray.rdb", redisFile(9, "redis-ver", "6.2.6"))
 		put(t, inferred, "my.rdb.kept-20260101T000000Z", redisFile(80, "valkey-ver", "9.1.0"))
 		put(t, inferred, "log.superseded-20260101T000000Z/my log.aof.manifest", "")
-		for _, dir := range []string{recorded, inferred} {
+		plainAOF := copyOf(t, inferred) // append-only files without an RDB base name no server
+		must(t, takeover.Record{Origin: takeover.Origin{Names: names, AppendOnly: true, Manifest: true}}.Write(plainAOF))
+		for _, dir := range []string{recorded, inferred, plainAOF} {
 			if r := handsBack(t, Options{Dir: dir}, "a", "b"); r.Names != names || r.RDBVersion != 80 {
 				t.Errorf("%+v", r)
 			}

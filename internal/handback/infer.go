@@ -1,7 +1,6 @@
 package handback
 
 import (
-	"bufio"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/ringcache/ringcache/internal/takeover"
 	"github.com/ringcache/ringcache/internal/transfer/aof"
-	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 )
 
 // Release 0.4.0 has not recorded where its keys came from. But a node deletes no file of Redis, so these still tell.
@@ -82,63 +80,35 @@ func preferDefaults(have, more takeover.Names) takeover.Names {
 	return orNames(have, more)
 }
 
-// inferOrigin describes the newest file that Redis has written under one of the names, and returns its path.
-func (j *job) inferOrigin(n takeover.Names) (newest takeover.Origin, model string) {
-	var newestTime time.Time
+// inferOrigin describes the newest file that Redis has written under one of the names, and returns its path. It prefers
+// a file that names its server to append-only files without an RDB base.
+func (j *job) inferOrigin(n takeover.Names) (best takeover.Origin, model string) {
+	var bestTime time.Time
 	for _, path := range list(j.Dir) {
-		var o takeover.Origin
-		switch formerName(path) {
+		name, which := formerName(path), takeover.AOF
+		switch name {
 		case n.AppendDirname:
 			files, _ := aof.ReadManifest(manifestIn(path))
 			if len(files) == 0 {
 				continue
 			}
-			path, o.AppendOnly, o.Manifest = files[0], true, true
+			path = files[0]
 		case n.AppendFilename:
-			o.AppendOnly = true
 		case n.DBFilename:
+			which = takeover.RDB
 		default:
 			continue
 		}
-		h := readHeader(path)
-		o.RDBVersion, o.Server = h.version, h.server
-		isRedis := h.server != "" || o.AppendOnly && h.stamp == "" // ringcache's files name no server
-		if info, err := os.Stat(path); err == nil && isRedis && info.ModTime().After(newestTime) {
-			newest, model, newestTime = o, path, info.ModTime()
+		o := takeover.OriginOf(takeover.Files{RDB: path, AOF: path}, which, n, takeover.Origin{})
+		info, err := os.Stat(path)
+		if isRedis := o.Server != "" || o.AppendOnly; err != nil || !isRedis {
+			continue
+		}
+		o.Manifest = name == n.AppendDirname
+		saysMore, saysLess := o.Server != "" && best.Server == "", o.Server == "" && best.Server != ""
+		if saysMore || !saysLess && info.ModTime().After(bestTime) {
+			best, model, bestTime = o, path, info.ModTime()
 		}
 	}
-	return newest, model
-}
-
-// header is what the start of an RDB file says. It is zero for any other file.
-type header struct {
-	version       int
-	server, stamp string
-}
-
-func readHeader(path string) (h header) {
-	if !isRegular(path) { // opening a named pipe would block
-		return h
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return h
-	}
-	defer f.Close()
-	plain, err := rdbfile.Decompress(bufio.NewReader(f))
-	if err != nil {
-		return h
-	}
-	r := rdbfile.NewReader(bufio.NewReader(plain))
-	r.MaxPayload = 0 // keeps no value
-	for e, err := r.Next(); err == nil && e.Kind == rdbfile.Aux; e, err = r.Next() {
-		switch name := string(e.Key); name {
-		case "redis-ver", "valkey-ver":
-			h.server = strings.TrimSuffix(name, "-ver") + " " + string(e.Value)
-		case stampField:
-			h.stamp = string(e.Value)
-		}
-	}
-	h.version = r.Version()
-	return h
+	return best, model
 }

@@ -19,6 +19,8 @@ import (
 // from the node's last save, so that the node's next start takes it for new.
 const stampField = "ringcache-handback"
 
+var errNoStamp = errors.New("no handback has written the file")
+
 // stampPrefix identifies the node's last start, and thereby its keys.
 func (j *job) stampPrefix() string { return fmt.Sprintf("%d ", j.node.Incarnation) }
 
@@ -80,22 +82,25 @@ func (j *job) readOwn(ctx context.Context, files takeover.Files) (stamp string, 
 		info, err := os.Stat(path)
 		return err != nil || info.Size() > 0
 	}
-	if len(paths) == 0 || slices.ContainsFunc(paths[1:], hasWrites) {
-		return "", c
-	}
-	if stamp = readHeader(paths[0]).stamp; !strings.HasPrefix(stamp, j.stampPrefix()) {
+	if len(paths) == 0 || !isRegular(paths[0]) || slices.ContainsFunc(paths[1:], hasWrites) {
 		return "", c
 	}
 	var err error
 	c.Bytes, err = eachEntry(ctx, paths[0], 0, func(e *rdbfile.Entry) error {
-		if e.Kind == rdbfile.Function {
+		switch {
+		case e.Kind == rdbfile.Aux && string(e.Key) == stampField:
+			stamp = string(e.Value)
+		case e.Kind == rdbfile.Aux:
+		case stamp == "": // it would precede the keys
+			return errNoStamp
+		case e.Kind == rdbfile.Function:
 			c.Functions++
-		} else if e.Kind != rdbfile.Aux {
+		default:
 			c.Keys++
 		}
 		return nil
 	})
-	if err != nil {
+	if err != nil || !strings.HasPrefix(stamp, j.stampPrefix()) {
 		return "", c
 	}
 	return stamp, c

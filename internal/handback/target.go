@@ -79,6 +79,7 @@ func (j *job) chooseTarget() (t target, err error) {
 	if t.model = model; origin == (takeover.Origin{}) {
 		origin = inferred
 	}
+	origin.RDBVersion = cmp.Or(origin.RDBVersion, inferred.RDBVersion)
 	if j.Options.Server != "" {
 		t.version, err = ParseServer(j.Options.Server)
 	} else {

@@ -13,7 +13,7 @@ const (
 	noExpiry   = "\xff\xff\xff\xff\xff\xff\xff\xff"
 	expiryAt7  = "\x07\x00\x00\x00\x00\x00\x00\x00"
 	rawID      = "0123456789abcdef"
-	groupsTail = "\x01" + rawID + expiryAt7 + "\x01" + "\x01\x01c" + expiryAt7 + "\x01" + rawID // pending entries, consumers
+	groupsTail = "\x01" + rawID + expiryAt7 + "\x01" + "\x01\x01c" + expiryAt7 + "\x01" + rawID
 )
 
 var downgrades = []struct {

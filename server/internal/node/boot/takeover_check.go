@@ -112,7 +112,7 @@ func (t *fileLoad) open(ctx context.Context, spoolDir string) (rewindingSource, 
 	if err != nil {
 		return nil, err
 	}
-	source, err := aof.Open(ctx, t.path(), paths, spoolDir)
+	source, err := aof.Open(ctx, t.path(), paths, spoolDir, t.cfg.Renames...)
 	switch {
 	case err != nil:
 		return nil, err

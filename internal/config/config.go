@@ -73,7 +73,7 @@ type Config struct {
 	// ChoseAOF and DeclinedAOF are an explicit appendonly yes and no, whatever save rules make of it. They tell which
 	// of its files Redis would load.
 	ChoseAOF, DeclinedAOF bool `kong:"-"`
-	// DeclinedCluster is an explicit cluster-enabled no, with which Redis would ignore its nodes.conf.
+	// DeclinedCluster means that Redis would ignore its nodes.conf: cluster-enabled is no, or a config file omits it.
 	DeclinedCluster bool `kong:"-"`
 	// RandomSecret means that the node has chosen ClusterSecret itself.
 	RandomSecret bool `kong:"-"`

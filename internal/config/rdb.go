@@ -44,13 +44,18 @@ func (c *Config) SaveRules() (rules []SaveRule) {
 // WantsRDB reports whether the settings ask for an RDB file, even if none exists yet.
 func (c *Config) WantsRDB() bool { return c.Save != "" || c.NamesRDB }
 
+// SavesByDefault reports whether a Redis with these settings would load its RDB file, and renew it by rules that the
+// settings do not state.
+func (c *Config) SavesByDefault() bool { return c.Save == "" && !c.NoSave && !c.ChoseAOF }
+
 // resolveSave lets save rules turn the journal on. given names the settings of all sources, and values has their text.
 func (c *Config) resolveSave(given []string, values map[string]string) {
 	saysSave := slices.Contains(given, SaveSetting) || c.IsDefaulted(SaveSetting)
 	c.NoSave = saysSave && c.Save == ""
 	c.ChoseAOF, c.DeclinedAOF = c.AppendOnly == Yes, c.NoAppendOnly
-	c.DeclinedCluster = strings.EqualFold(values["cluster-enabled"], "no")
-	if hasFile := c.File != "" || c.ReadStdin; hasFile && !saysSave {
+	hasFile, clustered := c.File != "" || c.ReadStdin, values["cluster-enabled"]
+	c.DeclinedCluster = strings.EqualFold(clustered, "no") || hasFile && clustered == ""
+	if hasFile && !saysSave {
 		if values[dbFilenameSetting] != "" { // as in the redis.conf that Redis ships
 			c.Save = redisSaveRules
 		}

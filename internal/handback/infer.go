@@ -22,8 +22,9 @@ func formerName(path string) string { return asideSuffix.ReplaceAllString(filepa
 func list(dir string) (paths []string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
-		if !strings.HasPrefix(e.Name(), ".") {
-			paths = append(paths, filepath.Join(dir, e.Name()))
+		path := filepath.Join(dir, e.Name())
+		if !strings.HasPrefix(e.Name(), ".") && !takeover.IsStopper(path) {
+			paths = append(paths, path)
 		}
 	}
 	return paths

@@ -23,7 +23,8 @@ const (
 	Absent  Standing = iota
 	New              // no start has seen it
 	Ignored          // an earlier start has seen it, and has not loaded it
-	Loaded           // the node has loaded it, or a newer file that came with it
+	Older            // the node has loaded a newer file that came with it, or has moved on without it
+	Loaded           // the node has loaded it
 	Saved            // it is the node's last save
 )
 
@@ -39,8 +40,8 @@ type Facts struct {
 	HasRun     bool // a node has run in the directory
 	HasPeers   bool // it may have had other members
 	HasJournal bool
-	// Watched means that the last start was that of a single node, and has recorded the files that it found. Otherwise
-	// a new file may be older than the journal.
+	// Watched means that the last start was that of a node that has stayed alone, and has recorded the files of these
+	// names. Otherwise a new file may be older than the journal.
 	Watched bool
 	// Unfinished means that the last start has ended while it was loading a file.
 	Unfinished bool
@@ -82,8 +83,8 @@ func Decide(f Facts) Plan {
 	if f.ChoseAOF && (f.HasJournal || f.AOF == New) { // the journal stands in for the append-only files
 		file, standing = AOF, f.AOF
 	}
-	// Without rules or save "", Redis would have renewed a loaded file by its default rules, but this node has not.
-	isCurrent := standing == Saved || standing == Loaded && (f.HasRules || f.NoSave)
+	// Without rules or save "", Redis would have renewed the file by its default rules, but this node has not.
+	isCurrent := (standing == Saved || standing == Loaded) && (f.HasRules || f.NoSave)
 	switch {
 	case standing == New && f.Watched:
 		return Plan{Adopt, file, appendOnlyOff}

@@ -7,7 +7,7 @@ import (
 
 // factsOf parses a list of words such as "ran journal rdb=new".
 func factsOf(t *testing.T, words string) (f Facts) {
-	standings := map[string]Standing{"new": New, "ignored": Ignored, "loaded": Loaded, "saved": Saved}
+	standings := map[string]Standing{"new": New, "ignored": Ignored, "older": Older, "loaded": Loaded, "saved": Saved}
 	flags := map[string]*bool{
 		"join": &f.Joins, "yes": &f.ChoseAOF, "no": &f.DeclinedAOF, "rules": &f.HasRules, "nosave": &f.NoSave,
 		"ran": &f.HasRun, "peers": &f.HasPeers, "journal": &f.HasJournal, "watched": &f.Watched, "unfinished": &f.Unfinished,
@@ -57,7 +57,9 @@ func TestDecide(t *testing.T) {
 
 		{"the last save, after CONFIG SET appendonly no", "ran watched rules rdb=saved", Restore, RDB},
 		{"the last save of an older version", "ran rules rdb=saved", Restore, RDB},
-		{"the last save under appendonly yes", "ran watched yes rdb=saved aof=loaded", Restore, RDB},
+		{"the last save under appendonly yes", "ran watched yes rules rdb=saved aof=loaded", Restore, RDB},
+		{"a save that Redis would have renewed", "ran watched rdb=saved", Leave, NoFile},
+		{"a file that came with the loaded append-only files", "ran watched yes nosave rdb=older", Leave, NoFile},
 		{"SHUTDOWN SAVE", "ran watched nosave rdb=saved", Restore, RDB},
 		{"a file that Redis would load at each start", "ran watched nosave rdb=loaded", Restore, RDB},
 		{"a file that Redis would have renewed", "ran watched rdb=loaded", Leave, NoFile},

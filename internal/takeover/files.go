@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/ringcache/ringcache/internal/transfer/aof"
 )
@@ -18,6 +19,10 @@ type Names struct {
 	DBFilename     string `json:"dbfilename"`
 	AppendDirname  string `json:"appenddirname"`
 	AppendFilename string `json:"appendfilename"`
+}
+
+func (n Names) manifest(dir string) string {
+	return filepath.Join(dir, n.AppendDirname, n.AppendFilename+aof.ManifestSuffix)
 }
 
 // Files holds the paths of the files that Redis would load from a directory. "" means that there is none.
@@ -30,7 +35,7 @@ type Files struct {
 func Find(dir string, n Names) (f Files) {
 	existing := func(elems ...string) string {
 		path := filepath.Join(dir, filepath.Join(elems...))
-		if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir() {
+		if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.IsDir() || IsStopper(path) {
 			return ""
 		}
 		return path // if it is unreadable, the loading says so
@@ -111,9 +116,13 @@ func WriteAside(path string, data []byte) (string, error) {
 	return renameAside(path+".tmp", path)
 }
 
-// SetAOFAside applies SetAside to the append-only files in dir, in both layouts, and returns their new paths.
+// SetAOFAside applies SetAside to the append-only files in dir, in both layouts, and returns their new paths. It
+// removes a stopper, and fails with [ErrInUse] rather than take the files from a running server.
 func SetAOFAside(dir string, n Names) (renamed []string, _ error) {
 	for f := Find(dir, n); f.AOF != ""; f = Find(dir, n) {
+		if paths, _ := f.AppendOnlyFiles(); slices.ContainsFunc(paths, hasWriter) {
+			return renamed, ErrInUse
+		}
 		to, err := "", fs.ErrInvalid
 		if folder := filepath.Dir(f.AOF); f.HasManifest() && folder != filepath.Clean(dir) {
 			to, err = SetAside(folder)
@@ -126,7 +135,7 @@ func SetAOFAside(dir string, n Names) (renamed []string, _ error) {
 		}
 		renamed = append(renamed, to)
 	}
-	return renamed, nil
+	return renamed, removeStoppers(dir, n)
 }
 
 func exists(path string) bool {

@@ -21,8 +21,10 @@ const (
 type Record struct {
 	// Unfinished means that the node's keys, if any, are a part of a file's. The next start loads the files again.
 	Unfinished bool `json:"unfinished,omitempty"`
-	// Loaded has the fingerprints of the files that were loaded, or were older than those.
+	// Loaded has the fingerprints of the files that were loaded. Version 0.4.0 has included those of Older.
 	Loaded []string `json:"loaded,omitempty"`
+	// Older has those of files that are known to precede the node's keys, but are not what Redis would load.
+	Older []string `json:"older,omitempty"`
 	// Ignored has those of the other files that the last start has found.
 	Ignored []string `json:"ignored,omitempty"`
 	// Receipt is the last save's at that start. After a later save, the RDB file of that time is new if it returns.
@@ -86,13 +88,15 @@ func (r Record) Standing(dir string, f Files, which File) Standing {
 	if f.Path(which) == "" {
 		return Absent
 	}
-	savedSince := which == RDB && r.Receipt != string(readReceipt(dir, receiptName))
+	savedSince := which == RDB && r.Receipt != readReceipt(receiptPath(f.RDB))
 	switch id := f.fingerprint(which); {
 	case which == RDB && IsLastSave(f.RDB):
 		return Saved
 	case savedSince:
 	case slices.Contains(r.Loaded, id):
 		return Loaded
+	case slices.Contains(r.Older, id):
+		return Older
 	case slices.Contains(r.Ignored, id):
 		return Ignored
 	}
@@ -106,26 +110,36 @@ func (r Record) Note(dir string, f Files) Record {
 		switch r.Standing(dir, f, which) {
 		case Loaded:
 			next.Loaded = append(next.Loaded, f.fingerprint(which))
+		case Older:
+			next.Older = append(next.Older, f.fingerprint(which))
 		case New, Ignored:
 			next.Ignored = append(next.Ignored, f.fingerprint(which))
 		case Absent, Saved:
 		}
 	}
-	if len(next.Loaded)+len(next.Ignored) > 0 {
-		next.Receipt = string(readReceipt(dir, receiptName))
+	if f.RDB != "" && !IsLastSave(f.RDB) {
+		next.Receipt = readReceipt(receiptPath(f.RDB))
 	}
 	return next
 }
 
+// Unwatched returns r for a start whose predecessor has not watched the files, and may have run without their keys.
+func (r Record) Unwatched() Record {
+	r.Loaded, r.Older = nil, slices.Concat(r.Loaded, r.Older)
+	return r
+}
+
 // Finish records that the node has loaded one of the files, which supersedes the other one and the last save.
-func Finish(dir string, f Files, from Origin) (Record, error) {
-	r := Record{Origin: from}
+func Finish(dir string, n Names, loaded File, from Origin) (Record, error) {
+	r, f := Record{Origin: from}, Find(dir, n)
 	for _, which := range []File{RDB, AOF} {
-		if f.Path(which) != "" {
+		if which == loaded {
 			r.Loaded = append(r.Loaded, f.fingerprint(which))
+		} else if f.Path(which) != "" {
+			r.Older = append(r.Older, f.fingerprint(which))
 		}
 	}
-	if err := forgetLastSave(dir); err != nil {
+	if err := forgetLastSave(filepath.Join(dir, n.DBFilename)); err != nil {
 		return r, err
 	}
 	return r, r.Write(dir)

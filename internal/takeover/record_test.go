@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -36,7 +37,7 @@ func TestStandingOfRDBFiles(t *testing.T) {
 		must(t, r.Note(dir, Find(dir, usualNames)).Write(dir))
 	}
 	load := func() {
-		_, err := Finish(dir, Find(dir, usualNames), Origin{})
+		_, err := Finish(dir, usualNames, RDB, Origin{})
 		must(t, err)
 	}
 	errKilled := errors.New("killed")
@@ -70,6 +71,12 @@ func TestStandingOfRDBFiles(t *testing.T) {
 	start(Saved)
 	save("a third save", false, errKilled)
 	start(Saved)
+
+	must(t, CommitSave(put(t, partial, "under another name"), dir+"/other.rdb", func() error { return os.Rename(partial, dir+"/other.rdb") }))
+	start(Saved)
+	if !IsLastSave(dir + "/other.rdb") {
+		t.Error("the other file has no receipt")
+	}
 }
 
 func TestSetAOFAside(t *testing.T) {
@@ -83,6 +90,22 @@ func TestSetAOFAside(t *testing.T) {
 	}
 	if all, _ := filepath.Glob(dir + "/append*"); len(all) != 4 || exists(dir+"/appendonlydir") {
 		t.Errorf("the directory has %q", all)
+	}
+}
+
+func TestSupersedeLeavesFilesInUse(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has leases")
+	}
+	dir := t.TempDir()
+	server, err := os.OpenFile(put(t, dir+"/appendonly.aof", "single"), os.O_WRONLY, 0)
+	must(t, err)
+	if _, err := Supersede(dir, usualNames); !errors.Is(err, ErrInUse) || Find(dir, usualNames).AOF == "" {
+		t.Errorf("while it is open: %v", err)
+	}
+	must(t, server.Close())
+	if renamed, err := Supersede(dir, usualNames); len(renamed) != 1 || err != nil || Find(dir, usualNames).AOF != "" || !exists(dir+"/appendonly.aof") {
+		t.Errorf("after that: %q, %v", renamed, err)
 	}
 }
 

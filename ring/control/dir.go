@@ -78,8 +78,8 @@ type nodeState struct {
 
 	// Takeover is set when the node begins to load Redis's files. A version that cannot do so drops the field.
 	Takeover bool `json:"takeover,omitempty"`
-	// WatchesFiles is described at Dir.SetWatchesFiles.
-	WatchesFiles bool `json:"watches_files,omitempty"`
+	// WatchesFiles is described at Dir.WatchFiles.
+	WatchesFiles string `json:"watches_files,omitempty"`
 }
 
 type clusterState struct {

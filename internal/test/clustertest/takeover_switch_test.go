@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -88,6 +89,7 @@ func (d *switchedDir) switchAtRandom(starts int) {
 	for i := range starts {
 		isRingcache := i > 0 && d.rng.IntN(5) < 3
 		if wasRingcache && !isRingcache {
+			d.forgetHandback()
 			d.handBack()
 		}
 		if len(d.backups) > 0 && d.rng.IntN(4) == 0 {
@@ -102,6 +104,20 @@ func (d *switchedDir) switchAtRandom(starts int) {
 		for _, path := range kept {
 			d.must(os.Remove(path))
 		}
+	}
+}
+
+// forgetHandback starts a Redis that has no current files. It must exit, rather than serve old keys or none.
+func (d *switchedDir) forgetHandback() {
+	if !d.appendOnly || d.rng.IntN(2) == 0 {
+		return
+	}
+	d.note("Redis too early")
+	ctx, cancel := context.WithTimeout(d.t.Context(), readyTimeout)
+	defer cancel()
+	args := append([]string{"--dir", d.node.Dir, "--bind", "127.0.0.1", "--port", strconv.Itoa(testenv.FreePort(d.t))}, d.args...)
+	if out, _ := testenv.CommandContext(ctx, d.redis, args...).CombinedOutput(); !strings.Contains(string(out), "run cachectl handback") {
+		d.must(fmt.Errorf("no advice in the log of Redis:\n%s", out))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/ringcache/ringcache/internal/takeover"
 	"github.com/ringcache/ringcache/internal/test/oracle/dataset"
 	"github.com/ringcache/ringcache/internal/test/testenv"
 )
@@ -99,7 +100,11 @@ func TestTakeoverWithDebianConfig(t *testing.T) {
 				Eventually(t, readyTimeout, "Redis has loaded", func() bool { return reloaded.Ping(t.Context()).Err() == nil })
 				loadTimes = []string{"seen-time", "active-time"}
 			}
-			contents := func() []string { return slices.Sorted(maps.Values(redisFilesIn(t, n.Dir))) }
+			contents := func() []string {
+				files := redisFilesIn(t, n.Dir)
+				maps.DeleteFunc(files, func(path, _ string) bool { return takeover.IsStopper(path) })
+				return slices.Sorted(maps.Values(files))
+			}
 			before := contents()
 
 			n.SetArgs(append([]string{"--config", conf}, extra...)...)
@@ -301,7 +306,7 @@ func TestTakeoverChecksFirst(t *testing.T) {
 	const shards = "a 10.0.0.1:6379@1 myself,master - 0 0 1 connected 0-99\nb 10.0.0.2:6379@1 master - 0 0 2 connected 100-16383\n"
 	n := NewNode(t)
 	conf := filepath.Join(t.TempDir(), "redis.conf")
-	putFile(t, conf, "daemonize yes\ndir "+n.Dir)
+	putFile(t, conf, "cluster-enabled yes\ndaemonize yes\ndir "+n.Dir)
 	putFile(t, filepath.Join(n.Dir, "dump.rdb"), rdbStrings("a", 7)+rdbFileEnd)
 	putFile(t, filepath.Join(n.Dir, "nodes.conf"), shards)
 	check := func(ok bool, args []string, wants ...string) {

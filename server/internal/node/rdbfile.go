@@ -28,8 +28,8 @@ func (s *Server) newSaver() *dumpfile.Saver {
 		Config: config, Addr: InProcessAddr, Login: s.InProcess(), Changes: s.changes, Serving: s.servesAll,
 		Memory: s.opt.Keyspace.KeyBytes, Journal: disk,
 		Space:      func(dir string) (free, total int64) { return journal.Dir(dir).Space() },
-		FreeMemory: s.ledger.Free,
-		Logger:     s.log, Context: s.ctx, Go: s.wg.Go,
+		FreeMemory: s.ledger.Free, AloneWithJournal: func() bool { return s.alone() && (*node)(s).AppendOnly() },
+		Logger: s.log, Context: s.ctx, Go: s.wg.Go,
 	})
 }
 

@@ -116,12 +116,9 @@ func TestSaveReplacesTheRDBFile(t *testing.T) {
 
 	_, err := c.Do(t.Context(), "CONFIG", "SET", "requirepass", "")
 	must(t, err)
-	c = nd.restart("SHUTDOWN", map[string]string{})
-	c.await("GET second", "v")
-	c.want("FLUSHALL", "OK")
-	c.await("SAVE", "OK")
+	nd.restart("SHUTDOWN", map[string]string{}).await("SAVE", "OK")
 	if !strings.Contains(nd.read("dump.rdb.kept-*"), "second") {
-		t.Error("the first save of an empty node has erased the last copy of its keys")
+		t.Error("a node that has restarted empty has erased the last copy of its keys")
 	}
 }
 
@@ -138,7 +135,6 @@ func TestKeptRDBFilesAreLimited(t *testing.T) {
 	c.want("SAVE", "OK") // the limit is reached, but this one keeps no file
 
 	c = nd.restart("SHUTDOWN", map[string]string{})
-	c.await("FLUSHALL", "OK")
 	c.await("SAVE", "5 older ones are kept already")
 	c.want("CLUSTER VIEW doctor", "kept already")
 	contains(t, nd.read("dump.rdb"), "only-copy")

@@ -142,11 +142,6 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		return errors.Join(err, dir.Close())
 	}
 	log = log.With("self", self.Addr)
-	takeover, err := planLoad(log, &cfg, o.journalFS(&cfg))
-	if err != nil {
-		return errors.Join(err, dir.Close())
-	}
-	defer takeover.close()
 	table, err := newCommandTable(&cfg)
 	if err != nil {
 		return errors.Join(err, dir.Close())
@@ -192,6 +187,12 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	defer listener.Close()
 	defer o.OnBusOpen(log)()
 
+	// Only now that the ports are free has a stopping Redis finished its files.
+	takeover, err := planLoad(log, &cfg, o.journalFS(&cfg))
+	if err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	defer takeover.close()
 	if err = takeover.checkFirst(ctx); err == nil {
 		err = takeover.prepare(dir)
 	}

@@ -19,7 +19,7 @@ import (
 func rdbConfig(settings *config.Store) func() dumpfile.Config {
 	return func() dumpfile.Config {
 		c := settings.Load()
-		return dumpfile.Config{Dir: c.DataDir(), Name: c.DBFilename, Wanted: c.WantsRDB(), Rules: c.SaveRules()}
+		return dumpfile.Config{Dir: c.DataDir(), Name: c.DBFilename, Wanted: c.WantsRDB(), Rules: c.SaveRules(), SavesByDefault: c.SavesByDefault()}
 	}
 }
 

@@ -61,15 +61,22 @@ func planLoad(log *slog.Logger, cfg *config.Config, disk journal.FS) (_ *fileLoa
 	if err != nil {
 		return nil, fmt.Errorf("cannot open %s: %w", journalPath(dir), err)
 	}
-	hasRun := past.HasRun || hasJournal
+	hasRun, watched := past.HasRun || hasJournal, past.WatchedFiles == t.watchedNames()
+	if !watched {
+		t.record = t.record.Unwatched()
+	}
 	t.facts = takeover.Facts{
 		Joins: len(cfg.Join) > 0, ChoseAOF: cfg.ChoseAOF, DeclinedAOF: cfg.DeclinedAOF, HasRules: cfg.Save != "", NoSave: cfg.NoSave,
 		RDB: t.record.Standing(dir, t.files, takeover.RDB), AOF: t.record.Standing(dir, t.files, takeover.AOF),
-		HasRun: hasRun, HasPeers: past.HasPeers, HasJournal: hasJournal, Watched: past.WatchedFiles,
+		HasRun: hasRun, HasPeers: past.HasPeers, HasJournal: hasJournal, Watched: watched,
 		Unfinished: hasRun && t.record.Unfinished && past.BeganTakeover, // an older version may have served clients since
 	}
 	t.plan = takeover.Decide(t.facts)
 	return t, nil
+}
+
+func (t *fileLoad) watchedNames() string {
+	return t.cfg.DBFilename + " " + t.cfg.AppendDirname + "/" + t.cfg.AppendFilename
 }
 
 func (t *fileLoad) path() string { return t.files.Path(t.plan.File) }
@@ -99,7 +106,7 @@ func (t *fileLoad) prepare(dir *control.Dir) (err error) {
 		fallthrough
 	case takeover.Leave:
 		t.warnUnloaded(t.plan.Reason)
-		if t.facts.AOF == takeover.Loaded {
+		if t.facts.AOF == takeover.Loaded || t.facts.AOF == takeover.Older {
 			t.supersedeAOF()
 		}
 		t.record = t.record.Note(t.dir, t.files)
@@ -114,7 +121,10 @@ func (t *fileLoad) prepare(dir *control.Dir) (err error) {
 		t.warnOf(here.RDB, "--dir does not name the current directory")
 	}
 	t.active.Store(t.plan.Action != takeover.Leave)
-	return dir.SetWatchesFiles(t.isAlone())
+	if !t.isAlone() {
+		return dir.WatchFiles("")
+	}
+	return dir.WatchFiles(t.watchedNames())
 }
 
 // foreign returns the files whose keys the node has never had, and that it does not load.
@@ -123,7 +133,7 @@ func (t *fileLoad) foreign() (paths []string) {
 		takeover.File
 		takeover.Standing
 	}{{takeover.AOF, t.facts.AOF}, {takeover.RDB, t.facts.RDB}} {
-		hasHad := f.Standing == takeover.Saved || f.Standing == takeover.Loaded
+		hasHad := f.Standing != takeover.New && f.Standing != takeover.Ignored
 		restartsEmpty := f.File == takeover.RDB && t.plan.Action == takeover.Leave && t.isAlone() && !t.facts.HasJournal
 		superseded := t.plan.File == f.File || t.plan.File == takeover.AOF
 		if f.Standing != takeover.Absent && !superseded && (!hasHad || restartsEmpty) {
@@ -151,13 +161,13 @@ func (t *fileLoad) warnOf(path, why string) {
 
 // supersedeAOF renames the append-only files, which no node keeps current, and returns their new paths.
 func (t *fileLoad) supersedeAOF() []string {
-	renamed, err := takeover.SetAOFAside(t.dir, redisNames(t.cfg))
+	renamed, err := takeover.Supersede(t.dir, redisNames(t.cfg))
 	for _, path := range renamed {
 		t.log.Warn("renamed Redis's append-only files, because they get no further writes: back up with BGSAVE or cachectl backup instead, "+
 			"and run cachectl handback before you return to Redis", "to", absolute(path))
 	}
 	if err != nil {
-		t.log.Warn("Redis's append-only files get no further writes, but cannot be renamed: move them away", "file", t.files.AOF, "err", err)
+		t.log.Warn("this node does not write to Redis's append-only files, but cannot rename them: move them away once Redis has stopped", "file", t.files.AOF, "err", err)
 		t.unloaded = append(t.unloaded, absolute(t.files.AOF))
 	} else {
 		t.files.AOF = ""

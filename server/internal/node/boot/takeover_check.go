@@ -73,8 +73,8 @@ func (t *fileLoad) check(ctx context.Context, spoolDir string) (r fileReport, er
 		free, total := journal.Dir(t.dir).Space()
 		r.free, r.needed = free, persistence.SpaceNeeded(sizer.Size(), total)
 		if total > 0 && r.needed > free+t.partialBytes() {
-			return r, fmt.Errorf("%w: the journal of these keys needs %s free in %s, which has %s; enlarge it, or run without persistence: "+
-				`--save "" --appendonly no`, errDiskTooSmall, humanize.Bytes(r.needed), absolute(t.dir), humanize.Bytes(free))
+			return r, fmt.Errorf("%w: the journal of these keys needs %s free in %s, which has %s; enlarge it, or import the keys "+
+				"into a node with more space", errDiskTooSmall, humanize.Bytes(r.needed), absolute(t.dir), humanize.Bytes(free))
 		}
 	}
 	return r, t.source.Rewind()
@@ -154,6 +154,9 @@ func dryRun(ctx context.Context, cfg *config.Config, out io.Writer) error {
 	for _, path := range t.foreign() {
 		fmt.Fprintf(out, "warning: %q would not be loaded, because %s\n", absolute(path), t.plan.Reason)
 	}
+	if _, err := newCommandTable(cfg); err != nil {
+		return err
+	}
 	if err := t.checkNotShard(); err != nil {
 		return err
 	}
@@ -162,7 +165,10 @@ func dryRun(ctx context.Context, cfg *config.Config, out io.Writer) error {
 		return nil
 	}
 	r, err := t.check(ctx, "")
-	if err != nil {
+	if err != nil && t.plan.Action == takeover.Restore {
+		fmt.Fprintf(out, "warning: the node would start empty, because it cannot read %q: %v\n", absolute(t.path()), err)
+		return nil
+	} else if err != nil {
 		return fmt.Errorf("a start could not load %s: %w", absolute(t.path()), err)
 	}
 	t.describe(out, &r)

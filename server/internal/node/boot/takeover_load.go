@@ -225,7 +225,7 @@ func (t *fileLoad) finish() error {
 		return t.loadNothing(t.plan.Reason)
 	}
 	origin := takeover.OriginOf(t.files, t.plan.File, redisNames(t.cfg), t.record.Origin)
-	done, err := takeover.Finish(t.dir, t.files, origin)
+	done, err := takeover.Finish(t.dir, redisNames(t.cfg), t.plan.File, origin)
 	if err != nil || t.files.AOF == "" {
 		return err
 	}

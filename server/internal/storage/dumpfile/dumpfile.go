@@ -27,6 +27,8 @@ type Config struct {
 	Dir, Name string // an empty Name means no file
 	Wanted    bool   // SAVE writes the file even if there is none yet
 	Rules     []config.SaveRule
+	// SavesByDefault has a single node with a journal renew its file when it stops, although it has no rules.
+	SavesByDefault bool
 }
 
 func (c *Config) path() string { return filepath.Join(c.Dir, c.Name) }
@@ -49,6 +51,8 @@ type Options struct {
 	Memory func() int64
 	// Journal shares the disk. It is nil on a node that cannot have one.
 	Journal Journal
+	// AloneWithJournal reports whether the node has no other members, and keeps a journal.
+	AloneWithJournal func() bool
 	// FreeMemory returns the bytes that the process may still take.
 	FreeMemory func() int64
 	// Space returns the free and total bytes of a directory's disk, or zeros.

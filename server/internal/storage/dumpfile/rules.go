@@ -75,14 +75,15 @@ func (s *Saver) refresh() {
 	}
 }
 
-// Outdated reports whether the rules are responsible for a file that lacks changes of this node. That includes one that
+// Outdated reports whether the node is responsible for a file that lacks its changes. That includes one that
 // was put there while the node ran, which the next start would load.
 func (s *Saver) Outdated() bool {
 	c, exists := s.look()
 	s.mu.Lock()
 	unverified := s.unverified || !s.status.Modified.Equal(s.known)
 	s.mu.Unlock()
-	return exists && len(c.Rules) > 0 && (unverified || s.Status(false).Changes > 0)
+	renews := len(c.Rules) > 0 || c.SavesByDefault && s.opt.AloneWithJournal()
+	return exists && renews && (unverified || s.Status(false).Changes > 0)
 }
 
 // SkipFinalSave implements the option NOSAVE of SHUTDOWN.

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package takeover
+
+func hasWriter(string) bool { return false }

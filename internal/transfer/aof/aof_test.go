@@ -12,7 +12,6 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 )
 
@@ -93,13 +92,13 @@ func readAll(ctx context.Context, s *Source) (string, error) {
 
 func TestReplayOfRenamedCommands(t *testing.T) {
 	dir := t.TempDir()
-	paths := []string{write(t, dir, "f", encode("SET a 1; SET b 2; SET c 3; RM a; DEL b"))}
-	s, err := Open(t.Context(), dir, paths, dir, config.Rename{From: "DEL", To: "tmp"}, config.Rename{From: "tmp", To: "rm"})
+	paths := []string{write(t, dir, "f", encode("SET a A; SET b B; SET c C; RM a; DEL b"))}
+	s, err := Open(t.Context(), dir, paths, dir, Rename{From: "DEL", To: "tmp"}, Rename{From: "tmp", To: "rm"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if got, err := readAll(t.Context(), s); got != "0:c=3" || err != nil {
+	if got, err := readAll(t.Context(), s); got != "0:c=C" || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
 }

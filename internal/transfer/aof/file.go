@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/transfer/propagated"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 	"github.com/ringcache/ringcache/server/replay"
@@ -25,7 +24,7 @@ type file struct {
 	preamble int64 // its size; 0 if there is none
 	end      int64 // of the commands to replay, even if a server appends more
 
-	renames []config.Rename
+	renames []Rename
 }
 
 // contents returns the first size bytes of the file, decompressed if need be.
@@ -94,6 +93,9 @@ func (f *file) eachCommand(ctx context.Context, run func(r *reader, args [][]byt
 	}
 	return 0, context.Cause(ctx)
 }
+
+// Rename is a rename-command line of the server that wrote the files. An empty To has disabled the command.
+type Rename struct{ From, To string }
 
 // originalName undoes rename-command, because Redis logs a command under the name that its client has used.
 func (f *file) originalName(name []byte) []byte {

@@ -15,7 +15,6 @@ import (
 	"iter"
 	"sync/atomic"
 
-	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 	"github.com/ringcache/ringcache/server/rdb"
@@ -29,7 +28,7 @@ type Source struct {
 
 	name     string
 	files    []*file
-	renames  []config.Rename
+	renames  []Rename
 	used     keySet // by commands
 	scratch  *replay.Commands
 	replayed bool // scratch has the final state
@@ -42,9 +41,9 @@ type Source struct {
 }
 
 // Open checks the format of the files that Find or ReadManifest has returned. name stands for them in messages.
-// spoolDir takes the keys that do not fit into memory. renames are the rename-command lines of the server that
-// wrote the files. The caller must close the Source.
-func Open(ctx context.Context, name string, paths []string, spoolDir string, renames ...config.Rename) (*Source, error) {
+// spoolDir takes the keys that do not fit into memory. renames are in the order of the config file. The caller
+// must close the Source.
+func Open(ctx context.Context, name string, paths []string, spoolDir string, renames ...Rename) (*Source, error) {
 	s := &Source{name: name, renames: renames, scratch: replay.NewCommands(spoolDir)}
 	if err := s.open(ctx, paths); err != nil {
 		_ = s.Close()

@@ -60,7 +60,7 @@ type stopReport struct {
 	OK          bool          `json:"ok"`
 	Error       string        `json:"error,omitempty"`
 	Persistent  bool          `json:"persistent"`
-	KeysDeleted int64         `json:"keys_deleted"` // by a stop without persistence, as the nodes have last counted them
+	KeysDeleted int64         `json:"keys_deleted"` // without persistence; as the nodes last reported
 	Nodes       []*stopTarget `json:"nodes"`
 }
 

@@ -81,6 +81,7 @@ type PartError struct {
 	IsRDB          bool // the file can be read by itself, as an older snapshot
 }
 
+// Error says what to import instead.
 func (e *PartError) Error() string {
 	return fmt.Sprintf("%s has only a part of the data: import %s, or for this part alone, a copy of the file in another directory", e.Path, e.Manifest)
 }

@@ -27,7 +27,7 @@ var clientCommands = map[string]row{
 	"help":         {arity: 2, categories: slowConnection, run: (*conn).listSubcommands},
 	"list":         {arity: -2, categories: slowConnection | admin, run: (*conn).clientList},
 	"no-evict":     {arity: 3, categories: slowConnection | admin, run: (*conn).setNoEvict},
-	"unblock":      {arity: -3, categories: slowConnection | admin, run: func(c *conn, _ []string) { c.out.Int(0) }}, // no command blocks
+	"unblock":      {arity: -3, categories: slowConnection | admin, run: func(c *conn, _ []string) { c.out.Int(0) }},
 	"unpause":      {arity: 2, categories: slowConnection | admin, run: func(c *conn, _ []string) { c.out.OK() }},
 	"kill":         {arity: -3, categories: slowConnection | admin, run: refuseControl},
 	"pause":        {arity: -3, categories: slowConnection | admin, run: refuseControl},

@@ -32,7 +32,7 @@ func (s Spool) Copy(name string, r io.Reader) (*File, error) {
 // CopyFile is Copy for a pipe from which nothing has been read. After ErrNotSpooled, the pipe can still be read once
 // from its beginning.
 func (s Spool) CopyFile(ctx context.Context, pipe *File) (*File, error) {
-	pipe.input.ctx = ctx
+	pipe.input.ctx = ctx //nolint:fatcontext // replaces the context, and derives none
 	f, unwritten, err := s.fill(pipe.name, &pipe.input)
 	if err != nil {
 		pipe.head, pipe.unwritten = f, unwritten

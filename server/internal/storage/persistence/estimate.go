@@ -27,7 +27,8 @@ func withMargin(compressed int64) int64 { return compressed + compressed/marginD
 
 // shrinkage returns the most bytes of disk space that a snapshot takes for each byte of plainSize.
 func (b *budget) shrinkage(u *usage) float64 {
-	if !b.compress || u.State != journal.OK {
+	hasAllKeys := u.State != journal.Off && u.State != journal.Starting && !u.Incomplete
+	if !b.compress || !hasAllKeys {
 		return 1
 	}
 	size := u.size() - u.Unfinished

@@ -157,7 +157,7 @@ func TestVirtualCompressedJournal(t *testing.T) {
 			n.do("BGREWRITEAOF") // one may be running already
 			c.await("half of a snapshot", func() bool { return n.diskBytes() > before+keys*valueBytes/8 || n.diskBytes() < before })
 			cutPower(n)
-			n.disk.SetWriteRate(0)
+			n.disk.SetWriteRate(1 << 30)
 			start(n)
 			n.awaitReply(bulk(text(keys-1, version)), fmt.Sprint("GET key", keys-1))
 		}

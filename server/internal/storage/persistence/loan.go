@@ -93,8 +93,8 @@ func (b *budget) watchLoan(u *usage) {
 }
 
 // Borrow lets one save at a time use the disk space of the next compaction, until it calls release, after it has
-// deleted its temporary files. It may wait for a compaction first. size is the likely size of the new file, or 0 if that
-// is unknown, and replaced is that of a file which the save deletes. The save must end with the returned context.
+// deleted its temporary files. It may wait for a compaction first. size is the likely size of the new file, or 0 if
+// that is unknown, and replaced is that of a file which the save deletes. The save must end with the returned context.
 func (m *Manager) Borrow(ctx context.Context, size, replaced int64) (_ context.Context, release func()) {
 	s := m.supervisor.Load()
 	if s == nil || m.Status().State != journal.OK {

@@ -72,12 +72,13 @@ func TestVirtualShutdownDuringFirstSnapshot(t *testing.T) {
 	})
 }
 
-// failAfterWrite has a write acknowledged on a full disk, and frees space once retries have become rare.
+// failAfterWrite loses an acknowledged write in a failed sync. The disk is then full until retries have become rare.
 func (n *node) failAfterWrite(line string) {
 	n.c.t.Helper()
 	pause(lossWindow) // no earlier record may fail the journal first
-	n.disk.SetFull(true)
+	n.disk.FailNextSync()
 	n.want("+OK|", line)
+	n.disk.SetFull(true)
 	pause(20 * time.Second)
 	n.disk.SetFull(false)
 }

@@ -13,7 +13,7 @@ import (
 // blockedAfter is how often a blocking call is checked. So it holds up its loop for at most twice as long.
 const blockedAfter = 50 * time.Millisecond
 
-// watchdog watches a loop's blocking calls. Its timer stops when it finds none, so that an idle loop causes no wake-ups.
+// watchdog watches a loop's blocking calls. Its timer stops when it finds none, so an idle loop causes no wake-ups.
 type watchdog struct {
 	sync.Mutex // leaf lock
 	timer      *time.Timer

@@ -43,8 +43,8 @@ type Options struct {
 	HangAfter   time.Duration // how long one call of FS may take before the journal counts as failed
 	// SegmentBytes is the size from which a new segment begins. 0 means 64 MB.
 	SegmentBytes int64
-	// OnChange is called when the state or the pressure has changed, or an offset has advanced for a waiter. It must not
-	// block, and may be called under the journal's lock.
+	// OnChange is called when the state or the pressure has changed, or an offset has advanced for a waiter. It must
+	// not block, and may be called under the journal's lock.
 	OnChange func()
 	// OnQuota, if not nil, is called in the same way when the quota of SetPressure is due for renewal.
 	OnQuota func()

@@ -41,12 +41,12 @@ func pruneDisplaced(path string, warn func(error)) error {
 	return err
 }
 
-// leastValuable returns the index of the oldest backup that a newer one of similar size supersedes, or else of the
+// leastValuable returns the index of the oldest backup that has a newer one of at least 4/5 its size, or else of the
 // smallest. It spares the newest, which is last.
 func leastValuable(all []generation) int {
 	older := all[:len(all)-1]
 	for i, g := range older {
-		if slices.ContainsFunc(all[i+1:], func(newer generation) bool { return g.Size() <= retainFactor*newer.Size() }) {
+		if slices.ContainsFunc(all[i+1:], func(newer generation) bool { return 4*g.Size() <= 5*newer.Size() }) {
 			return i
 		}
 	}

@@ -87,6 +87,8 @@ func TestDisplacedBackupsStay(t *testing.T) {
 	s.has(1, 1000)
 	s.accepts(0, 1, 0, 1, 0, 1, 0) // a few keys never displace the good backup
 	s.has(0, 1000, 1, 1)
+	s.accepts(600, 0, 20, 0, 20, 0) // nor do half as many
+	s.has(0, 1000, 600, 20)
 	s.accepts(900, 0, 1, 0, 1, 0) // a newer good backup supersedes it
 	s.has(0, 900, 1, 1)
 	s.accepts(100, 0, 10, 0, 1, 0)

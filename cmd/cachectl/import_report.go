@@ -93,7 +93,7 @@ func (j *importJob) showDeleted(verb string) {
 	switch keys := counted(int(j.report.KeysDeleted), "key"); {
 	case j.target == nil:
 	case j.flags.Merge:
-		j.show("%s %s; --merge overwrites those of the same name.", verb, keys)
+		j.show("%s %s; --merge overwrites those of the same name, and a full cache evicts others.", verb, keys)
 	case !j.flags.Replace:
 		j.show("%s %s.", verb, keys)
 	case len(j.filter.Databases) > 0:

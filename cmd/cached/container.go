@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,20 +17,6 @@ func cutOwnName(args []string) []string {
 		return args[1:]
 	}
 	return args
-}
-
-// adoptForeignPassword lets a variable such as REDIS_PASSWORD protect a new node, and at its later starts a node that
-// has required a password. Any other node may have clients without one: it stays open, and its status says so.
-func adoptForeignPassword(cfg *config.Config) {
-	if cfg.ForeignPassword.Offered == "" {
-		return
-	}
-	cluster, err := control.ClusterOf(cfg.DataDir())
-	isNew := err == nil && cluster == ""
-	if _, err := os.Stat(filepath.Join(cfg.DataDir(), config.PasswordMarkerFile)); isNew || err == nil {
-		cfg.RequirePass = cfg.ForeignPassword.Offered
-		cfg.Notes = append(cfg.Notes, config.Note{Level: slog.LevelInfo, Text: "clients need the password from the variable " + cfg.ForeignPassword.Variable})
-	}
 }
 
 // keepImageDir keeps a node from losing its identity and keys to the dir of a config file. Images up to 0.3.0 ignored

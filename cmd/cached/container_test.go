@@ -19,29 +19,6 @@ func TestCutOwnName(t *testing.T) {
 	}
 }
 
-func TestForeignPasswordProtectsNewNodes(t *testing.T) {
-	member := `{"cluster_id":"` + strings.Repeat("a", 32) + `","phase":"member"}`
-	for name, c := range map[string]struct {
-		files map[string]string
-		want  string
-	}{
-		"new":               {nil, "s3cret"},
-		"with Redis's file": {map[string]string{"dump.rdb": ""}, "s3cret"},
-		"protected before":  {map[string]string{"cluster.json": member, config.PasswordMarkerFile: ""}, "s3cret"},
-		"open before":       {map[string]string{"cluster.json": member}, ""},
-	} {
-		cfg := config.Config{Dir: t.TempDir(), ForeignPassword: config.ForeignPassword{Variable: "REDIS_PASSWORD", Offered: "s3cret"}}
-		for file, text := range c.files {
-			if err := os.WriteFile(filepath.Join(cfg.Dir, file), []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if adoptForeignPassword(&cfg); cfg.RequirePass != c.want {
-			t.Errorf("%s: the password is %q, want %q", name, cfg.RequirePass, c.want)
-		}
-	}
-}
-
 func TestConfigFileDoesNotAbandonImageDir(t *testing.T) {
 	used, other, empty := t.TempDir(), t.TempDir(), t.TempDir()
 	for _, dir := range []string{used, other} {

@@ -139,7 +139,6 @@ func (l *local) prepare() error {
 		if settings.DropIn == config.Yes {
 			own = append(own, "--drop-in=no") // or the first node would admit no other
 		}
-		adoptForeignPassword(&settings) // as the node will
 		n.settings = settings
 		n.args, n.env = config.SecretsToEnv(slices.Concat(common, own))
 		if settings.NoPassword {

@@ -104,7 +104,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return exitDone
 	}
 	keepImageDir(&cfg, args, os.Getenv)
-	adoptForeignPassword(&cfg)
 	if checks {
 		return runCheck(ctx, &cfg, stdout, stderr)
 	}

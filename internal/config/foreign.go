@@ -1,28 +1,14 @@
 package config
 
 import (
-	"cmp"
 	"log/slog"
 	"strings"
 )
 
-// Other images, such as Bitnami's, protect Redis through variables. These must not prevent a start, or lock out the
-// clients of an existing node: the official images ignore them, and many Compose files set them only for a command or
-// a health check.
+// Other images, such as Bitnami's, protect Redis through variables. These must not take effect or prevent a start: the
+// official images ignore them, and many Compose files set them only for a command, a health check or another service.
 
-// PasswordMarkerFile is an empty file in the data directory. It exists while the node has the requirepass that it
-// started with, or another.
-const PasswordMarkerFile = "password-required"
-
-// ForeignPassword describes a password that the operator has given in a variable of another image.
-type ForeignPassword struct {
-	Variable string // the variable's name, or "" if there is none
-	// Offered is the password for a new data directory. It is "" if a setting decides on the default user's password,
-	// or if the variable yields none.
-	Offered string
-}
-
-// readForeignVariables sets ForeignPassword, and warns of each variable whose protection the node lacks.
+// readForeignVariables warns of each variable whose protection the node lacks, and sets ForeignPassword.
 func (c *Config) readForeignVariables(getenv func(string) string) {
 	hasUsers := c.ACLFile != "" || c.UserLines != ""
 	hasLogin := hasUsers || c.RequirePass != ""
@@ -44,33 +30,14 @@ func (c *Config) readForeignVariables(getenv func(string) string) {
 			{"DISABLE_COMMANDS", false, !hasUsers && c.Renames == nil, "to disable those commands, use rename-command"},
 			{"TLS_ENABLED", false, c.TLSPort == 0 && (tls == "yes" || tls == "true"), "to turn on TLS, set RINGCACHE_TLS_PORT"},
 		} {
-			name, text, effect := prefix+v.name, get(v.name), "has no effect"
-			if text == "" {
+			name := prefix + v.name
+			if get(v.name) == "" {
 				continue
 			}
-			if v.isPassword {
-				c.ForeignPassword.Variable = cmp.Or(c.ForeignPassword.Variable, name)
-			}
-			if undecided := !hasLogin && !c.NoPassword && c.ForeignPassword.Offered == ""; undecided {
-				if password := passwordIn(v.name, text); password != "" {
-					c.ForeignPassword, effect = ForeignPassword{name, password}, "protects only a node that has had it since its first start"
-				}
-			}
+			c.ForeignPassword = c.ForeignPassword || v.isPassword && !c.NoPassword
 			if v.unmet {
-				c.Notes = append(c.Notes, Note{slog.LevelWarn, "the variable " + name + " " + effect + ": " + v.remedy})
+				c.Notes = append(c.Notes, Note{slog.LevelWarn, "the variable " + name + " has no effect: " + v.remedy})
 			}
 		}
 	}
-}
-
-// passwordIn returns the valid password that a variable yields, or "". name lacks the prefix.
-func passwordIn(name, text string) string {
-	switch {
-	case name == "PASSWORD" && lookup("requirepass").check(text) == nil:
-		return text
-	case name == "PASSWORD_FILE" && isRereadable(text): // a pipe would block the start
-		password, _ := ReadSecret(text) // the variable then has no effect, and the warning says so
-		return password
-	}
-	return ""
 }

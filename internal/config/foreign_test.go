@@ -1,7 +1,6 @@
 package config
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -36,26 +35,21 @@ func TestForeignVariables(t *testing.T) {
 	}
 }
 
-// A variable offers its password only if no setting decides, but is always remembered for the status.
 func TestForeignPassword(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "password")
-	write(t, file, "s3cret\n")
 	for _, c := range []struct {
-		name, value, arg, offered string
+		name, value, arg string
+		want             bool
 	}{
-		{"REDIS_PASSWORD", "s3cret\n", "--port=1", "s3cret"},
-		{"VALKEY_PASSWORD_FILE", file, "--port=1", "s3cret"},
-		{"REDIS_PASSWORD_FILE", file + ".missing", "--port=1", ""},
-		{"VALKEY_PASSWORD", "two\nlines", "--port=1", ""},
-		{"REDIS_ARGS", "--requirepass s3cret", "--port=1", ""},
-		{"REDIS_PASSWORD", "s3cret", "--requirepass=other", ""},
-		{"REDIS_PASSWORD", "s3cret", "--requirepass=", ""},
-		{"REDIS_PASSWORD", "s3cret", "--user=app on >s3cret", ""},
+		{"REDIS_PASSWORD", "s3cret", "--port=1", true},
+		{"VALKEY_PASSWORD_FILE", "/run/s3cret", "--port=1", true},
+		{"REDIS_ARGS", "--requirepass s3cret", "--port=1", true},
+		{"REDIS_ARGS", "--save 60 1", "--port=1", false},
+		{"REDIS_PASSWORD", "s3cret", "--requirepass=", false},
 	} {
 		t.Run(c.name+c.arg, func(t *testing.T) {
 			t.Setenv(c.name, c.value)
-			if got := parse(t, c.arg).ForeignPassword; got != (ForeignPassword{c.name, c.offered}) {
-				t.Errorf("got %+v, want the password %q", got, c.offered)
+			if got := parse(t, c.arg); got.ForeignPassword != c.want || got.RequirePass != "" {
+				t.Errorf("got %v, and the password %q", got.ForeignPassword, got.RequirePass)
 			}
 		})
 	}

@@ -38,7 +38,7 @@ func (j *job) checkFiles(ctx context.Context) (hasRDB, hasAOF bool, err error) {
 		if files.AOF != "" {
 			which = takeover.AOF
 		}
-		if j.record.Standing(j.Dir, files, which) != takeover.New {
+		if s := j.record.Standing(j.Dir, files, which); s != takeover.New && s != takeover.Ignored {
 			continue
 		}
 		stamp, contents := j.readOwn(ctx, files)

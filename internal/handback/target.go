@@ -20,6 +20,8 @@ type target struct {
 	names   takeover.Names
 	former  takeover.Names // the names without the flags
 	model   string         // a file that the old server has written, or ""
+
+	isValkey bool
 }
 
 // hasManifest reports whether the server has the append-only directory of Redis 7.
@@ -85,6 +87,7 @@ func (j *job) chooseTarget() (t target, err error) {
 	} else {
 		t.version, err = versionFor(origin)
 	}
+	t.isValkey = t.version == rdb.ValkeyVersion || strings.HasPrefix(strings.ToLower(cmp.Or(j.Options.Server, origin.Server)), "valkey")
 	return t, err
 }
 

@@ -66,13 +66,16 @@ func (w *writer) reject(u Unsupported) {
 }
 
 func (w *writer) addLibrary(source []byte) {
-	if w.target.version == rdbconv.OldestVersion {
-		firstLine, _, _ := bytes.Cut(source[:min(len(source), maxNameBytes)], []byte("\n"))
+	firstLine, _, _ := bytes.Cut(source[:min(len(source), maxNameBytes)], []byte("\n"))
+	switch {
+	case w.target.version == rdbconv.OldestVersion:
 		w.reject(Unsupported{Library: string(firstLine), Reason: "functions need Redis 7.0"})
-		return
+	case !w.target.isValkey && replay.NeedsValkey(source):
+		w.reject(Unsupported{Library: string(firstLine), Reason: "only Valkey has the global `server`"})
+	default:
+		w.Functions++
+		w.file.Library(source)
 	}
-	w.Functions++
-	w.file.Library(source)
 }
 
 func (w *writer) addKey(key replay.Key) error {

@@ -98,3 +98,6 @@ func CheckLibrary(ctx context.Context, source []byte) error {
 	_, err := engine.New(engine.Options{States: 1}).Check(ctx, source)
 	return err
 }
+
+// NeedsValkey reports whether a function library calls the API by a name that Redis lacks.
+func NeedsValkey(source []byte) bool { return (&engine.Library{Source: string(source)}).UsesServer() }

@@ -42,6 +42,7 @@ type switchedDir struct {
 	allowed []keyset
 	current keyset
 	backups []switchBackup
+	copied  string // the backup that was copied last
 }
 
 // switchBackup is a copy of dump.rdb.
@@ -123,6 +124,10 @@ func (d *switchedDir) forgetHandback() {
 
 func (d *switchedDir) handBack() {
 	d.note("handback")
+	file, _ := os.ReadFile(d.rdbPath())
+	if isIgnored := d.appendOnly && string(file) == d.copied; isIgnored { // the command would ask whether it is outdated
+		os.Remove(d.rdbPath())
+	}
 	if out, err := testenv.Command(Tool(d.t, "cachectl"), "handback", d.node.Dir).CombinedOutput(); err != nil {
 		d.must(fmt.Errorf("%w: %s", err, out))
 	}
@@ -134,6 +139,7 @@ func (d *switchedDir) copyBackup(b switchBackup) {
 	d.note("copy a backup")
 	old, _ := os.ReadFile(d.rdbPath())
 	putFile(d.t, d.rdbPath(), b.file)
+	d.copied = b.file
 	if !d.appendOnly && string(old) != b.file {
 		d.allowed = []keyset{b.keys}
 	}

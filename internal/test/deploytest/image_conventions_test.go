@@ -50,7 +50,7 @@ func TestDefaultImage(t *testing.T) {
 		(&container{user: "1000"}).start(t).wantRefusal("uid 1000", "chown -R 1000:1000 /data")
 	})
 	t.Run("foreign-password", func(t *testing.T) {
-		(&container{env: []string{"REDIS_PASSWORD=pw"}}).start(t).awaitLog("clients need the password from the variable REDIS_PASSWORD")
+		(&container{env: []string{"REDIS_PASSWORD=pw"}}).start(t).awaitLog("REDIS_PASSWORD has no effect")
 	})
 }
 

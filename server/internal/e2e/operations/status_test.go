@@ -23,12 +23,12 @@ func TestProbeAwaitsClientPorts(t *testing.T) {
 	dial(t, late.addr()).want("SET k v", "OK")
 }
 
-// An existing node stays open although REDIS_PASSWORD is set. That is a problem even on loopback.
+// A node stays open although REDIS_PASSWORD is set. That is a problem even on loopback.
 func TestIgnoredPassword(t *testing.T) {
 	testenv.CheckOnly(t, "each step waits for lease renewals")
 	parallel(t)
 	nd := newNode(t, nil)
-	nd.cfg.ForeignPassword.Variable = "REDIS_PASSWORD"
+	nd.cfg.ForeignPassword = true
 	nd.start()
 	nd.awaitServing()
 	c := dial(t, nd.addr())

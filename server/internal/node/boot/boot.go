@@ -257,7 +257,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			clients.report(&r, settings.Load())
 			r.Sentinel = sentinels.member.Report()
 			r.Open = settings.Load().Exposed() && access.Unprotected()
-			r.IgnoresPassword = cfg.ForeignPassword.Variable != "" && access.Unprotected()
+			r.IgnoresPassword = cfg.ForeignPassword && access.Unprotected()
 			r.OpenBus = r.OpenBus || access.HasUsers() && settings.Load().BusExposed()
 			warn.check(log, r.OpenBus, time.Now())
 			return r

@@ -112,7 +112,11 @@ func (t *fileLoad) open(ctx context.Context, spoolDir string) (rewindingSource, 
 	if err != nil {
 		return nil, err
 	}
-	source, err := aof.Open(ctx, t.path(), paths, spoolDir, t.cfg.Renames...)
+	var renames []aof.Rename // Redis writes a renamed command under its new name
+	for _, r := range t.cfg.Renames {
+		renames = append(renames, aof.Rename(r))
+	}
+	source, err := aof.Open(ctx, t.path(), paths, spoolDir, renames...)
 	switch {
 	case err != nil:
 		return nil, err

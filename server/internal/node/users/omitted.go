@@ -5,9 +5,11 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 )
+
+// passwordMarker is an empty file that exists while the node has the requirepass that it started with, or another.
+const passwordMarker = "password-required"
 
 var errWouldOpen = errors.New("this node required a password when it last ran, and would now accept clients without one: " +
 	`set requirepass or aclfile again, or confirm with --requirepass ""`)
@@ -18,7 +20,7 @@ func (s *Service) checkOmitted() error {
 	if s.opt.Password != "" || s.opt.Settings.Load().NoPassword {
 		return nil
 	}
-	_, err := os.Stat(s.dataPath(config.PasswordMarkerFile))
+	_, err := os.Stat(s.dataPath(passwordMarker))
 	hadPassword := !errors.Is(err, fs.ErrNotExist)
 	was, now := l.read.lines[acl.DefaultName].text, l.files.rules[acl.DefaultName]
 	switch {
@@ -35,7 +37,7 @@ func (s *Service) checkOmitted() error {
 
 // markPassword notes whether the next start needs requirepass.
 func (s *Service) markPassword(required bool) {
-	path := s.dataPath(config.PasswordMarkerFile)
+	path := s.dataPath(passwordMarker)
 	_, err := os.Stat(path)
 	switch exists := err == nil; {
 	case exists == required:

@@ -123,7 +123,8 @@ func eachEntry(ctx context.Context, path string, maxPayload int64, visit func(*r
 		e, err := r.Next()
 		if err == io.EOF { //nolint:errorlint // only the plain EOF is the proper end
 			return r.Offset(), r.CheckEnd()
-		} else if err == nil {
+		}
+		if err == nil {
 			err = errors.Join(ctx.Err(), visit(e))
 		}
 		if err != nil {

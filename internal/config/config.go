@@ -96,7 +96,8 @@ type Config struct {
 	UserLines string `kong:"-"`
 	// Renames holds the rename-command lines of the config file and the flags, in the order in which they apply.
 	Renames []Rename `kong:"-"`
-	// ForeignPassword means that a variable such as REDIS_PASSWORD gives a password, which no empty requirepass declines.
+	// ForeignPassword means that a variable such as REDIS_PASSWORD gives a password, which no empty requirepass
+	// declines.
 	ForeignPassword bool `kong:"-"`
 
 	Port           int    `name:"port" group:"net" default:"7000" range:"0 55535" conf:"common" help:"Client port. The node also uses this port + 5500 (shard port) and + 10000 (cluster bus, TCP and UDP). With 0, --tls-port takes its place, or a single node serves only --unixsocket. CONFIG SET can only close and reopen it."`

@@ -12,8 +12,8 @@ import (
 	"github.com/ringcache/ringcache/internal/config"
 )
 
-// Options are what a node gets from its program. All fields but DryRun, OnHandoffProgress and OnRemoved must be set. The
-// hooks that take a logger run again when the node restarts itself, and the logger is the node's own.
+// Options are what a node gets from its program. All fields but DryRun, OnHandoffProgress and OnRemoved must be set.
+// The hooks that take a logger run again when the node restarts itself, and the logger is the node's own.
 type Options struct {
 	Config  config.Config
 	Version string

@@ -2,7 +2,8 @@
 //
 // A single node serves what Redis would serve from the same files. Its journal is newer than any file that the node has
 // loaded or saved, and older than one that has appeared since the last start. [Decide] is that rule, as a pure
-// function. A [Record] and the receipt of the last save (receipt.go) tell the files apart, without trusting their times.
+// function. A [Record] and the receipt of the last save (receipt.go) tell the files apart, without trusting their
+// times.
 package takeover
 
 // File is one of Redis's two kinds of files.

@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hasWriter reports whether a process, in any container, has a file open for writing. The kernel then refuses a read lease.
+// hasWriter reports whether a process, in any container, has a file open for writing. The kernel then refuses a read
+// lease.
 func hasWriter(path string) bool {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {

@@ -125,7 +125,7 @@ func (d *switchedDir) forgetHandback() {
 func (d *switchedDir) handBack() {
 	d.note("handback")
 	file, _ := os.ReadFile(d.rdbPath())
-	if isIgnored := d.appendOnly && string(file) == d.copied; isIgnored { // the command would ask whether it is outdated
+	if isIgnored := d.appendOnly && string(file) == d.copied; isIgnored { // the command would refuse it
 		os.Remove(d.rdbPath())
 	}
 	if out, err := testenv.Command(Tool(d.t, "cachectl"), "handback", d.node.Dir).CombinedOutput(); err != nil {

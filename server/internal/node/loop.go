@@ -135,7 +135,8 @@ func (l *loop) batchEnd() {
 	l.executor.CloseBarriers()
 	l.replicator.Send()
 	// A barrier can open also on a single loop: what SendEarly has sent may be acknowledged already.
-	if l.executor.AwaitAcks() || l.executor.AwaitsJournalWrite() {
+	// Another loop's write wakes nobody, so AwaitAcks must see one that ends between the two calls.
+	if mustWrite := l.executor.AwaitsJournalWrite(); l.executor.AwaitAcks() || mustWrite {
 		l.ev.Post(noop)
 	}
 	if l.ev.SetBatchDelay(l.view.Settings.BatchDelay); l.txns.Active() { // a delay would prolong slot locks

@@ -69,7 +69,7 @@ func planLoad(log *slog.Logger, cfg *config.Config, disk journal.FS) (_ *fileLoa
 		Joins: len(cfg.Join) > 0, ChoseAOF: cfg.ChoseAOF, DeclinedAOF: cfg.DeclinedAOF, HasRules: cfg.Save != "", NoSave: cfg.NoSave,
 		RDB: t.record.Standing(dir, t.files, takeover.RDB), AOF: t.record.Standing(dir, t.files, takeover.AOF),
 		HasRun: hasRun, HasPeers: past.HasPeers, HasJournal: hasJournal, Watched: watched,
-		Unfinished: hasRun && t.record.Unfinished && past.BeganTakeover, // an older version may have served clients since
+		Unfinished: hasRun && t.record.Unfinished && past.BeganTakeover, // else an older version has run since
 	}
 	t.plan = takeover.Decide(t.facts)
 	return t, nil

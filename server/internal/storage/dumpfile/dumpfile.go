@@ -74,6 +74,7 @@ type Saver struct {
 	requests  context.Context // of all saves but the last one
 	stop      context.CancelFunc
 	running   atomic.Pointer[backup.Backup]
+	lastSize  int64 // bytes of the last file, even one that did not fit; guarded by saving
 
 	mu            sync.Mutex // leaf lock
 	status        stats.RDBFile

@@ -97,7 +97,7 @@ func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
 	}
 	if s.opt.Journal != nil {
 		var release func()
-		ctx, release = s.opt.Journal.Borrow(ctx, old.size(), old.replacedBytes(!old.own))
+		ctx, release = s.opt.Journal.Borrow(ctx, cmp.Or(old.size(), s.lastSize), old.replacedBytes(!old.own))
 		defer release()
 	}
 	if err = s.replace(ctx, c, first); err != nil {
@@ -114,6 +114,7 @@ func (s *Saver) replace(ctx context.Context, c *Config, first bool) error {
 	}
 	defer s.discard(b)
 	partial, size := filepath.Join(c.Dir, partialName), b.Size()
+	s.lastSize = size
 	defer os.Remove(partial)
 	if err := s.writePartial(ctx, partial, b); err != nil {
 		return err

@@ -42,11 +42,12 @@ type progressFile struct {
 
 func (f *progressFile) mustSyncBefore(n int) bool { return f.unsynced.Load()+int64(n) > maxSyncBytes }
 
-// appendsWithoutSync reports whether blocks of n bytes in all need neither a new segment nor a sync. Of two concurrent
+// appendsWithoutSync reports whether blocks of n bytes in all need no new segment, manifest or sync. Of two concurrent
 // syncs, only one might get the error.
 func (f *files) appendsWithoutSync(n int) bool {
 	segment, ok := f.current.(*progressFile)
-	return ok && f.written+int64(n) <= f.segmentBytes && !segment.mustSyncBefore(n)
+	mayNeedManifest := ok && f.compressor.on.Load() && !f.head().Compressed
+	return ok && !mayNeedManifest && f.written+int64(n) <= f.segmentBytes && !segment.mustSyncBefore(n)
 }
 
 func (f *progressFile) Write(p []byte) (written int, err error) {

@@ -134,3 +134,21 @@ func TestWritesDoNotHideHangingSync(t *testing.T) {
 		}
 	})
 }
+
+func TestLoopLeavesTheManifestToTheWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New(1)
+		c, _ := writingThrough(t, disk, journal.EverySecond)
+		disk.SetSyncTime(300 * time.Millisecond)
+		c.SetCompression(true)
+		c.increment()
+		began := time.Now()
+		c.WriteForReplies()
+		if took := time.Since(began); took > 0 {
+			t.Errorf("the event loop spent %v in syncs", took)
+		}
+		if pause(5 * time.Second); !c.mayReply() || !hasVersion(disk, 2) || afterKill(t, disk) != c.n {
+			t.Error("not written")
+		}
+	})
+}

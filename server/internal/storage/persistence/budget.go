@@ -77,6 +77,8 @@ type budget struct {
 
 	compress bool  // see estimate.go
 	covered  int64 // memory of the keys in the last snapshot, or in the journal that was loaded
+	// minShrinkage is what a snapshot has taken before it ran out of space, until one is complete. See overruns.
+	minShrinkage float64
 
 	short      bool // the disk has no headroom, and no compaction is making any
 	shortSince time.Duration
@@ -97,6 +99,7 @@ type snapshotRun struct {
 
 	// At the start: the journal's size without an interrupted compaction, its counter, and budget.shrinkage.
 	startSize     int64
+	startBytes    int64 // on disk, with such a compaction
 	startAppended uint64
 	shrinkage     float64
 }
@@ -132,7 +135,8 @@ func (b *budget) compactionDue(u *usage) bool {
 	limit, disk := b.headroom(u)
 	halfUsed := u.RewritePercent > 0 && disk < b.garbage(u) // the other half is for the writes during the compaction
 	tight := b.full || halfUsed || min(limit, disk) <= 0 || b.awaitsCompression()
-	return tight && b.worthwhile(u) || b.sizes.compactionDue(u.Config, u.Bytes, u.memory)
+	awaitsPlain := !b.compress && b.sizes.compression != 0
+	return tight && b.worthwhile(u) || awaitsPlain || b.sizes.compactionDue(u.Config, u.Bytes, u.memory)
 }
 
 // beginRun notes the start of a snapshot.
@@ -142,7 +146,7 @@ func (b *budget) beginRun(u *usage, skipped int64) {
 	bytes := b.expected(u.memory)
 	b.run = &snapshotRun{
 		sizeOffset: u.size() - int64(u.Appended), skipped: skipped,
-		startSize: u.size() - u.Unfinished, startAppended: u.Appended, shrinkage: b.shrinkage(u),
+		startSize: u.size() - u.Unfinished, startBytes: u.Bytes, startAppended: u.Appended, shrinkage: b.shrinkage(u),
 	}
 	b.run.minLimit = max(b.sizeLimit(u), u.size()+bytes+bytes/marginDivisor)
 	limit, disk := b.headroom(u)
@@ -153,6 +157,7 @@ func (b *budget) beginRun(u *usage, skipped int64) {
 func (b *budget) endRun(u *usage, keys, memory int64) {
 	r := b.run
 	b.sizes, b.covered, b.run = sizes{keys: keys, base: u.Bytes, memory: memory}, r.skipped+memory, nil
+	b.minShrinkage = 0
 	if b.compress && r.skipped == 0 {
 		b.sizes.compression = min(1, float64(u.size())/float64(u.Appended-r.startAppended))
 	}
@@ -162,7 +167,7 @@ func (b *budget) endRun(u *usage, keys, memory int64) {
 func (b *budget) updateFormat(u *usage) {
 	switch {
 	case b.run != nil || b.lends():
-	case b.loan != nil:
+	case b.loan != nil && !b.loan.guessed:
 		b.chooseFormat(u, b.loan.growth)
 	default:
 		b.chooseFormat(u, 0)

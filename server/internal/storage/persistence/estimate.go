@@ -36,7 +36,23 @@ func (b *budget) shrinkage(u *usage) float64 {
 		size = r.startSize + max(0, int64(u.Appended-r.startAppended)-r.written)
 	}
 	bound := withMargin(size) + max(0, u.memory-b.covered)
-	return min(1, float64(bound)/float64(b.plainSize(u.memory)))
+	return min(1, max(b.minShrinkage, float64(bound)/float64(b.plainSize(u.memory))))
+}
+
+// overruns reports whether the running snapshot must stop, to leave space for deletions. It then raises the estimates.
+// Equal values that were written together compress in the journal, but not in the order of slots.
+func (b *budget) overruns(u *usage) bool {
+	r := b.run
+	records := int64(u.Appended-r.startAppended) - int64(u.Buffered)
+	if !b.compress || records < minCalibration || u.freeAbove(deleteReserves+1) >= 0 {
+		return false
+	}
+	seen := float64(u.Bytes-r.startBytes) / float64(records) * float64(b.expected(u.memory)) / float64(b.plainSize(u.memory))
+	if seen <= r.shrinkage {
+		return false
+	}
+	b.minShrinkage = seen + seen/marginDivisor
+	return true
 }
 
 // needed returns the disk space to keep for a snapshot of that much of the memory.

@@ -19,6 +19,8 @@ type loan struct {
 	size   int64 // of its file, and of its temporary files before that
 	growth int64 // by how much the file exceeds the one that it replaces
 	revoke context.CancelCauseFunc
+	// guessed means that the sizes are only bounds. They must not cost the journal the format that all releases read.
+	guessed bool
 
 	granted   bool          // the other fields are set; until then, it may wait for a compaction
 	extra     int64         // what writes leave for it, in addition to a compaction's space
@@ -62,7 +64,7 @@ func (b *budget) waitsForSave(u *usage) bool {
 
 // request notes a save, and reports whether a compaction must precede it. See Manager.Borrow for the sizes.
 func (b *budget) request(u *usage, l *loan, size, replaced int64) (compact bool) {
-	if size == 0 {
+	if l.guessed = size == 0; l.guessed {
 		size = b.needed(u, u.memory)
 	}
 	l.size, l.growth, b.loan = size, max(0, size-replaced), l
@@ -136,6 +138,9 @@ func (m *Manager) KeptFree(borrowed bool) (bytes int64) {
 func (b *budget) keptFromOthers(u *usage, borrowed bool) int64 {
 	if borrowed && b.lends() { // writes stop a reserve earlier, so they cannot take all of the save's space
 		return (writeReserves-1)*u.Reserve + b.neededByRun(u)
+	}
+	if b.run != nil && b.lends() { // the save's last step: the compaction has taken a part of its space already
+		return deleteReserves*u.Reserve + b.neededByRun(u)
 	}
 	// Writes may have used up their headroom, but a compaction must fit, and then make some.
 	reclaimed := min(max(0, b.garbage(u)), (writeReserves-deleteReserves)*u.Reserve)

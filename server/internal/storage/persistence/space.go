@@ -143,7 +143,7 @@ func (p *pacer) account() (err error) {
 		if u.State != journal.OK {
 			return
 		}
-		if u.spareFor(b.needed(u, max(0, u.memory-b.run.skipped))) < -u.Reserve/2 {
+		if u.spareFor(b.needed(u, max(0, u.memory-b.run.skipped))) < -u.Reserve/2 || b.overruns(u) {
 			err = errNoSpace
 		}
 		couldStartOver := u.freeAbove(writeReserves) >= b.plainSize(u.memory)

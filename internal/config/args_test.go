@@ -134,7 +134,7 @@ func TestSameEverywhere(t *testing.T) {
 			flags.Notes = nil
 			write(t, dir+"/node.conf", test.name+" "+test.value)
 			file := parse(t, "--config", dir+"/node.conf")
-			file.Notes, file.File, file.OmitsSave = nil, "", false
+			file.Notes, file.File, file.OmitsSave, file.DeclinedCluster = nil, "", false, false
 			t.Setenv(envName(test.name), test.value)
 			env := parse(t)
 			env.Notes = nil

@@ -139,11 +139,15 @@ func handsBack(t *testing.T, o Options, keys ...string) Result {
 	return r
 }
 
-// addOutdated adds append-only files that the node's last start has seen.
+// addOutdated adds append-only files that the node knows to be older than its keys.
 func addOutdated(t *testing.T, dir string) {
 	put(t, dir, "appendonlydir/appendonly.aof.manifest", "file appendonly.aof.1.incr.aof seq 1 type i\n")
 	put(t, dir, "appendonlydir/appendonly.aof.1.incr.aof", write)
-	must(t, takeover.Record{}.Note(dir, takeover.Find(dir, defaultNames)).Write(dir))
+	seen := takeover.Record{}.Note(dir, takeover.Find(dir, defaultNames))
+	must(t, seen.Write(dir))
+	refusesUnchanged(t, Options{Dir: dir}, "may have newer keys") // to have started beside them is not enough
+	seen.Older, seen.Ignored = seen.Ignored, nil
+	must(t, seen.Write(dir))
 }
 
 // survivesCrashes stops a run after each of its steps. A second run must finish, and only the last save may be gone.

@@ -40,7 +40,7 @@ var defaultThresholds = map[string]int64{
 func (t *Target) Settings(ctx context.Context) (Settings, error) {
 	s := Settings{MaxPayload: maxArgumentBytes}
 	request := []string{"CONFIG", "GET", "maxmemory-policy", "import-mode", "proto-max-bulk-len", "client-query-buffer-limit"}
-	reply, err := t.Do(ctx, slices.AppendSeq(request, maps.Keys(defaultThresholds))...)
+	reply, err := t.Do(ctx, append(request, slices.Sorted(maps.Keys(defaultThresholds))...)...)
 	if err != nil {
 		return s, fmt.Errorf("read the target's settings: %w", err)
 	}

@@ -96,6 +96,9 @@ func (j *job) run(ctx context.Context) (err error) {
 		if err := j.stage(ctx, !hasAOF); err != nil {
 			return err
 		}
+		if err := takeover.MarkHandback(j.Dir); err != nil {
+			return err
+		}
 		if err := j.install(!hasRDB, !hasAOF); err != nil {
 			return fmt.Errorf("%w; no key is lost: run the command again before you start a server", err)
 		}

@@ -64,7 +64,7 @@ func (j *job) inferNames() takeover.Names {
 		switch standing := j.record.Standing(j.Dir, files, which); {
 		case standing == takeover.Saved:
 			saved = preferDefaults(saved, names)
-		case standing == takeover.Loaded:
+		case standing == takeover.Loaded, standing == takeover.Older:
 			loaded = preferDefaults(loaded, names)
 		case name != filepath.Base(path):
 			displaced = preferDefaults(displaced, names)

@@ -21,6 +21,9 @@ type Names struct {
 	AppendFilename string `json:"appendfilename"`
 }
 
+// Joined returns the names as one text, for control.Dir.WatchFiles.
+func (n Names) Joined() string { return n.DBFilename + " " + n.AppendDirname + "/" + n.AppendFilename }
+
 func (n Names) manifest(dir string) string {
 	return filepath.Join(dir, n.AppendDirname, n.AppendFilename+aof.ManifestSuffix)
 }
@@ -59,6 +62,12 @@ func (f Files) AppendOnlyFiles() ([]string, error) {
 		return aof.ReadManifest(f.AOF)
 	}
 	return []string{f.AOF}, nil
+}
+
+// AOFInUse reports whether a running server has the append-only files open. It is false if the system does not say.
+func (f Files) AOFInUse() bool {
+	paths, _ := f.AppendOnlyFiles()
+	return f.AOF != "" && slices.ContainsFunc(paths, hasWriter)
 }
 
 // fingerprint identifies the contents of one of the files, also after a copy, without reading much. An RDB file has its
@@ -120,7 +129,7 @@ func WriteAside(path string, data []byte) (string, error) {
 // removes a stopper, and fails with [ErrInUse] rather than take the files from a running server.
 func SetAOFAside(dir string, n Names) (renamed []string, _ error) {
 	for f := Find(dir, n); f.AOF != ""; f = Find(dir, n) {
-		if paths, _ := f.AppendOnlyFiles(); slices.ContainsFunc(paths, hasWriter) {
+		if f.AOFInUse() {
 			return renamed, ErrInUse
 		}
 		to, err := "", fs.ErrInvalid

@@ -29,6 +29,8 @@ type Record struct {
 	Ignored []string `json:"ignored,omitempty"`
 	// Receipt is the last save's at that start. After a later save, the RDB file of that time is new if it returns.
 	Receipt string `json:"receipt,omitempty"`
+	// OtherName means that a save under another name has taken the receipt since, so that no file counts as new.
+	OtherName bool `json:"other_name,omitempty"`
 	// Origin is zero unless a release after 0.4.0 has loaded files of Redis.
 	Origin Origin `json:"origin,omitzero"`
 }
@@ -88,7 +90,7 @@ func (r Record) Standing(dir string, f Files, which File) Standing {
 	if f.Path(which) == "" {
 		return Absent
 	}
-	savedSince := which == RDB && r.Receipt != readReceipt(receiptPath(f.RDB))
+	savedSince := which == RDB && r.Receipt != string(readReceipt(dir, receiptName))
 	switch id := f.fingerprint(which); {
 	case which == RDB && IsLastSave(f.RDB):
 		return Saved
@@ -118,9 +120,19 @@ func (r Record) Note(dir string, f Files) Record {
 		}
 	}
 	if f.RDB != "" && !IsLastSave(f.RDB) {
-		next.Receipt = readReceipt(receiptPath(f.RDB))
+		next.Receipt = string(readReceipt(dir, receiptName))
 	}
 	return next
+}
+
+// NoteOtherName must precede a save under another name than that of the node's start.
+func NoteOtherName(dir string) error {
+	r, err := ReadRecord(dir)
+	if err != nil {
+		return err
+	}
+	r.OtherName = true
+	return r.Write(dir)
 }
 
 // Unwatched returns r for a start whose predecessor has not watched the files, and may have run without their keys.
@@ -139,7 +151,7 @@ func Finish(dir string, n Names, loaded File, from Origin) (Record, error) {
 			r.Older = append(r.Older, f.fingerprint(which))
 		}
 	}
-	if err := forgetLastSave(filepath.Join(dir, n.DBFilename)); err != nil {
+	if err := forgetLastSave(dir); err != nil {
 		return r, err
 	}
 	return r, r.Write(dir)

@@ -71,12 +71,6 @@ func TestStandingOfRDBFiles(t *testing.T) {
 	start(Saved)
 	save("a third save", false, errKilled)
 	start(Saved)
-
-	must(t, CommitSave(put(t, partial, "under another name"), dir+"/other.rdb", func() error { return os.Rename(partial, dir+"/other.rdb") }))
-	start(Saved)
-	if !IsLastSave(dir + "/other.rdb") {
-		t.Error("the other file has no receipt")
-	}
 }
 
 func TestSetAOFAside(t *testing.T) {
@@ -106,6 +100,17 @@ func TestSupersedeLeavesFilesInUse(t *testing.T) {
 	must(t, server.Close())
 	if renamed, err := Supersede(dir, usualNames); len(renamed) != 1 || err != nil || Find(dir, usualNames).AOF != "" || !exists(dir+"/appendonly.aof") {
 		t.Errorf("after that: %q, %v", renamed, err)
+	}
+}
+
+func TestHandbackMarkEndsWithTheNextNode(t *testing.T) {
+	dir := t.TempDir()
+	put(t, dir+"/journal/MANIFEST", "first")
+	before := HandedBack(dir)
+	must(t, MarkHandback(dir))
+	marked := HandedBack(dir)
+	if put(t, dir+"/journal/MANIFEST", "second"); before || !marked || HandedBack(dir) {
+		t.Errorf("before: %v, marked: %v, after a start: %v", before, marked, HandedBack(dir))
 	}
 }
 

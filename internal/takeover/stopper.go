@@ -7,11 +7,9 @@ import (
 	"path/filepath"
 )
 
-// Without its append-only files, a Redis with appendonly yes would start empty. A stopper makes it exit instead, and
-// is nothing that a job for those files would copy.
-//
-// Redis 7 takes a file of the name appendfilename for that of an earlier version. It moves the file into a new
-// appenddirname, and exits with the unknown command in its log. Earlier versions exit on a directory of that name.
+// Without its append-only files, a Redis with appendonly yes would start empty. A stopper makes it exit instead:
+// a file of the name appendfilename, with an unknown command that Redis shows in its log. Redis 7 takes it for the file
+// of an earlier version, and first moves it into a new appenddirname.
 
 const stopperCommand = "ringcache has newer keys: run cachectl handback on this directory"
 
@@ -22,16 +20,12 @@ var ErrInUse = errors.New("another process has them open for writing")
 
 // Supersede is [SetAOFAside], but leaves a stopper in the place of the files.
 func Supersede(dir string, n Names) (renamed []string, err error) {
-	hadManifest := Find(dir, n).HasManifest()
 	if renamed, err = SetAOFAside(dir, n); err != nil || len(renamed) == 0 {
 		return renamed, err
 	}
-	if path := filepath.Join(dir, n.AppendFilename); hadManifest {
-		if err = writeSynced(path, []byte(stopperText)); err == nil {
-			err = os.Chmod(path, 0o644) // Redis may run as another user
-		}
-	} else {
-		err = os.Mkdir(path, 0o755)
+	path := filepath.Join(dir, n.AppendFilename)
+	if err = writeSynced(path, []byte(stopperText)); err == nil {
+		err = os.Chmod(path, 0o644) // Redis may run as another user
 	}
 	return renamed, errors.Join(err, syncDir(dir))
 }
@@ -58,9 +52,7 @@ func removeStoppers(dir string, n Names) (err error) {
 		err = errors.Join(os.Remove(manifest), os.Remove(filepath.Join(folder, n.AppendFilename)))
 		_ = os.Remove(folder) // unless it has other files, or is a mount point
 	}
-	if info, missing := os.Lstat(single); missing == nil && info.IsDir() {
-		_ = os.Remove(single) // a stopper is empty
-	} else if IsStopper(single) {
+	if IsStopper(single) {
 		err = errors.Join(err, os.Remove(single))
 	}
 	return err

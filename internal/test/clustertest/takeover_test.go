@@ -94,7 +94,11 @@ func TestTakeoverWithDebianConfig(t *testing.T) {
 				mustDo(t, source, "set", "only in the append-only file", "1")
 				mustDo(t, source, "config", "set", "appendonly", "no")
 				// The files lack some state of streams, so compare with a Redis that has loaded them.
-				addr = testenv.Redis7.Start(t, "--dir", n.Dir, "--appendonly", "yes")
+				twin := t.TempDir()
+				if err := os.CopyFS(twin, os.DirFS(n.Dir)); err != nil {
+					t.Fatal(err)
+				}
+				addr = testenv.Redis7.Start(t, "--dir", twin, "--appendonly", "yes")
 				reloaded := redis.NewClient(&redis.Options{Addr: addr})
 				defer reloaded.Close()
 				Eventually(t, readyTimeout, "Redis has loaded", func() bool { return reloaded.Ping(t.Context()).Err() == nil })
@@ -288,6 +292,24 @@ func TestUpgradeBesideAFileKeepsTheJournal(t *testing.T) {
 			t.Errorf("%d keys, and the doctor says %v:\n%s", keys, err, out)
 		}
 		n.Stop()
+	}
+}
+
+// Backup jobs save under another name, which takes the receipt of dump.rdb.
+func TestOwnFileNeverDisplacesTheJournal(t *testing.T) {
+	parallel(t)
+	n := NewNode(t, "--save", "3600 1")
+	n.Start()
+	awaitKeys(t, n)
+	for _, command := range [][]any{{"save"}, {"config", "set", "dbfilename", "other.rdb"}, {"save"}, {"set", "k", "v"}} {
+		mustDo(t, n.Client(), command...)
+	}
+	for range 2 {
+		n.Kill()
+		n.Start()
+		if keys := awaitKeys(t, n); keys != 1 {
+			t.Fatalf("%d keys", keys)
+		}
 	}
 }
 

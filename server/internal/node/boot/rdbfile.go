@@ -17,9 +17,12 @@ import (
 )
 
 func rdbConfig(settings *config.Store) func() dumpfile.Config {
+	first := settings.Load().DBFilename
 	return func() dumpfile.Config {
 		c := settings.Load()
-		return dumpfile.Config{Dir: c.DataDir(), Name: c.DBFilename, Wanted: c.WantsRDB(), Rules: c.SaveRules(), SavesByDefault: c.SavesByDefault()}
+		return dumpfile.Config{
+			Dir: c.DataDir(), Name: c.DBFilename, FirstName: first, Wanted: c.WantsRDB(), Rules: c.SaveRules(), SavesByDefault: c.SavesByDefault(),
+		}
 	}
 }
 

@@ -61,7 +61,8 @@ func planLoad(log *slog.Logger, cfg *config.Config, disk journal.FS) (_ *fileLoa
 	if err != nil {
 		return nil, fmt.Errorf("cannot open %s: %w", journalPath(dir), err)
 	}
-	hasRun, watched := past.HasRun || hasJournal, past.WatchedFiles == t.watchedNames()
+	hasRun := past.HasRun || hasJournal
+	watched := past.WatchedFiles == redisNames(cfg).Joined() && !t.record.OtherName || takeover.HandedBack(dir)
 	if !watched {
 		t.record = t.record.Unwatched()
 	}
@@ -71,12 +72,11 @@ func planLoad(log *slog.Logger, cfg *config.Config, disk journal.FS) (_ *fileLoa
 		HasRun: hasRun, HasPeers: past.HasPeers, HasJournal: hasJournal, Watched: watched,
 		Unfinished: hasRun && t.record.Unfinished && past.BeganTakeover, // else an older version has run since
 	}
+	if hasJournal && t.facts.AOF == takeover.New && t.files.AOFInUse() {
+		t.facts.AOF = takeover.Ignored // they belong to a Redis that runs beside the node
+	}
 	t.plan = takeover.Decide(t.facts)
 	return t, nil
-}
-
-func (t *fileLoad) watchedNames() string {
-	return t.cfg.DBFilename + " " + t.cfg.AppendDirname + "/" + t.cfg.AppendFilename
 }
 
 func (t *fileLoad) path() string { return t.files.Path(t.plan.File) }
@@ -89,6 +89,9 @@ func (t *fileLoad) displacesJournal() bool {
 // that a killed takeover is never mistaken for a finished one. A journal that it displaces must have been checked.
 func (t *fileLoad) prepare(dir *control.Dir) (err error) {
 	if t.displacesJournal() {
+		if err := dir.WatchFiles(redisNames(t.cfg).Joined()); err != nil { // a handback's mark ends with the journal
+			return err
+		}
 		path, err := journal.Displace(t.disk)
 		if err != nil {
 			return fmt.Errorf("cannot set the journal aside: %w", err)
@@ -106,13 +109,13 @@ func (t *fileLoad) prepare(dir *control.Dir) (err error) {
 		fallthrough
 	case takeover.Leave:
 		t.warnUnloaded(t.plan.Reason)
-		if t.facts.AOF == takeover.Loaded || t.facts.AOF == takeover.Older {
+		if t.facts.HasJournal && (t.facts.AOF == takeover.Loaded || t.facts.AOF == takeover.Older) {
 			t.supersedeAOF()
 		}
 		t.record = t.record.Note(t.dir, t.files)
 		err = errors.Join(err, t.record.Write(t.dir))
 	}
-	if err != nil {
+	if err = errors.Join(err, takeover.ClearHandback(t.dir)); err != nil {
 		return err
 	}
 	if t.cfg.Dir == "" {
@@ -124,7 +127,7 @@ func (t *fileLoad) prepare(dir *control.Dir) (err error) {
 	if !t.isAlone() {
 		return dir.WatchFiles("")
 	}
-	return dir.WatchFiles(t.watchedNames())
+	return dir.WatchFiles(redisNames(t.cfg).Joined())
 }
 
 // foreign returns the files whose keys the node has never had, and that it does not load.
@@ -134,7 +137,7 @@ func (t *fileLoad) foreign() (paths []string) {
 		takeover.Standing
 	}{{takeover.AOF, t.facts.AOF}, {takeover.RDB, t.facts.RDB}} {
 		hasHad := f.Standing != takeover.New && f.Standing != takeover.Ignored
-		restartsEmpty := f.File == takeover.RDB && t.plan.Action == takeover.Leave && t.isAlone() && !t.facts.HasJournal
+		restartsEmpty := t.plan.Action == takeover.Leave && t.isAlone() && !t.facts.HasJournal
 		superseded := t.plan.File == f.File || t.plan.File == takeover.AOF
 		if f.Standing != takeover.Absent && !superseded && (!hasHad || restartsEmpty) {
 			paths = append(paths, t.files.Path(f.File))

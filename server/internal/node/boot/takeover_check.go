@@ -30,6 +30,9 @@ var errDiskTooSmall = errors.New("the disk is too small")
 // checkFirst makes the checks that must precede any change of the directory. Otherwise the file is checked while
 // clients get LOADING, because health checks expect an open port.
 func (t *fileLoad) checkFirst(ctx context.Context) error {
+	if t.plan.File == takeover.AOF && t.files.AOFInUse() {
+		return fmt.Errorf("cannot take over %s, because a running server still writes to it: stop that one first, or choose another --dir", t.path())
+	}
 	if err := t.checkNotShard(); err != nil || !t.displacesJournal() {
 		return err
 	}
@@ -193,7 +196,7 @@ func (t *fileLoad) describe(out io.Writer, r *fileReport) {
 	if r.needed > 0 {
 		fmt.Fprintf(out, "its journal needs %s of the disk, and %s are free\n", humanize.Bytes(r.needed), humanize.Bytes(r.free))
 	}
-	if t.files.AOF != "" && t.plan.Action != takeover.Restore {
+	if t.files.AOF != "" && t.startsJournal() {
 		fmt.Fprintln(out, "it would rename the append-only files, so a backup job that copies them must change")
 	}
 }

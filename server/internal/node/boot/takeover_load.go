@@ -108,7 +108,7 @@ func (t *fileLoad) loadAll(ctx context.Context, h takeoverHost) error {
 	if err := t.persist(ctx, h); err != nil {
 		return err
 	}
-	return t.finish()
+	return t.finish(h.control.AppendOnly())
 }
 
 func (t *fileLoad) loadNothing(why string) error {
@@ -220,7 +220,7 @@ func (t *fileLoad) persist(ctx context.Context, h takeoverHost) error {
 }
 
 // finish records the loaded file before it renames the append-only files, so that a kill in between loses neither.
-func (t *fileLoad) finish() error {
+func (t *fileLoad) finish(hasJournal bool) error {
 	if t.plan.File == takeover.NoFile {
 		return t.loadNothing(t.plan.Reason)
 	}
@@ -229,7 +229,11 @@ func (t *fileLoad) finish() error {
 	if err != nil || t.files.AOF == "" {
 		return err
 	}
-	for _, path := range t.supersedeAOF() {
+	paths := []string{t.files.AOF}
+	if hasJournal {
+		paths = t.supersedeAOF()
+	}
+	for _, path := range paths {
 		if t.plan.File != takeover.AOF {
 			t.warnOf(path, t.plan.Reason)
 		}

@@ -25,6 +25,7 @@ import (
 // Config holds the settings, which may change at any time.
 type Config struct {
 	Dir, Name string // an empty Name means no file
+	FirstName string // Name when the node started
 	Wanted    bool   // SAVE writes the file even if there is none yet
 	Rules     []config.SaveRule
 	// SavesByDefault has a single node with a journal renew its file when it stops, although it has no rules.

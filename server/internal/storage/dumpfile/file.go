@@ -120,6 +120,11 @@ func (s *Saver) replace(ctx context.Context, c *Config, first bool) error {
 		return err
 	}
 	b.Close() // the temporary files must not count against the new one
+	if c.Name != c.FirstName {
+		if err := takeover.NoteOtherName(c.Dir); err != nil {
+			return err
+		}
+	}
 	err = takeover.CommitSave(partial, c.path(), func() error {
 		old, err := inspect(c.path())
 		if err != nil {

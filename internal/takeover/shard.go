@@ -19,7 +19,7 @@ var nodeAddress = regexp.MustCompile(`^([0-9A-Za-z.:_-]{0,253}):([0-9]{1,5})(@|,
 // replaced its members in place would each serve all slots, with a part of the keys.
 func CheckNotShard(path string) error {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return nil //nolint:nilerr // then Redis was no cluster member
+		return nil // then Redis was no cluster member
 	}
 	f, err := os.Open(path)
 	if err != nil {

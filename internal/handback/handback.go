@@ -96,16 +96,13 @@ func (j *job) run(ctx context.Context) (err error) {
 		if err := j.stage(ctx, !hasAOF); err != nil {
 			return err
 		}
-		if err := takeover.MarkHandback(j.Dir); err != nil {
-			return err
-		}
 		if err := j.install(!hasRDB, !hasAOF); err != nil {
 			return fmt.Errorf("%w; no key is lost: run the command again before you start a server", err)
 		}
 	}
 	files := takeover.Find(j.Dir, j.target.names)
 	j.RDB, j.AppendOnly = files.RDB, files.AOF
-	return nil
+	return takeover.MarkHandback(j.Dir)
 }
 
 // inspect refuses a directory that lacks some of the keys, and chooses the target.

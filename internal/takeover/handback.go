@@ -19,7 +19,7 @@ func handbackMark(dir string) string {
 	return fmt.Sprintf(`{"journal":"%x"}`, sha256.Sum256(manifest))
 }
 
-// MarkHandback makes the next start treat the files that are written from now on as new.
+// MarkHandback makes all files count as new at the next start. It must follow the last of them.
 func MarkHandback(dir string) error {
 	path := filepath.Join(dir, handbackName)
 	if err := errors.Join(ClearHandback(dir), writeSynced(path, []byte(handbackMark(dir)))); err != nil {

@@ -62,7 +62,8 @@ func planLoad(log *slog.Logger, cfg *config.Config, disk journal.FS) (_ *fileLoa
 		return nil, fmt.Errorf("cannot open %s: %w", journalPath(dir), err)
 	}
 	hasRun := past.HasRun || hasJournal
-	watched := past.WatchedFiles == redisNames(cfg).Joined() && !t.record.OtherName || takeover.HandedBack(dir)
+	handedBack := takeover.HandedBack(dir)
+	watched := past.WatchedFiles == redisNames(cfg).Joined() && !t.record.OtherName || handedBack
 	if !watched {
 		t.record = t.record.Unwatched()
 	}
@@ -71,6 +72,9 @@ func planLoad(log *slog.Logger, cfg *config.Config, disk journal.FS) (_ *fileLoa
 		RDB: t.record.Standing(dir, t.files, takeover.RDB), AOF: t.record.Standing(dir, t.files, takeover.AOF),
 		HasRun: hasRun, HasPeers: past.HasPeers, HasJournal: hasJournal, Watched: watched,
 		Unfinished: hasRun && t.record.Unfinished && past.BeganTakeover, // else an older version has run since
+	}
+	if handedBack && t.facts.RDB != takeover.Absent {
+		t.facts.RDB = takeover.New // even a copy of the last save
 	}
 	if hasJournal && t.facts.AOF == takeover.New && t.files.AOFInUse() {
 		t.facts.AOF = takeover.Ignored // they belong to a Redis that runs beside the node

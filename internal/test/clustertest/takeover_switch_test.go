@@ -124,7 +124,10 @@ func (d *switchedDir) forgetHandback() {
 
 func (d *switchedDir) handBack() {
 	d.note("handback")
-	file, _ := os.ReadFile(d.rdbPath())
+	file, missing := os.ReadFile(d.rdbPath())
+	if missing != nil && !d.appendOnly && !d.savesAtStop {
+		return // nothing was ever stored
+	}
 	if isIgnored := d.appendOnly && string(file) == d.copied; isIgnored { // the command would refuse it
 		os.Remove(d.rdbPath())
 	}

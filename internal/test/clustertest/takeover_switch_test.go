@@ -157,7 +157,9 @@ func (d *switchedDir) runRingcache() {
 func (d *switchedDir) runRedis() {
 	d.note("Redis")
 	port := strconv.Itoa(testenv.FreePort(d.t))
-	cmd := testenv.Command(d.redis, append([]string{"--dir", d.node.Dir, "--bind", "127.0.0.1", "--port", port}, d.args...)...)
+	// With everysec, Redis postpones its writes during a sync, and a kill loses them.
+	args := []string{"--dir", d.node.Dir, "--bind", "127.0.0.1", "--port", port, "--appendfsync", "always"}
+	cmd := testenv.Command(d.redis, append(args, d.args...)...)
 	d.must(cmd.Start())
 	end := func(signal syscall.Signal) func() {
 		return func() { cmd.Process.Signal(signal); cmd.Wait() }

@@ -6,13 +6,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
 // TestRoomForHeap fills most of maxmemory with collections, in a container that has no room for what they waste.
 func TestRoomForHeap(t *testing.T) {
-	const limit, batch = 30 * mb, 1000
+	testenv.CheckOnly(t, "it writes 700,000 keys")
+	// The keys and their waste take about 62 MB. In this container, a cache may have 57 MB, and other keys 72 MB.
+	const memory, limit, batch = 120 * mb, 52 * mb, 1000
 	value := strings.Repeat("x", 100)
 	hash, sortedSet := []string{"HSET", "", "data", value}, []string{"ZADD", "", "1", value}
 	for name, test := range map[string]struct {
@@ -45,7 +48,7 @@ func TestRoomForHeap(t *testing.T) {
 			}
 			runtime.GC() // the node measures the heap of the last collection, which may have had an earlier test's keys
 			nd.SetPolicy(t, test.policy)
-			resize(t, nd, func(s *settings.Set) { s.Memory, s.MaxMemory = 2*container, limit })
+			resize(t, nd, func(s *settings.Set) { s.Memory, s.MaxMemory = memory, limit })
 			if test.evicts {
 				nodetest.WaitFor(t, "eviction", func() bool { return ks.EvictedBytes() > 0 })
 			} else if write(); ks.EvictedBytes() > 0 || ks.MostKeysAreEvictable() {

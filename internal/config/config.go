@@ -151,7 +151,7 @@ type Config struct {
 
 	Save                   string `name:"save" group:"persistence" default:"" shape:"^([1-9][0-9]* [0-9]+( [1-9][0-9]* [0-9]+)*)?$" conf:"words" placeholder:"'SECONDS CHANGES ...'" help:"Redis's save rules. Any rule counts as appendonly yes, even next to appendonly no. If the file of --dbfilename exists, the rules also say when the node rewrites it."`
 	DBFilename             string `name:"dbfilename" group:"persistence" default:"dump.rdb" placeholder:"NAME" help:"The RDB file in --dir to which SAVE and BGSAVE write the whole cluster, if the file exists, or this setting or --save is given. A path is ignored, with a warning."`
-	EnableProtectedConfigs string `name:"enable-protected-configs" group:"persistence" default:"no" enum:"no,yes,local" conf:"immutable" help:"Which clients may change dbfilename: none (no), all (yes), or those on this machine (local). If this setting is omitted, all may choose a name that ends in .rdb."`
+	EnableProtectedConfigs string `name:"enable-protected-configs" group:"persistence" default:"no" enum:"no,yes,local" conf:"immutable" help:"Which clients may change dbfilename: none (no), all (yes), or those on this machine (local). If this setting is omitted, all may choose a name that ends in .rdb, and others are ignored."`
 
 	AppendDirname    string `name:"appenddirname" group:"persistence" default:"appendonlydir" conf:"immutable" placeholder:"NAME" help:"The directory in --dir with Redis's append-only files, which a new node without --join loads once."`
 	AppendFilename   string `name:"appendfilename" group:"persistence" default:"appendonly.aof" conf:"immutable" placeholder:"NAME" help:"The base name of those files, or the append-only file of Redis 6 in --dir."`

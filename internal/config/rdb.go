@@ -142,12 +142,18 @@ func (c *Config) resolveDBFilename(given *sources) {
 }
 
 // renameRDB completes a CONFIG SET that has changed dbfilename. The command itself checks where its client is.
-// Redis protects the setting because another program may run the file. None runs a NAME.rdb, so such a change works
-// as in version 0.3.0, unless the operator forbids it.
-func (c *Config) renameRDB() error {
-	exempt := !c.ChoseProtection && filepath.Ext(c.DBFilename) == ".rdb"
-	if c.EnableProtectedConfigs == "no" && !exempt {
+//
+// Redis protects the setting because another program may run the file, but none runs a NAME.rdb. Version 0.3.0 accepted
+// any name without effect, so the other names are only ignored, unless the operator has chosen a protection.
+func (c *Config) renameRDB(former string) error {
+	if c.ChoseProtection && c.EnableProtectedConfigs == "no" {
 		return setError(dbFilenameSetting, "can't set protected config")
+	}
+	if isHarmless := filepath.Ext(c.DBFilename) == ".rdb" && c.checkDBFilename() == nil; !isHarmless && !c.ChoseProtection {
+		c.Notes = append(c.Notes, Note{slog.LevelWarn, fmt.Sprintf("CONFIG SET dbfilename %s has no effect, and saves still go to %s: "+
+			"choose a name that ends in .rdb, without a path", printable(c.DBFilename), printable(former))})
+		c.DBFilename = former
+		return nil
 	}
 	c.NamesRDB = true
 	return nil

@@ -50,13 +50,19 @@ func TestSampleConfigGetsNoWarningAboutSave(t *testing.T) {
 
 func TestDBFilenameIsAFileOfItsOwn(t *testing.T) {
 	open := NewStore(parse(t, "--enable-protected-configs", "yes", "--logfile", "node.log"))
+	ignored := func(name string) { // as in version 0.3.0
+		st := NewStore(Default())
+		err := st.Set(pairs("dbfilename", name))
+		if c := st.Load(); err != nil || c.DBFilename != "dump.rdb" || c.WantsRDB() || !strings.Contains(warnings(c), "no effect") {
+			t.Errorf("by default, CONFIG SET of %q gives the file %q, and the warnings %q: %v", name, c.DBFilename, warnings(c), err)
+		}
+	}
+	ignored("index.php")
 	for _, name := range []string{"../x.rdb", "/x.rdb", `a\b`, "..", "raft.db", "Node.JSON", "journal", "lock", "node.log", SaveRulesFile} {
 		if err := open.Set(pairs("dbfilename", name)); err == nil {
 			t.Errorf("CONFIG SET accepts %q", name)
 		}
-		if err := NewStore(Default()).Set(pairs("dbfilename", name)); err == nil {
-			t.Errorf("by default, CONFIG SET accepts %q", name)
-		}
+		ignored(name)
 		c := parse(t, "--dbfilename", name, "--logfile", "node.log")
 		if c.DBFilename != "dump.rdb" || c.WantsRDB() || !strings.Contains(warnings(&c), "neither loads nor writes "+name) {
 			t.Errorf("the flag %q gives the file %q, and the warnings %q", name, c.DBFilename, warnings(&c))
@@ -71,9 +77,8 @@ func TestDBFilenameIsAFileOfItsOwn(t *testing.T) {
 	if err := NewStore(Default()).Set(pairs("dbfilename", "other.rdb")); err != nil {
 		t.Errorf("by default: %v", err)
 	}
-	for name, c := range map[string]Config{"index.php": Default(), "other.rdb": parse(t, "--enable-protected-configs", "no")} {
-		if err := NewStore(c).Set(pairs("dbfilename", name)); err == nil || !strings.HasSuffix(err.Error(), "can't set protected config") {
-			t.Errorf("%s: %v", name, err)
-		}
+	closed := NewStore(parse(t, "--enable-protected-configs", "no"))
+	if err := closed.Set(pairs("dbfilename", "other.rdb")); err == nil || !strings.HasSuffix(err.Error(), "can't set protected config") {
+		t.Errorf("with protection: %v", err)
 	}
 }

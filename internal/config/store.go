@@ -141,7 +141,7 @@ func (st *Store) Set(pairs [][2]string) error {
 	if err := st.applySteps(old, now, names); err != nil {
 		return setError(names[0], strings.Join(strings.Fields(err.Error()), " "))
 	}
-	now.Notes = now.noEffectNotes(st.markNoted(chosen, pairs))
+	now.Notes = append(now.Notes, now.noEffectNotes(st.markNoted(chosen, pairs))...)
 	if i := slices.Index(names, "maxmemory"); i >= 0 {
 		now.Notes = append(now.Notes, percentNotes(cgroup.Current().Memory, pairs[i][1])...)
 	}
@@ -201,6 +201,7 @@ func lookupMutable(pairs [][2]string) ([]*setting, error) {
 // with returns a validated copy of c with pairs applied.
 func (c *Config) with(chosen []*setting, pairs [][2]string) (*Config, error) {
 	now := *c
+	now.Notes = nil // those of the previous snapshot
 	for i, s := range chosen {
 		v, err := s.parse(s.fieldOf(&now), pairs[i][1])
 		if err != nil {
@@ -215,7 +216,7 @@ func (c *Config) with(chosen []*setting, pairs [][2]string) (*Config, error) {
 		s.fieldOf(&now).Set(s.fieldOf(c)) // dir keeps its spelling
 	}
 	if now.DBFilename != c.DBFilename {
-		if err := now.renameRDB(); err != nil {
+		if err := now.renameRDB(c.DBFilename); err != nil {
 			return nil, err
 		}
 	}

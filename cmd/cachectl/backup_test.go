@@ -49,6 +49,8 @@ func TestBackupOfEmptiedCluster(t *testing.T) {
 	t.Setenv("RINGCACHE_STRICT", "yes")
 	target.runs("backup "+path, "was not replaced", "exit 1")
 	target.runs("-o json backup --strict=false "+path, `"displaced":"`+path+displacedSuffix, "because it has 1 key", "exit 0")
+	t.Setenv("RINGCACHE_STRICT", "")
+	target.runs("backup "+path, "exit 0")
 }
 
 func TestKeepVariable(t *testing.T) {

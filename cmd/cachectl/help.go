@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -63,6 +64,11 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 func parse(parser *kong.Kong, g *grammar, args []string) (*kong.Context, error) {
 	if len(args) == 0 {
 		args = []string{"--help"}
+	}
+	for _, name := range []string{"RINGCACHE_STRICT", "RINGCACHE_TLS"} {
+		if os.Getenv(name) == "" { // as Compose passes a variable that is not set; the parser would reject it
+			_ = os.Unsetenv(name)
+		}
 	}
 	chosen, err := parser.Parse(args)
 	if err != nil || slices.ContainsFunc(chosen.Path, func(p *kong.Path) bool { return p.Flag == parser.Model.HelpFlag }) {

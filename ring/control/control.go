@@ -96,6 +96,8 @@ type Config struct {
 
 	// RefuseJoin, if set, returns why this node admits no other at present, or nil. The other node retries.
 	RefuseJoin func() error
+	// LoadsFiles, if set, reports whether this node is replacing its keys by those of Redis's files.
+	LoadsFiles func() bool
 
 	// BootstrapExpect, if not 0, lets new nodes form a cluster once Join leads to so many of them; see formation.go.
 	BootstrapExpect int

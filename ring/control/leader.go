@@ -341,6 +341,7 @@ func (l *leadership) currentState() State {
 		HandoffSince:  func(slot int) uint64 { return l.mu.since[slot] },
 		ReplicasSince: func(slot int) uint64 { return l.mu.replicasSince[slot] },
 	}
+	s.LoadsFiles = len(s.Map.Nodes) == 1 && l.plane.cfg.LoadsFiles != nil && l.plane.cfg.LoadsFiles()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.trackSlotChanges(s.Map)

@@ -256,6 +256,10 @@ func TestRDBFileAfterTakeover(t *testing.T) {
 
 	putFile(t, path, backup) // which restores a Redis
 	start(2, 0)
+	status, _ := testenv.Command(Tool(t, "cachectl"), "-a", n.Addr(), "status").CombinedOutput()
+	if strings.Contains(n.Log(), "lost their data") || strings.Contains(string(status), "lost") {
+		t.Errorf("the restore counts as a loss:\n%s", status)
+	}
 	c, exported := n.Client(), filepath.Join(t.TempDir(), "aside.rdb")
 	mustDo(t, c, "rename", "before the kill", "restored")
 	if libraries := c.FunctionList(t.Context(), redis.FunctionListQuery{}).Val(); len(libraries) > 0 {

@@ -55,6 +55,7 @@ func (cl *ChangeLog) Record(log *slog.Logger, s *State, changes []ring.Change) {
 			slots, n := RangesText(c.Slots)
 			_, restarted := cl.restarted[c.From]
 			switch {
+			case c.Force && s.LoadsFiles: // the takeover logs what it loads
 			case c.Force && allRestarted && restarted && !s.appendOnly() && !s.AcceptLoss:
 				empty += n
 			case c.Force:

@@ -86,6 +86,8 @@ type State struct {
 	// AcceptLoss means that an operator has told the waiting slots to go on with what there is; see
 	// restart.go.
 	AcceptLoss bool
+	// LoadsFiles means that the only node is replacing its keys by those of Redis's files, so empty slots are no loss.
+	LoadsFiles bool
 
 	Self      ring.NodeID
 	Flags     map[string]string // the leader's Config.Settings

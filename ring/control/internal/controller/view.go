@@ -137,4 +137,7 @@ func AnnotateView(v *View, s *State, d *Decision) {
 	d.markGaining(s, v.Nodes)
 	v.NoCapacity = d.noCapacity
 	AddLoss(&v.Loss, Notable(d), s.Wall)
+	if s.LoadsFiles {
+		v.Loss.Slots = 0 // the time stays, because it tells an import that its keys are gone
+	}
 }

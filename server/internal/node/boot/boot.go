@@ -268,7 +268,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 			}
 			return new([ring.Slots]ring.Cost)
 		},
-		Positions: disk.Positions, RefuseJoin: takeover.refuseJoin,
+		Positions: disk.Positions, RefuseJoin: takeover.refuseJoin, LoadsFiles: takeover.active.Load,
 		OnReportAcked: func(r control.Report) {
 			disk.Check() // the cluster's protocol level may have risen
 			sentinels.refresh()

@@ -162,6 +162,14 @@ func writeSynced(path string, data []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
+// writeReadable durably creates a file that all may read, because Redis, the node and cachectl may run as different users.
+func writeReadable(path, text string) error {
+	if err := writeSynced(path, []byte(text)); err != nil {
+		return err
+	}
+	return errors.Join(os.Chmod(path, 0o644), syncDir(filepath.Dir(path)))
+}
+
 func syncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {

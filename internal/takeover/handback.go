@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,19 +14,22 @@ import (
 // Its mark is a file of its own, because root may write it, and the node must still be able to read its other files.
 const handbackName = "handback.json"
 
+// maxManifestBytes is the journal's own limit.
+const maxManifestBytes = 16 << 20
+
 // handbackMark identifies the journal. Its manifest changes whenever a node opens it.
 func handbackMark(dir string) string {
-	manifest, _ := os.ReadFile(filepath.Join(dir, "journal", "MANIFEST"))
-	return fmt.Sprintf(`{"journal":"%x"}`, sha256.Sum256(manifest))
+	sum := sha256.New()
+	if manifest, err := os.Open(filepath.Join(dir, "journal", "MANIFEST")); err == nil {
+		_, _ = io.CopyN(sum, manifest, maxManifestBytes)
+		_ = manifest.Close()
+	}
+	return fmt.Sprintf(`{"journal":"%x"}`, sum.Sum(nil))
 }
 
 // MarkHandback makes all files count as new at the next start. It must follow the last of them.
 func MarkHandback(dir string) error {
-	path := filepath.Join(dir, handbackName)
-	if err := errors.Join(ClearHandback(dir), writeSynced(path, []byte(handbackMark(dir)))); err != nil {
-		return err
-	}
-	return errors.Join(os.Chmod(path, 0o644), syncDir(dir))
+	return errors.Join(ClearHandback(dir), writeReadable(filepath.Join(dir, handbackName), handbackMark(dir)))
 }
 
 // HandedBack reports whether no node has opened the journal since MarkHandback.

@@ -103,6 +103,27 @@ func TestSupersedeLeavesFilesInUse(t *testing.T) {
 	}
 }
 
+// A backup job copies the name that its server has used.
+func TestStopperCannotBeCopiedAsABackup(t *testing.T) {
+	for _, copied := range []string{"appendonly.aof", "appendonlydir/appendonly.aof.manifest"} {
+		dir := t.TempDir()
+		put(t, filepath.Join(dir, copied), "Redis's")
+		_, err := Supersede(dir, usualNames)
+		must(t, err)
+		if text, err := os.ReadFile(filepath.Join(dir, copied)); err == nil {
+			t.Errorf("a job would copy %q from %s", text, copied)
+		}
+		stopsRedis := IsStopper(dir+"/appendonly.aof") || IsStopper(usualNames.manifest(dir))
+		if f := Find(dir, usualNames); !stopsRedis || f.AOF != "" {
+			t.Errorf("after %s, there is a stopper: %v, and the node finds %q", copied, stopsRedis, f.AOF)
+		}
+		_, err = SetAOFAside(dir, usualNames)
+		if left, _ := filepath.Glob(dir + "/*"); err != nil || len(left) != 1 {
+			t.Errorf("after %s, a handback finds %q: %v", copied, left, err)
+		}
+	}
+}
+
 func TestHandbackMarkEndsWithTheNextNode(t *testing.T) {
 	dir := t.TempDir()
 	put(t, dir+"/journal/MANIFEST", "first")

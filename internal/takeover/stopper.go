@@ -5,12 +5,17 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
-// Without its append-only files, a Redis with appendonly yes would start empty. A stopper makes it exit instead:
-// a file of the name appendfilename, with an unknown command that Redis shows in its log. Redis 7 takes it for the file
-// of an earlier version, and first moves it into a new appenddirname.
-
+// Without its append-only files, a Redis with appendonly yes would start empty. A stopper makes it exit instead: it is
+// an append-only file with an unknown command, which Redis shows in its log. A backup job must fail rather than copy
+// it, so it has the layout that the replaced server has not used:
+//
+//   - After Redis 7, it is the file appendfilename. Redis takes that for the file of an earlier version, and first
+//     moves it into a new appenddirname.
+//   - After Redis 6, it lies in appenddirname, with a manifest. An empty directory takes the name appendfilename, so
+//     that Redis 6 cannot open that.
 const stopperCommand = "ringcache has newer keys: run cachectl handback on this directory"
 
 var stopperText = fmt.Sprintf("*1\r\n$%d\r\n%s\r\n", len(stopperCommand), stopperCommand)
@@ -20,14 +25,21 @@ var ErrInUse = errors.New("another process has them open for writing")
 
 // Supersede is [SetAOFAside], but leaves a stopper in the place of the files.
 func Supersede(dir string, n Names) (renamed []string, err error) {
+	hadManifest := Find(dir, n).HasManifest()
 	if renamed, err = SetAOFAside(dir, n); err != nil || len(renamed) == 0 {
 		return renamed, err
 	}
-	path := filepath.Join(dir, n.AppendFilename)
-	if err = writeSynced(path, []byte(stopperText)); err == nil {
-		err = os.Chmod(path, 0o644) // Redis may run as another user
+	single, folder := filepath.Join(dir, n.AppendFilename), filepath.Join(dir, n.AppendDirname)
+	if hadManifest {
+		return renamed, writeReadable(single, stopperText)
 	}
-	return renamed, errors.Join(err, syncDir(dir))
+	return renamed, errors.Join(
+		os.Mkdir(single, 0o755),
+		os.MkdirAll(folder, 0o755),
+		writeReadable(filepath.Join(folder, n.AppendFilename), stopperText),
+		writeReadable(n.manifest(dir), fmt.Sprintf("file %q seq 1 type b\n", n.AppendFilename)),
+		syncDir(dir),
+	)
 }
 
 // IsStopper reports whether path is the file of a stopper, or a manifest that lists only such a file.
@@ -55,5 +67,6 @@ func removeStoppers(dir string, n Names) (err error) {
 	if IsStopper(single) {
 		err = errors.Join(err, os.Remove(single))
 	}
+	_ = syscall.Rmdir(single) // only an empty directory
 	return err
 }

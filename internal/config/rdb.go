@@ -31,9 +31,20 @@ type SaveRule struct {
 	Changes uint64
 }
 
-// SaveRules returns the rules of the setting save. Numbers saturate at about 68 years, and at 2^64-1 changes.
-func (c *Config) SaveRules() (rules []SaveRule) {
-	for words := strings.Fields(c.Save); len(words) >= 2; words = words[2:] {
+// SaveRules returns the rules of the setting save.
+func (c *Config) SaveRules() []SaveRule { return parseSaveRules(c.Save) }
+
+// DefaultSaveRules returns the rules that a Redis with these settings would have although they state none.
+func (c *Config) DefaultSaveRules() []SaveRule {
+	if c.Save != "" || c.NoSave {
+		return nil
+	}
+	return parseSaveRules(redisSaveRules)
+}
+
+// parseSaveRules saturates at about 68 years, and at 2^64-1 changes.
+func parseSaveRules(text string) (rules []SaveRule) {
+	for words := strings.Fields(text); len(words) >= 2; words = words[2:] {
 		seconds, _ := strconv.ParseInt(words[0], 10, 32) // the setting's shape allows only digits
 		changes, _ := strconv.ParseUint(words[1], 10, 64)
 		rules = append(rules, SaveRule{time.Duration(seconds) * time.Second, changes})
@@ -43,10 +54,6 @@ func (c *Config) SaveRules() (rules []SaveRule) {
 
 // WantsRDB reports whether the settings ask for an RDB file, even if none exists yet.
 func (c *Config) WantsRDB() bool { return c.Save != "" || c.NamesRDB }
-
-// SavesByDefault reports whether a Redis with these settings would load its RDB file, and renew it by rules that the
-// settings do not state.
-func (c *Config) SavesByDefault() bool { return c.Save == "" && !c.NoSave && !c.ChoseAOF }
 
 // resolveSave lets save rules turn the journal on. given names the settings of all sources, and values has their text.
 func (c *Config) resolveSave(given []string, values map[string]string) {

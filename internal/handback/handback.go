@@ -102,7 +102,7 @@ func (j *job) run(ctx context.Context) (err error) {
 	}
 	files := takeover.Find(j.Dir, j.target.names)
 	j.RDB, j.AppendOnly = files.RDB, files.AOF
-	return takeover.MarkHandback(j.Dir)
+	return takeover.MarkHandback(j.Dir, j.target.names)
 }
 
 // inspect refuses a directory that lacks some of the keys, and chooses the target.

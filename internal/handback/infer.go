@@ -61,7 +61,7 @@ func (j *job) inferNames() takeover.Names {
 		case strings.HasSuffix(name, ".aof"):
 			files, which, names = takeover.Files{AOF: path}, takeover.AOF, takeover.Names{AppendFilename: name}
 		}
-		switch standing := j.record.Standing(j.Dir, files, which); {
+		switch standing := j.record.Standing(files, which); {
 		case standing == takeover.Saved:
 			saved = preferDefaults(saved, names)
 		case standing == takeover.Loaded, standing == takeover.Older:

@@ -43,7 +43,7 @@ func (j *job) readJournal(ctx context.Context, now int64, w *writer) error {
 // an earlier run may have set that one aside.
 func (j *job) findSnapshot() (loaded string, _ error) {
 	for _, path := range list(j.Dir) {
-		switch j.record.Standing(j.Dir, takeover.Files{RDB: path}, takeover.RDB) {
+		switch j.record.Standing(takeover.Files{RDB: path}, takeover.RDB) {
 		case takeover.Saved:
 			return path, nil
 		case takeover.Loaded:
@@ -55,7 +55,7 @@ func (j *job) findSnapshot() (loaded string, _ error) {
 	}
 	files := takeover.Find(j.Dir, j.target.former)
 	switch {
-	case j.record.Standing(j.Dir, files, takeover.AOF) == takeover.Loaded: // it may be newer than the RDB file
+	case j.record.Standing(files, takeover.AOF) == takeover.Loaded: // it may be newer than the RDB file
 		return "", errors.New("the node has no journal and has saved no RDB file, so its writes are lost: start Redis with its files as they are")
 	case loaded == "":
 		return "", errors.New("the node has no journal and has saved no RDB file, so the directory has none of its keys")

@@ -1,9 +1,8 @@
 // Package takeover decides what a start loads from a directory that ringcache shares with Redis.
 //
-// A single node serves what Redis would serve from the same files. Its journal is newer than any file that the node has
-// loaded or saved, and older than one that has appeared since the last start. [Decide] is that rule, as a pure
-// function. A [Record] and the receipt of the last save (receipt.go) tell the files apart, without trusting their
-// times.
+// A single node serves what Redis would serve from the same files. Its journal is newer than any file that was there
+// while the node accepted writes, and older than any other. [Decide] is that rule, as a pure function. A [Record],
+// which the running node keeps current, tells the files apart without trusting their times.
 package takeover
 
 // File is one of Redis's two kinds of files.
@@ -22,10 +21,10 @@ type Standing uint8
 // The standings.
 const (
 	Absent  Standing = iota
-	New              // no start has seen it
-	Ignored          // an earlier start has seen it, and has not loaded it
-	Older            // the node has loaded a newer file that came with it, or has moved on without it
-	Loaded           // the node has loaded it
+	New              // the node has not run beside it
+	Ignored          // the node has run beside it, and has not loaded it
+	Older            // a newer file has come with it, or the node has moved on without it
+	Loaded           // the node has loaded or saved it
 	Saved            // it is the node's last save
 )
 
@@ -44,6 +43,8 @@ type Facts struct {
 	// Watched means that the last start was that of a node that has stayed alone, and has recorded the files of these
 	// names. Otherwise a new file may be older than the journal.
 	Watched bool
+	// HandedBack means that Redis's files have taken the place of the journal, so the start is like the first one.
+	HandedBack bool
 	// Unfinished means that the last start has ended while it was loading a file.
 	Unfinished bool
 }
@@ -75,7 +76,7 @@ func Decide(f Facts) Plan {
 		return Plan{Repeat, file, appendOnlyOff}
 	case f.Joins || f.HasPeers:
 		return Plan{Reason: "this node belongs to a cluster"}
-	case !f.HasRun && file != NoFile:
+	case (!f.HasRun || f.HandedBack) && file != NoFile:
 		return Plan{Adopt, file, appendOnlyOff}
 	case !f.HasRun:
 		return Plan{Reason: appendOnlyOff}
@@ -103,7 +104,7 @@ func Decide(f Facts) Plan {
 // of the other kind. An explicit appendonly no says that append-only files are out of date.
 func (f Facts) firstChoice() File {
 	switch noRDBInstead := f.RDB == Absent && !f.DeclinedAOF; {
-	case f.AOF != Absent && (f.ChoseAOF || noRDBInstead):
+	case f.AOF != Absent && f.AOF != Older && (f.ChoseAOF || noRDBInstead):
 		return AOF
 	case f.RDB != Absent:
 		return RDB

@@ -11,6 +11,7 @@ func factsOf(t *testing.T, words string) (f Facts) {
 	flags := map[string]*bool{
 		"join": &f.Joins, "yes": &f.ChoseAOF, "no": &f.DeclinedAOF, "rules": &f.HasRules, "nosave": &f.NoSave,
 		"ran": &f.HasRun, "peers": &f.HasPeers, "journal": &f.HasJournal, "watched": &f.Watched, "unfinished": &f.Unfinished,
+		"handback": &f.HandedBack,
 	}
 	for word := range strings.FieldsSeq(words) {
 		switch name, value, _ := strings.Cut(word, "="); {
@@ -64,6 +65,12 @@ func TestDecide(t *testing.T) {
 		{"a file that Redis would load at each start", "ran watched nosave rdb=loaded", Restore, RDB},
 		{"a file that Redis would have renewed", "ran watched rdb=loaded", Leave, NoFile},
 		{"a member's last save", "ran peers rules rdb=saved", Leave, NoFile},
+
+		{"a handback", "ran journal handback rules rdb=saved aof=new", Adopt, RDB},
+		{"a handback to a Redis with appendonly yes", "ran journal handback yes rdb=new aof=new", Adopt, AOF},
+		{"a handback whose append-only files Redis has not used", "ran journal handback yes rdb=new aof=older", Adopt, RDB},
+		{"a handback of only a snapshot", "ran journal handback yes rdb=new", Adopt, RDB},
+		{"a handback whose files are gone", "ran journal handback yes", Leave, NoFile},
 
 		{"a killed takeover", "ran watched unfinished journal yes aof=new", Repeat, AOF},
 		{"a killed takeover whose file is gone", "ran watched unfinished journal", Repeat, NoFile},

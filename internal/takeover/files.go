@@ -94,6 +94,11 @@ func (f Files) fingerprint(which File) string {
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
+// SameRDB reports whether two paths have the same RDB file, or copies of one.
+func SameRDB(a, b string) bool {
+	return Files{RDB: a}.fingerprint(RDB) == Files{RDB: b}.fingerprint(RDB)
+}
+
 // supersededInfix is in the name of each file or directory that SetAside has renamed.
 const supersededInfix = ".superseded-"
 

@@ -2,8 +2,9 @@ package takeover
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -17,23 +18,38 @@ const handbackName = "handback.json"
 // maxManifestBytes is the journal's own limit.
 const maxManifestBytes = 16 << 20
 
-// handbackMark identifies the journal. Its manifest changes whenever a node opens it.
-func handbackMark(dir string) string {
+// handbackMark has short hashes of the state after a handback.
+type handbackMark struct {
+	Journal string `json:"journal"` // of its manifest, which changes whenever a node opens it
+	AOF     string `json:"aof"`
+}
+
+func markOf(dir string, f Files) handbackMark {
+	const digits = 32 // so that readReceipt reads all
 	sum := sha256.New()
 	if manifest, err := os.Open(filepath.Join(dir, "journal", "MANIFEST")); err == nil {
 		_, _ = io.CopyN(sum, manifest, maxManifestBytes)
 		_ = manifest.Close()
 	}
-	return fmt.Sprintf(`{"journal":"%x"}`, sum.Sum(nil))
+	return handbackMark{hex.EncodeToString(sum.Sum(nil))[:digits], f.fingerprint(AOF)[:digits]}
 }
 
-// MarkHandback makes all files count as new at the next start. It must follow the last of them.
-func MarkHandback(dir string) error {
-	return errors.Join(ClearHandback(dir), writeReadable(filepath.Join(dir, handbackName), handbackMark(dir)))
+// MarkHandback makes the next start load the files, as the first one does. It must follow the last of them.
+func MarkHandback(dir string, n Names) error {
+	text, _ := json.Marshal(markOf(dir, Find(dir, n))) // strings cannot fail
+	return errors.Join(ClearHandback(dir), writeReadable(filepath.Join(dir, handbackName), string(text)))
 }
 
-// HandedBack reports whether no node has opened the journal since MarkHandback.
-func HandedBack(dir string) bool { return string(readReceipt(dir, handbackName)) == handbackMark(dir) }
+// HandedBack reports whether no node has opened the journal since MarkHandback, and if so, whether the append-only
+// files are still as they were then.
+func HandedBack(dir string, f Files) (handedBack, sameAOF bool) {
+	var then handbackMark
+	if json.Unmarshal(readReceipt(dir, handbackName), &then) != nil {
+		return false, false
+	}
+	now := markOf(dir, f)
+	return then.Journal == now.Journal, then == now
+}
 
 // ClearHandback removes the mark.
 func ClearHandback(dir string) error {

@@ -17,20 +17,17 @@ const (
 	maxRecordBytes = 4096
 )
 
-// Record is what a data directory remembers of Redis's files.
+// Record is what a data directory remembers of Redis's files. It lists only those that the node has seen last, so any
+// other is new, even if it has been there before.
 type Record struct {
 	// Unfinished means that the node's keys, if any, are a part of a file's. The next start loads the files again.
 	Unfinished bool `json:"unfinished,omitempty"`
-	// Loaded has the fingerprints of the files that were loaded. Version 0.4.0 has included those of Older.
+	// Loaded has the fingerprints of the files that were loaded or saved. Version 0.4.0 has included those of Older.
 	Loaded []string `json:"loaded,omitempty"`
 	// Older has those of files that are known to precede the node's keys, but are not what Redis would load.
 	Older []string `json:"older,omitempty"`
-	// Ignored has those of the other files that the last start has found.
+	// Ignored has those of the other files that the node has run beside.
 	Ignored []string `json:"ignored,omitempty"`
-	// Receipt is the last save's at that start. After a later save, the RDB file of that time is new if it returns.
-	Receipt string `json:"receipt,omitempty"`
-	// OtherName means that a save under another name has taken the receipt since, so that no file counts as new.
-	OtherName bool `json:"other_name,omitempty"`
 	// Origin is zero unless a release after 0.4.0 has loaded files of Redis.
 	Origin Origin `json:"origin,omitzero"`
 }
@@ -85,16 +82,14 @@ func (r Record) encode() []byte {
 	return append(text, '\n')
 }
 
-// Standing returns the standing of one of the files in dir.
-func (r Record) Standing(dir string, f Files, which File) Standing {
+// Standing returns the standing of one of the files.
+func (r Record) Standing(f Files, which File) Standing {
 	if f.Path(which) == "" {
 		return Absent
 	}
-	savedSince := which == RDB && r.Receipt != string(readReceipt(dir, receiptName))
 	switch id := f.fingerprint(which); {
 	case which == RDB && IsLastSave(f.RDB):
 		return Saved
-	case savedSince:
 	case slices.Contains(r.Loaded, id):
 		return Loaded
 	case slices.Contains(r.Older, id):
@@ -105,34 +100,35 @@ func (r Record) Standing(dir string, f Files, which File) Standing {
 	return New
 }
 
-// Note returns the record of a start that has loaded no new file: those that it has found count as ignored from now on.
-func (r Record) Note(dir string, f Files) Record {
+// Note returns the record of a node that runs beside these files: those that were new count as ignored from now on.
+func (r Record) Note(f Files) Record {
 	next := Record{Origin: r.Origin}
 	for _, which := range []File{RDB, AOF} {
-		switch r.Standing(dir, f, which) {
-		case Loaded:
+		switch r.Standing(f, which) {
+		case Loaded, Saved: // a save under another name takes the receipt
 			next.Loaded = append(next.Loaded, f.fingerprint(which))
 		case Older:
 			next.Older = append(next.Older, f.fingerprint(which))
 		case New, Ignored:
 			next.Ignored = append(next.Ignored, f.fingerprint(which))
-		case Absent, Saved:
+		case Absent:
 		}
-	}
-	if f.RDB != "" && !IsLastSave(f.RDB) {
-		next.Receipt = string(readReceipt(dir, receiptName))
 	}
 	return next
 }
 
-// NoteOtherName must precede a save under another name than that of the node's start.
-func NoteOtherName(dir string) error {
+// Update is [Record.Note] for a running node, which calls it before and after each save, and after writes. Without a
+// journal, a new file stays new, because it displaces nothing.
+func Update(dir string, n Names, hasJournal bool) error {
 	r, err := ReadRecord(dir)
-	if err != nil {
+	if err != nil || r.Unfinished {
 		return err
 	}
-	r.OtherName = true
-	return r.Write(dir)
+	next := r.Note(Find(dir, n))
+	if !hasJournal {
+		next.Ignored = r.Ignored
+	}
+	return next.Write(dir)
 }
 
 // Unwatched returns r for a start whose predecessor has not watched the files, and may have run without their keys.

@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -31,10 +32,10 @@ func TestStandingOfRDBFiles(t *testing.T) {
 		t.Helper()
 		r, err := ReadRecord(dir)
 		must(t, err)
-		if got := r.Standing(dir, Find(dir, usualNames), RDB); got != want {
+		if got := r.Standing(Find(dir, usualNames), RDB); got != want {
 			t.Fatalf("the standing is %d, want %d", got, want)
 		}
-		must(t, r.Note(dir, Find(dir, usualNames)).Write(dir))
+		must(t, r.Note(Find(dir, usualNames)).Write(dir))
 	}
 	load := func() {
 		_, err := Finish(dir, usualNames, RDB, Origin{})
@@ -50,6 +51,8 @@ func TestStandingOfRDBFiles(t *testing.T) {
 			return result
 		}); !errors.Is(err, result) {
 			t.Fatal(err)
+		} else if err == nil {
+			must(t, Update(dir, usualNames, true))
 		}
 	}
 	start(Absent)
@@ -71,6 +74,14 @@ func TestStandingOfRDBFiles(t *testing.T) {
 	start(Saved)
 	save("a third save", false, errKilled)
 	start(Saved)
+
+	must(t, forgetLastSave(dir)) // as a save under another name does
+	start(Loaded)
+	for hasJournal, want := range map[bool]Standing{true: Ignored, false: New} {
+		put(t, path, fmt.Sprint("written while the node runs: ", hasJournal))
+		must(t, Update(dir, usualNames, hasJournal))
+		start(want)
+	}
 }
 
 func TestSetAOFAside(t *testing.T) {
@@ -127,12 +138,20 @@ func TestStopperCannotBeCopiedAsABackup(t *testing.T) {
 func TestHandbackMarkEndsWithTheNextNode(t *testing.T) {
 	dir := t.TempDir()
 	put(t, dir+"/journal/MANIFEST", "first")
-	before := HandedBack(dir)
-	must(t, MarkHandback(dir))
-	marked := HandedBack(dir)
-	if put(t, dir+"/journal/MANIFEST", "second"); before || !marked || HandedBack(dir) {
-		t.Errorf("before: %v, marked: %v, after a start: %v", before, marked, HandedBack(dir))
+	want := func(when string, wantHandedBack, wantSameAOF bool) {
+		t.Helper()
+		if handedBack, sameAOF := HandedBack(dir, Find(dir, usualNames)); handedBack != wantHandedBack || sameAOF != wantSameAOF {
+			t.Errorf("%s: handed back: %v, the same append-only files: %v", when, handedBack, sameAOF)
+		}
 	}
+	put(t, dir+"/appendonly.aof", "keys")
+	want("before", false, false)
+	must(t, MarkHandback(dir, usualNames))
+	want("marked", true, true)
+	put(t, dir+"/appendonly.aof", "keys and writes")
+	want("after Redis", true, false)
+	put(t, dir+"/journal/MANIFEST", "second")
+	want("after a start", false, false)
 }
 
 func TestOriginOf(t *testing.T) {

@@ -23,14 +23,14 @@ var stopperText = fmt.Sprintf("*1\r\n$%d\r\n%s\r\n", len(stopperCommand), stoppe
 // ErrInUse means that a server is still writing the append-only files.
 var ErrInUse = errors.New("another process has them open for writing")
 
-// Supersede is [SetAOFAside], but leaves a stopper in the place of the files.
+// Supersede is [SetAOFAside], but leaves a stopper, even if there were no files.
 func Supersede(dir string, n Names) (renamed []string, err error) {
-	hadManifest := Find(dir, n).HasManifest()
-	if renamed, err = SetAOFAside(dir, n); err != nil || len(renamed) == 0 {
+	former := Find(dir, n).AOF
+	if renamed, err = SetAOFAside(dir, n); err != nil {
 		return renamed, err
 	}
 	single, folder := filepath.Join(dir, n.AppendFilename), filepath.Join(dir, n.AppendDirname)
-	if hadManifest {
+	if former != single {
 		return renamed, writeReadable(single, stopperText)
 	}
 	return renamed, errors.Join(

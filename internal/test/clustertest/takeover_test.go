@@ -317,6 +317,25 @@ func TestOwnFileNeverDisplacesTheJournal(t *testing.T) {
 	}
 }
 
+// A schedule may write its backups to the name dump.rdb.
+func TestFileThatWritesHaveFollowedIsNotNew(t *testing.T) {
+	parallel(t)
+	n := NewNode(t, "--save", "3600 1")
+	n.Start()
+	awaitKeys(t, n)
+	putFile(t, filepath.Join(n.Dir, "dump.rdb"), rdbStrings("a", 5)+rdbFileEnd)
+	mustDo(t, n.Client(), "set", "k", "v")
+	Eventually(t, readyTimeout, "the node has recorded the file", func() bool {
+		record, _ := takeover.ReadRecord(n.Dir)
+		return len(record.Ignored) > 0
+	})
+	n.Kill()
+	n.Start()
+	if keys := awaitKeys(t, n); keys != 1 || !strings.Contains(n.Log(), notLoading) {
+		t.Errorf("%d keys, or no warning", keys)
+	}
+}
+
 // dropNodeField does to node.json what a version without that field would.
 func dropNodeField(t *testing.T, n *Node, field string) {
 	t.Helper()

@@ -17,11 +17,11 @@ import (
 )
 
 func rdbConfig(settings *config.Store) func() dumpfile.Config {
-	first := settings.Load().DBFilename
+	watched := redisNames(settings.Load())
 	return func() dumpfile.Config {
 		c := settings.Load()
 		return dumpfile.Config{
-			Dir: c.DataDir(), Name: c.DBFilename, FirstName: first, Wanted: c.WantsRDB(), Rules: c.SaveRules(), SavesByDefault: c.SavesByDefault(),
+			Dir: c.DataDir(), Name: c.DBFilename, Watched: watched, Wanted: c.WantsRDB(), Rules: c.SaveRules(), DefaultRules: c.DefaultSaveRules(),
 		}
 	}
 }

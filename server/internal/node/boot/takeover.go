@@ -35,6 +35,8 @@ type fileLoad struct {
 	facts  takeover.Facts
 	plan   takeover.Plan
 
+	besideRedis bool // a running server has the append-only files open, so its files say nothing about the journal
+
 	source   rewindingSource // nil until the file is checked
 	unloaded []string        // the files that it has warned of, by absolute path
 
@@ -50,6 +52,7 @@ func redisNames(cfg *config.Config) takeover.Names {
 func planLoad(log *slog.Logger, cfg *config.Config, disk journal.FS) (_ *fileLoad, err error) {
 	dir := cfg.DataDir()
 	t := &fileLoad{log: log, cfg: cfg, dir: dir, disk: disk, files: takeover.Find(dir, redisNames(cfg))}
+	t.besideRedis = t.files.AOFInUse()
 	if t.record, err = takeover.ReadRecord(dir); err != nil {
 		return nil, err
 	}
@@ -62,22 +65,21 @@ func planLoad(log *slog.Logger, cfg *config.Config, disk journal.FS) (_ *fileLoa
 		return nil, fmt.Errorf("cannot open %s: %w", journalPath(dir), err)
 	}
 	hasRun := past.HasRun || hasJournal
-	handedBack := takeover.HandedBack(dir)
-	watched := past.WatchedFiles == redisNames(cfg).Joined() && !t.record.OtherName || handedBack
+	watched := past.WatchedFiles == redisNames(cfg).Joined() && !t.besideRedis
 	if !watched {
 		t.record = t.record.Unwatched()
 	}
+	handedBack, sameAOF := takeover.HandedBack(dir, t.files)
 	t.facts = takeover.Facts{
 		Joins: len(cfg.Join) > 0, ChoseAOF: cfg.ChoseAOF, DeclinedAOF: cfg.DeclinedAOF, HasRules: cfg.Save != "", NoSave: cfg.NoSave,
-		RDB: t.record.Standing(dir, t.files, takeover.RDB), AOF: t.record.Standing(dir, t.files, takeover.AOF),
-		HasRun: hasRun, HasPeers: past.HasPeers, HasJournal: hasJournal, Watched: watched,
+		RDB: t.record.Standing(t.files, takeover.RDB), AOF: t.record.Standing(t.files, takeover.AOF),
+		HasRun: hasRun, HasPeers: past.HasPeers, HasJournal: hasJournal, Watched: watched, HandedBack: handedBack,
 		Unfinished: hasRun && t.record.Unfinished && past.BeganTakeover, // else an older version has run since
 	}
-	if handedBack && t.facts.RDB != takeover.Absent {
-		t.facts.RDB = takeover.New // even a copy of the last save
-	}
-	if hasJournal && t.facts.AOF == takeover.New && t.files.AOFInUse() {
-		t.facts.AOF = takeover.Ignored // they belong to a Redis that runs beside the node
+	// A handback writes both kinds of files, and Redis may have kept only the RDB file current.
+	redisUsesAOF := t.besideRedis || cfg.ChoseAOF && t.record.Origin.AppendOnly
+	if sameAOF && !redisUsesAOF && t.files.AOF != "" && t.files.RDB != "" {
+		t.facts.AOF = takeover.Older
 	}
 	t.plan = takeover.Decide(t.facts)
 	return t, nil
@@ -92,6 +94,10 @@ func (t *fileLoad) displacesJournal() bool {
 // prepare records the plan, and warns of the files that it leaves. It must precede the first write of cluster state, so
 // that a killed takeover is never mistaken for a finished one. A journal that it displaces must have been checked.
 func (t *fileLoad) prepare(dir *control.Dir) (err error) {
+	hasSuccessor := t.plan.Action == takeover.Leave && t.facts.HasJournal || t.plan.Action == takeover.Adopt && t.facts.HandedBack
+	if hasSuccessor && t.plan.File != takeover.AOF && (t.facts.AOF == takeover.Loaded || t.facts.AOF == takeover.Older) {
+		t.supersedeAOF()
+	}
 	if t.displacesJournal() {
 		if err := dir.WatchFiles(redisNames(t.cfg).Joined()); err != nil { // a handback's mark ends with the journal
 			return err
@@ -100,7 +106,7 @@ func (t *fileLoad) prepare(dir *control.Dir) (err error) {
 		if err != nil {
 			return fmt.Errorf("cannot set the journal aside: %w", err)
 		}
-		t.log.Warn("a file is newer than this node's last start, so its keys replace those of the journal, which is set aside; "+
+		t.log.Warn("a file is newer than this node's last write, so its keys replace those of the journal, which is set aside; "+
 			"cachectl export reads them", "file", t.path(), "journal", path)
 	}
 	switch t.plan.Action {
@@ -113,10 +119,7 @@ func (t *fileLoad) prepare(dir *control.Dir) (err error) {
 		fallthrough
 	case takeover.Leave:
 		t.warnUnloaded(t.plan.Reason)
-		if t.facts.HasJournal && (t.facts.AOF == takeover.Loaded || t.facts.AOF == takeover.Older) {
-			t.supersedeAOF()
-		}
-		t.record = t.record.Note(t.dir, t.files)
+		t.record = t.record.Note(t.files)
 		err = errors.Join(err, t.record.Write(t.dir))
 	}
 	if err = errors.Join(err, takeover.ClearHandback(t.dir)); err != nil {
@@ -128,7 +131,7 @@ func (t *fileLoad) prepare(dir *control.Dir) (err error) {
 		t.warnOf(here.RDB, "--dir does not name the current directory")
 	}
 	t.active.Store(t.plan.Action != takeover.Leave)
-	if !t.isAlone() {
+	if !t.isAlone() || t.besideRedis && t.plan.Action == takeover.Leave {
 		return dir.WatchFiles("")
 	}
 	return dir.WatchFiles(redisNames(t.cfg).Joined())
@@ -143,7 +146,7 @@ func (t *fileLoad) foreign() (paths []string) {
 		hasHad := f.Standing != takeover.New && f.Standing != takeover.Ignored
 		restartsEmpty := t.plan.Action == takeover.Leave && t.isAlone() && !t.facts.HasJournal
 		superseded := t.plan.File == f.File || t.plan.File == takeover.AOF
-		if f.Standing != takeover.Absent && !superseded && (!hasHad || restartsEmpty) {
+		if t.files.Path(f.File) != "" && !superseded && (!hasHad || restartsEmpty) {
 			paths = append(paths, t.files.Path(f.File))
 		}
 	}

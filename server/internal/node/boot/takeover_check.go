@@ -30,14 +30,14 @@ var errDiskTooSmall = errors.New("the disk is too small")
 // checkFirst makes the checks that must precede any change of the directory. Otherwise the file is checked while
 // clients get LOADING, because health checks expect an open port.
 func (t *fileLoad) checkFirst(ctx context.Context) error {
-	if t.plan.File == takeover.AOF && t.files.AOFInUse() {
+	if t.plan.File == takeover.AOF && t.besideRedis {
 		return fmt.Errorf("cannot take over %s, because a running server still writes to it: stop that one first, or choose another --dir", t.path())
 	}
 	if err := t.checkNotShard(); err != nil || !t.displacesJournal() {
 		return err
 	}
 	if _, err := t.check(ctx, t.dir); err != nil {
-		return fmt.Errorf("cannot load %s, which is newer than this node's last start: %w. "+
+		return fmt.Errorf("cannot load %s, which is newer than this node's last write: %w. "+
 			"Nothing has changed: to go on with the keys of the journal, move that file away", t.path(), err)
 	}
 	return nil

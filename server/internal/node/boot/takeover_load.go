@@ -114,7 +114,7 @@ func (t *fileLoad) loadAll(ctx context.Context, h takeoverHost) error {
 func (t *fileLoad) loadNothing(why string) error {
 	t.plan, t.unloaded = takeover.Plan{}, nil
 	t.warnUnloaded(why)
-	return t.record.Note(t.dir, t.files).Write(t.dir)
+	return t.record.Note(t.files).Write(t.dir)
 }
 
 // restore loads the node's own file. The node has run without that file's keys before, so it also starts if the file is
@@ -226,11 +226,11 @@ func (t *fileLoad) finish(hasJournal bool) error {
 	}
 	origin := takeover.OriginOf(t.files, t.plan.File, redisNames(t.cfg), t.record.Origin)
 	done, err := takeover.Finish(t.dir, redisNames(t.cfg), t.plan.File, origin)
-	if err != nil || t.files.AOF == "" {
+	if err != nil {
 		return err
 	}
 	paths := []string{t.files.AOF}
-	if hasJournal {
+	if hasJournal && (t.files.AOF != "" || t.cfg.ChoseAOF) {
 		paths = t.supersedeAOF()
 	}
 	for _, path := range paths {
@@ -238,5 +238,5 @@ func (t *fileLoad) finish(hasJournal bool) error {
 			t.warnOf(path, t.plan.Reason)
 		}
 	}
-	return done.Note(t.dir, t.files).Write(t.dir) // they are new if they return
+	return done.Note(t.files).Write(t.dir) // they are new if they return
 }

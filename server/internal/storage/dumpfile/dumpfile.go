@@ -18,6 +18,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/takeover"
 	"github.com/ringcache/ringcache/internal/transfer/backup"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
@@ -25,11 +26,12 @@ import (
 // Config holds the settings, which may change at any time.
 type Config struct {
 	Dir, Name string // an empty Name means no file
-	FirstName string // Name when the node started
 	Wanted    bool   // SAVE writes the file even if there is none yet
 	Rules     []config.SaveRule
-	// SavesByDefault has a single node with a journal renew its file when it stops, although it has no rules.
-	SavesByDefault bool
+	// DefaultRules apply in their place to a single node with a journal.
+	DefaultRules []config.SaveRule
+	// Watched has the names at the node's start. Their record decides what the next start loads.
+	Watched takeover.Names
 }
 
 func (c *Config) path() string { return filepath.Join(c.Dir, c.Name) }
@@ -75,7 +77,8 @@ type Saver struct {
 	requests  context.Context // of all saves but the last one
 	stop      context.CancelFunc
 	running   atomic.Pointer[backup.Backup]
-	lastSize  int64 // bytes of the last file, even one that did not fit; guarded by saving
+	lastSize  int64  // bytes of the last file, even one that did not fit; guarded by saving
+	recorded  uint64 // the node's changes at the last update of the takeover's record; guarded by saving
 
 	mu            sync.Mutex // leaf lock
 	status        stats.RDBFile
@@ -136,12 +139,13 @@ func (s *Saver) InUse() bool {
 // Status does not touch the disk. With cluster, it asks all nodes for their changes.
 func (s *Saver) Status(cluster bool) stats.RDBFile {
 	c := s.opt.Config()
+	hasRules := len(s.rules(&c)) > 0
 	s.mu.Lock()
 	status, saved := s.status, s.saved.node
 	if cluster {
 		saved = s.saved.cluster
 	}
-	status.Name, status.HasRules = c.Name, len(c.Rules) > 0
+	status.Name, status.HasRules = c.Name, hasRules
 	status.InUse = c.Name != "" && (c.Wanted || s.seen)
 	status.Running = s.requested > 0 || s.cancelRefresh != nil
 	if s.began.After(s.ended) {

@@ -35,6 +35,7 @@ const (
 type oldFile struct {
 	fs.FileInfo      // nil if there is none
 	own         bool // see takeover.IsLastSave
+	isKept      bool // an earlier save has kept a copy, as when one backup is restored again and again
 }
 
 // inspect fails for a file that is no RDB file, because something else may need it.
@@ -56,6 +57,7 @@ func inspect(path string) (old oldFile, err error) {
 		return oldFile{}, fmt.Errorf("%s is not an RDB file: move it away, or change dbfilename", path)
 	}
 	old.own = takeover.IsLastSave(path)
+	old.isKept = slices.ContainsFunc(keptFiles(filepath.Dir(path)), func(kept string) bool { return takeover.SameRDB(kept, path) })
 	return old, nil
 }
 
@@ -66,7 +68,7 @@ func (old oldFile) size() int64 {
 	return old.Size()
 }
 
-func (old oldFile) hasData() bool { return old.size() > 0 }
+func (old oldFile) hasUniqueData() bool { return old.size() > 0 && !old.isKept }
 
 // replacedBytes returns the disk space that a save frees, which is none if it keeps the old file.
 func (old oldFile) replacedBytes(keep bool) int64 {
@@ -79,7 +81,7 @@ func (old oldFile) replacedBytes(keep bool) int64 {
 // mayBeLastCopy reports whether the old file must outlive a new one. A process's first file is far smaller if the node
 // has restarted without its keys.
 func (old oldFile) mayBeLastCopy(first bool, size, keys int64) bool {
-	if !old.hasData() {
+	if !old.hasUniqueData() {
 		return false
 	}
 	shrinks := size < old.Size()/2 || keys == 0 && size < old.Size()
@@ -89,7 +91,7 @@ func (old oldFile) mayBeLastCopy(first bool, size, keys int64) bool {
 // write replaces the file atomically with a new snapshot. first says that this process has written none yet.
 func (s *Saver) write(ctx context.Context, c *Config, first bool) error {
 	old, err := inspect(c.path()) // before the cluster does any work
-	if err == nil && old.hasData() && !old.own {
+	if err == nil && old.hasUniqueData() && !old.own {
 		err = checkMayKeep(c.Dir)
 	}
 	if err != nil {
@@ -120,10 +122,8 @@ func (s *Saver) replace(ctx context.Context, c *Config, first bool) error {
 		return err
 	}
 	b.Close() // the temporary files must not count against the new one
-	if c.Name != c.FirstName {
-		if err := takeover.NoteOtherName(c.Dir); err != nil {
-			return err
-		}
+	if err := s.record(c); err != nil {
+		return err
 	}
 	err = takeover.CommitSave(partial, c.path(), func() error {
 		old, err := inspect(c.path())
@@ -144,10 +144,11 @@ func (s *Saver) replace(ctx context.Context, c *Config, first bool) error {
 		}
 		return os.Rename(partial, c.path())
 	})
-	if err == nil {
-		s.opt.Logger.Info("wrote the RDB file", "file", c.path(), "keys", result.Keys, "bytes", size)
+	if err != nil {
+		return err
 	}
-	return err
+	s.opt.Logger.Info("wrote the RDB file", "file", c.path(), "keys", result.Keys, "bytes", size)
+	return s.record(c)
 }
 
 func (s *Saver) writePartial(ctx context.Context, path string, b *backup.Backup) error {
@@ -180,15 +181,24 @@ func (w *syncingWriter) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// checkMayKeep fails if dir has maxKeptFiles. It counts those of every dbfilename, which a client may change.
-func checkMayKeep(dir string) error {
-	files, err := os.ReadDir(dir)
-	files = slices.DeleteFunc(files, func(f fs.DirEntry) bool { return !strings.Contains(f.Name(), keptInfix) })
-	if len(files) >= maxKeptFiles {
-		return fmt.Errorf("the existing file may be the last copy of its keys, and %d older ones are kept already: move or delete %s",
-			len(files), filepath.Join(dir, "*"+keptInfix+"*"))
+// keptFiles returns the paths of those in dir, of every dbfilename, which a client may change.
+func keptFiles(dir string) (paths []string) {
+	files, _ := os.ReadDir(dir)
+	for _, f := range files {
+		if strings.Contains(f.Name(), keptInfix) {
+			paths = append(paths, filepath.Join(dir, f.Name()))
+		}
 	}
-	return err
+	return paths
+}
+
+// checkMayKeep fails if dir has maxKeptFiles.
+func checkMayKeep(dir string) error {
+	if n := len(keptFiles(dir)); n >= maxKeptFiles {
+		return fmt.Errorf("the existing file may be the last copy of its keys, and %d older ones are kept already: move or delete %s",
+			n, filepath.Join(dir, "*"+keptInfix+"*"))
+	}
+	return nil
 }
 
 // replaceAndKeep renames partial to path, and gives the old file a name with the time of its last write.

@@ -24,6 +24,7 @@ func (s *Saver) Watch(mayBeStale bool) {
 	c, _ := s.look()
 	if s.saving.acquire(s.requests) == nil {
 		_ = os.Remove(filepath.Join(c.Dir, partialName)) // of a killed process
+		s.recorded = s.opt.Changes(false)
 		s.saving.release()
 	}
 	at := s.opt.Changes(false)
@@ -34,11 +35,20 @@ func (s *Saver) Watch(mayBeStale bool) {
 	s.mu.Unlock()
 	s.opt.Go(func() {
 		for pause(s.requests, checkInterval); s.requests.Err() == nil; pause(s.requests, checkInterval) {
-			if c, exists := s.look(); exists && s.due(c.Rules) {
+			s.recordWrites(s.requests)
+			if c, exists := s.look(); exists && s.due(s.rules(&c)) {
 				s.refresh()
 			}
 		}
 	})
+}
+
+// rules returns those that apply.
+func (s *Saver) rules(c *Config) []config.SaveRule {
+	if len(c.DefaultRules) > 0 && s.opt.AloneWithJournal() {
+		return c.DefaultRules
+	}
+	return c.Rules
 }
 
 // due reports whether a rule asks for a save now.
@@ -82,8 +92,7 @@ func (s *Saver) Outdated() bool {
 	s.mu.Lock()
 	unverified := s.unverified || !s.status.Modified.Equal(s.known)
 	s.mu.Unlock()
-	renews := len(c.Rules) > 0 || c.SavesByDefault && s.opt.AloneWithJournal()
-	return exists && renews && (unverified || s.Status(false).Changes > 0)
+	return exists && len(s.rules(&c)) > 0 && (unverified || s.Status(false).Changes > 0)
 }
 
 // SkipFinalSave implements the option NOSAVE of SHUTDOWN.
@@ -100,6 +109,9 @@ func (s *Saver) Finish(ctx context.Context, alone bool) {
 	s.mu.Lock()
 	skip := s.noFinalSave
 	s.mu.Unlock()
+	if !skip { // to copy a backup and then stop with NOSAVE restores a Redis
+		s.recordWrites(ctx)
+	}
 	switch {
 	case skip || !s.Outdated():
 	case alone && s.opt.Serving():

@@ -128,11 +128,13 @@ func TestKeptRDBFilesAreLimited(t *testing.T) {
 	nd := startCluster(t, 1)[0]
 	c := dial(t, nd.addr())
 	for _, name := range []string{"dump.rdb", "a.rdb.kept-1", "a.rdb.kept-2", "dump.rdb.kept-3", "dump.rdb.kept-4"} {
-		must(t, os.WriteFile(nd.path(name), []byte("REDIS0010 foreign"), 0o600))
+		must(t, os.WriteFile(nd.path(name), []byte("REDIS0010 foreign "+name), 0o600))
 	}
 	c.want("SET only-copy v", "OK")
 	c.await("SAVE", "OK")
 	c.want("SAVE", "OK") // the limit is reached, but this one keeps no file
+	must(t, os.WriteFile(nd.path("dump.rdb"), []byte("REDIS0010 foreign dump.rdb"), 0o600))
+	c.want("SAVE", "OK") // neither does this one, as a copy is kept already
 
 	c = nd.restart("SHUTDOWN", map[string]string{})
 	c.await("SAVE", "5 older ones are kept already")

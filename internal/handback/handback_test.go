@@ -143,7 +143,7 @@ func handsBack(t *testing.T, o Options, keys ...string) Result {
 func addOutdated(t *testing.T, dir string) {
 	put(t, dir, "appendonlydir/appendonly.aof.manifest", "file appendonly.aof.1.incr.aof seq 1 type i\n")
 	put(t, dir, "appendonlydir/appendonly.aof.1.incr.aof", write)
-	seen := takeover.Record{}.Note(takeover.Find(dir, defaultNames))
+	seen := takeover.Record{}.Note(takeover.Find(dir, defaultNames), true)
 	must(t, seen.Write(dir))
 	refusesUnchanged(t, Options{Dir: dir}, "may have newer keys") // to have started beside them is not enough
 	seen.Older, seen.Ignored = seen.Ignored, nil

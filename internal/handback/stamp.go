@@ -38,7 +38,7 @@ func (j *job) checkFiles(ctx context.Context) (hasRDB, hasAOF bool, err error) {
 		if files.AOF != "" {
 			which = takeover.AOF
 		}
-		if s := j.record.Standing(files, which); s != takeover.New && s != takeover.Ignored {
+		if !j.record.Standing(files, which).IsForeign() {
 			continue
 		}
 		stamp, contents := j.readOwn(ctx, files)

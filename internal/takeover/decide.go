@@ -21,12 +21,15 @@ type Standing uint8
 // The standings.
 const (
 	Absent  Standing = iota
-	New              // the node has not run beside it
-	Ignored          // the node has run beside it, and has not loaded it
+	New              // the journal has had no write since it appeared
+	Ignored          // the journal may be newer, and the node has not loaded it
 	Older            // a newer file has come with it, or the node has moved on without it
 	Loaded           // the node has loaded or saved it
 	Saved            // it is the node's last save
 )
+
+// IsForeign reports whether the node has never had the keys of the file.
+func (s Standing) IsForeign() bool { return s == New || s == Ignored }
 
 // Facts are the settings and the state of a directory at a start.
 type Facts struct {

@@ -100,35 +100,34 @@ func (r Record) Standing(f Files, which File) Standing {
 	return New
 }
 
-// Note returns the record of a node that runs beside these files: those that were new count as ignored from now on.
-func (r Record) Note(f Files) Record {
+// Note returns the record of a node that runs beside these files. outdates says that its journal may be newer than
+// those that are new, which then count as ignored.
+func (r Record) Note(f Files, outdates bool) Record {
 	next := Record{Origin: r.Origin}
 	for _, which := range []File{RDB, AOF} {
-		switch r.Standing(f, which) {
+		switch standing := r.Standing(f, which); standing {
 		case Loaded, Saved: // a save under another name takes the receipt
 			next.Loaded = append(next.Loaded, f.fingerprint(which))
 		case Older:
 			next.Older = append(next.Older, f.fingerprint(which))
 		case New, Ignored:
-			next.Ignored = append(next.Ignored, f.fingerprint(which))
+			if outdates || standing == Ignored {
+				next.Ignored = append(next.Ignored, f.fingerprint(which))
+			}
 		case Absent:
 		}
 	}
 	return next
 }
 
-// Update is [Record.Note] for a running node, which calls it before and after each save, and after writes. Without a
-// journal, a new file stays new, because it displaces nothing.
-func Update(dir string, n Names, hasJournal bool) error {
+// Update is [Record.Note] for a running node. It also returns the standing of the RDB file.
+func Update(dir string, n Names, outdates bool) (Standing, error) {
 	r, err := ReadRecord(dir)
 	if err != nil || r.Unfinished {
-		return err
+		return New, err
 	}
-	next := r.Note(Find(dir, n))
-	if !hasJournal {
-		next.Ignored = r.Ignored
-	}
-	return next.Write(dir)
+	f := Find(dir, n)
+	return r.Standing(f, RDB), r.Note(f, outdates).Write(dir)
 }
 
 // Unwatched returns r for a start whose predecessor has not watched the files, and may have run without their keys.

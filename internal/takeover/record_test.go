@@ -35,7 +35,7 @@ func TestStandingOfRDBFiles(t *testing.T) {
 		if got := r.Standing(Find(dir, usualNames), RDB); got != want {
 			t.Fatalf("the standing is %d, want %d", got, want)
 		}
-		must(t, r.Note(Find(dir, usualNames)).Write(dir))
+		must(t, r.Note(Find(dir, usualNames), true).Write(dir))
 	}
 	load := func() {
 		_, err := Finish(dir, usualNames, RDB, Origin{})
@@ -52,7 +52,8 @@ func TestStandingOfRDBFiles(t *testing.T) {
 		}); !errors.Is(err, result) {
 			t.Fatal(err)
 		} else if err == nil {
-			must(t, Update(dir, usualNames, true))
+			_, err = Update(dir, usualNames, false)
+			must(t, err)
 		}
 	}
 	start(Absent)
@@ -77,9 +78,10 @@ func TestStandingOfRDBFiles(t *testing.T) {
 
 	must(t, forgetLastSave(dir)) // as a save under another name does
 	start(Loaded)
-	for hasJournal, want := range map[bool]Standing{true: Ignored, false: New} {
-		put(t, path, fmt.Sprint("written while the node runs: ", hasJournal))
-		must(t, Update(dir, usualNames, hasJournal))
+	for outdates, want := range map[bool]Standing{true: Ignored, false: New} {
+		put(t, path, fmt.Sprint("written while the node runs: ", outdates))
+		_, err := Update(dir, usualNames, outdates)
+		must(t, err)
 		start(want)
 	}
 }

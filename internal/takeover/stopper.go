@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
 )
 
 // Without its append-only files, a Redis with appendonly yes would start empty. A stopper makes it exit instead: it is
@@ -14,9 +13,11 @@ import (
 //
 //   - After Redis 7, it is the file appendfilename. Redis takes that for the file of an earlier version, and first
 //     moves it into a new appenddirname.
-//   - After Redis 6, it lies in appenddirname, with a manifest. An empty directory takes the name appendfilename, so
-//     that Redis 6 cannot open that.
+//   - After Redis 6, it lies in appenddirname, with a manifest. A dangling link takes the name appendfilename, so
+//     that Redis 6 cannot open that. A directory would swallow a backup that is copied to that name.
 const stopperCommand = "ringcache has newer keys: run cachectl handback on this directory"
+
+const stopperLink = stopperCommand + "/nothing"
 
 var stopperText = fmt.Sprintf("*1\r\n$%d\r\n%s\r\n", len(stopperCommand), stopperCommand)
 
@@ -34,7 +35,7 @@ func Supersede(dir string, n Names) (renamed []string, err error) {
 		return renamed, writeReadable(single, stopperText)
 	}
 	return renamed, errors.Join(
-		os.Mkdir(single, 0o755),
+		os.Symlink(stopperLink, single),
 		os.MkdirAll(folder, 0o755),
 		writeReadable(filepath.Join(folder, n.AppendFilename), stopperText),
 		writeReadable(n.manifest(dir), fmt.Sprintf("file %q seq 1 type b\n", n.AppendFilename)),
@@ -64,9 +65,8 @@ func removeStoppers(dir string, n Names) (err error) {
 		err = errors.Join(os.Remove(manifest), os.Remove(filepath.Join(folder, n.AppendFilename)))
 		_ = os.Remove(folder) // unless it has other files, or is a mount point
 	}
-	if IsStopper(single) {
+	if target, _ := os.Readlink(single); target == stopperLink || IsStopper(single) {
 		err = errors.Join(err, os.Remove(single))
 	}
-	_ = syscall.Rmdir(single) // only an empty directory
 	return err
 }

@@ -336,6 +336,25 @@ func TestFileThatWritesHaveFollowedIsNotNew(t *testing.T) {
 	}
 }
 
+// An operator finds out that appendonly yes ignores the copied backup, and tries again.
+func TestRestoreAtTheSecondAttempt(t *testing.T) {
+	parallel(t)
+	n := NewNode(t)
+	path, backup := filepath.Join(n.Dir, "dump.rdb"), rdbStrings("a", 5)+rdbFileEnd
+	for range 2 {
+		n.Start("--appendonly", "yes")
+		if keys := awaitKeys(t, n); keys != 0 {
+			t.Fatalf("%d keys", keys)
+		}
+		n.Stop()
+		putFile(t, path, backup)
+	}
+	n.Start("--appendonly", "no")
+	if keys := awaitKeys(t, n); keys != 5 {
+		t.Errorf("%d keys", keys)
+	}
+}
+
 // dropNodeField does to node.json what a version without that field would.
 func dropNodeField(t *testing.T, n *Node, field string) {
 	t.Helper()

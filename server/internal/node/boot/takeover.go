@@ -119,7 +119,7 @@ func (t *fileLoad) prepare(dir *control.Dir) (err error) {
 		fallthrough
 	case takeover.Leave:
 		t.warnUnloaded(t.plan.Reason)
-		t.record = t.record.Note(t.files)
+		t.record = t.record.Note(t.files, !t.facts.Watched)
 		err = errors.Join(err, t.record.Write(t.dir))
 	}
 	if err = errors.Join(err, takeover.ClearHandback(t.dir)); err != nil {
@@ -143,10 +143,9 @@ func (t *fileLoad) foreign() (paths []string) {
 		takeover.File
 		takeover.Standing
 	}{{takeover.AOF, t.facts.AOF}, {takeover.RDB, t.facts.RDB}} {
-		hasHad := f.Standing != takeover.New && f.Standing != takeover.Ignored
 		restartsEmpty := t.plan.Action == takeover.Leave && t.isAlone() && !t.facts.HasJournal
 		superseded := t.plan.File == f.File || t.plan.File == takeover.AOF
-		if t.files.Path(f.File) != "" && !superseded && (!hasHad || restartsEmpty) {
+		if t.files.Path(f.File) != "" && !superseded && (f.IsForeign() || restartsEmpty) {
 			paths = append(paths, t.files.Path(f.File))
 		}
 	}
@@ -191,7 +190,7 @@ func (t *fileLoad) rdbPath() string { return absolute(filepath.Join(t.dir, t.cfg
 // rdbMayBeStale reports whether the RDB file is an earlier state of the node's keys. One that was loaded just now is
 // current, and one that was never loaded is for the operator to import.
 func (t *fileLoad) rdbMayBeStale() bool {
-	isForeign := t.plan.Action == takeover.Leave && (t.facts.RDB == takeover.New || t.facts.RDB == takeover.Ignored)
+	isForeign := t.plan.Action == takeover.Leave && t.facts.RDB.IsForeign()
 	return t.plan.File != takeover.RDB && !isForeign
 }
 

@@ -114,7 +114,7 @@ func (t *fileLoad) loadAll(ctx context.Context, h takeoverHost) error {
 func (t *fileLoad) loadNothing(why string) error {
 	t.plan, t.unloaded = takeover.Plan{}, nil
 	t.warnUnloaded(why)
-	return t.record.Note(t.files).Write(t.dir)
+	return t.record.Note(t.files, true).Write(t.dir)
 }
 
 // restore loads the node's own file. The node has run without that file's keys before, so it also starts if the file is
@@ -238,5 +238,5 @@ func (t *fileLoad) finish(hasJournal bool) error {
 			t.warnOf(path, t.plan.Reason)
 		}
 	}
-	return done.Note(t.files).Write(t.dir) // they are new if they return
+	return done.Note(t.files, true).Write(t.dir) // they are new if they return
 }

@@ -28,7 +28,7 @@ type Config struct {
 	Dir, Name string // an empty Name means no file
 	Wanted    bool   // SAVE writes the file even if there is none yet
 	Rules     []config.SaveRule
-	// DefaultRules apply in their place to a single node with a journal.
+	// DefaultRules apply in their place to a single node with a journal, unless the file is another program's.
 	DefaultRules []config.SaveRule
 	// Watched has the names at the node's start. Their record decides what the next start loads.
 	Watched takeover.Names
@@ -77,8 +77,9 @@ type Saver struct {
 	requests  context.Context // of all saves but the last one
 	stop      context.CancelFunc
 	running   atomic.Pointer[backup.Backup]
-	lastSize  int64  // bytes of the last file, even one that did not fit; guarded by saving
-	recorded  uint64 // the node's changes at the last update of the takeover's record; guarded by saving
+	lastSize  int64       // bytes of the last file, even one that did not fit; guarded by saving
+	recorded  uint64      // the node's changes that the takeover's record accounts for; guarded by saving
+	foreign   atomic.Bool // the node has neither loaded nor saved the file
 
 	mu            sync.Mutex // leaf lock
 	status        stats.RDBFile

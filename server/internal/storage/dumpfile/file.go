@@ -57,7 +57,7 @@ func inspect(path string) (old oldFile, err error) {
 		return oldFile{}, fmt.Errorf("%s is not an RDB file: move it away, or change dbfilename", path)
 	}
 	old.own = takeover.IsLastSave(path)
-	old.isKept = slices.ContainsFunc(keptFiles(filepath.Dir(path)), func(kept string) bool { return takeover.SameRDB(kept, path) })
+	old.isKept = slices.ContainsFunc(keptFiles(filepath.Dir(path)), func(kept string) bool { return kept != path && takeover.SameRDB(kept, path) })
 	return old, nil
 }
 

@@ -6,22 +6,27 @@ import (
 	"github.com/ringcache/ringcache/internal/takeover"
 )
 
-// record updates the takeover's record of Redis's files. The caller must hold s.saving.
+// record updates the takeover's record of Redis's files, each second and around each save. So a file that has appeared
+// beside the running node does not displace the journal's later writes. The caller must hold s.saving.
 func (s *Saver) record(c *Config) error {
 	if c.Watched == (takeover.Names{}) { // the node has no data directory
 		return nil
 	}
-	return takeover.Update(c.Dir, c.Watched, s.opt.AloneWithJournal())
+	now := s.opt.Changes(false)
+	outdates := now != s.recorded && s.opt.AloneWithJournal()
+	standing, err := takeover.Update(c.Dir, c.Watched, outdates)
+	if s.foreign.Store(standing.IsForeign()); outdates && err == nil {
+		s.recorded = now
+	}
+	return err
 }
 
-// recordWrites keeps a file that has appeared beside the running node from displacing the journal's later writes.
-func (s *Saver) recordWrites(ctx context.Context) {
+// recordWhenIdle waits for a running save first.
+func (s *Saver) recordWhenIdle(ctx context.Context) {
 	if s.saving.acquire(ctx) != nil {
 		return
 	}
 	defer s.saving.release()
-	c, now := s.opt.Config(), s.opt.Changes(false)
-	if now != s.recorded && s.record(&c) == nil { // a failure is retried, and the journal reports a failing disk
-		s.recorded = now
-	}
+	c := s.opt.Config()
+	_ = s.record(&c) // the next call retries, and the journal reports a failing disk
 }

@@ -25,6 +25,7 @@ func (s *Saver) Watch(mayBeStale bool) {
 	if s.saving.acquire(s.requests) == nil {
 		_ = os.Remove(filepath.Join(c.Dir, partialName)) // of a killed process
 		s.recorded = s.opt.Changes(false)
+		_ = s.record(&c) // see recordWhenIdle
 		s.saving.release()
 	}
 	at := s.opt.Changes(false)
@@ -35,7 +36,7 @@ func (s *Saver) Watch(mayBeStale bool) {
 	s.mu.Unlock()
 	s.opt.Go(func() {
 		for pause(s.requests, checkInterval); s.requests.Err() == nil; pause(s.requests, checkInterval) {
-			s.recordWrites(s.requests)
+			s.recordWhenIdle(s.requests)
 			if c, exists := s.look(); exists && s.due(s.rules(&c)) {
 				s.refresh()
 			}
@@ -45,7 +46,7 @@ func (s *Saver) Watch(mayBeStale bool) {
 
 // rules returns those that apply.
 func (s *Saver) rules(c *Config) []config.SaveRule {
-	if len(c.DefaultRules) > 0 && s.opt.AloneWithJournal() {
+	if len(c.DefaultRules) > 0 && !s.foreign.Load() && s.opt.AloneWithJournal() {
 		return c.DefaultRules
 	}
 	return c.Rules
@@ -110,7 +111,7 @@ func (s *Saver) Finish(ctx context.Context, alone bool) {
 	skip := s.noFinalSave
 	s.mu.Unlock()
 	if !skip { // to copy a backup and then stop with NOSAVE restores a Redis
-		s.recordWrites(ctx)
+		s.recordWhenIdle(ctx)
 	}
 	switch {
 	case skip || !s.Outdated():

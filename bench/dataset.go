@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"math/bits"
@@ -38,6 +39,7 @@ type dataset struct {
 	ttl              bool
 	seed             uint64
 	deletePercent    uint64 // share of the keys that isDeleted selects
+	text             []byte // if set, values are excerpts of it
 }
 
 // minKeyLen returns the shortest length at which all keys are distinct.
@@ -60,18 +62,17 @@ func (d *dataset) appendKey(b []byte, i uint64) []byte {
 	return b
 }
 
-// appendValue appends the incompressible value of key i.
+// appendValue appends the value of key i, which is incompressible unless it comes from d.text.
 func (d *dataset) appendValue(b []byte, i uint64) []byte {
 	state := mix(d.seed ^ mix(i))
-	for n := d.valueLen; n > 0; n -= 8 {
-		word := mix(state)
-		state += golden
-		for range min(n, 8) {
-			b = append(b, byte(word))
-			word >>= 8
-		}
+	if d.text != nil {
+		return append(b, d.text[state%uint64(len(d.text)-d.valueLen+1):][:d.valueLen]...)
 	}
-	return b
+	end := len(b) + d.valueLen
+	for ; len(b) < end; state += golden {
+		b = binary.LittleEndian.AppendUint64(b, mix(state))
+	}
+	return b[:end]
 }
 
 // TTLs outlast the measurement, and vary as in production.
@@ -97,6 +98,13 @@ func (d *dataset) appendSet(b []byte, i uint64) []byte {
 		b = append(strconv.AppendUint(b, life, 10), '\r', '\n')
 	}
 	return b
+}
+
+// appendSession appends an HSET of two fields: a short one, and one with the value of key i.
+func (d *dataset) appendSession(b []byte, i uint64) []byte {
+	b = d.appendKey(appendBulkHead(append(b, "*6\r\n$4\r\nHSET\r\n"...), d.keyLen), i)
+	b = append(b, "\r\n$4\r\nuser\r\n$4\r\n4711\r\n$4\r\ndata\r\n"...)
+	return append(d.appendValue(appendBulkHead(b, d.valueLen), i), '\r', '\n')
 }
 
 func (d *dataset) appendDel(b []byte, i uint64) []byte {

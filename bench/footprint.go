@@ -16,12 +16,12 @@ type footprint struct {
 
 // overhead returns the resident bytes per key, excluding the key and value themselves.
 func (f *footprint) overhead(d *dataset) float64 {
-	return float64(f.loaded.resident.bytes-f.loaded.empty.bytes)/float64(f.loaded.keys) - float64(d.keyLen+d.valueLen)
+	return float64(f.loaded.resident.bytes-f.loaded.empty.bytes)/f.loaded.held() - float64(d.keyLen+d.valueLen)
 }
 
 // reportedOverhead is like overhead, but based on used_memory.
 func (f *footprint) reportedOverhead(d *dataset) float64 {
-	return float64(f.loaded.used)/float64(f.loaded.keys) - float64(d.keyLen+d.valueLen)
+	return float64(f.loaded.used)/f.loaded.held() - float64(d.keyLen+d.valueLen)
 }
 
 // ratio returns the RSS after deletion, relative to a fresh process with the same keys.

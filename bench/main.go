@@ -5,7 +5,7 @@
 // Without a subcommand it measures throughput and memory, with redis-benchmark or, for memcached, with bench/load:
 //
 //	go run ./bench    # GET and SET at pipeline depths 1, 16 and 64
-//	go run ./bench -size 32,1024,16384 -clients 50,1,1000
+//	go run ./bench -report bin/report -size 32,1024,16384 -clients 50,1,1000
 //	go run ./bench -tests default -pipeline 16 -subjects redis-server,ringcache-1
 //	go run ./bench -subjects valkey-server@tls,ringcache-1@tls,ringcache-1@acl,ringcache-1
 //	go run ./bench -tests set -subjects redis-server@everysec,ringcache-1@everysec    # appendonly; or @always
@@ -36,6 +36,7 @@ type options struct {
 	pipelines, sizes, clients          []int
 	tests, subjects                    []string
 	rtt                                time.Duration
+	report                             string // directory for a page and charts; "" = none
 }
 
 const exitUsage = 2
@@ -45,11 +46,17 @@ const usage = `Usage: bench [SUBCOMMAND] [flags]
   report    measure a fixed suite, and generate docs/benchmarks.md (make bench)
   render    generate that page again from the saved results
   compare   the workloads of that page, against another build
+  latency   their latency at equal offered load, or that of GET and SET at a given rate
+  scaling   CPU time per request by event loops and nodes; cost of forwarding
   network   pipelines and transactions with a round-trip time of 1 ms
   ratios    CPU time against another build, and of transactions and scripts
   memory    resident memory per key, also after deletion
   sizes     resident memory against value size, as a chart
   replay    misses against memory, for a trace file or a generated load, as a chart
+  large     time and memory for large values, and their effect on other clients
+  pubsub    throughput and CPU time of messages
+  idle      CPU time of idle nodes
+  start     time from the start of a process to its first SET
   journal   compaction, backup and loading, with appendonly
   sync      copies between nodes, catching up and BGSAVE, compared with Valkey
   import    time and memory of cachectl import, and of RedisShake
@@ -104,6 +111,18 @@ func mainErr(ctx context.Context, args []string) error {
 			return subcommand(ctx, args[1:], parseNetwork, func(ctx context.Context, o *networkOptions, stdout, stderr io.Writer) error {
 				return o.withRTT(ctx, func() error { return runNetwork(ctx, o, stdout, stderr) })
 			})
+		case "latency":
+			return subcommand(ctx, args[1:], parseLatency, runLatency)
+		case "scaling":
+			return subcommand(ctx, args[1:], parseScaling, runScaling)
+		case "large":
+			return subcommand(ctx, args[1:], parseLarge, runLarge)
+		case "pubsub":
+			return subcommand(ctx, args[1:], parsePubSub, runPubSub)
+		case "idle":
+			return subcommand(ctx, args[1:], parseIdle, runIdle)
+		case "start":
+			return subcommand(ctx, args[1:], parseStart, runStart)
 		case "ratios":
 			return subcommand(ctx, args[1:], parseRatios, runRatios)
 		}
@@ -158,21 +177,29 @@ func parseCounts(flagName, text string) ([]int, error) {
 	return list, nil
 }
 
+const subjectsUsage = "subjects, comma-separated; PATH or SUBJECT:PATH selects another cached binary"
+
+// addRoundFlags adds -rounds, with the given default, and -threads.
+func (o *options) addRoundFlags(fs *flag.FlagSet, rounds int) {
+	fs.IntVar(&o.rounds, "rounds", rounds, "number of interleaved rounds")
+	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")
+}
+
 func parseSpeed(args []string, stderr io.Writer) (*options, error) {
 	var o options
 	fs := newFlagSet("bench", stderr)
-	fs.IntVar(&o.rounds, "rounds", 3, "number of interleaved rounds")
+	o.addRoundFlags(fs, 3)
 	fs.IntVar(&o.requests, "requests", 1_000_000, "requests per round at pipeline 16 (fewer at smaller pipelines and with large values)")
 	fs.IntVar(&o.keys, "keys", 100_000, "number of distinct keys (fewer with large values)")
 	fs.IntVar(&o.memoryKeys, "memory-keys", memoryKeyCount, "number of keys for the memory measurement; 0 skips it")
-	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")
+	fs.StringVar(&o.report, "report", "", "also write the tables, with charts, to this `directory`")
 	pipelines := fs.String("pipeline", "1,16,64", "pipeline depths, comma-separated")
 	sizes := fs.String("size", "32", "value size in bytes, comma-separated")
 	clients := fs.String("clients", "50", "connection counts, comma-separated")
 	tests := fs.String("tests", "get,set",
 		"tests, comma-separated: any redis-benchmark test, default (its default list), script, or the transactions multi and multi-apart")
 	subjects := fs.String("subjects", strings.Join(allSubjects, ","),
-		"subjects, comma-separated; PATH or SUBJECT:PATH selects another cached binary; all: "+strings.Join(knownSubjects, ","))
+		subjectsUsage+"; all: "+strings.Join(knownSubjects, ","))
 	fs.Usage = func() {
 		fmt.Fprint(stderr, usage)
 		fs.PrintDefaults()

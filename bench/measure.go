@@ -34,23 +34,38 @@ func measure(ctx context.Context, o *options, s *subject, p *point) (m measureme
 
 // drive sends the requests, and takes the CPU time of servers and load generator before and after.
 func (o *options) drive(ctx context.Context, s *subject, p *point, requests int) (m measurement, err error) {
+	var traffic load.Options
+	if p.driver == driverOwn {
+		if traffic, err = o.ownTraffic(ctx, s, p); err != nil {
+			return m, err
+		}
+	}
+	clientBefore := clientCPU()
+	micros, took, err := s.cpuDuring(func() (err error) {
+		if p.driver == driverOwn {
+			m, err = driveClosed(ctx, &traffic, p, requests)
+		} else {
+			m, err = o.driveRedis(ctx, s, p, requests)
+		}
+		return err
+	})
+	m.cpuMicro, m.clientCores = micros/float64(requests), (clientCPU()-clientBefore).Seconds()/took.Seconds()
+	return m, err
+}
+
+// cpuDuring calls fn, and returns its duration and the CPU time that the subject's processes used meanwhile.
+func (s *subject) cpuDuring(fn func() error) (micros float64, took time.Duration, err error) {
 	before, err := s.cpuMicros()
 	if err != nil {
-		return m, err
+		return 0, 0, err
 	}
-	began, clientBefore := time.Now(), clientCPU()
-	if p.driver == driverOwn {
-		m, err = driveClosed(ctx, o.ownTraffic(s, p), p, requests)
-	} else {
-		m, err = o.driveRedis(ctx, s, p, requests)
+	began := time.Now()
+	if err := fn(); err != nil {
+		return 0, 0, err
 	}
-	if err != nil {
-		return m, err
-	}
+	took = time.Since(began)
 	after, err := s.cpuMicros()
-	m.cpuMicro = float64(after-before) / float64(requests)
-	m.clientCores = (clientCPU() - clientBefore).Seconds() / time.Since(began).Seconds()
-	return m, err
+	return float64(after - before), took, err
 }
 
 // clientCPU returns the CPU time of this process and its exited children, which excludes running servers.
@@ -116,19 +131,19 @@ func (s *subject) errorReplies(ctx context.Context) (total int64, err error) {
 }
 
 // ownTraffic returns the bench/load configuration for p.
-func (o *options) ownTraffic(s *subject, p *point) *load.Options {
+func (o *options) ownTraffic(ctx context.Context, s *subject, p *point) (load.Options, error) {
 	percent := uint64(0)
 	if p.test == "set" {
 		percent = 100
 	}
-	t := s.traffic(o.dataset(p.size), p.clients, percent)
+	t, err := s.routedTraffic(ctx, o.dataset(p.size), p.clients, percent)
 	switch p.test {
 	case testMulti, testCrossSlot:
 		o.dataset(p.size).asTransactions(&t, p.test == testCrossSlot)
 	case testScript:
 		o.dataset(p.size).asScripts(&t)
 	}
-	return &t
+	return t, err
 }
 
 // driveClosed runs a closed-loop load on one CPU, to match the single thread of redis-benchmark.

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,32 +16,41 @@ import (
 )
 
 type memoryOptions struct {
-	launcher
-	sizes    []int // key counts to measure, one run each
-	subjects []string
-	threads  int
-	data     dataset // template: each run sets data.keys from sizes
+	options // sizes are the key counts to measure, one run each
+	hashes  bool
+	limitMB int     // maxmemory; 0 = none
+	data    dataset // template: each run sets data.keys from sizes
 }
 
 func parseMemory(args []string, stderr io.Writer) (*memoryOptions, error) {
 	var o memoryOptions
 	fs := newFlagSet("bench memory", stderr)
 	sizes := fs.String("keys", strconv.Itoa(memoryKeyCount), "key counts, comma-separated")
-	subjects := fs.String("subjects", subjectRedis+","+subjectNode,
-		"subjects, comma-separated; PATH or SUBJECT:PATH selects another cached binary")
+	subjects := fs.String("subjects", subjectRedis+","+subjectNode, subjectsUsage)
 	fs.IntVar(&o.data.keyLen, "key", memoryKeyLen, "key size in bytes")
 	fs.IntVar(&o.data.valueLen, "value", memoryValueLen, "value size in bytes")
 	fs.BoolVar(&o.data.ttl, "ttl", false, "give each key a TTL of several hours")
 	fs.Uint64Var(&o.data.deletePercent, "delete", 0, "percent of the keys that are then deleted at random")
 	fs.Uint64Var(&o.data.seed, "seed", 1, "random seed for values, TTLs and deletions")
-	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")
+	fs.BoolVar(&o.hashes, "hash", false, "store hashes of two fields: a short one, and one with the value")
+	text := fs.String("text", "", "take the values from random places of this `file`, such as a JSON document")
+	fs.IntVar(&o.limitMB, "maxmemory", 0, "`MB` at which the servers evict by LRU; -keys must exceed it")
+	o.addRoundFlags(fs, 1)
 	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}
 	var err error
-	if o.subjects, err = parseSingleProcess(*subjects); err != nil {
+	if o.subjects, err = parseSingleProcess(*subjects, subjectValkey, subjectNode+compressed); err != nil {
 		return nil, err
+	}
+	switch {
+	case o.rounds < 1 || o.limitMB < 0 || o.limitMB > maxLimitMB:
+		return nil, fmt.Errorf("-rounds must be positive, and -maxmemory 0 to %d (%w)", maxLimitMB, errUsage)
+	case o.hashes && o.data.ttl, o.limitMB > 0 && o.data.deletePercent > 0:
+		return nil, fmt.Errorf("-hash cannot be combined with -ttl, nor -maxmemory with -delete (%w)", errUsage)
+	case o.limitMB > 0:
+		o.serverFlags = []string{"--maxmemory", strconv.Itoa(o.limitMB << 20), "--maxmemory-policy", policyLRU}
 	}
 	if o.data.deletePercent > 99 {
 		return nil, fmt.Errorf("-delete: %d is not 0 to 99 percent (%w)", o.data.deletePercent, errUsage)
@@ -53,7 +64,36 @@ func parseMemory(args []string, stderr io.Writer) (*memoryOptions, error) {
 			return nil, err
 		}
 	}
-	return &o, nil
+	if *text != "" {
+		o.data.text, err = readValues(*text, o.data.valueLen)
+	}
+	return &o, err
+}
+
+const (
+	maxLimitMB = 1 << 20
+	maxText    = 64 << 20 // bytes that are read from the file of -text
+)
+
+// readValues returns the beginning of a file. If that is JSON, it removes the indentation, which would flatter
+// compression.
+func readValues(path string, valueLen int) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("-text: %w", err)
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxText))
+	if err != nil {
+		return nil, fmt.Errorf("-text: %w", err)
+	}
+	if compact := new(bytes.Buffer); json.Compact(compact, text) == nil {
+		text = compact.Bytes()
+	}
+	if len(text) < valueLen {
+		return nil, fmt.Errorf("-text: %s has %d bytes, but a value has %d (%w)", path, len(text), valueLen, errUsage)
+	}
+	return text, nil
 }
 
 // check validates the key and value lengths.
@@ -69,27 +109,33 @@ func (d *dataset) check() error {
 
 // runMemory measures each subject at each size, in one fresh process at a time.
 func runMemory(ctx context.Context, o *memoryOptions, stdout, stderr io.Writer) error {
-	dir, err := o.newWorkDir(ctx, o.subjects)
-	if err != nil {
-		return err
+	t := &sheet{
+		caption:  "Growth of resident memory for the keys that a server holds.",
+		columns:  []column{{title: "bytes/key", places: 1, ratio: true}, {title: "keys/GB", ratio: true}},
+		progress: stderr,
 	}
-	defer os.RemoveAll(dir)
+	if o.limitMB > 0 {
+		t.columns = append(t.columns, column{title: "growth/maxmemory", places: 2}, column{title: "at the peak", places: 2})
+	}
 	var all []footprint
-	for _, n := range o.sizes {
-		for _, name := range o.subjects {
-			f, err := measureMemory(ctx, o, dir, name, uint64(n), stderr)
-			if errors.Is(err, errMissing) {
-				fmt.Fprintln(stderr, "bench: skipped:", err)
-				continue
+	err := o.inRounds(ctx, stdout, func(dir string) error {
+		for _, n := range o.sizes {
+			for _, name := range o.subjects {
+				f, err := measureMemory(ctx, o, dir, name, uint64(n), stderr)
+				if err == nil {
+					all = append(all, f)
+					t.add(fmt.Sprint(n, " keys"), name, f.loaded.figures(o.limitMB)...)
+				} else if skipMissing(stderr, err) != nil {
+					return fmt.Errorf("%s: %w", name, err)
+				}
 			}
-			if err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-			all = append(all, f)
 		}
+		return nil
+	}, t)
+	if len(all) > 0 {
+		printFootprints(stdout, &o.data, all)
 	}
-	printFootprints(stdout, &o.data, all)
-	return nil
+	return err
 }
 
 // measureMemory fills one subject. With -delete, it then deletes keys and compares the result with a fresh process.
@@ -103,7 +149,7 @@ func measureMemory(ctx context.Context, o *memoryOptions, dir, name string, keys
 		return f, err
 	}
 	defer s.stop()
-	if f.loaded, err = s.load(ctx, &d, func(uint64) bool { return true }); err != nil {
+	if f.loaded, err = o.load(ctx, s, &d, func(uint64) bool { return true }); err != nil {
 		return f, err
 	}
 	fmt.Fprintf(progress, "%-14s %9d keys  %7.1f MB resident, %.1f before  %8.0f SET/s  %.2f µs CPU/SET\n", name, keys,
@@ -123,7 +169,7 @@ func measureMemory(ctx context.Context, o *memoryOptions, dir, name string, keys
 		return f, err
 	}
 	defer rest.stop()
-	if f.fresh, err = rest.load(ctx, &d, func(i uint64) bool { return !d.isDeleted(i) }); err != nil {
+	if f.fresh, err = o.load(ctx, rest, &d, func(i uint64) bool { return !d.isDeleted(i) }); err != nil {
 		return f, fmt.Errorf("load the rest: %w", err)
 	}
 	fmt.Fprintf(progress, "%-14s %9d keys  %7.1f MB resident in a fresh process\n", name, f.fresh.keys, mb(f.fresh.resident.bytes))
@@ -135,15 +181,26 @@ func measureMemory(ctx context.Context, o *memoryOptions, dir, name string, keys
 
 // fillResult is the cost of loading keys into an empty process.
 type fillResult struct {
-	keys            int64
+	keys, evicted   int64      // keys counts all that were written
+	peak            int64      // highest RSS, in bytes
 	empty, resident settledRSS // RSS before and after the keys were loaded
 	used            int64      // growth of used_memory, in bytes
 	took            time.Duration
-	micros          int64 // server CPU time
+	micros          float64 // server CPU time
 }
 
 func (l *fillResult) rate() float64     { return float64(l.keys) / l.took.Seconds() }
-func (l *fillResult) cpuMicro() float64 { return float64(l.micros) / float64(l.keys) }
+func (l *fillResult) cpuMicro() float64 { return l.micros / float64(l.keys) }
+
+// held returns the number of keys that were not evicted.
+func (l *fillResult) held() float64 { return float64(l.keys - l.evicted) }
+
+// figures returns the cells of the summary. Those that refer to maxmemory come last.
+func (l *fillResult) figures(limitMB int) []float64 {
+	growth := l.resident.bytes - l.empty.bytes
+	perKey := float64(growth) / l.held()
+	return []float64{perKey, (1 << 30) / perKey, mb(growth) / float64(limitMB), mb(l.peak-l.empty.bytes) / float64(limitMB)}
+}
 
 type deleteResult struct {
 	keys     int64
@@ -151,7 +208,7 @@ type deleteResult struct {
 }
 
 // load sets the keys of d that pick accepts.
-func (s *subject) load(ctx context.Context, d *dataset, pick func(i uint64) bool) (l fillResult, err error) {
+func (o *memoryOptions) load(ctx context.Context, s *subject, d *dataset, pick func(i uint64) bool) (l fillResult, err error) {
 	if l.empty, err = s.settle(ctx); err != nil {
 		return l, err
 	}
@@ -159,31 +216,45 @@ func (s *subject) load(ctx context.Context, d *dataset, pick func(i uint64) bool
 	if err != nil {
 		return l, err
 	}
-	microsBefore, err := s.cpuMicros()
-	if err != nil {
-		return l, err
+	write, reply := d.appendSet, "+OK\r\n"
+	if o.hashes {
+		write, reply = d.appendSession, ":2\r\n"
 	}
-	start := time.Now()
-	if l.keys, err = send(ctx, addr(s.port), d.keys, "+OK\r\n", func(b []byte, i uint64) []byte {
-		if pick(i) {
-			return d.appendSet(b, i)
-		}
-		return b
+	if l.micros, l.took, err = s.cpuDuring(func() (err error) {
+		l.keys, err = send(ctx, addr(s.port), d.keys, reply, func(b []byte, i uint64) []byte {
+			if pick(i) {
+				return write(b, i)
+			}
+			return b
+		})
+		return err
 	}); err != nil {
 		return l, err
 	}
-	l.took = time.Since(start)
-	microsAfter, err := s.cpuMicros()
-	if err != nil {
-		return l, err
-	}
-	l.micros = microsAfter - microsBefore
 	if l.resident, err = s.settle(ctx); err != nil {
 		return l, err
 	}
 	usedAfter, err := s.usedMemory(ctx)
 	l.used = usedAfter - usedBefore
-	return l, errors.Join(err, s.expectKeys(ctx, l.keys))
+	if o.limitMB == 0 {
+		return l, errors.Join(err, s.expectKeys(ctx, l.keys))
+	}
+	return l, errors.Join(err, l.recordEviction(ctx, s))
+}
+
+func (l *fillResult) recordEviction(ctx context.Context, s *subject) error {
+	held, err := query(ctx, s.port, "DBSIZE")
+	if err != nil {
+		return err
+	}
+	if l.evicted = l.keys - held.Int; l.evicted == 0 {
+		return errors.New("no key was evicted; raise -keys or lower -maxmemory")
+	}
+	peaks, err := s.memory(residentPeak)
+	if err == nil {
+		l.peak = peaks[0]
+	}
+	return err
 }
 
 // reduce deletes the keys that d.isDeleted selects.

@@ -40,7 +40,7 @@ func (s *subject) fillAll(ctx context.Context, d *dataset) error {
 	}
 	for i, mine := range keys {
 		set := func(b []byte, j uint64) []byte { return d.appendSet(b, mine[j]) }
-		if _, err := send(ctx, addrs[i], uint64(len(mine)), "+OK\r\n", set); err != nil {
+		if _, err := send(ctx, s.plainAddr(addrs[i]), uint64(len(mine)), "+OK\r\n", set); err != nil {
 			return err
 		}
 	}

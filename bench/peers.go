@@ -21,6 +21,14 @@ func ping(ctx context.Context, c *client.Conn) error {
 
 // startRedis starts a redis-server with extra arguments, and waits until it responds.
 func (s *subject) startRedis(ctx context.Context, more ...string) error {
+	port := freePorts(1)[0]
+	if err := s.addRedis(port, more...); err != nil {
+		return err
+	}
+	return s.await(ctx, port, ping)
+}
+
+func (s *subject) addRedis(port int, more ...string) error {
 	program := subjectRedis
 	if s.name == subjectValkey {
 		program = subjectValkey
@@ -28,7 +36,6 @@ func (s *subject) startRedis(ctx context.Context, more ...string) error {
 	if err := s.requireProgram(program); err != nil {
 		return err
 	}
-	port := freePorts(1)[0]
 	if s.port == 0 {
 		s.port = port
 	}
@@ -37,7 +44,7 @@ func (s *subject) startRedis(ctx context.Context, more ...string) error {
 		return err
 	}
 	s.ports = append(s.ports, port)
-	return s.await(ctx, port, ping)
+	return nil
 }
 
 // redisClusterNodes are three primaries and a replica each.

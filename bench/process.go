@@ -87,6 +87,14 @@ func (s *subject) stop() {
 	_ = os.RemoveAll(s.dir) // the parent directory is removed later anyway
 }
 
+// kill is stop without a graceful shutdown, in which nodes would hand off their slots.
+func (s *subject) kill() {
+	for _, p := range s.procs {
+		_ = p.Process.Kill() // it may have exited
+	}
+	s.stop()
+}
+
 func (s *subject) stopProcesses() {
 	for _, p := range s.procs {
 		_ = p.Process.Signal(syscall.SIGTERM) // it may have ended by itself

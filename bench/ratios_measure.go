@@ -96,10 +96,7 @@ func (s *ratioServer) limitMemory(ctx context.Context, policy string) error {
 
 func (p *ratioServers) stop() {
 	for _, s := range p.running {
-		for _, proc := range s.procs {
-			_ = proc.Process.Kill() // a graceful shutdown would try to hand off the slots
-		}
-		s.stop()
+		s.kill()
 	}
 	clear(p.running)
 }

@@ -48,7 +48,7 @@ func runReport(ctx context.Context, o *reportOptions, stdout, stderr io.Writer) 
 	r := &results{runInfo: runInfo{
 		Draft: o.draft != "", Commit: "unknown", Date: began.UTC().Format(time.DateOnly), Go: runtime.Version(),
 		Cores: env.processors, CPU: env.processor, MemoryGB: (env.memoryMB + 512) >> 10, Kernel: env.kernel,
-		Rounds: o.rounds, Span: o.span.String(), Keys: o.keys, MemoryKeys: o.memoryKeys,
+		Rounds: o.rounds, Span: o.span.String(), Keys: o.keys, MemoryKeys: o.memoryKeys, LoadPercent: defaultLoadPercent,
 	}}
 	root := filepath.Clean(o.draft)
 	var err error

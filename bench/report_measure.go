@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/ringcache/ringcache/bench/chart"
 	"github.com/ringcache/ringcache/bench/load"
 )
 
@@ -16,7 +17,8 @@ func (o *reportOptions) measureSuite(ctx context.Context, dir string, r *results
 	began := time.Now()
 	show := func(k cell, metric string) {
 		v := r.values(k, metric)
-		fmt.Fprintf(progress, "%4.0fs  round %d  %-26s %-22s %9.0f %s\n", time.Since(began).Seconds(), len(v), k.subject, k.label(), v[len(v)-1], metric)
+		fmt.Fprintf(progress, "%4.0fs  round %d  %-26s %-22s %9s %s\n", time.Since(began).Seconds(), len(v), k.subject, k.label(),
+			chart.Number(v[len(v)-1]), metric)
 	}
 	for range o.rounds {
 		err := o.withEach(ctx, dir, o.subjects, func(s *subject) error {
@@ -39,6 +41,16 @@ func (o *reportOptions) measureSuite(ctx context.Context, dir string, r *results
 			return err
 		}
 	}
+	for range o.rounds {
+		for _, c := range suite {
+			if err := o.measureAtEqualLoad(ctx, dir, &c, r, func(subject string, p point, l *latencyResult) {
+				r.addLatency(c.latencyCell(subject, p), l)
+				show(c.latencyCell(subject, p), metricP99)
+			}); err != nil {
+				return err
+			}
+		}
+	}
 	return o.withEach(ctx, dir, memorySubjects, func(s *subject) error {
 		n, err := s.overhead(ctx, o.memoryKeys)
 		if err != nil {
@@ -50,32 +62,18 @@ func (o *reportOptions) measureSuite(ctx context.Context, dir string, r *results
 	})
 }
 
-// withEach is like forEachSubject, but skips no subject, and saves the time of a graceful shutdown.
-func (o *reportOptions) withEach(ctx context.Context, dir string, names []string, fn func(*subject) error) error {
-	for _, name := range names {
-		s, err := o.startSubject(ctx, dir, name, 0)
-		if err != nil {
-			return err
-		}
-		err = fn(s)
-		for _, p := range s.procs {
-			_ = p.Process.Kill() // it may have exited
-		}
-		s.stop()
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-	}
-	return nil
-}
-
 // pilotRate is a low guess, in pipelines of small values per second, that sizes a workload's first run.
 const pilotRate = 2000
 
 func (o *reportOptions) measurePoint(ctx context.Context, s *subject, p point, r *results) error {
 	k := cell{s.name, p}
 	if p.test == testPublish {
-		return o.measurePublish(ctx, s, p, r)
+		all, err := s.measurePublish(ctx, p.clients, p.size, o.span, p.depth)
+		for _, m := range all {
+			r.add(k, metricOps, math.Round(m.rps))
+			r.add(k, metricCPU, m.cpuMicro)
+		}
+		return err
 	}
 	if p.driver == driverOwn {
 		s.filledWith = "" // drop the counters of earlier transactions

@@ -26,6 +26,7 @@ const (
 // Values of the metric column of results.csv.
 const (
 	metricOps       = "ops_per_sec"
+	metricOffered   = "offered_per_sec"
 	metricP50       = "p50_ms"
 	metricP99       = "p99_ms"
 	metricP999      = "p999_ms"
@@ -51,6 +52,8 @@ type runInfo struct {
 	Span       string   `json:"span"`
 	Keys       int      `json:"keys"`
 	MemoryKeys int      `json:"memory_keys"`
+	// LoadPercent is the load at which latency was measured; see defaultLoadPercent. 0 means at saturation.
+	LoadPercent int `json:"load_percent,omitempty"`
 }
 
 // results is everything that the report is rendered from.
@@ -84,6 +87,13 @@ func (r *results) addMeasurement(k cell, m *measurement) {
 	r.add(k, metricP999, m.p999Milli)
 	r.add(k, metricCPU, m.cpuMicro)
 	r.add(k, metricClientCPU, m.clientCores)
+}
+
+func (r *results) addLatency(k cell, l *latencyResult) {
+	r.add(k, metricOffered, l.offered)
+	r.add(k, metricP50, l.p50Milli)
+	r.add(k, metricP99, l.p99Milli)
+	r.add(k, metricP999, l.p999Milli)
 }
 
 func (r *results) values(k cell, metric string) []float64 { return r.rounds[series{k, metric}] }
@@ -140,7 +150,7 @@ func loadResults(root string) (*results, error) {
 			return nil, fmt.Errorf("%s:%d: %w", resultsFile, i+2, err)
 		}
 	}
-	for _, s := range requiredSeries() {
+	for _, s := range r.requiredSeries() {
 		if len(r.rounds[s]) == 0 {
 			return nil, fmt.Errorf("%s lacks %s of %s for %s", resultsFile, s.metric, s.subject, s.label())
 		}
@@ -164,13 +174,22 @@ func (r *results) addRow(row []string) error {
 }
 
 // requiredSeries lists the results that the page shows.
-func requiredSeries() (all []series) {
+func (r *results) requiredSeries() (all []series) {
 	for _, subject := range reportSubjects {
 		for _, p := range suitePoints(subject) {
 			k := cell{subject, p}
 			all = append(all, series{k, metricOps}, series{k, metricCPU})
 			if p.test != testPublish {
-				all = append(all, series{k, metricP99}, series{k, metricClientCPU})
+				all = append(all, series{k, metricClientCPU})
+			}
+		}
+	}
+	for _, c := range suite {
+		for _, p := range c.latencyPoints() {
+			for _, subject := range c.subjects() {
+				if s := (series{r.p99Cell(&c, subject, p), metricP99}); !slices.Contains(all, s) {
+					all = append(all, s)
+				}
 			}
 		}
 	}

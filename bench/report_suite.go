@@ -25,6 +25,7 @@ const (
 
 // comparison is one table of the report: a ringcache setup and its peers under the same workloads.
 type comparison struct {
+	name   string // for bench latency -run, and in results.csv
 	setup  string // describes ours in sentences
 	chart  string // file name; "" = no chart
 	ours   string
@@ -67,13 +68,13 @@ var (
 
 // suite defines what the report measures and shows. report.tmpl and view refer to the comparisons by index.
 var suite = []comparison{
-	{"one node", "one-node.svg", subjectNode, []string{subjectRedis, subjectValkey}, slices.Concat(
+	{"one-node", "one node", "one-node.svg", subjectNode, []string{subjectRedis, subjectValkey}, slices.Concat(
 		unpipelined, byOwnDriver(pipelined), byOwnDriver(deep), largeValues, singleSlot)},
-	{"one node", "", subjectNode, []string{subjectMemcached}, byOwnDriver(pipelined)},
-	{"three nodes, forwarding", "forwarding.svg", subjectCluster, []string{subjectProxy}, slices.Concat(unpipelined, pipelined, deep, largeValues)},
-	{"three nodes, cluster-aware", "cluster-aware.svg", subjectAware, []string{subjectRedisCluster}, slices.Concat(
+	{"memcached", "one node", "", subjectNode, []string{subjectMemcached}, byOwnDriver(pipelined)},
+	{"forwarding", "three nodes, forwarding", "forwarding.svg", subjectCluster, []string{subjectProxy}, slices.Concat(unpipelined, pipelined, deep, largeValues)},
+	{"cluster-aware", "three nodes, cluster-aware", "cluster-aware.svg", subjectAware, []string{subjectRedisCluster}, slices.Concat(
 		unpipelined, pipelined, workloads(16, smallValue, manyClients, "get", "set"), largeValues)},
-	{"three nodes", "transactions.svg", subjectApart, []string{subjectRedis}, slices.Concat(
+	{"transactions", "three nodes", "transactions.svg", subjectApart, []string{subjectRedis}, slices.Concat(
 		singleSlot, workloads(1, smallValue, fewClients, testCrossSlot), workloads(16, smallValue, fewClients, testCrossSlot),
 		workloads(1, smallValue, 1, testPublish), workloads(1, smallValue, 100, testPublish))},
 }

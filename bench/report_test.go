@@ -31,9 +31,10 @@ func renderSynthetic(t *testing.T, changes map[series][]float64) (root string) {
 	t.Helper()
 	r := results{runInfo: runInfo{
 		Commit: "abc1234", Date: "2026-01-02", CPU: "AMD EPYC 7763 64-Core Processor", Kernel: "Linux 6", Go: "go1", Span: "1s",
-		Versions: slices.Repeat([]string{"Peer 1.2.3"}, 5),
+		LoadPercent: defaultLoadPercent,
+		Versions:    slices.Repeat([]string{"Peer 1.2.3"}, 5),
 	}}
-	for _, s := range requiredSeries() {
+	for _, s := range r.requiredSeries() {
 		values := []float64{0.5}
 		if changes[s] != nil {
 			values = changes[s]
@@ -55,19 +56,19 @@ func renderSynthetic(t *testing.T, changes map[series][]float64) (root string) {
 func TestVerdictsFollowResults(t *testing.T) {
 	get, set, ownGet := pipelined[0], pipelined[1], byOwnDriver(pipelined)[0]
 	root := renderSynthetic(t, map[series][]float64{
-		{cell{subjectValkey, ownGet}, metricOps}:     {200_000},
-		{cell{subjectValkey, ownGet}, metricP99}:     {0.25},
-		{cell{subjectNode, ownGet}, metricClientCPU}: {0.95},
-		{cell{subjectCluster, get}, metricOps}:       {90_000, 400_000, 300_000},
-		{cell{subjectAware, get}, metricOps}:         {80_000},
-		{cell{subjectAware, set}, metricOps}:         {20_000},
+		{cell{subjectValkey, ownGet}, metricOps}:                 {200_000},
+		{suite[0].latencyCell(subjectValkey, ownGet), metricP99}: {0.25},
+		{cell{subjectNode, ownGet}, metricClientCPU}:             {0.95},
+		{cell{subjectCluster, get}, metricOps}:                   {90_000, 400_000, 300_000},
+		{cell{subjectAware, get}, metricOps}:                     {80_000},
+		{cell{subjectAware, set}, metricOps}:                     {20_000},
 	})
 	r, err := loadResults(root)
 	must(t, err)
 	if v := r.view(); v.Slower.Count != 3 || v.Faster.Count != 1 || v.HigherP99 != 1 {
 		t.Errorf("%d slower, %d faster, %d with a higher p99; want 3, 1, 1", v.Slower.Count, v.Faster.Count, v.HigherP99)
 	}
-	wantText(t, readText(t, root, pageFile), "`abc1234`",
+	wantText(t, readText(t, root, pageFile), "`abc1234`", "p99 latency at equal load is worse in 1.", "the same rate: 25% of",
 		"0.20× Redis Cluster |\n| GET P16 | one node | 0.50× Valkey |\n| GET P16 | three nodes, cluster-aware | 0.80×",
 		"---|\n| GET P16 | three nodes, forwarding | ≈3.00× twemproxy |\n\n",
 		"| GET P16† | 100k | 100k | 200k | **0.50×** | 0.5/0.25 | 0.5/0.5 |")
@@ -105,6 +106,7 @@ func TestRenderRejectsDamagedFiles(t *testing.T) {
 		{resultsFile, ",16,", ",x,", "results.csv:2"},
 		{resultsFile, ",16,", ",", "wrong number of fields"},
 		{resultsFile, metricPause, "other", "lacks pause_ms"},
+		{resultsFile, "fixed-rate/memcached", "other", "lacks p99_ms"},
 		{runFile, "{", "", "run.json"},
 		{readmeFile, blockStart, "", "add the lines"},
 		{pageFile, blockEnd, "", "add the lines"},

@@ -111,11 +111,19 @@ func (r *results) rows(c *comparison, points []point) (rows []rowView) {
 	return rows
 }
 
+// fastestPeer returns the peer with the highest throughput under a workload.
+func (r *results) fastestPeer(c *comparison, p point) string {
+	return slices.MaxFunc(c.peers, func(a, b string) int {
+		return cmp.Compare(r.median(cell{a, p}, metricOps), r.median(cell{b, p}, metricOps))
+	})
+}
+
 func (r *results) row(c *comparison, p point) rowView {
 	ops := func(subject string) float64 { return r.median(cell{subject, p}, metricOps) }
-	fastest := slices.MaxFunc(c.peers, func(a, b string) int { return cmp.Compare(ops(a), ops(b)) })
+	fastest := r.fastestPeer(c, p)
 	ours, peer := cell{c.ours, p}, cell{fastest, p}
-	pair := func(metric string) string {
+	ourLatency, peerLatency := r.p99Cell(c, c.ours, p), r.p99Cell(c, fastest, p)
+	pair := func(ours, peer cell, metric string) string {
 		if len(r.values(ours, metric)) == 0 {
 			return "-"
 		}
@@ -125,10 +133,10 @@ func (r *results) row(c *comparison, p point) rowView {
 	v := rowView{
 		Setup: c.setup, Workload: p.label(), Peer: productName(fastest),
 		Prose: strings.Replace(p.label(), fmt.Sprintf(" P%d", p.depth), fmt.Sprintf(" (pipeline %d)", p.depth), 1),
-		Ratio: math.Round(100*ops(c.ours)/ops(fastest)) / 100, P99: pair(metricP99), CPU: pair(metricCPU),
+		Ratio: math.Round(100*ops(c.ours)/ops(fastest)) / 100, P99: pair(ourLatency, peerLatency, metricP99), CPU: pair(ours, peer, metricCPU),
 		Overlap:     slices.Min(a) <= slices.Max(b) && slices.Min(b) <= slices.Max(a),
 		ClientBound: max(r.median(ours, metricClientCPU), r.median(peer, metricClientCPU)) >= clientBound,
-		higherP99:   r.median(ours, metricP99) > r.median(peer, metricP99),
+		higherP99:   r.median(ourLatency, metricP99) > r.median(peerLatency, metricP99),
 	}
 	for _, s := range c.subjects() {
 		v.Ops = append(v.Ops, ops(s))

@@ -102,7 +102,7 @@ func (o *options) prepare(ctx context.Context, s *subject, p *point) error {
 	case fillPerRequest:
 	}
 	// With --cluster, redis-benchmark uses different keys from bench/load.
-	ownKeys := sc.kind == fillKeys && !s.clusterAware
+	ownKeys := sc.kind == fillKeys && (!s.clusterAware || p.driver == driverOwn)
 	state := fmt.Sprint(fill.test, fill.size, requests, ownKeys)
 	if s.filledWith == state && sc.kind != fillPerRequest {
 		return nil

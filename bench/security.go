@@ -53,6 +53,16 @@ func (s *subject) loadPort(port int) int {
 	return port
 }
 
+// plainAddr returns the address for setup of the server that has the given address for measured connections.
+func (s *subject) plainAddr(measured string) string {
+	for _, port := range s.ports {
+		if addr(s.loadPort(port)) == measured {
+			return addr(port)
+		}
+	}
+	return measured
+}
+
 func (s *subject) file(name string) string { return filepath.Join(s.dir, name) }
 
 // serverTLSFlags returns flags that cached, Redis and Valkey all accept.

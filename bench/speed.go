@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// run measures speed and memory, and prints tables.
+// run measures speed and memory, prints tables, and writes them to the directory of -report.
 func run(ctx context.Context, o *options, args []string, stdout, stderr io.Writer) error {
 	if err := o.requireProgram("redis-benchmark"); err != nil {
 		return err
@@ -41,7 +41,10 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 	if err != nil {
 		return fmt.Errorf("incomplete run: %w", err)
 	}
-	return nil
+	if o.report == "" {
+		return nil
+	}
+	return r.save(o.report)
 }
 
 // measureSpeed measures every subject at every point, in rounds. missing lists the subjects that are not installed.

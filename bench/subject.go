@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -31,6 +32,7 @@ const (
 	subjectProxy        = "twemproxy-3"          // three redis-servers without replicas behind twemproxy
 	subjectMemcached    = "memcached"            // driven by bench/load, as it does not speak RESP
 	noColocate          = "@apart"               // name suffix that adds --auto-colocate no
+	compressed          = "@lz4"                 // name suffix that adds --value-compression yes
 )
 
 // allSubjects is the default for -subjects.
@@ -90,6 +92,54 @@ func (o *options) forEachSubject(ctx context.Context, dir string, fn func(*subje
 	return missing, nil
 }
 
+// withEach is like forEachSubject, but skips no subject, and saves the time of a graceful shutdown.
+func (o *options) withEach(ctx context.Context, dir string, names []string, fn func(*subject) error) error {
+	for _, name := range names {
+		s, err := o.startSubject(ctx, dir, name, o.threads)
+		if err != nil {
+			return err
+		}
+		err = fn(s)
+		s.kill()
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// withNodes calls fn with n processes of a single-process subject: a cluster of nodes with the given flags, or
+// independent Redis servers.
+func (l launcher) withNodes(ctx context.Context, dir, name string, n int, flags []string, fn func(*subject) error) error {
+	s, err := l.newSubject(dir, name)
+	if err != nil {
+		return err
+	}
+	defer s.kill()
+	if isRingcache(name) {
+		err = s.startRingcache(ctx, cachedOf(dir, name), n, flags)
+	}
+	for err == nil && len(s.ports) < n {
+		err = s.startRedis(ctx)
+	}
+	if err == nil {
+		err = fn(s)
+	}
+	if err != nil {
+		return fmt.Errorf("%d of %s: %w", n, name, err)
+	}
+	return nil
+}
+
+// skipMissing returns err, unless it says that a subject is not installed, which it only prints.
+func skipMissing(stderr io.Writer, err error) error {
+	if !errors.Is(err, errMissing) {
+		return err
+	}
+	fmt.Fprintln(stderr, "bench: skipped:", err)
+	return nil
+}
+
 // newWorkDir creates a temporary directory, and builds cached into it if needed. The caller must remove the directory.
 func (l launcher) newWorkDir(ctx context.Context, subjects []string) (string, error) {
 	dir, err := os.MkdirTemp("", "ringcache-bench-")
@@ -147,10 +197,10 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	if err != nil {
 		return nil, err
 	}
-	of, cached := cutBuild(name)
-	cached = cmp.Or(cached, filepath.Join(dir, "cached"))
+	of, _ := cutBuild(name)
+	of, compression := cutCompression(of)
 	of, journal := cutJournal(of)
-	flags := slices.Concat(threadFlags(threads), journal, l.serverFlags)
+	flags := slices.Concat(threadFlags(threads), journal, compression, l.serverFlags)
 	kind, colocateOff := strings.CutSuffix(of, noColocate)
 	if colocateOff {
 		flags = append(flags, "--auto-colocate", "no")
@@ -177,7 +227,7 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 		err = s.startRedisCluster(ctx)
 	default:
 		s.clusterAware, s.copies = kind == subjectAware, min(2, nodesOf[kind])
-		err = s.startRingcache(ctx, cached, nodesOf[kind], flags)
+		err = s.startRingcache(ctx, cachedOf(dir, name), nodesOf[kind], flags)
 	}
 	if err == nil && s.secure.logsIn() {
 		err = s.createUser(ctx)
@@ -199,6 +249,14 @@ func cutJournal(name string) (rest string, flags []string) {
 	return name, nil
 }
 
+// cutCompression is like cutJournal, for @lz4.
+func cutCompression(name string) (rest string, flags []string) {
+	if rest, ok := strings.CutSuffix(name, compressed); ok && isRingcache(rest) {
+		return rest, []string{"--value-compression", "yes"}
+	}
+	return name, nil
+}
+
 // single reports whether a subject is one process that speaks RESP.
 func single(name string) bool {
 	of, _ := cutBuild(name)
@@ -216,17 +274,35 @@ func cutBuild(name string) (of, cached string) {
 	return name, ""
 }
 
+// cachedOf returns the binary that a subject names, or else the one in dir.
+func cachedOf(dir, name string) string {
+	_, cached := cutBuild(name)
+	return cmp.Or(cached, filepath.Join(dir, "cached"))
+}
+
 func isRingcache(name string) bool {
 	of, _ := cutBuild(name)
 	return strings.HasPrefix(of, "ringcache-")
 }
 
-// parseSingleProcess splits a list of subjects, each of which must be a single RESP process.
-func parseSingleProcess(list string) ([]string, error) {
+// parseSingleProcess splits a list of subjects, each of which must be a single RESP process, or in also.
+func parseSingleProcess(list string, also ...string) ([]string, error) {
 	subjects := strings.Split(list, ",")
 	for _, s := range subjects {
-		if !single(s) {
-			return nil, fmt.Errorf("-subjects: %s is not redis-server, ringcache-1 or the path of a cached binary (%w)", s, errUsage)
+		if of, _ := cutBuild(s); !single(s) && !slices.Contains(also, of) {
+			names := strings.Join(append([]string{subjectRedis, subjectNode}, also...), ", ")
+			return nil, fmt.Errorf("-subjects: %s is not %s or the path of a cached binary (%w)", s, names, errUsage)
+		}
+	}
+	return subjects, nil
+}
+
+// parseRingcacheOrRedis splits a list of subjects, each of which must be ringcache or redis-server.
+func parseRingcacheOrRedis(list string) ([]string, error) {
+	subjects := strings.Split(list, ",")
+	for _, s := range subjects {
+		if s != subjectRedis && !isRingcache(s) {
+			return nil, fmt.Errorf("-subjects: %s is neither %s nor ringcache (%w)", s, subjectRedis, errUsage)
 		}
 	}
 	return subjects, nil

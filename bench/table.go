@@ -55,7 +55,15 @@ func (t *table) median(k cell, f metric) float64 {
 // spread formats the median of the per-round ratios of k to base, with the lowest and highest.
 func (t *table) spread(k, base cell, f metric) string {
 	v := t.ratios(k, base, f)
-	if len(v) < 2 || k == base || math.IsNaN(median(v)) {
+	if k == base {
+		return formatCell(median(v), 2)
+	}
+	return formatSpread(v)
+}
+
+// formatSpread formats the median of v, with the lowest and highest value.
+func formatSpread(v []float64) string {
+	if len(v) < 2 || math.IsNaN(median(v)) {
 		return formatCell(median(v), 2)
 	}
 	return fmt.Sprintf("%.2f (%.2f–%.2f)", median(v), slices.Min(v), slices.Max(v))

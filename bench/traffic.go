@@ -40,6 +40,21 @@ func (s *subject) traffic(d *dataset, conns int, setPercent uint64) load.Options
 	return s.requests(d, conns, setPercent, func(_, r uint64) uint64 { return r % d.keys })
 }
 
+// routedTraffic is like traffic, but a cluster-aware subject's connections are spread over its primaries, and each
+// requests only keys of its own.
+func (s *subject) routedTraffic(ctx context.Context, d *dataset, conns int, setPercent uint64) (load.Options, error) {
+	if !s.clusterAware {
+		return s.traffic(d, conns, setPercent), nil
+	}
+	primaries, keys, err := s.keysByPrimary(ctx, d)
+	t := s.requests(d, conns, setPercent, func(i, r uint64) uint64 {
+		local := keys[i%uint64(conns)%uint64(len(keys))]
+		return local[r%uint64(len(local))]
+	})
+	t.Addrs = primaries
+	return t, err
+}
+
 // requests returns a load on s.port. key maps a request's index and a random number to a key index.
 func (s *subject) requests(d *dataset, conns int, setPercent uint64, key func(i, random uint64) uint64) load.Options {
 	o := load.Options{Addrs: []string{addr(s.loadPort(s.port))}, Conns: conns, TLS: s.tlsConfig}
@@ -60,16 +75,40 @@ func (s *subject) requests(d *dataset, conns int, setPercent uint64, key func(i,
 	return o
 }
 
-// keysByPrimary returns the address of each primary, and the indexes of its keys.
-func (s *subject) keysByPrimary(ctx context.Context, d *dataset) (addrs []string, keys [][]uint64, err error) {
+// slots returns the slot map, with the addresses for measured connections.
+func (s *subject) slots(ctx context.Context) ([]client.SlotRange, error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	c, err := client.Dial(ctx, addr(s.loadPort(s.port)), client.Options{TLSConfig: s.tlsConfig})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	defer c.Close()
-	ranges, err := c.Slots(ctx)
+	return c.Slots(ctx)
+}
+
+// addrsByRole returns the addresses of all nodes: first the primary of key, then its replicas, then the others.
+func (s *subject) addrsByRole(ctx context.Context, key string) ([]string, error) {
+	all := addrs(s.ports)
+	if len(all) == 1 {
+		return all, nil
+	}
+	ranges, err := s.slots(ctx)
+	slot := int(ring.SlotOf([]byte(key)))
+	at := slices.IndexFunc(ranges, func(r client.SlotRange) bool { return r.Start <= slot && slot <= r.End })
+	if at < 0 {
+		return nil, errors.Join(fmt.Errorf("slot %d has no primary", slot), err)
+	}
+	copies := []string{ranges[at].Primary.Addr}
+	for _, replica := range ranges[at].Replicas {
+		copies = append(copies, replica.Addr)
+	}
+	return slices.Concat(copies, slices.DeleteFunc(all, func(a string) bool { return slices.Contains(copies, a) })), nil
+}
+
+// keysByPrimary returns the address of each primary, and the indexes of its keys.
+func (s *subject) keysByPrimary(ctx context.Context, d *dataset) (addrs []string, keys [][]uint64, err error) {
+	ranges, err := s.slots(ctx)
 	if err != nil {
 		return nil, nil, err
 	}

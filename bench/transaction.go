@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"strconv"
 
 	"github.com/ringcache/ringcache/bench/load"
@@ -54,12 +55,17 @@ func (d *dataset) asScripts(o *load.Options) {
 
 // readReplies returns a reader that treats n replies as one.
 func readReplies(n int) func(rd *bufio.Reader) (message string, err error) {
-	return func(rd *bufio.Reader) (message string, err error) {
-		for range n {
-			if m, err := load.RESP(rd); err != nil || m != "" {
-				return m, err
-			}
+	return func(rd *bufio.Reader) (string, error) { return readEach(rd, n, load.RESP) }
+}
+
+// readEach reads n replies, and returns the first error reply among them.
+func readEach(rd *bufio.Reader, n int, reply load.Reply) (message string, err error) {
+	for range n {
+		m, err := reply(rd)
+		if err != nil {
+			return "", err
 		}
-		return "", nil
+		message = cmp.Or(message, m)
 	}
+	return message, nil
 }

@@ -39,7 +39,7 @@ type dataset struct {
 	ttl              bool
 	seed             uint64
 	deletePercent    uint64 // share of the keys that isDeleted selects
-	text             []byte // if set, values are excerpts of it
+	text             string // if set, values are excerpts of it
 }
 
 // minKeyLen returns the shortest length at which all keys are distinct.
@@ -65,7 +65,7 @@ func (d *dataset) appendKey(b []byte, i uint64) []byte {
 // appendValue appends the value of key i, which is incompressible unless it comes from d.text.
 func (d *dataset) appendValue(b []byte, i uint64) []byte {
 	state := mix(d.seed ^ mix(i))
-	if d.text != nil {
+	if d.text != "" {
 		return append(b, d.text[state%uint64(len(d.text)-d.valueLen+1):][:d.valueLen]...)
 	}
 	end := len(b) + d.valueLen

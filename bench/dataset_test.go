@@ -146,10 +146,26 @@ func TestParseMemory(t *testing.T) {
 	}
 	for _, bad := range []string{
 		"-keys 0", "-keys x", "-keys 1,,2", "-key 10 -keys 10000000", "-key 1025", "-value -1", "-value " + strconv.Itoa(maxValue+1),
+		"-rounds 0", "-maxmemory -1", "-hash -ttl", "-maxmemory 9 -delete 1", "-text /nonexistent", "-subjects redis-server@lz4",
 		"-delete 100", "-subjects ringcache-3-proxied", "more", "-nothing",
 	} {
 		if o, err := parseMemory(strings.Fields(bad), t.Output()); err == nil {
 			t.Errorf("%s gave %+v", bad, o)
 		}
 	}
+}
+
+func TestValuesFromText(t *testing.T) {
+	dir := t.TempDir()
+	must(t, writeFiles(dir, map[string][]byte{"a.json": []byte("{\n  \"a\": [1, 2]\n}\n")}))
+	const compact = `{"a":[1,2]}`
+	o, err := parseMemory([]string{"-text", dir + "/a.json", "-value", "10", "-subjects", "valkey-server,ringcache-1@lz4:./cached"}, t.Output())
+	must(t, err)
+	for i := range uint64(20) {
+		if v := string(o.data.appendValue(nil, i)); v != compact[:10] && v != compact[1:] {
+			t.Errorf("value %d is %q", i, v)
+		}
+	}
+	_, err = readValues(dir+"/a.json", len(compact)+1)
+	wantText(t, err, "has 11 bytes")
 }

@@ -46,9 +46,13 @@ func (s *subject) measureLatency(ctx context.Context, t load.Options, depth int,
 		return r, err
 	}
 	warmed := sleep(ctx, min(span/5, maxWarmup))
-	l.Cut()
-	micros, took, err := s.cpuDuring(func() error { return sleep(ctx, span) })
-	w := l.Cut()
+	var w *load.Window
+	micros, took, err := s.cpuDuring(func() error {
+		l.Cut()
+		err := sleep(ctx, span)
+		w = l.Cut()
+		return err
+	})
 	if err := cmp.Or(l.Stop(), warmed, err); err != nil { // Stop waits for delayed replies
 		return r, err
 	}

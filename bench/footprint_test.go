@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -79,5 +80,12 @@ func TestInfoInt(t *testing.T) {
 	}
 	if n, err := infoInt(text, "used"); err == nil {
 		t.Errorf("%d for a field that is not there", n)
+	}
+}
+
+func TestFiguresOfFullCache(t *testing.T) {
+	l := fillResult{keys: 3072, evicted: 1024, empty: settledRSS{bytes: 1 << 20}, resident: settledRSS{bytes: 3 << 20}, peak: 4 << 20}
+	if got, want := l.figures(2), []float64{1024, 1 << 20, 1, 1.5}; !slices.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
 	}
 }

@@ -77,23 +77,23 @@ const (
 
 // readValues returns the beginning of a file. If that is JSON, it removes the indentation, which would flatter
 // compression.
-func readValues(path string, valueLen int) ([]byte, error) {
+func readValues(path string, valueLen int) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("-text: %w", err)
+		return "", fmt.Errorf("-text: %w", err)
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxText))
 	if err != nil {
-		return nil, fmt.Errorf("-text: %w", err)
+		return "", fmt.Errorf("-text: %w", err)
 	}
 	if compact := new(bytes.Buffer); json.Compact(compact, text) == nil {
 		text = compact.Bytes()
 	}
 	if len(text) < valueLen {
-		return nil, fmt.Errorf("-text: %s has %d bytes, but a value has %d (%w)", path, len(text), valueLen, errUsage)
+		return "", fmt.Errorf("-text: %s has %d bytes, but a value has %d (%w)", path, len(text), valueLen, errUsage)
 	}
-	return text, nil
+	return string(text), nil
 }
 
 // check validates the key and value lengths.

@@ -14,9 +14,9 @@ import (
 // because a request costs several times more CPU time when it is not batched with others.
 const defaultLoadPercent = 25
 
-// latencyPoints returns the workloads of c that have a latency.
+// latencyPoints returns the workloads of c that have a latency, ordered by value size to save refills.
 func (c *comparison) latencyPoints() []point {
-	return slices.DeleteFunc(slices.Clone(c.points), func(p point) bool { return p.test == testPublish })
+	return slices.DeleteFunc(slices.SortedStableFunc(slices.Values(c.points), byValueSize), func(p point) bool { return p.test == testPublish })
 }
 
 // latencyCell identifies a result at equal load. It names c, because each comparison offers a subject another rate.

@@ -95,9 +95,11 @@ func suitePoints(subject string) (points []point) {
 			}
 		}
 	}
-	slices.SortStableFunc(points, func(a, b point) int { return cmp.Compare(a.size, b.size) })
+	slices.SortStableFunc(points, byValueSize)
 	return points
 }
+
+func byValueSize(a, b point) int { return cmp.Compare(a.size, b.size) }
 
 // productName returns the name of a subject for readers of the report.
 func productName(subject string) string {

@@ -85,6 +85,16 @@ func TestSpeedTables(t *testing.T) {
 		"| get | 1 | 32 | 50 | ringcache-1 | 200000 | 0.25 | 0.50 | 1.00 | 5.00 | 2.00 | 0.50 | 0.50 | redis-server |")
 }
 
+func TestSpeedReport(t *testing.T) {
+	r := figuresOf(t, "-report x -size 32,1024 -clients 50,1000", map[string]float64{subjectRedis: 100, subjectNode: 150, subjectAware: 120})
+	dir := t.TempDir()
+	must(t, r.save(dir))
+	for _, file := range []string{"requests.svg", "cpu.svg", "p99.svg", "sizes.svg", "clients.svg", "memory.svg"} {
+		wantText(t, readText(t, dir, file), subjectAware)
+		wantText(t, readText(t, dir, reportPage), "]("+file+")", "| ringcache-1 | 150000 |")
+	}
+}
+
 // The baseline is the fastest competitor, or else the first build of ringcache.
 func TestBaseline(t *testing.T) {
 	r := figuresOf(t, "-subjects ringcache-1,redis-server,twemproxy-3,redis-cluster,ringcache-3-aware,./old/cached", map[string]float64{

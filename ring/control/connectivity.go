@@ -39,6 +39,9 @@ type connectivity struct {
 // markDisconnected marks the View as stale after a failed renewal. It also records the state of the local disk, which
 // may be the cause.
 func (lc *leaseClient) markDisconnected(why error) {
+	if lc.plane.hasSoleLease() {
+		lc.markQuorum(lc.plane.LeaseUntil())
+	}
 	disk, old, now := lc.plane.diskProblem(), lc.plane.View(), Mono()
 	self, since := old.Nodes[lc.plane.Self()], old.NoQuorumSince
 	if since == 0 && now > lc.connectivity.leaseEnd {

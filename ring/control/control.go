@@ -9,7 +9,8 @@
 //
 // Invariants:
 //   - A lease is renewed every 1/4 NodeTimeout. It lasts 3/4 on the monotonic clock, counted from the request or
-//     earlier (leaseReply.Age). A quorum has acknowledged the leader at or after that start (ackTransport).
+//     earlier (leaseReply.Age). A quorum has acknowledged the leader at or after that start (ackTransport). The lease
+//     of a cluster's only member does not expire (solelease.go).
 //   - A lease is valid only with a map of at least the epoch it names. So its holder knows every change committed
 //     before the lease began, and has confirmed that map's catalogue (catalog.go).
 //   - A new leader waits one full lease before it replaces a silent primary.
@@ -102,6 +103,9 @@ type Config struct {
 	// BootstrapExpect, if not 0, lets new nodes form a cluster once Join leads to so many of them; see formation.go.
 	BootstrapExpect int
 
+	// Isolated, if set, reports whether no other node can reach Bus. A new node then waits for no invitation.
+	Isolated func() bool
+
 	// NewClusterDensity is recorded if this node creates the cluster; see CreatedWithDensity.
 	NewClusterDensity bool
 
@@ -155,6 +159,7 @@ type Plane struct {
 	cur        atomic.Pointer[ring.Map]
 	view       atomic.Pointer[View]
 	leaseUntil atomic.Int64 // Mono time in nanoseconds; 0 means no lease
+	sole       atomic.Bool  // the lease does not expire; set under pub. See solelease.go.
 	cons       atomic.Pointer[consensus]
 	gossip     atomic.Pointer[gossip.List]
 	lead       atomic.Pointer[leadership]     // nil while another node leads
@@ -378,10 +383,6 @@ func (pl *Plane) Self() ring.NodeID { return pl.cfg.Self.ID }
 
 // Map atomically loads the newest known committed map. It is never nil, and has epoch 0 until the node joins.
 func (pl *Plane) Map() *ring.Map { return pl.cur.Load() }
-
-// LeaseUntil atomically loads the Mono time at which the lease expires, or 0. An event loop that read its clock before
-// this call may serve while that reading is below the result.
-func (pl *Plane) LeaseUntil() time.Duration { return time.Duration(pl.leaseUntil.Load()) }
 
 // View atomically loads the leader's latest cluster status. It is never nil, but has no leader before the first lease.
 func (pl *Plane) View() *View { return pl.view.Load() }

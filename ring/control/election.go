@@ -42,6 +42,9 @@ func (pl *Plane) staggerElections(ctx context.Context) {
 	c, again := pl.cons.Load(), pl.cfg.NodeTimeout/recheckDivisor
 	timer := c.silenceTimer.Alarm
 	var taken time.Time // Raft's LastContact when this node last called checkLeader
+	if c.isSoleVoter() {
+		c.checkLeader() // there is no other leader to wait for
+	}
 	for {
 		select {
 		case <-ctx.Done():
@@ -98,6 +101,11 @@ func (c *consensus) resetSilenceTimer() {
 
 func (c *consensus) isVoter() bool {
 	return slices.ContainsFunc(c.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == c.self && s.Suffrage == raft.Voter })
+}
+
+func (c *consensus) isSoleVoter() bool {
+	otherVoter := func(s raft.Server) bool { return s.ID != c.self && s.Suffrage == raft.Voter }
+	return c.isVoter() && !slices.ContainsFunc(c.GetConfiguration().Configuration().Servers, otherVoter)
 }
 
 // turn returns how many stagger steps this voter waits before it checks for a silent leader.

@@ -81,11 +81,14 @@ func (in *invitations) listen() {
 	}
 }
 
-// await waits until the node has listened for inviteWait, and reports whether an invitation is pending.
+// await waits until the node has listened for inviteWait, unless nobody could invite it. It reports whether an
+// invitation is pending.
 func (in *invitations) await(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(in.listenUntil - Mono()):
+	if isolated := in.plane.cfg.Isolated; isolated == nil || !isolated() {
+		select {
+		case <-ctx.Done():
+		case <-time.After(in.listenUntil - Mono()):
+		}
 	}
 	return len(in.received) > 0
 }

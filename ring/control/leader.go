@@ -158,6 +158,7 @@ func (l *leadership) controlLoop() {
 	l.publishView(&s, &Decision{})
 	n.lead.Store(l)
 	defer n.lead.CompareAndSwap(l, nil)
+	defer n.sole.Store(false)
 	n.log.Info("this node is the leader now", "term", l.term, "epoch", n.Map().Epoch)
 	signal(n.lease.kick)
 
@@ -185,6 +186,7 @@ func (l *leadership) controlLoop() {
 				}
 			})
 		}
+		l.updateSole()
 		q, asks := l.placement.NextQuery(&s, &d)
 		if asks {
 			background.Go(func() {
@@ -434,6 +436,9 @@ func (l *leadership) liveness() map[ring.NodeID]Liveness {
 		if g := l.plane.gossip.Load(); g != nil {
 			m, known := g.Lookup(id)
 			c.GossipDead = known && m.State == gossip.Dead
+		}
+		if l.plane.hasSoleLease() && id == l.plane.Self() {
+			c.LastRequest = Mono() // a late renewal is no failure
 		}
 		out[id] = c
 	}

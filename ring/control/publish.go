@@ -77,6 +77,9 @@ func (pl *Plane) publish(m *ring.Map) {
 	if self == ring.None {
 		pl.leaseUntil.Store(0)
 	}
+	if !pl.isOnlyNode(m) {
+		pl.sole.Store(false)
+	}
 	if pl.demoted.Load() && controller.EndsDemotion(m, pl.Self()) {
 		pl.demoted.Store(false)
 	}

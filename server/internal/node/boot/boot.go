@@ -246,7 +246,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		LostSlotsAfter: cfg.LostAfter.Std(), RepairAfter: cfg.RepairAfter.Std(), AutoRebalance: cfg.AutoRebalance == config.RebalanceAlways,
 		AutoColocate: cfg.AutoColocate == config.Yes, BootstrapExpect: cfg.BootstrapExpect, NewClusterDensity: cfg.WantsDensity(),
 		AutoRemoveAfter: cfg.AutoRemoveAfter.Std(), RebalanceReturned: cfg.AutoRebalance == config.RebalanceReturned,
-		AutoRecover: cfg.AutoRecover == config.Yes,
+		AutoRecover: cfg.AutoRecover == config.Yes, Isolated: func() bool { return o.isIsolated(busAddr, self.Bus) },
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
 			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname

@@ -27,6 +27,7 @@ type Env struct {
 	Owned func(slot uint16) bool
 	// Serves reports whether a script may use a slot that it has not declared. nil allows all slots.
 	Serves     func(slot uint16) bool
+	SingleNode func() bool // reports whether the cluster has no other node; nil means that it may
 	WriteGuard WriteGuard
 	Dedup      Deduplicator
 

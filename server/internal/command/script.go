@@ -13,16 +13,8 @@ import (
 // Scripts on the primary.
 //
 // A script runs atomically on an event loop, under the latches of its keys, and its commands run on the same Ctx. If it
-// exceeds its budget or needs a key that it cannot latch immediately, it is rolled back and restarted as a long-running
-// script (see script_long.go).
-
-// The budget of a script on an event loop.
-const (
-	scriptTime   = time.Millisecond
-	scriptMemory = 4 << 20 // bytes
-	// txnScriptTime is how long a transaction may keep starting scripts on an event loop.
-	txnScriptTime = 50 * time.Millisecond
-)
+// exceeds its budget (see script_budget.go) or needs a key that it cannot latch immediately, it is rolled back and
+// restarted as a long-running script (see script_long.go).
 
 // scriptRun is the state of a running script or function. Each Ctx reuses one.
 type scriptRun struct {
@@ -32,6 +24,9 @@ type scriptRun struct {
 	out     []byte
 	monitor MonitorLines // calls recorded while MONITOR is active
 	access  scriptAccess
+	wide    wideScript
+
+	extendFunc func() (time.Duration, int) // the method value of extend, cached to avoid allocations
 
 	micros      int64 // the first result of TIME, or 0
 	readOnly    bool
@@ -45,6 +40,7 @@ type scriptRun struct {
 	effects     int  // number of effects buffered before the script began
 	oom         bool // maxmemory was exceeded; valid if oomKnown
 	oomKnown    bool
+	latchedAll  bool // the script may use all slots
 }
 
 var errNoScript = errors.New("NOSCRIPT No matching script. Please use EVAL.") //nolint:staticcheck // Redis's words
@@ -145,6 +141,7 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 	}
 	if c.script == nil {
 		c.script = &scriptRun{c: c}
+		c.script.extendFunc = c.script.extend
 	}
 	r := c.script
 	numkeys, _ := store.ParseInt(c.Args[2])
@@ -153,7 +150,8 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 	ro := c.Row.Has(ReadOnly)
 	*r = scriptRun{
 		c: c, db: c.DB, out: r.out[:0], undoLog: r.undoLog, compat: compat, readOnly: ro || reads, allowOOM: flags&engine.AllowOOM != 0,
-		request: engine.Request{Keys: keys, Args: c.Args[3+numkeys:], Proto: c.Out.Proto, Caller: r, Budget: scriptTime, Memory: scriptMemory},
+		extendFunc: r.extendFunc,
+		request:    engine.Request{Keys: keys, Args: c.Args[3+numkeys:], Proto: c.Out.Proto, Caller: r, Budget: scriptTime, Memory: scriptMemory},
 	}
 	r.admitted = r.allowOOM || c.nested()
 	switch {
@@ -171,7 +169,7 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 		c.Out.Error(errFlagOOM)
 		return nil
 	}
-	if !c.Row.Has(Write) {
+	if r.beginWide(); !c.Row.Has(Write) {
 		return r
 	}
 	if !c.nested() && c.Request.Origin == 0 {

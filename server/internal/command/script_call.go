@@ -1,8 +1,6 @@
 package command
 
 import (
-	"slices"
-
 	"github.com/ringcache/ringcache/internal/slots"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -94,7 +92,7 @@ func (r *scriptRun) run(row *Row) {
 		r.request.OverBudget = len(c.Out.B) == 0
 	case r.remoteCall != nil: // the call has no valid keys, so it runs here
 		c.runQueued(row)
-	case !r.tryLatchKeys(row):
+	case !r.tryLatchKeys(row), !r.admitCall(row):
 		r.request.OverBudget = true // restart as a long-running script
 	default:
 		c.runQueued(row)
@@ -128,9 +126,6 @@ func hasKeys(row *Row, args [][]byte) bool {
 	return err == nil && len(pos) > 0
 }
 
-// maxScriptScanKeys is the largest database that a script may scan on an event loop.
-const maxScriptScanKeys = 1000
-
 // tryLatchKeys acquires any missing latches for a command's keys. It returns false if a key is unavailable now.
 func (r *scriptRun) tryLatchKeys(row *Row) bool {
 	c := r.c
@@ -154,7 +149,7 @@ func (r *scriptRun) tryLatchKeys(row *Row) bool {
 
 func (r *scriptRun) tryLatchSlot(slot uint16) bool {
 	c := r.c
-	if slices.Contains(c.latchedSlots, slot) {
+	if r.isDeclared(slot) {
 		return true
 	}
 	if c.Serves != nil && !c.Serves(slot) {
@@ -165,6 +160,9 @@ func (r *scriptRun) tryLatchSlot(slot uint16) bool {
 	}
 	if c.KS.AnyTxnLocked() && c.KS.IsTxnLocked(slot) {
 		return false
+	}
+	if !c.undeclared.set.Has(slot) {
+		r.earn(1)
 	}
 	c.undeclared.set.Add(slot)
 	c.undeclared.any = true
@@ -179,11 +177,15 @@ func (r *scriptRun) tryLatchAll(row *Row) bool {
 		return false
 	}
 	keys, slow := 0, row.IsSlow(c.Args)
+	if r.latchedAll && !slow {
+		return true
+	}
 	for slot := range uint16(store.Slots) {
-		if keys += c.KS.SlotLen(slot, c.DB); slow && keys > maxScriptScanKeys || !r.tryLatchSlot(slot) {
+		if keys += c.KS.SlotLen(slot, c.DB); slow && keys > r.scanLimit() || !r.tryLatchSlot(slot) {
 			return false
 		}
 	}
+	r.latchedAll = true
 	return true
 }
 

@@ -49,6 +49,9 @@ func (m *memory) charge(n int) {
 
 // recount measures the reachable memory, and raises an error if n more bytes would exceed 80% of the limit.
 func (m *memory) recount(n int) {
+	if m.st.extend(); m.used <= m.runLimit {
+		return
+	}
 	if m.runLimit < m.limit && m.quota == nil {
 		m.st.Over()
 	}

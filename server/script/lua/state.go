@@ -25,6 +25,9 @@ const (
 type State struct {
 	// Host is for the embedder's use. Library functions reach it through [Call.State].
 	Host any
+	// Extend, if set, is called when a run with a time limit has exceeded a budget of [State.Ready]. It returns the
+	// budgets that apply from then on, which still count from the start of the run and must not be zero.
+	Extend func() (budget time.Duration, memory int)
 
 	mem        memory
 	globals    *Table
@@ -240,10 +243,19 @@ func (st *State) checkSlow() {
 		st.steps = stepsPerYield
 		return
 	}
-	if time.Since(st.began) > st.budget {
-		st.Over()
+	if spent := time.Since(st.began); spent > st.budget {
+		if st.extend(); spent > st.budget {
+			st.Over()
+		}
 	}
 	st.steps = min(stepsPerClockCheck, bytesPerClockCheck/(st.mem.maxAlloc+1))
+}
+
+func (st *State) extend() {
+	if st.Extend != nil && st.budget > 0 {
+		budget, memory := st.Extend()
+		st.budget, st.mem.runLimit = budget, min(memory, st.mem.limit)
+	}
 }
 
 // Over aborts the current run as if it had exceeded its budget.

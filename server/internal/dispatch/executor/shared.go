@@ -100,6 +100,7 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 	env.Dedup, env.Owned, env.MemberRan = e.dedup, e.view.Owned, e.recordMember
 	env.ReserveOffload, env.StampOf, env.Scripts, env.Serves = e.admit, sh.Ownership.Replicator.StampOf, sh.Scripts, e.scriptMayAccess
 	env.ReplyCopies = e.replyCopies
+	env.SingleNode = func() bool { return len(e.view.Map.Nodes) == 1 }
 	env.MayRestart = func() bool { return sh.Level() >= feature.Scripts }
 	env.SkipHints = func() bool { return sh.Level() >= feature.OneRound }
 	e.Ctx = command.NewCtx(env)

@@ -51,6 +51,8 @@ type Request struct {
 	Budget     time.Duration
 	Memory     int
 	OverBudget bool
+	// Extend, if not nil, may raise both limits once the run has reached one. See [lua.State.Extend].
+	Extend func() (budget time.Duration, memory int)
 	// ReplyUnused tells Caller that the script ignores the reply to the current call, unless that is an error.
 	ReplyUnused bool
 	// If *Speculative is true at the end of a run with a Budget that has called redis.log, the run is over budget.
@@ -158,7 +160,7 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 		e.idle <- own
 	}()
 	defer st.Clean()
-	st.request, st.proto, st.Host = r, 2, st
+	st.request, st.proto, st.Host, st.Extend = r, 2, st, r.Extend
 	st.Ready(r.Budget, r.Memory)
 	if r.Quota != nil {
 		st.UseQuota(r.Quota)

@@ -63,7 +63,7 @@ var (
 
 // namespaced returns a request for an object of the pod's namespace.
 func (p Pod) namespaced(r resource, name string) (request, error) {
-	if !objectName.MatchString(name) {
+	if !objectName().MatchString(name) {
 		return request{}, fmt.Errorf("%.300q is not the name of a %s", name, r.kind)
 	}
 	var namespace string

@@ -8,12 +8,11 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"regexp"
 	"strconv"
 	"time"
 )
 
-var podName = regexp.MustCompile(`^([a-z0-9][a-z0-9.-]{0,252})-(0|[1-9]\d{0,8})$`)
+var podName = lazyRegexp(`^([a-z0-9][a-z0-9.-]{0,252})-(0|[1-9]\d{0,8})$`)
 
 // StopReason says why a pod is being stopped.
 type StopReason int
@@ -29,7 +28,7 @@ const (
 // StopReason reads the StatefulSet of the named pod. revision is the pod's label controller-revision-hash, or "" if
 // that is unknown.
 func (p Pod) StopReason(ctx context.Context, name, revision string) (StopReason, error) {
-	match := podName.FindStringSubmatch(name)
+	match := podName().FindStringSubmatch(name)
 	if match == nil {
 		return Other, fmt.Errorf("pod name %q is not of the form STATEFULSET-ORDINAL", name)
 	}

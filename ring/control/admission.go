@@ -71,6 +71,7 @@ func (d *Dir) mayBeMember(ctx context.Context, addr string, id bus.Identity) boo
 // this one. The same goes for a restoring node while slots wait. It returns false if ctx ends, or if the node fails or
 // is removed.
 func (pl *Plane) AwaitAdmission(ctx context.Context) bool {
+	pl.Kick() // the first lease may have come before the server could report, or learn of it
 	ctx, cancel := context.WithCancel(ctx)
 	down := make(chan struct{})
 	var wg sync.WaitGroup

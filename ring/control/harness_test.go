@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -62,6 +63,7 @@ type testNode struct {
 	tune     func(*Config)
 
 	skipDuplicateCheck bool
+	starved            atomic.Pointer[chan struct{}] // reports wait until it is closed
 
 	node *Plane
 	bus  *bus.Listener
@@ -160,6 +162,9 @@ func (x *testNode) follow(m *ring.Map) {
 }
 
 func (x *testNode) report() Report {
+	if gate := x.starved.Load(); gate != nil {
+		<-*gate
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	r := Report{PID: x.port, Keys: int64(len(x.keys)), HasJoin: len(x.join) > 0}

@@ -14,7 +14,8 @@ import (
 
 // A new node without --join listens for an invitation before it bootstraps, which is most of its startup time. But a
 // bus on a loopback address can be reached only from this network namespace. If no other node runs there, none can
-// invite it. Linux lists the listening sockets, and a node shows as two ports that are control.BusOffset apart.
+// invite it. Linux lists the listening sockets, and a node shows as two ports that are control.BusOffset apart. One
+// whose client port is not open yet goes unnoticed, and is treated like a member that starts a moment later.
 
 // isIsolated reports whether no other node can reach a bus that listens at bound and is advertised as announced. If in
 // doubt, it returns false.

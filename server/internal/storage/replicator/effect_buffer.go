@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 // effectBuffer collects one command's effects, so that those of each slot can be replicated as an atomic group.
@@ -38,6 +39,9 @@ func (buf *effectBuffer) add(slot uint16, before replication.Position, db int, a
 		buf.bytes = longcopy.Append(buf.bytes, p.borrowed)
 		p.end, p.borrowed = len(buf.bytes), nil
 	}
+	if n := len(buf.list); n == cap(buf.list) && n >= maxKeptEffects {
+		buf.list = slices.Grow(buf.list, n) // append would add only a quarter
+	}
 	buf.list = append(buf.list, bufferedEffect{})
 	p := &buf.list[len(buf.list)-1] // filled in place, which is faster than copying a literal
 	p.slot, p.before, p.begin = slot, before, len(buf.bytes)
@@ -67,10 +71,31 @@ func effectBytes(args [][]byte) int {
 func (buf *effectBuffer) sort() {
 	for i := 1; i < len(buf.list); i++ {
 		if buf.list[i].slot < buf.list[i-1].slot {
-			slices.SortStableFunc(buf.list, func(a, b bufferedEffect) int { return cmp.Compare(a.slot, b.slot) })
+			buf.list = sortedBySlot(buf.list)
 			return
 		}
 	}
+}
+
+// sortedBySlot sorts stably. A long list gets a counting sort, because a merge in place moves each effect many times.
+func sortedBySlot(list []bufferedEffect) []bufferedEffect {
+	if len(list) <= maxKeptEffects {
+		slices.SortStableFunc(list, func(a, b bufferedEffect) int { return cmp.Compare(a.slot, b.slot) })
+		return list
+	}
+	next := make([]int, store.Slots+1) // where each slot's next effect goes
+	for i := range list {
+		next[list[i].slot+1]++
+	}
+	for slot := range store.Slots {
+		next[slot+1] += next[slot]
+	}
+	sorted := make([]bufferedEffect, len(list))
+	for i := range list {
+		sorted[next[list[i].slot]] = list[i]
+		next[list[i].slot]++
+	}
+	return sorted
 }
 
 // maxJoined is the size in bytes up to which copying an effect is cheaper than sending it in two parts.

@@ -345,3 +345,15 @@ func TestNoOpWriteIsRecorded(t *testing.T) {
 		}
 	}
 }
+
+func TestManyEffectsSortStably(t *testing.T) {
+	var list []bufferedEffect
+	for i := range 3 * maxKeptEffects {
+		list = append(list, bufferedEffect{slot: uint16(store.Slots - 1 - i%700*23), begin: i})
+	}
+	want := slices.Clone(list)
+	slices.SortStableFunc(want, func(a, b bufferedEffect) int { return int(a.slot) - int(b.slot) })
+	if !slices.EqualFunc(sortedBySlot(list), want, func(a, b bufferedEffect) bool { return a.begin == b.begin }) {
+		t.Error("the order differs from that of a stable sort")
+	}
+}

@@ -38,6 +38,10 @@ type slotUndo struct {
 	index []uint32 // open-addressing table of 1-based positions in keys; nil while there are few
 	text  []byte   // saved key names, entries and values
 	dbs   *dbUndo  // nil until a database is swapped or flushed
+
+	// keys and text begin in these, because a script may change a key or two in each of thousands of slots.
+	firstKeys [2]keyUndo
+	firstText [96]byte
 }
 
 const (
@@ -115,6 +119,7 @@ func (u *UndoLog) findOrAdd(slot uint16) *slotUndo {
 			s, u.spare = u.spare[k-1], u.spare[:k-1]
 		} else {
 			s = new(slotUndo)
+			s.keys, s.text = s.firstKeys[:0], s.firstText[:0]
 		}
 		s.slot = slot
 		u.slots, u.logs = append(u.slots, slot), append(u.logs, s)

@@ -25,8 +25,9 @@ const (
 	// txnScriptTime is how long a transaction may keep starting scripts on an event loop.
 	txnScriptTime = 50 * time.Millisecond
 
-	// From manySlots on, a wide script earns slotTime and slotMemory for each slot.
+	// From manySlots on, a script is wide. It gets wideTime, and earns slotTime and slotMemory for each slot.
 	manySlots  = 32
+	wideTime   = 10 * time.Millisecond // absorbs a garbage collection before it has earned much
 	slotTime   = 20 * time.Microsecond
 	slotMemory = 2 << 10 // bytes, including garbage
 
@@ -90,7 +91,7 @@ func (r *scriptRun) extend() (time.Duration, int) {
 	}
 	w.extended, r.request.Memory = true, scriptMemory+w.slots*slotMemory
 	starved := max(0, time.Since(w.began)-(processCPU()-w.beganCPU))
-	return min(scriptTime+time.Duration(w.slots)*slotTime, maxWideTime) + starved, r.request.Memory
+	return min(wideTime+time.Duration(w.slots)*slotTime, maxWideTime) + starved, r.request.Memory
 }
 
 // scanLimit returns the number of keys that a keyspace-wide command of the script may scan.

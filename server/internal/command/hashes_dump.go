@@ -25,7 +25,7 @@ var hashDumps = []dumpType{{
 // listpack that only some servers can read.
 func encodeHash(dst []byte, it store.Item) []byte {
 	switch h := it.Hash(); {
-	case it.Object() == nil && store.Packed(it.Value()).HasAmbiguousBacklen(),
+	case !it.HasLargeEncoding() && store.Packed(it.Value()).HasAmbiguousBacklen(),
 		it.Encoding() == store.EncListpackEx && (h.Volatile() == 0 || packedEx(&h).HasAmbiguousBacklen()):
 		return appendFields(dst, &h)
 	}
@@ -36,7 +36,7 @@ func encodeHash(dst []byte, it store.Item) []byte {
 func encodeHashExactly(dst []byte, it store.Item) []byte {
 	h := it.Hash()
 	switch {
-	case it.Object() == nil:
+	case !it.HasLargeEncoding():
 		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeHashListpack), it.Value())
 	case it.Encoding() == store.EncListpackEx:
 		dst = rdb.AppendMillis(rdb.AppendType(dst, rdb.TypeHashListpackEx), h.Soonest())

@@ -132,11 +132,7 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 		at = store.KeepExpiry
 	}
 	NotifyWrite(c, store.EventHash, "hset", r, h.Item())
-	longest := 0
-	for _, arg := range o.fields {
-		longest = max(longest, len(arg))
-	}
-	h.ConvertIfTooLong(longest)
+	h.Expect(o.fields)
 	for i := 0; i < len(o.fields); i += 2 {
 		if o.keepOrPersist {
 			h.ExpireField(o.fields[i])

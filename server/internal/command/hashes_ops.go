@@ -62,11 +62,7 @@ func setFields(c *Ctx) (created int64, ok bool) {
 		return 0, false
 	}
 	NotifyWrite(c, store.EventHash, "hset", r, h.Item())
-	longest := 0
-	for _, arg := range c.Args[2:] {
-		longest = max(longest, len(arg))
-	}
-	h.ConvertIfTooLong(longest) // as in Redis, convert the encoding before setting any field
+	h.Expect(c.Args[2:])
 	for i := 2; i < len(c.Args); i += 2 {
 		if h.Set(c.Args[i], c.Args[i+1], 0) {
 			created++

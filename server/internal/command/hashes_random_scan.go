@@ -115,7 +115,7 @@ func hashHscan(c *Ctx) {
 	}
 	c.Out.Array(2)
 	at, n, next := len(c.Out.B), 0, uint64(0)
-	if cursor < 1<<scanHashBits || h.Item().Object() == nil {
+	if cursor < 1<<scanHashBits || !h.Item().HasLargeEncoding() {
 		next = h.Scan(cursor<<(64-scanHashBits), int(min(o.count, math.MaxInt32)), func(field, val store.Element) {
 			if o.pattern != nil && !glob.Match(o.pattern, valueText(c, field)) {
 				return

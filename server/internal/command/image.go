@@ -234,7 +234,7 @@ func reencodeEffect(key []byte, to, from store.Encoding) [][]byte {
 func (t *Table) restoreEffect(it store.Item) [][]byte {
 	payload := rdb.AppendFooter(t.appendExact(dumpBuffer(it), it), 0)
 	args := [][]byte{restoreName, it.Key(), strconv.AppendInt(nil, it.ExpireAt(), 10), payload, replaceName, absttlName}
-	if it.Object() != nil {
+	if it.HasLargeEncoding() {
 		args = append(args, largeName) // a collection that shrank keeps its large encoding
 	}
 	return args

@@ -30,7 +30,7 @@ func (e *KeyEncoder) Emit(it store.Item, emit func(args [][]byte)) {
 	}
 	e.payload = rdb.AppendFooter(e.Table.appendExact(e.payload[:0], it), 0)
 	args := append(e.args[:0], restoreName, it.Key(), strconv.AppendInt(e.num[:0], at, 10), e.payload, replaceName, absttlName)
-	if it.Object() != nil {
+	if it.HasLargeEncoding() {
 		args = append(args, largeName) // a collection that shrank keeps its large encoding
 	}
 	emit(args)

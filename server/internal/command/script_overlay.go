@@ -127,7 +127,7 @@ func (o *Overlay) Run(row *Row, args [][]byte, proto int, now int64) []byte {
 	if slices.Contains(row.Tips, "nondeterministic_output_order") {
 		c.KS.LockSlot(0)
 		it := c.KS.Lookup(c.KS.Ref(0, 0, args[1]), now, store.Hide)
-		unordered := it.Exists() && it.Object() != nil
+		unordered := it.Exists() && it.HasLargeEncoding()
 		c.KS.UnlockSlot(0)
 		if unordered {
 			return nil

@@ -51,7 +51,7 @@ func dump(ks *store.Keyspace) map[keyID]keyState {
 
 // contents returns a canonical text form of a value.
 func contents(it store.Item) string {
-	if it.Object() == nil {
+	if !it.HasLargeEncoding() {
 		return string(it.Value())
 	}
 	return objectContents[it.Type()](it)

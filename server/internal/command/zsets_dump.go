@@ -15,14 +15,14 @@ var zsetDumps = []dumpType{{
 
 // encodeZset avoids a listpack that only some servers can read.
 func encodeZset(dst []byte, it store.Item) []byte {
-	if it.Object() == nil && store.Packed(it.Value()).HasAmbiguousBacklen() {
+	if !it.HasLargeEncoding() && store.Packed(it.Value()).HasAmbiguousBacklen() {
 		return appendLargeZset(dst, it)
 	}
 	return encodeZsetExactly(dst, it)
 }
 
 func encodeZsetExactly(dst []byte, it store.Item) []byte {
-	if it.Object() == nil {
+	if !it.HasLargeEncoding() {
 		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeZsetListpack), it.Value())
 	}
 	return appendLargeZset(dst, it)

@@ -42,10 +42,10 @@ func zsetScan(c *Ctx) {
 			if found++; o.noScores {
 				return
 			}
-			if s.Small() {
-				members.Bulk(decimal.Append(score[:0], f))
-			} else {
+			if s.IsSkiplist() {
 				members.Bulk(appendScore17g(score[:0], f))
+			} else {
+				members.Bulk(decimal.Append(score[:0], f))
 			}
 			found++
 		})

@@ -126,8 +126,8 @@ func (it Item) CopyCost() int {
 		return 0
 	}
 	o := it.Object()
-	switch {
-	case o == nil && !it.Encoding().isPacked():
+	switch _, enc := it.e.kind(); {
+	case o == nil && !enc.isPacked():
 		return BlocksFor(it.Len())
 	case o == nil:
 		return BlocksFor(len(it.e.stored())) + it.unpackedCost()

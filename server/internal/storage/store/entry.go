@@ -219,6 +219,14 @@ func (e entry) kind() (Type, Encoding) {
 	if f&flagKind == 0 {
 		return TypeString, e.stringEncoding()
 	}
+	k := e.u8(kindAt(f))
+	return Type(k >> 4), Encoding(k & 15)
+}
+
+// setKind replaces the kind. The entry must have one.
+func (e entry) setKind(k uint8) { *(*uint8)(unsafe.Add(e.p, kindAt(e.flags()))) = k }
+
+func kindAt(f uint8) uintptr {
 	at := lengthAt(f)
 	switch f & formMask {
 	case formShort:
@@ -226,8 +234,7 @@ func (e entry) kind() (Type, Encoding) {
 	case formMedium:
 		at += 2
 	}
-	k := e.u8(at)
-	return Type(k >> 4), Encoding(k & 15)
+	return at
 }
 
 func (e entry) stringEncoding() Encoding {

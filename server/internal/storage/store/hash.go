@@ -14,6 +14,8 @@ type Hash struct {
 	t    *hashTable // nil for the small form
 	now  int64      // unix ms
 	asOf int64      // fields that expired before this time are hidden; 0 hides none
+
+	startLarge bool // a missing hash would outgrow the small form at once: see Expect
 }
 
 // Hash returns a handle for r, whose item must be a hash or absent. With keep, no field counts as expired: a replica

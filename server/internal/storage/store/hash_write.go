@@ -1,23 +1,34 @@
 package store
 
-// ConvertIfTooLong converts the hash to the large form if a field or value of n bytes exceeds the small form's limit.
-func (h *Hash) ConvertIfTooLong(n int) {
-	if n <= h.ks.Thresholds().HashValue {
-		return
+// Expect prepares for setting alternating fields and values. As in Redis, one that is too long changes the encoding
+// before any is set.
+func (h *Hash) Expect(pairs [][]byte) {
+	longest, bytes := 0, packedFrame
+	for _, text := range pairs {
+		longest, bytes = max(longest, len(text)), bytes+len(text)
 	}
-	switch {
-	case h.it.r == 0:
-	case h.t == nil:
-		h.enlarge(false)
-	default:
+	th := h.ks.Thresholds()
+	h.startLarge = longest > th.HashValue && !staysPacked(len(pairs)/2, th.HashEntries, bytes)
+	h.convertIfTooLong(longest)
+}
+
+// convertIfTooLong gives an existing hash the large encoding if a field or value of n bytes requires that.
+func (h *Hash) convertIfTooLong(n int) {
+	switch th := h.ks.Thresholds(); {
+	case n <= th.HashValue || h.it.r == 0:
+	case h.t != nil:
 		h.t.small = false
+	case staysPacked(h.Stored(), th.HashEntries, len(h.packed())):
+		h.it.markOversized()
+	default:
+		h.enlarge(false)
 	}
 }
 
 // Set sets a field's value and expiry (unix ms, 0 = never, or KeepExpiry), and reports whether the field is new. It
 // creates the key if needed, without an expiry. field and val must not alias the hash's memory.
 func (h *Hash) Set(field, val []byte, at int64) (created bool) {
-	h.ConvertIfTooLong(max(len(field), len(val)))
+	h.convertIfTooLong(max(len(field), len(val)))
 	if h.it.r == 0 {
 		h.create(field, val)
 		created = true
@@ -71,26 +82,33 @@ func (h *Hash) ExpireField(field []byte) {
 }
 
 func (h *Hash) create(field, val []byte) {
-	if th := h.ks.Thresholds(); max(len(field), len(val)) > th.HashValue || th.HashEntries < 1 {
+	th, f, v := h.ks.Thresholds(), packText(field), packText(val)
+	size, enc := packedFrame+f.total()+v.total(), EncListpack
+	if max(len(field), len(val)) > th.HashValue || th.HashEntries < 1 {
+		enc = EncHashtable
+	}
+	if h.startLarge || enc == EncHashtable && !staysPacked(1, th.HashEntries, size) {
 		t := h.ks.newHashTable(h.r.Slot, false)
 		t.set(h.ks.hash(field), Item{}, field, val, 0)
 		h.setTable(t, 0)
 		return
 	}
-	f, v := packText(field), packText(val)
-	h.it = h.ks.SetPacked(h.r, h.it, TypeHash, EncListpack, emptyPacked[:], 0, h.now)
-	h.insert(f, v)
+	h.it = h.ks.createPacked(h.r, TypeHash, enc, size, h.now)
+	h.packed()[:packedFrame].appendPair(f, v)
 }
 
-var emptyPacked = [...]byte{packedHeader + 1, 0, 0, 0, 0, 0, packedEnd}
-
-// insert appends a field and its value to the small form.
-func (h *Hash) insert(f, v packedElement) {
-	n := h.it.e.valueLen()
-	h.it = h.ks.resizePacked(h.r, h.it, n+f.total()+v.total())
-	p := h.packed()[:n]
+// appendPair appends a field and its value in place. p must have the capacity.
+func (p Packed) appendPair(f, v packedElement) {
 	p = p.splice(p.end(), 0, f)
 	p.splice(p.end(), 0, v)
+}
+
+// mayGrow reports whether the small form can take that many more fields and bytes.
+func (h *Hash) mayGrow(p Packed, fields, bytes int) bool {
+	if h.it.isOversized() {
+		return staysPacked(p.Len()/2+fields, h.ks.Thresholds().HashEntries, len(p)+bytes)
+	}
+	return p.Fits(bytes)
 }
 
 // setPacked implements Set for the small form, and converts the hash if it becomes too large.
@@ -100,11 +118,13 @@ func (h *Hash) setPacked(field, val []byte) (created bool) {
 	pos, ok := p.findField(field)
 	if !ok {
 		f := packText(field)
-		if !p.Fits(f.total() + v.total()) {
+		size := f.total() + v.total()
+		if !h.mayGrow(p, 1, size) {
 			h.enlarge(false)
 			return false // the caller sets the field in the large form
 		}
-		h.insert(f, v)
+		h.it = h.ks.resizePacked(h.r, h.it, len(p)+size)
+		h.packed()[:len(p)].appendPair(f, v)
 		if h.packed().Len()/2 > h.ks.Thresholds().HashEntries {
 			h.enlarge(false)
 		}
@@ -118,7 +138,7 @@ func (h *Hash) setPacked(field, val []byte) (created bool) {
 	case size < old:
 		p = p.splice(pos, old, v)
 		h.it = h.ks.resizePacked(h.r, h.it, len(p))
-	case !p.Fits(size):
+	case !h.mayGrow(p, 0, size-old):
 		h.enlarge(false)
 	default:
 		n := len(p)
@@ -128,9 +148,9 @@ func (h *Hash) setPacked(field, val []byte) (created bool) {
 	return false
 }
 
-// enlarge converts the hash to a hashTable. With small, its encoding is reported as listpackex.
+// enlarge converts the hash to a hashTable. With small, a listpack's encoding becomes listpackex.
 func (h *Hash) enlarge(small bool) {
-	t := h.ks.newHashTable(h.r.Slot, small)
+	t := h.ks.newHashTable(h.r.Slot, small && !h.it.isOversized())
 	var f, v [maxIntLen]byte
 	h.Each(func(field, val Element) {
 		name, text := field.Str, val.Str
@@ -210,14 +230,23 @@ type HashField struct {
 // CreateHash creates key r, which must not exist, with expiry at. There must be at least one field, and no duplicates.
 func (ks *Keyspace) CreateHash(r Ref, it Item, fields []HashField, form HashForm, at, now int64) Item {
 	h := ks.Hash(r, it, now, true)
-	if form == HashBySize && ks.fitsPacked(fields) {
-		p := NewPacked(nil)
+	th := ks.Thresholds()
+	bytes, longest, volatile := measureFields(fields)
+	enc := EncHashtable
+	switch small := form == HashBySize && len(fields) <= th.HashEntries && longest <= th.HashValue && bytes < PackedMax; {
+	case form == HashSmallEx, small && volatile:
+		enc = EncListpackEx
+	case small:
+		enc = EncListpack
+	}
+	if enc == EncListpack || enc == EncHashtable && !volatile && staysPacked(len(fields), th.HashEntries, bytes) {
+		p := NewPacked(make([]byte, 0, bytes))
 		for i := range fields {
 			p = p.Append(fields[i].Name).Append(fields[i].Value)
 		}
-		return ks.SetPacked(r, it, TypeHash, EncListpack, p, at, now)
+		return ks.SetPacked(r, it, TypeHash, enc, p, at, now)
 	}
-	t := ks.newHashTable(r.Slot, form == HashSmallEx || form == HashBySize && ks.smallHash(fields))
+	t := ks.newHashTable(r.Slot, enc == EncListpackEx)
 	t.reserve(len(fields))
 	for i := range fields {
 		f := &fields[i]
@@ -227,26 +256,13 @@ func (ks *Keyspace) CreateHash(r Ref, it Item, fields []HashField, form HashForm
 	return h.it
 }
 
-// fitsPacked reports whether the fields can be stored as a listpack.
-func (ks *Keyspace) fitsPacked(fields []HashField) bool {
-	for i := range fields {
-		if fields[i].At != 0 {
-			return false
-		}
-	}
-	return ks.smallHash(fields)
-}
-
-// smallHash reports whether the fields are within the size thresholds.
-func (ks *Keyspace) smallHash(fields []HashField) bool {
-	th := ks.Thresholds()
-	bytes := 0
+// measureFields returns the fields' size as a listpack, the longest name or value, and whether any has an expiry.
+func measureFields(fields []HashField) (bytes, longest int, volatile bool) {
+	bytes = packedFrame
 	for i := range fields {
 		f := &fields[i]
-		if max(len(f.Name), len(f.Value)) > th.HashValue {
-			return false
-		}
-		bytes += len(f.Name) + len(f.Value) + 2*packedOverhead
+		bytes += packedSize(f.Name) + packedSize(f.Value)
+		longest, volatile = max(longest, len(f.Name), len(f.Value)), volatile || f.At != 0
 	}
-	return len(fields) <= th.HashEntries && bytes < PackedMax
+	return bytes, longest, volatile
 }

@@ -102,11 +102,16 @@ func (it Item) Type() Type {
 
 // Encoding returns the encoding that Redis would report for the value.
 func (it Item) Encoding() Encoding {
-	_, enc := it.e.kind()
-	if enc.isObject() {
+	t, enc := it.e.kind()
+	switch {
+	case enc.isObject():
 		return it.Object().Encoding()
+	case enc != encOversized:
+		return enc
+	case t == TypeZset:
+		return EncSkiplist
 	}
-	return enc
+	return EncHashtable
 }
 
 // Object returns the large collection that the item holds, or nil.

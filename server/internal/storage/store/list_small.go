@@ -15,11 +15,7 @@ func (l *List) resizeSmall(n int) {
 		l.it = l.ks.resizePacked(l.r, l.it, n)
 		return
 	}
-	var frame [packedFrame]byte
-	v := value{
-		layout: layoutOf(len(l.r.Key()), n, 0, flagKind), bytes: NewPacked(frame[:0]), kind: kindOf(TypeList, EncListpack),
-	}
-	l.it = l.ks.create(l.r, &v, l.now)
+	l.it = l.ks.createPacked(l.r, TypeList, EncListpack, n, l.now)
 }
 
 // pushSmall implements Push for the small form. It returns false if the list would become too large.

@@ -8,11 +8,12 @@ import (
 //
 //	intset      integers only, at most set-max-intset-entries: an [Intset]
 //	listpack    at most set-max-listpack-entries, none longer than set-max-listpack-value: a [Packed]
-//	hashtable   all others: a [Dict], in a [largeSet]
+//	hashtable   all others: a [Dict] in a [largeSet], or a Packed (see oversized.go)
 type Members struct {
-	enc   Encoding // EncRaw if the set does not exist
-	small []byte   // the intset or listpack
-	large *largeSet
+	enc       Encoding // how the set is stored; EncRaw if it does not exist
+	oversized bool     // a listpack that reports EncHashtable
+	small     []byte   // the intset or listpack
+	large     *largeSet
 }
 
 // largeSet is the Object of a set in its large form: a dictionary without values.
@@ -49,15 +50,23 @@ func MembersOf(it Item) Members {
 	if !it.Exists() {
 		return Members{}
 	}
-	_, enc := it.e.kind()
-	if enc == EncHashtable {
+	switch _, enc := it.e.kind(); enc {
+	case EncHashtable:
 		return Members{enc: enc, large: it.Object().(*largeSet)} //nolint:forcetypeassert // the item holds a set
+	case encOversized:
+		return Members{enc: EncListpack, oversized: true, small: it.Value()}
+	default:
+		return Members{enc: enc, small: it.Value()}
 	}
-	return Members{enc: enc, small: it.Value()}
 }
 
 // Encoding returns the set's Redis encoding.
-func (m *Members) Encoding() Encoding { return m.enc }
+func (m *Members) Encoding() Encoding {
+	if m.oversized {
+		return EncHashtable
+	}
+	return m.enc
+}
 
 // Len returns the number of members.
 func (m *Members) Len() int {
@@ -163,13 +172,35 @@ func (ks *Keyspace) newLarge(slot uint16, m *Members) *largeSet {
 // packedStartBytes is the initial capacity of a listpack that is built on the heap, which saves five reallocations.
 const packedStartBytes = 256
 
-// packedOf converts an intset to a listpack.
-func packedOf(s Intset) Packed {
-	p := NewPacked(make([]byte, 0, packedStartBytes))
-	for i := range s.Len() {
-		p = p.AppendInt(s.At(i))
-	}
+// toPacked copies m into a listpack on the heap, with an initial capacity in bytes.
+func (m *Members) toPacked(capacity int) Packed {
+	p := NewPacked(make([]byte, 0, capacity))
+	m.Each(func(e Element) bool {
+		if e.IsInt {
+			p = p.AppendInt(e.Int)
+		} else {
+			p = p.Append(e.Str)
+		}
+		return true
+	})
 	return p
+}
+
+// packedBytes returns the size of m as a listpack.
+func (m *Members) packedBytes() int {
+	if m.enc == EncListpack {
+		return len(m.small)
+	}
+	bytes := packedFrame
+	m.Each(func(e Element) bool {
+		if e.IsInt {
+			bytes += packInt(e.Int).total()
+		} else {
+			bytes += packedSize(e.Str)
+		}
+		return true
+	})
+	return bytes
 }
 
 // Set encodings change as in Redis 7.2. With set-max-listpack-entries 0 they change as in Redis 7.0, which has no

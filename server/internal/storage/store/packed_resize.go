@@ -3,6 +3,15 @@ package store
 // packedSpareDivisor gives a growing packed collection 1/64 of extra capacity, on top of what its size class adds.
 const packedSpareDivisor = 64
 
+var emptyPacked = [...]byte{packedFrame, 0, 0, 0, 0, 0, packedEnd}
+
+// createPacked creates the missing key r with n bytes for in-place editing. They begin with an empty listpack, and the
+// rest is uninitialized.
+func (ks *Keyspace) createPacked(r Ref, t Type, enc Encoding, n int, now int64) Item {
+	v := value{layout: layoutOf(len(r.Key()), n, 0, flagKind), bytes: emptyPacked[:], kind: packedKind(t, enc)}
+	return ks.create(r, &v, now)
+}
+
 // resizePacked resizes a packed collection to n bytes for in-place editing. Added bytes are uninitialized.
 func (ks *Keyspace) resizePacked(r Ref, it Item, n int) Item {
 	f := it.e.flags()

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"encoding/binary"
 	"math"
 	"strconv"
 	"unsafe"
@@ -102,10 +103,29 @@ func scoreInt(f float64) (int64, bool) {
 	return decimal.Int(f)
 }
 
+// binaryScoreMark precedes the 8 bytes of a score in an oversized listpack. No score's text begins with it.
+const binaryScoreMark = 0
+
+// packScore encodes a score, using text as the buffer for a non-integer. An oversized listpack stands for a skiplist,
+// so it keeps the sign of -0, and is not slowed down by decimal text.
+func packScore(text *[maxScoreText]byte, f float64, oversized bool) packedElement {
+	n, isInt := scoreInt(f)
+	switch negativeZero := f == 0 && math.Signbit(f); {
+	case oversized && (!isInt || negativeZero):
+		return packText(binary.LittleEndian.AppendUint64(append(text[:0], binaryScoreMark), math.Float64bits(f)))
+	case isInt:
+		return packInt(n)
+	}
+	return packText(appendScore(text[:0], f))
+}
+
 // scoreOf decodes a score in a packed sorted set. The element was validated when it was stored.
 func scoreOf(e Element) float64 {
 	if e.IsInt {
 		return float64(e.Int)
+	}
+	if e.Str[0] == binaryScoreMark {
+		return scoreIn(e.Str[1:])
 	}
 	f, err := strconv.ParseFloat(unsafe.String(unsafe.SliceData(e.Str), len(e.Str)), 64)
 	if err != nil {

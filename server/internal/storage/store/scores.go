@@ -9,10 +9,11 @@ import (
 // changes. The zero value is empty. The encodings are:
 //
 //	listpack    within the zset-max-listpack-* limits: a [Packed] of alternating members and scores
-//	skiplist    all others: a [largeZset]
+//	skiplist    all others: a [largeZset], or a Packed (see oversized.go)
 type Scores struct {
-	small Packed
-	large *largeZset
+	small     Packed
+	large     *largeZset
+	oversized bool // small reports EncSkiplist
 }
 
 // ScoresOf returns a view of an item's sorted set, which is empty if the item does not exist.
@@ -20,10 +21,11 @@ func ScoresOf(it Item) Scores {
 	if !it.Exists() {
 		return Scores{}
 	}
-	if _, enc := it.e.kind(); enc == EncSkiplist {
+	_, enc := it.e.kind()
+	if enc == EncSkiplist {
 		return Scores{large: it.Object().(*largeZset)} //nolint:forcetypeassert // the item holds a sorted set
 	}
-	return Scores{small: it.Value()}
+	return Scores{small: it.Value(), oversized: enc == encOversized}
 }
 
 // Len returns the number of members.
@@ -356,9 +358,9 @@ func (e Element) compare(text []byte) int {
 	return bytes.Compare(e.text(&digits), text)
 }
 
-// Mixed reports whether a large set has unequal scores, in which case ByLex depends on the shape of the tree.
+// Mixed reports whether a set in the large encoding has unequal scores, in which case ByLex depends on how it is stored.
 func (s *Scores) Mixed() bool {
-	if s.large == nil || s.large.tree.n == 0 {
+	if !s.IsSkiplist() || s.Len() == 0 {
 		return false
 	}
 	first, last := s.Range(0, 1, false), s.Range(s.Len()-1, 1, false)
@@ -366,6 +368,9 @@ func (s *Scores) Mixed() bool {
 	_, high, _ := last.Next()
 	return low != high
 }
+
+// IsSkiplist reports whether the set's encoding is skiplist, however it is stored.
+func (s *Scores) IsSkiplist() bool { return s.large != nil || s.oversized }
 
 // Small reports whether the set is packed, so that each access takes linear time.
 func (s *Scores) Small() bool { return s.large == nil }

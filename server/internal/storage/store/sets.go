@@ -23,14 +23,14 @@ func (ks *Keyspace) OpenSet(r Ref, it Item, now int64) Set {
 func (s *Set) Item() Item { return s.it }
 
 // Expect declares the most members that will be added, which determines a new set's encoding. An existing set is
-// converted to the large form if that many would not fit. Expect reports whether it converted the set.
+// converted to the large form if that many would not fit. Expect reports whether the encoding changed.
 func (s *Set) Expect(members int) (changed bool) {
 	s.expected = members
 	if s.it.Exists() && s.ks.Thresholds().outgrown(s.enc, members) {
+		changed = !s.oversized
 		s.enlarge()
-		return true
 	}
-	return false
+	return changed
 }
 
 // Add adds a member, and reports whether it is new.
@@ -50,21 +50,21 @@ func (s *Set) Add(text []byte) (added bool) {
 }
 
 func (s *Set) create(text []byte) {
-	var buf [128]byte
-	t := s.ks.Thresholds()
-	switch enc := t.setForm(text, max(s.expected, 1)); enc {
-	case EncIntset:
+	t, expected, size := s.ks.Thresholds(), max(s.expected, 1), packedSize(text)
+	switch enc := t.setForm(text, expected); {
+	case enc == EncIntset:
+		var buf [intsetHeader + 8]byte
 		v, _ := ParseInt(text)
-		if t.maxInts() == 0 {
-			s.createLarge(text)
-			return
-		}
 		ints, _ := newIntset(buf[:0]).Add(v)
 		s.pack(enc, ints)
-	case EncListpack:
-		s.pack(enc, NewPacked(buf[:0]).Append(text))
+	case enc == EncListpack || staysPacked(expected, t.SetEntries, packedFrame+expected*size): // a guess for the others
+		s.it = s.ks.createPacked(s.r, TypeSet, enc, packedFrame+size, s.now)
+		Packed(s.it.e.stored()[:packedFrame]).Append(text)
+		s.Members = MembersOf(s.it)
 	default:
-		s.createLarge(text)
+		l := s.ks.newLarge(s.r.Slot, &Members{})
+		l.put(text)
+		s.setLarge(l)
 	}
 }
 
@@ -79,12 +79,6 @@ func (s *Set) expiry() int64 {
 		return 0
 	}
 	return s.it.ExpireAt()
-}
-
-func (s *Set) createLarge(text []byte) {
-	l := s.ks.newLarge(s.r.Slot, &Members{})
-	l.put(text)
-	s.setLarge(l)
 }
 
 // enlarge converts a small set to the large form.
@@ -111,7 +105,10 @@ func (s *Set) addToInts(text []byte) (added bool) {
 			return true
 		}
 	case t.withText(ints, text) == EncListpack:
-		s.pack(EncListpack, packedOf(ints).Append(text))
+		s.pack(EncListpack, s.toPacked(packedStartBytes).Append(text))
+		return true
+	case staysPacked(ints.Len()+1, t.SetEntries, s.packedBytes()+packedSize(text)):
+		s.pack(EncHashtable, s.toPacked(packedStartBytes).Append(text))
 		return true
 	}
 	s.enlarge()
@@ -125,15 +122,20 @@ func (s *Set) addToPacked(text []byte) (added bool) {
 	if _, found := p.Find(p.First(), 0, text); found {
 		return false
 	}
-	if !s.ks.Thresholds().fitsPackedSet(p, text) {
+	size := len(p) + packedSize(text)
+	switch t := s.ks.Thresholds(); {
+	case !s.oversized && t.fitsPackedSet(p, text):
+	case staysPacked(p.Len()+1, t.SetEntries, size):
+		s.it.markOversized()
+		s.oversized = true
+	default:
 		s.enlarge()
 		s.large.put(text)
 		s.large.syncUsage(s.r)
 		return true
 	}
-	was := len(p)
-	s.resize(was + packText(text).total())
-	s.small = Packed(s.small[:was]).Append(text) // in place, thanks to the resize
+	s.resize(size)
+	s.small = Packed(s.small[:len(p)]).Append(text) // in place, thanks to the resize
 	return true
 }
 
@@ -224,7 +226,7 @@ func (b *SetBuilder) Add(e Element) (added bool) {
 	if b.enc == EncIntset {
 		switch {
 		case !e.IsInt && t.withText(b.small, e.Str) == EncListpack:
-			b.small, b.enc = packedOf(b.small), EncListpack
+			b.small, b.enc = b.toPacked(packedStartBytes), EncListpack
 		case !e.IsInt:
 			b.enlarge()
 		default:
@@ -321,6 +323,13 @@ func (b *SetBuilder) ToInts() {
 func (b *SetBuilder) Store(r Ref, it Item, at, now int64) Item {
 	if b.enc != EncHashtable {
 		return b.ks.SetPacked(r, it, TypeSet, b.enc, b.small, at, now)
+	}
+	if n, most := b.Len(), b.ks.Thresholds().SetEntries; staysPacked(n, most, 0) {
+		if bytes := b.packedBytes(); staysPacked(n, most, bytes) {
+			p := b.toPacked(bytes)
+			b.Drop()
+			return b.ks.SetPacked(r, it, TypeSet, EncHashtable, p, at, now)
+		}
 	}
 	it = b.ks.SetObject(r, it, b.large, at, now)
 	b.large.markAccounted()

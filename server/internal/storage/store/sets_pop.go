@@ -120,7 +120,7 @@ const noLimit = 1 << 62
 func (s *Set) formOfRest() Encoding {
 	t := s.ks.Thresholds()
 	switch {
-	case s.enc != EncHashtable:
+	case s.Encoding() != EncHashtable:
 		return s.enc
 	case t.SetEntries > 0:
 		return EncListpack

@@ -38,6 +38,7 @@ const (
 	EncInt                // the canonical decimal form of an int64
 	EncListpack           // a small list, set, zset or hash
 	EncIntset             // a small set of integers
+	encOversized          // stored only: a listpack that reports one of the next encodings; see oversized.go
 	EncQuicklist          // a large list
 	EncHashtable          // a large set or hash
 	EncSkiplist           // a large zset
@@ -46,17 +47,17 @@ const (
 )
 
 var encodingNames = [...]string{
-	"raw", "embstr", "int", "listpack", "intset", "quicklist", "hashtable", "skiplist", "stream", "listpackex",
+	"raw", "embstr", "int", "listpack", "intset", "", "quicklist", "hashtable", "skiplist", "stream", "listpackex",
 }
 
 // String returns the name that OBJECT ENCODING reports.
 func (e Encoding) String() string { return encodingNames[e] }
 
-// isObject reports whether values of the encoding are Objects, not bytes.
+// isObject reports whether entries with this encoding in their kind hold Objects, not bytes.
 func (e Encoding) isObject() bool { return e >= EncQuicklist }
 
 // isPacked reports whether the encoding is that of a small collection.
-func (e Encoding) isPacked() bool { return e == EncListpack || e == EncIntset }
+func (e Encoding) isPacked() bool { return e == EncListpack || e == EncIntset || e == encOversized }
 
 // kindOf packs a type and an encoding into an entry's kind byte.
 func kindOf(t Type, e Encoding) uint8 { return uint8(t)<<4 | uint8(e) }

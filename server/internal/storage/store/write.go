@@ -62,10 +62,10 @@ func (ks *Keyspace) SetInt(r Ref, it Item, n int64, at, now int64) Item {
 	return ks.store(r, it, value{layout: layoutOf(len(r.Key()), 0, intForm(n), expiryFlag(at)), n: n, at: at}, now)
 }
 
-// SetPacked is Set for a small collection of type t in encoding enc.
+// SetPacked is Set for a small collection of type t, whose encoding is reported as enc.
 func (ks *Keyspace) SetPacked(r Ref, it Item, t Type, enc Encoding, packed []byte, at, now int64) Item {
 	l := layoutOf(len(r.Key()), len(packed), 0, flagKind|expiryFlag(at))
-	return ks.store(r, it, value{layout: l, bytes: packed, kind: kindOf(t, enc), at: at}, now)
+	return ks.store(r, it, value{layout: l, bytes: packed, kind: packedKind(t, enc), at: at}, now)
 }
 
 // SetObject is Set for a large collection. The keyspace takes ownership of o, and frees it with the key.

@@ -72,12 +72,21 @@ func (z *Zset) Add(member []byte, f float64, mode AddMode) (float64, AddResult) 
 	switch t := z.ks.Thresholds(); {
 	case mode&AddXX != 0:
 		return 0, AddSkipped
-	case z.Len() >= t.ZsetEntries || len(member) > t.ZsetValue || !z.small.Fits(len(member)+packedOverhead+maxScoreText):
+	case !z.oversized && t.fitsPackedZset(z.small, member):
+	case staysPacked(z.Len()+1, t.ZsetEntries, len(z.small)+scoredSize(member)):
+		z.it.markOversized()
+		z.oversized = true
+	default:
 		z.enlarge()
 		return z.addLarge(member, f, mode)
 	}
 	z.insert(member, f)
 	return f, AddNew
+}
+
+// fitsPackedZset reports whether a listpack sorted set stays within the thresholds when member is added.
+func (t *Thresholds) fitsPackedZset(p Packed, member []byte) bool {
+	return p.Len()/2 < t.ZsetEntries && len(member) <= t.ZsetValue && p.Fits(len(member)+packedOverhead+maxScoreText)
 }
 
 // rescore applies f and mode to an existing score.
@@ -115,30 +124,29 @@ func (z *Zset) addLarge(member []byte, f float64, mode AddMode) (float64, AddRes
 	return f, res
 }
 
+// scoredSize bounds the size of a member and its score in an oversized listpack.
+func scoredSize(member []byte) int {
+	const binaryScoreSize = 1 + 1 + scoreLen + 1 // encoding, mark, score, backlen
+	return packedSize(member) + binaryScoreSize
+}
+
 // create creates the key with one member.
 func (z *Zset) create(member []byte, f float64) {
-	if t := z.ks.Thresholds(); t.ZsetEntries < 1 || len(member) > t.ZsetValue {
+	t, enc := z.ks.Thresholds(), EncListpack
+	if t.ZsetEntries < 1 || len(member) > t.ZsetValue {
+		enc = EncSkiplist
+	}
+	if enc == EncSkiplist && !staysPacked(1, t.ZsetEntries, packedFrame+scoredSize(member)) {
 		l := &largeZset{Dict: z.ks.newDict(z.r.Slot)}
 		l.put(l.Hash(member), Item{}, member, f)
 		z.setLarge(l)
 		return
 	}
-	var buf [packedHeader + 1 + 2*packedOverhead + 96 + maxScoreText]byte
-	z.it = z.ks.SetPacked(z.r, z.it, TypeZset, EncListpack, NewPacked(buf[:]).Append(member).appendScore(f), 0, z.now)
-	z.small = z.it.Value()
-}
-
-func (p Packed) appendScore(f float64) Packed {
 	var text [maxScoreText]byte
-	return p.splice(p.end(), 0, packScore(&text, f))
-}
-
-// packScore encodes a score, using text as the buffer for a non-integer.
-func packScore(text *[maxScoreText]byte, f float64) packedElement {
-	if n, ok := scoreInt(f); ok {
-		return packInt(n)
-	}
-	return packText(appendScore(text[:0], f))
+	m, score := packText(member), packScore(&text, f, enc == EncSkiplist)
+	z.it = z.ks.createPacked(z.r, TypeZset, enc, packedFrame+m.total()+score.total(), z.now)
+	Packed(z.it.e.stored()[:packedFrame]).appendPair(m, score)
+	z.Scores = ScoresOf(z.it)
 }
 
 // insert adds a new member to a small set, in sort order.
@@ -146,7 +154,7 @@ func (z *Zset) insert(member []byte, f float64) {
 	p := z.small
 	pos := p.insertPos(member, f)
 	var text [maxScoreText]byte
-	m, score := packText(member), packScore(&text, f)
+	m, score := packText(member), packScore(&text, f, z.oversized)
 	size := m.total() + score.total()
 	was, n := len(p), p.Len()
 	z.it = z.ks.resizePacked(z.r, z.it, was+size)
@@ -284,22 +292,27 @@ type Scored struct {
 }
 
 // StoreScored is Set for a sorted set. members must be distinct and not empty. They may be in any order, and may alias
-// stored sets, including r's. large forces the large form.
+// stored sets, including r's. large forces the large encoding.
 func (ks *Keyspace) StoreScored(r Ref, it Item, members []Scored, large bool, at, now int64) Item {
 	SortScored(members)
 	t := ks.Thresholds()
-	size, longest := 0, 0
+	size, longest := packedFrame, 0
 	for i := range members {
-		n := len(members[i].Member)
-		size += n + 2*packedOverhead + maxScoreText
-		longest = max(longest, n)
+		size += scoredSize(members[i].Member)
+		longest = max(longest, len(members[i].Member))
 	}
-	if !large && len(members) <= t.ZsetEntries && longest <= t.ZsetValue && size < PackedMax {
-		p := NewPacked(make([]byte, 0, packedHeader+1+size))
+	enc, sizeAsText := EncListpack, size+len(members)*maxScoreText
+	if large || len(members) > t.ZsetEntries || longest > t.ZsetValue || sizeAsText >= PackedMax {
+		enc = EncSkiplist
+	}
+	if enc == EncListpack || staysPacked(len(members), t.ZsetEntries, size) {
+		var text [maxScoreText]byte
+		p := NewPacked(make([]byte, 0, sizeAsText))
 		for i := range members {
-			p = p.Append(members[i].Member).appendScore(members[i].Score)
+			p = p.Append(members[i].Member)
+			p = p.splice(p.end(), 0, packScore(&text, members[i].Score, enc == EncSkiplist))
 		}
-		return ks.SetPacked(r, it, TypeZset, EncListpack, p, at, now)
+		return ks.SetPacked(r, it, TypeZset, enc, p, at, now)
 	}
 	l := &largeZset{Dict: ks.newDict(r.Slot)}
 	l.reserve(len(members))

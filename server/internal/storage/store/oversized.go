@@ -1,0 +1,51 @@
+package store
+
+// One element above a *-max-listpack-value setting gives a hash, set or sorted set Redis's large encoding. A table
+// would cost a small collection hundreds of bytes. So it remains a listpack for as long as that is as fast as a table,
+// and is only marked as oversized.
+//
+// The mark never leaves the node. [Item.Encoding] reports hashtable or skiplist, and replies, DUMP payloads and effects
+// are those of a table. So each node chooses its own representation, and nothing that is replicated may depend on it.
+//
+// Rejected: higher defaults for the settings, which would change OBJECT ENCODING, and would allow 512 long values in
+// one listpack.
+
+// A lookup steps over the members, each of which may miss the CPU cache. A write may move all bytes, and an undo log
+// copies them. Both count toward one budget, in bytes.
+const (
+	oversizedBudget     = 8 << 10
+	oversizedMemberCost = 128
+)
+
+// staysPacked reports whether a collection in the large encoding is stored as a listpack, which would take that many
+// bytes. maxEntries is its type's *-max-listpack-entries setting.
+func staysPacked(members, maxEntries, bytes int) bool {
+	return members <= maxEntries && bytes+members*oversizedMemberCost <= oversizedBudget
+}
+
+// packedSize returns the size of text as an element of a listpack.
+func packedSize(text []byte) int { return packText(text).total() }
+
+// packedKind returns the kind byte for packed bytes of type t whose encoding is reported as enc.
+func packedKind(t Type, enc Encoding) uint8 {
+	if enc == EncHashtable || enc == EncSkiplist {
+		enc = encOversized
+	}
+	return kindOf(t, enc)
+}
+
+// isOversized reports whether an existing item is a listpack that reports the large encoding.
+func (it Item) isOversized() bool {
+	_, enc := it.e.kind()
+	return enc == encOversized
+}
+
+// markOversized gives a listpack the large encoding, in place.
+func (it Item) markOversized() { it.e.setKind(kindOf(it.Type(), encOversized)) }
+
+// HasLargeEncoding reports whether an existing item is a collection whose encoding is neither listpack nor intset. Such
+// a collection may have an [Object] on another node, even if it has none here.
+func (it Item) HasLargeEncoding() bool {
+	_, enc := it.e.kind()
+	return enc == encOversized || enc.isObject()
+}

@@ -18,7 +18,11 @@ const (
 	packedElementBytes = 64
 	packedOverhead     = 3 // per element
 
-	objectOverhead = 300 // of a collection that is not packed
+	// With longer elements, it is packed up to oversizedBytes, and up to oversizedCost for elements times bytes.
+	oversizedBytes = 8 << 10
+	oversizedCost  = 32 << 10
+
+	objectOverhead = 400 // of a collection that is not packed
 
 	// Blocks are rounded up to a size class, by one part in roundingParts on average.
 	roundingParts = 16
@@ -36,10 +40,17 @@ func estimateMemory(e *Entry) int64 {
 	switch {
 	case e.Type == "stream":
 		return bytes + objectOverhead
-	case e.Elements == 0 || e.Elements <= packedElements && e.Size <= e.Elements*packedElementBytes:
+	case e.Elements == 0 || isPacked(e):
 		return bytes + e.Elements*packedOverhead
 	}
 	return bytes + objectOverhead + e.Elements*elementOverhead[e.Type]
+}
+
+// isPacked guesses whether the target stores a collection as a listpack.
+func isPacked(e *Entry) bool {
+	short := e.Size <= e.Elements*packedElementBytes
+	cheap := e.Size <= oversizedBytes && e.Elements*e.Size <= oversizedCost
+	return e.Elements <= packedElements && (short || cheap)
 }
 
 // NodeMemory is the memory of one node of the target, in bytes.

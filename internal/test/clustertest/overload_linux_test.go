@@ -272,9 +272,10 @@ func contendedTransactions(s *appSession) func() error {
 	}
 }
 
-// readAmongHashes replaces the keys with hashes, which are on the Go heap, and goes on with that while a crowd reads.
+// readAmongHashes replaces the keys with hashes whose field TTLs put them on the Go heap, and goes on with that while a
+// crowd reads.
 func readAmongHashes(o *overload) {
-	const script = `for i = 1, 1000 do redis.call('HSET', KEYS[1] .. i, 'id', i, 'data', ARGV[1]) end return 0`
+	const script = `for i = 1, 1000 do redis.call('HSETEX', KEYS[1] .. i, 'EX', 3600, 'FIELDS', 2, 'id', i, 'data', ARGV[1]) end return 0`
 	data := strings.Repeat("x", 100)
 	write := func(s *appSession) func() error {
 		return func() error {

@@ -74,7 +74,7 @@ func (n *nodeAtLevel) Level() int { return n.level }
 
 // Without the value, these calls would stall a replica of an earlier release, or starve its snapshots.
 func TestOldReplicasGetMovedValues(t *testing.T) {
-	long, large := "SETRANGE {t}a 99999 x", "SADD {t}a "+strings.Repeat("m", 100)
+	long, large := "SETRANGE {t}a 99999 x", "SADD {t}a "+strings.Repeat("m", 10_000)
 	for _, tc := range []struct{ create, call, old, current string }{
 		{long, "MOVE {t}a 1", "SET", "UNLINK"},
 		{long, "RENAME {t}a {t}b", "SET", "RENAME"},

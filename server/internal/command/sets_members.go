@@ -36,6 +36,7 @@ func setAdd(c *Ctx) {
 	if s.Expect(len(c.Args) - 2) {
 		MarkChanged(c)
 	}
+	s.Reserve(c.Args[2:])
 	added := int64(0)
 	for _, member := range c.Args[2:] {
 		if s.Add(member) {

@@ -59,6 +59,7 @@ func addScores(c *Ctx, mode store.AddMode) {
 	if !ok {
 		return
 	}
+	z.Reserve(c.Args[first:])
 	was, added, updated := z.Item(), int64(0), int64(0)
 	for i, f := range scores {
 		score, res := z.Add(c.Args[first+2*i+1], f, mode)

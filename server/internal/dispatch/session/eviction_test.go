@@ -3,74 +3,92 @@ package session_test
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestRoomForHeap fills most of maxmemory with collections, in a container that has no room for what they waste.
+// writeStrings writes a batch of new strings. All expire, or only one does.
+func writeStrings(t *testing.T, nd *nodetest.Node, c *nodetest.Client, expires bool) {
+	t.Helper()
+	var p nodetest.Pipeline
+	value, first := strings.Repeat("x", 1000), int(nd.Keyspace.Keys())
+	for i := range 200 {
+		if key := fmt.Sprint("s", first+i); expires || i == 0 {
+			p.Add("+OK|", "SET", key, value, "EX", "1000")
+		} else {
+			p.Add("+OK|", "SET", key, value)
+		}
+	}
+	p.Check(t, c, "writes below maxmemory")
+}
+
+// fillAroundHoles leaves about 22 MB of holes in the Go heap, by deleting most of many hash tables. Then it writes
+// strings until the keys take that many bytes.
+func fillAroundHoles(t *testing.T, nd *nodetest.Node, c *nodetest.Client, bytes int64, expires bool) {
+	t.Helper()
+	const tables, keptOneIn, batch = 140_000, 32, 1000
+	nd.Keyspace.SetThresholds(store.Thresholds{})
+	for _, command := range [][]string{{"HSET", "f", "v"}, {"DEL"}} {
+		for first := 0; first < tables; first += batch {
+			var p nodetest.Pipeline
+			for i := first; i < first+batch; i++ {
+				switch key := fmt.Sprint("k", i); {
+				case command[0] == "HSET" || i%keptOneIn != 0:
+					p.Add(":1|", slices.Insert(slices.Clone(command), 1, key)...)
+				case expires:
+					p.Add(":1|", "EXPIRE", key, "1000")
+				}
+			}
+			p.Check(t, c, command[0])
+		}
+	}
+	for nd.Keyspace.MemoryUsed() < bytes {
+		writeStrings(t, nd, c, expires)
+	}
+	runtime.GC() // the node measures the heap of the last collection
+}
+
+// TestRoomForHeap fills most of maxmemory, in a container that has no room for the holes of deleted collections.
 func TestRoomForHeap(t *testing.T) {
 	testenv.CheckOnly(t, "it writes 700,000 keys")
-	// The keys and their waste take about 62 MB. In this container, a cache may have 57 MB, and other keys 72 MB.
-	const memory, limit, batch = 120 * mb, 52 * mb, 1000
-	value := strings.Repeat("x", 100)
-	hash, sortedSet := []string{"HSET", "", "data", value}, []string{"ZADD", "", "1", value}
+	// The keys and their waste take about 64 MB. In this container, a cache may have 57 MB, and other keys 72 MB.
+	const memory, limit = 120 * mb, 52 * mb
 	for name, test := range map[string]struct {
 		policy          string
-		add             []string
 		expires, evicts bool
 	}{
-		"hashes":                  {"allkeys-lru", hash, false, true},
-		"sorted sets":             {"allkeys-lru", sortedSet, false, true},
-		"volatile keys":           {"volatile-lru", hash, true, true},
-		"few keys can be evicted": {"volatile-lru", hash, false, false},
-		"noeviction":              {"noeviction", hash, false, false},
+		"all keys":                {"allkeys-lru", false, true},
+		"volatile keys":           {"volatile-lru", true, true},
+		"few keys can be evicted": {"volatile-lru", false, false},
+		"noeviction":              {"noeviction", false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nd := nodetest.Start(t, 1, 1)[0]
-			c, ks, written := nd.Client(t), nd.Keyspace, 0
-			write := func() {
-				var p nodetest.Pipeline
-				for range batch {
-					written++
-					key := fmt.Sprint("k", written)
-					if p.Add(":1|", test.add[0], key, test.add[2], test.add[3]); test.expires || written%batch == 0 {
-						p.Add(":1|", "EXPIRE", key, "1000")
-					}
-				}
-				p.Check(t, c, "writes below maxmemory")
-			}
-			for ks.MemoryUsed() < limit-2*mb {
-				write()
-			}
-			runtime.GC() // the node measures the heap of the last collection, which may have had an earlier test's keys
+			c, ks := nd.Client(t), nd.Keyspace
+			fillAroundHoles(t, nd, c, limit-2*mb, test.expires)
 			nd.SetPolicy(t, test.policy)
 			resize(t, nd, func(s *settings.Set) { s.Memory, s.MaxMemory = memory, limit })
 			if test.evicts {
 				nodetest.WaitFor(t, "eviction", func() bool { return ks.EvictedBytes() > 0 })
-			} else if write(); ks.EvictedBytes() > 0 || ks.MostKeysAreEvictable() {
+			} else if writeStrings(t, nd, c, false); ks.EvictedBytes() > 0 || ks.MostKeysAreEvictable() {
 				t.Errorf("%d bytes were evicted", ks.EvictedBytes())
 			}
 		})
 	}
 }
 
-// TestHeapWasteRefusesWrites shrinks the container of a node that cannot evict, until its collections fill it.
+// TestHeapWasteRefusesWrites shrinks the container of a node that cannot evict, until its keys and their holes fill it.
 func TestHeapWasteRefusesWrites(t *testing.T) {
-	const limit, batch = 30 * mb, 1000
-	value := strings.Repeat("x", 100)
+	const limit = 30 * mb
 	nd := nodetest.Start(t, 1, 1)[0]
 	c := nd.Client(t)
-	for written := 0; nd.Keyspace.MemoryUsed() < limit-2*mb; written += batch {
-		var p nodetest.Pipeline
-		for i := range batch {
-			p.Add(":1|", "SADD", fmt.Sprint("k", written+i), value)
-		}
-		p.Check(t, c, "writes below maxmemory")
-	}
+	fillAroundHoles(t, nd, c, limit-2*mb, false)
 	nd.SetPolicy(t, "noeviction")
 	resize(t, nd, func(s *settings.Set) { s.Memory, s.MaxMemory = 2*limit, limit })
 	nodetest.WaitFor(t, "a refusal", func() bool { return strings.HasPrefix(c.Do("SET k v"), "-OOM") })

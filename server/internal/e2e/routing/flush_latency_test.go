@@ -24,7 +24,8 @@ func longestWait(c *nodetest.Client, line string, over func() bool) (worst time.
 	return worst
 }
 
-// TestFlushDelaysNobody measures another client's latency while a million hashes are flushed and freed.
+// TestFlushDelaysNobody measures another client's latency while a million hashes are flushed and freed. Their field
+// TTLs make them tables.
 func TestFlushDelaysNobody(t *testing.T) {
 	testenv.SoakOnly(t, "it asserts on latency")
 	nd := nodetest.Start(t, 1, 1)[0]
@@ -33,11 +34,11 @@ func TestFlushDelaysNobody(t *testing.T) {
 	for first := 0; first < keys; first += pipeline {
 		var commands []string
 		for i := range pipeline {
-			commands = append(commands, nodetest.Cmd(fmt.Sprint("HSET session:", first+i, " user 1 data ", strings.Repeat("x", 100))))
+			commands = append(commands, nodetest.Cmd(fmt.Sprint("HSETEX session:", first+i, " EX 3600 FIELDS 2 user 1 data ", strings.Repeat("x", 100))))
 		}
 		c.Send(commands...)
 		for range pipeline {
-			c.WantReply(":2|")
+			c.WantReply(":1|")
 		}
 	}
 	c.Send(nodetest.Cmd("FLUSHALL ASYNC"))

@@ -61,8 +61,8 @@ func (w *syncPair) addUsedKeys(now int64) (keys []string) {
 		members += fmt.Sprint(" ", long, i)
 	}
 	for _, line := range []string{
-		"SET image v", "SET large " + strings.Repeat("v", 2*store.MaxImage), "HSET packed f v", "SADD object " + long,
-		"SADD chunked" + members, "XADD stream 1-1 f v",
+		"SET image v", "SET large " + strings.Repeat("v", 2*store.MaxImage), "HSET packed f v", "SADD oversized " + long,
+		"HSETEX object EX 100000 FIELDS 1 f " + long, "SADD chunked" + members, "XADD stream 1-1 f v",
 	} {
 		var args [][]byte
 		for word := range strings.FieldsSeq(line) {

@@ -99,7 +99,10 @@ type pooled interface {
 	auditPool() (inPool int, err error)
 }
 
-func (d *Dict) auditPool() (inPool int, err error) {
+func (d *Dict) auditPool() (inPool int, err error) { return d.auditBeside(0) }
+
+// auditBeside audits a dictionary whose Object counts that many bytes of its own.
+func (d *Dict) auditBeside(cost int) (inPool int, err error) {
 	a := tableAudit{ks: d.ks, sh: d.sh, t: &d.t, seen: map[string]bool{}, releasing: d.releasing}
 	if err := a.run(); err != nil {
 		return 0, err
@@ -107,7 +110,7 @@ func (d *Dict) auditPool() (inPool int, err error) {
 	if d.releasing {
 		return a.inPool, nil
 	}
-	if a.bytes != d.bytes || a.volatile != d.volatile {
+	if a.bytes+cost != d.bytes || a.volatile != d.volatile {
 		return 0, fmt.Errorf("%d bytes, %d volatile; it has %d, %d", d.bytes, d.volatile, a.bytes, a.volatile)
 	}
 	return a.inPool, nil

@@ -23,14 +23,14 @@ func (ks *Keyspace) Build(slot uint16, t Type, members int) *Builder {
 	var d *Dict
 	switch t {
 	case TypeList:
-		to := &quicklist{allocator: ks.newAllocator(slot)}
+		to := ks.newQuicklist(slot)
 		b.object, b.markAccounted = to, to.markAccounted
 		return b
 	case TypeSet:
-		to := &largeSet{ks.newDict(slot)}
+		to := ks.newLargeSet(slot)
 		b.object, d = to, &to.Dict
 	case TypeZset:
-		to := &largeZset{Dict: ks.newDict(slot)}
+		to := ks.newLargeZset(slot)
 		b.object, d = to, &to.Dict
 	default:
 		to := ks.newHashTable(slot, false)

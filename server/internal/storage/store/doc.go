@@ -32,8 +32,8 @@
 //
 // From the bottom up: memory.go, class.go, pool.go, medium.go, ospage.go and large.go are the allocator; segment.go,
 // table.go and find.go the index; entry.go, item.go and write.go keys and values. Small collections use packed.go
-// (listpack) and intset.go, large ones dict.go and quicklist.go, and other types opaque.go. expire.go and evict.go
-// remove keys, compact.go and object.go reclaim memory, and undo.go rolls commands back.
+// (listpack), oversized.go and intset.go, large ones dict.go and quicklist.go, and other types opaque.go. expire.go and
+// evict.go remove keys, compact.go and object.go reclaim memory, and undo.go rolls commands back.
 //
 // # Iteration
 //

@@ -15,7 +15,8 @@ type Hash struct {
 	now  int64      // unix ms
 	asOf int64      // fields that expired before this time are hidden; 0 hides none
 
-	startLarge bool // a missing hash would outgrow the small form at once: see Expect
+	batch   batch // see Expect
+	longest int   // bytes of the batch's longest field or value
 }
 
 // Hash returns a handle for r, whose item must be a hash or absent. With keep, no field counts as expired: a replica

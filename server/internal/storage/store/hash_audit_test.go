@@ -19,7 +19,7 @@ func (t *hashTable) auditPool() (inPool int, err error) {
 		heap = t.blockSize(ref(t.due.at.at))
 		a.inPool += heap
 	}
-	if want := a.bytes + heap + hashTableSize; want != t.bytes || a.volatile != t.volatile || len(all) != t.volatile {
+	if want := a.bytes + heap + hashTableCost; want != t.bytes || a.volatile != t.volatile || len(all) != t.volatile {
 		return 0, fmt.Errorf("%d bytes, %d volatile, %d in the heap; it has %d, %d", t.bytes, t.volatile, len(all), want, a.volatile)
 	}
 	for i, f := range all {

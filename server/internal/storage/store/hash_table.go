@@ -1,7 +1,5 @@
 package store
 
-import "unsafe"
-
 // hashTable is the large form of a hash: a [Dict] of fields, and a heap of their expiries. A small hash with a field
 // expiry also uses it, because the packed form cannot store expiries.
 type hashTable struct {
@@ -17,12 +15,9 @@ type hashTable struct {
 	latest  int64  // upper bound of the field expiries, unix ms
 }
 
-// hashTableSize is the Go heap size of a hashTable and its element in the shard's Objects, in bytes.
-const hashTableSize = int(unsafe.Sizeof(hashTable{}) + unsafe.Sizeof(Object(nil)))
-
 func (ks *Keyspace) newHashTable(slot uint16, small bool) *hashTable {
 	t := &hashTable{Dict: ks.newDict(slot), small: small}
-	t.bytes = hashTableSize
+	t.bytes = hashTableCost
 	return t
 }
 

@@ -3,13 +3,13 @@ package store
 // Expect prepares for setting alternating fields and values. As in Redis, one that is too long changes the encoding
 // before any is set.
 func (h *Hash) Expect(pairs [][]byte) {
-	longest, bytes := 0, packedFrame
 	for _, text := range pairs {
-		longest, bytes = max(longest, len(text)), bytes+len(text)
+		h.longest = max(h.longest, len(text))
 	}
-	th := h.ks.Thresholds()
-	h.startLarge = longest > th.HashValue && !staysPacked(len(pairs)/2, th.HashEntries, bytes)
-	h.convertIfTooLong(longest)
+	if h.it.r == 0 {
+		h.batch = batchOf(pairs, 2)
+	}
+	h.convertIfTooLong(h.longest)
 }
 
 // convertIfTooLong gives an existing hash the large encoding if a field or value of n bytes requires that.
@@ -84,16 +84,16 @@ func (h *Hash) ExpireField(field []byte) {
 func (h *Hash) create(field, val []byte) {
 	th, f, v := h.ks.Thresholds(), packText(field), packText(val)
 	size, enc := packedFrame+f.total()+v.total(), EncListpack
-	if max(len(field), len(val)) > th.HashValue || th.HashEntries < 1 {
+	if max(len(field), len(val), h.longest) > th.HashValue || th.HashEntries < 1 {
 		enc = EncHashtable
 	}
-	if h.startLarge || enc == EncHashtable && !staysPacked(1, th.HashEntries, size) {
+	if enc == EncHashtable && !h.batch.staysPacked(th.HashEntries, size) {
 		t := h.ks.newHashTable(h.r.Slot, false)
 		t.set(h.ks.hash(field), Item{}, field, val, 0)
 		h.setTable(t, 0)
 		return
 	}
-	h.it = h.ks.createPacked(h.r, TypeHash, enc, size, h.now)
+	h.it = h.ks.createPacked(h.r, TypeHash, enc, size, h.batch, h.now)
 	h.packed()[:packedFrame].appendPair(f, v)
 }
 

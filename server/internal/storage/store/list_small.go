@@ -15,7 +15,7 @@ func (l *List) resizeSmall(n int) {
 		l.it = l.ks.resizePacked(l.r, l.it, n)
 		return
 	}
-	l.it = l.ks.createPacked(l.r, TypeList, EncListpack, n, l.now)
+	l.it = l.ks.createPacked(l.r, TypeList, EncListpack, n, batch{}, l.now)
 }
 
 // pushSmall implements Push for the small form. It returns false if the list would become too large.

@@ -19,6 +19,12 @@ type Members struct {
 // largeSet is the Object of a set in its large form: a dictionary without values.
 type largeSet struct{ Dict }
 
+func (ks *Keyspace) newLargeSet(slot uint16) *largeSet {
+	l := &largeSet{ks.newDict(slot)}
+	l.bytes = largeSetCost
+	return l
+}
+
 func (*largeSet) Type() Type { return TypeSet }
 
 func (*largeSet) Encoding() Encoding { return EncHashtable }
@@ -156,7 +162,7 @@ func (m *Members) Scan(from uint64, limit int, fn func(Element)) (next uint64, d
 
 // newLarge copies m into a new large set for a key of slot, without storing it.
 func (ks *Keyspace) newLarge(slot uint16, m *Members) *largeSet {
-	l := &largeSet{ks.newDict(slot)}
+	l := ks.newLargeSet(slot)
 	var digits [maxIntLen]byte
 	m.Each(func(e Element) bool {
 		text := e.Str

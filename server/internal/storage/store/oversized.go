@@ -10,17 +10,18 @@ package store
 // Rejected: higher defaults for the settings, which would change OBJECT ENCODING, and would allow 512 long values in
 // one listpack.
 
-// A lookup steps over the members, each of which may miss the CPU cache. A write may move all bytes, and an undo log
-// copies them. Both count toward one budget, in bytes.
 const (
-	oversizedBudget     = 8 << 10
-	oversizedMemberCost = 128
+	// maxOversized limits the bytes that a write may move, and that an undo log copies.
+	maxOversized = 8 << 10
+	// maxOversizedCost limits members times bytes. A lookup steps over the members, and each step is likelier to miss
+	// the CPU cache the longer they are. That allows 4 members of 2 KB, 17 of 100 bytes, or 45 of 16 bytes.
+	maxOversizedCost = 32 << 10
 )
 
 // staysPacked reports whether a collection in the large encoding is stored as a listpack, which would take that many
 // bytes. maxEntries is its type's *-max-listpack-entries setting.
 func staysPacked(members, maxEntries, bytes int) bool {
-	return members <= maxEntries && bytes+members*oversizedMemberCost <= oversizedBudget
+	return members <= maxEntries && bytes <= maxOversized && members*bytes <= maxOversizedCost
 }
 
 // packedSize returns the size of text as an element of a listpack.

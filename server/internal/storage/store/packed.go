@@ -93,9 +93,15 @@ func (p Packed) after(pos Pos) Pos {
 	if size := shortSizes[p[pos]]; size != 0 {
 		return pos + Pos(size)
 	}
+	if p[pos]&^0x0F == packedStr12 {
+		return posAfter(pos, 2+p.str12Len(pos))
+	}
 	head, data := p.head(pos)
 	return posAfter(pos, head+data)
 }
+
+// str12Len returns the length of the string at pos, which has the encoding packedStr12.
+func (p Packed) str12Len(pos Pos) int { return int(p[pos]&0x0F)<<8 | int(p[pos+1]) }
 
 // posAfter returns the position after an element at pos whose encoding and data take size bytes.
 func posAfter(pos Pos, size int) Pos { return pos + Pos(size+backlenSize(size)) }
@@ -186,8 +192,11 @@ func (p Packed) At(pos Pos) Element {
 // comparison, so a skip of 1 searches only the fields of a hash.
 func (p Packed) Find(from Pos, skip int, elem []byte) (Pos, bool) {
 	want, isInt := ParseInt(elem)
-	if !isInt && len(elem) > 0 && len(elem) < packedShort {
+	switch n := len(elem); {
+	case !isInt && n > 0 && n < packedShort:
 		return p.findShort(from, skip, elem)
+	case n >= packedShort && n < packedLong:
+		return p.findMedium(from, skip, elem)
 	}
 	for pos, end := from, p.end(); pos != end; {
 		head, data := p.head(pos)
@@ -228,6 +237,22 @@ func (p Packed) findShort(from Pos, skip int, elem []byte) (Pos, bool) {
 		default:
 			pos = p.after(pos)
 		}
+	}
+	return p.end(), false
+}
+
+// findMedium implements Find for a string with the encoding packedStr12.
+func (p Packed) findMedium(from Pos, skip int, elem []byte) (Pos, bool) {
+	n := Pos(len(elem))
+	high, low := byte(packedStr12|n>>8), byte(n)
+	for pos, end, left := from, p.end(), 0; pos != end; left-- {
+		if left == 0 {
+			if p[pos] == high && p[pos+1] == low && string(p[pos+2:pos+2+n]) == string(elem) {
+				return pos, true
+			}
+			left = skip + 1
+		}
+		pos = p.after(pos)
 	}
 	return p.end(), false
 }

@@ -5,10 +5,36 @@ const packedSpareDivisor = 64
 
 var emptyPacked = [...]byte{packedFrame, 0, 0, 0, 0, 0, packedEnd}
 
+// batch describes what a command is about to add to a missing key. The new collection then starts in its final form
+// and block, instead of moving for each member. The zero value means unknown.
+type batch struct {
+	members int
+	bytes   int // approximate size as a listpack
+}
+
+// batchOf returns the batch of a command whose members each have perMember of the arguments.
+func batchOf(args [][]byte, perMember int) batch {
+	b := batch{members: len(args) / perMember, bytes: packedFrame}
+	for _, text := range args {
+		b.bytes += packedSize(text)
+	}
+	return b
+}
+
+// staysPacked is the function of that name for a new collection whose first member alone takes that many bytes.
+func (b batch) staysPacked(maxEntries, first int) bool {
+	return staysPacked(max(b.members, 1), maxEntries, max(b.bytes, first))
+}
+
 // createPacked creates the missing key r with n bytes for in-place editing. They begin with an empty listpack, and the
-// rest is uninitialized.
-func (ks *Keyspace) createPacked(r Ref, t Type, enc Encoding, n int, now int64) Item {
+// rest is uninitialized. The block has capacity for the batch, unless that is too large for a pool.
+func (ks *Keyspace) createPacked(r Ref, t Type, enc Encoding, n int, b batch, now int64) Item {
 	v := value{layout: layoutOf(len(r.Key()), n, 0, flagKind), bytes: emptyPacked[:], kind: packedKind(t, enc)}
+	if b.bytes > n {
+		if all := layoutOf(len(r.Key()), b.bytes, 0, flagKind); all.external == 0 {
+			v.size = all.size
+		}
+	}
 	return ks.create(r, &v, now)
 }
 
@@ -26,7 +52,8 @@ func (ks *Keyspace) resizePacked(r Ref, it Item, n int) Item {
 		}
 		ks.setLen(r, it, &l)
 	default:
-		if blockSize := classSize(it.sh.mu.pool.classAt(it.r)); l.size > blockSize || blockSize > 2*l.size+wasteMin {
+		blockSize := classSize(it.sh.mu.pool.classAt(it.r))
+		if sparse := blockSize > 2*l.size+wasteMin && n < it.e.valueLen(); sparse || l.size > blockSize {
 			return ks.movePacked(r, it, l)
 		}
 		l.putLen(it.e, lengthAt(f))
@@ -39,7 +66,9 @@ func (ks *Keyspace) movePacked(r Ref, old Item, l layout) Item {
 	val := old.e.stored()
 	v := value{layout: l, bytes: val[:min(len(val), l.vlen)], kind: kindOf(old.e.kind()), at: old.e.expiry()}
 	if l.vlen > len(val) && l.flags&formMask != formLarge {
-		v.size = min(l.size+l.vlen/packedSpareDivisor, maxBlock)
+		if v.size = classSize(old.sh.mu.pool.classAt(old.r)); v.size < l.size { // otherwise only the header grows
+			v.size = min(l.size+l.vlen/packedSpareDivisor, maxBlock)
+		}
 	}
 	it := ks.newEntry(old.sh, r.Key(), &v)
 	ks.supersede(r, old, it)

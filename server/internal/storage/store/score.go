@@ -103,8 +103,8 @@ func scoreInt(f float64) (int64, bool) {
 	return decimal.Int(f)
 }
 
-// binaryScoreMark precedes the 8 bytes of a score in an oversized listpack. No score's text begins with it.
-const binaryScoreMark = 0
+// In an oversized listpack, a score may be a string of a mark and its 8 bytes. No score's text begins with the mark.
+const binaryScoreMark, binaryScoreLen = 0, 1 + scoreLen
 
 // packScore encodes a score, using text as the buffer for a non-integer. An oversized listpack stands for a skiplist,
 // so it keeps the sign of -0, and is not slowed down by decimal text.
@@ -119,13 +119,10 @@ func packScore(text *[maxScoreText]byte, f float64, oversized bool) packedElemen
 	return packText(appendScore(text[:0], f))
 }
 
-// scoreOf decodes a score in a packed sorted set. The element was validated when it was stored.
+// scoreOf decodes an integer or decimal score in a packed sorted set. The element was validated when it was stored.
 func scoreOf(e Element) float64 {
 	if e.IsInt {
 		return float64(e.Int)
-	}
-	if e.Str[0] == binaryScoreMark {
-		return scoreIn(e.Str[1:])
 	}
 	f, err := strconv.ParseFloat(unsafe.String(unsafe.SliceData(e.Str), len(e.Str)), 64)
 	if err != nil {

@@ -85,6 +85,9 @@ func (s *Scores) Rank(member []byte) (rank int, score float64, ok bool) {
 // scoreAfter returns the score of the member at pos.
 func (p Packed) scoreAfter(pos Pos) float64 {
 	pos = p.after(pos)
+	if p[pos] == packedStr6|binaryScoreLen && p[pos+1] == binaryScoreMark {
+		return scoreIn(p[pos+2:])
+	}
 	if n, ok := packedInt(p[pos:], int(shortSizes[p[pos]])-1); ok {
 		return float64(n)
 	}
@@ -113,11 +116,11 @@ func (s *Scores) ByScore(r *ScoreRange) (rank, n int) {
 	if s.small == nil {
 		return 0, 0
 	}
-	first, rank := s.small.search(func(pos Pos) bool { return low.beforeScore(s.small.scoreAfter(pos)) })
+	first, rank := s.search(func(pos Pos) bool { return low.beforeScore(s.small.scoreAfter(pos)) })
 	if s.small.AtEnd(first) || !high.beforeScore(s.small.scoreAfter(first)) {
 		return rank, 0
 	}
-	_, end := s.small.search(func(pos Pos) bool { return high.beforeScore(s.small.scoreAfter(pos)) })
+	_, end := s.search(func(pos Pos) bool { return high.beforeScore(s.small.scoreAfter(pos)) })
 	return rank, max(0, end-rank)
 }
 

@@ -11,7 +11,7 @@ type Set struct {
 	it  Item
 	now int64
 
-	expected int // the most members that will be added: see Expect
+	batch batch // see Expect and Reserve
 }
 
 // OpenSet returns a handle for r, whose item must be a set or absent. The caller must hold the latch.
@@ -25,12 +25,19 @@ func (s *Set) Item() Item { return s.it }
 // Expect declares the most members that will be added, which determines a new set's encoding. An existing set is
 // converted to the large form if that many would not fit. Expect reports whether the encoding changed.
 func (s *Set) Expect(members int) (changed bool) {
-	s.expected = members
+	s.batch.members = members
 	if s.it.Exists() && s.ks.Thresholds().outgrown(s.enc, members) {
 		changed = !s.oversized
 		s.enlarge()
 	}
 	return changed
+}
+
+// Reserve declares the members that will be added, so that a new set is allocated once.
+func (s *Set) Reserve(members [][]byte) {
+	if !s.it.Exists() {
+		s.batch = batchOf(members, 1)
+	}
 }
 
 // Add adds a member, and reports whether it is new.
@@ -50,19 +57,19 @@ func (s *Set) Add(text []byte) (added bool) {
 }
 
 func (s *Set) create(text []byte) {
-	t, expected, size := s.ks.Thresholds(), max(s.expected, 1), packedSize(text)
-	switch enc := t.setForm(text, expected); {
+	t, size := s.ks.Thresholds(), packedFrame+packedSize(text)
+	switch enc := t.setForm(text, max(s.batch.members, 1)); {
 	case enc == EncIntset:
 		var buf [intsetHeader + 8]byte
 		v, _ := ParseInt(text)
 		ints, _ := newIntset(buf[:0]).Add(v)
 		s.pack(enc, ints)
-	case enc == EncListpack || staysPacked(expected, t.SetEntries, packedFrame+expected*size): // a guess for the others
-		s.it = s.ks.createPacked(s.r, TypeSet, enc, packedFrame+size, s.now)
+	case enc == EncListpack || s.batch.staysPacked(t.SetEntries, size):
+		s.it = s.ks.createPacked(s.r, TypeSet, enc, size, s.batch, s.now)
 		Packed(s.it.e.stored()[:packedFrame]).Append(text)
 		s.Members = MembersOf(s.it)
 	default:
-		l := s.ks.newLarge(s.r.Slot, &Members{})
+		l := s.ks.newLargeSet(s.r.Slot)
 		l.put(text)
 		s.setLarge(l)
 	}
@@ -200,7 +207,7 @@ func (ks *Keyspace) BuildSet(slot uint16, form Encoding) SetBuilder {
 	case EncListpack:
 		b.small = NewPacked(make([]byte, 0, packedStartBytes))
 	default:
-		b.large = ks.newLarge(slot, &Members{})
+		b.large = ks.newLargeSet(slot)
 	}
 	return b
 }
@@ -324,7 +331,7 @@ func (b *SetBuilder) Store(r Ref, it Item, at, now int64) Item {
 	if b.enc != EncHashtable {
 		return b.ks.SetPacked(r, it, TypeSet, b.enc, b.small, at, now)
 	}
-	if n, most := b.Len(), b.ks.Thresholds().SetEntries; staysPacked(n, most, 0) {
+	if n, most := b.Len(), b.ks.Thresholds().SetEntries; staysPacked(n, most, n*packedMinimum) { // spares a large set the walk
 		if bytes := b.packedBytes(); staysPacked(n, most, bytes) {
 			p := b.toPacked(bytes)
 			b.Drop()

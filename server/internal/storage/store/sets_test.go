@@ -24,7 +24,7 @@ func (l *largeSet) auditPool() (int, error) {
 			return 0, fmt.Errorf("%d members have a value or an expiry", bad)
 		}
 	}
-	return l.Dict.auditPool()
+	return l.auditBeside(largeSetCost)
 }
 
 // setModel compares sets in a keyspace with maps.

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"unsafe"
+
+	"github.com/ringcache/ringcache/internal/sizing"
 )
 
 // Stream is a Redis stream: consumer groups, and a sorted directory of nodes of about a hundred entries each. Node
@@ -29,7 +31,7 @@ type streamHead struct {
 }
 
 const (
-	streamHeader   = int(unsafe.Sizeof(Stream{})) + 16 // bytes, including 16 for its entry in objects.all
+	streamHeader   = int(unsafe.Sizeof(Stream{})) + objectOverhead // bytes
 	streamNodeSize = int(unsafe.Sizeof(streamNode{}))
 )
 
@@ -59,7 +61,7 @@ func (s *Stream) MarkAccounted() { s.markAccounted() }
 // account adds delta bytes of Go heap to the stream's size.
 func (s *Stream) account(delta int) {
 	s.heap += delta
-	s.bytes += delta
+	s.bytes += sizing.HeapFactor * delta
 }
 
 // Type returns TypeStream.

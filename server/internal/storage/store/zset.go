@@ -15,6 +15,8 @@ type Zset struct {
 	r   Ref
 	it  Item
 	now int64
+
+	batch batch // see Reserve
 }
 
 // OpenZset returns a handle for r, whose item must be a sorted set or absent. The caller must hold the latch.
@@ -24,6 +26,13 @@ func (ks *Keyspace) OpenZset(r Ref, it Item, now int64) Zset {
 
 // Item returns the key's current item.
 func (z *Zset) Item() Item { return z.it }
+
+// Reserve declares the alternating scores and members that will be added, so that a new set is allocated once.
+func (z *Zset) Reserve(pairs [][]byte) {
+	if !z.it.Exists() {
+		z.batch = batchOf(pairs, 2)
+	}
+}
 
 // AddMode holds ZADD's options.
 type AddMode uint8
@@ -126,8 +135,7 @@ func (z *Zset) addLarge(member []byte, f float64, mode AddMode) (float64, AddRes
 
 // scoredSize bounds the size of a member and its score in an oversized listpack.
 func scoredSize(member []byte) int {
-	const binaryScoreSize = 1 + 1 + scoreLen + 1 // encoding, mark, score, backlen
-	return packedSize(member) + binaryScoreSize
+	return packedSize(member) + binaryScoreLen + packedMinimum
 }
 
 // create creates the key with one member.
@@ -136,15 +144,15 @@ func (z *Zset) create(member []byte, f float64) {
 	if t.ZsetEntries < 1 || len(member) > t.ZsetValue {
 		enc = EncSkiplist
 	}
-	if enc == EncSkiplist && !staysPacked(1, t.ZsetEntries, packedFrame+scoredSize(member)) {
-		l := &largeZset{Dict: z.ks.newDict(z.r.Slot)}
+	if enc == EncSkiplist && !z.batch.staysPacked(t.ZsetEntries, packedFrame+scoredSize(member)) {
+		l := z.ks.newLargeZset(z.r.Slot)
 		l.put(l.Hash(member), Item{}, member, f)
 		z.setLarge(l)
 		return
 	}
 	var text [maxScoreText]byte
 	m, score := packText(member), packScore(&text, f, enc == EncSkiplist)
-	z.it = z.ks.createPacked(z.r, TypeZset, enc, packedFrame+m.total()+score.total(), z.now)
+	z.it = z.ks.createPacked(z.r, TypeZset, enc, packedFrame+m.total()+score.total(), z.batch, z.now)
 	Packed(z.it.e.stored()[:packedFrame]).appendPair(m, score)
 	z.Scores = ScoresOf(z.it)
 }
@@ -152,7 +160,7 @@ func (z *Zset) create(member []byte, f float64) {
 // insert adds a new member to a small set, in sort order.
 func (z *Zset) insert(member []byte, f float64) {
 	p := z.small
-	pos := p.insertPos(member, f)
+	pos := z.insertPos(member, f)
 	var text [maxScoreText]byte
 	m, score := packText(member), packScore(&text, f, z.oversized)
 	size := m.total() + score.total()
@@ -166,17 +174,30 @@ func (z *Zset) insert(member []byte, f float64) {
 	z.small.recount(n + 2)
 }
 
-func (p Packed) insertPos(member []byte, f float64) Pos {
-	pos, _ := p.search(func(pos Pos) bool {
+func (s *Scores) insertPos(member []byte, f float64) Pos {
+	p := s.small
+	pos, _ := s.search(func(pos Pos) bool {
 		was := p.scoreAfter(pos)
 		return was < f || was == f && p.At(pos).compare(member) < 0
 	})
 	return pos
 }
 
-// search returns the position and rank of the first member for which before is false. It walks all members, but uses
-// binary search to call before on only a few, because parsing scores is slow.
-func (p Packed) search(before func(pos Pos) bool) (pos Pos, rank int) {
+// search returns the position and rank of the first member for which before is false, in a small set.
+func (s *Scores) search(before func(pos Pos) bool) (pos Pos, rank int) {
+	p := s.small
+	if !s.oversized {
+		return p.bisect(before)
+	}
+	for pos = p.First(); !p.AtEnd(pos) && before(pos); rank++ {
+		pos = p.after(p.after(pos))
+	}
+	return pos, rank
+}
+
+// bisect implements search for scores in decimal text, which are slow to parse. It walks all members, but calls before
+// on only a few.
+func (p Packed) bisect(before func(pos Pos) bool) (pos Pos, rank int) {
 	var marks [64]Pos // positions of every stride-th member
 	n := p.Len() / 2
 	stride := n/len(marks) + 1
@@ -260,7 +281,7 @@ func (z *Zset) RemoveRange(rank, n int) {
 
 // enlarge converts a small set to the large form.
 func (z *Zset) enlarge() {
-	l := &largeZset{Dict: z.ks.newDict(z.r.Slot)}
+	l := z.ks.newLargeZset(z.r.Slot)
 	var digits [maxIntLen]byte
 	it := z.Range(0, z.Len(), false)
 	for {
@@ -314,7 +335,7 @@ func (ks *Keyspace) StoreScored(r Ref, it Item, members []Scored, large bool, at
 		}
 		return ks.SetPacked(r, it, TypeZset, enc, p, at, now)
 	}
-	l := &largeZset{Dict: ks.newDict(r.Slot)}
+	l := ks.newLargeZset(r.Slot)
 	l.reserve(len(members))
 	for i := range members {
 		l.put(l.Hash(members[i].Member), Item{}, members[i].Member, members[i].Score)

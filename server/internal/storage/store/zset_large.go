@@ -11,6 +11,12 @@ type largeZset struct {
 	tree rankTree
 }
 
+func (ks *Keyspace) newLargeZset(slot uint16) *largeZset {
+	z := &largeZset{Dict: ks.newDict(slot)}
+	z.bytes = largeZsetCost
+	return z
+}
+
 func (*largeZset) Type() Type { return TypeZset }
 
 func (*largeZset) Encoding() Encoding { return EncSkiplist }

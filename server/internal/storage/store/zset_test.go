@@ -27,7 +27,7 @@ func (z *largeZset) auditPool() (inPool int, err error) {
 	if b.releasing { // partly freed, so the counts do not match
 		return a.inPool + b.bytes, nil
 	}
-	if a.bytes+b.bytes != z.bytes {
+	if a.bytes+b.bytes+largeZsetCost != z.bytes {
 		return 0, fmt.Errorf("%d bytes of members, %d of the tree; it has %d", a.bytes, b.bytes, z.bytes)
 	}
 	if b.members != z.tree.n || b.members != a.keys {

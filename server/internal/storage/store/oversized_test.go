@@ -1,0 +1,86 @@
+package store
+
+import (
+	"bytes"
+	"fmt"
+	"runtime"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/sizing"
+)
+
+// collectionAdders add a member, or a field of that name, to a collection of each type that can be oversized.
+var collectionAdders = map[Type]func(ks *Keyspace, r Ref, member []byte){
+	TypeHash: func(ks *Keyspace, r Ref, member []byte) {
+		h := ks.Hash(r, ks.Lookup(r, now, 0), now, false)
+		h.Set(member, []byte("v"), 0)
+	},
+	TypeSet: func(ks *Keyspace, r Ref, member []byte) {
+		s := ks.OpenSet(r, ks.Lookup(r, now, 0), now)
+		s.Add(member)
+	},
+	TypeZset: func(ks *Keyspace, r Ref, member []byte) {
+		z := ks.OpenZset(r, ks.Lookup(r, now, 0), now)
+		z.Add(member, 0.5, 0)
+	},
+}
+
+func TestOversizedUntilTooCostly(t *testing.T) {
+	for typ, add := range collectionAdders {
+		for _, tc := range []struct {
+			members, bytes int
+			packed         bool
+		}{
+			{1, 100, true},
+			{16, 100, true},
+			{20, 100, false},
+			{3, 2000, true},
+			{1, 8000, true},
+			{2, 5000, false},
+			{1, 9000, false},
+		} {
+			ks := newKeyspace(Options{Hash: goodHash})
+			r := ks.Ref(0, 0, []byte("k"))
+			for i := range tc.members {
+				add(ks, r, bytes.Repeat([]byte{'a' + byte(i)}, tc.bytes))
+			}
+			want := EncHashtable
+			if typ == TypeZset {
+				want = EncSkiplist
+			}
+			if it := ks.Lookup(r, now, 0); it.Encoding() != want || !it.HasLargeEncoding() || (it.Object() == nil) != tc.packed {
+				t.Errorf("%v, %+v: the encoding is %v, and the object %T", typ, tc, it.Encoding(), it.Object())
+			}
+			if err := ks.audit(); err != nil {
+				t.Errorf("%v, %+v: %v", typ, tc, err)
+			}
+			ks.Close()
+		}
+	}
+}
+
+// TestObjectCostCoversTheHeap compares what Objects count beyond their blocks with the growth of the Go heap.
+func TestObjectCostCoversTheHeap(t *testing.T) {
+	const keys = 20_000
+	liveHeap := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // empties the sync.Pools
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	for typ, cost := range map[Type]int{TypeHash: hashTableCost, TypeSet: largeSetCost, TypeZset: largeZsetCost} {
+		ks := newKeyspace(Options{Hash: goodHash})
+		ks.SetThresholds(Thresholds{})
+		add := func(i int) { collectionAdders[typ](ks, ks.Ref(0, 0, fmt.Append(nil, i)), []byte("m")) }
+		add(keys) // allocates the database
+		before := liveHeap()
+		for i := range keys {
+			add(i)
+		}
+		if each := (liveHeap() - before) / keys; each*sizing.HeapFactor > cost {
+			t.Errorf("a %v takes %d bytes of the heap, and counts %d", typ, each, cost)
+		}
+		ks.Close()
+	}
+}

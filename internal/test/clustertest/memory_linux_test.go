@@ -152,8 +152,8 @@ func TestMemoryBesideValkey(t *testing.T) {
 	for _, size := range sweepSizes() {
 		compare(fmt.Sprintf("string/%d", size), func(l *memoryLoad) { l.fillStrings(size) })
 	}
-	for _, fields := range []int{10, 30, 100, 280, 512, 513, 1000} {
-		for _, size := range []int{10, 60, 100, 500} { // a value over 64 bytes makes a hash table
+	for _, fields := range []int{2, 10, 30, 100, 280, 512, 513, 1000} {
+		for _, size := range []int{10, 60, 100, 500} {
 			name := fmt.Sprintf("hash/%dx%d", fields, size)
 			compare(name+"/whole", func(l *memoryLoad) { l.fillHashes(fields, size, fields) })
 			compare(name+"/by-field", func(l *memoryLoad) { l.fillHashes(fields, size, 1) })

@@ -47,7 +47,13 @@ func (h *Hash) Reopen(it Item) Hash {
 
 func (h *Hash) setItem(it Item) {
 	h.it, h.t = it, nil
-	if it.r != 0 {
+	if it.r == 0 {
+		return
+	}
+	switch _, enc := it.e.kind(); {
+	case enc == encOversized:
+		h.packed().prefetchMembers(2)
+	case enc.isObject():
 		h.t, _ = it.Object().(*hashTable)
 	}
 }

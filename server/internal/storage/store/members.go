@@ -60,6 +60,7 @@ func MembersOf(it Item) Members {
 	case EncHashtable:
 		return Members{enc: enc, large: it.Object().(*largeSet)} //nolint:forcetypeassert // the item holds a set
 	case encOversized:
+		Packed(it.Value()).prefetchMembers(1)
 		return Members{enc: EncListpack, oversized: true, small: it.Value()}
 	default:
 		return Members{enc: enc, small: it.Value()}

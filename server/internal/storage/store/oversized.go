@@ -1,5 +1,11 @@
 package store
 
+import (
+	"unsafe"
+
+	"github.com/ringcache/ringcache/internal/prefetch"
+)
+
 // One element above a *-max-listpack-value setting gives a hash, set or sorted set Redis's large encoding. A table
 // would cost a small collection hundreds of bytes. So it remains a listpack for as long as that is as fast as a table,
 // and is only marked as oversized.
@@ -22,6 +28,16 @@ const (
 // bytes. maxEntries is its type's *-max-listpack-entries setting.
 func staysPacked(members, maxEntries, bytes int) bool {
 	return members <= maxEntries && bytes <= maxOversized && members*bytes <= maxOversizedCost
+}
+
+// prefetchMembers prefetches where the members of an oversized listpack would begin if all were equally long. Otherwise
+// each step of a lookup would wait for the cache miss of the one before.
+func (p Packed) prefetchMembers(elementsPerMember int) {
+	const cacheLine = 64
+	step := max(cacheLine, len(p)*elementsPerMember/max(p.count(), 1))
+	for i := packedHeader + step; i < len(p); i += step {
+		prefetch.Line(unsafe.Pointer(&p[i]))
+	}
 }
 
 // packedSize returns the size of text as an element of a listpack.

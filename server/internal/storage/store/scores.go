@@ -25,7 +25,11 @@ func ScoresOf(it Item) Scores {
 	if enc == EncSkiplist {
 		return Scores{large: it.Object().(*largeZset)} //nolint:forcetypeassert // the item holds a sorted set
 	}
-	return Scores{small: it.Value(), oversized: enc == encOversized}
+	s := Scores{small: it.Value(), oversized: enc == encOversized}
+	if s.oversized {
+		s.small.prefetchMembers(2)
+	}
+	return s
 }
 
 // Len returns the number of members.

@@ -10,7 +10,6 @@ import (
 	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
-	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 // writeStrings writes a batch of new strings. All expire, or only one does.
@@ -33,7 +32,9 @@ func writeStrings(t *testing.T, nd *nodetest.Node, c *nodetest.Client, expires b
 func fillAroundHoles(t *testing.T, nd *nodetest.Node, c *nodetest.Client, bytes int64, expires bool) {
 	t.Helper()
 	const tables, keptOneIn, batch = 140_000, 32, 1000
-	nd.Keyspace.SetThresholds(store.Thresholds{})
+	limits := *nd.Keyspace.Thresholds()
+	limits.HashEntries = 0
+	nd.Keyspace.SetThresholds(limits)
 	for _, command := range [][]string{{"HSET", "f", "v"}, {"DEL"}} {
 		for first := 0; first < tables; first += batch {
 			var p nodetest.Pipeline

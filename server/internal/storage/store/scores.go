@@ -365,7 +365,7 @@ func (e Element) compare(text []byte) int {
 	return bytes.Compare(e.text(&digits), text)
 }
 
-// Mixed reports whether a set in the large encoding has unequal scores, in which case ByLex depends on how it is stored.
+// Mixed reports whether a set in the large encoding has unequal scores, so that ByLex depends on how it is stored.
 func (s *Scores) Mixed() bool {
 	if !s.IsSkiplist() || s.Len() == 0 {
 		return false

@@ -331,7 +331,8 @@ func (b *SetBuilder) Store(r Ref, it Item, at, now int64) Item {
 	if b.enc != EncHashtable {
 		return b.ks.SetPacked(r, it, TypeSet, b.enc, b.small, at, now)
 	}
-	if n, most := b.Len(), b.ks.Thresholds().SetEntries; staysPacked(n, most, n*packedMinimum) { // spares a large set the walk
+	// The first test spares a large set the walk over its members.
+	if n, most := b.Len(), b.ks.Thresholds().SetEntries; staysPacked(n, most, n*packedMinimum) {
 		if bytes := b.packedBytes(); staysPacked(n, most, bytes) {
 			p := b.toPacked(bytes)
 			b.Drop()

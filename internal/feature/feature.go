@@ -109,4 +109,6 @@ const (
 
 	// DiskQuery: a leader whose disk stalls can ask the voters whether theirs are faster.
 	DiskQuery = 21
+	// ChannelLocks: a node can lock the slots of other nodes' channels, and publish to them itself.
+	ChannelLocks = 21
 )

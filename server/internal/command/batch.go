@@ -91,11 +91,14 @@ var standInKeys = sync.OnceValue(func() *[ring.Slots][2]byte {
 	return keys
 })
 
-// dependsOnlyOnKeys reports whether the row is a plain command that uses nothing but the keys that it names.
+// dependsOnlyOnKeys reports whether the row is a plain command that uses nothing but keys.
 func (r *Row) dependsOnlyOnKeys() bool {
-	const excluded = NoMulti | Protected | PubSub | Blocking | StoresResult | scripted | sorts
+	const excluded = NoMulti | Protected | PubSub | Blocking | scripted
 	return r.Queueable() && r.Flags&excluded == 0
 }
+
+// movesValues reports whether a call on several nodes may have to send whole values between them.
+func (r *Row) movesValues() bool { return r.Flags&(StoresResult|sorts) != 0 }
 
 // CanJoinBatch reports whether a request may be a member of a batch: it has keys, and is a command that depends only on
 // them, a transaction of such commands without WATCH, a script or a function. row may be nil.
@@ -108,20 +111,22 @@ func (t *Table) CanJoinBatch(row *Row, args [][]byte) bool {
 	case row.RunsScript():
 		n, ok := store.ParseInt(args[2])
 		return ok && n > 0 && n <= int64(len(args)-3)
-	case !row.dependsOnlyOnKeys() || row.IsSlow(args):
+	case !row.dependsOnlyOnKeys() || row.IsSlow(args) || t.NeedsUndeclaredKeys(row, args, ring.SlotOf):
 		return false
 	case t.index.find(args[0]) == nil: // a request between nodes
 		return false
-	case row.OneKey(), row.Keys == nil && row.Split == NoSplit && !row.MayBeAtomic:
+	}
+	// Outside a batch, a command such as MSET needs no slot locks, and one such as RENAME may use a worker.
+	needsOneSlot := row.Split != NoSplit || row.MayBeAtomic || row.movesValues()
+	if row.OneKey() || row.Keys == nil && !needsOneSlot {
 		return row.FirstKey < len(args)
 	}
 	pos, err := row.KeyPositions(args, nil)
 	if err != nil || len(pos) == 0 {
 		return false
 	}
-	// Outside a batch, a command such as MSET needs no slot locks.
-	splits, first := row.Split != NoSplit || row.MayBeAtomic, ring.SlotOf(args[pos[0]])
-	return !splits || !slices.ContainsFunc(pos[1:], func(i int) bool { return ring.SlotOf(args[i]) != first })
+	first := ring.SlotOf(args[pos[0]])
+	return !needsOneSlot || !slices.ContainsFunc(pos[1:], func(i int) bool { return ring.SlotOf(args[i]) != first })
 }
 
 // isPlainTransaction reports whether a transaction has keys, watches none, and depends on nothing else.
@@ -132,7 +137,7 @@ func (t *Table) isPlainTransaction(args [][]byte) bool {
 		if p.watched() || p.generated() || row == nil {
 			return false
 		}
-		if !row.dependsOnlyOnKeys() || !row.ArityOK(len(p.args)) {
+		if !row.dependsOnlyOnKeys() || row.movesValues() || !row.ArityOK(len(p.args)) {
 			return false
 		}
 		keyed = keyed || row.OneKey() || hasKeys(row, p.args)

@@ -30,9 +30,11 @@ func memberOf(line string) []byte {
 var batchMembership = map[string]bool{
 	"GET a": true, "LPUSH a x": true, "LMOVE a b LEFT LEFT": true, "DEL a {a}b": true, "OBJECT ENCODING a": true,
 	"EVAL s 1 a": true, "EVALSHA_RO s 2 a b": true, "FCALL f 1 a x": true, "INCR a;DEL a b;": true, "GET a;": true,
+	"RENAME a {a}b": true, "ZUNIONSTORE a 1 {a}b": true, "SORT a": true, "SORT {a} BY {a}* STORE {a}b": true,
 
 	"NOSUCH a": false, "GET": false, "PING": false, "FLUSHALL": false, "DEL a b": false, "BLPOP a 0": false,
-	"SORT a": false, "SUNIONSTORE a b": false, "LCS a b": false, "PUBLISH a m": false, "LMPOP 9 a LEFT": false,
+	"SORT a BY w*": false, "SORT a STORE b": false, "RENAME a b": false, "RENAME a {a}b;": false,
+	"SUNIONSTORE a b": false, "LCS a b": false, "PUBLISH a m": false, "LMPOP 9 a LEFT": false,
 	"EVAL s 0": false, "EVAL s 2 a": false, "EVAL s -1": false, "WATCH a": false, "WATCH a;GET a;": false,
 	"EVAL s 1 a;": false, "PUBLISH a m;": false, "LMPOP 9 a LEFT;": false, "GET a;DBSIZE;": false,
 	"exec-batch 0 1 a x": false, "exec-convoy a x": false, "exec-image a": false, "track-key a x": false,

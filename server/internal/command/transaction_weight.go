@@ -23,11 +23,11 @@ func TouchesAtMost(c *Ctx, args [][]byte, limit int) bool {
 
 // TouchedBytes is the estimate of [TouchesAtMost] for one command, or math.MaxInt if there is none.
 func TouchedBytes(c *Ctx, row *Row, args [][]byte, db int) (size int) {
-	if row == nil || row.Keys != nil { // such as SORT, which may read keys that it does not name
+	if row == nil || !row.namesAllKeys(args) {
 		return math.MaxInt
 	}
 	var buf [8]int
-	pos, _ := row.KeyPositions(args, buf[:0]) // only row.Keys can fail
+	pos, _ := row.KeyPositions(args, buf[:0]) // a call whose keys cannot be parsed visits nothing
 	for _, at := range pos {
 		size += keySize(c, db, args[at])
 	}
@@ -35,6 +35,12 @@ func TouchedBytes(c *Ctx, row *Row, args [][]byte, db int) (size int) {
 		size /= pointDiscount
 	}
 	return size
+}
+
+// namesAllKeys reports whether a call is known to use no other keys than its arguments, as a script or SORT may.
+func (r *Row) namesAllKeys(args [][]byte) bool {
+	looksUp := r.Has(sorts) && firstSortLookup(args) != ""
+	return r.Keys == nil || r.Has(StoresResult) && r.ArityOK(len(args)) && !looksUp
 }
 
 func keySize(c *Ctx, db int, key []byte) int {

@@ -182,6 +182,15 @@ func (e *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 	return request.Finished
 }
 
+// PublishLocked is RunNow for a publish, while this node holds the lock of its channel's slot, which may be remote. It
+// reports whether the publish ran.
+func (e *Executor) PublishLocked(r *request.Request, slot uint16) bool {
+	e.Ctx.OwnsSlotLocks = true
+	v := e.RunNow(r, slot)
+	e.Ctx.OwnsSlotLocks = false
+	return v == request.Finished
+}
+
 const noSubscribersReply = ":0\r\n"
 
 // completeOrHold delivers the reply b, now or (if held) when the barrier opens, and then reuses b as scratch space.

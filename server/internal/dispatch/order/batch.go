@@ -1,25 +1,26 @@
 package order
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/ring"
+)
 
 // Which entries of a backlog leave as one batch.
 //
 // An entry stalls if it would have to wait for the entries before it, were they sent singly. A batch saves the stalls
 // of its members. With one slot it costs nothing more. With several it locks them, which only transactions do anyway.
 
-const (
-	// A stall justifies at least minMembersPerStall members; see BatchLimits.membersPerStall.
-	minMembersPerStall = 16
-	// maxSkippedSlots limits the slots of the publishes that a batch overtakes, because they are searched linearly.
-	maxSkippedSlots = 16
-)
+// A stall justifies at least minMembersPerStall members; see BatchLimits.membersPerStall.
+const minMembersPerStall = 16
 
-// Traits is what batching needs to know of an entry. Path and Locks are predictions, which affect only speed.
+// Traits is what batching needs to know of an entry. The last three are predictions, which affect only speed.
 type Traits struct {
 	Batchable  bool
-	MayPublish bool // it is a script, and so must not overtake a Publish
-	Locks      bool // it is a distributed transaction
-	Path       Kind // its kind once it is in flight
+	MayPublish bool   // it is a script, and so must not overtake a Publish
+	Locks      bool   // it is a distributed transaction
+	Path       Kind   // its kind once it is in flight
+	Channel    uint16 // the slot of a Publish once it is in flight
 }
 
 // predictStall reports whether e, the next entry, stalls.
@@ -49,24 +50,26 @@ func (l BatchLimits) membersPerStall() int {
 	return max(minMembersPerStall, l.Members/l.MinStalls)
 }
 
-// PlanBatch returns the length of the longest prefix of the entries that is worth a batch, or 0. The publishes in that
-// prefix are not members. They stay in the backlog, because a commit would reorder the messages of different nodes.
+// PlanBatch returns the length of the longest prefix of the entries that is worth a batch, or 0. A batch has only
+// publishes, or none: those after another command are not members, and stay in the backlog for the next batch.
 //
 // The batch may leave once Sent is empty, and the direct requests before its last member are answered.
 func (b *Backlog[T]) PlanBatch(limits BatchLimits) (n int) {
-	t := batchTally{perStall: limits.membersPerStall()}
-	skipped, stalled := make([]uint16, 0, maxSkippedSlots), false
 	entries := b.Entries()
+	if len(entries) > 0 && entries[0].Kind == Publish {
+		return planPublishes(entries, limits)
+	}
+	t := batchTally{perStall: limits.membersPerStall()}
+	var skipped ring.SlotSet
+	var anySkipped, stalled bool
 	for i := range min(len(entries), 2*limits.Members) {
 		e := &entries[i]
-		if e.Kind == Publish && i > 0 && len(skipped) < maxSkippedSlots {
-			if !slices.Contains(skipped, e.Slots[0]) {
-				skipped = append(skipped, e.Slots[0])
-			}
-			stalled = stalled || e.stalls
+		if e.Kind == Publish {
+			skipped.Add(e.Slots[0])
+			anySkipped, stalled = true, stalled || e.stalls
 			continue
 		}
-		followsPublish := len(skipped) > 0 && (e.MayPublish || mayShare(skipped, e.Slots))
+		followsPublish := anySkipped && (e.MayPublish || slices.ContainsFunc(e.Slots, skipped.Has))
 		if !e.Batchable || followsPublish || !Before(e.Pos, limits.End) {
 			break
 		}
@@ -75,6 +78,24 @@ func (b *Backlog[T]) PlanBatch(limits BatchLimits) (n int) {
 			n = i + 1
 		}
 		if t.members == limits.Members || t.hopeless(limits) {
+			break
+		}
+	}
+	return n
+}
+
+// planPublishes is PlanBatch for entries that begin with a publish.
+func planPublishes[T any](entries []Entry[T], limits BatchLimits) (n int) {
+	t := batchTally{perStall: limits.membersPerStall()}
+	for i := range min(len(entries), limits.Members) {
+		e := &entries[i]
+		if e.Kind != Publish || !e.Batchable || !Before(e.Pos, limits.End) {
+			break
+		}
+		if t.add([]uint16{e.Channel}, false, e.Channel != t.slot); t.pays(limits) {
+			n = i + 1
+		}
+		if t.hopeless(limits) {
 			break
 		}
 	}
@@ -121,11 +142,12 @@ func (t *batchTally) hopeless(limits BatchLimits) bool {
 	return t.members >= (t.stalls+1)*t.perStall || needsLocks && limits.MinStalls == 0
 }
 
-// PopMembers removes the first n entries that are not publishes, and appends them to dst.
+// PopMembers removes the first n members of a planned batch, and appends them to dst.
 func (b *Backlog[T]) PopMembers(dst []Entry[T], n int) []Entry[T] {
 	entries, kept := b.Entries(), 0
+	skipsPublishes := n > 0 && entries[0].Kind != Publish
 	for i := 0; i < n+kept; i++ { //nolint:intrange // kept grows meanwhile
-		if e := &entries[i]; e.Kind == Publish {
+		if e := &entries[i]; e.Kind == Publish && skipsPublishes {
 			entries[kept] = *e
 			kept++
 		} else {

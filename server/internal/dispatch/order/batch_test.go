@@ -16,7 +16,7 @@ func backlogOf(text string) *Backlog[string] {
 		'L': {Push, Traits{Batchable: true, Path: Local}},
 		'T': {Write, Traits{Batchable: true, Locks: true, Path: Txn}},
 		'S': {Undeclared, Traits{Batchable: true, MayPublish: true, Path: Undeclared}},
-		'M': {Publish, Traits{Path: Publish}},
+		'M': {Publish, Traits{Batchable: true, Path: Publish}},
 		'X': {Write, Traits{Path: Write}},
 	}
 	var b Backlog[string]
@@ -26,6 +26,7 @@ func backlogOf(text string) *Backlog[string] {
 		for _, slot := range word[1:] {
 			e.Slots = append(e.Slots, uint16(slot))
 		}
+		e.Channel = e.Slots[0]
 		b.Add(e, new(Pipeline))
 	}
 	return &b
@@ -48,6 +49,10 @@ func TestPlanBatch(t *testing.T) {
 		{"P1 P2 P3", 2, 3},
 		{"P1 P2 X3 P4", 1, 2},
 		{"M9 P1 P2", 1, 0},
+		{"M1 M1 M1", 1, 0},
+		{"M1 M2 M3", 0, 0},
+		{"M1 M2 M2", 2, 0},
+		{"M1 M2 M1 P4 M5", 2, 3},
 		{"P1 M9 P2 M9 P3 M9", 2, 5},
 		{"P1 P2 M9 P9", 1, 2},
 		{"S1 S1 M9 S1", 1, 2},

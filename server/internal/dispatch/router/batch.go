@@ -21,16 +21,8 @@ import (
 // an empty one. That stops a first attempt that is still in flight, before its members are resent under new IDs.
 // If the slot has restarted empty meanwhile, the retry also asks the other slots.
 
-// MayBatch reports whether requests for these distinct slots may share a batch now. A batch of several slots locks
-// them, and if a primary fails meanwhile, all stay locked until its slots have a new one. So each needs an in-sync
-// replica.
-func (rt *Router) MayBatch(slots []uint16) bool {
-	if !rt.view.Leased || rt.exec.Level() < feature.Batches {
-		return false
-	}
-	lacksReplica := func(slot uint16) bool { return rt.view.Map.Slots[slot].InSync == 0 }
-	return len(slots) == 1 || !slices.ContainsFunc(slots, lacksReplica) || rt.hasOnePrimary(slots)
-}
+// MayBatch reports whether this node may send batches now.
+func (rt *Router) MayBatch() bool { return rt.view.Leased && rt.exec.Level() >= feature.Batches }
 
 // routeBatch dispatches a batch or a legacy batch whose keys are at pos.
 func (rt *Router) routeBatch(r *request.Request, pos []int) (_ request.Verdict, downSince time.Duration) {

@@ -103,7 +103,8 @@ type Router struct {
 	slotBuf []uint16 // backs Request.Slots until the next dispatch
 	posBuf  []int    // likewise, for the indexes of the keys in Request.Args
 
-	recent recentSlots
+	recent    recentSlots
+	publisher publisher
 }
 
 // LinkTo returns the link to the primary of slot. If it is unusable or there is no remote primary, it returns nil and

@@ -13,8 +13,9 @@ import (
 
 // Batches.
 //
-// Entries that would wait for each other leave the backlog as one request; see command/batch.go. They stay in the
-// backlog until its reply says which of them ran, and no other entry is dispatched meanwhile.
+// Entries that would wait for each other leave the backlog as one request; see command/batch.go, and for publishes
+// router/publish.go. They stay in the backlog until its reply says which of them ran, and no other entry is dispatched
+// meanwhile.
 
 // Slot locks cost CPU time, the more so the more clients compete for them. So commands that need no locks share a
 // batch across slots only if that saves enough stalls.
@@ -35,8 +36,6 @@ type batchState struct {
 	// would postpone the batch until it is full.
 	planned bool
 	last    uint32
-
-	refusedEpoch uint64 // under this cluster map, the router has refused to lock the slots of a batch
 }
 
 // batchBackoff sends requests singly after a batch was cut, and exponentially more of them while cuts come early.
@@ -62,7 +61,11 @@ func (bb *batchBackoff) record(ran, members int) {
 // traitsOf predicts how a postponed request would be routed by itself; compare Session.route.
 func (mgr *Manager) traitsOf(row *command.Row, args [][]byte, f order.Footprint) order.Traits {
 	t := order.Traits{Path: f.Kind, MayPublish: row.RunsScript()}
-	if f.Kind == order.Publish || !mgr.shared.Table.CanJoinBatch(row, args) {
+	if f.Kind == order.Publish {
+		t.Batchable, t.Channel = mgr.router.MayBatchPublishes(), mgr.channelPath(f.Slots[0])
+		return t
+	}
+	if !mgr.shared.Table.CanJoinBatch(row, args) {
 		return t
 	}
 	t.Batchable = true
@@ -76,6 +79,8 @@ func (mgr *Manager) traitsOf(row *command.Row, args [][]byte, f order.Footprint)
 		t.Path = order.Undeclared
 	case mgr.view.Local(f.Slots[0]):
 		t.Path = order.Local
+	case mayBeOffloaded(row, args):
+		t.Path = order.Undeclared
 	}
 	return t
 }
@@ -125,7 +130,11 @@ func (b *backlog) tryBatch() (d delay, ok bool) {
 		return delay{why: wait.Order}, true
 	}
 	b.batch.planned, limits.End = false, s.out.inFlight.Oldest()
-	return delay{}, b.sendBatch(b.Entries()[:b.PlanBatch(limits)])
+	entries := b.Entries()[:b.PlanBatch(limits)]
+	if len(entries) > 0 && entries[0].Kind == order.Publish {
+		return delay{}, b.sendPublishes(entries)
+	}
+	return delay{}, b.sendBatch(entries)
 }
 
 // mayBatch reports whether the entries need none of the checks of backlog.tryFirst.
@@ -139,15 +148,12 @@ func (b *backlog) mayBatch() bool {
 	case first.Request.admitted != s.caller.User: // the oldest entry has the oldest rights
 		return false
 	}
-	return s.mgr.router.MayBatch(first.Slots[:1])
+	return s.mgr.router.MayBatch()
 }
 
 // minStalls returns order.BatchLimits.MinStalls. The link to the first remote primary stands for all.
 func (b *backlog) minStalls() int {
 	mgr := b.s.mgr
-	if b.batch.refusedEpoch == mgr.view.Map.Epoch {
-		return 0
-	}
 	var roundTrip time.Duration
 	for i := range min(b.Len(), minStallsNear) {
 		if e := &b.Entries()[i]; e.Batchable && !mgr.view.Local(e.Slots[0]) {
@@ -175,12 +181,6 @@ func (b *backlog) sendBatch(entries []backlogEntry) bool {
 	if members < 2 {
 		return false
 	}
-	addsLocks := slices.ContainsFunc(entries, func(e backlogEntry) bool { return e.Batchable && !e.Locks })
-	if addsLocks && !mgr.router.MayBatch(builder.Slots()) {
-		b.batch.refusedEpoch = mgr.view.Map.Epoch
-		s.backoff.record(0, members)
-		return false
-	}
 	r := request.Request{Caller: s.caller, Sink: batchSink{s}, Tag: entries[0].Pos, OwnsRaw: true}
 	builder.Epoch = mgr.view.Map.Epoch
 	r.Raw = builder.Append(nil, b.coordinator(entries, builder.Slots()))
@@ -195,6 +195,27 @@ func (b *backlog) sendBatch(entries []backlogEntry) bool {
 		return false
 	}
 	mgr.counters.Count[stats.SentBatches]++
+	return true
+}
+
+// sendPublishes is sendBatch for publishes.
+func (b *backlog) sendPublishes(entries []backlogEntry) bool {
+	s, n, size := b.s, 0, 0
+	for ; n < len(entries) && size+len(entries[n].Request.raw) <= command.MaxBatchBytes; n++ {
+		size += len(entries[n].Request.raw)
+	}
+	if n < 2 {
+		return false
+	}
+	raws, members, slots := make([]byte, 0, size), make([][]byte, n), make([]uint16, n)
+	for i := range n {
+		at := len(raws)
+		raws = append(raws, entries[i].Request.raw...) // the backlog's memory may be reused if the session closes
+		members[i], slots[i] = raws[at:], entries[i].Slots[0]
+	}
+	b.batch.members = n
+	s.mgr.counters.Count[stats.SentBatches]++
+	s.mgr.router.PublishBatch(&request.Request{Caller: s.caller, Sink: batchSink{s}, Tag: entries[0].Pos}, members, slots)
 	return true
 }
 

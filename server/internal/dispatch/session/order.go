@@ -147,7 +147,7 @@ func (s *Session) dispatch(r *request.Request, kind order.Kind) delay {
 // Undeclared if no later request may be dispatched until r is answered.
 func (s *Session) route(r *request.Request, kind order.Kind) (_ order.Footprint, _ request.Verdict, downSince time.Duration) {
 	row := r.Row
-	stores := row.Has(command.StoresResult) && !row.IsReadOnly(r.Args) // the primary may offload such a write
+	stores := mayBeOffloaded(row, r.Args)
 	if v, downSince := s.mgr.router.Dispatch(r); v != request.Finished {
 		return order.Footprint{}, v, downSince
 	}
@@ -176,6 +176,11 @@ func (s *Session) route(r *request.Request, kind order.Kind) (_ order.Footprint,
 		took = order.Footprint{Kind: kind, Slots: r.Slots}
 	}
 	return took, request.Finished, 0
+}
+
+// mayBeOffloaded reports whether a call is a write that its primary may hand to a worker.
+func mayBeOffloaded(row *command.Row, args [][]byte) bool {
+	return row.Has(command.StoresResult) && !row.IsReadOnly(args)
 }
 
 // endTxn forgets an answered transaction, and retries a command that may have waited only for it.

@@ -179,6 +179,7 @@ func (d *Driver) runRound(w *round) {
 		d.txn.Tick(d.protocolTime(now))
 		d.advanceLow()
 		d.failTimedOut(now)
+		d.withdrawChannelLocks(now)
 		d.failInDoubt(now)
 		d.sendBackEarly()
 		d.expireGroups(now)

@@ -16,6 +16,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
 // Loop connects one event loop to the driver. Its exported methods must be called on that loop.
@@ -33,9 +34,10 @@ type Loop struct {
 	paced    []*netloop.Conn // paused until the next tick; each peer has one
 
 	mailbox struct {
-		full atomic.Bool // replies or newTurns is non-empty; readable without the lock
+		full atomic.Bool // one of the lists is non-empty; readable without the lock
 		mu   struct {
 			sync.Mutex // leaf lock
+			calls      []func()
 			replies    []*pendingRequest
 			newTurns   []*turn
 		}
@@ -47,6 +49,7 @@ type Loop struct {
 type LoopOptions struct {
 	Loop       *netloop.Loop
 	Counters   *stats.Counters
+	Broker     *broker.Loop
 	WriteGuard func() command.WriteGuard // returns a snapshot that any goroutine may use
 	Complete   func(r *request.Request, reply []byte)
 	Hold       func(r *request.Request) // holds a request for a retry
@@ -166,6 +169,11 @@ func (l *Loop) flush() {
 	l.out = l.out[:0]
 }
 
+// call has the event loop run fn in Poll, before it completes requests that finish later. The driver calls it.
+func (l *Loop) call(fn func()) {
+	l.notify(func() { l.mailbox.mu.calls = append(l.mailbox.mu.calls, fn) })
+}
+
 // notify calls add under the mailbox's mutex, and wakes the loop.
 func (l *Loop) notify(add func()) {
 	l.mailbox.mu.Lock()
@@ -184,14 +192,21 @@ func (l *Loop) Poll() (wake bool) {
 		return false
 	}
 	l.mailbox.mu.Lock()
-	replies, newTurns := l.mailbox.mu.replies, l.mailbox.mu.newTurns
-	l.mailbox.mu.replies, l.mailbox.mu.newTurns = nil, nil
+	calls, replies, newTurns := l.mailbox.mu.calls, l.mailbox.mu.replies, l.mailbox.mu.newTurns
+	l.mailbox.mu.calls, l.mailbox.mu.replies, l.mailbox.mu.newTurns = nil, nil, nil
 	l.mailbox.full.Store(false)
 	l.mailbox.mu.Unlock()
+	for _, fn := range calls {
+		fn()
+	}
 	for _, b := range replies {
 		l.inFlight--
 		wake = len(b.r.Raw) >= ledger.Unit && l.heavy.remove(b) || wake
 		l.byOrigin[min(b.r.Hops, 1)]--
+		if w, ok := b.work.(*channelLock); ok {
+			w.locker.Ended()
+			continue
+		}
 		for _, by := range b.slow {
 			request.Identify(request.ID{Sink: b.r.Sink, Tag: b.r.Tag}, by.Identify)
 		}

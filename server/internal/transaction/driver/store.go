@@ -29,6 +29,7 @@ type txnStore struct {
 	locked    slots.Table[bool]      // slots locked in the keyspace; true while effects are withheld
 	eventsOf  slots.Table[txn.ID]    // slots with unpublished events, and their transaction
 	paused    map[uint16]*slicedStep // unfinished steps, by slot
+	drains    map[uint16]*drain      // steps that wait for messages, by their first slot
 	suspended ring.SlotSet           // slots that may be suspended; see Driver.Suspend
 	ended     []uint16               // slots that may have become free in this round
 	urgent    bool                   // flush the logs after this round, instead of at the next tick
@@ -40,7 +41,7 @@ var _ txn.Store = (*txnStore)(nil)
 func (s *txnStore) init(n *Driver) {
 	o := &n.opt
 	s.driver = n
-	s.paused = map[uint16]*slicedStep{}
+	s.paused, s.drains = map[uint16]*slicedStep{}, map[uint16]*drain{}
 	s.rd = request.NewReader(o.Table)
 	s.ctx = command.NewCtx(command.Env{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
@@ -88,6 +89,7 @@ func (s *txnStore) lock(slot uint16) {
 
 func (s *txnStore) Rollback(slot uint16) {
 	s.abandonStep(slot)
+	delete(s.drains, slot)
 	s.ended = append(s.ended, slot)
 	s.eventsOf.Delete(slot)
 	s.withLatch(slot, func() {
@@ -170,6 +172,9 @@ func (s *txnStore) publishEvents(slot uint16, t *txn.Txn) {
 const errInvalidStep = "ERR a node sent a command that is not valid in a transaction"
 
 func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
+	if isDrainStep(raw) {
+		return s.runDrain(slots[0])
+	}
 	defer s.trackEvents(slots, s.undoLog.MessageCount())
 	s.driver.progress.made = true
 	if s.driver.opt.Log.DiskFailed() { // even a slot that is only read may need a prepare record

@@ -95,6 +95,8 @@ func (s *txnStore) mayRunBatched(m *wholeCall) bool {
 		return row.ScriptReady(c.Scripts, m.Args, 0, s.driver.roundStart) && !c.MustWaitToPublish(row, m.Args)
 	case row.IsTransaction(), row.OneKey() && row.Has(command.Write), command.IsPointAccess(row, m.Args):
 		return true
+	case row.Has(command.StoresResult): // the undo log and the prepare record may each get a copy
+		return !row.HasUnboundedWork(m.Args) && s.visitsAtMost(m.Slots, row, m.Args, m.caller.DB, shortStepBytes)
 	default:
 		return !row.HasUnboundedWork(m.Args) && s.visitsAtMost(m.Slots, row, m.Args, m.caller.DB, maxBatchedVisit)
 	}

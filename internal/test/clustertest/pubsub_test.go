@@ -129,6 +129,9 @@ func (b *broadcast) addPublisher(n *Node, mayDie bool) {
 		for !b.ending.Load() {
 			var raw []byte
 			count, channel := 1+rng.Int64N(16), ""
+			if rng.IntN(8) == 0 {
+				count = 100 // enough for a batch, even on loopback
+			}
 			for i := range count {
 				if i == 0 || rng.IntN(2) == 0 {
 					channel = b.channels[rng.IntN(len(b.channels))]

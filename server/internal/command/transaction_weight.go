@@ -40,7 +40,7 @@ func TouchedBytes(c *Ctx, row *Row, args [][]byte, db int) (size int) {
 // namesAllKeys reports whether a call is known to use no other keys than its arguments, as a script or SORT may.
 func (r *Row) namesAllKeys(args [][]byte) bool {
 	looksUp := r.Has(sorts) && firstSortLookup(args) != ""
-	return r.Keys == nil || r.Has(StoresResult) && r.ArityOK(len(args)) && !looksUp
+	return r.Keys == nil || r.movesValues() && r.ArityOK(len(args)) && !looksUp
 }
 
 func keySize(c *Ctx, db int, key []byte) int {

@@ -61,6 +61,7 @@ func Rows() []*command.Row {
 			History:    [][2]string{upperUnits},
 			Note:       polygonNote + " " + digitsNote,
 			ExtraBytes: command.CopyCost, Needs: command.If(feature.Redis8, hasPolygon(3)), Fn: geoSearchStore,
+			BoundedIf: func(args [][]byte) bool { return !hasPolygon(3)(args) },
 		}),
 		radiusRow(command.Row{
 			Name: "georadius", Flags: command.Write | command.DenyOOM | command.StoresResult | command.MovableKeys, Since: "3.2.0",

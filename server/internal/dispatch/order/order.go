@@ -21,8 +21,10 @@ const (
 	XAdd                   // like ZAdd, for streams
 	Txn                    // a distributed transaction, which reaches its slots through a coordinator
 	Undeclared             // may use keys that it does not name: a script, or SORT with a pattern
-	Publish                // goes to the primary of its channel's slot, but ignores slot locks
+	Publish                // goes to the primary of its channel's slot
 	Subscribe              // goes to all nodes
+	Fetch                  // a read that may get its values on a worker, after later commands have arrived
+	Watch                  // a Read whose reply later commands need
 	kinds
 )
 
@@ -41,7 +43,7 @@ func (s kindSet) has(k Kind) bool { return s&(1<<k) != 0 }
 const (
 	all     kindSet = 1<<kinds - 1
 	writes  kindSet = 1<<Write | 1<<Push | 1<<ZAdd | 1<<XAdd
-	barrier kindSet = 1<<Alone | 1<<Undeclared | 1<<Subscribe
+	barrier kindSet = 1<<Alone | 1<<Undeclared | 1<<Subscribe | 1<<Fetch | 1<<Watch
 )
 
 // table lists, for each kind of request, the kinds of earlier requests that it waits for.
@@ -61,6 +63,8 @@ var table = [kinds]struct {
 	Undeclared: {always: all &^ (1 << Local)},
 	Publish:    {always: all &^ (1 << Publish), unlessBehind: 1 << Publish},
 	Subscribe:  {always: all &^ (1 << Subscribe)},
+	Fetch:      {always: all &^ (1<<Local | 1<<Fetch)},
+	Watch:      {always: barrier &^ (1 << Watch), ifShared: 1 << Txn},
 }
 
 // Conflict reports whether later must wait until earlier, a request of the same client, is answered.

@@ -25,6 +25,8 @@ func allCalls() []call {
 		{Footprint: Footprint{Kind: Local}},
 		{Footprint: Footprint{Kind: Subscribe}},
 		{Footprint: Footprint{Kind: Alone}, uses: every},
+		{Footprint: Footprint{Kind: Fetch}, uses: every},
+		{Footprint: Footprint{Kind: Watch}, uses: every},
 		{Footprint: Footprint{Undeclared, every[:1]}, uses: every},
 	}
 	for _, a := range every {
@@ -53,8 +55,10 @@ func mayReorder(a, b call) bool {
 		return b.is(Alone) // WAIT counts only answered writes
 	case a.is(Publish) && b.is(Publish):
 		return !sameMap || a.Slots[0] != b.Slots[0]
-	case a.is(Subscribe) || b.is(Subscribe):
+	case a.is(Subscribe, Fetch, Watch) || b.is(Subscribe, Fetch):
 		return a.Kind != b.Kind
+	case b.is(Watch) && a.is(Read, Write, Push, ZAdd, XAdd):
+		return !sameMap
 	case a.is(Alone) || b.is(Alone):
 		return true
 	case a.Kind == b.Kind && a.is(ZAdd, XAdd): // ordered only within a slot
@@ -116,6 +120,8 @@ func TestCommonPipelinesDoNotWait(t *testing.T) {
 		{on(Local), on(Undeclared)},
 		{on(Publish, 1), on(Publish, 1), on(Write, 2)},
 		{on(Subscribe), on(Subscribe)},
+		{on(Local), on(Fetch), on(Fetch)},
+		{on(Write, 1), on(Watch), on(Watch)},
 	} {
 		var p Pipeline
 		for i, f := range pipeline {

@@ -131,7 +131,8 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 	if row.Op == command.OpSync && s.wantsRDB() {
 		return s.startSync(row)
 	}
-	alone := runsAlone(row, args)
+	overlaps := kind == order.Fetch && s.out.tail-s.out.head < maxFetches && s.usesBacklog(row)
+	alone := !overlaps && runsAlone(row, args)
 	if alone && s.out.mustWait(order.Alone) {
 		return delay{why: wait.Order}
 	}
@@ -155,12 +156,19 @@ func (s *Session) try(row *command.Row, args [][]byte, raw []byte) delay {
 // runsAlone reports whether a command waits for its client's earlier commands, and the later ones wait for it.
 func runsAlone(row *command.Row, args [][]byte) bool {
 	hasNoSlot := row.Route != command.ByKey && row.SlotArg == nil
-	fetchesValues := row.Split == command.SplitGet && len(args) > row.FirstKey+1
-	if hasNoSlot || fetchesValues {
+	if hasNoSlot || fetchesValues(row, args) {
 		return true
 	}
 	return row.IsSlow(args) || row.IsLongRead(args)
 }
+
+// fetchesValues reports whether a call, such as LCS, computes its reply from the whole values of several keys.
+func fetchesValues(row *command.Row, args [][]byte) bool {
+	return row.Split == command.SplitGet && len(args) > row.FirstKey+1
+}
+
+// maxFetches is how many consecutive such calls of a client run at once, instead of alone. Each may occupy a worker.
+const maxFetches = 8
 
 // maxInputWhileBlocked is how many bytes a session reads during a blocked command, in order to notice a disconnect.
 const maxInputWhileBlocked = 64 << 10

@@ -40,6 +40,7 @@ type multi struct {
 	actions    []*action      // operator actions in queue, such as FLUSHALL
 	watched    []watchedKey
 	names      map[string]struct{} // the watched keys, by watchedName
+	pending    map[string]struct{} // the keys of unanswered calls of WATCH, by watchedName
 	nameBytes  int
 	loaded     map[string][]byte // sources of scripts loaded but not yet called, by SHA1 digest
 }

@@ -35,6 +35,8 @@ func (mgr *Manager) kindOf(row *command.Row, args [][]byte) order.Kind {
 		return order.Push
 	case flags&command.Write != 0:
 		return order.Write
+	case fetchesValues(row, args):
+		return order.Fetch
 	}
 	return order.Read
 }
@@ -92,6 +94,9 @@ func mayOvertakeBacklog(row *command.Row) bool {
 func (s *Session) keylessMustWait(row *command.Row) bool {
 	if row.Has(command.WaitsForReplicas) {
 		return s.out.mustWait(order.Alone)
+	}
+	if row.Op != command.OpWatch && s.out.awaits(order.Watch) {
+		return true
 	}
 	if s.backlog == nil && !s.out.awaits(order.Undeclared) {
 		return false

@@ -20,26 +20,33 @@ type watchedKey struct {
 // watchedBytes is the approximate memory of a watched key, excluding its name.
 const watchedBytes = 128
 
-// watch implements WATCH. It registers the keys on their primaries, and the next command waits for that.
+// watch implements WATCH. It registers the keys on their primaries, and other commands wait for that.
 func (tx *multiState) watch(args [][]byte) delay {
 	s := tx.s
-	if s.out.mustWait(order.Read) {
+	if s.out.mustWait(order.Watch) {
 		return delay{why: wait.Order}
 	}
-	var names map[string]struct{}
+	var names, pending map[string]struct{}
 	count := 0
 	if m := tx.multi; m != nil {
-		names, count = m.names, len(m.watched)
+		names, pending, count = m.names, m.pending, len(m.watched)
 	}
 	w := &watchSink{ReplySink: s, s: s, db: uint8(s.caller.DB)}
 	for _, key := range args[1:] {
-		if _, watched := names[watchedName(w.db, key)]; !watched {
+		name := watchedName(w.db, key)
+		if _, ok := pending[name]; ok {
+			return delay{why: wait.Order}
+		}
+		if _, watched := names[name]; !watched {
 			w.keys = append(w.keys, bytes.Clone(key))
 		}
 	}
 	if len(w.keys) == 0 {
 		s.out.reply(okReply)
 		return delay{}
+	}
+	if len(pending) > 0 && count+len(pending)+len(w.keys) > maxWatched {
+		return delay{why: wait.Order}
 	}
 	if count+len(w.keys) > maxWatched {
 		s.fail(s.row, errWatchMany)
@@ -50,8 +57,25 @@ func (tx *multiState) watch(args [][]byte) delay {
 	r := request.Request{Row: s.mgr.req.Lookup(parsed), Args: parsed, Raw: raw, Caller: command.Caller{DB: s.caller.DB, Proto: 2}, Sink: w, Tag: s.ReserveReply()}
 	r.Importer = s.caller.Importer
 	d := s.delayFor(s.mgr.router.Dispatch(&r))
-	s.serial = d.why == wait.None && !s.out.empty()
+	switch {
+	case d.why != wait.None || !s.out.unanswered(r.Tag):
+	case s.rd.Buffered() == 0 || !s.usesBacklog(s.row):
+		s.serial = true
+	default:
+		tx.transaction().addPending(w)
+		s.out.record(order.Watch)
+	}
 	return d
+}
+
+// addPending records the keys of a WATCH that later calls of WATCH need not wait for.
+func (m *multi) addPending(w *watchSink) {
+	if m.pending == nil {
+		m.pending = map[string]struct{}{}
+	}
+	for _, key := range w.keys {
+		m.pending[watchedName(w.db, key)] = struct{}{}
+	}
 }
 
 // maxWatched limits a client's watched keys. Registering each one occupies the event loop for microseconds.
@@ -72,6 +96,11 @@ type watchSink struct {
 func (w *watchSink) Complete(tag uint32, reply []byte) {
 	if w.s.closed {
 		return
+	}
+	if m := w.s.txn.multi; m != nil && len(m.pending) > 0 {
+		for _, key := range w.keys {
+			delete(m.pending, watchedName(w.db, key))
+		}
 	}
 	if resp.IsError(reply) {
 		w.s.Complete(tag, reply)

@@ -31,10 +31,10 @@ func primaryOf(slot uint16) ring.Index { return ring.Index(int(slot) * nodeCount
 // replicaOf spreads the replicas of a primary's slots over both other nodes.
 func replicaOf(slot uint16) ring.Index { return (primaryOf(slot) + 1 + ring.Index(slot%2)) % nodeCount }
 
-// startNodes starts a cluster in which each slot has an in-sync replica.
-func startNodes(t *testing.T, roundTrip time.Duration) []*nodetest.Node {
+// startPrimaries starts a cluster without replicas.
+func startPrimaries(t *testing.T, roundTrip time.Duration) []*nodetest.Node {
 	t.Helper()
-	nodes := nodetest.StartWith(t, nodeCount, nodeCount, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
+	return nodetest.StartWith(t, nodeCount, nodeCount, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		nodes[0].Network.(*memnet.Network).ExtraLatency = roundTrip/2 - memnet.Latency
 		for _, nd := range nodes {
 			nd.Replicate = true
@@ -43,6 +43,12 @@ func startNodes(t *testing.T, roundTrip time.Duration) []*nodetest.Node {
 			nodes[0].CurrentMap.Slots[slot].Primary = primaryOf(slot)
 		}
 	})
+}
+
+// startNodes starts a cluster in which each slot has an in-sync replica.
+func startNodes(t *testing.T, roundTrip time.Duration) []*nodetest.Node {
+	t.Helper()
+	nodes := startPrimaries(t, roundTrip)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		for slot := range uint16(ring.Slots) {
 			nodetest.SetReplica(m, slot, primaryOf(slot), replicaOf(slot))

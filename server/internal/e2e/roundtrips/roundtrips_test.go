@@ -124,7 +124,11 @@ func pipelineRows() []row {
 		{"pipeline-tracking", 20, once(cmd("CLIENT TRACKING ON", ok), set.then("LPUSH $1 @", ":N|").times(100))},
 		{"pipeline-lmove-local", 10, once(cmd("LPUSH $0 v", one).then("LMOVE $0 $0done LEFT LEFT", "$1|v|").
 			then("LPUSH b v", ":N|").times(50))}, // b is in another slot of node 0
-		{"pipeline-100-channels", 75, once(cmd("PUBLISH @ v", ":0|").times(100))},
+		{"pipeline-100-channels", 4, once(cmd("PUBLISH @ v", ":0|").times(100))},
+		{"pipeline-100-channels-subscribed", 5, once(cmd("PUBLISH @ v", ":2|").times(100)).subscribed()},
+		{"pipeline-100-channels-remote-first", 5, once(slices.Concat(cmd("PUBLISH $1 v", ":2|"), cmd("PUBLISH @ v", ":2|").times(99))).subscribed()},
+		{"pipeline-lpush-publish", 20, once(cmd("LPUSH @ v", one).then("PUBLISH @news v", ":2|").times(100)).subscribed()},
+		{"pipeline-set-publish-100-channels", 20, once(set.then("PUBLISH @news v", ":2|").times(100)).subscribed()},
 		{"pipeline-100-channels-tagged", 4, once(cmd("PUBLISH $1@ v", ":0|").times(100))},
 		{"pipeline-500-streams", 40, once(cmd("XADD @ * f v", entryID).then("EXPIRE @ 600", one).times(500))},
 		{"pipeline-one-stream", 4, once(cmd("XADD $1 * f v", entryID).then("EXPIRE $1 600", one).times(500))},
@@ -162,6 +166,7 @@ func concurrentRows() []row {
 		{"clients-10-wide-multis", 15, clients(10, 4, wide.numbered).leaves("DBSIZE", ":4000|")},
 		{"clients-50-wide-multis", 35, clients(50, 2, wide.numbered).leaves("DBSIZE", ":10000|")},
 		{"clients-wide-and-narrow-multis", 45, clients(50, 2, wide.numbered).during(20, set.times(2).multi())},
+		{"clients-pipelines-100-channels", 40, clients(50, 2, cmd("PUBLISH @ v", ":2|").times(100).numbered).subscribed()},
 		{"clients-pipelines-100-lists", 35, clients(50, 2, cmd("LPUSH @ v", one).times(100).numbered)},
 	}
 }

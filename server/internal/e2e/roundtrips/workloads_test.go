@@ -4,6 +4,7 @@ package roundtrips
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -48,6 +49,23 @@ func once(requests ...request) workload {
 func (w workload) after(setup request) workload {
 	return func(c *cluster) time.Duration {
 		c.connect(0).do(setup)
+		settle()
+		return w(c)
+	}
+}
+
+// subscribed runs the workload while a client of each other node than the first subscribes to all channels.
+func (w workload) subscribed() workload {
+	return func(c *cluster) time.Duration {
+		var wg sync.WaitGroup
+		defer settle()
+		defer wg.Wait()
+		for node := 1; node < nodeCount; node++ {
+			cn := c.connect(node)
+			cn.do(cmd("PSUBSCRIBE *", "*3|..."))
+			defer cn.client.Conn.Close()
+			wg.Go(func() { _, _ = io.Copy(io.Discard, cn.client.Conn) }) // it ends with the connection
+		}
 		settle()
 		return w(c)
 	}

@@ -182,13 +182,17 @@ func (e *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 	return request.Finished
 }
 
-// PublishLocked is RunNow for a publish, while this node holds the lock of its channel's slot, which may be remote. It
-// reports whether the publish ran.
-func (e *Executor) PublishLocked(r *request.Request, slot uint16) bool {
+// PublishLocked is RunNow for a publish, while this node holds the lock of its channel's slot, which may be remote. The
+// sink must run no command.
+func (e *Executor) PublishLocked(r *request.Request, slot uint16) (subscribers int64, ran bool) {
 	e.Ctx.OwnsSlotLocks = true
 	v := e.RunNow(r, slot)
 	e.Ctx.OwnsSlotLocks = false
-	return v == request.Finished
+	if v != request.Finished {
+		return 0, false
+	}
+	subscribers, _ = resp.ParseInt(e.Ctx.Out.B) // an error has none
+	return subscribers, true
 }
 
 const noSubscribersReply = ":0\r\n"

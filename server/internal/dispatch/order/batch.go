@@ -1,10 +1,6 @@
 package order
 
-import (
-	"slices"
-
-	"github.com/ringcache/ringcache/ring"
-)
+import "slices"
 
 // Which entries of a backlog leave as one batch.
 //
@@ -60,16 +56,16 @@ func (b *Backlog[T]) PlanBatch(limits BatchLimits) (n int) {
 		return planPublishes(entries, limits)
 	}
 	t := batchTally{perStall: limits.membersPerStall()}
-	var skipped ring.SlotSet
+	var skipped slotFilter
 	var anySkipped, stalled bool
 	for i := range min(len(entries), 2*limits.Members) {
 		e := &entries[i]
 		if e.Kind == Publish {
-			skipped.Add(e.Slots[0])
+			skipped.add(e.Slots[0])
 			anySkipped, stalled = true, stalled || e.stalls
 			continue
 		}
-		followsPublish := anySkipped && (e.MayPublish || slices.ContainsFunc(e.Slots, skipped.Has))
+		followsPublish := anySkipped && (e.MayPublish || slices.ContainsFunc(e.Slots, skipped.mayHave))
 		if !e.Batchable || followsPublish || !Before(e.Pos, limits.End) {
 			break
 		}
@@ -83,6 +79,13 @@ func (b *Backlog[T]) PlanBatch(limits BatchLimits) (n int) {
 	}
 	return n
 }
+
+// slotFilter is a set of slots that is exact below 16,384.
+type slotFilter [256]uint64
+
+func (f *slotFilter) add(slot uint16) { f[uint8(slot/64)] |= 1 << (slot % 64) }
+
+func (f *slotFilter) mayHave(slot uint16) bool { return f[uint8(slot/64)]&(1<<(slot%64)) != 0 }
 
 // planPublishes is PlanBatch for entries that begin with a publish.
 func planPublishes[T any](entries []Entry[T], limits BatchLimits) (n int) {

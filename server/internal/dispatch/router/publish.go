@@ -23,6 +23,9 @@ const (
 	maxWaitingPublishBatches = 1024
 	// maxSharedPublishes limits the publishes under one lock, and so its slots and their time on the event loop.
 	maxSharedPublishes = command.MaxBatchSlots
+	// After maxSharedDeliveries messages to subscribers, no publish starts under a lock, which lasts while their
+	// nodes lag. So many take tens of milliseconds.
+	maxSharedDeliveries = 16 << 10
 )
 
 // publisher runs the batches of publishes of one event loop.
@@ -35,7 +38,7 @@ type publisher struct {
 func (rt *Router) MayBatchPublishes() bool { return rt.exec.Level() >= feature.ChannelLocks }
 
 // PublishBatch runs a prefix of a local client's publishes, whose channels are in slots. r has the client, and its sink
-// gets the reply of a batch. PublishBatch retains members and slots.
+// gets the reply of a batch. PublishBatch retains slots, and reads members until the sink is answered or gone.
 func (rt *Router) PublishBatch(r *request.Request, members [][]byte, slots []uint16) {
 	p := &rt.publisher
 	if len(p.waiting) == maxWaitingPublishBatches {
@@ -98,18 +101,17 @@ type publishGroup struct {
 	rt      *Router
 	batches []*publishBatch // those that have not run
 	unacked int             // those that have, and are not answered
+
+	deliveries int64
+	unlock     func()
 }
 
 // Locked runs the batches.
 func (g *publishGroup) Locked(unlock func()) {
 	batches := g.batches
-	g.batches, g.unacked = nil, len(batches)
+	g.batches, g.unacked, g.unlock = nil, len(batches), unlock
 	for _, b := range batches {
-		b.run(g.rt, func() {
-			if g.unacked--; g.unacked == 0 {
-				unlock()
-			}
-		})
+		b.run(g)
 	}
 }
 
@@ -130,20 +132,22 @@ type publishBatch struct {
 
 	replies [][]byte // of the members that ran
 	pending int      // missing replies, plus one while members are running
-	done    func()
+	group   *publishGroup
 }
 
-// run publishes until the node must not. It calls done once the messages have arrived.
-func (b *publishBatch) run(rt *Router, done func()) {
-	b.replies, b.pending, b.done = make([][]byte, 0, len(b.members)), 1, done
+// run publishes a prefix of the members under the group's lock.
+func (b *publishBatch) run(g *publishGroup) {
+	rt := g.rt
+	b.replies, b.pending, b.group = make([][]byte, 0, len(b.members)), 1, g
 	for i, raw := range b.members {
-		if b.r.Sink.Gone() || !rt.mayPublish() {
+		if b.r.Sink.Gone() || !rt.mayPublish() || g.deliveries >= maxSharedDeliveries {
 			break
 		}
 		r := request.Request{Caller: b.r.Caller, Raw: raw, Sink: b, Tag: uint32(i)}
 		r.Row, r.Args = rt.req.Command(raw)
 		b.replies, b.pending = append(b.replies, nil), b.pending+1
-		if !rt.exec.PublishLocked(&r, b.slots[i]) {
+		subscribers, ran := rt.exec.PublishLocked(&r, b.slots[i])
+		if g.deliveries += subscribers; !ran {
 			b.replies, b.pending = b.replies[:i], b.pending-1
 			break
 		}
@@ -171,6 +175,8 @@ func (b *publishBatch) release() {
 	for _, reply := range b.replies {
 		w.Raw(reply)
 	}
-	b.done()
+	if b.group.unacked--; b.group.unacked == 0 {
+		b.group.unlock()
+	}
 	b.r.Sink.Complete(b.r.Tag, w.B)
 }

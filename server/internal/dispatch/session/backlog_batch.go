@@ -200,20 +200,19 @@ func (b *backlog) sendBatch(entries []backlogEntry) bool {
 
 // sendPublishes is sendBatch for publishes.
 func (b *backlog) sendPublishes(entries []backlogEntry) bool {
-	s, n, size := b.s, 0, 0
-	for ; n < len(entries) && size+len(entries[n].Request.raw) <= command.MaxBatchBytes; n++ {
-		size += len(entries[n].Request.raw)
+	s, size := b.s, 0
+	members, slots := make([][]byte, 0, len(entries)), make([]uint16, 0, len(entries))
+	for i := range entries {
+		e := &entries[i]
+		if size += len(e.Request.raw); size > command.MaxBatchBytes {
+			break
+		}
+		members, slots = append(members, e.Request.raw), append(slots, e.Slots[0])
 	}
-	if n < 2 {
+	if len(members) < 2 {
 		return false
 	}
-	raws, members, slots := make([]byte, 0, size), make([][]byte, n), make([]uint16, n)
-	for i := range n {
-		at := len(raws)
-		raws = append(raws, entries[i].Request.raw...) // the backlog's memory may be reused if the session closes
-		members[i], slots[i] = raws[at:], entries[i].Slots[0]
-	}
-	b.batch.members = n
+	b.batch.members = len(members)
 	s.mgr.counters.Count[stats.SentBatches]++
 	s.mgr.router.PublishBatch(&request.Request{Caller: s.caller, Sink: batchSink{s}, Tag: entries[0].Pos}, members, slots)
 	return true

@@ -17,7 +17,8 @@ import (
 //
 // SUBSCRIBE and UNSUBSCRIBE are confirmed once all nodes know of them. PUBLISH runs on the primary of its channel's
 // slot. Each first waits for the session's pending replies. Otherwise a message could overtake the write that it
-// announces, or an earlier message on another channel. Only commands that take the same path are pipelined.
+// announces, or an earlier message on another channel. Only commands that take the same path are pipelined; others
+// may share a batch (router/publish.go).
 
 // subscriptions manages what a session has subscribed to: channels, patterns, and the invalidations of CLIENT TRACKING.
 // It also orders the session's commands after subscriptions that are not confirmed yet.

@@ -148,6 +148,26 @@ func TestVirtualBatchedPublishesOutlastSilentPrimary(t *testing.T) {
 	})
 }
 
+// A batch is cut after many deliveries, because its lock lasts while the subscribers' nodes lag.
+func TestVirtualBatchedPublishesAreCutForManySubscribers(t *testing.T) {
+	const subscribers, depth = 100, 200
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nodes, channels := startDistant(t)
+		for range subscribers - 1 {
+			nodes[1].Subscriber(t, channels...)
+		}
+		sub, c := nodes[1].Subscriber(t, channels...), nodes[0].Client(t)
+		publishInTurn(c, 0, channels, 0, depth)
+		for range depth {
+			c.WantReply(":100|")
+		}
+		readOrders(t, sub, depth)
+		if got := nodes[0].Count(stats.SentBatches); got != 2 {
+			t.Errorf("%d batches were sent", got)
+		}
+	})
+}
+
 func TestVirtualPublishesAreBatchedOnlyAmongNewNodes(t *testing.T) {
 	for level, batches := range map[int]int64{feature.ChannelLocks - 1: 0, feature.ChannelLocks: 1} {
 		nodetest.InVirtualTime(t, func(t *testing.T) {

@@ -265,6 +265,17 @@ func TestOneSlotBatchIsCutBeforeLongWork(t *testing.T) {
 	}
 }
 
+func TestBatchIsCutBeforeLargeStore(t *testing.T) {
+	eachBatchKind(t, func(t *testing.T, bc *batchCluster, _ layout, key string) {
+		nodetest.FillLongList(t, bc.nodes[0], "from")
+		for _, large := range []string{"COPY from {from}to", "SORT from ALPHA STORE {from}to"} {
+			small := []string{"SET {from}old 1", "RENAME {from}old {from}new", "ZUNIONSTORE {from}z 1 {from}none"}
+			bc.wantPrefix(append(small, large, "INCR "+key), "+OK|", "+OK|", ":0|")
+			bc.client.Want("EXISTS {from}to "+key, ":0|")
+		}
+	})
+}
+
 // A long reply ends its batch, and a retry loses only that reply.
 func TestOneSlotBatchWithLongReply(t *testing.T) {
 	bc := startBatchCluster(t, layouts[0])

@@ -63,7 +63,7 @@ func newLoop(s *Server, ev *netloop.Loop) *loop {
 		Loop: ev, Counters: &l.stats, Request: &l.req, Replication: &l.replicator, View: &l.view, Proxy: &l.proxy, Router: &l.router, Broker: &l.broker,
 	})
 	s.driver.AddLoop(&l.txns, driver.LoopOptions{
-		Loop: ev, Counters: &l.stats, Broker: &l.broker, WriteGuard: l.executor.WriteGuard,
+		Loop: ev, Counters: &l.stats, Messages: &l.broker, WriteGuard: l.executor.WriteGuard,
 		Complete: l.router.FinishTransaction, Hold: l.router.Requeue, Ran: l.executor.RecordTransaction,
 	})
 	s.router.AddLoop(&l.router, router.Deps{

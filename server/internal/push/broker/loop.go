@@ -209,6 +209,18 @@ func (l *Loop) DeferReply(to ReplySink, tag uint32, reply []byte) {
 	l.scheduleWork()
 }
 
+// AllArrived reports whether other nodes have all events published so far. It is safe for concurrent use.
+func (l *Loop) AllArrived() bool { return l.broker.unacked.Load() == 0 }
+
+// AfterArrival calls do when a reply passed to [Loop.DeferReply] now would be delivered.
+func (l *Loop) AfterArrival(do func()) { l.DeferReply(funcSink(do), 0, nil) }
+
+type funcSink func()
+
+func (f funcSink) Complete(uint32, []byte) { f() }
+
+func (f funcSink) Gone() bool { return false }
+
 // Begin starts a batch. It delivers pending events first, so that they precede the reply to a client's next command.
 func (l *Loop) Begin() {
 	if l.batchEnded = false; len(l.tasks) > 0 {

@@ -27,6 +27,14 @@ var drainStep = []byte{drainPrefix}
 // locked and other publishers queued meanwhile, and publishing without it is only slower.
 const channelLockDivisor = 4
 
+// Messages tells when the messages that this node has published have arrived at the other nodes.
+type Messages interface {
+	// AllArrived may be called on any goroutine.
+	AllArrived() bool
+	// AfterArrival calls do once those published so far have arrived. It must be called on the event loop.
+	AfterArrival(do func())
+}
+
 // ChannelLocker is told of the progress of [Loop.LockChannels], on that loop.
 type ChannelLocker interface {
 	// Locked is called at most once. The locker must call unlock, on any goroutine, once its messages have arrived.
@@ -103,18 +111,10 @@ func (d *Driver) withdrawChannelLocks(now time.Duration) {
 
 func isDrainStep(raw []byte) bool { return len(raw) == 1 && raw[0] == drainPrefix }
 
-// drain is a step that waits for this node's earlier messages. It is a broker.ReplySink.
+// drain is a step that waits for this node's earlier messages.
 type drain struct {
-	driver  *Driver
 	attempt txn.ID
 	arrived atomic.Bool
-}
-
-func (w *drain) Gone() bool { return false }
-
-func (w *drain) Complete(uint32, []byte) {
-	w.arrived.Store(true)
-	w.driver.queue.wakeGoroutine()
 }
 
 // runDrain is Run for the step of a channelLock, whose first slot is given.
@@ -125,10 +125,15 @@ func (s *txnStore) runDrain(slot uint16) ([]byte, txn.RunStatus) {
 		if !w.arrived.Load() {
 			return nil, txn.Deferred
 		}
-	case !l.opt.Broker.Broker().DeliveryCheck()():
-		w = &drain{driver: d, attempt: d.txn.Running()}
+	case !l.opt.Messages.AllArrived():
+		w = &drain{attempt: d.txn.Running()}
 		s.drains[slot] = w
-		l.call(func() { l.opt.Broker.DeferReply(w, 0, nil) })
+		l.call(func() {
+			l.opt.Messages.AfterArrival(func() {
+				w.arrived.Store(true)
+				d.queue.wakeGoroutine()
+			})
+		})
 		return nil, txn.Deferred
 	}
 	delete(s.drains, slot)

@@ -16,7 +16,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
-	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
 // Loop connects one event loop to the driver. Its exported methods must be called on that loop.
@@ -49,7 +48,7 @@ type Loop struct {
 type LoopOptions struct {
 	Loop       *netloop.Loop
 	Counters   *stats.Counters
-	Broker     *broker.Loop
+	Messages   Messages
 	WriteGuard func() command.WriteGuard // returns a snapshot that any goroutine may use
 	Complete   func(r *request.Request, reply []byte)
 	Hold       func(r *request.Request) // holds a request for a retry

@@ -60,6 +60,8 @@ type Sample struct {
 	MemoryBuffers  *float64 `json:"memory_buffers,omitempty"`  // requests, replies and replication in flight
 	MemoryWaits    *float64 `json:"memory_waits,omitempty"`    // clients that had to wait for memory
 	EvictedClients *float64 `json:"evicted_clients,omitempty"` // clients disconnected for lack of memory
+
+	CompressionSaved *float64 `json:"compression_saved,omitempty"` // bytes that value-compression saves
 }
 
 // Resources returns all nodes' usage over span, up to a day. A span of 0 selects only the newest sample.

@@ -13,7 +13,7 @@ import (
 func entryNode(t *testing.T, other string) *node {
 	const ok, missing = "+OK\r\n", `"missing":[{"node":"d:1","error":"bus: dial tcp d:10001: connect: connection refused"}]}`
 	replies := map[string][]string{
-		"CONFIG GET maxmemory-policy import-mode proto-max-bulk-len client-query-buffer-limit " +
+		"CONFIG GET maxmemory-policy import-mode value-compression proto-max-bulk-len client-query-buffer-limit " +
 			"hash-max-listpack-entries hash-max-listpack-value set-max-intset-entries set-max-listpack-entries set-max-listpack-value " +
 			"zset-max-listpack-entries zset-max-listpack-value": {"*0\r\n"},
 

@@ -183,7 +183,7 @@ func (c *importChecks) survey(onKeys func(context.Context, int, []string) error)
 	if err != nil {
 		return counts, nil, err
 	}
-	s, im := preflight.NewSurvey(), c.newImport()
+	s, im := preflight.NewSurvey(c.settings), c.newImport()
 	defer s.Close()
 	s.OnKeys, im.Inspector = onKeys, s
 	if counts, err = c.runImport("checked", im, sources...); err == nil {

@@ -111,4 +111,6 @@ const (
 	DiskQuery = 21
 	// ChannelLocks: a node can lock the slots of other nodes' channels, and publish to them itself.
 	ChannelLocks = 21
+	// ValueCompression: nodes follow the setting value-compression, so that a replica fits where its primary does.
+	ValueCompression = 21
 )

@@ -26,6 +26,8 @@ type Settings struct {
 	MaxPayload int64  // bytes of one argument
 	Policy     string // maxmemory-policy of one node; the others' flags may differ
 	ImportMode bool
+	// CompressesValues is the setting value-compression.
+	CompressesValues bool
 	// CompactsMore means that an encoding threshold is above its default, so that collections may take less memory.
 	CompactsMore bool
 }
@@ -39,7 +41,7 @@ var defaultThresholds = map[string]int64{
 // Settings reads the target's settings.
 func (t *Target) Settings(ctx context.Context) (Settings, error) {
 	s := Settings{MaxPayload: maxArgumentBytes}
-	request := []string{"CONFIG", "GET", "maxmemory-policy", "import-mode", "proto-max-bulk-len", "client-query-buffer-limit"}
+	request := []string{"CONFIG", "GET", "maxmemory-policy", "import-mode", "value-compression", "proto-max-bulk-len", "client-query-buffer-limit"}
 	reply, err := t.Do(ctx, append(request, slices.Sorted(maps.Keys(defaultThresholds))...)...)
 	if err != nil {
 		return s, fmt.Errorf("read the target's settings: %w", err)
@@ -50,6 +52,8 @@ func (t *Target) Settings(ctx context.Context) (Settings, error) {
 			s.Policy = value
 		case "import-mode":
 			s.ImportMode = value == "yes"
+		case "value-compression":
+			s.CompressesValues = value == "yes"
 		case "proto-max-bulk-len", "client-query-buffer-limit":
 			if limit, err := strconv.ParseInt(value, 10, 64); err == nil {
 				s.MaxPayload = min(s.MaxPayload, limit)

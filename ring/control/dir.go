@@ -91,7 +91,9 @@ type clusterState struct {
 
 	ShardPorts bool `json:"shard_ports,omitempty"` // the cluster advertises default shard ports
 
-	DataLevel int `json:"data_level,omitempty"` // see datalevel.go
+	// See datalevel.go.
+	DataLevel       int  `json:"data_level,omitempty"`
+	CompressionUsed bool `json:"compression_used,omitempty"`
 
 	catalogUsed bool // see phaseMemberWithCatalog
 }
@@ -168,7 +170,7 @@ func (d *Dir) load() error {
 		return fmt.Errorf("%w: %s: phase %q", ErrDirState, clusterFile, cs.Phase)
 	}
 	if cs.DataLevel > feature.Current {
-		return errors.New("the cluster of this data directory has stored keys of a newer type: start the newer version of ringcache again")
+		return errors.New("the cluster of this data directory has stored keys of a newer type, or compressed ones: start the newer version of ringcache again")
 	}
 	if (cs.Phase == phaseNone) != (cs.ID == "") || (cs.ID != "" && !isID(cs.ID)) {
 		return fmt.Errorf("%w: %s: cluster id %.50q in phase %q", ErrDirState, clusterFile, cs.ID, cs.Phase)
@@ -303,7 +305,7 @@ func (d *Dir) enterLocked(cluster string, p phase) error {
 	cs := is
 	cs.ID, cs.Phase, cs.Rejoining = cluster, p, is.Phase == phaseRemoved && p == phaseNone
 	if p == phaseNone {
-		cs.catalogUsed, cs.DataLevel = false, 0
+		cs.catalogUsed, cs.DataLevel, cs.CompressionUsed = false, 0, false
 	}
 	if is == cs || is.Phase == phaseRemoved && p == phaseMember {
 		return nil

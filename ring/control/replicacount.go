@@ -22,7 +22,7 @@ func (pl *Plane) checkCanReadMap(level int) error {
 		return fmt.Errorf("%w to 0.3.0 or later, because the cluster has stored users, functions or newer streams", errTooOld)
 	}
 	if level < dataLevelIn(pl.Map()) {
-		return fmt.Errorf("%w, because the cluster has stored keys of a newer type, such as JSON", errTooOld)
+		return fmt.Errorf("%w, because the cluster has stored keys of a newer type, such as JSON, or compressed ones", errTooOld)
 	}
 	for _, s := range pl.Map().Settings {
 		if level < controller.SettingLevel(s.Name, s.Value) {

@@ -34,6 +34,13 @@ func (pl *Plane) AppendOnly() bool {
 // ImportMode reports whether expiry and eviction are suspended in the cluster.
 func (pl *Plane) ImportMode() bool { return pl.Setting(controller.ImportModeSetting) != "" }
 
+// Compression reports whether value-compression is on, and whether it has ever been. The directory remembers the
+// latter, because a node may load its journal with a map from before the setting.
+func (pl *Plane) Compression() (on, used bool) {
+	on = pl.Setting(controller.CompressionSetting) != ""
+	return on, on || compressionUsedIn(pl.Map()) || pl.dir.cluster.Load().CompressionUsed
+}
+
 type settingRequest struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`

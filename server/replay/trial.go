@@ -44,6 +44,9 @@ func NewTrial() *Trial {
 	return &Trial{ctx: command.NewCtx(env), restore: table.LookupName("restore"), args: [4][]byte{[]byte("restore")}, slack: []int64{0}}
 }
 
+// CompressValues makes the trial behave like a node with value-compression.
+func (t *Trial) CompressValues() { t.ctx.KS.SetCompression(store.CompressAll) }
+
 // Close frees the memory.
 func (t *Trial) Close() { t.ctx.KS.Close() }
 

@@ -14,6 +14,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // This file has clients that use an evicting cache as applications do, for TestRehearsal and TestOverload. Each value
@@ -31,6 +33,9 @@ var errWrongReply = errors.New("wrong reply")
 var noise = sync.OnceValue(func() string {
 	text := make([]byte, 2*largestValue)
 	rand.NewChaCha8([32]byte{}).Read(text)
+	for i := 0; testenv.Compression() && i < len(text); i += 64 {
+		clear(text[i : i+40])
+	}
 	return string(text)
 })
 

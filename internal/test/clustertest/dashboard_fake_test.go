@@ -29,6 +29,7 @@ func fakeSamples(node int) (samples []object) {
 		if node != fakeOld {
 			s["hits"], s["misses"], s["expired"], s["errors"], s["repl_lag_bytes"] = 90*load, 100, 3, 1, 1024
 			s["stall_us"], s["memory_buffers"], s["memory_waits"], s["evicted_clients"] = 0, 0, 0, 0
+			s["compression_saved"] = 1 << 30
 		}
 		samples = append(samples, s)
 	}
@@ -120,6 +121,7 @@ func (w dashboardTest) showsManyNodes() {
 	} {
 		w.shows(".totals"+named(name), want)
 	}
+	w.shows(".totals"+named("Memory"), "compression saves 48GB")
 	w.must(`$$(".note").length === 1 && $$(".advice").length === 1 && text(".advice").includes(args[0])`, markup)
 	w.must(`$$(".node").length === 10 && $(".node").dataset.state === "down"`)
 

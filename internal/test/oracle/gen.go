@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/ringcache/ringcache/internal/test/testenv"
 )
 
 // Family is a set of commands that a [Gen] draws from.
@@ -46,6 +48,8 @@ type Options struct {
 	Families []Family
 	// CrossSlot lets all multi-key commands span slots. Commands that a cluster can split, such as MGET, always do.
 	CrossSlot bool
+	// LongValues adds values that value-compression applies to. testenv.Compression implies it.
+	LongValues bool
 }
 
 // Gen generates a deterministic pseudo-random sequence of commands, of which about 10% are invalid. It uses few keys,
@@ -68,6 +72,7 @@ type template struct {
 
 // NewGen returns a generator.
 func NewGen(seed uint64, opt Options) *Gen {
+	opt.LongValues = opt.LongValues || testenv.Compression()
 	g := &Gen{rnd: rand.New(rand.NewPCG(seed, 0)), opt: opt}
 	for _, f := range opt.Families {
 		g.templates = append(g.templates, families[f]...)
@@ -162,7 +167,19 @@ func (g *Gen) keys(name string) []string {
 	return words
 }
 
+// longValue returns up to 5 KB of text, which compresses to anything from a few bytes to most of its length.
+func (g *Gen) longValue() string {
+	var text []byte
+	for range g.rnd.IntN(2) * g.rnd.IntN(150) {
+		text = strconv.AppendUint(text, g.rnd.Uint64(), 36)
+	}
+	return string(text) + strings.Repeat(g.pick("1", "ab", "yz\x00"), 1000+g.rnd.IntN(50))
+}
+
 func (g *Gen) value() string {
+	if g.opt.LongValues && g.oneIn(3) {
+		return g.longValue()
+	}
 	switch g.rnd.IntN(12) {
 	case 0:
 		return ""

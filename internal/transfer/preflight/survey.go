@@ -34,8 +34,14 @@ type Survey struct {
 	pageBytes int
 }
 
-// NewSurvey returns a Survey, which must be closed.
-func NewSurvey() *Survey { return &Survey{trial: replay.NewTrial()} }
+// NewSurvey returns a Survey for a target with these settings. It must be closed.
+func NewSurvey(target transfer.Settings) *Survey {
+	s := &Survey{trial: replay.NewTrial()}
+	if target.CompressesValues {
+		s.trial.CompressValues()
+	}
+	return s
+}
 
 // Close frees the memory.
 func (s *Survey) Close() { s.trial.Close() }

@@ -90,7 +90,7 @@ func keyDump(c *Ctx) {
 		return
 	}
 	at := len(c.Out.B)
-	if !growReply(c, it.Size()) {
+	if !growReply(c, it.PlainSize()) {
 		return
 	}
 	c.Out.B = rdb.AppendFooter(c.Table.appendValue(c.Out.B, it), at)

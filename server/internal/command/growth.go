@@ -201,7 +201,7 @@ func (g GrowthCall) item(i int) store.Item {
 
 func (g GrowthCall) size(i int) int {
 	if it := g.item(i); it.Exists() {
-		return it.Size()
+		return it.PlainSize()
 	}
 	return 0
 }
@@ -216,7 +216,8 @@ func (g GrowthCall) StringLen(i int) int {
 
 // Extend returns the growth of the string in the key of argument 1 to at least n bytes, of which the call carries some.
 func (g GrowthCall) Extend(n int64, carried int) Growth {
-	if n < minCheckedNestedGrowth || n > MaxString { // the handler reports an excessive length
+	mayExpand := n > 0 && g.c.KS.Compression() != store.CompressNone
+	if n < minCheckedNestedGrowth && !mayExpand || n > MaxString { // the handler reports an excessive length
 		return Growth{}
 	}
 	return extension(g.item(1), int(n), carried)
@@ -226,6 +227,9 @@ func extension(it store.Item, n, carried int) Growth {
 	switch {
 	case !it.Exists():
 		return Growth{Allocated: n - carried, Value: n - carried}
+	case it.IsCompressed(): // an edit makes it plain
+		n = max(n, it.Len())
+		return Growth{Allocated: n, Value: max(0, n-it.Size()-carried)}
 	case it.Type() != store.TypeString || n <= it.Len():
 		return Growth{}
 	}
@@ -293,7 +297,7 @@ func renameGrowth(g GrowthCall) Growth {
 // The image of a collection is smaller than the collection.
 func imageFits(c *Ctx, it store.Item) bool {
 	const stringCopies, collectionCopies = 3, 2
-	n := it.Size()
+	n := it.PlainSize()
 	if n < minCheckedGrowth || c.Node == nil {
 		return true
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/ringcache/ringcache/internal/test/testenv"
 
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
@@ -72,6 +73,21 @@ type cluster struct {
 
 const testNow = 1_750_000_000_000
 
+// newKeyspace returns a keyspace that compresses if testenv.Compression says so.
+func newKeyspace(o store.Options) *store.Keyspace {
+	if testenv.Compression() {
+		return newCompressingKeyspace(o)
+	}
+	return store.New(o)
+}
+
+func newCompressingKeyspace(o store.Options) *store.Keyspace {
+	o.Poison = true
+	ks := store.New(o)
+	ks.SetCompression(store.CompressAll)
+	return ks
+}
+
 func newCluster(n int) *cluster {
 	cl := &cluster{proto: 2, now: testNow}
 	for i := range n {
@@ -79,7 +95,7 @@ func newCluster(n int) *cluster {
 		cl.sinks = append(cl.sinks, sink)
 		cl.nodes = append(cl.nodes, &Ctx{
 			Env: Env{
-				KS: store.New(store.Options{Hash: testHash, Sink: sink}), SlotOf: testSlot, Table: testTable, Scripts: testScripts,
+				KS: newKeyspace(store.Options{Hash: testHash, Sink: sink}), SlotOf: testSlot, Table: testTable, Scripts: testScripts,
 				Owned: func(slot uint16) bool { return int(slot)%n == i },
 			},
 		})

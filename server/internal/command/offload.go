@@ -87,7 +87,7 @@ func reserveOffload(c *Ctx, elements, first, end int) bool {
 func keyBytes(c *Ctx, first, end int) (n int) {
 	for i := first; i < end; i++ {
 		if it := c.KS.Lookup(c.Ref(i), c.Now, store.Expired); it.Exists() {
-			n += it.Size()
+			n += it.PlainSize()
 		}
 	}
 	return n

@@ -38,14 +38,14 @@ func replyPeek(c *Ctx) {
 		switch it := c.KS.Lookup(r, c.Now, store.Hide); {
 		case !it.Exists():
 			c.Out.Int(0)
-		case int64(it.Size()) <= limit && at-start < maxPeekBytes:
+		case int64(it.PlainSize()) <= limit && at-start < maxPeekBytes:
 			c.Out.Int(0)
 			emitImage(c, r, it, each)
 		case it.ExpireAt() == 0:
-			c.Out.Int(int64(it.Size()))
+			c.Out.Int(int64(it.PlainSize()))
 			each(setName, r.Key(), nil)
 		default:
-			c.Out.Int(int64(it.Size()))
+			c.Out.Int(int64(it.PlainSize()))
 			each(setName, r.Key(), nil, pxatName, strconv.AppendInt(nil, it.ExpireAt(), 10))
 		}
 		c.Out.InsertArray(at, n)

@@ -28,6 +28,9 @@ func TestOracle(t *testing.T) {
 		{"three nodes RESP2", 3, 2, redisoracle.Options{Families: everything}},
 		{"three nodes RESP3", 3, 3, redisoracle.Options{Families: everything}},
 		{"strings", 1, 2, redisoracle.Options{Families: []redisoracle.Family{redisoracle.Strings}, CrossSlot: true}},
+		{"compressed", 1, 2, redisoracle.Options{LongValues: true, Families: []redisoracle.Family{
+			redisoracle.Strings, redisoracle.Strings, redisoracle.Keys, redisoracle.Bits,
+		}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			seed := testenv.Seed(t)
@@ -35,6 +38,9 @@ func TestOracle(t *testing.T) {
 			t.Logf("seed %d", seed)
 			cl := newCluster(tc.nodes)
 			for _, c := range cl.nodes {
+				if tc.opt.LongValues {
+					c.KS = newCompressingKeyspace(store.Options{Hash: testHash})
+				}
 				th := store.DefaultThresholds
 				if redisoracle.Older() {
 					th.SetEntries = 0

@@ -30,7 +30,7 @@ func hasLargeKey(c *Ctx, row *Row, p *planReader) bool {
 	pos, _ := row.KeyPositions(p.args, c.pos[:0]) // the handler reports the error
 	for _, i := range pos {
 		r := c.KS.Ref(c.SlotOf(p.args[i]), int(p.info&planDB), p.args[i])
-		if it := c.KS.Lookup(r, c.Now, store.Expired); it.Exists() && it.Size() >= OffloadThreshold {
+		if it := c.KS.Lookup(r, c.Now, store.Expired); it.Exists() && it.PlainSize() >= OffloadThreshold {
 			return true
 		}
 	}

@@ -48,7 +48,7 @@ func keySize(c *Ctx, db int, key []byte) int {
 	c.KS.LockSlot(slot)
 	defer c.KS.UnlockSlot(slot)
 	if it := c.KS.Lookup(c.KS.Ref(slot, db, key), 0, store.Expired); it.Exists() {
-		return it.Size()
+		return it.PlainSize()
 	}
 	return 0
 }

@@ -46,7 +46,7 @@ func emitIfUnsent(c *Ctx, r store.Ref) bool {
 }
 
 // dumpBuffer returns an empty buffer that is usually large enough for the serialized item.
-func dumpBuffer(it store.Item) []byte { return make([]byte, 0, it.Size()) }
+func dumpBuffer(it store.Item) []byte { return make([]byte, 0, it.PlainSize()) }
 
 // copyValue copies an item's value and expiry to the key to, whose current item is old.
 func copyValue(c *Ctx, it store.Item, to store.Ref, old store.Item) {

@@ -102,7 +102,7 @@ func runWorkload(tb testing.TB, seed uint64, commands int, disturb bool, more ..
 		)}),
 		state: map[keyID]keyState{}, changed: map[*Row]int{}, rareFlushes: len(more) > 0,
 	}
-	w.ctx.KS = store.New(store.Options{Hash: testHash, Sink: w.sink, Random: rand.New(rand.NewPCG(seed, 2))})
+	w.ctx.KS = newKeyspace(store.Options{Hash: testHash, Sink: w.sink, Random: rand.New(rand.NewPCG(seed, 2))})
 	if disturb {
 		w.sink.after = w.evict
 		w.ctx.Owned = func(uint16) bool {

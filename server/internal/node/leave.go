@@ -69,7 +69,7 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 
 // handoffProgress includes the full syncs of other leaving nodes, because this one waits as a replica of their slots.
 func (s *Server) handoffProgress(slotsLeft int) progress.Sample {
-	sample := progress.Sample{Left: slotsLeft, Copied: s.replicator.SyncBytes(), Size: s.opt.Keyspace.ApproxKeyBytes()}
+	sample := progress.Sample{Left: slotsLeft, Copied: s.replicator.SyncBytes(), Size: s.opt.Keyspace.ApproxKeyBytes() + s.opt.Keyspace.SavedBytes()}
 	nodes := s.opt.Cluster.View().Nodes
 	for id := range nodes {
 		if id != s.opt.Self.ID && nodes[id].Leaving {

@@ -71,7 +71,7 @@ func (s *Server) sampleReplication(sample *operations.Sample, m *ring.Map, view 
 			}
 			s.opt.Keyspace.UpdateSlotSizes(sizes)
 		}
-		sample.SyncLeft += int64(copies) * sizes[slot].Bytes
+		sample.SyncLeft += int64(copies) * (sizes[slot].Bytes + sizes[slot].Saved)
 	})
 	s.operations.sizes = sizes
 }
@@ -89,7 +89,7 @@ func (s *Server) samplePersistence(sample *operations.Sample) {
 	// Automatic compactions are left out: nobody waits for them, and in a large cluster one is nearly always running.
 	snap := m.Snapshots()
 	if snap.Begun != snap.Ended && (s.snapshots.awaits(snap.Begun) || s.ownJournal().State == control.JournalStarting) {
-		sample.Snapshot = operations.Count{Done: snap.Copied, Total: s.opt.Keyspace.ApproxKeyBytes()}
+		sample.Snapshot = operations.Count{Done: snap.Copied, Total: s.opt.Keyspace.PlainKeyBytes()}
 	}
 }
 

@@ -23,7 +23,7 @@ func (s *Server) Reading() resources.Reading {
 		MemoryUsed: load.MemoryBytes, MemoryResident: process.Resident, Keys: load.Keys, Clients: int(s.sessions.Clients()),
 	}
 	buffers := s.bufferStats(0)
-	r.Buffers, r.MemoryWaits = buffers.Used(), buffers.Waits
+	r.Buffers, r.MemoryWaits, r.Saved = buffers.Used(), buffers.Waits, s.opt.Keyspace.SavedBytes()
 	for _, stream := range s.replicator.OutStreams() {
 		if stream.Slots > 0 { // the stream to a dead node keeps its last bytes
 			r.ReplLag += int64(stream.LagBytes)

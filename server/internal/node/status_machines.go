@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/internal/sizing"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 // domains returns the failure domains as the leader sees them. A cluster on one machine has no machine problems,
@@ -24,6 +25,9 @@ func (c *clusterState) domains() *ring.Domains {
 
 // fillsFirst implements maxmemory.Options.FillsFirst. Other uneven nodes may exceed maxmemory while they survive it.
 func (s *Server) fillsFirst() bool {
+	if s.opt.Keyspace.Compression() != store.CompressNone { // a primary may have compressed what is plain here
+		return true
+	}
 	ceiling := sizing.KeyCeiling(s.settings.Load().Memory)
 	return ceiling > 0 && s.opt.Keyspace.OverMemory(ceiling) || s.holdsExtraCopies()
 }

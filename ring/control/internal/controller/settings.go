@@ -24,6 +24,10 @@ import (
 // The names of two cluster-wide settings.
 const ImportModeSetting, AppendOnlySetting = "import-mode", "appendonly"
 
+// CompressionSetting is value-compression. The leader sets CompressionUsedSetting once that is on, and never clears it:
+// from then on, the keys may not fit into a node that does not compress.
+const CompressionSetting, CompressionUsedSetting = "value-compression", "value-compression-used"
+
 // A value of PolicySetting with DensitySuffix needs feature.DensityEviction.
 const PolicySetting, DensitySuffix = "maxmemory-policy", "-density"
 
@@ -73,6 +77,9 @@ func SettingLevel(name, value string) int {
 	}
 	if name == OverridePrefix+PolicySetting && strings.HasSuffix(value, DensitySuffix) {
 		return feature.DensityEviction
+	}
+	if value != "" && (name == CompressionSetting || name == CompressionUsedSetting) {
+		return feature.ValueCompression
 	}
 	if name == DataLevelSetting {
 		return max(feature.ClusterSettings, ParseDataLevel(value))
@@ -144,6 +151,10 @@ func (s *State) reconcileSettings() []ring.Change {
 		if next, change := s.nextSetting(name, heard, unheard); change {
 			changed = append(changed, next)
 		}
+	}
+	on, _ := s.Map.Setting(CompressionSetting)
+	if _, found := s.Map.Setting(CompressionUsedSetting); on.Value != "" && !found {
+		changed = append(changed, ring.Setting{Name: CompressionUsedSetting, Value: on.Value})
 	}
 	return s.storeSettings(changed...)
 }

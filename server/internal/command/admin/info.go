@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 // CompatVersion is the Redis version that ringcache is compatible with. Clients use it to detect features.
@@ -256,6 +257,8 @@ func infoMemory(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.bytes("used_memory_scripts", s.Memory.Overhead.Scripts)
 	w.bytes("used_memory_tracking", s.Memory.Overhead.Tracking)
 	w.bytes("used_memory_subscriptions", s.Memory.Overhead.Subscriptions)
+	w.flag("value_compression", c.KS.Compression() == store.CompressAll)
+	w.bytes("value_compression_saved", s.Memory.Saved)
 	w.bytes("maxmemory", s.MaxMemory)
 	w.str("maxmemory_policy", s.EvictionPolicy)
 	w.float("allocator_frag_ratio", ratio(f.active, f.allocated), 2, "")

@@ -1,7 +1,6 @@
 package bitmap
 
 import (
-	"bytes"
 	"encoding/binary"
 	"strings"
 
@@ -61,9 +60,7 @@ func bitop(c *command.Ctx) {
 		}
 		var val []byte
 		if it.Exists() {
-			if val = it.Value(); it.Encoding() == store.EncInt {
-				val = append([]byte(nil), val...) // integers are formatted into a shared buffer
-			}
+			val = it.StableValue()
 		}
 		longest = max(longest, len(val))
 		sources = append(sources, val)
@@ -154,12 +151,8 @@ func offloadBitop(c *command.Ctx, op bitOperator, longest int) {
 			ok := command.IfUnchanged(c, set, func() {
 				for i := range sources {
 					sources[i] = nil
-					if it := c.KS.Lookup(c.Ref(3+i), c.Now, store.Expired); it.Exists() {
-						val := it.Value()
-						if it.Encoding() == store.EncInt {
-							val = bytes.Clone(val) // integers are formatted into a shared buffer
-						}
-						sources[i] = val[min(from, len(val)):]
+					if it := c.KS.Lookup(c.Ref(3+i), c.Now, store.Expired); it.Exists() && from < it.Len() {
+						sources[i] = it.StableValue()[from:]
 					}
 				}
 				applyOperator(out[from:min(from+chunk, len(out))], sources, op)

@@ -290,6 +290,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	conf := clusterConfig{settings, ctl, log, access, srv.Load}
 	conf.follow()
 	followImports(ctl, keyspace)
+	followCompression(ctl, keyspace)
 	defer func() {
 		bounded, cancel := context.WithTimeout(aborted, leaveTimeout)
 		defer cancel()
@@ -346,7 +347,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 	listener.Handle(bus.KindTxn, s.AcceptTransactions)
 	listener.Handle(bus.KindEvents, s.AcceptEvents)
 
-	running := runningNode{server: s, users: access, control: ctl, topics: all, settings: settings, log: log}
+	running := runningNode{server: s, keyspace: keyspace, users: access, control: ctl, topics: all, settings: settings, log: log}
 	running.redisFiles, running.rdbPath = slices.Clone(takeover.unloaded), takeover.rdbPath()
 	stopMonitoring, err := running.startMonitoring(ctx, o, handler)
 	defer stopMonitoring()
@@ -360,7 +361,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) (err er
 		err = sentinels.serve(ctx, o, &running, certs)
 	}
 	if admitted && err == nil {
+		keyspace.BeginCopy()
 		err = takeover.run(ctx, takeoverHost{s, ctl, disk, keyspace, settings, stopper.requested})
+		keyspace.EndCopy()
 	}
 	if err == nil {
 		if admitted {

@@ -14,11 +14,13 @@ import (
 	"github.com/ringcache/ringcache/server/internal/node/users"
 	"github.com/ringcache/ringcache/server/internal/observe/events"
 	"github.com/ringcache/ringcache/server/internal/observe/keys"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 // runningNode holds the parts of a node that monitoring needs.
 type runningNode struct {
 	server   *node.Server
+	keyspace *store.Keyspace
 	users    *users.Service
 	control  *control.Plane
 	topics   *rpc.Registry

@@ -77,7 +77,8 @@ type NodeStats struct {
 	Evicts   bool // at maxmemory the node evicts keys instead of rejecting writes
 	Volatile bool // its policy evicts only keys with a TTL
 
-	Forecast *store.Forecast // nil from older nodes
+	Forecast    *store.Forecast            // nil from older nodes
+	Compression *store.CompressionEstimate // nil from those too, and while value-compression is on
 
 	Now    resources.Sample // latest sample
 	Recent Recent
@@ -105,7 +106,7 @@ type Slot struct {
 // Evaluate applies all rules and returns the advice, most urgent first. The result is never nil.
 func Evaluate(c *Cluster) []Advice {
 	all := []Advice{}
-	for _, rule := range []func(*Cluster) []Advice{unreachableNodes, memory, hitRate, hotSpots, slowNodes, processor, clients, unevenSlots, unevenLoad, unevenMemory, unevenClients, disk} {
+	for _, rule := range []func(*Cluster) []Advice{unreachableNodes, memory, hitRate, compression, hotSpots, slowNodes, processor, clients, unevenSlots, unevenLoad, unevenMemory, unevenClients, disk} {
 		all = append(all, rule(c)...)
 	}
 	slices.SortStableFunc(all, func(a, b Advice) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })

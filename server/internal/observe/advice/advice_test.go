@@ -13,6 +13,7 @@ import (
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 const mb, gb = 1 << 20, 1 << 30
@@ -55,6 +56,10 @@ func fewSlots(c *Cluster, _, b *Node) {
 	c.addStatus(&client.Status{Nodes: []client.NodeStatus{{ID: b.ID, Weight: 1, PrimarySlots: 13, Underloaded: true}}})
 }
 
+func compressible(saving int64) *store.CompressionEstimate {
+	return &store.CompressionEstimate{Sampled: 1000, Saving: saving, Used: 400 * mb}
+}
+
 func fullOfReplicas(_ *Cluster, _, b *Node) { b.Volatile, b.Now.Keys, b.Now.MemoryUsed = true, 0, gb }
 
 func TestNoFalseAlarm(t *testing.T) {
@@ -67,6 +72,8 @@ func TestNoFalseAlarm(t *testing.T) {
 		"no figures":   everywhere(func(n *Node) { n.NodeStats = NodeStats{} }),
 		"few samples":  func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Ops: 30000, FewSamples: true}) },
 		"no maxmemory": everywhere(func(n *Node) { n.MemoryLimit = 0 }),
+		"little text":  everywhere(func(n *Node) { n.Compression = compressible(60 * mb) }),
+		"an old node":  func(_ *Cluster, a, b *Node) { a.Compression, b.Compression = compressible(300*mb), compressible(300*mb) },
 		"a full cache": everywhere(func(n *Node) {
 			n.Evicts, n.Now.MemoryUsed, n.Now.MemoryResident, n.Now.Evicted, n.Growth.Memory = true, gb-100, gb+50*mb, 5000, Trend{10, time.Minute}
 		}),
@@ -167,6 +174,7 @@ func TestSituations(t *testing.T) {
 		"load grows":         {func(_ *Cluster, _, b *Node) { b.Recent.CPU, b.Growth.Processor = 1, Trend{0.1 / 3600, 3 * time.Hour} }, "info processor b", "10 h"},
 		"too many clients":   {func(_ *Cluster, _, b *Node) { b.MaxClients = 105 }, "warning clients b", "100 of 105|maxclients"},
 		"connections leak":   {func(_ *Cluster, _, b *Node) { b.MaxClients, b.Growth.Clients = 400, Trend{0.1, time.Hour} }, "warning clients b", "50 min|360 connections"},
+		"compressible text":  {everywhere(func(n *Node) { n.Compression = compressible(200 * mb) }), "info compression ", "50% of|600MB instead of 1.17GB|value-compression yes"},
 		"a full disk":        {func(_ *Cluster, _, b *Node) { b.Now.DiskFree = mb }, "warning disk b", "1MB of 20GB"},
 		"a node is down":     {func(c *Cluster, _, _ *Node) { c.Down = []string{"d"} }, "warning node-down d", "d is down|All slots are served|cachectl remove"},
 		"a node is not well": {func(c *Cluster, _, _ *Node) { c.Silent = []string{"d"} }, "warning node-silent d", "d is not responding"},

@@ -273,7 +273,7 @@ func disk(c *Cluster) []Advice {
 	return worstPerKind(c, func(n *Node) (*Advice, float64) {
 		need, what := min(minDiskFree, n.DiskTotal/10), "the cluster map."
 		if c.AppendOnly {
-			need, what = max(need, n.Now.MemoryUsed), "its journal. A compaction writes all its keys once more."
+			need, what = max(need, n.Now.PlainMemory()), "its journal. A compaction writes all its keys once more."
 		}
 		if n.DiskTotal == 0 || n.Now.TimeMilli == 0 || n.Now.DiskFree >= need {
 			return nil, 0

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 // Names of the view and of its topics.
@@ -51,6 +52,7 @@ type Source struct {
 	Recorder   *resources.Recorder
 	Capacity   func() resources.Capacity
 	AwaitLoops func() // returns when every event loop has run an iteration
+	Keyspace   *store.Keyspace
 	// KeyRateShare returns the fraction of their true rate reported for a slot's hot keys; below 1 for a new slot.
 	KeyRateShare func(slot int) float64
 	// KeySamples estimates how many key accesses have been sampled in a slot with the given request rate.
@@ -153,6 +155,9 @@ func (s Source) nodeStats() NodeStats {
 	own := s.Node.Stats()
 	f := NodeStats{Capacity: s.Capacity(), Forecast: own.Forecast}
 	f.Evicts, f.Volatile = evicts(own)
+	if s.Keyspace.Compression() != store.CompressAll {
+		f.Compression = new(s.Keyspace.EstimateCompression())
+	}
 	if newest := s.Recorder.Samples(0); len(newest) > 0 {
 		f.Now = newest[0]
 	}

@@ -38,7 +38,7 @@ interface Plan { id: number; slots: number; bytes: number; nodes: { addr: string
 // A sample observed by another node has only the required fields and slots, and one from an older node lacks some others.
 interface Sample {
   time_ms: number; ops: number; keys: number; memory_used: number;
-  memory_buffers?: number; memory_waits?: number; evicted_clients?: number;
+  memory_buffers?: number; memory_waits?: number; evicted_clients?: number; compression_saved?: number;
   cpu?: number; memory_resident?: number; net_in?: number; net_out?: number; disk_free?: number; p50_us?: number; p99_us?: number;
   clients?: number; slots?: number; evicted?: number; refused?: number;
   hits?: number; misses?: number; expired?: number; errors?: number; repl_lag_bytes?: number; stall_us?: number;

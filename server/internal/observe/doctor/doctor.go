@@ -55,6 +55,7 @@ type Node struct {
 	WantedClients int    // maxclients as configured, before the open file limit caps it
 	Overcommit    string // vm.overcommit_memory; "" = the system has no such setting
 	MemoryUsed    int64
+	MemorySaved   int64 // by value-compression, which neither the journal nor a handoff has
 	Policy        string
 	Rejected      uint64 // connections refused by maxclients
 	TLS           stats.TLS

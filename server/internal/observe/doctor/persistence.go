@@ -25,6 +25,9 @@ func journalsText(f *Facts) string {
 	return "Persistence is off: keys do not survive a restart of all nodes."
 }
 
+// plainMemory returns the size of the node's data in a journal or a full sync.
+func (n *Node) plainMemory() int64 { return n.MemoryUsed + n.MemorySaved }
+
 func journals(f *Facts) (list []Finding) {
 	for i := range f.Status.Nodes {
 		switch n := &f.Status.Nodes[i]; n.Journal.State {
@@ -54,10 +57,10 @@ func journals(f *Facts) (list []Finding) {
 			return textIf(len(n.JournalsAside) > 0, "Journals were set aside, and take %s: %s.", humanize.Bytes(n.AsideBytes), strings.Join(n.JournalsAside, ", "))
 		}),
 		f.checkNodes(Problem, "Enlarge the disk.", func(n *Node) string {
-			return textIf(tooSmall(n, n.MemoryUsed), "The disk has %s, and the journal can take three times the data, which is %s.", humanize.Bytes(n.DiskTotal), humanize.Bytes(n.MemoryUsed))
+			return textIf(tooSmall(n, n.plainMemory()), "The disk has %s, and the journal can take three times the data, which is %s.", humanize.Bytes(n.DiskTotal), humanize.Bytes(n.plainMemory()))
 		}),
 		f.checkNodes(Note, "Enlarge the disk, or lower `maxmemory`.", func(n *Node) string {
-			return textIf(tooSmall(n, n.MemoryLimit) && !tooSmall(n, n.MemoryUsed),
+			return textIf(tooSmall(n, n.MemoryLimit) && !tooSmall(n, n.plainMemory()),
 				"The disk has %s, and the journal can take three times maxmemory, which is %s.", humanize.Bytes(n.DiskTotal), humanize.Bytes(n.MemoryLimit))
 		}),
 	)

@@ -24,8 +24,8 @@ func gracePeriods(f *Facts) []Finding {
 	}
 	const action = "Raise the container's grace period, and `shutdown-grace-period` with it. Or drain a node before you stop it."
 	return f.checkNodes(result, action, func(n *Node) string {
-		needed := time.Duration(n.MemoryUsed/handoffRate) * time.Second
+		needed := time.Duration(n.plainMemory()/handoffRate) * time.Second
 		return textIf(n.GracePeriod > 0 && needed > n.GracePeriod, "Handing off %s takes about %v at %s/s, but the node is killed after %v. %s",
-			humanize.Bytes(n.MemoryUsed), needed, humanize.Bytes(handoffRate), n.GracePeriod, risk)
+			humanize.Bytes(n.plainMemory()), needed, humanize.Bytes(handoffRate), n.GracePeriod, risk)
 	})
 }

@@ -51,7 +51,7 @@ func Register(reg *rpc.Registry, self Source) {
 		}
 		return Node{
 			Capacity: self.Capacity(), Version: st.Version, OpenFiles: self.OpenFiles, WantedClients: self.WantedClients(), TLS: st.TLS,
-			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,
+			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, MemorySaved: st.Memory.Saved, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,
 			JournalDamage: st.Persistence.Loading.Damage, JournalsAside: aside[max(0, len(aside)-maxAside):], AsideBytes: asideBytes, RDB: rdb,
 			GracePeriod: self.GracePeriod,
 			RedisFiles: slices.DeleteFunc(slices.Clone(self.RedisFiles), func(path string) bool {

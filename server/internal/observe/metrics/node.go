@@ -74,6 +74,7 @@ func memoryFamilies() []family {
 			add(float64(s.Memory.Overhead.Subscriptions), "subscriptions")
 			add(float64(s.Memory.Overhead.Scripts), "scripts")
 		}),
+		gauge("memory_compression_saved_bytes", "Bytes by which value-compression has shortened the strings of primary and replica data.", func(s *Snapshot) int64 { return s.Memory.Saved }),
 		gauge("memory_peak_bytes", "Peak of the used memory.", func(s *Snapshot) int64 { return s.MemoryPeak }),
 		gauge("memory_limit_bytes", "The maxmemory setting, or 0 for no limit.", func(s *Snapshot) int64 { return s.MaxMemory }),
 		gauge("memory_machine_bytes", "Memory of the machine, or the container's limit if that is lower. 0 if unknown.", func(s *Snapshot) int64 { return s.MemorySystem }),

@@ -30,6 +30,7 @@ type Reading struct {
 
 	Stall time.Duration // the longest wait of a request since the previous reading
 
+	Saved       int64  // bytes that value-compression saves
 	Buffers     int64  // bytes in the memory ledger
 	MemoryWaits uint64 // cumulative: times that a client has waited for memory
 }
@@ -99,11 +100,20 @@ type CacheSample struct {
 	*BufferSample // nil from nodes older than 0.5.0
 }
 
-// BufferSample is the part of a [Sample] that describes the memory ledger. It is immutable.
+// BufferSample is the part of a [Sample] that describes the memory ledger and compression. It is immutable.
 type BufferSample struct {
 	Buffers        int64   `json:"memory_buffers"`
-	MemoryWaits    float32 `json:"memory_waits"`    // per second
-	EvictedClients float32 `json:"evicted_clients"` // per second
+	MemoryWaits    float32 `json:"memory_waits"`      // per second
+	EvictedClients float32 `json:"evicted_clients"`   // per second
+	Saved          int64   `json:"compression_saved"` // bytes
+}
+
+// PlainMemory returns what MemoryUsed would be without value-compression.
+func (s *Sample) PlainMemory() int64 {
+	if s.CacheSample == nil || s.BufferSample == nil {
+		return s.MemoryUsed
+	}
+	return s.MemoryUsed + s.Saved
 }
 
 // interval is the unfinished step of a sample.
@@ -126,7 +136,7 @@ func sampleBetween(from *interval, to *Reading) Sample {
 		CacheSample: &CacheSample{
 			Hits: rate(0, step.Hits), Misses: rate(0, step.Misses), Expired: rate(0, step.Expired), Errors: rate(0, step.Errors), ReplLag: to.ReplLag,
 			Stall:        new(float32(from.longestStall.Round(time.Millisecond).Microseconds())),
-			BufferSample: &BufferSample{to.Buffers, rate(from.MemoryWaits, to.MemoryWaits), rate(0, step.EvictedClients)},
+			BufferSample: &BufferSample{to.Buffers, rate(from.MemoryWaits, to.MemoryWaits), rate(0, step.EvictedClients), to.Saved},
 		},
 	}
 }

@@ -49,6 +49,7 @@ func (s *Snapshot) addClients(o *Snapshot) {
 
 func (s *Snapshot) addMemory(o *Snapshot) {
 	s.Memory.Used += o.Memory.Used
+	s.Memory.Saved += o.Memory.Saved
 	s.Memory.Active += o.Memory.Active
 	s.Memory.Resident += o.Memory.Resident
 	s.Memory.Pending += o.Memory.Pending

@@ -68,6 +68,7 @@ func (mgr *Manager) Slice(now int64) (more bool) {
 func (mgr *Manager) Reclaim(moving bool) (more bool) {
 	limit := mgr.opt.Limit()
 	mgr.opt.Keyspace.SetFull(limit > 0 && mgr.opt.Keyspace.OverMemory(limit-limit/8))
+	mgr.opt.Keyspace.CompressAbove(limit + limit/usedSlackDivisor/2)
 	more = mgr.reclaimer.slice(mgr.opt.Keyspace, moving, clock.Mono())
 	mgr.throttle.updateCeiling(mgr.opt.Keyspace, mgr.opt.Limit, !more)
 	return more

@@ -49,7 +49,7 @@ type usage struct {
 	Config
 	journal.Status
 	now     time.Duration
-	memory  int64 // bytes used by the keys
+	memory  int64 // bytes that the keys would use without value-compression, which the journal does not have
 	primary bool  // the node is the primary of a slot; set only while the journal is full
 }
 

@@ -64,7 +64,7 @@ func (m *Manager) Admit(cluster *ring.Map) bool {
 	s := &supervisor{Manager: m, Host: m.host.Load()}
 	s.space.budget.timeout = m.opt.NodeTimeout
 	s.resumes = m.loading != nil && m.endLoading(cluster, self)
-	s.space.budget.covered = s.Keyspace.KeyBytes()
+	s.space.budget.covered = s.Keyspace.PlainKeyBytes()
 	m.preserveUnlessSuperseded(cluster)
 	m.admitted.Store(true)
 	s.start()
@@ -139,6 +139,8 @@ func (m *Manager) load(ctx context.Context) {
 	l, h, log := m.loading, m.host.Load(), m.opt.Logger
 	defer h.Kick()
 	defer close(l.done)
+	h.Keyspace.BeginCopy()
+	defer h.Keyspace.EndCopy()
 	log.Info("loading the journal", "bytes", l.stored.Bytes)
 	began := time.Now()
 	logged := began

@@ -20,7 +20,7 @@ func (s *supervisor) regulate(use func(*budget, *usage)) {
 	s.space.Lock()
 	defer s.space.Unlock()
 	b := &s.space.budget
-	u := usage{Config: config, Status: s.journal.Status(), now: clock.Mono(), memory: s.Keyspace.KeyBytes()}
+	u := usage{Config: config, Status: s.journal.Status(), now: clock.Mono(), memory: s.Keyspace.PlainKeyBytes()}
 	wasFull, wasCompressed := b.full, b.compress
 	u.primary = wasFull && !s.Replicator.PrimarySlots().Empty()
 	use(b, &u)
@@ -123,7 +123,7 @@ func (s *supervisor) makeSpace() bool {
 func (s *supervisor) slotMemory(slot uint16) int64 {
 	s.Keyspace.LockSlot(slot)
 	defer s.Keyspace.UnlockSlot(slot)
-	return s.Keyspace.SlotBytes(slot)
+	return s.Keyspace.PlainSlotBytes(slot)
 }
 
 // progress returns the snapshot's bytes so far, without the writes that it repeats. appended is the journal's counter.

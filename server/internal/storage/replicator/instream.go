@@ -240,6 +240,10 @@ func (t *target) ApplyLate(slot uint16, db int, args [][]byte) error {
 
 // applyNow applies an effect. An error reply means divergence, because the command succeeded on the primary.
 func (t *target) applyNow(slot uint16, db int, args [][]byte, filling bool) error {
+	if filling {
+		t.ctx.KS.BeginCopy()
+		defer t.ctx.KS.EndCopy()
+	}
 	t.ctx.Out.B = t.ctx.Out.B[:0]
 	done := t.ctx.ApplyLocked(slot, db, args)
 	t.rep.touchSnapshots(slot, db, args)

@@ -29,8 +29,9 @@ func (ks *Keyspace) audit() error {
 		}
 		sum.Keys += size.Keys
 		sum.Bytes += size.Bytes
+		sum.Saved += size.Saved
 	}
-	if sum != (SlotSize{ks.Keys(), total}) {
+	if sum != (SlotSize{ks.Keys(), total, ks.SavedBytes()}) {
 		return fmt.Errorf("%+v in all slots; %d keys in %d bytes", sum, ks.Keys(), total)
 	}
 	return nil
@@ -53,6 +54,9 @@ func (ks *Keyspace) auditShard(index int, sh *shard) error {
 			if a.bytes != info.bytes || a.volatile != info.volatile || int(d.counts[slot].Load()) != a.keys {
 				return fmt.Errorf("slot %d, database %d: %d bytes, %d volatile, %d keys; it has %d, %d, %d",
 					slot, db, info.bytes, info.volatile, d.counts[slot].Load(), a.bytes, a.volatile, a.keys)
+			}
+			if a.saved != info.saved {
+				return fmt.Errorf("slot %d, database %d: %d bytes saved; it has %d", slot, db, info.saved, a.saved)
 			}
 			if info.volatile > 0 && (ks.due[slot].Load() == 0 || ks.first[slot].Load() == 0) {
 				return fmt.Errorf("slot %d, database %d: %d volatile keys, and the slot is never due", slot, db, info.volatile)
@@ -123,7 +127,7 @@ type tableAudit struct {
 	releasing bool
 	seen      map[string]bool
 
-	keys, volatile, bytes, inPool int
+	keys, volatile, bytes, saved, inPool int
 }
 
 func (a *tableAudit) run() error {
@@ -213,6 +217,7 @@ func (a *tableAudit) segment(s *segment, prefix uint64) error {
 			}
 			n := a.sh.entryBytes(r)
 			a.bytes += n
+			a.saved += it.e.saved()
 			a.inPool += classSize(p.classAt(r))
 			if o := it.Object(); o != nil {
 				a.bytes += o.Size()

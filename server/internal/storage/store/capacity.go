@@ -56,7 +56,8 @@ func (ks *Keyspace) HasLittleData(set LockSet) bool {
 	const most = amplePages * pageSize / 32 // bytes; an intset may grow 32-fold as a large sorted set
 	n := int64(0)
 	for s := uint64(set); s != 0; s &= s - 1 {
-		n += ks.shards[bits.TrailingZeros64(s)].mem.Load()
+		sh := &ks.shards[bits.TrailingZeros64(s)]
+		n += sh.mem.Load() + sh.saved.Load()
 	}
 	return n <= most
 }

@@ -17,9 +17,11 @@ import (
 //	large           in a large block: the 16 bytes hold its address, the value's length and the block's class
 //	int8 .. int64   a string that is a canonical decimal integer, or an Object's handle (see object.go)
 //
-// Non-strings have a kind (type and encoding), as does an integer under a very long key, which is stored as digits. A
-// key that does not fit in the entry precedes the value in the large block. Numbers are little-endian. For the access
-// field, see access.go. A 17-byte key with a 32-byte value takes 4+1+1+17+32 = 55 bytes, in a block of 56.
+// Non-strings have a kind (type and encoding), as does an integer under a very long key, which is stored as digits, and
+// a compressed string (see compress.go). A key that does not fit in the entry precedes the value in the large block.
+// Numbers are little-endian. For the access field, see access.go.
+//
+// A 17-byte key with a 32-byte value takes 4+1+1+17+32 = 55 bytes, in a block of 56.
 type entry struct{ p unsafe.Pointer }
 
 // Value forms and flags, which share one byte. Form 0 is invalid, so zeroed or poisoned memory is never a valid entry.

@@ -6,7 +6,7 @@ import (
 )
 
 // An image is the raw in-memory entry of a string key (see entry.go), with its expiry and access metadata. Images let a
-// slot be copied without running commands. Collections and strings in large blocks have no image.
+// slot be copied without running commands. Collections, and strings that are compressed or in large blocks, have none.
 
 // MaxImage is the longest image in bytes.
 const MaxImage = maxBlock

@@ -56,14 +56,17 @@ func (it Item) Exists() bool { return it.r != 0 }
 func (it Item) Key() []byte { return it.e.key() }
 
 // Value returns the string, or the bytes of a packed collection, which must not be modified or retained. An integer's
-// digits are valid only until the next call of Value in the same shard.
+// digits and a compressed string are valid only until the next call of Value in the same shard: see StableValue.
 func (it Item) Value() []byte {
-	if f := it.e.flags(); f&(formMask|flagLongKey) == formShort { // fast path: short key, short value
+	if f := it.e.flags(); f&(formMask|flagLongKey|flagKind) == formShort { // fast path: short key, short value
 		n := it.e.u8(5)
 		return bytesAt(unsafe.Add(it.e.p, uintptr(keyStart[f])+uintptr(it.e.u8(4))), int(n))
 	}
 	if it.e.isInt() {
 		return strconv.AppendInt(it.sh.mu.number[:0], it.e.int(), 10)
+	}
+	if it.e.isCompressed() {
+		return it.decompress()
 	}
 	return it.e.stored()
 }
@@ -72,7 +75,7 @@ func (it Item) Value() []byte {
 func (it Item) Int() (int64, bool) {
 	f := it.e.flags()
 	switch {
-	case f&flagKind != 0 && it.Type() != TypeString:
+	case f&flagKind != 0 && (it.Type() != TypeString || it.e.isCompressed()):
 		return 0, false
 	case f&formMask >= formInt8:
 		return it.e.int(), true
@@ -87,6 +90,9 @@ func (it Item) Int() (int64, bool) {
 func (it Item) Len() int {
 	if it.e.isInt() {
 		return decimalLen(it.e.int())
+	}
+	if it.e.isCompressed() {
+		return it.e.plainLen()
 	}
 	return it.e.valueLen()
 }
@@ -133,7 +139,7 @@ func (it Item) handle() uint32 {
 // ExpireAt returns the expiry in unix milliseconds, or 0.
 func (it Item) ExpireAt() int64 { return it.e.expiry() }
 
-// Size returns the bytes used by the key, its value and its share of the index.
+// Size returns the bytes used by the key, its value and its share of the index. See also PlainSize.
 func (it Item) Size() int {
 	n := it.sh.entryBytes(it.r) + indexShare
 	if o := it.Object(); o != nil {

@@ -107,6 +107,7 @@ func (ks *Keyspace) SlotBytes(slot uint16) (n int64) {
 type SlotSize struct {
 	Keys  int64 // includes expired keys not yet removed
 	Bytes int64 // entries, index and Objects; KeyBytes is the sum over all slots
+	Saved int64 // bytes by which compression has shortened its strings
 }
 
 // SlotSizes returns the size of every slot, in about half a millisecond. The caller must hold no latch.
@@ -144,6 +145,7 @@ func (ks *Keyspace) readSlotSizes(index int, sizes *[Slots]SlotSize) {
 		for slot := index; slot < Slots; slot += Shards {
 			sizes[slot].Keys += int64(d.counts[slot].Load())
 			sizes[slot].Bytes += int64(d.info[slot].bytes)
+			sizes[slot].Saved += int64(d.info[slot].saved)
 		}
 	}
 }
@@ -340,6 +342,7 @@ func (ks *Keyspace) addSlotKeys(slot uint16, db int, delta int32) {
 // Memory holds the allocator statistics of a keyspace.
 type Memory struct {
 	Used     int64  // bytes of keys: KeyBytes
+	Saved    int64  // bytes by which compression has shortened strings: SavedBytes
 	Active   int64  // bytes of pages in use, large blocks and Objects
 	Resident int64  // Active plus the free bytes not yet returned to the OS
 	Pending  int    // flushed tables and large collections queued for lazy freeing
@@ -368,7 +371,7 @@ func (ks *Keyspace) Memory() Memory {
 		}
 		sh.mu.Unlock()
 	}
-	m.Used, m.Overhead = ks.KeyBytes(), ks.overhead.Usage()
+	m.Used, m.Saved, m.Overhead = ks.KeyBytes(), ks.SavedBytes(), ks.overhead.Usage()
 	unpooled := max(0, m.Used+int64(pending-live))
 	m.Active += unpooled
 	m.Resident += unpooled + ks.large.dirty()

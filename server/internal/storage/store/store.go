@@ -88,6 +88,8 @@ type Keyspace struct {
 	maintainer maintainer
 	rand       randSource
 
+	compression compression
+
 	locks       slotLocks
 	onContended func(slot uint16)
 	newStreams  atomic.Bool // see HadNewStreams
@@ -104,6 +106,7 @@ type database struct {
 // slotInfo holds the memory usage and expiry schedule of a slot in one database.
 type slotInfo struct {
 	bytes int // memory of the slot's entries and their index
+	saved int // bytes by which compression has shortened its strings
 	expiry
 }
 
@@ -131,16 +134,18 @@ type shard struct {
 		sizeHint   sizeHint
 		undo       *UndoLog        // records changes for rollback; nil if none is attached
 		number     [maxIntLen]byte // buffer in which Item.Value formats integers
+		plain      []byte          // buffer into which it decompresses strings
 
 		identities map[unsafe.Pointer]*Identity // of opaque values, by large block: see cursor_opaque.go
 	}
 	mem      atomic.Int64            // this shard's share of KeyBytes, in bytes; changed under mu
+	saved    atomic.Int64            // its share of SavedBytes; changed under mu
 	keys     [Databases]keyCount     // sums of the slots' counts; changed under mu
 	volatile [Databases]atomic.Int32 // keys with an expiry; changed under mu
 
 	fieldsDue  atomic.Int64 // when to next check for expired hash fields, unix ms; changed under mu
 	accessMode *accessState // the keyspace's, for Item.Idle
-	_          [248]byte    // to an odd number of cache lines, so that the latches use different cache sets
+	_          [216]byte    // to an odd number of cache lines, so that the latches use different cache sets
 }
 
 // New returns an empty keyspace.

@@ -79,6 +79,7 @@ func (ks *Keyspace) restoreTable(sh *shard, slot uint16, db int, kept *flushedTa
 	d.tables[slot], d.info[slot] = kept.table, kept.info
 	info := &d.info[slot]
 	ks.account(sh, info.bytes)
+	sh.saved.Add(int64(info.saved))
 	sh.volatile[db].Add(int32(info.volatile))
 	ks.addSlotKeys(slot, db, int32(kept.keys))
 	if info.volatile > 0 {

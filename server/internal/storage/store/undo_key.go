@@ -107,6 +107,7 @@ func (ks *Keyspace) insertEntry(r Ref, it Item) {
 	bytes := it.sh.entryBytes(it.r) + ks.database(r.DB).tables[r.Slot].insert(ks, &it.sh.mu.pool, r.Hash, it.r)
 	ks.addSlotBytes(it.sh, r.Slot, r.DB, bytes)
 	ks.addSlotKeys(r.Slot, r.DB, 1)
+	ks.countSaved(r.Slot, r.DB, it, 1)
 	if at := it.e.expiry(); at != 0 {
 		ks.trackExpiry(r.Slot, r.DB, 0, at)
 	}

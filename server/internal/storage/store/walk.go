@@ -164,6 +164,7 @@ func (ks *Keyspace) FlushSlotDB(slot uint16, db int) int {
 func (ks *Keyspace) noteFlush(slot uint16, db, n int) {
 	sh, info := ks.shardOf(slot), &ks.dbs[db].Load().info[slot]
 	ks.account(sh, -info.bytes)
+	sh.saved.Add(int64(-info.saved))
 	sh.volatile[db].Add(int32(-info.volatile))
 	ks.addSlotKeys(slot, db, int32(-n))
 	*info = slotInfo{expiry: noExpiry}

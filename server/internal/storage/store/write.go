@@ -39,6 +39,10 @@ func (ks *Keyspace) SetAs(r Ref, it Item, val []byte, enc Encoding, at, now int6
 		}
 	case enc == EncRaw && len(val) <= EmbstrMax:
 		flags |= flagRaw
+	case hasCompressibleLen(len(val)) && ks.compresses():
+		if stored, ok := ks.setCompressed(r, it, val, at, now); ok {
+			return stored
+		}
 	}
 	return ks.store(r, it, value{layout: layoutOf(len(r.Key()), len(val), 0, flags), bytes: val, at: at}, now)
 }
@@ -115,6 +119,7 @@ func (ks *Keyspace) store(r Ref, it Item, v value, now int64) Item {
 	if it.changesType(&v) {
 		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key())
 	}
+	ks.countSaved(r.Slot, r.DB, it, -1)
 	if ks.fits(it, &v.layout) {
 		ks.addSlotBytes(it.sh, r.Slot, r.DB, ks.overwrite(it, &v))
 	} else {
@@ -282,7 +287,8 @@ func (ks *Keyspace) Resize(r Ref, it Item, n int, now int64) (Item, []byte) {
 	l := layoutOf(len(r.Key()), n, 0, f&flagExpiry|flagRaw)
 	was := it.Len()
 	switch {
-	case (f^l.flags)&^flagRaw != 0:
+	case (f^l.flags)&^flagRaw != 0: // as for a compressed string, which becomes plain
+		ks.countSaved(r.Slot, r.DB, it, -1)
 		it = ks.rewrite(r, it, l, it.Value())
 	case l.flags&formMask == formLarge:
 		p, _, class := it.e.large()
@@ -366,6 +372,7 @@ func (ks *Keyspace) drop(slot uint16, db int, hash uint64, it Item) {
 	if at := it.e.expiry(); at != 0 {
 		ks.trackExpiry(slot, db, at, 0)
 	}
+	ks.countSaved(slot, db, it, -1)
 	bytes := ks.dbs[db].Load().tables[slot].remove(&it.sh.mu.pool, hash, it.r)
 	ks.addSlotBytes(it.sh, slot, db, bytes-ks.freeEntry(it))
 	ks.addSlotKeys(slot, db, -1)

@@ -241,7 +241,7 @@ func (s *txnStore) visitsAtMost(slots []uint16, row *command.Row, args [][]byte,
 	}
 	var bytes int64
 	for _, slot := range slots {
-		s.withLatch(slot, func() { bytes += s.ctx.KS.SlotBytes(slot) })
+		s.withLatch(slot, func() { bytes += s.ctx.KS.PlainSlotBytes(slot) })
 	}
 	switch {
 	case bytes <= shortStepBytes/2:

@@ -25,12 +25,15 @@ function tile(name, figure, detail, { style, hint } = {}) {
 function memoryTile(rows) {
   const known = rows.filter((m) => m.now.length > 0);
   if (known.length === 0) return tile("Memory", "–", "");
-  const used = measures.memory.of(known.flatMap((m) => m.now));
+  const samples = known.flatMap((m) => m.now);
+  const used = measures.memory.of(samples);
+  const saved = sum(samples.map((s) => s.compression_saved ?? 0));
   const unlimited = known.filter((m) => m.limit === 0).length;
   const limit = sum(known.map((m) => m.limit));
   const detail = unlimited === 0 ? [`${percent(used / limit)} of ${bytes(limit)}`, meter(used / limit, true)] :
     unlimited < known.length ? `no limit on ${some(unlimited, "node")}` : "no maxmemory set";
-  return tile("Memory", bytes(used), detail, { hint: "Used memory of all live nodes, replicas included, against their maxmemory." });
+  return tile("Memory", bytes(used), [detail, saved > 0 && h("div", {}, `compression saves ${bytes(saved)}`)],
+    { hint: "Used memory of all live nodes, replicas included, against their maxmemory." });
 }
 
 /** @param {Cluster} cluster @param {string} lag */

@@ -126,10 +126,13 @@ func replyValue(c *Ctx, it store.Item) (ok bool) {
 	case c.Applying(): // a replica discards the reply
 	case it.Exists() && rejectBytes(c, it.Len()):
 		return false
-	case it.Exists():
-		c.Out.Bulk(it.Value())
-	default:
+	case !it.Exists():
 		c.Out.Null()
+	case !it.IsCompressed():
+		c.Out.Bulk(it.Value())
+	case c.Out.Admits(it.Len()):
+		c.Out.BulkHead(it.Len())
+		c.Out.B = append(it.AppendDecompressed(c.Out.B), "\r\n"...)
 	}
 	return true
 }

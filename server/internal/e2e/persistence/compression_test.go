@@ -76,9 +76,7 @@ func TestVirtualCompressionTurnedOffInFullCluster(t *testing.T) {
 		c.restartAll()
 		c.wantKeysFit("after loading the writes", "key", keys, most)
 
-		for _, x := range c.nodes {
-			x.wantNoError("BGREWRITEAOF")
-		}
+		n.wantNoError("BGREWRITEAOF") // on all nodes
 		pause(10 * time.Second)
 		c.restartAll()
 		c.wantKeysFit("after loading a snapshot", "key", keys, most)

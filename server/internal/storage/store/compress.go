@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -130,19 +131,23 @@ func (e entry) saved() int {
 
 // decompress returns a compressed string in the shard's buffer.
 func (it Item) decompress() []byte {
-	mu, n := &it.sh.mu, it.e.plainLen()
+	mu := &it.sh.mu
 	if mu.pool.poison { // whoever has kept the last string sees garbage, even if this one is equal
 		fill(mu.plain, poisonFreed)
 		mu.plain = nil
 	}
-	if len(mu.plain) < n {
-		mu.plain = make([]byte, min(n+n/2, maxCompressible))
-	}
-	// The decoder is faster with spare bytes at the end.
-	if got, err := lz4.UncompressBlock(it.e.stored()[plainLenSize:], mu.plain); got != n || err != nil {
+	mu.plain = it.AppendDecompressed(mu.plain[:0])
+	return slices.Clip(mu.plain)
+}
+
+// AppendDecompressed appends the value of an item that IsCompressed to dst. That saves the copy that Value needs.
+func (it Item) AppendDecompressed(dst []byte) []byte {
+	at, n := len(dst), it.e.plainLen()
+	dst = slices.Grow(dst, n)[:at+n]
+	if got, err := lz4.UncompressBlock(it.e.stored()[plainLenSize:], dst[at:at+n:at+n]); got != n || err != nil {
 		panic("store: a compressed string is corrupt")
 	}
-	return mu.plain[:n:n]
+	return dst
 }
 
 // IsCompressed reports whether the item is a compressed string.

@@ -73,7 +73,9 @@ func TestNoFalseAlarm(t *testing.T) {
 		"few samples":  func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Ops: 30000, FewSamples: true}) },
 		"no maxmemory": everywhere(func(n *Node) { n.MemoryLimit = 0 }),
 		"little text":  everywhere(func(n *Node) { n.Compression = compressible(60 * mb) }),
-		"an old node":  func(_ *Cluster, a, b *Node) { a.Compression, b.Compression = compressible(300*mb), compressible(300*mb) },
+		"an old node": func(_ *Cluster, a, b *Node) {
+			a.Compression, b.Compression = compressible(300*mb), compressible(300*mb)
+		},
 		"a full cache": everywhere(func(n *Node) {
 			n.Evicts, n.Now.MemoryUsed, n.Now.MemoryResident, n.Now.Evicted, n.Growth.Memory = true, gb-100, gb+50*mb, 5000, Trend{10, time.Minute}
 		}),

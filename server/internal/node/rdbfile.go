@@ -26,7 +26,7 @@ func (s *Server) newSaver() *dumpfile.Saver {
 	}
 	return dumpfile.New(dumpfile.Options{
 		Config: config, Addr: InProcessAddr, Login: s.InProcess(), Changes: s.changes, Serving: s.servesAll,
-		Memory: s.opt.Keyspace.KeyBytes, Journal: disk,
+		Memory: s.opt.Keyspace.PlainKeyBytes, Journal: disk,
 		Space:      func(dir string) (free, total int64) { return journal.Dir(dir).Space() },
 		FreeMemory: s.ledger.Free, AloneWithJournal: func() bool { return s.alone() && (*node)(s).AppendOnly() },
 		Logger: s.log, Context: s.ctx, Go: s.wg.Go,

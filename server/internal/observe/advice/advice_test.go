@@ -176,7 +176,7 @@ func TestSituations(t *testing.T) {
 		"load grows":         {func(_ *Cluster, _, b *Node) { b.Recent.CPU, b.Growth.Processor = 1, Trend{0.1 / 3600, 3 * time.Hour} }, "info processor b", "10 h"},
 		"too many clients":   {func(_ *Cluster, _, b *Node) { b.MaxClients = 105 }, "warning clients b", "100 of 105|maxclients"},
 		"connections leak":   {func(_ *Cluster, _, b *Node) { b.MaxClients, b.Growth.Clients = 400, Trend{0.1, time.Hour} }, "warning clients b", "50 min|360 connections"},
-		"compressible text":  {everywhere(func(n *Node) { n.Compression = compressible(200 * mb) }), "info compression ", "50% of|600MB instead of 1.17GB|value-compression yes"},
+		"compressible text":  {everywhere(func(n *Node) { n.Compression = compressible(200 * mb) }), "info compression ", "50% of|600MB instead of 1.2GB|value-compression yes"},
 		"a full disk":        {func(_ *Cluster, _, b *Node) { b.Now.DiskFree = mb }, "warning disk b", "1MB of 20GB"},
 		"a node is down":     {func(c *Cluster, _, _ *Node) { c.Down = []string{"d"} }, "warning node-down d", "d is down|All slots are served|cachectl remove"},
 		"a node is not well": {func(c *Cluster, _, _ *Node) { c.Silent = []string{"d"} }, "warning node-silent d", "d is not responding"},

@@ -50,7 +50,7 @@ type Options struct {
 	Login client.Options
 	// Changes counts the changes to keys since the start, on this node or on all. Only the latter may block.
 	Changes func(cluster bool) uint64
-	// Memory returns the bytes of this node's keys.
+	// Memory returns the bytes of this node's keys, as they would be without value-compression.
 	Memory func() int64
 	// Journal shares the disk. It is nil on a node that cannot have one.
 	Journal Journal

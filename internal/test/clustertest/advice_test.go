@@ -131,6 +131,34 @@ func TestAdviceMemoryGrows(t *testing.T) {
 	}
 }
 
+func TestAdviceCompression(t *testing.T) {
+	parallel(t)
+	n := Start(t, Options{Nodes: 1}).Nodes[0]
+	cl := n.Client()
+	advised := func() bool {
+		for i := range 400 {
+			if err := cl.Set(t.Context(), fmt.Sprint("key:", i), strings.Repeat("text", 15_000), 0).Err(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var a client.Advice
+		viewAt(t, n, &a, "advise")
+		return strings.Contains(fmt.Sprint(a.Advice), "value-compression yes")
+	}
+	if !advised() {
+		t.Error("no advice to compress 24 MB of text")
+	}
+	if err := cl.ConfigSet(t.Context(), "value-compression", "yes").Err(); err != nil {
+		t.Fatal(err)
+	}
+	if advised() {
+		t.Error("the advice has outlasted the setting")
+	}
+	if info := cl.Info(t.Context(), "memory").Val(); numberAfter(info, "value_compression_saved:") < 23e6 {
+		t.Errorf("INFO shows too small a saving: %s", info)
+	}
+}
+
 // There is no advice for new nodes, or for an even load on a full, evicting cache. Repeated CONFIG RESETSTAT must not
 // distort the recorded rates.
 func TestAdviceNothingWrong(t *testing.T) {

@@ -410,23 +410,6 @@ func rejoinAddrs(cfg *config.Config, m *ring.Map, self ring.NodeID) []string {
 	return addrs
 }
 
-// peerDialer connects to other nodes, and reports failures to the control plane once that has started.
-type peerDialer struct {
-	identity bus.Identity
-	control  atomic.Pointer[control.Plane]
-}
-
-// dialer returns a function that opens connections of one kind.
-func (d *peerDialer) dialer(kind bus.Kind) func(context.Context, string, ring.NodeID) (net.Conn, error) {
-	return func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
-		nc, _, err := bus.Dial(ctx, addr, kind, d.identity, string(id))
-		if ctl := d.control.Load(); err != nil && ctl != nil {
-			ctl.DialFailed(id)
-		}
-		return nc, err
-	}
-}
-
 // selfNode returns this node's entry for the cluster map.
 func selfNode(cfg *config.Config, id ring.NodeID) (ring.Node, error) {
 	addr, err := cfg.Advertised(net.InterfaceAddrs)

@@ -61,8 +61,8 @@ func (ks *Keyspace) BeginCopy() { ks.compression.copies.Add(1) }
 // EndCopy ends a BeginCopy.
 func (ks *Keyspace) EndCopy() { ks.compression.copies.Add(-1) }
 
-// CompressAbove sets the MemoryUsed above which CompressCopies compresses every write, or 0 for none. That keeps RENAME,
-// or a replica that catches up, from expanding more strings than the node can hold.
+// CompressAbove sets the MemoryUsed above which CompressCopies compresses every write, or 0 for none. That keeps
+// RENAME, or a replica that catches up, from expanding more strings than the node can hold.
 func (ks *Keyspace) CompressAbove(bytes int64) { ks.compression.above.Store(bytes) }
 
 func (ks *Keyspace) compresses() bool {

@@ -33,7 +33,7 @@ func compression(c *Cluster) []Advice {
 		Figures: []string{
 			fmt.Sprintf("The keys would take about %s instead of %s, replicas included, judging by a sample of %d.",
 				humanize.Bytes(used-saving), humanize.Bytes(used), sampled),
-			"Writing a compressed string takes up to three times the CPU time, and reading it about a third more.",
+			"Writing a compressed string takes about three times the CPU time, and reading it about a third more.",
 		},
 		Action: "Run `CONFIG SET value-compression yes`. Strings are compressed as they are written, and clients see no difference.",
 	}}

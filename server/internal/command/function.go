@@ -41,7 +41,7 @@ func callFunction(c *Ctx) {
 	outer := enterScriptMode(c)
 	reply := c.Scripts.Call(outer.out.B, fn, &r.request)
 	if slow := endScript(c, r, &outer, reply); !c.batch.active {
-		fn.Backoff(slow)
+		r.updateHint(&fn.SlowHint, slow)
 	}
 }
 

@@ -97,7 +97,7 @@ func eval(c *Ctx) {
 	outer := enterScriptMode(c)
 	reply := c.Scripts.Run(outer.out.B, s, &r.request)
 	if slow := endScript(c, r, &outer, reply); !batched {
-		s.Backoff(slow)
+		r.updateHint(&s.SlowHint, slow)
 	}
 }
 

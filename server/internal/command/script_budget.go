@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/slots"
+	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
 
 // The budget of a script on an event loop.
@@ -92,6 +93,14 @@ func (r *scriptRun) extend() (time.Duration, int) {
 	w.extended, r.request.Memory = true, scriptMemory+w.slots*slotMemory
 	starved := max(0, time.Since(w.began)-(processCPU()-w.beganCPU))
 	return min(wideTime+time.Duration(w.slots)*slotTime, maxWideTime) + starved, r.request.Memory
+}
+
+// updateHint records whether the run has exceeded its budget. A script that has used an extension is excused once,
+// because a preemption or a busy latch can stop any run before it is wide.
+func (r *scriptRun) updateHint(h *engine.SlowHint, slow bool) {
+	if h.Backoff(slow); r.wide.extended && !slow {
+		h.Excuse()
+	}
 }
 
 // scanLimit returns the number of keys that a keyspace-wide command of the script may scan.

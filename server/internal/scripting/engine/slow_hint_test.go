@@ -18,3 +18,13 @@ func TestOnlyRepeatedSlowRunsAvoidTheEventLoopForLong(t *testing.T) {
 		}
 	}
 }
+
+func TestExcuseCoversOneSlowRun(t *testing.T) {
+	var h SlowHint
+	h.Excuse()
+	for _, want := range []bool{false, true} {
+		if h.Backoff(true); h.IsLong() != want {
+			t.Errorf("the next run avoids the event loop: %v", !want)
+		}
+	}
+}

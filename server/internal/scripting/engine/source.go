@@ -69,6 +69,7 @@ const maxCountedSource = 2 << 10
 type SlowHint struct {
 	left    atomic.Int32
 	penalty atomic.Int32 // see Backoff
+	excused atomic.Bool  // see Excuse
 	failed  atomic.Int64 // slow runs in a row that were passed to Record
 }
 
@@ -82,6 +83,7 @@ func (h *SlowHint) MarkLong() { h.left.Store(longRuns) }
 // pipeline a round trip, and one slow run may merely have been preempted. So only repeated ones lead to longRuns.
 func (h *SlowHint) Backoff(slow bool) {
 	switch penalty := h.penalty.Load(); {
+	case slow && h.excused.Swap(false):
 	case slow:
 		penalty = min(4*penalty+4, longRuns)
 		h.penalty.Store(penalty)
@@ -90,6 +92,9 @@ func (h *SlowHint) Backoff(slow bool) {
 		h.penalty.Store(penalty - 1)
 	}
 }
+
+// Excuse makes Backoff ignore the next slow run. It is for a script that costs far more if it avoids the event loop.
+func (h *SlowHint) Excuse() { h.excused.Store(true) }
 
 // toleratedRuns is how many slow runs in a row Record ignores. On a busy machine, many are merely preempted.
 const toleratedRuns = 7

@@ -23,7 +23,7 @@ func (ks *Keyspace) Build(slot uint16, t Type, members int) *Builder {
 	var d *Dict
 	switch t {
 	case TypeList:
-		to := ks.newQuicklist(slot)
+		to := &quicklist{allocator: ks.newAllocator(slot)}
 		b.object, b.markAccounted = to, to.markAccounted
 		return b
 	case TypeSet:

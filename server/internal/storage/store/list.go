@@ -210,7 +210,7 @@ func (l *List) Grow() {
 	if l.q != nil {
 		return
 	}
-	q := l.ks.newQuicklist(l.r.Slot)
+	q := &quicklist{allocator: l.ks.newAllocator(l.r.Slot)}
 	at := int64(0)
 	if l.it.r != 0 {
 		p := l.small()

@@ -6,9 +6,9 @@ import (
 	"github.com/ringcache/ringcache/internal/sizing"
 )
 
-// What each kind of Object counts toward maxmemory before it has any member, in bytes.
+// What each kind of Object counts toward maxmemory before it has any member, in bytes. A quicklist counts
+// nothing, because a list becomes one only at several kilobytes.
 const (
-	quicklistCost = sizing.HeapFactor * (int(unsafe.Sizeof(quicklist{})) + objectOverhead)
 	largeSetCost  = sizing.HeapFactor * (int(unsafe.Sizeof(largeSet{})) + objectOverhead)
 	largeZsetCost = sizing.HeapFactor * (int(unsafe.Sizeof(largeZset{})) + objectOverhead)
 	hashTableCost = sizing.HeapFactor * (int(unsafe.Sizeof(hashTable{})) + objectOverhead)

@@ -3,8 +3,6 @@ package store
 import (
 	"slices"
 	"unsafe"
-
-	"github.com/ringcache/ringcache/internal/sizing"
 )
 
 // quicklist is the large form of a list: a sequence of chunks, each a [Packed] in its own block, bounded by
@@ -48,15 +46,9 @@ type chunkPos struct{ group, chunk int }
 const (
 	groupMax        = 64 // maximum chunks per group
 	groupMin        = 2  // minimum capacity of a group
-	chunkGroupBytes = sizing.HeapFactor * int(unsafe.Sizeof(group{}))
+	chunkGroupBytes = int(unsafe.Sizeof(group{}))
 	chunkBytes      = int(unsafe.Sizeof(chunk{}))
 )
-
-func (ks *Keyspace) newQuicklist(slot uint16) *quicklist {
-	q := &quicklist{allocator: ks.newAllocator(slot)}
-	q.bytes = quicklistCost
-	return q
-}
 
 func (q *quicklist) Type() Type { return TypeList }
 

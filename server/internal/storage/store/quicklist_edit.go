@@ -129,7 +129,7 @@ func (q *quicklist) cutGroups(left bool, n int) (cut int) {
 	if k == 0 {
 		return 0
 	}
-	gone := &quicklist{allocator: allocator{ks: q.ks, sh: q.sh}} // only a part of q, so without quicklistCost
+	gone := &quicklist{allocator: allocator{ks: q.ks, sh: q.sh}}
 	if left {
 		gone.groups, q.groups = q.groups[:k:k], q.groups[k:]
 	} else {

@@ -59,6 +59,23 @@ func TestOversizedUntilTooCostly(t *testing.T) {
 	}
 }
 
+// A journal or a full sync recreates a sorted set with StoreScored. The copy must fit where the original did.
+func TestCopyOfOversizedZsetStaysPacked(t *testing.T) {
+	for _, score := range []float64{1, 1.5, 1 << 40} {
+		ks := newKeyspace(Options{Hash: goodHash})
+		r, to := ks.Ref(0, 0, []byte("k")), ks.Ref(0, 0, []byte("copy"))
+		z := ks.OpenZset(r, ks.Lookup(r, now, 0), now)
+		members := []Scored{{bytes.Repeat([]byte("x"), 70), score}}
+		for z.Add(members[0].Member, score, 0); z.Small(); z.Add(members[len(members)-1].Member, score, 0) {
+			if ks.StoreScored(to, ks.Lookup(to, now, 0), members, true, 0, now).Object() != nil {
+				t.Errorf("score %v: the copy of %d members is a table", score, len(members))
+			}
+			members = append(members, Scored{fmt.Append(nil, "user:", len(members)), score})
+		}
+		ks.Close()
+	}
+}
+
 // TestObjectCostCoversTheHeap compares what Objects count beyond their blocks with the growth of the Go heap.
 func TestObjectCostCoversTheHeap(t *testing.T) {
 	const keys = 20_000

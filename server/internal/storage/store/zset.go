@@ -317,12 +317,14 @@ type Scored struct {
 func (ks *Keyspace) StoreScored(r Ref, it Item, members []Scored, large bool, at, now int64) Item {
 	SortScored(members)
 	t := ks.Thresholds()
+	// size takes each score at its shortest. A set that was packed at its source is then packed here too, however its
+	// scores were stored there. Otherwise a restart or a full sync could multiply its memory.
 	size, longest := packedFrame, 0
 	for i := range members {
-		size += scoredSize(members[i].Member)
+		size += packedSize(members[i].Member) + packedMinimum
 		longest = max(longest, len(members[i].Member))
 	}
-	enc, sizeAsText := EncListpack, size+len(members)*maxScoreText
+	enc, sizeAsText := EncListpack, size+len(members)*(packedOverhead+maxScoreText)
 	if large || len(members) > t.ZsetEntries || longest > t.ZsetValue || sizeAsText >= PackedMax {
 		enc = EncSkiplist
 	}

@@ -40,11 +40,11 @@ func TestWaste(t *testing.T) {
 		want int64
 	}{
 		"strings":                   {Keys{Bytes: 300 * mb, OffHeap: 310 * mb, Evictable: true, Held: 200 * mb}, 0},
-		"objects":                   {Keys{Bytes: 300 * mb, OffHeap: 150 * mb, Evictable: true}, 0},
-		"objects that pack well":    {Keys{Bytes: 300 * mb, OffHeap: 150 * mb, Held: 182 * mb, Holes: 108 * mb}, 20 * mb},
-		"a large request":           {Keys{Bytes: 300 * mb, OffHeap: 150 * mb, Held: 400 * mb, Holes: 108 * mb}, 50 * mb},
-		"most objects were evicted": {Keys{Bytes: 300 * mb, OffHeap: 270 * mb, Evictable: true, Holes: 128 * mb}, 110 * mb},
-		"most objects were deleted": {Keys{Bytes: 300 * mb, OffHeap: 270 * mb, Held: 150 * mb, Holes: 128 * mb}, 108 * mb},
+		"objects":                   {Keys{Bytes: 300 * mb, OffHeap: 150 * mb, Evictable: true}, 100 * mb},
+		"objects that pack well":    {Keys{Bytes: 300 * mb, OffHeap: 150 * mb, Held: 182 * mb}, 20 * mb},
+		"a large request":           {Keys{Bytes: 300 * mb, OffHeap: 150 * mb, Held: 400 * mb}, 100 * mb},
+		"most objects were evicted": {Keys{Bytes: 300 * mb, OffHeap: 270 * mb, Evictable: true, Holes: 128 * mb}, 130 * mb},
+		"most objects were deleted": {Keys{Bytes: 300 * mb, OffHeap: 270 * mb, Held: 170 * mb, Holes: 128 * mb}, 128 * mb},
 	} {
 		if got := test.keys.Waste(); got != test.want {
 			t.Errorf("%s: %d MB, want %d", name, got/mb, test.want/mb)

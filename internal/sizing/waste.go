@@ -2,10 +2,8 @@ package sizing
 
 import "math"
 
-// HeapFactor is how many bytes maxmemory counts for each that a key has on the Go heap. Large collections, the objects,
-// are partly there, and the collector lets the heap grow to twice its live size. That covers their garbage and the
-// usual holes, but not the holes that remain when most objects are deleted.
-const HeapFactor = 2
+// Collections that have outgrown their compact encoding, the objects, are partly on the Go heap. They take more memory
+// there than maxmemory counts.
 
 // Keys describes a keyspace, and the Go heap that its objects share with everything else.
 type Keys struct {
@@ -22,7 +20,7 @@ type Keys struct {
 // Waste returns what the keys take beyond both their size and their footprint.
 func (k Keys) Waste() int64 {
 	const leastPerObject, usualHoles, withoutKeys = 128, 8 << 20, 12 << 20
-	objects := max((k.Bytes-k.OffHeap)/HeapFactor, k.Objects*leastPerObject)
+	objects := max(k.Bytes-k.OffHeap, k.Objects*leastPerObject)
 	// A third is for garbage, and at least another for holes. Deleted objects leave holes that no string can use.
 	heap := objects + objects/3 + max(objects/3, k.Holes-usualHoles)
 	if !k.Evictable { // no write is refused for an estimate that the heap disproves

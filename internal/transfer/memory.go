@@ -22,7 +22,7 @@ const (
 	oversizedBytes = 8 << 10
 	oversizedCost  = 32 << 10
 
-	objectOverhead = 400 // of a collection that is not packed
+	objectOverhead = 300 // of a collection that is not packed
 
 	// Blocks are rounded up to a size class, by one part in roundingParts on average.
 	roundingParts = 16

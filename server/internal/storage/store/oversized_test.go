@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
-
-	"github.com/ringcache/ringcache/internal/sizing"
 )
 
 // collectionAdders add a member, or a field of that name, to a collection of each type that can be oversized.
@@ -95,7 +93,7 @@ func TestObjectCostCoversTheHeap(t *testing.T) {
 		for i := range keys {
 			add(i)
 		}
-		if each := (liveHeap() - before) / keys; each*sizing.HeapFactor > cost {
+		if each := (liveHeap() - before) / keys; each > cost {
 			t.Errorf("a %v takes %d bytes of the heap, and counts %d", typ, each, cost)
 		}
 		ks.Close()

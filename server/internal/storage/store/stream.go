@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"slices"
 	"unsafe"
-
-	"github.com/ringcache/ringcache/internal/sizing"
 )
 
 // Stream is a Redis stream: consumer groups, and a sorted directory of nodes of about a hundred entries each. Node
@@ -61,7 +59,7 @@ func (s *Stream) MarkAccounted() { s.markAccounted() }
 // account adds delta bytes of Go heap to the stream's size.
 func (s *Stream) account(delta int) {
 	s.heap += delta
-	s.bytes += sizing.HeapFactor * delta
+	s.bytes += delta
 }
 
 // Type returns TypeStream.

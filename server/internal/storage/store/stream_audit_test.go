@@ -3,8 +3,6 @@ package store
 import (
 	"fmt"
 	"unsafe"
-
-	"github.com/ringcache/ringcache/internal/sizing"
 )
 
 func (s *Stream) auditPool() (inPool int, err error) {
@@ -59,7 +57,7 @@ func (s *Stream) auditPool() (inPool int, err error) {
 		}
 	}
 	heap += s.auditIIDBytes()
-	if heap != s.heap && s.heap != 0 || bytes+sizing.HeapFactor*s.heap != s.bytes {
+	if heap != s.heap && s.heap != 0 || bytes+s.heap != s.bytes {
 		return 0, fmt.Errorf("%d bytes on the heap, %d in blocks; counted %d, %d in all", heap, bytes, s.heap, s.bytes)
 	}
 	return inPool, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+	"unsafe"
 )
 
 // collectionAdders add a member, or a field of that name, to a collection of each type that can be oversized.
@@ -97,5 +98,18 @@ func TestObjectCostCoversTheHeap(t *testing.T) {
 			t.Errorf("a %v takes %d bytes of the heap, and counts %d", typ, each, cost)
 		}
 		ks.Close()
+	}
+}
+
+// What 0.4.0 has stored must fit after an upgrade, so a small stream or hash table may count only a little more.
+func TestObjectCostsStayNearEarlierReleases(t *testing.T) {
+	const allowance = 16 // bytes
+	ks := newKeyspace(Options{Hash: goodHash})
+	defer ks.Close()
+	if was, is := int(unsafe.Sizeof(Stream{}))+16, ks.NewStream(0).Size(); is > was+allowance {
+		t.Errorf("an empty stream counts %d bytes instead of %d", is, was)
+	}
+	if was := int(unsafe.Sizeof(hashTable{})) + 16; hashTableCost > was+allowance {
+		t.Errorf("an empty hash table counts %d bytes instead of %d", hashTableCost, was)
 	}
 }

@@ -167,7 +167,7 @@ func writeSynced(path string, data []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// writeReadable durably creates a file that all may read, because Redis, the node and cachectl may run as different users.
+// writeReadable durably creates a file that all may read, because Redis and the node may run as different users.
 func writeReadable(path, text string) error {
 	if err := writeSynced(path, []byte(text)); err != nil {
 		return err

@@ -2,6 +2,8 @@ package boot
 
 import (
 	"bufio"
+	"bytes"
+	"errors"
 	"io"
 	"io/fs"
 	"net/netip"
@@ -14,8 +16,8 @@ import (
 
 // A new node without --join listens for an invitation before it bootstraps, which is most of its startup time. But a
 // bus on a loopback address can be reached only from this network namespace. If no other node runs there, none can
-// invite it. Linux lists the listening sockets, and a node shows as two ports that are control.BusOffset apart. One
-// whose client port is not open yet goes unnoticed, and is treated like a member that starts a moment later.
+// invite it. Linux lists the listening sockets, and a node shows as two ports that are control.BusOffset apart. Members
+// that start together with this node have no ports yet, but show as processes with the same name.
 
 // isIsolated reports whether no other node can reach a bus that listens at bound and is advertised as announced. If in
 // doubt, it returns false.
@@ -44,6 +46,31 @@ func isAloneOnLoopback(root fs.FS, bound, announced string) bool {
 	}
 	for port := range sockets {
 		if sockets[port+control.BusOffset] > 0 && port+control.BusOffset != int(own.Port()) {
+			return false
+		}
+	}
+	return isOnlyProcess(root)
+}
+
+// isOnlyProcess reports whether no other visible process has this one's name and network namespace.
+func isOnlyProcess(root fs.FS) bool {
+	self, selfErr := fs.ReadLink(root, "proc/self")
+	network, networkErr := fs.ReadLink(root, "proc/self/ns/net")
+	name, nameErr := fs.ReadFile(root, "proc/self/comm")
+	entries, err := fs.ReadDir(root, "proc")
+	if errors.Join(selfErr, networkErr, nameErr, err) != nil {
+		return false
+	}
+	for _, entry := range entries {
+		pid := entry.Name()
+		if pid == self || !entry.IsDir() {
+			continue
+		}
+		// An error means that the entry is no process, has exited, or belongs to another user.
+		if theirs, _ := fs.ReadLink(root, "proc/"+pid+"/ns/net"); theirs != network {
+			continue
+		}
+		if theirs, _ := fs.ReadFile(root, "proc/"+pid+"/comm"); bytes.Equal(theirs, name) {
 			return false
 		}
 	}

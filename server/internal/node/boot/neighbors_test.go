@@ -2,6 +2,7 @@ package boot
 
 import (
 	"fmt"
+	"io/fs"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -17,6 +18,34 @@ func socketTable(ports ...int) *fstest.MapFile {
 	}
 	const connection = "  8: 0100007F:9C40 0100007F:C350 01 0:0\n  9: 0100007F:C350 0100007F:9C40 01 0:0\n"
 	return &fstest.MapFile{Data: []byte(table + connection)}
+}
+
+func addProcess(root fstest.MapFS, pid, name, network string) {
+	root["proc/"+pid+"/comm"] = &fstest.MapFile{Data: []byte(name + "\n")}
+	root["proc/"+pid+"/ns/net"] = &fstest.MapFile{Data: []byte(network), Mode: fs.ModeSymlink}
+}
+
+// procFS is the view of a process "cached" in the network namespace "net:[1]", which has the given listeners.
+func procFS(v4, v6 []int) fstest.MapFS {
+	root := fstest.MapFS{
+		"proc/self": {Data: []byte("7"), Mode: fs.ModeSymlink}, "proc/7/net/tcp": socketTable(v4...), "proc/7/net/tcp6": socketTable(v6...),
+	}
+	addProcess(root, "7", "cached", "net:[1]")
+	return root
+}
+
+func TestNodeThatIsStillStartingIsANeighbor(t *testing.T) {
+	const bus = "127.0.0.1:17000"
+	root := procFS([]int{17000}, nil)
+	addProcess(root, "1", "sh", "net:[1]")
+	addProcess(root, "8", "cached", "net:[2]")
+	if !isAloneOnLoopback(root, bus, bus) {
+		t.Error("another program, or a node in another network namespace, counts as a neighbor")
+	}
+	addProcess(root, "9", "cached", "net:[1]")
+	if isAloneOnLoopback(root, bus, bus) {
+		t.Error("alone beside a node that has no ports yet")
+	}
 }
 
 func TestIsAloneOnLoopback(t *testing.T) {
@@ -37,7 +66,7 @@ func TestIsAloneOnLoopback(t *testing.T) {
 		{"behind a proxy", bus, "10.0.0.1:17000", []int{17000}, nil, false},
 		{"a routed address", "10.0.0.1:17000", "10.0.0.1:17000", []int{17000}, nil, false},
 	} {
-		root := fstest.MapFS{"proc/self/net/tcp": socketTable(c.v4...), "proc/self/net/tcp6": socketTable(c.v6...)}
+		root := procFS(c.v4, c.v6)
 		if got := isAloneOnLoopback(root, c.bound, c.announced); got != c.want {
 			t.Errorf("%s: got %v", c.name, got)
 		}

@@ -120,6 +120,7 @@ type Ctx struct {
 	Scratch      []byte           // a buffer in which any handler may build a value; its contents last for one call
 	stream       streamScratch
 	batch        batchState
+	stalls       uint32 // see Stalls
 }
 
 // NewCtx returns a Ctx for one goroutine.

@@ -90,10 +90,15 @@ func (r *scriptRun) extend() (time.Duration, int) {
 	if !w.enabled || w.slots < manySlots {
 		return scriptTime, scriptMemory
 	}
+	r.c.stalls++
 	w.extended, r.request.Memory = true, scriptMemory+w.slots*slotMemory
 	starved := max(0, time.Since(w.began)-(processCPU()-w.beganCPU))
 	return min(wideTime+time.Duration(w.slots)*slotTime, maxWideTime) + starved, r.request.Memory
 }
+
+// Stalls returns a number that changes whenever a script is granted more than the basic budget. The event loop should
+// then turn to other clients, or they would wait for a whole pipeline of such scripts.
+func (c *Ctx) Stalls() uint32 { return c.stalls }
 
 // updateHint records whether the run has exceeded its budget. A script that has used an extension is excused once,
 // because a preemption or a busy latch can stop any run before it is wide.

@@ -111,6 +111,7 @@ func (l *loop) batchEnd() {
 	l.executor.ServeReady()
 	l.req.Wake = l.txns.Poll() || l.req.Wake
 	l.req.Waits.FireTimers(l.ev.Mono())
+	stalls := l.executor.Ctx.Stalls()
 	for range maxRounds {
 		l.executor.ServeBlocked()
 		if l.req.Wake {
@@ -122,7 +123,9 @@ func (l *loop) batchEnd() {
 		if !l.sessions.HasReady() {
 			break
 		}
-		l.sessions.RunReady()
+		if l.sessions.RunReady(); l.executor.Ctx.Stalls() != stalls {
+			break
+		}
 	}
 	l.executor.ServeBlocked()
 	l.broker.Work()

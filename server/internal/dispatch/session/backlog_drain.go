@@ -65,7 +65,7 @@ func (b *backlog) drain() {
 // dispatchReady returns why the first entry must wait, or no delay if none is left.
 func (b *backlog) dispatchReady() delay {
 	s := b.s
-	start, flushAt := s.c.Produced(), s.flow.flushThreshold()
+	start, flushAt, stalls := s.c.Produced(), s.flow.flushThreshold(), s.mgr.exec.Ctx.Stalls()
 	for b.Len() > 0 {
 		if s.out.forgetAnswered(); b.Sent.Empty() {
 			b.held = 0
@@ -88,6 +88,10 @@ func (b *backlog) dispatchReady() delay {
 			if !s.flow.pace(start) {
 				return delay{why: wait.Order} // Session.resume continues
 			}
+		}
+		if paced && s.mgr.exec.Ctx.Stalls() != stalls {
+			s.flow.yield()
+			return delay{why: wait.Order}
 		}
 	}
 	return delay{}

@@ -102,9 +102,14 @@ func (fc *flowControl) pace(start int64) bool {
 	if s.c.Produced()-start <= maxOutputPerRun {
 		return true
 	}
-	s.c.Pause() // read no more until the buffered commands have run
-	s.mgr.enqueue(s)
+	fc.yield()
 	return false
+}
+
+// yield has the session resume after other clients. The caller must run no more of its commands.
+func (fc *flowControl) yield() {
+	fc.s.c.Pause() // read no more until the buffered commands have run
+	fc.s.mgr.enqueue(fc.s)
 }
 
 // check resumes a throttled session whose client has caught up or is stuck sending.

@@ -22,6 +22,7 @@ func (s *Session) run() {
 	s.out.fitWindow()
 	r, start, flushAt := runState{s: s, late: s.hangup.late()}, s.c.Produced(), s.flow.flushThreshold()
 	r.checkModes()
+	stalls := exec.Ctx.Stalls()
 	var ended clock.Ticks // end of the previous command, if nothing else has run since
 	for ahead := []executor.Decoded(nil); !s.blocked(); ahead = ahead[1:] {
 		if len(ahead) == 0 {
@@ -52,6 +53,10 @@ func (s *Session) run() {
 			if ended = 0; !s.flow.pace(start) {
 				return
 			}
+		}
+		if exec.Ctx.Stalls() != stalls && !s.blocked() {
+			s.flow.yield()
+			return
 		}
 	}
 }

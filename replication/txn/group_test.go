@@ -122,7 +122,7 @@ func TestGroupInterrupted(t *testing.T) {
 				s := n.n.slot(5)
 				was := *s.lockedBy
 				n.n.unlock(s, was.id)
-				n.n.lock(s, was.id, was.coord, was.lock.Grant)
+				n.n.lock(s, was.id, was.coord, was.lock.Grant, false)
 			}
 			n.n.RunDeferred()
 			g.run()

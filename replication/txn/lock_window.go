@@ -80,7 +80,7 @@ func (sm *StateMachine) lockNew(r *coordinator, known int) {
 
 func (sm *StateMachine) requestLock(r *coordinator, slot uint16, wait bool) {
 	r.requested.put(slot, struct{}{})
-	sm.send(Message{Kind: MsgLock, ID: r.id, Slot: slot, Source: r.source(), Request: r.request, Wait: wait})
+	sm.send(Message{Kind: MsgLock, ID: r.id, Slot: slot, Source: r.source(), Request: r.request, Wait: wait, Channels: r.locksOnlyChannels()})
 }
 
 // lockNextWindow requests a new window once the current one is answered. It reports whether all slots are locked.

@@ -57,7 +57,7 @@ func (sm *StateMachine) lockLocal(r *coordinator) bool {
 	}
 	for _, slot := range r.slots {
 		if sm.isLocal(slot) {
-			r.addLock(sm.lock(sm.slots.Get(slot), r.id, r.source(), sm.nextNumber()))
+			r.addLock(sm.lock(sm.slots.Get(slot), r.id, r.source(), sm.nextNumber(), r.locksOnlyChannels()))
 		}
 	}
 	return true
@@ -76,7 +76,7 @@ func (sm *StateMachine) sendWithShortcuts(r *coordinator, newSlots bool) {
 		step := &r.batch[i]
 		m := r.runMessage(i)
 		if !slices.ContainsFunc(step.Slots, r.hasAsked) {
-			m.Sequence, m.Source, m.Request = sm.nextNumber(), r.source(), r.request
+			m.Sequence, m.Source, m.Request, m.Channels = sm.nextNumber(), r.source(), r.request, r.locksOnlyChannels()
 			for _, slot := range step.Slots {
 				r.requested.put(slot, struct{}{})
 			}
@@ -152,9 +152,9 @@ func (sm *StateMachine) lockForRun(m *Message) bool {
 		!slices.ContainsFunc(m.Slots, func(slot uint16) bool { return !sm.grantable(slot, m.Request) })
 	for _, slot := range m.Slots {
 		if !implicit {
-			sm.dispatch(&Message{Kind: MsgLock, From: m.From, ID: m.ID, Slot: slot, Source: m.Source, Request: m.Request})
+			sm.dispatch(&Message{Kind: MsgLock, From: m.From, ID: m.ID, Slot: slot, Source: m.Source, Request: m.Request, Channels: m.Channels})
 		} else if s := sm.slots.Get(slot); s.lockedBy == nil {
-			sm.lock(s, m.ID, m.Source, implicitGrant)
+			sm.lock(s, m.ID, m.Source, implicitGrant, m.Channels)
 		}
 	}
 	return implicit

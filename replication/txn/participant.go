@@ -181,18 +181,22 @@ func (sm *StateMachine) grantable(slot uint16, request writeid.ID) bool {
 	return !done
 }
 
-func (sm *StateMachine) lock(s *slot, id ID, coord SlotLock, grant uint64) SlotLock {
+func (sm *StateMachine) lock(s *slot, id ID, coord SlotLock, grant uint64, channels bool) SlotLock {
 	if sm.opt.BeforeGrant != nil {
 		sm.opt.BeforeGrant(s.number)
 	}
-	sm.opt.Store.Savepoint(s.number)
+	if channels && sm.opt.LockChannels != nil {
+		sm.opt.LockChannels(s.number)
+	} else {
+		sm.opt.Store.Savepoint(s.number)
+	}
 	s.lockedBy = &s.inline
 	s.inline = branch{id: id, coord: coord, lock: SlotLock{s.number, s.term, grant}, lastContact: sm.now}
 	return s.inline.lock
 }
 
 func (sm *StateMachine) grant(s *slot, m *Message, waited bool) {
-	lock := sm.lock(s, m.ID, m.Source, sm.nextNumber())
+	lock := sm.lock(s, m.ID, m.Source, sm.nextNumber(), m.Channels)
 	sm.send(Message{Kind: MsgGranted, To: m.From, ID: m.ID, Slot: s.number, Lock: lock, Wait: waited, Time: sm.horizon(s.number)})
 }
 

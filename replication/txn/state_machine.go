@@ -78,6 +78,8 @@ type Options struct {
 
 	// BeforeGrant, if set, is called just before a slot is locked. Nothing is in doubt, so it may change the slot.
 	BeforeGrant func(slot uint16)
+	// LockChannels, if set, is called when a [ChannelWork] locks a slot. Store.Rollback ends that lock.
+	LockChannels func(slot uint16)
 }
 
 // Divisors of NodeTimeout. After a full NodeTimeout of silence, participants roll back or, if prepared, ask each other.

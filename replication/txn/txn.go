@@ -125,6 +125,7 @@ type Message struct {
 	Txn      *Txn     // in MsgPrepare, in a MsgRun that prepares, and in MsgQuery unless it announces an outcome
 	Status   Status   // the sender's status of the transaction, in MsgQuery, MsgStatus and MsgResult
 	Wait     bool     // MsgLock: may queue; MsgGranted: was queued; MsgRun: the locks may be pending
+	Channels bool     // MsgLock, MsgRun: the locks are for a [ChannelWork]
 	Request  writeid.ID
 	Reply    []byte // the recorded reply, in MsgDuplicate
 	Slots    []uint16

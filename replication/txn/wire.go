@@ -20,6 +20,7 @@ const (
 	wireTxn      // a Txn follows
 	wireSameTxn  // the Txn is the last one sent on this connection
 	wireSequence // a Sequence follows the flags and the status
+	wireChannels
 
 	wireTime = 0x80 // Time and Age precede the epoch
 )
@@ -30,6 +31,9 @@ func AppendMessage(dst []byte, m *Message, lastTxn *Txn) []byte {
 	flags := byte(0)
 	if m.Wait {
 		flags |= wireWait
+	}
+	if m.Channels {
+		flags |= wireChannels
 	}
 	if m.Sequence != 0 {
 		flags |= wireSequence
@@ -220,8 +224,8 @@ func ParseMessage(p []byte, lastTxn *Txn) (Message, error) {
 	w := decoder{p: p}
 	m := Message{Kind: MessageKind(w.byte())}
 	flags := w.byte()
-	m.Wait, m.Status = flags&wireWait != 0, Status(w.byte())
-	if m.Kind > MsgReserve || m.Status > AllSettled || flags&^(wireWait|wireTxn|wireSameTxn|wireSequence|wireTime) != 0 {
+	m.Wait, m.Channels, m.Status = flags&wireWait != 0, flags&wireChannels != 0, Status(w.byte())
+	if m.Kind > MsgReserve || m.Status > AllSettled || flags&^(wireWait|wireTxn|wireSameTxn|wireSequence|wireChannels|wireTime) != 0 {
 		w.fail("kind %d, flags %#x, state %d", m.Kind, flags, m.Status)
 	}
 	if flags&wireSequence != 0 {

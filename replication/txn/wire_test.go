@@ -18,6 +18,7 @@ var someTxn = &Txn{
 func someMessages() (list []Message) {
 	for kind := MsgLock; kind <= MsgStatus; kind++ {
 		m := Message{Kind: kind, Epoch: 300, ID: ID{1 << 63, 2}, Slot: 3, Source: SlotLock{4, 3, 2}, Lock: SlotLock{3, 2, 1}, Wait: kind%2 == 0, Step: 5}
+		m.Channels = kind == MsgLock
 		m.Slots, m.Command, m.Result, m.Reply, m.Status = []uint16{3, 9}, []byte("INCR k"), []byte(":1"), []byte("*0"), Status(kind%4)
 		if kind == MsgRun {
 			m.Sequence, m.ID, m.Txn = 77, someTxn.ID, someTxn

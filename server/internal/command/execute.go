@@ -68,7 +68,7 @@ func (c *Ctx) Execute(row *Row) Outcome {
 		c.CollectAllReady()
 	case row.keyed == keyOne:
 		c.KS.LockSlot(c.Slot)
-		if c.KS.AnyTxnLocked() && c.hitsSlotLock(c.Slot) {
+		if c.KS.AnyTxnLocked() && (c.hitsSlotLock(c.Slot) || c.hitsChannelLock(row, c.Slot)) {
 			c.KS.UnlockSlot(c.Slot)
 			return Locked
 		}
@@ -174,7 +174,7 @@ func (c *Ctx) executeMultiKey(row *Row) Outcome {
 		set = allLatches
 	}
 	c.KS.Lock(set)
-	if c.KS.AnyTxnLocked() && c.hitsAnySlotLock(row) {
+	if c.KS.AnyTxnLocked() && (c.hitsAnySlotLock(row) || c.hitsChannelLock(row, c.latchedSlots...)) {
 		c.KS.Unlock(set)
 		return Locked
 	}

@@ -140,7 +140,7 @@ func (r *scriptRun) tryLatchKeys(row *Row) bool {
 		return true // execution reports the error
 	}
 	for _, i := range pos {
-		if !r.tryLatchSlot(c.SlotOf(c.Args[i])) {
+		if slot := c.SlotOf(c.Args[i]); !r.tryLatchSlot(slot) || row.Publishes() && c.KS.ChannelsLocked(slot) {
 			return false
 		}
 	}

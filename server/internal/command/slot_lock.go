@@ -1,6 +1,10 @@
 package command
 
-import "github.com/ringcache/ringcache/server/internal/storage/store"
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
 
 // Slot locks.
 //
@@ -15,6 +19,17 @@ func (c *Ctx) hitsSlotLock(slot uint16) bool {
 		return false
 	}
 	c.KS.MarkContended(slot)
+	c.slotLocked = true
+	return true
+}
+
+// hitsChannelLock is hitsSlotLock for a call that may publish, while a batch of publishes has locked one of slots.
+func (c *Ctx) hitsChannelLock(row *Row, slots ...uint16) bool {
+	at := slices.IndexFunc(slots, c.KS.ChannelsLocked)
+	if at < 0 || c.OwnsSlotLocks || !mayPublish(c, row, c.Args) {
+		return false
+	}
+	c.KS.MarkChannelsContended(slots[at])
 	c.slotLocked = true
 	return true
 }

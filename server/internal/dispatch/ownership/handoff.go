@@ -178,11 +178,11 @@ func (mgr *Manager) hasTransactions(slot uint16) bool {
 	return mgr.Keyspace.IsTxnLocked(slot) || !mgr.Replicator.NoTxnState(slot)
 }
 
-// isLocked reports whether a distributed transaction has locked slot.
+// isLocked reports whether a distributed transaction has locked slot, or its channels.
 func (mgr *Manager) isLocked(slot uint16) bool {
 	mgr.Keyspace.LockSlot(slot)
 	defer mgr.Keyspace.UnlockSlot(slot)
-	return mgr.Keyspace.IsTxnLocked(slot)
+	return mgr.Keyspace.IsTxnLocked(slot) || mgr.Keyspace.ChannelsLocked(slot)
 }
 
 func (mgr *Manager) lockedSlots(slots iter.Seq[uint16]) *ring.SlotSet {

@@ -148,6 +148,50 @@ func TestVirtualBatchedPublishesOutlastSilentPrimary(t *testing.T) {
 	})
 }
 
+// While a batch waits for a subscriber's node, other publishes to its channels wait, but commands on keys do not.
+func TestVirtualBatchedPublishesLeaveKeysFree(t *testing.T) {
+	const lag = batchNodeTimeout / 8
+	nodetest.InVirtualTime(t, func(t *testing.T) {
+		nodes, all := startDistant(t)
+		learn := forgetSubscriptions(t, nodes[0])
+		nodes[0].Bus.Handle(bus.KindEvents, func(nc net.Conn, from bus.Peer) {
+			if from.NodeID == string(nodes[2].ID) {
+				memnet.SetLatency(bus.Socket(nc), lag)
+			}
+			nodes[0].AcceptEvents(nc, from)
+		})
+		learn()
+		nodetest.WaitForBrokers(t, nodes)
+		channels := []string{all[1], all[4], all[2], all[0]}
+		channel, c, other := channels[1], nodes[0].Client(t), nodes[1].Client(t)
+		sub := nodes[2].Subscriber(t, channels...)
+		for _, publish := range [][]string{
+			{"PUBLISH " + channel + " later"},
+			{"MULTI", "PUBLISH " + channel + " later", "EXEC"},
+			{"EVAL return(redis.call('PUBLISH',KEYS[1],'later')) 1 " + channel},
+			{"EVAL return(redis.call(ARGV[1],KEYS[1],'later')) 1 " + channel + " PUBLISH"},
+		} {
+			publishInTurn(c, 0, channels, 0, 30)
+			nodetest.WaitFor(t, "the batch to lock its slots", nodes[1].Keyspace.AnyTxnLocked)
+			began := time.Now()
+			other.Want("SET "+channel+" v", "+OK|")
+			other.Want("EVAL return(redis.call('DEL',KEYS[1])) 1 "+channel, ":1|")
+			if took := time.Since(began); took > lag/4 {
+				t.Errorf("commands on a key took %v", took)
+			}
+			for _, line := range publish {
+				other.Send(nodetest.Cmd(line))
+				other.Reply()
+			}
+			for i := range 30 {
+				c.WantReply(":1|")
+				sub.WantReply(nodetest.Push("*", "message", channels[i%len(channels)], "0:"+strconv.Itoa(i)))
+			}
+			sub.WantReply(nodetest.Push("*", "message", channel, "later"))
+		}
+	})
+}
+
 // A batch is cut after many deliveries, because its lock lasts while the subscribers' nodes lag.
 func TestVirtualBatchedPublishesAreCutForManySubscribers(t *testing.T) {
 	const subscribers, depth = 100, 200

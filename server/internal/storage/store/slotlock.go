@@ -13,6 +13,7 @@ type slotLocks struct {
 	count          atomic.Int64
 	_              [120]byte
 	state          [Slots]slotLockState // guarded by the slot's latch
+	channels       [Slots]slotLockState // see LockChannels; guarded by the slot's latch
 	admitted       [Slots]bool          // see AdmitWaiters; guarded by the slot's latch
 	holder         [Slots]uint8         // the kind of transaction that holds the lock; guarded by the slot's latch
 	nonzeroHolders atomic.Int64         // slots whose holder is not 0
@@ -52,6 +53,32 @@ func (ks *Keyspace) TxnUnlock(slot uint16) (contended bool) {
 	return was == slotContended
 }
 
+// LockChannels locks a slot against publishes only, and counts for AnyTxnLocked. The caller must hold the latch.
+func (ks *Keyspace) LockChannels(slot uint16) {
+	if ks.locks.channels[slot] == slotUnlocked {
+		ks.locks.channels[slot] = slotLocked
+		ks.locks.count.Add(1)
+	}
+}
+
+// UnlockChannels ends LockChannels, and reports whether a request waits for that. The caller must hold the latch.
+func (ks *Keyspace) UnlockChannels(slot uint16) (contended bool) {
+	was := ks.locks.channels[slot]
+	if was != slotUnlocked {
+		ks.locks.channels[slot] = slotUnlocked
+		ks.locks.count.Add(-1)
+	}
+	return was == slotContended
+}
+
+// ChannelsLocked reports whether LockChannels is in effect. The caller must hold the latch.
+func (ks *Keyspace) ChannelsLocked(slot uint16) bool { return ks.locks.channels[slot] != slotUnlocked }
+
+// MarkChannelsContended is MarkContended for LockChannels.
+func (ks *Keyspace) MarkChannelsContended(slot uint16) {
+	ks.markContended(&ks.locks.channels[slot], slot)
+}
+
 // AdmitWaiters lets blocked commands, and no others, use a locked slot whose transaction has ended. They would
 // otherwise race with the next command for the elements that the transaction has added. It lasts until TxnUnlock or
 // TxnLock. The caller must hold the latch.
@@ -87,9 +114,11 @@ func (ks *Keyspace) IsTxnLocked(slot uint16) bool { return ks.locks.state[slot] 
 
 // MarkContended records that a request is waiting for a locked slot. The first call per lock runs the OnContended
 // callback. The caller must hold the latch.
-func (ks *Keyspace) MarkContended(slot uint16) {
-	if ks.locks.state[slot] == slotLocked {
-		ks.locks.state[slot] = slotContended
+func (ks *Keyspace) MarkContended(slot uint16) { ks.markContended(&ks.locks.state[slot], slot) }
+
+func (ks *Keyspace) markContended(state *slotLockState, slot uint16) {
+	if *state == slotLocked {
+		*state = slotContended
 		if ks.onContended != nil {
 			ks.onContended(slot)
 		}

@@ -16,6 +16,9 @@ import (
 // send them instead while it holds the slot lock, provided that the primary's earlier messages have arrived, and that
 // its own arrive before it unlocks. A channel lock is a transaction that provides this. Its only steps wait for the
 // primaries' messages, and it ends with a rollback, so it records nothing.
+//
+// The lock lasts while the subscribers' nodes lag. So it holds only publishes and other transactions, and commands may
+// use the slots' keys meanwhile.
 
 // drainPrefix is the whole of a step that waits for the participant's messages, and also its result. It starts no RESP
 // request, and differs from wholePrefix.
@@ -63,6 +66,8 @@ func (w *channelLock) SetID(id writeid.ID) { w.id = id }
 
 func (w *channelLock) Slots() []uint16 { return w.slots }
 
+func (w *channelLock) LocksOnlyChannels() {}
+
 func (w *channelLock) Begin() { w.draining = false }
 
 func (w *channelLock) Next(results [][]byte) []txn.Step {
@@ -107,6 +112,23 @@ func (d *Driver) withdrawChannelLocks(now time.Duration) {
 			d.complete(b.id, nil, false)
 		}
 	}
+}
+
+// lockChannels is Savepoint for a channelLock.
+func (s *txnStore) lockChannels(slot uint16) {
+	s.channels.Add(slot)
+	s.withLatch(slot, func() { s.ctx.KS.LockChannels(slot) })
+}
+
+// unlockChannels ends a channel lock on a slot, and reports whether it had one.
+func (s *txnStore) unlockChannels(slot uint16) bool {
+	if !s.channels.Has(slot) {
+		return false
+	}
+	s.channels.Remove(slot)
+	delete(s.drains, slot)
+	s.withLatch(slot, func() { s.mustWake = s.ctx.KS.UnlockChannels(slot) || s.mustWake })
+	return true
 }
 
 func isDrainStep(raw []byte) bool { return len(raw) == 1 && raw[0] == drainPrefix }

@@ -237,7 +237,7 @@ func (d *Driver) lookAhead(w *round) {
 // finish flushes a round's output.
 func (d *Driver) finish() {
 	d.unlockSlots()
-	d.active.Store(d.store.locked.Len() > 0)
+	d.active.Store(d.opt.Keyspace.AnyTxnLocked())
 	d.flushPeers(d.tick)
 	if (d.store.urgent || d.tick) && d.runner.loop == nil { // an event loop flushes at the end of its batch
 		d.opt.Log.Flush()

@@ -19,10 +19,11 @@ func (d *Driver) init() {
 	d.store.init(d)
 	d.txn = txn.New(txn.Options{
 		Self: d.opt.Self, Origin: d.txnOrigin, NodeTimeout: d.opt.NodeTimeout, Store: &d.store, Scripts: (*scriptHooks)(d),
-		OneRound:    func() bool { return d.opt.Level() >= feature.OneRound },
-		Clock:       wallClock{d.opt.Keyspace},
-		BeforeGrant: d.store.catchUp,
-		Idle:        func(slot uint16) (uint64, bool) { return d.resetTerms[slot], d.own.Has(slot) },
+		OneRound:     func() bool { return d.opt.Level() >= feature.OneRound },
+		Clock:        wallClock{d.opt.Keyspace},
+		BeforeGrant:  d.store.catchUp,
+		LockChannels: d.store.lockChannels,
+		Idle:         func(slot uint16) (uint64, bool) { return d.resetTerms[slot], d.own.Has(slot) },
 	})
 }
 
@@ -51,6 +52,7 @@ func (d *Driver) lose(slot uint16) {
 	d.lazyAcks.Delete(slot)
 	delete(d.turns, slot)
 	d.txn.Lose(slot)
+	d.store.unlockChannels(slot)
 	d.store.ended = append(d.store.ended, slot)
 	d.store.eventsOf.Delete(slot)
 	d.store.withLatch(slot, func() {

@@ -30,6 +30,8 @@ type txnStore struct {
 	eventsOf  slots.Table[txn.ID]    // slots with unpublished events, and their transaction
 	paused    map[uint16]*slicedStep // unfinished steps, by slot
 	drains    map[uint16]*drain      // steps that wait for messages, by their first slot
+	channels  ring.SlotSet           // slots whose channels are locked
+	mustWake  bool                   // a held command waits for a lock that has ended
 	suspended ring.SlotSet           // slots that may be suspended; see Driver.Suspend
 	ended     []uint16               // slots that may have become free in this round
 	urgent    bool                   // flush the logs after this round, instead of at the next tick
@@ -88,8 +90,10 @@ func (s *txnStore) lock(slot uint16) {
 }
 
 func (s *txnStore) Rollback(slot uint16) {
+	if s.unlockChannels(slot) {
+		return
+	}
 	s.abandonStep(slot)
-	delete(s.drains, slot)
 	s.ended = append(s.ended, slot)
 	s.eventsOf.Delete(slot)
 	s.withLatch(slot, func() {

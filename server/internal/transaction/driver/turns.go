@@ -65,9 +65,11 @@ func (d *Driver) unlockSlots() {
 	if d.adopted != d.m {
 		return // the state machine does not know yet which slots are in doubt
 	}
-	awaited := false
+	awaited := d.store.mustWake
+	d.store.mustWake = false
 	for _, slot := range d.store.ended {
-		if !d.store.locked.Has(slot) || !d.txn.Quiescent(slot) || d.promoting.Has(slot) {
+		keysFree := d.txn.Quiescent(slot) || d.store.channels.Has(slot)
+		if !d.store.locked.Has(slot) || !keysFree || d.promoting.Has(slot) {
 			continue
 		}
 		if d.isWaitersTurn(slot) {

@@ -24,6 +24,13 @@ import (
 // MayBatch reports whether this node may send batches now.
 func (rt *Router) MayBatch() bool { return rt.view.Leased && rt.exec.Level() >= feature.Batches }
 
+// SurvivesCrash reports whether a batch on these slots is decided soon if a primary crashes. All stay locked until the
+// slots of that primary have a new one, which needs an in-sync replica.
+func (rt *Router) SurvivesCrash(slots []uint16) bool {
+	lacksReplica := func(slot uint16) bool { return rt.view.Map.Slots[slot].InSync == 0 }
+	return !slices.ContainsFunc(slots, lacksReplica) || rt.hasOnePrimary(slots)
+}
+
 // routeBatch dispatches a batch or a legacy batch whose keys are at pos.
 func (rt *Router) routeBatch(r *request.Request, pos []int) (_ request.Verdict, downSince time.Duration) {
 	r.Slots = rt.slotBuf[:0]

@@ -36,6 +36,8 @@ type batchState struct {
 	// would postpone the batch until it is full.
 	planned bool
 	last    uint32
+
+	refusedEpoch uint64 // under this cluster map, a batch was refused because its slots lack replicas
 }
 
 // batchBackoff sends requests singly after a batch was cut, and exponentially more of them while cuts come early.
@@ -151,21 +153,28 @@ func (b *backlog) mayBatch() bool {
 	return s.mgr.router.MayBatch()
 }
 
-// minStalls returns order.BatchLimits.MinStalls. The link to the first remote primary stands for all.
-func (b *backlog) minStalls() int {
+// roundTrip returns the distance of the entries' primaries, or 0. The link to the first remote one stands for all.
+func (b *backlog) roundTrip() time.Duration {
 	mgr := b.s.mgr
-	var roundTrip time.Duration
 	for i := range min(b.Len(), minStallsNear) {
 		if e := &b.Entries()[i]; e.Batchable && !mgr.view.Local(e.Slots[0]) {
 			if k, _ := mgr.router.LinkTo(e.Slots[0]); k != nil {
-				roundTrip = k.RoundTrip()
+				return k.RoundTrip()
 			}
 			break
 		}
 	}
+	return 0
+}
+
+// minStalls returns order.BatchLimits.MinStalls.
+func (b *backlog) minStalls() int {
+	mgr, roundTrip := b.s.mgr, b.roundTrip()
 	switch {
 	case roundTrip >= distantRoundTrip:
 		return minStallsDistant
+	case b.batch.refusedEpoch == mgr.view.Map.Epoch && b.Entries()[0].Kind != order.Publish:
+		return 0
 	case int(mgr.shared.backlogs.Load()) > max(fewBacklogs, int(roundTrip/busyPerBacklog)):
 		return 0
 	}
@@ -179,6 +188,13 @@ func (b *backlog) sendBatch(entries []backlogEntry) bool {
 	entries = b.addMembers(builder, entries)
 	members := builder.Len()
 	if members < 2 {
+		return false
+	}
+	// Only a distant primary's stalls justify locks that a crash could leave behind.
+	addsLocks := slices.ContainsFunc(entries, func(e backlogEntry) bool { return e.Batchable && !e.Locks && e.Kind != order.Publish })
+	if addsLocks && !mgr.router.SurvivesCrash(builder.Slots()) && b.roundTrip() < distantRoundTrip {
+		b.batch.refusedEpoch = mgr.view.Map.Epoch
+		s.backoff.record(0, members)
 		return false
 	}
 	r := request.Request{Caller: s.caller, Sink: batchSink{s}, Tag: entries[0].Pos, OwnsRaw: true}

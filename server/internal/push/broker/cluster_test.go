@@ -261,12 +261,6 @@ func (l *testLoop) subscribeMany(t testing.TB, count int) {
 	})
 }
 
-// funcSink is a ReplySink that calls a function.
-type funcSink func()
-
-func (a funcSink) Complete(uint32, []byte) { a() }
-func (a funcSink) Gone() bool              { return false }
-
 // publish does what PUBLISH does, with several messages.
 func (l *testLoop) publish(t testing.TB, channel string, bodies ...string) (clients int) {
 	t.Helper()

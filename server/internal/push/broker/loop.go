@@ -215,6 +215,7 @@ func (l *Loop) AllArrived() bool { return l.broker.unacked.Load() == 0 }
 // AfterArrival calls do when a reply passed to [Loop.DeferReply] now would be delivered.
 func (l *Loop) AfterArrival(do func()) { l.DeferReply(funcSink(do), 0, nil) }
 
+// funcSink is a ReplySink that calls a function.
 type funcSink func()
 
 func (f funcSink) Complete(uint32, []byte) { f() }

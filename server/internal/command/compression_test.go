@@ -1,9 +1,13 @@
 package command
 
 import (
+	"fmt"
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/test/testenv"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
@@ -23,6 +27,28 @@ func TestCommandsThatHoldTwoCompressedValues(t *testing.T) {
 	cl.runArgs("SET", "{k}1", strings.Repeat("ab", 512))
 	cl.runArgs("SET", "{k}2", strings.Repeat("ac", 512))
 	wantReply(t, cl, "LCS {k}1 {k}2 LEN", ":512")
+}
+
+// Together, the plain sources could take hundreds of times the memory of the keys.
+func TestBitopDecompressesOneSourceAtATime(t *testing.T) {
+	if testenv.Race {
+		t.Skip("each decompression gets a new buffer, so that the last one can be poisoned")
+	}
+	const size, repeats = 60_000, 100
+	cl := newCluster(1)
+	cl.nodes[0].KS = store.New(store.Options{Hash: testHash})
+	cl.nodes[0].KS.SetCompression(store.CompressAll)
+	cl.runArgs("SET", "{k}1", strings.Repeat("\x01", size))
+	cl.runArgs("SET", "{k}2", strings.Repeat("\x07", size))
+	for op, bits := range map[string]int{"AND": 1, "OR": 3, "XOR": 3, "DIFF": 2, "DIFF1": 0, "ANDOR": 1, "ONE": 2} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		cl.runArgs(append([]string{"BITOP", op, "{k}3", "{k}2"}, slices.Repeat([]string{"{k}1"}, repeats)...)...)
+		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > size*repeats/4 {
+			t.Errorf("BITOP %s allocates %d bytes", op, after.TotalAlloc-before.TotalAlloc)
+		}
+		wantReply(t, cl, "BITCOUNT {k}3", fmt.Sprint(":", bits*size))
+	}
 }
 
 func TestCompressedValuesWeighTheirPlainSize(t *testing.T) {

@@ -2,6 +2,7 @@ package bitmap
 
 import (
 	"encoding/binary"
+	"slices"
 	"strings"
 
 	"github.com/ringcache/ringcache/internal/simd"
@@ -51,19 +52,17 @@ func bitop(c *command.Ctx) {
 		return
 	}
 	longest := 0
-	var few [4][]byte
+	var few [4]store.Item
 	sources := few[:0]
 	for i := 3; i < len(c.Args); i++ {
 		it := c.LookupRead(c.Ref(i))
 		if command.RejectWrongType(c, it, store.TypeString) {
 			return
 		}
-		var val []byte
 		if it.Exists() {
-			val = it.StableValue()
+			longest = max(longest, it.Len())
 		}
-		longest = max(longest, len(val))
-		sources = append(sources, val)
+		sources = append(sources, it)
 	}
 	r := c.Ref(2)
 	if longest == 0 {
@@ -85,7 +84,7 @@ func bitop(c *command.Ctx) {
 			out = make([]byte, n)
 			c.KeepScratch(out)
 		}
-		applyOperator(out[:n], sources, op)
+		applyOperator(out[:n], sources, 0, op)
 	}
 	it := c.LookupWrite(r)
 	c.SetAs(r, it, out[:longest], store.EncRaw, 0)
@@ -93,46 +92,68 @@ func bitop(c *command.Ctx) {
 	c.Out.Int(int64(longest))
 }
 
-// applyOperator combines the sources into dst, whose length must be a multiple of 8. Sources may be shorter than dst.
-func applyOperator(dst []byte, sources [][]byte, op bitOperator) {
+// bytesFrom returns a source from an offset on, which is valid until the next call. Sources are read one at a time,
+// because compressed ones could take hundreds of times their memory together.
+func bytesFrom(it store.Item, from int) []byte {
+	if !it.Exists() || from >= it.Len() {
+		return nil
+	}
+	return it.Value()[from:]
+}
+
+// applyOperator combines the sources, from an offset on, into dst. Sources may be missing, or shorter than dst.
+func applyOperator(dst []byte, sources []store.Item, from int, op bitOperator) {
 	switch op {
 	case bitAnd:
-		foldBits(dst, sources, func(a, b uint64) uint64 { return a & b })
+		foldBits(dst, sources, from, func(a, b uint64) uint64 { return a & b })
 	case bitOr:
-		unionBits(dst, sources)
+		unionBits(dst, sources, from)
 	case bitXor:
-		foldBits(dst, sources, func(a, b uint64) uint64 { return a ^ b })
+		foldBits(dst, sources, from, func(a, b uint64) uint64 { return a ^ b })
 	case bitNot:
-		combine(dst, sources[0], func(_, first uint64) uint64 { return ^first })
+		combine(dst, bytesFrom(sources[0], from), func(_, first uint64) uint64 { return ^first })
 	case bitDiff:
-		unionBits(dst, sources[1:])
-		combine(dst, sources[0], func(others, first uint64) uint64 { return first &^ others })
+		unionBits(dst, sources[1:], from)
+		combine(dst, bytesFrom(sources[0], from), func(others, first uint64) uint64 { return first &^ others })
 	case bitDiff1:
-		unionBits(dst, sources[1:])
-		combine(dst, sources[0], func(others, first uint64) uint64 { return others &^ first })
+		unionBits(dst, sources[1:], from)
+		combine(dst, bytesFrom(sources[0], from), func(others, first uint64) uint64 { return others &^ first })
 	case bitAndOr:
-		unionBits(dst, sources[1:])
-		combine(dst, sources[0], func(others, first uint64) uint64 { return first & others })
+		unionBits(dst, sources[1:], from)
+		combine(dst, bytesFrom(sources[0], from), func(others, first uint64) uint64 { return first & others })
 	case bitOne:
-		for i := 0; i < len(dst); i += 8 {
-			var seen, again uint64
-			for _, val := range sources {
-				w := paddedWord(val, i)
-				seen, again = seen|w, again|seen&w
-			}
-			binary.LittleEndian.PutUint64(dst[i:], seen&^again)
-		}
+		uniqueBits(dst, sources, from)
 	}
 }
 
-func unionBits(dst []byte, sources [][]byte) {
-	foldBits(dst, sources, func(a, b uint64) uint64 { return a | b })
+func unionBits(dst []byte, sources []store.Item, from int) {
+	foldBits(dst, sources, from, func(a, b uint64) uint64 { return a | b })
 }
 
-func foldBits(dst []byte, sources [][]byte, op func(a, b uint64) uint64) {
-	clear(dst[copy(dst, sources[0]):])
-	for _, val := range sources[1:] {
-		combine(dst, val, op)
+func foldBits(dst []byte, sources []store.Item, from int, op func(a, b uint64) uint64) {
+	clear(dst[copy(dst, bytesFrom(sources[0], from)):])
+	for _, it := range sources[1:] {
+		combine(dst, bytesFrom(it, from), op)
+	}
+}
+
+// uniqueBits sets the bits that exactly one source has. The length of dst must be a multiple of 8.
+func uniqueBits(dst []byte, sources []store.Item, from int) {
+	const block = 64 << 10 // bytes; a compressed source is shorter, and so is decompressed once
+	le, again := binary.LittleEndian, make([]byte, min(len(dst), block))
+	for seen := range slices.Chunk(dst, block) {
+		clear(seen)
+		clear(again)
+		for _, it := range sources {
+			val := bytesFrom(it, from)
+			for i := 0; i < min(len(seen), len(val)); i += 8 {
+				was, w := le.Uint64(seen[i:]), paddedWord(val, i)
+				le.PutUint64(again[i:], le.Uint64(again[i:])|was&w)
+				le.PutUint64(seen[i:], was|w)
+			}
+		}
+		combine(seen, again, func(seen, again uint64) uint64 { return seen &^ again })
+		from += block
 	}
 }
 
@@ -146,16 +167,13 @@ func offloadBitop(c *command.Ctx, op bitOperator, longest int) {
 	command.OffloadWrite(c, func(c *command.Ctx) any {
 		set := command.SetUpWorker(c, row, args)
 		out := make([]byte, (longest+7)&^7)
-		sources := make([][]byte, len(args)-3)
+		sources := make([]store.Item, len(args)-3)
 		for from := 0; from < len(out); from += chunk {
 			ok := command.IfUnchanged(c, set, func() {
 				for i := range sources {
-					sources[i] = nil
-					if it := c.KS.Lookup(c.Ref(3+i), c.Now, store.Expired); it.Exists() && from < it.Len() {
-						sources[i] = it.StableValue()[from:]
-					}
+					sources[i] = c.KS.Lookup(c.Ref(3+i), c.Now, store.Expired)
 				}
-				applyOperator(out[from:min(from+chunk, len(out))], sources, op)
+				applyOperator(out[from:min(from+chunk, len(out))], sources, from, op)
 			})
 			if !ok {
 				return nil

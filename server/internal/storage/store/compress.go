@@ -153,14 +153,6 @@ func (it Item) AppendDecompressed(dst []byte) []byte {
 // IsCompressed reports whether the item is a compressed string.
 func (it Item) IsCompressed() bool { return it.e.isCompressed() }
 
-// StableValue is like Value, but later calls of Value do not overwrite the result.
-func (it Item) StableValue() []byte {
-	if it.e.isInt() || it.e.isCompressed() {
-		return bytes.Clone(it.Value())
-	}
-	return it.Value()
-}
-
 // PlainSize returns about what Size would be without compression.
 func (it Item) PlainSize() int { return it.Size() + it.e.saved() }
 

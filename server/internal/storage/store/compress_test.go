@@ -147,9 +147,9 @@ func TestResizeMakesAStringPlain(t *testing.T) {
 func TestDecompressionBufferIsPoisoned(t *testing.T) {
 	ks, val := newCompressingKeyspace(t), halfRandom(4000, 1)
 	_, it := setString(ks, "key", val)
-	stable, kept := it.StableValue(), it.Value()
-	if it.Value(); !filled(kept, poisonFreed) || !bytes.Equal(stable, val) {
-		t.Errorf("after another read, Value has %.8q, and StableValue %.8q", kept, stable)
+	kept := it.Value()
+	if next := it.Value(); !filled(kept, poisonFreed) || !bytes.Equal(next, val) {
+		t.Errorf("two reads have %.8q and %.8q", kept, next)
 	}
 }
 

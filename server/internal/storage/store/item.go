@@ -56,7 +56,7 @@ func (it Item) Exists() bool { return it.r != 0 }
 func (it Item) Key() []byte { return it.e.key() }
 
 // Value returns the string, or the bytes of a packed collection, which must not be modified or retained. An integer's
-// digits and a compressed string are valid only until the next call of Value in the same shard: see StableValue.
+// digits and a compressed string are valid only until the next call of Value in the same shard.
 func (it Item) Value() []byte {
 	if f := it.e.flags(); f&(formMask|flagLongKey|flagKind) == formShort { // fast path: short key, short value
 		n := it.e.u8(5)

@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"fmt"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -280,5 +281,27 @@ func TestTakenDestinationNeedsNoMemory(t *testing.T) {
 	}
 	for _, line := range []string{"COPY string set REPLACE", "COPY string set DB 1", "RENAME string set"} {
 		wantReply(t, cl, line, "-"+resp.ErrOOM)
+	}
+}
+
+func TestSortChecksTheValuesThatPatternsName(t *testing.T) {
+	for _, line := range []string{"SORT {k} BY {k}* ALPHA", "SORT_RO {k} BY {k}* ALPHA", "SORT {k} GET {k}* STORE {k}new"} {
+		cl, node := newTightCluster(t)
+		for i := range 400 {
+			cl.runArgs("RPUSH", "{k}", strconv.Itoa(i))
+			cl.runArgs("SET", "{k}"+strconv.Itoa(i), strings.Repeat("v", 50_000))
+		}
+		var before, after runtime.MemStats
+		node.free = 2 << 20
+		runtime.ReadMemStats(&before)
+		got := cl.runArgs(strings.Fields(line)...)
+		if runtime.ReadMemStats(&after); got != oomReply || after.TotalAlloc-before.TotalAlloc > 4<<20 {
+			t.Errorf("%s allocates %d bytes, and replies %.80q", line, after.TotalAlloc-before.TotalAlloc, got)
+		}
+		node.free = 50 << 20
+		if got := cl.runArgs(strings.Fields(line)...); got[0] == '-' {
+			t.Errorf("%s with enough memory: %q", line, got)
+		}
+		node.ks.Close()
 	}
 }

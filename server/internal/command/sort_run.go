@@ -23,6 +23,8 @@ type sorter struct {
 	dest          int // position of the key to store to, or 0
 	slot          uint16
 	badScores     bool // a key that BY names is not a number
+	copied        int  // bytes of the values that patterns named
+	noMemory      bool // they do not fit
 	missingImage  bool // a pattern named a key not yet fetched from its node: see Env.HasImage
 
 	elems     []sortElem
@@ -172,6 +174,10 @@ func (s *sorter) run(c *Ctx) {
 		if s.badScores = !s.loadSortKeys(c); s.missingImage {
 			return
 		}
+		if s.noMemory {
+			c.Out.Error(resp.ErrOOM)
+			return
+		}
 	}
 	switch {
 	case !offload:
@@ -205,11 +211,14 @@ func (s *sorter) finish(c *Ctx, first, end int) {
 		return
 	}
 	list, ok := s.list(c, s.order[first:end])
-	if !ok {
+	switch {
+	case s.noMemory:
+		c.Out.Error(resp.ErrOOM)
+	case !ok:
 		c.Out.Error(ErrTooManyRepeats)
-		return
+	default:
+		s.store(c, list)
 	}
-	s.store(c, list)
 }
 
 // sortWindow sorts at least the range [first, end). It returns false if a sort key is not a number.
@@ -273,10 +282,21 @@ func (s *sorter) loadSortKeys(c *Ctx) (ok bool) {
 			e.score, number = sortScore(by.Str)
 			ok = ok && number
 		case s.byGiven:
+			if !s.mayCopy(c, by) {
+				return false
+			}
 			e.by = s.clone(by)
 		}
 	}
 	return ok
+}
+
+// mayCopy reports whether one more value that a pattern named fits in memory. Nothing bounds their sum beforehand.
+// A stored result takes the memory a second time.
+func (s *sorter) mayCopy(c *Ctx, value store.Element) bool {
+	s.copied += len(value.Str)
+	s.noMemory = c.exceeds(Growth{Allocated: s.copied * (1 + CountTrue(s.dest > 0))})
+	return !s.noMemory
 }
 
 // sort orders the elements. With BY and LIMIT, it orders only the range [first, end).
@@ -338,7 +358,8 @@ func (s *sorter) reply(c *Ctx, order []int) {
 	}
 }
 
-// list returns the elements to store, or false if too many repeat. A GET miss becomes an empty string.
+// list returns the elements to store, or false if too many repeat or they do not fit. A GET miss becomes an empty
+// string.
 func (s *sorter) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 	const (
 		ahead  = 1 << 20 // limit on preallocated elements with several GETs
@@ -352,6 +373,9 @@ func (s *sorter) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 		}
 		for j := range s.get {
 			val, _ := s.lookupPattern(c, &s.get[j], s.elems[i].elem)
+			if !s.get[j].self && !s.mayCopy(c, val) {
+				return nil, false
+			}
 			list = append(list, s.clone(val))
 			if size += len(val.Str) + header; size > c.Table.Limits.LongReply && !looked {
 				if looked = true; s.tooManyRepeatedResults(c, order) {

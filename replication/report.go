@@ -140,7 +140,7 @@ func (s *Sender) State() SenderState {
 		Connected: s.mu.conn == connStream, Since: s.mu.since, LastContact: s.mu.lastContact, Incarnation: s.mu.incarnation,
 		End: s.mu.buf.end, Acked: s.acked(), LagBytes: s.mu.buf.len(), Lag: s.mu.lag,
 		Live: s.mu.counts[tallyLive], Waiting: s.mu.counts[tallyDiverged], Required: s.mu.counts[tallyWaits],
-		Behind: s.lagging(),
+		Slots: s.mu.counts[tallyAssigned], Syncing: s.mu.counts[tallySyncing] + s.mu.counts[tallyEnding], Behind: s.lagging(),
 	}
 	st.CatchUpBytes = int(max(s.mu.backlogEnd, st.Acked) - st.Acked)
 	if s.mu.sampleAt != 0 {
@@ -148,16 +148,6 @@ func (s *Sender) State() SenderState {
 	}
 	if s.expectsNothing() {
 		st.LastContact = s.mu.now // no response is due while idle
-	}
-	for _, c := range s.slots.all() {
-		switch c.state {
-		case slotNone:
-		case slotSyncing, slotEnding:
-			st.Syncing++
-			st.Slots++
-		default:
-			st.Slots++
-		}
 	}
 	return st
 }

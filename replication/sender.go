@@ -197,10 +197,12 @@ const (
 	tallyWaits        = iota // replies wait for the replica
 	tallyUnverified          // replies wait, but the replica is not known to match
 	tallyAwaitsAttach        // replies wait, and no position was sent in this term
+	tallyAssigned            // the peer is a replica
 	tallyDetached
 	tallyAttached
 	tallyReady // a full sync may begin
 	tallySyncing
+	tallyEnding
 	tallyLive
 	tallyDiverged
 	tallies

@@ -146,6 +146,8 @@ func (s *Sender) changed(slot uint16, c *senderSlot) {
 		tallyWaits:        waits,
 		tallyUnverified:   waits && c.state != slotLive,
 		tallyAwaitsAttach: waits && c.state == slotDetached && c.sentTerm != c.term,
+		tallyAssigned:     c.state != slotNone,
+		tallyEnding:       c.state == slotEnding,
 		tallyDetached:     c.state == slotDetached,
 		tallyReady:        c.state == slotDiverged && !waits && !s.mu.deferred.slots.Has(slot) && !s.mu.retries.backingOff(slot),
 		tallyAttached:     c.state.attached(),

@@ -64,7 +64,7 @@ func groupDirs(root fs.FS, controller string) (dirs []string) {
 		case fields[1] == "": // cgroup v2 lists no controllers
 			mounts = []string{"", "unified"}
 		case slices.Contains(strings.Split(fields[1], ","), controller):
-			mounts = []string{controller, fields[1]}
+			mounts = slices.Compact([]string{controller, fields[1]})
 		}
 		for _, mount := range mounts {
 			// In a container the path may be that of the host, while the container's own group is at the top.

@@ -1,13 +1,15 @@
 package control
 
 import (
+	"maps"
 	"time"
 
 	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
-// Scanning all slots takes most of a millisecond, so in an idle cluster the controller scans only once per NodeTimeout,
-// or after an event. On other ticks it only checks that all nodes renew their leases and report no change.
+// Scanning all slots takes most of a millisecond, which shows in the clients' tail latency. So an idle controller
+// scans only once per NodeTimeout, or after an event. On other ticks it checks that all nodes renew their leases and
+// report no change, and passes their load figures on.
 
 // isIdle reports whether the controller has nothing to do and nothing to wait for. It is not idle while a node is
 // silent, because it must wake at the exact time that node counts as down.
@@ -51,12 +53,33 @@ func (l *leadership) stillIdle(now time.Duration) bool {
 	return !l.mu.reportsChanged
 }
 
-// publishView rebuilds the leader's View. An unchanged view keeps its number; see leaseReply.SameView.
+// publishLoads updates only the load figures in the leader's View.
+func (l *leadership) publishLoads(now time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := *l.view.Load()
+	v.Nodes = maps.Clone(v.Nodes)
+	for id, node := range v.Nodes {
+		if known := l.mu.nodes[id]; known != nil && known.Report != nil {
+			controller.DescribeLoad(&node, known.Report)
+			v.Nodes[id] = node
+		}
+	}
+	l.replaceView(&v, &State{Now: now, NodeTimeout: l.plane.cfg.NodeTimeout, Map: l.plane.Map()})
+}
+
+// publishView rebuilds the leader's View.
 func (l *leadership) publishView(s *State, d *Decision) {
-	v, before := l.buildView(s), l.view.Load()
+	v := l.buildView(s)
 	controller.AnnotateView(v, s, d)
 	l.auto.Annotate(v, s)
 	v.Placing = l.placement.Pending(s, d)
+	l.replaceView(v, s)
+}
+
+// replaceView makes v the leader's View. An unchanged view keeps its number; see leaseReply.SameView.
+func (l *leadership) replaceView(v *View, s *State) {
+	before := l.view.Load()
 	if before != nil {
 		if l.mu.loads.holdBack(v, before, s); controller.SameView(v, before) {
 			return

@@ -42,3 +42,26 @@ func TestIdle(t *testing.T) {
 		t.Error("it rests while a node is silent")
 	}
 }
+
+func TestIdleLeaderPublishesLoads(t *testing.T) {
+	l := &leadership{plane: &Plane{cfg: Config{NodeTimeout: time.Second}}}
+	m := ring.NewMap()
+	m.Nodes = []ring.Node{{ID: "a"}, {ID: "b"}}
+	l.plane.cur.Store(m)
+	l.mu.nodes = map[ring.NodeID]*Liveness{"a": {Report: &Report{Keys: 5, MemoryBytes: 6, OpsPerSec: 7}}, "b": {Report: &Report{}}}
+	first := &View{Replicas: new(1), Nodes: map[ring.NodeID]NodeView{"a": {PID: 9}, "b": {}}}
+	l.replaceView(first, nil)
+
+	l.publishLoads(time.Hour)
+	second := l.view.Load()
+	delta := controller.ViewSince(second, first.Number).Nodes
+	if want := (NodeView{PID: 9, Keys: 5, MemoryBytes: 6, OpsPerSec: 7}); len(delta) != 1 || delta["a"] != want {
+		t.Errorf("the followers get %+v", delta)
+	}
+	if first.Nodes["a"].Keys != 0 {
+		t.Error("a published view was modified")
+	}
+	if l.publishLoads(2 * time.Hour); l.view.Load() != second {
+		t.Error("the same figures make a new view")
+	}
+}

@@ -223,6 +223,7 @@ func (l *leadership) await(tick <-chan struct{}, due <-chan time.Time) bool {
 			if !l.stillIdle(Mono()) {
 				return true
 			}
+			l.publishLoads(Mono())
 		case <-due:
 			return true
 		case r := <-l.probed:

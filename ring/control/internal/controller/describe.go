@@ -28,7 +28,8 @@ func DescribeNodes(s *State, before map[ring.NodeID]NodeView, sameTerm, missedLo
 		nv := NodeView{State: p.nodes[i].state, Leaving: p.nodes[i].leaving, PrimarySlots: counts[i].Primaries, ReplicaSlots: counts[i].Replicas}
 		was := before[n.ID]
 		if r := s.Nodes[n.ID].Report; r != nil {
-			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
+			DescribeLoad(&nv, r)
+			nv.PID, nv.Disk = r.PID, r.Disk
 			nv.Bus, nv.HasJoin, nv.SyncBytes, nv.Operations = r.Bus.clipped(), r.HasJoin, r.SyncBytes, r.Operations.clipped()
 			nv.Open, nv.OpenBus, nv.ShardPort, nv.Hostname = r.Open, r.OpenBus, r.ShardPort, r.Hostname
 			nv.IgnoresPassword = r.IgnoresPassword
@@ -56,6 +57,11 @@ func DescribeNodes(s *State, before map[ring.NodeID]NodeView, sameTerm, missedLo
 	p.trackReplacements(nodes, sameTerm)
 	s.groupPasswords(nodes)
 	return nodes, waiting
+}
+
+// DescribeLoad copies the figures that any traffic changes. They do not count for ReportChanged.
+func DescribeLoad(nv *NodeView, r *Report) {
+	nv.Keys, nv.MemoryBytes, nv.OpsPerSec = r.Keys, r.MemoryBytes, r.OpsPerSec
 }
 
 // SoleVoter returns the only voter of a two-node cluster, or "".

@@ -200,7 +200,8 @@ func ValidateReport(r *Report) error {
 	return err
 }
 
-// ReportChanged reports whether r differs from before. A report that requests slot changes always counts as changed.
+// ReportChanged reports whether r differs from before in more than the figures of DescribeLoad. A report that requests
+// slot changes always counts as changed.
 func ReportChanged(r *Report, before *Report) bool {
 	if len(r.Synced)+len(r.Behind)+len(r.Released)+len(r.Refused) > 0 || !bytes.Equal(r.NonEmpty, before.NonEmpty) {
 		return true
@@ -221,8 +222,7 @@ func ReportChanged(r *Report, before *Report) bool {
 	if r.ClockOffset != before.ClockOffset || r.PasswordTag != before.PasswordTag || r.SlowDisk != before.SlowDisk {
 		return true
 	}
-	return r.PID != before.PID || r.Keys != before.Keys || r.MemoryBytes != before.MemoryBytes || r.OpsPerSec != before.OpsPerSec ||
-		r.Disk != before.Disk || r.MemoryLimit != before.MemoryLimit || r.Open != before.Open || r.OpenBus != before.OpenBus ||
+	return r.PID != before.PID || r.Disk != before.Disk || r.MemoryLimit != before.MemoryLimit || r.Open != before.Open || r.OpenBus != before.OpenBus ||
 		r.ShardPort != before.ShardPort || r.TLSPorts != before.TLSPorts || r.Leaving != before.Leaving || r.Demoted != before.Demoted || r.MayExit != before.MayExit ||
 		r.Epoch != before.Epoch || !maps.Equal(r.Settings, before.Settings) || !maps.Equal(r.NodeFlags, before.NodeFlags) ||
 		r.Bus != before.Bus || r.Warming != before.Warming || r.Hostname != before.Hostname || r.Journal != before.Journal

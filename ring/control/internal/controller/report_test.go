@@ -34,11 +34,12 @@ func TestReportChangedFrom(t *testing.T) {
 	again := said
 	again.Replicas, again.NonEmpty = new(int), SlotSet{1}
 	*again.Replicas = one
+	again.Keys, again.MemoryBytes, again.OpsPerSec = 6, 7, 8
 	if ReportChanged(&again, &said) {
-		t.Error("the same report counts as changed")
+		t.Error("a report that differs only in its load counts as changed")
 	}
 	for name, change := range map[string]func(r *Report){
-		"keys": func(r *Report) { r.Keys++ }, "copies": func(r *Report) { r.Replicas = &two }, "no word on copies": func(r *Report) { r.Replicas = nil },
+		"copies": func(r *Report) { r.Replicas = &two }, "no word on copies": func(r *Report) { r.Replicas = nil },
 		"slots with keys": func(r *Report) { r.NonEmpty = nil }, "the disk": func(r *Report) { r.Disk = "full" }, "leaving": func(r *Report) { r.Leaving = true },
 		"the clock": func(r *Report) { r.ClockOffset = 1 }, "the password": func(r *Report) { r.PasswordTag = "none" },
 		"progress":  func(r *Report) { r.Operations.Load.Done++ },

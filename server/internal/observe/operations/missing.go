@@ -38,6 +38,9 @@ func MissingCopies(p *Primary, add func(slot uint16, copies int)) {
 	if r := p.Map.Rebalance; r.Running() {
 		goals, places = r.Goals, r.Places(p.Map)
 	}
+	if len(goals) == 0 && c.atRest() {
+		return // a scan of all slots would show in the clients' tail latency
+	}
 	for i := range p.Map.Slots {
 		if p.Map.Slots[i].Primary != self {
 			continue
@@ -82,6 +85,16 @@ type census struct {
 	*Primary
 	roles   []role // by index in the map
 	staying int
+}
+
+// atRest reports whether no node receives a full sync or gives up its slots, so that missing is 0 for every slot.
+func (c *census) atRest() bool {
+	for i, role := range c.roles {
+		if role == draining || role == leaving || c.Syncing[c.Map.Nodes[i].ID] {
+			return false
+		}
+	}
+	return true
 }
 
 // has reports whether node n has the keys of a slot.

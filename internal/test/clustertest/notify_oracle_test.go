@@ -201,7 +201,7 @@ func (x *eventComparison) compareEvents(commands [][][]byte) {
 			break
 		}
 	}
-	// Compare per key, as docs/messaging.md allows. SORT reads other keys in hash order, and Redis's XREADGROUP may
+	// Compare per key (see docs/develop/messaging.md). SORT reads other keys in hash order, and Redis's XREADGROUP may
 	// create its consumer in a later stream first.
 	if name := strings.ToLower(string(commands[0][0])); !x.exact || strings.HasPrefix(name, "sort") || name == "xreadgroup" {
 		for _, list := range [][]message{want, got} {

@@ -3,7 +3,7 @@
 //
 // All objects are append-only, and each write appends the ID of its operation. So the final value of an object gives
 // the order of its writes, and a length in a reply places a read among them. The checker joins these orders with real
-// time and with the guarantees of docs/pipelines.md in one graph, which must have no cycle.
+// time and with the guarantees of docs/develop/pipelines.md in one graph, which must have no cycle.
 package pipeload
 
 import (

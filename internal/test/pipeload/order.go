@@ -85,7 +85,7 @@ func (c *checker) addRealTime(g *graph) {
 	}
 }
 
-// addPipelineOrder adds the guarantees of docs/pipelines.md. Nothing has to follow an operation whose outcome is
+// addPipelineOrder adds the guarantees of docs/develop/pipelines.md. Nothing has to follow an operation whose outcome is
 // unknown, because that may apply at any later time.
 func (c *checker) addPipelineOrder(g *graph) {
 	type slot struct {

@@ -23,7 +23,7 @@ func trackingRows(flags command.Flag) []*command.Row {
 		{
 			Name: "tracking", Arity: -3, Flags: flags | command.ClusterWide, Op: command.OpClientTracking, Since: "6.0.0", Complexity: "O(1), or O(N*N) for N prefixes",
 			Summary: "Turns invalidation messages for client-side caching on or off.",
-			Note:    "`REDIRECT` may name a client of any node. See [messaging](../messaging.md#client-side-caching).",
+			Note:    "`REDIRECT` may name a client of any node. See [messaging](../develop/messaging.md#client-side-caching).",
 			Params: []command.Param{
 				command.OneOf("status", command.TokenParam("on", "ON"), command.TokenParam("off", "OFF")),
 				command.IntParam("client-id").WithToken("REDIRECT").Opt(),

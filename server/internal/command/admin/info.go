@@ -53,7 +53,7 @@ func infoRow() *command.Row {
 			"port, `commandstats`, `latencystats` and `errorstats` cover all nodes when requested by name or with `all`, and so does " +
 			"`persistence` when requested by name. With " +
 			"`--client-mode standalone`, the client port also reports cluster totals for keys, memory, clients and counters; " +
-			"see [clients](../clients.md#client-modes).",
+			"see [clients](../develop/clients.md#client-modes).",
 		Route: command.Local, Fn: info,
 		Fanout: command.Fanout{QueriesPeersIf: func(args [][]byte, standalone bool) bool {
 			return infoQueriesPeers(args) || infoNamesPersistence(args) || standalone && infoTotals(args)

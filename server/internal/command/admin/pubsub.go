@@ -30,7 +30,7 @@ func pubsubRow() *command.Row {
 	}
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "pubsub", Arity: -2, Group: "pubsub", Since: "2.8.0", Complexity: "Depends on the subcommand",
-		Summary: "Inspects subscriptions.", Note: "See [messaging](../messaging.md).",
+		Summary: "Inspects subscriptions.", Note: "See [messaging](../develop/messaging.md).",
 	}, nil, nil, []*command.Row{
 		list("channels", "2.8.0", "channels", broker.Channel),
 		list("shardchannels", "7.0.0", "sharded channels", broker.Shard),

@@ -1,5 +1,5 @@
 // Package json implements the JSON.* commands of Redis 8.8. Package jsondoc has the stored form of a document, and
-// package jsonpath the paths. docs/reference/json.md lists the limits and the differences from Redis.
+// package jsonpath the paths. docs/develop/json.md lists the limits and the differences from Redis.
 //
 // Most writes are replicated verbatim, so their results depend only on their arguments and on the document's text.
 // Limits on work and size depend on the stored form too, and therefore do not apply on replicas.

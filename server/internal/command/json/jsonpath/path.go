@@ -1,5 +1,5 @@
 // Package jsonpath compiles and evaluates the paths of Redis 8.8, a dialect of JSONPath (RFC 9535).
-// docs/reference/json.md has the syntax.
+// docs/develop/json.md has the syntax.
 package jsonpath
 
 import (

@@ -138,7 +138,7 @@ soak: build ## the long, random and timed runs: for a night on a quiet machine
 	.ci/fuzz 60s
 
 # The chart's scenarios mostly wait, so three run at once. More cause false failovers on two cores.
-deploy-test: ## test the image, packages, Compose file, unit and chart; needs root, tools and a cluster: see CONTRIBUTING.md
+deploy-test: ## test the image, packages, Compose file, unit and chart; needs root, tools and a cluster: see docs/internals/testing.md
 	go build -o bin/deploytest/ ./cmd/cachectl
 	PATH="$(CURDIR)/bin/deploytest:$$PATH" go test -tags deploy -count=1 -timeout 2h -parallel 3 $(TESTFLAGS) ./internal/test/deploytest
 

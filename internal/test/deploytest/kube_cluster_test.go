@@ -40,7 +40,7 @@ func kubeSetting(t *testing.T, name, meaning string) string {
 	t.Helper()
 	value := os.Getenv(name)
 	if value == "" {
-		testenv.Missing(t, fmt.Sprintf("%s in %s (see \"Deployment tests\" in CONTRIBUTING.md)", meaning, name))
+		testenv.Missing(t, fmt.Sprintf("%s in %s (see \"Deployment tests\" in docs/internals/testing.md)", meaning, name))
 	}
 	return value
 }

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// tierVariable selects the tests that run in addition to those of `make test`. CONTRIBUTING.md describes the tiers.
+// tierVariable selects the tests that run in addition to those of `make test`.
+// docs/internals/testing.md describes the tiers.
 const tierVariable = "RINGCACHE_TEST_TIER"
 
 // tier is a set of tests. Each tier includes the tiers before it.

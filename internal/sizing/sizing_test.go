@@ -15,7 +15,7 @@ func TestAdvised(t *testing.T) {
 	}
 }
 
-// TestMarks checks the table in docs/reference/limits.md.
+// TestMarks checks the tables in docs/internals/ledger.md and docs/reference/limits.md.
 func TestMarks(t *testing.T) {
 	const mb = 1 << 20
 	for memoryMB, want := range map[int64][5]int64{

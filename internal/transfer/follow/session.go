@@ -5,7 +5,12 @@
 //
 //	psync.Replica -> translator -> batch -> applier -> target
 //
-// Whatever could leave the target different from the source stops all of them with an error.
+// Whatever could leave the target different from the source stops all of them with an error. The exceptions are what
+// Redis does not send its own replicas either:
+//   - some consumers without pending entries, and delivery counts that rereading has raised;
+//   - the padding by a BITFIELD whose writes all overflow;
+//   - in Redis 7.0, a group's entries-read;
+//   - in Redis 8.8, some trimming by MINID ~ with ACKED or DELREF, and XDELEX with DELREF of deleted entries.
 package follow
 
 import (

@@ -46,6 +46,8 @@ const (
 func hashesFor(bitsPerItem float64) float64 { return math.Ceil(ln2 * bitsPerItem) }
 
 // newParams sizes an empty sub-filter. Replicas repeat this, so the result must not depend on the architecture.
+// For about one error rate in 10,000, the bits per item differ from Redis's in the last bit, because the C library
+// rounds a logarithm the other way.
 func (h header) newParams(capacity, errorRate float64) (params, error) {
 	const wordBits = 64
 	if capacity == 0 || errorRate == 0 {

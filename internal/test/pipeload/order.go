@@ -85,8 +85,8 @@ func (c *checker) addRealTime(g *graph) {
 	}
 }
 
-// addPipelineOrder adds the guarantees of docs/develop/pipelines.md. Nothing has to follow an operation whose outcome is
-// unknown, because that may apply at any later time.
+// addPipelineOrder adds the guarantees of docs/develop/pipelines.md. Nothing has to follow an operation whose outcome
+// is unknown, because that may apply at any later time.
 func (c *checker) addPipelineOrder(g *graph) {
 	type slot struct {
 		conn int

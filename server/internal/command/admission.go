@@ -25,9 +25,9 @@ func (c *Ctx) admit(bytes int64) bool {
 	return true
 }
 
-// awaitTurn is admit for work on that many elements that no worker can do. It asks for no bytes, and so gets no job but
+// AwaitTurn asks to do work on that many elements that no worker can do. It asks for no bytes, and so gets no job but
 // only its turn. If it returns true, the handler must return without a reply or a change.
-func awaitTurn(c *Ctx, elements int) bool {
+func AwaitTurn(c *Ctx, elements int) bool {
 	if !worthOffloading(c, elements) {
 		return multiMustWait(c, elements)
 	}

@@ -18,25 +18,25 @@ func operationGrowth(op setOperation, first int) func(GrowthCall) Growth {
 			}
 			end = first + int(n)
 		}
-		return Growth{Allocated: g.resultSize(op, first, end)}
+		return Growth{Allocated: resultSize(g, op, first, end)}
 	}
 }
 
 // resultSize returns the memory for the result of an operation on the keys Args[first:end]. That is the largest
 // possible result if it fits, because measuring takes a pass over the members.
-func (g GrowthCall) resultSize(op setOperation, first, end int) int {
-	bytes := g.size(first)
+func resultSize(g GrowthCall, op setOperation, first, end int) int {
+	bytes := g.Size(first)
 	for i := first + 1; i < end && op != opDiff; i++ {
 		if op == opInter {
-			bytes = min(bytes, g.size(i))
+			bytes = min(bytes, g.Size(i))
 		} else {
-			bytes += g.size(i)
+			bytes += g.Size(i)
 		}
 	}
-	if g.c.Node == nil || !g.c.lacksCapacity(bytes) {
+	if g.Fits(bytes) {
 		return bytes
 	}
-	return g.measureResult(op, first, end)
+	return measureResult(g, op, first, end)
 }
 
 // sizedSource is a source with the memory of its key, in bytes.
@@ -46,10 +46,10 @@ type sizedSource struct {
 }
 
 // distinctSources returns the sources in the keys Args[first:end], or nil if the operation is sure to have no result.
-func (g GrowthCall) distinctSources(op setOperation, first, end int) (all []sizedSource) {
+func distinctSources(g GrowthCall, op setOperation, first, end int) (all []sizedSource) {
 	named := map[string]bool{}
 	for i := first; i < end; i++ {
-		key, it := string(g.Args[i]), g.item(i)
+		key, it := string(g.Args[i]), g.Item(i)
 		switch {
 		case op == opDiff && i > first && key == string(g.Args[first]):
 			return nil
@@ -71,9 +71,9 @@ func (g GrowthCall) distinctSources(op setOperation, first, end int) (all []size
 // A union must remember the members that it has seen, and there is little memory for that. So only a sample of the
 // members is examined, one for each sampleBytes. Their hashes select them, so that all sources agree on the sample.
 // The error is about 1% for a result of 50 MB.
-func (g GrowthCall) measureResult(op setOperation, first, end int) (bytes int) {
+func measureResult(g GrowthCall, op setOperation, first, end int) (bytes int) {
 	const sampleBytes, memberBytes = 4 << 10, 16
-	sources := g.distinctSources(op, first, end)
+	sources := distinctSources(g, op, first, end)
 	if op == opInter {
 		slices.SortFunc(sources, func(a, b sizedSource) int { return a.bytes - b.bytes })
 	}
@@ -90,7 +90,7 @@ func (g GrowthCall) measureResult(op setOperation, first, end int) (bytes int) {
 				digits = e.Append(digits[:0])
 				text = digits
 			}
-			weight, hash := len(text)+memberBytes, g.c.KS.Ref(0, 0, text).Hash
+			weight, hash := len(text)+memberBytes, g.Hash(text)
 			if all += weight; int(hash%sampleBytes) >= weight || seen[hash] {
 				return true
 			}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"slices"
+	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -35,62 +36,8 @@ func int32Arg(c *Ctx, i int) (int, bool) {
 	return int(n), ok
 }
 
-type expiryUnit uint8
-
-const (
-	afterSeconds expiryUnit = iota // EX
-	afterMillis                    // PX
-	atSeconds                      // EXAT
-	atMillis                       // PXAT
-)
-
-func (u expiryUnit) seconds() bool  { return u == afterSeconds || u == atSeconds }
-func (u expiryUnit) relative() bool { return u == afterSeconds || u == afterMillis }
-
-// expiryArg parses argument i as an expiry and returns it in Unix milliseconds. It replies with an error if the
-// argument is not positive or overflows.
-func expiryArg(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
-	at, ok = IntArg(c, i)
-	if !ok {
-		return 0, false
-	}
-	if at <= 0 || unit.seconds() && at > math.MaxInt64/1000 {
-		return 0, invalidExpiry(c)
-	}
-	if unit.seconds() {
-		at *= 1000
-	}
-	if unit.relative() {
-		if at > math.MaxInt64-c.Now {
-			return 0, invalidExpiry(c)
-		}
-		at += c.Now
-	}
-	return at, true
-}
-
-func invalidExpiry(c *Ctx) bool {
-	c.Out.Error("ERR invalid expire time in '" + c.Row.FullName() + "' command")
-	return false
-}
-
-// alreadyExpired reports whether the expiry time has passed. It is always false on a replica, which waits for the
-// primary's DEL.
-func alreadyExpired(c *Ctx, at int64) bool {
-	return at <= c.KS.ExpiryClock(c.Now) && !c.ignoresExpiry()
-}
-
 // MaxString is the longest string value in bytes: Redis's proto-max-bulk-len.
 const MaxString = 512 << 20
-
-// stringFits replies with an error and returns false if size+more exceeds MaxString.
-func stringFits(c *Ctx, size, more int64) bool {
-	if size > MaxString-more {
-		c.Out.Error(resp.ErrStringTooLong)
-		return false
-	}
-	return true
-}
 
 // Inspect looks up the key in argument i without counting an access. The caller must hold the key's latch.
 func Inspect(c *Ctx, i int) store.Item { return c.inspect(c.Ref(i)) }
@@ -106,8 +53,8 @@ func CountTrue(conditions ...bool) int {
 	return n
 }
 
-// truncateAtNUL returns the part of s that Redis sees when it treats s as a C string.
-func truncateAtNUL(s []byte) []byte {
+// TruncateAtNUL returns the part of s that Redis sees when it treats s as a C string.
+func TruncateAtNUL(s []byte) []byte {
 	if i := bytes.IndexByte(s, 0); i >= 0 {
 		return s[:i]
 	}
@@ -115,10 +62,10 @@ func truncateAtNUL(s []byte) []byte {
 }
 
 // CString returns b up to its first NUL, as Redis prints it.
-func CString(b []byte) string { return string(truncateAtNUL(b)) }
+func CString(b []byte) string { return string(TruncateAtNUL(b)) }
 
-// eitherArg reports whether argument i is first rather than second. It replies with an error if it is neither.
-func eitherArg(c *Ctx, i int, first, second string) (isFirst, ok bool) {
+// EitherArg reports whether argument i is first rather than second. It replies with an error if it is neither.
+func EitherArg(c *Ctx, i int, first, second string) (isFirst, ok bool) {
 	switch {
 	case IsWord(c.Args[i], first):
 		return true, true
@@ -127,47 +74,6 @@ func eitherArg(c *Ctx, i int, first, second string) (isFirst, ok bool) {
 	}
 	c.Out.Error(resp.ErrSyntax)
 	return false, false
-}
-
-const (
-	errNumKeys = "ERR numkeys should be greater than 0"
-	errCount   = "ERR count should be greater than 0"
-)
-
-// mpopArgs parses "numkeys key... first|second [COUNT count]" at argument i, or replies with an error. It serves LMPOP,
-// ZMPOP and their blocking forms.
-func mpopArgs(c *Ctx, i int, first, second string) (keys int, isFirst bool, count int64, ok bool) {
-	n, ok := store.ParseInt(c.Args[i])
-	if !ok || n < 1 {
-		c.Out.Error(errNumKeys)
-		return 0, false, 0, false
-	}
-	if n > int64(len(c.Args)-i-2) {
-		c.Out.Error(resp.ErrSyntax)
-		return 0, false, 0, false
-	}
-	keys = int(n)
-	at := i + 1 + keys
-	if isFirst, ok = eitherArg(c, at, first, second); !ok {
-		return 0, false, 0, false
-	}
-	count = 1
-	switch rest := c.Args[at+1:]; {
-	case len(rest) == 0:
-	case len(rest) >= 2 && IsWord(rest[0], "count"):
-		if count, ok = store.ParseInt(rest[1]); !ok || count < 1 {
-			c.Out.Error(errCount)
-			return 0, false, 0, false
-		}
-		if len(rest) == 2 {
-			break
-		}
-		fallthrough
-	default:
-		c.Out.Error(resp.ErrSyntax)
-		return 0, false, 0, false
-	}
-	return keys, isFirst, count, true
 }
 
 // RangeArgs parses arguments i and i+1 as indexes.
@@ -186,3 +92,28 @@ func FromStart(i, size int64) int64 {
 	}
 	return max(i, 0)
 }
+
+// DecimalArg formats an argument of an effect. Unlike [Ctx.FormatInt], it allocates.
+func DecimalArg(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
+
+// ReplyWrongArity replies with the arity error, for a number of arguments that Row.Arity cannot rule out.
+func ReplyWrongArity(c *Ctx) {
+	c.Out.Error("ERR wrong number of arguments for '" + c.Row.FullName() + "' command")
+}
+
+// IntWithin parses argument i as an integer in [0, limit]. It replies with errText if the integer is out of range.
+func IntWithin(c *Ctx, i int, limit int64, errText string) (int64, bool) {
+	n, ok := IntArg(c, i)
+	if ok && (n < 0 || n > limit) {
+		c.Out.Error(errText)
+		return 0, false
+	}
+	return n, ok
+}
+
+// Redis's errors for the count of a pop or of a random choice.
+const (
+	ErrCountPositive = "ERR value is out of range, must be positive"
+	ErrCountRange    = "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807"
+	ErrCountRepeats  = "ERR value is out of range"
+)

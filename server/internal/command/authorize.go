@@ -114,7 +114,7 @@ func indexRights(rows []*Row) *acl.Commands {
 		rights := &rowRights{
 			command:  acl.Command{Name: r.fullName, Categories: r.deriveCategories(), NoAuth: r.Has(NoAuth)},
 			firstKey: [1]int{r.FirstKey},
-			plain:    r.keyed == keyOne && r.RevealsKeys == nil && r.AlsoNeeds == nil && !r.Has(sorts),
+			plain:    r.keyed == keyOne && r.RevealsKeys == nil && r.AlsoNeeds == nil && !r.Has(readsPatterns),
 			byName:   byName,
 		}
 		if n := len(r.Specs); n > 0 {
@@ -142,7 +142,7 @@ var unimplemented = []string{
 }
 
 func (f KeyFlag) access() (a acl.Access) {
-	if f&(KeyAccess|keyCompared) != 0 {
+	if f&(KeyAccess|KeyCompared) != 0 {
 		a |= acl.Read
 	}
 	if f&(KeyInsert|KeyUpdate|KeyDelete) != 0 {

@@ -98,7 +98,7 @@ func (r *Row) dependsOnlyOnKeys() bool {
 }
 
 // movesValues reports whether a call on several nodes may have to send whole values between them.
-func (r *Row) movesValues() bool { return r.Flags&(StoresResult|sorts) != 0 }
+func (r *Row) movesValues() bool { return r.Flags&(StoresResult|readsPatterns) != 0 }
 
 // CanJoinBatch reports whether a request may be a member of a batch: it has keys, and is a command that depends only on
 // them, a transaction of such commands without WATCH, a script or a function. row may be nil.

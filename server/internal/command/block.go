@@ -6,15 +6,16 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ringcache/ringcache/server/internal/datatype/longdouble"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
 // The API for handlers of blocking commands.
 //
-// The handler of a Blocking row finds its keys with lookupBlocking. If none can serve it, it calls [Ctx.Block] and
+// The handler of a Blocking row finds its keys with LookupBlocking. If none can serve it, it calls [Ctx.Block] and
 // writes no reply. The handler runs again from the start whenever one of its keys is created, is deleted, changes type,
-// or is passed to signalKey. The command is served once the handler returns without calling Block. It must replicate as
+// or is passed to SignalKey. The command is served once the handler returns without calling Block. It must replicate as
 // its non-blocking equivalent (LPOP, not BLPOP), with [Ctx.ReplicateAs].
 //
 // Rejected alternatives:
@@ -43,7 +44,7 @@ type Wait struct {
 // Block blocks the command, or writes the timeout reply if blocking is not allowed. The handler must then return
 // without replying.
 func (c *Ctx) Block(w Wait) {
-	if !mayBlock(c) {
+	if !MayBlock(c) {
 		c.Out.NullArray()
 		return
 	}
@@ -63,13 +64,15 @@ type waitState struct {
 	replyDelay  time.Duration // set by DEBUG SLEEP
 }
 
-func mayBlock(c *Ctx) bool { return c.Waiters != nil && !c.NoBlock && !c.nested() && !c.Applying() }
+// MayBlock reports whether [Ctx.Block] would block the command.
+func MayBlock(c *Ctx) bool { return c.Waiters != nil && !c.NoBlock && !c.nested() && !c.Applying() }
 
-func wasBlocked(c *Ctx) bool { return c.wait.retried != nil }
+// WasBlocked reports whether the handler runs again for a command that has blocked.
+func WasBlocked(c *Ctx) bool { return c.wait.retried != nil }
 
-// lookupBlocking looks up the key in argument i for a blocking command. It returns no item if the command must wait for
+// LookupBlocking looks up the key in argument i for a blocking command. It returns no item if the command must wait for
 // the key. If the key's type is not t, it replies with an error and ok is false.
-func lookupBlocking(c *Ctx, i int, t store.Type) (r store.Ref, it store.Item, ok bool) {
+func LookupBlocking(c *Ctx, i int, t store.Type) (r store.Ref, it store.Item, ok bool) {
 	r = c.Ref(i)
 	if c.wait.dryRun {
 		return r, store.Item{}, true
@@ -78,25 +81,25 @@ func lookupBlocking(c *Ctx, i int, t store.Type) (r store.Ref, it store.Item, ok
 	switch {
 	case RejectWrongType(c, it, t):
 		return r, store.Item{}, false
-	case it.Exists() && (mustQueue(c, r) || fullyReserved(c, r, it)):
+	case it.Exists() && (MustQueue(c, r) || fullyReserved(c, r, it)):
 		it = store.Item{}
 	}
 	return r, it, true
 }
 
-// mustQueue reports whether the command must block behind earlier waiters that are being served from the key. As in
+// MustQueue reports whether the command must block behind earlier waiters that are being served from the key. As in
 // Redis, a retried command may overtake them if its own event loop serves that queue.
-func mustQueue(c *Ctx, r store.Ref) bool {
-	if !mayBlock(c) {
+func MustQueue(c *Ctx, r store.Ref) bool {
+	if !MayBlock(c) {
 		return false
 	}
 	q := c.Waiters.readyQueue(r)
-	return q != nil && (!wasBlocked(c) || q.servedBy != c.Loop)
+	return q != nil && (!WasBlocked(c) || q.servedBy != c.Loop)
 }
 
-// signalKey wakes the commands blocked on an existing key, as when a stream gains an entry or loses a group. Creation,
+// SignalKey wakes the commands blocked on an existing key, as when a stream gains an entry or loses a group. Creation,
 // deletion and type changes signal automatically. The caller must hold the key's latch.
-func signalKey(c *Ctx, r store.Ref) {
+func SignalKey(c *Ctx, r store.Ref) {
 	if c.Waiters != nil && !c.Applying() {
 		c.Waiters.KeyChanged(r.Slot, r.DB, r.Key())
 	}
@@ -110,8 +113,8 @@ const (
 	errTimeoutRange    = "ERR timeout is out of range"
 )
 
-// timeoutArg parses argument i as a timeout in milliseconds (0 for none), or replies with an error.
-func timeoutArg(c *Ctx, i int) (millis int64, ok bool) {
+// TimeoutArg parses argument i as a timeout in milliseconds (0 for none), or replies with an error.
+func TimeoutArg(c *Ctx, i int) (millis int64, ok bool) {
 	millis, err := c.Row.timeout(c.Args[i])
 	if err == "" && millis > math.MaxInt64-c.Now {
 		err = errTimeoutRange
@@ -137,7 +140,7 @@ func (r *Row) timeout(arg []byte) (millis int64, err string) {
 	if n, ok := store.ParseInt(arg); ok && n >= 0 && n < math.MaxInt64/1000 { // fast path: whole seconds
 		return n * 1000, ""
 	}
-	f, ok := parseLongDouble(arg)
+	f, ok := longdouble.Parse(arg)
 	switch {
 	case !ok:
 		return 0, errTimeoutNotFloat
@@ -146,7 +149,7 @@ func (r *Row) timeout(arg []byte) (millis int64, err string) {
 	case f.IsInf():
 		return 0, errTimeoutNegative
 	}
-	f = new(big.Float).SetPrec(mantissaBits).Mul(f, big.NewFloat(1000))
+	f = new(big.Float).SetPrec(longdouble.MantissaBits).Mul(f, big.NewFloat(1000))
 	millis, acc := f.Int64()
 	switch {
 	case millis == math.MaxInt64 && acc == big.Below:
@@ -202,9 +205,11 @@ func appendSeconds(dst []byte, millis int64) []byte {
 	return append(dst, '.', byte('0'+frac/100), byte('0'+frac/10%10), byte('0'+frac%10))
 }
 
-func lastArg(args [][]byte) int { return len(args) - 1 }
+// LastArg is the Block.TimeoutAt of a command that ends with its timeout.
+func LastArg(args [][]byte) int { return len(args) - 1 }
 
-func firstArg([][]byte) int { return 1 }
+// FirstArg is the Block.TimeoutAt of a command that begins with its timeout.
+func FirstArg([][]byte) int { return 1 }
 
 // TimeoutLeft returns the call's timeout minus waited, in milliseconds.
 func (r *Row) TimeoutLeft(args [][]byte, waited int64) int64 {

@@ -253,7 +253,7 @@ func TestTimeouts(t *testing.T) {
 	}
 }
 
-// signalKey must mark a queue ready, and must not allocate if there are no waiters.
+// SignalKey must mark a queue ready, and must not allocate if there are no waiters.
 func TestSignalKey(t *testing.T) {
 	n := newWaitingNode(DefaultWaitLimits)
 	n.do(1, "BLPOP {t}l 0")
@@ -261,8 +261,8 @@ func TestSignalKey(t *testing.T) {
 	slot := testSlot([]byte("{t}l"))
 	r := c.KS.Ref(slot, 0, []byte("{t}l"))
 	c.KS.LockSlot(slot)
-	signalKey(c, r)
-	signalKey(c, c.KS.Ref(slot, 0, []byte("{t}other")))
+	SignalKey(c, r)
+	SignalKey(c, c.KS.Ref(slot, 0, []byte("{t}other")))
 	c.collectReady(c.KS.SetOf(slot))
 	c.KS.UnlockSlot(slot)
 	if len(c.Ready) != 1 {
@@ -275,7 +275,7 @@ func TestSignalKey(t *testing.T) {
 	other := c.KS.Ref(slot, 0, []byte("{t}other"))
 	if allocs := testing.AllocsPerRun(100, func() {
 		c.KS.LockSlot(slot)
-		signalKey(c, other)
+		SignalKey(c, other)
 		c.KS.UnlockSlot(slot)
 	}); allocs > 0 {
 		t.Errorf("%v allocations to notice that nobody waits", allocs)

@@ -1,9 +1,6 @@
 package command
 
 import (
-	"math"
-	"slices"
-
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -43,7 +40,7 @@ func neededBytes(c *Ctx, row *Row) (n int) {
 		n += store.BlocksFor(len(arg))
 	}
 	pos, err := row.KeyPositions(c.Args, c.pos[:0])
-	if cap(pos) <= maxScratchLen {
+	if cap(pos) <= MaxScratchLen {
 		c.pos = pos[:0]
 	}
 	if err != nil {
@@ -78,121 +75,16 @@ func renameCost(c *Ctx, it store.Item) int {
 	return unpreparedCopyCost(c, it)
 }
 
-// Bounds for the size of a pending stream entry, assuming half-full chunks.
-const (
-	idleIndexBytes    = 64                   // in the group's idle index
-	pendingEntryBytes = 128 + idleIndexBytes // also in the lists of its group and consumer
-)
-
-// readGroupCost is the ExtraBytes of XREADGROUP: one pending entry per new or claimed entry, up to COUNT.
-func readGroupCost(c *Ctx, it store.Item) int {
-	s := asStream(it)
-	if s == nil || !slices.ContainsFunc(c.Args, func(arg []byte) bool { return string(truncateAtNUL(arg)) == ">" }) {
-		return 0 // the call only reads entries that are already pending
-	}
-	g := s.Group(GroupOf(c.Args))
-	if g == nil {
-		return 0 // the handler reports the missing group
-	}
-	most, entries, index := math.MaxInt, 0, 0
-	if at := readOptionAt(c.Args, "count"); at > 0 {
-		if n, ok := store.ParseInt(c.Args[at]); ok && n > 0 {
-			most = int(min(n, math.MaxInt))
-		}
-	}
-	if readOptionAt(c.Args, "noack") == 0 {
-		entries = estimateEntries(s, g.Last, store.MaxStreamID, most)
-	}
-	if hasClaim(c.Args) {
-		if entries += g.Pending(); !g.HasIdleIndex() {
-			index = g.Pending() * idleIndexBytes
-		}
-	}
-	return index + min(most, entries)*pendingEntryBytes
-}
-
-// pendingPerArgCost is the ExtraBytes of commands that can make each argument a pending entry.
-func pendingPerArgCost(c *Ctx, _ store.Item) int { return len(c.Args) * pendingEntryBytes }
-
-// autoclaimCost is the ExtraBytes of XAUTOCLAIM, which transfers up to COUNT pending entries.
-func autoclaimCost(c *Ctx, it store.Item) int {
-	s := asStream(it)
-	if s == nil || s.Group(c.Args[2]) == nil {
-		return 0
-	}
-	most := int64(autoclaimCount)
-	for i := 6; i < len(c.Args)-1; i++ {
-		if n, ok := store.ParseInt(c.Args[i+1]); ok && IsWord(c.Args[i], "count") {
-			most = max(n, 0)
-		}
-	}
-	return int(min(most, int64(s.Group(c.Args[2]).Pending()))) * pendingEntryBytes
-}
-
-// checkListCapacity is checkCapacity for the elements of a new list.
-func checkListCapacity(c *Ctx, r store.Ref, elements [][]byte) bool {
-	if RejectResult(c, listBytes(elements)) {
-		return false
-	}
-	n := 0
-	for _, e := range elements {
-		n += store.BlocksFor(len(e))
-	}
-	if c.KS.HasCapacity(c.KS.SetOf(r.Slot), n) {
-		return true
-	}
-	c.Out.Error(resp.ErrOOM)
-	return false
-}
-
 // checkRestoreCapacity is checkCapacity for a decoded RESTORE value, which may be far larger than its payload.
-func checkRestoreCapacity(c *Ctx, val restored) bool {
+func checkRestoreCapacity(c *Ctx, val Restored) bool {
 	const ample = 1 << 20 // a payload up to this size always fits if HasAmpleCapacity is true
 	set := c.KS.SetOf(c.Slot)
 	if len(c.Args[3]) <= ample && c.KS.HasAmpleCapacity(set) {
 		return true
 	}
-	if c.KS.HasCapacity(set, restoredBytes(val)) {
+	if c.KS.HasCapacity(set, val.BlockBytes()) {
 		return true
 	}
 	c.Out.Error(resp.ErrOOM)
 	return false
-}
-
-// restoredBytes returns an upper bound on the block memory of val.
-func restoredBytes(val restored) (n int) {
-	add := func(texts ...[]byte) {
-		for _, text := range texts {
-			n += store.BlocksFor(len(text))
-		}
-	}
-	switch v := val.(type) {
-	case restoredString:
-		add(v)
-	case restoredOpaque:
-		add(v.bytes)
-	case restoredList:
-		for _, run := range v {
-			n += 2 * len(run)
-		}
-	case *restoredSet:
-		add(v.members...)
-		n += v.ints.Len() * store.BlocksFor(0)
-	case *restoredZset:
-		for i := range v.members {
-			add(v.members[i].Member)
-		}
-	case *restoredHash:
-		for i := range v.fields {
-			add(v.fields[i].Name, v.fields[i].Value)
-		}
-	case restoredStream:
-		for i := range v.Nodes {
-			add(v.Nodes[i].Data)
-		}
-		for i := range v.Groups {
-			n += len(v.Groups[i].Pending) * store.BlocksFor(0)
-		}
-	}
-	return n
 }

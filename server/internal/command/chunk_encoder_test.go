@@ -14,7 +14,7 @@ import (
 // testChunkEncoder returns an encoder for an item in the slot of "k".
 func testChunkEncoder(it store.Item, emit func([][]byte)) *ChunkEncoder {
 	cursor := store.CursorOptions{Wanted: func() bool { return true }}
-	return NewChunkEncoder(it, ChunkOptions{CursorOptions: cursor, Staging: []byte("{k}staging"), Emit: emit})
+	return testTable.NewChunkEncoder(it, ChunkOptions{CursorOptions: cursor, Staging: []byte("{k}staging"), Emit: emit})
 }
 
 // A replica must get the same contents and encoding for any chunk size.

@@ -12,7 +12,7 @@ func Container(r *Row, acl, help []string, subs []*Row) *Row {
 	subs = append(subs, &Row{
 		Name: "help", Arity: 2, Flags: Loading | Stale, Since: "5.0.0", Complexity: "O(1)",
 		Summary: "Lists the subcommands.",
-		Fn:      func(c *Ctx) { replyHelp(c, upper(r.Name), help) },
+		Fn:      func(c *Ctx) { replyHelp(c, Upper(r.Name), help) },
 	})
 	for _, s := range subs {
 		s.Group = r.Group
@@ -29,7 +29,7 @@ func Container(r *Row, acl, help []string, subs []*Row) *Row {
 func helpLines(subs []*Row) []string {
 	lines := make([]string, 0, 2*len(subs))
 	for _, s := range subs {
-		syntax := strings.TrimSpace(upper(s.Name) + " " + joinSyntax(s.Params, " "))
+		syntax := strings.TrimSpace(Upper(s.Name) + " " + joinSyntax(s.Params, " "))
 		lines = append(lines, syntax, "    "+strings.ReplaceAll(s.Summary, "`", ""))
 	}
 	return lines
@@ -50,8 +50,8 @@ func ReplyOKOrError(c *Ctx, err error) {
 	c.Out.OK()
 }
 
-// upper is strings.ToUpper for the ASCII names of commands.
-func upper(s string) string {
+// Upper is strings.ToUpper for the ASCII names of commands.
+func Upper(s string) string {
 	b := []byte(s)
 	for i, ch := range b {
 		if 'a' <= ch && ch <= 'z' {
@@ -59,4 +59,10 @@ func upper(s string) string {
 		}
 	}
 	return string(b)
+}
+
+// ReplySubcommandSyntax replies with Redis's generic syntax error for subcommands.
+func ReplySubcommandSyntax(c *Ctx) {
+	c.Out.Error("ERR unknown subcommand or wrong number of arguments for '" + clip(c.Args[1], previewMax) + "'. Try " +
+		Upper(CString(c.Args[0])) + " HELP.")
 }

@@ -11,13 +11,13 @@ const copyStep = 256
 // offloadCopy offloads the copy of a large collection, or stores a worker's finished copy. old is the current item of
 // the key to.
 func offloadCopy(c *Ctx, it store.Item, from, to store.Ref, old store.Item) copyState {
-	if b, ok := PreparedValue(c).(*builtValue); ok {
+	if b, ok := PreparedValue(c).(*BuiltValue); ok {
 		at := it.ExpireAt()
-		deleteIfExists(c, to, old)
-		putBuilt(c, to, b, at)
+		DeleteIfExists(c, to, old)
+		PutBuilt(c, to, b, at)
 		return copyStored
 	}
-	n := largeCollectionLen(it)
+	n := c.Table.largeCollectionLen(it)
 	if n == 0 || !c.TryOffloadWrite(n, 1, 2) {
 		// The first capacity check may have counted on a prepared copy that is now stale.
 		if c.Prepared != nil && !checkCapacity(c, c.Row, keyShards(c)) {
@@ -47,7 +47,7 @@ const (
 // returns false if the keys may have changed. The result is nil in that case, or if the shard is full.
 func buildCopy(c *Ctx, from store.Ref, slot uint16, n, size int, step func(fn func()) bool) any {
 	var to *store.ObjectCopy
-	b := &builtValue{slot: slot, members: n}
+	b := &BuiltValue{slot: slot, members: n}
 	if c.KS.HasSink() {
 		b.payload = longcopy.Alloc(size)
 	}
@@ -57,7 +57,7 @@ func buildCopy(c *Ctx, from store.Ref, slot uint16, n, size int, step func(fn fu
 		unchanged := step(func() {
 			it := c.KS.Lookup(from, 0, store.Expired)
 			// a handoff may delete the key without changing its version
-			if !it.Exists() || largeCollectionLen(it) != n {
+			if !it.Exists() || c.Table.largeCollectionLen(it) != n {
 				return
 			}
 			need := it.CopyCost()
@@ -77,7 +77,7 @@ func buildCopy(c *Ctx, from store.Ref, slot uint16, n, size int, step func(fn fu
 			}
 			done = to.Step(it, copyStep)
 			if b.payload != nil {
-				b.payload, _ = payload.step(b.payload, it, copyStep)
+				b.payload, _ = payload.step(c.Table, b.payload, it, copyStep)
 			}
 		})
 		if !unchanged || !ok {
@@ -92,7 +92,7 @@ func buildCopy(c *Ctx, from store.Ref, slot uint16, n, size int, step func(fn fu
 
 // unpreparedCopyCost is the ExtraBytes of COPY. A worker's copy is already allocated, and costs nothing more.
 func unpreparedCopyCost(c *Ctx, it store.Item) int {
-	if _, made := PreparedValue(c).(*builtValue); made {
+	if _, made := PreparedValue(c).(*BuiltValue); made {
 		return 0
 	}
 	return it.CopyCost()

@@ -112,13 +112,10 @@ type Ctx struct {
 	wait         waitState
 	pos          []int // scratch: key positions
 	latchedSlots []uint16
-	slots        []uint16         // scratch: result of keySlots
-	lookahead    *store.Lookahead // allocated on first use
-	popArgs      [][]byte         // scratch: the effect of SPOP
-	elem         [1][]byte        // scratch: one list element to push
-	scores       []float64        // scratch: scores of ZADD
-	Scratch      []byte           // a buffer in which any handler may build a value; its contents last for one call
-	stream       streamScratch
+	slots        []uint16               // scratch: result of keySlots
+	lookahead    *store.Lookahead       // allocated on first use
+	Scratch      []byte                 // in which any handler may build a value; its contents last for one call
+	typeScratch  [store.FirstOpaque]any // see ScratchOf
 	batch        batchState
 	stalls       uint32 // see Stalls
 }
@@ -151,6 +148,17 @@ func (c *Ctx) KeepScratch(b []byte) {
 	if cap(b) <= maxScratchBytes {
 		c.Scratch = b[:0]
 	}
+}
+
+// ScratchOf returns the buffers that the handlers of the core type t reuse between calls. They must all name the same
+// T, and must not keep a slice of more than about [MaxScratchLen] elements, or a reference to an argument.
+func ScratchOf[T any](c *Ctx, t store.Type) *T {
+	s, ok := c.typeScratch[t].(*T)
+	if !ok {
+		s = new(T)
+		c.typeScratch[t] = s
+	}
+	return s
 }
 
 // TakeWaiter returns and clears the waiter of the last command, or nil if the command did not block.

@@ -74,7 +74,7 @@ func (c *Ctx) runDeduplicated(row *Row) {
 		return
 	}
 	refusal := ""
-	if c.Request.Retry && !wasBlocked(c) {
+	if c.Request.Retry && !WasBlocked(c) {
 		refusal = c.writeRefusal(row)
 	}
 	if refusal != "" {
@@ -116,7 +116,7 @@ func (c *Ctx) keySlots() []uint16 {
 	for _, i := range pos {
 		c.slots = append(c.slots, c.SlotOf(c.Args[i]))
 	}
-	if cap(pos) <= maxScratchLen {
+	if cap(pos) <= MaxScratchLen {
 		c.pos = pos[:0]
 	}
 	slices.Sort(c.slots)

@@ -6,9 +6,9 @@ import (
 	"math/bits"
 )
 
-// distinct reports whether n strings are all different. Payloads have millions of them, so instead of a map it uses a
+// Distinct reports whether n strings are all different. Payloads have millions of them, so instead of a map it uses a
 // table of 16 to 32 bytes per string, and copies nothing.
-func distinct(n int, text func(i int) []byte) bool {
+func Distinct(n int, text func(i int) []byte) bool {
 	const index = 1<<32 - 1 // a bucket holds i+1 in its low half, and hash bits in its high half
 	buckets := make([]uint64, 1<<bits.Len(uint(2*n)))
 	mask, seed := uint64(len(buckets)-1), maphash.MakeSeed()

@@ -52,7 +52,7 @@ func GenerateDocs(w io.Writer, t *Table) error {
 	byTitle := map[string][]*Row{}
 	for i := range t.Len() {
 		if r := t.At(i); len(r.Sub) == 0 || r.Fn != nil || r.Note != "" {
-			title := cmp.Or(groupTitles[r.Group], upper(r.Group[:1])+r.Group[1:])
+			title := cmp.Or(groupTitles[r.Group], Upper(r.Group[:1])+r.Group[1:])
 			if r.valueType != nil {
 				title = r.valueType.Title
 			}
@@ -114,7 +114,7 @@ func (r *Row) scopeLabel() string {
 
 // Syntax is the row's syntax in one line: "SET key value [NX | XX] [GET] ...".
 func (r *Row) Syntax() string {
-	s := upper(strings.ReplaceAll(r.fullName, "|", " "))
+	s := Upper(strings.ReplaceAll(r.fullName, "|", " "))
 	if len(r.Sub) > 0 && r.Fn == nil {
 		return s + " subcommand [argument ...]"
 	}

@@ -2,7 +2,6 @@ package command
 
 import (
 	"math"
-	"slices"
 	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -12,65 +11,32 @@ import (
 
 // DUMP and RESTORE use [rdb] payloads, which are compatible with Redis and Valkey.
 
-// dumpType is the payload codec of one value type.
-type dumpType struct {
-	typ   store.Type
-	codes []rdb.Type // the encodings that decode reads
-	// encode appends the RDB type code and the value.
-	encode func(dst []byte, it store.Item) []byte
-	// exact is like encode, but preserves the encoding for another ringcache node. It is nil if encode does that.
-	exact func(dst []byte, it store.Item) []byte
-	// decode reads the value after its type code, within r's size limit. It does not touch the keyspace.
-	decode func(code rdb.Type, r *rdb.Reader) (restored, error)
-}
-
-// restored is a decoded and validated value that is not in the keyspace yet.
-type restored interface {
-	// create stores the value in a missing key, with the expiry at (Unix milliseconds, 0 for none). It emits no effect.
-	// c.eff.large forces a collection's large encoding.
-	create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item
-}
-
-// dumpTypes has one codec per core type. Their codes do not overlap.
-var dumpTypes = slices.Concat([]dumpType{
-	{typ: store.TypeString, codes: []rdb.Type{rdb.TypeString}, encode: encodeString, decode: decodeString},
-}, hashDumps, listDumps, setDumps, zsetDumps, streamDumps)
-
 // appendValue appends the item's RDB type code and contents.
 func (t *Table) appendValue(dst []byte, it store.Item) []byte {
 	if it.Type().IsOpaque() {
 		return t.opaqueType(it).appendValue(dst, it.Value())
 	}
-	return dumpTypeOf(it).encode(dst, it)
+	return t.coreType(it).Encode(dst, it)
 }
 
 // appendExact is appendValue for another ringcache node. It preserves the encoding.
 func (t *Table) appendExact(dst []byte, it store.Item) []byte {
-	if it.Type().IsOpaque() || dumpTypeOf(it).exact == nil {
+	if it.Type().IsOpaque() {
 		return t.appendValue(dst, it)
 	}
-	return dumpTypeOf(it).exact(dst, it)
+	return t.coreType(it).EncodeExact(dst, it)
 }
 
-func dumpTypeOf(it store.Item) *dumpType {
-	return &dumpTypes[slices.IndexFunc(dumpTypes, func(t dumpType) bool { return t.typ == it.Type() })]
-}
+// RestoredString is a decoded string, which may alias the payload. RESTORE replicates a short one as SET.
+type RestoredString []byte
 
-func encodeString(dst []byte, it store.Item) []byte {
-	return rdb.AppendString(rdb.AppendType(dst, rdb.TypeString), it.Value())
-}
-
-func decodeString(_ rdb.Type, r *rdb.Reader) (restored, error) {
-	s, err := r.String(nil)
-	return restoredString(s), err
-}
-
-// restoredString may alias the payload.
-type restoredString []byte
-
-func (s restoredString) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
+// Create implements [Restored].
+func (s RestoredString) Create(c *Ctx, r store.Ref, it store.Item, at int64, _ bool) store.Item {
 	return c.KS.Set(r, it, s, at, c.Now)
 }
+
+// BlockBytes implements [Restored].
+func (s RestoredString) BlockBytes() int { return store.BlocksFor(len(s)) }
 
 const (
 	errPayload     = "ERR DUMP payload version or checksum are wrong"
@@ -90,7 +56,7 @@ func keyDump(c *Ctx) {
 		return
 	}
 	at := len(c.Out.B)
-	if !growReply(c, it.PlainSize()) {
+	if !GrowReply(c, it.PlainSize()) {
 		return
 	}
 	c.Out.B = rdb.AppendFooter(c.Table.appendValue(c.Out.B, it), at)
@@ -98,7 +64,7 @@ func keyDump(c *Ctx) {
 }
 
 // decodePayload returns the payload's value, or an error reply. Its strings may total at most limit bytes.
-func (t *Table) decodePayload(payload []byte, limit int) (val restored, errText string) {
+func (t *Table) decodePayload(payload []byte, limit int) (val Restored, errText string) {
 	r, err := rdb.Open(payload, limit)
 	if err != nil {
 		return nil, errPayload
@@ -113,17 +79,17 @@ func (t *Table) decodePayload(payload []byte, limit int) (val restored, errText 
 		}
 		return val, ""
 	}
-	for i := range dumpTypes {
-		if d := &dumpTypes[i]; slices.Contains(d.codes, code) {
-			if val, err = d.decode(code, &r); r.OverLimit() && limit < t.Limits.Restore { // see restoreLimit
-				return nil, resp.ErrOOM
-			} else if err != nil || r.Remaining() != 0 {
-				return nil, errDumpFormat
-			}
-			return val, ""
-		}
+	ct, known := t.core.byCode[code]
+	if !known {
+		return nil, errDumpFormat
 	}
-	return nil, errDumpFormat
+	switch val, err = ct.Decode(code, &r); {
+	case r.OverLimit() && limit < t.Limits.Restore: // see restoreLimit
+		return nil, resp.ErrOOM
+	case err != nil || r.Remaining() != 0:
+		return nil, errDumpFormat
+	}
+	return val, ""
 }
 
 type restoreOptions struct {
@@ -149,12 +115,12 @@ func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 			o.extend = true
 		case IsWord(arg, "idletime") && !last && o.freq < 0:
 			i++
-			if o.idleSec, ok = intWithin(c, i, math.MaxInt64, errInvalidIdle); !ok {
+			if o.idleSec, ok = IntWithin(c, i, math.MaxInt64, errInvalidIdle); !ok {
 				return o, false
 			}
 		case IsWord(arg, "freq") && !last && o.idleSec < 0:
 			i++
-			n, ok := intWithin(c, i, math.MaxUint8, errInvalidFreq)
+			n, ok := IntWithin(c, i, math.MaxUint8, errInvalidFreq)
 			if !ok {
 				return o, false
 			}
@@ -165,16 +131,6 @@ func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 		}
 	}
 	return o, true
-}
-
-// intWithin parses argument i as an integer in [0, limit]. It replies with errText if the integer is out of range.
-func intWithin(c *Ctx, i int, limit int64, errText string) (int64, bool) {
-	n, ok := IntArg(c, i)
-	if ok && (n < 0 || n > limit) {
-		c.Out.Error(errText)
-		return 0, false
-	}
-	return n, ok
 }
 
 // keyRestore implements RESTORE. It decodes the payload first, so that a corrupt one leaves the key unchanged.
@@ -189,7 +145,7 @@ func keyRestore(c *Ctx) {
 		c.Out.Error(resp.ErrBusyKey)
 		return
 	}
-	at, ok := intWithin(c, 2, math.MaxInt64, errInvalidTTL)
+	at, ok := IntWithin(c, 2, math.MaxInt64, errInvalidTTL)
 	if !ok {
 		return
 	}
@@ -202,7 +158,11 @@ func keyRestore(c *Ctx) {
 		return
 	}
 	if o.extend {
-		extendStream(c, r, it, d.val)
+		if more, ok := d.val.(Extender); ok {
+			more.Extend(c, r, it)
+		} else {
+			c.Out.Error(resp.ErrWrongType)
+		}
 		return
 	}
 	if at != 0 && !o.absTTL {
@@ -214,7 +174,7 @@ func keyRestore(c *Ctx) {
 
 // restoreKey replaces the key with d's value, and discards its old LRU/LFU data.
 func restoreKey(c *Ctx, r store.Ref, it store.Item, d decodedPayload, at int64, o restoreOptions) {
-	expired := at != 0 && alreadyExpired(c, at)
+	expired := at != 0 && AlreadyExpired(c, at)
 	if it.Exists() {
 		if expired {
 			c.ReplicateByValue()
@@ -228,15 +188,13 @@ func restoreKey(c *Ctx, r store.Ref, it store.Item, d decodedPayload, at int64, 
 	if expired {
 		return
 	}
-	c.eff.large = o.large
-	it = d.val.create(c, r, it, at)
-	c.eff.large = false
+	it = d.val.Create(c, r, it, at, o.large)
 	c.KS.SetAccess(it, o.idleSec, o.freq, c.Now)
 	// LRU/LFU data is local to each node, so IDLETIME and FREQ are not replicated.
 	NotifyNew(c, r)
 	Notify(c, store.EventGeneric, "restore", r)
 	expiry := strconv.AppendInt(c.eff.num[:0], at, 10)
-	switch s, ok := d.val.(restoredString); {
+	switch s, ok := d.val.(RestoredString); {
 	case !ok || len(s) > maxRestoredAsSet:
 		emitRestore(c, r, expiry, d.payload, o.large)
 	case at == 0:
@@ -267,7 +225,7 @@ func dumpRows() []*Row {
 			Fn: keyDump,
 		},
 		{
-			Name: "restore", Arity: -4, Flags: Write | DenyOOM | imageEffect | Amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "restore", Arity: -4, Flags: Write | DenyOOM | ImageEffect | Amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"keyspace", "dangerous"},
 			Group: "generic", Since: "2.6.0",
 			Complexity: "O(N*M) for N elements of average size M, or O(N*M*log(N)) for sorted sets",

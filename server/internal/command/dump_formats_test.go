@@ -127,8 +127,8 @@ func TestRestoreBothBacklens(t *testing.T) {
 func TestRestoreGatesNewPayloads(t *testing.T) {
 	cl := newCluster(1)
 	for _, version := range []uint16{9, 12, 13, 14, 15, 80, 81} {
-		for _, codec := range dumpTypes {
-			for _, code := range codec.codes {
+		for _, codec := range testTable.core.byTag {
+			for _, code := range codec.Describe().Codes {
 				want := version > 12 && version != 80 || code > 21 && code != 24 && code != 25
 				if got := restoreIsGated(cl, versioned(string(code)+"\x01\x01a", version)); got != want {
 					t.Errorf("type %d, version %d: gated = %v", code, version, got)

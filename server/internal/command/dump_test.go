@@ -48,12 +48,16 @@ func bulk(t *testing.T, reply []byte) []byte {
 // Each value type and RDB code must have exactly one codec.
 func TestDumpTypes(t *testing.T) {
 	seen, types := map[rdb.Type]bool{}, map[store.Type]bool{}
-	for _, d := range dumpTypes {
-		if types[d.typ] || len(d.codes) == 0 {
-			t.Errorf("the row of %v is not the only one, or has no codes", d.typ)
+	for tag, ct := range testTable.core.byTag {
+		if ct == nil {
+			t.Fatalf("%v has no codec", store.Type(tag))
 		}
-		types[d.typ] = true
-		for _, code := range d.codes {
+		d := ct.Describe()
+		if types[d.Tag] || len(d.Codes) == 0 {
+			t.Errorf("the row of %v is not the only one, or has no codes", d.Tag)
+		}
+		types[d.Tag] = true
+		for _, code := range d.Codes {
 			if seen[code] {
 				t.Errorf("code %d stands in two rows", code)
 			}

@@ -25,7 +25,6 @@ import (
 type effectState struct {
 	changed   bool          // a single-key command changed its key, and is replicated verbatim
 	byValue   bool          // each change is emitted as the key's new state
-	large     bool          // RESTORE must create the large encoding
 	generated bool          // a node generated the command, so it may use internal options: see planGenerated
 	guessed   bool          // the command is part of a speculative step
 	temporary bool          // the result is deleted again, so no effects are emitted: see replyResultImage
@@ -58,6 +57,9 @@ func (c *Ctx) resetEffects(row *Row) {
 // ReplicateByValue emits the command's changes as values instead of verbatim. Call it before the first change.
 func (c *Ctx) ReplicateByValue() { c.eff.byValue = true }
 
+// ReplicatesByValue reports whether the command must emit its own effects, because it is not replicated verbatim.
+func (c *Ctx) ReplicatesByValue() bool { return c.eff.byValue }
+
 // ReplicateAs emits args as the effect instead of the command itself. The caller must hold the slot's latch.
 func (c *Ctx) ReplicateAs(slot uint16, db int, args ...[]byte) {
 	c.eff.changed, c.eff.byValue = false, true
@@ -70,7 +72,7 @@ func (c *Ctx) Emit(slot uint16, db int, args ...[]byte) {
 		c.bufferSlotEffects(slot)
 		c.eff.args = append(c.eff.args[:0], args...)
 		c.KS.Effect(slot, db, c.eff.args)
-		if cap(c.eff.args) > maxScratchLen {
+		if cap(c.eff.args) > MaxScratchLen {
 			c.eff.args = nil
 		}
 		clear(c.eff.args) // do not retain the client's buffers
@@ -107,7 +109,7 @@ func (c *Ctx) lookupMode(m store.Mode) store.Mode {
 func (c *Ctx) LookupRead(r store.Ref) store.Item {
 	it := c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch|store.Count))
 	if !it.Exists() { // saves a call on every hit
-		notifyMiss(c, r, it)
+		NotifyMiss(c, r, it)
 	}
 	return it
 }
@@ -115,7 +117,7 @@ func (c *Ctx) LookupRead(r store.Ref) store.Item {
 // peek is LookupRead without the LRU/LFU update.
 func (c *Ctx) peek(r store.Ref) store.Item {
 	it := c.inspect(r)
-	notifyMiss(c, r, it)
+	NotifyMiss(c, r, it)
 	return it
 }
 
@@ -129,19 +131,19 @@ func (c *Ctx) LookupWrite(r store.Ref) store.Item {
 	return c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch|store.Modify))
 }
 
-// lookupReadWrite is LookupRead for a key that is about to be modified.
-func (c *Ctx) lookupReadWrite(r store.Ref) store.Item {
+// LookupReadWrite is LookupRead for a key that is about to be modified.
+func (c *Ctx) LookupReadWrite(r store.Ref) store.Item {
 	it := c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch|store.Count|store.Modify))
-	notifyMiss(c, r, it)
+	NotifyMiss(c, r, it)
 	return it
 }
 
-// set stores a string with the expiry at (Unix milliseconds, 0 for none).
-func (c *Ctx) set(r store.Ref, it store.Item, val []byte, at int64) {
+// SetString stores a string with the expiry at (Unix milliseconds, 0 for none).
+func (c *Ctx) SetString(r store.Ref, it store.Item, val []byte, at int64) {
 	c.setEncoded(r, it, val, store.EncodingOf(val), at)
 }
 
-// SetAs is set with an explicit encoding, which is replicated too.
+// SetAs is SetString with an explicit encoding, which is replicated too.
 func (c *Ctx) SetAs(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
 	it = c.setEncoded(r, it, val, enc, at)
 	if !c.eff.byValue {
@@ -153,8 +155,8 @@ func (c *Ctx) SetAs(r store.Ref, it store.Item, val []byte, enc store.Encoding, 
 	return it
 }
 
-// longArgument is the size in bytes from which an effect's last argument is replicated without copying.
-const longArgument = 1 << 20
+// LongArgument is the size in bytes from which an effect's last argument is replicated without copying.
+const LongArgument = 1 << 20
 
 // setEncoded stores a string, and replicates the value but not its encoding.
 func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
@@ -164,7 +166,7 @@ func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encod
 		c.eff.changed = true
 	case at == 0:
 		c.Emit(r.Slot, r.DB, setName, r.Key(), val)
-	case len(val) >= longArgument: // zero-copy replication needs the value last
+	case len(val) >= LongArgument: // zero-copy replication needs the value last
 		c.Emit(r.Slot, r.DB, setName, r.Key(), nil, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
 		c.Emit(r.Slot, r.DB, appendName, r.Key(), val)
 	default:
@@ -173,8 +175,8 @@ func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encod
 	return it
 }
 
-// setInt stores an integer. The command must replicate verbatim.
-func (c *Ctx) setInt(r store.Ref, it store.Item, n, at int64) {
+// SetInt stores an integer. The command must replicate verbatim.
+func (c *Ctx) SetInt(r store.Ref, it store.Item, n, at int64) {
 	c.KS.SetInt(r, it, n, at, c.Now)
 	c.eff.changed = true
 }
@@ -221,8 +223,8 @@ func (c *Ctx) EmitNoOps(in []uint16) {
 	}
 }
 
-// expireAt sets a key's expiry, or removes it if at is 0. A past time expires the key here and on replicas alike.
-func (c *Ctx) expireAt(r store.Ref, it store.Item, at int64) {
+// SetExpiry sets a key's expiry, or removes it if at is 0. A past time expires the key here and on replicas alike.
+func (c *Ctx) SetExpiry(r store.Ref, it store.Item, at int64) {
 	c.KS.SetExpire(r, it, at)
 	switch {
 	case !c.eff.byValue:

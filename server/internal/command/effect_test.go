@@ -77,9 +77,9 @@ func TestReplicateAs(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
 	args := [][]byte{[]byte("DEL")}
-	for i := range 2 * maxScratchLen {
+	for i := range 2 * MaxScratchLen {
 		args = append(args, fmt.Append(nil, i))
-		if n := len(args); n > 8 && n != 2*maxScratchLen {
+		if n := len(args); n > 8 && n != 2*MaxScratchLen {
 			continue
 		}
 		c.ReplicateAs(7, 3, args...)
@@ -88,7 +88,7 @@ func TestReplicateAs(t *testing.T) {
 			t.Fatalf("emitted %.100v of %d arguments, want %.100v of %d", last, len(last.args), want, len(args))
 		}
 	}
-	if len(c.eff.args) > 0 && c.eff.args[0] != nil || cap(c.eff.args) > maxScratchLen {
+	if len(c.eff.args) > 0 && c.eff.args[0] != nil || cap(c.eff.args) > MaxScratchLen {
 		t.Error("arguments are kept")
 	}
 }

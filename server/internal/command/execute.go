@@ -39,6 +39,9 @@ const (
 // nested reports whether the command is part of a transaction or a script, which has taken the latches for it.
 func (c *Ctx) nested() bool { return c.mode == modeTransaction || c.mode == modeScript }
 
+// InScript reports whether a script on this node has called the command.
+func (c *Ctx) InScript() bool { return c.mode == modeScript }
+
 // Execute runs the loaded call as a command of row: it checks the limits on memory and replicas, takes the latches, and
 // invokes the handler. The caller must have checked that this node serves all keys. For an AllPrimaries row, Execute
 // runs this node's part, and [Ctx.Join] merges the replies of all parts.
@@ -196,14 +199,14 @@ func (c *Ctx) executeMultiKey(row *Row) Outcome {
 // lockSet returns the latches of the command's keys. If the keys cannot be parsed, it replies with an error.
 func (c *Ctx) lockSet(row *Row) (set store.LockSet, ok bool) {
 	pos, err := row.KeyPositions(c.Args, c.pos[:0])
-	if cap(pos) <= maxScratchLen {
+	if cap(pos) <= MaxScratchLen {
 		c.pos = pos[:0]
 	}
 	if err != nil {
 		c.Out.Error(err.Error())
 		return 0, false
 	}
-	if c.latchedSlots = c.latchedSlots[:0]; cap(c.latchedSlots) > maxScratchLen {
+	if c.latchedSlots = c.latchedSlots[:0]; cap(c.latchedSlots) > MaxScratchLen {
 		c.latchedSlots = nil
 	}
 	uncached := len(pos) // prefetching pays only if several cache misses can overlap
@@ -241,8 +244,8 @@ func (c *Ctx) prefetch(slot uint16, key []byte, last bool) {
 // For a OneKey row, use c.Slot.
 func (c *Ctx) LatchedSlots() []uint16 { return c.latchedSlots }
 
-// maxScratchLen is the largest scratch slice that a Ctx keeps, so that a huge command does not pin memory.
-const maxScratchLen = 1024
+// MaxScratchLen is the largest scratch slice that a Ctx keeps, so that a huge command does not pin memory.
+const MaxScratchLen = 1024
 
 // EvictBudget limits how long eviction may hold up a command or other work. It equals Redis's
 // maxmemory-eviction-tenacity of 10.

@@ -6,57 +6,57 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-func keyExpire(c *Ctx) { setExpiry(c, afterSeconds) }
+func keyExpire(c *Ctx) { setExpiry(c, AfterSeconds) }
 
-func keyPexpire(c *Ctx) { setExpiry(c, afterMillis) }
+func keyPexpire(c *Ctx) { setExpiry(c, AfterMillis) }
 
-func keyExpireat(c *Ctx) { setExpiry(c, atSeconds) }
+func keyExpireat(c *Ctx) { setExpiry(c, AtSeconds) }
 
-func keyPexpireat(c *Ctx) { setExpiry(c, atMillis) }
+func keyPexpireat(c *Ctx) { setExpiry(c, AtMillis) }
 
-// expireCondition holds the NX, XX, GT and LT options.
-type expireCondition struct{ nx, xx, gt, lt bool }
+// ExpireCondition holds the options of EXPIRE and HEXPIRE that say when an expiry time may be replaced.
+type ExpireCondition struct{ NX, XX, GT, LT bool }
 
 // expireConditions parses the options, or replies with an error.
-func expireConditions(c *Ctx) (cond expireCondition, ok bool) {
+func expireConditions(c *Ctx) (cond ExpireCondition, ok bool) {
 	for _, arg := range c.Args[3:] {
 		switch {
 		case IsWord(arg, "nx"):
-			cond.nx = true
+			cond.NX = true
 		case IsWord(arg, "xx"):
-			cond.xx = true
+			cond.XX = true
 		case IsWord(arg, "gt"):
-			cond.gt = true
+			cond.GT = true
 		case IsWord(arg, "lt"):
-			cond.lt = true
+			cond.LT = true
 		default:
 			c.Out.Error("ERR Unsupported option " + CString(arg))
 			return cond, false
 		}
 	}
 	switch {
-	case cond.nx && (cond.xx || cond.gt || cond.lt):
+	case cond.NX && (cond.XX || cond.GT || cond.LT):
 		c.Out.Error("ERR NX and XX, GT or LT options at the same time are not compatible")
 		return cond, false
-	case cond.gt && cond.lt:
+	case cond.GT && cond.LT:
 		c.Out.Error("ERR GT and LT options at the same time are not compatible")
 		return cond, false
 	}
 	return cond, true
 }
 
-// allows reports whether the expiry at may replace old. An old of 0 means no expiry, and counts as infinite.
-func (cond expireCondition) allows(old, at int64) bool {
+// Allows reports whether the expiry at may replace old. An old of 0 means no expiry, and counts as infinite.
+func (cond ExpireCondition) Allows(old, at int64) bool {
 	switch {
-	case cond.nx && old != 0, cond.xx && old == 0:
+	case cond.NX && old != 0, cond.XX && old == 0:
 		return false
-	case cond.gt && (old == 0 || at <= old), cond.lt && old != 0 && at >= old:
+	case cond.GT && (old == 0 || at <= old), cond.LT && old != 0 && at >= old:
 		return false
 	}
 	return true
 }
 
-func setExpiry(c *Ctx, unit expiryUnit) {
+func setExpiry(c *Ctx, unit ExpiryUnit) {
 	cond, ok := expireConditions(c)
 	if !ok {
 		return
@@ -65,32 +65,32 @@ func setExpiry(c *Ctx, unit expiryUnit) {
 	if !ok {
 		return
 	}
-	if unit.seconds() {
+	if unit.InSeconds() {
 		if at > math.MaxInt64/1000 || at < math.MinInt64/1000 {
-			invalidExpiry(c)
+			ReplyInvalidExpiry(c)
 			return
 		}
 		at *= 1000
 	}
-	if unit.relative() {
+	if unit.IsRelative() {
 		if at > math.MaxInt64-c.Now {
-			invalidExpiry(c)
+			ReplyInvalidExpiry(c)
 			return
 		}
 		at += c.Now
 	}
 	r := c.Ref(1)
 	it := c.LookupWrite(r)
-	if !it.Exists() || !cond.allows(it.ExpireAt(), at) {
+	if !it.Exists() || !cond.Allows(it.ExpireAt(), at) {
 		c.Out.Int(0)
 		return
 	}
 	c.ReplicateByValue()
-	if alreadyExpired(c, at) {
+	if AlreadyExpired(c, at) {
 		c.Del(r, it)
 		NotifyDel(c, r)
 	} else {
-		c.expireAt(r, it, at)
+		c.SetExpiry(r, it, at)
 		Notify(c, store.EventGeneric, "expire", r)
 	}
 	c.Out.Int(1)
@@ -103,7 +103,7 @@ func keyPersist(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	c.expireAt(r, it, 0)
+	c.SetExpiry(r, it, 0)
 	Notify(c, store.EventGeneric, "persist", r)
 	c.Out.Int(1)
 }

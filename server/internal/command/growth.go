@@ -24,7 +24,7 @@ type Growth struct {
 }
 
 // Growth below these sizes is left to eviction. The commands of a transaction or script run without any in between.
-const minCheckedGrowth, minCheckedNestedGrowth = longArgument, 1 << 10
+const minCheckedGrowth, minCheckedNestedGrowth = LongArgument, 1 << 10
 
 // mayRefuseGrowth is false for a write that has been decided elsewhere: by a replica's primary, or by a coordinator.
 func (c *Ctx) mayRefuseGrowth() bool {
@@ -79,8 +79,8 @@ func (c *Ctx) growthLimit() int64 {
 	return c.Node.MaxMemory()
 }
 
-// exceeds reports whether a call must be refused for its growth.
-func (c *Ctx) exceeds(g Growth) bool {
+// Exceeds reports whether a call must be refused for its growth.
+func (c *Ctx) Exceeds(g Growth) bool {
 	if g.Allocated <= 0 || !c.mayRefuseGrowth() {
 		return false
 	}
@@ -97,14 +97,15 @@ func (c *Ctx) exceeds(g Growth) bool {
 }
 
 func rejectGrowth(c *Ctx, g Growth) bool {
-	if !c.exceeds(g) {
+	if !c.Exceeds(g) {
 		return false
 	}
 	c.Out.Error(resp.ErrOOM)
 	return true
 }
 
-func (c *Ctx) exceedsResult(n int) bool { return c.exceeds(Growth{Allocated: n, Value: n}) }
+// ExceedsResult reports whether [RejectResult] would refuse a result of n bytes.
+func (c *Ctx) ExceedsResult(n int) bool { return c.Exceeds(Growth{Allocated: n, Value: n}) }
 
 // RejectResult replies with an error and returns true if a computed result of n bytes does not fit.
 func RejectResult(c *Ctx, n int) bool { return rejectGrowth(c, Growth{Allocated: n, Value: n}) }
@@ -180,10 +181,10 @@ func checkGrowth(c *Ctx, row *Row) bool {
 	if !c.mayRefuseGrowth() {
 		return true
 	}
-	if _, built := PreparedValue(c).(*builtValue); built { // a worker has allocated the result already
+	if _, built := PreparedValue(c).(*BuiltValue); built { // a worker has allocated the result already
 		return true
 	}
-	return !rejectGrowth(c, row.Grows(GrowthCall{c: c, Args: c.Args, db: c.DB}))
+	return !rejectGrowth(c, row.Grows(c.GrowthCall()))
 }
 
 // GrowthCall is the argument of Row.Grows. The call has the row's arity, but may be invalid otherwise.
@@ -193,14 +194,24 @@ type GrowthCall struct {
 	db   int
 }
 
-// item looks up the key in argument i. It counts no access, and ignores the key's expiry.
-func (g GrowthCall) item(i int) store.Item {
+// GrowthCall returns the running call, for a handler that estimates its memory as Row.Grows would.
+func (c *Ctx) GrowthCall() GrowthCall { return GrowthCall{c: c, Args: c.Args, db: c.DB} }
+
+// Fits reports whether n more bytes fit beside all present values.
+func (g GrowthCall) Fits(n int) bool { return g.c.Node == nil || !g.c.lacksCapacity(n) }
+
+// Hash hashes a member with the keyspace's seed, so that clients cannot bias a sample.
+func (g GrowthCall) Hash(member []byte) uint64 { return g.c.KS.Ref(0, 0, member).Hash }
+
+// Item looks up the key in argument i. It counts no access, and ignores the key's expiry.
+func (g GrowthCall) Item(i int) store.Item {
 	key := g.Args[i]
 	return g.c.KS.Lookup(g.c.KS.Ref(g.c.SlotOf(key), g.db, key), 0, store.Expired)
 }
 
-func (g GrowthCall) size(i int) int {
-	if it := g.item(i); it.Exists() {
+// Size returns the uncompressed size in bytes of the key in argument i, or 0 if there is none.
+func (g GrowthCall) Size(i int) int {
+	if it := g.Item(i); it.Exists() {
 		return it.PlainSize()
 	}
 	return 0
@@ -208,7 +219,7 @@ func (g GrowthCall) size(i int) int {
 
 // StringLen returns the length of the string in the key of argument i, or 0 if there is none.
 func (g GrowthCall) StringLen(i int) int {
-	if it := g.item(i); it.Exists() && it.Type() == store.TypeString {
+	if it := g.Item(i); it.Exists() && it.Type() == store.TypeString {
 		return it.Len()
 	}
 	return 0
@@ -220,10 +231,11 @@ func (g GrowthCall) Extend(n int64, carried int) Growth {
 	if n < minCheckedNestedGrowth && !mayExpand || n > MaxString { // the handler reports an excessive length
 		return Growth{}
 	}
-	return extension(g.item(1), int(n), carried)
+	return StringGrowth(g.Item(1), int(n), carried)
 }
 
-func extension(it store.Item, n, carried int) Growth {
+// StringGrowth returns the growth of a string to at least n bytes, of which the call carries some.
+func StringGrowth(it store.Item, n, carried int) Growth {
 	switch {
 	case !it.Exists():
 		return Growth{Allocated: n - carried, Value: n - carried}
@@ -236,31 +248,15 @@ func extension(it store.Item, n, carried int) Growth {
 	return Growth{Allocated: max(1, it.ResizeCost(n)-carried), Value: max(0, n-it.Len()-carried)}
 }
 
-func appendGrowth(g GrowthCall) Growth {
-	it, more := g.item(1), len(g.Args[2])
-	if !it.Exists() || it.Type() != store.TypeString || it.Len() == 0 || it.Len() > MaxString-more {
-		return Growth{} // the call is like a SET, or fails
-	}
-	return extension(it, it.Len()+more, more)
-}
-
-func setrangeGrowth(g GrowthCall) Growth {
-	offset, ok := store.ParseInt(g.Args[2])
-	if more := len(g.Args[3]); ok && more > 0 && offset >= 0 && offset <= MaxString {
-		return g.Extend(offset+int64(more), more)
-	}
-	return Growth{}
-}
-
 // sourceCopy returns the growth for a copy of the key in argument 1.
 func (g GrowthCall) sourceCopy() Growth {
-	size := g.size(1)
+	size := g.Size(1)
 	return Growth{Allocated: size, Buffered: size}
 }
 
 // destinationExists reports whether the key in argument 2 exists, and has not expired.
 func (g GrowthCall) destinationExists() bool {
-	it := g.item(2)
+	it := g.Item(2)
 	return it.Exists() && (it.ExpireAt() == 0 || it.ExpireAt() > g.c.Now)
 }
 
@@ -305,27 +301,6 @@ func imageFits(c *Ctx, it store.Item) bool {
 		return int64(n*collectionCopies) <= c.freeFootprint()
 	}
 	return int64(n*stringCopies) <= c.freeFootprint()
-}
-
-// ScoredBytes estimates the memory of a sorted set of n members whose names have that many bytes together.
-func ScoredBytes(n, nameBytes int) int {
-	const memberBytes = 32
-	return n*memberBytes + nameBytes
-}
-
-func scoredBytes(members []store.Scored) int {
-	names := 0
-	for i := range members {
-		names += len(members[i].Member)
-	}
-	return ScoredBytes(len(members), names)
-}
-
-func listBytes(elements [][]byte) (n int) {
-	for _, e := range elements {
-		n += len(e) + 2
-	}
-	return n
 }
 
 // restoreLimit returns how many bytes of strings a payload from a client may decode to. Compressed strings are first

@@ -217,3 +217,6 @@ func newKeyspaceWithoutSink() *store.Keyspace { return store.New(store.Options{H
 
 // idleBroker is a broker without subscribers.
 var idleBroker = broker.New(broker.Options{})
+
+// rowsOf returns new rows for the commands of a core type.
+func rowsOf(t store.Type) []*Row { return testTable.core.byTag[t].Rows() }

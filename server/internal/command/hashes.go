@@ -40,13 +40,13 @@ func hashBasicRows() []*Row {
 			Fn:      hashHsetnx,
 		},
 		{
-			Name: "hdel", Arity: -3, Flags: Write | Fast | reclaims, Since: "2.0.0",
+			Name: "hdel", Arity: -3, Flags: Write | Fast | Reclaims, Since: "2.0.0",
 			Complexity: "O(N) for N fields",
 			Summary:    "Deletes fields of a hash.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)},
 			Params:     []Param{KeyParam("key", 0), StrParam("field").Repeated()},
 			History:    [][2]string{{"2.4.0", "Accepts multiple fields."}},
-			Edit:       editDeleteFields, Fn: hashHdel,
+			Edit:       EditDeleteFields, Fn: hashHdel,
 		},
 		{
 			Name: "hincrby", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.0.0", Complexity: "O(1)",
@@ -128,7 +128,7 @@ func hashReadRows() []*Row {
 				KeyParam("key", 0),
 				BlockParam("options", IntParam("count"), TokenParam("withvalues", "WITHVALUES").Opt()).Opt(),
 			},
-			Note: randomCountNote,
+			Note: RandomCountNote,
 			Fn:   hashHrandfield,
 		},
 		{

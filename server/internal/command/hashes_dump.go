@@ -9,31 +9,19 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-var hashDumps = []dumpType{{
-	typ: store.TypeHash,
-	codes: []rdb.Type{
-		rdb.TypeHash, rdb.TypeHashZipmap, rdb.TypeHashZiplist, rdb.TypeHashListpack,
-		rdb.TypeHashMetadata, rdb.TypeHashListpackEx, rdb.TypeHashListpackExPreGA,
-		rdb.TypeHashMetadataPreGA, // also rdb.TypeValkeyHash
-	},
-	encode: encodeHash,
-	exact:  encodeHashExactly,
-	decode: decodeHash,
-}}
-
-// encodeHash uses the format of Redis 7.0, unless the hash has field TTLs, which need a later format. It avoids a
+// Encode uses the format of Redis 7.0, unless the hash has field TTLs, which need a later format. It avoids a
 // listpack that only some servers can read.
-func encodeHash(dst []byte, it store.Item) []byte {
+func (hashType) Encode(dst []byte, it store.Item) []byte {
 	switch h := it.Hash(); {
 	case !it.HasLargeEncoding() && store.Packed(it.Value()).HasAmbiguousBacklen(),
 		it.Encoding() == store.EncListpackEx && (h.Volatile() == 0 || packedEx(&h).HasAmbiguousBacklen()):
 		return appendFields(dst, &h)
 	}
-	return encodeHashExactly(dst, it)
+	return hashType{}.EncodeExact(dst, it)
 }
 
-// encodeHashExactly preserves the listpackex encoding, which outlasts the last field TTL.
-func encodeHashExactly(dst []byte, it store.Item) []byte {
+// EncodeExact preserves the listpackex encoding, which outlasts the last field TTL.
+func (hashType) EncodeExact(dst []byte, it store.Item) []byte {
 	h := it.Hash()
 	switch {
 	case !it.HasLargeEncoding():
@@ -66,7 +54,7 @@ func beginHash(dst []byte, h *store.Hash) []byte {
 func fieldWriter(dst *[]byte, h *store.Hash) func(field, val store.Element, at int64) {
 	if h.Volatile() == 0 {
 		return func(field, val store.Element, _ int64) {
-			*dst = rdb.AppendString(rdb.AppendString(*dst, elementText(field)), elementText(val))
+			*dst = rdb.AppendString(rdb.AppendString(*dst, ElementText(field)), ElementText(val))
 		}
 	}
 	soonest := h.Soonest()
@@ -104,7 +92,8 @@ type restoredHash struct {
 	keepPacked bool // the payload was compact, so the hash stays compact whatever its value lengths
 }
 
-func decodeHash(code rdb.Type, r *rdb.Reader) (restored, error) {
+// Decode reads and validates a payload.
+func (hashType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
 	v := &restoredHash{}
 	var err error
 	switch code {
@@ -224,9 +213,9 @@ func packedFields(p store.Packed, expire bool) ([]store.HashField, error) {
 	}
 	fields := make([]store.HashField, 0, n/per)
 	for pos := p.First(); !p.AtEnd(pos); {
-		f := store.HashField{Name: elementText(p.At(pos))}
+		f := store.HashField{Name: ElementText(p.At(pos))}
 		pos, _ = p.Next(pos)
-		f.Value = elementText(p.At(pos))
+		f.Value = ElementText(p.At(pos))
 		pos, _ = p.Next(pos)
 		if expire {
 			at := p.At(pos)
@@ -241,29 +230,21 @@ func packedFields(p store.Packed, expire bool) ([]store.HashField, error) {
 	return fields, nil
 }
 
-// elementText returns e as bytes, without copying a string.
-func elementText(e store.Element) []byte {
-	if e.IsInt {
-		return e.Append(nil)
-	}
-	return e.Str
-}
-
 // checkFields rejects an empty hash and duplicate fields.
 func checkFields(fields []store.HashField) error {
-	if len(fields) == 0 || !distinct(len(fields), func(i int) []byte { return fields[i].Name }) {
+	if len(fields) == 0 || !Distinct(len(fields), func(i int) []byte { return fields[i].Name }) {
 		return errHash
 	}
 	return nil
 }
 
-func (v *restoredHash) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
+func (v *restoredHash) Create(c *Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
 	small := len(v.fields) <= c.KS.Thresholds().HashEntries
 	form := store.HashBySize
 	switch {
-	case v.ex && (small || c.eff.large):
+	case v.ex && (small || large):
 		form = store.HashSmallEx
-	case c.eff.large, v.keepPacked && !small:
+	case large, v.keepPacked && !small:
 		form = store.HashLarge
 	case v.keepPacked:
 		if v.packed == nil {
@@ -275,4 +256,20 @@ func (v *restoredHash) create(c *Ctx, r store.Ref, it store.Item, at int64) stor
 		return c.KS.SetPacked(r, it, store.TypeHash, store.EncListpack, v.packed, at, c.Now)
 	}
 	return c.KS.CreateHash(r, it, v.fields, form, at, c.Now)
+}
+
+func (v *restoredHash) BlockBytes() (n int) {
+	for i := range v.fields {
+		n += store.BlocksFor(len(v.fields[i].Name)) + store.BlocksFor(len(v.fields[i].Value))
+	}
+	return n
+}
+
+func (v *restoredHash) Build(c *Ctx, slot uint16) *BuiltValue {
+	f := v.fields
+	if v.ex || len(f) <= max(OffloadThreshold, c.KS.Thresholds().HashEntries) {
+		return nil
+	}
+	need := func(i int) int { return MemberCost(len(f[i].Name) + len(f[i].Value)) }
+	return BuildValue(c, slot, store.TypeHash, len(f), need, func(to *store.Builder, i int) { to.AddField(f[i]) })
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -245,4 +244,6 @@ func FuzzRestoreHash(f *testing.F) {
 }
 
 // decodesOther reports whether code is not a hash type.
-func decodesOther(code rdb.Type) bool { return !slices.Contains(hashDumps[0].codes, code) }
+func decodesOther(code rdb.Type) bool {
+	return testTable.core.byCode[code] != testTable.core.byTag[store.TypeHash]
+}

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"strconv"
-
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -26,7 +24,7 @@ func hashHgetdel(c *Ctx) {
 			c.Out.Null()
 			continue
 		}
-		c.element(val)
+		c.ReplyElement(val)
 		change.apply(field)
 	}
 	change.finish()
@@ -44,8 +42,8 @@ func hashHgetex(c *Ctx) {
 	var buf [inlineFields][]byte
 	// Check for reply amplification before changing any field.
 	if n := len(o.fields); n > 1 && h.Exists() && h.Item().Size() > c.Table.Limits.LongReply/n {
-		guard := repeatGuard{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
-		if guard.reject(&c.Out, o.fields, func(field []byte) int { return fieldSize(&h, field) }) {
+		guard := NewRepeatGuard(c)
+		if guard.Reject(&c.Out, o.fields, func(field []byte) int { return fieldSize(&h, field) }) {
 			return
 		}
 	}
@@ -60,7 +58,7 @@ func hashHgetex(c *Ctx) {
 			c.Out.Null()
 			continue
 		}
-		c.element(val)
+		c.ReplyElement(val)
 		if old, _ := h.Expiry(field); o.expires || o.keepOrPersist && old != 0 {
 			change.apply(field)
 		}
@@ -68,13 +66,13 @@ func hashHgetex(c *Ctx) {
 	change.finish()
 }
 
-// rejectFieldValues is rejectReply for the values of fields. A call that deletes them returns each only once.
+// rejectFieldValues is RejectReply for the values of fields. A call that deletes them returns each only once.
 func rejectFieldValues(c *Ctx, h *store.Hash, fields [][]byte, deletes bool) bool {
-	return h.Exists() && rejectReply(c, h.Item().Size()*len(fields), func() (bytes int) {
+	return h.Exists() && RejectReply(c, h.Item().Size()*len(fields), func() (bytes int) {
 		seen := map[string]bool{}
 		for _, field := range fields {
 			if val, _ := h.Get(field); !seen[longcopy.UnsafeString(field)] {
-				bytes, seen[longcopy.UnsafeString(field)] = bytes+replyBytes(val), deletes
+				bytes, seen[longcopy.UnsafeString(field)] = bytes+ReplyBytes(val), deletes
 			}
 		}
 		return bytes
@@ -90,7 +88,7 @@ func hashHsetex(c *Ctx) {
 	if !ok {
 		return
 	}
-	if !o.key.allows(h.Exists()) {
+	if !o.key.Allows(h.Exists()) {
 		c.Out.Int(0)
 		return
 	}
@@ -100,7 +98,7 @@ func hashHsetex(c *Ctx) {
 			return
 		}
 	}
-	if o.expires && alreadyExpired(c, o.at) {
+	if o.expires && AlreadyExpired(c, o.at) {
 		dropFields(c, r, &h, o.fields)
 	} else {
 		setFieldsEx(c, r, &h, &o)
@@ -120,7 +118,7 @@ func dropFields(c *Ctx, r store.Ref, h *store.Hash, pairs [][]byte) {
 		}
 	}
 	if len(change.changed) == 0 {
-		notifyRemoval(c, store.EventHash, "hdel", r, !h.Exists())
+		NotifyRemoval(c, store.EventHash, "hdel", r, !h.Exists())
 	}
 	change.finish()
 }
@@ -146,15 +144,15 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 		words = append(words, keepttlName)
 	case o.expires:
 		Notify(c, store.EventHash, "hexpire", r)
-		words = append(words, pxatName, strconv.AppendInt(c.eff.num[:0:16], o.at, 10))
+		words = append(words, pxatName, c.FormatInt(o.at))
 	}
-	words = append(words, fieldsName, strconv.AppendInt(c.eff.num[16:16], int64(len(o.fields)/2), 10))
+	words = append(words, fieldsName, formatNumFields(c, len(o.fields)/2))
 	c.ReplicateAs(r.Slot, r.DB, append(words, o.fields...)...)
 }
 
 // exOptions holds the parsed arguments of HGETEX or HSETEX.
 type exOptions struct {
-	key           writeCondition // NX or XX
+	key           WriteCondition // NX or XX
 	fnx, fxx      bool
 	keepOrPersist bool // KEEPTTL was given to HSETEX, or PERSIST to HGETEX
 	expires       bool
@@ -170,7 +168,7 @@ func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 	}
 	for i := 2; i < len(c.Args); i++ {
 		arg := c.Args[i]
-		unit, isUnit := expiryOption(arg)
+		unit, isUnit := ExpiryOption(arg)
 		switch {
 		case IsWord(arg, "fields"):
 			if !exFields(c, &o, i+1, width) {
@@ -192,7 +190,7 @@ func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 				return o, false
 			}
 		case set && (IsWord(arg, "nx") || IsWord(arg, "xx")):
-			if !o.key.choose(conditionOption(arg)) {
+			if !o.key.Choose(ConditionOption(arg)) {
 				c.Out.Error(resp.ErrSyntax)
 				return o, false
 			}
@@ -220,7 +218,7 @@ func exFields(c *Ctx, o *exOptions, i int, width int64) (ok bool) {
 		return false
 	}
 	if i >= len(c.Args) {
-		wrongArity(c)
+		ReplyWrongArity(c)
 		return false
 	}
 	var errText string

@@ -53,7 +53,7 @@ func fieldsArg(c *Ctx) (fields [][]byte, ok bool) {
 }
 
 // fieldExpiry parses argument i as an expiry and returns it in Unix milliseconds, or replies with an error.
-func fieldExpiry(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
+func fieldExpiry(c *Ctx, i int, unit ExpiryUnit) (at int64, ok bool) {
 	if at, ok = IntArg(c, i); !ok {
 		return 0, false
 	}
@@ -65,33 +65,33 @@ func fieldExpiry(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
 		return at, true
 	}
 	most, base := int64(maxFieldExpiry), int64(0)
-	if unit.relative() {
+	if unit.IsRelative() {
 		base = c.Now
 	}
-	if unit.seconds() {
+	if unit.InSeconds() {
 		most /= 1000
 	}
 	if at > most {
-		return 0, invalidExpiry(c)
+		return 0, ReplyInvalidExpiry(c)
 	}
-	if unit.seconds() {
+	if unit.InSeconds() {
 		at *= 1000
 	}
 	if at > 1<<48-1-base {
-		return 0, invalidExpiry(c)
+		return 0, ReplyInvalidExpiry(c)
 	}
 	return at + base, true
 }
 
-func hashHexpire(c *Ctx) { expireFields(c, afterSeconds) }
+func hashHexpire(c *Ctx) { expireFields(c, AfterSeconds) }
 
-func hashHpexpire(c *Ctx) { expireFields(c, afterMillis) }
+func hashHpexpire(c *Ctx) { expireFields(c, AfterMillis) }
 
-func hashHexpireat(c *Ctx) { expireFields(c, atSeconds) }
+func hashHexpireat(c *Ctx) { expireFields(c, AtSeconds) }
 
-func hashHpexpireat(c *Ctx) { expireFields(c, atMillis) }
+func hashHpexpireat(c *Ctx) { expireFields(c, AtMillis) }
 
-func expireFields(c *Ctx, unit expiryUnit) {
+func expireFields(c *Ctx, unit ExpiryUnit) {
 	r, h, ok := hashToChange(c)
 	if !ok {
 		return
@@ -111,7 +111,7 @@ func expireFields(c *Ctx, unit expiryUnit) {
 		switch old, exists := h.Expiry(field); {
 		case !exists:
 			c.Out.Int(fieldMissing)
-		case !cond.allows(old, at):
+		case !cond.Allows(old, at):
 			c.Out.Int(fieldUnchanged)
 		default:
 			c.Out.Int(change.apply(field))
@@ -121,18 +121,18 @@ func expireFields(c *Ctx, unit expiryUnit) {
 }
 
 // parseHexpireOptions parses the condition and the fields, in either order, or replies with an error.
-func parseHexpireOptions(c *Ctx) (cond expireCondition, fields [][]byte, ok bool) {
+func parseHexpireOptions(c *Ctx) (cond ExpireCondition, fields [][]byte, ok bool) {
 	errText := ""
 	for i := 3; i < len(c.Args) && errText == ""; i++ {
 		switch arg := c.Args[i]; {
 		case IsWord(arg, "nx"):
-			cond.nx = true
+			cond.NX = true
 		case IsWord(arg, "xx"):
-			cond.xx = true
+			cond.XX = true
 		case IsWord(arg, "gt"):
-			cond.gt = true
+			cond.GT = true
 		case IsWord(arg, "lt"):
-			cond.lt = true
+			cond.LT = true
 		case !IsWord(arg, "fields"):
 			errText = errUnknownArgument + CString(arg)
 		case fields != nil:
@@ -149,7 +149,7 @@ func parseHexpireOptions(c *Ctx) (cond expireCondition, fields [][]byte, ok bool
 		c.Out.Error(errText)
 	case fields == nil:
 		c.Out.Error(errFieldsMissing)
-	case CountTrue(cond.nx, cond.xx, cond.gt, cond.lt) > 1:
+	case CountTrue(cond.NX, cond.XX, cond.GT, cond.LT) > 1:
 		c.Out.Error("ERR Multiple condition flags specified")
 	default:
 		return cond, fields, true
@@ -182,7 +182,7 @@ type fieldsChange struct {
 
 // changeFields starts a change that sets the expiry at, or clears it if persist is set. A past time deletes the fields.
 func changeFields(c *Ctx, r store.Ref, h *store.Hash, at int64, persist bool, buf [][]byte) fieldsChange {
-	return fieldsChange{c: c, r: r, h: h, at: at, deletes: !persist && alreadyExpired(c, at), expires: true, changed: buf}
+	return fieldsChange{c: c, r: r, h: h, at: at, deletes: !persist && AlreadyExpired(c, at), expires: true, changed: buf}
 }
 
 // apply changes one existing field, and returns its reply code.
@@ -212,18 +212,21 @@ func (f *fieldsChange) finish() {
 	}
 	var buf [5 + inlineFields][]byte
 	words := buf[:0]
-	// A timestamp has at most 15 digits, and an argument count at most 7.
-	at, n := c.eff.num[:0:16], c.eff.num[16:16]
 	switch {
 	case f.deletes:
 		words = append(words, hdelName, f.r.Key())
 	case f.at == 0:
-		words = append(words, hpersistName, f.r.Key(), fieldsName, strconv.AppendInt(n, int64(len(f.changed)), 10))
+		words = append(words, hpersistName, f.r.Key(), fieldsName, formatNumFields(c, len(f.changed)))
 	default:
-		words = append(words, hpexpireatName, f.r.Key(), strconv.AppendInt(at, f.at, 10), fieldsName,
-			strconv.AppendInt(n, int64(len(f.changed)), 10))
+		words = append(words, hpexpireatName, f.r.Key(), c.FormatInt(f.at), fieldsName, formatNumFields(c, len(f.changed)))
 	}
 	c.ReplicateAs(f.r.Slot, f.r.DB, append(words, f.changed...)...)
+}
+
+// formatNumFields is Ctx.FormatInt with a second buffer, for effects that also have a time.
+func formatNumFields(c *Ctx, n int) []byte {
+	digits := ScratchOf[[20]byte](c, store.TypeHash)
+	return strconv.AppendInt(digits[:0], int64(n), 10)
 }
 
 // inlineFields is how many fields a command may change without allocating.
@@ -264,16 +267,16 @@ func hashHpersist(c *Ctx) {
 	}
 }
 
-func hashHttl(c *Ctx) { fieldTimes(c, afterSeconds) }
+func hashHttl(c *Ctx) { fieldTimes(c, AfterSeconds) }
 
-func hashHpttl(c *Ctx) { fieldTimes(c, afterMillis) }
+func hashHpttl(c *Ctx) { fieldTimes(c, AfterMillis) }
 
-func hashHexpiretime(c *Ctx) { fieldTimes(c, atSeconds) }
+func hashHexpiretime(c *Ctx) { fieldTimes(c, AtSeconds) }
 
-func hashHpexpiretime(c *Ctx) { fieldTimes(c, atMillis) }
+func hashHpexpiretime(c *Ctx) { fieldTimes(c, AtMillis) }
 
 // fieldTimes replies with each field's expiry. Seconds are rounded up.
-func fieldTimes(c *Ctx, unit expiryUnit) {
+func fieldTimes(c *Ctx, unit ExpiryUnit) {
 	h, ok := hashToRead(c)
 	if !ok {
 		return
@@ -290,10 +293,10 @@ func fieldTimes(c *Ctx, unit expiryUnit) {
 		case at == 0:
 			c.Out.Int(fieldNoExpiry)
 		default:
-			if unit.relative() {
+			if unit.IsRelative() {
 				at = max(at-c.Now, 0) // overdue during an import
 			}
-			if unit.seconds() {
+			if unit.InSeconds() {
 				at = (at + 999) / 1000
 			}
 			c.Out.Int(at)

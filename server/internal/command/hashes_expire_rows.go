@@ -70,7 +70,7 @@ func hashExRows() []*Row {
 			Summary:    "Returns the values of hash fields, and optionally changes their TTL.",
 			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).WithNotes(
 				"May change the TTL of fields")},
-			Params: []Param{KeyParam("key", 0), expirationParam(TokenParam("persist", "PERSIST")), fields},
+			Params: []Param{KeyParam("key", 0), ExpirationParam(TokenParam("persist", "PERSIST")), fields},
 			Needs:  If(feature.Redis8, hasFreeOptionOrder), Fn: hashHgetex,
 		},
 		{
@@ -79,9 +79,9 @@ func hashExRows() []*Row {
 			Summary:    "Sets hash fields, optionally with a TTL.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
-				KeyParam("key", 0), OneOf("key-condition", existenceParams()...).AddedIn("9.0.0").Opt(),
+				KeyParam("key", 0), OneOf("key-condition", ExistenceParams()...).AddedIn("9.0.0").Opt(),
 				OneOf("condition", TokenParam("fnx", "FNX"), TokenParam("fxx", "FXX")).Opt(),
-				expirationParam(TokenParam("keepttl", "KEEPTTL")), fieldsParam(BlockParam("data", StrParam("field"), StrParam("value"))),
+				ExpirationParam(TokenParam("keepttl", "KEEPTTL")), fieldsParam(BlockParam("data", StrParam("field"), StrParam("value"))),
 			},
 			Note:  "`NX` and `XX`, which test the key, are from Valkey.",
 			Needs: If(feature.Redis8, isNewHsetex), Fn: hashHsetex,

@@ -2,8 +2,8 @@ package command
 
 import (
 	"math"
-	"strconv"
 
+	"github.com/ringcache/ringcache/server/internal/datatype/longdouble"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -15,7 +15,7 @@ func hashToRead(c *Ctx) (h store.Hash, ok bool) {
 	if RejectWrongType(c, it, store.TypeHash) {
 		return h, false
 	}
-	return c.KS.Hash(r, it, c.Now, c.ignoresExpiry()), true
+	return c.KS.Hash(r, it, c.Now, c.IgnoresExpiry()), true
 }
 
 // hashToChange is hashToRead for writing. It also deletes some expired fields.
@@ -25,7 +25,7 @@ func hashToChange(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 	if RejectWrongType(c, it, store.TypeHash) {
 		return r, h, false
 	}
-	h = c.KS.Hash(r, it, c.Now, c.ignoresExpiry())
+	h = c.KS.Hash(r, it, c.Now, c.IgnoresExpiry())
 	h.ExpireFields()
 	return r, h, true
 }
@@ -33,7 +33,7 @@ func hashToChange(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 // replyFieldValue replies with the field's value, or null.
 func replyFieldValue(c *Ctx, h *store.Hash, field []byte) {
 	if val, ok := h.Get(field); ok {
-		c.element(val)
+		c.ReplyElement(val)
 	} else {
 		c.Out.Null()
 	}
@@ -54,7 +54,7 @@ func hashHmset(c *Ctx) {
 // setFields sets the field-value pairs and counts the new fields, or replies with an error.
 func setFields(c *Ctx) (created int64, ok bool) {
 	if len(c.Args)%2 != 0 {
-		wrongArity(c)
+		ReplyWrongArity(c)
 		return 0, false
 	}
 	r, h, ok := hashToChange(c)
@@ -70,10 +70,6 @@ func setFields(c *Ctx) (created int64, ok bool) {
 	}
 	MarkChanged(c)
 	return created, true
-}
-
-func wrongArity(c *Ctx) {
-	c.Out.Error("ERR wrong number of arguments for '" + c.Row.FullName() + "' command")
 }
 
 func hashHsetnx(c *Ctx) {
@@ -104,11 +100,11 @@ func hashHmget(c *Ctx) {
 	if !ok {
 		return
 	}
-	guard := repeatGuard{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
+	guard := NewRepeatGuard(c)
 	c.Out.Array(len(c.Args) - 2)
 	for _, field := range c.Args[2:] {
 		replyFieldValue(c, &h, field)
-		if guard.needsCheck(&c.Out) && guard.reject(&c.Out, c.Args[2:], func(field []byte) int { return fieldSize(&h, field) }) {
+		if guard.NeedsCheck(&c.Out) && guard.Reject(&c.Out, c.Args[2:], func(field []byte) int { return fieldSize(&h, field) }) {
 			return
 		}
 	}
@@ -124,8 +120,8 @@ func hashHgetall(c *Ctx) {
 	}
 	c.Out.Map(h.Len())
 	h.Each(func(field, val store.Element) {
-		c.element(field)
-		c.element(val)
+		c.ReplyElement(field)
+		c.ReplyElement(val)
 	})
 }
 
@@ -138,7 +134,7 @@ func hashHkeys(c *Ctx) {
 		return
 	}
 	c.Out.Array(h.Len())
-	h.Each(func(field, _ store.Element) { c.element(field) })
+	h.Each(func(field, _ store.Element) { c.ReplyElement(field) })
 }
 
 func hashHvals(c *Ctx) {
@@ -150,7 +146,7 @@ func hashHvals(c *Ctx) {
 		return
 	}
 	c.Out.Array(h.Len())
-	h.Each(func(_, val store.Element) { c.element(val) })
+	h.Each(func(_, val store.Element) { c.ReplyElement(val) })
 }
 
 func hashHlen(c *Ctx) {
@@ -167,7 +163,7 @@ func hashHstrlen(c *Ctx) {
 	val, _ := h.Get(c.Args[2])
 	n := len(val.Str)
 	if val.IsInt {
-		n = len(strconv.AppendInt(c.eff.num[:0], val.Int, 10))
+		n = len(c.FormatInt(val.Int))
 	}
 	c.Out.Int(int64(n))
 }
@@ -238,15 +234,15 @@ func hashHincrby(c *Ctx) {
 	}
 	n += delta
 	NotifyWrite(c, store.EventHash, "hincrby", r, h.Item())
-	h.Set(field, strconv.AppendInt(c.eff.num[:0], n, 10), store.KeepExpiry)
+	h.Set(field, c.FormatInt(n), store.KeepExpiry)
 	MarkChanged(c)
 	c.Out.Int(n)
 }
 
 // hashHincrbyfloat implements HINCRBYFLOAT. It replicates the result, so that all replicas hold the same digits.
 func hashHincrbyfloat(c *Ctx) {
-	if _, _, plain := parseFixed(c.Args[3]); !plain {
-		switch delta, ok := parseLongDouble(c.Args[3]); {
+	if !longdouble.IsPlain(c.Args[3]) {
+		switch delta, ok := longdouble.Parse(c.Args[3]); {
 		case !ok:
 			c.Out.Error(resp.ErrNotFloat)
 			return
@@ -264,7 +260,7 @@ func hashHincrbyfloat(c *Ctx) {
 	if val, exists := h.Get(field); exists {
 		value = valueText(c, val)
 	}
-	sum, errText := addFloats(value, c.Args[3])
+	sum, errText := longdouble.AddText(value, c.Args[3])
 	if errText == resp.ErrNotFloat {
 		errText = "ERR hash value is not a float"
 	}
@@ -290,3 +286,8 @@ var (
 	fieldsName  = []byte("FIELDS")
 	one         = []byte("1")
 )
+
+func fieldSize(h *store.Hash, field []byte) int {
+	val, _ := h.Get(field)
+	return len(val.Str)
+}

@@ -2,7 +2,6 @@ package command
 
 import (
 	"math"
-	"strconv"
 
 	"github.com/ringcache/ringcache/internal/glob"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -16,7 +15,7 @@ func hashHrandfield(c *Ctx) {
 			return
 		}
 		if field, _, ok := h.Random(); ok {
-			c.element(field)
+			c.ReplyElement(field)
 		} else {
 			c.Out.Null()
 		}
@@ -35,7 +34,7 @@ func hashHrandfield(c *Ctx) {
 		c.Out.Array(0)
 		return
 	}
-	many := int(min(max(n, -n), maxRandomCount))
+	many := int(min(max(n, -n), MaxRandomCount))
 	if n > 0 {
 		many = min(int(min(n, math.MaxInt32)), size)
 	}
@@ -44,15 +43,15 @@ func hashHrandfield(c *Ctx) {
 	}
 	reply := func(field, val store.Element) { randomField(c, field, val, withValues) }
 	if n < 0 {
-		beginRandomReply(c)
-		defer endRandomReply(c)
+		BeginRandomReply(c)
+		defer EndRandomReply(c)
 	}
-	rangeHeader(c, many, withValues)
+	ReplyMembersHeader(c, many, withValues)
 	switch {
 	case n < 0:
 		h.Draw(many, func(field, val store.Element) bool {
 			reply(field, val)
-			return randomReplyFits(c)
+			return RandomReplyFits(c)
 		})
 	case many == size:
 		h.Each(reply)
@@ -65,9 +64,9 @@ func randomField(c *Ctx, field, val store.Element, withValues bool) {
 	if withValues && c.Out.Proto == 3 {
 		c.Out.Array(2)
 	}
-	c.element(field)
+	c.ReplyElement(field)
 	if withValues {
-		c.element(val)
+		c.ReplyElement(val)
 	}
 }
 
@@ -85,7 +84,7 @@ func randomOptions(c *Ctx) (n int64, withValues, ok bool) {
 		return 0, false, false
 	}
 	withValues = len(c.Args) == 4
-	if withValues && (n < -math.MaxInt64/2 || n > math.MaxInt64/2) || n < -maxRandomCount {
+	if withValues && (n < -math.MaxInt64/2 || n > math.MaxInt64/2) || n < -MaxRandomCount {
 		c.Out.Error(resp.ErrOutOfRange)
 		return 0, false, false
 	}
@@ -94,7 +93,7 @@ func randomOptions(c *Ctx) (n int64, withValues, ok bool) {
 
 // hashHscan implements HSCAN. The cursor is the top 48 bits of the next field hash.
 func hashHscan(c *Ctx) {
-	cursor, ok := parseCursor(c.Args[2])
+	cursor, ok := ParseCursor(c.Args[2])
 	if !ok {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return
@@ -115,22 +114,22 @@ func hashHscan(c *Ctx) {
 	}
 	c.Out.Array(2)
 	at, n, next := len(c.Out.B), 0, uint64(0)
-	if cursor < 1<<scanHashBits || !h.Item().HasLargeEncoding() {
-		next = h.Scan(cursor<<(64-scanHashBits), int(min(o.count, math.MaxInt32)), func(field, val store.Element) {
+	if cursor < 1<<ScanHashBits || !h.Item().HasLargeEncoding() {
+		next = h.Scan(cursor<<(64-ScanHashBits), int(min(o.count, math.MaxInt32)), func(field, val store.Element) {
 			if o.pattern != nil && !glob.Match(o.pattern, valueText(c, field)) {
 				return
 			}
-			c.element(field)
+			c.ReplyElement(field)
 			n++
 			if !o.noValues {
-				c.element(val)
+				c.ReplyElement(val)
 				n++
 			}
 		})
 	}
 	c.Out.InsertArray(at, n)
 	end := len(c.Out.B)
-	c.Out.Bulk(strconv.AppendUint(c.eff.num[:0], next>>(64-scanHashBits), 10))
+	c.Out.Bulk(c.FormatInt(int64(next >> (64 - ScanHashBits))))
 	swapTail(c, at, end)
 }
 
@@ -145,7 +144,7 @@ func swapTail(c *Ctx, at, mid int) {
 // valueText is a field or a value as bytes, valid until the next call.
 func valueText(c *Ctx, e store.Element) []byte {
 	if e.IsInt {
-		return strconv.AppendInt(c.eff.num[:0], e.Int, 10)
+		return c.FormatInt(e.Int)
 	}
 	return e.Str
 }
@@ -157,7 +156,7 @@ type hscanOptions struct {
 }
 
 func parseHscanOptions(c *Ctx) (o hscanOptions, ok bool) {
-	o.count = scanCount
+	o.count = DefaultScanCount
 	for i := 3; i < len(c.Args); i++ {
 		arg, last := c.Args[i], i == len(c.Args)-1
 		switch {

@@ -42,9 +42,9 @@ func replyImage(c *Ctx) {
 		}
 		emitImage(c, r, it, each)
 	case it.Type() == store.TypeHash:
-		h := c.KS.Hash(r, it, c.Now, c.importing())
+		h := c.KS.Hash(r, it, c.Now, c.Importing())
 		if val, ok := h.Get(c.Args[2]); ok {
-			each(hsetName, r.Key(), c.Args[2], val.Append(nil))
+			each([]byte("HSET"), r.Key(), c.Args[2], val.Append(nil))
 		}
 	}
 	c.Out.InsertArray(at, n)
@@ -177,7 +177,7 @@ func parseStrings(reply []byte) (list [][]byte, ok bool) {
 
 // emitImage calls emit with the effects that recreate the key. The item is invalid afterwards.
 func emitImage(c *Ctx, r store.Ref, it store.Item, emit func(args ...[]byte)) {
-	if shouldUnlatch(c, largeCollectionLen(it)) {
+	if shouldUnlatch(c, c.Table.largeCollectionLen(it)) {
 		at, size := strconv.AppendInt(nil, it.ExpireAt(), 10), it.Size()
 		c.KS.Unlocked(c.latches, func() {
 			emit(restoreName, r.Key(), at, dumpInLockedSlot(c, r, size), replaceName, absttlName, largeName)
@@ -207,7 +207,7 @@ func dumpInLockedSlot(c *Ctx, r store.Ref, size int) []byte {
 	for done := false; !done; {
 		c.KS.LockSlot(r.Slot)
 		if it := c.KS.Lookup(r, 0, store.Expired); it.Exists() {
-			payload, done = d.step(payload, it, copyStep)
+			payload, done = d.step(c.Table, payload, it, copyStep)
 		} else { // the node lost the slot, so the transaction fails anyway
 			done = true
 		}

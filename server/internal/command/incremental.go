@@ -2,8 +2,6 @@ package command
 
 import (
 	"bytes"
-	"math"
-	"sort"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -16,12 +14,12 @@ import (
 // wait until it is complete. If the key changes, the reply is discarded, and the command restarts as a transaction,
 // which takes the same steps under a slot lock.
 
-// stepElements is the number of elements per step, which takes under a millisecond.
-const stepElements = 1 << 9
+// StepElements is the number of elements per step, which takes under a millisecond.
+const StepElements = 1 << 9
 
-// replyIncrementally tries to start an incremental reply with n of the total elements of the key in argument 1. If it
+// ReplyIncrementally tries to start an incremental reply with n of the total elements of the key in argument 1. If it
 // returns true, the handler must return, and write is called with a different Ctx until it reports done.
-func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) (done bool)) bool {
+func ReplyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) (done bool)) bool {
 	locked := shouldUnlatch(c, n)
 	if !locked && (!worthOffloading(c, n) || c.StampOf == nil || c.Request.Origin != 0) {
 		return multiMustWait(c, n)
@@ -100,146 +98,3 @@ func (j *Job) Close(c *Ctx) {
 
 // Budget returns the bytes that the job holds of the WorkBudget, or waits for.
 func (j *Job) Budget() int64 { return j.budget }
-
-// hashPart selects the fields or values of a hash, or both.
-type hashPart uint8
-
-const (
-	hashFields hashPart = 1 << iota
-	hashValues
-)
-
-// replyHashIncrementally tries to start an incremental reply with the fields that have not expired by now. Removing an
-// expired field changes the key, like any write.
-func replyHashIncrementally(c *Ctx, h *store.Hash, what hashPart) bool {
-	stored := h.Stored()
-	if stored < OffloadThreshold {
-		return false
-	}
-	n, from := h.Len(), uint64(0)
-	began := h.Reopen(h.Item()) // a copy, so that h does not escape on the inline path
-	return replyIncrementally(c, stored, stored, func(c *Ctx, it store.Item) (done bool) {
-		switch {
-		case from > 0:
-		case what == hashFields|hashValues:
-			c.Out.Map(n)
-		default:
-			c.Out.Array(n)
-		}
-		h := began.Reopen(it)
-		from, done = h.ScanStep(from, stepElements, func(field, val store.Element) {
-			if what&hashFields != 0 {
-				c.element(field)
-			}
-			if what&hashValues != 0 {
-				c.element(val)
-			}
-		})
-		return done
-	})
-}
-
-func replySetIncrementally(c *Ctx, n int) bool {
-	if n < OffloadThreshold {
-		return false
-	}
-	var from uint64
-	return replyIncrementally(c, n, n, func(c *Ctx, it store.Item) (done bool) {
-		if from == 0 {
-			c.Out.Set(n)
-		}
-		m := store.MembersOf(it)
-		from, done = m.Scan(from, stepElements, c.element)
-		return done
-	})
-}
-
-func replyListIncrementally(c *Ctx, l *store.List, first, n int) bool {
-	if n < OffloadThreshold {
-		return false
-	}
-	at := 0
-	return replyIncrementally(c, n, l.Len(), func(c *Ctx, it store.Item) bool {
-		if at == 0 {
-			c.Out.Array(n)
-		}
-		l, some := store.ListOf(it), min(stepElements, n-at)
-		replyElements(c, &l, first+at, some)
-		at += some
-		return at == n
-	})
-}
-
-// replyZsetIncrementally tries to start an incremental reply of the n members from rank upwards.
-func replyZsetIncrementally(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) bool {
-	if n < OffloadThreshold {
-		return false
-	}
-	at := 0
-	return replyIncrementally(c, n, s.Len(), func(c *Ctx, it store.Item) bool {
-		if at == 0 {
-			rangeHeader(c, n, withScores)
-		}
-		s, some := store.ScoresOf(it), min(stepElements, n-at)
-		from := rank + at
-		if reverse {
-			from = rank + n - at - some
-		}
-		rangeMembers(c, &s, from, some, reverse, withScores)
-		at += some
-		return at == n
-	})
-}
-
-// replyStreamIncrementally tries to start an incremental reply of up to count entries (0 = all) from lo to hi.
-func replyStreamIncrementally(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) bool {
-	if s.Len() < OffloadThreshold || count > 0 && count < OffloadThreshold {
-		return false
-	}
-	most := estimateEntries(s, lo, hi, math.MaxInt)
-	if count > 0 {
-		most = int(min(int64(most), count))
-	}
-	if most < OffloadThreshold {
-		return false
-	}
-	n, from, to := 0, lo, hi
-	return replyIncrementally(c, most, s.Len(), func(c *Ctx, it store.Item) (done bool) {
-		entries := asStream(it).Iter(from, to, rev)
-		for some := 0; some < stepElements && !done; some++ {
-			if done = !entries.Next(); !done {
-				replyStreamEntry(c, &entries)
-				n++
-				done = int64(n) == count
-			}
-		}
-		more := false
-		switch {
-		case done:
-		case rev:
-			to, more = entries.ID().Prev()
-		default:
-			from, more = entries.ID().Next()
-		}
-		if !more {
-			c.Out.InsertArray(0, n)
-		}
-		return !more
-	})
-}
-
-// estimateEntries counts the entries of the stream nodes that overlap lo..hi, which overestimates by about a hundred.
-// It stops at limit.
-func estimateEntries(s *store.Stream, lo, hi store.StreamID, limit int) (n int) {
-	first := sort.Search(s.Nodes(), func(i int) bool {
-		id, _ := s.Node(i)
-		return lo.Less(id)
-	})
-	for i := max(0, first-1); i < s.Nodes() && n < limit; i++ {
-		if id, _ := s.Node(i); hi.Less(id) {
-			break
-		}
-		n += s.NodeLive(i)
-	}
-	return n
-}

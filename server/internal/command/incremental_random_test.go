@@ -52,7 +52,7 @@ func TestIncrementalRandomReplies(t *testing.T) {
 				}
 				steps++
 			}
-			if steps < OffloadThreshold/stepElements {
+			if steps < OffloadThreshold/StepElements {
 				t.Errorf("%s: %d steps", args, steps)
 			}
 			checkRandom(t, string(other.Out.B), args, count, proto)
@@ -135,7 +135,7 @@ func TestTooManyRandomElements(t *testing.T) {
 		return AdmitInline
 	}
 	c.Args, c.Out.B, c.Out.Proto, c.Slot = words("SRANDMEMBER {s}s -1000000"), nil, 2, testSlot([]byte("{s}"))
-	if c.Execute(testTable.Lookup(c.Args)); string(c.Out.B) != "-"+errCountRepeats+"\r\n" {
+	if c.Execute(testTable.Lookup(c.Args)); string(c.Out.B) != "-"+ErrCountRepeats+"\r\n" {
 		t.Errorf("reply %.60q", c.Out.B)
 	}
 }

@@ -71,7 +71,7 @@ func TestIncrementalReplies(t *testing.T) {
 			if got := string(other.Out.B); got != want {
 				t.Errorf("%s, protocol %d: %d bytes beginning with %.60q, want %d with %.60q", line, proto, len(got), got, len(want), want)
 			}
-			if steps < OffloadThreshold/stepElements {
+			if steps < OffloadThreshold/StepElements {
 				t.Errorf("%s: %d steps", line, steps)
 			}
 		}

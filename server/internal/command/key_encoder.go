@@ -10,7 +10,7 @@ import (
 // KeyEncoder encodes a key as effects that recreate it on a replica, overwriting any old value. Buffers are reused,
 // so emitted arguments are valid only during the callback.
 type KeyEncoder struct {
-	Table *Table // needed for the keys of a ValueType
+	Table *Table // needed for all keys but strings
 
 	num     [24]byte
 	payload []byte

@@ -4,7 +4,7 @@ package command
 func keyRows() []*Row {
 	return []*Row{
 		{
-			Name: "del", Arity: -2, Flags: Write | FreesMemory | reclaims | imageEffect, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
+			Name: "del", Arity: -2, Flags: Write | FreesMemory | Reclaims | ImageEffect, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.0.0",
 			Complexity: "O(N) for N keys",
 			Summary:    "Deletes keys.",
@@ -13,7 +13,7 @@ func keyRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
-			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Edit: editDeleteKeys, Fn: keyDel,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Edit: EditDeleteKeys, Fn: keyDel,
 		},
 		{
 			Name: "unlink", Arity: -2, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -25,7 +25,7 @@ func keyRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
-			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Edit: editDeleteKeys, Fn: keyDel,
+			Fanout: Fanout{Split: SplitKeys, Join: JoinSum, MayBeAtomic: true}, Edit: EditDeleteKeys, Fn: keyDel,
 		},
 		{
 			Name: "exists", Arity: -2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},

@@ -26,7 +26,7 @@ func keyExists(c *Ctx) { countKeys(c, c.peek) }
 func keyTouch(c *Ctx) {
 	countKeys(c, func(r store.Ref) store.Item {
 		it := c.KS.Lookup(r, c.Now, c.lookupMode(store.Count)|store.Touch) // TOUCH overrides CLIENT NO-TOUCH
-		notifyMiss(c, r, it)
+		NotifyMiss(c, r, it)
 		return it
 	})
 }

@@ -70,3 +70,16 @@ func (c *Ctx) refuseTooNew(row *Row) bool {
 func (r *Row) UpgradeError() string {
 	return "ERR this '" + r.fullName + "' command is unavailable until all nodes are upgraded"
 }
+
+// HasOption reports whether word is among the options, other than as the value of the option withText.
+func HasOption(options [][]byte, word, withText string) bool {
+	for i := 0; i < len(options); i++ {
+		if IsWord(options[i], word) {
+			return true
+		}
+		if IsWord(options[i], withText) {
+			i++
+		}
+	}
+	return false
+}

@@ -16,7 +16,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Accepts multiple elements."},
 			},
-			addsAt: 1, Fn: listLpush,
+			AddsAt: 1, Fn: listLpush,
 		},
 		{
 			Name: "rpush", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -32,7 +32,7 @@ func listRows() []*Row {
 			History: [][2]string{
 				{"2.4.0", "Accepts multiple elements."},
 			},
-			addsAt: 1, Fn: listRpush,
+			AddsAt: 1, Fn: listRpush,
 		},
 		{
 			Name: "lpushx", Arity: -3, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1,
@@ -67,7 +67,7 @@ func listRows() []*Row {
 			Fn: listRpushx,
 		},
 		{
-			Name: "lpop", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "lpop", Arity: -2, Flags: Write | Sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "1.0.0",
 			Complexity: "O(N) for N elements returned",
@@ -83,7 +83,7 @@ func listRows() []*Row {
 			Fn: listLpop,
 		},
 		{
-			Name: "rpop", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "rpop", Arity: -2, Flags: Write | Sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "1.0.0",
 			Complexity: "O(N) for N elements returned",
@@ -169,7 +169,7 @@ func listRows() []*Row {
 			Fn: listLinsert,
 		},
 		{
-			Name: "lrem", Arity: 4, Flags: Write | sliced, FirstKey: 1, LastKey: 1, KeyStep: 1,
+			Name: "lrem", Arity: 4, Flags: Write | Sliced, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"list"},
 			Group: "list", Since: "1.0.0",
 			Complexity: "O(N+M) to remove M of N elements",
@@ -233,7 +233,7 @@ func listRows() []*Row {
 					TokenParam("right", "RIGHT")),
 			},
 			Fanout: Fanout{Strategy: MoveElement},
-			addsAt: 2, Fn: listLmove,
+			AddsAt: 2, Fn: listLmove,
 		},
 		{
 			Name: "rpoplpush", Arity: 3, Flags: Write | DenyOOM | Pushes, FirstKey: 1, LastKey: 2, KeyStep: 1,
@@ -251,10 +251,10 @@ func listRows() []*Row {
 			},
 			Deprecated: Deprecation{Since: "6.2.0", By: "`LMOVE` with `RIGHT` and `LEFT`"},
 			Fanout:     Fanout{Strategy: MoveElement},
-			addsAt:     2, Fn: listRpoplpush,
+			AddsAt:     2, Fn: listRpoplpush,
 		},
 		{
-			Name: "lmpop", Arity: -4, Flags: Write | sliced | MovableKeys, Keys: numKeys,
+			Name: "lmpop", Arity: -4, Flags: Write | Sliced | MovableKeys, Keys: NumKeys,
 			ACL:   []string{"list"},
 			Group: "list", Since: "7.0.0",
 			Complexity: "O(N+M) for N keys and M elements returned",

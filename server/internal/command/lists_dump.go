@@ -13,18 +13,16 @@ const (
 	nodePacked = 2
 )
 
-var listDumps = []dumpType{{
-	typ: store.TypeList, codes: []rdb.Type{rdb.TypeList, rdb.TypeListZiplist, rdb.TypeListQuicklist, rdb.TypeListQuicklist2},
-	encode: encodeList, decode: decodeList,
-}}
-
-// encodeList writes any list as a quicklist of listpacks, like Redis 7.0.
-func encodeList(dst []byte, it store.Item) []byte {
+// Encode writes any list as a quicklist of listpacks, like Redis 7.0.
+func (listType) Encode(dst []byte, it store.Item) []byte {
 	l := store.ListOf(it)
 	dst = beginList(dst, l.Chunks())
 	l.EachChunk(func(p store.Packed) { dst = appendListNode(dst, p) })
 	return dst
 }
+
+// EncodeExact equals Encode.
+func (t listType) EncodeExact(dst []byte, it store.Item) []byte { return t.Encode(dst, it) }
 
 // beginList appends the header of a quicklist.
 func beginList(dst []byte, nodes int) []byte {
@@ -47,7 +45,8 @@ var (
 // restoredList holds a list's elements as listpacks, which may alias the payload.
 type restoredList []store.Packed
 
-func decodeList(code rdb.Type, r *rdb.Reader) (restored, error) {
+// Decode reads and validates a payload.
+func (listType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
 	n := 1
 	if code != rdb.TypeListZiplist {
 		var err error
@@ -119,13 +118,23 @@ func (list restoredList) bytes() (n int) {
 	return n
 }
 
-func (list restoredList) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
+func (list restoredList) Create(c *Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
 	l := c.KS.List(r, it, c.Now)
-	if c.eff.large {
+	if large {
 		l.Grow()
 	}
 	for _, run := range list {
 		l.Add(run)
 	}
 	return c.KS.SetExpire(r, l.Item(), at)
+}
+
+func (list restoredList) BlockBytes() int { return 2 * list.bytes() }
+
+func (list restoredList) Build(c *Ctx, slot uint16) *BuiltValue {
+	if !c.KS.IsLargeList(len(list), list.bytes()/2) { // halved to discount the listpack headers
+		return nil
+	}
+	need := func(i int) int { return 2 * len(list[i]) }
+	return BuildValue(c, slot, store.TypeList, len(list), need, func(to *store.Builder, i int) { to.AddChunk(list[i]) })
 }

@@ -115,7 +115,7 @@ func FuzzRestoreList(f *testing.F) {
 	}
 	cl := newCluster(1)
 	f.Fuzz(func(t *testing.T, value []byte) {
-		if len(value) == 0 || len(listDumps) != 1 || !bytes.Contains([]byte{1, 10, 14, 18}, value[:1]) {
+		if len(value) == 0 || !bytes.Contains([]byte{1, 10, 14, 18}, value[:1]) {
 			return
 		}
 		cl.text("FLUSHALL")

@@ -21,18 +21,6 @@ func listToChange(c *Ctx, i int) (r store.Ref, l store.List, ok bool) {
 	return r, c.KS.List(r, it, c.Now), !RejectWrongType(c, it, store.TypeList)
 }
 
-// element writes a collection element as a bulk string.
-func (c *Ctx) element(e store.Element) {
-	switch {
-	case e.IsInt:
-		c.Out.BulkInt(e.Int)
-	case c.random.active && len(e.Str) >= minDeferredLen:
-		c.random.add(c, e.Str)
-	default:
-		c.Out.Bulk(e.Str)
-	}
-}
-
 // replyElements writes n elements starting at index first, without an array header.
 func replyElements(c *Ctx, l *store.List, first, n int) {
 	l.Runs(first, n, func(p store.Packed, pos store.Pos, n int) {
@@ -50,7 +38,7 @@ func replyElements(c *Ctx, l *store.List, first, n int) {
 
 // listCut removes n existing elements from one end, and deletes an emptied key. It emits events, but no effect.
 func listCut(c *Ctx, r store.Ref, l *store.List, left bool, n int) {
-	notifyRemoval(c, store.EventList, popEvent(left), r, n == l.Len())
+	NotifyRemoval(c, store.EventList, popEvent(left), r, n == l.Len())
 	cutEnd(c, r, l, left, n)
 }
 
@@ -88,8 +76,6 @@ func pushElements(c *Ctx, left, ifExists bool) {
 func listLpop(c *Ctx) { popElements(c, true) }
 func listRpop(c *Ctx) { popElements(c, false) }
 
-const errNotPositive = "ERR value is out of range, must be positive"
-
 // popElements implements LPOP and RPOP.
 func popElements(c *Ctx, left bool) {
 	if len(c.Args) > 3 {
@@ -100,7 +86,7 @@ func popElements(c *Ctx, left bool) {
 	if len(c.Args) == 3 {
 		n, ok := store.ParseInt(c.Args[2])
 		if !ok || n < 0 {
-			c.Out.Error(errNotPositive)
+			c.Out.Error(ErrCountPositive)
 			return
 		}
 		count = n
@@ -121,16 +107,16 @@ func popElements(c *Ctx, left bool) {
 	}
 	if count < 0 {
 		e := listEnd(&l, left)
-		if rejectBytes(c, len(e.Str)) {
+		if RejectBytes(c, len(e.Str)) {
 			return
 		}
 		if !c.Applying() { // a replica discards the reply
-			c.element(e)
+			c.ReplyElement(e)
 		}
 		listCut(c, r, &l, left, 1)
 	} else {
 		n := int(min(count, int64(l.Len())))
-		if restartSliced(c, n) || rejectListEnd(c, &l, left, n) {
+		if RestartSliced(c, n) || rejectListEnd(c, &l, left, n) {
 			return
 		}
 		popListEnd(c, r, l.Item(), left, n)
@@ -147,15 +133,15 @@ func listEnd(l *store.List, left bool) store.Element {
 	return e
 }
 
-// rejectListEnd is rejectReply for the n elements at one end.
+// rejectListEnd is RejectReply for the n elements at one end.
 func rejectListEnd(c *Ctx, l *store.List, left bool, n int) bool {
-	return rejectReply(c, l.Item().Size()+n*elementFraming, func() (bytes int) {
+	return RejectReply(c, l.Item().Size()+n*ElementFraming, func() (bytes int) {
 		first := 0
 		if !left {
 			first = l.Len() - n
 		}
 		l.Scan(first, n, func(e store.Element) bool {
-			bytes += replyBytes(e)
+			bytes += ReplyBytes(e)
 			return true
 		})
 		return bytes
@@ -166,14 +152,14 @@ func rejectListEnd(c *Ctx, l *store.List, left bool, n int) bool {
 func popListEnd(c *Ctx, r store.Ref, it store.Item, left bool, n int) {
 	c.Out.Array(n)
 	seen := 0
-	it = inSlices(c, r, it, n, func(it store.Item, n int) {
+	it = InSlices(c, r, it, n, func(it store.Item, n int) {
 		switch l := store.ListOf(it); {
 		case c.Applying(): // a replica discards the reply
 		case left:
 			replyElements(c, &l, seen, n)
 		default:
 			l.ScanBack(l.Len()-1-seen, n, func(e store.Element) bool {
-				c.element(e)
+				c.ReplyElement(e)
 				return true
 			})
 		}
@@ -245,7 +231,7 @@ func listLtrim(c *Ctx) {
 		return
 	}
 	first, n := clampRange(start, end, l.Len())
-	notifyRemoval(c, store.EventList, "ltrim", r, n == 0)
+	NotifyRemoval(c, store.EventList, "ltrim", r, n == 0)
 	switch size := l.Len(); {
 	case n == 0:
 		c.KS.Delete(r, l.Item())
@@ -273,7 +259,7 @@ func clampRange(start, end int64, size int) (first, n int) {
 }
 
 // sideArg parses LEFT or RIGHT, or replies with an error.
-func sideArg(c *Ctx, i int) (left, ok bool) { return eitherArg(c, i, "left", "right") }
+func sideArg(c *Ctx, i int) (left, ok bool) { return EitherArg(c, i, "left", "right") }
 
 func listLmove(c *Ctx) {
 	from, ok := sideArg(c, 3)
@@ -307,30 +293,26 @@ func moveElement(c *Ctx, fromLeft, toLeft bool) bool {
 		return true
 	}
 	at, e := len(c.Out.B), listEnd(&l, fromLeft)
-	if rejectBytes(c, WithCopy(len(e.Str))) {
+	if RejectBytes(c, WithCopy(len(e.Str))) {
 		return true
 	}
-	c.element(e)
+	c.ReplyElement(e)
 	stays := l.Len() == 1 && bytes.Equal(c.Args[1], c.Args[2])
 	NotifyWrite(c, store.EventList, pushEvent(toLeft), to, was)
-	notifyRemoval(c, store.EventList, popEvent(fromLeft), r, l.Len() == 1 && !stays)
+	NotifyRemoval(c, store.EventList, popEvent(fromLeft), r, l.Len() == 1 && !stays)
 	if stays {
 		return true
 	}
-	elem := bulkText(c.Out.B[at:])
+	elem := BulkText(c.Out.B[at:])
 	cutEnd(c, r, &l, fromLeft, 1)
 	c.Emit(r.Slot, r.DB, popName(fromLeft), r.Key())
-	dst := c.KS.List(to, c.LookupWrite(to), c.Now) // the pop may have changed the same list
-	c.elem[0] = elem
-	dst.Push(toLeft, c.elem[:]...)
-	c.elem[0] = nil
+	dst := c.KS.List(to, c.LookupWrite(to), c.Now)    // the pop may have changed the same list
+	pushed := ScratchOf[[1][]byte](c, store.TypeList) // saves an allocation
+	pushed[0] = elem
+	dst.Push(toLeft, pushed[:]...)
+	pushed[0] = nil
 	c.Emit(to.Slot, to.DB, pushName(toLeft), to.Key(), elem)
 	return true
-}
-
-// bulkText returns the contents of an encoded bulk string.
-func bulkText(reply []byte) []byte {
-	return reply[bytes.IndexByte(reply, '\n')+1 : len(reply)-len("\r\n")]
 }
 
 var (

@@ -2,7 +2,6 @@ package command
 
 import (
 	"math"
-	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -36,7 +35,7 @@ func listLindex(c *Ctx) {
 		return
 	}
 	e, _ := l.Index(int(index))
-	c.element(e)
+	c.ReplyElement(e)
 }
 
 func listLrange(c *Ctx) {
@@ -149,7 +148,7 @@ func listLpos(c *Ctx) {
 				}
 				c.Out.Int(int64(index))
 				found++
-				more = int64(found) != most && c.Out.Admits(elementFraming) // numbers are not metered by themselves
+				more = int64(found) != most && c.Out.Admits(ElementFraming) // numbers are not metered by themselves
 			}
 		}
 		i++
@@ -169,7 +168,7 @@ func listLpos(c *Ctx) {
 }
 
 func listLmpop(c *Ctx) {
-	keys, left, count, ok := mpopArgs(c, 1, "left", "right")
+	keys, left, count, ok := MpopArgs(c, 1, "left", "right")
 	if ok && !listMpop(c, 2, keys, left, count) {
 		c.Out.NullArray()
 	}
@@ -195,11 +194,27 @@ func listMpop(c *Ctx, i, keys int, left bool, count int64) bool {
 // mpopList pops from an existing list, and replies with its key and the elements.
 func mpopList(c *Ctx, r store.Ref, l *store.List, left bool, count int64) {
 	n := int(min(count, int64(l.Len())))
-	if restartSliced(c, n) || rejectListEnd(c, l, left, n) {
+	if RestartSliced(c, n) || rejectListEnd(c, l, left, n) {
 		return
 	}
 	c.Out.Array(2)
 	c.Out.Bulk(r.Key())
 	popListEnd(c, r, l.Item(), left, n)
-	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key(), strconv.AppendInt(c.eff.num[:0], int64(n), 10))
+	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key(), c.FormatInt(int64(n)))
+}
+
+func replyListIncrementally(c *Ctx, l *store.List, first, n int) bool {
+	if n < OffloadThreshold {
+		return false
+	}
+	at := 0
+	return ReplyIncrementally(c, n, l.Len(), func(c *Ctx, it store.Item) bool {
+		if at == 0 {
+			c.Out.Array(n)
+		}
+		l, some := store.ListOf(it), min(StepElements, n-at)
+		replyElements(c, &l, first+at, some)
+		at += some
+		return at == n
+	})
 }

@@ -15,7 +15,7 @@ import (
 // longScan is the length of a list that takes a few milliseconds to search.
 const longScan = 4 * OffloadThreshold
 
-var lremName, skipMark = []byte("LREM"), []byte("@")
+var lremName, skipMark = []byte("LREM"), []byte(SkipHintMark)
 
 func listLrem(c *Ctx) {
 	text, hint := c.Args[2], []byte(nil)
@@ -43,13 +43,13 @@ func listLrem(c *Ctx) {
 			MarkChanged(c)
 			tidyList(c, r, &l)
 		}
-	case restartSliced(c, l.Len()):
+	case RestartSliced(c, l.Len()):
 		return
 	default:
 		removed = removeInSlices(c, r, &l, back, most)
 	}
 	if removed > 0 && c.KS.Events() != nil {
-		notifyRemoval(c, store.EventList, "lrem", r, !c.KS.Lookup(r, c.Now, store.Expired).Exists())
+		NotifyRemoval(c, store.EventList, "lrem", r, !c.KS.Lookup(r, c.Now, store.Expired).Exists())
 	}
 	c.Out.Int(int64(removed))
 }
@@ -83,7 +83,7 @@ func countMatches(l *store.List, back bool, skip, n, most int, elem []byte) (fou
 
 func removeInSlices(c *Ctx, r store.Ref, all *store.List, back bool, most int) (removed int) {
 	skip, elem := 0, c.Args[3]
-	inSlices(c, r, all.Item(), all.Len(), func(it store.Item, n int) {
+	InSlices(c, r, all.Item(), all.Len(), func(it store.Item, n int) {
 		l := c.KS.List(r, it, c.Now)
 		found := countMatches(&l, back, skip, n, most-removed, elem)
 		if count := found; found > 0 {

@@ -117,8 +117,8 @@ func NotifyWrite(c *Ctx, class store.EventClass, name string, r store.Ref, old s
 	}
 }
 
-// notifyRemoval is Notify, followed by a "del" event if the collection became empty.
-func notifyRemoval(c *Ctx, class store.EventClass, name string, r store.Ref, emptied bool) {
+// NotifyRemoval is Notify, followed by a "del" event if the collection became empty.
+func NotifyRemoval(c *Ctx, class store.EventClass, name string, r store.Ref, emptied bool) {
 	if c.KS.Events() != nil {
 		emitRemovalEvent(c, class, name, r, emptied)
 	}
@@ -130,8 +130,8 @@ func NotifyNew(c *Ctx, r store.Ref) { Notify(c, store.EventNew, "new", r) }
 // NotifyDel emits the event for a key that the command deletes.
 func NotifyDel(c *Ctx, r store.Ref) { Notify(c, store.EventGeneric, "del", r) }
 
-// notifyMiss emits "keymiss" if the item does not exist.
-func notifyMiss(c *Ctx, r store.Ref, it store.Item) {
+// NotifyMiss emits "keymiss" if the item does not exist.
+func NotifyMiss(c *Ctx, r store.Ref, it store.Item) {
 	if c.KS.Events() != nil && !it.Exists() {
 		emitEvent(c, store.EventMiss, "keymiss", r)
 	}

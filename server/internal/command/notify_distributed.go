@@ -13,7 +13,7 @@ import (
 
 // generatedEmitsEvent reports whether a generated command emits its own events or, if miss is set, "keymiss".
 func generatedEmitsEvent(row *Row, miss bool) bool {
-	return row.Has(notifiesMiss) || !miss && !row.Has(imageEffect)
+	return row.Has(NotifiesMiss) || !miss && !row.Has(ImageEffect)
 }
 
 // HasEventSubscribers reports whether any client may receive keyspace events. If so, all nodes support [EventRequest].

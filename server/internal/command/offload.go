@@ -49,8 +49,8 @@ func (c *Ctx) ZeroCopyBytes() int {
 	return c.job.zeroCopy.Len()
 }
 
-// replyZeroCopy replies with a long string without copying it. It returns false if the item does not qualify.
-func replyZeroCopy(c *Ctx, it store.Item) bool {
+// ReplyZeroCopy replies with a long string without copying it. It returns false if the item does not qualify.
+func ReplyZeroCopy(c *Ctx, it store.Item) bool {
 	if !it.Pinnable() || !worthOffloading(c, OffloadThreshold) || c.Request.Origin != 0 {
 		return false
 	}
@@ -80,11 +80,11 @@ func reserveOffload(c *Ctx, elements, first, end int) bool {
 	if !worthOffloading(c, elements) {
 		return false
 	}
-	return c.admit(int64(elements)*elementOverhead + 2*int64(keyBytes(c, first, end)))
+	return c.admit(int64(elements)*elementOverhead + 2*int64(KeyBytes(c, first, end)))
 }
 
-// keyBytes returns the total size of the keys c.Args[first:end].
-func keyBytes(c *Ctx, first, end int) (n int) {
+// KeyBytes returns the total size of the keys c.Args[first:end].
+func KeyBytes(c *Ctx, first, end int) (n int) {
 	for i := first; i < end; i++ {
 		if it := c.KS.Lookup(c.Ref(i), c.Now, store.Expired); it.Exists() {
 			n += it.PlainSize()
@@ -136,17 +136,26 @@ func (c *Ctx) RunJob(job *Job) {
 	c.endReply(start)
 }
 
-// textArena holds copies of collection elements.
-type textArena struct{ arena []byte }
+// TextArena holds copies of collection elements.
+type TextArena struct{ arena []byte }
 
-// clone copies e's text into the arena, and never returns nil. Earlier results stay valid when the arena grows.
-func (t *textArena) clone(e store.Element) []byte {
+// maxArenaBytes is the size up to which an arena's buffers double, and up to which one is worth reusing.
+const maxArenaBytes = 256 << 10
+
+// Reset invalidates all copies, and reuses their memory.
+func (t *TextArena) Reset() { t.arena = t.arena[:0] }
+
+// IsSmall reports whether the arena is small enough to be kept in a pool.
+func (t *TextArena) IsSmall() bool { return cap(t.arena) <= maxArenaBytes }
+
+// Clone copies e's text into the arena, and never returns nil. Earlier results stay valid when the arena grows.
+func (t *TextArena) Clone(e store.Element) []byte {
 	const (
 		least   = 4 << 10
 		integer = 20 // length of the longest int64 in decimal
 	)
 	if need := max(len(e.Str), integer); len(t.arena)+need > cap(t.arena) {
-		t.arena = make([]byte, 0, max(least, need, min(2*cap(t.arena), maxPooledSortBytes)))
+		t.arena = make([]byte, 0, max(least, need, min(2*cap(t.arena), maxArenaBytes)))
 	}
 	at := len(t.arena)
 	t.arena = e.Append(t.arena)

@@ -43,6 +43,11 @@ func OffloadWrite(c *Ctx, build func(c *Ctx) any) {
 	offloadWriteFrom(c, func() keyVersions { return recordVersions(c, false) }, build)
 }
 
+// OffloadWriteBySlot is OffloadWrite for a result that any change to the slots of the command's keys invalidates.
+func OffloadWriteBySlot(c *Ctx, build func(c *Ctx) any) {
+	offloadWriteFrom(c, func() keyVersions { return recordVersions(c, true) }, build)
+}
+
 // offloadWriteFrom is OffloadWrite for a result that depends on the key versions that from returns.
 func offloadWriteFrom(c *Ctx, from func() keyVersions, build func(c *Ctx) any) {
 	if c.job == nil {
@@ -66,7 +71,7 @@ func prepareUnlatched(c *Ctx, set store.LockSet, build func(c *Ctx) any, finish 
 	c.Prepared = p
 	finish()
 	c.Prepared = nil
-	if b, ok := p.value.(*builtValue); ok {
+	if b, ok := p.value.(*BuiltValue); ok {
 		b.builder.Discard()
 	}
 }
@@ -83,6 +88,11 @@ func PreparedValue(c *Ctx) any {
 // IfUnchanged lets a worker call fn under the latches of set. It returns false instead if a key has changed.
 func IfUnchanged(c *Ctx, set store.LockSet, fn func()) bool {
 	return ifKeysUnchanged(c, c.Prepared.versions, set, fn)
+}
+
+// IfKeyUnchanged is IfUnchanged for only the key in argument i.
+func IfKeyUnchanged(c *Ctx, i int, set store.LockSet, fn func()) bool {
+	return ifKeysUnchanged(c, c.Prepared.versions.only(i), set, fn)
 }
 
 // ifKeysUnchanged is IfUnchanged for a subset of the command's keys.
@@ -111,3 +121,6 @@ func CopyArgs(c *Ctx) [][]byte {
 	}
 	return args
 }
+
+// SnapshotStep is how many members are copied per latch acquisition, which takes a few hundred microseconds.
+const SnapshotStep = 1 << 10

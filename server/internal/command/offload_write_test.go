@@ -162,7 +162,7 @@ func TestSourcesAreCopiedInSteps(t *testing.T) {
 			worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, WorkBudget: testBudget(1<<40, testTimeout)}}
 			worker.StampOf = func(uint16) Stamp {
 				holds++
-				if changes && holds > n/snapshotStep/2 {
+				if changes && holds > n/SnapshotStep/2 {
 					seq++
 				}
 				return Stamp{Seq: seq}
@@ -170,7 +170,7 @@ func TestSourcesAreCopiedInSteps(t *testing.T) {
 			job := c.TakeJob()
 			worker.WorkBudget.TryAcquire(job.budget)
 			worker.RunJob(job)
-			if !changes && holds < n/snapshotStep {
+			if !changes && holds < n/SnapshotStep {
 				t.Errorf("%s: %d members were copied with %d version checks", line, n, holds)
 			}
 			if made := worker.Prepared.value != nil; made == changes {

@@ -17,15 +17,15 @@ func (c *Ctx) overdueMode() store.Mode {
 	return 0
 }
 
-// importing reports whether the caller is an importer for which the keyspace keeps overdue keys.
-func (c *Ctx) importing() bool { return c.Importer && c.KS.KeepsOverdue() }
+// Importing reports whether the caller is an importer for which the keyspace keeps overdue keys.
+func (c *Ctx) Importing() bool { return c.Importer && c.KS.KeepsOverdue() }
 
-// ignoresExpiry reports whether another server decides when the command's keys expire.
-func (c *Ctx) ignoresExpiry() bool { return c.Applying() || c.importing() }
+// IgnoresExpiry reports whether another server decides when the command's keys expire.
+func (c *Ctx) IgnoresExpiry() bool { return c.Applying() || c.Importing() }
 
 // walkClock returns the time as of which a walk over a slot skips expired keys.
 func (c *Ctx) walkClock() int64 {
-	if c.importing() {
+	if c.Importing() {
 		return 0
 	}
 	return c.Now

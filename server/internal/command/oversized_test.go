@@ -47,7 +47,7 @@ func TestOversizedTravelsAsTable(t *testing.T) {
 				}
 			}
 			check(c.Table.restoreEffect(it))
-			new(KeyEncoder).Emit(it, check)
+			(&KeyEncoder{Table: testTable}).Emit(it, check)
 			if code := rdb.Type(c.Table.appendValue(nil, it)[0]); code != tc.code {
 				t.Errorf("%s: DUMP has the type %d", tc.lines, code)
 			}

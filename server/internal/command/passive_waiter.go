@@ -20,7 +20,7 @@ const passiveWaitName = "look-out"
 func (t *Table) passiveWaitRow() *Row {
 	return &Row{
 		Name: passiveWaitName, entry: entry{fullName: passiveWaitName, keyed: keyMany, number: t.Len()}, Arity: 4, Flags: ReadOnly | Blocking, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "generic",
-		Block: Block{TimeoutAt: lastArg}, Fn: passiveWait,
+		Block: Block{TimeoutAt: LastArg}, Fn: passiveWait,
 	}
 }
 
@@ -43,7 +43,7 @@ func passiveWait(c *Ctx) {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}
-	if _, it, ok := lookupBlocking(c, 1, t); ok {
+	if _, it, ok := LookupBlocking(c, 1, t); ok {
 		c.Block(Wait{Type: t, Keys: []int{1}, passive: true, InitiallyReady: it.Exists()})
 	}
 }

@@ -58,7 +58,7 @@ func (q *Queue) Add(row *Row, raw []byte, args int, db, proto uint8) {
 	q.keyspaceWide = q.keyspaceWide || row.Route == AllPrimaries
 	q.consumes = q.consumes || row.Consumes(nil)
 	q.flags |= row.Flags
-	if row.Has(sorts) || row.Has(scripted) {
+	if row.Has(readsPatterns) || row.Has(scripted) {
 		q.plan[0] |= planUndeclaredKeys
 	}
 }

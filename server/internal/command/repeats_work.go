@@ -8,9 +8,9 @@ const (
 	maxRepeatedElements = 1 << 22 // total elements of the repeated keys: a few hundred milliseconds of work
 )
 
-// rejectRepeatedKeys replies with an error and returns true if the keys in c.Args[first:end] exceed both limits. size
+// RejectRepeatedKeys replies with an error and returns true if the keys in c.Args[first:end] exceed both limits. size
 // returns the element count of the n-th key.
-func rejectRepeatedKeys(c *Ctx, first, end int, size func(n int) int) bool {
+func RejectRepeatedKeys(c *Ctx, first, end int, size func(n int) int) bool {
 	if end-first <= freeRepeats || c.Applying() {
 		return false
 	}
@@ -44,5 +44,5 @@ const bytesPerElement = 64
 
 // RejectRepeatedStrings replies with an error and returns true if c.Args[first:end] names long strings too many times.
 func RejectRepeatedStrings(c *Ctx, first, end int) bool {
-	return rejectRepeatedKeys(c, first, end, func(n int) int { return c.stringSize(c.Args[first+n]) / bytesPerElement })
+	return RejectRepeatedKeys(c, first, end, func(n int) int { return c.StringSize(c.Args[first+n]) / bytesPerElement })
 }

@@ -2,6 +2,7 @@ package command
 
 import (
 	"math"
+	"slices"
 	"sync/atomic"
 	"unsafe"
 
@@ -18,7 +19,7 @@ import (
 // refuses, the writer drops all further strings. The handler need not notice: its reply is replaced by an error.
 //
 // The reply of a write reports an effect, so its meter never refuses. Instead, each write that returns stored values
-// asks rejectReply for their size before it changes anything. TestWritesAskBeforeReturningValues lists them all.
+// asks RejectReply for their size before it changes anything. TestWritesAskBeforeReturningValues lists them all.
 //
 // Rejected: estimating a reply from the size of its key, which would refuse replies that fit; and running a read twice
 // to measure it, which would count its keys twice and double its time.
@@ -198,12 +199,12 @@ func (c *Ctx) metersWrite() bool {
 	return ok
 }
 
-// elementFraming is the most bytes that a reply adds to a stored element, for its header and its score.
-const elementFraming = 48
+// ElementFraming is the most bytes that a reply adds to a stored element, for its header and its score.
+const ElementFraming = 48
 
-// rejectReply replies with an error and returns true if a write cannot return its values. The handler must then return,
+// RejectReply replies with an error and returns true if a write cannot return its values. The handler must then return,
 // having changed nothing. most bounds their size in bytes, and exact measures it if that much does not fit.
-func rejectReply(c *Ctx, most int, exact func() int) bool {
+func RejectReply(c *Ctx, most int, exact func() int) bool {
 	if c.MayReturn(most) {
 		return false
 	}
@@ -215,8 +216,8 @@ func rejectReply(c *Ctx, most int, exact func() int) bool {
 	return true
 }
 
-// rejectBytes is rejectReply for values whose size is known.
-func rejectBytes(c *Ctx, size int) bool { return rejectReply(c, size, func() int { return size }) }
+// RejectBytes is RejectReply for values whose size is known.
+func RejectBytes(c *Ctx, size int) bool { return RejectReply(c, size, func() int { return size }) }
 
 // WithCopy returns the size to ask for if a write also copies the values that it returns, for example into its effect.
 func WithCopy(size int) int {
@@ -248,8 +249,8 @@ func (c *Ctx) writeReplyFits(size int) bool {
 	return all <= m.Ledger.Headroom() && (c.failsPartly() || m.Ledger.Keeps(all))
 }
 
-// replyBytes returns about how many bytes the reply has for an element.
-func replyBytes(e store.Element) int {
+// ReplyBytes returns about how many bytes the reply has for an element.
+func ReplyBytes(e store.Element) int {
 	const header, integer = 8, 16
 	if e.IsInt {
 		return integer
@@ -280,7 +281,7 @@ func (c *Ctx) endReply(start int) {
 
 // trimmed drops the unused capacity of a buffer, for which the ledger would charge the client.
 func trimmed(b []byte) []byte {
-	if len(b) <= preallocThreshold {
+	if len(b) <= PreallocThreshold {
 		return append([]byte(nil), b...)
 	}
 	return b[:len(b):min(cap(b), len(b)+replySlack)]
@@ -304,8 +305,8 @@ func (c *Ctx) allocReply(size int) []byte {
 	return b
 }
 
-// rejectCopy replies with an error and returns true if a read cannot copy that many bytes to write its reply from.
-func rejectCopy(c *Ctx, bytes int) bool {
+// RejectCopy replies with an error and returns true if a read cannot copy that many bytes to write its reply from.
+func RejectCopy(c *Ctx, bytes int) bool {
 	if bytes <= minRefusedReply || c.Out.Meter == nil || c.metersWrite() {
 		return false
 	}
@@ -313,5 +314,20 @@ func rejectCopy(c *Ctx, bytes int) bool {
 		return false
 	}
 	c.Out.Error(ErrNoMemoryForReply)
+	return true
+}
+
+// PreallocThreshold is the size in bytes from which a reply is allocated at once, to avoid repeated copies.
+const PreallocThreshold = 1 << 20
+
+// GrowReply preallocates n more bytes of output, if n is large. It returns false if they do not fit.
+func GrowReply(c *Ctx, n int) bool {
+	const header = 64 // bytes of framing
+	if !c.Out.Admits(n + header) {
+		return false
+	}
+	if n > PreallocThreshold {
+		c.Out.B = slices.Grow(c.Out.B, n+header)
+	}
 	return true
 }

@@ -101,7 +101,7 @@ func TestWritesAskBeforeReturningValues(t *testing.T) {
 
 // TestPopFromSetThatDoesNotFit: SPOP returns and replicates exactly the members that it has removed.
 func TestPopFromSetThatDoesNotFit(t *testing.T) {
-	const members, popped = 1100, maxMembersPerEffect + 1
+	const members, popped = 1100, MaxMembersPerEffect + 1
 	cl, args := newCluster(1), []string{"SADD", "k"}
 	for i := range members {
 		args = append(args, strings.Repeat("x", 4000)+strconv.Itoa(i))

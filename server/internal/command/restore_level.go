@@ -44,6 +44,7 @@ func isRedis8Payload(payload []byte) bool {
 	const (
 		footerBytes   = 10
 		oldMaxVersion = 12
+		packedNode    = 2 // the kind of a list node that is a listpack
 	)
 	end := len(payload) - footerBytes
 	if end < 1 {
@@ -64,7 +65,7 @@ func isRedis8Payload(payload []byte) bool {
 		return hasShortBacklen(&r, 1, func() (bool, error) { _, err := r.Millis(); return true, err })
 	case rdb.TypeListQuicklist2:
 		nodes, _ := r.Count(1)
-		return hasShortBacklen(&r, nodes, func() (bool, error) { kind, err := r.Length(); return kind == nodePacked, err })
+		return hasShortBacklen(&r, nodes, func() (bool, error) { kind, err := r.Length(); return kind == packedNode, err })
 	case rdb.TypeStreamListpacks, rdb.TypeStreamListpacks2, rdb.TypeStreamListpacks3:
 		nodes, _ := r.Count(1)
 		return hasShortBacklen(&r, nodes, func() (bool, error) { _, err := r.String(nil); return true, err })
@@ -75,7 +76,8 @@ func isRedis8Payload(payload []byte) bool {
 
 // hasShortBacklen applies [store.HasShortBacklen] to the listpacks among n strings. header reads what precedes each.
 func hasShortBacklen(r *rdb.Reader, n int, header func() (isListpack bool, err error)) bool {
-	buf := make([]byte, 0, 2*restoredChunkBytes)
+	const usualBytes = 8 << 10 // of a list node
+	buf := make([]byte, 0, usualBytes)
 	for range n {
 		isListpack, err := header()
 		if err != nil {

@@ -21,7 +21,7 @@ type payloadError string
 
 // decodedPayload is a value, and the payload that replicates it.
 type decodedPayload struct {
-	val     restored
+	val     Restored
 	payload []byte
 }
 
@@ -47,7 +47,7 @@ func (t *Table) decodeAnyVersion(payload []byte, limit int) (d decodedPayload, e
 func restoredValue(c *Ctx, payload []byte, limit int) decodedPayload {
 	prepared := PreparedValue(c)
 	if prepared == nil {
-		if len(payload) >= longArgument && c.Prepared == nil && c.TryOffloadWrite(len(payload)/payloadBytesPerElement, 0, 0) {
+		if len(payload) >= LongArgument && c.Prepared == nil && c.TryOffloadWrite(len(payload)/payloadBytesPerElement, 0, 0) {
 			slot := c.Slot // payload needs no copy: only requests that own their buffer are offloaded
 			offloadWriteFrom(c, func() keyVersions { return keyVersions{} }, func(c *Ctx) any { return buildPayload(c, slot, payload, limit) })
 			return decodedPayload{}
@@ -62,40 +62,24 @@ func restoredValue(c *Ctx, payload []byte, limit int) decodedPayload {
 	case payloadError:
 		c.Out.Error(string(p))
 		return decodedPayload{}
-	case *builtValue:
+	case *BuiltValue:
 		return decodedPayload{p, p.payload}
 	}
 	return prepared.(decodedPayload)
 }
 
-// buildPayload decodes a payload and, if the collection is large, builds it for slot. It returns a *builtValue, a
+// buildPayload decodes a payload and, if the collection is large, builds it for slot. It returns a *BuiltValue, a
 // decodedPayload or a payloadError. If the shard is full, it leaves the value unbuilt, and the handler reports that.
 func buildPayload(c *Ctx, slot uint16, payload []byte, limit int) any {
 	d, errText := c.Table.decodeAnyVersion(payload, limit)
 	if errText != "" {
 		return payloadError(errText)
 	}
-	var b *builtValue
-	switch v := d.val.(type) {
-	case restoredList:
-		if c.KS.IsLargeList(len(v), v.bytes()/2) { // halved to discount the listpack headers
-			b = buildResult(c, slot, store.TypeList, len(v), func(i int) int { return 2 * len(v[i]) }, func(to *store.Builder, i int) { to.AddChunk(v[i]) })
-		}
-	case *restoredSet:
-		if isLargeSet(c, len(v.members)) {
-			b = buildMembers(c, slot, len(v.members), func(i int) []byte { return v.members[i] })
-		}
-	case *restoredZset:
-		if isLargeZset(c, len(v.members)) {
-			store.SortScored(v.members)
-			b = buildScored(c, slot, v.members)
-		}
-	case *restoredHash:
-		if f := v.fields; !v.ex && len(f) > max(OffloadThreshold, c.KS.Thresholds().HashEntries) {
-			b = buildResult(c, slot, store.TypeHash, len(f), func(i int) int { return memberCost(len(f[i].Name) + len(f[i].Value)) },
-				func(to *store.Builder, i int) { to.AddField(f[i]) })
-		}
+	v, ok := d.val.(Buildable)
+	if !ok {
+		return d
 	}
+	b := v.Build(c, slot)
 	if b == nil {
 		return d
 	}
@@ -114,7 +98,7 @@ func emitRestore(c *Ctx, r store.Ref, at, payload []byte, large bool) {
 
 // LongPayload returns argument 3 of a RESTORE, or of a command with Row.Parse, if it is long. Otherwise it returns nil.
 func (t *Table) LongPayload(args [][]byte) []byte {
-	if len(args) < 4 || len(args[3]) < longArgument {
+	if len(args) < 4 || len(args[3]) < LongArgument {
 		return nil
 	}
 	if row := t.Lookup(args); row == nil || row.Parse == nil && row.Name != "restore" {

@@ -72,20 +72,21 @@ const (
 	Amplifies      // a short call can allocate any amount of memory
 	Superlinear    // the work can far exceed the size of the keys and arguments
 
-	allSlots           // locks all slots, whatever its keys
-	scripted           // runs a script or a function
-	bySHA              // with scripted: names the script by its SHA1
-	callsFunction      // with scripted: FCALL and FCALL_RO
-	publishes          // publishes a message
-	pairedArgs         // keys and values alternate after the name
-	sorts              // may read keys that its BY and GET patterns name
-	batch              // the internal request that carries a batch
-	legacyBatch        // an older node's counterpart of a batch
-	sliced             // may remove many elements in slices
-	reclaims           // expiry and eviction are replicated as this command
-	overwritesFirstKey // replaces its first key, although its key spec, as in Redis, says that it also reads it
-	imageEffect        // recreates a key for a cross-node command, and then emits no keyspace event
-	notifiesMiss       // emits the key-miss event even as a step of a cross-node command
+	Sliced             // may remove many elements in slices
+	Reclaims           // expiry and eviction are replicated as this command
+	OverwritesFirstKey // replaces its first key, although its key spec, as in Redis, says that it also reads it
+	ImageEffect        // recreates a key for a cross-node command, and then emits no keyspace event
+	NotifiesMiss       // emits the key-miss event even as a step of a cross-node command
+
+	allSlots      // locks all slots, whatever its keys
+	scripted      // runs a script or a function
+	bySHA         // with scripted: names the script by its SHA1
+	callsFunction // with scripted: FCALL and FCALL_RO
+	publishes     // publishes a message
+	pairedArgs    // keys and values alternate after the name
+	readsPatterns // may read keys that its patterns name: see Row.Patterns
+	batch         // the internal request that carries a batch
+	legacyBatch   // an older node's counterpart of a batch
 )
 
 // Route says which node runs a command.
@@ -191,8 +192,12 @@ type Row struct {
 	Grows func(GrowthCall) Growth
 	Edit  Edit
 
-	valueAt uint8 // position of the argument that becomes the key's value, or 0
-	addsAt  uint8 // position of the key that gets elements for which clients may be blocked, or 0
+	ValueAt int // position of the argument that is stored verbatim as the key's value, or 0
+	AddsAt  int // position of the key that gets elements for which clients may be blocked, or 0
+	// Displaces reports whether a call may also update or remove a recently added element of the key at AddsAt. The
+	// item may be missing, or of any type. Displaces may be nil.
+	Displaces func(args [][]byte, it store.Item) bool
+	Patterns  *KeyPatterns // set if a call may read keys that it does not name
 
 	// The keyspace event for a StoresResult destination. The defaults are EventZset and the command's name.
 	// The handlers of a ValueType may use Event for their own key.
@@ -252,7 +257,10 @@ type Block struct {
 	TimeoutAt func(args [][]byte) int
 	// NonBlocking names the non-blocking equivalent of a command that pops from one key.
 	NonBlocking string
-	consumes    func(args [][]byte) bool // overrides Row.Consumes for transactions
+	// RefuseInScript, if set, replies with the error for a call from a script that asks to block. A script whose keys
+	// are on other nodes runs it instead of Fn, which runs there and cannot tell that a script has called it.
+	RefuseInScript Func
+	consumes       func(args [][]byte) bool // overrides Row.Consumes for transactions
 }
 
 type keyMode uint8
@@ -353,6 +361,3 @@ func (r *Row) SplitArgs(args [][]byte) (keyed, shared [][]byte) {
 	end := len(args) + min(0, r.LastKey+1)
 	return args[1:end], args[end:]
 }
-
-// ValueAt returns the position of the argument that is stored verbatim as the key's value, or 0.
-func (r *Row) ValueAt() int { return int(r.valueAt) }

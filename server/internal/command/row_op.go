@@ -46,12 +46,12 @@ const (
 	EditRenameNX                 // like EditRename, unless the second key exists
 	EditCopy                     // copies the first key to the second
 
-	editDeleteKeys
-	editDeleteFields
+	EditDeleteKeys   // deletes whole keys
+	EditDeleteFields // deletes fields of a hash
 )
 
 // RequestedEffect reports whether a call of r asked for the effect. A deletion that it did not ask for is an expiry or
 // an eviction during the call.
 func (r *Row) RequestedEffect(effect *Row) bool {
-	return !effect.Has(reclaims) || r.Edit == effect.Edit
+	return !effect.Has(Reclaims) || r.Edit == effect.Edit
 }

@@ -25,13 +25,14 @@ import (
 // travels between nodes. If it has skipped slots, further parts follow, and the merge computes its positions.
 
 const (
-	scanHashBits = 48
-	scanEnd      = store.Slots << scanHashBits // the position after the last key of the last slot
+	// ScanHashBits is how many high bits of a hash position a cursor holds.
+	ScanHashBits = 48
+	scanEnd      = store.Slots << ScanHashBits // the position after the last key of the last slot
 
-	scanCount   = 10    // default COUNT
-	scanSlow    = 1000  // a larger COUNT runs on a worker; this many keys take about 100 us
-	scanSamples = 128   // slots of a range that are sampled to estimate this node's share
-	scanStride  = 10127 // sampling stride: coprime to the slot count, and near its golden section
+	DefaultScanCount = 10    // default COUNT
+	scanSlow         = 1000  // a larger COUNT runs on a worker; this many keys take about 100 us
+	scanSamples      = 128   // slots of a range that are sampled to estimate this node's share
+	scanStride       = 10127 // sampling stride: coprime to the slot count, and near its golden section
 )
 
 type scanOptions struct {
@@ -43,7 +44,7 @@ type scanOptions struct {
 }
 
 func parseScanOptions(c *Ctx) (o scanOptions, ok bool) {
-	if o.cursor, ok = parseCursor(c.Args[1]); !ok {
+	if o.cursor, ok = ParseCursor(c.Args[1]); !ok {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return o, false
 	}
@@ -54,7 +55,7 @@ func parseScanOptions(c *Ctx) (o scanOptions, ok bool) {
 // parse reads the options of SCAN, SSCAN or ZSCAN from argument i, or replies with an error. extra is the option that
 // the command accepts besides MATCH and COUNT, if any.
 func (o *scanOptions) parse(c *Ctx, i int, extra string) (ok bool) {
-	o.count = scanCount
+	o.count = DefaultScanCount
 	for ; i < len(c.Args); i += 2 {
 		switch arg := c.Args[i]; {
 		case extra == "noscores" && IsWord(arg, extra):
@@ -86,8 +87,8 @@ func (o *scanOptions) parse(c *Ctx, i int, extra string) (ok bool) {
 	return true
 }
 
-// parseCursor parses a number like Redis's strtoul: a sign is allowed, and the text ends at a NUL.
-func parseCursor(b []byte) (uint64, bool) {
+// ParseCursor parses a number like Redis's strtoul: a sign is allowed, and the text ends at a NUL.
+func ParseCursor(b []byte) (uint64, bool) {
 	s := CString(b)
 	if s == "" {
 		return 0, true
@@ -184,7 +185,7 @@ func scanPart(c *Ctx) {
 
 // scanSlots scans this node's share into w.list.
 func (o *scanOptions) scanSlots(c *Ctx, w *slotWalk) (frontier uint64) {
-	first, scanned, l := int(o.cursor>>scanHashBits), 0, &w.list
+	first, scanned, l := int(o.cursor>>ScanHashBits), 0, &w.list
 	share := scanShare{count: min(o.count, math.MaxInt32), first: first, end: first}
 	share.least = leastShare(c, share.count)
 	hasBudget := true
@@ -198,7 +199,7 @@ func (o *scanOptions) scanSlots(c *Ctx, w *slotWalk) (frontier uint64) {
 		}
 		from, size, before := uint64(0), len(l.body.B), l.keys
 		if slot == first {
-			from = o.cursor << (64 - scanHashBits)
+			from = o.cursor << (64 - ScanHashBits)
 		}
 		next, seen, done := w.walk(uint16(slot), from, want)
 		if !w.resultValid(slot) {
@@ -213,7 +214,7 @@ func (o *scanOptions) scanSlots(c *Ctx, w *slotWalk) (frontier uint64) {
 }
 
 func position(slot int, hash uint64) uint64 {
-	return uint64(slot)<<scanHashBits | hash>>(64-scanHashBits)
+	return uint64(slot)<<ScanHashBits | hash>>(64-ScanHashBits)
 }
 
 // scanJoin merges the primaries' replies: the next cursor is the lowest position reached, and later keys are dropped.
@@ -343,7 +344,7 @@ const replyCopies = 3
 func keysPart(c *Ctx) {
 	const least = 4 << 20 // smallest memory budget to ask for, in bytes
 	for !tryKeysPart(c) { // the memory budget ran out, so start over with a larger one
-		if !acquireBudget(c, max(least, 2*int(c.budgetHeld))) {
+		if !AcquireBudget(c, max(least, 2*int(c.budgetHeld))) {
 			return
 		}
 		if c.ResetOwned != nil {
@@ -372,4 +373,31 @@ func tryKeysPart(c *Ctx) bool {
 	c.Out.B = l.body.B
 	c.Out.InsertArray(start, l.keys)
 	return true
+}
+
+// MemberScan holds the options of SSCAN or ZSCAN.
+type MemberScan struct {
+	Count    int64
+	Pattern  []byte // MATCH; nil matches all members
+	NoScores bool
+}
+
+// ParseMemberScan parses the options after the cursor, or replies with an error. NOSCORES is accepted only if scored.
+func ParseMemberScan(c *Ctx, scored bool) (_ MemberScan, ok bool) {
+	var o scanOptions
+	extra := ""
+	if scored {
+		extra = "noscores"
+	}
+	ok = o.parse(c, 3, extra)
+	return MemberScan{Count: o.count, Pattern: o.pattern, NoScores: o.noScores}, ok
+}
+
+// ReplyMemberScan replies to SSCAN or ZSCAN with the cursor for the hash next, and n encoded elements.
+func ReplyMemberScan(c *Ctx, next uint64, n int, elements []byte) {
+	c.Out.Array(2)
+	var digits [20]byte
+	c.Out.Bulk(strconv.AppendUint(digits[:0], next>>(64-ScanHashBits), 10))
+	c.Out.Array(n)
+	c.Out.Raw(elements)
 }

@@ -14,10 +14,6 @@ const (
 	errScriptReads   = "ERR Write commands are not allowed from read-only scripts."
 )
 
-func errNoBlock(name []byte) string {
-	return OneLine("ERR " + CString(name) + " command is not allowed with BLOCK option from scripts")
-}
-
 // Call runs a command for the script engine.
 func (r *scriptRun) Call(args [][]byte, proto int) []byte {
 	c := r.c
@@ -85,8 +81,8 @@ func (r *scriptRun) run(row *Row) {
 	}
 	r.wrote = r.wrote || row.Has(Write)
 	switch {
-	case r.remoteCall != nil && row.Has(TimeoutMillis) && row.TimeoutAt(c.Args) > 0:
-		parseReadArgs(c, row.Has(Write)) // replies with the error for BLOCK, or for an earlier argument
+	case r.remoteCall != nil && row.RefuseInScript != nil && row.TimeoutAt(c.Args) > 0:
+		row.RefuseInScript(c)
 	case r.remoteCall != nil && (row.Route == AllPrimaries || hasKeys(row, c.Args)):
 		c.Out.B = append(c.Out.B, r.remoteCall(row, c.Args, c.DB, c.Out.Proto)...)
 		r.request.OverBudget = len(c.Out.B) == 0
@@ -133,7 +129,7 @@ func (r *scriptRun) tryLatchKeys(row *Row) bool {
 		return r.tryLatchAll(row)
 	}
 	pos, err := row.KeyPositions(c.Args, c.pos[:0])
-	if cap(pos) <= maxScratchLen {
+	if cap(pos) <= MaxScratchLen {
 		c.pos = pos[:0]
 	}
 	if err != nil {

@@ -79,7 +79,7 @@ func setRows() []*Row {
 			Fn: setCard,
 		},
 		{
-			Name: "spop", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
+			Name: "spop", Arity: -2, Flags: Write | Sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
 			Complexity: "O(N) for a `count` of N",
 			Summary:    "Pops random members from a set.",
@@ -108,7 +108,7 @@ func setRows() []*Row {
 			History: [][2]string{
 				{"2.6.0", "Accepts `count`."},
 			},
-			Note: randomCountNote,
+			Note: RandomCountNote,
 			Fn:   setRandom,
 		},
 		{
@@ -161,7 +161,7 @@ func setRows() []*Row {
 			Fn: setDiff,
 		},
 		{
-			Name: "sintercard", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"set"},
+			Name: "sintercard", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: NumKeys, ACL: []string{"set"},
 			Group: "set", Since: "7.0.0",
 			Complexity: "O(N*M) for M sets, the smallest with N members",
 			Summary:    "Counts the members in the intersection of sets.",
@@ -174,7 +174,7 @@ func setRows() []*Row {
 			Fn: setInterCard,
 		},
 		{
-			Name: "sinterstore", Arity: -3, Flags: Write | DenyOOM | StoresResult | overwritesFirstKey, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
+			Name: "sinterstore", Arity: -3, Flags: Write | DenyOOM | StoresResult | OverwritesFirstKey, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
 			Complexity: "O(N*M) for M sets, the smallest with N members",
 			Summary:    "Stores the intersection of sets.",
@@ -225,17 +225,4 @@ func setRows() []*Row {
 			Fn: setScan,
 		},
 	}
-}
-
-// numKeys appends the positions of the keys that follow numkeys in argument 1. An invalid count yields no keys, and the
-// handler reports the error.
-func numKeys(args [][]byte, dst []int) ([]int, error) {
-	n, ok := store.ParseInt(args[1])
-	if !ok || n < 1 || n > int64(len(args)-2) {
-		return dst, nil
-	}
-	for i := range int(n) {
-		dst = append(dst, 2+i)
-	}
-	return dst, nil
 }

@@ -31,7 +31,7 @@ func operandSetsIn(sets []store.Members, c *Ctx, first, end int) (_ []store.Memb
 		}
 		sets = append(sets, m)
 	}
-	return sets, !rejectRepeatedKeys(c, first, end, func(n int) int { return sets[n].Len() })
+	return sets, !RejectRepeatedKeys(c, first, end, func(n int) int { return sets[n].Len() })
 }
 
 func bySize(a, b store.Members) int { return a.Len() - b.Len() }
@@ -54,7 +54,7 @@ func intersect(sets []store.Members, fn func(store.Element) bool) {
 func replyCounted(c *Ctx, each func(fn func(store.Element) bool)) {
 	start, n := len(c.Out.B), 0
 	each(func(e store.Element) bool {
-		c.element(e)
+		c.ReplyElement(e)
 		n++
 		return true
 	})
@@ -150,7 +150,7 @@ func setUnion(c *Ctx) {
 			})
 			return
 		}
-		if rejectCopy(c, GrowthCall{c: c, Args: c.Args, db: c.DB}.resultSize(opUnion, 1, len(c.Args))) {
+		if RejectCopy(c, resultSize(c.GrowthCall(), opUnion, 1, len(c.Args))) {
 			return
 		}
 		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), tempSetEncoding(sets))
@@ -253,7 +253,7 @@ func setDiff(c *Ctx) {
 		return
 	}
 	switch {
-	case preferLookupDiff(sets) || !canBuildTempSet(c, sets[:1]) || !c.ReplyFits(2*keyBytes(c, 1, 2)):
+	case preferLookupDiff(sets) || !canBuildTempSet(c, sets[:1]) || !c.ReplyFits(2*KeyBytes(c, 1, 2)):
 		replyCounted(c, func(fn func(store.Element) bool) { diff(sets[0], sets[1:], fn) })
 	default:
 		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), tempSetEncoding(sets))
@@ -296,7 +296,7 @@ func setInterStore(c *Ctx) {
 	if sets[0].Encoding() != store.EncIntset && c.KS.Thresholds().SetEntries > 0 {
 		form = store.EncListpack // faster to append to; ToInts converts it afterwards if possible
 	}
-	common := make([]store.Element, 0, min(sets[0].Len(), maxScratchLen))
+	common := make([]store.Element, 0, min(sets[0].Len(), MaxScratchLen))
 	intersect(sets, func(e store.Element) bool {
 		common = longcopy.Push(common, e)
 		return true
@@ -332,7 +332,7 @@ func setDiffStore(c *Ctx) {
 	b := newResultSet(c, store.EncIntset)
 	switch {
 	case sets[0].Len() == 0 || firstKeyRepeats(c, 2):
-	case preferLookupDiff(sets) || !c.ReplyFits(keyBytes(c, 2, 3)): // removal begins with a copy
+	case preferLookupDiff(sets) || !c.ReplyFits(KeyBytes(c, 2, 3)): // removal begins with a copy
 		diff(sets[0], sets[1:], func(e store.Element) bool {
 			b.Add(e)
 			return true

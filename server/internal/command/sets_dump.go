@@ -9,13 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-var setDumps = []dumpType{{
-	typ: store.TypeSet, codes: []rdb.Type{rdb.TypeSet, rdb.TypeSetIntset, rdb.TypeSetListpack},
-	encode: encodeSet, exact: encodeSetExactly, decode: decodeSet,
-}}
-
-// encodeSet writes listpack sets in the generic format, so that Redis 7.0 can read them.
-func encodeSet(dst []byte, it store.Item) []byte {
+// Encode writes listpack sets in the generic format, so that Redis 7.0 can read them.
+func (setType) Encode(dst []byte, it store.Item) []byte {
 	if it.Encoding() == store.EncIntset {
 		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeSetIntset), it.Value())
 	}
@@ -33,12 +28,12 @@ func encodeSet(dst []byte, it store.Item) []byte {
 	return dst
 }
 
-// encodeSetExactly preserves the listpack encoding.
-func encodeSetExactly(dst []byte, it store.Item) []byte {
+// EncodeExact preserves the listpack encoding.
+func (setType) EncodeExact(dst []byte, it store.Item) []byte {
 	if it.Encoding() == store.EncListpack {
 		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeSetListpack), it.Value())
 	}
-	return encodeSet(dst, it)
+	return setType{}.Encode(dst, it)
 }
 
 // restoredSet is a decoded set, with at least one member and no duplicates.
@@ -48,7 +43,8 @@ type restoredSet struct {
 	ints    store.Intset
 }
 
-func decodeSet(code rdb.Type, r *rdb.Reader) (restored, error) {
+// Decode reads and validates a payload.
+func (setType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
 	s := restoredSet{code: code}
 	if code == rdb.TypeSet {
 		n, err := r.Count(1)
@@ -83,7 +79,7 @@ func decodeSet(code rdb.Type, r *rdb.Reader) (restored, error) {
 }
 
 // read reads n distinct members. It does not preallocate, because n is untrusted.
-func (s *restoredSet) read(n int, next func() ([]byte, error)) (restored, error) {
+func (s *restoredSet) read(n int, next func() ([]byte, error)) (Restored, error) {
 	if n == 0 {
 		return nil, rdb.ErrFormat
 	}
@@ -94,20 +90,20 @@ func (s *restoredSet) read(n int, next func() ([]byte, error)) (restored, error)
 		}
 		s.members = longcopy.Push(s.members, member)
 	}
-	if !distinct(n, func(i int) []byte { return s.members[i] }) {
+	if !Distinct(n, func(i int) []byte { return s.members[i] }) {
 		return nil, rdb.ErrFormat
 	}
 	return s, nil
 }
 
-func (s *restoredSet) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
+func (s *restoredSet) Create(c *Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
 	t := c.KS.Thresholds()
 	n, form := len(s.members), store.EncIntset
 	if s.ints != nil {
 		n = s.ints.Len()
 	}
 	switch {
-	case c.eff.large || s.code != rdb.TypeSetListpack && n > t.SetIntset || s.code == rdb.TypeSetListpack && n > t.SetEntries:
+	case large || s.code != rdb.TypeSetListpack && n > t.SetIntset || s.code == rdb.TypeSetListpack && n > t.SetEntries:
 		form = store.EncHashtable
 	case s.ints != nil:
 		return c.KS.SetPacked(r, it, store.TypeSet, store.EncIntset, s.ints, at, c.Now)
@@ -126,4 +122,19 @@ func (s *restoredSet) create(c *Ctx, r store.Ref, it store.Item, at int64) store
 		b.Add(store.Element{Str: member})
 	}
 	return b.Store(r, it, at, c.Now)
+}
+
+func (s *restoredSet) BlockBytes() int {
+	n := s.ints.Len() * store.BlocksFor(0)
+	for _, member := range s.members {
+		n += store.BlocksFor(len(member))
+	}
+	return n
+}
+
+func (s *restoredSet) Build(c *Ctx, slot uint16) *BuiltValue {
+	if !isLargeSet(c, len(s.members)) {
+		return nil
+	}
+	return buildMembers(c, slot, len(s.members), func(i int) []byte { return s.members[i] })
 }

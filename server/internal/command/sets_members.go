@@ -68,7 +68,7 @@ func setRemove(c *Ctx) {
 		}
 	}
 	if removed > 0 {
-		notifyRemoval(c, store.EventSet, "srem", r, removed == size)
+		NotifyRemoval(c, store.EventSet, "srem", r, removed == size)
 	}
 	c.Out.Int(removed)
 }
@@ -110,7 +110,7 @@ func setMembers(c *Ctx) {
 func replySet(c *Ctx, m *store.Members) {
 	c.Out.Set(m.Len())
 	m.Each(func(e store.Element) bool {
-		c.element(e)
+		c.ReplyElement(e)
 		return true
 	})
 }
@@ -150,7 +150,7 @@ func setMove(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	notifyRemoval(c, store.EventSet, "srem", from, s.Len() == 0)
+	NotifyRemoval(c, store.EventSet, "srem", from, s.Len() == 0)
 	if s.Len() == 0 {
 		c.KS.Delete(from, s.Item())
 	}
@@ -164,15 +164,6 @@ func setMove(c *Ctx) {
 	c.Out.Int(1)
 }
 
-const (
-	errCountPositive = "ERR value is out of range, must be positive"
-	errCountRange    = "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807"
-	errCountRepeats  = "ERR value is out of range"
-)
-
-// maxMembersPerEffect limits the size of a generated SREM or ZREM.
-const maxMembersPerEffect = 512
-
 // setPop implements SPOP. Being random, it replicates as SREM, as DEL, or as the remaining set if that is small.
 func setPop(c *Ctx) {
 	if len(c.Args) > 3 {
@@ -183,7 +174,7 @@ func setPop(c *Ctx) {
 	if len(c.Args) == 3 {
 		n, ok := store.ParseInt(c.Args[2])
 		if !ok || n < 0 {
-			c.Out.Error(errCountPositive)
+			c.Out.Error(ErrCountPositive)
 			return
 		}
 		count = n
@@ -192,7 +183,7 @@ func setPop(c *Ctx) {
 	size := s.Len()
 	switch n := int(min(count, int64(size))); {
 	case n == 0:
-	case restartSliced(c, n):
+	case RestartSliced(c, n):
 		return
 	case n < min(size, OffloadThreshold) && !c.MayReturn(WithCopy(s.Item().Size())):
 		popPicked(c, r, &s, n)
@@ -201,7 +192,7 @@ func setPop(c *Ctx) {
 		return
 	}
 	if size > 0 && count > 0 {
-		notifyRemoval(c, store.EventSet, "spop", r, count >= int64(size))
+		NotifyRemoval(c, store.EventSet, "spop", r, count >= int64(size))
 	}
 	switch {
 	case !ok:
@@ -210,7 +201,7 @@ func setPop(c *Ctx) {
 	case len(c.Args) == 2 && size > 1:
 		popMany(c, r, &s, 1)
 	case len(c.Args) == 2:
-		c.element(c.KS.RandomMember(&s.Members))
+		c.ReplyElement(c.KS.RandomMember(&s.Members))
 		c.ReplicateByValue()
 		c.Del(r, s.Item())
 	case count == 0 || size == 0:
@@ -220,19 +211,19 @@ func setPop(c *Ctx) {
 		c.Del(r, replySetInSlices(c, r, &s))
 	default:
 		c.Out.Set(int(count))
-		inSlices(c, r, s.Item(), int(count), func(it store.Item, n int) {
+		InSlices(c, r, s.Item(), int(count), func(it store.Item, n int) {
 			s := c.KS.OpenSet(r, it, c.Now)
 			popMany(c, r, &s, n)
 		})
 	}
 }
 
-// rejectRandomMembers is rejectReply for n members that are not chosen yet, and so have the size of some others.
+// rejectRandomMembers is RejectReply for n members that are not chosen yet, and so have the size of some others.
 func rejectRandomMembers(c *Ctx, s *store.Set, n int) bool {
-	return rejectReply(c, 2*(s.Item().Size()/s.Len()+elementFraming)*n, func() (bytes int) {
+	return RejectReply(c, 2*(s.Item().Size()/s.Len()+ElementFraming)*n, func() (bytes int) {
 		seen := 0
 		s.Each(func(e store.Element) bool {
-			bytes, seen = bytes+replyBytes(e), seen+1
+			bytes, seen = bytes+ReplyBytes(e), seen+1
 			return seen < OffloadThreshold
 		})
 		if bytes = int(int64(bytes) * int64(n) / int64(seen)); n < s.Len() { // the effect names the members
@@ -246,8 +237,8 @@ func rejectRandomMembers(c *Ctx, s *store.Set, n int) bool {
 // a single one may be too large too.
 func popPicked(c *Ctx, r store.Ref, s *store.Set, n int) {
 	picked, size := make([]store.Element, 0, n), 0
-	c.KS.PickMembers(&s.Members, n, func(e store.Element) { picked, size = append(picked, e), size+replyBytes(e) })
-	if rejectBytes(c, WithCopy(size)) {
+	c.KS.PickMembers(&s.Members, n, func(e store.Element) { picked, size = append(picked, e), size+ReplyBytes(e) })
+	if RejectBytes(c, WithCopy(size)) {
 		return
 	}
 	if len(c.Args) == 3 {
@@ -255,16 +246,16 @@ func popPicked(c *Ctx, r store.Ref, s *store.Set, n int) {
 	}
 	from := len(c.Out.B)
 	for _, e := range picked {
-		c.element(e)
+		c.ReplyElement(e)
 	}
 	Notify(c, store.EventSet, "spop", r)
 	c.ReplicateByValue()
 	for rest := c.Out.B[from:]; len(rest) > 0; {
 		part := rest
-		for i := 0; i < maxMembersPerEffect && len(rest) > 0; i++ {
+		for i := 0; i < MaxMembersPerEffect && len(rest) > 0; i++ {
 			var member []byte
 			member, rest = resp.CutReply(rest)
-			s.Remove(bulkText(member))
+			s.Remove(BulkText(member))
 		}
 		emitPopped(c, r, part[:len(part)-len(rest)])
 	}
@@ -279,11 +270,11 @@ func replySetInSlices(c *Ctx, r store.Ref, s *store.Set) store.Item {
 	}
 	c.Out.Set(left)
 	from, done := uint64(0), false
-	return inSlices(c, r, s.Item(), left, func(it store.Item, n int) {
+	return InSlices(c, r, s.Item(), left, func(it store.Item, n int) {
 		m := store.MembersOf(it)
 		left -= n
 		for more := true; more && !done; more = left == 0 { // Scan's count is approximate
-			from, done = m.Scan(from, n, c.element)
+			from, done = m.Scan(from, n, c.ReplyElement)
 		}
 	})
 }
@@ -295,10 +286,10 @@ func popMany(c *Ctx, r store.Ref, s *store.Set, count int) {
 	for count > 0 {
 		n := count
 		if !rebuilds {
-			n = min(n, maxMembersPerEffect)
+			n = min(n, MaxMembersPerEffect)
 		}
 		from := len(c.Out.B)
-		s.Pop(n, c.element)
+		s.Pop(n, c.ReplyElement)
 		if count -= n; rebuilds {
 			EmitValue(c, r, s.Item())
 		} else if c.KS.HasSink() {
@@ -309,7 +300,8 @@ func popMany(c *Ctx, r store.Ref, s *store.Set, count int) {
 
 // emitPopped emits an SREM of the members in an encoded part of the reply.
 func emitPopped(c *Ctx, r store.Ref, replies []byte) {
-	args := append(c.popArgs[:0], sremName, r.Key())
+	scratch := ScratchOf[[][]byte](c, store.TypeSet)
+	args := append((*scratch)[:0], sremName, r.Key())
 	for len(replies) > 0 {
 		n, _, _ := resp.ReplyLen(replies)
 		member, _ := resp.ParseBulk(replies[:n])
@@ -318,7 +310,7 @@ func emitPopped(c *Ctx, r store.Ref, replies []byte) {
 	}
 	c.Emit(r.Slot, r.DB, args...)
 	clear(args)
-	c.popArgs = args[:0]
+	*scratch = args[:0]
 }
 
 // setRandom implements SRANDMEMBER.
@@ -331,7 +323,7 @@ func setRandom(c *Ctx) {
 		if m, ok := setToRead(c, 1); ok && m.Len() == 0 {
 			c.Out.Null()
 		} else if ok {
-			c.element(c.KS.RandomMember(&m))
+			c.ReplyElement(c.KS.RandomMember(&m))
 		}
 		return
 	}
@@ -340,7 +332,7 @@ func setRandom(c *Ctx) {
 		return
 	}
 	if count == math.MinInt64 {
-		c.Out.Error(errCountRange)
+		c.Out.Error(ErrCountRange)
 		return
 	}
 	m, ok := setToRead(c, 1)
@@ -353,25 +345,25 @@ func setRandom(c *Ctx) {
 	default:
 		if n := int(min(count, int64(size))); !sampleSetIncrementally(c, n, size, false) {
 			c.Out.Array(n)
-			c.KS.PickMembers(&m, n, c.element)
+			c.KS.PickMembers(&m, n, c.ReplyElement)
 		}
 	}
 }
 
 // randomRepeats replies with n random members, which may repeat.
 func randomRepeats(c *Ctx, m *store.Members, n int64) {
-	if n > maxRandomCount {
-		c.Out.Error(errCountRepeats)
+	if n > MaxRandomCount {
+		c.Out.Error(ErrCountRepeats)
 		return
 	}
 	if sampleSetIncrementally(c, int(n), m.Len(), true) {
 		return
 	}
-	beginRandomReply(c)
+	BeginRandomReply(c)
 	c.Out.Array(int(n))
 	c.KS.RandomMembers(m, int(n), func(e store.Element) bool {
-		c.element(e)
-		return randomReplyFits(c)
+		c.ReplyElement(e)
+		return RandomReplyFits(c)
 	})
-	endRandomReply(c)
+	EndRandomReply(c)
 }

@@ -11,7 +11,7 @@ import (
 
 // setScan implements SSCAN. The cursor is a position in hash order. A small set is returned in one call.
 func setScan(c *Ctx) {
-	cursor, ok := parseCursor(c.Args[2])
+	cursor, ok := ParseCursor(c.Args[2])
 	if !ok {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return
@@ -20,34 +20,27 @@ func setScan(c *Ctx) {
 	if !ok {
 		return
 	}
-	var o scanOptions
-	if m.Len() > 0 && !o.parse(c, 3, "") { // Redis ignores the options for a missing key
-		return
+	var o MemberScan
+	if m.Len() > 0 { // Redis ignores the options for a missing key
+		if o, ok = ParseMemberScan(c, false); !ok {
+			return
+		}
 	}
 	members := c.Out
 	members.B = nil
 	next, found := uint64(0), 0
-	if m.Len() > 0 && cursor>>scanHashBits == 0 {
+	if m.Len() > 0 && cursor>>ScanHashBits == 0 {
 		var digits [20]byte // fits any int64 in decimal
-		next, _ = m.Scan(cursor<<(64-scanHashBits), int(min(o.count, math.MaxInt32)), func(e store.Element) {
+		next, _ = m.Scan(cursor<<(64-ScanHashBits), int(min(o.Count, math.MaxInt32)), func(e store.Element) {
 			text := e.Str
 			if e.IsInt {
 				text = strconv.AppendInt(digits[:0], e.Int, 10)
 			}
-			if o.pattern == nil || glob.Match(o.pattern, text) {
+			if o.Pattern == nil || glob.Match(o.Pattern, text) {
 				members.Bulk(text)
 				found++
 			}
 		})
 	}
-	replyMemberScan(c, next, found, members.B)
-}
-
-// replyMemberScan replies to SSCAN or ZSCAN with the cursor for the hash next, and n encoded elements.
-func replyMemberScan(c *Ctx, next uint64, n int, elements []byte) {
-	c.Out.Array(2)
-	var digits [20]byte
-	c.Out.Bulk(strconv.AppendUint(digits[:0], next>>(64-scanHashBits), 10))
-	c.Out.Array(n)
-	c.Out.Raw(elements)
+	ReplyMemberScan(c, next, found, members.B)
 }

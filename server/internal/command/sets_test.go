@@ -125,7 +125,7 @@ func TestSpopEffectsAreBounded(t *testing.T) {
 			t.Errorf("popping %d has %d effects, want %d", tc.pop, len(effects), tc.effects)
 		}
 		for _, e := range effects {
-			if len(e.args) > maxMembersPerEffect+2 {
+			if len(e.args) > MaxMembersPerEffect+2 {
 				t.Errorf("an effect of %d arguments", len(e.args))
 			}
 		}
@@ -151,7 +151,7 @@ func TestSrandmemberIsBounded(t *testing.T) {
 		"ZRANDMEMBER z -1000000 WITHSCORES":      "-ERR value is out of range",
 		"HRANDFIELD h -600 WITHVALUES":           "-ERR value is out of range",
 		"SRANDMEMBER l 9223372036854775807":      "*1|$1|1",
-		"SRANDMEMBER l -9223372036854775808":     "-" + errCountRange,
+		"SRANDMEMBER l -9223372036854775808":     "-" + ErrCountRange,
 		"SRANDMEMBER nokey -9223372036854775807": "*0",
 	} {
 		wantReply(t, cl, line, want)

@@ -21,10 +21,10 @@ const (
 	lastSliceElements = 4 * sliceElements
 )
 
-// restartSliced sets the outcome NeedsTransaction if a write of n elements should leave the event loop. The handler
+// RestartSliced sets the outcome NeedsTransaction if a write of n elements should leave the event loop. The handler
 // must then return, having changed nothing and written no reply.
-func restartSliced(c *Ctx, n int) bool {
-	return n >= OffloadThreshold && c.Row.Has(sliced) && c.restartCommand()
+func RestartSliced(c *Ctx, n int) bool {
+	return n >= OffloadThreshold && c.Row.Has(Sliced) && c.restartCommand()
 }
 
 // RestartAsTransaction restarts a single-key write or the calling script if it can, so that [Ctx.MayUnlatch] will hold.
@@ -52,10 +52,10 @@ func (c *Ctx) restartCommand() bool {
 	return true
 }
 
-// inSlices divides work on total elements of the key r among calls of do, which gets the key's current item. If slot
-// locks protect the key, others may take the latches between two calls. inSlices returns the current item, which is
+// InSlices divides work on total elements of the key r among calls of do, which gets the key's current item. If slot
+// locks protect the key, others may take the latches between two calls. InSlices returns the current item, which is
 // stale if the last call has replaced it. If the transaction is being rolled back, it skips the remaining calls.
-func inSlices(c *Ctx, r store.Ref, it store.Item, total int, do func(it store.Item, n int)) store.Item {
+func InSlices(c *Ctx, r store.Ref, it store.Item, total int, do func(it store.Item, n int)) store.Item {
 	left := total
 	for ; total >= OffloadThreshold && left > lastSliceElements; left -= sliceElements {
 		do(it, sliceElements)
@@ -107,22 +107,28 @@ func pauseUnlatched(c *Ctx) (goOn bool) {
 // MayPause reports whether a transaction has a command that may call Env.Pause.
 func (t *Table) MayPause(args [][]byte) bool {
 	for p := readPlan(args); p.next(); {
-		if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(sliced) && len(p.args) > 2 {
+		if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(Sliced) && len(p.args) > 2 {
 			return true
 		}
 	}
 	return false
 }
 
+// SkipHintMark is in the count of an effect that is one slice of a long LREM: see Env.SkipHints.
+const SkipHintMark = "@"
+
+// MaxMembersPerEffect limits the size of a generated SREM or ZREM.
+const MaxMembersPerEffect = 512
+
 // IsBulkEffect reports whether an effect is about as much work as a slice, or more.
 func IsBulkEffect(args [][]byte) bool {
-	if len(args) == 4 && bytes.Equal(args[0], lremName) {
-		return bytes.Contains(args[2], skipMark)
+	if len(args) == 4 && string(args[0]) == "LREM" {
+		return bytes.Contains(args[2], []byte(SkipHintMark))
 	}
-	if len(args) != 4 || !bytes.Equal(args[0], zremrangebyrankName) {
-		return len(args) > maxMembersPerEffect
+	if len(args) != 4 || string(args[0]) != "ZREMRANGEBYRANK" {
+		return len(args) > MaxMembersPerEffect
 	}
 	first, _ := store.ParseInt(args[2])
 	last, _ := store.ParseInt(args[3])
-	return last-first >= maxMembersPerEffect
+	return last-first >= MaxMembersPerEffect
 }

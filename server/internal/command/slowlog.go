@@ -17,7 +17,7 @@ func (r *Row) SlowlogArgs(args [][]byte) [][]byte {
 	return slowlog.TruncateArgs(len(args), func(i int) []byte {
 		switch {
 		case i == 0 && r.IsInternal():
-			return []byte(upper(r.fullName))
+			return []byte(Upper(r.fullName))
 		case r.Secret != nil && r.Secret(args, i):
 			return redacted
 		}

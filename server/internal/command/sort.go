@@ -6,7 +6,7 @@ import (
 
 func sortRows() []*Row {
 	r := sortRow(Row{
-		Name: "sort", Flags: Write | DenyOOM | StoresResult | MovableKeys | sorts, Since: "1.0.0",
+		Name: "sort", Flags: Write | DenyOOM | StoresResult | MovableKeys, Since: "1.0.0",
 		Summary:    "Sorts a list, set or sorted set, and returns or stores the result.",
 		Keys:       sortKeys,
 		EventClass: store.EventList, Event: "sortstore", ExtraBytes: CopyCost, Fn: runSort,
@@ -17,7 +17,7 @@ func sortRows() []*Row {
 	})
 	r.Params = append(r.Params, KeyParam("destination", 2).WithToken("STORE").Opt())
 	ro := sortRow(Row{
-		Name: "sort_ro", Flags: ReadOnly | MovableKeys | sorts, Since: "7.0.0",
+		Name: "sort_ro", Flags: ReadOnly | MovableKeys, Since: "7.0.0",
 		Summary: "Sorts the elements of a list, set or sorted set.",
 		Keys:    sortROKeys, Fn: runSort,
 	})
@@ -27,6 +27,7 @@ func sortRows() []*Row {
 // sortRow fills in what both rows share.
 func sortRow(r Row) *Row {
 	r.Arity, r.FirstKey, r.LastKey, r.KeyStep = -2, 1, 1, 1
+	r.Patterns = &KeyPatterns{FirstLookup: firstSortLookup, LeaveSlot: patternsLeaveSlot, FromScript: markFromScript}
 	r.Group, r.ACL = "generic", []string{"set", "sortedset", "list", "dangerous"}
 	r.Complexity = "O(N+M*log(M)) to return M of N elements, or O(N) without sorting"
 	r.Specs = []KeySpec{
@@ -74,39 +75,3 @@ func sortKeys(args [][]byte, dst []int) ([]int, error) {
 
 // sortROKeys is the Row.Keys of SORT_RO. It keeps calls off the single-key fast path, since patterns read other keys.
 func sortROKeys(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
-
-// NeedsUndeclaredKeys reports whether a command or transaction has a SORT whose BY or GET pattern may name keys outside
-// the sorted key's slot.
-func (t *Table) NeedsUndeclaredKeys(row *Row, args [][]byte, slotOf func(key []byte) uint16) bool {
-	switch {
-	case !row.Has(MovableKeys):
-		return false
-	case row.IsTransaction():
-		p := readPlan(args)
-		if len(p.plan) == 0 || p.plan[0]&planUndeclaredKeys == 0 {
-			return false
-		}
-		for p.next() {
-			if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(sorts) && t.NeedsUndeclaredKeys(row, p.args, slotOf) {
-				return true
-			}
-		}
-		return false
-	case !row.Has(sorts):
-		return false
-	}
-	for i := 2; i < len(args)-1; i++ {
-		switch {
-		case IsWord(args[i], "limit"):
-			i += 2
-		case IsWord(args[i], "store"):
-			i++
-		case IsWord(args[i], "get"), IsWord(args[i], "by"):
-			i++
-			if p := parseSortPattern(args[i]); !p.within(args[1], slotOf) {
-				return true
-			}
-		}
-	}
-	return false
-}

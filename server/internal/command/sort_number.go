@@ -17,7 +17,7 @@ func sortScore(s []byte) (float64, bool) {
 	if n, ok := store.ParseInt(s); ok { // fast path: an integer
 		return float64(n), true
 	}
-	if s = truncateAtNUL(s); len(s) == 0 {
+	if s = TruncateAtNUL(s); len(s) == 0 {
 		return 0, true
 	}
 	return parseNumber(bytes.TrimLeft(s, " \t\n\v\f\r"))

@@ -6,7 +6,7 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 // result, because BY may have read any of its keys.
 func (s *sorter) offloadStore(c *Ctx, first, end int) {
 	slot := c.SlotOf(c.Args[s.dest])
-	offloadWriteFrom(c, func() keyVersions { return recordVersions(c, true) }, func(c *Ctx) any { return s.build(c, slot, first, end) })
+	OffloadWriteBySlot(c, func(c *Ctx) any { return s.build(c, slot, first, end) })
 }
 
 // offloadLoadAndStore is offloadStore for a SORT that reads no other keys. The worker also loads the elements.
@@ -25,7 +25,7 @@ func (s *sorter) loadIncrementally(c *Ctx, locks store.LockSet, size int) bool {
 	s.elems, s.order = make([]sortElem, 0, size), make([]int, 0, size)
 	keep := func(e store.Element) {
 		s.order = append(s.order, len(s.elems))
-		s.elems = append(s.elems, sortElem{elem: s.clone(e)})
+		s.elems = append(s.elems, sortElem{elem: s.Clone(e)})
 	}
 	for r, from := c.Ref(1), uint64(0); len(s.elems) < size; {
 		exists := false
@@ -36,9 +36,9 @@ func (s *sorter) loadIncrementally(c *Ctx, locks store.LockSet, size int) bool {
 				return
 			case it.Type() == store.TypeSet:
 				m := store.MembersOf(it)
-				from, _ = m.Scan(from, snapshotStep, keep)
+				from, _ = m.Scan(from, SnapshotStep, keep)
 			default:
-				sortEach(it, len(s.elems), min(size, len(s.elems)+snapshotStep), false, keep)
+				sortEach(it, len(s.elems), min(size, len(s.elems)+SnapshotStep), false, keep)
 			}
 			exists = true
 		})
@@ -63,13 +63,13 @@ func (s *sorter) build(c *Ctx, slot uint16, first, end int) any {
 // StorePrepared stores the list that a worker has prepared, and reports whether there was one.
 func (s *sorter) storePrepared(c *Ctx) bool {
 	switch v := PreparedValue(c).(type) {
-	case *builtValue:
+	case *BuiltValue:
 		r := c.Ref(s.dest)
 		it := c.LookupWrite(r)
 		NotifyStore(c, c.Row, r, it, false)
-		deleteIfExists(c, r, it)
-		putBuilt(c, r, v, 0)
-		c.Out.Int(int64(v.members))
+		DeleteIfExists(c, r, it)
+		PutBuilt(c, r, v, 0)
+		c.Out.Int(int64(v.Len()))
 	case [][]byte:
 		s.store(c, v)
 	default:

@@ -19,7 +19,7 @@ var arrow = []byte("->")
 
 // parseSortPattern parses a pattern. As in Redis, '*' and "->" are recognized only before the first NUL.
 func parseSortPattern(text []byte) (p sortPattern) {
-	seen := truncateAtNUL(text)
+	seen := TruncateAtNUL(text)
 	if len(seen) == 1 && seen[0] == '#' {
 		return sortPattern{self: true}
 	}
@@ -68,10 +68,45 @@ func (s *sorter) lookupPattern(c *Ctx, p *sortPattern, elem []byte) (val store.E
 	switch it := c.LookupRead(r); {
 	case !it.Exists():
 	case p.field != nil && it.Type() == store.TypeHash:
-		h := c.KS.Hash(r, it, c.Now, c.ignoresExpiry())
+		h := c.KS.Hash(r, it, c.Now, c.IgnoresExpiry())
 		return h.Get(p.field)
 	case p.field == nil && it.Type() == store.TypeString:
 		return store.Element{Str: it.Value()}, true
 	}
 	return val, false
+}
+
+// firstSortLookup returns the first option of a SORT that reads other keys, or "".
+func firstSortLookup(args [][]byte) string {
+	for i := 2; i < len(args)-1; i++ {
+		switch {
+		case IsWord(args[i], "get"):
+			return "GET"
+		case IsWord(args[i], "by") && parseSortPattern(args[i+1]).star:
+			return "BY"
+		case IsWord(args[i], "by"), IsWord(args[i], "store"):
+			i++
+		case IsWord(args[i], "limit"):
+			i += 2
+		}
+	}
+	return ""
+}
+
+// patternsLeaveSlot reports whether a BY or GET pattern may name keys outside the sorted key's slot.
+func patternsLeaveSlot(args [][]byte, slotOf func(key []byte) uint16) bool {
+	for i := 2; i < len(args)-1; i++ {
+		switch {
+		case IsWord(args[i], "limit"):
+			i += 2
+		case IsWord(args[i], "store"):
+			i++
+		case IsWord(args[i], "get"), IsWord(args[i], "by"):
+			i++
+			if p := parseSortPattern(args[i]); !p.within(args[1], slotOf) {
+				return true
+			}
+		}
+	}
+	return false
 }

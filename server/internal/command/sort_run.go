@@ -29,7 +29,7 @@ type sorter struct {
 
 	elems     []sortElem
 	order     []int  // indexes into elems
-	textArena        // holds the bytes of elems
+	TextArena        // holds the bytes of elems
 	key       []byte // reused buffer for the key that a pattern names
 }
 
@@ -42,22 +42,20 @@ type sortElem struct {
 
 var sorterPool = sync.Pool{New: func() any { return new(sorter) }}
 
-const (
-	maxPooledSortElems = 4096
-	maxPooledSortBytes = 256 << 10
-)
+const maxPooledSortElems = 4096
 
 // runSort implements SORT and SORT_RO.
 func runSort(c *Ctx) {
 	s := sorterPool.Get().(*sorter)
-	*s = sorter{count: -1, get: s.get[:0], elems: s.elems[:0], order: s.order[:0], textArena: textArena{s.arena[:0]}, key: s.key[:0]}
+	*s = sorter{count: -1, get: s.get[:0], elems: s.elems[:0], order: s.order[:0], TextArena: s.TextArena, key: s.key[:0]}
+	s.Reset()
 	if s.parse(c) {
 		s.run(c)
 		if c.HasJob() {
 			return // the job still uses s
 		}
 	}
-	if cap(s.elems) <= maxPooledSortElems && cap(s.arena) <= maxPooledSortBytes {
+	if cap(s.elems) <= maxPooledSortElems && s.IsSmall() {
 		clear(s.elems)
 		clear(s.get)
 		s.by = sortPattern{}
@@ -68,18 +66,14 @@ func runSort(c *Ctx) {
 // sortedForScript is a node-to-node option that marks a SORT from a script, which must always sort sets.
 const sortedForScript = "\x00for a script"
 
-// ArgsFromScript adapts a script's command for a distributed transaction, whose participants are not in script mode.
-func (r *Row) ArgsFromScript(args [][]byte) [][]byte {
-	if !r.Has(sorts) || !r.ArityOK(len(args)) {
-		return args
-	}
+func markFromScript(args [][]byte) [][]byte {
 	// The option goes first, because after a trailing GET it would be taken for a pattern.
 	return slices.Insert(slices.Clone(args), 2, []byte(sortedForScript))
 }
 
 // parse reads the options, or replies with an error.
 func (s *sorter) parse(c *Ctx) bool {
-	s.scripted = c.mode == modeScript
+	s.scripted = c.InScript()
 	for i := 2; i < len(c.Args); i++ {
 		switch arg, left := c.Args[i], len(c.Args)-i-1; {
 		case IsWord(arg, "asc"):
@@ -153,13 +147,13 @@ func (s *sorter) run(c *Ctx) {
 		s.offloadLoadAndStore(c, size, first, end)
 		return
 	}
-	if size > 0 && rejectCopy(c, it.Size()/size*copied) {
+	if size > 0 && RejectCopy(c, it.Size()/size*copied) {
 		return
 	}
 	offload := false
 	switch {
 	case s.needsLatch():
-		if awaitTurn(c, copied) {
+		if AwaitTurn(c, copied) {
 			return
 		}
 	case s.dest == 0:
@@ -258,7 +252,7 @@ func (s *sorter) load(it store.Item, size, first, end int) (int, int) {
 	if from < to {
 		sortEach(it, from, to, s.unsorted && s.desc, func(e store.Element) {
 			s.order = append(s.order, len(s.elems))
-			s.elems = append(s.elems, sortElem{elem: s.clone(e)})
+			s.elems = append(s.elems, sortElem{elem: s.Clone(e)})
 		})
 	}
 	return first, end
@@ -285,7 +279,7 @@ func (s *sorter) loadSortKeys(c *Ctx) (ok bool) {
 			if !s.mayCopy(c, by) {
 				return false
 			}
-			e.by = s.clone(by)
+			e.by = s.Clone(by)
 		}
 	}
 	return ok
@@ -295,7 +289,7 @@ func (s *sorter) loadSortKeys(c *Ctx) (ok bool) {
 // A stored result takes the memory a second time.
 func (s *sorter) mayCopy(c *Ctx, value store.Element) bool {
 	s.copied += len(value.Str)
-	s.noMemory = c.exceeds(Growth{Allocated: s.copied * (1 + CountTrue(s.dest > 0))})
+	s.noMemory = c.Exceeds(Growth{Allocated: s.copied * (1 + CountTrue(s.dest > 0))})
 	return !s.noMemory
 }
 
@@ -335,7 +329,7 @@ func (s *sorter) compare(x, y *sortElem) (order int) {
 }
 
 func (s *sorter) reply(c *Ctx, order []int) {
-	guard := repeatGuard{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
+	guard := NewRepeatGuard(c)
 	c.Out.Array(len(order) * max(1, len(s.get)))
 	for _, i := range order {
 		if len(s.get) == 0 {
@@ -343,14 +337,13 @@ func (s *sorter) reply(c *Ctx, order []int) {
 		}
 		for j := range s.get {
 			if val, ok := s.lookupPattern(c, &s.get[j], s.elems[i].elem); ok {
-				c.element(val)
+				c.ReplyElement(val)
 			} else {
 				c.Out.Null()
 			}
-			if guard.needsCheck(&c.Out) {
-				if guard.checked = true; s.tooManyRepeatedResults(c, order) {
-					c.Out.B = c.Out.B[:guard.start]
-					c.Out.Error(ErrTooManyRepeats)
+			if guard.NeedsCheck(&c.Out) {
+				if guard.MarkChecked(); s.tooManyRepeatedResults(c, order) {
+					guard.Refuse(&c.Out)
 					return
 				}
 			}
@@ -376,7 +369,7 @@ func (s *sorter) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 			if !s.get[j].self && !s.mayCopy(c, val) {
 				return nil, false
 			}
-			list = append(list, s.clone(val))
+			list = append(list, s.Clone(val))
 			if size += len(val.Str) + header; size > c.Table.Limits.LongReply && !looked {
 				if looked = true; s.tooManyRepeatedResults(c, order) {
 					return nil, false

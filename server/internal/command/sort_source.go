@@ -53,22 +53,3 @@ func sortEach(it store.Item, first, end int, backwards bool, fn func(store.Eleme
 		})
 	}
 }
-
-// storeList overwrites the key with elems, or deletes it if there are none. elems must not point into the keyspace.
-func storeList(c *Ctx, r store.Ref, elems [][]byte) {
-	it := c.LookupWrite(r)
-	NotifyStore(c, c.Row, r, it, len(elems) == 0)
-	if len(elems) == 0 {
-		if it.Exists() {
-			c.Del(r, it)
-		}
-		return
-	}
-	if it.Exists() {
-		c.KS.Delete(r, it)
-		it = c.LookupWrite(r)
-	}
-	l := c.KS.List(r, it, c.Now)
-	l.Push(false, elems...)
-	EmitValue(c, r, l.Item())
-}

@@ -25,9 +25,9 @@ const (
 	KeyIncomplete    // the spec does not find every key
 	KeyVariableFlags // the flags depend on the arguments
 
-	// keyCompared needs the ACL permission to read, because a comparison lets a client guess the value. Redis has no
+	// KeyCompared needs the ACL permission to read, because a comparison lets a client guess the value. Redis has no
 	// such flag, so COMMAND does not show it.
-	keyCompared
+	KeyCompared
 )
 
 var keyFlagNames = [...]string{
@@ -182,7 +182,7 @@ func BlockParam(name string, parts ...Param) Param {
 
 // Destination returns the position of the key that a call overwrites with its result, or 0.
 func (r *Row) Destination(args [][]byte) int {
-	if r.Has(overwritesFirstKey) {
+	if r.Has(OverwritesFirstKey) {
 		return 1
 	}
 	for i := range r.Specs {
@@ -282,4 +282,22 @@ func (s *KeySpec) begin(args [][]byte) (int, bool) {
 // OrderParam is the optional choice of ASC or DESC.
 func OrderParam() Param {
 	return OneOf("order", TokenParam("asc", "ASC"), TokenParam("desc", "DESC")).Opt()
+}
+
+// NumKeys appends the positions of the keys that follow numkeys in argument 1. An invalid count yields no keys, and the
+// handler reports the error.
+func NumKeys(args [][]byte, dst []int) ([]int, error) {
+	n, ok := store.ParseInt(args[1])
+	if !ok || n < 1 || n > int64(len(args)-2) {
+		return dst, nil
+	}
+	for i := range int(n) {
+		dst = append(dst, 2+i)
+	}
+	return dst, nil
+}
+
+// NumKeysSpec describes the keys that follow a numkeys argument at index.
+func NumKeysSpec(flags KeyFlag, index int) KeySpec {
+	return KeySpec{Flags: flags, Search: SearchIndex, Index: index, Find: FindKeyNum, FirstKeyN: 1, KeyStep: 1}
 }

@@ -51,7 +51,7 @@ func hasRedis8AddOption(args [][]byte) bool {
 		switch arg := args[i]; {
 		case IsWord(arg, "maxlen"), IsWord(arg, "minid"), IsWord(arg, "limit"):
 			i++
-			if op := string(truncateAtNUL(args[i])); op == "~" || op == "=" {
+			if op := string(TruncateAtNUL(args[i])); op == "~" || op == "=" {
 				i++
 			}
 		case !IsWord(arg, "nomkstream"):
@@ -75,7 +75,7 @@ options:
 	for ok = true; ok && i < len(c.Args); i++ {
 		arg, last := c.Args[i], i == len(c.Args)-1
 		switch {
-		case add && string(truncateAtNUL(arg)) == "*":
+		case add && string(TruncateAtNUL(arg)) == "*":
 			o.auto, o.autoSeq = true, true
 			break options
 		case IsWord(arg, "maxlen") && !last, IsWord(arg, "minid") && !last:
@@ -83,7 +83,7 @@ options:
 		case IsWord(arg, "limit") && !last:
 			i++
 			o.limited = true
-			o.trim.AtMost, ok = intWithin(c, i, math.MaxInt64, errLimit)
+			o.trim.AtMost, ok = IntWithin(c, i, math.MaxInt64, errLimit)
 		case !o.hasRefs && isRefPolicy(arg):
 			o.trim.Refs, o.hasRefs = parseRefPolicy(arg)
 		case !add:
@@ -110,7 +110,7 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 	}
 	o.trims, o.trim.MinID = true, IsWord(c.Args[i], "minid")
 	i++
-	if op := string(truncateAtNUL(c.Args[i])); i+1 < len(c.Args) && (op == "~" || op == "=") {
+	if op := string(TruncateAtNUL(c.Args[i])); i+1 < len(c.Args) && (op == "~" || op == "=") {
 		o.trim.Approx = op == "~"
 		o.trim.Nodes = o.trim.Approx && c.Applying() // "~" is exact in an effect: see appendTrim
 		i++
@@ -129,7 +129,7 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 // explicitIDArg parses argument i as the ID of XADD. Only replication streams, also those that an import replays,
 // combine it with IDMP.
 func explicitIDArg(c *Ctx, o *addArgs, i int) (ok bool) {
-	replicated := c.Applying() || c.importing() || c.KS.ImportMode()
+	replicated := c.Applying() || c.Importing() || c.KS.ImportMode()
 	if o.id, o.autoSeq, ok = newID(c, i); ok && o.pid != nil && !replicated {
 		c.Out.Error(errIdmpExplicit)
 		return false
@@ -139,7 +139,7 @@ func explicitIDArg(c *Ctx, o *addArgs, i int) (ok bool) {
 
 // newID parses argument i as a new entry's ID, or replies with an error. autoSeq is set for "ms-*".
 func newID(c *Ctx, i int) (id store.StreamID, autoSeq, ok bool) {
-	arg := truncateAtNUL(c.Args[i])
+	arg := TruncateAtNUL(c.Args[i])
 	if ms, found := bytes.CutSuffix(arg, []byte("-*")); found && bytes.IndexByte(ms, '-') < 0 && len(c.Args[i]) <= maxIDText {
 		if id.Ms, ok = streamNumber(ms); !ok {
 			c.Out.Error(errStreamID)
@@ -224,7 +224,8 @@ func streamAdd(c *Ctx) {
 
 // addEntry completes an XADD that can no longer fail.
 func addEntry(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addArgs) {
-	c.stream.recycle(s.Append(id, c.Args[o.idAt+1:], c.stream.buf))
+	buffers := streamScratchOf(c)
+	buffers.recycle(s.Append(id, c.Args[o.idAt+1:], buffers.buf))
 	if o.pid != nil {
 		s.RecordIID(o.pid, o.iid, id)
 	}
@@ -236,7 +237,7 @@ func addEntry(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addArg
 		}
 	}
 	s.SyncUsage(r)
-	signalKey(c, r)
+	SignalKey(c, r)
 	writeID(c, id)
 	emitAdded(c, r, id, o, trimmed)
 }
@@ -291,7 +292,7 @@ func emitAdded(c *Ctx, r store.Ref, id store.StreamID, o *addArgs, trimmed store
 	if !c.KS.HasSink() || c.Applying() {
 		return
 	}
-	args := append(c.stream.args[:0], xaddName, r.Key())
+	args := append(streamScratchOf(c).args[:0], xaddName, r.Key())
 	var text, bound [store.StreamIDText]byte
 	if o.trims && !o.trimsByNode() {
 		args = append(args, c.Args[2:o.idAt]...)
@@ -312,8 +313,8 @@ func emitAdded(c *Ctx, r store.Ref, id store.StreamID, o *addArgs, trimmed store
 // recycleArgs clears args and keeps the slice for reuse.
 func recycleArgs(c *Ctx, args [][]byte) {
 	clear(args)
-	if cap(args) <= maxScratchLen {
-		c.stream.args = args[:0]
+	if cap(args) <= MaxScratchLen {
+		streamScratchOf(c).args = args[:0]
 	}
 }
 
@@ -371,7 +372,7 @@ func streamTrim(c *Ctx) {
 	switch {
 	case !trimmed.Changed:
 	case o.trimsByNode():
-		args := append(c.stream.args[:0], xtrimName, r.Key())
+		args := append(streamScratchOf(c).args[:0], xtrimName, r.Key())
 		args = appendTrim(args, o.trim.Refs, trimmed, nil)
 		c.ReplicateAs(r.Slot, r.DB, args...)
 		recycleArgs(c, args)
@@ -428,4 +429,21 @@ func streamSetid(c *Ctx) {
 		Notify(c, store.EventStream, "xsetid", r)
 		c.Out.OK()
 	}
+}
+
+// mayTrimRecent reports whether an XADD may trim entries of its own batch. A field may count as an option.
+func mayTrimRecent(args [][]byte, _ store.Item) bool {
+	for rest := args[2:]; len(rest) > 2; rest = rest[1:] {
+		if IsWord(rest[0], "maxlen") {
+			n, ok := store.ParseInt(rest[1])
+			if !ok { // the length follows "~" or "="
+				n, _ = store.ParseInt(rest[2])
+			}
+			return n < MaxBatchMembers
+		}
+		if IsWord(rest[0], "minid") {
+			return true
+		}
+	}
+	return false
 }

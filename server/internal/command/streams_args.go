@@ -20,6 +20,8 @@ type streamScratch struct {
 	args [][]byte
 }
 
+func streamScratchOf(c *Ctx) *streamScratch { return ScratchOf[streamScratch](c, store.TypeStream) }
+
 // maxStreamScratch is the largest capacity of a buffer that is kept for reuse.
 const maxStreamScratch = 64 << 10
 
@@ -37,7 +39,7 @@ func parseStreamID(arg []byte, defaultSeq uint64, strict bool) (id store.StreamI
 	if len(arg) > maxIDText {
 		return id, false
 	}
-	arg = truncateAtNUL(arg)
+	arg = TruncateAtNUL(arg)
 	if len(arg) == 1 && (arg[0] == '-' || arg[0] == '+') {
 		if arg[0] == '+' {
 			id = store.MaxStreamID
@@ -111,7 +113,7 @@ func countedIDs(c *Ctx, i int, errNumber, errTooFew string) [][]byte {
 
 // parseIDs parses stream IDs into a scratch slice, or replies with an error.
 func parseIDs(c *Ctx, args [][]byte) (ids []store.StreamID, ok bool) {
-	ids = c.stream.ids[:0]
+	ids = streamScratchOf(c).ids[:0]
 	for _, arg := range args {
 		id, ok := parseStreamID(arg, 0, true)
 		if !ok {
@@ -126,7 +128,7 @@ func parseIDs(c *Ctx, args [][]byte) (ids []store.StreamID, ok bool) {
 
 func recycleIDs(c *Ctx, ids []store.StreamID) {
 	if cap(ids) <= maxStreamScratch {
-		c.stream.ids = ids[:0]
+		streamScratchOf(c).ids = ids[:0]
 	}
 }
 
@@ -192,12 +194,6 @@ func replyNoGroupInStream(c *Ctx, key, group []byte) {
 	c.Out.Error("NOGROUP No such consumer group '" + CString(group) + "' for key name '" + CString(key) + "'")
 }
 
-// subcommandSyntax replies with Redis's generic syntax error for subcommands.
-func subcommandSyntax(c *Ctx) {
-	c.Out.Error("ERR unknown subcommand or wrong number of arguments for '" + clip(c.Args[1], previewMax) + "'. Try " +
-		upper(CString(c.Args[0])) + " HELP.")
-}
-
 func writeID(c *Ctx, id store.StreamID) {
 	var buf [store.StreamIDText]byte
 	c.Out.Bulk(id.Append(buf[:0]))
@@ -214,8 +210,8 @@ func writeIDAndFields(c *Ctx, it *store.StreamIter) {
 	c.Out.Array(2 * it.Fields())
 	for range it.Fields() {
 		field, value := it.Pair()
-		c.element(field)
-		c.element(value)
+		c.ReplyElement(field)
+		c.ReplyElement(value)
 	}
 }
 

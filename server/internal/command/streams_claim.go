@@ -50,7 +50,7 @@ func (w *claimWriter) flush() {
 	if len(w.ids) == 0 {
 		return
 	}
-	args := append(w.c.stream.args[:0], xclaimName, w.r.Key(), []byte(w.g.Name), []byte(w.to.Name), zero)
+	args := append(streamScratchOf(w.c).args[:0], xclaimName, w.r.Key(), []byte(w.g.Name), []byte(w.to.Name), zero)
 	args = appendIDs(args, w.ids)
 	args = append(args, timeName, strconv.AppendInt(nil, w.time, 10), retriesName, strconv.AppendInt(nil, w.count, 10),
 		forceName, justidName, lastidName, w.g.Last.Append(nil))
@@ -130,7 +130,7 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 	}
 	o.minIdle = max(o.minIdle, 0)
 	i := 5
-	o.ids = c.stream.ids[:0]
+	o.ids = streamScratchOf(c).ids[:0]
 	for ; i < len(c.Args); i++ {
 		id, ok := parseStreamID(c.Args[i], 0, true)
 		if !ok {
@@ -347,7 +347,7 @@ func streamAutoclaim(c *Ctx) {
 	if !more {
 		p.ID = store.StreamID{}
 	}
-	head := resp.Writer{B: c.stream.buf[:0]} // the cursor comes first in the reply, but is known only now
+	head := resp.Writer{B: streamScratchOf(c).buf[:0]} // the cursor comes first in the reply, but is known only now
 	head.Array(3)
 	head.BulkString(p.ID.String())
 	head.Array(n)
@@ -364,6 +364,6 @@ func streamAutoclaim(c *Ctx) {
 // lookupWriteNotifyMiss is LookupWrite with a keymiss event, for commands whose lookup Redis treats as a read.
 func lookupWriteNotifyMiss(c *Ctx, r store.Ref) store.Item {
 	it := c.LookupWrite(r)
-	notifyMiss(c, r, it)
+	NotifyMiss(c, r, it)
 	return it
 }

@@ -8,14 +8,6 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-var streamDumps = []dumpType{{
-	typ: store.TypeStream,
-	codes: []rdb.Type{
-		rdb.TypeStreamListpacks, rdb.TypeStreamListpacks2, rdb.TypeStreamListpacks3, rdb.TypeStreamListpacks4, rdb.TypeStreamListpacks5,
-	},
-	encode: encodeStream, exact: exactStream, decode: decodeStream,
-}}
-
 // Minimum encoded sizes, which bound the counts that a payload can claim.
 const (
 	streamIDBytes    = 16
@@ -38,8 +30,8 @@ func streamFormat(s *store.Stream, oldest rdb.Type) rdb.Type {
 	return oldest
 }
 
-// encodeStream prefers the format of Redis 7.0, although that lacks the consumers' active times.
-func encodeStream(dst []byte, it store.Item) []byte {
+// Encode prefers the format of Redis 7.0, although that lacks the consumers' active times.
+func (streamType) Encode(dst []byte, it store.Item) []byte {
 	return AppendStream(dst, it, rdb.TypeStreamListpacks2)
 }
 
@@ -51,7 +43,8 @@ func AppendStream(dst []byte, it store.Item, oldest rdb.Type) []byte {
 	return encodeNodes(dst, streamFormat(s, oldest), s, nodes)
 }
 
-func exactStream(dst []byte, it store.Item) []byte {
+// EncodeExact keeps all nodes, and the active times of consumers.
+func (streamType) EncodeExact(dst []byte, it store.Item) []byte {
 	s := asStream(it)
 	return encodeNodes(dst, streamFormat(s, rdb.TypeStreamListpacks3), s, nodeRange(0, s.Nodes()))
 }
@@ -215,7 +208,8 @@ func parseRawID(b []byte) store.StreamID {
 	return store.StreamID{Ms: binary.BigEndian.Uint64(b), Seq: binary.BigEndian.Uint64(b[8:])}
 }
 
-func decodeStream(code rdb.Type, from *rdb.Reader) (restored, error) {
+// Decode reads and validates a payload.
+func (streamType) Decode(code rdb.Type, from *rdb.Reader) (Restored, error) {
 	r := streamReader{Reader: from}
 	d := &store.StreamData{Uncounted: code == rdb.TypeStreamListpacks}
 	for range r.count(minNodeBytes) {
@@ -292,9 +286,19 @@ func (r *streamReader) idmp(d *store.StreamData) {
 
 type restoredStream struct{ *store.StreamData }
 
-func (s restoredStream) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
+func (s restoredStream) Create(c *Ctx, r store.Ref, it store.Item, at int64, _ bool) store.Item {
 	o := c.KS.LoadStream(r.Slot, s.StreamData)
 	it = c.KS.SetObject(r, it, o, at, c.Now)
 	o.MarkAccounted()
 	return it
+}
+
+func (s restoredStream) BlockBytes() (n int) {
+	for i := range s.Nodes {
+		n += store.BlocksFor(len(s.Nodes[i].Data))
+	}
+	for i := range s.Groups {
+		n += len(s.Groups[i].Pending) * store.BlocksFor(0)
+	}
+	return n
 }

@@ -35,7 +35,7 @@ func TestStreamEdgeCases(t *testing.T) {
 				t.Errorf("by its effects a replica has (-primary +replica):\n%s", diff)
 			}
 			r := replica(1)
-			var encoder KeyEncoder
+			encoder := KeyEncoder{Table: testTable}
 			for at := range want {
 				ks.LockSlot(at.Slot)
 				encoder.Emit(ks.Lookup(ks.Ref(at.Slot, at.DB, []byte(at.Key)), 0, store.Expired), func(args [][]byte) {

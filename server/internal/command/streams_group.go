@@ -39,7 +39,7 @@ func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 				return o, false
 			}
 		default:
-			subcommandSyntax(c)
+			ReplySubcommandSyntax(c)
 			return o, false
 		}
 	}
@@ -84,11 +84,11 @@ func streamGroupCreate(c *Ctx) {
 	}
 	const most = 8 // more arguments could only repeat options
 	if len(c.Args) > most {
-		subcommandSyntax(c)
+		ReplySubcommandSyntax(c)
 		return
 	}
 	var id store.StreamID
-	if string(truncateAtNUL(c.Args[4])) != "$" {
+	if string(TruncateAtNUL(c.Args[4])) != "$" {
 		if id, ok = idArg(c, 4); !ok {
 			return
 		}
@@ -134,11 +134,11 @@ func streamGroupSetid(c *Ctx) {
 		return
 	}
 	if n := len(c.Args); n != 5 && n != 7 {
-		subcommandSyntax(c)
+		ReplySubcommandSyntax(c)
 		return
 	}
 	id := s.LastID()
-	if string(truncateAtNUL(c.Args[4])) != "$" {
+	if string(TruncateAtNUL(c.Args[4])) != "$" {
 		if id, ok = parseStreamID(c.Args[4], 0, false); !ok {
 			c.Out.Error(errStreamID)
 			return
@@ -163,7 +163,7 @@ func streamGroupDestroy(c *Ctx) {
 	}
 	s.DeleteGroup(g)
 	s.SyncUsage(c.Ref(2))
-	signalKey(c, c.Ref(2)) // unblock the group's readers with an error
+	SignalKey(c, c.Ref(2)) // unblock the group's readers with an error
 	MarkChanged(c)
 	Notify(c, store.EventStream, "xgroup-destroy", c.Ref(2))
 	c.Out.Int(1)

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/bits"
-	"strconv"
 
 	"github.com/zeebo/xxh3"
 
@@ -46,7 +45,7 @@ func idmpArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 	case o.pid != nil:
 		c.Out.Error(errIdmpTwice)
 	case len(c.Args[i+1]) == 0:
-		c.Out.Error("ERR syntax error, " + upper(CString(c.Args[i])) + " requires a non-empty producer ID")
+		c.Out.Error("ERR syntax error, " + Upper(CString(c.Args[i])) + " requires a non-empty producer ID")
 	case IsWord(c.Args[i], "idmpauto"):
 		o.pid = c.Args[i+1]
 		return i + 1, true
@@ -83,7 +82,7 @@ func contentIID(pairs [][]byte) []byte {
 func expireIIDs(c *Ctx, r store.Ref, s *store.Stream, pid []byte) {
 	if !c.Applying() && s.ExpireIIDs(pid, c.Now) {
 		s.SyncUsage(r)
-		c.Emit(r.Slot, r.DB, xcfgsetName, r.Key(), iidExpireName, pid, strconv.AppendInt(c.eff.num[:0], c.Now, 10))
+		c.Emit(r.Slot, r.DB, xcfgsetName, r.Key(), iidExpireName, pid, c.FormatInt(c.Now))
 	}
 }
 
@@ -110,7 +109,7 @@ func applyIdmpSettings(c *Ctx, r store.Ref, it store.Item) {
 		return
 	}
 	asStream(it).ConfigureIdmp(config)
-	c.Emit(r.Slot, r.DB, c.Table.restoreEffect(it)...)
+	EmitRestore(c, r, it)
 }
 
 // streamCfgset implements XCFGSET.
@@ -161,7 +160,7 @@ func parseIdmpConfig(c *Ctx, old store.IdmpConfig) (config store.IdmpConfig, ok 
 
 // idmpLimitArg parses the option at argument i into to, which must still be 0, or replies with an error.
 func idmpLimitArg(c *Ctx, i int, to *int64, most int64, unit string) (ok bool) {
-	name := upper(CString(c.Args[i]))
+	name := Upper(CString(c.Args[i]))
 	if *to != 0 {
 		c.Out.Error("ERR " + name + " specified multiple times")
 		return false

@@ -96,7 +96,7 @@ func streamInfoStream(c *Ctx) {
 	if full {
 		n := len(c.Args)
 		if n != 4 && n != 6 || !IsWord(c.Args[3], "full") || n == 6 && !IsWord(c.Args[4], "count") {
-			subcommandSyntax(c)
+			ReplySubcommandSyntax(c)
 			return
 		}
 		if n == 6 {
@@ -154,7 +154,7 @@ func streamInfoStream(c *Ctx) {
 // the reply, which breaks scripts and programs that read it by position, and older go-redis fails on any unknown field.
 // So they appear only if they have something to tell, or if the client's library is known to take them.
 func showsExtendedInfo(c *Ctx, s *store.Stream) bool {
-	return c.ExtendedInfo && c.mode != modeScript || s.UsesIdmp() || s.HasNacked()
+	return c.ExtendedInfo && !c.InScript() || s.UsesIdmp() || s.HasNacked()
 }
 
 // TakesExtendedInfo returns Caller.ExtendedInfo for a library, as CLIENT SETINFO names it.

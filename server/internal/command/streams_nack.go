@@ -49,7 +49,7 @@ func parseNackArgs(c *Ctx) (o nackArgs, ok bool) {
 			o.force = true
 		case IsWord(arg, "retrycount") && more:
 			i++
-			if o.count, ok = intWithin(c, i, math.MaxInt64, errNackCount); !ok {
+			if o.count, ok = IntWithin(c, i, math.MaxInt64, errNackCount); !ok {
 				return o, false
 			}
 		default:

@@ -1,6 +1,9 @@
 package command
 
 import (
+	"math"
+	"sort"
+
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -58,4 +61,57 @@ func replyStreamRange(c *Ctx, loAt, hiAt int, rev bool) {
 	case !replyStreamIncrementally(c, s, lo, hi, max(count, 0), rev):
 		replyStreamEntries(c, s, lo, hi, max(count, 0), rev)
 	}
+}
+
+// replyStreamIncrementally tries to start an incremental reply of up to count entries (0 = all) from lo to hi.
+func replyStreamIncrementally(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) bool {
+	if s.Len() < OffloadThreshold || count > 0 && count < OffloadThreshold {
+		return false
+	}
+	most := estimateEntries(s, lo, hi, math.MaxInt)
+	if count > 0 {
+		most = int(min(int64(most), count))
+	}
+	if most < OffloadThreshold {
+		return false
+	}
+	n, from, to := 0, lo, hi
+	return ReplyIncrementally(c, most, s.Len(), func(c *Ctx, it store.Item) (done bool) {
+		entries := asStream(it).Iter(from, to, rev)
+		for some := 0; some < StepElements && !done; some++ {
+			if done = !entries.Next(); !done {
+				replyStreamEntry(c, &entries)
+				n++
+				done = int64(n) == count
+			}
+		}
+		more := false
+		switch {
+		case done:
+		case rev:
+			to, more = entries.ID().Prev()
+		default:
+			from, more = entries.ID().Next()
+		}
+		if !more {
+			c.Out.InsertArray(0, n)
+		}
+		return !more
+	})
+}
+
+// estimateEntries counts the entries of the stream nodes that overlap lo..hi, which overestimates by about a hundred.
+// It stops at limit.
+func estimateEntries(s *store.Stream, lo, hi store.StreamID, limit int) (n int) {
+	first := sort.Search(s.Nodes(), func(i int) bool {
+		id, _ := s.Node(i)
+		return lo.Less(id)
+	})
+	for i := max(0, first-1); i < s.Nodes() && n < limit; i++ {
+		if id, _ := s.Node(i); hi.Less(id) {
+			break
+		}
+		n += s.NodeLive(i)
+	}
+	return n
 }

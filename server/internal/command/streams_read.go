@@ -41,13 +41,13 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 	for i := 1; ok && i < len(c.Args) && o.keyAt == 0; i++ {
 		arg, more := c.Args[i], len(c.Args)-i-1
 		switch {
-		case IsWord(arg, "block") && more > 0 && c.mode == modeScript:
+		case IsWord(arg, "block") && more > 0 && c.InScript():
 			c.Out.Error(errNoBlock(c.Args[0]))
 			return o, false
 		case IsWord(arg, "block") && more > 0:
 			i++
 			o.blocks = true
-			o.millis, ok = timeoutArg(c, i)
+			o.millis, ok = TimeoutArg(c, i)
 		case IsWord(arg, "claim") && more > 0:
 			i++
 			ok = claimArg(c, &o, i)
@@ -97,7 +97,7 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 
 // readIDs resolves the ID after which each stream is read, or replies with an error. MaxStreamID stands for ">".
 func readIDs(c *Ctx, o *readArgs) (ids []store.StreamID, ok bool) {
-	ids = c.stream.ids[:0]
+	ids = streamScratchOf(c).ids[:0]
 	for i := o.keyAt; i < o.keyAt+o.keys; i++ {
 		r := c.Ref(i)
 		it := c.LookupRead(r)
@@ -120,7 +120,7 @@ func readIDs(c *Ctx, o *readArgs) (ids []store.StreamID, ok bool) {
 }
 
 func readID(c *Ctx, o *readArgs, i int, s *store.Stream) (id store.StreamID, ok bool) {
-	switch arg := truncateAtNUL(c.Args[i]); {
+	switch arg := TruncateAtNUL(c.Args[i]); {
 	case bytes.Equal(arg, []byte("$")):
 		if o.ofGroup {
 			c.Out.Error(errReadDollar)
@@ -147,7 +147,7 @@ func readID(c *Ctx, o *readArgs, i int, s *store.Stream) (id store.StreamID, ok 
 }
 
 // isLastEntryID reports whether an id of XREAD is "+", which asks for the last entry of a stream.
-func isLastEntryID(arg []byte) bool { return string(truncateAtNUL(arg)) == "+" }
+func isLastEntryID(arg []byte) bool { return string(TruncateAtNUL(arg)) == "+" }
 
 // beforeLastEntry returns the id after which s has only its last entry, or 0-0 if s is nil or empty.
 func beforeLastEntry(s *store.Stream) (id store.StreamID) {
@@ -177,25 +177,25 @@ func readStreams(c *Ctx, ofGroup bool) {
 		return
 	}
 	at, served := len(c.Out.B), 0
-	guard := repeatGuard{start: at, limit: c.Table.Limits.LongReply}
+	guard := NewRepeatGuard(c)
 	// Check for repeats now, because deliveries cannot be undone once the reply is long.
 	if ofGroup && slices.Contains(ids, store.MaxStreamID) {
 		if o.keys > 2 && rejectRepeatedHistories(c, &o, ids, &guard) {
 			return
 		}
-		guard.checked = true
+		guard.MarkChecked()
 	}
 	if ofGroup && rejectDeliveries(c, &o, ids) {
 		return
 	}
 	for i, id := range ids {
-		if ofGroup && o.blocks && id == store.MaxStreamID && mustQueue(c, c.Ref(o.keyAt+i)) {
+		if ofGroup && o.blocks && id == store.MaxStreamID && MustQueue(c, c.Ref(o.keyAt+i)) {
 			continue // new entries go to earlier waiters first
 		}
 		if serveStream(c, &o, o.keyAt+i, id) {
 			served++
 		}
-		if guard.needsCheck(&c.Out) && guard.rejectByAverage(&c.Out, c.Args[o.keyAt:o.keyAt+o.keys], i+1) {
+		if guard.NeedsCheck(&c.Out) && guard.RejectByAverage(&c.Out, c.Args[o.keyAt:o.keyAt+o.keys], i+1) {
 			return
 		}
 	}
@@ -231,7 +231,7 @@ func hasNew(s *store.Stream, after store.StreamID) bool {
 // blockRead blocks the call, with "$" resolved to the current last ID. As in Redis, "+" stays unresolved, so that it
 // means the last entry at the time of serving.
 func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
-	if !mayBlock(c) || wasBlocked(c) {
+	if !MayBlock(c) || WasBlocked(c) {
 		c.Block(Wait{RetryAt: nextClaimTime(c, o)}) // no waiter is registered here, so the other fields are unused
 		return
 	}
@@ -243,7 +243,7 @@ func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
 		w.Keys[i] = o.keyAt + i
 		if at := o.keyAt + o.keys + i; !o.ofGroup && !isLastEntryID(c.Args[at]) {
 			w.Args[at] = ids[i].Append(nil)
-			w.Resolved = w.Resolved || string(truncateAtNUL(c.Args[at])) == "$"
+			w.Resolved = w.Resolved || string(TruncateAtNUL(c.Args[at])) == "$"
 		}
 	}
 	w.RetryAt = nextClaimTime(c, o)
@@ -363,4 +363,13 @@ func emitGroup(c *Ctx, r store.Ref, g *store.StreamGroup) {
 		return
 	}
 	c.Emit(r.Slot, r.DB, xgroupName, setidName, r.Key(), []byte(g.Name), g.Last.Append(nil), entriesreadName, strconv.AppendInt(nil, g.Read, 10))
+}
+
+func errNoBlock(name []byte) string {
+	return OneLine("ERR " + CString(name) + " command is not allowed with BLOCK option from scripts")
+}
+
+// refuseBlock returns a handler that replies with the error for BLOCK in a script, or for an earlier argument.
+func refuseBlock(ofGroup bool) Func {
+	return func(c *Ctx) { parseReadArgs(c, ofGroup) }
 }

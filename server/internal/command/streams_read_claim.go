@@ -77,6 +77,6 @@ func nextClaimTime(c *Ctx, o *readArgs) (at int64) {
 // signalClaimers retries the readers that may be blocked with CLAIM, which have built the group's idle index.
 func signalClaimers(c *Ctx, r store.Ref, g *store.StreamGroup) {
 	if g.HasIdleIndex() {
-		signalKey(c, r)
+		SignalKey(c, r)
 	}
 }

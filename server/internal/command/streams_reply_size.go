@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// The replies of writes to streams, as rejectReply needs them.
+// The replies of writes to streams, as RejectReply needs them.
 
 // streamExpansion is how much longer than its stream a reply is presumed to be at most. Streams store fields only once.
 const streamExpansion = 8
@@ -15,18 +15,18 @@ const streamExpansion = 8
 // entriesBytes returns about how many bytes the reply has for up to count entries from lo to hi.
 func entriesBytes(s *store.Stream, lo, hi store.StreamID, count int64) (bytes int) {
 	for it := s.Iter(lo, hi, false); count > 0 && it.Next(); count-- {
-		bytes += elementFraming
+		bytes += ElementFraming
 		for range it.Fields() {
 			field, value := it.Pair()
-			bytes += replyBytes(field) + replyBytes(value)
+			bytes += ReplyBytes(field) + ReplyBytes(value)
 		}
 	}
 	return bytes
 }
 
-// rejectDeliveries is rejectReply for XREADGROUP, whose streams and groups must exist.
+// rejectDeliveries is RejectReply for XREADGROUP, whose streams and groups must exist.
 func rejectDeliveries(c *Ctx, o *readArgs, ids []store.StreamID) bool {
-	return rejectReply(c, streamExpansion*keyBytes(c, o.keyAt, o.keyAt+o.keys), func() (bytes int) {
+	return RejectReply(c, streamExpansion*KeyBytes(c, o.keyAt, o.keyAt+o.keys), func() (bytes int) {
 		for i, id := range ids {
 			bytes += deliveryBytes(c, o, asStream(c.KS.Lookup(c.Ref(o.keyAt+i), c.Now, store.Expired)), id)
 		}
@@ -55,9 +55,9 @@ func deliveryBytes(c *Ctx, o *readArgs, s *store.Stream, after store.StreamID) (
 	return bytes
 }
 
-// rejectClaim is rejectReply for XCLAIM.
+// rejectClaim is RejectReply for XCLAIM.
 func rejectClaim(c *Ctx, s *store.Stream, g *store.StreamGroup, o *claimArgs) bool {
-	return rejectReply(c, streamExpansion*s.Size()*len(o.ids), func() (bytes int) {
+	return RejectReply(c, streamExpansion*s.Size()*len(o.ids), func() (bytes int) {
 		taken, staysIdle := map[store.StreamID]bool{}, c.Now-o.time >= o.minIdle
 		for _, id := range o.ids {
 			if p, pending := g.PendingOf(id); o.takes(p, pending, c.Now) && (staysIdle || !taken[id]) {
@@ -68,10 +68,10 @@ func rejectClaim(c *Ctx, s *store.Stream, g *store.StreamGroup, o *claimArgs) bo
 	})
 }
 
-// rejectAutoclaim is rejectReply for XAUTOCLAIM.
+// rejectAutoclaim is RejectReply for XAUTOCLAIM.
 func rejectAutoclaim(c *Ctx, s *store.Stream, g *store.StreamGroup, from store.StreamID, minIdle, count int64, justid bool) bool {
 	const idBytes = 24 // as a bulk string, with a time of today
-	return rejectReply(c, streamExpansion*s.Size(), func() (bytes int) {
+	return RejectReply(c, streamExpansion*s.Size(), func() (bytes int) {
 		for attempts, more := count*claimAttempts, true; more && attempts > 0 && count > 0; attempts-- {
 			p, found := g.NextPending(from, nil)
 			if !found {
@@ -86,5 +86,47 @@ func rejectAutoclaim(c *Ctx, s *store.Stream, g *store.StreamGroup, from store.S
 			}
 		}
 		return bytes
+	})
+}
+
+// rejectRepeatedClaims rejects an XCLAIM that repeats long entries too often. Call it before any change.
+func rejectRepeatedClaims(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
+	if s.Size() <= c.Table.Limits.LongReply/max(1, len(ids)) { // no entry is larger than the stream
+		return false
+	}
+	seen, left := make(map[store.StreamID]struct{}, len(ids)), c.Table.Limits.LongReply
+	for _, id := range ids {
+		if _, again := seen[id]; !again {
+			seen[id] = struct{}{}
+			continue
+		}
+		for it := s.Iter(id, id, false); it.Next(); {
+			for range it.Fields() {
+				field, val := it.Pair()
+				left -= len(field.Str) + len(val.Str)
+			}
+		}
+		if left < 0 {
+			c.Out.Error(ErrTooManyRepeats)
+			return true
+		}
+	}
+	return false
+}
+
+// rejectRepeatedHistories rejects an XREADGROUP that scans the same pending entries too often, estimating their size by
+// that of the stream. Call it before any change.
+func rejectRepeatedHistories(c *Ctx, o *readArgs, ids []store.StreamID, guard *RepeatGuard) bool {
+	var names [][]byte
+	for i, id := range ids {
+		if id != store.MaxStreamID || o.claims {
+			names = append(names, c.Args[o.keyAt+i])
+		}
+	}
+	return len(names) > 1 && guard.Reject(&c.Out, names, func(key []byte) int {
+		if s := asStream(c.KS.Lookup(c.KS.Ref(c.SlotOf(key), c.DB, key), c.Now, store.Expired)); s != nil {
+			return s.Size()
+		}
+		return 0
 	})
 }

@@ -13,7 +13,7 @@ func stringRows() []*Row {
 func basicStringRows() []*Row {
 	return []*Row{
 		{
-			Name: "set", Arity: -3, Flags: Write | DenyOOM | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Name: "set", Arity: -3, Flags: Write | DenyOOM | ImageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Sets a key to a string, replacing a value of any type.",
 			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate|KeyVariableFlags, 1).WithNotes(
@@ -21,7 +21,7 @@ func basicStringRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0),
 				StrParam("value"),
-				OneOf("condition", append(existenceParams(), comparisonParams("8.4.0")...)...).AddedIn("2.6.12").Opt(),
+				OneOf("condition", append(ExistenceParams(), comparisonParams("8.4.0")...)...).AddedIn("2.6.12").Opt(),
 				TokenParam("get", "GET").AddedIn("6.2.0").Opt(),
 				OneOf("expiration",
 					IntParam("seconds").WithToken("EX").AddedIn("2.6.12"),
@@ -38,7 +38,7 @@ func basicStringRows() []*Row {
 				{"8.4.0", "Accepts `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE`."},
 			},
 			Note:    compareNote,
-			valueAt: 2, Needs: IfOption(feature.Redis8, 3, "ifeq", "ifne", "ifdeq", "ifdne"), Fn: stringSet,
+			ValueAt: 2, Needs: IfOption(feature.Redis8, 3, "ifeq", "ifne", "ifdeq", "ifdne"), Fn: stringSet,
 		},
 		{
 			Name: "get", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -58,7 +58,7 @@ func basicStringRows() []*Row {
 				"May change the TTL")},
 			Params: []Param{
 				KeyParam("key", 0),
-				expirationParam(TokenParam("persist", "PERSIST")),
+				ExpirationParam(TokenParam("persist", "PERSIST")),
 			},
 			Fn: stringGetex,
 		},
@@ -70,7 +70,7 @@ func basicStringRows() []*Row {
 			Params: []Param{
 				KeyParam("key", 0),
 			},
-			Edit: editDeleteKeys, Fn: stringGetdel,
+			Edit: EditDeleteKeys, Fn: stringGetdel,
 		},
 		{
 			Name: "getset", Arity: 3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -82,7 +82,7 @@ func basicStringRows() []*Row {
 				KeyParam("key", 0),
 				StrParam("value"),
 			},
-			valueAt: 2, Fn: stringGetset,
+			ValueAt: 2, Fn: stringGetset,
 		},
 		{
 			Name: "getrange", Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -125,7 +125,7 @@ func basicStringRows() []*Row {
 			Grows: setrangeGrowth, Fn: stringSetrange,
 		},
 		{
-			Name: "append", Arity: 3, Flags: Write | DenyOOM | Fast | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Name: "append", Arity: 3, Flags: Write | DenyOOM | Fast | ImageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.0.0",
 			Complexity: "O(M) for M bytes added",
 			Summary:    "Appends to a string, creating it if needed.",
@@ -156,7 +156,7 @@ func basicStringRows() []*Row {
 				KeyParam("key", 0),
 				StrParam("value"),
 			},
-			valueAt: 2, Fn: stringSetnx,
+			ValueAt: 2, Fn: stringSetnx,
 		},
 		{
 			Name: "setex", Arity: 4, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -169,7 +169,7 @@ func basicStringRows() []*Row {
 				IntParam("seconds"),
 				StrParam("value"),
 			},
-			valueAt: 3, Fn: stringSetex,
+			ValueAt: 3, Fn: stringSetex,
 		},
 		{
 			Name: "psetex", Arity: 4, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
@@ -182,7 +182,7 @@ func basicStringRows() []*Row {
 				IntParam("milliseconds"),
 				StrParam("value"),
 			},
-			valueAt: 3, Fn: stringPsetex,
+			ValueAt: 3, Fn: stringPsetex,
 		},
 		{
 			Name: "mget", Op: OpMget, Arity: -2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"string"},
@@ -240,7 +240,7 @@ func basicStringRows() []*Row {
 			Fn: stringIncrby,
 		},
 		{
-			Name: "incrbyfloat", Arity: 3, Flags: Write | DenyOOM | Fast | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Name: "incrbyfloat", Arity: 3, Flags: Write | DenyOOM | Fast | ImageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.6.0", Complexity: "O(1)",
 			Summary: "Increments a number by a floating-point amount. A missing key counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
@@ -288,16 +288,4 @@ func basicStringRows() []*Row {
 			Fanout: Fanout{Split: SplitGet, Gather: gatherLcs}, Fn: stringLcs,
 		},
 	}
-}
-
-func existenceParams() []Param { return []Param{TokenParam("nx", "NX"), TokenParam("xx", "XX")} }
-
-// expirationParam is the optional choice between the four forms of an expiry and one other option.
-func expirationParam(other Param) Param {
-	return OneOf("expiration",
-		IntParam("seconds").WithToken("EX"),
-		IntParam("milliseconds").WithToken("PX"),
-		TypedParam("unix-time-seconds", TypeUnixTime).WithToken("EXAT"),
-		TypedParam("unix-time-milliseconds", TypeUnixTime).WithToken("PXAT"),
-		other).Opt()
 }

@@ -29,7 +29,7 @@ func stringCompareRows() []*Row {
 			Name: "delifeq", Arity: 3, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "9.0.0", Complexity: "O(N) for N bytes compared",
 			Summary: "Deletes a key if it has the given value.",
-			Specs:   []KeySpec{OneKeySpec(KeyRM|KeyDelete|keyCompared, 1)},
+			Specs:   []KeySpec{OneKeySpec(KeyRM|KeyDelete|KeyCompared, 1)},
 			Params:  []Param{KeyParam("key", 0), StrParam("value")},
 			Note:    "From Valkey. " + compareNote, Needs: Always(feature.Redis8), Fn: stringDelifeq,
 		},
@@ -53,70 +53,19 @@ func comparisonParams(since string) []Param {
 	}
 }
 
-// writeCondition says when a command may change a key.
-type writeCondition uint8
-
-const (
-	unconditional    writeCondition = iota
-	ifAbsent                        // NX
-	ifPresent                       // XX
-	ifEqual                         // IFEQ
-	ifNotEqual                      // IFNE
-	ifDigestEqual                   // IFDEQ
-	ifDigestNotEqual                // IFDNE
-)
-
-// conditionOption returns the condition that arg names, or unconditional.
-func conditionOption(arg []byte) writeCondition {
-	switch {
-	case IsWord(arg, "nx"):
-		return ifAbsent
-	case IsWord(arg, "xx"):
-		return ifPresent
-	case IsWord(arg, "ifeq"):
-		return ifEqual
-	case IsWord(arg, "ifne"):
-		return ifNotEqual
-	case IsWord(arg, "ifdeq"):
-		return ifDigestEqual
-	case IsWord(arg, "ifdne"):
-		return ifDigestNotEqual
-	}
-	return unconditional
-}
-
-// compares reports whether the condition compares the key's value with an operand.
-func (w writeCondition) compares() bool { return w >= ifEqual }
-
-// choose sets the condition, unless a different one is set already.
-func (w *writeCondition) choose(next writeCondition) (ok bool) {
-	if ok = *w == unconditional || *w == next; ok {
-		*w = next
-	}
-	return ok
-}
-
-// allows evaluates the condition as far as the key's existence decides it. A missing key equals nothing.
-func (w writeCondition) allows(exists bool) bool {
-	if exists {
-		return w != ifAbsent
-	}
-	return w != ifPresent && w != ifEqual && w != ifDigestEqual
-}
-
-// compare evaluates a comparison with an existing item. ok is false after an error reply.
-func (w writeCondition) compare(c *Ctx, it store.Item, operand []byte) (holds, ok bool) {
+// compareValue evaluates a comparison with an existing item. ok is false after an error reply.
+func compareValue(c *Ctx, w WriteCondition, it store.Item, operand []byte) (holds, ok bool) {
 	switch {
 	case RejectWrongType(c, it, store.TypeString):
 		return false, false
-	case w == ifEqual || w == ifNotEqual:
-		return bytes.Equal(it.Value(), operand) == (w == ifEqual), true
+	case w == IfEqual || w == IfNotEqual:
+		return bytes.Equal(it.Value(), operand) == (w == IfEqual), true
 	case len(operand) != digestLen:
 		c.Out.Error("ERR must be exactly 16 hexadecimal characters")
 		return false, false
 	}
 	digest := valueDigest(it.Value())
-	return bytes.EqualFold(digest[:], operand) == (w == ifDigestEqual), true
+	return bytes.EqualFold(digest[:], operand) == (w == IfDigestEqual), true
 }
 
 const digestLen = 16 // hexadecimal digits
@@ -141,19 +90,19 @@ func stringDigest(c *Ctx) {
 func stringDelex(c *Ctx) {
 	r := c.Ref(1)
 	if len(c.Args) == 2 {
-		deleteIf(c, r, c.LookupWrite(r), unconditional)
+		deleteIf(c, r, c.LookupWrite(r), Unconditional)
 		return
 	}
 	if len(c.Args) != 4 {
-		wrongArity(c)
+		ReplyWrongArity(c)
 		return
 	}
-	switch it, cond := c.LookupRead(r), conditionOption(c.Args[2]); {
+	switch it, cond := c.LookupRead(r), ConditionOption(c.Args[2]); {
 	case !it.Exists():
 		c.Out.Int(0)
 	case it.Type() != store.TypeString:
 		c.Out.Error("ERR Key should be of string type if conditions are specified")
-	case !cond.compares():
+	case !cond.Compares():
 		c.Out.Error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")
 	default:
 		deleteIf(c, r, it, cond)
@@ -162,15 +111,15 @@ func stringDelex(c *Ctx) {
 
 func stringDelifeq(c *Ctx) {
 	r := c.Ref(1)
-	deleteIf(c, r, c.LookupWrite(r), ifEqual)
+	deleteIf(c, r, c.LookupWrite(r), IfEqual)
 }
 
 // deleteIf deletes the item if it meets cond, whose operand is the last argument. It replies with the number deleted.
-func deleteIf(c *Ctx, r store.Ref, it store.Item, cond writeCondition) {
+func deleteIf(c *Ctx, r store.Ref, it store.Item, cond WriteCondition) {
 	holds := it.Exists()
-	if holds && cond.compares() {
+	if holds && cond.Compares() {
 		var ok bool
-		if holds, ok = cond.compare(c, it, c.Args[len(c.Args)-1]); !ok {
+		if holds, ok = compareValue(c, cond, it, c.Args[len(c.Args)-1]); !ok {
 			return
 		}
 	}
@@ -185,8 +134,8 @@ func deleteIf(c *Ctx, r store.Ref, it store.Item, cond writeCondition) {
 }
 
 func delexKeyFlags(args [][]byte) KeyFlag {
-	if len(args) > 2 && conditionOption(args[2]).compares() {
-		return KeyRW | KeyDelete | keyCompared
+	if len(args) > 2 && ConditionOption(args[2]).Compares() {
+		return KeyRW | KeyDelete | KeyCompared
 	}
 	return KeyRM | KeyDelete
 }

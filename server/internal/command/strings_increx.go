@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/server/internal/datatype/longdouble"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -22,7 +23,7 @@ func increxRow() *Row {
 			TokenParam("saturate", "SATURATE").Opt(),
 			StrParam("lowerbound").WithToken("LBOUND").Opt(),
 			StrParam("upperbound").WithToken("UBOUND").Opt(),
-			expirationParam(TokenParam("persist", "PERSIST")),
+			ExpirationParam(TokenParam("persist", "PERSIST")),
 			TokenParam("enx", "ENX").Opt(),
 		},
 		Needs: Always(feature.Redis8), Fn: stringIncrex,
@@ -36,7 +37,7 @@ type increxCall struct {
 	byInt                  int64
 	byFloat                *big.Float // nil for an integer increment
 	lower, upper, expiry   int        // argument positions, or 0
-	unit                   expiryUnit
+	unit                   ExpiryUnit
 	saturate, persist, enx bool
 
 	// Set by lookup.
@@ -60,7 +61,7 @@ func (x *increxCall) parse(c *Ctx) (ok bool) {
 	hasIncrement := false
 	for i := 2; i < len(c.Args); i++ {
 		arg, hasValue := c.Args[i], i+1 < len(c.Args)
-		switch unit, isUnit := expiryOption(arg); {
+		switch unit, isUnit := ExpiryOption(arg); {
 		case (IsWord(arg, "byint") || IsWord(arg, "byfloat")) && hasValue && !hasIncrement:
 			i, hasIncrement = i+1, true
 			if !x.parseIncrement(c, i, IsWord(arg, "byfloat")) {
@@ -116,7 +117,7 @@ func namedFloatArg(c *Ctx, i int, name string, dst **big.Float) (ok bool) {
 	if i == 0 {
 		return true
 	}
-	if *dst, ok = parseLongDouble(c.Args[i]); !ok {
+	if *dst, ok = longdouble.Parse(c.Args[i]); !ok {
 		c.Out.Error("ERR " + name + " is not a valid float")
 	}
 	return ok
@@ -125,7 +126,7 @@ func namedFloatArg(c *Ctx, i int, name string, dst **big.Float) (ok bool) {
 // lookup checks the expiry and finds the key, or replies with an error.
 func (x *increxCall) lookup(c *Ctx) (ok bool) {
 	if x.expiry != 0 {
-		if x.at, ok = expiryArg(c, x.expiry, x.unit); !ok {
+		if x.at, ok = ExpiryArg(c, x.expiry, x.unit); !ok {
 			return false
 		}
 	} else if x.enx {
@@ -184,7 +185,7 @@ func saturatingAdd(a, b int64) (sum int64, exact bool) {
 }
 
 func (x *increxCall) addFloat(c *Ctx) {
-	lower, upper := minLongDouble, maxLongDouble
+	lower, upper := longdouble.Min, longdouble.Max
 	if !namedFloatArg(c, x.lower, "LBOUND", &lower) || !namedFloatArg(c, x.upper, "UBOUND", &upper) {
 		return
 	}
@@ -199,7 +200,7 @@ func (x *increxCall) addFloat(c *Ctx) {
 	if !ok {
 		return
 	}
-	sum := addLongDoubles(old, x.byFloat)
+	sum := longdouble.Add(old, x.byFloat)
 	n := sum
 	if sum.Cmp(upper) > 0 {
 		n = upper
@@ -210,18 +211,18 @@ func (x *increxCall) addFloat(c *Ctx) {
 	if refused {
 		n = old
 	}
-	applied := addLongDoubles(n, new(big.Float).Neg(old))
+	applied := longdouble.Add(n, new(big.Float).Neg(old))
 	if applied.IsInf() {
 		c.Out.Error("ERR applied increment would be Infinity")
 		return
 	}
-	text := formatLongDouble(n)
+	text := longdouble.Format(n)
 	if !refused {
 		x.write(c, text, floatEncoding(text), "incrbyfloat")
 	}
 	c.Out.Array(2)
 	ReplyDoubleText(c, text)
-	ReplyDoubleText(c, formatLongDouble(applied))
+	ReplyDoubleText(c, longdouble.Format(applied))
 }
 
 // finiteValue parses a string as a long double, or replies with an error. A missing key counts as 0.
@@ -229,7 +230,7 @@ func finiteValue(c *Ctx, it store.Item) (f *big.Float, ok bool) {
 	if !it.Exists() {
 		return new(big.Float), true
 	}
-	switch f, ok = parseLongDouble(it.Value()); {
+	switch f, ok = longdouble.Parse(it.Value()); {
 	case !ok:
 		c.Out.Error(resp.ErrNotFloat)
 	case f.IsInf():
@@ -252,7 +253,7 @@ func (x *increxCall) write(c *Ctx, val []byte, enc store.Encoding, event string)
 	case x.persist && at != 0:
 		at, ttlEvent = 0, "persist"
 	case x.at == 0 || x.enx && at != 0:
-	case alreadyExpired(c, x.at):
+	case AlreadyExpired(c, x.at):
 		if x.it.Exists() {
 			c.Del(x.r, x.it)
 			NotifyDel(c, x.r)

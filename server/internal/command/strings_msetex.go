@@ -9,7 +9,7 @@ import (
 )
 
 func msetexRow() *Row {
-	keys := numKeysSpec(KeyOW|KeyUpdate, 1)
+	keys := NumKeysSpec(KeyOW|KeyUpdate, 1)
 	keys.KeyStep = 2
 	return &Row{
 		Name: "msetex", Arity: -4, Flags: Write | DenyOOM | MovableKeys, Keys: msetexKeys, ACL: []string{"string"},
@@ -20,8 +20,8 @@ func msetexRow() *Row {
 		Params: []Param{
 			IntParam("numkeys"),
 			BlockParam("data", KeyParam("key", 0), StrParam("value")).Repeated(),
-			OneOf("condition", existenceParams()...).Opt(),
-			expirationParam(TokenParam("keepttl", "KEEPTTL")),
+			OneOf("condition", ExistenceParams()...).Opt(),
+			ExpirationParam(TokenParam("keepttl", "KEEPTTL")),
 		},
 		Fanout: Fanout{Strategy: InPartsWithExpiry}, Needs: Always(feature.Redis8), Fn: stringMsetex,
 	}
@@ -73,17 +73,17 @@ func (m *Msetex) parse(c *Ctx) (ok bool) {
 	}
 	m.Pairs = c.Args[msetexPairsAt:end]
 	if m.options, ok = parseSetOptions(c, end, msetexSyntax); ok && m.options.expiry != 0 {
-		m.at, ok = expiryArg(c, m.options.expiry, m.options.unit)
+		m.at, ok = ExpiryArg(c, m.options.expiry, m.options.unit)
 	}
 	return ok
 }
 
 // MustExist returns how many of the keys must exist, counting repeats, and whether the call has a condition at all.
 func (m *Msetex) MustExist() (keys int, conditional bool) {
-	if m.options.cond == ifPresent {
+	if m.options.cond == IfPresent {
 		return len(m.Pairs) / 2, true
 	}
-	return 0, m.options.cond == ifAbsent
+	return 0, m.options.cond == IfAbsent
 }
 
 // AppendExpiry appends the call's expiry option to args, in a form that means the same on every node.
@@ -103,8 +103,8 @@ func stringMsetex(c *Ctx) {
 		return
 	}
 	cond, end := m.options.cond, msetexPairsAt+len(m.Pairs)
-	for i := msetexPairsAt; cond != unconditional && i < end; i += 2 {
-		if !cond.allows(c.LookupWrite(c.Ref(i)).Exists()) {
+	for i := msetexPairsAt; cond != Unconditional && i < end; i += 2 {
+		if !cond.Allows(c.LookupWrite(c.Ref(i)).Exists()) {
 			c.Out.Int(0)
 			return
 		}
@@ -117,7 +117,7 @@ func stringMsetex(c *Ctx) {
 		} else if m.options.keepTTL {
 			at = it.ExpireAt()
 		}
-		c.set(r, it, c.Args[i+1], at)
+		c.SetString(r, it, c.Args[i+1], at)
 		if m.at != 0 { // Redis emits these two in the opposite order of SET
 			Notify(c, store.EventGeneric, "expire", r)
 		}

@@ -3,6 +3,7 @@ package command
 import (
 	"math"
 
+	"github.com/ringcache/ringcache/server/internal/datatype/longdouble"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -48,7 +49,7 @@ func incrementBy(c *Ctx, delta int64) {
 		c.Out.Error(resp.ErrOverflow)
 		return
 	}
-	c.setInt(r, it, n, at)
+	c.SetInt(r, it, n, at)
 	NotifyWrite(c, store.EventString, "incrby", r, it)
 	c.Out.Int(n)
 }
@@ -65,7 +66,7 @@ func stringIncrbyfloat(c *Ctx) {
 	if it.Exists() {
 		value, at = it.Value(), it.ExpireAt()
 	}
-	sum, err := addFloats(value, c.Args[2])
+	sum, err := longdouble.AddText(value, c.Args[2])
 	if err != "" {
 		c.Out.Error(err)
 		return

@@ -23,7 +23,7 @@ func stringAppend(c *Ctx) {
 		return
 	}
 	if !it.Exists() {
-		c.set(r, it, c.Args[2], 0)
+		c.SetString(r, it, c.Args[2], 0)
 		NotifyWrite(c, store.EventString, "append", r, it)
 		c.Out.Int(int64(len(c.Args[2])))
 		return
@@ -34,8 +34,8 @@ func stringAppend(c *Ctx) {
 	}
 	Notify(c, store.EventString, "append", r)
 	SaveRangeForUndo(c, it, size, size)
-	if size == 0 && len(c.Args[2]) >= longArgument { // SetAs can adopt a store.StagedValue without copying
-		c.eff.changed = true
+	if size == 0 && len(c.Args[2]) >= LongArgument { // SetAs can adopt a store.StagedValue without copying
+		MarkChanged(c)
 		c.KS.SetAs(r, it, c.Args[2], store.EncRaw, it.ExpireAt(), c.Now)
 		c.Out.Int(int64(len(c.Args[2])))
 		return
@@ -106,4 +106,29 @@ func stringSetrange(c *Ctx) {
 	_, value := c.Resize(r, it, max(size, int(offset)+len(part)))
 	copy(value[offset:], part)
 	c.Out.Int(int64(len(value)))
+}
+
+func appendGrowth(g GrowthCall) Growth {
+	it, more := g.Item(1), len(g.Args[2])
+	if !it.Exists() || it.Type() != store.TypeString || it.Len() == 0 || it.Len() > MaxString-more {
+		return Growth{} // the call is like a SET, or fails
+	}
+	return StringGrowth(it, it.Len()+more, more)
+}
+
+func setrangeGrowth(g GrowthCall) Growth {
+	offset, ok := store.ParseInt(g.Args[2])
+	if more := len(g.Args[3]); ok && more > 0 && offset >= 0 && offset <= MaxString {
+		return g.Extend(offset+int64(more), more)
+	}
+	return Growth{}
+}
+
+// stringFits replies with an error and returns false if size+more exceeds MaxString.
+func stringFits(c *Ctx, size, more int64) bool {
+	if size > MaxString-more {
+		c.Out.Error(resp.ErrStringTooLong)
+		return false
+	}
+	return true
 }

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"slices"
-
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -10,8 +8,8 @@ import (
 // setOptions are the options of SET, MSETEX and GETEX.
 type setOptions struct {
 	get, keepTTL, persist bool
-	cond, comparison      writeCondition // NX or XX; IFEQ or its like. Redis accepts both, if the comparison is first.
-	unit                  expiryUnit
+	cond, comparison      WriteCondition // NX or XX; IFEQ or its like. Redis accepts both, if the comparison is first.
+	unit                  ExpiryUnit
 	expiry, operand       int // positions of the expiry and of the comparison's operand, or 0
 }
 
@@ -29,14 +27,14 @@ func parseSetOptions(c *Ctx, i int, syntax optionSyntax) (o setOptions, ok bool)
 	for ; i < len(c.Args); i++ {
 		arg := c.Args[i]
 		last := i == len(c.Args)-1
-		if unit, isUnit := expiryOption(arg); isUnit && !last && !o.keepTTL && !o.persist && (o.expiry == 0 || o.unit == unit) {
+		if unit, isUnit := ExpiryOption(arg); isUnit && !last && !o.keepTTL && !o.persist && (o.expiry == 0 || o.unit == unit) {
 			i++
 			o.unit, o.expiry = unit, i
 			continue
 		}
-		switch cond := conditionOption(arg); {
-		case syntax != getexSyntax && (cond == ifAbsent || cond == ifPresent) && o.cond.choose(cond):
-		case syntax == setSyntax && cond.compares() && !last && o.cond == unconditional && o.comparison.choose(cond):
+		switch cond := ConditionOption(arg); {
+		case syntax != getexSyntax && (cond == IfAbsent || cond == IfPresent) && o.cond.Choose(cond):
+		case syntax == setSyntax && cond.Compares() && !last && o.cond == Unconditional && o.comparison.Choose(cond):
 			i++
 			o.operand = i
 		case syntax == setSyntax && IsWord(arg, "get"):
@@ -53,20 +51,6 @@ func parseSetOptions(c *Ctx, i int, syntax optionSyntax) (o setOptions, ok bool)
 	return o, true
 }
 
-func expiryOption(arg []byte) (expiryUnit, bool) {
-	switch {
-	case IsWord(arg, "ex"):
-		return afterSeconds, true
-	case IsWord(arg, "px"):
-		return afterMillis, true
-	case IsWord(arg, "exat"):
-		return atSeconds, true
-	case IsWord(arg, "pxat"):
-		return atMillis, true
-	}
-	return 0, false
-}
-
 func stringSet(c *Ctx) {
 	r := c.Ref(1)
 	if len(c.Args) == 3 {
@@ -80,19 +64,19 @@ func stringSet(c *Ctx) {
 	}
 	var at int64
 	if o.expiry != 0 {
-		if at, ok = expiryArg(c, o.expiry, o.unit); !ok {
+		if at, ok = ExpiryArg(c, o.expiry, o.unit); !ok {
 			return
 		}
 	}
 	var it store.Item
 	if o.get {
-		it = c.lookupReadWrite(r)
+		it = c.LookupReadWrite(r)
 	} else {
 		it = c.LookupWrite(r)
 	}
-	holds := o.cond.allows(it.Exists()) && o.comparison.allows(it.Exists())
-	if holds && o.comparison.compares() && it.Exists() {
-		if holds, ok = o.comparison.compare(c, it, c.Args[o.operand]); !ok {
+	holds := o.cond.Allows(it.Exists()) && o.comparison.Allows(it.Exists())
+	if holds && o.comparison.Compares() && it.Exists() {
+		if holds, ok = compareValue(c, o.comparison, it, c.Args[o.operand]); !ok {
 			return
 		}
 	}
@@ -124,7 +108,7 @@ func replyValue(c *Ctx, it store.Item) (ok bool) {
 	case RejectWrongType(c, it, store.TypeString):
 		return false
 	case c.Applying(): // a replica discards the reply
-	case it.Exists() && rejectBytes(c, it.Len()):
+	case it.Exists() && RejectBytes(c, it.Len()):
 		return false
 	case !it.Exists():
 		c.Out.Null()
@@ -139,7 +123,7 @@ func replyValue(c *Ctx, it store.Item) (ok bool) {
 
 func stringGet(c *Ctx) {
 	r := c.Ref(1)
-	if it := c.LookupRead(r); !replyZeroCopy(c, it) {
+	if it := c.LookupRead(r); !ReplyZeroCopy(c, it) {
 		replyValue(c, it)
 	}
 }
@@ -150,7 +134,7 @@ func stringGetex(c *Ctx) {
 		return
 	}
 	r := c.Ref(1)
-	it := c.lookupReadWrite(r)
+	it := c.LookupReadWrite(r)
 	if !it.Exists() {
 		c.Out.Null()
 		return
@@ -160,7 +144,7 @@ func stringGetex(c *Ctx) {
 	}
 	var at int64
 	if o.expiry != 0 {
-		if at, ok = expiryArg(c, o.expiry, o.unit); !ok {
+		if at, ok = ExpiryArg(c, o.expiry, o.unit); !ok {
 			return
 		}
 	}
@@ -169,21 +153,21 @@ func stringGetex(c *Ctx) {
 	}
 	c.ReplicateByValue()
 	switch {
-	case o.expiry != 0 && !o.unit.relative() && alreadyExpired(c, at):
+	case o.expiry != 0 && !o.unit.IsRelative() && AlreadyExpired(c, at):
 		c.Del(r, it)
 		NotifyDel(c, r)
 	case o.expiry != 0:
-		c.expireAt(r, it, at)
+		c.SetExpiry(r, it, at)
 		Notify(c, store.EventGeneric, "expire", r)
 	case o.persist && it.ExpireAt() != 0:
-		c.expireAt(r, it, 0)
+		c.SetExpiry(r, it, 0)
 		Notify(c, store.EventGeneric, "persist", r)
 	}
 }
 
 func stringGetdel(c *Ctx) {
 	r := c.Ref(1)
-	it := c.lookupReadWrite(r)
+	it := c.LookupReadWrite(r)
 	if replyValue(c, it) && it.Exists() {
 		c.Del(r, it)
 		NotifyDel(c, r)
@@ -192,7 +176,7 @@ func stringGetdel(c *Ctx) {
 
 func stringGetset(c *Ctx) {
 	r := c.Ref(1)
-	it := c.lookupReadWrite(r)
+	it := c.LookupReadWrite(r)
 	if replyValue(c, it) {
 		putString(c, r, it, c.Args[2], 0)
 	}
@@ -209,12 +193,12 @@ func stringSetnx(c *Ctx) {
 	c.Out.Int(1)
 }
 
-func stringSetex(c *Ctx) { setWithExpiry(c, afterSeconds) }
+func stringSetex(c *Ctx) { setWithExpiry(c, AfterSeconds) }
 
-func stringPsetex(c *Ctx) { setWithExpiry(c, afterMillis) }
+func stringPsetex(c *Ctx) { setWithExpiry(c, AfterMillis) }
 
-func setWithExpiry(c *Ctx, unit expiryUnit) {
-	at, ok := expiryArg(c, 2, unit)
+func setWithExpiry(c *Ctx, unit ExpiryUnit) {
+	at, ok := ExpiryArg(c, 2, unit)
 	if !ok {
 		return
 	}
@@ -226,50 +210,35 @@ func setWithExpiry(c *Ctx, unit expiryUnit) {
 }
 
 func stringMget(c *Ctx) {
-	guard := repeatGuard{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
+	guard := NewRepeatGuard(c)
 	c.Out.Array(len(c.Args) - 1)
 	for i := 1; i < len(c.Args); i++ {
 		if it := c.LookupRead(c.Ref(i)); it.Exists() && it.Type() == store.TypeString {
 			val := it.Value()
-			if len(val) > preallocThreshold && cap(c.Out.B)-len(c.Out.B) < len(val) && !growForAll(c, i, &guard) {
+			if len(val) > PreallocThreshold && cap(c.Out.B)-len(c.Out.B) < len(val) && !growForAll(c, i, &guard) {
 				return
 			}
 			c.Out.Bulk(val)
 		} else {
 			c.Out.Null()
 		}
-		if guard.needsCheck(&c.Out) && guard.reject(&c.Out, c.Args[1:], c.stringSize) {
+		if guard.NeedsCheck(&c.Out) && guard.Reject(&c.Out, c.Args[1:], c.StringSize) {
 			return
 		}
 	}
 }
 
-// preallocThreshold is the size in bytes from which a reply is allocated at once, to avoid repeated copies.
-const preallocThreshold = 1 << 20
-
-// growReply preallocates n more bytes of output, if n is large. It returns false if they do not fit.
-func growReply(c *Ctx, n int) bool {
-	const header = 64 // bytes of framing
-	if !c.Out.Admits(n + header) {
-		return false
-	}
-	if n > preallocThreshold {
-		c.Out.B = slices.Grow(c.Out.B, n+header)
-	}
-	return true
-}
-
 // growForAll preallocates output for the values of c.Args[i:]. It returns false if the reply is refused.
-func growForAll(c *Ctx, i int, guard *repeatGuard) bool {
+func growForAll(c *Ctx, i int, guard *RepeatGuard) bool {
 	const header = 16 // bytes of framing per value
 	n := 0
 	for ; i < len(c.Args); i++ {
-		n += c.stringSize(c.Args[i]) + header
+		n += c.StringSize(c.Args[i]) + header
 	}
-	if n > c.Table.Limits.LongReply && guard.reject(&c.Out, c.Args[1:], c.stringSize) {
+	if n > c.Table.Limits.LongReply && guard.Reject(&c.Out, c.Args[1:], c.StringSize) {
 		return false
 	}
-	return growReply(c, n)
+	return GrowReply(c, n)
 }
 
 func stringMset(c *Ctx) {
@@ -302,8 +271,8 @@ func setKeyFlags(args [][]byte) KeyFlag {
 		if IsWord(a, "get") {
 			return KeyRW | KeyAccess | KeyUpdate
 		}
-		if conditionOption(a).compares() {
-			flags = KeyRW | KeyUpdate | keyCompared
+		if ConditionOption(a).Compares() {
+			flags = KeyRW | KeyUpdate | KeyCompared
 		}
 	}
 	return flags
@@ -311,8 +280,8 @@ func setKeyFlags(args [][]byte) KeyFlag {
 
 // putString stores a string, and emits the keyspace events of SET.
 func putString(c *Ctx, r store.Ref, it store.Item, val []byte, at int64) {
-	c.set(r, it, val, at)
-	if c.KS.Events() != nil { // NotifyWrite, inlined by hand for this hot path
-		emitWriteEvent(c, store.EventString, "set", r, it)
+	c.SetString(r, it, val, at)
+	if c.KS.Events() != nil { // saves a call on this hot path, because NotifyWrite is too large to be inlined
+		NotifyWrite(c, store.EventString, "set", r, it)
 	}
 }

@@ -14,8 +14,9 @@ import (
 type Table struct {
 	Limits Limits // may be changed only before the first command runs
 
-	rows     []*Row            // top-level commands, sorted by name
-	all      []*Row            // commands and subcommands, by Index
+	rows     []*Row // top-level commands, sorted by name
+	all      []*Row // commands and subcommands, by Index
+	core     coreTypes
 	types    []*registeredType // by store.Type, from store.FirstOpaque on
 	acl      *acl.Commands
 	index    index
@@ -25,11 +26,11 @@ type Table struct {
 
 // NewTable builds a table of this package's commands, the given rows and those of the types. Use it through
 // all.NewTable, which supplies both. It panics if a row is malformed, or if a family is missing.
-func NewTable(rows []*Row, valueTypes ...ValueType) *Table {
+func NewTable(rows []*Row, coreTypes []CoreType, valueTypes []ValueType) *Table {
+	core, coreRows := registerCoreTypes(append(coreTypes, streamType{}, hashType{}, listType{}, setType{}, zsetType{}, stringType{}))
 	types, typeRows := registerTypes(valueTypes)
 	rows = slices.Concat(rows, connRows(), keyRows(), expireRows(), waitRows(), multiRows(), scriptRows(), pubsubRows(),
-		dumpRows(), migrateRows(), stringRows(), hashRows(), listRows(), blockingListRows(), blockingZsetRows(), setRows(),
-		zsetRows(), streamRows(), sortRows(), typeRows)
+		dumpRows(), migrateRows(), sortRows(), coreRows, typeRows)
 	for _, group := range Groups {
 		optional := group == "cluster" || group == "sentinel" // these groups have no data commands
 		if !optional && !slices.ContainsFunc(rows, func(r *Row) bool { return r.Group == group }) {
@@ -37,7 +38,7 @@ func NewTable(rows []*Row, valueTypes ...ValueType) *Table {
 		}
 	}
 	t := newTable(rows)
-	t.types = types
+	t.core, t.types = core, types
 	t.setRestoreLevels()
 	return t
 }
@@ -86,6 +87,9 @@ func (t *Table) add(r, parent *Row) {
 	}
 	r.simple = r.keyed == keyOne && r.Route == ByKey && r.Flags&(ReadOnly|Write) != 0 && !r.Has(PubSub)
 	r.replyData = replyDataOf(r)
+	if r.Patterns != nil {
+		r.Flags |= readsPatterns
+	}
 	if r.KeyStep == 2 && r.LastKey == -1 {
 		r.Flags |= pairedArgs
 	}

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"slices"
 	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 func TestRenameCommands(t *testing.T) {
-	table := newTable(slices.Concat(stringRows(), scriptRows()))
+	table := newTable(slices.Concat(rowsOf(store.TypeString), scriptRows()))
 	all := len(table.Rows())
 	for _, step := range []struct {
 		from, to string

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
 func words(line string) (args [][]byte) {
@@ -137,13 +139,13 @@ func TestTableWithoutAFamilyPanics(t *testing.T) {
 			t.Errorf("got %q", got)
 		}
 	}()
-	NewTable(nil)
+	NewTable(nil, nil, nil)
 }
 
 // Calls rows with varying numbers of nonsensical arguments. Each call must reply.
 func TestRowsAreSafe(t *testing.T) {
 	cl := newCluster(2)
-	for _, row := range slices.Concat(keyRows(), expireRows(), dumpRows(), stringRows(), streamRows()) {
+	for _, row := range slices.Concat(keyRows(), expireRows(), dumpRows(), rowsOf(store.TypeString), rowsOf(store.TypeStream)) {
 		names := []string{row.Name}
 		for _, sub := range row.Sub {
 			names = append(names, row.Name+" "+sub.Name)

@@ -73,7 +73,7 @@ func (t *Table) internalRows() []*Row {
 		execReadsOwned: {Arity: -2, Flags: ReadOnly | MovableKeys | allSlots, Keys: wideKeys, Fn: runTransaction},
 		watchStart:     {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinKeys}, Fn: watchKeys},
 		watchEnd:       {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinOK}, Fn: unwatchKeys},
-		execImage:      {Arity: -2, Flags: ReadOnly | notifiesMiss, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: replyImage},
+		execImage:      {Arity: -2, Flags: ReadOnly | NotifiesMiss, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: replyImage},
 		execResult:     {Arity: -3, Flags: ReadOnly | MovableKeys, Keys: resultKeys, Fn: replyResultImage},
 		execEvents:     {Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: emitRequestedEvents},
 		execPeek:       {Arity: -3, Flags: ReadOnly, FirstKey: 2, LastKey: -1, KeyStep: 1, Fn: replyPeek},
@@ -348,7 +348,7 @@ func (c *Ctx) runQueued(row *Row) {
 		set = c.KS.SetOf(c.Slot)
 	} else {
 		pos, err := row.KeyPositions(c.Args, c.pos[:0])
-		if cap(pos) <= maxScratchLen {
+		if cap(pos) <= MaxScratchLen {
 			c.pos = pos[:0]
 		}
 		if err != nil {

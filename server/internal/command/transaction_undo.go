@@ -125,7 +125,7 @@ func endTxnUndo(c *Ctx, undo bool) {
 		c.replyMemory().claimed.Add(-s.claimed)
 		s.claimed = 0
 	}
-	if s.counted = s.counted[:0]; cap(s.counted) > maxScratchLen {
+	if s.counted = s.counted[:0]; cap(s.counted) > MaxScratchLen {
 		s.counted = nil
 	}
 }

@@ -39,7 +39,7 @@ func TouchedBytes(c *Ctx, row *Row, args [][]byte, db int) (size int) {
 
 // namesAllKeys reports whether a call is known to use no other keys than its arguments, as a script or SORT may.
 func (r *Row) namesAllKeys(args [][]byte) bool {
-	looksUp := r.Has(sorts) && firstSortLookup(args) != ""
+	looksUp := r.Has(readsPatterns) && r.Patterns.FirstLookup(args) != ""
 	return r.Keys == nil || r.movesValues() && r.ArityOK(len(args)) && !looksUp
 }
 
@@ -61,5 +61,5 @@ func IsPointAccess(row *Row, args [][]byte) bool {
 	case "get", "mget", "hmget", "hgetex", "xclaim", "xautoclaim", "move", "renamenx": // fast, but may copy much
 		return false
 	}
-	return row.Has(Fast) && (!row.Has(sliced) || len(args) == 2)
+	return row.Has(Fast) && (!row.Has(Sliced) || len(args) == 2)
 }

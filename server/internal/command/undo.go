@@ -73,7 +73,7 @@ func saveKeysForUndo(c *Ctx, row *Row) (set store.LockSet, fits bool) {
 		return c.KS.SetOf(c.Slot), txnUndoFits(c)
 	}
 	pos, _ := row.KeyPositions(c.Args, c.pos[:0]) // the handler reports the error
-	if cap(pos) <= maxScratchLen {
+	if cap(pos) <= MaxScratchLen {
 		c.pos = pos[:0]
 	}
 	for _, i := range pos {

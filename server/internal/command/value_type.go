@@ -162,9 +162,11 @@ type restoredOpaque struct {
 	bytes []byte
 }
 
-func (v restoredOpaque) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
+func (v restoredOpaque) Create(c *Ctx, r store.Ref, it store.Item, at int64, _ bool) store.Item {
 	return c.KS.SetOpaque(r, it, v.typ.tag, v.bytes, at, c.Now)
 }
+
+func (v restoredOpaque) BlockBytes() int { return store.BlocksFor(len(v.bytes)) }
 
 var errTrailingBytes = errors.New("bytes follow the value")
 

@@ -33,8 +33,13 @@ func EmitValue(c *Ctx, r store.Ref, it store.Item) {
 	case !it.Exists():
 		c.Emit(r.Slot, r.DB, delName, r.Key())
 	case !emitIfUnsent(c, r):
-		c.Emit(r.Slot, r.DB, c.Table.restoreEffect(it)...)
+		EmitRestore(c, r, it)
 	}
+}
+
+// EmitRestore emits the key's existing item as a RESTORE, besides any other effects of the command.
+func EmitRestore(c *Ctx, r store.Ref, it store.Item) {
+	c.Emit(r.Slot, r.DB, c.Table.restoreEffect(it)...)
 }
 
 // emitIfUnsent emits a RESTORE without a payload, for WATCH and tracking, unless a replica or journal needs the value.
@@ -58,15 +63,15 @@ func copyValue(c *Ctx, it store.Item, to store.Ref, old store.Item) {
 	if it.Object() == nil {
 		old = c.KS.SetPacked(to, old, it.Type(), it.Encoding(), it.Value(), at, c.Now)
 	} else if obj, ok := c.KS.CopyObject(it, to.Slot); ok {
-		old = c.KS.SetObject(to, deleteIfExists(c, to, old), obj, at, c.Now)
+		old = c.KS.SetObject(to, DeleteIfExists(c, to, old), obj, at, c.Now)
 	} else {
 		old = recreateKey(c, c.Table.appendExact(dumpBuffer(it), it), to, old, at)
 	}
 	EmitValue(c, to, old)
 }
 
-// deleteIfExists deletes the item, and returns a fresh lookup of its key.
-func deleteIfExists(c *Ctx, r store.Ref, it store.Item) store.Item {
+// DeleteIfExists deletes the item, and returns a fresh lookup of its key.
+func DeleteIfExists(c *Ctx, r store.Ref, it store.Item) store.Item {
 	if !it.Exists() {
 		return it
 	}
@@ -80,10 +85,7 @@ func recreateKey(c *Ctx, value []byte, to store.Ref, old store.Item, at int64) s
 	if errText != "" {
 		panic("cannot decode an encoded value: " + errText)
 	}
-	c.eff.large = true
-	it := val.create(c, to, deleteIfExists(c, to, old), at)
-	c.eff.large = false
-	return it
+	return val.Create(c, to, DeleteIfExists(c, to, old), at, true)
 }
 
 // moveValue moves a value and its expiry to the key to, whose current item is old. A large value that stays in its
@@ -102,7 +104,7 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 		return
 	default:
 		at := it.ExpireAt()
-		signalKey(c, to) // a same-type overwrite does not signal; this also serves the destination's waiters first
+		SignalKey(c, to) // a same-type overwrite does not signal; this also serves the destination's waiters first
 		obj := c.KS.TakeObject(from, it)
 		c.KS.SetObject(to, c.KS.Lookup(to, c.Now, store.Expired), obj, at, c.Now)
 	}
@@ -134,7 +136,7 @@ func replicasMoveCheaply(c *Ctx) bool {
 // keys of a multi-key effect again. Tracking would take a DEL for an expiry.
 func MoveEffects(key []byte, from, to int, emit func(db int, args ...[]byte)) {
 	emit(to, unlinkName, key, key)
-	emit(from, moveName, key, decimalArg(int64(to)))
+	emit(from, moveName, key, DecimalArg(int64(to)))
 }
 
 // MoveDestination returns the destination database if an effect is a MOVE.

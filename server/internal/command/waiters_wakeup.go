@@ -24,7 +24,7 @@ func poppableCount(it store.Item) int {
 
 // fullyReserved reports whether the command must block because all elements are reserved for woken passive waiters.
 func fullyReserved(c *Ctx, r store.Ref, it store.Item) bool {
-	if !mayBlock(c) {
+	if !MayBlock(c) {
 		return false
 	}
 	sh := &c.Waiters.shards[r.Slot%store.Shards]

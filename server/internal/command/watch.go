@@ -86,7 +86,7 @@ func watchKeys(c *Ctx) {
 
 // expireIfNeeded deletes the key, or its hash fields, if they have expired.
 func expireIfNeeded(c *Ctx, r store.Ref) {
-	if c.importing() {
+	if c.Importing() {
 		return
 	}
 	saveKeyForUndo(c, r)

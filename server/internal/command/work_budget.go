@@ -130,9 +130,9 @@ func (w *WorkBudget) Usage() (bytes int64, waiting int) {
 	return w.mu.used, len(w.mu.queue)
 }
 
-// acquireBudget ensures that the command holds n bytes, releasing its share before it waits. On timeout it replies with
+// AcquireBudget ensures that the command holds n bytes, releasing its share before it waits. On timeout it replies with
 // an error. Only workers that hold no latch may call it.
-func acquireBudget(c *Ctx, n int) bool {
+func AcquireBudget(c *Ctx, n int) bool {
 	if hasBudget(c, n) {
 		return true
 	}

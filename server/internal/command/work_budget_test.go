@@ -84,7 +84,7 @@ func TestConcurrentWorkBudgetDoesNotDeadlock(t *testing.T) {
 				if growBudget(c, n) {
 					continue
 				}
-				if !acquireBudget(c, 2*max(n, int(c.budgetHeld))) {
+				if !AcquireBudget(c, 2*max(n, int(c.budgetHeld))) {
 					t.Error("acquire timed out")
 					return
 				}

@@ -29,7 +29,7 @@ func zsetMemberRows() []*Row {
 				{"3.0.2", "Accepts `XX`, `NX`, `CH` and `INCR`."},
 				{"6.2.0", "Accepts `GT` and `LT`."},
 			},
-			addsAt: 1, Fn: zsetAdd,
+			AddsAt: 1, Displaces: namesExistingMember, Fn: zsetAdd,
 		},
 		{
 			Name: "zincrby", Arity: 4, Flags: Write | DenyOOM | Fast | Pushes, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
@@ -42,7 +42,7 @@ func zsetMemberRows() []*Row {
 				IntParam("increment"),
 				StrParam("member"),
 			},
-			addsAt: 1, Fn: zsetIncrby,
+			AddsAt: 1, Displaces: namesExistingMember, Fn: zsetIncrby,
 		},
 		{
 			Name: "zrem", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
@@ -149,7 +149,7 @@ func zsetMemberRows() []*Row {
 			Fn:      zsetRevRank,
 		},
 		{
-			Name: "zpopmin", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
+			Name: "zpopmin", Arity: -2, Flags: Write | Sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "5.0.0",
 			Complexity: "O(M*log(N)) to pop M of N members",
 			Summary:    "Pops the lowest-scoring members.",
@@ -161,7 +161,7 @@ func zsetMemberRows() []*Row {
 			Fn: zsetPopMin,
 		},
 		{
-			Name: "zpopmax", Arity: -2, Flags: Write | sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
+			Name: "zpopmax", Arity: -2, Flags: Write | Sliced | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "5.0.0",
 			Complexity: "O(M*log(N)) to pop M of N members",
 			Summary:    "Pops the highest-scoring members.",
@@ -173,11 +173,11 @@ func zsetMemberRows() []*Row {
 			Fn: zsetPopMax,
 		},
 		{
-			Name: "zmpop", Arity: -4, Flags: Write | sliced | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
+			Name: "zmpop", Arity: -4, Flags: Write | Sliced | MovableKeys, Keys: NumKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "7.0.0",
 			Complexity: "O(K)+O(M*log(N)) for K keys, popping M of N members",
 			Summary:    "Pops the lowest- or highest-scoring members of the first non-empty sorted set.",
-			Specs:      []KeySpec{numKeysSpec(KeyRW|KeyAccess|KeyDelete, 1)},
+			Specs:      []KeySpec{NumKeysSpec(KeyRW|KeyAccess|KeyDelete, 1)},
 			Params: []Param{
 				IntParam("numkeys"),
 				KeyParam("key", 0).Repeated(),
@@ -191,7 +191,7 @@ func zsetMemberRows() []*Row {
 			Name: "zrandmember", Arity: -2, Flags: ReadOnly | Superlinear, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
 			Complexity: "O(N) for N members returned",
-			Summary:    "Returns random members of a sorted set.", Note: randomCountNote,
+			Summary:    "Returns random members of a sorted set.", Note: RandomCountNote,
 			Tips:  []string{"nondeterministic_output"},
 			Specs: []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{

@@ -1,15 +1,18 @@
 package command
 
-import "github.com/ringcache/ringcache/internal/feature"
+import (
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
 
 func zsetAlgebraRows() []*Row {
 	return []*Row{
 		{
-			Name: "zunion", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
+			Name: "zunion", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: NumKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
 			Complexity: "O(N)+O(M*log(M)) for N input members and M result members",
 			Summary:    "Computes the union of sorted sets.",
-			Specs:      []KeySpec{numKeysSpec(KeyRO|KeyAccess, 1)},
+			Specs:      []KeySpec{NumKeysSpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				IntParam("numkeys"),
 				KeyParam("key", 0).Repeated(),
@@ -20,11 +23,11 @@ func zsetAlgebraRows() []*Row {
 			Needs: If(feature.Redis8, aggregatesCount(1)), Fn: zsetUnion,
 		},
 		{
-			Name: "zinter", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
+			Name: "zinter", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: NumKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
 			Complexity: "O(N*K)+O(M*log(M)) for K sorted sets, the smallest with N members, and M result members",
 			Summary:    "Computes the intersection of sorted sets.",
-			Specs:      []KeySpec{numKeysSpec(KeyRO|KeyAccess, 1)},
+			Specs:      []KeySpec{NumKeysSpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				IntParam("numkeys"),
 				KeyParam("key", 0).Repeated(),
@@ -35,11 +38,11 @@ func zsetAlgebraRows() []*Row {
 			Needs: If(feature.Redis8, aggregatesCount(1)), Fn: zsetInter,
 		},
 		{
-			Name: "zdiff", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
+			Name: "zdiff", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: NumKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
 			Complexity: "O(L+(N-K)*log(N)) for L input members, N of them in the first sorted set, and K result members",
 			Summary:    "Computes the difference between the first sorted set and the others.",
-			Specs:      []KeySpec{numKeysSpec(KeyRO|KeyAccess, 1)},
+			Specs:      []KeySpec{NumKeysSpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				IntParam("numkeys"),
 				KeyParam("key", 0).Repeated(),
@@ -52,7 +55,7 @@ func zsetAlgebraRows() []*Row {
 			Group: "sorted-set", Since: "2.0.0",
 			Complexity: "O(N)+O(M*log(M)) for N input members and M result members",
 			Summary:    "Stores the union of sorted sets.",
-			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), numKeysSpec(KeyRO|KeyAccess, 2)},
+			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), NumKeysSpec(KeyRO|KeyAccess, 2)},
 			Params: []Param{
 				KeyParam("destination", 0),
 				IntParam("numkeys"),
@@ -67,7 +70,7 @@ func zsetAlgebraRows() []*Row {
 			Group: "sorted-set", Since: "2.0.0",
 			Complexity: "O(N*K)+O(M*log(M)) for K sorted sets, the smallest with N members, and M result members",
 			Summary:    "Stores the intersection of sorted sets.",
-			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), numKeysSpec(KeyRO|KeyAccess, 2)},
+			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), NumKeysSpec(KeyRO|KeyAccess, 2)},
 			Params: []Param{
 				KeyParam("destination", 0),
 				IntParam("numkeys"),
@@ -82,7 +85,7 @@ func zsetAlgebraRows() []*Row {
 			Group: "sorted-set", Since: "6.2.0",
 			Complexity: "O(L+(N-K)*log(N)) for L input members, N of them in the first sorted set, and K result members",
 			Summary:    "Stores the difference between the first sorted set and the others.",
-			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), numKeysSpec(KeyRO|KeyAccess, 2)},
+			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), NumKeysSpec(KeyRO|KeyAccess, 2)},
 			Params: []Param{
 				KeyParam("destination", 0),
 				IntParam("numkeys"),
@@ -91,11 +94,11 @@ func zsetAlgebraRows() []*Row {
 			ExtraBytes: CopyCost, Grows: operationGrowth(opDiff, 3), Fn: zsetDiffStore,
 		},
 		{
-			Name: "zintercard", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
+			Name: "zintercard", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: NumKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "7.0.0",
 			Complexity: "O(N*K) for K sorted sets, the smallest with N members",
 			Summary:    "Counts the members in the intersection of sorted sets.",
-			Specs:      []KeySpec{numKeysSpec(KeyRO|KeyAccess, 1)},
+			Specs:      []KeySpec{NumKeysSpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				IntParam("numkeys"),
 				KeyParam("key", 0).Repeated(),
@@ -111,15 +114,10 @@ func aggregateParam() Param {
 		TokenParam("count", "COUNT").AddedIn("8.8.0")).WithToken("AGGREGATE").Opt()
 }
 
-// numKeysSpec describes the keys that follow a numkeys argument at index.
-func numKeysSpec(flags KeyFlag, index int) KeySpec {
-	return KeySpec{Flags: flags, Search: SearchIndex, Index: index, Find: FindKeyNum, FirstKeyN: 1, KeyStep: 1}
-}
-
-// storeNumKeys is numKeys for commands with a destination before numkeys.
+// storeNumKeys is NumKeys for commands with a destination before numkeys.
 func storeNumKeys(args [][]byte, dst []int) ([]int, error) {
 	first := len(dst)
-	dst, err := numKeys(args[1:], append(dst, 1))
+	dst, err := NumKeys(args[1:], append(dst, 1))
 	if len(dst) == first+1 {
 		return dst[:first], err
 	}
@@ -127,4 +125,13 @@ func storeNumKeys(args [][]byte, dst []int) ([]int, error) {
 		dst[i]++
 	}
 	return dst, err
+}
+
+// aggregatesCount returns a predicate that recognizes AGGREGATE COUNT, although a key may look like it.
+func aggregatesCount(numKeysAt int) func(args [][]byte) bool {
+	return func(args [][]byte) bool {
+		rest := args[numKeysAt+1:]
+		n, ok := store.ParseInt(args[numKeysAt])
+		return ok && n > 0 && n < int64(len(rest)) && HasOption(rest[n:], "count", "")
+	}
 }

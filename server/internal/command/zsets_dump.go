@@ -8,20 +8,16 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-var zsetDumps = []dumpType{{
-	typ: store.TypeZset, codes: []rdb.Type{rdb.TypeZset, rdb.TypeZset2, rdb.TypeZsetZiplist, rdb.TypeZsetListpack},
-	encode: encodeZset, exact: encodeZsetExactly, decode: decodeZset,
-}}
-
-// encodeZset avoids a listpack that only some servers can read.
-func encodeZset(dst []byte, it store.Item) []byte {
+// Encode avoids a listpack that only some servers can read.
+func (zsetType) Encode(dst []byte, it store.Item) []byte {
 	if !it.HasLargeEncoding() && store.Packed(it.Value()).HasAmbiguousBacklen() {
 		return appendLargeZset(dst, it)
 	}
-	return encodeZsetExactly(dst, it)
+	return zsetType{}.EncodeExact(dst, it)
 }
 
-func encodeZsetExactly(dst []byte, it store.Item) []byte {
+// EncodeExact preserves the listpack encoding.
+func (zsetType) EncodeExact(dst []byte, it store.Item) []byte {
 	if !it.HasLargeEncoding() {
 		return rdb.AppendString(rdb.AppendType(dst, rdb.TypeZsetListpack), it.Value())
 	}
@@ -38,7 +34,7 @@ func appendLargeZset(dst []byte, it store.Item) []byte {
 func appendScores(dst []byte, s *store.Scores, first, n int) []byte {
 	members := s.Range(s.Len()-first-n, n, true)
 	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
-		dst = rdb.AppendFloat64(rdb.AppendString(dst, elementText(e)), f)
+		dst = rdb.AppendFloat64(rdb.AppendString(dst, ElementText(e)), f)
 	}
 	return dst
 }
@@ -49,7 +45,8 @@ type restoredZset struct {
 	packed  store.Packed   // set if the payload was a ziplist or listpack
 }
 
-func decodeZset(code rdb.Type, r *rdb.Reader) (restored, error) {
+// Decode reads and validates a payload.
+func (zsetType) Decode(code rdb.Type, r *rdb.Reader) (Restored, error) {
 	z := new(restoredZset)
 	var err error
 	switch code {
@@ -66,7 +63,7 @@ func decodeZset(code rdb.Type, r *rdb.Reader) (restored, error) {
 			return nil, rdb.ErrFormat
 		}
 	}
-	if len(z.members) == 0 || !distinct(len(z.members), func(i int) []byte { return z.members[i].Member }) {
+	if len(z.members) == 0 || !Distinct(len(z.members), func(i int) []byte { return z.members[i].Member }) {
 		return nil, rdb.ErrFormat
 	}
 	return z, nil
@@ -140,10 +137,25 @@ func (z *restoredZset) readPacked(code rdb.Type, r *rdb.Reader) error {
 	return nil
 }
 
-func (z *restoredZset) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
+func (z *restoredZset) Create(c *Ctx, r store.Ref, it store.Item, at int64, large bool) store.Item {
 	// As in Redis, a packed payload stays packed even if a member exceeds zset-max-listpack-value.
-	if z.packed != nil && !c.eff.large && len(z.members) <= c.KS.Thresholds().ZsetEntries {
+	if z.packed != nil && !large && len(z.members) <= c.KS.Thresholds().ZsetEntries {
 		return c.KS.SetPacked(r, it, store.TypeZset, store.EncListpack, z.packed, at, c.Now)
 	}
-	return c.KS.StoreScored(r, it, z.members, c.eff.large, at, c.Now)
+	return c.KS.StoreScored(r, it, z.members, large, at, c.Now)
+}
+
+func (z *restoredZset) BlockBytes() (n int) {
+	for i := range z.members {
+		n += store.BlocksFor(len(z.members[i].Member))
+	}
+	return n
+}
+
+func (z *restoredZset) Build(c *Ctx, slot uint16) *BuiltValue {
+	if !isLargeZset(c, len(z.members)) {
+		return nil
+	}
+	store.SortScored(z.members)
+	return buildScored(c, slot, z.members)
 }

@@ -44,7 +44,8 @@ func addScores(c *Ctx, mode store.AddMode) {
 	if !ok {
 		return
 	}
-	scores := c.scores[:0]
+	scratch := ScratchOf[[]float64](c, store.TypeZset)
+	scores := (*scratch)[:0]
 	for i := first; i < len(c.Args); i += 2 {
 		f, ok := scoreArg(c, i)
 		if !ok {
@@ -52,8 +53,8 @@ func addScores(c *Ctx, mode store.AddMode) {
 		}
 		scores = append(scores, f)
 	}
-	if cap(scores) <= maxScratchLen {
-		c.scores = scores
+	if cap(scores) <= MaxScratchLen {
+		*scratch = scores
 	}
 	z, r, ok := zsetToChange(c, 1)
 	if !ok {
@@ -160,7 +161,7 @@ func zsetRemove(c *Ctx) {
 		}
 	}
 	if removed > 0 {
-		notifyRemoval(c, store.EventZset, "zrem", r, removed == size)
+		NotifyRemoval(c, store.EventZset, "zrem", r, removed == size)
 	}
 	c.Out.Int(removed)
 }
@@ -235,4 +236,18 @@ func replyRank(c *Ctx, reverse bool) {
 	default:
 		c.Out.Int(int64(rank))
 	}
+}
+
+// namesExistingMember reports whether a ZADD or ZINCRBY names a member that its key has. An option may count as one.
+func namesExistingMember(args [][]byte, it store.Item) bool {
+	if !it.Exists() || it.Type() != store.TypeZset {
+		return false
+	}
+	scores := store.ScoresOf(it)
+	for i := len(args) - 1; i > 2; i -= 2 {
+		if _, found := scores.Score(args[i]); found {
+			return true
+		}
+	}
+	return false
 }

@@ -10,9 +10,9 @@ import (
 
 // popScores pops the n lowest (or highest) members of a sorted set, which must exist, and calls fn for each first.
 // Multi-key commands replicate as ZPOPMIN or ZPOPMAX.
-func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn func(e store.Element, score float64)) {
+func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn memberReply) {
 	seen := 0
-	it = inSlices(c, r, it, n, func(it store.Item, n int) {
+	it = InSlices(c, r, it, n, func(it store.Item, n int) {
 		if c.Applying() { // a replica discards the reply
 			return
 		}
@@ -22,29 +22,29 @@ func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn func(
 		}
 		members := s.Range(rank, n, fromMax)
 		for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
-			fn(e, f)
+			fn(c, e, f)
 		}
 	})
 	z, rank := c.KS.OpenZset(r, it, c.Now), 0
 	if fromMax {
 		rank = z.Len() - n
 	}
-	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.eff.byValue && n < OffloadThreshold {
-		c.Emit(r.Slot, r.DB, zsetPopName(fromMax), r.Key(), strconv.AppendInt(c.eff.num[:0], int64(n), 10))
+	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.ReplicatesByValue() && n < OffloadThreshold {
+		c.Emit(r.Slot, r.DB, zsetPopName(fromMax), r.Key(), c.FormatInt(int64(n)))
 	}
 }
 
-// rejectScoresEnd is rejectReply for the n lowest (or highest) members.
+// rejectScoresEnd is RejectReply for the n lowest (or highest) members.
 func rejectScoresEnd(c *Ctx, it store.Item, fromMax bool, n int) bool {
 	const scoreBytes = 16
-	return rejectReply(c, it.Size()+n*elementFraming, func() (bytes int) {
+	return RejectReply(c, it.Size()+n*ElementFraming, func() (bytes int) {
 		s, rank := store.ScoresOf(it), 0
 		if fromMax {
 			rank = s.Len() - n
 		}
 		members := s.Range(rank, n, false)
 		for e, _, ok := members.Next(); ok; e, _, ok = members.Next() {
-			bytes += replyBytes(e) + scoreBytes
+			bytes += ReplyBytes(e) + scoreBytes
 		}
 		return bytes
 	})
@@ -58,7 +58,7 @@ func cutScores(c *Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
 	if n == 0 {
 		return
 	}
-	notifyRemoval(c, store.EventZset, event, r, n == z.Len())
+	NotifyRemoval(c, store.EventZset, event, r, n == z.Len())
 	cut := func(it store.Item, some int) {
 		if z := c.KS.OpenZset(r, it, c.Now); some == z.Len() {
 			c.KS.Delete(r, it)
@@ -67,37 +67,40 @@ func cutScores(c *Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
 		}
 		if n >= OffloadThreshold {
 			c.ReplicateAs(r.Slot, r.DB, zremrangebyrankName, r.Key(), []byte(strconv.Itoa(rank)), []byte(strconv.Itoa(rank+some-1)))
-		} else if !c.eff.byValue {
+		} else if !c.ReplicatesByValue() {
 			MarkChanged(c)
 		}
 	}
 	if n == z.Len() {
 		cut(z.Item(), n) // frees the members lazily
 	} else {
-		inSlices(c, r, z.Item(), n, cut)
+		InSlices(c, r, z.Item(), n, cut)
 	}
 }
 
-// scored writes a member and its score as two elements.
-func (c *Ctx) scored(e store.Element, score float64) {
-	c.element(e)
+// memberReply writes one member, and perhaps its score.
+type memberReply func(c *Ctx, e store.Element, score float64)
+
+// replyScored writes a member and its score as two elements.
+func replyScored(c *Ctx, e store.Element, score float64) {
+	c.ReplyElement(e)
 	c.Out.Double(score)
 }
 
-// scoredPair writes a member and its score as a nested array.
-func (c *Ctx) scoredPair(e store.Element, score float64) {
+// replyScoredPair writes a member and its score as a nested array.
+func replyScoredPair(c *Ctx, e store.Element, score float64) {
 	c.Out.Array(2)
-	c.scored(e, score)
+	replyScored(c, e, score)
 }
 
 // scoredArray writes the header for n members with scores, and returns their writer: flat in RESP2, pairs in RESP3.
-func scoredArray(c *Ctx, n int) func(store.Element, float64) {
+func scoredArray(c *Ctx, n int) memberReply {
 	if c.Out.Proto == 3 {
 		c.Out.Array(n)
-		return c.scoredPair
+		return replyScoredPair
 	}
 	c.Out.Array(2 * n)
-	return c.scored
+	return replyScored
 }
 
 // zsetPopMin implements ZPOPMIN.
@@ -115,7 +118,7 @@ func popEnd(c *Ctx, fromMax bool) {
 	if len(c.Args) == 3 {
 		n, ok := store.ParseInt(c.Args[2])
 		if !ok || n < 0 {
-			c.Out.Error(errCountPositive)
+			c.Out.Error(ErrCountPositive)
 			return
 		}
 		count = n
@@ -128,7 +131,7 @@ func popEnd(c *Ctx, fromMax bool) {
 	s := store.ScoresOf(it)
 	n := int(min(count, int64(s.Len())))
 	switch {
-	case restartSliced(c, n):
+	case RestartSliced(c, n):
 	case n == 0:
 		c.Out.Array(0)
 	case rejectScoresEnd(c, it, fromMax, n):
@@ -136,13 +139,13 @@ func popEnd(c *Ctx, fromMax bool) {
 		popScores(c, r, it, fromMax, n, scoredArray(c, n))
 	default:
 		c.Out.Array(2)
-		popScores(c, r, it, fromMax, 1, c.scored)
+		popScores(c, r, it, fromMax, 1, replyScored)
 	}
 }
 
 // zsetMPop implements ZMPOP.
 func zsetMPop(c *Ctx) {
-	keys, fromMax, count, ok := mpopArgs(c, 1, "max", "min")
+	keys, fromMax, count, ok := MpopArgs(c, 1, "max", "min")
 	if !ok {
 		return
 	}
@@ -164,13 +167,13 @@ func zsetMPop(c *Ctx) {
 func mpopFrom(c *Ctx, r store.Ref, it store.Item, fromMax bool, count int64) {
 	s := store.ScoresOf(it)
 	n := int(min(count, int64(s.Len())))
-	if restartSliced(c, n) || rejectScoresEnd(c, it, fromMax, n) {
+	if RestartSliced(c, n) || rejectScoresEnd(c, it, fromMax, n) {
 		return
 	}
 	c.Out.Array(2)
 	c.Out.Bulk(r.Key())
 	c.Out.Array(n)
-	popScores(c, r, it, fromMax, n, c.scoredPair)
+	popScores(c, r, it, fromMax, n, replyScoredPair)
 }
 
 // zsetRandom implements ZRANDMEMBER.
@@ -180,7 +183,7 @@ func zsetRandom(c *Ctx) {
 			c.Out.Null()
 		} else if ok {
 			e, _ := randomScored(c, &s)
-			c.element(e)
+			c.ReplyElement(e)
 		}
 		return
 	}
@@ -191,13 +194,13 @@ func zsetRandom(c *Ctx) {
 	withScores := len(c.Args) == 4 && IsWord(c.Args[3], "withscores")
 	switch {
 	case count == math.MinInt64:
-		c.Out.Error(errCountRange)
+		c.Out.Error(ErrCountRange)
 		return
 	case len(c.Args) > 4 || len(c.Args) == 4 && !withScores:
 		c.Out.Error(resp.ErrSyntax)
 		return
 	case withScores && (count > math.MaxInt64/2 || count < -(math.MaxInt64/2)):
-		c.Out.Error(errCountRepeats)
+		c.Out.Error(ErrCountRepeats)
 		return
 	}
 	s, ok := zsetToRead(c, 1)
@@ -224,25 +227,25 @@ func randomScored(c *Ctx, s *store.Scores) (store.Element, float64) {
 }
 
 // membersArray writes the header for n members, and returns their writer.
-func membersArray(c *Ctx, n int, withScores bool) func(store.Element, float64) {
-	rangeHeader(c, n, withScores)
+func membersArray(c *Ctx, n int, withScores bool) memberReply {
+	ReplyMembersHeader(c, n, withScores)
 	return memberWriter(c, withScores)
 }
 
-func memberWriter(c *Ctx, withScores bool) func(store.Element, float64) {
+func memberWriter(c *Ctx, withScores bool) memberReply {
 	switch {
 	case !withScores:
-		return func(e store.Element, _ float64) { c.element(e) }
+		return func(c *Ctx, e store.Element, _ float64) { c.ReplyElement(e) }
 	case c.Out.Proto == 3:
-		return c.scoredPair
+		return replyScoredPair
 	}
-	return c.scored
+	return replyScored
 }
 
 // randomScoredRepeats replies with n random members, which may repeat. The limits are those of SRANDMEMBER.
 func randomScoredRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
-	if n > maxRandomCount {
-		c.Out.Error(errCountRepeats)
+	if n > MaxRandomCount {
+		c.Out.Error(ErrCountRepeats)
 		return
 	}
 	if sampleZsetIncrementally(c, s, int(n), true, withScores) {
@@ -259,17 +262,18 @@ func randomScoredRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
 			all = append(all, scored{e, f})
 		}
 	}
-	beginRandomReply(c)
+	BeginRandomReply(c)
 	reply := membersArray(c, int(n), withScores)
-	for i := int64(0); i < n && randomReplyFits(c); i++ {
+	for i := int64(0); i < n && RandomReplyFits(c); i++ {
 		if all != nil {
 			m := all[c.KS.RandomBelow(len(all))]
-			reply(m.e, m.f)
+			reply(c, m.e, m.f)
 		} else {
-			reply(randomScored(c, s))
+			e, f := randomScored(c, s)
+			reply(c, e, f)
 		}
 	}
-	endRandomReply(c)
+	EndRandomReply(c)
 }
 
 // randomScoredDistinct replies with n distinct random members. n must be below the set's size.
@@ -290,14 +294,14 @@ func randomScoredDistinct(c *Ctx, s *store.Scores, n int, withScores bool) {
 			taken[rank] = struct{}{}
 			it := s.Range(rank, 1, false)
 			e, f, _ := it.Next()
-			reply(e, f)
+			reply(c, e, f)
 		}
 		return
 	}
 	members := s.Range(0, size, false)
 	for left := size; n > 0; left-- {
 		if e, f, _ := members.Next(); c.KS.RandomBelow(left) < n {
-			reply(e, f)
+			reply(c, e, f)
 			n--
 		}
 	}

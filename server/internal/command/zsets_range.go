@@ -1,9 +1,6 @@
 package command
 
 import (
-	"strconv"
-
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -185,16 +182,8 @@ func parseRangeSpan(c *Ctx, i int, kind rangeKind, reverse, storing bool) (s ran
 
 // replyRange replies with the n members from rank upwards.
 func replyRange(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) {
-	rangeHeader(c, n, withScores)
+	ReplyMembersHeader(c, n, withScores)
 	rangeMembers(c, s, rank, n, reverse, withScores)
-}
-
-// rangeHeader writes the array header for n members.
-func rangeHeader(c *Ctx, n int, withScores bool) {
-	if withScores && c.Out.Proto != 3 {
-		n *= 2
-	}
-	c.Out.Array(n)
 }
 
 // rangeMembers is replyRange without the header.
@@ -202,7 +191,7 @@ func rangeMembers(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool
 	members := s.Range(rank, n, reverse)
 	if !withScores {
 		for e, ok := members.NextMember(); ok; e, ok = members.NextMember() {
-			c.element(e)
+			c.ReplyElement(e)
 		}
 		return
 	}
@@ -210,7 +199,7 @@ func rangeMembers(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool
 		if c.Out.Proto == 3 {
 			c.Out.Array(2)
 		}
-		c.scored(e, f)
+		replyScored(c, e, f)
 	}
 }
 
@@ -255,11 +244,11 @@ func zsetRangeStore(c *Ctx) {
 	rank, n := span.resolve(&s)
 	var list scoredList
 	prepares := c.TryOffloadWrite(n, 2, 3)
-	var names textArena
+	var names TextArena
 	members := s.Range(rank, n, false)
 	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
 		if prepares {
-			e = store.Element{Str: names.clone(e)}
+			e = store.Element{Str: names.Clone(e)}
 		}
 		list.add(e, f)
 	}
@@ -290,37 +279,6 @@ func normalizeZeros(c *Ctx, members []store.Scored, s *rangeSpan) {
 			m.Score = 0 // clears the sign of -0
 		}
 	}
-}
-
-// scoredList accumulates the members of a result.
-type scoredList struct {
-	members []store.Scored
-	digits  []byte // backs the text of integer members
-}
-
-func (l *scoredList) add(e store.Element, score float64) {
-	text := e.Str
-	if e.IsInt {
-		from := len(l.digits)
-		l.digits = strconv.AppendInt(l.digits, e.Int, 10)
-		text = l.digits[from:len(l.digits):len(l.digits)]
-	}
-	l.members = longcopy.Push(l.members, store.Scored{Member: text, Score: score})
-}
-
-// storeScored overwrites the key with members, or deletes it if there are none, and replies with their number.
-func storeScored(c *Ctx, r store.Ref, members []store.Scored) {
-	if RejectResult(c, scoredBytes(members)) {
-		return
-	}
-	it := c.LookupWrite(r)
-	NotifyStore(c, c.Row, r, it, len(members) == 0)
-	if len(members) > 0 {
-		EmitValue(c, r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
-	} else if it.Exists() {
-		c.Del(r, it)
-	}
-	c.Out.Int(int64(len(members)))
 }
 
 func zsetCount(c *Ctx) { countRange(c, rangeScore) }
@@ -357,7 +315,7 @@ func removeRange(c *Ctx, kind rangeKind) {
 		return
 	}
 	rank, n := span.resolve(&z.Scores)
-	if n < z.Len() && restartSliced(c, n) {
+	if n < z.Len() && RestartSliced(c, n) {
 		return
 	}
 	if kind == rangeLex && n < OffloadThreshold && z.Mixed() {
@@ -372,8 +330,8 @@ func emitRangeRemoval(c *Ctx, s *store.Scores, r store.Ref, rank, n int) {
 	c.ReplicateByValue()
 	members := s.Range(rank, n, false)
 	for n > 0 {
-		list := scoredList{members: make([]store.Scored, 0, min(n, maxMembersPerEffect))}
-		for range min(n, maxMembersPerEffect) {
+		list := scoredList{members: make([]store.Scored, 0, min(n, MaxMembersPerEffect))}
+		for range min(n, MaxMembersPerEffect) {
 			e, f, _ := members.Next()
 			list.add(e, f)
 		}

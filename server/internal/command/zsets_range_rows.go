@@ -123,7 +123,7 @@ func zsetRangeRows() []*Row {
 			ExtraBytes: CopyCost, Fn: zsetRangeStore,
 		},
 		{
-			Name: "zremrangebyrank", Arity: 4, Flags: Write | sliced, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
+			Name: "zremrangebyrank", Arity: 4, Flags: Write | Sliced, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.0.0",
 			Complexity: "O(log(N)+M) to remove M of N members",
 			Summary:    "Removes the members in a rank range.",
@@ -136,7 +136,7 @@ func zsetRangeRows() []*Row {
 			Fn: zsetRemoveByRank,
 		},
 		{
-			Name: "zremrangebyscore", Arity: 4, Flags: Write | sliced, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
+			Name: "zremrangebyscore", Arity: 4, Flags: Write | Sliced, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.2.0",
 			Complexity: "O(log(N)+M) to remove M of N members",
 			Summary:    "Removes the members in a score range.",
@@ -149,7 +149,7 @@ func zsetRangeRows() []*Row {
 			Fn: zsetRemoveByScore,
 		},
 		{
-			Name: "zremrangebylex", Arity: 4, Flags: Write | sliced, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
+			Name: "zremrangebylex", Arity: 4, Flags: Write | Sliced, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.8.9",
 			Complexity: "O(log(N)+M) to remove M of N members",
 			Summary:    "Removes the members in a lexicographic range.",

@@ -12,7 +12,7 @@ import (
 
 // zsetScan implements ZSCAN. The cursor is a position in hash order. A small set is returned in one call.
 func zsetScan(c *Ctx) {
-	cursor, ok := parseCursor(c.Args[2])
+	cursor, ok := ParseCursor(c.Args[2])
 	if !ok {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return
@@ -21,25 +21,27 @@ func zsetScan(c *Ctx) {
 	if !ok {
 		return
 	}
-	var o scanOptions
-	if s.Len() > 0 && !o.parse(c, 3, "noscores") { // Redis ignores the options for a missing key
-		return
+	var o MemberScan
+	if s.Len() > 0 { // Redis ignores the options for a missing key
+		if o, ok = ParseMemberScan(c, true); !ok {
+			return
+		}
 	}
 	members := c.Out
 	members.B = nil
 	next, found := uint64(0), 0
-	if s.Len() > 0 && cursor>>scanHashBits == 0 {
+	if s.Len() > 0 && cursor>>ScanHashBits == 0 {
 		var digits, score [32]byte
-		next, _ = s.Scan(cursor<<(64-scanHashBits), int(min(o.count, math.MaxInt32)), func(e store.Element, f float64) {
+		next, _ = s.Scan(cursor<<(64-ScanHashBits), int(min(o.Count, math.MaxInt32)), func(e store.Element, f float64) {
 			text := e.Str
 			if e.IsInt {
 				text = strconv.AppendInt(digits[:0], e.Int, 10)
 			}
-			if o.pattern != nil && !glob.Match(o.pattern, text) {
+			if o.Pattern != nil && !glob.Match(o.Pattern, text) {
 				return
 			}
 			members.Bulk(text)
-			if found++; o.noScores {
+			if found++; o.NoScores {
 				return
 			}
 			if s.IsSkiplist() {
@@ -50,7 +52,7 @@ func zsetScan(c *Ctx) {
 			found++
 		})
 	}
-	replyMemberScan(c, next, found, members.B)
+	ReplyMemberScan(c, next, found, members.B)
 }
 
 // appendScore17g formats a score like C's "%.17g", as Redis's ZSCAN does for large sets.
@@ -61,3 +63,5 @@ func appendScore17g(dst []byte, f float64) []byte {
 	}
 	return strconv.AppendFloat(dst, f, 'g', 17, 64)
 }
+
+func hasNoScores(args [][]byte) bool { return HasOption(args[3:], "noscores", "match") }

@@ -13,6 +13,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command/json"
 )
 
+var coreTypes = []command.CoreType{}
+
 var valueTypes = []command.ValueType{
 	bloom.Type{},
 	json.Type{},
@@ -21,5 +23,5 @@ var valueTypes = []command.ValueType{
 // NewTable builds a table with every data command. admin is admin.Rows(), or nil where there is no node to administer.
 // Tests can add rows with more.
 func NewTable(admin []*command.Row, more ...*command.Row) *command.Table {
-	return command.NewTable(slices.Concat(bitmap.Rows(), geo.Rows(), hll.Rows(), admin, more), valueTypes...)
+	return command.NewTable(slices.Concat(bitmap.Rows(), geo.Rows(), hll.Rows(), admin, more), coreTypes, valueTypes)
 }

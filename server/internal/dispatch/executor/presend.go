@@ -44,7 +44,7 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 		return false
 	}
 	arg, others := r.Args[0], r.Args[1:]
-	if at := r.Row.ValueAt(); at > 0 {
+	if at := r.Row.ValueAt; at > 0 {
 		others = others[:at] // the operand of IFEQ may be longer, but is neither stored nor replicated
 	}
 	for _, a := range others {
@@ -61,7 +61,7 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 		ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, arg, len(arg), ps.expectTransfer())
 	}
 	ps.onWorker(func(*command.Ctx) {
-		if ps.r.Row.ValueAt() > 0 {
+		if ps.r.Row.ValueAt > 0 {
 			ps.staged = e.shared.Keyspace.StageCopy(arg)
 		}
 	}, ps.run)
@@ -74,7 +74,7 @@ func (e *Executor) Receive(row *command.Row, slot uint16, size int) *PreSend {
 	if !e.MayPreSend(row, size) || !e.shared.Tasks.begin(slowUploads) {
 		return nil
 	}
-	ps := &PreSend{job: e.newJob(slowUploads, &request.Request{}), slot: slot, argIndex: row.ValueAt(), staged: e.shared.Keyspace.NewStagedValue(size)}
+	ps := &PreSend{job: e.newJob(slowUploads, &request.Request{}), slot: slot, argIndex: row.ValueAt, staged: e.shared.Keyspace.NewStagedValue(size)}
 	ps.staged.SetWritten(0)
 	ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, ps.staged.Bytes(), 0, ps.expectTransfer())
 	return ps

@@ -68,7 +68,7 @@ func (mgr *Manager) comesBack(args [][]byte) bool {
 		return false
 	}
 	row, view := mgr.req.Lookup(args), mgr.view
-	if row == nil || !row.Has(command.Write) || !row.OneKey() || row.ValueAt() > 0 || len(args) <= row.FirstKey {
+	if row == nil || !row.Has(command.Write) || !row.OneKey() || row.ValueAt > 0 || len(args) <= row.FirstKey {
 		return false
 	}
 	return view.Map.Slots[ring.SlotOf(args[row.FirstKey])].ReplicaAt(view.Self) >= 0

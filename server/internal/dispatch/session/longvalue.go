@@ -69,7 +69,7 @@ func (mgr *Manager) longWrite(rd *resp.Reader) (row *command.Row, slot uint16) {
 		return nil, 0
 	}
 	row = mgr.req.Lookup(args)
-	if row == nil || row.ValueAt() != len(args) || !mgr.exec.MayPreSend(row, rd.Coming()) {
+	if row == nil || row.ValueAt != len(args) || !mgr.exec.MayPreSend(row, rd.Coming()) {
 		return nil, 0
 	}
 	return row, ring.SlotOf(args[row.FirstKey])

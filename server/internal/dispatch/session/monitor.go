@@ -155,7 +155,7 @@ func (mon *monitorState) showCall(row *command.Row, args [][]byte) {
 // showLong is showCall for a write whose large value was diverted. It shows the size instead.
 func (mon *monitorState) showLong(row *command.Row, args [][]byte, size int) {
 	args = slices.Clone(args)
-	args[row.ValueAt()] = command.TruncationSuffix(size)
+	args[row.ValueAt] = command.TruncationSuffix(size)
 	mon.showCall(row, args)
 }
 

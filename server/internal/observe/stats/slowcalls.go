@@ -59,7 +59,7 @@ func (s *CommandStats) LogIfSlow(row *command.Row, args [][]byte, took time.Dura
 // BeginInPlace must precede a call whose value argument already lies in keyspace memory. It copies the arguments for
 // the slow log now, because another key may have reused that memory when the call ends.
 func (s *CommandStats) BeginInPlace(row *command.Row, args [][]byte) {
-	s.slow.inPlaceValue, s.slow.inPlaceArgs = &args[row.ValueAt()][0], row.SlowlogArgs(args)
+	s.slow.inPlaceValue, s.slow.inPlaceArgs = &args[row.ValueAt][0], row.SlowlogArgs(args)
 }
 
 // EndInPlace drops the arguments saved by BeginInPlace.

@@ -130,9 +130,11 @@ type keyLocation struct {
 	key  string
 }
 
+var encodingTable = all.NewTable(nil)
+
 func contentsOf(ks *store.Keyspace) map[keyLocation]string {
 	all := map[keyLocation]string{}
-	var whole command.KeyEncoder
+	whole := command.KeyEncoder{Table: encodingTable}
 	for slot := ks.NextNonEmpty(0); slot < store.Slots; slot = ks.NextNonEmpty(slot + 1) {
 		ks.LockSlot(uint16(slot))
 		for db := range store.Databases {

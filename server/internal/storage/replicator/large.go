@@ -178,12 +178,11 @@ func (s *source) moveStaging(dst []byte, to int) []byte {
 
 func (s *source) startLarge(db int, it store.Item) *largeCopy {
 	c, slot := &largeCopy{db: db}, s.slot
-	c.ChunkEncoder = command.NewChunkEncoder(it, command.ChunkOptions{
+	c.ChunkEncoder = s.encoder.Table.NewChunkEncoder(it, command.ChunkOptions{
 		CursorOptions: store.CursorOptions{
 			MaxBytes: max(minPatchBytes, it.Size()/patchDivisor) << s.large.overflows,
 			Wanted:   func() bool { return !c.abandoned.Load() && (s.stream == nil || s.stream.sender.Syncing(slot)) },
 		},
-		Type:       s.encoder.Table.ChunkedTypeOf(it),
 		Staging:    s.stagingKey(),
 		MaxPending: cmp.Or(s.largeFrom, largeFrom) / pendingCost,
 		Emit:       func(args [][]byte) { c.out = s.appendEffect(c.out, c.db, args...) },

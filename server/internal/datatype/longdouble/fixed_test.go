@@ -1,4 +1,4 @@
-package command
+package longdouble
 
 import (
 	"math/rand/v2"
@@ -36,12 +36,12 @@ func TestAddFixedMatchesBigFloat(t *testing.T) {
 			continue
 		}
 		accepted++
-		x, xOK := parseLongDouble(a)
-		y, yOK := parseLongDouble(b)
+		x, xOK := Parse(a)
+		y, yOK := Parse(b)
 		if !xOK || !yOK {
 			t.Fatalf("%q + %q = %s, want an error", a, b, got)
 		}
-		if want := formatLongDouble(addLongDoubles(x, y)); string(got) != string(want) {
+		if want := Format(Add(x, y)); string(got) != string(want) {
 			t.Fatalf("%s + %s = %s, want %s", a, b, got, want)
 		}
 	}

@@ -9,10 +9,10 @@ import (
 
 // Limits on the count and the bytes of a reply with repeats. Without them, as in Redis, one reply could exhaust memory.
 const (
-	maxRandomCount = 1 << 20
+	MaxRandomCount = 1 << 20
 	maxRandomBytes = MaxString
 
-	randomCountNote = "Fails if `count` is below -1048576, or if a negative `count` would return more than 512 MB."
+	RandomCountNote = "Fails if `count` is below -1048576, or if a negative `count` would return more than 512 MB."
 )
 
 // randomReply builds a reply with repeats. Long strings are copied in last, so an oversized reply is rejected before it
@@ -33,22 +33,23 @@ type deferredString struct {
 // minDeferredLen is the length from which a string is copied in last.
 const minDeferredLen = 4 << 10
 
-// beginRandomReply makes [Ctx.element] defer long strings.
-func beginRandomReply(c *Ctx) {
+// BeginRandomReply makes [Ctx.ReplyElement] defer long strings.
+func BeginRandomReply(c *Ctx) {
 	c.random = randomReply{active: true, start: len(c.Out.B)}
 }
 
-func randomReplyFits(c *Ctx) bool {
+// RandomReplyFits reports whether the reply may go on.
+func RandomReplyFits(c *Ctx) bool {
 	return len(c.Out.B)-c.random.start+c.random.bytes <= maxRandomBytes
 }
 
-// endRandomReply inserts the deferred strings, or replaces an oversized reply with an error.
-func endRandomReply(c *Ctx) {
-	d, fit := c.random, randomReplyFits(c)
+// EndRandomReply inserts the deferred strings, or replaces an oversized reply with an error.
+func EndRandomReply(c *Ctx) {
+	d, fit := c.random, RandomReplyFits(c)
 	c.random = randomReply{}
 	if !fit {
 		c.Out.B = c.Out.B[:d.start]
-		c.Out.Error(errCountRepeats)
+		c.Out.Error(ErrCountRepeats)
 		return
 	}
 	if !c.Out.Admits(d.bytes) {

@@ -1,4 +1,4 @@
-package command
+package longdouble
 
 import (
 	"bytes"
@@ -17,7 +17,7 @@ const (
 	maxFixedDecimals  = 19 // 10^19 is below 2^64
 )
 
-// addFixed is addFloats for plain decimal numbers of moderate size. It returns false for all others.
+// addFixed is AddText for plain decimal numbers of moderate size. It returns false for all others.
 func addFixed(a, b []byte) (sum []byte, ok bool) {
 	x, xNegative, xOK := parseFixed(a)
 	y, yNegative, yOK := parseFixed(b)
@@ -36,6 +36,12 @@ func addFixed(a, b []byte) (sum []byte, ok bool) {
 		x.hi -= y.hi + carry
 	}
 	return x.rounded().format(xNegative), true
+}
+
+// IsPlain reports whether s is a plain decimal number of moderate size. Unlike Parse, it does not allocate.
+func IsPlain(s []byte) bool {
+	_, _, ok := parseFixed(s)
+	return ok
 }
 
 // parseFixed returns the long double that is nearest to a number such as -12.5.
@@ -83,7 +89,7 @@ func (x fixed) rounded() fixed {
 	return fixed{x.hi + carry, lo &^ dropped}
 }
 
-// format is formatLongDouble for a fixed.
+// format is Format for a fixed.
 func (x fixed) format(negative bool) []byte {
 	const scale, half, maxLen = 1e17, 1 << 63, 32
 	decimals, rest := bits.Mul64(x.hi<<fixedIntBits|x.lo>>fixedPoint, scale)

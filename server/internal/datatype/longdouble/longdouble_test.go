@@ -1,4 +1,4 @@
-package command
+package longdouble
 
 import (
 	"strings"
@@ -24,7 +24,7 @@ func TestAddFloats(t *testing.T) {
 		{"0", "+.5", "0.5"},
 		{"0", "5.", "5"},
 	} {
-		if got, err := addFloats([]byte(tc.a), []byte(tc.b)); err != "" || string(got) != tc.want {
+		if got, err := AddText([]byte(tc.a), []byte(tc.b)); err != "" || string(got) != tc.want {
 			t.Errorf("%s + %s = %s %s, want %s", tc.a, tc.b, got, err, tc.want)
 		}
 	}
@@ -32,16 +32,16 @@ func TestAddFloats(t *testing.T) {
 		"", " 1", "1 ", "nan", "1e", "e1", ".", "0x", "0x.p1", "1_0", "--1", "1e5000", "1e-5000", "infi",
 		"1e99999999999999999999", "1p3", strings.Repeat("1", maxFloatText+1),
 	} {
-		if got, err := addFloats([]byte("1"), []byte(bad)); err != resp.ErrNotFloat {
+		if got, err := AddText([]byte("1"), []byte(bad)); err != resp.ErrNotFloat {
 			t.Errorf("1 + %.30q = %s %q", bad, got, err)
 		}
 	}
 	for _, infinite := range []string{"inf", "-INF", "+infinity"} {
-		if _, err := addFloats([]byte("1"), []byte(infinite)); err != resp.ErrNaN {
+		if _, err := AddText([]byte("1"), []byte(infinite)); err != resp.ErrNaN {
 			t.Errorf("1 + %s: %q", infinite, err)
 		}
 	}
-	if _, err := addFloats([]byte("1e4932"), []byte("1e4932")); err != resp.ErrNaN {
+	if _, err := AddText([]byte("1e4932"), []byte("1e4932")); err != resp.ErrNaN {
 		t.Errorf("twice 1e4932: %q", err)
 	}
 }
@@ -51,11 +51,11 @@ func FuzzAddFloats(f *testing.F) {
 		f.Add([]byte(s), []byte("0.1"))
 	}
 	f.Fuzz(func(t *testing.T, a, b []byte) {
-		sum, err := addFloats(a, b)
+		sum, err := AddText(a, b)
 		if err != "" {
 			return
 		}
-		again, err := addFloats(sum, []byte("0"))
+		again, err := AddText(sum, []byte("0"))
 		if err != "" || string(again) != string(sum) && len(sum) < 15 {
 			t.Errorf("%q + %q = %s; that + 0 = %s %s", a, b, sum, again, err)
 		}

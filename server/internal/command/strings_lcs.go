@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/ringcache/ringcache/server/internal/datatype/lcs"
-	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -15,69 +14,12 @@ const (
 	errLCSMemory = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
 )
 
-// stringLcs implements LCS. The work is quadratic, so it runs on copies of the strings, without latches.
+// stringLcs implements LCS. The work is quadratic, so it runs on copies of the strings, without latches. In a
+// transaction or script, which holds them, lcsTooLong bounds the time that it takes.
 func stringLcs(c *Ctx) {
-	if c.nested() {
-		lcsInline(c)
-		return
+	if values, ok := CopyStringPair(c, errLCSType, lcsMemory); ok {
+		replyLCS(c, values[0], values[1])
 	}
-	set, ok := c.lockSet(c.Row)
-	if !ok {
-		return
-	}
-	for {
-		var items [2]store.Item
-		var sizes [2]int
-		c.KS.Lock(set)
-		if c.KS.AnyTxnLocked() && c.hitsAnySlotLock(c.Row) {
-			c.KS.Unlock(set)
-			return
-		}
-		strings := true
-		for i := range items {
-			if items[i] = c.KS.Lookup(c.Ref(1+i), c.Now, c.lookupMode(store.Touch|store.Count)); items[i].Exists() {
-				strings = strings && items[i].Type() == store.TypeString
-				sizes[i] = items[i].Len()
-			}
-		}
-		need := sizes[0] + sizes[1] + lcsMemory(sizes[0], sizes[1])
-		var values [2][]byte
-		enough := strings && hasBudget(c, need)
-		for i := range items {
-			if enough || !strings { // emit keymiss only on the final attempt
-				notifyMiss(c, c.Ref(1+i), items[i])
-			}
-			if enough && sizes[i] > 0 {
-				values[i] = bytes.Clone(items[i].Value())
-			}
-		}
-		c.KS.Unlock(set)
-		switch {
-		case !strings:
-			c.Out.Error(errLCSType)
-			return
-		case enough:
-			replyLCS(c, values[0], values[1])
-			return
-		case !acquireBudget(c, need): // the strings may grow during the wait, so loop
-			return
-		}
-	}
-}
-
-// lcsInline runs LCS in a transaction or script, under the latches. lcsTooLong bounds the time that takes.
-func lcsInline(c *Ctx) {
-	var values [2][]byte
-	for i, it := range [...]store.Item{c.LookupRead(c.Ref(1)), c.LookupRead(c.Ref(2))} {
-		if it.Exists() && it.Type() != store.TypeString {
-			c.Out.Error(errLCSType)
-			return
-		}
-		if it.Exists() {
-			values[i] = bytes.Clone(it.Value()) // integers are formatted into a shared buffer
-		}
-	}
-	replyLCS(c, values[0], values[1])
 }
 
 // gatherLcs implements LCS of keys on different primaries.
@@ -98,7 +40,7 @@ func gatherLcs(c *Ctx, replies [][]byte) {
 		}
 		values[i] = v
 	}
-	if acquireBudget(c, lcsMemory(len(values[0]), len(values[1]))) {
+	if AcquireBudget(c, lcsMemory(len(values[0]), len(values[1]))) {
 		replyLCS(c, values[0], values[1])
 	}
 }

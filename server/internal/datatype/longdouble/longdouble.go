@@ -1,4 +1,6 @@
-package command
+// Package longdouble emulates C's long double, which Redis uses for INCRBYFLOAT. On x86-64 it has a 64-bit mantissa and
+// a 15-bit exponent. To return the same digits, the package uses big.Float, and rounds each operand and the sum.
+package longdouble
 
 import (
 	"bytes"
@@ -8,11 +10,9 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Redis's INCRBYFLOAT uses C's long double, which on x86-64 has a 64-bit mantissa and a 15-bit exponent. To return the
-// same digits, this file emulates it with big.Float, correctly rounding each operand and the sum.
-
 const (
-	mantissaBits = 64
+	// MantissaBits is the precision of a long double.
+	MantissaBits = 64
 	// The range of binary exponents, for a mantissa in [0.5, 1).
 	maxExponent = 16384
 	minExponent = -16445 + 1
@@ -24,44 +24,44 @@ const (
 
 // The finite range of a long double. These values must not be modified.
 var (
-	maxLongDouble = new(big.Float).SetMantExp(new(big.Float).SetUint64(math.MaxUint64), maxExponent-mantissaBits)
-	minLongDouble = new(big.Float).Neg(maxLongDouble)
+	Max = new(big.Float).SetMantExp(new(big.Float).SetUint64(math.MaxUint64), maxExponent-MantissaBits)
+	Min = new(big.Float).Neg(Max)
 )
 
-// addLongDoubles returns x+y, which is infinite on overflow. At most one operand may be infinite.
-func addLongDoubles(x, y *big.Float) *big.Float {
-	z := new(big.Float).SetPrec(mantissaBits).Add(x, y)
+// Add returns x+y, which is infinite on overflow. At most one operand may be infinite.
+func Add(x, y *big.Float) *big.Float {
+	z := new(big.Float).SetPrec(MantissaBits).Add(x, y)
 	if z.MantExp(nil) > maxExponent {
 		z.SetInf(z.Signbit())
 	}
 	return z
 }
 
-// addFloats returns the sum of two decimal numbers as text, or the error reply.
-func addFloats(a, b []byte) (sum []byte, errText string) {
+// AddText returns the sum of two decimal numbers as text, or the error reply.
+func AddText(a, b []byte) (sum []byte, errText string) {
 	if sum, ok := addFixed(a, b); ok {
 		return sum, ""
 	}
-	x, ok := parseLongDouble(a)
+	x, ok := Parse(a)
 	if !ok {
 		return nil, resp.ErrNotFloat
 	}
-	y, ok := parseLongDouble(b)
+	y, ok := Parse(b)
 	if !ok {
 		return nil, resp.ErrNotFloat
 	}
 	if x.IsInf() || y.IsInf() {
 		return nil, resp.ErrNaN
 	}
-	z := addLongDoubles(x, y)
+	z := Add(x, y)
 	if z.IsInf() {
 		return nil, resp.ErrNaN
 	}
-	return formatLongDouble(z), ""
+	return Format(z), ""
 }
 
-// formatLongDouble formats z like C's "%.17Lf", without trailing zeros.
-func formatLongDouble(z *big.Float) []byte {
+// Format formats z like C's "%.17Lf", without trailing zeros.
+func Format(z *big.Float) []byte {
 	p := z.Append(nil, 'f', 17)
 	p = bytes.TrimRight(p, "0")
 	p = bytes.TrimSuffix(p, []byte("."))
@@ -71,8 +71,8 @@ func formatLongDouble(z *big.Float) []byte {
 	return p
 }
 
-// parseLongDouble parses all of s like C's strtold. It rejects NaN, overflow and underflow.
-func parseLongDouble(s []byte) (*big.Float, bool) {
+// Parse parses all of s like C's strtold. It rejects NaN, overflow and underflow.
+func Parse(s []byte) (*big.Float, bool) {
 	if len(s) == 0 || len(s) > maxFloatText {
 		return nil, false
 	}
@@ -81,7 +81,7 @@ func parseLongDouble(s []byte) (*big.Float, bool) {
 		neg = s[0] == '-'
 		s = s[1:]
 	}
-	if IsWord(s, "inf") || IsWord(s, "infinity") {
+	if isWord(s, "inf") || isWord(s, "infinity") {
 		return new(big.Float).SetInf(neg), true
 	}
 	base := 10
@@ -97,7 +97,7 @@ func parseLongDouble(s []byte) (*big.Float, bool) {
 	if !ok {
 		return nil, false
 	}
-	z := new(big.Float).SetPrec(mantissaBits)
+	z := new(big.Float).SetPrec(MantissaBits)
 	if mant.Sign() != 0 {
 		if scale > maxDecimalExponent || scale < -maxDecimalExponent*4 {
 			return nil, false
@@ -111,6 +111,11 @@ func parseLongDouble(s []byte) (*big.Float, bool) {
 		z.Neg(z)
 	}
 	return z, true
+}
+
+// isWord compares ASCII letters, ignoring case. Equal lengths rule out the other characters that fold to them.
+func isWord(s []byte, word string) bool {
+	return len(s) == len(word) && bytes.EqualFold(s, []byte(word))
 }
 
 // splitNumber returns a number's digits without the point, and its exponent: of ten for base 10, of two for base 16.

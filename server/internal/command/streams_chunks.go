@@ -9,28 +9,23 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-var extendName = []byte("EXTEND")
-
-// createStream emits a stream without nodes, and with only the released ones of many pending entries.
-func (ce *ChunkEncoder) createStream(s *store.Stream) {
-	pending, group := 0, encodeGroupHead
-	for _, g := range s.Groups() {
-		pending += g.Pending()
-	}
-	if pending <= ce.opt.MaxPending {
+// BeginChunks emits a stream without nodes, and with only the released ones of many pending entries.
+func (streamType) BeginChunks(w *ChunkWriter, it store.Item) {
+	s, group := asStream(it), encodeGroupHead
+	if w.SkipPending(pendingInAllGroups(s)) {
 		group = encodeGroup
-		ce.cursor.SkipPending()
 	}
 	code := streamFormat(s, rdb.TypeStreamListpacks3)
-	ce.restore(encodeGroups(encodeEntries(ce.payload[:0], code, s, nil), code, s, group), replaceName)
+	w.Create(encodeGroups(encodeEntries(w.Buffer[:0], code, s, nil), code, s, group))
 }
 
-// finishStream emits the state that a cursor does not follow.
-func (ce *ChunkEncoder) finishStream(s *store.Stream) {
+// EndChunks emits the state that a cursor does not follow.
+func (streamType) EndChunks(w *ChunkWriter, it store.Item) {
+	s := asStream(it)
 	const code = rdb.TypeStreamListpacks3
-	ce.restore(encodeGroups(encodeEntries(ce.payload[:0], code, s, nil), code, s, encodeGroupHead), extendName)
+	w.Extend(encodeGroups(encodeEntries(w.Buffer[:0], code, s, nil), code, s, encodeGroupHead))
 	for _, g := range s.Groups() {
-		ce.xgroup("SETID", g.Name, g.Last.Append(nil), entriesreadName, decimalArg(g.Read))
+		emitXgroup(w, "SETID", g.Name, g.Last.Append(nil), entriesreadName, DecimalArg(g.Read))
 	}
 }
 
@@ -60,68 +55,70 @@ func encodeGroupHead(dst []byte, code rdb.Type, g *store.StreamGroup) []byte {
 	return dst
 }
 
-func (ce *ChunkEncoder) xgroup(subcommand, group string, args ...[]byte) {
-	ce.opt.Emit(append([][]byte{xgroupName, []byte(subcommand), ce.opt.Staging, []byte(group)}, args...))
+func emitXgroup(w *ChunkWriter, subcommand, group string, args ...[]byte) {
+	w.EmitSubcommand("XGROUP", subcommand, append([][]byte{[]byte(group)}, args...)...)
 }
 
-func (ce *ChunkEncoder) editStream(s *store.Stream, e *store.EditOp) {
+// Patch repeats an edit on the copy.
+func (streamType) Patch(w *ChunkWriter, o store.Object, e *store.EditOp) {
+	s := o.(*store.Stream)
 	switch e.Kind {
 	case store.EditAddNodes:
 		nodes := slices.DeleteFunc(nodeRange(int(e.Index), int(e.Index+e.Count)), func(i int) bool { return !s.CopiesNode(i) })
-		ce.extend(encodeEntries(ce.payload[:0], rdb.TypeStreamListpacks3, s, nodes))
+		appendEntries(w, encodeEntries(w.Buffer[:0], rdb.TypeStreamListpacks3, s, nodes))
 	case store.EditRemove:
-		ce.emit("XDEL", ce.items...)
+		w.Emit("XDEL", w.Items...)
 	case store.EditDropNodes:
 		if e.Name == "" {
-			ce.emit("XTRIM", maxlenName, approxName, zero)
+			w.Emit("XTRIM", maxlenName, approxName, zero)
 		} else {
-			ce.emit("XTRIM", minidName, approxName, []byte(e.Name))
+			w.Emit("XTRIM", minidName, approxName, []byte(e.Name))
 		}
 	case store.EditAddGroup:
-		ce.xgroup("CREATE", e.Group, zero)
+		emitXgroup(w, "CREATE", e.Group, zero)
 	case store.EditDeleteGroup:
-		ce.xgroup("DESTROY", e.Group)
+		emitXgroup(w, "DESTROY", e.Group)
 	case store.EditAddConsumer:
-		ce.xgroup("CREATECONSUMER", e.Group, []byte(e.Name))
+		emitXgroup(w, "CREATECONSUMER", e.Group, []byte(e.Name))
 	case store.EditDeleteConsumer:
-		ce.xgroup("DELCONSUMER", e.Group, []byte(e.Name))
+		emitXgroup(w, "DELCONSUMER", e.Group, []byte(e.Name))
 	case store.EditAck:
-		ce.emit("XACK", append([][]byte{[]byte(e.Group)}, ce.items...)...)
+		w.Emit("XACK", append([][]byte{[]byte(e.Group)}, w.Items...)...)
 	case store.EditExpireIIDs:
-		ce.emit("XCFGSET", iidExpireName, []byte(e.Group), decimalArg(e.Time))
+		w.Emit("XCFGSET", iidExpireName, []byte(e.Group), DecimalArg(e.Time))
 	case store.EditCountDuplicate:
-		ce.emit("XCFGSET", iidDuplicateName)
+		w.Emit("XCFGSET", iidDuplicateName)
 	case store.EditConfigureIdmp:
-		ce.emit("XCFGSET", []byte("IDMP-DURATION"), decimalArg(e.Time), []byte("IDMP-MAXSIZE"), decimalArg(e.Count))
+		w.Emit("XCFGSET", []byte("IDMP-DURATION"), DecimalArg(e.Time), []byte("IDMP-MAXSIZE"), DecimalArg(e.Count))
 	default:
-		ce.referToEntries(e)
+		referToEntries(w, e)
 	}
 }
 
-// extend appends a result of encodeEntries to the copy.
-func (ce *ChunkEncoder) extend(entries []byte) {
+// appendEntries appends a result of encodeEntries to the copy.
+func appendEntries(w *ChunkWriter, entries []byte) {
 	const groups = 0
-	ce.restore(rdb.AppendLength(entries, groups), extendName)
+	w.Extend(rdb.AppendLength(entries, groups))
 }
 
-// referToEntries emits an edit whose command needs the entries in ce.items to exist. If the copy lacks them, it gets
+// referToEntries emits an edit whose command needs the entries in w.Items to exist. If the copy lacks them, it gets
 // placeholders for the duration of that command.
-func (ce *ChunkEncoder) referToEntries(e *store.EditOp) {
+func referToEntries(w *ChunkWriter, e *store.EditOp) {
 	if e.Absent {
-		ce.extend(encodePlaceholders(ce.payload[:0], ce.items))
+		appendEntries(w, encodePlaceholders(w.Buffer[:0], w.Items))
 	}
-	switch group, name, count := []byte(e.Group), []byte(e.Name), decimalArg(e.Count); e.Kind {
+	switch group, name, count := []byte(e.Group), []byte(e.Name), DecimalArg(e.Count); e.Kind {
 	case store.EditDeliver:
-		options := [][]byte{timeName, decimalArg(e.Time), retriesName, count, forceName, justidName}
-		ce.emit("XCLAIM", slices.Concat([][]byte{group, name, zero}, ce.items, options)...)
+		options := [][]byte{timeName, DecimalArg(e.Time), retriesName, count, forceName, justidName}
+		w.Emit("XCLAIM", slices.Concat([][]byte{group, name, zero}, w.Items, options)...)
 	case store.EditNack:
-		head := [][]byte{group, []byte("FAIL"), retriesName, count, forceName, []byte("IDS"), decimalArg(int64(len(ce.items)))}
-		ce.emit("XNACK", slices.Concat(head, ce.items)...)
+		head := [][]byte{group, []byte("FAIL"), retriesName, count, forceName, []byte("IDS"), DecimalArg(int64(len(w.Items)))}
+		w.Emit("XNACK", slices.Concat(head, w.Items)...)
 	default:
-		ce.emit("XIDMPRECORD", group, name, ce.items[0])
+		w.Emit("XIDMPRECORD", group, name, w.Items[0])
 	}
 	if e.Absent {
-		ce.emit("XDEL", ce.items...)
+		w.Emit("XDEL", w.Items...)
 	}
 }
 
@@ -143,18 +140,17 @@ func encodePlaceholders(dst []byte, texts [][]byte) []byte {
 	return rdb.AppendLength(appendIDLengths(dst, store.StreamID{}), math.MaxInt64)
 }
 
-// extendStream appends the nodes of a chunk to an existing stream.
-func extendStream(c *Ctx, r store.Ref, it store.Item, val restored) {
-	more, isStream := val.(restoredStream)
-	if !isStream || !it.Exists() || it.Type() != store.TypeStream {
+// Extend appends the nodes of a chunk to an existing stream.
+func (s restoredStream) Extend(c *Ctx, r store.Ref, it store.Item) {
+	if !it.Exists() || it.Type() != store.TypeStream {
 		c.Out.Error(resp.ErrWrongType)
 		return
 	}
-	s := asStream(it)
-	if !s.Extend(more.StreamData) {
+	to := asStream(it)
+	if !to.Extend(s.StreamData) {
 		c.Out.Error(errAddSmaller)
 		return
 	}
-	s.SyncUsage(r)
+	to.SyncUsage(r)
 	c.Out.OK()
 }

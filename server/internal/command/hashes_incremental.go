@@ -1,0 +1,72 @@
+package command
+
+import "github.com/ringcache/ringcache/server/internal/storage/store"
+
+// hashPart selects the fields or values of a hash, or both.
+type hashPart uint8
+
+const (
+	hashFields hashPart = 1 << iota
+	hashValues
+)
+
+// replyHashIncrementally tries to start an incremental reply with the fields that have not expired by now. Removing an
+// expired field changes the key, like any write.
+func replyHashIncrementally(c *Ctx, h *store.Hash, what hashPart) bool {
+	stored := h.Stored()
+	if stored < OffloadThreshold {
+		return false
+	}
+	n, from := h.Len(), uint64(0)
+	began := h.Reopen(h.Item()) // a copy, so that h does not escape on the inline path
+	return ReplyIncrementally(c, stored, stored, func(c *Ctx, it store.Item) (done bool) {
+		switch {
+		case from > 0:
+		case what == hashFields|hashValues:
+			c.Out.Map(n)
+		default:
+			c.Out.Array(n)
+		}
+		h := began.Reopen(it)
+		from, done = h.ScanStep(from, StepElements, func(field, val store.Element) {
+			if what&hashFields != 0 {
+				c.ReplyElement(field)
+			}
+			if what&hashValues != 0 {
+				c.ReplyElement(val)
+			}
+		})
+		return done
+	})
+}
+
+// sampleHashIncrementally samples the fields that have not expired by now.
+func sampleHashIncrementally(c *Ctx, h *store.Hash, n int, repeat, withValues bool) bool {
+	if n < OffloadThreshold {
+		return false
+	}
+	if repeat && h.MostlyExpired() { // no draw would be short
+		return AwaitTurn(c, n)
+	}
+	began, begin := h.Reopen(h.Item()), func(c *Ctx) { ReplyMembersHeader(c, n, withValues) }
+	if repeat {
+		return SampleWithRepeats(c, n, h.Len(), begin, func(c *Ctx, it store.Item, batch int, fits func() bool) {
+			h := began.Reopen(it)
+			for more := true; batch > 0 && more; batch-- {
+				field, val, _ := h.Random()
+				randomField(c, field, val, withValues)
+				more = fits()
+			}
+		})
+	}
+	var from uint64
+	return SampleDistinct(c, n, h.Len(), begin, func(c *Ctx, it store.Item, o *Sampler) (done bool) {
+		h := began.Reopen(it)
+		from, done = h.ScanStep(from, StepElements, func(field, val store.Element) {
+			if o.SelectNext(c.KS) {
+				randomField(c, field, val, withValues)
+			}
+		})
+		return done
+	})
+}

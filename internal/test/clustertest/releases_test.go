@@ -1,8 +1,10 @@
 package clustertest
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -21,32 +23,55 @@ const (
 // buildingRelease is held during a build, so that tests that need the same release wait for it.
 var buildingRelease sync.Mutex
 
-// buildRelease returns the path of cached as it was at a commit. It builds each commit once per test binary.
+// buildRelease returns the path of cached as it was at a revision. The program stays in the user's cache directory,
+// under its commit, toolchain and platform, so that later runs and other clones need not build it.
 //
 // Wait for the status of such a node before sending it commands: 0.2.0 and 0.3.0 can reset a connection as they start.
-func buildRelease(t testing.TB, commit string) string {
+func buildRelease(t testing.TB, revision string) string {
 	t.Helper()
-	program := Tool(t, "cached-"+commit)
-	buildingRelease.Lock()
-	defer buildingRelease.Unlock()
-	if _, err := os.Stat(program); err == nil {
-		return program
+	if _, isTest := t.(*testing.T); isTest {
+		testenv.CheckOnly(t, "it builds and runs real processes")
 	}
 	root := moduleRoot(t)
-	if testenv.Command(testenv.Tool(t, "git"), "-C", root, "cat-file", "-e", commit+"^{commit}").Run() != nil {
-		testenv.Missing(t, "a clone with the commit "+commit)
+	out, err := testenv.Command(testenv.Tool(t, "git"), "-C", root, "rev-parse", "--verify", revision+"^{commit}").Output()
+	if err != nil {
+		testenv.Missing(t, "a clone with the commit "+revision)
 	}
+	commit := strings.TrimSpace(string(out))
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	toolchain := runtime.Version() + "-" + runtime.GOOS + "-" + runtime.GOARCH
+	program := filepath.Join(cache, "ringcache", "releases", toolchain, "cached-"+commit)
+
+	buildingRelease.Lock()
+	defer buildingRelease.Unlock()
+	if _, err := os.Stat(program); err != nil {
+		buildCommit(t, root, commit, program)
+	}
+	return program
+}
+
+// buildCommit builds cached from a commit of the repository at root. The program appears atomically, because other test
+// processes share the cache, and this one may be killed.
+func buildCommit(t testing.TB, root, commit, program string) {
+	t.Helper()
 	source := t.TempDir()
 	archive := filepath.Join(source, "source.tar")
+	partial := fmt.Sprintf("%s.%d.partial", program, os.Getpid())
+	defer os.Remove(partial)
 	const noInlining = "-gcflags=./...=-dwarf=false -l" // saves a quarter of the time
 	for _, args := range [][]string{
 		{"git", "-C", root, "archive", "--output", archive, commit},
 		{"tar", "-x", "-f", archive, "-C", source},
-		{"go", "build", "-C", source, "-pgo=off", "-trimpath", noInlining, "-ldflags=-s -w", "-o", program, "./cmd/cached"},
+		{"go", "build", "-C", source, "-pgo=off", "-trimpath", noInlining, "-ldflags=-s -w", "-o", partial, "./cmd/cached"},
 	} {
 		if out, err := testenv.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
 		}
 	}
-	return program
+	if err := os.Rename(partial, program); err != nil {
+		t.Fatal(err)
+	}
 }

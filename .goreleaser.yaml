@@ -1,10 +1,11 @@
-# Release archives and packages. `make dist` builds them into dist/.
+# The archives, packages, bills of materials and checksums of a release. `make dist` builds them into dist/.
 version: 2
 project_name: ringcache
 
 before:
   hooks:
     - deploy/packages/completions.sh
+    - deploy/packages/notices.sh bin/THIRD_PARTY_NOTICES
 
 # The flags are those of the Makefile and the Dockerfile. The programs take their version from internal/version.
 builds:
@@ -28,6 +29,7 @@ archives:
     wrap_in_directory: true
     files:
       - LICENSE
+      - {src: bin/THIRD_PARTY_NOTICES, strip_parent: true}
       - README.md
       - CHANGELOG.md
       - {src: bin/completions/*, dst: completions, strip_parent: true}
@@ -55,6 +57,8 @@ nfpms:
       - {src: bin/completions/_cachectl, dst: /usr/share/zsh/site-functions/_cachectl, packager: rpm}
       - {src: LICENSE, dst: /usr/share/doc/ringcache/copyright, packager: deb}
       - {src: LICENSE, dst: /usr/share/licenses/ringcache/LICENSE, type: license, packager: rpm}
+      # Slim installations of Debian drop all of /usr/share/doc but the file copyright.
+      - {src: bin/THIRD_PARTY_NOTICES, dst: /usr/share/licenses/ringcache/THIRD_PARTY_NOTICES, file_info: {mode: 0644}}
     scripts:
       preinstall: deploy/packages/preinstall.sh
       postinstall: deploy/packages/reload.sh
@@ -66,8 +70,19 @@ nfpms:
       rpm:
         dependencies: [/usr/sbin/useradd]
 
+# One CycloneDX document for each archive, from the modules that the linker has recorded in its programs.
+sboms:
+  - artifacts: archive
+    cmd: syft
+    args: [scan, $artifact, --source-name, ringcache, --source-version, "{{ .Version }}", --output, cyclonedx-json=$document]
+    env: [SYFT_CHECK_FOR_APP_UPDATE=false, SYFT_FILE_METADATA_SELECTION=none] # the latter would list temporary paths
+    documents: ["ringcache_{{ .Version }}_{{ .Os }}_{{ .Arch }}.cdx.json"]
+
 checksum:
   name_template: checksums.txt
+  extra_files:
+    - glob: bin/ringcache-{{ .Version }}.tgz
+    - glob: bin/THIRD_PARTY_NOTICES
 
 snapshot:
   version_template: '{{ envOrDefault "PACKAGE_VERSION" .Version }}'

@@ -20,6 +20,8 @@ ARG VERSION=
 RUN CGO_ENABLED=0 GOOS=linux GOARCH=$TARGETARCH go build -trimpath -pgo=cmd/cached/default.pgo \
         -ldflags "-s -w -X main.version=$VERSION" -o /out/usr/local/bin/ ./cmd/cached ./cmd/cachectl \
     && ln -s usr/local/bin/cached usr/local/bin/cachectl /out/ \
+    && mkdir -p /out/usr/share/licenses/ringcache \
+    && deploy/packages/notices.sh /out/usr/share/licenses/ringcache/THIRD_PARTY_NOTICES \
     && mkdir -m 1777 /out/tmp \
     && mkdir /data
 
@@ -45,6 +47,7 @@ RUN for name in redis valkey; do \
     && ln -sf bash /bin/sh \
     && install -d -o 999 -g 999 -m 777 /data
 COPY --from=build /out/usr/local/bin/ /usr/local/bin/
+COPY --from=build /out/usr/share/licenses/ /usr/share/licenses/
 COPY deploy/image/docker-entrypoint.sh /usr/local/bin/
 COPY LICENSE /usr/share/licenses/ringcache/LICENSE
 WORKDIR /data

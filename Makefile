@@ -6,7 +6,7 @@ TOOLS    := bin/tools
 LINTERS  := $(TOOLS)/golangci-lint $(TOOLS)/gofumpt $(TOOLS)/foreign
 
 .DEFAULT_GOAL := help
-.PHONY: help run build dist test race checkptr fuzz cover bench pgo microbench bench-compare check soak deploy-test clients lint fmt docs clean
+.PHONY: help run build dist publish test race checkptr fuzz cover bench pgo microbench bench-compare check soak deploy-test clients lint fmt docs clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -21,9 +21,22 @@ run: ## build quickly, and run a cluster of three nodes until Ctrl-C; ARGS holds
 build: ## build bin/cached and bin/cachectl as for a release
 	CGO_ENABLED=0 go build -trimpath -pgo=cmd/cached/default.pgo -ldflags "-s -w -X main.version=$(VERSION)" -o bin/ ./cmd/...
 
-# A snapshot needs no git tag, and takes its version from the source.
-dist: ## build the release archives, deb and rpm into dist; needs GoReleaser
-	PACKAGE_VERSION=$$(sed -n 's/^const Number = "\(.*\)"/\1/p' internal/version/version.go) goreleaser release --snapshot --clean --timeout 1h
+# Everything in a release has the version in internal/version. A snapshot of GoReleaser needs no git tag. It empties dist,
+# so the chart and the notices wait in bin for their checksums.
+RELEASE = $(shell sed -n 's/^const Number = "\(.*\)"/\1/p' internal/version/version.go)
+CHART   = bin/ringcache-$(RELEASE).tgz
+
+# One build runs at a time, so that the second program finds the packages that it shares with the first.
+dist: ## build a whole release into dist; needs GoReleaser, Helm and Syft
+	helm package --version $(RELEASE) --app-version $(RELEASE) --destination bin deploy/helm/ringcache
+	PACKAGE_VERSION=$(RELEASE) goreleaser release --snapshot --clean --parallelism 1 --timeout 2h
+	cp $(CHART) bin/THIRD_PARTY_NOTICES dist/
+
+publish: ## upload dist to a draft release on GitHub; needs gh, and the version's tag on this commit
+	@git tag --points-at HEAD | grep -qxF v$(RELEASE) || { echo "this commit lacks the tag v$(RELEASE)"; exit 2; }
+	cd dist && sha256sum --check --quiet checksums.txt
+	cd dist && gh release create v$(RELEASE) --draft --verify-tag --title $(RELEASE) --notes 'See CHANGELOG.md.' \
+		checksums.txt $$(awk '{ print $$2 }' checksums.txt)
 
 # These targets compile alike, so they share the build cache, also between clones. They need no C compiler, no profile
 # and no debug information; vet is one of the linters. The Redis client libraries, which only tests use, are large, and

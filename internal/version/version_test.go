@@ -25,6 +25,18 @@ func TestChangelogHasThisVersion(t *testing.T) {
 	}
 }
 
+func TestChartHasThisVersion(t *testing.T) {
+	text, err := os.ReadFile("../../deploy/helm/ringcache/Chart.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, field := range []string{"version", "appVersion"} {
+		if line := field + ": " + Number; !strings.Contains(string(text), "\n"+line+"\n") {
+			t.Errorf("Chart.yaml lacks the line %q", line)
+		}
+	}
+}
+
 func TestMetadata(t *testing.T) {
 	vcs := func(modified string) []debug.BuildSetting {
 		return []debug.BuildSetting{{Key: "vcs.revision", Value: "fedcba9876543210"}, {Key: "vcs.modified", Value: modified}}

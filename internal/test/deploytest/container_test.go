@@ -33,6 +33,7 @@ if [ -n "$target" ]; then
 	buildah commit -q --rm $c docker.io/library/debian:13-slim
 fi
 mkdir -p $work/context/{data,out/usr/local/bin}; cp bin/deploytest/* $work/context/out/usr/local/bin
+mkdir -p $work/context/out/usr/share/licenses/ringcache; deploy/packages/notices.sh $work/context/out` + noticesPath + `
 cp -r --parents LICENSE deploy/image $work/context
 { printf 'FROM scratch AS build\nCOPY . /\n'; awk '/^FROM / { n++ } n > 1' Dockerfile; } >$work/Dockerfile
 buildah bud --isolation chroot --format docker --pull-never --target "$target" -t built -f $work/Dockerfile $work/context >&2

@@ -58,6 +58,8 @@ func TestDropInImage(t *testing.T) {
 	if !sandbox(t, "target=drop-in; "+buildTarget) {
 		return
 	}
+	const root = "bin/images/image-drop-in"
+	wantNotices(t, root+noticesPath, root+"/usr/local/bin")
 	sh(t, "ip link add eth0 type bridge; ip addr add 192.0.2.2/24 dev eth0; ip link set eth0 up")
 	const protected = "bind 0.0.0.0\nprotected-mode yes\n"
 	files := map[string]string{"/etc/a.conf": protected + "requirepass pw\nuser reader on >other ~* +get\n", "/etc/plain": "requirepass pw\n"}

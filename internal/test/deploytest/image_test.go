@@ -15,7 +15,7 @@ import (
 const standIn = `
 printf '[storage]\ndriver = "vfs"\ngraphroot = "%s/graph"\nrunroot = "/run/storage"\n' "$1" >"$CONTAINERS_STORAGE_CONF"
 c=$(buildah from scratch); m=$(buildah mount $c)
-tools="/bin/sh /bin/mkdir /bin/ln"
+tools="/bin/sh /bin/mkdir /bin/ln /bin/cat /bin/grep /bin/sort"
 cp -L --parents $tools $(ldd $tools | grep -o '/lib[^ ]*' | sort -u) $m
 mkdir -m 1777 $m/tmp
 buildah config --env PATH=/usr/local/go/bin:/bin --env GOPATH=/go --env GOCACHE=/gocache --env GOPROXY=off \
@@ -61,6 +61,7 @@ func TestImage(t *testing.T) {
 		contains(t, sh(t, `buildah inspect --type image --format '{{.Docker.Architecture}}' ringcache:$1`, arch), arch)
 		contains(t, sh(t, `cmp LICENSE $1/usr/share/licenses/ringcache/LICENSE; cd $1; stat -c '%n %u %a' data tmp`, root),
 			"data 65532 755", "tmp 0 1777")
+		wantNotices(t, root+noticesPath, root+"/usr/local/bin")
 	}
 
 	var image struct {

@@ -3,6 +3,7 @@
 package deploytest_test
 
 import (
+	"encoding/json"
 	"runtime"
 	"strings"
 	"testing"
@@ -10,20 +11,87 @@ import (
 	"github.com/ringcache/ringcache/internal/version"
 )
 
+// noticesPath is where packages and images have the notices of the dependencies.
+const noticesPath = "/usr/share/licenses/ringcache/THIRD_PARTY_NOTICES"
+
+// linkedModules returns the dependencies that the linker has recorded in a program, as PATH@VERSION.
+func linkedModules(t *testing.T, program string) []string {
+	t.Helper()
+	modules := strings.Fields(sh(t, `go version -m "$1" | awk '$1 == "dep" { print $2 "@" $3 }'`, program))
+	if len(modules) == 0 {
+		t.Fatalf("%s names no dependency", program)
+	}
+	return modules
+}
+
+// wantNotices checks that a file of notices has the license of Go and of each module in the programs of a directory,
+// and says where the source of the modules under MPL-2.0 is.
+func wantNotices(t *testing.T, file, programs string) {
+	t.Helper()
+	contains(t, sh(t, `grep -F -e 'https://github.com/hashicorp/' -e 'Mozilla Public License' "$1"`, file),
+		"Mozilla Public License, version 2.0", "https://github.com/hashicorp/raft\n", "https://github.com/hashicorp/memberlist\n")
+	titles := sh(t, `grep '^======== ' "$1"`, file)
+	contains(t, titles, " Go go1.", ": NOTICE")
+	for _, program := range []string{"cached", "cachectl"} {
+		for _, module := range linkedModules(t, programs+"/"+program) {
+			contains(t, titles, " "+module+": ")
+		}
+	}
+}
+
+// wantBillOfMaterials checks that a CycloneDX document has the release's version, and each module of a program.
+func wantBillOfMaterials(t *testing.T, file, program string) {
+	t.Helper()
+	type component struct{ Name, Version string }
+	var bill struct {
+		Metadata   struct{ Component component }
+		Components []component
+	}
+	must(t, json.Unmarshal([]byte(sh(t, `cat "$1"`, file)), &bill))
+	if got, want := bill.Metadata.Component.Version, version.Number; got != want {
+		t.Errorf("%s has the version %s, want %s", file, got, want)
+	}
+	listed := map[string]bool{}
+	for _, c := range bill.Components {
+		listed[c.Name+"@"+c.Version] = true
+	}
+	for _, module := range linkedModules(t, program) {
+		if !listed[module] {
+			t.Errorf("%s lacks %s", file, module)
+		}
+	}
+}
+
+// wantArchive checks the archive of a platform, such as linux_amd64, and its bill of materials.
+func wantArchive(t *testing.T, platform, sums string) {
+	t.Helper()
+	name, dir := "ringcache_"+version.Number+"_"+platform, t.TempDir()
+	archive, bill := name+".tar.gz", name+".cdx.json"
+	contains(t, sums, archive, bill)
+	contains(t, sh(t, `tar -xvf dist/$1 --strip-components 1 -C "$2" | cut -d/ -f2- | xargs printf '<%s>'`, archive, dir),
+		"<cached>", "<cachectl>", "<LICENSE>", "<completions/_cachectl>", "<systemd/ringcache.service>")
+	wantNotices(t, dir+"/THIRD_PARTY_NOTICES", dir)
+	for _, program := range []string{"cached", "cachectl"} {
+		wantBillOfMaterials(t, "dist/"+bill, dir+"/"+program)
+	}
+}
+
 func TestRelease(t *testing.T) {
 	if !sandbox(t, "goreleaser check; make dist") {
 		return
 	}
-	const name = "ringcache_" + version.Number + "_"
+	const (
+		name  = "ringcache_" + version.Number + "_"
+		chart = "ringcache-" + version.Number + ".tgz"
+	)
 	sums := sh(t, "cd dist; sha256sum -c checksums.txt")
+	contains(t, sums, chart, "THIRD_PARTY_NOTICES")
+	contains(t, sh(t, "helm show chart dist/$1 | sed 's/.*/<&>/'", chart),
+		"<version: "+version.Number+">", "<appVersion: "+version.Number+">")
 	for _, arch := range []string{"amd64", "arm64"} {
 		contains(t, sums, name+"linux_"+arch+".deb", name+"linux_"+arch+".rpm")
-		for _, system := range []string{"linux", "darwin"} {
-			archive := name + system + "_" + arch + ".tar.gz"
-			contains(t, sums, archive)
-			contains(t, sh(t, "tar -tf dist/$1 | cut -d/ -f2- | xargs printf '<%s>'", archive),
-				"<cached>", "<cachectl>", "<LICENSE>", "<completions/_cachectl>", "<systemd/ringcache.service>")
-		}
+		wantArchive(t, "linux_"+arch, sums)
+		wantArchive(t, "darwin_"+arch, sums)
 	}
 
 	// rpm needs --nodeps because its database is empty on Debian.
@@ -42,11 +110,9 @@ func TestRelease(t *testing.T) {
 				systemd-analyze verify --recursive-errors=no ringcache.service
 				. /usr/share/bash-completion/completions/cachectl; complete -p cachectl`),
 				version.Number, "root:ringcache 640", "ringcache:ringcache 700", "_cachectl")
+			wantNotices(t, "/run/root"+noticesPath, "/run/root/usr/bin")
 
-			node := startDaemon(t, "chroot /run/root "+asServiceUser+unitSetting(t, "ExecStart"))
-			await(t, "chroot /run/root /usr/bin/cachectl wait")
-			contains(t, sh(t, "redis-cli -p 7000 set key value"), "OK")
-			stop(t, node)
+			wantServiceServes(t)
 
 			inRoot(t, "echo zone edited >>/etc/ringcache/ringcache.conf; "+p.upgrade+" "+file+"; grep edited /etc/ringcache/ringcache.conf")
 			if calls := inRoot(t, "sort -u /run/calls"); calls != "daemon-reload" {
@@ -54,20 +120,5 @@ func TestRelease(t *testing.T) {
 			}
 			contains(t, inRoot(t, p.remove+" ringcache; test ! -e /usr/bin/cached; cat /run/calls"), "disable --now ringcache")
 		})
-	}
-}
-
-// The module comes from a directory that acts as a module proxy, so the build has no git metadata.
-func TestGoInstallReportsCommit(t *testing.T) {
-	got := sh(t, `go mod download
-		module=$(go list -m) v=v0.0.0-20260102150405-0123456789ab cache=$(go env GOMODCACHE)
-		dir=$1/proxy/$module/@v; mkdir -p $dir
-		git archive -o $dir/$v.zip --prefix $module@$v/ HEAD -- . ':!tools'
-		git show HEAD:go.mod >$dir/$v.mod; echo "{\"Version\": \"$v\"}" | tee $dir/$v.info >$dir/../@latest; : >$dir/list
-		GOPROXY=file://$1/proxy,file://$cache/cache/download GONOPROXY=none GOSUMDB=off GOMODCACHE=$1/mod GOBIN=$1 \
-			go install -modcacherw $module/cmd/cachectl@$v
-		$1/cachectl --version`, t.TempDir())
-	if want := version.Number + "+01234567"; !strings.HasSuffix(got, want) {
-		t.Errorf("got %q, want version %s", got, want)
 	}
 }

@@ -3,13 +3,17 @@
 # If set, VERSION replaces the version in internal/version.
 VERSION  ?=
 TOOLS    := bin/tools
-LINTERS  := $(TOOLS)/golangci-lint $(TOOLS)/gofumpt $(TOOLS)/foreign
+LINTERS  := $(TOOLS)/golangci-lint $(TOOLS)/gofumpt $(TOOLS)/foreign $(TOOLS)/actionlint
 
 .DEFAULT_GOAL := help
-.PHONY: help run build dist publish test race checkptr fuzz cover bench pgo microbench bench-compare check soak deploy-test clients lint fmt docs clean
+.PHONY: help run build dist publish test test-unit test-clusters test-process test-upgrade race checkptr fuzz cover check \
+	soak soak-tests soak-schedules soak-race soak-fuzz deploy-test clients bench pgo microbench bench-compare lint fmt docs clean
+
+# Each stage uses all cores, and clusters fail over when they are starved.
+.NOTPARALLEL:
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 # This build shares the build cache with the tests. It omits profile-guided optimization, which takes twice as long.
 run: ## build quickly, and run a cluster of three nodes until Ctrl-C; ARGS holds flags of `cached local`
@@ -41,14 +45,16 @@ publish: ## upload dist to a draft release on GitHub; needs gh, and the version'
 # These targets compile alike, so they share the build cache, also between clones. They need no C compiler, no profile
 # and no debug information; vet is one of the linters. The Redis client libraries, which only tests use, are large, and
 # compile much faster without optimization. The compiler saves a quarter of its time by collecting garbage only at 1 GiB.
-QUICK := run test race checkptr fuzz cover lint soak deploy-test
+TESTS := test test-unit test-clusters test-process test-upgrade race fuzz cover
+SOAKS := soak-tests soak-schedules soak-race soak-fuzz
+QUICK := run $(TESTS) checkptr lint $(SOAKS) deploy-test
 $(QUICK): export CGO_ENABLED := 0
 $(QUICK): export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false
 $(filter-out deploy-test,$(QUICK)): export GOFLAGS += '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
-test race fuzz cover lint: export GOFLAGS += '-gcflags=github.com/redis/...=-dwarf=false -N -l'
+$(TESTS) lint: export GOFLAGS += '-gcflags=github.com/redis/...=-dwarf=false -N -l'
 
 # Tests save a sixth of their CPU time by collecting garbage less often. Nodes that are processes keep the default.
-test race checkptr fuzz cover: export GOGC := 400
+$(TESTS) checkptr: export GOGC := 400
 
 # Runs `go test` once for each list of arguments after a `--`, and prints one report.
 REPORT := go run ./internal/test/testenv/report
@@ -72,13 +78,25 @@ IN_PROCESS = -timeout 20m -p 4 $(filter-out $(PROCESSES),$(TESTED))
 VIRTUAL    = -p 4 -tags front_portable -run '^TestVirtual' $(call having,^func TestVirtual,*_test.go)
 CLUSTERS   = -timeout 40m $(PROCESSES)
 
-# VIRTUAL and CLUSTERS need further builds of the server, so only the higher tiers compile them.
 test: ## run the quick tests, which every change must pass
-ifeq ($(filter check soak,$(RINGCACHE_TEST_TIER)),)
 	@$(REPORT) -budget $(BUDGET) -- $(TESTFLAGS) $(IN_PROCESS)
-else
-	@$(REPORT) -- $(TESTFLAGS) $(IN_PROCESS) -- $(TESTFLAGS) $(VIRTUAL) -- $(TESTFLAGS) $(CLUSTERS)
-endif
+
+# VIRTUAL and CLUSTERS need further builds of the server, so `make test` leaves them out.
+test-unit test-clusters test-process test-upgrade: export RINGCACHE_TEST_TIER ?= check
+
+# The tests of the README start the cluster of `make run` themselves, so this only shows that the target builds.
+test-unit: ## run the tests of `make check` that need no cluster of real processes
+	@$(REPORT) -- $(TESTFLAGS) $(IN_PROCESS) -- $(TESTFLAGS) $(VIRTUAL)
+	@$(MAKE) --no-print-directory run ARGS=--help >/dev/null
+
+test-clusters: ## run the tests of real processes; test-process and test-upgrade divide them between two machines
+	@$(REPORT) -- $(TESTFLAGS) $(CLUSTERS)
+
+test-process:
+	@$(REPORT) -- $(TESTFLAGS) -skip Upgrade $(CLUSTERS)
+
+test-upgrade:
+	@$(REPORT) -- $(TESTFLAGS) -run Upgrade $(CLUSTERS)
 
 # CLUSTERS is left out, because its nodes are other processes, whose statements are not counted.
 cover: export RINGCACHE_TEST_TIER ?= check
@@ -140,14 +158,26 @@ bench-compare: $(TOOLS)/benchstat ## compare the stages of a request with those 
 	@.ci/compare "$(BASE)" '$(STAGE)' $(COUNT) $(BENCHTIME)
 	@$(TOOLS)/benchstat base=bin/compare/base.txt now=bin/compare/now.txt
 
-check: ## all that CI runs: test, lint, race, checkptr, fuzz; prints the time of each
+check: ## run all that a pull request must pass: lint, test-unit, test-clusters, race and checkptr
 	@.ci/check
 
-soak: export RINGCACHE_TEST_TIER := soak
-soak: build ## the long, random and timed runs: for a night on a quiet machine
+ci-%: ## install what the target % needs on Debian, and run it; the workflows call these
+	@.ci/run $*
+
+soak: build $(SOAKS) ## run the long, random and timed tests: for a night on a quiet machine
+
+$(SOAKS): export RINGCACHE_TEST_TIER := soak
+
+soak-tests:
 	$(REPORT) -- -count=1 -timeout 6h -p 1 ./... -- -count=1 -timeout 1h $(VIRTUAL) -- -count=1 -tags front_portable ./server/internal/netloop
+
+soak-schedules:
 	$(REPORT) -- -count=1 -timeout 3h -tags few_slots -run TestManySchedules ./ring/control/internal/controller
+
+soak-race:
 	CGO_ENABLED=1 $(REPORT) -- -count=1 -timeout 3h -p 1 -race ./... -- -count=1 -timeout 3h -race $(VIRTUAL)
+
+soak-fuzz:
 	.ci/fuzz 60s
 
 # The chart's scenarios mostly wait, so three run at once. More cause false failovers on two cores.
@@ -158,12 +188,13 @@ deploy-test: ## test the image, packages, Compose file, unit and chart; needs ro
 clients: ## install client libraries of other languages under bin, for `make check`
 	.ci/clients
 
-lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can compile it, the compiler's profile, and the dashboard's types
+lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can compile it, the compiler's profile, the workflows and the dashboard's types
 	@unformatted=$$($(TOOLS)/gofumpt -l $$(git ls-files -co --exclude-standard '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "not formatted (make fmt):"; echo "$$unformatted"; exit 1; fi
 	GOGC=200 $(TOOLS)/golangci-lint run ./...
 	GOGC=200 $(TOOLS)/foreign darwin
 	go tool preprofile -i cmd/cached/default.pgo >/dev/null
+	$(TOOLS)/actionlint -shellcheck= -pyflakes=
 	npx --yes --package typescript@5.9.3 tsc -p server/internal/observe/dashboard
 
 fmt: $(TOOLS)/gofumpt ## format the source
@@ -175,16 +206,13 @@ docs: ## write the generated pages in docs/reference
 clean: ## remove what was built
 	rm -rf bin dist
 
-# The tools are pinned in tools/go.mod and built from source, once.
+# The tools are pinned in the modules under tools, and built from source, once.
 $(TOOLS)/foreign: tools/go.mod tools/go.sum tools/foreign/main.go
 	@mkdir -p $(TOOLS)
 	@go build -C tools -o "$(CURDIR)/$@" ./foreign
 
-# With the linters that are enabled only: compiling the others takes longer than running these.
-$(TOOLS)/golangci-lint: tools/go.mod tools/go.sum tools/fewer/main.go .golangci.yml
-	@mkdir -p $(TOOLS)
-	@echo "building golangci-lint"; dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && modfile=$$(go run -C tools ./fewer ../.golangci.yml "$$dir") && \
-		go build -C tools -modfile="$$modfile" -o "$(CURDIR)/$@" github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+$(TOOLS)/actionlint: tools/actionlint/go.mod tools/actionlint/go.sum
+	@go build -C tools/actionlint -o "$(CURDIR)/$@" github.com/rhysd/actionlint/cmd/actionlint
 
 $(TOOLS)/%: tools/go.mod tools/go.sum
 	@mkdir -p $(TOOLS)

@@ -1,8 +1,8 @@
 package boot
 
 import (
-	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
@@ -31,24 +31,22 @@ type runningNode struct {
 	rdbPath    string   // of the file that SAVE writes
 }
 
-// startMonitoring starts log sharing, the views and the HTTP port. stop must be called even after an error.
-func (n runningNode) startMonitoring(ctx context.Context, o *Options, handler *nodeLog) (stop func(), err error) {
-	o.OnStarted(n.log)
-	stopLogs, stopResources := shareLogs(n, handler), recordResources(n)
-	stopKeys, stopEvents := n.serveKeyViews(), n.recordEvents()
+// startMonitoring starts log sharing, the views and the HTTP port.
+func (n *instance) startMonitoring() error {
+	n.redisFiles, n.rdbPath = slices.Clone(n.load.unloaded), n.load.rdbPath()
+	n.opt.OnStarted(n.log)
+	n.closers.push(shareLogs(n.runningNode, n.handler))
+	n.closers.push(recordResources(n.runningNode))
+	n.closers.push(n.serveKeyViews())
+	n.closers.push(n.recordEvents())
 	serveTopics(n.control, n.topics)
-	stopHTTP, err := serveHTTP(ctx, n)
-	stopReadyLine := n.logReadyLine(ctx)
-	return func() {
-		stopReadyLine()
-		if err == nil {
-			stopHTTP()
-		}
-		stopEvents()
-		stopKeys()
-		stopResources()
-		stopLogs()
-	}, err
+	stopHTTP, err := serveHTTP(n.ctx, n.runningNode)
+	if err != nil {
+		return err
+	}
+	n.closers.push(stopHTTP)
+	n.closers.push(n.logReadyLine(n.ctx))
+	return nil
 }
 
 // serveKeyViews registers the views of the keyspace.

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/durable"
 	"github.com/ringcache/ringcache/internal/transfer"
 )
 
@@ -96,10 +97,7 @@ func writePartial(path string, content func(io.Writer) error) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err = content(f); err == nil {
-		err = f.Sync()
-	}
-	if err = cmp.Or(err, f.Close()); err != nil {
+	if err = durable.Fill(f, content); err != nil {
 		_ = os.Remove(f.Name())
 	}
 	return f.Name(), err
@@ -112,20 +110,5 @@ func writeAtomically(path string, content func(io.Writer) error) error {
 		return err
 	}
 	defer os.Remove(partial)
-	return renameDurably(partial, path)
-}
-
-func renameDurably(from, to string) error {
-	if err := os.Rename(from, to); err != nil {
-		return err
-	}
-	return syncDirOf(to)
-}
-
-func syncDirOf(path string) error {
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return cmp.Or(dir.Sync(), dir.Close())
+	return durable.Rename(partial, path)
 }

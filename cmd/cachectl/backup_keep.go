@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/durable"
 )
 
 // Generations.
@@ -68,7 +70,7 @@ func addGeneration(path, base string, link func(from, to string) error) (string,
 	if len(older) > 0 {
 		last := older[len(older)-1]
 		if os.SameFile(last.FileInfo, info) { // a killed backup got this far
-			return last.path, syncDirOf(path)
+			return last.path, durable.SyncDir(filepath.Dir(path))
 		}
 		if next := last.time.Add(time.Second); at.Before(next) { // names stay in order, whatever the clock does
 			at = next
@@ -76,7 +78,7 @@ func addGeneration(path, base string, link func(from, to string) error) (string,
 	}
 	name := base + "." + at.UTC().Format(generationLayout)
 	if link(path, name) == nil {
-		return name, syncDirOf(path)
+		return name, durable.SyncDir(filepath.Dir(path))
 	}
 	f, err := os.Open(path)
 	if err != nil {

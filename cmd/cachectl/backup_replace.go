@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/ringcache/ringcache/internal/durable"
 	"github.com/ringcache/ringcache/internal/transfer"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
 )
@@ -58,12 +59,12 @@ func (p replacePolicy) save(e *env, out backupFile, b io.WriterTo, r *backupRepo
 	case shrink != nil:
 		return replaceLarger(partial, out.path, shrink, r, r.warner(e))
 	case p.keep == 0:
-		return renameDurably(partial, out.path)
+		return durable.Rename(partial, out.path)
 	}
 	if _, err := addGeneration(out.path, out.path, os.Link); err != nil {
 		return fmt.Errorf("keep the previous backup: %w", err)
 	}
-	if err := renameDurably(partial, out.path); err != nil {
+	if err := durable.Rename(partial, out.path); err != nil {
 		return err
 	}
 	_ = os.Remove(out.path + rejectedSuffix) // there is usually none
@@ -76,7 +77,7 @@ func (p replacePolicy) save(e *env, out backupFile, b io.WriterTo, r *backupRepo
 // reject returns the error for a backup in partial that may not replace path, for the reason shrink.
 func (p replacePolicy) reject(partial, path string, shrink error, r *backupReport) error {
 	err := fmt.Errorf("%s was not replaced, because %w; restore it if data was lost, or else add --allow-shrink", path, shrink)
-	if rejected := path + rejectedSuffix; p.keep > 0 && r.Keys > 0 && renameDurably(partial, rejected) == nil {
+	if rejected := path + rejectedSuffix; p.keep > 0 && r.Keys > 0 && durable.Rename(partial, rejected) == nil {
 		return fmt.Errorf("%w; the new backup is in %s", err, rejected)
 	}
 	return err
@@ -88,7 +89,7 @@ func replaceLarger(partial, path string, shrink error, r *backupReport, warn fun
 		return fmt.Errorf("keep the previous backup: %w", err)
 	}
 	warn(fmt.Errorf("the previous backup stays as %s, because %w; restore it if data was lost, or else delete it", r.Displaced, shrink))
-	if err := renameDurably(partial, path); err != nil {
+	if err := durable.Rename(partial, path); err != nil {
 		return err
 	}
 	if err := pruneDisplaced(path, warn); err != nil {

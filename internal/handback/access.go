@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+
+	"github.com/ringcache/ringcache/internal/durable"
 )
 
 // Redis's modes, less the umask.
@@ -55,10 +57,7 @@ func (a *access) create(path string, content func(io.Writer) error) error {
 		return err
 	}
 	a.grant(f, a.mode)
-	if err = content(f); err == nil {
-		err = f.Sync()
-	}
-	return cmp.Or(err, f.Close())
+	return durable.Fill(f, content)
 }
 
 func (a *access) copy(from, to string) error {

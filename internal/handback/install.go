@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/ringcache/ringcache/internal/durable"
 	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/internal/takeover"
 	"github.com/ringcache/ringcache/internal/transfer/aof"
@@ -69,7 +70,7 @@ func (j *job) stageDirectory(access *access) error {
 		access.create(j.path(stagedAOF, incr), func(io.Writer) error { return nil }),
 		access.create(j.path(stagedAOF, manifest), func(w io.Writer) error { _, err := io.WriteString(w, text); return err }),
 		j.stageBase(access, j.path(stagedAOF, base)),
-		syncDir(j.path(stagedAOF)),
+		durable.SyncDir(j.path(stagedAOF)),
 	)
 }
 
@@ -173,12 +174,7 @@ func (j *job) setAside(path string) error {
 	return j.step(err)
 }
 
-func (j *job) rename(from, to string) error {
-	if err := os.Rename(from, to); err != nil {
-		return err
-	}
-	return j.step(syncDir(filepath.Dir(to)))
-}
+func (j *job) rename(from, to string) error { return j.step(durable.Rename(from, to)) }
 
 // step ends a change of the directory whose result is err.
 func (j *job) step(err error) error {
@@ -186,12 +182,4 @@ func (j *job) step(err error) error {
 		return j.afterStep()
 	}
 	return err
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return cmp.Or(dir.Sync(), dir.Close())
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/durable"
 	"github.com/ringcache/ringcache/internal/transfer/aof"
 )
 
@@ -119,12 +120,12 @@ func renameAside(path, stem string) (renamed string, err error) {
 	if err := os.Rename(path, renamed); err != nil {
 		return "", err
 	}
-	return renamed, syncDir(filepath.Dir(path))
+	return renamed, durable.SyncDir(filepath.Dir(path))
 }
 
 // WriteAside durably stores data under the name that SetAside would give to path.
 func WriteAside(path string, data []byte) (string, error) {
-	if err := writeSynced(path+".tmp", data); err != nil {
+	if err := durable.WriteFile(path+".tmp", data); err != nil {
 		return "", err
 	}
 	return renameAside(path+".tmp", path)
@@ -157,28 +158,10 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// writeSynced creates a file, and syncs it.
-func writeSynced(path string, data []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	return errors.Join(err, f.Sync(), f.Close())
-}
-
 // writeReadable durably creates a file that all may read, because Redis and the node may run as different users.
 func writeReadable(path, text string) error {
-	if err := writeSynced(path, []byte(text)); err != nil {
+	if err := durable.WriteFile(path, []byte(text)); err != nil {
 		return err
 	}
-	return errors.Join(os.Chmod(path, 0o644), syncDir(filepath.Dir(path)))
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return errors.Join(os.Chmod(path, 0o644), durable.SyncDir(filepath.Dir(path)))
 }

@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/ringcache/ringcache/internal/durable"
 )
 
 const (
@@ -68,18 +70,18 @@ func CommitSave(partial, path string, rename func() error) error {
 		err = os.Rename(pending, final)
 	}
 	if err == nil {
-		err = cmp.Or(writeSynced(pending, receipt), syncDir(dir))
+		err = cmp.Or(durable.WriteFile(pending, receipt), durable.SyncDir(dir))
 	}
 	if err == nil {
 		err = rename()
 	}
 	if err == nil {
-		err = syncDir(dir)
+		err = durable.SyncDir(dir)
 	}
 	if err != nil {
 		return err
 	}
-	return cmp.Or(os.Rename(pending, final), syncDir(dir))
+	return durable.Rename(pending, final)
 }
 
 // forgetLastSave makes the last saved file count as new, should it return.

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/ringcache/ringcache/internal/durable"
 )
 
 const (
@@ -68,13 +70,10 @@ func (r Record) Write(dir string) error {
 		return nil
 	}
 	path := filepath.Join(dir, recordName)
-	if err := writeSynced(path+".tmp", text); err != nil {
+	if err := durable.WriteFile(path+".tmp", text); err != nil {
 		return err
 	}
-	if err := os.Rename(path+".tmp", path); err != nil {
-		return err
-	}
-	return syncDir(dir)
+	return durable.Rename(path+".tmp", path)
 }
 
 func (r Record) encode() []byte {

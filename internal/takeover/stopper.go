@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/ringcache/ringcache/internal/durable"
 )
 
 // Without its append-only files, a Redis with appendonly yes would start empty. A stopper makes it exit instead: it is
@@ -39,7 +41,7 @@ func Supersede(dir string, n Names) (renamed []string, err error) {
 		os.MkdirAll(folder, 0o755),
 		writeReadable(filepath.Join(folder, n.AppendFilename), stopperText),
 		writeReadable(n.manifest(dir), fmt.Sprintf("file %q seq 1 type b\n", n.AppendFilename)),
-		syncDir(dir),
+		durable.SyncDir(dir),
 	)
 }
 

@@ -16,12 +16,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/durable"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control/internal/controller"
 )
 
-// The files of a data directory. The JSON files are replaced atomically; see replaceFile.
+// The files of a data directory. The JSON files are replaced atomically.
 const (
 	lockFile         = "lock"         // held by the running process (flock)
 	nodeFile         = "node.json"    // the node's ID and incarnation
@@ -197,7 +198,7 @@ func (d *Dir) load() error {
 	case !found && cs.ID != "":
 		return fmt.Errorf("%w: %s has a cluster id, but %s is missing", ErrDirState, d.path, nodeFile)
 	case !found:
-		if err := syncParents(d.path, syncDir); err != nil {
+		if err := syncParents(d.path, durable.SyncDir); err != nil {
 			return fmt.Errorf("data directory: %w", err)
 		}
 		d.node.ID = ring.NewNodeID()
@@ -387,7 +388,7 @@ func (d *Dir) drop(name string) error {
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	return syncDir(d.path)
+	return durable.SyncDir(d.path)
 }
 
 func (d *Dir) write(name string, v any) error {
@@ -397,42 +398,13 @@ func (d *Dir) write(name string, v any) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := replaceFile(d.path, name, append(b, '\n')); err != nil {
+	if err := durable.Replace(filepath.Join(d.path, name), append(b, '\n')); err != nil {
 		text := diskErrorText(err)
 		d.lastWriteErr.Store(&text)
 		return fmt.Errorf("writing %s: %w", filepath.Join(d.path, name), err)
 	}
 	d.lastWriteErr.Store(nil)
 	return nil
-}
-
-// replaceFile atomically and durably replaces the content of dir/name with b.
-func replaceFile(dir, name string, b []byte) error {
-	f, err := os.CreateTemp(dir, name+".new-")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err == nil {
-		err = f.Sync()
-	}
-	err = errors.Join(err, f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, name))
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-		return err
-	}
-	return syncDir(dir)
-}
-
-func syncDir(dir string) error {
-	df, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(df.Sync(), df.Close())
 }
 
 // newClusterID returns 160 random bits in hexadecimal, like a node ID.

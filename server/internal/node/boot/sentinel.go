@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/durable"
 	"github.com/ringcache/ringcache/internal/ports"
 	"github.com/ringcache/ringcache/internal/tlsconf"
 	"github.com/ringcache/ringcache/ring"
@@ -79,11 +80,7 @@ func checkImpliedMode(cfg *config.Config, dir *control.Dir) error {
 		return errors.New("a sentinel port needs --client-mode standalone, which would lock out cluster-aware clients that use " +
 			"this node's client port: point any such clients at the shard port, and then set that mode")
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return durable.WriteFile(path, nil)
 }
 
 // serve opens the ports. Call it once the client ports are open. The caller must call stop, even after an error.

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ringcache/ringcache/internal/durable"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -78,7 +79,7 @@ func markUnknown(path string) error {
 	if err != nil {
 		return errors.Join(err, os.Truncate(path, 0)) // not durable, but needs no file descriptor
 	}
-	return errors.Join(f.Sync(), f.Close(), syncDir(filepath.Dir(path)))
+	return errors.Join(f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(path)))
 }
 
 func readFile(path string) (string, error) {
@@ -94,26 +95,4 @@ func readFile(path string) (string, error) {
 	return string(b), err
 }
 
-// replaceFile atomically and durably replaces the file at path with one that only its owner can read.
-func replaceFile(path, text string) error {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".new-")
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return syncDir(filepath.Dir(path))
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
+func replaceFile(path, text string) error { return durable.Replace(path, []byte(text)) }

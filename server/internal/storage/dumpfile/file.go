@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/durable"
 	"github.com/ringcache/ringcache/internal/takeover"
 	"github.com/ringcache/ringcache/internal/transfer/backup"
 	"github.com/ringcache/ringcache/internal/transfer/rdbfile"
@@ -158,10 +160,10 @@ func (s *Saver) writePartial(ctx context.Context, path string, b *backup.Backup)
 		return err
 	}
 	check := func(bytes int64) error { return cmp.Or(ctx.Err(), b.CheckSpace(bytes)) }
-	if _, err = b.WriteTo(&syncingWriter{file: f, check: check}); err == nil {
-		err = f.Sync()
-	}
-	return cmp.Or(err, f.Close())
+	return durable.Fill(f, func(io.Writer) error {
+		_, err := b.WriteTo(&syncingWriter{file: f, check: check})
+		return err
+	})
 }
 
 type syncingWriter struct {
@@ -218,7 +220,7 @@ func (s *Saver) replaceAndKeep(partial, path string, written time.Time) error {
 		}
 		undo = func() { _ = os.Rename(kept, path) }
 	}
-	err := syncDir(filepath.Dir(path))
+	err := durable.SyncDir(filepath.Dir(path))
 	if err == nil {
 		err = os.Rename(partial, path)
 	}
@@ -234,12 +236,4 @@ func (s *Saver) replaceAndKeep(partial, path string, written time.Time) error {
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return cmp.Or(dir.Sync(), dir.Close())
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/durable"
 )
 
 const (
@@ -50,7 +52,7 @@ func (d Dir) SetAside(names []string, why Reason) (path string, err error) {
 	if err := temp.Sync(); err != nil {
 		return "", err
 	}
-	return path, errors.Join(os.Rename(string(temp), path), d.Sync())
+	return path, durable.Rename(string(temp), path)
 }
 
 func exists(path string) bool {
@@ -80,8 +82,10 @@ func (d Dir) copyTo(to Dir, name string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(out, in)
-	return errors.Join(err, out.Sync(), out.Close())
+	return durable.Fill(out, func(w io.Writer) error {
+		_, err := io.Copy(w, in)
+		return err
+	})
 }
 
 // ListAside returns the paths of the journals that were set aside, oldest first, and their total size. It omits what it

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/ringcache/ringcache/internal/durable"
 )
 
 // FS is the directory of a journal. Tests use one that loses unsynced data.
@@ -94,13 +96,7 @@ func (d Dir) Space() (free, total int64) {
 }
 
 // Sync implements FS.
-func (d Dir) Sync() error {
-	f, err := os.Open(string(d))
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
+func (d Dir) Sync() error { return durable.SyncDir(string(d)) }
 
 type osFile struct{ *os.File }
 
